@@ -147,6 +147,13 @@ static struct ash_error make_data(const struct simulate *s, struct simu_world *w
 			s->replicas == ASH_REPLICAS_DEFAULT ? "two" : "three",
 			ash_size_format(bytes, need, sizeof(need)),
 			ash_size_format(there, have, sizeof(have)));
+	if (s->shard_bytes > there - bytes * s->replicas)
+		return ash_error_make(
+			ASH_E_CAPACITY,
+			"shards: %s do not fit into the %s that the mirrored data "
+			"leaves; lower --data, or add devices",
+			ash_size_format(s->shard_bytes, need, sizeof(need)),
+			ash_size_format(there - bytes * s->replicas, have, sizeof(have)));
 	w->groups = (uint32_t)s->pgs;
 	w->chunks = (bytes + MIB - 1) / MIB;
 	w->group = ash_xcalloc(w->groups, sizeof(*w->group));
@@ -177,7 +184,8 @@ struct ash_error simu_cluster_make(const struct simulate *s, struct simu_world *
 	make_servers(s, w);
 	take_policy(&w->rebuild_pb, &w->policy[SDS_PACE_REBUILD]);
 	take_policy(&w->rebalance_pb, &w->policy[SDS_PACE_REBALANCE]);
-	return make_data(s, w);
+	err = simu_shards_check(s, w);
+	return ash_failed(&err) ? err : make_data(s, w);
 }
 
 void simu_cluster_free(struct simu_world *w)

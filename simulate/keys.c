@@ -10,6 +10,7 @@
 #include "common/base/conf.h"
 #include "common/base/size.h"
 #include "common/base/units.h"
+#include "common/map/sealing.h"
 #include "simulate/simu_int.h"
 
 const struct simulate_key simulate_keys[] = {
@@ -33,6 +34,9 @@ const struct simulate_key simulate_keys[] = {
 	{"pgs", "placement groups"},
 	{"spare", "percent kept free"},
 	{"data", "as a size, one copy counted, or as percent of all devices, all counted"},
+	{"shards", "raw size of the sealed data"},
+	{"erasure-code", "of the sealed data, as K+M; off: one shard per replica"},
+	{"shards-per-fault-set", "the most of one chunk"},
 	{"grace", "seconds that a lost server is waited for"},
 	{"rebuild", "policy of rebuild"},
 	{"rebalance", "policy of rebalance"},
@@ -81,6 +85,7 @@ static const struct setting settings[] = {
 	{"replicas", ASH_UNIT_COUNT, OF_ALL(replicas), ASH_REPLICAS_DEFAULT, ASH_REPLICAS_MAX, {0}},
 	{"pgs", ASH_UNIT_COUNT, OF_ALL(pgs), 16, 65536, {0}},
 	{"spare", ASH_UNIT_PERCENT, OF_ALL(spare), 0, 90, {0}},
+	{"shards", ASH_UNIT_BYTES, OF_ALL(shard_bytes), 0, 1024 * 1024 * TIB, {0}},
 	{"grace", ASH_UNIT_SECONDS, OF_ALL(grace_s), 1, 86400, {0}},
 	{"app", ASH_UNIT_RATE, OF_ALL(app), 0, 1024 * TIB, {0}},
 	{"app-io", ASH_UNIT_BYTES, OF_ALL(app_io), 512, MIB, {0}},
@@ -177,6 +182,23 @@ static struct ash_error take_data(struct simulate *s, const char *value)
 	s->data = percent ? 0 : q.value;
 	return ash_error_ok();
 }
+
+static struct ash_error take_code(struct simulate *s, const char *value)
+{
+	unsigned data = 0, parity = 0;
+
+	if (strcmp(value, "off") != 0 &&
+	    (ash_code_parse(value, &data, &parity) || parity >= ASH_REPLICAS_MAX))
+		return refused("erasure-code", value,
+			       "expected off, or K+M with M of 1 or 2 and a sum of at most 10");
+	s->data_shards = data;
+	s->parity_shards = parity;
+	return ash_error_ok();
+}
+
+static const struct setting shards_per_fault_set = {"shards-per-fault-set",	  ASH_UNIT_COUNT,
+						    OF_ALL(shards_per_fault_set), 1,
+						    ASH_REPLICAS_MAX - 1,	  {0}};
 
 /* ---------------------------------------------------------------- policies */
 
@@ -422,6 +444,10 @@ struct ash_error simulate_set(struct simulate *s, const char *key, const char *v
 		return take(setting, value, s);
 	if (!strcmp(key, "data"))
 		return take_data(s, value);
+	if (!strcmp(key, "erasure-code"))
+		return take_code(s, value);
+	if (!strcmp(key, shards_per_fault_set.key))
+		return take(&shards_per_fault_set, value, s);
 	if (!strcmp(key, "rebuild"))
 		return take_policy(key, value, &s->rebuild);
 	if (!strcmp(key, "rebalance"))
@@ -461,6 +487,7 @@ struct simulate *simulate_new(void)
 	s->pgs = ash_setting_default(&ash_pool_table, "pgs");
 	s->spare = ash_setting_default(&ash_pool_table, "spare_percent");
 	s->used = 50;
+	s->shards_per_fault_set = 1;
 	s->grace_s = ash_setting_default(&ash_pool_table, "rebuild_grace_ms") / 1000;
 	s->latency_us = 50;
 	s->app_io = 8192;

@@ -265,6 +265,7 @@ static void tell(const struct simu_world *w, struct simulate_result *ret)
 			has_enough_fault_units(w) ? "out of space" : "too few fault units";
 		*ret->bottleneck_at = '\0';
 	}
+	simu_shards_tell(w, ret);
 }
 
 /* ---------------------------------------------------------------- one run */

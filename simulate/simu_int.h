@@ -11,6 +11,7 @@
  *   rate.c           how fast the pacing lets one device go
  *   hard_disk.c      service times of disks that seek and reorder
  *   bottleneck.c     application demand, and what limited the copying
+ *   shards.c         the repair of sealed data
  *   run.c            one event from beginning to end
  */
 #ifndef ASHLAR_SIMULATE_SIMU_INT_H
@@ -78,6 +79,8 @@ struct simulate {
 	uint64_t app, app_io;	/* bytes per second of all applications, bytes of one I/O */
 	uint64_t app_reads;	/* percent */
 	uint64_t event, method; /* enums above */
+	uint64_t shard_bytes, shards_per_fault_set;
+	unsigned data_shards, parity_shards; /* 0: one shard per replica */
 	char *rebuild, *rebalance;
 };
 
@@ -225,6 +228,12 @@ double simu_app_utilization(const struct simu_world *w, const struct simu_dev *d
 uint64_t simu_app_baseline(const struct simu_world *w);
 void simu_find_bottleneck(const struct simu_world *w, struct simulate_result *ret);
 void simu_device_name(const struct simu_world *w, uint32_t dev, char *buf, size_t room);
+
+/* ---------------------------------------------------------------- shards.c */
+
+struct ash_error simu_shards_check(const struct simulate *s, const struct simu_world *w);
+/* Completes a result that has the rebuild of the mirrors. */
+void simu_shards_tell(const struct simu_world *w, struct simulate_result *ret);
 
 /* ---------------------------------------------------------------- hard_disk.c */
 

@@ -86,7 +86,9 @@ struct simulate_result {
 	/* "device", "network", "server", "shared", "policy" or "parallelism"; NULL without copies.
 	 * Unless @complete: "out of space" or "too few fault units". */
 	const char *bottleneck;
-	char bottleneck_at[80];		    /* the device or server, if it is one */
+	char bottleneck_at[80]; /* the device or server, if it is one */
+	uint64_t lost_shard_bytes;
+	double shards_end_s; /* an estimate of when those are rebuilt; 0: none, or never */
 	uint64_t spare_needed, spare_there; /* bytes, both for copies of the largest fault unit */
 	uint64_t free_bytes;		    /* unused by data on the devices that are left */
 };

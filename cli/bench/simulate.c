@@ -64,6 +64,9 @@ static const struct cli_opt opts[] = {
 	{.name = "pgs", .alias = "pg-count", .type = CLI_TEXT, .arg = "N", .help = pool_help[PGS]},
 	SETTING("spare", "PERCENT", pool_help[SPARE]),
 	SETTING("data", "SIZE", "user data before replication, or device fill level (default 50%)"),
+	SETTING("shards", "SIZE", "raw size of the sealed data, besides --data (default 0)"),
+	SETTING("erasure-code", "K+M", "its erasure code (default off: one shard per replica)"),
+	SETTING("shards-per-fault-set", "N", "most shards of a chunk in one fault set (default 1)"),
 	SETTING("grace", "SECONDS", pool_help[GRACE]),
 	SETTING("rebuild", "POLICY", pool_help[REBUILD]),
 	SETTING("rebalance", "POLICY", pool_help[REBALANCE]),
@@ -145,6 +148,11 @@ static json_t *row(const struct simulate_result *r)
 				    ? json_sprintf("%s%s%s", r->bottleneck,
 						   *r->bottleneck_at ? " " : "", r->bottleneck_at)
 				    : json_null());
+	if (r->lost_shard_bytes)
+		json_object_update_new(
+			o, json_pack("{s:o, s:o}", "lost_shard_bytes",
+				     cli_json_number(r->lost_shard_bytes), "shards_rebuilt_seconds",
+				     r->shards_end_s > 0 ? seconds(r->shards_end_s) : json_null()));
 	if (r->app_asked)
 		json_object_update_new(
 			json_object_get(o, "app"),
@@ -208,6 +216,21 @@ static const struct cli_col field_cols[] = {
 	{0},
 };
 
+static void show_shards(const struct cli_args *a, const json_t *results)
+{
+	static const struct cli_col shard_cols[] = {
+		{"POLICY", "policy", CLI_COL_TEXT},
+		{"SHARDS LOST", "lost_shard_bytes", CLI_COL_SIZE},
+		{"REBUILT AFTER, AT BEST", "shards_rebuilt_seconds", CLI_COL_SECONDS},
+		{0},
+	};
+
+	if (!json_object_get(json_array_get(results, 0), "lost_shard_bytes"))
+		return;
+	cli_table(a->out, results, shard_cols);
+	fputc('\n', a->out);
+}
+
 static void show_exposure(const struct cli_args *a, const json_t *result)
 {
 	static const struct cli_col points[] = {
@@ -231,6 +254,7 @@ static int show(const struct cli_args *a, const struct simulate *s, json_t *resu
 		return cli_show_json(a, json_pack("{s:o, s:o}", "results", results, "inputs",
 						  cli_simulate_inputs_json(s)));
 	cli_simulate_inputs_print(a->out, s);
+	show_shards(a, results);
 	if (json_array_size(results) > 1) {
 		fprintf(a->out, "%s\n\n", json_string_value(json_object_get(first, "event")));
 		json_array_insert_new(results, 0, baseline_row(first));

@@ -7,6 +7,7 @@
 #include "cli/objects/policy.h"
 #include "common/base/clean.h"
 #include "common/map/replicas.h"
+#include "common/map/sealing.h"
 #include "common/map/wait.h"
 #include "simulate/simulate.h"
 
@@ -139,9 +140,28 @@ static void read_settings(struct reader *r)
 		set_text(r, "rebalance", cli_policy_text(r->pool->rebalance, policy));
 }
 
+/* The shards may be those of a pool whose cold pool this is. The widest code is the worst case. */
+static void read_code(struct reader *r)
+{
+	struct ash_sealing widest = {0};
+	char code[8];
+
+	for (size_t i = 0; i < r->map->n_pools; i++) {
+		struct ash_sealing s = ash_pool_sealing(r->map->pools[i]);
+
+		if (s.shard_pool == r->pool->id && s.data_shards > widest.data_shards)
+			widest = s;
+	}
+	if (!widest.data_shards)
+		return;
+	snprintf(code, sizeof(code), "%u+%u", widest.data_shards, widest.parity_shards);
+	set_text(r, "erasure-code", code);
+	set_number(r, "shards-per-fault-set", widest.shards_per_fault_set);
+}
+
 static void read_data(struct reader *r, const Pb__QueryReply *status)
 {
-	uint64_t used = 0;
+	uint64_t used = 0, shards = 0;
 
 	if (!cli_told(status, r->pool->id))
 		r->err = ash_error_make(ASH_E_STATE,
@@ -150,9 +170,15 @@ static void read_data(struct reader *r, const Pb__QueryReply *status)
 		const Pb__Device *d =
 			cli_find(r->map->devices, r->map->n_devices, status->devices[i]->device);
 
-		if (d && d->pool == r->pool->id && d->state == PB__DEVICE_STATE__DEVICE_UP)
-			used += status->devices[i]->used;
+		if (!d || d->pool != r->pool->id || d->state != PB__DEVICE_STATE__DEVICE_UP)
+			continue;
+		used += status->devices[i]->used;
+		shards += status->devices[i]->shard_bytes;
 	}
+	used -= shards < used ? shards : used;
+	set_number(r, "shards", shards);
+	if (shards)
+		read_code(r);
 	if (ash_pgs_lacking_replica(status) || status->n_work)
 		fputs("ashlar: the cluster is degraded or moving data; check the amount of data below\n",
 		      stderr);

@@ -61,6 +61,7 @@ static const struct {
 	{NULL, NULL, "node|sdc-name", "sdc"},
 	{NULL, NULL, "lost-sds", "sds"},
 	{NULL, NULL, "lost-device", "device"},
+	{NULL, NULL, "cold-pool", "pool"},
 };
 
 struct resolver {

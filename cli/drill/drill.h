@@ -58,6 +58,8 @@ struct drill_plan {
 	bool healable;	   /* every pool that is hit can be rebuilt without the target */
 	uint32_t grace_s;  /* until lost copies are made anew elsewhere; 0: at once */
 	bool leads;	   /* of an MDM: another one has to take over */
+	bool shards;	   /* the target may hold shards of sealed data */
+	bool loses_chunks; /* more of one chunk than that can lose */
 	bool other_pools;  /* the target has devices outside the pool */
 	/* settings of the pool */
 	uint64_t pool_id;
@@ -79,6 +81,10 @@ void drill_plan_done(struct drill_plan *plan);
  */
 struct ash_error drill_plan_check(const struct drill_plan *plan, const Pb__Map *map,
 				  const Pb__QueryReply *status, const Pb__QueryReply *mdms);
+bool drill_plan_hits(const struct drill_plan *p, const Pb__Device *d);
+/* shards.c: the parts of drill_plan_make() and drill_plan_check() about sealed data. */
+void drill_plan_add_shards(const Pb__Map *map, struct drill_plan *p);
+struct ash_error drill_plan_check_shards(const struct drill_plan *p, const Pb__SealStatus *s);
 
 /*
  * No drill had begun before the one whose client is called @own ("": before one that has none yet).
@@ -142,7 +148,8 @@ struct drill_look {
 	uint32_t degraded, failed, resyncs; /* placement groups */
 	uint32_t away;			    /* those whose other copy is in maintenance */
 	uint32_t building;
-	bool maintaining; /* entering or leaving maintenance */
+	bool lacks_shards, shards_unknown; /* of sealed chunks */
+	bool maintaining;		   /* entering or leaving maintenance */
 	bool answered;
 	uint64_t copied; /* bytes sent to other copies since the first look */
 };

@@ -123,7 +123,7 @@ static void find_exposure(const struct drill_record *rec, struct drill_facts *f)
 		f->copied_bytes = l->copied;
 		if (l->at_ns < rec->mark[MARK_FAULT])
 			continue;
-		if (l->degraded || l->failed)
+		if (l->degraded || l->failed || l->lacks_shards)
 			f->exposed_s += s;
 		if (l->failed)
 			f->unserved_s += s;

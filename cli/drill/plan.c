@@ -120,7 +120,7 @@ static void find_site(const Pb__Map *map, struct drill_plan *p)
 
 /* ---------------------------------------------------------------- what they hold */
 
-static bool is_hit(const struct drill_plan *p, const Pb__Device *d)
+bool drill_plan_hits(const struct drill_plan *p, const Pb__Device *d)
 {
 	for (size_t i = 0; i < p->targets; i++)
 		if (!p->target[i].is_mdm &&
@@ -143,7 +143,7 @@ static void count_row(const Pb__Map *map, const Pb__Row *row, struct drill_plan 
 
 		if (!d || row->replicas[i]->state != PB__REPLICA_STATE__REPLICA_IN_SYNC)
 			continue;
-		if (is_hit(p, d))
+		if (drill_plan_hits(p, d))
 			hit++;
 		else
 			left++;
@@ -166,7 +166,8 @@ static const Pb__Pool *find_pool(const Pb__Map *map, const struct drill_plan *p,
 		if ((name && strcmp(pool->name, name)) || !is_in(map, pool->domain, domain))
 			continue;
 		for (size_t k = 0; k < map->n_devices; k++)
-			n += map->devices[k]->pool == pool->id && is_hit(p, map->devices[k]);
+			n += map->devices[k]->pool == pool->id &&
+			     drill_plan_hits(p, map->devices[k]);
 		if (n > most) {
 			most = n;
 			best = pool;
@@ -186,7 +187,8 @@ static uint32_t count_units(const Pb__Map *map, uint64_t pool, const struct dril
 		uint64_t u = s && s->fault_set ? s->fault_set : d->sds; /* ids are of one counter */
 		bool seen = false;
 
-		if (d->pool != pool || is_hit(p, d) || d->state != PB__DEVICE_STATE__DEVICE_UP)
+		if (d->pool != pool || drill_plan_hits(p, d) ||
+		    d->state != PB__DEVICE_STATE__DEVICE_UP)
 			continue;
 		for (uint32_t k = 0; k < units; k++)
 			seen |= unit[k] == u;
@@ -202,7 +204,7 @@ static uint32_t fewest_units(const Pb__Map *map, const struct drill_plan *p)
 	uint32_t fewest = UINT32_MAX;
 
 	for (size_t i = 0; i < map->n_devices; i++) {
-		uint32_t units = is_hit(p, map->devices[i])
+		uint32_t units = drill_plan_hits(p, map->devices[i])
 					 ? count_units(map, map->devices[i]->pool, p)
 					 : fewest;
 
@@ -217,7 +219,8 @@ static bool keeps_site(const Pb__Map *map, const struct drill_plan *p, uint64_t 
 	for (size_t i = 0; i < map->n_devices; i++) {
 		const Pb__Device *d = map->devices[i];
 
-		if (d->pool == pool && !is_hit(p, d) && d->state == PB__DEVICE_STATE__DEVICE_UP &&
+		if (d->pool == pool && !drill_plan_hits(p, d) &&
+		    d->state == PB__DEVICE_STATE__DEVICE_UP &&
 		    !strcmp(site_of(map, sds_of(map, d->sds)), site))
 			return true;
 	}
@@ -229,7 +232,7 @@ static bool is_healable(const Pb__Map *map, const struct drill_plan *p, const Pb
 	bool hit = false, enough = count_units(map, pool->id, p) >= ash_pool_replicas(pool);
 
 	for (size_t i = 0; i < map->n_devices; i++)
-		hit |= map->devices[i]->pool == pool->id && is_hit(p, map->devices[i]);
+		hit |= map->devices[i]->pool == pool->id && drill_plan_hits(p, map->devices[i]);
 	for (size_t i = 0; i < pool->n_sites; i++)
 		enough &= keeps_site(map, p, pool->id, pool->sites[i]);
 	return !hit || enough;
@@ -314,7 +317,8 @@ struct ash_error drill_plan_make(const Pb__Map *map, enum drill_kind kind, const
 	snprintf(p->pool, sizeof(p->pool), "%s", where->name);
 	snprintf(p->domain, sizeof(p->domain), "%s", cli_domain_name(map, where->domain));
 	for (size_t i = 0; i < map->n_devices; i++)
-		p->other_pools |= map->devices[i]->pool != where->id && is_hit(p, map->devices[i]);
+		p->other_pools |=
+			map->devices[i]->pool != where->id && drill_plan_hits(p, map->devices[i]);
 	p->pool_id = where->id;
 	p->pool_grace_ms = where->rebuild_grace_ms;
 	p->rebuild = copy_policy(where->rebuild);
@@ -326,6 +330,7 @@ struct ash_error drill_plan_make(const Pb__Map *map, enum drill_kind kind, const
 	p->healable = true;
 	for (size_t i = 0; i < map->n_pools; i++)
 		p->healable &= is_healable(map, p, map->pools[i]);
+	drill_plan_add_shards(map, p);
 	return ash_error_ok();
 }
 
@@ -404,7 +409,7 @@ struct ash_error drill_plan_check(const struct drill_plan *p, const Pb__Map *map
 	struct ash_error err;
 
 	/* In a system that has just begun nothing lies anywhere yet: that is waited for. */
-	if (!p->pgs && p->kind != DRILL_MDM)
+	if (!p->pgs && !p->shards && p->kind != DRILL_MDM)
 		return ash_error_make(
 			ASH_E_STATE,
 			"the target holds no replicas, so the drill would test nothing");
@@ -418,7 +423,9 @@ struct ash_error drill_plan_check(const struct drill_plan *p, const Pb__Map *map
 			ASH_E_STATE,
 			"%u PG%s would be unavailable: the target holds all their replicas",
 			ASH_PLURAL(p->lost_pgs));
-	err = check_servers(map);
+	err = drill_plan_check_shards(p, status->sealing);
+	if (!ash_failed(&err))
+		err = check_servers(map);
 	if (!ash_failed(&err))
 		err = check_mdms(p, mdms);
 	if (!ash_failed(&err) && status->health != PB__HEALTH__HEALTH_OK)

@@ -167,6 +167,8 @@ static void tell_plan(const struct drill *d, FILE *out)
 			"Clients may stall for a few seconds. %u PG%s will be degraded until recovery completes;\n"
 			"a second failure during that time can make them unavailable.\n",
 			ASH_PLURAL(d->plan.pgs));
+	if (d->plan.shards)
+		fputs("Sealed chunks will lack shards too; recovery includes their repair.\n", out);
 }
 
 static char **maintenance_command(const struct drill *d, const char *verb)
@@ -362,11 +364,16 @@ static void wait_seconds(struct drill *d, uint32_t seconds)
 		look(d);
 }
 
+static bool is_redundant(const struct drill_look *l)
+{
+	return l->answered && !l->degraded && !l->failed && !l->lacks_shards && !l->shards_unknown;
+}
+
 static bool has_noticed(const struct drill *d, const struct drill_look *l)
 {
 	return d->plan.kind == DRILL_MDM
 		       ? l->answered && strcmp(d->watch.leader, d->watch.first_leader)
-		       : l->degraded || l->failed;
+		       : l->degraded || l->failed || l->lacks_shards;
 }
 
 /* Long enough to be brought back? */
@@ -404,8 +411,7 @@ static void outage(struct drill *d)
 		if ((l->resyncs || l->building) && l->degraded && d->rec.mark[MARK_NOTICED] &&
 		    !d->rec.mark[MARK_REBUILT])
 			mark(d, MARK_REBUILD);
-		if (d->plan.kind != DRILL_MDM && d->rec.mark[MARK_NOTICED] && l->answered &&
-		    !l->degraded && !l->failed)
+		if (d->plan.kind != DRILL_MDM && d->rec.mark[MARK_NOTICED] && is_redundant(l))
 			mark(d, MARK_REBUILT);
 		if (outage_over(d, l))
 			return;
@@ -441,7 +447,7 @@ static void wait_in_sync(struct drill *d)
 		if ((l->resyncs || l->building) && l->degraded)
 			mark(d, MARK_RESYNC);
 		/* What is still copied then is moved for balance only. */
-		if (l->answered && !l->degraded && !l->failed && drill_watch_all_up(&d->watch)) {
+		if (is_redundant(l) && drill_watch_all_up(&d->watch)) {
 			mark(d, MARK_IN_SYNC);
 			return;
 		}
@@ -501,7 +507,7 @@ static bool still_whole(struct drill *d)
 		return true;
 	do {
 		l = look(d);
-		if (l->answered && !l->degraded && !l->failed && !l->away)
+		if (is_redundant(l) && !l->away)
 			return true;
 	} while (!enough(d) && !over(begun, WHOLE_S));
 	if (!enough(d))

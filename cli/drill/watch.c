@@ -98,6 +98,9 @@ static void take_status(struct drill_watch *w, const Pb__QueryReply *q, struct d
 	l->degraded = q->degraded_pgs;
 	l->away = ash_pgs_lacking_replica(q) - q->degraded_pgs;
 	l->failed = q->failed_pgs;
+	l->lacks_shards =
+		q->sealing && (q->sealing->degraded_chunks || q->sealing->unavailable_chunks);
+	l->shards_unknown = q->sealing && !q->sealing->current;
 	l->resyncs = (uint32_t)q->n_resync;
 	l->building = 0;
 	l->maintaining = false;

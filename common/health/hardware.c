@@ -291,6 +291,12 @@ static char *next_step(const struct incident *in)
 		advise_outage(in, text);
 		return finish(text);
 	}
+	if (has(in, "SHARDS_UNAVAILABLE")) {
+		append(text, " ",
+		       "Bring back the servers and disks that are down: sealed data needs their "
+		       "shards. Do not remove or replace them. Blocked reads resume by themselves.");
+		return finish(text);
+	}
 	for (size_t i = 0; i < in->causes; i++)
 		if (introduces_cache(in, i))
 			advise_cache(in, in->cause[i], text);

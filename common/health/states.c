@@ -19,6 +19,7 @@
 struct ash_states {
 	const Pb__Targets *targets;
 	struct ash_htab blocked, needed, full;
+	struct ash_htab lacking;      /* pools with shards missing after a failure */
 	struct ash_htab damaged;      /* reasons, by the hash of the volume's name */
 	struct ash_htab pools;	      /* PoolStatus */
 	struct ash_htab migrations;   /* by vtree */
@@ -110,10 +111,13 @@ static void add_reasons(struct ash_states *s, const Pb__QueryReply *status)
 		const Pb__ReasonDetail *d = status->reason_details[i];
 		const char *volume = health_name_in(d->object, "volume");
 
-		if (volume && !strcmp(d->code, "BLOCKS_LOST"))
+		if (volume && (!strcmp(d->code, "BLOCKS_LOST") || !strcmp(d->code, "SHARDS_LOST")))
 			put(&s->damaged, hash_of(volume), d);
 		else if (!strcmp(d->code, "POOL_FULL"))
 			put(&s->full, health_pool_of(status, i), s);
+		else if (!strcmp(d->code, "SHARDS_DEGRADED") &&
+			 d->severity != PB__HEALTH__HEALTH_OK)
+			put(&s->lacking, health_pool_of(status, i), s);
 	}
 }
 
@@ -127,6 +131,9 @@ struct ash_states *ash_states_new(const Pb__QueryReply *status, const Pb__Map *m
 	for (size_t i = 0; map && i < map->n_pools; i++)
 		add_outage(s, map, map->pools[i]);
 	add_reasons(s, status);
+	for (size_t i = 0; i < status->n_volumes; i++)
+		if (status->volumes[i]->sealing && status->volumes[i]->sealing->unavailable_chunks)
+			put(&s->blocked, status->volumes[i]->volume, s);
 	for (size_t i = 0; i < status->n_pools; i++)
 		put(&s->pools, status->pools[i]->pool, status->pools[i]);
 	for (size_t i = 0; i < status->n_migrations; i++)
@@ -147,6 +154,7 @@ void ash_states_free(struct ash_states *s)
 	ash_htab_done(&s->blocked);
 	ash_htab_done(&s->needed);
 	ash_htab_done(&s->full);
+	ash_htab_done(&s->lacking);
 	ash_htab_done(&s->damaged);
 	ash_htab_done(&s->pools);
 	ash_htab_done(&s->migrations);
@@ -171,7 +179,7 @@ static bool is_degraded(const struct ash_states *s, uint64_t pool)
 {
 	const Pb__PoolStatus *status = ash_htab_get(&s->pools, pool);
 
-	return status && status->degraded_pgs;
+	return status && (status->degraded_pgs || ash_htab_get(&s->lacking, pool));
 }
 
 /* The MDM reserves a thick volume's capacity, so a full pool does not affect it. */
@@ -203,13 +211,13 @@ const char *ash_pool_state(const struct ash_states *s, uint64_t pool)
 
 	if (!status)
 		return "waiting";
-	if (status->failed_pgs)
+	if (status->failed_pgs || (status->sealing && status->sealing->unavailable_chunks))
 		return "blocked";
 	if (ash_pool_is_full(s, pool))
 		return "full";
-	if (status->degraded_pgs)
+	if (is_degraded(s, pool))
 		return "degraded";
-	if (status->maintenance_pgs)
+	if (status->maintenance_pgs || (status->sealing && status->sealing->degraded_chunks))
 		return "maintenance";
 	return status->capacity && status->capacity->usable ? "healthy" : "waiting";
 }

@@ -170,9 +170,7 @@ static int fault_set_fill(struct ash_map *map, void *obj, const void *p)
 	struct ash_map_fault_set *o = obj;
 
 	o->id = pb->id;
-	o->site = 0;
-	for (const char *c = pb->site; c && *c; c++)
-		o->site = ash_mix64(o->site ^ (uint8_t)*c) | 1;
+	o->site = ash_site_hash(pb->site);
 	return 0;
 }
 

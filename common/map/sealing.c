@@ -5,6 +5,7 @@
 
 #include "common/map/map_int.h"
 #include "common/map/replicas.h"
+#include "common/shared/chunk_pg.h"
 
 #define NUMBER_DIGITS_MAX 3
 
@@ -34,6 +35,15 @@ int ash_code_parse(const char *text, unsigned *ret_data, unsigned *ret_parity)
 	*ret_data = data;
 	*ret_parity = parity;
 	return 0;
+}
+
+uint64_t ash_site_hash(const char *site)
+{
+	uint64_t hash = 0;
+
+	for (const char *c = site; c && *c; c++)
+		hash = ash_mix64(hash ^ (uint8_t)*c) | 1;
+	return hash;
 }
 
 struct ash_sealing ash_pool_sealing(const Pb__Pool *pool)

@@ -61,6 +61,9 @@ enum ash_shard_state ash_shard_state(const struct ash_shard_holder *holder);
 /* Parses "K+M". Return: 0; -EINVAL; -ERANGE if K or M is 0, or their sum is too large. */
 int ash_code_parse(const char *text, unsigned *ret_data, unsigned *ret_parity);
 
+/* Stands for the name of a site in ash_map_site(); 0 for "". */
+uint64_t ash_site_hash(const char *site);
+
 struct ash_sealing ash_pool_sealing(const Pb__Pool *pool);
 
 #endif

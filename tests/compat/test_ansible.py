@@ -63,6 +63,7 @@ def test_target_nodes_get_portals_and_an_identity():
     ("ashlar_address", "10.0.0.2", "appears twice"), ("ashlar_address", None, "not set"),
     ("ashlar_devices", ["/dev/sdb"], "must map"), ("ashlar_devices", {"pool1": "/dev/sdb"}, "must map"),
     ("ashlar_devices", {"ssd": ["/dev/sdb"]}, "not in ashlar_pools"), ("ashlar_sds_name", "host2", "appears twice"),
+    ("ashlar_sealing", {"pool1": {"code": "4+2"}}, "must map"), ("ashlar_sealing", {"ssd": {}}, "not in ashlar_pools"),
     ("ashlar_caches", {"/dev/sdb": "read"}, "must map"), ("ashlar_caches", {"/dev/sdb": {"mode": "fast"}}, "must map"),
     ("ashlar_caches", {"/dev/disk/by-id/nvme-A": {"mode": "read"}}, "appears twice")])
 def test_inventory_mistakes(name, value, message):

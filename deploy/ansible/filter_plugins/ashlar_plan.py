@@ -16,9 +16,10 @@ STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway
 CLIENTS = ("sdc", "nbd", "sdt")  # each is registered as an SDC
 VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
              "site", "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
-             "snmpd_conf", "sdt_guid", "iscsi_portals", "nvme_tcp_portals", "caches", "luks_disks",
+             "snmpd_conf", "sdt_guid", "iscsi_portals", "nvme_tcp_portals", "caches", "luks_disks", "sealing",
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
-CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device", "cache"]
+CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device", "cache", "sealing"]
+SEALING = {"compression", "erasure_code", "shards_per_fault_set", "cold_pool", "seal_after_seconds", "force"}
 GUID_NAMESPACE = uuid.UUID("6b0f1c52-8a43-4f0e-9d57-2f6f3c1e7a19")
 
 
@@ -97,6 +98,16 @@ class Host:
             raise ValueError("ashlar_pools must map pool names to options of `ashlar pool create`")
         return {name: options or {} for name, options in pools.items()}
 
+    def sealing(self) -> Record:
+        """Pool names with options of `ashlar pool set`."""
+        pools = self.get("sealing", {})
+        if not isinstance(pools, Mapping) or not all(
+                isinstance(options, Mapping) and options.keys() <= SEALING for options in pools.values()):
+            raise ValueError(f"ashlar_sealing must map pool names to some of {', '.join(sorted(SEALING))}")
+        for pool in pools.keys() - self.pools().keys():
+            raise ValueError(f"ashlar_sealing: pool {pool} is not in ashlar_pools")
+        return {name: dict(options) for name, options in pools.items()}
+
 
 def require_unique(what: str, values: list[str]) -> None:
     for value in values:
@@ -155,6 +166,8 @@ def objects(host: Host) -> list[Record]:
     for pool, path in host.devices():
         found.append({"noun": "pool", "key": {"name": pool, **domain}, "initial": host.pools()[pool]})
         found.append({"noun": "device", "host": host.name, "key": {"sds": sds, "path": path}, "fixed": {"pool": pool}})
+    found += [{"noun": "sealing", "key": {"name": pool, **domain}, "settings": options}
+              for pool, options in host.sealing().items() if pool in dict(host.devices())]
     found += [{"noun": "cache", "host": host.name, "key": {"sds": sds, "path": path}, "initial": options}
               for path, options in host.caches().items()]
     return found

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: MIT
-"""Ansible module: creates the planned objects that the cluster lacks. It never changes or removes one."""
+"""Ansible module: creates the planned objects that the cluster lacks. It changes only the sealing of pools."""
 import json
 from typing import Any
 
@@ -20,6 +20,17 @@ def options(values: dict[str, Any]) -> list[str]:
             for name, value in values.items() if value is not False and value != ""]
 
 
+def sealing_command(wanted: dict[str, Any], pools: list[dict[str, Any]]) -> list[str]:
+    """Empty if the pool has these settings. YAML reads a bare `off` as false."""
+    key, settings = wanted["key"], dict(wanted["settings"])
+    pool: dict[str, Any] = next((row for row in pools if key.items() <= row.items()), {})
+    force = settings.pop("force", False)
+    changes = {name.removesuffix("_seconds"): value or "off" for name, value in settings.items()
+               if str(value or "off") != str(pool.get(name) or "off")}
+    return ["pool", "set", key["name"], *options(changes | {"protection_domain": key["protection_domain"],
+                                                            "force": force})] if changes else []
+
+
 def main() -> None:
     module = AnsibleModule({"objects": {"type": "list", "required": True},
                             "aliases": {"type": "dict", "required": True}}, supports_check_mode=True)
@@ -28,6 +39,11 @@ def main() -> None:
     commands = []
     for wanted in module.params["objects"]:
         noun, key, fixed = wanted["noun"], wanted["key"], wanted.get("fixed", {})
+        if noun == "sealing":
+            command = sealing_command(wanted, listed["pool"])
+            if command and command not in commands:
+                commands.append(command)
+            continue
         if noun not in existing:
             listed[noun] = next(rows for rows in ashlar(module, noun, "list").values() if isinstance(rows, list))
             existing[noun] = list(listed[noun])

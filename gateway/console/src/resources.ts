@@ -81,6 +81,8 @@ export const POOL = {
     bandwidth_bytes: { none: "No limit" },
     app_iops: { none: "Any" },
     app_bandwidth_bytes: { none: "Any" },
+    compression: { choices: { zstd: "zstd" } },
+    erasure_code: { none: "Off", hint: "K data and M parity shards, such as 4+2. M = 2 needs three replicas." },
   },
   later: ["sites", "preferred_site", "media", "require_encryption", "ram_cache", "zero_padding"],
   dialogs: {
@@ -93,6 +95,15 @@ export const POOL = {
     scrub: ["scrub_interval_seconds", "scrub_bandwidth_bytes", "scrub_paused"],
     rebuild: ["rebuild"],
     rebalance: ["rebalance"],
+    sealing: [
+      "compression",
+      "erasure_code",
+      "shards_per_fault_set",
+      "cold_pool_id",
+      "seal_after_seconds",
+      "seal_memory_bytes",
+      "force",
+    ],
     ignored: ["zero_padding"],
   },
 } satisfies Resource;

@@ -128,15 +128,19 @@ export const remaining = (left: { bytes_left: number; bytes_per_s: number; secon
 
 export function DataMovement(props: { work: pb.Work[] }) {
   // A rebalance that only reassigns primaries moves no data.
-  const work = props.work.filter((job) => job.groups_left || job.waiting);
+  const work = props.work.filter((job) => job.groups_left || job.waiting || job.chunks_left);
   return (
     <Card title="Data movement">
       {!work.length && <p class="muted">No rebuild, rebalance or migration is running.</p>}
       {work.map((job) => (
         <Item
           key={job.kind + job.object + job.pool}
-          title={`${capitalize(job.kind)} of ${job.object.replace(/^[^:]*:/, "") || job.pool_name}`}
-          aside={`${count(job.groups_done)} of ${count(job.groups_done + job.groups_left)} PGs`}
+          title={`${capitalize(job.kind.replace("-", " "))} of ${job.object.replace(/^[^:]*:/, "") || job.pool_name}`}
+          aside={
+            job.groups_left || job.waiting
+              ? `${count(job.groups_done)} of ${count(job.groups_done + job.groups_left)} PGs`
+              : `${count(job.chunks_left)} sealed chunks left`
+          }
         >
           <progress value={job.groups_done} max={job.groups_done + job.groups_left || 1} aria-label="Progress" />
           <span class="muted">

@@ -11,7 +11,7 @@
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
-#define SEALING_PCT 5 /* that the SDSs keep for overwrites of sealed chunks */
+#define SEALING_PCT 3 /* that the SDSs keep for overwrites of sealed chunks */
 
 /* ---------------------------------------------------------------- capacity */
 

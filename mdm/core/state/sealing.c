@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/plural.h"
+#include "common/map/shard_layout.h"
 #include "mdm/core/state/sites.h"
 
 bool mdm_pool_has_holder(const Pb__Pool *pool, uint64_t holder)
@@ -45,27 +46,18 @@ enum ash_shard_state mdm_shard_state(const struct mdm_state *st, const Pb__Devic
 
 /* ---------------------------------------------------------------- layout */
 
-/* Return: the new count of @key. */
-static uintptr_t count(struct ash_htab *counts, uint64_t key)
-{
-	uintptr_t n = (uintptr_t)ash_htab_get(counts, key) + 1;
-
-	if (ash_htab_put(counts, key, (void *)n))
-		abort();
-	return n;
-}
-
-/* Sets *@ret_sds and *@ret_unit, unless the device cannot take shards after @change. */
+/* Return: false if the device cannot take shards after @change. */
 static bool place_of(const struct mdm_state *st, const Pb__Device *dev,
-		     const struct mdm_seal_change *change, uint64_t *ret_sds, uint64_t *ret_unit)
+		     const struct mdm_seal_change *change, struct ash_shard_place *ret_place)
 {
 	bool changes = change && mdm_belongs(st, dev, change->kind, change->id);
+	uint64_t unit = changes ? change->unit : mdm_unit_of(st, dev->id);
 
-	if (!dev->number || dev->leaving || dev->state == PB__DEVICE_STATE__DEVICE_FAILED ||
-	    (changes && !change->unit))
+	if (!unit || !dev->number || dev->leaving || dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
 		return false;
-	*ret_sds = changes ? change->sds : dev->sds;
-	*ret_unit = changes ? change->unit : mdm_unit_of(st, dev->id);
+	*ret_place = (struct ash_shard_place){.sds = changes ? change->sds : dev->sds,
+					      .fault_set = unit,
+					      .site = ash_site_hash(mdm_site_of_unit(st, unit))};
 	return true;
 }
 
@@ -73,25 +65,27 @@ struct mdm_seal_places mdm_seal_places(const struct mdm_state *st, const Pb__Poo
 				       const struct mdm_seal_change *change)
 {
 	struct ash_sealing s = ash_pool_sealing(pool);
-	struct ash_htab servers = {0}, units = {0};
-	unsigned at_site[MDM_SITES_MAX] = {0};
-	struct mdm_seal_places places = {0};
+	struct ash_shard_layout units = {.per_fault_set = 1};
+	struct ash_shard_layout by_unit = {.per_fault_set = s.shards_per_fault_set};
+	struct ash_shard_layout all = {.per_fault_set = s.shards_per_fault_set,
+				       .per_site = s.shards_per_site};
+	struct ash_htab servers = {0};
+	struct mdm_seal_places places;
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		uint64_t sds, unit;
-		int site;
+		struct ash_shard_place place;
 
-		if (dev->pool != s.shard_pool || !place_of(st, dev, change, &sds, &unit) ||
-		    count(&servers, sds) > 1 || count(&units, unit) > s.shards_per_fault_set)
+		if (dev->pool != s.shard_pool || !place_of(st, dev, change, &place))
 			continue;
-		site = MAX(mdm_pool_site(pool, mdm_site_of_unit(st, unit)), 0);
-		places.by_unit++;
-		places.shards += !s.shards_per_site || at_site[site]++ < s.shards_per_site;
+		if (ash_htab_put(&servers, place.sds, dev))
+			abort();
+		ash_layout_fill(&units, &place, 1);
+		ash_layout_fill(&by_unit, &place, 1);
+		ash_layout_fill(&all, &place, 1);
 	}
-	places.servers = (unsigned)servers.count;
-	places.units = (unsigned)units.count;
+	places = (struct mdm_seal_places){(unsigned)servers.count, units.count, by_unit.count,
+					  all.count};
 	ash_htab_done(&servers);
-	ash_htab_done(&units);
 	return places;
 }
 

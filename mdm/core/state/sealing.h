@@ -32,7 +32,8 @@ struct mdm_seal_change {
 	uint64_t id, sds, unit;
 };
 
-/* The most shards of one chunk that the devices can take under the pool's limits. */
+/* The most shards of one chunk that the devices can take. Only @servers can exceed a code's width.
+ */
 struct mdm_seal_places {
 	unsigned servers, units;
 	unsigned by_unit; /* with the limit per fault unit */

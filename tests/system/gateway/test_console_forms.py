@@ -24,7 +24,7 @@ FORMS = {
     "Cache": (["Servers", "sds1", "Add cache"], ["Servers", "sds1"], ["Mode"]),
     "Pool": (["Pools", "Create pool"], ["Pools", "pool1"],
              ["Rename", "Edit settings", "Alerts", "Replicas", "PGs", "Media", "Rebuild policy", "Rebalance policy",
-              "Scrubbing", "Eviction"]),
+              "Scrubbing", "Eviction", "Sealing"]),
     "Volume": (["Volumes", "Create volume"], ["Snapshots", "SNAPSHOT"], ["Rename", "Resize", "Labels", "Protect"]),
     "Sdc": (["Clients", "Add client"], ["Clients", "sdc1"], ["Rename"]),
     "Mapping": (["Volumes", "log", "Map to client"], ["Clients", "sdc1"], ["Limits"]),

@@ -41,6 +41,33 @@ static void test_simulate_asks_no_system(void **state)
 	assert_int_equal(fake.count, 0);
 }
 
+static const json_t *first_result(const json_t *value, const char *key)
+{
+	return json_object_get(json_array_get(json_object_get(value, "results"), 0), key);
+}
+
+#define SEALED "simulate --data 1GiB --pgs 64 --replicas 3 --erasure-code 4+2 --shards 700GiB "
+
+static void test_simulate_estimates_the_repair_of_shards(void **state)
+{
+	json_t *value = run_json(SEALED "--sds 7 --network 100MiB --json");
+	double rebuilt_s = json_number_value(first_result(value, "ends_seconds"));
+
+	/* Each of six links carries five times its sixth of the 100 GiB. */
+	assert_int_equal(json_integer_value(first_result(value, "lost_shard_bytes")), 100ull << 30);
+	assert_in_range(json_number_value(first_result(value, "shards_rebuilt_seconds")) -
+				rebuilt_s,
+			852, 854);
+	json_decref(value);
+	value = run_json(SEALED "--sds 6 --json");
+	assert_true(json_is_false(first_result(value, "complete")));
+	assert_true(json_is_null(first_result(value, "shards_rebuilt_seconds")));
+	json_decref(value);
+	free(run(SEALED "--sds 5", 2));
+	free(run(SEALED "--sds 7 --device-size 50GiB", 1));
+	free(run("simulate --erasure-code 4+3", 2));
+}
+
 /* What can be said on the command line can be said in a file. */
 static void test_simulate_options_are_settings(void **state)
 {
@@ -58,6 +85,8 @@ static void test_simulate_options_are_settings(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(test_simulate_estimates_the_repair_of_shards,
+						fake_setup, fake_teardown),
 		T(test_simulate_asks_no_system),
 		T(test_simulate_options_are_settings),
 	};

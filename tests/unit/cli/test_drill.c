@@ -167,6 +167,30 @@ static void a_fault_set_is_all_its_servers(void **state)
 	drill_plan_done(&p);
 }
 
+static void sealed_data_must_survive_the_drill(void **state)
+{
+	Pb__SealStatus status = PB__SEAL_STATUS__INIT;
+	Pb__Sealing sealing = PB__SEALING__INIT;
+	struct drill_plan p;
+
+	sealing.erasure_code = "1+1";
+	sealing.holders = &sys.pool.id;
+	sealing.n_holders = 1;
+	sys.pool.sealing = &sealing;
+	sys.pool.had_volume = true;
+	sys.status.sealing = &status;
+	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "may still be moving"));
+	status.current = true;
+	assert_string_equal(against(DRILL_SDS, "sds1"), "");
+	status.degraded_chunks = 1;
+	assert_non_null(strstr(against(DRILL_SDS, "sds1"), "already degraded"));
+	sealing.erasure_code = "2+2";
+	sealing.shards_per_fault_set = 2;
+	p = plan(DRILL_SDS, "sds1");
+	assert_true(p.shards && !p.loses_chunks && !p.healable);
+	drill_plan_done(&p);
+}
+
 static void others_are_one(void **state)
 {
 	struct drill_plan p = plan(DRILL_DEVICE, "sds3-d1");
@@ -708,6 +732,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		S(a_fault_set_is_all_its_servers),
 		S(others_are_one),
+		S(sealed_data_must_survive_the_drill),
 		S(what_cannot_heal_is_found_in_every_pool),
 		S(a_fault_set_may_have_a_namesake),
 		S(what_is_not_there_is_refused),

@@ -195,7 +195,7 @@ static void an_exemption_covers_the_layers_that_the_volume_reads(void **state)
 	desk_close(&s.d);
 }
 
-/* Three primaries report 1,800 MiB in all, which take 900 MiB raw. The pool holds 1,428. */
+/* Three primaries report 1,800 MiB in all, which take 900 MiB raw. The pool holds 1,459. */
 static void fill_with_sealed_data(struct seal_desk *s)
 {
 	s->facts.use.stubs = s->facts.by_margin[1] = 600;
@@ -230,7 +230,7 @@ static void unsealing_needs_room_for_the_mirrors(void **state)
 	seal_open_sealed(&s, 3);
 	fill_with_sealed_data(&s);
 	assert_int_equal(seal_set_code(&s, "off", false), ASH_E_CAPACITY);
-	SAYS(s.cli, "371.5 MiB are missing");
+	SAYS(s.cli, "340.8 MiB are missing");
 	assert_int_equal(seal_set_volume(&s, PB__TOGGLE__TOGGLE_OFF, false), ASH_E_CAPACITY);
 	s.facts.use.stubs = 400;
 	seal_pass(&s, 1000);

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 import * as attributes from "../attributes";
-import type * as field from "../fields";
+import * as field from "../fields";
 import type { Cluster } from "../model";
 import type * as pb from "../proto";
 import { POOL } from "../resources";
-import { domainChoice } from "./common-prompts";
+import { domainChoice, poolOptions } from "./common-prompts";
 
 export const POLICIES: field.Option<pb.PolicyKind>[] = [
   ["POLICY_UNLIMITED", "Unlimited"],
@@ -50,6 +50,17 @@ export const growth = (pool: pb.Pool) =>
   });
 
 export const media = (pool: pb.Pool) => edit(pool, DIALOGS.media, { title: `Media of ${pool.name}` });
+
+export function sealing(cluster: Cluster, pool: pb.Pool) {
+  const others = cluster.map.pools.filter((each) => each.id !== pool.id && each.domain === pool.domain);
+  const options: field.Option<number>[] = [[0, "None"], ...poolOptions(cluster, others)];
+  return edit(pool, DIALOGS.sealing, {
+    title: `Sealing of ${pool.name}`,
+    text: "Cold data of thin volumes is compressed and cut into shards in the background. Writes stay mirrored.",
+    styles: { cold_pool_id: { field: field.choice("Cold pool", options, { current: pool.sealing?.cold_pool ?? 0 }) } },
+    current: { force: false },
+  });
+}
 
 export const eviction = (pool: pb.Pool) =>
   edit(pool, DIALOGS.eviction, { title: `Eviction of failing disks in ${pool.name}` });

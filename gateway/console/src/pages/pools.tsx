@@ -11,6 +11,7 @@ import { badge, ioColumns, numeric, Table, type Column } from "../table";
 import { Back, Card, DataMovement, Facts, Link, Usage } from "../widgets";
 import { confirm, labelOf, MEDIA, remove, rename } from "./common-prompts";
 import * as prompts from "./pool-prompts";
+import { sealingFacts } from "./sealing";
 
 const DAY_S = 86400;
 const SOON_S = 14 * DAY_S;
@@ -93,6 +94,7 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
   const { budget, scrub } = pool;
   const settings = settingsOf(cluster, pool);
   const waiting = poolStatus(cluster, pool.id)?.growth_waiting;
+  const sealing = poolStatus(cluster, pool.id)?.sealing;
   return (
     <div class="grid wide">
       <Group
@@ -117,6 +119,17 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
           "Growing to": pool.pg_goal > 0 && `${count(pool.pg_goal)}${waiting ? `: ${waiting}` : ""}`,
           "Media type": labelOf(MEDIA, pool.media),
           "Encryption required": yesNo(pool.require_encryption),
+        }}
+      />
+      <Group
+        title="Cold data"
+        actions={[edit("Sealing", () => prompts.sealing(cluster, pool))]}
+        of={{
+          Compression: pool.sealing?.compression === "COMPRESSION_ZSTD" ? "zstd" : "Off",
+          "Erasure code": pool.sealing?.erasure_code || "Off",
+          "Cold pool": !!pool.sealing?.cold_pool && <Link to="pools" id={pool.sealing.cold_pool} />,
+          ...sealingFacts(sealing),
+          "Survives the loss of": !!sealing && sealing.survives,
         }}
       />
       <Group

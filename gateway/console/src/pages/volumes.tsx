@@ -8,9 +8,10 @@ import type * as pb from "../proto";
 import { VOLUME } from "../resources";
 import { badge, controls, factsOf, ioColumns, link, numeric, Table, type Column } from "../table";
 import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
-import { rename } from "./common-prompts";
+import { confirm, rename } from "./common-prompts";
 import { editLabels, labelText } from "./labels";
 import { map, MappingItem } from "./mappings";
+import { sealingFacts } from "./sealing";
 import { protect, removeGroup } from "./snapshot-prompts";
 import { SnapshotsOf } from "./snapshots";
 import { publish, Published, useTargets } from "./targets";
@@ -59,6 +60,11 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
     members.some((member) => member.volume === volume.id),
   );
   const policy = volume.policy || volume.source_policy;
+  const sealing = cluster.volumeUse.get(volume.id)?.sealing;
+  const seal = () =>
+    confirm(`Seal ${volume.name} now?`, "Seal", "Its data is sealed in the background, whatever its age.", {
+      volume_set: { volume: volume.id, seal_now: true },
+    });
   const actions = [
     action("Rename", "frontend", () => rename(VOLUME, volume)),
     action("Resize", "frontend", () => prompts.resize(volume)),
@@ -66,6 +72,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
     settingsAction(VOLUME, "frontend", volume),
     isSnapshot(volume) && action("Protect", "frontend", () => protect(cluster, volume)),
     !migration && cluster.map.pools.length > 1 && action("Migrate", "frontend", () => prompts.migrate(cluster, volume)),
+    sealing?.state === "on" && action("Seal now", "frontend", seal),
     action("Delete", "frontend", () => prompts.remove(cluster, volume), {
       blocked: unit ? "Unpublish it first" : mappings.length ? "Unmap it first" : undefined,
     }),
@@ -83,6 +90,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
         <Facts
           of={{
             ...factsOf(facts(cluster), volume),
+            ...sealingFacts(sealing),
             Created: dateTime(volume.created_unix_s * 1000),
             Source: volume.parent > 0 && <Link to="volumes" id={volume.parent} />,
             "Read-only": volume.type !== "VOLUME_BASE" && yesNo(isReadOnly(volume)),

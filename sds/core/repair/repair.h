@@ -134,6 +134,9 @@ struct sds_scrub {
 	int local_status;
 	struct ash_blockhash there[SYNC_STEP_BLOCKS];
 	struct sds_preq preq;
+	bool verifying; /* the holders of @stub are reading their shards */
+	struct sds_stub stub;
+	struct shard_request shards;
 };
 
 /* ------------------------------------------------------------ marks that go (equal.c) */

@@ -12,11 +12,13 @@
  * Blocks are mended one by one, with the operations that serve clients: the local one as by a read
  * that finds it damaged, the others by writing it again everywhere.
  *
- * A stub is one piece, which is compared and repaired like a single block.
+ * A stub is one piece, which is compared and repaired like a single block. Then its holders verify
+ * their shards, without the lock; the shard layer passes damage on to the repair jobs.
  */
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/repair/repair.h"
@@ -497,6 +499,56 @@ static void piece_over(struct sds_scrub *x)
 		dev->scrub.node = 0;
 }
 
+static void note_lost_stub(const struct sds_scrub *x, struct sds_dev *dev)
+{
+	uint64_t blocks[ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS)], before = dev->scrub.lost;
+
+	chain_stub_shows(dev->store, x->shards.layer, x->chunk, blocks);
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
+		if (!ash_bit_get(blocks, b) || dev->scrub.lost++ != before)
+			continue;
+		sds_store_note_lost(dev->store, x->node, x->chunk, b);
+		sds_trace(x->s, ASH_LOG_ERROR,
+			  "event=scrub_block_lost device=%llu node=%llu chunk=%llu block=%u",
+			  (unsigned long long)dev->id, (unsigned long long)x->shards.layer,
+			  (unsigned long long)x->chunk, b);
+	}
+}
+
+static void shards_verified(struct shard_request *request, int status)
+{
+	struct sds_scrub *x = request->owner;
+	struct sds_dev *dev = dev_by_id(x->s, x->device);
+	struct sds_stub stub;
+
+	/* The shards of a stub that has been replaced meanwhile are rightly gone. */
+	if (dev && __builtin_popcount(request->destroyed) > x->stub.m &&
+	    op_background_pg(dev, x->node, x->chunk) &&
+	    sds_store_stub(dev->store, x->node, x->chunk, &stub) &&
+	    !memcmp(&stub, &x->stub, sizeof(stub)))
+		note_lost_stub(x, dev);
+	x->verifying = false;
+	x->s->repair->scrub_kick = true;
+	piece_over(x);
+}
+
+/* Return: the piece is a stub, and ends when its holders have answered. */
+static bool verify_shards(struct sds_scrub *x)
+{
+	const struct sds_dev *dev = is_stub(x) ? dev_by_id(x->s, x->device) : NULL;
+
+	if (!dev || !sds_store_stub(dev->store, x->node, x->chunk, &x->stub))
+		return false;
+	x->verifying = true;
+	x->shards = (struct shard_request){.layer = sds_twin_layer(x->node),
+					   .chunk = x->chunk,
+					   .work = ASH_SHARD_SCRUB,
+					   .done = shards_verified,
+					   .owner = x};
+	shard_verify(x->s, &x->shards, &x->stub, shard_all(&x->stub));
+	return true;
+}
+
 /* Return: there is one. */
 static bool compare_with_next(struct sds_scrub *x)
 {
@@ -517,14 +569,14 @@ static void go_on(struct sds_scrub *x)
 {
 	unsigned i;
 
-	if (x->op || preq_out(&x->preq) || !x->device)
+	if (x->op || preq_out(&x->preq) || !x->device || x->verifying)
 		return;
 	x->kick = false;
 	if (x->mending)
 		x->suspects &= x->suspects - 1;
 	x->mending = false;
 	if (x->over || !x->suspects) {
-		if (x->over || !compare_with_next(x))
+		if (x->over || !(compare_with_next(x) || verify_shards(x)))
 			piece_over(x);
 		return;
 	}
@@ -679,8 +731,10 @@ void scrub_init(struct sds *s)
 
 void scrub_free_all(struct sds *s)
 {
-	for (unsigned i = 0; i < SCRUBS_MAX; i++)
+	for (unsigned i = 0; i < SCRUBS_MAX; i++) {
 		ash_timer_cancel(s->port->timers, &s->repair->scrub[i].preq.timer);
+		shard_cancel(&s->repair->scrub[i].shards);
+	}
 }
 
 void scrub_fill(const struct sds_dev *dev, Pb__DeviceStats *stats)

@@ -25,7 +25,7 @@ ashlar_unit_test(test_sds_space SOURCES space_test.c side.c LIBS ashlar_sds_core
 ashlar_unit_test(test_sds_snapshot SOURCES snapshot_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 foreach(part io repair)
   ashlar_unit_test(test_sds_sealed_${part} SOURCES sealed_${part}_test.c sealed_pair.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
-  target_link_options(test_sds_sealed_${part} PRIVATE -Wl,--wrap=shard_read,--wrap=shard_hint) # the test plays the holders
+  target_link_options(test_sds_sealed_${part} PRIVATE -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint)
 endforeach()
 ashlar_unit_test(test_sds_saved_map SOURCES saved_map_test.c LIBS ashlar_sds_shell)
 ashlar_unit_test(test_sds_seal SOURCES seal_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)

@@ -24,6 +24,8 @@ void __wrap_shard_read(struct sds *s, struct shard_request *request, const struc
 		       const uint64_t *blocks, unsigned first, uint8_t *data, uint32_t *crc);
 void __wrap_shard_hint(struct sds *s, uint64_t layer, uint64_t chunk, const struct sds_stub *stub,
 		       unsigned positions);
+void __wrap_shard_verify(struct sds *s, struct shard_request *request, const struct sds_stub *stub,
+			 unsigned positions);
 
 void __wrap_shard_read(struct sds *s, struct shard_request *request, const struct sds_stub *stub,
 		       const uint64_t *blocks, unsigned first, uint8_t *data, uint32_t *crc)
@@ -47,6 +49,14 @@ void __wrap_shard_hint(struct sds *s, uint64_t layer, uint64_t chunk, const stru
 		       unsigned positions)
 {
 	current->hinted[stub->seal] |= positions;
+}
+
+void __wrap_shard_verify(struct sds *s, struct shard_request *request, const struct sds_stub *stub,
+			 unsigned positions)
+{
+	current->reading = request;
+	current->verified |= positions;
+	request->destroyed = current->destroyed;
 }
 // NOLINTEND(bugprone-reserved-identifier)
 

@@ -28,6 +28,7 @@ struct pair {
 	uint64_t seals;
 	int shard_status;
 	struct shard_request *reading;
+	unsigned verified, destroyed;		 /* positions */
 	unsigned shard_reads, hinted[SEALS_MAX]; /* the latter: positions */
 	/* The jobs. */
 	struct sds_seal_task task;

@@ -402,6 +402,26 @@ static void a_scrub_repairs_stubs_and_the_marks_that_hide_them(void **state)
 	pair_expect_equal(p, NODE);
 }
 
+static void a_scrub_reports_a_stub_with_too_few_shards(void **state)
+{
+	struct pair *p = *state;
+
+	pair_write(p, 0, 3, 'a');
+	pair_seal(p, NODE);
+	pair_write(p, 0, 1, 'b');
+	p->destroyed = 1;
+	scrub(p);
+	assert_int_equal(p->verified, 3);
+	assert_int_equal(p->x->dev.scrub.lost, 0);
+	p->destroyed = 3;
+	scrub(p);
+	assert_int_equal(p->x->dev.scrub.lost, 2);
+	assert_int_equal(sds_store_review_lost(p->x->dev.store)->count, 1);
+
+	pair_expect(p, "baa"); /* the shards are back */
+	assert_int_equal(sds_store_review_lost(p->x->dev.store)->count, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, pair_setup, pair_teardown)
 
 int main(int argc, char **argv)
@@ -424,6 +444,7 @@ int main(int argc, char **argv)
 		TEST(a_seal_during_a_resync_strips_the_target),
 		TEST(surplus_chunks_go_oldest_first),
 		TEST(a_scrub_repairs_stubs_and_the_marks_that_hide_them),
+		TEST(a_scrub_reports_a_stub_with_too_few_shards),
 	};
 
 	if (argc > 1 && !disable_rule(argv[1]))

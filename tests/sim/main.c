@@ -97,7 +97,7 @@ static void usage(FILE *to)
 		"usage: ashlar-sim [--seed N] [--runs M] [--ops N] [--jobs J] [--scenario NAME]\n"
 		"                  [--leave-out RULE] [--trace] [--twice] [--all-hit] [--keep-going]\n"
 		"                  [--canary lie|repl|queue] [--reactors] [--caches] [--layout NAME]\n"
-		"                  [--capacity | --capacity-only]\n"
+		"                  [--capacity | --capacity-only] [--sealing]\n"
 		"  --seed N         first seed (1)\n"
 		"  --runs M         how many seeds (1)\n"
 		"  --ops N          client operations per seed (2000)\n"
@@ -109,6 +109,7 @@ static void usage(FILE *to)
 		"  --keep-going     do not stop at the first seed that fails\n"
 		"  --reactors       only clusters whose SDSs have two reactors and two disks\n"
 		"  --caches         every seed has SSD and RAM caches\n"
+		"  --sealing        pools compress and erasure-code cold chunks; with all layouts by default\n"
 		"  --capacity       every seed, not one in eight, ends with a run that checks the ledger\n"
 		"  --capacity-only  every seed is only such a run\n"
 		"  --layout NAME    pools: pairs (default), three (replicas), sites, or mixed (the last two)\n"
@@ -140,13 +141,15 @@ static void add(struct totals *t, const struct sim_outcome *o)
 	t->hash += o->hash;
 #define ADD(name) t->n.name += o->n.name;
 	SIM_COUNTERS(ADD)
+	SIM_SEAL_COUNTERS(ADD)
 #undef ADD
 	t->recovered += o->mdm_recoveries[0];
 	t->refused += o->mdm_recoveries[1];
 }
 
-/* Return: how many kinds of faults never happened. Of use for the scenario "all". */
-static unsigned print_totals(const struct totals *t, double seconds)
+/* Return: how many kinds of faults never happened. Of use for the scenario "all".
+ * With @sealing, only its own counters count. */
+static unsigned print_totals(const struct totals *t, bool sealing, double seconds)
 {
 	unsigned zero = 0;
 
@@ -160,6 +163,10 @@ static unsigned print_totals(const struct totals *t, double seconds)
 	printf(" %s=%llu", #name, (unsigned long long)t->n.name);                                  \
 	zero += t->n.name == 0;
 	SIM_COUNTERS(PRINT)
+	if (sealing) {
+		zero = 0;
+		SIM_SEAL_COUNTERS(PRINT)
+	}
 #undef PRINT
 	printf(" mdm_recovered=%llu mdm_recovery_refused=%llu\n", (unsigned long long)t->recovered,
 	       (unsigned long long)t->refused);
@@ -364,16 +371,36 @@ static bool leave_out(const char *name)
 }
 
 static const struct option longs[] = {
-	{"seed", required_argument, NULL, 's'},	    {"runs", required_argument, NULL, 'r'},
-	{"ops", required_argument, NULL, 'o'},	    {"jobs", required_argument, NULL, 'j'},
-	{"scenario", required_argument, NULL, 'c'}, {"leave-out", required_argument, NULL, 'l'},
-	{"canary", required_argument, NULL, 'k'},   {"trace", no_argument, NULL, 't'},
-	{"twice", no_argument, NULL, '2'},	    {"all-hit", no_argument, NULL, 'a'},
-	{"keep-going", no_argument, NULL, 'g'},	    {"reactors", no_argument, NULL, 'R'},
-	{"capacity", no_argument, NULL, 'P'},	    {"capacity-only", no_argument, NULL, 'O'},
-	{"caches", no_argument, NULL, 'C'},	    {"layout", required_argument, NULL, 'Y'},
-	{"help", no_argument, NULL, 'h'},	    {0},
+	{"seed", required_argument, NULL, 's'},
+	{"runs", required_argument, NULL, 'r'},
+	{"ops", required_argument, NULL, 'o'},
+	{"jobs", required_argument, NULL, 'j'},
+	{"scenario", required_argument, NULL, 'c'},
+	{"leave-out", required_argument, NULL, 'l'},
+	{"canary", required_argument, NULL, 'k'},
+	{"trace", no_argument, NULL, 't'},
+	{"twice", no_argument, NULL, '2'},
+	{"all-hit", no_argument, NULL, 'a'},
+	{"keep-going", no_argument, NULL, 'g'},
+	{"reactors", no_argument, NULL, 'R'},
+	{"capacity", no_argument, NULL, 'P'},
+	{"capacity-only", no_argument, NULL, 'O'},
+	{"caches", no_argument, NULL, 'C'},
+	{"layout", required_argument, NULL, 'Y'},
+	{"sealing", no_argument, NULL, 'S'},
+	{"help", no_argument, NULL, 'h'},
+	{0},
 };
+
+static void set_layout(struct sim_run_opts *run, const char *name)
+{
+	if (layout_find(name) < 0) {
+		fprintf(stderr, "ashlar-sim: unknown layout \"%s\"\n", name);
+		exit(2);
+	}
+	run->layout = (enum sim_layout)layout_find(name);
+	run->any_layout = false;
+}
 
 static int parse(int argc, char **argv, struct opts *o)
 {
@@ -420,11 +447,10 @@ static int parse(int argc, char **argv, struct opts *o)
 			o->all_hit = true;
 			break;
 		case 'Y':
-			if (layout_find(optarg) < 0) {
-				fprintf(stderr, "ashlar-sim: unknown layout \"%s\"\n", optarg);
-				exit(2);
-			}
-			o->run.layout = (enum sim_layout)layout_find(optarg);
+			set_layout(&o->run, optarg);
+			break;
+		case 'S':
+			o->run.sealing = true;
 			break;
 		case 'R':
 			o->run.reactors = true;
@@ -477,7 +503,7 @@ static void keep_memory(void)
 
 int main(int argc, char **argv)
 {
-	struct opts o = {.run = {.seed = 1, .ops = 2000}, .runs = 1, .jobs = 1};
+	struct opts o = {.run = {.seed = 1, .ops = 2000, .any_layout = true}, .runs = 1, .jobs = 1};
 	struct totals t = {0};
 	struct timespec begin, end;
 	unsigned zero;
@@ -495,8 +521,9 @@ int main(int argc, char **argv)
 	else
 		run_workers(&o, &t);
 	clock_gettime(CLOCK_MONOTONIC, &end);
-	zero = print_totals(&t, (double)(end.tv_sec - begin.tv_sec) +
-					(double)(end.tv_nsec - begin.tv_nsec) / 1e9);
+	zero = print_totals(&t, o.run.sealing,
+			    (double)(end.tv_sec - begin.tv_sec) +
+				    (double)(end.tv_nsec - begin.tv_nsec) / 1e9);
 	if (o.all_hit && zero) {
 		printf("event=violation check=all_hit text=\"%u counters are zero\"\n", zero);
 		return 1;

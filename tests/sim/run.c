@@ -7,6 +7,7 @@
 #include "tests/sim/admin/caches.h"
 #include "tests/sim/admin/policy.h"
 #include "tests/sim/admin/regroup.h"
+#include "tests/sim/admin/sealing.h"
 #include "tests/sim/admin/security.h"
 #include "tests/sim/admin/snapshots.h"
 #include "tests/sim/capacity/capacity.h"
@@ -33,6 +34,7 @@ struct run {
 	struct fleet *fleet;
 	struct upkeep *upkeep;
 	struct caches *caches;
+	struct sealing *sealing;
 	struct snapshots *snapshots; /* NULL: none in this seed */
 	uint64_t ops, kinds, calm_ns;
 	unsigned stopped;
@@ -330,6 +332,14 @@ static void with_stranded_writes(struct run *r)
 		outage_strands_writes(r->c, r->load, r->checks);
 }
 
+static void with_shards_away(struct run *r)
+{
+	if (!r->sealing)
+		return;
+	even_out(r);
+	sealing_outage(r->sealing);
+}
+
 static void read_everything(struct run *r)
 {
 	if (r->w.failed)
@@ -461,9 +471,20 @@ static bool has_caches(const struct sim_run_opts *opts)
 {
 	if (opts->caches)
 		return true;
+	if (opts->sealing)
+		return !few_kinds(opts->kinds) && opts->seed % 4 == 3;
 	if (opts->layout == LAYOUT_PAIRS)
 		return !few_kinds(opts->kinds) && opts->seed % 10 == 7;
 	return opts->layout == LAYOUT_MIXED && opts->seed / 2 % 2;
+}
+
+static enum sim_layout layout_of(const struct sim_run_opts *opts)
+{
+	static const enum sim_layout by_seed[] = {LAYOUT_THREE, LAYOUT_THREE, LAYOUT_PAIRS,
+						  LAYOUT_THREE, LAYOUT_PAIRS, LAYOUT_SITES,
+						  LAYOUT_PAIRS};
+
+	return opts->sealing && opts->any_layout ? by_seed[opts->seed % 7] : opts->layout;
 }
 
 static void begin(struct run *r, const struct sim_run_opts *opts)
@@ -475,13 +496,15 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	bool migrates = opts->kinds & 1ull << FAULT_MIGRATE && !opts->canary &&
 			(few_kinds(opts->kinds) || opts->seed % 5 < 1);
 
-	do
+	do {
 		sim_draw_shape(w, &shape,
 			       opts->kinds & 1ull << FAULT_FULL_POOL && few_kinds(opts->kinds));
-	while ((opts->reactors && (!shape.reactors || shape.disks < 2)) ||
-	       (migrates && !(opts->kinds & 1ull << FAULT_FULL_POOL && few_kinds(opts->kinds)) &&
-		shape.pools == shape.domains) ||
-	       !layout_shape(w, &shape, opts->layout));
+		if (opts->sealing)
+			sealing_shape(w, &shape);
+	} while ((opts->reactors && (!shape.reactors || shape.disks < 2)) ||
+		 (migrates && !(opts->kinds & 1ull << FAULT_FULL_POOL && few_kinds(opts->kinds)) &&
+		  shape.pools == shape.domains) ||
+		 !layout_shape(w, &shape, layout_of(opts)));
 	shape.twin |= opts->kinds & 1ull << FAULT_TWIN && few_kinds(opts->kinds);
 	if (opts->kinds & 1ull << FAULT_VM_PAUSE && few_kinds(opts->kinds))
 		share_volumes(&shape);
@@ -491,6 +514,8 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	faults.gap_ns = sim_between(w, 100 * SIM_MS, 2 * SIM_S);
 	if (has_late(&shape) && sim_chance(w, 600))
 		faults.gap_ns += 3 * SIM_S; /* so that copies move in the midst of it */
+	if (opts->sealing)
+		faults.gap_ns += SIM_S; /* so that chunks become cold */
 	faults.kinds = draw_kinds(w, opts->kinds);
 	r->c = sim_cluster_new(w, &shape);
 	w->n.two_pools += shape.pools > 1;
@@ -521,9 +546,13 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 					     opts->kinds & 1ull << FAULT_MDM_LOSS);
 	if (!w->failed && has_caches(opts))
 		r->caches = caches_new(r->c, r->checks);
+	if (!w->failed && opts->sealing)
+		r->sealing = sealing_new(r->c, r->checks, opts->kinds);
 	r->faults = faults_new(r->c, r->load, r->checks, r->change, &faults);
 	if (r->snapshots)
 		snapshots_start(r->snapshots, r->faults);
+	if (r->sealing)
+		sealing_start(r->sealing, r->faults);
 	r->c->fabric.canary_repl = opts->canary == SIM_CANARY_REPL;
 	r->c->fabric.canary_queue = opts->canary == SIM_CANARY_QUEUE;
 	if (opts->seed % 3 == 0 && !opts->canary)
@@ -543,6 +572,7 @@ static void work(struct run *r)
 	if (r->w.failed)
 		return;
 	snapshots_stop(r->snapshots);
+	sealing_calm(r->sealing);
 	faults_heal(r->faults);
 	caches_calm(r->caches);
 	load_pause(r->load, true);
@@ -551,6 +581,7 @@ static void work(struct run *r)
 	without_lost(r);
 	even_out(r);
 	no_strays(r);
+	sealing_settle(r->sealing);
 	if (!r->w.failed && !room_is_even(r->c))
 		sim_fail(&r->w, "room", "a device is full while the pool is not");
 	if (!r->w.failed && r->kinds == 1ull << FAULT_LINK_CUT)
@@ -561,6 +592,7 @@ static void work(struct run *r)
 	with_small_mtu(r);
 	with_outage(r);
 	with_stranded_writes(r);
+	with_shards_away(r);
 	caches_remove(r->caches);
 	even_out(r);
 	no_strays(r);
@@ -609,6 +641,7 @@ static void add_outcome(const struct sim_world *w, struct sim_outcome *o)
 	o->mdm_recoveries[1] += w->mdm_recoveries[1];
 #define ADD(name) o->n.name += w->n.name;
 	SIM_COUNTERS(ADD)
+	SIM_SEAL_COUNTERS(ADD)
 #undef ADD
 	snprintf(o->check, sizeof(o->check), "%s", w->check);
 	snprintf(o->verdict, sizeof(o->verdict), "%s", w->verdict);
@@ -629,7 +662,9 @@ static bool run_faults(const struct sim_run_opts *opts, struct sim_outcome *outc
 	work(r);
 	end_snapshots(r);
 	end_caches(r);
+	sealing_reverse(r->sealing);
 	read_everything(r);
+	sealing_settle(r->sealing);
 	if (!r->w.failed)
 		checks_compare_copies(r->checks);
 	if (!r->w.failed)
@@ -647,6 +682,7 @@ static bool run_faults(const struct sim_run_opts *opts, struct sim_outcome *outc
 	add_outcome(&r->w, outcome);
 	if (r->w.failed)
 		return false; /* whatever is broken shall not be taken apart */
+	sealing_free(r->sealing);
 	faults_free(r->faults);
 	caches_free(r->caches);
 	loss_free(r->loss);
@@ -686,7 +722,7 @@ static bool has_capacity_run(const struct sim_run_opts *opts)
 {
 	if (opts->capacity != SIM_CAPACITY_SOME)
 		return true;
-	return !opts->canary && !few_kinds(opts->kinds) && opts->seed % 8 == 0;
+	return !opts->canary && !opts->sealing && !few_kinds(opts->kinds) && opts->seed % 8 == 0;
 }
 
 bool sim_run(const struct sim_run_opts *opts, struct sim_outcome *ret_outcome)

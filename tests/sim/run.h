@@ -22,8 +22,9 @@ enum sim_capacity {
 
 struct sim_run_opts {
 	uint64_t seed, ops;
-	bool trace, reactors, caches;
-	uint64_t kinds; /* faults allowed, bit per fault_kind */
+	bool trace, reactors, caches, sealing;
+	bool any_layout; /* @layout was not given */
+	uint64_t kinds;	 /* faults allowed, bit per fault_kind */
 	enum sim_layout layout;
 	enum sim_canary canary;
 	enum sim_capacity capacity;

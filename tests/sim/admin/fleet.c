@@ -152,6 +152,10 @@ static void propose_leave(struct fleet *f, Pb__Kind kind, uint64_t id, bool stay
 	sim_mdm_propose(f->c->mdm, &cmd);
 }
 
+static void ignore_answer(void *arg, int code, uint64_t id)
+{
+}
+
 /* By force it goes at once, if nothing needs it. */
 static void propose_remove(struct fleet *f, Pb__Kind kind, uint64_t id, bool force)
 {
@@ -166,7 +170,10 @@ static void propose_remove(struct fleet *f, Pb__Kind kind, uint64_t id, bool for
 	cmd.remove = &c;
 	sim_trace(f->c->w, "event=remove kind=%d id=%llu force=%d", (int)kind,
 		  (unsigned long long)id, force);
-	sim_mdm_propose(f->c->mdm, &cmd);
+	if (f->c->shape.sealing) /* only the leader knows what the shards need */
+		sim_admin_ask(f->c, &cmd, ignore_answer, NULL);
+	else
+		sim_mdm_propose(f->c->mdm, &cmd);
 }
 
 /* A disk that was away when it was to be added is refused for good: the operator takes it out, by
@@ -267,7 +274,8 @@ static uint64_t one_leaving(const struct fleet *f)
 /* With all its disks. The process knows of nothing, and is itself admitted again later. */
 static void remove_sds(struct fleet *f, const struct sim_sds *s)
 {
-	propose_remove(f, PB__KIND__KIND_SDS, s->id, sim_chance(f->c->w, s->p ? 300 : 900));
+	propose_remove(f, PB__KIND__KIND_SDS, s->id,
+		       sim_chance(f->c->w, s->p ? 300 : 900) && !f->c->shape.shards_rot);
 }
 
 /* All servers of it, with all their disks. */

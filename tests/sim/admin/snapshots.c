@@ -212,8 +212,9 @@ static void aim_fault(struct snapshots *x, unsigned of_1000, uint64_t within_ns)
 }
 
 /* When a merge or prune step has just begun a change; most often where it clears layers. */
-static void after_turn(void *arg, const struct sds *core)
+static void after_turn(void *arg, const struct sim_reactor *reactor)
 {
+	const struct sds *core = reactor->core;
 	const struct sds_merges *merges = &core->repair->merges;
 	struct snapshots *x = arg;
 
@@ -332,8 +333,7 @@ struct snapshots *snapshots_new(struct sim_cluster *c, struct load *load, struct
 void snapshots_start(struct snapshots *x, struct faults *faults)
 {
 	x->faults = faults;
-	x->c->after_turn = after_turn;
-	x->c->after_turn_arg = x;
+	x->c->turn_watch[0] = (struct sim_turn_watch){after_turn, x};
 	sim_mdm_watch(x->c->mdm, committed, x);
 	sim_in(x->c->w, &x->next, x->gap_ns);
 }

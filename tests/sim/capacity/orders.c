@@ -355,7 +355,7 @@ static void draw_shape(struct sim_world *w, struct sim_shape *s, enum sim_layout
 {
 	do {
 		*s = (struct sim_shape){.mdms = SIM_MDMS,
-					.sdss = (unsigned)sim_between(w, 3, SIM_SDS_MAX),
+					.sdss = (unsigned)sim_between(w, 3, SIM_SDS_DRAWN_MAX),
 					.disks = 1,
 					.sdcs = 1,
 					.pg_count = 64,

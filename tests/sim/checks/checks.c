@@ -5,11 +5,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/hash.h"
 #include "mdm/core/state/state.h"
+#include "sds/core/store/store_seal.h"
 #include "tests/sim/admin/policy.h"
 #include "tests/sim/cluster/layout.h"
 
 #define LOOK_EVERY (5 * SIM_MS)
+#define JOB_WITHIN (10 * SIM_S)
+#define JOBS_MAX 20 /* that may change a chunk while it is compared */
 
 /* The last in-sync set of a PG, and what became of its members since they were put into it: */
 enum member_fate {
@@ -38,6 +42,7 @@ struct checks {
 	struct ended ended[SIM_SDS_MAX][SIM_DISKS_MAX];
 	struct sim_event look;
 	struct policy_watch policies;
+	bool tentative, differs; /* a difference is only noted */
 };
 
 /* ------------------------------------------------------------ lost caches */
@@ -225,6 +230,14 @@ static void on_regrouped(void *arg, uint32_t to, uint32_t from, bool merged)
 		for (unsigned j = 0; j < f->count; j++)
 			if (f->device[j] == t->device[m] && f->fate[j] > t->fate[m])
 				t->fate[m] = f->fate[j];
+}
+
+bool checks_promotable(const struct checks *k, uint32_t group, uint64_t device)
+{
+	for (unsigned m = 0; group != UINT32_MAX && m < k->pg[group].count; m++)
+		if (k->pg[group].device[m] == device)
+			return true;
+	return false;
 }
 
 /* ------------------------------------------------------------ power loss */
@@ -449,6 +462,9 @@ static void check_block(struct checks *k, unsigned v, uint64_t chunk, unsigned b
 	/* Damage may make a replica unreadable, but never readable and different. */
 	if ((first->status || other->status) && load_copies_may_differ(k->load, v, lba))
 		return;
+	k->differs = true;
+	if (k->tentative)
+		return;
 	for (s = 0; s < 7 && !memcmp(a + s * 512, o + s * 512, 512); s++)
 		;
 	sim_fail(k->c->w, "copies",
@@ -539,10 +555,72 @@ static void compare_chunk(struct checks *k, unsigned v, uint64_t layer, uint64_t
 			check_block(k, v, chunk, b, &copy[0], &copy[i], device[0], device[i]);
 }
 
+/* Return: a hash of the in-sync replicas' stubs, and of which of them have an extent. */
+static uint64_t seal_state(struct sim_cluster *c, uint64_t layer, uint64_t chunk, bool *ret_equal)
+{
+	uint64_t sum = 0, first = 0;
+	struct ash_map_pool *pool;
+	uint32_t pg;
+
+	*ret_equal = true;
+	if (ash_map_locate(c->map, layer, chunk, &pool, &pg))
+		return 0;
+	for (unsigned i = 0; i < pool->rows[pg].replicas; i++) {
+		const struct ash_replica *r = &pool->rows[pg].replica[i];
+		struct sim_sds *s = sim_sds_of_device(c, r->device, NULL);
+		const struct sds_store *store = s ? sim_store(s, r->device) : NULL;
+		struct sds_chunk_info info;
+		struct sds_stub stub = {0};
+		uint64_t hash;
+
+		if (!store || r->state != ASH_REPLICA_IN_SYNC)
+			continue;
+		sds_store_stub(store, layer, chunk, &stub);
+		hash = ash_hash64(&stub, sizeof(stub)) | 1;
+		first = first ?: hash;
+		*ret_equal &= hash == first;
+		sum = sum * 31 + hash +
+		      (sds_store_lookup(store, layer, chunk, &info) && !info.no_extent);
+	}
+	return sum;
+}
+
+/* Jobs run at rest too. A difference is excused only by one that then changes the chunk. */
+static void compare_sealed(struct checks *k, unsigned v, uint64_t layer, uint64_t chunk,
+			   struct copy *copy)
+{
+	struct sim_world *w = k->c->w;
+	bool equal = true, later;
+
+	for (unsigned i = 0; i < JOBS_MAX; i++) {
+		uint64_t before = seal_state(k->c, layer, chunk, &equal),
+			 until = w->now + JOB_WITHIN;
+
+		k->tentative = true;
+		k->differs = false;
+		compare_chunk(k, v, layer, chunk, copy, 0, ASH_CHUNK_BLOCKS);
+		k->tentative = false;
+		if (w->failed || (equal && !k->differs))
+			return;
+		while (seal_state(k->c, layer, chunk, &later) == before && w->now < until)
+			if (!sim_step(w))
+				return;
+		if (w->now >= until)
+			break;
+	}
+	if (!equal)
+		sim_fail(w, "copies", "layer %llu chunk %llu: the replicas' stubs differ",
+			 (unsigned long long)layer, (unsigned long long)chunk);
+	compare_chunk(k, v, layer, chunk, copy, 0, ASH_CHUNK_BLOCKS);
+}
+
 static void compare_layer(struct checks *k, unsigned v, uint64_t layer, struct copy *copy)
 {
 	for (uint64_t n = 0; n < k->c->shape.volume_bytes[v] >> 20 && !k->c->w->failed; n++)
-		compare_chunk(k, v, layer, n, copy, 0, ASH_CHUNK_BLOCKS);
+		if (k->c->shape.sealing)
+			compare_sealed(k, v, layer, n, copy);
+		else
+			compare_chunk(k, v, layer, n, copy, 0, ASH_CHUNK_BLOCKS);
 }
 
 static void compare_vtree(struct checks *k, unsigned v, struct copy *copy)
@@ -597,8 +675,8 @@ static void check_store(struct checks *k, uint64_t device, const struct sds_stor
 		unsigned n = sds_store_scan(store, cursor, info, 64, &cursor);
 
 		for (unsigned i = 0; i < n; i++)
-			if (!ash_map_volume_by_node(k->c->map, info[i].node) &&
-			    !ash_map_layer(k->c->map, info[i].node))
+			if (!ash_map_volume_by_node(k->c->map, sds_twin_layer(info[i].node)) &&
+			    !ash_map_layer(k->c->map, sds_twin_layer(info[i].node)))
 				sim_fail(k->c->w, "leftovers",
 					 "device %llu holds chunk %llu of node %llu, which was "
 					 "deleted",

@@ -21,6 +21,9 @@ void checks_going_down(struct checks *k, const bool *down, bool power);
 /* Before a disk is pulled out. */
 void checks_disk_going(struct checks *k, const struct sim_sds *s, unsigned disk);
 
+/* The device is in sync in that group, or in its last in-sync set. */
+bool checks_promotable(const struct checks *k, uint32_t group, uint64_t device);
+
 /* At rest: reads all in-sync copies of every chunk of every volume and compares them. Runs the
  * world. */
 void checks_compare_copies(struct checks *k);

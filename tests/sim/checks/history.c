@@ -48,6 +48,7 @@ struct history {
 	uint64_t clock; /* counts starts and ends: a total order */
 	struct volume *volume;
 	unsigned volumes;
+	bool compressible;
 	struct hist_op *first, **last; /* in flight */
 	unsigned in_flight;
 	struct hist_op **slab; /* all ops, by id */
@@ -179,17 +180,32 @@ unsigned hist_volumes(const struct history *h)
 #define PLACE_STEP 0xa0761d6478bd642full
 #define HEAD_WORDS 3
 
+void hist_vary_compressibility(struct history *h)
+{
+	h->compressible = true;
+}
+
+/* The words of each sector of that write that are not zero. */
+static unsigned words_of(const struct history *h, uint64_t id)
+{
+	static const unsigned words[] = {WORDS, WORDS, WORDS / 2, HEAD_WORDS};
+
+	return h->compressible ? words[id % 4] : WORDS;
+}
+
 static void fill_sector(const struct history *h, uint64_t id, unsigned volume, uint64_t lba,
 			uint64_t *word)
 {
 	uint64_t place = (uint64_t)volume << 48 | lba;
 	uint64_t a = (id + HEAD_WORDS) * ID_STEP, b = (place + HEAD_WORDS) * PLACE_STEP;
+	unsigned words = words_of(h, id);
 
 	word[0] = h->magic;
 	word[1] = id;
 	word[2] = place;
-	for (unsigned i = HEAD_WORDS; i < WORDS; i++, a += ID_STEP, b += PLACE_STEP)
+	for (unsigned i = HEAD_WORDS; i < words; i++, a += ID_STEP, b += PLACE_STEP)
 		word[i] = a ^ b;
+	memset(word + words, 0, (WORDS - words) * sizeof(*word));
 }
 
 /* Is that what the write that it names wrote there? */
@@ -198,9 +214,12 @@ static bool is_whole(const struct history *h, unsigned volume, uint64_t lba, con
 	uint64_t place = (uint64_t)volume << 48 | lba;
 	uint64_t a = (word[1] + HEAD_WORDS) * ID_STEP, b = (place + HEAD_WORDS) * PLACE_STEP;
 	uint64_t differ = (word[0] ^ h->magic) | (word[2] ^ place);
+	unsigned words = words_of(h, word[1]);
 
-	for (unsigned i = HEAD_WORDS; i < WORDS; i++, a += ID_STEP, b += PLACE_STEP)
+	for (unsigned i = HEAD_WORDS; i < words; i++, a += ID_STEP, b += PLACE_STEP)
 		differ |= word[i] ^ a ^ b;
+	for (unsigned i = words; i < WORDS; i++)
+		differ |= word[i];
 	return !differ;
 }
 

@@ -46,6 +46,8 @@ struct hist_op {
 
 struct history *hist_new(struct sim_world *w);
 void hist_free(struct history *h);
+/* Before the first write: some writes end their sectors in zeros. */
+void hist_vary_compressibility(struct history *h);
 /* @shared: other clients may write it too; then a write in flight, which its client may send again,
  * may be carried out more than once until it is answered.
  * @write_back: unflushed writes may be lost when hist_lose_caches() says so. Return: its index. */

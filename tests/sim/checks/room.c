@@ -5,7 +5,8 @@
 
 /* Extents that other changes may have reserved at the moment. */
 #define UNDER_WAY 16
-#define LOOK_MS 10 /* longer than between two looks */
+#define SEAL_MARGIN_PCT 5 /* of a device, in a pool that seals */
+#define LOOK_MS 10	  /* longer than between two looks */
 /* A pool whose devices are filled so far on average is full in some places: groups differ by a
  * chunk or two, and devices by a copy. */
 #define EVEN_PCT 80
@@ -27,6 +28,8 @@ static bool look_at(const struct sim_cluster *c, unsigned sds, unsigned disk, st
 			     .used = st.used,
 			     .free = st.extents - st.used - st.retired - st.mark_tables,
 			     .kept = sds_store_kept(store)};
+	if (ash_map_pool(c->map, c->pool[sim_pool_of_disk(&c->shape, sds, disk)])->sealing.in_use)
+		ret->kept += st.extents * SEAL_MARGIN_PCT / 100;
 	return true;
 }
 

@@ -59,7 +59,7 @@ void sim_draw_shape(struct sim_world *w, struct sim_shape *s, bool full)
 
 	memset(s, 0, sizeof(*s));
 	s->mdms = sim_chance(w, 500) ? 3 : 1;
-	s->sdss = (unsigned)sim_between(w, 2, SIM_SDS_MAX);
+	s->sdss = (unsigned)sim_between(w, 2, SIM_SDS_DRAWN_MAX);
 	s->fault_sets = (unsigned)sim_between(w, 2, 4);
 	if (s->fault_sets > s->sdss)
 		s->fault_sets = s->sdss;
@@ -364,6 +364,8 @@ struct sim_cluster *sim_cluster_new(struct sim_world *w, const struct sim_shape 
 	c->shape = *shape;
 	c->map = ash_map_new();
 	c->history = hist_new(w);
+	if (shape->sealing)
+		hist_vary_compressibility(c->history);
 	sim_fabric_init(&c->fabric, w);
 	c->mdm = sim_mdm_new(w, &c->fabric, shape->mdms);
 	sim_mdm_watch(c->mdm, on_commit, c);

@@ -13,7 +13,8 @@
 #include "tests/sim/cluster/mdm.h"
 #include "tests/sim/world/disk.h"
 
-#define SIM_SDS_MAX 6
+#define SIM_SDS_MAX 7
+#define SIM_SDS_DRAWN_MAX 6 /* only seeds with sealing have more */
 #define SIM_DISKS_MAX 2
 #define SIM_SDC_MAX 3
 #define SIM_VOLUMES_MAX 5
@@ -21,7 +22,7 @@
 #define SIM_TABLES_MAX (SIM_POOLS_MAX + 6) /* pools and migration tables */
 #define SIM_PGS_MAX 256
 #define SIM_GROUPS_MAX (SIM_TABLES_MAX * SIM_PGS_MAX)
-#define SIM_FAULT_SETS_MAX 6
+#define SIM_FAULT_SETS_MAX 7
 
 /* Where clients write: at a few places, all at one, or all over larger volumes. */
 enum sim_style { STYLE_PLACES, STYLE_PINNED, STYLE_WIDE };
@@ -52,6 +53,8 @@ struct sim_shape {
 	bool reactors;			     /* most SDS processes have two */
 	bool confirm_all;		     /* the SDSs run with --read-confirm */
 	bool twin; /* one more process runs with the GUID of the first client */
+	bool sealing;
+	bool shards_rot; /* then no device is removed by force: together they could exceed m */
 };
 
 struct sim_reactor {
@@ -120,9 +123,12 @@ struct sim_cluster {
 		/* Group @to has got chunks of @from; unless @merged, it is new. */
 		void (*regrouped)(void *arg, uint32_t to, uint32_t from, bool merged);
 		void *arg;
-	} row_watch[2];					       /* of the checks, of the faults */
-	void (*after_turn)(void *arg, const struct sds *core); /* may be NULL */
-	void *after_turn_arg;
+	} row_watch[2]; /* of the checks, of the faults */
+	struct sim_turn_watch {
+		void (*after)(void *arg, const struct sim_reactor *reactor); /* may be NULL */
+		void *arg;
+	} turn_watch[2];       /* of the snapshots, of sealing */
+	struct shards *shards; /* NULL without sealing */
 };
 
 static inline unsigned sim_pool_of_disk(const struct sim_shape *shape, unsigned sds, unsigned disk)

@@ -151,8 +151,9 @@ static void on_turn(void *owner)
 	struct sim_cluster *c = reactor->sds->c;
 
 	sds_turn(reactor->core);
-	if (c->after_turn)
-		c->after_turn(c->after_turn_arg, reactor->core);
+	for (unsigned i = 0; i < 2; i++)
+		if (c->turn_watch[i].after)
+			c->turn_watch[i].after(c->turn_watch[i].arg, reactor);
 }
 
 static void start_core(struct sim_reactor *reactor, struct ash_ctl *ctl, const struct sds_cfg *cfg)

@@ -586,6 +586,9 @@ static void on_next(struct sim_event *event)
 	struct faults *f = sim_container(event, struct faults, next);
 	struct subject x = any_subject(f);
 
+	if (f->aim)
+		x = (struct subject){.p = f->aim, .o = x.o == f->aim ? x.p : x.o};
+	f->aim = NULL;
 	f->left--;
 	happen(f, draw_kind(f, false), &x, false);
 	expect_second(f);
@@ -674,6 +677,12 @@ void faults_hasten(struct faults *f, uint64_t ns)
 		return;
 	f->left += !f->left;
 	sim_in(f->c->w, &f->next, ns);
+}
+
+void faults_aim(struct faults *f, struct sim_sds *s, uint64_t ns)
+{
+	f->aim = s;
+	faults_hasten(f, ns);
 }
 
 bool faults_over(const struct faults *f)

@@ -89,6 +89,8 @@ void faults_free(struct faults *f);
 bool faults_over(const struct faults *f); /* the last one was started */
 /* The next fault happens in @ns; it is an extra one if none is left. */
 void faults_hasten(struct faults *f, uint64_t ns);
+/* The same, and it strikes @s if it has one victim. */
+void faults_aim(struct faults *f, struct sim_sds *s, uint64_t ns);
 /* Ends what still lasts: everything but a lost SDS is started, healed, fast again. */
 void faults_heal(struct faults *f);
 

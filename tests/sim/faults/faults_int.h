@@ -94,7 +94,8 @@ struct faults {
 	struct fault_opts opts;
 	unsigned left;
 	bool healed;
-	unsigned rot_sds; /* its disks corrupt data silently, but keep their checksum pages */
+	struct sim_sds *aim; /* of the next fault; NULL: any */
+	unsigned rot_sds;    /* its disks corrupt data silently, but keep their checksum pages */
 	struct rot rot[ROTS_MAX];
 	unsigned rots;
 	struct regroup regroup;

@@ -5,6 +5,7 @@
 
 #include "mdm/core/state/state.h"
 #include "tests/sim/checks/room.h"
+#include "tests/sim/checks/shards.h"
 #include "tests/sim/cluster/layout.h"
 
 #define LOOK_NS SIM_S
@@ -35,6 +36,8 @@ static bool on_lost(const struct loss *l, uint64_t device)
  */
 static bool only_it_can_serve(const struct loss *l)
 {
+	if (l->c->shards && shards_depend_on(l->c->shards, l->lost, l->disk))
+		return true;
 	SIM_EACH_GROUP(l->c, g) {
 		const struct ash_row *row = sim_row(l->c, g);
 		uint8_t leader = row->primary;
@@ -257,7 +260,8 @@ static bool store_clean(struct sim_cluster *c, uint64_t device, const struct sds
 			bool part = false;
 			uint32_t pg;
 
-			if (ash_map_locate(c->map, info[i].node, info[i].chunk, &pool, &pg))
+			if (ash_map_locate(c->map, sds_twin_layer(info[i].node), info[i].chunk,
+					   &pool, &pg))
 				continue; /* of a deleted volume: another check's */
 			for (unsigned k = 0; k < pool->rows[pg].replicas; k++)
 				part |= pool->rows[pg].replica[k].device == device;

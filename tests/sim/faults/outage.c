@@ -161,12 +161,26 @@ void outage_strands_writes(struct sim_cluster *c, struct load *load, struct chec
 	watch(c, SIM_S);
 }
 
+/* A code may promise less than the replicas do. */
+static bool shards_keep_up(const struct sim_cluster *c, bool split)
+{
+	for (unsigned i = 0; c->shards && i < c->shape.pools; i++) {
+		const struct ash_map_pool *pool = ash_map_pool(c->map, c->pool[i]);
+		const struct ash_sealing *code = &pool->sealing;
+
+		if (code->parity_shards + 1U < pool->replicas || code->shards_per_fault_set > 1 ||
+		    (split && c->shape.sites > 2))
+			return false;
+	}
+	return true;
+}
+
 void outage_is_survived(struct sim_cluster *c, struct load *load, struct checks *checks)
 {
 	unsigned kind = c->shape.sites ? (unsigned)sim_below(c->w, 3) : 0;
 	bool split = kind == 2;
 
-	if (!kind && !all_have_three(c))
+	if ((!kind && !all_have_three(c)) || !shards_keep_up(c, split))
 		return;
 	clients = load;
 	watch(c, OLD_ONES_END);

@@ -12,6 +12,7 @@
 #define DISCARDS_FROM 82
 #define ZEROES_FROM 88
 #define FLUSHES_FROM 94
+#define SEASON_NS (1800 * SIM_MS) /* longer than the shortest age at which chunks are sealed */
 
 /* ------------------------------------------------------------ what to do */
 
@@ -34,6 +35,8 @@ static void draw_range(const struct handle *h, uint32_t most, uint64_t *ret_lba,
 	unsigned kind = (unsigned)sim_below(w, 100);
 	uint32_t n;
 
+	if (load->c->shape.sealing && sim_chance(w, 60)) /* dense chunks get wide codes */
+		kind = 99;
 	if (kind < 35)
 		n = (uint32_t)sim_between(w, 1, 7);
 	else if (kind < 80)
@@ -132,6 +135,15 @@ static enum hist_kind set_fill(struct slot *s, uint64_t *ret_lba, uint32_t *ret_
 	return fills ? HIST_WRITE : HIST_ZERO;
 }
 
+/* With sealing, each chunk is only read for two seasons out of three. */
+static bool is_cold(const struct handle *h, uint64_t lba)
+{
+	const struct sim_cluster *c = h->load->c;
+	uint64_t season = c->w->now / SEASON_NS + lba / 2048 + h->volume;
+
+	return c->shape.sealing && season % 3 && !h->load->opts.lie && sim_chance(c->w, 985);
+}
+
 static void draw_io(struct slot *s)
 {
 	struct load *load = s->handle->load;
@@ -151,6 +163,11 @@ static void draw_io(struct slot *s)
 			draw_range(s->handle, (uint32_t)known_sectors(s->handle) / 2, &lba, &n);
 		else if (hk != HIST_FLUSH)
 			draw_range(s->handle, SLOT_SECTORS, &lba, &n);
+		if ((hk == HIST_WRITE || hk == HIST_ZERO) &&
+		    (is_cold(s->handle, lba) || is_cold(s->handle, lba + n - 1))) {
+			memset(&s->io, 0, sizeof(s->io));
+			hk = set_kind(s, READS_FROM);
+		}
 	}
 	s->op = hist_begin(load->c->history, hk, hv, client, lba, n, s->io.fua);
 	s->io.offset = lba * SIM_SECTOR;

@@ -147,9 +147,23 @@ struct sim_slot {
 	X(errors_seen)                                                                             \
 	X(nospace_seen)
 
+/* Only in seeds with sealing. */
+#define SIM_SEAL_COUNTERS(X)                                                                       \
+	X(seals)                                                                                   \
+	X(parity_seals)                                                                            \
+	X(wide_seals)                                                                              \
+	X(degraded_reads)                                                                          \
+	X(shard_repairs)                                                                           \
+	X(shard_frees)                                                                             \
+	X(shard_damage)                                                                            \
+	X(seal_settings)                                                                           \
+	X(cold_pools)                                                                              \
+	X(seals_reversed)
+
 struct sim_counters {
 #define SIM_COUNTER_FIELD(name) uint64_t name;
 	SIM_COUNTERS(SIM_COUNTER_FIELD)
+	SIM_SEAL_COUNTERS(SIM_COUNTER_FIELD)
 #undef SIM_COUNTER_FIELD
 };
 

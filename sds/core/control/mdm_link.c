@@ -10,6 +10,7 @@
 #include "sds/core/control/network_test.h"
 #include "sds/core/device/dev_cache.h"
 #include "sds/core/shard/shard.h"
+#include "sds/core/store/store_seal.h"
 
 /* A registration waits for the Raft log's disk: one that is given up while it is under way is
  * repeated and commits twice. */
@@ -401,7 +402,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->device = dev->id;
 		d->used = st.used * ASH_CHUNK_BYTES;
 		d->free = (st.extents - st.used - st.retired - st.mark_tables) * ASH_CHUNK_BYTES;
-		d->kept = sds_store_kept(dev->store) * ASH_CHUNK_BYTES;
+		d->kept = sds_store_withheld(dev->store) * ASH_CHUNK_BYTES;
 		d->refused = dev->refused;
 		d->incarnation = dev->label.incarnation;
 		d->label_seq = sds_store_label(dev->store)->durable_seq;

@@ -15,12 +15,17 @@
 #include "common/map/replication.h"
 #include "common/map/thick.h"
 #include "sds/core/device/device.h"
+#include "sds/core/store/store_seal.h"
 
 #define LOOK_MS 1000
 #define CHANGE_MS 100  /* between two looks while the map or the ledger changes */
 #define STEP_NS 100    /* about what a look costs per volume, and per device of a thick one */
 #define ROW_NS 10      /* and per row of a migration */
 #define GAP_FACTOR 200 /* early looks are this many times their cost apart */
+
+/* In a pool that seals, of each device and beyond what is kept: */
+#define SEAL_MARGIN_PCT 3   /* new chunks leave this much to overwrites of sealed ones */
+#define SEAL_PRESSURE_PCT 6 /* with less than this free, chunks are sealed whatever their age */
 
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct)
 {
@@ -196,6 +201,7 @@ static void set_keep(struct sds *s, struct sds_dev *dev)
 	uint32_t spare_pct = pool ? pool->spare_pct : 0;
 	struct dev_space *space = &dev->space;
 	uint64_t limit = fill_limit(dev, spare_pct);
+	uint64_t sealing = pool && pool->sealing.data_shards ? dev->label.extents : 0;
 	uint64_t margin = pool ? ash_thick_margin(space->remainders, dev->parts - dev->table_parts,
 						  pool->pg_count)
 			       : 0;
@@ -207,6 +213,8 @@ static void set_keep(struct sds *s, struct sds_dev *dev)
 	space->keep_receiving = limit * (100 - ASH_RECEIVING_PCT) / 100;
 	space->keep_min = MAX(space_spare(dev->label.extents, 0), margin) + incoming;
 	sds_store_keep(dev->store, space->keep);
+	sds_store_set_margins(dev->store, sealing * SEAL_MARGIN_PCT / 100,
+			      sealing * SEAL_PRESSURE_PCT / 100);
 }
 
 bool space_stops_receiving(const struct sds_dev *dev)
@@ -214,7 +222,7 @@ bool space_stops_receiving(const struct sds_dev *dev)
 	struct sds_store_stats st;
 
 	sds_store_stats(dev->store, &st);
-	return st.used + st.retired + st.mark_tables + sds_store_kept(dev->store) +
+	return st.used + st.retired + st.mark_tables + sds_store_withheld(dev->store) +
 		       dev->space.keep_receiving >=
 	       st.extents;
 }

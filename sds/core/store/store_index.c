@@ -231,8 +231,8 @@ static uint64_t left_by(const struct sds_store *s, uint64_t node, uint64_t chunk
 {
 	if (all)
 		return 0;
-	return sds_store_kept(s) +
-	       (sds_store_stub(s, node, chunk, NULL) ? s->margins.overlays : s->margins.new_chunks);
+	return s->margin && sds_store_stub(s, node, chunk, NULL) ? sds_store_kept(s)
+								 : sds_store_withheld(s);
 }
 
 int sds_store_reserve(struct sds_store *s, uint64_t node, uint64_t chunk, bool all)
@@ -296,20 +296,24 @@ void sds_store_keep(struct sds_store *s, uint64_t extents)
 	s->keep = keep;
 }
 
-void sds_store_set_margins(struct sds_store *s, const struct sds_seal_margins *margins)
+void sds_store_set_margins(struct sds_store *s, uint64_t margin, uint64_t pressure)
 {
-	if (margins->new_chunks < s->margins.new_chunks ||
-	    margins->overlays < s->margins.overlays) {
+	if (margin < s->margin) {
 		s->wake_space = true;
 		sds_kick(s);
 	}
-	s->margins = *margins;
+	s->margin = margin;
+	s->pressure = pressure;
+}
+
+uint64_t sds_store_withheld(const struct sds_store *s)
+{
+	return MIN(sds_store_kept(s) + s->margin, s->extents);
 }
 
 bool sds_store_pressed(const struct sds_store *s)
 {
-	return s->margins.pressure &&
-	       one_more(s, sds_store_kept(s) + s->margins.pressure) == -ENOSPC;
+	return s->pressure && one_more(s, sds_store_kept(s) + s->pressure) == -ENOSPC;
 }
 
 uint64_t sds_store_owed_to(const struct sds_store *s, uint64_t node)

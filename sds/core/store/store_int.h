@@ -668,7 +668,7 @@ struct sds_store {
 	struct sds_marks marks, shard_tables;
 	uint64_t stubs, stub_blocks;
 	struct ash_htab twin_blocks; /* visible blocks by twin */
-	struct sds_seal_margins margins;
+	uint64_t margin, pressure;   /* see sds_store_set_margins() */
 	struct sds_shards shards;
 	struct sds_gather gather;
 	uint64_t idle_ns, idle_ops; /* last background pass; reads and writes until then */

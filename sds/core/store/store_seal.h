@@ -210,15 +210,13 @@ uint64_t sds_store_shards_of_layer(const struct sds_store *store, uint64_t layer
 /* ------------------------------------------------------------ space */
 
 /*
- * Free extents beyond sds_store_kept() that are left to sealing: chunks that are new here leave
- * @new_chunks, and those above a stub of their own layer leave @overlays. Shards leave none.
- * sds_store_pressed() is true while no more than @pressure are free.
+ * Both count free extents beyond sds_store_kept(). A chunk leaves @margin of them to shards, and to
+ * chunks that lie above a stub of their own layer. sds_store_pressed() is true while no more than
+ * @pressure are free; never if that is 0.
  */
-struct sds_seal_margins {
-	uint64_t pressure, new_chunks, overlays;
-};
-
-void sds_store_set_margins(struct sds_store *store, const struct sds_seal_margins *margins);
+void sds_store_set_margins(struct sds_store *store, uint64_t margin, uint64_t pressure);
+/* The free extents that a new chunk must leave: the kept ones and the margin. */
+uint64_t sds_store_withheld(const struct sds_store *store);
 bool sds_store_pressed(const struct sds_store *store);
 /* Bytes that puts could still take, with the holes in shard extents. @all: as in the operation. */
 uint64_t sds_store_shard_room_bytes(const struct sds_store *store, bool all);

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "common/base/clean.h"
+#include "sds/core/store/store_seal.h"
 #include "tests/unit/sds/side.h"
 
 static void add_thick_volumes(struct side *x, size_t count)
@@ -129,12 +130,29 @@ static void what_a_migration_frees_is_withheld_before_the_mdm_says_so(void **sta
 	side_free(x);
 }
 
+static void only_a_pool_that_seals_has_a_margin(void **state)
+{
+	struct side *x = side_new(0);
+	const struct sds_store *store = x->dev.store;
+
+	map_migration(x, 0);
+	x->dev.label.extents = 100;
+	space_tick(&x->s, SEC);
+	assert_int_equal(sds_store_withheld(store), ASH_MOVING_PCT);
+	ash_map_pool(x->s.map, POOL)->sealing.data_shards = 4;
+	space_tick(&x->s, 2 * SEC);
+	assert_int_equal(sds_store_kept(store), ASH_MOVING_PCT);
+	assert_int_equal(sds_store_withheld(store), 5);
+	side_free(x);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_small_system_follows_changes_at_once),
 		cmocka_unit_test(a_large_system_looks_once_a_second),
 		cmocka_unit_test(what_a_migration_frees_is_withheld_before_the_mdm_says_so),
+		cmocka_unit_test(only_a_pool_that_seals_has_a_margin),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

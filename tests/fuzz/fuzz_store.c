@@ -3,6 +3,9 @@
  * Opening a device whose metadata is damaged: a small formatted disk with a little data, patched by
  * the input (u16 page, u16 offset, u8 length, bytes), then opened, read and closed. Wrong metadata
  * may be refused or cost data; it must not crash, hang, or hand out another extent's memory.
+ *
+ * If the first page number has its top bit set, the disk also has stubs and shards. Such numbers
+ * name the first block of the mark table (even) or of the shard table (odd).
  */
 #include <errno.h>
 #include <string.h>
@@ -23,13 +26,60 @@ static void put(struct rig *r, uint64_t chunk, unsigned first, unsigned blocks)
 	FUZZ_CHECK(rig_op(r, SDS_STORE_WRITE, 1, chunk, first, blocks) == 0);
 }
 
-static void make_disk(struct rig *r)
+static void shard_done(struct sds_shard_op *op, int status)
+{
+	struct rig *r = op->owner;
+
+	r->result = status;
+	r->flag = true;
+}
+
+static int shard_op(struct rig *r, unsigned kind, const struct sds_shard_key *key, unsigned blocks)
+{
+	static _Alignas(ASH_BLOCK_BYTES) uint8_t data[SDS_SHARD_BLOCKS_MAX * ASH_BLOCK_BYTES];
+	struct sds_shard_op op = {.kind = (uint8_t)kind,
+				  .key = *key,
+				  .blocks = (uint16_t)blocks,
+				  .checksum = ash_crc32c(data, (size_t)blocks * ASH_BLOCK_BYTES),
+				  .data = data,
+				  .buf_index = -1,
+				  .done = shard_done,
+				  .owner = r};
+
+	r->flag = false;
+	sds_store_shard_submit(r->store, &op);
+	FUZZ_CHECK(simworld_until(&r->w, &r->flag, RIG_STEPS));
+	return r->result;
+}
+
+static uint64_t table_offsets[2];
+
+/* The first half reaches the tables, and the second stays in the journal. */
+static void add_sealed(struct rig *r)
+{
+	for (uint8_t i = 0; i < 4; i++) {
+		struct sds_shard_key key = {.layer = 1, .chunk = i, .seal = 5, .position = i};
+
+		if (i == 2)
+			FUZZ_CHECK(rig_close(r) == 0 && rig_open(r) == 0);
+		r->stub = (struct sds_stub){.visible = {0xff}, .seal = 5, .k = 1, .device = {1}};
+		FUZZ_CHECK(rig_op(r, SDS_STORE_STUB, sds_twin(1), i, 0, 0) == 0);
+		FUZZ_CHECK(shard_op(r, SDS_SHARD_PUT, &key, i == 1 ? 250 : 10) == 0);
+	}
+	table_offsets[0] = sds_data_offset(r->store, r->store->marks.table[0], 0);
+	table_offsets[1] = sds_data_offset(r->store, r->store->shard_tables.table[0], 0);
+}
+
+static void make_disk(struct rig *r, bool sealed)
 {
 	static const struct sds_format_params params = {
 		.al_capacity = 4, .journal_blocks = 64, .extents = EXTENTS};
 
 	rig_init(r, 7, DISK_BYTES, true);
 	FUZZ_CHECK(rig_format(r, &params) == 0 && rig_open(r) == 0);
+	memset(table_offsets, 0, sizeof(table_offsets));
+	if (sealed)
+		add_sealed(r);
 	for (uint64_t chunk = 0; chunk < 6; chunk++)
 		put(r, chunk, 3, 2);
 	put(r, 2, 4, 1);
@@ -47,6 +97,8 @@ static void patch(struct rig *r, const uint8_t *data, size_t size)
 		size_t offset = (data[2] | (size_t)data[3] << 8) % ASH_BLOCK_BYTES;
 		size_t n = data[4];
 
+		if ((data[1] & 0x80) && table_offsets[0])
+			at = table_offsets[data[0] % 2];
 		data += 5;
 		size -= 5;
 		if (n > size)
@@ -61,6 +113,19 @@ static void patch(struct rig *r, const uint8_t *data, size_t size)
 	}
 }
 
+static void use_shards(struct rig *r)
+{
+	struct sds_shard_info info;
+	unsigned look = UINT32_MAX;
+	uint64_t cursor = 0;
+
+	while (sds_store_shard_next(r->store, &cursor, &look, &info)) {
+		shard_op(r, SDS_SHARD_READ, &info.key, info.blocks);
+		shard_op(r, cursor % 2 ? SDS_SHARD_FREE : SDS_SHARD_PUT, &info.key, 20);
+		sds_store_pulse(r->store);
+	}
+}
+
 static void use(struct rig *r)
 {
 	struct sds_chunk_info info[8];
@@ -71,7 +136,7 @@ static void use(struct rig *r)
 		unsigned n = sds_store_scan(r->store, cursor, info, 8, &cursor);
 
 		seen += n;
-		FUZZ_CHECK(seen <= EXTENTS);
+		FUZZ_CHECK(seen <= EXTENTS + r->store->marks.high);
 		for (unsigned i = 0; i < n; i++)
 			FUZZ_CHECK(
 				sds_store_lookup(r->store, info[i].node, info[i].chunk, &info[i]));
@@ -81,6 +146,7 @@ static void use(struct rig *r)
 	memset(r->data, 9, ASH_BLOCK_BYTES);
 	r->crc[0] = ash_crc32c(r->data, ASH_BLOCK_BYTES);
 	FUZZ_CHECK(rig_op(r, SDS_STORE_WRITE, 2, 9, 0, 1) != -ETIME);
+	use_shards(r);
 	FUZZ_CHECK(rig_close(r) != -ETIME);
 }
 
@@ -89,7 +155,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	static struct rig r;
 	int err;
 
-	make_disk(&r);
+	make_disk(&r, size > 1 && (data[1] & 0x80));
 	patch(&r, data, size);
 	err = rig_open(&r);
 	FUZZ_CHECK(err <= 0 && err != -ETIME);

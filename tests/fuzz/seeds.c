@@ -15,6 +15,7 @@
 #include "proto/mgmt/frame.h"
 #include "sds/core/cache/cache_format.h"
 #include "sds/core/store/store_format.h"
+#include "sds/core/store/store_seal.h"
 #include "tests/unit/mdm/random.h"
 #include "tests/unit/sds/shard_sample.h"
 
@@ -362,6 +363,29 @@ static void journal_seeds(void)
 	keep(&b, "journal", "csum");
 }
 
+static void keep_entry(const struct sds_entry *entry, const char *name)
+{
+	uint8_t raw[1 + SDS_ENTRY_BYTES] = {1};
+	struct bytes b = {0};
+
+	sds_entry_encode(entry, raw + 1);
+	append(&b, raw, sizeof(raw));
+	keep(&b, "journal", name);
+}
+
+static void sealed_entry_seeds(void)
+{
+	struct sds_stub stub = {.visible = {7}, .seal = 9, .k = 1, .m = 1, .device = {1, 2}};
+	struct sds_shard shard = {
+		.layer = 1, .seal = 9, .ext = {3, 4}, .blocks = 65, .second_blocks = 4};
+	struct sds_entry entry = {.node = sds_twin(1), .flags = SDS_EXT_USED};
+
+	sds_stub_to_entry(&stub, &entry);
+	keep_entry(&entry, "stub");
+	sds_shard_to_entry(&shard, &entry);
+	keep_entry(&entry, "shard");
+}
+
 /* Patches: page, offset, length, bytes. Pages: 0 and 256 labels, 512 the journal, 576 the table. */
 static void store_seeds(void)
 {
@@ -370,6 +394,8 @@ static void store_seeds(void)
 	static const uint8_t table[] = {0x40, 0x02, 0x00, 0x00, 0x10, 1, 0, 0, 0, 0, 0,
 					0,    0,    4,	  0,	0,    0, 0, 0, 0, 0};
 	static const uint8_t label[] = {0x00, 0x00, 0x98, 0x00, 0x02, 0xff, 0xff};
+	static const uint8_t stub[] = {0x00, 0x80, 0xff, 0x0f, 0x00};
+	static const uint8_t shard[] = {0x01, 0x80, 0x44, 0x00, 0x01, 3};
 	struct bytes b = {0};
 
 	append(&b, "", 0);
@@ -380,6 +406,10 @@ static void store_seeds(void)
 	keep(&b, "store", "table");
 	append(&b, label, sizeof(label));
 	keep(&b, "store", "label");
+	append(&b, stub, sizeof(stub));
+	keep(&b, "store", "stub");
+	append(&b, shard, sizeof(shard));
+	keep(&b, "store", "shard");
 }
 
 /* An SSD label, and patches: page, offset, length, bytes. Page 0 is the header, 1 the table. */
@@ -461,6 +491,7 @@ int main(int argc, char **argv)
 	saved_map_seed();
 	label_seed();
 	journal_seeds();
+	sealed_entry_seeds();
 	store_seeds();
 	cache_seeds();
 	shard_seeds();

@@ -9,7 +9,7 @@
 
 #include "common/base/crc.h"
 #include "sds/core/cache/cache_format.h"
-#include "tests/unit/sds/store_rig.h"
+#include "tests/unit/sds/store_shard_cases.h"
 
 #define SSD_BLOCKS 2000U
 #define BLOCK ((uint64_t)ASH_BLOCK_BYTES)
@@ -298,6 +298,55 @@ static void a_bad_read_of_the_disk_is_not_cached(void **state)
 	rig_done(&r);
 }
 
+static void shards_bypass_the_cache_until_a_client_reads_them(void **state)
+{
+	uint8_t page[ASH_BLOCK_BYTES];
+
+	begin(9, SDS_DCACHE_WRITE_BACK);
+	assert_int_equal(shard_put(&r, 1, 1, 't'), 0); /* so that the next continues no stream */
+	assert_int_equal(shard_put(&r, 0, 1, 's'), 0);
+	simdisk_peek(r.disk, shard_offset(&r, 0, 0), page);
+	assert_true(has_tag(page, 's'));
+	shard_prepare(&shard_call, SDS_SHARD_READ, 0, 1, 0);
+	shard_call.op.uncached = true;
+	assert_int_equal(shard_run(&r), 0);
+	pulse(1);
+	assert_int_equal(shard_get(&r, 0, 0, 1), 's');
+	assert_int_equal(stats().read_hits, 0);
+	pulse(1);
+	assert_int_equal(shard_get(&r, 0, 0, 1), 's');
+	assert_int_equal(stats().read_hits, 1);
+	rig_done(&r);
+}
+
+/* The shard's extent was a chunk's, whose dirty line now has the shard's data. */
+static void a_shard_with_a_stranded_line_is_reported(void **state)
+{
+	for (unsigned refused = 0; refused < 2; refused++) {
+		uint64_t at;
+
+		begin(10, SDS_DCACHE_WRITE_BACK);
+		assert_int_equal(shard_put(&r, 1, ASH_CHUNK_BLOCKS, 0x80), 0);
+		stop_draining();
+		assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
+		assert_int_equal(rig_op(&r, SDS_STORE_DROP, 1, 0, 0, 0), 0);
+		assert_int_equal(shard_put(&r, 0, 1, 's'), 0);
+		at = shard_offset(&r, 0, 0);
+		if (refused)
+			simdisk_set_fault(r.disk, refuse_line, &at);
+		else
+			simdisk_medium_error(r.ssd, line_of('s'));
+		remove_cache();
+		assert_true(stats().bound && shard_info(&r, 0).damaged);
+		assert_int_equal(shard_put(&r, 0, 1, 's'), 0);
+		remove_cache();
+		assert_int_equal(stats().mode, SDS_DCACHE_OFF);
+		assert_int_not_equal(shard_offset(&r, 0, 0), at);
+		assert_int_equal(shard_get(&r, 0, 0, 1), 's');
+		rig_done(&r);
+	}
+}
+
 /* Node 1 keeps a chunk. Its other extents go to node 2, whose writes stay in the cache. */
 static void reuse_extents(void)
 {
@@ -377,6 +426,8 @@ int main(void)
 		cmocka_unit_test(a_line_that_the_disk_refuses_is_served_until_its_chunk_is_gone),
 		cmocka_unit_test(an_ssd_with_many_bad_lines_is_given_up),
 		cmocka_unit_test(a_bad_read_of_the_disk_is_not_cached),
+		cmocka_unit_test(shards_bypass_the_cache_until_a_client_reads_them),
+		cmocka_unit_test(a_shard_with_a_stranded_line_is_reported),
 		cmocka_unit_test(an_abandoned_table_exposes_no_other_data),
 	};
 

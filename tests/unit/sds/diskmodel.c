@@ -58,6 +58,8 @@ static void complete(struct diskmodel *m)
 			memcpy(op->iov1.iov_base, m->metadata + op->offset, op->bytes);
 		else if (op->offset < m->geo.data_offset)
 			synthesise_pages(m, op);
+		else if (m->synthesise)
+			m->synthesise(m, op);
 		else
 			memset(op->iov1.iov_base, 0, op->bytes);
 	} else if (op->kind == ASH_DISK_WRITE) {

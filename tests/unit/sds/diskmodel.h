@@ -36,6 +36,8 @@ struct diskmodel {
 	struct ash_list retired;
 	uint64_t p99_ns; /* of the last run */
 	uint8_t *metadata;
+	/* If set, it fills reads of the data extents. */
+	void (*synthesise)(const struct diskmodel *m, const struct ash_disk_op *op);
 	struct ash_disk_op *queue[DISKMODEL_QUEUE], *active;
 	unsigned queued, window;
 	struct spindle spindle;

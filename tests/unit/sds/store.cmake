@@ -11,6 +11,8 @@ ashlar_unit_test(test_sds_store_marks SOURCES store_marks_test.c LIBS ashlar_sds
 ashlar_unit_test(test_sds_store_open SOURCES store_open_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_order SOURCES store_order_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_regions SOURCES store_regions_test.c LIBS ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_store_shards SOURCES store_shards_test.c LIBS ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_store_stubs SOURCES store_stubs_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_verify SOURCES store_verify_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_worn SOURCES store_worn_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store SOURCES store_test.c LIBS ashlar_sds_simdisk)
@@ -19,11 +21,14 @@ ashlar_unit_test(test_sds_store SOURCES store_test.c LIBS ashlar_sds_simdisk)
 ashlar_library(ashlar_sds_diskmodel diskmodel.c diskmodel_load.c spindle.c ssdmodel.c cache_loads.c)
 target_link_libraries(ashlar_sds_diskmodel PUBLIC ashlar_sds_simdisk m)
 ashlar_unit_test(test_sds_store_scale SOURCES store_scale_test.c LIBS ashlar_sds_diskmodel)
+ashlar_unit_test(test_sds_store_seal_scale SOURCES store_seal_scale_test.c
+  LIBS ashlar_sds_diskmodel)
 ashlar_unit_test(test_sds_cache_model SOURCES cache_model_test.c LIBS ashlar_sds_diskmodel)
 ashlar_unit_test(test_sds_store_span SOURCES store_span_test.c LIBS ashlar_sds_simdisk)
 
 # Crash points: 10 000 here, as many as wanted by hand (--points).
-ashlar_program(ashlar-crashtest store_crash.c store_crash_cache.c store_crash_check.c store_crash_work.c store_model.c)
+ashlar_program(ashlar-crashtest store_crash.c store_crash_cache.c store_crash_check.c store_crash_work.c store_model.c
+  store_crash_shards.c store_crash_stubs.c)
 target_link_libraries(ashlar-crashtest PRIVATE ashlar_sds_simdisk)
 set(points 10000)
 if(ASHLAR_SANITIZE STREQUAL "thread") # it has one thread: TSan only makes it twenty times slower
@@ -32,8 +37,12 @@ endif()
 add_test(NAME sds_store_crash COMMAND ashlar-crashtest --points ${points})
 add_test(NAME sds_cache_crash COMMAND ashlar-crashtest --cache --points 2000)
 add_test(NAME sds_cache_crash_long COMMAND ashlar-crashtest --cache --points ${points})
-set_tests_properties(sds_cache_crash_long PROPERTIES TIMEOUT 1800 LABELS "unit;slow")
-set_tests_properties(sds_store_crash sds_cache_crash PROPERTIES TIMEOUT 1800 LABELS unit)
+add_test(NAME sds_seal_crash COMMAND ashlar-crashtest --seal --points 2000)
+add_test(NAME sds_seal_crash_long COMMAND ashlar-crashtest --seal --points ${points})
+add_test(NAME sds_seal_cache_crash_long COMMAND ashlar-crashtest --seal --cache --points ${points})
+set_tests_properties(sds_cache_crash_long sds_seal_crash_long sds_seal_cache_crash_long
+  PROPERTIES TIMEOUT 1800 LABELS "unit;slow")
+set_tests_properties(sds_store_crash sds_cache_crash sds_seal_crash PROPERTIES TIMEOUT 1800 LABELS unit)
 if(ASHLAR_TEST_SWITCHES)
   # Every rule of the store, left out, must be noticed.
   add_test(NAME sds_store_rules COMMAND ashlar-crashtest --all-rules --points 60000)

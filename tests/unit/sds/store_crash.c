@@ -3,7 +3,7 @@
  * Crash points: a random workload against a model, the power cut at a random moment, the store
  * opened again and compared, over and over on one disk.
  *
- *   ashlar-crashtest [--points N] [--seed S] [--cache] [--leave-out RULE] [--all-rules] [--verbose]
+ *   ashlar-crashtest [--points N] [--seed S] [--cache] [--seal] [--leave-out RULE] [--all-rules]
  *
  * One seed runs a number of points on a disk with a write-through cache, the next on one with a
  * volatile cache. Prints the seed and the place of the first violation and exits 1. With
@@ -34,6 +34,7 @@ static uint64_t unused_journal_block(struct crash *t)
 static void crash_now(struct crash *t)
 {
 	crash_cache_note_cut(t);
+	t->n->cuts_compacting += t->r.store && t->r.store->shards.compactor.busy;
 	if (below(t, 5)) {
 		uint64_t at = below(t, 4) ? 0 : unused_journal_block(t);
 
@@ -138,6 +139,7 @@ static void note_stats(struct crash *t)
 	sds_store_stats(t->r.store, &st);
 	t->n->checkpoints += st.checkpoints;
 	t->n->evictions += st.al_evictions;
+	t->n->compacted += t->r.store->shards.compactor.moved_blocks;
 }
 
 static void clean_close(struct crash *t)
@@ -196,6 +198,10 @@ static void one_point(struct crash *t)
 	for (unsigned i = 0; i < steps && !t->m.why[0]; i++) {
 		if (t->r.ssd)
 			crash_cache_step(t);
+		/* Just before a cut, so that the label may be in flight. */
+		t->sealing |= t->shards && i + 12 > steps;
+		if (t->sealing && below(t, 3) == 0)
+			(below(t, 2) ? crash_stubs_step : crash_shards_step)(t);
 		crash_workload_step(t);
 	}
 	if (t->m.why[0])
@@ -241,6 +247,11 @@ static bool run_seed(uint64_t seed, unsigned points, struct counts *n, bool verb
 	bool found;
 
 	t->n = n;
+	if (n->with_seal) {
+		params.extents = seed / 2 % 3 ? EXTENTS_MANY : EXTENTS_SEALED;
+		t->stubs = crash_stubs_new();
+		t->shards = crash_shards_new();
+	}
 	rig_init(&t->r, seed, DISK_BYTES, seed & 1);
 	t->m.write_back = seed & 1;
 	if (n->with_cache) /* from much smaller than the working set to larger, with 2 table blocks
@@ -269,6 +280,10 @@ static bool run_seed(uint64_t seed, unsigned points, struct counts *n, bool verb
 	for (unsigned i = 0; i < INFLIGHT; i++)
 		free(t->f[i].data);
 	rig_done(&t->r);
+	if (n->with_seal) {
+		crash_stubs_free(t->stubs);
+		crash_shards_free(t->shards);
+	}
 	free(t);
 	return found;
 }
@@ -312,6 +327,21 @@ static const char *const rules[] = {"SEAL",
 				    "CACHE_BIND",
 				    "CACHE_UNBIND"};
 
+static const char *const seal_rules[] = {"SEAL_LABEL",	 "STUB_DIRTY",	   "STRIP_COVERED",
+					 "SHARD_FUA",	 "SHARD_REUSE",	   "SHARD_READERS",
+					 "SHARD_VERIFY", "SHARD_GEN_KEPT", "DOUBT_RESET",
+					 "DOUBT_PUT",	 "COMPACT_CANCEL"};
+#define RULES (sizeof(rules) / sizeof(rules[0]))
+#define SEAL_RULES (sizeof(seal_rules) / sizeof(seal_rules[0]))
+
+static bool is_seal_rule(const char *name)
+{
+	for (size_t i = 0; i < SEAL_RULES; i++)
+		if (!strcmp(name, seal_rules[i]))
+			return true;
+	return false;
+}
+
 static bool is_cache_rule(const char *name)
 {
 	return !strncmp(name, "CACHE_", 6);
@@ -322,27 +352,29 @@ static int all_rules(uint64_t seed, uint64_t points)
 {
 	int missed = 0;
 
-	for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
+	for (size_t i = 0; i < RULES + SEAL_RULES; i++) {
+		const char *rule = i < RULES ? rules[i] : seal_rules[i - RULES];
 		int status;
 		pid_t pid;
 
 		fflush(stdout);
 		pid = fork();
 		if (pid == 0) {
-			struct counts n = {.with_cache = is_cache_rule(rules[i])};
-			bool found = disable_rule(rules[i]);
+			struct counts n = {.with_cache = is_cache_rule(rule),
+					   .with_seal = i >= RULES};
+			bool found = disable_rule(rule);
 
 			if (found) {
-				printf("%-15s ", rules[i]);
+				printf("%-15s ", rule);
 				found = run(seed, points, &n, true);
 			}
-			printf("%-15s %s after %llu points\n", rules[i],
-			       found ? "found" : "NOT FOUND", (unsigned long long)n.points);
+			printf("%-15s %s after %llu points\n", rule, found ? "found" : "NOT FOUND",
+			       (unsigned long long)n.points);
 			fflush(stdout);
 			_exit(!found);
 		}
 		if (pid < 0 || waitpid(pid, &status, 0) < 0 || status != 0) {
-			printf("%-15s missed or died (status %d)\n", rules[i], status);
+			printf("%-15s missed or died (status %d)\n", rule, status);
 			missed++;
 		}
 	}
@@ -368,6 +400,13 @@ static void print_counts(const struct counts *n, double seconds)
 	       (unsigned long long)n->worn, (unsigned long long)n->open_failed,
 	       (unsigned long long)n->unverified, (unsigned long long)n->carried,
 	       (unsigned long long)n->equal, (unsigned long long)n->masks);
+	if (n->with_seal)
+		printf("stubs=%llu strips=%llu shard_puts=%llu shard_frees=%llu layer_drops=%llu "
+		       "split_shards=%llu compacted_blocks=%llu cuts_while_compacting=%llu\n",
+		       (unsigned long long)n->stubs, (unsigned long long)n->strips,
+		       (unsigned long long)n->shard_puts, (unsigned long long)n->shard_frees,
+		       (unsigned long long)n->shard_drops, (unsigned long long)n->split_shards,
+		       (unsigned long long)n->compacted, (unsigned long long)n->cuts_compacting);
 	if (n->with_cache)
 		printf("cuts_with_dirty_lines=%llu cuts_during_removal=%llu cuts_while_binding=%llu "
 		       "cache_hits=%llu ssd_faults=%llu\n",
@@ -379,6 +418,10 @@ static void print_counts(const struct counts *n, double seconds)
 /* A run that met none of something has not tested it. */
 static bool met_everything(const struct counts *n)
 {
+	if (n->with_seal &&
+	    !(n->stubs && n->strips && n->shard_puts && n->shard_frees && n->shard_drops &&
+	      n->split_shards && n->compacted && n->cuts_compacting))
+		return false;
 	if (n->with_cache)
 		return n->cuts_dirty && n->cuts_removing && n->cuts_binding && n->cache_hits &&
 		       n->ssd_faults && n->failed_store && n->torn && n->second && n->kills;
@@ -399,7 +442,7 @@ static double now_seconds(void)
 static int usage(const char *me)
 {
 	fprintf(stderr,
-		"usage: %s [--points N] [--seed S] [--cache] [--leave-out RULE] [--all-rules]\n"
+		"usage: %s [--points N] [--seed S] [--cache] [--seal] [--leave-out RULE] [--all-rules]\n"
 		"--leave-out and --all-rules need a build of the preset \"switches\".\n",
 		me);
 	return 2;
@@ -422,6 +465,8 @@ int main(int argc, char **argv)
 			rule = argv[++i];
 		else if (!strcmp(argv[i], "--cache"))
 			n.with_cache = true;
+		else if (!strcmp(argv[i], "--seal"))
+			n.with_seal = true;
 		else if (!strcmp(argv[i], "--all-rules"))
 			every_rule = true;
 		else
@@ -432,6 +477,7 @@ int main(int argc, char **argv)
 	if (rule && !disable_rule(rule))
 		return usage(argv[0]);
 	n.with_cache |= rule && is_cache_rule(rule);
+	n.with_seal |= rule && is_seal_rule(rule);
 	found = run(seed, points, &n, true);
 	print_counts(&n, now_seconds() - start);
 	if (rule) {

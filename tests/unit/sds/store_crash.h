@@ -7,7 +7,8 @@
 #include "tests/unit/sds/store_rig.h"
 
 #define EXTENTS 11u
-#define EXTENTS_MANY 75u /* in three blocks of the table */
+#define EXTENTS_MANY 75u   /* in three blocks of the table */
+#define EXTENTS_SEALED 22u /* too few for all chunks and shards */
 #define DISK_BYTES ((4u << 20) + (EXTENTS_MANY << 20))
 #define INFLIGHT 48u
 #define POINTS_PER_SEED 60u
@@ -34,7 +35,9 @@ struct counts {
 		second, closes, rots, nospace;
 	uint64_t unknown, checkpoints, evictions, lost_pages, unreadable, worn, open_failed,
 		unverified, carried, equal, masks;
-	bool with_cache;
+	bool with_cache, with_seal;
+	uint64_t stubs, strips, shard_puts, shard_frees, shard_drops, split_shards, compacted,
+		cuts_compacting;
 	uint64_t cuts_dirty, cuts_removing, cuts_binding, cache_hits, ssd_faults;
 };
 
@@ -60,6 +63,9 @@ struct crash {
 	uint32_t equal_mark;
 	enum sds_dcache_mode cache_mode;
 	unsigned ssd_fault_in;
+	struct crash_stubs *stubs; /* these two with --seal */
+	struct crash_shards *shards;
+	bool sealing; /* their workloads have begun */
 	struct counts *n;
 };
 
@@ -93,5 +99,16 @@ void crash_rot_one(struct crash *t);
 void crash_cache_plan(struct crash *t);
 void crash_cache_step(struct crash *t);
 void crash_cache_note_cut(struct crash *t);
+
+/* With --seal. Their layers come after those of the model. Each check follows an opening. */
+#define CRASH_SEAL_LAYER 1000U
+struct crash_stubs *crash_stubs_new(void);
+void crash_stubs_free(struct crash_stubs *stubs);
+void crash_stubs_step(struct crash *t);
+void crash_stubs_check(struct crash *t);
+struct crash_shards *crash_shards_new(void);
+void crash_shards_free(struct crash_shards *shards);
+void crash_shards_step(struct crash *t);
+void crash_shards_check(struct crash *t);
 
 #endif

@@ -113,7 +113,7 @@ static void check_space(struct crash *t)
 	if (marks + s->marks.free_count != s->marks.high)
 		model_violation(&t->m, "space: %u marks, %u of %u free", marks, s->marks.free_count,
 				s->marks.high);
-	if (n - marks != st.used ||
+	if (n - marks + s->shards.extents != st.used ||
 	    s->free_count + st.used + st.retired + st.pending_free + st.mark_tables != s->extents)
 		model_violation(&t->m, "space: %u listed, %llu used, %u free, %llu pending", n,
 				(unsigned long long)st.used, s->free_count,
@@ -131,6 +131,10 @@ void crash_check_all(struct crash *t, bool twice)
 	for (unsigned p = 0; p < MODEL_PLACES && !t->m.why[0]; p++)
 		check_chunk(t, p, twice);
 	check_space(t);
+	if (t->shards && !t->m.why[0]) {
+		crash_stubs_check(t);
+		crash_shards_check(t);
+	}
 }
 
 /* A block that rots at rest must be noticed if its checksum is known; a write heals it. */

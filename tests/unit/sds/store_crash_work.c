@@ -334,7 +334,11 @@ static void start_stamp(struct crash *t)
 
 	if (t->stamping)
 		return;
-	t->stamp_count = sds_store_scan(t->r.store, 0, t->stamp_list, 4, &cursor);
+	t->stamp_count = 0;
+	for (unsigned i = 0, n = sds_store_scan(t->r.store, 0, t->stamp_list, 4, &cursor); i < n;
+	     i++)
+		if (t->stamp_list[i].node < CRASH_SEAL_LAYER)
+			t->stamp_list[t->stamp_count++] = t->stamp_list[i];
 	for (unsigned i = 0; i < t->stamp_count; i++)
 		t->stamp_birth[i] = crash_promised(t, model_place(t->stamp_list[i].node,
 								  t->stamp_list[i].chunk))
@@ -366,9 +370,10 @@ static bool labels_differ(const struct crash *t)
 static bool in_mark_table(const struct crash *t, uint64_t offset)
 {
 	const struct sds_store *s = t->r.store;
+	uint64_t ext = (offset - t->geo.data_offset) / ASH_CHUNK_BYTES;
 
-	return s && s->marks.tables &&
-	       (offset - t->geo.data_offset) / ASH_CHUNK_BYTES == s->marks.table[0];
+	return s && ((s->marks.tables && ext == s->marks.table[0]) ||
+		     (s->shard_tables.tables && ext == s->shard_tables.table[0]));
 }
 
 static bool fault_fits(const struct crash *t, const struct ash_disk_op *op)

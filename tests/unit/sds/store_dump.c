@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
 /*
  * What a device holds: one line for each block that is not absent, "node chunk block state hash",
- * read from the medium and checked. Opens the store as a server would (recovery included, the
+ * read from the medium and checked. The blocks of a stub have the hash of the stub; shards are left
+ * out. Opens the store as a server would (recovery included, the
  * incarnation rises): run it on a copy of the file.
  *
  *   ashlar-store-dump FILE
@@ -10,9 +11,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/bitmap.h"
 #include "common/base/clean.h"
 #include "common/base/hash.h"
 #include "filedisk.h"
+#include "sds/core/store/store_seal.h"
 
 #define SCAN 256
 
@@ -43,6 +46,20 @@ static void print_chunk(const struct dump *d, const struct sds_chunk_info *c)
 	}
 }
 
+static bool print_stub(const struct dump *d, const struct sds_chunk_info *c)
+{
+	struct sds_stub stub;
+
+	if (!sds_is_twin(c->node) || !sds_store_stub(d->f.store, c->node, c->chunk, &stub))
+		return false;
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
+		if (ash_bit_get(stub.visible, b))
+			printf("%llu %llu %u %u %016llx\n", (unsigned long long)c->node,
+			       (unsigned long long)c->chunk, b, ASH_BLK_DATA,
+			       (unsigned long long)ash_hash64(&stub, sizeof(stub)));
+	return true;
+}
+
 static int read_chunk(struct dump *d, const struct sds_chunk_info *c)
 {
 	memset(&d->op, 0, offsetof(struct sds_store_op, priv));
@@ -69,8 +86,11 @@ static int dump_all(struct dump *d)
 		unsigned n = sds_store_scan(d->f.store, cursor, info, SCAN, &cursor);
 
 		for (unsigned i = 0; i < n; i++) {
-			int err = read_chunk(d, &info[i]);
+			int err;
 
+			if (print_stub(d, &info[i]))
+				continue;
+			err = read_chunk(d, &info[i]);
 			if (err) {
 				fprintf(stderr, "node %llu chunk %llu block %u: %s\n",
 					(unsigned long long)info[i].node,

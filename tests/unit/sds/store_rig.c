@@ -221,6 +221,7 @@ int rig_op(struct rig *r, unsigned kind, uint64_t node, uint64_t chunk, unsigned
 	op->fua = r->fua;
 	op->regions = r->regions;
 	op->sources = r->sources;
+	op->stub = &r->stub;
 	op->data = r->data;
 	op->crc = r->crc;
 	op->state = r->state;

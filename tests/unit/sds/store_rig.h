@@ -27,6 +27,7 @@ struct rig {
 	bool fua;	  /* they are forced to the medium */
 	bool regions;	  /* as in sds_store_op */
 	const uint64_t *sources;
+	struct sds_stub stub;
 };
 
 #define RIG_STEPS 2000000u /* more than any single call needs: else it hangs */

@@ -59,4 +59,5 @@ def label(soak):
     name, value = soak.rng.choice(soak.model.volumes).name, str(soak.steps)
     soak.ashlar("volume", "label", name, "--set", f"step={value}")
     labels = soak.query("volume", "show", name)["labels"]
+    labels = {key: text for key, text in labels.items() if not key.startswith("csi/")}  # the CSI driver's
     soak.expect(labels == {"step": value}, "state", f"labels of {name}: {labels}")

@@ -19,7 +19,9 @@ import pytest
 
 from lib import iscsi, nvme_tcp, vhost
 from lib.clock import DAY, restart_with_clock
+from lib.csi.driver import Controller, retried
 from lib.migration import POOLS, add_pool, migrations, reading, set_pace, speed_up
+from lib.nbd_server import Server
 from lib.replication import pair, sync, wait_group
 from lib.rot import places, rot
 from lib.snapshots import MIB, assert_contents, attached, refused
@@ -65,12 +67,43 @@ def vhost_guest(c):
     return vhost.Client(vhost.Server(c, name, ["vhost"], sdc=host).socket("vhost"))
 
 
-FRONT_ENDS = {"iscsi": Iscsi, "nvme-tcp": nvme_host, "vhost": vhost_guest}
+class CsiNode:
+    """The CSI controller attaches the volume, and an NBD server stands in for the kernel client."""
+
+    def __init__(self, c):
+        self.csi = c.csi
+        self.node = self.csi.add_node(f"node{len(c.servers)}")
+        handle = f"{self.csi.api.get_system()['uuid']}/{next(self.csi.api.list_volumes(name='csi'))['id']}"
+        self.volume = types.SimpleNamespace(volume_id=handle, volume_context={})
+        retried(self.csi.attach, self.volume, self.node.id)
+        self.disk = Server(c, self.node.name, ["csi"], "--guid", self.node.guid).connect("csi")
+
+    def read(self, offset, length):
+        return self.disk.pread(length, offset)
+
+    def write(self, offset, data):
+        self.disk.pwrite(data, offset, nbd.CMD_FLAG_FUA)
+
+    def use_a_claim(self, name):
+        """Restores a snapshot into a larger claim, attaches that, and deletes both."""
+        snapshot = retried(self.csi.snapshot, self.volume, name)
+        claim = retried(self.csi.create, 2 * SIZE, name=name, source=snapshot)
+        retried(self.csi.attach, claim, self.node.id)
+        retried(self.csi.detach, claim, self.node.id)
+        retried(self.csi.delete, claim)
+        retried(self.csi.DeleteSnapshot, snapshot_id=snapshot.snapshot_id)
+
+    def close(self):
+        retried(self.csi.detach, self.volume, self.node.id)
+
+
+FRONT_ENDS = {"iscsi": Iscsi, "nvme-tcp": nvme_host, "vhost": vhost_guest, "csi": CsiNode}
 
 
 class Stack:
     def __init__(self, make_cluster):
-        self.c = c = make_cluster(*SMALL, "--secure", "--sites", "--targets", "1")
+        self.c = c = make_cluster(*SMALL, "--secure", "--sites", "--targets", "1", "--gateway")
+        c.csi = Controller(c)
         self.dr = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
         self.rng, self.rounds, self.frozen = random.Random(1), 0, {}
         self.full_stream_round, self.written = 0, []
@@ -116,6 +149,7 @@ class Stack:
                                        *(() if base else ("--pool", "pool1"))))):
                 done = c.run("snapshot", *args)
                 assert done.returncode == 0, done.stderr
+        self.hosts["csi"].use_a_claim(f"round{self.rounds}")
         sync(self.c)
         self.rounds += 1
 

@@ -13,7 +13,7 @@ import pytest
 from lib import nvme_tcp
 from lib.cluster import DevCluster
 from lib.vm import guest
-from lib.vm.initiator import Initiator
+from lib.vm.initiator import Initiator, debian13_kernel
 from lib.wait import wait_in_guest
 
 pytestmark = [pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")]
@@ -35,15 +35,6 @@ def fixture_cluster(tmp_path):
     cluster.ashlar("volume", "create", "v1", "--size", "128MiB")
     yield cluster
     cluster.down()
-
-
-def debian13_kernel():
-    """Debian 12's kernel lacks NVMe authentication."""
-    try:
-        guest.unpacked_kernel("trixie")
-    except guest.Refused:
-        subprocess.run([os.path.join(guest.TOP, "tests", "compat", "debian13"), "kernels"], check=True, timeout=3600)
-    return "trixie"
 
 
 def owner(cluster, other_than=None):

@@ -11,6 +11,15 @@ from . import console, guest
 BOOT_S = 300
 
 
+def debian13_kernel():
+    """Debian 12's kernel lacks NVMe authentication."""
+    try:
+        guest.unpacked_kernel("trixie")
+    except guest.Refused:
+        subprocess.run([os.path.join(guest.TOP, "tests", "compat", "debian13"), "kernels"], check=True, timeout=3600)
+    return "trixie"
+
+
 class Initiator(guest.Guest):
     """It has one processor: with two, QEMU 7.2 can crash a recent kernel at boot."""
 

@@ -185,6 +185,12 @@ def vm_full(steps):
     steps.pytest(*GUESTS, *(f"--ignore={path}" for path in elsewhere), *OTHER_GUESTS, FULL_LIMIT)
 
 
+@stage("deep", packages=("kubernetes",))
+def kubernetes(steps):
+    """The CSI driver's chart and image under a real API server and kubelet"""
+    steps.pytest("tests/kubernetes", FULL_LIMIT)
+
+
 @stage("deep", packages=("arm64",))
 def arm64(steps):
     """Cross-compiles for arm64; compares simulator traces, and runs clusters and the kernel client in a guest"""

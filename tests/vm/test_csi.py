@@ -7,9 +7,10 @@ import subprocess
 import pytest
 
 from lib.cluster import DevCluster
-from lib.csi.driver import MIB, SHAPE, Client, Controller, Pod, capability, refused, retried, tree
+from lib.csi.driver import MIB, Client, Controller, Pod, capability, refused, retried, tree
 from lib.csi.host import NEEDS_ROOT, Host, read, write
 from lib.env import BIN
+from lib.gateway import second_gateway
 from lib.vm import guest, kmod
 from lib.vm.initiator import Initiator, debian13_kernel
 from lib.wait import wait_in_guest
@@ -126,8 +127,10 @@ def test_volumes_in_a_guest(tmp_path, transport, authenticated):
     if transport == "kernel":
         kmod.module()
     with contextlib.ExitStack() as stack:
-        cluster = DevCluster(tmp_path / "cluster", *SHAPE, "--netns", "--targets", "2", "--device-size", "4GiB")
+        cluster = DevCluster(tmp_path / "cluster", "--secure", "--netns", "--sds", "3", "--targets", "2", "--pgs", "32",
+                             "--device-size", "4GiB")
         stack.callback(cluster.down)
+        _, cluster.env["ASHLAR_GATEWAY"] = second_gateway(cluster)
         csi = Controller(cluster)
         other = stack.enter_context(contextlib.closing(Host(csi, "other")))
         vm = stack.enter_context(Initiator(tmp_path / "guest", cluster, kernel).booted())
@@ -139,6 +142,6 @@ def test_volumes_in_a_guest(tmp_path, transport, authenticated):
             change_target_nodes(csi, node, parameters)
         if transport != "kernel" and not authenticated:
             pod = Pod(csi, node, csi.create(transport=transport), BLOCK).attach()
-            refused("FAILED_PRECONDITION", "lacks NVMe authentication", pod.stage)
+            refused("UNAVAILABLE", "lacks NVMe authentication", pod.stage)
             pod.stop()
         vm.sh(f"! grep {node.kubelet} /proc/mounts && ! ls /sys/class/nvme/* && test -z \"$(ls /run/state)\"")

@@ -23,6 +23,9 @@ from .device import Device, attribute
 OPTIONS = "transport=tcp,ctrl_loss_tmo=-1,keep_alive_tmo=5,reconnect_delay=1"
 KEY_NAMES = ("dhchap_secret", "dhchap_ctrl_secret")
 CONNECT_SECONDS = 15.0
+# A kernel does not tell whether it can authenticate.
+AUTHENTICATION_ADVICE = ("; if this node's kernel lacks NVMe authentication, as Debian 12's does, use a StorageClass "
+                         "with insecure: \"true\"")
 
 log = logging.getLogger(__name__)
 
@@ -100,16 +103,9 @@ class Nvme:
         with self._fabrics.open("r+b", buffering=0) as file:
             file.write(",".join(words).encode())
 
-    def _can_authenticate(self) -> bool:
-        with self._fabrics.open("rb", buffering=0) as file:
-            return KEY_NAMES[0].encode() in file.read(4096)  # the options that this kernel takes
-
     def connect(self, volume: Handle, attachment: Attachment, secrets: Mapping[str, str], deadline: Deadline) -> None:
         """One portal suffices. The path keeper adds those that are down now."""
         keys = list(nvme_keys(secrets, attachment.id, "node-stage")) if attachment.authenticated else []
-        if keys and not self._can_authenticate():
-            raise Failure(Code.FAILED_PRECONDITION, "this node's kernel lacks NVMe authentication; use a newer kernel, "
-                          "or a StorageClass with insecure: \"true\"")
         errors = {}
         for _ in deadline.polls(CONNECT_SECONDS, pause_seconds=1):
             connected = {controller.address for controller in self.controllers(volume.key)}
@@ -124,7 +120,7 @@ class Nvme:
                     log.warning("event=portals_failed volume=%s why=%r", volume, "; ".join(errors.values()))
                 return
         raise Failure(Code.UNAVAILABLE, f"no NVMe/TCP portal accepted the connection ({'; '.join(errors.values())}); "
-                      "`ashlar target show` has the last refused login")
+                      "`ashlar target show` has the last refused login" + (AUTHENTICATION_ADVICE if keys else ""))
 
     def disconnect(self, volume: Handle) -> None:
         for controller in self.controllers(volume.key):

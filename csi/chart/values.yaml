@@ -7,8 +7,8 @@ imagePullSecrets: []
 gateways: []
 # A Secret in this namespace with api-key (or user and password), and ca.crt unless a public CA signed the gateways.
 credentialsSecret: ashlar
-# Give each Kubernetes cluster on one Ashlar cluster its own name, and do not change it later.
-clusterName: kubernetes
+# Required: a name that no other Kubernetes cluster on this Ashlar cluster has. Do not change it later.
+clusterName: ""
 
 # The snapshot CRDs and the snapshot controller must be installed.
 snapshots: true

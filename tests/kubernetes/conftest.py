@@ -46,7 +46,7 @@ def install(k8s, csi, upstream):
     k8s.kubectl("create", "namespace", "ashlar")
     k8s.kubectl("create", "secret", "generic", "ashlar", "--namespace=ashlar",
                 *(f"--from-file={csi.credentials / name}" for name in ("api-key", "ca.crt")))
-    values = {"image": "localhost/ashlar-csi:test", "gateways[0]": csi.cluster.env["ASHLAR_GATEWAY"],
+    values = {"image": "localhost/csi:1", "clusterName": "test", "gateways[0]": csi.cluster.env["ASHLAR_GATEWAY"],
               "node.kubeletDir": k8s.host.kubelet, "node.transports[0]": "kernel", "storageCapacity": bool(upstream),
               "node.nodeSelector.pods": "none", "controller.nodeSelector.pods": "none", "groupSnapshots": True,
               r"storageClasses[0].parameters.csi\.storage\.k8s\.io/fstype": "xfs", "storageClasses[0].name": "ashlar"}

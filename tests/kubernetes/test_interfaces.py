@@ -14,7 +14,7 @@ from lib.env import ROOT
 
 pytestmark = pytest.mark.full
 
-REQUIRED = ("--set=image=i", "--set=gateways={https://a,https://b}")
+REQUIRED = ("--set=image=i", "--set=gateways={https://a,https://b}", "--set=clusterName=c")
 
 
 def kubelets_csi(kubelet):
@@ -59,8 +59,8 @@ def helm(programs, verb, *args):
 
 def test_the_chart_renders_its_options(programs, tmp_path):
     assert helm(programs, "lint", "--strict", *REQUIRED).returncode == 0
-    assert "set image" in helm(programs, "template", REQUIRED[1]).stderr
-    assert "set gateways" in helm(programs, "template", REQUIRED[0]).stderr
+    for missing in REQUIRED:
+        assert f"set {missing.split('=')[1]}" in helm(programs, "template", *set(REQUIRED) - {missing}).stderr
     (tmp_path / "values.yaml").write_text("""{snapshots: false, node: {transports: [nvme-tcp], kubeletDir: /k/},
         storageClasses: [{name: a, parameters: {thick: true, iopsLimit: 2000000, pool: p}}]}""")
     text = helm(programs, "template", *REQUIRED, f"--values={tmp_path}/values.yaml").stdout

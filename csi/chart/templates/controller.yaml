@@ -56,7 +56,7 @@ spec:
             - --listen=$(POD_IP):{{ .Values.controller.port }}
             - --gateways={{ join "," .Values.gateways }}
             - --credentials=/credentials
-            - --cluster-name={{ .Values.clusterName }}
+            - --cluster-name={{ required "set clusterName to a unique name for this Kubernetes cluster" .Values.clusterName }}
           env:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
           volumeMounts:

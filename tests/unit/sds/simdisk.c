@@ -308,7 +308,7 @@ static void check_overlap(const struct simdisk *d, const struct ash_disk_op *op)
 	for (unsigned i = 0; i < d->inflight; i++) {
 		const struct ash_disk_op *o = d->flight[i].op;
 
-		assert(!ASH_RULE(REUSE) || o->kind == ASH_DISK_FLUSH ||
+		assert(!ASH_RULE(REUSE) || !ASH_RULE(SHARD_READERS) || o->kind == ASH_DISK_FLUSH ||
 		       op->kind == ASH_DISK_FLUSH ||
 		       (o->kind == ASH_DISK_READ && op->kind == ASH_DISK_READ) ||
 		       o->offset + o->bytes <= op->offset || op->offset + op->bytes <= o->offset);

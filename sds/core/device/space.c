@@ -213,6 +213,7 @@ static void set_keep(struct sds *s, struct sds_dev *dev)
 	space->keep_receiving = limit * (100 - ASH_RECEIVING_PCT) / 100;
 	space->keep_min = MAX(space_spare(dev->label.extents, 0), margin) + incoming;
 	sds_store_keep(dev->store, space->keep);
+	sds_store_set_promise_margin(dev->store, margin);
 	sds_store_set_margins(dev->store, sealing * SEAL_MARGIN_PCT / 100,
 			      sealing * SEAL_PRESSURE_PCT / 100);
 }

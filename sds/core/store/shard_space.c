@@ -247,7 +247,7 @@ unsigned sds_pack_give(struct sds_store *s, const struct sds_run run[2])
 
 uint64_t sds_store_shard_room_bytes(const struct sds_store *s, bool all)
 {
-	uint64_t not_ours = s->held + (all ? 0 : sds_store_kept(s)), free = sds_space_free(s);
+	uint64_t not_ours = s->held + sds_space_left_by_shards(s, all), free = sds_space_free(s);
 	uint64_t extents = s->shards.extents + (free > not_ours ? free - not_ours : 0);
 
 	return (extents * ASH_CHUNK_BLOCKS - s->shards.taken) * ASH_BLOCK_BYTES;

@@ -306,6 +306,11 @@ void sds_store_set_margins(struct sds_store *s, uint64_t margin, uint64_t pressu
 	s->pressure = pressure;
 }
 
+void sds_store_set_promise_margin(struct sds_store *s, uint64_t extents)
+{
+	s->promise_margin = extents;
+}
+
 uint64_t sds_store_withheld(const struct sds_store *s)
 {
 	return MIN(sds_store_kept(s) + s->margin, s->extents);
@@ -423,9 +428,16 @@ int sds_space_check(const struct sds_store *s, const struct sds_store_op *op)
 	return err == -EAGAIN && op->rebuild ? -ENOSPC : err;
 }
 
+uint64_t sds_space_left_by_shards(const struct sds_store *s, bool all)
+{
+	if (!all)
+		return sds_store_kept(s);
+	return s->owed ? s->owed + s->promise_margin : 0;
+}
+
 int sds_space_check_shards(const struct sds_store *s, unsigned extents, bool all)
 {
-	return one_more(s, (all ? 0 : sds_store_kept(s)) + extents - 1);
+	return one_more(s, sds_space_left_by_shards(s, all) + extents - 1);
 }
 
 void sds_space_cover(struct sds_store *s, uint32_t ext)

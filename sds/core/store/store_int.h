@@ -451,6 +451,7 @@ void sds_index_remove(struct sds_store *s, uint32_t ext);
 int sds_space_check(const struct sds_store *s, const struct sds_store_op *op);
 /* The same for so many extents that belong to no chunk; sds_space_pop() takes each. */
 int sds_space_check_shards(const struct sds_store *s, unsigned extents, bool all);
+uint64_t sds_space_left_by_shards(const struct sds_store *s, bool all);
 /* Whether an extent can be taken now, from the reserve if need be; sds_space_pop() then does. */
 bool sds_space_has_any(const struct sds_store *s);
 uint32_t sds_space_pop(struct sds_store *s);
@@ -669,6 +670,7 @@ struct sds_store {
 	uint64_t stubs, stub_blocks;
 	struct ash_htab twin_blocks; /* visible blocks by twin */
 	uint64_t margin, pressure;   /* see sds_store_set_margins() */
+	uint64_t promise_margin;
 	struct sds_shards shards;
 	struct sds_gather gather;
 	uint64_t idle_ns, idle_ops; /* last background pass; reads and writes until then */

@@ -148,7 +148,7 @@ enum sds_shard_kind {
  * @gen:      PUT: given. READ: filled.
  * @checksum: PUT: CRC32C of @data, which the caller has verified. READ: filled, of the whole shard.
  * @doubt:    FREE: 0, or the tag that the shard must still have.
- * @all:      PUT: may take extents that are kept (sds_store_keep).
+ * @all:      PUT: may take extents that are kept (sds_store_keep), but none that are promised.
  * @uncached: READ: neither served from clean cache lines nor added to a cache.
  * @done:     never called from within the submit. Status 0;
  *            -EINVAL the key or the range is not valid;
@@ -215,6 +215,8 @@ uint64_t sds_store_shards_of_layer(const struct sds_store *store, uint64_t layer
  * @pressure are free; never if that is 0.
  */
 void sds_store_set_margins(struct sds_store *store, uint64_t margin, uint64_t pressure);
+/* While anything is owed (sds_store_promise), shards leave so many more extents. */
+void sds_store_set_promise_margin(struct sds_store *store, uint64_t extents);
 /* The free extents that a new chunk must leave: the kept ones and the margin. */
 uint64_t sds_store_withheld(const struct sds_store *store);
 bool sds_store_pressed(const struct sds_store *store);

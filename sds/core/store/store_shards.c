@@ -124,6 +124,8 @@ static void read_ended(struct sds_store *s, struct sds_shard_op *op, int result)
 		forget_lines(s, op);
 	if (result && !sds_opx(&op->base)->io.d.by_cache)
 		sds_ill(s, result == -EIO ? SDS_ILL_READ : SDS_ILL_CHECKSUM, at.ext, at.first);
+	for (unsigned i = 0; i < 2 && !result && x->whole && op->uncached && s->health.places; i++)
+		sds_health_reads(&s->health, x->run[i].ext, x->run[i].first, x->run[i].blocks);
 	if (shard && (result || (x->whole && op->uncached)))
 		sds_shard_set_damaged(s, shard, result != 0);
 	end(s, op, result);

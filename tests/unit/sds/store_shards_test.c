@@ -148,7 +148,12 @@ static void kept_extents_are_for_repairs(void **state)
 	assert_int_equal(shard_put(&r, 1, 57, 1), -ENOSPC);
 	assert_int_equal(shard_put(&r, 1, 56, 1), 0);
 	r.all = true;
-	assert_int_equal(shard_put(&r, 2, 57, 1), 0);
+	assert_int_equal(shard_put(&r, 2, 256, 1), 0);
+	sds_store_promise(r.store, 1, 7); /* of the 9 that are left */
+	sds_store_set_promise_margin(r.store, 1);
+	assert_int_equal(shard_put(&r, 3, 256, 1), 0);
+	assert_int_equal(shard_put(&r, 4, 1, 1), -ENOSPC);
+	assert_int_equal(sds_store_shard_room_bytes(r.store, true), 0);
 	rig_done(&r);
 }
 
@@ -173,6 +178,20 @@ static void a_put_heals_and_never_lowers_the_generation(void **state)
 		assert_int_equal(shard_call.op.gen, 8);
 		rig_done(&r);
 	}
+}
+
+static void an_error_that_passes_is_forgotten(void **state)
+{
+	begin(&r, false);
+	assert_int_equal(shard_put(&r, 0, 10, 1), 0);
+	simdisk_rot(r.disk, shard_offset(&r, 0, 9), 5);
+	assert_int_equal(shard_get(&r, 0, 0, 10), -EBADMSG);
+	simdisk_rot(r.disk, shard_offset(&r, 0, 9), 5);
+	shard_prepare(&shard_call, SDS_SHARD_READ, 0, 10, 0);
+	shard_call.op.uncached = true;
+	assert_int_equal(shard_run(&r), 0);
+	assert_true(!seal_stats(&r).damaged && !r.store->health.places);
+	rig_done(&r);
 }
 
 static void only_the_latest_doubt_frees_a_shard(void **state)
@@ -389,6 +408,7 @@ int main(void)
 		cmocka_unit_test(shards_of_any_size_fill_the_extents),
 		cmocka_unit_test(kept_extents_are_for_repairs),
 		cmocka_unit_test(a_put_heals_and_never_lowers_the_generation),
+		cmocka_unit_test(an_error_that_passes_is_forgotten),
 		cmocka_unit_test(only_the_latest_doubt_frees_a_shard),
 		cmocka_unit_test(changes_of_one_shard_may_overlap),
 		cmocka_unit_test(an_extent_that_refuses_a_shard_is_retired),

@@ -127,7 +127,7 @@ static bool may_start(struct shard_disk *disk, struct sds_dev *dev, enum ash_sha
 	if (!work_is_paced(work) || !pool)
 		return true;
 	if (work == ASH_SHARD_SCRUB)
-		return !disk->scrubbing && sds_scrub_may(&dev->scrub.plan, now, true);
+		return !disk->scrubbing && sds_scrub_may(&disk->scrub, now, true);
 	if (pace->pool_version != pool->version)
 		*pace = (struct shard_pace){
 			.running = pace->running, .window = 1, .pool_version = pool->version};
@@ -135,17 +135,16 @@ static bool may_start(struct shard_disk *disk, struct sds_dev *dev, enum ash_sha
 	       (now >= pace->until_ns || (work == ASH_SHARD_SEAL && now >= disk->seal_due_ns));
 }
 
-/* It shares the bandwidth of the replicas' scrub, but not its schedule. */
-static void charge_scrub(struct sds_dev *dev, const struct ash_map_pool *pool, uint32_t bytes)
+/* Apart from the scrub of the device's replicas, which many primaries could starve. */
+static void charge_scrub(struct shard_disk *disk, struct sds_dev *dev,
+			 const struct ash_map_pool *pool, uint32_t bytes)
 {
-	struct sds_scrub_plan plan = dev->scrub.plan;
 	uint64_t now = sds_now(dev->s);
 	struct sds_seal_stats stats;
 
 	sds_store_seal_stats(dev->store, &stats);
-	sds_scrub_took(&plan, &pool->scrub, now, bytes, stats.shard_bytes,
+	sds_scrub_took(&disk->scrub, &pool->scrub, now, bytes, stats.shard_bytes,
 		       sds_pace_active(&dev->pace, now));
-	dev->scrub.plan.free_ns = plan.free_ns;
 }
 
 static void pace_begin(struct shard_service *v)
@@ -162,7 +161,7 @@ static void pace_begin(struct shard_service *v)
 	if (v->work == ASH_SHARD_SEAL)
 		disk->seal_due_ns = v->since_ns + bytes * SEC / SEAL_MIN_RATE;
 	if (v->work == ASH_SHARD_SCRUB && pool)
-		charge_scrub(dev, pool, bytes);
+		charge_scrub(disk, dev, pool, bytes);
 	disk->scrubbing |= v->work == ASH_SHARD_SCRUB;
 	disk->pace[why_of(v->work)].running += follows_policy(v->work);
 }

@@ -213,6 +213,7 @@ struct shard_disk {
 		uint64_t until_ns, pool_version;
 	} pace[SDS_PACE_WHYS];
 	uint64_t seal_due_ns; /* by the minimum rate */
+	struct sds_scrub_plan scrub;
 	bool scrubbing;
 	uint64_t map_version; /* at which @siblings was counted */
 	unsigned siblings;    /* devices of this SDS */

@@ -275,6 +275,26 @@ static void background_work_follows_the_holders_policies(void **state)
 	assert_int_equal(seconds_for_puts(ASH_SHARD_URGENT), 0);
 }
 
+static void verification_has_a_scrub_budget_of_its_own(void **state)
+{
+	Pb__Scrub scrub = PB__SCRUB__INIT;
+	uint64_t begun_ns;
+
+	seal(SAMPLE_RANDOM, 4, 2);
+	scrub.bw_kib_per_s = 130;
+	rig->pool.scrub = &scrub;
+	rig_publish();
+	begun_ns = rig->w.now;
+	for (unsigned i = 0; i < 4; i++) {
+		shard_verify(primary(), request(ASH_SHARD_SCRUB), &rig->stub, 1 << 1);
+		assert_int_equal(wait_done(), 0);
+		assert_int_equal(rig->request.failed, 0);
+		assert_true(sds_scrub_may(&rig->node[1].dev->scrub.plan, sds_now(rig->node[1].s),
+					  true));
+	}
+	assert_in_range(rig->w.now - begun_ns, 5 * SIM_S, 8 * SIM_S);
+}
+
 static void count_failure(struct shard_request *r, int status)
 {
 	assert_true(status == -EAGAIN && r->failed == 1 << 1);
@@ -439,6 +459,7 @@ int main(int argc, char **argv)
 		TEST(the_memory_limit_stops_seals_but_not_repairs),
 		TEST(a_tombstone_waits_for_puts_and_none_follows),
 		TEST(background_work_follows_the_holders_policies),
+		TEST(verification_has_a_scrub_budget_of_its_own),
 		TEST(puts_that_wait_for_a_hung_holder_fail_together),
 		TEST(malformed_requests_fail_without_effect),
 		TEST(the_width_follows_servers_fault_sets_and_sites),

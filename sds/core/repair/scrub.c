@@ -658,6 +658,21 @@ static void take_order(struct sds_dev *dev, const struct ash_map_pool *pool, uin
 	sds_store_note_scrub(dev->store, pos, true);
 }
 
+/* A stub counts as a chunk in the schedule, but its holders pay for the bandwidth. */
+static void charge(struct sds_dev *dev, const struct ash_map_pool *pool, uint64_t now)
+{
+	struct sds_scrub_plan *plan = &dev->scrub.plan, stub = *plan;
+	bool active = sds_pace_active(&dev->pace, now);
+	uint64_t bytes = total(dev);
+
+	sds_scrub_took(plan, &pool->scrub, now,
+		       (uint64_t)piece_blocks(dev->scrub.node) * ASH_BLOCK_BYTES, bytes, active);
+	if (!sds_is_twin(dev->scrub.node))
+		return;
+	sds_scrub_took(&stub, &pool->scrub, now, SYNC_SMALL_BYTES, bytes, active);
+	plan->free_ns = stub.free_ns;
+}
+
 static void look_at(struct sds *s, struct sds_dev *dev, uint64_t now)
 {
 	const struct ash_map_pool *pool = ash_map_pool(s->map, dev->label.pool);
@@ -676,9 +691,7 @@ static void look_at(struct sds *s, struct sds_dev *dev, uint64_t now)
 	if (!sc->node && !next_chunk(s, dev))
 		return;
 	if (start(s, dev))
-		sds_scrub_took(&sc->plan, &pool->scrub, now,
-			       piece_blocks(sc->node) * ASH_BLOCK_BYTES, total(dev),
-			       sds_pace_active(&dev->pace, now));
+		charge(dev, pool, now);
 	if (now >= sc->kept_ns + KEEP_MS * MS) {
 		sc->kept_ns = now;
 		sds_store_note_scrub(dev->store, &sc->pos, sc->pos.done > 0);

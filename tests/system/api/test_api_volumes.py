@@ -33,6 +33,11 @@ def create(api, pool, name, **more):
     return api.post("/volumes", name=name, pool_id=pool["id"], size_bytes=8 * MIB, **more)
 
 
+def settings_of(api: Native, kind: str) -> list[str]:
+    properties = api.document["components"]["schemas"][f"{kind}UpdateRequest"]["properties"]
+    return [name for name in properties if name != "force"]  # a consent, not a setting
+
+
 def test_a_pool_gets_the_defaults_of_the_document(api, pool):
     made = api.post("/pools", name="defaults", protection_domain_id=pool["protection_domain_id"])
     properties = api.document["components"]["schemas"]["Pool"]["properties"]
@@ -47,7 +52,7 @@ def test_a_patch_changes_only_what_it_names(cluster, api, pool):
                     spare_percent=0, ram_cache=False)
     assert (made["pgs"], made["spare_percent"], made["ram_cache"]) == (16, 0, False)
     path = f"/pools/{made['id']}"
-    settings = api.document["components"]["schemas"]["PoolUpdateRequest"]["properties"]
+    settings = settings_of(api, "Pool")
     for change in ({"slow_times": 5}, {"max_errors_per_hour": 0}, {"spare_percent": 20, "auto_pgs": False},
                    {"spare_percent": 0, "undelete_retention_seconds": 60}, {"undelete_retention_seconds": 0},
                    {"media": "hdd", "ram_cache": True}, {"media": "auto"},
@@ -132,7 +137,7 @@ def test_a_patch_may_repeat_what_an_object_shows(api, pool):
     volume = create(api, pool, "repeated")
     snapshot = api.post(f"/volumes/{volume['id']}/actions/snapshot")
     for kind, shown in (("Pool", pool), ("Volume", volume), ("Volume", snapshot), ("Mdm", api.all("/mdms")[0])):
-        names = api.document["components"]["schemas"][f"{kind}UpdateRequest"]["properties"]
+        names = settings_of(api, kind)
         settings = {name: shown[name] for name in names}
         patched = api.patch(f"/{kind.lower()}s/{shown['id']}", **settings)
         assert {name: patched[name] for name in names} == settings

@@ -524,10 +524,10 @@ static void put_syncs(struct sds *s, struct beat *b)
 	}
 }
 
-static void beat_free(struct beat *b)
+static void beat_free(struct sds *s, struct beat *b)
 {
 	for (size_t i = 0; i < b->n_devs; i++)
-		seal_report_end(&b->dev[i]);
+		seal_report_end(s, &b->dev[i]);
 	free(b->dev);
 	free(b->devs);
 	free(b->damaged);
@@ -589,7 +589,7 @@ static void beat(struct sds *s, uint64_t now)
 	sds_iostat_report_end(s);
 	snapshots_report_end(&hb);
 	free(nodes);
-	beat_free(&b);
+	beat_free(s, &b);
 }
 
 /* ------------------------------------------------------------ turn and tick */

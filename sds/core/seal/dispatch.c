@@ -31,6 +31,7 @@ struct start {
 	struct seal_candidate candidate;
 	const struct seal_node *node;
 	struct seal_view view; /* without a stub, its seal ID is 0 */
+	unsigned least_k;
 	bool unpaced;
 	uint64_t now;
 };
@@ -41,6 +42,7 @@ static struct seal_job *new_job(const struct start *st)
 
 	if (job) {
 		job->old = st->view.stub;
+		job->least_k = st->least_k;
 		job->request.work = st->unpaced ? ASH_SHARD_URGENT : kinds[st->kind].work;
 	}
 	return job;
@@ -129,6 +131,7 @@ static enum outcome start_recode(struct start *st)
 
 	switch (seal_recode_needed(st->dev, st->node, st->candidate.chunk, &st->view, widest)) {
 	case RECODE_RESEAL:
+		st->least_k = widest;
 		return start_seal(st);
 	case RECODE_UNSEAL:
 		return start_paced(st, seal_job_unseal);

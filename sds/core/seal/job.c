@@ -172,7 +172,8 @@ static void note_result(const struct seal_job *job, int status)
 	if (job->kind == SEAL_VERIFY)
 		sd->recheck.failed = true;
 	if (status != -ESTALE && status != -ENOLINK)
-		seal_age_judge(job->dev, job->entry, SEAL_FAILED);
+		seal_age_judge(job->dev, job->entry,
+			       status == -ENOTRECOVERABLE ? SEAL_DECLINED : SEAL_FAILED);
 	sds_trace(job->task.s, ASH_LOG_DEBUG,
 		  "event=seal_job_failed kind=%d node=%llu chunk=%llu error=%d", job->kind,
 		  (unsigned long long)job->task.layer, (unsigned long long)job->task.chunk, status);

@@ -191,7 +191,7 @@ static void input_read(struct sds_seal_task *task, int status)
 		seal_job_end(job, status);
 	else if (is_empty(&job->input))
 		commit(job);
-	else if (!k)
+	else if (!k || k < job->least_k)
 		seal_job_end(job, -ENOLINK);
 	else
 		begin_encoding(job, k);

@@ -127,6 +127,23 @@ static bool live_blocks(const struct sds_dev *dev, uint64_t layer, uint64_t chun
 	return any;
 }
 
+/* Unsealing for a migration takes its extents in the target, not in the pool that is being left. */
+static bool has_arrived(const struct sds *s, const struct seal_node *node, uint64_t chunk)
+{
+	const struct ash_map_pool *table = ash_map_pool(s->map, node->goal.table);
+	const struct sds_pg *pg = pg_of(s, node->id, chunk);
+
+	if (!table->vtree || table->sealing.data_shards)
+		return true;
+	for (unsigned i = 0; i < pg->row.replicas; i++) {
+		const struct ash_map_device *d = ash_map_device(s->map, pg->row.replica[i].device);
+
+		if (d && d->pool != table->sealing.shard_pool)
+			return false;
+	}
+	return true;
+}
+
 enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node *node,
 				    uint64_t chunk, const struct seal_view *view, unsigned widest)
 {
@@ -143,7 +160,7 @@ enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node 
 	if (view->health.margin < 0)
 		return RECODE_NONE;
 	if (!sealing->data_shards)
-		return RECODE_UNSEAL;
+		return has_arrived(dev->s, node, chunk) ? RECODE_UNSEAL : RECODE_NONE;
 	if (seal_is_outdated(stub, sealing, widest) && !(pressed && seal_may_grow(stub, sealing)) &&
 	    (widest >= stub->k || widest == sealing->data_shards ||
 	     stub->m < sealing->parity_shards || view->holders.foreign))

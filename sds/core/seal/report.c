@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: MIT
 /* A device's part of the heartbeat: what its store holds, and the counts of its last pass. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "sds/core/seal/seal_int.h"
 
-#define NS_PER_ENTRY (SEC / 2000) /* between two reports of news; bounds the MDM's work */
+#define NS_PER_ENTRY (SEC / 10000) /* between two reports of a device; bounds the MDM's work */
+#define HEARTBEAT_ENTRIES 50000U   /* further devices wait for the next heartbeat */
 
 static Pb__SealUse *new_use(struct seal_node *node)
 {
@@ -34,7 +36,7 @@ static Pb__SealUse *new_use(struct seal_node *node)
 	use->no_holder = c->no_holder;
 	use->overwrites_delayed = node->delayed;
 	use->by_margin = c->by_margin;
-	for (unsigned i = 0; i < SDS_STUB_SHARDS; i++)
+	for (unsigned i = 0; i <= SHARD_PARITY_MAX; i++)
 		if (c->by_margin[i])
 			use->n_by_margin = i + 1;
 	return use;
@@ -96,19 +98,23 @@ void seal_report_begin(struct sds_dev *dev, Pb__DeviceStats *stats, bool slow)
 	stats->unsealed_total = sd->unsealed;
 	stats->repaired_total = sd->repaired;
 	stats->moved_total = sd->moved;
-	if (!slow && (!sd->news || now < sd->report_ns))
+	sd->news |= slow;
+	if (!sd->news || now < sd->report_ns ||
+	    dev->s->seal->reported >= HEARTBEAT_ENTRIES / MAX(dev->s->cfg.reactors, 1U))
 		return;
 	stats->seal = new_report(sd);
+	dev->s->seal->reported += stats->seal->n_uses;
 	sd->news = false;
 	sd->report_ns = now + stats->seal->n_uses * NS_PER_ENTRY;
 }
 
-void seal_report_end(Pb__DeviceStats *stats)
+void seal_report_end(struct sds *s, Pb__DeviceStats *stats)
 {
 	Pb__SealReport *report = stats->seal;
 
 	if (!report)
 		return;
+	s->seal->reported -= report->n_uses;
 	for (size_t i = 0; i < report->n_uses; i++)
 		free(report->uses[i]);
 	for (size_t i = 0; i < report->n_named; i++)

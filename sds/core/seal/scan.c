@@ -144,7 +144,7 @@ static void count_stub(struct seal_node *node, const struct seal_view *view)
 	counts->to_repair += view->health.repair != 0;
 	counts->to_move += view->holders.draining != 0;
 	if (view->health.margin >= 0)
-		counts->by_margin[view->health.margin]++;
+		counts->by_margin[MIN(view->health.margin, (int)SHARD_PARITY_MAX)]++;
 }
 
 /* A disk's errors may pass, so the holders of a lost chunk are asked again from time to time. */
@@ -224,27 +224,45 @@ static unsigned visit(struct sds_dev *dev, const struct sds_chunk_info *info, ui
 
 /* ------------------------------------------------------------ the start of a pass */
 
-/* Sets pass->complete. Return: a hash of the PGs that the device leads. */
-static uint64_t survey_pgs(struct sds_dev *dev)
+/* The PGs whose rows name the device as the primary, whether or not it has taken the role. */
+static uint32_t count_assigned(const struct sds_dev *dev)
 {
-	struct seal_pass *pass = &dev->seal->pass;
 	const struct sds_pool *pool;
-	uint64_t led = 0;
+	uint32_t count = 0;
 
-	pass->complete = dev_admitted(dev);
 	for (size_t at = 0; (pool = ash_htab_next(&dev->s->pool_by_id, &at, NULL));) {
 		if (pool->gone || !ash_map_spans(dev->s->map, pool->id, dev->label.pool))
 			continue;
 		for (uint32_t i = 0; i < pool->pgs; i++) {
 			const struct sds_pg *pg = pg_in(pool, i);
 
-			if (!pg_is_placed(pg) || pg->row.primary == ASH_NO_PRIMARY ||
-			    pg->row.replica[pg->row.primary].device != dev->id)
-				continue;
-			pass->complete &= leads(dev, pg) && pg->ready && !pg->blocked;
-			led += ash_mix64(ash_mix64(pool->id + pg->led_since) + i + pool->layout);
+			count += pg_is_placed(pg) && pg->row.primary != ASH_NO_PRIMARY &&
+				 pg->row.replica[pg->row.primary].device == dev->id;
 		}
 	}
+	return count;
+}
+
+/* Sets pass->complete. Return: a hash of the PGs that the device leads. */
+static uint64_t survey_pgs(struct sds_dev *dev, bool map_changed)
+{
+	struct seal_device *sd = dev->seal;
+	uint32_t serving = 0;
+	uint64_t led = 0;
+
+	if (map_changed || sd->rows_seen != dev->s->rows_seen)
+		sd->assigned = count_assigned(dev);
+	sd->rows_seen = dev->s->rows_seen;
+	ash_list_each(l, &dev->s->local_pgs) {
+		const struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
+
+		if (!leads(dev, pg))
+			continue;
+		serving += pg->ready && !pg->blocked;
+		led += ash_mix64(ash_mix64(pg->pool->id + pg->led_since) + pg->pg +
+				 pg->pool->layout);
+	}
+	sd->pass.complete = dev_admitted(dev) && serving == sd->assigned;
 	return led;
 }
 
@@ -286,7 +304,7 @@ static void begin_pass(struct sds_dev *dev, uint64_t now)
 		.version = version,
 		.begun_ns = now,
 	};
-	seal_recheck_look(dev, survey_pgs(dev));
+	seal_recheck_look(dev, survey_pgs(dev, map_changed));
 	sd->pass.summary.as_of = sd->pass.complete ? version : 0;
 	sd->pass.summary.rechecked = sd->recheck.done;
 	follow_settings(dev);

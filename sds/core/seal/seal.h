@@ -23,6 +23,7 @@ struct sds_seal {
 	uint64_t review_ns;
 	uint64_t slice_ns; /* when an urgent pass goes on */
 	uint64_t dispatches;
+	size_t reported; /* layers in the heartbeat that is being built */
 	struct ash_timer wake;
 	bool dispatch; /* a job may be able to start */
 };
@@ -40,6 +41,6 @@ void seal_free_all(struct sds *s);
 /* Fills in the device's sealing fields. The scan's results are added if @slow, or if they are new.
  */
 void seal_report_begin(struct sds_dev *dev, Pb__DeviceStats *stats, bool slow);
-void seal_report_end(Pb__DeviceStats *stats);
+void seal_report_end(struct sds *s, Pb__DeviceStats *stats);
 
 #endif

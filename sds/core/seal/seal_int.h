@@ -24,7 +24,7 @@ struct seal_counts {
 	uint64_t hot_bytes, sealed_bytes, shard_bytes, stubs;
 	uint64_t due, requested, to_unseal, foreign, misplaced;
 	uint64_t degraded, unavailable, lost, to_repair, to_move, no_holder;
-	uint64_t by_margin[SDS_STUB_SHARDS];
+	uint64_t by_margin[SHARD_PARITY_MAX + 1];
 };
 
 struct seal_node {
@@ -103,8 +103,10 @@ struct seal_damage {
 
 struct seal_device {
 	uint64_t epoch_ns;
-	uint32_t *written; /* per extent; see ages.c */
-	uint64_t settings; /* a hash of all pools' */
+	uint32_t *written;  /* per extent; see ages.c */
+	uint64_t settings;  /* a hash of all pools' */
+	uint64_t rows_seen; /* when @assigned was counted */
+	uint32_t assigned;
 	struct seal_pass pass;
 	struct seal_work work[SEAL_KINDS];
 	struct seal_recheck recheck;
@@ -154,6 +156,7 @@ struct seal_job {
 	bool paced;		 /* holds a step of the device's rebalance policy */
 	bool rescue;		 /* a repair or move that reseals, for lack of holders */
 	unsigned replicas;	 /* of its PG */
+	unsigned least_k;	 /* with fewer holders than this needs, its seal is pointless */
 	unsigned tries;
 	unsigned positions; /* of @stub: put, or being put, and not committed */
 	unsigned in_place;  /* of those: on their present holders */

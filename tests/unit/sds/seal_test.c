@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: MIT
-/*
- * A primary's scan, reports and verdicts on shards, with a real store and map. No holder has
- * reported free space, so no job gets as far as a transfer.
- */
+/* A primary's scan, reports and verdicts on shards, with a real store and map but no peers. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -73,7 +70,7 @@ static void run(struct rig *r, unsigned seconds)
 static const Pb__SealReport *report(struct rig *r)
 {
 	run(r, 2);
-	seal_report_end(&r->stats);
+	seal_report_end(&r->x->s, &r->stats);
 	seal_report_begin(&r->x->dev, &r->stats, true);
 	return r->stats.seal;
 }
@@ -134,7 +131,7 @@ static int tear_down(void **state)
 {
 	struct rig *r = *state;
 
-	seal_report_end(&r->stats);
+	seal_report_end(&r->x->s, &r->stats);
 	seal_free_all(&r->x->s);
 	shard_free_all(&r->x->s);
 	side_free(r->x);
@@ -251,6 +248,44 @@ static void a_thick_or_opted_out_volume_is_unsealed(void **state)
 		assert_int_equal(use(r)->to_unseal, 1);
 		assert_int_equal(next(r, SEAL_RECODE)->chunk, 1);
 	}
+}
+
+static void a_migration_unseals_only_in_the_target(void **state)
+{
+	Pb__MigrationTable table = PB__MIGRATION_TABLE__INIT;
+	struct rig *r = *state;
+
+	add_stub(r, CHUNK, 7);
+	table.vtree = NODE;
+	table.source = POOL;
+	table.target = r->sealing.own_pool = POOL + 1;
+	r->pool.table = &table;
+	r->sealing.erasure_code = "";
+	for (unsigned arrived = 0; arrived < r->x->row.replicas; arrived++) {
+		publish(r);
+		assert_int_equal(use(r)->to_unseal, 1);
+		assert_null(next(r, SEAL_RECODE));
+		r->device[arrived].pool = table.target;
+	}
+	publish(r);
+	run(r, 2);
+	assert_non_null(next(r, SEAL_RECODE));
+}
+
+static void a_wider_code_waits_for_enough_holders(void **state)
+{
+	struct rig *r = *state;
+
+	add_stub(r, CHUNK, 7);
+	r->sealing.erasure_code = "5+2";
+	r->sds[6].up = false;
+	publish(r);
+	assert_int_equal(use(r)->misplaced, 1);
+	assert_null(next(r, SEAL_RECODE));
+	r->sds[6].up = true;
+	publish(r);
+	assert_int_equal(use(r)->due, 1);
+	assert_non_null(next(r, SEAL_RECODE));
 }
 
 static void a_refused_write_makes_young_chunks_due(void **state)
@@ -506,6 +541,8 @@ int main(int argc, char **argv)
 		TEST(a_failover_keeps_the_ages),
 		TEST(a_request_covers_only_earlier_writes),
 		TEST(a_thick_or_opted_out_volume_is_unsealed),
+		TEST(a_migration_unseals_only_in_the_target),
+		TEST(a_wider_code_waits_for_enough_holders),
 		TEST(a_refused_write_makes_young_chunks_due),
 		TEST(writes_do_not_wait_long_if_nothing_can_be_sealed),
 		TEST(the_memory_limit_stops_only_new_stubs),

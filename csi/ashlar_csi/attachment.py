@@ -28,9 +28,11 @@ class Attachment:
     subsystem: str = ""
     portals: tuple[str, ...] = ()
     authenticated: bool = False
+    replays: bool = False  # this reader may write to the device, to replay the file system's journal
 
     def context(self) -> dict[str, str]:
-        flags = {"readOnly": self.read_only, "hasData": self.has_data, "authenticated": self.authenticated}
+        flags = {"readOnly": self.read_only, "hasData": self.has_data, "authenticated": self.authenticated,
+                 "replays": self.replays}
         texts = {"transport": self.transport, "attachment": self.id, "subsystem": self.subsystem,
                  "portals": ",".join(self.portals)}
         return {name: text for name, text in texts.items() if text} | {name: "true" for name in flags if flags[name]}
@@ -42,7 +44,8 @@ class Attachment:
 
         result = Attachment(context.get("transport", ""), context.get("attachment", ""), flag("readOnly"),
                             flag("hasData"), context.get("subsystem", ""),
-                            tuple(filter(None, context.get("portals", "").split(","))), flag("authenticated"))
+                            tuple(filter(None, context.get("portals", "").split(","))), flag("authenticated"),
+                            flag("replays"))
         if result.transport == KERNEL and result.id:
             return result
         if (result.transport == NVME_TCP and parse_host_nqn(result.id) and re.fullmatch(r"[\w.:-]+", result.subsystem)

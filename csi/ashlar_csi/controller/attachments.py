@@ -99,10 +99,21 @@ class Publication:
     node: NodeId
     shared: bool
     read_only: bool
-    cluster_name: str
+    recoverable: bool  # a read-only file system that was copied, perhaps while it was mounted
 
     def refusal(self, text: str, code: Code = Code.FAILED_PRECONDITION) -> Failure:
         return Failure(code, f"the volume {self.volume['name']} {text}")
+
+    def check_cluster(self, active: Sequence[Holder]) -> None:
+        if active and (other := self.session.other_cluster(self.volume)):
+            raise self.refusal(f"is attached to the node {active[0].node.name} of the Kubernetes cluster {other}; stop "
+                               "its pod there. If that cluster is gone, end its access with `ashlar volume unmap` or "
+                               "`ashlar target unpublish`")
+
+    def replays(self, active: Sequence[Holder]) -> bool:
+        """The first reader replays the journal. Until it has, the others cannot mount the file system."""
+        own = [holder.replays for holder in active if holder.node.key == self.node.key]
+        return self.recoverable and (any(own) or not active)
 
     def admit(self, active: Sequence[Holder], strangers: Iterable[str]) -> None:
         """Never takes the volume from anyone. Only a detachment does."""
@@ -118,21 +129,22 @@ class Publication:
             raise self.refusal(f"is attached to {names}, and its StorageClass's maxNodes is {self.settings.max_nodes}",
                                Code.RESOURCE_EXHAUSTED)
 
-    def check_mode(self, read_only: bool, own: bool) -> None:
-        if read_only != self.read_only:
+    def check_mode(self, read_only: bool, wanted: bool, own: bool) -> None:
+        if read_only != wanted:
             raise self.refusal(f"is already attached {'read-only' if read_only else 'read-write'}",
                                Code.ALREADY_EXISTS if own else Code.FAILED_PRECONDITION)
 
     def record(self, grant: str, active: Sequence[Holder]) -> None:
         """Also drops the labels of nodes whose access has ended otherwise."""
-        holder = Holder(self.node, grant, self.shared)
+        holder = Holder(self.node, grant, self.shared, self.replays(active))
         values: dict[str, str | None] = {old.label: None for old in labels.holders(self.volume) if old not in active}
         values |= {holder.label: str(holder), labels.SETTINGS: labels.pack(self.settings.parameters()),
-                   labels.CLUSTER: self.cluster_name}
+                   labels.CLUSTER: self.session.cluster_name}
         self.session.set_labels(self.volume, values)
 
-    def attachment(self, grant_id: str) -> Attachment:
-        return Attachment(self.settings.transport, grant_id, self.read_only, bool(self.volume["allocated_bytes"]))
+    def attachment(self, grant_id: str, active: Sequence[Holder]) -> Attachment:
+        return Attachment(self.settings.transport, grant_id, self.read_only, bool(self.volume["allocated_bytes"]),
+                          replays=self.replays(active))
 
     def sdc(self) -> models.Sdc:
         if sdc := find_sdc(self.session, self.node):
@@ -147,6 +159,7 @@ class Publication:
         session, sdc = self.session, self.sdc()
         mappings = {mapping["sdc_id"]: mapping for mapping in session.mappings(self.volume)}
         active = with_access(session, self.volume, list(mappings), [])
+        self.check_cluster(active)
         for holder in active:
             if holder.grant == sdc["id"] and holder.node.key != self.node.key:
                 raise self.refusal(f"is attached to the node {holder.node.name}, which has the same kernel client, "
@@ -156,21 +169,23 @@ class Publication:
         strangers = set(mappings) - {sdc["id"], *(holder.grant for holder in active)}
         self.admit(active, (f"the SDC {session.api.get_sdc(each, timeout=session.left())['name']}"
                             for each in sorted(strangers)))
+        read_only = self.read_only and not self.replays(active)
         if mapping := mappings.get(sdc["id"]):
-            self.check_mode(mapping["read_only"], own=True)
+            self.check_mode(mapping["read_only"], read_only, own=True)
         self.record(sdc["id"], active)
         if not mapping:
             limits: dict[str, Any] = mapping_limits(self.volume)
             mapping = session.change(session.api.create_mapping, volume_id=self.volume["id"], sdc_id=sdc["id"],
-                                     read_only=self.read_only, shared=bool(mappings), probe=False, **limits)
+                                     read_only=read_only, shared=bool(mappings), probe=False, **limits)
         # The resizer may be using another replica of the controller.
         apply_limits(session, session.get(session.handle(self.volume)), mapping)
-        return self.attachment(mapping["id"])
+        return self.attachment(mapping["id"], active)
 
     def publish(self, request: pb.ControllerPublishVolumeRequest) -> Attachment:
         session = self.session
         # A recorded nonce belongs to an attachment that has not ended, so its host can resume after an MDM restore.
-        nonce = next((holder.grant for holder in labels.holders(self.volume)
+        holders = [] if session.other_cluster(self.volume) else labels.holders(self.volume)
+        nonce = next((holder.grant for holder in holders
                       if holder.node.key == self.node.key and not holder.grant.isdigit()), f"n{secrets.token_hex(8)}")
         nqn = host_nqn(session.handle(self.volume), self.node, nonce)
         initiator: models.CreateTargetInitiatorsItem = {"name": nqn}
@@ -179,25 +194,36 @@ class Publication:
         remove_stray_initiators(session, self.volume)
         target = session.target(self.volume)
         names = initiators_of(target)
+        if not target and (mappings := session.mappings(self.volume)):
+            sdc = session.api.get_sdc(mappings[0]["sdc_id"], timeout=session.left())
+            raise self.refusal(f"is mapped to the SDC {sdc['name']}, and cannot use both transports at once")
         active = with_access(session, self.volume, [], names)
+        self.check_cluster(active)
         self.admit(active, (f"the initiator {name}" for name in names if not parse_host_nqn(name)))
+        read_only = self.read_only and not self.recoverable  # a target has one mode for all its initiators
         if target:
-            self.check_mode(target["read_only"], own=nqn in names)
+            self.check_mode(target["read_only"], read_only, own=nqn in names)
         if not next(session.api.list_target_nodes(timeout=session.left()), None):
             raise self.refusal("needs a target node; add one with `ashlar target add-node`")
         self.record(nonce, active)
         if not target or nqn not in names:
             target = session.change(session.api.create_target, volume_id=self.volume["id"], protocol="nvme-tcp",
-                                    initiators=[initiator], read_only=self.read_only, insecure=self.settings.insecure)
+                                    initiators=[initiator], read_only=read_only, insecure=self.settings.insecure)
+            if set(initiators_of(target)) - {nqn, *names}:  # unlike a mapping, an initiator cannot be exclusive
+                remove_initiators(session, self.volume, [nqn])
+                raise self.refusal("was attached elsewhere at the same time", Code.ABORTED)
         if not target["portals"]:
             raise self.refusal("has no NVMe/TCP portal; start a target node with --nvme-tcp", Code.UNAVAILABLE)
-        return dataclasses.replace(self.attachment(nqn), subsystem=target["target_name"],
+        return dataclasses.replace(self.attachment(nqn, active), subsystem=target["target_name"],
                                    portals=tuple(sorted(target["portals"])), authenticated=not self.settings.insecure)
 
 
 def detach(session: Session, volume: models.Volume, node: NodeId | None) -> None:
-    """None stands for every node."""
-    leaving = [holder for holder in labels.holders(volume) if not node or holder.node.key == node.key]
+    """None stands for every node of this Kubernetes cluster."""
+    def leaves(node_key: str) -> bool:
+        return not session.other_cluster(volume) and (not node or node_key == node.key)
+
+    leaving = [holder for holder in labels.holders(volume) if leaves(holder.node.key)]
     sdc_ids = {holder.grant for holder in leaving}
     mappings = session.mappings(volume)
     if mappings and node and (sdc := find_sdc(session, node)):  # also if the label is lost
@@ -206,7 +232,7 @@ def detach(session: Session, volume: models.Volume, node: NodeId | None) -> None
         if mapping["sdc_id"] in sdc_ids:
             unmap(session, mapping)
     remove_initiators(session, volume, [name for name in initiators_of(session.target(volume))
-                                        if (keys := parse_host_nqn(name)) and (not node or keys[1] == node.key)])
+                                        if (keys := parse_host_nqn(name)) and leaves(keys[1])])
     session.set_labels(volume, {holder.label: None for holder in leaving})
     end_sharing(session, [mapping for mapping in mappings if mapping["sdc_id"] not in sdc_ids])
 
@@ -223,8 +249,10 @@ class Attachments:
         with self._cluster.session(deadline, handle.key) as session:
             volume = session.get(handle)
             settings = Settings.of(volume, request.volume_context)
+            recoverable = (capability.read_only and not capability.block and not request.readonly
+                           and labels.SOURCE in volume["labels"])
             publication = Publication(session, volume, settings, node, capability.multi_node,
-                                      request.readonly or capability.read_only, self._cluster.name)
+                                      request.readonly or capability.read_only, recoverable)
             attachment = publication.map() if settings.transport == KERNEL else publication.publish(request)
         return pb.ControllerPublishVolumeResponse(publish_context=attachment.context())
 

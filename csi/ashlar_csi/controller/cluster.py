@@ -61,13 +61,16 @@ class Cluster:
         self._gateways, self._credentials = gateways, credentials
         self._mutex, self._locks = threading.Lock(), Locks()
         self._connection: Connection | None = None
-        self.unsettled: dict[str, Callable[..., object]] = {}  # by lock: the change whose outcome is unknown
+        self.unsettled: dict[str, Callable[..., object]] = {}  # by lock: ends a change whose outcome is unknown
         self._connect()
 
     def _connect(self) -> Connection:
         """Reads the Secret every time, because the kubelet replaces its files when it changes."""
         paths = (self._credentials / name for name in ("api-key", "user", "password", "ca.crt"))
-        files = {path.name: path.read_text().rstrip("\r\n") for path in paths if path.exists()}
+        try:
+            files = {path.name: path.read_text().rstrip("\r\n") for path in paths if path.exists()}
+        except UnicodeDecodeError:  # its text has the file's contents
+            raise Failure(Code.FAILED_PRECONDITION, f"a file in {self._credentials} is not UTF-8 text") from None
         with self._mutex:
             if not self._connection or self._connection.files != files:
                 try:
@@ -110,7 +113,9 @@ def check_system(system: models.System) -> str:
 class Session:
     def __init__(self, cluster: Cluster, connection: Connection, deadline: Deadline, lock: str) -> None:
         self.api, self.system, self.left = connection.api, connection.system, deadline.left
+        self.cluster_name = cluster.name
         self._unsettled, self._lock = cluster.unsettled, lock
+        self._locked_id = ""  # of the existing volume that the lock stands for
 
     def change(self, method: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls a method of `api`, and remembers the call if it may still take effect."""
@@ -121,17 +126,29 @@ class Session:
             result: T = getattr(api, name)(*args, **kwargs, idempotency_key=key, timeout=timeout)
             return result
 
+        def cancel(api: ashlar_api.Client, timeout: float) -> None:
+            """Uses up the key. If the change has used it, a repeat only waits for the change's fence."""
+            try:
+                api.update_volume(self._locked_id, labels={labels.ABSENT: None}, idempotency_key=key, timeout=timeout)
+            except ashlar_api.ApiError as error:
+                if error.code != "idempotency_key_reused":
+                    raise
+                send(api, timeout)
+
         try:
             return send(self.api, self.left())
         except ashlar_api.OutcomeUnknownError:
-            self._unsettled[self._lock] = send
+            self._unsettled[self._lock] = cancel if self._locked_id else send
             raise
 
     def settle(self) -> None:
-        """Repeats such a call under its idempotency key. A delayed unmap could otherwise fence a later attachment."""
-        if send := self._unsettled.get(self._lock):
+        """Ensures that such a call takes no effect later. A delayed unmap could otherwise fence a later attachment.
+
+        A creation is completed. Other changes are cancelled, because another replica may have superseded them.
+        """
+        if end := self._unsettled.get(self._lock):
             try:
-                send(self.api, self.left())
+                end(self.api, self.left())
             except ashlar_api.ApiError as error:
                 if error.status in (401, 403):
                     raise
@@ -139,6 +156,11 @@ class Session:
 
     def handle(self, volume: models.Volume) -> Handle:
         return Handle(self.system, volume["id"], volume["labels"].get(labels.ID, "")[:TOKEN_CHARS])
+
+    def other_cluster(self, volume: models.Volume) -> str:
+        """The Kubernetes cluster that has the volume, unless it is this one. Node names are unique only within one."""
+        name: str = volume["labels"].get(labels.CLUSTER, "")
+        return "" if name == self.cluster_name else name
 
     def check_owner(self, handle: Handle) -> None:
         """Not NOT_FOUND, which would report a deletion or a fence that did not happen."""
@@ -148,6 +170,8 @@ class Session:
 
     def find(self, handle: Handle, snapshot: bool = False) -> models.Volume | None:
         self.check_owner(handle)
+        if handle.key == self._lock:
+            self._locked_id = handle.id
         try:
             volume = self.api.get_volume(handle.id, timeout=self.left())
         except ashlar_api.NotFoundError:

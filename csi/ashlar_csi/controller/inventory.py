@@ -50,7 +50,8 @@ def entry_of(session: Session, volume: models.Volume, sdc_ids: Sequence[str],
     condition = pb.VolumeCondition(abnormal=state in PROBLEMS, message=f"the volume is {state}")
     if state in PROBLEMS:
         condition.message += f": {PROBLEMS[state]}; see `ashlar status`"
-    nodes = [str(holder.node) for holder in with_access(session, volume, sdc_ids, initiators)]
+    holders = [] if session.other_cluster(volume) else with_access(session, volume, sdc_ids, initiators)
+    nodes = [str(holder.node) for holder in holders]
     return pb.VolumeEntry(volume=describe(session, volume),
                           status=pb.VolumeEntry.Status(published_node_ids=nodes, volume_condition=condition))
 

@@ -9,7 +9,7 @@ from ashlar_api import models
 
 from ..names import NodeId
 
-CLUSTER = "csi/cluster"
+CLUSTER = "csi/cluster"  # the Kubernetes cluster that created or last attached it, and whose nodes are the holders
 ID = "csi/id"  # digest of the request's name; handles repeat its start
 GROUP = "csi/group"  # the same for a group snapshot
 OWNER = "csi/owner"  # NAMESPACE/NAME of the claim or snapshot, for administrators
@@ -17,6 +17,7 @@ SETTINGS = "csi/settings"
 LIMITS = "csi/limits"
 SOURCE = "csi/source"  # a handle; unlike parent_id, it survives the source's deletion
 SIZE = "csi/size"  # to which a clone must grow before it is handed out
+ABSENT = "csi/absent"  # never set, so that removing it changes nothing
 NODE_PREFIX = "csi/node."
 NODES_MAX = 8  # a volume has 16 labels
 VALUE_CHARS_MAX = 255
@@ -43,15 +44,17 @@ class Holder:
     node: NodeId
     grant: str  # the SDC's ID, or the nonce of the host NQN
     shared: bool
+    replays: bool
 
     @property
     def label(self) -> str:
         return NODE_PREFIX + self.node.key
 
     def __str__(self) -> str:
-        return f"{self.node} {self.grant} {'shared' if self.shared else 'exclusive'}"
+        return f"{self.node} {self.grant} {'shared' if self.shared else 'exclusive'}" + " replays" * self.replays
 
 
 def holders(volume: models.Volume) -> list[Holder]:
     values = (value.split(" ") for name, value in volume["labels"].items() if name.startswith(NODE_PREFIX))
-    return [Holder(NodeId.parse(words[0]), words[1], words[2] == "shared") for words in values if len(words) >= 3]
+    return [Holder(NodeId.parse(words[0]), words[1], words[2] == "shared", "replays" in words[3:])
+            for words in values if len(words) >= 3]

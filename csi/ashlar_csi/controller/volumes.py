@@ -142,6 +142,10 @@ class Volumes:
         if handle := Handle.match(request.volume_id):
             with self._cluster.session(deadline, handle.key) as session:
                 if volume := session.find(handle):
+                    if other := session.other_cluster(volume):
+                        raise Failure(Code.FAILED_PRECONDITION, f"the volume {volume['name']} was last used by the "
+                                      f"Kubernetes cluster {other}; delete it there, or set the PersistentVolume's "
+                                      "reclaim policy to Retain")
                     remove_stray_initiators(session, volume)
                     with contextlib.suppress(ashlar_api.NotFoundError):
                         session.change(session.api.delete_volume, volume["id"])

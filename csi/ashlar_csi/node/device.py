@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import fcntl
 import os
 import pathlib
+import struct
 from collections.abc import Iterator, Mapping
 from typing import Protocol
 
@@ -16,6 +18,7 @@ from ..server import Deadline
 
 SECTOR_BYTES = 512
 ARRIVAL_SECONDS = 30.0
+BLKROSET, BLKROGET = 0x125d, 0x125e
 
 
 def attribute(path: pathlib.Path) -> str:
@@ -43,6 +46,20 @@ class Device:
             return None
         complete = sectors and attribute(sysfs / "dev") == f"{os.major(number)}:{os.minor(number)}"
         return Device(str(path), number, sectors * SECTOR_BYTES, problem) if complete else None
+
+    def is_read_only(self) -> bool:
+        with open(self.path, "rb", buffering=0) as file:
+            return any(fcntl.ioctl(file, BLKROGET, bytes(4)))
+
+    def protect(self, read_only: bool) -> None:
+        """Makes this host refuse writes. The device of a read-only grant refuses them either way."""
+        if self.is_read_only() != read_only:
+            with open(self.path, "rb", buffering=0) as file:
+                fcntl.ioctl(file, BLKROSET, struct.pack("i", read_only))
+
+    def flush(self) -> None:
+        with open(self.path, "rb", buffering=0) as file:
+            os.fsync(file.fileno())
 
 
 class Transport(Protocol):

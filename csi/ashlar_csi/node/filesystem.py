@@ -19,6 +19,7 @@ MKFS = {"ext4": ("mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0", "-E",
 MOUNT_FLAGS = {"ext4": "errors=remount-ro", "xfs": "nouuid"}
 BLKID_FOUND_NOTHING = 2
 FSCK_CORRECTED = (0, 1, 2, 3)
+EXT4_BACKUP_OFFSET = 128 * MIB
 DISCARD_BYTES_MAX = 256 << 30
 
 
@@ -35,10 +36,14 @@ def exclusive(device: Device) -> Iterator[int]:
         os.close(fd)
 
 
-def ends_are_zero(device: Device) -> bool:
-    """Reads the first and the last MiB. blkid cannot prove a volume empty: it is also silent when reads fail."""
+def reads_as_empty(device: Device) -> bool:
+    """Reads the first and the last MiB, and those with the first backup superblock of ext4 and of XFS.
+
+    blkid cannot prove a volume empty: it is also silent when reads fail.
+    """
+    last = device.size_bytes - MIB
     with exclusive(device) as fd, mmap.mmap(-1, MIB) as buffer:
-        for offset in (0, device.size_bytes - MIB):
+        for offset in sorted({0, last, min(EXT4_BACKUP_OFFSET, last), device.size_bytes // 4 // MIB * MIB}):
             try:
                 if os.preadv(fd, [buffer], offset) != MIB:
                     raise OSError(errno.EIO, "short read")
@@ -86,7 +91,14 @@ def mount(device: Device, path: str, fs_type: str, flags: Sequence[str], read_on
         tools.run("e2fsck", "-p", device.path, accept=FSCK_CORRECTED)
     options = [MOUNT_FLAGS[fs_type], *flags, *(["ro"] if read_only else [])]
     os.makedirs(path, 0o750, exist_ok=True)
-    tools.run("mount", "-t", fs_type, "-o", ",".join(options), device.path, path)
+    try:
+        tools.run("mount", "-t", fs_type, "-o", ",".join(options), device.path, path)
+    except Failure as failure:
+        if not device.is_read_only():
+            raise
+        raise Failure(Code.FAILED_PRECONDITION, "if the file system was not unmounted cleanly, its journal must first "
+                      "be replayed, by the first reader of a clone or by a read-write mount; "
+                      f"{failure}") from failure
 
 
 def grow(device: Device, path: str, fs_type: str) -> None:

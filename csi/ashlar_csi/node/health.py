@@ -25,7 +25,7 @@ def abnormal(message: str) -> pb.NodeGetVolumeStatsResponse:
 
 
 def usage_of(path: str) -> list[pb.VolumeUsage]:
-    os.stat(path)  # unlike statvfs(), this fails on an XFS that has shut down
+    mounts.check_running(path)
     stats = os.statvfs(path)
     return [pb.VolumeUsage(unit="BYTES", total=stats.f_blocks * stats.f_frsize,
                            available=stats.f_bavail * stats.f_frsize,

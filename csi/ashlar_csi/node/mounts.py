@@ -2,6 +2,7 @@
 """The mount table. Looking up a mount never touches its file system, which may hang."""
 import contextlib
 import dataclasses
+import errno
 import os
 import re
 
@@ -46,6 +47,23 @@ def at(path: str) -> Mount | None:
 def device_at(mount: Mount) -> int:
     """The device behind a mounted file system, or behind a device node that is bound to a file."""
     return mount.number if mount.fs_type in ("ext4", "xfs") else os.stat(mount.path).st_rdev
+
+
+def check_running(path: str) -> None:
+    """Fails on a file system that has shut down. statvfs() does not, nor does stat() on ext4."""
+    try:
+        os.getxattr(path, "user.ashlar")
+    except OSError as error:
+        if error.errno == errno.EIO:
+            raise
+
+
+def has_failed(mount: Mount) -> bool:
+    try:
+        check_running(mount.path)
+    except OSError:
+        return True
+    return mount.stopped and not mount.read_only
 
 
 def unmount(path: str) -> None:

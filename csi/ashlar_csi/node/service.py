@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: MIT
 """Staging, publishing and expanding volumes on a node."""
+import contextlib
 import dataclasses
 import logging
-from collections.abc import Mapping
+import os
+from collections.abc import Callable, Mapping
 
 from ashlar_csi_proto import csi_pb2 as pb
 
@@ -27,6 +29,17 @@ def locate(transports: Mapping[str, Transport], volume: Handle, path: str) -> tu
         if mount and (device := transport.find(volume)) and mounts.device_at(mount) == device.number:
             return transport, device, mount
     raise Failure(Code.NOT_FOUND, f"the volume {volume} is not mounted at {path}")
+
+
+def protect_readers(device: Device, record: Record, target: str) -> None:
+    """A read-only mount of a device node does not prevent writes, so the device is read-only while no pod may write.
+
+    The kubelet keeps all targets of a block volume in one directory, where they are found if the record was lost.
+    """
+    modes = [record.targets.get(mount.path, mount.read_only) for mount in mounts.table()
+             if (mount.path in record.targets or os.path.dirname(mount.path) == os.path.dirname(target))
+             and mounts.device_at(mount) == device.number]
+    device.protect(bool(modes) and all(modes))
 
 
 @dataclasses.dataclass
@@ -85,13 +98,24 @@ class Staging:
             if not self.capability.block:
                 self.mount(device)
 
+    def published_at(self) -> list[str]:
+        return [path for path in self.record.targets if mounts.at(path)]
+
+    def has_failed(self) -> bool:
+        mount = mounts.at(self.path)
+        return bool(mount and mounts.has_failed(mount))
+
     def mount(self, device: Device) -> None:
+        if not self.published_at() and self.has_failed():
+            log.warning("event=mounting_again volume=%s device=%s", self.volume, device.path)
+            mounts.unmount(self.path)
         if mount := mounts.at(self.path):
             fs_type = mount.fs_type
             if self.capability.fs_type not in ("", fs_type) or self.record.read_only != self.read_only:
                 raise Failure(Code.ALREADY_EXISTS, f"the volume is staged at {self.path} as {fs_type}, "
                               f"{'read-only' if self.record.read_only else 'read-write'}")
         else:
+            device.protect(self.attachment.read_only and not self.attachment.replays)
             fs_type = self.prepare(device)
             self.record.read_only, self.record.formatting = self.read_only, False
             self.save()
@@ -101,7 +125,7 @@ class Staging:
 
     def prepare(self, device: Device) -> str:
         """Returns the volume's file system, after creating it if the volume is proven empty."""
-        empty = filesystem.ends_are_zero(device) and not self.attachment.has_data
+        empty = filesystem.reads_as_empty(device) and not self.attachment.has_data
         if not empty and not self.record.formatting:
             return filesystem.recognize(device, self.capability.fs_type)
         if self.read_only:
@@ -116,7 +140,7 @@ class Staging:
         return fs_type
 
     def publish(self, target: str, read_only: bool, deadline: Deadline) -> None:
-        others = [path for path in self.record.targets if path != target and mounts.at(path)]
+        others = [path for path in self.published_at() if path != target]
         if others and self.capability.single_pod:
             raise Failure(Code.FAILED_PRECONDITION, f"the volume is ReadWriteOncePod, and in use at {others[0]}")
         with opened(self.transport, self.volume, deadline) as device:
@@ -124,13 +148,20 @@ class Staging:
             if mount and (mounts.device_at(mount) != device.number
                           or self.record.targets.get(target, mount.read_only) != read_only):
                 raise Failure(Code.ALREADY_EXISTS, f"{target} has another volume, or this one in another mode")
+            if not mount and self.has_failed():  # the kubelet does not stage again if a pod replaces another
+                if others:
+                    raise Failure(Code.FAILED_PRECONDITION, "the volume's file system has failed; it is checked and "
+                                  f"mounted again once the pod at {others[0]} has stopped")
+                self.mount(device)
             self.record.targets[target] = read_only
             self.record.formatting = False
             self.save()
             if not mount:
                 mounts.bind(device.path if self.capability.block else self.path, target, self.capability.block)
-        if read_only:
-            mounts.make_read_only(target)
+            if read_only:
+                mounts.make_read_only(target)
+            if self.capability.block:
+                protect_readers(device, self.record, target)
 
 
 class Node:
@@ -157,6 +188,15 @@ class Node:
         return Staging(volume, attachment, capability, mounts.canonical(request.staging_target_path), request.secrets,
                        self._transports[attachment.transport], self._records)
 
+    def _if_working(self, volume: Handle, action: Callable[[Device], None]) -> None:
+        """A device that is gone or fails must not keep a pod from stopping."""
+        for transport in self._transports.values():
+            with contextlib.suppress(Failure), opened(transport, volume, Deadline(0)) as device:
+                try:
+                    action(device)
+                except OSError as error:
+                    log.warning("event=device_failed volume=%s device=%s why=%r", volume, device.path, str(error))
+
     def NodeStageVolume(self, request: pb.NodeStageVolumeRequest, deadline: Deadline) -> pb.Empty:
         require(volume_id=request.volume_id, staging_target_path=request.staging_target_path)
         capability = Capability.parse(request.volume_capability)
@@ -178,6 +218,7 @@ class Node:
             for mount in mounts.table():
                 if mount.number in numbers:  # detaching would lose what that mount has cached
                     raise Failure(Code.FAILED_PRECONDITION, f"the volume is still mounted at {mount.path}")
+            self._if_working(volume, Device.flush)  # the page cache of a raw device that something else keeps open
             for transport in self._transports.values():
                 transport.disconnect(volume)
             self._records.remove(volume)
@@ -201,10 +242,13 @@ class Node:
         require(volume_id=request.volume_id, target_path=request.target_path)
         volume, target = Handle.parse(request.volume_id), mounts.canonical(request.target_path)
         with self._locks.hold(volume.key):
+            mount = mounts.at(target)
             mounts.remove_target(target)
             record = self._records.load(volume)
             if record.targets.pop(target, None) is not None:
                 self._records.save(volume, record)
+            if mount and mount.fs_type not in filesystem.MKFS:
+                self._if_working(volume, lambda device: protect_readers(device, record, target))
         return pb.Empty()
 
     def NodeExpandVolume(self, request: pb.NodeExpandVolumeRequest, deadline: Deadline) -> pb.NodeExpandVolumeResponse:

@@ -94,7 +94,7 @@ def test_a_delayed_change_cannot_undo_a_later_one(relayed):
     csi.attach(volume, node.id)
     unmap = delayed(csi.detach, volume, node.id)
     context = retried(csi.attach, volume, node.id)
-    assert unmap().headers["Idempotent-Replayed"] == "true"
+    assert unmap().json()["code"] == "idempotency_key_reused"
     assert [mapping["id"] for mapping in csi.mappings(volume)] == [context["attachment"]]
 
 

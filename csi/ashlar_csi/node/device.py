@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import fcntl
+import mmap
 import os
 import pathlib
 import struct
@@ -56,6 +57,20 @@ class Device:
         if self.is_read_only() != read_only:
             with open(self.path, "rb", buffering=0) as file:
                 fcntl.ioctl(file, BLKROSET, struct.pack("i", read_only))
+
+    def check_granted(self) -> None:
+        """The device of a fenced attachment looks healthy until the agent learns of the fence, but its reads fail.
+
+        One good read suffices, so that a volume with damaged blocks can still be used.
+        """
+        with (open(os.open(self.path, os.O_RDONLY | os.O_DIRECT), "rb", buffering=0) as file,
+              mmap.mmap(-1, mmap.PAGESIZE) as buffer):
+            for offset in (0, self.size_bytes // 2, self.size_bytes - len(buffer)):
+                with contextlib.suppress(OSError):
+                    os.preadv(file.fileno(), [buffer], offset)
+                    return
+        raise Failure(Code.UNAVAILABLE, f"cannot read the volume's device {self.path}; it may be left from an earlier "
+                      "attachment")
 
     def flush(self) -> None:
         with open(self.path, "rb", buffering=0) as file:

@@ -95,7 +95,9 @@ class Staging:
         self.save()
         self.transport.connect(self.volume, self.attachment, self.secrets, deadline)
         with opened(self.transport, self.volume, deadline) as device:
-            if not self.capability.block:
+            if self.capability.block:
+                device.check_granted()
+            else:
                 self.mount(device)
 
     def published_at(self) -> list[str]:
@@ -148,7 +150,9 @@ class Staging:
             if mount and (mounts.device_at(mount) != device.number
                           or self.record.targets.get(target, mount.read_only) != read_only):
                 raise Failure(Code.ALREADY_EXISTS, f"{target} has another volume, or this one in another mode")
-            if not mount and self.has_failed():  # the kubelet does not stage again if a pod replaces another
+            if not mount and self.capability.block:
+                device.check_granted()
+            elif not mount and self.has_failed():  # the kubelet does not stage again if a pod replaces another
                 if others:
                     raise Failure(Code.FAILED_PRECONDITION, "the volume's file system has failed; it is checked and "
                                   f"mounted again once the pod at {others[0]} has stopped")

@@ -3,7 +3,7 @@
 
 Each mapping becomes a loop device over FUSE over `ashlar nbd`, with the kernel client's entries in ROOT/sys and
 ROOT/dev. So data and fencing are real. While ROOT/late exists no device appears, and while ROOT/unreadable exists
-reads fail. The process ends with its standard input.
+reads fail. While ROOT/deaf exists the agent misses every change. The process ends with its standard input.
 """
 import contextlib
 import ctypes
@@ -131,6 +131,8 @@ class Disk:
 
 def follow(api, system, disks):
     mappings = {mapping["volume_id"]: mapping for mapping in api.list_mappings(sdc_id=SDC_ID)}
+    if (ROOT / "deaf").exists():
+        return
     for volume_id, disk in list(disks.items()):
         if disk.dead or mappings.get(volume_id, {}).get("id") != disk.mapping["id"]:
             disk.fail()

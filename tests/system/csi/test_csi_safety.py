@@ -211,6 +211,21 @@ def test_unstaging_writes_back_a_block_device_that_is_still_open(csi, host):
 
 
 @NEEDS_ROOT
+def test_a_pod_does_not_get_the_block_device_of_the_previous_attachment(csi, host):
+    pod = started(csi, host, BLOCK)
+    (host.root / "deaf").touch()
+    try:
+        pod.stop()
+        pod.attach()
+        for call in (pod.stage, pod.publish):
+            refused("UNAVAILABLE", "earlier attachment", call)
+    finally:
+        (host.root / "deaf").unlink()
+    assert read(file_of(pod.start()), MIB) == DATA
+    pod.stop()
+
+
+@NEEDS_ROOT
 def test_two_persistent_volumes_with_one_handle_share_a_node(csi, host):
     first = started(csi, host, EXT4)
     second = sibling(first)
@@ -275,7 +290,8 @@ def cut_off(relay, changes_before):
         held.append(send)
         released.wait(120)
         return None
-    held, released, remaining, relay.on_change = [], threading.Event(), types.SimpleNamespace(count=changes_before), hook
+    held, released, remaining = [], threading.Event(), types.SimpleNamespace(count=changes_before)
+    relay.on_change = hook
     try:
         yield held
     finally:

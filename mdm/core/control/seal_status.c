@@ -175,8 +175,8 @@ static const char *repair_advice(const struct seal_counts *c, bool failure)
 	if (!failure)
 		return "they return with the server";
 	if (c->to_repair && c->no_holder)
-		return "the repair is blocked, because no other server has a device with room; "
-		       "restore the lost devices, or add some";
+		return "the repair is blocked, because too few servers have a device with room; "
+		       "restore the lost devices, add some, or free space";
 	if (c->to_repair)
 		return "they are being rebuilt (`ashlar rebuild list`)";
 	return "restore the devices that are down, or wait for the grace period";

@@ -146,6 +146,10 @@ void admin_seal_note(const struct svc_call *call, char *note, size_t room)
 		snprintf(
 			note, room,
 			"with %u+%u shards, the pool survives the loss of %s, but it needs another "
-			"server to rebuild the shards of a lost one",
-			s.data_shards, s.parity_shards, survives);
+			"server to rebuild the shards of a lost one%s",
+			s.data_shards, s.parity_shards, survives,
+			s.data_shards > 1
+				? "; without it, all chunks are rewritten with fewer data "
+				  "shards, which takes more space"
+				: "");
 }

@@ -59,7 +59,13 @@ static void test_simulate_estimates_the_repair_of_shards(void **state)
 				rebuilt_s,
 			852, 854);
 	json_decref(value);
-	value = run_json(SEALED "--sds 6 --json");
+	/* As 3+2: five links carry 467 GiB that are read and 778 GiB that are written. */
+	value = run_json(SEALED "--sds 6 --network 100MiB --json");
+	assert_in_range(json_number_value(first_result(value, "shards_rebuilt_seconds")) -
+				json_number_value(first_result(value, "ends_seconds")),
+			2547, 2550);
+	json_decref(value);
+	value = run_json(SEALED "--sds 6 --devices 1 --device-size 170GiB --json");
 	assert_true(json_is_false(first_result(value, "complete")));
 	assert_true(json_is_null(first_result(value, "shards_rebuilt_seconds")));
 	json_decref(value);

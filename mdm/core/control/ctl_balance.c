@@ -165,6 +165,16 @@ static bool all_told(const struct repair *r, const struct mdm_row *row)
 	return true;
 }
 
+/* Whether a replica that would remain without @goes is on an SDS that may have just failed. */
+static bool remaining_is_silent(const struct repair *r, const struct mdm_row *row, uint64_t goes)
+{
+	for (const struct mdm_replica *c = row->replica; c < row->replica + row->replicas; c++)
+		if (c->device != goes && c->state == ASH_REPLICA_IN_SYNC &&
+		    svc_is_silent(r->svc, mdm_device(r->svc->st, c->device)->sds))
+			return true;
+	return false;
+}
+
 static void drop_one(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 		     const struct mdm_place_row *target)
 {
@@ -180,7 +190,7 @@ static void drop_one(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 	/* The others do not hear each other: with one of them less the primary can go. */
 	if (primary_of(row) == goes)
 		goes = all_told(r, row) ? superfluous(r, row, target, goes) : 0;
-	if (goes)
+	if (goes && !remaining_is_silent(r, row, goes))
 		repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, goes);
 }
 

@@ -168,6 +168,32 @@ static void a_device_keeps_its_last_room(void **state)
 	desk_close(&d);
 }
 
+static void no_replica_is_dropped_in_favour_of_a_silent_one(void **state)
+{
+	struct desk d;
+	unsigned built = 0;
+
+	desk_cluster(&d, 4);
+	desk_volume(&d, NULL);
+	add_server(&d, 0);
+	for (unsigned t = 0; t < LONG_MS && !copies_on(&d, d.c.dev[4], false); t += 100)
+		desk_pass(&d, 100);
+	desk_servers[4].alive = false;
+	desk_pass(&d, 500); /* silent, but not yet down */
+	primaries_work(&d, &built);
+	assert_int_not_equal(built, 0);
+	desk_pass(&d, SHORT_MS);
+	for (uint32_t pg = 0; pg < GROUPS; pg++) {
+		const struct mdm_row *r = row(&d, pg);
+		unsigned alive = 0;
+
+		for (const struct mdm_replica *c = r->replica; c < r->replica + r->replicas; c++)
+			alive += c->state == ASH_REPLICA_IN_SYNC && c->device != d.c.dev[4];
+		assert_int_equal(alive, 2);
+	}
+	desk_close(&d);
+}
+
 /* It knows nothing of the plan, and goes on with what it finds. */
 static void a_new_leader_goes_on(void **state)
 {
@@ -294,6 +320,7 @@ int main(void)
 		cmocka_unit_test(rebuild_goes_first),
 		cmocka_unit_test(a_device_that_had_to_stay_away_gets_its_share),
 		cmocka_unit_test(a_device_keeps_its_last_room),
+		cmocka_unit_test(no_replica_is_dropped_in_favour_of_a_silent_one),
 		cmocka_unit_test(a_new_leader_goes_on),
 		cmocka_unit_test(progress_is_told),
 		cmocka_unit_test(what_others_cannot_read_is_waited_for),

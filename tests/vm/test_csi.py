@@ -77,6 +77,28 @@ def use_and_grow(csi, node, using, parameters):
         csi.delete(each.volume)
 
 
+def read_only(csi, node, other, parameters):
+    """Only the first reader of a clone replays its journal, and a raw device takes no writes from a reader."""
+    vm, source = node.vm, Pod(csi, node, csi.create(32 * MIB, EXT4, **parameters), EXT4).start()
+    vm.sh(f"echo data | dd of={source.target}/file conv=fsync")
+    using = capability("ext4", "MULTI_NODE_READER_ONLY")
+    reader = Pod(csi, node, csi.create(32 * MIB, using, source=source.volume, **parameters), using)
+    source.stop()
+    csi.attach(reader.volume, other.id, using)
+    refused("FAILED_PRECONDITION", "journal", retried, reader.attach().stage)
+    reader.stop()
+    csi.detach(reader.volume, other.id)
+    assert vm.sh(f"cat {reader.start().target}/file") == "data\n"
+    reader.stop()
+    raw = Pod(csi, node, source.volume, BLOCK).attach()
+    retried(raw.stage)
+    for protected in (True, False):
+        raw.publish(readonly=protected)
+        assert bool(vm.attempt(f"dd if=/dev/zero of={raw.target} bs=4k count=1 conv=fsync")[0]) == protected
+        raw.unpublish()
+    raw.stop()
+
+
 def fence(csi, node, other, parameters):
     """The guest is cut off with a write in flight and one cached. It gets the volume back before it can notice."""
     vm, old = node.vm, Pod(csi, node, csi.create(32 * MIB, EXT4, **parameters), EXT4).start()
@@ -137,6 +159,7 @@ def test_volumes_in_a_guest(tmp_path, transport, authenticated):
         node = GuestNode(vm, csi, transport)
         for using in (EXT4,) if authenticated else (EXT4, XFS, BLOCK):
             use_and_grow(csi, node, using, parameters)
+        read_only(csi, node, other, parameters)
         fence(csi, node, other, parameters)
         if transport != "kernel":
             change_target_nodes(csi, node, parameters)

@@ -3,6 +3,8 @@
  * Starts jobs from the devices' queues. Reading or writing an extent is a step of the primary's
  * rebalance policy; each holder paces the shard I/O on its own device.
  */
+#include <errno.h>
+
 #include "sds/core/repair/repair.h"
 #include "sds/core/seal/seal_int.h"
 
@@ -148,6 +150,18 @@ static enum outcome start_promote(struct start *st)
 	return start_paced(st, seal_job_unseal);
 }
 
+/* Other jobs may wait at a holder for as long as a slow policy says. Return: the chunk is free. */
+static bool preempt(const struct start *st)
+{
+	struct seal_job *job = seal_job_find(st->dev->s, st->candidate.layer, st->candidate.chunk);
+
+	if (job && (job->phase == JOB_STEP || job->request.work == ASH_SHARD_REPAIR))
+		return false;
+	if (job)
+		seal_job_end(job, -ECANCELED);
+	return true;
+}
+
 static enum outcome start_replace(const struct start *st)
 {
 	const struct seal_holders *h = &st->view.holders;
@@ -155,7 +169,7 @@ static enum outcome start_replace(const struct start *st)
 	unsigned unfit = h->draining | h->away | h->lost | h->gone | h->foreign | h->misplaced;
 	struct seal_job *job;
 
-	if (!positions)
+	if (!positions || !preempt(st))
 		return DONE;
 	job = new_job(st);
 	if (!job)
@@ -195,7 +209,7 @@ static enum outcome start(struct start *st)
 	st->node = seal_node_of(st->dev, layer);
 	if (!st->node)
 		return DONE;
-	if (seal_job_find(st->dev->s, layer, chunk))
+	if (seal_job_find(st->dev->s, layer, chunk) && st->kind != SEAL_REPAIR)
 		return st->kind == SEAL_VERIFY ? BLOCKED : DONE;
 	if (!op_background_pg(st->dev, layer, chunk))
 		return BLOCKED;

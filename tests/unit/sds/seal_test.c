@@ -448,6 +448,24 @@ static void a_commit_obeys_the_newest_map(void **state)
 	assert_true(seal_job_may_seal(job));
 }
 
+static void a_repair_preempts_a_seal_that_waits(void **state)
+{
+	struct rig *r = *state;
+	struct seal_job *job = start_job(r);
+
+	job->phase = JOB_WAIT;
+	job->request.work = ASH_SHARD_SEAL;
+	add_stub(r, CHUNK, 7);
+	r->sds[5].up = false;
+	r->device[5].shards_lost = true;
+	publish(r);
+	run(r, 2);
+	seal_dispatch(&r->x->s, r->x->w.now_ns);
+	job = seal_job_find(&r->x->s, NODE, CHUNK);
+	assert_int_equal(job->kind, SEAL_REPAIR);
+	assert_int_equal(job->stub.device[5], 7);
+}
+
 static void a_report_is_void_while_a_pg_is_not_ready(void **state)
 {
 	struct rig *r = *state;
@@ -552,6 +570,7 @@ int main(int argc, char **argv)
 		TEST(a_recheck_is_not_done_before_the_shards_are_verified),
 		TEST(a_report_waits_for_the_commits_of_older_maps),
 		TEST(a_commit_obeys_the_newest_map),
+		TEST(a_repair_preempts_a_seal_that_waits),
 		TEST(a_report_is_void_while_a_pg_is_not_ready),
 		TEST(only_the_named_shard_is_live),
 		TEST(a_later_generation_is_not_judged),

@@ -156,12 +156,15 @@ static uint64_t add_domain_and_pool(struct model_cluster *c)
 {
 	Pb__CmdDomainAdd domain = PB__CMD_DOMAIN_ADD__INIT;
 	Pb__CmdPoolAdd pool = PB__CMD_POOL_ADD__INIT;
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
 
 	domain.name = (char[]){"pd1"};
 	pool.name = (char[]){"pool1"};
 	pool.domain = ADMIN(c, domain_add, DOMAIN_ADD, &domain);
 	pool.pg_count = (uint32_t)c->shape.pgs;
 	pool.spare_pct = (uint32_t)c->shape.spare_percent;
+	layout.replicas = (uint32_t)c->shape.replicas;
+	pool.layout = layout.replicas > 2 ? &layout : NULL;
 	c->pool = ADMIN(c, pool_add, POOL_ADD, &pool);
 	return pool.domain;
 }
@@ -246,6 +249,7 @@ static void add_volume(struct model_cluster *c, unsigned index)
 	add.name = name;
 	add.pool = c->pool;
 	add.size = c->shape.volume_bytes;
+	add.thin = c->shape.data_shards;
 	volume->client = &c->client[index % MODEL_CLIENTS];
 	limits.iops = c->shape.iops_limit;
 	limits.bytes_per_s = c->shape.bytes_per_s_limit;
@@ -304,6 +308,36 @@ static bool fill_volumes(struct model_cluster *c)
 	return wait_until(c, is_healthy, STEADY_NS, "the filled pool is healthy");
 }
 
+static bool is_sealed(const struct model_cluster *c)
+{
+	for (unsigned v = 0; v < c->shape.volumes; v++)
+		if (ash_map_volume_by_node(c->sim.map, c->volume[v].node)->seal_request)
+			return false;
+	return true;
+}
+
+static void seal_volumes(struct model_cluster *c)
+{
+	Pb__PoolSealing sealing = PB__POOL_SEALING__INIT;
+	Pb__CmdVolumeSet volume = PB__CMD_VOLUME_SET__INIT;
+	Pb__CmdPoolSet set = PB__CMD_POOL_SET__INIT;
+	char code[16];
+
+	snprintf(code, sizeof(code), "%u+%u", (unsigned)c->shape.data_shards,
+		 (unsigned)c->shape.replicas - 1);
+	sealing.has_erasure_code = true;
+	sealing.erasure_code = code;
+	set.pool = c->pool;
+	set.sealing = &sealing;
+	ADMIN(c, pool_set, POOL_SET, &set);
+	volume.seal_now = true;
+	for (unsigned v = 0; v < c->shape.volumes; v++) {
+		volume.volume = ash_map_volume_by_node(c->sim.map, c->volume[v].node)->id;
+		ADMIN(c, volume_set, VOLUME_SET, &volume);
+		wait_until(c, is_sealed, SIM_S, "a volume is sealed");
+	}
+}
+
 static void on_opened(void *arg, int result, struct sdc_vol *vol, const char *message)
 {
 	struct model_volume *volume = arg;
@@ -344,6 +378,8 @@ static void make_hosts(struct model_cluster *c)
 			if (model_disk_init(&s->disk[d], &s->host, c->shape.disk_type,
 					    c->shape.disk_bytes))
 				sim_fail(w, "setup", "the disks are too small");
+		for (unsigned d = 0; d < c->shape.disks; d++)
+			s->disk[d].exact = c->shape.data_shards;
 	}
 	for (unsigned i = 0; i < MODEL_CLIENTS; i++) {
 		struct model_client *client = &c->client[i];
@@ -368,6 +404,8 @@ static void set_up(struct model_cluster *c)
 	if (!wait_until(c, is_healthy, SIM_S, "the volumes exist") || !fill_volumes(c))
 		return;
 	set_policy(c);
+	if (c->shape.data_shards)
+		seal_volumes(c);
 	open_volumes(c);
 }
 
@@ -383,7 +421,7 @@ struct model_cluster *model_cluster_new(struct sim_world *w, const struct model_
 	fabric->latency_ns = LINK_LATENCY_NS;
 	fabric->bytes_per_s = shape->link_bytes_per_s;
 	fabric->place_chance = 1000;
-	fabric->sampled = true;
+	fabric->sampled = !shape->data_shards;
 	c->sim.mdm = sim_mdm_new(w, fabric, 1);
 	sim_mdm_watch(c->sim.mdm, follow_map, &c->sim);
 	sim_operator_start(&c->sim);

@@ -15,6 +15,7 @@ struct model_shape {
 	uint64_t servers, disks, fault_sets; /* servers join the fault sets round-robin */
 	uint64_t disk_bytes, cache_bytes, link_bytes_per_s;
 	const struct model_disk_type *disk_type;
+	uint64_t replicas, data_shards; /* 0: the volumes are not sealed */
 	uint64_t pgs, spare_percent, grace_s;
 	uint64_t volumes, volume_bytes, iops_limit, bytes_per_s_limit;
 	Pb__Policy policy; /* for rebuilds */

@@ -61,6 +61,32 @@ static void transfer_data(struct model_disk *d, const struct ash_disk_op *op)
 	}
 }
 
+static void transfer_block(struct model_disk *d, uint64_t block, uint8_t *data, bool read)
+{
+	static const uint8_t zeros[ASH_BLOCK_BYTES];
+	uint8_t *page = ash_htab_get(&d->pages, block);
+
+	if (read) {
+		memcpy(data, page ? page : zeros, ASH_BLOCK_BYTES);
+		return;
+	}
+	if (!page && !memcmp(data, zeros, ASH_BLOCK_BYTES))
+		return;
+	if (!page && ash_htab_put(&d->pages, block, page = ash_xcalloc(1, ASH_BLOCK_BYTES)))
+		abort();
+	memcpy(page, data, ASH_BLOCK_BYTES);
+}
+
+static void transfer_exactly(struct model_disk *d, const struct ash_disk_op *op)
+{
+	uint64_t block = op->offset / ASH_BLOCK_BYTES;
+
+	for (const struct iovec *v = op->iov; v < op->iov + op->iovcnt; v++)
+		for (size_t at = 0; at < v->iov_len; at += ASH_BLOCK_BYTES)
+			transfer_block(d, block++, (uint8_t *)v->iov_base + at,
+				       op->kind == ASH_DISK_READ);
+}
+
 static void transfer_pages(struct model_disk *d, const struct ash_disk_op *op)
 {
 	struct page_header *h = &d->headers[(op->offset - d->geo.csum_offset) / ASH_BLOCK_BYTES];
@@ -104,6 +130,10 @@ static void transfer(struct model_disk *d, const struct ash_disk_op *op)
 		d->counts.journal_requests++;
 	else
 		d->counts.other_requests++;
+	if (d->exact && op->offset >= d->geo.data_offset) {
+		transfer_exactly(d, op);
+		return;
+	}
 	if (!op->iov1.iov_base)
 		return;
 	if (op->offset >= d->geo.data_offset)
@@ -272,6 +302,13 @@ void model_disk_reset(struct model_disk *d)
 
 void model_disk_done(struct model_disk *d)
 {
+	size_t cursor = 0;
+	uint64_t block;
+	void *page;
+
+	while ((page = ash_htab_next(&d->pages, &cursor, &block)))
+		free(page);
+	ash_htab_done(&d->pages);
 	free(d->metadata);
 	free(d->headers);
 	free(d->blocks);

@@ -3,11 +3,12 @@
  * A modelled disk of any size in the simulator's world. It serves one request at a time.
  *
  * Labels, journal and table are stored. A checksum page is synthesised from its header, and a data
- * block is one bit (payload.c). Writes are durable on completion.
+ * block is one bit (payload.c) unless the disk is exact. Writes are durable on completion.
  */
 #ifndef ASHLAR_TESTS_BENCH_CLUSTER_DISK_H
 #define ASHLAR_TESTS_BENCH_CLUSTER_DISK_H
 
+#include "common/base/htab.h"
 #include "sds/core/store/store_format.h"
 #include "tests/sim/world/proc.h"
 #include "tests/unit/sds/spindle.h"
@@ -35,7 +36,9 @@ struct model_disk {
 	uint8_t *metadata;
 	struct page_header *headers;
 	uint64_t *blocks;
-	uint64_t filled; /* extents, from the first */
+	bool exact;	       /* stores whole data blocks, as shards need */
+	struct ash_htab pages; /* those that are not zeros, by number */
+	uint64_t filled;       /* extents, from the first */
 	struct ash_disk_op **queue, *active;
 	unsigned queued, room;
 	struct sim_event end;

@@ -21,6 +21,8 @@
 	X("checksum-cache", shape.cache_bytes, BYTES, 0, TIB, "8GiB", "of each server")            \
 	X("network", shape.link_bytes_per_s, RATE, MIB, TIB, "10Gbit", "of each host")             \
 	X("pgs", shape.pgs, COUNT, 16, 65536, "4096", "PGs of the pool")                           \
+	X("replicas", shape.replicas, COUNT, 2, 3, "2", "of the pool")                             \
+	X("data-shards", shape.data_shards, COUNT, 0, 8, "0", "seal the volumes first; 0: do not") \
 	X("spare", shape.spare_percent, PERCENT, 0, 90, "25", "spare capacity")                    \
 	X("grace", shape.grace_s, SECONDS, 1, DAY_S, "60", "before a server is rebuilt")           \
 	X("volumes", shape.volumes, COUNT, 1, MODEL_VOLUMES_MAX, "30", "fully written volumes")    \
@@ -112,6 +114,9 @@ static struct ash_error check_plan(const struct model_plan *plan)
 		return ash_error_make(ASH_E_USAGE, "--volume-size must be a multiple of 1 MiB");
 	if (MIB % load->read_bytes || MIB % load->write_bytes)
 		return ash_error_make(ASH_E_USAGE, "I/O sizes must be powers of two");
+	if (plan->shape.data_shards && (load->bare || load->read_percent < 100))
+		return ash_error_make(ASH_E_USAGE,
+				      "--data-shards needs --reads 100, without --bare");
 	if (load->bare && plan->fault != MODEL_NO_FAULT)
 		return ash_error_make(ASH_E_USAGE, "--bare cannot survive an --event");
 	if (plan->outage_s && (plan->outage_s < 2 || plan->fault < MODEL_LOSE_SDS))

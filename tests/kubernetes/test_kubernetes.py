@@ -1,16 +1,20 @@
 # SPDX-License-Identifier: MIT
 """Claims and pods under a real API server, scheduler, controller manager and kubelet. `pytest -s` shows timings."""
+import contextlib
 import json
 import os
 import pathlib
 import re
 import subprocess
+import tarfile
 import time
 
 import pytest
 import yaml
 
 from kubernetes import IMAGE, NODE
+from lib.csi.driver import Pod, capability, scratch
+from lib.csi.host import Host, read, write
 from lib.env import BIN, ROOT
 
 pytestmark = pytest.mark.full
@@ -143,14 +147,46 @@ def test_the_service_accounts_can_do_little(site):
     site.k8s.kubectl("create", "--dry-run=server", f"--filename={EXAMPLES}/nvme.yaml")
 
 
-def test_the_image_runs_as_a_pod(site):
-    k8s, archive = site.k8s, site.k8s.dir / "image.tar"
+@pytest.fixture(scope="module", name="image")
+def fixture_image(site):
+    """The archive and the image's name."""
+    archive = site.k8s.dir / "image.tar"
     built = subprocess.run([f"{ROOT}/csi/make-image", "--gateway", f"{BIN}/ashlar-gateway", "--output", archive],
                            stdout=subprocess.PIPE, text=True, check=True).stdout
     print(built)
+    return archive, built.split()[1].rstrip(",")
+
+
+def test_the_image_runs_the_node_plugin(site, image):
+    """In a chroot, because a pod in a user namespace cannot mount block devices."""
+    root = scratch()
+    with tarfile.open(image[0]) as archive:
+        def blob(descriptor):
+            return archive.extractfile(f"blobs/{descriptor['digest'].replace(':', '/')}")
+        for layer in json.load(blob(json.load(archive.extractfile("index.json"))["manifests"][0]))["layers"]:
+            subprocess.run(["tar", "-xzC", root], input=blob(layer).read(), check=True)
+    with contextlib.closing(Host(site.csi, "chroot")) as host:
+        for path in ("/dev", "/proc", "/sys", host.root):
+            host.run("mount", "--mkdir", "--rbind", path, f"{root}{path}")
+        host.plugin.kill()
+        host.plugin.argv[len(host.enter):len(host.enter) + 1] = ["chroot", root, "/usr/lib/ashlar-csi/ashlar-csi"]
+        host.plugin.start()
+        for using in map(capability, ("ext4", "xfs", "block")):
+            pod = Pod(site.csi, host, site.csi.create(using=using), using).start()
+            file = host.path(pod.target if "block" in using else f"{pod.target}/file")
+            write(file, b"data")
+            pod.stop()
+            pod.start()
+            assert read(file, 4) == b"data"
+            pod.stop()
+            site.csi.delete(pod.volume)
+
+
+def test_the_image_runs_as_the_controllers_container(site, image):
+    k8s, (archive, name) = site.k8s, image
     k8s.import_image(archive)
     spec = k8s.get("deployment", "ashlar-csi-controller", "--namespace=ashlar")["spec"]["template"]["spec"]
-    driver = spec["containers"][0] | {"image": built.split()[1].rstrip(","), "imagePullPolicy": "Never"}
+    driver = spec["containers"][0] | {"image": name, "imagePullPolicy": "Never"}
     driver["readinessProbe"] = driver["livenessProbe"] | {"periodSeconds": 1}
     spec |= {"containers": [driver], "nodeSelector": {}, "hostNetwork": True}
     k8s.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "image", "namespace": "ashlar"}, "spec": spec})

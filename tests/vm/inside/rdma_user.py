@@ -195,6 +195,20 @@ def faults():
     assert tcp_bytes() == 0
 
 
+def sealing():
+    softroce.loopback()
+    start_cluster("rdma")
+    ashlar("pool", "set", "pool1", "--erasure-code", "2+1", "--compression", "zstd")
+    run(*FIO, *VERIFY_JOBS)
+    ashlar("volume", "seal", "data", "--wait")
+    wait_for("the volume is sealed", lambda: ashlar("volume", "show", "data")["sealed_bytes"] >= PASS_BYTES)
+    run(*FIO, "--verify_only", *VERIFY_JOBS)
+    wait_in_sync()
+    kill("sds2")
+    run(*FIO, "--verify_only", *VERIFY_JOBS)
+    assert tcp_bytes() == 0
+
+
 def small_limits():
     os.environ.update(SMALL_LIMITS)
     faults()
@@ -282,7 +296,7 @@ def client():
 
 
 def main():
-    scenarios = {f.__name__: f for f in (basic, faults, small_limits, two_links, auto, server, client)}
+    scenarios = {f.__name__: f for f in (basic, faults, sealing, small_limits, two_links, auto, server, client)}
     try:
         scenarios[sys.argv[1]]()
         say("passed")

@@ -186,6 +186,7 @@ static void add_reasons(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Po
 			Pb__PoolStatus *s, const struct seal_counts *c)
 {
 	const Pb__SealStatus *seal = s->sealing;
+	char missing[MDM_SEAL_TEXT_BYTES];
 	size_t first = q->n_reasons;
 
 	if (seal->unavailable_chunks)
@@ -206,6 +207,11 @@ static void add_reasons(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Po
 	}
 	if (*seal->waiting)
 		mdm_reason_add_pool(q, MDM_WARNING, "SEAL_BEHIND", s, "%s", seal->waiting);
+	else if (mdm_seal_shortfall(svc->st, pool, NULL, missing))
+		mdm_reason_add_pool(q, MDM_WARNING, "SEAL_BEHIND", s,
+				    "%s; chunks take more space or stay mirrored until you add "
+				    "devices or choose a smaller --erasure-code",
+				    missing);
 	mdm_reasons_qualify_pool(svc->st, q, first, pool);
 }
 

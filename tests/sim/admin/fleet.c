@@ -6,6 +6,7 @@
 
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/placement/placement.h"
+#include "mdm/core/state/sealing.h"
 #include "tests/sim/cluster/layout.h"
 
 #define AGAIN (300 * SIM_MS)
@@ -212,6 +213,15 @@ static bool has_enough_units(const struct sim_cluster *c, unsigned pool)
 	return layout_fits(c, pool, used);
 }
 
+static bool lacks_places_for_shards(const struct sim_cluster *c, unsigned index)
+{
+	const struct mdm_state *st = sim_mdm_state(c->mdm);
+	const Pb__Pool *pool = st ? mdm_pool(st, c->pool[index]) : NULL;
+	char missing[MDM_SEAL_TEXT_BYTES];
+
+	return pool && mdm_seal_shortfall(st, pool, NULL, missing);
+}
+
 static void on_look(struct sim_event *event)
 {
 	struct fleet *f = sim_container(event, struct fleet, look);
@@ -220,7 +230,7 @@ static void on_look(struct sim_event *event)
 	take_out_refused(f);
 	/* Else no volume can be made, and all clients may wait for one; nor is the pool at rest. */
 	for (unsigned i = 0; i < f->c->shape.pools; i++)
-		if (!has_enough_units(f->c, i)) {
+		if (!has_enough_units(f->c, i) || lacks_places_for_shards(f->c, i)) {
 			fleet_grow(f);
 			break;
 		}

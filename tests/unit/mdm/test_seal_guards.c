@@ -234,6 +234,19 @@ static void a_forced_removal_loses_no_chunk_unless_told_to(void **state)
 	desk_close(&s.d);
 }
 
+static void a_code_that_no_longer_fits_is_reported(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 3);
+	lose_server(&s, 0);
+	assert_false(desk_status_says(&s.d, "2+1 needs devices on 3 servers"));
+	assert_int_equal(remove_device(&s, 0, true, false), 0);
+	seal_pass(&s, 1000);
+	assert_true(desk_status_says(&s.d, "2+1 needs devices on 3 servers"));
+	desk_close(&s.d);
+}
+
 static void an_accepted_rollback_is_verified(void **state)
 {
 	COMMAND(cmd, c, AcceptRollback, ACCEPT_ROLLBACK, CMD_ACCEPT_ROLLBACK, accept_rollback);
@@ -334,6 +347,7 @@ int main(void)
 		cmocka_unit_test(protected_maintenance_waits_for_the_shards),
 		cmocka_unit_test(shards_are_lost_after_the_grace_period),
 		cmocka_unit_test(a_forced_removal_loses_no_chunk_unless_told_to),
+		cmocka_unit_test(a_code_that_no_longer_fits_is_reported),
 		cmocka_unit_test(an_accepted_rollback_is_verified),
 		cmocka_unit_test(a_cold_pool_keeps_its_devices),
 		cmocka_unit_test(tombstones_reach_the_cold_pool),

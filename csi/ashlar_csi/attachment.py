@@ -24,7 +24,7 @@ class Attachment:
     transport: str
     id: str  # the mapping's ID, or the host NQN; every attachment has a new one
     read_only: bool
-    has_data: bool  # the cluster has space allocated to the volume
+    has_data: bool  # the cluster has space allocated to the volume, or cannot rule that out
     subsystem: str = ""
     portals: tuple[str, ...] = ()
     authenticated: bool = False

@@ -16,6 +16,7 @@ import grpc
 from ashlar_csi_proto import csi_pb2, registration_pb2
 
 from . import metrics, server
+from .controller import sweeper
 from .controller.attachments import Attachments
 from .controller.cluster import Cluster
 from .controller.inventory import Inventory
@@ -81,6 +82,7 @@ def parse_options() -> argparse.Namespace:
 
 def controller_servicers(options: argparse.Namespace) -> list[object]:
     cluster = Cluster(options.gateways, options.credentials, options.cluster_name)
+    sweeper.start(cluster)
     metrics.add("unconfirmed_fences_total", 0)
     return [Volumes(cluster), Attachments(cluster), Snapshots(cluster), Inventory(cluster)]
 

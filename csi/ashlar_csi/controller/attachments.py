@@ -61,11 +61,16 @@ def remove_initiators(session: Session, volume: models.Volume, names: Sequence[s
             session.change(session.api.remove_target_initiators, volume["id"], initiators=names)
 
 
-def remove_stray_initiators(session: Session, volume: models.Volume) -> None:
+def strays(session: Session, volume: models.Volume, initiators: Sequence[str]) -> list[str]:
     """An MDM restore brings back the initiators of its backup, whereas labels are current."""
     recorded = {host_nqn(session.handle(volume), holder.node, holder.grant) for holder in labels.holders(volume)}
-    remove_initiators(session, volume, [name for name in initiators_of(session.target(volume))
-                                        if parse_host_nqn(name) and name not in recorded])
+    return [name for name in initiators if parse_host_nqn(name) and name not in recorded]
+
+
+def remove_stray_initiators(session: Session, volume: models.Volume) -> None:
+    """Reads the labels after the initiators, so that an attachment by another replica never looks stray."""
+    if strays(session, volume, initiators := initiators_of(session.target(volume))):
+        remove_initiators(session, volume, strays(session, session.get(session.handle(volume)), initiators))
 
 
 def unmap(session: Session, mapping: models.Mapping) -> None:
@@ -140,11 +145,15 @@ class Publication:
         values: dict[str, str | None] = {old.label: None for old in labels.holders(self.volume) if old not in active}
         values |= {holder.label: str(holder), labels.SETTINGS: labels.pack(self.settings.parameters()),
                    labels.CLUSTER: self.session.cluster_name}
+        if any(old != holder for old in labels.holders(self.volume)):
+            values[labels.FRESH] = None
         self.session.set_labels(self.volume, values)
 
     def attachment(self, grant_id: str, active: Sequence[Holder]) -> Attachment:
-        return Attachment(self.settings.transport, grant_id, self.read_only, bool(self.volume["allocated_bytes"]),
-                          replays=self.replays(active))
+        """Usage can stay unknown after an MDM and an SDS have failed together. Failover must not wait for it."""
+        allocated = self.volume["allocated_bytes"]
+        has_data = labels.FRESH not in self.volume["labels"] if allocated is None else allocated > 0
+        return Attachment(self.settings.transport, grant_id, self.read_only, has_data, replays=self.replays(active))
 
     def sdc(self) -> models.Sdc:
         if sdc := find_sdc(self.session, self.node):
@@ -233,7 +242,8 @@ def detach(session: Session, volume: models.Volume, node: NodeId | None) -> None
             unmap(session, mapping)
     remove_initiators(session, volume, [name for name in initiators_of(session.target(volume))
                                         if (keys := parse_host_nqn(name)) and leaves(keys[1])])
-    session.set_labels(volume, {holder.label: None for holder in leaving})
+    if leaving:
+        session.set_labels(volume, dict.fromkeys([labels.FRESH, *(holder.label for holder in leaving)]))
     end_sharing(session, [mapping for mapping in mappings if mapping["sdc_id"] not in sdc_ids])
 
 

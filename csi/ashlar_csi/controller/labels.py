@@ -18,6 +18,7 @@ LIMITS = "csi/limits"
 SOURCE = "csi/source"  # a handle; unlike parent_id, it survives the source's deletion
 SIZE = "csi/size"  # to which a clone must grow before it is handed out
 ABSENT = "csi/absent"  # never set, so that removing it changes nothing
+FRESH = "csi/fresh"  # created empty, and not past its first attachment
 NODE_PREFIX = "csi/node."
 NODES_MAX = 8  # a volume has 16 labels
 VALUE_CHARS_MAX = 255

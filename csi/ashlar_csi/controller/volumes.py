@@ -67,7 +67,8 @@ def create_empty(session: Session, request: pb.CreateVolumeRequest, size: int,
         raise Failure(Code.RESOURCE_EXHAUSTED, f"the pool {pool['name']!r} is full; delete volumes or snapshots, or "
                       "add devices")
     return session.change(session.api.create_volume, name=f"csi-{marks[labels.ID]}", pool_id=pool["id"],
-                          size_bytes=size, thick=parameters.flag(request.parameters, "thick"), labels=marks)
+                          size_bytes=size, thick=parameters.flag(request.parameters, "thick"),
+                          labels={**marks, labels.FRESH: "true"})
 
 
 def create_clone(session: Session, request: pb.CreateVolumeRequest, handle: Handle,

@@ -79,4 +79,6 @@ class Health:
                 return abnormal("the file system does not respond")
             except OSError as error:
                 return abnormal(f"the file system has failed: {error.strerror}; see the node's kernel log")
-        return pb.NodeGetVolumeStatsResponse(usage=usage, volume_condition=pb.VolumeCondition(message="healthy"))
+        message = f"the file system is smaller than its claim: {record.not_grown}" if record.not_grown else "healthy"
+        return pb.NodeGetVolumeStatsResponse(
+            usage=usage, volume_condition=pb.VolumeCondition(abnormal=bool(record.not_grown), message=message))

@@ -17,6 +17,7 @@ class Record:
     read_only: bool = False  # the staging mount
     formatting: bool = False  # the volume was proven empty during this attachment, and has not been used since
     targets: dict[str, bool] = dataclasses.field(default_factory=dict)  # whether each is read-only
+    not_grown: str = ""  # why the file system is smaller than its device
 
 
 class Records:
@@ -33,7 +34,7 @@ class Records:
         try:
             stored = json.loads(self._path(volume).read_text())
             return Record(str(stored["attachment"]), stored["read_only"] is True, stored["formatting"] is True,
-                          dict(stored["targets"]))
+                          dict(stored["targets"]), str(stored.get("not_grown", "")))
         except FileNotFoundError:
             return Record()
         except (ValueError, KeyError, TypeError) as error:

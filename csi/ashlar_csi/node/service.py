@@ -123,7 +123,19 @@ class Staging:
             self.save()
             filesystem.mount(device, self.path, fs_type, self.capability.mount_flags, self.read_only)
         if not self.read_only:  # a clone can be larger than its source
+            self.grow(device, fs_type)
+
+    def grow(self, device: Device, fs_type: str) -> None:
+        """A failure must not keep the pod from its data. The volume's condition reports it."""
+        self.record.not_grown = ""
+        try:
             filesystem.grow(device, self.path, fs_type)
+        except Failure as failure:
+            if self.has_failed():
+                raise
+            log.warning("event=not_grown volume=%s why=%r", self.volume, str(failure))
+            self.record.not_grown = str(failure)
+        self.save()
 
     def prepare(self, device: Device) -> str:
         """Returns the volume's file system, after creating it if the volume is proven empty."""
@@ -272,4 +284,6 @@ class Node:
                 if not writable:
                     raise Failure(Code.FAILED_PRECONDITION, "a file system that is mounted read-only cannot grow")
                 filesystem.grow(device, writable[0].path, mount.fs_type)
+                if (record := self._records.load(volume)).not_grown:
+                    self._records.save(volume, dataclasses.replace(record, not_grown=""))
         return pb.NodeExpandVolumeResponse(capacity_bytes=device.size_bytes)

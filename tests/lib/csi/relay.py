@@ -12,6 +12,7 @@ class Relay(contextlib.AbstractContextManager):
 
     def __init__(self, cluster):
         self.on_change = None
+        self.edit = bytes  # applied to the body of every response
         relay = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -27,11 +28,12 @@ class Relay(contextlib.AbstractContextManager):
                     hook, relay.on_change = relay.on_change, None
                 response = hook(send) if hook else send()
                 if response is not None:
+                    content = relay.edit(response.content)
                     with contextlib.suppress(OSError):
                         self.send_response_only(response.status_code)
-                        self.send_header("Content-Length", len(response.content))
+                        self.send_header("Content-Length", len(content))
                         self.end_headers()
-                        self.wfile.write(response.content)
+                        self.wfile.write(content)
             do_GET = do_POST = do_PATCH = do_DELETE = forward
 
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)

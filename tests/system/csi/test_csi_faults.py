@@ -5,6 +5,7 @@ import errno
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import threading
@@ -96,6 +97,17 @@ def test_a_delayed_change_cannot_undo_a_later_one(relayed):
     context = retried(csi.attach, volume, node.id)
     assert unmap().json()["code"] == "idempotency_key_reused"
     assert [mapping["id"] for mapping in csi.mappings(volume)] == [context["attachment"]]
+
+
+@pytest.mark.ci
+def test_unknown_usage_does_not_count_as_empty(relayed):
+    csi, relay = relayed
+    relay.edit = lambda body: re.sub(rb'("allocated_bytes": ?)\d+', rb"\1null", body)
+    volume, node = csi.create(), csi.add_node("a")
+    assert ["hasData" in csi.attach(volume, node.id) for _ in range(2)] == [False, False]
+    assert "hasData" in csi.attach(csi.create(source=volume), node.id)
+    csi.detach(volume, node.id)
+    assert "hasData" in csi.attach(volume, node.id)
 
 
 @pytest.mark.full
@@ -243,6 +255,7 @@ def test_attachments_after_a_rotation_and_an_mdm_restore(make_cluster):
     cluster.ashlar(*restore, "--apply")
 
     assert retried(csi.create, name="later") == later
+    wait_until("the fenced hosts to lose their access again", 30, lambda: not list(csi.api.list_targets()))
     assert (csi.nodes_of(moved), csi.nodes_of(later)) == ([], [node.id])  # so the attacher attaches it again
     assert (retried(csi.attach, moved, "b"), csi.attach(later, node.id)) == contexts
     assert initiators(moved) == [contexts[0]["attachment"]]

@@ -3,6 +3,7 @@
 import concurrent.futures
 import itertools
 import os
+import shutil
 import threading
 
 import pytest
@@ -92,7 +93,7 @@ def test_a_late_or_unreadable_device_is_not_formatted(csi, host):
     for name in ("late", "unreadable"):
         (host.root / name).touch()
     pod.attach()
-    pod.context.pop("hasData", None)  # as while the cluster does not know the usage
+    pod.context.pop("hasData", None)  # as within the first attachment
     refused("UNAVAILABLE", "ashlar-sdc runs", pod.stage, timeout=2)
     refused("FAILED_PRECONDITION", "not staged", pod.publish, volume_id=csi.create().volume_id)
     (host.root / "late").unlink()
@@ -139,6 +140,21 @@ def test_an_xfs_volume_and_its_larger_clone_on_one_node(csi, host):
     assert read(file_of(source), MIB) == DATA
     clone.stop()
     source.stop()
+
+
+def test_a_file_system_that_cannot_grow_is_still_mounted(csi, host):
+    pod, program = started_with_data(csi, host, XFS), shutil.which("xfs_growfs", path="/usr/sbin:/sbin")
+    pod.stop()
+    csi.expand(pod.volume, 600 * MIB)
+    host.run("mount", "--bind", "/bin/false", program)
+    try:
+        assert read(file_of(pod.start()), MIB) == DATA
+    finally:
+        host.run("umount", program)
+    assert "smaller than its claim" in pod.stats().volume_condition.message
+    pod.expand(600 * MIB)
+    assert not pod.stats().volume_condition.abnormal and pod.stats().usage[0].total > 500 * MIB
+    pod.stop()
 
 
 def test_restarting_the_plugin_interrupts_no_io(csi, host):

@@ -306,8 +306,10 @@ static void overlay_repaired(struct sds_op *op, int status)
 {
 	if (!op_leads(op))
 		end_step(op, -ESTALE);
-	else if (status)
-		end_step(op, status == -ENODEV || status == -ESTALE ? status : -EBADMSG);
+	else if (status == -ENODEV || status == -ESTALE)
+		end_step(op, status);
+	else if (status) /* a replica that returns may still have the block */
+		end_step(op, pg_other_in_sync(op->pg) >= 0 ? -ENOTRECOVERABLE : -EBADMSG);
 	else
 		read_overlay(op);
 }

@@ -83,7 +83,8 @@ bool op_chunk_changing(const struct sds_pg *pg, uint64_t layer, uint64_t chunk);
  *
  * done: 0; -EBUSY a merge source or a thick vtree; -EBADMSG the overlay has a block that no
  * replica can supply or verify; -EHOSTDOWN too few shards of the old stub are reachable;
- * -ENOTRECOVERABLE too many of them are destroyed.
+ * -ENOTRECOVERABLE too many of them are destroyed, or a block is damaged on several replicas and
+ * intact on none.
  */
 int op_seal_read(struct sds_seal_task *task, struct sds_seal_input *input);
 

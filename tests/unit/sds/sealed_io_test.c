@@ -352,7 +352,7 @@ static void a_seal_repairs_the_overlay_or_refuses_it(void **state)
 
 	simdisk_rot(p->x->disk, p->x->at, 3);
 	simdisk_rot(p->y->disk, p->y->at, 3);
-	assert_int_equal(pair_step(p, op_seal_read(&p->task, &p->input)), -EBADMSG);
+	assert_int_equal(pair_step(p, op_seal_read(&p->task, &p->input)), -ENOTRECOVERABLE);
 }
 
 static void a_chunk_of_zero_marks_gives_up_its_extent(void **state)

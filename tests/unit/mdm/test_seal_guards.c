@@ -2,6 +2,7 @@
 /* Devices do not go while sealed data needs them. */
 #include "mdm/core/control/sealing.h"
 #include "seal_desk.h"
+#include "tests/unit/rule_switch.h"
 
 static int maintain(struct seal_desk *s, unsigned server, Pb__Maintenance mode, bool force)
 {
@@ -335,7 +336,7 @@ static void tombstones_reach_the_cold_pool(void **state)
 	desk_close(&s.d);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(maintenance_needs_a_shard_to_spare),
@@ -353,5 +354,7 @@ int main(void)
 		cmocka_unit_test(tombstones_reach_the_cold_pool),
 	};
 
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

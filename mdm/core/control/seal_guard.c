@@ -107,12 +107,14 @@ const char *seal_eviction_blocker(struct mdm_service *svc, int kind, uint64_t id
 	char missing[MDM_SEAL_TEXT_BYTES];
 
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		const struct seal_counts *sum;
 		struct ash_error err;
 
 		if (!mdm_sealing_in_use(pool) || !find_holders(svc, pool, kind, id, 0).inside)
 			continue;
 		err = seal_check_absence(svc, pool, kind, id, true, 0);
-		if (ash_failed(&err) || seal_table(svc, pool->id)->sum.degraded)
+		sum = &seal_table(svc, pool->id)->sum;
+		if (ash_failed(&err) || sum->degraded > sum->lost)
 			return "sealed chunks may already lack other shards";
 		if (mdm_seal_shortfall(svc->st, pool, &without, missing))
 			return "its shards cannot be rebuilt on another server";

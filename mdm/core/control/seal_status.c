@@ -182,9 +182,20 @@ static const char *repair_advice(const struct seal_counts *c, bool failure)
 	return "restore the devices that are down, or wait for the grace period";
 }
 
+/* A holder that was rolled back may lack shards that no count shows yet. Return: one, or NULL. */
+static const Pb__Device *unverified_holder(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->recheck && mdm_pool_has_holder(pool, dev->pool) &&
+		    mdm_device_usable(svc->st, dev) && seal_named(svc, dev))
+			return dev;
+	return NULL;
+}
+
 static void add_reasons(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Pool *pool,
 			Pb__PoolStatus *s, const struct seal_counts *c)
 {
+	const Pb__Device *unverified = c->stubs ? unverified_holder(svc, pool) : NULL;
 	const Pb__SealStatus *seal = s->sealing;
 	char missing[MDM_SEAL_TEXT_BYTES];
 	size_t first = q->n_reasons;
@@ -204,6 +215,11 @@ static void add_reasons(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Po
 				    " of them cannot lose another; %s",
 				    seal->degraded_chunks, seal->at_risk_chunks,
 				    repair_advice(c, failure));
+	} else if (unverified) {
+		mdm_reason_add_pool(q, MDM_DEGRADED, "SHARDS_DEGRADED", s,
+				    "sealed chunks may lack shards; those on device \"%s\" are "
+				    "being verified",
+				    unverified->name);
 	}
 	if (*seal->waiting)
 		mdm_reason_add_pool(q, MDM_WARNING, "SEAL_BEHIND", s, "%s", seal->waiting);

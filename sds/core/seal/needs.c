@@ -91,16 +91,30 @@ static struct seal_holders holders_of(const struct sds *s, const struct ash_seal
 	return h;
 }
 
+/* Whether the loss of one fault set or site could exceed the parity, or a server has two shards. */
+static bool is_crowded(const struct sds *s, const struct ash_sealing *sealing,
+		       const struct sds_stub *stub, unsigned suspects)
+{
+	struct ash_sealing loosest = *sealing;
+
+	loosest.shards_per_fault_set = stub->m;
+	return suspects && (shard_misplaced(s, &loosest, stub) & suspects);
+}
+
 void seal_view_fill(struct sds_dev *dev, const struct seal_node *node, uint64_t chunk,
 		    struct seal_view *view)
 {
 	const struct ash_sealing *sealing = &node->goal.sealing;
 	const struct seal_damage *d = seal_damage_find(dev->seal, node->id, chunk, view->stub.seal);
 	struct seal_holders *h = &view->holders;
+	unsigned crowding;
 
 	*h = holders_of(dev->s, sealing, &view->stub);
 	h->damaged = d ? d->positions : 0;
 	view->health = seal_health_of(&view->stub, h);
+	crowding = h->misplaced & ~(h->foreign | view->health.missing);
+	if (view->health.margin >= 0 && is_crowded(dev->s, sealing, &view->stub, crowding))
+		view->health.repair |= crowding;
 	view->outdated = sealing->data_shards &&
 			 seal_is_outdated(&view->stub, sealing, sealing->data_shards);
 	view->move = h->draining;

@@ -108,6 +108,8 @@ static void count_holders(struct sds_dev *dev, const struct seal_view *view)
 	uint64_t server[SDS_STUB_SHARDS], unit[SDS_STUB_SHARDS];
 	struct seal_summary *summary = &dev->seal->pass.summary;
 	const struct ash_map *map = dev->s->map;
+	/* They can be neither copied nor rebuilt, so a drain must not wait for them. */
+	unsigned abandoned = view->health.lost ? view->holders.damaged & view->holders.draining : 0;
 	unsigned n = 0;
 
 	for (unsigned i = 0; i < view->stub.k + view->stub.m; i++) {
@@ -115,7 +117,8 @@ static void count_holders(struct sds_dev *dev, const struct seal_view *view)
 			ash_map_device_by_number(map, view->stub.device[i]);
 		const struct ash_map_sds *sds = d ? ash_map_sds(map, d->sds) : NULL;
 
-		count_named(dev->seal, view->stub.device[i]);
+		if (!(abandoned >> i & 1))
+			count_named(dev->seal, view->stub.device[i]);
 		if (!sds || view->health.missing >> i & 1)
 			continue;
 		server[n] = sds->id;
@@ -138,7 +141,7 @@ static void count_stub(struct seal_node *node, const struct seal_view *view)
 	counts->to_unseal += !node->goal.sealing.data_shards;
 	counts->foreign += view->holders.foreign != 0;
 	counts->misplaced += view->outdated || view->holders.misplaced;
-	counts->degraded += view->health.missing != 0;
+	counts->degraded += view->health.missing || view->health.repair;
 	counts->unavailable += view->health.margin < 0;
 	counts->lost += view->health.lost;
 	counts->to_repair += view->health.repair != 0;

@@ -208,6 +208,9 @@ static void shards_are_lost_after_the_grace_period(void **state)
 	assert_int_equal(mdm_shard_state(s.d.c.st, device(&s, 0)), ASH_SHARDS_OK);
 	assert_true(has_event(&s, "SHARDS_REPAIRED"));
 	assert_null(seal_eviction_blocker(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]));
+	s.facts.use.degraded = s.facts.use.unavailable = s.facts.use.lost = 1; /* beyond repair */
+	seal_pass(&s, 1000);
+	assert_null(seal_eviction_blocker(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]));
 	desk_close(&s.d);
 }
 
@@ -264,9 +267,11 @@ static void an_accepted_rollback_is_verified(void **state)
 	seal_pass(&s, 30000);
 	assert_int_equal(enter(&s, 1, false), ASH_E_IN_USE);
 	SAYS(s.cli, "still being verified");
+	assert_true(desk_status_says(&s.d, "sealed chunks may lack shards"));
 	s.facts.rechecked = device(&s, 0)->recheck;
 	seal_pass(&s, 1000);
 	assert_int_equal(device(&s, 0)->recheck, 0);
+	assert_false(desk_status_says(&s.d, "sealed chunks may lack shards"));
 	assert_int_equal(enter(&s, 1, false), 0);
 	desk_close(&s.d);
 }

@@ -380,6 +380,12 @@ static void shards_leave_a_draining_device_and_a_crowded_fault_set(void **state)
 	assert_int_equal(use(r)->misplaced, 1);
 	assert_int_equal(report(r)->most_per_unit, 2);
 	assert_int_equal(next(r, SEAL_MOVE)->chunk, 1);
+	assert_int_equal(use(r)->degraded, 0);
+
+	r->sds[3].fault_set = 99; /* more than the parity covers */
+	publish(r);
+	assert_int_equal(use(r)->degraded, 1);
+	assert_int_equal(next(r, SEAL_REPAIR)->chunk, 1);
 }
 
 static void a_recheck_is_not_done_before_the_shards_are_verified(void **state)

@@ -70,12 +70,15 @@ static inline uint32_t ash_kept_pct(uint32_t spare_pct)
 	return spare_pct + ASH_MOVING_PCT < 100 ? spare_pct + ASH_MOVING_PCT : 100;
 }
 
+#define ASH_MIGRATIONS_ACTIVE_MAX 4 /* per protection domain; further ones are queued */
+
 struct ash_map_pool {
 	uint64_t id, domain;
 	uint32_t pg_count, pg_shift;
 	uint32_t layout; /* see pb.Pool */
 	/* Not 0: this is the table of a migrating vtree, on the devices of two pools. */
 	uint64_t vtree, source, target;
+	uint64_t paused[ASH_MIGRATIONS_ACTIVE_MAX]; /* the tables of its paused migrations, or 0 */
 	uint32_t spare_pct;
 	uint32_t rebuild_grace_ms;
 	uint32_t replicas;

@@ -297,6 +297,16 @@ static int grow_rows(struct ash_map_pool *o, uint32_t pg_count)
 	return 0;
 }
 
+static void fill_paused(struct ash_map_pool *o, const Pb__Pool *pb)
+{
+	unsigned count = 0;
+
+	memset(o->paused, 0, sizeof(o->paused));
+	for (size_t i = 0; i < pb->n_migrations && count < ASH_MIGRATIONS_ACTIVE_MAX; i++)
+		if (pb->migrations[i]->paused && pb->migrations[i]->table)
+			o->paused[count++] = pb->migrations[i]->table;
+}
+
 static int pool_fill(struct ash_map *map, void *obj, const void *p)
 {
 	const Pb__Pool *pb = p;
@@ -326,6 +336,7 @@ static int pool_fill(struct ash_map *map, void *obj, const void *p)
 	fill_policy(&o->rebuild, pb->rebuild);
 	fill_policy(&o->rebalance, pb->rebalance);
 	fill_scrub(&o->scrub, pb->scrub);
+	fill_paused(o, pb);
 	o->sealing = ash_pool_sealing(pb);
 	return 0;
 }

@@ -114,6 +114,16 @@ enum ash_shard_state ash_map_shard_state(const struct ash_map *map,
 	});
 }
 
+static bool is_paused(const struct ash_map *map, const struct ash_map_pool *table)
+{
+	const struct ash_map_pool *source = table->vtree ? ash_map_pool(map, table->source) : NULL;
+
+	for (unsigned i = 0; source && i < ASH_MIGRATIONS_ACTIVE_MAX; i++)
+		if (source->paused[i] == table->id)
+			return true;
+	return false;
+}
+
 int ash_map_seal_goal(const struct ash_map *map, uint64_t node, struct ash_seal_goal *ret_goal)
 {
 	const struct ash_map_layer *layer = ash_map_layer(map, node);
@@ -123,7 +133,8 @@ int ash_map_seal_goal(const struct ash_map *map, uint64_t node, struct ash_seal_
 
 	if (!pool)
 		return -ENOENT;
-	*ret_goal = (struct ash_seal_goal){.sealing = pool->sealing, .table = pool->id};
+	*ret_goal = (struct ash_seal_goal){
+		.sealing = pool->sealing, .table = pool->id, .paused = is_paused(map, pool)};
 	if (layer ? layer->thick || layer->no_seal : !vol->thin || vol->no_seal)
 		ret_goal->sealing.data_shards = 0;
 	if (ret_goal->sealing.data_shards)

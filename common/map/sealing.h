@@ -38,6 +38,7 @@ struct ash_seal_goal {
 	struct ash_sealing sealing; /* @data_shards is also 0 if the layer is thick or opted out */
 	uint64_t table;		    /* that places the layer */
 	uint64_t request;	    /* see pb.Volume.seal_request */
+	bool paused;		    /* its migration is paused */
 };
 
 /* Only a device that is OK takes new shards. */

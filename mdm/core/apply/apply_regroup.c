@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/name.h"
 #include "common/base/switches.h"
+#include "common/map/map.h"
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/vtree.h"
@@ -187,7 +188,7 @@ static struct ash_error fork_check(const struct mdm_state *st, const Pb__Pool *s
 		return err;
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		active += pool->table && pool->domain == source->domain;
-	if (active >= MDM_MIGRATIONS_ACTIVE_MAX)
+	if (active >= ASH_MIGRATIONS_ACTIVE_MAX)
 		return ash_error_make(ASH_E_STALE,
 				      "%u other migrations of the protection domain come first",
 				      active);

@@ -11,7 +11,6 @@
 
 #include "mdm/core/state/state.h"
 
-#define MDM_MIGRATIONS_ACTIVE_MAX 4   /* per protection domain; further ones are queued */
 #define MDM_MIGRATIONS_QUEUED_MAX 256 /* per source pool */
 
 /* The pool or table whose rows place a Volume or a Layer. */

@@ -119,7 +119,8 @@ void seal_view_fill(struct sds_dev *dev, const struct seal_node *node, uint64_t 
 			 seal_is_outdated(&view->stub, sealing, sealing->data_shards);
 	view->move = h->draining;
 	/* A reseal or an unseal replaces all shards anyway; a narrow stub may wait long for one. */
-	if (sealing->data_shards && !seal_is_outdated(&view->stub, sealing, view->stub.k))
+	if (sealing->data_shards && !node->goal.paused &&
+	    !seal_is_outdated(&view->stub, sealing, view->stub.k))
 		view->move |= h->foreign | h->misplaced;
 	if (!view->move && sealing->data_shards && !view->health.missing)
 		view->move = h->shedding;
@@ -171,7 +172,7 @@ enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node 
 		return RECODE_NONE;
 	if (!live_blocks(dev, node->id, chunk, stub, live))
 		return RECODE_UNSEAL;
-	if (view->health.margin < 0)
+	if (view->health.margin < 0 || node->goal.paused)
 		return RECODE_NONE;
 	if (!sealing->data_shards)
 		return has_arrived(dev->s, node, chunk) ? RECODE_UNSEAL : RECODE_NONE;

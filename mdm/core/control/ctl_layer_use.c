@@ -108,18 +108,18 @@ static void count_layer(struct tally *t, struct use *u)
 	struct seal_counts sealed = {0};
 	uint64_t kept = u->bytes;
 
+	seal_counts_add_node(t->svc, &sealed, u->layer->id);
 	if (u->parent) {
 		u->exclusive = u->parent->exclusive;
 		u->shared = u->parent->shared;
 	}
 	if (u->parent && u->layer->merge_into) {
-		u->merge_left = u->parent->merge_left + u->bytes;
+		u->merge_left = u->parent->merge_left + u->bytes + sealed.sealed_bytes;
 		u->merge_layers = u->parent->merge_layers + 1;
 		kept -= smaller(u->bytes, u->parent->bytes);
 		cap->reclaimable += u->bytes - kept;
 		u->bytes = u->parent->bytes + kept;
 	}
-	seal_counts_add_node(t->svc, &sealed, u->layer->id);
 	if (u->readers > 1) {
 		u->shared += kept + sealed.sealed_bytes;
 		cap->shared += kept;

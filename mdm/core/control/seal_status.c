@@ -17,7 +17,7 @@
 
 /* ---------------------------------------------------------------- why work waits */
 
-/* The volume of @pool whose own overwrites were delayed most, or NULL. */
+/* The volume of @pool whose own overwrites were delayed most, among those that seal; or NULL. */
 static const Pb__Volume *most_delayed(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	const Pb__Volume *worst = NULL;
@@ -26,7 +26,7 @@ static const Pb__Volume *most_delayed(struct mdm_service *svc, const Pb__Pool *p
 	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
 		struct seal_counts own = {0};
 
-		if (MDM_PLACED_BY(vol) == pool->id && !vol->owner)
+		if (MDM_PLACED_BY(vol) == pool->id && !vol->owner && !vol->no_seal)
 			seal_counts_add_node(svc, &own, mdm_volume_layer(vol));
 		if (own.overwrites_delayed <= most)
 			continue;
@@ -170,10 +170,10 @@ static bool has_failure(struct mdm_service *svc, const Pb__Pool *pool, const str
 	return c->to_repair || (!maintenance && seal_is_current(seal_table(svc, pool->id)));
 }
 
-static const char *repair_advice(const struct seal_counts *c, bool failure)
+static const char *repair_advice(const struct seal_counts *c, bool failure, bool current)
 {
 	if (!failure)
-		return "they return with the server";
+		return current ? "they return with the server" : "they are being counted again";
 	if (c->to_repair && c->no_holder)
 		return "the repair is blocked, because too few servers have a device with room; "
 		       "restore the lost devices, add some, or free space";
@@ -214,7 +214,7 @@ static void add_reasons(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Po
 				    "%" PRIu64 " sealed chunks lack shards, and %" PRIu64
 				    " of them cannot lose another; %s",
 				    seal->degraded_chunks, seal->at_risk_chunks,
-				    repair_advice(c, failure));
+				    repair_advice(c, failure, seal->current));
 	} else if (unverified) {
 		mdm_reason_add_pool(q, MDM_DEGRADED, "SHARDS_DEGRADED", s,
 				    "sealed chunks may lack shards; those on device \"%s\" are "

@@ -108,6 +108,20 @@ static struct ash_error check_rebuild(struct mdm_service *svc, const Pb__CmdLayo
 	return ash_error_ok();
 }
 
+static struct ash_error check_sealed(struct mdm_service *svc, const Pb__CmdLayoutStep *c)
+{
+	bool shrinks = c->step == PB__LAYOUT_STEP__LAYOUT_SHRINK;
+	const Pb__Pool *table;
+
+	if (!shrinks && c->step != PB__LAYOUT_STEP__LAYOUT_FOLD)
+		return ash_error_ok();
+	table = mdm_pool(svc->st, mdm_migration(mdm_pool(svc->st, c->pool), c->vtree)->table);
+	/* Chunks are unsealed only once the extra replica has left the source. */
+	if (shrinks && !mdm_pool_seals(table))
+		return ash_error_ok();
+	return seal_check_arrived(svc, table);
+}
+
 /* Prefers the reasons that need an operator. */
 static struct ash_error blocker(struct mdm_service *svc, Pb__CmdLayoutStep *c)
 {
@@ -116,11 +130,8 @@ static struct ash_error blocker(struct mdm_service *svc, Pb__CmdLayoutStep *c)
 
 	if (!ash_failed(&state))
 		state = check_rebuild(svc, c);
-	if (!ash_failed(&state) &&
-	    (c->step == PB__LAYOUT_STEP__LAYOUT_FOLD || c->step == PB__LAYOUT_STEP__LAYOUT_SHRINK))
-		state = seal_check_arrived(
-			svc, mdm_pool(svc->st,
-				      mdm_migration(mdm_pool(svc->st, c->pool), c->vtree)->table));
+	if (!ash_failed(&state))
+		state = check_sealed(svc, c);
 	return sessions.code == ASH_E_IN_USE || !ash_failed(&state) ? sessions : state;
 }
 

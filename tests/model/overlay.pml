@@ -54,18 +54,18 @@ byte job, job_layer, job_value;
 
 #define IDLE (!changes)
 #define HAS(e) (MINE(e) || MINE(e - 1))
-#ifdef NO_TWIN_ROUTE
+#ifdef NO_STUB_SHADOW
 #define ROUTE (retired || (merging && !MINE(HEAD)) -> OLD : HEAD)
 #else
 #define ROUTE (retired || (merging && !HAS(HEAD)) -> OLD : HEAD)
 #endif
 #define INHERITS(e) (parent || e == HEAD)
-#ifdef NO_TWIN_MARKS
+#ifdef NO_STUB_MARKS
 #define NEEDS_MARK(e) INHERITS(e)
 #else
 #define NEEDS_MARK(e) (INHERITS(e) || MINE(e - 1))
 #endif
-#ifdef NO_TWIN_COUNT
+#ifdef NO_STUB_DRAINED
 #define HEAD_EMPTY (!MINE(HEAD))
 #else
 #define HEAD_EMPTY (!HAS(HEAD))
@@ -93,7 +93,7 @@ byte job, job_layer, job_value;
 #define SAME(r, e) (block[AT(r, e)] == MINE(e))
 #define SENT(r, e) (!MINE(e) || SAME(r, e))
 #define SURPLUS(r, e) (block[AT(r, e)] && !MINE(e))
-#ifdef NO_RESYNC_TWIN
+#ifdef NO_STUB_ORDER
 #define MAY_FREE(r) true
 #else
 #define MAY_FREE(r) (SENT(r, 0) && SENT(r, 1) && SENT(r, 2) && SENT(r, 3))

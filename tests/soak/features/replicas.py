@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Gives the pool three replicas or two sites for a while. That reduces capacity, like the fault "drain"."""
 from engine import action
+from features import sealing
 
 SITES = {"east": ("1", "3"), "west": ("2", "4")}
 
@@ -36,6 +37,7 @@ def lose_site(soak):
         soak.end("sds")
         soak.ashlar("pool", "set", "pool1", "--sites", "none")
     soak.wait_in_sync()
+    sealing.use_copies(soak)
     for mdm, site in (("mdm1", "east"), ("mdm2", "west"), ("tb1", "north")):
         soak.ashlar("mdm", "set-site", mdm, "--site", site)
         for number in SITES.get(site, ()):
@@ -46,6 +48,8 @@ def lose_site(soak):
         return
     soak.wait("a replica at each site",
               lambda: is_settled(soak) and not soak.query("pool", "show", "pool1")["pending_pgs"])
+    if sealing.status(soak)["sealing"] != "off":
+        sealing.wait_settled(soak)
     soak.down |= set(lost)
     soak.cluster.control("kill", *lost, "--host")
     soak.begin("sds", restart, reported=("PG_DEGRADED",))

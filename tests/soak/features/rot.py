@@ -22,6 +22,7 @@ def start(soak):
     soak.model.private.add(NAME)
     soak.ashlar("scrub", "set", "--pool", "pool1", "--bandwidth", "1GiB")
     soak.ashlar("volume", "create", NAME, "--size", len(volume.data))
+    soak.ashlar("volume", "set", NAME, "--seal", "off")
     opened = disk.Disk(soak, volume)
     for offset in MARKED[2:]:
         opened.submit("write", offset, BLOCK)

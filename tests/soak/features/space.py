@@ -11,6 +11,7 @@ from model import MIB, Volume
 
 FILLER_MIB = 640  # more than the pool holds
 NEARLY_FULL = 0.85  # of what the fullest device holds besides its spare
+SEALING_PERCENT = 5  # of a device, which a pool that seals keeps for overwrites
 
 
 class Unchecked:
@@ -33,6 +34,7 @@ def create_filler(soak):
         soak.wait("the pool to report free space", lambda: not soak.reasons("FULL"), "space")
     soak.model.private.add(name)
     soak.ashlar("volume", "create", name, "--size", f"{FILLER_MIB}MiB")
+    soak.ashlar("volume", "set", name, "--seal", "off")
     return Disk(soak, Volume(name, Unchecked())), delete
 
 
@@ -60,7 +62,8 @@ def fill_pool(soak):
 def headroom_mib(soak):
     """Of the fullest device, up to NEARLY_FULL. The SDSs report their usage every second."""
     time.sleep(1.2)
-    share = NEARLY_FULL * (1 - soak.query("pool", "show", "pool1")["spare_percent"] / 100)
+    pool = soak.query("pool", "show", "pool1")
+    share = NEARLY_FULL * (1 - (pool["spare_percent"] + SEALING_PERCENT * (pool["sealing"] != "off")) / 100)
     return min(share * d["capacity_bytes"] - d["used_bytes"] for d in soak.query("device", "list")["devices"]) / MIB
 
 

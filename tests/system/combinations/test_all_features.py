@@ -2,7 +2,7 @@
 """Every data service on the same volumes of a secure cluster, under one fault at a time.
 
 Each front end has a volume behind write-back caches. It is snapshotted, backed up and replicated while it migrates
-between a three-replica pool and a stretched pool.
+between a three-replica pool and a stretched pool. Most faults are repeated with sealing in all pools.
 """
 import contextlib
 import errno
@@ -17,7 +17,7 @@ import types
 import nbd
 import pytest
 
-from lib import iscsi, nvme_tcp, vhost
+from lib import iscsi, nvme_tcp, sealing, vhost
 from lib.clock import DAY, restart_with_clock
 from lib.csi.driver import Controller, retried
 from lib.migration import POOLS, add_pool, migrations, reading, set_pace, speed_up
@@ -101,7 +101,7 @@ FRONT_ENDS = {"iscsi": Iscsi, "nvme-tcp": nvme_host, "vhost": vhost_guest, "csi"
 
 
 class Stack:
-    def __init__(self, make_cluster):
+    def __init__(self, make_cluster, seals):
         self.c = c = make_cluster(*SMALL, "--secure", "--sites", "--targets", "1", "--gateway")
         c.csi = Controller(c)
         self.dr = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
@@ -110,6 +110,10 @@ class Stack:
         self.data = {name: bytearray(SIZE) for name in FRONT_ENDS}
         pair(c, self.dr)
         add_pool(c, "--pgs", "16", "--replicas", "3")
+        self.seals = seals
+        codes = ((c, "pool1", "1+1"), (c, "pool2", "2+2"), (self.dr, "pool1", "1+1")) if seals else ()
+        for cluster, pool, code in codes:
+            cluster.ashlar("pool", "set", pool, "--erasure-code", code, "--compression", "zstd", "--seal-after", "1s")
         self.add_caches()
         for name in FRONT_ENDS:
             c.ashlar("volume", "create", name, "--size", SIZE, "--pool", "pool2")
@@ -160,6 +164,8 @@ class Stack:
             self.data[name][:] = self.rng.randbytes(SIZE)
             for at in range(0, SIZE, 65536):
                 host.write(at, bytes(self.data[name][at:at + 65536]))
+            if self.seals:
+                sealing.seal(self.c, name)
             with reading(types.SimpleNamespace(get_size=lambda: SIZE, pread=lambda n, at, h=host: h.read(at, n))):
                 self.c.ashlar("volume", "migrate", name, "--pool", "pool1")
                 wait_until(f"{name} to migrate", 20, lambda: all(m["state"] != "queued" for m in migrations(self.c)))
@@ -178,6 +184,8 @@ class Stack:
             assert c.ashlar("volume", "show", name)["pool"] == "pool1"
             assert self.read(name) == self.data[name], name
         assert all(row["write_hits"] for row in c.ashlar("cache", "list")["caches"] if row["sds"] != "sds1")
+        if self.seals:
+            assert sealing.wait_protected(c)["sealed_chunks"]
         restored = {f"restored{self.full_stream_round}-{name}": data for name, data in self.data.items()}
         assert_contents(self.dr, self.data | restored)
         assert_contents(c, {name: data for name, data in self.frozen.items() if name.endswith("-0")})
@@ -311,10 +319,15 @@ def data_loss_is_accepted(stack):
     yield
 
 
-@pytest.mark.parametrize("fault", [sds_down_and_rotation, new_leader_with_wrong_clock, servers_crash_together,
-                                   pools_were_full, mdms_are_restored, one_server_rots, data_loss_is_accepted])
-def test_all_services_survive(make_cluster, fault):
-    stack = Stack(make_cluster)
+FAULTS = [sds_down_and_rotation, new_leader_with_wrong_clock, servers_crash_together, mdms_are_restored,
+          one_server_rots]
+
+
+@pytest.mark.parametrize("fault, seals", [
+    *(pytest.param(f, False, id=f.__name__) for f in (*FAULTS, pools_were_full, data_loss_is_accepted)),
+    *(pytest.param(f, True, id=f"sealed-{f.__name__}") for f in FAULTS)])
+def test_all_services_survive(make_cluster, fault, seals):
+    stack = Stack(make_cluster, seals)
     stack.work()
     stack.start_migrations()
     with fault(stack):

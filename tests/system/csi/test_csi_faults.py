@@ -171,11 +171,15 @@ def test_formatting_10_tib_is_interrupted(make_cluster, make_host, fs_type):
         return list(map(int, pathlib.Path(f"/sys/block/{host.device(volume).resolve().name}/stat").read_text().split()))
 
     def mkfs_has_written():
-        return host.device(volume).exists() and statistics()[6] and children(host.plugin)
+        """Stopping a child before its exec would also stop the plugin."""
+        return statistics()[6] > before[6] and [pid for pid in children(host.plugin)
+                                                if pathlib.Path(f"/proc/{pid}/comm").read_text().startswith("mkfs")]
     csi = Controller(make_cluster(*SHAPE, "--device-size", "1024GiB"))
     host, using = make_host(csi, "a"), capability(fs_type)
     volume = csi.create(10 << 40, using)
     pod = Pod(csi, host, volume, using).attach()
+    wait_until("the device", 20, host.device(volume).exists)
+    before = statistics()  # a loop device keeps those of its earlier uses
     with concurrent.futures.ThreadPoolExecutor() as pool:
         first = pool.submit(pod.stage)
         mkfs, = wait_until("mkfs to write", 30, mkfs_has_written, pause=0.001)
@@ -187,7 +191,7 @@ def test_formatting_10_tib_is_interrupted(make_cluster, make_host, fs_type):
     host.plugin.start()
     pod.start()
     assert host.plugin.metric("formats_total") == 1 and pod.stats().usage[0].total > 9.8 * (1 << 40)
-    assert statistics()[13] < (4 << 30) // 512, "discarded sectors"
+    assert statistics()[13] - before[13] < (4 << 30) // 512, "discarded sectors"
     write(host.path(f"{pod.target}/data"), DATA)
     pod.stop()
     assert read(host.path(f"{pod.start().target}/data"), len(DATA)) == DATA

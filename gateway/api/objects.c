@@ -12,6 +12,7 @@
 #define EXTRA_IDS_MAX 1000 /* repeated or unknown ones */
 
 __asm__(".pushsection .rodata\n"
+	".globl api_catalog_text\n.hidden api_catalog_text\n"
 	"api_catalog_text: .incbin \"" GW_CATALOG_PATH "\"\n"
 	".byte 0\n"
 	".popsection");

@@ -7,7 +7,9 @@
 #include "common/base/clean.h"
 #include "gateway/v1/v1.h"
 
+/* Global, because link-time optimization may put the reference into another partition. */
 __asm__(".pushsection .rodata\n"
+	".globl v1_reference_style\n.hidden v1_reference_style\n"
 	"v1_reference_style: .incbin \"" V1_STYLE_PATH "\"\n"
 	".byte 0\n"
 	".popsection");

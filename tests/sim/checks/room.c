@@ -48,6 +48,39 @@ void room_look(struct sim_cluster *c, struct room_watch *w)
 		}
 }
 
+static bool had_full_replica(struct sim_cluster *c, const struct room_watch *w,
+			     const struct ash_row *row, unsigned volume, uint64_t since)
+{
+	for (unsigned i = 0; i < row->replicas; i++) {
+		unsigned d;
+		const struct sim_sds *s = sim_sds_of_device(c, row->replica[i].device, &d);
+		uint64_t seen = !s			 ? 0
+				: c->shape.thick[volume] ? w->empty_ns[s->index][d]
+							 : w->closed_ns[s->index][d];
+
+		if (seen && seen + LOOK_MS * SIM_MS >= since)
+			return true;
+	}
+	return false;
+}
+
+/* The row by which the primary of @row replicates: it may not have heard of a replica's removal. */
+static const struct ash_row *row_at_primary(struct sim_cluster *c, const struct ash_row *row,
+					    unsigned volume, uint64_t chunk)
+{
+	uint64_t device = row->primary == ASH_NO_PRIMARY ? 0 : row->replica[row->primary].device;
+	unsigned d;
+	const struct sim_sds *s = device ? sim_sds_of_device(c, device, &d) : NULL;
+	struct ash_map_pool *pool;
+	uint32_t pg;
+
+	if (!s || !s->p ||
+	    ash_map_locate(sds_map(sim_owner(s, device)->core), c->volume_node[volume], chunk,
+			   &pool, &pg))
+		return row;
+	return &pool->rows[pg];
+}
+
 bool room_refusal_is_right(struct sim_cluster *c, struct room_watch *w, unsigned volume,
 			   uint64_t chunk, uint64_t since)
 {
@@ -59,16 +92,9 @@ bool room_refusal_is_right(struct sim_cluster *c, struct room_watch *w, unsigned
 	if (ash_map_locate(c->map, c->volume_node[volume], chunk, &pool, &pg))
 		return room_is_short(c); /* the volume has just been deleted */
 	row = &pool->rows[pg];
-	for (unsigned i = 0; i < row->replicas; i++) {
-		unsigned d;
-		const struct sim_sds *s = sim_sds_of_device(c, row->replica[i].device, &d);
-		uint64_t seen = !s			 ? 0
-				: c->shape.thick[volume] ? w->empty_ns[s->index][d]
-							 : w->closed_ns[s->index][d];
-
-		if (seen && seen + LOOK_MS * SIM_MS >= since)
-			return true;
-	}
+	if (had_full_replica(c, w, row, volume, since) ||
+	    had_full_replica(c, w, row_at_primary(c, row, volume, chunk), volume, since))
+		return true;
 	for (unsigned i = 0; i < row->replicas; i++) {
 		unsigned d;
 		struct room r;

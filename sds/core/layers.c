@@ -15,6 +15,7 @@ static const struct sds_net_events net_events = {
 	.link_down = sync_link_down,
 	.mark_shared = pg_mark_shared,
 	.paths_used_up = pg_fence_link,
+	.layer_deleted = fence_layer_deleted,
 };
 
 static void device_freeing(struct sds_dev *dev)

@@ -179,6 +179,8 @@ struct sds_net_events {
 	void (*mark_shared)(struct sds *s);
 	/* Return: whether the link may restart its path numbers as a new sender. */
 	bool (*paths_used_up)(struct sds_link *link);
+	/* Whether a request of ours names a layer that has been deleted since. */
+	bool (*layer_deleted)(const struct sds *s, const struct ash_hdr *request);
 };
 
 /* sessions.c */
@@ -238,6 +240,8 @@ void peer_refresh(struct sds *s); /* endpoints and sharing, after the map moved 
 void preq_init(struct sds *s, struct sds_preq *preq, void *owner);
 void preq_send(struct sds_link *on, struct sds_preq *preq);
 void preq_send_later(struct sds_link *on, struct sds_preq *preq, uint64_t delay_ns);
+/* Passes the peer's reply to the owner of the request. */
+void preq_complete(struct sds_preq *preq, struct ash_msg *reply);
 /* No answer will be told any more. Its memory may still be out: preq->in_transport. */
 void preq_cancel(struct sds_preq *preq);
 static inline bool preq_out(const struct sds_preq *preq)

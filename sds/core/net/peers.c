@@ -95,6 +95,22 @@ void preq_cancel(struct sds_preq *preq)
 	preq->tag = 0;
 }
 
+/*
+ * Once a layer's tombstone is gone, a peer cannot tell that layer from one that it has yet to learn
+ * of, and answers BEHIND for good. The sender knew the layer, so it can tell.
+ */
+void preq_complete(struct sds_preq *preq, struct ash_msg *reply)
+{
+	const struct sds *s = preq->s;
+
+	ash_list_remove(&preq->link);
+	preq->state = PREQ_IDLE;
+	preq->tag = 0;
+	if (reply->h.status == ASH_ST_BEHIND && s->net_events->layer_deleted(s, &preq->msg.h))
+		reply->h.status = ASH_ST_NOT_MAPPED;
+	preq->answered(preq, reply);
+}
+
 static void preq_transmit(struct sds_link *on, struct sds_preq *preq)
 {
 	struct sds *s = preq->s;
@@ -292,10 +308,7 @@ static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
 		if (preq && preq->msg.h.op == msg->h.op) {
 			if (link == &link->peer->data)
 				flush_answer(link->peer, &preq->msg.h);
-			ash_list_remove(&preq->link);
-			preq->state = PREQ_IDLE;
-			preq->tag = 0;
-			preq->answered(preq, msg);
+			preq_complete(preq, msg);
 		}
 	}
 	ash_msg_free(conn->net, msg);

@@ -164,6 +164,28 @@ uint16_t fence_repl(struct sds_op *op)
 	return check_copy(op);
 }
 
+bool fence_layer_deleted(const struct sds *s, const struct ash_hdr *request)
+{
+	uint64_t layer = sds_twin_layer(request->node);
+
+	switch (request->op) {
+	case ASH_OP_REPL_WRITE:
+	case ASH_OP_REPL_DISCARD:
+	case ASH_OP_REPL_ZEROES:
+	case ASH_OP_REPL_UNDO:
+	case ASH_OP_REPL_STUB:
+	case ASH_OP_REPL_STRIP:
+	case ASH_OP_XFER:
+	case ASH_OP_READ_COPY:
+	case ASH_OP_HASH:
+	case ASH_OP_DROP_CHUNK:
+	case ASH_OP_SETTLE:
+		return !ash_map_volume_by_node(s->map, layer) && !ash_map_layer(s->map, layer);
+	default:
+		return false;
+	}
+}
+
 uint16_t fence_sync(struct sds_op *op)
 {
 	if (path_passed(op))

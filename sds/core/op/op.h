@@ -244,6 +244,8 @@ uint16_t fence_client(struct sds_op *op);
 uint16_t fence_open(struct sds_op *op); /* epoch, mapping and path only */
 uint16_t fence_repl(struct sds_op *op);
 uint16_t fence_sync(struct sds_op *op);
+/* Whether @request passes fence_repl() at a peer, and our map no longer has its layer. */
+bool fence_layer_deleted(const struct sds *s, const struct ash_hdr *request);
 
 /* op_pool.c */
 void op_init(struct sds *s);

@@ -332,6 +332,35 @@ static void what_was_damaged_in_memory_is_read_again(void **state)
 	play_free(&p);
 }
 
+static void answer_behind(struct sds_lane *l)
+{
+	struct ash_msg behind = {.h.status = ASH_ST_BEHIND};
+
+	preq_cancel(&l->preq);
+	l->preq.prepare(&l->preq);
+	preq_complete(&l->preq, &behind);
+}
+
+/* Retrying would hold the range lock, which the volume's other layers share, for good. */
+static void a_step_ends_when_its_layer_and_the_tombstone_are_gone(void **state)
+{
+	struct play p;
+
+	play_init(&p);
+	while (p.l->sub != LANE_XFER)
+		turn(&p);
+	answer_behind(p.l);
+	assert_false(p.l->y->failed);
+	assert_int_equal(p.l->preq.state, PREQ_DELAYED);
+
+	ash_map_free(p.x->s.map);
+	p.x->s.map = ash_map_new();
+	answer_behind(p.l);
+	assert_true(p.l->y->failed);
+	assert_int_equal(p.l->work->range.state, 0);
+	play_free(&p);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -341,6 +370,7 @@ int main(void)
 		cmocka_unit_test(what_the_target_got_counts_for_that_session),
 		cmocka_unit_test(what_is_suspect_gets_only_what_it_lacks),
 		cmocka_unit_test(what_was_damaged_in_memory_is_read_again),
+		cmocka_unit_test(a_step_ends_when_its_layer_and_the_tombstone_are_gone),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -78,6 +78,8 @@ enum ash_op {
 	ASH_OP_SHARD_GET = 40,	 /* whole blocks of a shard -> reply with data */
 	ASH_OP_SHARD_CHECK = 41, /* holder -> primary: struct ash_wire_shard[] -> verdicts */
 	ASH_OP_SHARD_HINT = 42,	 /* primary -> holder: a shard should be checked */
+
+	ASH_OP_SCRUB = 43, /* secondary -> primary: a block is bad. Needs the feature "locality" */
 };
 
 /* Header flags. */

@@ -63,6 +63,9 @@ static void of_peer(struct sds_session *ses, struct ash_msg *msg)
 	case ASH_OP_EQUAL:
 		equal_message(ses, msg);
 		break;
+	case ASH_OP_SCRUB:
+		referral_message(ses, msg);
+		break;
 	case ASH_OP_SHARD_PUT:
 	case ASH_OP_SHARD_GET:
 	case ASH_OP_SHARD_CHECK:

@@ -39,6 +39,7 @@ static void on_tick(struct ash_timer *timer)
 	reconcile_tick(s, now);
 	sync_tick(s, now);
 	scrub_tick(s);
+	referral_tick(s, now);
 	equal_tick(s, now);
 	seal_tick(s, now);
 	regroup_tick(s);
@@ -48,7 +49,8 @@ static bool dev_rests(const struct sds_dev *dev)
 {
 	return dev->state == DEV_OPEN && dev_admitted(dev) && !dev->ops && !dev->reporting &&
 	       ash_list_empty(&dev->stamping) && !dev->equal_ns && !dev->strays_due &&
-	       !dev->damage.cursor && !dev->merge.cursor && dev_answers(dev);
+	       !dev->damage.cursor && !dev->damage.referral.cursor && !dev->merge.cursor &&
+	       dev_answers(dev);
 }
 
 /* Is there nothing for ticks to look after but what is due much later, or comes with a turn? */
@@ -146,6 +148,7 @@ struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds
 	op_init(s);
 	sync_init(s);
 	scrub_init(s);
+	referral_init(s);
 	equal_init(s);
 	reconcile_init(s);
 	s->tick.fn = on_tick;

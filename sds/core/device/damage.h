@@ -19,12 +19,30 @@ struct sds_damaged {
 	bool more; /* than there is room for */
 };
 
+/* The rounds in which a secondary refers its bad blocks to their primaries (referral.c). */
+struct sds_referral_round {
+	bool active;
+	bool found;	   /* a bad block in this round, so another round follows */
+	bool refused;	   /* a primary has not scrubbed one of them */
+	uint32_t cursor;   /* of sds_store_next_ill() */
+	uint32_t pause_ms; /* between rounds; 0 = the shortest */
+	uint64_t ended_ns;
+};
+
 /* Blocks that are marked bad, when the table was last gone through (damage.c). */
 struct sds_damage {
 	uint64_t blocks;
 	struct sds_damaged marked, next;
 	uint64_t cursor, sum, begun_ns, next_ns;
 	bool worn; /* some group is, or was */
+	struct sds_referral_round referral;
 };
+
+/* A client's read at a secondary has found a bad block. */
+static inline void damage_refer(struct sds_damage *d)
+{
+	d->referral.active = d->referral.found = true;
+	d->referral.pause_ms = 0;
+}
 
 #endif

@@ -497,6 +497,8 @@ static void lock_again(struct sds_op *op);
 
 static void read_done(struct sds_op *op, int status)
 {
+	if (op->secondary && (status == -EIO || status == -EBADMSG))
+		damage_refer(&op->dev->damage);
 	if (!status && (op->exclusive || !needs_comparison(op)))
 		answer(op);
 	else if (op->secondary)

@@ -121,6 +121,7 @@ struct sds_scrub {
 	uint64_t device; /* 0: unused */
 	uint64_t node, chunk;
 	uint16_t first;
+	bool referred;	   /* by scrub_now(): no part of the device's round */
 	uint8_t secondary; /* the piece is compared with each in turn: which one */
 	uint32_t suspects; /* bit per block of the piece */
 	uint32_t confirms; /* blocks that the other replica is being told are equal */
@@ -137,6 +138,14 @@ struct sds_scrub {
 	bool verifying; /* the holders of @stub are reading their shards */
 	struct sds_stub stub;
 	struct shard_request shards;
+};
+
+/* A secondary's request to scrub a bad block (referral.c); one at a time. */
+struct sds_referral {
+	uint64_t device;
+	struct sds_block_id block;
+	uint32_t cursor; /* that leads to @block again */
+	struct sds_preq preq;
 };
 
 /* ------------------------------------------------------------ marks that go (equal.c) */
@@ -162,6 +171,7 @@ struct sds_repair {
 	bool sync_over;	 /* a session is free again */
 	struct sds_scrub scrub[SCRUBS_MAX];
 	bool scrub_kick;
+	struct sds_referral referral;
 	uint32_t mark; /* of all stores: sds_store_mark() */
 	struct sds_equal equal;
 	struct sds_merges merges;
@@ -240,6 +250,16 @@ void scrub_turn(struct sds *s);
 void scrub_tick(struct sds *s);
 void scrub_free_all(struct sds *s);
 void scrub_fill(const struct sds_dev *dev, Pb__DeviceStats *stats);
+/*
+ * Starts to scrub the piece with @block, even if scrubbing is paused. Return: 0; -EBUSY until the
+ * previous piece ends; -EAGAIN unless this SDS is the primary and pg_is_calm().
+ */
+int scrub_now(struct sds *s, const struct sds_block_id *block);
+
+/* referral.c: a secondary has the primary repair the bad blocks that its reads find */
+void referral_init(struct sds *s);
+void referral_tick(struct sds *s, uint64_t now);
+void referral_message(struct sds_session *ses, const struct ash_msg *msg);
 
 /* stray.c: chunks of groups that a device has no part in any more */
 void stray_turn(struct sds *s);

@@ -364,7 +364,7 @@ static void mended(struct sds_op *op, int status)
 	if (x->over || status == -ENODEV || status == -ESTALE || !still_good(x)) {
 		give_up(x);
 	} else if (status) {
-		op->dev->scrub.lost++;
+		op->dev->scrub.lost += !x->referred; /* which may be repeated */
 		say(x, ASH_LOG_ERROR, "scrub_block_lost");
 		end(x);
 	} else {
@@ -487,7 +487,7 @@ static void piece_over(struct sds_scrub *x)
 	struct sds_dev *dev = dev_by_id(x->s, x->device);
 
 	x->device = 0;
-	if (!dev || !dev->scrub.busy)
+	if (!dev || !dev->scrub.busy || x->referred)
 		return;
 	dev->scrub.busy = false;
 	if (x->over && ++dev->scrub.tries < TRIES)
@@ -587,8 +587,10 @@ static void go_on(struct sds_scrub *x)
 		x->kick = true; /* for want of memory */
 }
 
-static bool start(struct sds *s, struct sds_dev *dev)
+/* Starts the piece that begins at @first. Return: false for want of a slot or of memory. */
+static bool start(struct sds_dev *dev, struct sds_block_id first, bool referred)
 {
+	struct sds *s = dev->s;
 	struct sds_scrub *x = NULL;
 
 	for (unsigned i = 0; i < SCRUBS_MAX; i++)
@@ -597,17 +599,35 @@ static bool start(struct sds *s, struct sds_dev *dev)
 	if (!x)
 		return false;
 	x->device = dev->id;
-	x->node = dev->scrub.node;
-	x->chunk = dev->scrub.chunk;
-	x->first = dev->scrub.at;
+	x->node = first.node;
+	x->chunk = first.chunk;
+	x->first = first.block;
+	x->referred = referred;
 	x->suspects = x->secondary = 0;
 	x->over = x->mending = false;
 	if (!begin(x, x->first, SYNC_STEP_BLOCKS, true, compare)) {
 		x->device = 0;
 		return false;
 	}
-	dev->scrub.busy = true;
 	return true;
+}
+
+/* One piece per device at a time, which bounds what secondaries can ask for. */
+int scrub_now(struct sds *s, const struct sds_block_id *block)
+{
+	const struct sds_pg *pg = pg_of(s, block->node, block->chunk);
+	struct sds_block_id first = *block;
+	struct sds_chunk_info info;
+
+	if (s->stopping || !pg_is_calm(pg))
+		return -EAGAIN;
+	if (!sds_store_lookup(pg->dev->store, block->node, block->chunk, &info))
+		return 0; /* freed meanwhile */
+	for (const struct sds_scrub *x = s->repair->scrub; x < s->repair->scrub + SCRUBS_MAX; x++)
+		if (x->device == pg->dev->id && x->referred)
+			return -EBUSY;
+	first.block -= first.block % SYNC_STEP_BLOCKS;
+	return start(pg->dev, first, true) ? 0 : -EBUSY;
 }
 
 /* ------------------------------------------------------------ devices */
@@ -690,7 +710,8 @@ static void look_at(struct sds *s, struct sds_dev *dev, uint64_t now)
 	}
 	if (!sc->node && !next_chunk(s, dev))
 		return;
-	if (start(s, dev))
+	sc->busy = start(dev, (struct sds_block_id){sc->node, sc->chunk, sc->at}, false);
+	if (sc->busy)
 		charge(dev, pool, now);
 	if (now >= sc->kept_ns + KEEP_MS * MS) {
 		sc->kept_ns = now;

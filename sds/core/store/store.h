@@ -385,6 +385,12 @@ uint64_t sds_store_bad_blocks(const struct sds_store *store, uint64_t *cursor, u
  * been written anew since: as many as are remembered (health.h). */
 void sds_store_ill_blocks(const struct sds_store *store,
 			  void (*found)(void *arg, uint64_t node, uint64_t chunk), void *arg);
+struct sds_block_id {
+	uint64_t node, chunk;
+	uint16_t block;
+};
+/* The next of the same blocks. @cursor: 0 first. Return: false at the end. */
+bool sds_store_next_ill(const struct sds_store *store, uint32_t *cursor, struct sds_block_id *ret);
 /* Records a lost block until it is overwritten, freed or read intact. SDS_STORE_BAD does so too. */
 void sds_store_note_lost(struct sds_store *store, uint64_t node, uint64_t chunk, unsigned block);
 /* A block of a stub has been read from its shards after all. */

@@ -415,19 +415,30 @@ uint64_t sds_store_bad_blocks(const struct sds_store *s, uint64_t *cursor, unsig
 	return n;
 }
 
-void sds_store_ill_blocks(const struct sds_store *s,
-			  void (*found)(void *arg, uint64_t node, uint64_t chunk), void *arg)
+bool sds_store_next_ill(const struct sds_store *s, uint32_t *cursor, struct sds_block_id *ret)
 {
-	for (uint32_t i = 0; i < SDS_HEALTH_PLACES && s->health.places; i++) {
-		uint64_t place = s->health.place[i];
+	while (*cursor < SDS_HEALTH_PLACES && s->health.places) {
+		uint64_t place = s->health.place[(*cursor)++];
 		const struct sds_entry *e;
 
 		if (!place || (place - 1) / ASH_CHUNK_BLOCKS >= s->extents)
 			continue;
 		e = &s->ext[(place - 1) / ASH_CHUNK_BLOCKS].e;
-		if (e->flags & SDS_EXT_USED)
-			found(arg, e->node, e->chunk);
+		if (!(e->flags & SDS_EXT_USED))
+			continue;
+		*ret = (struct sds_block_id){e->node, e->chunk, (place - 1) % ASH_CHUNK_BLOCKS};
+		return true;
 	}
+	return false;
+}
+
+void sds_store_ill_blocks(const struct sds_store *s,
+			  void (*found)(void *arg, uint64_t node, uint64_t chunk), void *arg)
+{
+	struct sds_block_id ill;
+
+	for (uint32_t cursor = 0; sds_store_next_ill(s, &cursor, &ill);)
+		found(arg, ill.node, ill.chunk);
 }
 
 void sds_store_note_scrub(struct sds_store *s, const struct sds_scrub_pos *pos, bool soon)

@@ -296,6 +296,8 @@ static void a_damaged_block_is_left_to_the_primary(void **state)
 	session_message(&r.client.ses, &r.read);
 	pass(&r, 1);
 	assert_int_equal(take_reply(&r, &r.client), ASH_ST_RETRY);
+	assert_true(r.x->dev.damage.referral.active);
+	assert_false(r.x->pg.worn);
 	side_free(r.x);
 }
 

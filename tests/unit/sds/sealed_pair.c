@@ -485,7 +485,7 @@ static void stored(struct sds_store_op *op, int status)
 	on_end(op->owner, status);
 }
 
-void side_store(struct side *x, struct sds_store_op op)
+int side_try_store(struct side *x, struct sds_store_op op)
 {
 	op.chunk = op.chunk ? op.chunk : CHUNK;
 	op.data = x->data;
@@ -494,7 +494,12 @@ void side_store(struct side *x, struct sds_store_op op)
 	op.done = stored;
 	op.owner = x;
 	sds_store_submit(x->dev.store, &op);
-	assert_int_equal(wait_for(x), 0);
+	return wait_for(x);
+}
+
+void side_store(struct side *x, struct sds_store_op op)
+{
+	assert_int_equal(side_try_store(x, op), 0);
 }
 
 bool side_has(const struct side *x, uint64_t node)

@@ -81,6 +81,8 @@ void pair_seal(struct pair *p, uint64_t layer);
 
 /* Changes one store behind its SDS's back. */
 void side_store(struct side *x, struct sds_store_op op);
+/* The same for any operation. Return: its status. */
+int side_try_store(struct side *x, struct sds_store_op op);
 bool side_has(const struct side *x, uint64_t node);
 /* Both stores have the same stub and the same block states in the layer. */
 void pair_expect_equal(const struct pair *p, uint64_t layer);

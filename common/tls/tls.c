@@ -7,8 +7,10 @@
 
 #include "common/base/clean.h"
 
+/* P-256 serves hosts whose policy forbids X25519. */
 #define PRIORITIES                                                                                 \
-	"NORMAL:-VERS-ALL:+VERS-TLS1.3:-GROUP-ALL:+GROUP-X25519:-SIGN-ALL:+SIGN-EDDSA-ED25519"
+	"NORMAL:-VERS-ALL:+VERS-TLS1.3:-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1:"                 \
+	"-SIGN-ALL:+SIGN-EDDSA-ED25519"
 #define HANDSHAKE_MAX_BYTES 16384
 
 struct ash_tls {
@@ -57,11 +59,12 @@ static bool load_own(struct ash_tls *tls, bool server, const struct ash_credenti
 struct ash_tls *ash_tls_new(int fd, bool server, const struct ash_credentials *own)
 {
 	const unsigned flags = GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL | GNUTLS_NO_TICKETS;
+	const unsigned role = server ? GNUTLS_SERVER : GNUTLS_CLIENT | GNUTLS_KEY_SHARE_TOP;
 	struct ash_tls *tls = ash_xcalloc(1, sizeof(*tls));
 
 	if ((own && !load_own(tls, server, own)) ||
 	    gnutls_certificate_allocate_credentials(&tls->credentials) ||
-	    gnutls_init(&tls->session, flags | (server ? GNUTLS_SERVER : GNUTLS_CLIENT)) ||
+	    gnutls_init(&tls->session, flags | role) ||
 	    gnutls_priority_set_direct(tls->session, PRIORITIES, NULL) ||
 	    gnutls_credentials_set(tls->session, GNUTLS_CRD_CERTIFICATE, tls->credentials)) {
 		ash_tls_free(tls);

@@ -110,7 +110,7 @@ struct ash_net_ops {
 	void (*send)(struct ash_conn *conn, struct ash_msg *msg);
 	/* Ends it; on_down follows from the loop (reason 0). Idempotent. */
 	void (*close)(struct ash_conn *conn);
-	/* See ash_conn_encrypt(). */
+	/* See ash_conn_encrypt(). NULL if this host cannot encrypt. */
 	void (*encrypt)(struct ash_conn *conn, const uint8_t key[ASH_TLS_KEY_BYTES],
 			unsigned flags);
 	/* Stop and go on delivering messages (back-pressure). */

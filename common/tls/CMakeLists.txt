@@ -1,3 +1,4 @@
 # SPDX-License-Identifier: MIT
-ashlar_library(ashlar_tls api_key.c cert.c credentials.c data_session.c host_secret.c tls.c token.c)
+ashlar_library(ashlar_tls api_key.c cert.c credentials.c data_session.c data_support.c host_secret.c
+  tls.c token.c)
 target_link_libraries(ashlar_tls PUBLIC ashlar_base ashlar_proto PkgConfig::GNUTLS)

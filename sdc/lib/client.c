@@ -9,10 +9,12 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/base/gate.h"
 #include "common/base/log.h"
 #include "common/base/uuid.h"
 #include "common/io/host/state_file.h"
 #include "common/mgmt/enrol.h"
+#include "common/tls/data_support.h"
 
 #define LOOKUP_MS 5000u /* longer than an election takes */
 
@@ -209,6 +211,8 @@ struct ash_error sdc_client_init(struct sdc_client *c, const struct sdc_client_o
 	err = ash_transport_opts_read(NULL, &ropts.transport);
 	if (ash_failed(&err))
 		return err;
+	if (!ash_data_tls_supported())
+		mopts.missing_features |= ASH_GATE_ENCRYPTION;
 	cfg.transport = ropts.transport.mode;
 	if (cfg.transport == ASH_MODE_RDMA && !host_has_rdma())
 		ash_log(ASH_LOG_WARN,

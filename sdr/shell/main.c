@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/base/log.h"
 #include "common/io/host/daemon.h"
 #include "common/io/host/endpoint.h"
@@ -14,6 +15,7 @@
 #include "common/io/host/sock.h"
 #include "common/io/host/state_file.h"
 #include "common/io/probe.h"
+#include "common/tls/data_support.h"
 #include "sdr/shell/daemon.h"
 
 #define TICK_MS 50
@@ -147,6 +149,7 @@ static struct ash_error serve(void)
 	ash_list_init(&d.tasks);
 	opts.mdms = d.mdms;
 	opts.state_dir = d.state_dir;
+	opts.missing_features = ash_data_tls_supported() ? 0 : ASH_GATE_ENCRYPTION;
 	d.mdm = ash_mgmt_thread_start(&opts, &trust_poll, &err);
 	if (!d.mdm)
 		return err;

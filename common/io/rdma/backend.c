@@ -7,6 +7,7 @@
 
 #include "common/io/rdma/rdma_int.h"
 #include "common/shared/sdc_times.h"
+#include "common/tls/data_support.h"
 
 #define SWEEP_NS (1000 * NS_PER_MS)
 #define KEEPALIVE_NS (5000 * NS_PER_MS)
@@ -245,7 +246,7 @@ struct ash_rdma *ash_rdma_new(const struct transport *base, const struct ash_tra
 	rdma->net.n.ops = &rdma->net.ops;
 	rdma->net.ops.send = op_send;
 	rdma->net.ops.close = op_close;
-	rdma->net.ops.encrypt = op_encrypt;
+	rdma->net.ops.encrypt = ash_data_tls_supported() ? op_encrypt : NULL;
 	rdma->net.ops.pause = op_pause;
 	rdma->net.ops.silent = op_silent;
 	rdma->net.ops.arrived = op_arrived;

@@ -13,6 +13,7 @@
 #include "common/io/host/endpoint.h"
 #include "common/io/host/local_sock.h"
 #include "common/io/tcp/tcp_int.h"
+#include "common/tls/data_support.h"
 
 #define MS 1000000ull
 #define CONNECT_NS (3000 * MS)
@@ -605,7 +606,7 @@ void ash_tcp_init(struct ash_tcp *tcp, const struct transport *base)
 	tcp->net.n.ops = &tcp->net.ops;
 	tcp->net.ops.send = conn_send;
 	tcp->net.ops.close = net_close;
-	tcp->net.ops.encrypt = net_encrypt;
+	tcp->net.ops.encrypt = ash_data_tls_supported() ? net_encrypt : NULL;
 	tcp->net.ops.pause = net_pause;
 	tcp->net.ops.silent = net_silent;
 	tcp->net.ops.arrived = net_arrived;

@@ -15,6 +15,7 @@
 #include "mdm/core/state/reasons.h"
 
 #define OBSTACLE(name) PB__ENCRYPTION_OBSTACLE__OBSTACLE_##name
+#define SEE_LOG "look for event=cannot_encrypt in its log"
 #define NAMES_BYTES 200
 
 enum fact {
@@ -134,13 +135,14 @@ static const char *noun_of(const Pb__EncryptionSender *sender)
 static const char *obstacle_text(const Pb__EncryptionSender *sender)
 {
 	if (sender->is_sds)
-		return "cannot encrypt; upgrade it";
+		return "cannot encrypt; " SEE_LOG;
 	if (sender->obstacle == OBSTACLE(NO_KEYS))
 		return "has no credentials; enrol it";
 	if (sender->obstacle == OBSTACLE(UNKNOWN))
 		return "has mapped volumes, is offline and is not known to support encryption; "
-		       "start its client";
-	return "cannot encrypt; upgrade and restart its clients, and reload its kernel module";
+		       "start its client, or open each of its volumes once";
+	return "cannot encrypt; upgrade and restart its clients, and reload its kernel module; if "
+	       "they are current, " SEE_LOG;
 }
 
 static void add_sender(Pb__EncryptionStatus *status, const struct mdm_state *st, uint64_t id,
@@ -218,9 +220,10 @@ static Pb__EncryptionStatus *collect(const struct mdm_service *svc, struct ash_h
 		add_sender(status, st, sdc->id, facts_of(facts, sdc->id));
 	for (size_t i = 0; i < security->n_credentials; i++)
 		if (is_old_sdr(svc, security->credentials[i]))
-			mdm_security_note(&status->blockers, &status->n_blockers,
-					  "replication daemon \"%s\" cannot encrypt; upgrade it",
-					  security->credentials[i]->name);
+			mdm_security_note(
+				&status->blockers, &status->n_blockers,
+				"replication daemon \"%s\" cannot encrypt; upgrade it, or " SEE_LOG,
+				security->credentials[i]->name);
 	return status;
 }
 
@@ -238,11 +241,11 @@ struct ash_error encryption_check_open(const struct mdm_session *s)
 	if (sdc->temporary)
 		return ash_error_make(
 			ASH_E_STATE,
-			"the cluster requires encryption, and this program does not support it; upgrade it");
+			"the cluster requires encryption, and this program or its host does not support it; upgrade it, or " SEE_LOG);
 	return ash_error_make(ASH_E_STATE,
 			      "the cluster requires encryption, and this client %s, or run "
 			      "`ashlar security encrypt --except %s`",
-			      s->tls ? "or its kernel does not support it; upgrade it"
+			      s->tls ? "or its host does not support it; upgrade it, " SEE_LOG
 				     : "has no credentials; enrol it",
 			      sdc->name);
 }

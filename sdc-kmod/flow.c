@@ -18,6 +18,8 @@
 
 #define WINDOW_REQUESTS 256u
 #define WINDOW_BYTES (16u << 20)
+/* Socket buffers then come from the kernel's reserves, which reserve.c may have to make up for. */
+#define EXHAUSTED_WINDOW_BYTES (512u << 10)
 #define NO_MEMORY_MS 20
 
 static bool grow_flows(struct ask_lane *lane)
@@ -257,8 +259,11 @@ static bool may_send(const struct ask_conn *c, const struct ask_req *req)
 
 	if (READ_ONCE(req->lane->dev->dead) || req->lane->epoch == req->lane->spent_epoch)
 		return false;
-	return !own->requests || (own->requests + c->load.requests < window &&
-				  own->bytes + c->load.bytes < WINDOW_BYTES);
+	if (!own->requests)
+		return true;
+	return own->requests + c->load.requests < window &&
+	       own->bytes + c->load.bytes < WINDOW_BYTES &&
+	       (c->load.bytes < EXHAUSTED_WINDOW_BYTES || !ask_memory_exhausted());
 }
 
 int ask_flows_send(struct ask_conn *c)

@@ -479,6 +479,16 @@ void ask_keys_get(struct ask_link *link, struct ash_auth_keys *ret_keys);
 bool ask_keys_outdated(struct ask_link *link); /* after it has sent HELLO; true only once */
 void ask_keys_exit(void);
 
+/* reserve.c; any thread */
+struct ask_reserve_pages {
+	unsigned long held, released; /* now; since the module was loaded */
+};
+
+int ask_reserve_init(void);
+void ask_reserve_exit(void);
+struct ask_reserve_pages ask_reserve_pages(void);
+bool ask_memory_exhausted(void); /* only the kernel's own reserves are free */
+
 /* hmac.c */
 int ask_hmac_init(void);
 void ask_hmac_exit(void);

@@ -23,22 +23,26 @@ static int __init ask_init(void)
 	}
 	if (!workers)
 		workers = min(DIV_ROUND_UP(num_online_cpus(), 2), DEFAULT_WORKERS_MAX);
-	err = ask_hmac_init();
+	err = ask_reserve_init();
 	if (err)
 		return err;
+	err = ask_hmac_init();
+	if (err)
+		goto no_hmac;
 	err = ask_tcp_init();
-	if (err) {
-		ask_hmac_exit();
-		return err;
-	}
+	if (err)
+		goto no_tcp;
 	err = ask_workers_start(workers);
 	if (!err)
 		err = ask_ctl_init();
-	if (err) {
-		ask_workers_stop();
-		ask_tcp_exit();
-		ask_hmac_exit();
-	}
+	if (!err)
+		return 0;
+	ask_workers_stop();
+	ask_tcp_exit();
+no_tcp:
+	ask_hmac_exit();
+no_hmac:
+	ask_reserve_exit();
 	return err;
 }
 
@@ -51,6 +55,7 @@ static void __exit ask_exit(void)
 	ask_ktls_exit();
 	ask_tcp_exit();
 	ask_hmac_exit();
+	ask_reserve_exit();
 }
 
 module_init(ask_init);

@@ -164,6 +164,8 @@ ASK_NUMBER(rdma_bytes, transport_bytes(ASH_TRANSPORT_RDMA));
 ASK_NUMBER(encrypted_bytes, tls_counters().encrypted_bytes);
 ASK_NUMBER(tls_handshakes, tls_counters().handshakes);
 ASK_NUMBER(tls_renewals, tls_counters().renewals);
+ASK_NUMBER(reserve_bytes, (u64)ask_reserve_pages().held << PAGE_SHIFT);
+ASK_NUMBER(reserve_released_bytes, (u64)ask_reserve_pages().released << PAGE_SHIFT);
 
 static struct attribute *ctl_attrs[] = {
 	&dev_attr_paths.attr,
@@ -172,6 +174,8 @@ static struct attribute *ctl_attrs[] = {
 	&dev_attr_encrypted_bytes.attr,
 	&dev_attr_tls_handshakes.attr,
 	&dev_attr_tls_renewals.attr,
+	&dev_attr_reserve_bytes.attr,
+	&dev_attr_reserve_released_bytes.attr,
 	NULL,
 };
 

@@ -24,4 +24,13 @@ unsigned int ask_merge_flag(void);
 struct sock;
 void ask_sock_avoid_task_frag(struct sock *sk);
 
+struct shrinker;
+struct shrink_control;
+typedef unsigned long ask_shrink_fn(struct shrinker *shrinker, struct shrink_control *sc);
+/* Return: a registered shrinker, or NULL without memory. */
+struct shrinker *ask_shrinker_new(ask_shrink_fn *count, ask_shrink_fn *scan);
+void ask_shrinker_free(struct shrinker *shrinker);
+/* From a shrinker: counts freed pages as progress of the current reclaim. */
+void ask_account_reclaimed(unsigned long pages);
+
 #endif

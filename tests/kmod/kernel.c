@@ -95,6 +95,11 @@ bool kernel_is_short(void)
 	return is_short;
 }
 
+bool ask_memory_exhausted(void)
+{
+	return kernel_is_short();
+}
+
 void *kernel_alloc(size_t bytes, gfp_t flags)
 {
 	return flags & GFP_NOIO && kernel_is_short() ? NULL : calloc(1, bytes);

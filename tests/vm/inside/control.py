@@ -187,6 +187,13 @@ class Control(unittest.TestCase):
         p = run("setpriv", "--reuid", "65534", "--clear-groups", "--inh-caps=-all", "cat", CTL)
         self.assertIn("Operation not permitted", p.stderr)
 
+    def test_size_of_the_reserve(self):
+        for mib, valid in ((-2, False), (1 << 30, False), (0, True), (5, True)):
+            run("rmmod", "ashlar_sdc")
+            self.assertEqual(run("insmod", MODULE, f"reserve_mib={mib}").returncode == 0, valid, mib)
+            if valid:
+                self.assertEqual(int(run("cat", "/sys/class/misc/ashlar-ctl/reserve_bytes").stdout), mib << 20)
+
     def test_load_and_unload_again_and_again(self):
         for _ in range(20):
             self.assertEqual(run("rmmod", "ashlar_sdc").returncode, 0)

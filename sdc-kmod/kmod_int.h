@@ -489,6 +489,11 @@ void ask_reserve_exit(void);
 struct ask_reserve_pages ask_reserve_pages(void);
 bool ask_memory_exhausted(void); /* only the kernel's own reserves are free */
 
+/* cpu_share.c */
+void ask_cpu_share_init(void);
+/* Does the current task have a CPU quota, or less than the default weight? */
+bool ask_cpu_share_restricted(void);
+
 /* hmac.c */
 int ask_hmac_init(void);
 void ask_hmac_exit(void);

@@ -23,6 +23,7 @@ static int __init ask_init(void)
 	}
 	if (!workers)
 		workers = min(DIV_ROUND_UP(num_online_cpus(), 2), DEFAULT_WORKERS_MAX);
+	ask_cpu_share_init();
 	err = ask_reserve_init();
 	if (err)
 		return err;

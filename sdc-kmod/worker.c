@@ -229,7 +229,8 @@ bool ask_worker_try_submit(struct ask_req *req)
 	bool more;
 
 	/* A task in reclaim has little stack left, and none may wait for a lock that I/O needs. */
-	if (!cred || current->flags & PF_MEMALLOC || has_work(w) || !mutex_trylock(&w->lock))
+	if (!cred || current->flags & PF_MEMALLOC || has_work(w) || ask_cpu_share_restricted() ||
+	    !mutex_trylock(&w->lock))
 		return false;
 	noio = memalloc_noio_save();
 	reclaim = memalloc_noreclaim_save();

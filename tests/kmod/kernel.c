@@ -100,6 +100,11 @@ bool ask_memory_exhausted(void)
 	return kernel_is_short();
 }
 
+bool ask_cpu_share_restricted(void)
+{
+	return false;
+}
+
 void *kernel_alloc(size_t bytes, gfp_t flags)
 {
 	return flags & GFP_NOIO && kernel_is_short() ? NULL : calloc(1, bytes);

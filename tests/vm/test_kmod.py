@@ -22,7 +22,7 @@ def test_the_module_alone():
     root = os.path.join(kmod.TOP, "build", "vm-root")  # the guest has another /tmp
     shutil.rmtree(root, ignore_errors=True)
     installed = [] if CHECKS else [("installed.py", *kmod.installed(root))]  # DKMS is for installed kernels
-    run(("control.py", kmod.module()), ("wire.py", kmod.module()), *installed)
+    run(("control.py", kmod.module()), ("wire.py", kmod.module()), ("direct_send.py", kmod.module()), *installed)
     shutil.rmtree(root, ignore_errors=True)
 
 

@@ -14,7 +14,6 @@
 #define BUSY_MS (ASH_SDC_BUSY_TIMES * ASH_SDC_PATH_MS)
 /* Then full probes start anyway: acknowledgements pass where large replies exceed the MTU. */
 #define CONFIRMED_STALLS 3
-#define AGENT_MS 8000u /* for a step of a TLS handshake; an SDS allows 10 s for all of them */
 
 void ask_conn_address(struct ask_conn *c, const struct ask_route *r)
 {
@@ -97,24 +96,32 @@ static void back_off(struct ask_conn *c)
 
 static void close_link(struct ask_conn *c)
 {
+	ask_renew_cancel(c);
 	ask_flows_abandon(c);
 	ask_link_close(c->link);
 	c->link = NULL;
 	c->full = false;
 }
 
+static void count_reconnect(struct ask_conn *c)
+{
+	struct ask_lane *lane;
+
+	list_for_each_entry(lane, &c->worker->lanes, link)
+		if (c->index < lane->flows && lane->flow[c->index])
+			lane->count.reconnects++;
+}
+
 void ask_conn_drop(struct ask_conn *c, const char *why, int err)
 {
 	struct ask_worker *w = c->worker;
-	struct ask_lane *lane;
 
 	if (c->state == ASK_UP || (c->link->error && !c->failures))
 		pr_info_ratelimited(
 			"event=session_down sds=%llu queue=%u reactor=%u path=%u why=\"%s\" error=%d\n",
 			c->sds, w->queue, c->reactor, c->path, c->link->error ?: why, err);
-	list_for_each_entry(lane, &w->lanes, link)
-		if (c->state == ASK_UP && c->index < lane->flows && lane->flow[c->index])
-			lane->count.reconnects++;
+	if (c->state == ASK_UP)
+		count_reconnect(c);
 	if (err && err != ASK_NO_AGENT)
 		ash_paths_failed(&c->paths, c->link->path_id, err, w->now_ms);
 	/* With several paths, only this address may lead to the wrong peer. */
@@ -169,13 +176,30 @@ static void connect_now(struct ask_conn *c)
 	c->due = jiffies + msecs_to_jiffies(ASH_SDC_CONNECT_MS);
 }
 
+void ask_conn_switch(struct ask_conn *c, struct ask_link *successor)
+{
+	c->worker->tls.renewals += ask_encrypt_worn(c);
+	count_reconnect(c);
+	close_link(c);
+	ask_conn_raise_path(c);
+	c->link = successor;
+	c->state = ASK_HELLO;
+	c->failures = 1; /* as after any reconnect, until its first reply */
+	c->gone = true;
+	c->gone_at = c->heard_at = jiffies;
+	c->due = jiffies + msecs_to_jiffies(ASH_SDC_CONNECT_MS);
+	ask_link_wake(successor);
+	ask_worker_timer(c->worker, jiffies); /* the keys may have changed since its HELLO */
+}
+
 static int poll_link(struct ask_conn *c)
 {
 	bool awaited_agent = c->link->awaits_agent;
 	int err = ask_link_poll(c->link);
 
 	if (c->link->awaits_agent != awaited_agent)
-		c->due = jiffies + msecs_to_jiffies(awaited_agent ? ASH_SDC_CONNECT_MS : AGENT_MS);
+		c->due = jiffies +
+			 msecs_to_jiffies(awaited_agent ? ASH_SDC_CONNECT_MS : ASK_AGENT_MS);
 	if (err)
 		return err == -EINPROGRESS ? 0 : err;
 	if (c->state == ASK_CONNECTING && ask_conn_raise_path(c)) {
@@ -197,10 +221,13 @@ void ask_conn_poll(struct ask_conn *c)
 
 	if (err) {
 		ask_conn_drop(c, err == -EPROTO ? "bad answer" : "receive", err);
-	} else if (c->state == ASK_UP && ask_encrypt_worn(c)) {
+	} else if (c->state == ASK_UP && ask_encrypt_spent(c)) {
 		c->worker->tls.renewals++;
-		ask_conn_drop(c, "renewing the TLS keys", 0);
+		ask_conn_drop(c, "the TLS keys have reached their limit", 0);
+	} else if (c->state == ASK_UP && ask_encrypt_worn(c)) {
+		ask_renew_begin(c);
 	}
+	ask_renew_poll(c);
 	ask_probes_poll(c);
 	ask_links_reap(c);
 	ask_worker_ready(c);
@@ -304,6 +331,7 @@ void ask_conn_tick(struct ask_conn *c)
 		check_progress(c, since);
 	if ((c->state == ASK_HELLO || c->state == ASK_UP) && ask_keys_outdated(c->link))
 		ask_conn_drop(c, "keys changed", 0);
+	ask_renew_tick(c);
 	ask_paths_tick(c);
 	if (c->dropped) {
 		c->dropped = false;

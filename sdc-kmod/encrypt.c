@@ -3,8 +3,9 @@
 #include "kmod_int.h"
 
 #define REKEY_MIB ((unsigned int)(ASH_TLS_KERNEL_RENEW_BYTES >> 20))
+#define KEY_LIMIT_MIB (REKEY_MIB + REKEY_MIB / 4) /* still below ASH_TLS_KERNEL_LIMIT_BYTES */
 
-unsigned int ask_rekey_mib = REKEY_MIB;
+unsigned int ask_rekey_mib = REKEY_MIB, ask_key_limit_mib = KEY_LIMIT_MIB;
 
 bool ask_encrypt_shuns_rdma(const struct ask_conn *c)
 {
@@ -22,19 +23,29 @@ static void set_obstacle(struct ask_conn *c, enum ash_path_fault obstacle)
 }
 
 /* A missing agent is no reason for plaintext: it would linger after every restart. */
+static enum ash_path_fault obstacle_under(struct ask_policy policy)
+{
+	if (policy.encryption == ASH_ENCRYPTION_OFF)
+		return ASH_FAULT_NONE;
+	if (policy.tls)
+		return ask_tls_agent_attached() ? ASH_FAULT_NONE : ASH_FAULT_NO_AGENT;
+	return policy.encryption == ASH_ENCRYPTION_REQUIRED ? ASH_FAULT_NO_KTLS : ASH_FAULT_NONE;
+}
+
+enum ash_path_fault ask_encrypt_foresee(const struct ask_conn *c, u8 transport)
+{
+	return obstacle_under(ask_keys_policy(c->sds, transport));
+}
+
 bool ask_encrypt_admits(struct ask_conn *c, u8 transport)
 {
 	struct ask_policy policy = ask_keys_policy(c->sds, transport);
+	enum ash_path_fault obstacle = obstacle_under(policy);
 
-	if (!policy.tls && policy.encryption == ASH_ENCRYPTION_REQUIRED)
-		set_obstacle(c, ASH_FAULT_NO_KTLS);
-	else if (!policy.tls || policy.encryption == ASH_ENCRYPTION_OFF)
-		set_obstacle(c, ASH_FAULT_NONE);
-	else if (!ask_tls_agent_attached())
-		set_obstacle(c, ASH_FAULT_NO_AGENT);
-	else
-		return true; /* an agent that was late stays to blame until it answers */
-	return !c->obstacle;
+	/* An agent that was late stays to blame until it answers. */
+	if (obstacle || !policy.tls || policy.encryption == ASH_ENCRYPTION_OFF)
+		set_obstacle(c, obstacle);
+	return !obstacle;
 }
 
 void ask_encrypt_blame_agent(struct ask_conn *c)
@@ -47,21 +58,25 @@ enum ash_path_fault ask_encrypt_obstacle(const struct ask_conn *c)
 	return c->link && c->link->awaits_agent ? ASH_FAULT_NO_AGENT : c->obstacle;
 }
 
-bool ask_encrypt_irreplaceable(const struct ask_conn *c)
+bool ask_encrypt_lacks_agent(const struct ask_conn *c)
 {
-	return c->state == ASK_UP && c->link->handshake.encrypted && !ask_tls_agent_attached();
+	return c->obstacle == ASH_FAULT_NO_AGENT || c->renew_lacks_agent;
+}
+
+/* Without a first reply, a limit below the window would repeat the same requests forever. */
+static bool has_carried(const struct ask_conn *c, unsigned int mib, unsigned int most)
+{
+	u64 used = max(c->link->encrypted_bytes, c->link->decrypted_bytes);
+
+	return used >> 20 >= (mib && mib < most ? mib : most) && !c->failures;
 }
 
 bool ask_encrypt_worn(const struct ask_conn *c)
 {
-	u64 used = max(c->link->encrypted_bytes, c->link->decrypted_bytes);
-	unsigned int mib = READ_ONCE(ask_rekey_mib);
-	u64 limit = (u64)(mib && mib < REKEY_MIB ? mib : REKEY_MIB) << 20;
+	return has_carried(c, READ_ONCE(ask_rekey_mib), REKEY_MIB);
+}
 
-	/* Without a first reply, a limit below the window would repeat the same requests forever.
-	 */
-	if (likely(used < limit) || c->failures)
-		return false;
-	/* That is still below ASH_TLS_KERNEL_LIMIT_BYTES. */
-	return !ask_encrypt_irreplaceable(c) || used >= limit + limit / 4;
+bool ask_encrypt_spent(const struct ask_conn *c)
+{
+	return has_carried(c, READ_ONCE(ask_key_limit_mib), KEY_LIMIT_MIB);
 }

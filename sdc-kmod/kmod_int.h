@@ -224,6 +224,12 @@ struct ask_conn {
 	bool gone;
 	struct ask_link *link;	  /* NULL while IDLE or BACKOFF */
 	struct list_head closing; /* links that have not drained yet */
+	/* renew.c */
+	struct ask_link *successor; /* of @link, only while UP; NULL: none */
+	unsigned long renew_due;    /* its deadline; without one, the earliest next attempt */
+	u16 successor_path;	    /* the number in its HELLO; 0: not yet sent */
+	bool renew_failed;	    /* the last attempt for this link did */
+	bool renew_lacks_agent;	    /* for that reason */
 	struct list_head flows, inflight, revoking;
 	struct ask_load load;
 	unsigned long full_at; /* since when the link has had no room, if @full */
@@ -514,6 +520,15 @@ void ask_conn_drop(struct ask_conn *conn, const char *why, int err);
 /* False: the numbers are exhausted, and the worker is about to start a new session. */
 bool ask_conn_raise_path(struct ask_conn *conn);
 void ask_conn_reset(struct ask_conn *conn); /* closes all links and forgets failures */
+/* Replaces the link by one that awaits its proof, and whose HELLO had the next path number. */
+void ask_conn_switch(struct ask_conn *conn, struct ask_link *successor);
+
+/* renew.c */
+/* Starts to replace the link of @conn, which is up, unless an attempt runs or has just failed. */
+void ask_renew_begin(struct ask_conn *conn);
+void ask_renew_poll(struct ask_conn *conn);
+void ask_renew_tick(struct ask_conn *conn);
+void ask_renew_cancel(struct ask_conn *conn);
 
 /* paths.c */
 const struct ash_path *ask_paths_choose(struct ask_conn *conn);

@@ -140,6 +140,8 @@ int ask_link_send_hello(struct ask_link *link, u16 queue, u16 path)
 		.path = path,
 	};
 
+	if (queue & ASH_QUEUE_PROBE && ask_encrypt_lacks_agent(c))
+		self.features = ASH_FEATURE_NO_AGENT;
 	memcpy(self.system, sys->system, sizeof(self.system));
 	link->handshake.transport = link->transport->kind;
 	ask_keys_get(link, &link->handshake.keys);
@@ -166,6 +168,8 @@ int ask_link_poll(struct ask_link *link)
 		return err;
 	if (link->tls_due)
 		return start_tls(link);
+	if (link->standby)
+		return 0;
 	link->proof_due = false;
 	return send_handshake(link);
 }

@@ -12,6 +12,8 @@ MODULE_PARM_DESC(workers, "I/O threads, 1 to 64 (default: one per two CPUs, at m
 
 module_param_named(rekey_mib, ask_rekey_mib, uint, 0644);
 MODULE_PARM_DESC(rekey_mib, "Renew an encrypted connection after this many MiB (at most 262144)");
+module_param_named(key_limit_mib, ask_key_limit_mib, uint, 0644);
+MODULE_PARM_DESC(key_limit_mib, "Close it after this many MiB, renewed or not (at most 327680)");
 
 static int __init ask_init(void)
 {

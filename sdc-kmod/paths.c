@@ -12,6 +12,7 @@
 #define ROUTINE_PROBE_MS 60000u /* each probe costs the SDS a connection setup */
 #define PROBE_IDLE_MS 60000u	/* an unused connection stops probing */
 #define OBSERVE_MS 2000u
+#define NO_AGENT_PROBE_MS 3000u /* an SDS reports such a probe for 10 s */
 
 /* Spreads the workers of a host, its SDSs, and the hosts over equal paths. */
 static u32 spread_of(const struct ask_conn *c)
@@ -239,8 +240,22 @@ static bool is_unused(const struct ask_conn *c)
 	       time_after(jiffies, c->used_at + msecs_to_jiffies(PROBE_IDLE_MS));
 }
 
+/* The MDM learns of a missing agent only from the SDSs, to which probes report it. */
+static void report_missing_agent(struct ask_conn *c)
+{
+	unsigned long period = msecs_to_jiffies(NO_AGENT_PROBE_MS);
+
+	if (!ask_encrypt_lacks_agent(c))
+		return;
+	if (time_after_eq(jiffies, c->probed_at + period))
+		ash_paths_suspect(&c->paths, c->worker->now_ms);
+	ask_worker_timer(c->worker, jiffies + period);
+}
+
 static bool wants_probes(const struct ask_conn *c)
 {
+	if (ask_encrypt_lacks_agent(c))
+		return true;
 	/* Probing the only path can reveal nothing but an MTU mismatch, which takes the echo. */
 	if (c->paths.count == 1 && !(c->features & ASH_FEATURE_PROBE))
 		return false;
@@ -302,13 +317,18 @@ static void close_orphans(struct ask_conn *c)
 		ask_conn_drop(c, "transport unloaded", -ENODEV);
 }
 
-static bool should_move(struct ask_conn *c)
+/* An encrypted link that works is kept until its successor's handshake has succeeded. */
+static void move(struct ask_conn *c)
 {
-	const struct ash_path *path = ash_paths_get(&c->paths, c->link->path_id);
+	const struct ash_path *from = ash_paths_get(&c->paths, c->link->path_id);
 
-	if (!ash_paths_should_move(&c->paths, c->link->path_id, spread_of(c)))
-		return false;
-	return !path || path->state == ASH_PATH_DOWN || !ask_encrypt_irreplaceable(c);
+	if (c->state == ASK_UP && c->link->handshake.encrypted && from &&
+	    from->state != ASH_PATH_DOWN) {
+		ask_renew_begin(c);
+		return;
+	}
+	c->failures = 0;
+	ask_conn_drop(c, "moving to another path", 0);
 }
 
 void ask_paths_tick(struct ask_conn *c)
@@ -318,6 +338,7 @@ void ask_paths_tick(struct ask_conn *c)
 	refresh_addresses(c);
 	close_orphans(c);
 	observe(c);
+	report_missing_agent(c);
 	if (wants_probes(c))
 		run_probes(c);
 	else
@@ -334,9 +355,8 @@ void ask_paths_tick(struct ask_conn *c)
 	if (ash_paths_mtu_blocked(&c->paths)) {
 		ask_detour_silent(c);
 		ask_conn_drop(c, "MTU mismatch", 0);
-	} else if (should_move(c)) {
-		c->failures = 0;
-		ask_conn_drop(c, "moving to another path", 0);
+	} else if (ash_paths_should_move(&c->paths, c->link->path_id, spread_of(c))) {
+		move(c);
 	}
 }
 

@@ -3,6 +3,7 @@
  * Encryption of TCP links (proto/wire/tls.h). Private to the module.
  *
  *   encrypt.c     the policy: which links are encrypted, and when a connection waits or is renewed
+ *   renew.c       replaces a link while it keeps serving
  *   tls.c         one socket: relays its handshake, then sends whole records
  *   tls_agent.c   the queue of handshake steps between the links and the agent
  *   ktls.c        the kernel's TLS
@@ -20,6 +21,7 @@
 
 /* A link failure that is the agent's fault and not the path's. */
 #define ASK_NO_AGENT (-ENOKEY)
+#define ASK_AGENT_MS 8000u /* for a step of a handshake; an SDS allows 10 s for all of them */
 
 struct ask_tls_counters {
 	u64 encrypted_bytes; /* of volume data */
@@ -80,20 +82,24 @@ void ask_ktls_exit(void);
 /* ------------------------------------------------------------ encrypt.c: the connection's worker
  */
 
-/* A module parameter. Values that are 0 or above the default count as the default. */
-extern unsigned int ask_rekey_mib;
+/* Module parameters. Values that are 0 or above the default count as the default. */
+extern unsigned int ask_rekey_mib, ask_key_limit_mib;
 
 /* Must @conn keep off RDMA, because it can encrypt only TCP? */
 bool ask_encrypt_shuns_rdma(const struct ask_conn *conn);
+/* What would keep a new link of @conn by @transport from obeying the policy. */
+enum ash_path_fault ask_encrypt_foresee(const struct ask_conn *conn, u8 transport);
 /* May @conn connect by @transport now? If not, its obstacle says why. */
 bool ask_encrypt_admits(struct ask_conn *conn, u8 transport);
 /* The agent has not answered a step of @conn's handshake. */
 void ask_encrypt_blame_agent(struct ask_conn *conn);
 /* What keeps @conn from being encrypted at this moment. */
 enum ash_path_fault ask_encrypt_obstacle(const struct ask_conn *conn);
-/* Would @conn have to wait for an agent if it gave up its link? */
-bool ask_encrypt_irreplaceable(const struct ask_conn *conn);
-/* Has the link of @conn, which is up, carried as much as its keys may? */
+/* Is a new link of @conn, or the successor of its link, overdue because of the agent? */
+bool ask_encrypt_lacks_agent(const struct ask_conn *conn);
+/* Is the link of @conn, which is up, due for new keys? */
 bool ask_encrypt_worn(const struct ask_conn *conn);
+/* Has it carried as much as its keys may? */
+bool ask_encrypt_spent(const struct ask_conn *conn);
 
 #endif

@@ -78,6 +78,7 @@ struct ask_link {
 	u8 control_op;		 /* in flight; 0: none */
 	u8 control_replies;	 /* the whole handshake counts as one */
 	bool tls_due, proof_due;
+	bool standby;	/* withholds its proof, which would fence the owner's current link */
 	bool measuring; /* a probe that has passed; its further PINGs compare the paths */
 	u32 path_id, keys_version;
 	u64 ping_ns;

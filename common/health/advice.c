@@ -57,6 +57,8 @@ static const struct {
 	 "Find the link with `ashlar path list`, and check its cable and switch port."},
 	{"PATH_MTU_MISMATCH", "MTUs differ on a path",
 	 "Compare the MTU of the host and its switch port."},
+	{"SDC_AGENT_MISSING", "A kernel client waits for its agent",
+	 "Restart `ashlar-sdc` on that host."},
 	{"MDM_UNREACHABLE", "An MDM is down",
 	 "Another MDM failure can end the quorum. Start `ashlar-mdm` on that host."},
 	{"MDM_JOINING", "An MDM is joining",

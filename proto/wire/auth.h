@@ -35,6 +35,8 @@
 #define ASH_FEATURE_ENCRYPT 0x400ULL /* request: asks for TLS. Reply: TLS follows. */
 /* The sender uses kTLS. Without ASH_FEATURE_TLS: it could encrypt a TCP connection instead. */
 #define ASH_FEATURE_KERNEL_TLS 0x800ULL
+/* In a probe: the kernel client waits for its agent, and so cannot tell the MDM itself. */
+#define ASH_FEATURE_NO_AGENT 0x1000ULL
 
 /*
  * Added to ash_wire_relay.hops, for a target with ASH_FEATURE_TLS: the message reached the relaying

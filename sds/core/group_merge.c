@@ -78,6 +78,7 @@ static void merge_encryption(Pb__EncryptionReport *to, Pb__EncryptionReport *fro
 	MOVE(to, from, unable);
 	MOVE(to, from, plaintext);
 	MOVE(to, from, refused);
+	MOVE(to, from, agentless);
 }
 
 static void merge_auth(Pb__DataAuthReport *to, Pb__DataAuthReport *from)

@@ -13,7 +13,8 @@ endforeach()
 add_library(ashlar_kmod_engine STATIC
   ${kmod}/engine.c ${kmod}/conn.c ${kmod}/detour.c ${kmod}/flush.c ${kmod}/limit.c ${kmod}/tcp.c ${kmod}/reply.c
   ${kmod}/map.c ${kmod}/data.c ${kmod}/address.c ${kmod}/flow.c ${kmod}/link.c ${kmod}/paths.c ${kmod}/volume.c
-  ${kmod}/worker.c ${kmod}/keys.c ${kmod}/nearest.c ${kmod}/encrypt.c ${kmod}/tls.c ${kmod}/tls_agent.c)
+  ${kmod}/worker.c ${kmod}/keys.c ${kmod}/nearest.c ${kmod}/encrypt.c ${kmod}/tls.c ${kmod}/tls_agent.c
+  ${kmod}/renew.c)
 target_include_directories(ashlar_kmod_engine BEFORE PUBLIC ${headers} PUBLIC ${kmod})
 target_link_libraries(ashlar_kmod_engine PUBLIC ashlar_flags)
 

@@ -64,6 +64,7 @@ void km_tls_draw_policy(void)
 	policy.trust_rdma = km_chance(300);
 	policy_since = km_world.now;
 	ask_rekey_mib = km_chance(500) ? 1 : 0;
+	ask_key_limit_mib = (unsigned int)km_below(3);
 }
 
 void km_tls_check_request(const struct km_end *end)

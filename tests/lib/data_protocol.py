@@ -66,10 +66,10 @@ class Client:
         self.credential = decode(keys[5]).get(2, 0)
         self.system = uuid.UUID(cluster.ashlar("system", "show")["uuid"]).bytes
 
-    def hello(self, sender=None, anonymous=False):
+    def hello(self, sender=None, anonymous=False, features=0):
         challenge = b"" if anonymous else struct.pack("<Q8xQ8x32s", self.generation, self.credential, os.urandom(32))
-        return struct.pack("<8sBBB5x16sQQ14xHI60x", b"\r\nAshlr1", 1, 1, 1, self.system, sender or self.id, 1,
-                           not anonymous, len(challenge)) + challenge
+        return struct.pack("<8sBBB5x16sQQQ6xHI60x", b"\r\nAshlr1", 1, 1, 1, self.system, sender or self.id, 1,
+                           features, not anonymous, len(challenge)) + challenge
 
     def proof(self, side, transcript):
         return hmac.digest(self.key, b"ashlar %s 1\0" % side + transcript, "sha256")

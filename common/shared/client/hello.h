@@ -40,7 +40,7 @@ static inline bool ash_handshake_offers(const struct ash_handshake *hs, uint64_t
 }
 
 /*
- * @self: the sender's identity; versions and features are filled in here.
+ * @self: the sender's identity; versions and features are filled in here, but for NO_AGENT.
  * @nonce: fresh random bytes; unused without keys.
  */
 static inline void ash_handshake_begin(struct ash_handshake *hs, struct ash_hello self,
@@ -48,7 +48,7 @@ static inline void ash_handshake_begin(struct ash_handshake *hs, struct ash_hell
 {
 	self.version_min = ASH_WIRE_VERSION_MIN;
 	self.version_max = ASH_WIRE_VERSION;
-	self.features = ASH_FEATURES_KNOWN;
+	self.features = ASH_FEATURES_KNOWN | (self.features & ASH_FEATURE_NO_AGENT);
 	hs->sds = sds;
 	hs->generation = 0;
 	hs->encrypted = false;

@@ -382,6 +382,10 @@ struct mdm_service {
 	uint64_t *demoted_ends; /* svc_path_verdicts.c: SDSs and SDCs with a PATH_DEMOTED event */
 	size_t demoted_count;
 	uint64_t verdicts_ns; /* next check */
+	struct svc_agentless {
+		uint64_t sdc, heard_ns;
+	} * agentless; /* control/agentless.c */
+	size_t agentless_count;
 	uint64_t last_tick_ns, repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
 	uint32_t transfer_ms;
 	bool repairing, removing, maintaining;

@@ -80,6 +80,9 @@ void svc_forget_records(struct mdm_service *svc)
 	free(svc->demoted_ends);
 	svc->demoted_ends = NULL;
 	svc->demoted_count = 0;
+	free(svc->agentless);
+	svc->agentless = NULL;
+	svc->agentless_count = 0;
 }
 
 void svc_heard(struct mdm_service *svc, struct svc_sds *known)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/control/agentless.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/drills.h"
 #include "mdm/core/control/holder_space.h"
@@ -104,6 +105,7 @@ static void take_beat(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t 
 	svc_heard(svc, known);
 	known->version = r->map_version;
 	data_keys_heartbeat(known, r->data_auth);
+	agentless_heartbeat(svc, r->data_auth);
 	take_stats(svc, r, sds);
 	snapshots_heartbeat(svc, sds, r);
 }

@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/map/media.h"
+#include "mdm/core/control/agentless.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/drills.h"
@@ -562,6 +563,7 @@ static void add_status(struct report *r)
 	add_servers(r);
 	data_keys_health(r->svc, r->q);
 	encryption_health(r->svc, r->q);
+	agentless_health(r->svc, r->q);
 	svc_paths_health(r->svc, r->q);
 	ctl_security_health(r->svc, r->q);
 	add_device_stats(r);

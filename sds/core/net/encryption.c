@@ -7,7 +7,7 @@
 
 #include "sds/core/net/net.h"
 
-#define REFUSAL_KEPT_NS (10 * SEC) /* a refused client with I/O retries much sooner */
+#define RECENT_NS (10 * SEC) /* a client whose I/O waits tries again much sooner */
 #define REPLACE_NS SEC
 #define TLS_ABLE (ASH_FEATURE_TLS | ASH_FEATURE_KERNEL_TLS)
 
@@ -70,7 +70,7 @@ void encryption_update(struct sds *s, uint64_t version_before)
 {
 	struct sds_encryption *e = &s->network->auth.encryption;
 
-	e->refused_count = 0;
+	e->refused.count = 0;
 	ash_list_each(l, &s->sessions) {
 		struct sds_session *ses = ash_container_of(l, struct sds_session, link);
 
@@ -160,41 +160,52 @@ void report_sender(uint64_t list[REPORT_SENDERS], size_t *count, uint64_t sender
 		list[(*count)++] = sender;
 }
 
-static void forget_refusal(struct sds_auth *auth, size_t i)
+static void forget_recent(struct sds *s, struct sds_recent_senders *list, size_t i)
 {
-	struct sds_encryption *e = &auth->encryption;
+	list->count--;
+	list->id[i] = list->id[list->count];
+	list->at_ns[i] = list->at_ns[list->count];
+	s->network->auth.report_valid = false;
+}
 
-	e->refused_count--;
-	e->refused[i] = e->refused[e->refused_count];
-	e->refused_ns[i] = e->refused_ns[e->refused_count];
-	auth->report_valid = false;
+static void set_recent(struct sds *s, struct sds_recent_senders *list, uint64_t sender, bool listed)
+{
+	for (size_t i = list->count; i-- > 0;)
+		if (list->id[i] == sender)
+			forget_recent(s, list, i);
+	if (!listed)
+		return;
+	s->network->auth.report_valid = false;
+	if (list->count == REPORT_SENDERS)
+		return;
+	list->id[list->count] = sender;
+	list->at_ns[list->count++] = sds_now(s);
+}
+
+static void expire_recent(struct sds *s, struct sds_recent_senders *list)
+{
+	for (size_t i = list->count; i-- > 0;)
+		if (sds_now(s) >= list->at_ns[i] + RECENT_NS)
+			forget_recent(s, list, i);
 }
 
 void encryption_note_admission(struct sds *s, uint64_t sender, bool refused)
 {
-	struct sds_auth *auth = &s->network->auth;
-	struct sds_encryption *e = &auth->encryption;
+	struct sds_encryption *e = &s->network->auth.encryption;
 
-	for (size_t i = e->refused_count; i-- > 0;)
-		if (e->refused[i] == sender)
-			forget_refusal(auth, i);
-	if (!refused)
-		return;
-	e->counters.refused_total++;
-	auth->report_valid = false;
-	if (e->refused_count == REPORT_SENDERS)
-		return;
-	e->refused[e->refused_count] = sender;
-	e->refused_ns[e->refused_count++] = sds_now(s);
+	e->counters.refused_total += refused;
+	set_recent(s, &e->refused, sender, refused);
+}
+
+void encryption_note_agentless(struct sds *s, uint64_t sender)
+{
+	set_recent(s, &s->network->auth.encryption.agentless, sender, true);
 }
 
 void encryption_expire(struct sds *s)
 {
-	struct sds_auth *auth = &s->network->auth;
-
-	for (size_t i = auth->encryption.refused_count; i-- > 0;)
-		if (sds_now(s) >= auth->encryption.refused_ns[i] + REFUSAL_KEPT_NS)
-			forget_refusal(auth, i);
+	expire_recent(s, &s->network->auth.encryption.refused);
+	expire_recent(s, &s->network->auth.encryption.agentless);
 }
 
 bool encryption_note_down(struct sds *s, const struct ash_conn *conn, int reason)
@@ -237,8 +248,10 @@ Pb__EncryptionReport *encryption_report(struct sds *s)
 	e->report.counters = counters;
 	e->report.unable = e->unable;
 	e->report.plaintext = e->plaintext;
-	e->report.refused = e->refused;
-	e->report.n_refused = e->refused_count;
+	e->report.refused = e->refused.id;
+	e->report.n_refused = e->refused.count;
+	e->report.agentless = e->agentless.id;
+	e->report.n_agentless = e->agentless.count;
 	ash_list_each(l, &s->sessions) {
 		const struct sds_session *ses = ash_container_of(l, struct sds_session, link);
 

@@ -12,13 +12,17 @@ struct sds;
 struct sds_claim;
 struct sds_link;
 
+/* Senders that something applied to in the last seconds, and when. */
+struct sds_recent_senders {
+	uint64_t id[REPORT_SENDERS], at_ns[REPORT_SENDERS];
+	size_t count;
+};
+
 struct sds_encryption {
 	Pb__EncryptionCounters counters;
 	Pb__EncryptionReport report;
 	uint64_t unable[REPORT_SENDERS], plaintext[REPORT_SENDERS];
-	/* Senders that were refused recently, and when. */
-	uint64_t refused[REPORT_SENDERS], refused_ns[REPORT_SENDERS];
-	size_t refused_count;
+	struct sds_recent_senders refused, agentless;
 	/* While senders are replacing their connections: until when, and the last version in force.
 	 */
 	uint64_t replace_until_ns, enforced_version;
@@ -30,7 +34,9 @@ bool encryption_selected(const struct sds *s, const struct sds_claim *claim);
 bool encryption_refuses(const struct sds *s, const struct sds_claim *claim);
 /* Records the outcome for a sender that has authenticated. */
 void encryption_note_admission(struct sds *s, uint64_t sender, bool refused);
-/* Forgets old refusals. */
+/* Records an authenticated sender's ASH_FEATURE_NO_AGENT. */
+void encryption_note_agentless(struct sds *s, uint64_t sender);
+/* Forgets old records of both kinds. */
 void encryption_expire(struct sds *s);
 /* After new keys. Closes the sessions that the policy rules out, unless their senders will do so.
  */

@@ -104,6 +104,8 @@ static bool passes_policy(struct sds_session *ses, const struct ash_msg *request
 
 	if (!claim_is_probe(&ses->claim))
 		encryption_note_admission(ses->s, ses->claim.hello.sender, refused);
+	if (ses->claim.generation && (ses->claim.hello.features & ASH_FEATURE_NO_AGENT))
+		encryption_note_agentless(ses->s, ses->claim.hello.sender);
 	if (refused)
 		deny(ses, request,
 		     "encryption is required; upgrade the client and its kernel module, or give it "

@@ -61,9 +61,9 @@ def unload_module():
 class Agent:
     """ashlar-sdc, one process."""
 
-    def __init__(self, *options):
+    def __init__(self, *options, wrapper=()):
         with open(os.path.join(OUT, "agent.log"), "ab") as log:
-            self.proc = subprocess.Popen([f"{BIN}/ashlar-sdc", *options], stdin=subprocess.DEVNULL, stdout=log,
+            self.proc = subprocess.Popen([*wrapper, f"{BIN}/ashlar-sdc", *options], stdin=subprocess.DEVNULL, stdout=log,
                                          stderr=log)
 
     def end(self, sig=signal.SIGTERM):

@@ -2,6 +2,7 @@
 """In the guest: the kernel client's encryption. Arguments: the module, test classes."""
 import concurrent.futures
 import contextlib
+import json
 import mmap
 import os
 import pathlib
@@ -57,6 +58,16 @@ def transfer(dev: str, write: bool, data: bytes = PATTERN, size: int = SPOT_BYTE
 
 def kernel_log(text: str) -> int:
     return client.run("dmesg").count(text)
+
+
+def kernel_says(event: str) -> bool:
+    """Has it logged the event, and named the agent as the cause?"""
+    return any(f"event={event}" in line and NO_AGENT in line for line in client.run("dmesg").splitlines())
+
+
+def agent_is_missed() -> bool:
+    status = subprocess.run([f"{client.BIN}/ashlar", "status", "--json"], capture_output=True, text=True, check=False)
+    return any(reason["code"] == "SDC_AGENT_MISSING" for reason in json.loads(status.stdout)["reason_details"])
 
 
 class Case(unittest.TestCase):
@@ -117,11 +128,11 @@ class Case(unittest.TestCase):
         self.assertEqual(client.number(self.dev, "checksum_errors"), 0)
 
     @contextlib.contextmanager
-    def rekeying(self, mib: int) -> Iterator[None]:
-        default = tls.REKEY_MIB.read_text()
-        tls.REKEY_MIB.write_text(str(mib))
+    def rekeying(self, mib: int, parameter: pathlib.Path = tls.REKEY_MIB) -> Iterator[None]:
+        default = parameter.read_text()
+        parameter.write_text(str(mib))
         yield
-        tls.REKEY_MIB.write_text(default)
+        parameter.write_text(default)
 
 
 class Policy(Case):
@@ -231,34 +242,48 @@ class Faults(Case):
     def stall(self) -> concurrent.futures.Future:
         """Wears out the connections' keys until I/O waits, and the kernel says why."""
         client.run("dmesg", "--clear")
-        writes = self.pool.submit(transfer, self.dev, True, b"late", MIB)
-        wait.wait_until("the kernel to say why I/O waits", 60, lambda: any(
-            "event=io_waits" in line and NO_AGENT in line for line in client.run("dmesg").splitlines()), pause=1)
+        with self.rekeying(1, tls.KEY_LIMIT_MIB):
+            writes = self.pool.submit(transfer, self.dev, True, b"late", MIB)
+            wait.wait_until("the kernel to say why I/O waits", 60, lambda: kernel_says("io_waits"), pause=1)
         wait.wait_until("the paths to show it", 60, lambda: NO_AGENT in tls.local_paths(), pause=1)
-        self.assertTrue(kernel_log("event=connection_waits"))
+        self.assertTrue(kernel_says("connection_waits"))
         self.assertFalse(writes.done())
         self.assertFalse(tls.transports_in_use() - {"tcp+tls"})
         return writes
 
+    def outlive_renewal(self) -> None:
+        """The connections keep serving while no agent can shake hands for their successors."""
+        client.run("dmesg", "--clear")
+        reconnects = client.number(self.dev, "reconnects")
+        with self.rekeying(1):
+            transfer(self.dev, True, b"worn", MIB)
+            wait.wait_until("the reason why the renewal waits", 60, lambda: kernel_says("renewal_waits"), pause=1)
+            transfer(self.dev, False, b"worn", MIB // 4)
+        self.assertEqual(client.number(self.dev, "reconnects"), reconnects)
+
     def test_4_frozen_agent(self) -> None:
         self.agent.proc.send_signal(signal.SIGSTOP)
         try:
-            transfer(self.dev, False)
-            with self.rekeying(1):
-                writes = self.stall()
+            self.outlive_renewal()
+            wait.wait_until("status to name the agent", 60, agent_is_missed, pause=1)
+            writes = self.stall()
+            self.assertTrue(agent_is_missed())
         finally:
             self.agent.proc.send_signal(signal.SIGCONT)
         writes.result(300)
         transfer(self.dev, False, b"late", MIB)
+        events = client.ashlar_json("event", "list", "--limit", "1000")["events"]
+        self.assertIn(("SDC_AGENT_MISSING", "sdc:sdc1"), [(event["code"], event["object"]) for event in events])
+        wait.wait_until("the warning to end", 60, lambda: not agent_is_missed(), pause=1)
 
     def test_5_new_agent_without_mdm(self) -> None:
         rdma.wait_healthy()
         self.agent.end()
-        self.cluster.control("kill", "mdm")
         try:
-            transfer(self.dev, False)
-            with self.rekeying(1):
-                writes = self.stall()
+            self.outlive_renewal()
+            writes = self.stall()
+            wait.wait_until("status to name the agent", 60, agent_is_missed, pause=1)
+            self.cluster.control("kill", "mdm")
         finally:
             self.restart_agent()
         writes.result(300)

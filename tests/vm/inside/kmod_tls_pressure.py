@@ -19,7 +19,7 @@ class Pressure(pressure.Pressure):
     def start_agent(cls) -> client.Agent:
         tls.install_token()
         tls.encrypt("required")
-        tls.REKEY_MIB.write_text("2")
+        tls.KEY_LIMIT_MIB.write_text("2")  # unlike a renewal, this closes the connection before its successor exists
         return tls.start_agent()
 
     def test_2_more_dirty_data_than_there_is_room(self) -> None:

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/control/agentless.h"
+
+#include <stdio.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/state/reasons.h"
+
+#define CODE "SDC_AGENT_MISSING"
+#define CURRENT_MS 5000U  /* each heartbeat repeats the report */
+#define EPISODE_MS 60000U /* a shorter gap raises no second event */
+#define TEXT_BYTES 256
+
+static void describe(const Pb__Sdc *sdc, char text[TEXT_BYTES])
+{
+	snprintf(
+		text, TEXT_BYTES,
+		"SDC \"%s\" cannot open encrypted connections because its ashlar-sdc is stopped or "
+		"does not respond, so its I/O may wait; restart ashlar-sdc on that host",
+		sdc->name);
+}
+
+static void ignore_result(struct mdm_service *svc, void *arg, int result,
+			  const struct mdm_result *res)
+{
+}
+
+static void raise_event(struct mdm_service *svc, const Pb__Sdc *sdc)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdEvent body = PB__CMD_EVENT__INIT;
+	Pb__Event event = PB__EVENT__INIT;
+	char object[80], text[TEXT_BYTES];
+
+	snprintf(object, sizeof(object), "sdc:%s", sdc->name);
+	describe(sdc, text);
+	event.code = (char *)CODE;
+	event.severity = PB__SEVERITY__SEV_WARNING;
+	event.object = object;
+	event.message = text;
+	body.event = &event;
+	cmd.c_case = PB__COMMAND__C_EVENT;
+	cmd.event = &body;
+	svc_propose(svc, &cmd, ignore_result, NULL);
+}
+
+static void note(struct mdm_service *svc, const Pb__Sdc *sdc)
+{
+	uint64_t now = svc_now(svc);
+
+	for (size_t i = svc->agentless_count; i--;) {
+		struct svc_agentless *known = &svc->agentless[i];
+
+		if (now >= known->heard_ns + EPISODE_MS * SVC_MS) {
+			*known = svc->agentless[--svc->agentless_count];
+		} else if (known->sdc == sdc->id) {
+			known->heard_ns = now;
+			return;
+		}
+	}
+	svc->agentless =
+		ash_xrealloc(svc->agentless, (svc->agentless_count + 1) * sizeof(*svc->agentless));
+	svc->agentless[svc->agentless_count++] = (struct svc_agentless){sdc->id, now};
+	raise_event(svc, sdc);
+}
+
+void agentless_heartbeat(struct mdm_service *svc, const Pb__DataAuthReport *report)
+{
+	const Pb__EncryptionReport *encryption = report ? report->encryption : NULL;
+
+	for (size_t i = 0; encryption && i < encryption->n_agentless; i++) {
+		const Pb__Sdc *sdc = mdm_sdc(svc->st, encryption->agentless[i]);
+
+		if (sdc)
+			note(svc, sdc);
+	}
+}
+
+void agentless_health(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	char text[TEXT_BYTES];
+
+	for (size_t i = 0; i < svc->agentless_count; i++) {
+		const Pb__Sdc *sdc = mdm_sdc(svc->st, svc->agentless[i].sdc);
+
+		if (!sdc || svc_now(svc) >= svc->agentless[i].heard_ns + CURRENT_MS * SVC_MS)
+			continue;
+		describe(sdc, text);
+		mdm_reason_add(q, MDM_WARNING, CODE, "sdc", sdc->name, "%s", text);
+	}
+}

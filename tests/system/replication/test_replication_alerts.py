@@ -1,21 +1,16 @@
 # SPDX-License-Identifier: MIT
 """The replication metrics of a real gateway, judged by Prometheus with the shipped alert rules."""
-import json
 import os
-import pathlib
-import subprocess
 
 import pytest
-import yaml
 
-from lib.env import ROOT
+from lib.alert_rules import firing_among
 from lib.gateway import Api
 from lib.replication import BLOCK, SMALL, damage, pair, sync, verify, write
 from lib.rot import forge
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
-RULES = pathlib.Path(ROOT, "deploy", "monitoring", "prometheus-rules.yml")
 
 
 def scrape(api, *expected):
@@ -26,17 +21,7 @@ def scrape(api, *expected):
 
 
 def assert_firing(directory, metrics, *alerts):
-    """After the metrics have stayed the same for ten minutes."""
-    names = [rule["alert"] for group in yaml.safe_load(RULES.read_text())["groups"] for rule in group["rules"]
-             if "ashlar_replication" in rule["expr"]]
-    assert set(alerts) <= set(names)
-    series = [{"series": name, "values": f"{value}+0x10"} for name, value in (line.rsplit(" ", 1) for line in metrics)]
-    checks = [{"expr": f'count(ALERTS{{alertname="{name}",alertstate="firing"}})', "eval_time": "10m",
-               "exp_samples": [{"labels": "{}", "value": 1}] if name in alerts else []} for name in names]
-    path = directory / "rules-test.yml"
-    path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [
-        {"interval": "1m", "input_series": series, "promql_expr_test": checks}]}))
-    subprocess.run(["promtool", "test", "rules", path], check=True, timeout=120)
+    firing_among(directory, "ashlar_replication", metrics, *alerts)
 
 
 def test_alerts(make_cluster, tmp_path):

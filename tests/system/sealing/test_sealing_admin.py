@@ -1,16 +1,13 @@
 # SPDX-License-Identifier: MIT
 """What an operator sees of sealing: settings, refusals, health, the native API, metrics and drills."""
-import json
 import pathlib
 import re
-import subprocess
 
 import pytest
-import yaml
 
 from lib import python_client, sealing
+from lib.alert_rules import firing_among
 from lib.cluster import DevCluster
-from lib.env import ROOT
 from lib.gateway import Api, metric
 from lib.migration import add_pool
 from lib.native_api import Native, problem
@@ -18,7 +15,6 @@ from lib.sealing import MakeCluster
 from lib.snapshots import MIB
 from lib.wait import wait_until
 
-RULES = pathlib.Path(ROOT, "deploy", "monitoring", "prometheus-rules.yml")
 CODE = ("--erasure-code", "2+1", "--compression", "zstd")
 
 
@@ -30,18 +26,9 @@ def refusal(c: DevCluster, *words: str) -> str:
 
 def firing(directory: pathlib.Path, api: Api, *alerts: str) -> None:
     """These sealing alerts fire, and no others, if the present metrics stay the same for ten minutes."""
-    lines = [line.rsplit(" ", 1) for line in api.raw("GET", "/metrics").text.splitlines()
+    lines = [line for line in api.raw("GET", "/metrics").text.splitlines()
              if re.match("ashlar_(pool_(sealed|pending)_chunks|sds_maintenance|system_health_reasons){", line)]
-    names = [rule["alert"] for group in yaml.safe_load(RULES.read_text())["groups"] for rule in group["rules"]
-             if rule["alert"].startswith("AshlarSeal")]
-    assert set(alerts) <= set(names)
-    checks = [{"expr": f'count(ALERTS{{alertname="{name}",alertstate="firing"}})', "eval_time": "10m",
-               "exp_samples": [{"labels": "{}", "value": 1}] if name in alerts else []} for name in names]
-    series = [{"series": name, "values": f"{value}+0x10"} for name, value in lines]
-    path = directory / "rules-test.yml"
-    path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [
-        {"interval": "1m", "input_series": series, "promql_expr_test": checks}]}))
-    subprocess.run(["promtool", "test", "rules", path], check=True, timeout=120)
+    firing_among(directory, "AshlarSeal", lines, *alerts)
 
 
 def test_settings_and_their_refusals(make_cluster: MakeCluster) -> None:

@@ -1,18 +1,16 @@
 # SPDX-License-Identifier: MIT
 """The operator's side of host groups, suspended publications, reservations and generated secrets."""
 import contextlib
-import json
 import pathlib
 import re
 import shlex
 import shutil
-import subprocess
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
 
-from lib import iscsi, nvme_tcp as nvme, replication
+from lib import iscsi, nvme_tcp as nvme, playbook, replication
 from lib.cluster import DevCluster
 from lib.gateway import SMALL, Api
 from lib.native_api import Native, problem
@@ -21,7 +19,6 @@ from lib.wait import wait_until
 
 A, B = "iqn.2026-01.com.example:a", "iqn.2026-01.com.example:b"
 NQN = "nqn.2026-01.com.example:a"
-PLAYBOOKS = pathlib.Path(__file__).parents[3] / "deploy/ansible"
 
 
 @pytest.fixture(scope="module")
@@ -219,16 +216,9 @@ def test_the_playbook_converges_on_its_groups(cluster: DevCluster, tmp_path: pat
                               "hosts": {A: {"secret": secret, "chap_user": "a"}, B: {"insecure": True}}}
 
     def changes() -> int:
-        play = {"hosts": "localhost", "gather_facts": False, "vars": {"ashlar_host_groups": {"played": wanted}},
-                "tasks": [{"import_tasks": str(PLAYBOOKS / "tasks/host_groups.yml")}]}
-        (tmp_path / "play.yml").write_text(json.dumps([play]))
-        env = cluster.env | {"PATH": f"{cluster.bin}:{cluster.env['PATH']}", "ANSIBLE_HOME": str(tmp_path),
-                             "ANSIBLE_LIBRARY": str(PLAYBOOKS / "library"), "LC_ALL": "C.UTF-8",
-                             "ANSIBLE_FILTER_PLUGINS": str(PLAYBOOKS / "filter_plugins")}
-        done = subprocess.run(["ansible-playbook", "-vvv", tmp_path / "play.yml"], env=env, stdin=subprocess.DEVNULL,
-                              capture_output=True, text=True, check=False)
-        assert done.returncode == 0 and secret not in done.stdout, done.stdout + done.stderr
-        return int(re.findall(r"changed=(\d+)", done.stdout)[-1])
+        output = playbook.play(cluster, tmp_path, "host_groups.yml", ashlar_host_groups={"played": wanted})
+        assert secret not in output
+        return playbook.changes(output)
     assert (changes(), changes()) == (1, 0)
     del wanted["nodes"]
     assert changes() == 1

@@ -105,6 +105,26 @@ groups:
         expr: max without (instance) (ashlar_system_health_reasons{code="BACKUP_OUTDATED"}) > 0
         labels: {severity: warning}
         annotations: {summary: "The last MDM backup predates a CA rotation; run ashlar mdm backup"}
+      - alert: AshlarPlaintextRefused
+        expr: max without (instance) (ashlar_encryption_sender_state{state="refused"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "The I/O of {{ $labels.sdc }}{{ $labels.sds }} waits because it cannot encrypt; see ashlar security status"}
+      - alert: AshlarPlaintextInUse
+        expr: max without (instance) (ashlar_system_health_reasons{code=~"PLAINTEXT_CONNECTIONS|ENCRYPTION_INACTIVE"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Volume data travels in plaintext against the encryption policy; see ashlar security status"}
+      - alert: AshlarEncryptionWeakened
+        expr: >-
+          max without (instance) (ashlar_encryption_policy)
+          < max without (instance) (max_over_time(ashlar_encryption_policy[1h]))
+        labels: {severity: warning}
+        annotations: {summary: "The encryption policy was lowered in the last hour; see ashlar audit list"}
+      - alert: AshlarTlsRecordsDamaged
+        expr: max without (instance) (increase(ashlar_sds_tls_damaged_records_total[1h])) > 0
+        labels: {severity: warning}
+        annotations: {summary: "The network has altered data on its way to SDS {{ $labels.sds }} in the last hour"}
       - alert: AshlarReplicationRpoViolated
         expr: max without (instance) (ashlar_replication_rpo_violated) > 0
         for: 1m

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/base/gate.h"
 #include "common/map/drill.h"
 #include "common/map/replicas.h"
 #include "gateway/http/routes.h"
@@ -602,6 +603,7 @@ static void write_replication(struct writer *w, const Pb__ReplicationStatus *r)
 #define COUNTER(member) offsetof(Pb__TargetCounters, member)
 static const struct field target_fields[] = {
 	{"sessions", "Connections that are logged in.", COUNTER(sessions)},
+	{"tls_sessions", "Of those, the encrypted ones.", COUNTER(tls_sessions)},
 	{"logins_total", "Successful logins.", COUNTER(logins)},
 	{"login_failures_total", "Refused logins.", COUNTER(login_failures)},
 	{"protocol_errors_total", "Malformed PDUs.", COUNTER(protocol_errors)},
@@ -720,6 +722,80 @@ static void write_drills(struct writer *w, const Pb__Drills *all)
 	write_last_drills(w, w->r->view);
 }
 
+static void write_connections(struct writer *w, const Pb__EncryptionStatus *s)
+{
+	static const struct field fields[] = {
+		{"plaintext_refused_total", "Connections refused because encryption is required.",
+		 offsetof(Pb__EncryptionCounters, refused_total)},
+		{"tls_handshake_failures_total", "Failed TLS handshakes of data connections.",
+		 offsetof(Pb__EncryptionCounters, handshake_failures_total)},
+		{"tls_damaged_records_total", "Damaged TLS records; each causes a reconnect.",
+		 offsetof(Pb__EncryptionCounters, damaged_records_total)},
+	};
+
+	family(w, GW_KIND(SDS), "connections", "Incoming data connections by encryption.");
+	for (size_t i = 0; i < s->n_sdss; i++) {
+		const struct gw_object *o = gw_view_find(w->r->view, w->kind, s->sdss[i]->id);
+		const Pb__EncryptionCounters *c = s->sdss[i]->counters;
+
+		if (!o || !c)
+			continue;
+		sample(w, o, "encryption", "tls", c->encrypted_connections);
+		sample(w, o, "encryption", "none", c->plaintext_connections);
+		sample(w, o, "encryption", "trusted_rdma", c->trusted_connections);
+	}
+	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
+		family(w, GW_KIND(SDS), f->name, f->help);
+		for (size_t i = 0; i < s->n_sdss; i++)
+			if (s->sdss[i]->counters)
+				sample(w, NULL, "sds", s->sdss[i]->name,
+				       value_of(s->sdss[i]->counters, f));
+	}
+}
+
+static void write_sender(struct writer *w, const Pb__EncryptionSender *sender, const char *state,
+			 bool applies)
+{
+	if (!applies)
+		return;
+	begin(w, "", NULL);
+	label(w, sender->is_sds ? "sds" : "sdc", sender->name);
+	label(w, "state", state);
+	end(w, 1);
+}
+
+static void write_encryption(struct writer *w, const Pb__System *system)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Ping empty = PB__PING__INIT;
+	const Pb__EncryptionStatus *s;
+	struct ash_error err;
+	Pb__Reply *reply;
+
+	feature_family(w, "encryption", "policy", "In transit: 0 off, 1 preferred, 2 required.");
+	sample(w, NULL, NULL, NULL, system->encryption);
+	feature_family(w, "encryption", "trust_rdma", "1 if the policy does not apply to RDMA.");
+	sample(w, NULL, NULL, NULL, system->trust_rdma);
+	if (!(system->features & ASH_GATE_ENCRYPTION))
+		return;
+	req.r_case = PB__REQUEST__R_SECURITY_STATUS;
+	req.security_status = &empty;
+	reply = gw_link_call(w->r->gw->cache.link, &req, &err);
+	s = reply && reply->r_case == PB__REPLY__R_SECURITY ? reply->security->encryption : NULL;
+	if (s) {
+		write_connections(w, s);
+		feature_family(w, "encryption", "sender_state",
+			       "1 for each state of a sender that may not be encrypting.");
+		for (size_t i = 0; i < s->n_senders; i++) {
+			write_sender(w, s->senders[i], "unable", s->senders[i]->obstacle);
+			write_sender(w, s->senders[i], "excepted", s->senders[i]->excepted);
+			write_sender(w, s->senders[i], "plaintext", s->senders[i]->plaintext);
+			write_sender(w, s->senders[i], "refused", s->senders[i]->refused);
+		}
+	}
+	ash_pb_free(reply);
+}
+
 bool gw_serve_metrics(struct gw_request *r)
 {
 	struct writer w = {.r = r, .out = r->out};
@@ -745,6 +821,7 @@ bool gw_serve_metrics(struct gw_request *r)
 	write_replication(&w, r->sample->status->replication);
 	write_caches(&w, r->view);
 	write_drills(&w, r->sample->status->drills);
+	write_encryption(&w, gw_view_system(r->view)->pb);
 	if (totals)
 		write_io(&w, totals->query);
 	ash_pb_free(totals);

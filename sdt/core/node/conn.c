@@ -356,6 +356,7 @@ bool sdt_conn_login(struct sdt_conn *conn)
 	conn->staging = ash_xrealloc(conn->staging, conn->staging_bytes);
 	sdt_conn_counters(conn)->logins++;
 	sdt_conn_counters(conn)->sessions++;
+	sdt_conn_counters(conn)->tls_sessions += conn->tls;
 	return true;
 }
 
@@ -407,10 +408,12 @@ void sdt_conn_close(struct sdt_conn *conn)
 	if (conn->state >= SDT_CONN_CLOSING)
 		return;
 	conn->state = SDT_CONN_CLOSING;
-	if (conn->logged_in)
+	if (conn->logged_in) {
 		sdt_conn_counters(conn)->sessions--;
-	else
+		sdt_conn_counters(conn)->tls_sessions -= conn->tls;
+	} else {
 		conn->node->anonymous--;
+	}
 	sdt_conn_touch(conn);
 }
 

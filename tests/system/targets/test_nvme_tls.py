@@ -190,6 +190,11 @@ def test_a_host_group_through_the_api_and_a_takeover(cluster: DevCluster) -> Non
     name = cluster.ashlar("host-group", "show", "g")["target"]
     with nvme.Multipath([f"nvme+tcp://{portal}/{name}" for portal in group["tls_portals"]], A, psk=Psk(key)) as host:
         host.write(0, data)
+        sample = f'ashlar_target_tls_sessions{{node="{owner}",protocol="nvme-tcp"}} {len(host.path.queues)}\n'
+        wait_until("the sessions of the owner", 10, lambda: sample in api.session.get(
+            f"{api.url}/metrics", headers={"Authorization": f"Bearer {token}"}, timeout=60).text)
+        for listing in ("/host-groups", "/targets", "/target-nodes", "/audit-records", "/events"):
+            assert key[16:40] not in str(api.all(listing))
         cluster.control("kill", owner)
         assert host.read(0, len(data)) == data
         cluster.control("start", owner)

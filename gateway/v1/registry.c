@@ -48,6 +48,7 @@ const struct v1_resource *const v1_resources[] = {
 	&v1_user,
 	&v1_api_key,
 	&v1_security,
+	&v1_encryption,
 	&v1_credential,
 	&v1_join_token,
 	&v1_exception,
@@ -90,6 +91,7 @@ const struct v1_operation *const v1_operations[] = {
 	&v1_replication_failback,
 	&v1_rotation,
 	&v1_revocation,
+	&v1_encryption_change,
 	NULL,
 };
 /* clang-format on */

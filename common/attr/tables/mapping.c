@@ -15,6 +15,8 @@ static const struct ash_attr sdc[] = {
 	{"site", ASH_ATTR_NAME, "Its site, for nearest reads; by default that of an SDS on its host",
 	 .flags = ASH_ATTR_NULLABLE, .feature = ASH_GATE_LOCALITY,
 	 .option = "site", .stored = "site", .patch = "site.site"},
+	{"plaintext_allowed", ASH_ATTR_BOOL, "It has an exception to the encryption policy",
+	 .flags = ASH_ATTR_FILTER, .stored = "plaintext_allowed"},
 	{"connected_from", ASH_ATTR_TEXT, "Its connections to the MDM leader", .flags = ASH_ATTR_LIST},
 	{0},
 };

@@ -27,6 +27,8 @@ static const struct ash_attr path_attrs[] = {
 	 .stored = "paths.loss_permille"},
 	{"active", ASH_ATTR_BOOL, "It carries a data connection", .flags = ASH_ATTR_FILTER,
 	 .stored = "paths.active"},
+	{"encrypted", ASH_ATTR_BOOL, "It is active, and all its data connections are encrypted",
+	 .flags = ASH_ATTR_FILTER, .stored = "paths.encrypted"},
 	{"sent_bytes", ASH_ATTR_NUMBER, "Since the reporter started", ASH_UNIT_BYTES,
 	 .stored = "paths.sent_bytes"},
 	{"received_bytes", ASH_ATTR_NUMBER, "Since the reporter started", ASH_UNIT_BYTES,

@@ -37,7 +37,7 @@ CHANGERS = {
     "peers": ADMIN | SECURITY,
     "alerts": EVERYONE - {"Monitor"},
     "clock": SUPER,
-    "security credentials join-tokens exceptions syslog-servers": SECURITY,
+    "security encryption credentials join-tokens exceptions syslog-servers": SECURITY,
     "session": EVERYONE,
     "status events scrubs paths operations replication-daemons failure-scenarios": set(),
 }

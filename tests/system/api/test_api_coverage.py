@@ -42,6 +42,7 @@ OTHERS = {
     "logIn": ["login"], "logOut": ["logout"], "getSession": ["whoami"],
     "changePassword": ["user passwd"], "getSecurity": ["security status"],
     "revokeCredential": ["security revoke"], "rotateCa": ["security rotate"],
+    "updateEncryption addEncryptionExceptions removeEncryptionExceptions": ["security encrypt"],
     "resetUserPassword": ["user reset-password"], "shutDownSystem": ["system shutdown"],
     "acceptDeviceRollback": ["device accept-rollback"],
     "enterSdsMaintenance": ["sds enter-maintenance"], "exitSdsMaintenance": ["sds exit-maintenance"],
@@ -59,7 +60,6 @@ WITHOUT = {
                                          "token install", "mdm backup", "version"],
     "runs commands and models on its host": ["host check", "drill list", "drill tune", "simulate"],
     "is for a cluster that is not running": ["system create", "mdm recover", "mdm restore"],
-    "is not in the API yet": ["security encrypt"],
 }
 
 

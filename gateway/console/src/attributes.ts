@@ -263,9 +263,13 @@ function formOf(
   });
 }
 
+/** Undefined for a singleton. */
+type Id = number | string | undefined;
+
+const pathOf = ({ plural }: Resource, id: Id) => (id === undefined ? plural : `${plural}/${id}`);
+
 export const create = <T = object>({ plural }: Resource, body: Values) => restChange<T>("POST", plural, body);
-export const update = ({ plural }: Resource, id: number | string, body: Values) =>
-  restChange("PATCH", `${plural}/${id}`, body);
+export const update = (resource: Resource, id: Id, body: Values) => restChange("PATCH", pathOf(resource, id), body);
 
 /** Sends only what differs from the defaults, so that the MDM chooses those. The page supplies `fixed`. */
 export async function creation(
@@ -287,13 +291,13 @@ export async function creation(
 /** Edits the attributes that `names` lists, or all. `current` replaces values that the API reports. */
 export async function editor(
   resource: Resource,
-  id: number | string,
+  id: Id,
   names: string[] | undefined,
   dialog: Dialog & { current?: Values },
 ): Promise<Prompt> {
   const [schema, object] = await Promise.all([
     loadSchema(`${resource.noun}UpdateRequest`),
-    rest<Values>(`${resource.plural}/${id}`),
+    rest<Values>(pathOf(resource, id)),
   ]);
   return formOf(
     resource,

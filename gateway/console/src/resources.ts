@@ -186,6 +186,16 @@ export const GROUP = {
 
 export const FLOATING_PORTAL = { noun: "FloatingPortal", plural: "floating-portals", dialogs: {} } satisfies Resource;
 
+export const ENCRYPTION = {
+  noun: "Encryption",
+  plural: "encryption",
+  styles: {
+    policy: { label: "Policy", hint: "" },
+    force: { wrap: (input) => field.when((texts) => texts.policy === "required", input), hint: "Their I/O stops." },
+  },
+  dialogs: {},
+} satisfies Resource;
+
 export const USER = { noun: "User", plural: "users", dialogs: { role: ["role"] } } satisfies Resource;
 
 export const API_KEY = {

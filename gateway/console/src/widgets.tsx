@@ -22,7 +22,7 @@ const TONES = Object.entries({
   good: "healthy up connected leader active available replicating served running passed rebuilds unaffected",
   warn: `degraded warning maintenance draining resyncing removing adding joining paused waiting pending queued
     cancelling migrating initializing failover failback pairing moving opening fencing drained candidate aborting
-    aborted skipped suspended sidelined stays-degraded without-redundancy`,
+    aborted skipped suspended sidelined demoted plaintext stays-degraded without-redundancy`,
   bad: `failed down error critical denied evicted blocked unreachable stalled conflict late no-quorum cut-off
     full pool-full damaged spare-too-small data-unavailable`,
   info: "drill in-progress current",

@@ -33,6 +33,7 @@ FORMS = {
     "Peer": (["Replication", "Add peer"], ["Replication"], ["Edit: dr"]),
     "ReplicationGroup": (["Replication", "Create group"], ["Replication", "g"], ["Edit"]),
     "User": (["Access", "Create user"], ["Access"], ["Role: admin"]),
+    "Encryption": ([], ["Access"], ["Change policy"]),
     "ApiKey": (["Access", "Create API key"], ["Access"], []),
     "FloatingPortal": (["Targets", "Add portal"], ["Targets"], []),
     "JoinToken": (["Access", "Create token"], ["Access"], []),
@@ -54,6 +55,7 @@ NO_FIELD = {
     ("Cache", "Update", "path"): "it is offered for a lost SSD; see test_console_caches.py",
     ("Drill", "Create", "site"): "it is a choice of the target",
     ("JoinToken", "Create", "role"): "it appears for a script; see test_users_and_roles",
+    ("Encryption", "Update", "force"): "it appears for the policy required",
     ("Pool", "Create", "zero_padding"): "it has no effect",
     ("Pool", "Update", "zero_padding"): "it has no effect",
 }
@@ -102,10 +104,11 @@ def test_every_writable_attribute_has_a_field(make_cluster, page):
 
     fields = {}
     for noun, (to_creation, to_object, buttons) in FORMS.items():
-        page.go(*to_creation)
-        fields[noun, "Create"] = fields_of_dialog(page)
+        if to_creation:
+            page.go(*to_creation)
+            fields[noun, "Create"] = fields_of_dialog(page)
         page.go(*(snapshot if link == "SNAPSHOT" else link for link in to_object))
-        page.find("//main//button")
+        page.find("//main//a[@class='back']" if to_object[1:] else "//main//button")
         general = [button.get_attribute("aria-label") or button.text for button in page.all("//button[.='Settings']")]
         fields[noun, "Update"] = set()
         for button in buttons + general:
@@ -134,7 +137,7 @@ def test_forms_send_their_attributes(make_cluster, page):
     assert (volume["type"], volume["serial"]) == ("thick", "disk1")
     page.do("Map to client")
     page.go("Clients", "sdc1")
-    page.do("Settings", read_only=True)
+    page.do("Settings: sdc1 on db", read_only=True)
     assert cluster.ashlar("mapping", "show", "db", "sdc1")["read_only"]
 
     page.go("Snapshots")

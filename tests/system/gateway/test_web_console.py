@@ -16,6 +16,7 @@ from lib.clock import YEAR, restart_with_clock
 from lib.gateway import SMALL, Api, add_pool, fio_argv, qemu_io, spawn
 from lib.load import Load
 from lib.ports import free_ports
+from lib.sideline import sidelined, starved
 from lib.snapshots import MIB, contents
 from lib.wait import wait_until
 
@@ -468,6 +469,30 @@ def test_replace_a_failed_disk(make_cluster, page):
     finally:
         os.kill(gateway, signal.SIGCONT)
     page.shows("has not failed")
+
+
+def test_nearest_reads_and_a_sidelined_disk(make_cluster, page):
+    cluster = make_cluster("--mdm", "1", "--sds", "4", "--replicas", "3", "--pgs", "32", "--gateway")
+    cluster.ashlar("pool", "set", "pool1", "--sideline-retry", "1h")
+    page.sign_in(Api(cluster))
+    page.go("Pools", "pool1")
+    page.do("Edit settings", read_from="Nearest")
+    page.shows("Nearest replica")
+    assert cluster.ashlar("pool", "show", "pool1")["read_from"] == "nearest"
+    cluster.volume("v", "16MiB")
+    cluster.ashlar("mapping", "set", "v", "sdc1", "--iops-limit", "400")
+    load = Load(cluster, "v", 1)
+    page.shows("Local reads", 20)
+    with starved(cluster, "sds1", 0.12):
+        wait_until("the sideline", 60, lambda: sidelined(cluster))
+    page.go("Disks")
+    page.shows("Sidelined")
+    page.press("sds1-d1", scope="//main")
+    page.shows("times slower than its peers; next trial")
+    page.do("Readmit")
+    page.lacks("times slower than its peers; next trial")
+    assert not sidelined(cluster)
+    load.end()
 
 
 def test_add_a_server(make_cluster, page):

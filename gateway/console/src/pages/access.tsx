@@ -10,6 +10,7 @@ import { SYSLOG_SERVER, USER } from "../resources";
 import { controls, Table, type Column } from "../table";
 import { Alert, Badge, Card, Item, Message } from "../widgets";
 import { ApiKeys } from "./api-keys";
+import { Encryption } from "./encryption";
 import { grantable, rightOver, ROLES, Tokens } from "./tokens";
 
 const PASSWORD_FIELDS = { newPassword: field.password("Password", 8), repeated: field.password("Repeat it") };
@@ -147,6 +148,7 @@ export function Access({ cluster }: PageProps) {
       )}
       {!isOpen(cluster) && may(cluster, "users") && <Users cluster={cluster} />}
       {!isOpen(cluster) && may(cluster, "users") && <ApiKeys cluster={cluster} />}
+      {!isOpen(cluster) && <Encryption cluster={cluster} />}
       <Syslog cluster={cluster} />
       {!isOpen(cluster) && <Tokens cluster={cluster} />}
     </>

@@ -9,6 +9,7 @@ import { badge, factsOf, ioColumns, link, localReads, Table, type Column } from 
 import { Back, Card, Facts, Link } from "../widgets";
 import { remove, rename } from "./common-prompts";
 import { MappingItem } from "./mappings";
+import { Paths } from "./paths";
 import { enrolment } from "./tokens";
 
 const sessionsOf = (cluster: Cluster, sdc: pb.Sdc) => cluster.status.sdc_sessions.filter((each) => each.sdc === sdc.id);
@@ -48,7 +49,12 @@ function Details({ cluster, sdc }: { cluster: Cluster; sdc: pb.Sdc }) {
       <Back to="clients" />
       <Card title={sdc.name} badge={stateOf(cluster, sdc)} aside={<Actions list={actions} />}>
         <Facts
-          of={{ ...factsOf(facts(cluster), sdc), Site: sdc.site || false, "Local reads": localReads(cluster, sdc.id) }}
+          of={{
+            ...factsOf(facts(cluster), sdc),
+            Site: sdc.site || false,
+            "Local reads": localReads(cluster, sdc.id),
+            Encryption: sdc.plaintext_allowed && "It may use plaintext",
+          }}
         />
       </Card>
       <Card title="Mapped volumes">
@@ -62,6 +68,7 @@ function Details({ cluster, sdc }: { cluster: Cluster; sdc: pb.Sdc }) {
           />
         ))}
       </Card>
+      <Paths cluster={cluster} from={sdc.id} />
     </>
   );
 }

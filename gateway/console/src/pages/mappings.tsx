@@ -78,7 +78,7 @@ export function MappingItem(props: { cluster: Cluster; mapping: pb.Mapping; titl
     action("Unmap", "frontend", () => unmap(cluster, mapping)),
   ];
   return (
-    <Item title={props.title} aside={<Actions list={actions} />}>
+    <Item title={props.title} aside={<Actions of={nameOfMapping(cluster, mapping)} list={actions} />}>
       <span class="muted">{describe(mapping)}</span>
     </Item>
   );

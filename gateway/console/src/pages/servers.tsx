@@ -15,6 +15,7 @@ import { startAction } from "./drill-prompts";
 import { LastDrill } from "./drills";
 import { EventsOf } from "./events";
 import { Mdms } from "./mdms";
+import { Paths } from "./paths";
 import * as prompts from "./server-prompts";
 import { WhatIfLink } from "./what-if";
 
@@ -178,6 +179,7 @@ function Details({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
       </Card>
       <DiskTable cluster={cluster} sds={sds} />
       <Caches cluster={cluster} sds={sds} />
+      <Paths cluster={cluster} from={sds.id} />
       <EventsOf cluster={cluster} object={`sds:${sds.name}`} />
     </>
   );

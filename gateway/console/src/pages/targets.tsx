@@ -108,6 +108,7 @@ function Node({ node }: { node: pb.TargetNode }) {
     order("Remove", "NODE_REMOVE", "It no longer serves volumes. Drain it first."),
   ];
   const sessions = node.counters.reduce((sum, each) => sum + each.sessions, 0);
+  const encrypted = node.counters.reduce((sum, each) => sum + each.tls_sessions, 0);
   return (
     <Item
       title={[node.name, " ", <Badge key="state" state={stateOf(node)} />]}
@@ -117,7 +118,7 @@ function Node({ node }: { node: pb.TargetNode }) {
         {[
           ...node.portals.map((each) => `${labelOf(PROTOCOLS, each.protocol)} ${endpoint(each)}`),
           ...node.tls_portals.map((each) => `NVMe/TCP with TLS ${endpoint(each)}`),
-          plural(sessions, "session"),
+          plural(sessions, "session") + (encrypted ? `, ${encrypted} with TLS` : ""),
         ].join(" · ")}
       </span>
       {node.up && <Alert message={FAULTS[node.fault]} />}

@@ -60,6 +60,15 @@ def test_target_nodes_get_portals_and_an_identity():
     assert '--nvme-tls 10.1.0.2"' in plan(inventory)["hosts"]["host2"]["services"][-1]["settings"]
 
 
+def test_hosts_must_agree_on_the_encryption_policy():
+    inventory = example()
+    assert plan(inventory)["encryption"] == {}
+    inventory["vars"]["ashlar_encryption"] = "required"
+    assert plan(inventory)["encryption"] == {"policy": "required"}
+    inventory["hosts"]["host2"]["ashlar_encryption"] = False
+    assert "differs between hosts" in plan(inventory)["error"]
+
+
 @pytest.mark.parametrize("name, value, message", [
     ("ashlar_faultset", "rack1", "unknown variable"), ("ashlar_fault_set", "rack 1", "not a valid"),
     ("ashlar_address", "10.0.0.2", "appears twice"), ("ashlar_address", None, "not set"),
@@ -69,6 +78,10 @@ def test_target_nodes_get_portals_and_an_identity():
     ("ashlar_host_groups", {"g": {"protocol": "fc"}}, "needs the protocol"),
     ("ashlar_host_groups", {"g": {"protocol": "iscsi", "hosts": {"iqn.a": {"password": ""}}}}, "hosts must map"),
     ("ashlar_host_groups", {"g": {"protocol": "iscsi", "nodes": ["host9-sdt"]}}, "needs target nodes"),
+    ("ashlar_encryption", True, "must be off"), ("ashlar_encryption", {"exceptions": "host1"}, "must be off"),
+    ("ashlar_encryption", {"force": True}, "must be off"), ("ashlar_floating_portals", ["10.0.0.9"], "must map"),
+    ("ashlar_floating_portals", {"10.0.0.9": {"iscsi_port": 0}}, "must map"),
+    ("ashlar_floating_portals", {"10.0.0.9": None}, "needs hosts in ashlar_targets"),
     ("ashlar_caches", {"/dev/sdb": "read"}, "must map"), ("ashlar_caches", {"/dev/sdb": {"mode": "fast"}}, "must map"),
     ("ashlar_caches", {"/dev/disk/by-id/nvme-A": {"mode": "read"}}, "appears twice")])
 def test_inventory_mistakes(name, value, message):
@@ -150,7 +163,10 @@ def test_install_reboot_upgrade_and_expand(site):
     assert "/opt/disk contains swap" in refused and changes(refused) == {0}, refused
     hosts[2].run("wipefs --all /opt/disk")
 
+    site.inventory["vars"].update(ashlar_encryption="required", ashlar_floating_portals={"10.0.0.200": None})
     site.play()
+    assert site.ashlar("security status")["encryption"]["policy"] == "required"
+    assert [portal["state"] for portal in site.ashlar("target list-portals")["portals"]] == ["up"]
     assert sorted(mdm["site"] for mdm in site.ashlar("mdm list")["mdms"]) == ["east", "north", "west"]
     assert site.ashlar("security status")["mode"] == "enforced"
     assert [(row["sds"], row["state"]) for row in site.ashlar("cache list")["caches"]] == [("host2", "active")]
@@ -217,12 +233,14 @@ def test_the_release_replaces_the_packages_of_0_3_0(old_packages, portable, tmp_
         first.run(f"systemctl enable --now ashlar-nbd@v1; {FIO} --end_fsync=1")
 
         sh(f"rm *.deb; cp {portable}/* .", cwd=site.shared / "ashlar-packages")
+        site.inventory["vars"]["ashlar_encryption"] = "preferred"
         site.add_host()
         site.inventory["hosts"]["host4"] = {"ashlar_address": "10.0.0.4", "ashlar_fault_set": "rack4"}
         site.inventory["children"]["ashlar_sds"]["hosts"]["host4"] = None
         with site.load():
             site.play()
         first.run(f"ashlar wait healthy --timeout 3m; systemctl restart ashlar-nbd@v1; {FIO} --verify_only")
+        assert site.ashlar("security status")["encryption"]["policy"] == "preferred"
         for host in network.hosts:
             host.run("systemctl is-enabled ashlar-sds; "
                      "grep /usr/lib/ashlar/liburing /proc/$(systemctl show -P MainPID ashlar-sds)/maps")

@@ -17,12 +17,14 @@ CLIENTS = ("sdc", "nbd", "sdt")  # each is registered as an SDC
 VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
              "site", "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
              "snmpd_conf", "sdt_guid", "iscsi_portals", "nvme_tcp_portals", "caches", "luks_disks", "sealing",
-             "host_groups", "nvme_tls_portals",
+             "host_groups", "nvme_tls_portals", "floating_portals", "encryption",
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
 CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device", "cache", "sealing"]
 SEALING = {"compression", "erasure_code", "shards_per_fault_set", "cold_pool", "seal_after_seconds", "force"}
 HOST_GROUP = {"protocol", "networks", "nodes", "hosts"}
 INITIATOR = {"secret", "target_secret", "chap_user", "target_chap_user", "insecure"}
+PORTAL_PORTS = {"iscsi_port", "nvme_tcp_port", "nvme_tls_port"}
+ENCRYPTION = {"policy": str, "trust_rdma": bool, "exceptions": list}
 GUID_NAMESPACE = uuid.UUID("6b0f1c52-8a43-4f0e-9d57-2f6f3c1e7a19")
 
 
@@ -221,6 +223,38 @@ def check_host_groups(host: Host, targets: list[Host]) -> None:
             raise ValueError(f"host group {name} needs target nodes; those of ashlar_targets are {nodes}")
 
 
+def cluster_setting(hosts: list[Host], key: str) -> Any:
+    values = [host.values[key] for host in hosts if key in host.values]
+    if any(value != values[0] for value in values):
+        raise ValueError(f"ashlar_{key} applies to the whole cluster, but differs between hosts")
+    return values[0] if values else {}
+
+
+def encryption(hosts: list[Host]) -> Record:
+    given = cluster_setting(hosts, "encryption")
+    settings = dict(given) if isinstance(given, Mapping) else {"policy": given}
+    if settings.get("policy") is False:  # how YAML reads a bare `off`
+        settings["policy"] = "off"
+    if settings.get("policy", "off") not in ("off", "preferred", "required") or not all(
+            key in ENCRYPTION and isinstance(value, ENCRYPTION[key]) for key, value in settings.items()):
+        raise ValueError("ashlar_encryption must be off, preferred or required, or have that as its policy, "
+                         "a boolean trust_rdma and a list of exceptions")
+    return settings
+
+
+def floating_portals(hosts: list[Host], targets: list[Host]) -> list[Record]:
+    portals = cluster_setting(hosts, "floating_portals")
+    if not isinstance(portals, Mapping) or not all(
+            has_only(ports or {}, PORTAL_PORTS) and all(port in range(1, 1 << 16) for port in (ports or {}).values())
+            for ports in portals.values()):
+        raise ValueError(f"ashlar_floating_portals must map IP addresses to some of {', '.join(sorted(PORTAL_PORTS))}")
+    if portals and not targets:
+        raise ValueError("ashlar_floating_portals needs hosts in ashlar_targets")
+    return [{"noun": "target", "list": "list-portals", "add": "add-portal",
+             "key": {"address": str(ipaddress.ip_address(str(address)))}, "fixed": dict(ports or {})}
+            for address, ports in portals.items()]
+
+
 def build(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Record:
     for group in groups:
         if group.startswith("ashlar_") and group not in GROUPS:
@@ -241,6 +275,8 @@ def build(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Recor
         "mdms": mdms,
         "fault_units": fault_units(having["sds"]),
         "targets": [{"host": host.name, "name": host.node_name("sdt")} for host in having["sdt"]],
+        "floating_portals": floating_portals(hosts, having["sdt"]),
+        "encryption": encryption(hosts),
         "objects": sorted((o for host in hosts for o in objects(host)), key=lambda o: CREATION_ORDER.index(o["noun"])),
         "hosts": {host.name: {
             "roles": host.roles,

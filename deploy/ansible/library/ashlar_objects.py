@@ -45,7 +45,8 @@ def main() -> None:
                 commands.append(command)
             continue
         if noun not in existing:
-            listed[noun] = next(rows for rows in ashlar(module, noun, "list").values() if isinstance(rows, list))
+            listing = ashlar(module, noun, wanted.get("list", "list"))
+            listed[noun] = next(rows for rows in listing.values() if isinstance(rows, list))
             existing[noun] = list(listed[noun])
         aliases = module.params["aliases"][wanted["host"]][key["path"]] if "path" in key else []
         keys = [key, *(key | {"path": path} for path in aliases)]
@@ -55,7 +56,7 @@ def main() -> None:
             continue
         if found is None:
             existing[noun].append(key | fixed)
-            commands.append([noun, "add", *options(key | fixed | wanted.get("initial", {}))])
+            commands.append([noun, wanted.get("add", "add"), *options(key | fixed | wanted.get("initial", {}))])
             continue
         for field, value in fixed.items():
             if found[field] != value:

@@ -90,8 +90,16 @@
     - name: Add host groups
       ansible.builtin.import_tasks: host_groups.yml
 
+    - name: Add floating portals
+      ansible.builtin.import_tasks: floating_portals.yml
+
 - name: Enrol NBD clients, which run no daemon yet
   ansible.builtin.command:
     cmd: ashlar security join --kind sdc --state-dir /var/lib/ashlar/sdc
     creates: /var/lib/ashlar/sdc/credentials
   when: "'nbd' in node.roles and (security.stdout | from_json).mode != 'open'"
+
+# Last, because it needs the new features, and every daemon restarted and enrolled.
+- name: Encrypt data in transit
+  ansible.builtin.import_tasks: encryption.yml
+  when: inventory_hostname == admin

@@ -21,7 +21,7 @@ ashlar_dependency(XXHASH libxxhash)
 ashlar_dependency(JANSSON jansson)
 ashlar_dependency(INIH inih)
 ashlar_dependency(BLKID blkid)
-ashlar_dependency(GNUTLS gnutls)
+ashlar_dependency(GNUTLS gnutls>=3.6.13) # HKDF, binary PSK identities and the key log function
 ashlar_dependency(GMP gmp)
 
 # libev has no pkg-config file.

@@ -12,6 +12,7 @@ from .tree import COPY, DOCS, Release, normalize_modes
 
 SETUP = f"/{DIRECTORY}/package-setup"
 GLIBC_VERSION = "{}.{}".format(*GLIBC)
+GNUTLS_VERSION = "3.6.13"  # libashlar uses the host's; see cmake/Dependencies.cmake
 SUMMARY = "Ashlar block storage - self-contained release"
 DESCRIPTION = ["Ashlar pools the local disks of ordinary servers into mirrored block volumes.",
                "This package contains the daemons, the command line, the web console, the",
@@ -55,7 +56,8 @@ def deb(release: Release, output: pathlib.Path) -> pathlib.Path:
               "Maintainer": re.findall(r"^Maintainer: (.+)", native, re.M)[0], "Section": "admin",
               "Priority": "optional", "Installed-Size": sum(path.stat().st_size for path in files) >> 10,
               "Depends": f"libc6 (>= {GLIBC_VERSION}), systemd | systemd-sysusers | passwd",
-              "Recommends": "python3, tzdata, libgnutls30t64 | libgnutls30, librdmacm1, ibverbs-providers, rdma-core",
+              "Recommends": f"python3, tzdata, libgnutls30t64 | libgnutls30 (>= {GNUTLS_VERSION}), librdmacm1, "
+                            "ibverbs-providers, rdma-core",
               "Suggests": "dkms, snmpd, cryptsetup-bin", "Conflicts": replaced, "Replaces": replaced,
               "Description": "\n ".join([SUMMARY, *DESCRIPTION])}
     control = {
@@ -102,7 +104,7 @@ Summary: {SUMMARY}
 License: MIT AND GPL-2.0-only AND LicenseRef-bundled
 AutoReqProv: no
 Requires: glibc >= {GLIBC_VERSION}, (systemd or shadow-utils)
-Recommends: python3, tzdata, gnutls, librdmacm, rdma-core
+Recommends: python3, tzdata, gnutls >= {GNUTLS_VERSION}, librdmacm, rdma-core
 Suggests: dkms, net-snmp, cryptsetup
 %description
 {description}

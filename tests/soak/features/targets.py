@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Two NVMe/TCP hosts share a published volume while its target nodes fail. The fault is named "sdt".
 
+One host uses DH-HMAC-CHAP and the other TLS.
 It is a target of its own, or the first namespace of a host group that other volumes join and leave.
 """
 import contextlib
@@ -9,6 +10,7 @@ import signal
 from engine import Violation, action, check, cleanup, setup
 from features.daemons import break_daemon
 from lib import nvme_tcp as nvme, offload
+from lib.nvme_tls import Psk, new_key
 from model import MIB
 
 NAME, GROUP, NEIGHBOUR = "published", "soak-hosts", "neighbour"
@@ -32,23 +34,26 @@ class Published:
     """The first of `hosts` holds the reservation. The volume is allocated first, so that a full pool fails no write."""
 
     def __init__(self, soak):
-        self.soak, self.data, secret = soak, bytearray(b"new." * MIB), nvme.new_secret()
+        self.soak, self.data, secret, key = soak, bytearray(b"new." * MIB), nvme.new_secret(), new_key()
         soak.model.private.add(NAME)
         soak.ashlar("volume", "create", NAME, "--size", len(self.data))
-        (soak.dir / "nvme.secret").write_text(secret)
-        admit = ("--secret-file", soak.dir / "nvme.secret", *(word for host in HOSTS for word in ("--initiator", host)))
         self.grouped = soak.state["was grouped"] = not soak.state.get("was grouped") or soak.rng.random() < 0.5
         self.has_neighbour = False
+        admit = ("target", "publish", NAME, "--protocol", "nvme-tcp")
         if self.grouped:
             soak.ashlar("host-group", "create", GROUP, "--protocol", "nvme-tcp")
-            soak.ashlar("host-group", "add-host", GROUP, *admit)
+            admit = ("host-group", "add-host", GROUP)
+        for host, text in zip(HOSTS, (secret, key)):
+            (soak.dir / "nvme.secret").write_text(text)
+            soak.ashlar(*admit, "--initiator", host, "--secret-file", soak.dir / "nvme.secret")
+        if self.grouped:
             soak.ashlar("target", "publish", NAME, "--host-group", GROUP)
-        else:
-            soak.ashlar("target", "publish", NAME, "--protocol", "nvme-tcp", *admit)
-        urls = show(soak)["urls"]
-        soak.wait("every node to know the publication", lambda: all(nvme.discover(url, HOSTS[0]) for url in urls))
-        self.hosts = [nvme.Multipath(urls, host, soak.hang_s, secrets=(secret,), digests=3, timeout=3)
-                      for host in HOSTS]
+        shown = show(soak)
+        soak.wait("every node to know the publication",
+                  lambda: all(nvme.discover(url, host) for url in shown["urls"] for host in HOSTS))
+        tls_urls = [f"nvme+tcp://{portal}/{shown['target']}" for portal in shown["tls_portals"]]
+        self.hosts = [nvme.Multipath(shown["urls"], HOSTS[0], soak.hang_s, secrets=(secret,), digests=3, timeout=3),
+                      nvme.Multipath(tls_urls, HOSTS[1], soak.hang_s, psk=Psk(key), timeout=3)]
         with self.checked():
             for offset in range(0, len(self.data), MIB):
                 self.hosts[0].write(offset, bytes(self.data[offset:offset + MIB]))

@@ -105,6 +105,8 @@ struct sds_op_read {
 	uint16_t first, blocks, fix_at;
 	uint16_t error; /* the status to answer with under the lease; 0 = the data */
 	uint8_t refusals;
+	bool skipped;	   /* one of @refused gave no usable reply, and may still have the blocks */
+	uint64_t asked_ns; /* when the current replica was first asked */
 	int status;
 	uint8_t *data;
 	uint32_t *crc;

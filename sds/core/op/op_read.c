@@ -108,6 +108,10 @@ static void cache_read(struct sds_op *op, int status)
  */
 static void last_resort(struct sds_op *op)
 {
+	if (op->read.skipped) {
+		op->read.done(op, -ESTALE);
+		return;
+	}
 	if (!op->uncached || op->blocks > 1 || !op->read.status || !op_leads(op)) {
 		op->read.done(op, op->read.status);
 		return;
@@ -203,6 +207,24 @@ static int copy_to_ask(const struct sds_op *op)
 	return -1;
 }
 
+static void pass_over_copy(struct sds_op *op)
+{
+	if (op->read.refusals < OTHERS_MAX)
+		op->read.refused[op->read.refusals++] = op->copy.on->peer->sds;
+	op->read.asked_ns = sds_now(op->s);
+}
+
+/* The replica keeps refusing or corrupting its reply, while we hold the range lock. */
+static void skip_copy(struct sds_op *op, uint16_t status)
+{
+	sds_trace(op->s, ASH_LOG_WARN,
+		  "event=repair_source_skipped peer=%llu node=%llu chunk=%llu why=\"%s\"",
+		  (unsigned long long)op->copy.on->peer->sds, (unsigned long long)op_layer(op),
+		  (unsigned long long)op->chunk, ash_status_text(status ? status : ASH_ST_BADSUM));
+	op->read.skipped = true;
+	pass_over_copy(op);
+}
+
 static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 {
 	struct sds_op *op = preq->owner;
@@ -235,13 +257,12 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 			one_by_one(op);
 			return;
 		}
-		if (op->read.refusals < OTHERS_MAX)
-			op->read.refused[op->read.refusals++] = op->copy.on->peer->sds;
+		pass_over_copy(op);
 		if (copy_to_ask(op) >= 0) {
 			ask_copy(op);
 			return;
 		}
-		if (op->read.status)
+		if (op->read.status && !op->read.skipped)
 			sds_store_note_lost(op->dev->store, op_layer(op), op->chunk,
 					    op->read.first);
 		last_resort(op);
@@ -251,6 +272,8 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 		memcpy(&row, m->data, sizeof(row));
 		mdm_take_row(op->s, &row);
 	}
+	if (sds_now(op->s) >= op->read.asked_ns + dev_deadline_ns(op->s))
+		skip_copy(op, m->h.status);
 	ask_copy(op);
 }
 
@@ -294,6 +317,7 @@ static void blocks_read(struct sds_op *op, int status)
 		return;
 	}
 	op->read.status = status;
+	op->read.asked_ns = sds_now(op->s);
 	if (pg_other_in_sync(op->pg) < 0)
 		last_resort(op);
 	else
@@ -309,6 +333,7 @@ void op_read_blocks(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t 
 	op->read.crc = crc;
 	op->read.done = done;
 	op->read.refusals = 0;
+	op->read.skipped = false;
 	op_store(op, SDS_STORE_READ, first, blocks, data, crc, blocks_read);
 }
 

@@ -80,7 +80,8 @@ struct sds_lane {
 	uint64_t carried_hash;
 	uint8_t saves; /* LANE_SAVE: in a row for one block */
 	struct sds_preq preq;
-	uint8_t request; /* op of preq */
+	uint8_t request;   /* op of preq */
+	uint64_t asked_ns; /* when it was first sent */
 };
 
 /* The primary's side: one copy of one PG being brought up to date. */

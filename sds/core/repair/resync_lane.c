@@ -21,6 +21,7 @@
 static void ask(struct sds_lane *l, uint8_t request)
 {
 	l->request = request;
+	l->asked_ns = sds_now(l->y->s);
 	preq_send(&l->y->peer->data, &l->preq);
 }
 
@@ -218,6 +219,8 @@ static void mend_read(struct sds_op *op, int status)
 {
 	struct sds_lane *l = op->owner.context;
 
+	if (status == -ESTALE && l->mend == op)
+		l->mended = false; /* a replica that may have the blocks has not supplied them */
 	if (status || op->blocks != 1 || l->mend != op || op->state[0] != ASH_BLK_DATA ||
 	    op->sop.unknown) {
 		op_finish(op, ASH_ST_OK);
@@ -754,6 +757,10 @@ static void answered(struct sds_preq *preq, struct ash_msg *m)
 		took(l, m);
 	else
 		sync_refused(l->y, preq, m);
+	/* Clients wait for the step's range lock during every retry. */
+	if (preq->state == PREQ_DELAYED &&
+	    sds_now(l->y->s) >= l->asked_ns + dev_deadline_ns(l->y->s))
+		sync_fail(l->y, "the replica gives no usable reply", 1000);
 }
 
 /* ------------------------------------------------------------ life */

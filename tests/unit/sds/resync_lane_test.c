@@ -361,6 +361,47 @@ static void a_step_ends_when_its_layer_and_the_tombstone_are_gone(void **state)
 	play_free(&p);
 }
 
+static void a_step_that_is_refused_for_long_releases_its_lock(void **state)
+{
+	struct play p;
+
+	play_init(&p);
+	while (p.l->sub != LANE_XFER)
+		turn(&p);
+	p.x->w.now_ns += dev_deadline_ns(&p.x->s);
+	answer_behind(p.l);
+	assert_true(p.l->y->failed);
+	assert_int_equal(p.l->work->range.state, 0);
+	play_free(&p);
+}
+
+static void a_block_is_not_given_up_while_its_other_replica_is_behind(void **state)
+{
+	struct ash_msg behind = {.h.status = ASH_ST_BEHIND};
+	struct play p;
+	unsigned skipped = 0;
+
+	play_init(&p);
+	simdisk_rot(p.x->disk, p.x->at + SICK * ASH_BLOCK_BYTES, 5);
+	while (skipped < 3) {
+		if (p.l->mend && p.l->mend->copy.state != PREQ_IDLE) {
+			p.x->w.now_ns += dev_deadline_ns(&p.x->s);
+			answer(&p.l->mend->copy, &behind);
+			skipped++;
+		}
+		if (p.l->kick)
+			lane_turn(p.l);
+		if (p.l->preq.state != PREQ_IDLE)
+			target_answers(&p);
+		sds_locks_run(&p.x->s.locks);
+		assert_true(simworld_step(&p.x->w));
+		assert_int_not_equal(p.target[SICK].state, ASH_BLK_BAD);
+	}
+	play(&p);
+	expect_there(&p, NONE);
+	play_free(&p);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -370,6 +411,8 @@ int main(void)
 		cmocka_unit_test(what_the_target_got_counts_for_that_session),
 		cmocka_unit_test(what_is_suspect_gets_only_what_it_lacks),
 		cmocka_unit_test(what_was_damaged_in_memory_is_read_again),
+		cmocka_unit_test(a_step_that_is_refused_for_long_releases_its_lock),
+		cmocka_unit_test(a_block_is_not_given_up_while_its_other_replica_is_behind),
 		cmocka_unit_test(a_step_ends_when_its_layer_and_the_tombstone_are_gone),
 	};
 

@@ -460,6 +460,46 @@ static void each_of_the_others_is_asked_for_a_block(void **state)
 	side_free(x);
 }
 
+static void refuse_past_the_deadline(struct side *x, struct sds_op *op)
+{
+	struct ash_msg behind = {.h.status = ASH_ST_BEHIND};
+	uint64_t sds = op->copy.on->peer->sds;
+
+	op->copy.answered(&op->copy, &behind);
+	assert_int_equal(op->copy.on->peer->sds, sds);
+	preq_cancel(&op->copy);
+	x->w.now_ns += dev_deadline_ns(&x->s);
+	op->copy.answered(&op->copy, &behind);
+	preq_cancel(&op->copy);
+}
+
+static void a_replica_without_a_usable_reply_is_skipped(void **state)
+{
+	struct side *x = side_new(0);
+	struct sds_op *op = read_unreadable(x, 1);
+
+	third_copy(x, ASH_REPLICA_IN_SYNC, 8);
+	refuse_past_the_deadline(x, op);
+	assert_int_equal(op->copy.on->peer->sds, 3);
+	answer_block(op);
+	assert_int_equal(wait_for(x), 0);
+	expect(x, 0, 0, 10);
+	side_free(x);
+}
+
+static void a_block_that_a_skipped_replica_may_have_is_retried(void **state)
+{
+	struct ash_msg refusal = {.h.status = ASH_ST_MEDIUM};
+	struct side *x = side_new(0);
+	struct sds_op *op = read_unreadable(x, 1);
+
+	third_copy(x, ASH_REPLICA_IN_SYNC, 8);
+	refuse_past_the_deadline(x, op);
+	op->copy.answered(&op->copy, &refusal);
+	assert_int_equal(wait_for(x), -ESTALE);
+	side_free(x);
+}
+
 /* Its server has heard first that the volume was deleted. It was asked for the block for ever, and
  * the space of the volume was never freed, for that waits for whoever reads it. */
 static void a_block_of_a_deleted_volume_is_given_up(void **state)
@@ -491,6 +531,8 @@ int main(void)
 		cmocka_unit_test(what_cannot_be_mended_in_place_is_told),
 		cmocka_unit_test(nothing_is_read_from_a_disk_that_was_let_go),
 		cmocka_unit_test(each_of_the_others_is_asked_for_a_block),
+		cmocka_unit_test(a_replica_without_a_usable_reply_is_skipped),
+		cmocka_unit_test(a_block_that_a_skipped_replica_may_have_is_retried),
 		cmocka_unit_test(a_block_of_a_deleted_volume_is_given_up),
 	};
 

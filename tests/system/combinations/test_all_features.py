@@ -3,6 +3,7 @@
 
 Each front end has a volume behind write-back caches. It is snapshotted, backed up and replicated while it migrates
 between a three-replica pool and a stretched pool. Each test runs with mirrors alone, and with sealing in all pools.
+The second run also requires encryption in both clusters, and its NVMe host uses TLS.
 """
 import contextlib
 import errno
@@ -22,6 +23,7 @@ from lib.clock import DAY, restart_with_clock
 from lib.csi.driver import Controller, retried
 from lib.migration import POOLS, add_pool, migrations, reading, set_pace, speed_up
 from lib.nbd_server import Server
+from lib.nvme_tls import Psk, new_key
 from lib.replication import pair, sync, wait_group
 from lib.rot import places, rot
 from lib.sideline import advice, sidelined, starved
@@ -35,13 +37,13 @@ IQN, NQN = "iqn.2026-01.com.example:a", "nqn.2026-01.com.example:a"
 SMALL = ("--pgs", "16", "--device-size", "512MiB", "--sdr", "1")
 
 
-def publish(c, protocol, host):
+def publish(c, protocol, host, access=("--insecure",)):
     """Through the host group that is named like the protocol, if there is one."""
     if protocol in [group["name"] for group in c.ashlar("host-group", "list")["host_groups"]]:
-        c.ashlar("host-group", "add-host", protocol, "--initiator", host, "--insecure")
+        c.ashlar("host-group", "add-host", protocol, "--initiator", host, *access)
         c.ashlar("target", "publish", protocol, "--host-group", protocol)
     else:
-        c.ashlar("target", "publish", protocol, "--protocol", protocol, "--initiator", host, "--insecure")
+        c.ashlar("target", "publish", protocol, "--protocol", protocol, "--initiator", host, *access)
     return c.ashlar("target", "show", protocol)
 
 
@@ -61,9 +63,13 @@ class Iscsi:
 
 
 def nvme_host(c):
-    urls = publish(c, "nvme-tcp", NQN)["urls"]
-    wait_until("the node to know the publication", 20, lambda: nvme_tcp.discover(urls[0], NQN))
-    return nvme_tcp.Multipath(urls, NQN)
+    key = pathlib.Path(c.dir, "nvme.key")
+    shown = publish(c, "nvme-tcp", NQN, ("--secret-file", key) if key.exists() else ("--insecure",))
+    wait_until("the node to know the publication", 20, lambda: nvme_tcp.discover(shown["urls"][0], NQN))
+    if not key.exists():
+        return nvme_tcp.Multipath(shown["urls"], NQN)
+    urls = [f"nvme+tcp://{portal}/{shown['target']}" for portal in shown["tls_portals"]]
+    return nvme_tcp.Multipath(urls, NQN, psk=Psk(key.read_text()))
 
 
 def vhost_guest(c):
@@ -108,9 +114,10 @@ FRONT_ENDS = {"iscsi": Iscsi, "nvme-tcp": nvme_host, "vhost": vhost_guest, "csi"
 
 class Stack:
     def __init__(self, make_cluster, seals):
-        self.c = c = make_cluster(*SMALL, "--secure", "--sites", "--targets", "1", "--gateway")
+        self.c = c = make_cluster(*SMALL, "--secure", "--sites", "--targets", "1", "--nvme-tls", "--gateway")
         c.csi = Controller(c)
-        self.dr = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
+        self.dr = make_cluster(*SMALL, "--mdm", "1", "--sds", "2", *(["--secure"] if seals else []))
+        self.encrypted = (c, self.dr) if seals else ()
         self.rng, self.rounds, self.frozen = random.Random(1), 0, {}
         self.full_stream_round, self.written = 0, []
         self.data = {name: bytearray(SIZE) for name in FRONT_ENDS}
@@ -127,6 +134,8 @@ class Stack:
             c.ashlar("volume", "create", name, "--size", SIZE, "--pool", "pool2")
         grouped = "nvme-tcp" if seals else "iscsi"
         c.ashlar("host-group", "create", grouped, "--protocol", grouped)
+        if self.encrypted:
+            pathlib.Path(c.dir, "nvme.key").write_text(new_key())
         self.hosts = {name: connect(c) for name, connect in FRONT_ENDS.items()}
         for sdc in c.ashlar("sdc", "list")["sdcs"]:
             c.ashlar("sdc", "set-site", sdc["name"], "--site", "west")
@@ -134,6 +143,8 @@ class Stack:
         c.ashlar("replication", "create", "g", "--peer", "dr", "--rpo", "1h", *self.members)
         self.backup = pathlib.Path(c.dir, "mdm.backup")
         c.ashlar("mdm", "backup", self.backup)
+        for cluster in self.encrypted:
+            cluster.ashlar("security", "encrypt", "required")
 
     def read(self, name):
         return b"".join(self.hosts[name].read(at, 65536) for at in range(0, SIZE, 65536))
@@ -219,6 +230,10 @@ class Stack:
         restored = {f"restored{self.full_stream_round}-{name}": data for name, data in self.data.items()}
         assert_contents(self.dr, self.data | restored)
         assert_contents(c, {name: data for name, data in self.frozen.items() if name.endswith("-0")})
+        for cluster in self.encrypted:
+            shown = cluster.ashlar("security", "status")["encryption"]
+            assert shown["policy"] == "required" and shown["encrypted_connections"], shown
+            assert shown["plaintext_connections"] == shown["refused_connections"] == shown["damaged_records"] == 0
 
 
 @contextlib.contextmanager
@@ -290,7 +305,7 @@ def pools_were_full(stack):
 
 @contextlib.contextmanager
 def mdms_are_restored(stack):
-    """The backup is older than the snapshots, the recovery point and the migrations."""
+    """The backup is older than the snapshots, the recovery point, the migrations and the encryption policy."""
     c = stack.c
     state = pathlib.Path(c.dir, "mdm1", "state")
     c.control("kill", "mdm")

@@ -18,7 +18,7 @@
 #define SERVICE_TIMES 2u	   /* its service time over the peers' latency */
 #define SERVICE_TIMES_COPYING 8u   /* copies are large writes, and the peers may only be reading */
 #define SERVER_COPYING_PER_S 1000u /* 64 MiB/s of copies can fill a link */
-#define OUTLIER_UNITS_MAX 2u	   /* if they are a minority of the pool's fault units */
+#define OUTLIER_UNITS_MAX 2u	   /* more point to unequal disks, or to a common cause */
 
 /* Disks by how fast they are built to be: HDDs, then SSDs, each by its pb.CacheMode. */
 #define CACHE_MODES 3u
@@ -29,6 +29,7 @@ struct rated {
 	const Pb__Device *dev;
 	struct slow_device *slow;
 	uint64_t unit;
+	bool is_outlier;
 	struct slow_verdict verdict;
 };
 
@@ -48,7 +49,8 @@ struct look {
 	struct medium *medium; /* slowest first */
 	size_t devices, media;
 	uint64_t outlier_unit[OUTLIER_UNITS_MAX];
-	bool several; /* outliers in too many fault units excuse each other */
+	bool has_outlier[CLASS_CACHE + 1];
+	bool several; /* too many outliers excuse each other */
 };
 
 struct slow_device *slow_device_of(struct ash_htab *records, uint64_t device)
@@ -170,10 +172,14 @@ static void sample_pool(struct look *l, const Pb__Pool *pool)
 /* ---------------------------------------------------------------- verdicts */
 
 /* A disk is not compared with one that is built to be faster. */
+static bool is_comparable(unsigned class, const struct medium *m)
+{
+	return class == CLASS_CACHE ? m->class == CLASS_CACHE : m->class <= class;
+}
+
 static bool is_peer(const struct medium *of, const struct medium *m)
 {
-	return m->of->unit != of->of->unit &&
-	       (of->class == CLASS_CACHE ? m->class == CLASS_CACHE : m->class <= of->class);
+	return m->of->unit != of->of->unit && is_comparable(of->class, m);
 }
 
 /*
@@ -221,19 +227,30 @@ static bool add_unit(uint64_t *set, size_t room, uint64_t unit)
 	return false;
 }
 
-static size_t outlier_units_allowed(const struct look *l)
+static void note_outlier(struct look *l, struct rated *r)
 {
-	uint64_t units[2 * OUTLIER_UNITS_MAX] = {0};
-
-	for (size_t i = 0; i < l->devices; i++)
-		if (!add_unit(units, sizeof(units) / sizeof(units[0]), l->device[i].unit))
-			return OUTLIER_UNITS_MAX;
-	return 1;
+	r->is_outlier = true;
+	l->several |= !add_unit(l->outlier_unit, OUTLIER_UNITS_MAX, r->unit);
 }
 
-static void note_outlier(struct look *l, const struct rated *r, size_t units_allowed)
+static bool has_healthy_majority(const struct look *l, unsigned class)
 {
-	l->several |= !add_unit(l->outlier_unit, units_allowed, r->unit);
+	size_t comparable = 0, outliers = 0;
+
+	for (const struct medium *m = l->medium; m < l->medium + l->media; m++) {
+		if (!is_comparable(class, m))
+			continue;
+		comparable++;
+		outliers += m->of->is_outlier;
+	}
+	return 2 * outliers < comparable;
+}
+
+/* Outliers in more than one fault unit count only if most comparable devices are healthy. */
+static void require_majority(struct look *l)
+{
+	for (unsigned class = 0; class <= CLASS_CACHE && l->outlier_unit[1]; class ++)
+		l->several |= l->has_outlier[class] && !has_healthy_majority(l, class);
 }
 
 /* Stops at the first medium of each class that is no outlier, so a large pool costs little. */
@@ -252,7 +269,8 @@ static void rate_media(struct look *l)
 			done[m->class] = true;
 			continue;
 		}
-		note_outlier(l, m->of, outlier_units_allowed(l));
+		note_outlier(l, m->of);
+		l->has_outlier[m->class] = true;
 		if (!m->of->verdict.times && is_slow_without_queue(l, s, peers_ns))
 			m->of->verdict = (struct slow_verdict){
 				.times = (uint32_t)MIN(s->latency_ns / peers_ns, UINT32_MAX),
@@ -279,12 +297,15 @@ static bool is_busy_copying(const struct look *l, uint64_t sds)
 /* A starved SDS makes its disks look slow too; the cause stays the SDS. */
 static void rate_servers(struct look *l)
 {
+	uint64_t unit = 0;
+
 	for (struct rated *r = l->device; r < l->device + l->devices && !l->several; r++) {
 		const struct slow_sds *server = &svc_sds(l->svc, r->dev->sds)->slow;
 
 		if (server->times < l->limit || is_busy_copying(l, r->dev->sds))
 			continue;
-		note_outlier(l, r, 1); /* two slow servers may share a switch */
+		l->several |= !add_unit(&unit, 1, r->unit); /* two may share a switch */
+		note_outlier(l, r);
 		r->verdict = (struct slow_verdict){server->times, server->rtt_us, SLOW_SERVER};
 	}
 }
@@ -327,6 +348,7 @@ void slow_devices_look(struct mdm_service *svc, struct ash_htab *records, uint64
 		sample_pool(&l, pool);
 		rate_media(&l);
 		rate_servers(&l);
+		require_majority(&l);
 		for (size_t i = 0; i < l.devices; i++)
 			score(&l, &l.device[i]);
 	}

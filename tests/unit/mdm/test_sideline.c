@@ -512,6 +512,72 @@ static void of_two_slow_disks_one_is_evicted_and_one_sidelined(void **state)
 	assert_true(mdm_is_sidelined(device(!evicted)));
 }
 
+/* Server i is in fault set i % 3. */
+static void open_three_fault_sets(void)
+{
+	Pb__CmdPoolSet body = PB__CMD_POOL_SET__INIT;
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+	uint64_t sets[3];
+
+	desk_fault_sets(&d, sets);
+	layout.replicas = 3;
+	body.layout = &layout;
+	set_pool(body);
+	copying = true;
+	for (unsigned i = 0; i < d.c.sdss; i++)
+		start_load(i);
+	pass(20);
+	assert_int_equal(in_state(&d, 3), GROUPS);
+}
+
+static void two_slow_disks_are_found_in_a_pool_of_three_fault_sets(void **state)
+{
+	unsigned evicted;
+
+	open_three_fault_sets();
+	make_slow(0);
+	make_slow(2);
+	pass(FOUND_S);
+	assert_int_equal(events("SIDELINE_BEGUN"), 1);
+	pass_with_at_least(2, 300);
+	evicted = *device(2)->out ? 2 : 0;
+	assert_non_null(strstr(device(evicted)->out, "times slower"));
+	assert_true(mdm_is_sidelined(device(2 - evicted)));
+}
+
+static void slow_disks_in_three_fault_units_excuse_each_other(void **state)
+{
+	open_pool(7, 3);
+	for (unsigned i = 0; i < 3; i++)
+		make_slow(i);
+	pass(24);
+	assert_int_equal(events("SIDELINE_BEGUN"), 0);
+}
+
+static void a_slow_disk_does_not_excuse_a_slow_server(void **state)
+{
+	open_pool(6, 3);
+	make_slow(0);
+	does[1].lag_ms = 60;
+	pass(24);
+	assert_int_equal(events("SIDELINE_BEGUN"), 1);
+}
+
+static void slow_times_0_clears_the_status(void **state)
+{
+	Pb__CmdPoolSet body = PB__CMD_POOL_SET__INIT;
+	Pb__Budget budget = PB__BUDGET__INIT;
+
+	open_pool(3, 2);
+	sideline(SLOW);
+	assert_true(desk_status_says(&d, "times slower"));
+	body.budget = &budget;
+	set_pool(body);
+	pass(6);
+	assert_false(desk_status_says(&d, "times slower"));
+	assert_null(device(SLOW)->sideline);
+}
+
 static void a_new_leader_keeps_the_verdict_and_the_delay(void **state)
 {
 	open_pool(3, 3);
@@ -830,6 +896,10 @@ int main(int argc, char **argv)
 		TEST(a_less_slow_disk_causes_only_one_early_trial),
 		TEST(a_failed_trial_evicts_where_that_is_possible),
 		TEST(of_two_slow_disks_one_is_evicted_and_one_sidelined),
+		TEST(two_slow_disks_are_found_in_a_pool_of_three_fault_sets),
+		TEST(slow_disks_in_three_fault_units_excuse_each_other),
+		TEST(a_slow_disk_does_not_excuse_a_slow_server),
+		TEST(slow_times_0_clears_the_status),
 		TEST(a_new_leader_keeps_the_verdict_and_the_delay),
 		TEST(it_can_be_ended_limited_and_turned_off),
 		TEST(it_waits_for_the_upgrade),

@@ -13,7 +13,7 @@ from lib.clock import DAY, restart_with_clock
 from lib.cluster import DevCluster
 from lib.drills import QUICK
 from lib.gateway import Api, metric
-from lib.load import Load
+from lib.load import Load, Program
 from lib.native_api import Native
 from lib.rot import places, rot
 from lib.sideline import advice, sidelined
@@ -128,6 +128,33 @@ def test_a_sideline_outlasts_other_faults(make_cluster: MakeCluster, tmp_path: p
     c.ashlar(*advice(c.status()))
     c.wait_in_sync()
     assert not sidelined(c)
+
+
+@pytest.mark.long_only
+def test_the_advice_for_a_slow_cache_ssd_ends_the_sideline(make_cluster: MakeCluster) -> None:
+    """Each server's second disk becomes the read cache of its first."""
+    c = make_cluster(*SHAPE, "--mdm", "1", "--devices", "2", "--breakable", "all")
+    ssds = {sds: c.ashlar("device", "show", f"{sds}-d2")["path"] for sds in ("sds1", "sds2", "sds3")}
+    for sds, path in ssds.items():
+        c.ashlar("device", "remove", f"{sds}-d2", "--wait")
+        add = ("cache", "add", "--sds", sds, "--path", path, "--mode", "read", "--device", f"{sds}-d1", "--force")
+        wait_until("the disk to be closed", 20, lambda args=add: not c.run(*args).returncode)
+    c.volume("v", "32MiB")
+    filled = c.run("--volume", "v", "--fill", "--rw", "randread", "--runtime", "5", program="ashlar-load")
+    assert filled.returncode == 0, filled.stderr
+    reader = Program([f"{c.bin}/ashlar-load", "--volume", "v", "--rw", "randread", "--qd", "16", "--runtime", "600"],
+                     env=c.env)
+    c.servers.append(reader)
+    c.control("disk", "slow", ssds["sds1"])
+    device, = wait_until("the sideline", 60, lambda: sidelined(c))
+    assert device.items() >= {"name": "sds1-d1", "sideline_cause": "cache"}.items()
+    command = advice(c.status())
+    assert command[:2] == ["cache", "remove"]
+    c.ashlar(*command)
+    wait_until("the sideline to end", 20, lambda: not sidelined(c))
+    c.wait_in_sync()
+    assert "times slower" not in str(c.status()["reasons"])
+    reader.stop()
 
 
 def test_sidelining_is_a_pool_setting(cluster: DevCluster) -> None:

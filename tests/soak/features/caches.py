@@ -70,6 +70,35 @@ def damage_table(soak):
     soak.wait_in_sync()
 
 
+@action(0.6, when=lambda soak: not soak.faults, fault=True)
+def restart_warm(soak):
+    """A read cache may be missing in between, which makes its lines stale."""
+    caches_settle(soak)
+    soak.wait_in_sync()
+    rows = [row for row in listed(soak).values() if row["state"] == "active"]
+    if not rows:
+        return
+    row = soak.rng.choice(rows)
+    sds, path = row["sds"], row["path"]
+
+    def stop():
+        soak.cluster.control("stop", sds)
+        soak.cluster.wait_down(sds)
+    stop()
+    if row["mode"] == "read" and soak.rng.random() < 0.5:
+        os.rename(path, f"{path}.aside")
+        soak.start(sds)
+        soak.wait_in_sync()
+        stop()
+        os.rename(f"{path}.aside", path)
+        soak.start(sds)
+        soak.wait("the cache to return", lambda: listed(soak)[sds]["state"] == "active")
+        soak.expect(not listed(soak)[sds]["kept_bytes"], "state", f"{sds} has kept lines from before it ran uncached")
+    else:
+        soak.start(sds)
+    soak.wait_in_sync()
+
+
 @action(0.3)
 def size_ram_cache(soak):
     soak.ashlar("cache", "set", "--sds", soak.rng.choice(soak.daemons("sds")), "--ram", soak.rng.choice(("0", "16MiB")))

@@ -466,6 +466,17 @@ def test_all_services_survive_a_rolling_restart(make_cluster):
     test_all_services_survive(make_cluster, servers_restart_warm, seals=True)
 
 
+@pytest.mark.long_only
+@pytest.mark.parametrize("fault", FAULTS)
+def test_all_services_survive_with_warm_caches(make_cluster, fault):
+    """The fault meets the lines that a rolling restart has kept."""
+    @contextlib.contextmanager
+    def after_a_restart(stack):
+        with servers_restart_warm(stack), fault(stack):
+            yield
+    test_all_services_survive(make_cluster, after_a_restart, seals=False)
+
+
 def test_a_volume_has_one_front_end(make_cluster):
     c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2", "--targets", "1")
     c.volume("mapped", "1MiB")

@@ -6,11 +6,11 @@
 #include "tests/kmod/kmod_sim.h"
 
 #define LOCAL_SDS 1
-#define READ_NS (300 * SIM_US) /* without outliers, each of which can cost a second */
+#define READ_NS (300 * SIM_US)
 #define SETTLE_NS (2 * SIM_S)
-#define OBSERVE_NS (10 * SIM_S)
-/* A delay in the network also drives reads away for a second. Ignoring a rule misplaces 25%. */
-#define MISPLACED_PERCENT 10
+#define OBSERVE_NS (2 * SIM_S)
+/* A delay in the network drives reads away briefly. Ignoring a rule misplaces 25%. */
+#define MISPLACED_PERCENT 5
 
 static const struct phase {
 	uint64_t local_delay_ns; /* of each read at the local server */

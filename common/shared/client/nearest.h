@@ -22,6 +22,10 @@
 /* An unused device gets one read after this time, or this multiple of its latency if longer. */
 #define ASH_NEAREST_RESAMPLE_NS 1000000000u
 #define ASH_NEAREST_RESAMPLE_TIMES 32u
+/* For a slow device that pause starts at 1/32 and doubles, so that one delay costs little. */
+#define ASH_NEAREST_DOUBLINGS 5u
+/* It halves again after this much fast service: a throttled disk is fast only briefly. */
+#define ASH_NEAREST_FORGIVE_NS 250000000u
 #define ASH_NEAREST_CONNECT_GAP_NS 1000000000u
 
 /* ------------------------------------------------------------ permits */
@@ -79,13 +83,20 @@ struct ash_source {
 	uint64_t sampled_ns;
 	uint64_t progress_ns; /* the last reply, or the start of the first read after a pause */
 	uint64_t connected_ns;
-	uint32_t reads; /* in flight */
+	uint64_t fast_since_ns;
+	uint32_t reads;	   /* in flight */
+	uint8_t doublings; /* of the pause before the next sample */
 };
 
 static inline bool ash_source_is_sample_due(const struct ash_source *s, uint64_t now_ns)
 {
-	return now_ns > s->sampled_ns + ASH_NEAREST_RESAMPLE_NS &&
-	       now_ns > s->sampled_ns + ASH_NEAREST_RESAMPLE_TIMES * s->latency_ns;
+	uint64_t pause_ns = ASH_NEAREST_RESAMPLE_TIMES * s->latency_ns;
+
+	if (pause_ns < ASH_NEAREST_RESAMPLE_NS)
+		pause_ns = ASH_NEAREST_RESAMPLE_NS;
+	if (s->latency_ns > ASH_NEAREST_SLOW_NS)
+		pause_ns >>= ASH_NEAREST_DOUBLINGS - s->doublings;
+	return now_ns > s->sampled_ns + pause_ns;
 }
 
 static inline uint64_t ash_source_expected_ns(const struct ash_source *s, uint64_t now_ns)
@@ -106,10 +117,19 @@ static inline void ash_source_begin_read(struct ash_source *s, uint64_t now_ns)
 static inline void ash_source_sample(struct ash_source *s, uint64_t sent_ns, uint64_t now_ns)
 {
 	uint64_t took_ns = now_ns - sent_ns;
+	bool was_unused = ash_source_is_sample_due(s, sent_ns);
+	bool was_slow = s->latency_ns > ASH_NEAREST_SLOW_NS;
 
-	s->latency_ns =
-		ash_source_is_sample_due(s, now_ns) ? took_ns : (3 * s->latency_ns + took_ns) / 4;
+	s->latency_ns = was_unused ? took_ns : (3 * s->latency_ns + took_ns) / 4;
 	s->sampled_ns = s->progress_ns = now_ns;
+	if (was_unused && was_slow && s->doublings < ASH_NEAREST_DOUBLINGS)
+		s->doublings++;
+	if (was_slow) {
+		s->fast_since_ns = now_ns;
+	} else if (s->doublings && now_ns > s->fast_since_ns + ASH_NEAREST_FORGIVE_NS) {
+		s->doublings--;
+		s->fast_since_ns = now_ns;
+	}
 }
 
 /* For a secondary without a connection: is it time for another attempt? */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Which replica the client reads from. Its host has the secondary of the first chunk. */
 #include "common/shared/chunk_pg.h"
+#include "common/shared/client/nearest.h"
 #include "tests/unit/rule_switch.h"
 #include "tests/unit/sdc/core_rig.h"
 
@@ -190,6 +191,87 @@ static void a_sidelined_secondary_is_not_read(void **state)
 	assert_int_equal(reader_of(0), secondary());
 }
 
+/* ------------------------------------------------------------ a local and a remote replica */
+
+#define FAST_NS 200000u
+#define SLOW_NS (20 * FAKE_MS)
+
+struct replicas {
+	struct ash_source source[2]; /* the local one first */
+	uint64_t now;
+};
+
+/* One read at a time. Return: whether it was local. */
+static bool read_once(struct replicas *r, uint64_t local_ns)
+{
+	const struct ash_candidate all[] = {{ash_source_expected_ns(&r->source[0], r->now), 0},
+					    {ash_source_expected_ns(&r->source[1], r->now), 1}};
+	unsigned best = ash_nearest_best(all, 2);
+	uint64_t sent_ns = r->now;
+
+	r->now += best ? FAST_NS : local_ns;
+	ash_source_sample(&r->source[best], sent_ns, r->now);
+	return !best;
+}
+
+/* Return: the time until the local replica is read again. */
+static uint64_t pause_after(struct replicas *r, uint64_t local_ns)
+{
+	uint64_t from = r->now;
+
+	while (!read_once(r, local_ns))
+		;
+	return r->now - local_ns - from;
+}
+
+static void serve_fast(struct replicas *r, uint64_t ns)
+{
+	for (uint64_t end = r->now + ns; r->now < end;)
+		read_once(r, FAST_NS);
+}
+
+static void the_pause_doubles_while_a_replica_stays_slow(void **state)
+{
+	struct replicas r = {.now = FAKE_SEC};
+
+	for (unsigned round = 0; round < 2; round++) {
+		serve_fast(&r, 3 * FAKE_SEC);
+		assert_true(read_once(&r, SLOW_NS));
+		for (unsigned i = 0; i < 8; i++) {
+			uint64_t expected_ns = FAKE_SEC >> (i < 5 ? 5 - i : 0);
+
+			assert_in_range(pause_after(&r, SLOW_NS), expected_ns,
+					expected_ns + FAKE_MS);
+		}
+	}
+}
+
+static void one_delay_is_soon_forgotten(void **state)
+{
+	struct replicas r = {.now = FAKE_SEC};
+
+	for (unsigned i = 0; i < 10; i++) {
+		serve_fast(&r, FAKE_SEC / 2);
+		assert_true(read_once(&r, SLOW_NS));
+		assert_in_range(pause_after(&r, FAST_NS), 30 * FAKE_MS, 32 * FAKE_MS);
+		assert_true(read_once(&r, FAST_NS));
+	}
+}
+
+/* Like a throttled disk, whose first reads after a pause are fast. */
+static void a_replica_that_is_fast_only_briefly_stays_suspect(void **state)
+{
+	struct replicas r = {.now = FAKE_SEC};
+	uint64_t pause_ns = 0;
+
+	for (unsigned i = 0; i < 6; i++) {
+		serve_fast(&r, 100 * FAKE_MS);
+		assert_true(read_once(&r, SLOW_NS));
+		pause_ns = pause_after(&r, FAST_NS);
+	}
+	assert_true(pause_ns >= FAKE_SEC);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -203,6 +285,9 @@ int main(int argc, char **argv)
 		RIG_TEST(a_broken_connection_sends_reads_to_the_primary),
 		RIG_TEST(a_sidelined_secondary_is_not_read),
 		RIG_TEST(a_shared_volume_is_read_at_the_primary),
+		cmocka_unit_test(the_pause_doubles_while_a_replica_stays_slow),
+		cmocka_unit_test(one_delay_is_soon_forgotten),
+		cmocka_unit_test(a_replica_that_is_fast_only_briefly_stays_suspect),
 	};
 
 	if (argc > 1 && !disable_rule(argv[1]))

@@ -17,6 +17,7 @@
 
 #include "common/base/clean.h"
 #include "common/tls/data_session.h"
+#include "common/tls/data_support.h"
 #include "proto/uapi/ashlar_ctl.h"
 
 #define STACK_RESERVE_BYTES (128u << 10)
@@ -177,15 +178,6 @@ static void *serve(void *arg)
 	return NULL;
 }
 
-/* The host's crypto policy may forbid the parameters. */
-static bool first_step_works(void)
-{
-	tls.in.step = ASH_CTL_TLS_BEGIN;
-	answer(&tls.slot[0]);
-	ash_data_session_close(&tls.slot[0]);
-	return tls.out.step == ASH_CTL_TLS_CONTINUE;
-}
-
 static bool start_thread(void)
 {
 	sigset_t all, before;
@@ -206,7 +198,7 @@ enum tls_support tls_start(int ctl)
 	tls.ctl = ctl;
 	if (ioctl(ctl, ASH_CTL_TLS_START))
 		return errno == ENOTTY ? TLS_OLD_MODULE : TLS_NO_KTLS;
-	return first_step_works() && start_thread() ? TLS_READY : TLS_NO_HANDSHAKES;
+	return ash_data_tls_supported() && start_thread() ? TLS_READY : TLS_NO_HANDSHAKES;
 }
 
 const char *tls_obstacle_text(enum tls_support support)
@@ -218,7 +210,7 @@ const char *tls_obstacle_text(enum tls_support support)
 		return "the kernel lacks TLS support; it needs CONFIG_TLS, and the modules tls and gcm "
 		       "must be allowed to load; then restart ashlar-sdc";
 	case TLS_NO_HANDSHAKES:
-		return "GnuTLS cannot start a TLS 1.3 handshake with a pre-shared key; check the "
+		return "GnuTLS cannot complete a TLS 1.3 handshake with a pre-shared key; check the "
 		       "host's crypto policy and restart ashlar-sdc";
 	default:
 		return NULL;

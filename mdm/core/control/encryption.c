@@ -158,6 +158,9 @@ static void add_sender(Pb__EncryptionStatus *status, const struct mdm_state *st,
 	sender.excepted = sdc && sdc->plaintext_allowed;
 	sender.plaintext = !sender.excepted && st->system->encryption && (facts & SEEN_PLAINTEXT);
 	sender.refused = !sender.excepted && (facts & SEEN_REFUSED);
+	/* An SDS that cannot encrypt gives its connections up before a peer can refuse them. */
+	sender.refused |= sender.is_sds && sender.obstacle && !st->system->trust_rdma &&
+			  mdm_encryption_in_force(st) == MDM_ENCRYPTION(REQUIRED);
 	if (!sender.obstacle && !sender.excepted && !sender.plaintext && !sender.refused)
 		return;
 	status->senders = mdm_list_grow(status->senders, status->n_senders);

@@ -252,6 +252,9 @@ Pb__EncryptionReport *encryption_report(struct sds *s)
 	e->report.n_refused = e->refused.count;
 	e->report.agentless = e->agentless.id;
 	e->report.n_agentless = e->agentless.count;
+	/* Under `required`, no peer gets to see that this SDS cannot encrypt. */
+	if (settings_of(s)->encryption && !s->port->net->ops->encrypt)
+		report_sender(e->unable, &e->report.n_unable, s->self);
 	ash_list_each(l, &s->sessions) {
 		const struct sds_session *ses = ash_container_of(l, struct sds_session, link);
 

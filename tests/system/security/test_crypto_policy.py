@@ -17,14 +17,19 @@ VARIABLE = "GNUTLS_SYSTEM_PRIORITY_FILE"
 EVENT = "event=cannot_encrypt"
 
 
-def harden(c: DevCluster, rule: str, *daemons: str) -> Load:
-    """Restarts the daemons under `rule`, and returns the load of a client "hardened" that has it too."""
-    policy, host = pathlib.Path(c.logs, "gnutls.config"), Host(c, "hardened")
+def restart_under(c: DevCluster, rule: str, *daemons: str) -> pathlib.Path:
+    policy = pathlib.Path(c.logs, "gnutls.config")
     policy.write_text(f"[overrides]\n{rule}\n", encoding="ascii")
     c.control("stop", *daemons)
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv(VARIABLE, str(policy))
         c.control("start", *daemons)
+    return policy
+
+
+def harden(c: DevCluster, rule: str, *daemons: str) -> Load:
+    """Restarts the daemons under `rule`, and returns the load of a client "hardened" that has it too."""
+    policy, host = restart_under(c, rule, *daemons), Host(c, "hardened")
     wait_until("the SDSs to return", 30, lambda: all(d["state"] == "up" for d in c.ashlar("device", "list")["devices"]))
     c.wait_in_sync()
     c.ashlar("volume", "create", "busy", "--size", "16MiB")
@@ -70,3 +75,16 @@ def test_a_host_without_the_cipher_is_named_and_keeps_working(make_cluster: Make
     c.ashlar("security", "encrypt", "--remove-exception", "hardened", "--force")
     opening = load.cluster.run("--volume", "busy", "--runtime", "1", program="ashlar-load")
     assert f"{EVENT} why=" in opening.stderr and "the cluster requires encryption" in opening.stderr
+
+
+@pytest.mark.full
+def test_an_sds_that_is_hardened_under_required_is_named(make_cluster: MakeCluster) -> None:
+    c = make_cluster(*SMALL)
+    c.ashlar("security", "encrypt", "required")
+    restart_under(c, "tls-disabled-kx = ecdhe-psk", "sds2")
+    wait_until("the warning", 20, lambda: "PLAINTEXT_REFUSED" in reasons(c))
+    assert status(c)["blockers"] == [f'SDS "sds2" cannot encrypt; look for {EVENT} in its log']
+    c.control("stop", "sds2")
+    c.control("start", "sds2")
+    c.wait_in_sync()
+    assert "PLAINTEXT_REFUSED" not in reasons(c)

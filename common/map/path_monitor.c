@@ -329,7 +329,7 @@ static void log_verdict(struct ash_monitor *monitor, const struct ash_path *path
 		monitor->port->trace(monitor->port, demoted ? ASH_LOG_WARN : ASH_LOG_NOTICE, line);
 }
 
-/* Failed and demoted paths are probed even without traffic, so that status shows their return. */
+/* Paths with a fault or a verdict are probed even without traffic, so that status shows its end. */
 static bool wants_probes(const struct ash_monitor *monitor, uint64_t now)
 {
 	const struct ash_paths *paths = &monitor->paths;
@@ -341,7 +341,7 @@ static bool wants_probes(const struct ash_monitor *monitor, uint64_t now)
 		return true;
 	for (unsigned i = 0; i < ASH_PATHS_MAX; i++)
 		if ((paths->path[i].fault && paths->path[i].fault != ASH_FAULT_NO_DEVICE) ||
-		    ash_verdict_demotes(paths->path[i].verdict))
+		    paths->path[i].verdict)
 			return ash_map_sds(monitor->map, monitor->sds) != NULL;
 	return false;
 }

@@ -91,7 +91,7 @@ enum ash_path_fault {
 /* The result of comparing a working path with the others. It appears in status reports. */
 enum ash_path_verdict {
 	ASH_VERDICT_NONE = 0,
-	ASH_VERDICT_BUSY = 1,  /* bad only under its own load; not demoted */
+	ASH_VERDICT_BUSY = 1,  /* bad only under load; not demoted */
 	ASH_VERDICT_SLOW = 2,  /* demoted */
 	ASH_VERDICT_LOSSY = 3, /* demoted */
 };
@@ -104,8 +104,10 @@ struct ash_packet_counts {
 
 /* The echoes of one path in one round of comparison. */
 struct ash_path_sample {
-	uint32_t rtt_us; /* of the fastest full-size echo; 0: none returned */
+	uint32_t rtt_us;	      /* of the fastest full-size echo; 0: none returned */
+	uint32_t least_us, median_us; /* of the small echoes; 0: none returned */
 	uint16_t echoes, late;
+	uint16_t late_in_queue; /* late echoes whose predecessor waited in a queue */
 };
 
 /* Private to path_quality.c. */
@@ -116,9 +118,13 @@ struct ash_path_quality {
 	uint8_t charge; /* enum ash_path_verdict that the path is suspected of */
 	uint8_t streak; /* consecutive rounds that speak for the next standing */
 	uint8_t demotions, excuses;
+	uint8_t queue_votes; /* raised by rounds that show a queue, lowered by the others */
 	bool in_round;
+	bool in_queue;	/* the last small echo waited in a queue */
+	bool congested; /* the path is avoided for the load of other senders, not for a fault */
 	uint16_t echo_bytes; /* in flight, unless that is the probe's own PING */
 	uint32_t latency_floor_us;
+	uint32_t earlier_least_us; /* of the previous sample */
 	uint64_t echo_sent_ms, carried_ms, floor_ms, restored_ms, excused_until_ms;
 };
 

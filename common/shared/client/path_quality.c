@@ -10,6 +10,12 @@
  * A path in use that loses two rounds against another, the witness, goes on trial: its traffic
  * moves away, because that traffic may be the cause. If the path then recovers, it was busy, and is
  * excused for a while. If it stays bad for three more rounds, it is demoted.
+ *
+ * Other senders may keep the path full during the trial. Their queue shows in the small echoes:
+ * it drains now and then, so the fastest echo is far below the median, and it overflows only when
+ * it is long. A fault has neither property. A congested path is avoided like a demoted one while
+ * it is worse, but is reported as busy. A queue also renews an excuse without another trial, so
+ * that steady load does not move back and forth.
  */
 #ifdef __KERNEL__
 #include <linux/string.h>
@@ -30,6 +36,8 @@
 #define TRANSPORT_FACTOR 4U /* allows for the difference between RDMA and TCP */
 #define RTT_MAX_US 60000000U
 #define LOSSY_FACTOR 5U
+#define QUEUE_MARGIN_US 2000U /* busy hosts alone delay the median echo by up to this */
+#define MEDIAN_STEP_PART 16U
 #define IRREGULAR_PART 1000U /* of a data connection's packets, to ask for a loss test */
 
 #define ACCUSING_ROUNDS 2U
@@ -41,6 +49,7 @@
 #define DOUBLINGS_MAX 4U
 #define FORGET_MS 1200000U
 #define IN_USE_MS 30000U
+#define QUEUE_VOTES_MAX 5U /* rounds without a queue, after which congestion is no explanation */
 
 #define FOLLOW_UP_MS 1000U
 #define TRIAL_INTERVAL_MS 4000U /* long enough for heavier senders to withdraw their load too */
@@ -68,10 +77,17 @@ static bool is_about_as_fast(uint32_t rtt_us, uint32_t as_us)
 	return rtt_us <= SLOW_FACTOR / 2 * as_us + SLOW_MARGIN_US / 2;
 }
 
+/* A loss test that ran out of time, as behind a long queue. It has few echoes to lose. */
+static bool is_short(const struct ash_path_sample *sample)
+{
+	return sample->echoes >= 4 * FULL_ECHOES && sample->echoes < LOSS_ECHOES / 2 &&
+	       sample->late < LATE_ENOUGH;
+}
+
 /* One late echo is added to @than, so that a short or lucky sample proves nothing. */
 static bool is_lossier(const struct ash_path_sample *sample, const struct ash_path_sample *than)
 {
-	return sample->late >= LOSSY_FACTOR &&
+	return sample->late >= (is_short(sample) ? 2 : LOSSY_FACTOR) &&
 	       (uint32_t)sample->late * than->echoes >=
 		       LOSSY_FACTOR * (than->late + 1U) * sample->echoes;
 }
@@ -84,6 +100,24 @@ static bool is_lossy(const struct ash_path_sample *sample)
 static bool is_loss_free(const struct ash_path_sample *sample)
 {
 	return sample->echoes >= 4 * FULL_ECHOES && 400U * sample->late <= sample->echoes;
+}
+
+/* The witness shows how much of the variation is caused by the hosts. */
+static bool has_waited(const struct ash_path_quality *q, uint32_t rtt_us)
+{
+	uint32_t least_us = q->sample.least_us;
+	uint32_t hosts_us = q->witness.median_us - q->witness.least_us;
+
+	if (q->earlier_least_us && q->earlier_least_us < least_us)
+		least_us = q->earlier_least_us; /* this round may have begun in a burst */
+	return rtt_us > least_us + least_us / 3 + 2 * hosts_us + QUEUE_MARGIN_US;
+}
+
+/* A queue that explains the charge. Few echoes meet the queue of bursts, but the lost ones do. */
+static bool shows_queue(const struct ash_path_quality *q)
+{
+	return has_waited(q, q->sample.median_us) ||
+	       (q->charge == ASH_VERDICT_LOSSY && 2 * q->sample.late_in_queue > q->sample.late);
 }
 
 /* Two transports to one address have the same delay, but not the same tolerance of congestion. */
@@ -120,6 +154,7 @@ static void set_standing(struct ash_path *path, enum ash_path_standing standing,
 {
 	path->quality.standing = (uint8_t)standing;
 	path->quality.streak = 0;
+	path->quality.congested = false;
 	if (standing == ASH_STANDING_GOOD)
 		path->quality.restored_ms = now_ms;
 }
@@ -132,18 +167,34 @@ static uint32_t escalate(uint8_t *occurrences)
 	return 1U << (*occurrences - 1);
 }
 
+static void excuse(struct ash_path *path, uint64_t now_ms)
+{
+	struct ash_path_quality *q = &path->quality;
+
+	q->excused_until_ms = now_ms + (uint64_t)EXCUSE_MS * escalate(&q->excuses);
+	set_standing(path, ASH_STANDING_GOOD, now_ms);
+}
+
 /* An excuse covers only as much as load has explained. */
+static bool is_covered(const struct ash_path *path, enum ash_path_verdict charge)
+{
+	const struct ash_path_quality *q = &path->quality;
+
+	if (charge == ASH_VERDICT_LOSSY)
+		return is_lossy(&q->own) && !is_lossier(&q->sample, &q->own);
+	return !is_slower(path->rtt_us, q->own.rtt_us);
+}
+
 static bool may_accuse(const struct ash_path *path, enum ash_path_verdict charge, uint64_t now_ms)
 {
 	const struct ash_path_quality *q = &path->quality;
-	bool excused = now_ms < q->excused_until_ms;
 
+	if (now_ms < q->excused_until_ms && is_covered(path, charge))
+		return false;
 	if (charge == ASH_VERDICT_LOSSY)
-		return now_ms < path->heard_ms + IN_USE_MS &&
-		       (!excused || !is_lossy(&q->own) || is_lossier(&q->sample, &q->own));
+		return now_ms < path->heard_ms + IN_USE_MS;
 	/* Without data of its own to withdraw, a sender cannot tell delay from others' load. */
-	return charge == ASH_VERDICT_SLOW && now_ms < q->carried_ms + IN_USE_MS &&
-	       (!excused || is_slower(path->rtt_us, q->own.rtt_us));
+	return charge == ASH_VERDICT_SLOW && now_ms < q->carried_ms + IN_USE_MS;
 }
 
 static const struct ash_path *find_witness(const struct ash_paths *set, const struct ash_path *path,
@@ -169,14 +220,21 @@ static void judge_good(struct ash_paths *set, struct ash_path *path, uint64_t no
 		return;
 	}
 	q->charge = (uint8_t)compare(path, witness);
-	if (++q->streak < ACCUSING_ROUNDS)
+	/* Another short test would take long and add little. The trial has no queue in its way. */
+	if (++q->streak < ACCUSING_ROUNDS &&
+	    !(q->charge == ASH_VERDICT_LOSSY && is_short(&q->sample)))
 		return;
+	if (now_ms >= q->restored_ms + FORGET_MS)
+		q->demotions = q->excuses = 0;
+	if (q->excuses && is_covered(path, q->charge) && shows_queue(q)) {
+		excuse(path, now_ms);
+		return;
+	}
 	/* Later samples of the witness include the load that it is about to take over. */
 	q->witness = witness->quality.sample;
 	q->witness.rtt_us = comparable_rtt_us(path, witness);
 	q->own = q->sample;
-	if (now_ms >= q->restored_ms + FORGET_MS)
-		q->demotions = q->excuses = 0;
+	q->queue_votes = 0;
 	set_standing(path, ASH_STANDING_ON_TRIAL, now_ms);
 }
 
@@ -225,21 +283,40 @@ static bool is_still_slow(const struct ash_paths *set, const struct ash_path *pa
 	       !(fluctuates && keeps_up(set, path));
 }
 
+static void convict(struct ash_path_quality *q)
+{
+	q->congested = false;
+	q->excuses = 0;
+	q->own = q->sample;
+}
+
 static void judge_on_trial(struct ash_paths *set, struct ash_path *path, uint64_t now_ms)
 {
 	struct ash_path_quality *q = &path->quality;
-	bool bad = q->charge == ASH_VERDICT_LOSSY ? is_lossy(&q->sample) : is_still_slow(set, path);
 
-	if (!bad) {
-		q->excused_until_ms = now_ms + (uint64_t)EXCUSE_MS * escalate(&q->excuses);
-		set_standing(path, ASH_STANDING_GOOD, now_ms);
-	} else if (++q->streak == TRIAL_ROUNDS) {
-		q->own = q->sample;
-		q->excused_until_ms = 0;
-		escalate(&q->demotions);
-		set_standing(path, ASH_STANDING_DEMOTED, now_ms);
-		restore_successor(set, path, now_ms);
+	/* Behind the path's own queue, the charge may have rested on too few echoes. */
+	if (q->charge == ASH_VERDICT_LOSSY ? is_lossy(&q->sample)
+					   : is_lossier(&q->sample, &q->witness)) {
+		q->charge = ASH_VERDICT_LOSSY;
+	} else if (is_still_slow(set, path)) {
+		q->charge = ASH_VERDICT_SLOW;
+	} else {
+		excuse(path, now_ms);
+		return;
 	}
+	/* In the first round, other senders have yet to leave a faulty path. */
+	q->queue_votes += q->streak && shows_queue(q);
+	if (++q->streak < TRIAL_ROUNDS)
+		return;
+	q->excused_until_ms = 0;
+	escalate(&q->demotions);
+	set_standing(path, ASH_STANDING_DEMOTED, now_ms);
+	/* A busy host can imitate a short queue for a round, but not a long one. */
+	q->congested = q->queue_votes >= (q->charge == ASH_VERDICT_LOSSY ? TRIAL_ROUNDS - 1 : 1);
+	q->queue_votes++;
+	if (!q->congested)
+		convict(q);
+	restore_successor(set, path, now_ms);
 }
 
 static bool has_healed(const struct ash_paths *set, const struct ash_path *path)
@@ -259,7 +336,15 @@ static void judge_demoted(struct ash_paths *set, struct ash_path *path, uint64_t
 	struct ash_path_quality *q = &path->quality;
 
 	q->streak = has_healed(set, path) ? q->streak + 1 : 0;
-	if (q->streak >= HEALED_ROUNDS << (q->demotions - 1))
+	if (q->congested && shows_queue(q))
+		q->queue_votes += q->queue_votes < QUEUE_VOTES_MAX;
+	else if (q->congested && !q->streak && !--q->queue_votes)
+		convict(q);
+	if (q->streak < HEALED_ROUNDS << (q->demotions - 1))
+		return;
+	if (q->congested)
+		excuse(path, now_ms);
+	else
 		set_standing(path, ASH_STANDING_GOOD, now_ms);
 }
 
@@ -276,6 +361,8 @@ static void judge(struct ash_paths *set, struct ash_path *path, uint64_t now_ms)
 /* A demotion is suspended while no better path works. */
 static uint8_t verdict_of(const struct ash_paths *set, const struct ash_path *path)
 {
+	if (path->quality.congested)
+		return ASH_VERDICT_BUSY;
 	if (path->quality.standing != ASH_STANDING_DEMOTED)
 		return path->quality.excused_until_ms ? ASH_VERDICT_BUSY : ASH_VERDICT_NONE;
 	for (unsigned int i = 0; i < ASH_PATHS_MAX; i++)
@@ -358,11 +445,13 @@ static void want_round(struct ash_paths *set, unsigned int doublings, uint64_t e
 		rounds->due_ms = at_ms;
 }
 
-/* Also before traffic leaves a slow path, in case the witness is lossy. */
+/* Also for a slow path, until it is convicted: the witness may be lossy, or the delay a queue. */
 static bool needs_loss_test(const struct ash_path *path)
 {
-	return follow_up_ms(path) && (path->quality.charge == ASH_VERDICT_LOSSY ||
-				      path->quality.standing == ASH_STANDING_GOOD);
+	const struct ash_path_quality *q = &path->quality;
+
+	return follow_up_ms(path) && (q->charge == ASH_VERDICT_LOSSY || q->congested ||
+				      q->standing != ASH_STANDING_DEMOTED);
 }
 
 static void start_round(struct ash_paths *set, uint64_t now_ms)
@@ -377,7 +466,9 @@ static void start_round(struct ash_paths *set, uint64_t now_ms)
 	for (unsigned int i = 0; i < ASH_PATHS_MAX; i++) {
 		struct ash_path *path = &set->path[i];
 
+		path->quality.earlier_least_us = path->quality.sample.least_us;
 		path->quality.sample = (struct ash_path_sample){0};
+		path->quality.in_queue = false;
 		path->quality.in_round = can_measure(path);
 		rounds->tests_loss |= needs_loss_test(path);
 		/* A recovering path is probed each second, and must not gain extra passes. */
@@ -395,6 +486,11 @@ static void record_sample(struct ash_path *path, bool tests_loss)
 	path->rtt_us = sample->rtt_us;
 	if (tests_loss)
 		path->loss_permille = (uint16_t)(1000U * sample->late / sample->echoes);
+}
+
+static bool hints_at_loss(const struct ash_path_quality *q)
+{
+	return is_short(&q->sample) && q->sample.late && !is_lossy(&q->own);
 }
 
 static void end_round(struct ash_paths *set, uint64_t now_ms)
@@ -415,7 +511,7 @@ static void end_round(struct ash_paths *set, uint64_t now_ms)
 
 		if (path->quality.sample.rtt_us)
 			judge(set, path, now_ms);
-		found |= follow_up_ms(path) == FOLLOW_UP_MS;
+		found |= follow_up_ms(path) == FOLLOW_UP_MS || hints_at_loss(&path->quality);
 	}
 	if (found)
 		rounds->calm = 0;
@@ -447,10 +543,34 @@ void ash_quality_tick(struct ash_paths *set, uint64_t now_ms)
 
 /* ------------------------------------------------------------ echoes */
 
-static void count_echo(struct ash_path_sample *sample, uint64_t rtt_us)
+static void count_echo(struct ash_path_quality *q, uint64_t rtt_us)
 {
+	struct ash_path_sample *sample = &q->sample;
+	bool late = sample->rtt_us && rtt_us > LATE_US + 2ULL * sample->rtt_us;
+
 	sample->echoes++;
-	sample->late += sample->rtt_us && rtt_us > LATE_US + 2ULL * sample->rtt_us;
+	sample->late += late;
+	sample->late_in_queue += late && q->in_queue;
+}
+
+/* The median is an estimate that takes a step towards each echo. It never falls below the least. */
+static void time_small_echo(struct ash_path_quality *q, uint32_t rtt_us)
+{
+	struct ash_path_sample *sample = &q->sample;
+	uint32_t step_us = sample->median_us / MEDIAN_STEP_PART + 1;
+
+	if (!sample->least_us || rtt_us < sample->least_us)
+		sample->least_us = rtt_us;
+	/* The first echoes only find a starting point, since one of them may be late. */
+	if (sample->echoes <= 2 * FULL_ECHOES || !sample->median_us)
+		sample->median_us = sample->least_us;
+	else if (rtt_us > sample->median_us + step_us)
+		sample->median_us += step_us;
+	else if (rtt_us + step_us < sample->median_us)
+		sample->median_us -= step_us;
+	else
+		sample->median_us = rtt_us;
+	q->in_queue = has_waited(q, rtt_us);
 }
 
 void ash_quality_abandon_echo(struct ash_path *path, uint64_t now_ms)
@@ -458,7 +578,7 @@ void ash_quality_abandon_echo(struct ash_path *path, uint64_t now_ms)
 	struct ash_path_quality *q = &path->quality;
 
 	if (q->echo_bytes)
-		count_echo(&q->sample, 1000 * (now_ms - q->echo_sent_ms));
+		count_echo(q, 1000 * (now_ms - q->echo_sent_ms));
 	q->echo_bytes = 0;
 }
 
@@ -500,9 +620,10 @@ uint32_t ash_paths_echoed(struct ash_paths *set, uint32_t id, uint32_t rtt_us, u
 			routine_echo(set, path, rtt_us, now_ms);
 		return 0;
 	}
-	count_echo(&q->sample, rtt_us);
-	if (q->echo_bytes != ASH_SMALL_PROBE_BYTES &&
-	    (!q->sample.rtt_us || rtt_us < q->sample.rtt_us))
+	count_echo(q, rtt_us);
+	if (q->echo_bytes == ASH_SMALL_PROBE_BYTES)
+		time_small_echo(q, rtt_us);
+	else if (!q->sample.rtt_us || rtt_us < q->sample.rtt_us)
 		q->sample.rtt_us = rtt_us;
 	q->echo_bytes = 0;
 	q->echo_sent_ms = now_ms;

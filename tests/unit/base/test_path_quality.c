@@ -16,8 +16,12 @@
 
 struct link {
 	uint32_t delay_us, loss_permille;
-	uint32_t queue_us, queue_loss_permille; /* in addition, while it carries the data */
+	uint32_t queue_us, queue_loss_permille;	  /* in addition, while it carries the data */
+	uint32_t others_us, others_loss_permille; /* the queue of other senders */
+	bool drains; /* the queues shrink now and then; else they are constant */
+	bool bursts; /* the other senders' queue exists only for a part of the echoes */
 	bool cut;
+	unsigned pings;
 	/* The PING in flight. */
 	bool in_flight, is_probe;
 	uint64_t sent_us, back_us;
@@ -29,7 +33,9 @@ struct rig {
 	struct link link[ASH_PATHS_MAX];
 	uint64_t now, random;
 	uint32_t active;
-	bool has_counters; /* else loss shows only as stalls, as on RDMA */
+	uint32_t jitter_us;	/* of the hosts, on every path */
+	unsigned packets_per_s; /* 0: so many that each second has its share of the loss */
+	bool has_counters;	/* else loss shows only as stalls, as on RDMA */
 	unsigned moves, demotions, echoes;
 };
 
@@ -44,13 +50,20 @@ static uint32_t loss_of(const struct rig *r, unsigned slot)
 static void ping(struct rig *r, unsigned slot, uint64_t at_us, bool is_probe)
 {
 	struct link *link = &r->link[slot];
-	bool lost = ash_mix64(++r->random) % 1000 < loss_of(r, slot);
+	bool others = !link->bursts || ++link->pings % 100 < 20;
+	bool lost = ash_mix64(++r->random) % 1000 <
+		    loss_of(r, slot) + (others ? link->others_loss_permille : 0);
+	uint32_t queue_us = (slot == ash_path_slot(r->active) ? link->queue_us : 0) +
+			    (others ? link->others_us : 0);
 
+	if (link->drains && r->set.path[slot].quality.echo_bytes == ASH_SMALL_PROBE_BYTES &&
+	    ash_mix64(++r->random) % 20 == 0)
+		queue_us /= 2;
 	link->in_flight = !link->cut;
 	link->is_probe = is_probe;
 	link->sent_us = at_us;
-	link->back_us = at_us + BASE_US + link->delay_us + (lost ? RETRANSMIT_US : 0) +
-			(slot == ash_path_slot(r->active) ? link->queue_us : 0);
+	link->back_us = at_us + BASE_US + link->delay_us + (lost ? RETRANSMIT_US : 0) + queue_us +
+			(r->jitter_us ? ash_mix64(++r->random) % r->jitter_us : 0);
 	r->echoes++;
 }
 
@@ -76,6 +89,11 @@ static void carry(struct rig *r)
 	unsigned slot = ash_path_slot(r->active);
 	struct ash_packet_counts packets = {.all = 1000, .irregular = loss_of(r, slot)};
 
+	if (r->packets_per_s && r->now % 1000 == 0) {
+		packets = (struct ash_packet_counts){.all = r->packets_per_s};
+		for (unsigned i = 0; i < packets.all; i++)
+			packets.irregular += ash_mix64(++r->random) % 1000 < loss_of(r, slot);
+	}
 	if (r->link[slot].cut || (packets.irregular && !r->has_counters && r->now % 1000 == 0))
 		ash_paths_suspect(&r->set, r->now);
 	if (r->link[slot].cut)
@@ -200,7 +218,7 @@ static void a_relapse_doubles_the_wait(void **state)
 		unsigned rounds = 3U << (relapses < 4 ? relapses : 4);
 
 		r.link[0].delay_us = 10000;
-		run(&r, 30);
+		run(&r, 40);
 		r.link[0].delay_us =
 			1500; /* too good for a demotion, but not good enough to return */
 		run(&r, 120);
@@ -240,6 +258,89 @@ static void a_queue_that_others_share_is_busy_and_a_narrow_link_is_slow(void **s
 		run(&r, 40);
 		assert_int_equal(r.set.path[0].verdict,
 				 shared ? ASH_VERDICT_BUSY : ASH_VERDICT_SLOW);
+	}
+}
+
+static void saturate(struct rig *r)
+{
+	for (unsigned i = 0; i < 2; i++) {
+		r->link[i].queue_us = 20000;
+		r->link[i].drains = true;
+	}
+}
+
+static void steady_load_is_tried_once(void **state)
+{
+	struct rig r;
+
+	for (unsigned seed = 0; seed < 6; seed++) {
+		start(&r, seed);
+		saturate(&r);
+		for (unsigned i = 0; i < 2 && seed % 2; i++) {
+			r.link[i].queue_us = 8000;
+			r.link[i].queue_loss_permille = 50;
+		}
+		run(&r, 1200);
+		assert_int_equal(r.demotions, 0);
+		assert_int_equal(r.moves, 2);
+	}
+}
+
+/* As replication does to a client's path. The alternative has room for this sender's load. */
+static void the_queue_of_other_senders_is_not_a_fault(void **state)
+{
+	static const struct link loads[] = {
+		{.others_us = 20000, .drains = true},
+		{.others_us = 14000, .others_loss_permille = 30, .drains = true},
+		{.others_us = 8000, .others_loss_permille = 150, .bursts = true},
+	};
+	struct rig r;
+
+	for (unsigned seed = 0; seed < 12; seed++) {
+		start(&r, seed);
+		r.link[0] = loads[seed % 3];
+		r.link[0].queue_loss_permille = seed % 3 ? 10 : 0;
+		run(&r, 300);
+		assert_int_equal(r.demotions, 0);
+		assert_int_equal(r.moves, 1);
+		assert_int_equal(r.set.path[0].verdict, ASH_VERDICT_BUSY);
+		r.link[0] = (struct link){0};
+		run_until_active(&r, 0, 30);
+	}
+}
+
+static void a_fault_that_outlasts_congestion_is_demoted(void **state)
+{
+	struct rig r;
+
+	start(&r, 0);
+	r.link[0] = (struct link){.delay_us = 5000, .others_us = 20000, .drains = true};
+	run(&r, 60);
+	assert_int_equal(r.set.path[0].verdict, ASH_VERDICT_BUSY);
+	r.link[0].others_us = 0;
+	run(&r, 80);
+	assert_int_equal(r.set.path[0].verdict, ASH_VERDICT_SLOW);
+	assert_int_equal(r.moves, 1);
+}
+
+static void loss_is_found_under_any_load(void **state)
+{
+	struct rig r;
+
+	for (unsigned seed = 0; seed < SEEDS; seed++) {
+		start(&r, seed);
+		if (seed % 3 == 0) {
+			r.packets_per_s = 50;
+		} else if (seed % 3 == 2) {
+			saturate(&r);
+			run(&r, 30);
+			assert_int_equal(r.set.path[0].verdict, ASH_VERDICT_BUSY);
+		}
+		r.link[0].loss_permille = 20;
+		run_until_active(&r, 1, 20);
+		r.jitter_us = seed % 3 == 1 ? 2500 : 0; /* the hosts are busier after the move */
+		run(&r, 40);
+		assert_int_equal(r.set.path[0].verdict, ASH_VERDICT_LOSSY);
 	}
 }
 
@@ -368,6 +469,10 @@ int main(void)
 		cmocka_unit_test(a_relapse_doubles_the_wait),
 		cmocka_unit_test(a_busy_path_is_excused_for_ever_longer),
 		cmocka_unit_test(a_queue_that_others_share_is_busy_and_a_narrow_link_is_slow),
+		cmocka_unit_test(steady_load_is_tried_once),
+		cmocka_unit_test(the_queue_of_other_senders_is_not_a_fault),
+		cmocka_unit_test(a_fault_that_outlasts_congestion_is_demoted),
+		cmocka_unit_test(loss_is_found_under_any_load),
 		cmocka_unit_test(an_excuse_does_not_cover_a_new_fault),
 		cmocka_unit_test(a_busy_alternative_does_not_restore_a_slow_path),
 		cmocka_unit_test(two_bad_links_change_nothing),

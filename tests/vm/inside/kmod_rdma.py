@@ -13,6 +13,7 @@ import threading
 import time
 import unittest
 import xmlrpc.client
+from collections.abc import Callable
 
 import client
 import kmod_rdma_lib as rdma
@@ -21,6 +22,7 @@ import softroce
 from client import wait_until
 from kmod_rdma_lib import MIB
 from lib.load import Threads
+from lib.wait import poll
 
 CLUSTER = ("--mdm", "1", "--sds", "3", "--device-size", "512MiB")
 STRIPES = 4
@@ -70,11 +72,13 @@ class Stripes(Threads):
 class Case(unittest.TestCase):
     """A cluster, both modules and the agent. `port` is the client's adapter."""
     transport, parameters, largest_io = "rdma", (), 4 * MIB
+    sds_count = 3
 
     @classmethod
     def start_cluster(cls):
         cls.port = softroce.loopback()
-        return client.Cluster(*CLUSTER, "--transport", cls.transport, "--address", cls.port.address)
+        return client.Cluster(*CLUSTER, "--sds", str(cls.sds_count), "--transport", cls.transport,
+                              "--address", cls.port.address)
 
     @classmethod
     def setUpClass(cls):
@@ -214,19 +218,21 @@ class TwoLinks(Case):
     def start_cluster(cls):
         cls.networks = [softroce.Network(number, ports=4) for number in (1, 2)]
         cluster = super().start_cluster()
-        for i in (1, 2, 3):
+        for i in range(1, cls.sds_count + 1):
             for network in cls.networks:
                 client.ashlar("sds-address", "add", "--sds", f"sds{i}", "--address", network.ports[i].address)
         wait_until("all addresses to listen", 30,
-                   lambda: client.ashlar("sds-address", "list").count(cls.transport) == 9)
-        for i in (1, 2, 3):
+                   lambda: client.ashlar("sds-address", "list").count(cls.transport) == 3 * cls.sds_count)
+        for i in range(1, cls.sds_count + 1):
             client.ashlar("sds-address", "set", "--sds", f"sds{i}", "--address", cls.port.address, "--role", "none")
         return cluster
 
     @staticmethod
-    def wait_for_networks(*numbers):
-        wait_until(f"connections on exactly the networks {numbers}", 30,
-                   lambda: {int(path.address.split(".")[2]) for path in rdma.active_paths()} == set(numbers))
+    def networks_in_use() -> set[int]:
+        return {int(path.address.split(".")[2]) for path in rdma.active_paths()}
+
+    def wait_for_networks(self, *numbers):
+        wait_until(f"connections on exactly the networks {numbers}", 30, lambda: self.networks_in_use() == set(numbers))
 
     def resyncs(self):
         return client.run("cat", *glob.glob(f"{self.cluster.dir}/sds*/log")).count("event=in_sync")
@@ -247,31 +253,59 @@ class TwoLinks(Case):
         self.assertEqual(self.resyncs(), resyncs, "a lost link degraded PGs")
 
 
+class Trickle(Threads):
+    """Light verified I/O on every SDS. The counted clock runs at real time only while the guest is idle."""
+    CHUNKS = 32
+
+    def __init__(self, dev: str) -> None:
+        self.dev = dev
+        super().__init__([0])
+
+    def work(self, seed: int) -> None:
+        rng, buffer = random.Random(seed), mmap.mmap(-1, 4096)
+        with open(os.open(self.dev, os.O_RDWR | os.O_DIRECT), "r+b", buffering=0) as disk:
+            while not self.stop.wait(0.05):
+                at, data = rng.randrange(self.CHUNKS) * MIB, rng.randbytes(len(buffer))
+                buffer[:] = data
+                assert os.pwritev(disk.fileno(), [buffer], at) == len(data)
+                buffer[:] = bytes(len(data))
+                assert os.preadv(disk.fileno(), [buffer], at) == len(data) and buffer[:] == data, f"wrong data at {at}"
+
+
 class BadLink(TwoLinks):
-    largest_io = 65536
+    sds_count = 2
     test_each_link_cut = None
 
-    def check_avoids(self, load, number, reason):
-        def demoted():
-            load.check()
-            return any(path["state"] == "demoted" and path["reason"] == reason and path["from_kind"] == "sdc"
-                       for path in client.ashlar_json("path", "list")["paths"])
-        wait_until(f"a demotion for {reason}", 90, lambda: "demoted" in {path.state for path in rdma.paths()})
-        wait_until("the agent's report", 30, demoted)
-        self.assertEqual({int(path.address.split(".")[2]) for path in rdma.paths() if path.state == "demoted"},
-                         {number})
-        self.wait_for_networks(3 - number)
-        self.networks[number - 1].restore()
-        wait_until("the paths to be restored", 90, lambda: {path.state for path in rdma.paths()} == {"up"})
-        self.wait_for_networks(1, 2)
+    def check_avoids(self, load: Trickle, number: int, fault: Callable[[], None], reason: str) -> None:
+        def wait(what: str, reached: Callable[[], bool], pause: float = 1) -> None:
+            began = time.monotonic()
+            if not poll(60, lambda: load.check() or reached(), pause):
+                self.fail(f"waited for {what}: {rdma.paths()}\n{client.ashlar('path', 'list')}")
+            print(f"{reason}: waited {time.monotonic() - began:.0f} s for {what}", flush=True)
 
-    def test_delay_and_loss(self):
-        with self.load() as load:
-            self.wait_for_networks(1, 2)
-            self.networks[0].delay(25)
-            self.check_avoids(load, 1, "slow")
-            self.networks[1].cut(percent=2)
-            self.check_avoids(load, 2, "packet loss")
+        def demoted() -> set[tuple[str, str, int]]:
+            return {(path["from_kind"], path["reason"], int(path["address"].split(".")[2]))
+                    for path in client.ashlar_json("path", "list")["paths"] if path["state"] == "demoted"}
+
+        wait("traffic on both networks", lambda: self.networks_in_use() == {1, 2})
+        fault()
+        wait("the traffic to move", lambda: self.networks_in_use() == {3 - number})
+        wait("a demotion", lambda: "demoted" in {path.state for path in rdma.paths()})
+        wait("its report", lambda: ("sdc", reason, number) in demoted(), pause=3)
+        print(client.ashlar("path", "list"), flush=True)
+        self.assertEqual({network for _, _, network in demoted()}, {number})
+        self.assertRegex(client.run("dmesg"), f'event=path_demoted .* transport={self.transport} why="{reason}"')
+        self.networks[number - 1].restore()
+        wait("the traffic to return", lambda: self.networks_in_use() == {1, 2})
+
+    def test_delay_and_loss(self) -> None:
+        with self.volume(str(Trickle.CHUNKS * MIB)) as dev:
+            load = Trickle(dev)
+            try:
+                self.check_avoids(load, 2, lambda: self.networks[1].cut(percent=2), "packet loss")
+                self.check_avoids(load, 1, lambda: self.networks[0].delay(10), "slow")
+            finally:
+                load.finish()
 
 
 class BadTcpLink(BadLink):

@@ -4,10 +4,12 @@ import contextlib
 import ctypes
 import multiprocessing
 import os
+import subprocess
 from collections.abc import Iterator
 
 from lib.cluster import DevCluster
 from lib.servers import sh
+from lib.wait import wait_until
 from lib.wan import SITES, open_tap, switch
 
 CLONE_NEWNET = 0x40000000
@@ -19,13 +21,20 @@ def inside(cluster: DevCluster, node: str) -> tuple[str, ...]:
 
 @contextlib.contextmanager
 def dropping(match: str, percent: int, prefix: tuple[str, ...] = ()) -> Iterator[None]:
-    """Drops incoming packets at random. TCP would notice a drop on the sending host and lose nothing."""
-    sh(*prefix, "nft", "add table inet lossy; add chain inet lossy in { type filter hook input priority 0; }; "
-       f"add rule inet lossy in {match} numgen random mod 100 < {percent} drop")
-    try:
-        yield
-    finally:
-        sh(*prefix, "nft", "delete table inet lossy")
+    """Drops incoming packets at random. TCP would notice a drop on the sending host and lose nothing.
+
+    The table belongs to an nft process, so it also disappears if the test is killed.
+    """
+    table = f"inet lossy{os.getpid()}"
+    with subprocess.Popen([*prefix, "nft", "-i"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True) as nft:
+        try:
+            print(f"add table {table} {{ flags owner; }}; "
+                  f"add chain {table} in {{ type filter hook input priority 0; }}; "
+                  f"add rule {table} in {match} numgen random mod 100 < {percent} drop", file=nft.stdin, flush=True)
+            wait_until("the packet filter", 10, lambda: f"table {table}\n" in sh(*prefix, "nft", "list", "tables"))
+            yield
+        finally:
+            nft.kill()
 
 
 def lossy(cluster: DevCluster, node: str, percent: int, *networks: int) -> contextlib.AbstractContextManager[None]:

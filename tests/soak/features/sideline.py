@@ -39,7 +39,7 @@ def set_pools(soak: Soak, *options: str) -> None:
         soak.ashlar("pool", "set", pool, *options)
 
 
-@action(0.3, when=lambda soak: not {"sds", "mdm", "full", "drain"} & soak.faults.keys(), fault=True)
+@action(0.3, when=lambda soak: not {"sds", "mdm", "full", "drain", "path"} & soak.faults.keys(), fault=True)
 def sideline_a_server(soak: Soak) -> None:
     """A busy machine can make all SDSs slow, and then none may be sidelined."""
     soak.wait_in_sync()

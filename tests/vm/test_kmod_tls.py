@@ -19,6 +19,12 @@ def test_policy() -> None:
     run(None, "kmod_tls.py", "Policy")
 
 
+@pytest.mark.kasan_only
+def test_reconnects() -> None:
+    """The part of test_policy that needs no counted clock."""
+    run(None, "kmod_tls.py", "Policy.test_2_changes_under_load", "Policy.test_3_rekeying", options=())
+
+
 @pytest.mark.long_only
 @pytest.mark.parametrize("kernel", [TRIXIE])
 def test_policy_on_debian_13(kernel: str) -> None:

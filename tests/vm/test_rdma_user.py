@@ -33,7 +33,8 @@ def test_transport_and_misbehaving_peers():
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("scenario", ["basic", "faults", "sealing", "small_limits", "two_links", "auto", "encryption"])
+@pytest.mark.parametrize("scenario", ["basic", "faults", "sealing", "small_limits", "two_links", "auto", "encryption",
+                                      "trusted_fabric"])
 def test_libashlar(fio_engine, scenario):
     guest("--", *SCENARIO, scenario)
 

@@ -293,6 +293,43 @@ def encryption() -> None:
     assert tcp_bytes() == 0
 
 
+def trusted_fabric() -> None:
+    port = softroce.loopback()
+    start_cluster("auto", port.address, options=("--secure",))
+    ashlar("volume", "unmap", "trim", "sdc1")
+
+    def wait_paths(transport: str, encrypted: bool) -> None:
+        wait_for(f"all paths use {transport} with encrypted={encrypted}", lambda: {(transport, encrypted)} == {
+            (path["transport"], path["encrypted"]) for path in ashlar("path", "list")["paths"] if path["active"]})
+
+    def advance(when: str) -> int:
+        """Return: the TCP bytes that another 100 writes took."""
+        goal, before = acks.stat().st_size + 100 * 16, tcp_bytes()
+        wait_for(f"{when}: more writes", lambda: load.check() or acks.stat().st_size >= goal)
+        return tcp_bytes() - before
+
+    acks = pathlib.Path("/tmp/acks")
+    acks.touch()
+    load = Program(["ashlar-load", "--volume", "data", "--rw", "randrw", "--bs", "4k", "--qd", "4", "--verify",
+                    "--runtime", "3600", "--ack-log", acks, "--json"], stderr=None)
+    advance("start")
+    ashlar("security", "encrypt", "required", "--trust-rdma", "on")
+    wait_paths("rdma", False)
+    assert ashlar("security", "status")["encryption"]["trusted_connections"]
+    port.delete_device()
+    wait_paths("tcp", True)
+    assert advance("adapter deleted") > 100 * 4096
+    port.add_device()
+    wait_paths("rdma", False)
+    assert not ashlar("security", "encrypt", "--trust-rdma", "off")["encryption"]["trusted_connections"]
+    wait_paths("rdma", True)
+    advance("trust withdrawn")
+    shown = ashlar("security", "status")["encryption"]
+    assert shown["plaintext_connections"] == shown["refused_connections"] == shown["handshake_failures"] == 0
+    report = json.loads(load.stop()[0])
+    assert report["errors"] == report["mismatches"] == 0
+
+
 def say_packets(port):
     names = ("sent_pkts", "rcvd_pkts", "duplicate_request", "out_of_seq_request", "completer_retry_err", "rcvd_rnr_err")
     say(f"{port.address}: " + " ".join(f"{name}={port.counter(name)}" for name in names))
@@ -339,8 +376,8 @@ def client():
 
 
 def main():
-    scenarios = {f.__name__: f
-                 for f in (basic, faults, sealing, small_limits, two_links, auto, encryption, server, client)}
+    scenarios = {f.__name__: f for f in (basic, faults, sealing, small_limits, two_links, auto, encryption,
+                                         trusted_fabric, server, client)}
     try:
         scenarios[sys.argv[1]]()
         say("passed")

@@ -184,6 +184,8 @@ unsigned km_secondary_of(const struct km_map *map, unsigned group);
 uint64_t km_device_of(unsigned sds);
 /* Another copy leads from now on. Who is concerned hears of it later. */
 void km_map_move(unsigned group);
+/* Its primary has restarted. The new generation fences what the forgotten path numbers did. */
+void km_map_reopen(unsigned group);
 /* Its copies have lost their caches. */
 void km_map_cold(unsigned group);
 void km_map_degrade(unsigned group, bool degraded);

@@ -61,6 +61,12 @@ void km_map_move(unsigned group)
 	changed(group);
 }
 
+void km_map_reopen(unsigned group)
+{
+	km_map.row[group].led_since = km_map.version + 1;
+	changed(group);
+}
+
 void km_map_cold(unsigned group)
 {
 	km_map.row[group].cold_at = km_map.version + 1;

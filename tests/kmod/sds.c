@@ -135,6 +135,9 @@ static void returns(struct sim_event *event)
 
 	s->down = false;
 	s->busy_until = 0;
+	for (unsigned i = 0; i < KM_GROUPS; i++)
+		if (&km_sds[km_map.row[i].primary] == s)
+			km_map_reopen(i);
 	s->knows = km_map;
 }
 

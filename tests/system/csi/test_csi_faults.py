@@ -261,6 +261,8 @@ def test_attachments_after_a_rotation_and_an_mdm_restore(make_cluster):
     assert retried(csi.create, name="later") == later
     wait_until("the fenced hosts to lose their access again", 30, lambda: not list(csi.api.list_targets()))
     assert (csi.nodes_of(moved), csi.nodes_of(later)) == ([], [node.id])  # so the attacher attaches it again
+    wait_until("the usage to be known again", 30,
+               lambda: all(csi.api.get_volume(volume_id(each))["allocated_bytes"] == 0 for each in (moved, later)))
     assert (retried(csi.attach, moved, "b"), csi.attach(later, node.id)) == contexts
     assert initiators(moved) == [contexts[0]["attachment"]]
     retried(csi.delete, detached)

@@ -7,8 +7,9 @@ import os
 import pathlib
 import shutil
 import subprocess
+import tempfile
 
-from lib.env import BIN, ROOT
+from lib.env import BIN, ROOT, compile_shim
 from lib.wait import wait_until
 
 BUILD = pathlib.Path(BIN).parent
@@ -18,6 +19,19 @@ VIEWS = ((390, "light"), (390, "dark"), (1280, "dark"), (1280, "light"))
 CHROMIUM_FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
                   "--disable-component-update", "--disable-sync", "--no-proxy-server", "--hide-scrollbars",
                   "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+# Chromium fails the requests that are connecting when an address of the host changes, as in a concurrent network test.
+# It has no option against that, but watches nothing without netlink.
+NO_NETLINK = """
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <sys/socket.h>
+int socket(int family, int type, int protocol)
+{
+    __typeof__(socket) *real = dlsym(RTLD_NEXT, __func__);
+    return family == AF_NETLINK ? errno = EAFNOSUPPORT, -1 : real(family, type, protocol);
+}
+"""
 
 
 def build_console() -> None:
@@ -42,8 +56,11 @@ def chromium():
     options.ignore_local_proxy_environment_variables()
     for flag in CHROMIUM_FLAGS + (["--no-sandbox"] if os.geteuid() == 0 else []):
         options.add_argument(flag)
-    with webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options) as driver:
-        yield driver
+    with tempfile.TemporaryDirectory() as directory:
+        shim = compile_shim(directory, NO_NETLINK)
+        service = Service(shutil.which("chromedriver"), env=os.environ | {"LD_PRELOAD": shim})
+        with webdriver.Chrome(service=service, options=options) as driver:
+            yield driver
 
 
 class Page:

@@ -13,6 +13,13 @@ LONG = os.environ.get("ASHLAR_TEST_LONG") == "1"
 os.environ.setdefault("ASHLAR_LOCAL_SOCKET", "off")
 
 
+def compile_shim(directory, source):
+    """Builds C source into a library for LD_PRELOAD, and returns its path."""
+    path = os.path.join(directory, "shim.so")
+    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", path], input=source, text=True, check=True)
+    return path
+
+
 def preload(*libraries):
     """A value for LD_PRELOAD. In a sanitized build, ASan's runtime must come first."""
     linked = subprocess.check_output(["ldd", os.path.join(BIN, "ashlar")], text=True)

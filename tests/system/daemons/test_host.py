@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from lib.env import BIN
-from lib.env import preload
+from lib.env import compile_shim, preload
 from lib.startup import Sds, refused
 
 # Linux 5.15 knows the seven lowest io_uring setup flags and rejects the others.
@@ -23,8 +23,7 @@ int io_uring_queue_init_params(unsigned n, struct io_uring *ring, struct io_urin
 
 
 def test_an_old_kernel_is_refused_at_startup(tmp_path):
-    shim = str(tmp_path / "old.so")
-    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", shim], input=OLD_KERNEL, text=True, check=True)
+    shim = compile_shim(tmp_path, OLD_KERNEL)
     refused(Sds(tmp_path).argv, 1, "Linux 5.19 or newer", env={"LD_PRELOAD": preload(shim)})
 
 

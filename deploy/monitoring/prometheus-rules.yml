@@ -110,6 +110,11 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "The I/O of {{ $labels.sdc }}{{ $labels.sds }} waits because it cannot encrypt; see ashlar security status"}
+      - alert: AshlarSdcAgentMissing
+        expr: max without (instance) (ashlar_system_health_reasons{code="SDC_AGENT_MISSING"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $value }} kernel clients cannot encrypt without their agent, and their I/O may wait; see ashlar status"}
       - alert: AshlarPlaintextInUse
         expr: max without (instance) (ashlar_system_health_reasons{code=~"PLAINTEXT_CONNECTIONS|ENCRYPTION_INACTIVE"}) > 0
         for: 5m

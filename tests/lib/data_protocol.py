@@ -13,6 +13,7 @@ from lib.crc import crc32c
 
 HELLO, AUTH, WRITE = 32, 35, 2
 OK, REFUSED = 0, 12
+NO_AGENT = 0x1000  # ASH_FEATURE_NO_AGENT
 
 
 def varint(n):

@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: MIT
 """Encryption in transit through the native API, and in the metrics."""
 import pathlib
+import re
 import subprocess
 
 import pytest
 
 from lib.access import SECURE
 from lib.alert_rules import firing_among
-from lib.data_protocol import Connection, Host
+from lib.data_protocol import NO_AGENT, Connection, Host
 from lib.gateway import Api, metric
 from lib.load import Load
 from lib.native_api import Native, problem
@@ -81,7 +82,7 @@ def test_policy_exceptions_and_metrics(make_cluster: MakeCluster) -> None:
 
 @pytest.mark.full
 def test_alerts(make_cluster: MakeCluster, tmp_path: pathlib.Path) -> None:
-    s, rules = Site(make_cluster), "Plaintext|Encryption|Tls"
+    s, rules = Site(make_cluster), "Plaintext|Encryption|Tls|Agent"
     firing_among(tmp_path, rules, s.samples())
     s.api.patch("/encryption", policy="required", force=True)
     s.wait_sender("refused")
@@ -95,4 +96,10 @@ def test_alerts(make_cluster: MakeCluster, tmp_path: pathlib.Path) -> None:
     assert session.handshake(s.keys) == ""
     wait_until("the warning", 30, lambda: "PLAINTEXT_CONNECTIONS" in (now := str(s.samples())) and "refused" not in now)
     firing_among(tmp_path, rules, s.samples(), "AshlarPlaintextInUse", "AshlarEncryptionWeakened", before=required)
+
+    wait_until("the missing agent", 30, lambda: Connection(s.c).handshake(s.keys, features=NO_AGENT) == ""
+               and "SDC_AGENT_MISSING" in str(s.samples()))
+    intact = s.samples()
+    damaged = [re.sub(r'(tls_damaged_records_total.*"sds1".*) 0$', r"\1 1", line) for line in intact]
+    firing_among(tmp_path, "Tls|Agent", damaged, "AshlarSdcAgentMissing", "AshlarTlsRecordsDamaged", before=intact)
     s.load.end()

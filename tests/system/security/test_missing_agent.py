@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: MIT
 """A kernel client without its agent reaches the MDM through an SDS. tests/vm/test_kmod_tls.py has the real module."""
-from lib.data_protocol import Connection, Host
+from lib.data_protocol import NO_AGENT, Connection, Host
 from lib.sealing import MakeCluster, reasons
 from lib.wait import wait_until
 
-NO_AGENT = 0x1000  # ASH_FEATURE_NO_AGENT
 CODE = "SDC_AGENT_MISSING"
 
 

@@ -16,7 +16,7 @@ mount -t tmpfs none /run
 mount -t tmpfs none /sys/fs/cgroup
 mount -t cgroup2 none /sys/fs/cgroup
 exec systemd-nspawn --boot --quiet --register=no --keep-unit --console=read-only --link-journal=no --resolv-conf=off \\
-    --capability=CAP_IPC_LOCK --directory=root --machine=$NAME --bind=$SHARED:/srv >console.log'
+    --capability=CAP_IPC_LOCK,CAP_NET_ADMIN --directory=root --machine=$NAME --bind=$SHARED:/srv >console.log'
 """
 
 

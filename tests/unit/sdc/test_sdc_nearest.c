@@ -82,7 +82,7 @@ static void of_equally_distant_replicas_the_primary_is_read(void **state)
 
 static void an_unfinished_write_is_read_at_the_primary(void **state)
 {
-	struct fake_io write;
+	struct fake_io write = {0};
 	int beside, within;
 
 	start();
@@ -99,7 +99,7 @@ static void an_unfinished_write_is_read_at_the_primary(void **state)
 
 static void a_read_that_a_write_overtakes_is_repeated(void **state)
 {
-	struct fake_io read, write;
+	struct fake_io read = {0}, write = {0};
 	unsigned before;
 
 	start();

@@ -130,11 +130,19 @@ void sync_refused(struct sds_sync *y, struct sds_preq *preq, const struct ash_ms
 	}
 }
 
+bool sync_is_active(struct sds_sync *y)
+{
+	/* The PG loses its device immediately, but pg_turn() reports that later. */
+	if (y->pg && y->pg->lost)
+		sync_row_changed(y->pg);
+	return y->pg && !y->failed;
+}
+
 static void answered(struct sds_preq *preq, struct ash_msg *m)
 {
 	struct sds_sync *y = preq->owner;
 
-	if (!y->pg || y->failed)
+	if (!sync_is_active(y))
 		return;
 	if (m && m->h.status == ASH_ST_OK)
 		took(y, m);
@@ -477,6 +485,10 @@ static void go(struct sds_sync *y)
 {
 	struct sds_pg *pg = y->pg;
 
+	if (!sync_is_active(y)) {
+		release(y);
+		return;
+	}
 	switch (y->stage) {
 	case SYNC_BARRIER:
 		if (op_barrier(pg, y->barrier))
@@ -502,9 +514,6 @@ static void go(struct sds_sync *y)
 			break;
 		y->stage = SYNC_END;
 		ask(y, ASH_OP_SYNC_END);
-		break;
-	case SYNC_OVER:
-		release(y);
 		break;
 	default:
 		break;

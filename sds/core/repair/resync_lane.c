@@ -750,7 +750,7 @@ static void answered(struct sds_preq *preq, struct ash_msg *m)
 {
 	struct sds_lane *l = preq->owner;
 
-	if (!l->y->pg || l->y->failed)
+	if (!sync_is_active(l->y))
 		return;
 	if (m && (m->h.status == ASH_ST_OK ||
 		  (m->h.status == ASH_ST_MEDIUM && l->request == ASH_OP_READ_COPY)))

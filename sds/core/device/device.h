@@ -65,6 +65,7 @@ struct dev_space {
 	uint32_t absent;
 	bool strict;
 	/* From the map and the PGs. */
+	uint32_t spare_pct;
 	uint32_t new_parts;	 /* replicas of its pool that are being built from nothing */
 	uint64_t arrived;	 /* what those have received */
 	uint64_t unwritten_new;	 /* promised to thick volumes in @new_parts */
@@ -215,6 +216,8 @@ void space_tick(struct sds *s, uint64_t now);
 void space_arrived(struct sds_dev *dev);
 /* An extent of a PG of pool or table @pool is being freed, because its replica has moved. */
 void space_departed(struct sds_dev *dev, uint64_t pool);
+/* The device has lost a replica, which lowers a limit per replica. */
+void space_replica_left(struct sds_dev *dev);
 /* Whether the device has only left what a replication transfer must leave to other volumes. */
 bool space_stops_receiving(const struct sds_dev *dev);
 /* Whether unsealing, resealing or moving a chunk may take an extent that is kept. */

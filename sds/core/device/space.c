@@ -181,10 +181,11 @@ void space_departed(struct sds_dev *dev, uint64_t pool)
 }
 
 /* What data and thick reservations may fill. */
-static uint64_t fill_limit(const struct sds_dev *dev, uint32_t spare_pct)
+static uint64_t fill_limit(const struct sds_dev *dev)
 {
 	const struct dev_space *space = &dev->space;
-	uint64_t extents = dev->label.extents, normal = extents - space_spare(extents, spare_pct);
+	uint64_t extents = dev->label.extents;
+	uint64_t normal = extents - space_spare(extents, space->spare_pct);
 	uint64_t replicas = dev->parts - dev->table_parts + space->absent, limit;
 
 	if (space->strict)
@@ -195,12 +196,21 @@ static uint64_t fill_limit(const struct sds_dev *dev, uint32_t spare_pct)
 	return MIN(limit, ASH_RULE(SPARE_ONCE) ? extents - space_spare(extents, 0) : normal);
 }
 
-static void set_keep(struct sds *s, struct sds_dev *dev)
+/* Until the next update, the remaining replicas could otherwise grow into its share. */
+void space_replica_left(struct sds_dev *dev)
 {
-	const struct ash_map_pool *pool = ash_map_pool(s->map, dev->label.pool);
-	uint32_t spare_pct = pool ? pool->spare_pct : 0;
 	struct dev_space *space = &dev->space;
-	uint64_t limit = fill_limit(dev, spare_pct);
+
+	if (dev->state != DEV_OPEN || !space->replica_bytes || space->strict)
+		return;
+	space->keep = MAX(space->keep, dev->label.extents - fill_limit(dev) + space->incoming);
+	sds_store_keep(dev->store, space->keep);
+}
+
+static void set_keep(struct sds *s, struct sds_dev *dev, const struct ash_map_pool *pool)
+{
+	struct dev_space *space = &dev->space;
+	uint64_t limit = fill_limit(dev);
 	uint64_t spare = dev->label.extents - limit, moving = space_spare(dev->label.extents, 0);
 	uint64_t sealing = pool && pool->sealing.data_shards ? dev->label.extents : 0;
 	uint64_t margin = pool ? ash_thick_margin(space->remainders, dev->parts - dev->table_parts,
@@ -271,8 +281,10 @@ void space_tick(struct sds *s, uint64_t now)
 	}
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+		const struct ash_map_pool *pool = ash_map_pool(s->map, dev->label.pool);
 
+		dev->space.spare_pct = pool ? pool->spare_pct : 0;
 		if (dev->state == DEV_OPEN)
-			set_keep(s, dev);
+			set_keep(s, dev, pool);
 	}
 }

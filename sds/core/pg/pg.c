@@ -452,6 +452,8 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	pg_count_parts(pg, -1);
 	find_role(pg);
 	pg_count_parts(pg, 1);
+	if (old_dev && old_dev != pg->dev)
+		space_replica_left(old_dev);
 	if (pg->role != ROLE_NONE)
 		pg_locate(pg);
 	follow_log(pg, old);

@@ -130,6 +130,26 @@ static void what_a_migration_frees_is_withheld_before_the_mdm_says_so(void **sta
 	side_free(x);
 }
 
+static void the_share_of_a_departed_replica_is_withheld_immediately(void **state)
+{
+	struct side *x = side_new(0);
+
+	map_migration(x, 0);
+	ash_map_pool(x->s.map, POOL)->spare_pct = 90;
+	x->dev.label.extents = 100;
+	x->dev.parts = PGS;
+	x->dev.space.replica_bytes = 20ull * ASH_CHUNK_BYTES;
+	space_tick(&x->s, SEC);
+	assert_int_equal(x->dev.space.keep, 20);
+
+	x->dev.parts--;
+	space_replica_left(&x->dev);
+	assert_int_equal(x->dev.space.keep, 40);
+	space_tick(&x->s, 2 * SEC);
+	assert_int_equal(x->dev.space.keep, 40);
+	side_free(x);
+}
+
 static void only_a_pool_that_seals_has_a_margin(void **state)
 {
 	struct side *x = side_new(0);
@@ -152,6 +172,7 @@ int main(void)
 		cmocka_unit_test(a_small_system_follows_changes_at_once),
 		cmocka_unit_test(a_large_system_looks_once_a_second),
 		cmocka_unit_test(what_a_migration_frees_is_withheld_before_the_mdm_says_so),
+		cmocka_unit_test(the_share_of_a_departed_replica_is_withheld_immediately),
 		cmocka_unit_test(only_a_pool_that_seals_has_a_margin),
 	};
 

@@ -49,13 +49,14 @@ class ClientInVm:
 
 @contextlib.contextmanager
 def paused_and_cut_off(c, clock):
-    c.control("pause", "sds1")
+    """Signals the SDS directly, because any delay between a signal and the clock's step uses up its leases."""
+    pid = c.pids()["sds1"]
+    os.kill(pid, signal.SIGSTOP)
     since = time.monotonic()
     c.control("isolate", "sds1")
-    pid = c.pids()["sds1"]
     yield
     clock.set(since - time.monotonic())
-    os.kill(pid, signal.SIGCONT)  # at once, since any further delay counts against the SDS's leases
+    os.kill(pid, signal.SIGCONT)
 
 
 def fill(handle, byte):

@@ -12,6 +12,9 @@ import threading
 from lib import vhost
 from lib.wait import wait_until
 
+# With TCG, QEMU 7.2 loses guest stores in a live migration if the RAM size is a multiple of 256 KiB.
+MIGRATABLE_RAM_KIB = 256 * 1024 + 8
+
 
 def connect(path):
     def attempt():
@@ -24,12 +27,12 @@ def connect(path):
 class Qemu:
     """Disk N is in PCI slot 4 + N. The process ends with the cluster."""
 
-    def __init__(self, cluster, directory, sockets, *options, mib=16, queues=2, incoming=False):
+    def __init__(self, cluster, directory, sockets, *options, kib=16 * 1024, queues=2, incoming=False):
         self.dir = directory
         directory.mkdir()
         self.migration = f"unix:{directory}/migration"
-        argv = ["qemu-system-x86_64", "-accel", "tcg,thread=single", "-nodefaults", "-display", "none", "-m", str(mib),
-                "-object", f"memory-backend-file,id=ram,size={mib}M,mem-path={directory}/ram,share=on",
+        argv = ["qemu-system-x86_64", "-accel", "tcg,thread=single", "-nodefaults", "-display", "none", "-m", f"{kib}k",
+                "-object", f"memory-backend-file,id=ram,size={kib}k,mem-path={directory}/ram,share=on",
                 "-machine", "pc,memory-backend=ram", "-qmp", f"unix:{directory}/qmp,server=on,wait=off", *options]
         for i, path in enumerate(sockets):
             argv += ["-chardev", f"socket,id=disk{i},path={path},reconnect=1",

@@ -9,6 +9,7 @@ import uuid
 
 import pytest
 
+from lib.qemu import MIGRATABLE_RAM_KIB
 from lib.wait import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -39,7 +40,15 @@ sleep 600
 DOMAIN = """<domain type='qemu'><name>vm1</name><memory unit='MiB'>256</memory>{memory}
 <os><type arch='x86_64'>hvm</type><kernel>{kernel}</kernel><initrd>{initrd}</initrd>
 <cmdline>console=ttyS0 quiet no_timer_check</cmdline></os><features><acpi/></features>
-<devices>{disk}<serial type='file'><source path='/run/console'/></serial></devices></domain>"""
+<devices><emulator>{emulator}</emulator>{disk}<serial type='file'><source path='/run/console'/></serial></devices></domain>"""
+# libvirt rounds the RAM size to whole MiB, so this wrapper sets it.
+EMULATOR = f"""#!/usr/bin/python3
+import os, sys
+args = [arg.replace('"size":{256 * MIB}', '"size":{MIGRATABLE_RAM_KIB * 1024}') for arg in sys.argv[1:]]
+if "-m" in args:
+    args[args.index("-m") + 1] = "{MIGRATABLE_RAM_KIB}k"
+os.execvp("qemu-system-x86_64", ["qemu-system-x86_64", *args])
+"""
 QEMU_CONF = """user = "root"
 group = "root"
 security_driver = "none"
@@ -111,7 +120,10 @@ def test_migration(make_cluster, tmp_path, front_end):
     cluster.ashlar("volume", "create", "v1", "--size", "32MiB")
     memory, vhost_disk, nbd_disk = re.findall(r"```xml\n(.*?)```", (ROOT / "docs/libvirt.md").read_text(), re.S)
     recipe = {"memory": memory, "disk": vhost_disk} if front_end == "vhost" else {"memory": "", "disk": nbd_disk}
-    (tmp_path / "vm1.xml").write_text(DOMAIN.format(**recipe, **guest_image(tmp_path / "image")))
+    emulator = tmp_path / "qemu"
+    emulator.write_text(EMULATOR)
+    emulator.chmod(0o755)
+    (tmp_path / "vm1.xml").write_text(DOMAIN.format(emulator=emulator, **recipe, **guest_image(tmp_path / "image")))
     source = Hypervisor(cluster, tmp_path / "hv1", front_end)
     source.virsh("define", tmp_path / "vm1.xml")
     source.virsh("start", "vm1")

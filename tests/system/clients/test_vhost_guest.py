@@ -97,7 +97,7 @@ class Guest(qemu.Qemu):
     def __init__(self, cluster, directory, server, **how):
         sockets = map(server.socket, ("boot", "root", "data"))
         super().__init__(cluster, directory, sockets, "-smp", "2", "-cpu", "Nehalem",
-                         "-no-reboot", "-serial", f"file:{directory}/console", mib=256, **how)
+                         "-no-reboot", "-serial", f"file:{directory}/console", kib=qemu.MIGRATABLE_RAM_KIB, **how)
 
     def console(self):
         text = (self.dir / "console").read_text(errors="replace")

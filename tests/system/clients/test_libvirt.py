@@ -40,7 +40,8 @@ sleep 600
 DOMAIN = """<domain type='qemu'><name>vm1</name><memory unit='MiB'>256</memory>{memory}
 <os><type arch='x86_64'>hvm</type><kernel>{kernel}</kernel><initrd>{initrd}</initrd>
 <cmdline>console=ttyS0 quiet no_timer_check</cmdline></os><features><acpi/></features>
-<devices><emulator>{emulator}</emulator>{disk}<serial type='file'><source path='/run/console'/></serial></devices></domain>"""
+<devices><emulator>{emulator}</emulator>
+{disk}<serial type='file'><source path='/run/console'/></serial></devices></domain>"""
 # libvirt rounds the RAM size to whole MiB, so this wrapper sets it.
 EMULATOR = f"""#!/usr/bin/python3
 import os, sys

@@ -198,9 +198,9 @@ bool sync_takes(const struct sds_pg *pg, uint64_t device); /* new changes go to 
 uint64_t sync_barrier(const struct sds_pg *pg);
 void sync_op_ended(struct sds_pg *pg);
 void sync_free_all(struct sds *s);
-/* For its lanes: what an answer other than OK means. */
 /* Ends the session first if its PG has lost the primary role or its device. */
 bool sync_is_active(struct sds_sync *y);
+/* For its lanes: what an answer other than OK means. */
 void sync_fail(struct sds_sync *y, const char *why, uint64_t pause_ms);
 void sync_refused(struct sds_sync *y, struct sds_preq *preq, const struct ash_msg *m);
 /* Begins to build a copy from ours. Return: false if there was no room for a session. */

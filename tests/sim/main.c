@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -21,7 +22,7 @@
 #include "tests/unit/rule_switch.h"
 
 #define WORKERS_MAX 64
-#define SECONDS_PER_SEED 180
+#define CPU_SECONDS_PER_SEED 180
 #define LARGE_PAGE (2u << 20)
 #define HEAP_STEP (512 << 20)
 
@@ -236,6 +237,17 @@ struct worker {
 	uint64_t *seed; /* in the shared memory */
 };
 
+/* A seed never sleeps, so a hang uses CPU time. A starved worker uses none, and is left alone. */
+static void arm_watchdog(void)
+{
+	const struct itimerval limit = {.it_value.tv_sec = CPU_SECONDS_PER_SEED};
+
+	if (setitimer(ITIMER_PROF, &limit, NULL) < 0) {
+		perror("setitimer");
+		_exit(2);
+	}
+}
+
 static void work(const struct opts *o, struct shared *shared, uint64_t *seed, uint64_t end, int to)
 {
 	struct sim_outcome out;
@@ -244,7 +256,7 @@ static void work(const struct opts *o, struct shared *shared, uint64_t *seed, ui
 		bool ok;
 
 		memset(&out, 0, sizeof(out));
-		alarm(SECONDS_PER_SEED);
+		arm_watchdog();
 		ok = run_seed(o, *seed, &out);
 		if (write(to, &out, sizeof(out)) != sizeof(out))
 			_exit(2);
@@ -299,7 +311,7 @@ static bool hear(const struct opts *o, struct shared *shared, struct worker *w, 
 		out.failed = true;
 		out.seed = *w->seed;
 		snprintf(out.check, sizeof(out.check),
-			 WTERMSIG(status) == SIGALRM ? "hang" : "crash");
+			 WTERMSIG(status) == SIGPROF ? "hang" : "crash");
 		snprintf(out.verdict, sizeof(out.verdict), "the process died of signal %d (%s)",
 			 WTERMSIG(status), strsignal(WTERMSIG(status)));
 		add(t, &out);

@@ -145,6 +145,8 @@
 	X(SHARD_PUT_ALL, "a put ends when all its shards are durable")                             \
 	X(SHARD_RETRY, "a read fails for good only when too many shards are destroyed")            \
 	X(SHARD_SPREAD, "a new holder respects the limits together with the holders that stay")    \
+	X(MOVE_SPREAD, "each step of a move of several shards respects the placement limits")      \
+	X(SHARDS_PENDING, "status and waits count chunks that are underprotected")                 \
 	X(SHARD_LEAVING, "a device that is being drained refuses shards")                          \
 	X(SHARD_TOMBSTONE, "no shard of a deleted layer is written behind its tombstone")          \
 	X(SAME_GEN, "a stub is committed only in the generation in which its job began")           \

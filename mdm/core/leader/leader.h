@@ -139,7 +139,8 @@ struct ledger_device {
 	uint32_t pgs[ASH_REPLICA_IN_SYNC + 1]; /* of its pool, by the state of its replica */
 	uint64_t incoming, replica_bytes;      /* see pb.IncomingBytes */
 	uint64_t returning;		       /* likewise */
-	uint32_t reported_pgs;		       /* in sync at its last heartbeat */
+	uint64_t replica_shard_bytes, shard_limit_bytes; /* likewise */
+	uint32_t reported_pgs;				 /* in sync at its last heartbeat */
 	bool strict;
 };
 
@@ -161,6 +162,7 @@ struct ledger_pool {
 	uint64_t replicas;   /* that existed at the last update */
 	uint32_t short_pgs;  /* with fewer replicas that hold data than the pool wants */
 	bool has_thick, overcommitted, spent_told;
+	bool skewed; /* a failure has left some devices more than their share of the shards */
 };
 
 struct ledger_growth {

@@ -61,7 +61,7 @@ struct sds_prune_state {
 /* space.c. Sizes are in extents unless they say otherwise. */
 struct dev_space {
 	/* From the MDM's ledger; see pb.IncomingBytes. */
-	uint64_t incoming, returning, replica_bytes;
+	uint64_t incoming, returning, replica_bytes, replica_shard_bytes, shard_limit_bytes;
 	uint32_t absent;
 	bool strict;
 	/* From the map and the PGs. */

@@ -89,6 +89,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM | ASH_GATE_SDS, ASH_GATE_SDC},
 	{ASH_GATE_ENCRYPTION, "encryption", "encryption of volume data in transit",
 	 ASH_GATE_MDM | ASH_GATE_SDS, ASH_GATE_SDC},
+	{ASH_GATE_ZONE_CHANGES, "zone-changes", "time zones with irregular changes", ASH_GATE_MDM,
+	 0},
 	{ASH_GATE_CONDITIONAL_CHANGES, "conditional-changes",
 	 "If-Match and atomic patches in the API", ASH_GATE_MDM, 0},
 	{0},

@@ -5,9 +5,14 @@ import shutil
 import pytest
 
 from lib.env import LONG
+from lib.runner_plugin import RunnerPlugin
 from lib.vm import checks
 
 kept = set()  # directories that existed when a test failed
+
+
+def pytest_configure(config):
+    config.pluginmanager.register(RunnerPlugin(config))
 
 
 @pytest.hookimpl(tryfirst=True)

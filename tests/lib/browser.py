@@ -10,6 +10,7 @@ import subprocess
 import tempfile
 
 from lib.env import BIN, ROOT, compile_shim
+from lib.namespace import host_network
 from lib.wait import wait_until
 
 BUILD = pathlib.Path(BIN).parent
@@ -42,7 +43,8 @@ def build_console() -> None:
     with open(BUILD / "console.lock", "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (AXE.exists() and index.exists()) or any(p.stat().st_mtime > index.stat().st_mtime for p in inputs):
-            subprocess.run([source / "run", "build", BUILD], check=True, timeout=900)
+            with host_network():
+                subprocess.run([source / "run", "build", BUILD], check=True, timeout=900)
 
 
 @contextlib.contextmanager

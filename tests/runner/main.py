@@ -6,8 +6,9 @@ import pathlib
 import sys
 import time
 
+import durations
 from passes import Passes
-from results import Results
+from results import Results, total
 from stages import STAGES, SUITES
 from steps import Abort, Steps
 
@@ -26,7 +27,9 @@ def parse(argv=None):
     which.add_argument("--stage", action="append", choices=STAGES, metavar="NAME", help="only this stage; repeatable")
     parser.add_argument("--list", action="store_true", help="list the stages")
     parser.add_argument("--no-skips", action="store_true", help="count a skipped test as a failure")
-    parser.add_argument("--resume", action="store_true", help="leave out the stages that have passed on these sources")
+    parser.add_argument("--resume", action="store_true", help="repeat only what has not passed on its present inputs")
+    parser.add_argument("--record-durations", action="store_true",
+                        help=f"run nothing, and update {durations.FILE} from the reports in {LOGS}")
     parser.add_argument("--san", action="store_true", help="add the stages asan and tsan")
     parser.add_argument("--no-san", action="store_true", help="leave out the stages that use sanitizers")
     return parser.parse_args(argv)
@@ -52,37 +55,44 @@ class Run:
         self.logs, self.no_skips, self.began = logs, no_skips, time.monotonic()
         self.finished = {}  # by stage: its results and seconds
         logs.mkdir(parents=True, exist_ok=True)
+        self.partial = {}  # by stage: its earlier pass, if only leaves have changed since
         self.passes = Passes(logs / "passed.json")
 
     def announce(self, text):
         print(f"\n== {text} (at {clock(time.monotonic() - self.began)})", flush=True)
 
     def steps(self, name, background=False):
-        return Steps(self.logs / f"{name}.log", background)
+        earlier = self.partial.get(name)
+        changes = (earlier.units, self.passes.changed_since(earlier)) if earlier else ()
+        return Steps(self.logs / f"{name}.log", background, *changes)
 
     def perform(self, name, function, steps):
         began = time.monotonic()
-        self.passes.forget(name)
+        if name not in self.partial:
+            self.passes.forget(name)
         try:
             function(steps)
         except (Abort, OSError) as error:
-            steps.results.failed.append(str(error))
-        self.finish(name, steps.results, time.monotonic() - began)
-
-    def finish(self, name, results, seconds):
+            steps.fail(str(error))
+        results, seconds = steps.results, time.monotonic() - began
         if not results.failed:
-            self.passes.add(name, results, seconds)
+            self.passes.add(name, steps.units, self.partial[name].seconds if name in self.partial else seconds)
         if self.no_skips:
             results = Results(results.passed, results.failed + [f"skipped: {text}" for text in results.skipped])
         self.finished[name] = results, seconds
 
     def resume(self, stages):
-        """Counts the stages that have passed on these sources, and returns the others."""
+        """Counts the stages that have passed on their present inputs, and returns the others."""
         for stage in stages:
             earlier = self.passes.find(stage.name)
-            if earlier and not (self.no_skips and earlier[0].skipped):
+            if not earlier or self.no_skips and total(earlier.units).skipped:
+                continue
+            if self.passes.changed_since(earlier):
+                print(f"{stage.name} has passed on these sources; repeating what reads an edited page or test file")
+                self.partial[stage.name] = earlier
+            else:
                 print(f"{stage.name} has passed on these sources")
-                self.finished[stage.name] = earlier
+                self.finished[stage.name] = total(earlier.units), earlier.seconds
         return [stage for stage in stages if stage.name not in self.finished]
 
     def foreground(self, name, function):
@@ -112,20 +122,20 @@ class Run:
 
     def report(self, minutes=None):
         """Returns the exit status."""
-        total = Results()
+        overall = Results()
         print()
         for name, (results, seconds) in self.finished.items():
             print(f"{name:17}{clock(seconds):>7}  {results if results != Results() else 'done'}"
                   + over(seconds, STAGES[name].minutes if name in STAGES else None))
-            total.add(results)
+            overall.add(results)
         seconds = time.monotonic() - self.began - self.finished.get("build", (None, 0))[1]
         print(f"{'after the build':17}{clock(seconds):>7}{over(seconds, minutes)}\n")
         for kind in ("skipped", "failed"):
             for name, (results, _) in self.finished.items():
                 for text in getattr(results, kind):
                     print(f"{kind} in {name}: {text}")
-        print(total)
-        return 1 if total.failed else 0
+        print(overall)
+        return 1 if overall.failed else 0
 
 
 def main():
@@ -133,6 +143,9 @@ def main():
     if options.list:
         for stage in STAGES.values():
             print(f"{stage.name:18}{stage.suite:9}{stage.run.__doc__}")
+        return 0
+    if options.record_durations:
+        print(f"{durations.FILE} has {durations.record(LOGS, durations.FILE)} tests")
         return 0
     run = Run(LOGS, options.no_skips or options.suite == "ci")
     stages = run.resume(select(options)) if options.resume else select(options)

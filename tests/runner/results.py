@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Counts the results in the JUnit reports of ctest and pytest."""
+import collections
 import dataclasses
 import re
 import xml.etree.ElementTree as ElementTree
 
 CMOCKA_SKIP = re.compile(r"^\[  SKIPPED \] (\w+)$", re.M)  # printed when it happens, and again in the summary
 UNITTEST_SKIPS = re.compile(r"^(?:OK|FAILED) \(.*\bskipped=(\d+)", re.M)
+PYTEST_NO_TESTS = 5  # exit status
 
 
 @dataclasses.dataclass
@@ -23,8 +25,26 @@ class Results:
         return f"{self.passed} passed, {len(self.failed)} failed, {len(self.skipped)} skipped"
 
 
-def of_status(name, status):
-    return Results(failed=[f"{name}: exit status {status}"]) if status else Results(passed=1)
+@dataclasses.dataclass
+class Unit:
+    """What --resume repeats as a whole: a pytest file, a ctest program or a command."""
+    results: Results = dataclasses.field(default_factory=Results)
+    reads: list[str] = dataclasses.field(default_factory=list)  # pages
+
+
+def total(units):
+    results = Results()
+    for unit in units.values():
+        results.add(unit.results)
+    return results
+
+
+def under(pressure):
+    return f" ({pressure})" if pressure else ""
+
+
+def of_status(name, status, pressure):
+    return Results(failed=[f"{name}: exit status {status}{under(pressure)}"]) if status else Results(passed=1)
 
 
 def skips_within(name, output):
@@ -38,7 +58,19 @@ def name_of(case):
     return name if group in (name, "", None) else f"{group}::{name}"
 
 
-def of_case(case):
+def unit_of(case):
+    """The path of a pytest file, or the name of a ctest program."""
+    name = name_of(case)
+    module = re.match(r"((?:[\w-]+\.)*?test_\w+)[\w.]*::", name)
+    return f"{module[1].replace('.', '/')}.py" if module else name
+
+
+def properties(case, name):
+    return [found.get("value") for found in case.iter("property") if found.get("name") == name]
+
+
+def of_case(case, pressure):
+    """`pressure` has the CPU pressure at the failure of ctest programs. pytest puts it in the report."""
     name = name_of(case)
     results = Results(skipped=skips_within(name, case.findtext("system-out") or ""))
     problem = next((child for child in case if child.tag in ("failure", "error", "skipped")), None)
@@ -50,26 +82,38 @@ def of_case(case):
     # ctest also reports a program that it could not start as skipped.
     was_skipped = reason == "disabled" or problem is not None and problem.tag == "skipped" and (
         case.get("status") is None or reason.startswith("SKIP_"))
-    (results.skipped if was_skipped else results.failed).append(text)
+    if was_skipped:
+        results.skipped.append(text)
+    else:
+        results.failed.append(text + under(next(iter(properties(case, "pressure")), pressure.get(name))))
     return results
 
 
-def durations(path):
-    """The seconds and name of each test in a report."""
+def cases(path):
     try:
-        return [(float(case.get("time") or 0), name_of(case)) for case in ElementTree.parse(path).iter("testcase")]
+        return list(ElementTree.parse(path).iter("testcase"))
     except (OSError, ElementTree.ParseError):
         return []  # of_report() counts that as a failure
 
 
-def of_report(name, path, status):
-    """A runner that fails without naming a test, or runs none, is one failure."""
-    results = Results()
+def durations(path):
+    """The seconds and name of each test in a report."""
+    return [(float(case.get("time") or 0), name_of(case)) for case in cases(path)]
+
+
+def of_report(name, path, status, pressure, may_be_empty=False):
+    """The units by name. A runner that fails without naming a test, or runs none, is one failure."""
+    units = collections.defaultdict(Unit)
     try:
         for case in ElementTree.parse(path).iter("testcase"):
-            results.add(of_case(case))
+            unit = units[unit_of(case)]
+            unit.results.add(of_case(case, pressure))
+            unit.reads = sorted({*unit.reads, *properties(case, "reads")})
     except (OSError, ElementTree.ParseError) as error:
-        return Results(failed=[f"{name}: exit status {status}, no report: {error}"])
-    if not results.failed and (status or results == Results()):
-        results.failed.append(f"{name}: exit status {status} after {results}")
-    return results
+        return {name: Unit(Results(failed=[f"{name}: exit status {status}, no report: {error}"]))}
+    if not units and may_be_empty and status in (0, PYTEST_NO_TESTS):
+        return {}
+    if not total(units).failed and (status or not units):
+        failure = f"{name}: exit status {status} after {total(units)}"
+        units[name].results.failed.append(failure)
+    return dict(units)

@@ -17,6 +17,8 @@ NOT_FULL, FULL = ("-m", f"not full and {SHORT}"), ("-m", f"full and {SHORT}")
 LONG = {"ASHLAR_TEST_LONG": "1"}
 # System tests mostly wait for timeouts and rebuilds. Guests run one at a time, because emulation uses every CPU.
 PARALLEL = ("-n", "4", "--dist", "loadgroup")
+# Each worker gets a network namespace, if the user may create one.
+ISOLATED = {"ASHLAR_TEST_ISOLATE": "1"}
 # Per test, so that a hang is reported with its stack and the stage continues.
 LIMIT, GUEST_LIMIT, FULL_LIMIT = "--timeout=600", "--timeout=1800", "--timeout=7200"
 SYSTEM = ("tests/soak", "tests/system")
@@ -62,20 +64,20 @@ def unit(steps):
 @stage("default", minutes=6)
 def system(steps):
     """System tests on real daemons: every feature, and one fault of each kind"""
-    steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL, LIMIT)
+    steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL, LIMIT, env=ISOLATED)
 
 
 @stage("ci", beside="system-ci", release_build=False)
 def releases(steps):
-    """Builds the earlier releases for the compatibility tests (cached)"""
-    for version in ("0.1.0", "0.2.0", "0.3.0"):
+    """Builds the earlier releases that the stage compat needs (cached)"""
+    for version in ("0.1.0", "0.3.0", "0.4.0"):
         steps.require("tests/compat/build-release", version)
 
 
 @stage("ci", beside="system-ci")
 def lint(steps):
     """Linters, and the tests of the linter and of this runner"""
-    steps.command("tests/lint/run")
+    steps.command("tests/lint/run", reads_tests=True)
     steps.command("gateway/console/run", "lint")
     steps.pytest("tests/lint", "tests/runner")
 
@@ -83,7 +85,7 @@ def lint(steps):
 @stage("ci", minutes=9)
 def system_ci(steps):
     """The slower system tests, and a minute of the soak test"""
-    steps.pytest(*SYSTEM, *CI, *PARALLEL, LIMIT)
+    steps.pytest(*SYSTEM, *CI, *PARALLEL, LIMIT, env=ISOLATED)
 
 
 @stage("ci", minutes=4, packages=("release",))
@@ -105,10 +107,16 @@ def unit_slow(steps):
     steps.ctest("release", "-L", "slow")
 
 
-@stage("full", minutes=30, packages=("integration",))
+@stage("full", minutes=22, packages=("integration",))
 def system_full(steps):
     """The fault matrix, runbooks, third-party clients, the console, planted soak faults"""
-    steps.pytest(*SYSTEM, *FULL, *PARALLEL, FULL_LIMIT)
+    steps.pytest(*SYSTEM, "-m", f"full and not timing and {SHORT}", *PARALLEL, FULL_LIMIT, env=ISOLATED)
+
+
+@stage("full", minutes=8)
+def system_timing(steps):
+    """The system tests whose outcome depends on latencies, one at a time"""
+    steps.pytest(*SYSTEM, "-m", f"full and timing and {SHORT}", FULL_LIMIT)
 
 
 @stage("full", minutes=15, packages=("initiators",))
@@ -145,7 +153,7 @@ def under_asan(steps, *selection):
     steps.build("asan")
     with steps.sanitizer_reports() as env:
         env["ASHLAR_BIN"] = os.path.abspath("build-asan/bin")
-        steps.pytest(*selection, *NOT_FULL, *PARALLEL, LIMIT, env=env)
+        steps.pytest(*selection, *NOT_FULL, *PARALLEL, LIMIT, env=env | ISOLATED)
 
 
 @stage("full", minutes=6, sanitizer=True, release_build=False)
@@ -156,8 +164,8 @@ def system_asan(steps):
 
 @stage("full", minutes=10)
 def soak(steps):
-    """Nine minutes of random administration, I/O and faults, with a new seed"""
-    steps.command("tests/soak/run", "--seconds", "540")
+    """Nine minutes of random administration, I/O and faults, with a fixed seed"""
+    steps.command("tests/soak/run", "--seed", "2", "--seconds", "540")
 
 
 @stage("deep", packages=("integration", "release"))
@@ -230,14 +238,15 @@ def models_large(steps):
 
 @stage("deep")
 def soak_long(steps):
-    """30 minutes of the soak test, which must complete every action"""
+    """30 minutes of the soak test with a new seed, which must complete every action"""
     steps.command("tests/soak/run", "--seconds", "1800", "--every-action")
 
 
 @stage("deep")
 def system_long(steps):
     """The system tests that ASHLAR_TEST_LONG=1 lengthens or enables"""
-    steps.pytest("tests/system", "-m", "long", *PARALLEL, FULL_LIMIT, env=LONG)
+    steps.pytest("tests/system", "-m", "long and not timing", *PARALLEL, FULL_LIMIT, env=LONG | ISOLATED)
+    steps.pytest("tests/system", "-m", "long and timing", FULL_LIMIT, env=LONG)
 
 
 @stage("deep", packages=("kernel",))

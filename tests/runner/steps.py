@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """What a stage can do: build, and run ctest, pytest or a command."""
+import collections
 import contextlib
+import json
 import os
 import pathlib
 import re
@@ -10,10 +12,13 @@ import sys
 import tempfile
 
 import results
+from lib.pressure import cpu_pressure
+from passes import TEST_FILE
 
 PYTHON = "/usr/bin/python3"
 # Left to the log: ninja's progress except every hundredth step, and ctest's announcements.
 NOISE = re.compile(r"\[(?!\d+00/)\d+/\d+\] | *Start +\d+: ")
+CTEST_FAILURE = re.compile(r"Test +#\d+: (\S+) \.*(?! +Passed)[* ]")
 
 
 class Abort(Exception):
@@ -25,15 +30,33 @@ def build_directory(preset):
 
 
 class Steps:
-    """Runs one stage's commands. In the background they have the lowest priority and print only to the log."""
+    """Runs one stage's commands. In the background they have the lowest priority and print only to the log.
 
-    def __init__(self, log, background=False):
-        self.log, self.background = log, background
-        self.results = results.Results()
+    With `earlier`, the units of a pass on the same sources, only the tests that read the leaves in `changed` run.
+    """
+
+    def __init__(self, log, background=False, earlier=None, changed=()):
+        self.log, self.background, self.partial = log, background, earlier is not None
+        self.changed_tests = set(filter(TEST_FILE.fullmatch, changed))
+        self.files = self.changed_tests | {name for name, unit in (earlier or {}).items() if {*unit.reads} & {*changed}}
+        self.kept = {name: unit for name, unit in (earlier or {}).items() if name not in self.files}
+        self.ran = collections.defaultdict(results.Unit)
+        self.pressure = {}  # by failed ctest program
         self.reports = []
         self.process = None
         self.cancelled = False
         log.write_text("")
+
+    @property
+    def units(self):
+        return {**self.kept, **self.ran}
+
+    @property
+    def results(self):
+        return results.total(self.units)
+
+    def fail(self, text):
+        self.ran[text].results.failed.append(text)
 
     def execute(self, argv, env=None):
         if self.cancelled:
@@ -45,6 +68,8 @@ class Steps:
                 process_group=0 if self.background else None) as self.process:
             for line in self.process.stdout:
                 log.write(line)
+                if failure := CTEST_FAILURE.search(line):
+                    self.pressure[failure[1]] = cpu_pressure()
                 if not self.background and not NOISE.match(line):
                     print(line, end="", flush=True)
         return self.process.returncode
@@ -65,26 +90,36 @@ class Steps:
         self.require("cmake", "--preset", preset, "-DASHLAR_WERROR=ON", "--log-level=WARNING")
         self.require("cmake", "--build", build_directory(preset), *(["--target", *targets] if targets else []))
 
-    def command(self, *argv):
+    def command(self, *argv, reads_tests=False):
         """Counts as one test."""
-        self.results.add(results.of_status(" ".join(argv), self.execute(argv)))
+        if not self.partial or reads_tests and self.changed_tests:
+            name, status = " ".join(argv), self.execute(argv)
+            self.ran[name].results.add(results.of_status(name, status, cpu_pressure()))
 
     def with_report(self, name, argv, option, env=None):
         """Keeps the JUnit report as STAGE.N.xml, and the stage's tests by duration as STAGE.times."""
-        self.reports.append(self.log.absolute().with_suffix(f".{len(self.reports) + 1}.xml"))
+        self.reports.append(self.log.absolute().with_suffix(f".{'again' * self.partial}{len(self.reports) + 1}.xml"))
         self.reports[-1].unlink(missing_ok=True)
         status = self.execute([*argv, option, str(self.reports[-1])], env)
-        self.results.add(results.of_report(name, self.reports[-1], status))
+        for key, unit in results.of_report(name, self.reports[-1], status, self.pressure, self.partial).items():
+            self.ran[key].results.add(unit.results)
+            self.ran[key].reads += unit.reads
         times = sorted((row for report in self.reports for row in results.durations(report)), reverse=True)
-        self.log.with_suffix(".times").write_text("".join(f"{seconds:8.2f}  {test}\n" for seconds, test in times))
+        if not self.partial:
+            self.log.with_suffix(".times").write_text("".join(f"{seconds:8.2f}  {test}\n" for seconds, test in times))
 
     def ctest(self, preset, *selection):
         whole_output = ("--test-output-size-passed", str(1 << 24), "--test-output-size-failed", str(1 << 24))
         argv = ["ctest", "--test-dir", build_directory(preset), "--output-on-failure", *whole_output,
-                "-j", str(len(os.sched_getaffinity(0))), *selection]
+                "-j", str(len(os.sched_getaffinity(0))), *selection, *(["-L", "reads-tree"] * self.partial)]
         self.with_report("ctest", argv, "--output-junit")
 
     def pytest(self, *selection, env=None, program=(PYTHON, "-u", "-m", "pytest")):
+        if self.partial:
+            paths = tuple(word for word in selection if word.startswith("tests/"))
+            if not any(not paths or file.startswith(paths) or f"{file}::" in " ".join(paths) for file in self.files):
+                return
+            env = {**(env or {}), "ASHLAR_TEST_FILES": json.dumps(sorted(self.files))}
         argv = [*program, *selection, "-q", "-rfEs", "--tb=short", "--durations=5", "--maxfail=20",
                 "-o", "junit_logging=system-out", "-o", "console_output_style=count"]
         self.with_report("pytest", argv, "--junitxml", env)
@@ -103,4 +138,4 @@ class Steps:
                     for out in (log, sys.stdout):
                         print(f"-- {report.name}\n{text}", file=out)
                 if found := re.search(r"SUMMARY: .*", text):
-                    self.results.failed.append(f"{report.name}: {found[0]}")
+                    self.fail(f"{report.name}: {found[0]}")

@@ -1,11 +1,16 @@
 # SPDX-License-Identifier: MIT
 """./run-tests counts what real runs of ctest, cmocka, unittest and pytest did, and leaves no stage out."""
+import os
+import pathlib
 import subprocess
 
 import pytest
 
+import durations
 import main
-from stages import STAGES, SUITES, Stage
+from lib import namespace
+from lib.pressure import cpu_pressure
+from stages import ISOLATED, STAGES, SUITES, Stage
 from steps import Steps
 
 CMOCKA = """
@@ -36,6 +41,20 @@ def test_good(): pass
 def test_bad(): assert 0
 def test_error(broken): pass
 def test_absent(): pytest.skip("no such device")
+"""
+CONFTEST = f"""
+import sys
+sys.path.insert(0, "{pathlib.Path(__file__).parents[1]}")
+from lib.runner_plugin import RunnerPlugin
+def pytest_configure(config): config.pluginmanager.register(RunnerPlugin(config))
+"""
+# Logs its name when it runs, and then evaluates an expression.
+LOGGING = """
+import os, pathlib, pytest, socket, subprocess, time
+{prelude}
+def test_{name}():
+    with open("logs/ran", "a") as log: print("{name}", file=log)
+    assert {check}
 """
 
 
@@ -123,6 +142,110 @@ def test_resume_repeats_what_failed_or_changed(tmp_path, monkeypatch):
     for path, text in (("source", "2"), ("untracked", "1"), ("untracked", "2")):
         (tmp_path / path).write_text(text)
         assert (repeated(), repeated()) == (["true", "false"], ["false"])
+
+
+class Project:
+    """A git checkout whose tests use the runner's pytest plugin."""
+
+    def __init__(self, directory):
+        self.logs = directory / "logs"
+        self.logs.mkdir()
+        subprocess.run(["git", "init", "-q"], check=True)
+        self.write(".gitignore", "logs\nbuild\n.pytest_cache\n__pycache__\n")
+        self.write("pytest.ini", "[pytest]\nmarkers = reads")
+        self.write("conftest.py", CONFTEST)
+
+    def write(self, path, text):
+        pathlib.Path(path).parent.mkdir(parents=True, exist_ok=True)
+        pathlib.Path(path).write_text(text)
+
+    def add(self, name, check="True", prelude=""):
+        self.write(f"tests/system/test_{name}.py", LOGGING.format(name=name, check=check, prelude=prelude))
+
+    def resume(self, function):
+        """The tests that ran, in order, and the stage's results."""
+        self.write("logs/ran", "")
+        run = main.Run(self.logs)
+        run.stages(run.resume([Stage("a", function, "")]))
+        return (self.logs / "ran").read_text().split(), run.finished["a"][0]
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    return Project(tmp_path)
+
+
+def test_resume_repeats_only_the_readers_of_a_page(project):
+    for page in "abcd":
+        project.write(f"docs/{page}.md", "good")
+    project.add("opens", "open('docs/a.md').read() != 'bad'")
+    project.add("imports", prelude="TEXT = pathlib.Path('docs/b.md').read_text()")
+    project.add("declares", prelude="@pytest.mark.reads('docs/b.md')")
+    project.add("other")
+    project.write("build/CTestTestfile.cmake", """
+        add_test(links sh -c "echo links >>../logs/ran")
+        add_test(program sh -c "echo program >>../logs/ran")
+        set_tests_properties(links program PROPERTIES LABELS unit)
+        set_tests_properties(links PROPERTIES LABELS "unit;reads-tree")""")
+
+    def stage(steps):
+        steps.ctest("release", "-L", "unit")
+        steps.command("sh", "-c", "echo lint >>logs/ran", reads_tests=True)
+        steps.command("sh", "-c", "echo soak >>logs/ran")
+        steps.pytest("tests/system")
+
+    def after(path=None, text="new"):
+        if path:
+            project.write(path, text)
+        ran, results = project.resume(stage)
+        return " ".join(sorted(ran)), results.passed, len(results.failed)
+    assert after() == ("declares imports links lint opens other program soak", 8, 0)
+    assert after() == ("", 8, 0)
+    assert after("docs/c.md") == ("links", 8, 0)
+    assert after("docs/b.md") == ("declares imports links", 8, 0)
+    assert after("docs/a.md", "bad") == after() == ("links opens", 7, 1)
+    assert after("docs/a.md") == ("links opens", 8, 0)
+    os.remove("tests/system/test_other.py")
+    assert after() == ("links lint", 7, 0)
+    project.add("new")
+    assert after() == ("links lint new", 8, 0)
+
+
+def test_a_failure_records_the_cpu_pressure(project):
+    project.add("bad", "False")
+    project.write("build/CTestTestfile.cmake", "add_test(bad false)")
+    _, results = project.resume(lambda steps: (steps.pytest(), steps.ctest("release"), steps.command("false")))
+    assert ["% over 60 s)" in failure for failure in results.failed] == [bool(cpu_pressure())] * 3
+
+
+def test_recorded_durations_put_the_longest_first(project, monkeypatch):
+    monkeypatch.setattr(durations, "LEAST_S", 0.2)
+    project.add("fast")
+    project.add("slow", "not time.sleep(0.3)")
+    assert project.resume(lambda steps: steps.pytest())[0] == ["fast", "slow"]
+    project.write(durations.FILE, "9.0 tests/system/test_deleted.py::test_deleted\n")
+    durations.record(project.logs, durations.FILE)
+    assert "deleted" not in durations.FILE.read_text()
+    assert project.resume(lambda steps: steps.pytest())[0] == ["slow", "fast"]
+
+
+def test_each_worker_has_its_own_network(project):
+    if not namespace.is_possible():
+        pytest.skip("network namespaces need root")
+    prelude = f"""
+from lib.namespace import host_network
+def network(): return subprocess.check_output(["readlink", "/proc/self/ns/net"], text=True).strip()
+def is_private():
+    with host_network(): assert network() == "{os.readlink('/proc/self/ns/net')}" != ""
+    pathlib.Path("logs", network()).touch(exist_ok=False)
+    subprocess.run("ip netns add same && ip link add same type bridge", shell=True, check=True)
+    with socket.create_server(("127.0.0.1", 7000)), socket.create_connection(("127.0.0.1", 7000)):
+        return {{"lo", "same"}} <= set(os.listdir("/sys/class/net")) and os.path.exists("/sys/class/net/same/mtu")"""
+    for name in "ab":
+        project.add(name, "is_private()", prelude)
+    _, results = project.resume(lambda steps: steps.pytest("-n", "2", "--dist", "loadgroup", env=ISOLATED))
+    assert str(results) == "2 passed, 0 failed, 0 skipped" and not os.path.exists("/run/netns/same")
 
 
 def test_the_stages_fit_their_suites():

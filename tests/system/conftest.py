@@ -34,6 +34,7 @@ def pytest_collection_modifyitems(items):
         return any(d[-1].scope == "module" for d in defs)
     mark_listed(items, "ci")
     mark_listed(items, "full")
+    mark_listed(items, "timing")
     for item in filter(shares, items):
         item.add_marker(pytest.mark.xdist_group(item.module.__name__))
     items.sort(key=lambda item: (item.module.__name__ != "test_faults", not shares(item),

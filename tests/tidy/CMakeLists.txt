@@ -4,3 +4,4 @@ add_test(NAME tidy COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/tidy
 add_test(NAME test_tidy COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/test_tidy.py)
 add_test(NAME doc_links COMMAND Python3::Interpreter ${PROJECT_SOURCE_DIR}/tests/docs/test_links.py)
 set_tests_properties(tidy test_tidy doc_links PROPERTIES LABELS unit TIMEOUT 600)
+set_property(TEST tidy doc_links APPEND PROPERTY LABELS reads-tree)

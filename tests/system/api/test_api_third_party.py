@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 from lib.env import BIN, ROOT
+from lib.namespace import host_network
 from lib.native_api import Native
 from lib.replication import SMALL
 
@@ -26,9 +27,10 @@ def run(directory, *argv, **env):
 def project(tmp_path_factory):
     directory = tmp_path_factory.mktemp("third-party") / "project"
     shutil.copytree(pathlib.Path(__file__).with_name("third_party"), directory)
-    if not shutil.which("npm"):
-        run(directory, f"{ROOT}/deploy/packages/install", "console")
-    run(directory, "npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund")
+    with host_network():
+        if not shutil.which("npm"):
+            run(directory, f"{ROOT}/deploy/packages/install", "console")
+        run(directory, "npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund")
     (directory / "openapi.json").write_text(run(directory, f"{BIN}/ashlar-gateway", "--openapi"))
     return directory
 

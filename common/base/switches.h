@@ -108,6 +108,14 @@
 	X(JOURNAL_PREFIX, "a journal record counts only when all before it are durable")           \
 	X(LEAVE_CSUM, "a chunk leaves the activity log only with its checksum page durable")       \
 	X(CSUM_DISTRUST, "after a crash the stored checksums of hot chunks may be out of date")    \
+	X(CSUM_JOURNAL, "the checksums of a write are in the journal within a second")             \
+	X(TAIL_CSUM, "the tail passes journalled checksums only after their page is written")      \
+	X(TABLE_DIGEST, "an open compares the tables with the digest in the journal")              \
+	X(JOURNAL_BOUND, "the journal must reach the block that the label names")                  \
+	X(WITNESS, "after an outage, the other last replicas vouch for bad or unverified blocks")  \
+	X(WITNESS_CHANGED, "a witness is not asked for blocks that have changed since it left")    \
+	X(WITNESS_SERVED, "an unverified block that was served is not replaced from a witness")    \
+	X(WITNESS_WARM, "a witness that lost its cache does not overrule a primary that kept it")  \
 	X(CSUM_VERIFY, "a read is checked against its stored checksum")                            \
 	X(CSUM_PERSIST, "checksums restored after a crash are written back")                       \
 	X(CSUM_COMPARE, "an unverified block is compared with its mirror before it is used")       \

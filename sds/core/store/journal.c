@@ -25,7 +25,7 @@ void sds_journal_start(struct sds_store *s, uint64_t seq, uint64_t fw_last)
 	j->tail = j->durable_tail = seq;
 	j->fw_last = j->fw_done = j->fw_flushed = j->sealed = j->sealed_submitted = fw_last;
 	j->seal_want = fw_last;
-	j->used = j->records = 0;
+	j->used = j->records = j->sums_bytes = 0;
 	building(j)->h.fw_first = fw_last + 1;
 }
 
@@ -44,10 +44,15 @@ static uint64_t ring_limit(const struct sds_journal *j, enum sds_jclass cls)
 	return j->blocks - 1;
 }
 
+static bool overflows(const struct sds_journal *j, size_t bytes)
+{
+	return j->used + j->sums_bytes + bytes > j->room;
+}
+
 bool sds_journal_room(struct sds_store *s, enum sds_jclass cls, size_t bytes)
 {
 	const struct sds_journal *j = &s->j;
-	uint64_t seq = j->next_seq + (j->used + bytes > j->room);
+	uint64_t seq = j->next_seq + overflows(j, bytes);
 
 	if (cls == SDS_J_CLIENT && s->q_journal[0].head && !s->retrying)
 		return false;
@@ -62,14 +67,19 @@ static void close_block(struct sds_store *s)
 	b->h.seq = j->next_seq;
 	b->h.bytes = (uint16_t)j->used;
 	b->h.records = (uint16_t)j->records;
+	b->h.digest = s->digest;
+	b->h.sums_bytes = (uint16_t)j->sums_bytes;
+	memcpy(b->buf + SDS_JHDR_BYTES + j->used, j->sums, j->sums_bytes);
+	if (j->records == 0)
+		b->h.fw_first = j->fw_last + 1;
 	j->fw_end[j->next_seq % j->blocks] = j->fw_last;
 	j->next_seq++;
-	j->used = j->records = 0;
+	j->used = j->records = j->sums_bytes = 0;
 }
 
 void sds_journal_together(struct sds_store *s, size_t bytes)
 {
-	if (s->j.used + bytes > s->j.room && ASH_RULE(MARK_MOVE))
+	if (overflows(&s->j, bytes) && ASH_RULE(MARK_MOVE))
 		close_block(s);
 }
 
@@ -81,7 +91,7 @@ static uint8_t *append_at(struct sds_store *s, size_t bytes)
 	struct sds_jbuf *b;
 	uint8_t *at;
 
-	if (j->used + bytes > j->room)
+	if (overflows(j, bytes))
 		close_block(s);
 	b = building(j);
 	assert(j->next_seq - j->durable <= SDS_JBUFS && j->next_seq - j->durable_tail < j->blocks);
@@ -94,6 +104,30 @@ static uint8_t *append_at(struct sds_store *s, size_t bytes)
 	return at;
 }
 
+/* Checksums stop before clients do, so that they never take the room of a record. */
+bool sds_journal_is_crowded(const struct sds_store *s)
+{
+	return s->j.next_seq - s->j.durable_tail >= s->j.blocks / 16 * 9;
+}
+
+bool sds_journal_sums(struct sds_store *s, uint32_t ext, unsigned first, unsigned count,
+		      const uint32_t *crc)
+{
+	struct sds_journal *j = &s->j;
+	size_t bytes = sds_jsums_bytes(count);
+
+	if (bytes > j->room || sds_journal_is_crowded(s) ||
+	    j->next_seq + overflows(j, bytes) - j->durable > SDS_JBUFS)
+		return false;
+	if (overflows(j, bytes))
+		close_block(s);
+	if (!j->sums_bytes)
+		j->sums_ns = s->port->turn_ns;
+	sds_jsums_encode(j->sums + j->sums_bytes, ext, first, count, crc);
+	j->sums_bytes += (uint32_t)bytes;
+	return true;
+}
+
 static uint32_t uncovered(const struct sds_store *s, uint32_t ext)
 {
 	return s->ext[ext].slot == SDS_NONE ? 0 : ~s->al.slots[s->ext[ext].slot].regions;
@@ -104,6 +138,7 @@ uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, un
 {
 	size_t bytes = sds_jrec_entry_bytes(flags & SDS_JF_FIRST ? count : 0);
 	uint8_t *at = append_at(s, bytes);
+	const struct sds_entry *image;
 	struct sds_entry scratch;
 
 	if (sds_is_shard(ext)) {
@@ -113,8 +148,9 @@ uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, un
 		if (s->ext[ext].e.birth == 0)
 			s->ext[ext].e.birth = s->j.next_seq;
 	}
-	sds_jrec_put_entry(at, flags, sds_jrec_number(s, ext), first, count,
-			   sds_entry_image(s, ext, &scratch), crc, before);
+	image = sds_entry_image(s, ext, &scratch);
+	sds_digest_update(s, ext, image);
+	sds_jrec_put_entry(at, flags, sds_jrec_number(s, ext), first, count, image, crc, before);
 	if (flags & SDS_JF_OPEN)
 		sds_jrec_set_uncovered(at, uncovered(s, ext));
 	if (flags & SDS_JF_FIRST)
@@ -316,11 +352,8 @@ void sds_journal_run(struct sds_store *s)
 	if (s->failed)
 		return;
 	if ((j->records || j->force) && partial_block_due(s) && j->submit_seq == j->next_seq &&
-	    j->next_seq - j->durable_tail < j->blocks) {
-		if (j->records == 0)
-			building(j)->h.fw_first = j->fw_last + 1;
+	    j->next_seq - j->durable_tail < j->blocks)
 		close_block(s);
-	}
 	while (!s->failed && j->submit_seq < j->next_seq && j->inflight < SDS_JFLY) {
 		if (j->submit_seq != j->worn) {
 			submit_block(s);

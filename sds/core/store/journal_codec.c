@@ -15,7 +15,7 @@ struct disk_jhdr {
 	ash_le64 seq, incarnation, sealed, tail, durable, fw_first;
 	uint8_t device_uuid[16];
 	ash_le16 bytes, records;
-	uint8_t reserved[4];
+	ash_le32 digest;
 };
 _Static_assert(sizeof(struct disk_jhdr) == SDS_JHDR_BYTES, "journal header size is format");
 
@@ -39,6 +39,11 @@ struct disk_jrec_hot {
 	ash_le32 chunk, uncovered;
 };
 _Static_assert(sizeof(struct disk_jrec_hot) == SDS_JREC_HOT_BYTES, "hot record size is format");
+
+struct disk_jsums {
+	ash_le32 ext;
+	ash_le16 first, count; /* followed by @count checksums */
+};
 
 size_t sds_jrec_put_entry(uint8_t *at, unsigned flags, uint32_t ext, unsigned first, unsigned count,
 			  const struct sds_entry *entry, const uint32_t *crc,
@@ -101,11 +106,13 @@ void sds_jblock_encode(const struct sds_jhdr *hdr, uint8_t block[ASH_BLOCK_BYTES
 		.fw_first = ash_put64(hdr->fw_first),
 		.bytes = ash_put16(hdr->bytes),
 		.records = ash_put16(hdr->records),
+		.digest = ash_put32(hdr->digest),
 	};
+	size_t used = (size_t)hdr->bytes + hdr->sums_bytes;
 
-	assert(hdr->bytes <= SDS_JBLOCK_ROOM);
+	assert(used <= SDS_JBLOCK_ROOM);
 	memcpy(d.device_uuid, hdr->device_uuid, 16);
-	memset(block + SDS_JHDR_BYTES + hdr->bytes, 0, SDS_JBLOCK_ROOM - hdr->bytes);
+	memset(block + SDS_JHDR_BYTES + used, 0, SDS_JBLOCK_ROOM - used);
 	memcpy(block, &d, sizeof(d));
 	d.crc = ash_put32(ash_crc32c(block, ASH_BLOCK_BYTES));
 	memcpy(block, &d, sizeof(d));
@@ -184,6 +191,8 @@ int sds_jblock_decode(const uint8_t block[ASH_BLOCK_BYTES], struct sds_jhdr *hdr
 	hdr->fw_first = ash_get64(d.fw_first);
 	hdr->bytes = ash_get16(d.bytes);
 	hdr->records = ash_get16(d.records);
+	hdr->digest = ash_get32(d.digest);
+	hdr->sums_bytes = 0;
 	memcpy(hdr->device_uuid, d.device_uuid, 16);
 	if (hdr->bytes > SDS_JBLOCK_ROOM || hdr->tail > hdr->seq || hdr->durable > hdr->seq ||
 	    hdr->seq > SDS_COUNTER_MAX || hdr->sealed > SDS_COUNTER_MAX ||
@@ -209,4 +218,61 @@ bool sds_jblock_next(const uint8_t block[ASH_BLOCK_BYTES], const struct sds_jhdr
 	n = record_decode(block + SDS_JHDR_BYTES + *pos, hdr->bytes - *pos, ret_rec);
 	*pos += n;
 	return n != 0;
+}
+
+uint64_t sds_jblock_seq(const uint8_t block[ASH_BLOCK_BYTES])
+{
+	ash_le64 seq;
+
+	memcpy(&seq, block + offsetof(struct disk_jhdr, seq), sizeof(seq));
+	return ash_get64(seq);
+}
+
+void sds_jsums_encode(uint8_t *at, uint32_t ext, unsigned first, unsigned count,
+		      const uint32_t *crc)
+{
+	struct disk_jsums d = {.ext = ash_put32(ext),
+			       .first = ash_put16((uint16_t)first),
+			       .count = ash_put16((uint16_t)count)};
+
+	memcpy(at, &d, sizeof(d));
+	for (size_t i = 0; i < count; i++) {
+		ash_le32 value = ash_put32(crc[i]);
+
+		memcpy(at + sizeof(d) + i * sizeof(value), &value, sizeof(value));
+	}
+}
+
+size_t sds_jsums_decode(const uint8_t block[ASH_BLOCK_BYTES], size_t pos, struct sds_jsums *ret_run)
+{
+	struct sds_jsums run;
+	struct disk_jsums d;
+
+	if (pos + sizeof(d) > ASH_BLOCK_BYTES)
+		return 0;
+	memcpy(&d, block + pos, sizeof(d));
+	run = (struct sds_jsums){.ext = ash_get32(d.ext),
+				 .first = ash_get16(d.first),
+				 .count = ash_get16(d.count),
+				 .list = block + pos + sizeof(d)};
+	if (!run.count || run.first + run.count > (int)ASH_CHUNK_BLOCKS ||
+	    pos + sds_jsums_bytes(run.count) > ASH_BLOCK_BYTES)
+		return 0;
+	*ret_run = run;
+	return sds_jsums_bytes(run.count);
+}
+
+uint32_t sds_jsums_crc(const struct sds_jsums *run, unsigned i)
+{
+	ash_le32 value;
+
+	memcpy(&value, run->list + i * sizeof(value), sizeof(value));
+	return ash_get32(value);
+}
+
+void sds_jsums_set_ext(uint8_t *at, uint32_t ext)
+{
+	ash_le32 value = ash_put32(ext);
+
+	memcpy(at + offsetof(struct disk_jsums, ext), &value, sizeof(value));
 }

@@ -38,7 +38,8 @@ struct disk_label {
 	struct {
 		ash_le64 node, block; /* node 0: unused */
 	} lost[SDS_LOST_MAX];
-	uint8_t reserved[3600];
+	ash_le64 journal_durable;
+	uint8_t reserved[3592];
 };
 _Static_assert(sizeof(struct disk_label) == ASH_BLOCK_BYTES, "a label is one block");
 _Static_assert(offsetof(struct disk_label, reserved) <= 512, "a torn label is either old or new");
@@ -188,6 +189,7 @@ void sds_label_encode(const struct sds_label_full *f, uint8_t out[ASH_BLOCK_BYTE
 	d.cache_losses = ash_put64(f->cache_losses);
 	d.refused = ash_put64(f->refused);
 	d.refused_end = ash_put64(f->refused_end);
+	d.journal_durable = ash_put64(f->journal_durable);
 	memcpy(d.cache_uuid, l->cache.uuid, 16);
 	d.cache_share = ash_put64(l->cache.share);
 	d.cache_binding = ash_put64(l->cache.binding);
@@ -218,6 +220,7 @@ static void decode_fields(const struct disk_label *d, struct sds_label_full *f)
 	f->cache_losses = ash_get64(d->cache_losses);
 	f->refused = ash_get64(d->refused);
 	f->refused_end = ash_get64(d->refused_end);
+	f->journal_durable = ash_get64(d->journal_durable);
 	memcpy(l->cache.uuid, d->cache_uuid, 16);
 	l->cache.share = ash_get64(d->cache_share);
 	l->cache.binding = ash_get64(d->cache_binding);
@@ -268,7 +271,8 @@ int sds_label_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_label_full *r
 #endif
 	decode_fields(&d, ret_label);
 	if (ret_label->seq > SDS_COUNTER_MAX || ret_label->label.incarnation > SDS_COUNTER_MAX ||
-	    ret_label->refused_end > SDS_COUNTER_MAX)
+	    ret_label->refused_end > SDS_COUNTER_MAX ||
+	    ret_label->journal_durable > SDS_COUNTER_MAX)
 		return -EBADMSG;
 	if (ash_get32(d.version) != SDS_LABEL_VERSION ||
 	    (ret_label->label.incompat & ~SDS_INCOMPAT_KNOWN) ||

@@ -25,12 +25,12 @@ struct sds_recovery {
 	uint64_t at, bytes;
 	uint64_t singly; /* what lies before this is read, or written, block by block */
 	int label_result;
-	uint8_t *ring;
 	struct sds_pend **pend;		 /* per extent */
 	struct sds_pend *pends, *verify; /* all of them; the one being verified */
 	uint32_t *hot;			 /* per extent: the regions in the activity log */
 	uint32_t first_entry;		 /* of the table being read */
 	uint64_t next_seq, fw_last, sealed;
+	uint32_t digest;	/* of the last block that was replayed */
 	uint64_t not_counted;	/* no block from there to next_seq did */
 	bool begun;		/* the journal has its first block */
 	uint64_t tail, durable; /* of the journal that was replayed */
@@ -67,8 +67,14 @@ static inline uint32_t sds_entry_bit(uint32_t ext)
 
 /* Stores an entry from the disk, which has been covered. Return: 0, -EBADMSG or -ENOMEM. */
 int sds_entry_load(struct sds_store *s, uint32_t ext, const struct sds_entry *entry);
+/* Takes the changes that recovery has made to a table block into the digest. */
+void sds_digest_update_block(struct sds_store *s, uint32_t block);
+/* Whether the tables, after the replay, are those that the journal has recorded. */
+bool sds_digest_matches(struct sds_store *s, const struct sds_recovery *r);
 /* Before the shard @ext is indexed, as sds_salvage_entry(). */
 void sds_salvage_shard(struct sds_store *s, uint32_t ext);
+/* After the replay: tables that no entry names any more are left without an extent. */
+void sds_salvage_find_tables(struct sds_store *s, struct sds_marks *m);
 /* store_salvage.c: checks all data of an indexed table. */
 void sds_salvage_data(struct sds_store *s, void (*done)(struct sds_store *s, int result));
 /* Before the entry @ext is indexed: resolves its conflicts with a journal that has gaps. */

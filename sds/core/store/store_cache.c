@@ -92,6 +92,7 @@ struct sds_page *sds_cache_take(struct sds_store *s)
 	ash_list_init(&page->queue);
 	ash_list_init(&page->write_queue);
 	ash_list_init(&page->restored);
+	ash_list_init(&page->unsaved);
 	return page;
 }
 

@@ -73,6 +73,7 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 		for (unsigned i = 0; i < op->blocks; i++)
 			sds_page_set(x->page, op->first_block + i, op->crc[i]);
 		x->page->dirty = x->page->ext != SDS_NONE;
+		sds_sums_append(s, op, x->page);
 		if (s->label.label.lost.count)
 			sds_lost_clear(s, op);
 	}

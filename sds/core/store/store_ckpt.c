@@ -334,8 +334,9 @@ static bool sealed(struct sds_store *s)
 static bool tables_flushed(struct sds_store *s)
 {
 	struct sds_ckpt *ck = &s->ck;
+	bool pages_written = sds_sums_saved(s);
 
-	if (!write_tables(s))
+	if (!write_tables(s) || !pages_written)
 		return !ASH_RULE(TAIL_MOVE);
 	if (!ck->flushing) {
 		ck->flushing = true;
@@ -360,7 +361,7 @@ void sds_ckpt_start(struct sds_store *s, uint64_t target)
 	ck->target = target;
 	ck->moved = ck->flushing = ck->keep_block = false;
 	ck->carry_seq = 0;
-	ck->cursor = 0;
+	ck->cursor = ck->page_cursor = 0;
 }
 
 void sds_ckpt_start_all(struct sds_store *s)

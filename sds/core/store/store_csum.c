@@ -23,6 +23,7 @@ int sds_pages_init(struct sds_store *s)
 	ash_list_init(&p->queue);
 	ash_list_init(&p->write_queue);
 	ash_list_init(&p->restored);
+	ash_list_init(&p->unsaved);
 	if (count > s->extents)
 		count = s->extents + 8; /* pages of freed extents may linger */
 	p->count = sds_min(count, SDS_PAGES_OWN);
@@ -134,6 +135,7 @@ void sds_page_drop(struct sds_store *s, uint32_t ext)
 {
 	struct sds_page *page;
 
+	sds_sums_forget(s, ext);
 	if (s->ext[ext].page == SDS_NONE)
 		return;
 	page = sds_page_get(s, ext, false);
@@ -143,6 +145,7 @@ void sds_page_drop(struct sds_store *s, uint32_t ext)
 	page->pins -= !ash_list_empty(&page->queue) + !ash_list_empty(&page->write_queue);
 	ash_list_remove(&page->queue);
 	ash_list_remove(&page->write_queue);
+	ash_list_remove(&page->unsaved);
 	sds_page_unpin(s, page);
 }
 
@@ -184,6 +187,7 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 		if (trusted || (ours && ash_regions_have(e->intact, b)))
 			page->known[b / 64] |= c.known[b / 64] & bit;
 	}
+	sds_sums_merge(s, page, ours ? c.seq : 0);
 }
 
 void sds_page_loaded(struct sds_store *s, struct sds_page *page, const uint8_t *block, int result)

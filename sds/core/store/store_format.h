@@ -76,6 +76,8 @@ struct sds_label_full {
 	/* Journal blocks that never counted: none of them is missed, and no other gets its
 	 * number. */
 	uint64_t refused, refused_end;
+	/* The journal has at least reached this block. 0: written by a release before 0.5.0. */
+	uint64_t journal_durable;
 };
 
 void sds_label_encode(const struct sds_label_full *label, uint8_t out[ASH_BLOCK_BYTES]);
@@ -227,11 +229,15 @@ int sds_csum_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_csum *ret_page
  * @tail:     blocks before this one are no longer needed.
  * @durable:  all blocks up to this one were durable when this one was written.
  * @fw_first: number of the first first-write record in this block (later ones count up).
+ * @digest:   of all tables after this block's records (store_digest.c); 0 = none.
+ * @sums_bytes: for the encoder: the checksum runs that follow the records.
  */
 struct sds_jhdr {
 	uint64_t seq, incarnation, sealed, tail, durable, fw_first;
 	uint8_t device_uuid[16];
 	uint16_t bytes, records; /* of the records */
+	uint32_t digest;
+	uint16_t sums_bytes;
 };
 #define SDS_JHDR_BYTES 80u
 #define SDS_JBLOCK_ROOM (ASH_BLOCK_BYTES - SDS_JHDR_BYTES)
@@ -297,5 +303,28 @@ int sds_jblock_decode(const uint8_t block[ASH_BLOCK_BYTES], struct sds_jhdr *ret
 /* The record at *pos (0 first) of a block that decode accepted; false at the end. */
 bool sds_jblock_next(const uint8_t block[ASH_BLOCK_BYTES], const struct sds_jhdr *hdr, size_t *pos,
 		     struct sds_jrec *ret_rec);
+uint64_t sds_jblock_seq(const uint8_t block[ASH_BLOCK_BYTES]);
+
+/*
+ * The checksums of one completed write. Such runs follow a block's records, where releases before
+ * 0.5.0 write zeros and read nothing.
+ */
+struct sds_jsums {
+	uint32_t ext;
+	uint16_t first, count;
+	const uint8_t *list;
+};
+
+static inline size_t sds_jsums_bytes(unsigned count)
+{
+	return 8 + (size_t)count * 4;
+}
+void sds_jsums_encode(uint8_t *at, uint32_t ext, unsigned first, unsigned count,
+		      const uint32_t *crc);
+/* The run at the offset @pos of a block. Return: its bytes, or 0 if there is no valid one. */
+size_t sds_jsums_decode(const uint8_t block[ASH_BLOCK_BYTES], size_t pos,
+			struct sds_jsums *ret_run);
+uint32_t sds_jsums_crc(const struct sds_jsums *run, unsigned i);
+void sds_jsums_set_ext(uint8_t *at, uint32_t ext);
 
 #endif

@@ -9,7 +9,8 @@
  *   store_csum.c    cache of checksum pages; store_cache.c its memory; store_span.c batched I/O
  *   store_discard.c passing freed extents down to the disk
  *   store_verify.c  restoring lost checksums; store_idle.c background write-back
- *   store_ckpt.c    extent table, moving the journal's tail
+ *   store_ckpt.c    extent table, moving the journal's tail; store_digest.c the tables' digest
+ *   store_sums.c    checksums in the journal
  *   store_index.c   (node, chunk) -> extent, free extents, reservations
  *   store_marks.c   mark tables: entries for chunks without an extent
  *   store_stubs.c   stubs; seal_codec.c their entries and those of shards
@@ -34,8 +35,10 @@
 #include "common/base/htab.h"
 #include "common/base/list.h"
 #include "common/base/switches.h"
+#include "sds/core/store/pages_int.h"
 #include "sds/core/store/shards_int.h"
 #include "sds/core/store/store_format.h"
+#include "sds/core/store/sums_int.h"
 
 #define SDS_NONE UINT32_MAX
 #define SDS_JBUFS 8u  /* journal blocks in memory */
@@ -126,6 +129,10 @@ struct sds_journal {
 	uint64_t submitted_ns; /* of the newest block */
 	bool overtaken;	       /* a request submitted after that block has completed */
 	struct ash_timer seal_timer;
+	/* Checksum runs for the block being built, and when the first one was added. */
+	uint8_t sums[SDS_JBLOCK_ROOM];
+	uint32_t sums_bytes;
+	uint64_t sums_ns;
 };
 
 /* Who may use how much of the ring. */
@@ -249,31 +256,6 @@ void sds_regions_recover(struct sds_entry *e, uint32_t hot);
 
 /* ------------------------------------------------------------ checksum pages */
 
-enum sds_page_state {
-	SDS_PAGE_FREE,
-	SDS_PAGE_EMPTY, /* only blocks in `have` are right */
-	SDS_PAGE_LOADING,
-	SDS_PAGE_LOADED,
-};
-
-struct sds_page {
-	uint32_t ext;
-	uint8_t state;
-	bool dirty, writing;
-	bool single; /* after an I/O error: not merged with its neighbours */
-	uint32_t pins;
-	uint32_t index;			  /* as in sds_ext.page */
-	const struct sds_store *borrower; /* of a page of the shared cache */
-	struct ash_list lru;		  /* unpinned and clean ones, oldest first */
-	struct ash_list queue;		  /* waits to be read; pinned */
-	struct ash_list write_queue;	  /* waits to be written; pinned */
-	struct sds_store_op *readers;	  /* wait for the load */
-	uint64_t known[SDS_BITMAP_WORDS], have[SDS_BITMAP_WORDS];
-	uint64_t provisional[SDS_BITMAP_WORDS]; /* not known: crc[] was taken from the data */
-	struct ash_list restored;
-	uint32_t crc[ASH_CHUNK_BLOCKS]; /* last: all before it lies close together */
-};
-
 struct sds_pbuf {
 	struct sds_io io;
 	uint8_t *buf;
@@ -287,6 +269,7 @@ struct sds_span {
 	uint8_t *buf;
 	uint32_t first, count;		       /* extents */
 	struct sds_page *page[SDS_SPAN_PAGES]; /* pinned; NULL in a gap */
+	uint64_t sums_seq; /* the oldest of the pages that it is writing; 0 = none */
 	struct sds_span *next;
 };
 
@@ -309,47 +292,12 @@ struct sds_pages {
 	struct ash_list lru, queue, write_queue;
 	struct ash_list restored; /* with restored checksums to write back; pinned */
 	uint32_t restored_count;
-	bool unflushed; /* a page of a chunk outside the activity log was written */
+	struct ash_list unsaved; /* by sums_seq */
+	bool unflushed;		 /* a page of a chunk outside the activity log was written */
 	struct sds_pbuf bufs[SDS_PBUFS];
 	struct sds_pbuf *free;
 	uint32_t bufs_busy;
 };
-
-int sds_pages_init(struct sds_store *s);
-void sds_pages_done(struct sds_store *s);
-/* The page of an extent, pinned; NULL when all are in use. @fresh: a new extent, nothing to load.
- */
-struct sds_page *sds_page_get(struct sds_store *s, uint32_t ext, bool fresh);
-bool sds_page_can_get(struct sds_store *s, uint32_t ext);
-void sds_page_unpin(struct sds_store *s, struct sds_page *page);
-/* Calls sds_read_page_ready() for the operation once the page is loaded. */
-void sds_page_load(struct sds_store *s, struct sds_page *page, struct sds_store_op *reader);
-bool sds_page_covers(const struct sds_page *page, const struct sds_entry *e, unsigned first,
-		     unsigned count);
-void sds_page_set(struct sds_page *page, unsigned block, uint32_t crc);
-/* Writes a dirty page (loading it first if need be), then sds_al_page_written(). */
-void sds_page_write(struct sds_store *s, struct sds_page *page);
-void sds_page_drop(struct sds_store *s, uint32_t ext);
-void sds_pages_run(struct sds_store *s);
-/* Merges the page as it was read from the disk, and resumes its readers. */
-void sds_page_loaded(struct sds_store *s, struct sds_page *page, const uint8_t *block, int result);
-void sds_page_encode(const struct sds_store *s, const struct sds_page *page, uint8_t *block);
-/* Return: @wanted is being loaded, along with its neighbours. */
-bool sds_span_read_ahead(struct sds_store *s, const struct sds_page *wanted);
-void sds_spans_run(struct sds_store *s);
-/* Pages that the store may hold, and how many it can take without displacing one. */
-uint32_t sds_cache_size(const struct sds_store *s);
-uint32_t sds_cache_unused(const struct sds_store *s);
-struct sds_page *sds_cache_take(struct sds_store *s); /* an unused page, or NULL */
-/* Updates the store's quota and returns clean pages beyond it. */
-void sds_cache_balance(struct sds_store *s);
-void sds_cache_leave(struct sds_store *s);
-/* A block without a known checksum was read as @crc. Return: the stale page verifies it. */
-bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc);
-/* Has a loaded page written in the background. */
-void sds_page_rewrite(struct sds_store *s, struct sds_page *page);
-/* Writes pages with restored checksums: @all, or those over the limit. */
-void sds_restored_write(struct sds_store *s, bool all);
 
 /* ------------------------------------------------------------ table, checkpoint */
 
@@ -361,6 +309,7 @@ struct sds_tblock {
 	bool changed;	  /* recovery: to be written */
 	bool writing;
 	bool worn; /* the disk did not take it: its entries are in the journal */
+	uint32_t hash[SDS_ENTRIES_PER_BLOCK]; /* each entry's term of the digest */
 };
 
 struct sds_tbuf {
@@ -377,7 +326,8 @@ struct sds_tbuf {
 struct sds_ckpt {
 	struct sds_tblock *blocks, *shard_blocks; /* see sds_tblock() */
 	uint32_t dirty;				  /* how many */
-	uint32_t cursor; /* the running checkpoint has passed the blocks before it */
+	uint32_t cursor;      /* the running checkpoint has passed the blocks before it */
+	uint32_t page_cursor; /* likewise, of the extents whose checksum pages it writes */
 	struct sds_tbuf bufs[SDS_TBUFS];
 	struct sds_tbuf *free, *refused;
 	uint32_t writing, worn;
@@ -397,6 +347,8 @@ const struct sds_entry *sds_entry_image(const struct sds_store *s, uint32_t ext,
 					struct sds_entry *scratch);
 /* Return: the newest journal block that the table block shows. */
 uint64_t sds_table_encode(const struct sds_store *s, uint32_t block, uint8_t *out);
+/* @image has been journalled or loaded for the entry @ext. */
+void sds_digest_update(struct sds_store *s, uint32_t ext, const struct sds_entry *image);
 /* Table blocks whose entries the journal has room for. */
 uint32_t sds_worn_max(const struct sds_store *s);
 /* The disk does not take the block. Return: there are not too many of them. */
@@ -505,6 +457,7 @@ bool sds_resize(void *array, size_t count, size_t bytes);
 void sds_entry_cover(struct sds_store *s, uint32_t ext);
 /* Recovery: notes the table, if that is what the entry @ext describes. Return: as above. */
 int sds_marks_note_table(struct sds_store *s, uint32_t ext);
+bool sds_marks_has_table(const struct sds_store *s, const struct sds_marks *m, uint32_t table);
 /* Recovery: whether the tables are numbered without a gap, and hold all entries seen. */
 bool sds_marks_complete(const struct sds_store *s, const struct sds_marks *m);
 /* Where a table block is on the disk, and the end of the blocks that follow it there. */
@@ -668,6 +621,8 @@ struct sds_store {
 	struct sds_al al;
 	struct sds_pages pages;
 	struct sds_ckpt ck;
+	uint32_t digest; /* of the entries as journalled */
+	struct sds_recovered_sums recovered;
 	struct sds_discard discard;
 	struct sds_marks marks, shard_tables;
 	uint64_t stubs, stub_blocks;
@@ -682,7 +637,8 @@ struct sds_store {
 
 	uint64_t flush_started, flush_completed, flush_fw;
 	bool flush_want, flush_inflight;
-	bool unflushed; /* something was written since the last flush began */
+	bool unflushed;	       /* something was written since the last flush began */
+	uint64_t unflushed_ns; /* when the first write of data among that completed; 0 = none */
 	/* Forced writes that failed, perhaps for what the cache held: until that is known a flush
 	 * that succeeds says nothing. */
 	uint32_t flush_doubts;

@@ -163,6 +163,7 @@ static void flush_run(struct sds_store *s)
 	s->flush_inflight = true;
 	s->flush_started++;
 	s->unflushed = false;
+	s->unflushed_ns = 0;
 	s->flush_fw = s->j.fw_done;
 	s->flush_io.d.buf_index = -1;
 	sds_io_submit(s, &s->flush_io, ASH_DISK_FLUSH, 0, NULL, 0, false, flush_done);

@@ -302,11 +302,17 @@ int sds_marks_note_table(struct sds_store *s, uint32_t ext)
 	return 0;
 }
 
+bool sds_marks_has_table(const struct sds_store *s, const struct sds_marks *m, uint32_t table)
+{
+	uint32_t ext = m->table[table];
+
+	return ext != SDS_NONE && s->ext[ext].e.flags == m->flag && s->ext[ext].e.chunk == table;
+}
+
 bool sds_marks_complete(const struct sds_store *s, const struct sds_marks *m)
 {
 	for (uint32_t i = 0; i < m->tables; i++)
-		if (m->table[i] == SDS_NONE || s->ext[m->table[i]].e.flags != m->flag ||
-		    s->ext[m->table[i]].e.chunk != i)
+		if (!sds_marks_has_table(s, m, i))
 			return false;
 	return m->high <= m->tables * SDS_MARK_TABLE_ENTRIES;
 }

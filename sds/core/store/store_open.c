@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "common/base/log.h"
-#include "sds/core/store/store_int.h"
+#include "sds/core/store/recovery_int.h"
 
 /* ------------------------------------------------------------ choosing a label */
 
@@ -343,6 +343,9 @@ void sds_label_write(struct sds_store *s)
 	s->label_incompat = s->label.label.incompat;
 	s->label_ns = s->port->turn_ns;
 	s->label.label.tally = s->health.tally;
+	/* Until then the old bound stays, so that a repeated open finds the same damage. */
+	if (!s->recovery || s->recovery->begun)
+		s->label.journal_durable = s->j.durable;
 	sds_label_encode(&s->label, s->label_buf);
 	s->label_io.d.buf_index = -1;
 	label_submit(s, 1);
@@ -376,6 +379,7 @@ void sds_store_pulse(struct sds_store *s)
 		return;
 	sds_cache_balance(s);
 	sds_discard_run(s);
+	sds_sums_pulse(s);
 	sds_idle_run(s);
 	sds_compact_pulse(s);
 	if (s->port->turn_ns >= s->io_ns + SDS_PULSE_NS ||
@@ -559,6 +563,7 @@ void sds_store_free(struct sds_store *s)
 	}
 	sds_al_done(s);
 	sds_pages_done(s);
+	sds_sums_done(s);
 	sds_ckpt_done(s);
 	sds_index_done(s);
 	sds_marks_done(s);

@@ -32,7 +32,6 @@ void sds_recovery_free(struct sds_recovery *r)
 	}
 	free(r->pend);
 	free(r->buf);
-	free(r->ring);
 	free(r->hot);
 	free(r->lost);
 	free(r);
@@ -53,6 +52,8 @@ static void finish(struct sds_store *s, int result)
 		return;
 	}
 	sds_recovery_free(r);
+	if (!s->recovered.extents)
+		sds_sums_done(s);
 	s->recovery = NULL;
 	s->started = true;
 	done(arg, 0, s);
@@ -87,11 +88,13 @@ static int set_up(struct sds_store *s)
 		return -ENOMEM;
 	s->ext = calloc(sds_entries_max(s), sizeof(*s->ext));
 	s->j.fw_end = calloc(g->journal_blocks, sizeof(*s->j.fw_end));
-	r->ring = sds_aligned(g->journal_blocks * ASH_BLOCK_BYTES);
+	s->recovered.ring = sds_aligned(g->journal_blocks * ASH_BLOCK_BYTES);
+	s->recovered.newest = calloc(s->extents, sizeof(*s->recovered.newest));
 	r->pend = calloc(s->extents, sizeof(*r->pend));
 	r->hot = calloc(s->extents, sizeof(*r->hot));
 	r->lost = calloc(ASH_BITMAP_WORDS(s->label.geo.journal_blocks), 8);
-	if (!s->ext || !s->j.fw_end || !r->ring || !r->pend || !r->hot || !r->lost)
+	if (!s->ext || !s->j.fw_end || !s->recovered.ring || !r->pend || !r->hot || !r->lost ||
+	    !s->recovered.newest)
 		return -ENOMEM;
 	for (unsigned i = 0; i < SDS_JBUFS; i++) {
 		s->j.b[i].buf = sds_aligned(ASH_BLOCK_BYTES);
@@ -185,6 +188,7 @@ struct sds_store *sds_store_open(struct ash_port *port, struct ash_disk *disk,
 
 	assert(s && r && buf && label_buf); /* a few pages; nothing can go on without them */
 	s->mark = 1;
+	s->digest = 1; /* so that empty tables have one */
 	s->port = port;
 	s->disk = disk;
 	s->recovery = r;
@@ -270,16 +274,26 @@ static uint64_t piece(const struct sds_recovery *r, uint64_t end)
 	return end - r->at < ASH_CHUNK_BYTES ? end - r->at : ASH_CHUNK_BYTES;
 }
 
+/* A salvage goes on without the tables that are lost. */
+static void skip_lost_tables(struct sds_recovery *r, const struct sds_marks *m)
+{
+	while (r->first_entry == m->base && r->at / ASH_CHUNK_BYTES < m->tables &&
+	       m->table[r->at / ASH_CHUNK_BYTES] == SDS_NONE)
+		r->at += ASH_CHUNK_BYTES;
+}
+
 /* After the replay, because the journal may be all that names a mark table. */
 static void read_mark_tables(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
 
+	skip_lost_tables(r, &s->marks);
 	if (r->first_entry == s->marks.base &&
 	    r->at >= (uint64_t)s->marks.tables * ASH_CHUNK_BYTES) {
 		r->first_entry = s->shard_tables.base;
 		r->at = r->singly = 0;
 	}
+	skip_lost_tables(r, &s->shard_tables);
 	r->bytes = r->at < r->singly ? ASH_BLOCK_BYTES : ASH_CHUNK_BYTES;
 	if (r->first_entry == s->marks.base ||
 	    r->at < (uint64_t)s->shard_tables.tables * ASH_CHUNK_BYTES) {
@@ -287,6 +301,10 @@ static void read_mark_tables(struct sds_store *s)
 
 		submit(s, ASH_DISK_READ, sds_table_offset(s, (uint32_t)block), r->buf, r->bytes,
 		       table_done);
+		return;
+	}
+	if (!sds_digest_matches(s, r)) {
+		finish(s, r->unreadable ? -EIO : -EBADMSG);
 		return;
 	}
 	r->left = s->high + s->marks.high + s->shard_tables.high;
@@ -339,7 +357,7 @@ static void ring_done(struct ash_disk_op *d, int result)
 		return;
 	}
 	if (result) {
-		memset(r->ring + r->at, 0, r->bytes);
+		memset(s->recovered.ring + r->at, 0, r->bytes);
 		ash_bit_set(r->lost, r->at / ASH_BLOCK_BYTES);
 		r->any_lost = true;
 	}
@@ -356,8 +374,8 @@ static void read_ring(struct sds_store *s)
 	if (r->at < r->singly)
 		r->bytes = ASH_BLOCK_BYTES;
 	if (r->bytes) {
-		submit(s, ASH_DISK_READ, s->label.geo.journal_offset + r->at, r->ring + r->at,
-		       r->bytes, ring_done);
+		submit(s, ASH_DISK_READ, s->label.geo.journal_offset + r->at,
+		       s->recovered.ring + r->at, r->bytes, ring_done);
 		return;
 	}
 	err = sds_replay(s, r);
@@ -825,8 +843,10 @@ static void write_next(struct sds_store *s)
 	     i++)
 		if (sds_tblock(s, r->block + i)->changed)
 			r->count = i + 1;
-	for (uint32_t i = 0; i < r->count; i++)
+	for (uint32_t i = 0; i < r->count; i++) {
+		sds_digest_update_block(s, r->block + i);
 		sds_table_encode(s, r->block + i, r->buf + (size_t)i * ASH_BLOCK_BYTES);
+	}
 	submit(s, ASH_DISK_WRITE, sds_table_offset(s, r->block), r->buf,
 	       (uint64_t)r->count * ASH_BLOCK_BYTES, write_done);
 }

@@ -15,16 +15,15 @@
 #include "common/base/log.h"
 #include "sds/core/store/recovery_int.h"
 
-static const uint8_t *ring_block(const struct sds_store *s, const struct sds_recovery *r,
-				 uint64_t seq)
+static uint8_t *ring_block(const struct sds_store *s, uint64_t seq)
 {
-	return r->ring + seq % s->label.geo.journal_blocks * ASH_BLOCK_BYTES;
+	return s->recovered.ring + seq % s->label.geo.journal_blocks * ASH_BLOCK_BYTES;
 }
 
 static bool block_at(const struct sds_store *s, const struct sds_recovery *r, uint64_t pos,
 		     struct sds_jhdr *h)
 {
-	return sds_jblock_decode(r->ring + pos * ASH_BLOCK_BYTES, h) == 0 &&
+	return sds_jblock_decode(s->recovered.ring + pos * ASH_BLOCK_BYTES, h) == 0 &&
 	       !memcmp(h->device_uuid, s->label.label.device_uuid, 16) && h->seq > 0 &&
 	       h->seq % s->label.geo.journal_blocks == pos;
 }
@@ -91,10 +90,16 @@ static int find_range(struct sds_store *s, struct sds_recovery *r, uint64_t *ret
 		if (h.durable > durable)
 			durable = h.durable;
 	}
-	if (newest == 0)
+	if (newest == 0 && !r->salvage)
 		return -EBADMSG; /* format and every opening write one */
+	if (newest == 0)
+		newest = tail = s->label.journal_durable + 1;
 	outdo(s, opening);
 	end = find_end(s, r, newest, tail);
+	if (r->salvage) /* the numbers of lost blocks are not used again */
+		r->next_seq = MAX(r->next_seq, s->label.journal_durable + 1);
+	else if (ASH_RULE(JOURNAL_BOUND))
+		durable = MAX(durable, s->label.journal_durable);
 	for (seq = tail; r->any_lost && !r->salvage && seq < end; seq++)
 		if (sds_journal_lost(s, r, seq)) {
 			sds_store_trace(s, ASH_LOG_ERROR, "event=journal_unreadable block=%llu",
@@ -153,12 +158,14 @@ int sds_entry_load(struct sds_store *s, uint32_t ext, const struct sds_entry *en
 
 	if (!sds_is_shard(ext)) {
 		s->ext[ext].e = *entry;
+		sds_digest_update(s, ext, entry);
 		return sds_marks_note_table(s, ext);
 	}
 	if (sds_shard_from_entry(entry, &shard) || shard.ext[0] >= s->extents ||
 	    shard.ext[1] >= s->extents)
 		return -EBADMSG;
 	*sds_shard_at(s, ext) = shard;
+	sds_digest_update(s, ext, entry);
 	sds_space_cover(s, MAX(shard.ext[0], shard.ext[1]));
 	sds_tblock_of(s, ext)->seq = MAX(sds_tblock_of(s, ext)->seq, entry->seq);
 	return 0;
@@ -210,6 +217,8 @@ static int apply(struct sds_store *s, struct sds_recovery *r, const struct sds_j
 		r->hot[rec->ext] = 0;
 	else if (rec->flags & SDS_JF_OPEN)
 		r->hot[rec->ext] |= ~rec->uncovered;
+	if (rec->flags & (SDS_JF_LEAVE | SDS_JF_FREE))
+		sds_sums_forget(s, rec->ext);
 	if (rec->flags & SDS_JF_FREE)
 		pend_clear(r, rec->ext, 0, ASH_CHUNK_BLOCKS);
 	else if (!(rec->flags & SDS_JF_FIRST))
@@ -233,13 +242,16 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 	}
 	r->fw_last = r->sealed;
 	for (seq = first; seq <= last; seq++) {
-		const uint8_t *block = ring_block(s, r, seq);
+		uint8_t *block = ring_block(s, seq);
 		struct sds_jrec rec;
 		size_t pos = 0;
 		uint64_t fw_no;
 
 		if (!has_block(s, r, seq, &h))
 			continue; /* only in a salvage */
+		r->digest = h.digest;
+		if (!r->salvage) /* a lost record may have given the extent to another chunk */
+			sds_sums_replay(s, block, &h);
 		fw_no = h.fw_first;
 		while (sds_jblock_next(block, &h, &pos, &rec)) {
 			err = apply(s, r, &rec, fw_no);
@@ -253,6 +265,11 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 	}
 	sds_store_trace(s, ASH_LOG_INFO, "event=journal_replayed blocks=%llu",
 			(unsigned long long)(last - first + 1));
+	if (r->salvage) {
+		sds_salvage_find_tables(s, &s->marks);
+		sds_salvage_find_tables(s, &s->shard_tables);
+		return 0;
+	}
 	if (sds_marks_complete(s, &s->marks) && sds_marks_complete(s, &s->shard_tables))
 		return 0;
 	sds_store_trace(s, ASH_LOG_ERROR, "event=mark_table_missing");
@@ -263,8 +280,10 @@ static void mark_hot(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 {
 	struct sds_entry *e = &s->ext[i].e;
 
-	if (sds_is_mark(s, i) || !r->hot[i] || !(e->flags & SDS_EXT_USED))
+	if (sds_is_mark(s, i) || !r->hot[i] || !(e->flags & SDS_EXT_USED)) {
+		sds_sums_forget(s, i);
 		return;
+	}
 	sds_regions_recover(e, r->hot[i]);
 	if (ASH_RULE(AL_RECOVER_U))
 		e->flags |= SDS_EXT_UNSETTLED;

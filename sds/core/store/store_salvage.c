@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /*
- * Recovery of a disk on which unknown blocks are stale, because a write-back cache has lost part of
- * its table.
+ * Recovery of a disk on which unknown blocks are stale, because its metadata is damaged or a
+ * write-back cache has lost part of its table.
  *
  * A stale data block may hold what a former owner of its extent wrote, and a stale entry may name
  * such an owner. So a block is kept only if it matches a checksum page of its own chunk. The others
@@ -93,6 +93,40 @@ void sds_salvage_entry(struct sds_store *s, uint32_t ext)
 		e->flags = 0;
 	else if (other != SDS_NONE)
 		unindex(s, other);
+}
+
+/* ------------------------------------------------------------ lost tables */
+
+void sds_salvage_find_tables(struct sds_store *s, struct sds_marks *m)
+{
+	while (m->tables * SDS_MARK_TABLE_ENTRIES < m->high)
+		m->tables++;
+	for (uint32_t i = 0; i < m->tables; i++) {
+		uint32_t first = m->base + i * SDS_MARK_TABLE_ENTRIES;
+
+		if (sds_marks_has_table(s, m, i))
+			continue;
+		m->table[i] = SDS_NONE;
+		sds_entry_cover(s, first + SDS_MARK_TABLE_ENTRIES - 1);
+		for (uint32_t block = 0; block < SDS_MARK_TABLE_BLOCKS; block++)
+			sds_tblock(s, first / SDS_ENTRIES_PER_BLOCK + block)->changed = true;
+	}
+}
+
+/* Only the complete index shows which extents are free. Return: false if there are too few. */
+static bool place_tables(struct sds_store *s, struct sds_marks *m)
+{
+	for (uint32_t i = 0; i < m->tables; i++) {
+		if (m->table[i] != SDS_NONE)
+			continue;
+		if (!sds_space_has_any(s))
+			return false;
+		m->table[i] = sds_space_pop(s);
+		s->ext[m->table[i]].e =
+			(struct sds_entry){.chunk = i, .seq = 1, .birth = 1, .flags = m->flag};
+		sds_tblock_of(s, m->table[i])->changed = true;
+	}
+	return true;
 }
 
 /* ------------------------------------------------------------ data */
@@ -242,5 +276,8 @@ void sds_salvage_data(struct sds_store *s, void (*done)(struct sds_store *s, int
 {
 	sds_store_trace(s, ASH_LOG_WARN, "event=salvaging extents=%u", s->used);
 	s->recovery->check.done = done;
-	next_extent(s);
+	if (place_tables(s, &s->marks) && place_tables(s, &s->shard_tables))
+		next_extent(s);
+	else
+		done(s, -ENOSPC);
 }

@@ -57,6 +57,7 @@ static void span_end(struct sds_store *s, struct sds_span *span)
 		sds_ext_unpin(s, span->first + i);
 		sds_page_unpin(s, span->page[i]);
 	}
+	span->sums_seq = 0;
 	span->next = s->pages.free_span;
 	s->pages.free_span = span;
 	s->pages.spans_busy--;
@@ -144,6 +145,7 @@ static void retry_singly(struct sds_store *s, const struct sds_span *span)
 			continue;
 		page->writing = false;
 		page->dirty = page->single = true;
+		sds_sums_unsaved(s, page, span->sums_seq);
 		sds_page_write(s, page);
 	}
 }
@@ -220,6 +222,7 @@ static void write_start(struct sds_store *s, struct sds_span *span)
 		if (!page || page->ext == SDS_NONE)
 			continue;
 		sds_page_encode(s, page, block_of(span, i));
+		sds_sums_encoded(s, page, &span->sums_seq);
 		page->dirty = false;
 		any = true;
 	}
@@ -306,7 +309,8 @@ static uint32_t background_window(const struct sds_store *s)
 void sds_spans_run(struct sds_store *s)
 {
 	struct sds_pages *p = &s->pages;
-	uint32_t most = s->al.urgent || s->q_page.head ? SDS_SPANS : background_window(s);
+	bool urgent = s->al.urgent || s->q_page.head || sds_journal_is_crowded(s);
+	uint32_t most = urgent ? SDS_SPANS : background_window(s);
 
 	while (p->spans_busy < most && !ash_list_empty(&p->write_queue)) {
 		const struct sds_page *head =

@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Journalled checksums. The checksum page of a hot chunk is only in memory, so after a crash
+ * nothing would tell a damaged block from a recent write. Each completed write therefore appends
+ * its checksums to the journal block being built. No write waits for them: they are submitted with
+ * the next record, when the block is full, or after SUMS_DELAY_NS.
+ *
+ * The tail passes them only once their page has been written. After a crash they replace the
+ * checksums of the outdated page, so a block is verified only by its newest known checksum.
+ */
+#include <stdlib.h>
+
+#include "common/base/bitmap.h"
+#include "sds/core/store/recovery_int.h"
+
+#define SUMS_DELAY_NS 750000000ULL
+#define QUEUE_BATCH 512U /* pages that a checkpoint keeps queued, in extent order */
+#define LOOKS_PER_TURN 4096U
+#define RECOVERED_BATCH 64U
+
+/* ------------------------------------------------------------ appending */
+
+void sds_sums_append(struct sds_store *s, const struct sds_store_op *op, struct sds_page *page)
+{
+	if (page->ext == SDS_NONE || !ASH_RULE(CSUM_JOURNAL))
+		return;
+	if (!s->unflushed_ns && s->disk->write_back && !op->fua)
+		s->unflushed_ns = s->port->turn_ns;
+	if (!sds_journal_sums(s, page->ext, op->first_block, op->blocks, op->crc)) {
+		sds_page_rewrite(s, page);
+		return;
+	}
+	if (ash_list_empty(&page->unsaved)) {
+		page->sums_seq = s->j.next_seq;
+		ash_list_push_back(&s->pages.unsaved, &page->unsaved);
+	}
+}
+
+/* ------------------------------------------------------------ moving the tail */
+
+void sds_sums_encoded(struct sds_store *s, struct sds_page *page, uint64_t *oldest_seq)
+{
+	sds_sums_forget(s, page->ext);
+	if (ash_list_empty(&page->unsaved))
+		return;
+	ash_list_remove(&page->unsaved);
+	if (!*oldest_seq || page->sums_seq < *oldest_seq)
+		*oldest_seq = page->sums_seq;
+}
+
+/* The page counts as the oldest of all, which keeps the list sorted. */
+void sds_sums_unsaved(struct sds_store *s, struct sds_page *page, uint64_t oldest_seq)
+{
+	if (!oldest_seq)
+		return;
+	ash_list_remove(&page->unsaved);
+	page->sums_seq = 1;
+	ash_list_push_front(&s->pages.unsaved, &page->unsaved);
+}
+
+static bool is_due(const struct sds_store *s, uint64_t sums_seq)
+{
+	return sums_seq && sums_seq < s->ck.target;
+}
+
+static struct sds_page *oldest_due(const struct sds_store *s)
+{
+	struct sds_page *page;
+
+	if (ash_list_empty(&s->pages.unsaved))
+		return NULL;
+	page = ash_list_first(&s->pages.unsaved, struct sds_page, unsaved);
+	return is_due(s, page->sums_seq) ? page : NULL;
+}
+
+/* Queues due pages in extent order, so that their writes merge. Return: the pass is complete. */
+static bool queue_due(struct sds_store *s)
+{
+	uint32_t *cursor = &s->ck.page_cursor;
+	const struct sds_page *last =
+		*cursor && *cursor < s->high ? sds_page_of(s, *cursor - 1) : NULL;
+	unsigned queued = 0;
+
+	if (last && !ash_list_empty(&last->write_queue))
+		return false; /* evictions do not wait behind more than one batch */
+	for (unsigned looks = 0; *cursor < s->high; looks++) {
+		struct sds_page *page;
+
+		if (looks == LOOKS_PER_TURN || queued == QUEUE_BATCH) {
+			sds_post(s);
+			return false;
+		}
+		if (!s->al.hot[*cursor / 64]) {
+			*cursor += 64 - *cursor % 64;
+			continue;
+		}
+		page = sds_page_of(s, (*cursor)++);
+		if (page && !ash_list_empty(&page->unsaved) && is_due(s, page->sums_seq)) {
+			sds_page_write(s, page);
+			queued++;
+		}
+	}
+	return true;
+}
+
+bool sds_sums_saved(struct sds_store *s)
+{
+	struct sds_page *page = oldest_due(s);
+
+	if (!ASH_RULE(TAIL_CSUM))
+		return true;
+	if (page) {
+		/* The pass skips pages that are leaving the activity log or being written. */
+		if (queue_due(s))
+			sds_page_write(s, page);
+		return false;
+	}
+	for (unsigned i = 0; i < SDS_SPANS; i++)
+		if (is_due(s, s->pages.spans[i].sums_seq))
+			return false;
+	return true;
+}
+
+/* ------------------------------------------------------------ after a crash */
+
+/*
+ * The runs stay in the copy of the ring that recovery has read. Those of one extent form a list,
+ * newest first: each run's extent number is replaced by the offset of its predecessor.
+ */
+void sds_sums_replay(struct sds_store *s, uint8_t *block, const struct sds_jhdr *hdr)
+{
+	struct sds_recovered_sums *recovered = &s->recovered;
+	struct sds_jsums run;
+	size_t pos = SDS_JHDR_BYTES + hdr->bytes, bytes;
+
+	for (; (bytes = sds_jsums_decode(block, pos, &run)) && run.ext < s->extents; pos += bytes) {
+		sds_jsums_set_ext(block + pos, recovered->newest[run.ext]);
+		recovered->extents += !recovered->newest[run.ext];
+		recovered->newest[run.ext] = (uint32_t)(block + pos - recovered->ring);
+	}
+}
+
+void sds_sums_forget(struct sds_store *s, uint32_t ext)
+{
+	struct sds_recovered_sums *recovered = &s->recovered;
+
+	if (!recovered->extents || ext >= s->extents || !recovered->newest[ext])
+		return;
+	recovered->newest[ext] = 0;
+	recovered->extents--;
+}
+
+void sds_sums_merge(const struct sds_store *s, struct sds_page *page, uint64_t page_seq)
+{
+	const struct sds_recovered_sums *recovered = &s->recovered;
+	uint32_t at = recovered->extents ? recovered->newest[page->ext] : 0;
+	uint64_t taken[SDS_BITMAP_WORDS];
+	struct sds_jsums run;
+
+	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
+		taken[i] = page->have[i] | page->known[i];
+	for (; at; at = run.ext) {
+		const uint8_t *block = recovered->ring + at - at % ASH_BLOCK_BYTES;
+
+		if (sds_jblock_seq(block) < page_seq)
+			break;
+		sds_jsums_decode(block, at % ASH_BLOCK_BYTES, &run);
+		for (unsigned i = 0; i < run.count; i++) {
+			if (!ash_bit_get(taken, run.first + i))
+				page->crc[run.first + i] = sds_jsums_crc(&run, i);
+			ash_bit_set(taken, run.first + i);
+		}
+	}
+}
+
+void sds_sums_done(struct sds_store *s)
+{
+	free(s->recovered.ring);
+	free(s->recovered.newest);
+	s->recovered = (struct sds_recovered_sums){0};
+}
+
+/* Moves recovered checksums into their pages, because the new journal does not have them. */
+static void save_recovered(struct sds_store *s)
+{
+	struct sds_recovered_sums *recovered = &s->recovered;
+	unsigned queued = 0;
+
+	if (!ash_list_empty(&s->pages.write_queue))
+		return;
+	for (unsigned looks = 0; looks < SDS_INDEX_SLICE && queued < RECOVERED_BATCH; looks++) {
+		uint32_t ext = recovered->cursor;
+		struct sds_page *page;
+
+		if (ext >= s->high || (recovered->newest[ext] && !sds_page_can_get(s, ext)))
+			return;
+		recovered->cursor++;
+		if (!recovered->newest[ext])
+			continue;
+		page = sds_page_get(s, ext, false);
+		sds_page_rewrite(s, page);
+		sds_page_unpin(s, page);
+		queued++;
+	}
+}
+
+void sds_sums_pulse(struct sds_store *s)
+{
+	if (s->j.sums_bytes && s->port->turn_ns >= s->j.sums_ns + SUMS_DELAY_NS) {
+		s->j.force = true;
+		sds_kick(s);
+	}
+	/* The checksum of a write that a power cut has undone verifies no version of its block. */
+	if (s->unflushed_ns && s->port->turn_ns >= s->unflushed_ns + SUMS_DELAY_NS) {
+		sds_flush_ticket(s);
+		sds_kick(s);
+	}
+	if (!s->recovered.extents)
+		sds_sums_done(s);
+	else if (!s->pages.restored_count)
+		save_recovered(s);
+}

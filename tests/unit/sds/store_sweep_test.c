@@ -1,0 +1,355 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Damages each block of a device in turn, in every way, after a clean stop and after a crash. The
+ * device is then refused, or it has exactly its former entries and vouches for no wrong block.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdlib.h>
+
+#include "tests/unit/rule_switch.h"
+#include "tests/unit/sds/store_cases.h"
+#include "tests/unit/sds/store_shard_cases.h"
+
+#define DISK_BYTES (12U << 20)
+#define DISK_BLOCKS (DISK_BYTES / ASH_BLOCK_BYTES)
+#define NODES 2U
+#define CHUNKS 40U /* their marks and stubs fill more than one table block */
+#define BLOCKS 2U  /* of each chunk that are used */
+#define SHARDS 3U
+
+enum fault { ZEROS, GARBAGE, OLDER, NEIGHBOUR, DISCARD, FAULTS };
+typedef uint8_t block_t[ASH_BLOCK_BYTES];
+
+static const struct sds_format_params geometry = {
+	.al_capacity = 4, .journal_blocks = 256, .extents = 8};
+
+static struct sweep {
+	struct rig r;
+	block_t *older, *image;
+	struct {
+		uint8_t state, seed;
+		bool stub;
+	} model[NODES][CHUNKS];
+	unsigned refused, opened;
+} t;
+
+static void idle(unsigned tenths)
+{
+	while (tenths--) {
+		t.r.w.now_ns += 100000000ULL;
+		t.r.w.port.turn_ns = t.r.w.now_ns;
+		sds_store_pulse(t.r.store);
+		while (simworld_step(&t.r.w))
+			;
+	}
+}
+
+/* The seeds of the two nodes differ in their top bit. */
+static void write_chunk(unsigned node, unsigned chunk, uint8_t seed)
+{
+	seed |= (uint8_t)(node << 7);
+	fill(&t.r, BLOCKS, seed);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_WRITE, 1 + node, chunk, 0, BLOCKS), 0);
+	t.model[node][chunk].state = ASH_BLK_DATA;
+	t.model[node][chunk].seed = seed;
+}
+
+static void clear_chunk(unsigned node, unsigned chunk, unsigned kind)
+{
+	assert_int_equal(rig_op(&t.r, kind, 1 + node, chunk, 0, BLOCKS), 0);
+	t.model[node][chunk].state = kind == SDS_STORE_MASK ? ASH_BLK_ZERO : ASH_BLK_INHERIT;
+}
+
+static void set_stub(unsigned chunk, uint8_t seal)
+{
+	t.r.stub = (struct sds_stub){.visible = {3}, .seal = seal, .k = 2, .m = 1};
+	assert_int_equal(rig_op(&t.r, SDS_STORE_STUB, sds_twin(2), chunk, 0, 0), 0);
+	t.model[1][chunk].stub = true;
+	t.model[1][chunk].seed = seal;
+}
+
+static block_t *take_image(void)
+{
+	block_t *image = malloc(DISK_BYTES);
+
+	assert_non_null(image);
+	for (uint64_t b = 0; b < DISK_BLOCKS; b++)
+		simdisk_peek(t.r.disk, b * ASH_BLOCK_BYTES, image[b]);
+	return image;
+}
+
+static void restore_image(void)
+{
+	block_t now;
+
+	for (uint64_t b = 0; b < DISK_BLOCKS; b++) {
+		simdisk_peek(t.r.disk, b * ASH_BLOCK_BYTES, now);
+		if (memcmp(now, t.image[b], sizeof(now)) != 0)
+			simdisk_poke(t.r.disk, b * ASH_BLOCK_BYTES, t.image[b]);
+	}
+}
+
+/* The second period overwrites, discards and reseals, and gives an extent to the other node. */
+static void use_device(bool crash)
+{
+	memset(&t, 0, sizeof(t));
+	rig_init(&t.r, 42, DISK_BYTES, false);
+	assert_int_equal(rig_format(&t.r, &geometry), 0);
+	assert_int_equal(rig_open(&t.r), 0);
+	for (unsigned chunk = 0; chunk < 3; chunk++)
+		write_chunk(0, chunk, (uint8_t)(10 + 4 * chunk));
+	for (unsigned chunk = 4; chunk < CHUNKS - 4; chunk++)
+		clear_chunk(0, chunk, SDS_STORE_MASK);
+	set_stub(5, 1);
+	assert_int_equal(shard_put(&t.r, 0, 1, 0), 0);
+	assert_int_equal(rig_close(&t.r), 0);
+	t.older = take_image();
+
+	assert_int_equal(rig_open(&t.r), 0);
+	write_chunk(0, 0, 40);
+	clear_chunk(0, 1, SDS_STORE_DISCARD);
+	write_chunk(1, 0, 50);
+	clear_chunk(0, 4, SDS_STORE_DISCARD);
+	set_stub(5, 2);
+	set_stub(6, 3);
+	for (unsigned shard = 1; shard < SHARDS; shard++)
+		assert_int_equal(shard_put(&t.r, shard, 1, (uint8_t)shard), 0);
+	clear_chunk(0, 2, SDS_STORE_MASK);
+	idle(12);
+	if (crash)
+		rig_kill(&t.r);
+	else
+		assert_int_equal(rig_close(&t.r), 0);
+	t.image = take_image();
+}
+
+static void damage(uint64_t block, enum fault fault)
+{
+	uint64_t end = block + (fault == DISCARD ? ASH_CHUNK_BLOCKS : 1);
+	block_t content = {0};
+
+	if (fault == GARBAGE)
+		memset(content, 0x6b, sizeof(content));
+	else if (fault == OLDER)
+		memcpy(content, t.older[block], sizeof(content));
+	else if (fault == NEIGHBOUR)
+		memcpy(content, t.image[block % 2 ? block - 1 : block + 1], sizeof(content));
+	for (; block < end && block < DISK_BLOCKS; block++)
+		simdisk_poke(t.r.disk, block * ASH_BLOCK_BYTES, content);
+}
+
+/* Return: whether the store vouches for the block. */
+static bool read_block(unsigned node, unsigned chunk, unsigned block)
+{
+	return !rig_op(&t.r, SDS_STORE_READ, 1 + node, chunk, block, 1) && !t.r.op.unknown;
+}
+
+/* Return: the blocks that the store does not vouch for. */
+static unsigned check_chunk(unsigned node, unsigned chunk)
+{
+	uint8_t state = t.model[node][chunk].state, seed = t.model[node][chunk].seed;
+	unsigned doubted = 0;
+	struct sds_stub stub;
+
+	assert_int_equal(sds_store_stub(t.r.store, 1 + node, chunk, &stub),
+			 t.model[node][chunk].stub);
+	if (t.model[node][chunk].stub)
+		assert_int_equal(stub.seal, seed);
+	for (unsigned block = 0; block < BLOCKS; block++) {
+		if (read_block(node, chunk, block))
+			assert_int_equal(t.r.data[0], state == ASH_BLK_DATA ? seed + block : 0);
+		else
+			doubted++;
+		assert_int_equal(t.r.state[0], state);
+	}
+	return doubted;
+}
+
+static unsigned check_contents(void)
+{
+	unsigned doubted = 0;
+
+	for (unsigned node = 0; node < NODES; node++)
+		for (unsigned chunk = 0; chunk < CHUNKS; chunk++)
+			doubted += check_chunk(node, chunk);
+	for (unsigned shard = 0; shard < SHARDS; shard++) {
+		int tag = shard_get(&t.r, shard, 0, 1);
+
+		assert_true(tag == (int)shard || tag == -EBADMSG);
+	}
+	return doubted;
+}
+
+/* A salvage may lose anything, but returns no block of another node. */
+static void check_salvage(void)
+{
+	rig_open_begin(&t.r, 0);
+	sds_store_salvage(t.r.store);
+	assert_true(simworld_until(&t.r.w, &t.r.flag, RIG_STEPS));
+	assert_int_equal(t.r.result, 0);
+	for (unsigned node = 0; node < NODES; node++)
+		for (unsigned chunk = 0; chunk < 3; chunk++)
+			if (!rig_op(&t.r, SDS_STORE_READ, 1 + node, chunk, 0, 1) && t.r.data[0])
+				assert_int_equal(t.r.data[0] >> 7, node);
+	reopen(&t.r);
+}
+
+static void try_damage(uint64_t block, enum fault fault)
+{
+	int result;
+
+	restore_image();
+	damage(block, fault);
+	result = rig_open(&t.r);
+	if (result) {
+		assert_int_equal(result, -EBADMSG);
+		assert_int_equal(rig_open(&t.r), -EBADMSG); /* the attempt has erased no evidence */
+		check_salvage();
+		t.refused++;
+	} else {
+		check_contents();
+		t.opened++;
+	}
+	rig_kill(&t.r);
+}
+
+/* Of a long run of similar blocks, such as the journal's, only the ends are tried. */
+static bool is_worth_trying(uint64_t block)
+{
+	static const block_t zeros;
+	unsigned near = 0;
+
+	for (uint64_t b = block < 3 ? 0 : block - 3; b <= block + 3 && b < DISK_BLOCKS; b++)
+		near += memcmp(t.image[b], zeros, sizeof(zeros)) != 0;
+	return memcmp(t.image[block], zeros, sizeof(zeros)) != 0 && (near < 7 || block % 16 == 0);
+}
+
+static void end_sweep(void)
+{
+	free(t.older);
+	free(t.image);
+	rig_done(&t.r);
+}
+
+static void sweep(bool crash)
+{
+	use_device(crash);
+	assert_int_equal(rig_open(&t.r), 0);
+	assert_int_equal(check_contents(), 0);
+	rig_kill(&t.r);
+	for (uint64_t block = 0; block < DISK_BLOCKS; block++)
+		for (enum fault fault = 0; fault < FAULTS && is_worth_trying(block); fault++)
+			try_damage(block, fault);
+	assert_true(t.refused >= 10 && t.opened >= 10);
+	end_sweep();
+}
+
+static void no_damage_goes_unnoticed_after_a_clean_stop(void **state)
+{
+	sweep(false);
+}
+
+static void no_damage_goes_unnoticed_after_a_crash(void **state)
+{
+	sweep(true);
+}
+
+static void recovered_checksums_survive_another_crash(void **state)
+{
+	use_device(true);
+	assert_int_equal(rig_open(&t.r), 0);
+	idle(12);
+	assert_null(t.r.store->recovered.ring);
+	reopen(&t.r);
+	assert_int_equal(check_contents(), 0);
+	end_sweep();
+}
+
+static void checksums_outlast_the_journal_tail(void **state)
+{
+	uint64_t tail;
+
+	use_device(true);
+	assert_int_equal(rig_open(&t.r), 0);
+	write_chunk(0, 0, 60);
+	tail = t.r.store->j.next_seq + geometry.journal_blocks;
+	while (t.r.store->j.durable_tail < tail)
+		clear_chunk(0, 8, t.model[0][8].state ? SDS_STORE_DISCARD : SDS_STORE_MASK);
+	reopen(&t.r);
+	assert_int_equal(check_chunk(0, 0), 0);
+	end_sweep();
+}
+
+static void overwrites_do_not_wait_for_their_checksums(void **state)
+{
+	const unsigned writes = 1000, per_block = SDS_JBLOCK_ROOM / sds_jsums_bytes(BLOCKS);
+	uint64_t first;
+
+	use_device(false);
+	assert_int_equal(rig_open(&t.r), 0);
+	write_chunk(0, 0, 60);
+	first = t.r.store->j.next_seq;
+	for (unsigned i = 0; i < writes; i++) {
+		write_chunk(0, 0, (uint8_t)(i % 100));
+		assert_int_equal(rig_flush(&t.r), 0);
+	}
+	assert_int_equal(t.r.store->j.next_seq - first, writes / per_block);
+	end_sweep();
+}
+
+/* Releases before 0.5.0 write zeros in place of the digest and of the label's journal position. */
+static void strip_new_fields(void)
+{
+	const uint64_t labels[] = {SDS_LABEL_A_OFFSET, SDS_LABEL_B_OFFSET};
+	struct sds_label_full label;
+	struct sds_jhdr h;
+
+	for (uint64_t b = 0; b < DISK_BLOCKS; b++) {
+		if (sds_jblock_decode(t.image[b], &h))
+			continue;
+		h.digest = 0;
+		sds_jblock_encode(&h, t.image[b]);
+	}
+	for (unsigned i = 0; i < 2; i++) {
+		assert_int_equal(sds_label_decode(t.image[labels[i] / ASH_BLOCK_BYTES], &label), 0);
+		label.journal_durable = 0;
+		sds_label_encode(&label, t.image[labels[i] / ASH_BLOCK_BYTES]);
+	}
+	restore_image();
+}
+
+static void the_first_open_protects_a_device_of_an_earlier_release(void **state)
+{
+	uint64_t table;
+
+	use_device(false);
+	strip_new_fields();
+	assert_int_equal(rig_open(&t.r), 0);
+	assert_int_equal(check_contents(), 0);
+	table = t.r.store->label.geo.table_offset / ASH_BLOCK_BYTES;
+	rig_kill(&t.r);
+	damage(table, OLDER);
+	assert_int_equal(rig_open(&t.r), -EBADMSG);
+	end_sweep();
+}
+
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(no_damage_goes_unnoticed_after_a_clean_stop),
+		cmocka_unit_test(no_damage_goes_unnoticed_after_a_crash),
+		cmocka_unit_test(recovered_checksums_survive_another_crash),
+		cmocka_unit_test(checksums_outlast_the_journal_tail),
+		cmocka_unit_test(overwrites_do_not_wait_for_their_checksums),
+		cmocka_unit_test(the_first_open_protects_a_device_of_an_earlier_release),
+	};
+
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: MIT
+#include "tests/unit/sds/store_tamper.h"
+
+#include "common/base/bitmap.h"
+#include "sds/core/store/store_int.h"
+
+static struct sds_page *page_of(const struct sds_store *store, struct sds_block_id id)
+{
+	return sds_page_of(store, sds_index_find(store, id.node, id.chunk));
+}
+
+uint64_t tamper_offset(const struct sds_store *store, struct sds_block_id id)
+{
+	return sds_data_offset(store, sds_index_find(store, id.node, id.chunk), id.block);
+}
+
+void tamper_lose_checksum(struct sds_store *store, struct sds_block_id id)
+{
+	ash_bit_clear(page_of(store, id)->known, id.block);
+	page_of(store, id)->crc[id.block] = 0;
+}
+
+void tamper_change_checksum(struct sds_store *store, struct sds_block_id id)
+{
+	page_of(store, id)->crc[id.block] ^= 1;
+}

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: MIT */
+/* Reaches into a store for tests that cannot include store_int.h. The chunk's page must be cached.
+ */
+#ifndef ASHLAR_TESTS_UNIT_SDS_STORE_TAMPER_H
+#define ASHLAR_TESTS_UNIT_SDS_STORE_TAMPER_H
+
+#include "sds/core/store/store.h"
+
+uint64_t tamper_offset(const struct sds_store *store, struct sds_block_id id);
+void tamper_lose_checksum(struct sds_store *store, struct sds_block_id id);
+void tamper_change_checksum(struct sds_store *store, struct sds_block_id id);
+
+#endif

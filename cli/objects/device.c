@@ -160,7 +160,7 @@ static int readmit(const struct cli_args *a)
 }
 
 static const struct cli_opt accept_rollback_opts[] = {
-	{CLI_SUBJECT("device", "whose disk was refused as rolled back")},
+	{CLI_SUBJECT("device", "whose disk was refused as rolled back or damaged")},
 	{.name = "accept-data-loss",
 	 .type = CLI_FLAG,
 	 .help = "revert PGs that have no other replica up to the disk's old data"},
@@ -335,10 +335,11 @@ const struct cli_verb cli_device_verbs[] = {
 	 "(`ashlar pool set --max-errors`, `--slow-times`) and stays closed until it is readmitted.\n"
 	 "A sideline ends at once; if the SDS was slow, it ends for all its devices.",
 	 "ashlar device readmit sds1-d1", readmit_opts, readmit, NULL},
-	{"device", "accept-rollback", "Use a disk that was restored from a snapshot",
+	{"device", "accept-rollback", "Use a disk that was restored from a snapshot, or is damaged",
 	 "The disk is resynced in full from its mirrors, and the original disk is refused from then\n"
 	 "on. An image taken before the device was last opened cannot be accepted: remove the device\n"
-	 "and add it again.",
+	 "and add it again. A disk with damaged metadata is salvaged: blocks whose entries are lost\n"
+	 "read as zeros or as older data, and blocks that no checksum confirms fail.",
 	 "ashlar device accept-rollback sds1-d1", accept_rollback_opts, accept_rollback, NULL},
 	{"device", "remove", "Drain and remove a device",
 	 "Its replicas first move to other devices, online. The remaining devices must have enough\n"

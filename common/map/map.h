@@ -122,6 +122,8 @@ struct ash_map_device {
 	uint32_t reactor;
 	uint8_t state; /* Pb__DeviceState */
 	bool write_back, force;
+	bool rollback_accepted;
+	uint64_t cold_incarnation;
 	bool out;		       /* failed out: not to be opened */
 	uint8_t media, detected_media; /* Pb__Media */
 	/* See pb.Device and ash_map_shard_state(). */

@@ -235,6 +235,8 @@ static int device_fill(struct ash_map *map, void *obj, const void *p)
 	o->state = (uint8_t)pb->state;
 	o->write_back = pb->write_back;
 	o->force = pb->force;
+	o->rollback_accepted = pb->rollback_accepted;
+	o->cold_incarnation = pb->cold_incarnation;
 	o->out = pb->out && *pb->out;
 	o->media = (uint8_t)pb->media;
 	o->detected_media = (uint8_t)pb->detected_media;

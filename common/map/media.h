@@ -36,6 +36,15 @@ static inline bool ash_device_lacks_cache(const Pb__Device *dev)
 	       !strcmp(dev->cache->error, dev->failure);
 }
 
+/* How an SDS reports a disk that it opens only after `ashlar device accept-rollback`. */
+#define ASH_METADATA_DAMAGED "its metadata is damaged"
+
+static inline bool ash_device_is_damaged(const Pb__Device *dev)
+{
+	return dev->state == PB__DEVICE_STATE__DEVICE_FAILED &&
+	       strstr(dev->failure, ASH_METADATA_DAMAGED);
+}
+
 /* How an SDS reports a write-back cache that keeps its device closed until it is abandoned. */
 #define ASH_CACHE_DAMAGED "its table or the metadata in it is damaged"
 

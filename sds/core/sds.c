@@ -40,6 +40,7 @@ static void on_tick(struct ash_timer *timer)
 	sync_tick(s, now);
 	scrub_tick(s);
 	referral_tick(s, now);
+	scrub_inventory_tick(s, now);
 	equal_tick(s, now);
 	seal_tick(s, now);
 	regroup_tick(s);
@@ -149,6 +150,7 @@ struct sds *sds_new(struct ash_port *port, struct ash_ctl *ctl, const struct sds
 	sync_init(s);
 	scrub_init(s);
 	referral_init(s);
+	scrub_inventory_init(s);
 	equal_init(s);
 	reconcile_init(s);
 	s->tick.fn = on_tick;

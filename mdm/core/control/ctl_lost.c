@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: MIT
-/* Names the volumes of the blocks that no replica could supply. */
+/* Names the volumes of the blocks that no replica could supply, or that replicas disagreed on. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
+#include "common/base/plural.h"
+#include "mdm/core/control/control.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
 
@@ -75,5 +78,39 @@ void lost_describe(struct mdm_service *svc, const Pb__Device *dev, char *text, s
 		if (vol)
 			snprintf(text, room, ", such as offset %" PRIu64 " of volume \"%s\"",
 				 lost->offset, vol->name);
+	}
+}
+
+static void tell_range(struct mdm_service *svc, const Pb__Device *dev, const Pb__DifferingRange *r)
+{
+	const Pb__Volume *vol = r->node ? nearest_reader(svc->st, r->node) : NULL;
+	char where[200];
+
+	if (vol)
+		snprintf(where, sizeof(where), "bytes %" PRIu64 " to %" PRIu64 " of volume \"%s\"",
+			 r->offset, r->offset + r->length - 1, vol->name);
+	else
+		snprintf(where, sizeof(where), "the chunks that SDS \"%s\" has logged",
+			 mdm_name(svc->st, PB__KIND__KIND_SDS, dev->sds));
+	ctl_pool_event(
+		svc, mdm_pool(svc->st, dev->pool), PB__SEVERITY__SEV_WARNING, "BLOCKS_DIFFERED",
+		"after an outage, the replicas differed in %" PRIu64 " block%s within %s, and "
+		"one version was kept. That is normal for writes that were in flight or not "
+		"flushed; otherwise a disk has lost or damaged a write of the last second",
+		ASH_PLURAL(r->blocks), where);
+}
+
+void lost_tell_differing(struct mdm_service *svc, const Pb__Device *dev,
+			 const Pb__DeviceStats *stats)
+{
+	struct svc_dev *d = svc_dev(svc, dev->id);
+	uint64_t told = d->differing_incarnation == stats->incarnation ? d->differing_number : 0;
+
+	d->differing_incarnation = stats->incarnation;
+	d->differing_number = told;
+	for (size_t i = 0; i < stats->n_differing; i++) {
+		if (stats->differing[i]->number > told)
+			tell_range(svc, dev, stats->differing[i]);
+		d->differing_number = MAX(d->differing_number, stats->differing[i]->number);
 	}
 }

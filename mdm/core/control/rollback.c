@@ -7,6 +7,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
+#include "common/map/media.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
 
@@ -155,6 +156,8 @@ static const char *advice(const struct svc_label *label)
 
 struct ash_error rollback_check_accept(const struct mdm_service *svc, const Pb__Device *dev)
 {
+	if (!is_refused(svc, dev) && ash_device_is_damaged(dev))
+		return ash_error_ok();
 	if (!is_refused(svc, dev))
 		return ash_error_make(
 			ASH_E_STATE,

@@ -69,6 +69,9 @@ void temporary_hide(const struct mdm_state *st, Pb__QueryReply *q);
 void lost_report(struct mdm_service *svc, Pb__QueryReply *q);
 /* Writes `, such as offset N of volume "V"` for a lost block that @dev has reported, or "". */
 void lost_describe(struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room);
+/* Raises BLOCKS_DIFFERED for each range of the heartbeat that this leader has not named yet. */
+void lost_tell_differing(struct mdm_service *svc, const Pb__Device *dev,
+			 const Pb__DeviceStats *stats);
 
 /* ---------------------------------------------------------------- ctl_splice.c */
 

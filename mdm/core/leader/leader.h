@@ -197,6 +197,7 @@ struct svc_dev {
 		uint8_t refused_process[16]; /* has shown an older image of the disk */
 		bool acceptable;	     /* that image is of this incarnation */
 	} label;
+	uint64_t differing_incarnation, differing_number; /* ctl_lost.c: the last range named */
 	struct svc_identity { /* device_identity.c: as reported for that incarnation */
 		uint64_t incarnation;
 		char model[64], serial[64];

@@ -65,6 +65,7 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		rollback_heard(svc, dev, from);
 		node_use_take(svc, d, from);
 		take_damaged(svc, d, from);
+		lost_tell_differing(svc, dev, from);
 		seal_take(svc, dev, from);
 		if (d->reported) {
 			take_moved(svc, dev->pool, &d->stats, from);
@@ -82,6 +83,8 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		d->stats.worn = NULL;
 		d->stats.n_lost = 0;
 		d->stats.lost = NULL;
+		d->stats.n_differing = 0;
+		d->stats.differing = NULL;
 		d->stats.seal = NULL;
 		d->stats.rtt_us = known->slow.rtt_us;
 		media_reports_take(svc, dev, from);

@@ -102,6 +102,7 @@ struct sds {
 	/* The groups that time moves on; a tick looks at no others, for there are many. */
 	struct ash_list restless;
 	struct ash_list wants;
+	size_t witness_bitmaps; /* of all PGs; see witness.c */
 	bool stamp_due;
 	bool layout_changed; /* by the map being applied */
 	uint64_t rows_seen;  /* one more with each change of a row; from 1 */

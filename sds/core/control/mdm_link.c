@@ -341,6 +341,7 @@ struct beat {
 	Pb__DeviceStats *dev;
 	struct sds_damaged *damaged, *worn;
 	struct beat_lost *lost;
+	struct sds_differing_report *differing;
 	Pb__DeviceStats **devs;
 	Pb__NodeUse *node;
 	size_t n_devs, n_nodes, room_nodes;
@@ -404,6 +405,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 	b->damaged = ash_xcalloc(count + 1, sizeof(*b->damaged));
 	b->worn = ash_xcalloc(count + 1, sizeof(*b->worn));
 	b->lost = ash_xcalloc(count + 1, sizeof(*b->lost));
+	b->differing = ash_xcalloc(count + 1, sizeof(*b->differing));
 	b->first_node = ash_xcalloc(count + 2, sizeof(*b->first_node));
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
@@ -450,6 +452,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->worn = b->worn[b->n_devs].pg;
 		d->n_worn = b->worn[b->n_devs].count;
 		put_lost(dev, &b->lost[b->n_devs], d);
+		differing_report(dev, &b->differing[b->n_devs], d);
 		scrub_fill(dev, d);
 		seal_report_begin(dev, d, slow);
 		d->rebuild_over_bound = dev->pace.why[SDS_PACE_REBUILD].target.exceeded;
@@ -553,6 +556,7 @@ static void beat_free(struct sds *s, struct beat *b)
 	free(b->damaged);
 	free(b->worn);
 	free(b->lost);
+	free(b->differing);
 	free(b->node);
 	free(b->first_node);
 	free(b->latency);

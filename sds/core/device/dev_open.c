@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/base/uuid.h"
+#include "common/map/media.h"
 #include "sds/core/device/dev_cache.h"
 #include "sds/core/device/device.h"
 
@@ -59,14 +60,50 @@ static void on_space(void *owner)
 	dev->s->dev_events->space_freed(dev);
 }
 
+static bool is_damaged(const struct sds_dev *dev, int result)
+{
+	return (result == -EBADMSG || result == -EIO) && dev->disk->bytes >= dev->label.disk_bytes;
+}
+
 static const char *why_not_opened(const struct sds_dev *dev, int result)
 {
+	if (is_damaged(dev, result) && !dev->adding && !dev->salvaged)
+		return ASH_METADATA_DAMAGED
+			" or unreadable; remove the device and add it again or, "
+			"if it has the last replica of any data, see `ashlar "
+			"device accept-rollback --help`";
 	if (result != -EBADMSG)
 		return strerror(-result);
 	if (dev->disk->bytes < dev->label.disk_bytes)
 		return "it is smaller than when it was added; restore its size, or remove "
 		       "the device and add it again";
-	return "its metadata is damaged; remove the device and add it again";
+	return "too much of its metadata is lost; remove the device and add it again";
+}
+
+/* The report names the opening that the MDM knows: it has never heard of the one that failed. */
+static void not_opened(struct sds_dev *dev, int result)
+{
+	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
+	char why[sizeof(dev->why)];
+
+	snprintf(why, sizeof(why), "opening failed: %s", why_not_opened(dev, result));
+	if (d && !dev->adding)
+		dev->label.incarnation = d->incarnation;
+	if (dev->adding || (!dev->s->stopping && (result == -EBADMSG || result == -EIO))) {
+		order_failed(dev, result, why);
+		return;
+	}
+	dev->error = result;
+	snprintf(dev->why, sizeof(dev->why), "%s", why);
+	dev_say(dev, ASH_LOG_ERROR, "device_not_opened");
+	dev_let_disk_go(dev);
+}
+
+static bool may_salvage(const struct sds_dev *dev, int result)
+{
+	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
+
+	return is_damaged(dev, result) && !dev->salvaged && d && d->rollback_accepted;
 }
 
 static void use_cache(struct sds *s, struct sds_store *store)
@@ -93,19 +130,13 @@ static void opened(void *arg, int result, struct sds_store *store)
 		caches_ready(dev, dev_cache_try_salvage(dev));
 		return;
 	}
+	if (may_salvage(dev, result)) {
+		dev->salvaged = true;
+		caches_ready(dev, NULL);
+		return;
+	}
 	if (result) {
-		char why[160];
-
-		dev->store = NULL;
-		snprintf(why, sizeof(why), "opening failed: %s", why_not_opened(dev, result));
-		if (dev->adding) {
-			order_failed(dev, result, why);
-			return;
-		}
-		dev->error = result;
-		snprintf(dev->why, sizeof(dev->why), "%s", why);
-		dev_say(dev, ASH_LOG_ERROR, "device_not_opened");
-		dev_let_disk_go(dev);
+		not_opened(dev, result);
 		return;
 	}
 	dev->label = *sds_store_label(store);
@@ -148,7 +179,8 @@ static void caches_ready(struct sds_dev *dev, const char *error)
 	}
 	power_of(dev, power);
 	dev->store = sds_store_open(dev->s->port, dev_top_disk(dev), power, opened, dev);
-	if (dev->store && dev->cache.salvages)
+	dev->salvaged |= dev->cache.salvages || (dev->label.incompat & SDS_INCOMPAT_SALVAGE);
+	if (dev->salvaged)
 		sds_store_salvage(dev->store);
 }
 

@@ -11,6 +11,7 @@
 #include "sds/core/base/scrub_plan.h"
 #include "sds/core/device/damage.h"
 #include "sds/core/device/dev_cache.h"
+#include "sds/core/device/differing.h"
 #include "sds/core/store/store.h"
 
 enum dev_state {
@@ -22,6 +23,13 @@ enum dev_state {
 	DEV_OPEN,
 	DEV_FAILED, /* waits until nothing is in flight, then it is let go */
 	DEV_CLOSING,
+};
+
+/* A walk through the chunks of which the device is a secondary (scrub_inventory.c). */
+struct sds_inventory_pass {
+	bool active;
+	bool ordered; /* not paced, and the device's scrub waits for it */
+	uint64_t cursor, due_ns;
 };
 
 /* How far a device is with scrubbing (scrub.c). */
@@ -37,6 +45,7 @@ struct sds_scrub_state {
 	unsigned tries;	      /* of that piece */
 	uint64_t kept_ns;
 	uint64_t differing, lost; /* blocks, since it was opened */
+	struct sds_inventory_pass inventory;
 };
 
 /* How far a device is with merging layers (merge.c). */
@@ -99,6 +108,7 @@ struct sds_dev {
 	uint64_t equal_ns, equal_cursor;
 	bool equal_again; /* for groups that came when it had begun */
 	bool adding, force;
+	bool salvaged; /* in this opening, so any block may be outdated */
 	bool reporting, admitted, failure_told;
 	uint64_t check_id;  /* dev_check.c: of the request in flight; 0 = none */
 	bool checked;	    /* the MDM has compared its label; @why is set if it refused */
@@ -121,6 +131,7 @@ struct sds_dev {
 	uint64_t copied_blocks[SDS_PACE_WHYS], migrated_blocks;
 	struct sds_dev_cache cache;
 	struct sds_damage damage;
+	struct sds_differing differing;
 	struct sds_scrub_state scrub;
 	struct sds_merge_state merge;
 	struct sds_prune_state prune;

@@ -112,6 +112,15 @@ uint16_t fence_client(struct sds_op *op)
 	return pg->ready && !pg->blocked && !op->stalled ? 0 : FENCE_PARK;
 }
 
+/* RETRY, which is also the answer of releases before 0.5.0, has the primary go on without us. */
+static uint16_t check_witness(struct sds_op *op)
+{
+	op->dev = witness_device(op->pg, op->h.mark);
+	if (!op->dev || !dev_answers(op->dev))
+		return ASH_ST_BEHIND;
+	return op->dev->salvaged ? ASH_ST_RETRY : 0;
+}
+
 /* Who may change our copy: the primary's SDS, at the gen that both know. */
 static uint16_t check_copy(struct sds_op *op)
 {
@@ -142,6 +151,8 @@ static uint16_t check_copy(struct sds_op *op)
 		op->dev = pg->built;
 		return 0;
 	}
+	if (op_is_witness_read(op))
+		return check_witness(op);
 	if (pg->role != ROLE_SECONDARY)
 		return ASH_ST_RETRY; /* our device is not open as the row says */
 	op->dev = pg->dev;

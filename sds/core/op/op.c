@@ -536,6 +536,8 @@ void op_reply_data(struct sds_op *op, uint8_t *data, uint32_t bytes, uint32_t *c
 	op->reply.crcs = crcs;
 	if ((op->h.op == ASH_OP_HASH || op->h.op == ASH_OP_READ_COPY) && op->sop.unknown)
 		op->reply.h.flags |= ASH_F_UNVERIFIED;
+	if (op_is_witness_read(op) && memchr(op->state, ASH_BLK_INHERIT, op->blocks))
+		op->reply.h.flags |= ASH_F_NO_EXTENT;
 	if (op->h.op == ASH_OP_READ && (op->h.flags & ASH_F_REPLICA))
 		replica_permit(op);
 	ash_conn_send(op->ses->conn, &op->reply);

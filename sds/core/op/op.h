@@ -107,6 +107,7 @@ struct sds_op_read {
 	uint8_t refusals;
 	bool skipped;	   /* one of @refused gave no usable reply, and may still have the blocks */
 	uint64_t asked_ns; /* when the current replica was first asked */
+	uint64_t witness, witness_incarnation; /* its device, if it is a witness; else 0 */
 	int status;
 	uint8_t *data;
 	uint32_t *crc;
@@ -217,6 +218,12 @@ static inline bool op_is_transfer(const struct sds_op *op)
 {
 	return op->h.op == ASH_OP_XFER ||
 	       (op->h.op == ASH_OP_REPL_STUB && op->h.status == ASH_STUB_XFER);
+}
+
+/* A READ_COPY for a witness carries the incarnation of its device. */
+static inline bool op_is_witness_read(const struct sds_op *op)
+{
+	return op->h.op == ASH_OP_READ_COPY && op->h.mark;
 }
 
 /* The sds_store_kind that takes a refused step back. */

@@ -3,8 +3,9 @@
  * Reads of clients. They share their range with each other, wait for overlapping changes, and
  * are answered only under a lease of every copy in sync, looked at when the answer is ready. A
  * block that cannot be read here comes from another copy and is repaired in place. An
- * unverified block is compared with another replica before it is used. Repair and shards are
- * the primary's: a secondary sends the client there.
+ * unverified block is compared with another replica before it is used. After an outage that
+ * replica may be a witness (pg/witness.h). Repair and shards are the primary's: a secondary sends
+ * the client there.
  */
 #include <errno.h>
 #include <string.h>
@@ -31,16 +32,20 @@ static bool is_bad(const struct sds_op *op, unsigned i)
 
 static bool needs_comparison(const struct sds_op *op)
 {
-	return op->sop.unknown && pg_other_in_sync(op->pg) >= 0 && ASH_RULE(CSUM_COMPARE);
+	return op->sop.unknown && pg_can_compare(op->pg) && ASH_RULE(CSUM_COMPARE);
+}
+
+static bool has_same_data(const struct sds_op *op, const struct ash_msg *m, unsigned i)
+{
+	size_t at = (size_t)i * ASH_BLOCK_BYTES;
+
+	return !memcmp(op->read.data + at, m->data + at, ASH_BLOCK_BYTES);
 }
 
 /* The local block is unverified, and the replica that sent @m has other data. */
 static bool is_contradicted(const struct sds_op *op, const struct ash_msg *m, unsigned i)
 {
-	size_t at = (size_t)i * ASH_BLOCK_BYTES;
-
-	return ash_bit_get(op->sop.unverified, i) &&
-	       memcmp(op->read.data + at, m->data + at, ASH_BLOCK_BYTES) != 0;
+	return ash_bit_get(op->sop.unverified, i) && !has_same_data(op, m, i);
 }
 
 /* Unverified data repairs nothing that the local data or checksum speaks against. */
@@ -54,6 +59,59 @@ static bool is_disputed(const struct sds_op *op, const struct ash_msg *m)
 			return true;
 	}
 	return false;
+}
+
+static struct sds_block_run block_at(const struct sds_op *op, unsigned i)
+{
+	return (struct sds_block_run){op_layer(op), op->chunk, op->read.first + i, 1};
+}
+
+/* Whether the witness's version of the block is as correct as the local one. */
+static bool is_undecided(const struct sds_op *op, unsigned i)
+{
+	return pg_has_witnesses(op->pg) &&
+	       !witness_noted(op->pg, WITNESS_BLOCK_CHANGED, block_at(op, i)) &&
+	       !witness_noted(op->pg, WITNESS_BLOCK_SERVED, block_at(op, i));
+}
+
+static bool witness_supplies(const struct sds_op *op, const struct ash_msg *m, unsigned i)
+{
+	if (m->h.flags & ASH_F_NO_EXTENT)
+		return false;
+	if (!is_bad(op, i))
+		return !(m->h.flags & ASH_F_UNVERIFIED) && is_undecided(op, i);
+	if (op->state[i] != ASH_BLK_DATA || !op->read.crc[i])
+		return is_undecided(op, i);
+	/* If both disks have the same data, it is the local checksum that is outdated. */
+	return op->read.crc[i] == m->crc[i] ||
+	       (op->read.status != -EIO && has_same_data(op, m, i) && is_undecided(op, i));
+}
+
+static bool witness_is_disputed(const struct sds_op *op, const struct ash_msg *m)
+{
+	for (unsigned i = 0; i < op->read.blocks; i++)
+		if ((is_bad(op, i) || is_contradicted(op, m, i)) && !witness_supplies(op, m, i))
+			return true;
+	return false;
+}
+
+static void unverified_dropped(struct sds_op *op, int status)
+{
+	op->read.done(op, status == -ENODEV ? status : -ESTALE);
+}
+
+/*
+ * An unverified block that the witness does not have was in flight, or is what a former owner left
+ * in the extent. It is dropped, and the caller resolves the layers again. Return: that is so.
+ */
+static bool drop_unverified(struct sds_op *op, const struct ash_msg *m)
+{
+	if (op->read.blocks > 1 || !(m->h.flags & ASH_F_NO_EXTENT) || op->read.status ||
+	    !is_undecided(op, 0))
+		return false;
+	differing_note(op->dev, op_layer(op), op->chunk, op->read.first, 1);
+	op_store(op, SDS_STORE_DISCARD, op->read.first, 1, NULL, NULL, unverified_dropped);
+	return true;
 }
 
 static void fix_next(struct sds_op *op);
@@ -112,6 +170,10 @@ static void last_resort(struct sds_op *op)
 		op->read.done(op, -ESTALE);
 		return;
 	}
+	if (!op->read.status && ASH_RULE(WITNESS_SERVED))
+		for (unsigned i = 0; i < op->read.blocks; i++)
+			if (ash_bit_get(op->sop.unverified, i))
+				witness_note(op->pg, WITNESS_BLOCK_SERVED, block_at(op, i));
 	if (!op->uncached || op->blocks > 1 || !op->read.status || !op_leads(op)) {
 		op->read.done(op, op->read.status);
 		return;
@@ -126,6 +188,7 @@ static void copy_prepare(struct sds_preq *preq)
 {
 	struct sds_op *op = preq->owner;
 
+	preq->msg.h.mark = op->read.witness_incarnation;
 	preq->msg.h.op = ASH_OP_READ_COPY;
 	preq->msg.h.gen = op->pg->row.gen;
 	preq->msg.h.node = op_layer(op);
@@ -146,6 +209,8 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
 						  op->read.first + i, 1);
 			continue;
 		}
+		if (op->read.witness && !is_bad(op, i))
+			differing_note(op->dev, op_layer(op), op->chunk, op->read.first + i, 1);
 		memcpy(op->read.data + at, m->data + at, ASH_BLOCK_BYTES);
 		op->read.crc[i] = m->crc[i];
 		op->state[i] = TO_FIX;
@@ -197,7 +262,8 @@ static int copy_to_ask(const struct sds_op *op)
 	const struct ash_row *row = &op->pg->row;
 
 	for (unsigned i = 0; i < row->replicas; i++) {
-		bool may = i != op->pg->me && row->replica[i].state == ASH_REPLICA_IN_SYNC;
+		bool may = i != op->pg->me && (row->replica[i].state == ASH_REPLICA_IN_SYNC ||
+					       witness_to_ask(op->pg, i));
 
 		for (unsigned k = 0; k < op->read.refusals; k++)
 			may &= row->replica[i].sds != op->read.refused[k];
@@ -205,6 +271,12 @@ static int copy_to_ask(const struct sds_op *op)
 			return (int)i;
 	}
 	return -1;
+}
+
+/* 0 for a replica that is in sync. */
+static uint64_t witness_device_at(const struct sds_pg *pg, int i)
+{
+	return pg->row.replica[i].state == ASH_REPLICA_IN_SYNC ? 0 : pg->row.replica[i].device;
 }
 
 static void pass_over_copy(struct sds_op *op)
@@ -222,14 +294,15 @@ static void skip_copy(struct sds_op *op, uint16_t status)
 		  (unsigned long long)op->copy.on->peer->sds, (unsigned long long)op_layer(op),
 		  (unsigned long long)op->chunk, ash_status_text(status ? status : ASH_ST_BADSUM));
 	op->read.skipped = true;
+	witness_note_silence(op->pg, op->read.witness, op->read.asked_ns);
 	pass_over_copy(op);
 }
 
 static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 {
 	struct sds_op *op = preq->owner;
+	bool disputed = op->read.witness && m->h.status == ASH_ST_RETRY;
 	struct ash_wire_row row;
-	bool disputed = false;
 
 	/* Nothing of it was on the own device meanwhile, which may have been let go. */
 	if (!op_leads(op)) {
@@ -238,12 +311,15 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 	}
 	if (m->h.status == ASH_ST_OK && m->data_bytes == op->read.blocks * ASH_BLOCK_BYTES &&
 	    m->crcs == op->read.blocks && ash_crc32c_check(m->data, 0, m->data_bytes, m->crc) < 0) {
-		disputed = is_disputed(op, m);
+		witness_note_silence(op->pg, op->read.witness, 0);
+		disputed = op->read.witness ? witness_is_disputed(op, m) : is_disputed(op, m);
 		if (!disputed) {
 			take_copy(op, m);
 			return;
 		}
-		if (!op->read.status)
+		if (op->read.witness && drop_unverified(op, m))
+			return;
+		if (!op->read.status && !op->read.witness)
 			op->read.status = -EBADMSG;
 	}
 	/* The volume was deleted, which we have not heard of. Nothing of it will ever be sent, and
@@ -291,6 +367,9 @@ static void ask_copy(struct sds_op *op)
 		last_resort(op);
 		return;
 	}
+	op->read.witness = witness_device_at(pg, i);
+	op->read.witness_incarnation =
+		op->read.witness ? ash_map_device(op->s->map, op->read.witness)->incarnation : 0;
 	op->copy.prepare = copy_prepare;
 	op->copy.answered = copy_answered;
 	preq_send_later(&peer->data, &op->copy,
@@ -300,9 +379,14 @@ static void ask_copy(struct sds_op *op)
 /* The peer that was asked may have left meanwhile. */
 static void copy_tick(struct sds_op *op)
 {
-	int i = copy_to_ask(op);
+	int i;
 
-	if (op_leads(op) && i >= 0 && peer_holds(op->copy.on->peer, &op->pg->row.replica[i]))
+	/* Nobody reports a witness, so no new row ends the wait for one. */
+	if (op->read.witness && sds_now(op->s) >= op->read.asked_ns + dev_deadline_ns(op->s))
+		skip_copy(op, ASH_ST_RETRY);
+	i = copy_to_ask(op);
+	if (op_leads(op) && i >= 0 && op->read.witness == witness_device_at(op->pg, i) &&
+	    peer_holds(op->copy.on->peer, &op->pg->row.replica[i]))
 		return;
 	preq_cancel(&op->copy);
 	if (op->copy.in_transport)
@@ -318,7 +402,7 @@ static void blocks_read(struct sds_op *op, int status)
 	}
 	op->read.status = status;
 	op->read.asked_ns = sds_now(op->s);
-	if (pg_other_in_sync(op->pg) < 0)
+	if (!pg_can_compare(op->pg))
 		last_resort(op);
 	else
 		ask_copy(op);
@@ -529,7 +613,7 @@ static void read_done(struct sds_op *op, int status)
 	else if (op->secondary)
 		op_finish(op, ASH_ST_RETRY);
 	else if (op_leads(op) && status != -ESTALE && status != -ENODEV &&
-		 !is_about_shards(status) && !op->exclusive && pg_other_in_sync(op->pg) >= 0)
+		 !is_about_shards(status) && !op->exclusive && pg_can_compare(op->pg))
 		lock_again(op);
 	else
 		op_read_failed(op, status);

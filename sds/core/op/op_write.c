@@ -24,6 +24,17 @@ static void local_done(struct sds_op *op, int status)
 	op_check(op);
 }
 
+/* At both ends of a step, because one that began before an outage may complete after it. */
+static void note_for_witnesses(const struct sds_op *op)
+{
+	const struct sds_step *step = &op->change.step[op->change.at];
+
+	if (pg_has_witnesses(op->pg) && ASH_RULE(WITNESS_CHANGED))
+		witness_note(
+			op->pg, WITNESS_BLOCK_CHANGED,
+			(struct sds_block_run){op_layer(op), op->chunk, step->first, step->blocks});
+}
+
 static void step_start(struct sds_op *op)
 {
 	const struct sds_step *step = &op->change.step[op->change.at];
@@ -38,6 +49,7 @@ static void step_start(struct sds_op *op)
 		op_note_stub(op);
 	if (!ash_list_empty(&op->s->seal_tasks))
 		op_cancel_seals(op);
+	note_for_witnesses(op);
 	op->change.number = op->pg->change_number + 1;
 	op->pg->change_number += 2; /* the second is for its undo */
 	op->change.step_ns = op->s->port->turn_ns;
@@ -260,6 +272,7 @@ static void step_done(struct sds_op *op)
 {
 	bool building = waits_for_slots(op, false);
 
+	note_for_witnesses(op);
 	op->change.delayed = replica_delays_ack(op);
 	if (op->change.delayed)
 		return;

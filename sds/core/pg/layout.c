@@ -133,6 +133,7 @@ static void fold(struct sds *s, const struct sds_pool *table)
 		struct sds_pg *to = pg_in(goal, i & (goal->pgs - 1));
 
 		inherit_debts(to, pg_in(table, i & (table->pgs - 1)));
+		witness_forget(to); /* it does not know which of the table's blocks have changed */
 		/* The two PGs have numbered their changes independently. */
 		to->folded_seq = s->seq;
 		to->folded = true;
@@ -182,6 +183,7 @@ void pg_pool_free(struct sds *s, struct sds_pool *pool)
 	for (uint32_t i = 0; i < pool->pgs; i++) {
 		ash_timer_cancel(s->port->timers, &pg_in(pool, i)->timer);
 		change_log_clear(&pg_in(pool, i)->log);
+		ash_htab_done(&pg_in(pool, i)->witnesses.blocks);
 	}
 	for (unsigned k = 0; k < PG_DOUBLINGS; k++)
 		free(pool->grown[k]);

@@ -543,6 +543,7 @@ void pg_on_row(void *arg, struct ash_map_pool *pool, uint32_t at, const struct a
 	mdm_unwant(pg);
 	out_of_row(pg, &old);
 	set_role(pg, &old);
+	witness_follow_row(pg);
 	hand_row_new(pg);
 	if (has_to_leave(pg, failed))
 		pg_leave(pg);
@@ -608,8 +609,10 @@ void pg_pool_removed(struct sds *s, uint64_t id)
 	if (!pool)
 		return;
 	pool->gone = true;
-	for (uint32_t i = 0; i < pool->pgs; i++)
+	for (uint32_t i = 0; i < pool->pgs; i++) {
 		mdm_unwant(pg_in(pool, i)); /* no answer would find it */
+		witness_forget(pg_in(pool, i));
+	}
 	all_roles(s, pool);
 }
 

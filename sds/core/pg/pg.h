@@ -12,6 +12,7 @@
 #include "sds/core/device/device.h"
 #include "sds/core/net/net.h"
 #include "sds/core/pg/change_log.h"
+#include "sds/core/pg/witness.h"
 #include "sds/core/store/store_seal.h"
 
 #define ACCUSE_MS 200u	    /* so long an accusation holds after the last time that it was made */
@@ -106,6 +107,7 @@ struct sds_pg {
 	uint64_t accused_ns,
 		accused_since_ns; /* another replica: last time; first of that series */
 	uint64_t outage_gen; /* at which it last lost all in-sync replicas together; 0 = never */
+	struct sds_witnesses witnesses;
 	struct ash_list changed; /* s->changed_pgs: operations are looked at in this turn */
 	struct sds_sync *sync;	 /* primary: builds a copy */
 	uint64_t sync_ns;	 /* no new session before */
@@ -193,6 +195,16 @@ bool pg_is_urgent(const struct sds_pg *pg);
 bool pg_is_calm(const struct sds_pg *pg);
 /* Another copy in sync than ours: its index in the row; -1 = none. */
 int pg_other_in_sync(const struct sds_pg *pg);
+static inline bool pg_has_witnesses(const struct sds_pg *pg)
+{
+	return pg->witnesses.outage_gen && pg->role == ROLE_PRIMARY;
+}
+/* An in-sync replica or a witness may be able to supply a bad block, or confirm an unverified one.
+ */
+static inline bool pg_can_compare(const struct sds_pg *pg)
+{
+	return pg_other_in_sync(pg) >= 0 || pg_has_witnesses(pg);
+}
 /* Is it known which servers have them? */
 bool pg_knows_copies(struct sds_pg *pg);
 bool pg_leased(const struct sds_pg *pg, uint64_t now);

@@ -18,15 +18,19 @@
 #define PAUSE_REFUSED_MAX_MS 30000u
 #define PAUSE_MAX_MS 3600000u /* reading a dead sector can stall a disk for seconds */
 
+void referral_fill(struct ash_hdr *h, const struct sds_block_id *block)
+{
+	h->op = ASH_OP_SCRUB;
+	h->node = block->node;
+	h->offset = block->chunk * ASH_CHUNK_BYTES + (uint64_t)block->block * ASH_BLOCK_BYTES;
+	h->length = ASH_BLOCK_BYTES;
+}
+
 static void prepare(struct sds_preq *preq)
 {
 	const struct sds_referral *r = preq->owner;
-	struct ash_hdr *h = &preq->msg.h;
 
-	h->op = ASH_OP_SCRUB;
-	h->node = r->block.node;
-	h->offset = r->block.chunk * ASH_CHUNK_BYTES + (uint64_t)r->block.block * ASH_BLOCK_BYTES;
-	h->length = ASH_BLOCK_BYTES;
+	referral_fill(&preq->msg.h, &r->block);
 }
 
 /* @result: as of scrub_now(). */
@@ -58,7 +62,7 @@ static void end_round(struct sds_referral_round *round, uint64_t now)
 		.ended_ns = now};
 }
 
-static struct sds_link *link_to_primary(struct sds_pg *pg)
+struct sds_link *referral_link(struct sds_pg *pg)
 {
 	const struct ash_replica *primary;
 	struct sds_peer *peer;
@@ -72,7 +76,7 @@ static struct sds_link *link_to_primary(struct sds_pg *pg)
 
 static void refer(struct sds_referral *r, struct sds_pg *pg)
 {
-	struct sds_link *link = pg->role == ROLE_SECONDARY ? link_to_primary(pg) : NULL;
+	struct sds_link *link = pg->role == ROLE_SECONDARY ? referral_link(pg) : NULL;
 
 	r->device = pg->dev->id;
 	if (link)
@@ -129,6 +133,20 @@ void referral_init(struct sds *s)
 	r->preq.answered = answered;
 }
 
+static void look_up(struct sds_session *ses, const struct ash_msg *msg,
+		    const struct sds_block_id *block)
+{
+	const struct sds_pg *pg = pg_of(ses->s, block->node, block->chunk);
+	struct sds_chunk_info info;
+
+	if (!pg_is_calm(pg))
+		session_answer(ses, &msg->h, ASH_ST_RETRY, 0, 0, NULL, 0);
+	else if (sds_store_lookup(pg->dev->store, block->node, block->chunk, &info))
+		session_answer(ses, &msg->h, ASH_ST_OK, ASH_F_MORE, 0, NULL, 0);
+	else
+		session_answer(ses, &msg->h, ASH_ST_OK, ASH_F_NO_EXTENT, 0, NULL, 0);
+}
+
 void referral_message(struct sds_session *ses, const struct ash_msg *msg)
 {
 	const struct sds_block_id block = {
@@ -137,7 +155,11 @@ void referral_message(struct sds_session *ses, const struct ash_msg *msg)
 		.block = (uint16_t)(msg->h.offset % ASH_CHUNK_BYTES / ASH_BLOCK_BYTES)};
 	int result;
 
-	if (sds_is_twin(block.node)) {
+	if (msg->h.mark == REFERRAL_LOOK_UP) {
+		look_up(ses, msg, &block);
+		return;
+	}
+	if (sds_is_twin(block.node) && block.block) {
 		session_answer(ses, &msg->h, ASH_ST_INVALID, 0, 0, NULL, 0);
 		return;
 	}

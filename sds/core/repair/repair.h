@@ -132,6 +132,7 @@ struct sds_scrub {
 	bool kick;	   /* to be looked at in this turn */
 	struct sds_op *op; /* that holds the lock */
 	bool asks;	   /* the other copy, for its hashes */
+	bool fetches;	   /* or for a block that this replica lacks */
 	bool have_local, have_there;
 	int local_status;
 	struct ash_blockhash there[SYNC_STEP_BLOCKS];
@@ -146,6 +147,14 @@ struct sds_referral {
 	uint64_t device;
 	struct sds_block_id block;
 	uint32_t cursor; /* that leads to @block again */
+	struct sds_preq preq;
+};
+
+/* A secondary's question about one of its chunks (scrub_inventory.c); one at a time. */
+struct sds_inventory_check {
+	uint64_t device;
+	struct sds_block_id block;
+	bool lacking; /* the primary lacks the chunk, and is to scrub the piece at @block */
 	struct sds_preq preq;
 };
 
@@ -173,6 +182,7 @@ struct sds_repair {
 	struct sds_scrub scrub[SCRUBS_MAX];
 	bool scrub_kick;
 	struct sds_referral referral;
+	struct sds_inventory_check inventory;
 	uint32_t mark; /* of all stores: sds_store_mark() */
 	struct sds_equal equal;
 	struct sds_merges merges;
@@ -263,6 +273,19 @@ int scrub_now(struct sds *s, const struct sds_block_id *block);
 void referral_init(struct sds *s);
 void referral_tick(struct sds *s, uint64_t now);
 void referral_message(struct sds_session *ses, const struct ash_msg *msg);
+/* NULL unless the PG has a primary and the connection to it is up. */
+struct sds_link *referral_link(struct sds_pg *pg);
+void referral_fill(struct ash_hdr *h, const struct sds_block_id *block);
+/*
+ * In the mark of a SCRUB: only asks whether the primary has the chunk. The reply has ASH_F_MORE if
+ * it does, and ASH_F_NO_EXTENT if not.
+ */
+#define REFERRAL_LOOK_UP 1U
+
+/* scrub_inventory.c: finds the chunks that only secondaries have */
+void scrub_inventory_init(struct sds *s);
+void scrub_inventory_tick(struct sds *s, uint64_t now);
+void scrub_inventory_order(struct sds_dev *dev);
 
 /* stray.c: chunks of groups that a device has no part in any more */
 void stray_turn(struct sds *s);

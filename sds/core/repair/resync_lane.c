@@ -180,6 +180,31 @@ static void compared(struct sds_lane *l)
 	step_over(l);
 }
 
+/* Whether the target is a witness, and the blocks have not changed here since the outage. */
+static bool overrules_witness(const struct sds_lane *l, unsigned first, unsigned count)
+{
+	struct sds_pg *pg = l->y->pg;
+	int target = pg_replica_of(&pg->row, l->y->device, l->y->incarnation);
+	struct sds_block_run run = {l->work->h.node, l->work->chunk, first, count};
+
+	return target >= 0 && witness_at(pg, (unsigned)target) &&
+	       !witness_noted(pg, WITNESS_BLOCK_CHANGED, run);
+}
+
+static void note_overruled(const struct sds_lane *l)
+{
+	const struct sds_op *work = l->work;
+
+	for (unsigned i = l->run, end; i < l->ends; i = end + 1) {
+		for (end = i; end < l->ends && l->there[end].state != ASH_BLK_BAD &&
+			      overrules_witness(l, work->first + end, 1);)
+			end++;
+		if (end > i)
+			differing_note(work->dev, work->h.node, work->chunk, work->first + i,
+				       end - i);
+	}
+}
+
 /* The next run of blocks of one state that differ. */
 static void xfer_next(struct sds_lane *l)
 {
@@ -197,6 +222,7 @@ static void xfer_next(struct sds_lane *l)
 	while (l->ends < work->blocks && work->state[l->ends] == work->state[l->run] &&
 	       differs(l, l->ends))
 		l->ends++;
+	note_overruled(l);
 	l->sub = LANE_XFER;
 	ask(l, ASH_OP_XFER);
 }
@@ -263,7 +289,7 @@ static bool mend(struct sds_lane *l)
 	const struct sds_op *work = l->work;
 	struct sds_op *op;
 
-	if (l->mended || (pg_other_in_sync(l->y->pg) < 0 && (work->blocks > 1 || !l->local_status)))
+	if (l->mended || (!pg_can_compare(l->y->pg) && (work->blocks > 1 || !l->local_status)))
 		return false;
 	op = op_get(l->y->s, false);
 	if (op)
@@ -338,7 +364,7 @@ static bool mark_unreadable(struct sds_lane *l)
 		compared(l);
 		return false;
 	}
-	if (work->blocks > 1 && (pg_other_in_sync(l->y->pg) >= 0 || any_unreadable(l))) {
+	if (work->blocks > 1 && (pg_can_compare(l->y->pg) || any_unreadable(l))) {
 		l->step = 1; /* block by block, to know which */
 		l->mended = false;
 		step_over(l);
@@ -505,6 +531,8 @@ static void drop_begin(struct sds_op *op)
 		step_over(l); /* written meanwhile: compare it after all */
 		return;
 	}
+	if (overrules_witness(l, 0, ASH_CHUNK_BLOCKS))
+		differing_note(op->dev, op->h.node, op->chunk, 0, ASH_CHUNK_BLOCKS);
 	l->sub = LANE_DROP;
 	ask(l, ASH_OP_DROP_CHUNK);
 }

@@ -7,6 +7,7 @@
  * for that piece only; what waits for its turn holds nothing. A block that does not verify is
  * written anew from the copy that does. If both verify and differ, which nothing but a fault of
  * ours or of a disk that lies can bring about, the primary's counts, and it is said loudly.
+ * But the primary's lack of a block or a stub frees nothing: a verified block is copied to it.
  * Unverified blocks that are equal get trusted checksums on both replicas.
  *
  * Blocks are mended one by one, with the operations that serve clients: the local one as by a read
@@ -100,7 +101,7 @@ static bool begin(struct sds_scrub *x, uint16_t first, uint16_t blocks, bool sha
 	op->exclusive = !shared;
 	op->uncached = true;
 	op->begin = fn;
-	x->have_local = x->have_there = x->asks = false;
+	x->have_local = x->have_there = x->asks = x->fetches = false;
 	x->confirms = 0;
 	op_lock(op, shared);
 	return true;
@@ -148,7 +149,7 @@ static void prepare(struct sds_preq *preq)
 	const struct sds_op *op = x->op;
 	struct ash_msg *m = &preq->msg;
 
-	m->h.op = ASH_OP_HASH;
+	m->h.op = x->fetches ? ASH_OP_READ_COPY : ASH_OP_HASH;
 	m->h.gen = op->pg->row.gen;
 	m->h.node = op->h.node;
 	m->h.offset = op->chunk * ASH_CHUNK_BYTES + (uint64_t)op->first * ASH_BLOCK_BYTES;
@@ -306,6 +307,58 @@ static void say(const struct sds_scrub *x, int level, const char *event)
 		  (unsigned long long)x->chunk, x->op->first);
 }
 
+/* No stub explains why the secondary has the block and the primary does not. */
+static bool is_missing_here(const struct sds_scrub *x)
+{
+	const struct sds_op *op = x->op;
+	struct sds_stub stub;
+
+	return op->state[0] == ASH_BLK_INHERIT && x->there[0].state != ASH_BLK_BAD &&
+	       !(sds_store_stub(op->dev->store, x->node, x->chunk, &stub) &&
+		 ash_bit_get(stub.visible, op->first));
+}
+
+static void write_missing(struct sds_op *op)
+{
+	const struct sds_scrub *x = op->owner.context;
+
+	op->change.step[0] =
+		(struct sds_step){.kind = SDS_STORE_ZERO, .first = op->first, .blocks = 1};
+	if (x->fetches) {
+		op->change.step[0].kind = SDS_STORE_WRITE;
+		op->change.step[0].data = op->buf->base;
+		op->change.step[0].crc = op->crcs;
+	}
+	op->change.steps = 1;
+	op_change(op);
+}
+
+static void fetched(struct sds_scrub *x, const struct ash_msg *m)
+{
+	if (m->data_bytes != ASH_BLOCK_BYTES || m->crcs != 1 || (m->h.flags & ASH_F_UNVERIFIED) ||
+	    ash_crc32c(m->data, ASH_BLOCK_BYTES) != m->crc[0] || !still_good(x)) {
+		give_up(x);
+		return;
+	}
+	memcpy(x->op->buf->base, m->data, ASH_BLOCK_BYTES);
+	x->op->crcs[0] = m->crc[0];
+	op_reserve(x->op, write_missing);
+}
+
+/* An unverified block may be what a former owner left in the extent, so it is only reported. */
+static void restore_missing(struct sds_scrub *x)
+{
+	x->op->dev->scrub.differing++;
+	say(x, ASH_LOG_ERROR, "scrub_block_missing");
+	x->fetches = x->there[0].state == ASH_BLK_DATA;
+	if (x->there_unverified)
+		end(x);
+	else if (x->fetches)
+		ask(x);
+	else
+		op_reserve(x->op, write_missing);
+}
+
 /* The local block is as good as it can be; the other one's hash is here. */
 static void judge(struct sds_scrub *x)
 {
@@ -322,6 +375,10 @@ static void judge(struct sds_scrub *x)
 	/* Still unverified: the other replica was unreadable a moment ago, and must not lose. */
 	if (x->op->sop.unknown && x->there[0].state != ASH_BLK_BAD && ASH_RULE(CSUM_COMPARE)) {
 		give_up(x);
+		return;
+	}
+	if (is_missing_here(x)) {
+		restore_missing(x);
 		return;
 	}
 	if (x->there[0].state == ASH_BLK_BAD || x->there_unverified) {
@@ -348,10 +405,12 @@ static void judge_stub(struct sds_scrub *x)
 	} else {
 		op->dev->scrub.differing++;
 		say(x, ASH_LOG_ERROR, "scrub_copies_differ");
-		op->change.step[0] = (struct sds_step){.kind = op_load_stub(op) ? SDS_STORE_STUB
-										: SDS_STORE_PRUNE,
-						       .others_only = true,
-						       .blocks = ASH_CHUNK_BLOCKS};
+		if (!op_load_stub(op)) {
+			end(x);
+			return;
+		}
+		op->change.step[0] = (struct sds_step){
+			.kind = SDS_STORE_STUB, .others_only = true, .blocks = ASH_CHUNK_BLOCKS};
 		op->change.steps = 1;
 		op_change(op);
 	}
@@ -413,6 +472,10 @@ static void answered(struct sds_preq *preq, struct ash_msg *m)
 	if (m && m->h.status == ASH_ST_STALE && m->data_bytes >= sizeof(row)) {
 		memcpy(&row, m->data, sizeof(row));
 		mdm_take_row(x->s, &row);
+	}
+	if (m && m->h.status == ASH_ST_OK && x->fetches) {
+		fetched(x, m);
+		return;
 	}
 	if (!m || m->h.status != ASH_ST_OK || !take_hashes(x, m)) {
 		give_up(x);
@@ -617,12 +680,9 @@ int scrub_now(struct sds *s, const struct sds_block_id *block)
 {
 	const struct sds_pg *pg = pg_of(s, block->node, block->chunk);
 	struct sds_block_id first = *block;
-	struct sds_chunk_info info;
 
 	if (s->stopping || !pg_is_calm(pg))
 		return -EAGAIN;
-	if (!sds_store_lookup(pg->dev->store, block->node, block->chunk, &info))
-		return 0; /* freed meanwhile */
 	for (const struct sds_scrub *x = s->repair->scrub; x < s->repair->scrub + SCRUBS_MAX; x++)
 		if (x->device == pg->dev->id && x->referred)
 			return -EBUSY;
@@ -664,7 +724,8 @@ static void take_order(struct sds_dev *dev, const struct ash_map_pool *pool, uin
 		dev->scrub.known_ns = now;
 	}
 	/* Nothing of it is for us to look at; right after it was opened we may not know yet. */
-	if (pos->ended != pos->run && !dev->leads && now > dev->scrub.known_ns + SETTLE_MS * MS) {
+	if (pos->ended != pos->run && !dev->leads && !dev->scrub.inventory.ordered &&
+	    now > dev->scrub.known_ns + SETTLE_MS * MS) {
 		pos->ended = pos->run;
 		pos->rounds++; /* the pool's count is the lowest of its devices */
 		sds_store_note_scrub(dev->store, pos, true);
@@ -675,6 +736,7 @@ static void take_order(struct sds_dev *dev, const struct ash_map_pool *pool, uin
 	pos->cursor = pos->done = 0;
 	dev->scrub.at = 0;
 	dev->scrub.node = 0;
+	scrub_inventory_order(dev);
 	sds_store_note_scrub(dev->store, pos, true);
 }
 
@@ -701,7 +763,7 @@ static void look_at(struct sds *s, struct sds_dev *dev, uint64_t now)
 	if (!pool || dev->state != DEV_OPEN || !dev_admitted(dev))
 		return;
 	take_order(dev, pool, now);
-	if (sc->busy || pool->scrub.paused || !dev->leads ||
+	if (sc->busy || pool->scrub.paused || !dev->leads || sc->inventory.ordered ||
 	    !sds_scrub_may(&sc->plan, now, sc->pos.run != sc->pos.ended) || builds(s, dev))
 		return;
 	if (sc->node && !pg_is_calm(pg_of(s, sc->node, sc->chunk))) {

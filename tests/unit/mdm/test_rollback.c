@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Which labels the MDM refuses as older images of a device. */
 #include "desk.h"
+#include "mdm/core/state/vtree.h"
 
 #define SEQ 50
 
@@ -133,6 +134,42 @@ static void only_a_refused_image_that_can_be_opened_is_accepted(void **state)
 	desk_close(&d);
 }
 
+static unsigned events_that_say(const struct desk *d, const char *text)
+{
+	unsigned found = 0;
+
+	for (size_t i = 0; i < d->c.st->events_count; i++)
+		found += !strcmp(d->c.st->events[i]->code, "BLOCKS_DIFFERED") &&
+			 strstr(d->c.st->events[i]->message, text);
+	return found;
+}
+
+static void each_range_of_differing_blocks_raises_one_event(void **state)
+{
+	Pb__DifferingRange first = PB__DIFFERING_RANGE__INIT, second = first;
+	Pb__DifferingRange *ranges[] = {&first, &second};
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	MDM_EACH(d.c.st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		first.node = mdm_volume_layer(vol);
+	first.number = first.blocks = 1;
+	first.offset = 8192;
+	first.length = 4096;
+	second.number = second.blocks = 2;
+	desk_servers[0].stats.differing = ranges;
+	desk_servers[0].stats.n_differing = 1;
+	report_label(&d, 1, SEQ, SEQ);
+	desk_servers[0].stats.n_differing = 2;
+	report_label(&d, 1, SEQ, SEQ);
+	assert_int_equal(events_that_say(&d, "1 block within bytes 8192 to 12287 of volume \"v1\""),
+			 1);
+	assert_int_equal(events_that_say(&d, "2 blocks within the chunks that SDS"), 1);
+	desk_servers[0].stats.n_differing = 0;
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -141,6 +178,7 @@ int main(void)
 		cmocka_unit_test(a_server_restored_with_its_memory_is_refused),
 		cmocka_unit_test(numbers_of_another_incarnation_do_not_count),
 		cmocka_unit_test(only_a_refused_image_that_can_be_opened_is_accepted),
+		cmocka_unit_test(each_range_of_differing_blocks_raises_one_event),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

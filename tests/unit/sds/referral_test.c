@@ -33,6 +33,7 @@ static int setup(void **state)
 	link->state = LINK_UP;
 	referral_init(&p->x->s);
 	referral_init(&p->y->s);
+	scrub_inventory_init(&p->y->s);
 	pair_write(p, 0, FAR_BLOCK + 1, 'a');
 	return 0;
 }
@@ -71,6 +72,7 @@ static struct ash_msg *tick_secondary(struct pair *p)
 	y->w.port.turn_ns = y->w.now_ns += TICK_MS * MS;
 	out.answer = NULL;
 	referral_tick(&y->s, y->w.now_ns);
+	scrub_inventory_tick(&y->s, y->w.now_ns);
 	request = out.answer;
 	if (request)
 		request->sent(request);
@@ -80,13 +82,14 @@ static struct ash_msg *tick_secondary(struct pair *p)
 /* Return: how many requests the secondary has sent. */
 static unsigned pass(struct pair *p, unsigned ticks)
 {
-	struct sds_preq *preq = &p->y->s.repair->referral.preq;
 	unsigned requests = 0;
 
 	while (ticks--) {
 		struct ash_msg *request = tick_secondary(p);
 
 		if (request) {
+			struct sds_preq *preq = request->owner;
+
 			requests++;
 			session_message(&in.ses, request);
 			preq_cancel(preq);
@@ -114,6 +117,39 @@ static void both_replicas_are_repaired_and_stay_in_sync(void **state)
 	assert_int_equal(p->x->dev.scrub.pos.done, 0);
 	assert_int_equal(pass(p, 5 * TICKS_PER_S), 0);
 	assert_false(p->y->dev.damage.referral.active);
+}
+
+/* As by the schedule, with one request per tick. */
+static void check_inventory(struct pair *p)
+{
+	p->y->dev.scrub.inventory.active = true;
+	pass(p, TICKS_PER_S);
+	assert_false(p->y->dev.scrub.inventory.active);
+}
+
+static void a_chunk_that_only_the_secondary_has_is_restored(void **state)
+{
+	struct pair *p = *state;
+
+	pair_discard(p, 3, FAR_BLOCK - 3);
+	check_inventory(p);
+	assert_int_equal(p->x->dev.scrub.differing, 0);
+	side_store(p->x, (struct sds_store_op){.kind = SDS_STORE_DROP, .node = NODE});
+	check_inventory(p);
+	assert_int_equal(p->x->dev.scrub.differing, 4);
+	pair_expect(p, "aaa.");
+	pair_expect_equal(p, NODE);
+}
+
+static void a_stub_that_only_the_secondary_has_is_reported_and_kept(void **state)
+{
+	struct pair *p = *state;
+
+	pair_seal(p, NODE);
+	side_store(p->x, (struct sds_store_op){.kind = SDS_STORE_DROP, .node = sds_twin(NODE)});
+	check_inventory(p);
+	assert_int_equal(p->x->dev.scrub.differing, 1);
+	assert_true(side_has(p->y, sds_twin(NODE)));
 }
 
 static void a_refused_block_is_referred_again(void **state)
@@ -171,6 +207,8 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, pair_teardown)
 	const struct CMUnitTest tests[] = {
 		TEST(both_replicas_are_repaired_and_stay_in_sync),
+		TEST(a_chunk_that_only_the_secondary_has_is_restored),
+		TEST(a_stub_that_only_the_secondary_has_is_reported_and_kept),
 		TEST(a_refused_block_is_referred_again),
 		TEST(an_unanswered_request_is_repeated),
 		TEST(a_block_that_no_replica_has_is_referred_ever_more_rarely),

@@ -121,6 +121,7 @@ void side_free(struct side *x)
 	ash_htab_done(&x->s.peer_by_id);
 	ash_timer_cancel(x->s.port->timers, &x->pg.timer);
 	change_log_clear(&x->pg.log);
+	witness_forget(&x->pg);
 	op_free_all(&x->s);
 	sds_locks_done(&x->s.locks);
 	ash_iostat_done(&x->s.iostat.deltas);

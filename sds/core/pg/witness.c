@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: MIT
+#include "sds/core/pg/witness.h"
+
+#include <sys/param.h>
+
+#include "common/base/hash.h"
+#include "sds/core/pg/pg.h"
+
+#define BITMAPS_MAX (1U << 20) /* per reactor; they take 32 MiB */
+
+void witness_forget(struct sds_pg *pg)
+{
+	pg->s->witness_bitmaps -= pg->witnesses.blocks.count;
+	ash_htab_done(&pg->witnesses.blocks);
+	pg->witnesses = (struct sds_witnesses){0};
+}
+
+static bool left_at_outage(const struct ash_row *row, unsigned i)
+{
+	return row->replica[i].state != ASH_REPLICA_IN_SYNC && row->shrunk_at &&
+	       row->replica[i].left_gen == row->shrunk_at;
+}
+
+/* Only a row without a primary shows the incarnations in which the replicas were in sync. */
+void witness_follow_row(struct sds_pg *pg)
+{
+	const struct ash_row *row = &pg->row;
+
+	if (row->primary != ASH_NO_PRIMARY) {
+		if (pg->role != ROLE_PRIMARY || !pg_is_last_replica(row) ||
+		    row->shrunk_at != pg->witnesses.outage_gen)
+			witness_forget(pg);
+		return;
+	}
+	witness_forget(pg);
+	pg->witnesses.outage_gen = ASH_RULE(WITNESS) ? row->shrunk_at : 0;
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (left_at_outage(row, i))
+			pg->witnesses.of[i] =
+				(struct sds_witness){.device = row->replica[i].device,
+						     .incarnation = row->replica[i].incarnation};
+}
+
+struct sds_witness *witness_at(struct sds_pg *pg, unsigned replica)
+{
+	if (!pg_has_witnesses(pg) || !left_at_outage(&pg->row, replica))
+		return NULL;
+	for (unsigned i = 0; i < ASH_ROW_REPLICAS_MAX; i++)
+		if (pg->witnesses.of[i].device == pg->row.replica[replica].device)
+			return &pg->witnesses.of[i];
+	return NULL;
+}
+
+struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica)
+{
+	struct sds_witness *w = witness_at(pg, replica);
+	const struct ash_map_device *d = w ? ash_map_device(pg->s->map, w->device) : NULL;
+
+	if (!d || d->state != PB__DEVICE_STATE__DEVICE_UP)
+		return NULL;
+	/* Clients are told of lost unflushed writes only if the primary has lost its cache too. */
+	if (d->cold_incarnation > w->incarnation && pg->row.cold_at < pg->witnesses.outage_gen &&
+	    ASH_RULE(WITNESS_WARM))
+		return NULL;
+	if (w->silent_ns && sds_now(pg->s) >= w->silent_ns + DEV_GIVE_UP * dev_deadline_ns(pg->s))
+		return NULL;
+	return w;
+}
+
+void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t since_ns)
+{
+	struct sds_witness *all = pg->witnesses.of;
+
+	for (struct sds_witness *w = all; w < all + ASH_ROW_REPLICAS_MAX; w++)
+		if (w->device == device && !(w->silent_ns && since_ns))
+			w->silent_ns = since_ns;
+}
+
+struct sds_dev *witness_device(const struct sds_pg *pg, uint64_t incarnation)
+{
+	for (unsigned i = 0; i < pg->row.replicas; i++) {
+		struct sds_dev *dev = dev_by_id(pg->s, pg->row.replica[i].device);
+
+		if (dev && left_at_outage(&pg->row, i) && dev->label.incarnation == incarnation)
+			return dev;
+	}
+	return NULL;
+}
+
+/* ------------------------------------------------------------ the history of blocks */
+
+/* Keys that collide only make a block look changed or served. */
+static uint64_t key_of(enum sds_block_history what, const struct sds_block_run *run, unsigned word)
+{
+	const uint64_t key[] = {run->node, run->chunk, word, what};
+
+	return ash_hash64(key, sizeof(key));
+}
+
+static uint64_t bits_of(const struct sds_block_run *run, unsigned word)
+{
+	unsigned first = MAX(run->first, word * 64),
+		 end = MIN(run->first + run->count, word * 64 + 64);
+
+	return UINT64_MAX >> (64 - (end - first)) << first % 64;
+}
+
+void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run)
+{
+	struct ash_htab *blocks = &pg->witnesses.blocks;
+
+	for (unsigned word = run.first / 64;
+	     pg->witnesses.outage_gen && run.count && word * 64 < run.first + run.count; word++) {
+		uint64_t key = key_of(what, &run, word),
+			 bits = (uintptr_t)ash_htab_get(blocks, key);
+
+		if (pg->s->witness_bitmaps >= BITMAPS_MAX ||
+		    ash_htab_put(blocks, key, (void *)(bits | bits_of(&run, word)))) {
+			sds_trace(pg->s, ASH_LOG_NOTICE, "event=witnesses_expired pool=%llu pg=%u",
+				  (unsigned long long)pg->pool->id, pg->pg);
+			witness_forget(pg);
+			return;
+		}
+		pg->s->witness_bitmaps += !bits;
+	}
+}
+
+bool witness_noted(const struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run)
+{
+	for (unsigned word = run.first / 64; word * 64 < run.first + run.count; word++)
+		if ((uintptr_t)ash_htab_get(&pg->witnesses.blocks, key_of(what, &run, word)) &
+		    bits_of(&run, word))
+			return true;
+	return false;
+}

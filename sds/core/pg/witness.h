@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Witnesses. After an outage of all in-sync replicas, a PG restarts from one of them. The others
+ * have every acknowledged write up to the outage, so they can vouch for the blocks that the primary
+ * has not changed since. The primary tracks those changes until a second replica is in sync again.
+ *
+ * A primary and a witness may differ in writes that were in flight. Either version is correct until
+ * a client has read one, so the primary also tracks the unverified blocks that it has served.
+ */
+#ifndef ASHLAR_SDS_CORE_PG_WITNESS_H
+#define ASHLAR_SDS_CORE_PG_WITNESS_H
+
+#include "common/base/htab.h"
+#include "common/map/map.h"
+
+struct sds_pg;
+
+struct sds_witness {
+	uint64_t device;
+	uint64_t incarnation; /* in which it was in sync */
+	uint64_t silent_ns;   /* since when it has left requests unanswered; 0 = it has not */
+};
+
+struct sds_witnesses {
+	uint64_t outage_gen; /* 0: there are none */
+	struct sds_witness of[ASH_ROW_REPLICAS_MAX];
+	struct ash_htab blocks; /* bitmaps of 64 blocks */
+};
+
+enum sds_block_history { WITNESS_BLOCK_CHANGED, WITNESS_BLOCK_SERVED };
+
+/* Blocks of one chunk. */
+struct sds_block_run {
+	uint64_t node, chunk;
+	unsigned first, count;
+};
+
+void witness_follow_row(struct sds_pg *pg);
+void witness_forget(struct sds_pg *pg);
+/* The witness that the row lists at that index, or NULL. */
+struct sds_witness *witness_at(struct sds_pg *pg, unsigned replica);
+/* The same if it is open, has lost no write that the primary has kept, and answers. */
+struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica);
+/* Since @since_ns the device has not answered, unless that began earlier. 0: it has answered. */
+void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t since_ns);
+void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
+/* Whether that has been noted of any block of @run. */
+bool witness_noted(const struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
+/* At the witness: its open device of that incarnation, or NULL. */
+struct sds_dev *witness_device(const struct sds_pg *pg, uint64_t incarnation);
+
+#endif

@@ -1,0 +1,307 @@
+// SPDX-License-Identifier: MIT
+/* After an outage of both replicas, the one that has not rejoined vouches for the primary's blocks.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/rule_switch.h"
+#include "tests/unit/sds/sealed_pair.h"
+#include "tests/unit/sds/store_tamper.h"
+
+#define RESYNC_TICKS 20
+
+static void set_witness_device(struct pair *p, Pb__DeviceState state, uint64_t cold_incarnation)
+{
+	Pb__Device device = PB__DEVICE__INIT, *devices = &device;
+	Pb__Map pb = PB__MAP__INIT;
+
+	device.id = OTHER;
+	device.sds = 2;
+	device.incarnation = 1;
+	device.cold_incarnation = cold_incarnation;
+	device.state = state;
+	device.version = ash_map_version(p->x->s.map) + 1;
+	pb.devices = &devices;
+	pb.n_devices = 1;
+	pair_apply(p, &pb);
+}
+
+static void next_row(struct pair *p)
+{
+	uint64_t gen = p->x->row.gen + 1;
+
+	while (ash_map_version(p->x->s.map) < gen)
+		pair_apply(p, &(Pb__Map)PB__MAP__INIT);
+	new_row(p->x, gen);
+	new_row(p->y, gen);
+}
+
+/* Each side's row lists its own replica first. */
+static void outage(struct pair *p, bool primary_is_cold)
+{
+	struct ash_row *rows[] = {&p->x->row, &p->y->row};
+	uint64_t gen = p->x->row.gen + 1;
+
+	for (unsigned i = 0; i < 2; i++) {
+		rows[i]->primary = ASH_NO_PRIMARY;
+		rows[i]->shrunk_at = rows[i]->replica[0].left_gen = rows[i]->replica[1].left_gen =
+			gen;
+		rows[i]->replica[0].state = rows[i]->replica[1].state = ASH_REPLICA_ABSENT;
+	}
+	next_row(p);
+	for (unsigned i = 0; i < 2; i++) {
+		rows[i]->primary = (uint8_t)i;
+		rows[i]->replica[i].state = ASH_REPLICA_IN_SYNC;
+		rows[i]->replica[i].left_gen = 0;
+		rows[i]->cold_at = primary_is_cold ? gen + 1 : 0;
+	}
+	next_row(p);
+	p->x->pg.ready = true;
+}
+
+static int setup(void **state)
+{
+	pair_setup(state);
+	set_witness_device(*state, PB__DEVICE_STATE__DEVICE_UP, 0);
+	pair_write(*state, 0, 3, 'a');
+	return 0;
+}
+
+static struct sds_block_id block_id(unsigned block)
+{
+	return (struct sds_block_id){NODE, CHUNK, (uint16_t)block};
+}
+
+/* Changes the disk behind the store's back. */
+static void put_block(struct side *x, unsigned block, uint8_t with)
+{
+	fill(x, with);
+	simdisk_poke(x->disk, tamper_offset(x->dev.store, block_id(block)), x->data);
+}
+
+static void lose_checksum(struct side *x, unsigned block)
+{
+	tamper_lose_checksum(x->dev.store, block_id(block));
+}
+
+static void make_unverified(struct side *x, unsigned block, uint8_t with)
+{
+	put_block(x, block, with);
+	lose_checksum(x, block);
+}
+
+static int read_status(struct pair *p, unsigned block)
+{
+	return pair_request(p, ASH_OP_READ, block * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES, 0);
+}
+
+static void resync(struct pair *p)
+{
+	pair_set_other(p, ASH_REPLICA_BUILDING);
+	assert_true(sync_start(&p->x->s, &p->x->pg, &p->x->pg.row.replica[1]));
+	pair_pass(p, RESYNC_TICKS);
+	assert_int_equal(p->x->pg.sync->stage, SYNC_JOIN);
+	pair_set_other(p, ASH_REPLICA_IN_SYNC);
+	pair_pass(p, 1);
+	assert_int_equal(p->x->s.witness_bitmaps, 0);
+}
+
+static void expect_reported(const struct pair *p, unsigned first, unsigned blocks)
+{
+	const struct sds_differing_range *range = &p->x->dev.differing.range[0];
+
+	assert_int_equal(range->blocks, blocks);
+	if (blocks)
+		assert_int_equal(range->first_block, CHUNK * ASH_CHUNK_BLOCKS + first);
+}
+
+static void a_read_takes_a_corrupt_block_from_the_witness(void **state)
+{
+	struct pair *p = *state;
+
+	outage(p, false);
+	put_block(p->x, 1, 'x');
+	pair_expect(p, "aaa.");
+	expect(p->x, 1, 0, 'a');
+	resync(p);
+	expect_reported(p, 0, 0);
+}
+
+static void an_outdated_checksum_does_not_destroy_two_good_blocks(void **state)
+{
+	struct pair *p = *state;
+
+	outage(p, false);
+	tamper_change_checksum(p->x->dev.store, block_id(1));
+	resync(p);
+	expect(p->x, 1, 0, 'a');
+	expect(p->y, 1, 0, 'a');
+}
+
+static void an_unverified_block_yields_to_a_verified_one(void **state)
+{
+	struct pair *p = *state;
+
+	outage(p, false);
+	make_unverified(p->x, 1, 'x');
+	pair_write(p, 2, 1, 'b'); /* a change of the same chunk */
+	resync(p);
+	expect(p->y, 1, 0, 'a');
+	pair_expect(p, "aab.");
+	expect_reported(p, 1, 1);
+}
+
+static void without_evidence_the_primary_wins_and_reports_the_range(void **state)
+{
+	struct pair *p = *state;
+
+	outage(p, false);
+	make_unverified(p->x, 1, 'x');
+	make_unverified(p->y, 1, 'y');
+	pair_expect(p, "axa.");
+	resync(p);
+	expect(p->y, 1, 0, 'x');
+	expect_reported(p, 1, 1);
+}
+
+static void a_chunk_that_only_the_witness_has_is_reported(void **state)
+{
+	struct pair *p = *state;
+
+	side_store(p->x, (struct sds_store_op){.kind = SDS_STORE_DROP, .node = NODE});
+	outage(p, false);
+	resync(p);
+	expect_reported(p, 0, ASH_CHUNK_BLOCKS);
+}
+
+static void an_unverified_block_that_the_witness_lacks_is_never_served(void **state)
+{
+	struct pair *p = *state;
+
+	side_store(p->y,
+		   (struct sds_store_op){
+			   .kind = SDS_STORE_DISCARD, .node = NODE, .first_block = 1, .blocks = 1});
+	outage(p, false);
+	make_unverified(p->x, 1, 'x');
+	assert_int_equal(read_status(p, 1), ASH_ST_STALE);
+	pair_expect(p, "a.a.");
+	resync(p);
+}
+
+static void a_lost_write_after_the_outage_is_an_error(void **state)
+{
+	struct pair *p = *state;
+
+	outage(p, false);
+	pair_write(p, 1, 1, 'b');
+	put_block(p->x, 1, 'a');
+	assert_int_equal(read_status(p, 1), ASH_ST_MEDIUM);
+	resync(p);
+}
+
+static void a_served_block_stays_when_the_witness_returns(void **state)
+{
+	struct pair *p = *state;
+
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_DOWN, 0);
+	outage(p, false);
+	make_unverified(p->x, 1, 'b');
+	pair_expect(p, "aba.");
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
+	pair_expect(p, "aba.");
+	resync(p);
+	expect(p->y, 1, 0, 'b');
+	expect_reported(p, 1, 1);
+}
+
+static void a_cold_witness_does_not_revert_an_unflushed_write(void **state)
+{
+	struct pair *p = *state;
+
+	outage(p, false);
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 2);
+	make_unverified(p->x, 1, 'b');
+	pair_expect(p, "aba.");
+	resync(p);
+}
+
+static void a_cold_witness_counts_after_a_power_cut_of_both(void **state)
+{
+	struct pair *p = *state;
+
+	outage(p, true);
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 2);
+	make_unverified(p->x, 1, 'x');
+	pair_expect(p, "aaa.");
+	resync(p);
+}
+
+static void a_replica_that_left_earlier_is_no_witness(void **state)
+{
+	struct pair *p = *state;
+
+	pair_set_other(p, ASH_REPLICA_ABSENT);
+	pair_write(p, 1, 1, 'b');
+	lose_checksum(p->x, 1);
+	pair_expect(p, "aba.");
+}
+
+static void a_witness_of_an_earlier_release_delays_nothing(void **state)
+{
+	struct pair *p = *state;
+
+	outage(p, false);
+	lose_checksum(p->x, 1);
+	p->refusal = ASH_ST_RETRY;
+	assert_int_equal(read_status(p, 1), ASH_ST_OK);
+	resync(p);
+}
+
+/* The client is asked to retry until the primary gives the witness up. */
+static void a_silent_witness_delays_reads_for_a_bounded_time(void **state)
+{
+	struct pair *p = *state;
+	unsigned retries = 0;
+
+	outage(p, false);
+	lose_checksum(p->x, 1);
+	p->deliveries = 0;
+	while (read_status(p, 1) == PENDING) {
+		p->x->w.port.turn_ns = p->x->w.now_ns += dev_deadline_ns(&p->x->s);
+		op_tick(&p->x->s, p->x->w.now_ns);
+		assert_int_equal(pair_answer(p), ASH_ST_STALE);
+		assert_true(++retries <= DEV_GIVE_UP);
+	}
+	assert_int_equal(p->reply[0], 'a');
+	p->deliveries = -1;
+	resync(p);
+}
+
+int main(int argc, char **argv)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, pair_teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(a_read_takes_a_corrupt_block_from_the_witness),
+		TEST(an_outdated_checksum_does_not_destroy_two_good_blocks),
+		TEST(an_unverified_block_yields_to_a_verified_one),
+		TEST(without_evidence_the_primary_wins_and_reports_the_range),
+		TEST(a_chunk_that_only_the_witness_has_is_reported),
+		TEST(an_unverified_block_that_the_witness_lacks_is_never_served),
+		TEST(a_lost_write_after_the_outage_is_an_error),
+		TEST(a_served_block_stays_when_the_witness_returns),
+		TEST(a_cold_witness_does_not_revert_an_unflushed_write),
+		TEST(a_cold_witness_counts_after_a_power_cut_of_both),
+		TEST(a_replica_that_left_earlier_is_no_witness),
+		TEST(a_witness_of_an_earlier_release_delays_nothing),
+		TEST(a_silent_witness_delays_reads_for_a_bounded_time),
+	};
+
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

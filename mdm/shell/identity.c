@@ -120,7 +120,7 @@ struct ash_error mdm_identity_open(struct mdm_identity *who, const char *state_d
 		return err;
 	snprintf(path, sizeof(path), "%s/identity", state_dir);
 	err = ash_conf_load(&conf, path, known);
-	if (!ash_failed(&err) && !parse(who, &conf))
+	if (err.code == ASH_E_USAGE || (!ash_failed(&err) && !parse(who, &conf)))
 		err = ash_error_make(ASH_E_STATE,
 				     "%s is damaged; restore it from a backup, or empty the "
 				     "state directory and add this MDM again",

@@ -410,6 +410,8 @@ static void while_down(struct run *r)
 	default:
 		break;
 	}
+	if (!r->w.failed)
+		integrity_damage_in_outage(&t);
 }
 
 static void on_stopped(void *arg)

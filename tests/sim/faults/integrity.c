@@ -4,10 +4,14 @@
 
 #include "common/base/gate.h"
 #include "sds/core/store/store_format.h"
+#include "tests/sim/faults/damage.h"
 #include "tests/sim/faults/scrub.h"
 #include "tests/sim/world/medium.h"
 
 #define WINDOW_NS (10 * SIM_S) /* longer than the windows in docs/limits.md */
+/* The label and the journalled checksums lag by at most a second and a tick. */
+#define LAST_SECOND_NS (1300 * SIM_MS)
+#define STEP_WITHIN (60 * SIM_S)
 #define ROTTEN_BLOCKS 8u
 
 static bool never(struct sim_cluster *c)
@@ -96,6 +100,21 @@ static void expect_repair(const struct integrity *t)
 	t->read_all();
 }
 
+static bool has_mixed_caches(const struct sim_cluster *c)
+{
+	for (unsigned i = 0; i < c->shape.sdss; i++)
+		for (unsigned d = 0; d < c->shape.disks; d++)
+			if (c->shape.write_back[i][d] != c->shape.any_write_back)
+				return true;
+	return false;
+}
+
+/* A replica that alone loses its cache is no witness, so its chunks have to cool first. */
+static void leave_last_second(const struct integrity *t, bool power)
+{
+	pass(t, power && has_mixed_caches(t->c) ? WINDOW_NS : LAST_SECOND_NS);
+}
+
 void integrity_rot_after_crash(const struct integrity *t)
 {
 	struct sim_world *w = t->c->w;
@@ -108,7 +127,7 @@ void integrity_rot_after_crash(const struct integrity *t)
 		crash(t, sim_chance(w, 500) ? s : NULL, power);
 	}
 	t->settle();
-	pass(t, WINDOW_NS);
+	leave_last_second(t, true);
 	crash(t, NULL, true);
 	corrupt(t, s->disk[0], false);
 	expect_repair(t);
@@ -121,6 +140,112 @@ void integrity_rot_without_checksums(const struct integrity *t)
 	pass(t, WINDOW_NS);
 	crash(t, s, false);
 	corrupt(t, s->disk[0], true);
+	expect_repair(t);
+}
+
+/* ------------------------------------------------------------ any damage during an outage */
+
+/* For sim_run_until(). */
+static const struct integrity *running;
+static unsigned stopped;
+static uint64_t damaged_device;
+
+static bool is_idle(struct sim_cluster *c)
+{
+	return load_idle(running->load);
+}
+
+static void on_stopped(void *arg)
+{
+	stopped++;
+}
+
+static bool all_stopped(struct sim_cluster *c)
+{
+	return stopped == c->shape.sdss;
+}
+
+static uint8_t damaged_state(const struct sim_cluster *c)
+{
+	return ash_map_device(c->map, damaged_device)->state;
+}
+
+static bool is_open_or_refused(struct sim_cluster *c)
+{
+	return damaged_state(c) == PB__DEVICE_STATE__DEVICE_FAILED ||
+	       sim_store(sim_sds_of_device(c, damaged_device, NULL), damaged_device);
+}
+
+static bool all_served(struct sim_cluster *c)
+{
+	SIM_EACH_GROUP(c, g)
+		if (sim_row(c, g)->gen && sim_row(c, g)->primary == ASH_NO_PRIMARY)
+			return false;
+	return true;
+}
+
+static void await(const struct integrity *t, bool (*ready)(struct sim_cluster *c), const char *what)
+{
+	running = t;
+	if (!t->c->w->failed && !sim_run_until(t->c, ready, STEP_WITHIN) && !t->c->w->failed)
+		sim_fail(t->c->w, "liveness", "%s after %llu s", what,
+			 (unsigned long long)(STEP_WITHIN / SIM_S));
+}
+
+static void stop_all(const struct integrity *t)
+{
+	stopped = 0;
+	for (unsigned i = 0; i < t->c->shape.sdss; i++)
+		sim_sds_stop(&t->c->sds[i], on_stopped, NULL);
+	await(t, all_stopped, "the SDSs have not stopped");
+}
+
+/* No replica is the last one, so the MDM has to accept this without a data loss. */
+static void salvage(const struct integrity *t, const struct damage_target *d)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdAcceptRollback accept = PB__CMD_ACCEPT_ROLLBACK__INIT;
+
+	await(t, all_served, "a refused disk keeps a PG unavailable");
+	accept.device = damaged_device;
+	cmd.c_case = PB__COMMAND__C_ACCEPT_ROLLBACK;
+	cmd.accept_rollback = &accept;
+	if (t->c->w->failed || !sim_admin(t->c, &cmd, NULL))
+		return;
+	pass(t, SIM_S);
+	sim_sds_scan_disk(d->sds, d->disk_index);
+}
+
+void integrity_damage_in_outage(const struct integrity *t)
+{
+	struct sim_world *w = t->c->w;
+	struct damage_target d;
+	bool clean = sim_chance(w, 300), power = sim_chance(w, 500);
+
+	if (!scrub_all(t->c)) /* every block has its replicas */
+		return;
+	scrub_keep_sick_disks(t->c); /* a stray discard exceeds the error budget */
+	damage_prepare(&d, t->c);
+	damaged_device = d.sds->device[d.disk_index];
+	load_go_on(t->load, 4 * SIM_S);
+	pass(t, sim_between(w, SIM_S, 4 * SIM_S));
+	load_pause(t->load, true);
+	await(t, is_idle, "I/O has not ended");
+	if (!clean) {
+		leave_last_second(t, power);
+		pass(t, sim_below(w, 5 * SIM_S));
+	}
+	if (clean && !w->failed)
+		stop_all(t);
+	if (w->failed)
+		return;
+	crash(t, NULL, power);
+	damage_strike(&d);
+	if (sim_chance(w, 700))
+		t->read_all(); /* from the moment at which the PGs are served */
+	await(t, is_open_or_refused, "a damaged disk is neither open nor reported");
+	if (!w->failed && damaged_state(t->c) == PB__DEVICE_STATE__DEVICE_FAILED)
+		salvage(t, &d);
 	expect_repair(t);
 }
 

@@ -17,6 +17,8 @@ struct integrity {
 void integrity_rot_after_crash(const struct integrity *t);
 /* One disk loses its checksum pages and is corrupted, while its mirrors stay up. */
 void integrity_rot_without_checksums(const struct integrity *t);
+/* All servers stop or crash after writes, and one block of any structure of one disk is damaged. */
+void integrity_damage_in_outage(const struct integrity *t);
 /* A server starts from an image of its disks that lacks later writes; then the real ones return. */
 void integrity_rollback(const struct integrity *t);
 

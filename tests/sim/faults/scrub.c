@@ -58,6 +58,11 @@ static void set_budget(struct sim_cluster *c, uint32_t errors, uint32_t times)
 	}
 }
 
+void scrub_keep_sick_disks(struct sim_cluster *c)
+{
+	set_budget(c, 0, 0);
+}
+
 static void readmit(struct sim_cluster *c, uint64_t device)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;

@@ -34,5 +34,7 @@ void scrub_fails_out(struct sim_cluster *c, bool (*at_rest)(struct sim_cluster *
 
 /* One full scrub, which must find no verified replicas that differ. Return: no check failed. */
 bool scrub_all(struct sim_cluster *c);
+/* Lifts the pools' error budgets, so that no device is evicted. */
+void scrub_keep_sick_disks(struct sim_cluster *c);
 
 #endif

@@ -546,6 +546,11 @@ const char *sim_disk_path(const struct sim_disk *disk)
 	return disk->path;
 }
 
+uint64_t sim_disk_bytes(const struct sim_disk *disk)
+{
+	return disk->bytes;
+}
+
 bool sim_disk_write_back(const struct sim_disk *disk)
 {
 	return disk->m.write_back;

@@ -19,6 +19,7 @@ struct sim_disk *sim_disk_new(struct sim_host *host, const char *path, uint64_t 
 			      bool write_back);
 void sim_disk_free(struct sim_disk *disk);
 const char *sim_disk_path(const struct sim_disk *disk);
+uint64_t sim_disk_bytes(const struct sim_disk *disk);
 bool sim_disk_write_back(const struct sim_disk *disk);
 struct sim_disk *sim_disk_find(struct sim_disk *const *disks, unsigned count, const char *path);
 

@@ -331,6 +331,13 @@ static uint64_t unwritten(const struct sim_medium *m, uint64_t index, uint64_t m
 	return n < most ? n : most;
 }
 
+bool medium_was_written(const struct sim_medium *m, uint64_t index)
+{
+	const struct page *pg = page_at(m, index, false);
+
+	return pg && pg->cur;
+}
+
 bool medium_read(const struct sim_medium *m, uint64_t index, uint64_t pages, uint8_t *to)
 {
 	bool fine = true;

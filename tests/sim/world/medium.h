@@ -32,6 +32,7 @@ void medium_done(struct sim_medium *m);
 void medium_write(struct sim_medium *m, uint64_t index, const uint8_t *data, bool fua);
 /* Zeros where nothing was written. False: one of the pages cannot be read. */
 bool medium_read(const struct sim_medium *m, uint64_t index, uint64_t pages, uint8_t *to);
+bool medium_was_written(const struct sim_medium *m, uint64_t index);
 /* All writes up to number @seq are durable. */
 void medium_flush(struct sim_medium *m, uint64_t seq);
 

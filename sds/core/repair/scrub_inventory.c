@@ -97,20 +97,27 @@ static bool follow_schedule(struct sds_dev *dev, uint64_t now)
 	return pass->active;
 }
 
+/* Return: a request is in flight. */
+static bool serve_pass(struct sds *s, uint64_t now, bool ordered)
+{
+	ash_list_each(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (follow_schedule(dev, now) && dev->scrub.inventory.ordered == ordered &&
+		    ask_next(&s->repair->inventory, dev))
+			return true;
+	}
+	return false;
+}
+
 void scrub_inventory_tick(struct sds *s, uint64_t now)
 {
 	struct sds_inventory_check *c = &s->repair->inventory;
 
 	if (c->preq.state == PREQ_SENT && now > c->preq.sent_ns + REPLY_MS * MS)
 		preq_cancel(&c->preq);
-	if (s->stopping || preq_out(&c->preq))
-		return;
-	ash_list_each(l, &s->devs) {
-		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
-
-		if (follow_schedule(dev, now) && ask_next(c, dev))
-			return;
-	}
+	if (!s->stopping && !preq_out(&c->preq) && !serve_pass(s, now, true))
+		serve_pass(s, now, false);
 }
 
 void scrub_inventory_init(struct sds *s)

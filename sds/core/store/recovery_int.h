@@ -45,6 +45,7 @@ struct sds_recovery {
 	uint32_t unreadable;  /* table blocks */
 	uint32_t left, slice; /* entries not yet indexed; how many in one turn */
 	bool salvage;
+	bool journal_incomplete; /* in a salvage: the tables may be newer than what is left of it */
 	struct {
 		uint32_t ext;
 		unsigned block, count;		/* being read */
@@ -73,10 +74,10 @@ void sds_digest_update_block(struct sds_store *s, uint32_t block);
 bool sds_digest_matches(struct sds_store *s, const struct sds_recovery *r);
 /* Before the shard @ext is indexed, as sds_salvage_entry(). */
 void sds_salvage_shard(struct sds_store *s, uint32_t ext);
-/* After the replay: tables that no entry names any more are left without an extent. */
-void sds_salvage_find_tables(struct sds_store *s, struct sds_marks *m);
-/* store_salvage.c: checks all data of an indexed table. */
-void sds_salvage_data(struct sds_store *s, void (*done)(struct sds_store *s, int result));
+/* After the replay: checks the data of all extents, and finds the mark and shard tables. */
+void sds_salvage_extents(struct sds_store *s, void (*done)(struct sds_store *s, int result));
+/* After indexing: replaces lost tables, and checks the shards. */
+void sds_salvage_shards(struct sds_store *s, void (*done)(struct sds_store *s, int result));
 /* Before the entry @ext is indexed: resolves its conflicts with a journal that has gaps. */
 void sds_salvage_entry(struct sds_store *s, uint32_t ext);
 /* store_replay.c: what the journal says about the table; pure but for tracing. */

@@ -211,6 +211,15 @@ struct sds_store *sds_store_open(struct ash_port *port, struct ash_disk *disk,
 
 /* ------------------------------------------------------------ table and journal */
 
+/* Whether a mark or shard table has a later entry than the replay of a damaged journal left. */
+static bool outlasts_journal(struct sds_store *s, uint32_t ext, const uint8_t *raw)
+{
+	struct sds_entry entry;
+
+	return s->recovery->journal_incomplete && raw && !sds_entry_decode(raw, &entry) &&
+	       entry.seq >= (sds_is_shard(ext) ? sds_tblock_of(s, ext)->seq : s->ext[ext].e.seq);
+}
+
 /* @raw: NULL if it cannot be read. Return: 0 or -ENOMEM. */
 static int table_entry(struct sds_store *s, uint32_t ext, const uint8_t *raw)
 {
@@ -221,7 +230,8 @@ static int table_entry(struct sds_store *s, uint32_t ext, const uint8_t *raw)
 	if (raw && !memcmp(raw, unused, sizeof(unused)))
 		return 0;
 	sds_entry_cover(s, ext);
-	if (sds_tblock_of(s, ext)->replayed & sds_entry_bit(ext))
+	if ((sds_tblock_of(s, ext)->replayed & sds_entry_bit(ext)) &&
+	    !outlasts_journal(s, ext, raw))
 		return 0;
 	err = raw ? sds_entry_decode(raw, &entry) : -EBADMSG;
 	if (!err)
@@ -365,6 +375,19 @@ static void ring_done(struct ash_disk_op *d, int result)
 	read_ring(s);
 }
 
+static void replayed(struct sds_store *s, int result)
+{
+	struct sds_recovery *r = s->recovery;
+
+	if (result) {
+		finish(s, result);
+		return;
+	}
+	r->first_entry = s->marks.base;
+	r->at = r->singly = 0;
+	read_mark_tables(s);
+}
+
 static void read_ring(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
@@ -379,13 +402,10 @@ static void read_ring(struct sds_store *s)
 		return;
 	}
 	err = sds_replay(s, r);
-	if (err) {
-		finish(s, err);
-		return;
-	}
-	r->first_entry = s->marks.base;
-	r->at = r->singly = 0;
-	read_mark_tables(s);
+	if (!err && r->salvage)
+		sds_salvage_extents(s, replayed);
+	else
+		replayed(s, err);
 }
 
 static void mended(struct ash_disk_op *d, int result)
@@ -546,7 +566,7 @@ static void index_next(struct sds_store *s)
 		r->go_on = index_next;
 		sds_post(s);
 	} else if (r->salvage) {
-		sds_salvage_data(s, checked);
+		sds_salvage_shards(s, checked);
 	} else {
 		checked(s, 0);
 	}

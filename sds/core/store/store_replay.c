@@ -106,9 +106,14 @@ static int find_range(struct sds_store *s, struct sds_recovery *r, uint64_t *ret
 					(unsigned long long)seq);
 			return -EBADMSG;
 		}
-	for (seq = tail; seq <= newest && !never_counted(s, tail, seq); seq++)
-		if (!has_block(s, r, seq, &h) && !r->salvage)
+	r->journal_incomplete = r->salvage && newest < s->label.journal_durable;
+	for (seq = tail; seq <= newest && !never_counted(s, tail, seq); seq++) {
+		if (has_block(s, r, seq, &h))
+			continue;
+		if (!r->salvage)
 			break;
+		r->journal_incomplete = true;
+	}
 	if (seq <= durable) {
 		sds_store_trace(s, ASH_LOG_ERROR, "event=journal_damaged block=%llu durable=%llu",
 				(unsigned long long)seq, (unsigned long long)durable);
@@ -210,6 +215,8 @@ static int apply(struct sds_store *s, struct sds_recovery *r, const struct sds_j
 		r->hot[rec->ext] |= ~rec->uncovered;
 		return 0;
 	}
+	if (r->journal_incomplete && s->ext[rec->ext].e.seq > rec->entry.seq)
+		return 0;
 	err = take_entry(s, rec->ext, &rec->entry);
 	if (err)
 		return err;
@@ -223,7 +230,7 @@ static int apply(struct sds_store *s, struct sds_recovery *r, const struct sds_j
 		pend_clear(r, rec->ext, 0, ASH_CHUNK_BLOCKS);
 	else if (!(rec->flags & SDS_JF_FIRST))
 		pend_clear(r, rec->ext, rec->first, rec->count);
-	else if (fw_no > r->sealed)
+	else if (fw_no > r->sealed && !r->journal_incomplete) /* a lost block may have sealed it */
 		return pend_add(r, rec);
 	return 0;
 }
@@ -265,12 +272,8 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 	}
 	sds_store_trace(s, ASH_LOG_INFO, "event=journal_replayed blocks=%llu",
 			(unsigned long long)(last - first + 1));
-	if (r->salvage) {
-		sds_salvage_find_tables(s, &s->marks);
-		sds_salvage_find_tables(s, &s->shard_tables);
-		return 0;
-	}
-	if (sds_marks_complete(s, &s->marks) && sds_marks_complete(s, &s->shard_tables))
+	if (r->salvage ||
+	    (sds_marks_complete(s, &s->marks) && sds_marks_complete(s, &s->shard_tables)))
 		return 0;
 	sds_store_trace(s, ASH_LOG_ERROR, "event=mark_table_missing");
 	return r->unreadable ? -EIO : -EBADMSG;

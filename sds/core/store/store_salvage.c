@@ -72,6 +72,28 @@ void sds_salvage_shard(struct sds_store *s, uint32_t ext)
 	}
 }
 
+/* After the check, these are the blocks that a checksum page has confirmed. */
+static unsigned data_blocks(const struct sds_store *s, uint32_t ext)
+{
+	const struct sds_entry *e = &s->ext[ext].e;
+	unsigned blocks = 0;
+
+	for (unsigned i = 0; (e->flags & SDS_EXT_USED) && i < ASH_CHUNK_BLOCKS; i++)
+		blocks += sds_entry_state(e, i) == ASH_BLK_DATA;
+	return blocks;
+}
+
+/*
+ * Of two entries for one chunk, the older one was freed by a record that is lost. If they are of
+ * one age, a misdirected write has copied one of them.
+ */
+static bool supersedes(const struct sds_store *s, uint32_t ext, uint32_t other)
+{
+	if (s->ext[ext].e.seq != s->ext[other].e.seq)
+		return s->ext[ext].e.seq > s->ext[other].e.seq;
+	return data_blocks(s, ext) > data_blocks(s, other);
+}
+
 void sds_salvage_entry(struct sds_store *s, uint32_t ext)
 {
 	struct sds_recovery *r = s->recovery;
@@ -87,9 +109,8 @@ void sds_salvage_entry(struct sds_store *s, uint32_t ext)
 	sds_tblock_of(s, ext)->changed = true;
 	e->flags |= SDS_EXT_UNSETTLED;
 	e->clean = 0;
-	/* Of two entries for one chunk, the older one was freed by a record that is lost. */
 	other = sds_index_find(s, e->node, e->chunk);
-	if (other != SDS_NONE && s->ext[other].e.seq > e->seq)
+	if (other != SDS_NONE && supersedes(s, other, ext))
 		e->flags = 0;
 	else if (other != SDS_NONE)
 		unindex(s, other);
@@ -97,8 +118,39 @@ void sds_salvage_entry(struct sds_store *s, uint32_t ext)
 
 /* ------------------------------------------------------------ lost tables */
 
-void sds_salvage_find_tables(struct sds_store *s, struct sds_marks *m)
+static unsigned data_blocks_around(const struct sds_store *s, uint32_t ext)
 {
+	uint32_t first = ext - ext % SDS_ENTRIES_PER_BLOCK;
+	unsigned blocks = 0;
+
+	for (uint32_t i = first; i < first + SDS_ENTRIES_PER_BLOCK && i < s->high; i++)
+		blocks += data_blocks(s, i);
+	return blocks;
+}
+
+/* If two entries name one table, the copy is in the table block that has less confirmed data. */
+static void claim_table(struct sds_store *s, struct sds_marks *m, uint32_t ext)
+{
+	uint32_t table = (uint32_t)s->ext[ext].e.chunk, loser = ext;
+
+	if (!sds_marks_has_table(s, m, table) || m->table[table] == ext) {
+		m->table[table] = ext;
+		return;
+	}
+	if (data_blocks_around(s, ext) > data_blocks_around(s, m->table[table])) {
+		loser = m->table[table];
+		m->table[table] = ext;
+	}
+	s->ext[loser].e.flags = 0;
+	sds_tblock_of(s, loser)->changed = true;
+}
+
+/* Tables that no entry names any more are left without an extent. */
+static void find_tables(struct sds_store *s, struct sds_marks *m)
+{
+	for (uint32_t ext = 0; ext < s->high; ext++)
+		if (s->ext[ext].e.flags == m->flag)
+			claim_table(s, m, ext);
 	while (m->tables * SDS_MARK_TABLE_ENTRIES < m->high)
 		m->tables++;
 	for (uint32_t i = 0; i < m->tables; i++) {
@@ -266,18 +318,27 @@ static void next_extent(struct sds_store *s)
 
 	while (r->check.ext < s->high && !(s->ext[r->check.ext].e.flags & SDS_EXT_USED))
 		r->check.ext++;
-	if (r->check.ext < s->high)
+	if (r->check.ext < s->high) {
 		submit(s, sds_csum_offset(s, r->check.ext), 1, page_read);
-	else
-		next_shard(s);
+		return;
+	}
+	find_tables(s, &s->marks);
+	find_tables(s, &s->shard_tables);
+	r->check.done(s, 0);
 }
 
-void sds_salvage_data(struct sds_store *s, void (*done)(struct sds_store *s, int result))
+void sds_salvage_extents(struct sds_store *s, void (*done)(struct sds_store *s, int result))
 {
-	sds_store_trace(s, ASH_LOG_WARN, "event=salvaging extents=%u", s->used);
+	sds_store_trace(s, ASH_LOG_WARN, "event=salvaging extents=%u", s->high);
+	s->recovery->check.done = done;
+	next_extent(s);
+}
+
+void sds_salvage_shards(struct sds_store *s, void (*done)(struct sds_store *s, int result))
+{
 	s->recovery->check.done = done;
 	if (place_tables(s, &s->marks) && place_tables(s, &s->shard_tables))
-		next_extent(s);
+		next_shard(s);
 	else
 		done(s, -ENOSPC);
 }

@@ -185,13 +185,18 @@ static unsigned check_contents(void)
 	return doubted;
 }
 
-/* A salvage may lose anything, but returns no block of another node. */
-static void check_salvage(void)
+static void salvage(void)
 {
 	rig_open_begin(&t.r, 0);
 	sds_store_salvage(t.r.store);
 	assert_true(simworld_until(&t.r.w, &t.r.flag, RIG_STEPS));
 	assert_int_equal(t.r.result, 0);
+}
+
+/* A salvage may lose anything, but returns no block of another node. */
+static void check_salvage(void)
+{
+	salvage();
 	for (unsigned node = 0; node < NODES; node++)
 		for (unsigned chunk = 0; chunk < 3; chunk++)
 			if (!rig_op(&t.r, SDS_STORE_READ, 1 + node, chunk, 0, 1) && t.r.data[0])
@@ -257,6 +262,68 @@ static void no_damage_goes_unnoticed_after_a_clean_stop(void **state)
 static void no_damage_goes_unnoticed_after_a_crash(void **state)
 {
 	sweep(true);
+}
+
+static void a_salvage_keeps_tables_that_are_newer_than_the_journal(void **state)
+{
+	struct sds_geo geo;
+	uint64_t end;
+
+	use_device(false);
+	assert_int_equal(rig_open(&t.r), 0);
+	geo = t.r.store->label.geo;
+	rig_kill(&t.r);
+	end = geo.journal_offset / ASH_BLOCK_BYTES + geo.journal_blocks;
+	for (uint64_t first = end - geo.journal_blocks; first < end; first++) {
+		struct sds_jhdr h;
+
+		if (sds_jblock_decode(t.image[first], &h))
+			continue;
+		restore_image();
+		for (uint64_t block = first; block < end; block++)
+			damage(block, ZEROS);
+		salvage();
+		assert_int_equal(check_contents(), 0);
+		rig_kill(&t.r);
+		t.opened++;
+	}
+	assert_true(t.opened >= 10);
+	end_sweep();
+}
+
+/* Two table blocks with a data extent each; the second one also names the mark table. */
+static void salvage_copied_table_block(unsigned from)
+{
+	const unsigned chunks = SDS_ENTRIES_PER_BLOCK + 1;
+	struct sds_format_params large = geometry;
+	unsigned kept = from ? chunks - 1 : 0;
+	block_t content;
+	uint64_t table;
+
+	large.extents = 2 * SDS_ENTRIES_PER_BLOCK;
+	memset(&t, 0, sizeof(t));
+	rig_init(&t.r, 42, (large.extents + 8) * ASH_CHUNK_BYTES, false);
+	assert_int_equal(rig_format(&t.r, &large), 0);
+	assert_int_equal(rig_open(&t.r), 0);
+	for (unsigned chunk = 0; chunk < chunks; chunk++)
+		write_chunk(0, chunk, (uint8_t)(10 + 2 * chunk));
+	clear_chunk(1, 0, SDS_STORE_MASK);
+	table = t.r.store->label.geo.table_offset;
+	assert_int_equal(rig_close(&t.r), 0);
+	simdisk_peek(t.r.disk, table + (uint64_t)from * ASH_BLOCK_BYTES, content);
+	simdisk_poke(t.r.disk, table + (uint64_t)!from * ASH_BLOCK_BYTES, content);
+	assert_int_equal(rig_open(&t.r), -EBADMSG);
+	salvage();
+	assert_int_equal(check_chunk(0, kept), 0);
+	if (from)
+		assert_int_equal(check_chunk(1, 0), 0);
+	end_sweep();
+}
+
+static void a_salvage_tells_a_table_block_from_its_copy(void **state)
+{
+	salvage_copied_table_block(0);
+	salvage_copied_table_block(1);
 }
 
 static void recovered_checksums_survive_another_crash(void **state)
@@ -343,6 +410,8 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_damage_goes_unnoticed_after_a_clean_stop),
 		cmocka_unit_test(no_damage_goes_unnoticed_after_a_crash),
+		cmocka_unit_test(a_salvage_keeps_tables_that_are_newer_than_the_journal),
+		cmocka_unit_test(a_salvage_tells_a_table_block_from_its_copy),
 		cmocka_unit_test(recovered_checksums_survive_another_crash),
 		cmocka_unit_test(checksums_outlast_the_journal_tail),
 		cmocka_unit_test(overwrites_do_not_wait_for_their_checksums),

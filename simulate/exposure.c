@@ -183,6 +183,34 @@ int predict_replicas_left(const struct predict_index *x, struct ash_loss loss, c
 	return left < count && left < ash_pool_replicas(table) ? (int)left : -1;
 }
 
+/* Whether shards of @owner's volumes, also of those that migrate away, may lie in @holder. */
+static bool may_hold(const Pb__Map *map, const Pb__Pool *owner, uint64_t holder)
+{
+	for (size_t i = 0; i < map->n_pools; i++) {
+		const Pb__Pool *table = map->pools[i];
+
+		if (!table->sealing ||
+		    (table->table ? table->table->source : table->id) != owner->id)
+			continue;
+		for (size_t k = 0; k < table->sealing->n_holders; k++)
+			if (table->sealing->holders[k] == holder)
+				return true;
+	}
+	return ash_pool_sealing(owner).shard_pool == holder;
+}
+
+/* While chunks have yet to follow the settings, only the primaries' reports describe them. */
+static bool is_reported_fatal(const Pb__SealStatus *s, struct ash_loss loss)
+{
+	if (!s->survival || !loss.kind ||
+	    (s->current && !s->misplaced_chunks && !s->unseal_chunks && !s->degraded_chunks))
+		return false;
+	if (loss.kind == PB__FAILURE_KIND__FAILURE_SITE)
+		return !s->survival->site;
+	return !(loss.kind == PB__FAILURE_KIND__FAILURE_FAULT_SET ? s->survival->units
+								  : s->survival->servers);
+}
+
 int predict_shard_margin(const struct predict_index *x, struct ash_loss loss, const Pb__Pool *pool)
 {
 	struct ash_sealing code = ash_losses_code(x->losses, pool);
@@ -193,9 +221,9 @@ int predict_shard_margin(const struct predict_index *x, struct ash_loss loss, co
 		const Pb__Pool *owner = ash_losses_pool(x->losses, x->c->status->pools[i]->pool);
 		const Pb__SealStatus *s = x->c->status->pools[i]->sealing;
 
-		if (!owner || !s || ash_pool_sealing(owner).shard_pool != pool->id)
+		if (!owner || !s || !may_hold(x->c->map, owner, pool->id))
 			continue;
-		if (s->unavailable_chunks)
+		if (s->unavailable_chunks || is_reported_fatal(s, loss))
 			margin = -1;
 		else if (s->degraded_chunks)
 			margin = MIN(margin, s->at_risk_chunks ? 0 : parity - 1);

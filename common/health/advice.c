@@ -31,6 +31,8 @@ static const struct {
 	{"BLOCKS_LOST", "Blocks are lost", "Overwrite them, or restore the volume from a backup."},
 	{"SHARDS_DEGRADED", "Sealed data is degraded",
 	 "Wait for the repair, or add disks on another server."},
+	{"SHARDS_LAYOUT_PENDING", "Sealed data is changing its protection",
+	 "Wait for the data to move."},
 	{"SHARDS_UNAVAILABLE", "Sealed data is unavailable",
 	 "Restore the servers and disks that are down."},
 	{"SHARDS_LOST", "Sealed data is lost",

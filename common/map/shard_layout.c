@@ -2,6 +2,7 @@
 #include "common/map/shard_layout.h"
 
 #include <assert.h>
+#include <sys/param.h>
 
 bool ash_layout_admits(const struct ash_shard_layout *layout, const struct ash_shard_place *place)
 {
@@ -51,4 +52,57 @@ const struct ash_shard_place *ash_layout_draw(struct ash_shard_layout *layout,
 	if (drawn)
 		ash_layout_add(layout, drawn);
 	return drawn;
+}
+
+/* How many of the places that @ids name may be lost, at a cost of @margin shards. 0 names none. */
+static unsigned losses_within(const uint64_t *ids, unsigned count, int margin)
+{
+	int most = 1, second = 1;
+
+	for (unsigned i = 0; i < count; i++) {
+		bool first = ids[i] != 0;
+		int shards = 0;
+
+		for (unsigned k = 0; k < count; k++) {
+			shards += ids[k] == ids[i];
+			first &= k >= i || ids[k] != ids[i];
+		}
+		if (!first)
+			continue;
+		second = MAX(second, MIN(most, shards));
+		most = MAX(most, shards);
+	}
+	return most + second <= margin ? ASH_SURVIVAL_MAX : most <= margin;
+}
+
+struct ash_survival ash_layout_survival(const struct ash_shard_layout *layout, int margin)
+{
+	uint64_t server[ASH_CODE_SHARDS_MAX] = {0}, unit[ASH_CODE_SHARDS_MAX] = {0};
+	uint64_t site[ASH_CODE_SHARDS_MAX] = {0};
+
+	for (unsigned i = 0; i < layout->count; i++) {
+		const struct ash_shard_place *place = &layout->place[i];
+
+		server[i] = place->sds;
+		unit[i] = place->fault_set ? place->fault_set : place->sds;
+		site[i] = place->site;
+	}
+	return (struct ash_survival){losses_within(server, layout->count, margin),
+				     losses_within(unit, layout->count, margin),
+				     losses_within(site, layout->count, margin) > 0};
+}
+
+/* A code has fewer parity shards than its pool has replicas. */
+struct ash_survival ash_sealing_survival(const struct ash_sealing *sealing)
+{
+	return (struct ash_survival){sealing->parity_shards,
+				     sealing->parity_shards /
+					     MAX(sealing->shards_per_fault_set, 1U),
+				     sealing->shards_per_site != 0};
+}
+
+struct ash_survival ash_survival_min(struct ash_survival a, struct ash_survival b)
+{
+	return (struct ash_survival){MIN(a.servers, b.servers), MIN(a.units, b.units),
+				     a.site && b.site};
 }

@@ -41,4 +41,25 @@ const struct ash_shard_place *ash_layout_draw(struct ash_shard_layout *layout,
 					      const struct ash_shard_place *places, size_t count,
 					      struct ash_prng *rng);
 
+#define ASH_SURVIVAL_MAX 2U
+
+/* How many servers, or else fault units, may fail at once without making data unavailable. */
+struct ash_survival {
+	unsigned servers, units;
+	bool site;
+};
+
+#define ASH_SURVIVES_ALL ((struct ash_survival){ASH_SURVIVAL_MAX, ASH_SURVIVAL_MAX, true})
+
+/* Of a chunk with these holders, of which it can lose @margin. */
+struct ash_survival ash_layout_survival(const struct ash_shard_layout *layout, int margin);
+/* What the settings promise for each chunk, be it sealed or mirrored. */
+struct ash_survival ash_sealing_survival(const struct ash_sealing *sealing);
+struct ash_survival ash_survival_min(struct ash_survival a, struct ash_survival b);
+
+static inline bool ash_survival_below(struct ash_survival s, struct ash_survival goal)
+{
+	return s.servers < goal.servers || s.units < goal.units || s.site < goal.site;
+}
+
 #endif

@@ -80,6 +80,12 @@ static void check_redundancy(struct ash_wait *w, const Pb__QueryReply *status)
 
 		if (any_device && pool->capacity && !pool->capacity->raw)
 			continue; /* an unused pool must not block work on the others */
+		if (pool->sealing && pool->sealing->underprotected_chunks)
+			ash_wait_pending(w,
+					 "storage pool \"%s\": %" PRIu64
+					 " sealed chunk%s awaiting the new layout",
+					 pool->name,
+					 ASH_PLURAL(pool->sealing->underprotected_chunks));
 		if (pool->pending_pgs)
 			ash_wait_pending(w, "storage pool \"%s\": %u PG%s awaiting the new layout",
 					 pool->name, ASH_PLURAL(pool->pending_pgs));

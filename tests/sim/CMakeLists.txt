@@ -23,7 +23,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   ashlar_library(ashlar_simcluster ${sources})
   target_link_libraries(ashlar_simcluster PUBLIC
     ashlar_simworld ashlar_mdm_core ashlar_sds_core ashlar_sdc_core ashlar_map ashlar_proto
-    ashlar_sds_cache_audit)
+    ashlar_sds_cache_audit ashlar_simulate)
   ashlar_program(ashlar-sim main.c run.c)
   target_link_libraries(ashlar-sim PRIVATE ashlar_simcluster)
 

@@ -148,7 +148,7 @@ static struct ash_error check_places(const struct mdm_state *st, const Pb__Pool 
 static struct ash_error check_survival(const Pb__Pool *pool, const Pb__Pool *then)
 {
 	char was[MDM_SEAL_TEXT_BYTES], will[MDM_SEAL_TEXT_BYTES];
-	struct mdm_survival before, after = mdm_pool_survival(then);
+	struct ash_survival before, after = mdm_pool_survival(then);
 	Pb__Pool unsealed = *pool;
 
 	if (ash_pool_replicas(then) < ash_pool_replicas(pool))

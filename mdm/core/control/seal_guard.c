@@ -185,6 +185,9 @@ struct ash_error seal_check_arrived(struct mdm_service *svc, const Pb__Pool *tab
 		return ash_error_ok();
 	t = seal_table(svc, table->id);
 	left = MAX(t->sum.foreign, t->sum.to_unseal);
+	/* Pools that share a cold pool may differ in their codes. */
+	if (ASH_RULE(SHARDS_PENDING))
+		left = MAX(left, t->sum.underprotected);
 	if (left && t->sum.lost)
 		return ash_error_make(ASH_E_STATE,
 				      "%" PRIu64

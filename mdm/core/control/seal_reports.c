@@ -194,6 +194,8 @@ void seal_counts_add(struct seal_counts *to, const struct seal_counts *from)
 	to->to_move += from->to_move;
 	to->no_holder += from->no_holder;
 	to->overwrites_delayed += from->overwrites_delayed;
+	to->underprotected += from->underprotected;
+	to->narrowed_bytes += from->narrowed_bytes;
 }
 
 /* Clamped, so that differences of the sums cannot be negative. */
@@ -221,7 +223,29 @@ static struct seal_counts counts_of(const Pb__SealUse *use)
 		.to_move = use->to_move,
 		.no_holder = use->no_holder,
 		.overwrites_delayed = use->overwrites_delayed,
+		/* SDSs before 0.5.0 do not say which of the misplaced chunks are weaker. */
+		.underprotected = MIN(use->survival ? use->underprotected : use->misplaced,
+				      use->stubs - MIN(use->lost, unavailable)),
+		.narrowed_bytes = MIN(use->narrowed_bytes, use->shard_bytes),
 	};
+}
+
+/* For an SDS before 0.5.0 it is a lower bound. */
+static struct ash_survival survival_of(const Pb__SealUse *use)
+{
+	unsigned margin = 0;
+
+	if (use->survival)
+		return (struct ash_survival){use->survival->servers, use->survival->units,
+					     use->survival->site};
+	if (use->unavailable > use->lost)
+		return (struct ash_survival){0};
+	while (margin < use->n_by_margin && !use->by_margin[margin])
+		margin++;
+	if (margin == use->n_by_margin)
+		return ASH_SURVIVES_ALL;
+	return (struct ash_survival){margin, use->misplaced ? MIN(margin, 1) : margin,
+				     !use->misplaced && use->degraded == use->lost};
 }
 
 static void add_use(struct svc_seal *seal, struct seal_table *t, const Pb__SealUse *use)
@@ -230,6 +254,7 @@ static void add_use(struct svc_seal *seal, struct seal_table *t, const Pb__SealU
 
 	seal_counts_add(&t->sum, &counts);
 	seal_counts_add(find_or_add(&seal->nodes, use->node, sizeof(counts)), &counts);
+	t->survival = ash_survival_min(t->survival, survival_of(use));
 	t->exposure.unavailable |= counts.unavailable > counts.lost;
 	for (unsigned i = 0; i < use->n_by_margin && i < t->exposure.margin; i++)
 		if (use->by_margin[i])
@@ -285,6 +310,7 @@ static void reset_sums(struct mdm_service *svc, struct seal_table *t)
 {
 	find_coverage(svc, t);
 	t->sum = (struct seal_counts){0};
+	t->survival = ASH_SURVIVES_ALL;
 	t->memory_limited = false;
 	if (seal_is_current(t))
 		t->assessed = t->since;

@@ -6,9 +6,11 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
+#include "common/base/switches.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/sites.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
@@ -100,6 +102,7 @@ static Pb__SealStatus *status_of(const struct seal_counts *c, bool current, cons
 	s.lost_chunks = c->lost;
 	s.repair_chunks = c->to_repair;
 	s.move_chunks = c->to_move;
+	s.underprotected_chunks = ASH_RULE(SHARDS_PENDING) ? c->underprotected : 0;
 	s.current = current;
 	if (c->sealed_bytes)
 		s.raw_percent =
@@ -223,7 +226,7 @@ static void add_reasons(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Po
 {
 	const Pb__Device *unverified = c->stubs ? unverified_holder(svc, pool) : NULL;
 	const Pb__SealStatus *seal = s->sealing;
-	char missing[MDM_SEAL_TEXT_BYTES];
+	char missing[MDM_SEAL_TEXT_BYTES], promised[MDM_SEAL_TEXT_BYTES];
 	size_t first = q->n_reasons;
 
 	if (seal->unavailable_chunks)
@@ -247,6 +250,13 @@ static void add_reasons(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Po
 				    "being verified",
 				    unverified->name);
 	}
+	if (seal->underprotected_chunks)
+		mdm_reason_add_pool(q, MDM_WARNING, "SHARDS_LAYOUT_PENDING", s,
+				    "%" PRIu64
+				    " sealed chunks do not survive the loss of %s yet; see "
+				    "`ashlar rebuild list`",
+				    seal->underprotected_chunks,
+				    mdm_survival_text(mdm_pool_survival(pool), promised));
 	if (*seal->waiting)
 		mdm_reason_add_pool(q, MDM_WARNING, "SEAL_BEHIND", s, "%s", seal->waiting);
 	else if (mdm_seal_shortfall(svc->st, pool, NULL, missing))
@@ -257,22 +267,88 @@ static void add_reasons(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Po
 	mdm_reasons_qualify_pool(svc->st, q, first, pool);
 }
 
+/* What the in-sync replicas of all PGs survive, and the chunks that are yet to be sealed. */
+static struct ash_survival replica_survival(const struct mdm_state *st, const Pb__Pool *table)
+{
+	const struct mdm_rows *rows = mdm_rows(st, table->id);
+	struct ash_survival least = mdm_pool_survival(table);
+
+	for (uint32_t pg = 0; pg < rows->pg_count && (table->had_volume || table->table); pg++) {
+		unsigned spare = MAX(mdm_row_in_sync(&rows->row[pg]), 1) - 1, sites = 0;
+
+		for (int site = 0; site < (int)table->n_sites; site++)
+			sites += mdm_row_at_site(st, table, &rows->row[pg], site) > 0;
+		least = ash_survival_min(least, (struct ash_survival){spare, spare, sites > 1});
+	}
+	return least;
+}
+
+static bool counts_in(const Pb__Pool *table, const Pb__Pool *pool)
+{
+	return (table->table ? table->table->source : table->id) == pool->id;
+}
+
+static struct ash_survival sealed_survival(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct ash_survival least = ASH_SURVIVES_ALL;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table)
+		if (counts_in(table, pool) && mdm_sealing_in_use(table) && ASH_RULE(SHARDS_PENDING))
+			least = ash_survival_min(least, seal_table(svc, table->id)->survival);
+	return least;
+}
+
+struct ash_survival seal_pool_survival(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct ash_survival least = sealed_survival(svc, pool);
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table)
+		if (counts_in(table, pool))
+			least = ash_survival_min(least, replica_survival(svc->st, table));
+	return least;
+}
+
+static void tell_survival(struct mdm_service *svc, const Pb__Pool *pool, Pb__SealStatus *s)
+{
+	struct ash_survival shards = sealed_survival(svc, pool);
+	Pb__Survival survival = PB__SURVIVAL__INIT;
+	char text[MDM_SEAL_TEXT_BYTES];
+
+	survival.servers = shards.servers;
+	survival.units = shards.units;
+	survival.site = shards.site;
+	s->survival = ash_pb_clone(&survival);
+	mdm_set_string(&s->survives, mdm_survival_text(seal_pool_survival(svc, pool), text));
+}
+
+/* Until a migration ends, its volume is owed no more than the protection of its source. */
+static struct seal_counts counts_for(const struct seal_table *t, const Pb__Pool *pool)
+{
+	struct seal_counts c = t->sum;
+
+	if (t->id != pool->id && !ash_survival_below(t->survival, mdm_pool_survival(pool)))
+		c.underprotected = 0;
+	return c;
+}
+
 /* A migrating volume counts in its source. Return: whether the reports are current. */
 static bool add_pool(struct mdm_service *svc, Pb__QueryReply *q, Pb__PoolStatus *s,
 		     struct seal_counts *total)
 {
 	const Pb__Pool *pool = mdm_pool(svc->st, s->pool);
-	char why[ASH_ERROR_TEXT] = "", survives[MDM_SEAL_TEXT_BYTES];
+	char why[ASH_ERROR_TEXT] = "";
 	bool in_use = false, current = true;
 	struct seal_counts c = {0};
 
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
-		if ((table->table ? table->table->source : table->id) != pool->id ||
-		    !mdm_sealing_in_use(table))
+		struct seal_counts own;
+
+		if (!counts_in(table, pool) || !mdm_sealing_in_use(table))
 			continue;
+		own = counts_for(seal_table(svc, table->id), pool);
 		in_use = true;
 		current &= seal_is_current(seal_table(svc, table->id));
-		seal_counts_add(&c, &seal_table(svc, table->id)->sum);
+		seal_counts_add(&c, &own);
 		tell_stranded(svc, q, table);
 		if (!*why)
 			seal_is_behind(svc, table, why, sizeof(why));
@@ -283,7 +359,7 @@ static bool add_pool(struct mdm_service *svc, Pb__QueryReply *q, Pb__PoolStatus 
 			       mdm_pool_seals(pool)	  ? "on"
 			       : mdm_sealing_in_use(pool) ? "unsealing"
 							  : "off");
-	mdm_set_string(&s->sealing->survives, mdm_survival_text(mdm_pool_survival(pool), survives));
+	tell_survival(svc, pool, s->sealing);
 	mdm_set_string(&s->sealing->waiting, why);
 	add_reasons(svc, q, pool, s, &c);
 	add_work(q, pool, "shard-repair", c.to_repair, &c);

@@ -18,6 +18,7 @@ struct seal_counts {
 	uint64_t due, requested, to_unseal, foreign, misplaced, growth_bytes;
 	uint64_t degraded, at_risk, unavailable, lost;
 	uint64_t to_repair, to_move, no_holder, overwrites_delayed;
+	uint64_t underprotected, narrowed_bytes;
 };
 
 /* The worst cases among the chunks that are available. */
@@ -45,6 +46,7 @@ struct seal_table {
 	struct ash_htab leaders; /* by device: the version since which it has led all its PGs */
 	struct seal_counts sum;
 	struct seal_exposure exposure;
+	struct ash_survival survival; /* of the shards in @sum */
 	bool memory_limited;
 	/* ctl_seal.c */
 	uint64_t delayed_seen, delayed_ns, behind_ns;
@@ -119,6 +121,8 @@ void ctl_seal(struct mdm_service *svc, uint64_t now);
 
 /* Why sealing lags, as the end of a message. False if it does not. */
 bool seal_is_behind(struct mdm_service *svc, const Pb__Pool *pool, char *text, size_t room);
+/* What all data of @pool survives now, which may be less than its settings promise. */
+struct ash_survival seal_pool_survival(struct mdm_service *svc, const Pb__Pool *pool);
 /* Adds the figures, work and health reasons to a status that has its pools and volumes. */
 void seal_status(struct mdm_service *svc, Pb__QueryReply *q);
 

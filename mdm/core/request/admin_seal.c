@@ -138,6 +138,18 @@ static void add_limit(struct mdm_service *svc, const Pb__Pool *holder, char *not
 			 holder->name, ash_size_format(l.capacity, size, sizeof(size)));
 }
 
+static void add_pending(struct mdm_service *svc, const Pb__Pool *pool, char *note, size_t room)
+{
+	struct ash_survival now = seal_pool_survival(svc, pool);
+	char text[MDM_SEAL_TEXT_BYTES];
+	size_t at = strlen(note);
+
+	if (ash_survival_below(now, mdm_pool_survival(pool)))
+		snprintf(note + at, room - at,
+			 "; until `ashlar wait healthy` returns, some data survives the loss of %s",
+			 mdm_survival_text(now, text));
+}
+
 void admin_seal_note(const struct svc_call *call, char *note, size_t room)
 {
 	const Pb__Pool *pool = mdm_pool(call->svc->st, call->result_id);
@@ -168,5 +180,6 @@ void admin_seal_note(const struct svc_call *call, char *note, size_t room)
 				? "; without it, all chunks are rewritten with fewer data "
 				  "shards, which needs a larger spare"
 				: "");
+	add_pending(call->svc, pool, note, room);
 	add_limit(call->svc, mdm_pool(call->svc->st, s.shard_pool), note, room);
 }

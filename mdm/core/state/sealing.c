@@ -7,7 +7,6 @@
 
 #include "common/base/clean.h"
 #include "common/base/plural.h"
-#include "common/map/shard_layout.h"
 #include "mdm/core/state/sites.h"
 
 bool mdm_pool_has_holder(const Pb__Pool *pool, uint64_t holder)
@@ -194,24 +193,25 @@ uint64_t mdm_seal_raw_limit(const struct mdm_state *st, const struct ash_sealing
 
 /* ---------------------------------------------------------------- survival */
 
-struct mdm_survival mdm_pool_survival(const Pb__Pool *pool)
+struct ash_survival mdm_pool_survival(const Pb__Pool *pool)
 {
 	struct ash_sealing s = ash_pool_sealing(pool);
 	unsigned mirrors = ash_pool_replicas(pool) - 1;
-	struct mdm_survival survival = {mirrors, mirrors, mdm_pool_is_stretched(pool)};
 
-	if (s.data_shards) {
-		survival.servers = MIN(mirrors, s.parity_shards);
-		survival.units = MIN(mirrors, (unsigned)s.parity_shards / s.shards_per_fault_set);
-	}
-	return survival;
+	return ash_survival_min((struct ash_survival){mirrors, mirrors, true},
+				ash_sealing_survival(&s));
 }
 
-const char *mdm_survival_text(struct mdm_survival s, char buf[MDM_SEAL_TEXT_BYTES])
+const char *mdm_survival_text(struct ash_survival s, char buf[MDM_SEAL_TEXT_BYTES])
 {
 	const char *text = "one server or fault set";
 
-	if (s.servers > 1)
+	if (!s.servers)
+		text = "no further server";
+	else if (!s.units)
+		text = s.servers > 1 ? "two servers, but not every fault set"
+				     : "one server, but not every fault set";
+	else if (s.servers > 1)
 		text = s.units > 1 ? "two servers or fault sets" : "two servers, or one fault set";
 	snprintf(buf, MDM_SEAL_TEXT_BYTES, "%s%s", text, s.site ? ", or one site" : "");
 	return buf;

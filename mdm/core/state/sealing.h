@@ -3,7 +3,7 @@
 #ifndef ASHLAR_MDM_CORE_STATE_SEALING_H
 #define ASHLAR_MDM_CORE_STATE_SEALING_H
 
-#include "common/map/sealing.h"
+#include "common/map/shard_layout.h"
 #include "mdm/core/state/state.h"
 
 #define MDM_SEAL_TEXT_BYTES 200
@@ -54,14 +54,8 @@ bool mdm_seal_shortfall(const struct mdm_state *st, const Pb__Pool *pool,
 uint64_t mdm_seal_raw_limit(const struct mdm_state *st, const struct ash_sealing *s,
 			    uint64_t (*unit_of)(void *arg, const Pb__Device *dev), void *arg);
 
-/* How many servers, or else fault units, may fail at once without making data unavailable. */
-struct mdm_survival {
-	unsigned servers, units;
-	bool site;
-};
-
-struct mdm_survival mdm_pool_survival(const Pb__Pool *pool);
+struct ash_survival mdm_pool_survival(const Pb__Pool *pool);
 /* Writes "two servers, or one fault set". Returns @buf. */
-const char *mdm_survival_text(struct mdm_survival s, char buf[MDM_SEAL_TEXT_BYTES]);
+const char *mdm_survival_text(struct ash_survival s, char buf[MDM_SEAL_TEXT_BYTES]);
 
 #endif

@@ -2,6 +2,9 @@
 /*
  * Replaces shards: fetch or rebuild them, put them, then change the stub's device numbers one by
  * one. Client writes do not cancel this, or hot chunks would never be repaired.
+ *
+ * The job may end after any commit, so each stub on the way must respect the placement limits. The
+ * holders are therefore chosen one by one, in the order of the commits.
  */
 #include <errno.h>
 
@@ -11,9 +14,17 @@
 
 static void commit_next(struct seal_job *job);
 
+/* The order varies by chunk, since early draws favour empty devices. */
+static unsigned first_of(const struct seal_job *job, unsigned positions)
+{
+	unsigned later = positions & ~0U << job->old.seal % (job->old.k + job->old.m);
+
+	return (unsigned)__builtin_ctz(later ? later : positions);
+}
+
 static unsigned first_position(const struct seal_job *job)
 {
-	return (unsigned)__builtin_ctz(job->positions);
+	return first_of(job, job->positions);
 }
 
 static void replaced(struct seal_job *job, unsigned positions)
@@ -32,23 +43,31 @@ static bool may_commit(struct sds_seal_task *task)
 {
 	struct seal_job *job = ash_container_of(task, struct seal_job, task);
 	const struct seal_node *node = seal_node_of(job->dev, task->layer);
+	unsigned at = first_position(job);
 
 	if (ASH_RULE(COMMIT_GOAL) &&
 	    (!node || node->goal.sealing.shard_pool != job->sealing.shard_pool))
 		return false;
-	return seal_job_may_commit(job, 1U << first_position(job));
+	/* An earlier shard may have stayed where it was, or the map may have changed. */
+	if (ASH_RULE(MOVE_SPREAD) &&
+	    !shard_may_move(task->s, node ? &node->goal.sealing : &job->sealing, &job->old, at,
+			    job->stub.device[at]))
+		return false;
+	return seal_job_may_commit(job, 1U << at);
 }
 
 static void committed(struct sds_seal_task *task, int status)
 {
 	struct seal_job *job = ash_container_of(task, struct seal_job, task);
+	unsigned at = first_position(job);
 
 	job->commit_version = 0;
 	if (status) {
 		seal_job_end(job, status);
 		return;
 	}
-	replaced(job, 1U << first_position(job));
+	job->old.device[at] = job->stub.device[at];
+	replaced(job, 1U << at);
 	commit_next(job);
 }
 
@@ -73,14 +92,18 @@ static void commit_next(struct seal_job *job)
 /* Return: those of @positions that have got another holder; the others keep their old one. */
 static unsigned choose(struct seal_job *job, unsigned positions)
 {
-	unsigned left = shard_choose(job->task.s, &job->sealing, &job->stub, positions);
+	for (unsigned open = positions, step; open; open &= ~step) {
+		unsigned left;
 
-	for (unsigned i = 0; i < job->stub.k + job->stub.m; i++) {
-		if (left >> i & 1)
-			job->stub.device[i] = job->old.device[i];
+		step = ASH_RULE(MOVE_SPREAD) ? 1U << first_of(job, open) : open;
+		left = shard_choose(job->task.s, &job->sealing, &job->stub, step);
+		for (; left; left &= left - 1)
+			job->stub.device[__builtin_ctz(left)] =
+				job->old.device[__builtin_ctz(left)];
+	}
+	for (unsigned i = 0; i < job->stub.k + job->stub.m; i++)
 		if (job->stub.device[i] == job->old.device[i])
 			positions &= ~(1U << i);
-	}
 	return positions;
 }
 

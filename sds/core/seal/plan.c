@@ -43,6 +43,23 @@ static uint32_t uncompressed_bytes(const struct sds_stub *stub)
 	return bytes;
 }
 
+static uint64_t coded_bytes(uint32_t stream_bytes, const struct ash_sealing *sealing)
+{
+	unsigned k = shard_data_count(stream_bytes, sealing->data_shards);
+
+	return (uint64_t)(k + sealing->parity_shards) * ASH_BLOCK_BYTES *
+	       howmany(stream_bytes, k * ASH_BLOCK_BYTES);
+}
+
+uint64_t seal_narrowed_bytes(const struct sds_stub *stub, const struct ash_sealing *sealing)
+{
+	uint64_t raw = seal_raw_bytes(stub);
+
+	if (stub->k >= sealing->data_shards || stub->m != sealing->parity_shards)
+		return 0;
+	return raw - MIN(raw, coded_bytes(shard_stream_bytes(stub), sealing));
+}
+
 uint64_t seal_growth_bytes(const struct sds_stub *stub, const struct ash_sealing *sealing,
 			   unsigned foreign)
 {
@@ -52,10 +69,8 @@ uint64_t seal_growth_bytes(const struct sds_stub *stub, const struct ash_sealing
 	if (seal_is_outdated(stub, sealing, sealing->data_shards)) {
 		uint32_t stream = stub->codec && !sealing->compression ? uncompressed_bytes(stub)
 								       : shard_stream_bytes(stub);
-		unsigned k = shard_data_count(stream, sealing->data_shards);
 
-		after = (uint64_t)(k + sealing->parity_shards) * ASH_BLOCK_BYTES *
-			howmany(stream, k * ASH_BLOCK_BYTES);
+		after = coded_bytes(stream, sealing);
 	}
 	return after - MIN(after, held);
 }

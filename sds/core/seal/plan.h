@@ -43,6 +43,8 @@ uint64_t seal_growth_bytes(const struct sds_stub *stub, const struct ash_sealing
  * eighth. Never true of a stub that has just been made from @live.
  */
 bool seal_is_wasteful(const struct sds_stub *stub, const uint64_t *live, bool eager);
+/* What the chunk takes because it has fewer data shards than @sealing would give it. */
+uint64_t seal_narrowed_bytes(const struct sds_stub *stub, const struct ash_sealing *sealing);
 /* The bytes of all its shards. */
 uint64_t seal_raw_bytes(const struct sds_stub *stub);
 /* Whether the stub is better than an extent on each of @replicas devices. */

@@ -10,6 +10,34 @@
 #define NS_PER_ENTRY (SEC / 10000) /* between two reports of a device; bounds the MDM's work */
 #define HEARTBEAT_ENTRIES 50000U   /* further devices wait for the next heartbeat */
 
+void seal_count_protection(const struct sds *s, struct seal_node *node,
+			   const struct seal_view *view)
+{
+	struct seal_counts *c = &node->counting;
+	struct ash_survival placed, now;
+
+	c->narrowed_bytes += seal_narrowed_bytes(&view->stub, &node->goal.sealing);
+	if (view->health.lost)
+		return;
+	placed = shard_survival(s, &view->stub, 0);
+	now = view->health.missing ? shard_survival(s, &view->stub, view->health.missing) : placed;
+	c->underprotected += ash_survival_below(placed, ash_sealing_survival(&node->goal.sealing));
+	c->servers_short = MAX(c->servers_short, ASH_SURVIVAL_MAX - now.servers);
+	c->units_short = MAX(c->units_short, ASH_SURVIVAL_MAX - now.units);
+	c->site_short |= !now.site;
+}
+
+static Pb__Survival *new_survival(const struct seal_counts *c)
+{
+	Pb__Survival *survival = ash_xcalloc(1, sizeof(*survival));
+
+	pb__survival__init(survival);
+	survival->servers = ASH_SURVIVAL_MAX - (uint32_t)c->servers_short;
+	survival->units = ASH_SURVIVAL_MAX - (uint32_t)c->units_short;
+	survival->site = !c->site_short;
+	return survival;
+}
+
 static Pb__SealUse *new_use(struct seal_node *node)
 {
 	Pb__SealUse *use = ash_xcalloc(1, sizeof(*use));
@@ -36,6 +64,9 @@ static Pb__SealUse *new_use(struct seal_node *node)
 	use->to_move = c->to_move;
 	use->no_holder = c->no_holder;
 	use->overwrites_delayed = node->delayed;
+	use->survival = new_survival(c);
+	use->underprotected = c->underprotected;
+	use->narrowed_bytes = c->narrowed_bytes;
 	use->by_margin = c->by_margin;
 	for (unsigned i = 0; i <= SHARD_PARITY_MAX; i++)
 		if (c->by_margin[i])
@@ -116,8 +147,10 @@ void seal_report_end(struct sds *s, Pb__DeviceStats *stats)
 	if (!report)
 		return;
 	s->seal->reported -= report->n_uses;
-	for (size_t i = 0; i < report->n_uses; i++)
+	for (size_t i = 0; i < report->n_uses; i++) {
+		free(report->uses[i]->survival);
 		free(report->uses[i]);
+	}
 	for (size_t i = 0; i < report->n_named; i++)
 		free(report->named[i]);
 	free(report->uses);

@@ -178,6 +178,7 @@ static void visit_stub(struct sds_dev *dev, struct seal_node *node, uint64_t chu
 		return;
 	seal_view_fill(dev, node, chunk, &view);
 	count_stub(node, &view);
+	seal_count_protection(dev->s, node, &view);
 	count_holders(dev, &view);
 	if (view.holders.damaged)
 		keep_damage(dev, node->id, chunk, &view, now);

@@ -25,6 +25,8 @@ struct seal_counts {
 	uint64_t due, requested, to_unseal, foreign, misplaced, growth_bytes;
 	uint64_t degraded, unavailable, lost, to_repair, to_move, no_holder;
 	uint64_t by_margin[SHARD_PARITY_MAX + 1];
+	uint64_t underprotected, narrowed_bytes;
+	uint64_t servers_short, units_short, site_short; /* of ASH_SURVIVES_ALL, at worst */
 };
 
 struct seal_node {
@@ -234,6 +236,10 @@ void seal_recheck_look(struct sds_dev *dev, uint64_t led);
 void seal_recheck_advance(struct sds_dev *dev, uint64_t now);
 /* The shards of @stub whose holders still have to be rechecked. */
 unsigned seal_recheck_positions(const struct sds_dev *dev, const struct sds_stub *stub);
+
+/* report.c */
+/* Counts what the chunk survives, and what a narrower code costs. */
+void seal_count_protection(const struct sds *s, struct seal_node *node, const struct seal_view *view);
 
 /* judge.c */
 enum ash_shard_verdict seal_judge(struct sds *s, const struct shard_claim *claim);

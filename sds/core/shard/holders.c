@@ -105,6 +105,21 @@ static struct ash_shard_place place_of(const struct sds *s, const struct ash_map
 					.number = device->number};
 }
 
+/* Whatever the limits say. Devices that are not in the map have no place. */
+static void add_holders(const struct sds *s, struct ash_shard_layout *layout,
+			const struct sds_stub *stub, unsigned positions)
+{
+	each_position(i, positions) {
+		const struct ash_map_device *d = ash_map_device_by_number(s->map, stub->device[i]);
+		struct ash_shard_place place;
+
+		if (!d)
+			continue;
+		place = place_of(s, d);
+		ash_layout_add(layout, &place);
+	}
+}
+
 /* A stub of an earlier code keeps the protection that its own parity can give. */
 static struct ash_shard_layout layout_for(const struct ash_sealing *sealing, unsigned parity)
 {
@@ -195,14 +210,10 @@ unsigned shard_choose(struct sds *s, const struct ash_sealing *sealing, struct s
 	struct ash_prng rng;
 
 	ash_prng_seed(&rng, s->port->rand64(s->port));
-	each_position(i, shard_all(stub)) {
-		const struct ash_map_device *d = ash_map_device_by_number(s->map, stub->device[i]);
-		struct ash_shard_place place = d ? place_of(s, d) : (struct ash_shard_place){0};
-
+	each_position(i, shard_all(stub))
 		count = drop_place(sh->places, count, stub->device[i]);
-		if (d && !(positions >> i & 1) && ASH_RULE(SHARD_SPREAD))
-			ash_layout_add(&layout, &place);
-	}
+	if (ASH_RULE(SHARD_SPREAD))
+		add_holders(s, &layout, stub, shard_all(stub) & ~positions);
 	/* Early draws favour empty devices, which would otherwise get all the data shards. */
 	each_position(i, positions) {
 		uint64_t other = ash_prng_below(&rng, open + 1);
@@ -221,6 +232,29 @@ unsigned shard_choose(struct sds *s, const struct ash_sealing *sealing, struct s
 		positions &= ~(1u << order[i]);
 	}
 	return positions;
+}
+
+bool shard_may_move(const struct sds *s, const struct ash_sealing *sealing,
+		    const struct sds_stub *stub, unsigned position, uint16_t to)
+{
+	const struct ash_map_device *target = ash_map_device_by_number(s->map, to);
+	struct ash_shard_layout layout = layout_for(sealing, stub->m);
+	struct ash_shard_place place;
+
+	if (!target)
+		return false;
+	add_holders(s, &layout, stub, shard_all(stub) & ~(1u << position));
+	place = place_of(s, target);
+	return ash_layout_admits(&layout, &place);
+}
+
+struct ash_survival shard_survival(const struct sds *s, const struct sds_stub *stub,
+				   unsigned missing)
+{
+	struct ash_shard_layout layout = {0};
+
+	add_holders(s, &layout, stub, shard_all(stub) & ~missing);
+	return ash_layout_survival(&layout, stub->m - __builtin_popcount(missing));
 }
 
 unsigned shard_misplaced(const struct sds *s, const struct ash_sealing *sealing,

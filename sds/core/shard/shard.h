@@ -8,6 +8,7 @@
 #ifndef ASHLAR_SDS_CORE_SHARD_SHARD_H
 #define ASHLAR_SDS_CORE_SHARD_SHARD_H
 
+#include "common/map/shard_layout.h"
 #include "sds/core/pg/pg.h"
 #include "sds/core/shard/codec.h"
 
@@ -101,6 +102,12 @@ unsigned shard_widest(struct sds *s, const struct ash_sealing *sealing);
  */
 unsigned shard_choose(struct sds *s, const struct ash_sealing *sealing, struct sds_stub *stub,
 		      unsigned positions);
+/* Whether device number @to respects the limits as the holder of @position, beside all others. */
+bool shard_may_move(const struct sds *s, const struct ash_sealing *sealing,
+		    const struct sds_stub *stub, unsigned position, uint16_t to);
+/* The losses that the chunk survives without the shards at the positions @missing. */
+struct ash_survival shard_survival(const struct sds *s, const struct sds_stub *stub,
+				   unsigned missing);
 /* The fewest positions that must move for the stub to respect the pool's limits. */
 unsigned shard_misplaced(const struct sds *s, const struct ash_sealing *sealing,
 			 const struct sds_stub *stub);

@@ -9,6 +9,7 @@
 #include "mdm/core/state/state.h"
 #include "sds/core/store/store_seal.h"
 #include "tests/sim/admin/policy.h"
+#include "tests/sim/checks/protection.h"
 #include "tests/sim/cluster/layout.h"
 
 #define LOOK_EVERY (5 * SIM_MS)
@@ -43,6 +44,7 @@ struct checks {
 	struct ended ended[SIM_SDS_MAX][SIM_DISKS_MAX];
 	struct sim_event look;
 	struct policy_watch policies;
+	struct protection *protection;
 	bool tentative, differs; /* a difference is only noted */
 };
 
@@ -755,6 +757,7 @@ struct checks *checks_new(struct sim_cluster *c, struct load *load)
 		track_row(k, g, sim_row(c, g), NULL);
 	}
 	c->row_watch[0] = (struct sim_row_watch){on_row, on_regrouped, k};
+	k->protection = protection_new(c);
 	k->look.fn = on_look;
 	sim_in(c->w, &k->look, LOOK_EVERY);
 	return k;
@@ -764,6 +767,7 @@ void checks_free(struct checks *k)
 {
 	sim_cancel(k->c->w, &k->look);
 	k->c->row_watch[0] = (struct sim_row_watch){0};
+	protection_free(k->protection);
 	free(k->pg);
 	free(k->servers);
 	free(k);

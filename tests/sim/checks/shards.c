@@ -61,6 +61,19 @@ struct sim_sds *shards_holder(struct sim_cluster *c, const struct sds_stub *stub
 
 /* ------------------------------------------------------------ walking */
 
+bool shards_next_stub(const struct sds_store *store, uint64_t *cursor, struct sealed *ret_sealed)
+{
+	struct sds_chunk_info info;
+	unsigned look = UINT32_MAX;
+
+	if (!store || !sds_store_has_stubs(store) ||
+	    !sds_store_next_stub(store, cursor, &look, &info, &ret_sealed->stub))
+		return false;
+	ret_sealed->layer = sds_twin_layer(info.node);
+	ret_sealed->chunk = info.chunk;
+	return true;
+}
+
 static void visit_layer(struct visit *v, struct sds_store *store, uint64_t layer, visit_fn *fn)
 {
 	struct sim_cluster *c = v->x->c;

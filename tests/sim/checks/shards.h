@@ -22,6 +22,8 @@ struct sealed {
 	struct sds_stub stub;
 };
 
+/* The stubs of any replica, from *@cursor = 0 on. @store may be NULL. Return: there is one more. */
+bool shards_next_stub(const struct sds_store *store, uint64_t *cursor, struct sealed *ret_sealed);
 /* A random one. Return: there is one. */
 bool shards_pick(struct shards *x, struct sealed *ret_sealed);
 /* The holder of a position; NULL if the device has been removed. */

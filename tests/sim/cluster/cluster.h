@@ -127,11 +127,11 @@ struct sim_cluster {
 		/* Group @to has got chunks of @from; unless @merged, it is new. */
 		void (*regrouped)(void *arg, uint32_t to, uint32_t from, bool merged);
 		void *arg;
-	} row_watch[3]; /* of the checks, the faults and sidelining */
+	} row_watch[4]; /* of the checks, the faults, sidelining and protection */
 	struct sim_turn_watch {
 		void (*after)(void *arg, const struct sim_reactor *reactor); /* may be NULL */
 		void *arg;
-	} turn_watch[2];       /* of the snapshots, of sealing */
+	} turn_watch[3];       /* of the snapshots, sealing and protection */
 	struct shards *shards; /* NULL without sealing */
 };
 

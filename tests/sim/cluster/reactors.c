@@ -175,7 +175,7 @@ static void on_turn(void *owner)
 	struct sim_cluster *c = reactor->sds->c;
 
 	sds_turn(reactor->core);
-	for (unsigned i = 0; i < 2; i++)
+	for (unsigned i = 0; i < sizeof(c->turn_watch) / sizeof(c->turn_watch[0]); i++)
 		if (c->turn_watch[i].after)
 			c->turn_watch[i].after(c->turn_watch[i].arg, reactor);
 }

@@ -398,6 +398,10 @@ static void a_replacement_respects_the_holders_that_stay(void **state)
 	assert_int_equal(rig->stub.device[1], 2);
 	assert_int_equal(shard_choose(primary(), &sealing, &rig->stub, 1 << 3), 0);
 	assert_int_equal(rig->stub.device[3], 7);
+	assert_true(shard_may_move(primary(), &sealing, &rig->stub, 0, 4));
+	assert_false(
+		shard_may_move(primary(), &sealing, &rig->stub, 1, 4)); /* a third in its set */
+	assert_false(shard_may_move(primary(), &sealing, &rig->stub, 3, NODES)); /* on server 0 */
 
 	rig->stub.device[1] = NODES; /* on the server of position 0 */
 	assert_int_equal(shard_misplaced(primary(), &sealing, &rig->stub), 1 << 1);

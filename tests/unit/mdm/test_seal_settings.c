@@ -52,7 +52,8 @@ static void weakening_needs_force(void **state)
 	assert_int_equal(seal_set_code(&s, "4+2", false), 0);
 	assert_string_equal(
 		s.cli->reply->admin->note,
-		"with 4+2 shards, the pool survives the loss of two servers or fault sets");
+		"with 4+2 shards, the pool survives the loss of two servers or fault sets; until "
+		"`ashlar wait healthy` returns, some data survives the loss of one server or fault set");
 	assert_int_equal(set_replicas(&s, 2), ASH_E_INVALID);
 	assert_int_equal(seal_set_code(&s, "4+1", false), ASH_E_STATE);
 	SAYS(s.cli, "would only survive one server or fault set");
@@ -80,10 +81,10 @@ static void fault_sets_and_sites_limit_the_code(void **state)
 	assert_false(mdm_seal_shortfall(d.c.st, &pool, NULL, text));
 	assert_string_equal(mdm_survival_text(mdm_pool_survival(&pool), text),
 			    "two servers, or one fault set");
-	assert_true(mdm_seal_shortfall(
-		d.c.st, &pool,
-		&(struct mdm_seal_change){PB__KIND__KIND_SDS, d.c.sds[0], d.c.sds[0], sets[1]},
-		text));
+	assert_true(mdm_seal_shortfall(d.c.st, &pool,
+				       &(struct mdm_seal_change){PB__KIND__KIND_SDS, d.c.sds[0],
+								 d.c.sds[0], sets[1]},
+				       text));
 	for (unsigned i = 0; i < 3; i++)
 		mdm_set_string(&mdm_fault_set(d.c.st, sets[i])->site, sites[i % 2]);
 	pool.sites = sites;

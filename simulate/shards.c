@@ -7,7 +7,7 @@
 #include <math.h>
 #include <sys/param.h>
 
-#include "common/map/loss.h"
+#include "common/map/map.h"
 #include "common/map/shard_layout.h"
 #include "simulate/simu_int.h"
 
@@ -219,7 +219,7 @@ void simu_shards_tell(const struct simu_world *w, struct simulate_result *ret)
 	if (k)
 		ret->free_bytes -= MIN((uint64_t)repair.growth_bytes, ret->free_bytes);
 	if (k < data_of(s))
-		kept_free = alive * (double)(s->spare + ASH_RESEAL_MARGIN_PERCENT) / 100;
+		kept_free = alive * ASH_MOVING_PCT / 100;
 	if (!k || (double)ret->free_bytes <= kept_free) {
 		if (ret->complete)
 			ret->bottleneck = k ? "out of space" : "too few fault units";

@@ -378,6 +378,33 @@ static uint64_t excess(const struct pool_parts *p, const uint64_t *unit_bytes, u
 	return data - low;
 }
 
+/*
+ * If the code needs every server, each must hold a shard of every chunk. Return: the share of the
+ * chunks for which the smallest has no room after @loss.
+ */
+static double overflow_share(const struct ash_losses *l, const struct pool_parts *p,
+			     struct ash_loss loss, unsigned width, uint64_t shard_bytes)
+{
+	uint64_t least = UINT64_MAX, needed = shard_bytes / width;
+	unsigned servers = 0;
+
+	for (const struct part *s = p->server; s < p->server + p->servers; s++) {
+		uint64_t left = s->bytes - lost_bytes(l, p, loss, s, false);
+
+		servers += left > 0;
+		least = left ? MIN(least, left / 100 * (100 - ash_kept_pct(0))) : least;
+	}
+	return servers == width && least < needed ? 1 - (double)least / (double)needed : 0;
+}
+
+/* The raw size of shards of @code, once they are sealed again as @places shards. */
+static double narrowed_bytes(const struct ash_sealing *code, unsigned places, uint64_t bytes)
+{
+	unsigned k = code->data_shards, m = code->parity_shards;
+
+	return (double)bytes / (k + m) * k / (places - m) * places;
+}
+
 Pb__FailureOutcome ash_loss_room(const struct ash_losses *l, struct ash_loss loss,
 				 const Pb__Pool *pool, const Pb__CapacityUse *use,
 				 uint64_t *ret_missing_bytes)
@@ -394,17 +421,23 @@ Pb__FailureOutcome ash_loss_room(const struct ash_losses *l, struct ash_loss los
 	if (pool->had_volume && !fits(p, unit_bytes, 1))
 		return PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS;
 	if (code.data_shards) {
-		unsigned k = code.data_shards, m = code.parity_shards;
+		unsigned width = code.data_shards + code.parity_shards;
 		unsigned places = count_places(l, p, loss, &code, false);
+		uint64_t wide = use->shards - MIN(use->narrowed_shards, use->shards), after;
+		double share = places < width ? 1 : overflow_share(l, p, loss, width, wide);
 
-		if (places <= m)
+		if (places <= code.parity_shards)
 			return PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS;
-		if (places < k + m) { /* every chunk is sealed again, with fewer data shards */
-			uint64_t resealed = use->shards / (k + m) * k / (places - m) * places;
-
-			taken += (resealed - MIN(resealed, use->shards)) / ash_pool_replicas(pool);
-			filled_percent = 100 - MIN(pool->spare_pct + ASH_RESEAL_MARGIN_PERCENT, 99);
+		if (share > 0 && code.data_shards == 1) {
+			*ret_missing_bytes =
+				(uint64_t)(share * (double)wide) / ash_pool_replicas(pool);
+			return PB__FAILURE_OUTCOME__OUTCOME_OUT_OF_SPACE;
 		}
+		after = share > 0 ? (uint64_t)((1 - share) * (double)wide +
+					       share * narrowed_bytes(&code, MIN(places, width - 1),
+								      wide))
+				  : wide;
+		taken += (after - MIN(after, use->shards)) / ash_pool_replicas(pool);
 	}
 	*ret_missing_bytes =
 		excess(p, unit_bytes, taken / filled_percent * 100) / 100 * filled_percent;

@@ -12,7 +12,6 @@
 #include "common/map/sealing.h"
 
 #define ASH_LOSS_SCOPES 4
-#define ASH_RESEAL_MARGIN_PERCENT 8 /* above the spare; with less free space, no chunk may grow */
 
 /* @id: of the object, or ash_site_id(). */
 struct ash_loss {

@@ -33,7 +33,7 @@ static struct ash_error check_capacity(const struct mdm_state *st, int kind, uin
 					? "fewer fault units than replicas"
 					: "too little mirrored capacity for its thick volumes");
 	}
-	return mdm_check_seal_change(st, (struct mdm_seal_change){kind, id, sds, unit});
+	return mdm_check_seal_change(st, (struct mdm_seal_change){kind, id, sds, unit, false});
 }
 
 /* ---------------------------------------------------------------- reinstall */

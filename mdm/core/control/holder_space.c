@@ -15,6 +15,13 @@ static bool domain_seals(const struct mdm_service *svc, uint64_t domain)
 	return false;
 }
 
+/* A little before the device refuses shards itself, so that primaries need not try. */
+static bool is_closed(const Pb__Device *device, const struct svc_dev *d)
+{
+	return d->ledger.shard_limit_bytes &&
+	       d->stats.shard_bytes + device->capacity / 100 >= d->ledger.shard_limit_bytes;
+}
+
 void holder_space_tell(struct mdm_service *svc, const Pb__Sds *sds, Pb__HeartbeatReply *reply)
 {
 	struct svc_sds *known = svc_sds(svc, sds->id);
@@ -27,12 +34,15 @@ void holder_space_tell(struct mdm_service *svc, const Pb__Sds *sds, Pb__Heartbea
 		return;
 	reply->holder_numbers = ash_xcalloc(room, sizeof(*reply->holder_numbers));
 	reply->holder_free_bytes = ash_xcalloc(room, sizeof(*reply->holder_free_bytes));
+	reply->closed_holders = ash_xcalloc(room, sizeof(*reply->closed_holders));
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, device) {
 		const struct svc_dev *d = ash_htab_get(&svc->devs, device->id);
 		const Pb__Sds *host = mdm_sds(svc->st, device->sds);
 
 		if (!device->number || !d || !d->reported || !host || host->domain != sds->domain)
 			continue;
+		if (is_closed(device, d))
+			reply->closed_holders[reply->n_closed_holders++] = device->number;
 		reply->holder_numbers[count] = device->number;
 		reply->holder_free_bytes[count++] =
 			d->stats.free - MIN(d->stats.free, d->stats.kept);

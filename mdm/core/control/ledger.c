@@ -149,6 +149,16 @@ static void limit_to_codes(struct view *v, struct ledger_limits *l)
 	l->capacity -= l->beyond_shards;
 }
 
+/* The spare also pays for the larger shards of a narrower code, so the free space stays. */
+static void cover_narrowing(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_limits *l)
+{
+	uint64_t raw = MIN(ledger_narrowed_shards(svc, pool), l->spare);
+
+	l->spare -= raw;
+	l->capacity += raw / ash_pool_replicas(pool);
+	l->pg_bytes += raw / ash_pool_replicas(pool) / pool->pg_count;
+}
+
 struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool,
 				   const struct ledger_change *change)
 {
@@ -160,13 +170,15 @@ struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool
 	l.pg_bytes = l.capacity / pool->pg_count;
 	l.spare = l.present.spare;
 	l.lost_replicas = v.lost_replicas;
-	if (pool->had_volume && (v.any_lost || pool->raw_before_loss)) {
+	if ((v.any_lost || pool->raw_before_loss) &&
+	    (pool->had_volume || mdm_pool_holds_shards(svc->st, pool->id))) {
 		l.configured = capacity_up_to(&v, DEVICE_GONE);
 		spend_spare(&v, &l);
 	}
 	if (mdm_pool_seals(pool))
 		l.capacity -= MIN(l.capacity, l.present.data / 100 * SEALING_PCT);
 	limit_to_codes(&v, &l);
+	cover_narrowing(svc, pool, &l);
 	return l;
 }
 

@@ -68,6 +68,14 @@ uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd
 /* The spare that @holder needs to repair a code that spans all its servers; 0 if it has none. */
 uint32_t ledger_narrowing_spare_pct(const struct mdm_state *st, const Pb__Pool *holder);
 
+/* ---------------------------------------------------------------- ledger_skew.c */
+
+/* The part of ledger_shards() that is due to narrower codes after a failure. */
+uint64_t ledger_narrowed_shards(struct mdm_service *svc, const Pb__Pool *pool);
+/* Completes the devices' entries, whose limits per replica must be up to date. */
+void ledger_limit_shards(struct mdm_service *svc, const Pb__Pool *pool,
+			 const struct ledger_limits *limits);
+
 /* ---------------------------------------------------------------- ledger_vtrees.c */
 
 /* What the vtree has allocated on the devices of @pool; 0 = of all pools. */

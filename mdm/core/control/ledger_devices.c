@@ -247,6 +247,7 @@ static void limit_devices(struct mdm_service *svc, const Pb__Pool *pool)
 		e->strict = owes && limits.pg_bytes &&
 			    has_half_its_share(pool, dev, d, load_at(svc, pool, dev, loads));
 	}
+	ledger_limit_shards(svc, pool, &limits);
 }
 
 static bool all_reported(struct mdm_service *svc)
@@ -317,6 +318,8 @@ void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__Hea
 		next->bytes = d->ledger.incoming;
 		next->returning_bytes = d->ledger.returning;
 		next->replica_bytes = d->ledger.replica_bytes;
+		next->replica_shard_bytes = d->ledger.replica_shard_bytes;
+		next->shard_limit_bytes = d->ledger.shard_limit_bytes;
 		next->strict = d->ledger.strict;
 		next->absent_replicas = d->ledger.pgs[ASH_REPLICA_ABSENT];
 		reply->incoming[reply->n_incoming++] = next++;

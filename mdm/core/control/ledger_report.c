@@ -138,6 +138,7 @@ void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply
 	c->usable = a.limits.capacity;
 	c->used = a.used;
 	c->shards = ledger_shards(svc, pool);
+	c->narrowed_shards = ledger_narrowed_shards(svc, pool);
 	c->reserved_thick = a.thick;
 	c->reserved_migration = a.migrations;
 	c->free = a.free;

@@ -155,6 +155,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 	free((void *)hb.growth);
 	free(hb.holder_numbers);
 	free(hb.holder_free_bytes);
+	free(hb.closed_holders);
 	if (hb.registered)
 		svc_calls_hear(svc);
 }

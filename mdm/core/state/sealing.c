@@ -55,6 +55,8 @@ static bool place_of(const struct mdm_state *st, const Pb__Device *dev,
 
 	if (!unit || !dev->number || dev->leaving || dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
 		return false;
+	if (change && change->up_only && mdm_shard_state(st, dev) != ASH_SHARDS_OK)
+		return false;
 	*ret_place = (struct ash_shard_place){.sds = changes ? change->sds : dev->sds,
 					      .fault_set = unit,
 					      .site = ash_site_hash(mdm_site_of_unit(st, unit))};

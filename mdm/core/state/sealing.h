@@ -30,6 +30,7 @@ enum ash_shard_state mdm_shard_state(const struct mdm_state *st, const Pb__Devic
 struct mdm_seal_change {
 	int kind;
 	uint64_t id, sds, unit;
+	bool up_only; /* devices that are down or in maintenance go away too */
 };
 
 /* The most shards of one chunk that the devices can take. Only @servers can exceed a code's width.

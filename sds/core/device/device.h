@@ -235,6 +235,8 @@ bool space_stops_receiving(const struct sds_dev *dev);
 bool space_has_reserved(const struct sds_dev *dev);
 /* Whether no more is free than is kept for moves and promised to thick volumes. */
 bool space_is_exhausted(const struct sds_dev *dev);
+/* Whether further shards would take the room that the ledger keeps for writes. */
+bool space_shards_at_limit(const struct sds_dev *dev);
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply);
 /* Pure. Extents of a device that are the pool's spare. */
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct);

@@ -149,11 +149,14 @@ void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply)
 				entry = reply->incoming[i];
 		incoming = (entry->bytes + ASH_CHUNK_BYTES - 1) / ASH_CHUNK_BYTES;
 		if (space->incoming != incoming || space->replica_bytes != entry->replica_bytes ||
-		    space->strict != !!entry->strict || space->absent != entry->absent_replicas)
+		    space->strict != !!entry->strict || space->absent != entry->absent_replicas ||
+		    space->replica_shard_bytes != entry->replica_shard_bytes)
 			s->space_version = 0;
 		space->incoming = incoming;
 		space->returning = entry->returning_bytes;
 		space->replica_bytes = entry->replica_bytes;
+		space->replica_shard_bytes = entry->replica_shard_bytes;
+		space->shard_limit_bytes = entry->shard_limit_bytes;
 		space->strict = entry->strict;
 		space->absent = entry->absent_replicas;
 	}
@@ -180,6 +183,30 @@ void space_departed(struct sds_dev *dev, uint64_t pool)
 		sds_store_keep(dev->store, ++dev->space.keep);
 }
 
+static uint64_t shard_extents(const struct sds_dev *dev)
+{
+	struct sds_seal_stats stats;
+
+	sds_store_seal_stats(dev->store, &stats);
+	return stats.shard_extents;
+}
+
+/* For @replicas, and for the shards beyond their share that stand in for a missing device's. */
+static uint64_t replicas_limit(const struct sds_dev *dev, uint64_t replicas)
+{
+	const struct dev_space *space = &dev->space;
+	uint64_t share = replicas * space->replica_shard_bytes / ASH_CHUNK_BYTES;
+	uint64_t held = space->replica_shard_bytes ? shard_extents(dev) : 0;
+
+	return replicas * space->replica_bytes / ASH_CHUNK_BYTES + held - MIN(held, share);
+}
+
+bool space_shards_at_limit(const struct sds_dev *dev)
+{
+	return dev->space.shard_limit_bytes &&
+	       shard_extents(dev) * ASH_CHUNK_BYTES >= dev->space.shard_limit_bytes;
+}
+
 /* What data and thick reservations may fill. */
 static uint64_t fill_limit(const struct sds_dev *dev)
 {
@@ -189,10 +216,10 @@ static uint64_t fill_limit(const struct sds_dev *dev)
 	uint64_t replicas = dev->parts - dev->table_parts + space->absent, limit;
 
 	if (space->strict)
-		limit = (replicas - space->new_parts) * space->replica_bytes / ASH_CHUNK_BYTES +
-			space->arrived + space->unwritten_new;
+		limit = replicas_limit(dev, replicas - space->new_parts) + space->arrived +
+			space->unwritten_new;
 	else
-		limit = MAX(normal, replicas * space->replica_bytes / ASH_CHUNK_BYTES);
+		limit = MAX(normal, replicas_limit(dev, replicas));
 	return MIN(limit, ASH_RULE(SPARE_ONCE) ? extents - space_spare(extents, 0) : normal);
 }
 

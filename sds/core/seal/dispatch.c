@@ -34,7 +34,7 @@ struct start {
 	const struct seal_node *node;
 	struct seal_view view; /* without a stub, its seal ID is 0 */
 	unsigned least_k;
-	bool unpaced;
+	bool unpaced, rescue;
 	uint64_t now;
 };
 
@@ -45,6 +45,7 @@ static struct seal_job *new_job(const struct start *st)
 	if (job) {
 		job->old = st->view.stub;
 		job->least_k = st->least_k;
+		job->rescue = st->rescue;
 		job->request.work = st->unpaced ? ASH_SHARD_URGENT : kinds[st->kind].work;
 	}
 	return job;
@@ -134,6 +135,7 @@ static enum outcome start_overlay(struct start *st)
 	age = seal_age_of(st->dev, st->candidate.entry, st->now);
 	if (!seal_overlay_is_due(st->dev, st->node, st->candidate.chunk, &age, st->now))
 		return DONE;
+	st->rescue = seal_overlay_needs_rescue(st->dev, st->node, &st->view);
 	return start_seal(st);
 }
 

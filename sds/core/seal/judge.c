@@ -11,10 +11,7 @@ static bool speaks_for_all(const struct sds_pg *pg)
 	if (ASH_RULE(CHECK_READY) && (!pg->ready || pg->unreconciled))
 		return false;
 	/* A change that failed here may have reached the secondaries. */
-	if (ASH_RULE(NOT_BLOCKED) && pg->blocked)
-		return false;
-	/* A stale replica may be activated if the last one in sync is lost. */
-	return pg_is_redundant(&pg->row);
+	return !ASH_RULE(NOT_BLOCKED) || !pg->blocked;
 }
 
 static bool is_final(const struct sds_pg *pg, const struct shard_claim *claim)
@@ -35,7 +32,8 @@ static bool names(const struct sds_stub *stub, const struct shard_claim *claim)
 
 /*
  * A stale replica is activated if all others are lost, and then needs the shards that it names.
- * They are kept for it unless space is short or their device drains.
+ * They are kept for it unless space is short on either device, or writes would fail for as long as
+ * a server is away. A drain waits only while the PG has a single replica in sync.
  */
 static bool may_serve_stale_replica(const struct sds_pg *pg, const struct shard_claim *claim)
 {
@@ -43,11 +41,14 @@ static bool may_serve_stale_replica(const struct sds_pg *pg, const struct shard_
 	const struct ash_map_device *holder =
 		ash_map_device_by_number(map, (uint16_t)claim->holder);
 
+	if (seal_is_pressed(pg->dev, sds_now(pg->s)) || shard_holder_is_pressed(pg->s, holder))
+		return false;
+	if (!pg_is_redundant(&pg->row))
+		return true;
 	for (unsigned i = 0; i < pg->row.replicas; i++)
 		if (pg->row.replica[i].state != ASH_REPLICA_IN_SYNC &&
 		    pg->row.replica[i].left_gen > claim->gen)
-			return ash_map_shard_state(map, holder) != ASH_SHARDS_DRAIN &&
-			       !seal_is_pressed(pg->dev, sds_now(pg->s));
+			return ash_map_shard_state(map, holder) != ASH_SHARDS_DRAIN;
 	return false;
 }
 

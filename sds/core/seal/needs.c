@@ -211,3 +211,13 @@ bool seal_overlay_is_due(const struct sds_dev *dev, const struct seal_node *node
 		return false;
 	return forced || age_ns >= seal_after_ns(sealing, node->frozen, survey.data);
 }
+
+/* While holders are missing, a narrow seal is the only way to free an overlay or its old shards. */
+bool seal_overlay_needs_rescue(struct sds_dev *dev, const struct seal_node *node,
+			       const struct seal_view *view)
+{
+	const struct ash_sealing *sealing = &node->goal.sealing;
+
+	return dev->seal->pass.pressed && view->stub.seal &&
+	       shard_widest(dev->s, sealing) < sealing->data_shards;
+}

@@ -156,7 +156,7 @@ struct seal_job {
 	uint64_t version;	 /* of the map at its start */
 	uint64_t commit_version; /* of the map that allowed the running commit; 0 = none */
 	bool paced;		 /* holds a step of the device's rebalance policy */
-	bool rescue;		 /* a repair or move that reseals, for lack of holders */
+	bool rescue;		 /* it may reseal with fewer data shards, whatever that gains */
 	unsigned replicas;	 /* of its PG */
 	unsigned least_k;	 /* with fewer holders than this needs, its seal is pointless */
 	unsigned tries;
@@ -223,6 +223,9 @@ enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node 
 bool seal_is_requested(const struct seal_node *node, const struct seal_age *age);
 bool seal_overlay_is_due(const struct sds_dev *dev, const struct seal_node *node, uint64_t chunk,
 			 const struct seal_age *age, uint64_t now);
+/* Whether the overlay should be sealed even if the result is no smaller than mirrors. */
+bool seal_overlay_needs_rescue(struct sds_dev *dev, const struct seal_node *node,
+			       const struct seal_view *view);
 
 /* scan.c */
 void seal_scan_turn(struct sds *s, uint64_t now);
@@ -239,7 +242,8 @@ unsigned seal_recheck_positions(const struct sds_dev *dev, const struct sds_stub
 
 /* report.c */
 /* Counts what the chunk survives, and what a narrower code costs. */
-void seal_count_protection(const struct sds *s, struct seal_node *node, const struct seal_view *view);
+void seal_count_protection(const struct sds *s, struct seal_node *node,
+			   const struct seal_view *view);
 
 /* judge.c */
 enum ash_shard_verdict seal_judge(struct sds *s, const struct shard_claim *claim);

@@ -9,6 +9,7 @@
 #define AVOID_NS (3 * SEC) /* a suspect gets no new shard for so long */
 #define HINTS_MAX 4096u	   /* in flight */
 #define HINT_AGAIN_NS SEC
+#define PRESSED_PCT 3 /* of a holder, free beyond what it withholds */
 
 struct shard_holder *holder_of(struct sds_shards *sh, uint64_t device)
 {
@@ -76,21 +77,40 @@ bool holder_is_shunned(struct sds_shards *sh, uint64_t device)
 	return false;
 }
 
+static struct shard_holder *holder_by_number(struct sds *s, uint32_t number)
+{
+	const struct ash_map_device *device =
+		number <= ASH_DEVICE_NUMBER_MAX ? ash_map_device_by_number(s->map, (uint16_t)number)
+						: NULL;
+
+	return device ? holder_of(shards_of(s), device->id) : NULL;
+}
+
 void shard_heartbeat_reply(struct sds *s, const Pb__HeartbeatReply *reply)
 {
-	for (size_t i = 0; i < MIN(reply->n_holder_numbers, reply->n_holder_free_bytes); i++) {
-		uint32_t number = reply->holder_numbers[i];
-		const struct ash_map_device *device =
-			number <= ASH_DEVICE_NUMBER_MAX
-				? ash_map_device_by_number(s->map, (uint16_t)number)
-				: NULL;
-		struct shard_holder *holder = device ? holder_of(shards_of(s), device->id) : NULL;
+	struct shard_holder *holder;
 
+	for (size_t i = 0; i < MIN(reply->n_holder_numbers, reply->n_holder_free_bytes); i++) {
+		holder = holder_by_number(s, reply->holder_numbers[i]);
 		if (!holder)
 			continue;
 		holder->free_bytes = reply->holder_free_bytes[i];
 		holder->free_known = true;
+		holder->closed = false;
 	}
+	for (size_t i = 0; i < reply->n_closed_holders; i++) {
+		holder = holder_by_number(s, reply->closed_holders[i]);
+		if (holder)
+			holder->closed = true;
+	}
+}
+
+bool shard_holder_is_pressed(struct sds *s, const struct ash_map_device *device)
+{
+	const struct shard_holder *holder = device ? holder_of(shards_of(s), device->id) : NULL;
+
+	return holder && holder->free_known &&
+	       holder->free_bytes < device->capacity / 100 * PRESSED_PCT;
 }
 
 /* ------------------------------------------------------------ choosing */
@@ -155,7 +175,7 @@ static size_t list_places(struct sds_shards *sh, const struct ash_sealing *seali
 		    ash_map_shard_state(s->map, d) != ASH_SHARDS_OK)
 			continue;
 		holder = holder_of(sh, d->id);
-		if (now < holder->avoid_ns)
+		if (now < holder->avoid_ns || holder->closed)
 			continue;
 		if (count == sh->places_room) {
 			sh->places_room = 2 * count + 64;

@@ -311,6 +311,15 @@ static bool may_take_kept(const struct shard_service *v, const struct sds_dev *d
 	return v->work == ASH_SHARD_REPAIR || (v->work == ASH_SHARD_URGENT && !cold);
 }
 
+/* A shard that replaces another of its chunk is exempt, or damage could not be repaired. */
+static bool exceeds_shard_limit(const struct sds_dev *dev, const struct sds_shard_op *op)
+{
+	struct sds_shard_info old;
+
+	return space_shards_at_limit(dev) &&
+	       !sds_store_shards_of(dev->store, op->key.layer, op->key.chunk, &old, 1);
+}
+
 /* Decided when the write begins: the MDM and tombstones rely on the map that holds then. */
 static uint16_t admit_put(struct shard_service *v, struct sds_dev *dev)
 {
@@ -328,6 +337,8 @@ static uint16_t admit_put(struct shard_service *v, struct sds_dev *dev)
 	    ASH_RULE(SHARD_LEAVING))
 		return ASH_ST_NOSPACE;
 	if (seals && exceeds_memory(v->disk, dev, goal.sealing.memory_bytes))
+		return ASH_ST_NOSPACE;
+	if (exceeds_shard_limit(dev, &v->op))
 		return ASH_ST_NOSPACE;
 	v->op.all = may_take_kept(v, dev, goal.sealing.cold);
 	return 0;

@@ -91,6 +91,8 @@ struct shard_codec *shard_codec_of(struct sds *s);
 
 /* ------------------------------------------------------------ choosing holders */
 
+/* Whether the MDM's last figures show it under space pressure. @device may be NULL. */
+bool shard_holder_is_pressed(struct sds *s, const struct ash_map_device *device);
 /* The highest k, up to the pool's, for which holders are available now; 0 = not even for k = 1. */
 unsigned shard_widest(struct sds *s, const struct ash_sealing *sealing);
 /**

@@ -52,6 +52,7 @@ struct shard_holder {
 	uint64_t device;
 	uint64_t free_bytes;
 	bool free_known;
+	bool closed;		    /* its remaining space is for writes */
 	unsigned puts[SHARD_RANKS]; /* in flight */
 	bool suspect;		    /* its last transfer failed or is late */
 	uint64_t failed_ns;	    /* when it last became so */

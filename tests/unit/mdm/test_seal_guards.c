@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Devices do not go while sealed data needs them. */
+#include "common/map/wait.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/sealing.h"
 #include "seal_desk.h"
@@ -273,6 +274,76 @@ static void a_code_that_no_longer_fits_is_reported(void **state)
 	desk_close(&s.d);
 }
 
+static bool wait_is_for(struct seal_desk *s, const char *text)
+{
+	struct ash_wait wait = {0};
+
+	ash_wait_rebalanced(&wait, seal_status_of(s));
+	return strstr(wait.pending, text);
+}
+
+static const char *survives(struct seal_desk *s)
+{
+	return seal_status_of(s)->pools[0]->sealing->survives;
+}
+
+static void status_follows_the_shards_and_not_the_settings(void **state)
+{
+	Pb__Survival survival = PB__SURVIVAL__INIT;
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	assert_string_equal(survives(&s), "one server or fault set");
+	survival.servers = 1;
+	s.facts.use.survival = &survival;
+	s.facts.use.underprotected = s.facts.use.misplaced = 1;
+	seal_pass(&s, 1000);
+	assert_string_equal(survives(&s), "one server, but not every fault set");
+	assert_true(
+		desk_status_says(&s.d, "do not survive the loss of one server or fault set yet"));
+	assert_true(wait_is_for(&s, "sealed chunks awaiting the new layout"));
+	assert_int_equal(seal_check_arrived(s.d.svc, seal_pool(&s)).code, ASH_E_STALE);
+
+	survival.units = 1; /* only the compression differs */
+	s.facts.use.underprotected = 0;
+	seal_pass(&s, 1000);
+	assert_false(wait_is_for(&s, "awaiting the new layout"));
+	s.facts.use.survival = NULL; /* an SDS of 0.4.0 cannot tell */
+	seal_pass(&s, 1000);
+	assert_true(wait_is_for(&s, "awaiting the new layout"));
+	seal_kill(&s, 0);
+	assert_string_equal(survives(&s), "no further server");
+	desk_close(&s.d);
+}
+
+static void the_spare_pays_for_narrowing_only_after_a_failure(void **state)
+{
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	struct ledger_limits before, after;
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 3);
+	c.pool = s.d.c.pool;
+	c.has_spare = true;
+	c.spare_pct = 50;
+	assert_int_equal(seal_ask(&s, &cmd), 0);
+	before = ledger_limits(s.d.svc, seal_pool(&s), NULL);
+	s.facts.use.narrowed_bytes = 4 << 20;
+	seal_pass(&s, 1000);
+	assert_int_equal(ledger_limits(s.d.svc, seal_pool(&s), NULL).capacity, before.capacity);
+	assert_int_equal(svc_dev(s.d.svc, s.d.c.dev[1])->ledger.replica_shard_bytes, 0);
+
+	seal_kill(&s, 0);
+	after = ledger_limits(s.d.svc, seal_pool(&s), NULL);
+	assert_int_equal(after.capacity - before.capacity,
+			 4 << 20); /* two primaries, two replicas */
+	assert_int_equal(before.spare - after.spare, 8 << 20);
+	assert_int_not_equal(svc_dev(s.d.svc, s.d.c.dev[1])->ledger.replica_shard_bytes, 0);
+	/* The code cannot do without either of the two that are left. */
+	assert_int_equal(svc_dev(s.d.svc, s.d.c.dev[1])->ledger.shard_limit_bytes, 0);
+	desk_close(&s.d);
+}
+
 static void an_accepted_rollback_is_verified(void **state)
 {
 	COMMAND(cmd, c, AcceptRollback, ACCEPT_ROLLBACK, CMD_ACCEPT_ROLLBACK, accept_rollback);
@@ -394,6 +465,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test(shards_are_lost_after_the_grace_period),
 		cmocka_unit_test(a_forced_removal_loses_no_chunk_unless_told_to),
 		cmocka_unit_test(a_code_that_no_longer_fits_is_reported),
+		cmocka_unit_test(status_follows_the_shards_and_not_the_settings),
+		cmocka_unit_test(the_spare_pays_for_narrowing_only_after_a_failure),
 		cmocka_unit_test(an_accepted_rollback_is_verified),
 		cmocka_unit_test(a_cold_pool_keeps_its_devices),
 		cmocka_unit_test(a_cold_pool_is_as_large_as_its_shards_can_use),

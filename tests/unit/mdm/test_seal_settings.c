@@ -83,7 +83,7 @@ static void fault_sets_and_sites_limit_the_code(void **state)
 			    "two servers, or one fault set");
 	assert_true(mdm_seal_shortfall(d.c.st, &pool,
 				       &(struct mdm_seal_change){PB__KIND__KIND_SDS, d.c.sds[0],
-								 d.c.sds[0], sets[1]},
+								 d.c.sds[0], sets[1], false},
 				       text));
 	for (unsigned i = 0; i < 3; i++)
 		mdm_set_string(&mdm_fault_set(d.c.st, sets[i])->site, sites[i % 2]);

@@ -378,6 +378,36 @@ static void damage_is_remembered_for_as_long_as_its_stub(void **state)
 	assert_null(next(r, SEAL_REPAIR));
 }
 
+static void assert_survives(struct rig *r, unsigned servers, unsigned units,
+			    uint64_t underprotected)
+{
+	const Pb__SealUse *u = use(r);
+
+	assert_int_equal(u->survival->servers, servers);
+	assert_int_equal(u->survival->units, units);
+	assert_int_equal(u->underprotected, underprotected);
+}
+
+static void a_report_says_what_the_chunks_survive(void **state)
+{
+	struct rig *r = *state;
+
+	add_stub(r, 1, 7);
+	assert_survives(r, 2, 2, 0);
+	r->sds[4].fault_set = r->sds[5].fault_set = 99;
+	publish(r);
+	assert_survives(r, 2, 1, 1);
+	r->sealing.shards_per_fault_set = 2;
+	publish(r);
+	assert_survives(r, 2, 1, 0);
+	r->sds[1].up = false;
+	publish(r);
+	assert_survives(r, 1, 0, 0);
+	r->sealing.erasure_code = "8+2";
+	publish(r);
+	assert_int_equal(use(r)->narrowed_bytes, ASH_CHUNK_BYTES / 2 / 4);
+}
+
 static void shards_leave_a_draining_device_and_a_crowded_fault_set(void **state)
 {
 	struct rig *r = *state;
@@ -563,12 +593,37 @@ static void a_primary_whose_change_failed_does_not_judge(void **state)
 	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);
 }
 
-static void a_last_replica_does_not_judge(void **state)
+static void a_last_replica_frees_shards_only_if_space_is_short(void **state)
 {
 	struct rig *r = *state;
 
+	add_stub(r, CHUNK, 7);
 	other_leaves(r->x, EPOCH + 1);
 	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);
+	sds_store_set_margins(r->x->dev.store, 0, UINT32_MAX);
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_DEAD);
+	assert_int_equal(ask(r, SEAL, 1, EPOCH), ASH_SHARD_LIVE);
+}
+
+/* The primary of a tiered pool never feels the pressure of its cold pool. */
+static void a_full_holder_keeps_no_shards_for_a_stale_replica(void **state)
+{
+	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
+	uint64_t free_bytes = 100 << 20;
+	struct rig *r = *state;
+	uint32_t number = 2;
+
+	r->device[1].capacity = 1 << 30;
+	publish(r);
+	other_leaves(r->x, EPOCH + 2);
+	reply.holder_numbers = &number;
+	reply.holder_free_bytes = &free_bytes;
+	reply.n_holder_numbers = reply.n_holder_free_bytes = 1;
+	shard_heartbeat_reply(&r->x->s, &reply);
+	assert_int_equal(ask(r, SEAL, number, EPOCH), ASH_SHARD_UNSURE);
+	free_bytes = 10 << 20;
+	shard_heartbeat_reply(&r->x->s, &reply);
+	assert_int_equal(ask(r, SEAL, number, EPOCH), ASH_SHARD_DEAD);
 }
 
 static void shards_stay_for_a_stale_replica_unless_space_is_short(void **state)
@@ -601,6 +656,7 @@ int main(int argc, char **argv)
 		TEST(the_memory_limit_stops_only_new_stubs),
 		TEST(the_most_exposed_chunk_is_repaired_first),
 		TEST(damage_is_remembered_for_as_long_as_its_stub),
+		TEST(a_report_says_what_the_chunks_survive),
 		TEST(shards_leave_a_draining_device_and_a_crowded_fault_set),
 		TEST(a_recheck_is_not_done_before_the_shards_are_verified),
 		TEST(a_report_waits_for_the_commits_of_older_maps),
@@ -613,7 +669,8 @@ int main(int argc, char **argv)
 		TEST(a_chunk_with_a_change_in_flight_is_not_judged),
 		TEST(a_new_primary_judges_only_when_it_is_ready),
 		TEST(a_primary_whose_change_failed_does_not_judge),
-		TEST(a_last_replica_does_not_judge),
+		TEST(a_last_replica_frees_shards_only_if_space_is_short),
+		TEST(a_full_holder_keeps_no_shards_for_a_stale_replica),
 		TEST(shards_stay_for_a_stale_replica_unless_space_is_short),
 	};
 

@@ -412,6 +412,58 @@ static void test_sealed_data(void **state)
 	assert_int_equal(LOSE(SDS, SDS(0))->outcome, OUTCOME(UNAVAILABLE));
 }
 
+static void test_narrowing_may_use_the_spare(void **state)
+{
+	seal(3, 62); /* 65% of what a spare of 50% leaves */
+	t.map->pools[0]->spare_pct = 50;
+	assert_int_equal(LOSE(SDS, SDS(0))->outcome, OUTCOME(REBUILDS));
+}
+
+static Pb__FailureOutcome room_without_device(void)
+{
+	struct ash_losses *losses = ash_losses_new(t.map);
+	uint64_t missing;
+	Pb__FailureOutcome outcome =
+		ash_loss_room(losses, (struct ash_loss){KIND(DEVICE), DEVICE(0)}, t.map->pools[0],
+			      t.status->pools[0]->capacity, &missing);
+
+	ash_losses_free(losses);
+	return outcome;
+}
+
+/* A server holds a shard of every chunk, so its other disk cannot share the load. */
+static void test_a_small_server_makes_the_code_narrow(void **state)
+{
+	Pb__PoolStatus *status;
+
+	seal(6, 80);
+	for (unsigned i = 3; i < 6; i++)
+		t.map->devices[i]->sds = SDS(i - 3);
+	status = t.status->pools[0];
+	status->capacity->shards = 400 * GIB;
+	status->capacity->used = 200 * GIB;
+	assert_int_equal(room_without_device(), OUTCOME(REBUILDS));
+	/* It would fit into the five devices as 2+1, but a third of it becomes 1+1. */
+	status->capacity->shards = 460 * GIB;
+	status->capacity->used = 230 * GIB;
+	assert_int_equal(room_without_device(), OUTCOME(OUT_OF_SPACE));
+}
+
+static void test_chunks_that_have_yet_to_follow_the_settings(void **state)
+{
+	Pb__SealStatus *s;
+
+	seal(4, 80);
+	s = t.status->pools[0]->sealing;
+	s->current = true;
+	s->survival = make(&pb__survival__descriptor);
+	s->survival->servers = 1;
+	s->misplaced_chunks = 1;
+	assert_int_equal(LOSE(SDS, SDS(0))->outcome, OUTCOME(REBUILDS));
+	s->survival->servers = 0;
+	assert_int_equal(LOSE(SDS, SDS(0))->outcome, OUTCOME(UNAVAILABLE));
+}
+
 /* ---------------------------------------------------------------- time and cost */
 
 static void test_measured_speeds_decide(void **state)
@@ -577,6 +629,9 @@ int main(void)
 		cmocka_unit_test(test_quorum),
 		cmocka_unit_test(test_a_small_volume_may_escape),
 		cmocka_unit_test(test_sealed_data),
+		cmocka_unit_test(test_narrowing_may_use_the_spare),
+		cmocka_unit_test(test_a_small_server_makes_the_code_narrow),
+		cmocka_unit_test(test_chunks_that_have_yet_to_follow_the_settings),
 		cmocka_unit_test(test_measured_speeds_decide),
 		cmocka_unit_test(test_speed_costs_latency),
 		cmocka_unit_test(test_a_running_rebuild),

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: MIT
+/*
+ * While a device is missing, its shards go to the few devices that may take them, and with too few
+ * servers they grow. That is what the spare is for, so it must not cost any device the room for
+ * writes. See docs/internals/sealing-mdm.md.
+ */
+#include <sys/param.h>
+
+#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/sealing.h"
+
+#define EVEN_PCT 5     /* of a device: so much beyond its share is no skew */
+#define OUTLIER_PCT 10 /* above the mean: a device may be closed to shards */
+
+static bool seals_into(const Pb__Pool *table, const Pb__Pool *holder)
+{
+	return mdm_pool_seals(table) && ash_pool_sealing(table).shard_pool == holder->id;
+}
+
+/* Outside a failure, narrow chunks await a wider code, whose savings must not count yet. */
+uint64_t ledger_narrowed_shards(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	uint64_t bytes = 0;
+
+	if (!svc_pool(svc, pool->id)->ledger.skewed)
+		return 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table)
+		if (mdm_sealing_in_use(table) && seals_into(table, pool))
+			bytes += seal_table(svc, table->id)->sum.narrowed_bytes;
+	return bytes;
+}
+
+static bool takes_shards(const struct mdm_state *st, const Pb__Pool *pool, const Pb__Device *dev)
+{
+	return dev->pool == pool->id && dev->number && mdm_shard_state(st, dev) == ASH_SHARDS_OK;
+}
+
+static uint32_t replicas_on(const struct svc_dev *d)
+{
+	return d->ledger.pgs[ASH_REPLICA_IN_SYNC] + d->ledger.pgs[ASH_REPLICA_BUILDING] +
+	       d->ledger.pgs[ASH_REPLICA_ABSENT];
+}
+
+/* It begins with a missing device, and lasts until the shards are wide and evenly spread again. */
+static bool is_skewed(struct mdm_service *svc, const Pb__Pool *pool, uint64_t per_replica)
+{
+	bool was = svc_pool(svc, pool->id)->ledger.skewed;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *d = svc_dev(svc, dev->id);
+
+		if (dev->pool != pool->id || !mdm_device_holds_shards(svc->st, dev) || dev->leaving)
+			continue;
+		if (!takes_shards(svc->st, pool, dev))
+			return true;
+		if (was && d->stats.shard_bytes >
+				   replicas_on(d) * per_replica + dev->capacity / 100 * EVEN_PCT)
+			return true;
+	}
+	return pool->raw_before_loss || ledger_narrowed_shards(svc, pool);
+}
+
+/* Whether every code in @pool could do without one more server, by using fewer data shards. */
+static bool can_narrow(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, table) {
+		struct ash_sealing code = ash_pool_sealing(table);
+
+		if (seals_into(table, pool) &&
+		    (code.data_shards < 2 ||
+		     mdm_seal_places(st, table, &(struct mdm_seal_change){.up_only = true}).shards <
+			     (unsigned)code.data_shards + code.parity_shards))
+			return false;
+	}
+	return true;
+}
+
+/* The share of the working devices' capacity that shards take. */
+static double mean_fill(struct mdm_service *svc, const Pb__Pool *pool, uint64_t shards)
+{
+	double capacity = 1;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (takes_shards(svc->st, pool, dev))
+			capacity += (double)dev->capacity;
+	return (double)shards / capacity;
+}
+
+/* Only an outlier stops early, so a repair that fills all devices alike is never held back. */
+static uint64_t shard_limit(const Pb__Device *dev, const struct svc_dev *d, double mean)
+{
+	uint64_t most = dev->capacity / 100 * (100 - ash_kept_pct(0));
+	uint64_t writes =
+		replicas_on(d) * (d->ledger.replica_bytes - d->ledger.replica_shard_bytes);
+
+	return MAX(most - MIN(most, writes),
+		   (uint64_t)(mean * (double)dev->capacity * (100 + OUTLIER_PCT) / 100));
+}
+
+void ledger_limit_shards(struct mdm_service *svc, const Pb__Pool *pool,
+			 const struct ledger_limits *limits)
+{
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	uint64_t shards = ledger_shards(svc, pool);
+	uint64_t per_replica =
+		(shards / ash_pool_replicas(pool) + limits->beyond_shards) / pool->pg_count;
+	double mean;
+
+	p->skewed = shards && limits->pg_bytes && is_skewed(svc, pool, per_replica);
+	mean = p->skewed && can_narrow(svc->st, pool) ? mean_fill(svc, pool, shards) : 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		struct svc_dev *d = svc_dev(svc, dev->id);
+
+		if (dev->pool != pool->id)
+			continue;
+		d->ledger.replica_shard_bytes = d->ledger.shard_limit_bytes = 0;
+		if (!p->skewed)
+			continue;
+		d->ledger.replica_bytes = limits->pg_bytes;
+		d->ledger.replica_shard_bytes = MIN(MAX(per_replica, 1), limits->pg_bytes);
+		if (mean > 0)
+			d->ledger.shard_limit_bytes = shard_limit(dev, d, mean);
+	}
+}

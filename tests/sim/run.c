@@ -18,6 +18,7 @@
 #include "tests/sim/checks/room.h"
 #include "tests/sim/faults/cut_off.h"
 #include "tests/sim/faults/integrity.h"
+#include "tests/sim/faults/lost_chunk.h"
 #include "tests/sim/faults/multipath.h"
 #include "tests/sim/faults/outage.h"
 #include "tests/sim/faults/scrub.h"
@@ -672,6 +673,23 @@ static void work(struct run *r)
 	no_strays(r);
 }
 
+static bool merged(struct sim_cluster *c)
+{
+	return snapshots_idle(the_run->snapshots);
+}
+
+/* Deletes the snapshots meanwhile. The overwrite needs room, and replicas that stay. */
+static void with_lost_chunk(struct run *r)
+{
+	if (!r->sealing || r->w.failed || !(r->kinds & 1ull << FAULT_BITROT) || has_worn_disks(r) ||
+	    room_is_short(r->c) || !sim_chance(&r->w, 500) || !lost_chunk_make(r->c, r->load))
+		return;
+	if (r->snapshots)
+		snapshots_delete_all(r->snapshots);
+	lost_chunk_overwrite(r->c, r->load, merged);
+	rest(r);
+}
+
 /* Snapshots have survived everything; without them each volume is down to one layer. */
 static void end_snapshots(struct run *r)
 {
@@ -684,6 +702,7 @@ static void end_snapshots(struct run *r)
 	if (r->w.failed)
 		return;
 	checks_compare_copies(r->checks);
+	with_lost_chunk(r);
 	snapshots_delete_all(r->snapshots);
 	even_out(r);
 	no_strays(r);
@@ -739,6 +758,8 @@ static bool run_faults(const struct sim_run_opts *opts, struct sim_outcome *outc
 	r->kinds = opts->kinds;
 	begin(r, opts);
 	work(r);
+	if (!r->snapshots)
+		with_lost_chunk(r);
 	end_snapshots(r);
 	end_caches(r);
 	sealing_reverse(r->sealing);
@@ -791,7 +812,8 @@ static bool run_capacity(const struct sim_run_opts *opts, struct sim_outcome *ou
 		abort();
 	sim_world_init(w, opts->seed);
 	w->tracing = opts->trace;
-	capacity_run(w, mixed ? LAYOUT_MIXED : opts->layout, opts->caches || opts->seed % 5 == 1);
+	capacity_run(w, mixed ? LAYOUT_MIXED : opts->layout, opts->caches || opts->seed % 5 == 1,
+		     opts->sealing);
 	add_outcome(w, outcome);
 	if (w->failed)
 		return false;

@@ -10,7 +10,8 @@
 #include "tests/sim/cluster/layout.h"
 
 /* Builds a cluster in @w and runs it. Frees it unless a check has failed.
- * @media: with SSD caches, and bit rot and write errors on the disks behind them. */
-void capacity_run(struct sim_world *w, enum sim_layout layout, bool media);
+ * @media: with SSD caches, and bit rot and write errors on the disks behind them.
+ * @sealing: the pools have erasure codes, and the run begins with a failure in a sealed pool. */
+void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool sealing);
 
 #endif

@@ -10,6 +10,12 @@
 #define CAPACITY_VOLUMES 6
 #define CAPACITY_FILL 0xa5 /* every byte that the client writes */
 
+#define COMMAND(which, WHICH, Type, CASE)                                                          \
+	Pb__Command cmd = PB__COMMAND__INIT;                                                       \
+	Pb__##Type which = PB__##WHICH##__INIT;                                                    \
+	cmd.c_case = PB__COMMAND__C_##CASE;                                                        \
+	cmd.which = &which
+
 struct capacity {
 	struct sim_cluster *c;
 	struct sim_world *w;
@@ -36,6 +42,8 @@ struct written {
 
 /* Writes a block to @count chunks from @first on, wrapping around; gives up after some ENOSPC. */
 struct written writer_write(struct capacity *k, const char *volume, uint64_t first, uint64_t count);
+/* The same with whole chunks, whose shards take real space. */
+struct written writer_fill(struct capacity *k, const char *volume, uint64_t first, uint64_t count);
 void writer_discard(struct capacity *k, const char *volume, uint64_t first, uint64_t count);
 
 /* ---------------------------------------------------------------- promises.c */
@@ -63,5 +71,18 @@ struct written promise_write(struct capacity *k, const Pb__Volume *vol, uint64_t
 
 void orders_set_pace(struct capacity *k, uint64_t pool, bool slow);
 void orders_steer(struct capacity *k, const Pb__Volume *vol, Pb__MigrateAction action);
+
+/* ---------------------------------------------------------------- sealed.c */
+
+/* Gives the first pool a wide code. */
+void sealed_begin(struct capacity *k);
+/* A random code or none, whether it fits or not. */
+void sealed_change_code(struct capacity *k, uint64_t pool);
+void sealed_request(struct capacity *k, const Pb__Volume *vol);
+/*
+ * Fills the first pool, which has the advised spare, almost to its first alert threshold, through
+ * the thin volume of slot 0. No write may then get ENOSPC while a server or disk is away.
+ */
+void sealed_routine(struct capacity *k, const char *name);
 
 #endif

@@ -5,15 +5,11 @@
 
 #include "tests/sim/admin/caches.h"
 #include "tests/sim/capacity/capacity_int.h"
+#include "tests/sim/checks/protection.h"
 
 #define STEPS 30
+#define SEALING_ORDERS 3 /* the last of the orders */
 #define MIB (1ull << 20)
-
-#define COMMAND(which, WHICH, Type, CASE)                                                          \
-	Pb__Command cmd = PB__COMMAND__INIT;                                                       \
-	Pb__##Type which = PB__##WHICH##__INIT;                                                    \
-	cmd.c_case = PB__COMMAND__C_##CASE;                                                        \
-	cmd.which = &which
 
 struct name {
 	char text[16];
@@ -74,19 +70,26 @@ static bool is_mapped(struct capacity *k, const Pb__Volume *vol)
 	return mdm_find_mapping(capacity_state(k), vol->id, k->c->sdc[0].id);
 }
 
-static void create(struct capacity *k, unsigned slot)
+static void create_in(struct capacity *k, unsigned slot, uint64_t pool, bool thin)
 {
 	struct name name = name_of('v', slot);
 	COMMAND(volume_add, CMD_VOLUME_ADD, CmdVolumeAdd, VOLUME_ADD);
 
 	volume_add.name = name.text;
-	volume_add.pool = any_pool(k);
-	volume_add.thin = sim_chance(k->w, 600);
+	volume_add.pool = pool;
+	volume_add.thin = thin;
 	volume_add.size =
 		volume_add.thin ? k->c->shape.sdss * k->c->shape.disks * k->c->shape.disk_bytes / 2
 				: draw_bytes(k, volume_add.pool);
 	k->cursor[slot] = 0;
 	capacity_order(k, &cmd);
+}
+
+static void create(struct capacity *k, unsigned slot)
+{
+	uint64_t pool = any_pool(k);
+
+	create_in(k, slot, pool, sim_chance(k->w, 600));
 }
 
 static void destroy(struct capacity *k, unsigned slot)
@@ -270,6 +273,36 @@ static void drain_device(struct capacity *k, unsigned slot)
 		reshape(k, remove_object(k, PB__KIND__KIND_DEVICE, dev->id, false));
 }
 
+/* ---------------------------------------------------------------- sealing */
+
+static void change_code(struct capacity *k, unsigned slot)
+{
+	sealed_change_code(k, any_pool(k));
+}
+
+static void seal_now(struct capacity *k, unsigned slot)
+{
+	sealed_request(k, find(k, 'v', slot));
+}
+
+static void overwrite(struct capacity *k, unsigned slot)
+{
+	k->cursor[slot] = 0;
+	write_some(k, slot);
+}
+
+static void begin_sealed(struct capacity *k)
+{
+	sealed_begin(k);
+	set_spare(k, k->c->pool[0], capacity_advised_spare(k, k->c->pool[0]));
+	create_in(k, 0, k->c->pool[0], true);
+	if (k->w->failed)
+		return;
+	map_volume(k, 0);
+	if (mdm_pool(capacity_state(k), k->c->pool[0])->sealing)
+		sealed_routine(k, name_of('v', 0).text);
+}
+
 /* ---------------------------------------------------------------- failures */
 
 static void lose_or_restore(struct capacity *k, unsigned slot)
@@ -330,12 +363,15 @@ static const struct {
 	{write_some, 20},     {write_all, 14},	 {discard, 6},	       {destroy, 6},
 	{resize, 5},	      {migrate, 16},	 {toggle_snapshot, 7}, {change_pace, 5},
 	{change_replicas, 5}, {change_spare, 3}, {drain_device, 3},    {lose_or_restore, 8},
-	{remove_lost, 2},     {fail_over, 2},	 {settle, 3},
+	{remove_lost, 2},     {fail_over, 2},	 {settle, 3},	       {change_code, 8},
+	{seal_now, 8},	      {overwrite, 8},
 };
 
 static void step(struct capacity *k)
 {
 	unsigned slot = (unsigned)sim_below(k->w, CAPACITY_VOLUMES), total = 0, i = 0;
+	size_t kinds =
+		sizeof(orders) / sizeof(orders[0]) - (k->c->shape.sealing ? 0 : SEALING_ORDERS);
 
 	if (!find(k, 'v', slot))
 		create(k, slot);
@@ -343,7 +379,7 @@ static void step(struct capacity *k)
 		map_volume(k, slot);
 	if (k->w->failed || !find(k, 'v', slot) || !is_mapped(k, find(k, 'v', slot)))
 		return;
-	for (size_t n = 0; n < sizeof(orders) / sizeof(orders[0]); n++)
+	for (size_t n = 0; n < kinds; n++)
 		total += orders[n].weight;
 	for (uint64_t at = sim_below(k->w, total); at >= orders[i].weight; i++)
 		at -= orders[i].weight;
@@ -351,7 +387,17 @@ static void step(struct capacity *k)
 	capacity_pass(k, sim_between(k->w, 500 * SIM_MS, 3 * SIM_S));
 }
 
-static void draw_shape(struct sim_world *w, struct sim_shape *s, enum sim_layout layout)
+/* Shards are real data, so the disks are few and small. */
+static void shape_for_sealing(struct sim_world *w, struct sim_shape *s)
+{
+	s->sealing = true;
+	s->disk_bytes = 256 * MIB;
+	s->sdss = MIN(s->sdss, s->disks > 1 ? 4 : 5);
+	s->pools = s->disks > 1 && sim_chance(w, 400) ? 2 : 1;
+}
+
+static void draw_shape(struct sim_world *w, struct sim_shape *s, enum sim_layout layout,
+		       bool sealing)
 {
 	do {
 		*s = (struct sim_shape){.mdms = SIM_MDMS,
@@ -365,6 +411,8 @@ static void draw_shape(struct sim_world *w, struct sim_shape *s, enum sim_layout
 					.pools = 1};
 		if (sim_chance(w, 600))
 			s->disks = s->pools = 2;
+		if (sealing)
+			shape_for_sealing(w, s);
 		s->reactors = s->disks > 1 && sim_chance(w, 300);
 		s->units = s->fault_sets =
 			sim_chance(w, 700) ? s->sdss : (unsigned)sim_between(w, 3, s->sdss);
@@ -373,16 +421,19 @@ static void draw_shape(struct sim_world *w, struct sim_shape *s, enum sim_layout
 	} while (!layout_shape(w, s, layout));
 }
 
-void capacity_run(struct sim_world *w, enum sim_layout layout, bool media)
+void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool sealing)
 {
 	struct capacity k = {.w = w};
 	struct caches *caches = NULL;
+	struct protection *protection;
 	struct sim_shape shape;
 
-	draw_shape(w, &shape, layout);
-	sim_trace(w, "event=capacity_run sdss=%u sets=%u pools=%u replicas=%u sites=%u", shape.sdss,
-		  shape.fault_sets, shape.pools, shape.replicas, shape.sites);
+	draw_shape(w, &shape, layout, sealing);
+	sim_trace(w, "event=capacity_run sdss=%u disks=%u sets=%u pools=%u replicas=%u sites=%u",
+		  shape.sdss, shape.disks, shape.fault_sets, shape.pools, shape.replicas,
+		  shape.sites);
 	k.c = sim_cluster_new(w, &shape);
+	protection = protection_new(k.c);
 	k.faulty = (unsigned)sim_below(w, shape.sdss);
 	if (media && !w->failed) {
 		caches = caches_new(k.c, NULL);
@@ -393,6 +444,8 @@ void capacity_run(struct sim_world *w, enum sim_layout layout, bool media)
 		if (sim_chance(w, 800))
 			set_spare(&k, k.c->pool[i], capacity_advised_spare(&k, k.c->pool[i]));
 	}
+	if (sealing && !w->failed)
+		begin_sealed(&k);
 	for (unsigned i = 0; i < STEPS && !w->failed; i++) {
 		if (media && sim_chance(w, 400))
 			media_damage(&k);
@@ -406,6 +459,7 @@ void capacity_run(struct sim_world *w, enum sim_layout layout, bool media)
 	if (w->failed)
 		return;
 	ash_pb_free(k.status);
+	protection_free(protection);
 	caches_free(caches);
 	sim_cluster_free(k.c);
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mdm/core/state/sealing.h"
 #include "tests/sim/capacity/capacity_int.h"
 
 #define COMPLETE_WITHIN_S 300
@@ -131,7 +132,8 @@ uint32_t capacity_advised_spare(struct capacity *k, uint64_t pool)
 	const Pb__PoolStatus *s = capacity_status(k, pool);
 
 	for (size_t i = 0; i < s->n_warnings; i++)
-		if (strstr(s->warnings[i], "is below the largest "))
+		if (strstr(s->warnings[i], "is below the largest ") ||
+		    strstr(s->warnings[i], "may not fit into the spare"))
 			return (uint32_t)strtoul(strstr(s->warnings[i], "--spare ") + 8, NULL, 10);
 	return 0;
 }
@@ -195,6 +197,17 @@ static bool only_remnants_left(struct capacity *k)
 	return false;
 }
 
+/* Chunks that a repair has narrowed get their pool's code only when it fits again. */
+static bool awaits_server(struct capacity *k, const Pb__Work *work)
+{
+	const struct mdm_state *st = capacity_state(k);
+	char missing[MDM_SEAL_TEXT_BYTES];
+
+	return !strcmp(work->kind, "shard-move") &&
+	       mdm_seal_shortfall(st, mdm_pool(st, work->pool),
+				  &(struct mdm_seal_change){.up_only = true}, missing);
+}
+
 /* What has yet to complete, or NULL. */
 static const char *pending(struct capacity *k)
 {
@@ -217,8 +230,9 @@ static const char *pending(struct capacity *k)
 	}
 	if (!sim_all_in_sync(k->c))
 		return "a rebuild or a change of the replica count";
-	if (k->status->n_work)
-		return k->status->work[0]->kind;
+	for (size_t i = 0; i < k->status->n_work; i++)
+		if (!awaits_server(k, k->status->work[i]))
+			return k->status->work[i]->kind;
 	/* A tombstone stays until every SDS has confirmed it. */
 	if (k->status->n_merges || (!k->lost && ash_map_next_tombstone(k->c->map, 0)))
 		return "a deletion";

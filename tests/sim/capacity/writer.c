@@ -16,7 +16,7 @@ struct job {
 	struct sim_item start;
 	char name[64];
 	uint8_t kind;
-	uint64_t first, count, size;
+	uint64_t first, count, size, bytes;
 	struct sdc_vol *vol;
 	struct sdc_io io[DEPTH];
 	unsigned in_flight;
@@ -42,12 +42,11 @@ static void submit_next(struct job *j, struct sdc_io *io)
 	j->in_flight++;
 	*io = (struct sdc_io){.kind = j->kind,
 			      .offset = chunk * ASH_CHUNK_BYTES,
-			      .bytes = ASH_CHUNK_BYTES,
+			      .bytes = j->bytes,
 			      .done = on_done,
 			      .owner = j};
 	if (j->kind == SDC_WRITE) {
-		io->bytes = BLOCK_BYTES;
-		io->iov1 = (struct iovec){j->block, BLOCK_BYTES};
+		io->iov1 = (struct iovec){j->block, j->bytes};
 		io->iov = &io->iov1;
 		io->iovcnt = 1;
 	}
@@ -99,22 +98,23 @@ static void drop(struct sim_item *item)
 {
 }
 
-static struct written run(struct capacity *k, uint8_t kind, const char *volume, uint64_t first,
-			  uint64_t count)
+static struct written run(struct capacity *k, uint8_t kind, uint64_t bytes, const char *volume,
+			  uint64_t first, uint64_t count)
 {
 	struct job j = {.k = k,
 			.start = {.run = start, .drop = drop},
 			.kind = kind,
+			.bytes = bytes,
 			.first = first,
 			.count = count};
 	uint64_t until = k->w->now + WITHIN;
 
 	if (!count || k->w->failed)
 		return j.result;
-	j.block = aligned_alloc(BLOCK_BYTES, BLOCK_BYTES);
+	j.block = aligned_alloc(BLOCK_BYTES, bytes);
 	if (!j.block)
 		abort();
-	memset(j.block, CAPACITY_FILL, BLOCK_BYTES);
+	memset(j.block, CAPACITY_FILL, bytes);
 	snprintf(j.name, sizeof(j.name), "%s", volume);
 	sim_proc_push(k->c->sdc[0].p, &j.start);
 	while (!j.over && !k->w->failed && k->w->now < until && sim_step(k->w))
@@ -130,10 +130,15 @@ static struct written run(struct capacity *k, uint8_t kind, const char *volume, 
 
 struct written writer_write(struct capacity *k, const char *volume, uint64_t first, uint64_t count)
 {
-	return run(k, SDC_WRITE, volume, first, count);
+	return run(k, SDC_WRITE, BLOCK_BYTES, volume, first, count);
+}
+
+struct written writer_fill(struct capacity *k, const char *volume, uint64_t first, uint64_t count)
+{
+	return run(k, SDC_WRITE, ASH_CHUNK_BYTES, volume, first, count);
 }
 
 void writer_discard(struct capacity *k, const char *volume, uint64_t first, uint64_t count)
 {
-	run(k, SDC_DISCARD, volume, first, count);
+	run(k, SDC_DISCARD, ASH_CHUNK_BYTES, volume, first, count);
 }

@@ -299,44 +299,67 @@ bool shards_may_damage(struct shards *x, const struct sds_stub *stub, unsigned p
 	return true;
 }
 
+/* Damaged, evicted or removed. */
+static bool is_destroyed(const struct visit *v, unsigned position)
+{
+	const struct seal_record *record = ash_htab_get(&v->x->seals, v->at.stub.seal);
+	const struct ash_map_device *dev =
+		ash_map_device_by_number(v->x->c->map, v->at.stub.device[position]);
+
+	return !dev || dev->out || !shards_holder(v->x->c, &v->at.stub, position, NULL) ||
+	       (record && record->damaged >> position & 1);
+}
+
 struct absence {
 	const bool *down;
-	int disk;
 	bool fatal;
 };
 
 static void count_absent(struct visit *v)
 {
-	const struct seal_record *record = ash_htab_get(&v->x->seals, v->at.stub.seal);
 	struct absence *a = v->arg;
-	unsigned missing = 0, disk;
+	unsigned missing = 0;
 
-	for (unsigned p = 0; p < v->at.stub.k + v->at.stub.m; p++) {
-		const struct sim_sds *s = shards_holder(v->x->c, &v->at.stub, p, &disk);
-
-		missing += !s || (record && record->damaged >> p & 1) ||
-			   ash_map_device(v->x->c->map, s->device[disk])->out ||
-			   (a->down[s->index] && (a->disk < 0 || a->disk == (int)disk));
-	}
+	for (unsigned p = 0; p < v->at.stub.k + v->at.stub.m; p++)
+		missing += is_destroyed(v, p) ||
+			   a->down[shards_holder(v->x->c, &v->at.stub, p, NULL)->index];
 	a->fatal |= missing > v->at.stub.m;
 }
 
 bool shards_survive(struct shards *x, const bool *down)
 {
-	struct absence a = {.down = down, .disk = -1};
+	struct absence a = {.down = down};
 
 	visit_all(x, count_absent, &a);
 	return !a.fatal;
 }
 
-bool shards_depend_on(struct shards *x, const struct sim_sds *s, int disk)
-{
-	bool down[SIM_SDS_MAX] = {false};
-	struct absence a = {.down = down, .disk = disk};
+struct dependence {
+	const struct sim_sds *s;
+	int disk;
+	bool found;
+};
 
-	down[s->index] = true;
-	visit_all(x, count_absent, &a);
-	return a.fatal;
+static void find_spent(struct visit *v)
+{
+	struct dependence *d = v->arg;
+	unsigned destroyed = 0, disk;
+	bool holds = false;
+
+	for (unsigned p = 0; p < v->at.stub.k + v->at.stub.m; p++)
+		if (is_destroyed(v, p))
+			destroyed++;
+		else if (shards_holder(v->x->c, &v->at.stub, p, &disk) == d->s)
+			holds |= d->disk < 0 || d->disk == (int)disk;
+	d->found |= holds && destroyed >= v->at.stub.m;
+}
+
+bool shards_spent_beside(struct shards *x, const struct sim_sds *s, int disk)
+{
+	struct dependence d = {.s = s, .disk = disk};
+
+	visit_all(x, find_spent, &d);
+	return d.found;
 }
 
 /* ------------------------------------------------------------ at rest */

@@ -31,8 +31,8 @@ struct sim_sds *shards_holder(struct sim_cluster *c, const struct sds_stub *stub
 			      unsigned *ret_disk);
 /* Records damage to a shard. Return: false, because its chunk would not survive it. */
 bool shards_may_damage(struct shards *x, const struct sds_stub *stub, unsigned position);
-/* Whether some chunk needs the shards of that SDS (@disk: -1 for all), besides the damaged ones. */
-bool shards_depend_on(struct shards *x, const struct sim_sds *s, int disk);
+/* Whether other faults have destroyed m shards of a chunk that has one on @s. @disk: -1 for all. */
+bool shards_spent_beside(struct shards *x, const struct sim_sds *s, int disk);
 /* Whether every chunk has k shards on SDSs that are not @down, by index. */
 bool shards_survive(struct shards *x, const bool *down);
 

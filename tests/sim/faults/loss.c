@@ -32,23 +32,28 @@ static bool on_lost(const struct loss *l, uint64_t device)
 	       (l->disk < 0 || (unsigned)l->disk == disk);
 }
 
-/* The last copy in sync may be on the lost one, when another died before: nothing can replace it.
- */
-static bool only_it_can_serve(const struct loss *l)
+static bool has_other_replica(const struct loss *l, uint32_t pg)
 {
-	if (l->c->shards && shards_depend_on(l->c->shards, l->lost, l->disk))
-		return true;
-	SIM_EACH_GROUP(l->c, g) {
-		const struct ash_row *row = sim_row(l->c, g);
-		uint8_t leader = row->primary;
+	const struct ash_row *row = sim_row(l->c, pg);
 
-		/* One whose disk alone is lost still counts as the one that serves. */
-		if (leader != ASH_NO_PRIMARY && on_lost(l, row->replica[leader].device))
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (!on_lost(l, row->replica[i].device) &&
+		    checks_promotable(l->checks, pg, row->replica[i].device))
 			return true;
-		for (unsigned i = 0; i < row->replicas; i++)
-			if (leader == ASH_NO_PRIMARY && on_lost(l, row->replica[i].device))
-				return true;
-	}
+	return !row->replicas;
+}
+
+/*
+ * Other faults have taken all the redundancy of some data, which no system would survive. The loss
+ * alone is never a reason: the protection check forbids background work to take any.
+ */
+static bool is_one_fault_too_many(const struct loss *l)
+{
+	if (l->c->shards && shards_spent_beside(l->c->shards, l->lost, l->disk))
+		return true;
+	SIM_EACH_GROUP(l->c, g)
+		if (!has_other_replica(l, g))
+			return true;
 	return false;
 }
 
@@ -131,10 +136,10 @@ static void on_look(struct sim_event *event)
 
 	if (!l->lost)
 		return;
-	l->in_want =
-		only_it_can_serve(l) || fence_waits(l) || no_place_left(l) || room_is_short(l->c)
-			? l->in_want + 1
-			: 0;
+	l->in_want = is_one_fault_too_many(l) || fence_waits(l) || no_place_left(l) ||
+				     room_is_short(l->c)
+			     ? l->in_want + 1
+			     : 0;
 	if (l->in_want > IN_WANT_MOST)
 		loss_return(l);
 	else

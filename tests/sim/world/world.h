@@ -158,6 +158,7 @@ struct sim_slot {
 	X(shard_repairs)                                                                           \
 	X(shard_frees)                                                                             \
 	X(shard_damage)                                                                            \
+	X(chunks_lost)                                                                             \
 	X(seal_settings)                                                                           \
 	X(cold_pools)                                                                              \
 	X(seals_reversed)

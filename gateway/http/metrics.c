@@ -188,7 +188,8 @@ static void write_objects(struct writer *w, const struct gw_view *view)
 		return;
 	family(w, GW_KIND(VOLUME), "allocated_bytes", "Allocated space, counting one replica.");
 	GW_EACH(view, w->kind, o)
-		sample(w, o, NULL, NULL, gw_sample_allocated_bytes(w->r->sample, o->id));
+		if (gw_sample_volume(w->r->sample, o->id))
+			sample(w, o, NULL, NULL, gw_sample_allocated_bytes(w->r->sample, o->id));
 }
 
 static void write_pools(struct writer *w, const struct gw_view *view)

@@ -164,7 +164,7 @@ static void put_volume(struct snmp_values *values, const struct mib_cluster *c, 
 	snmp_put_text(&row, gw_view_name(c->view, GW_KIND(POOL), v->pool));
 	snmp_put_number64(&row, v->size);
 	snmp_put_gauge(&row, mappings);
-	if (pool && pool->capacity && !pool->capacity->untold)
+	if (pool && pool->capacity && !pool->capacity->untold && gw_sample_volume(c->sample, v->id))
 		snmp_put_number64(&row, gw_sample_allocated_bytes(c->sample, v->id));
 }
 

@@ -8,16 +8,14 @@
 
 #define DURATION_MAX_S (3650 * 86400ull)
 
-/* NULL while the SDSs have not reported their usage to the leader. */
+/* NULL while the SDSs have not reported their usage, or if the volume is newer than the sample. */
 static const void *report(struct v1_call *c, const struct gw_object *o)
 {
-	static const Pb__VolumeUse nothing = PB__VOLUME_USE__INIT;
 	const Pb__PoolStatus *pool = gw_sample_pool(c->r->sample, ((Pb__Volume *)o->pb)->pool);
-	const Pb__VolumeUse *use = gw_sample_volume(c->r->sample, o->id);
 
 	if (!pool || !pool->capacity || pool->capacity->untold)
 		return NULL;
-	return use ? use : &nothing;
+	return gw_sample_volume(c->r->sample, o->id);
 }
 
 static void describe_relations(const struct ash_relations *r, json_t *json)

@@ -41,12 +41,22 @@ static Pb__ReplicationGroup *copy_settings(const Pb__ReplicationGroup *g, uint64
 	return ash_pb_clone(&s);
 }
 
+/* The CSI driver's record of a volume's attachments, which is valid in one cluster only. */
+static bool is_local_label(const char *key)
+{
+	return !strcmp(key, "csi/cluster") || !strcmp(key, "csi/fresh") ||
+	       !strcmp(key, "csi/attached-as") || !strncmp(key, "csi/node.", strlen("csi/node."));
+}
+
+/* Also filters what is received, because a source of release 0.4.0 sends every label. */
 static void copy_labels(Pb__ReplicationMember *to, const Pb__ReplicationMember *from)
 {
 	to->labels = ash_xcalloc(from->n_labels + 1, sizeof(*to->labels));
 	for (size_t i = 0; i < from->n_labels; i++) {
 		Pb__VolumeLabel label = PB__VOLUME_LABEL__INIT;
 
+		if (is_local_label(from->labels[i]->key))
+			continue;
 		label.key = from->labels[i]->key;
 		label.value = from->labels[i]->value;
 		to->labels[to->n_labels++] = ash_pb_clone(&label);

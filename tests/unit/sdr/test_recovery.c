@@ -402,6 +402,22 @@ static void labels_follow_and_local_ones_stay(void **state)
 	assert_string_equal(labels(b, "w"), "disk=1 ");
 }
 
+static void attachment_labels_are_not_replicated(void **state)
+{
+	label(b, "v", "csi/cluster", "west");
+	label(a, "v", "csi/cluster", "east");
+	label(a, "v", "csi/attached-as", "x");
+	label(a, "v", "csi/fresh", "true");
+	label(a, "v", "csi/node.1", "n 15 exclusive");
+	label(a, "v", "csi/origin", "o");
+	assert_replicates(a);
+	assert_string_equal(labels(b, "v"), "csi/cluster=west csi/origin=o ");
+	label(b, "v", "csi/node.1", "m");
+	label(a, "v", "csi/node.1", NULL);
+	assert_replicates(a);
+	assert_string_equal(labels(b, "v"), "csi/cluster=west csi/node.1=m csi/origin=o ");
+}
+
 static void labels_arrive_once_the_target_is_upgraded_and_has_room(void **state)
 {
 	char key[8];
@@ -530,6 +546,7 @@ int main(void)
 		TEST(a_name_chosen_at_the_target_stays_and_both_sides_know_the_pair),
 		TEST(a_taken_name_delays_only_the_rename),
 		TEST(labels_follow_and_local_ones_stay),
+		TEST(attachment_labels_are_not_replicated),
 		TEST(labels_arrive_once_the_target_is_upgraded_and_has_room),
 		TEST(labels_that_overflow_an_announcement_are_omitted),
 		TEST(a_peer_needs_remote_control_and_has_few_orders),

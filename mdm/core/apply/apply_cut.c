@@ -132,6 +132,14 @@ static unsigned temporary_volumes(const struct mdm_state *st, uint64_t vtree)
 	return count;
 }
 
+static bool has_snapshots(const struct mdm_state *st, uint64_t vtree)
+{
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->vtree == vtree && vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT)
+			return true;
+	return false;
+}
+
 static const char *depth_advice(const struct mdm_state *st, uint64_t vtree, bool counts_merging)
 {
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
@@ -139,6 +147,9 @@ static const char *depth_advice(const struct mdm_state *st, uint64_t vtree, bool
 			return "deleted snapshots count while they are retained: see `ashlar volume "
 			       "list-deleted`, free them with `ashlar volume purge VOLUME`, and "
 			       "delete with --purge";
+	if (!counts_merging && !has_snapshots(st, vtree))
+		return "each clone of a written volume keeps a layer: delete clones of its vtree, "
+		       "or copy the data to a new volume";
 	return counts_merging ? "delete snapshots and run `ashlar system upgrade`, after which "
 				"deleted ones no longer count"
 			      : "delete snapshots";

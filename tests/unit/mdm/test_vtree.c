@@ -161,6 +161,23 @@ static void limits(void **state)
 	assert_non_null(strstr(c.res.err.message, "snapshot limit of 4096"));
 }
 
+static void generations_of_clones_are_explained(void **state)
+{
+	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT, *defs = &def;
+	COMMAND(cmd, body, Snapshot, SNAPSHOT, CMD_SNAPSHOT, snapshot);
+
+	body.defs = &defs;
+	body.n_defs = 1;
+	body.clone = true;
+	def.volume = base;
+	assert_int_equal(map_volume(&c, base, sdc, false), 0);
+	while (!run(&c, &cmd))
+		for (const Pb__Cut *cut; (cut = mdm_cut_of(c.st, base));)
+			assert_int_equal(step(cut->id, cut->phase + 1), 0);
+	assert_non_null(strstr(c.res.err.message, "256 layers; each clone"));
+	assert_non_null(strstr(c.res.err.message, "copy the data to a new volume"));
+}
+
 static void only_writable_snapshots_are_provisioned(void **state)
 {
 	uint64_t snap;
@@ -546,6 +563,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		TEST(removal_modes),
 		TEST(limits),
+		TEST(generations_of_clones_are_explained),
 		TEST(only_writable_snapshots_are_provisioned),
 		TEST(failover_abandons_the_cut_and_delays_retiring),
 		TEST(stale_replica_pins_only_the_layers_that_it_has),

@@ -24,17 +24,18 @@ class Attachment:
     transport: str
     id: str  # the mapping's ID, or the host NQN; every attachment has a new one
     read_only: bool
-    has_data: bool  # the cluster has space allocated to the volume, or cannot rule that out
+    has_data: bool  # the volume is not known to be empty, and must not be formatted
     subsystem: str = ""
     portals: tuple[str, ...] = ()
     authenticated: bool = False
     replays: bool = False  # this reader may write to the device, to replay the file system's journal
+    volume: str = ""  # the handle in the serving cluster, if the volume is a replicated copy
 
     def context(self) -> dict[str, str]:
         flags = {"readOnly": self.read_only, "hasData": self.has_data, "authenticated": self.authenticated,
                  "replays": self.replays}
         texts = {"transport": self.transport, "attachment": self.id, "subsystem": self.subsystem,
-                 "portals": ",".join(self.portals)}
+                 "portals": ",".join(self.portals), "volume": self.volume}
         return {name: text for name, text in texts.items() if text} | {name: "true" for name in flags if flags[name]}
 
     @staticmethod
@@ -45,7 +46,7 @@ class Attachment:
         result = Attachment(context.get("transport", ""), context.get("attachment", ""), flag("readOnly"),
                             flag("hasData"), context.get("subsystem", ""),
                             tuple(filter(None, context.get("portals", "").split(","))), flag("authenticated"),
-                            flag("replays"))
+                            flag("replays"), context.get("volume", ""))
         if result.transport == KERNEL and result.id:
             return result
         if (result.transport == NVME_TCP and parse_host_nqn(result.id) and re.fullmatch(r"[\w.:-]+", result.subsystem)

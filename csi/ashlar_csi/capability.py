@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 
 from ashlar_csi_proto import csi_pb2 as pb
 
@@ -28,6 +29,11 @@ class Capability:
     def min_bytes(self) -> int:
         return MIB if self.block else FILE_SYSTEM_MIN_BYTES[self.fs_type or DEFAULT_FILE_SYSTEM]
 
+    @property
+    def mounts_read_only(self) -> bool:
+        """The last of ro and rw counts, as for mount."""
+        return self.read_only or [flag for flag in self.mount_flags if flag in ("ro", "rw")][-1:] == ["ro"]
+
     @staticmethod
     def parse(message: pb.VolumeCapability) -> Capability:
         mode, block, fs_type = message.access_mode.mode, message.HasField("block"), message.mount.fs_type.lower()
@@ -41,7 +47,9 @@ class Capability:
         if shared_writes and not block:
             raise invalid("ReadWriteMany needs volumeMode: Block, because ext4 and XFS are corrupted when several "
                           "nodes mount them; use ReadWriteOnce for a file system")
-        return Capability(block, fs_type, tuple(message.mount.mount_flags),
+        # An item may hold several options. An SELinux context has commas within quotes.
+        flags = re.findall(r'(?:"[^"]*"|[^,])+', ",".join(message.mount.mount_flags))
+        return Capability(block, fs_type, tuple(flags),
                           read_only=mode in (Mode.SINGLE_NODE_READER_ONLY, Mode.MULTI_NODE_READER_ONLY),
                           multi_node=shared_writes or mode == Mode.MULTI_NODE_READER_ONLY,
                           single_pod=mode == Mode.SINGLE_NODE_SINGLE_WRITER)

@@ -14,6 +14,8 @@ FAMILIES = {
     "unconfirmed_fences_total": ("counter", "Detachments that an SDS had not confirmed when they returned"),
     "formats_total": ("counter", "File systems that were created"),
     "stale_attachments_total": ("counter", "Fenced attachments whose mounts or NVMe controllers were removed"),
+    "trims_total": ("counter", "Runs of fstrim that have ended, by result"),
+    "failovers_total": ("counter", "Attachments that were fenced and released because their node was dead"),
 }
 _mutex = threading.Lock()
 _samples: dict[str, dict[str, float]] = {name: collections.defaultdict(float) for name in FAMILIES}

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# Required: the image that csi/make-image built, in your registry, such as registry.example.com/ashlar-csi:0.4.0.
+# Required: the image of the release, in your registry, such as registry.example.com/ashlar-csi:0.4.0.
 image: ""
 imagePullSecrets: []
 
@@ -9,6 +9,14 @@ gateways: []
 credentialsSecret: ashlar
 # Required: a name that no other Kubernetes cluster on this Ashlar cluster has. Do not change it later.
 clusterName: ""
+# For classes that name neither a pool nor a protection domain. Empty means the oldest pool.
+defaultPool: ""
+
+failover:
+  # Fence the volumes of a dead node, and then delete its pods. This lets the controller delete any pod.
+  enabled: false
+  # For this long, the node must have been unreachable for Kubernetes and without I/O. At least 10.
+  afterSeconds: 30
 
 # The snapshot CRDs and the snapshot controller must be installed.
 snapshots: true
@@ -34,6 +42,8 @@ node:
   port: 9810
   # 0 means no limit.
   maxVolumes: 0
+  # Time between the trims of each mounted file system. 0 turns trimming off.
+  trimIntervalSeconds: 86400
   nodeSelector:
     kubernetes.io/os: linux
   tolerations:
@@ -49,7 +59,8 @@ sidecars:
   resources:
     requests: {cpu: 10m, memory: 40Mi}
 
-# The parameters are described in docs/kubernetes.md.
+# The parameters are described in docs/kubernetes.md. A class also takes annotations, labels, allowVolumeExpansion,
+# allowedTopologies, mountOptions and volumeBindingMode.
 storageClasses:
   - name: ashlar
     default: false

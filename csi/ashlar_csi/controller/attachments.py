@@ -8,7 +8,8 @@ import dataclasses
 import logging
 import re
 import secrets
-from collections.abc import Iterable, Sequence
+import time
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import ashlar_api
@@ -27,6 +28,8 @@ from .labels import Holder
 from .parameters import Settings, mapping_limits
 
 FENCE_WAIT_SECONDS = 2.0
+USAGE_LAG_SECONDS = 5.0  # from a write to the gateway's figures, through an SDS's heartbeat and the gateway's sample
+USAGE_POLL_SECONDS = 0.25
 
 log = logging.getLogger(__name__)
 
@@ -52,6 +55,37 @@ def find_sdc(session: Session, node: NodeId) -> models.Sdc | None:
     if re.fullmatch(UUID, node.sdc):
         return next(session.api.list_sdcs(guid=node.sdc, timeout=session.left()), None)
     return next(session.api.list_sdcs(name=node.sdc, timeout=session.left()), None) if node.sdc else None
+
+
+def names_sdc(node: NodeId, sdc: models.Sdc) -> bool:
+    return node.sdc in (sdc["guid"], sdc["name"])
+
+
+def is_fresh(session: Session, volume: models.Volume) -> bool:
+    """Release 0.4.0 wrote "true", and replicated it to volumes that have data."""
+    value = volume["labels"].get(labels.FRESH)
+    return bool(value == session.system or value == "true" and not volume["replication_role"])
+
+
+def is_empty(session: Session, volume: models.Volume) -> bool:
+    """The usage lags behind the writes to a volume or its source, so a zero counts only once it has lasted.
+
+    A pool's usage can stay unknown after an MDM and an SDS have failed together. Failover must not wait for it.
+    """
+    if is_fresh(session, volume):
+        return not volume["allocated_bytes"]
+    end = time.monotonic() + USAGE_LAG_SECONDS
+    while not volume["allocated_bytes"]:
+        last = time.monotonic() >= end
+        # Unlike a request for a volume, this one renews the gateway's sample.
+        if session.api.get_pool(volume["pool_id"], timeout=session.left())["used_bytes"] is None:
+            return False
+        volume = session.api.get_volume(volume["id"], timeout=session.left())
+        if last:
+            return bool(volume["allocated_bytes"] == 0)
+        if not volume["allocated_bytes"]:
+            time.sleep(USAGE_POLL_SECONDS)
+    return False
 
 
 def remove_initiators(session: Session, volume: models.Volume, names: Sequence[str]) -> None:
@@ -99,9 +133,11 @@ class Publication:
     """One ControllerPublishVolume call."""
 
     session: Session
+    handle: Handle
     volume: models.Volume
     settings: Settings
     node: NodeId
+    block: bool
     shared: bool
     read_only: bool
     recoverable: bool  # a read-only file system that was copied, perhaps while it was mounted
@@ -147,13 +183,22 @@ class Publication:
                    labels.CLUSTER: self.session.cluster_name}
         if any(old != holder for old in labels.holders(self.volume)):
             values[labels.FRESH] = None
+        values[labels.ATTACHED_AS] = None
+        optional = self.session.origin_label(self.volume)
+        if self.handle != self.session.first_handle(self.volume):
+            optional[labels.ATTACHED_AS] = str(self.handle)
+        for name, value in optional.items():  # an administrator's labels must not prevent the attachment
+            if sum(values.get(key, "") is not None for key in {*self.volume["labels"], *values}) < labels.COUNT_MAX:
+                values[name] = value
         self.session.set_labels(self.volume, values)
 
     def attachment(self, grant_id: str, active: Sequence[Holder]) -> Attachment:
-        """Usage can stay unknown after an MDM and an SDS have failed together. Failover must not wait for it."""
-        allocated = self.volume["allocated_bytes"]
-        has_data = labels.FRESH not in self.volume["labels"] if allocated is None else allocated > 0
-        return Attachment(self.settings.transport, grant_id, self.read_only, has_data, replays=self.replays(active))
+        if not self.read_only:  # the cluster counts the clone now
+            self.session.set_labels(self.volume, {labels.SIZE: None})
+        local = self.session.handle(self.volume)
+        return Attachment(self.settings.transport, grant_id, self.read_only,
+                          has_data=self.block or not is_empty(self.session, self.volume), replays=self.replays(active),
+                          volume="" if local.key == self.handle.key else str(local))
 
     def sdc(self) -> models.Sdc:
         if sdc := find_sdc(self.session, self.node):
@@ -227,20 +272,27 @@ class Publication:
                                    portals=tuple(sorted(target["portals"])), authenticated=not self.settings.insecure)
 
 
-def detach(session: Session, volume: models.Volume, node: NodeId | None) -> None:
-    """None stands for every node of this Kubernetes cluster."""
+def detach(session: Session, volume: models.Volume, node: NodeId | None,
+           confirm: Callable[[], None] = lambda: None) -> None:
+    """None stands for every node of this Kubernetes cluster.
+
+    `confirm` may raise. Only grants that existed before it returned are ended.
+    """
     def leaves(node_key: str) -> bool:
         return not session.other_cluster(volume) and (not node or node_key == node.key)
 
     leaving = [holder for holder in labels.holders(volume) if leaves(holder.node.key)]
     sdc_ids = {holder.grant for holder in leaving}
-    mappings = session.mappings(volume)
-    if mappings and node and (sdc := find_sdc(session, node)):  # also if the label is lost
-        sdc_ids |= {sdc["id"]} - {holder.grant for holder in labels.holders(volume)}
+    mappings, initiators = session.mappings(volume), initiators_of(session.target(volume))
+    # Also if the label is lost. A label that came from another Ashlar cluster can have the same SDC ID.
+    if mappings and node and (sdc := find_sdc(session, node)) and not any(
+            holder.grant == sdc["id"] and names_sdc(holder.node, sdc) for holder in labels.holders(volume)):
+        sdc_ids.add(sdc["id"])
+    confirm()
     for mapping in mappings:
         if mapping["sdc_id"] in sdc_ids:
             unmap(session, mapping)
-    remove_initiators(session, volume, [name for name in initiators_of(session.target(volume))
+    remove_initiators(session, volume, [name for name in initiators
                                         if (keys := parse_host_nqn(name)) and leaves(keys[1])])
     if leaving:
         session.set_labels(volume, dict.fromkeys([labels.FRESH, *(holder.label for holder in leaving)]))
@@ -260,8 +312,8 @@ class Attachments:
             volume = session.get(handle)
             settings = Settings.of(volume, request.volume_context)
             recoverable = (capability.read_only and not capability.block and not request.readonly
-                           and labels.SOURCE in volume["labels"])
-            publication = Publication(session, volume, settings, node, capability.multi_node,
+                           and labels.SOURCE in volume["labels"] and volume["replication_role"] != "target")
+            publication = Publication(session, handle, volume, settings, node, capability.block, capability.multi_node,
                                       request.readonly or capability.read_only, recoverable)
             attachment = publication.map() if settings.transport == KERNEL else publication.publish(request)
         return pb.ControllerPublishVolumeResponse(publish_context=attachment.context())

@@ -2,6 +2,7 @@
 """Access to the native API within one CSI call: credentials, the deadline, locks and the translation of errors."""
 from __future__ import annotations
 
+import collections
 import contextlib
 import dataclasses
 import pathlib
@@ -11,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import ParamSpec, TypeVar
 
 import ashlar_api
+import grpc
 from ashlar_api import models
 
 from ..errors import Code, Failure, invalid
@@ -24,7 +26,7 @@ PAGE_SIZE = 500
 ATTEMPT_SECONDS = 10  # leaves time for another gateway within a sidecar's timeout
 CODES = {
     "invalid": Code.INVALID_ARGUMENT, "too_large": Code.INVALID_ARGUMENT, "not_found": Code.NOT_FOUND,
-    "already_exists": Code.ALREADY_EXISTS, "insufficient_capacity": Code.RESOURCE_EXHAUSTED,
+    "already_exists": Code.ALREADY_EXISTS,
     "in_use": Code.FAILED_PRECONDITION, "wrong_state": Code.FAILED_PRECONDITION,
     "unsupported": Code.FAILED_PRECONDITION, "unauthenticated": Code.UNAUTHENTICATED,
     "forbidden": Code.PERMISSION_DENIED, "password_change_required": Code.PERMISSION_DENIED, "gone": Code.ABORTED,
@@ -35,16 +37,20 @@ ADVICE = {
     "certificate": "the gateway's certificate does not match its address or ca.crt in the driver's Secret",
     "unreachable": "no Ashlar gateway served the request",
 }
+PURGE_ADVICE = "the class parameter purge: \"true\" exempts new claims and snapshots from the undelete retention"
+DELETIONS_KEPT = 1000
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def failure_of(error: ashlar_api.AshlarError) -> Failure:
+def failure_of(error: ashlar_api.AshlarError, no_room: grpc.StatusCode) -> Failure:
     """Kubernetes repeats a call after UNAVAILABLE until it knows the outcome."""
     refused = isinstance(error, ashlar_api.ApiError)
     text = error.detail if isinstance(error, ashlar_api.ApiError) else str(error)
-    code = CODES.get(error.code, Code.INTERNAL) if refused else Code.UNAVAILABLE
+    code = (CODES | {"insufficient_capacity": no_room}).get(error.code, Code.INTERNAL) if refused else Code.UNAVAILABLE
+    if error.code == "insufficient_capacity" and "purge" in text:
+        text += f"; {PURGE_ADVICE}"
     return Failure(code, f"{ADVICE[error.code]}: {text}" if error.code in ADVICE else text)
 
 
@@ -56,8 +62,10 @@ class Connection:
 
 
 class Cluster:
-    def __init__(self, gateways: str, credentials: pathlib.Path, name: str) -> None:
-        self.name = name
+    def __init__(self, gateways: str, credentials: pathlib.Path, name: str, default_pool: str = "") -> None:
+        self.name, self.default_pool = name, default_pool
+        # The absence of a volume with another system's handle does not prove that it was deleted.
+        self.deleted: collections.deque[Handle] = collections.deque(maxlen=DELETIONS_KEPT)
         self._gateways, self._credentials = gateways, credentials
         self._mutex, self._locks = threading.Lock(), Locks()
         self._connection: Connection | None = None
@@ -89,8 +97,13 @@ class Cluster:
         return digest(self.name, kind, name)
 
     @contextlib.contextmanager
-    def session(self, deadline: Deadline, lock: str = "") -> Iterator[Session]:
-        """Changes need a lock."""
+    def session(self, deadline: Deadline, lock: str = "",
+                no_room: grpc.StatusCode = Code.RESOURCE_EXHAUSTED) -> Iterator[Session]:
+        """Changes need a lock. `no_room` is the code for a lack of capacity.
+
+        Only the provisioner takes RESOURCE_EXHAUSTED as final. The resizer and the snapshotter assume that the call
+        may still be running, and repeat it even after the user has corrected or deleted the request.
+        """
         with self._locks.hold(lock) if lock else contextlib.nullcontext():
             try:
                 connection = self._connect()
@@ -100,7 +113,7 @@ class Cluster:
                 session.settle()
                 yield session
             except ashlar_api.AshlarError as error:
-                raise failure_of(error) from error
+                raise failure_of(error, no_room) from error
 
 
 def check_system(system: models.System) -> str:
@@ -113,7 +126,7 @@ def check_system(system: models.System) -> str:
 class Session:
     def __init__(self, cluster: Cluster, connection: Connection, deadline: Deadline, lock: str) -> None:
         self.api, self.system, self.left = connection.api, connection.system, deadline.left
-        self.cluster_name = cluster.name
+        self.cluster_name, self._default_pool = cluster.name, cluster.default_pool
         self._unsettled, self._lock = cluster.unsettled, lock
         self._locked_id = ""  # of the existing volume that the lock stands for
 
@@ -155,7 +168,23 @@ class Session:
             del self._unsettled[self._lock]
 
     def handle(self, volume: models.Volume) -> Handle:
+        """In this Ashlar cluster. Devices and host NQNs are named after it."""
         return Handle(self.system, volume["id"], volume["labels"].get(labels.ID, "")[:TOKEN_CHARS])
+
+    def first_handle(self, volume: models.Volume) -> Handle:
+        """As CreateVolume returned it, perhaps in the cluster from which the volume was replicated."""
+        local, origin = self.handle(volume), Handle.match(volume["labels"].get(labels.ORIGIN, ""))
+        return dataclasses.replace(origin, token=local.token) if origin else local
+
+    def known_handle(self, volume: models.Volume) -> Handle:
+        """As the PersistentVolume has it. The attacher compares handles as strings."""
+        return Handle.match(volume["labels"].get(labels.ATTACHED_AS, "")) or self.first_handle(volume)
+
+    def origin_label(self, volume: models.Volume) -> dict[str, str]:
+        """The label to add, if the volume lacks it. A replication target gets its source's."""
+        if labels.ORIGIN in volume["labels"] or volume["type"] == "snapshot" or volume["replication_role"] == "target":
+            return {}
+        return {labels.ORIGIN: str(Handle(self.system, volume["id"]))}
 
     def other_cluster(self, volume: models.Volume) -> str:
         """The Kubernetes cluster that has the volume, unless it is this one. Node names are unique only within one."""
@@ -166,18 +195,36 @@ class Session:
         """Not NOT_FOUND, which would report a deletion or a fence that did not happen."""
         if handle.system != self.system:
             raise Failure(Code.FAILED_PRECONDITION, f"{handle} belongs to another Ashlar cluster; the driver's "
-                          f"gateways serve the system {self.system}")
+                          f"gateways serve the system {self.system}, which has no replicated copy of it")
 
-    def find(self, handle: Handle, snapshot: bool = False) -> models.Volume | None:
-        self.check_owner(handle)
-        if handle.key == self._lock:
-            self._locked_id = handle.id
+    def _matches(self, handle: Handle, volume: models.Volume, snapshot: bool) -> bool:
+        return handle.token in ("", self.handle(volume).token) and (volume["type"] == "snapshot") == snapshot
+
+    def _original(self, handle: Handle, snapshot: bool) -> models.Volume | None:
         try:
             volume = self.api.get_volume(handle.id, timeout=self.left())
         except ashlar_api.NotFoundError:
             return None
-        same = handle.token in ("", self.handle(volume).token) and (volume["type"] == "snapshot") == snapshot
-        return volume if same else None
+        return volume if self._matches(handle, volume, snapshot) else None
+
+    def _copy(self, handle: Handle) -> models.Volume | None:
+        copies = [volume for volume in self.labelled(labels.ORIGIN, str(Handle(handle.system, handle.id)))
+                  if self._matches(handle, volume, False)]
+        if len(copies) > 1:
+            raise Failure(Code.FAILED_PRECONDITION, f"the volumes {', '.join(each['name'] for each in copies)} are "
+                          f"all copies of {handle}; remove the label {labels.ORIGIN} from those that are out of date")
+        return copies[0] if copies else None
+
+    def find(self, handle: Handle, snapshot: bool = False) -> models.Volume | None:
+        """The object itself, or else the volume's replicated copy."""
+        volume = self._original(handle, snapshot) if handle.system == self.system else None
+        if not volume and not snapshot:
+            volume = self._copy(handle)
+        if not volume:
+            self.check_owner(handle)
+        elif handle.key == self._lock:
+            self._locked_id = volume["id"]
+        return volume
 
     def get(self, handle: Handle, snapshot: bool = False) -> models.Volume:
         if volume := self.find(handle, snapshot):
@@ -203,20 +250,24 @@ class Session:
         except ashlar_api.NotFoundError:
             return None
 
-    def pool(self, parameters: Mapping[str, str]) -> models.Pool:
-        pools = list(self.api.list_pools(timeout=self.left()))
-        known = ", ".join(sorted({pool["name"] for pool in pools})) or "none"
+    def domain_pools(self, parameters: Mapping[str, str]) -> list[models.Pool]:
+        """The pools of the StorageClass's protection domain, or all. The oldest comes first."""
+        pools = sorted(self.api.list_pools(timeout=self.left()), key=lambda pool: int(pool["id"]))
         if "protectionDomain" in parameters:
             domains = {each["name"]: each["id"] for each in self.api.list_protection_domains(timeout=self.left())}
             if parameters["protectionDomain"] not in domains:
                 raise invalid(f"the protectionDomain {parameters['protectionDomain']!r} does not exist; the cluster "
                               f"has {', '.join(domains)}")
             pools = [pool for pool in pools if pool["protection_domain_id"] == domains[parameters["protectionDomain"]]]
-        pools = [pool for pool in pools if parameters.get("pool", pool["name"]) == pool["name"]]
-        if not pools:
-            raise invalid(f"no pool matches the StorageClass's pool {parameters.get('pool', '')!r} and "
-                          f"protectionDomain; the cluster's pools are: {known}")
-        if len(pools) > 1:
-            raise invalid(f"several pools match, so the StorageClass needs the parameter "
-                          f"{'protectionDomain' if 'pool' in parameters else 'pool'}; the cluster's pools are: {known}")
-        return pools[0]
+        return pools
+
+    def pool(self, parameters: Mapping[str, str]) -> models.Pool:
+        """The oldest that matches, so that a new pool never changes what a class means."""
+        pools = self.domain_pools(parameters)
+        name = parameters.get("pool", None if "protectionDomain" in parameters else self._default_pool or None)
+        if pool := next((each for each in pools if name in (None, each["name"])), None):
+            return pool
+        wanted = f"the StorageClass's pool {name!r}" if "pool" in parameters else f"the default pool {name!r}"
+        raise invalid(f"{'no pool exists' if name is None else f'{wanted} does not exist'}; the "
+                      f"{'protectionDomain' if 'protectionDomain' in parameters else 'cluster'}'s pools are: "
+                      f"{', '.join(sorted({pool['name'] for pool in pools})) or 'none'}")

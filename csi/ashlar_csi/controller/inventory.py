@@ -12,10 +12,10 @@ from ..capability import MIB, Capability
 from ..errors import Code, Failure, invalid, require
 from ..names import Handle, topology_key
 from ..server import Deadline
-from . import labels, parameters
+from . import capacity, labels, parameters
 from .attachments import initiators_of, with_access
 from .cluster import PAGE_SIZE, Cluster, Session
-from .volumes import MAX_BYTES, describe, is_full
+from .volumes import MAX_BYTES, describe
 
 ENTRIES_MAX = 4000  # callers accept responses of 4 MiB
 PROBLEMS = {"blocked": "some of its data is unavailable, and I/O to that waits", "damaged": "it has lost data",
@@ -43,7 +43,7 @@ def page_of(found: Iterable[tuple[str, T]], max_entries: int) -> tuple[list[T], 
     return entries, ""
 
 
-def entry_of(session: Session, volume: models.Volume, sdc_ids: Sequence[str],
+def entry_of(session: Session, handle: Handle, volume: models.Volume, sdc_ids: Sequence[str],
              initiators: Sequence[str]) -> pb.VolumeEntry:
     """The attacher attaches a volume again if its node is missing here."""
     state = volume["state"]
@@ -52,15 +52,15 @@ def entry_of(session: Session, volume: models.Volume, sdc_ids: Sequence[str],
         condition.message += f": {PROBLEMS[state]}; see `ashlar status`"
     holders = [] if session.other_cluster(volume) else with_access(session, volume, sdc_ids, initiators)
     nodes = [str(holder.node) for holder in holders]
-    return pb.VolumeEntry(volume=describe(session, volume),
+    return pb.VolumeEntry(volume=describe(handle, volume),
                           status=pb.VolumeEntry.Status(published_node_ids=nodes, volume_condition=condition))
 
 
-def largest_volume(pool: models.Pool, thick: bool) -> int:
-    if is_full(pool):
+def largest_volume(session: Session, pool: models.Pool, free_bytes: int, thick: bool) -> int:
+    if capacity.is_full(pool):
         return 0
-    headroom = (pool["usable_bytes"] or 0) * pool["overprovision"] - (pool["provisioned_bytes"] or 0)
-    return int(max(0, min((pool["free_bytes"] or 0) if thick else headroom, MAX_BYTES)) // MIB * MIB)
+    room = free_bytes if thick else capacity.headroom(pool) - capacity.promised_bytes(session, pool["id"])
+    return max(0, min(room, MAX_BYTES)) // MIB * MIB
 
 
 class Inventory:
@@ -75,10 +75,11 @@ class Inventory:
                                    deadline: Deadline) -> pb.ValidateVolumeCapabilitiesResponse:
         require(volume_id=request.volume_id, volume_capabilities=request.volume_capabilities)
         with self._cluster.session(deadline) as session:
-            session.get(Handle.parse(request.volume_id))
+            volume = session.get(Handle.parse(request.volume_id))
         try:
             for capability in request.volume_capabilities:
-                Capability.parse(capability)
+                if (least_bytes := Capability.parse(capability).min_bytes) > volume["size_bytes"]:
+                    raise invalid(f"that file system needs a volume of {least_bytes // MIB} MiB")
         except Failure as failure:
             return pb.ValidateVolumeCapabilitiesResponse(message=str(failure))
         return pb.ValidateVolumeCapabilitiesResponse(confirmed={"volume_capabilities": request.volume_capabilities})
@@ -86,8 +87,8 @@ class Inventory:
     def ControllerGetVolume(self, request: pb.VolumeRequest, deadline: Deadline) -> pb.VolumeEntry:
         require(volume_id=request.volume_id)
         with self._cluster.session(deadline) as session:
-            volume = session.get(Handle.parse(request.volume_id))
-            return entry_of(session, volume, [mapping["sdc_id"] for mapping in session.mappings(volume)],
+            volume = session.get(handle := Handle.parse(request.volume_id))
+            return entry_of(session, handle, volume, [mapping["sdc_id"] for mapping in session.mappings(volume)],
                             initiators_of(session.target(volume)))
 
     def ListVolumes(self, request: pb.ListVolumesRequest, deadline: Deadline) -> pb.ListVolumesResponse:
@@ -98,7 +99,8 @@ class Inventory:
                 sdc_ids[mapping["volume_id"]].append(mapping["sdc_id"])
             initiators = {target["volume_id"]: initiators_of(target)
                           for target in session.api.list_targets(page_size=PAGE_SIZE, timeout=session.left())}
-            found = ((each["id"], entry_of(session, each, sdc_ids[each["id"]], initiators.get(each["id"], [])))
+            found = ((each["id"], entry_of(session, session.known_handle(each), each, sdc_ids[each["id"]],
+                                           initiators.get(each["id"], [])))
                      for each in session.labelled(labels.CLUSTER, self._cluster.name, request.starting_token)
                      if each["type"] != "snapshot")
             entries, token = page_of(found, request.max_entries)
@@ -111,9 +113,9 @@ class Inventory:
             return pb.GetCapacityResponse(maximum_volume_size=pb.Int64Value(value=0))
         with self._cluster.session(deadline) as session:
             pool = session.pool(request.parameters)
-        if pool["free_bytes"] is None:
-            raise Failure(Code.UNAVAILABLE, "the MDM leader does not know the pool's usage yet")
-        largest = largest_volume(pool, parameters.flag(request.parameters, "thick"))
+            if pool["free_bytes"] is None:
+                raise Failure(Code.UNAVAILABLE, "the MDM leader does not know the pool's usage yet")
+            largest = largest_volume(session, pool, pool["free_bytes"], parameters.flag(request.parameters, "thick"))
         return pb.GetCapacityResponse(available_capacity=pool["free_bytes"],
                                       maximum_volume_size=pb.Int64Value(value=largest),
                                       minimum_volume_size=pb.Int64Value(value=MIB))

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""The driver's labels on volumes and snapshots. They are its only persistent state."""
+"""The driver's labels on volumes and snapshots. They are its only persistent state.
+
+Replication copies all but CLUSTER, FRESH, ATTACHED_AS and the holders; sdr/core/offer.c has that list.
+"""
 from __future__ import annotations
 
 import dataclasses
@@ -16,11 +19,14 @@ OWNER = "csi/owner"  # NAMESPACE/NAME of the claim or snapshot, for administrato
 SETTINGS = "csi/settings"
 LIMITS = "csi/limits"
 SOURCE = "csi/source"  # a handle; unlike parent_id, it survives the source's deletion
-SIZE = "csi/size"  # to which a clone must grow before it is handed out
+SIZE = "csi/size"  # to which a clone must grow before it is handed out; kept until its first writable attachment
+ORIGIN = "csi/origin"  # SYSTEM-UUID/ID of the volume that was handed out, by which its replicated copies are found
+ATTACHED_AS = "csi/attached-as"  # the PersistentVolume's handle, if CreateVolume would spell it differently
 ABSENT = "csi/absent"  # never set, so that removing it changes nothing
-FRESH = "csi/fresh"  # created empty, and not past its first attachment
+FRESH = "csi/fresh"  # the system in which it was created empty, until its first attachment ends
 NODE_PREFIX = "csi/node."
-NODES_MAX = 8  # a volume has 16 labels
+COUNT_MAX = 16
+NODES_MAX = 8
 VALUE_CHARS_MAX = 255
 
 
@@ -30,6 +36,11 @@ def pack(values: Mapping[str, object]) -> str:
 
 def unpack(text: str) -> dict[str, str]:
     return {name: value for name, _, value in (item.partition("=") for item in text.split(",") if item)}
+
+
+def purges(volume: models.Volume) -> bool:
+    """Whether its class exempts it from the pool's undelete retention."""
+    return unpack(volume["labels"].get(SETTINGS, "")).get("purge") == "true"
 
 
 def owner(parameters: Mapping[str, str], kind: str) -> dict[str, str]:

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 
 from ashlar_api import models
 
+from .. import mkfs
 from ..errors import invalid
 from ..names import KERNEL, NVME_TCP, TRANSPORTS
 from . import labels
@@ -17,7 +18,9 @@ from . import labels
 LIMITS = {"iopsLimit": ("iops_limit", 10), "bandwidthLimit": ("bandwidth_limit_bytes", 1 << 20),
           "iopsPerGiB": ("iops_per_gib", 1), "bandwidthPerGiB": ("bandwidth_per_gib_bytes", 1 << 10)}
 LIMIT_MAX = 1 << 40
-STORAGE_CLASS = ("pool", "protectionDomain", "thick", "transport", "insecure", "maxNodes", *LIMITS)
+STORAGE_CLASS = ("pool", "protectionDomain", "thick", "transport", "insecure", "maxNodes", "purge", mkfs.PARAMETER,
+                 *LIMITS)
+SNAPSHOT_CLASS = ("purge",)
 UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30}
 
 
@@ -42,20 +45,22 @@ def flag(parameters: Mapping[str, str], name: str) -> bool:
 
 @dataclasses.dataclass(frozen=True)
 class Settings:
-    """How a volume is attached."""
+    """How a volume is attached and deleted."""
 
     transport: str
     insecure: bool
     max_nodes: int
+    purge: bool
 
     def parameters(self) -> dict[str, str]:
-        return {"transport": self.transport, "insecure": str(self.insecure).lower(), "maxNodes": str(self.max_nodes)}
+        return {"transport": self.transport, "insecure": str(self.insecure).lower(), "maxNodes": str(self.max_nodes),
+                **({"purge": "true"} if self.purge else {})}
 
     @staticmethod
     def parse(parameters: Mapping[str, str]) -> Settings:
         counts = [str(count) for count in range(1, labels.NODES_MAX + 1)]
         result = Settings(choice(parameters, "transport", TRANSPORTS, KERNEL), flag(parameters, "insecure"),
-                          int(choice(parameters, "maxNodes", counts, "2")))
+                          int(choice(parameters, "maxNodes", counts, "2")), flag(parameters, "purge"))
         if result.insecure and result.transport != NVME_TCP:
             raise invalid(f"the parameter insecure applies only to transport: {NVME_TCP}")
         return result

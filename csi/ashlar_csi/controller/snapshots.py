@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Snapshots and group snapshots."""
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import ashlar_api
 from ashlar_api import models
@@ -27,9 +27,9 @@ def source_of(session: Session, snapshot: models.Volume) -> str:
 
 
 def describe(session: Session, snapshot: models.Volume) -> pb.Snapshot:
-    group = str(group_handle(session, snapshot)) if labels.GROUP in snapshot["labels"] else ""
+    """Without group_snapshot_id, which would tell the snapshotter never to delete a member by itself."""
     return pb.Snapshot(snapshot_id=str(session.handle(snapshot)), source_volume_id=source_of(session, snapshot),
-                       size_bytes=snapshot["size_bytes"], ready_to_use=True, group_snapshot_id=group,
+                       size_bytes=snapshot["size_bytes"], ready_to_use=True,
                        creation_time=pb.Timestamp(seconds=snapshot["created_unix_s"]))
 
 
@@ -41,7 +41,7 @@ def describe_group(session: Session, members: Sequence[models.Volume]) -> pb.Gro
 
 
 def members_of(session: Session, handle: Handle, expected: Sequence[str]) -> list[models.Volume]:
-    """Members may have been deleted outside Kubernetes, but the request must name all that remain."""
+    """Members may have been deleted singly, but the request must name all that remain."""
     session.check_owner(handle)
     members = [member for member in session.api.list_volumes(consistency_group_id=handle.id, timeout=session.left())
                if member["type"] == "snapshot" and handle.token in ("", group_handle(session, member).token)]
@@ -49,6 +49,13 @@ def members_of(session: Session, handle: Handle, expected: Sequence[str]) -> lis
     if expected and (others := [member["name"] for member in members if member["id"] not in named]):
         raise invalid(f"the group snapshot also has the members {', '.join(others)}")
     return members
+
+
+def class_labels(given: Mapping[str, str], kind: str) -> dict[str, str]:
+    """A deletion has no parameters, so the snapshot keeps them."""
+    parameters.check_names(given, parameters.SNAPSHOT_CLASS, f"{kind}Class")
+    purge = {labels.SETTINGS: labels.pack({"purge": "true"})} if parameters.flag(given, "purge") else {}
+    return purge | labels.owner(given, kind.lower())
 
 
 class Snapshots:
@@ -60,13 +67,13 @@ class Snapshots:
 
     def CreateSnapshot(self, request: pb.CreateSnapshotRequest, deadline: Deadline) -> pb.SnapshotEntry:
         require(name=request.name, source_volume_id=request.source_volume_id)
-        parameters.check_names(request.parameters, (), "VolumeSnapshotClass")
+        common = class_labels(request.parameters, "VolumeSnapshot")
         request_id = self._cluster.request_id("snapshot", request.name)
-        with self._cluster.session(deadline, request_id) as session:
+        with self._cluster.session(deadline, request_id, no_room=Code.FAILED_PRECONDITION) as session:
             snapshot = next(session.labelled(labels.ID, request_id), None)
             if not snapshot:
                 source = Handle.parse(request.source_volume_id)
-                marks = self._labels_for(request_id, source) | labels.owner(request.parameters, "volumesnapshot")
+                marks = self._labels_for(request_id, source) | common
                 snapshot = session.change(session.api.snapshot_volume, session.get(source)["id"],
                                           name=f"csi-{request_id}", labels=marks, read_only=True)
             if source_of(session, snapshot) != request.source_volume_id:
@@ -78,10 +85,8 @@ class Snapshots:
         if handle := Handle.match(request.snapshot_id):
             with self._cluster.session(deadline, handle.key) as session:
                 if snapshot := session.find(handle, snapshot=True):
-                    if labels.GROUP in snapshot["labels"]:
-                        raise invalid("the snapshot is a member of a group snapshot; delete the group")
                     with contextlib.suppress(ashlar_api.NotFoundError):
-                        session.change(session.api.delete_volume, snapshot["id"])
+                        session.change(session.api.delete_volume, snapshot["id"], purge=labels.purges(snapshot))
         return pb.Empty()
 
     def _candidates(self, session: Session, request: pb.ListSnapshotsRequest) -> Iterator[models.Volume]:
@@ -107,10 +112,9 @@ class Snapshots:
     def CreateVolumeGroupSnapshot(self, request: pb.CreateVolumeGroupSnapshotRequest,
                                   deadline: Deadline) -> pb.GroupSnapshotResponse:
         require(name=request.name, source_volume_ids=request.source_volume_ids)
-        parameters.check_names(request.parameters, (), "VolumeGroupSnapshotClass")
         group_id = self._cluster.request_id("group", request.name)
-        common = {labels.GROUP: group_id} | labels.owner(request.parameters, "volumegroupsnapshot")
-        with self._cluster.session(deadline, group_id) as session:
+        common = {labels.GROUP: group_id} | class_labels(request.parameters, "VolumeGroupSnapshot")
+        with self._cluster.session(deadline, group_id, no_room=Code.FAILED_PRECONDITION) as session:
             members = list(session.labelled(labels.GROUP, group_id))
             if not members:
                 items: list[models.SnapshotVolumesMembersItem] = [
@@ -136,7 +140,8 @@ class Snapshots:
         require(group_snapshot_id=request.group_snapshot_id)
         if handle := Handle.match(request.group_snapshot_id):
             with self._cluster.session(deadline, handle.key) as session:
-                if members_of(session, handle, request.snapshot_ids):
+                if members := members_of(session, handle, request.snapshot_ids):
                     with contextlib.suppress(ashlar_api.NotFoundError):
-                        session.change(session.api.delete_consistency_group, consistency_group_id=handle.id)
+                        session.change(session.api.delete_consistency_group, consistency_group_id=handle.id,
+                                       purge=all(map(labels.purges, members)))
         return pb.Empty()

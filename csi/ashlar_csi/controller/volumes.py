@@ -7,18 +7,18 @@ import ashlar_api
 from ashlar_api import models
 from ashlar_csi_proto import csi_pb2 as pb
 
+from .. import mkfs
 from ..capability import MIB, Capability
 from ..errors import Code, Failure, invalid, require
 from ..names import Handle, topology_key
 from ..server import Deadline
-from . import labels, parameters
+from . import capacity, labels, parameters
 from .attachments import apply_limits, remove_stray_initiators
 from .cluster import Cluster, Session
 from .parameters import Settings
 
 DEFAULT_BYTES = 1 << 30
 MAX_BYTES = 1 << 50
-FULL_BELOW_BYTES = 16 * MIB  # mkfs needs about this much
 
 
 def size_for(wanted: pb.CapacityRange, least_bytes: int, default_bytes: int = 0) -> int:
@@ -34,13 +34,9 @@ def size_for(wanted: pb.CapacityRange, least_bytes: int, default_bytes: int = 0)
     return size
 
 
-def is_full(pool: models.Pool) -> bool:
-    return pool["free_bytes"] is not None and bool(pool["free_bytes"] < FULL_BELOW_BYTES)
-
-
-def describe(session: Session, volume: models.Volume) -> pb.Volume:
+def describe(handle: Handle, volume: models.Volume) -> pb.Volume:
     settings = Settings.of(volume)
-    return pb.Volume(volume_id=str(session.handle(volume)), capacity_bytes=volume["size_bytes"],
+    return pb.Volume(volume_id=str(handle), capacity_bytes=volume["size_bytes"],
                      volume_context=settings.parameters(),
                      accessible_topology=[pb.Topology(segments={topology_key(settings.transport): "true"})])
 
@@ -63,40 +59,62 @@ def source_of(request: pb.CreateVolumeRequest) -> Handle | None:
 def create_empty(session: Session, request: pb.CreateVolumeRequest, size: int,
                  marks: Mapping[str, str]) -> models.Volume:
     pool = session.pool(request.parameters)
-    if is_full(pool):
-        raise Failure(Code.RESOURCE_EXHAUSTED, f"the pool {pool['name']!r} is full; delete volumes or snapshots, or "
-                      "add devices")
+    capacity.check_not_full(session, pool)
+    capacity.check_growth(session, pool["id"], size, Code.RESOURCE_EXHAUSTED)
     return session.change(session.api.create_volume, name=f"csi-{marks[labels.ID]}", pool_id=pool["id"],
                           size_bytes=size, thick=parameters.flag(request.parameters, "thick"),
-                          labels={**marks, labels.FRESH: "true"})
+                          labels={**marks, labels.FRESH: session.system})
 
 
-def create_clone(session: Session, request: pb.CreateVolumeRequest, handle: Handle,
+def check_clone_pool(session: Session, wanted: Mapping[str, str], source: models.Volume) -> None:
+    """A clone stays in the pool of its source, which may have been migrated out of the pool that its class names."""
+    pools = session.domain_pools(wanted)
+    own = next((pool for pool in pools if pool["id"] == source["pool_id"]), None)
+    if not own:
+        raise invalid("a clone stays in the pool of its source, which is not in the StorageClass's protectionDomain")
+    if not own["require_encryption"] and wanted.get("pool") != own["name"] and any(
+            pool["require_encryption"] for pool in pools if pool["name"] == wanted.get("pool")):
+        raise invalid(f"a clone stays in the pool of its source, {own['name']!r}, which unlike the StorageClass's pool "
+                      "does not require encryption; use a StorageClass of that pool")
+
+
+def create_clone(session: Session, request: pb.CreateVolumeRequest, handle: Handle, least_bytes: int,
                  marks: Mapping[str, str]) -> models.Volume:
     source = session.get(handle, snapshot=request.volume_content_source.HasField("snapshot"))
-    if "pool" in request.parameters and session.pool(request.parameters)["id"] != source["pool_id"]:
-        pool = session.api.get_pool(source["pool_id"], timeout=session.left())
-        raise invalid(f"a clone stays in the pool of its source, {pool['name']!r}; use a StorageClass of that pool")
-    size = size_for(request.capacity_range, source["size_bytes"])
+    check_clone_pool(session, request.parameters, source)
+    size = size_for(request.capacity_range, max(source["size_bytes"], least_bytes))
     return session.change(session.api.clone_volume, source["id"], name=f"csi-{marks[labels.ID]}",
                           labels={**marks, labels.SIZE: str(size)})
 
 
 def finish_clone(session: Session, volume: models.Volume) -> models.Volume:
-    """A clone that is still too small was never handed out. Kubernetes does not delete it after a refusal."""
+    """Deletes a clone that does not fit and was never handed out. Kubernetes does not delete it after a refusal."""
     size = int(volume["labels"].get(labels.SIZE, 0))
-    if volume["size_bytes"] >= size:
+    if not size or volume["modified"] or labels.ORIGIN in volume["labels"]:
         return volume
     try:
-        return session.change(session.api.update_volume, volume["id"], size_bytes=size)
-    except ashlar_api.InsufficientCapacityError:
-        session.change(session.api.delete_volume, volume["id"], purge=True)
+        capacity.check_clone(session, volume, size)
+        if volume["size_bytes"] < size:
+            return session.change(session.api.update_volume, volume["id"], size_bytes=size)
+    except (Failure, ashlar_api.InsufficientCapacityError) as error:
+        if not isinstance(error, Failure) or error.code == Code.RESOURCE_EXHAUSTED:
+            session.change(session.api.delete_volume, volume["id"], purge=True)
         raise
+    return volume
 
 
-def check_same(request: pb.CreateVolumeRequest, volume: models.Volume, marks: Mapping[str, str]) -> None:
+def check_same_pool(session: Session, request: pb.CreateVolumeRequest, volume: models.Volume) -> None:
+    wanted = request.parameters
+    if not any(pool["id"] == volume["pool_id"] and (labels.SOURCE in volume["labels"]
+                                                    or wanted.get("pool", pool["name"]) == pool["name"])
+               for pool in session.domain_pools(wanted)):
+        raise Failure(Code.ALREADY_EXISTS, f"the volume {request.name} exists in another pool")
+
+
+def check_same(request: pb.CreateVolumeRequest, volume: models.Volume, least_bytes: int,
+               marks: Mapping[str, str]) -> None:
     wanted = request.capacity_range
-    if not wanted.required_bytes <= volume["size_bytes"] <= (wanted.limit_bytes or MAX_BYTES):
+    if not max(wanted.required_bytes, least_bytes) <= volume["size_bytes"] <= (wanted.limit_bytes or MAX_BYTES):
         raise Failure(Code.ALREADY_EXISTS, f"the volume {request.name} exists with {volume['size_bytes']} bytes")
     if (any(volume["labels"].get(name) != marks.get(name) for name in (labels.SETTINGS, labels.SOURCE))
             or labels.SOURCE not in marks and volume["thick"] != parameters.flag(request.parameters, "thick")):
@@ -111,6 +129,7 @@ class Volumes:
         parameters.check_names(request.parameters, parameters.STORAGE_CLASS, "StorageClass")
         parameters.check_names(request.mutable_parameters, parameters.LIMITS, "VolumeAttributesClass")
         parameters.flag(request.parameters, "thick")
+        mkfs.parse(request.parameters)
         settings = Settings.parse(request.parameters)
         limits = parameters.parse_limits({**request.parameters, **request.mutable_parameters}, settings.transport)
         check_topology(request.accessibility_requirements, settings.transport)
@@ -126,21 +145,26 @@ class Volumes:
         marks = self._labels_for(request, source)
         with self._cluster.session(deadline, marks[labels.ID]) as session:
             volume = next(session.labelled(labels.ID, marks[labels.ID]), None)
-            if not volume and source:
-                volume = create_clone(session, request, source, marks)
-            elif not volume:
+            if volume:
+                check_same_pool(session, request, volume)
+            elif source:
+                volume = create_clone(session, request, source, least_bytes, marks)
+            else:
                 size = size_for(request.capacity_range, least_bytes, DEFAULT_BYTES)
                 volume = create_empty(session, request, size, marks)
             volume = finish_clone(session, volume)
-            check_same(request, volume, marks)
-            result = describe(session, volume)
+            check_same(request, volume, least_bytes, marks)
+            session.set_labels(volume, session.origin_label(volume))
+            result = describe(session.first_handle(volume), volume)
+        if options := request.parameters.get(mkfs.PARAMETER):
+            result.volume_context[mkfs.PARAMETER] = options
         if source:
             result.content_source.CopyFrom(request.volume_content_source)
         return pb.CreateVolumeResponse(volume=result)
 
     def DeleteVolume(self, request: pb.VolumeRequest, deadline: Deadline) -> pb.Empty:
         require(volume_id=request.volume_id)
-        if handle := Handle.match(request.volume_id):
+        if (handle := Handle.match(request.volume_id)) and handle not in self._cluster.deleted:
             with self._cluster.session(deadline, handle.key) as session:
                 if volume := session.find(handle):
                     if other := session.other_cluster(volume):
@@ -149,7 +173,9 @@ class Volumes:
                                       "reclaim policy to Retain")
                     remove_stray_initiators(session, volume)
                     with contextlib.suppress(ashlar_api.NotFoundError):
-                        session.change(session.api.delete_volume, volume["id"])
+                        session.change(session.api.delete_volume, volume["id"], purge=labels.purges(volume))
+                    if handle.system != session.system:
+                        self._cluster.deleted.append(handle)
         return pb.Empty()
 
     def ControllerExpandVolume(self, request: pb.ControllerExpandVolumeRequest,
@@ -157,10 +183,11 @@ class Volumes:
         wanted = request.capacity_range
         require(volume_id=request.volume_id, capacity_range=wanted.required_bytes or wanted.limit_bytes)
         handle = Handle.parse(request.volume_id)
-        with self._cluster.session(deadline, handle.key) as session:
+        with self._cluster.session(deadline, handle.key, no_room=Code.OUT_OF_RANGE) as session:
             volume = session.get(handle)
             size = size_for(wanted, volume["size_bytes"])
             if size > volume["size_bytes"]:
+                capacity.check_growth(session, volume["pool_id"], size - volume["size_bytes"], Code.OUT_OF_RANGE)
                 session.change(session.api.update_volume, volume["id"], size_bytes=size)
         # Also for raw block, so that the claim reports the new size only once the node's device has it.
         return pb.ControllerExpandVolumeResponse(capacity_bytes=size, node_expansion_required=True)

@@ -6,15 +6,12 @@ import mmap
 import os
 from collections.abc import Iterator, Sequence
 
+from .. import mkfs
 from ..capability import FILE_SYSTEM_MIN_BYTES, MIB
 from ..errors import Code, Failure
 from . import tools
 from .device import Device
 
-# A new volume is all zeros, so discarding it only takes time.
-MKFS = {"ext4": ("mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0", "-E",
-                 "nodiscard,lazy_itable_init=1,lazy_journal_init=1"),
-        "xfs": ("mkfs.xfs", "-q", "-f", "-K")}
 # A clone has the UUID of its source.
 MOUNT_FLAGS = {"ext4": "errors=remount-ro", "xfs": "nouuid"}
 BLKID_FOUND_NOTHING = 2
@@ -60,7 +57,7 @@ def recognize(device: Device, wanted: str) -> str:
     output = tools.run("blkid", "--probe", "--output", "export", device.path, accept=(0, BLKID_FOUND_NOTHING))
     tags = {name: value for name, _, value in (line.partition("=") for line in output.splitlines())}
     found = tags.get("TYPE", "")
-    if found in MKFS and wanted in ("", found):
+    if found in mkfs.COMMANDS and wanted in ("", found):
         return found
     contents = found or ("a partition table" if "PTTYPE" in tags else "data without a recognizable file system")
     raise Failure(Code.FAILED_PRECONDITION, f"the volume holds {contents}, not {wanted or 'ext4 or xfs'}, and is "
@@ -73,9 +70,9 @@ def check_size(device: Device, fs_type: str) -> None:
                       f"{fs_type} needs a volume of {FILE_SYSTEM_MIN_BYTES[fs_type] // MIB} MiB; expand the claim")
 
 
-def create(device: Device, fs_type: str) -> None:
+def create(device: Device, fs_type: str, options: Sequence[str]) -> None:
     try:
-        tools.run(*MKFS[fs_type], device.path)
+        tools.run(*mkfs.COMMANDS[fs_type](options), device.path)
     except Failure as failure:
         # A later attachment may format the volume only if it is empty again.
         if device.size_bytes <= DISCARD_BYTES_MAX:

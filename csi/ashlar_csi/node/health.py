@@ -13,7 +13,7 @@ from ..server import Deadline
 from . import mounts
 from .device import Transport
 from .records import Records
-from .service import locate
+from .service import locate, staged_device
 
 STAT_SECONDS = 5.0
 
@@ -59,18 +59,22 @@ class Health:
     def NodeGetVolumeStats(self, request: pb.NodeGetVolumeStatsRequest,
                            deadline: Deadline) -> pb.NodeGetVolumeStatsResponse:
         require(volume_id=request.volume_id, volume_path=request.volume_path)
-        volume = Handle.parse(request.volume_id)
+        volume = self._records.resolve(Handle.parse(request.volume_id))
         record = self._records.load(volume)
+        mount: mounts.Mount | None
         try:
             _, device, mount = locate(self._transports, volume, request.volume_path)
         except Failure:
-            if os.path.isabs(request.volume_path) and mounts.canonical(request.volume_path) in record.targets:
+            path = mounts.canonical(request.volume_path) if os.path.isabs(request.volume_path) else None
+            if path in record.targets:
                 return abnormal("the volume's device or mount is gone; restart the pod")
-            raise
+            if path != record.staging:
+                raise
+            device, mount = staged_device(self._transports, volume)[1], None  # a raw device has no staging mount
         if device.problem:
             return abnormal(f"the volume's device {device.path} {device.problem}")
         usage = [pb.VolumeUsage(unit="BYTES", total=device.size_bytes)]
-        if mount.number == device.number:
+        if mount and mount.number == device.number:
             if mount.stopped and record.attachment and not record.read_only:
                 return abnormal("the file system has become read-only after an error; see the node's kernel log")
             try:

@@ -12,9 +12,9 @@ from .device import Device, attribute
 DEAD = "has failed, because the node was fenced; it returns once no process has it open"
 
 
-def find_sdc(root: pathlib.Path) -> str:
+def find_sdc(root: pathlib.Path, etc: pathlib.Path) -> str:
     """The GUID or name under which the agent runs, from the sources that it uses, in its order."""
-    text = attribute(root / "etc/default/ashlar-sdc")
+    text = attribute(etc / "default/ashlar-sdc")
     settings = {name: value.strip("\"' \t") for name, value in re.findall(r"^\s*(\w+)=(.*)", text, re.M)}
     flags = dict(re.findall(r"--(guid|sdc-name)[= ]+(\S+)", settings.get("ASHLAR_SDC_FLAGS", "")))
     sdc = (flags.get("guid") or flags.get("sdc-name") or settings.get("ASHLAR_SDC_GUID")

@@ -4,11 +4,11 @@ import contextlib
 import dataclasses
 import logging
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from ashlar_csi_proto import csi_pb2 as pb
 
-from .. import metrics
+from .. import metrics, mkfs
 from ..attachment import Attachment
 from ..capability import DEFAULT_FILE_SYSTEM, Capability
 from ..errors import Code, Failure, require
@@ -18,6 +18,7 @@ from ..server import Deadline
 from . import filesystem, mounts
 from .device import ARRIVAL_SECONDS, Device, Transport, opened
 from .records import Record, Records
+from .trim import Trimmer
 
 log = logging.getLogger(__name__)
 
@@ -29,6 +30,13 @@ def locate(transports: Mapping[str, Transport], volume: Handle, path: str) -> tu
         if mount and (device := transport.find(volume)) and mounts.device_at(mount) == device.number:
             return transport, device, mount
     raise Failure(Code.NOT_FOUND, f"the volume {volume} is not mounted at {path}")
+
+
+def staged_device(transports: Mapping[str, Transport], volume: Handle) -> tuple[Transport, Device]:
+    for transport in transports.values():
+        if device := transport.find(volume):
+            return transport, device
+    raise Failure(Code.NOT_FOUND, f"the volume {volume} has no device on this node")
 
 
 def protect_readers(device: Device, record: Record, target: str) -> None:
@@ -51,12 +59,13 @@ class Staging:
     capability: Capability
     path: str
     secrets: Mapping[str, str]
+    mkfs_options: Sequence[str]
     transport: Transport
     records: Records
 
     def __post_init__(self) -> None:
         self.record = self.records.load(self.volume)
-        self.read_only = self.attachment.read_only or self.capability.read_only or "ro" in self.capability.mount_flags
+        self.read_only = self.attachment.read_only or self.capability.mounts_read_only
 
     def save(self) -> None:
         self.records.save(self.volume, self.record)
@@ -92,6 +101,7 @@ class Staging:
             self.record = Record(self.attachment.id, self.read_only)
         if self.capability.block or mounts.at(self.path):
             self.record.formatting = False
+        self.record.staging = self.path
         self.save()
         self.transport.connect(self.volume, self.attachment, self.secrets, deadline)
         with opened(self.transport, self.volume, deadline) as device:
@@ -149,7 +159,7 @@ class Staging:
         self.record.formatting = True
         self.save()
         log.info("event=formatting volume=%s device=%s type=%s", self.volume, device.path, fs_type)
-        filesystem.create(device, fs_type)
+        filesystem.create(device, fs_type, self.mkfs_options)
         metrics.add("formats_total")
         return fs_type
 
@@ -182,8 +192,8 @@ class Staging:
 
 class Node:
     def __init__(self, node_id: NodeId, max_volumes: int, transports: Mapping[str, Transport], records: Records,
-                 locks: Locks) -> None:
-        self._id, self._max_volumes = node_id, max_volumes
+                 locks: Locks, trimmer: Trimmer) -> None:
+        self._id, self._max_volumes, self._trimmer = node_id, max_volumes, trimmer
         self._transports, self._records, self._locks = transports, records, locks
 
     def NodeGetCapabilities(self, request: pb.Empty, deadline: Deadline) -> pb.NodeGetCapabilitiesResponse:
@@ -195,14 +205,34 @@ class Node:
         return pb.NodeGetInfoResponse(node_id=str(self._id), max_volumes_per_node=self._max_volumes,
                                       accessible_topology=topology)
 
-    def _staging(self, volume: Handle, capability: Capability,
-                 request: pb.NodeStageVolumeRequest | pb.NodePublishVolumeRequest) -> Staging:
+    @contextlib.contextmanager
+    def _staging(self, capability: Capability,
+                 request: pb.NodeStageVolumeRequest | pb.NodePublishVolumeRequest) -> Iterator[Staging]:
+        """Holds the volume's lock."""
+        handle, path = Handle.parse(request.volume_id), mounts.canonical(request.staging_target_path)
         attachment = Attachment.parse(request.publish_context)
         if attachment.transport not in self._transports:
             raise Failure(Code.FAILED_PRECONDITION, f"this node does not offer the transport {attachment.transport}; "
                           "the log of its ashlar-csi pod has the reason")
-        return Staging(volume, attachment, capability, mounts.canonical(request.staging_target_path), request.secrets,
-                       self._transports[attachment.transport], self._records)
+        volume = Handle.parse(attachment.volume) if attachment.volume else handle
+        with self._locks.hold(volume.key):
+            if (former := self._records.resolve(handle)).key != volume.key:
+                self._forget(former)
+                self._records.redirect(handle, volume)
+            yield Staging(volume, attachment, capability, path, request.secrets, mkfs.parse(request.volume_context),
+                          self._transports[attachment.transport], self._records)
+
+    def _forget(self, former: Handle) -> None:
+        """The PersistentVolume now stands for a copy in another Ashlar cluster. Its pods must not use both."""
+        with self._locks.hold(former.key):
+            record = self._records.load(former)
+            if path := next((mount.path for mount in mounts.table()
+                             if mount.path in (record.staging, *record.targets)), None):
+                raise Failure(Code.FAILED_PRECONDITION, f"the volume's copy {former} is still mounted at {path}; stop "
+                              "all its pods on this node first")
+            for transport in self._transports.values():
+                transport.disconnect(former)
+            self._records.remove(former)
 
     def _if_working(self, volume: Handle, action: Callable[[Device], None]) -> None:
         """A device that is gone or fails must not keep a pod from stopping."""
@@ -216,15 +246,15 @@ class Node:
     def NodeStageVolume(self, request: pb.NodeStageVolumeRequest, deadline: Deadline) -> pb.Empty:
         require(volume_id=request.volume_id, staging_target_path=request.staging_target_path)
         capability = Capability.parse(request.volume_capability)
-        volume = Handle.parse(request.volume_id)
-        with self._locks.hold(volume.key):
-            self._staging(volume, capability, request).run(deadline)
+        with self._staging(capability, request) as staging:
+            staging.run(deadline)
         return pb.Empty()
 
     def NodeUnstageVolume(self, request: pb.NodeUnstageVolumeRequest, deadline: Deadline) -> pb.Empty:
         require(volume_id=request.volume_id, staging_target_path=request.staging_target_path)
-        volume, path = Handle.parse(request.volume_id), mounts.canonical(request.staging_target_path)
-        with self._locks.hold(volume.key):
+        handle, path = Handle.parse(request.volume_id), mounts.canonical(request.staging_target_path)
+        volume = self._records.resolve(handle)
+        with self._locks.hold(volume.key), self._trimmer.suspended(volume.key):
             numbers = {device.number for each in self._transports.values() if (device := each.find(volume))}
             targets = self._records.load(volume).targets
             for mount in mounts.table():
@@ -238,15 +268,15 @@ class Node:
             for transport in self._transports.values():
                 transport.disconnect(volume)
             self._records.remove(volume)
+            self._records.redirect(handle, handle)
         return pb.Empty()
 
     def NodePublishVolume(self, request: pb.NodePublishVolumeRequest, deadline: Deadline) -> pb.Empty:
         require(volume_id=request.volume_id, target_path=request.target_path)
         capability = Capability.parse(request.volume_capability)
-        require(staging_target_path=request.staging_target_path)
-        volume = Handle.parse(request.volume_id)
-        with self._locks.hold(volume.key):
-            staging = self._staging(volume, capability, request)
+        if not request.staging_target_path:
+            raise Failure(Code.FAILED_PRECONDITION, "the request has no staging_target_path; stage the volume first")
+        with self._staging(capability, request) as staging:
             if not staging.is_complete():
                 if not staging.record.attachment:
                     raise Failure(Code.FAILED_PRECONDITION, f"the volume is not staged at {staging.path}")
@@ -256,22 +286,23 @@ class Node:
 
     def NodeUnpublishVolume(self, request: pb.NodeUnpublishVolumeRequest, deadline: Deadline) -> pb.Empty:
         require(volume_id=request.volume_id, target_path=request.target_path)
-        volume, target = Handle.parse(request.volume_id), mounts.canonical(request.target_path)
+        volume, target = self._records.resolve(Handle.parse(request.volume_id)), mounts.canonical(request.target_path)
         with self._locks.hold(volume.key):
             mount = mounts.at(target)
             mounts.remove_target(target)
             record = self._records.load(volume)
             if record.targets.pop(target, None) is not None:
                 self._records.save(volume, record)
-            if mount and mount.fs_type not in filesystem.MKFS:
+            if mount and mount.fs_type not in mkfs.COMMANDS:
                 self._if_working(volume, lambda device: protect_readers(device, record, target))
         return pb.Empty()
 
     def NodeExpandVolume(self, request: pb.NodeExpandVolumeRequest, deadline: Deadline) -> pb.NodeExpandVolumeResponse:
         require(volume_id=request.volume_id, volume_path=request.volume_path)
-        volume = Handle.parse(request.volume_id)
+        volume = self._records.resolve(Handle.parse(request.volume_id))
         with self._locks.hold(volume.key):
-            transport, device, mount = locate(self._transports, volume, request.volume_path)
+            # Not by its path: a raw device has no staging mount, and the kubelet may name a pod that has left.
+            transport, device = staged_device(self._transports, volume)
             for _ in deadline.polls(ARRIVAL_SECONDS):
                 device = transport.find(volume) or device
                 if device.size_bytes >= request.capacity_range.required_bytes:
@@ -279,11 +310,11 @@ class Node:
             else:
                 raise Failure(Code.UNAVAILABLE, f"the volume's device {device.path} still has {device.size_bytes} "
                               f"bytes; {transport.absence()}")
-            if mount.number == device.number:
-                writable = [each for each in mounts.table() if each.number == device.number and not each.read_only]
+            if mounted := [each for each in mounts.table() if each.number == device.number]:
+                writable = [each for each in mounted if not each.read_only]
                 if not writable:
                     raise Failure(Code.FAILED_PRECONDITION, "a file system that is mounted read-only cannot grow")
-                filesystem.grow(device, writable[0].path, mount.fs_type)
+                filesystem.grow(device, writable[0].path, writable[0].fs_type)
                 if (record := self._records.load(volume)).not_grown:
                     self._records.save(volume, dataclasses.replace(record, not_grown=""))
         return pb.NodeExpandVolumeResponse(capacity_bytes=device.size_bytes)

@@ -57,6 +57,16 @@ spec:
             - --gateways={{ join "," .Values.gateways }}
             - --credentials=/credentials
             - --cluster-name={{ required "set clusterName to a unique name for this Kubernetes cluster" .Values.clusterName }}
+            {{- with .Values.defaultPool }}
+            - {{ printf "--default-pool=%v" . | quote }}
+            {{- end }}
+            {{- if include "ashlar.failover" . }}
+            {{- $seconds := int (dig "afterSeconds" 30 .Values.failover) }}
+            {{- if lt $seconds 10 }}
+            {{- fail "failover.afterSeconds must be a number of seconds, at least 10" }}
+            {{- end }}
+            - --failover-after={{ $seconds }}
+            {{- end }}
           env:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
           volumeMounts:

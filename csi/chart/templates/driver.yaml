@@ -14,14 +14,23 @@ apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
   name: {{ required "each of storageClasses needs a name" .name | quote }}
-  annotations:
-    storageclass.kubernetes.io/is-default-class: {{ .default | default false | quote }}
-provisioner: csi.ashlar.storage
-allowVolumeExpansion: true
-reclaimPolicy: {{ .reclaimPolicy | default "Delete" }}
-volumeBindingMode: WaitForFirstConsumer
-parameters:
-  {{- range $name, $value := .parameters }}
-  {{ $name }}: {{ ternary (int64 $value) $value (kindIs "float64" $value) | quote }}
+  {{- $default := dict "storageclass.kubernetes.io/is-default-class" (.default | default false) }}
+  {{- range $field, $map := dict "annotations" (mergeOverwrite $default (.annotations | default dict)) "labels" .labels }}
+  {{- with $map }}
+  {{ $field }}:
+    {{- include "ashlar.strings" . | indent 4 }}
   {{- end }}
+  {{- end }}
+provisioner: csi.ashlar.storage
+allowVolumeExpansion: {{ ne (toString .allowVolumeExpansion) "false" }}
+reclaimPolicy: {{ .reclaimPolicy | default "Delete" }}
+volumeBindingMode: {{ include "ashlar.bindingMode" . }}
+{{- with .mountOptions }}
+mountOptions: {{ toJson . }}
+{{- end }}
+{{- with .allowedTopologies }}
+allowedTopologies: {{ toJson . }}
+{{- end }}
+parameters:
+  {{- include "ashlar.strings" .parameters | indent 2 }}
 {{- end }}

@@ -3,7 +3,18 @@
 {{- $plugin := printf "%s/plugins/csi.ashlar.storage" $kubelet }}
 {{- $readOnly := dict }}
 {{- if has "kernel" .Values.node.transports }}
-{{- $readOnly = merge $readOnly (dict "agent-settings" "/etc/default" "agent-state" "/var/lib/ashlar/agent") }}
+{{- $_ := set $readOnly "agent-state" "/var/lib/ashlar/agent" }}
+{{- end }}
+{{- /* Mounting /etc/default would create it, which fails where /etc is read-only. Only 0.4.0's image needs that. */}}
+{{- $etc := has "kernel" .Values.node.transports }}
+{{- if and $etc (regexMatch ":0\\.4\\.0(@|$)" .Values.image) }}
+{{- $etc = false }}
+{{- $_ := set $readOnly "agent-settings" "/etc/default" }}
+{{- end }}
+{{- $trim := dig "trimIntervalSeconds" 86400 .Values.node }}
+{{- $trim = ternary (int64 $trim) $trim (kindIs "float64" $trim) | toString }}
+{{- if not (regexMatch "^[0-9]{1,9}$" $trim) }}
+{{- fail "node.trimIntervalSeconds must be a number of seconds" }}
 {{- end }}
 {{- if has "nvme-tcp" .Values.node.transports }}
 {{- $_ := set $readOnly "modules" "/lib/modules" }}
@@ -40,6 +51,12 @@ spec:
             - --registration-dir={{ $kubelet }}/plugins_registry
             - --transports={{ join "," .Values.node.transports }}
             - --max-volumes={{ int .Values.node.maxVolumes }}
+            {{- if ne $trim "86400" }}
+            - --trim-interval={{ $trim }}
+            {{- end }}
+            {{- if $etc }}
+            - --host-etc=/host/etc
+            {{- end }}
           env:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
@@ -49,6 +66,9 @@ spec:
             - {name: kubelet, mountPath: {{ quote $kubelet }}, mountPropagation: Bidirectional}
             - {name: dev, mountPath: /dev}
             - {name: sys, mountPath: /sys}
+            {{- if $etc }}
+            - {name: etc, mountPath: /host/etc, readOnly: true}
+            {{- end }}
             {{- range $name, $path := $readOnly }}
             - {name: {{ $name }}, mountPath: {{ $path }}, readOnly: true}
             {{- end }}
@@ -57,6 +77,9 @@ spec:
         - {name: kubelet, hostPath: {path: {{ quote $kubelet }}, type: Directory}}
         - {name: dev, hostPath: {path: /dev, type: Directory}}
         - {name: sys, hostPath: {path: /sys, type: Directory}}
+        {{- if $etc }}
+        - {name: etc, hostPath: {path: /etc, type: Directory}}
+        {{- end }}
         {{- range $name, $path := $readOnly }}
         - {name: {{ $name }}, hostPath: {path: {{ $path }}, type: DirectoryOrCreate}}
         {{- end }}

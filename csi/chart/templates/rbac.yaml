@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# Only the sidecars use the Kubernetes API. The node pods have no token.
+# Only the sidecars and node failover use the Kubernetes API. The node pods have no token.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -42,6 +42,17 @@ rules:
   - apiGroups: [storage.k8s.io]
     resources: [volumeattachments/status]
     verbs: [patch]
+  {{- if include "ashlar.failover" . }}
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, delete]
+  - apiGroups: [""]
+    resources: [nodes/status]
+    verbs: [patch]
+  - apiGroups: [storage.k8s.io]
+    resources: [volumeattachments]
+    verbs: [delete]
+  {{- end }}
   # The provisioner looks at snapshots even without the snapshotter.
   - apiGroups: [snapshot.storage.k8s.io]
     resources: [volumesnapshots]

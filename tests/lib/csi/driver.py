@@ -220,7 +220,8 @@ class Pod:
 
     def fields(self):
         return {"volume_id": self.volume.volume_id, "publish_context": self.context, "secrets": SECRETS,
-                "staging_target_path": self.staging, "volume_capability": self.using}
+                "staging_target_path": self.staging, "volume_capability": self.using,
+                "volume_context": self.volume.volume_context}
 
     def attach(self):
         self.context = self.controller.attach(self.volume, self.node.id, self.using)

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The controller plugin on a healthy cluster."""
+import contextlib
+import http.client
 import json
 import subprocess
 import types
@@ -8,8 +10,10 @@ import uuid
 import pytest
 
 from lib import nvme_tcp
-from lib.csi.driver import MIB, SECRETS, Controller, capability, load, refused, tree, volume_id, write_credentials
+from lib.csi.driver import (MIB, SECRETS, Client, Controller, capability, load, refused, scratch, tree, volume_id,
+                            write_credentials)
 from lib.env import BIN
+from lib.ports import free_ports
 from lib.wait import wait_until
 
 RWX = capability(mode="MULTI_NODE_MULTI_WRITER")
@@ -66,6 +70,7 @@ def test_sizes_never_round_down_and_long_names_stay_distinct(csi):
     ({"Pool": "pool1"}, "did you mean 'pool'"), ({"thick": "yes"}, "true, false"),
     ({"transport": "iscsi"}, "kernel, nvme-tcp"), ({"insecure": "true"}, "only to transport"),
     ({"maxNodes": "9"}, "one of 1, 2"), ({"iopsLimit": "9"}, "from 10 to"), ({"bandwidthLimit": "1.5Mi"}, "whole"),
+    ({"purge": "1"}, "true, false"), ({"mkfsOptions": "-L 'a"}, "malformed"), ({"mkfsOptions": "-F /x"}, "no file"),
     ({"iopsLimit": "100", "transport": "nvme-tcp"}, "no rate limits"), ({"using": capability("btrfs")}, "ext4 or xfs"),
     ({"using": capability("ext4", "MULTI_NODE_MULTI_WRITER")}, "volumeMode: Block")])
 def test_wrong_parameters_are_explained(csi, parameters, text):
@@ -100,12 +105,82 @@ def test_clones(csi):
     assert csi.create(name="clone", source=source) == clone
     refused("NOT_FOUND", "does not exist", csi.create, source=source)
     refused("ALREADY_EXISTS", "another source", csi.create, name="clone", source=snapshot)
-    csi.cluster.ashlar("pool", "create", "other", "--pgs", "16")
+
+
+def test_a_second_pool_changes_no_class(csi):
+    def pool_of(volume):
+        return csi.api.get_pool(csi.api.get_volume(volume_id(volume))["pool_id"])["name"]
+    snapshot = csi.snapshot(csi.create(name="pooled", pool="pool1"))
+    with contextlib.ExitStack() as stack:
+        csi.cluster.ashlar("protection-domain", "create", "far")
+        stack.callback(csi.cluster.ashlar, "protection-domain", "delete", "far")
+        for name, domain, *options in (("another", "pd1"), ("secret", "pd1", "--require-encryption"), ("pool1", "far")):
+            csi.cluster.ashlar("pool", "create", name, "--protection-domain", domain, "--pgs", "16", *options)
+            stack.callback(csi.cluster.ashlar, "pool", "delete", name, "--protection-domain", domain)
+        assert [pool_of(csi.create(**where)) for where in ({}, {"pool": "pool1"}, {"protectionDomain": "pd1"})] == [
+            "pool1"] * 3
+        for former in ("another", "deleted"):  # as after a migration out of the class's pool
+            assert pool_of(csi.create(source=snapshot, pool=former)) == "pool1"
+        refused("INVALID_ARGUMENT", "require encryption", csi.create, source=snapshot, pool="secret")
+        refused("INVALID_ARGUMENT", "protectionDomain", csi.create, source=snapshot, protectionDomain="far")
+        for where in ({"pool": "another"}, {"protectionDomain": "far"}):
+            refused("ALREADY_EXISTS", "another pool", csi.create, name="pooled", **where)
+        refused("RESOURCE_EXHAUSTED", "another", Controller(csi.cluster, "--default-pool", "another").create)
+
+
+def test_a_volume_that_is_too_small_for_its_file_system_is_not_confirmed(csi):
+    volume, xfs = csi.create(name="small"), capability("xfs")
+    refused("ALREADY_EXISTS", "16777216 bytes", csi.create, using=xfs, name="small")
+    answers = [csi.ValidateVolumeCapabilities(volume_id=volume.volume_id, volume_capabilities=[each])
+               for each in (capability("ext4"), xfs)]
+    assert [each.HasField("confirmed") for each in answers] == [True, False] and "300 MiB" in answers[1].message
+    assert csi.create(using=xfs, source=volume).capacity_bytes == 300 * MIB
+
+
+@pytest.mark.parametrize("thick", ["false", "true"])
+def test_a_refused_expansion_is_final(csi, thick):
+    """The resizer follows a lowered request only after a final error."""
+    volume = csi.create(thick=thick)
+    refused("OUT_OF_RANGE", "add devices", csi.expand, volume, 1 << 40)
+    assert csi.expand(volume, 32 * MIB).capacity_bytes == 32 * MIB
+    csi.delete(volume)
+
+
+@pytest.mark.ci
+def test_a_bound_clone_has_room_to_be_attached(csi, nodes):
+    def count():
+        return csi.api.get_system()["volume_count"]
+    source = csi.create(csi.GetCapacity().maximum_volume_size.value * 2 // 5)
+    snapshot, size = csi.snapshot(source), source.capacity_bytes
+    clone, before = csi.create(size, source=snapshot, name="promised"), count()
+    for origin in (snapshot, source):
+        refused("RESOURCE_EXHAUSTED", "overprovision", csi.create, size, source=origin)
+    refused("RESOURCE_EXHAUSTED", "not attached yet", csi.create, size)
+    refused("OUT_OF_RANGE", "not attached yet", csi.expand, source, 2 * size)
+    assert count() == before and csi.GetCapacity().maximum_volume_size.value < size
+    assert csi.create(size, source=snapshot, name="promised") == clone
+    csi.attach(clone, nodes[0].id)
+    refused("RESOURCE_EXHAUSTED", "overprovision", csi.create, size, source=snapshot)
+    csi.detach(clone, nodes[0].id)
+    csi.DeleteSnapshot(snapshot_id=snapshot.snapshot_id)
+    for volume in (clone, source):
+        csi.delete(volume)
+
+
+def test_a_class_can_bypass_the_undelete_retention(csi, nodes):
+    csi.cluster.ashlar("pool", "set", "pool1", "--undelete-retention", "1d")
     try:
-        refused("INVALID_ARGUMENT", "'pool1'", csi.create, source=snapshot, pool="other")
-        refused("INVALID_ARGUMENT", "needs the parameter pool", csi.create)
+        for purge, retained in (("true", 0), ("false", 3)):
+            volume, given = csi.create(purge=purge), {"parameters": {"purge": purge}}
+            csi.attach(volume, nodes[0].id)
+            csi.DeleteSnapshot(snapshot_id=csi.snapshot(volume, **given).snapshot_id)
+            group = csi.CreateVolumeGroupSnapshot(name=purge, source_volume_ids=[volume.volume_id], **given)
+            csi.DeleteVolumeGroupSnapshot(group_snapshot_id=group.group_snapshot.group_snapshot_id)
+            csi.detach(volume, nodes[0].id)
+            csi.delete(volume)
+            assert len(list(csi.api.list_deleted_volumes())) == retained
     finally:
-        csi.cluster.ashlar("pool", "delete", "other")
+        csi.cluster.ashlar("pool", "set", "pool1", "--undelete-retention", "0")
 
 
 def test_group_snapshots(csi):
@@ -114,13 +189,17 @@ def test_group_snapshots(csi):
     assert csi.CreateVolumeGroupSnapshot(name="g", source_volume_ids=sources[::-1]).group_snapshot == group
     refused("ALREADY_EXISTS", "other volumes", csi.CreateVolumeGroupSnapshot, name="g", source_volume_ids=sources[:1])
     assert [(each.source_volume_id, each.group_snapshot_id) for each in group.snapshots] == [
-        (source, group.group_snapshot_id) for source in sources]
+        (source, "") for source in sources]
     fields = {"group_snapshot_id": group.group_snapshot_id, "snapshot_ids": [s.snapshot_id for s in group.snapshots]}
     assert csi.GetVolumeGroupSnapshot(**fields).group_snapshot == group
     csi.create(source=group.snapshots[1])
-    refused("INVALID_ARGUMENT", "delete the group", csi.DeleteSnapshot, snapshot_id=fields["snapshot_ids"][0])
     refused("INVALID_ARGUMENT", "also has", csi.DeleteVolumeGroupSnapshot,
             **fields | {"snapshot_ids": fields["snapshot_ids"][:1]})
+    # Velero imports each member by its handle. The snapshotter deletes only those that name no group.
+    member, = csi.ListSnapshots(snapshot_id=fields["snapshot_ids"][0]).entries
+    assert not member.snapshot.group_snapshot_id
+    csi.DeleteSnapshot(snapshot_id=member.snapshot.snapshot_id)
+    assert [len(csi.ListSnapshots(snapshot_id=each).entries) for each in fields["snapshot_ids"]] == [0, 1]
     for _ in range(2):
         csi.DeleteVolumeGroupSnapshot(**fields)
     refused("NOT_FOUND", "does not exist", csi.GetVolumeGroupSnapshot, **fields)
@@ -204,6 +283,8 @@ def test_handles_of_imported_reused_and_foreign_volumes(csi, nodes):
     refused("FAILED_PRECONDITION", "another Ashlar cluster", csi.detach, foreign, nodes[0].id)
     refused("FAILED_PRECONDITION", "another Ashlar cluster", csi.delete, foreign)
     csi.attach(imported, nodes[1].id, volume_context={"transport": "nvme-tcp"})
+    short = types.SimpleNamespace(volume_id=csi.create().volume_id.rpartition("/")[0], volume_context={})
+    csi.attach(short, nodes[0].id)
     listed, token = {}, ""
     while True:
         page = csi.ListVolumes(max_entries=7, starting_token=token)
@@ -211,6 +292,7 @@ def test_handles_of_imported_reused_and_foreign_volumes(csi, nodes):
         if not (token := page.next_token):
             break
     assert (listed[volume.volume_id], listed[imported.volume_id]) == ([nodes[0].id], [nodes[1].id])
+    assert listed[short.volume_id] == [nodes[0].id]
 
 
 def test_an_nvme_attachment_has_its_own_name_and_keys(csi):
@@ -256,9 +338,30 @@ def test_a_changed_secret_applies_without_a_restart(csi):
 
 @pytest.mark.parametrize("arguments, text", [
     (["controller", "--gateways", "127.0.0.1:1", "--credentials", "."], "api-key"),
+    (["node", "--node-name", "n", "--state-dir", ".", "--trim-interval", "1d"], "number of seconds"),
     (["node", "--node-name", "n", "--state-dir", ".", "--host-root", "."], "can use no transport"),
     (["node", "--node-name", "n", "--state-dir", ".", "--transports", "iscsi"], "kernel and nvme-tcp")])
 def test_a_bad_start_is_explained(tmp_path, arguments, text):
     done = subprocess.run([tree() / "ashlar-csi", *arguments, "--socket", "s"], cwd=tmp_path, capture_output=True,
                           text=True, timeout=120)
     assert done.returncode in (1, 2) and text in done.stderr and "Traceback" not in done.stderr, done.stderr
+
+
+def test_a_node_without_a_transport_is_healthy_and_waits_for_one(tmp_path):
+    port, = free_ports(1)
+    directory, log = scratch(), tmp_path / "log"
+    with log.open("w") as file, subprocess.Popen(
+            [tree() / "ashlar-csi", "node", "--node-name=n", "--state-dir=state", "--host-root=.", "--host-etc=host",
+             "--transports=kernel", "--registration-dir=.", "--socket=s", f"--listen=127.0.0.1:{port}"], cwd=directory,
+            stderr=file) as plugin:
+        try:
+            wait_until("the reason", 20, lambda: "not set up" in log.read_text())
+            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
+                connection.request("GET", "/healthz")
+                assert connection.getresponse().status == 200 and not list(directory.glob("*-reg.sock"))
+            (directory / "host/default").mkdir(parents=True)
+            (directory / "host/default/ashlar-sdc").write_text("ASHLAR_SDC_NAME=late\n")
+            wait_until("the registration", 30, lambda: list(directory.glob("*-reg.sock")))
+            assert Client(f"unix:{directory}/s").NodeGetInfo().node_id == "n/late"
+        finally:
+            plugin.terminate()

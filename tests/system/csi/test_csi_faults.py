@@ -103,11 +103,11 @@ def test_a_delayed_change_cannot_undo_a_later_one(relayed):
 def test_unknown_usage_does_not_count_as_empty(relayed):
     csi, relay = relayed
     relay.edit = lambda body: re.sub(rb'("allocated_bytes": ?)\d+', rb"\1null", body)
-    volume, node = csi.create(), csi.add_node("a")
-    assert ["hasData" in csi.attach(volume, node.id) for _ in range(2)] == [False, False]
-    assert "hasData" in csi.attach(csi.create(source=volume), node.id)
+    volume, node, ext4 = csi.create(), csi.add_node("a"), capability("ext4")
+    assert ["hasData" in csi.attach(volume, node.id, ext4) for _ in range(2)] == [False, False]
+    assert "hasData" in csi.attach(csi.create(source=volume), node.id, ext4)
     csi.detach(volume, node.id)
-    assert "hasData" in csi.attach(volume, node.id)
+    assert "hasData" in csi.attach(volume, node.id, ext4)
 
 
 @pytest.mark.full
@@ -212,12 +212,15 @@ def test_a_full_pool_refuses_new_claims_and_can_be_emptied(make_cluster, make_ho
     wait_until("the condition", 20, lambda: "pool is full" in condition().message)
     assert condition().abnormal and csi.GetCapacity().maximum_volume_size.value == 0
     refused("RESOURCE_EXHAUSTED", "'pool1' is full", csi.create)
-    refused("RESOURCE_EXHAUSTED", "full", csi.snapshot, filler.volume)
+    refused("FAILED_PRECONDITION", "full", csi.snapshot, filler.volume)  # final, so the snapshot can be deleted
     with pytest.raises(Refused, match="mkfs.xfs failed"):
         retried(waiting.stage)
     waiting.stop()
     filler.stop()
+    csi.cluster.ashlar("pool", "set", "pool1", "--undelete-retention", "1d")
     csi.delete(filler.volume)
+    refused("RESOURCE_EXHAUSTED", "`ashlar volume purge VOLUME`", csi.create)
+    csi.api.purge_deleted_volume(volume_id(filler.volume))
     wait_until("the space", 30, lambda: csi.GetCapacity().available_capacity > 200 * MIB
                and csi.api.get_volume(volume_id(waiting.volume))["allocated_bytes"] == 0)
     waiting.start().stop()

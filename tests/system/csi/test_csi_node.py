@@ -8,7 +8,7 @@ import threading
 
 import pytest
 
-from lib.csi.driver import MIB, Client, Pod, capability, load, refused, retried, volume_id
+from lib.csi.driver import MIB, Client, Pod, capability, load, refused, retried, scratch, volume_id
 from lib.csi.host import NEEDS_ROOT, read, write
 from lib.wait import wait_until
 
@@ -111,14 +111,92 @@ def test_one_byte_prevents_formatting(csi, host, offset):
     write(file_of(raw), b"x", offset)
     raw.stop()
     pod = Pod(csi, host, raw.volume, EXT4)
-    if offset == 8 * MIB:
-        wait_until("the usage", 20, lambda: csi.api.get_volume(volume_id(raw.volume))["allocated_bytes"])
     pod.attach()
     if offset != 8 * MIB:
         pod.context.pop("hasData", None)
     refused("FAILED_PRECONDITION", "never formatted", retried, pod.stage)
     assert read(host.device(pod.volume), 16 * MIB) == bytes(offset) + b"x" + bytes(16 * MIB - offset - 1)
     pod.stop()
+
+
+def test_a_volume_that_was_just_restored_is_formatted_only_if_empty(csi, host):
+    raw = new_pod(csi, host, BLOCK).start()
+    empty = csi.snapshot(raw.volume)
+    write(file_of(raw), DATA, MIB)
+    clone = csi.api.clone_volume(volume_id(raw.volume))
+    assert csi.api.get_volume(clone["id"])["allocated_bytes"] in (None, MIB)
+    pod = new_pod(csi, host, EXT4, source=csi.snapshot(raw.volume))
+    refused("FAILED_PRECONDITION", "never formatted", pod.start)
+    assert read(host.device(pod.volume), MIB, MIB) == DATA
+    for each in (raw, pod, new_pod(csi, host, EXT4, source=empty).start()):
+        each.stop()
+
+
+def test_a_raw_device_is_found_at_any_path(csi, host):
+    pod = new_pod(csi, host, BLOCK).start()
+    pod.unpublish()
+    for size, path in ((32 * MIB, pod.staging), (48 * MIB, pod.target)):
+        csi.expand(pod.volume, size)
+        assert retried(host.plugin.NodeExpandVolume, volume_id=pod.volume.volume_id, volume_path=path,
+                       capacity_range={"required_bytes": size}).capacity_bytes == size
+    stats = host.plugin.NodeGetVolumeStats(volume_id=pod.volume.volume_id, volume_path=pod.staging)
+    assert stats.usage[0].total == 48 * MIB
+    refused("FAILED_PRECONDITION", "staging_target_path", pod.publish, staging_target_path="")
+    pod.stop()
+
+
+def test_several_mount_options_in_one_item(csi, host):
+    pod = started_with_data(csi, host, EXT4)
+    pod.stop()
+    for flags, mode in ((["ro,noatime"], "ro"), (["ro", "noatime,rw"], "rw")):
+        pod = Pod(csi, host, pod.volume, capability("ext4", flags=flags)).start()
+        assert not pod.stats().volume_condition.abnormal and all(f" {mode},noatime" in line for line in host.mounts())
+        pod.stop()
+
+
+@pytest.mark.parametrize("using, options, program, present, absent", [
+    (EXT4, "", "dumpe2fs", ["has_journal", "extent", "metadata_csum "], ["orphan_file", "metadata_csum_seed"]),
+    (EXT4, "-L 'my data' -O ^metadata_csum -Estride=8", "dumpe2fs", ["my data", "has_journal", "RAID stride"],
+     ["metadata_csum"]),
+    (XFS, "", "xfs_info", ["reflink=1", "bigtime=0", "inobtcount=0", "nrext64=0"], []),
+    (XFS, "-m reflink=0,bigtime=1 -i size=1024", "xfs_info", ["reflink=0", "bigtime=1", "isize=1024"], [])])
+def test_mkfs_options(csi, host, using, options, program, present, absent):
+    pod = new_pod(csi, host, using, mkfsOptions=options).start()
+    text = host.run(program, host.device(pod.volume) if using is EXT4 else pod.target).stdout.replace("\n", " ")
+    pod.stop()
+    assert [word for word in present + absent if word in text] == present
+
+
+@pytest.mark.parametrize("using", [EXT4, XFS], ids=["ext4", "xfs"])
+def test_deleted_files_return_their_space(csi, make_host, using):
+    def allocated():
+        return csi.api.get_volume(volume_id(pod.volume))["allocated_bytes"] or 0
+    node = make_host(csi, f"trim-{using['mount']['fs_type']}", "--trim-interval", "1")
+    pod = new_pod(csi, node, using, 300 * MIB).start()
+    write(file_of(pod), DATA)
+    large = node.path(f"{pod.target}/large")
+    write(large, DATA * 40)
+    wait_until("the data", 20, lambda: allocated() > 40 * MIB)
+    node.plugin.kill()
+    node.plugin.start()
+    before = allocated()
+    large.unlink()
+    write(file_of(pod), DATA)  # commits the journal
+    wait_until("the space", 60, lambda: 0 < allocated() < before - 30 * MIB)
+    assert read(file_of(pod), MIB) == DATA and not node.plugin.metric('trims_total{result="failed"}')
+    pod.stop()
+    assert not list((node.root / "state").iterdir())
+
+
+def test_a_running_trim_does_not_prevent_unstaging(csi, make_host):
+    node, slow = make_host(csi, "slow-trim", "--trim-interval", "1"), scratch() / "fstrim"
+    slow.write_text(f'#!/bin/sh\nfor path; do :; done\ncd "$path"; touch {slow}.began; exec sleep 600\n')
+    slow.chmod(0o755)
+    node.run("mount", "--bind", slow, shutil.which("fstrim", path="/usr/sbin:/sbin"))
+    pod = new_pod(csi, node, EXT4).start()
+    wait_until("the trim", 20, slow.with_suffix(".began").exists)
+    pod.stop()
+    assert not node.mounts()
 
 
 def test_a_stale_intent_to_format_erases_nothing(csi, host):

@@ -1,0 +1,70 @@
+# SPDX-License-Identifier: MIT
+"""The room in a pool.
+
+The cluster counts a clone toward the provisioning limit only from its first writable mapping. Kubernetes takes a bound
+claim as a promise, so the driver also counts the clones that it has handed out.
+"""
+import time
+
+import grpc
+from ashlar_api import models
+
+from ..capability import MIB
+from ..errors import Code, Failure
+from . import labels
+from .cluster import PAGE_SIZE, PURGE_ADVICE, Session
+
+FULL_BELOW_BYTES = 16 * MIB  # mkfs needs about this much
+SAMPLE_SECONDS = 1.0  # for which a gateway caches a pool's figures
+
+
+def is_full(pool: models.Pool) -> bool:
+    return pool["free_bytes"] is not None and bool(pool["free_bytes"] < FULL_BELOW_BYTES)
+
+
+def check_not_full(session: Session, pool: models.Pool) -> None:
+    if not is_full(pool):
+        return
+    advice = "delete volumes or snapshots, or add devices"
+    if next(session.api.list_deleted_volumes(pool_id=pool["id"], page_size=1, timeout=session.left()), None):
+        advice = ("it retains deleted volumes: see `ashlar volume list-deleted`, and free them with `ashlar volume "
+                  f"purge VOLUME`; {PURGE_ADVICE}. Otherwise {advice}")
+    raise Failure(Code.RESOURCE_EXHAUSTED, f"the pool {pool['name']!r} is full; {advice}")
+
+
+def promised_bytes(session: Session, pool_id: str, last: models.Volume | None = None) -> int:
+    """The clones that the cluster does not count yet. Of those still being created, the ones up to `last` count."""
+    clones = session.api.list_volumes(labels=labels.SIZE, type="clone", pool_id=pool_id, page_size=PAGE_SIZE,
+                                      timeout=session.left())
+    return sum(max(each["size_bytes"], int(each["labels"][labels.SIZE])) for each in clones if not each["modified"]
+               and (not last or labels.ORIGIN in each["labels"] or int(each["id"]) <= int(last["id"])))
+
+
+def headroom(pool: models.Pool) -> int:
+    """What thin volumes may still provision, as the cluster counts."""
+    usable, provisioned = pool["usable_bytes"], pool["provisioned_bytes"]
+    if usable is None or provisioned is None:
+        raise Failure(Code.UNAVAILABLE, f"the MDM leader does not know the capacity of the pool {pool['name']!r} yet")
+    return int(usable * pool["overprovision"] - provisioned)
+
+
+def check_headroom(session: Session, pool_id: str, promised: int, more: int, code: grpc.StatusCode) -> None:
+    pool = session.api.get_pool(pool_id, timeout=session.left())
+    if promised + more > headroom(pool):
+        raise Failure(code, f"{more // MIB} MiB more would provision over {pool['overprovision']} times the capacity "
+                      f"of the pool {pool['name']!r}, counting {promised // MIB} MiB of clones that are not attached "
+                      "yet; add devices, delete claims, choose a smaller size, or raise `ashlar pool set "
+                      "--overprovision`")
+
+
+def check_growth(session: Session, pool_id: str, more: int, code: grpc.StatusCode) -> None:
+    """Keeps the room of promised clones. The cluster checks the rest."""
+    if promised := promised_bytes(session, pool_id):
+        check_headroom(session, pool_id, promised, more, code)
+
+
+def check_clone(session: Session, clone: models.Volume, size: int) -> None:
+    """After its creation, so that of concurrent clones the earlier ones get the room."""
+    time.sleep(min(SAMPLE_SECONDS, session.left()))
+    others = promised_bytes(session, clone["pool_id"], last=clone) - size
+    check_headroom(session, clone["pool_id"], others, size, Code.RESOURCE_EXHAUSTED)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A one-node Kubernetes cluster in private namespaces.
+"""A Kubernetes node in private namespaces, which runs the control plane or joins that of another.
 
 Its root is an unprivileged user of this machine, so the kubelet cannot change the machine's settings. It sees the
 mounts that the node plugin makes in the kubelet directory, and has no network but its own loopback.
@@ -13,6 +13,7 @@ import sys
 
 import yaml
 
+from forwarder import Forwarder
 from lib.csi.driver import scratch
 from lib.env import ROOT
 from lib.wait import wait_until
@@ -22,7 +23,8 @@ import oci  # noqa: E402
 
 FIRST_UID = 200000
 NAMESPACES = ("--user", "--net", "--mount", "--pid", "--uts", "--ipc")
-NODE, SERVER, ADDRESS = "node1", "https://127.0.0.1:6443", "192.0.2.1"
+PORT = 6443
+NODE, SERVER, ADDRESS = "node1", f"https://127.0.0.1:{PORT}", "192.0.2.1"
 IMAGE = "localhost/busybox:1"
 PREPARE = f"""ip link set lo up; ip address add {ADDRESS}/32 dev lo; ip route add default dev lo
 for directory in /run /var/lib /var/log; do mount -t tmpfs tmpfs $directory; done"""
@@ -69,6 +71,7 @@ class Kubernetes:
         init = pathlib.Path(f"/proc/{self.holder.pid}/task/{self.holder.pid}/children").read_text().strip()
         for name in ("uid_map", "gid_map"):
             pathlib.Path("/proc", init, name).write_text(f"0 {FIRST_UID} 65536\n")
+        self.init, self.forwarders = init, []
         self.enter = ["nsenter", "--target", init, *NAMESPACES]
         self.network = ["nsenter", "--target", init, "--net"]
 
@@ -125,7 +128,6 @@ class Kubernetes:
         d, config = self.dir, f"--kubeconfig={self.env['KUBECONFIG']}"
         self.run("sh", "-ec", PREPARE, inside=True)
         self.spawn("etcd", "--data-dir=/var/lib/etcd")
-        self.spawn("containerd", "--config", d / "containerd.toml")
         self.spawn("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1",
                    f"--advertise-address={ADDRESS}", "--authorization-mode=RBAC", f"--token-auth-file={d}/tokens",
                    f"--tls-cert-file={d}/tls.crt", f"--tls-private-key-file={d}/tls.key", "--allow-privileged",
@@ -136,11 +138,30 @@ class Kubernetes:
         self.spawn("kube-controller-manager", config, "--leader-elect=false", "--secure-port=0",
                    f"--root-ca-file={d}/tls.crt", "--flex-volume-plugin-dir=/run/flex")
         self.spawn("kube-scheduler", config, "--leader-elect=false", "--secure-port=0")
+        self.start_kubelet()
+
+    def join(self, control):
+        """Returns this node's link to the API server. `kubectl exec` does not reach its pods."""
+        self.run("sh", "-ec", PREPARE, inside=True)
+        shutil.copyfile(control.dir / "tls.crt", self.dir / "tls.crt")
+        link = control.forward(self.init, PORT)
+        self.start_kubelet()
+        return link
+
+    def forward(self, pid="self", port=0):
+        """Makes the API server reachable in that process's network namespace."""
+        self.forwarders.append(Forwarder(pid, port, self.init, PORT))
+        return self.forwarders[-1]
+
+    def start_kubelet(self):
+        d, name = self.dir, self.host.name
+        self.spawn("containerd", "--config", d / "containerd.toml")
+        self.wait("containerd", lambda: not self.run("ctr", "version", inside=True, check=False).returncode)
         self.import_image(d / "busybox.tar")
-        self.spawn("kubelet", config, f"--config={d}/kubelet.json", f"--root-dir={self.host.kubelet}",
-                   f"--hostname-override={NODE}", f"--node-ip={ADDRESS}")
-        self.wait("the node", lambda: [node for node in self.all("nodes") if not node["spec"].get("taints")]
-                  and self.all("serviceaccounts"))
+        self.spawn("kubelet", f"--kubeconfig={self.env['KUBECONFIG']}", f"--config={d}/kubelet.json",
+                   f"--root-dir={self.host.kubelet}", f"--hostname-override={name}", f"--node-ip={ADDRESS}")
+        self.wait("the node", lambda: [node for node in self.all("nodes") if node["metadata"]["name"] == name
+                                       and not node["spec"].get("taints")] and self.all("serviceaccounts"))
 
     def import_image(self, archive):
         self.run("ctr", "--namespace=k8s.io", "images", "import", "--snapshotter=native", archive, inside=True)
@@ -159,6 +180,8 @@ class Kubernetes:
 
     def close(self):
         """The end of the namespace's first process ends everything in it."""
+        for forwarder in self.forwarders:
+            forwarder.close()
         self.holder.stdin.close()
         for process in self.processes:
             if "--pid" not in process.args:

@@ -65,7 +65,8 @@ def provision(claim, objects):
         "spec": {"capacity": {"storage": f"{volume.capacity_bytes >> 20}Mi"}, "accessModes": spec["accessModes"],
                  "claimRef": {field: claim["metadata"][field] for field in ("name", "namespace", "uid")},
                  "storageClassName": spec["storageClassName"], "persistentVolumeReclaimPolicy": "Delete",
-                 "csi": {"driver": DRIVER, "volumeHandle": volume.volume_id, "fsType": fs_type}}})
+                 "csi": {"driver": DRIVER, "volumeHandle": volume.volume_id, "fsType": fs_type,
+                         "volumeAttributes": dict(volume.volume_context)}}})
 
 
 def follow_claim(claim, objects):
@@ -99,7 +100,8 @@ def follow_attachment(attachment, objects):
 
 def follow_volume(volume, objects):
     name = volume["metadata"]["name"]
-    if volume["status"]["phase"] == "Released" and name not in str(objects.VolumeAttachment):
+    policy = volume["spec"]["persistentVolumeReclaimPolicy"]
+    if volume["status"]["phase"] == "Released" and policy == "Delete" and name not in str(objects.VolumeAttachment):
         csi.DeleteVolume(volume_id=volume["spec"]["csi"]["volumeHandle"])
         send("DELETE", "PersistentVolume", f"/{name}")
 

@@ -67,3 +67,27 @@ def test_the_chart_renders_its_options(programs, tmp_path):
     objects = {each["kind"]: each for each in yaml.safe_load_all(text) if each}
     assert objects["StorageClass"]["parameters"] == {"thick": "true", "iopsLimit": "2000000", "pool": "p"}
     assert "csi-snapshotter" not in text and "/etc/default" not in text and "--socket=/k/plugins/" in text
+
+
+def test_the_chart_passes_on_every_field_of_a_class_and_warns_of_unknown_values(programs, tmp_path):
+    def install(*args):
+        return subprocess.run([programs / "helm", "install", "a", f"{ROOT}/csi/chart", "--dry-run=client", *REQUIRED,
+                               *args], capture_output=True, text=True, timeout=120, check=True).stdout
+    fields = {"mountOptions": ["discard"], "volumeBindingMode": "Immediate", "allowVolumeExpansion": False,
+              "reclaimPolicy": "Retain",
+              "allowedTopologies": [{"matchLabelExpressions": [{"key": "k", "values": ["v"]}]}]}
+    (tmp_path / "values.yaml").write_text(yaml.safe_dump({"snapshot": False, "node": {"trim": 1}, "storageClasses": [
+        {"name": "a", "labels": {"l": 1}, "annotations": {"a": "m"}, "mountOption": [], **fields}]}))
+    text = helm(programs, "template", *REQUIRED, f"--values={tmp_path}/values.yaml").stdout
+    objects = {each["kind"]: each for each in yaml.safe_load_all(text) if each}
+    metadata = objects["StorageClass"]["metadata"]
+    assert fields.items() <= objects["StorageClass"].items()
+    assert (metadata["labels"], metadata["annotations"]["a"]) == ({"l": "1"}, "m")
+    assert re.findall(r"WARNING: the value (\S+)", install(f"--values={tmp_path}/values.yaml")) == [
+        "snapshot", "node.trim", "storageClasses[0].mountOption"]
+    assert "WARNING" not in install()
+    created = [each["hostPath"]["path"] for each in objects["DaemonSet"]["spec"]["template"]["spec"]["volumes"]
+               if each["hostPath"]["type"] != "Directory"]
+    assert created == ["/var/lib/ashlar/agent", "/lib/modules"] and "pods" not in str(objects["ClusterRole"])
+    for wrong in ("node.trimIntervalSeconds=1d", "failover.enabled=true,failover.afterSeconds=1m"):
+        assert "must be a number of seconds" in helm(programs, "template", *REQUIRED, f"--set={wrong}").stderr

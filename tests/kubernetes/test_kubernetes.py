@@ -12,8 +12,9 @@ import time
 import pytest
 import yaml
 
+from installation import CHART
 from kubernetes import IMAGE, NODE
-from lib.csi.driver import Pod, capability, scratch
+from lib.csi.driver import MIB, Pod, capability, scratch
 from lib.csi.host import Host, read, write
 from lib.env import BIN, ROOT
 
@@ -109,6 +110,68 @@ def test_a_claim_through_its_life(site):
     remove_everything(site)
 
 
+def test_deleted_files_return_their_space(site):
+    def allocated():
+        return next(site.csi.api.list_volumes())["allocated_bytes"] or 0
+    site.k8s.create(claim("data"))
+    run = start_pod(site, "data")
+    checksum = run("head -c 1048576 /dev/urandom >/data/kept; sha256sum /data/kept")
+    run("head -c 67108864 /dev/zero | tr '\\0' x >/data/large; sync")
+    site.k8s.wait("the data", lambda: allocated() > 64 * MIB)
+    before = allocated()
+    run("rm /data/large")
+    site.k8s.wait("the space", lambda: 0 < allocated() < before - 56 * MIB)
+    print(f"allocated: {before // MIB} MiB before, {allocated() // MIB} MiB after")
+    assert run("sha256sum /data/kept") == checksum
+    remove_everything(site)
+
+
+def test_a_mistyped_expansion_is_corrected(site):
+    def request(size):
+        k8s.kubectl("patch", "pvc", "data", "--patch", f"spec: {{resources: {{requests: {{storage: {size}}}}}}}")
+    if not site.upstream:
+        pytest.skip("needs the real resizer")
+    k8s = site.k8s
+    k8s.create(claim("data"))
+    run = start_pod(site, "data")
+    request("1Ti")
+    k8s.wait("the refusal", lambda: "ControllerResizeInfeasible" in str(k8s.get("pvc", "data")["status"]))
+    request("2Gi")
+    k8s.wait("the expansion", lambda: k8s.get("pvc", "data")["status"]["capacity"]["storage"] == "2Gi")
+    assert 1900 < size_mib(run) <= 2048
+    remove_everything(site)
+
+
+def test_members_of_a_retained_group_snapshot_are_deleted_singly(site):
+    """As Velero does it: it removes the group's objects, and later imports and deletes each member."""
+    def snapshots():
+        return list(site.csi.api.list_volumes(type="snapshot"))
+    if not site.upstream:
+        pytest.skip("needs the real snapshotter")
+    k8s, (group_class, group) = site.k8s, example("group-snapshot")
+    group_class |= {"metadata": {"name": "retained"}, "deletionPolicy": "Retain"}
+    group["spec"]["volumeGroupSnapshotClassName"] = "retained"
+    k8s.create(immediate_class("members"), *(claim(name, storageClassName="members") for name in "ab"))
+    k8s.kubectl("label", "pvc", "--all", "app=database")
+    k8s.kubectl("wait", "pvc", "--all", "--for=jsonpath={.status.phase}=Bound", "--timeout=120s")
+    k8s.create(group_class, group)
+    k8s.wait("the group", lambda: k8s.get("volumegroupsnapshot", "database-1").get("status", {}).get("readyToUse"))
+    handles = [each["status"]["snapshotHandle"] for each in k8s.all("volumesnapshotcontents")]
+    for kind in ("volumegroupsnapshots", "volumegroupsnapshotcontents", "volumesnapshots", "volumesnapshotcontents"):
+        k8s.kubectl("delete", kind, "--all")
+    for left, handle in zip((2, 1), handles, strict=True):
+        assert len(snapshots()) == left
+        common = {"apiVersion": "snapshot.storage.k8s.io/v1", "metadata": {"name": f"member{left}"}}
+        k8s.create(common | {"kind": "VolumeSnapshotContent", "spec": {
+            "deletionPolicy": "Delete", "driver": "csi.ashlar.storage", "source": {"snapshotHandle": handle},
+            "volumeSnapshotRef": {"name": "gone", "namespace": "default"}}})
+        k8s.kubectl("wait", f"volumesnapshotcontent/member{left}", "--for=jsonpath={.status.readyToUse}=true",
+                    "--timeout=120s")
+        k8s.kubectl("delete", "volumesnapshotcontent", f"member{left}")
+    assert not snapshots()
+    remove_everything(site)
+
+
 def test_describe_explains_a_refusal(site):
     if not site.upstream:
         pytest.skip("the stand-ins write no events")
@@ -192,12 +255,42 @@ def test_the_image_runs_as_the_controllers_container(site, image):
     k8s.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "image", "namespace": "ashlar"}, "spec": spec})
     k8s.kubectl("wait", "pod/image", "--namespace=ashlar", "--for=condition=Ready", "--timeout=240s")
     k8s.kubectl("exec", "image", "--namespace=ashlar", "--", "sh", "-ec", """
-        for program in blkdiscard blkid e2fsck mkfs.ext4 mkfs.xfs modprobe mount resize2fs umount xfs_growfs; do
+        for program in blkdiscard blkid e2fsck mkfs.ext4 mkfs.xfs modprobe mount resize2fs umount xfs_growfs \\
+                fstrim; do
             command -v $program
-        done; ! grep -r :// /etc/apt/sources* /etc/apt/apt.conf.d""")
+        done; test -f /usr/share/xfsprogs/mkfs/lts_5.10.conf; ! grep -r :// /etc/apt/sources* /etc/apt/apt.conf.d""")
     k8s.kubectl("delete", "pod", "image", "--namespace=ashlar")
 
 
 def test_uninstalling_leaves_nothing(site):
     site.k8s.run("helm", "uninstall", "ashlar", "--namespace=ashlar", "--wait")
     assert "ashlar" not in site.k8s.kubectl("get", "csidrivers,clusterroles,clusterrolebindings", "--output=name")
+
+
+@pytest.mark.parametrize("reuse", [False, True], ids=["file", "reused"])
+def test_an_upgrade_from_the_chart_of_0_4_0(site, tmp_path, reuse):
+    """That chart ignored a class's binding mode, which is immutable."""
+    def helm(*args):
+        return k8s.run("helm", *args, "--namespace=ashlar").stdout
+    k8s, values = site.k8s, tmp_path / "values.yaml"
+    k8s.run("helm", "uninstall", "ashlar", "--namespace=ashlar", "--ignore-not-found", "--wait")
+    subprocess.run(["tar", "-xC", tmp_path], input=subprocess.check_output(
+        ["git", "-C", ROOT, "archive", "82fb9ebc", "csi/chart"]), check=True)
+    old = yaml.safe_load((tmp_path / "csi/chart/values.yaml").read_text())
+    old |= {"image": "localhost/csi:0.4.0", "clusterName": "test", "gateways": [site.csi.cluster.env["ASHLAR_GATEWAY"]]}
+    old["node"]["nodeSelector"] = old["controller"]["nodeSelector"] = {"pods": "none"}
+    old["storageClasses"].append({"name": "eager", "volumeBindingMode": "Immediate", "mountOptions": ["noatime"]})
+    values.write_text(yaml.safe_dump(old))
+    helm("install", "ashlar", tmp_path / "csi/chart", f"--values={values}")
+    before = [k8s.get(kind, "--namespace=ashlar")["items"][0]["spec"] for kind in ("daemonset", "deployment")]
+    how = "--reuse-values" if reuse else f"--values={values}"
+    notes = helm("upgrade", "ashlar", CHART, how)
+    assert re.findall("WARNING: (.*?),", notes) == ["the StorageClass eager keeps its volumeBindingMode "
+                                                    "WaitForFirstConsumer"]
+    assert k8s.get("storageclass", "eager")["mountOptions"] == ["noatime"]
+    # The old image gets only what it understands.
+    assert [k8s.get(kind, "--namespace=ashlar")["items"][0]["spec"] for kind in ("daemonset", "deployment")] == before
+    k8s.kubectl("delete", "storageclass", "eager")
+    assert "WARNING" not in helm("upgrade", "ashlar", CHART, how, "--set=image=localhost/csi:2,failover.enabled=true")
+    assert k8s.get("storageclass", "eager")["volumeBindingMode"] == "Immediate"
+    assert "--failover-after=30" in k8s.kubectl("get", "deployment", "--namespace=ashlar", "--output=json")

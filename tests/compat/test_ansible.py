@@ -13,6 +13,8 @@ import pytest
 import yaml
 from containers import ROOT, sh
 
+from lib.env import BIN
+
 PLAYBOOKS = ROOT / "deploy/ansible"
 FIO = ("fio --name=load --ioengine=nbd --uri='nbd+unix:///v1?socket=/run/ashlar/nbd/v1.sock' --rw=randwrite --bs=64k "
        "--size=32M --verify=crc32c --verify_fatal=1")
@@ -82,12 +84,41 @@ def test_hosts_must_agree_on_the_encryption_policy():
     ("ashlar_encryption", {"force": True}, "must be off"), ("ashlar_floating_portals", ["10.0.0.9"], "must map"),
     ("ashlar_floating_portals", {"10.0.0.9": {"iscsi_port": 0}}, "must map"),
     ("ashlar_floating_portals", {"10.0.0.9": None}, "needs hosts in ashlar_targets"),
+    ("ashlar_site", False, "put it in quotes"), ("ashlar_pools", {"pool1": {"sites": ["se", False]}}, "in quotes"),
+    ("ashlar_pools", {"pool1": {"ramcache": False}}, "unknown option ramcache"),
+    ("ashlar_pools", {"pool1": {"spare": False}}, "cannot be False"),
     ("ashlar_caches", {"/dev/sdb": "read"}, "must map"), ("ashlar_caches", {"/dev/sdb": {"mode": "fast"}}, "must map"),
     ("ashlar_caches", {"/dev/disk/by-id/nvme-A": {"mode": "read"}}, "appears twice")])
 def test_inventory_mistakes(name, value, message):
     inventory = example()
     inventory["hosts"]["host1"][name] = value
     assert message in plan(inventory)["error"]
+
+
+@pytest.mark.parametrize("first, second, names", [
+    ("010", "8", None), ("010", "'8'", None), ("1.10", "1.1", None),
+    ("'010'", "8", {"010", "8"}), ("1", "2", {"1", "2"})])
+def test_numeric_names_work_unless_yaml_merges_them(tmp_path, first, second, names):
+    text = (PLAYBOOKS / "inventory.example.yml").read_text().replace("rack1", first)
+    (tmp_path / "inventory.yml").write_text(text)
+    (tmp_path / "host_vars").mkdir()
+    (tmp_path / "host_vars/host2.yml").write_text(f"ashlar_fault_set: {second}\n")
+    inventory = yaml.safe_load(text)["all"]
+    inventory["hosts"]["host2"]["ashlar_fault_set"] = yaml.safe_load(second)
+    inventory["vars"]["inventory_file"] = str(tmp_path / "inventory.yml")
+    found = plan(inventory)
+    if names:
+        assert {o["key"]["name"] for o in found["objects"] if o["noun"] == "fault-set"} == names | {"rack3"}
+    else:
+        assert "put them in quotes" in found["error"]
+
+
+def test_the_inventory_takes_every_option_of_pool_create():
+    usage = sh(f"{BIN}/ashlar pool create --help")
+    options = set(re.findall(r"^ +--([a-z-]+)", usage, re.M))
+    options -= {"name", "protection-domain", "mdm", "json", "timeout", "help"}
+    known = runpy.run_path(str(PLAYBOOKS / "filter_plugins/ashlar_plan.py"))["POOL"]
+    assert {option.replace("-", "_") for option in options} == known - {"pgs"}
 
 
 class Site:

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: MIT
 """The ashlar_plan filter: validates the inventory and derives each host's services and the cluster's objects."""
 import ipaddress
+import pathlib
 import re
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
+
+import yaml
 
 Record = dict[str, Any]
 
@@ -20,12 +23,24 @@ VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "
              "host_groups", "nvme_tls_portals", "floating_portals", "encryption",
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
 CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device", "cache", "sealing"]
+POOL = {"pg_count", "pgs", "spare", "replicas", "sites", "preferred_site", "media", "require_encryption", "ram_cache",
+        "read_from", "zero_padding"}
+POOL_TOGGLES = {"require_encryption", "ram_cache", "zero_padding"}
 SEALING = {"compression", "erasure_code", "shards_per_fault_set", "cold_pool", "seal_after_seconds", "force"}
 HOST_GROUP = {"protocol", "networks", "nodes", "hosts"}
 INITIATOR = {"secret", "target_secret", "chap_user", "target_chap_user", "insecure"}
 PORTAL_PORTS = {"iscsi_port", "nvme_tcp_port", "nvme_tls_port"}
 ENCRYPTION = {"policy": str, "trust_rdma": bool, "exceptions": list}
+# Hosts that have the same value share the object.
+SHARED_NAMES = ("ashlar_fault_set", "ashlar_site", "ashlar_protection_domain")
 GUID_NAMESPACE = uuid.UUID("6b0f1c52-8a43-4f0e-9d57-2f6f3c1e7a19")
+
+
+def name_of(value: Any, what: str) -> str:
+    """YAML reads a bare `no` or `off` as false."""
+    if value is None or isinstance(value, bool):
+        raise ValueError(f"{what} was read as {value!r}, which is not a name; put it in quotes")
+    return str(value)
 
 
 class Host:
@@ -45,7 +60,7 @@ class Host:
         return value
 
     def object_name(self, key: str, default: str | None = None) -> str:
-        name = str(self.get(key, default))
+        name = name_of(self.get(key, default), f"{self.name}: ashlar_{key}")
         if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]*", name):
             raise ValueError(f"{self.name}: {name!r} is not a valid ashlar_{key}")
         return name
@@ -101,6 +116,9 @@ class Host:
         pools = self.get("pools", {})
         if not isinstance(pools, Mapping) or not all(isinstance(value or {}, Mapping) for value in pools.values()):
             raise ValueError("ashlar_pools must map pool names to options of `ashlar pool create`")
+        for name, options in pools.items():
+            name_of(name, "a pool in ashlar_pools")
+            check_pool_options(name, options or {})
         return {name: options or {} for name, options in pools.items()}
 
     def sealing(self) -> Record:
@@ -114,10 +132,52 @@ class Host:
         return {name: dict(options) for name, options in pools.items()}
 
 
+def check_pool_options(pool: str, options: Mapping[Any, Any]) -> None:
+    for given, value in options.items():
+        option = str(given).replace("-", "_")
+        if option not in POOL:
+            raise ValueError(f"ashlar_pools: pool {pool} has the unknown option {given}; "
+                             f"the options are {', '.join(sorted(POOL))}")
+        if option in ("sites", "preferred_site"):
+            for site in value if isinstance(value, list) else [value]:
+                name_of(site, f"a site of pool {pool}")
+        elif value is None or isinstance(value, bool) and option not in POOL_TOGGLES:
+            raise ValueError(f"ashlar_pools: {given} of pool {pool} cannot be {value!r}")
+
+
 def require_unique(what: str, values: list[str]) -> None:
     for value in values:
         if values.count(value) > 1:
             raise ValueError(f"{what} {value} appears twice")
+
+
+def shared_names(node: yaml.Node) -> Iterator[tuple[str, yaml.ScalarNode]]:
+    if isinstance(node, yaml.MappingNode):
+        for key, value in node.value:
+            if key.value in SHARED_NAMES and isinstance(value, yaml.ScalarNode):
+                yield key.value, value
+            yield from shared_names(value)
+
+
+def inventory_documents(inventory_files: set[str]) -> Iterator[yaml.Node]:
+    """The inventories and the variable files beside them, as far as they are YAML."""
+    paths = {pathlib.Path(name) for name in inventory_files}
+    paths |= {found for path in paths for kind in ("host", "group") for found in path.parent.glob(f"{kind}_vars/**/*")}
+    for path in sorted(paths):
+        try:
+            yield from list(yaml.compose_all(path.read_bytes(), yaml.SafeLoader))
+        except (OSError, yaml.YAMLError):
+            continue
+
+
+def check_spellings(inventory_files: set[str]) -> None:
+    """YAML reads both `010` and `8` as 8, which would merge two fault sets. Only the files have the spelling."""
+    spellings: dict[tuple[str, str], str] = {}
+    for document in inventory_documents(inventory_files):
+        for key, node in shared_names(document):
+            name = str(yaml.safe_load(node.value)) if node.tag.endswith((":int", ":float")) else node.value
+            if (other := spellings.setdefault((key, name), node.value)) != node.value:
+                raise ValueError(f"{key}: YAML reads both {other} and {node.value} as {name}; put them in quotes")
 
 
 def service(host: Host, role: str, mdms: str) -> Record:
@@ -261,6 +321,7 @@ def build(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Recor
             raise ValueError(f"unknown group {group}; the groups are {', '.join(GROUPS)}")
     names = dict.fromkeys(name for group in GROUPS for name in groups.get(group, []))
     hosts = [Host(name, hostvars[name], [g for g in GROUPS if name in groups.get(g, [])]) for name in names]
+    check_spellings({hostvars[name].get("inventory_file") for name in names} - {None})
     having = {role: [host for host in hosts if role in host.roles] for role in STATE_DIRS}
     require_unique("address", [str(host.get("address")) for host in hosts if {"mdm", "sds"} & set(host.roles)])
     require_unique("GUID", [host.guid(role) for role in CLIENTS for host in having[role]])

@@ -6,6 +6,8 @@ from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
 
+FLAGS = ("--force", "--zero-padding")  # options that take no value
+
 
 def ashlar(module: Any, *words: str) -> Any:
     status, output, errors = module.run_command(["ashlar", *words, "--json", "--timeout", "5m"])
@@ -15,9 +17,16 @@ def ashlar(module: Any, *words: str) -> Any:
 
 
 def options(values: dict[str, Any]) -> list[str]:
-    values = {name: ",".join(value) if isinstance(value, list) else value for name, value in values.items()}
-    return [f"--{name.replace('_', '-')}" + ("" if value is True else f"={value}")
-            for name, value in values.items() if value is not False and value != ""]
+    """YAML reads a bare `off` as false. Only a flag says that by its absence."""
+    words = []
+    for name, value in values.items():
+        option = f"--{name.replace('_', '-')}"
+        value = ",".join(map(str, value)) if isinstance(value, list) else value
+        if value is True:
+            words.append(option)
+        elif value != "" and not (value is False and option in FLAGS):
+            words.append(f"{option}={'off' if value is False else value}")
+    return words
 
 
 def sealing_command(wanted: dict[str, Any], pools: list[dict[str, Any]]) -> list[str]:

@@ -56,7 +56,8 @@ const char *cli_group_title(const struct cli_verb *verbs)
 static const struct {
 	const char *name, *text;
 } general_opts[] = {
-	{"mdm", "--mdm HOST:PORT[,...]  MDM addresses (default: $ASHLAR_MDM, then 127.0.0.1:6611)"},
+	{"mdm",
+	 "--mdm HOST:PORT[,...]  MDM addresses (default: $ASHLAR_MDM, then /etc/default/ashlar*)"},
 	{"timeout", "--timeout SECONDS      time limit, such as 90 or 10m (default 20; "
 		    "none for waits)"},
 	{"json", "--json                 JSON output; sizes in bytes"},

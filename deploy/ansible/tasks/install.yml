@@ -87,6 +87,12 @@
 
 - name: Point the CLI at the MDMs
   ansible.builtin.copy:
+    content: "ASHLAR_MDM='{{ plan.mdms }}'\n"
+    dest: /etc/default/ashlar
+    mode: "0644"
+
+- name: Point other programs in login shells at the MDMs
+  ansible.builtin.copy:
     content: "export ASHLAR_MDM='{{ plan.mdms }}'\n"
     dest: /etc/profile.d/ashlar.sh
     mode: "0644"

@@ -2,10 +2,12 @@
 /* ashlar device replace: the steps of the console's Replace. */
 #include "cli/objects/device_replace.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/pb.h"
 #include "common/map/media.h"
+#include "common/map/replication.h"
 
 const struct cli_opt cli_device_replace_opts[] = {
 	{CLI_SUBJECT("device", "device to replace")},
@@ -46,9 +48,49 @@ static struct ash_error add_disk(const struct cli_args *a, const Pb__Device *old
 	c.pool = old->pool;
 	c.path = cli_text(a, "path");
 	c.force = cli_given(a, "force");
+	c.media = old->media;
 	reply = cli_change(a, PB__COMMAND__C_DEVICE_ADD, &c, &err);
 	*ret_id = reply && reply->r_case == PB__REPLY__R_ADMIN ? reply->admin->id : 0;
 	ash_pb_free(reply);
+	return err;
+}
+
+/* A generated name, such as sds1-d2, says nothing about the disk's place. */
+static bool has_chosen_name(const Pb__Device *dev, const Pb__Map *map)
+{
+	const Pb__Sds *sds = ASH_PB_FIND(map, sdss, id, dev->sds);
+	const char *suffix = strrchr(dev->name, '-');
+
+	return !sds || !suffix || suffix != dev->name + strlen(sds->name) ||
+	       strncmp(dev->name, sds->name, strlen(sds->name)) != 0 || suffix[1] != 'd' ||
+	       !suffix[2] || suffix[2 + strspn(suffix + 2, "0123456789")];
+}
+
+static struct ash_error rename_device(const struct cli_args *a, uint64_t id, const char *name)
+{
+	Pb__CmdRename c = PB__CMD_RENAME__INIT;
+	struct ash_error err;
+
+	c.kind = PB__KIND__KIND_DEVICE;
+	c.id = id;
+	c.name = (char *)name;
+	ash_pb_free(cli_change(a, PB__COMMAND__C_RENAME, &c, &err));
+	return err;
+}
+
+/* Until it is drained, the old device is called replaced-ID. */
+static struct ash_error pass_name_on(const struct cli_args *a, const Pb__Device *old, uint64_t id)
+{
+	struct ash_error err;
+	char name[32];
+
+	snprintf(name, sizeof(name), "replaced-%llu", (unsigned long long)old->id);
+	err = rename_device(a, old->id, name);
+	if (!ash_failed(&err) || err.code == ASH_E_NOT_FOUND)
+		err = rename_device(a, id, old->name);
+	if (ash_failed(&err))
+		ash_error_wrap(&err, "the new disk is in use, but did not get the name \"%s\": ",
+			       old->name);
 	return err;
 }
 
@@ -125,6 +167,8 @@ int cli_device_replace(const struct cli_args *a)
 	else if (reply)
 		err = ash_error_make(ASH_E_NOT_FOUND,
 				     "there is no device \"%s\"; see `ashlar device list`", name);
+	if (old && !ash_failed(&err) && has_chosen_name(old, reply->query->map))
+		err = pass_name_on(a, old, added.id);
 	ash_pb_free(reply);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);

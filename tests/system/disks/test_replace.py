@@ -35,8 +35,11 @@ def test_replacing_a_working_an_absent_and_a_cached_disk(make_cluster):
     assert "still works" in refused(c, "device", "replace", "sds1-d1", "--path", old)
     assert "stays" in refused(c, "device", "replace", "sds1-d1", "--path", f"{new}-missing")
     assert paths(c) == {old: "up"}
-    added = c.ashlar("device", "replace", "sds1-d1", "--path", new, "--wait", "--timeout", "120")["id"]
+    c.ashlar("device", "rename", "sds1-d1", "bay7")
+    c.ashlar("device", "set", "bay7", "--media", "hdd")
+    added = c.ashlar("device", "replace", "bay7", "--path", new, "--wait", "--timeout", "120")["id"]
     assert paths(c) == {new: "up"}
+    assert c.ashlar("device", "show", "bay7").items() >= {"id": added, "media": "hdd"}.items()
 
     c.wait_in_sync()
     c.control("kill", "sds1")

@@ -14,6 +14,7 @@
 #include "gateway/recall.h"
 
 #define GW_PROXIES_MAX 16
+#define GW_ETAG_BYTES 20
 #define GW_SESSION_S (8 * 3600ull) /* of the console and scli */
 
 /* Values of errorCode, as ScaleIO clients know them. */
@@ -97,11 +98,12 @@ struct gw_request {
 	/* Input. Absent headers are NULL. */
 	const char *method, *path, *peer;
 	const char *basic_user, *basic_password, *bearer, *cookie, *accept, *idempotency_key;
+	const char *if_match;
 	bool csrf_header;
 	bool https; /* the client uses TLS, to this gateway or to a trusted proxy */
 	const char *data;
 	size_t data_bytes;
-	json_t *query; /* of the native API: strings; a repeated parameter is an empty array */
+	json_t *query; /* of the native API: strings; a repeated parameter is an array of them */
 	/* Set by the router, as far as the route needs them. */
 	bool leaderless;
 	char follower[GW_ADDRESS_BYTES]; /* if not empty, gw_call() asks this MDM */
@@ -120,8 +122,9 @@ struct gw_request {
 	unsigned status;
 	const char *content_type;
 	char set_cookie[256];
-	json_t *error; /* replaces what was written to @out */
-	int refusal;   /* enum ash_code, if @error is the MDM's */
+	char etag[GW_ETAG_BYTES], location[96]; /* headers of a success, unless empty */
+	json_t *error;				/* replaces what was written to @out */
+	int refusal;				/* enum ash_code, if @error is the MDM's */
 	bool audit;
 };
 

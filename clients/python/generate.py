@@ -18,7 +18,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 BANNER = "# SPDX-License-Identifier: MIT\n# Generated from the OpenAPI document; do not edit.\n"
 SCALARS = {"string": "str", "integer": "int", "number": "float", "boolean": "bool", "null": "None"}
 # Names that a method's signature or body uses for something else.
-RESERVED = {"self", "timeout", "idempotency_key", "segment", "cast"}
+RESERVED = {"self", "timeout", "idempotency_key", "if_match", "segment", "cast"}
 
 MODELS = '''"""The objects of the API, as dictionaries. A later release may add members and choices."""
 from __future__ import annotations
@@ -167,7 +167,8 @@ class Generator:
         schema = response["content"]["application/json"]["schema"]
         members = self.resolve(schema)["properties"]
         paged = verb == "get" and set(members) == {"items", "next"}
-        keyed = any(self.resolve(each)["name"] == "Idempotency-Key" for each in operation.get("parameters", ()))
+        parameters = {self.resolve(each)["name"] for each in operation.get("parameters", ())}
+        keyed, conditional = "Idempotency-Key" in parameters, "If-Match" in parameters
         result = self.type_of(members["items"]["items"] if paged else schema, camel(operation["operationId"]), False,
                               "_m.")
         arguments = self.arguments(operation, paged)
@@ -175,6 +176,7 @@ class Generator:
         signature = ["self", *(f"{a.name}: str" for a in arguments if a.place == "path"), "*"]
         signature += [f"{a.name}: {a.type}" + ("" if a.required else " | Unset = UNSET")
                       for a in arguments if a.place != "path"]
+        signature += ["if_match: str | None = None"] * conditional
         signature += ["idempotency_key: str | None = None"] * keyed + ["timeout: float | None = None"]
         target = re.sub(r"\{(.*?)\}", lambda match: f"{{segment({argument_name(match[1])})}}", path)
         call = [] if paged else [repr(verb.upper())]
@@ -182,6 +184,7 @@ class Generator:
         for place in ("query", "body"):
             if values := [f"{a.wire!r}: {a.name}" for a in arguments if a.place == place]:
                 call.append(f"{place}={{{', '.join(values)}}}")
+        call += ["if_match=if_match"] * conditional
         call += ["keyed=True, idempotency_key=idempotency_key"] * keyed + ["timeout=timeout"]
         value = f"self._pages({', '.join(call)})" if paged else f"cast({result}, self._call({', '.join(call)}))"
 

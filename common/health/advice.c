@@ -51,6 +51,8 @@ static const struct {
 	 "Watch it, or replace it. It is evicted at the pool's threshold."},
 	{"DEVICE_SLOW", "A disk is slow",
 	 "Watch it, or replace it. It is evicted at the pool's threshold."},
+	{"DEVICE_NOT_ADDED", "A disk could not be added",
+	 "Remove the cause named here, or remove the disk's record and add it again."},
 	{"DEVICE_REMOVAL_BLOCKED", "A disk cannot be removed",
 	 "Add disks, delete volumes, or cancel the removal."},
 	{"PATH_DOWN", "A network path is down",

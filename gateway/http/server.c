@@ -193,8 +193,14 @@ static enum MHD_Result add_argument(void *query, enum MHD_ValueKind kind, const 
 {
 	json_auto_t *name = unescaped(key);
 	const char *text = json_string_value(name);
+	json_t *earlier = json_object_get(query, text);
 
-	gw_set(query, text, json_object_get(query, text) ? json_array() : unescaped(value));
+	if (json_is_string(earlier))
+		gw_set(query, text, json_pack("[O, o]", earlier, unescaped(value)));
+	else if (earlier)
+		json_array_append_new(earlier, unescaped(value));
+	else
+		gw_set(query, text, unescaped(value));
 	return MHD_YES;
 }
 
@@ -211,6 +217,7 @@ static void route(struct MHD_Connection *conn, struct gw_request *r)
 	r->csrf_header = header(conn, GW_CSRF_HEADER);
 	r->accept = header(conn, "Accept");
 	r->idempotency_key = header(conn, GW_IDEMPOTENCY_HEADER);
+	r->if_match = header(conn, "If-Match");
 	r->peer = client_address(conn, r->gw, address);
 	r->https = r->gw->tls || (is_from_proxy(conn, r->gw) && proxy_uses_tls(conn));
 	if (gw_after(r->path, V1_PREFIX)) {
@@ -247,6 +254,10 @@ static enum MHD_Result queue(struct MHD_Connection *conn, const struct gw_reques
 		MHD_add_response_header(response, "WWW-Authenticate", "Bearer");
 	if (r->idempotency.replayed)
 		MHD_add_response_header(response, GW_REPLAYED_HEADER, "true");
+	if (*r->etag && r->status < 300)
+		MHD_add_response_header(response, "ETag", r->etag);
+	if (*r->location && r->status < 300)
+		MHD_add_response_header(response, "Location", r->location);
 	if (*r->set_cookie)
 		MHD_add_response_header(response, "Set-Cookie", r->set_cookie);
 	result = MHD_queue_response(conn, r->status, response);

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: MIT
 /* Turns checked input into MDM requests, and answers with the outcome. */
+#include <assert.h>
 #include <inttypes.h>
 #include <string.h>
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "gateway/v1/v1.h"
+
+#define ATTEMPTS_MAX 100 /* each one that fails means that another change has succeeded */
 
 /* ---------------------------------------------------------------- templates */
 
@@ -95,39 +98,69 @@ Pb__Reply *v1_query(struct v1_call *c, const char *template)
 	return NULL;
 }
 
+/* The others, such as an acknowledgement, change no settings. */
+static bool takes_preconditions(const Pb__Request *req)
+{
+	return req->r_case == PB__REQUEST__R_ADMIN || req->r_case == PB__REQUEST__R_ACCESS ||
+	       req->r_case == PB__REQUEST__R_SECURITY || req->r_case == PB__REQUEST__R_MDM_CHANGE;
+}
+
 bool v1_send(struct v1_call *c, const Pb__Request *req)
 {
 	const char *operation = json_string_value(json_object_get(c->result, "operation_id"));
 	struct ash_error err;
+	Pb__Request conditional = *req;
 	Pb__Reply *reply;
 
+	if (c->terms && takes_preconditions(req)) {
+		conditional.preconditions = c->terms->preconditions;
+		conditional.n_preconditions = c->terms->n_preconditions;
+	}
 	/* A repeat cannot work the operation out once the subject is gone. */
 	c->r->idempotency.pb.memo = (char *)operation;
-	reply = gw_call(c->r, req, &err);
+	reply = gw_call(c->r, &conditional, &err);
 	c->r->idempotency.pb.memo = NULL;
 	if (c->action && !c->action->reads && !c->resource->keeps_sample)
 		gw_cache_expire_sample(&c->r->gw->cache);
 	if (!reply)
 		return v1_fail_refused(c, &err);
+	/* Further commands of the action follow from its own change. */
+	ash_pb_free(c->terms);
+	c->terms = NULL;
 	v1_take_reply(c, reply);
 	return true;
+}
+
+/* NULL if the input does not fit. */
+static Pb__Request *build_input(struct v1_call *c, const struct ash_attr *attrs,
+				enum ash_attr_use use, const json_t *values, const char *command)
+{
+	Pb__Request *req = build(c, c->action->request, command);
+	struct ash_attr_refusal refusal;
+
+	if (!ash_attrs_write(attrs, use, values, command, req, &refusal)) {
+		ash_pb_free(req);
+		v1_fail_input(c, &refusal);
+		return NULL;
+	}
+	if (use != ASH_FOR_ACTION)
+		ash_attrs_mark_defaults(attrs, use, values, v1_features(c), req);
+	if (use == ASH_FOR_PATCH)
+		ash_attrs_mark_copies(attrs, c->args, v1_features(c), req);
+	return req;
+}
+
+static bool prepare(struct v1_call *c, Pb__Request *req)
+{
+	return !c->action->prepare || c->action->prepare(c, req);
 }
 
 static bool send_input(struct v1_call *c, const struct ash_attr *attrs, enum ash_attr_use use,
 		       const json_t *values, const char *command)
 {
-	Pb__Request *req = build(c, c->action->request, command);
-	struct ash_attr_refusal refusal;
-	bool ok = ash_attrs_write(attrs, use, values, command, req, &refusal) ||
-		  v1_fail_input(c, &refusal);
+	Pb__Request *req = build_input(c, attrs, use, values, command);
+	bool ok = req && (prepare(c, req) ? v1_send(c, req) : v1_recall(c, req));
 
-	if (use != ASH_FOR_ACTION)
-		ash_attrs_mark_defaults(attrs, use, values, v1_features(c), req);
-	if (use == ASH_FOR_PATCH)
-		ash_attrs_mark_copies(attrs, c->args, v1_features(c), req);
-	if (ok)
-		ok = !c->action->prepare || c->action->prepare(c, req) ? v1_send(c, req)
-								       : v1_recall(c, req);
 	ash_pb_free(req);
 	return ok;
 }
@@ -152,11 +185,10 @@ static bool fail_partway(struct v1_call *c, const struct ash_attr *refused)
 	return false;
 }
 
-/* One command after another, in the order of the table. */
-static bool send_patch(struct v1_call *c)
+/* Before the feature conditional-changes: one command after another, in the order of the table. */
+static bool send_in_steps(struct v1_call *c, const json_t *values)
 {
 	const struct ash_attr *attrs = c->resource->table->attrs;
-	json_auto_t *values = ash_attrs_complete(attrs, c->args, c->object ? c->object->pb : NULL);
 	bool changed = false;
 
 	for (const struct ash_attr *attr = attrs; attr->name; attr++) {
@@ -167,6 +199,68 @@ static bool send_patch(struct v1_call *c)
 		changed = true;
 	}
 	return true;
+}
+
+/* The field of pb.CommandParts for the command of @req, or NULL. */
+static const ProtobufCFieldDescriptor *part_field(const Pb__Request *req)
+{
+	if (req->r_case != PB__REQUEST__R_ADMIN)
+		return NULL;
+	return protobuf_c_message_descriptor_get_field(&pb__command_parts__descriptor,
+						       req->admin->command->c_case);
+}
+
+/* Returns one of the requests, with the other as a part, and frees that. @whole may be NULL. */
+static Pb__Request *combine(Pb__Request *whole, Pb__Request *next)
+{
+	Pb__Request *head = whole && part_field(next) ? whole : next;
+	Pb__Request *part = head == next ? whole : next;
+
+	if (!part)
+		return head;
+	assert(part_field(part));
+	if (!head->parts)
+		head->parts = part->parts ?: ash_message_new(&pb__command_parts__descriptor);
+	part->parts = NULL;
+	/* All members of the oneof are pointers at the same offset. */
+	*(void **)ash_field_add((struct ash_field){head->parts, part_field(part)}) =
+		ash_pb_clone(part->admin->command->domain_add);
+	ash_pb_free(part);
+	return head;
+}
+
+/* One log entry, so that the patch applies as a whole or not at all. */
+static bool send_whole(struct v1_call *c, const json_t *values)
+{
+	const struct ash_attr *attrs = c->resource->table->attrs;
+	Pb__Request *whole = NULL;
+	bool prepared = true, ok;
+
+	for (const struct ash_attr *attr = attrs; attr->name; attr++) {
+		Pb__Request *next;
+
+		if (!attr->patch || !is_first_of_command(c, attr))
+			continue;
+		next = build_input(c, attrs, ASH_FOR_PATCH, values, attr->patch);
+		if (!next) {
+			ash_pb_free(whole);
+			return false;
+		}
+		prepared = prepared && prepare(c, next);
+		whole = combine(whole, next);
+	}
+	ok = !whole || (prepared ? v1_send(c, whole) : v1_recall(c, whole));
+	ash_pb_free(whole);
+	return ok;
+}
+
+static bool send_patch(struct v1_call *c)
+{
+	json_auto_t *values = ash_attrs_complete(c->resource->table->attrs, c->args,
+						 c->object ? c->object->pb : NULL);
+
+	return v1_features(c) & ASH_GATE_CONDITIONAL_CHANGES ? send_whole(c, values)
+							     : send_in_steps(c, values);
 }
 
 /* ---------------------------------------------------------------- the outcome */
@@ -185,7 +279,6 @@ static bool answer_with(struct v1_call *c, const struct v1_resource *resource, u
 {
 	const struct gw_table *table = v1_objects(c, resource);
 	const struct gw_object *o = table ? gw_table_find(table, id) : NULL;
-	json_t *json;
 
 	if (!table)
 		return false;
@@ -197,9 +290,10 @@ static bool answer_with(struct v1_call *c, const struct v1_resource *resource, u
 			gw_set(c->r->error, "id", ash_json_id(id));
 		return false;
 	}
-	json = v1_describe(c, resource, o);
-	json_object_update(json, c->result);
-	return gw_send(c->r, json);
+	if (c->r->status == 201)
+		snprintf(c->r->location, sizeof(c->r->location), V1_PREFIX "%s/%" PRIu64,
+			 resource->table->plural, id);
+	return v1_send_object(c, resource, o);
 }
 
 bool v1_answer(struct v1_call *c, uint64_t subject)
@@ -221,9 +315,29 @@ bool v1_answer(struct v1_call *c, uint64_t subject)
 	return answer_with(c, made, c->created);
 }
 
+/* After the MDM has found a precondition false. Without If-Match, the caller need not know. */
+static bool read_again(struct v1_call *c, uint64_t subject)
+{
+	gw_clear_error(c->r);
+	c->r->refusal = ASH_OK;
+	if (!v1_reload(c))
+		return false;
+	if (subject && !c->object)
+		return v1_fail(c, V1_NOT_FOUND, NULL, "The %s was deleted concurrently",
+			       c->resource->table->name);
+	return v1_check_match(c);
+}
+
 bool v1_perform(struct v1_call *c)
 {
 	uint64_t subject = c->object ? c->object->id : 0;
 
-	return send_action(c) && v1_answer(c, subject);
+	for (unsigned attempt = 1;; attempt++) {
+		v1_pin_subject(c);
+		if (send_action(c))
+			return v1_answer(c, subject);
+		if (c->r->refusal != ASH_E_CHANGED || attempt == ATTEMPTS_MAX ||
+		    !read_again(c, subject))
+			return false;
+	}
 }

@@ -138,6 +138,9 @@ static bool serve_action(struct v1_call *c, const struct target *t, bool has_sub
 		return v1_recall(c, NULL) && accept_input(c) && v1_answer(c, ash_id_parse(t->id));
 	if (!v1_require_feature(c, c->action->feature, NULL) || !accept_input(c))
 		return false;
+	/* The first attempt of a repeat has changed the ETag. */
+	if (!c->is_repeat && !v1_check_match(c) && !v1_recall(c, NULL))
+		return false;
 	/* Hooks expect the objects in the input to exist, and only these two can have steps left.
 	 */
 	if (c->is_repeat && !c->action->run && c->action != c->resource->patch)
@@ -152,8 +155,8 @@ static bool serve_target(struct v1_call *c, const struct target *t)
 	if (!t->name && is_method(c, "GET")) {
 		if (!has_subject)
 			return v1_list(c);
-		return refuse_query(c) && find_object(c, t->id) &&
-		       gw_send(c->r, v1_describe(c, c->resource, c->object));
+		return refuse_query(c) && find_object(c, t->id) && v1_check_match(c) &&
+		       v1_send_object(c, c->resource, c->object);
 	}
 	c->action = t->name ? find_action(c->resource, t) : action_of_method(c, has_subject);
 	if (!c->action)
@@ -189,6 +192,7 @@ bool v1_serve(struct gw_request *r)
 
 	v1_unload(&c);
 	ash_pb_free(c.reply);
+	ash_pb_free(c.terms);
 	json_decref(c.args);
 	json_decref(c.result);
 	return ok;

@@ -10,6 +10,8 @@ static json_t *typed(const struct ash_attr *attr, json_t *value)
 	const char *text = json_string_value(value);
 	uint64_t number;
 
+	if (json_is_array(value)) /* a repeated parameter, which the checks then refuse */
+		return json_array();
 	if (!attr || !text)
 		return json_incref(value);
 	if (attr->type == ASH_ATTR_BOOL && ash_choice_index("false|true", text) >= 0)

@@ -2,6 +2,7 @@
 /* Lists, with filters and pagination. Pages are in the order of the ids. */
 #include <string.h>
 
+#include "common/base/clean.h"
 #include "gateway/v1/v1.h"
 
 const struct ash_attr v1_page_params[] = {
@@ -20,10 +21,28 @@ static bool has_label(const json_t *labels, const char *wanted)
 	return value && (!wanted[length] || !strcmp(value, wanted + length + 1));
 }
 
+/* @wanted is one label, or several with commas between them. A value may contain commas too. */
+static bool has_labels(const json_t *labels, const char *wanted)
+{
+	ash_auto_free char *copy = ash_xstrdup(wanted);
+	char *rest = copy, *one;
+
+	if (has_label(labels, wanted))
+		return true;
+	while ((one = strsep(&rest, ",")))
+		if (!has_label(labels, one))
+			return false;
+	return true;
+}
+
 static bool matches(const struct ash_attr *attr, const json_t *value, const json_t *wanted)
 {
-	if (attr->type == ASH_ATTR_LABELS)
-		return has_label(value, json_string_value(wanted));
+	if (attr->type == ASH_ATTR_LABELS) {
+		for (size_t i = 0; i < json_array_size(wanted); i++)
+			if (!has_labels(value, json_string_value(json_array_get(wanted, i))))
+				return false;
+		return true;
+	}
 	for (size_t i = 0; i < json_array_size(value); i++)
 		if (json_equal(json_array_get(value, i), wanted))
 			return true;
@@ -67,6 +86,19 @@ static bool check_filter(struct v1_call *c, const struct ash_attr *attr, json_t 
 	       v1_fail_input(c, &refusal);
 }
 
+/* The parameter may be repeated, so its filter is an array. */
+static bool read_labels(struct v1_call *c, const struct ash_attr *attr, json_t *filters)
+{
+	json_t *given = json_object_get(c->r->query, attr->name);
+	json_t *all = json_pack(json_is_array(given) ? "O" : "[O]", given);
+
+	gw_set(filters, attr->name, all);
+	for (size_t i = 0; i < json_array_size(all); i++)
+		if (!check_filter(c, attr, json_array_get(all, i)))
+			return false;
+	return true;
+}
+
 /* Moves the filters from c->args to @filters. */
 static bool read_query(struct v1_call *c, json_t *filters)
 {
@@ -78,9 +110,10 @@ static bool read_query(struct v1_call *c, json_t *filters)
 
 		if (!wanted || !ash_attr_is_filter(attr))
 			continue;
-		if (!check_filter(c, attr, wanted))
-			return false;
 		json_object_set(filters, attr->name, wanted);
+		if (attr->type == ASH_ATTR_LABELS ? !read_labels(c, attr, filters)
+						  : !check_filter(c, attr, wanted))
+			return false;
 		json_object_del(c->args, attr->name);
 	}
 	return v1_check_input(c, v1_page_params, ASH_FOR_ACTION);

@@ -64,11 +64,25 @@ json_t *v1_describe(struct v1_call *c, const struct v1_resource *resource,
 {
 	const void *report = resource->report ? resource->report(c, o) : NULL;
 	json_t *json = json_pack("{s:o}", "id", ash_json_id(o->id));
+	char etag[GW_ETAG_BYTES];
 
+	v1_etag(c, resource, o, etag);
+	gw_set_text(json, v1_etag_attr.name, etag);
 	json_object_update_new(json, ash_attrs_read(resource->table->attrs, o->pb, report));
 	if (resource->describe)
 		resource->describe(c, o, json);
 	return json;
+}
+
+bool v1_send_object(struct v1_call *c, const struct v1_resource *resource,
+		    const struct gw_object *o)
+{
+	json_t *json = v1_describe(c, resource, o);
+
+	snprintf(c->r->etag, sizeof(c->r->etag), "%s",
+		 json_string_value(json_object_get(json, v1_etag_attr.name)));
+	json_object_update(json, c->result);
+	return gw_send(c->r, json);
 }
 
 uint64_t v1_features(const struct v1_call *c)

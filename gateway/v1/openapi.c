@@ -92,12 +92,27 @@ static json_t *add_operation(struct document *d, const struct place *p, const ch
 			      "content", content_of("application/json", schema), "4XX", "$ref",
 			      "#/components/responses/Problem", "5XX", "$ref",
 			      "#/components/responses/Problem");
+	gw_set(operation, "x-roles", v1_roles(p->method, p->path));
 	if (strstr(p->path, "{id}"))
 		add_parameter(operation, "path", &id);
 	if (!json_object_get(d->paths, p->path))
 		gw_set(d->paths, p->path, json_object());
 	gw_set(json_object_get(d->paths, p->path), p->method, operation);
 	return operation;
+}
+
+/* For a response that is one object. */
+static void add_headers(json_t *operation, const char *status)
+{
+	json_t *headers = json_pack("{s:{s:s, s:{s:s}}}", "ETag", "description",
+				    "The object's etag", "schema", "type", "string");
+
+	if (!strcmp(status, "201"))
+		gw_set(headers, "Location",
+		       json_pack("{s:s, s:{s:s}}", "description", "The path of the new object",
+				 "schema", "type", "string"));
+	gw_set(json_object_get(json_object_get(operation, "responses"), status), "headers",
+	       headers);
 }
 
 static void add_members(json_t *schema, const struct ash_attr *attrs, bool required)
@@ -113,7 +128,8 @@ static void add_members(json_t *schema, const struct ash_attr *attrs, bool requi
 
 static json_t *resource_schema(const struct v1_resource *resource)
 {
-	json_t *schema = v1_object_schema(ASH_ATTRS(id_attr), V1_OUTPUT, ASH_FOR_ACTION);
+	json_t *schema =
+		v1_object_schema(ASH_ATTRS(id_attr, v1_etag_attr), V1_OUTPUT, ASH_FOR_ACTION);
 
 	add_members(schema, resource->table->attrs, true);
 	if (resource->create || resource->patch)
@@ -159,16 +175,20 @@ static void add_action(struct document *d, struct place *p, const struct v1_reso
 	char name[TEXT_BYTES], features[ASH_GATE_NAMES_BYTES];
 	enum ash_attr_use use;
 	const struct ash_attr *attrs = v1_input_of(resource, action, &use);
+	const char *status = shown && !patch ? "201" : "200";
 	json_t *operation, *body;
 
 	p->summary = action->help;
 	p->id = action->id;
-	operation = add_operation(d, p, shown && !patch ? "201" : "200",
-				  response_of(d, p, action, shown));
+	operation = add_operation(d, p, status, response_of(d, p, action, shown));
+	if (shown)
+		add_headers(operation, status);
 	if (action->feature)
 		gw_set_text(operation, "x-feature", ash_gate_names(action->feature, features));
 	if (v1_takes_key(action))
 		add_parameter(operation, "header", &v1_key_header);
+	if (v1_takes_key(action) && !create && (resource->singleton || !action->collection))
+		add_parameter(operation, "header", &v1_match_header);
 	if (action->anonymous)
 		gw_set(operation, "security", json_array());
 	if (action->reads || action == resource->remove)
@@ -212,8 +232,9 @@ static void add_list(struct document *d, const struct v1_resource *resource)
 					  .refers = attr->refers};
 
 		if (attr->type == ASH_ATTR_LABELS)
-			filter = (struct ash_attr){attr->name, ASH_ATTR_TEXT,
-						   "Only those with the label KEY or KEY=VALUE"};
+			filter = (struct ash_attr){
+				attr->name, ASH_ATTR_TEXT,
+				"Only those with all these labels: KEY or KEY=VALUE, separated by commas"};
 		if (ash_attr_is_filter(attr))
 			add_parameter(operation, "query", &filter);
 	}
@@ -232,6 +253,7 @@ static void add_resource(struct document *d, const struct v1_resource *resource)
 {
 	struct place p = place_of(resource, "get", "get", true);
 	char name[TEXT_BYTES];
+	json_t *schema;
 
 	json_array_append_new(d->tags, json_pack("{s:s, s:s}", "name", p.tag, "description",
 						 resource->table->help));
@@ -239,8 +261,8 @@ static void add_resource(struct document *d, const struct v1_resource *resource)
 		add_list(d, resource);
 	add_standard(d, resource, resource->create, "post", "create");
 	p.summary = resource->singleton ? "Get it" : "Get one";
-	add_operation(d, &p, "200",
-		      named(d, camel(name, p.noun, "", ""), resource_schema(resource)));
+	schema = named(d, camel(name, p.noun, "", ""), resource_schema(resource));
+	add_headers(add_operation(d, &p, "200", schema), "200");
 	add_standard(d, resource, resource->patch, "patch", "update");
 	add_standard(d, resource, resource->remove, "delete", "delete");
 	for (const struct v1_action *a = resource->actions; a && a->name; a++) {
@@ -295,6 +317,8 @@ static struct ash_error verify(const struct v1_resource *resource)
 
 	if (!err.code)
 		err = ash_settings_verify(t);
+	if (!err.code)
+		err = v1_verify_subject(resource);
 	for (size_t i = 0; i < sizeof(standard) / sizeof(standard[0]) && !err.code; i++)
 		err = verify_action(standard[i]);
 	for (const struct v1_action *a = resource->actions; a && a->name && !err.code; a++)

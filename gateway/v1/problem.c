@@ -21,6 +21,8 @@ static const struct {
 	[V1_WRONG_STATE] = {"wrong_state", 409, "This is not possible in the current state"},
 	[V1_UNSUPPORTED] = {"unsupported", 409, "The cluster lacks a feature that this needs"},
 	[V1_GONE] = {"gone", 410, "The change succeeded, but its object has since been deleted"},
+	[V1_PRECONDITION_FAILED] = {"precondition_failed", 412,
+				    "The object does not have the ETag of If-Match"},
 	[V1_TOO_LARGE] = {"too_large", 413, "The request is too large"},
 	[V1_IDEMPOTENCY_KEY_REUSED] = {"idempotency_key_reused", 422,
 				       "The idempotency key was used for a different request"},
@@ -46,6 +48,7 @@ static enum v1_problem of_refusal(int code)
 		return V1_INSUFFICIENT_CAPACITY;
 	case ASH_E_STATE:
 	case ASH_E_STALE:
+	case ASH_E_CHANGED:
 		return V1_WRONG_STATE;
 	case ASH_E_NOT_LEADER:
 	case ASH_E_UNREACHABLE:

@@ -113,6 +113,8 @@ static void put_constraints(struct page *p, const json_t *schema)
 		{"x-default", "default"},
 		{"x-only-with", "only with"},
 		{"x-feature", "needs feature"},
+		{"writeOnly", "write-only"},
+		{"x-roles", "roles"},
 	};
 
 	for (size_t i = 0; i < sizeof(labels) / sizeof(labels[0]); i++) {

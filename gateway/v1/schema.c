@@ -125,6 +125,8 @@ json_t *v1_attr_schema(const struct ash_attr *attr, enum v1_view view, enum ash_
 	}
 	if (view == V1_OUTPUT ? ash_attr_may_be_null(attr) : attr->flags & ASH_ATTR_NULLABLE)
 		allow_null(schema);
+	if (attr->flags & ASH_ATTR_WRITE_ONLY)
+		gw_set_bool(schema, "writeOnly", true);
 	annotate(schema, attr);
 	return schema;
 }

@@ -28,6 +28,7 @@ enum v1_problem {
 	V1_WRONG_STATE,
 	V1_UNSUPPORTED,
 	V1_GONE,
+	V1_PRECONDITION_FAILED,
 	V1_TOO_LARGE,
 	V1_IDEMPOTENCY_KEY_REUSED,
 	V1_TOO_MANY_REQUESTS,
@@ -45,6 +46,7 @@ struct v1_resource;
  * @reply: the MDM's reply to the last v1_send().
  * @created: the id of the object to answer with; v1_send() sets it from a pb.AdminReply.
  * @result: members of the response besides the object's.
+ * @terms: its preconditions go with the next change; see v1_pin_subject().
  * @is_repeat: v1_recall() has found that an earlier attempt made a change.
  */
 struct v1_call {
@@ -54,6 +56,7 @@ struct v1_call {
 	const struct gw_object *object;
 	json_t *args, *result;
 	Pb__Reply *reply;
+	Pb__Request *terms;
 	uint64_t created;
 	bool is_repeat;
 	struct v1_loaded {
@@ -69,12 +72,15 @@ struct v1_call {
  *	without @params.
  * @request: the constant part of the MDM request, such as "migrate.volume=$id
  *	migrate.action=MIGRATE_PAUSE". $id and $name are the subject's. A message alone creates it.
- *	A patch lists every command that its attributes need; those that have input are sent.
+ *	A patch lists every command that its attributes need; those that have input are sent,
+ *	the first as the request and the others as its parts.
  * @feature: gate bits without which it is refused.
  * @collection: it has no subject.
  * @reads: it is a GET of .../@name, which takes @params from the query and changes nothing.
  * @personal: it concerns the caller's own session. Every role may, and it takes no idempotency key.
  * @anonymous: it needs no token; routes.c must agree.
+ * @rewrites: its command repeats the settings that were not given, so it is conditional on them,
+ *	and is built again if they have changed.
  * @prepare: completes or checks a request before it is sent.
  * @run: replaces building and sending the request.
  * @finish: runs after a success, with the view of the cluster that includes the change.
@@ -87,7 +93,7 @@ struct v1_action {
 	const struct ash_attr *params;
 	const char *request;
 	uint64_t feature;
-	bool collection, reads, personal, anonymous;
+	bool collection, reads, personal, anonymous, rewrites;
 	bool (*prepare)(struct v1_call *c, Pb__Request *req);
 	bool (*run)(struct v1_call *c);
 	bool (*finish)(struct v1_call *c);
@@ -174,6 +180,23 @@ json_t *v1_describe(struct v1_call *c, const struct v1_resource *resource,
 uint64_t v1_features(const struct v1_call *c);
 /* Of the objects that belong to @owner, as in gw_view_belongs(). */
 uint64_t v1_count(const struct v1_call *c, Pb__Kind kind, uint64_t owner);
+/* Sends the object, with its ETag. */
+bool v1_send_object(struct v1_call *c, const struct v1_resource *resource,
+		    const struct gw_object *o);
+
+/* etag.c */
+extern const struct ash_attr v1_etag_attr, v1_match_header;
+void v1_etag(const struct v1_call *c, const struct v1_resource *resource, const struct gw_object *o,
+	     char ret_etag[GW_ETAG_BYTES]);
+/* Compares If-Match, if it is given, with the ETag of c->object. */
+bool v1_check_match(struct v1_call *c);
+/* If the change is conditional, has the MDM refuse it once the settings of c->object differ. */
+void v1_pin_subject(struct v1_call *c);
+struct ash_error v1_verify_subject(const struct v1_resource *resource);
+
+/* roles.c */
+/* The names of the roles that may call an operation. @method is in lower case. */
+json_t *v1_roles(const char *method, const char *path);
 
 /* input.c */
 /* Converts the query's strings to the types of @attrs, as far as they fit. */

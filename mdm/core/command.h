@@ -37,6 +37,7 @@ struct mdm_command_name {
  * @must_wait: true while the outcome of the checks may still change; polled until the deadline.
  * @check_leader: checks unreplicated state after @verb's check has passed. Setting *@ret_wait
  *	repeats the checks until the deadline.
+ * @advise: may add suggestions to the message of a refusal by those checks or by the ledger.
  * @applied: answers with svc_admin_answer() after a successful apply, at once or from call->poll.
  *	It also answers a repeat with the same idempotency key. The objects may be gone by then, and
  *	call->cmd has only its numeric fields.
@@ -56,6 +57,7 @@ struct mdm_command {
 	void (*prepare)(struct svc_call *call);
 	bool (*must_wait)(const struct svc_call *call);
 	struct ash_error (*check_leader)(const struct svc_call *call, bool *ret_wait);
+	void (*advise)(const struct svc_call *call, struct ash_error *err);
 	void (*applied)(struct svc_call *call);
 };
 

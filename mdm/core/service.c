@@ -28,6 +28,7 @@
 #include "mdm/core/request/svc_receipt.h"
 #include "mdm/core/request/svc_replication.h"
 #include "mdm/core/request/svc_targets.h"
+#include "mdm/core/request/svc_terms.h"
 #include "mdm/core/state/gate.h"
 
 /* ---------------------------------------------------------------- life */
@@ -464,6 +465,13 @@ void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const P
 		return;
 	}
 	mdm_pb_forget_unknown((void *)req);
-	if (!svc_receipt_answers(s, req) && !dispatch_sds(s, req) && !dispatch_access(s, req))
+	if (svc_receipt_answers(s, req))
+		return;
+	err = svc_terms_accept(s, req);
+	if (ash_failed(&err))
+		svc_reply_error(s, req->id, &err);
+	else if (!dispatch_sds(s, req) && !dispatch_access(s, req))
 		dispatch(s, req);
+	ash_pb_free(s->terms);
+	s->terms = NULL;
 }

@@ -26,6 +26,7 @@ class Operation:
     in_body: bool
     headers: dict
     public: bool
+    roles: set
 
     @property
     def changes(self):
@@ -50,7 +51,7 @@ def operations(document):
             headers = {each["name"]: each["schema"] for each in described["parameters"] if each["in"] == "header"}
             result.append(Operation(described["operationId"], described["tags"][0], method.upper(),
                                     path.removeprefix(PREFIX), schema, method in ("post", "patch"), headers,
-                                    described.get("security") == []))
+                                    described.get("security") == [], set(described.get("x-roles", ()))))
     return result
 
 

@@ -72,6 +72,8 @@ class Native:
         if (key := str(schema)) not in self.validators:
             self.validators[key] = jsonschema.Draft202012Validator(closed(inlined(schema, self.document)))
         self.validators[key].validate(response.json())
+        assert {name for name in ("ETag", "Location") if name in response.headers} == set(described.get("headers", ()))
+        assert response.headers.get("ETag") == response.json().get("etag")
 
     def raw(self, method, path, headers=None, **options):
         headers = {"Authorization": f"Bearer {self.token}"} | (headers or {})
@@ -115,6 +117,16 @@ class Native:
             operation = self.get(f"/operations/{outcome['operation_id']}")
             return operation["state"] in ("succeeded", "failed") and operation
         return wait_until(outcome["operation_id"], seconds, ended)
+
+    def why_not_added(self, collection, **body):
+        """A disk that is refused at once fails the request, and one that is refused later its operation."""
+        try:
+            operation = self.wait(self.post(collection, **body))
+        except Problem as error:
+            assert (error.code, error.field) == ("invalid", "path"), error
+            return error.detail
+        assert operation["state"] == "failed"
+        return operation["detail"]
 
 
 def problem(function, *args, **options):

@@ -45,6 +45,7 @@ class _Request:
     target: str
     body: bytes | None = None
     key: str | None = None
+    if_match: str | None = None
     maybe_applied: bool = False
 
     @property
@@ -195,6 +196,8 @@ class Transport:
             headers["Content-Type"] = "application/json"
         if request.key:
             headers[KEY_HEADER] = request.key
+        if request.if_match is not None:
+            headers["If-Match"] = _header_value("if_match", request.if_match)
 
         def send(token: str) -> Response:
             return gateway.exchange(request.method, request.target, {**headers, "Authorization": f"Bearer {token}"},
@@ -265,9 +268,9 @@ class Transport:
 
     def _call(self, method: str, path: str, query: Mapping[str, object] | None = None,
               body: Mapping[str, object] | None = None, *, timeout: float | None, keyed: bool = False,
-              idempotency_key: str | None = None) -> Any:
+              idempotency_key: str | None = None, if_match: str | None = None) -> Any:
         deadline = self._deadline(timeout)
-        request = _Request(method, _target(path, query))
+        request = _Request(method, _target(path, query), if_match=if_match)
         if body is not None:
             request.body = json.dumps(_given(body), allow_nan=False, default=_plain).encode()
         if keyed:

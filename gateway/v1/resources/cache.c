@@ -92,8 +92,12 @@ static bool poll_change(struct v1_call *c, uint64_t id, uint64_t goal, struct v1
 {
 	const Pb__Cache *cache = find(c, id);
 
-	return cache ? poll_shares(c, cache, p)
-		     : v1_set_state(p, V1_FAILED, "the cache was removed");
+	if (cache && cache->provisional && !cache->mode)
+		return v1_set_state(p, V1_RUNNING, "it was not formatted, and is being removed");
+	if (cache)
+		return poll_shares(c, cache, p);
+	return v1_set_state(p, V1_FAILED, "the cache was removed") &&
+	       v1_find_refusal(c, "CACHE_NOT_ADDED", id, p);
 }
 
 static bool poll_removal(struct v1_call *c, uint64_t id, uint64_t goal, struct v1_progress *p)
@@ -147,9 +151,17 @@ static bool check_mode(struct v1_call *c, Pb__Request *req)
 	       v1_fail(c, V1_INVALID, "mode", "mode must be one of read|write-back");
 }
 
+static bool prepare_addition(struct v1_call *c, Pb__Request *req)
+{
+	req->admin->command->cache_add->provisional =
+		(v1_features(c) & ASH_GATE_CONDITIONAL_CHANGES) != 0;
+	return check_mode(c, req);
+}
+
 static bool name_addition(struct v1_call *c)
 {
-	return v1_started(c, &v1_cache_change, c->created, 0);
+	return v1_fail_if_refused(c, &v1_cache, "CACHE_NOT_ADDED") &&
+	       v1_started(c, &v1_cache_change, c->created, 0);
 }
 
 static bool prepare_change(struct v1_call *c, Pb__Request *req)
@@ -278,7 +290,7 @@ const struct v1_resource v1_cache = {
 	.describe = describe,
 	.create = V1_ACTION(.help = "Add a cache; the SSD is formatted and loses its contents",
 			    .request = "cache_add", .feature = ASH_GATE_CACHES,
-			    .prepare = check_mode, .finish = name_addition),
+			    .prepare = prepare_addition, .finish = name_addition),
 	.patch = V1_ACTION(.help = "Change a cache", .request = "cache_set.id=$id",
 			   .feature = ASH_GATE_CACHES, .prepare = prepare_change),
 	.remove = V1_ACTION(.help = "Drain and remove a cache; keep the SSD until that succeeds",

@@ -60,7 +60,8 @@ static bool poll_addition(struct v1_call *c, uint64_t id, uint64_t goal, struct 
 	const Pb__Sds *sds = dev ? find(c, GW_KIND(SDS), dev->sds) : NULL;
 
 	if (!sds)
-		return v1_set_state(p, V1_FAILED, "the device was removed");
+		return v1_set_state(p, V1_FAILED, "the device was removed") &&
+		       v1_find_refusal(c, "DEVICE_NOT_ADDED", id, p);
 	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
 		return v1_set_state(p, V1_FAILED,
 				    "%.400s; delete the device before adding it again",
@@ -85,9 +86,17 @@ static bool list_additions(struct v1_call *c)
 const struct v1_operation v1_device_addition = {"device-addition", "device", poll_addition,
 						list_additions};
 
+static bool mark_provisional(struct v1_call *c, Pb__Request *req)
+{
+	req->admin->command->device_add->provisional =
+		(v1_features(c) & ASH_GATE_CONDITIONAL_CHANGES) != 0;
+	return true;
+}
+
 static bool name_addition(struct v1_call *c)
 {
-	return v1_started(c, &v1_device_addition, c->created, 0);
+	return v1_fail_if_refused(c, &v1_device, "DEVICE_NOT_ADDED") &&
+	       v1_started(c, &v1_device_addition, c->created, 0);
 }
 
 /* clang-format off */
@@ -120,7 +129,8 @@ const struct v1_resource v1_device = {
 	.report = report,
 	.describe = describe,
 	.create = V1_ACTION(.help = "Add a disk to a pool; it is formatted and loses its contents",
-			    .request = "device_add", .finish = name_addition),
+			    .request = "device_add", .prepare = mark_provisional,
+			    .finish = name_addition),
 	.patch = V1_ACTION(.help = "Change a device",
 			   .request = "rename.kind=KIND_DEVICE rename.id=$id "
 				      "device_media.device=$id"),

@@ -112,7 +112,7 @@ const struct v1_resource v1_drill_schedule = {
 	.create = V1_ACTION(.help = "Create a drill schedule", .params = params,
 			    .request = "drill.op=DRILL_SCHEDULE_CREATE", .feature = ASH_GATE_DRILLS,
 			    .prepare = add_zone_rule, .finish = name_schedule),
-	.patch = V1_ACTION(.help = "Change a drill schedule", .run = run_patch),
+	.patch = V1_ACTION(.help = "Change a drill schedule", .run = run_patch, .rewrites = true),
 	.remove = V1_ACTION(.help = "Delete a drill schedule; a drill that it has started continues",
 			    .request = "drill.op=DRILL_SCHEDULE_DELETE drill.schedule.name=$name"),
 };

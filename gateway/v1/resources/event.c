@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include <string.h>
 
+#include <inttypes.h>
+#include <string.h>
+
 #include "gateway/v1/resources/storage.h"
 
 #define SEVERITIES "info|warning|error|critical"
@@ -21,6 +24,7 @@
 static const struct ash_attr attrs[] = {EVENT_ATTRS, {0}};
 static const struct ash_attr item[] = {
 	{"id", ASH_ATTR_ID, "Its sequence number", .stored = "seq"},
+	{"etag", ASH_ATTR_TEXT, "Its ETag"},
 	EVENT_ATTRS,
 	{0},
 };
@@ -36,6 +40,33 @@ bool v1_load_events(struct v1_call *c)
 	ash_pb_free(c->reply);
 	c->reply = v1_query(c, "/query.what=events /query.limit=100000");
 	return c->reply;
+}
+
+bool v1_find_refusal(struct v1_call *c, const char *code, uint64_t id, struct v1_progress *p)
+{
+	char named[32];
+
+	snprintf(named, sizeof(named), " %" PRIu64 " (", id);
+	if (!v1_load_events(c))
+		return false;
+	for (size_t i = 0; i < c->reply->query->n_events; i++) {
+		const Pb__Event *e = c->reply->query->events[i];
+
+		if (!strcmp(e->code, code) &&
+		    gw_after(e->message + strcspn(e->message, " "), named))
+			v1_set_state(p, V1_FAILED, "%s", e->message);
+	}
+	return true;
+}
+
+bool v1_fail_if_refused(struct v1_call *c, const struct v1_resource *resource, const char *code)
+{
+	struct v1_progress p = {0};
+
+	if (c->r->idempotency.replayed || gw_table_find(v1_objects(c, resource), c->created))
+		return true;
+	return v1_find_refusal(c, code, c->created, &p) &&
+	       (p.state != V1_FAILED || v1_fail(c, V1_INVALID, "path", "%s", p.detail));
 }
 
 static bool load(struct v1_call *c, struct gw_table *table)
@@ -59,6 +90,12 @@ static bool is_wanted(const struct v1_call *c, const Pb__Event *e)
 	       has_text(c, "code", e->code) && has_text(c, "object", e->object);
 }
 
+/* As in the list of all events. */
+static json_t *show(struct v1_call *c, Pb__Event *e)
+{
+	return v1_describe(c, &v1_event, &(struct gw_object){.id = e->seq, .pb = e});
+}
+
 static bool read_latest(struct v1_call *c)
 {
 	uint64_t limit = v1_given(c, "limit") ? v1_number(c, "limit") : V1_PAGE_DEFAULT;
@@ -69,8 +106,7 @@ static bool read_latest(struct v1_call *c)
 	items = json_array();
 	for (size_t i = c->reply->query->n_events; i-- && json_array_size(items) < limit;)
 		if (is_wanted(c, c->reply->query->events[i]))
-			json_array_append_new(
-				items, ash_attrs_read(item, c->reply->query->events[i], NULL));
+			json_array_append_new(items, show(c, c->reply->query->events[i]));
 	gw_set(c->result, "items", items);
 	return true;
 }

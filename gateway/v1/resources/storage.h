@@ -21,6 +21,10 @@ json_t *v1_cache_statistics(const Pb__CacheStats *stats);
 
 /* event.c. All that the MDM keeps, in c->reply. */
 bool v1_load_events(struct v1_call *c);
+/* Marks @p as failed if an event with @code says why the provisional object @id was not added. */
+bool v1_find_refusal(struct v1_call *c, const char *code, uint64_t id, struct v1_progress *p);
+/* For @finish: refuses the creation if its provisional object has already been taken back. */
+bool v1_fail_if_refused(struct v1_call *c, const struct v1_resource *resource, const char *code);
 
 /* io_rates.c */
 extern const struct ash_attr v1_io_rates_params[], v1_io_rates_result[];

@@ -343,9 +343,10 @@ static bool prepare_move(struct v1_call *c, Pb__Request *req)
 
 const struct ash_attr v1_new_initiator[] = {
 	ASH_INITIATOR_NAME,
-	{"secret", ASH_ATTR_TEXT, "Its CHAP secret, DHHC-1 key or TLS key (NVMeTLSkey-1)", .min = 12, .max = 255},
+	{"secret", ASH_ATTR_TEXT, "Its CHAP secret, DHHC-1 key or TLS key (NVMeTLSkey-1)",
+	 .flags = ASH_ATTR_WRITE_ONLY, .min = 12, .max = 255},
 	{"target_secret", ASH_ATTR_TEXT, "The same for the target, for mutual authentication",
-	 .min = 12, .max = 255},
+	 .flags = ASH_ATTR_WRITE_ONLY, .min = 12, .max = 255},
 	ASH_CHAP_NAMES,
 	{0},
 };

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
 /* Audit records. A change's record is part of its log entry, so both commit together. */
 #include <stdio.h>
+#include <string.h>
 
 #include "common/base/hash.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/apply/terms.h"
 #include "mdm/core/state/gate.h"
 
 #define SOURCE_BURST 30
@@ -38,12 +40,30 @@ static void record_init(struct record *r, const struct mdm_principal *by, const 
 	r->pb.detail = access_escape(detail, r->detail, sizeof(r->detail));
 }
 
+/* Appends "; scrub pool=p1 period_s=60" for each part. */
+static void describe_parts(const struct mdm_state *st, const Pb__Command *cmd, char *detail,
+			   size_t room)
+{
+	struct mdm_parts parts = mdm_parts_of(cmd->parts);
+
+	MDM_EACH_PART(parts, part) {
+		char action[ACCESS_ACTION_TEXT], text[DETAIL_BYTES];
+		size_t at = strlen(detail);
+
+		access_describe(st, access_action(part, action), text, sizeof(text));
+		if (snprintf(detail + at, room - at, "; %s %s", action, text) >= (int)(room - at))
+			memcpy(detail + room - sizeof("..."), "...", sizeof("..."));
+	}
+}
+
 static void record_message(struct record *r, const struct mdm_state *st,
 			   const struct mdm_principal *by, const void *message)
 {
 	char action[ACCESS_ACTION_TEXT], detail[DETAIL_BYTES];
 
 	access_describe(st, access_action(message, action), detail, sizeof(detail));
+	if (((const ProtobufCMessage *)message)->descriptor == &pb__command__descriptor)
+		describe_parts(st, message, detail, sizeof(detail));
 	record_init(r, by, action, detail);
 }
 

@@ -5,6 +5,8 @@
 
 #include "mdm/core/access/access.h"
 #include "mdm/core/apply/security.h"
+#include "mdm/core/apply/terms.h"
+#include "mdm/core/command.h"
 #include "mdm/core/state/replication.h"
 
 #define RECENT_S 300
@@ -301,16 +303,33 @@ static struct ash_error lacks(const struct mdm_session *s, unsigned needed)
 			      roles);
 }
 
+static struct ash_error check_parts(struct mdm_session *s, const Pb__CommandParts *all)
+{
+	struct mdm_parts parts = mdm_parts_of(all);
+
+	MDM_EACH_PART(parts, part) {
+		const struct mdm_command *command = mdm_command_of(part);
+		unsigned needed = command->rights_for ? command->rights_for(part) : command->rights;
+
+		if (!(s->principal.rights & needed))
+			return lacks(s, needed);
+	}
+	return ash_error_ok();
+}
+
 static struct ash_error check(struct mdm_session *s, const Pb__Request *req, unsigned needed)
 {
 	const struct mdm_principal *p = &s->principal;
 	unsigned role = role_at_stake(s->svc->st, req);
+	struct ash_error err;
 	const char *why;
 
 	if (!is_enforced(s->svc->st))
 		apply_permissive_mode(s, req, needed);
 	if (!(p->rights & needed))
 		return lacks(s, needed);
+	if (req->parts && (err = check_parts(s, req->parts)).code)
+		return err;
 	if (role && !(p->rights & access_rights_to_grant(role)))
 		return lacks(s, access_rights_to_grant(role));
 	if (req->r_case == PB__REQUEST__R_ACCESS &&

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The way of every command: check, then change, then count. */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,6 +12,7 @@
 #include "mdm/core/apply/drills.h"
 #include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/apply/targets.h"
+#include "mdm/core/apply/terms.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/access.h"
 #include "mdm/core/state/addresses.h"
@@ -26,7 +28,7 @@ struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_
 	return mdm_gate_require(st, command->feature, command->what ?: "this command");
 }
 
-struct ash_error mdm_check(const struct mdm_state *st, const Pb__Command *cmd)
+static struct ash_error check_one(const struct mdm_state *st, const Pb__Command *cmd)
 {
 	const struct mdm_command *command = mdm_command_of(cmd);
 	struct ash_error err;
@@ -39,12 +41,42 @@ struct ash_error mdm_check(const struct mdm_state *st, const Pb__Command *cmd)
 	if (!ash_failed(&err))
 		err = mdm_check_feature(st, command);
 	if (!ash_failed(&err))
+		err = mdm_check_preconditions(st, cmd->preconditions, cmd->n_preconditions);
+	if (!ash_failed(&err))
 		err = mdm_check_target_use(st, cmd);
 	if (!ash_failed(&err))
 		err = mdm_check_drill_use(st, cmd);
 	if (ash_failed(&err) || !command->verb->check)
 		return err;
 	return command->verb->check(st, cmd->domain_add);
+}
+
+struct ash_error mdm_check(const struct mdm_state *st, const Pb__Command *cmd)
+{
+	struct ash_error err = check_one(st, cmd);
+	struct mdm_parts parts;
+
+	if (ash_failed(&err) || !cmd->parts)
+		return err;
+	err = mdm_check_combination(cmd);
+	parts = mdm_parts_of(cmd->parts);
+	MDM_EACH_PART(parts, part)
+		if (!ash_failed(&err))
+			err = check_one(st, part);
+	return err;
+}
+
+static void apply_parts(struct mdm_state *st, const Pb__CommandParts *all)
+{
+	struct mdm_parts parts = mdm_parts_of(all);
+
+	MDM_EACH_PART(parts, part) {
+		struct mdm_result res = {0};
+
+		mdm_command_of(part)->verb->apply(st, part->domain_add, &res);
+		assert(!ash_failed(&res.err));
+		mdm_groups_settle(st, part);
+	}
 }
 
 /*
@@ -84,6 +116,8 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 		uint64_t first_event = st->next_event;
 
 		mdm_command_of(cmd)->verb->apply(st, cmd->domain_add, &res);
+		if (cmd->parts)
+			apply_parts(st, cmd->parts);
 		mdm_drill_mark_events(st, first_event);
 		mdm_cuts_revalidate(st);
 		mdm_groups_settle(st, cmd);

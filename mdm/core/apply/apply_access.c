@@ -171,7 +171,9 @@ static void create_api_key(struct mdm_state *st, const Pb__AccessChange *c, stru
 
 	key->id = res->id = mdm_new_id(st);
 	key->created_unix_s = st->unix_ms / 1000;
-	key->expires_unix_s = key->lifetime_s ? key->created_unix_s + key->lifetime_s : 0;
+	/* A time in the command is the expiry of the key's creator. */
+	if (!key->expires_unix_s || key->created_unix_s + key->lifetime_s < key->expires_unix_s)
+		key->expires_unix_s = key->lifetime_s ? key->created_unix_s + key->lifetime_s : 0;
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "API_KEY_CREATED", 0, st->system->name,
 		  "API key \"%s\" was created with role %s", key->name, ash_role_name(key->role));
 }

@@ -99,6 +99,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	cache->shares = c->shares ? c->shares : (uint32_t)users_of(st, c);
 	cache->automatic = !c->n_devices;
 	cache->force = c->force;
+	cache->provisional = c->provisional;
 	for (size_t i = 0; i < c->n_devices; i++)
 		mdm_cache_attach(st, cache, mdm_device(st, c->devices[i]));
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "CACHE_ADDED", PB__KIND__KIND_SDS, sds->name,
@@ -253,6 +254,24 @@ static struct ash_error remove_check(const struct mdm_state *st, const void *bod
 	return ash_error_ok();
 }
 
+static void begin_removal(struct mdm_state *st, Pb__Sds *sds, Pb__Cache *cache, bool force)
+{
+	cache->mode = PB__CACHE_MODE__CACHE_OFF;
+	mdm_touch(st, PB__KIND__KIND_SDS, sds);
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (mdm_cache_serves(cache, dev))
+			release(st, dev, force);
+}
+
+/* The API's operation finds the reason by the id in this event. */
+void mdm_cache_take_back(struct mdm_state *st, Pb__Sds *sds, Pb__Cache *cache, const char *reason)
+{
+	mdm_event(st, PB__SEVERITY__SEV_WARNING, "CACHE_NOT_ADDED", PB__KIND__KIND_SDS, sds->name,
+		  "cache %llu (SDS \"%s\") was not added: %s", (unsigned long long)cache->id,
+		  sds->name, reason);
+	begin_removal(st, sds, cache, true);
+}
+
 static void remove_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdCacheRemove *c = body;
@@ -260,11 +279,7 @@ static void remove_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	Pb__Cache *cache = named_cache(st, sds, c->id, c->path);
 
 	res->id = cache->id;
-	cache->mode = PB__CACHE_MODE__CACHE_OFF;
-	mdm_touch(st, PB__KIND__KIND_SDS, sds);
-	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (mdm_cache_serves(cache, dev))
-			release(st, dev, c->force);
+	begin_removal(st, sds, cache, c->force);
 	mdm_caches_settle(st, sds->id);
 }
 

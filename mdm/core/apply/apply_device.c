@@ -132,6 +132,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	dev->reactor = c->reactor;
 	dev->force = c->force;
 	dev->media = c->media;
+	dev->provisional = c->provisional;
 	dev->state = PB__DEVICE_STATE__DEVICE_ADDING;
 	mdm_set_string(&dev->name, name);
 	mdm_set_string(&dev->path, c->path);
@@ -321,7 +322,7 @@ static void opened_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	dev->size = c->size;
 	dev->write_back = c->write_back;
 	dev->reactor = c->reactor;
-	dev->force = false;
+	dev->force = dev->provisional = false;
 	if (*c->path)
 		mdm_set_string(&dev->path, c->path);
 	if (dev->state != PB__DEVICE_STATE__DEVICE_REMOVING)
@@ -397,12 +398,26 @@ static const char *outcome_of(const struct mdm_state *st, const Pb__CmdDeviceFai
 	return c->out ? "was evicted" : "failed";
 }
 
+/* The API's operation finds the reason by the id in this event. */
+static void take_back(struct mdm_state *st, Pb__Device *dev, const char *reason)
+{
+	mdm_event(st, PB__SEVERITY__SEV_WARNING, "DEVICE_NOT_ADDED", PB__KIND__KIND_DEVICE,
+		  dev->name, "device %llu (\"%s\" of SDS \"%s\") was not added: %s",
+		  (unsigned long long)dev->id, dev->name,
+		  mdm_name(st, PB__KIND__KIND_SDS, dev->sds), *reason ? reason : "no reason given");
+	mdm_apply_remove_device(st, dev);
+}
+
 static void failed_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdDeviceFailed *c = body;
 	Pb__Device *dev = mdm_device(st, c->device);
 
 	res->id = dev->id;
+	if (dev->provisional) {
+		take_back(st, dev, c->reason);
+		return;
+	}
 	if (*c->path) {
 		mdm_set_string(&dev->path, c->path);
 		mdm_touch(st, PB__KIND__KIND_DEVICE, dev);

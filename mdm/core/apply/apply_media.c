@@ -137,7 +137,7 @@ static void note_formatted(struct mdm_state *st, const Pb__Device *user, uint64_
 	if (!cache || cache->bytes)
 		return;
 	cache->bytes = bytes;
-	cache->force = false;
+	cache->force = cache->provisional = false;
 	mdm_touch(st, PB__KIND__KIND_SDS, mdm_sds(st, user->sds));
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		if (!dev->cache || dev->cache->id != cache->id)
@@ -175,6 +175,12 @@ static void take_cache_state(struct mdm_state *st, Pb__Device *dev, const Pb__Me
 		note_formatted(st, dev, r->share_bytes);
 	}
 	if (r->state == PB__CACHE_STATE__CACHE_FAILED) {
+		Pb__Cache *cache = mdm_cache_of(st, dev);
+
+		if (cache && cache->provisional && cache->mode) {
+			mdm_cache_take_back(st, mdm_sds(st, dev->sds), cache, r->error);
+			return;
+		}
 		mdm_cache_failed(st, dev, r->error);
 		return;
 	}

@@ -13,6 +13,9 @@ MDM_VERB(cache_remove);
 MDM_VERB(device_media);
 MDM_VERB(media_report);
 
+/* Begins to remove a provisional cache that could not be formatted. The caller settles. */
+void mdm_cache_take_back(struct mdm_state *st, Pb__Sds *sds, Pb__Cache *cache, const char *reason);
+
 /* apply_cache_paths.c. Paths are as last reported, so two disks of an SDS may have the same one. */
 /* The first at @path, or NULL. */
 Pb__Cache *mdm_cache_at(const Pb__Sds *sds, const char *path);

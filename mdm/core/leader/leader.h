@@ -59,6 +59,7 @@ struct mdm_session {
 	bool has_clock;
 	uint64_t clock_origin_ms;	/* its wall clock minus our monotonic clock, at HELLO */
 	struct mdm_principal principal; /* of the current request */
+	Pb__Command *terms; /* of the current request, until a call takes them; see svc_terms.h */
 };
 
 /* Something that may pass. */
@@ -295,7 +296,8 @@ struct svc_call {
 	unsigned flying; /* proposals that will still call back */
 	void (*poll)(struct svc_call *call);
 	void (*give_up)(struct svc_call *call);
-	Pb__Command *cmd; /* owned; may be NULL */
+	Pb__Command *cmd;   /* owned; may be NULL */
+	Pb__Command *terms; /* owned; may be NULL. Has only preconditions and parts. */
 	uint64_t volume, epoch, fence;
 	bool read_only, renews;
 	uint64_t *wait_sds; /* owned */

@@ -13,6 +13,7 @@ struct ash_error admin_cache_add_resolve(struct mdm_service *svc, const Pb__Admi
 
 	ash_uuid_from_random(svc->port->rand64(svc->port), second_half, uuid);
 	mdm_set_bytes(&cmd->cache_add->uuid, uuid, sizeof(uuid));
+	cmd->cache_add->provisional &= mdm_gate_enabled(svc->st, ASH_GATE_CONDITIONAL_CHANGES);
 	return ash_error_ok();
 }
 

@@ -49,6 +49,7 @@ struct ash_error admin_device_add_resolve(struct mdm_service *svc, const Pb__Adm
 					  Pb__Command *cmd)
 {
 	set_random_uuid(svc, &cmd->device_add->uuid);
+	cmd->device_add->provisional &= mdm_gate_enabled(svc->st, ASH_GATE_CONDITIONAL_CHANGES);
 	if (cmd->device_add->media)
 		return mdm_gate_require(svc->st, ASH_GATE_CACHES, "setting a media type");
 	return ash_error_ok();

@@ -46,6 +46,8 @@ struct svc_call *svc_call_new(struct mdm_session *s, uint64_t id)
 	call->svc = s->svc;
 	call->session = s;
 	call->principal = s->principal;
+	call->terms = s->terms;
+	s->terms = NULL;
 	call->id = id;
 	call->deadline_ns = ASH_TIME_NEVER;
 	ash_list_push_back(&s->svc->calls, &call->node);
@@ -57,6 +59,7 @@ void call_free(struct svc_call *call)
 	ash_list_remove(&call->node);
 	if (call->cmd)
 		ash_pb_free(call->cmd);
+	ash_pb_free(call->terms);
 	for (size_t i = 0; i < call->answers_count; i++)
 		if (call->answers[i])
 			ash_pb_free(call->answers[i]);
@@ -89,8 +92,15 @@ void svc_call_error(struct svc_call *call, const struct ash_error *err)
 
 void svc_call_propose(struct svc_call *call, Pb__Command *cmd, svc_done done)
 {
+	Pb__Command whole = *cmd;
+
+	if (call->terms) {
+		whole.preconditions = call->terms->preconditions;
+		whole.n_preconditions = call->terms->n_preconditions;
+		whole.parts = call->terms->parts;
+	}
 	call->flying++;
-	audit_propose(call->svc, &call->principal, cmd, done, call);
+	audit_propose(call->svc, &call->principal, &whole, done, call);
 }
 
 bool svc_call_back(struct svc_call *call)

@@ -156,6 +156,22 @@ static struct ash_error resolve_and_check(const struct mdm_state *st, Pb__Comman
 	return ash_failed(&err) ? err : mdm_check(st, cmd);
 }
 
+/*
+ * A key that an expiring key creates ends no later. The lifetime counts from the proposal, which
+ * may fall in the next second, so members that know the feature also get the exact time.
+ */
+static void cap_lifetime(const struct mdm_session *s, Pb__ApiKey *key)
+{
+	uint64_t end_s = s->principal.expires_unix_s, now_s = svc_unix_ms(s->svc) / 1000;
+	uint64_t left_s = end_s > now_s ? end_s - now_s : 1;
+
+	if (!s->principal.api_key || !end_s || key->lifetime_s > ASH_API_KEY_LIFETIME_MAX_S)
+		return;
+	key->lifetime_s = key->lifetime_s ? MIN(key->lifetime_s, left_s) : left_s;
+	if (mdm_gate_enabled(s->svc->st, ASH_GATE_CONDITIONAL_CHANGES))
+		key->expires_unix_s = end_s;
+}
+
 /* A deletion gets the id of the key that was authorized, in case its name is reused meanwhile. */
 static Pb__ApiKey resolve_api_key(const struct mdm_session *s, const Pb__AccessChange *r,
 				  char *actor)
@@ -173,6 +189,7 @@ static Pb__ApiKey resolve_api_key(const struct mdm_session *s, const Pb__AccessC
 	key.hash = r->api_key->hash;
 	key.lifetime_s = r->api_key->lifetime_s;
 	key.created_by = actor;
+	cap_lifetime(s, &key);
 	return key;
 }
 

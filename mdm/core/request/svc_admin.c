@@ -2,8 +2,10 @@
 /* Requests of administrators. Each is answered within a bounded time. */
 #include <string.h>
 
+#include "mdm/core/apply/terms.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/request/svc_terms.h"
 
 /* ---------------------------------------------------------------- answers */
 
@@ -36,11 +38,27 @@ void svc_give_up(struct svc_call *call)
 
 /* ---------------------------------------------------------------- room for it */
 
-static bool takes_room(const Pb__Command *cmd)
+static bool takes_room_alone(const Pb__Command *cmd)
 {
 	const struct mdm_command *command = mdm_command_of(cmd);
 
 	return command->takes_room && command->takes_room(cmd);
+}
+
+/* The one of the command and its parts that takes room, or NULL. No family has two. */
+static const Pb__Command *room_taker(const Pb__Command *cmd, const struct mdm_parts *parts)
+{
+	for (size_t i = 0; i < parts->count; i++)
+		if (takes_room_alone(&parts->command[i]))
+			return &parts->command[i];
+	return takes_room_alone(cmd) ? cmd : NULL;
+}
+
+static bool takes_room(const Pb__Command *cmd)
+{
+	struct mdm_parts parts = mdm_parts_of(cmd->parts);
+
+	return room_taker(cmd, &parts);
 }
 
 /* Room is looked for in the map as it is, and what a command under way takes is not in it yet: two
@@ -102,6 +120,7 @@ void svc_admin_propose(struct svc_call *call)
 	const Pb__Command *cmd = call->cmd;
 	const struct mdm_command *command = mdm_command_of(cmd);
 	bool wait = command->must_wait && command->must_wait(call);
+	struct mdm_parts parts = mdm_parts_of(cmd->parts);
 	struct ash_error err;
 
 	if (waits_for_room(call))
@@ -110,7 +129,7 @@ void svc_admin_propose(struct svc_call *call)
 	if (!ash_failed(&err) && command->check_leader)
 		err = command->check_leader(call, &wait);
 	if (!ash_failed(&err) && takes_room(cmd))
-		err = ledger_admit(call->svc, cmd);
+		err = ledger_admit(call->svc, room_taker(cmd, &parts));
 	/* Who misses some heartbeats is soon heard again, or known to be dead. */
 	if (wait && svc_now(call->svc) < call->deadline_ns) {
 		call->poll = call->give_up = svc_admin_propose;
@@ -120,6 +139,8 @@ void svc_admin_propose(struct svc_call *call)
 	call->give_up = svc_give_up;
 	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS; /* it may have waited */
 	if (ash_failed(&err)) {
+		if (command->advise)
+			command->advise(call, &err);
 		svc_call_error(call, &err);
 		return;
 	}
@@ -160,6 +181,12 @@ void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r)
 	struct svc_call *call;
 	struct ash_error err;
 
+	if (command && (r->command->parts || r->command->n_preconditions)) {
+		err = ash_error_make(ASH_E_INVALID,
+				     "preconditions and parts belong in the request");
+		svc_reply_error(s, id, &err);
+		return;
+	}
 	if (!command || command->internal) {
 		err = ash_error_make(ASH_E_INVALID, r->command && !r->command->domain_add
 							    ? "the request has no command"
@@ -172,6 +199,9 @@ void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r)
 	call->deadline_ns = call->asked_ns + SVC_ADMIN_MS * SVC_MS;
 	call->cmd = ash_pb_clone(r->command);
 	err = svc_resolve(svc, r, call->cmd);
+	svc_terms_move(call);
+	if (!ash_failed(&err) && call->cmd->parts)
+		err = mdm_check_combination(call->cmd);
 	if (ash_failed(&err)) {
 		svc_call_error(call, &err);
 		return;

@@ -12,6 +12,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/request/svc_terms.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/members.h"
 #include "mdm/core/state/security.h"
@@ -239,6 +240,7 @@ static void change_members(struct mdm_session *s, uint64_t id, const Pb__MdmChan
 	}
 	c->only_ask = r->only_ask;
 	c->call = svc_call_new(s, id);
+	svc_terms_pin_mdm_names(c->call);
 	c->call->deadline_ns = svc_now(svc) + 3 * SVC_ADMIN_MS * SVC_MS;
 	c->call->give_up = svc_give_up;
 	ask_next(c);
@@ -268,6 +270,7 @@ static void rename_member(struct mdm_session *s, uint64_t id, const char *from, 
 		if (!strcmp(c->set->members[i]->name, from))
 			mdm_set_string(&c->set->members[i]->name, to);
 	c->call = svc_call_new(s, id);
+	svc_terms_pin_mdm_names(c->call);
 	c->call->deadline_ns = svc_now(s->svc) + SVC_ADMIN_MS * SVC_MS;
 	c->call->give_up = svc_give_up;
 	propose_change(c);

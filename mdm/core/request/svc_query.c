@@ -292,6 +292,20 @@ static void tell_fences(struct report *r)
 				f->n_pending_sds);
 }
 
+/* It was never opened, so the pool has lost nothing. */
+static bool was_refused(const Pb__Device *dev)
+{
+	return dev->state == PB__DEVICE_STATE__DEVICE_FAILED && !dev->incarnation;
+}
+
+static bool has_devices(const struct mdm_state *st, const Pb__Sds *sds)
+{
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->sds == sds->id)
+			return true;
+	return false;
+}
+
 static const char *device_code(struct mdm_service *svc, const Pb__Device *dev)
 {
 	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
@@ -301,7 +315,7 @@ static const char *device_code(struct mdm_service *svc, const Pb__Device *dev)
 	if (*dev->out)
 		return "DEVICE_EVICTED";
 	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED)
-		return "DEVICE_FAILED";
+		return was_refused(dev) ? "DEVICE_NOT_ADDED" : "DEVICE_FAILED";
 	if (dev->state == PB__DEVICE_STATE__DEVICE_DOWN)
 		return "DEVICE_DOWN";
 	return d && d->stats.recent_errors ? "DEVICE_ERRORS" : "DEVICE_SLOW";
@@ -334,11 +348,11 @@ static void add_servers(struct report *r)
 		links_tell_ties(r->svc, sds, r->q);
 		if (sds->up || mdm_sds_is_away(sds))
 			continue;
-		mdm_reason_add(r->q, MDM_DEGRADED,
-			       sds->session.len ? "SDS_DOWN" : "SDS_UNREGISTERED", "sds", sds->name,
-			       sds->session.len ? "SDS \"%s\" is down"
-						: "SDS \"%s\" has never registered",
-			       sds->name);
+		mdm_reason_add(
+			r->q, sds->session.len || has_devices(st, sds) ? MDM_DEGRADED : MDM_WARNING,
+			sds->session.len ? "SDS_DOWN" : "SDS_UNREGISTERED", "sds", sds->name,
+			sds->session.len ? "SDS \"%s\" is down" : "SDS \"%s\" has never registered",
+			sds->name);
 	}
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const char *what = dev->state == PB__DEVICE_STATE__DEVICE_FAILED ? "has failed"
@@ -362,8 +376,9 @@ static void add_servers(struct report *r)
 		    (dev->state == PB__DEVICE_STATE__DEVICE_DOWN && mdm_is_away(st, dev->id)))
 			continue;
 		mdm_reason_add(r->q,
-			       dev->state == PB__DEVICE_STATE__DEVICE_UP ? MDM_WARNING
-									 : MDM_DEGRADED,
+			       dev->state == PB__DEVICE_STATE__DEVICE_UP || was_refused(dev)
+				       ? MDM_WARNING
+				       : MDM_DEGRADED,
 			       device_code(r->svc, dev), "device", dev->name,
 			       "device \"%s\" of SDS \"%s\" %s", dev->name,
 			       mdm_name(st, PB__KIND__KIND_SDS, dev->sds), what);

@@ -50,10 +50,11 @@ def test_the_life_of_a_cache(cluster, api):
 
 
 def test_a_cache_that_cannot_be_formatted(cluster, api):
-    cache = add(api, f"{cluster.dir}/missing")
-    operation = api.wait(cache)
-    assert operation["state"] == "failed" and "delete the cache" in operation["detail"]
-    succeeds(api, api.delete(f"/caches/{cache['id']}"))
+    device = api.named("/devices", "sds1-d1")
+    for mode in "read", "write-back":
+        assert "No such file" in api.why_not_added("/caches", sds_id=device["sds_id"], path=f"{cluster.dir}/missing",
+                                                   mode=mode, device_ids=[device["id"]])
+        assert not api.all("/caches") and api.get("/status")["health"] == "ok"
 
 
 def test_the_ram_cache(api):

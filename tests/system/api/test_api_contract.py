@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: MIT
-"""Every operation of the OpenAPI document: with every role, and with bad input. Native checks each reply's schema."""
+"""Every operation of the OpenAPI document: with every role, with bad input, and concurrently.
+
+Native checks each reply's schema.
+"""
+import concurrent.futures
 import contextlib
 import copy
 import fnmatch
@@ -10,6 +14,7 @@ import pathlib
 import random
 import re
 import socket
+import threading
 
 import jsonschema
 import pytest
@@ -18,7 +23,7 @@ from lib.access import PASSWORD, ROLES, create_user
 from lib.api_examples import MISSING, Examples
 from lib.cluster import DevCluster
 from lib.env import LONG
-from lib.native_api import Native
+from lib.native_api import PREFIX, Native
 from lib.replication import SMALL, pair
 
 pytestmark = pytest.mark.ci
@@ -62,6 +67,7 @@ def allowed(operation):
 def stated(cluster):
     operations = list(cluster.examples.operations.values())
     assert [operation.name for operation in operations if allowed(operation) is None] == [], "state their roles"
+    assert [operation.name for operation in operations if operation.roles != allowed(operation)] == []
     return operations
 
 
@@ -164,6 +170,162 @@ def cluster(tmp_path_factory):
 
 def outcome(response):
     return "ok" if response.ok else response.json()["code"]
+
+
+# ---------------------------------------------------------------- concurrent tools
+
+STALE = {"If-Match": '"0123456789abcdef"'}
+# Two values each, where the schema does not yield a second one that is accepted.
+VALUES_BY_NAME = {
+    "policy": ("off", "preferred"), "zone": ("UTC", "Europe/Berlin"), "labels": ({"a": "1"}, {"a": "2"}),
+    "networks": ([], ["127.0.0.0/8"]), "ram_cache_bytes": (0, 16 << 20),
+    "schedule": ({"at_seconds": 60, "weekday": None, "zone": "UTC"}, {"at_seconds": 0, "weekday": None, "zone": "UTC"}),
+    "every_seconds": (3600, 7200),
+}
+RESTORED = {"name", "policy", "trust_rdma", "site", "accept_no_redundancy"}  # later tests depend on them
+# These need other objects or devices, can change only once, or would start drills.
+LEFT_OUT = {
+    "caches": "path", "drill-schedules": "paused protection_domain_id", "host-groups": "node_ids", "mappings": "shared",
+    "peers": "addresses", "replication-groups": "peer_pool_name", "sdss": "fault_set_id", "volumes": "locked",
+    "pools": "cold_pool_id compression erasure_code preferred_site shards_per_fault_set sites",
+}
+
+
+def another(examples, name, schema, present):
+    """A valid value that differs from the present one."""
+    kind = schema["type"][0] if isinstance(schema["type"], list) else schema["type"]
+    if choices := VALUES_BY_NAME.get(name) or schema.get("enum") or (kind == "boolean" and (True, False)):
+        return next(value for value in choices if value not in (present, None))
+    if kind == "integer":
+        step = present if schema.get("x-power-of-two") else schema.get("multipleOf", 1)
+        value = max((present or 0) + step, schema["minimum"])
+        return value if value <= schema["maximum"] else present - step
+    if kind == "array" and schema["items"]["type"] == "integer":
+        return [another(examples, "", schema["items"], present[0])]
+    if kind == "object" and "policy" in schema.get("properties", ()):
+        return {"policy": "limit-concurrent", "concurrent": (present["concurrent"] or 1) + 1}
+    assert "pattern" in schema and "maxLength" in schema, f"add {name} to VALUES_BY_NAME or LEFT_OUT"
+    return examples.name()
+
+
+def new_values(examples, operation, shown):
+    return {name: another(examples, name, schema, shown[name])
+            for name, schema in operation.schema["properties"].items()
+            if not schema.get("writeOnly") and name not in LEFT_OUT.get(operation.collection, "").split()}
+
+
+def has(shown, name, value):
+    return shown[name].items() >= value.items() if isinstance(value, dict) else shown[name] == value
+
+
+def patches(cluster):
+    """Yields each patch with the path of its subject."""
+    examples = cluster.examples
+    for operation in stated(cluster):
+        if operation.method == "PATCH":
+            path = operation.path.replace("{id}", examples.subject_of(operation))
+            before = examples.api.get(path)
+            yield operation, path
+            names = RESTORED & set(operation.schema["properties"])
+            examples.api.patch(path, **{name: before[name] for name in names})
+
+
+def together(clients, path, bodies, headers=None):
+    barrier = threading.Barrier(len(bodies))
+
+    def send(client, body):
+        barrier.wait(60)
+        return client.raw("PATCH", path, json=body, headers=headers)
+    with concurrent.futures.ThreadPoolExecutor(len(bodies)) as pool:
+        return list(pool.map(send, clients, bodies))
+
+
+@pytest.fixture(scope="module")
+def clients(cluster):
+    """One for each attribute of the largest patch, with connections of their own."""
+    api, made = cluster.examples.api, []
+    for _ in range(max(len(each.schema["properties"]) for each in stated(cluster) if each.method == "PATCH")):
+        made.append(copy.copy(api))
+        made[-1].session = copy.deepcopy(api.session)
+    return made
+
+
+def test_every_setting_changes_the_etag(cluster):
+    api = cluster.examples.api
+    for operation, path in patches(cluster):
+        shown = api.get(path)
+        for name, value in new_values(cluster.examples, operation, shown).items():
+            etag = shown["etag"]
+            shown = api.call("PATCH", path, json={name: value}, headers={"If-Match": etag})
+            assert shown["etag"] != etag and has(shown, name, value), (path, name)
+
+
+def test_simultaneous_patches_of_different_attributes_all_take_effect(cluster, clients):
+    api, lost = cluster.examples.api, []
+    for operation, path in patches(cluster):
+        for _ in range(2):
+            values = new_values(cluster.examples, operation, api.get(path))
+            responses = together(clients, path, [{name: value} for name, value in values.items()])
+            shown = api.get(path)
+            lost += [(path, name, value, shown[name], response.json().get("detail"))
+                     for (name, value), response in zip(values.items(), responses)
+                     if not response.ok or not has(shown, name, value)]
+    assert not lost
+
+
+def test_of_simultaneous_patches_with_one_etag_only_one_succeeds(cluster, clients):
+    api = cluster.examples.api
+    for operation, path in patches(cluster):
+        shown = api.get(path)
+        name, value = next(iter(new_values(cluster.examples, operation, shown).items()))
+        responses = together(clients, path, [{name: value}] * 4, {"If-Match": shown["etag"]})
+        assert sorted(response.status_code for response in responses) == [200, 412, 412, 412], path
+
+
+def test_a_patch_of_every_attribute_applies_whole_or_not_at_all(cluster):
+    api = cluster.examples.api
+    refusals = {"pools": {"alert_high_percent": 90, "alert_critical_percent": 50}, "sdss": {"ram_cache_bytes": 4096},
+                "system": {"alert_high_percent": 90, "alert_critical_percent": 50}, "volumes": {"locked": True}}
+    for operation, path in patches(cluster):
+        shown = api.get(path)
+        values = new_values(cluster.examples, operation, shown)
+        if operation.collection in refusals:
+            assert not api.raw("PATCH", path, json=values | refusals[operation.collection]).ok
+            assert api.get(path)["etag"] == shown["etag"], path
+        shown = api.patch(path, **values)
+        assert [name for name, value in values.items() if not has(shown, name, value)] == [], path
+
+
+def test_every_change_of_an_object_honours_if_match(cluster):
+    examples, api, tried = cluster.examples, cluster.examples.api, set()
+    for operation in stated(cluster):
+        assert ("If-Match" in operation.headers) >= (operation.changes and "{id}" in operation.path), operation.name
+        if "If-Match" in operation.headers and (subject := examples.subject_of(operation)) != MISSING:
+            response = operation.send(api, subject, examples.input(operation, subject), headers=STALE)
+            assert outcome(response) == "precondition_failed" or operation.collection == "alerts", operation.name
+    for operation in stated(cluster):
+        if operation.method == "DELETE" or operation.name == "revokeCredential":
+            subject = examples.make(operation.collection)
+            if (operation.collection, subject) in examples.made:
+                etag = api.get(f"/{operation.collection}/{subject}")["etag"]
+                response = operation.send(api, subject, {}, headers={"If-Match": f'W/"x", "y", {etag}'})
+                assert response.ok, (operation.name, response.text)
+                tried.add(operation.collection)
+    assert len(tried) >= 20, tried
+
+
+def test_a_new_object_is_at_its_location_and_secrets_are_write_only(cluster):
+    examples, api = cluster.examples, cluster.examples.api
+    response = api.raw("POST", f"/volumes/{examples.make('volumes')}/actions/snapshot", json={})
+    found = api.raw("GET", response.headers["Location"].removeprefix(PREFIX))
+    assert (found.json()["id"], found.headers["ETag"]) == (response.json()["id"], response.headers["ETag"])
+
+    def secrets(schema):
+        for name, member in schema.get("items", schema).get("properties", {}).items():
+            is_secret = re.fullmatch(r"(\w+_)?(secret|token)|(old_|new_)?password", name)
+            yield from [member] if is_secret else secrets(member)
+    found = [(each.name, member) for each in stated(cluster) for member in secrets(each.schema)]
+    assert found and [name for name, member in found if not member.get("writeOnly")] == []
 
 
 # ---------------------------------------------------------------- bad input
@@ -275,7 +437,8 @@ class Abuse:
             yield from self.refused("a missing member", name, rest)
         if self.operation.in_body:
             yield from self.refused("a query", "force", self.values, params={"force": "true"})
-        for name in self.some([] if self.operation.in_body else list(self.operation.schema["properties"])):
+        single = [name for name in self.operation.schema["properties"] if name != "labels"]
+        for name in self.some([] if self.operation.in_body else single):
             yield from self.refused("a repeated parameter", name, self.values | {name: ["1", "1"]})
 
     def wrong_envelopes(self):

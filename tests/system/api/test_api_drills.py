@@ -61,7 +61,7 @@ def test_schedules(make_cluster: MakeCluster) -> None:
     assert problem(api.patch, path, name="other") == ("invalid", "name")
     changed = api.patch(path, week_of_month=2, outage_seconds=None)
     differing = {name for name in made if made[name] != changed[name]}
-    assert differing - {"next_unix_s"} == {"week_of_month", "outage_seconds"}
+    assert differing - {"next_unix_s"} == {"etag", "week_of_month", "outage_seconds"}
     assert changed["next_unix_s"] % 86400 in (0, 3600)
     api.delete(path)
     assert api.all("/drill-schedules") == []

@@ -101,17 +101,29 @@ def test_a_repeat_succeeds_after_its_preconditions_have_ended(api, other):
     assert Keyed("DELETE", path)(api, replayed=False)[0] == 404
 
 
-def test_a_patch_resumes_where_it_stopped(api, other):
+def test_a_refused_patch_changes_nothing_and_can_be_repeated(api, other):
     path = f"/volumes/{api.post('/volumes', **volume(api, 'source'))['id']}"
     path = f"/volumes/{api.post(f'{path}/actions/clone')['id']}"
     mapping = api.post("/mappings", volume_id=path.split("/")[-1], sdc_id=api.named("/sdcs", "sdc1")["id"])
     patch = Keyed("PATCH", path, name="first", read_only=True)
-    assert "other attributes were" in patch(api)[1]["detail"]
-    api.patch(path, name="second")
-    assert patch(other)[0] >= 400
+    before = api.get(path)["etag"]
+    assert patch(api)[0] >= 400 and patch(other)[0] >= 400
+    assert api.get(path)["etag"] == before
     api.wait(api.delete(f"/mappings/{mapping['id']}"))
     status, body = patch(other)
-    assert (status, body["name"], body["read_only"]) == (200, "second", True)
+    assert (status, body["name"], body["read_only"]) == (200, "first", True)
+    api.patch(path, name="second")
+    assert patch(api, replayed=True)[1]["name"] == "second"
+
+
+def test_a_repeat_is_not_refused_for_the_etag_that_it_changed(api, other):
+    made = api.post("/volumes", **volume(api, "matched"))
+    headers = {"Idempotency-Key": str(uuid.uuid4()), "If-Match": made["etag"]}
+    for client in api, other:
+        assert client.call("PATCH", f"/volumes/{made['id']}", json={"name": "once", "labels": {"a": "b"}},
+                           headers=headers)["name"] == "once"
+    headers["Idempotency-Key"] = str(uuid.uuid4())
+    assert api.raw("DELETE", f"/volumes/{made['id']}", headers=headers).status_code == 412
 
 
 def test_a_key_belongs_to_one_request_of_one_caller(cluster, api):

@@ -76,8 +76,8 @@ def test_api_keys(cluster, api):
                                            "expires_unix_s": made["expires_unix_s"]}.items()
     assert "stays valid" in ops.post("/session/actions/logout")["note"]
     assert problem(ops.post, "/api-keys", name="more", role="Security")[0] == "forbidden"
-    assert ops.post("/api-keys", name="less", role="Monitor").items() >= {"created_by": "api-key:ops",
-                                                                          "expires_unix_s": None}.items()
+    assert ops.post("/api-keys", name="less", role="Monitor").items() >= {
+        "created_by": "api-key:ops", "expires_unix_s": made["expires_unix_s"]}.items()
     api.delete(f"/api-keys/{made['id']}")
     assert problem(ops.get, "/volumes")[0] == "unauthenticated"
     assert [row["name"] for row in cluster.ashlar("api-key", "list")["api_keys"]] == ["less"]

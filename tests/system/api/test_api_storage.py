@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Protection domains, fault sets, SDSs, devices and their pools' work through the native API."""
+from unittest.mock import ANY
+
 import pytest
 
 from lib.cluster import DevCluster
@@ -38,7 +40,7 @@ def test_an_sds_in_a_fault_set(api):
     domain = api.named("/protection-domains", "pd1")["id"]
     rack = api.post("/fault-sets", name="new", protection_domain_id=domain, site="east")
     rack_path = f"/fault-sets/{rack['id']}"
-    assert api.patch(rack_path, name="newer", site=None) == rack | {"name": "newer", "site": None}
+    assert api.patch(rack_path, name="newer", site=None) == rack | {"name": "newer", "site": None, "etag": ANY}
     for address in "localhost", "127.0.0.1:0", "127.0.0.1:70000":
         refusal = problem(api.post, "/sdss", name="s", protection_domain_id=domain, address=address)
         assert refusal == ("invalid", "address")
@@ -46,7 +48,8 @@ def test_an_sds_in_a_fault_set(api):
     sds = api.post("/sdss", name="s", protection_domain_id=domain, address=f"127.0.0.1:{first}")
     path = f"/sdss/{sds['id']}"
     assert (sds["state"], sds["uuid"], sds["fault_set_id"]) == ("never-seen", None, None)
-    assert api.patch(path, name="t", fault_set_id=rack["id"]) == sds | {"name": "t", "fault_set_id": rack["id"]}
+    assert api.patch(path, name="t", fault_set_id=rack["id"]) == sds | {
+        "name": "t", "fault_set_id": rack["id"], "etag": ANY}
     assert api.get(rack_path)["sds_ids"] == [sds["id"]]
     assert problem(api.delete, rack_path) == ("in_use", None)
     api.post(f"{path}/actions/reinstall", address=f"127.0.0.1:{second}")
@@ -107,10 +110,9 @@ def test_io_rates_and_scrub(cluster, api):
 
 def test_the_life_of_a_device(cluster, api):
     where = {"sds_id": api.named("/sdss", "sds1")["id"], "pool_id": api.named("/pools", "pool1")["id"]}
-    missing = api.post("/devices", path=f"{cluster.dir}/missing", **where)
-    operation = api.wait(missing)
-    assert operation["state"] == "failed" and "delete the device" in operation["detail"]
-    succeeds(api, api.delete(f"/devices/{missing['id']}"))
+    for _ in range(2):
+        assert "No such file" in api.why_not_added("/devices", name="bay2", path=f"{cluster.dir}/missing", **where)
+        assert not api.all("/devices", name="bay2") and api.get("/status")["health"] == "ok"
     device = api.post("/devices", path=disk(cluster, "more", 256 * MIB), media="hdd", **where)
     path = f"/devices/{device['id']}"
     succeeds(api, device)

@@ -131,6 +131,10 @@ def test_filters_and_pages(api, pool):
     assert [item["id"] for item in api.all("/volumes", labels="page", limit=1, after=first["next"])] == ids[2:]
     assert [item["name"] for item in api.all("/volumes", labels="page=0", thick=False)] == ["page0", "page2"]
     assert api.get("/volumes", labels="page", limit=4)["next"] is None
+    api.patch(f"/volumes/{ids[3]}", labels={"list": "a,b"})
+    for labels in "list,page=1", ["page=1", "list=a,b"], "list=a,b":
+        assert [item["id"] for item in api.all("/volumes", labels=labels)] == ids[3:4]
+    assert not api.all("/volumes", labels="list,page=0") and not api.all("/volumes", labels=["list", "page=0"])
 
 
 def test_a_patch_may_repeat_what_an_object_shows(api, pool):

@@ -151,6 +151,14 @@ def test_null_is_sent_and_an_absent_argument_is_not(api, create):
         list(api.list_volumes(parent_id=volume["parent_id"]))
 
 
+def test_a_change_can_depend_on_an_etag(ashlar_api, api, create):
+    first = create(api, "matched")
+    second = api.update_volume(first["id"], labels={"a": "b"}, if_match=first["etag"])
+    with pytest.raises(ashlar_api.PreconditionFailedError):
+        api.delete_volume(first["id"], if_match=first["etag"])
+    api.delete_volume(first["id"], if_match=second["etag"])
+
+
 def test_errors_have_a_class_a_code_and_a_field(ashlar_api, api, connect, create):
     with pytest.raises(ashlar_api.InvalidError) as caught:
         create(api, "no spaces")

@@ -96,6 +96,19 @@ def test_expiry(cluster):
 
 
 @pytest.mark.ci
+def test_a_key_ends_no_later_than_the_key_that_created_it(cluster):
+    keys = "/ashlar/v1/api-keys"
+    parent = create(cluster, "parent", "SuperUser", "--expires", "1h")
+    end = send(cluster, parent, f"{keys}?name=parent").json()["items"][0]["expires_unix_s"]
+    for name, asked in ("endless", {}), ("longer", {"lifetime_seconds": 7200}):
+        made = send(cluster, parent, keys, {"name": name, "role": "SuperUser"} | asked).json()
+        assert made["expires_unix_s"] == end and made["lifetime_seconds"] <= 3600
+    made = send(cluster, made["key"], keys, {"name": "shorter", "role": "Monitor", "lifetime_seconds": 60}).json()
+    assert made["expires_unix_s"] == made["created_unix_s"] + 60
+    for name in "parent", "endless", "longer", "shorter":
+        Shell(cluster)("api-key", "delete", name)
+
+
 def test_keys_survive_a_failover_and_a_rotation_and_are_stored_nowhere(cluster, tmp_path):
     key = create(cluster, "durable", "Configure")
     cluster.ashlar("mdm", "transfer")

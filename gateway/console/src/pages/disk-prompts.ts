@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-import { command, query, type Draft } from "../api";
+import { command, query, rest, type Draft } from "../api";
 import { create, creation, editor } from "../attributes";
 import * as field from "../fields";
 import { prompt } from "../forms";
@@ -20,11 +20,16 @@ async function whyFailed(device: pb.Device) {
 }
 
 /** The server formats the disk after the MDM has answered. Returns a note if that has not happened yet. */
-async function awaitFormat(cluster: Cluster, id: number, note = "") {
+async function awaitFormat(cluster: Cluster, id: number, note = "", operation?: string) {
   for (const end = Date.now() + FORMAT_WAIT_MS; !note && Date.now() < end;) {
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     cluster = await loadCluster(cluster).catch(() => cluster);
     const device = byId(cluster.map.devices, id);
+    if (!device && operation) {
+      // The MDM removes a disk that the API added and its server refused.
+      const { state, detail } = await rest<{ state: string; detail: string }>(`operations/${operation}`);
+      if (state === "failed") throw new Error(detail);
+    }
     if (!device || device.state === "DEVICE_ADDING") continue;
     if (device.state !== "DEVICE_FAILED") return "";
     const why = await whyFailed(device);
@@ -56,10 +61,22 @@ export const addDisk = (cluster: Cluster, sds?: pb.Sds) =>
       },
     },
     send: async (body) => {
-      const { id, note } = await create(DEVICE, body);
-      return { note: await awaitFormat(cluster, Number(id), note) };
+      const { id, note, operation_id } = await create<{ operation_id: string }>(DEVICE, body);
+      return { note: await awaitFormat(cluster, Number(id), note, operation_id) };
     },
   });
+
+/** A generated name, such as sds1-d2, is not passed on. Until it is drained, the old device is called replaced-ID. */
+async function passNameOn(cluster: Cluster, old: pb.Device, path: string) {
+  if (old.name.replace(/-d\d+$/, "") === nameOf(cluster, old.sds) && /-d\d+$/.test(old.name)) return;
+  const { devices } = (await loadCluster(cluster)).map;
+  const added = devices.find((each) => each.id !== old.id && each.sds === old.sds && each.path === path);
+  const rename = (id: number, name: string) => command({ rename: { kind: "KIND_DEVICE", id, name } });
+  if (!added) return;
+  // It may be gone by now. If it keeps its name for another reason, the second command says so.
+  await rename(old.id, `replaced-${old.id}`).catch(() => undefined);
+  await rename(added.id, old.name);
+}
 
 export const replaceDisk = (cluster: Cluster, old: pb.Device) =>
   prompt({
@@ -86,12 +103,17 @@ export const replaceDisk = (cluster: Cluster, old: pb.Device) =>
           );
         await command({ remove: { ...removal, force: true } });
       }
-      const note = await addAndWait(cluster, { sds: old.sds, pool: old.pool, ...values });
-      if (!now || now.path === values.path) return { note };
-      if (note) return { note: `${note}. Remove ${old.name} when the new disk is up.` };
-      return await command({ remove: removal }).catch((error: Error) => ({
-        note: `The new disk is in use, but ${old.name} was not removed: ${error.message}`,
-      }));
+      let note = await addAndWait(cluster, { sds: old.sds, pool: old.pool, media: old.media, ...values });
+      if (now && now.path !== values.path) {
+        if (note) return { note: `${note}. Remove ${old.name} when the new disk is up.` };
+        try {
+          note = (await command({ remove: removal })).note ?? "";
+        } catch (error) {
+          return { note: `The new disk is in use, but ${old.name} was not removed: ${(error as Error).message}` };
+        }
+      }
+      await passNameOn(cluster, old, values.path);
+      return { note };
     },
   });
 

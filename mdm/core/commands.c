@@ -205,6 +205,7 @@ static const struct mdm_command *const commands[] = {
 		.names = {NAME(PoolSet, pool, POOL)},
 		.takes_room = admin_pool_set_takes_room,
 		.check_leader = admin_seal_check_reported,
+		.advise = admin_pool_set_advise,
 		.applied = admin_pool_set_applied),
 	COMMAND(SCRUB, scrub, .rights = MDM_BACKEND,
 		.names = {NAME(Scrub, pool, POOL)}),

@@ -149,7 +149,7 @@ static struct ash_error check_budget(const Pb__Pool *pool, const Pb__Budget *b)
 		return ash_error_invalid(
 			"slow_times|slow_s",
 			"storage pool \"%s\": an eviction threshold of %u times slower for "
-			"%u s is too low; use at least 2 and 1, or 0 times to disable it",
+			"%u s is too low; use at least 2 times and 5 s, or 0 times to disable it",
 			pool->name, b->slow_times, b->slow_s);
 	return ash_error_ok();
 }

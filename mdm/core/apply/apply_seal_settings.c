@@ -48,21 +48,19 @@ static struct ash_error check_code(const Pb__Pool *then)
 		return ash_error_invalid(
 			"erasure_code",
 			"\"%.20s\" is not a supported erasure code; use off, or K+M with 1 or 2 "
-			"parity shards and at most %u shards in all, such as 4+2",
+			"parity shards and at most %u shards in all",
 			s->erasure_code, ASH_CODE_SHARDS_MAX);
 	if (parity >= ash_pool_replicas(then))
 		return ash_error_invalid(
 			"erasure_code|replicas",
 			"storage pool \"%s\": erasure code %s needs three replicas, because recent "
-			"writes and the shards' locations must survive as much; use --replicas 3, or "
-			"--erasure-code %u+1",
-			then->name, s->erasure_code, data);
+			"writes and the shards' locations must survive as much",
+			then->name, s->erasure_code);
 	if (s->shards_per_fault_set > parity)
 		return ash_error_invalid(
 			CODE_FIELDS,
 			"storage pool \"%s\": %u shards per fault set need an erasure code with as "
-			"many parity shards, or the loss of a fault set would lose data; use "
-			"--shards-per-fault-set 1",
+			"many parity shards, or the loss of a fault set would lose data",
 			then->name, s->shards_per_fault_set);
 	return ash_error_ok();
 }
@@ -127,21 +125,12 @@ static bool needs_more(const Pb__Pool *pool, const Pb__Pool *then)
 static struct ash_error check_places(const struct mdm_state *st, const Pb__Pool *pool,
 				     const Pb__Pool *then)
 {
-	struct ash_sealing s = ash_pool_sealing(then);
 	char missing[MDM_SEAL_TEXT_BYTES];
-	struct mdm_seal_places places;
 
 	if (!needs_more(pool, then) || !mdm_seal_shortfall(st, then, NULL, missing))
 		return ash_error_ok();
-	places = mdm_seal_places(st, then, NULL);
 	return ash_error_for(CODE_FIELDS "|cold_pool", ASH_E_CAPACITY,
-			     "storage pool \"%s\": %s; add devices%s%s", then->name, missing,
-			     s.data_shards > 1 ? ", or choose fewer data shards" : "",
-			     places.by_unit < places.servers && places.shards == places.by_unit &&
-					     places.servers >= s.data_shards + s.parity_shards &&
-					     s.shards_per_fault_set < s.parity_shards
-				     ? ", or see --shards-per-fault-set"
-				     : "");
+			     "storage pool \"%s\": %s; add devices", then->name, missing);
 }
 
 /* Fewer replicas are an explicit request, and do not count. */

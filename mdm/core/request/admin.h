@@ -72,6 +72,9 @@ bool admin_volume_add_takes_room(const Pb__Command *cmd);
 bool admin_volume_set_takes_room(const Pb__Command *cmd);
 void admin_volume_add_prepare(struct svc_call *call);
 
+/* admin_advice.c */
+void admin_pool_set_advise(const struct svc_call *call, struct ash_error *err);
+
 /* admin_mapping.c */
 struct ash_error admin_map_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
 void admin_unmap_applied(struct svc_call *call);

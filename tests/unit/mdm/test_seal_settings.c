@@ -43,6 +43,74 @@ static void bad_codes_are_refused(void **state)
 	desk_close(&s.d);
 }
 
+/* Sends an offer, such as "4+2 with 3 replicas, force (holds ...". */
+static int accept_offer(struct seal_desk *s, const char *offer)
+{
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	Pb__PoolSealing sealing = PB__POOL_SEALING__INIT;
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+	char words[100], code[4];
+
+	snprintf(words, sizeof(words), "%.*s", (int)strcspn(offer, "("), offer);
+	snprintf(code, sizeof(code), "%.3s", offer);
+	c.pool = s->d.c.pool;
+	c.sealing = &sealing;
+	c.force = strstr(words, "force") != NULL;
+	sealing.has_erasure_code = true;
+	sealing.erasure_code = code;
+	sealing.shards_per_fault_set = strstr(words, "2 shards per fault set") ? 2 : 0;
+	layout.replicas = 3;
+	c.layout = strstr(words, "3 replicas") ? &layout : NULL;
+	return seal_ask(s, &cmd);
+}
+
+/* With @paired, six servers are in three fault sets. */
+static void open_and_refuse(struct seal_desk *s, unsigned servers, bool paired, uint32_t replicas)
+{
+	uint64_t sets[3];
+
+	if (paired) {
+		*s = (struct seal_desk){0};
+		desk_fault_sets(&s->d, sets);
+		s->cli = desk_client(&s->d, "cli", 0, 0);
+	} else {
+		seal_open(s, servers);
+	}
+	if (replicas == 3)
+		assert_int_equal(set_replicas(s, 3), 0);
+	assert_int_not_equal(seal_set_code(s, "8+2", false), 0);
+}
+
+static void a_refusal_offers_only_codes_that_are_accepted(void **state)
+{
+	static const struct {
+		unsigned servers, paired, replicas;
+		const char *offers[3];
+	} cases[] = {
+		{2, false, 2, {NULL}},
+		{3, false, 2, {"2+1 (holds about 2 GiB; survives one server or fault set)"}},
+		{6, true, 2, {"2+1 (", "4+2 with 3 replicas, 2 shards per fault set ("}},
+		{5, false, 3, {"4+1 with force (", "3+2 (holds about 3 GiB; survives two"}},
+	};
+	struct seal_desk s;
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		const char *const *offers = cases[i].offers;
+
+		for (size_t k = 0; !k || offers[k]; k++) {
+			size_t listed = 0;
+
+			open_and_refuse(&s, cases[i].servers, cases[i].paired, cases[i].replicas);
+			SAYS(s.cli, offers[k] ? offers[k] : "No erasure code fits");
+			for (const char *at = desk_error(s.cli); (at = strstr(at, "(holds")); at++)
+				assert_non_null(offers[listed++]);
+			if (offers[k])
+				assert_int_equal(accept_offer(&s, offers[k]), 0);
+			desk_close(&s.d);
+		}
+	}
+}
+
 static void weakening_needs_force(void **state)
 {
 	struct seal_desk s;
@@ -344,6 +412,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(bad_codes_are_refused),
+		cmocka_unit_test(a_refusal_offers_only_codes_that_are_accepted),
 		cmocka_unit_test(weakening_needs_force),
 		cmocka_unit_test(fault_sets_and_sites_limit_the_code),
 		cmocka_unit_test(numbers_come_with_the_feature_and_are_never_reused),

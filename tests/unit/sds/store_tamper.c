@@ -6,7 +6,10 @@
 
 static struct sds_page *page_of(const struct sds_store *store, struct sds_block_id id)
 {
-	return sds_page_of(store, sds_index_find(store, id.node, id.chunk));
+	struct sds_page *page = sds_page_of(store, sds_index_find(store, id.node, id.chunk));
+
+	assert(page);
+	return page;
 }
 
 uint64_t tamper_offset(const struct sds_store *store, struct sds_block_id id)

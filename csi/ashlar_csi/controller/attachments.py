@@ -193,8 +193,7 @@ class Publication:
         self.session.set_labels(self.volume, values)
 
     def attachment(self, grant_id: str, active: Sequence[Holder]) -> Attachment:
-        if not self.read_only:  # the cluster counts the clone now
-            self.session.set_labels(self.volume, {labels.SIZE: None})
+        self.session.set_labels(self.volume, {labels.SIZE: None})  # the cluster counts the clone now, if it can grow
         local = self.session.handle(self.volume)
         return Attachment(self.settings.transport, grant_id, self.read_only,
                           has_data=self.block or not is_empty(self.session, self.volume), replays=self.replays(active),
@@ -323,6 +322,6 @@ class Attachments:
         node = NodeId.parse(request.node_id) if request.node_id else None
         if handle := Handle.match(request.volume_id):
             with self._cluster.session(deadline, handle.key) as session:
-                if volume := session.find(handle):
+                for volume in session.candidates(handle):
                     detach(session, volume, node)
         return pb.Empty()

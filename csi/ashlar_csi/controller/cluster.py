@@ -207,24 +207,26 @@ class Session:
             return None
         return volume if self._matches(handle, volume, snapshot) else None
 
-    def _copy(self, handle: Handle) -> models.Volume | None:
-        copies = [volume for volume in self.labelled(labels.ORIGIN, str(Handle(handle.system, handle.id)))
-                  if self._matches(handle, volume, False)]
-        if len(copies) > 1:
-            raise Failure(Code.FAILED_PRECONDITION, f"the volumes {', '.join(each['name'] for each in copies)} are "
-                          f"all copies of {handle}; remove the label {labels.ORIGIN} from those that are out of date")
-        return copies[0] if copies else None
-
-    def find(self, handle: Handle, snapshot: bool = False) -> models.Volume | None:
-        """The object itself, or else the volume's replicated copy."""
-        volume = self._original(handle, snapshot) if handle.system == self.system else None
-        if not volume and not snapshot:
-            volume = self._copy(handle)
-        if not volume:
+    def candidates(self, handle: Handle, snapshot: bool = False) -> list[models.Volume]:
+        """The object itself, and the volume's replicated copies. After a disaster, the original may be stale."""
+        original = self._original(handle, snapshot) if handle.system == self.system else None
+        found = {original["id"]: original} if original else {}
+        for volume in [] if snapshot else self.labelled(labels.ORIGIN, str(Handle(handle.system, handle.id))):
+            if self._matches(handle, volume, False):
+                found.setdefault(volume["id"], volume)
+        if not found:
             self.check_owner(handle)
         elif handle.key == self._lock:
-            self._locked_id = volume["id"]
-        return volume
+            self._locked_id = next(iter(found))
+        return list(found.values())
+
+    def find(self, handle: Handle, snapshot: bool = False) -> models.Volume | None:
+        found = self.candidates(handle, snapshot)
+        if len(found) > 1:
+            raise Failure(Code.FAILED_PRECONDITION, f"the volumes {', '.join(each['name'] for each in found)} are all "
+                          f"copies of {handle}; delete those that are out of date, or remove their labels {labels.ID} "
+                          f"and {labels.ORIGIN}")
+        return found[0] if found else None
 
     def get(self, handle: Handle, snapshot: bool = False) -> models.Volume:
         if volume := self.find(handle, snapshot):

@@ -13,6 +13,8 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 
+from ashlar_api import models
+
 from .. import metrics
 from ..errors import Code, Failure
 from ..names import DRIVER, NVME_TCP, TRANSPORTS, Handle, NodeId, topology_key
@@ -24,6 +26,7 @@ from .kubernetes import Kubernetes, Object
 from .workloads import MARK, Attached, Workload, is_marked, is_unfinished, node_of, workloads_of
 
 NODES, ATTACHMENTS = "/api/v1/nodes", "/apis/storage.k8s.io/v1/volumeattachments"
+OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 SURVEY_SECONDS = 5
 SAMPLE_SECONDS = 1  # the I/O rates cover one heartbeat
 GAP_SECONDS = 15  # without a sample, after which the wait starts again
@@ -38,6 +41,7 @@ log = logging.getLogger(__name__)
 class Suspect:
     id: NodeId
     quiet_since: float
+    shared_io: dict[str, float] = dataclasses.field(default_factory=dict)  # the last time, by NVMe volume
 
 
 def is_silent(node: Object) -> bool:
@@ -50,21 +54,38 @@ def has_driver(node: Object) -> bool:
     return any(topology_key(name) in node["metadata"].get("labels", {}) for name in TRANSPORTS)
 
 
+def is_out_of_service(node: Object) -> bool:
+    """An administrator has declared it dead, and Kubernetes releases its volumes itself."""
+    return any(each["key"] == OUT_OF_SERVICE for each in node.get("spec", {}).get("taints", []))
+
+
 def may_be_busy(rows: Sequence[Object], ids: set[str]) -> bool:
-    """A full list may have left them out."""
-    rates = {row["id"]: row["iops"] for row in rows}
+    """Failed requests are activity too. A full list may have left the IDs out."""
+    rates = {row["id"]: row["iops"] or row["errors_per_s"] for row in rows}
     return any(rates.get(each, len(rows) >= RATES_MAX) for each in ids)
 
 
-def activity(session: Session, node: NodeId, rates: Object) -> str:
+def volumes_of(session: Session, node: NodeId) -> list[models.Volume]:
+    volumes = session.api.list_volumes(labels=labels.NODE_PREFIX + node.key, page_size=PAGE_SIZE,
+                                       timeout=session.left())
+    return [volume for volume in volumes if not session.other_cluster(volume)]
+
+
+def published(volumes: Sequence[models.Volume], shared: bool) -> set[str]:
+    return {volume["id"] for volume in volumes
+            if volume["publication_protocol"] == NVME_TCP and (len(labels.holders(volume)) > 1) == shared}
+
+
+def activity(session: Session, node: NodeId, volumes: Sequence[models.Volume], rates: Object) -> str:
     """Why the node may still be working, if it may. An NVMe host's I/O is known only by volume."""
-    volumes = list(session.api.list_volumes(labels=labels.NODE_PREFIX + node.key, page_size=PAGE_SIZE,
-                                            timeout=session.left()))
     if any(volume["state"] == "blocked" for volume in volumes):
         return "a volume of it is unavailable, so its I/O may be waiting"
-    sdc = find_sdc(session, node)
-    published = {volume["id"] for volume in volumes if volume["publication_protocol"] == NVME_TCP}
-    if may_be_busy(rates["sdcs"], {sdc["id"]} if sdc else set()) or may_be_busy(rates["volumes"], published):
+    # The node's ID can lack its SDC: it comes from an attachment that the attacher may not have annotated yet.
+    sdc_ids = {holder.grant for volume in volumes for holder in labels.holders(volume)
+               if holder.node.key == node.key and holder.grant.isdigit()}
+    if sdc := find_sdc(session, node):
+        sdc_ids.add(sdc["id"])
+    if may_be_busy(rates["sdcs"], sdc_ids) or may_be_busy(rates["volumes"], published(volumes, shared=False)):
         return "it is still doing I/O"
     return ""
 
@@ -114,12 +135,19 @@ class Failover:
         with self._cluster.session(Deadline(CALL_SECONDS)) as session:
             rates = dict(session.api.get_io_rates(limit=RATES_MAX, timeout=session.left()))
             for name, suspect in self._suspects.items():
-                if reason := activity(session, suspect.id, rates):
+                volumes = volumes_of(session, suspect.id)
+                suspect.shared_io |= {each: self._clock() for each in published(volumes, shared=True)
+                                      if may_be_busy(rates["volumes"], {each})}
+                if reason := activity(session, suspect.id, volumes, rates):
                     suspect.quiet_since = self._clock()
                     self._hold(name, reason)
 
     def _silent_nodes(self) -> set[str]:
-        nodes = {node["metadata"]["name"]: is_silent(node) for node in self._kubernetes.list(NODES) if has_driver(node)}
+        """A suspect whose Node is deleted stays one."""
+        listed = {node["metadata"]["name"]: node for node in self._kubernetes.list(NODES)}
+        nodes = {name: is_silent(node) for name, node in listed.items()
+                 if has_driver(node) and not is_out_of_service(node)}
+        nodes |= dict.fromkeys(self._suspects.keys() - listed.keys(), True)
         silent = {name for name in nodes if nodes[name]}
         self._reasons = {name: reasons for name, reasons in self._reasons.items() if name in silent}
         if 2 * len(silent) <= len(nodes):
@@ -155,16 +183,33 @@ class Failover:
                                                 (claim["namespace"], claim["name"]) if claim else None))
         return workloads_of(attachments, self._kubernetes.list("/api/v1/pods", fieldSelector=f"spec.nodeName={node}"))
 
+    def _volume_obstacle(self, node: str, attached: Attached) -> str:
+        """A decision is final, so it needs every fence to be possible."""
+        try:
+            with self._cluster.session(Deadline(CALL_SECONDS)) as session:
+                volumes = session.candidates(Handle.parse(attached.handle))
+        except Failure as failure:
+            if failure.code != Code.FAILED_PRECONDITION:
+                raise
+            return str(failure)
+        shared_io = self._suspects[node].shared_io
+        return next((f"the shared volume {volume['name']} has I/O, which may be this node's" for volume in volumes
+                     if volume["id"] in shared_io and self._clock() - shared_io[volume["id"]] < self._after), "")
+
+    def _obstacle(self, node: str, workload: Workload) -> str:
+        of_volumes = (self._volume_obstacle(node, each) for each in workload.attachments)
+        return workload.obstacle() or next(filter(None, of_volumes), "")
+
     def _evacuate(self, node: str, dead: bool) -> None:
         """Decides for all workloads before it fences any, so that the decision rests on a current view of the node."""
         workloads, chosen = self._workloads(node), []
-        dead = dead and node in self._silent_nodes()
+        dead = dead and node in self._suspects and node in self._silent_nodes()
         for workload in workloads:
             unmarked = [each for each in workload.attachments if not is_marked(each.item)]
             if not any(is_unfinished(each.item) for each in workload.attachments):
                 if not dead or not (unmarked or workload.pods):
                     continue
-                if obstacle := workload.obstacle():
+                if obstacle := self._obstacle(node, workload):
                     self._hold(node, obstacle)
                     continue
             for each in unmarked:
@@ -183,8 +228,10 @@ class Failover:
             self._fence(each)
         for pod in (pod for pod in workload.pods if not workload.obstacle_of(pod)):
             metadata = pod["metadata"]
-            self._kubernetes.request("DELETE", f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}",
-                                     {"gracePeriodSeconds": 0, "preconditions": {"uid": metadata["uid"]}})
+            path, uid = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}", {"uid": metadata["uid"]}
+            self._kubernetes.request("DELETE", path, {"gracePeriodSeconds": 0, "preconditions": uid})
+            if metadata.get("finalizers"):  # the pod remains, and Kubernetes attaches the volumes of a running one
+                self._kubernetes.request("PATCH", f"{path}/status", {"metadata": uid, "status": {"phase": "Failed"}})
             log.warning("event=pod_released node=%s pod=%s/%s", node, metadata["namespace"], metadata["name"])
         with self._node_status:
             self._report_unmounted(node, workload)
@@ -202,7 +249,7 @@ class Failover:
 
         handle, node = Handle.parse(attached.handle), node_of(attached.item)
         with self._cluster.session(Deadline(CALL_SECONDS), handle.key) as session:
-            if volume := session.find(handle):
+            for volume in session.candidates(handle):
                 detach(session, volume, node, confirm)
         log.warning("event=fenced node=%s volume=%s", node.name, handle)
 

@@ -36,7 +36,7 @@ def sweep(cluster: Cluster) -> None:
 
 
 def label_origins(cluster: Cluster) -> None:
-    """Lets the handles that release 0.4.0 has handed out survive a failover."""
+    """Lets the handles that release 0.4.0 has handed out survive a failover. Its clones have no reserved room."""
     with cluster.session(Deadline(SWEEP_SECONDS)) as session:
         handles = [session.known_handle(volume) for volume in session.labelled(labels.CLUSTER, cluster.name)
                    if session.origin_label(volume) and len(volume["labels"]) < labels.COUNT_MAX]
@@ -44,8 +44,7 @@ def label_origins(cluster: Cluster) -> None:
         with cluster.session(Deadline(SWEEP_SECONDS), handle.key) as session:
             volume = session.find(handle)
             if volume and volume["size_bytes"] >= int(volume["labels"].get(labels.SIZE, 0)):  # else unfinished
-                counted = {labels.SIZE: None} if volume["modified"] else {}
-                session.set_labels(volume, {**session.origin_label(volume), **counted})
+                session.set_labels(volume, {**session.origin_label(volume), labels.SIZE: None})
 
 
 def succeeds(job: Callable[[Cluster], None], cluster: Cluster) -> bool:

@@ -7,7 +7,8 @@
 {{- end }}
 {{- /* Mounting /etc/default would create it, which fails where /etc is read-only. Only 0.4.0's image needs that. */}}
 {{- $etc := has "kernel" .Values.node.transports }}
-{{- if and $etc (regexMatch ":0\\.4\\.0(@|$)" .Values.image) }}
+{{- /* `helm upgrade --reuse-values` keeps that image under any name, and adds no values. */}}
+{{- if and $etc (or (regexMatch ":v?0\\.4\\.0([^0-9.]|$)" .Values.image) (not (hasKey .Values "failover"))) }}
 {{- $etc = false }}
 {{- $_ := set $readOnly "agent-settings" "/etc/default" }}
 {{- end }}

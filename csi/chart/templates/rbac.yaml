@@ -47,7 +47,7 @@ rules:
     resources: [pods]
     verbs: [list, delete]
   - apiGroups: [""]
-    resources: [nodes/status]
+    resources: [nodes/status, pods/status]
     verbs: [patch]
   - apiGroups: [storage.k8s.io]
     resources: [volumeattachments]

@@ -61,11 +61,13 @@ class ApiServer:
                for name in ("uid", "resourceVersion")):
             errors = load("ashlar_csi.errors")
             raise errors.Failure(errors.Code.UNAVAILABLE, "conflict")
-        if method == "DELETE":
+        if method == "DELETE" and item["metadata"].get("finalizers"):
+            item["metadata"]["deletionTimestamp"] = "2000-01-01T00:00:00Z"
+        elif method == "DELETE":
             del self.objects[path]
         else:
             for part, values in body.items():
-                item[part] |= values
+                item[part] = item.get(part, {}) | values
         return copy.deepcopy(item)
 
     def list(self, path: str, **selectors: str) -> list[Object]:

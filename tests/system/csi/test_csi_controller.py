@@ -162,6 +162,11 @@ def test_a_bound_clone_has_room_to_be_attached(csi, nodes):
     csi.attach(clone, nodes[0].id)
     refused("RESOURCE_EXHAUSTED", "overprovision", csi.create, size, source=snapshot)
     csi.detach(clone, nodes[0].id)
+    csi.delete(clone)
+    clone = csi.create(size, source=snapshot)
+    csi.attach(clone, nodes[0].id, readonly=True)
+    csi.delete(csi.create(size))  # a read-only clone needs no room
+    csi.detach(clone, nodes[0].id)
     csi.DeleteSnapshot(snapshot_id=snapshot.snapshot_id)
     for volume in (clone, source):
         csi.delete(volume)

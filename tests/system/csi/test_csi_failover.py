@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from lib.csi.api_server import ATTACHMENTS, NODES, PODS, ApiServer
-from lib.csi.driver import Pod, capability, load, retried
+from lib.csi.driver import Controller, Pod, capability, load, retried, volume_id
 from lib.csi.host import NEEDS_ROOT, read, write
 from lib.wait import wait_until
 
@@ -120,6 +120,46 @@ def test_pods_that_cannot_move_keep_their_volumes(scene):
     assert scene.state() == ([*kept, "shared"], [*kept, "shared"], [*kept, "sharing"])
 
 
+def test_a_workload_with_a_foreign_handle_is_not_fenced_in_part(scene):
+    scene.attach("data")
+    scene.api.add_attachment("foreign", "11111111-1111-1111-1111-111111111111/5/abcdef01", scene.node.id)
+    scene.api.add_pod("db", scene.node.name, "data", "foreign")
+    scene.api.set_ready("Unknown", scene.node.name)
+    scene.run(3 * AFTER)
+    assert scene.state() == (["data"], ["data", "foreign"], ["db"])
+
+
+def test_a_pod_with_a_finalizer_fails_on_a_deleted_node(scene):
+    scene.attach("data")
+    scene.api.add_pod("job", scene.node.name, "data", owner="Job")
+    pod = scene.api.objects[f"{PODS}/job"]
+    pod["metadata"]["finalizers"] = ["batch.kubernetes.io/job-tracking"]
+    scene.api.objects[f"{NODES}/b"]["spec"] = {"taints": [{"key": "node.kubernetes.io/out-of-service"}]}
+    scene.api.set_ready("Unknown", scene.node.name, "b")
+    scene.run(STEP)
+    del scene.api.objects[f"{NODES}/{scene.node.name}"]
+    scene.run(AFTER)
+    assert scene.state() == ([], [], ["job"]) and pod["status"]["phase"] == "Failed"
+
+
+@pytest.mark.ci
+def test_io_counts_only_where_it_may_be_the_nodes(scene, monkeypatch):
+    """The rates are given: failed writes on a shared volume, and those of a namesake in another Kubernetes cluster."""
+    csi, west = scene.csi, Controller(scene.csi.cluster, "--cluster-name", "west")
+    theirs, shared = west.create(transport="nvme-tcp"), capability(mode="MULTI_NODE_MULTI_WRITER")
+    west.attach(theirs, scene.node.name)
+    scene.volumes["shared"] = csi.create(using=shared, transport="nvme-tcp")
+    for node in (scene.node.id, "b"):
+        csi.attach(scene.volumes["shared"], node, shared)
+    scene.api.add_attachment("shared", scene.volumes["shared"].volume_id, scene.node.id)
+    scene.attach("data")
+    rows = [{"id": volume_id(each), "iops": 0, "errors_per_s": 5} for each in (theirs, scene.volumes["shared"])]
+    monkeypatch.setattr(type(csi.api), "get_io_rates", lambda *args, **kwargs: {"sdcs": [], "volumes": rows})
+    scene.api.set_ready("Unknown", scene.node.name)
+    scene.run(3 * AFTER)
+    assert scene.api.names(ATTACHMENTS) == ["shared"]
+
+
 @pytest.mark.ci
 @pytest.mark.parametrize("returns", [False, True], ids=["dead", "returned"])
 def test_the_controller_dies_at_each_step(scene, returns):
@@ -197,14 +237,16 @@ def test_a_node_that_still_does_io_is_left_alone(csi, host):
             write(host.path(pod.target), b"x" * 4096)
     scene, done = Scene(csi, host), threading.Event()
     scene.attach("data")
+    del scene.api.objects[f"{ATTACHMENTS}/data"]["metadata"]["annotations"]  # the attacher has not yet written them
     pod = Pod(csi, host, scene.volumes["data"], capability()).start()
     scene.api.add_pod("db", host.name, "data")
     scene.api.set_ready("Unknown", host.name)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         running = pool.submit(load_volume)
         try:
-            wait_until("the rates", 20, lambda: csi.api.get_io_rates()["sdcs"])
-            scene.run(3 * AFTER)
+            for _ in range(3 * AFTER // STEP):  # on the manual clock, one sample would otherwise span the whole wait
+                wait_until("the rates", 20, lambda: csi.api.get_io_rates()["sdcs"])
+                scene.run(STEP)
             assert scene.state() == (["data"], ["data"], ["db"])
         finally:
             done.set()

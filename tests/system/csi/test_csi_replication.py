@@ -111,6 +111,26 @@ def test_attachments_stay_in_their_cluster(sites):
     assert sorted(each["name"] for each in west.api.list_volumes()) == ["twin", "unrelated"]
 
 
+def test_a_stale_original_does_not_hide_its_current_copy(sites):
+    east, west = sites
+    volume, node = east.create(), east.add_node("worker")
+    east.attach(volume, node.id)
+    name = replicate(east, volume)
+    west.cluster.ashlar("replication", "promote", "g", "--force")
+    for each in (west, east):
+        each.cluster.ashlar("replication", "delete", "g")
+    west.cluster.ashlar("replication", "create", "h", "--peer", "main", "--rpo", "1h", "--volume", f"{name}=current")
+    sync(west.cluster, "h")
+    west.cluster.ashlar("replication", "failover", "h")
+    east.detach(volume, node.id)
+    assert not list(east.api.list_mappings())
+    refused("FAILED_PRECONDITION", "all copies", east.attach, volume, node.id)
+    refused("FAILED_PRECONDITION", "all copies", east.delete, volume)
+    east.api.update_volume(volume_id(volume), labels={"csi/id": None, "csi/origin": None})
+    east.attach(volume, node.id)
+    assert [east.api.get_volume(each["volume_id"])["name"] for each in east.api.list_mappings()] == ["current"]
+
+
 def test_a_volume_of_an_earlier_release_gets_its_origin(csi):
     volume = csi.create()
     csi.api.update_volume(volume_id(volume), labels={"csi/origin": None})

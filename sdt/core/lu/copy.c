@@ -104,6 +104,7 @@ static void fail(struct sdt_copy *copy, int status)
 	if (copy->status || copy->ending)
 		return;
 	copy->status = status;
+	copy->cmd->failed_segment = copy->cmd->segments_done;
 	for (unsigned i = 0; i < WORKERS; i++)
 		if (copy->workers[i].busy)
 			sdt_cmd_abort(&copy->workers[i].cmd);
@@ -315,6 +316,7 @@ void sdt_copy_begin(struct sdt_cmd *cmd)
 		int r = validate(&cmd->segments[i]);
 
 		if (r < 0) {
+			cmd->failed_segment = i;
 			sdt_cmd_finish(cmd, r);
 			return;
 		}

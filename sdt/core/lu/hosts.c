@@ -77,43 +77,76 @@ void sdt_hosts_release(struct sdt_lu *lu)
 	lu->hosts = (struct sdt_hosts){0};
 }
 
-static uint64_t hash_of(const char *host)
+/* ---------------------------------------------------------------- entries */
+
+#define LASTING 1ull /* set in every entry of 0.4.0 */
+
+static uint64_t host_entry(const char *host)
 {
-	return ash_hash64(host, strlen(host)) | 1;
+	return ash_hash64(host, strlen(host)) | LASTING;
 }
 
-/* Return: the place of @hash, else the first free one, else SDT_HOSTS_MAX. */
-static unsigned find(const struct sdt_hosts *hosts, uint64_t hash)
+static uint64_t port_entry(const char *host, const char *port)
+{
+	ash_le64 both[2] = {ash_put64(host_entry(host)), ash_put64(ash_hash64(port, strlen(port)))};
+
+	return ash_hash64(both, sizeof(both)) | 2 | LASTING;
+}
+
+/* Follows a host's entry unless 0.4.0 wrote that, which did not record ports. */
+static uint64_t by_port_entry(const char *host)
+{
+	return port_entry(host, "");
+}
+
+static bool has(const struct sdt_hosts *hosts, uint64_t entry)
+{
+	for (unsigned at = 0; at < SDT_HOSTS_MAX && ash_get64(hosts->known[at]); at++)
+		if ((ash_get64(hosts->known[at]) | LASTING) == (entry | LASTING))
+			return true;
+	return false;
+}
+
+static void forget_one(struct sdt_hosts *hosts)
 {
 	unsigned at = 0;
 
-	while (at < SDT_HOSTS_MAX && ash_get64(hosts->known[at]) &&
-	       ash_get64(hosts->known[at]) != hash)
+	while (at < SDT_HOSTS_MAX && ash_get64(hosts->known[at]) & LASTING)
 		at++;
-	return at;
+	at %= SDT_HOSTS_MAX;
+	memmove(hosts->known + at, hosts->known + at + 1,
+		(SDT_HOSTS_MAX - 1 - at) * sizeof(*hosts->known));
+	hosts->known[SDT_HOSTS_MAX - 1] = ash_put64(0);
 }
 
-bool sdt_lu_knows_host(const struct sdt_lu *lu, const char *host)
+static void add(struct sdt_hosts *hosts, uint64_t entry)
 {
-	unsigned at;
+	unsigned at = 0;
 
-	if (!lu->hosts.known)
-		return true;
-	at = find(&lu->hosts, hash_of(host));
-	return at < SDT_HOSTS_MAX && ash_get64(lu->hosts.known[at]);
+	if (has(hosts, entry))
+		return;
+	if (ash_get64(hosts->known[SDT_HOSTS_MAX - 1]))
+		forget_one(hosts);
+	while (ash_get64(hosts->known[at]))
+		at++;
+	hosts->known[at] = ash_put64(entry);
+	hosts->dirty = true;
 }
 
-void sdt_lu_add_host(struct sdt_lu *lu, const char *host)
+bool sdt_lu_knows_port(const struct sdt_lu *lu, const char *host, const char *port)
 {
-	struct sdt_hosts *hosts = &lu->hosts;
+	const struct sdt_hosts *hosts = &lu->hosts;
 
-	if (!sdt_lu_knows_host(lu, host)) {
-		unsigned at = find(hosts, hash_of(host));
+	return !hosts->known || has(hosts, port_entry(host, port)) ||
+	       (has(hosts, host_entry(host)) && !has(hosts, by_port_entry(host)));
+}
 
-		if (at == SDT_HOSTS_MAX)
-			memmove(hosts->known, hosts->known + 1, --at * sizeof(*hosts->known));
-		hosts->known[at] = ash_put64(hash_of(host));
-		hosts->dirty = true;
+void sdt_lu_add_port(struct sdt_lu *lu, const char *host, const char *port, bool transient)
+{
+	if (!sdt_lu_knows_port(lu, host, port)) {
+		add(&lu->hosts, host_entry(host)); /* for a 0.4.0 node that takes over */
+		add(&lu->hosts, by_port_entry(host));
+		add(&lu->hosts, port_entry(host, port) & ~(transient ? LASTING : 0));
 	}
 	save(lu);
 }

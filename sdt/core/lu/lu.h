@@ -99,6 +99,7 @@ struct sdt_cmd {
 	const struct sdc_extent *extents;
 	unsigned extent_count;
 	unsigned segments_done;
+	unsigned failed_segment; /* above @segments_done if the copy was refused as a whole */
 	uint64_t copied_bytes;
 
 	/* Private; needs no initialisation. */

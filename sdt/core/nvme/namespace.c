@@ -116,13 +116,24 @@ static void on_notice(struct sdt_nexus *nexus, enum sdt_pr_notice notice, bool a
 	}
 }
 
+/* Several drivers on one machine may share its NQN, but each has its own host identifier. */
+static bool is_known(const struct nvme_namespace *ns, const struct sdt_lu *lu)
+{
+	char id[ASH_UUID_TEXT];
+
+	return sdt_lu_knows_port(lu, host_of(ns), ash_uuid_format(ns->controller->host_id, id));
+}
+
 static void recognise(struct nvme_namespace *ns)
 {
+	char id[ASH_UUID_TEXT];
+
 	if (!ns->nexus.active)
 		return;
 	if (ns->identified)
-		sdt_lu_add_host(ns->nexus.lu, host_of(ns));
-	ns->recognised = ns->identified || sdt_lu_knows_host(ns->nexus.lu, host_of(ns));
+		sdt_lu_add_port(ns->nexus.lu, host_of(ns),
+				ash_uuid_format(ns->controller->host_id, id), false);
+	ns->recognised = ns->identified || is_known(ns, ns->nexus.lu);
 }
 
 static void connect_lu(struct nvme_namespace *ns, struct sdt_lu *lu)
@@ -165,7 +176,7 @@ static void set_unit(struct nvme_namespace *ns, struct sdt_unit *unit)
 		return;
 	unit->users++;
 	/* The host may have had the earlier volume through an earlier controller. */
-	if (!ns->volume && lu && !sdt_lu_knows_host(lu, host_of(ns)))
+	if (!ns->volume && lu && !is_known(ns, lu))
 		ns->mistakable = true;
 	ns->volume = unit->volume;
 	ns->size_bytes = ns->reservation_mask = 0;

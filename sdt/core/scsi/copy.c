@@ -209,6 +209,7 @@ static unsigned parse(struct scsi_task *task)
 	for (unsigned i = 0; !sense && i < task->cmd.segment_count; i++, at += SEGMENT_BYTES) {
 		struct sdt_segment *s = &r->segments[i];
 
+		task->cmd.failed_segment = i;
 		s->bytes = be_get(at + 10, 2) * SDT_SECTOR_BYTES;
 		s->from_offset = byte_offset(at + 12);
 		s->to_offset = byte_offset(at + 20);
@@ -297,6 +298,35 @@ static unsigned copy_sense(const struct scsi_task *task, int status)
 	}
 }
 
+/*
+ * As SPC-4 asks: the number of the segment in progress, and its residual if any of it was written.
+ * A list that was refused as a whole is still at segment 0, lest the initiator take the earlier
+ * ones for done; the segment pointer names the one at fault.
+ */
+static void describe_failure(struct scsi_task *task)
+{
+	enum { COPY_ABORTED = 0x0a, VALID = 0x80 };
+	const struct sdt_cmd *cmd = &task->cmd;
+	uint64_t written = cmd->copied_bytes;
+
+	if (task->status != SCSI_CHECK_CONDITION)
+		return;
+	be_put(task->sense + 10, 2, cmd->segments_done);
+	for (unsigned i = 0; i < cmd->segments_done; i++)
+		written -= cmd->segments[i].bytes;
+	if (written) {
+		task->sense[0] |= VALID;
+		be_put(task->sense + 3, 4,
+		       (cmd->segments[cmd->segments_done].bytes - written) / SDT_SECTOR_BYTES);
+	}
+	if (task->sense[2] != COPY_ABORTED)
+		return;
+	task->sense[15] = VALID;
+	be_put(task->sense + 16, 2,
+	       HEADER_BYTES + be_get(request_of(task)->list + 2, 2) +
+		       (uint64_t)cmd->failed_segment * SEGMENT_BYTES);
+}
+
 static void on_copied(struct sdt_cmd *cmd, int status)
 {
 	struct scsi_task *task = scsi_task_of(cmd);
@@ -311,9 +341,11 @@ static void on_copied(struct sdt_cmd *cmd, int status)
 		if (r->devices[i])
 			scsi_nexus_put(r->devices[i]);
 	if (sense)
-		scsi_end(task, sense);
+		scsi_set_sense(task, sense);
 	else
-		scsi_complete(cmd, status);
+		scsi_set_status(task, status);
+	describe_failure(task);
+	task->done(task);
 }
 
 void scsi_copy(struct scsi_task *task)
@@ -329,7 +361,9 @@ void scsi_copy(struct scsi_task *task)
 	task->cmd.copied_bytes = task->cmd.segments_done = 0;
 	set_result(task, sense ? FAILED : IN_PROGRESS);
 	if (sense) {
-		scsi_end(task, sense);
+		scsi_set_sense(task, sense);
+		describe_failure(task);
+		task->done(task);
 		return;
 	}
 	for (unsigned i = 0; i < DEVICES_MAX; i++)

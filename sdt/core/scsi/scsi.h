@@ -54,6 +54,7 @@ struct scsi_copy_result {
  * @replaced: the LUN had another volume in this session.
  * @identified: the initiator has sent a standard INQUIRY for @unit.
  * @recognised: the initiator cannot mistake @unit for an earlier volume; valid while active.
+ * @watching: from @trust_ms on, the host's later sessions with a random ISID are recognised too.
  * @tasks: begun and not ended. Until they have ended, the LUN gets no other volume.
  * @buffer_bytes, barriers, depth: for the transport.
  * @space_level: the PoolSpace.level of which the initiator was told, at @space_told_ms.
@@ -68,7 +69,8 @@ struct scsi_nexus {
 	uint32_t epoch;
 	uint64_t buffer_bytes;
 	uint64_t volume, contents; /* as the initiator knows them */
-	bool present, suspended, used, replaced, identified, recognised;
+	bool present, suspended, used, replaced, identified, recognised, watching;
+	uint64_t trust_ms;
 	uint8_t space_level, next_copy;
 	uint64_t space_told_ms;
 	struct scsi_copy_result copies[SCSI_COPY_RESULTS];
@@ -90,7 +92,7 @@ struct scsi_session_ops {
  * @luns_changed: a unit attention, which any one LUN reports.
  * @lun_changes: counts them.
  * @used_luns: how many have had commands. With one, waiting for it holds up nothing else.
- * @unsettled: a LUN waits for commands to end; call scsi_session_update() again.
+ * @unsettled: a LUN waits for commands or for a time; call scsi_session_update() again.
  */
 struct scsi_session {
 	struct sdt_conn *conn;
@@ -100,7 +102,7 @@ struct scsi_session {
 	char host[SDT_NAME_MAX + 1], port[SDT_INITIATOR_BYTES];
 	struct scsi_nexus **luns;
 	unsigned lun_changes, used_luns, holds;
-	bool active, luns_changed, unsettled;
+	bool active, luns_changed, unsettled, random_isid;
 };
 
 enum scsi_direction { SCSI_NO_DATA, SCSI_DATA_IN, SCSI_DATA_OUT };

@@ -102,6 +102,9 @@ void scsi_end(struct scsi_task *task, enum scsi_sense sense);
 void scsi_end_invalid(struct scsi_task *task, uint8_t byte);
 /* Returns the first @bytes of the buffer, or as many as the initiator allows. */
 void scsi_reply(struct scsi_task *task, size_t bytes);
+/* These set the outcome, and leave the call of @task->done to the caller. */
+void scsi_set_sense(struct scsi_task *task, unsigned sense);
+void scsi_set_status(struct scsi_task *task, int status);
 /* Ends the task with a status of the logical unit. */
 void scsi_complete(struct sdt_cmd *cmd, int status);
 void scsi_submit(struct scsi_task *task, enum sdt_op op,

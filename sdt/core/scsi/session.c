@@ -8,6 +8,9 @@
 #include "sdt/core/scsi/scsi_int.h"
 
 #define FLAT_SPACE 0x4000u
+#define ISID_RANDOM 2		      /* its type, in the top two bits */
+#define ANY_RANDOM_PORT "random ISID" /* stands for all such ports of a host */
+#define RECONNECT_MS 60000	      /* libiscsi waits for up to 30 s between its attempts */
 
 static struct scsi_nexus *nexus_of(struct sdt_nexus *nexus)
 {
@@ -19,6 +22,7 @@ static struct scsi_nexus *nexus_of(struct sdt_nexus *nexus)
 static void on_lost(struct sdt_nexus *nexus)
 {
 	nexus_of(nexus)->epoch++;
+	nexus_of(nexus)->watching = false;
 	nexus_of(nexus)->session->ops->lost(nexus_of(nexus));
 }
 
@@ -34,14 +38,63 @@ static void on_notice(struct sdt_nexus *nexus, enum sdt_pr_notice notice, bool a
 		nexus_of(nexus)->session->ops->preempted(nexus_of(nexus));
 }
 
+static bool knows_any_random_port(const struct scsi_nexus *n)
+{
+	return n->session->random_isid &&
+	       sdt_lu_knows_port(n->nexus.lu, n->session->host, ANY_RANDOM_PORT);
+}
+
+/* A session that has used no LUN yet may have reconnected, and mean any. */
+static bool may_have_stale_neighbor(const struct scsi_nexus *of)
+{
+	ash_list_each(l, &of->session->target->sessions) {
+		const struct scsi_session *other = ash_container_of(l, struct scsi_session, link);
+		const struct scsi_nexus *n = other->luns[of->lun];
+
+		if (other->random_isid && strcmp(other->host, of->session->host) == 0 &&
+		    (!other->used_luns || (n && n->used && !n->recognised)))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * libiscsi, and so QEMU, reconnects with a new random ISID and may not identify the LUN again.
+ * The rightful user then looks like a stale one. All such ports of a host are therefore admitted,
+ * but only once a stale one would have shown itself.
+ */
+static void watch_neighbors(struct scsi_nexus *n)
+{
+	uint64_t now_ms = sdt_now_ms(n->session->target->node);
+
+	if (knows_any_random_port(n)) {
+		n->watching = false;
+		return;
+	}
+	if (may_have_stale_neighbor(n))
+		n->trust_ms = now_ms + RECONNECT_MS;
+	if (now_ms >= n->trust_ms)
+		sdt_lu_add_port(n->nexus.lu, n->session->host, ANY_RANDOM_PORT, false);
+	else
+		n->session->unsettled = true;
+}
+
 static void recognise(struct scsi_nexus *n)
 {
+	struct scsi_session *s = n->session;
+	bool any;
+
 	if (!n->nexus.active)
 		return;
-	if (n->identified)
-		sdt_lu_add_host(n->nexus.lu, n->session->host);
-	n->recognised =
-		n->identified || (!n->replaced && sdt_lu_knows_host(n->nexus.lu, n->session->host));
+	any = knows_any_random_port(n);
+	if (n->identified && !any)
+		sdt_lu_add_port(n->nexus.lu, s->host, s->port, s->random_isid);
+	n->recognised = n->identified ||
+			(!n->replaced && (any || sdt_lu_knows_port(n->nexus.lu, s->host, s->port)));
+	if (n->watching || !n->identified || !s->random_isid || any)
+		return;
+	n->watching = s->unsettled = true;
+	n->trust_ms = sdt_now_ms(s->target->node) + RECONNECT_MS;
 }
 
 void scsi_nexus_identified(struct scsi_nexus *nexus)
@@ -66,6 +119,7 @@ static void connect_lu(struct scsi_nexus *n, struct sdt_lu *lu)
 static void disconnect_lu(struct scsi_nexus *n)
 {
 	n->epoch += n->nexus.active;
+	n->watching = false;
 	sdt_nexus_end(&n->nexus);
 }
 
@@ -103,6 +157,8 @@ static void follow(struct scsi_nexus *n, const Pb__Publication *pub)
 	n->suspended = pub->suspended;
 	if (!pub->suspended)
 		n->contents = pub->contents;
+	if (n->watching)
+		watch_neighbors(n);
 	if (!lu || n->nexus.active)
 		return;
 	if (n->nexus.in_flight || n->holds)
@@ -180,6 +236,7 @@ void scsi_session_begin(struct scsi_session *session, struct sdt_conn *conn, uin
 		.ops = ops,
 		.luns = ash_xcalloc(conn->target->unit_slots, sizeof(void *)),
 		.active = true,
+		.random_isid = isid >> 46 == ISID_RANDOM,
 	};
 	for (size_t i = 0; conn->initiator[i]; i++)
 		session->host[i] = (char)tolower((unsigned char)conn->initiator[i]);

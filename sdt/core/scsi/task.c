@@ -29,7 +29,7 @@ void scsi_task_refuse(struct scsi_task *task, enum scsi_status status)
 	task->transfer_bytes = task->receive_bytes = task->buffer_bytes = 0;
 }
 
-static void set_sense(struct scsi_task *task, unsigned sense)
+void scsi_set_sense(struct scsi_task *task, unsigned sense)
 {
 	scsi_task_refuse(task, SCSI_CHECK_CONDITION);
 	format_sense(task->sense, sense);
@@ -37,12 +37,12 @@ static void set_sense(struct scsi_task *task, unsigned sense)
 
 void scsi_task_refuse_attribute(struct scsi_task *task)
 {
-	set_sense(task, SENSE_INVALID_MESSAGE);
+	scsi_set_sense(task, SENSE_INVALID_MESSAGE);
 }
 
 void scsi_task_lose_data(struct scsi_task *task)
 {
-	set_sense(task, SENSE_PROTOCOL_CRC_ERROR);
+	scsi_set_sense(task, SENSE_PROTOCOL_CRC_ERROR);
 }
 
 /* Takes the most urgent one. */
@@ -114,13 +114,13 @@ void scsi_request_sense(struct scsi_task *task)
 void scsi_end(struct scsi_task *task, enum scsi_sense sense)
 {
 	if (sense)
-		set_sense(task, sense);
+		scsi_set_sense(task, sense);
 	task->done(task);
 }
 
 void scsi_end_invalid(struct scsi_task *task, uint8_t byte)
 {
-	set_sense(task, SENSE_INVALID_FIELD_IN_CDB);
+	scsi_set_sense(task, SENSE_INVALID_FIELD_IN_CDB);
 	task->sense[15] = 0xc0; /* SKSV, in the CDB */
 	task->sense[17] = byte;
 	task->done(task);
@@ -159,21 +159,28 @@ static enum scsi_sense sense_of(const struct sdt_cmd *cmd, int status)
 	}
 }
 
-void scsi_complete(struct sdt_cmd *cmd, int status)
+void scsi_set_status(struct scsi_task *task, int status)
 {
-	struct scsi_task *task = scsi_task_of(cmd);
+	const struct sdt_cmd *cmd = &task->cmd;
 
 	if (status == -EBADE)
 		scsi_task_refuse(task, SCSI_RESERVATION_CONFLICT);
 	else if (status == -ECANCELED)
 		scsi_task_refuse(task, SCSI_TASK_ABORTED);
 	else if (status)
-		set_sense(task, sense_of(cmd, status));
+		scsi_set_sense(task, sense_of(cmd, status));
 	if (status == -EILSEQ) {
 		task->sense[0] |= 0x80;
 		be_put(task->sense + 3, 4, cmd->mismatch);
 	}
 	task->fenced = status == -ESHUTDOWN;
+}
+
+void scsi_complete(struct sdt_cmd *cmd, int status)
+{
+	struct scsi_task *task = scsi_task_of(cmd);
+
+	scsi_set_status(task, status);
 	task->done(task);
 }
 
@@ -244,7 +251,7 @@ enum scsi_status scsi_task_busy_status(const struct scsi_task *task, bool starte
 void scsi_task_turn_away(struct scsi_task *task, bool started)
 {
 	if (lasting_condition(task))
-		set_sense(task, lasting_condition(task));
+		scsi_set_sense(task, lasting_condition(task));
 	else
 		scsi_task_refuse(task, scsi_task_busy_status(task, started));
 }
@@ -298,7 +305,7 @@ bool scsi_task_prepare(struct scsi_task *task)
 		task->status = SCSI_CHECK_CONDITION;
 		format_sense(task->sense, sense);
 	} else if (sense) {
-		set_sense(task, sense);
+		scsi_set_sense(task, sense);
 	}
 	return !sense;
 }

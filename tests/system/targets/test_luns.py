@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: MIT
 """What hosts see of a host group: its LUNs and namespaces, while they change and while nodes and pools fail."""
 import contextlib
+import json
 import os
 import pathlib
+import subprocess
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -170,6 +172,47 @@ def test_a_reused_lun_is_refused_until_the_host_identifies_it(cluster: DevCluste
     with group.session() as informed, group.session(B) as stale:
         assert informed.at(1).write(0, sector("new")) == iscsi.GOOD
         assert stale.at(1).write(0, sector(old)) == iscsi.CHECK_CONDITION and stale.sense == NO_LUN
+
+
+@contextlib.contextmanager
+def qemu(group: Group, lun: int) -> Iterator[Callable[[int], bool]]:
+    """Yields a function that fills the first sector with a byte, and tells whether that succeeded."""
+    def write(value: int) -> bool:
+        assert process.stdin and process.stdout
+        print(f"write -P {value} 0 512", file=process.stdin, flush=True)
+        return "ops/sec" in next(line for line in process.stdout if "ops/sec" in line or "write failed" in line)
+
+    target = group.target()
+    options = {"driver": "raw", "file": {"driver": "iscsi", "transport": "tcp", "portal": target["portals"][0],
+                                         "target": target["target"], "lun": lun, "initiator-name": A}}
+    with subprocess.Popen(["timeout", "120", "qemu-io", f"json:{json.dumps(options)}"], stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        try:
+            yield write
+        finally:
+            process.terminate()
+
+
+@pytest.mark.full
+def test_a_stale_qemu_stays_refused_after_a_move(cluster: DevCluster) -> None:
+    group = Group(cluster, "guests")
+    group.add(0)
+    old = group.add(1)
+    owner = group.owner()
+    with qemu(group, 1) as stale:
+        assert stale(1)
+        group.remove(old)
+        group.add(1, "--reuse-lun", suffix="new")
+        group.owner()
+        with qemu(group, 1) as rightful:
+            assert rightful(2) and not stale(3)
+        other, = {node["name"] for node in cluster.ashlar("target", "list-nodes")["nodes"]} - {owner}
+        cluster.ashlar("host-group", "move", "guests", other)
+        group.owner(other_than=owner)
+        assert not stale(4)
+    with group.session() as session:
+        session.at(1).inquiry()
+        assert session.read(0) == bytes([2]) * 512
 
 
 @pytest.mark.full

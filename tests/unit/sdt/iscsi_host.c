@@ -75,7 +75,8 @@ int iscsi_host_login(struct node_rig *rig, struct iscsi_host *h, unsigned initia
 			     iscsi_host_names[initiator], 0, HOST_TARGET, 0, digest, 0, digest);
 
 	node_rig_hang_up(&h->peer);
-	*h = (struct iscsi_host){0};
+	*h = (struct iscsi_host){.isid = h->isid};
+	be_put(header + AT_ISID, 6, h->isid);
 	node_rig_connect(rig, &h->peer);
 	iscsi_host_send(h, header, text, (uint32_t)bytes + 1);
 	reply = iscsi_host_reap(h);

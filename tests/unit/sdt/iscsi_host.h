@@ -11,6 +11,7 @@
 
 struct iscsi_host {
 	struct node_rig_peer peer;
+	uint64_t isid; /* of the next login */
 	bool digests;
 	uint16_t lun; /* the first two bytes of the field, for commands */
 	uint32_t cmd_sn;

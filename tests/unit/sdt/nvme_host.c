@@ -115,7 +115,7 @@ void host_open(struct node_rig *rig, struct host_queue *q, uint8_t digests)
 {
 	uint8_t pdu[NVME_IC_BYTES] = {NVME_PDU_IC_REQUEST, 0, sizeof(pdu), [11] = digests};
 
-	*q = (struct host_queue){0};
+	*q = (struct host_queue){.driver = q->driver};
 	node_rig_connect(rig, &q->peer);
 	host_send_pdu(q, pdu, NULL, 0);
 	q->digests = digests;
@@ -124,7 +124,7 @@ void host_open(struct node_rig *rig, struct host_queue *q, uint8_t digests)
 int host_connect(struct host_queue *q, const char *subsystem, const char *host, uint16_t queue,
 		 uint16_t controller)
 {
-	uint8_t data[1024] = {host[strlen(host) - 1]};
+	uint8_t data[1024] = {host[strlen(host) - 1], q->driver};
 
 	nvme_put16(data + 16, controller);
 	snprintf((char *)data + 256, 256, "%s", subsystem);

@@ -16,6 +16,7 @@ extern const char *const host_names[NODE_RIG_INITIATORS];
 struct host_queue {
 	struct node_rig_peer peer;
 	uint8_t digests; /* NVME_F_HDGST and NVME_F_DDGST */
+	uint8_t driver;	 /* varies the host identifier; outlasts host_open() */
 	/* From the last PDUs of each kind. */
 	uint64_t result;
 	uint16_t completed, tag, fatal_error;

@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: MIT
 /* An iSCSI host group, whose LUNs come, go, stall and are suspended while sessions stay. */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 
 #include <cmocka.h>
 
+#include "common/base/hash.h"
 #include "tests/unit/sdt/iscsi_host.h"
+
+#define RANDOM_ISID (2ull << 46)
 
 /* A status, or the sense key and code of a CHECK CONDITION. */
 enum {
@@ -95,6 +99,7 @@ static int set_up(void **state)
 	node_rig_group(rig);
 	node_rig_publish(rig, 0, 0, false);
 	node_rig_publish(rig, 1, 1, false);
+	a.isid = b.isid = 0;
 	attach(&a, 0);
 	attach(&b, 1);
 	return 0;
@@ -183,6 +188,112 @@ static void a_reused_lun_remembers_who_has_identified_it(void **state)
 	assert_int_equal(write_to(&a, 1, 1), SCSI_GOOD);
 	assert_int_equal(write_to(&b, 1, 2), NO_LUN);
 	assert_int_equal(stored(2), 1);
+}
+
+/* As a user of the first host, and of LUN 1 only. */
+static void log_in(struct iscsi_host *h, uint64_t isid)
+{
+	h->isid = isid;
+	assert_int_equal(iscsi_host_login(rig, h, 0, false), LOGIN_OK);
+}
+
+static int write_after_login(struct iscsi_host *h, uint64_t isid, uint8_t value)
+{
+	log_in(h, isid);
+	clear_attentions(h, 1);
+	return write_to(h, 1, value);
+}
+
+/* @a has the former volume open, and @b opens the new one. */
+static void reuse_under_one_name(uint64_t isid)
+{
+	assert_int_equal(write_after_login(&a, isid + 1, 1), SCSI_GOOD);
+	node_rig_unpublish(rig, 1);
+	node_rig_publish(rig, 2, 1, true);
+	log_in(&b, isid + 2);
+	assert_int_equal(query(&b, 1, inquiry), SCSI_GOOD);
+	clear_attentions(&b, 1);
+	assert_int_equal(write_to(&b, 1, 2), SCSI_GOOD);
+}
+
+static void stay_connected(unsigned seconds)
+{
+	static const uint8_t ping[ISCSI_HEADER_BYTES] = {ISCSI_NOP_OUT | ISCSI_IMMEDIATE,
+							 ISCSI_FINAL};
+	struct iscsi_host *hosts[] = {&a, &b};
+	uint8_t header[ISCSI_HEADER_BYTES];
+
+	while (seconds--) {
+		for (unsigned i = 0; i < 2; i++) {
+			if (!hosts[i]->peer.conn)
+				continue;
+			memcpy(header, ping, sizeof(header));
+			be_put(header + AT_TASK_TAG, 4, ++tag);
+			iscsi_host_send(hosts[i], header, NULL, 0);
+			assert_int_equal(outcome(hosts[i]), NO_REPLY);
+		}
+		node_rig_advance(rig, 1000);
+	}
+}
+
+static void a_stale_port_stays_refused_when_another_of_its_host_has_identified(void **state)
+{
+	reuse_under_one_name(0);
+	node_rig_serve_member(rig, 2, true);
+	assert_int_equal(write_after_login(&a, 1, 3), NO_LUN);
+	assert_int_equal(stored(2), 2);
+	assert_int_equal(write_after_login(&b, 2, 4), SCSI_GOOD);
+}
+
+static void a_stale_user_with_changing_isids_stays_refused(void **state)
+{
+	reuse_under_one_name(RANDOM_ISID);
+	stay_connected(70);
+	log_in(&a, RANDOM_ISID + 3); /* and idles */
+	stay_connected(70);
+	node_rig_hang_up(&a.peer);
+	stay_connected(35);
+	node_rig_serve_member(rig, 2, true);
+	assert_int_equal(write_after_login(&a, RANDOM_ISID + 4, 3), NO_LUN);
+	assert_int_equal(stored(2), 2);
+}
+
+static void a_user_with_changing_isids_continues_once_the_stale_one_has_gone(void **state)
+{
+	reuse_under_one_name(RANDOM_ISID);
+	node_rig_hang_up(&a.peer);
+	stay_connected(61);
+	node_rig_serve_member(rig, 2, true);
+	assert_int_equal(write_after_login(&b, RANDOM_ISID + 3, 3), SCSI_GOOD);
+	assert_int_equal(write_after_login(&a, 1, 4), NO_LUN);
+	assert_int_equal(stored(2), 3);
+}
+
+static void many_short_sessions_do_not_displace_a_lasting_port(void **state)
+{
+	reuse_under_one_name(0);
+	for (unsigned i = 0; i < SDT_HOSTS_MAX + 10; i++) {
+		log_in(&a, RANDOM_ISID + i);
+		assert_int_equal(query(&a, 1, inquiry), SCSI_GOOD);
+		node_rig_advance(rig, i % 8 ? 0 : SDT_TICK_MS);
+	}
+	node_rig_serve_member(rig, 2, true);
+	assert_int_equal(write_after_login(&b, 2, 3), SCSI_GOOD);
+	assert_int_equal(write_after_login(&a, 1, 4), NO_LUN);
+}
+
+static void the_record_of_hosts_is_compatible_with_0_4_0(void **state)
+{
+	ash_le64 *record;
+
+	reuse_under_one_name(0);
+	record = (ash_le64 *)(rig->members[2].lu->companion.mem + SDT_STORE_SLOT_BYTES / 2);
+	assert_int_equal(ash_get64(record[0]),
+			 ash_hash64(iscsi_host_names[0], strlen(iscsi_host_names[0])) | 1);
+	memset(record + 1, 0, (SDT_HOSTS_MAX - 1) * sizeof(*record));
+	node_rig_serve_member(rig, 2, false);
+	node_rig_serve_member(rig, 2, true);
+	assert_int_equal(write_after_login(&b, 2, 3), SCSI_GOOD);
 }
 
 static void a_suspended_lun_is_offline_until_it_is_resumed(void **state)
@@ -283,6 +394,46 @@ static void a_copy_from_a_stalled_lun_is_returned(void **state)
 	hold(1, false);
 	node_rig_run(rig);
 	assert_int_equal(stored(0), 2);
+}
+
+/* Copies a sector within LUN 0, and then one from @lba of LUN 1. */
+static int copy_two_segments(uint32_t lba)
+{
+	static const uint8_t copy[16] = {0x83, [13] = 104},
+			     identification[16] = {0x12, 1, 0x83, 0, 255};
+	static const uint8_t head[48] = {[3] = 32, [11] = 56, [16] = 0xe4, [46] = 2};
+	static const uint8_t segment[28] = {2,	  0,	0,    24,	0xff,
+					    0xff, 0xff, 0xff, [11] = 1, [27] = 1};
+
+	assert_int_equal(query(&a, 1, identification), SCSI_GOOD);
+	memcpy(sectors, head, sizeof(head));
+	memcpy(sectors + 20, a.data + 4, 20);
+	memcpy(sectors + 48, segment, sizeof(segment));
+	memcpy(sectors + 76, segment, sizeof(segment));
+	be_put(sectors + 76 + 4, 2, 0);
+	be_put(sectors + 76 + 12, 8, lba);
+	a.lun = 0;
+	iscsi_host_command(&a, ++tag, copy, ISCSI_WRITES, 104, sectors, 104);
+	node_rig_advance(rig, 1000);
+	return outcome(&a);
+}
+
+static void a_failed_copy_names_its_segment(void **state)
+{
+	enum { COPY_ABORTED = 0x0a0000, DEVICE_FAILURE = 0x0a0d01, SENSE = 2 };
+
+	assert_int_equal(write_to(&a, 0, 1) | write_to(&a, 1, 2), SCSI_GOOD);
+	assert_int_equal(copy_two_segments(1 << 20), COPY_ABORTED);
+	assert_int_equal(be_get(a.data + SENSE + 10, 2), 0);
+	assert_int_equal(be_get(a.data + SENSE + 15, 3), 0x800000 + 76);
+	assert_int_equal(rig->members[0].lu->data.mem[512], 0);
+
+	rig->members[1].lu->data.fail_with = -EIO;
+	assert_int_equal(copy_two_segments(0), DEVICE_FAILURE);
+	assert_int_equal(a.data[SENSE], 0x70); /* no residual: none of it was written */
+	assert_int_equal(be_get(a.data + SENSE + 10, 2), 1);
+	assert_int_equal(be_get(a.data + SENSE + 15, 3), 0x800000 + 76);
+	assert_int_equal(rig->members[0].lu->data.mem[512], 1);
 }
 
 static void a_slow_lun_leaves_room_in_the_window(void **state)
@@ -418,11 +569,17 @@ int main(void)
 		TEST(a_group_without_volumes_admits_its_hosts),
 		TEST(commands_for_a_removed_volume_never_reach_its_successor),
 		TEST(a_reused_lun_remembers_who_has_identified_it),
+		TEST(a_stale_port_stays_refused_when_another_of_its_host_has_identified),
+		TEST(a_stale_user_with_changing_isids_stays_refused),
+		TEST(a_user_with_changing_isids_continues_once_the_stale_one_has_gone),
+		TEST(many_short_sessions_do_not_displace_a_lasting_port),
+		TEST(the_record_of_hosts_is_compatible_with_0_4_0),
 		TEST(a_suspended_lun_is_offline_until_it_is_resumed),
 		TEST(a_lun_that_is_not_served_holds_up_no_other),
 		TEST(a_session_with_one_lun_waits_for_it),
 		TEST(commands_of_a_stalled_lun_are_returned_and_not_overtaken),
 		TEST(a_copy_from_a_stalled_lun_is_returned),
+		TEST(a_failed_copy_names_its_segment),
 		TEST(a_slow_lun_leaves_room_in_the_window),
 		TEST(a_fenced_lun_gets_no_status_if_the_group_has_moved),
 		TEST(a_reset_affects_one_lun_or_all),

@@ -166,6 +166,22 @@ static void a_host_that_missed_a_reuse_cannot_write(void **state)
 	assert_int_equal(stored(2), 3);
 }
 
+static void another_driver_of_the_same_host_is_refused_after_a_reuse(void **state)
+{
+	node_rig_unpublish(rig, 1);
+	node_rig_publish(rig, 2, 2, true);
+	attached();
+	node_rig_advance(rig, 3000);
+	identify(3, 2);
+	assert_int_equal(write_to(2, 1), NVME_OK);
+	node_rig_serve_member(rig, 2, true);
+	admin.driver = io.driver = 1;
+	reconnect(0);
+	admin.driver = io.driver = 0;
+	assert_int_equal(write_to(2, 2), NVME_INVALID_NAMESPACE);
+	assert_int_equal(stored(2), 1);
+}
+
 static void a_lost_namespace_leaves_the_others_connected(void **state)
 {
 	hold(1, true);
@@ -271,6 +287,7 @@ int main(void)
 		TEST(a_new_namespace_is_announced),
 		TEST(a_reused_identifier_is_first_seen_as_detached),
 		TEST(a_host_that_missed_a_reuse_cannot_write),
+		TEST(another_driver_of_the_same_host_is_refused_after_a_reuse),
 		TEST(a_lost_namespace_leaves_the_others_connected),
 		TEST(commands_of_a_stalled_namespace_are_returned_and_not_overtaken),
 		TEST(a_copy_from_a_stalled_namespace_is_returned),

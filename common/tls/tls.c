@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "common/base/clean.h"
+#include "common/base/outbox.h"
 
 /* P-256 serves hosts whose policy forbids X25519. */
 #define PRIORITIES                                                                                 \
@@ -20,6 +21,8 @@ struct ash_tls {
 	gnutls_pcert_st chain[2];
 	unsigned chain_length;
 	int error;
+	struct ash_outbox outbox;
+	ssize_t unreported; /* bytes that were encrypted, and whose record is in @outbox */
 };
 
 static int present(gnutls_session_t session, const gnutls_datum_t *cas, int ca_count,
@@ -72,7 +75,9 @@ struct ash_tls *ash_tls_new(int fd, bool server, const struct ash_credentials *o
 	}
 	gnutls_certificate_set_retrieve_function2(tls->credentials, present);
 	gnutls_session_set_ptr(tls->session, tls);
-	gnutls_transport_set_int(tls->session, fd);
+	tls->outbox.fd = fd;
+	gnutls_transport_set_ptr2(tls->session, (gnutls_transport_ptr_t)(intptr_t)fd, &tls->outbox);
+	gnutls_transport_set_vec_push_function(tls->session, ash_outbox_push);
 	gnutls_handshake_set_timeout(tls->session, 0); /* callers have monotonic deadlines */
 	gnutls_handshake_set_max_packet_length(tls->session, HANDSHAKE_MAX_BYTES);
 	if (server)
@@ -85,6 +90,7 @@ void ash_tls_free(struct ash_tls *tls)
 	if (!tls)
 		return;
 	gnutls_deinit(tls->session);
+	ash_outbox_done(&tls->outbox);
 	if (tls->credentials)
 		gnutls_certificate_free_credentials(tls->credentials);
 	gnutls_privkey_deinit(tls->key);
@@ -105,12 +111,21 @@ static ssize_t outcome(struct ash_tls *tls, ssize_t rv)
 
 int ash_tls_handshake(struct ash_tls *tls)
 {
-	return (int)outcome(tls, gnutls_handshake(tls->session));
+	int rv = gnutls_handshake(tls->session);
+
+	tls->outbox.keeps = !rv;
+	return (int)outcome(tls, rv);
 }
 
 ssize_t ash_tls_send(struct ash_tls *tls, const void *data, size_t bytes)
 {
-	return outcome(tls, gnutls_record_send(tls->session, data, bytes));
+	ssize_t n = tls->unreported ?: gnutls_record_send(tls->session, data, bytes);
+	int rv = n < 0 ? 0 : ash_outbox_flush(&tls->outbox);
+
+	tls->unreported = rv ? n : 0;
+	if (rv)
+		n = rv == -EAGAIN ? GNUTLS_E_AGAIN : GNUTLS_E_PUSH_ERROR;
+	return outcome(tls, n);
 }
 
 ssize_t ash_tls_recv(struct ash_tls *tls, void *data, size_t room)

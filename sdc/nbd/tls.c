@@ -15,6 +15,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
+#include "common/base/outbox.h"
 
 #define RECORD_BYTES 16384
 #define PSK_MIN_DIGITS 32
@@ -30,7 +31,8 @@ struct nbd_tls {
 	gnutls_session_t session;
 	int fd;
 	bool established, ended;
-	bool send_blocked; /* GnuTLS holds a record */
+	struct ash_outbox outbox;
+	ssize_t unreported; /* bytes that were encrypted, and whose record is in @outbox */
 	uint8_t *peeked;
 	size_t peeked_at, peeked_end;
 };
@@ -190,8 +192,9 @@ struct nbd_tls *nbd_tls_new(const struct nbd_tls_config *config, int fd)
 		nbd_tls_free(tls);
 		return NULL;
 	}
-	tls->fd = fd;
-	gnutls_transport_set_ptr2(tls->session, tls, (gnutls_transport_ptr_t)(intptr_t)fd);
+	tls->fd = tls->outbox.fd = fd;
+	gnutls_transport_set_ptr2(tls->session, tls, &tls->outbox);
+	gnutls_transport_set_vec_push_function(tls->session, ash_outbox_push);
 	gnutls_transport_set_pull_function(tls->session, pull);
 	gnutls_handshake_set_timeout(tls->session, 0); /* the negotiation has a deadline */
 	return tls;
@@ -201,9 +204,10 @@ void nbd_tls_free(struct nbd_tls *tls)
 {
 	if (!tls)
 		return;
-	if (tls->established && !tls->send_blocked)
+	if (tls->established && !tls->unreported)
 		gnutls_bye(tls->session, GNUTLS_SHUT_WR);
 	gnutls_deinit(tls->session);
+	ash_outbox_done(&tls->outbox);
 	free(tls->peeked);
 	free(tls);
 }
@@ -217,7 +221,7 @@ enum nbd_tls_step nbd_tls_handshake(struct nbd_tls *tls, const char **ret_why)
 {
 	int err = gnutls_handshake(tls->session);
 
-	tls->established = !err;
+	tls->established = tls->outbox.keeps = !err;
 	if (!err)
 		return NBD_TLS_DONE;
 	if (would_block(err))
@@ -302,10 +306,12 @@ static ssize_t send_record(struct nbd_tls *tls, const struct iovec *iov, size_t 
 
 ssize_t nbd_tls_writev(struct nbd_tls *tls, const struct iovec *iov, size_t count)
 {
-	ssize_t n = tls->send_blocked ? gnutls_record_send(tls->session, NULL, 0)
-				      : send_record(tls, iov, count);
+	ssize_t n = tls->unreported ?: send_record(tls, iov, count);
+	int rv = n > 0 ? ash_outbox_flush(&tls->outbox) : -EPIPE;
 
-	tls->send_blocked = would_block(n);
-	errno = tls->send_blocked ? EAGAIN : EPIPE;
-	return n > 0 ? n : -1;
+	if (n <= 0 && n != GNUTLS_E_PUSH_ERROR)
+		ash_log(ASH_LOG_WARN, "event=nbd_tls_failed why=\"%s\"", gnutls_strerror((int)n));
+	tls->unreported = rv == -EAGAIN ? n : 0;
+	errno = -rv;
+	return rv ? -1 : n;
 }

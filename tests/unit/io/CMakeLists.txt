@@ -15,6 +15,7 @@ ashlar_unit_test(test_reactor SOURCES test_reactor.c LIBS ashlar_io Threads::Thr
 ashlar_unit_test(test_tcp SOURCES test_tcp.c tcp_world.c LIBS ashlar_io)
 ashlar_unit_test(test_local_sock SOURCES test_local_sock.c LIBS ashlar_io)
 ashlar_unit_test(test_tcp_strangers SOURCES test_tcp_strangers.c tcp_world.c LIBS ashlar_io)
+ashlar_unit_test(test_tls_key_update SOURCES test_tls_key_update.c LIBS ashlar_tls ashlar_nbd_server)
 ashlar_unit_test(test_tcp_tls SOURCES test_tcp_tls.c tcp_world.c LIBS ashlar_io)
 ashlar_unit_test(test_wake SOURCES test_wake.c LIBS ashlar_io Threads::Threads)
 ashlar_unit_test(test_io_limits SOURCES test_io_limits.c LIBS ashlar_io)

@@ -135,6 +135,9 @@ static int map_error(struct ash_disk_op *op, int err)
 /* Of a flush it may be what became of data, which the kernel tells once: another one succeeds. */
 static bool passing(const struct ash_disk_op *op, int err)
 {
+	/* io_uring could not start a worker thread, so the operation never ran. */
+	if (err == -ECANCELED)
+		return true;
 	return op->kind != ASH_DISK_FLUSH &&
 	       (err == -EAGAIN || err == -EINTR || err == -ENOMEM || err == -ENOBUFS);
 }

@@ -489,6 +489,43 @@ static void test_a_flush_that_failed_is_not_repeated(void **state)
 	world_done(&w);
 }
 
+static void on_repeated(struct ash_disk_op *o, int result)
+{
+	on_told(o, result);
+	ash_reactor_stop(((struct world *)o->owner)->r);
+}
+
+static void test_an_operation_that_the_ring_cancelled_is_repeated(void **state)
+{
+	static const uint8_t kinds[] = {ASH_DISK_WRITE, ASH_DISK_FLUSH, ASH_DISK_READ};
+	static _Alignas(4096) uint8_t block[4096];
+	struct iovec iov = {block, sizeof(block)};
+	static struct world w;
+
+	world_init(&w, "/tmp");
+	open_disk(&w, w.path);
+	for (size_t i = 0; i < sizeof(kinds); i++) {
+		struct ash_disk_op o = {
+			.kind = kinds[i], .buf_index = -1, .done = on_repeated, .owner = &w};
+
+		if (kinds[i] != ASH_DISK_FLUSH) {
+			o.bytes = sizeof(block);
+			o.iov = &iov;
+			o.iovcnt = 1;
+		}
+		memset(block, kinds[i] == ASH_DISK_WRITE, sizeof(block));
+		w.result = 1;
+		ash_disk_submit(w.disk, &o);
+		io_stack_of(w.r)->disks.queue = NULL;
+		io_stack_of(w.r)->disks.queue_end = &io_stack_of(w.r)->disks.queue;
+		disk_on_complete(&o, -ECANCELED);
+		ash_reactor_run(w.r);
+		assert_int_equal(w.result, 0);
+	}
+	assert_int_equal(block[4095], 1);
+	world_done(&w);
+}
+
 /* Nobody reads, and writes succeed: only a look at the disk tells. */
 static void until_noticed(struct world *w, const char *path, void (*change)(struct world *, int),
 			  int arg)
@@ -831,6 +868,7 @@ int main(void)
 		cmocka_unit_test(test_no_space),
 		cmocka_unit_test(test_full_file_system),
 		cmocka_unit_test(test_a_flush_that_failed_is_not_repeated),
+		cmocka_unit_test(test_an_operation_that_the_ring_cancelled_is_repeated),
 		cmocka_unit_test(test_held_by_another_process),
 		cmocka_unit_test(test_not_a_disk),
 		cmocka_unit_test(test_close_waits),

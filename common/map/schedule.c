@@ -2,6 +2,7 @@
 #include "common/map/schedule.h"
 
 #include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define HOUR 3600
@@ -9,6 +10,9 @@
 #define WEEK (7 * (int64_t)DAY)
 #define EPOCH_WEEKDAY 4 /* Thursday */
 #define ZONE_TEXT_MAX 63
+#define RULE_TEXT_MAX 1535
+#define CHANGES_MAX 128
+#define CHANGE_MAX_S (1ll << 34) /* the year 2514 */
 
 /* "Mm.w.d/time": weekday d of week w (5 = the last) of month m, at the local time before it. */
 struct transition {
@@ -18,6 +22,11 @@ struct transition {
 struct zone {
 	int32_t standard_s, daylight_s; /* local minus UTC; equal without daylight saving time */
 	struct transition begin, end;
+	unsigned changes;
+	struct {
+		int64_t unix_s;
+		int32_t offset_s;
+	} change[CHANGES_MAX];
 };
 
 static bool skip(const char **text, char c)
@@ -76,6 +85,31 @@ static bool read_transition(const char **text, struct transition *t)
 	       (!skip(text, '/') || read_time(text, 167, &t->time_s));
 }
 
+static bool read_signed(const char **text, int64_t max, int64_t *ret_number)
+{
+	char *end;
+
+	if (!isdigit((unsigned char)(*text)[**text == '-']))
+		return false;
+	*ret_number = strtoll(*text, &end, 10);
+	*text = end;
+	return *ret_number >= -max && *ret_number <= max;
+}
+
+static bool read_changes(const char *text, struct zone *z)
+{
+	for (int64_t unix_s, offset_s; *text; z->changes++) {
+		if (z->changes == CHANGES_MAX || !skip(&text, ';') ||
+		    !read_signed(&text, CHANGE_MAX_S, &unix_s) || !skip(&text, '=') ||
+		    !read_signed(&text, DAY, &offset_s) ||
+		    (z->changes && unix_s <= z->change[z->changes - 1].unix_s))
+			return false;
+		z->change[z->changes].unix_s = unix_s;
+		z->change[z->changes].offset_s = (int32_t)offset_s;
+	}
+	return true;
+}
+
 static bool parse_zone(const char *rule, struct zone *z)
 {
 	int32_t west_s;
@@ -84,14 +118,14 @@ static bool parse_zone(const char *rule, struct zone *z)
 	if (!skip_abbreviation(&rule) || !read_time(&rule, 24, &west_s))
 		return false;
 	z->standard_s = z->daylight_s = -west_s;
-	if (!*rule)
-		return true;
+	if (!*rule || *rule == ';')
+		return read_changes(rule, z);
 	west_s -= HOUR;
 	if (!skip_abbreviation(&rule) || (*rule != ',' && !read_time(&rule, 24, &west_s)) ||
-	    !read_transition(&rule, &z->begin) || !read_transition(&rule, &z->end) || *rule)
+	    !read_transition(&rule, &z->begin) || !read_transition(&rule, &z->end))
 		return false;
 	z->daylight_s = -west_s;
-	return true;
+	return read_changes(rule, z);
 }
 
 static int64_t floor_div(int64_t a, int64_t b)
@@ -118,7 +152,7 @@ static int64_t transition_local_s(const struct transition *t, int64_t year)
 	return day * DAY + t->time_s;
 }
 
-static int32_t offset_at(const struct zone *z, int64_t unix_s)
+static int32_t yearly_offset_at(const struct zone *z, int64_t unix_s)
 {
 	int64_t year = 1970 + floor_div(unix_s, 366 * (int64_t)DAY), begin, end;
 	bool daylight;
@@ -131,6 +165,43 @@ static int32_t offset_at(const struct zone *z, int64_t unix_s)
 	end = transition_local_s(&z->end, year) - z->daylight_s;
 	daylight = begin < end ? unix_s >= begin && unix_s < end : unix_s >= begin || unix_s < end;
 	return daylight ? z->daylight_s : z->standard_s;
+}
+
+static int32_t offset_at(const struct zone *z, int64_t unix_s)
+{
+	for (unsigned i = 0; i + 1 < z->changes; i++)
+		if (unix_s >= z->change[i].unix_s && unix_s < z->change[i + 1].unix_s)
+			return z->change[i].offset_s;
+	return yearly_offset_at(z, unix_s);
+}
+
+/* Whether the yearly rule holds from change @i to the next one. */
+static bool is_predicted(const struct zone *z, unsigned i)
+{
+	int64_t end_s = z->change[i + 1].unix_s;
+
+	for (int64_t at_s = z->change[i].unix_s; at_s < end_s; at_s += DAY)
+		if (yearly_offset_at(z, at_s) != z->change[i].offset_s)
+			return false;
+	return yearly_offset_at(z, end_s - 1) == z->change[i].offset_s;
+}
+
+bool ash_zone_rule_trim(char *rule, bool all)
+{
+	struct zone z;
+
+	if (!parse_zone(rule, &z))
+		return false;
+	for (; z.changes && (all || z.changes == 1 || is_predicted(&z, z.changes - 2)); z.changes--)
+		*strrchr(rule, ';') = '\0';
+	return true;
+}
+
+bool ash_zone_lists_changes(const char *rule)
+{
+	struct zone z;
+
+	return parse_zone(rule, &z) && z.changes;
 }
 
 bool ash_zone_offset(const char *rule, int64_t unix_s, int32_t *ret_offset_s)
@@ -146,19 +217,20 @@ bool ash_zone_offset(const char *rule, int64_t unix_s, int32_t *ret_offset_s)
 /* The first occurrence of a repeated local time; a skipped one by the offset before the change. */
 static int64_t to_unix(const struct zone *z, int64_t local_s)
 {
-	int32_t high = z->daylight_s > z->standard_s ? z->daylight_s : z->standard_s;
-	int32_t low = z->daylight_s + z->standard_s - high;
+	int32_t one = z->changes ? offset_at(z, local_s - DAY) : z->standard_s;
+	int32_t other = z->changes ? offset_at(z, local_s + DAY) : z->daylight_s;
+	int32_t high = one > other ? one : other, low = one + other - high;
 
 	return local_s - (offset_at(z, local_s - high) == high ? high : low);
 }
 
-static bool is_printable(const char *text)
+static bool is_printable(const char *text, size_t max)
 {
 	size_t length = 0;
 
 	while (isgraph((unsigned char)text[length]))
 		length++;
-	return !text[length] && length <= ZONE_TEXT_MAX;
+	return !text[length] && length <= max;
 }
 
 const char *ash_schedule_check(const Pb__Schedule *schedule, uint64_t interval_s)
@@ -167,8 +239,8 @@ const char *ash_schedule_check(const Pb__Schedule *schedule, uint64_t interval_s
 
 	if (!schedule)
 		return NULL;
-	if (!is_printable(schedule->zone) || !is_printable(schedule->zone_rule) ||
-	    !parse_zone(schedule->zone_rule, &z))
+	if (!is_printable(schedule->zone, ZONE_TEXT_MAX) || !parse_zone(schedule->zone_rule, &z) ||
+	    !is_printable(schedule->zone_rule, z.changes ? RULE_TEXT_MAX : ZONE_TEXT_MAX))
 		return "the time zone is not valid";
 	if (schedule->at_s >= DAY || schedule->weekday > 7)
 		return "the time of day or the weekday is not valid";
@@ -202,8 +274,10 @@ static int64_t find_slot(const Pb__Schedule *schedule, uint64_t interval_s, int6
 		if (schedule->weekday)
 			s->phase_s += ((int64_t)schedule->weekday - EPOCH_WEEKDAY) * DAY;
 	}
-	if (interval_s <= HOUR)
+	if (interval_s <= HOUR) {
 		s->zone.daylight_s = s->zone.standard_s;
+		s->zone.changes = 0;
+	}
 	n = floor_div(unix_s + s->zone.standard_s - s->phase_s, s->interval_s);
 	while (slot_unix_s(s, n + 1) <= unix_s)
 		n++;

@@ -2,6 +2,7 @@
 /* Reads what an operator typed with the parsers of the CLI, and says how it was understood. */
 #include <string.h>
 
+#include "common/base/gate.h"
 #include "common/base/units.h"
 #include "common/base/uuid.h"
 #include "common/io/host/endpoint.h"
@@ -104,12 +105,19 @@ static bool parse_guid(struct gw_request *r, const char *text)
 static bool parse_zone(struct gw_request *r, const char *text)
 {
 	char rule[ASH_ZONE_RULE_BYTES];
-	int32_t offset_s;
 
-	if (!ash_zone_rule_read(text, rule) || !ash_zone_offset(rule, 0, &offset_s))
+	if (!ash_zone_rule_read(text, rule) || !ash_zone_rule_trim(rule, false))
 		return refuse(r, text,
 			      "is not a time zone that the gateway knows (package tzdata); "
 			      "examples: UTC, Europe/Berlin");
+	if (ash_zone_lists_changes(rule)) {
+		const Pb__System *system;
+
+		if (!gw_load_cluster(r))
+			return false;
+		system = gw_view_system(r->view)->pb;
+		ash_zone_rule_trim(rule, !(system->features & ASH_GATE_ZONE_CHANGES));
+	}
 	return accept_value(
 		r, json_pack("{s:s, s:o}", "zone", text, "zone_rule", gw_json_text(rule)), "");
 }

@@ -21,11 +21,11 @@ static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 bool v1_add_zone_rule(struct v1_call *c, Pb__Schedule *schedule, const char *field)
 {
 	char rule[ASH_ZONE_RULE_BYTES];
-	int32_t offset_s;
 
 	if (!schedule || !*schedule->zone)
 		return true;
-	if (!ash_zone_rule_read(schedule->zone, rule) || !ash_zone_offset(rule, 0, &offset_s))
+	if (!ash_zone_rule_read(schedule->zone, rule) ||
+	    !ash_zone_rule_trim(rule, !(v1_features(c) & ASH_GATE_ZONE_CHANGES)))
 		return v1_fail(c, V1_INVALID, field,
 			       "%s is not in the gateway's time zone database (package "
 			       "tzdata); examples: UTC, Europe/Berlin",

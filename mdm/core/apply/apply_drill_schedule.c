@@ -4,6 +4,7 @@
 #include "common/map/schedule.h"
 #include "mdm/core/apply/drills.h"
 #include "mdm/core/apply/replication.h"
+#include "mdm/core/state/gate.h"
 
 #define OP MDM_DRILL_OP
 #define WEEK_S 604800
@@ -33,6 +34,8 @@ static struct ash_error check_settings(const struct mdm_state *st, const Pb__Dri
 		return ash_error_invalid("max_stall_ms",
 					 "a stall limit of %u ms is outside 1 ms to 1 hour",
 					 s->max_stall_ms);
+	if (ash_zone_lists_changes(s->when->zone_rule))
+		return mdm_gate_require(st, ASH_GATE_ZONE_CHANGES, "this time zone");
 	return ash_error_ok();
 }
 

@@ -37,6 +37,8 @@ static struct ash_error check_schedule(const struct mdm_state *st, const Pb__Cmd
 		ash_schedule_check(new_schedule(policy, c),
 				   c->interval_s || !policy ? c->interval_s : policy->interval_s);
 
+	if (!why && c->schedule && ash_zone_lists_changes(c->schedule->zone_rule))
+		return mdm_gate_require(st, ASH_GATE_ZONE_CHANGES, "this time zone");
 	if (!why)
 		return c->schedule ? mdm_gate_require(st, ASH_GATE_SCHEDULES, "a time of day")
 				   : ash_error_ok();

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "common/io/host/zone.h"
 #include "common/map/schedule.h"
 
 #define HOUR 3600ull
@@ -63,12 +64,53 @@ static void test_offsets_match_the_c_library(void **state)
 	}
 }
 
+static void test_zones_with_listed_changes_match_the_c_library(void **state)
+{
+	static const char *const zones[] = {"Africa/Casablanca", "Africa/El_Aaiun", "Asia/Gaza",
+					    "Europe/Berlin", "Asia/Tokyo"};
+	char rule[ASH_ZONE_RULE_BYTES];
+
+	if (!ash_zone_rule_read("Europe/Berlin", rule))
+		skip();
+	assert_true(ash_zone_rule_trim(rule, false));
+	assert_string_equal(rule, BERLIN);
+	for (size_t i = 0; i < sizeof(zones) / sizeof(zones[0]); i++) {
+		Pb__Schedule sunday = schedule(rule, 12 * HOUR, 7);
+		time_t t = time(NULL);
+
+		assert_true(ash_zone_rule_read(zones[i], rule) && ash_zone_rule_trim(rule, false));
+		assert_null(ash_schedule_check(&sunday, 7 * DAY));
+		setenv("TZ", zones[i], 1);
+		tzset();
+		for (unsigned week = 0; week < 25 * 52; week++) {
+			struct tm tm;
+
+			t = (time_t)ash_schedule_next(&sunday, 7 * DAY, (uint64_t)t);
+			if (localtime_r(&t, &tm)->tm_hour != 12 || tm.tm_wday)
+				fail_msg("%s at %lld", zones[i], (long long)t);
+		}
+	}
+}
+
+static void test_listed_changes_are_trimmed(void **state)
+{
+	char rule[] = "<+01>-1;100=3600;200=0;300=3600;400=3600";
+
+	assert_true(ash_zone_rule_trim(rule, false));
+	assert_string_equal(rule, "<+01>-1;100=3600;200=0;300=3600");
+	assert_true(ash_zone_lists_changes(rule) && ash_zone_rule_trim(rule, true));
+	assert_string_equal(rule, "<+01>-1");
+}
+
 static void test_malformed_zones_are_refused(void **state)
 {
 	static const char *const rules[] = {"",
 					    "UTC",
 					    "Europe/Berlin",
 					    "<+03",
+					    "UTC0;",
+					    "UTC0;2=0;1=0",
+					    "UTC0;1=90000",
 					    "CET-1CEST",
 					    "CET-99999999999",
 					    (BERLIN ","),
@@ -133,6 +175,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_offsets_match_the_c_library),
+		cmocka_unit_test(test_zones_with_listed_changes_match_the_c_library),
+		cmocka_unit_test(test_listed_changes_are_trimmed),
 		cmocka_unit_test(test_malformed_zones_are_refused),
 		cmocka_unit_test(test_a_daily_slot_runs_once_when_the_clocks_change),
 		cmocka_unit_test(test_hourly_slots_leave_no_gap),

@@ -18,6 +18,7 @@
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/control/encryption.h"
 #include "mdm/core/state/reasons.h"
 
 #define CUT_MS 300     /* for which it has to last; a peer is named when it was silent for 500 ms */
@@ -270,7 +271,8 @@ void links_tell_ties(struct mdm_service *svc, const Pb__Sds *sds, Pb__QueryReply
 	for (size_t i = 0; is_undecided(known, now) && i < known->unheards; i++) {
 		const struct svc_sds *peer = ash_htab_get(&svc->sdss, known->unheard[i].sds);
 
-		if (!is_undecided(peer, now) || (peer->id < known->id && names(peer, known->id)))
+		if (!is_undecided(peer, now) || (peer->id < known->id && names(peer, known->id)) ||
+		    encryption_refuses_sds(svc, sds->id) || encryption_refuses_sds(svc, peer->id))
 			continue;
 		mdm_reason_add(
 			q, MDM_WARNING, "SDS_LINK_BROKEN", "sds", sds->name,
@@ -303,7 +305,8 @@ void links_tell_cut(struct mdm_service *svc, const Pb__Sds *sds, Pb__QueryReply 
 	char stranded[256] = "";
 	uint32_t sole;
 
-	if (!known || (!known->cut.ns && !known->yields.ns))
+	/* PLAINTEXT_REFUSED names that cause, and the network is not at fault. */
+	if (!known || (!known->cut.ns && !known->yields.ns) || encryption_refuses_sds(svc, sds->id))
 		return;
 	sole = sole_replicas(svc->st, sds->id);
 	if (sole)

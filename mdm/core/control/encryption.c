@@ -351,6 +351,22 @@ void encryption_status(struct mdm_service *svc, Pb__SecurityStatus *status)
 				  status->encryption->blockers[i]);
 }
 
+bool encryption_refuses_sds(const struct mdm_service *svc, uint64_t sds)
+{
+	struct ash_htab facts = {0};
+	Pb__EncryptionStatus *status;
+	bool refused = false;
+
+	if (!svc->st->system->encryption)
+		return false;
+	status = collect(svc, &facts);
+	for (size_t i = 0; i < status->n_senders; i++)
+		refused |= status->senders[i]->id == sds && status->senders[i]->refused;
+	ash_pb_free(status);
+	ash_htab_done(&facts);
+	return refused;
+}
+
 void encryption_health(struct mdm_service *svc, Pb__QueryReply *reply)
 {
 	struct names plaintext = {0}, refused = {0};

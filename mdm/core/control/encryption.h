@@ -14,6 +14,8 @@ struct ash_error encryption_check_open(const struct mdm_session *s);
 struct ash_error encryption_check_change(const struct svc_call *call, bool *ret_wait);
 /* Sets @status->encryption, and adds to its blockers if enforcement would bring `required` back. */
 void encryption_status(struct mdm_service *svc, Pb__SecurityStatus *status);
+/* Whether @sds has lost its peers because encryption is required. */
+bool encryption_refuses_sds(const struct mdm_service *svc, uint64_t sds);
 void encryption_health(struct mdm_service *svc, Pb__QueryReply *reply);
 
 #endif

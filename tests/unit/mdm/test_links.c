@@ -788,11 +788,34 @@ static void health_names_an_isolated_sole_replica(void **state)
 	desk_close(&d);
 }
 
+static void an_sds_that_cannot_encrypt_is_not_called_partitioned(void **state)
+{
+	Pb__EncryptionReport encryption = PB__ENCRYPTION_REPORT__INIT;
+	Pb__DataAuthReport report = PB__DATA_AUTH_REPORT__INIT;
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	cut(0, 0x6);
+	desk_pass(&d, 5000);
+	assert_true(desk_status_says(&d, "check the network"));
+	encryption.n_refused = 1;
+	encryption.refused = &desk_servers[0].id;
+	report.encryption = &encryption;
+	svc_sds(d.svc, desk_servers[1].id)->data_auth = ash_pb_clone(&report);
+	d.c.st->system->encryption = PB__ENCRYPTION_POLICY__ENCRYPTION_REQUIRED;
+	assert_true(desk_status_says(&d, "refused because encryption is required"));
+	assert_false(desk_status_says(&d, "check the network"));
+	heal();
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(who_is_cut_off_leaves_itself),
 		cmocka_unit_test(nobody_has_to_say_it),
+		cmocka_unit_test(an_sds_that_cannot_encrypt_is_not_called_partitioned),
 		cmocka_unit_test(nobody_leaves_a_tie),
 		cmocka_unit_test(whom_clients_reach_stays),
 		cmocka_unit_test(whom_fewer_clients_reach_is_not_believed),

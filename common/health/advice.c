@@ -20,6 +20,8 @@ static const struct {
 	 "Add disks in other fault units, or free space."},
 	{"MDM_QUORUM_AT_RISK", "One failure would end the quorum",
 	 "Run at least three MDMs, each in another fault unit."},
+	{"MAPPING_STILL_SHARED", "A volume with one host is still shared",
+	 "Make its mapping exclusive."},
 	{"POOL_TOO_FEW_PGS", "A pool has too few PGs", "Raise the pool's PG count."},
 	{"POOL_SINGLE_FAULT_UNIT", "A pool has one fault unit",
 	 "Add disks on another server or fault set."},

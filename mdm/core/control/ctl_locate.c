@@ -10,6 +10,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/apply/locality.h"
 #include "mdm/core/control/locate.h"
+#include "mdm/core/state/reasons.h"
 #include "mdm/core/state/sites.h"
 
 #define LOOK_MS 250
@@ -144,5 +145,44 @@ void ctl_locate(struct mdm_service *svc, uint64_t now)
 		if (!s)
 			break;
 		update(svc, s);
+	}
+}
+
+static bool forgoes_nearest_reads(const struct mdm_state *st, const Pb__Mapping *m)
+{
+	const Pb__Volume *vol = m->shared ? mdm_volume(st, m->volume) : NULL;
+
+	return vol && !vol->owner &&
+	       mdm_pool(st, vol->pool)->read_from == PB__READ_FROM__READ_NEAREST;
+}
+
+void locate_health(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	const struct mdm_state *st = svc->st;
+	struct ash_htab sole = {0}; /* by volume: its mapping, or @st if it has several */
+	const Pb__Mapping *first = NULL;
+	char others[48] = "";
+	size_t count = 0;
+
+	if (!st->system || !st->system->replica_reads)
+		return;
+	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
+		if (forgoes_nearest_reads(st, m) &&
+		    ash_htab_put(&sole, m->volume, ash_htab_get(&sole, m->volume) ? (void *)st : m))
+			abort();
+	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
+		if (ash_htab_get(&sole, m->volume) == m && !count++)
+			first = m;
+	ash_htab_done(&sole);
+	if (count > 1)
+		snprintf(others, sizeof(others), " (and %zu more)", count - 1);
+	if (first) {
+		const char *volume = mdm_name(st, PB__KIND__KIND_VOLUME, first->volume);
+
+		mdm_reason_add(
+			q, MDM_WARNING, "MAPPING_STILL_SHARED", "volume", volume,
+			"volume \"%s\"%s has one mapping but is shared, so it does not read "
+			"from the nearest replica; run `ashlar mapping set %s %s --exclusive`",
+			volume, others, volume, mdm_name(st, PB__KIND__KIND_SDC, first->sdc));
 	}
 }

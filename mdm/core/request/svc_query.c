@@ -14,6 +14,7 @@
 #include "mdm/core/control/encryption.h"
 #include "mdm/core/control/latency_reports.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/locate.h"
 #include "mdm/core/control/loss_health.h"
 #include "mdm/core/control/media_health.h"
 #include "mdm/core/control/regroup.h"
@@ -579,6 +580,7 @@ static void add_status(struct report *r)
 	data_keys_health(r->svc, r->q);
 	encryption_health(r->svc, r->q);
 	agentless_health(r->svc, r->q);
+	locate_health(r->svc, r->q);
 	svc_paths_health(r->svc, r->q);
 	ctl_security_health(r->svc, r->q);
 	add_device_stats(r);

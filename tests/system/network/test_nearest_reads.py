@@ -103,6 +103,22 @@ def wait_for_reads(c: DevCluster, what: str, reached: Callable[[dict], bool]) ->
     wait_until(what, 60, lambda: (reads := c.status()["reads"])["iops"] and reached(reads), pause=0.2)
 
 
+def test_the_status_tells_how_to_end_sharing_after_a_live_migration(make_cluster: MakeCluster) -> None:
+    def hints() -> list[str]:
+        return [r["message"] for r in c.status()["reason_details"] if r["code"] == "MAPPING_STILL_SHARED"]
+
+    c = make_cluster("--mdm", "1", "--sds", "2", "--pgs", "16", "--device-size", "256MiB")
+    c.volume("v", "8MiB")
+    c.ashlar("pool", "set", "pool1", "--read-from", "nearest")
+    c.ashlar("sdc", "add", "--name", "hv2", "--guid", "6ba7b810-9dad-41d1-80b4-00c04fd430c8")
+    c.ashlar("volume", "map", "v", "hv2", "--shared")
+    assert not hints()
+    c.ashlar("volume", "unmap", "v", "sdc1")
+    hint, = hints()
+    c.ashlar(*hint.split("`")[1].split()[1:])
+    assert not hints()
+
+
 @pytest.mark.ci
 def test_a_client_reads_at_its_site(make_cluster: MakeCluster) -> None:
     c = make_cluster(*SMALL, "--sites", "--gateway")

@@ -18,6 +18,7 @@
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/control/sideline.h"
+#include "mdm/core/control/slow_devices.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/acknowledge.h"
 #include "mdm/core/request/request.h"
@@ -38,6 +39,7 @@ static void forget_all(struct mdm_service *svc)
 	acknowledge_forget(svc);
 	svc_forget_records(svc);
 	health_forget(svc);
+	slow_devices_forget(svc);
 	sideline_forget(svc);
 	ledger_forget(svc);
 	ledger_forget_growth(svc);
@@ -88,6 +90,7 @@ static void on_tick(struct ash_timer *timer)
 	targets_tick(svc, now);
 	ctl_drill(svc, now);
 	ctl_watch(svc, now);
+	slow_devices_tick(svc, now);
 	health_watch(svc, now);
 	ctl_sideline(svc, now);
 	rollback_tick(svc, now);

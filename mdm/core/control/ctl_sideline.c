@@ -14,12 +14,11 @@
 #include "mdm/core/state/reasons.h"
 
 #define SECOND (1000 * SVC_MS)
-#define SLOW_MS 9500u	   /* five looks */
-#define RELAPSE_MS 3500u   /* two, during a trial */
-#define VERDICT_VALID_S 5u /* after the look that gave it */
-#define RATING_LAG_S 15u   /* until an SDS's rating has forgotten a fault */
-#define TRIAL_S 16u	   /* after its last resync; an SDS is rated only every 5 s */
-#define TRIAL_MAX_S 300u   /* however much is being built on it */
+#define SLOW_MS 9500u	 /* five looks */
+#define RELAPSE_MS 3500u /* two, during a trial */
+#define RATING_LAG_S 15u /* until an SDS's rating has forgotten a fault */
+#define TRIAL_S 16u	 /* after its last resync; an SDS is rated only every 5 s */
+#define TRIAL_MAX_S 300u /* however much is being built on it */
 #define PROBATION_S 600u
 #define HASTEN_EVERY_S 600u
 
@@ -33,9 +32,8 @@ struct stage_timer {
 };
 
 struct svc_sideline {
-	struct ash_htab ratings; /* struct slow_device */
 	struct ash_htab timers;
-	uint64_t look_ns;
+	uint64_t rated_ns; /* of the ratings that were last looked at */
 	bool due, flying;
 };
 
@@ -67,7 +65,6 @@ void sideline_forget(struct mdm_service *svc)
 {
 	if (!svc->sideline)
 		return;
-	free_values(&svc->sideline->ratings);
 	free_values(&svc->sideline->timers);
 	free(svc->sideline);
 	svc->sideline = NULL;
@@ -102,7 +99,7 @@ static struct stage_timer *timer_of(struct mdm_service *svc, const Pb__Device *d
 	*t = (struct stage_timer){.version = version, .seen_ns = now, .busy_ns = now};
 	if (version)
 		t->earlier_ns = stored_age_s(svc, dev->sideline) * SECOND;
-	slow_device_of(&ctx->ratings, dev->id)->slow_ms = 0;
+	slow_device_restart(slow_device_of(svc, dev->id));
 	return t;
 }
 
@@ -121,9 +118,16 @@ void sideline_retry_soon(struct mdm_service *svc, const Pb__Device *dev)
 
 /* ---------------------------------------------------------------- decisions */
 
+static bool is_enabled(const Pb__Pool *pool)
+{
+	return pool->sideline != PB__SIDELINE_MODE__SIDELINE_OFF && slow_devices_limit(pool);
+}
+
+/* One that is slow now and then is caught during an episode. */
 static bool has_been_slow(const struct slow_device *slow, uint32_t ms, uint64_t now)
 {
-	return slow->slow_ms >= ms && now - slow->verdict_ns <= VERDICT_VALID_S * SECOND;
+	return slow_device_lasts(slow, ms, now) ||
+	       (slow_device_lasts(slow, 1, now) && slow_device_recurs(slow, now));
 }
 
 static struct step step_to(const Pb__Device *dev, Pb__SidelineStage stage, const char *reason)
@@ -145,7 +149,7 @@ static struct step verdict(struct mdm_service *svc, const Pb__Device *dev,
 static struct step when_active(struct mdm_service *svc, const Pb__Device *dev,
 			       const struct stage_timer *t, uint64_t now)
 {
-	const struct slow_device *slow = slow_device_of(&svc->sideline->ratings, dev->id);
+	const struct slow_device *slow = slow_device_of(svc, dev->id);
 	bool due = age_s(t, now) >= dev->sideline->retry_s || (t->retry_ns && now >= t->retry_ns);
 
 	if (!due || dev->leaving || !mdm_device_usable(svc->st, dev))
@@ -158,7 +162,7 @@ static struct step when_active(struct mdm_service *svc, const Pb__Device *dev,
 static struct step when_on_trial(struct mdm_service *svc, const Pb__Device *dev,
 				 struct stage_timer *t, uint64_t now)
 {
-	const struct slow_device *slow = slow_device_of(&svc->sideline->ratings, dev->id);
+	const struct slow_device *slow = slow_device_of(svc, dev->id);
 
 	if (has_been_slow(slow, RELAPSE_MS, now))
 		return verdict(svc, dev, slow);
@@ -176,7 +180,7 @@ static const char *why_void(struct mdm_service *svc, const Pb__Device *dev, uint
 	const Pb__Pool *pool = mdm_pool(svc->st, dev->pool);
 	const struct svc_dev *d = svc_dev(svc, dev->id);
 
-	if (!slow_devices_limit(pool))
+	if (!is_enabled(pool))
 		return "sidelining was turned off";
 	if (dev->sideline->by_cache && !dev->cache)
 		return "its cache was removed";
@@ -190,7 +194,7 @@ static const char *why_void(struct mdm_service *svc, const Pb__Device *dev, uint
 static struct step step_of(struct mdm_service *svc, const Pb__Device *dev, uint64_t now)
 {
 	struct stage_timer *t = timer_of(svc, dev, now);
-	const struct slow_device *slow = ash_htab_get(&svc->sideline->ratings, dev->id);
+	const struct slow_device *slow = slow_device_find(svc, dev->id);
 	const char *why = dev->sideline ? why_void(svc, dev, now) : NULL;
 
 	if (why)
@@ -199,8 +203,7 @@ static struct step step_of(struct mdm_service *svc, const Pb__Device *dev, uint6
 		return when_active(svc, dev, t, now);
 	if (mdm_sideline_stage(dev) == MDM_SIDELINE(TRIAL))
 		return when_on_trial(svc, dev, t, now);
-	if (slow && has_been_slow(slow, SLOW_MS, now) &&
-	    slow_devices_limit(mdm_pool(svc->st, dev->pool)))
+	if (has_been_slow(slow, SLOW_MS, now) && is_enabled(mdm_pool(svc->st, dev->pool)))
 		return verdict(svc, dev, slow);
 	if (dev->sideline && age_s(t, now) >= PROBATION_S)
 		return step_to(dev, MDM_SIDELINE(NONE), "");
@@ -213,7 +216,7 @@ static struct step step_of(struct mdm_service *svc, const Pb__Device *dev, uint6
  */
 static void hasten_rivals(struct mdm_service *svc, const Pb__Device *dev, uint64_t now)
 {
-	struct slow_device *slow = ash_htab_get(&svc->sideline->ratings, dev->id);
+	struct slow_device *slow = slow_device_find(svc, dev->id);
 
 	if (!slow || !has_been_slow(slow, SLOW_MS, now) || now < slow->hasten_ns ||
 	    !mdm_sideline_rival(svc->st, dev))
@@ -238,7 +241,7 @@ static void on_stepped(struct mdm_service *svc, void *arg, int result, const str
 static void propose(struct mdm_service *svc, const Pb__Device *first, struct step step,
 		    uint64_t now)
 {
-	const struct slow_device *slow = slow_device_of(&svc->sideline->ratings, first->id);
+	const struct slow_device *slow = slow_device_of(svc, first->id);
 	Pb__CmdSideline c = PB__CMD_SIDELINE__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
 
@@ -278,9 +281,8 @@ void ctl_sideline(struct mdm_service *svc, uint64_t now)
 	if (!mdm_gate_enabled(svc->st, ASH_GATE_LOCALITY))
 		return;
 	ctx = context(svc);
-	if (now >= ctx->look_ns) {
-		ctx->look_ns = now + SLOW_LOOK_MS * SVC_MS;
-		slow_devices_look(svc, &ctx->ratings, now);
+	if (ctx->rated_ns != slow_devices_rated_ns(svc)) {
+		ctx->rated_ns = slow_devices_rated_ns(svc);
 		MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 			hasten_rivals(svc, dev, now);
 		ctx->due = true;

@@ -4,13 +4,8 @@
  * as if it had been pulled: its copies are made anew elsewhere. It stays out until somebody
  * readmits it.
  *
- * Slow is who takes many times as long as the others of its pool for a transfer, in most of the
- * time for a whole period. That says something about the device only if nothing else explains it:
- *   - it does no more work than the others, so it is not slow because everybody loads it;
- *   - all that are slow are in one fault unit: else the pool is made of unequal disks, or the
- *     network, or the load, is what is slow;
- *   - nothing is missing from the pool. So a wrong verdict is followed by no other one before all
- *     is whole again, and somebody has looked at the device.
+ * slow_devices.c decides which devices are slow. One is evicted for that only while nothing is
+ * missing from the pool, so a wrong verdict is followed by no other until somebody has looked.
  * Errors speak for themselves. But what a controller or a cable does to all disks of a server must
  * not take them out together: the next one goes only when the copies of the one before are made
  * anew. And no copy is given up that could not be, nor the last one; the command itself sees to
@@ -27,18 +22,17 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/sealing.h"
+#include "mdm/core/control/slow_devices.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/sideline.h"
 #include "mdm/core/state/tables.h"
 
 #define LOOK_MS 5000u
-#define WORK_MIN 20u		 /* transfers in one look that say something */
-#define SLOW_MIN_NS (5 * SVC_MS) /* faster than that is not sick, whatever the others do */
-#define WORK_TIMES 2u		 /* so much more work than the others' explains any slowness */
-#define TELL_MS 3600000ull	 /* between two events about a device */
-#define TIMEOUT_ERRORS 10u	 /* weight of a timeout in DeviceStats.recent_errors */
-#define OTHERS_MIN 2u		 /* fault units to compare with, or to make copies anew in */
+#define NAMED_MS 3500u	   /* of grave verdicts, before the status names a device */
+#define TELL_MS 3600000ull /* between two events about a device */
+#define TIMEOUT_ERRORS 10u /* weight of a timeout in DeviceStats.recent_errors */
+#define OTHERS_MIN 2u	   /* fault units that must remain beside the device's */
 
 /* Something that a device counts, and that is told when it grows. */
 struct svc_count {
@@ -46,12 +40,9 @@ struct svc_count {
 };
 
 struct svc_health {
-	uint64_t id, incarnation;
-	uint64_t work, wait_ns; /* as of the last look */
-	uint32_t slow_ms;	/* how long it has been slow; falls twice as fast */
-	uint32_t times; /* so many times slower than the others, at the last look; 0 = not */
+	uint64_t id;
 	bool known;
-	bool by_server;		   /* its SDS was rated slow during slow_ms */
+	bool by_server;		   /* it is sick because its SDS is slow */
 	uint64_t errors, repaired; /* as of the last event */
 	uint64_t told_ns, sick_told_ns;
 	uint64_t sick_ns; /* over its budget since; 0 = it is not */
@@ -59,34 +50,20 @@ struct svc_health {
 	bool names_lost; /* at the last look, its SDS reported a lost block */
 };
 
-/* A fault unit in one look. @judged: its devices of which there is enough to say. @mean_ns, @work:
- * what those of all others take and do, once somebody asked; 0 = not yet. */
-struct unit {
-	uint64_t id;
-	size_t judged;
-	uint64_t mean_ns, work;
-};
-
 /* One device in one look. */
 struct sample {
 	const Pb__Device *dev;
 	struct svc_health *h;
 	const Pb__DeviceStats *stats;
-	struct unit *unit;
-	uint64_t work, mean_ns; /* mean 0: too little to say */
+	uint64_t unit;
 };
 
 struct look {
 	struct mdm_service *svc;
 	const Pb__Pool *pool;
 	struct sample *s;
-	size_t n;
+	size_t n, units;
 	uint64_t now;
-	struct unit *unit;
-	size_t units, judged_units;
-	/* Samples with a mean, in the order of that, and of their work. */
-	struct sample **by_mean, **by_work;
-	size_t judged;
 };
 
 static uint32_t setting(const struct look *l, const char *name)
@@ -138,53 +115,15 @@ static void take(struct sample *x)
 		h->differing.seen = s->scrub_differing;
 		h->lost.seen = s->scrub_lost;
 	}
-	if (h->known && h->incarnation == x->dev->incarnation && s->work >= h->work) {
-		x->work = s->work - h->work;
-		if (x->work >= WORK_MIN)
-			x->mean_ns = (s->wait_ns - h->wait_ns) / x->work + 1;
-	}
-	if (h->incarnation != x->dev->incarnation)
-		h->slow_ms = h->times = 0; /* perhaps it was mended */
 	h->known = true;
-	h->incarnation = x->dev->incarnation;
-	h->work = s->work;
-	h->wait_ns = s->wait_ns;
-}
-
-static struct unit *unit_of(struct look *l, struct ash_htab *by_id, uint64_t id)
-{
-	struct unit *u = ash_htab_get(by_id, id);
-
-	if (u)
-		return u;
-	u = &l->unit[l->units++];
-	*u = (struct unit){.id = id};
-	if (ash_htab_put(by_id, id, u))
-		abort();
-	return u;
-}
-
-static int by_mean(const void *a, const void *b)
-{
-	uint64_t x = (*(struct sample *const *)a)->mean_ns,
-		 y = (*(struct sample *const *)b)->mean_ns;
-
-	return x < y ? -1 : x > y;
-}
-
-static int by_work(const void *a, const void *b)
-{
-	uint64_t x = (*(struct sample *const *)a)->work, y = (*(struct sample *const *)b)->work;
-
-	return x < y ? -1 : x > y;
 }
 
 static void sample(struct look *l)
 {
 	const struct mdm_state *st = l->svc->st;
-	struct ash_htab by_id = {0};
+	struct ash_htab units = {0};
 
-	l->n = l->units = l->judged = l->judged_units = 0;
+	l->n = 0;
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = ash_htab_get(&l->svc->devs, dev->id);
 		struct sample *x = &l->s[l->n];
@@ -196,87 +135,16 @@ static void sample(struct look *l)
 		*x = (struct sample){.dev = dev,
 				     .h = health_of(l->svc, dev->id),
 				     .stats = &d->stats,
-				     .unit = unit_of(l, &by_id, mdm_unit_of(st, dev->id))};
+				     .unit = mdm_unit_of(st, dev->id)};
 		take(x);
-		if (!x->mean_ns)
-			continue;
-		l->judged_units += !x->unit->judged++;
-		l->by_mean[l->judged] = l->by_work[l->judged] = x;
-		l->judged++;
+		if (ash_htab_put(&units, x->unit, x))
+			abort();
 	}
-	ash_htab_done(&by_id);
-	qsort(l->by_mean, l->judged, sizeof(*l->by_mean), by_mean);
-	qsort(l->by_work, l->judged, sizeof(*l->by_work), by_work);
+	l->units = units.count;
+	ash_htab_done(&units);
 }
 
-/* ---------------------------------------------------------------- slow ones */
-
-/* The one in the middle, without those of that unit. There are others. */
-static const struct sample *median(struct sample *const *list, size_t n, const struct unit *without)
-{
-	size_t before = (n - without->judged) / 2;
-
-	for (;; list++)
-		if ((*list)->unit != without && !before--)
-			return *list;
-}
-
-/* What devices of other fault units take, and do. Return: from how many units they are. */
-static size_t others(const struct look *l, struct unit *u, uint64_t *ret_mean, uint64_t *ret_work)
-{
-	size_t units = l->judged_units - (u->judged != 0);
-
-	if (units && !u->mean_ns) {
-		u->mean_ns = median(l->by_mean, l->judged, u)->mean_ns;
-		u->work = median(l->by_work, l->judged, u)->work;
-	}
-	*ret_mean = u->mean_ns;
-	*ret_work = u->work;
-	return units;
-}
-
-static uint32_t times_slower(const struct look *l, const struct sample *x, uint32_t limit)
-{
-	uint64_t mean = 0, work = 0;
-
-	if (x->mean_ns < SLOW_MIN_NS || others(l, x->unit, &mean, &work) < OTHERS_MIN)
-		return 0;
-	if (x->work > WORK_TIMES * work || x->mean_ns / mean < limit)
-		return 0;
-	return x->mean_ns / mean < UINT32_MAX ? (uint32_t)(x->mean_ns / mean) : UINT32_MAX;
-}
-
-/* Devices that are slow in several fault units excuse each other. */
-static void weigh(struct look *l)
-{
-	uint32_t limit = setting(l, "slow_times");
-	const struct unit *unit = NULL;
-	bool several = false;
-
-	for (size_t i = 0; i < l->n; i++) {
-		struct sample *x = &l->s[i];
-		const struct svc_sds *sds = ash_htab_get(&l->svc->sdss, x->dev->sds);
-		bool by_server = limit && sds && sds->slow.times >= limit;
-
-		x->h->times = by_server ? sds->slow.times : limit ? times_slower(l, x, limit) : 0;
-		/* A starved SDS makes its disks look slow too; the cause stays the SDS. */
-		if (by_server || !x->h->slow_ms)
-			x->h->by_server = by_server;
-		several |= x->h->times && unit && x->unit != unit;
-		if (x->h->times)
-			unit = x->unit;
-	}
-	for (size_t i = 0; i < l->n; i++) {
-		struct svc_health *h = l->s[i].h;
-
-		if (!l->s[i].mean_ns && !h->by_server)
-			continue; /* nothing new is known */
-		if (h->times && !several)
-			h->slow_ms += LOOK_MS;
-		else
-			h->slow_ms = h->slow_ms > 2 * LOOK_MS ? h->slow_ms - 2 * LOOK_MS : 0;
-	}
-}
+/* ---------------------------------------------------------------- the rest of the pool */
 
 /* Ignores the devices of @except_sds, unless that is 0. */
 static bool all_up(const struct look *l, uint64_t except_sds)
@@ -320,7 +188,7 @@ static bool all_in_sync(const struct look *l, const struct sample *x)
 		for (uint32_t pg = 0; pg < rows->pg_count; pg++)
 			if (!mdm_row_is_protected(mdm_pool(st, rows->pool), &rows->row[pg]) &&
 			    !mdm_row_lacks_only_sidelined(st, mdm_pool(st, rows->pool),
-							  &rows->row[pg], x->unit->id))
+							  &rows->row[pg], x->unit))
 				return false;
 	return true;
 }
@@ -441,14 +309,23 @@ static bool has_last_good_copy(const struct look *l, int kind, uint64_t id)
 	return others.damaged || others.silent;
 }
 
+static bool lacks_units_without(const struct look *l, int kind, uint64_t id)
+{
+	struct ledger_change change = {.kind = kind, .id = id, .lost = true};
+	struct ledger_limits limits = ledger_limits(l->svc, l->pool, &change);
+	char text[MDM_SHORTFALL_BYTES];
+
+	return mdm_capacity_shortfall(l->pool, &limits.present, text);
+}
+
 /* Why the device stays although it is over its budget; NULL: it has to go. */
 static const char *why_not(struct look *l, const struct sample *x, bool slow)
 {
 	int kind = slow && x->h->by_server ? PB__KIND__KIND_SDS : PB__KIND__KIND_DEVICE;
 	uint64_t id = kind == PB__KIND__KIND_SDS ? x->dev->sds : x->dev->id;
 
-	if (l->units - 1 < OTHERS_MIN)
-		return "its replicas cannot be rebuilt in another fault unit";
+	if (l->units - 1 < OTHERS_MIN || lacks_units_without(l, kind, id))
+		return "its replicas cannot be rebuilt in another fault unit (add a server)";
 	if (!ledger_fits_without(l->svc, l->pool, kind, id))
 		return "the other devices lack space for its replicas (add devices or "
 		       "delete volumes)";
@@ -496,7 +373,7 @@ static bool stays_slow(const struct look *l, const Pb__Device *dev)
 
 	return mdm_sideline_stage(dev) == MDM_SIDELINE(ACTIVE) && s->strikes > 1 && !s->by_cache &&
 	       setting(l, "slow_times") && s->slow_s >= setting(l, "slow_seconds") &&
-	       (s->latency_us * 1000ull >= SLOW_MIN_NS ||
+	       (s->latency_us >= SLOW_GRAVE_US ||
 		svc_dev(l->svc, dev->id)->groups[ASH_REPLICA_ABSENT]);
 }
 
@@ -505,7 +382,8 @@ static bool is_sick(const struct look *l, const struct sample *x, bool *ret_slow
 		    size_t room)
 {
 	uint32_t max_errors = setting(l, "max_errors_per_hour");
-	uint32_t times = x->h->times, slow_s = x->h->slow_ms / 1000;
+	const struct slow_device *rating = slow_device_find(l->svc, x->dev->id);
+	uint32_t times, slow_s = slow_device_grave_ms(rating, l->now) / 1000;
 
 	*ret_slow = false;
 	if (max_errors && x->stats->recent_errors >= max_errors &&
@@ -517,7 +395,10 @@ static bool is_sick(const struct look *l, const struct sample *x, bool *ret_slow
 		times = x->dev->sideline->times;
 		slow_s = x->dev->sideline->slow_s;
 		x->h->by_server = x->dev->sideline->by_server;
-	} else if (!times || !setting(l, "slow_times") || slow_s < setting(l, "slow_seconds")) {
+	} else if (slow_s && setting(l, "slow_times") && slow_s >= setting(l, "slow_seconds")) {
+		times = rating->verdict.times;
+		x->h->by_server = rating->grave_by_server;
+	} else {
 		return false;
 	}
 	*ret_slow = true;
@@ -626,15 +507,10 @@ void health_watch(struct mdm_service *svc, uint64_t now)
 	if (now < svc->health_ns)
 		return;
 	svc->health_ns = now + LOOK_MS * SVC_MS;
-	slow_sds_rate(svc);
 	l.s = ash_xcalloc(most, sizeof(*l.s));
-	l.unit = ash_xcalloc(most, sizeof(*l.unit));
-	l.by_mean = ash_xcalloc(most, sizeof(struct sample *));
-	l.by_work = ash_xcalloc(most, sizeof(struct sample *));
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		l.pool = pool;
 		sample(&l);
-		weigh(&l);
 		for (size_t i = 0; i < l.n; i++) {
 			const struct sample *x = &l.s[i];
 
@@ -652,9 +528,6 @@ void health_watch(struct mdm_service *svc, uint64_t now)
 		}
 	}
 	free(l.s);
-	free(l.unit);
-	free(l.by_mean);
-	free(l.by_work);
 }
 
 void health_tell_slow_servers(struct mdm_service *svc, Pb__QueryReply *q)
@@ -673,9 +546,23 @@ void health_tell_slow_servers(struct mdm_service *svc, Pb__QueryReply *q)
 	}
 }
 
+/* A slow SDS has a reason of its own. */
+static bool slow_text(const struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room)
+{
+	const struct slow_device *slow = slow_device_find(svc, dev->id);
+	uint64_t now = slow_devices_rated_ns(svc);
+	bool lasts = slow_device_grave_ms(slow, now) >= NAMED_MS;
+
+	if (!(lasts || slow_device_recurs(slow, now)) || slow->verdict.cause != SLOW_DISK ||
+	    (lasts && slow->grave_by_server) || !slow_devices_limit(mdm_pool(svc->st, dev->pool)))
+		return false;
+	snprintf(text, room, "is %s%u times slower than its peers", lasts ? "" : "at times ",
+		 slow->verdict.times);
+	return true;
+}
+
 bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *text, size_t room)
 {
-	const struct svc_health *h = ash_htab_get(&svc->health, dev->id);
 	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
 
 	if (*dev->out)
@@ -686,9 +573,7 @@ bool health_text(const struct mdm_service *svc, const Pb__Device *dev, char *tex
 		return false;
 	else if (d->stats.recent_errors)
 		snprintf(text, room, "had %u errors within the last hour", d->stats.recent_errors);
-	else if (h && h->times && !h->by_server)
-		snprintf(text, room, "is %u times slower than its peers", h->times);
 	else
-		return false;
+		return slow_text(svc, dev, text, room);
 	return true;
 }

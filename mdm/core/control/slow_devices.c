@@ -19,10 +19,25 @@
 #define SERVICE_TIMES_COPYING 8u   /* copies are large writes, and the peers may only be reading */
 #define SERVER_COPYING_PER_S 1000u /* 64 MiB/s of copies can fill a link */
 #define OUTLIER_UNITS_MAX 2u	   /* more point to unequal disks, or to a common cause */
+#define SERVER_LOOK_MS 5000u
+#define VERDICT_VALID_MS 5000u /* after the look that gave it */
+#define GRAVE_WEIGHT_MAX_MS 5000u
+#define GRAVE_MAX_MS (2 * 86400000u) /* above the longest --slow-seconds */
+
+/* A device recurs if it is slow in over a third of a minute, or over a tenth of a longer time. */
+#define HISTORY_SAMPLES 30u
+#define RECURRING_MS 60000u
+#define RECURRING_MAX_MS 75000u
+#define RECURRING_DECAY 9u
 
 /* Disks by how fast they are built to be: HDDs, then SSDs, each by its pb.CacheMode. */
 #define CACHE_MODES 3u
 #define CLASS_CACHE (2 * CACHE_MODES) /* no disk, but the hits of a cache */
+
+struct svc_slow {
+	struct ash_htab records; /* by device */
+	uint64_t rated_ns, servers_ns;
+};
 
 /* A device of the pool that is up. */
 struct rated {
@@ -42,7 +57,6 @@ struct medium {
 
 struct look {
 	struct mdm_service *svc;
-	struct ash_htab *records;
 	uint64_t now;
 	uint32_t limit;
 	struct rated *device;
@@ -50,26 +64,84 @@ struct look {
 	size_t devices, media;
 	uint64_t outlier_unit[OUTLIER_UNITS_MAX];
 	bool has_outlier[CLASS_CACHE + 1];
-	bool several; /* too many outliers excuse each other */
+	bool several;	    /* too many outliers excuse each other */
+	bool several_grave; /* for an eviction, two fault units are too many */
 };
 
-struct slow_device *slow_device_of(struct ash_htab *records, uint64_t device)
+/* ---------------------------------------------------------------- records */
+
+static struct svc_slow *context(struct mdm_service *svc)
 {
-	struct slow_device *slow = ash_htab_get(records, device);
+	if (!svc->slow)
+		svc->slow = ash_xcalloc(1, sizeof(*svc->slow));
+	return svc->slow;
+}
+
+void slow_devices_forget(struct mdm_service *svc)
+{
+	void *record;
+
+	if (!svc->slow)
+		return;
+	for (size_t at = 0; (record = ash_htab_next(&svc->slow->records, &at, NULL));)
+		free(record);
+	ash_htab_done(&svc->slow->records);
+	free(svc->slow);
+	svc->slow = NULL;
+}
+
+uint64_t slow_devices_rated_ns(const struct mdm_service *svc)
+{
+	return svc->slow ? svc->slow->rated_ns : 0;
+}
+
+struct slow_device *slow_device_find(const struct mdm_service *svc, uint64_t device)
+{
+	return svc->slow ? ash_htab_get(&svc->slow->records, device) : NULL;
+}
+
+struct slow_device *slow_device_of(struct mdm_service *svc, uint64_t device)
+{
+	struct slow_device *slow = slow_device_find(svc, device);
 
 	if (slow)
 		return slow;
 	slow = ash_xcalloc(1, sizeof(*slow));
-	if (ash_htab_put(records, device, slow))
+	if (ash_htab_put(&context(svc)->records, device, slow))
 		abort();
 	return slow;
 }
 
 uint32_t slow_devices_limit(const Pb__Pool *pool)
 {
-	if (pool->sideline == PB__SIDELINE_MODE__SIDELINE_OFF)
-		return 0;
 	return (uint32_t)ash_setting(&ash_pool_table, "slow_times", pool);
+}
+
+void slow_device_restart(struct slow_device *slow)
+{
+	slow->slow_ms = slow->recurring_ms = slow->history = 0;
+}
+
+static bool was_slow_within(const struct slow_device *slow, uint64_t ms, uint64_t now)
+{
+	return slow && slow->verdict_ns && now - slow->verdict_ns <= ms * SVC_MS;
+}
+
+bool slow_device_lasts(const struct slow_device *slow, uint32_t ms, uint64_t now)
+{
+	return was_slow_within(slow, VERDICT_VALID_MS, now) && slow->slow_ms >= ms;
+}
+
+bool slow_device_recurs(const struct slow_device *slow, uint64_t now)
+{
+	return was_slow_within(slow, RECURRING_MS, now) &&
+	       (3u * __builtin_popcount(slow->history) > HISTORY_SAMPLES ||
+		slow->recurring_ms >= RECURRING_MS);
+}
+
+uint32_t slow_device_grave_ms(const struct slow_device *slow, uint64_t now)
+{
+	return was_slow_within(slow, SAMPLE_AGE_MAX_MS, now) && slow->is_grave ? slow->grave_ms : 0;
 }
 
 /* ---------------------------------------------------------------- samples */
@@ -98,10 +170,12 @@ static void take_sample(struct slow_device *slow, enum slow_cause cause, struct 
 
 	if (begin->incarnation != end.incarnation || end.work < begin->work ||
 	    end.wait_ns < begin->wait_ns || ns > INTERVAL_MAX_MS * SVC_MS) {
+		if (begin->incarnation != end.incarnation)
+			slow->grave_ms = 0; /* it may have been repaired */
 		*begin = end;
 		slow->sample[cause] = (struct slow_sample){0};
 		if (slow->verdict.cause == cause)
-			slow->slow_ms = 0;
+			slow_device_restart(slow);
 		return;
 	}
 	if (work < WORK_MIN)
@@ -160,7 +234,7 @@ static void sample_pool(struct look *l, const Pb__Pool *pool)
 			continue;
 		l->devices++;
 		*r = (struct rated){.dev = dev,
-				    .slow = slow_device_of(l->records, dev->id),
+				    .slow = slow_device_of(l->svc, dev->id),
 				    .unit = mdm_unit_of(st, dev->id)};
 		sample_medium(l, r, SLOW_DISK, class_of(dev, pool));
 		if (dev->cache && svc_dev(l->svc, dev->id)->stats.ssd_cache)
@@ -285,7 +359,7 @@ static bool is_busy_copying(const struct look *l, uint64_t sds)
 
 	MDM_EACH(l->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct slow_device *slow =
-			dev->sds == sds ? ash_htab_get(l->records, dev->id) : NULL;
+			dev->sds == sds ? slow_device_find(l->svc, dev->id) : NULL;
 
 		if (slow && slow->sample[SLOW_DISK].copying &&
 		    is_recent(l, &slow->sample[SLOW_DISK]))
@@ -310,16 +384,58 @@ static void rate_servers(struct look *l)
 	}
 }
 
+/* A slow cache is no reason to evict its disk. */
+static bool is_grave(const struct slow_verdict *v)
+{
+	return v->times && v->cause != SLOW_CACHE && v->latency_us >= SLOW_GRAVE_US;
+}
+
+static void count_grave_units(struct look *l)
+{
+	uint64_t unit = 0;
+
+	for (const struct rated *r = l->device; r < l->device + l->devices; r++)
+		l->several_grave |= is_grave(&r->verdict) && !add_unit(&unit, 1, r->unit);
+}
+
+static void score_grave(const struct look *l, const struct rated *r, uint32_t ms)
+{
+	struct slow_device *slow = r->slow;
+
+	slow->is_grave = is_grave(&r->verdict) && !l->several && !l->several_grave;
+	if (!slow->is_grave) {
+		slow->grave_ms -= MIN(slow->grave_ms, ms);
+		return;
+	}
+	/* An SDS is rated less often than its disks, which it makes look slow too. */
+	if (r->verdict.cause == SLOW_SERVER || !slow->grave_ms)
+		slow->grave_by_server = r->verdict.cause == SLOW_SERVER;
+	slow->grave_ms = MIN(slow->grave_ms + ms, GRAVE_MAX_MS);
+}
+
+static void score_episode(struct slow_device *slow, bool in_episode, uint32_t ms)
+{
+	slow->history = (slow->history << 1 | in_episode) & ((1u << HISTORY_SAMPLES) - 1);
+	if (in_episode)
+		slow->recurring_ms = MIN(slow->recurring_ms + ms, RECURRING_MAX_MS);
+	else
+		slow->recurring_ms -= MIN(slow->recurring_ms, ms / RECURRING_DECAY);
+}
+
 static void score(const struct look *l, const struct rated *r)
 {
 	struct slow_device *slow = r->slow;
 	enum slow_cause cause = r->verdict.times ? r->verdict.cause : slow->verdict.cause;
 	const struct slow_sample *s = cause == SLOW_SERVER ? NULL : &slow->sample[cause];
 	uint32_t ms = s ? MIN(s->ms, WEIGHT_MAX_MS) : SLOW_LOOK_MS;
+	bool is_slow = r->verdict.times && !l->several;
 
 	if (s && s->end_ns != l->now)
 		return; /* nothing new is known */
-	if (!r->verdict.times || l->several) {
+	score_grave(l, r, s ? MIN(s->ms, GRAVE_WEIGHT_MAX_MS) : ms);
+	/* A sample that only touches an episode has a high mean, but many transfers. */
+	score_episode(slow, is_slow && s && s->service_ns >= SLOW_MIN_NS, ms);
+	if (!is_slow) {
 		slow->slow_ms -= MIN(slow->slow_ms, 2 * ms);
 		return;
 	}
@@ -328,7 +444,7 @@ static void score(const struct look *l, const struct rated *r)
 	slow->verdict_ns = l->now;
 }
 
-void slow_devices_look(struct mdm_service *svc, struct ash_htab *records, uint64_t now)
+static void rate_pools(struct mdm_service *svc, uint64_t now)
 {
 	size_t most = svc->st->table[PB__KIND__KIND_DEVICE].count + 1;
 	ash_auto_free struct rated *devices = ash_xcalloc(most, sizeof(*devices));
@@ -337,7 +453,6 @@ void slow_devices_look(struct mdm_service *svc, struct ash_htab *records, uint64
 	groups_count(svc);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		struct look l = {.svc = svc,
-				 .records = records,
 				 .now = now,
 				 .limit = slow_devices_limit(pool),
 				 .device = devices,
@@ -349,7 +464,22 @@ void slow_devices_look(struct mdm_service *svc, struct ash_htab *records, uint64
 		rate_media(&l);
 		rate_servers(&l);
 		require_majority(&l);
+		count_grave_units(&l);
 		for (size_t i = 0; i < l.devices; i++)
 			score(&l, &l.device[i]);
 	}
+}
+
+void slow_devices_tick(struct mdm_service *svc, uint64_t now)
+{
+	struct svc_slow *ctx = context(svc);
+
+	if (now >= ctx->servers_ns) {
+		ctx->servers_ns = now + SERVER_LOOK_MS * SVC_MS;
+		slow_sds_rate(svc);
+	}
+	if (ctx->rated_ns && now < ctx->rated_ns + SLOW_LOOK_MS * SVC_MS)
+		return;
+	ctx->rated_ns = now;
+	rate_pools(svc, now);
 }

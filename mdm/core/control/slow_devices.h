@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Finds the devices that should be sidelined: much slower than their peers because of their disk,
- * their SSD cache or their SDS (leader/slow_sds.h). These verdicts take seconds; those on eviction
- * (health.c) are final, and therefore slower.
+ * The only judge of slow devices: those that are much slower than their peers because of their
+ * disk, their SSD cache or their SDS (leader/slow_sds.h). Sidelining acts on its verdicts within
+ * seconds. An eviction (health.c) is final, so only the grave ones count towards it.
  *
  * Latency alone does not identify a slow disk. Under overload the whole queue gathers at the device
  * with slightly more work than the others, and a rebuild target has a queue by design. A device
@@ -14,6 +14,7 @@
 #include "mdm/core/leader/leader.h"
 
 #define SLOW_LOOK_MS 2000u
+#define SLOW_GRAVE_US 5000u /* a lower latency is not grave, whatever the peers' is */
 
 enum slow_cause { SLOW_DISK, SLOW_CACHE, SLOW_SERVER };
 
@@ -45,17 +46,37 @@ struct slow_device {
 	/* Of its disk and its cache, by cause. */
 	struct slow_reading begin[SLOW_SERVER]; /* of the current interval */
 	struct slow_sample sample[SLOW_SERVER];
-	uint32_t slow_ms;	     /* for how long it has been slow; falls twice as fast */
 	struct slow_verdict verdict; /* the last one that found it slow, */
 	uint64_t verdict_ns;	     /* and when */
-	uint64_t hasten_ns;	     /* from when it may again bring another's trial forward */
+	/* Since slow_device_restart(): */
+	uint32_t slow_ms;      /* for how long it has been slow; falls twice as fast */
+	uint32_t recurring_ms; /* the same, but falls slowly */
+	uint32_t history;      /* a bit for each of the last samples; set if that was slow */
+	/* For how long most of its verdicts have been grave, and what caused them. */
+	uint32_t grave_ms;
+	bool is_grave, grave_by_server;
+	uint64_t hasten_ns; /* from when it may again bring another's trial forward */
 };
 
-/* Rates all devices; call every SLOW_LOOK_MS. @records is by device. */
-void slow_devices_look(struct mdm_service *svc, struct ash_htab *records, uint64_t now);
+/* Rates all devices every SLOW_LOOK_MS. */
+void slow_devices_tick(struct mdm_service *svc, uint64_t now);
+void slow_devices_forget(struct mdm_service *svc);
+/* When they were last rated; 0 = never. */
+uint64_t slow_devices_rated_ns(const struct mdm_service *svc);
 /* Made if missing. */
-struct slow_device *slow_device_of(struct ash_htab *records, uint64_t device);
-/* The multiple of its peers' latency at which a device of @pool is sidelined; 0 = never. */
+struct slow_device *slow_device_of(struct mdm_service *svc, uint64_t device);
+/* NULL if the device has not been rated. */
+struct slow_device *slow_device_find(const struct mdm_service *svc, uint64_t device);
+/* The multiple of its peers' latency from which a device of @pool is slow; 0 = never. */
 uint32_t slow_devices_limit(const Pb__Pool *pool);
+
+/* A new stage of a sideline needs new evidence. The count towards an eviction continues. */
+void slow_device_restart(struct slow_device *slow);
+/* These accept NULL. Whether it is slow now, and has been for @ms almost without a break. */
+bool slow_device_lasts(const struct slow_device *slow, uint32_t ms, uint64_t now);
+/* Whether it has been slow in too much of the recent past, in episodes of any length. */
+bool slow_device_recurs(const struct slow_device *slow, uint64_t now);
+/* Its @grave_ms if its last verdict is recent and grave; otherwise 0. */
+uint32_t slow_device_grave_ms(const struct slow_device *slow, uint64_t now);
 
 #endif

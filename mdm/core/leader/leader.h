@@ -375,6 +375,7 @@ struct mdm_service {
 	struct svc_replication *replication; /* control/replication.h; NULL until needed */
 	struct svc_seal *seal;		     /* control/sealing.h; NULL until needed */
 	struct svc_drills *drills;	     /* control/drills.h; NULL until needed */
+	struct svc_slow *slow;		     /* control/slow_devices.c; NULL until needed */
 	struct svc_sideline *sideline;	     /* control/ctl_sideline.c; NULL until needed */
 	struct mdm_iostat iostat;
 	struct ash_htab acknowledged; /* request/acknowledge.c */

@@ -171,6 +171,123 @@ static void busy_moments_do_not_count(void **state)
 	desk_close(&d);
 }
 
+static void set_pool(struct desk *d, Pb__CmdPoolSet body)
+{
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+
+	c = body;
+	c.pool = d->c.pool;
+	must(&d->c, &cmd);
+}
+
+static void turn_sidelining_off(struct desk *d)
+{
+	Pb__CmdPoolSet body = PB__CMD_POOL_SET__INIT;
+
+	body.has_sideline = true;
+	body.sideline = PB__SIDELINE_MODE__SIDELINE_OFF;
+	set_pool(d, body);
+}
+
+static void an_hdd_among_ssds_is_not_evicted(void **state)
+{
+	struct desk d;
+
+	all_are_well(&d, 4);
+	turn_sidelining_off(&d);
+	device(&d, 1)->media = PB__MEDIA__MEDIA_HDD;
+	does[1].wait_ms = 30;
+	does[1].work = 100;
+	pass(&d, 200);
+	assert_int_equal(outs(&d) + events(&d, "DEVICE_SICK"), 0);
+	assert_false(desk_status_says(&d, "times slower"));
+	device(&d, 1)->media = PB__MEDIA__MEDIA_SSD;
+	pass(&d, 70);
+	assert_true(is_out(&d, 1));
+	desk_close(&d);
+}
+
+static void a_busy_rebuild_target_is_not_evicted(void **state)
+{
+	struct desk d;
+
+	all_are_well(&d, 4);
+	does[1].wait_ms = 30;
+	does[1].work = 300;
+	for (unsigned i = 0; i < 200; i++) {
+		desk_servers[1].stats.copied_rebuild_bytes += 20 << 20;
+		pass(&d, 1);
+	}
+	assert_int_equal(outs(&d) + events(&d, "DEVICE_SICK"), 0);
+	desk_close(&d);
+}
+
+/* A closed loop, in which a sample that has any fast part hides the slow one. */
+static void stutter(struct desk *d, unsigned slow_s, unsigned period_s)
+{
+	does[1].work = 15;
+	does[1].wait_ms = 60;
+	pass(d, slow_s);
+	does[1].work = 5000;
+	does[1].wait_ms = 1;
+	pass(d, period_s - slow_s);
+}
+
+static void a_disk_that_is_slow_now_and_then_is_sidelined(void **state)
+{
+	static const struct {
+		unsigned slow_s, period_s, offset_s, found_s;
+	} cases[] = {{6, 10, 0, 70}, {6, 10, 1, 70}, {8, 30, 0, 600}, {6, 120, 0, 0}};
+
+	for (size_t c = 0; c < sizeof(cases) / sizeof(cases[0]); c++) {
+		struct desk d;
+
+		all_are_well(&d, 3);
+		pass(&d, 10 + cases[c].offset_s);
+		for (unsigned s = 0; s < (cases[c].found_s ?: 1200) && !device(&d, 1)->sideline;
+		     s += cases[c].period_s)
+			stutter(&d, cases[c].slow_s, cases[c].period_s);
+		assert_int_equal(events(&d, "SIDELINE_BEGUN"), cases[c].found_s > 0);
+		desk_close(&d);
+	}
+}
+
+static void the_status_names_such_a_disk_between_its_episodes(void **state)
+{
+	struct desk d;
+
+	all_are_well(&d, 3);
+	turn_sidelining_off(&d);
+	for (unsigned i = 0; i < 7; i++)
+		stutter(&d, 6, 10);
+	pass(&d, 2);
+	assert_true(desk_status_says(&d, "is at times 59 times slower than its peers"));
+	pass(&d, 70);
+	assert_false(desk_status_says(&d, "times slower"));
+	desk_close(&d);
+}
+
+static void a_missing_fault_unit_is_not_taken_for_missing_space(void **state)
+{
+	Pb__CmdPoolSet body = PB__CMD_POOL_SET__INIT;
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+	struct desk d;
+
+	all_are_well(&d, 3);
+	layout.replicas = 3;
+	body.layout = &layout;
+	set_pool(&d, body);
+	for (unsigned i = 0; i < 3; i++)
+		desk_servers[i].stats.used = 200 << 20;
+	pass(&d, 5);
+	desk_servers[1].stats.recent_errors = 1000;
+	pass(&d, 12);
+	assert_int_equal(events(&d, "DEVICE_SICK"), 1);
+	assert_non_null(strstr(d.c.st->events[d.c.st->events_count - 1]->message,
+			       "cannot be rebuilt in another fault unit"));
+	desk_close(&d);
+}
+
 /* Everybody uses one device: it is slow because it does more than the others. */
 static void load_is_no_sickness(void **state)
 {
@@ -206,10 +323,12 @@ static void one_verdict_is_followed_by_no_other(void **state)
 
 	all_are_well(&d, 6);
 	does[0].wait_ms = 40;
+	does[0].work = 300;
 	pass(&d, 80);
 	assert_true(is_out(&d, 0));
 	join_all(&d);
 	does[3].wait_ms = 40;
+	does[3].work = 300;
 	pass(&d, 600);
 	assert_int_equal(outs(&d), 1);
 	assert_int_equal(events(&d, "DEVICE_SICK"), 1); /* said once, not with every look */
@@ -605,6 +724,11 @@ int main(void)
 		cmocka_unit_test(shared_or_explained_latency_evicts_nobody),
 		cmocka_unit_test(shared_timeouts_evict_nobody),
 		cmocka_unit_test(busy_moments_do_not_count),
+		cmocka_unit_test(an_hdd_among_ssds_is_not_evicted),
+		cmocka_unit_test(a_busy_rebuild_target_is_not_evicted),
+		cmocka_unit_test(a_disk_that_is_slow_now_and_then_is_sidelined),
+		cmocka_unit_test(the_status_names_such_a_disk_between_its_episodes),
+		cmocka_unit_test(a_missing_fault_unit_is_not_taken_for_missing_space),
 		cmocka_unit_test(load_is_no_sickness),
 		cmocka_unit_test(several_slow_ones_excuse_each_other),
 		cmocka_unit_test(one_verdict_is_followed_by_no_other),

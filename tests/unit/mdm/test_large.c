@@ -6,6 +6,7 @@
  */
 #include "desk.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/slow_devices.h"
 #include "mdm/core/state/tables.h"
 
 #define UNITS 40
@@ -103,16 +104,18 @@ static void slow_disks_are_compared(void **state)
 			struct svc_dev *d = svc_dev(l->d.svc, dev->id);
 
 			d->reported = true;
-			d->stats.work += 100;
+			d->stats.work += 50;
 			slow = slow ? slow : dev;
-			d->stats.wait_ns += 100 * (dev == slow ? 205 : 10) * DESK_MS;
+			d->stats.wait_ns += 50 * (dev == slow ? 205 : 10) * DESK_MS;
 		}
+		slow_devices_tick(l->d.svc, l->d.now + look * SLOW_LOOK_MS * DESK_MS);
 		l->d.svc->health_ns = 0;
 		health_watch(l->d.svc, l->d.now);
 	}
 	MDM_EACH(l->d.c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		assert_int_equal(health_text(l->d.svc, dev, text, sizeof(text)), dev == slow);
 	assert_non_null(strstr(text, "20 times"));
+	slow_devices_forget(l->d.svc); /* its clock is ahead */
 }
 
 static int report_nothing(struct large *l)

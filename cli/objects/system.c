@@ -12,9 +12,11 @@
 #include "cli/core/settings.h"
 #include "cli/ops/upgrade.h"
 #include "cli/security/security.h"
+#include "common/base/plural.h"
 #include "common/base/units.h"
 #include "common/base/uuid.h"
 #include "common/map/thresholds.h"
+#include "common/map/wait.h"
 
 #define MEMBERS_MAX 5
 #define STEP_MS 5000
@@ -369,11 +371,31 @@ static int show(const struct cli_args *a)
 }
 
 #define SHUTDOWN_WINDOW_S 600
+#define SHUTDOWN_STATUS_MS 2000
+
+/* Best effort: a shutdown is urgent, and must not fail for want of a status. */
+static void warn_of_stale_replicas(const struct cli_args *a)
+{
+	struct cli_args step = cli_within(a, SHUTDOWN_STATUS_MS);
+	struct ash_error err;
+	Pb__Reply *reply = cli_query(&step, "status", &err);
+	const Pb__QueryReply *q = reply ? reply->query : NULL;
+	uint32_t pgs = q ? ash_pgs_lacking_replica(q) + q->failed_pgs : 0;
+
+	if (pgs)
+		fprintf(stderr,
+			"ashlar: warning: %u PG%s without all replicas in sync, so the cluster may "
+			"need every SDS that is up now to restart. If there is time, first run "
+			"`ashlar wait healthy`\n",
+			ASH_PLURAL(pgs));
+	pb__reply__free_unpacked(reply, NULL);
+}
 
 static int shut_down(const struct cli_args *a)
 {
 	Pb__CmdShutdown c = PB__CMD_SHUTDOWN__INIT;
 	char window[ASH_QUANTITY_TEXT];
+	int code;
 
 	if (cli_given(a, "cancel") && cli_given(a, "window")) {
 		struct ash_error err = ash_error_make(ASH_E_USAGE, "--cancel takes no --window");
@@ -386,10 +408,13 @@ static int shut_down(const struct cli_args *a)
 				   "no shutdown is pending; SDS failover is enabled");
 	}
 	c.seconds = cli_given(a, "window") ? (uint32_t)cli_number(a, "window") : SHUTDOWN_WINDOW_S;
-	return cli_command(a, PB__COMMAND__C_SHUTDOWN, &c,
+	code = cli_command(a, PB__COMMAND__C_SHUTDOWN, &c,
 			   "SDS failover is suspended for %s; now stop all SDSs and MDMs, in any "
 			   "order. Client I/O blocks once the first SDS has stopped",
 			   ash_duration_format(c.seconds, window));
+	if (!code)
+		warn_of_stale_replicas(a);
+	return code;
 }
 
 static const struct cli_opt shutdown_opts[] = {
@@ -435,7 +460,8 @@ const struct cli_verb cli_system_verbs[] = {
 	{"system", "shutdown", "Prepare to stop the whole cluster",
 	 "Suspends SDS failover, so that all replicas stay in sync while the servers stop and the\n"
 	 "cluster can restart without some of them. It stops nothing itself. The shutdown ends when\n"
-	 "an SDS starts again or the window expires; repeating the command restarts the window.",
+	 "an SDS starts again or the window expires; repeating the command restarts the window.\n"
+	 "It warns if some replicas are not in sync, as during maintenance or a drill.",
 	 "ashlar system shutdown --window 15m", shutdown_opts, shut_down, NULL},
 	{"system", "show", "Show system settings and object counts", NULL, "ashlar system show",
 	 NULL, show, NULL},

@@ -67,6 +67,19 @@ def test_any_two_servers_restart_the_pool(make_cluster, record_property, absent)
     load.end(hang_ms=120_000)
 
 
+@pytest.mark.ci
+def test_a_shutdown_warns_of_replicas_that_are_not_in_sync(make_cluster):
+    c = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "16", "--device-size", "256MiB")
+    c.volume("v", "8MiB")
+    c.wait_in_sync()
+    assert c.run("system", "shutdown").stderr == ""
+    c.ashlar("system", "shutdown", "--cancel")
+    c.control("kill", "sds1")
+    c.wait_down("sds1")
+    done = c.run("system", "shutdown")
+    assert done.returncode == 0 and "without all replicas in sync" in done.stderr
+
+
 @pytest.mark.full
 def test_a_forgotten_shutdown_is_reported_and_ends(make_cluster):
     c = make_cluster("--mdm", "1", "--sds", "3", "--replicas", "3", "--pgs", "32", "--device-size", "512MiB")

@@ -294,6 +294,9 @@ void drill_stored_text(FILE *out, const Pb__Drill *d)
 	if (d->unavailable_ms)
 		fprintf(out, "Unavailable       some data, for %.1f s\n",
 			(double)d->unavailable_ms / 1e3);
+	if (!ash_drill_is_running(d) && !ash_drill_phase(d, PB__DRILL_PHASE_KIND__PHASE_RECOVERED))
+		fputs("Incomplete        these figures end before the cluster had recovered\n",
+		      out);
 	if (d->load)
 		fprintf(out,
 			"Verified load     %" PRIu64 " I/Os, %" PRIu64

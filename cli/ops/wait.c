@@ -7,6 +7,7 @@
 #include "cli/core/progress.h"
 #include "cli/objects/migrate.h"
 #include "cli/objects/sealing.h"
+#include "common/map/drill.h"
 #include "common/map/wait.h"
 
 #define POLL_MS 250
@@ -128,6 +129,8 @@ static struct ash_error check_goal(struct wait *w, const Pb__QueryReply *status,
 		err = cli_migrate_progress(w->subject, w->pool, status, map, &w->progress);
 	if (w->goal == CLI_GOAL_SEALED)
 		err = cli_seal_progress(w->subject, status, map, &w->progress);
+	if (w->goal == CLI_GOAL_HEALTHY)
+		ash_drill_is_near(status, state.pending, sizeof(state.pending));
 	ash_wait_reports(&state, status);
 	if (!*w->progress.pending)
 		PENDING(w, "%s", state.pending);
@@ -254,7 +257,8 @@ static int wait_verb(const struct cli_args *a)
 	"without --timeout, after 60 s with no MDM leader."
 
 const struct cli_verb cli_wait_verbs[] = {
-	{"wait", "healthy", "Wait until health is ok and all PGs have their replicas", WAIT_HELP,
+	{"wait", "healthy", "Wait until health is ok and all PGs have their replicas",
+	 "It also waits while a drill runs, or a schedule will start one within a minute.\n" WAIT_HELP,
 	 "ashlar wait healthy --timeout 10m", NULL, wait_verb, NULL},
 	{"wait", "rebalanced", "Wait until no rebuild, rebalance, migration or removal runs",
 	 WAIT_HELP, "ashlar wait rebalanced --timeout 2h", NULL, wait_verb, NULL},

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: MIT
 #include "common/map/drill.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "common/map/schedule.h"
 
 #define DAY_S 86400
 #define WEEK_S (7ull * DAY_S)
+#define NEAR_S 60
 
 #define NAME(names, i) ((unsigned)(i) < sizeof(names) / sizeof(*(names)) ? (names)[i] : "unknown")
 
@@ -92,4 +96,31 @@ uint64_t ash_drill_window_next(const Pb__DrillSchedule *s, uint64_t unix_s)
 	while (!is_in_week(s, slot))
 		slot = ash_schedule_next(s->when, WEEK_S, slot);
 	return slot;
+}
+
+static bool is_due_soon(const Pb__DrillSchedule *s, uint64_t unix_s)
+{
+	uint64_t slot_s = ash_drill_window_last(s, unix_s + NEAR_S);
+
+	return !s->paused && slot_s > s->slot_unix_s && unix_s < slot_s + s->window_s;
+}
+
+bool ash_drill_is_near(const Pb__QueryReply *status, char *ret_why, size_t room)
+{
+	const Pb__Drills *all = status->drills;
+	const Pb__Drill *d = ash_drill_running(all);
+
+	if (d) {
+		snprintf(ret_why, room, "drill %" PRIu64 " is running; see `ashlar drill show`",
+			 d->id);
+		return true;
+	}
+	for (size_t i = 0; all && status->clock && i < all->n_schedules; i++) {
+		if (!is_due_soon(all->schedules[i], status->clock->unix_ms / 1000))
+			continue;
+		snprintf(ret_why, room, "schedule \"%s\" is about to start a drill",
+			 all->schedules[i]->name);
+		return true;
+	}
+	return false;
 }

@@ -57,4 +57,7 @@ Pb__DrillPhase *ash_drill_phase(const Pb__Drill *d, Pb__DrillPhaseKind kind);
 uint64_t ash_drill_window_last(const Pb__DrillSchedule *s, uint64_t unix_s);
 uint64_t ash_drill_window_next(const Pb__DrillSchedule *s, uint64_t unix_s);
 
+/* Whether, by @status, a drill is running or a schedule is about to start one. @ret_why says so. */
+bool ash_drill_is_near(const Pb__QueryReply *status, char *ret_why, size_t room);
+
 #endif

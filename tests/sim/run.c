@@ -812,8 +812,11 @@ static bool run_capacity(const struct sim_run_opts *opts, struct sim_outcome *ou
 		abort();
 	sim_world_init(w, opts->seed);
 	w->tracing = opts->trace;
-	capacity_run(w, mixed ? LAYOUT_MIXED : opts->layout, opts->caches || opts->seed % 5 == 1,
-		     opts->sealing);
+	if (opts->drills)
+		capacity_run_drills(w, layout_of(opts), opts->sealing);
+	else
+		capacity_run(w, mixed ? LAYOUT_MIXED : opts->layout,
+			     opts->caches || opts->seed % 5 == 1, opts->sealing);
 	add_outcome(w, outcome);
 	if (w->failed)
 		return false;
@@ -826,9 +829,10 @@ static bool has_capacity_run(const struct sim_run_opts *opts)
 {
 	if (opts->capacity != SIM_CAPACITY_SOME)
 		return true;
-	return !opts->canary && !opts->sealing && !opts->drills && !opts->nearest &&
-	       !opts->sideline && !opts->encryption && !few_kinds(opts->kinds) &&
-	       opts->seed % 8 == 0;
+	if (opts->drills)
+		return !opts->canary && opts->seed % 4 == 0;
+	return !opts->canary && !opts->sealing && !opts->nearest && !opts->sideline &&
+	       !opts->encryption && !few_kinds(opts->kinds) && opts->seed % 8 == 0;
 }
 
 bool sim_run(const struct sim_run_opts *opts, struct sim_outcome *ret_outcome)

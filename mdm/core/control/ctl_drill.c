@@ -22,6 +22,8 @@
 #define ATTENDED_MS 10000   /* without a query from the CLI */
 #define REBUILT_MS 1000	    /* for the last copy counters */
 #define BLOCKED_MS 10000    /* of a rebuild that cannot go on */
+#define BLOCKED_END_MS 4000 /* the same at the end of the outage; as for NO_PLACE */
+#define ROOM_MS 100
 #define RETURN_MS 60000	    /* for the targets to come back */
 #define RETURN_SOON_MS 5000 /* the same after a real failure, which may have hit them */
 #define AFTER_MS 3000	    /* measured once all is in sync */
@@ -298,14 +300,42 @@ static void in_baseline(struct mdm_service *svc, struct drill_run *r)
 		abort_because(r, "no fault was injected: ", err.message);
 }
 
-static bool rebuild_is_blocked(struct mdm_service *svc, struct drill_run *r)
+/* A pool that lacks a fault unit or a site is expected to wait for the target. */
+static bool lacks_space(struct mdm_service *svc, const Pb__Drill *d)
 {
-	bool stuck = false;
-
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		stuck |= svc_pool(svc, pool->id)->stuck > 0;
-	r->blocked_ns = stuck && !r->view.rebuilding ? r->blocked_ns ?: r->tick_ns : 0;
-	return r->blocked_ns && r->tick_ns >= r->blocked_ns + BLOCKED_MS * SVC_MS;
+		if (svc_pool(svc, pool->id)->stuck &&
+		    (d->rebuildable || (!pool->table && drill_leaves_units(svc->st, d, pool))))
+			return true;
+	return false;
+}
+
+static void watch_room(struct mdm_service *svc, struct drill_run *r)
+{
+	char why[MDM_DRILL_TEXT_BYTES];
+	const Pb__Pool *pool;
+
+	if (r->tick_ns < r->room_ns)
+		return;
+	r->room_ns = r->tick_ns + ROOM_MS * SVC_MS;
+	r->blocked_ns =
+		!r->view.rebuilding && lacks_space(svc, r->d) ? r->blocked_ns ?: r->tick_ns : 0;
+	pool = r->d->spec->builtin ? drill_find_filling_pool(svc, r->d) : NULL;
+	if (!pool)
+		return;
+	snprintf(why, sizeof(why), "storage pool \"%s\" is nearly full without the target",
+		 pool->name);
+	abort_because(r, "", why);
+}
+
+/* Return: whether the rebuild has been blocked for @ms, which fails the drill. */
+static bool judge_rebuild(struct drill_run *r, uint64_t ms)
+{
+	if (!r->blocked_ns || r->tick_ns < r->blocked_ns + ms * SVC_MS ||
+	    mdm_drill_met_failure(r->d))
+		return false;
+	problem(r, "the rebuild was blocked: no device in another fault unit had room");
+	return true;
 }
 
 static bool deadline_has_passed(const struct drill_run *r)
@@ -323,7 +353,7 @@ static bool outlasts_window(const struct drill_run *r)
 	       drill_phase_now(r)->kind == PHASE(REBUILD) && r->d->rebuild_bytes && !r->blocked_ns;
 }
 
-static bool outage_is_over(struct mdm_service *svc, struct drill_run *r)
+static bool outage_is_over(struct drill_run *r)
 {
 	const Pb__DrillSpec *s = r->d->spec;
 	uint32_t outage_s = s->outage_s ?: r->d->rebuildable ? 0 : DRILL_UNHEALABLE_S;
@@ -348,11 +378,24 @@ static bool outage_is_over(struct mdm_service *svc, struct drill_run *r)
 		problem(r,
 			"the rebuild was not complete by the deadline of %u s; raise the deadline or the window, or set an outage",
 			s->deadline_s);
-	else if (rebuild_is_blocked(svc, r))
-		problem(r, "the rebuild was blocked: no device in another fault unit had room");
 	else
 		return false;
 	return true;
+}
+
+/*
+ * Because the target's replicas are stale, one real failure can make data unavailable. The report
+ * must cover that outage, also before the failure is declared and until clients have resumed.
+ */
+static bool is_harming(struct mdm_service *svc, struct drill_run *r)
+{
+	bool harming = r->view.unavailable || r->view.shards_unavailable;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		harming |= sds->up && svc_is_silent(svc, sds->id);
+	if (harming)
+		r->harmed_ms = r->d->elapsed_ms;
+	return r->harmed_ms && r->d->elapsed_ms < r->harmed_ms + AFTER_MS;
 }
 
 static void in_recovery(struct mdm_service *svc, struct drill_run *r, bool failure)
@@ -360,6 +403,7 @@ static void in_recovery(struct mdm_service *svc, struct drill_run *r, bool failu
 	const Pb__DrillSpec *s = r->d->spec;
 	uint64_t age_ms = since_ms(r, PHASE(REJOIN));
 	bool back = all_targets(svc, r, true) && (s->builtin || !drill_lost_member(svc));
+	bool harming = is_harming(svc, r) && failure;
 
 	if (!back)
 		r->changed_version = svc->st->version;
@@ -369,6 +413,8 @@ static void in_recovery(struct mdm_service *svc, struct drill_run *r, bool failu
 		drill_phase_begin(r, PHASE(RECOVERED));
 	if (!s->builtin && !is_abandoned(r))
 		return; /* its CLI decides */
+	if (harming && age_ms < s->patience_s * 1000ull)
+		return;
 	if (drill_phase_now(r)->kind == PHASE(RECOVERED)) {
 		if (since_ms(r, PHASE(RECOVERED)) < AFTER_MS && !*r->d->abort_reason)
 			return;
@@ -431,7 +477,8 @@ static void step(struct mdm_service *svc, struct drill_run *r, uint64_t now)
 		in_baseline(svc, r);
 	if (r->d->state == STATE(OUTAGE) && drill_phase_now(r)->kind != PHASE(BASELINE)) {
 		follow_outage(svc, r);
-		if (builtin && outage_is_over(svc, r))
+		watch_room(svc, r);
+		if (builtin && (judge_rebuild(r, BLOCKED_MS) || outage_is_over(r)))
 			want(r, STATE(RECOVERING));
 		else if (builtin && now >= r->order_ns) {
 			r->order_ns = now + ASH_DRILL_POLL_MS * SVC_MS;
@@ -440,8 +487,10 @@ static void step(struct mdm_service *svc, struct drill_run *r, uint64_t now)
 	}
 	if (r->d->state != STATE(RECOVERING))
 		return;
-	if (drill_phase_now(r)->kind < PHASE(REJOIN))
+	if (drill_phase_now(r)->kind < PHASE(REJOIN)) {
+		judge_rebuild(r, BLOCKED_END_MS);
 		begin_rejoin(svc, r);
+	}
 	in_recovery(svc, r, failure);
 }
 

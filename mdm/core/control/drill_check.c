@@ -171,38 +171,26 @@ static bool is_target(const struct mdm_state *st, const Pb__DrillSpec *s, const 
 	return s->target == (s->kind == KIND(FAULT_SET) ? sds->fault_set : sds->id);
 }
 
-static uint64_t unit_outside(void *arg, const Pb__Device *dev)
-{
-	const void *const *of = arg;
-
-	return mdm_drill_hits(of[1], dev) ? 0 : mdm_unit_of(of[0], dev->id);
-}
-
 static bool can_rebuild(struct mdm_service *svc, const Pb__Drill *d, const Pb__Pool *pool)
 {
 	int kind = mdm_drill_target_kind(d->spec->kind);
-	char shortfall[MDM_SHORTFALL_BYTES];
-	const void *of[] = {svc->st, d};
-	struct mdm_capacity cap;
 
-	mdm_capacity_of(svc->st, pool, pool->spare_pct, unit_outside, (void *)of, &cap);
-	return !mdm_capacity_shortfall(pool, &cap, shortfall) &&
+	return drill_leaves_units(svc->st, d, pool) &&
 	       (!kind || ledger_fits_without(svc, pool, kind, d->spec->target));
 }
 
-static bool hits_pool(const struct mdm_state *st, const Pb__Drill *d, uint64_t pool)
-{
-	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool && mdm_drill_hits(d, dev))
-			return true;
-	return false;
-}
-
-/* Return: the longest grace period of the pools that are hit, in seconds. */
-static uint32_t find_outlook(struct mdm_service *svc, Pb__Drill *d)
+uint32_t drill_grace_s(const struct mdm_state *st, const Pb__Drill *d)
 {
 	uint32_t grace_ms = 0;
 
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (drill_hits_pool(st, d, pool->id))
+			grace_ms = MAX(grace_ms, pool->rebuild_grace_ms);
+	return (grace_ms + 999) / 1000;
+}
+
+static void find_outlook(struct mdm_service *svc, Pb__Drill *d)
+{
 	d->last_copy = expose(svc, d).last_copy > 0;
 	d->rebuildable = d->n_targets > 0;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
@@ -214,13 +202,10 @@ static uint32_t find_outlook(struct mdm_service *svc, Pb__Drill *d)
 			d->rebuildable &= shard_places(svc->st, d, pool, false) >=
 					  (unsigned)s.data_shards + s.parity_shards;
 		}
-		if (!hits_pool(svc->st, d, pool->id))
-			continue;
-		grace_ms = MAX(grace_ms, pool->rebuild_grace_ms);
-		if (pool->had_volume || d->spec->attended)
+		if (drill_hits_pool(svc->st, d, pool->id) &&
+		    (pool->had_volume || d->spec->attended))
 			d->rebuildable &= can_rebuild(svc, d, pool);
 	}
-	return (grace_ms + 999) / 1000;
 }
 
 static void set_defaults(Pb__Drill *d, uint32_t grace_s)
@@ -274,7 +259,8 @@ struct ash_error drill_plan(struct mdm_service *svc, Pb__Drill *d)
 				     s->name);
 	if (!d->n_targets && s->kind == KIND(FAULT_SET))
 		return ash_error_invalid("target|name", "fault set \"%s\" has no SDS", s->name);
-	set_defaults(d, find_outlook(svc, d));
+	find_outlook(svc, d);
+	set_defaults(d, drill_grace_s(svc->st, d));
 	return ash_error_ok();
 }
 
@@ -415,5 +401,5 @@ struct ash_error drill_check_targets(struct mdm_service *svc, const Pb__Drill *d
 		if (dev->leaving && mdm_drill_hits(d, dev))
 			return ash_error_make(ASH_E_STATE, "device \"%s\" is being removed",
 					      dev->name);
-	return err;
+	return drill_check_room(svc, d);
 }

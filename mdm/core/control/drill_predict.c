@@ -2,7 +2,6 @@
 #include "mdm/core/control/drill_predict.h"
 
 #include "common/base/clean.h"
-#include "common/map/loss.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/sealing.h"
 
@@ -69,7 +68,7 @@ static void on_result(void *arg, const Pb__Prediction *p)
 	r->done(r->svc, r->drill, &out);
 }
 
-static struct ash_loss loss_of(const Pb__DrillSpec *spec)
+struct ash_loss drill_loss(const Pb__DrillSpec *spec)
 {
 	switch (spec->kind) {
 	case PB__DRILL_KIND__DRILL_DEVICE:
@@ -87,7 +86,7 @@ static struct ash_loss loss_of(const Pb__DrillSpec *spec)
 
 void drill_predict(struct mdm_service *svc, const Pb__Drill *drill, drill_predicted_fn *done)
 {
-	struct ash_loss loss = loss_of(drill->spec);
+	struct ash_loss loss = drill_loss(drill->spec);
 	struct request *r;
 
 	if (!loss.kind || !svc->port->predict)

@@ -2,7 +2,11 @@
 #ifndef ASHLAR_MDM_CORE_CONTROL_DRILL_PREDICT_H
 #define ASHLAR_MDM_CORE_CONTROL_DRILL_PREDICT_H
 
+#include "common/map/loss.h"
 #include "mdm/core/control/control.h"
+
+/* FAILURE_NONE for a drill of an MDM. */
+struct ash_loss drill_loss(const Pb__DrillSpec *spec);
 
 typedef void drill_predicted_fn(struct mdm_service *svc, uint64_t drill,
 				const Pb__DrillPrediction *prediction);

@@ -43,6 +43,27 @@ static struct ash_error plan(struct mdm_service *svc, const Pb__DrillSchedule *s
 			     d->spec->name);
 }
 
+/* Whether a drill that waits for the rebuild would see none begin within @left_s. */
+static bool is_too_short(struct mdm_service *svc, const Pb__Drill *d, int64_t left_s)
+{
+	return !d->spec->outage_s && d->rebuildable &&
+	       left_s < (int64_t)drill_grace_s(svc->st, d) + OUTAGE_MIN_S;
+}
+
+static struct ash_error check_window(struct mdm_service *svc, const Pb__DrillSchedule *s,
+				     const Pb__Drill *d)
+{
+	uint32_t grace_s = drill_grace_s(svc->st, d);
+
+	if (!is_too_short(svc, d, (int64_t)s->window_s - ASH_DRILL_BEFORE_S - DRILL_SETTLE_S))
+		return ash_error_ok();
+	return ash_error_invalid("window_s|outage_s",
+				 "a window of %u s ends before the rebuild of fault set \"%s\", "
+				 "which waits for a grace period of %u s; lengthen the window, or "
+				 "set an outage",
+				 s->window_s, d->spec->name, grace_s);
+}
+
 static struct ash_error no_fault_set(void)
 {
 	return ash_error_make(ASH_E_STATE, "there is no fault set with devices to drill; see "
@@ -58,6 +79,8 @@ struct ash_error drill_schedule_check(struct mdm_service *svc, const Pb__DrillSc
 		Pb__Drill *d = drill_of(s, set);
 
 		err = plan(svc, s, d);
+		if (!ash_failed(&err))
+			err = check_window(svc, s, d);
 		ash_pb_free(d);
 		last = set->id;
 		set = mdm_drill_next_fault_set(svc->st, s, last);
@@ -119,6 +142,9 @@ static void try_window(struct mdm_service *svc, const Pb__DrillSchedule *s, uint
 		window.last_fault_set = set->id;
 		d = drill_of(s, set);
 		err = plan(svc, s, d);
+		if (!ash_failed(&err) && is_too_short(svc, d, left_s))
+			err = ash_error_make(ASH_E_STATE,
+					     "its window would end before the rebuild begins");
 		if (!ash_failed(&err))
 			err = drill_check_targets(svc, d);
 		d->spec->deadline_s = (uint32_t)MIN(d->spec->deadline_s, left_s);

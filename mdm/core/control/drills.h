@@ -45,9 +45,11 @@ struct drill_run {
 	uint64_t attended_ns; /* its CLI was last heard */
 	uint64_t save_ns, ask_ns, order_ns;
 	uint64_t changed_version; /* at which the targets last went or came */
-	uint64_t member_lost_ns, blocked_ns;
-	uint64_t bad_device; /* a survivor that has reported a new read error */
-	uint32_t rebuilding; /* of the view before */
+	uint64_t member_lost_ns;
+	uint64_t room_ns, blocked_ns; /* of the next look at the space; since when it is lacking */
+	uint64_t harmed_ms;	      /* when data was last unavailable, or possibly so */
+	uint64_t bad_device;	      /* a survivor that has reported a new read error */
+	uint32_t rebuilding;	      /* of the view before */
 	bool unsaved, inherited;
 	unsigned flying;
 	struct drill_view view;
@@ -78,10 +80,22 @@ struct ash_error drill_plan(struct mdm_service *svc, Pb__Drill *d);
  */
 struct ash_error drill_check_cluster(struct mdm_service *svc, uint64_t since_ns);
 struct ash_error drill_check_targets(struct mdm_service *svc, const Pb__Drill *d);
+/* The longest grace period of the pools that @d hits. */
+uint32_t drill_grace_s(const struct mdm_state *st, const Pb__Drill *d);
 /* Updates @view, whose version is 0 at first. */
 void drill_look(struct mdm_service *svc, const Pb__Drill *d, struct drill_view *view);
 /* An MDM that the leader cannot reach, or NULL. */
 const Pb__MdmMember *drill_lost_member(struct mdm_service *svc);
+
+/* ---------------------------------------------------------------- drill_room.c */
+
+bool drill_hits_pool(const struct mdm_state *st, const Pb__Drill *d, uint64_t pool);
+/* Whether enough fault units and sites remain to rebuild the replicas of @pool. */
+bool drill_leaves_units(const struct mdm_state *st, const Pb__Drill *d, const Pb__Pool *pool);
+/* Fails if the rebuild would not fit, or if writes could get ENOSPC. Needs room_known(). */
+struct ash_error drill_check_room(struct mdm_service *svc, const Pb__Drill *d);
+/* A pool that @d hits, and in which writes are about to get ENOSPC; NULL if there is none. */
+const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const Pb__Drill *d);
 
 /* ---------------------------------------------------------------- drill_measure.c */
 

@@ -77,20 +77,26 @@ static void warn_quorum(const struct ash_losses *losses, size_t mdms, Pb__QueryR
 	}
 }
 
-void loss_health(struct mdm_service *svc, Pb__QueryReply *q)
+Pb__Map loss_health_map(const struct mdm_state *st)
 {
-	const struct mdm_state *st = svc->st;
 	Pb__Map map = PB__MAP__INIT;
-	struct ash_losses *losses;
 
-	if (!svc_serves(svc))
-		return;
 	map.system = st->system;
 	SHARE_TABLE(&map, fault_sets, st, PB__KIND__KIND_FAULT_SET);
 	SHARE_TABLE(&map, sdss, st, PB__KIND__KIND_SDS);
 	SHARE_TABLE(&map, devices, st, PB__KIND__KIND_DEVICE);
 	SHARE_TABLE(&map, pools, st, PB__KIND__KIND_POOL);
 	SHARE_TABLE(&map, mdms, st, PB__KIND__KIND_MDM);
+	return map;
+}
+
+void loss_health(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	Pb__Map map = loss_health_map(svc->st);
+	struct ash_losses *losses;
+
+	if (!svc_serves(svc))
+		return;
 	losses = ash_losses_new(&map);
 	for (size_t i = 0; i < q->n_pools; i++)
 		warn_pool(svc, losses, q, q->pools[i]);

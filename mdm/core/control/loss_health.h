@@ -6,5 +6,7 @@
 
 /* Warns of a fault unit whose loss the cluster could not bear. @q has the pools' capacities. */
 void loss_health(struct mdm_service *svc, Pb__QueryReply *q);
+/* What ash_losses_new() needs. It points into @st, so it is valid until the next command. */
+Pb__Map loss_health_map(const struct mdm_state *st);
 
 #endif

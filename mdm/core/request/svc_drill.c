@@ -128,8 +128,12 @@ struct ash_error admin_drill_check(const struct svc_call *call, bool *ret_wait)
 
 	if (c->op == OP(SCHEDULE_CREATE) || (c->op == OP(SCHEDULE_SET) && !c->schedule->paused))
 		return drill_schedule_check(call->svc, c->schedule);
-	if (c->op != OP(START) || !c->drill->spec->builtin)
+	if (c->op != OP(START))
 		return ash_error_ok();
+	/* The CLI makes the other checks of a drill with commands. */
+	if (!c->drill->spec->builtin)
+		return c->force || !room_known(call->svc) ? ash_error_ok()
+							  : drill_check_room(call->svc, c->drill);
 	err = drill_check_cluster(call->svc, call->asked_ns);
 	if (!ash_failed(&err))
 		err = drill_check_targets(call->svc, c->drill);

@@ -2,8 +2,10 @@
 #include "tests/sim/admin/drills.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "mdm/core/state/drills.h"
+#include "tests/sim/checks/room.h"
 #include "tests/sim/cluster/layout.h"
 
 #define LOOK_NS (20 * SIM_MS)
@@ -119,20 +121,61 @@ static void look_at(struct drills *x, struct sim_sds *s, unsigned reactor)
 		sim_fail(x->c->w, "drill", "the fault of %s outlasts its drill", s->host.name);
 }
 
-static void count_verdict(struct drills *x)
-{
-	const Pb__Drill *d = find(x, x->judged + 1);
-	struct sim_world *w = x->c->w;
+/* ------------------------------------------------------------ verdicts */
 
-	if (!d || ash_drill_is_running(d))
-		return;
-	x->judged = d->id;
-	w->n.drills_passed += d->state == PB__DRILL_STATE__DRILL_PASSED;
+static bool had_event(const struct mdm_state *st, const Pb__Drill *d, const char *code)
+{
+	for (size_t i = 0; i < st->events_count; i++)
+		if (st->events[i]->drill == d->id && !strcmp(st->events[i]->code, code))
+			return true;
+	return false;
+}
+
+/* NULL if the record and the events of @d agree that it has passed. */
+static const char *why_not_passed(const struct mdm_state *st, const Pb__Drill *d)
+{
+	uint64_t errors = 0;
+
+	for (size_t i = 1; i < d->n_phases && !d->phases[0]->apps->errors; i++)
+		errors += d->phases[i]->apps->errors;
+	if (errors)
+		return "I/Os failed";
+	if (d->stall_ms > d->spec->max_stall_ms)
+		return "an I/O exceeded its stall limit";
+	if (d->unavailable_ms)
+		return "data was unavailable";
+	if (d->rebuildable && had_event(st, d, "NO_PLACE") && !had_event(st, d, "PLACE_FOUND"))
+		return "its rebuild was blocked";
+	if (d->rebuildable && !d->spec->outage_s && !ash_drill_phase(d, MDM_DRILL_PHASE(REBUILT)))
+		return "its rebuild did not complete";
+	return ash_drill_phase(d, MDM_DRILL_PHASE(RECOVERED)) ? NULL : "nothing recovered";
+}
+
+void drills_judge(struct sim_cluster *c, const Pb__Drill *d)
+{
+	bool passed = d->state == PB__DRILL_STATE__DRILL_PASSED;
+	const char *why = passed ? why_not_passed(sim_mdm_state(c->mdm), d) : NULL;
+	struct sim_world *w = c->w;
+
+	w->n.drills_passed += passed;
 	w->n.drills_aborted += d->state == PB__DRILL_STATE__DRILL_ABORTED;
 	w->n.drill_rebuilds += d->rebuild_ms != 0;
 	sim_trace(w, "event=drill_verdict drill=%llu state=%s reason=\"%s\"",
 		  (unsigned long long)d->id, ash_drill_state_name(d->state),
 		  d->n_problems ? d->problems[0] : d->abort_reason);
+	if (why)
+		sim_fail(w, "drill", "drill %llu has passed although %s", (unsigned long long)d->id,
+			 why);
+}
+
+static void count_verdict(struct drills *x)
+{
+	const Pb__Drill *d = find(x, x->judged + 1);
+
+	if (!d || ash_drill_is_running(d))
+		return;
+	x->judged = d->id;
+	drills_judge(x->c, d);
 }
 
 static void on_look(struct sim_event *event)
@@ -177,7 +220,7 @@ static void ask(struct drills *x, Pb__DrillOp op, Pb__DrillSpec *spec)
 	sim_admin_ask(x->c, &cmd, answered, x);
 }
 
-static Pb__DrillSpec draw_spec(struct sim_cluster *c)
+Pb__DrillSpec drills_draw_spec(struct sim_cluster *c)
 {
 	const struct sim_sds *s = &c->sds[sim_below(c->w, c->shape.sdss)];
 	uint64_t device = s->device[sim_below(c->w, c->shape.disks)];
@@ -209,7 +252,7 @@ static Pb__DrillSpec draw_spec(struct sim_cluster *c)
 /* Some reach their deadline or their stall limit. */
 static void start_any(struct drills *x)
 {
-	Pb__DrillSpec spec = draw_spec(x->c);
+	Pb__DrillSpec spec = drills_draw_spec(x->c);
 	struct sim_world *w = x->c->w;
 
 	if (sim_chance(w, 250))
@@ -419,7 +462,7 @@ static bool may_have_damage(const struct sim_counters *n)
 void drills_alone(struct drills *x)
 {
 	struct sim_cluster *c = x->c;
-	Pb__DrillSpec spec = draw_spec(c);
+	Pb__DrillSpec spec = drills_draw_spec(c);
 	uint64_t timeouts = count_timeouts(c), refusals = c->w->n.nospace_seen;
 	const Pb__Drill *d;
 	bool must_pass;
@@ -437,7 +480,8 @@ void drills_alone(struct drills *x)
 	if (c->w->failed || !must_pass)
 		return;
 	if (d->state != PB__DRILL_STATE__DRILL_PASSED && !may_have_damage(&c->w->n) &&
-	    c->w->n.nospace_seen == refusals)
+	    c->w->n.nospace_seen == refusals &&
+	    !(!d->n_problems && strstr(d->abort_reason, "nearly full") && room_is_short(c)))
 		sim_fail(c->w, "drill", "an undisturbed drill has %s: %s",
 			 ash_drill_state_name(d->state),
 			 d->n_problems ? d->problems[0] : d->abort_reason);

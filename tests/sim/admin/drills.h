@@ -21,4 +21,9 @@ void drills_finish(struct drills *x);
  */
 void drills_alone(struct drills *x);
 
+/* A built-in drill of any kind and target. */
+Pb__DrillSpec drills_draw_spec(struct sim_cluster *c);
+/* Counts the verdict of @d, which has ended, and fails if it contradicts what happened. */
+void drills_judge(struct sim_cluster *c, const Pb__Drill *d);
+
 #endif

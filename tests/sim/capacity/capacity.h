@@ -13,5 +13,7 @@
  * @media: with SSD caches, and bit rot and write errors on the disks behind them.
  * @sealing: the pools have erasure codes, and the run begins with a failure in a sealed pool. */
 void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool sealing);
+/* The same with one pool, which is drilled again and again while it fills up. */
+void capacity_run_drills(struct sim_world *w, enum sim_layout layout, bool sealing);
 
 #endif

@@ -28,6 +28,10 @@ struct capacity {
 	bool damaged;
 };
 
+/* ---------------------------------------------------------------- drills.c */
+
+void capacity_drills(struct capacity *k, bool sealing);
+
 /* ---------------------------------------------------------------- media.c */
 
 void media_damage(struct capacity *k);

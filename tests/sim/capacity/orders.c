@@ -463,3 +463,23 @@ void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool 
 	caches_free(caches);
 	sim_cluster_free(k.c);
 }
+
+void capacity_run_drills(struct sim_world *w, enum sim_layout layout, bool sealing)
+{
+	struct capacity k = {.w = w};
+	struct sim_shape shape;
+
+	do
+		draw_shape(w, &shape, layout, sealing);
+	while (shape.pools > 1);
+	sim_trace(w, "event=capacity_drills sdss=%u sets=%u replicas=%u sites=%u", shape.sdss,
+		  shape.fault_sets, shape.replicas, shape.sites);
+	k.c = sim_cluster_new(w, &shape);
+	if (!w->failed)
+		capacity_drills(&k, sealing);
+	capacity_trace_devices(&k);
+	if (w->failed)
+		return;
+	ash_pb_free(k.status);
+	sim_cluster_free(k.c);
+}

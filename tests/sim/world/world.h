@@ -172,6 +172,9 @@ struct sim_slot {
 	X(drill_rebuilds)                                                                          \
 	X(drill_crashes)                                                                           \
 	X(drill_orphans)                                                                           \
+	X(drills_when_full)                                                                        \
+	X(drills_refused)                                                                          \
+	X(drills_out_of_room)                                                                      \
 	X(drills_passed)                                                                           \
 	X(drills_aborted)
 

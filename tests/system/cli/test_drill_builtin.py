@@ -104,6 +104,14 @@ def test_the_default_deadline_follows_the_prediction(c: DevCluster) -> None:
     load.end()
 
 
+def test_wait_healthy_waits_for_a_drill_that_is_about_to_strike(c: DevCluster) -> None:
+    c.ashlar("wait", "healthy", timeout=120)
+    number = c.ashlar("drill", "run", "fault-set", "fs1", "--builtin", "--before", "1h", "--detach")["id"]
+    waited = c.run("wait", "healthy", "--timeout", "3")
+    c.ashlar("drill", "abort")
+    assert waited.returncode == 3 and f"drill {number} is running" in waited.stderr
+
+
 def test_bad_options(c: DevCluster) -> None:
     for line, text in (("run sds sds1 --detach", "needs --builtin"), ("run mdm --builtin", "needs the kind"),
                        ("run sds sds1 --builtin --force", "--force cannot"), ("show 999", "no drill 999"),

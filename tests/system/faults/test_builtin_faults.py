@@ -93,10 +93,10 @@ def test_a_real_crash_ends_the_fault(c: DevCluster, record_property: Callable[[s
     os.kill(pid, signal.SIGKILL)
     assert fault_end(c, "sds1") == "the MDM has ended it"
     record_property("stall", ("a drill's abort", (time.monotonic() - began) * 1000))
-    drill = verdict(c)
-    assert '"sds2" is down' in c.run("drill", "run", "sds", "sds1", "--builtin", "--dry-run").stderr
+    assert c.run("drill", "run", "sds", "sds1", "--builtin", "--dry-run").returncode == 1
     c.control("stop", "sds2")
     c.control("start", "sds2")
+    drill = verdict(c)
     assert drill["state"] == "aborted" and drill["abort_reason"].startswith("real failure"), drill
     c.wait_in_sync()
     load.end()

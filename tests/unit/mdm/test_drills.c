@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Built-in drills, their reports and schedules, with SDSs and a client that follow the protocol. */
+#include "common/map/map.h"
 #include "mdm/core/apply/drills.h"
 #include "mdm/core/control/drills.h"
 #include "mdm/core/request/svc_drill.h"
@@ -320,13 +321,128 @@ static void a_real_failure_ends_the_fault_within_two_seconds(void **state)
 		assert_int_equal(w.token[3], 0);
 		assert_says(newest()->abort_reason, victim ? "\"sds2\" has failed" : "\"sds1\"");
 		assert_false(desk_status_says(&w.d, "(drill"));
-		pass_until(STATE(PASSED), 10);
-		assert_int_equal(newest()->state, STATE(ABORTED));
+		if (!victim)
+			pass_until(STATE(PASSED), 10);
 		assert_int_equal(start(fault_set_spec()), ASH_E_STATE);
 		w.dead[victim] = false;
 		end_fault(victim);
 		pass(10000);
+		assert_int_equal(newest()->state, STATE(ABORTED));
 	}
+}
+
+static void the_report_covers_an_outage_that_the_drill_helped_to_cause(void **state)
+{
+	begin_outage(fault_set_spec());
+	kill_server(1);
+	pass(20000);
+	assert_true(desk_status_says(&w.d, "aborted: real failure"));
+	w.dead[1] = false;
+	end_fault(1);
+	pass(1000);
+	w.longest_ms = 21000;
+	pass_until(STATE(PASSED), 10);
+	assert_int_equal(newest()->state, STATE(ABORTED));
+	assert_in_range(newest()->unavailable_ms, 14000, 21000);
+	assert_int_equal(newest()->stall_ms, 21000);
+}
+
+/* Every device, of 1 GiB, has @percent of it in use and keeps its spare. */
+static void fill(unsigned percent)
+{
+	const Pb__Pool *pool = mdm_pool(w.d.c.st, w.d.c.pool);
+	const uint64_t one_percent = (1 << 30) / 100;
+
+	for (unsigned i = 0; i < SERVERS; i++) {
+		desk_servers[i].stats.used = percent * one_percent;
+		desk_servers[i].stats.free = (100 - percent) * one_percent;
+		desk_servers[i].stats.kept = ash_kept_pct(pool->spare_pct) * one_percent;
+	}
+	pass(2000);
+}
+
+static void a_drill_whose_rebuild_would_not_fit_is_refused(void **state)
+{
+	Pb__DrillSpec spec = fault_set_spec();
+
+	fill(70);
+	assert_int_equal(start(spec), ASH_E_STATE);
+	SAYS(w.cli, "lacks space for the rebuild");
+	SAYS(w.cli, "--outage 55");
+	spec.outage_s = 56;
+	assert_int_equal(start(spec), ASH_E_STATE);
+	spec.builtin = false;
+	spec.attended = true;
+	assert_int_equal(start(spec), ASH_E_STATE);
+	spec = fault_set_spec();
+	spec.outage_s = 55;
+	begin_outage(spec);
+	pass_until(STATE(PASSED), 80);
+	assert_int_equal(newest()->state, STATE(PASSED));
+	assert_null(ash_drill_phase(newest(), PHASE(REBUILD)));
+}
+
+static void a_device_drill_has_no_grace_period_to_rely_on(void **state)
+{
+	Pb__DrillSpec spec = fault_set_spec();
+
+	fill(78);
+	spec.kind = MDM_DRILL_KIND(DEVICE);
+	spec.target = w.d.c.dev[0];
+	spec.outage_s = 5;
+	assert_int_equal(start(spec), ASH_E_STATE);
+	SAYS(w.cli, "storage pool \"pool1\"");
+	fill(30);
+	assert_int_equal(start(spec), 0);
+}
+
+static void the_fault_ends_before_the_pool_is_full(void **state)
+{
+	begin_outage(fault_set_spec());
+	desk_servers[1].stats.free = 15 << 20;
+	pass(800);
+	assert_int_equal(w.token[0], 0);
+	assert_says(newest()->abort_reason, "nearly full");
+}
+
+/* The space was there at the start. */
+static void a_blocked_rebuild_fails_a_drill_with_an_outage(void **state)
+{
+	for (uint32_t outage_s = 68; outage_s <= 600; outage_s += 532) {
+		Pb__DrillSpec spec = fault_set_spec();
+
+		fill(20);
+		spec.outage_s = outage_s;
+		begin_outage(spec);
+		for (unsigned i = 0; i < SERVERS; i++) {
+			desk_servers[i].stats.free = 30 << 20;
+			desk_servers[i].stats.kept = 0;
+		}
+		pass_until(STATE(RECOVERING), 75);
+		fill(20);
+		pass_until(STATE(PASSED), 60);
+		assert_int_equal(newest()->state, STATE(FAILED));
+		assert_says(newest()->problems[0], "rebuild was blocked");
+		pass(30000);
+	}
+}
+
+static bool drill_is_near(void)
+{
+	char why[100];
+
+	desk_ask_status(w.cli);
+	return ash_drill_is_near(w.cli->reply->query, why, sizeof(why));
+}
+
+static void waiting_for_health_includes_the_baseline(void **state)
+{
+	assert_false(drill_is_near());
+	assert_int_equal(start(fault_set_spec()), 0);
+	assert_true(drill_is_near());
+	assert_int_equal(w.cli->reply->query->health, PB__HEALTH__HEALTH_OK);
+	assert_int_equal(tell(OP(ABORT)), 0);
+	assert_false(drill_is_near());
 }
 
 static void a_bad_block_of_a_survivor_ends_the_fault(void **state)
@@ -588,6 +704,39 @@ static void a_window_that_ends_fails_only_a_rebuild_that_copied_nothing(void **s
 	assert_says(newest()->abort_reason, "window ended");
 }
 
+static void waiting_for_health_includes_a_window_that_is_about_to_open(void **state)
+{
+	w.d.c.st->system->features |= ASH_GATE_CLUSTER_TIME;
+	create_schedule(600);
+	jump_to_window(-80);
+	assert_false(drill_is_near());
+	pass(10000);
+	for (unsigned s = 0; s < 62; s++) {
+		assert_true(drill_is_near());
+		pass(1000);
+	}
+	pass_until(STATE(PASSED), 200);
+	assert_false(drill_is_near());
+}
+
+static void a_window_must_outlast_the_grace_period(void **state)
+{
+	Pb__DrillSchedule s;
+	Pb__CmdDrill c = PB__CMD_DRILL__INIT;
+
+	create_schedule(120);
+	s = *mdm_drills(w.d.c.st)->schedules[0];
+	s.window_s = 80;
+	c.op = OP(SCHEDULE_SET);
+	c.schedule = &s;
+	assert_int_equal(ask(&c), ASH_E_INVALID);
+	SAYS(w.cli, "grace period of 60 s");
+	mdm_pool(w.d.c.st, w.d.c.pool)->rebuild_grace_ms = 300000;
+	jump_to_window(-5);
+	assert_says(event("DRILL_SKIPPED")->message, "before the rebuild begins");
+	assert_int_equal(mdm_drills(w.d.c.st)->n_drills, 0);
+}
+
 static uint64_t wrong_wall(struct mdm_port *port)
 {
 	return w.wall_base_ms + w.d.now / DESK_MS;
@@ -638,6 +787,12 @@ int main(void)
 		TEST(the_cache_of_a_target_cannot_be_given_up),
 		TEST(a_rebalance_is_not_taken_for_the_rebuild),
 		TEST(a_real_failure_ends_the_fault_within_two_seconds),
+		TEST(the_report_covers_an_outage_that_the_drill_helped_to_cause),
+		TEST(a_drill_whose_rebuild_would_not_fit_is_refused),
+		TEST(a_device_drill_has_no_grace_period_to_rely_on),
+		TEST(the_fault_ends_before_the_pool_is_full),
+		TEST(a_blocked_rebuild_fails_a_drill_with_an_outage),
+		TEST(waiting_for_health_includes_the_baseline),
 		TEST(a_bad_block_of_a_survivor_ends_the_fault),
 		TEST(a_stall_fails_the_drill_at_once),
 		TEST(the_stall_of_a_client_that_does_not_report_is_estimated),
@@ -650,6 +805,8 @@ int main(void)
 		cmocka_unit_test(monthly_windows_follow_the_local_calendar),
 		TEST(a_schedule_rotates_and_skips),
 		TEST(a_window_that_ends_fails_only_a_rebuild_that_copied_nothing),
+		TEST(waiting_for_health_includes_a_window_that_is_about_to_open),
+		TEST(a_window_must_outlast_the_grace_period),
 		TEST(a_step_back_neither_repeats_a_window_nor_stops_the_schedule),
 		TEST(a_fault_set_is_named_without_a_drill),
 	};

@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: MIT
+/*
+ * A drill must not cost an application ENOSPC. While replicas are missing, the ledger limits each
+ * device by the replicas that it holds; once the target counts as lost, the pool's capacity shrinks
+ * to what the others can hold (docs/internals/capacity.md).
+ */
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "common/base/size.h"
+#include "common/map/loss.h"
+#include "common/map/map.h"
+#include "mdm/core/control/drill_predict.h"
+#include "mdm/core/control/drills.h"
+#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/loss_health.h"
+#include "mdm/core/state/sites.h"
+#include "mdm/core/state/tables.h"
+
+#define RETURN_S 5 /* from the end of a fault until the target is in service */
+/* What thin volumes must still be able to take of each device, in percent of it: */
+#define START_PCT 4
+#define STOP_PCT 2
+
+static uint64_t unit_outside(void *arg, const Pb__Device *dev)
+{
+	const void *const *of = arg;
+
+	return mdm_drill_hits(of[1], dev) ? 0 : mdm_unit_of(of[0], dev->id);
+}
+
+static struct mdm_capacity capacity_without(const struct mdm_state *st, const Pb__Drill *d,
+					    const Pb__Pool *pool)
+{
+	const void *of[] = {st, d};
+	struct mdm_capacity cap;
+
+	mdm_capacity_of(st, pool, 0, unit_outside, (void *)of, &cap);
+	return cap;
+}
+
+bool drill_leaves_units(const struct mdm_state *st, const Pb__Drill *d, const Pb__Pool *pool)
+{
+	struct mdm_capacity cap = capacity_without(st, d, pool);
+	char shortfall[MDM_SHORTFALL_BYTES];
+
+	return !mdm_capacity_shortfall(pool, &cap, shortfall);
+}
+
+bool drill_hits_pool(const struct mdm_state *st, const Pb__Drill *d, uint64_t pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool && mdm_drill_hits(d, dev))
+			return true;
+	return false;
+}
+
+/* Only thin volumes get ENOSPC. */
+static bool can_grow(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->thin && mdm_volume_counts_in(st, vol, pool->id))
+			return true;
+	return false;
+}
+
+static uint64_t open_bytes(const struct svc_dev *known)
+{
+	return known->stats.free - MIN(known->stats.free, known->stats.kept);
+}
+
+/* ---------------------------------------------------------------- before the fault */
+
+/* A hung device fails, and a failed one has no grace period. */
+static bool may_rebuild(const Pb__Drill *d, const Pb__Pool *pool, bool has_units)
+{
+	uint32_t outage_s = d->spec->outage_s ?: has_units ? 0 : DRILL_UNHEALABLE_S;
+
+	return !outage_s || d->spec->kind == MDM_DRILL_KIND(DEVICE) ||
+	       (outage_s + RETURN_S) * 1000ull > pool->rebuild_grace_ms;
+}
+
+/* Too few fault units still take the replicas that they may hold, as a site does a second one. */
+static uint64_t missing_for_partial_rebuild(struct mdm_service *svc, const Pb__Drill *d,
+					    const Pb__Pool *pool, uint64_t needed)
+{
+	struct mdm_capacity cap = capacity_without(svc->st, d, pool);
+	uint64_t places = 0, held = 0;
+	Pb__Pool rest = *pool;
+
+	for (unsigned site = 0; site < MDM_SITES_MAX; site++)
+		places += MIN(cap.site_units[site], mdm_pool_per_site(pool));
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && !mdm_drill_hits(d, dev))
+			held += svc_dev(svc, dev->id)->ledger.pgs[ASH_REPLICA_IN_SYNC];
+	if (places < 2 || held >= places * pool->pg_count)
+		return 0;
+	if (places < ash_pool_replicas(pool)) {
+		rest.replicas = (uint32_t)places;
+		rest.n_sites = 0;
+		cap = capacity_without(svc->st, d, &rest);
+	}
+	return needed - MIN(needed, cap.writable);
+}
+
+/* Whether @dev stays open to thin volumes if its limit per replica goes from @now to @then. */
+static bool stays_open(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Device *dev,
+		       uint64_t now_bytes, uint64_t then_bytes)
+{
+	const struct svc_dev *known = svc_dev(svc, dev->id);
+	uint64_t normal = dev->capacity / 100 * (100 - ash_kept_pct(pool->spare_pct));
+	uint64_t replicas = known->ledger.pgs[ASH_REPLICA_IN_SYNC];
+	uint64_t limit = MAX(normal, replicas * known->ledger.replica_bytes);
+
+	/* One with few replicas gets no such limit. */
+	if (2 * replicas * now_bytes >= normal)
+		limit -= MIN(limit, replicas * then_bytes);
+	else
+		limit = 0;
+	return open_bytes(known) >= limit + dev->capacity / 100 * START_PCT;
+}
+
+static const Pb__Device *find_tight_device(struct mdm_service *svc, const Pb__Drill *d,
+					   const Pb__Pool *pool, const struct ledger_account *a,
+					   bool rebuilds)
+{
+	uint64_t pg_bytes = a->limits.pg_bytes;
+
+	if (rebuilds)
+		pg_bytes =
+			MIN(pg_bytes, capacity_without(svc->st, d, pool).writable / pool->pg_count);
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && !mdm_drill_hits(d, dev) &&
+		    !stays_open(svc, pool, dev, a->limits.pg_bytes, pg_bytes))
+			return dev;
+	return NULL;
+}
+
+/* Replicas move in one piece, so a device may get one more than its share. */
+static uint64_t headroom_bytes(const Pb__Pool *pool, const struct ledger_account *a)
+{
+	uint64_t replicas = (uint64_t)pool->pg_count * ash_pool_replicas(pool);
+
+	return a->limits.capacity / 100 * START_PCT +
+	       a->taken / replicas * MIN(a->limits.present.devices, replicas);
+}
+
+static struct ash_error check_pool(struct mdm_service *svc, const Pb__Drill *d,
+				   const struct ash_losses *losses, const Pb__Pool *pool)
+{
+	struct ledger_account a = ledger_account(svc, pool);
+	bool grows = can_grow(svc->st, pool), has_units = drill_leaves_units(svc->st, d, pool);
+	bool rebuilds = may_rebuild(d, pool, has_units);
+	Pb__CapacityUse use = PB__CAPACITY_USE__INIT;
+	const Pb__Device *tight = NULL;
+	char size[24], shorter[60] = "";
+	uint64_t missing = 0;
+
+	use.used = a.taken + (grows ? headroom_bytes(pool, &a) : 0);
+	use.shards = ledger_shards(svc, pool);
+	if (rebuilds && ash_loss_room(losses, drill_loss(d->spec), pool, &use, &missing) ==
+				PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS)
+		missing = missing_for_partial_rebuild(svc, d, pool, use.used);
+	if (grows && find_tight_device(svc, d, pool, &a, false))
+		return ash_error_make(ASH_E_STATE,
+				      "storage pool \"%s\" is nearly full, so writes could fail "
+				      "during the outage; add devices or free space",
+				      pool->name);
+	if (grows && rebuilds && has_units)
+		tight = find_tight_device(svc, d, pool, &a, true);
+	if (!missing && !tight)
+		return ash_error_ok();
+	if (d->spec->kind != MDM_DRILL_KIND(DEVICE) && pool->rebuild_grace_ms / 1000 > RETURN_S)
+		snprintf(shorter, sizeof(shorter), ", or avoid the rebuild with --outage %u",
+			 MIN(pool->rebuild_grace_ms / 1000 - RETURN_S, ASH_DRILL_OUTAGE_MAX_S));
+	if (!missing)
+		return ash_error_make(
+			ASH_E_STATE,
+			"storage pool \"%s\" lacks space for the rebuild: writes to device \"%s\" "
+			"could fail; add devices or free space%s",
+			pool->name, tight->name, shorter);
+	return ash_error_make(ASH_E_STATE,
+			      "storage pool \"%s\" lacks space for the rebuild%s; add devices or "
+			      "free %s%s",
+			      pool->name, grows ? " and for new writes" : "",
+			      ash_size_format(missing, size, sizeof(size)), shorter);
+}
+
+struct ash_error drill_check_room(struct mdm_service *svc, const Pb__Drill *d)
+{
+	Pb__Map map = loss_health_map(svc->st);
+	struct ash_losses *losses = ash_losses_new(&map);
+	struct ash_error err = ash_error_ok();
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (!ash_failed(&err) && drill_hits_pool(svc->st, d, pool->id))
+			err = check_pool(svc, d, losses, pool);
+	ash_losses_free(losses);
+	return err;
+}
+
+/* ---------------------------------------------------------------- during the fault */
+
+const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const Pb__Drill *d)
+{
+	uint64_t excused = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *known = svc_dev(svc, dev->id);
+		const Pb__Pool *pool;
+
+		if (!known->reported || open_bytes(known) >= dev->capacity / 100 * STOP_PCT ||
+		    dev->pool == excused || mdm_drill_hits(d, dev))
+			continue;
+		pool = mdm_pool(svc->st, dev->pool);
+		if (drill_hits_pool(svc->st, d, pool->id) && can_grow(svc->st, pool))
+			return pool;
+		excused = pool->id;
+	}
+	return NULL;
+}

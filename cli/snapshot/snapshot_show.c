@@ -135,20 +135,24 @@ const struct cli_object cli_snapshot_object = {
 /* ---------------------------------------------------------------- merges */
 
 static const struct cli_col merge_cols[] = {
-	{"VOLUME", "volume", CLI_COL_TEXT},   {"LAYERS", "layers", CLI_COL_NUMBER},
-	{"DONE", "bytes_done", CLI_COL_SIZE}, {"LEFT", "bytes_left", CLI_COL_SIZE},
-	{"STATE", "state", CLI_COL_TEXT},     {0},
+	{"VOLUME", "volume", CLI_COL_TEXT},
+	{"LAYERS", "layers", CLI_COL_NUMBER},
+	{"DONE", "bytes_done", CLI_COL_SIZE},
+	{"LEFT", "bytes_left", CLI_COL_SIZE},
+	{"STATE", "state", CLI_COL_TEXT},
+	{"REASON", "reason", CLI_COL_TEXT},
+	{0},
 };
 
 static json_t *merge_row(const struct cli_facts *f, const void *object)
 {
 	const Pb__MergeStatus *m = object;
 
-	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:s}", "volume", cli_json_text(m->volume),
+	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:s, s:o}", "volume", cli_json_text(m->volume),
 			 "vtree", cli_json_number(m->vtree), "layers", cli_json_number(m->layers),
 			 "bytes_done", cli_json_number(m->bytes_total - m->bytes_left),
 			 "bytes_left", cli_json_number(m->bytes_left), "state",
-			 m->waiting ? "waiting" : "merging");
+			 m->waiting ? "waiting" : "merging", "reason", cli_json_text(m->reason));
 }
 
 const struct cli_object cli_merge_object = {CLI_IN_REPLY("status", merges), .noun = "merge",

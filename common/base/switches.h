@@ -158,7 +158,11 @@
 	X(SHARD_LEAVING, "a device that is being drained refuses shards")                          \
 	X(SHARD_TOMBSTONE, "no shard of a deleted layer is written behind its tombstone")          \
 	X(SAME_GEN, "a stub is committed only in the generation in which its job began")           \
-	X(SEAL_CANCEL, "a change of the chunk cancels its seal")                                   \
+	X(SEAL_CHANGES, "a commit leaves the blocks that have changed since its read in place")    \
+	X(SEAL_DISCARDS, "a new stub lacks the blocks that were discarded since its read")         \
+	X(RESEAL_PERSISTS, "writes cancel no repair, recode or fold")                              \
+	X(SHARD_STRIPES, "damaged shards still supply their intact blocks")                        \
+	X(SHARD_SALVAGE, "the readable blocks of a damaged chunk regain their redundancy")         \
 	X(STUB_FIRST, "an overlay is stripped only after every replica has the stub")              \
 	X(TWIN_FIRST, "a stub's blocks are cleared before the blocks that hide them")              \
 	X(UNSEAL_FLUSH, "the blocks that hide a stub are durable before it is dropped")            \
@@ -171,7 +175,13 @@
 	X(STUB_INVENTORY, "a resync covers stubs")                                                 \
 	X(STUB_ORDER, "a resync sends stubs first, and drops stubs last")                          \
 	X(MERGE_POSTPONE, "a merge waits for unavailable shards")                                  \
-	X(MERGE_LOAN, "under space pressure a merge of sealed chunks borrows one extent")          \
+	X(MERGE_CERTAIN, "a merge gives up no block whose read errors may be temporary")           \
+	X(MERGE_PRUNE, "a merge first frees the stubs that its run hides")                         \
+	X(PRUNE_WITNESS, "nothing is freed as hidden while a witness may revoke what hides it")    \
+	X(MERGE_FOLD, "a merge keeps sealed blocks sealed")                                        \
+	X(FOLD_CHANGES, "a fold leaves later changes of its sources in place")                     \
+	X(FOLD_MARKS, "a fold leaves the zero marks and bad blocks of its sources in place")       \
+	X(FOLD_ORDER, "a fold clears superseded blocks oldest first")                              \
 	X(COMMIT_GOAL, "a stub is committed only if it suits the pool's current settings")         \
 	X(SCAN_COMMITS, "a seal report counts the commits that older maps have allowed")           \
 	X(CHECK_READY, "only a ready, reconciled primary calls a shard dead")                      \

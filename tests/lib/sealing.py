@@ -13,6 +13,7 @@ from lib.snapshots import MIB, attached, connect
 from lib.wait import wait_until
 
 BLOCK = 4096
+RAW_FRAME = 16 * BLOCK + 512  # with its header and padding
 CODE = ("--erasure-code", "4+2", "--compression", "zstd")
 OFF = ("--erasure-code", "off", "--compression", "off", "--force")
 AT_RISK = ("degraded_chunks", "unavailable_chunks", "misplaced_chunks", "unseal_chunks")
@@ -145,8 +146,10 @@ def disks(c: DevCluster) -> list[str]:
 
 
 def sample_of_shard(c: DevCluster, chunk: bytes, position: int, data_shards: int) -> tuple[bytes, dict[str, list[int]]]:
-    """A block from the middle of the shard, and its offsets by disk."""
-    at = (2 * position + 1) * MIB // (2 * data_shards) + 2 * BLOCK
+    """A block from the middle of the shard, and its offsets by disk. All positions get the same stripe."""
+    shard_blocks = -(-16 * RAW_FRAME // (data_shards * BLOCK))
+    frame, inside = divmod((position * shard_blocks + shard_blocks // 2 + 2) * BLOCK, RAW_FRAME)
+    at = frame * 16 * BLOCK + inside
     found = {path: places(path, chunk[at:at + 64]) for path in disks(c)}
     assert any(found.values())
     return chunk[at:at + BLOCK], found

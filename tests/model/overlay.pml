@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Sealing, unsealing and repairs never change what a volume reads. seal.pml covers the shards.
+ * Sealing, folding, unsealing and repairs never change what a volume reads. seal.pml covers the shards.
  *
  * One block in two layers and their twins, on two replicas, optionally above a parent. The client
  * writes, flushes and discards; the head is merged into the older layer. Power fails, and replicas
  * leave and resync one entry at a time.
+ *
+ * With FOLDS, the job that runs beside the client is a fold; without, a seal or a repair.
  */
 #ifndef WRITES
 #define WRITES 2
@@ -40,17 +42,19 @@ byte newest, current, pending;
 byte unflushed; /* after a power failure */
 byte stale;	/* from the absent replica, if an operator forces it into service */
 
-/* The operation that holds the chunk's lock: up to three replicated changes, one after the other. */
+/* The operation that holds the chunk's lock: up to four replicated changes, one after the other. */
 #define VOLATILE 0
 #define DURABLE 1
 #define FLUSH_FIRST 2
 typedef Change { byte entry; byte value; byte mode };
-Change change[3];
+Change change[4];
 byte changes, change_to[2]; /* per replica: the changes that it has applied */
 
 #define SEAL 1
 #define REPAIR 2
+#define FOLD 3
 byte job, job_layer, job_value;
+bool job_changed; /* the block, since the job's read */
 
 #define IDLE (!changes)
 #define HAS(e) (MINE(e) || MINE(e - 1))
@@ -102,7 +106,7 @@ byte job, job_layer, job_value;
 
 inline end_job()
 {
-	job = 0; job_layer = 0; job_value = 0
+	job = 0; job_layer = 0; job_value = 0; job_changed = 0
 }
 
 inline plan(e, v, m)
@@ -111,12 +115,21 @@ inline plan(e, v, m)
 	change[changes].value = v;
 	change[changes].mode = m;
 	changes++;
-#ifndef NO_SEAL_CANCEL
-	if
-	:: job == SEAL && job_layer == ((e) | 1) -> end_job()
-	:: else
-	fi
+#ifndef NO_SEAL_CHANGES
+	job_changed = job_changed || (job && job != REPAIR && job_layer == ((e) | 1));
 #endif
+#ifndef NO_FOLD_CHANGES
+	job_changed = job_changed || job == FOLD;
+#endif
+}
+
+/* A changed block stays where it is. The new stub has it only in place of the old stub's. */
+inline commit_changed(twin)
+{
+#ifndef NO_SEAL_DISCARDS
+	job_value = (!MINE(twin) -> 0 : job_value);
+#endif
+	plan(twin, job_value, DURABLE)
 }
 
 inline unlock()
@@ -215,14 +228,23 @@ end:	do
 proctype layer(byte e)
 {
 end:	do
+#ifdef FOLDS
+	:: d_step { IDLE && !job && MINE(e) && MINE(e) != ZERO ->
+		plan(e - 1, MINE(e), DURABLE);
+		plan(e, 0, DURABLE)
+	   }
+#else
 	:: d_step { IDLE && !job && HAS(e) ->
 		job = SEAL; job_layer = e;
 		job_value = (MINE(e) == ZERO -> 0 : OR(MINE(e), MINE(e - 1)))
 	   }
 	:: d_step { IDLE && job == SEAL && job_layer == e ->
-		job = 0;
-		plan(e - 1, job_value, DURABLE);
-		plan(e, (MINE(e) == ZERO -> ZERO : 0), DURABLE);
+		if
+		:: job_changed -> commit_changed(e - 1)
+		:: else ->
+			plan(e - 1, job_value, DURABLE);
+			plan(e, (MINE(e) == ZERO -> ZERO : 0), DURABLE)
+		fi;
 		end_job()
 	   }
 	:: d_step { IDLE && !job && MINE(e - 1) -> job = REPAIR; job_layer = e; job_value = MINE(e - 1) }
@@ -233,6 +255,7 @@ end:	do
 		plan(e - 1, job_value, DURABLE);
 		end_job()
 	   }
+#endif
 	/* Unseal, or drop a hidden stub. */
 	:: d_step { IDLE && MINE(e - 1) ->
 		if
@@ -294,11 +317,36 @@ end:	do
 		unflushed = BIT(current)
 	   }
 	:: d_step { !merging -> merging = 1 }
-	:: d_step { IDLE && merging && HAS(HEAD) && !retired ->
+	:: d_step { IDLE && merging && HAS(HEAD) && !retired && job != FOLD ->
 		plan(OLD, (current == ZERO && !NEEDS_MARK(OLD) -> 0 : current), DURABLE);
 		plan(FIRST(HEAD), 0, DURABLE);
 		plan(SECOND(HEAD), 0, DURABLE)
 	   }
+#ifdef FOLDS
+	/* The merge first frees a stub that the run hides. */
+	:: d_step { IDLE && merging && HAS(HEAD) && MINE(OLD_TWIN) -> plan(OLD_TWIN, 0, DROP_HIDDEN) }
+	/* A fold seals the newest data into the older layer. Zero marks are left to the copy above. */
+	:: d_step { IDLE && merging && !job && MINE(HEAD_TWIN) ->
+		job = FOLD; job_layer = OLD;
+		job_value = (MINE(HEAD) == ZERO -> 0 : OR(MINE(HEAD), MINE(HEAD_TWIN)))
+	   }
+	:: d_step { IDLE && job == FOLD ->
+		if
+		:: job_changed -> commit_changed(OLD_TWIN)
+#ifndef NO_FOLD_MARKS
+		:: !job_changed && !job_value -> plan(OLD_TWIN, 0, DURABLE)
+#endif
+		:: else ->
+			plan(OLD_TWIN, job_value, DURABLE);
+#ifndef NO_FOLD_ORDER
+			plan(OLD, 0, DURABLE);
+#endif
+			plan(FIRST(HEAD), 0, DURABLE);
+			plan(SECOND(HEAD), 0, DURABLE)
+		fi;
+		end_job()
+	   }
+#endif
 	:: d_step { IDLE && merging && !retired && !absent && HEAD_EMPTY -> retired = 1 }
 	od
 }

@@ -16,7 +16,10 @@ static bool poll_merge(struct v1_call *c, uint64_t vtree, uint64_t goal, struct 
 		*p = (struct v1_progress){V1_RUNNING, m->bytes_total - m->bytes_left,
 					  m->bytes_total, .unit = "bytes"};
 		snprintf(p->detail, sizeof(p->detail), "%s the layers of volume \"%s\"",
-			 m->waiting ? "waiting for replicas to retire" : "merging", m->volume);
+			 *m->reason   ? "waiting to merge"
+			 : m->waiting ? "waiting for replicas to retire"
+				      : "merging",
+			 m->volume);
 	}
 	return true;
 }

@@ -60,6 +60,16 @@ struct ash_error mdm_check_rest(const struct mdm_state *st, const Pb__Pool *pool
 	return check_promised(st, pool, kind, id);
 }
 
+static struct ash_error check_shards(const struct mdm_state *st, int kind, uint64_t id)
+{
+	struct ash_error err =
+		mdm_check_seal_change(st, (struct mdm_seal_change){.kind = kind, .id = id});
+
+	if (!ash_failed(&err))
+		return err;
+	return ash_error_make(err.code, "%s. If it has failed for good, use --force", err.message);
+}
+
 struct ash_error mdm_check_leave(const struct mdm_state *st, int kind, uint64_t id)
 {
 	struct ash_error err = ash_error_ok();
@@ -83,9 +93,7 @@ struct ash_error mdm_check_leave(const struct mdm_state *st, int kind, uint64_t 
 		if (concerned && pool->had_volume && !ash_failed(&err))
 			err = mdm_check_rest(st, pool, kind, id);
 	}
-	return ash_failed(&err) ? err
-				: mdm_check_seal_change(
-					  st, (struct mdm_seal_change){.kind = kind, .id = id});
+	return ash_failed(&err) ? err : check_shards(st, kind, id);
 }
 
 /* ---------------------------------------------------------------- leaving, and staying after all

@@ -6,6 +6,7 @@
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/replication.h"
+#include "mdm/core/state/tables.h"
 
 #define SKEW_PCT 25 /* of the smallest device, taken by one chunk of all layers of a vtree */
 
@@ -146,6 +147,17 @@ static void report_volume(const struct tally *t, Pb__VolumeUse *v)
 		v->reclaimable = smaller(u->bytes, u->child->bytes);
 }
 
+static bool waits_for_seal(struct mdm_service *svc, const Pb__Layer *newest, char *text,
+			   size_t room)
+{
+	const Pb__Pool *pool = mdm_pool(svc->st, MDM_PLACED_BY(newest));
+	struct seal_counts c = {0};
+
+	for (const Pb__Layer *l = newest; l && l->merge_into; l = mdm_layer(svc->st, l->parent))
+		seal_counts_add_node(svc, &c, l->id);
+	return pool && seal_merge_waits(svc, pool, &c, text, room);
+}
+
 static void report_merges(const struct tally *t)
 {
 	struct ash_htab *totals = &snapshots_of(t->svc)->merge_bytes, before = *totals;
@@ -154,6 +166,7 @@ static void report_merges(const struct tally *t)
 	*totals = (struct ash_htab){0};
 	for (const struct use *u = t->use; u < t->use + t->count; u++) {
 		Pb__MergeStatus m = PB__MERGE_STATUS__INIT;
+		char reason[ASH_ERROR_TEXT];
 
 		if (!u->layer->merge_since)
 			continue;
@@ -171,6 +184,10 @@ static void report_merges(const struct tally *t)
 		m.bytes_left = u->merge_left;
 		m.bytes_total = *total;
 		m.waiting = !m.bytes_left && mdm_run_waits(t->svc->st, u->layer);
+		if (m.bytes_left && waits_for_seal(t->svc, u->layer, reason, sizeof(reason))) {
+			m.waiting = true;
+			m.reason = reason;
+		}
 		t->q->merges = mdm_list_grow(t->q->merges, t->q->n_merges);
 		t->q->merges[t->q->n_merges++] = ash_pb_clone(&m);
 	}

@@ -8,8 +8,11 @@
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/sealing.h"
 
 #define CALM_PCT 5 /* below a threshold by this much before it can warn again */
+/* In a pool that seals also for this long, since its overlays come and go within seconds. */
+#define SEAL_CALM_MS 3600000ULL
 
 /* ---------------------------------------------------------------- status */
 
@@ -181,7 +184,11 @@ static void watch_fill(struct mdm_service *svc, const Pb__Pool *pool, uint64_t p
 		ctl_pool_event(svc, pool, PB__SEVERITY__SEV_WARNING, "POOL_HIGH",
 			       "%llu %% of the usable capacity is in use; plan to add devices",
 			       (unsigned long long)pct);
-	if (level > p->level || pct + CALM_PCT < (p->level == 2 ? t.critical_pct : t.high_pct))
+	if (level > p->level || pct + CALM_PCT >= (p->level == 2 ? t.critical_pct : t.high_pct))
+		p->level_ns = svc_now(svc);
+	else if (!mdm_pool_seals(pool) || svc_now(svc) > p->level_ns + SEAL_CALM_MS * SVC_MS)
+		p->level = level;
+	if (level > p->level)
 		p->level = level;
 }
 

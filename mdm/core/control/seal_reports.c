@@ -192,6 +192,9 @@ void seal_counts_add(struct seal_counts *to, const struct seal_counts *from)
 	to->lost += from->lost;
 	to->to_repair += from->to_repair;
 	to->to_move += from->to_move;
+	to->merge_lacks_room += from->merge_lacks_room;
+	to->merge_lacks_shards += from->merge_lacks_shards;
+	to->hides_lost += from->hides_lost;
 	to->no_holder += from->no_holder;
 	to->overwrites_delayed += from->overwrites_delayed;
 	to->underprotected += from->underprotected;
@@ -221,6 +224,9 @@ static struct seal_counts counts_of(const Pb__SealUse *use)
 		.lost = MIN(use->lost, unavailable),
 		.to_repair = use->to_repair,
 		.to_move = use->to_move,
+		.merge_lacks_room = use->merge_lacks_room != 0,
+		.merge_lacks_shards = use->merge_lacks_shards != 0,
+		.hides_lost = use->hides_lost,
 		.no_holder = use->no_holder,
 		.overwrites_delayed = use->overwrites_delayed,
 		/* SDSs before 0.5.0 do not say which of the misplaced chunks are weaker. */

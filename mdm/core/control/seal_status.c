@@ -19,23 +19,48 @@
 
 /* ---------------------------------------------------------------- why work waits */
 
-/* The volume of @pool whose own overwrites were delayed most, among those that seal; or NULL. */
+/*
+ * The writable volume of @pool whose writes were delayed most, among those that seal; or NULL. The
+ * counts stay with a layer when a snapshot freezes it.
+ */
 static const Pb__Volume *most_delayed(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	const Pb__Volume *worst = NULL;
 	uint64_t most = 0;
 
 	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
-		struct seal_counts own = {0};
+		const Pb__Layer *layer = mdm_layer(svc->st, vol->layer);
+		struct seal_counts c = {0};
 
-		if (MDM_PLACED_BY(vol) == pool->id && !vol->owner && !vol->no_seal)
-			seal_counts_add_node(svc, &own, mdm_volume_layer(vol));
-		if (own.overwrites_delayed <= most)
+		if (MDM_PLACED_BY(vol) != pool->id || vol->owner || vol->no_seal)
 			continue;
-		most = own.overwrites_delayed;
+		if (vol->type != PB__VOLUME_TYPE__VOLUME_SNAPSHOT)
+			c = seal_counts_of(svc, vol);
+		else if (layer && !layer->frozen)
+			seal_counts_add_node(svc, &c, layer->id);
+		if (c.overwrites_delayed <= most)
+			continue;
+		most = c.overwrites_delayed;
 		worst = vol;
 	}
 	return worst;
+}
+
+bool seal_merge_waits(struct mdm_service *svc, const Pb__Pool *pool, const struct seal_counts *c,
+		      char *text, size_t room)
+{
+	if (c->merge_lacks_room)
+		snprintf(
+			text, room,
+			"the merge of deleted snapshots waits, because too few devices of \"%s\" are "
+			"up and have room for its shards; restore or add devices, or delete volumes",
+			mdm_name(svc->st, PB__KIND__KIND_POOL, ash_pool_sealing(pool).shard_pool));
+	else if (c->merge_lacks_shards)
+		snprintf(
+			text, room,
+			"the merge of deleted snapshots waits for shards that cannot be read; restore "
+			"their devices, or remove those that are lost");
+	return c->merge_lacks_room || c->merge_lacks_shards;
 }
 
 /* Even for unsealing, which may take what is withheld from thin writes on its behalf. */
@@ -59,11 +84,21 @@ bool seal_is_behind(struct mdm_service *svc, const Pb__Pool *pool, char *text, s
 					? most_delayed(svc, pool)
 					: NULL;
 
-	if (vol)
+	if (vol && t->sum.no_holder && ash_pool_sealing(pool).cold)
+		snprintf(
+			text, room,
+			"writes to volume \"%s\" wait for space, which sealing cannot free: too few "
+			"devices of the cold pool \"%s\" are up and have room; %s",
+			vol->name,
+			mdm_name(svc->st, PB__KIND__KIND_POOL, ash_pool_sealing(pool).shard_pool),
+			room_advice(svc->st, goal->id));
+	else if (vol)
 		snprintf(text, room,
-			 "overwrites of volume \"%s\" wait until sealing has freed space; %s. If "
+			 "writes to volume \"%s\" wait until sealing has freed space; %s. If "
 			 "it is overwritten often, then run `ashlar volume set %s --seal off`",
 			 vol->name, room_advice(svc->st, goal->id), vol->name);
+	else if (t->sum.merge_lacks_room)
+		seal_merge_waits(svc, pool, &t->sum, text, room);
 	else if (t->memory_limited && (t->sum.due || t->sum.requested))
 		snprintf(text, room,
 			 "an SDS has reached its memory limit and seals no more; add servers, or "
@@ -147,8 +182,8 @@ static void add_volumes(struct mdm_service *svc, Pb__QueryReply *q)
 						   state_of(svc->st, vol, c.stubs));
 		if (vol->seal_request && seal_is_behind(svc, pool, why, sizeof(why)))
 			mdm_set_string(&q->volumes[i]->sealing->waiting, why);
-		if (c.lost && !vol->owner && lost++ < LOST_VOLUMES_MAX)
-			tell_lost(q, vol, c.lost);
+		if (c.lost > c.hides_lost && !vol->owner && lost++ < LOST_VOLUMES_MAX)
+			tell_lost(q, vol, c.lost - c.hides_lost);
 	}
 }
 

@@ -19,6 +19,7 @@ struct seal_counts {
 	uint64_t degraded, at_risk, unavailable, lost;
 	uint64_t to_repair, to_move, no_holder, overwrites_delayed;
 	uint64_t underprotected, narrowed_bytes;
+	uint64_t merge_lacks_room, merge_lacks_shards, hides_lost;
 };
 
 /* The worst cases among the chunks that are available. */
@@ -123,6 +124,9 @@ void ctl_seal(struct mdm_service *svc, uint64_t now);
 bool seal_is_behind(struct mdm_service *svc, const Pb__Pool *pool, char *text, size_t room);
 /* What all data of @pool survives now, which may be less than its settings promise. */
 struct ash_survival seal_pool_survival(struct mdm_service *svc, const Pb__Pool *pool);
+/* Why merges in @pool with these counts wait, likewise. */
+bool seal_merge_waits(struct mdm_service *svc, const Pb__Pool *pool, const struct seal_counts *c,
+		      char *text, size_t room);
 /* Adds the figures, work and health reasons to a status that has its pools and volumes. */
 void seal_status(struct mdm_service *svc, Pb__QueryReply *q);
 

@@ -250,6 +250,7 @@ struct svc_pool {
 	uint64_t planned_ns, roles_ns, balance_ns;
 	uint32_t pgs;
 	int level;	     /* of the fill warning */
+	uint64_t level_ns;   /* when the pool was last near that level */
 	uint64_t refused_ns; /* when applications were last refused room; 0 = never */
 	bool full_told;
 	uint64_t latency_event_ns; /* latency_reports.c: its next event waits until then */

@@ -50,12 +50,12 @@ struct sds_scrub_state {
 
 /* How far a device is with merging layers (merge.c). */
 struct sds_merge_state {
-	uint64_t cursor, next_ns;	 /* of the table scan */
-	uint64_t layer, chunk;		 /* being merged; layer 0 = none */
-	bool busy, advanced;		 /* a step is in flight; it has merged something */
-	uint16_t copied, blocks;	 /* the step's prefix so far, and the piece after it */
-	uint16_t copies, failures;	 /* its changes so far; failed reads of that piece */
-	uint64_t loan_layer, loan_chunk; /* the last extent that a sealed source has cost */
+	uint64_t cursor, next_ns;  /* of the table scan */
+	uint64_t layer, chunk;	   /* being merged; layer 0 = none */
+	bool busy, advanced;	   /* a step is in flight; it has merged something */
+	uint16_t copied, blocks;   /* the step's prefix so far, and the piece after it */
+	uint16_t copies, failures; /* its changes so far; failed reads of that piece */
+	uint64_t fold_ns;	   /* folds wait for room until then */
 };
 
 /* How far a device is with pruning forks (prune.c). */

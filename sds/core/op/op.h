@@ -381,6 +381,8 @@ void op_read_sealed(struct sds_op *op);
 /* Reads @blocks of the stub of @layer. @data and @crc begin at block @first. */
 void op_read_stub(struct sds_op *op, uint64_t layer, const uint64_t *blocks, unsigned first,
 		  uint8_t *data, uint32_t *crc, void (*done)(struct sds_op *op, int status));
+/* After such a read has failed with -ENOTRECOVERABLE: the holders' errors may be temporary. */
+bool op_shards_may_return(const struct sds_op *op);
 /* Loads and encodes op->sealed.stub. Return: the chunk has a stub in op_layer(). */
 bool op_load_stub(struct sds_op *op);
 void op_set_stub(struct sds_op *op, const struct sds_stub *stub);
@@ -396,7 +398,7 @@ void op_hint_holders(struct sds_op *op);
 void op_note_overlay(struct sds_op *op);
 
 /* op_seal.c: a step on op_layer() begins. */
-void op_cancel_seals(const struct sds_op *op);
+void op_note_change(const struct sds_op *op);
 
 /* op_replica.c: reads at secondaries */
 /* Adds a permit to the reply that a primary has prepared for a read, if it may give one. */

@@ -14,6 +14,7 @@
 
 #define WORDS ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS)
 #define UNSEAL_RUNS 16U /* replicated writes under one lock */
+#define FOLD_CLEARS 32U /* replicated discards under one lock */
 #define UNDECIDED 1	/* task->status: the outcome of the operation says how the step ended */
 
 /* ------------------------------------------------------------ chunks */
@@ -50,6 +51,49 @@ static bool overlay_blocks(const struct sds_store *store, uint64_t layer, uint64
 		if (states[b] == state)
 			ash_bit_set(ret_blocks, b);
 	return count_blocks(ret_blocks);
+}
+
+/* The next older layer; 0 if there is none. */
+static uint64_t parent_of(const struct sds *s, uint64_t layer)
+{
+	const struct ash_map_layer *l = ash_map_layer(s->map, layer);
+
+	return l ? l->parent_id : 0;
+}
+
+static void remove_present(const struct sds_dev *dev, uint64_t node, uint64_t chunk,
+			   uint64_t *blocks)
+{
+	uint64_t present[WORDS];
+
+	if (sds_store_present(dev->store, node, chunk, present))
+		for (unsigned w = 0; w < WORDS; w++)
+			blocks[w] &= ~present[w];
+}
+
+/* Removes the blocks that the layers above @layer, up to @top, hide. Return: any are left. */
+static bool remove_hidden(const struct sds_dev *dev, uint64_t top, uint64_t layer, uint64_t chunk,
+			  uint64_t *blocks)
+{
+	for (uint64_t id = top; id > layer; id = parent_of(dev->s, id)) {
+		remove_present(dev, id, chunk, blocks);
+		remove_present(dev, sds_twin(id), chunk, blocks);
+	}
+	return count_blocks(blocks);
+}
+
+bool op_stub_supplies(const struct sds_dev *dev, uint64_t top, uint64_t layer, uint64_t chunk,
+		      uint64_t ret_blocks[WORDS])
+{
+	return chain_stub_shows(dev->store, layer, chunk, ret_blocks) &&
+	       remove_hidden(dev, top, layer, chunk, ret_blocks);
+}
+
+static bool overlay_supplies(const struct sds_dev *dev, uint64_t top, uint64_t layer,
+			     uint64_t chunk, uint64_t *ret_blocks)
+{
+	return overlay_blocks(dev->store, layer, chunk, ASH_BLK_DATA, ret_blocks) &&
+	       remove_hidden(dev, top, layer, chunk, ret_blocks);
 }
 
 struct sds_seal_survey op_seal_survey(const struct sds_dev *dev, uint64_t layer, uint64_t chunk)
@@ -109,6 +153,7 @@ int op_seal_open(struct sds_seal_task *task, struct sds_dev *dev, uint64_t layer
 	*task = (struct sds_seal_task){.done = task->done,
 				       .s = dev->s,
 				       .layer = layer,
+				       .top = layer,
 				       .chunk = chunk,
 				       .pg = pg,
 				       .gen = pg->row.gen,
@@ -132,16 +177,56 @@ bool op_seal_is_current(const struct sds_seal_task *task)
 	       pg->dev->id == task->device && (pg->row.gen == task->gen || !ASH_RULE(SAME_GEN));
 }
 
-void op_cancel_seals(const struct sds_op *op)
+static bool is_fold(const struct sds_seal_task *task)
 {
+	return task->top != task->layer;
+}
+
+static bool is_source(const struct sds_seal_task *task, uint64_t layer)
+{
+	const struct ash_map_layer *l = ash_map_layer(task->s->map, layer);
+
+	return l && l->merge_into == task->layer && layer <= task->top;
+}
+
+/* The newest layer of the task's run that is older than @above; 0 if there is none. */
+static uint64_t layer_below(const struct sds_seal_task *task, uint64_t above)
+{
+	uint64_t id = task->top;
+
+	while (id >= above && id > task->layer)
+		id = parent_of(task->s, id);
+	return id < above && id >= task->layer ? id : 0;
+}
+
+#define each_run_layer(id, task)                                                                   \
+	for (uint64_t(id) = (task)->top; (id); (id) = layer_below(task, id))
+
+/* A repair or a move changes no block. */
+static bool only_moves_shards(const struct sds_op *op, const struct sds_step *step)
+{
+	struct sds_stub stub;
+
+	return step->kind == SDS_STORE_STUB &&
+	       sds_store_stub(op->dev->store, op_layer(op), op->chunk, &stub) &&
+	       stub.seal == op->sealed.stub.seal &&
+	       !memcmp(stub.visible, op->sealed.stub.visible, sizeof(stub.visible));
+}
+
+void op_note_change(const struct sds_op *op)
+{
+	const struct sds_step *step = &op->change.step[op->change.at];
 	uint64_t layer = sds_twin_layer(op_layer(op));
 
 	ash_list_each(l, &op->s->seal_tasks) {
 		struct sds_seal_task *task = ash_container_of(l, struct sds_seal_task, link);
 
-		if (task->layer == layer && task->chunk == op->chunk && task->op != op &&
-		    ASH_RULE(SEAL_CANCEL))
-			task->changed = true;
+		if (task->chunk != op->chunk || task->op == op || !ASH_RULE(SEAL_CHANGES) ||
+		    (task->layer != layer && !(is_source(task, layer) && ASH_RULE(FOLD_CHANGES))) ||
+		    only_moves_shards(op, step))
+			continue;
+		task->changed = true;
+		ash_bits_assign(task->changed_blocks, step->first, step->blocks, true);
 	}
 }
 
@@ -228,17 +313,19 @@ static bool step_begins(struct sds_op *op)
 	return true;
 }
 
-/* The same for the two steps of a seal. */
+/* The same for the steps of a seal. A merge source may replace its stub, but gets no new one. */
 static bool seal_begins(struct sds_op *op)
 {
+	const struct sds_seal_task *task = task_of(op);
 	struct sds_seal_survey survey;
 
 	if (!step_begins(op))
 		return false;
 	survey = op_seal_survey(op->dev, op->h.node, op->chunk);
-	if (!survey.merging && !survey.thick && !survey.bad)
+	if (!survey.thick &&
+	    (is_fold(task) ? is_source(task, task->top) : !survey.merging || survey.has_stub))
 		return true;
-	end_step(op, survey.bad ? -EBADMSG : -EBUSY);
+	end_step(op, -EBUSY);
 	return false;
 }
 
@@ -279,61 +366,59 @@ static unsigned find_bit(const uint64_t *blocks, unsigned from, bool set)
 
 /* ------------------------------------------------------------ reading */
 
-static void read_stub(struct sds_op *op)
+/* The data blocks that the task's run shows. */
+static void run_data(const struct sds_seal_task *task, uint64_t *ret_blocks)
 {
-	struct sds_seal_input *input = task_of(op)->input;
-	uint64_t sealed[WORDS];
+	uint64_t data[WORDS], sealed[WORDS];
 
-	ash_buf_put(op->buf);
-	op->buf = NULL;
-	if (!chain_stub_shows(op->dev->store, op->h.node, op->chunk, sealed)) {
-		end_step(op, 0);
-		return;
+	memset(ret_blocks, 0, sizeof(data));
+	each_run_layer(id, task) {
+		overlay_supplies(task->dev, task->top, id, task->chunk, data);
+		op_stub_supplies(task->dev, task->top, id, task->chunk, sealed);
+		for (unsigned w = 0; w < WORDS; w++)
+			ret_blocks[w] |= data[w] | sealed[w];
 	}
-	for (unsigned w = 0; w < WORDS; w++)
-		input->blocks[w] |= sealed[w];
-	op_read_stub(op, op->h.node, sealed, 0, input->data, input->crc, end_step);
 }
 
-static void overlay_read(struct sds_op *op, int status);
-
-static void read_overlay(struct sds_op *op)
+/* A map that arrives during the read may retire the run. Return: the step may go on. */
+static bool read_goes_on(struct sds_op *op)
 {
-	op_store(op, SDS_STORE_READ, 0, ASH_CHUNK_BLOCKS, op->buf->base, op->crcs, overlay_read);
+	const struct sds_seal_task *task = task_of(op);
+
+	if (op_leads(op) && (!is_fold(task) || is_source(task, task->top)))
+		return true;
+	end_step(op, op_leads(op) ? -EBUSY : -ESTALE);
+	return false;
 }
 
-static void overlay_repaired(struct sds_op *op, int status)
-{
-	if (!op_leads(op))
-		end_step(op, -ESTALE);
-	else if (status == -ENODEV || status == -ESTALE)
-		end_step(op, status);
-	else if (status) /* a replica that returns may still have the block */
-		end_step(op, pg_other_in_sync(op->pg) >= 0 ? -ENOTRECOVERABLE : -EBADMSG);
-	else
-		read_overlay(op);
-}
-
-static void read_begin(struct sds_op *op)
+static void read_stubs(struct sds_op *op, int status)
 {
 	struct sds_seal_task *task = task_of(op);
 
-	if (!seal_begins(op))
+	if (status == -ENOTRECOVERABLE && is_fold(task) && op_shards_may_return(op))
+		status = -EREMOTEIO;
+	if (status) {
+		end_step(op, status);
 		return;
-	task->changed = false;
-	if (!overlay_blocks(op->dev->store, op->h.node, op->chunk, ASH_BLK_DATA,
-			    task->input->blocks))
-		read_stub(op);
-	else if (op->exclusive)
-		op_read_blocks(op, 0, ASH_CHUNK_BLOCKS, op->buf->base, op->crcs, overlay_repaired);
+	}
+	if (!read_goes_on(op))
+		return;
+	do
+		task->at = layer_below(task, task->at);
+	while (task->at && !op_stub_supplies(op->dev, task->top, task->at, op->chunk, task->left));
+	if (task->at)
+		op_read_stub(op, task->at, task->left, 0, task->input->data, task->input->crc,
+			     read_stubs);
 	else
-		read_overlay(op);
+		end_step(op, 0);
 }
 
+static void read_overlays(struct sds_op *op);
+
 /* The disk reads into the operation's buffer, which may stay with it if it hangs. */
-static void overlay_read(struct sds_op *op, int status)
+static void span_read(struct sds_op *op, int status)
 {
-	struct sds_seal_input *input = task_of(op)->input;
+	struct sds_seal_task *task = task_of(op);
 	bool suspect = status || op->sop.unknown;
 
 	if (status == -ENODEV || !op_leads(op)) {
@@ -345,10 +430,91 @@ static void overlay_read(struct sds_op *op, int status)
 		op->exclusive = true;
 		op_lock(op, false);
 	} else {
-		memcpy(input->data, op->buf->base, ASH_CHUNK_BYTES);
-		memcpy(input->crc, op->crcs, sizeof(input->crc));
-		read_stub(op);
+		for (unsigned b = task->from; b < task->to; b++) {
+			size_t i = b - task->from;
+
+			if (!ash_bit_get(task->left, b))
+				continue;
+			memcpy(task->input->data + (size_t)b * ASH_BLOCK_BYTES,
+			       op->buf->base + i * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES);
+			task->input->crc[b] = op->crcs[i];
+			ash_bit_clear(task->left, b);
+		}
+		read_overlays(op);
 	}
+}
+
+static void read_span(struct sds_op *op)
+{
+	const struct sds_seal_task *task = task_of(op);
+
+	op_store(op, SDS_STORE_READ, task->from, (uint16_t)(task->to - task->from), op->buf->base,
+		 op->crcs, span_read);
+}
+
+static void span_repaired(struct sds_op *op, int status)
+{
+	if (!op_leads(op))
+		end_step(op, -ESTALE);
+	else if (status == -ENODEV || status == -ESTALE)
+		end_step(op, status);
+	else if (!status)
+		read_span(op);
+	else if (pg_other_in_sync(op->pg) < 0 || is_fold(task_of(op)))
+		end_step(op, -EBADMSG); /* a replica that returns may still have the block */
+	else
+		end_step(op, -ENOTRECOVERABLE);
+}
+
+/* One request reads an overlay, unless bad blocks divide it. */
+static void choose_span(struct sds_seal_task *task)
+{
+	uint64_t bad[WORDS];
+
+	overlay_blocks(task->dev->store, task->at, task->chunk, ASH_BLK_BAD, bad);
+	task->from = (uint16_t)find_bit(task->left, 0, true);
+	task->to = (uint16_t)find_bit(bad, task->from + 1U, true);
+	while (!ash_bit_get(task->left, task->to - 1U))
+		task->to--;
+}
+
+static void read_overlays(struct sds_op *op)
+{
+	struct sds_seal_task *task = task_of(op);
+
+	if (!read_goes_on(op))
+		return;
+	while (!count_blocks(task->left) && (task->at = layer_below(task, task->at)))
+		overlay_supplies(op->dev, task->top, task->at, op->chunk, task->left);
+	op->layer = task->at;
+	if (!task->at) {
+		ash_buf_put(op->buf);
+		op->buf = NULL;
+		task->at = UINT64_MAX;
+		read_stubs(op, 0);
+		return;
+	}
+	choose_span(task);
+	if (op->exclusive)
+		op_read_blocks(op, task->from, (uint16_t)(task->to - task->from), op->buf->base,
+			       op->crcs, span_repaired);
+	else
+		read_span(op);
+}
+
+static void read_begin(struct sds_op *op)
+{
+	struct sds_seal_task *task = task_of(op);
+
+	if (!seal_begins(op))
+		return;
+	task->changed = false;
+	task->at = UINT64_MAX;
+	memset(task->changed_blocks, 0, sizeof(task->changed_blocks));
+	memset(task->left, 0, sizeof(task->left));
+	run_data(task, task->input->blocks);
+	op_stub_supplies(op->dev, task->top, task->layer, op->chunk, task->from_stub);
+	read_overlays(op);
 }
 
 int op_seal_read(struct sds_seal_task *task, struct sds_seal_input *input)
@@ -364,15 +530,39 @@ static bool may_commit(struct sds_seal_task *task)
 	return !task->may_commit || task->may_commit(task);
 }
 
-/* A second line of defence: the stub must show exactly the layer's data blocks. */
-static bool covers_layer(const struct sds_op *op, const struct sds_stub *stub)
+/*
+ * Fits @stub, which shows the blocks of the input, to the changes since the read. A changed block
+ * stays in it only as a substitute for that of the old stub, which a power cut exposes if it rolls
+ * back an unflushed write. Return: false if the stub would change what the run reads as.
+ */
+static bool fit_to_changes(const struct sds_seal_task *task, struct sds_stub *stub)
 {
-	uint64_t data[WORDS], sealed[WORDS];
+	const uint64_t *changed = task->changed_blocks;
+	uint64_t data[WORDS], shown[WORDS];
+	struct sds_stub old = {0};
 
-	overlay_blocks(op->dev->store, op->h.node, op->chunk, ASH_BLK_DATA, data);
-	chain_stub_shows(op->dev->store, op->h.node, op->chunk, sealed);
+	run_data(task, data);
+	op_stub_supplies(task->dev, task->top, task->layer, task->chunk, shown);
+	sds_store_stub(task->dev->store, task->layer, task->chunk, &old);
+	for (unsigned w = 0; w < WORDS; w++) {
+		if (((data[w] ^ stub->visible[w]) & ~changed[w]) ||
+		    (shown[w] & changed[w] & ~task->from_stub[w]))
+			return false;
+		if (ASH_RULE(SEAL_DISCARDS))
+			stub->visible[w] &= ~changed[w] | old.visible[w];
+	}
+	return true;
+}
+
+/* Whether @stub has the present contents of all of the overlay's blocks but its zero marks. */
+static bool supersedes_overlay(const struct sds_seal_task *task, const struct sds_stub *stub)
+{
+	uint64_t data[WORDS], bad[WORDS];
+
+	overlay_blocks(task->dev->store, task->layer, task->chunk, ASH_BLK_DATA, data);
+	overlay_blocks(task->dev->store, task->layer, task->chunk, ASH_BLK_BAD, bad);
 	for (unsigned w = 0; w < WORDS; w++)
-		if ((data[w] | sealed[w]) != (stub ? stub->visible[w] : 0))
+		if (bad[w] || (data[w] & (~stub->visible[w] | task->changed_blocks[w])))
 			return false;
 	return true;
 }
@@ -386,7 +576,7 @@ static void plan_seal(struct sds_op *op, const struct sds_stub *stub, bool has_e
 		add_step(op, SDS_STORE_DISCARD, op->h.node, find_bit(data, 0, true), 1);
 	op_set_stub(op, stub);
 	add_step(op, SDS_STORE_STUB, sds_twin(op->h.node), 0, ASH_CHUNK_BLOCKS);
-	if (has_extent)
+	if (has_extent && supersedes_overlay(task_of(op), stub))
 		add_step(op, SDS_STORE_STRIP, op->h.node, 0, ASH_CHUNK_BLOCKS);
 }
 
@@ -402,24 +592,114 @@ static void plan_empty(struct sds_op *op, const struct sds_seal_survey *survey)
 		add_step(op, chain_marks_kind(op->s), op->h.node, find_bit(marks, 0, true), 1);
 }
 
+/* Sets @step to a discard of the first @folded blocks of @node, if it has any. */
+static void find_clear(const struct sds_op *op, uint64_t node, const uint64_t *folded,
+		       struct sds_step *step)
+{
+	uint64_t gone[WORDS], kept[WORDS];
+	unsigned first;
+
+	if (!sds_store_present(op->dev->store, node, op->chunk, kept))
+		return;
+	for (unsigned w = 0; w < WORDS; w++) {
+		gone[w] = kept[w] & folded[w];
+		kept[w] &= ASH_RULE(FOLD_MARKS) ? ~folded[w] : task_of(op)->changed_blocks[w];
+	}
+	first = find_bit(gone, 0, true);
+	if (first < ASH_CHUNK_BLOCKS)
+		*step = (struct sds_step){.kind = SDS_STORE_DISCARD,
+					  .node = node,
+					  .first = (uint16_t)first,
+					  .blocks =
+						  (uint16_t)(find_bit(kept, first, true) - first)};
+}
+
+/*
+ * Clears the folded blocks in everything above the new stub, oldest first, so that no superseded
+ * block is exposed. Zero marks, bad blocks and later changes are left to the merge's copies.
+ */
+static void clear_next(struct sds_op *op)
+{
+	struct sds_seal_task *task = task_of(op);
+	struct sds_step step = {0};
+	struct sds_stub stub;
+
+	if (!op_leads(op) || !op_background_pg(op->dev, op->h.node, op->chunk)) {
+		end_step(op, -ESTALE);
+		return;
+	}
+	if (!sds_store_stub(op->dev->store, task->layer, op->chunk, &stub) ||
+	    stub.seal != task->seal_id || !is_source(task, task->top)) {
+		end_step(op, -ECANCELED);
+		return;
+	}
+	for (unsigned w = 0; w < WORDS; w++)
+		stub.visible[w] &= ~task->changed_blocks[w];
+	each_run_layer(id, task) {
+		if (step.blocks && !ASH_RULE(FOLD_ORDER))
+			break;
+		find_clear(op, id, stub.visible, &step);
+		if (id != task->layer)
+			find_clear(op, sds_twin(id), stub.visible, &step);
+	}
+	if (!step.blocks || task->clears++ == FOLD_CLEARS) {
+		end_step(op, step.blocks ? -EINPROGRESS : 0);
+		return;
+	}
+	op->change.step[0] = step;
+	op->change.steps = 1;
+	op_change(op);
+}
+
+static void prepare_clears(struct sds_op *op)
+{
+	task_of(op)->clears = 0;
+	op->h.flags |= ASH_F_MERGE | ASH_F_FUA;
+	op->all = true;
+	op->change.done = clear_next;
+}
+
+static void drain_begin(struct sds_op *op)
+{
+	if (!seal_begins(op))
+		return;
+	op_mark_begun(op);
+	prepare_clears(op);
+	clear_next(op);
+}
+
+int op_seal_drain(struct sds_seal_task *task)
+{
+	return start_step(task, false, false, drain_begin);
+}
+
 static void commit_begin(struct sds_op *op)
 {
 	struct sds_seal_task *task = task_of(op);
+	struct sds_stub stub = task->stub ? *task->stub : (struct sds_stub){0};
 	struct sds_seal_survey survey;
 
 	if (!seal_begins(op))
 		return;
-	if (task->changed || !covers_layer(op, task->stub) || !may_commit(task)) {
+	if (!fit_to_changes(task, &stub) ||
+	    (task->stub ? !count_blocks(stub.visible) : task->changed || is_fold(task)) ||
+	    !may_commit(task)) {
 		end_step(op, -ECANCELED);
 		return;
 	}
 	op_mark_begun(op);
 	survey = op_seal_survey(op->dev, op->h.node, op->chunk);
 	if (task->stub)
-		plan_seal(op, task->stub, survey.has_extent);
+		plan_seal(op, &stub, survey.has_extent);
 	else
 		plan_empty(op, &survey);
-	run_steps(op);
+	if (!is_fold(task)) {
+		run_steps(op);
+		return;
+	}
+	task->seal_id = stub.seal;
+	prepare_clears(op);
+	op_change(op);
 }
 
 int op_seal_commit(struct sds_seal_task *task, const struct sds_stub *stub,
@@ -475,11 +755,47 @@ static void drop_stub(struct sds_op *op)
 	run_steps(op);
 }
 
+/* Sets task->left to the stub's blocks that are still to be copied. Return: there are any. */
+static bool find_left(struct sds_seal_task *task)
+{
+	chain_stub_shows(task->dev->store, task->layer, task->chunk, task->left);
+	for (unsigned w = 0; w < WORDS; w++)
+		task->left[w] &= ~task->unreadable[w];
+	return count_blocks(task->left);
+}
+
+/* Blocks that were written since an outage are final, whatever its witnesses have. */
+static bool overlay_is_final(const struct sds_op *op)
+{
+	struct sds_stub stub;
+
+	if (op_may_free_hidden(op->pg) ||
+	    !sds_store_stub(op->dev->store, op->h.node, op->chunk, &stub))
+		return true;
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
+		if (ash_bit_get(stub.visible, b) &&
+		    !witness_noted(op->pg, WITNESS_BLOCK_CHANGED,
+				   (struct sds_block_run){op->h.node, op->chunk, b, 1}))
+			return false;
+	return true;
+}
+
+static void end_unsealing(struct sds_op *op)
+{
+	uint64_t sealed[WORDS];
+
+	if (chain_stub_shows(op->dev->store, op->h.node, op->chunk, sealed))
+		end_step(op, task_of(op)->skipped);
+	else if (!overlay_is_final(op))
+		end_step(op, -EBUSY);
+	else
+		drop_stub(op);
+}
+
 static void write_next(struct sds_op *op)
 {
 	struct sds_seal_task *task = task_of(op);
 	unsigned first = find_bit(task->left, 0, true), end = find_bit(task->left, first, false);
-	uint64_t sealed[WORDS];
 
 	if (!op_leads(op) || !op_background_pg(op->dev, op->h.node, op->chunk)) {
 		end_step(op, -ESTALE);
@@ -491,19 +807,37 @@ static void write_next(struct sds_op *op)
 		op->change.step[0].crc = op->crcs + first;
 		op->change.done = write_next;
 		op_change(op);
-	} else if (chain_stub_shows(op->dev->store, op->h.node, op->chunk, sealed)) {
+	} else if (find_left(task)) {
 		end_step(op, -EINPROGRESS);
 	} else {
-		drop_stub(op);
+		end_unsealing(op);
 	}
+}
+
+/* The failure of m + 1 disks must not make each of their chunks take an extent for what is left. */
+static bool is_worth_salvaging(const struct sds_op *op)
+{
+	struct sds_stub stub;
+
+	return sds_store_stub(op->dev->store, op->h.node, op->chunk, &stub) &&
+	       __builtin_popcount(op->sealed.request.useless) <= stub.m;
 }
 
 static void unseal_read(struct sds_op *op, int status)
 {
-	if (status)
+	const struct shard_request *request = &op->sealed.request;
+	struct sds_seal_task *task = task_of(op);
+
+	if (status && (!task->salvage || status == -ESTALE || !is_worth_salvaging(op))) {
 		end_step(op, status);
-	else
-		write_next(op);
+		return;
+	}
+	for (unsigned w = 0; status && w < WORDS; w++) {
+		task->unreadable[w] |= request->unreadable[w];
+		task->left[w] &= ~request->unreadable[w];
+	}
+	task->skipped = status ? status : task->skipped;
+	write_next(op);
 }
 
 static void unseal_reserved(struct sds_op *op)
@@ -527,8 +861,13 @@ static void unseal_begin(struct sds_op *op)
 	if (!step_begins(op))
 		return;
 	op_mark_begun(op);
-	if (!chain_stub_shows(op->dev->store, op->h.node, op->chunk, task->left)) {
-		drop_stub(op);
+	if (!find_left(task)) {
+		end_unsealing(op);
+	} else if (task->salvage) {
+		keep_first_runs(task->left);
+		op->h.flags |= ASH_F_MERGE;
+		op->all = true;
+		unseal_reserved(op);
 	} else if (op_seal_survey(op->dev, op->h.node, op->chunk).merging) {
 		end_step(op, -EBUSY);
 	} else {
@@ -540,4 +879,10 @@ static void unseal_begin(struct sds_op *op)
 int op_seal_unseal(struct sds_seal_task *task)
 {
 	return start_step(task, false, true, unseal_begin);
+}
+
+int op_seal_salvage(struct sds_seal_task *task)
+{
+	task->salvage = true;
+	return op_seal_unseal(task);
 }

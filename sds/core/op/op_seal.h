@@ -23,13 +23,15 @@ struct sds_op;
  *        -ESTALE the generation, the PG or the role has changed, the layer is deleted, or the SDS
  *        is stopping; -ENODEV the local device has failed.
  * @pg, @gen, @device: as of op_seal_open(). Dereference @pg only while op_seal_is_current().
- * @changed: another operation has changed the layer's overlay or stub in this chunk since
- *        op_seal_read() took its lock. Changes of other layers do not count.
+ * @top: @layer. For a fold the caller sets it to a layer that merges into @layer. The task's run
+ *        is @top and its ancestors down to @layer.
+ * @changed: another operation has changed an overlay or stub of the run in this chunk since
+ *        op_seal_read() took its lock.
  */
 struct sds_seal_task {
 	void (*done)(struct sds_seal_task *task, int status);
 	struct sds *s;
-	uint64_t layer, chunk;
+	uint64_t layer, top, chunk;
 	struct sds_pg *pg;
 	uint64_t gen, device;
 	bool changed;
@@ -42,12 +44,20 @@ struct sds_seal_task {
 	const struct sds_stub *stub;
 	bool (*may_commit)(struct sds_seal_task *task);
 	uint64_t seal_id;
+	uint64_t at; /* the layer being read */
 	uint64_t left[ASH_CHUNK_BLOCKS / 64];
+	uint64_t changed_blocks[ASH_CHUNK_BLOCKS / 64];
+	uint64_t from_stub[ASH_CHUNK_BLOCKS /
+			   64]; /* of the input: the stub of @layer supplied them */
+	uint64_t unreadable[ASH_CHUNK_BLOCKS / 64]; /* a salvage has had to skip them */
+	int skipped;				    /* and why */
+	unsigned clears;			    /* under the present lock */
+	bool salvage;
 	uint16_t position, from, to;
 	int status;
 };
 
-/* The data of a layer in one chunk: its overlay, and the visible blocks of its stub beneath it. */
+/* The data blocks that a task's run shows in one chunk, from overlays and from stubs. */
 struct sds_seal_input {
 	uint8_t *data;			/* the caller's ASH_CHUNK_BYTES; block b at b * 4096 */
 	uint32_t crc[ASH_CHUNK_BLOCKS]; /* the clients' checksums; verified */
@@ -67,6 +77,22 @@ struct sds_seal_survey {
 struct sds_pg *op_background_pg(const struct sds_dev *dev, uint64_t layer, uint64_t chunk);
 struct sds_seal_survey op_seal_survey(const struct sds_dev *dev, uint64_t layer, uint64_t chunk);
 
+/*
+ * The blocks that the stub of @layer supplies to a reader of @top, which is @layer or a descendant.
+ * Return: there are any.
+ */
+bool op_stub_supplies(const struct sds_dev *dev, uint64_t top, uint64_t layer, uint64_t chunk,
+		      uint64_t ret_blocks[ASH_CHUNK_BLOCKS / 64]);
+
+/*
+ * Whether blocks may be freed because others hide them. After an outage, a witness can still show
+ * that a hiding block was never acknowledged, which then is dropped.
+ */
+static inline bool op_may_free_hidden(const struct sds_pg *pg)
+{
+	return !pg_has_witnesses(pg) || !ASH_RULE(PRUNE_WITNESS);
+}
+
 /* Notes the PG and its generation, and sets all but task->done. Return: 0 or -ESTALE. */
 int op_seal_open(struct sds_seal_task *task, struct sds_dev *dev, uint64_t layer, uint64_t chunk);
 /* Not while a step is running, except when the whole SDS is being freed. */
@@ -81,25 +107,34 @@ bool op_chunk_changing(const struct sds_pg *pg, uint64_t layer, uint64_t chunk);
 /**
  * op_seal_read() - fill @input under a shared lock, and clear task->changed.
  *
- * done: 0; -EBUSY a merge source or a thick vtree; -EBADMSG the overlay has a block that no
- * replica can supply or verify; -EHOSTDOWN too few shards of the old stub are reachable;
- * -ENOTRECOVERABLE too many of them are destroyed, or a block is damaged on several replicas and
- * intact on none.
+ * done: 0; -EBUSY the layer is thick or a merge source without a stub, or @top no longer merges
+ * into it; -EBADMSG an overlay has a block that no replica can supply or verify; -EHOSTDOWN too few
+ * shards of an old stub are reachable; -ENOTRECOVERABLE too many of them are destroyed, or a block
+ * is damaged on several replicas and intact on none. A fold reports the latter as -EBADMSG, and
+ * shards whose read errors may pass as -EREMOTEIO.
  */
 int op_seal_read(struct sds_seal_task *task, struct sds_seal_input *input);
 
 /**
- * op_seal_commit() - replicate @stub, then strip the overlay, under one exclusive lock.
+ * op_seal_commit() - replicate @stub, then free what it supersedes, under one exclusive lock.
  * @stub: held until done. Its visible blocks are those of the input, and its shards are durable.
  *        NULL if the input was empty: the old stub and the overlay's extent are freed.
  * @may_commit: called under the lock, for the caller's last check of the holders. May be NULL.
  *
- * done: 0; -ECANCELED task->changed, or @may_commit has refused; -EBUSY as for op_seal_read();
+ * Blocks that have changed since the read stay where they are, and the new stub keeps them only if
+ * the old one still has them. The overlay is stripped if the stub has all of its data.
+ *
+ * done: 0; -EINPROGRESS a fold has committed its stub, so go on with op_seal_drain(); -ECANCELED
+ * nothing of the stub is current, or @may_commit has refused; -EBUSY as for op_seal_read();
  * -ENOSPC a replica has no room for the stub, and all are as before. After -ESTALE or -ENODEV some
  * replicas may have the stub, so only the holders' check may free its shards.
  */
 int op_seal_commit(struct sds_seal_task *task, const struct sds_stub *stub,
 		   bool (*may_commit)(struct sds_seal_task *task));
+
+/* Clears more of the blocks that a fold has superseded. done: 0; -EINPROGRESS; -ECANCELED; -EBUSY.
+ */
+int op_seal_drain(struct sds_seal_task *task);
 
 /**
  * op_seal_move() - replace the device number @from at @position of the stub by @to.
@@ -115,11 +150,20 @@ int op_seal_move(struct sds_seal_task *task, uint64_t seal_id, unsigned position
  * op_seal_unseal() - copy the stub's visible blocks into the overlay, then drop the stub.
  *
  * done: 0 the layer has no stub in this chunk; -EINPROGRESS a part is done, so repeat the step;
- * -ENOSPC; -EBUSY a merge source; -EHOSTDOWN and -ENOTRECOVERABLE as for op_seal_read().
+ * -ENOSPC; -EBUSY a merge source, or see op_may_free_hidden(); -EHOSTDOWN and
+ * -ENOTRECOVERABLE as for op_seal_read().
  */
 int op_seal_unseal(struct sds_seal_task *task);
+/*
+ * The same for a stub with too few intact shards, also in a merge source and with reserved space.
+ * It copies every block that can be decoded. If others remain, so does the stub.
+ */
+int op_seal_salvage(struct sds_seal_task *task);
 
-/* Synchronous upcalls, often under a range lock: they may only take notes. None is NULL. */
+/* Why a merge cannot go on with a sealed chunk. */
+enum sds_merge_wait { MERGE_GOES_ON, MERGE_LACKS_ROOM, MERGE_LACKS_SHARDS };
+
+/* Synchronous upcalls, often under a range lock: all but @fold only take notes. None is NULL. */
 struct sds_seal_events {
 	/* A client has read @blocks sealed blocks. */
 	void (*read)(struct sds_dev *dev, uint64_t layer, uint64_t chunk, unsigned blocks);
@@ -129,8 +173,16 @@ struct sds_seal_events {
 	/* Whether a replica of the PG has so little room that chunks are sealed whatever their age.
 	 */
 	bool (*under_pressure)(const struct sds_pg *pg);
-	/* A merge has borrowed an extent for this chunk. Return: it should wait for its seal. */
-	bool (*seal_soon)(struct sds_dev *dev, uint64_t layer, uint64_t chunk);
+	/* Whether new stubs are wanted in @layer, so that merges into it fold sealed chunks. */
+	bool (*seals_layer)(struct sds_dev *dev, uint64_t layer);
+	/*
+	 * Starts a fold from @top into @layer, whose end is reported to merge_fold_ended(). Return:
+	 * 0; -EAGAIN it has to wait for its turn; -ENOLINK too few holders; -EBUSY not this chunk
+	 * now.
+	 */
+	int (*fold)(struct sds_dev *dev, uint64_t layer, uint64_t top, uint64_t chunk);
+	/* The outcome of the last attempt to merge a sealed chunk of @source, for the MDM. */
+	void (*merge_waits)(struct sds_dev *dev, uint64_t source, enum sds_merge_wait why);
 };
 
 #endif

@@ -54,6 +54,11 @@ void op_read_stub(struct sds_op *op, uint64_t layer, const uint64_t *blocks, uns
 	shard_read(op->s, &op->sealed.request, &stub, blocks, first, data, crc);
 }
 
+bool op_shards_may_return(const struct sds_op *op)
+{
+	return op->sealed.request.may_return && ASH_RULE(MERGE_CERTAIN);
+}
+
 static void read_below(struct sds_op *op, uint64_t above);
 
 static void stub_read(struct sds_op *op, int status)

@@ -48,7 +48,7 @@ static void step_start(struct sds_op *op)
 	if (sds_is_twin(op_layer(op)))
 		op_note_stub(op);
 	if (!ash_list_empty(&op->s->seal_tasks))
-		op_cancel_seals(op);
+		op_note_change(op);
 	note_for_witnesses(op);
 	op->change.number = op->pg->change_number + 1;
 	op->pg->change_number += 2; /* the second is for its undo */
@@ -214,6 +214,14 @@ static void no_space(struct sds_op *op)
 	}
 }
 
+static void refuse(struct sds_op *op)
+{
+	uint16_t status = starve_refuse(op);
+
+	op->dev->refused += op->ses && status == ASH_ST_NOSPACE;
+	op_finish(op, status);
+}
+
 static bool waits_for_slots(const struct sds_op *op, bool required)
 {
 	for (unsigned i = 0; i < op->change.slots; i++) {
@@ -339,7 +347,7 @@ void op_check(struct sds_op *op)
 	}
 	no_space(op);
 	if (!op->local_busy && !waits_for_slots(op, false))
-		op_finish(op, starve_refuse(op));
+		refuse(op);
 }
 
 void op_row_changed(struct sds_pg *pg)
@@ -459,9 +467,7 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 		return;
 	}
 	if (r < 0) {
-		status = starve_refuse(op);
-		op->dev->refused += op->ses && status == ASH_ST_NOSPACE;
-		op_finish(op, status);
+		refuse(op);
 		return;
 	}
 	op->change.reserved = op->change.allocates = r == 0;

@@ -96,6 +96,14 @@ static bool resync_would_keep_bad_extent(const struct sds_op *op, unsigned kind)
 	       op_layer(op) == pg->unwritable_layer && op->chunk == pg->unwritable_chunk;
 }
 
+/* While sealing can make room, the primary has its client retry, and counts the final refusals. */
+static bool may_be_retried(const struct sds_op *op)
+{
+	const struct ash_map_pool *pool = ash_map_pool(op->s->map, op->pg->pool->id);
+
+	return pool && pool->sealing.data_shards;
+}
+
 /* What a thick volume was promised is looked for only when there is nothing else. */
 static void changed(struct sds_op *op, int err)
 {
@@ -110,7 +118,7 @@ static void changed(struct sds_op *op, int err)
 	}
 	if (op->pg->log.active && is_logged(op))
 		log_change(op, err);
-	op->dev->refused += err == -ENOSPC;
+	op->dev->refused += err == -ENOSPC && !may_be_retried(op);
 	/* The device's limit already includes what a thick volume was promised. */
 	if (!err && op->dev == op->pg->built && op->pg->built_new &&
 	    op->sop.kind == SDS_STORE_WRITE && !op->sop.existed &&

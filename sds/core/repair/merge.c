@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: MIT
 /*
  * Each device scans its extent table for chunks of merging layers that it is primary for, and
- * merges one at a time under the pool's rebalance policy. The extents are the only record of
+ * merges one at a time under the pool's rebalance policy: sealed sources by a fold, which is a seal
+ * job, and others by the steps of merge_step.c. The extents and stubs are the only record of
  * progress.
  */
 #include "sds/core/repair/merge.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "common/base/clean.h"
@@ -14,6 +16,7 @@
 #define SCAN_ENTRIES 16384U /* per device and turn */
 #define PASS_PAUSE_MS 500U
 #define FAILURE_PAUSE_MS 100U
+#define NO_ROOM_PAUSE_MS 3000U /* longer than a holder is avoided after a refusal */
 
 void merge_layers_changed(struct sds *s)
 {
@@ -89,22 +92,17 @@ static bool has_work(const struct sds_dev *dev)
 	return false;
 }
 
-/*
- * A merge may use reserved space because it frees its source's extent. A sealed source has none, so
- * under pressure the last chunk that has cost an extent must be sealed before the next one.
- */
-static bool waits_for_loan(struct sds_dev *dev, const struct sds_pg *pg,
-			   const struct ash_map_layer *layer, uint64_t chunk)
+uint64_t merge_newest(const struct sds *s, const struct ash_map_layer *layer)
 {
-	const struct sds_merge_state *m = &dev->merge;
-	struct sds_chunk_info info;
+	const struct sds_merges *m = &s->repair->merges;
 
-	if (!m->loan_layer || !merge_costs_extent(dev, layer, chunk) ||
-	    !sds_store_lookup(dev->store, m->loan_layer, m->loan_chunk, &info) || info.no_extent ||
-	    !(sds_store_pressed(dev->store) || dev->s->seal_events->under_pressure(pg)) ||
-	    !ASH_RULE(MERGE_LOAN))
-		return false;
-	return dev->s->seal_events->seal_soon(dev, m->loan_layer, m->loan_chunk);
+	for (size_t i = 0; i < m->runs; i++) {
+		const struct ash_map_layer *newest = ash_map_layer(s->map, m->run[i]);
+
+		if (newest && newest->merge_into == layer->merge_into && newest->id >= layer->id)
+			return newest->id;
+	}
+	return layer->id;
 }
 
 static const struct ash_map_layer *mergeable(struct sds_dev *dev, const struct sds_chunk_info *info)
@@ -115,7 +113,9 @@ static const struct ash_map_layer *mergeable(struct sds_dev *dev, const struct s
 
 	if (!pg || merge_error_is_recent(dev->s, layer->id, info->chunk))
 		return NULL;
-	return waits_for_loan(dev, pg, layer, info->chunk) ? NULL : layer;
+	if (dev->s->port->turn_ns < dev->merge.fold_ns && merge_needs_fold(dev, layer, info->chunk))
+		return NULL;
+	return layer;
 }
 
 /* Stays with a chunk until it is merged, so that a device borrows at most one extent. */
@@ -140,26 +140,81 @@ static const struct ash_map_layer *find_chunk(struct sds_dev *dev, uint64_t now)
 	return layer;
 }
 
-static void step_ended(struct sds_op *op)
+static void attempt_ended(struct sds_dev *dev)
 {
-	struct sds_dev *dev = op->owner.context;
-
 	if (!dev->merge.advanced) { /* the next pass tries again */
 		dev->merge.layer = 0;
 		dev->merge.next_ns = sds_now(dev->s) + FAILURE_PAUSE_MS * MS;
 	}
 	dev->merge.busy = false;
 	dev->s->repair->merges.step_ended = dev->s->repair->step_ended = true;
+}
+
+static void step_ended(struct sds_op *op)
+{
+	struct sds_dev *dev = op->owner.context;
+
+	attempt_ended(dev);
 	sds_pace_end(&dev->pace, SDS_PACE_REBALANCE);
 	dev_op_ended(dev);
+}
+
+/* Copies would take an extent for a sealed chunk, which a pool under pressure cannot afford. */
+static void fold_unreadable(struct sds_dev *dev)
+{
+	const struct sds_merge_state *m = &dev->merge;
+	const struct sds_pg *pg = pg_of(dev->s, m->layer, m->chunk);
+
+	if (!pg || pg->dev != dev || dev->s->seal_events->under_pressure(pg))
+		merge_error_postpone(dev->s, m->layer, m->chunk);
+	else if (merge_error_persists(dev->s, m->layer, m->chunk, true))
+		merge_error_allow_copy(dev->s, m->layer, m->chunk);
+}
+
+void merge_fold_ended(struct sds_dev *dev, int status)
+{
+	struct sds_merge_state *m = &dev->merge;
+	struct sds *s = dev->s;
+
+	if (!status) {
+		s->seal_events->merge_waits(dev, m->layer, MERGE_GOES_ON);
+	} else if (status == -ENOLINK || status == -ENOSPC) {
+		s->seal_events->merge_waits(dev, m->layer, MERGE_LACKS_ROOM);
+		m->fold_ns = sds_now(s) + NO_ROOM_PAUSE_MS * MS;
+	} else if (status == -EHOSTDOWN || status == -EREMOTEIO || status == -ENOTRECOVERABLE) {
+		s->seal_events->merge_waits(dev, m->layer, MERGE_LACKS_SHARDS);
+	}
+	if (status == -EREMOTEIO)
+		merge_error_postpone(s, m->layer, m->chunk);
+	else if (status == -ENOTRECOVERABLE)
+		fold_unreadable(dev);
+	else if (status == -EBADMSG) /* of an overlay, whose extent pays for the copies */
+		merge_error_allow_copy(s, m->layer, m->chunk);
+	m->advanced = !status;
+	attempt_ended(dev);
+}
+
+static void try_fold(struct sds_dev *dev, const struct ash_map_layer *layer)
+{
+	int err = dev->s->seal_events->fold(dev, layer->merge_into, merge_newest(dev->s, layer),
+					    dev->merge.chunk);
+
+	if (!err)
+		dev->merge.busy = true;
+	else if (err != -EAGAIN)
+		merge_fold_ended(dev, err);
 }
 
 static void try_step(struct sds *s, struct sds_dev *dev, uint64_t now)
 {
 	const struct ash_policy *policy = sync_policy(s, dev->label.pool, SDS_PACE_REBALANCE);
 	const struct ash_map_layer *layer = policy ? find_chunk(dev, now) : NULL;
-	struct sds_op *op = layer ? op_get(s, false) : NULL;
+	struct sds_op *op = NULL;
 
+	if (layer && merge_needs_fold(dev, layer, dev->merge.chunk))
+		try_fold(dev, layer);
+	else if (layer)
+		op = op_get(s, false);
 	if (!op)
 		return;
 	op->buf = ash_buf_get(s->port->bufs, (size_t)MERGE_COPY_BLOCKS * ASH_BLOCK_BYTES,

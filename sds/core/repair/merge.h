@@ -27,6 +27,11 @@ struct sds_merges {
 /* merge_errors.c: chunks whose merge has met read errors. @layer is the source. */
 /* Notes a failed attempt. Return: the errors have lasted so long that the blocks count as lost. */
 bool merge_error_persists(struct sds *s, uint64_t layer, uint64_t chunk, bool sealed);
+/* Notes an attempt whose errors say nothing about the blocks, so the patience starts again. */
+void merge_error_postpone(struct sds *s, uint64_t layer, uint64_t chunk);
+/* The chunk cannot be folded as a whole, so it is copied block by block. */
+void merge_error_allow_copy(struct sds *s, uint64_t layer, uint64_t chunk);
+bool merge_error_allows_copy(const struct sds *s, uint64_t layer, uint64_t chunk);
 /* Whether it is too early for another attempt. */
 bool merge_error_is_recent(const struct sds *s, uint64_t layer, uint64_t chunk);
 void merge_errors_forget(struct sds *s);
@@ -40,15 +45,18 @@ bool merge_is_done(const struct sds *s, const struct ash_map_layer *newest);
 /* Whether @layer has no chunk or stub on this SDS, and no operation here that could add one. */
 bool merge_layer_is_empty(const struct sds *s, const struct ash_map_layer *layer);
 void merge_free_all(struct sds *s);
+/* The newest layer of the run that @layer, a source, belongs to. */
+uint64_t merge_newest(const struct sds *s, const struct ash_map_layer *layer);
+/* The job that sds_seal_events.fold has started is over. @status: as for seal_job_end(). */
+void merge_fold_ended(struct sds_dev *dev, int status);
 
 /* prune.c: frees the chunks of forks that no volume reads any more, and hidden stubs */
 void prune_layers_changed(struct sds *s);
 void prune_turn(struct sds_dev *dev);
 
 /* merge_step.c: one step on the chunk in dev->merge, under one lock */
-/* Whether merging the chunk would take an extent and free none, because its sources are sealed. */
-bool merge_costs_extent(const struct sds_dev *dev, const struct ash_map_layer *layer,
-			uint64_t chunk);
+/* Whether the chunk of the source @layer needs a fold next, and not a step. */
+bool merge_needs_fold(struct sds_dev *dev, const struct ash_map_layer *layer, uint64_t chunk);
 /* What the next step would copy. */
 uint32_t merge_step_bytes(const struct sds_dev *dev, const struct ash_map_layer *layer);
 /* @op has a buffer of MERGE_COPY_BLOCKS. Sets dev->merge.advanced if it succeeds. */

@@ -5,8 +5,10 @@
  * is durable on all replicas before the next begins, so every intermediate state reads the same and
  * a step may end anywhere.
  *
- * Sealed blocks are copied like others, into the oldest layer's overlay. A stub is older than its
- * own layer's overlay, and so is cleared before it.
+ * First it frees the stubs that the run hides completely, which needs no space. The remaining stubs
+ * of sources are left to a fold. Their blocks are copied only if the oldest layer is not to be
+ * sealed, or if some are lost. A stub is older than its own layer's overlay, and so is cleared
+ * before it.
  */
 #include <errno.h>
 
@@ -26,23 +28,37 @@ static struct sds_merge_state *state_of(const struct sds_op *op)
 	return &((struct sds_dev *)op->owner.context)->merge;
 }
 
-bool merge_costs_extent(const struct sds_dev *dev, const struct ash_map_layer *layer,
-			uint64_t chunk)
+/* A layer of the run of @source whose stub supplies no block to the newest; 0 if there is none. */
+static uint64_t hidden_stub(const struct sds_dev *dev, const struct ash_map_layer *source,
+			    uint64_t chunk)
 {
-	uint64_t sealed[ASH_CHUNK_BLOCKS / 64];
-	struct sds_chunk_info info;
-	bool any = false;
+	uint64_t blocks[ASH_CHUNK_BLOCKS / 64], newest;
 
-	if (!sds_store_has_stubs(dev->store))
+	if (!sds_store_has_stubs(dev->store) || !ASH_RULE(MERGE_PRUNE))
+		return 0;
+	newest = merge_newest(dev->s, source);
+	for (const struct ash_map_layer *l = ash_map_layer(dev->s->map, newest);
+	     l && l->id >= source->merge_into; l = l->parent)
+		if (sds_store_stub(dev->store, l->id, chunk, NULL) &&
+		    !op_stub_supplies(dev, newest, l->id, chunk, blocks))
+			return l->id;
+	return 0;
+}
+
+bool merge_needs_fold(struct sds_dev *dev, const struct ash_map_layer *layer, uint64_t chunk)
+{
+	uint64_t blocks[ASH_CHUNK_BLOCKS / 64], newest;
+	bool sealed = false;
+
+	if (!sds_store_has_stubs(dev->store) || !ASH_RULE(MERGE_FOLD))
 		return false;
-	for (const struct ash_map_layer *l = layer; l && l->id >= layer->merge_into;
-	     l = l->parent) {
-		if (sds_store_lookup(dev->store, l->id, chunk, &info) && !info.no_extent)
-			return false;
-		any |= l->id > layer->merge_into &&
-		       chain_stub_shows(dev->store, l->id, chunk, sealed);
-	}
-	return any;
+	newest = merge_newest(dev->s, layer);
+	for (const struct ash_map_layer *l = ash_map_layer(dev->s->map, newest);
+	     l && l->id > layer->merge_into && !sealed; l = l->parent)
+		sealed = op_stub_supplies(dev, newest, l->id, chunk, blocks);
+	return sealed && !hidden_stub(dev, layer, chunk) &&
+	       !merge_error_allows_copy(dev->s, layer->id, chunk) &&
+	       dev->s->seal_events->seals_layer(dev, layer->merge_into);
 }
 
 static struct piece next_piece(const uint8_t *states, uint16_t from)
@@ -66,6 +82,8 @@ uint32_t merge_step_bytes(const struct sds_dev *dev, const struct ash_map_layer 
 	uint8_t states[ASH_CHUNK_BLOCKS];
 	struct piece p = {0};
 
+	if (hidden_stub(dev, layer, span.chunk))
+		return bytes;
 	chain_resolve(&span, layer, layer->merge_into, states);
 	for (unsigned i = 0; i < MERGE_COPIES; i++) {
 		p = next_piece(states, (uint16_t)(p.first + p.blocks));
@@ -148,6 +166,13 @@ static void block_lost(struct sds_op *op, int status)
 	const struct ash_row *row = &op->pg->row;
 	bool sealed = status == -ENOTRECOVERABLE, may_pass = sealed || status == -EIO;
 
+	if (sealed)
+		op->s->seal_events->merge_waits(op->dev, op->h.node, MERGE_LACKS_SHARDS);
+	if (sealed && op_shards_may_return(op)) {
+		merge_error_postpone(op->s, op->h.node, op->chunk);
+		clear_next(op);
+		return;
+	}
 	if (pg_in_sync(row) < row->replicas ||
 	    (may_pass && !merge_error_persists(op->s, op->h.node, op->chunk, sealed))) {
 		clear_next(op);
@@ -210,6 +235,31 @@ static void copy_next(struct sds_op *op)
 		copy(op, SDS_STORE_DISCARD);
 }
 
+static void pruned(struct sds_op *op)
+{
+	state_of(op)->advanced = true;
+	op_end(op);
+}
+
+/* Each replica flushes first, or a power failure could take the hiding blocks away again. */
+static void prune_or_copy(struct sds_op *op)
+{
+	const struct ash_map_layer *layer = source_or_end(op);
+	uint64_t hidden = layer ? hidden_stub(op->dev, layer, op->chunk) : 0;
+	struct sds_step step = {.kind = ASH_RULE(UNSEAL_FLUSH) ? SDS_STORE_PRUNE
+							       : SDS_STORE_DISCARD,
+				.blocks = ASH_CHUNK_BLOCKS};
+
+	if (!layer)
+		return;
+	if (hidden && op_may_free_hidden(op->pg))
+		change(op, sds_twin(hidden), step, pruned);
+	else if (hidden || merge_needs_fold(op->dev, layer, op->chunk))
+		op_end(op);
+	else
+		copy_next(op);
+}
+
 static void step_begin(struct sds_op *op)
 {
 	const struct ash_map_layer *layer = ash_map_layer(op->s->map, op->h.node);
@@ -223,15 +273,11 @@ static void step_begin(struct sds_op *op)
 	}
 	op->dev = dev;
 	op->target = layer->merge_into;
-	if (merge_costs_extent(dev, layer, op->chunk)) {
-		dev->merge.loan_layer = op->target;
-		dev->merge.loan_chunk = op->chunk;
-	}
 	op->begun_ns = sds_now(op->s);
 	op_mark_begun(op);
 	if (!ASH_RULE(MERGE_LOCK))
 		sds_range_unlock(&op->s->locks, &op->range);
-	copy_next(op);
+	prune_or_copy(op);
 }
 
 void merge_step_start(struct sds_dev *dev, struct sds_op *op)

@@ -95,6 +95,13 @@ static bool is_hidden(const struct sds_dev *dev, uint64_t fork, uint64_t chunk,
 	return i > first;
 }
 
+static bool may_free_in(const struct sds_dev *dev, uint64_t node, uint64_t chunk)
+{
+	const struct sds_pg *pg = op_background_pg(dev, node, chunk);
+
+	return pg && op_may_free_hidden(pg);
+}
+
 /* The label keeps an outdated MDM from bringing back a descendant that needs the chunk. */
 static bool fork_is_hidden(const struct sds_dev *dev, uint64_t id, uint64_t chunk)
 {
@@ -102,8 +109,7 @@ static bool fork_is_hidden(const struct sds_dev *dev, uint64_t id, uint64_t chun
 
 	return layer && layer->fork && !layer->merge_into && !dev->s->layers_changed &&
 	       chain_may_merge(dev, dev->s->repair->merges.layers_version) &&
-	       op_background_pg(dev, id, chunk) &&
-	       is_hidden(dev, id, chunk, own_blocks(dev, id, chunk));
+	       may_free_in(dev, id, chunk) && is_hidden(dev, id, chunk, own_blocks(dev, id, chunk));
 }
 
 static bool stub_is_hidden(const struct sds_dev *dev, uint64_t twin, uint64_t chunk)
@@ -111,7 +117,7 @@ static bool stub_is_hidden(const struct sds_dev *dev, uint64_t twin, uint64_t ch
 	struct blocks shown;
 
 	return !chain_stub_shows(dev->store, sds_twin_layer(twin), chunk, shown.word) &&
-	       op_background_pg(dev, twin, chunk);
+	       may_free_in(dev, twin, chunk);
 }
 
 /* A fork's overlay and stub go separately: no reader sees a block of either. */

@@ -568,7 +568,8 @@ static void note_lost_stub(const struct sds_scrub *x, struct sds_dev *dev)
 
 	chain_stub_shows(dev->store, x->shards.layer, x->chunk, blocks);
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
-		if (!ash_bit_get(blocks, b) || dev->scrub.lost++ != before)
+		if (!ash_bit_get(blocks, b) || !ash_bit_get(x->shards.unreadable, b) ||
+		    dev->scrub.lost++ != before)
 			continue;
 		sds_store_note_lost(dev->store, x->node, x->chunk, b);
 		sds_trace(x->s, ASH_LOG_ERROR,
@@ -585,7 +586,7 @@ static void shards_verified(struct shard_request *request, int status)
 	struct sds_stub stub;
 
 	/* The shards of a stub that has been replaced meanwhile are rightly gone. */
-	if (dev && __builtin_popcount(request->destroyed) > x->stub.m &&
+	if (dev && !status && __builtin_popcount(request->destroyed) > x->stub.m &&
 	    op_background_pg(dev, x->node, x->chunk) &&
 	    sds_store_stub(dev->store, x->node, x->chunk, &stub) &&
 	    !memcmp(&stub, &x->stub, sizeof(stub)))

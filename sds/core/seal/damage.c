@@ -8,6 +8,7 @@
 #include "sds/core/seal/seal_int.h"
 
 #define RECORDS_MAX 262144U /* per device */
+#define SALVAGE_AGAIN_NS (30 * SEC)
 
 static uint64_t key_of(uint64_t layer, uint64_t chunk)
 {
@@ -65,6 +66,23 @@ void seal_damage_clear(struct seal_device *sd, uint64_t layer, uint64_t chunk, u
 
 	if (d)
 		d->positions &= ~positions;
+}
+
+bool seal_needs_salvage(const struct seal_view *view)
+{
+	const struct seal_holders *h = &view->holders;
+
+	return view->health.margin < 0 && h->damaged &&
+	       __builtin_popcount(h->away | h->lost | h->gone) <= view->stub.m &&
+	       ASH_RULE(SHARD_SALVAGE);
+}
+
+void seal_damage_salvaged(struct sds_dev *dev, uint64_t layer, uint64_t chunk, uint64_t seal)
+{
+	struct seal_damage *d = seal_damage_find(dev->seal, layer, chunk, seal);
+
+	if (d)
+		d->salvage_ns = sds_now(dev->s) + SALVAGE_AGAIN_NS;
 }
 
 void seal_damage_sweep(struct seal_device *sd, uint64_t pass)

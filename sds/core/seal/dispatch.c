@@ -19,6 +19,7 @@ static const struct {
 	[SEAL_REPAIR] = {6, ASH_SHARD_REPAIR}, [SEAL_VERIFY] = {2, ASH_SHARD_REPAIR},
 	[SEAL_MOVE] = {3, ASH_SHARD_MOVE},     [SEAL_OVERLAY] = {4, ASH_SHARD_SEAL},
 	[SEAL_PROMOTE] = {1, ASH_SHARD_MOVE},  [SEAL_RECODE] = {2, ASH_SHARD_MOVE},
+	[SEAL_FOLD] = {1, ASH_SHARD_SEAL},
 };
 
 enum outcome {
@@ -33,20 +34,46 @@ struct start {
 	struct seal_candidate candidate;
 	const struct seal_node *node;
 	struct seal_view view; /* without a stub, its seal ID is 0 */
+	uint64_t top;	       /* of a fold */
 	unsigned least_k;
 	bool unpaced, rescue;
 	uint64_t now;
 };
 
+/* What the run of a fold takes in the pool that holds the shards. */
+static uint64_t run_bytes(const struct seal_job *job)
+{
+	const struct sds_store *store = job->dev->store;
+	struct sds_chunk_info info;
+	struct sds_stub stub;
+	uint64_t bytes = 0;
+
+	for (const struct ash_map_layer *l = ash_map_layer(job->task.s->map, job->task.top);
+	     l && l->id >= job->task.layer; l = l->parent) {
+		if (sds_store_stub(store, l->id, job->task.chunk, &stub))
+			bytes += seal_raw_bytes(&stub);
+		if (!job->sealing.cold && sds_store_lookup(store, l->id, job->task.chunk, &info) &&
+		    !info.no_extent)
+			bytes += (uint64_t)job->replicas * ASH_CHUNK_BYTES;
+	}
+	return bytes;
+}
+
 static struct seal_job *new_job(const struct start *st)
 {
 	struct seal_job *job = seal_job_new(st->dev, st->kind, st->node, &st->candidate);
 
-	if (job) {
-		job->old = st->view.stub;
-		job->least_k = st->least_k;
-		job->rescue = st->rescue;
-		job->request.work = st->unpaced ? ASH_SHARD_URGENT : kinds[st->kind].work;
+	if (!job)
+		return NULL;
+	job->old = st->view.stub;
+	job->least_k = st->least_k;
+	job->rescue = st->rescue;
+	job->request.work = st->unpaced ? ASH_SHARD_URGENT : kinds[st->kind].work;
+	/* After a write the extent has to stay, so the seal would only add shards. */
+	job->yields = st->kind == SEAL_OVERLAY && !st->view.outdated;
+	if (st->top) {
+		job->task.top = st->top;
+		job->frees_bytes = run_bytes(job);
 	}
 	return job;
 }
@@ -71,7 +98,7 @@ static bool begin_step(struct start *st)
 	st->unpaced |= st->kind == SEAL_OVERLAY && dev->seal->pass.pressed;
 	if (st->unpaced || !policy)
 		return false;
-	if (st->kind == SEAL_OVERLAY)
+	if (st->kind == SEAL_OVERLAY || st->kind == SEAL_FOLD)
 		return sds_pace_begin_merge(&dev->pace, policy, st->now, step_bytes(st));
 	return sds_pace_begin(&dev->pace, SDS_PACE_REBALANCE, policy, st->now, step_bytes(st));
 }
@@ -126,10 +153,6 @@ static enum outcome start_overlay(struct start *st)
 {
 	struct seal_age age;
 
-	if (st->candidate.entry == SEAL_NO_ENTRY) { /* a merge waits for it */
-		st->unpaced = true;
-		return st->node->goal.sealing.data_shards ? start_seal(st) : DONE;
-	}
 	if (!entry_is_unchanged(st))
 		return DONE;
 	age = seal_age_of(st->dev, st->candidate.entry, st->now);
@@ -187,11 +210,32 @@ static enum outcome start_replace(const struct start *st)
 	job = new_job(st);
 	if (!job)
 		return BLOCKED;
-	job->rescue = !st->node->merging && (positions & unfit);
+	job->rescue = positions & unfit;
 	if (st->kind == SEAL_REPAIR)
 		seal_job_replace(job, positions & unfit, positions & ~unfit);
 	else
 		seal_job_replace(job, positions, 0);
+	return DONE;
+}
+
+/* It takes an extent, which may come from the spare as for any repair. */
+static enum outcome start_salvage(const struct start *st)
+{
+	const struct seal_candidate *c = &st->candidate;
+	const struct seal_damage *d =
+		seal_damage_find(st->dev->seal, c->layer, c->chunk, st->view.stub.seal);
+	struct seal_job *job;
+
+	if (st->now < d->salvage_ns || !preempt(st))
+		return DONE;
+	if (space_is_exhausted(st->dev)) {
+		seal_damage_salvaged(st->dev, c->layer, c->chunk, st->view.stub.seal);
+		return BLOCKED;
+	}
+	job = new_job(st);
+	if (!job)
+		return BLOCKED;
+	seal_job_salvage(job);
 	return DONE;
 }
 
@@ -239,6 +283,8 @@ static enum outcome start(struct start *st)
 		return start_promote(st);
 	case SEAL_VERIFY:
 		return start_verify(st);
+	case SEAL_REPAIR:
+		return seal_needs_salvage(&st->view) ? start_salvage(st) : start_replace(st);
 	default:
 		return start_replace(st);
 	}
@@ -303,6 +349,29 @@ static void try_head(struct sds_dev *dev, enum seal_kind kind, uint64_t now)
 	work->served = dev->s->seal->dispatches;
 	if (outcome == BLOCKED && kind == SEAL_VERIFY)
 		dev->seal->recheck.failed = true;
+}
+
+int seal_start_fold(struct sds_dev *dev, uint64_t layer, uint64_t top, uint64_t chunk)
+{
+	const struct sds_seal *seal = dev->s->seal;
+	struct start st = {.dev = dev,
+			   .kind = SEAL_FOLD,
+			   .candidate = {layer, chunk, 0, SEAL_NO_ENTRY},
+			   .node = seal_node_of(dev, layer),
+			   .top = top,
+			   .now = sds_now(dev->s)};
+	bool first = seal->jobs < SEAL_JOBS;
+
+	if (!st.node || seal_job_find(dev->s, layer, chunk))
+		return -EBUSY;
+	if (!shard_widest(dev->s, &st.node->goal.sealing))
+		return -ENOLINK;
+	/* Queued jobs take every slot that becomes free, so one fold may exceed their share. */
+	for (unsigned i = 0; i < SEAL_JOBS; i++)
+		first &= !seal->job[i] || seal->job[i]->kind != SEAL_FOLD;
+	if (!first && !has_slot(seal, SEAL_FOLD))
+		return -EAGAIN;
+	return start_paced(&st, seal_job_seal) == DONE ? 0 : -EAGAIN;
 }
 
 void seal_dispatch(struct sds *s, uint64_t now)

@@ -8,7 +8,6 @@
 #define PROMOTIONS_MAX 256U
 /* With nothing to seal here, writes wait this long for other primaries to make room. */
 #define EXHAUSTED_NS (5 * SEC)
-#define LOAN_RETRY_NS (500 * MS)
 #define EPISODE_GAP_NS (10 * SEC)
 
 static void damaged(struct sds *s, uint64_t layer, uint64_t chunk, uint64_t seal,
@@ -69,32 +68,36 @@ static bool under_pressure(const struct sds_pg *pg)
 	return seals(pg) && seal_is_pressed(pg->dev, pg->s->port->turn_ns);
 }
 
-static bool seal_soon(struct sds_dev *dev, uint64_t layer, uint64_t chunk)
+static struct seal_node *node_of(struct sds_dev *dev, uint64_t layer)
 {
-	struct seal_device *sd = seal_device_of(dev);
-	const struct seal_node *node = seal_node_of(dev, layer);
-	struct seal_candidate candidate = {layer, chunk, 0, SEAL_NO_ENTRY};
-	uint64_t now = dev->s->port->turn_ns;
+	seal_device_of(dev);
+	return seal_node_of(dev, layer);
+}
 
-	if (!node || !node->goal.sealing.data_shards || node->merging ||
-	    sd->pass.summary.memory_limited || !op_background_pg(dev, layer, chunk))
-		return false;
-	if (sd->loan.layer != layer || sd->loan.chunk != chunk)
-		sd->loan = (struct seal_loan){.layer = layer, .chunk = chunk};
-	if (!sd->loan.hopeless && now >= sd->loan.next_ns) {
-		sd->loan.next_ns = now + LOAN_RETRY_NS;
-		seal_queue_push(&sd->work[SEAL_OVERLAY].queue, &candidate,
-				2 * seal_queue_limit(dev));
-		dev->s->seal->dispatch = true;
-	}
-	return !sd->loan.hopeless;
+static bool seals_layer(struct sds_dev *dev, uint64_t layer)
+{
+	const struct seal_node *node = node_of(dev, layer);
+
+	return node && node->goal.sealing.data_shards;
+}
+
+static void merge_waits(struct sds_dev *dev, uint64_t source, enum sds_merge_wait why)
+{
+	struct seal_node *node = node_of(dev, source);
+
+	if (!node)
+		return;
+	node->merge_wait = why;
+	node->merge_wait_ns = dev->s->port->turn_ns;
 }
 
 const struct sds_seal_events seal_op_events = {
 	.read = sealed_read,
 	.starved = starved,
 	.under_pressure = under_pressure,
-	.seal_soon = seal_soon,
+	.seals_layer = seals_layer,
+	.fold = seal_start_fold,
+	.merge_waits = merge_waits,
 };
 
 const struct sds_shard_events seal_shard_events = {.damaged = damaged, .judge = seal_judge};

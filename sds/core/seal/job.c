@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "sds/core/repair/merge.h"
 #include "sds/core/seal/seal_int.h"
 
 #define MEMORY_BYTES                                                                               \
@@ -159,9 +160,6 @@ static void note_result(const struct seal_job *job, int status)
 	struct seal_device *sd = job->dev->seal;
 	struct seal_work *work = &sd->work[job->kind];
 
-	if (sd->loan.layer == job->task.layer && sd->loan.chunk == job->task.chunk)
-		sd->loan.hopeless =
-			status == -EALREADY || status == -EBADMSG || status == -ENOTRECOVERABLE;
 	if (!status || status == -ENOLINK)
 		work->no_holder = status != 0;
 	if (!status || status == -EALREADY) {
@@ -199,6 +197,8 @@ void seal_job_end(struct seal_job *job, int status)
 	seal_job_end_pace(job);
 	if (job->positions && !s->stopping)
 		shard_hint(s, job->task.layer, job->task.chunk, &job->stub, job->positions);
+	if (job->kind == SEAL_FOLD)
+		merge_fold_ended(dev, status);
 	release(job);
 	s->seal->used_ns = sds_now(s);
 	dev_op_ended(dev);

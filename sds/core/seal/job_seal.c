@@ -1,15 +1,21 @@
 // SPDX-License-Identifier: MIT
-/* Seals a chunk: read, encode, put all shards, commit the stub. Also unseals one. */
+/* Seals a chunk: read, encode, put all shards, commit the stub. Also folds and unseals. */
 #include <errno.h>
 #include <string.h>
 
 #include "sds/core/seal/seal_int.h"
 
 #define PUT_ROUNDS 3U
+#define TIGHT_NS (60 * SEC)
 
 static struct seal_job *job_of(struct sds_seal_task *task)
 {
 	return ash_container_of(task, struct seal_job, task);
+}
+
+static bool is_cancelled(const struct seal_job *job)
+{
+	return job->task.changed && (job->yields || !ASH_RULE(RESEAL_PERSISTS));
 }
 
 /* ------------------------------------------------------------ unsealing */
@@ -30,6 +36,29 @@ void seal_job_unseal(struct seal_job *job)
 {
 	job->task.done = unsealed;
 	seal_job_step(job, op_seal_unseal(&job->task), seal_job_unseal);
+}
+
+static void salvaged(struct sds_seal_task *task, int status)
+{
+	struct seal_job *job = job_of(task);
+
+	if (status == -EINPROGRESS) {
+		seal_job_salvage(job);
+		return;
+	}
+	if (status != -ESTALE)
+		seal_damage_salvaged(job->dev, task->layer, task->chunk, job->old.seal);
+	if (!status)
+		sds_trace(task->s, ASH_LOG_WARN, "event=sealed_chunk_salvaged node=%llu chunk=%llu",
+			  (unsigned long long)task->layer, (unsigned long long)task->chunk);
+	/* Lost blocks are no reason to pause the repairs of other chunks. */
+	seal_job_end(job, status == -ENOTRECOVERABLE || status == -EHOSTDOWN ? -EALREADY : status);
+}
+
+void seal_job_salvage(struct seal_job *job)
+{
+	job->task.done = salvaged;
+	seal_job_step(job, op_seal_salvage(&job->task), seal_job_salvage);
 }
 
 /* ------------------------------------------------------------ commit */
@@ -54,13 +83,23 @@ bool seal_job_may_seal(struct seal_job *job)
 
 static bool may_commit(struct sds_seal_task *task)
 {
-	return seal_job_may_seal(job_of(task));
+	return !is_cancelled(job_of(task)) && seal_job_may_seal(job_of(task));
+}
+
+static void drain(struct seal_job *job)
+{
+	seal_job_step(job, op_seal_drain(&job->task), drain);
 }
 
 static void committed(struct sds_seal_task *task, int status)
 {
 	struct seal_job *job = job_of(task);
 
+	if (status == -EINPROGRESS) {
+		job->commit_version = 0;
+		drain(job);
+		return;
+	}
 	if (!status) {
 		job->positions = 0;
 		job->dev->seal->sealed++;
@@ -85,7 +124,9 @@ static void put_done(struct shard_request *request, int status)
 {
 	struct seal_job *job = request->owner;
 
-	if (job->task.changed)
+	if (status && job->kind == SEAL_FOLD)
+		job->dev->seal->tight_ns = sds_now(job->task.s) + TIGHT_NS;
+	if (is_cancelled(job))
 		seal_job_end(job, -ECANCELED);
 	else if (!status)
 		commit(job);
@@ -125,12 +166,29 @@ static void decline(struct seal_job *job)
 	}
 }
 
+/*
+ * Holders admit the shards of a repair beyond their memory limit and into their spare. A fold may
+ * go there too, if it frees as much as it takes and no stale replica keeps the old shards.
+ */
+static bool folds_like_repair(const struct seal_job *job)
+{
+	const struct ash_row *row = &job->task.pg->row;
+	uint64_t now = sds_now(job->task.s);
+	bool pressed = seal_is_pressed(job->dev, now);
+
+	return job->kind == SEAL_FOLD && op_seal_is_current(&job->task) &&
+	       (pressed || now < job->dev->seal->tight_ns ||
+		!seal_has_memory(job->dev, &job->sealing)) &&
+	       (pg_in_sync(row) == row->replicas || pressed) &&
+	       seal_raw_bytes(&job->stub) <= job->frees_bytes;
+}
+
 void seal_job_encode(struct seal_job *job)
 {
 	struct shard_codec *codec = shard_codec_of(job->task.s);
 	int err;
 
-	if (job->task.changed || job->dev->state != DEV_OPEN) {
+	if (is_cancelled(job) || job->dev->state != DEV_OPEN) {
 		seal_job_end(job, -ECANCELED);
 		return;
 	}
@@ -146,8 +204,11 @@ void seal_job_encode(struct seal_job *job)
 		return;
 	}
 	job->stub = job->encoder.stub;
-	/* A rescue must not fall back on unsealing, which cannot use the spare. */
-	if (job->rescue || seal_gains(&job->stub, &job->sealing, job->replicas))
+	if (folds_like_repair(job))
+		job->request.work = ASH_SHARD_REPAIR;
+	/* A rescue or a fold must not fall back on unsealing, which cannot use the spare. */
+	if (job->rescue || job->kind == SEAL_FOLD ||
+	    seal_gains(&job->stub, &job->sealing, job->replicas))
 		put(job, shard_all(&job->stub));
 	else
 		decline(job);

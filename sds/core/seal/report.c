@@ -67,6 +67,9 @@ static Pb__SealUse *new_use(struct seal_node *node)
 	use->survival = new_survival(c);
 	use->underprotected = c->underprotected;
 	use->narrowed_bytes = c->narrowed_bytes;
+	use->merge_lacks_room = c->merge_wait == MERGE_LACKS_ROOM;
+	use->merge_lacks_shards = c->merge_wait == MERGE_LACKS_SHARDS;
+	use->hides_lost = c->hides_lost;
 	use->by_margin = c->by_margin;
 	for (unsigned i = 0; i <= SHARD_PARITY_MAX; i++)
 		if (c->by_margin[i])
@@ -106,7 +109,7 @@ static Pb__SealReport *new_report(const struct seal_device *sd)
 	report->most_per_unit = sd->summary.most_per_unit;
 	report->uses = ash_xcalloc(sd->nodes.count + 1, sizeof(Pb__SealUse *));
 	for (size_t at = 0; (node = ash_htab_next(&sd->nodes, &at, NULL));)
-		if (node->counted.hot_bytes || node->counted.stubs)
+		if (seal_counts_matter(&node->counted))
 			report->uses[report->n_uses++] = new_use(node);
 	add_named(sd, report);
 	return report;

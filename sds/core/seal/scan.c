@@ -23,6 +23,7 @@
 #define EARLY_PAUSE_NS (150 * MS)
 #define BACKOFF_MAX_SHIFT 5U /* of PAUSE_NS, after rounds of nothing but failures */
 #define LOST_VERIFY_NS (30 * SEC)
+#define MERGE_WAIT_NS (60 * SEC) /* without another failed attempt, a merge no longer waits */
 
 #define QUEUE_MIN 1024U
 #define EXTENTS_PER_CANDIDATE 256U
@@ -167,6 +168,21 @@ static void keep_damage(struct sds_dev *dev, uint64_t layer, uint64_t chunk,
 	offer_stub(dev, SEAL_VERIFY, layer, chunk, 0);
 }
 
+/* Until a salvage has tried every stripe, the chunk is not known to have lost any block. */
+static void await_salvage(struct sds_dev *dev, uint64_t layer, uint64_t chunk,
+			  struct seal_view *view, uint64_t now)
+{
+	const struct seal_damage *d = seal_damage_find(dev->seal, layer, chunk, view->stub.seal);
+
+	if (!d->salvage_ns) {
+		view->health.margin = 0;
+		view->health.lost = false;
+		view->health.repair = view->holders.damaged;
+	} else if (now >= d->salvage_ns) {
+		offer_stub(dev, SEAL_REPAIR, layer, chunk, SHARD_PARITY_MAX);
+	}
+}
+
 static void visit_stub(struct sds_dev *dev, struct seal_node *node, uint64_t chunk, uint64_t now)
 {
 	struct seal_device *sd = dev->seal;
@@ -177,13 +193,17 @@ static void visit_stub(struct sds_dev *dev, struct seal_node *node, uint64_t chu
 	if (!sds_store_stub(dev->store, node->id, chunk, &view.stub))
 		return;
 	seal_view_fill(dev, node, chunk, &view);
+	recode = seal_recode_needed(dev, node, chunk, &view, widest_for(dev, node));
+	if (seal_needs_salvage(&view))
+		await_salvage(dev, node->id, chunk, &view, now);
+	if (view.health.lost)
+		sd->lost_pass = sd->pass.number;
 	count_stub(node, &view);
 	seal_count_protection(dev->s, node, &view);
 	count_holders(dev, &view);
 	if (view.holders.damaged)
 		keep_damage(dev, node->id, chunk, &view, now);
 	margin = (unsigned)MAX(view.health.margin, 0);
-	recode = seal_recode_needed(dev, node, chunk, &view, widest_for(dev, node));
 	if (view.health.repair)
 		offer_stub(dev, SEAL_REPAIR, node->id, chunk, margin);
 	if (view.move)
@@ -207,6 +227,37 @@ static bool leads(const struct sds_dev *dev, const struct sds_pg *pg)
 	       pg->led_since <= ash_map_version(dev->s->map);
 }
 
+static bool is_lost(struct sds_dev *dev, uint64_t layer, uint64_t chunk)
+{
+	const struct seal_node *node = seal_node_of(dev, layer);
+	struct seal_view view;
+
+	if (!node || !sds_store_stub(dev->store, layer, chunk, &view.stub))
+		return false;
+	seal_view_fill(dev, node, chunk, &view);
+	return view.health.lost &&
+	       (!seal_needs_salvage(&view) ||
+		seal_damage_find(dev->seal, layer, chunk, view.stub.seal)->salvage_ns);
+}
+
+/* A volume that has overwritten a lost chunk of its snapshot reads without errors. */
+static void count_hidden_losses(struct sds_dev *dev, const struct sds_chunk_info *info)
+{
+	const struct ash_map_layer *layer = ash_map_layer(dev->s->map, sds_twin_layer(info->node));
+	uint64_t blocks[ASH_CHUNK_BLOCKS / 64], chunk = info->chunk;
+	struct seal_node *node;
+
+	if (!layer || !leads(dev, pg_of(dev->s, layer->id, chunk)) ||
+	    (sds_is_twin(info->node) && sds_store_present(dev->store, layer->id, chunk, blocks)))
+		return;
+	node = seal_node_of(dev, layer->id);
+	for (const struct ash_map_layer *old = layer->parent; node && old; old = old->parent)
+		node->counting.hides_lost +=
+			op_stub_supplies(dev, layer->parent_id, old->id, chunk, blocks) &&
+			!op_stub_supplies(dev, layer->id, old->id, chunk, blocks) &&
+			is_lost(dev, old->id, chunk);
+}
+
 /* Return: the cost beyond the entry itself. */
 static unsigned visit(struct sds_dev *dev, const struct sds_chunk_info *info, uint64_t now)
 {
@@ -215,6 +266,8 @@ static unsigned visit(struct sds_dev *dev, const struct sds_chunk_info *info, ui
 	struct seal_age age = {0};
 	struct seal_node *node;
 
+	if (dev->seal->lost_pass && dev->seal->lost_pass + 1 >= dev->seal->pass.number)
+		count_hidden_losses(dev, info);
 	if (!is_stub && info->no_extent)
 		return 0;
 	if (!is_stub)
@@ -334,6 +387,8 @@ static bool publish_node(struct sds_dev *dev, struct seal_node *node, uint64_t n
 	if (counts->request && node->cover_ns == ASH_TIME_NEVER && sd->pass.complete &&
 	    sd->pass.settled)
 		node->cover_ns = now;
+	if (node->merging && now < node->merge_wait_ns + MERGE_WAIT_NS)
+		counts->merge_wait = node->merge_wait;
 	if (counts->lost > node->counted.lost)
 		sds_trace(dev->s, ASH_LOG_ERROR,
 			  "event=sealed_data_lost device=%llu node=%llu chunks=%llu",
@@ -342,7 +397,7 @@ static bool publish_node(struct sds_dev *dev, struct seal_node *node, uint64_t n
 	sd->news |= memcmp(counts, &node->counted, sizeof(*counts)) != 0;
 	node->counted = *counts;
 	*counts = (struct seal_counts){0};
-	return node->counted.hot_bytes || node->counted.stubs;
+	return seal_counts_matter(&node->counted);
 }
 
 static void publish_nodes(struct sds_dev *dev, uint64_t now)
@@ -416,8 +471,8 @@ static bool work_has_ended(const struct sds_dev *dev)
 	for (unsigned kind = 0; kind < SEAL_KINDS; kind++) {
 		const struct seal_work *work = &dev->seal->work[kind];
 
-		if (kind != SEAL_VERIFY && kind != SEAL_PROMOTE && work->succeeded &&
-		    !work->queue.count && !seal_jobs_of(dev, kind))
+		if (kind != SEAL_VERIFY && kind != SEAL_PROMOTE && kind != SEAL_FOLD &&
+		    work->succeeded && !work->queue.count && !seal_jobs_of(dev, kind))
 			return true;
 	}
 	return false;

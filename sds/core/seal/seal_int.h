@@ -15,6 +15,7 @@ enum seal_kind {
 	SEAL_OVERLAY, /* seals an extent, with the stub beneath it */
 	SEAL_PROMOTE, /* unseals a hot chunk of a cold pool */
 	SEAL_RECODE,  /* reseals or unseals a stub */
+	SEAL_FOLD, /* seals a run of layers into its oldest; started by the merge, never queued */
 	SEAL_KINDS
 };
 
@@ -24,10 +25,16 @@ struct seal_counts {
 	uint64_t hot_bytes, sealed_bytes, shard_bytes, stubs;
 	uint64_t due, requested, to_unseal, foreign, misplaced, growth_bytes;
 	uint64_t degraded, unavailable, lost, to_repair, to_move, no_holder;
+	uint64_t merge_wait, hides_lost;
 	uint64_t by_margin[SHARD_PARITY_MAX + 1];
 	uint64_t underprotected, narrowed_bytes;
 	uint64_t servers_short, units_short, site_short; /* of ASH_SURVIVES_ALL, at worst */
 };
+
+static inline bool seal_counts_matter(const struct seal_counts *c)
+{
+	return c->hot_bytes || c->stubs || c->hides_lost;
+}
 
 struct seal_node {
 	uint64_t id;
@@ -37,7 +44,9 @@ struct seal_node {
 	uint64_t request; /* the last that was seen */
 	uint64_t
 		cover_ns; /* it covers what was written until then; ASH_TIME_NEVER: not fixed yet */
-	uint64_t delayed; /* writes that had to wait for space */
+	enum sds_merge_wait merge_wait;
+	uint64_t merge_wait_ns;		      /* when that was last found */
+	uint64_t delayed;		      /* writes that had to wait for space */
 	struct seal_counts counting, counted; /* by the running pass; by the last */
 };
 
@@ -89,17 +98,12 @@ struct seal_recheck {
 	bool waits; /* for a device that is away */
 };
 
-/* The chunk that a merge waits for. */
-struct seal_loan {
-	uint64_t layer, chunk, next_ns;
-	bool hopeless; /* its seal gains nothing, or it has a bad block */
-};
-
 struct seal_damage {
 	uint64_t layer, chunk, seal;
 	unsigned positions;
-	uint64_t pass;	    /* the last that found its stub */
-	uint64_t verify_ns; /* when to ask again, if the chunk is lost */
+	uint64_t pass;	     /* the last that found its stub */
+	uint64_t verify_ns;  /* when to ask again, if the chunk is lost */
+	uint64_t salvage_ns; /* when to try another salvage; 0 = none has been tried */
 	struct seal_damage *next;
 };
 
@@ -112,7 +116,6 @@ struct seal_device {
 	struct seal_pass pass;
 	struct seal_work work[SEAL_KINDS];
 	struct seal_recheck recheck;
-	struct seal_loan loan;
 	struct ash_htab nodes;	/* layer: struct seal_node */
 	struct ash_htab named;	/* device number: struct seal_named */
 	struct ash_htab damage; /* hash of layer and chunk: list of struct seal_damage */
@@ -121,8 +124,10 @@ struct seal_device {
 	bool news;		     /* its results have not been sent */
 	uint64_t report_ns;	     /* news wait until then */
 	uint64_t floor_ns;	     /* from then on a seal is due by the minimum rate */
+	uint64_t tight_ns; /* holders have refused a fold, so folds use their spare until then */
 	uint64_t starved_ns, starved_since_ns, freed_ns;
-	bool exhausted; /* the last pass found nothing to seal, even under pressure */
+	uint64_t lost_pass; /* the last that has found a lost chunk */
+	bool exhausted;	    /* the last pass found nothing to seal, even under pressure */
 	uint64_t sealed, unsealed, repaired, moved;
 };
 
@@ -157,6 +162,8 @@ struct seal_job {
 	uint64_t commit_version; /* of the map that allowed the running commit; 0 = none */
 	bool paced;		 /* holds a step of the device's rebalance policy */
 	bool rescue;		 /* it may reseal with fewer data shards, whatever that gains */
+	bool yields;		 /* a change of the chunk makes it pointless */
+	uint64_t frees_bytes;	 /* a fold: what its run takes in the pool of the shards */
 	unsigned replicas;	 /* of its PG */
 	unsigned least_k;	 /* with fewer holders than this needs, its seal is pointless */
 	unsigned tries;
@@ -206,6 +213,9 @@ bool seal_damage_add(struct sds_dev *dev, uint64_t layer, uint64_t chunk, uint64
 		     unsigned positions);
 void seal_damage_clear(struct seal_device *sd, uint64_t layer, uint64_t chunk, uint64_t seal,
 		       unsigned positions);
+/* Whether too few shards are intact for a repair, but damaged ones may supply blocks. */
+bool seal_needs_salvage(const struct seal_view *view);
+void seal_damage_salvaged(struct sds_dev *dev, uint64_t layer, uint64_t chunk, uint64_t seal);
 /* Drops the records that no pass has confirmed since @pass. */
 void seal_damage_sweep(struct seal_device *sd, uint64_t pass);
 
@@ -250,6 +260,8 @@ enum ash_shard_verdict seal_judge(struct sds *s, const struct shard_claim *claim
 
 /* dispatch.c */
 void seal_dispatch(struct sds *s, uint64_t now);
+/* See sds_seal_events.fold. */
+int seal_start_fold(struct sds_dev *dev, uint64_t layer, uint64_t top, uint64_t chunk);
 
 /* job.c */
 struct seal_job *seal_job_find(const struct sds *s, uint64_t layer, uint64_t chunk);
@@ -278,6 +290,8 @@ void seal_job_encode(struct seal_job *job); /* one step */
 /* The last check before job->stub is committed. */
 bool seal_job_may_seal(struct seal_job *job);
 void seal_job_unseal(struct seal_job *job);
+/* Unseals the blocks of job->old that can still be decoded. */
+void seal_job_salvage(struct seal_job *job);
 
 /* job_repair.c; job->old is the stub */
 /* Gives the shards at @positions new holders, or rewrites those at @in_place. */

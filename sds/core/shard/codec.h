@@ -53,6 +53,14 @@ struct shard_span {
 	uint32_t begin, end;
 };
 
+/* The bits of a chunk's bitmap that belong to one frame. */
+static inline unsigned shard_frame_blocks(const uint64_t *blocks, unsigned frame)
+{
+	unsigned first = frame * SHARD_FRAME_BLOCKS;
+
+	return (uint16_t)(blocks[first / 64] >> first % 64);
+}
+
 /* The smallest range of the stream, in whole blocks, with the frames of @blocks (not empty). */
 struct shard_span shard_locate(const struct sds_stub *stub, const uint64_t *blocks);
 
@@ -96,6 +104,10 @@ int shard_encode_step(struct shard_codec *codec, struct shard_encoder *encoder);
  */
 int shard_unpack(struct shard_codec *codec, const struct sds_stub *stub, const uint8_t *stream,
 		 const uint64_t *blocks, unsigned first, uint8_t *data, uint32_t *crc);
+/* The same, but removes the blocks that it has verified from @blocks. @data may be NULL. */
+void shard_unpack_intact(struct shard_codec *codec, const struct sds_stub *stub,
+			 const uint8_t *stream, uint64_t *blocks, unsigned first, uint8_t *data,
+			 uint32_t *crc);
 
 /*
  * Computes the data shards that are not among the k or more in @have. @area may hold just the same

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <zstd.h>
 
+#include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "sds/core/shard/codec_int.h"
 
@@ -58,14 +59,6 @@ void shard_codec_free(struct shard_codec *codec)
 
 /* ------------------------------------------------------------ geometry */
 
-/* The bits of a chunk's bitmap that belong to one frame. */
-static unsigned frame_blocks(const uint64_t *blocks, unsigned frame)
-{
-	unsigned first = frame * SHARD_FRAME_BLOCKS;
-
-	return (uint16_t)(blocks[first / 64] >> first % 64);
-}
-
 static uint32_t frame_offset(const struct sds_stub *stub, unsigned frame)
 {
 	uint32_t sectors = 0;
@@ -86,7 +79,7 @@ bool shard_stub_usable(const struct sds_stub *stub)
 		return false;
 	for (unsigned i = 0; i < SHARD_FRAMES; i++)
 		if (stub->frame_sectors[i] > SHARD_FRAME_MAX_BYTES / ASH_SECTOR_BYTES ||
-		    (!stub->frame_sectors[i] && frame_blocks(stub->visible, i)))
+		    (!stub->frame_sectors[i] && shard_frame_blocks(stub->visible, i)))
 			return false;
 	return true;
 }
@@ -110,10 +103,10 @@ struct shard_span shard_locate(const struct sds_stub *stub, const uint64_t *bloc
 {
 	unsigned first = 0, end = SHARD_FRAMES;
 
-	while (first < end && !frame_blocks(blocks, first))
+	while (first < end && !shard_frame_blocks(blocks, first))
 		first++;
 	assert(first < end);
-	while (!frame_blocks(blocks, end - 1))
+	while (!shard_frame_blocks(blocks, end - 1))
 		end--;
 	return (struct shard_span){frame_offset(stub, first) / ASH_BLOCK_BYTES * ASH_BLOCK_BYTES,
 				   roundup(frame_offset(stub, end), ASH_BLOCK_BYTES)};
@@ -166,19 +159,20 @@ static const uint8_t *frame_block(const struct frame_header *h, const uint8_t *p
 	return block;
 }
 
-int shard_unpack(struct shard_codec *codec, const struct sds_stub *stub, const uint8_t *stream,
-		 const uint64_t *blocks, unsigned first, uint8_t *data, uint32_t *crc)
+void shard_unpack_intact(struct shard_codec *codec, const struct sds_stub *stub,
+			 const uint8_t *stream, uint64_t *blocks, unsigned first, uint8_t *data,
+			 uint32_t *crc)
 {
 	uint32_t begin = shard_locate(stub, blocks).begin;
 
 	for (unsigned number = 0; number < SHARD_FRAMES; number++) {
-		unsigned wanted = frame_blocks(blocks, number);
+		unsigned wanted = shard_frame_blocks(blocks, number);
 		struct frame_header h;
 		const uint8_t *packed;
 
 		if (!wanted)
 			continue;
-		assert(!(wanted & ~frame_blocks(stub->visible, number)));
+		assert(!(wanted & ~shard_frame_blocks(stub->visible, number)));
 		packed = frame_open(codec, stub, number,
 				    stream + (frame_offset(stub, number) - begin), &h);
 		for (; wanted; wanted &= wanted - 1) {
@@ -187,11 +181,26 @@ int shard_unpack(struct shard_codec *codec, const struct sds_stub *stub, const u
 			size_t to = number * SHARD_FRAME_BLOCKS + i - first;
 
 			if (!block)
-				return -EBADMSG;
+				continue;
+			ash_bit_clear(blocks, number * SHARD_FRAME_BLOCKS + i);
+			if (!data)
+				continue;
 			memcpy(data + to * ASH_BLOCK_BYTES, block, ASH_BLOCK_BYTES);
 			crc[to] = ash_get32(h.crc[i]);
 		}
 	}
+}
+
+int shard_unpack(struct shard_codec *codec, const struct sds_stub *stub, const uint8_t *stream,
+		 const uint64_t *blocks, unsigned first, uint8_t *data, uint32_t *crc)
+{
+	uint64_t left[ASH_CHUNK_BLOCKS / 64];
+
+	memcpy(left, blocks, sizeof(left));
+	shard_unpack_intact(codec, stub, stream, left, first, data, crc);
+	for (unsigned w = 0; w < ASH_CHUNK_BLOCKS / 64; w++)
+		if (left[w])
+			return -EBADMSG;
 	return 0;
 }
 
@@ -219,7 +228,7 @@ static const uint8_t *pack(struct shard_codec *codec, const struct shard_encoder
 
 static void encode_frame(struct shard_codec *codec, struct shard_encoder *e, unsigned number)
 {
-	unsigned blocks = frame_blocks(e->blocks, number);
+	unsigned blocks = shard_frame_blocks(e->blocks, number);
 	struct frame_header h = {.seal = ash_put64(e->seal),
 				 .number = (uint8_t)number,
 				 .blocks = ash_put16((uint16_t)blocks)};
@@ -259,7 +268,7 @@ static bool frame_matches(struct shard_codec *codec, const struct shard_encoder 
 	const uint8_t *packed =
 		frame_open(codec, &e->stub, number, e->area + frame_offset(&e->stub, number), &h);
 
-	for (unsigned left = frame_blocks(e->blocks, number); left; left &= left - 1) {
+	for (unsigned left = shard_frame_blocks(e->blocks, number); left; left &= left - 1) {
 		unsigned i = (unsigned)__builtin_ctz(left);
 
 		if (!packed || !frame_block(&h, packed, i) ||
@@ -272,9 +281,9 @@ static bool frame_matches(struct shard_codec *codec, const struct shard_encoder 
 static bool step_is_empty(const struct shard_encoder *e)
 {
 	if (e->step < STEP_PARITY)
-		return !frame_blocks(e->blocks, e->step);
+		return !shard_frame_blocks(e->blocks, e->step);
 	return e->step >= STEP_VERIFY_FRAMES && e->step < STEP_END &&
-	       !frame_blocks(e->blocks, e->step - STEP_VERIFY_FRAMES);
+	       !shard_frame_blocks(e->blocks, e->step - STEP_VERIFY_FRAMES);
 }
 
 static void skip_empty_steps(struct shard_encoder *e)

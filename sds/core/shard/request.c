@@ -90,6 +90,10 @@ static void task_finish(struct shard_task *t)
 
 	request->destroyed = t->destroyed;
 	request->failed = t->failed;
+	request->useless = shard_all(&t->stub) & ~t->stripes.alive;
+	request->may_return =
+		(t->stripes.erring & request->useless) && count_of(t->stripes.missing) <= t->stub.m;
+	memcpy(request->unreadable, t->blocks, sizeof(t->blocks));
 	if (t->damaged && s->shard_events)
 		s->shard_events->damaged(s, request->layer, request->chunk, t->stub.seal,
 					 t->damaged);
@@ -170,7 +174,7 @@ void task_note(struct shard_task *t, unsigned position, enum transfer_result res
 {
 	if (result == TRANSFER_FAILED)
 		t->failed |= 1u << position;
-	if (result == TRANSFER_DESTROYED)
+	if (result == TRANSFER_MISSING || result == TRANSFER_UNREADABLE)
 		t->damaged |= 1u << position;
 	t->destroyed |= t->damaged;
 	task_wake(t);
@@ -342,7 +346,7 @@ static int distrust_stream(struct shard_task *t)
 	return -EINPROGRESS;
 }
 
-static int advance_read(struct shard_task *t)
+static int read_stream(struct shard_task *t)
 {
 	int err;
 
@@ -361,7 +365,21 @@ static int advance_read(struct shard_task *t)
 			 t->data, t->crc))
 		return distrust_stream(t);
 	gather_accept(t);
+	memset(t->blocks, 0, sizeof(t->blocks));
 	return 0;
+}
+
+static int advance_read(struct shard_task *t)
+{
+	int err;
+
+	if (t->stripes.begun)
+		return stripes_advance(t);
+	err = read_stream(t);
+	if (!err || err == -EINPROGRESS || !(t->damaged || t->gather.verify) ||
+	    !ASH_RULE(SHARD_STRIPES))
+		return err;
+	return stripes_advance(t);
 }
 
 void shard_read(struct sds *s, struct shard_request *request, const struct sds_stub *stub,
@@ -496,8 +514,19 @@ void shard_fetch(struct sds *s, struct shard_request *request, const struct sds_
 
 static int advance_verify(struct shard_task *t)
 {
+	int err;
+
 	request_verified(t, NULL);
-	return transfers_running(t->direct) ? -EINPROGRESS : 0;
+	if (transfers_running(t->direct))
+		return -EINPROGRESS;
+	if (t->request->work != ASH_SHARD_SCRUB || count_of(t->destroyed) <= t->stub.m)
+		return 0;
+	if (!t->stripes.begun)
+		memcpy(t->blocks, t->stub.visible, sizeof(t->blocks));
+	err = ASH_RULE(SHARD_STRIPES) ? stripes_advance(t) : 0;
+	if (err == -EAGAIN) /* a holder that returns may supply the rest */
+		memset(t->blocks, 0, sizeof(t->blocks));
+	return err == -EINPROGRESS ? err : 0;
 }
 
 void shard_verify(struct sds *s, struct shard_request *request, const struct sds_stub *stub,

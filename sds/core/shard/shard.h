@@ -44,6 +44,10 @@ struct sds_shard_events {
  *        shards are known to be destroyed.
  * @destroyed: out: positions found missing or corrupt, or whose device has been removed.
  * @failed: out: positions whose holders were unavailable, or refused a put.
+ * @useless: out: positions from which a read of damaged shards has obtained no block at all.
+ * @unreadable: out: the blocks that a read has not delivered, or that a scrub has found lost.
+ * @may_return: out: a holder has failed every read of a shard that it still has. Unlike bad sectors
+ *        among good ones, that may be a temporary fault of its disk.
  *
  * Each call copies the stub and the bitmap.
  */
@@ -52,11 +56,16 @@ struct shard_request {
 	enum ash_shard_work work;
 	void (*done)(struct shard_request *request, int status);
 	void *owner;
-	unsigned destroyed, failed;
+	unsigned destroyed, failed, useless;
+	uint64_t unreadable[ASH_CHUNK_BLOCKS / 64];
+	bool may_return;
 	struct shard_task *task; /* private; NULL unless the request is running */
 };
 
-/* Reads @blocks, which the stub must show, as shard_unpack() does. Decodes if necessary. */
+/*
+ * Reads @blocks, which the stub must show, as shard_unpack() does. Decodes if necessary, also from
+ * the intact parts of damaged shards.
+ */
 void shard_read(struct sds *s, struct shard_request *request, const struct sds_stub *stub,
 		const uint64_t *blocks, unsigned first, uint8_t *data, uint32_t *crc);
 /*
@@ -71,7 +80,10 @@ void shard_put(struct sds *s, struct shard_request *request, const struct sds_st
  */
 void shard_fetch(struct sds *s, struct shard_request *request, const struct sds_stub *stub,
 		 unsigned positions, unsigned avoid, uint8_t *area);
-/* Has the holders of @positions read and verify their shards. Status 0; see the two masks. */
+/*
+ * Has the holders of @positions read and verify their shards. Status 0; see the two masks. If more
+ * than m are destroyed, a scrub also finds out which blocks are unreadable.
+ */
 void shard_verify(struct sds *s, struct shard_request *request, const struct sds_stub *stub,
 		  unsigned positions);
 /* No callback follows, and the caller's memory is free at once. An idle request is fine. */

@@ -76,7 +76,12 @@ void holders_free(struct sds_shards *sh);
 
 /* ------------------------------------------------------------ transfer.c */
 
-enum transfer_result { TRANSFER_OK, TRANSFER_DESTROYED, TRANSFER_FAILED };
+enum transfer_result {
+	TRANSFER_OK,
+	TRANSFER_MISSING,    /* the holder has no such shard */
+	TRANSFER_UNREADABLE, /* it has, but the read failed or the checksum is wrong */
+	TRANSFER_FAILED,
+};
 
 /**
  * struct transfer_order - one exchange with the reactor of @device.
@@ -124,7 +129,7 @@ bool transfer_is_late(const struct shard_transfer *transfer, uint64_t now);
 void transfers_tick(struct sds_shards *sh, uint64_t now);
 void transfers_free(struct sds_shards *sh);
 
-/* ------------------------------------------------------------ request.c, gather.c */
+/* ------------------------------------------------------------ request.c, gather.c, stripes.c */
 
 enum shard_purpose { MEM_STREAM, MEM_AREA, MEM_PUT, MEM_PURPOSES };
 
@@ -138,6 +143,19 @@ struct shard_gather {
 	/* After verified shards have decoded wrongly, each is left out in turn. */
 	unsigned untried, left_out;
 	struct shard_transfer *transfer[SDS_STUB_SHARDS];
+};
+
+/* Obtains the stripes of one frame at a time from all shards, with the gather's memory. */
+struct shard_stripes {
+	bool begun;
+	unsigned frame; /* the next one */
+	uint64_t left[ASH_CHUNK_BLOCKS /
+		      64];	/* the frame's wanted blocks that are not decoded yet */
+	unsigned first, blocks; /* the frame's blocks of the stream */
+	unsigned count;		/* its stripes; masks have bit i for that of block @first + i */
+	uint32_t unasked[SDS_STUB_SHARDS], asked[SDS_STUB_SHARDS], have[SDS_STUB_SHARDS];
+	unsigned singly;		 /* positions that are read block by block in this frame */
+	unsigned missing, erring, alive; /* positions, by the answers to all of its reads */
 };
 
 struct shard_task {
@@ -155,6 +173,7 @@ struct shard_task {
 	unsigned destroyed, damaged, failed, avoid;
 	struct shard_transfer *direct[SDS_STUB_SHARDS];
 	struct shard_gather gather;
+	struct shard_stripes stripes;
 	const uint8_t *source; /* of a put */
 	/* A read. */
 	uint64_t blocks[ASH_CHUNK_BLOCKS / 64];
@@ -192,6 +211,12 @@ int gather_reject(struct shard_task *task);
 /* The result has been verified. */
 void gather_accept(struct shard_task *task);
 void gather_end(struct shard_task *task);
+
+/*
+ * Takes over a task that has too few intact shards, and removes from task->blocks what it can
+ * decode. Return: 0, nothing is left; -EINPROGRESS; or the request's error.
+ */
+int stripes_advance(struct shard_task *task);
 
 /* ------------------------------------------------------------ service.c, check.c */
 

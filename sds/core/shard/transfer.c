@@ -183,7 +183,7 @@ void transfer_answered(struct shard_transfer *x, const struct ash_msg *reply)
 	} else if (x->order.op == ASH_OP_SHARD_GET &&
 		   (status == ASH_ST_NOT_MAPPED || status == ASH_ST_MEDIUM)) {
 		note_answer(x);
-		end(x, TRANSFER_DESTROYED);
+		end(x, status == ASH_ST_MEDIUM ? TRANSFER_UNREADABLE : TRANSFER_MISSING);
 	} else if (status == ASH_ST_NOSPACE) {
 		holder_of(x->sh, x->order.device)->avoid_ns = now + REFUSAL_NS;
 		end(x, TRANSFER_FAILED);

@@ -153,19 +153,24 @@ static void set_volume(struct sim_cluster *c, unsigned v, Pb__Toggle toggle)
 
 /* ------------------------------------------------------------ faults */
 
-static void damage_shard(struct sealing *x, const struct sealed *at, unsigned position)
+static unsigned stripes_of(const struct sealed *at)
+{
+	return shard_bytes(&at->stub) / ASH_BLOCK_BYTES;
+}
+
+/* @alone: no other shard is damaged in this stripe, so the chunk's budget does not apply. */
+static void damage_shard(struct sealing *x, const struct sealed *at, unsigned position,
+			 unsigned stripe, bool alone)
 {
 	struct sds_shard_key key = {at->layer, at->chunk, at->stub.seal, (uint8_t)position};
 	struct sim_world *w = x->c->w;
 	unsigned disk;
 	struct sim_sds *s = shards_holder(x->c, &at->stub, position, &disk);
 	const struct sds_store *store = s ? sim_store(s, s->device[disk]) : NULL;
-	struct sds_shard_info info;
 	uint64_t offset;
 
-	if (!store || !sds_store_shard_lookup(store, &key, &info) ||
-	    !sds_store_shard_offset(store, &key, (unsigned)sim_below(w, info.blocks), &offset) ||
-	    !shards_may_damage(x->c->shards, &at->stub, position))
+	if (!store || !sds_store_shard_offset(store, &key, stripe, &offset) ||
+	    (!alone && !shards_may_damage(x->c->shards, &at->stub, position)))
 		return;
 	sim_trace(w, "event=shard_damage layer=%llu chunk=%llu position=%u disk=%s offset=%llu",
 		  (unsigned long long)at->layer, (unsigned long long)at->chunk, position,
@@ -185,8 +190,30 @@ static void damage_chunk(struct sealing *x)
 	if (!shards_pick(x->c->shards, &at))
 		return;
 	do
-		damage_shard(x, &at, (unsigned)sim_below(x->c->w, at.stub.k + at.stub.m));
+		damage_shard(x, &at, (unsigned)sim_below(x->c->w, at.stub.k + at.stub.m),
+			     (unsigned)sim_below(x->c->w, stripes_of(&at)), false);
 	while (sim_chance(x->c->w, 500));
+}
+
+/* Damages more than m shards of a healthy chunk, each in another stripe. Return: it has. */
+static bool damage_stripes(struct sealing *x)
+{
+	struct sim_world *w = x->c->w;
+	unsigned position, stripe;
+	struct sealed at;
+
+	for (unsigned i = 0; i < TRIES && shards_pick(x->c->shards, &at); i++) {
+		if (stripes_of(&at) <= at.stub.m)
+			continue;
+		position = (unsigned)sim_below(w, at.stub.k + at.stub.m);
+		stripe = (unsigned)sim_below(w, stripes_of(&at));
+		for (unsigned n = 0; n <= at.stub.m; n++)
+			damage_shard(x, &at, (position + n) % (at.stub.k + at.stub.m),
+				     (stripe + n) % stripes_of(&at), true);
+		w->n.stripe_damage++;
+		return true;
+	}
+	return false;
 }
 
 /* A commit takes less than a millisecond, so faults are aimed at its primary. */
@@ -195,12 +222,16 @@ static void after_turn(void *arg, const struct sim_reactor *reactor)
 	const struct sds *core = reactor->core;
 	struct sealing *x = arg;
 
-	for (unsigned i = 0; !x->calm && x->aimed < AIMED_MAX && i < core->clients_made; i++) {
+	for (unsigned i = 0; i < core->clients_made; i++) {
 		const struct sds_op *op = core->client_ops[i];
 		uint8_t kind = op->change.step[op->change.at].kind;
 
 		if (op->stage != OP_BEGUN || !op->change.running ||
 		    op->change.step_ns != core->port->turn_ns)
+			continue;
+		x->c->w->n.sealed_merges += kind == SDS_STORE_STUB && (op->h.flags & ASH_F_FUA) &&
+					    !op->change.step[op->change.at].others_only;
+		if (x->calm || x->aimed == AIMED_MAX)
 			continue;
 		if ((kind != SDS_STORE_STUB && kind != SDS_STORE_STRIP &&
 		     !sds_is_twin(op->layer)) ||
@@ -291,6 +322,13 @@ static bool all_read(struct sealing *x)
 	return load_idle(checks_load(x->checks));
 }
 
+static void read_all(struct sealing *x, const char *complaint)
+{
+	load_read_all(checks_load(x->checks));
+	if (!poll_until(x, all_read, READ_WITHIN))
+		sim_fail(x->c->w, "stall", "%s", complaint);
+}
+
 /* Adds random servers while every chunk and every PG survives. */
 static void choose_down(struct sealing *x, bool *down)
 {
@@ -328,15 +366,17 @@ void sealing_outage(struct sealing *x)
 	/* A worn disk may take a further replica away at any time. */
 	if (c->w->failed || c->w->n.write_error || c->w->n.meta_error || c->w->n.worn)
 		return;
+	if (c->shape.shards_rot && !x->unscrubbed && damage_stripes(x)) {
+		read_all(x, "sealed data cannot be read although every stripe has k good blocks");
+		sealing_settle(x);
+	}
 	choose_down(x, down);
 	power = sim_chance(c->w, 500);
 	checks_going_down(x->checks, down, power);
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		if (down[i])
 			sim_sds_kill(&c->sds[i], power);
-	load_read_all(checks_load(x->checks));
-	if (!poll_until(x, all_read, READ_WITHIN))
-		sim_fail(c->w, "stall", "sealed data cannot be read although k shards survive");
+	read_all(x, "sealed data cannot be read although k shards survive");
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		if (down[i])
 			sim_sds_start_in(&c->sds[i], sim_below(c->w, SIM_S));

@@ -2,6 +2,7 @@
 #include "tests/sim/faults/lost_chunk.h"
 
 #include "common/base/pb.h"
+#include "sds/core/shard/codec.h"
 #include "tests/sim/checks/claims.h"
 #include "tests/sim/checks/shards.h"
 #include "tests/sim/faults/scrub.h"
@@ -44,7 +45,8 @@ static int volume_of(const struct sim_cluster *c, const struct sealed *at)
 	return -1;
 }
 
-static void destroy_shard(struct sim_cluster *c, const struct sealed *at, unsigned position)
+/* Return: its holder fails every read of it, as a disk with a temporary fault would. */
+static bool destroy_shard(struct sim_cluster *c, const struct sealed *at, unsigned position)
 {
 	struct sds_shard_key key = {at->layer, at->chunk, at->stub.seal, (uint8_t)position};
 	bool unreadable = sim_chance(c->w, 400);
@@ -58,6 +60,7 @@ static void destroy_shard(struct sim_cluster *c, const struct sealed *at, unsign
 			sim_disk_medium_error(s->disk[disk], offset);
 		else
 			sim_disk_rot(s->disk[disk], offset);
+	return unreadable || shard_bytes(&at->stub) == ASH_BLOCK_BYTES;
 }
 
 static bool is_reported(struct sim_cluster *c)
@@ -85,7 +88,7 @@ static bool is_replaced(struct sim_cluster *c, const struct sealed *lost)
 	return true;
 }
 
-bool lost_chunk_make(struct sim_cluster *c, struct load *load)
+bool lost_chunk_make(struct sim_cluster *c, struct load *load, bool *ret_may_return)
 {
 	struct sealed at;
 	int v = shards_pick(c->shards, &at) ? volume_of(c, &at) : -1;
@@ -98,8 +101,9 @@ bool lost_chunk_make(struct sim_cluster *c, struct load *load)
 	c->w->n.chunks_lost++;
 	load_expect_errors(load, (unsigned)v, at.chunk * CHUNK_SECTORS, CHUNK_SECTORS);
 	first = (unsigned)sim_below(c->w, at.stub.k + at.stub.m);
+	*ret_may_return = false;
 	for (unsigned i = 0; i <= at.stub.m; i++)
-		destroy_shard(c, &at, (first + i) % (at.stub.k + at.stub.m));
+		*ret_may_return |= destroy_shard(c, &at, (first + i) % (at.stub.k + at.stub.m));
 	load_read_all(load);
 	await_io(c, load);
 	if (!c->w->failed)
@@ -113,13 +117,35 @@ bool lost_chunk_make(struct sim_cluster *c, struct load *load)
 	return true;
 }
 
-void lost_chunk_overwrite(struct sim_cluster *c, struct load *load,
-			  bool (*merged)(struct sim_cluster *c))
+static bool merge_says_it_waits(struct sim_cluster *c)
 {
-	if (!c->w->failed && !sim_run_until(c, merged, MERGED_WITHIN) && !c->w->failed)
-		sim_fail(c->w, "liveness", "the merge of a lost chunk does not end");
+	Pb__QueryReply *status = claims_status(c);
+	bool waits = false;
+
+	for (size_t i = 0; status && i < status->n_merges; i++)
+		waits |= status->merges[i]->waiting && *status->merges[i]->reason;
+	ash_pb_free(status);
+	return waits;
+}
+
+static void await_merges(struct sim_cluster *c, bool (*merged)(struct sim_cluster *c),
+			 bool may_wait)
+{
+	uint64_t until = c->w->now + MERGED_WITHIN;
+
+	while (!c->w->failed && !sim_run_until(c, merged, SIM_S) &&
+	       !(may_wait && merge_says_it_waits(c)))
+		if (c->w->now > until)
+			sim_fail(c->w, "liveness", "the merge of a lost chunk does not end");
+}
+
+void lost_chunk_overwrite(struct sim_cluster *c, struct load *load,
+			  bool (*merged)(struct sim_cluster *c), bool may_return)
+{
+	await_merges(c, merged, may_return);
 	load_read_all(load);
 	await_io(c, load);
 	load_overwrite_lost(load);
 	await_io(c, load);
+	await_merges(c, merged, false);
 }

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/bitmap.h"
 #include "tests/sim/selftest/shard_rig.h"
 #include "tests/unit/rule_switch.h"
 
@@ -175,6 +176,20 @@ static void unreachable_holders_are_reported_as_silent(void **state)
 	}
 }
 
+static uint64_t offset_of(unsigned position, unsigned block)
+{
+	const struct sds_shard_key key = {LAYER, CHUNK, rig->stub.seal, (uint8_t)position};
+	uint64_t offset;
+
+	assert_true(sds_store_shard_offset(rig->node[position].dev->store, &key, block, &offset));
+	return offset;
+}
+
+static void make_unreadable(unsigned position, unsigned block)
+{
+	sim_disk_medium_error(rig->node[position].disk, offset_of(position, block));
+}
+
 static void two_corrupt_shards_are_decoded_around_and_three_are_an_error(void **state)
 {
 	seal(SAMPLE_RANDOM, 4, 2);
@@ -182,10 +197,80 @@ static void two_corrupt_shards_are_decoded_around_and_three_are_an_error(void **
 	corrupt(4, 20);
 	assert_int_equal(read_blocks(80, 16), 0);
 	assert_int_equal(rig->damaged, 1 << 1 | 1 << 4);
-	corrupt(2, 20);
+	each_position(i, 1 << 1 | 1 << 2 | 1 << 4) /* three flipped bits may still be decodable */
+		make_unreadable(i, 20);
 	assert_int_equal(read_blocks(80, 16), -ENODATA);
 	assert_int_equal(fetch(1 << 1, 0), -ENODATA);
 	assert_int_equal(rig->request.destroyed, 1 << 1 | 1 << 2 | 1 << 4);
+}
+
+static unsigned unreadable_blocks(void)
+{
+	unsigned count = 0;
+
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
+		count += ash_bit_get(rig->request.unreadable, b);
+	return count;
+}
+
+static int scrub(void)
+{
+	shard_verify(primary(), request(ASH_SHARD_SCRUB), &rig->stub, shard_all(&rig->stub));
+	return wait_done();
+}
+
+/* Every shard is damaged, and several of them within one frame, but no stripe more than m times. */
+static void stripes_with_k_good_blocks_are_decoded(void **state)
+{
+	static const uint8_t codes[][2] = {{2, 1}, {4, 2}, {1, 1}, {1, 2}, {4, 1}};
+
+	for (unsigned i = 0; i < 2 * sizeof(codes) / sizeof(*codes); i++) {
+		unsigned k = codes[i / 2][0], m = codes[i / 2][1], last;
+
+		seal(i % 2 ? SAMPLE_TEXT : SAMPLE_RANDOM, k, m);
+		last = shard_bytes(&rig->stub) / ASH_BLOCK_BYTES - 1;
+		for (unsigned p = 0; p < k + m; p++)
+			sim_disk_rot(rig->node[p].disk, offset_of(p, 1 + p / m));
+		make_unreadable(0, last);
+		make_unreadable(1, 0);
+		assert_int_equal(read_blocks(0, ASH_CHUNK_BLOCKS), 0);
+		assert_int_equal(read_blocks(3, 1), 0);
+		assert_int_equal(scrub(), 0);
+		assert_int_equal(rig->request.destroyed, shard_all(&rig->stub));
+		assert_int_equal(unreadable_blocks(), 0);
+	}
+}
+
+static void long_runs_of_corrupt_blocks_are_decoded_around(void **state)
+{
+	seal(SAMPLE_TEXT, 2, 1);
+	for (unsigned b = 0; b < 10; b++) {
+		sim_disk_rot(rig->node[0].disk, offset_of(0, b));
+		sim_disk_rot(rig->node[1].disk, offset_of(1, 20 + b));
+	}
+	assert_int_equal(read_blocks(0, ASH_CHUNK_BLOCKS), 0);
+}
+
+static void a_bad_sector_beside_a_missing_shard_costs_only_its_stripe(void **state)
+{
+	seal(SAMPLE_RANDOM, 2, 1);
+	make_unreadable(0, 20);
+	set_up(1 << 2, false);
+	assert_int_equal(read_blocks(0, ASH_CHUNK_BLOCKS), -EAGAIN);
+	assert_int_equal(unreadable_blocks(), 2); /* a frame's header shifts its blocks */
+	assert_int_equal(rig->request.useless, 1 << 2);
+	rig->device[2].number = 0;
+	rig_publish();
+	assert_int_equal(read_blocks(16, 16), -ENODATA);
+	assert_false(rig->request.may_return);
+	assert_int_equal(read_blocks(21, 100), 0);
+	assert_int_equal(scrub(), 0);
+	assert_int_equal(unreadable_blocks(), 2);
+
+	for (unsigned b = 0; b < shard_bytes(&rig->stub) / ASH_BLOCK_BYTES; b++)
+		make_unreadable(0, b);
+	assert_int_equal(read_blocks(16, 16), -ENODATA);
+	assert_true(rig->request.may_return);
 }
 
 static void a_shard_that_was_stored_wrongly_is_singled_out(void **state)
@@ -321,6 +406,9 @@ int main(int argc, char **argv)
 		TEST(unavailable_shards_are_not_lost),
 		TEST(unreachable_holders_are_reported_as_silent),
 		TEST(two_corrupt_shards_are_decoded_around_and_three_are_an_error),
+		TEST(stripes_with_k_good_blocks_are_decoded),
+		TEST(long_runs_of_corrupt_blocks_are_decoded_around),
+		TEST(a_bad_sector_beside_a_missing_shard_costs_only_its_stripe),
 		TEST(a_shard_that_was_stored_wrongly_is_singled_out),
 		TEST(a_move_copies_and_a_repair_decodes),
 		TEST(verification_tells_damage_from_absence_and_a_put_heals),

@@ -156,6 +156,8 @@ struct sim_slot {
 	X(wide_seals)                                                                              \
 	X(degraded_reads)                                                                          \
 	X(shard_repairs)                                                                           \
+	X(sealed_merges)                                                                           \
+	X(stripe_damage)                                                                           \
 	X(shard_frees)                                                                             \
 	X(shard_damage)                                                                            \
 	X(chunks_lost)                                                                             \

@@ -257,6 +257,9 @@ static void a_forced_removal_loses_no_chunk_unless_told_to(void **state)
 	seal_pass(&s, 1000);
 	assert_true(has_event(&s, "SHARDS_LOST"));
 	assert_true(desk_status_says(&s.d, "volume \"v1\": up to 4 sealed chunks have lost"));
+	s.facts.use.hides_lost = 1;
+	seal_pass(&s, 1000);
+	assert_false(desk_status_says(&s.d, "sealed chunks have lost"));
 	assert_int_equal(remove_device(&s, 1, true, false), 0); /* no chunk waits for it */
 	desk_close(&s.d);
 }

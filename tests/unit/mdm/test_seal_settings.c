@@ -372,7 +372,76 @@ static void delayed_overwrites_name_the_volume(void **state)
 	seal_pass(&s, 1000);
 	assert_true(desk_status_says(&s.d, "`ashlar volume set v1 --seal off`"));
 	seal_pass(&s, 61000);
-	assert_false(desk_status_says(&s.d, "overwrites"));
+	assert_false(desk_status_says(&s.d, "writes to volume"));
+	desk_close(&s.d);
+}
+
+static void take_snapshot(struct seal_desk *s)
+{
+	COMMAND(cmd, c, Snapshot, SNAPSHOT, CMD_SNAPSHOT, snapshot);
+	COMMAND(next, step, CutStep, CUT_STEP, CMD_CUT_STEP, cut_step);
+	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT, *defs = &def;
+
+	def.volume = seal_volume(s)->id;
+	c.defs = &defs;
+	c.n_defs = 1;
+	assert_int_equal(run(&s->d.c, &cmd), 0);
+	for (const Pb__Cut *cut; (cut = mdm_cut_of(s->d.c.st, def.volume));) {
+		step.cut = cut->id;
+		step.phase = cut->phase + 1;
+		assert_int_equal(run(&s->d.c, &next), 0);
+	}
+}
+
+static void a_snapshot_is_not_blamed_for_the_writes_before_it(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 3);
+	s.facts.use.overwrites_delayed = 5;
+	seal_pass(&s, 1000);
+	take_snapshot(&s);
+	assert_true(desk_status_says(&s.d, "`ashlar volume set v1 --seal off`"));
+	desk_close(&s.d);
+}
+
+static void waiting_writes_and_merges_name_the_full_cold_pool(void **state)
+{
+	struct seal_desk s;
+	uint64_t hot, cold;
+
+	seal_open_sealed(&s, 3);
+	hot = s.d.c.pool;
+	cold = s.d.c.pool = add_pool(&s.d.c, "cold", s.d.c.domain, GROUPS);
+	for (unsigned i = 0; i < 3; i++)
+		add_server(&s.d, 0);
+	s.d.c.pool = hot;
+	seal_pass(&s, 1000);
+	assert_int_equal(seal_set_cold_pool(&s, cold), 0);
+	s.facts.use.merge_lacks_room = true;
+	seal_pass(&s, 1000);
+	assert_true(desk_status_says(&s.d, "snapshots waits, because too few devices of \"cold\""));
+	s.facts.use.overwrites_delayed = s.facts.use.no_holder = 5;
+	seal_pass(&s, 1000);
+	assert_true(desk_status_says(&s.d, "of the cold pool \"cold\""));
+	assert_false(desk_status_says(&s.d, "--seal off"));
+	desk_close(&s.d);
+}
+
+static void overlays_that_come_and_go_raise_one_alert(void **state)
+{
+	unsigned alerts = 0;
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 3);
+	for (unsigned i = 0; i < 6; i++) {
+		s.facts.used_bytes = i % 2 ? 100 * MIB : 900 * MIB;
+		seal_pass(&s, 5000);
+	}
+	for (size_t i = 0; i < s.d.c.st->events_count; i++)
+		alerts += !strcmp(s.d.c.st->events[i]->code, "POOL_HIGH") ||
+			  !strcmp(s.d.c.st->events[i]->code, "POOL_CRITICAL");
+	assert_int_equal(alerts, 1);
 	desk_close(&s.d);
 }
 
@@ -424,6 +493,9 @@ int main(void)
 		cmocka_unit_test(small_servers_limit_a_wide_code),
 		cmocka_unit_test(unsealing_needs_room_for_the_mirrors),
 		cmocka_unit_test(delayed_overwrites_name_the_volume),
+		cmocka_unit_test(a_snapshot_is_not_blamed_for_the_writes_before_it),
+		cmocka_unit_test(waiting_writes_and_merges_name_the_full_cold_pool),
+		cmocka_unit_test(overlays_that_come_and_go_raise_one_alert),
 		cmocka_unit_test(a_migration_takes_the_targets_settings_and_waits_for_the_shards),
 	};
 

@@ -372,7 +372,7 @@ static void damage_is_remembered_for_as_long_as_its_stub(void **state)
 	assert_int_equal(use(r)->to_repair, 1);
 	assert_null(seal_damage_find(r->x->dev.seal, NODE, CHUNK, SEAL + 1));
 
-	r->device[5].id = 0;
+	r->device[3].id = r->device[4].id = r->device[5].id = 0;
 	publish(r);
 	assert_int_equal(use(r)->lost, 1);
 	assert_null(next(r, SEAL_REPAIR));
@@ -406,6 +406,22 @@ static void a_report_says_what_the_chunks_survive(void **state)
 	r->sealing.erasure_code = "8+2";
 	publish(r);
 	assert_int_equal(use(r)->narrowed_bytes, ASH_CHUNK_BYTES / 2 / 4);
+}
+
+static void a_chunk_with_damaged_shards_is_lost_only_after_a_salvage(void **state)
+{
+	struct rig *r = *state;
+
+	add_stub(r, CHUNK, 7);
+	assert_true(seal_damage_add(&r->x->dev, NODE, CHUNK, SEAL, 0x7));
+	assert_int_equal(use(r)->lost, 0);
+	assert_int_equal(use(r)->by_margin[0], 1);
+	assert_non_null(next(r, SEAL_REPAIR));
+	seal_damage_salvaged(&r->x->dev, NODE, CHUNK, SEAL);
+	assert_int_equal(use(r)->lost, 1);
+	assert_null(next(r, SEAL_REPAIR));
+	run(r, 30);
+	assert_non_null(next(r, SEAL_REPAIR));
 }
 
 static void shards_leave_a_draining_device_and_a_crowded_fault_set(void **state)
@@ -515,6 +531,48 @@ static void a_repair_preempts_a_seal_that_waits(void **state)
 	job = seal_job_find(&r->x->s, NODE, CHUNK);
 	assert_int_equal(job->kind, SEAL_REPAIR);
 	assert_int_equal(job->stub.device[5], 7);
+}
+
+/* Return: whether the chunk's job goes on after a write during its encoding. */
+static bool outlasts_write(struct rig *r)
+{
+	struct seal_job *job;
+
+	seal_dispatch(&r->x->s, r->x->w.now_ns);
+	job = seal_job_find(&r->x->s, NODE, CHUNK);
+	assert_non_null(job);
+	while (job->phase != JOB_ENCODE) {
+		if (!ash_timers_run(r->x->s.port->timers, r->x->w.now_ns))
+			assert_true(simworld_step(&r->x->w));
+	}
+	job->task.changed = true;
+	seal_job_encode(job);
+	if (!seal_job_find(&r->x->s, NODE, CHUNK))
+		return false;
+	seal_job_end(job, -ESTALE);
+	return true;
+}
+
+static void a_write_cancels_a_first_seal_but_not_a_recode(void **state)
+{
+	struct sds_stub stub = {.visible = {1},
+				.seal = SEAL,
+				.k = 1,
+				.m = 1,
+				.device = {1, 2},
+				.frame_sectors = {9}};
+	struct rig *r = *state;
+
+	r->x->w.port.bufs = ash_bufs_new(32U << 20);
+	write_chunk(r, CHUNK);
+	run(r, AFTER_S + 2);
+	assert_false(outlasts_write(r));
+	submit(r, (struct sds_store_op){.kind = SDS_STORE_STUB,
+					.node = sds_twin(NODE),
+					.chunk = CHUNK,
+					.stub = &stub});
+	run(r, 4);
+	assert_true(outlasts_write(r));
 }
 
 static void a_report_is_void_while_a_pg_is_not_ready(void **state)
@@ -657,11 +715,13 @@ int main(int argc, char **argv)
 		TEST(the_most_exposed_chunk_is_repaired_first),
 		TEST(damage_is_remembered_for_as_long_as_its_stub),
 		TEST(a_report_says_what_the_chunks_survive),
+		TEST(a_chunk_with_damaged_shards_is_lost_only_after_a_salvage),
 		TEST(shards_leave_a_draining_device_and_a_crowded_fault_set),
 		TEST(a_recheck_is_not_done_before_the_shards_are_verified),
 		TEST(a_report_waits_for_the_commits_of_older_maps),
 		TEST(a_commit_obeys_the_newest_map),
 		TEST(a_repair_preempts_a_seal_that_waits),
+		TEST(a_write_cancels_a_first_seal_but_not_a_recode),
 		TEST(a_report_is_void_while_a_pg_is_not_ready),
 		TEST(only_the_named_shard_is_live),
 		TEST(a_later_generation_is_not_judged),

@@ -236,6 +236,31 @@ static void a_full_replica_means_retry_until_sealing_stalls(void **state)
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'c'), ASH_ST_RETRY);
 }
 
+/* The MDM raises POOL_FULL when this count grows. */
+static void a_write_that_is_retried_does_not_count_as_refused(void **state)
+{
+	Pb__Sealing sealing = PB__SEALING__INIT;
+	Pb__Pool pool = PB__POOL__INIT, *pools = &pool;
+	Pb__Map pb = PB__MAP__INIT;
+	struct pair *p = *state;
+
+	sealing.erasure_code = "1+1";
+	pool.id = POOL;
+	pool.pg_count = 1;
+	pool.version = ash_map_version(p->x->s.map) + 1;
+	pool.sealing = &sealing;
+	pb.pools = &pools;
+	pb.n_pools = 1;
+	pair_apply(p, &pb);
+	sds_store_keep(p->y->dev.store, UINT32_MAX);
+	p->can_free = true;
+	assert_int_equal(pair_write_bytes(p, 0, 4096, 'b'), ASH_ST_RETRY);
+	assert_int_equal(p->x->dev.refused + p->y->dev.refused, 0);
+	p->can_free = false;
+	assert_int_equal(pair_write_bytes(p, 0, 4096, 'b'), ASH_ST_NOSPACE);
+	assert_int_equal(p->x->dev.refused + p->y->dev.refused, 1);
+}
+
 static void a_growth_limit_of_zero_must_last_before_a_write_fails(void **state)
 {
 	Pb__GrowthLimit limit = PB__GROWTH_LIMIT__INIT, *limits = &limit;
@@ -283,20 +308,88 @@ static void a_write_over_marks_and_sealed_blocks_can_be_refused(void **state)
 
 /* ------------------------------------------------------------ jobs */
 
-static void a_change_of_the_layer_cancels_its_seal(void **state)
+static void a_commit_keeps_the_writes_since_its_read(void **state)
 {
 	struct pair *p = *state;
 
 	pair_write(p, 0, 2, 'a');
 	pair_prepare(p, NODE);
 	pair_write(p, 0, 1, 'b');
-	assert_int_equal(pair_commit(p), -ECANCELED);
+	assert_int_equal(pair_commit(p), 0);
+	pair_expect(p, "ba");
 
 	pair_set_layers(p, false);
 	pair_prepare(p, NODE);
 	pair_write(p, 1, 1, 'c');
 	assert_int_equal(pair_commit(p), 0);
+	assert_int_equal(extents(p, NODE), 0);
 	pair_expect(p, "bc");
+}
+
+static uint64_t sealed_blocks(const struct pair *p)
+{
+	struct sds_stub stub;
+
+	pair_expect_equal(p, NODE);
+	assert_true(sds_store_stub(p->x->dev.store, NODE, CHUNK, &stub));
+	assert_int_equal(stub.seal, p->seals);
+	return stub.visible[0];
+}
+
+/* A power cut may roll the writes back, and must then expose the flushed contents. */
+static void a_reseal_keeps_overwritten_blocks_but_not_discarded_ones(void **state)
+{
+	struct pair *p = *state;
+
+	write_and_seal(p, 4);
+	pair_prepare(p, NODE);
+	pair_write(p, 0, 1, 'b');
+	pair_discard(p, 1, 2);
+	pair_write(p, 2, 1, 'c');
+	assert_int_equal(pair_commit(p), 0);
+	assert_int_equal(p->hinted[1], 3);
+	assert_int_equal(sealed_blocks(p), 1 << 0 | 1 << 3);
+	pair_expect(p, "b.ca");
+
+	pair_prepare(p, NODE);
+	pair_discard(p, 0, 4);
+	assert_int_equal(pair_commit(p), -ECANCELED);
+	pair_expect(p, "....");
+}
+
+static void a_reseal_leaves_bad_blocks_in_the_overlay(void **state)
+{
+	struct sds_store_op bad = {
+		.kind = SDS_STORE_BAD, .node = NODE, .first_block = 2, .blocks = 1};
+	struct pair *p = *state;
+
+	write_and_seal(p, 4);
+	pair_write(p, 1, 3, 'b');
+	side_store(p->x, bad);
+	side_store(p->y, bad);
+	pair_seal(p, NODE);
+	assert_int_equal(sealed_blocks(p), 0xf & ~(1 << 2));
+	assert_memory_equal(p->shards[2], "ab\0b", 4);
+	assert_int_equal(pair_request(p, ASH_OP_READ, 2 * 4096, 4096, 0), ASH_ST_MEDIUM);
+}
+
+static void a_salvage_mirrors_the_readable_blocks_and_keeps_the_stub_for_the_others(void **state)
+{
+	struct pair *p = *state;
+
+	write_and_seal(p, 4);
+	p->shard_status = -ENODATA;
+	p->lost = 1 << 2;
+	pair_open(p, NODE);
+	assert_int_equal(pair_step(p, op_seal_salvage(&p->task)), -ENOTRECOVERABLE);
+	assert_int_equal(op_seal_survey(&p->y->dev, NODE, CHUNK).data, 3);
+	assert_int_equal(pair_read_lost(p, 2), ASH_ST_MEDIUM);
+
+	p->shard_status = 0;
+	pair_open(p, NODE);
+	assert_int_equal(pair_step(p, op_seal_salvage(&p->task)), 0);
+	assert_false(side_has(p->y, TWIN));
+	pair_expect(p, "aaaa");
 }
 
 static void a_new_generation_cancels_a_seal(void **state)
@@ -527,9 +620,13 @@ int main(int argc, char **argv)
 		TEST(unavailable_shards_delay_reads_but_not_whole_writes),
 		TEST(destroyed_shards_are_an_error_only_under_a_new_lease),
 		TEST(a_full_replica_means_retry_until_sealing_stalls),
+		TEST(a_write_that_is_retried_does_not_count_as_refused),
 		TEST(a_growth_limit_of_zero_must_last_before_a_write_fails),
 		TEST(a_write_over_marks_and_sealed_blocks_can_be_refused),
-		TEST(a_change_of_the_layer_cancels_its_seal),
+		TEST(a_commit_keeps_the_writes_since_its_read),
+		TEST(a_reseal_keeps_overwritten_blocks_but_not_discarded_ones),
+		TEST(a_reseal_leaves_bad_blocks_in_the_overlay),
+		TEST(a_salvage_mirrors_the_readable_blocks_and_keeps_the_stub_for_the_others),
 		TEST(a_new_generation_cancels_a_seal),
 		TEST(a_commit_checks_its_stub_and_its_layer),
 		TEST(the_overlay_stays_until_every_replica_has_the_stub),

@@ -33,11 +33,19 @@ void __wrap_shard_read(struct sds *s, struct shard_request *request, const struc
 	assert_null(current->reading);
 	current->reading = request;
 	current->shard_reads++;
-	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS && !current->shard_status; b++) {
+	current->read_status =
+		!current->lost || (current->lost & blocks[0]) ? current->shard_status : 0;
+	request->may_return = current->may_return;
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
 		uint8_t *block;
 
 		if (!ash_bit_get(blocks, b))
 			continue;
+		if (current->read_status &&
+		    (!current->lost || (b < 64 && current->lost >> b & 1))) {
+			ash_bit_set(request->unreadable, b);
+			continue;
+		}
 		assert_true(b >= first && ash_bit_get(stub->visible, b));
 		block = data + (size_t)(b - first) * ASH_BLOCK_BYTES;
 		memset(block, current->shards[stub->seal][b], ASH_BLOCK_BYTES);
@@ -56,7 +64,10 @@ void __wrap_shard_verify(struct sds *s, struct shard_request *request, const str
 {
 	current->reading = request;
 	current->verified |= positions;
+	current->read_status = 0;
 	request->destroyed = current->destroyed;
+	memset(request->unreadable, current->lost ? 0 : 0xff, sizeof(request->unreadable));
+	request->unreadable[0] |= current->lost;
 }
 // NOLINTEND(bugprone-reserved-identifier)
 
@@ -75,10 +86,22 @@ static bool under_pressure(const struct sds_pg *pg)
 	return current->pressure;
 }
 
-static bool seal_soon(struct sds_dev *dev, uint64_t layer, uint64_t chunk)
+static bool seals_layer(struct sds_dev *dev, uint64_t layer)
 {
-	current->seal_requests++;
-	return true;
+	return current->folds;
+}
+
+static int fold(struct sds_dev *dev, uint64_t layer, uint64_t top, uint64_t chunk)
+{
+	assert_int_equal(layer, NODE);
+	if (!current->fold_refusal)
+		current->fold_top = top;
+	return current->fold_refusal;
+}
+
+static void merge_waits(struct sds_dev *dev, uint64_t source, enum sds_merge_wait why)
+{
+	current->merge_wait = why;
 }
 
 static void step_done(struct sds_seal_task *task, int status)
@@ -163,7 +186,7 @@ void pair_run(struct pair *p)
 		reading = p->reading;
 		p->reading = NULL;
 		if (reading) {
-			reading->done(reading, p->shard_status);
+			reading->done(reading, p->read_status);
 			continue;
 		}
 		preq = next_request(p);
@@ -289,7 +312,9 @@ static struct side *start_side(struct wire *wire, uint8_t primary)
 	static const struct sds_seal_events events = {.read = on_read,
 						      .starved = on_starved,
 						      .under_pressure = under_pressure,
-						      .seal_soon = seal_soon};
+						      .seals_layer = seals_layer,
+						      .fold = fold,
+						      .merge_waits = merge_waits};
 	struct side *x = side_new(primary);
 
 	client_init(wire, x);
@@ -392,6 +417,19 @@ int pair_write_bytes(struct pair *p, uint32_t offset, uint32_t bytes, uint8_t wi
 	return pair_request(p, ASH_OP_WRITE, offset, bytes, 0);
 }
 
+int pair_read_lost(struct pair *p, unsigned block)
+{
+	struct side *x = p->x;
+
+	x->w.now_ns += MS;
+	assert_int_equal(pair_request(p, ASH_OP_READ, block * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES, 0),
+			 PENDING);
+	x->w.now_ns += MS;
+	lease_granted(&peer_find(&x->s, 2, 0)->lease, x->w.now_ns, 1000 * SEC, 0, 0);
+	x->s.lease_moved = true;
+	return pair_answer(p);
+}
+
 void pair_write(struct pair *p, unsigned first, unsigned blocks, uint8_t with)
 {
 	assert_int_equal(
@@ -449,9 +487,8 @@ int pair_step(struct pair *p, int started)
 	return p->step_status;
 }
 
-void pair_prepare(struct pair *p, uint64_t layer)
+static void read_and_put(struct pair *p)
 {
-	pair_open(p, layer);
 	assert_int_equal(pair_step(p, op_seal_read(&p->task, &p->input)), 0);
 	assert_true(++p->seals < SEALS_MAX);
 	p->stub = (struct sds_stub){
@@ -465,6 +502,19 @@ void pair_prepare(struct pair *p, uint64_t layer)
 		assert_int_equal(ash_crc32c(block, ASH_BLOCK_BYTES), p->input.crc[b]);
 		p->shards[p->seals][b] = block[0];
 	}
+}
+
+void pair_prepare(struct pair *p, uint64_t layer)
+{
+	pair_open(p, layer);
+	read_and_put(p);
+}
+
+void pair_prepare_fold(struct pair *p)
+{
+	pair_open(p, NODE);
+	p->task.top = HEAD;
+	read_and_put(p);
 }
 
 int pair_commit(struct pair *p)

@@ -12,7 +12,7 @@
 #define VTREE 40
 #define BASE 60 /* the handle of a snapshot of the root */
 #define SEALS_MAX 16
-#define SENT_MAX 256
+#define SENT_MAX 1024
 #define PENDING (-1000) /* no result yet */
 
 struct pair {
@@ -27,6 +27,9 @@ struct pair {
 	uint8_t shards[SEALS_MAX][ASH_CHUNK_BLOCKS]; /* by seal ID */
 	uint64_t seals;
 	int shard_status;
+	uint64_t lost; /* blocks 0 to 63: if not 0, @shard_status applies only to reads of these */
+	bool may_return; /* as in a request */
+	int read_status;
 	struct shard_request *reading;
 	unsigned verified, destroyed;		 /* positions */
 	unsigned shard_reads, hinted[SEALS_MAX]; /* the latter: positions */
@@ -36,7 +39,11 @@ struct pair {
 	struct sds_stub stub;
 	int step_status;
 	bool can_free, pressure;
-	unsigned heat, seal_requests;
+	unsigned heat;
+	bool folds;	   /* merges into the root keep chunks sealed */
+	int fold_refusal;  /* what starting a fold returns */
+	uint64_t fold_top; /* of the fold that the merge has asked for; 0 = none */
+	enum sds_merge_wait merge_wait;
 	/* The client. */
 	struct ash_msg request;
 	uint8_t *data;
@@ -65,6 +72,8 @@ unsigned pair_sent(const struct pair *p, uint8_t op, uint64_t node);
 int pair_request(struct pair *p, uint8_t op, uint32_t offset, uint32_t bytes, uint64_t base);
 int pair_write_bytes(struct pair *p, uint32_t offset, uint32_t bytes, uint8_t with);
 int pair_answer(struct pair *p);
+/* Reads a block whose shards are lost, and grants the lease that the error waits for. */
+int pair_read_lost(struct pair *p, unsigned block);
 /* Of whole blocks, which must succeed. */
 void pair_write(struct pair *p, unsigned first, unsigned blocks, uint8_t with);
 void pair_discard(struct pair *p, unsigned first, unsigned blocks);
@@ -76,6 +85,8 @@ void pair_open(struct pair *p, uint64_t layer);
 int pair_step(struct pair *p, int started);
 /* Opens, reads, and puts the shards of p->stub. */
 void pair_prepare(struct pair *p, uint64_t layer);
+/* The same for a fold of HEAD into the root. */
+void pair_prepare_fold(struct pair *p);
 int pair_commit(struct pair *p);
 void pair_seal(struct pair *p, uint64_t layer);
 

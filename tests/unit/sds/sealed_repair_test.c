@@ -174,25 +174,254 @@ static void a_merge_marks_destroyed_blocks_bad(void **state)
 	assert_int_equal(pair_request(p, ASH_OP_READ, 4096, 4096, 0), ASH_ST_MEDIUM);
 }
 
-static void under_pressure_a_merge_borrows_one_extent(void **state)
+static void a_merge_never_gives_up_on_a_disk_that_fails_all_reads(void **state)
 {
 	struct pair *p = *state;
-	struct sds_store_op second = {.kind = SDS_STORE_STUB,
-				      .node = sds_twin(HEAD),
-				      .chunk = CHUNK + 1,
-				      .stub = &p->stub};
 
 	seal_two_layers(p);
-	side_store(p->x, second);
-	side_store(p->y, second);
-	p->pressure = true;
 	pair_set_layers(p, true);
-	pair_pass(p, TICKS);
-	assert_int_equal(sds_store_extents_of(p->x->dev.store, NODE), 1);
-	assert_true(p->seal_requests > 0);
-	pair_seal(p, NODE);
+	p->shard_status = -ENODATA;
+	p->may_return = true;
+	pass_seconds(p, 600);
+	assert_false(is_merged(p));
+	assert_int_equal(p->merge_wait, MERGE_LACKS_SHARDS);
+	p->shard_status = 0;
+	pass_seconds(p, 20);
+	assert_true(is_merged(p));
+	pair_expect(p, "abba");
+}
+
+/* ------------------------------------------------------------ folds */
+
+static void begin_folding(struct pair *p)
+{
+	p->folds = true;
+	pair_set_layers(p, true);
+}
+
+static uint64_t extents(const struct pair *p)
+{
+	return sds_store_extents_of(p->y->dev.store, NODE) +
+	       sds_store_extents_of(p->y->dev.store, HEAD);
+}
+
+/* Plays the job that the merge has asked for. */
+static void run_fold(struct pair *p)
+{
+	int status;
+
+	assert_int_equal(p->fold_top, HEAD);
+	p->fold_top = 0;
+	pair_prepare_fold(p);
+	for (status = pair_commit(p); status == -EINPROGRESS;)
+		status = pair_step(p, op_seal_drain(&p->task));
+	assert_int_equal(status, 0);
+	merge_fold_ended(&p->x->dev, 0);
+}
+
+static void finish_merge(struct pair *p, const char *blocks)
+{
+	pair_expect(p, blocks);
 	pair_pass(p, TICKS);
 	assert_true(is_merged(p));
+	pair_expect(p, blocks);
+	pair_expect_equal(p, NODE);
+	pair_expect_equal(p, HEAD);
+}
+
+static void a_merge_unseals_nothing(void **state)
+{
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	begin_folding(p);
+	pair_pass(p, TICKS);
+	assert_int_equal(extents(p), 0);
+	run_fold(p);
+	finish_merge(p, "abba");
+	assert_int_equal(extents(p), 0);
+	assert_true(p->hinted[1] == 3 && p->hinted[2] == 3);
+}
+
+static void a_merge_without_room_frees_hidden_stubs_and_says_why_it_waits(void **state)
+{
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	pair_discard(p, 0, 1);
+	pair_write(p, 3, 1, 'c');
+	p->fold_refusal = -ENOLINK;
+	begin_folding(p);
+	pair_pass(p, TICKS);
+	assert_false(side_has(p->x, TWIN) || side_has(p->y, TWIN));
+	assert_true(p->sent[position_of(p, ASH_OP_REPL_DISCARD, TWIN)].flags & ASH_F_FLUSH_FIRST);
+	assert_false(side_has(p->y, NODE));
+	assert_int_equal(p->merge_wait, MERGE_LACKS_ROOM);
+	p->fold_refusal = 0;
+	pass_seconds(p, 5);
+	run_fold(p);
+	assert_int_equal(p->merge_wait, MERGE_GOES_ON);
+	finish_merge(p, ".bbc");
+}
+
+static void a_fold_keeps_the_changes_since_its_read(void **state)
+{
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	begin_folding(p);
+	pair_prepare_fold(p);
+	pair_write(p, 1, 1, 'c'); /* to the source */
+	pair_write(p, 0, 1, 'd'); /* to the target, or where the extent is */
+	pair_discard(p, 3, 1);
+	assert_int_equal(pair_commit(p), 0);
+	finish_merge(p, "dcb.");
+}
+
+static void a_fold_keeps_the_zero_marks_and_bad_blocks_of_its_sources(void **state)
+{
+	struct sds_store_op bad = {
+		.kind = SDS_STORE_BAD, .node = HEAD, .first_block = 4, .blocks = 1};
+	struct pair *p = *state;
+
+	pair_write(p, 0, 6, 'a');
+	pair_set_layers(p, false);
+	pair_write(p, 0, 4, 'b');
+	pair_seal(p, HEAD);
+	pair_discard(p, 1, 1);
+	side_store(p->x, bad);
+	side_store(p->y, bad);
+	begin_folding(p);
+	pair_pass(p, TICKS);
+	run_fold(p);
+	finish_merge(p, "b.bb");
+	assert_int_equal(pair_request(p, ASH_OP_READ, 4 * 4096, 4096, 0), ASH_ST_MEDIUM);
+}
+
+static void expect_block(struct pair *p, const struct side *x, unsigned block, uint8_t with)
+{
+	const uint64_t layers[] = {HEAD, NODE};
+
+	for (unsigned i = 0; i < 2; i++) {
+		uint8_t state = ASH_BLK_INHERIT;
+		struct sds_stub stub;
+
+		sds_store_states(x->dev.store, layers[i], CHUNK, block, 1, &state);
+		if (state != ASH_BLK_INHERIT) {
+			assert_int_equal(layers[i] == HEAD ? 'c' : 'a', with);
+			return;
+		}
+		if (sds_store_stub(x->dev.store, layers[i], CHUNK, &stub) &&
+		    stub.visible[0] >> block & 1) {
+			assert_int_equal(p->shards[stub.seal][block], with);
+			return;
+		}
+	}
+	fail_msg("block %u is gone", block);
+}
+
+/* Either replica may be the only survivor after any message. */
+static void every_state_of_a_fold_reads_the_same(void **state)
+{
+	struct pair *p = *state;
+	int status;
+
+	pair_write(p, 0, 4, 'a');
+	pair_set_layers(p, false);
+	pair_write(p, 0, 2, 'b');
+	pair_seal(p, HEAD);
+	pair_write(p, 1, 1, 'c');
+	pair_discard(p, 3, 1); /* so the target's overlay cannot be stripped */
+	begin_folding(p);
+	pair_prepare_fold(p);
+	p->deliveries = 0;
+	for (status = pair_commit(p); status == PENDING; status = pair_step(p, 0)) {
+		for (unsigned b = 0; b < 3; b++) {
+			expect_block(p, p->x, b, (uint8_t) "bca"[b]);
+			expect_block(p, p->y, b, (uint8_t) "bca"[b]);
+		}
+		p->deliveries = 1;
+	}
+	assert_int_equal(status, 0);
+	p->deliveries = -1;
+	finish_merge(p, "bca.");
+}
+
+static void a_fold_of_scattered_blocks_takes_the_lock_several_times(void **state)
+{
+	struct pair *p = *state;
+
+	pair_write(p, 0, 100, 'a');
+	pair_seal(p, NODE);
+	pair_set_layers(p, false);
+	pair_write(p, 1, 99, 'b');
+	pair_seal(p, HEAD);
+	for (unsigned b = 2; b < 100; b += 2)
+		pair_discard(p, b, 1);
+	pair_write(p, 1, 1, 'c');
+	for (unsigned b = 3; b < 100; b += 2)
+		pair_write(p, b, 1, b == 5 ? 'b' : 'c');
+	begin_folding(p);
+	pair_prepare_fold(p);
+	assert_int_equal(pair_commit(p), -EINPROGRESS);
+	pair_write(p, 99, 1, 'd');
+	assert_int_equal(pair_step(p, op_seal_drain(&p->task)), 0);
+	assert_int_equal(op_seal_survey(&p->y->dev, HEAD, CHUNK).data, 1);
+	finish_merge(p, "ac.c.b");
+	assert_int_equal(pair_request(p, ASH_OP_READ, 99 * 4096, 4096, 0), ASH_ST_OK);
+	assert_int_equal(p->reply[0], 'd');
+}
+
+/* A repair that needs a narrower code must not wait for a slow or blocked merge. */
+static void a_source_is_resealed_while_its_merge_waits(void **state)
+{
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	begin_folding(p);
+	pair_seal(p, HEAD);
+	assert_int_equal(p->hinted[2], 3);
+	pair_pass(p, TICKS);
+	run_fold(p);
+	finish_merge(p, "abba");
+	pair_open(p, HEAD);
+	assert_int_equal(pair_step(p, op_seal_read(&p->task, &p->input)), -EBUSY);
+}
+
+static void fail_folds(struct pair *p, unsigned seconds)
+{
+	for (unsigned i = 0; i < seconds; i += 5) {
+		pass_seconds(p, 5);
+		if (!p->fold_top)
+			continue;
+		pair_open(p, NODE);
+		p->task.top = p->fold_top;
+		p->fold_top = 0;
+		merge_fold_ended(&p->x->dev, pair_step(p, op_seal_read(&p->task, &p->input)));
+	}
+}
+
+static void a_chunk_is_copied_only_if_its_loss_is_certain_and_there_is_room(void **state)
+{
+	struct pair *p = *state;
+
+	seal_two_layers(p);
+	begin_folding(p);
+	p->shard_status = -ENODATA;
+	p->lost = 1 << 2;
+	p->may_return = true;
+	fail_folds(p, 400);
+	p->may_return = false;
+	p->pressure = true;
+	fail_folds(p, 400);
+	assert_int_equal(extents(p), 0);
+	assert_int_equal(p->merge_wait, MERGE_LACKS_SHARDS);
+	p->pressure = false;
+	fail_folds(p, 220);
+	assert_true(is_merged(p));
+	lease_granted(&peer_find(&p->x->s, 2, 0)->lease, p->x->w.now_ns, 1000 * SEC, 0, 0);
+	pair_expect(p, "ab");
+	assert_int_equal(pair_request(p, ASH_OP_READ, 2 * 4096, 4096, 0), ASH_ST_MEDIUM);
 }
 
 /* ------------------------------------------------------------ pruning */
@@ -212,6 +441,27 @@ static void a_hidden_stub_is_dropped_after_a_flush(void **state)
 	assert_true(p->sent[position_of(p, ASH_OP_REPL_DISCARD, TWIN)].flags & ASH_F_FLUSH_FIRST);
 	assert_int_equal(p->hinted[1], 3);
 	pair_expect(p, "bc");
+}
+
+static void a_hidden_stub_stays_while_the_pg_has_witnesses(void **state)
+{
+	struct pair *p = *state;
+
+	pair_write(p, 0, 1, 'a');
+	pair_seal(p, NODE);
+	pair_write(p, 0, 1, 'b');
+	p->x->pg.witnesses.outage_gen = EPOCH;
+	pair_pass(p, TICKS);
+	pair_open(p, NODE);
+	assert_int_equal(pair_step(p, op_seal_unseal(&p->task)), -EBUSY);
+	pair_set_layers(p, false);
+	pair_write(p, 1, 1, 'c');
+	begin_folding(p);
+	pair_pass(p, TICKS);
+	assert_true(side_has(p->x, TWIN));
+	witness_forget(&p->x->pg);
+	finish_merge(p, "bc");
+	assert_false(side_has(p->x, TWIN));
 }
 
 static void make_fork(struct pair *p)
@@ -466,6 +716,9 @@ static void a_scrub_reports_a_stub_with_too_few_shards(void **state)
 	scrub(p);
 	assert_int_equal(p->x->dev.scrub.lost, 2);
 	assert_int_equal(sds_store_review_lost(p->x->dev.store)->count, 1);
+	p->lost = 1 << 1;
+	scrub(p);
+	assert_int_equal(p->x->dev.scrub.lost, 2 + 1);
 
 	pair_expect(p, "baa"); /* the shards are back */
 	assert_int_equal(sds_store_review_lost(p->x->dev.store)->count, 0);
@@ -503,8 +756,17 @@ int main(int argc, char **argv)
 		TEST(a_merge_outlasts_read_errors_of_the_holders),
 		TEST(a_merge_outlasts_read_errors_of_all_replicas),
 		TEST(a_merge_marks_destroyed_blocks_bad),
-		TEST(under_pressure_a_merge_borrows_one_extent),
+		TEST(a_merge_never_gives_up_on_a_disk_that_fails_all_reads),
+		TEST(a_merge_unseals_nothing),
+		TEST(a_merge_without_room_frees_hidden_stubs_and_says_why_it_waits),
+		TEST(a_fold_keeps_the_changes_since_its_read),
+		TEST(a_fold_keeps_the_zero_marks_and_bad_blocks_of_its_sources),
+		TEST(every_state_of_a_fold_reads_the_same),
+		TEST(a_fold_of_scattered_blocks_takes_the_lock_several_times),
+		TEST(a_source_is_resealed_while_its_merge_waits),
+		TEST(a_chunk_is_copied_only_if_its_loss_is_certain_and_there_is_room),
 		TEST(a_hidden_stub_is_dropped_after_a_flush),
+		TEST(a_hidden_stub_stays_while_the_pg_has_witnesses),
 		TEST(a_fork_drops_a_stub_that_all_children_hide),
 		TEST(reconciliation_reverts_a_stub),
 		TEST(reconciliation_reverts_a_strip),

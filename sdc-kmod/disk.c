@@ -51,6 +51,7 @@ static const struct blk_mq_ops mq_ops = {
 	.timeout = on_timeout,
 };
 
+/* get_disk_ro() would include the flag of `blockdev --setro`, which must not fail an open. */
 int ask_disk_opened(struct gendisk *disk, bool for_writing)
 {
 	struct ask_dev *dev = disk->private_data;
@@ -59,7 +60,7 @@ int ask_disk_opened(struct gendisk *disk, bool for_writing)
 	mutex_lock(&dev->open_lock);
 	if (dev->gone)
 		err = -ENXIO;
-	else if (for_writing && get_disk_ro(disk))
+	else if (for_writing && test_bit(GD_READ_ONLY, &disk->state))
 		err = -EROFS;
 	else
 		dev->openers++;

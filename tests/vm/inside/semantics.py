@@ -212,6 +212,18 @@ class Semantics(limits.Limits, client.Case):
                 os.open(dev, os.O_RDWR)
         client.detach("ro")
 
+    def test_setro_fails_writes_but_not_opens(self):
+        client.create("setro", "16MiB")
+        dev = client.attach("setro")
+        run("blockdev", "--setro", dev)
+        with Direct(dev) as d:
+            self.assertRaises(PermissionError, d.write, 0, b"x" * 4096)
+            self.assertEqual(d.read(0, 4096), bytes(4096))
+            run("blockdev", "--setrw", dev)
+            d.write(0, b"x" * 4096)
+            self.assertEqual(d.read(0, 4096), b"x" * 4096)
+        client.detach("setro")
+
 
 if __name__ == "__main__":
     client.main()

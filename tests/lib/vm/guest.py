@@ -121,6 +121,18 @@ def build_initrd(modules, path, root="/", busybox="busybox"):
         f.write(gzip.compress(packed, 1))
 
 
+def clock_options() -> str:
+    """On a busy host a guest fails to calibrate the TSC, and falls back to the much slower emulated HPET.
+
+    The emulator passes the host's TSC through, and Linux derives BogoMIPS from twice its rate."""
+    with open("/proc/cpuinfo", encoding="ascii", errors="replace") as f:
+        cpus = f.read()
+    rate = re.search(r"^bogomips\s*: ([\d.]+)$", cpus, re.MULTILINE)
+    if not rate or not {"constant_tsc", "nonstop_tsc"} <= set(cpus.split()):
+        return ""
+    return f"tsc_early_khz={round(float(rate[1]) * 500)} tsc=reliable clocksource=tsc "
+
+
 def script_of(command, directory):
     """What the guest's shell runs: the caller's command in the caller's folder."""
     lines = ["export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
@@ -170,10 +182,10 @@ class Guest:
 
     def argv(self, initrd, disk_files):
         # On a busy host the timer is late while the kernel looks whether there is one: it need not look.
-        line = ("console=ttyS0 panic=-1 loglevel=6 rdinit=/init net.ifnames=0 mitigations=off nokaslr no_timer_check "
-                "rcupdate.rcu_cpu_stall_timeout=120 " + self.append)
-        threads, more = ("single", ["-icount", "shift=0"]) if self.counted else ("multi", [])
         kvm = os.environ.get("ASHLAR_VM_KVM") == "1" and not self.counted  # only the emulator counts instructions
+        line = ("console=ttyS0 panic=-1 loglevel=6 rdinit=/init net.ifnames=0 mitigations=off nokaslr no_timer_check "
+                "rcupdate.rcu_cpu_stall_timeout=120 " + ("" if kvm or self.counted else clock_options()) + self.append)
+        threads, more = ("single", ["-icount", "shift=0"]) if self.counted else ("multi", [])
         accel = "kvm" if kvm else f"tcg,thread={threads}"
         argv = ["qemu-system-x86_64", "-accel", accel, *more, "-cpu", "max,-erms" if self.counted else "max", "-smp", str(self.cpus),
                 "-m", str(self.memory_mib), "-display", "none", "-monitor", "none", "-no-reboot", "-nodefaults",

@@ -105,7 +105,7 @@ static uint64_t missing_for_partial_rebuild(struct mdm_service *svc, const Pb__D
 
 /* Whether @dev stays open to thin volumes if its limit per replica goes from @now to @then. */
 static bool stays_open(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Device *dev,
-		       uint64_t now_bytes, uint64_t then_bytes)
+		       uint64_t now_bytes, uint64_t then_bytes, uint64_t moving_bytes)
 {
 	const struct svc_dev *known = svc_dev(svc, dev->id);
 	uint64_t normal = dev->capacity / 100 * (100 - ash_kept_pct(pool->spare_pct));
@@ -117,13 +117,15 @@ static bool stays_open(struct mdm_service *svc, const Pb__Pool *pool, const Pb__
 		limit -= MIN(limit, replicas * then_bytes);
 	else
 		limit = 0;
-	return open_bytes(known) >= limit + dev->capacity / 100 * START_PCT;
+	return open_bytes(known) >= limit + moving_bytes + dev->capacity / 100 * START_PCT;
 }
 
 static const Pb__Device *find_tight_device(struct mdm_service *svc, const Pb__Drill *d,
 					   const Pb__Pool *pool, const struct ledger_account *a,
 					   bool rebuilds)
 {
+	/* A replica that moves back takes its space until it has been deleted. */
+	uint64_t moving_bytes = rebuilds ? a->taken / pool->pg_count : 0;
 	uint64_t pg_bytes = a->limits.pg_bytes;
 
 	if (rebuilds)
@@ -131,7 +133,7 @@ static const Pb__Device *find_tight_device(struct mdm_service *svc, const Pb__Dr
 			MIN(pg_bytes, capacity_without(svc->st, d, pool).writable / pool->pg_count);
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool->id && !mdm_drill_hits(d, dev) &&
-		    !stays_open(svc, pool, dev, a->limits.pg_bytes, pg_bytes))
+		    !stays_open(svc, pool, dev, a->limits.pg_bytes, pg_bytes, moving_bytes))
 			return dev;
 	return NULL;
 }

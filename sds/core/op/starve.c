@@ -10,7 +10,8 @@
 #include "sds/core/op/op.h"
 
 #define PATIENCE_MS 30000U
-#define FORGET_MS 60000U /* without a refusal */
+#define EXHAUSTED_MS 5000U /* if the primary has nothing to seal; other primaries may have */
+#define FORGET_MS 60000U   /* without a refusal */
 
 static bool is_above_stub(const struct sds_op *op)
 {
@@ -19,24 +20,30 @@ static bool is_above_stub(const struct sds_op *op)
 }
 
 /* Return: the patience has run out. */
-static bool note_refusal(struct sds_starvation *clock, uint64_t now)
+static bool note_refusal(struct sds_starvation *clock, uint64_t now, uint64_t patience_ms)
 {
 	if (!clock->since_ns || now - clock->last_ns > FORGET_MS * MS)
 		clock->since_ns = now;
 	clock->last_ns = now;
-	return now - clock->since_ns >= PATIENCE_MS * MS;
+	return now - clock->since_ns >= patience_ms * MS;
 }
 
 uint16_t starve_refuse(struct sds_op *op)
 {
-	uint64_t now = op->s->port->turn_ns;
+	const struct sds_seal_events *events = op->s->seal_events;
+	uint64_t now = op->s->port->turn_ns, patience_ms = PATIENCE_MS;
 	bool kind, in_pg, in_pool;
 
-	if (!op->ses || !op->s->seal_events->starved(op->pg, sds_twin_layer(op_layer(op))))
+	if (!op->ses)
+		return ASH_ST_NOSPACE;
+	/* The device may have given up during an earlier shortage, which writes have outlived. */
+	if (!events->starved(op->pg, sds_twin_layer(op_layer(op))))
+		patience_ms = events->under_pressure(op->pg) ? EXHAUSTED_MS : 0;
+	if (!patience_ms)
 		return ASH_ST_NOSPACE;
 	kind = is_above_stub(op);
-	in_pg = note_refusal(&op->pg->starved[kind], now);
-	in_pool = note_refusal(&op->pg->pool->starved[kind], now);
+	in_pg = note_refusal(&op->pg->starved[kind], now, patience_ms);
+	in_pool = note_refusal(&op->pg->pool->starved[kind], now, patience_ms);
 	return in_pg || in_pool ? ASH_ST_NOSPACE : ASH_ST_RETRY;
 }
 

@@ -4,6 +4,7 @@
  * servers they grow. That is what the spare is for, so it must not cost any device the room for
  * writes. See docs/internals/sealing-mdm.md.
  */
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "mdm/core/control/ledger.h"
@@ -75,6 +76,30 @@ static bool can_narrow(const struct mdm_state *st, const Pb__Pool *pool)
 	return true;
 }
 
+/* The fault unit with less working capacity than any other, or 0. */
+static uint64_t smallest_unit(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	uint64_t smallest = 0, least = UINT64_MAX, unit;
+	struct ash_htab bytes = {0};
+	void *sum;
+
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		if (!takes_shards(st, pool, dev) || !dev->capacity)
+			continue;
+		unit = mdm_unit_of(st, dev->id);
+		if (ash_htab_put(&bytes, unit,
+				 (void *)((uintptr_t)ash_htab_get(&bytes, unit) + dev->capacity)))
+			abort();
+	}
+	for (size_t at = 0; (sum = ash_htab_next(&bytes, &at, &unit));) {
+		if ((uintptr_t)sum <= least)
+			smallest = (uintptr_t)sum < least ? unit : 0;
+		least = MIN(least, (uintptr_t)sum);
+	}
+	ash_htab_done(&bytes);
+	return smallest;
+}
+
 /* The share of the working devices' capacity that shards take. */
 static double mean_fill(struct mdm_service *svc, const Pb__Pool *pool, uint64_t shards)
 {
@@ -104,10 +129,15 @@ void ledger_limit_shards(struct mdm_service *svc, const Pb__Pool *pool,
 	uint64_t shards = ledger_shards(svc, pool);
 	uint64_t per_replica =
 		(shards / ash_pool_replicas(pool) + limits->beyond_shards) / pool->pg_count;
-	double mean;
+	uint64_t small = 0;
+	double mean = 0;
 
 	p->skewed = shards && limits->pg_bytes && is_skewed(svc, pool, per_replica);
-	mean = p->skewed && can_narrow(svc->st, pool) ? mean_fill(svc, pool, shards) : 0;
+	/* With the devices of several units closed, no code might fit at all. */
+	if (p->skewed && can_narrow(svc->st, pool)) {
+		small = smallest_unit(svc->st, pool);
+		mean = mean_fill(svc, pool, shards);
+	}
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		struct svc_dev *d = svc_dev(svc, dev->id);
 
@@ -118,7 +148,7 @@ void ledger_limit_shards(struct mdm_service *svc, const Pb__Pool *pool,
 			continue;
 		d->ledger.replica_bytes = limits->pg_bytes;
 		d->ledger.replica_shard_bytes = MIN(MAX(per_replica, 1), limits->pg_bytes);
-		if (mean > 0)
+		if (small && mdm_unit_of(svc->st, dev->id) == small)
 			d->ledger.shard_limit_bytes = shard_limit(dev, d, mean);
 	}
 }

@@ -107,6 +107,14 @@ static const char *const routine_text[ROUTINES] = {
 	"during a reboot", "during maintenance", "during protected maintenance",
 	"after the loss of a disk", "after the loss of a server"};
 
+/* A disk with a sibling in its pool is the hard case, and the rarest shape. */
+static enum routine draw_routine(struct capacity *k)
+{
+	if (k->c->shape.disks > k->c->shape.pools && sim_chance(k->w, 500))
+		return DEAD_DISK;
+	return (enum routine)sim_below(k->w, ROUTINES);
+}
+
 static bool maintain(struct capacity *k, const struct sim_sds *s, Pb__Maintenance mode)
 {
 	COMMAND(maintain, CMD_MAINTAIN, CmdMaintain, MAINTAIN);
@@ -157,7 +165,7 @@ static void await_repair(struct capacity *k, enum routine event)
 
 static void begin_routine(struct capacity *k, enum routine event, struct sim_sds *s)
 {
-	sim_trace(k->w, "event=routine sds=%s kind=\"%s\"", s->host.name, routine_text[event]);
+	sim_trace(k->w, "event=routine_begins sds=%s", s->host.name);
 	if (event == REBOOT)
 		set_long_grace(k);
 	if (event == MAINTENANCE && !maintain(k, s, PB__MAINTENANCE__MAINTENANCE_INSTANT))
@@ -199,10 +207,11 @@ void sealed_routine(struct capacity *k, const char *name)
 					       mdm_pool(capacity_state(k), k->c->pool[0]))
 				     .high_pct;
 	struct sim_sds *s = &k->c->sds[sim_below(k->w, k->c->shape.sdss)];
-	enum routine event = (enum routine)sim_below(k->w, ROUTINES);
+	enum routine event = draw_routine(k);
 	bool repairs = event >= DEAD_DISK;
 	uint64_t added;
 
+	sim_trace(k->w, "event=routine kind=\"%s\"", routine_text[event]);
 	orders_set_pace(k, k->c->pool[0], false);
 	fill(k, name, threshold - (unsigned)sim_between(k->w, 1, 15));
 	added = chunks_until(k, threshold - 1);

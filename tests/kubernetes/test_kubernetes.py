@@ -161,13 +161,15 @@ def test_members_of_a_retained_group_snapshot_are_deleted_singly(site):
         k8s.kubectl("delete", kind, "--all")
     for left, handle in zip((2, 1), handles, strict=True):
         assert len(snapshots()) == left
-        common = {"apiVersion": "snapshot.storage.k8s.io/v1", "metadata": {"name": f"member{left}"}}
+        name = f"member{left}"
+        common = {"apiVersion": "snapshot.storage.k8s.io/v1", "metadata": {"name": name}}
         k8s.create(common | {"kind": "VolumeSnapshotContent", "spec": {
             "deletionPolicy": "Delete", "driver": "csi.ashlar.storage", "source": {"snapshotHandle": handle},
-            "volumeSnapshotRef": {"name": "gone", "namespace": "default"}}})
-        k8s.kubectl("wait", f"volumesnapshotcontent/member{left}", "--for=jsonpath={.status.readyToUse}=true",
-                    "--timeout=120s")
-        k8s.kubectl("delete", "volumesnapshotcontent", f"member{left}")
+            "volumeSnapshotRef": {"name": name, "namespace": "default"}}},
+            common | {"kind": "VolumeSnapshot", "spec": {"source": {"volumeSnapshotContentName": name}}})
+        k8s.kubectl("wait", "volumesnapshot", name, "--for=jsonpath={.status.readyToUse}=true", "--timeout=120s")
+        k8s.kubectl("delete", "volumesnapshot", name)
+        k8s.wait("the content to go", lambda: not k8s.all("volumesnapshotcontents"))
     assert not snapshots()
     remove_everything(site)
 

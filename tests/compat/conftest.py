@@ -77,4 +77,4 @@ def portable(make_release, tmp_path_factory):
     """The directory of the self-contained release; ASHLAR_TEST_RELEASE names one to reuse."""
     if "ASHLAR_TEST_RELEASE" in os.environ:
         return pathlib.Path(os.environ["ASHLAR_TEST_RELEASE"])
-    return make_release(tmp_path_factory.mktemp("session-release"))
+    return make_release(tmp_path_factory.mktemp("session-release"), "--format=tar", "--format=deb", "--format=rpm")

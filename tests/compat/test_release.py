@@ -11,6 +11,7 @@ import tarfile
 import containers
 import pytest
 from containers import CACHE, sh
+from lib.env import ROOT
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
 
@@ -140,8 +141,19 @@ def test_the_quick_start_on_debian(suite, portable, tmp_path):
 
 
 @pytest.mark.full
+def test_the_release_has_the_csi_drivers_image_and_chart(make_release, tmp_path):
+    release = make_release(tmp_path / "release", "--format=image", "--format=chart", "--no-console")
+    assert sh("sha256sum --check SHA256SUMS", cwd=release).count(": OK") == 3
+    sh(f"tar -xf {release}/ashlar-csi-*.tgz; diff -r ashlar-csi {ROOT}/csi/chart", cwd=tmp_path)
+    names = sh(f"tar -xf {release}/*.oci.tar; for blob in blobs/*/*; do tar -tzf $blob 2>/dev/null || :; done",
+               cwd=tmp_path)
+    for name in ("usr/lib/ashlar-csi/ashlar-csi", "sbin/fstrim", "usr/share/xfsprogs/mkfs/lts_5.10.conf"):
+        assert f"{name}\n" in names
+
+
+@pytest.mark.full
 def test_the_formats_agree_and_describe_their_libraries(portable, tmp_path):
-    assert sh("sha256sum --check SHA256SUMS", cwd=portable).count(": OK") == 4
+    assert sh("sha256sum --check SHA256SUMS", cwd=portable).count(": OK") == len(list(portable.iterdir())) - 1 >= 4
     sh(f"""mkdir tar deb rpm; tar -xf {portable}/*.tar.gz -C tar --strip-components=1; dpkg-deb -x {portable}/*.deb deb
         rpm2cpio {portable}/*.rpm | cpio -idm --quiet -D rpm
         for other in deb rpm; do for top in usr etc; do diff -r --no-dereference tar/$top $other/$top; done; done""",

@@ -390,6 +390,22 @@ static bool try_again(struct sds_lane *l)
 	return true;
 }
 
+/*
+ * Both disks have the same data, which the target has verified, and the chunk has not changed since
+ * the target left. So the local disk has lost a write of the checksum page, not one of the data.
+ */
+static bool checksum_is_outdated(const struct sds_lane *l, const struct ash_msg *m)
+{
+	const struct sds_op *work = l->work;
+	struct sds_chunk_info info;
+
+	return l->local_status == -EBADMSG &&
+	       !(m->h.flags & (ASH_F_UNVERIFIED | ASH_F_NO_EXTENT)) &&
+	       !memcmp(work->buf->base, m->data, ASH_BLOCK_BYTES) &&
+	       sds_store_lookup(work->dev->store, work->h.node, work->chunk, &info) &&
+	       info.stamp < l->y->left_gen;
+}
+
 /* It is what we had, if it has the checksum that we have kept. Then it stays there, and from there
  * our copy is mended when somebody reads it. */
 static void took_copy(struct sds_lane *l, const struct ash_msg *m)
@@ -402,7 +418,8 @@ static void took_copy(struct sds_lane *l, const struct ash_msg *m)
 		preq_send_later(&l->y->peer->data, &l->preq, RETRY_MS * MS);
 		return;
 	}
-	if (m->h.status == ASH_ST_OK && m->crc[0] == work->crcs[0]) {
+	if (m->h.status == ASH_ST_OK &&
+	    (m->crc[0] == work->crcs[0] || checksum_is_outdated(l, m))) {
 		sds_trace(l->y->s, ASH_LOG_WARN,
 			  "event=block_saved node=%llu chunk=%llu block=%u device=%llu",
 			  (unsigned long long)work->h.node, (unsigned long long)work->chunk,

@@ -143,6 +143,39 @@ static void an_outdated_checksum_does_not_destroy_two_good_blocks(void **state)
 	expect(p->y, 1, 0, 'a');
 }
 
+/* The other replica leaves first, so it is no witness. */
+static void leave_before_the_primary(struct pair *p)
+{
+	struct ash_row *x = &p->x->row, *y = &p->y->row;
+
+	x->replica[1].state = y->replica[0].state = ASH_REPLICA_ABSENT;
+	x->shrunk_at = y->shrunk_at = x->replica[1].left_gen = y->replica[0].left_gen = x->gen + 1;
+	next_row(p);
+	p->x->pg.ready = true;
+}
+
+static void an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier(void **state)
+{
+	struct pair *p = *state;
+
+	leave_before_the_primary(p);
+	tamper_change_checksum(p->x->dev.store, block_id(1));
+	resync(p);
+	expect(p->y, 1, 0, 'a');
+	pair_expect(p, "aaa.");
+}
+
+static void a_write_that_the_only_replica_lost_is_an_error_after_the_resync(void **state)
+{
+	struct pair *p = *state;
+
+	leave_before_the_primary(p);
+	pair_write(p, 1, 1, 'b');
+	put_block(p->x, 1, 'a');
+	resync(p);
+	assert_int_equal(read_status(p, 1), ASH_ST_MEDIUM);
+}
+
 static void an_unverified_block_yields_to_a_verified_one(void **state)
 {
 	struct pair *p = *state;
@@ -288,6 +321,8 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		TEST(a_read_takes_a_corrupt_block_from_the_witness),
 		TEST(an_outdated_checksum_does_not_destroy_two_good_blocks),
+		TEST(an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier),
+		TEST(a_write_that_the_only_replica_lost_is_an_error_after_the_resync),
 		TEST(an_unverified_block_yields_to_a_verified_one),
 		TEST(without_evidence_the_primary_wins_and_reports_the_range),
 		TEST(a_chunk_that_only_the_witness_has_is_reported),

@@ -74,13 +74,14 @@ def test_a_chunk_that_is_being_written_is_recoded_and_repaired(make_cluster: Mak
 
 
 def reach_memory_limit(c: DevCluster) -> None:
-    c.ashlar("volume", "create", "sparse", "--size", "4GiB")
+    """A chunk takes about 160 bytes on each SDS, and the lowest limit is 1 MiB."""
+    c.ashlar("volume", "create", "sparse", "--size", "9GiB")
     with attached(c, "sparse") as disk:
-        for at in range(0, 4000 * MIB, MIB):
-            disk.pwrite(b"x" * BLOCK, at)
+        for at in range(0, 8000 * MIB, MIB):
+            disk.pwrite(b"x" * 8 * BLOCK, at)
         sealing.seal(c, "sparse")
         c.ashlar("pool", "set", "pool1", "--seal-memory", "1MiB")
-        disk.pwrite(b"x" * BLOCK, 4000 * MIB)
+        disk.pwrite(b"x" * BLOCK, 8000 * MIB)
     c.ashlar("volume", "seal", "sparse")
     wait_until("the memory limit", 30, lambda: "memory limit" in said(c, "SEAL_BEHIND"))
 
@@ -88,7 +89,7 @@ def reach_memory_limit(c: DevCluster) -> None:
 @pytest.mark.parametrize("limited", [pytest.param(False, marks=pytest.mark.ci),
                                      pytest.param(True, marks=pytest.mark.full)])
 def test_deleting_a_snapshot_unseals_nothing(make_cluster: MakeCluster, limited: bool) -> None:
-    c = start(make_cluster, "--device-size", "8GiB", sds=3, replicas=2, code=PARITY)
+    c = start(make_cluster, "--device-size", "16GiB", sds=3, replicas=2, code=PARITY)
     data = sealed(c, "v", noise(32))
     c.ashlar("snapshot", "create", "old", "--volume", "v")
     data = overwrite(c, data, noise(32, seed=2), MIB // 4)

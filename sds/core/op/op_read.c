@@ -48,14 +48,18 @@ static bool is_contradicted(const struct sds_op *op, const struct ash_msg *m, un
 	return ash_bit_get(op->sop.unverified, i) && !has_same_data(op, m, i);
 }
 
-/* Unverified data repairs nothing that the local data or checksum speaks against. */
+/*
+ * Unverified data repairs nothing that the local data or checksum speaks against. Nor does it
+ * replace a bad mark: a resync sets that if the block has failed its checksum on the other replica.
+ */
 static bool is_disputed(const struct sds_op *op, const struct ash_msg *m)
 {
 	for (unsigned i = 0; (m->h.flags & ASH_F_UNVERIFIED) && i < op->read.blocks; i++) {
 		bool has_checksum = op->state[i] == ASH_BLK_DATA && op->read.crc[i];
 
-		if (is_bad(op, i) ? has_checksum && op->read.crc[i] != m->crc[i]
-				  : is_contradicted(op, m, i))
+		if (op->state[i] == ASH_BLK_BAD ||
+		    (is_bad(op, i) ? has_checksum && op->read.crc[i] != m->crc[i]
+				   : is_contradicted(op, m, i)))
 			return true;
 	}
 	return false;

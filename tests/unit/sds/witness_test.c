@@ -176,6 +176,17 @@ static void a_write_that_the_only_replica_lost_is_an_error_after_the_resync(void
 	assert_int_equal(read_status(p, 1), ASH_ST_MEDIUM);
 }
 
+static void a_lost_block_stays_lost_without_its_checksum(void **state)
+{
+	struct pair *p = *state;
+
+	side_store(p->x,
+		   (struct sds_store_op){
+			   .kind = SDS_STORE_BAD, .node = NODE, .first_block = 1, .blocks = 1});
+	make_unverified(p->y, 1, 'x');
+	assert_int_equal(read_status(p, 1), ASH_ST_MEDIUM);
+}
+
 static void an_unverified_block_yields_to_a_verified_one(void **state)
 {
 	struct pair *p = *state;
@@ -323,6 +334,7 @@ int main(int argc, char **argv)
 		TEST(an_outdated_checksum_does_not_destroy_two_good_blocks),
 		TEST(an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier),
 		TEST(a_write_that_the_only_replica_lost_is_an_error_after_the_resync),
+		TEST(a_lost_block_stays_lost_without_its_checksum),
 		TEST(an_unverified_block_yields_to_a_verified_one),
 		TEST(without_evidence_the_primary_wins_and_reports_the_range),
 		TEST(a_chunk_that_only_the_witness_has_is_reported),

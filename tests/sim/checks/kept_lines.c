@@ -7,11 +7,16 @@
 
 #define PERIOD_NS (20 * SIM_MS)
 
+/* A line that differs from a damaged page is not stale. */
 static bool peek(void *arg, bool ssd, uint64_t offset, uint8_t block[ASH_BLOCK_BYTES])
 {
 	struct sim_disk **disk = arg;
+	struct sim_medium *medium = sim_disk_medium(disk[ssd]);
+	uint64_t page = offset / SIM_PAGE;
 
-	return medium_read(sim_disk_medium(disk[ssd]), offset / SIM_PAGE, 1, block);
+	if (!ssd && page >= medium->replaced_first && page < medium->replaced_end)
+		return false;
+	return medium_read(medium, page, 1, block);
 }
 
 static void check_device(struct kept_lines *k, struct sim_sds *s, const struct sds_dev *dev)

@@ -91,6 +91,8 @@ static void harm_page(const struct damage_target *d, uint64_t index, enum harm h
 		sim_disk_peek(d->older, index * SIM_PAGE, content);
 	else if (harm == NEIGHBOUR)
 		sim_disk_peek(d->disk, (index ^ 1) * SIM_PAGE, content);
+	medium->replaced_first = index;
+	medium->replaced_end = end;
 	for (medium->seq++; index < end && index < pages_of(d); index++)
 		medium_write(medium, index, content, true);
 }

@@ -20,7 +20,8 @@ struct sim_medium {
 	uint64_t seq; /* of the last completed write; the owner counts */
 	struct medium_record *oldest, **newest, *free_records;
 	unsigned volatile_count;
-	unsigned flips; /* bits flipped so far, in all pages */
+	unsigned flips;			       /* bits flipped so far, in all pages */
+	uint64_t replaced_first, replaced_end; /* pages that faults/damage.c has overwritten */
 	struct medium_page *free_pages;
 	struct medium_slab *slabs;
 };

@@ -65,7 +65,11 @@ static void test_simulate_estimates_the_repair_of_shards(void **state)
 				json_number_value(first_result(value, "ends_seconds")),
 			2547, 2550);
 	json_decref(value);
-	value = run_json(SEALED "--sds 6 --devices 1 --device-size 170GiB --json");
+	/* With the replicas that is 781 GiB, which may use all but 2% of five devices. */
+	value = run_json(SEALED "--sds 6 --devices 1 --device-size 160GiB --json");
+	assert_true(json_is_true(first_result(value, "complete")));
+	json_decref(value);
+	value = run_json(SEALED "--sds 6 --devices 1 --device-size 159GiB --json");
 	assert_true(json_is_false(first_result(value, "complete")));
 	assert_true(json_is_null(first_result(value, "shards_rebuilt_seconds")));
 	json_decref(value);

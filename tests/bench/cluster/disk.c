@@ -144,6 +144,20 @@ static void transfer(struct model_disk *d, const struct ash_disk_op *op)
 		transfer_metadata(d, op);
 }
 
+/* As on a disk of an earlier release, the next open then computes the tables' digest. */
+static void clear_digests(struct model_disk *d)
+{
+	for (uint64_t i = 0; i < d->geo.journal_blocks; i++) {
+		uint8_t *block = d->metadata + d->geo.journal_offset + i * ASH_BLOCK_BYTES;
+		struct sds_jhdr header;
+
+		if (sds_jblock_decode(block, &header))
+			continue;
+		header.digest = 0;
+		sds_jblock_encode(&header, block);
+	}
+}
+
 int model_disk_fill(struct model_disk *d, uint64_t node, uint64_t chunk)
 {
 	struct sds_entry entry = {
@@ -152,6 +166,8 @@ int model_disk_fill(struct model_disk *d, uint64_t node, uint64_t chunk)
 	_Static_assert(ASH_BLK_DATA == 1, "only the low bit is set");
 	if (d->filled == d->geo.extents)
 		return -ENOSPC;
+	if (!d->filled)
+		clear_digests(d);
 	memset(entry.lo, 0xff, sizeof(entry.lo));
 	sds_entry_encode(&entry, d->metadata + d->geo.table_offset + d->filled * SDS_ENTRY_BYTES);
 	d->headers[d->filled++] = (struct page_header){node, chunk, entry.birth, 1};

@@ -5,7 +5,7 @@
  * readmits it.
  *
  * slow_devices.c decides which devices are slow. One is evicted for that only while nothing is
- * missing from the pool, so a wrong verdict is followed by no other until somebody has looked.
+ * missing from the pool, so a wrong verdict is followed by no other until an operator has acted.
  * Errors speak for themselves. But what a controller or a cable does to all disks of a server must
  * not take them out together: the next one goes only when the copies of the one before are made
  * anew. And no copy is given up that could not be, nor the last one; the command itself sees to

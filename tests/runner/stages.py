@@ -82,7 +82,7 @@ def lint(steps):
     steps.pytest("tests/lint", "tests/runner")
 
 
-@stage("ci", minutes=9)
+@stage("ci", minutes=9, packages=("alerts",))
 def system_ci(steps):
     """The slower system tests, and a minute of the soak test"""
     steps.pytest(*SYSTEM, *CI, *PARALLEL, LIMIT, env=ISOLATED)

@@ -102,7 +102,8 @@ def test_kernel_headers_and_dkms():
     assert re.match("failed.*apt install dkms", missing["dkms"])
     assert f"dnf install kernel-devel-{kernel}" in check(
         "sdc", setup="hide /etc; put /etc/redhat-release Rocky")["kernel_headers"]
-    present = check("sdc", setup=f"hide /usr/sbin; put /usr/sbin/dkms x; put /lib/modules/{kernel}/build/Makefile x")
+    present = check("sdc", setup="mkdir -p /lib/modules; hide /lib/modules /usr/sbin; put /usr/sbin/dkms x; "
+                                 f"put /lib/modules/{kernel}/build/Makefile x")
     assert present["kernel_headers"].startswith("ok") and present["dkms"].startswith("ok")
     assert check("sdc", setup="mkdir -p /sys/module/ashlar_sdc")["kernel_headers"].startswith("warning")
     assert re.match("failed.*Linux 6.1 or later", check("sdc", prefix=["setarch", "--uname-2.6"])["kernel_headers"])

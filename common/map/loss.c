@@ -385,7 +385,7 @@ static uint64_t excess(const struct pool_parts *p, const uint64_t *unit_bytes, u
 static double overflow_share(const struct ash_losses *l, const struct pool_parts *p,
 			     struct ash_loss loss, unsigned width, uint64_t shard_bytes)
 {
-	uint64_t least = UINT64_MAX, needed = shard_bytes / width;
+	uint64_t least = UINT64_MAX, needed = shard_bytes / MAX(width, 1U);
 	unsigned servers = 0;
 
 	for (const struct part *s = p->server; s < p->server + p->servers; s++) {

@@ -133,7 +133,7 @@ class Failover:
         if not self._suspects:
             return
         with self._cluster.session(Deadline(CALL_SECONDS)) as session:
-            rates = dict(session.api.get_io_rates(limit=RATES_MAX, timeout=session.left()))
+            rates: Object = dict(session.api.get_io_rates(limit=RATES_MAX, timeout=session.left()))
             for name, suspect in self._suspects.items():
                 volumes = volumes_of(session, suspect.id)
                 suspect.shared_io |= {each: self._clock() for each in published(volumes, shared=True)

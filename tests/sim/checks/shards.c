@@ -343,7 +343,7 @@ struct dependence {
 static void find_spent(struct visit *v)
 {
 	struct dependence *d = v->arg;
-	unsigned destroyed = 0, disk;
+	unsigned destroyed = 0, disk = 0;
 	bool holds = false;
 
 	for (unsigned p = 0; p < v->at.stub.k + v->at.stub.m; p++)

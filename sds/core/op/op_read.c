@@ -73,7 +73,7 @@ static struct sds_block_run block_at(const struct sds_op *op, unsigned i)
 /* Whether the witness's version of the block is as correct as the local one. */
 static bool is_undecided(const struct sds_op *op, unsigned i)
 {
-	return pg_has_witnesses(op->pg) &&
+	return pg_has_witnesses(op->pg) && !witness_may_lack_writes(op->pg, op->read.witness) &&
 	       !witness_noted(op->pg, WITNESS_BLOCK_CHANGED, block_at(op, i)) &&
 	       !witness_noted(op->pg, WITNESS_BLOCK_SERVED, block_at(op, i));
 }

@@ -58,13 +58,22 @@ struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica)
 
 	if (!d || d->state != PB__DEVICE_STATE__DEVICE_UP)
 		return NULL;
-	/* Clients are told of lost unflushed writes only if the primary has lost its cache too. */
-	if (d->cold_incarnation > w->incarnation && pg->row.cold_at < pg->witnesses.outage_gen &&
-	    ASH_RULE(WITNESS_WARM))
-		return NULL;
 	if (w->silent_ns && sds_now(pg->s) >= w->silent_ns + DEV_GIVE_UP * dev_deadline_ns(pg->s))
 		return NULL;
 	return w;
+}
+
+/* Clients are told of lost unflushed writes only if the primary has lost its cache too. */
+bool witness_may_lack_writes(const struct sds_pg *pg, uint64_t device)
+{
+	const struct ash_map_device *d = ash_map_device(pg->s->map, device);
+	const struct sds_witness *all = pg->witnesses.of;
+
+	for (const struct sds_witness *w = all; d && w < all + ASH_ROW_REPLICAS_MAX; w++)
+		if (w->device == device)
+			return d->cold_incarnation > w->incarnation &&
+			       pg->row.cold_at < pg->witnesses.outage_gen && ASH_RULE(WITNESS_WARM);
+	return true;
 }
 
 void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t since_ns)

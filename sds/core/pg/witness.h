@@ -41,6 +41,8 @@ void witness_forget(struct sds_pg *pg);
 struct sds_witness *witness_at(struct sds_pg *pg, unsigned replica);
 /* The same if it is open, has lost no write that the primary has kept, and answers. */
 struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica);
+/* Then it can only supply blocks that match the primary's checksums. */
+bool witness_may_lack_writes(const struct sds_pg *pg, uint64_t device);
 /* Since @since_ns the device has not answered, unless that began earlier. 0: it has answered. */
 void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t since_ns);
 void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);

@@ -109,7 +109,7 @@ static bool has_mixed_caches(const struct sim_cluster *c)
 	return false;
 }
 
-/* A replica that alone loses its cache is no witness, so its chunks have to cool first. */
+/* A replica that alone loses its cache settles no dispute, so the chunks have to cool first. */
 static void leave_last_second(const struct integrity *t, bool power)
 {
 	pass(t, power && has_mixed_caches(t->c) ? WINDOW_NS : LAST_SECOND_NS);

@@ -270,6 +270,7 @@ static void a_cold_witness_does_not_revert_an_unflushed_write(void **state)
 	outage(p, false);
 	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 2);
 	make_unverified(p->x, 1, 'b');
+	put_block(p->x, 2, 'x'); /* the primary's checksum vouches for the witness's block */
 	pair_expect(p, "aba.");
 	resync(p);
 }

@@ -14,12 +14,16 @@ from ..errors import Code, Failure
 from . import labels
 from .cluster import PAGE_SIZE, PURGE_ADVICE, Session
 
-FULL_BELOW_BYTES = 16 * MIB  # mkfs needs about this much
+MKFS_BYTES = 16 * MIB  # about what a new file system allocates
 SAMPLE_SECONDS = 1.0  # for which a gateway caches a pool's figures
 
 
 def is_full(pool: models.Pool) -> bool:
-    return pool["free_bytes"] is not None and bool(pool["free_bytes"] < FULL_BELOW_BYTES)
+    """The cluster decides whether writes fail, which they do once one device is full, whatever the others have left.
+
+    A claim also needs room for mkfs. A gateway of release 0.4.0 reports only that figure.
+    """
+    return bool(pool.get("full") or pool["free_bytes"] is not None and pool["free_bytes"] < MKFS_BYTES)
 
 
 def check_not_full(session: Session, pool: models.Pool) -> None:

@@ -116,6 +116,6 @@ class Inventory:
             if pool["free_bytes"] is None:
                 raise Failure(Code.UNAVAILABLE, "the MDM leader does not know the pool's usage yet")
             largest = largest_volume(session, pool, pool["free_bytes"], parameters.flag(request.parameters, "thick"))
-        return pb.GetCapacityResponse(available_capacity=pool["free_bytes"],
+        return pb.GetCapacityResponse(available_capacity=0 if capacity.is_full(pool) else pool["free_bytes"],
                                       maximum_volume_size=pb.Int64Value(value=largest),
                                       minimum_volume_size=pb.Int64Value(value=MIB))

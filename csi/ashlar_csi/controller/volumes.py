@@ -82,6 +82,7 @@ def create_clone(session: Session, request: pb.CreateVolumeRequest, handle: Hand
                  marks: Mapping[str, str]) -> models.Volume:
     source = session.get(handle, snapshot=request.volume_content_source.HasField("snapshot"))
     check_clone_pool(session, request.parameters, source)
+    capacity.check_not_full(session, session.api.get_pool(source["pool_id"], timeout=session.left()))
     size = size_for(request.capacity_range, max(source["size_bytes"], least_bytes))
     return session.change(session.api.clone_volume, source["id"], name=f"csi-{marks[labels.ID]}",
                           labels={**marks, labels.SIZE: str(size)})

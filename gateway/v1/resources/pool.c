@@ -15,7 +15,10 @@ static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 					    "free_bytes",	    "held_shard_bytes"};
 	struct ash_thresholds t = ash_thresholds_of(gw_view_system(c->r->view)->pb, o->pb);
 	const Pb__PoolStatus *status = report(c, o);
+	bool full = ash_pool_is_full(c->r->sample->states, o->id);
+	bool known = status && status->capacity && !status->capacity->untold;
 
+	gw_set(json, "full", full || known ? json_boolean(full) : json_null());
 	gw_set_number(json, "alert_high_percent", t.high_pct);
 	gw_set_number(json, "alert_critical_percent", t.critical_pct);
 	if (status && status->capacity && status->capacity->untold)

@@ -212,6 +212,15 @@ def test_a_full_pool_refuses_new_claims_and_can_be_emptied(make_cluster, make_ho
     wait_until("the condition", 20, lambda: "pool is full" in condition().message)
     assert condition().abnormal and csi.GetCapacity().maximum_volume_size.value == 0
     refused("RESOURCE_EXHAUSTED", "'pool1' is full", csi.create)
+    with Relay(csi.cluster) as relay:  # the devices fill unevenly, so any amount may be left on the others
+        relay.edit = lambda body: re.sub(rb'("free_bytes": ?)\d+', rb"\g<1>100000000", body)
+        uneven = Controller(csi.cluster, gateways=relay.url)
+        room = uneven.GetCapacity()
+        assert (room.available_capacity, room.maximum_volume_size.value) == (0, 0)
+        for source in (None, waiting.volume):
+            refused("RESOURCE_EXHAUSTED", "'pool1' is full", uneven.create, source=source)
+    wait_until("every device's usage", 20,
+               lambda: (pool := next(csi.api.list_pools()))["used_bytes"] > 0.9 * pool["usable_bytes"])
     refused("FAILED_PRECONDITION", "full", csi.snapshot, filler.volume)  # final, so the snapshot can be deleted
     with pytest.raises(Refused, match="mkfs.xfs failed"):
         retried(waiting.stage)

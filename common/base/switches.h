@@ -108,6 +108,10 @@
 	X(JOURNAL_PREFIX, "a journal record counts only when all before it are durable")           \
 	X(LEAVE_CSUM, "a chunk leaves the activity log only with its checksum page durable")       \
 	X(CSUM_DISTRUST, "after a crash the stored checksums of hot chunks may be out of date")    \
+	X(CSUM_CURRENT, "a checksum page is not trusted if the disk has lost a later write of it") \
+	X(BAD_EVIDENCE,                                                                            \
+	  "an unverified block is not served against another replica's bad mark or checksum")      \
+	X(STALE_SOURCE, "a stale replica supplies blocks that match the primary's checksums")      \
 	X(CSUM_JOURNAL, "the checksums of a write are in the journal within a second")             \
 	X(TAIL_CSUM, "the tail passes journalled checksums only after their page is written")      \
 	X(TABLE_DIGEST, "an open compares the tables with the digest in the journal")              \

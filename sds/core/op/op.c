@@ -502,6 +502,8 @@ void op_reply(struct sds_op *op, uint16_t status)
 		attach_row(op);
 	if (status == ASH_ST_READ_ONLY) /* see ash_read_only_is_stale() */
 		op->reply.h.mark = ash_map_version(op->s->map);
+	if (op->h.op == ASH_OP_READ_COPY && status == ASH_ST_MEDIUM)
+		op->reply.h.mark = op->read.evidence;
 	if (op->of_peer && status == ASH_ST_OK && (op->h.flags & ASH_F_LEASE)) {
 		/* The end is booked before the other can count. */
 		lease_by_ack(op->s, op->ses->sender);

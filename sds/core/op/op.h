@@ -107,7 +107,9 @@ struct sds_op_read {
 	uint8_t refusals;
 	bool skipped;	   /* one of @refused gave no usable reply, and may still have the blocks */
 	uint64_t asked_ns; /* when the current replica was first asked */
-	uint64_t witness, witness_incarnation; /* its device, if it is a witness; else 0 */
+	uint64_t witness, witness_incarnation; /* its device, if it is not in sync; else 0 */
+	bool stale;			       /* it is no witness either */
+	uint64_t evidence; /* for the reply to a failed READ_COPY: see COPY_MARKED_BAD */
 	int status;
 	uint8_t *data;
 	uint32_t *crc;
@@ -225,6 +227,13 @@ static inline bool op_is_witness_read(const struct sds_op *op)
 {
 	return op->h.op == ASH_OP_READ_COPY && op->h.mark;
 }
+
+/*
+ * If READ_COPY fails for a single block, the mark of the reply tells what the replica knows of it:
+ * that it is marked bad, or its checksum in the low half. 0: nothing, as before 0.5.0.
+ */
+#define COPY_MARKED_BAD (1ULL << 32)
+#define COPY_HAS_CHECKSUM (1ULL << 33)
 
 /* The sds_store_kind that takes a refused step back. */
 static inline uint8_t op_undo_kind(const struct sds_op *op)

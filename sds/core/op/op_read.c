@@ -4,8 +4,8 @@
  * are answered only under a lease of every copy in sync, looked at when the answer is ready. A
  * block that cannot be read here comes from another copy and is repaired in place. An
  * unverified block is compared with another replica before it is used. After an outage that
- * replica may be a witness (pg/witness.h). Repair and shards are the primary's: a secondary sends
- * the client there.
+ * replica may be a witness or stale (pg/witness.h). Repair and shards are the primary's: a
+ * secondary sends the client there.
  */
 #include <errno.h>
 #include <string.h>
@@ -33,6 +33,14 @@ static bool is_bad(const struct sds_op *op, unsigned i)
 static bool needs_comparison(const struct sds_op *op)
 {
 	return op->sop.unknown && pg_can_compare(op->pg) && ASH_RULE(CSUM_COMPARE);
+}
+
+static bool can_repair(const struct sds_pg *pg)
+{
+	for (unsigned i = 0; i < pg->row.replicas; i++)
+		if (witness_is_stale_source(pg, i))
+			return true;
+	return pg_can_compare(pg);
 }
 
 static bool has_same_data(const struct sds_op *op, const struct ash_msg *m, unsigned i)
@@ -82,7 +90,7 @@ static bool witness_supplies(const struct sds_op *op, const struct ash_msg *m, u
 {
 	if (m->h.flags & ASH_F_NO_EXTENT)
 		return false;
-	if (!is_bad(op, i))
+	if (!is_bad(op, i) || (op->state[i] == ASH_BLK_BAD && ASH_RULE(BAD_EVIDENCE)))
 		return !(m->h.flags & ASH_F_UNVERIFIED) && is_undecided(op, i);
 	if (op->state[i] != ASH_BLK_DATA || !op->read.crc[i])
 		return is_undecided(op, i);
@@ -97,6 +105,32 @@ static bool witness_is_disputed(const struct sds_op *op, const struct ash_msg *m
 		if ((is_bad(op, i) || is_contradicted(op, m, i)) && !witness_supplies(op, m, i))
 			return true;
 	return false;
+}
+
+/* A stale replica is asked for one block at a time, which fails the checksum that is kept here. */
+static bool stale_may_supply(const struct sds_op *op)
+{
+	return op->read.status && op->read.status != -ENODATA && !op->sop.unknown &&
+	       op->state[0] == ASH_BLK_DATA && op->read.crc[0] && is_bad(op, 0);
+}
+
+static bool reply_is_disputed(const struct sds_op *op, const struct ash_msg *m)
+{
+	if (op->read.stale)
+		return (m->h.flags & ASH_F_NO_EXTENT) || m->crc[0] != op->read.crc[0];
+	return op->read.witness ? witness_is_disputed(op, m) : is_disputed(op, m);
+}
+
+/*
+ * The in-sync replica cannot read the block either, but its bad mark or its checksum decides about
+ * the unverified local one.
+ */
+static void weigh_evidence(struct sds_op *op, uint64_t evidence)
+{
+	if (!evidence || op->read.status || op->read.witness || !ASH_RULE(BAD_EVIDENCE))
+		return;
+	if (evidence != (COPY_HAS_CHECKSUM | op->read.crc[0]))
+		op->read.status = -EBADMSG;
 }
 
 static void unverified_dropped(struct sds_op *op, int status)
@@ -259,22 +293,30 @@ static void one_by_one(struct sds_op *op)
 	op_read_blocks(op, op->read.first, 1, op->read.data, op->read.crc, piece_read);
 }
 
+static bool is_current(struct sds_pg *pg, unsigned i)
+{
+	return pg->row.replica[i].state == ASH_REPLICA_IN_SYNC || witness_to_ask(pg, i);
+}
+
 /* One in sync that has not said that it cannot read the blocks either; -1 = none. While a copy
  * moves there are three. */
 static int copy_to_ask(const struct sds_op *op)
 {
 	const struct ash_row *row = &op->pg->row;
+	int stale = -1;
 
 	for (unsigned i = 0; i < row->replicas; i++) {
-		bool may = i != op->pg->me && (row->replica[i].state == ASH_REPLICA_IN_SYNC ||
-					       witness_to_ask(op->pg, i));
+		bool may = i != op->pg->me;
 
 		for (unsigned k = 0; k < op->read.refusals; k++)
 			may &= row->replica[i].sds != op->read.refused[k];
-		if (may)
+		if (may && is_current(op->pg, i))
 			return (int)i;
+		if (may && witness_is_stale_source(op->pg, i) && op->read.status &&
+		    (op->read.blocks > 1 || stale_may_supply(op)))
+			stale = (int)i;
 	}
-	return -1;
+	return stale;
 }
 
 /* 0 for a replica that is in sync. */
@@ -297,7 +339,7 @@ static void skip_copy(struct sds_op *op, uint16_t status)
 		  "event=repair_source_skipped peer=%llu node=%llu chunk=%llu why=\"%s\"",
 		  (unsigned long long)op->copy.on->peer->sds, (unsigned long long)op_layer(op),
 		  (unsigned long long)op->chunk, ash_status_text(status ? status : ASH_ST_BADSUM));
-	op->read.skipped = true;
+	op->read.skipped |= !op->read.stale;
 	witness_note_silence(op->pg, op->read.witness, op->read.asked_ns);
 	pass_over_copy(op);
 }
@@ -316,7 +358,7 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 	if (m->h.status == ASH_ST_OK && m->data_bytes == op->read.blocks * ASH_BLOCK_BYTES &&
 	    m->crcs == op->read.blocks && ash_crc32c_check(m->data, 0, m->data_bytes, m->crc) < 0) {
 		witness_note_silence(op->pg, op->read.witness, 0);
-		disputed = op->read.witness ? witness_is_disputed(op, m) : is_disputed(op, m);
+		disputed = reply_is_disputed(op, m);
 		if (!disputed) {
 			take_copy(op, m);
 			return;
@@ -337,6 +379,8 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 			one_by_one(op);
 			return;
 		}
+		if (m->h.status == ASH_ST_MEDIUM)
+			weigh_evidence(op, m->h.mark);
 		pass_over_copy(op);
 		if (copy_to_ask(op) >= 0) {
 			ask_copy(op);
@@ -369,6 +413,11 @@ static void ask_copy(struct sds_op *op)
 	}
 	if (!peer) {
 		last_resort(op);
+		return;
+	}
+	op->read.stale = !is_current(pg, (unsigned)i);
+	if (op->read.stale && op->read.blocks > 1) {
+		one_by_one(op);
 		return;
 	}
 	op->read.witness = witness_device_at(pg, i);
@@ -406,7 +455,7 @@ static void blocks_read(struct sds_op *op, int status)
 	}
 	op->read.status = status;
 	op->read.asked_ns = sds_now(op->s);
-	if (!pg_can_compare(op->pg))
+	if (!can_repair(op->pg))
 		last_resort(op);
 	else
 		ask_copy(op);
@@ -617,7 +666,7 @@ static void read_done(struct sds_op *op, int status)
 	else if (op->secondary)
 		op_finish(op, ASH_ST_RETRY);
 	else if (op_leads(op) && status != -ESTALE && status != -ENODEV &&
-		 !is_about_shards(status) && !op->exclusive && pg_can_compare(op->pg))
+		 !is_about_shards(status) && !op->exclusive && can_repair(op->pg))
 		lock_again(op);
 	else
 		op_read_failed(op, status);

@@ -233,9 +233,19 @@ static void change(struct sds_op *op)
 
 /* ------------------------------------------------------------ reads */
 
+static uint64_t evidence_of(const struct sds_op *op, int err)
+{
+	if (op->blocks > 1 || err == -ENODEV)
+		return 0;
+	if (op->state[0] == ASH_BLK_BAD)
+		return COPY_MARKED_BAD;
+	return err == -EBADMSG && !op->sop.unknown ? COPY_HAS_CHECKSUM | op->crcs[0] : 0;
+}
+
 static void copy_read(struct sds_op *op, int err)
 {
 	if (err) {
+		op->read.evidence = evidence_of(op, err);
 		op_finish(op, ASH_ST_MEDIUM);
 		return;
 	}

@@ -63,6 +63,20 @@ struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica)
 	return w;
 }
 
+static bool has_left(const struct ash_row *row, unsigned i)
+{
+	return row->replica[i].state != ASH_REPLICA_IN_SYNC && row->replica[i].left_gen;
+}
+
+bool witness_is_stale_source(const struct sds_pg *pg, unsigned replica)
+{
+	const struct ash_map_device *d =
+		ash_map_device(pg->s->map, pg->row.replica[replica].device);
+
+	return has_left(&pg->row, replica) && d && d->state == PB__DEVICE_STATE__DEVICE_UP &&
+	       d->sds != pg->row.replica[pg->me].sds && ASH_RULE(STALE_SOURCE);
+}
+
 /* Clients are told of lost unflushed writes only if the primary has lost its cache too. */
 bool witness_may_lack_writes(const struct sds_pg *pg, uint64_t device)
 {
@@ -90,7 +104,7 @@ struct sds_dev *witness_device(const struct sds_pg *pg, uint64_t incarnation)
 	for (unsigned i = 0; i < pg->row.replicas; i++) {
 		struct sds_dev *dev = dev_by_id(pg->s, pg->row.replica[i].device);
 
-		if (dev && left_at_outage(&pg->row, i) && dev->label.incarnation == incarnation)
+		if (dev && has_left(&pg->row, i) && dev->label.incarnation == incarnation)
 			return dev;
 	}
 	return NULL;

@@ -6,6 +6,9 @@
  *
  * A primary and a witness may differ in writes that were in flight. Either version is correct until
  * a client has read one, so the primary also tracks the unverified blocks that it has served.
+ *
+ * Any other replica that is not in sync is stale. It can still supply a block that matches the
+ * primary's checksum.
  */
 #ifndef ASHLAR_SDS_CORE_PG_WITNESS_H
 #define ASHLAR_SDS_CORE_PG_WITNESS_H
@@ -41,6 +44,8 @@ void witness_forget(struct sds_pg *pg);
 struct sds_witness *witness_at(struct sds_pg *pg, unsigned replica);
 /* The same if it is open, has lost no write that the primary has kept, and answers. */
 struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica);
+/* Whether the replica at that index is not in sync, but was once, and its device is open. */
+bool witness_is_stale_source(const struct sds_pg *pg, unsigned replica);
 /* Then it can only supply blocks that match the primary's checksums. */
 bool witness_may_lack_writes(const struct sds_pg *pg, uint64_t device);
 /* Since @since_ns the device has not answered, unless that began earlier. 0: it has answered. */
@@ -48,7 +53,7 @@ void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t since_ns)
 void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
 /* Whether that has been noted of any block of @run. */
 bool witness_noted(const struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
-/* At the witness: its open device of that incarnation, or NULL. */
+/* At the witness or stale replica: its open device of that incarnation, or NULL. */
 struct sds_dev *witness_device(const struct sds_pg *pg, uint64_t incarnation);
 
 #endif

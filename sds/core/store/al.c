@@ -227,18 +227,22 @@ static void left(struct sds_store *s, struct sds_jwait *wait)
 static void leave_record(struct sds_store *s, struct sds_slot *slot)
 {
 	struct sds_ext *ext = &s->ext[slot->ext];
+	bool changed = false;
 	uint64_t seq;
 
 	/* The durable page is trusted now; the next crash need not add to this one's losses. */
-	if (slot->page_written && ext->e.distrust <= s->label.label.incarnation)
-		ext->e.distrust = ext->e.intact = 0;
+	if (slot->page_written && ext->e.distrust <= s->label.label.incarnation) {
+		ext->e.distrust = 0;
+		ext->e.intact = slot->page_seq;
+		changed = true;
+	}
 	if (ASH_RULE(EVICT_U) && ext->changed && !(ext->e.flags & SDS_EXT_UNSETTLED)) {
 		ext->e.flags |= SDS_EXT_UNSETTLED;
 		s->stats.unsettled++;
-		seq = sds_journal_entry(s, SDS_JF_LEAVE, slot->ext, 0, 0, NULL, NULL);
-	} else {
-		seq = sds_journal_leave(s, slot->ext);
+		changed = true;
 	}
+	seq = changed ? sds_journal_entry(s, SDS_JF_LEAVE, slot->ext, 0, 0, NULL, NULL)
+		      : sds_journal_leave(s, slot->ext);
 	ash_list_remove(&slot->lru);
 	slot->state = SDS_SLOT_GONE;
 	slot->wait.fn = left;
@@ -252,18 +256,19 @@ static void page_is_written(struct sds_store *s, struct sds_slot *slot)
 	s->again = true;
 }
 
-void sds_al_page_written(struct sds_store *s, uint32_t ext, bool dirty)
+void sds_al_page_written(struct sds_store *s, struct sds_page *page, uint64_t seq)
 {
 	struct sds_slot *slot;
 
-	if (s->ext[ext].slot == SDS_NONE)
+	if (s->ext[page->ext].slot == SDS_NONE)
 		return;
-	slot = &s->al.slots[s->ext[ext].slot];
+	slot = &s->al.slots[s->ext[page->ext].slot];
+	slot->page_seq = (uint32_t)seq;
 	slot->flush_ticket = sds_flush_ticket(s);
 	slot->page_written = true;
 	if (slot->state == SDS_SLOT_PAGE) {
-		if (dirty)
-			sds_page_write(s, sds_page_of(s, ext));
+		if (page->dirty)
+			sds_page_write(s, page);
 		else
 			page_is_written(s, slot);
 	}

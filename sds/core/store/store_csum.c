@@ -2,8 +2,8 @@
 /*
  * Checksum pages in memory: a bounded cache. Writes set checksums without reading the page first;
  * what was not set is merged in when the page is read, which a read does alongside its data and a
- * chunk that leaves the activity log does before its page is written. A page that is damaged, torn
- * or older than the chunk's last crash makes checksums unknown; it never makes data bad.
+ * chunk that leaves the activity log does before its page is written. A page that is damaged, torn,
+ * outdated or older than the chunk's last crash makes checksums unknown; it never makes data bad.
  */
 #include <stdlib.h>
 
@@ -170,13 +170,23 @@ void sds_page_set(struct sds_page *page, unsigned block, uint32_t crc)
 
 /* ------------------------------------------------------------ reading and writing pages */
 
+/* The disk has lost a later write of the page. Its checksums would make good data look corrupt. */
+static bool is_outdated(const struct sds_store *s, uint32_t ext, const struct sds_csum *c)
+{
+	const struct sds_entry *e = &s->ext[ext].e;
+	uint32_t least = e->distrust ? sds_sums_page_seq(s, ext) : sds_entry_page_seq(e);
+
+	return least && (int32_t)((uint32_t)c->seq - least) < 0 && ASH_RULE(CSUM_CURRENT);
+}
+
 static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *block, int result)
 {
 	const struct sds_entry *e = &s->ext[page->ext].e;
 	struct sds_csum c;
 	bool ours = result == 0 && sds_csum_decode(block, &c) == 0 && c.node == e->node &&
 		    c.chunk == e->chunk && c.birth == e->birth;
-	bool trusted = ours && (c.incarnation >= e->distrust || !ASH_RULE(CSUM_DISTRUST));
+	bool current = ours && !is_outdated(s, page->ext, &c);
+	bool trusted = current && (c.incarnation >= e->distrust || !ASH_RULE(CSUM_DISTRUST));
 
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
 		uint64_t bit = 1ull << (b % 64);
@@ -184,7 +194,7 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 		if (page->have[b / 64] & bit)
 			continue;
 		page->crc[b] = ours ? c.crc[b] : 0;
-		if (trusted || (ours && ash_regions_have(e->intact, b)))
+		if (trusted || (current && ash_regions_have(e->intact, b)))
 			page->known[b / 64] |= c.known[b / 64] & bit;
 	}
 	sds_sums_merge(s, page, ours ? c.seq : 0);

@@ -113,7 +113,7 @@ int sds_label_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_label_full *r
  * @seq:      journal block that holds the entry's last image.
  * @birth:    journal block of the allocation; tells checksum pages of former owners apart.
  * @distrust: checksum pages written in an incarnation before this one may be out of date,
- * @intact:   except in these regions.
+ * @intact:   except in these regions. While @distrust is 0: see sds_entry_page_seq().
  * @clean:    of an unsettled chunk, the regions that do not differ from a peer's.
  */
 struct sds_entry {
@@ -121,6 +121,12 @@ struct sds_entry {
 	uint64_t lo[SDS_BITMAP_WORDS], hi[SDS_BITMAP_WORDS];
 	uint32_t flags, clean, intact;
 };
+
+/* The low half of the `seq` that the chunk's checksum page has at least; 0 = not known. */
+static inline uint32_t sds_entry_page_seq(const struct sds_entry *entry)
+{
+	return entry->distrust ? 0 : entry->intact;
+}
 
 void sds_entry_encode(const struct sds_entry *entry, uint8_t out[SDS_ENTRY_BYTES]);
 /* Return: 0 (all zero bytes are a free entry) or -EBADMSG. */

@@ -200,6 +200,7 @@ struct sds_slot {
 	uint32_t regions;  /* that the journal says may change */
 	uint8_t records;   /* that have added to them */
 	bool page_written; /* in this stay */
+	uint32_t page_seq; /* the low half of that page's `seq` */
 	uint64_t open_seq, age_seq, stamp_seq, fw_no, flush_ticket;
 	uint64_t older_no;
 	uint64_t changed_ns;
@@ -239,7 +240,7 @@ void sds_al_drop(struct sds_store *s, uint32_t ext); /* the chunk was freed */
 /* The first-write number that must be sealed before these blocks are overwritten, or 0. */
 uint64_t sds_al_unsealed(struct sds_store *s, struct sds_slot *slot, unsigned first,
 			 unsigned count);
-void sds_al_page_written(struct sds_store *s, uint32_t ext, bool dirty);
+void sds_al_page_written(struct sds_store *s, struct sds_page *page, uint64_t seq);
 void sds_al_run(struct sds_store *s);
 /* Starts to evict up to @most chunks that have been idle for SDS_IDLE_NS. */
 void sds_al_evict_idle(struct sds_store *s, uint64_t most);
@@ -270,6 +271,7 @@ struct sds_span {
 	uint32_t first, count;		       /* extents */
 	struct sds_page *page[SDS_SPAN_PAGES]; /* pinned; NULL in a gap */
 	uint64_t sums_seq; /* the oldest of the pages that it is writing; 0 = none */
+	uint64_t seq;	   /* with which they were encoded */
 	struct sds_span *next;
 };
 

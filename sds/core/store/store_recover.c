@@ -90,11 +90,12 @@ static int set_up(struct sds_store *s)
 	s->j.fw_end = calloc(g->journal_blocks, sizeof(*s->j.fw_end));
 	s->recovered.ring = sds_aligned(g->journal_blocks * ASH_BLOCK_BYTES);
 	s->recovered.newest = calloc(s->extents, sizeof(*s->recovered.newest));
+	s->recovered.page_seq = calloc(s->extents, sizeof(*s->recovered.page_seq));
 	r->pend = calloc(s->extents, sizeof(*r->pend));
 	r->hot = calloc(s->extents, sizeof(*r->hot));
 	r->lost = calloc(ASH_BITMAP_WORDS(s->label.geo.journal_blocks), 8);
 	if (!s->ext || !s->j.fw_end || !s->recovered.ring || !r->pend || !r->hot || !r->lost ||
-	    !s->recovered.newest)
+	    !s->recovered.newest || !s->recovered.page_seq)
 		return -ENOMEM;
 	for (unsigned i = 0; i < SDS_JBUFS; i++) {
 		s->j.b[i].buf = sds_aligned(ASH_BLOCK_BYTES);

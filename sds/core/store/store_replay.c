@@ -287,6 +287,7 @@ static void mark_hot(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 		sds_sums_forget(s, i);
 		return;
 	}
+	s->recovered.page_seq[i] = sds_entry_page_seq(e);
 	sds_regions_recover(e, r->hot[i]);
 	if (ASH_RULE(AL_RECOVER_U))
 		e->flags |= SDS_EXT_UNSETTLED;

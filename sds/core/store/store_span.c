@@ -165,13 +165,13 @@ static bool is_hot(const struct sds_store *s, uint32_t ext)
 	return s->ext[ext].slot != SDS_NONE && s->al.slots[s->ext[ext].slot].state <= SDS_SLOT_PAGE;
 }
 
-static void page_written(struct sds_store *s, struct sds_page *page, int result)
+static void page_written(struct sds_store *s, struct sds_page *page, uint64_t seq, int result)
 {
 	page->writing = false;
 	page->single = result != 0;
 	if (result)
 		page_refused(s, page->ext, result);
-	sds_al_page_written(s, page->ext, page->dirty);
+	sds_al_page_written(s, page, seq);
 	if (is_hot(s, page->ext))
 		return;
 	/* No eviction will flush this page, or write what was restored meanwhile. */
@@ -206,7 +206,7 @@ static void write_done(struct ash_disk_op *d, int result)
 	} else {
 		for (unsigned i = 0; i < span->count && !s->failed; i++)
 			if (span->page[i] && span->page[i]->ext != SDS_NONE)
-				page_written(s, span->page[i], result);
+				page_written(s, span->page[i], span->seq, result);
 	}
 	span_end(s, span);
 	sds_store_turn(s);
@@ -216,6 +216,7 @@ static void write_start(struct sds_store *s, struct sds_span *span)
 {
 	bool any = false;
 
+	span->seq = s->j.next_seq;
 	for (unsigned i = 0; i < span->count && !s->failed; i++) {
 		struct sds_page *page = span->page[i];
 

@@ -150,6 +150,11 @@ void sds_sums_forget(struct sds_store *s, uint32_t ext)
 	recovered->extents--;
 }
 
+uint32_t sds_sums_page_seq(const struct sds_store *s, uint32_t ext)
+{
+	return s->recovered.extents && s->recovered.newest[ext] ? s->recovered.page_seq[ext] : 0;
+}
+
 void sds_sums_merge(const struct sds_store *s, struct sds_page *page, uint64_t page_seq)
 {
 	const struct sds_recovered_sums *recovered = &s->recovered;
@@ -177,6 +182,7 @@ void sds_sums_done(struct sds_store *s)
 {
 	free(s->recovered.ring);
 	free(s->recovered.newest);
+	free(s->recovered.page_seq);
 	s->recovered = (struct sds_recovered_sums){0};
 }
 

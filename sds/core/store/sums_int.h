@@ -8,9 +8,10 @@
 /* The checksums that recovery found in the journal, until their pages have been written. */
 struct sds_recovered_sums {
 	uint8_t *ring;
-	uint32_t *newest; /* per extent: the offset in @ring of its newest run; 0 = none */
-	uint32_t extents; /* that have one */
-	uint32_t cursor;  /* the pages of earlier extents have been queued */
+	uint32_t *newest;   /* per extent: the offset in @ring of its newest run; 0 = none */
+	uint32_t *page_seq; /* per hot extent: sds_entry_page_seq() before the crash */
+	uint32_t extents;   /* that have one */
+	uint32_t cursor;    /* the pages of earlier extents have been queued */
 };
 
 /* journal.c: adds a run to the block being built. Return: false if the journal has no room. */
@@ -32,6 +33,8 @@ bool sds_sums_saved(struct sds_store *s);
 void sds_sums_replay(struct sds_store *s, uint8_t *block, const struct sds_jhdr *hdr);
 /* Applies the recovered checksums that are not older than the page on the disk. */
 void sds_sums_merge(const struct sds_store *s, struct sds_page *page, uint64_t page_seq);
+/* sds_entry_page_seq() of an extent that was hot in the crash, until its page is rewritten. */
+uint32_t sds_sums_page_seq(const struct sds_store *s, uint32_t ext);
 void sds_sums_forget(struct sds_store *s, uint32_t ext);
 void sds_sums_pulse(struct sds_store *s);
 void sds_sums_done(struct sds_store *s);

@@ -374,6 +374,7 @@ static void in_flight_add(struct history *h, struct hist_op *op)
 static void in_flight_del(struct history *h, struct hist_op *op)
 {
 	op->in_flight = false;
+	op->ended_ns = h->w->now;
 	*op->prev = op->next;
 	if (op->next)
 		op->next->prev = op->prev;
@@ -762,6 +763,20 @@ void hist_lose_caches(struct history *h, unsigned volume, uint64_t lba, uint64_t
 		}
 	}
 	h->clock++;
+}
+
+bool hist_changed_since(const struct history *h, unsigned volume, uint64_t lba, uint32_t sectors,
+			uint64_t since_ns)
+{
+	for (uint64_t id = h->ops; id; id--) {
+		const struct hist_op *op = op_by_id(h, id);
+
+		if ((op->kind == HIST_WRITE || op->kind == HIST_ZERO) && op->volume == volume &&
+		    op->lba < lba + sectors && lba < op->lba + op->sectors &&
+		    (op->in_flight || op->ended_ns >= since_ns))
+			return true;
+	}
+	return false;
 }
 
 unsigned hist_in_flight(const struct history *h)

@@ -37,6 +37,7 @@ enum hist_kind {
 struct hist_op {
 	struct hist_op *next, **prev; /* in flight, oldest first */
 	uint64_t id, lba, start, end;
+	uint64_t ended_ns;
 	uint32_t sectors;
 	uint16_t volume, client;
 	uint8_t kind;
@@ -102,6 +103,9 @@ void hist_restore(struct history *h, unsigned volume, uint64_t lba, const struct
 /* Does the page look like client data? Where does it belong? */
 bool hist_recognise(const struct history *h, const uint8_t *sector, unsigned *ret_volume,
 		    uint64_t *ret_lba);
+/* Whether a change of those sectors was in flight at @since_ns or later. */
+bool hist_changed_since(const struct history *h, unsigned volume, uint64_t lba, uint32_t sectors,
+			uint64_t since_ns);
 unsigned hist_in_flight(const struct history *h);
 uint64_t hist_ops(const struct history *h);
 /* Oldest operation in flight, NULL if none. */

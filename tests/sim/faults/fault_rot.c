@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Keeps silent corruption under load within the documented limit.
+ * Silent corruption under load, and how many faults it is combined with.
  *
- * When every replica of a PG has gone down, the first one to return serves alone, and cannot verify
- * the chunks that were in its activity log. Corruption there is undetectable until a second replica
- * is in sync. Exactly then it is taken back, and no new corruption is injected.
+ * After an outage of all replicas, a block that fails its checksum may be a write that was in
+ * flight. Only a witness can tell, so corruption stays in place as long as the primary has one. It
+ * is taken back if a third fault removes the witness, or if the block was being written as well.
  */
+#include "tests/sim/checks/history.h"
 #include "tests/sim/faults/faults_int.h"
+
+/* The last second before a crash, and the time until the MDM has failed the PG. */
+#define LAST_WRITES_NS (6 * SIM_S)
+#define BLOCK_SECTORS (SIM_PAGE / SIM_SECTOR)
 
 static uint32_t group_at(struct sim_cluster *c, unsigned volume, uint64_t lba)
 {
@@ -24,7 +29,7 @@ void fault_rot_block(struct faults *f, struct sim_disk *disk, uint64_t offset, u
 	uint32_t group = group_at(f->c, volume, lba);
 	struct rot *rot = &f->rot[f->rots];
 
-	if (group == UINT32_MAX || f->revived[group] || f->rots == ROTS_MAX)
+	if (group == UINT32_MAX || f->rot_pg[group].restarted || f->rots == ROTS_MAX)
 		return;
 	rot->disk = disk;
 	rot->volume = volume;
@@ -34,20 +39,75 @@ void fault_rot_block(struct faults *f, struct sim_disk *disk, uint64_t offset, u
 	f->c->w->n.bitrot++;
 }
 
+static void take_back(struct faults *f, uint32_t group)
+{
+	const struct rot_pg *pg = &f->rot_pg[group];
+	uint64_t since = pg->outage_ns > LAST_WRITES_NS ? pg->outage_ns - LAST_WRITES_NS : 0;
+
+	for (unsigned i = f->rots; i-- > 0;) {
+		const struct rot *rot = &f->rot[i];
+
+		if (group_at(f->c, rot->volume, rot->lba) != group)
+			continue;
+		if (!pg->witnessed ||
+		    hist_changed_since(f->c->history, rot->volume,
+				       rot->lba - rot->lba % BLOCK_SECTORS, BLOCK_SECTORS, since))
+			medium_unflip(sim_disk_medium(rot->disk), &rot->flip);
+	}
+}
+
+void fault_rot_beware(struct faults *f)
+{
+	SIM_EACH_GROUP(f->c, group) {
+		if (!f->rot_pg[group].witnessed)
+			continue;
+		f->rot_pg[group].witnessed = false;
+		take_back(f, group);
+	}
+}
+
+void fault_rot_regrouped(struct faults *f, uint32_t to, uint32_t from, bool merged)
+{
+	bool restarted = f->rot_pg[from].restarted || (merged && f->rot_pg[to].restarted);
+
+	f->rot_pg[to] = (struct rot_pg){f->rot_pg[from].outage_ns, restarted, false};
+	if (restarted)
+		take_back(f, to);
+}
+
+/* One that left in the outage, is open again, and has lost no write that the primary has kept. */
+static bool has_witness(struct faults *f, const struct ash_row *row, const struct ash_row *old)
+{
+	for (unsigned i = 0; i < old->replicas; i++) {
+		const struct ash_replica *r = &old->replica[i];
+		const struct ash_map_device *d = ash_map_device(f->c->map, r->device);
+		const struct sim_sds *s = sim_sds_of_device(f->c, r->device, NULL);
+
+		if (r->device != row->replica[row->primary].device &&
+		    r->left_gen == old->shrunk_at && s && s->p && d &&
+		    d->state == PB__DEVICE_STATE__DEVICE_UP && d->incarnation > r->incarnation &&
+		    (d->cold_incarnation <= r->incarnation || row->cold_at >= old->shrunk_at))
+			return true;
+	}
+	return false;
+}
+
 void fault_rot_row(struct faults *f, uint32_t group, const struct ash_row *row,
 		   const struct ash_row *old)
 {
+	struct rot_pg *pg = &f->rot_pg[group];
 	unsigned in_sync = 0;
 
 	for (unsigned i = 0; i < row->replicas; i++)
 		in_sync += row->replica[i].state == ASH_REPLICA_IN_SYNC;
 	if (in_sync > 1)
-		f->revived[group] = false;
+		pg->restarted = pg->witnessed = false;
+	if (!in_sync && old->primary != ASH_NO_PRIMARY)
+		pg->outage_ns = f->c->w->now;
 	if (in_sync != 1 || row->primary == ASH_NO_PRIMARY || old->primary != ASH_NO_PRIMARY ||
 	    row->replica[row->primary].sds != f->c->sds[f->rot_sds].id)
 		return;
-	f->revived[group] = true;
-	for (unsigned i = f->rots; i-- > 0;)
-		if (group_at(f->c, f->rot[i].volume, f->rot[i].lba) == group)
-			medium_unflip(sim_disk_medium(f->rot[i].disk), &f->rot[i].flip);
+	pg->restarted = true;
+	pg->witnessed = has_witness(f, row, old);
+	take_back(f, group);
 }

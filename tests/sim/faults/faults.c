@@ -208,7 +208,7 @@ static void on_regrouped(void *arg, uint32_t to, uint32_t from, bool merged)
 {
 	struct faults *f = arg;
 
-	f->revived[to] = f->revived[from] || (merged && f->revived[to]);
+	fault_rot_regrouped(f, to, from, merged);
 	if (from % SIM_PGS_MAX == 0 && sim_chance(f->c->w, 400))
 		faults_hasten(f, 1 + sim_below(f->c->w, 4 * SIM_MS));
 }
@@ -418,6 +418,8 @@ static void happen(struct faults *f, enum fault_kind kind, const struct subject 
 	struct sim_sds *one = x->o && sim_chance(w, 400) ? x->o : x->p;
 
 	sim_trace(w, "event=fault kind=%s", kinds[kind].name);
+	if (kind != FAULT_BITROT)
+		fault_rot_beware(f);
 	switch (kind) {
 	case FAULT_SDS_CRASH:
 	case FAULT_SDS_POWER:
@@ -618,7 +620,7 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 	if (!opts->loss)
 		f->opts.kinds &= ~(1ull << FAULT_LOSS);
 	f->left = f->opts.kinds ? opts->count : 0;
-	f->revived = calloc(SIM_GROUPS_MAX, sizeof(*f->revived));
+	f->rot_pg = calloc(SIM_GROUPS_MAX, sizeof(*f->rot_pg));
 	f->rot_sds = (unsigned)sim_below(c->w, c->shape.sdss);
 	f->waits_for = ROW_NOTHING;
 	f->next.fn = on_next;
@@ -667,7 +669,7 @@ void faults_free(struct faults *f)
 	sim_cancel(f->c->w, &f->look);
 	f->c->row_watch[1] = (struct sim_row_watch){0};
 	sim_cancel(f->c->w, &f->regroup.resume);
-	free(f->revived);
+	free(f->rot_pg);
 	free(f);
 }
 

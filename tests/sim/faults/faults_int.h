@@ -88,6 +88,13 @@ struct rot {
 	struct medium_flip flip;
 };
 
+/* A PG after an outage of all its replicas. */
+struct rot_pg {
+	uint64_t outage_ns; /* when it lost its last replica */
+	bool restarted;	    /* the SDS with the corruption serves it alone */
+	bool witnessed;	    /* and can ask a witness */
+};
+
 struct faults {
 	struct sim_cluster *c;
 	struct load *load;
@@ -101,7 +108,7 @@ struct faults {
 	struct rot rot[ROTS_MAX];
 	unsigned rots;
 	struct regroup regroup;
-	bool *revived; /* per group: that SDS serves it alone, after all replicas were down */
+	struct rot_pg *rot_pg; /* by sim_group() */
 	struct sim_event next, heal_cut;
 	/* A client that dies, and returns. */
 	struct sim_event sdc_death, sdc_return;
@@ -211,6 +218,9 @@ void fault_bitrot(struct faults *f);
 /* fault_rot.c */
 void fault_rot_block(struct faults *f, struct sim_disk *disk, uint64_t offset, unsigned volume,
 		     uint64_t lba);
+/* Another fault strikes, which may take witnesses away. */
+void fault_rot_beware(struct faults *f);
+void fault_rot_regrouped(struct faults *f, uint32_t to, uint32_t from, bool merged);
 void fault_rot_row(struct faults *f, uint32_t group, const struct ash_row *row,
 		   const struct ash_row *old);
 void fault_slow_disk(struct faults *f, struct sim_disk *disk);

@@ -130,7 +130,7 @@ DISK_CASES = [
     *cases("clean", "reused_extents second_label", ("older",)),
     *cases("clean", "extents", ("misdirected",)),
     *cases("staggered", "data", ("garbage", "older")),
-    *cases("staggered", "checksums", ("garbage",)),
+    *cases("staggered", "checksums", ("garbage", "older")),
     *cases("crash", "label journal_end journal extents marks checksums data"),
     *cases("crash", "old_data", ("garbage",)),
     *cases("crash", "stubs shard_table", ("zeros", "older")),
@@ -260,9 +260,6 @@ def test_damage_is_neither_served_nor_spread(history_of: Callable[[int, bool], H
     damage(history, case)
     c.control("start", "all")
     with history.connected():
-        if case.outage == "staggered":  # without witnesses, bad blocks fail until the resync has ended
-            assert set(history.wrong_blocks().values()) <= {"EIO"}
-            wait_settled(c)
         lost = check_data(history, "at once")
         advice = wait_settled(c)
         record_property("refused", bool(advice))

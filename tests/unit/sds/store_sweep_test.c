@@ -352,6 +352,44 @@ static void checksums_outlast_the_journal_tail(void **state)
 	end_sweep();
 }
 
+/* The disk drops the page write for an overwrite of block 0. A crash may follow, with another
+ * region of the chunk hot. */
+static void lose_a_page_write(bool crash)
+{
+	const unsigned other_region = 100;
+	block_t old_page;
+	uint64_t offset;
+
+	begin(&t.r, false);
+	t.r.regions = true;
+	assert_int_equal(put(&t.r, 1, 0, 2, 1), 0);
+	assert_int_equal(put(&t.r, 1, other_region, 1, 5), 0);
+	offset = sds_csum_offset(t.r.store, sds_index_find(t.r.store, 1, 1));
+	assert_int_equal(rig_close(&t.r), 0);
+	simdisk_peek(t.r.disk, offset, old_page);
+	assert_int_equal(rig_open(&t.r), 0);
+	assert_int_equal(put(&t.r, 1, 0, 1, 9), 0);
+	assert_int_equal(rig_close(&t.r), 0);
+	simdisk_poke(t.r.disk, offset, old_page);
+	assert_int_equal(rig_open(&t.r), 0);
+	if (crash) {
+		assert_int_equal(put(&t.r, 1, other_region, 1, 6), 0);
+		idle(12);
+		reopen(&t.r);
+	}
+	expect(&t.r, 1, 0, 1, 9);
+	assert_true(t.r.op.unknown);
+	expect(&t.r, 1, 1, 1, 2);
+	assert_false(t.r.op.unknown);
+	rig_done(&t.r);
+}
+
+static void an_outdated_checksum_page_is_unknown_not_bad(void **state)
+{
+	lose_a_page_write(false);
+	lose_a_page_write(true);
+}
+
 static void overwrites_do_not_wait_for_their_checksums(void **state)
 {
 	const unsigned writes = 1000, per_block = SDS_JBLOCK_ROOM / sds_jsums_bytes(BLOCKS);
@@ -414,6 +452,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_salvage_tells_a_table_block_from_its_copy),
 		cmocka_unit_test(recovered_checksums_survive_another_crash),
 		cmocka_unit_test(checksums_outlast_the_journal_tail),
+		cmocka_unit_test(an_outdated_checksum_page_is_unknown_not_bad),
 		cmocka_unit_test(overwrites_do_not_wait_for_their_checksums),
 		cmocka_unit_test(the_first_open_protects_a_device_of_an_earlier_release),
 	};

@@ -176,6 +176,43 @@ static void a_write_that_the_only_replica_lost_is_an_error_after_the_resync(void
 	assert_int_equal(read_status(p, 1), ASH_ST_MEDIUM);
 }
 
+static void a_stale_replica_supplies_only_blocks_that_match_the_checksum(void **state)
+{
+	struct pair *p = *state;
+
+	leave_before_the_primary(p);
+	put_block(p->x, 1, 'x');
+	pair_expect(p, "aaa.");
+	expect(p->x, 1, 0, 'a');
+	pair_write(p, 2, 1, 'b');
+	put_block(p->x, 2, 'a');
+	assert_int_equal(read_status(p, 2), ASH_ST_MEDIUM);
+}
+
+static void an_unverified_block_is_not_served_against_a_bad_mark(void **state)
+{
+	struct pair *p = *state;
+
+	side_store(p->y,
+		   (struct sds_store_op){
+			   .kind = SDS_STORE_BAD, .node = NODE, .first_block = 1, .blocks = 1});
+	make_unverified(p->x, 1, 'x');
+	assert_int_equal(read_status(p, 1), ASH_ST_MEDIUM);
+}
+
+static void the_checksum_of_a_corrupt_replica_decides_about_an_unverified_block(void **state)
+{
+	struct pair *p = *state;
+
+	put_block(p->y, 1, 'y');
+	put_block(p->y, 2, 'y');
+	lose_checksum(p->x, 1);
+	make_unverified(p->x, 2, 'x');
+	assert_int_equal(read_status(p, 1), ASH_ST_OK);
+	assert_int_equal(p->reply[0], 'a');
+	assert_int_equal(read_status(p, 2), ASH_ST_MEDIUM);
+}
+
 static void a_lost_block_stays_lost_without_its_checksum(void **state)
 {
 	struct pair *p = *state;
@@ -185,6 +222,9 @@ static void a_lost_block_stays_lost_without_its_checksum(void **state)
 			   .kind = SDS_STORE_BAD, .node = NODE, .first_block = 1, .blocks = 1});
 	make_unverified(p->y, 1, 'x');
 	assert_int_equal(read_status(p, 1), ASH_ST_MEDIUM);
+	outage(p, false);
+	assert_int_equal(read_status(p, 1), ASH_ST_MEDIUM);
+	resync(p);
 }
 
 static void an_unverified_block_yields_to_a_verified_one(void **state)
@@ -335,6 +375,9 @@ int main(int argc, char **argv)
 		TEST(an_outdated_checksum_does_not_destroy_two_good_blocks),
 		TEST(an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier),
 		TEST(a_write_that_the_only_replica_lost_is_an_error_after_the_resync),
+		TEST(a_stale_replica_supplies_only_blocks_that_match_the_checksum),
+		TEST(an_unverified_block_is_not_served_against_a_bad_mark),
+		TEST(the_checksum_of_a_corrupt_replica_decides_about_an_unverified_block),
 		TEST(a_lost_block_stays_lost_without_its_checksum),
 		TEST(an_unverified_block_yields_to_a_verified_one),
 		TEST(without_evidence_the_primary_wins_and_reports_the_range),

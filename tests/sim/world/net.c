@@ -126,6 +126,8 @@ struct sim_conn *sim_conn_new(struct sim_fabric *f, struct sim_proc *p, const st
 	c->tx_event.fn = sim_on_tx_event;
 	c->death_event.fn = on_death_event;
 	c->waiter.fn = on_buffer;
+	c->serial = ++p->conns_made;
+	ash_list_init(&c->sending);
 	c->next = p->conns;
 	if (c->next)
 		c->next->prev = &c->next;
@@ -148,6 +150,7 @@ void sim_conn_free(struct sim_conn *c)
 	sim_cancel(w, &c->tx_event);
 	sim_cancel(w, &c->death_event);
 	sim_drop_packets(c);
+	ash_list_remove(&c->sending);
 	*c->prev = c->next;
 	if (c->next)
 		c->next->prev = c->prev;

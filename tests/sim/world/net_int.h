@@ -3,6 +3,7 @@
 #ifndef ASHLAR_TESTS_SIM_NET_INT_H
 #define ASHLAR_TESTS_SIM_NET_INT_H
 
+#include "common/base/list.h"
 #include "tests/sim/world/net.h"
 
 struct packet {
@@ -35,7 +36,9 @@ struct sim_conn {
 	bool accept_due, up_due, paused, running;
 	int reason;
 	struct ash_msg *sent, **sent_end;
-	struct sim_conn *next, **prev; /* of the process; each turn looks for something in @tx */
+	struct sim_conn *next, **prev; /* of the process */
+	struct ash_list sending;       /* sim_proc.sending */
+	uint64_t serial;
 	struct ash_msg *tx, **tx_end;
 	struct packet *rx, **rx_end; /* on their way, then arrived and not yet delivered */
 	uint64_t last_arrival, stalled_until;

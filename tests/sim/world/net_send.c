@@ -232,11 +232,25 @@ void sim_on_tx_event(struct sim_event *event)
 
 void sim_net_flush(struct sim_proc *p)
 {
-	struct sim_conn *c;
+	ash_list_each_safe(l, &p->sending) {
+		struct sim_conn *c = ash_container_of(l, struct sim_conn, sending);
 
-	for (c = p->conns; c; c = c->next)
-		if (c->tx)
-			flush_conn(c);
+		flush_conn(c);
+		if (!c->tx)
+			ash_list_remove(&c->sending);
+	}
+}
+
+static void note_sending(struct sim_conn *c)
+{
+	struct ash_list *head = &c->p->sending, *at = head;
+
+	if (!ash_list_empty(&c->sending))
+		return;
+	while (at->next != head &&
+	       ash_container_of(at->next, struct sim_conn, sending)->serial > c->serial)
+		at = at->next;
+	ash_list_push_front(at, &c->sending);
 }
 
 static void net_send(struct ash_conn *conn, struct ash_msg *m)
@@ -251,6 +265,7 @@ static void net_send(struct ash_conn *conn, struct ash_msg *m)
 		return;
 	}
 	m->backend[0] = c->key;
+	note_sending(c);
 	*c->tx_end = m;
 	c->tx_end = &m->next;
 	c->c.queued_bytes += 64 + m->data_bytes + 4 * m->crcs;

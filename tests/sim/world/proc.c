@@ -238,6 +238,7 @@ struct sim_proc *sim_proc_new(struct sim_host *host, const char *name, size_t bu
 	p->serial = ++host->w->serial;
 	p->alive = true;
 	snprintf(p->name, sizeof(p->name), "%s", name);
+	ash_list_init(&p->sending);
 	p->inbox_end = &p->inbox;
 	p->posts_end = &p->posts;
 	p->turn_event.fn = on_turn_event;

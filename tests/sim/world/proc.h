@@ -10,6 +10,7 @@
 #ifndef ASHLAR_TESTS_SIM_PROC_H
 #define ASHLAR_TESTS_SIM_PROC_H
 
+#include "common/base/list.h"
 #include "common/port/port.h"
 #include "tests/sim/world/world.h"
 
@@ -65,6 +66,8 @@ struct sim_proc {
 	unsigned reactor; /* it listens on SIM_PORT + reactor */
 	struct sim_net *net;
 	struct sim_conn *conns;
+	uint64_t conns_made;
+	struct ash_list sending; /* connections that may have unsent messages, newest first */
 	uint32_t msgs_out, msgs_max;
 	void *msg_pool;
 	/* of the disks */

@@ -166,7 +166,7 @@ static void a_small_cache_merges_write_back(void **state)
 	diskmodel_done(&m);
 }
 
-static void marks_stay_without_a_peer_and_are_written_once(void **state)
+static void marks_stay_without_a_peer_and_take_one_table_write(void **state)
 {
 	struct diskmodel m;
 
@@ -178,7 +178,7 @@ static void marks_stay_without_a_peer_and_are_written_once(void **state)
 		write_large(&m, 500, ASH_CHUNK_BLOCKS);
 		diskmodel_idle(&m, 60);
 		diskmodel_close(&m);
-		assert_int_equal(m.counts.table_writes, round ? 0 : 1);
+		assert_int_equal(m.counts.table_writes, 1);
 	}
 	diskmodel_done(&m);
 }
@@ -297,7 +297,7 @@ int main(void)
 		cmocka_unit_test(a_cached_working_set_costs_one_request),
 		cmocka_unit_test(a_crash_under_wide_load_compares_what_was_written),
 		cmocka_unit_test(a_small_cache_merges_write_back),
-		cmocka_unit_test(marks_stay_without_a_peer_and_are_written_once),
+		cmocka_unit_test(marks_stay_without_a_peer_and_take_one_table_write),
 		cmocka_unit_test(old_chunks_expire_while_writes_continue),
 		cmocka_unit_test(idle_write_back_queues_little_on_a_slow_disk),
 		cmocka_unit_test(checksum_misses_share_seeks),

@@ -55,6 +55,8 @@ struct sds {
 	bool ticked, resting;	     /* in this turn; until something is going on again */
 	uint64_t busy_ns;	     /* when an operation was last under way */
 	bool registered, map_wanted; /* with the MDM; a newer map is to be fetched */
+	/* The first and the last of the heartbeats that one MDM leader has answered in a row. */
+	uint64_t mdm_since_ns, mdm_answered_ns;
 	bool stopping;
 	bool silenced; /* by a drill; see control/fault.h */
 	void (*stopped)(void *arg);
@@ -158,6 +160,11 @@ void sds_trace(struct sds *s, int level, const char *fmt, ...)
 /* What this SDS acts on: rows may have come from peers ahead of the map. */
 uint64_t sds_place_version(const struct sds *s);
 void mdm_want_map(struct sds *s);
+/*
+ * Whether the MDM would refuse a disk image that lacks a write completed before @written_ns. This
+ * holds for every device that has stayed in sync since then.
+ */
+bool mdm_detects_rollback(const struct sds *s, uint64_t written_ns);
 uint64_t dev_deadline_ns(const struct sds *s);
 
 #endif

@@ -217,7 +217,7 @@ void mdm_session(void *owner, bool up)
 
 	s->control->ctl_up = up;
 	s->registered = false;
-	s->control->register_ns = 0;
+	s->control->register_ns = s->mdm_since_ns = 0;
 }
 
 void mdm_push(void *owner, const Pb__Push *push)
@@ -297,11 +297,25 @@ static bool used_moved(const struct sds_dev *dev, const struct sds_store_stats *
 	return by > st->extents / 1000;
 }
 
+static void note_contact(struct sds *s, bool answered)
+{
+	if (!answered) {
+		s->mdm_since_ns = 0;
+		return;
+	}
+	s->mdm_answered_ns = sds_now(s);
+	if (!s->mdm_since_ns)
+		s->mdm_since_ns = s->mdm_answered_ns;
+}
+
 static void beaten(void *arg, int result, const Pb__Reply *reply)
 {
 	struct sds *s = arg;
 
 	s->control->beating = false;
+	if (result != -ECANCELED) /* the next heartbeat has replaced it */
+		note_contact(s, !result && reply->r_case == PB__REPLY__R_HEARTBEAT &&
+					reply->heartbeat->registered);
 	if (result && s->cfg.reactors > 1)
 		list_soon(s); /* the hub may have dropped it */
 	/* Any other lost list went with its session: the next one begins with another. */

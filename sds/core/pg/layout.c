@@ -25,6 +25,7 @@ static void inherit_debts(struct sds_pg *to, const struct sds_pg *from)
 {
 	grants_merge(&to->leases, &from->leases);
 	later_of(&to->led_ns, from->led_ns);
+	recent_join_merge(&to->joined, &from->joined);
 	to->row_ns = sds_now(to->s); /* its chunks were read under another row until now */
 	if (from->failed_device) {
 		to->failed_device = from->failed_device;

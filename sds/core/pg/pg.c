@@ -462,7 +462,7 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	if (dev && dev == old_built && pg->role != ROLE_BUILDING && pg->failed_device == dev->id)
 		pg->failed_device = 0; /* looked at */
 	ash_list_remove(&pg->round);
-	pg->equal = 0;
+	pg->equal = pg->held[0].mark = pg->held[1].mark = 0;
 	if (pg->role == ROLE_NONE)
 		ash_list_remove(&pg->local);
 	else if (ash_list_empty(&pg->local))
@@ -544,6 +544,7 @@ void pg_on_row(void *arg, struct ash_map_pool *pool, uint32_t at, const struct a
 	out_of_row(pg, &old);
 	set_role(pg, &old);
 	witness_follow_row(pg);
+	recent_join_follow_row(pg, &old);
 	hand_row_new(pg);
 	if (has_to_leave(pg, failed))
 		pg_leave(pg);

@@ -12,6 +12,7 @@
 #include "sds/core/device/device.h"
 #include "sds/core/net/net.h"
 #include "sds/core/pg/change_log.h"
+#include "sds/core/pg/recent_join.h"
 #include "sds/core/pg/witness.h"
 #include "sds/core/store/store_seal.h"
 
@@ -64,6 +65,12 @@ struct sds_pool {
 struct sds_growth {
 	uint64_t end_ns, extents;
 	uint64_t layer, chunk; /* the last */
+};
+
+/* A mark before which the replicas were found equal at @ns; 0 = none. */
+struct sds_held_mark {
+	uint64_t ns;
+	uint32_t mark;
 };
 
 struct sds_pg {
@@ -134,6 +141,8 @@ struct sds_pg {
 	struct ash_list round; /* s->repair->equal.pgs: since it began the row is the same */
 	uint32_t equal; /* what was changed on @dev before that mark is on every copy; 0 = not known
 			 */
+	struct sds_held_mark held[2]; /* the oldest and the newest that are to become @equal */
+	struct sds_recent_join joined;
 };
 
 static inline struct sds_pg *pg_in(const struct sds_pool *pool, uint32_t at)

@@ -12,11 +12,15 @@
  *
  * Nothing has to be flushed for that. A copy that loses its cache may differ in what was in its own
  * activity log, and that log tells; what has left it is durable (al.c).
+ *
+ * A replica may also return as a disk image that lacks its last writes. Until the MDM would refuse
+ * such an image, only the other replicas' dirty flags get it repaired, so they are held that long.
  */
 #include "sds/core/repair/repair.h"
 
 #define LOOKS_PER_TICK 16384u /* entries of tables */
 #define GATHER_MS 100u	      /* groups that come meanwhile are looked after at once */
+#define HELD_LOOK_MS 500u
 
 /* ------------------------------------------------------------ marks */
 
@@ -43,6 +47,32 @@ static void is_equal(struct sds_pg *pg, uint32_t mark)
 		dev->equal_ns = sds_now(pg->s) + GATHER_MS * MS;
 	else if (dev->equal_cursor)
 		dev->equal_again = true;
+}
+
+static void hold(struct sds_pg *pg, uint32_t mark)
+{
+	struct sds *s = pg->s;
+
+	pg->held[pg->held[0].mark != 0] = (struct sds_held_mark){sds_now(s), mark};
+	if (!s->repair->held_ns)
+		s->repair->held_ns = sds_now(s) + HELD_LOOK_MS * MS;
+}
+
+/* A new row drops the held marks, so every replica has stayed in sync since they were taken. */
+static void release_held(struct sds *s, uint64_t now)
+{
+	s->repair->held_ns = 0;
+	ash_list_each(l, &s->local_pgs) {
+		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
+
+		while (pg->held[0].mark && mdm_detects_rollback(s, pg->held[0].ns)) {
+			is_equal(pg, pg->held[0].mark);
+			pg->held[0] = pg->held[1];
+			pg->held[1].mark = 0;
+		}
+		if (pg->held[0].mark)
+			s->repair->held_ns = now + HELD_LOOK_MS * MS;
+	}
 }
 
 static void go_through(struct sds *s, struct sds_dev *dev, unsigned *look)
@@ -110,7 +140,7 @@ static void go_on(struct sds_equal *e)
 			e->peer->unequal = true;
 			continue;
 		}
-		is_equal(pg, e->here);
+		hold(pg, e->here);
 		e->pg = pg;
 		e->gen = pg->row.gen;
 		ask(e);
@@ -182,6 +212,8 @@ void equal_tick(struct sds *s, uint64_t now)
 	struct sds_equal *e = &s->repair->equal;
 	unsigned look = LOOKS_PER_TICK;
 
+	if (s->repair->held_ns && now >= s->repair->held_ns)
+		release_held(s, now);
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
@@ -230,6 +262,6 @@ void equal_message(struct sds_session *ses, const struct ash_msg *msg)
 		session_answer(ses, &msg->h, ASH_ST_RETRY, 0, 0, NULL, 0);
 		return;
 	}
-	is_equal(pg, (uint32_t)msg->h.offset);
+	hold(pg, (uint32_t)msg->h.offset);
 	session_answer(ses, &msg->h, ASH_ST_OK, 0, 0, NULL, 0);
 }

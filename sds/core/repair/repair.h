@@ -185,6 +185,7 @@ struct sds_repair {
 	struct sds_inventory_check inventory;
 	uint32_t mark; /* of all stores: sds_store_mark() */
 	struct sds_equal equal;
+	uint64_t held_ns; /* when to look at the PGs' held marks; 0 = there are none */
 	struct sds_merges merges;
 	struct sds_reconciles reconciles;
 	struct {

@@ -170,6 +170,7 @@ static void took_inventory(struct sds_sync *y, const struct ash_msg *m)
 {
 	struct ash_wire_inv wire;
 	struct ash_inv e;
+	uint64_t since;
 
 	for (uint32_t at = 0; at + sizeof(wire) <= m->data_bytes; at += sizeof(wire)) {
 		struct sds_chunk_info info;
@@ -192,14 +193,15 @@ static void took_inventory(struct sds_sync *y, const struct ash_msg *m)
 		ask(y, ASH_OP_INVENTORY);
 		return;
 	}
-	sync_list_widen(&y->mine, y->left_gen, y->pg->dev->settled_stamp);
-	sync_set(&y->mine, &y->theirs, y->left_gen, &y->set);
+	since = recent_join_since(y->pg, y->device, y->left_gen);
+	sync_list_widen(&y->mine, since, y->pg->dev->settled_stamp);
+	sync_set(&y->mine, &y->theirs, since, &y->set);
 	y->phases = sync_order_stubs(&y->set, &y->mine);
 	sds_trace(y->s, ASH_LOG_INFO,
 		  "event=resync_set pool=%llu pg=%u device=%llu left_gen=%llu here=%u there=%u "
 		  "compare=%u",
 		  (unsigned long long)y->pg->pool->id, y->pg->pg, (unsigned long long)y->device,
-		  (unsigned long long)y->left_gen, y->mine.count, y->theirs.count, y->set.count);
+		  (unsigned long long)since, y->mine.count, y->theirs.count, y->set.count);
 	y->chunks = 0;
 	for (uint32_t i = 0; i < y->mine.count; i++)
 		y->chunks += !sds_is_twin(y->mine.entry[i].node);

@@ -338,7 +338,8 @@ bool sds_store_present(const struct sds_store *store, uint64_t node, uint64_t ch
 void sds_store_stamp(struct sds_store *store, const struct sds_chunk_info *list, unsigned count,
 		     uint64_t gen, void (*done)(void *arg, int status), void *arg);
 /* Clears U for chunks that are now equal on every copy (after resync). Lazy, never fails. A chunk
- * that is hot stays hot. */
+ * that was changed since the open keeps it until sds_store_equal(): a replica may be rolled back.
+ */
 void sds_store_settle(struct sds_store *store, uint64_t node, uint64_t chunk);
 /**
  * sds_store_mark() - tells changes that begin from now on from those before.

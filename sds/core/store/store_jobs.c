@@ -258,7 +258,8 @@ void sds_store_settle(struct sds_store *s, uint64_t node, uint64_t chunk)
 {
 	uint32_t i = sds_index_find(s, node, chunk);
 
-	if (i == SDS_NONE || s->failed || !(s->ext[i].e.flags & SDS_EXT_UNSETTLED))
+	if (i == SDS_NONE || s->failed || !(s->ext[i].e.flags & SDS_EXT_UNSETTLED) ||
+	    s->ext[i].changed)
 		return;
 	/* No journal record: until the table block is written the mark may come back, which only
 	 * costs a needless comparison. */

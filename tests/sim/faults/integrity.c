@@ -8,7 +8,7 @@
 #include "tests/sim/faults/scrub.h"
 #include "tests/sim/world/medium.h"
 
-#define WINDOW_NS (10 * SIM_S) /* longer than the windows in docs/limits.md */
+#define COOL_NS (10 * SIM_S) /* chunks have left the activity log, and the MDM knows the labels */
 /* The label and the journalled checksums lag by at most a second and a tick. */
 #define LAST_SECOND_NS (1300 * SIM_MS)
 #define STEP_WITHIN (60 * SIM_S)
@@ -112,7 +112,7 @@ static bool has_mixed_caches(const struct sim_cluster *c)
 /* A replica that alone loses its cache settles no dispute, so the chunks have to cool first. */
 static void leave_last_second(const struct integrity *t, bool power)
 {
-	pass(t, power && has_mixed_caches(t->c) ? WINDOW_NS : LAST_SECOND_NS);
+	pass(t, power && has_mixed_caches(t->c) ? COOL_NS : LAST_SECOND_NS);
 }
 
 void integrity_rot_after_crash(const struct integrity *t)
@@ -137,7 +137,7 @@ void integrity_rot_without_checksums(const struct integrity *t)
 {
 	struct sim_sds *s = any_sds(t);
 
-	pass(t, WINDOW_NS);
+	pass(t, COOL_NS);
 	crash(t, s, false);
 	corrupt(t, s->disk[0], true);
 	expect_repair(t);
@@ -259,40 +259,67 @@ static void swap_disks(struct sim_sds *s, struct sim_disk **others)
 	}
 }
 
+static void take_image(struct sim_sds *s, struct sim_disk **image)
+{
+	for (unsigned d = 0; d < s->c->shape.disks; d++) {
+		image[d] = sim_disk_new(&s->host, sim_disk_path(s->disk[d]), s->c->shape.disk_bytes,
+					sim_disk_write_back(s->disk[d]));
+		medium_copy(sim_disk_medium(image[d]), sim_disk_medium(s->disk[d]));
+	}
+}
+
+/* Returns after a label write. No other one tells of the next writes for a second. */
+static void await_label(const struct integrity *t, struct sim_sds *s)
+{
+	const struct sds_store *store = sim_store(s, s->device[0]);
+	uint64_t seq = store ? sds_store_label(store)->durable_seq : 0;
+
+	for (uint64_t ns = 0; store && sds_store_label(store)->durable_seq == seq && ns < COOL_NS;
+	     ns += 20 * SIM_MS) {
+		pass(t, 20 * SIM_MS);
+		store = sim_store(s, s->device[0]);
+	}
+}
+
 void integrity_rollback(const struct integrity *t)
 {
 	struct sim_cluster *c = t->c;
 	struct sim_disk *image[SIM_DISKS_MAX] = {NULL};
 	struct sim_sds *s = any_sds(t);
+	bool recent = sim_chance(c->w, 600), admitted[SIM_DISKS_MAX] = {false};
 
-	pass(t, WINDOW_NS);
-	for (unsigned d = 0; d < c->shape.disks; d++) {
-		image[d] = sim_disk_new(&s->host, sim_disk_path(s->disk[d]), c->shape.disk_bytes,
-					sim_disk_write_back(s->disk[d]));
-		medium_copy(sim_disk_medium(image[d]), sim_disk_medium(s->disk[d]));
+	pass(t, COOL_NS);
+	if (recent)
+		await_label(t, s);
+	take_image(s, image);
+	if (recent) {
+		load_go_on(t->load, 4 * SIM_S);
+		pass(t, sim_between(c->w, 50 * SIM_MS, 300 * SIM_MS));
+		load_pause(t->load, true);
+		pass(t, sim_below(c->w, SIM_S));
+	} else {
+		write_some(t);
+		pass(t, COOL_NS);
 	}
-	write_some(t);
-	pass(t, WINDOW_NS);
-	crash(t, sim_chance(c->w, 700) ? s : NULL, false);
+	crash(t, recent || sim_chance(c->w, 700) ? s : NULL, false);
 	if ((ash_map_features(c->map) & ASH_GATE_ROLLBACK_DETECTION) && sim_chance(c->w, 500))
 		sim_mdm_failover(c->mdm, true);
 	sim_trace(c->w, "event=rollback sds=%s", s->host.name);
 	c->w->n.rollback++;
 	swap_disks(s, image);
-	pass(t, WINDOW_NS);
-	/* The image of a disk without later writes may have been admitted; it is the disk now. */
-	for (unsigned d = 0; d < c->shape.disks && !c->w->failed; d++)
-		if (sim_store(s, s->device[d])) {
-			struct sim_disk *real = image[d];
-
-			image[d] = s->disk[d];
-			sim_disk_free(real);
-		}
+	pass(t, COOL_NS);
+	/* An image with the last label that the MDM knows is admitted; it is the disk now. */
+	for (unsigned d = 0; d < c->shape.disks; d++)
+		admitted[d] = sim_store(s, s->device[d]) != NULL;
 	crash(t, s, false);
+	if (c->w->failed)
+		return;
 	swap_disks(s, image);
+	for (unsigned d = 0; d < c->shape.disks; d++) {
+		if (admitted[d])
+			medium_swap(sim_disk_medium(s->disk[d]), sim_disk_medium(image[d]));
+		sim_disk_free(image[d]);
+	}
 	t->settle();
 	t->read_all();
-	for (unsigned d = 0; d < c->shape.disks && !c->w->failed; d++)
-		if (image[d] != s->disk[d])
-			sim_disk_free(image[d]);
 }

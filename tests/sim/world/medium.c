@@ -287,6 +287,18 @@ void medium_copy(struct sim_medium *to, const struct sim_medium *from)
 	}
 }
 
+void medium_swap(struct sim_medium *a, struct sim_medium *b)
+{
+	struct sim_medium was = *a;
+
+	*a = *b;
+	*b = was;
+	if (!a->oldest)
+		a->newest = &a->oldest;
+	if (!b->oldest)
+		b->newest = &b->oldest;
+}
+
 void medium_spoil(struct sim_medium *m, uint64_t index)
 {
 	page_at(m, index, true)->bad = true;

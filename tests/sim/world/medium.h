@@ -57,6 +57,8 @@ void medium_flip(struct sim_medium *m, uint64_t index, struct medium_flip *ret_f
 void medium_unflip(struct sim_medium *m, const struct medium_flip *flip);
 /* Makes the empty medium @to, of the same size, an image of @from with its cache. */
 void medium_copy(struct sim_medium *to, const struct sim_medium *from);
+/* Neither may have a write in flight. */
+void medium_swap(struct sim_medium *a, struct sim_medium *b);
 /* Can be read, and never written again. Is one of them like that? */
 void medium_wear(struct sim_medium *m, uint64_t index);
 void medium_end_wear(struct sim_medium *m);

@@ -11,7 +11,8 @@
 
 #include "tests/unit/sds/side.h"
 
-#define THEIRS 77u /* their mark */
+#define THEIRS 77u   /* their mark */
+#define CLEARED_S 9u /* after a round, until the flags are gone */
 
 static struct side *begin(uint8_t primary)
 {
@@ -22,6 +23,7 @@ static struct side *begin(uint8_t primary)
 	x->s.port->net = NULL;
 	equal_init(&x->s);
 	x->s.cfg.equal_ms = 1000;
+	x->s.mdm_since_ns = 1;
 	new_row(x, 5);
 	x->pg.ready = true;
 	peer_get(&x->s, 2, 0)->features = ASH_FEATURE_EQUAL;
@@ -75,6 +77,7 @@ static void seconds_pass(struct side *x, unsigned ticks)
 	while (ticks-- > 0) {
 		x->w.now_ns += SEC;
 		x->w.port.turn_ns = x->w.now_ns;
+		x->s.mdm_answered_ns = x->w.now_ns;
 		equal_tick(&x->s, sds_now(&x->s));
 	}
 }
@@ -89,7 +92,7 @@ static void marks_go_when_all_is_on_every_copy(void **state)
 	answer(x, ASH_OP_MARK, ASH_ST_OK);
 	answer(x, ASH_OP_EQUAL, ASH_ST_OK);
 	assert_null(x->s.repair->equal.peer);
-	seconds_pass(x, 2);
+	seconds_pass(x, CLEARED_S);
 	assert_false(is_marked(x));
 	/* Nothing was changed since: nobody is asked again. */
 	seconds_pass(x, 10);
@@ -120,7 +123,7 @@ static void changes_under_way_are_waited_for(void **state)
 	assert_int_equal(wait_for(x), 0);
 	seconds_pass(x, 1);
 	answer(x, ASH_OP_EQUAL, ASH_ST_OK);
-	seconds_pass(x, 2);
+	seconds_pass(x, CLEARED_S);
 	assert_false(is_marked(x));
 	side_free(x);
 }
@@ -134,12 +137,12 @@ static void what_is_changed_meanwhile_stays_marked(void **state)
 	answer(x, ASH_OP_MARK, ASH_ST_OK);
 	write_everywhere(x, 0);
 	answer(x, ASH_OP_EQUAL, ASH_ST_OK);
-	seconds_pass(x, 2);
+	seconds_pass(x, CLEARED_S);
 	assert_true(is_marked(x));
 	/* The next round is for that. */
 	answer(x, ASH_OP_MARK, ASH_ST_OK);
 	answer(x, ASH_OP_EQUAL, ASH_ST_OK);
-	seconds_pass(x, 2);
+	seconds_pass(x, CLEARED_S);
 	assert_false(is_marked(x));
 	side_free(x);
 }
@@ -159,6 +162,94 @@ static void marks_stay_while_a_copy_is_away(void **state)
 	assert_false(preq_out(&x->s.repair->equal.preq));
 	assert_true(is_marked(x));
 	side_free(x);
+}
+
+/* ------------------------------------------------------------ rollbacks */
+
+static void write_and_agree(struct side *x)
+{
+	write_everywhere(x, 0);
+	seconds_pass(x, 1);
+	answer(x, ASH_OP_MARK, ASH_ST_OK);
+	answer(x, ASH_OP_EQUAL, ASH_ST_OK);
+}
+
+static void flags_stay_if_a_replica_leaves_before_the_mdm_knows_its_label(void **state)
+{
+	struct side *x = begin(0);
+
+	write_and_agree(x);
+	seconds_pass(x, 6);
+	other_leaves(x, 6);
+	seconds_pass(x, 60);
+	assert_true(is_marked(x));
+	side_free(x);
+}
+
+static void flags_stay_without_an_mdm(void **state)
+{
+	struct side *x = begin(0);
+
+	write_and_agree(x);
+	x->s.mdm_since_ns = 0;
+	seconds_pass(x, 60);
+	x->s.mdm_since_ns = sds_now(&x->s);
+	seconds_pass(x, 6);
+	assert_true(is_marked(x));
+	seconds_pass(x, 3);
+	assert_false(is_marked(x));
+	side_free(x);
+}
+
+static void frequent_rounds_do_not_postpone_the_clearing(void **state)
+{
+	struct side *x = begin(0);
+
+	write_and_agree(x);
+	for (unsigned i = 0; i < CLEARED_S; i++) {
+		peer_get(&x->s, 2, 0)->unequal = true;
+		seconds_pass(x, 1);
+		answer(x, ASH_OP_MARK, ASH_ST_OK);
+		answer(x, ASH_OP_EQUAL, ASH_ST_OK);
+	}
+	assert_false(is_marked(x));
+	side_free(x);
+}
+
+static void set_other(struct side *x, uint8_t replica_state, uint64_t left_gen)
+{
+	struct ash_row old = x->pg.row;
+
+	x->pg.row.gen++;
+	x->pg.row_ns = sds_now(&x->s);
+	x->pg.row.replica[1].state = replica_state;
+	x->pg.row.replica[1].left_gen = left_gen;
+	recent_join_follow_row(&x->pg, &old);
+}
+
+/* The other replica, away since @left_gen, stays in sync for @seconds and leaves at 100. */
+static uint64_t compared_since(uint64_t left_gen, unsigned seconds)
+{
+	struct side *x = begin(0);
+	uint64_t since;
+
+	set_other(x, ASH_REPLICA_BUILDING, left_gen);
+	set_other(x, ASH_REPLICA_IN_SYNC, 0);
+	seconds_pass(x, seconds);
+	set_other(x, ASH_REPLICA_ABSENT, 100);
+	seconds_pass(x, 60);
+	set_other(x, ASH_REPLICA_BUILDING, 100);
+	assert_int_equal(recent_join_since(&x->pg, x->pg.row.replica[0].device, 100), 100);
+	since = recent_join_since(&x->pg, x->pg.row.replica[1].device, 100);
+	side_free(x);
+	return since;
+}
+
+static void a_resync_is_repeated_if_its_target_fails_right_after_it(void **state)
+{
+	assert_int_equal(compared_since(3, 6), 3);
+	assert_int_equal(compared_since(0, 6), 0);
+	assert_int_equal(compared_since(3, 8), 100);
 }
 
 /* ------------------------------------------------------------ the copy that is told */
@@ -221,10 +312,10 @@ static void a_copy_believes_its_primary_of_the_same_generation(void **state)
 	assert_int_equal(told(x, &wire, ASH_OP_MARK, 0, 0), ASH_ST_OK);
 	mark = said.h.offset;
 	assert_int_equal(told(x, &wire, ASH_OP_EQUAL, 4, mark), ASH_ST_RETRY);
-	seconds_pass(x, 3);
+	seconds_pass(x, CLEARED_S);
 	assert_true(is_marked(x));
 	assert_int_equal(told(x, &wire, ASH_OP_EQUAL, 5, mark), ASH_ST_OK);
-	seconds_pass(x, 3);
+	seconds_pass(x, CLEARED_S);
 	assert_false(is_marked(x));
 	side_free(x);
 }
@@ -236,6 +327,10 @@ int main(void)
 		cmocka_unit_test(changes_under_way_are_waited_for),
 		cmocka_unit_test(what_is_changed_meanwhile_stays_marked),
 		cmocka_unit_test(marks_stay_while_a_copy_is_away),
+		cmocka_unit_test(flags_stay_if_a_replica_leaves_before_the_mdm_knows_its_label),
+		cmocka_unit_test(flags_stay_without_an_mdm),
+		cmocka_unit_test(frequent_rounds_do_not_postpone_the_clearing),
+		cmocka_unit_test(a_resync_is_repeated_if_its_target_fails_right_after_it),
 		cmocka_unit_test(a_copy_believes_its_primary_of_the_same_generation),
 	};
 

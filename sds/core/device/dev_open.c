@@ -44,6 +44,9 @@ static void on_failed(void *owner, int err)
 		snprintf(dev->why, sizeof(dev->why), "disk I/O timed out after %llu s%s",
 			 (unsigned long long)(DEV_GIVE_UP * dev_deadline_ns(dev->s) / SEC),
 			 dev->held ? " in a drill" : "");
+	else if (err == -ESTALE)
+		snprintf(dev->why, sizeof(dev->why),
+			 "the disk was rolled back while in use, or has lost a durable write");
 	else
 		snprintf(dev->why, sizeof(dev->why), "disk error %d (%s)", -err, strerror(-err));
 	dev_cache_blame(dev, err);

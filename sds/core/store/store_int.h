@@ -54,7 +54,7 @@
 #define SDS_CHANGED_LABEL_NS 1000000000ull /* between label writes while data changes */
 #define SDS_IN_USE_NS 2000000000ull	   /* after an operation */
 #define SDS_LABEL_NS 5000000000ull
-#define SDS_PULSE_NS 10000000000ull	/* longest time without any operation on the disk */
+#define SDS_PULSE_NS 10000000000ull	/* between label writes otherwise */
 #define SDS_INDEX_SLICE 65536u		/* extents indexed before others have their turn */
 #define SDS_PAGES_OWN 2048u		/* checksum pages outside the shared cache */
 #define SDS_GROW_EXTENTS 4096u		/* step of sds_store.high */
@@ -662,7 +662,9 @@ struct sds_store {
 	struct sds_store_events events;
 
 	struct ash_timer label_timer;
-	uint8_t *label_buf;
+	uint8_t *label_buf;	    /* two blocks: the label to write, and a copy as read back */
+	uint64_t label_copy_seq[2]; /* that each copy has at least; 0 = not known */
+	bool reverted;		    /* a copy was older: no further label is written */
 	struct sds_io label_io;
 	uint8_t label_step; /* 0 idle, 1 first copy, 2 second copy being written */
 	uint8_t label_bad;  /* copies that could not be written, as bits */

@@ -277,12 +277,63 @@ void sds_store_format(struct ash_port *port, struct ash_disk *disk, const struct
 
 static void label_step_done(struct ash_disk_op *d, int result);
 
+static void label_io(struct sds_store *s, unsigned kind, uint8_t *block,
+		     void (*done)(struct ash_disk_op *d, int result))
+{
+	s->label_io.d.uncached = kind == ASH_DISK_READ;
+	sds_io_submit(s, &s->label_io, kind,
+		      s->label_step == 1 ? SDS_LABEL_A_OFFSET : SDS_LABEL_B_OFFSET, block,
+		      ASH_BLOCK_BYTES, kind == ASH_DISK_WRITE && s->disk->write_back, done);
+}
+
+static void old_label_written(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = d->owner;
+
+	if (sds_io_end(s, sds_io_of(d)))
+		return;
+	s->label_step = 0;
+	sds_store_turn(s);
+}
+
+/* A damaged copy, or another device's, proves nothing, and is overwritten. */
+static bool is_reverted(const struct sds_store *s, const uint8_t *block)
+{
+	struct sds_label_full found;
+
+	return !sds_label_decode(block, &found) &&
+	       !memcmp(found.label.device_uuid, s->label.label.device_uuid, 16) &&
+	       found.seq < s->label_copy_seq[s->label_step - 1];
+}
+
+static void label_read_back(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = d->owner;
+	uint8_t *found = s->label_buf + ASH_BLOCK_BYTES;
+
+	if (sds_io_end(s, sds_io_of(d)))
+		return;
+	if (result || !is_reverted(s, found)) {
+		label_io(s, ASH_DISK_WRITE, s->label_buf, label_step_done);
+		return;
+	}
+	s->reverted = true;
+	/* The other copy may have been written after the revert, and would get the disk admitted.
+	 */
+	s->label_step ^= 3;
+	label_io(s, ASH_DISK_WRITE, found, old_label_written);
+	sds_fail(s, -ESTALE, "reverted");
+	sds_store_turn(s);
+}
+
+/* Each copy is read just before it is written, so at least one shows a revert at any moment. */
 static void label_submit(struct sds_store *s, uint8_t step)
 {
 	s->label_step = step;
-	sds_io_submit(s, &s->label_io, ASH_DISK_WRITE,
-		      step == 1 ? SDS_LABEL_A_OFFSET : SDS_LABEL_B_OFFSET, s->label_buf,
-		      ASH_BLOCK_BYTES, s->disk->write_back, label_step_done);
+	if (s->started && !s->failed && s->label_copy_seq[step - 1])
+		label_io(s, ASH_DISK_READ, s->label_buf + ASH_BLOCK_BYTES, label_read_back);
+	else
+		label_io(s, ASH_DISK_WRITE, s->label_buf, label_step_done);
 }
 
 /* One copy will do: where the other belongs the disk may never take a write again. */
@@ -290,6 +341,7 @@ static void label_copy_written(struct sds_store *s, int result)
 {
 	uint8_t bad = s->label_bad;
 
+	s->label_copy_seq[s->label_step - 1] = result ? 0 : s->label.seq;
 	s->label_bad = (uint8_t)(result ? bad | s->label_step : bad & ~s->label_step);
 	if (result == -ENODEV || (s->label_step == 2 && s->label_bad == 3))
 		sds_fail(s, result, "label");
@@ -331,6 +383,8 @@ static void label_step_done(struct ash_disk_op *d, int result)
 
 void sds_label_write(struct sds_store *s)
 {
+	if (s->reverted)
+		return;
 	if (s->label_step) {
 		s->label_again = true;
 		return;
@@ -382,9 +436,8 @@ void sds_store_pulse(struct sds_store *s)
 	sds_sums_pulse(s);
 	sds_idle_run(s);
 	sds_compact_pulse(s);
-	if (s->port->turn_ns >= s->io_ns + SDS_PULSE_NS ||
-	    (s->changed && !s->label_step &&
-	     s->port->turn_ns >= s->label_ns + SDS_CHANGED_LABEL_NS))
+	if (!s->label_step &&
+	    s->port->turn_ns >= s->label_ns + (s->changed ? SDS_CHANGED_LABEL_NS : SDS_PULSE_NS))
 		sds_label_write(s);
 }
 

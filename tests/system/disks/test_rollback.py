@@ -104,6 +104,18 @@ def test_a_clone_is_refused_and_the_real_server_returns(scene):
 
 
 @pytest.mark.full
+def test_a_disk_that_is_reverted_while_open_is_refused(scene):
+    subprocess.run(["dd", f"if={scene.images}/sds1/dev1.img", f"of={scene.disk('sds1')}", "bs=1M", "conv=notrunc,fsync",
+                    "status=none"], check=True)
+    scene.expect(b"new ")
+    wait_until("the refusal", 60, lambda: scene.events("DEVICE_ROLLED_BACK"))
+    scene.c.ashlar("device", "accept-rollback", "sds1-d1")
+    scene.c.wait_in_sync(60)
+    scene.stop("sds2")
+    scene.expect(b"new ")
+
+
+@pytest.mark.full
 def test_a_rollback_is_refused_after_an_mdm_restart_until_it_is_accepted(scene):
     assert "no rollback to accept" in scene.c.run("device", "accept-rollback", "sds1-d1").stderr
     scene.restart("sds2")

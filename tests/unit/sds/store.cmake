@@ -15,6 +15,7 @@ ashlar_unit_test(test_sds_store_marks SOURCES store_marks_test.c LIBS ashlar_sds
 ashlar_unit_test(test_sds_store_open SOURCES store_open_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_order SOURCES store_order_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_regions SOURCES store_regions_test.c LIBS ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_store_rollback SOURCES store_rollback_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_shards SOURCES store_shards_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_stubs SOURCES store_stubs_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_sweep SOURCES store_sweep_test.c LIBS ashlar_sds_simdisk)

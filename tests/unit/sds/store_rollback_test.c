@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: MIT
+/* The store's part in surviving a rollback: its own while it is open, or another replica's. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/base/crc.h"
+#include "tests/unit/sds/store_rig.h"
+
+#define LABEL_REQUESTS 4u
+
+static const uint64_t offsets[] = {SDS_LABEL_A_OFFSET, SDS_LABEL_B_OFFSET};
+static struct rig rig;
+static uint8_t old_label[ASH_BLOCK_BYTES];
+
+static void write_block(void)
+{
+	rig.crc[0] = ash_crc32c(rig.data, ASH_BLOCK_BYTES);
+	assert_int_equal(rig_op(&rig, SDS_STORE_WRITE, 1, 2, 0, 1), 0);
+}
+
+static void pulse_after(uint64_t ns)
+{
+	rig.w.now_ns += ns;
+	rig.w.port.turn_ns = rig.w.now_ns;
+	sds_store_pulse(rig.store);
+	while (rig.store->label_step)
+		assert_true(simworld_step(&rig.w));
+}
+
+static void begin(void)
+{
+	rig_init(&rig, 5, 300ULL << 20, true);
+	assert_int_equal(rig_format(&rig, NULL), 0);
+	assert_int_equal(rig_open(&rig), 0);
+	simdisk_peek(rig.disk, offsets[0], old_label);
+	write_block();
+	pulse_after(SDS_CHANGED_LABEL_NS);
+}
+
+static void revert(void)
+{
+	for (unsigned i = 0; i < 2; i++)
+		simdisk_poke(rig.disk, offsets[i], old_label);
+}
+
+/* The next open must find the old label, so that the MDM refuses the disk. */
+static void expect_failure(void)
+{
+	uint8_t found[ASH_BLOCK_BYTES];
+
+	assert_int_equal(rig.store->failed, -ESTALE);
+	assert_int_equal(rig_close(&rig), -ESTALE);
+	for (unsigned i = 0; i < 2; i++) {
+		simdisk_peek(rig.disk, offsets[i], found);
+		assert_memory_equal(found, old_label, sizeof(found));
+	}
+	rig_done(&rig);
+}
+
+static int revert_before_request(void *arg, const struct ash_disk_op *op)
+{
+	unsigned *left = arg;
+
+	if (op->kind != ASH_DISK_FLUSH && op->offset < SDS_JOURNAL_OFFSET && (*left)-- == 0)
+		revert();
+	return 0;
+}
+
+static void a_revert_at_any_point_of_a_label_write_fails_the_store(void **state)
+{
+	for (unsigned before = 0; before < LABEL_REQUESTS; before++) {
+		unsigned left = before;
+
+		begin();
+		simdisk_set_fault(rig.disk, revert_before_request, &left);
+		for (unsigned i = 0; i < 2 && !rig.store->failed; i++) {
+			write_block();
+			pulse_after(SDS_CHANGED_LABEL_NS);
+		}
+		expect_failure();
+	}
+}
+
+static void a_revert_is_found_while_the_disk_is_only_read(void **state)
+{
+	begin();
+	revert();
+	for (unsigned i = 0; i < 10; i++) {
+		assert_int_equal(rig_op(&rig, SDS_STORE_READ, 1, 2, 0, 1), 0);
+		pulse_after(SDS_PULSE_NS / 10);
+	}
+	expect_failure();
+}
+
+static void damaged_labels_are_rewritten(void **state)
+{
+	begin();
+	simdisk_rot(rig.disk, offsets[0], 99);
+	simdisk_medium_error(rig.disk, offsets[1]);
+	pulse_after(SDS_PULSE_NS);
+	assert_int_equal(rig_probe(&rig), 0);
+	assert_true(rig.label.copies_agree);
+	assert_int_equal(rig_close(&rig), 0);
+	rig_done(&rig);
+}
+
+static bool is_dirty(void)
+{
+	struct sds_chunk_info info;
+
+	assert_true(sds_store_lookup(rig.store, 1, 2, &info));
+	return info.unsettled;
+}
+
+static void a_resync_keeps_the_dirty_flag_of_a_recent_write(void **state)
+{
+	begin();
+	for (unsigned i = 0; i < 20; i++) {
+		pulse_after(SDS_IDLE_NS);
+		while (rig.store->inflight_count || rig.store->posted)
+			assert_true(simworld_step(&rig.w));
+	}
+	assert_int_equal(rig.store->al.free_count, rig.store->al.capacity);
+	sds_store_settle(rig.store, 1, 2);
+	assert_true(is_dirty());
+	sds_store_mark(rig.store, 2);
+	assert_true(sds_store_equal(rig.store, 1, 2, 2));
+	assert_false(is_dirty());
+	assert_int_equal(rig_close(&rig), 0);
+	rig_done(&rig);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_revert_at_any_point_of_a_label_write_fails_the_store),
+		cmocka_unit_test(a_revert_is_found_while_the_disk_is_only_read),
+		cmocka_unit_test(damaged_labels_are_rewritten),
+		cmocka_unit_test(a_resync_keeps_the_dirty_flag_of_a_recent_write),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -56,8 +56,10 @@ static void take_back(struct faults *f, uint32_t group)
 	}
 }
 
-void fault_rot_beware(struct faults *f)
+void fault_rot_beware(struct faults *f, enum fault_kind kind)
 {
+	if (kind == FAULT_BITROT)
+		return;
 	SIM_EACH_GROUP(f->c, group) {
 		if (!f->rot_pg[group].witnessed)
 			continue;

@@ -28,7 +28,7 @@ static void die(struct faults *f, struct sim_sds *s, bool power, uint64_t away)
 		f->c->w->n.sds_power_loss++;
 	else
 		f->c->w->n.sds_crash++;
-	fault_rot_beware(f);
+	fault_rot_beware(f, FAULT_SDS_CRASH);
 	down[s->index] = true;
 	checks_going_down(f->checks, down, power);
 	sim_sds_kill(s, power);
@@ -89,7 +89,7 @@ static void end_stopped(struct stopping *x)
 	sim_cancel(w, &x->late);
 	if (!s->p || s->p->serial != x->serial)
 		return; /* it died of something else */
-	fault_rot_beware(x->f);
+	fault_rot_beware(x->f, FAULT_SDS_STOP);
 	down[s->index] = true;
 	checks_going_down(x->f->checks, down, false);
 	sim_sds_kill(s, false);

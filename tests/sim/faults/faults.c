@@ -418,8 +418,7 @@ static void happen(struct faults *f, enum fault_kind kind, const struct subject 
 	struct sim_sds *one = x->o && sim_chance(w, 400) ? x->o : x->p;
 
 	sim_trace(w, "event=fault kind=%s", kinds[kind].name);
-	if (kind != FAULT_BITROT)
-		fault_rot_beware(f);
+	fault_rot_beware(f, kind);
 	switch (kind) {
 	case FAULT_SDS_CRASH:
 	case FAULT_SDS_POWER:

@@ -219,7 +219,7 @@ void fault_bitrot(struct faults *f);
 void fault_rot_block(struct faults *f, struct sim_disk *disk, uint64_t offset, unsigned volume,
 		     uint64_t lba);
 /* Another fault strikes, which may take witnesses away. */
-void fault_rot_beware(struct faults *f);
+void fault_rot_beware(struct faults *f, enum fault_kind kind);
 void fault_rot_regrouped(struct faults *f, uint32_t to, uint32_t from, bool merged);
 void fault_rot_row(struct faults *f, uint32_t group, const struct ash_row *row,
 		   const struct ash_row *old);

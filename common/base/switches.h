@@ -119,6 +119,7 @@
 	X(WITNESS, "after an outage, the other last replicas vouch for bad or unverified blocks")  \
 	X(WITNESS_CHANGED, "a witness is not asked for blocks that have changed since it left")    \
 	X(WITNESS_SERVED, "an unverified block that was served is not replaced from a witness")    \
+	X(WITNESS_AWAITED, "a read that needs a witness waits for one that starts late")           \
 	X(WITNESS_WARM, "a witness that lost its cache does not overrule a primary that kept it")  \
 	X(CSUM_VERIFY, "a read is checked against its stored checksum")                            \
 	X(CSUM_PERSIST, "checksums restored after a crash are written back")                       \

@@ -105,7 +105,7 @@ struct sds_op_read {
 	uint16_t first, blocks, fix_at;
 	uint16_t error; /* the status to answer with under the lease; 0 = the data */
 	uint8_t refusals;
-	bool skipped;	   /* one of @refused gave no usable reply, and may still have the blocks */
+	bool skipped;	   /* a replica that may have the blocks is down, or gave no usable reply */
 	uint64_t asked_ns; /* when the current replica was first asked */
 	uint64_t witness, witness_incarnation; /* its device, if it is not in sync; else 0 */
 	bool stale;			       /* it is no witness either */

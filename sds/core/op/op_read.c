@@ -455,6 +455,7 @@ static void blocks_read(struct sds_op *op, int status)
 	}
 	op->read.status = status;
 	op->read.asked_ns = sds_now(op->s);
+	op->read.skipped = witness_is_awaited(op->pg);
 	if (!can_repair(op->pg))
 		last_resort(op);
 	else

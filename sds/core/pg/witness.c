@@ -7,6 +7,7 @@
 #include "sds/core/pg/pg.h"
 
 #define BITMAPS_MAX (1U << 20) /* per reactor; they take 32 MiB */
+#define AWAIT_MAX_MS 60000U
 
 void witness_forget(struct sds_pg *pg)
 {
@@ -30,6 +31,8 @@ void witness_follow_row(struct sds_pg *pg)
 		if (pg->role != ROLE_PRIMARY || !pg_is_last_replica(row) ||
 		    row->shrunk_at != pg->witnesses.outage_gen)
 			witness_forget(pg);
+		else if (!pg->witnesses.restarted_ns)
+			pg->witnesses.restarted_ns = sds_now(pg->s);
 		return;
 	}
 	witness_forget(pg);
@@ -61,6 +64,25 @@ struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica)
 	if (w->silent_ns && sds_now(pg->s) >= w->silent_ns + DEV_GIVE_UP * dev_deadline_ns(pg->s))
 		return NULL;
 	return w;
+}
+
+/* For a primary that has lost its cache, the MDM has already waited. */
+bool witness_is_awaited(struct sds_pg *pg)
+{
+	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
+
+	if (!pg_has_witnesses(pg) || !pool || pg->row.cold_at >= pg->witnesses.outage_gen ||
+	    sds_now(pg->s) - pg->witnesses.restarted_ns >=
+		    MIN(pool->rebuild_grace_ms, AWAIT_MAX_MS) * MS)
+		return false;
+	for (unsigned i = 0; i < pg->row.replicas; i++) {
+		const struct sds_witness *w = witness_at(pg, i);
+		const struct ash_map_device *d = w ? ash_map_device(pg->s->map, w->device) : NULL;
+
+		if (d && d->state == PB__DEVICE_STATE__DEVICE_DOWN)
+			return ASH_RULE(WITNESS_AWAITED);
+	}
+	return false;
 }
 
 static bool has_left(const struct ash_row *row, unsigned i)

@@ -25,7 +25,8 @@ struct sds_witness {
 };
 
 struct sds_witnesses {
-	uint64_t outage_gen; /* 0: there are none */
+	uint64_t outage_gen;   /* 0: there are none */
+	uint64_t restarted_ns; /* when the PG got its primary */
 	struct sds_witness of[ASH_ROW_REPLICAS_MAX];
 	struct ash_htab blocks; /* bitmaps of 64 blocks */
 };
@@ -44,6 +45,8 @@ void witness_forget(struct sds_pg *pg);
 struct sds_witness *witness_at(struct sds_pg *pg, unsigned replica);
 /* The same if it is open, has lost no write that the primary has kept, and answers. */
 struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica);
+/* Whether a witness is still down, and may only be slower to start than the primary was. */
+bool witness_is_awaited(struct sds_pg *pg);
 /* Whether the replica at that index is not in sync, but was once, and its device is open. */
 bool witness_is_stale_source(const struct sds_pg *pg, unsigned replica);
 /* Then it can only supply blocks that match the primary's checksums. */

@@ -14,6 +14,7 @@
 #include "tests/unit/sds/store_tamper.h"
 
 #define RESYNC_TICKS 20
+#define GRACE_MS 30000
 
 static void set_witness_device(struct pair *p, Pb__DeviceState state, uint64_t cold_incarnation)
 {
@@ -66,9 +67,13 @@ static void outage(struct pair *p, bool primary_is_cold)
 
 static int setup(void **state)
 {
+	struct pair *p;
+
 	pair_setup(state);
-	set_witness_device(*state, PB__DEVICE_STATE__DEVICE_UP, 0);
-	pair_write(*state, 0, 3, 'a');
+	p = *state;
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
+	ash_map_pool(p->x->s.map, p->x->pg.pool->id)->rebuild_grace_ms = GRACE_MS;
+	pair_write(p, 0, 3, 'a');
 	return 0;
 }
 
@@ -288,6 +293,20 @@ static void a_lost_write_after_the_outage_is_an_error(void **state)
 	resync(p);
 }
 
+static void a_read_waits_for_a_witness_that_starts_late(void **state)
+{
+	struct pair *p = *state;
+
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_DOWN, 0);
+	outage(p, false);
+	make_unverified(p->x, 1, 'x');
+	assert_int_equal(read_status(p, 0), ASH_ST_OK);
+	assert_int_equal(read_status(p, 1), ASH_ST_STALE);
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
+	pair_expect(p, "aaa.");
+	resync(p);
+}
+
 static void a_served_block_stays_when_the_witness_returns(void **state)
 {
 	struct pair *p = *state;
@@ -295,6 +314,7 @@ static void a_served_block_stays_when_the_witness_returns(void **state)
 	set_witness_device(p, PB__DEVICE_STATE__DEVICE_DOWN, 0);
 	outage(p, false);
 	make_unverified(p->x, 1, 'b');
+	p->x->pg.witnesses.restarted_ns -= GRACE_MS * MS;
 	pair_expect(p, "aba.");
 	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
 	pair_expect(p, "aba.");
@@ -384,6 +404,7 @@ int main(int argc, char **argv)
 		TEST(a_chunk_that_only_the_witness_has_is_reported),
 		TEST(an_unverified_block_that_the_witness_lacks_is_never_served),
 		TEST(a_lost_write_after_the_outage_is_an_error),
+		TEST(a_read_waits_for_a_witness_that_starts_late),
 		TEST(a_served_block_stays_when_the_witness_returns),
 		TEST(a_cold_witness_does_not_revert_an_unflushed_write),
 		TEST(a_cold_witness_counts_after_a_power_cut_of_both),

@@ -86,12 +86,19 @@ static bool is_undecided(const struct sds_op *op, unsigned i)
 	       !witness_noted(op->pg, WITNESS_BLOCK_SERVED, block_at(op, i));
 }
 
+/* The block is verified, or another witness has the same. */
+static bool is_credible(const struct sds_op *op, const struct ash_msg *m)
+{
+	return !(m->h.flags & ASH_F_UNVERIFIED) ||
+	       op->read.dissent == (COPY_HAS_CHECKSUM | m->crc[0]);
+}
+
 static bool witness_supplies(const struct sds_op *op, const struct ash_msg *m, unsigned i)
 {
 	if (m->h.flags & ASH_F_NO_EXTENT)
 		return false;
 	if (!is_bad(op, i) || (op->state[i] == ASH_BLK_BAD && ASH_RULE(BAD_EVIDENCE)))
-		return !(m->h.flags & ASH_F_UNVERIFIED) && is_undecided(op, i);
+		return is_credible(op, m) && is_undecided(op, i);
 	if (op->state[i] != ASH_BLK_DATA || !op->read.crc[i])
 		return is_undecided(op, i);
 	/* If both disks have the same data, it is the local checksum that is outdated. */
@@ -365,6 +372,8 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 		}
 		if (op->read.witness && drop_unverified(op, m))
 			return;
+		if (op->read.witness && !(m->h.flags & ASH_F_NO_EXTENT))
+			op->read.dissent = COPY_HAS_CHECKSUM | m->crc[0];
 		if (!op->read.status && !op->read.witness)
 			op->read.status = -EBADMSG;
 	}
@@ -471,6 +480,7 @@ void op_read_blocks(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t 
 	op->read.crc = crc;
 	op->read.done = done;
 	op->read.refusals = 0;
+	op->read.dissent = 0;
 	op->read.skipped = false;
 	op_store(op, SDS_STORE_READ, first, blocks, data, crc, blocks_read);
 }

@@ -75,6 +75,15 @@ def test_released_files_stay_exempt_after_a_move_and_a_rewrite(checkout):
     assert checkout.lint().returncode == 1
 
 
+def test_a_file_that_passed_is_checked_again_when_its_header_changes(checkout):
+    checkout.commit("release")
+    checkout.write("sds/count.h", "#define COUNT 1\n")
+    checkout.write("sds/bad.c", '#include "count.h"\nint f(int x)\n{\n\treturn x / COUNT;\n}\n')
+    assert checkout.lint().returncode == 0
+    checkout.write("sds/count.h", "#define COUNT 0\n")
+    assert "core.DivideZero" in checkout.lint().stdout
+
+
 def test_tests_need_no_annotations(checkout):
     checkout.commit("release")
     checkout.write("tests/fine.py", UNTYPED)

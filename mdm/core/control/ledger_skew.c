@@ -18,12 +18,29 @@ static bool seals_into(const Pb__Pool *table, const Pb__Pool *holder)
 	return mdm_pool_seals(table) && ash_pool_sealing(table).shard_pool == holder->id;
 }
 
+/* A new leader cannot know whether a failure has preceded it, and assumes one. */
+static bool may_be_skewed(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+
+	return p->skewed || !p->skew_known;
+}
+
+static bool shards_are_reported(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table)
+		if (mdm_sealing_in_use(table) && seals_into(table, pool) &&
+		    !seal_is_current(seal_table(svc, table->id)))
+			return false;
+	return svc->ledger.known;
+}
+
 /* Outside a failure, narrow chunks await a wider code, whose savings must not count yet. */
 uint64_t ledger_narrowed_shards(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	uint64_t bytes = 0;
 
-	if (!svc_pool(svc, pool->id)->ledger.skewed)
+	if (!may_be_skewed(svc, pool))
 		return 0;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table)
 		if (mdm_sealing_in_use(table) && seals_into(table, pool))
@@ -45,7 +62,7 @@ static uint32_t replicas_on(const struct svc_dev *d)
 /* It begins with a missing device, and lasts until the shards are wide and evenly spread again. */
 static bool is_skewed(struct mdm_service *svc, const Pb__Pool *pool, uint64_t per_replica)
 {
-	bool was = svc_pool(svc, pool->id)->ledger.skewed;
+	bool was = may_be_skewed(svc, pool);
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = svc_dev(svc, dev->id);
@@ -133,6 +150,7 @@ void ledger_limit_shards(struct mdm_service *svc, const Pb__Pool *pool,
 	double mean = 0;
 
 	p->skewed = shards && limits->pg_bytes && is_skewed(svc, pool, per_replica);
+	p->skew_known = p->skew_known || shards_are_reported(svc, pool);
 	/* With the devices of several units closed, no code might fit at all. */
 	if (p->skewed && can_narrow(svc->st, pool)) {
 		small = smallest_unit(svc->st, pool);

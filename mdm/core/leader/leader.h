@@ -163,7 +163,8 @@ struct ledger_pool {
 	uint64_t replicas;   /* that existed at the last update */
 	uint32_t short_pgs;  /* with fewer replicas that hold data than the pool wants */
 	bool has_thick, overcommitted, spent_told;
-	bool skewed; /* a failure has left some devices more than their share of the shards */
+	bool skewed;	 /* a failure has left some devices more than their share of the shards */
+	bool skew_known; /* this leader has had the reports to decide that */
 };
 
 struct ledger_growth {

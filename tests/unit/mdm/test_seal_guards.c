@@ -347,6 +347,36 @@ static void the_spare_pays_for_narrowing_only_after_a_failure(void **state)
 	desk_close(&s.d);
 }
 
+/* The server has returned, but its chunks are still narrow. */
+static void a_new_leader_lets_the_spare_pay_for_narrow_chunks(void **state)
+{
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	struct seal_desk s;
+	uint64_t capacity;
+
+	seal_open_sealed(&s, 3);
+	c.pool = s.d.c.pool;
+	c.has_spare = true;
+	c.spare_pct = 50;
+	assert_int_equal(seal_ask(&s, &cmd), 0);
+	capacity = ledger_limits(s.d.svc, seal_pool(&s), NULL).capacity;
+	s.facts.use.narrowed_bytes = 4 << 20;
+	mdm_service_role(s.d.svc, false, "");
+	mdm_service_role(s.d.svc, true, "127.0.0.1:6611");
+	for (unsigned i = 0; i < 3; i++)
+		assert_int_equal(desk_register(&s.d, &desk_servers[i]), 0);
+	seal_pass(&s, 3000);
+	assert_true(ledger_limits(s.d.svc, seal_pool(&s), NULL).capacity > capacity);
+	assert_int_not_equal(svc_dev(s.d.svc, s.d.c.dev[1])->ledger.replica_shard_bytes, 0);
+
+	s.facts.use.narrowed_bytes = 0;
+	seal_pass(&s, 3000);
+	s.facts.use.narrowed_bytes = 4 << 20; /* a wider code, and no failure */
+	seal_pass(&s, 3000);
+	assert_int_equal(ledger_limits(s.d.svc, seal_pool(&s), NULL).capacity, capacity);
+	desk_close(&s.d);
+}
+
 static void an_accepted_rollback_is_verified(void **state)
 {
 	COMMAND(cmd, c, AcceptRollback, ACCEPT_ROLLBACK, CMD_ACCEPT_ROLLBACK, accept_rollback);
@@ -470,6 +500,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_code_that_no_longer_fits_is_reported),
 		cmocka_unit_test(status_follows_the_shards_and_not_the_settings),
 		cmocka_unit_test(the_spare_pays_for_narrowing_only_after_a_failure),
+		cmocka_unit_test(a_new_leader_lets_the_spare_pay_for_narrow_chunks),
 		cmocka_unit_test(an_accepted_rollback_is_verified),
 		cmocka_unit_test(a_cold_pool_keeps_its_devices),
 		cmocka_unit_test(a_cold_pool_is_as_large_as_its_shards_can_use),

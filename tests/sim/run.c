@@ -681,15 +681,12 @@ static bool merged(struct sim_cluster *c)
 /* Deletes the snapshots meanwhile. The overwrite needs room, and replicas that stay. */
 static void with_lost_chunk(struct run *r)
 {
-	bool may_return;
-
 	if (!r->sealing || r->w.failed || !(r->kinds & 1ull << FAULT_BITROT) || has_worn_disks(r) ||
-	    room_is_short(r->c) || !sim_chance(&r->w, 500) ||
-	    !lost_chunk_make(r->c, r->load, &may_return))
+	    room_is_short(r->c) || !sim_chance(&r->w, 500) || !lost_chunk_make(r->c, r->load))
 		return;
 	if (r->snapshots)
 		snapshots_delete_all(r->snapshots);
-	lost_chunk_overwrite(r->c, r->load, merged, may_return);
+	lost_chunk_overwrite(r->c, r->load, merged);
 	rest(r);
 }
 

@@ -174,7 +174,8 @@ void task_note(struct shard_task *t, unsigned position, enum transfer_result res
 {
 	if (result == TRANSFER_FAILED)
 		t->failed |= 1u << position;
-	if (result == TRANSFER_MISSING || result == TRANSFER_UNREADABLE)
+	if (result == TRANSFER_MISSING || result == TRANSFER_DAMAGED ||
+	    result == TRANSFER_UNREADABLE)
 		t->damaged |= 1u << position;
 	t->destroyed |= t->damaged;
 	task_wake(t);

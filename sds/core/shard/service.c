@@ -251,7 +251,7 @@ static void stored(struct sds_shard_op *op, int err)
 	if (!err && op->kind == SDS_SHARD_READ && !(v->h.status & ASH_SHARD_NO_DATA))
 		reply_with_data(v);
 	else
-		finish(v, status_of(err), 0);
+		finish(v, status_of(err), err && op->disk_reads ? SHARD_F_DISK_READS : 0);
 }
 
 static void submit(struct shard_service *v, struct sds_dev *dev)

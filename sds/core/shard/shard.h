@@ -46,8 +46,8 @@ struct sds_shard_events {
  * @failed: out: positions whose holders were unavailable, or refused a put.
  * @useless: out: positions from which a read of damaged shards has obtained no block at all.
  * @unreadable: out: the blocks that a read has not delivered, or that a scrub has found lost.
- * @may_return: out: a holder has failed every read of a shard that it still has. Unlike bad sectors
- *        among good ones, that may be a temporary fault of its disk.
+ * @may_return: out: a holder has failed every read of a shard that it still has, and has not shown
+ *        that its disk reads other blocks. Unlike bad sectors, that may be a temporary fault.
  *
  * Each call copies the stub and the bitmap.
  */

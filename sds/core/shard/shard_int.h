@@ -76,10 +76,14 @@ void holders_free(struct sds_shards *sh);
 
 /* ------------------------------------------------------------ transfer.c */
 
+/* The hint of a MEDIUM reply to a GET: the disk reads other blocks. Never set before 0.5.0. */
+#define SHARD_F_DISK_READS ASH_F_RANDOM
+
 enum transfer_result {
 	TRANSFER_OK,
 	TRANSFER_MISSING,    /* the holder has no such shard */
-	TRANSFER_UNREADABLE, /* it has, but the read failed or the checksum is wrong */
+	TRANSFER_DAMAGED,    /* it has, but with bad sectors or a wrong checksum */
+	TRANSFER_UNREADABLE, /* likewise, or its disk fails every read for now */
 	TRANSFER_FAILED,
 };
 

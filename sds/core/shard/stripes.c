@@ -170,8 +170,8 @@ static void arrived(const struct transfer_order *order, enum transfer_result res
 		st->alive |= 1u << i;
 	} else if (result == TRANSFER_MISSING) {
 		st->missing |= 1u << i;
-	} else if (result == TRANSFER_UNREADABLE) {
-		st->erring |= 1u << i;
+	} else if (result == TRANSFER_DAMAGED || result == TRANSFER_UNREADABLE) {
+		st->erring |= result == TRANSFER_UNREADABLE ? 1u << i : 0;
 		st->singly |= 1u << i;
 		st->unasked[i] |= count_of(st->asked[i]) > 1 ? st->asked[i] : 0;
 	}

@@ -183,7 +183,9 @@ void transfer_answered(struct shard_transfer *x, const struct ash_msg *reply)
 	} else if (x->order.op == ASH_OP_SHARD_GET &&
 		   (status == ASH_ST_NOT_MAPPED || status == ASH_ST_MEDIUM)) {
 		note_answer(x);
-		end(x, status == ASH_ST_MEDIUM ? TRANSFER_UNREADABLE : TRANSFER_MISSING);
+		end(x, status != ASH_ST_MEDIUM		     ? TRANSFER_MISSING
+		       : reply->h.flags & SHARD_F_DISK_READS ? TRANSFER_DAMAGED
+							     : TRANSFER_UNREADABLE);
 	} else if (status == ASH_ST_NOSPACE) {
 		holder_of(x->sh, x->order.device)->avoid_ns = now + REFUSAL_NS;
 		end(x, TRANSFER_FAILED);

@@ -150,6 +150,8 @@ enum sds_shard_kind {
  * @doubt:    FREE: 0, or the tag that the shard must still have.
  * @all:      PUT: may take extents that are kept (sds_store_keep), but none that are promised.
  * @uncached: READ: neither served from clean cache lines nor added to a cache.
+ * @disk_reads: READ, filled after -EIO or -EBADMSG: the disk has just completed a read, so the
+ *            damage is local to the shard.
  * @done:     never called from within the submit. Status 0;
  *            -EINVAL the key or the range is not valid;
  *            -ENOENT READ, FREE: no such shard;
@@ -161,7 +163,7 @@ enum sds_shard_kind {
  */
 struct sds_shard_op {
 	uint8_t kind;
-	bool all, uncached;
+	bool all, uncached, disk_reads;
 	uint16_t first_block, blocks, doubt;
 	struct sds_shard_key key;
 	uint64_t gen;
@@ -215,7 +217,7 @@ uint64_t sds_store_shards_of_layer(const struct sds_store *store, uint64_t layer
  * @pressure are free; never if that is 0.
  */
 void sds_store_set_margins(struct sds_store *store, uint64_t margin, uint64_t pressure);
-/* While anything is owed (sds_store_promise), shards leave so many more extents. */
+/* Shards leave so many extents beyond those that are owed (sds_store_promise), even if none are. */
 void sds_store_set_promise_margin(struct sds_store *store, uint64_t extents);
 /* The free extents that a new chunk must leave: the kept ones and the margin. */
 uint64_t sds_store_withheld(const struct sds_store *store);

@@ -108,6 +108,29 @@ static void forget_lines(struct sds_store *s, struct sds_shard_op *op)
 					     ash_crc32c(data, ASH_BLOCK_BYTES));
 }
 
+static void label_read(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = d->owner;
+	struct sds_io *io = sds_io_of(d);
+	struct sds_shard_op *op = op_of_base(sds_op_of(ash_container_of(io, struct sds_opx, io)));
+
+	if (sds_io_end(s, io))
+		return;
+	op->disk_reads = !result;
+	end(s, op, -EIO);
+	sds_store_turn(s);
+}
+
+/* Tells bad sectors from a disk that fails every read, as it may during a controller reset. */
+static void probe_disk(struct sds_store *s, struct sds_shard_op *op)
+{
+	struct sds_io *io = &sds_opx(&op->base)->io;
+
+	io->d.uncached = true;
+	sds_io_submit(s, io, ASH_DISK_READ, SDS_LABEL_B_OFFSET, op->data, ASH_BLOCK_BYTES, false,
+		      label_read);
+}
+
 static void read_ended(struct sds_store *s, struct sds_shard_op *op, int result)
 {
 	struct shard_opx *x = opx(op);
@@ -128,7 +151,11 @@ static void read_ended(struct sds_store *s, struct sds_shard_op *op, int result)
 		sds_health_reads(&s->health, x->run[i].ext, x->run[i].first, x->run[i].blocks);
 	if (shard && (result || (x->whole && op->uncached)))
 		sds_shard_set_damaged(s, shard, result != 0);
-	end(s, op, result);
+	op->disk_reads = result == -EBADMSG;
+	if (result == -EIO && !sds_opx(&op->base)->io.d.by_cache && op != &s->shards.compactor.op)
+		probe_disk(s, op);
+	else
+		end(s, op, result);
 }
 
 static void read_begin(struct sds_store *s, struct sds_shard_op *op, const struct sds_shard *shard)
@@ -137,6 +164,7 @@ static void read_begin(struct sds_store *s, struct sds_shard_op *op, const struc
 
 	op->gen = shard->gen;
 	op->checksum = shard->checksum;
+	op->disk_reads = shard->lost; /* no retry can bring it back */
 	if (!op->blocks || op->first_block + op->blocks > shard->blocks || shard->lost) {
 		end(s, op, shard->lost ? -EBADMSG : -EINVAL);
 		return;

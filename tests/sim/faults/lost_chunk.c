@@ -2,7 +2,6 @@
 #include "tests/sim/faults/lost_chunk.h"
 
 #include "common/base/pb.h"
-#include "sds/core/shard/codec.h"
 #include "tests/sim/checks/claims.h"
 #include "tests/sim/checks/shards.h"
 #include "tests/sim/faults/scrub.h"
@@ -45,8 +44,7 @@ static int volume_of(const struct sim_cluster *c, const struct sealed *at)
 	return -1;
 }
 
-/* Return: its holder fails every read of it, as a disk with a temporary fault would. */
-static bool destroy_shard(struct sim_cluster *c, const struct sealed *at, unsigned position)
+static void destroy_shard(struct sim_cluster *c, const struct sealed *at, unsigned position)
 {
 	struct sds_shard_key key = {at->layer, at->chunk, at->stub.seal, (uint8_t)position};
 	bool unreadable = sim_chance(c->w, 400);
@@ -60,7 +58,6 @@ static bool destroy_shard(struct sim_cluster *c, const struct sealed *at, unsign
 			sim_disk_medium_error(s->disk[disk], offset);
 		else
 			sim_disk_rot(s->disk[disk], offset);
-	return unreadable || shard_bytes(&at->stub) == ASH_BLOCK_BYTES;
 }
 
 static bool is_reported(struct sim_cluster *c)
@@ -88,7 +85,7 @@ static bool is_replaced(struct sim_cluster *c, const struct sealed *lost)
 	return true;
 }
 
-bool lost_chunk_make(struct sim_cluster *c, struct load *load, bool *ret_may_return)
+bool lost_chunk_make(struct sim_cluster *c, struct load *load)
 {
 	struct sealed at;
 	int v = shards_pick(c->shards, &at) ? volume_of(c, &at) : -1;
@@ -101,9 +98,8 @@ bool lost_chunk_make(struct sim_cluster *c, struct load *load, bool *ret_may_ret
 	c->w->n.chunks_lost++;
 	load_expect_errors(load, (unsigned)v, at.chunk * CHUNK_SECTORS, CHUNK_SECTORS);
 	first = (unsigned)sim_below(c->w, at.stub.k + at.stub.m);
-	*ret_may_return = false;
 	for (unsigned i = 0; i <= at.stub.m; i++)
-		*ret_may_return |= destroy_shard(c, &at, (first + i) % (at.stub.k + at.stub.m));
+		destroy_shard(c, &at, (first + i) % (at.stub.k + at.stub.m));
 	load_read_all(load);
 	await_io(c, load);
 	if (!c->w->failed)
@@ -117,35 +113,22 @@ bool lost_chunk_make(struct sim_cluster *c, struct load *load, bool *ret_may_ret
 	return true;
 }
 
-static bool merge_says_it_waits(struct sim_cluster *c)
-{
-	Pb__QueryReply *status = claims_status(c);
-	bool waits = false;
-
-	for (size_t i = 0; status && i < status->n_merges; i++)
-		waits |= status->merges[i]->waiting && *status->merges[i]->reason;
-	ash_pb_free(status);
-	return waits;
-}
-
-static void await_merges(struct sim_cluster *c, bool (*merged)(struct sim_cluster *c),
-			 bool may_wait)
+static void await_merges(struct sim_cluster *c, bool (*merged)(struct sim_cluster *c))
 {
 	uint64_t until = c->w->now + MERGED_WITHIN;
 
-	while (!c->w->failed && !sim_run_until(c, merged, SIM_S) &&
-	       !(may_wait && merge_says_it_waits(c)))
+	while (!c->w->failed && !sim_run_until(c, merged, SIM_S))
 		if (c->w->now > until)
 			sim_fail(c->w, "liveness", "the merge of a lost chunk does not end");
 }
 
 void lost_chunk_overwrite(struct sim_cluster *c, struct load *load,
-			  bool (*merged)(struct sim_cluster *c), bool may_return)
+			  bool (*merged)(struct sim_cluster *c))
 {
-	await_merges(c, merged, may_return);
+	await_merges(c, merged);
 	load_read_all(load);
 	await_io(c, load);
 	load_overwrite_lost(load);
 	await_io(c, load);
-	await_merges(c, merged, false);
+	await_merges(c, merged);
 }

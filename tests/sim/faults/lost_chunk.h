@@ -7,15 +7,12 @@
 
 /*
  * At rest: destroys a random sealed chunk, and reads all volumes. Only that chunk may fail, and a
- * scrub must report it. @ret_may_return: the SDSs cannot tell the damage from a temporary fault.
+ * scrub must report it.
  * Return: false if there is no such chunk.
  */
-bool lost_chunk_make(struct sim_cluster *c, struct load *load, bool *ret_may_return);
-/*
- * Lets the merges of deleted snapshots end, reads all volumes again, and overwrites the chunk. With
- * @may_return, a merge that says why it waits has to end only after that.
- */
+bool lost_chunk_make(struct sim_cluster *c, struct load *load);
+/* Lets the merges of deleted snapshots end, reads all volumes again, and overwrites the chunk. */
 void lost_chunk_overwrite(struct sim_cluster *c, struct load *load,
-			  bool (*merged)(struct sim_cluster *c), bool may_return);
+			  bool (*merged)(struct sim_cluster *c));
 
 #endif

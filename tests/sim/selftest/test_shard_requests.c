@@ -270,7 +270,24 @@ static void a_bad_sector_beside_a_missing_shard_costs_only_its_stripe(void **sta
 	for (unsigned b = 0; b < shard_bytes(&rig->stub) / ASH_BLOCK_BYTES; b++)
 		make_unreadable(0, b);
 	assert_int_equal(read_blocks(16, 16), -ENODATA);
+	assert_false(rig->request.may_return);
+}
+
+static bool is_read(void *arg, unsigned kind, uint64_t offset, uint64_t bytes)
+{
+	return kind == ASH_DISK_READ;
+}
+
+static void a_shard_may_return_while_its_disk_fails_all_reads(void **state)
+{
+	seal(SAMPLE_RANDOM, 2, 1);
+	rig->device[2].number = 0;
+	rig_publish();
+	sim_disk_fail(rig->node[0].disk, is_read, NULL);
+	assert_int_equal(read_blocks(16, 16), -ENODATA);
 	assert_true(rig->request.may_return);
+	sim_disk_fail(rig->node[0].disk, NULL, NULL);
+	assert_int_equal(read_blocks(16, 16), 0);
 }
 
 static void a_shard_that_was_stored_wrongly_is_singled_out(void **state)
@@ -409,6 +426,7 @@ int main(int argc, char **argv)
 		TEST(stripes_with_k_good_blocks_are_decoded),
 		TEST(long_runs_of_corrupt_blocks_are_decoded_around),
 		TEST(a_bad_sector_beside_a_missing_shard_costs_only_its_stripe),
+		TEST(a_shard_may_return_while_its_disk_fails_all_reads),
 		TEST(a_shard_that_was_stored_wrongly_is_singled_out),
 		TEST(a_move_copies_and_a_repair_decodes),
 		TEST(verification_tells_damage_from_absence_and_a_put_heals),

@@ -8,7 +8,6 @@
 #include "common/base/clean.h"
 #include "common/map/thick.h"
 #include "mdm/core/control/ledger.h"
-#include "mdm/core/state/drills.h"
 #include "mdm/core/state/tables.h"
 
 #define LIMITS_MS 250
@@ -165,19 +164,11 @@ static void update_charges(struct mdm_service *svc, uint64_t now)
 
 /* ---------------------------------------------------------------- limits */
 
-/*
- * A silent SDS counts: when it fails, writes resume before new limits could arrive. So does the
- * target of a drill, since the rebuild of a failed device begins at once.
- */
+/* A silent SDS counts: when it fails, writes resume before new limits could arrive. */
 static bool is_losing_devices(struct mdm_service *svc, const Pb__Pool *pool)
 {
-	const Pb__Drill *d = mdm_drill_running(svc->st);
-	bool drilled = d && d->state == MDM_DRILL_STATE(OUTAGE);
-
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool->id &&
-		    (dev->leaving || svc_is_silent(svc, dev->sds) ||
-		     (drilled && mdm_drill_hits(d, dev))) &&
+		if (dev->pool == pool->id && (dev->leaving || svc_is_silent(svc, dev->sds)) &&
 		    groups_naming(svc, dev->id))
 			return true;
 	return false;

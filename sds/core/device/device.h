@@ -75,13 +75,18 @@ struct dev_space {
 	bool strict;
 	/* From the map and the PGs. */
 	uint32_t spare_pct;
-	uint32_t new_parts;	 /* replicas of its pool that are being built from nothing */
-	uint64_t arrived;	 /* what those have received */
-	uint64_t unwritten_new;	 /* promised to thick volumes in @new_parts */
-	uint64_t remainders;	 /* of their sizes, for ash_thick_margin() */
-	uint64_t keep_receiving; /* beyond @keep */
-	uint64_t keep_reserved;	 /* the part of @keep that unsealing and moving shards leave */
-	uint64_t keep, keep_min; /* not for thin volumes; arrivals lower it to @keep_min at most */
+	uint32_t new_parts;	   /* replicas of its pool that are being built from nothing */
+	uint64_t arrived;	   /* what those have received */
+	uint64_t unwritten_new;	   /* promised to thick volumes in @new_parts */
+	uint64_t remainders;	   /* of their sizes, for ash_thick_margin() */
+	uint64_t thick_margin;	   /* its result */
+	uint64_t unwritten_before; /* @unwritten_new at the previous look */
+	uint64_t early, early_ns; /* taken by new replicas without a limit per replica; when last */
+	uint64_t strays;	  /* estimate of what replicas that have left still occupy */
+	uint64_t keep_plus_limit; /* @keep is this less the fill limit, but at least @keep_min */
+	uint64_t keep_receiving;  /* beyond @keep */
+	uint64_t keep_reserved;	  /* the part of @keep that unsealing and moving shards leave */
+	uint64_t keep, keep_min;  /* not for thin volumes; arrivals lower it to @keep_min at most */
 };
 
 struct sds_dev {
@@ -229,6 +234,13 @@ void space_arrived(struct sds_dev *dev);
 void space_departed(struct sds_dev *dev, uint64_t pool);
 /* The device has lost a replica, which lowers a limit per replica. */
 void space_replica_left(struct sds_dev *dev);
+/* A replica has left its row, or a new one has with @arrived extents. Its extents count as free. */
+void space_replica_moved(struct sds_dev *dev);
+void space_build_abandoned(struct sds_dev *dev, uint64_t arrived);
+/* So many of those extents are free now. UINT64_MAX: no more are about to be freed. */
+void space_strays_freed(struct sds_dev *dev, uint64_t extents);
+/* Whether every free extent may be needed by thick volumes. */
+bool space_only_promised_left(const struct sds_dev *dev);
 /* Whether the device has only left what a replication transfer must leave to other volumes. */
 bool space_stops_receiving(const struct sds_dev *dev);
 /* Whether unsealing, resealing or moving a chunk may take an extent that is kept. */

@@ -23,6 +23,8 @@
 #define ROW_NS 10      /* and per row of a migration */
 #define GAP_FACTOR 200 /* early looks are this many times their cost apart */
 
+#define LEDGER_LAG_MS 2000 /* until the ledger's limits reflect a rebuild */
+
 /* In a pool that seals, of each device and beyond what is kept: */
 #define SEAL_MARGIN_PCT 3   /* new chunks leave this much to overwrites of sealed ones */
 #define SEAL_PRESSURE_PCT 6 /* with less than this free, chunks are sealed whatever their age */
@@ -152,6 +154,9 @@ void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply)
 		    space->strict != !!entry->strict || space->absent != entry->absent_replicas ||
 		    space->replica_shard_bytes != entry->replica_shard_bytes)
 			s->space_version = 0;
+		if (entry->replica_bytes ||
+		    s->port->turn_ns >= space->early_ns + LEDGER_LAG_MS * MS)
+			space->early = 0;
 		space->incoming = incoming;
 		space->returning = entry->returning_bytes;
 		space->replica_bytes = entry->replica_bytes;
@@ -162,17 +167,7 @@ void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply)
 	}
 }
 
-/* Not left to the next look: until then the extent would count both as used and as kept. */
-void space_arrived(struct sds_dev *dev)
-{
-	struct dev_space *space = &dev->space;
-
-	space->arrived++;
-	if (space->strict && space->keep > space->keep_min)
-		sds_store_keep(dev->store, --space->keep);
-}
-
-/* Not left to the next look either: until then a thin volume could take the extent. */
+/* Not left to the next look: until then a thin volume could take the extent. */
 void space_departed(struct sds_dev *dev, uint64_t pool)
 {
 	const struct sds *s = dev->s;
@@ -219,8 +214,68 @@ static uint64_t fill_limit(const struct sds_dev *dev)
 		limit = replicas_limit(dev, replicas - space->new_parts) + space->arrived +
 			space->unwritten_new;
 	else
-		limit = MAX(normal, replicas_limit(dev, replicas));
+		limit = MAX(normal + space->early, replicas_limit(dev, replicas));
+	limit += space->strays;
 	return MIN(limit, ASH_RULE(SPARE_ONCE) ? extents - space_spare(extents, 0) : normal);
+}
+
+/* A failed device is rebuilt at once, before the ledger's limits can have arrived. */
+static void spend_spare_early(struct sds_dev *dev, uint64_t extents)
+{
+	if (dev->space.replica_bytes || !extents)
+		return;
+	dev->space.early += extents;
+	dev->space.early_ns = dev->s->port->turn_ns;
+}
+
+/* Not left to the next look: until then the extent would count both as used and as kept. */
+void space_arrived(struct sds_dev *dev)
+{
+	struct dev_space *space = &dev->space;
+
+	space->arrived++;
+	spend_spare_early(dev, 1);
+	if (space->keep > space->keep_min &&
+	    (space->strict || space->keep + fill_limit(dev) > space->keep_plus_limit))
+		sds_store_keep(dev->store, --space->keep);
+}
+
+/* The store does not count extents by PG, so a replica is taken to be of average size. */
+static uint64_t average_replica(const struct sds_dev *dev)
+{
+	const struct dev_space *space = &dev->space;
+	uint64_t others = shard_extents(dev) + space->strays + space->arrived;
+	uint64_t replicas = dev->parts - dev->table_parts - space->new_parts + 1;
+	struct sds_store_stats st;
+
+	sds_store_stats(dev->store, &st);
+	return MIN(howmany(st.used - MIN(st.used, others), replicas),
+		   space->replica_bytes / ASH_CHUNK_BYTES);
+}
+
+void space_replica_moved(struct sds_dev *dev)
+{
+	if (dev->state == DEV_OPEN)
+		dev->space.strays += average_replica(dev);
+}
+
+void space_build_abandoned(struct sds_dev *dev, uint64_t arrived)
+{
+	if (dev->space.replica_bytes)
+		dev->space.strays += arrived;
+}
+
+void space_strays_freed(struct sds_dev *dev, uint64_t extents)
+{
+	struct dev_space *space = &dev->space;
+	uint64_t before;
+
+	if (!space->strays)
+		return;
+	before = fill_limit(dev);
+	space->strays -= MIN(space->strays, extents);
+	space->keep += before - fill_limit(dev);
+	sds_store_keep(dev->store, space->keep);
 }
 
 /* Until the next update, the remaining replicas could otherwise grow into its share. */
@@ -247,7 +302,9 @@ static void set_keep(struct sds *s, struct sds_dev *dev, const struct ash_map_po
 	uint64_t incoming =
 		space->incoming + (returning - MIN(returning, space->returning)) / ASH_CHUNK_BYTES;
 
+	space->thick_margin = margin;
 	space->keep = MAX(spare, margin) + incoming;
+	space->keep_plus_limit = dev->label.extents + incoming;
 	space->keep_reserved = MAX(spare - MIN(spare, moving), margin);
 	space->keep_receiving = limit * (100 - ASH_RECEIVING_PCT) / 100;
 	space->keep_min = MAX(moving, margin) + incoming;
@@ -279,7 +336,18 @@ bool space_has_reserved(const struct sds_dev *dev)
 
 bool space_is_exhausted(const struct sds_dev *dev)
 {
-	return !has_more_free(dev, space_spare(dev->label.extents, 0) + sds_store_owed(dev->store));
+	uint64_t moving = space_spare(dev->label.extents, 0);
+
+	return !has_more_free(dev,
+			      MAX(moving, dev->space.thick_margin) + sds_store_owed(dev->store));
+}
+
+/* A device that has taken its average share of the thick volumes may still be owed the margin. */
+bool space_only_promised_left(const struct sds_dev *dev)
+{
+	uint64_t promised = sds_store_owed(dev->store) + dev->space.thick_margin;
+
+	return promised && !has_more_free(dev, promised);
 }
 
 void space_tick(struct sds *s, uint64_t now)
@@ -297,6 +365,7 @@ void space_tick(struct sds *s, uint64_t now)
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
+		dev->space.unwritten_before = dev->space.unwritten_new;
 		dev->space.unwritten_new = dev->space.remainders = 0;
 		if (dev->state == DEV_OPEN)
 			sds_store_forget_promises(dev->store);
@@ -311,6 +380,9 @@ void space_tick(struct sds *s, uint64_t now)
 		const struct ash_map_pool *pool = ash_map_pool(s->map, dev->label.pool);
 
 		dev->space.spare_pct = pool ? pool->spare_pct : 0;
+		if (dev->space.unwritten_new > dev->space.unwritten_before)
+			spend_spare_early(dev,
+					  dev->space.unwritten_new - dev->space.unwritten_before);
 		if (dev->state == DEV_OPEN)
 			set_keep(s, dev, pool);
 	}

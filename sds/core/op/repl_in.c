@@ -8,7 +8,6 @@
 
 #include "common/base/crc.h"
 #include "common/base/hash.h"
-#include "common/map/thick.h"
 #include "sds/core/op/op.h"
 #include "sds/core/store/regions.h"
 
@@ -164,26 +163,11 @@ static unsigned store_kind(const struct ash_hdr *h)
 	}
 }
 
-static bool only_promised_left(const struct sds_op *op)
-{
-	const struct sds_dev *dev = op->dev;
-	const struct ash_map_pool *pool = ash_map_pool(op->s->map, dev->label.pool);
-	struct sds_store_stats st;
-	uint64_t margin, owed = sds_store_owed(dev->store);
-
-	if (!owed || !pool)
-		return false;
-	margin = ash_thick_margin(dev->space.remainders, dev->parts - dev->table_parts,
-				  pool->pg_count);
-	sds_store_stats(dev->store, &st);
-	return st.used + st.retired + st.mark_tables + owed + margin >= st.extents;
-}
-
 /* Thin data for a new replica, which needs an extent that thick volumes were promised. */
 static bool takes_promised(struct sds_op *op)
 {
 	if (op->h.op != ASH_OP_XFER || op->dev != op->pg->built || !op->pg->built_new ||
-	    !only_promised_left(op) || space_takes_all(op) ||
+	    !space_only_promised_left(op->dev) || space_takes_all(op) ||
 	    sds_store_reserve(op->dev->store, op_layer(op), op->chunk, true))
 		return false;
 	sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);

@@ -440,6 +440,14 @@ static void follow_log(struct sds_pg *pg, const struct ash_row *old)
 		change_log_clear(&pg->log);
 }
 
+static bool row_names(const struct ash_row *row, uint64_t device)
+{
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].device == device)
+			return true;
+	return false;
+}
+
 /* Looks at the row and our devices. @old: the row before, for what is new in this one. */
 static void set_role(struct sds_pg *pg, const struct ash_row *old)
 {
@@ -448,10 +456,15 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	enum sds_role was = pg->role;
 	/* We had told that we have stopped: another may have led since, unheard by us. */
 	bool anew = was != ROLE_PRIMARY || (pg->handed && pg->row.gen != old->gen);
+	uint64_t arrived = pg->built_new ? pg->arrived : 0;
 
 	pg_count_parts(pg, -1);
 	find_role(pg);
 	pg_count_parts(pg, 1);
+	if (old_dev && !pg->pool->vtree && !row_names(&pg->row, old_dev->id))
+		space_replica_moved(old_dev);
+	if (old_built && !row_names(&pg->row, old_built->id))
+		space_build_abandoned(old_built, arrived);
 	if (old_dev && old_dev != pg->dev)
 		space_replica_left(old_dev);
 	if (pg->role != ROLE_NONE)
@@ -496,11 +509,8 @@ static void out_of_row(const struct sds_pg *pg, const struct ash_row *old)
 	for (unsigned i = 0; i < old->replicas; i++) {
 		uint64_t device = old->replica[i].device;
 		struct sds_dev *dev = dev_by_id(pg->s, device);
-		bool stays = false;
 
-		for (unsigned k = 0; k < pg->row.replicas; k++)
-			stays |= pg->row.replica[k].device == device;
-		if (dev && !stays)
+		if (dev && !row_names(&pg->row, device))
 			stray_due(dev);
 	}
 }

@@ -53,6 +53,8 @@ static void freed(struct sds_op *op, int status)
 
 	if (!status)
 		s->stats.strays_freed++;
+	if (!status && !sds_is_twin(op->h.node))
+		space_strays_freed(op->dev, 1);
 	over(s);
 }
 
@@ -124,6 +126,7 @@ static void look(struct sds *s, struct sds_dev *dev, uint64_t now)
 		return;
 	if (scan(s, dev) || dev->stray_cursor)
 		return;
+	space_strays_freed(dev, UINT64_MAX);
 	dev->strays_due = dev->strays_later;
 	dev->strays_later = false;
 	dev->stray_ns = dev->strays_due ? now + AGAIN_MS * MS : 0;

@@ -430,9 +430,7 @@ int sds_space_check(const struct sds_store *s, const struct sds_store_op *op)
 
 uint64_t sds_space_left_by_shards(const struct sds_store *s, bool all)
 {
-	if (!all)
-		return sds_store_kept(s);
-	return s->owed ? s->owed + s->promise_margin : 0;
+	return all ? s->owed + s->promise_margin : sds_store_kept(s);
 }
 
 int sds_space_check_shards(const struct sds_store *s, unsigned extents, bool all)

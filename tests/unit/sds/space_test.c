@@ -150,6 +150,94 @@ static void the_share_of_a_departed_replica_is_withheld_immediately(void **state
 	side_free(x);
 }
 
+/* The device has 100 extents, of which 50 are spare or kept for moves. */
+static struct side *side_with_spare(void)
+{
+	struct side *x = side_new(0);
+
+	map_migration(x, 0);
+	ash_map_pool(x->s.map, POOL)->spare_pct = 50 - ASH_MOVING_PCT;
+	x->dev.label.extents = 100;
+	x->dev.parts = PGS;
+	return x;
+}
+
+static void hear_limit(struct side *x, uint64_t extents_per_replica, uint64_t now)
+{
+	Pb__IncomingBytes entry = PB__INCOMING_BYTES__INIT, *entries = &entry;
+	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
+
+	entry.device = MINE;
+	entry.replica_bytes = extents_per_replica * ASH_CHUNK_BYTES;
+	reply.incoming = &entries;
+	reply.n_incoming = 1;
+	x->s.port->turn_ns = now;
+	space_set_incoming(&x->s, &reply);
+	space_tick(&x->s, now);
+}
+
+static void the_extents_of_a_departed_replica_count_as_free_until_they_are(void **state)
+{
+	struct side *x = side_with_spare();
+
+	hear_limit(x, 20, SEC);
+	x->dev.parts--;
+	space_build_abandoned(&x->dev, 15);
+	space_replica_left(&x->dev);
+	assert_int_equal(x->dev.space.keep, 25);
+	space_strays_freed(&x->dev, 1);
+	assert_int_equal(x->dev.space.keep, 26);
+	hear_limit(x, 0, 2 * SEC);
+	assert_int_equal(x->dev.space.keep, 50 - 14);
+	space_strays_freed(&x->dev, UINT64_MAX);
+	assert_int_equal(x->dev.space.keep, 50);
+	side_free(x);
+}
+
+static void a_rebuild_uses_the_spare_before_the_ledger_says_so(void **state)
+{
+	struct side *x = side_with_spare();
+
+	hear_limit(x, 0, 10 * SEC);
+	for (unsigned i = 0; i < 10; i++)
+		space_arrived(&x->dev);
+	assert_int_equal(x->dev.space.keep, 40);
+	hear_limit(x, 0, 11 * SEC); /* computed before the failure */
+	assert_int_equal(x->dev.space.keep, 40);
+	hear_limit(x, 0, 13 * SEC);
+	assert_int_equal(x->dev.space.keep, 50);
+	side_free(x);
+}
+
+static void an_arrival_uses_its_share_of_the_limit_before_the_next_look(void **state)
+{
+	struct side *x = side_with_spare();
+
+	hear_limit(x, 15, SEC);
+	assert_int_equal(x->dev.space.keep, 40);
+	x->dev.parts++;
+	for (unsigned i = 1; i < 20; i++) {
+		space_arrived(&x->dev);
+		assert_int_equal(x->dev.space.keep, i < 15 ? 40 - i : 25);
+	}
+	side_free(x);
+}
+
+/* Its PGs may hold more than the average share, which is all that the store counts as owed. */
+static void the_thick_margin_outlasts_the_average_share(void **state)
+{
+	struct side *x = side_with_spare();
+	struct sds_store_stats st;
+
+	sds_store_stats(x->dev.store, &st);
+	assert_int_equal(sds_store_owed(x->dev.store), 0);
+	x->dev.space.thick_margin = st.extents - st.used - st.mark_tables - 1;
+	assert_false(space_only_promised_left(&x->dev) || space_is_exhausted(&x->dev));
+	x->dev.space.thick_margin++;
+	assert_true(space_only_promised_left(&x->dev) && space_is_exhausted(&x->dev));
+	side_free(x);
+}
+
 static void only_a_pool_that_seals_has_a_margin(void **state)
 {
 	struct side *x = side_new(0);
@@ -173,6 +261,10 @@ int main(void)
 		cmocka_unit_test(a_large_system_looks_once_a_second),
 		cmocka_unit_test(what_a_migration_frees_is_withheld_before_the_mdm_says_so),
 		cmocka_unit_test(the_share_of_a_departed_replica_is_withheld_immediately),
+		cmocka_unit_test(the_extents_of_a_departed_replica_count_as_free_until_they_are),
+		cmocka_unit_test(a_rebuild_uses_the_spare_before_the_ledger_says_so),
+		cmocka_unit_test(an_arrival_uses_its_share_of_the_limit_before_the_next_look),
+		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
 		cmocka_unit_test(only_a_pool_that_seals_has_a_margin),
 	};
 

@@ -157,6 +157,23 @@ static void kept_extents_are_for_repairs(void **state)
 	rig_done(&r);
 }
 
+/* A device may get more of a thick volume than the average share that it was promised. */
+static void repairs_leave_the_thick_margin_when_nothing_is_owed(void **state)
+{
+	unsigned count = 0;
+
+	begin(&r, false);
+	r.all = true;
+	sds_store_set_promise_margin(r.store, 2);
+	while (shard_put(&r, count, ASH_CHUNK_BLOCKS, 1) == 0)
+		count++;
+	assert_int_equal(shard_call.status, -ENOSPC);
+	for (uint64_t chunk = 0; chunk < 2; chunk++)
+		assert_int_equal(sds_store_reserve(r.store, 1, chunk, true), 0);
+	assert_int_equal(sds_store_reserve(r.store, 1, 2, true), -ENOSPC);
+	rig_done(&r);
+}
+
 static void a_put_heals_and_never_lowers_the_generation(void **state)
 {
 	for (unsigned unreadable = 0; unreadable < 2; unreadable++) {
@@ -425,6 +442,7 @@ int main(void)
 		cmocka_unit_test(bad_requests_are_refused),
 		cmocka_unit_test(shards_of_any_size_fill_the_extents),
 		cmocka_unit_test(kept_extents_are_for_repairs),
+		cmocka_unit_test(repairs_leave_the_thick_margin_when_nothing_is_owed),
 		cmocka_unit_test(a_put_heals_and_never_lowers_the_generation),
 		cmocka_unit_test(an_error_that_passes_is_forgotten),
 		cmocka_unit_test(only_the_latest_doubt_frees_a_shard),

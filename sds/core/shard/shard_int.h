@@ -83,7 +83,7 @@ enum transfer_result {
 	TRANSFER_OK,
 	TRANSFER_MISSING,    /* the holder has no such shard */
 	TRANSFER_DAMAGED,    /* it has, but with bad sectors or a wrong checksum */
-	TRANSFER_UNREADABLE, /* likewise, or its disk fails every read for now */
+	TRANSFER_UNREADABLE, /* likewise, or its disk fails every read */
 	TRANSFER_FAILED,
 };
 

@@ -4,6 +4,7 @@
  * rebalance policy; each holder paces the shard I/O on its own device.
  */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "sds/core/repair/repair.h"
 #include "sds/core/seal/seal_int.h"
@@ -11,6 +12,8 @@
 #define ATTEMPTS 64U		       /* candidates looked at per turn */
 #define OTHER_JOBS 10U		       /* the remaining slots are for repairs */
 #define MIN_BYTES_PER_S (512ULL << 10) /* per device, whatever the policy */
+#define SHED_PCT_PER_S 2U	       /* of a device, by all primaries together */
+#define SHED_CREDIT_NS (100 * MS)
 
 static const struct {
 	unsigned per_device;
@@ -198,6 +201,30 @@ static bool preempt(const struct start *st)
 	return true;
 }
 
+/*
+ * The MDM ends the shedding of a device by reports that are seconds old. Unlimited moves would fill
+ * their target meanwhile, until it refused writes, and then move back. Return: the move may start.
+ */
+static bool pace_shedding(const struct start *st, unsigned positions)
+{
+	const struct ash_map *map = st->dev->s->map;
+	const struct sds_stub *stub = &st->view.stub;
+	const struct ash_map_device *d = NULL;
+	const struct ash_map_device *from =
+		ash_map_device_by_number(map, stub->device[__builtin_ctz(positions)]);
+	struct seal_device *sd = st->dev->seal;
+	uint64_t bytes = (uint64_t)shard_bytes(stub) * (unsigned)__builtin_popcount(positions);
+	uint64_t bytes_per_ms = from->capacity / 100 * SHED_PCT_PER_S / 1000, primaries = 0;
+
+	if (st->now < sd->shed_ns)
+		return false;
+	while ((d = ash_map_next_device(map, d ? d->id : 0)))
+		primaries += d->pool == st->dev->label.pool;
+	sd->shed_ns = MAX(sd->shed_ns, st->now - MIN(st->now, SHED_CREDIT_NS)) +
+		      (bytes_per_ms ? bytes * primaries * MS / bytes_per_ms : 0);
+	return true;
+}
+
 static enum outcome start_replace(const struct start *st)
 {
 	const struct seal_holders *h = &st->view.holders;
@@ -207,6 +234,8 @@ static enum outcome start_replace(const struct start *st)
 
 	if (!positions || !preempt(st))
 		return DONE;
+	if (st->kind == SEAL_MOVE && !(positions & unfit) && !pace_shedding(st, positions))
+		return WAIT;
 	job = new_job(st);
 	if (!job)
 		return BLOCKED;

@@ -124,6 +124,7 @@ struct seal_device {
 	bool news;		     /* its results have not been sent */
 	uint64_t report_ns;	     /* news wait until then */
 	uint64_t floor_ns;	     /* from then on a seal is due by the minimum rate */
+	uint64_t shed_ns;  /* no shard leaves a device that is merely too full before then */
 	uint64_t tight_ns; /* holders have refused a fold, so folds use their spare until then */
 	uint64_t starved_ns, starved_since_ns, freed_ns;
 	uint64_t lost_pass; /* the last that has found a lost chunk */

@@ -533,6 +533,41 @@ static void a_repair_preempts_a_seal_that_waits(void **state)
 	assert_int_equal(job->stub.device[5], 7);
 }
 
+/* Return: how many moves have started. */
+static unsigned start_moves(struct rig *r)
+{
+	unsigned started;
+
+	seal_dispatch(&r->x->s, r->x->w.now_ns);
+	started = seal_jobs_of(&r->x->dev, SEAL_MOVE);
+	for (unsigned i = 0; i < SEAL_JOBS; i++)
+		if (r->x->s.seal->job[i])
+			seal_job_end(r->x->s.seal->job[i], -ESTALE);
+	return started;
+}
+
+/* Each of 7 primaries may move 2% / 7 of 50 MiB per second: a shard of 128 KiB in 0.9 s. */
+static void shedding_is_paced_but_a_drain_is_not(void **state)
+{
+	struct rig *r = *state;
+
+	for (uint64_t chunk = 1; chunk <= 3; chunk++)
+		add_stub(r, chunk, 7);
+	r->device[5].capacity = 50 << 20;
+	r->device[5].shed_shards = true;
+	publish(r);
+	run(r, 2);
+	assert_int_equal(start_moves(r), 1);
+	assert_int_equal(start_moves(r), 0);
+	run(r, 1);
+	assert_int_equal(start_moves(r), 1);
+
+	r->device[5].leaving = true;
+	publish(r);
+	run(r, 2);
+	assert_int_equal(start_moves(r), 3);
+}
+
 /* Return: whether the chunk's job goes on after a write during its encoding. */
 static bool outlasts_write(struct rig *r)
 {
@@ -721,6 +756,7 @@ int main(int argc, char **argv)
 		TEST(a_report_waits_for_the_commits_of_older_maps),
 		TEST(a_commit_obeys_the_newest_map),
 		TEST(a_repair_preempts_a_seal_that_waits),
+		TEST(shedding_is_paced_but_a_drain_is_not),
 		TEST(a_write_cancels_a_first_seal_but_not_a_recode),
 		TEST(a_report_is_void_while_a_pg_is_not_ready),
 		TEST(only_the_named_shard_is_live),

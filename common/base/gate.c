@@ -91,6 +91,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM | ASH_GATE_SDS, ASH_GATE_SDC},
 	{ASH_GATE_ZONE_CHANGES, "zone-changes", "time zones with irregular changes", ASH_GATE_MDM,
 	 0},
+	{ASH_GATE_CLOCK_STEPS, "clock-steps", "small clock steps do not shorten protections",
+	 ASH_GATE_MDM, 0},
 	{ASH_GATE_CONDITIONAL_CHANGES, "conditional-changes",
 	 "If-Match and atomic patches in the API", ASH_GATE_MDM, 0},
 	{0},

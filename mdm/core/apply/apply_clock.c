@@ -66,6 +66,14 @@ static void limit_access(struct mdm_state *st, int64_t offset_ms)
 		sec->tokens[i]->expires_unix_ms = moved(sec->tokens[i]->expires_unix_ms, offset_ms);
 }
 
+static void shift(struct mdm_state *st, Pb__Clock *clock, int64_t offset_ms, uint64_t since)
+{
+	/* Rounded toward the later deadline. */
+	move_protections(st, offset_ms / 1000 + (offset_ms > 0), since);
+	st->unix_ms += (uint64_t)offset_ms;
+	clock->shift_ms = (int64_t)((uint64_t)clock->shift_ms + (uint64_t)offset_ms);
+}
+
 static void jump(struct mdm_state *st, Pb__Clock *clock, const Pb__CmdClock *c)
 {
 	uint64_t since = clock->skewed_since && clock->skewed_since < c->skewed_since
@@ -73,14 +81,11 @@ static void jump(struct mdm_state *st, Pb__Clock *clock, const Pb__CmdClock *c)
 				 : c->skewed_since;
 	char text[ASH_QUANTITY_TEXT];
 
-	/* Rounded toward the later deadline. */
-	move_protections(st, c->offset_ms / 1000 + (c->offset_ms > 0), c->elapsed ? since : 0);
 	if (!c->elapsed)
 		mdm_replication_move_times(st, c->offset_ms, c->op == OP(RESUME));
 	if (c->offset_ms < 0)
 		limit_access(st, c->offset_ms);
-	st->unix_ms += (uint64_t)c->offset_ms;
-	clock->shift_ms = (int64_t)((uint64_t)clock->shift_ms + (uint64_t)c->offset_ms);
+	shift(st, clock, c->offset_ms, c->elapsed ? since : 0);
 	clock->skewed_since = 0;
 	mdm_event(st, PB__SEVERITY__SEV_WARNING, "CLOCK_MOVED", 0, st->system->name,
 		  "cluster time moved %s by %s %s; %s", c->offset_ms < 0 ? "back" : "forward",
@@ -128,7 +133,9 @@ static void apply(struct mdm_state *st, const void *body, struct mdm_result *res
 
 	if (!st->secrets->clock)
 		st->secrets->clock = ash_pb_clone(mdm_clock(st));
-	if ((c->op == OP(ACCEPT) || c->op == OP(RESUME)) && c->offset_ms)
+	if (mdm_clock_is_step(st, c))
+		shift(st, st->secrets->clock, c->offset_ms, 0);
+	else if ((c->op == OP(ACCEPT) || c->op == OP(RESUME)) && c->offset_ms)
 		jump(st, st->secrets->clock, c);
 	else
 		note_skew(st, st->secrets->clock, c);

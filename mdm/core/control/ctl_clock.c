@@ -61,6 +61,11 @@ static bool choose_op(struct mdm_service *svc, uint64_t now, Pb__CmdClock *c)
 	const Pb__Clock *recorded = mdm_clock(svc->st);
 	const struct svc_clock *own = &svc->clock;
 
+	if (own->step_ms) {
+		c->op = OP(RESUME);
+		c->offset_ms = own->step_ms;
+		return true;
+	}
 	c->op = c->skewed_since ? OP(SKEWED) : OP(AGREES);
 	if (!own->continuous && c->offset_ms > 0 && c->offset_ms <= OUTAGE_MAX_MS) {
 		if (2 * (size_t)count_agreeing_sdss(svc) >

@@ -6,6 +6,7 @@
 
 #define TOLERANCE_US (MDM_CLOCK_TOLERANCE_MS * 1000)
 #define SLEW_DIVISOR 100
+#define SILENT_STEP_US 2000000
 
 static uint64_t shifted_ms(const struct mdm_service *svc, int64_t base_us)
 {
@@ -38,18 +39,35 @@ void svc_clock_load(struct mdm_service *svc)
 
 void svc_clock_applied(struct mdm_service *svc, const Pb__Command *cmd)
 {
+	if (cmd->c_case == PB__COMMAND__C_CLOCK && mdm_clock_is_step(svc->st, cmd->clock))
+		svc->clock.spent_us =
+			MIN(svc->clock.spent_us + cmd->clock->offset_ms * 1000, TOLERANCE_US);
 	if (cmd->unix_ms && (!svc->leader || !svc->clock.known) &&
 	    mdm_gate_enabled(svc->st, ASH_GATE_CLUSTER_TIME))
 		anchor(svc, cmd->unix_ms, cmd->clock_shift_ms);
 }
 
-static void steer(struct svc_clock *c, int64_t elapsed_us)
+static bool has_protections(const struct mdm_state *st)
 {
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->secure_until_unix_s)
+			return true;
+	return st->table[PB__KIND__KIND_DELETED_VOLUME].count != 0;
+}
+
+static void steer(struct mdm_service *svc, int64_t elapsed_us)
+{
+	struct svc_clock *c = &svc->clock;
 	int64_t offset_us = c->offset_ms * 1000, slew_us = elapsed_us / SLEW_DIVISOR, step_us;
 
 	c->spent_us -= MIN(c->spent_us, slew_us);
 	step_us = offset_us > 0 ? MIN(offset_us, TOLERANCE_US - c->spent_us)
 				: MAX(offset_us, -slew_us);
+	if (step_us > SILENT_STEP_US && mdm_gate_enabled(svc->st, ASH_GATE_CLOCK_STEPS) &&
+	    has_protections(svc->st)) {
+		c->step_ms = step_us / 1000;
+		return;
+	}
 	c->spent_us += MAX(step_us, 0);
 	c->base_us += step_us;
 }
@@ -66,10 +84,11 @@ static void advance(struct mdm_service *svc, int64_t elapsed_us)
 	}
 	c->base_us += elapsed_us;
 	c->offset_ms = wall_offset_ms(svc);
+	c->step_ms = 0;
 	if (mdm_clocks_agree(c->offset_ms)) {
 		c->continuous = true;
 		c->skewed_since = 0;
-		steer(c, elapsed_us);
+		steer(svc, elapsed_us);
 	} else if (!c->skewed_since) {
 		c->skewed_since = svc->st->version + 1;
 		c->skewed_ns = c->base_ns;

@@ -6,6 +6,9 @@
  * overtake real time. The leader steers it toward its wall clock while the two agree, by at most
  * the tolerance at once and 1% of the elapsed time in the long run. It never steps back. A larger
  * offset is skew: the wall clock is ignored until it returns or a pb.CmdClock accepts it.
+ *
+ * A forward step of more than 2 s would shorten the periods of secure snapshots and deleted
+ * volumes. While there are any, it goes through the log, which moves their deadlines too.
  */
 #ifndef ASHLAR_MDM_CORE_LEADER_CLOCK_H
 #define ASHLAR_MDM_CORE_LEADER_CLOCK_H
@@ -17,6 +20,7 @@ struct svc_clock {
 	uint64_t base_ns;
 	bool known;
 	int64_t spent_us;      /* of the allowance for forward steps */
+	int64_t step_ms;       /* a forward step that waits for its pb.CmdClock */
 	bool continuous;       /* no outage can explain an offset that appears now */
 	int64_t offset_ms;     /* the leader's wall clock minus cluster time */
 	uint64_t skewed_since; /* map version; 0 while the clocks agree */

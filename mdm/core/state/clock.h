@@ -20,6 +20,9 @@ static inline bool mdm_clocks_agree(int64_t offset_ms)
 	return offset_ms >= -MDM_CLOCK_TOLERANCE_MS && offset_ms <= MDM_CLOCK_TOLERANCE_MS;
 }
 
+/* Whether @c makes cluster time follow a forward step that is within the tolerance. */
+bool mdm_clock_is_step(const struct mdm_state *st, const Pb__CmdClock *c);
+
 /* The magnitude of an offset, to the nearest minute. Returns @buf. */
 const char *mdm_clock_offset_text(int64_t offset_ms, char buf[ASH_QUANTITY_TEXT]);
 

@@ -79,6 +79,15 @@ def test_leader_with_a_wrong_clock(make_cluster):
     c.ashlar("volume", "undelete", "vault-old")
 
 
+def test_a_small_step_across_a_restart_shortens_no_protection(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1")
+    protect(c, "vault", "4m")
+    before = deadlines(c, "vault")
+    restart_with_clock(c, "mdm1", offset_s=200)
+    wait_until("later dates", 30, lambda: c.leader() and min(deadlines(c, "vault")) >= min(before) + 200)
+    assert len(deadlines(c, "vault")) == 2
+
+
 @pytest.mark.full
 def test_single_mdm_across_restarts(make_cluster):
     c = make_cluster(*SMALL, "--mdm", "1")

@@ -67,6 +67,45 @@ static void repeated_small_steps_do_not_add_up(void **state)
 	assert_true(desk_status_says(&desk, "ahead of cluster time"));
 }
 
+/* Return: a volume that is secure for a minute. */
+static const Pb__Volume *protect(void)
+{
+	struct desk_client *sdc;
+
+	desk.c.st->system->features |= ASH_GATE_CLOCK_STEPS;
+	desk_volume(&desk, &sdc);
+	MDM_EACH(desk.c.st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		vol->secure_until_unix_s = (svc_unix_ms(desk.svc) + MINUTE_MS) / 1000;
+		return vol;
+	}
+	abort();
+}
+
+static void a_small_step_does_not_shorten_a_protection(void **state)
+{
+	const Pb__Volume *vol = protect();
+
+	wall_error_ms = 4 * MINUTE_MS;
+	desk_pass(&desk, MINUTE_MS - 1000);
+	assert_near(cluster_error_ms(), 4 * MINUTE_MS);
+	assert_int_not_equal(vol->secure_until_unix_s, 0);
+	desk_pass(&desk, 5000);
+	assert_int_equal(vol->secure_until_unix_s, 0);
+}
+
+static void steps_through_the_log_do_not_add_up(void **state)
+{
+	const Pb__Volume *vol = protect();
+
+	for (int i = 0; i < 20; i++) {
+		wall_error_ms += MINUTE_MS;
+		desk_pass(&desk, 2000);
+	}
+	assert_in_range(cluster_error_ms(), MDM_CLOCK_TOLERANCE_MS - 100,
+			MDM_CLOCK_TOLERANCE_MS + 400);
+	assert_int_not_equal(vol->secure_until_unix_s, 0);
+}
+
 static void a_jump_of_both_clocks_is_not_trusted(void **state)
 {
 	desk.now += YEAR_MS * DESK_MS;
@@ -117,6 +156,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(small_steps_are_followed_and_time_never_goes_back),
 		TEST(repeated_small_steps_do_not_add_up),
+		TEST(a_small_step_does_not_shorten_a_protection),
+		TEST(steps_through_the_log_do_not_add_up),
 		TEST(a_jump_of_both_clocks_is_not_trusted),
 		TEST(a_command_in_flight_moves_with_the_clock),
 		TEST(nothing_is_recorded_before_the_upgrade),

@@ -78,6 +78,7 @@ struct ash_conn {
 	void *owner;			      /* the core's */
 	enum ash_buf_class buf_class;	      /* receive buffers; CLIENT until the core says else */
 	bool up;
+	bool same_host; /* once it is up: the other end is in this network namespace */
 	/* Set by the core during an incoming handshake. A message then takes pool memory only once
 	 * it has arrived whole or through TLS, and one with data or a large payload ends the
 	 * connection. */

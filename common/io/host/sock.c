@@ -91,6 +91,15 @@ int ash_sock_bind_source(int fd, const struct ash_endpoint *from)
 	return bind(fd, (struct sockaddr *)&addr, bytes) ? -errno : 0;
 }
 
+bool ash_sock_same_host(const struct sockaddr_storage *own, const struct sockaddr_storage *peer)
+{
+	struct ash_endpoint here = {0}, there = {0};
+
+	ash_sock_endpoint(own, &here);
+	ash_sock_endpoint(peer, &there);
+	return ash_endpoint_is_loopback(&there) || !memcmp(here.ip, there.ip, sizeof(here.ip));
+}
+
 int ash_sock_check_local(const struct ash_endpoint *at)
 {
 	struct sockaddr_storage addr;

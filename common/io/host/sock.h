@@ -13,6 +13,8 @@
 /* Returns the length to give to bind() or connect(). IPv4-mapped addresses become AF_INET. */
 socklen_t ash_sock_address(const struct ash_endpoint *ep, struct sockaddr_storage *ret_addr);
 void ash_sock_endpoint(const struct sockaddr_storage *addr, struct ash_endpoint *ret_ep);
+/* Whether the IP addresses of a connection's two ends show that it stays within this host. */
+bool ash_sock_same_host(const struct sockaddr_storage *own, const struct sockaddr_storage *peer);
 
 /*
  * No delay, and an end to connections whose peer is gone: after about 11 s of silence while idle,

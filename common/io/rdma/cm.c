@@ -134,6 +134,14 @@ static void on_address_resolved(struct qp *qp)
 		qp_end(qp, err);
 }
 
+static void set_up(struct qp *qp)
+{
+	const struct rdma_addr *addr = &qp->id->route.addr;
+
+	qp->c.up = true;
+	qp->c.same_host = ash_sock_same_host(&addr->src_storage, &addr->dst_storage);
+}
+
 static void on_established(struct qp *qp, const struct rdma_conn_param *param)
 {
 	struct ash_rdma_offer peer;
@@ -147,7 +155,7 @@ static void on_established(struct qp *qp, const struct rdma_conn_param *param)
 		return;
 	}
 	ash_timer_cancel(&qp->rdma->r->own, &qp->timer);
-	qp->c.up = true;
+	set_up(qp);
 	qp_mark_dirty(qp);
 	if (qp->c.events->on_up)
 		qp->c.events->on_up(&qp->c);
@@ -276,7 +284,7 @@ static void on_request(struct ash_rdma *rdma, const struct rdma_cm_event *event)
 		return;
 	}
 	/* The first message can arrive before the ESTABLISHED event. */
-	qp->c.up = true;
+	set_up(qp);
 	if (net->on_accept)
 		net->on_accept(net, &qp->c);
 	if (!qp->c.events)

@@ -265,6 +265,17 @@ static void start_connect(struct conn *c)
 	c->connect_sent = true;
 }
 
+static void set_up(struct conn *c)
+{
+	struct sockaddr_storage own = {0}, peer = {0};
+	socklen_t own_bytes = sizeof(own), peer_bytes = sizeof(peer);
+
+	c->c.up = true;
+	c->c.same_host = c->local || (!getsockname(c->fd, (struct sockaddr *)&own, &own_bytes) &&
+				      !getpeername(c->fd, (struct sockaddr *)&peer, &peer_bytes) &&
+				      ash_sock_same_host(&own, &peer));
+}
+
 static void on_connected(struct ring_completion *completion, int res, unsigned flags)
 {
 	struct conn *c = ash_container_of(completion, struct conn, connected);
@@ -286,7 +297,7 @@ static void on_connected(struct ring_completion *completion, int res, unsigned f
 		return;
 	}
 	c->connecting = false;
-	c->c.up = true;
+	set_up(c);
 	conn_list(&c->tcp->rx, &c->rx_link);
 	if (c->c.events->on_up)
 		c->c.events->on_up(&c->c);
@@ -305,7 +316,7 @@ static void take(struct ash_tcp *tcp, int fd, bool local)
 		close(fd);
 		return;
 	}
-	c->c.up = true;
+	set_up(c);
 	conn_list(&tcp->rx, &c->rx_link);
 	if (net->on_accept)
 		net->on_accept(net, &c->c);

@@ -119,6 +119,7 @@ struct sds_peer {
 				 */
 	uint64_t flush_version;
 	uint64_t features; /* of HELLO */
+	bool same_host;	   /* by its last connection */
 	/* equal.c: something was changed, or row number so many, since the last round with it began
 	 */
 	bool unequal;

@@ -270,6 +270,7 @@ static void on_hello(struct sds_link *link, struct ash_msg *msg)
 	if (!link->queue)
 		ash_monitor_greeted(&link->peer->monitor, &link->use, link->conn);
 	link->failures = 0;
+	link->peer->same_host = link->conn->same_host;
 	link->peer->features = link->peer->monitor.features = link->greeting.handshake.features;
 	ash_monitor_heard(&link->peer->monitor, &link->use);
 	s->network->report_due = true;

@@ -28,6 +28,31 @@ static bool needs_confirmation(const struct sds *s, const struct ash_map_mapping
 	return s->cfg.read_confirm == SDS_CONFIRM_ALL || m->shared || m->published;
 }
 
+static bool has_remote_replica(const struct sds_pg *pg)
+{
+	for (unsigned i = 0; i < pg->row.replicas; i++) {
+		const struct ash_replica *r = &pg->row.replica[i];
+		const struct sds_peer *peer = peer_find(pg->s, r->sds, r->reactor);
+
+		if (r->sds != pg->s->self && r->state != ASH_REPLICA_ABSENT &&
+		    !(peer && peer->same_host))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A client in our VM is paused with us. It then misses both the failover and the takeover or
+ * sharing of its volume. No failover is possible if all replicas are in this VM.
+ */
+static bool may_be_paused_together(const struct sds_op *op)
+{
+	const struct sds_cfg *cfg = &op->s->cfg;
+
+	return cfg->in_vm && cfg->read_confirm == SDS_CONFIRM_SHARED && op->ses && op->ses->conn &&
+	       op->ses->conn->same_host && !op_is_change(op) && has_remote_replica(op->pg);
+}
+
 /* Mapping and epoch. */
 static uint16_t check_open(struct sds_op *op)
 {
@@ -99,6 +124,7 @@ uint16_t fence_client(struct sds_op *op)
 	if (pg->role == ROLE_PRIMARY && !pg_knows_copies(pg))
 		return behind(s);
 	op->dev = pg->dev;
+	op->confirm |= may_be_paused_together(op);
 	op->lock_key = chain_volume_key(vol);
 	op->layered = vol->layer != vol->node || vol->next_layer;
 	op->layer = 0;

@@ -65,7 +65,10 @@ def fill(handle, byte):
 
 
 @pytest.mark.parametrize("options", ([], ["--no-read-confirm"]), ids=("default", "control"))
-def test_a_shared_volume_is_never_stale(make_cluster, options):
+@pytest.mark.parametrize("shared", ("before", "during"))
+def test_a_shared_volume_is_never_stale(make_cluster, options, shared):
+    if shared == "during" and " hypervisor" not in pathlib.Path("/proc/cpuinfo").read_text(encoding="utf-8"):
+        pytest.skip("the SDS must run in a virtual machine")
     c = make_cluster("--netns", "--mdm", "1", "--sds", "3", "--pgs", "32", "--device-size", "256MiB")
     pathlib.Path(c.dir, "cluster.json").write_text(json.dumps(c.data() | {"sds_options": options}), encoding="utf-8")
     clock = FakeClock(pathlib.Path(c.logs, "clock"))
@@ -77,14 +80,20 @@ def test_a_shared_volume_is_never_stale(make_cluster, options):
     c.ashlar("sdc", "add", "sdc2", "--guid", other.env["ASHLAR_SDC_GUID"])
     c.ashlar("wait", "rebalanced")
     c.volume("v", f"{CHUNKS}MiB")
-    c.ashlar("volume", "map", "v", "sdc2", "--shared")
     assert c.ashlar("device", "show", "sds1-d1")["primaries"]
     writer = nbd.NBD()
-    writer.connect_uri(other.nbd("v").uri)
+
+    def share():
+        c.ashlar("volume", "map", "v", "sdc2", "--shared")
+        writer.connect_uri(other.nbd("v").uri)
+    if shared == "before":
+        share()
     client = ClientInVm(c)
     fill(client.handle, b"o")
 
     with paused_and_cut_off(c, clock):
+        if shared == "during":
+            share()
         fill(writer, b"n")
         client.start_reads()
     stale = poll(2, lambda: b"o" in client.results())

@@ -177,6 +177,28 @@ static void shared_and_published_volumes_are_confirmed_by_default(void **state)
 	}
 }
 
+static void a_client_in_the_same_vm_is_confirmed_by_default(void **state)
+{
+	for (unsigned bits = 0; bits < 16; bits++) {
+		bool in_vm = bits & 1, local_client = bits & 2, remote_replica = bits & 4;
+		bool confirmed = bits == 15;
+		struct rig r;
+
+		rig_init(&r, bits & 8 ? SDS_CONFIRM_SHARED : SDS_CONFIRM_NONE);
+		r.x->s.cfg.in_vm = in_vm;
+		r.client[0].conn.same_host = local_client;
+		r.peer->same_host = !remote_replica;
+		read_by(&r, 0);
+		assert_int_equal(is_asked(&r), confirmed);
+		if (confirmed) {
+			assert_false(is_answered(&r, 0));
+			grant(&r, 600);
+		}
+		assert_true(is_answered(&r, 0));
+		side_free(r.x);
+	}
+}
+
 /* It may have been answered before they came. */
 static void reads_share_the_next_question(void **state)
 {
@@ -250,6 +272,7 @@ int main(void)
 		cmocka_unit_test(by_the_clock_a_lease_is_enough),
 		cmocka_unit_test(each_read_is_confirmed_where_the_clock_may_stand),
 		cmocka_unit_test(shared_and_published_volumes_are_confirmed_by_default),
+		cmocka_unit_test(a_client_in_the_same_vm_is_confirmed_by_default),
 		cmocka_unit_test(reads_share_the_next_question),
 		cmocka_unit_test(acknowledges_confirm_reads),
 		cmocka_unit_test(a_question_in_vain_is_repeated_with_the_next_tick),

@@ -17,10 +17,28 @@ static __virtio16 *avail_event(const struct vhost_ring *ring)
 	return (__virtio16 *)(void *)&ring->used->ring[ring->size];
 }
 
-static void store_used(struct vhost_ring *ring, __virtio16 *field, uint16_t value)
+static void store_field(struct vhost_ring *ring, __virtio16 *field, uint16_t value)
 {
 	__atomic_store_n(field, htole16(value), __ATOMIC_RELEASE);
 	vhost_memory_dirty(ring->mem, field, sizeof(*field));
+}
+
+static uint16_t load_avail(const struct vhost_ring *ring, uint16_t at)
+{
+	return LOAD16(ring->avail->ring[at & (ring->size - 1)]);
+}
+
+/* The guest does not reuse the entry before the used index has passed @at. */
+static void store_avail(struct vhost_ring *ring, uint16_t at, uint16_t head)
+{
+	ring->staged[at & (ring->size - 1)] = head;
+	store_field(ring, &ring->avail->ring[at & (ring->size - 1)], head);
+}
+
+static uint32_t used_head(const struct vhost_ring *ring, uint16_t at)
+{
+	return le32toh(
+		__atomic_load_n(&ring->used->ring[at & (ring->size - 1)].id, __ATOMIC_RELAXED));
 }
 
 /* ------------------------------------------------------------ start */
@@ -63,14 +81,38 @@ static const char *repair_journal(struct vhost_ring *ring)
 	if ((uint16_t)(ring->published - at) > ring->size)
 		return "the used ring contradicts the journal of requests in flight";
 	for (; at != ring->published; at++) {
-		uint32_t head = le32toh(__atomic_load_n(&ring->used->ring[at & (ring->size - 1)].id,
-							__ATOMIC_RELAXED));
+		uint32_t head = used_head(ring, at);
 
 		if (head < ring->size)
 			journal->entry[head].in_flight = 0;
 	}
 	__atomic_store_n(&journal->used_index, at, __ATOMIC_RELEASE);
 	return NULL;
+}
+
+/*
+ * A process that died in move_ahead() left one entry twice, in place of the request that it was
+ * moving. That is the first unpublished completion which the available ring does not match.
+ */
+static void repair_avail(struct vhost_ring *ring)
+{
+	uint16_t at = ring->published, waiting = vhost_ring_waiting(ring), end = at + waiting;
+	uint16_t twice = end;
+	uint32_t head;
+
+	if (waiting > ring->size)
+		return;
+	while (at != end && load_avail(ring, at) == used_head(ring, at))
+		at++;
+	head = used_head(ring, at);
+	for (; at != end; at++) {
+		if (load_avail(ring, at) == head)
+			return;
+		if ((uint16_t)(at + 1) != end && load_avail(ring, at) == load_avail(ring, at + 1))
+			twice = at;
+	}
+	if (twice != end && head < ring->size)
+		store_avail(ring, twice, (uint16_t)head);
 }
 
 const char *vhost_ring_start(struct vhost_ring *ring, uint16_t ret_heads[VHOST_RING_MAX],
@@ -83,6 +125,9 @@ const char *vhost_ring_start(struct vhost_ring *ring, uint16_t ret_heads[VHOST_R
 
 	*ret_count = 0;
 	ring->next_used = ring->published = LOAD16(ring->used->idx);
+	ring->reorders = ring->next_avail == ring->published;
+	if (ring->reorders && (!journal || !journal->version))
+		repair_avail(ring);
 	if (!journal)
 		return NULL;
 	if (!journal->version) {
@@ -108,6 +153,9 @@ const char *vhost_ring_start(struct vhost_ring *ring, uint16_t ret_heads[VHOST_R
 	qsort_r(ret_heads, count, sizeof(*ret_heads), by_order, orders);
 	/* The hypervisor cannot know this: requests complete out of order. */
 	ring->next_avail = (uint16_t)(ring->published + count);
+	ring->reorders = true;
+	for (unsigned i = 0; i < count; i++)
+		store_avail(ring, (uint16_t)(ring->published + i), ret_heads[i]);
 	*ret_count = count;
 	return NULL;
 }
@@ -210,6 +258,8 @@ const char *vhost_ring_read_chain(struct vhost_ring *ring, uint16_t head, struct
 
 void vhost_ring_take(struct vhost_ring *ring, uint16_t head)
 {
+	if (ring->reorders)
+		ring->staged[ring->next_avail & (ring->size - 1)] = head;
 	ring->next_avail++;
 	if (!ring->journal)
 		return;
@@ -219,14 +269,31 @@ void vhost_ring_take(struct vhost_ring *ring, uint16_t head)
 
 /* ------------------------------------------------------------ completions */
 
+/* The requests that @head has overtaken keep their order. */
+static void move_ahead(struct vhost_ring *ring, uint16_t head)
+{
+	uint16_t at = ring->next_used;
+
+	while (at != ring->next_avail && ring->staged[at & (ring->size - 1)] != head)
+		at++;
+	if (at == ring->next_used || at == ring->next_avail)
+		return;
+	for (; at != ring->next_used; at--)
+		store_avail(ring, at, ring->staged[(at - 1U) & (ring->size - 1)]);
+	store_avail(ring, at, head);
+}
+
 void vhost_ring_complete(struct vhost_ring *ring, uint16_t head, uint32_t written_bytes)
 {
-	unsigned slot = ring->next_used++ & (ring->size - 1);
+	unsigned slot = ring->next_used & (ring->size - 1);
 	struct vring_used_elem *elem = &ring->used->ring[slot];
 
-	ring->staged[slot] = head;
 	*elem = (struct vring_used_elem){htole32(head), htole32(written_bytes)};
 	vhost_memory_dirty(ring->mem, elem, sizeof(*elem));
+	if (ring->reorders)
+		move_ahead(ring, head);
+	ring->staged[slot] = head;
+	ring->next_used++;
 }
 
 bool vhost_ring_publish(struct vhost_ring *ring)
@@ -236,7 +303,7 @@ bool vhost_ring_publish(struct vhost_ring *ring)
 	if (old == now)
 		return false;
 	ring->published = now;
-	store_used(ring, &ring->used->idx, now);
+	store_field(ring, &ring->used->idx, now);
 	/* The guest must see the index before we read its wish, and before the journal changes. */
 	__atomic_thread_fence(__ATOMIC_SEQ_CST);
 	if (ring->journal) {
@@ -258,15 +325,15 @@ bool vhost_ring_publish(struct vhost_ring *ring)
 void vhost_ring_mute(struct vhost_ring *ring)
 {
 	if (!ring->event_index && ring->journal)
-		store_used(ring, &ring->used->flags, VRING_USED_F_NO_NOTIFY);
+		store_field(ring, &ring->used->flags, VRING_USED_F_NO_NOTIFY);
 }
 
 bool vhost_ring_unmute(struct vhost_ring *ring)
 {
 	if (ring->event_index)
-		store_used(ring, avail_event(ring), ring->next_avail);
+		store_field(ring, avail_event(ring), ring->next_avail);
 	else
-		store_used(ring, &ring->used->flags, 0);
+		store_field(ring, &ring->used->flags, 0);
 	__atomic_thread_fence(__ATOMIC_SEQ_CST);
 	return !vhost_ring_waiting(ring);
 }
@@ -281,11 +348,11 @@ static uint16_t loss_event(const struct vhost_ring *ring)
 void vhost_ring_mark_loss(struct vhost_ring *ring, bool for_old_servers)
 {
 	if (for_old_servers)
-		store_used(ring, &ring->used->flags, USED_F_LOSS);
+		store_field(ring, &ring->used->flags, USED_F_LOSS);
 	else if (ring->event_index)
-		store_used(ring, avail_event(ring), loss_event(ring));
+		store_field(ring, avail_event(ring), loss_event(ring));
 	else
-		store_used(ring, &ring->used->flags, VRING_USED_F_NO_NOTIFY);
+		store_field(ring, &ring->used->flags, VRING_USED_F_NO_NOTIFY);
 }
 
 bool vhost_ring_take_loss(struct vhost_ring *ring)
@@ -293,7 +360,7 @@ bool vhost_ring_take_loss(struct vhost_ring *ring)
 	uint16_t flags = LOAD16(ring->used->flags);
 
 	if (flags & USED_F_LOSS) {
-		store_used(ring, &ring->used->flags, 0);
+		store_field(ring, &ring->used->flags, 0);
 		return true;
 	}
 	/* A process that was killed while polling left the ring muted. Its journal has the truth.

@@ -5,6 +5,10 @@
  * The guest can change the rings at any time, so each value is read once and then checked. Faults
  * are returned as static text. The journal lives in memory that the hypervisor keeps across a
  * restart of this process, and is consistent after every store.
+ *
+ * The journal does not migrate. If a guest moves while its server is down, QEMU resumes the ring at
+ * the used index, as if requests completed in order. A request that overtakes others is therefore
+ * moved ahead of them in the available ring, which the driver never reads back.
  */
 #ifndef ASHLAR_SDC_VHOST_RING_H
 #define ASHLAR_SDC_VHOST_RING_H
@@ -54,7 +58,9 @@ struct vhost_ring {
 	struct vring_avail *avail;
 	struct vring_used *used;
 	uint16_t next_used, published;
-	uint16_t staged[VHOST_RING_MAX]; /* heads from @published to @next_used */
+	/* Heads: completed from @published to @next_used, then in flight up to @next_avail. */
+	uint16_t staged[VHOST_RING_MAX];
+	bool reorders; /* false if the hypervisor's start index has skipped entries */
 	uint64_t order;
 };
 

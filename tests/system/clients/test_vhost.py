@@ -203,6 +203,32 @@ def test_requests_in_flight_complete_once_and_in_order(cluster, how):
     assert client.stop() == client.avail and client.reap() == 0
 
 
+@pytest.mark.parametrize("torn", [False, True], ids=["idle", "torn"])
+def test_a_guest_migrates_while_its_server_is_down(cluster, torn):
+    """The journal stays behind, and the hypervisor resumes at the used index."""
+    name = f"down{torn:d}"
+    server = throttled_server(cluster, name)
+    client = vhost.Client(server.socket(name))
+    client.read(0, 32 * MIB)  # later requests wait 32 s for the limit
+    writes = [client.submit(WRITE, 0, bytes([i]) * 4096) for i in range(8)]
+    client.serial()  # overtakes them
+    writes += [client.submit(WRITE, 0, bytes([i]) * 4096) for i in range(8, 16)]
+    client.serial()
+    server.kill()
+    if torn:  # killed while it moved the completed request ahead of the writes
+        writes.append(client.submit(GET_ID, length=20))
+        _, avail, used = client.ring(0)
+        struct.pack_into("<I", client.ram, used + 4 + 8 * client.seen[0], writes[-1].head)
+        struct.pack_into("<HH", client.ram, avail + 4 + 2 * (client.avail[0] - 2), writes[-3].head, writes[-2].head)
+    release(cluster, name)
+    server.start()
+    client.drop_journal()
+    client.connect()
+    assert [client.wait(write)[0] for write in writes] == [OK] * len(writes)
+    assert client.read(0, 4096) == bytes([15]) * 4096
+    assert client.stop() == client.avail and client.reap() == 0
+
+
 def test_overlapping_writes_complete_in_order(cluster):
     """Otherwise a replay of the large one could overwrite the others. The third overlaps only the second."""
     server = serve(cluster, "overlap")

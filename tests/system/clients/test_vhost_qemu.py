@@ -82,6 +82,23 @@ def test_migration_carries_reads_in_flight(cluster, tmp_path):
     machine.qemu.end()
 
 
+def test_migration_without_a_source_server(cluster, tmp_path):
+    cluster.volume("orphan", "16MiB")
+    sdc = vhost.add_host(cluster, "orphan")
+    cluster.ashlar("volume", "map", "orphan", "orphan", "--shared")
+    cluster.ashlar("mapping", "set", "orphan", "sdc1", "--iops-limit", "10")
+    target = vhost.Server(cluster, "orphan", ["orphan"], sdc=sdc)
+    source = vhost.Server(cluster, "orphan-source", ["orphan"])
+    machine = qemu.Machine(cluster, tmp_path / "source", source.socket("orphan"))
+    writes = [machine.submit(vhost.WRITE, i * vhost.PAGE, page(i)) for i in range(100)]
+    machine.serial()  # overtakes them
+    source.kill()
+    machine.migrate(tmp_path / "target", target.socket("orphan"))
+    assert [machine.wait(write)[0] for write in writes] == [vhost.OK] * len(writes)
+    assert machine.read(0, 100 * vhost.PAGE) == b"".join(map(page, range(100)))
+    machine.qemu.end()
+
+
 def test_the_migration_test_fails_without_dirty_logging(cluster, tmp_path):
     machine, reads = migrate_with_reads_in_flight(cluster, tmp_path, "unlogged", logging=False)
     print(f"{stale_pages(machine, reads)} of {len(reads)} pages are stale")

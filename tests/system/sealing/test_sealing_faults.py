@@ -69,6 +69,8 @@ def test_two_corrupt_shards_heal_and_three_give_eio(make_cluster: MakeCluster) -
         assert disk.pread(MIB, 0) == read
         sealing.scrub(c)
         wait_protected(c)
+        # A restarted SDS scrubs a chunk at once, which could heal one shard before the third is corrupted.
+        c.ashlar("scrub", "pause", "pool1")
         for pair in (("sds1", "sds2"), ("sds3", "sds4"), ("sds5", "sds6")):  # so every shard is needed
             with without(c, *pair):
                 assert disk.pread(len(data), 0) == data

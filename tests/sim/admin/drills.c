@@ -9,9 +9,10 @@
 #include "tests/sim/cluster/layout.h"
 
 #define LOOK_NS (20 * SIM_MS)
-#define DRILLS_MAX 4		  /* among the real faults */
-#define PATIENCE_S 120		  /* for the recovery */
-#define DEADLINE_MAX_S 40	  /* of a fault */
+#define FILLING_PCT 2	  /* of a device, open to thin volumes: with less, a drill gives way */
+#define DRILLS_MAX 4	  /* among the real faults */
+#define PATIENCE_S 120	  /* for the recovery */
+#define DEADLINE_MAX_S 40 /* of a fault */
 #define ABORT_WITHIN (2 * SIM_S)  /* of a crash */
 #define OLD_ONES_END (13 * SIM_S) /* connections to hosts that lost power, at the latest */
 #define DEPOSED_LEADS (5 * SIM_S) /* a leader that was cut off may confirm a fault for so long */
@@ -31,6 +32,7 @@ struct drills {
 	unsigned asking, begun;
 	uint64_t struck, judged; /* the last drill with a fault in force; with a verdict */
 	uint64_t until;
+	uint64_t filling_ns; /* when a device last had less than FILLING_PCT */
 };
 
 static struct drills *current; /* for sim_run_until() */
@@ -185,6 +187,8 @@ static void on_look(struct sim_event *event)
 	for (unsigned i = 0; i < x->c->shape.sdss; i++)
 		for (unsigned r = 0; r < SIM_REACTORS_MAX; r++)
 			look_at(x, &x->c->sds[i], r);
+	if (room_is_nearly_out(x->c, FILLING_PCT))
+		x->filling_ns = x->c->w->now;
 	count_verdict(x);
 	sim_in(x->c->w, &x->look, LOOK_NS);
 }
@@ -465,12 +469,14 @@ void drills_alone(struct drills *x)
 	Pb__DrillSpec spec = drills_draw_spec(c);
 	uint64_t timeouts = count_timeouts(c), refusals = c->w->n.nospace_seen;
 	const Pb__Drill *d;
+	uint64_t asked_ns;
 	bool must_pass;
 
 	wait_for(x, OLD_ONES_END);
 	if (c->w->failed)
 		return;
 	load_go_on(checks_load(x->checks), 15 * SIM_S);
+	asked_ns = c->w->now;
 	ask(x, PB__DRILL_OP__DRILL_START, &spec);
 	must_pass = sim_run_until(c, in_force, 5 * SIM_S) && disturb(x);
 	await_end(x);
@@ -481,7 +487,8 @@ void drills_alone(struct drills *x)
 		return;
 	if (d->state != PB__DRILL_STATE__DRILL_PASSED && !may_have_damage(&c->w->n) &&
 	    c->w->n.nospace_seen == refusals &&
-	    !(!d->n_problems && strstr(d->abort_reason, "nearly full") && room_is_short(c)))
+	    !(!d->n_problems && strstr(d->abort_reason, "nearly full") &&
+	      x->filling_ns >= asked_ns))
 		sim_fail(c->w, "drill", "an undisturbed drill has %s: %s",
 			 ash_drill_state_name(d->state),
 			 d->n_problems ? d->problems[0] : d->abort_reason);

@@ -123,6 +123,19 @@ bool room_is_short(struct sim_cluster *c)
 	return false;
 }
 
+bool room_is_nearly_out(struct sim_cluster *c, unsigned pct)
+{
+	for (unsigned i = 0; i < c->shape.sdss; i++)
+		for (unsigned d = 0; d < c->shape.disks; d++) {
+			struct room r;
+
+			if (look_at(c, i, d, &r) &&
+			    r.free <= r.kept + r.all * pct / 100 + UNDER_WAY)
+				return true;
+		}
+	return false;
+}
+
 /* Return: is any device full? @ret_pool: the pool is. */
 static bool any_full(struct sim_cluster *c, bool *ret_pool)
 {

@@ -22,6 +22,8 @@ bool room_refusal_is_right(struct sim_cluster *c, struct room_watch *w, unsigned
 
 /* Some device has hardly room for what the others hold, should one of them be lost. */
 bool room_is_short(struct sim_cluster *c);
+/* Thin volumes can take no more than about @pct of some device. */
+bool room_is_nearly_out(struct sim_cluster *c, unsigned pct);
 
 /* At rest and balanced: no device is full while the pool as a whole is not. */
 bool room_is_even(struct sim_cluster *c);

@@ -170,12 +170,19 @@ void sds_page_set(struct sds_page *page, unsigned block, uint32_t crc)
 
 /* ------------------------------------------------------------ reading and writing pages */
 
-/* The disk has lost a later write of the page. Its checksums would make good data look corrupt. */
+/*
+ * The disk has lost a later write of the page. Its checksums would make good data look corrupt, and
+ * would verify data that was reverted with it.
+ */
 static bool is_outdated(const struct sds_store *s, uint32_t ext, const struct sds_csum *c)
 {
 	const struct sds_entry *e = &s->ext[ext].e;
 	uint32_t least = e->distrust ? sds_sums_page_seq(s, ext) : sds_entry_page_seq(e);
+	uint32_t slot = s->ext[ext].slot;
 
+	if (slot != SDS_NONE && s->al.slots[slot].page_written &&
+	    e->distrust <= s->label.label.incarnation)
+		least = s->al.slots[slot].page_seq; /* the entry gets it when the chunk leaves */
 	return least && (int32_t)((uint32_t)c->seq - least) < 0 && ASH_RULE(CSUM_CURRENT);
 }
 
@@ -193,7 +200,7 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 
 		if (page->have[b / 64] & bit)
 			continue;
-		page->crc[b] = ours ? c.crc[b] : 0;
+		page->crc[b] = current ? c.crc[b] : 0;
 		if (trusted || (current && ash_regions_have(e->intact, b)))
 			page->known[b / 64] |= c.known[b / 64] & bit;
 	}

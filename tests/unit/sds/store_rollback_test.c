@@ -36,6 +36,7 @@ static void begin(void)
 	rig_init(&rig, 5, 300ULL << 20, true);
 	assert_int_equal(rig_format(&rig, NULL), 0);
 	assert_int_equal(rig_open(&rig), 0);
+	memset(rig.data, 'a', ASH_BLOCK_BYTES);
 	simdisk_peek(rig.disk, offsets[0], old_label);
 	write_block();
 	pulse_after(SDS_CHANGED_LABEL_NS);
@@ -116,15 +117,57 @@ static bool is_dirty(void)
 	return info.unsettled;
 }
 
+static void finish_io(void)
+{
+	while (rig.store->inflight_count || rig.store->posted)
+		assert_true(simworld_step(&rig.w));
+}
+
+static void empty_activity_log(void)
+{
+	for (unsigned i = 0; i < 20; i++) {
+		pulse_after(SDS_IDLE_NS);
+		finish_io();
+	}
+	assert_int_equal(rig.store->al.free_count, rig.store->al.capacity);
+}
+
+/* Before the next label check, old data and its old checksum page match. */
+static void reverted_data_is_never_verified(void **state)
+{
+	for (unsigned hot = 0; hot < 2; hot++) {
+		uint8_t data[ASH_BLOCK_BYTES], page[ASH_BLOCK_BYTES];
+		uint32_t ext;
+
+		begin();
+		empty_activity_log();
+		ext = sds_index_find(rig.store, 1, 2);
+		simdisk_peek(rig.disk, sds_data_offset(rig.store, ext, 0), data);
+		simdisk_peek(rig.disk, sds_csum_offset(rig.store, ext), page);
+		rig.data[0]++;
+		write_block();
+		if (hot) { /* as a checkpoint does */
+			sds_page_write(rig.store, sds_page_of(rig.store, ext));
+			sds_kick(rig.store);
+			finish_io();
+		} else {
+			empty_activity_log();
+		}
+		assert_false(sds_page_of(rig.store, ext)->dirty);
+		sds_page_drop(rig.store, ext);
+		simdisk_poke(rig.disk, sds_data_offset(rig.store, ext, 0), data);
+		simdisk_poke(rig.disk, sds_csum_offset(rig.store, ext), page);
+		assert_int_equal(rig_op(&rig, SDS_STORE_READ, 1, 2, 0, 1), 0);
+		assert_true(rig.op.unknown);
+		assert_int_equal(rig_close(&rig), 0);
+		rig_done(&rig);
+	}
+}
+
 static void a_resync_keeps_the_dirty_flag_of_a_recent_write(void **state)
 {
 	begin();
-	for (unsigned i = 0; i < 20; i++) {
-		pulse_after(SDS_IDLE_NS);
-		while (rig.store->inflight_count || rig.store->posted)
-			assert_true(simworld_step(&rig.w));
-	}
-	assert_int_equal(rig.store->al.free_count, rig.store->al.capacity);
+	empty_activity_log();
 	sds_store_settle(rig.store, 1, 2);
 	assert_true(is_dirty());
 	sds_store_mark(rig.store, 2);
@@ -140,6 +183,7 @@ int main(void)
 		cmocka_unit_test(a_revert_at_any_point_of_a_label_write_fails_the_store),
 		cmocka_unit_test(a_revert_is_found_while_the_disk_is_only_read),
 		cmocka_unit_test(damaged_labels_are_rewritten),
+		cmocka_unit_test(reverted_data_is_never_verified),
 		cmocka_unit_test(a_resync_keeps_the_dirty_flag_of_a_recent_write),
 	};
 

@@ -380,7 +380,7 @@ static void lose_a_page_write(bool crash)
 	expect(&t.r, 1, 0, 1, 9);
 	assert_true(t.r.op.unknown);
 	expect(&t.r, 1, 1, 1, 2);
-	assert_false(t.r.op.unknown);
+	assert_true(t.r.op.unknown); /* a lost overwrite would match the old page too */
 	rig_done(&t.r);
 }
 

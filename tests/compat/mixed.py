@@ -6,15 +6,14 @@ import os
 import pathlib
 import re
 import socket
-import struct
 import subprocess
 import sys
 
 import nbd
 
-from lib.crc import crc32c
 from lib.devcluster import Cluster
 from lib.env import BIN, ROOT
+from lib.mdm_log import commit_entries
 from lib.ports import claim_base
 from lib.wait import goes_on, wait_until  # noqa: F401
 
@@ -35,21 +34,6 @@ def json_paths(value, path=()):
     if isinstance(value, list):
         return {path}.union(*(json_paths(v, path) for v in value))
     return {path}
-
-
-def varint(n):
-    return bytes([n]) if n < 128 else bytes([n & 127 | 128]) + varint(n >> 7)
-
-
-def field(number, value):
-    """One protobuf field, encoded here so that the release's numbers are frozen."""
-    if isinstance(value, int):
-        return varint(number << 3) + varint(value)
-    return varint(number << 3 | 2) + varint(len(value)) + value
-
-
-def request_frame(body):
-    return struct.pack("<4sHHII", b"ASLM", 1, 1, len(body), crc32c(body)) + body
 
 
 class MixedCluster:
@@ -179,17 +163,9 @@ class MixedCluster:
         """Commits entries until the leader's log no longer has any of the present ones."""
         present = max(m["applied"] for m in self.mdms().values())
         domain = self.ashlar("protection-domain", "list")["protection_domains"][0]
-        hello = request_frame(field(10, field(1, 1) + field(2, 1) + field(4, b"cli")))
-        rename = field(1, 1) + field(2, domain["id"]) + field(3, domain["name"].encode())
-        burst = request_frame(field(20, field(1, field(31, rename)))) * 128
 
         def compacted():
             leader = self.leader()
-            with socket.create_connection(("127.0.0.1", self.nodes[leader]["port"]), timeout=60) as s:
-                with s.makefile("rb") as replies:
-                    for _ in range(8):
-                        s.sendall(hello + burst)
-                        for _ in range(129):
-                            replies.read(struct.unpack("<8xI4x", replies.read(16))[0])
+            commit_entries(self.nodes[leader]["port"], domain["id"], domain["name"])
             return self.snapshot_index(leader) > present + SNAPSHOT_TRAILING + 100
         wait_until("the log to be compacted", 60, compacted)

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/clean.h"
+#include "common/base/crc.h"
 #include "mdm/shell/raft/raft_int.h"
 
 /* ------------------------------------------------------------ snapshots */
@@ -53,8 +54,9 @@ static bool is_whole(int fd)
 	return false;
 }
 
-/* Named by term, index and time; the newest is the one that is read. Return: its index, or 0. */
-static raft_index find_newest(DIR *dir, char *ret_name, size_t room)
+/* Named by term, index and time; the newest is the one that is read. @index 0: any. Return: its
+ * index, or 0. */
+static raft_index find_newest(DIR *dir, raft_index index, char *ret_name, size_t room)
 {
 	unsigned long long now[3], best[3] = {0};
 	struct dirent *e;
@@ -66,6 +68,8 @@ static raft_index find_newest(DIR *dir, char *ret_name, size_t room)
 			   &end) != 3 ||
 		    e->d_name[end])
 			continue; /* beside each there is one that ends with .meta */
+		if (index && now[1] != index)
+			continue;
 		if (now[0] < best[0] || (now[0] == best[0] && now[1] < best[1]) ||
 		    (now[0] == best[0] && now[1] == best[1] && now[2] < best[2]))
 			continue;
@@ -83,7 +87,7 @@ raft_index raft_newest_snapshot(const char *dir)
 
 	if (!d)
 		return 0;
-	index = find_newest(d, name, sizeof(name));
+	index = find_newest(d, 0, name, sizeof(name));
 	closedir(d);
 	return index;
 }
@@ -93,7 +97,7 @@ static bool snapshot_is_whole(const char *dir, char *ret_name, size_t room)
 	DIR *d = opendir(dir);
 	bool whole = true;
 
-	if (d && find_newest(d, ret_name, room)) {
+	if (d && find_newest(d, 0, ret_name, room)) {
 		ash_auto_close int fd = openat(dirfd(d), ret_name, O_RDONLY | O_CLOEXEC);
 
 		whole = fd < 0 || is_whole(fd); /* libraft says what hinders it to open it */
@@ -101,6 +105,41 @@ static bool snapshot_is_whole(const char *dir, char *ret_name, size_t room)
 	if (d)
 		closedir(d);
 	return whole;
+}
+
+uint32_t raft_snapshot_tag(const struct raft_snapshot *snapshot)
+{
+	const uint64_t indexes[] = {htole64(snapshot->index),
+				    htole64(snapshot->configuration_index)};
+
+	return ash_crc32c(indexes, sizeof(indexes));
+}
+
+/* 0: it has none. */
+static uint32_t read_tag(DIR *dir, const char *name)
+{
+	ash_auto_close int fd = openat(dirfd(dir), name, O_RDONLY | O_CLOEXEC);
+	uint32_t word;
+	uint8_t flags;
+
+	if (fd < 0 || !read_at(fd, 0, &word, sizeof(word)) || le32toh(word) != LZ4_MAGIC ||
+	    !read_at(fd, sizeof(word), &flags, 1) || !(flags & LZ4_DICTIONARY) ||
+	    !read_at(fd, LZ4_HEAD - 1 + (flags & LZ4_CONTENT_SIZE ? 8 : 0), &word, sizeof(word)))
+		return 0;
+	return le32toh(word);
+}
+
+bool raft_snapshot_matches(const char *dir, const struct raft_snapshot *snapshot)
+{
+	DIR *d = opendir(dir);
+	uint32_t tag = 0;
+	char name[256];
+
+	if (d && find_newest(d, snapshot->index, name, sizeof(name)))
+		tag = read_tag(d, name);
+	if (d)
+		closedir(d);
+	return !tag || tag == raft_snapshot_tag(snapshot);
 }
 
 /* ------------------------------------------------------------ term and vote */

@@ -13,6 +13,7 @@
 
 #define LEADER_HANG_NS 10000000000ull /* when another member can take over */
 #define HANG_NS 60000000000ull
+#define FOREIGN_SNAPSHOT "the snapshot's files have the contents of another snapshot"
 
 /* @mine is what libraft's I/O knows; @theirs and @cb belong to who asked for it. */
 struct append {
@@ -102,11 +103,13 @@ static int append(struct raft_io *io, struct raft_io_append *req, const struct r
 
 /* The LZ4 frame carries a snapshot's only checksum. libraft still reads and verifies frames, but
  * no longer writes them. */
-static int compress(const struct raft_buffer *plain, struct raft_buffer *ret_frame)
+static int compress(const struct raft_snapshot *snapshot, struct raft_buffer *ret_frame)
 {
+	const struct raft_buffer *plain = &snapshot->bufs[0];
 	const LZ4F_preferences_t prefs = {
 		.frameInfo = {.contentChecksumFlag = LZ4F_contentChecksumEnabled,
-			      .contentSize = plain->len}};
+			      .contentSize = plain->len,
+			      .dictID = raft_snapshot_tag(snapshot)}};
 	size_t room = LZ4F_compressFrameBound(plain->len, &prefs);
 
 	ret_frame->base = ash_xcalloc(1, room);
@@ -139,12 +142,26 @@ static int put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_pu
 	*p = (struct put){.theirs = req, .cb = cb, .r = r, .snapshot = *snapshot};
 	p->snapshot.bufs = &p->frame;
 	r->snapshot_since_ns = uv_hrtime();
-	rv = compress(&snapshot->bufs[0], &p->frame);
+	rv = compress(snapshot, &p->frame);
 	if (!rv)
 		rv = r->put_io(io, trailing, &p->mine, &p->snapshot, on_put);
 	if (rv)
 		on_put(&p->mine, rv);
 	return 0;
+}
+
+static void free_loaded(struct raft_snapshot *snapshot, struct raft_entry *entries, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (i + 1 == count || entries[i].batch != entries[i + 1].batch)
+			raft_free(entries[i].batch);
+	raft_free(entries);
+	if (!snapshot)
+		return;
+	raft_configuration_close(&snapshot->configuration);
+	raft_free(snapshot->bufs[0].base);
+	raft_free(snapshot->bufs);
+	raft_free(snapshot);
 }
 
 static void on_got(struct raft_io_snapshot_get *mine, struct raft_snapshot *snapshot, int status)
@@ -153,6 +170,9 @@ static void on_got(struct raft_io_snapshot_get *mine, struct raft_snapshot *snap
 
 	if (status) {
 		refused(g->r, "the snapshot cannot be read", status);
+	} else if (!raft_snapshot_matches(g->r->dir, snapshot)) {
+		free_loaded(snapshot, NULL, 0);
+		raft_die(g->r, "the snapshot cannot be read", FOREIGN_SNAPSHOT);
 	} else {
 		g->r->loaded_snapshot_term = snapshot->term;
 		g->cb(g->theirs, snapshot, 0);
@@ -173,20 +193,6 @@ static int get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_sna
 	return 0;
 }
 
-static void free_loaded(struct raft_snapshot *snapshot, struct raft_entry *entries, size_t count)
-{
-	for (size_t i = 0; i < count; i++)
-		if (i + 1 == count || entries[i].batch != entries[i + 1].batch)
-			raft_free(entries[i].batch);
-	raft_free(entries);
-	if (!snapshot)
-		return;
-	raft_configuration_close(&snapshot->configuration);
-	raft_free(snapshot->bufs[0].base);
-	raft_free(snapshot->bufs);
-	raft_free(snapshot);
-}
-
 /* libraft falls back to an older snapshot if the newest is unreadable. After an installed snapshot
  * it would then read the entries at wrong indexes; fsm_restore() refuses that. */
 static int load(struct raft_io *io, raft_term *term, raft_id *voted_for,
@@ -201,10 +207,13 @@ static int load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 		return rv;
 	r->skipped_snapshot = *snapshot && (*snapshot)->index < r->newest_snapshot;
 	last = *start_index + *n_entries - 1;
-	if (last >= r->mark.index || (*snapshot && (*snapshot)->index >= r->mark.index))
+	if (*snapshot && !raft_snapshot_matches(r->dir, *snapshot))
+		snprintf(io->errmsg, sizeof(io->errmsg), FOREIGN_SNAPSHOT);
+	else if (last < r->mark.index && (!*snapshot || (*snapshot)->index < r->mark.index))
+		snprintf(io->errmsg, sizeof(io->errmsg),
+			 "committed entries %llu to %llu are missing", last + 1, r->mark.index);
+	else
 		return 0;
-	snprintf(io->errmsg, sizeof(io->errmsg), "committed entries %llu to %llu are missing",
-		 last + 1, r->mark.index);
 	free_loaded(*snapshot, *entries, *n_entries);
 	return RAFT_CORRUPT;
 }

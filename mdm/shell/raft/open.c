@@ -103,6 +103,7 @@ static int prepare(struct mdm_raft *r, const char *dir, uint64_t id, const char 
 		return RAFT_CORRUPT;
 	}
 	r->id = id;
+	snprintf(r->dir, sizeof(r->dir), "%s", dir);
 	snprintf(r->address, sizeof(r->address), "%s", address);
 	rv = raft_uv_init(&r->io, &r->uv, dir, &r->transport);
 	if (rv) {

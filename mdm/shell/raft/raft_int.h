@@ -94,6 +94,7 @@ struct mdm_raft {
 		       struct raft_entry *entries[], size_t *n_entries);
 	int (*set_term_io)(struct raft_io *io, raft_term term);
 	int (*set_vote_io)(struct raft_io *io, raft_id id);
+	char dir[PATH_MAX];
 	uint64_t snapshot_since_ns; /* one is being written; 0 = none */
 	raft_term loaded_snapshot_term;
 	raft_index newest_snapshot; /* on disk at the start */
@@ -159,6 +160,13 @@ void raft_mark_advance(struct mdm_raft *r);
 bool raft_log_is_whole(const char *dir, char *ret_why, size_t room);
 /* Index of the newest snapshot file; 0 = none. */
 raft_index raft_newest_snapshot(const char *dir);
+/*
+ * A lost write can leave an earlier snapshot, with a valid checksum, in the reused blocks of a new
+ * one. The dictionary ID of its LZ4 frame, which readers ignore, therefore ties the contents to the
+ * file's name and to its .meta. Snapshots of releases before 0.5.0 have no tag, and always match.
+ */
+uint32_t raft_snapshot_tag(const struct raft_snapshot *snapshot);
+bool raft_snapshot_matches(const char *dir, const struct raft_snapshot *snapshot);
 /* raft.c */
 /* Tells the owner, once, that this log is over. */
 void raft_die(struct mdm_raft *r, const char *what, const char *why);

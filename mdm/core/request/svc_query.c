@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/base/size.h"
@@ -118,13 +119,34 @@ static void tell_unplaced(struct report *r, const Pb__Pool *pool, Pb__PoolStatus
 			mdm_pool_is_stretched(pool) ? ", with one at each site" : "");
 }
 
-/* The PG has yet to follow a change of the pool's replica count or sites. */
-static bool is_pending(const struct mdm_state *st, const Pb__Pool *pool, const struct mdm_row *row)
+/*
+ * The PG of @table has yet to follow a change of the replica count or sites. @table is @pool, or
+ * that of a migration from it, which is owed the weaker protection of the two.
+ */
+static bool is_pending(const struct mdm_state *st, const Pb__Pool *pool, const Pb__Pool *table,
+		       const struct mdm_row *row)
 {
-	for (int site = 0; site < (int)pool->n_sites; site++)
-		if (!mdm_row_at_site(st, pool, row, site))
+	for (int site = 0; pool->n_sites && site < (int)table->n_sites; site++)
+		if (!mdm_row_at_site(st, table, row, site))
 			return true;
-	return mdm_row_in_sync(row) < ash_pool_replicas(pool);
+	return mdm_row_in_sync(row) < MIN(ash_pool_replicas(pool), ash_pool_replicas(table));
+}
+
+/* Degraded PGs of a migration are reported with its table. */
+static uint32_t pending_in_migrations(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	uint32_t pending = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, table) {
+		const struct mdm_rows *rows = mdm_rows(st, table->id);
+
+		if (!table->table || table->table->source != pool->id)
+			continue;
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+			pending += mdm_row_is_protected(table, &rows->row[pg]) &&
+				   is_pending(st, pool, table, &rows->row[pg]);
+	}
+	return pending;
 }
 
 static void tell_layout(struct report *r, const Pb__Pool *pool, Pb__PoolStatus *s)
@@ -162,7 +184,7 @@ static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 		else if (!mdm_row_is_protected(pool, row))
 			s->degraded_pgs++;
 		else
-			s->pending_pgs += is_pending(r->svc->st, pool, row);
+			s->pending_pgs += is_pending(r->svc->st, pool, pool, row);
 		s->sidelined_pgs += !waits_for_maintenance(r->svc->st, row) &&
 				    mdm_row_lacks_only_sidelined(r->svc->st, pool, row, 0);
 		s->last_replica_pgs += mdm_row_is_last_replica(row);
@@ -171,8 +193,10 @@ static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 	s->pgs = rows->pg_count;
 	if (unplaced)
 		tell_unplaced(r, pool, s, unplaced);
-	if (!pool->table)
+	if (!pool->table) {
+		s->pending_pgs += pending_in_migrations(r->svc->st, pool);
 		tell_layout(r, pool, s);
+	}
 	if (s->failed_pgs)
 		mdm_reason_add(r->q, MDM_FAILED, "PG_UNAVAILABLE", "pool", pool->name,
 			       "%s \"%s\": %u PGs unavailable (no current copy available)",

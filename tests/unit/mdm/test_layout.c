@@ -299,6 +299,39 @@ static void three_replicas_stay_until_all_data_has_arrived(void **state)
 	desk_close(&d);
 }
 
+static void raise_replicas(struct desk *d, uint64_t pool)
+{
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+
+	layout.replicas = 3;
+	c.pool = pool;
+	c.layout = &layout;
+	must(&d->c, &cmd);
+}
+
+static void a_migrating_volume_awaits_the_replicas_of_its_source(void **state)
+{
+	struct desk d;
+	uint64_t target = two_pools(&d);
+	const struct mdm_rows *rows;
+	unsigned pending = 0;
+	char text[80];
+
+	start_and_pause(&d, target);
+	raise_replicas(&d, target);
+	assert_false(desk_status_says(&d, "do not have two replicas"));
+	raise_replicas(&d, d.c.pool);
+	rows = mdm_rows(d.c.st, MDM_PLACED_BY(volume(&d)));
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+		pending += mdm_row_in_sync(&rows->row[pg]) < 3;
+	assert_true(pending);
+	snprintf(text, sizeof(text), "\"pool1\": %u PGs do not have three replicas",
+		 pg_count(&d) + pending);
+	assert_true(desk_status_says(&d, text));
+	desk_close(&d);
+}
+
 static void a_pause_does_not_hold_up_a_removal(void **state)
 {
 	COMMAND(cmd, c, Remove, REMOVE, CMD_REMOVE, remove);
@@ -357,6 +390,7 @@ int main(void)
 		cmocka_unit_test(automatic_growth_waits_for_an_older_client),
 		cmocka_unit_test(a_migration_keeps_redundancy_and_the_placement_hash),
 		cmocka_unit_test(a_migration_pauses_and_returns_when_cancelled),
+		cmocka_unit_test(a_migrating_volume_awaits_the_replicas_of_its_source),
 		cmocka_unit_test(three_replicas_stay_until_all_data_has_arrived),
 		cmocka_unit_test(a_pause_does_not_hold_up_a_removal),
 		cmocka_unit_test(a_migration_waits_for_an_older_client),

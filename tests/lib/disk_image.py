@@ -65,6 +65,10 @@ class DiskImage(Image):
         return dict(sorted((struct.unpack_from("<Q", ring, at + 8)[0], self.journal_offset + at)
                            for at in range(0, len(ring), BLOCK) if ring.startswith(JOURNAL_MAGIC, at)))
 
+    def unlabelled_journal(self) -> list[int]:
+        """The offsets of the blocks that are newer than the label, so that an open cannot miss them."""
+        return [at for sequence, at in self.journal().items() if sequence > self.journal_durable]
+
     def entries(self, flag: int, table: int = 0) -> list[Entry]:
         """Those with the flag, in the extent table or else in all tables of the kind MARK_TABLE or SHARD_TABLE."""
         spans = [(self.table_offset, self.extents * ENTRY_BYTES)]

@@ -342,15 +342,25 @@ static void whole_chunk(struct sds_op *op)
 	op_lock(op, false);
 }
 
-/* The session's last word: what was sent is durable here. */
+static void sync_labelled(struct sds_op *op, int err)
+{
+	if (err)
+		op_finish(op, status_of(err));
+	else
+		op_repl_flush(op);
+}
+
+/* The session's last word: what was sent is durable here, and an open would notice its loss. */
 static void sync_end(struct sds_op *op)
 {
 	uint16_t status = fence_sync(op);
 
-	if (status)
+	if (status) {
 		op_finish(op, status);
-	else
-		op_repl_flush(op);
+		return;
+	}
+	op->stage = OP_BEGUN;
+	op_store(op, SDS_STORE_FLUSH, 0, 0, NULL, NULL, sync_labelled);
 }
 
 /* ------------------------------------------------------------ dispatch */

@@ -6,6 +6,9 @@
  *
  * Each question tags its shards in the store. A put or a hint removes the tag, and an answer counts
  * only for shards that still have it.
+ *
+ * A shard is freed by its second dead verdict. Until the labels of its PG's replicas cover the
+ * change of the stub, a crash and a lost journal block can bring back the stub that names it.
  */
 #include <errno.h>
 #include <string.h>
@@ -13,6 +16,7 @@
 
 #include "common/base/clean.h"
 #include "sds/core/shard/shard_int.h"
+#include "sds/core/store/retain.h"
 
 #define BATCH_SHARDS 128u
 #define FREES_MAX 32u	    /* in flight */
@@ -21,8 +25,9 @@
 #define PAUSE_PER_SHARD_NS 4000u
 #define BACKOFF_MAX 4u /* doublings of the pause while primaries are unsure */
 #define DAMAGE_AGAIN_NS (30 * SEC)
+#define CONFIRM_NS (1500 * MS) /* between the verdicts; a label takes up to a second */
 
-enum note { NOTE_UNKNOWN, NOTE_LIVE };
+enum note { NOTE_UNKNOWN, NOTE_LIVE, NOTE_DEAD };
 enum batch_state { BATCH_FILLING, BATCH_FULL, BATCH_ASKED, BATCH_ANSWERED, BATCH_FAILED };
 
 /* The question to one reactor. */
@@ -49,6 +54,7 @@ struct shard_checker {
 	bool unsure;	   /* the last pass has left some undecided */
 	unsigned backoff;
 	uint64_t ended_ns, all_ns, scrub_run;
+	uint64_t confirm_ns;  /* the last pass has left shards for a second verdict then; or 0 */
 	uint64_t checked_gen; /* rows up to it were known when the last pass began */
 	/* The pass. */
 	bool running, scanning, all;
@@ -173,20 +179,37 @@ static void free_shard(struct shard_checker *c, struct sds_dev *dev,
 	sds_store_shard_submit(dev->store, &f->op);
 }
 
+static bool needs_room(const struct sds_dev *dev)
+{
+	return sds_store_pressed(dev->store) || sds_store_is_short(dev->store) ||
+	       space_shards_at_limit(dev);
+}
+
 static void apply_verdicts(struct batch *b, struct sds_dev *dev)
 {
 	struct shard_checker *c = b->checker;
 
 	for (; b->at < b->count && c->freeing < FREES_MAX; b->at++) {
 		const struct sds_shard_key key = key_of(&b->entry[b->at]);
+		uint8_t verdict = b->verdict[b->at], note = NOTE_UNKNOWN;
 		struct sds_shard_info info;
 
-		if (b->verdict[b->at] == ASH_SHARD_DEAD)
+		if (!sds_store_shard_lookup(dev->store, &key, &info))
+			continue;
+		if (verdict == ASH_SHARD_DEAD && (info.note == NOTE_DEAD || needs_room(dev))) {
 			free_shard(c, dev, &key, b->tag);
-		else if (b->verdict[b->at] != ASH_SHARD_LIVE)
+			continue;
+		}
+		if (verdict == ASH_SHARD_DEAD) {
+			note = NOTE_DEAD;
+			c->confirm_ns = sds_now(dev->s) + CONFIRM_NS;
+		} else if (verdict == ASH_SHARD_LIVE) {
+			note = NOTE_LIVE;
+		} else {
 			c->unsure = true;
-		else if (sds_store_shard_lookup(dev->store, &key, &info) && info.doubt == b->tag)
-			sds_store_shard_note(dev->store, &key, NOTE_LIVE);
+		}
+		if (info.doubt == b->tag)
+			sds_store_shard_note(dev->store, &key, note);
 	}
 	if (b->at < b->count)
 		return;
@@ -281,7 +304,8 @@ static bool visit(struct shard_checker *c, struct sds_dev *dev, const struct sds
 	row = &pool->rows[pg];
 	if (live && row->gen <= c->since_gen)
 		return true;
-	sds_store_shard_note(dev->store, &info->key, NOTE_UNKNOWN);
+	if (info->note == NOTE_LIVE)
+		sds_store_shard_note(dev->store, &info->key, NOTE_UNKNOWN);
 	if (row->gen && row->primary != ASH_NO_PRIMARY)
 		primary = ash_map_device(s->map, row->replica[row->primary].device);
 	b = primary && holder_is_up(s, primary) ? batch_for(c, primary) : NULL;
@@ -373,6 +397,8 @@ static bool pass_is_due(struct shard_checker *c, const struct sds_dev *dev, uint
 	sds_store_seal_stats(dev->store, &stats);
 	if (paused_ns < MAX(PAUSE_NS, stats.shards * PAUSE_PER_SHARD_NS))
 		return false;
+	if (c->confirm_ns)
+		return now >= c->confirm_ns || needs_room(dev);
 	return c->due || c->all_due || ash_map_place_version(dev->s->map) != c->checked_gen ||
 	       (c->unsure && paused_ns >= PAUSE_NS << c->backoff) ||
 	       (stats.damaged && paused_ns >= DAMAGE_AGAIN_NS);
@@ -386,7 +412,7 @@ void checker_tick(struct shard_checker *c, uint64_t now)
 		c->running = c->scanning = true;
 		c->all = c->all_due;
 		c->due = c->all_due = c->unsure = false;
-		c->cursor = 0;
+		c->cursor = c->confirm_ns = 0;
 		c->since_gen = c->checked_gen;
 		c->checked_gen = ash_map_place_version(dev->s->map);
 	}

@@ -236,7 +236,7 @@ struct sds_store_op {
 	bool all;
 	bool stamp_exact;
 	bool regions;
-	bool building; /* STRIP: see store_seal.h */
+	bool building; /* STRIP: see store_seal.h; FLUSH: see store_retain.c */
 	bool unknown;
 	bool existed;	 /* out: the chunk had an extent before this operation */
 	bool first_only; /* out: WRITE/ZERO: all blocks were INHERIT before */

@@ -57,6 +57,16 @@ static void healed(struct sds_store *s, const struct sds_store_op *op)
 		sds_label_soon(s);
 }
 
+/* Seals and merges may use all space, which tells them from a client's discard. */
+static void free_is_durable(struct sds_store *s, const struct sds_store_op *op, uint32_t ext)
+{
+	if (s->failed || !s->ext[ext].freeing)
+		return;
+	s->ext[ext].free_durable = true;
+	if (op->kind == SDS_STORE_STRIP || (op->kind == SDS_STORE_DISCARD && op->all))
+		sds_retain(s, ext);
+}
+
 static void finish(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_opx *x = sds_opx(op);
@@ -79,8 +89,8 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 	}
 	for (unsigned i = 0; op->kind == SDS_STORE_BAD && x->status == 0 && i < op->blocks; i++)
 		sds_store_note_lost(s, op->node, op->chunk, op->first_block + i);
-	if ((x->flags & SDS_X_FREE) && !s->failed && s->ext[x->ext].freeing)
-		s->ext[x->ext].free_durable = true;
+	if (x->flags & SDS_X_FREE)
+		free_is_durable(s, op, x->ext);
 	if (x->status == 0 && s->health.places && op->kind != SDS_STORE_BAD &&
 	    !sds_is_mark(s, x->ext))
 		healed(s, op);
@@ -296,8 +306,7 @@ static void move_freed(struct sds_store *s, struct sds_jwait *wait)
 {
 	struct sds_opx *x = ash_container_of(wait, struct sds_opx, wait);
 
-	if (!s->failed && s->ext[x->moved].freeing)
-		s->ext[x->moved].free_durable = true;
+	free_is_durable(s, sds_op_of(x), x->moved);
 	sds_ext_unpin(s, x->moved);
 	record_durable(s, wait);
 }

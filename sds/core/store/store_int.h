@@ -36,6 +36,7 @@
 #include "common/base/list.h"
 #include "common/base/switches.h"
 #include "sds/core/store/pages_int.h"
+#include "sds/core/store/retain.h"
 #include "sds/core/store/shards_int.h"
 #include "sds/core/store/store_format.h"
 #include "sds/core/store/sums_int.h"
@@ -626,6 +627,7 @@ struct sds_store {
 	uint32_t digest; /* of the entries as journalled */
 	struct sds_recovered_sums recovered;
 	struct sds_discard discard;
+	struct sds_retained retained;
 	struct sds_marks marks, shard_tables;
 	uint64_t stubs, stub_blocks;
 	struct ash_htab twin_blocks; /* visible blocks by twin */
@@ -650,7 +652,7 @@ struct sds_store {
 	uint64_t io_ns;		  /* when the newest began */
 	uint32_t inflight_count, ops;
 	struct sds_queue q_journal[2], q_al, q_page, q_space, q_seal, q_flush, q_discard, q_marks,
-		q_shard_tables, q_label, q_readers, q_done;
+		q_shard_tables, q_label, q_covered, q_readers, q_done;
 	bool wake_journal, wake_al, wake_page, wake_space, wake_seal, wake_flush;
 	bool retrying;
 	struct sds_job *jobs, **jobs_end;

@@ -21,7 +21,9 @@ void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status)
 static void flushed(struct sds_store *s, struct sds_store_op *op)
 {
 	sds_opx(op)->flags |= SDS_X_FLUSHED;
-	if (op->kind == SDS_STORE_FLUSH)
+	if (op->kind == SDS_STORE_FLUSH && op->building)
+		sds_await_label(s, op);
+	else if (op->kind == SDS_STORE_FLUSH)
 		sds_op_done(s, op, 0);
 	else
 		sds_op_begin(s, op);
@@ -210,6 +212,7 @@ void sds_ops_fail(struct sds_store *s)
 	fail_queue(s, &s->q_marks, -ENODEV);
 	fail_queue(s, &s->q_shard_tables, -ENODEV);
 	fail_queue(s, &s->q_label, -ENODEV);
+	fail_queue(s, &s->q_covered, -ENODEV);
 	fail_queue(s, &s->q_readers, -ENODEV);
 	fail_queue(s, &s->q_seal, -ENODEV);
 	fail_queue(s, &s->q_flush, -EIO);

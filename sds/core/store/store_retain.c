@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Until a label names it, a journal block that the disk loses looks like one that a crash has cut
+ * off. For a client's change that costs a write of the last second, but background work handles
+ * data of any age. So two things wait for the label:
+ *
+ * - An extent that a seal or a merge has freed is neither reused nor discarded. A lost free record
+ *   would bring its entry back over another chunk's data.
+ * - The flush that ends a resync. The replica would count as in sync without the lost chunks.
+ */
+#include "sds/core/store/store_int.h"
+
+#define SHORT_EXTENTS 16u /* for the reservations between two turns */
+
+bool sds_store_is_short(const struct sds_store *s)
+{
+	return sds_space_free(s) <= s->held + sds_store_withheld(s) + SHORT_EXTENTS;
+}
+
+static void release_oldest(struct sds_store *s)
+{
+	struct sds_retained *r = &s->retained;
+	uint32_t ext = r->ext[r->first];
+
+	r->first = (r->first + 1) % SDS_RETAINED_MAX;
+	r->count--;
+	sds_ext_unpin(s, ext);
+}
+
+void sds_retain(struct sds_store *s, uint32_t ext)
+{
+	struct sds_retained *r = &s->retained;
+
+	if (sds_is_mark(s, ext) || sds_store_is_short(s))
+		return;
+	if (r->count == SDS_RETAINED_MAX)
+		release_oldest(s);
+	r->ext[(r->first + r->count++) % SDS_RETAINED_MAX] = ext;
+	s->ext[ext].io++;
+}
+
+static bool label_covers(const struct sds_store *s, uint64_t seq)
+{
+	return !s->label_step && seq <= s->label.journal_durable;
+}
+
+void sds_await_label(struct sds_store *s, struct sds_store_op *op)
+{
+	sds_opx(op)->ticket = s->j.next_seq - !(s->j.records || s->j.sums_bytes);
+	sds_queue_add(&s->q_covered, op);
+	sds_kick(s);
+}
+
+static void run_flushes(struct sds_store *s)
+{
+	struct sds_queue *q = &s->q_covered;
+	struct sds_store_op *op;
+	uint64_t seq;
+
+	while ((op = q->head) && label_covers(s, sds_opx(op)->ticket)) {
+		q->head = op->next;
+		q->tail = q->head ? q->tail : NULL;
+		sds_op_done(s, op, 0);
+	}
+	if (!op)
+		return;
+	seq = sds_opx(op)->ticket;
+	s->j.force |= seq == s->j.next_seq;
+	if (sds_journal_durable(&s->j, seq) && !s->label_step)
+		sds_label_write(s);
+}
+
+void sds_retain_run(struct sds_store *s)
+{
+	const struct sds_retained *r = &s->retained;
+
+	while (r->count &&
+	       (label_covers(s, s->ext[r->ext[r->first]].e.seq) || sds_store_is_short(s)))
+		release_oldest(s);
+	run_flushes(s);
+}

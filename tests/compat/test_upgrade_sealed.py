@@ -4,6 +4,7 @@ import pathlib
 from collections.abc import Callable
 
 import nbd
+import pytest
 from mixed import NEW, MixedCluster, wait_until
 
 from lib.sealing import AT_RISK, MIB, mixed
@@ -95,3 +96,21 @@ def test_the_disks_of_a_crashed_cluster_open_whole(cluster_of: Callable[[str], M
     volume.check()
     with c.opened("first") as snapshot:
         assert snapshot.pread(SIZE, 0) == volume.first
+
+
+@pytest.mark.full
+def test_no_disk_is_refused_after_a_downgrade(cluster_of: Callable[[str], MixedCluster]) -> None:
+    """The release neither maintains nor removes the digests, checksums and bounds that the new daemons write."""
+    c = cluster_of("0.4.0")
+    c.up(mdms=1, sdss=3)
+    volume = Sealed(c)
+    servers = ("sds1", "sds2", "sds3")
+    for build, verb in ((NEW, "kill"), (c.old, "kill"), (NEW, "kill"), (c.old, "stop"), (NEW, "stop")):
+        volume.change()
+        c.control(verb, *servers)
+        for name in servers:
+            c.launch(name, build)
+        volume.check()
+        c.wait_in_sync()
+        wait_until("every disk to be open", 30, lambda: all(
+            device["state"] == "up" for device in c.ashlar("device", "list")["devices"]))

@@ -2,11 +2,13 @@
 """A cluster that goes through several outages. Its files are saved at each, so many tests can restart from one."""
 import contextlib
 import dataclasses
+import itertools
 import os
 import pathlib
 import random
 import signal
 import subprocess
+import time
 from collections.abc import Iterator
 
 import nbd
@@ -27,6 +29,7 @@ PREVIOUS = {
     "staggered": "clean",  # the servers stop one by one, so the victim has the last current replicas
     "crash": "clean",  # kill -9, once the last writes have evidence on every disk
     "abrupt": "crash",  # kill -9 right after a flush
+    "sealing": "clean",  # kill -9 within a second of seals and reseals, and long after the last write
 }
 HEAD_BLOCKS = 8  # only the start of each chunk is written and checked, which keeps the I/O small
 HEAD = HEAD_BLOCKS * BLOCK
@@ -219,6 +222,24 @@ class History:
             self.write("hot", range(16, 64), first=3, count=1)  # needs no record, so its checksums wait
             self.now.last_second = {place for place, _ in old.items() ^ self.now.blocks.items()}
             self.crash({at: self.now.blocks["hot", at] for at in range(16 * MIB + 3 * BLOCK, 64 * MIB, MIB)})
+
+    def lead_to_sealing(self) -> None:
+        compressions = itertools.cycle(("zstd", "off"))
+        victim = self.c.pids()[VICTIM]
+
+        def is_caught_unlabelled() -> bool:
+            time.sleep(1)  # so that the next change begins a period of the label
+            self.c.ashlar("pool", "set", "pool1", "--compression", next(compressions))
+            self.c.ashlar("volume", "seal", "hot")
+            time.sleep(0.6)  # holders hear of the old shards meanwhile
+            os.kill(victim, signal.SIGSTOP)
+            if len(self.now.disk.unlabelled_journal()) >= 8:
+                return True
+            os.kill(victim, signal.SIGCONT)
+            return False
+        with self.connected():
+            wait_until("stubs that the victim's label does not cover", 30, is_caught_unlabelled)
+            self.crash({})
 
     def rewrite(self, blocks: dict[int, bytes]) -> None:
         for at, data in blocks.items():

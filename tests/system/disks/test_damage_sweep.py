@@ -2,6 +2,7 @@
 """One structure of one disk or cache SSD is damaged while the whole cluster is down."""
 import collections
 import dataclasses
+import os
 import random
 import re
 import shlex
@@ -9,10 +10,11 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from lib import sealing
 from lib.cluster import DevCluster
 from lib.disk_image import BLOCK, MARK_TABLE, MIB, SHARD, SHARD_TABLE, SSD_HEADER, STUB, USED, DiskImage, Entry, Image
 from lib.labels import LABEL_OFFSETS
-from lib.outages import HEAD_BLOCKS, VICTIM, History, Outage, Place
+from lib.outages import HEAD_BLOCKS, SERVERS, VICTIM, History, Outage, Place
 from lib.snapshots import refused
 from lib.wait import wait_until
 
@@ -85,6 +87,7 @@ STRUCTURES: dict[str, Callable[[Outage, Outage], list[int]]] = {
     "label": lambda now, old: [LABEL_OFFSETS[0]],
     "second_label": lambda now, old: [LABEL_OFFSETS[1]],
     "journal_end": lambda now, old: list(now.disk.journal().values())[-1:],
+    "last_second": lambda now, old: now.disk.unlabelled_journal(),
     "journal": lambda now, old: list(now.disk.journal().values())[-12:-11],
     "extents": lambda now, old: table_block(now, old, now.disk.entries(USED)),
     "reused_extents": reused_extent,
@@ -132,9 +135,10 @@ DISK_CASES = [
     *cases("staggered", "data", ("garbage", "older")),
     *cases("staggered", "checksums", ("garbage", "older")),
     *cases("crash", "label journal_end journal extents marks checksums data"),
-    *cases("crash", "old_data", ("garbage",)),
+    *cases("crash", "old_data"),
     *cases("crash", "stubs shard_table", ("zeros", "older")),
     *cases("abrupt", "journal_end data", ("garbage", "older", "discard")),
+    *cases("sealing", "journal_end last_second", ("older",)),
 ]
 SSD_CASES = [
     *cases("clean", "ssd_header ssd_clean_data", ("zeros", "garbage", "older")),
@@ -144,11 +148,19 @@ SSD_CASES = [
 ]
 SALVAGE_CASES = cases("staggered", "journal_end table_descriptor extents marks stubs shard_table")
 QUICK = (2, False, Case("clean", "reused_extents", "older"))
+STATE_CASES = [case for outage in ("clean", "crash") for case in (
+    *cases(outage, "map devices", FAULTS[:-1]), *cases(outage, "mdms uuid", NOT_OLDER[:-1]))]  # a discard leaves zeros
+LATENT = ("checksums", "data", "old_data", "shards", "ssd_data")  # an open does not read them
+
+
+def same_worker(replicas: int, cached: bool = False) -> pytest.MarkDecorator:
+    return pytest.mark.xdist_group(f"damage-sweep-{replicas}-{cached}")
 
 
 def parameters(disk_cases: list[Case], ssd_cases: list[Case], quick: tuple[object, ...] = ()) -> list[object]:
     return [pytest.param(replicas, cached, case, id=f"{replicas}-{case}",
-                         marks=pytest.mark.ci if (replicas, cached, case) == quick else pytest.mark.full)
+                         marks=[same_worker(replicas, cached),
+                                pytest.mark.ci if (replicas, cached, case) == quick else pytest.mark.full])
             for replicas in (2, 3) for cached in (False, True) for case in (ssd_cases if cached else disk_cases)]
 
 
@@ -252,6 +264,15 @@ def wait_settled(c: DevCluster) -> str:
     return refusal(c)
 
 
+def check_repaired(history: History) -> dict[Place, str]:
+    """After a scrub, the pool must again survive the loss of other servers."""
+    c = history.c
+    sealing.scrub(c)
+    sealing.wait_shown(c, "the repair of the shards", lambda pool: not pool["degraded_chunks"])
+    c.control("kill", *SERVERS[1:history.replicas])
+    return check_data(history, "after a scrub, without other servers")
+
+
 @pytest.mark.parametrize(("replicas", "cached", "case"), parameters(DISK_CASES, SSD_CASES, QUICK))
 def test_damage_is_neither_served_nor_spread(history_of: Callable[[int, bool], History], replicas: int, cached: bool,
                                              case: Case, record_property: Callable[[str, object], None]) -> None:
@@ -266,14 +287,97 @@ def test_damage_is_neither_served_nor_spread(history_of: Callable[[int, bool], H
         record_property("lost", len(lost))
         for place in lost:
             wait_until(f"an event to name {place}", 10, lambda place=place: is_reported(c, place))
-        if advice:
+        if advice and (cached or case.fault == "garbage"):  # a disk is formatted, whatever its damage was
             follow_advice(c, advice)
             c.wait_in_sync()
         c.control("kill", VICTIM)
         assert check_data(history, "without the damaged server") == lost
+        if not advice and (case.structure in LATENT or case.fault == "discard"):
+            c.control("start", VICTIM)
+            wait_settled(c)
+            assert check_repaired(history) == lost
+
+
+def damage_state_file(history: History, case: Case) -> None:
+    state = history.restore(case.outage).files / VICTIM / "state"
+    path = state / case.structure
+    intact = path.read_bytes()
+    if case.fault == "older":
+        older = (each.files / VICTIM / "state" / path.name for each in history.before(case.outage))
+        damaged = next((data for old in older if (data := old.read_bytes()) != intact), b"")
+    else:
+        block = {"zeros": b"", "garbage": random.Random(1).randbytes(BLOCK),
+                 "neighbour": (state / ("map" if path.name == "devices" else "devices")).read_bytes()}[case.fault]
+        damaged = (block[:BLOCK].ljust(BLOCK, b"\0") + intact[BLOCK:])[:len(intact)]
+    assert damaged != intact, "the case damages nothing"
+    path.write_bytes(damaged)
+
+
+def assert_none_refused(history: History) -> None:
+    assert not wait_settled(history.c)
+    assert {device["state"] for device in history.c.ashlar("device", "list")["devices"]} == {"up"}
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("case", STATE_CASES, ids=str)
+@pytest.mark.parametrize("replicas", [pytest.param(count, marks=same_worker(count)) for count in (2, 3)])
+def test_a_damaged_state_file_costs_no_data(history_of: Callable[[int, bool], History], replicas: int,
+                                            case: Case) -> None:
+    history = history_of(replicas, False)
+    c = history.c
+    damage_state_file(history, case)
+    c.control("start", "all")
+    if case.structure == "uuid":
+        directory = history.now.files / VICTIM
+        advice = "does not hold a UUID; write the one that `ashlar sds list` shows"
+        wait_until("the SDS to refuse", 10, lambda: advice in (directory / "log").read_text())
+        c.control("kill", "--host", VICTIM)
+        uuid = next(sds["uuid"] for sds in c.ashlar("sds", "list")["sds"] if sds["name"] == VICTIM)
+        (directory / "state" / "uuid").write_text(uuid)
+        c.control("start", VICTIM)
+    with history.connected():
+        check_data(history, "at once")
+        assert_none_refused(history)
+        c.control("kill", *SERVERS[1:replicas])
+        check_data(history, "without other servers")
+
+
+@pytest.mark.full
+@same_worker(2)
+def test_no_undamaged_disk_is_refused(history_of: Callable[[int, bool], History]) -> None:
+    """After crashes in a row, also during the open, after growth, and after a format over the old tables."""
+    history = history_of(2, False)
+    c = history.c
+
+    def crash_repeatedly() -> None:
+        for turn in range(3):
+            with history.connected():
+                history.write_recent(turn % 2)
+                history.crash({})
+            c.control("start", "all")
+            c.control("kill", "--host", "all")
+            c.control("start", "all")
+            with history.connected():
+                check_data(history, "after a crash")
+            assert_none_refused(history)
+    disk = history.restore("crash").disk.path
+    c.control("start", "all")
+    crash_repeatedly()
+
+    c.control("stop", VICTIM)
+    os.truncate(disk, 512 * MIB)
+    assert c.run("--grow", disk, program="ashlar-sds").returncode == 0
+    c.control("start", VICTIM)
+    crash_repeatedly()
+
+    c.ashlar("device", "remove", DEVICE, "--wait", "--timeout", 120, timeout=140)
+    c.ashlar("device", "add", "--sds", VICTIM, "--path", disk, "--name", DEVICE)
+    sealing.wait_protected(c)
+    crash_repeatedly()
+
+
+@pytest.mark.full
+@same_worker(2)
 @pytest.mark.parametrize("case", SALVAGE_CASES, ids=str)
 def test_a_salvage_loses_only_what_was_damaged(history_of: Callable[[int, bool], History], case: Case,
                                                record_property: Callable[[str, object], None]) -> None:

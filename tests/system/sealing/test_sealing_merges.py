@@ -150,6 +150,7 @@ def test_bad_sectors_lose_only_the_stripes_that_they_share(make_cluster: MakeClu
     c = start(make_cluster, "--device-size", "256MiB", sds=3, replicas=2, code=PARITY)
     data = sealed(c, "v", noise(2))
     c.ashlar("snapshot", "create", "old", "--volume", "v")
+    c.ashlar("scrub", "pause", "pool1")  # it could heal one shard before the other is damaged
     for at in (5 * BLOCK, MIB // 2 + 97 * BLOCK, MIB + 5 * BLOCK, MIB + MIB // 2 + 5 * BLOCK):
         damage(c, data, at)
     with attached(c, "v") as disk:

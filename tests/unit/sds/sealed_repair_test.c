@@ -288,13 +288,14 @@ static void a_fold_keeps_the_zero_marks_and_bad_blocks_of_its_sources(void **sta
 	pair_set_layers(p, false);
 	pair_write(p, 0, 4, 'b');
 	pair_seal(p, HEAD);
+	pair_write(p, 0, 1, 'c'); /* its discard must stop short of the marks */
 	pair_discard(p, 1, 1);
 	side_store(p->x, bad);
 	side_store(p->y, bad);
 	begin_folding(p);
 	pair_pass(p, TICKS);
 	run_fold(p);
-	finish_merge(p, "b.bb");
+	finish_merge(p, "c.bb");
 	assert_int_equal(pair_request(p, ASH_OP_READ, 4 * 4096, 4096, 0), ASH_ST_MEDIUM);
 }
 

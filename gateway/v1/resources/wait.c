@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "common/base/clock.h"
+#include "common/map/drill.h"
 #include "gateway/v1/resources/storage.h"
 
 #define CLOCK_SLACK_MS 10000
@@ -75,6 +76,7 @@ static bool poll_healthy(struct v1_call *c, uint64_t system, uint64_t goal, stru
 	struct ash_wait w = {0};
 
 	ash_wait_healthy(&w, c->r->sample->status);
+	ash_drill_is_near(c->r->sample->status, w.pending, sizeof(w.pending));
 	return settle(c, goal, &w, p);
 }
 
@@ -93,7 +95,7 @@ const struct v1_operation v1_wait_rebalanced = {"wait-rebalanced", "system", pol
 /* clang-format off */
 const struct ash_attr v1_wait_params[] = {
 	{"until", ASH_ATTR_CHOICE,
-	 "healthy: health is ok and all PGs have their replicas. "
+	 "healthy: health is ok, all PGs have their replicas, and no drill is running or about to start. "
 	 "rebalanced: no rebuild, rebalance, migration or removal runs",
 	 .flags = ASH_ATTR_REQUIRED, .choices = "healthy|rebalanced"},
 	{0},

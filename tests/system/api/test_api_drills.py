@@ -42,9 +42,13 @@ def test_a_drill_passes_and_another_is_aborted(make_cluster: MakeCluster) -> Non
                            ca_file=env.get("ASHLAR_GATEWAY_CA")) as client:
         drill = client.create_drill(kind="fault-set", target_id=rack["id"], baseline_seconds=3600)
         wait_until("its alert", 10, lambda: api.all("/alerts", drill_id=drill["id"]))
+        healthy = f"/operations/{api.get('/system/wait', until='healthy')['operation_id']}"
+        waiting = api.get(healthy)
+        assert waiting["state"] == "running" and f"drill {drill['id']} is running" in waiting["detail"]
         with pytest.raises(ashlar_api.OperationFailedError, match="aborted: requested by user:admin: wrong rack"):
             client.wait(client.abort_drill(drill["id"], reason="wrong rack"))
     assert [each["id"] for each in api.all("/drills", state="aborted")] == [drill["id"]]
+    wait_until("health", 60, lambda: api.get(healthy)["state"] == "succeeded")
 
 
 def test_schedules(make_cluster: MakeCluster) -> None:

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "common/map/local_labels.h"
 
 #define BASES_MAX 4
 #define VOLUMES_MAX 1024
@@ -41,13 +42,6 @@ static Pb__ReplicationGroup *copy_settings(const Pb__ReplicationGroup *g, uint64
 	return ash_pb_clone(&s);
 }
 
-/* The CSI driver's record of a volume's attachments, which is valid in one cluster only. */
-static bool is_local_label(const char *key)
-{
-	return !strcmp(key, "csi/cluster") || !strcmp(key, "csi/fresh") ||
-	       !strcmp(key, "csi/attached-as") || !strncmp(key, "csi/node.", strlen("csi/node."));
-}
-
 /* Also filters what is received, because a source of release 0.4.0 sends every label. */
 static void copy_labels(Pb__ReplicationMember *to, const Pb__ReplicationMember *from)
 {
@@ -55,7 +49,7 @@ static void copy_labels(Pb__ReplicationMember *to, const Pb__ReplicationMember *
 	for (size_t i = 0; i < from->n_labels; i++) {
 		Pb__VolumeLabel label = PB__VOLUME_LABEL__INIT;
 
-		if (is_local_label(from->labels[i]->key))
+		if (ash_label_is_local(from->labels[i]->key))
 			continue;
 		label.key = from->labels[i]->key;
 		label.value = from->labels[i]->value;

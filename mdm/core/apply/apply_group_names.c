@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/hash.h"
+#include "common/map/local_labels.h"
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/group_recovery.h"
@@ -94,6 +95,19 @@ static void record_labels(Pb__ReplicationMember *m, Pb__VolumeLabel *const *labe
 		MDM_LIST_ADD(m, labels, labels[i]);
 }
 
+/* A member that recorded a local label as the source would remove it once it is the target. */
+static size_t labels_to_announce(const struct mdm_state *st, const Pb__Volume *vol,
+				 Pb__VolumeLabel *ret[MDM_LABELS_MAX])
+{
+	bool filters = mdm_gate_enabled(st, ASH_GATE_CONDITIONAL_CHANGES);
+	size_t count = 0;
+
+	for (size_t i = 0; i < vol->n_labels && i < MDM_LABELS_MAX; i++)
+		if (!filters || !ash_label_is_local(vol->labels[i]->key))
+			ret[count++] = vol->labels[i];
+	return count;
+}
+
 /* Return: the next announcement differs from the last. */
 static bool collect_labels(const struct mdm_state *st, const Pb__ReplicationGroup *g)
 {
@@ -105,15 +119,16 @@ static bool collect_labels(const struct mdm_state *st, const Pb__ReplicationGrou
 			 strlen(g->members[i]->remote_name) + strlen(g->members[i]->serial);
 	for (size_t i = 0; i < g->n_members; i++) {
 		Pb__ReplicationMember *m = g->members[i];
-		const Pb__Volume *vol = mdm_volume(st, m->volume);
-		size_t more = mdm_labels_bytes(vol->labels, vol->n_labels);
+		Pb__VolumeLabel *labels[MDM_LABELS_MAX];
+		size_t wanted = labels_to_announce(st, mdm_volume(st, m->volume), labels);
+		size_t more = mdm_labels_bytes(labels, wanted);
 		bool fits = bytes + more <= ANNOUNCEMENT_BYTES;
-		size_t count = fits ? vol->n_labels : 0;
+		size_t count = fits ? wanted : 0;
 
 		bytes += fits ? more : 0;
-		if (!m->has_labels == !fits && has_these_labels(m, vol->labels, count))
+		if (!m->has_labels == !fits && has_these_labels(m, labels, count))
 			continue;
-		record_labels(m, vol->labels, count);
+		record_labels(m, labels, count);
 		m->has_labels = fits;
 		changed = true;
 	}

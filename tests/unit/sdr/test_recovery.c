@@ -418,6 +418,19 @@ static void attachment_labels_are_not_replicated(void **state)
 	assert_string_equal(labels(b, "v"), "csi/cluster=west csi/node.1=m csi/origin=o ");
 }
 
+static void attachment_labels_survive_a_role_change(void **state)
+{
+	label(a, "v", "csi/cluster", "east");
+	label(a, "v", "csi/node.1", "reader");
+	label(a, "v", "old", "1");
+	assert_replicates(a);
+	fail_over(a);
+	label(b, "v", "csi/cluster", "west");
+	label(b, "v", "old", NULL);
+	assert_replicates(b);
+	assert_string_equal(labels(a, "v"), "csi/cluster=east csi/node.1=reader ");
+}
+
 static void labels_arrive_once_the_target_is_upgraded_and_has_room(void **state)
 {
 	char key[8];
@@ -547,6 +560,7 @@ int main(void)
 		TEST(a_taken_name_delays_only_the_rename),
 		TEST(labels_follow_and_local_ones_stay),
 		TEST(attachment_labels_are_not_replicated),
+		TEST(attachment_labels_survive_a_role_change),
 		TEST(labels_arrive_once_the_target_is_upgraded_and_has_room),
 		TEST(labels_that_overflow_an_announcement_are_omitted),
 		TEST(a_peer_needs_remote_control_and_has_few_orders),

@@ -95,6 +95,23 @@ bool gw_load_cluster(struct gw_request *r)
 	return r->sample || gw_fail_mdm(r, &err);
 }
 
+/* While another request is refreshing the sample, the cache hands out the previous one. */
+bool gw_load_current_sample(struct gw_request *r)
+{
+	struct gw_sample *sample;
+	struct ash_error err;
+
+	while (r->sample->map_version < r->view->version) {
+		gw_cache_expire_sample(&r->gw->cache);
+		sample = gw_cache_sample(&r->gw->cache, r->view, &err);
+		if (!sample)
+			return gw_fail_mdm(r, &err);
+		gw_sample_unref(r->sample);
+		r->sample = sample;
+	}
+	return true;
+}
+
 static Pb__Reply *call_once(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err)
 {
 	Pb__Delegation delegation = PB__DELEGATION__INIT;

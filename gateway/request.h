@@ -137,6 +137,8 @@ void gw_clear_error(struct gw_request *r);
 bool gw_send(struct gw_request *r, json_t *value);
 /* Loads r->view and r->sample, or sets the error response. */
 bool gw_load_cluster(struct gw_request *r);
+/* Replaces a sample that is older than the view, and would lack new objects and new work. */
+bool gw_load_current_sample(struct gw_request *r);
 /* gw_link_call() with the rights of r->user, who appears in the audit log. With r->idempotency, a
  * change is made at most once, and is resent after a failover. */
 Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err);

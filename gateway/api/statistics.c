@@ -158,7 +158,9 @@ static uint64_t replicas_of(const struct stats *s, uint64_t pool)
 
 static void add_volume(struct stats *s, const Pb__Volume *v)
 {
-	uint64_t allocated = gw_sample_allocated_bytes(s->r->sample, v->id);
+	/* A pool's sums date from the sample, to which a newer volume adds nothing. */
+	const Pb__VolumeUse *use = gw_sample_usage(s->r->sample, v);
+	uint64_t allocated = use ? use->allocated : 0;
 	uint64_t replicas = replicas_of(s, v->pool);
 	size_t mappings;
 
@@ -166,7 +168,7 @@ static void add_volume(struct stats *s, const Pb__Volume *v)
 	add(s, "numOfUnmappedVolumes", !mappings);
 	add_kib(s, "volumeAddressSpaceInKb", v->size);
 	if (v->type != PB__VOLUME_TYPE__VOLUME_BASE) {
-		uint64_t exclusive = gw_sample_exclusive_bytes(s->r->sample, v->id);
+		uint64_t exclusive = use ? use->exclusive : 0;
 
 		add(s, "numOfSnapshots", 1);
 		add_kib(s, "netSnapshotCapacityInKb", exclusive);
@@ -189,12 +191,11 @@ static void add_vtree(struct stats *s)
 {
 	size_t count;
 	const Pb__Volume *const *members = api_vtree_members(s->r, s->owner->id, &count);
-	const Pb__PoolStatus *pool = gw_sample_pool(s->r->sample, members[0]->pool);
 	json_t *ids = json_array();
 
-	s->usage_unknown = !pool || !pool->capacity || pool->capacity->untold;
 	set_all(s, "volumeSums", json_integer(0));
 	for (size_t i = 0; i < count; i++) {
+		s->usage_unknown |= !gw_sample_usage(s->r->sample, members[i]);
 		add_io(s, members[i]->id);
 		add_volume(s, members[i]);
 		json_array_append_new(ids, gw_json_id(members[i]->id));
@@ -252,9 +253,9 @@ static void add_pool(struct stats *s, const Pb__Pool *pool)
 	const Pb__CapacityUse *c = p ? p->capacity : NULL;
 
 	add_capacity(s, capacity);
+	s->usage_unknown |= !c || c->untold;
 	if (!c || !p->pgs)
 		return;
-	s->usage_unknown |= c->untold;
 	add_kib(s, "netCapacityInUseInKb", c->usable - c->free);
 	add_kib(s, "netUnusedCapacityInKb", c->free);
 	add_kib(s, "capacityAvailableForVolumeAllocationInKb", c->free);
@@ -394,6 +395,23 @@ static json_t *not_measured(const char *name)
 	return empty;
 }
 
+/* Clients read the statistics of an object that they have just created, and expect numbers. */
+static bool is_newer_than_sample(struct gw_request *r, const struct api_type *type,
+				 const struct gw_object *o)
+{
+	size_t count = 0;
+	const Pb__Volume *const *members =
+		type == &api_vtree ? api_vtree_members(r, o->id, &count) : NULL;
+
+	for (size_t i = 0; i < count; i++)
+		if (!gw_sample_volume(r->sample, members[i]->id))
+			return true;
+	GW_EACH(r->view, GW_KIND(POOL), pool)
+		if (!((const Pb__Pool *)pool->pb)->table && !gw_sample_pool(r->sample, pool->id))
+			return true;
+	return false;
+}
+
 json_t *api_statistics(struct gw_request *r, const struct api_type *type, const struct gw_object *o,
 		       const json_t *properties)
 {
@@ -401,6 +419,8 @@ json_t *api_statistics(struct gw_request *r, const struct api_type *type, const 
 	json_auto_t *result = properties ? json_object() : json_incref(all);
 	struct stats s = {.r = r, .owner = o, .json = all};
 
+	if (is_newer_than_sample(r, type, o) && !gw_load_current_sample(r))
+		return NULL;
 	collect(&s, type);
 	if (s.usage_unknown)
 		set_all(&s, "usageStatistics", json_null());

@@ -219,18 +219,13 @@ const Pb__VolumeUse *gw_sample_volume(const struct gw_sample *sample, uint64_t i
 	return lookup(sample, id, &pb__volume_use__descriptor);
 }
 
-uint64_t gw_sample_allocated_bytes(const struct gw_sample *sample, uint64_t volume)
+const Pb__VolumeUse *gw_sample_usage(const struct gw_sample *sample, const Pb__Volume *volume)
 {
-	const Pb__VolumeUse *use = gw_sample_volume(sample, volume);
+	const Pb__PoolStatus *pool = gw_sample_pool(sample, volume->pool);
 
-	return use ? use->allocated : 0;
-}
-
-uint64_t gw_sample_exclusive_bytes(const struct gw_sample *sample, uint64_t volume)
-{
-	const Pb__VolumeUse *use = gw_sample_volume(sample, volume);
-
-	return use ? use->exclusive : 0;
+	if (!pool || !pool->capacity || pool->capacity->untold)
+		return NULL;
+	return gw_sample_volume(sample, volume->id);
 }
 
 const Pb__Work *gw_sample_work(const struct gw_sample *sample, uint64_t pool, const char *kind)

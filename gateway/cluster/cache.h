@@ -57,9 +57,8 @@ const Pb__PoolStatus *gw_sample_pool(const struct gw_sample *sample, uint64_t id
 const Pb__DeviceStats *gw_sample_device(const struct gw_sample *sample, uint64_t id);
 const Pb__SdcSession *gw_sample_session(const struct gw_sample *sample, uint64_t sdc);
 const Pb__VolumeUse *gw_sample_volume(const struct gw_sample *sample, uint64_t id);
-uint64_t gw_sample_allocated_bytes(const struct gw_sample *sample, uint64_t volume);
-/* Of that, what no other volume shares. */
-uint64_t gw_sample_exclusive_bytes(const struct gw_sample *sample, uint64_t volume);
+/* NULL while the SDSs have not reported their usage, or if the volume is newer than the sample. */
+const Pb__VolumeUse *gw_sample_usage(const struct gw_sample *sample, const Pb__Volume *volume);
 /* Zeros if the pool has no work of that kind. */
 const Pb__Work *gw_sample_work(const struct gw_sample *sample, uint64_t pool, const char *kind);
 

@@ -187,9 +187,12 @@ static void write_objects(struct writer *w, const struct gw_view *view)
 	if (!capacity || capacity->untold)
 		return;
 	family(w, GW_KIND(VOLUME), "allocated_bytes", "Allocated space, counting one replica.");
-	GW_EACH(view, w->kind, o)
-		if (gw_sample_volume(w->r->sample, o->id))
-			sample(w, o, NULL, NULL, gw_sample_allocated_bytes(w->r->sample, o->id));
+	GW_EACH(view, w->kind, o) {
+		const Pb__VolumeUse *use = gw_sample_usage(w->r->sample, o->pb);
+
+		if (use)
+			sample(w, o, NULL, NULL, use->allocated);
+	}
 }
 
 static void write_pools(struct writer *w, const struct gw_view *view)

@@ -122,7 +122,7 @@ static void describe_device(struct gw_request *r, const void *pb, json_t *json)
 	gw_set_text(json, "state", device_state(device));
 	gw_set_number(json, "capacity", device->capacity);
 	gw_set(json, "used", stats ? json_integer((json_int_t)stats->used) : json_null());
-	gw_set_number(json, "recentErrors", stats ? stats->recent_errors : 0);
+	gw_set(json, "recentErrors", stats ? json_integer(stats->recent_errors) : json_null());
 	set_rates(r, json, device->id, true);
 }
 
@@ -146,10 +146,11 @@ static const char *volume_type(const Pb__Volume *volume)
 static void describe_volume(struct gw_request *r, const void *pb, json_t *json)
 {
 	const Pb__Volume *volume = pb;
+	const Pb__VolumeUse *use = gw_sample_usage(r->sample, volume);
 
 	gw_set_id(json, "pool", volume->pool);
 	gw_set_number(json, "size", volume->size);
-	gw_set_number(json, "allocated", gw_sample_allocated_bytes(r->sample, volume->id));
+	gw_set(json, "allocated", use ? json_integer((json_int_t)use->allocated) : json_null());
 	gw_set_text(json, "type", volume_type(volume));
 	gw_set_number(json, "created", volume->created_unix_s);
 	gw_set_id(json, "parent", volume->parent);

@@ -155,7 +155,7 @@ static void put_mdm(struct snmp_values *values, const Pb__MdmStatus *m)
 
 static void put_volume(struct snmp_values *values, const struct mib_cluster *c, const Pb__Volume *v)
 {
-	const Pb__PoolStatus *pool = gw_sample_pool(c->sample, v->pool);
+	const Pb__VolumeUse *use = gw_sample_usage(c->sample, v);
 	struct snmp_row row = table_row(values, MIB_VOLUMES, v->id);
 	size_t mappings;
 
@@ -164,8 +164,8 @@ static void put_volume(struct snmp_values *values, const struct mib_cluster *c, 
 	snmp_put_text(&row, gw_view_name(c->view, GW_KIND(POOL), v->pool));
 	snmp_put_number64(&row, v->size);
 	snmp_put_gauge(&row, mappings);
-	if (pool && pool->capacity && !pool->capacity->untold && gw_sample_volume(c->sample, v->id))
-		snmp_put_number64(&row, gw_sample_allocated_bytes(c->sample, v->id));
+	if (use)
+		snmp_put_number64(&row, use->allocated);
 }
 
 /* The system's counters have the id 0, but a table's index starts at 1. */

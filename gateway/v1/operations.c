@@ -104,24 +104,6 @@ static bool list(struct v1_call *c)
 	return gw_send(c->r, json_incref(c->result));
 }
 
-/* While another request is refreshing the sample, the cache hands out the previous one. */
-bool v1_load_current_sample(struct v1_call *c)
-{
-	struct gw_request *r = c->r;
-	struct gw_sample *sample;
-	struct ash_error err;
-
-	while (r->sample->map_version < r->view->version) {
-		gw_cache_expire_sample(&r->gw->cache);
-		sample = gw_cache_sample(&r->gw->cache, r->view, &err);
-		if (!sample)
-			return gw_fail_mdm(r, &err);
-		gw_sample_unref(r->sample);
-		r->sample = sample;
-	}
-	return true;
-}
-
 bool v1_serve_operations(struct v1_call *c, const char *id)
 {
 	ash_auto_free char *copy = ash_xstrdup(id ? id : "");
@@ -129,7 +111,7 @@ bool v1_serve_operations(struct v1_call *c, const char *id)
 	uint64_t goal, subject = ash_id_parse(strsep(&rest, "."));
 	json_t *json;
 
-	if (!v1_load_current_sample(c))
+	if (!gw_load_current_sample(c->r))
 		return false;
 	if (!id)
 		return list(c);

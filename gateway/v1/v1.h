@@ -256,8 +256,6 @@ bool v1_started(struct v1_call *c, const struct v1_operation *kind, uint64_t sub
 		uint64_t goal);
 bool v1_list_operation(struct v1_call *c, const struct v1_operation *kind, uint64_t subject,
 		       uint64_t goal);
-/* Replaces a sample that is older than the view, which would lack work that has just begun. */
-bool v1_load_current_sample(struct v1_call *c);
 /* @id is NULL for the list. */
 bool v1_serve_operations(struct v1_call *c, const char *id);
 

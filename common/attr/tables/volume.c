@@ -46,6 +46,8 @@ static const struct ash_attr attrs[] = {
 	 ASH_UNIT_UNIX_S, ASH_ATTR_NULLABLE, .stored = "secure_until_unix_s"},
 	{"modified", ASH_ATTR_BOOL, "A snapshot or clone that was mapped writable or reverted",
 	 .stored = "modified"},
+	{"blank", ASH_ATTR_BOOL,
+	 "It is certain to be empty: it was created so, and has had no writable mapping and no snapshot"},
 	{"origin", ASH_ATTR_TEXT, "Free text from the creator of a snapshot",
 	 .flags = ASH_ATTR_NULLABLE | ASH_ATTR_FILTER, .stored = "origin"},
 	{"snapshot_policy_id", ASH_ATTR_ID, "The policy that takes snapshots of it",

@@ -167,6 +167,10 @@ export const settingsOf = (cluster: Cluster, pool: pb.Pool) => byId(cluster.stat
 /** Undefined until a new leader has heard from every device. */
 export const known = (capacity?: pb.CapacityUse | null) => (capacity && !capacity.untold ? capacity : undefined);
 
+/** Undefined while the usage of its pool is. */
+export const usageOf = (cluster: Cluster, volume: pb.Volume) =>
+  known(poolStatus(cluster, volume.pool)?.capacity) && cluster.volumeUse.get(volume.id);
+
 /** Pool names are unique only within a protection domain. */
 export const poolLabel = (cluster: Cluster, pool: pb.Pool) =>
   cluster.map.domains.length > 1 ? `${nameOf(cluster, pool.domain)} / ${pool.name}` : pool.name;

@@ -21,6 +21,19 @@ export function numeric<T>(title: string, value: (row: T) => number, format: (va
   return { title, value, render: (row) => format(value(row)), class: "number" };
 }
 
+/** A figure that is not known yet is shown as a dash, and sorts first. */
+export function figure<T>(
+  title: string,
+  value: (row: T) => number | undefined,
+  format: (value: number) => string,
+): Column<T> {
+  return numeric(
+    title,
+    (row) => value(row) ?? -1,
+    (number) => (number < 0 ? "–" : format(number)),
+  );
+}
+
 export function text<T>(title: string, value: (row: T) => string, style?: string): Column<T> {
   return { title, value, class: style };
 }

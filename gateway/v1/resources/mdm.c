@@ -31,7 +31,7 @@ static bool note_consequences(struct v1_call *c)
 
 	if (v1_given(c, "name"))
 		gw_set_text(c->result, "note", "update the MDM's --name too");
-	if (!v1_load_current_sample(c))
+	if (!gw_load_current_sample(c->r))
 		return false;
 	status = c->r->sample->status;
 	for (size_t i = 0; v1_given(c, "site") && i < status->n_reason_details; i++)

@@ -96,7 +96,7 @@ static bool read_work(struct v1_call *c)
 {
 	json_t *items;
 
-	if (!v1_load_current_sample(c))
+	if (!gw_load_current_sample(c->r))
 		return false;
 	items = json_array();
 	for (size_t i = 0; i < c->r->sample->status->n_work; i++)

@@ -8,14 +8,9 @@
 
 #define DURATION_MAX_S (3650 * 86400ull)
 
-/* NULL while the SDSs have not reported their usage, or if the volume is newer than the sample. */
 static const void *report(struct v1_call *c, const struct gw_object *o)
 {
-	const Pb__PoolStatus *pool = gw_sample_pool(c->r->sample, ((Pb__Volume *)o->pb)->pool);
-
-	if (!pool || !pool->capacity || pool->capacity->untold)
-		return NULL;
-	return gw_sample_volume(c->r->sample, o->id);
+	return gw_sample_usage(c->r->sample, o->pb);
 }
 
 static void describe_relations(const struct ash_relations *r, json_t *json)
@@ -36,6 +31,8 @@ static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 
 	gw_set_text(json, "display_name", ash_name_display(volume->name).text);
 	gw_set_text(json, "state", ash_volume_state(c->r->sample->states, volume));
+	/* A revert or a replicated point gives a volume data without a mapping, but in a layer. */
+	gw_set_bool(json, "blank", volume->never_mapped && !volume->layer);
 	describe_relations(&relations, json);
 	/* A third replica counts for a while, as does the MDM's estimate for an SDS that is down.
 	 */

@@ -7,7 +7,7 @@ import { action, Actions } from "../forms";
 import { byId, deviceState, deviceStats, isSidelined, type Cluster, type PageProps } from "../model";
 import type * as pb from "../proto";
 import { DEVICE } from "../resources";
-import { badge, factsOf, ioColumns, link, numeric, Table, type Column } from "../table";
+import { badge, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
 import { Alert, Back, Card, Facts, Usage } from "../widgets";
 import { recoveryActions } from "./cache-prompts";
 import { cacheSummary } from "./caches";
@@ -23,14 +23,12 @@ function mediaOf(cluster: Cluster, device: pb.Device) {
   return media ? labelOf(MEDIA, media) : "–";
 }
 
-const unlessUnknown = (format: (value: number) => string) => (value: number) => (value < 0 ? "–" : format(value));
-
 const placeColumns = (cluster: Cluster): Column<pb.Device>[] => [
   link("Server", cluster, "servers", (device) => device.sds),
   link("Pool", cluster, "pools", (device) => device.pool),
   { title: "Media", value: (device) => mediaOf(cluster, device) },
   numeric("Capacity", (device) => device.capacity, bytes),
-  numeric("Used", (device) => deviceStats(cluster, device.id)?.used ?? -1, unlessUnknown(bytes)),
+  figure("Used", (device) => deviceStats(cluster, device.id)?.used, bytes),
 ];
 
 export function DiskTable({ cluster, sds }: { cluster: Cluster; sds?: pb.Sds }) {
@@ -38,7 +36,7 @@ export function DiskTable({ cluster, sds }: { cluster: Cluster; sds?: pb.Sds }) 
     link("Name", cluster, "disks", (device) => device.id),
     badge("State", deviceState),
     ...placeColumns(cluster).slice(sds ? 1 : 0),
-    numeric("Errors/h", (device) => deviceStats(cluster, device.id)?.recent_errors ?? -1, unlessUnknown(count)),
+    figure("Errors/h", (device) => deviceStats(cluster, device.id)?.recent_errors, count),
     ...ioColumns(cluster).filter(({ title }) => title === "IOPS" || title === "Latency"),
     { title: "Path", value: (device) => device.path, class: "wrap muted" },
   ];

@@ -71,6 +71,7 @@ function describeSidelining({ sideline }: pb.Pool, { slow_times }: pb.Budget) {
 function scrubProgress(cluster: Cluster, pool: pb.Pool) {
   const all = cluster.map.devices.filter((each) => each.pool === pool.id).map(({ id }) => deviceStats(cluster, id));
   const sum = (key: "scrub_done" | "scrub_total") => all.reduce((total, stats) => total + (stats?.[key] ?? 0), 0);
+  if (!all.some(Boolean)) return "–";
   return `${bytes(sum("scrub_done"))} of ${bytes(sum("scrub_total"))}`;
 }
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 import { bytes, dateTime, exactDuration, plural } from "../format";
 import { action, Actions } from "../forms";
-import { byId, isSnapshot, mappingsOf, type Cluster, type PageProps } from "../model";
+import { byId, isSnapshot, mappingsOf, usageOf, type Cluster, type PageProps } from "../model";
 import type * as pb from "../proto";
 import { SNAPSHOT_POLICY } from "../resources";
-import { controls, link, numeric, Table, type Column } from "../table";
+import { controls, figure, link, numeric, Table, type Column } from "../table";
 import { Alert, Badge, Card, Item, Link, Links } from "../widgets";
 import { rename } from "./common-prompts";
 import * as prompts from "./snapshot-prompts";
@@ -86,7 +86,7 @@ export function Snapshots({ cluster }: PageProps) {
     { ...link<pb.Volume>("Source", cluster, "volumes", (row) => row.parent), class: "wrap" },
     { title: "Protection", value: protection, class: "wrap" },
     numeric("Size", (row) => row.size, bytes),
-    numeric("Exclusive", (row) => cluster.volumeUse.get(row.id)?.exclusive ?? 0, bytes),
+    figure("Exclusive", (row) => usageOf(cluster, row)?.exclusive, bytes),
     controls(
       (row) => row.name,
       (row) => [action("Protect", "frontend", () => prompts.protect(cluster, row))],

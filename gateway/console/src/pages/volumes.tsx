@@ -2,11 +2,11 @@
 import { settingsAction } from "../attributes";
 import { bytes, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
-import { byId, displayName, isReadOnly, isSnapshot, mappingsOf, nameOf, volumeState } from "../model";
+import { byId, displayName, isReadOnly, isSnapshot, mappingsOf, nameOf, usageOf, volumeState } from "../model";
 import type { Cluster, PageProps } from "../model";
 import type * as pb from "../proto";
 import { VOLUME } from "../resources";
-import { badge, controls, factsOf, ioColumns, link, numeric, Table, type Column } from "../table";
+import { badge, controls, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
 import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
 import { confirm, rename } from "./common-prompts";
 import { editLabels, labelText } from "./labels";
@@ -27,7 +27,7 @@ function typeOf(volume: pb.Volume) {
 
 const facts = (cluster: Cluster): Column<pb.Volume>[] => [
   numeric("Size", (volume) => volume.size, bytes),
-  numeric("Allocated", (volume) => cluster.volumeUse.get(volume.id)?.allocated ?? 0, bytes),
+  figure("Allocated", (volume) => usageOf(cluster, volume)?.allocated, bytes),
   link("Pool", cluster, "pools", (volume) => volume.pool),
   { title: "Type", value: typeOf },
   ...ioColumns(cluster),

@@ -24,7 +24,7 @@ class Attachment:
     transport: str
     id: str  # the mapping's ID, or the host NQN; every attachment has a new one
     read_only: bool
-    has_data: bool  # the volume is not known to be empty, and must not be formatted
+    has_data: bool  # the volume is not known to be empty, so only reading all of it can allow formatting
     subsystem: str = ""
     portals: tuple[str, ...] = ()
     authenticated: bool = False

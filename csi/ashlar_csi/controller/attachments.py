@@ -8,7 +8,6 @@ import dataclasses
 import logging
 import re
 import secrets
-import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
@@ -28,8 +27,6 @@ from .labels import Holder
 from .parameters import Settings, mapping_limits
 
 FENCE_WAIT_SECONDS = 2.0
-USAGE_LAG_SECONDS = 5.0  # from a write to the gateway's figures, through an SDS's heartbeat and the gateway's sample
-USAGE_POLL_SECONDS = 0.25
 
 log = logging.getLogger(__name__)
 
@@ -63,29 +60,7 @@ def names_sdc(node: NodeId, sdc: models.Sdc) -> bool:
 
 def is_fresh(session: Session, volume: models.Volume) -> bool:
     """Release 0.4.0 wrote "true", and replicated it to volumes that have data."""
-    value = volume["labels"].get(labels.FRESH)
-    return bool(value == session.system or value == "true" and not volume["replication_role"])
-
-
-def is_empty(session: Session, volume: models.Volume) -> bool:
-    """The usage lags behind the writes to a volume or its source, so a zero counts only once it has lasted.
-
-    A pool's usage can stay unknown after an MDM and an SDS have failed together. Failover must not wait for it.
-    """
-    if is_fresh(session, volume):
-        return not volume["allocated_bytes"]
-    end = time.monotonic() + USAGE_LAG_SECONDS
-    while not volume["allocated_bytes"]:
-        last = time.monotonic() >= end
-        # Unlike a request for a volume, this one renews the gateway's sample.
-        if session.api.get_pool(volume["pool_id"], timeout=session.left())["used_bytes"] is None:
-            return False
-        volume = session.api.get_volume(volume["id"], timeout=session.left())
-        if last:
-            return bool(volume["allocated_bytes"] == 0)
-        if not volume["allocated_bytes"]:
-            time.sleep(USAGE_POLL_SECONDS)
-    return False
+    return volume["labels"].get(labels.FRESH) in (session.system, "true") and not volume["replication_role"]
 
 
 def remove_initiators(session: Session, volume: models.Volume, names: Sequence[str]) -> None:
@@ -175,18 +150,29 @@ class Publication:
             raise self.refusal(f"is already attached {'read-only' if read_only else 'read-write'}",
                                Code.ALREADY_EXISTS if own else Code.FAILED_PRECONDITION)
 
+    def starts_empty(self, holder: Holder, active: Sequence[Holder]) -> bool:
+        """Whether the volume was certain to be empty when this attachment began. Usage figures lag, and prove nothing.
+
+        The grant ends `blank`, so a repeated call goes by the label. So does every call to a gateway of release 0.4.0.
+        """
+        if self.block or any(old != holder for old in active):
+            return False
+        if "blank" in self.volume and not active:
+            return bool(self.volume["blank"])
+        return is_fresh(self.session, self.volume) and all(old == holder for old in labels.holders(self.volume))
+
     def record(self, grant: str, active: Sequence[Holder]) -> None:
         """Also drops the labels of nodes whose access has ended otherwise."""
         holder = Holder(self.node, grant, self.shared, self.replays(active))
         values: dict[str, str | None] = {old.label: None for old in labels.holders(self.volume) if old not in active}
         values |= {holder.label: str(holder), labels.SETTINGS: labels.pack(self.settings.parameters()),
                    labels.CLUSTER: self.session.cluster_name}
-        if any(old != holder for old in labels.holders(self.volume)):
-            values[labels.FRESH] = None
-        values[labels.ATTACHED_AS] = None
+        values[labels.FRESH] = values[labels.ATTACHED_AS] = None
         optional = self.session.origin_label(self.volume)
         if self.handle != self.session.first_handle(self.volume):
             optional[labels.ATTACHED_AS] = str(self.handle)
+        if self.starts_empty(holder, active):
+            optional[labels.FRESH] = self.session.system
         for name, value in optional.items():  # an administrator's labels must not prevent the attachment
             if sum(values.get(key, "") is not None for key in {*self.volume["labels"], *values}) < labels.COUNT_MAX:
                 values[name] = value
@@ -195,9 +181,9 @@ class Publication:
     def attachment(self, grant_id: str, active: Sequence[Holder]) -> Attachment:
         self.session.set_labels(self.volume, {labels.SIZE: None})  # the cluster counts the clone now, if it can grow
         local = self.session.handle(self.volume)
-        return Attachment(self.settings.transport, grant_id, self.read_only,
-                          has_data=self.block or not is_empty(self.session, self.volume), replays=self.replays(active),
-                          volume="" if local.key == self.handle.key else str(local))
+        empty = labels.FRESH in self.volume["labels"] and not self.volume["allocated_bytes"]
+        return Attachment(self.settings.transport, grant_id, self.read_only, has_data=not empty,
+                          replays=self.replays(active), volume="" if local.key == self.handle.key else str(local))
 
     def sdc(self) -> models.Sdc:
         if sdc := find_sdc(self.session, self.node):

@@ -15,7 +15,7 @@ from . import labels
 from .cluster import PAGE_SIZE, PURGE_ADVICE, Session
 
 MKFS_BYTES = 16 * MIB  # about what a new file system allocates
-SAMPLE_SECONDS = 1.0  # for which a gateway caches a pool's figures
+SAMPLE_SECONDS = 2.0  # for which a gateway may use a pool's figures: 0.9 s, and as long again while it renews them
 
 
 def is_full(pool: models.Pool) -> bool:

@@ -2,7 +2,6 @@
 """Access to the native API within one CSI call: credentials, the deadline, locks and the translation of errors."""
 from __future__ import annotations
 
-import collections
 import contextlib
 import dataclasses
 import pathlib
@@ -38,10 +37,14 @@ ADVICE = {
     "unreachable": "no Ashlar gateway served the request",
 }
 PURGE_ADVICE = "the class parameter purge: \"true\" exempts new claims and snapshots from the undelete retention"
-DELETIONS_KEPT = 1000
+NO_VOLUME = str(2**63 - 1)
 
 P = ParamSpec("P")
 T = TypeVar("T")
+
+
+class ForeignHandle(Failure):
+    """The handle is another system's, and this one has no copy of its volume."""
 
 
 def failure_of(error: ashlar_api.AshlarError, no_room: grpc.StatusCode) -> Failure:
@@ -64,8 +67,6 @@ class Connection:
 class Cluster:
     def __init__(self, gateways: str, credentials: pathlib.Path, name: str, default_pool: str = "") -> None:
         self.name, self.default_pool = name, default_pool
-        # The absence of a volume with another system's handle does not prove that it was deleted.
-        self.deleted: collections.deque[Handle] = collections.deque(maxlen=DELETIONS_KEPT)
         self._gateways, self._credentials = gateways, credentials
         self._mutex, self._locks = threading.Lock(), Locks()
         self._connection: Connection | None = None
@@ -194,8 +195,29 @@ class Session:
     def check_owner(self, handle: Handle) -> None:
         """Not NOT_FOUND, which would report a deletion or a fence that did not happen."""
         if handle.system != self.system:
-            raise Failure(Code.FAILED_PRECONDITION, f"{handle} belongs to another Ashlar cluster; the driver's "
-                          f"gateways serve the system {self.system}, which has no replicated copy of it")
+            raise ForeignHandle(Code.FAILED_PRECONDITION, f"{handle} belongs to another Ashlar cluster; the driver's "
+                                f"gateways serve the system {self.system}, which has no replicated copy of it")
+
+    def _use_deletion_key(self, handle: Handle, volume_id: str) -> bool:
+        """Changes nothing, and uses up the key only if the volume exists. Returns whether the key was already used."""
+        try:
+            self.api.update_volume(volume_id, labels={labels.ABSENT: None}, timeout=self.left(),
+                                   idempotency_key=digest("deletion", str(handle)))
+        except ashlar_api.ApiError as error:
+            if error.code not in ("idempotency_key_reused", "not_found"):
+                raise
+            return bool(error.code == "idempotency_key_reused")
+        return False
+
+    def note_deletion(self, handle: Handle, copy: models.Volume) -> None:
+        """Lets any replica of the controller tell a deleted copy from one that never arrived.
+
+        No label outlives the volume, but the MDM keeps an idempotency key for a day.
+        """
+        self._use_deletion_key(handle, copy["id"])
+
+    def was_deleted(self, handle: Handle) -> bool:
+        return self._use_deletion_key(handle, NO_VOLUME)
 
     def _matches(self, handle: Handle, volume: models.Volume, snapshot: bool) -> bool:
         return handle.token in ("", self.handle(volume).token) and (volume["type"] == "snapshot") == snapshot

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The driver's labels on volumes and snapshots. They are its only persistent state.
 
-Replication copies all but CLUSTER, FRESH, ATTACHED_AS and the holders; sdr/core/offer.c has that list.
+Replication copies all but CLUSTER, FRESH, ATTACHED_AS and the holders; common/map/local_labels.h has that list.
 """
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SIZE = "csi/size"  # to which a clone must grow before it is handed out; kept un
 ORIGIN = "csi/origin"  # SYSTEM-UUID/ID of the volume that was handed out, by which its replicated copies are found
 ATTACHED_AS = "csi/attached-as"  # the PersistentVolume's handle, if CreateVolume would spell it differently
 ABSENT = "csi/absent"  # never set, so that removing it changes nothing
-FRESH = "csi/fresh"  # the system in which it was created empty, until its first attachment ends
+FRESH = "csi/fresh"  # the system in which it was blank when its present attachment began, or when it was created
 NODE_PREFIX = "csi/node."
 COUNT_MAX = 16
 NODES_MAX = 8

@@ -14,7 +14,7 @@ from ..names import Handle, topology_key
 from ..server import Deadline
 from . import capacity, labels, parameters
 from .attachments import apply_limits, remove_stray_initiators
-from .cluster import Cluster, Session
+from .cluster import Cluster, ForeignHandle, Session
 from .parameters import Settings
 
 DEFAULT_BYTES = 1 << 30
@@ -122,6 +122,17 @@ def check_same(request: pb.CreateVolumeRequest, volume: models.Volume, least_byt
         raise Failure(Code.ALREADY_EXISTS, f"the volume {request.name} exists with other parameters or another source")
 
 
+def delete(session: Session, handle: Handle, volume: models.Volume) -> None:
+    if other := session.other_cluster(volume):
+        raise Failure(Code.FAILED_PRECONDITION, f"the volume {volume['name']} was last used by the Kubernetes cluster "
+                      f"{other}; delete it there, or set the PersistentVolume's reclaim policy to Retain")
+    remove_stray_initiators(session, volume)
+    if handle.system != session.system:
+        session.note_deletion(handle, volume)
+    with contextlib.suppress(ashlar_api.NotFoundError):
+        session.change(session.api.delete_volume, volume["id"], purge=labels.purges(volume))
+
+
 class Volumes:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -165,18 +176,14 @@ class Volumes:
 
     def DeleteVolume(self, request: pb.VolumeRequest, deadline: Deadline) -> pb.Empty:
         require(volume_id=request.volume_id)
-        if (handle := Handle.match(request.volume_id)) and handle not in self._cluster.deleted:
+        if handle := Handle.match(request.volume_id):
             with self._cluster.session(deadline, handle.key) as session:
-                if volume := session.find(handle):
-                    if other := session.other_cluster(volume):
-                        raise Failure(Code.FAILED_PRECONDITION, f"the volume {volume['name']} was last used by the "
-                                      f"Kubernetes cluster {other}; delete it there, or set the PersistentVolume's "
-                                      "reclaim policy to Retain")
-                    remove_stray_initiators(session, volume)
-                    with contextlib.suppress(ashlar_api.NotFoundError):
-                        session.change(session.api.delete_volume, volume["id"], purge=labels.purges(volume))
-                    if handle.system != session.system:
-                        self._cluster.deleted.append(handle)
+                try:
+                    if volume := session.find(handle):
+                        delete(session, handle, volume)
+                except ForeignHandle:
+                    if not session.was_deleted(handle):
+                        raise
         return pb.Empty()
 
     def ControllerExpandVolume(self, request: pb.ControllerExpandVolumeRequest,

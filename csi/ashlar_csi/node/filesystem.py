@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from .. import mkfs
 from ..capability import FILE_SYSTEM_MIN_BYTES, MIB
 from ..errors import Code, Failure
+from ..server import CALL_SECONDS_MAX, Deadline
 from . import tools
 from .device import Device
 
@@ -18,6 +19,7 @@ BLKID_FOUND_NOTHING = 2
 FSCK_CORRECTED = (0, 1, 2, 3)
 EXT4_BACKUP_OFFSET = 128 * MIB
 DISCARD_BYTES_MAX = 256 << 30
+SCAN_BYTES = 8 * MIB
 
 
 @contextlib.contextmanager
@@ -33,6 +35,18 @@ def exclusive(device: Device) -> Iterator[int]:
         os.close(fd)
 
 
+def is_zero(device: Device, fd: int, buffer: mmap.mmap, offset: int) -> bool:
+    """As much as the buffer holds, or the rest of the device."""
+    length = min(len(buffer), device.size_bytes - offset)
+    try:
+        if os.preadv(fd, [buffer], offset) < length:
+            raise OSError(errno.EIO, "short read")
+    except OSError as error:
+        raise Failure(Code.UNAVAILABLE, f"cannot read the volume's device {device.path}: {error.strerror}; "
+                      "it was not formatted") from error
+    return buffer[:length] == bytes(length)
+
+
 def reads_as_empty(device: Device) -> bool:
     """Reads the first and the last MiB, and those with the first backup superblock of ext4 and of XFS.
 
@@ -40,16 +54,20 @@ def reads_as_empty(device: Device) -> bool:
     """
     last = device.size_bytes - MIB
     with exclusive(device) as fd, mmap.mmap(-1, MIB) as buffer:
-        for offset in sorted({0, last, min(EXT4_BACKUP_OFFSET, last), device.size_bytes // 4 // MIB * MIB}):
-            try:
-                if os.preadv(fd, [buffer], offset) != MIB:
-                    raise OSError(errno.EIO, "short read")
-            except OSError as error:
-                raise Failure(Code.UNAVAILABLE, f"cannot read the volume's device {device.path}: {error.strerror}; "
-                              "it was not formatted") from error
-            if buffer[:] != bytes(MIB):
-                return False
-    return True
+        return all(is_zero(device, fd, buffer, offset) for offset in
+                   sorted({0, last, min(EXT4_BACKUP_OFFSET, last), device.size_bytes // 4 // MIB * MIB}))
+
+
+def scan(device: Device, offset: int, deadline: Deadline) -> tuple[int, bool]:
+    """Reads on from the offset while there is time. Returns how far the zeros reach, and whether data follows."""
+    with exclusive(device) as fd, mmap.mmap(-1, SCAN_BYTES) as buffer:
+        for _ in deadline.polls(CALL_SECONDS_MAX, 0):
+            if offset >= device.size_bytes:
+                break
+            if not is_zero(device, fd, buffer, offset):
+                return offset, True
+            offset = min(offset + SCAN_BYTES, device.size_bytes)
+    return offset, False
 
 
 def recognize(device: Device, wanted: str) -> str:

@@ -19,6 +19,10 @@ class Record:
     targets: dict[str, bool] = dataclasses.field(default_factory=dict)  # whether each is read-only
     not_grown: str = ""  # why the file system is smaller than its device
     staging: str = ""  # the path
+    zero_bytes: int = 0  # how much of the volume's start has read as zeros, with no use since
+
+    def note_use(self) -> None:
+        self.formatting, self.zero_bytes = False, 0
 
 
 class Records:
@@ -57,7 +61,8 @@ class Records:
         try:
             stored = json.loads(self._path(key).read_text())
             return Record(str(stored["attachment"]), stored["read_only"] is True, stored["formatting"] is True,
-                          dict(stored["targets"]), str(stored.get("not_grown", "")), str(stored.get("staging", "")))
+                          dict(stored["targets"]), str(stored.get("not_grown", "")), str(stored.get("staging", "")),
+                          int(stored.get("zero_bytes", 0)))
         except FileNotFoundError:
             return Record()
         except (ValueError, KeyError, TypeError) as error:

@@ -10,7 +10,7 @@ from ashlar_csi_proto import csi_pb2 as pb
 
 from .. import metrics, mkfs
 from ..attachment import Attachment
-from ..capability import DEFAULT_FILE_SYSTEM, Capability
+from ..capability import DEFAULT_FILE_SYSTEM, MIB, Capability
 from ..errors import Code, Failure, require
 from ..locks import Locks
 from ..names import Handle, NodeId, topology_key
@@ -100,7 +100,7 @@ class Staging:
         if self.record.attachment != self.attachment.id:
             self.record = Record(self.attachment.id, self.read_only)
         if self.capability.block or mounts.at(self.path):
-            self.record.formatting = False
+            self.record.note_use()
         self.record.staging = self.path
         self.save()
         self.transport.connect(self.volume, self.attachment, self.secrets, deadline)
@@ -108,7 +108,7 @@ class Staging:
             if self.capability.block:
                 device.check_granted()
             else:
-                self.mount(device)
+                self.mount(device, deadline)
 
     def published_at(self) -> list[str]:
         return [path for path in self.record.targets if mounts.at(path)]
@@ -117,7 +117,7 @@ class Staging:
         mount = mounts.at(self.path)
         return bool(mount and mounts.has_failed(mount))
 
-    def mount(self, device: Device) -> None:
+    def mount(self, device: Device, deadline: Deadline) -> None:
         if not self.published_at() and self.has_failed():
             log.warning("event=mounting_again volume=%s device=%s", self.volume, device.path)
             mounts.unmount(self.path)
@@ -128,8 +128,9 @@ class Staging:
                               f"{'read-only' if self.record.read_only else 'read-write'}")
         else:
             device.protect(self.attachment.read_only and not self.attachment.replays)
-            fs_type = self.prepare(device)
-            self.record.read_only, self.record.formatting = self.read_only, False
+            fs_type = self.prepare(device, deadline)
+            self.record.read_only = self.read_only
+            self.record.note_use()
             self.save()
             filesystem.mount(device, self.path, fs_type, self.capability.mount_flags, self.read_only)
         if not self.read_only:  # a clone can be larger than its source
@@ -147,9 +148,21 @@ class Staging:
             self.record.not_grown = str(failure)
         self.save()
 
-    def prepare(self, device: Device) -> str:
+    def has_only_zeros(self, device: Device, deadline: Deadline) -> bool:
+        """Reads the whole volume, in as many calls as that takes."""
+        self.record.zero_bytes, found = filesystem.scan(device, self.record.zero_bytes, deadline)
+        self.save()
+        if not found and self.record.zero_bytes < device.size_bytes:
+            raise Failure(Code.UNAVAILABLE, "the volume has no file system, but may have been written before; it is "
+                          f"formatted once all of it has read as zeros: {self.record.zero_bytes // MIB} of "
+                          f"{device.size_bytes // MIB} MiB so far. A new claim needs no such check")
+        return not found
+
+    def prepare(self, device: Device, deadline: Deadline) -> str:
         """Returns the volume's file system, after creating it if the volume is proven empty."""
-        empty = filesystem.reads_as_empty(device) and not self.attachment.has_data
+        empty = filesystem.reads_as_empty(device)
+        if empty and self.attachment.has_data and not self.record.formatting:
+            empty = self.has_only_zeros(device, deadline)
         if not empty and not self.record.formatting:
             return filesystem.recognize(device, self.capability.fs_type)
         if self.read_only:
@@ -178,9 +191,9 @@ class Staging:
                 if others:
                     raise Failure(Code.FAILED_PRECONDITION, "the volume's file system has failed; it is checked and "
                                   f"mounted again once the pod at {others[0]} has stopped")
-                self.mount(device)
+                self.mount(device, deadline)
             self.record.targets[target] = read_only
-            self.record.formatting = False
+            self.record.note_use()
             self.save()
             if not mount:
                 mounts.bind(device.path if self.capability.block else self.path, target, self.capability.block)

@@ -60,6 +60,18 @@ def refused(code, text, function, *args, **fields):
     raise AssertionError(f"the call succeeded: {result}")
 
 
+def impatient(function, **fields):
+    """With a short deadline, for the error with which the driver gives up. A busy machine can delay that reply."""
+    def attempt():
+        try:
+            return [function(timeout=2, **fields)]
+        except Refused as error:
+            if error.code not in ("DEADLINE_EXCEEDED", "ABORTED"):
+                raise
+            return None
+    return wait_until("a reply within the deadline", 60, attempt, pause=0.1)[0]
+
+
 def retried(function, *args, **fields):
     """As Kubernetes repeats a call whose outcome is open."""
     errors = []

@@ -9,6 +9,7 @@ import re
 import shutil
 import signal
 import threading
+import types
 
 import pytest
 
@@ -100,14 +101,28 @@ def test_a_delayed_change_cannot_undo_a_later_one(relayed):
 
 
 @pytest.mark.ci
-def test_unknown_usage_does_not_count_as_empty(relayed):
+@pytest.mark.parametrize("usage", [b"0", pytest.param(b"null", marks=pytest.mark.full)], ids=["lagging", "unknown"])
+def test_only_a_blank_volume_counts_as_empty(relayed, usage):
+    def empty(volume):
+        first, repeated = ("hasData" not in csi.attach(volume, node.id, ext4) for _ in range(2))
+        csi.detach(volume, node.id)
+        assert first == repeated
+        return first
     csi, relay = relayed
-    relay.edit = lambda body: re.sub(rb'("allocated_bytes": ?)\d+', rb"\1null", body)
-    volume, node, ext4 = csi.create(), csi.add_node("a"), capability("ext4")
-    assert ["hasData" in csi.attach(volume, node.id, ext4) for _ in range(2)] == [False, False]
-    assert "hasData" in csi.attach(csi.create(source=volume), node.id, ext4)
-    csi.detach(volume, node.id)
-    assert "hasData" in csi.attach(volume, node.id, ext4)
+    relay.edit = lambda body: re.sub(rb'("allocated_bytes": ?)\d+', rb"\g<1>" + usage, body)
+    node, ext4 = csi.add_node("a"), capability("ext4")
+    new, mapped, reverted = (csi.create() for _ in range(3))
+    assert [empty(new), empty(new)] == [True, False]
+    imported = csi.api.create_volume(name="imported", pool_id=next(csi.api.list_pools())["id"], size_bytes=16 * MIB)
+    assert empty(types.SimpleNamespace(volume_id=f"{csi.api.get_system()['uuid']}/{imported['id']}", volume_context={}))
+    csi.api.wait(csi.api.delete_mapping(csi.api.create_mapping(volume_id=volume_id(mapped), sdc_id=node.sdc_id)["id"]))
+    clone = csi.create(source=reverted)
+    assert not empty(clone)
+    csi.api.revert_volume(volume_id(reverted), source_id=volume_id(clone))
+    assert not empty(mapped) and not empty(reverted)
+    relay.edit = lambda body: body.replace(b'"blank"', b'"other"')  # a gateway of release 0.4.0
+    new = csi.create()
+    assert [empty(new), empty(new)] == [True, False]
 
 
 @pytest.mark.full
@@ -230,8 +245,7 @@ def test_a_full_pool_refuses_new_claims_and_can_be_emptied(make_cluster, make_ho
     csi.delete(filler.volume)
     refused("RESOURCE_EXHAUSTED", "`ashlar volume purge VOLUME`", csi.create)
     csi.api.purge_deleted_volume(volume_id(filler.volume))
-    wait_until("the space", 30, lambda: csi.GetCapacity().available_capacity > 200 * MIB
-               and csi.api.get_volume(volume_id(waiting.volume))["allocated_bytes"] == 0)
+    wait_until("the space", 30, lambda: csi.GetCapacity().available_capacity > 200 * MIB)
     waiting.start().stop()
 
 
@@ -273,8 +287,6 @@ def test_attachments_after_a_rotation_and_an_mdm_restore(make_cluster):
     assert retried(csi.create, name="later") == later
     wait_until("the fenced hosts to lose their access again", 30, lambda: not list(csi.api.list_targets()))
     assert (csi.nodes_of(moved), csi.nodes_of(later)) == ([], [node.id])  # so the attacher attaches it again
-    wait_until("the usage to be known again", 30,
-               lambda: all(csi.api.get_volume(volume_id(each))["allocated_bytes"] == 0 for each in (moved, later)))
     assert (retried(csi.attach, moved, "b"), csi.attach(later, node.id)) == contexts
     assert initiators(moved) == [contexts[0]["attachment"]]
     retried(csi.delete, detached)

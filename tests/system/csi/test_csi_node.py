@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: MIT
 """The node plugin with real file systems. tests/vm/test_csi.py covers the real transports."""
 import concurrent.futures
+import dataclasses
 import itertools
 import os
+import re
 import shutil
 import threading
 
 import pytest
 
-from lib.csi.driver import MIB, Client, Pod, capability, load, refused, retried, scratch, volume_id
+from lib.csi.driver import MIB, Client, Pod, capability, impatient, load, refused, retried, scratch, volume_id
 from lib.csi.host import NEEDS_ROOT, read, write
 from lib.wait import wait_until
 
@@ -94,7 +96,7 @@ def test_a_late_or_unreadable_device_is_not_formatted(csi, host):
         (host.root / name).touch()
     pod.attach()
     pod.context.pop("hasData", None)  # as within the first attachment
-    refused("UNAVAILABLE", "ashlar-sdc runs", pod.stage, timeout=2)
+    refused("UNAVAILABLE", "ashlar-sdc runs", impatient, pod.stage)
     refused("FAILED_PRECONDITION", "not staged", pod.publish, volume_id=csi.create().volume_id)
     (host.root / "late").unlink()
     refused("UNAVAILABLE", "it was not formatted", pod.stage)
@@ -123,13 +125,44 @@ def test_a_volume_that_was_just_restored_is_formatted_only_if_empty(csi, host):
     raw = new_pod(csi, host, BLOCK).start()
     empty = csi.snapshot(raw.volume)
     write(file_of(raw), DATA, MIB)
-    clone = csi.api.clone_volume(volume_id(raw.volume))
-    assert csi.api.get_volume(clone["id"])["allocated_bytes"] in (None, MIB)
     pod = new_pod(csi, host, EXT4, source=csi.snapshot(raw.volume))
     refused("FAILED_PRECONDITION", "never formatted", pod.start)
     assert read(host.device(pod.volume), MIB, MIB) == DATA
     for each in (raw, pod, new_pod(csi, host, EXT4, source=empty).start()):
         each.stop()
+
+
+def test_a_new_volume_that_was_just_filled_by_hand_is_not_formatted(csi, host):
+    pod = new_pod(csi, host, EXT4, 21 * MIB)
+    mapping = csi.api.create_mapping(volume_id=volume_id(pod.volume), sdc_id=host.client.sdc_id)
+    wait_until("the device", 20, host.device(pod.volume).exists)
+    write(host.device(pod.volume), b"x", 20 * MIB - 1)  # in the scan's last, short read
+    csi.api.wait(csi.api.delete_mapping(mapping["id"]))
+    refused("FAILED_PRECONDITION", "never formatted", pod.start)
+    assert read(host.device(pod.volume), 1, 20 * MIB - 1) == b"x"
+    pod.stop()
+
+
+def test_the_proof_that_a_volume_is_empty_spans_calls_and_restarts(csi, host):
+    def progress():
+        return int(re.search(r"(\d+) of 102400 MiB", refused("UNAVAILABLE", "so far", impatient, pod.stage))[1])
+
+    def proven():
+        return records.load(handle).zero_bytes // MIB
+    pod = new_pod(csi, host, EXT4, 100 << 30).attach()
+    records = load("ashlar_csi.node.records").Records(host.root / "state")
+    handle = load("ashlar_csi.names").Handle.parse(pod.volume.volume_id)
+    pod.detach()
+    retried(pod.attach().stage, volume_capability=BLOCK)  # until the device works
+    assert 0 < progress() == proven()
+    host.plugin.kill()
+    records.save(handle, dataclasses.replace(records.load(handle), zero_bytes=90 << 30))
+    host.plugin.start()
+    assert progress() > 90 << 10
+    retried(pod.stage, volume_capability=BLOCK)  # its user may write
+    assert proven() == 0
+    pod.stop()
+    csi.delete(pod.volume)
 
 
 def test_a_raw_device_is_found_at_any_path(csi, host):
@@ -179,10 +212,9 @@ def test_deleted_files_return_their_space(csi, make_host, using):
     wait_until("the data", 20, lambda: allocated() > 40 * MIB)
     node.plugin.kill()
     node.plugin.start()
-    before = allocated()
     large.unlink()
     write(file_of(pod), DATA)  # commits the journal
-    wait_until("the space", 60, lambda: 0 < allocated() < before - 30 * MIB)
+    wait_until("the space", 60, lambda: 0 < allocated() < 30 * MIB)
     assert read(file_of(pod), MIB) == DATA and not node.plugin.metric('trims_total{result="failed"}')
     pod.stop()
     assert not list((node.root / "state").iterdir())

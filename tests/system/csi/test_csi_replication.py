@@ -106,9 +106,31 @@ def test_attachments_stay_in_their_cluster(sites):
     refused("FAILED_PRECONDITION", "all copies", west.attach, volume, nodes[1].id)
     west.api.update_volume(twin["id"], labels={"csi/id": "0" * 32})  # as if the ID had been given out twice
     west.cluster.ashlar("replication", "delete", "g")
+    refused("FAILED_PRECONDITION", "no replicated copy", west.delete, unprotected := east.create())
     for _ in range(2):
         west.delete(volume)
+        west.kill()
+        west.start()
+    refused("FAILED_PRECONDITION", "no replicated copy", west.delete, unprotected)
     assert sorted(each["name"] for each in west.api.list_volumes()) == ["twin", "unrelated"]
+
+
+def test_a_role_change_keeps_a_reader_and_ends_the_permission_to_format(sites):
+    east, west = sites
+    volume, nodes = east.create(), [csi.add_node("worker") for csi in sites]
+    east.attach(volume, nodes[0].id, EXT4, readonly=True)
+    replicate(east, volume)
+    east.cluster.ashlar("replication", "failover", "g")
+    assert "hasData" in west.attach(volume, nodes[1].id, EXT4)
+    west.detach(volume, nodes[1].id)
+    west.ControllerModifyVolume(volume_id=volume.volume_id, mutable_parameters={"iopsLimit": "100"})
+    sync(west.cluster)
+    wait_until("the labels of the new source", 30,
+               lambda: "csi/limits" in east.api.get_volume(volume_id(volume))["labels"])
+    assert listed(east) == {volume.volume_id: [nodes[0].id]}
+    east.detach(volume, nodes[0].id)
+    west.cluster.ashlar("replication", "failover", "g")
+    assert "hasData" in east.attach(volume, nodes[0].id, EXT4)
 
 
 def test_a_stale_original_does_not_hide_its_current_copy(sites):

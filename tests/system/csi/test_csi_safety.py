@@ -7,7 +7,7 @@ import types
 
 import pytest
 
-from lib.csi.driver import MIB, Controller, Pod, Refused, capability, refused, retried, volume_id
+from lib.csi.driver import MIB, Controller, Pod, Refused, capability, impatient, refused, retried, volume_id
 from lib.csi.host import NEEDS_ROOT, read, write
 from lib.csi.relay import Relay
 from lib.wait import wait_until
@@ -84,7 +84,7 @@ def test_a_device_node_of_another_volume_is_not_mounted(csi, host):
     node = host.device(first.volume)
     node.rename(host.root / "saved")
     node.symlink_to(host.device(second.volume).resolve())
-    refused("UNAVAILABLE", "has not appeared", first.stage, timeout=2)
+    refused("UNAVAILABLE", "has not appeared", impatient, first.stage)
     (host.root / "saved").rename(node)
     for pod, data in ((first, DATA), (second, DATA[::-1])):
         assert read(file_of(pod.start()), MIB) == data

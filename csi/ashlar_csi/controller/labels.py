@@ -20,6 +20,7 @@ SETTINGS = "csi/settings"
 LIMITS = "csi/limits"
 SOURCE = "csi/source"  # a handle; unlike parent_id, it survives the source's deletion
 SIZE = "csi/size"  # to which a clone must grow before it is handed out; kept until its first attachment
+UNFINISHED = "csi/unfinished"  # a clone until it gets ORIGIN, which the finished clones of release 0.4.0 lack too
 ORIGIN = "csi/origin"  # SYSTEM-UUID/ID of the volume that was handed out, by which its replicated copies are found
 ATTACHED_AS = "csi/attached-as"  # the PersistentVolume's handle, if CreateVolume would spell it differently
 ABSENT = "csi/absent"  # never set, so that removing it changes nothing

@@ -39,7 +39,8 @@ def label_origins(cluster: Cluster) -> None:
     """Lets the handles that release 0.4.0 has handed out survive a failover. Its clones have no reserved room."""
     with cluster.session(Deadline(SWEEP_SECONDS)) as session:
         handles = [session.known_handle(volume) for volume in session.labelled(labels.CLUSTER, cluster.name)
-                   if session.origin_label(volume) and len(volume["labels"]) < labels.COUNT_MAX]
+                   if session.origin_label(volume) and len(volume["labels"]) < labels.COUNT_MAX
+                   and labels.UNFINISHED not in volume["labels"]]
     for handle in handles:
         with cluster.session(Deadline(SWEEP_SECONDS), handle.key) as session:
             volume = session.find(handle)

@@ -85,7 +85,7 @@ def create_clone(session: Session, request: pb.CreateVolumeRequest, handle: Hand
     capacity.check_not_full(session, session.api.get_pool(source["pool_id"], timeout=session.left()))
     size = size_for(request.capacity_range, max(source["size_bytes"], least_bytes))
     return session.change(session.api.clone_volume, source["id"], name=f"csi-{marks[labels.ID]}",
-                          labels={**marks, labels.SIZE: str(size)})
+                          labels={**marks, labels.SIZE: str(size), labels.UNFINISHED: "true"})
 
 
 def finish_clone(session: Session, volume: models.Volume) -> models.Volume:
@@ -166,7 +166,7 @@ class Volumes:
                 volume = create_empty(session, request, size, marks)
             volume = finish_clone(session, volume)
             check_same(request, volume, least_bytes, marks)
-            session.set_labels(volume, session.origin_label(volume))
+            session.set_labels(volume, {**session.origin_label(volume), labels.UNFINISHED: None})
             result = describe(session.first_handle(volume), volume)
         if options := request.parameters.get(mkfs.PARAMETER):
             result.volume_context[mkfs.PARAMETER] = options

@@ -12,6 +12,7 @@ import pytest
 from lib import nvme_tcp
 from lib.csi.driver import (MIB, SECRETS, Client, Controller, capability, load, refused, scratch, tree, volume_id,
                             write_credentials)
+from lib.csi.relay import Relay
 from lib.env import BIN
 from lib.ports import free_ports
 from lib.wait import wait_until
@@ -170,6 +171,22 @@ def test_a_bound_clone_has_room_to_be_attached(csi, nodes):
     csi.DeleteSnapshot(snapshot_id=snapshot.snapshot_id)
     for volume in (clone, source):
         csi.delete(volume)
+
+
+@pytest.mark.ci
+def test_a_starting_controller_leaves_an_unfinished_clone_alone(csi):
+    """It labels the clones of release 0.4.0, which have no reserved room."""
+    def then_label(send):
+        response = send()
+        load("ashlar_csi.controller.sweeper").label_origins(load("ashlar_csi.controller.cluster").Cluster(
+            csi.cluster.env["ASHLAR_GATEWAY"], csi.credentials, "kubernetes"))
+        return response
+    source = csi.create()
+    with Relay(csi.cluster) as relay:
+        relay.on_change = then_label
+        clone = Controller(csi.cluster, gateways=relay.url).create(source=source)
+    labels = csi.api.get_volume(volume_id(clone))["labels"]
+    assert labels["csi/size"] == str(16 * MIB) and "csi/unfinished" not in labels
 
 
 def test_a_class_can_bypass_the_undelete_retention(csi, nodes):

@@ -39,10 +39,12 @@ def lines_at(host):
     return read(logs[0], 1 << 20).decode().split() if logs else []
 
 
+def is_silent(k8s, node):
+    return any(each["type"] == "Ready" and each["status"] == "Unknown"
+               for each in k8s.get("node", node)["status"]["conditions"])
+
+
 def test_a_pod_leaves_a_node_that_is_cut_off(site):
-    def is_silent():
-        return any(each["type"] == "Ready" and each["status"] == "Unknown"
-                   for each in k8s.get("node", "node2")["status"]["conditions"])
     k8s, csi = site.k8s, site.csi
     k8s.run("helm", "upgrade", "ashlar", CHART, "--namespace=ashlar", "--reuse-values", "--set=failover.enabled=true")
     site.restart_controller()
@@ -56,7 +58,7 @@ def test_a_pod_leaves_a_node_that_is_cut_off(site):
         k8s.kubectl("uncordon", NODE)
 
         link.cut()
-        k8s.wait("the node to be unreachable", is_silent, 120)
+        k8s.wait("the node to be unreachable", lambda: is_silent(k8s, "node2"), 120)
         silent = time.monotonic()
         k8s.wait("the guard", lambda: "still doing I/O" in csi.log.read_text())
         assert k8s.get("pod", "writer-0")["spec"]["nodeName"] == "node2" and csi.metric("failovers_total") == 0
@@ -77,7 +79,7 @@ def test_a_pod_leaves_a_node_that_is_cut_off(site):
             for path in pathlib.Path("/proc", node.init, "root", "var/log/pods").glob("*writer*/*/*.log")))
         (host.root / "deaf").unlink()
         link.is_cut = False
-        k8s.wait("the node to clean up", lambda: not is_silent() and not host.mounts(), 120)
+        k8s.wait("the node to clean up", lambda: not is_silent(k8s, "node2") and not host.mounts(), 120)
 
         k8s.kubectl("cordon", "node2")
         count = len(lines_at(site.host))
@@ -89,6 +91,48 @@ def test_a_pod_leaves_a_node_that_is_cut_off(site):
         k8s.kubectl("delete", "statefulset/writer")
         remove_everything(site)
     k8s.kubectl("delete", "node", "node2")
+
+
+def test_a_pod_with_a_finalizer_leaves_a_node_that_is_deleted(site):
+    """The Job replaces only a pod that has failed. Kubernetes' own collector would take 40 s, and add a condition."""
+    k8s, csi = site.k8s, site.csi
+    k8s.run("helm", "upgrade", "ashlar", CHART, "--namespace=ashlar", "--reuse-values",
+            "--set=failover.enabled=true,failover.afterSeconds=10")
+    site.restart_controller()
+    template, logged = writer()["spec"]["template"], len(csi.log.read_text())
+    template["spec"]["restartPolicy"] = "Never"
+    with contextlib.closing(Host(csi, "node3")) as host, contextlib.closing(Kubernetes(site.programs, host)) as node:
+        link = node.join(k8s)
+        start_node_plugin(k8s, host)
+        k8s.kubectl("cordon", NODE)
+        k8s.create(immediate_class("jobs", mkfsOptions=f"-E root_owner={FIRST_UID}:{FIRST_UID}"),
+                   claim("data", storageClassName="jobs"),
+                   {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "writer"},
+                    "spec": {"template": template, "podReplacementPolicy": "Failed"}})
+        k8s.wait("the first writes", lambda: len(lines_at(host)) > 5)
+        old = k8s.all("pods")[0]["metadata"]["name"]
+        k8s.kubectl("patch", "pod", old, '--patch={"metadata": {"finalizers": ["example.com/keep"]}}')
+        k8s.kubectl("uncordon", NODE)
+
+        link.cut()
+        k8s.wait("the guard", lambda: "still doing I/O" in csi.log.read_text()[logged:], 180)
+        client = int(next(host.root.glob("ashlar*.pid")).read_text())
+        (host.root / "deaf").touch()
+        os.kill(client, signal.SIGSTOP)
+        try:
+            k8s.kubectl("delete", "node", "node3")
+            k8s.wait("the failover", lambda: csi.metric("failovers_total") == 1)
+            status = k8s.get("pod", old)["status"]
+            assert status["phase"] == "Failed" and "DeletionByPodGC" not in str(status)
+            k8s.wait("the replacement's writes", lambda: NODE in lines_at(site.host), 180)
+            assert [item["spec"]["nodeName"] for item in k8s.all("volumeattachments")] == [NODE]
+        finally:
+            os.kill(client, signal.SIGCONT)
+            (host.root / "deaf").unlink()
+        assert lines_at(site.host)[:5] == ["node3"] * 5 and csi.metric("failovers_total") == 1
+    k8s.kubectl("patch", "pod", old, "--type=merge", '--patch={"metadata": {"finalizers": null}}')
+    k8s.kubectl("delete", "job/writer")
+    remove_everything(site)
 
 
 def runbook(heading):

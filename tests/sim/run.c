@@ -398,7 +398,7 @@ static void while_down(struct run *r)
 
 	if (r->w.failed || worn || !(r->kinds & 1ull << FAULT_BITROT))
 		return;
-	switch (sim_below(&r->w, few_kinds(r->kinds) ? 3 : 15)) {
+	switch (sim_below(&r->w, few_kinds(r->kinds) ? 4 : 20)) {
 	case 0:
 		integrity_rot_after_crash(&t);
 		break;
@@ -407,6 +407,9 @@ static void while_down(struct run *r)
 		break;
 	case 2:
 		integrity_rollback(&t);
+		break;
+	case 3:
+		integrity_revert_while_open(&t);
 		break;
 	default:
 		break;

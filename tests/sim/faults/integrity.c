@@ -281,12 +281,48 @@ static void await_label(const struct integrity *t, struct sim_sds *s)
 	}
 }
 
+static bool is_refused(struct sim_cluster *c)
+{
+	return damaged_state(c) == PB__DEVICE_STATE__DEVICE_FAILED;
+}
+
+void integrity_revert_while_open(const struct integrity *t)
+{
+	struct sim_cluster *c = t->c;
+	struct sim_disk *image[SIM_DISKS_MAX] = {NULL};
+	struct damage_target d = {.sds = any_sds(t)};
+
+	damaged_device = d.sds->device[0];
+	if (c->shape.sealing || !scrub_all(c) || !sim_store(d.sds, damaged_device) ||
+	    sds_store_label(sim_store(d.sds, damaged_device))->cache.binding)
+		return;
+	scrub_keep_sick_disks(c);
+	take_image(d.sds, image);
+	write_some(t);
+	pass(t, COOL_NS);
+	sim_trace(c->w, "event=revert disk=%s", sim_disk_path(d.sds->disk[0]));
+	c->w->n.rollback++;
+	medium_swap(sim_disk_medium(d.sds->disk[0]), sim_disk_medium(image[0]));
+	for (unsigned i = 0; i < c->shape.disks; i++)
+		sim_disk_free(image[i]);
+	t->read_all();
+	await(t, is_refused, "a reverted disk stays in service");
+	pass(t, COOL_NS);
+	sim_sds_scan_disk(d.sds, 0);
+	pass(t, SIM_S);
+	if (!c->w->failed)
+		salvage(t, &d);
+	expect_repair(t);
+}
+
 void integrity_rollback(const struct integrity *t)
 {
 	struct sim_cluster *c = t->c;
 	struct sim_disk *image[SIM_DISKS_MAX] = {NULL};
 	struct sim_sds *s = any_sds(t);
-	bool recent = sim_chance(c->w, 600), admitted[SIM_DISKS_MAX] = {false};
+	/* Nothing looks for the shards that a recent image lacks: see docs/limits.md. */
+	bool recent = sim_chance(c->w, 600) && !c->shape.sealing;
+	bool admitted[SIM_DISKS_MAX] = {false};
 
 	pass(t, COOL_NS);
 	if (recent)

@@ -167,6 +167,7 @@
 	X(SEAL_DISCARDS, "a new stub lacks the blocks that were discarded since its read")         \
 	X(RESEAL_PERSISTS, "writes cancel no repair, recode or fold")                              \
 	X(SHARD_STRIPES, "damaged shards still supply their intact blocks")                        \
+	X(SHARD_DOUBT, "recent shards are verified when their holder has restarted")               \
 	X(SHARD_SALVAGE, "the readable blocks of a damaged chunk regain their redundancy")         \
 	X(STUB_FIRST, "an overlay is stripped only after every replica has the stub")              \
 	X(TWIN_FIRST, "a stub's blocks are cleared before the blocks that hide them")              \

@@ -35,6 +35,19 @@ static void insert(struct ash_htab *table, struct seal_damage *d)
 		abort();
 }
 
+struct seal_damage *seal_damage_get(struct seal_device *sd, uint64_t layer, uint64_t chunk,
+				    uint64_t seal)
+{
+	struct seal_damage *d = seal_damage_find(sd, layer, chunk, seal);
+
+	if (d || sd->damage.count >= RECORDS_MAX)
+		return d;
+	d = ash_xcalloc(1, sizeof(*d));
+	*d = (struct seal_damage){.layer = layer, .chunk = chunk, .seal = seal};
+	insert(&sd->damage, d);
+	return d;
+}
+
 bool seal_damage_add(struct sds_dev *dev, uint64_t layer, uint64_t chunk, uint64_t seal,
 		     unsigned positions)
 {
@@ -44,13 +57,9 @@ bool seal_damage_add(struct sds_dev *dev, uint64_t layer, uint64_t chunk, uint64
 
 	if (!(positions & ~(d ? d->positions : 0)))
 		return true;
-	if (!d && sd->damage.count >= RECORDS_MAX)
+	d = seal_damage_get(sd, layer, chunk, seal);
+	if (!d)
 		return false;
-	if (!d) {
-		d = ash_xcalloc(1, sizeof(*d));
-		*d = (struct seal_damage){.layer = layer, .chunk = chunk, .seal = seal};
-		insert(&sd->damage, d);
-	}
 	d->positions |= positions;
 	d->pass = sd->pass.number;
 	sd->work[SEAL_REPAIR].resume_ns = 0;
@@ -93,7 +102,7 @@ void seal_damage_sweep(struct seal_device *sd, uint64_t pass)
 	for (size_t at = 0; (d = ash_htab_next(&sd->damage, &at, NULL));)
 		for (; d; d = next) {
 			next = d->next;
-			if (d->positions && d->pass >= pass)
+			if ((d->positions || d->doubted) && d->pass >= pass)
 				insert(&kept, d);
 			else
 				free(d);

@@ -271,6 +271,8 @@ static enum outcome start_salvage(const struct start *st)
 static enum outcome start_verify(const struct start *st)
 {
 	const struct seal_holders *h = &st->view.holders;
+	const struct seal_damage *d = seal_damage_find(st->dev->seal, st->candidate.layer,
+						       st->candidate.chunk, st->view.stub.seal);
 	unsigned positions = seal_recheck_positions(st->dev, &st->view.stub);
 	struct seal_job *job;
 
@@ -278,6 +280,8 @@ static enum outcome start_verify(const struct start *st)
 		st->dev->seal->recheck.failed = true;
 	if (st->view.health.margin < 0)
 		positions |= h->damaged;
+	if (d)
+		positions |= d->doubted & ~h->away;
 	positions &= ~(h->lost | h->gone);
 	if (!positions)
 		return DONE;

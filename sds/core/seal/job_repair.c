@@ -197,7 +197,11 @@ static void verified(struct shard_request *request, int status)
 {
 	struct seal_job *job = request->owner;
 	unsigned intact = job->positions & ~(request->destroyed | request->failed);
+	struct seal_damage *d =
+		seal_damage_find(job->dev->seal, job->task.layer, job->task.chunk, job->old.seal);
 
+	if (d && !status)
+		d->doubted &= ~(job->positions & ~request->failed);
 	seal_damage_clear(job->dev->seal, job->task.layer, job->task.chunk, job->old.seal,
 			  status ? 0 : intact);
 	job->positions = 0;

@@ -2,6 +2,9 @@
 /*
  * A device that was rolled back or salvaged may lack shards unknowingly. The MDM then raises
  * its Device.recheck, and every primary has it verify all shards that its stubs name there.
+ *
+ * A rollback or a lost journal block of the last seconds cannot be told from a crash. So whenever a
+ * holder restarts, its shards of stubs that are still dirty are verified too.
  */
 #include <sys/param.h>
 
@@ -46,6 +49,43 @@ unsigned seal_recheck_positions(const struct sds_dev *dev, const struct sds_stub
 			positions |= 1U << i;
 	}
 	return positions;
+}
+
+static unsigned restarted_holders(const struct sds_dev *dev, const struct seal_view *view)
+{
+	unsigned positions = view->holders.away;
+
+	if (!dev->seal->met_holders && dev->label.incarnation > 1)
+		return shard_all(
+			&view->stub); /* any may have restarted while this device was down */
+	for (unsigned i = 0; i < view->stub.k + view->stub.m; i++) {
+		uint16_t number = view->stub.device[i];
+		const struct ash_map_device *d = ash_map_device_by_number(dev->s->map, number);
+		const struct seal_named *named = ash_htab_get(&dev->seal->named, number);
+
+		if (d && named && named->met && named->met != d->incarnation)
+			positions |= 1U << i;
+	}
+	return positions;
+}
+
+bool seal_doubt_recent(struct sds_dev *dev, const struct sds_chunk_info *info,
+		       const struct seal_view *view)
+{
+	const struct seal_holders *h = &view->holders;
+	unsigned positions =
+		info->unsettled && ASH_RULE(SHARD_DOUBT) ? restarted_holders(dev, view) : 0;
+	uint64_t layer = sds_twin_layer(info->node);
+	struct seal_damage *d =
+		positions ? seal_damage_get(dev->seal, layer, info->chunk, view->stub.seal)
+			  : seal_damage_find(dev->seal, layer, info->chunk, view->stub.seal);
+
+	if (!d)
+		return false;
+	d->doubted = (d->doubted | positions) & ~h->gone;
+	if (d->doubted)
+		d->pass = dev->seal->pass.number;
+	return d->doubted & ~(h->away | h->lost);
 }
 
 static void end_round(struct seal_device *sd, uint64_t now)

@@ -83,7 +83,7 @@ static void visit_overlay(struct sds_dev *dev, struct seal_node *node, uint64_t 
 	seal_queue_offer(&sd->work[SEAL_OVERLAY].queue, &candidate, seal_queue_limit(dev));
 }
 
-static void count_named(struct seal_device *sd, uint16_t number)
+static void count_named(struct seal_device *sd, uint16_t number, const struct ash_map_device *d)
 {
 	struct seal_named *named = ash_htab_get(&sd->named, number);
 
@@ -92,7 +92,8 @@ static void count_named(struct seal_device *sd, uint16_t number)
 		if (ash_htab_put(&sd->named, number, named))
 			abort();
 	}
-	named->counting++;
+	if (!named->counting++)
+		named->meeting = d ? d->incarnation : 0;
 }
 
 static uint32_t count_equal(const uint64_t *ids, unsigned last)
@@ -119,7 +120,7 @@ static void count_holders(struct sds_dev *dev, const struct seal_view *view)
 		const struct ash_map_sds *sds = d ? ash_map_sds(map, d->sds) : NULL;
 
 		if (!(abandoned >> i & 1))
-			count_named(dev->seal, view->stub.device[i]);
+			count_named(dev->seal, view->stub.device[i], d);
 		if (!sds || view->health.missing >> i & 1)
 			continue;
 		server[n] = sds->id;
@@ -183,8 +184,10 @@ static void await_salvage(struct sds_dev *dev, uint64_t layer, uint64_t chunk,
 	}
 }
 
-static void visit_stub(struct sds_dev *dev, struct seal_node *node, uint64_t chunk, uint64_t now)
+static void visit_stub(struct sds_dev *dev, struct seal_node *node,
+		       const struct sds_chunk_info *info, uint64_t now)
 {
+	uint64_t chunk = info->chunk;
 	struct seal_device *sd = dev->seal;
 	struct seal_view view;
 	enum seal_recode recode;
@@ -204,6 +207,8 @@ static void visit_stub(struct sds_dev *dev, struct seal_node *node, uint64_t chu
 	if (view.holders.damaged)
 		keep_damage(dev, node->id, chunk, &view, now);
 	margin = (unsigned)MAX(view.health.margin, 0);
+	if (seal_doubt_recent(dev, info, &view))
+		offer_stub(dev, SEAL_VERIFY, node->id, chunk, margin);
 	if (view.health.repair)
 		offer_stub(dev, SEAL_REPAIR, node->id, chunk, margin);
 	if (view.move)
@@ -276,7 +281,7 @@ static unsigned visit(struct sds_dev *dev, const struct sds_chunk_info *info, ui
 	if (!node)
 		return 1;
 	if (is_stub)
-		visit_stub(dev, node, info->chunk, now);
+		visit_stub(dev, node, info, now);
 	else if (node->goal.sealing.in_use)
 		visit_overlay(dev, node, info->chunk, (uint32_t)entry, &age, now);
 	return is_stub ? STUB_COST : OVERLAY_COST;
@@ -422,8 +427,12 @@ static void publish_summary(struct seal_device *sd)
 
 	for (size_t at = 0; (named = ash_htab_next(&sd->named, &at, NULL));) {
 		sd->news |= named->counted != named->counting;
-		*named = (struct seal_named){.counted = named->counting};
+		named->counted = named->counting;
+		named->counting = 0;
+		if (sd->pass.complete)
+			named->met = named->meeting;
 	}
+	sd->met_holders |= sd->pass.complete;
 	/* The MDM then forgets the recheck, and a failover would lose the damage that it found. */
 	if (sd->pass.damage_left)
 		summary->rechecked = MIN(summary->rechecked, sd->summary.rechecked);

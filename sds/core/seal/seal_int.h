@@ -52,6 +52,7 @@ struct seal_node {
 
 struct seal_named {
 	uint64_t counting, counted;
+	uint64_t meeting, met; /* its incarnation in the running pass; in the last complete one */
 };
 
 struct seal_summary {
@@ -101,6 +102,7 @@ struct seal_recheck {
 struct seal_damage {
 	uint64_t layer, chunk, seal;
 	unsigned positions;
+	unsigned doubted;    /* shards that are to be verified: see seal_doubt_recent() */
 	uint64_t pass;	     /* the last that found its stub */
 	uint64_t verify_ns;  /* when to ask again, if the chunk is lost */
 	uint64_t salvage_ns; /* when to try another salvage; 0 = none has been tried */
@@ -128,6 +130,7 @@ struct seal_device {
 	uint64_t tight_ns; /* holders have refused a fold, so folds use their spare until then */
 	uint64_t starved_ns, starved_since_ns, freed_ns;
 	uint64_t lost_pass; /* the last that has found a lost chunk */
+	bool met_holders;   /* a complete pass has noted their incarnations */
 	bool exhausted;	    /* the last pass found nothing to seal, even under pressure */
 	uint64_t sealed, unsealed, repaired, moved;
 };
@@ -212,6 +215,9 @@ struct seal_damage *seal_damage_find(const struct seal_device *sd, uint64_t laye
 /* Also queues the repair. Return: false if too much is known already. */
 bool seal_damage_add(struct sds_dev *dev, uint64_t layer, uint64_t chunk, uint64_t seal,
 		     unsigned positions);
+/* The chunk's record, which is created if necessary. NULL if too much is known already. */
+struct seal_damage *seal_damage_get(struct seal_device *sd, uint64_t layer, uint64_t chunk,
+				    uint64_t seal);
 void seal_damage_clear(struct seal_device *sd, uint64_t layer, uint64_t chunk, uint64_t seal,
 		       unsigned positions);
 /* Whether too few shards are intact for a repair, but damaged ones may supply blocks. */
@@ -250,6 +256,9 @@ void seal_recheck_look(struct sds_dev *dev, uint64_t led);
 void seal_recheck_advance(struct sds_dev *dev, uint64_t now);
 /* The shards of @stub whose holders still have to be rechecked. */
 unsigned seal_recheck_positions(const struct sds_dev *dev, const struct sds_stub *stub);
+/* For each stub of a pass. Return: it has doubted shards whose holders can be asked. */
+bool seal_doubt_recent(struct sds_dev *dev, const struct sds_chunk_info *info,
+		       const struct seal_view *view);
 
 /* report.c */
 /* Counts what the chunk survives, and what a narrower code costs. */

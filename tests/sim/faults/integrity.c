@@ -320,8 +320,7 @@ void integrity_rollback(const struct integrity *t)
 	struct sim_cluster *c = t->c;
 	struct sim_disk *image[SIM_DISKS_MAX] = {NULL};
 	struct sim_sds *s = any_sds(t);
-	/* Nothing looks for the shards that a recent image lacks: see docs/limits.md. */
-	bool recent = sim_chance(c->w, 600) && !c->shape.sealing;
+	bool recent = sim_chance(c->w, 600);
 	bool admitted[SIM_DISKS_MAX] = {false};
 
 	pass(t, COOL_NS);

@@ -469,6 +469,30 @@ static void a_recheck_is_not_done_before_the_shards_are_verified(void **state)
 	assert_int_equal(report(r)->rechecked, r->version);
 }
 
+static void recent_shards_are_verified_when_their_holder_returns(void **state)
+{
+	struct rig *r = *state;
+	const struct seal_queue *queue;
+
+	add_stub(r, 1, 7);
+	add_stub(r, 2, 6);
+	report(r);
+	queue = &r->x->dev.seal->work[SEAL_VERIFY].queue;
+	assert_int_equal(queue->count, 0);
+	r->sds[6].up = false;
+	publish(r);
+	report(r);
+	assert_int_equal(queue->count, 0);
+	sds_store_mark(r->x->dev.store, 2);
+	assert_true(sds_store_equal(r->x->dev.store, sds_twin(NODE), 2, 2));
+	r->sds[6].up = true;
+	r->device[6].incarnation++;
+	publish(r);
+	report(r);
+	assert_int_equal(queue->count, 1);
+	assert_int_equal(next(r, SEAL_VERIFY)->chunk, 2);
+}
+
 /* ------------------------------------------------------------ jobs and reports */
 
 static struct seal_job *start_job(struct rig *r)
@@ -753,6 +777,7 @@ int main(int argc, char **argv)
 		TEST(a_chunk_with_damaged_shards_is_lost_only_after_a_salvage),
 		TEST(shards_leave_a_draining_device_and_a_crowded_fault_set),
 		TEST(a_recheck_is_not_done_before_the_shards_are_verified),
+		TEST(recent_shards_are_verified_when_their_holder_returns),
 		TEST(a_report_waits_for_the_commits_of_older_maps),
 		TEST(a_commit_obeys_the_newest_map),
 		TEST(a_repair_preempts_a_seal_that_waits),

@@ -108,7 +108,7 @@ static void forget_lines(struct sds_store *s, struct sds_shard_op *op)
 					     ash_crc32c(data, ASH_BLOCK_BYTES));
 }
 
-static void label_read(struct ash_disk_op *d, int result)
+static void probed(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = d->owner;
 	struct sds_io *io = sds_io_of(d);
@@ -121,14 +121,17 @@ static void label_read(struct ash_disk_op *d, int result)
 	sds_store_turn(s);
 }
 
-/* Tells bad sectors from a disk that fails every read, as it may during a controller reset. */
+/*
+ * Tells bad sectors from a disk that fails every read, as it may during a controller reset. The
+ * block after the label is never written, so no write can overlap the read.
+ */
 static void probe_disk(struct sds_store *s, struct sds_shard_op *op)
 {
 	struct sds_io *io = &sds_opx(&op->base)->io;
 
 	io->d.uncached = true;
-	sds_io_submit(s, io, ASH_DISK_READ, SDS_LABEL_B_OFFSET, op->data, ASH_BLOCK_BYTES, false,
-		      label_read);
+	sds_io_submit(s, io, ASH_DISK_READ, SDS_LABEL_B_OFFSET + ASH_BLOCK_BYTES, op->data, ASH_BLOCK_BYTES, false,
+		      probed);
 }
 
 static void read_ended(struct sds_store *s, struct sds_shard_op *op, int result)

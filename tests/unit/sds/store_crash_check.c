@@ -94,7 +94,7 @@ static void check_chunk(struct crash *t, unsigned place, bool twice)
 		model_violation(&t->m, "place %u: stamp %llu, must be %llu", place,
 				(unsigned long long)info.stamp, (unsigned long long)c->need_stamp);
 	c->busy = 0;
-	c->equal = 0;
+	c->equal = c->freed_equal = 0;
 }
 
 /* Every extent is used by one chunk, with something in it, or free. */

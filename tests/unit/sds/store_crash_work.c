@@ -56,8 +56,12 @@ struct model_chunk *crash_promised(struct crash *t, unsigned place)
 	uint64_t birth = ext == SDS_NONE ? 0 : t->r.store->ext[ext].e.birth * EXTENTS_MANY + ext;
 
 	if (birth != c->birth) {
+		if (c->equal) {
+			c->freed_birth = c->birth;
+			c->freed_equal = c->equal;
+		}
 		c->touched = 0;
-		c->equal = 0;
+		c->equal = birth && birth == c->freed_birth ? c->freed_equal : 0;
 		c->need_stamp = 0;
 		c->birth = birth;
 	}

@@ -41,6 +41,9 @@ struct model_chunk {
 	uint64_t need_stamp;
 	uint64_t birth; /* of the extent that both are about; 0 = none */
 	uint32_t busy;	/* operations in flight */
+	/* Of the last extent that was found equal and then freed. A crash may undo the free. */
+	uint64_t freed_birth;
+	uint32_t freed_equal;
 };
 
 struct model {

@@ -17,6 +17,7 @@ from kubernetes import IMAGE, NODE
 from lib.csi.driver import MIB, Pod, capability, scratch
 from lib.csi.host import Host, read, write
 from lib.env import BIN, ROOT
+from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
 
@@ -267,6 +268,23 @@ def test_the_image_runs_as_the_controllers_container(site, image):
 def test_uninstalling_leaves_nothing(site):
     site.k8s.run("helm", "uninstall", "ashlar", "--namespace=ashlar", "--wait")
     assert "ashlar" not in site.k8s.kubectl("get", "csidrivers,clusterroles,clusterrolebindings", "--output=name")
+
+
+def test_helm_does_not_wait_for_a_transport(site, image):
+    """The chart's own node pod, on a node without the kernel client. The controller's sidecars need a registry."""
+    k8s, (archive, name) = site.k8s, image
+    k8s.run("helm", "uninstall", "ashlar", "--namespace=ashlar", "--ignore-not-found", "--wait")
+    site.host.plugin.kill()
+    k8s.run("mount", "--make-rshared", "/", inside=True)  # as systemd makes every mount
+    k8s.import_image(archive)
+    k8s.run("ctr", "--namespace=k8s.io", "images", "tag", name, "localhost/csi:1", inside=True)
+    k8s.run("helm", "install", "ashlar", CHART, "--namespace=ashlar", "--wait", "--timeout=2m",
+            f"--set=image=localhost/csi:1,clusterName=test,gateways[0]={site.csi.cluster.env['ASHLAR_GATEWAY']}",
+            f"--set=controller.replicas=0,node.transports[0]=kernel,node.kubeletDir={site.host.kubelet}")
+    wait_until("the reason", 60, lambda: "not set up" in k8s.kubectl("logs", "ds/ashlar-csi-node", "-n", "ashlar"))
+    pod, = k8s.all("pods", "--namespace=ashlar", "--selector=app.kubernetes.io/component=node")
+    status, = pod["status"]["containerStatuses"]
+    assert (status["ready"], status["restartCount"]) == (True, 0)
 
 
 @pytest.mark.parametrize("reuse", [False, True], ids=["file", "reused"])

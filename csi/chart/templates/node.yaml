@@ -61,6 +61,10 @@ spec:
           env:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+          {{- if $etc }}
+          # The default path would leave a file in the node's /dev.
+          terminationMessagePath: /termination-log
+          {{- end }}
           securityContext:
             privileged: true
           volumeMounts:

@@ -130,8 +130,8 @@ static void probe_disk(struct sds_store *s, struct sds_shard_op *op)
 	struct sds_io *io = &sds_opx(&op->base)->io;
 
 	io->d.uncached = true;
-	sds_io_submit(s, io, ASH_DISK_READ, SDS_LABEL_B_OFFSET + ASH_BLOCK_BYTES, op->data, ASH_BLOCK_BYTES, false,
-		      probed);
+	sds_io_submit(s, io, ASH_DISK_READ, SDS_LABEL_B_OFFSET + ASH_BLOCK_BYTES, op->data,
+		      ASH_BLOCK_BYTES, false, probed);
 }
 
 static void read_ended(struct sds_store *s, struct sds_shard_op *op, int result)

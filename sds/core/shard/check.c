@@ -16,7 +16,6 @@
 
 #include "common/base/clean.h"
 #include "sds/core/shard/shard_int.h"
-#include "sds/core/store/retain.h"
 
 #define BATCH_SHARDS 128u
 #define FREES_MAX 32u	    /* in flight */
@@ -179,12 +178,6 @@ static void free_shard(struct shard_checker *c, struct sds_dev *dev,
 	sds_store_shard_submit(dev->store, &f->op);
 }
 
-static bool needs_room(const struct sds_dev *dev)
-{
-	return sds_store_pressed(dev->store) || sds_store_is_short(dev->store) ||
-	       space_shards_at_limit(dev);
-}
-
 static void apply_verdicts(struct batch *b, struct sds_dev *dev)
 {
 	struct shard_checker *c = b->checker;
@@ -196,7 +189,7 @@ static void apply_verdicts(struct batch *b, struct sds_dev *dev)
 
 		if (!sds_store_shard_lookup(dev->store, &key, &info))
 			continue;
-		if (verdict == ASH_SHARD_DEAD && (info.note == NOTE_DEAD || needs_room(dev))) {
+		if (verdict == ASH_SHARD_DEAD && info.note == NOTE_DEAD) {
 			free_shard(c, dev, &key, b->tag);
 			continue;
 		}
@@ -398,7 +391,7 @@ static bool pass_is_due(struct shard_checker *c, const struct sds_dev *dev, uint
 	if (paused_ns < MAX(PAUSE_NS, stats.shards * PAUSE_PER_SHARD_NS))
 		return false;
 	if (c->confirm_ns)
-		return now >= c->confirm_ns || needs_room(dev);
+		return now >= c->confirm_ns;
 	return c->due || c->all_due || ash_map_place_version(dev->s->map) != c->checked_gen ||
 	       (c->unsure && paused_ns >= PAUSE_NS << c->backoff) ||
 	       (stats.damaged && paused_ns >= DAMAGE_AGAIN_NS);

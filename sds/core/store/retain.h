@@ -3,22 +3,18 @@
 #ifndef ASHLAR_SDS_CORE_STORE_RETAIN_H
 #define ASHLAR_SDS_CORE_STORE_RETAIN_H
 
-#include <stdbool.h>
 #include <stdint.h>
-
-#define SDS_RETAINED_MAX 4096u
 
 struct sds_store;
 struct sds_store_op;
 
-/* A queue in the order of the free records. Each extent is pinned, and counts as pending. */
+/*
+ * A queue in the order of the free records, linked through the store's @chain, which an extent
+ * outside the index does not use. Each extent is pinned, and counts as pending.
+ */
 struct sds_retained {
-	uint32_t first, count;
-	uint32_t ext[SDS_RETAINED_MAX];
+	uint32_t first, last, count;
 };
-
-/* Whether allocations are about to be refused, so that no freed space may be held back. */
-bool sds_store_is_short(const struct sds_store *store);
 
 /* Within the store: the free record of @ext is durable, and its operation still pins it. */
 void sds_retain(struct sds_store *s, uint32_t ext);

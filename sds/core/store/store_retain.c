@@ -5,24 +5,27 @@
  * data of any age. So two things wait for the label:
  *
  * - An extent that a seal or a merge has freed is neither reused nor discarded. A lost free record
- *   would bring its entry back over another chunk's data.
+ *   would bring its entry back over another chunk's data. A device that is short of space writes
+ *   its label at once.
  * - The flush that ends a resync. The replica would count as in sync without the lost chunks.
  */
 #include "sds/core/store/store_int.h"
 
 #define SHORT_EXTENTS 16u /* for the reservations between two turns */
 
-bool sds_store_is_short(const struct sds_store *s)
+static bool is_short(const struct sds_store *s)
 {
-	return sds_space_free(s) <= s->held + sds_store_withheld(s) + SHORT_EXTENTS;
+	if (s->q_space.head)
+		return true;
+	return !s->closing && sds_space_free(s) <= s->held + sds_store_withheld(s) + SHORT_EXTENTS;
 }
 
 static void release_oldest(struct sds_store *s)
 {
 	struct sds_retained *r = &s->retained;
-	uint32_t ext = r->ext[r->first];
+	uint32_t ext = r->first;
 
-	r->first = (r->first + 1) % SDS_RETAINED_MAX;
+	r->first = s->chain[ext];
 	r->count--;
 	sds_ext_unpin(s, ext);
 }
@@ -31,11 +34,14 @@ void sds_retain(struct sds_store *s, uint32_t ext)
 {
 	struct sds_retained *r = &s->retained;
 
-	if (sds_is_mark(s, ext) || sds_store_is_short(s))
+	if (sds_is_mark(s, ext))
 		return;
-	if (r->count == SDS_RETAINED_MAX)
-		release_oldest(s);
-	r->ext[(r->first + r->count++) % SDS_RETAINED_MAX] = ext;
+	if (r->count++)
+		s->chain[r->last] = ext;
+	else
+		r->first = ext;
+	r->last = ext;
+	s->chain[ext] = SDS_NONE;
 	s->ext[ext].io++;
 }
 
@@ -74,8 +80,9 @@ void sds_retain_run(struct sds_store *s)
 {
 	const struct sds_retained *r = &s->retained;
 
-	while (r->count &&
-	       (label_covers(s, s->ext[r->ext[r->first]].e.seq) || sds_store_is_short(s)))
+	while (r->count && label_covers(s, s->ext[r->first].e.seq))
 		release_oldest(s);
+	if (r->count && !s->label_step && is_short(s))
+		sds_label_write(s);
 	run_flushes(s);
 }

@@ -65,13 +65,13 @@ static void a_verdict_that_is_revoked_within_a_second_frees_nothing(void **state
 	assert_int_equal(shards_held(), 6);
 }
 
-static void a_full_holder_frees_on_the_first_verdict(void **state)
+static void a_full_holder_needs_the_second_verdict_too(void **state)
 {
 	seal_and_confirm();
 	sds_store_keep(rig->node[1].dev->store, UINT32_MAX);
 	hint(1 << 1);
 	run_until(!holds(1));
-	assert_int_equal(rig->claims, 7);
+	assert_int_equal(rig->claims, 8);
 }
 
 static void a_hint_frees_just_its_shards(void **state)
@@ -472,7 +472,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		TEST(orphans_are_kept_until_the_primary_is_sure),
 		TEST(a_verdict_that_is_revoked_within_a_second_frees_nothing),
-		TEST(a_full_holder_frees_on_the_first_verdict),
+		TEST(a_full_holder_needs_the_second_verdict_too),
 		TEST(a_hint_frees_just_its_shards),
 		TEST(a_lost_hint_is_made_up_for),
 		TEST(a_new_generation_has_shards_checked_again),

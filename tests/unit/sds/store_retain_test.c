@@ -126,12 +126,21 @@ static void the_next_label_releases_the_extent(void **state)
 	assert_int_equal(r.store->pending_free, 0);
 }
 
-static void a_full_device_does_not_wait_for_the_label(void **state)
+static void a_full_device_writes_the_label_before_it_reuses_the_extent(void **state)
 {
-	free_old_chunk(SDS_STORE_STRIP);
-	for (unsigned chunk = 0; chunk < EXTENTS - 1; chunk++) /* one is the mark table */
+	uint64_t began;
+
+	start_device();
+	for (unsigned chunk = 1; chunk < EXTENTS - 1; chunk++) /* one is the mark table */
 		write_chunk(OTHER, chunk);
-	assert_int_equal(sds_space_free(r.store) + r.store->pending_free, 0);
+	assert_int_equal(sds_space_free(r.store), 0);
+	r.all = true;
+	began = r.w.now_ns;
+	assert_int_equal(rig_op(&r, SDS_STORE_DISCARD, OLD, 0, 0, ASH_CHUNK_BLOCKS), 0);
+	write_chunk(OTHER, EXTENTS);
+	assert_true(r.w.now_ns - began < SDS_CHANGED_LABEL_NS);
+	crash_and_lose_journal_end();
+	assert_int_equal(sds_index_find(r.store, OLD, 0), SDS_NONE);
 }
 
 static int end_rig(void **state)
@@ -148,7 +157,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_lost_strip_leaves_the_data, end_rig),
 		cmocka_unit_test_teardown(a_lost_discard_of_a_merge_leaves_the_data, end_rig),
 		cmocka_unit_test_teardown(the_next_label_releases_the_extent, end_rig),
-		cmocka_unit_test_teardown(a_full_device_does_not_wait_for_the_label, end_rig),
+		cmocka_unit_test_teardown(
+			a_full_device_writes_the_label_before_it_reuses_the_extent, end_rig),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -109,6 +109,7 @@ struct sds_page *sds_page_get(struct sds_store *s, uint32_t ext, bool fresh)
 	page->dirty = page->writing = page->single = false;
 	page->pins = 1;
 	page->readers = NULL;
+	page->label_check = 0;
 	memset(page->known, 0, sizeof(page->known));
 	memset(page->have, 0, sizeof(page->have));
 	memset(page->provisional, 0, sizeof(page->provisional));
@@ -170,19 +171,24 @@ void sds_page_set(struct sds_page *page, unsigned block, uint32_t crc)
 
 /* ------------------------------------------------------------ reading and writing pages */
 
-/*
- * The disk has lost a later write of the page. Its checksums would make good data look corrupt, and
- * would verify data that was reverted with it.
- */
-static bool is_outdated(const struct sds_store *s, uint32_t ext, const struct sds_csum *c)
+/* The low half of the sequence number that the page on disk has at least; 0 = not known. */
+static uint32_t least_page_seq(const struct sds_store *s, uint32_t ext)
 {
 	const struct sds_entry *e = &s->ext[ext].e;
-	uint32_t least = e->distrust ? sds_sums_page_seq(s, ext) : sds_entry_page_seq(e);
 	uint32_t slot = s->ext[ext].slot;
 
 	if (slot != SDS_NONE && s->al.slots[slot].page_written &&
 	    e->distrust <= s->label.label.incarnation)
-		least = s->al.slots[slot].page_seq; /* the entry gets it when the chunk leaves */
+		return s->al.slots[slot].page_seq; /* the entry gets it when the chunk leaves */
+	return e->distrust ? sds_sums_page_seq(s, ext) : sds_entry_page_seq(e);
+}
+
+/*
+ * The disk has lost a later write of the page. Its checksums would make good data look corrupt, and
+ * would verify data that was reverted with it.
+ */
+static bool is_outdated(uint32_t least, const struct sds_csum *c)
+{
 	return least && (int32_t)((uint32_t)c->seq - least) < 0 && ASH_RULE(CSUM_CURRENT);
 }
 
@@ -192,7 +198,8 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 	struct sds_csum c;
 	bool ours = result == 0 && sds_csum_decode(block, &c) == 0 && c.node == e->node &&
 		    c.chunk == e->chunk && c.birth == e->birth;
-	bool current = ours && !is_outdated(s, page->ext, &c);
+	uint32_t least = least_page_seq(s, page->ext);
+	bool current = ours && !is_outdated(least, &c);
 	bool trusted = current && (c.incarnation >= e->distrust || !ASH_RULE(CSUM_DISTRUST));
 
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
@@ -205,6 +212,9 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 			page->known[b / 64] |= c.known[b / 64] & bit;
 	}
 	sds_sums_merge(s, page, ours ? c.seq : 0);
+	if (ours && !least)
+		sds_revert_adopt_page(s, page->ext, c.seq);
+	page->label_check = s->revert.wanted;
 }
 
 void sds_page_loaded(struct sds_store *s, struct sds_page *page, const uint8_t *block, int result)

@@ -37,6 +37,7 @@
 #include "common/base/switches.h"
 #include "sds/core/store/pages_int.h"
 #include "sds/core/store/retain.h"
+#include "sds/core/store/revert.h"
 #include "sds/core/store/shards_int.h"
 #include "sds/core/store/store_format.h"
 #include "sds/core/store/sums_int.h"
@@ -596,6 +597,15 @@ bool sds_recovery_skip(struct sds_store *s, int result);
 
 /* ------------------------------------------------------------ the store */
 
+/* Numbered reads of the label; see store_revert.c. */
+struct sds_revert_check {
+	uint64_t wanted, started, passed;
+	uint64_t label_seq; /* the least that the read in flight may find */
+	bool in_flight;
+	struct sds_io io;
+	struct sds_queue readers;
+};
+
 struct sds_store {
 	struct ash_port *port;
 	struct ash_disk *disk;
@@ -610,7 +620,7 @@ struct sds_store {
 	uint32_t free_count, held, used, pending_free, retired;
 	uint32_t keep;	   /* free extents that are not for everybody */
 	uint32_t *buckets; /* of the index: the first extent of each, or SDS_NONE */
-	uint32_t *chain;   /* per indexed extent: the next in its bucket, or SDS_NONE */
+	uint32_t *chain;   /* per extent: the next in its bucket or in @retained, or SDS_NONE */
 	uint32_t bucket_count;
 	uint32_t bucket_mask; /* that rounded up to a power of two, minus one */
 	struct sds_resv *resv;
@@ -664,10 +674,11 @@ struct sds_store {
 	struct sds_store_events events;
 
 	struct ash_timer label_timer;
-	uint8_t *label_buf;	    /* two blocks: the label to write, and a copy as read back */
+	uint8_t *label_buf;	    /* three blocks: the label to write, and two as read back */
 	uint64_t label_copy_seq[2]; /* that each copy has at least; 0 = not known */
 	bool reverted;		    /* a copy was older: no further label is written */
 	struct sds_io label_io;
+	struct sds_revert_check revert;
 	uint8_t label_step; /* 0 idle, 1 first copy, 2 second copy being written */
 	uint8_t label_bad;  /* copies that could not be written, as bits */
 	bool label_again;

@@ -243,6 +243,7 @@ static void work(struct sds_store *s)
 		sds_jobs_run(s);
 		return;
 	}
+	sds_revert_run(s);
 	sds_retain_run(s);
 	sds_marks_run(s);
 	sds_queues_run(s);

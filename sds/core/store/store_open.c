@@ -297,15 +297,6 @@ static void old_label_written(struct ash_disk_op *d, int result)
 }
 
 /* A damaged copy, or another device's, proves nothing, and is overwritten. */
-static bool is_reverted(const struct sds_store *s, const uint8_t *block)
-{
-	struct sds_label_full found;
-
-	return !sds_label_decode(block, &found) &&
-	       !memcmp(found.label.device_uuid, s->label.label.device_uuid, 16) &&
-	       found.seq < s->label_copy_seq[s->label_step - 1];
-}
-
 static void label_read_back(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = d->owner;
@@ -313,7 +304,7 @@ static void label_read_back(struct ash_disk_op *d, int result)
 
 	if (sds_io_end(s, sds_io_of(d)))
 		return;
-	if (result || !is_reverted(s, found)) {
+	if (result || !sds_label_is_older(s, found, s->label_copy_seq[s->label_step - 1])) {
 		label_io(s, ASH_DISK_WRITE, s->label_buf, label_step_done);
 		return;
 	}
@@ -402,6 +393,14 @@ void sds_label_write(struct sds_store *s)
 		s->label.journal_durable = s->j.durable;
 	sds_label_encode(&s->label, s->label_buf);
 	s->label_io.d.buf_index = -1;
+	s->label_io.d.submitted_ns = s->label_ns;
+	s->label_step = 1;
+	if (!s->revert.in_flight)
+		sds_label_begin(s);
+}
+
+void sds_label_begin(struct sds_store *s)
+{
 	label_submit(s, 1);
 }
 

@@ -216,6 +216,7 @@ void sds_ops_fail(struct sds_store *s)
 	fail_queue(s, &s->q_readers, -ENODEV);
 	fail_queue(s, &s->q_seal, -ENODEV);
 	fail_queue(s, &s->q_flush, -EIO);
+	sds_revert_fail(s);
 	while (!ash_list_empty(&s->j.waits)) {
 		struct sds_jwait *wait = ash_list_first(&s->j.waits, struct sds_jwait, link);
 

@@ -99,6 +99,8 @@ static void data_done(struct ash_disk_op *d, int result)
 
 void sds_read_page_ready(struct sds_store *s, struct sds_store_op *op)
 {
+	if (sds_revert_holds_read(s, op))
+		return;
 	sds_opx(op)->flags &= ~SDS_X_PAGE;
 	finish(s, op);
 }
@@ -243,6 +245,8 @@ void sds_read_begin(struct sds_store *s, struct sds_store_op *op)
 	if (!sds_page_covers(x->page, &e->e, op->first_block, op->blocks)) {
 		x->flags |= SDS_X_PAGE;
 		sds_page_load(s, x->page, op);
+	} else if (sds_revert_holds_read(s, op)) {
+		x->flags |= SDS_X_PAGE;
 	}
 	read_data(s, op, x->lo, (unsigned)(x->hi - x->lo), data_done);
 }

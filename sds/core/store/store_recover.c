@@ -185,7 +185,7 @@ struct sds_store *sds_store_open(struct ash_port *port, struct ash_disk *disk,
 	struct sds_store *s = calloc(1, sizeof(*s));
 	struct sds_recovery *r = calloc(1, sizeof(*r));
 	uint8_t *buf = sds_aligned((size_t)SDS_SHARD_BLOCKS_MAX * ASH_BLOCK_BYTES);
-	uint8_t *label_buf = sds_aligned(2UL * ASH_BLOCK_BYTES);
+	uint8_t *label_buf = sds_aligned(3UL * ASH_BLOCK_BYTES);
 
 	assert(s && r && buf && label_buf); /* a few pages; nothing can go on without them */
 	s->mark = 1;

@@ -33,7 +33,7 @@ static void start_next(struct diskmodel *m)
 
 static void synthesise_pages(const struct diskmodel *m, const struct ash_disk_op *op)
 {
-	struct sds_csum page = {.node = 1, .birth = 1, .incarnation = 1};
+	struct sds_csum page = {.node = 1, .birth = 1, .seq = 1, .incarnation = 1};
 	uint32_t crc = ash_crc32c_zero_block();
 
 	page.chunk = (op->offset - m->geo.csum_offset) / ASH_BLOCK_BYTES;
@@ -165,7 +165,8 @@ static void wait_for_result(struct diskmodel *m)
 void diskmodel_init(struct diskmodel *m, uint64_t bytes, bool rotational, uint64_t chunks)
 {
 	static const struct ash_disk_ops ops = {.submit = disk_submit, .close = disk_close};
-	struct sds_entry entry = {.node = 1, .seq = 1, .birth = 1, .flags = SDS_EXT_USED};
+	struct sds_entry entry = {
+		.node = 1, .seq = 1, .birth = 1, .flags = SDS_EXT_USED, .intact = 1};
 	const struct sds_label label = {.device = 1, .pool = 1, .device_uuid = {1}};
 
 	*m = (struct diskmodel){.window = 32, .mark = 1, .mirrored = true};

@@ -164,6 +164,52 @@ static void reverted_data_is_never_verified(void **state)
 	}
 }
 
+/* As 0.4.0 leaves a chunk: its entry names no page, and the page is not in memory. */
+static void forget_page(uint32_t ext)
+{
+	rig.store->ext[ext].e.intact = 0;
+	sds_page_drop(rig.store, ext);
+}
+
+static void a_revert_is_found_before_an_unnamed_page_is_used(void **state)
+{
+	uint8_t data[ASH_BLOCK_BYTES], page[ASH_BLOCK_BYTES];
+	uint32_t ext;
+
+	begin();
+	empty_activity_log();
+	ext = sds_index_find(rig.store, 1, 2);
+	simdisk_peek(rig.disk, sds_data_offset(rig.store, ext, 0), data);
+	simdisk_peek(rig.disk, sds_csum_offset(rig.store, ext), page);
+	rig.data[0]++;
+	write_block();
+	empty_activity_log();
+	forget_page(ext);
+	simdisk_poke(rig.disk, sds_data_offset(rig.store, ext, 0), data);
+	simdisk_poke(rig.disk, sds_csum_offset(rig.store, ext), page);
+	revert();
+	assert_int_equal(rig_op(&rig, SDS_STORE_READ, 1, 2, 0, 1), -ENODEV);
+	expect_failure();
+}
+
+static void an_unnamed_page_costs_one_label_read(void **state)
+{
+	uint32_t ext;
+
+	begin();
+	empty_activity_log();
+	ext = sds_index_find(rig.store, 1, 2);
+	forget_page(ext);
+	for (unsigned i = 0; i < 3; i++) {
+		assert_int_equal(rig_op(&rig, SDS_STORE_READ, 1, 2, 0, 1), 0);
+		assert_false(rig.op.unknown);
+		assert_int_equal(rig.store->revert.started, 1);
+		sds_page_drop(rig.store, ext);
+	}
+	assert_int_equal(rig_close(&rig), 0);
+	rig_done(&rig);
+}
+
 static void a_resync_keeps_the_dirty_flag_of_a_recent_write(void **state)
 {
 	begin();
@@ -184,6 +230,8 @@ int main(void)
 		cmocka_unit_test(a_revert_is_found_while_the_disk_is_only_read),
 		cmocka_unit_test(damaged_labels_are_rewritten),
 		cmocka_unit_test(reverted_data_is_never_verified),
+		cmocka_unit_test(a_revert_is_found_before_an_unnamed_page_is_used),
+		cmocka_unit_test(an_unnamed_page_costs_one_label_read),
 		cmocka_unit_test(a_resync_keeps_the_dirty_flag_of_a_recent_write),
 	};
 

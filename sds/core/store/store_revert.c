@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Between two label writes, a reverted disk is exposed by checksum pages that are older than their
+ * entries say. An entry from before 0.5.0, or from a crash, names no page. Its page is therefore
+ * used only after a later read of the label has shown that the disk is current.
+ */
+#include "sds/core/store/store_int.h"
+
+bool sds_label_is_older(const struct sds_store *s, const uint8_t *block, uint64_t seq)
+{
+	struct sds_label_full found;
+
+	return !sds_label_decode(block, &found) &&
+	       !memcmp(found.label.device_uuid, s->label.label.device_uuid, 16) && found.seq < seq;
+}
+
+void sds_revert_adopt_page(struct sds_store *s, uint32_t ext, uint64_t seq)
+{
+	struct sds_entry *e = &s->ext[ext].e;
+
+	if (!e->distrust)
+		e->intact = (uint32_t)seq; /* stored with the entry's next image */
+	s->revert.wanted = s->revert.started + 1;
+	sds_kick(s);
+}
+
+bool sds_revert_holds_read(struct sds_store *s, struct sds_store_op *op)
+{
+	if (sds_opx(op)->page->label_check <= s->revert.passed || s->failed)
+		return false;
+	sds_queue_add(&s->revert.readers, op);
+	return true;
+}
+
+static void resume_readers(struct sds_store *s)
+{
+	struct sds_store_op *op = s->revert.readers.head;
+
+	s->revert.readers.head = s->revert.readers.tail = NULL;
+	while (op) {
+		struct sds_store_op *next = op->next;
+
+		sds_read_page_ready(s, op);
+		op = next;
+	}
+}
+
+static uint8_t *label_block(const struct sds_store *s)
+{
+	return s->label_buf + 2UL * ASH_BLOCK_BYTES;
+}
+
+static void label_read(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = d->owner;
+	struct sds_revert_check *check = &s->revert;
+
+	if (sds_io_end(s, &check->io))
+		return;
+	check->in_flight = false;
+	if (s->label_step)
+		sds_label_begin(s);
+	if (s->failed || result || !sds_label_is_older(s, label_block(s), check->label_seq)) {
+		check->passed = check->started;
+		resume_readers(s);
+	} else if (!s->label_step) {
+		sds_label_write(s); /* which finds the same, and fails the store */
+	}
+	sds_store_turn(s);
+}
+
+/* After a complete label write, the first copy shows any revert that the write has missed. */
+void sds_revert_run(struct sds_store *s)
+{
+	struct sds_revert_check *check = &s->revert;
+	unsigned copy = !s->label_copy_seq[0];
+
+	if (check->passed >= check->wanted || check->in_flight || s->label_step)
+		return;
+	check->started++;
+	check->in_flight = true;
+	check->label_seq = s->label_copy_seq[copy];
+	check->io.d.buf_index = -1;
+	check->io.d.uncached = true;
+	sds_io_submit(s, &check->io, ASH_DISK_READ, copy ? SDS_LABEL_B_OFFSET : SDS_LABEL_A_OFFSET,
+		      label_block(s), ASH_BLOCK_BYTES, false, label_read);
+}
+
+void sds_revert_fail(struct sds_store *s)
+{
+	resume_readers(s);
+}

@@ -76,18 +76,8 @@ void health_watch(struct mdm_service *svc, uint64_t now);
 void health_forget(struct mdm_service *svc);
 /* The copy of the group there has blocks that are known not to be good. */
 bool health_is_damaged(const struct mdm_service *svc, uint64_t device, uint32_t pg);
-/* What the copies of a device, a server or a fault set leave behind when they go at once: groups
- * whose other copies are on servers that may be dead, and groups whose other copies have damaged
- * blocks; @pool is the first with such. */
-struct health_others {
-	uint32_t silent, damaged;
-	uint32_t named; /* of the damaged: by their servers, which name some only when there are
-			   many */
-	const Pb__Pool *pool; /* of the first that is damaged */
-};
-/* @since_ns: whoever was not heard after that may be dead, too. */
-void health_look_at_others(struct mdm_service *svc, int kind, uint64_t id, uint64_t since_ns,
-			   struct health_others *ret);
+/* The same, but not merely presumed because the device has too many damaged PGs to list. */
+bool health_lists_damage(const struct mdm_service *svc, uint64_t device, uint32_t pg);
 /* Adds a reason for each slow SDS. */
 void health_tell_slow_servers(struct mdm_service *svc, Pb__QueryReply *q);
 /* What is wrong with the device, after its name; false: nothing. */

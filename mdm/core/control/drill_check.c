@@ -7,6 +7,7 @@
 #include "common/base/plural.h"
 #include "common/map/shard_layout.h"
 #include "mdm/core/apply/replication.h"
+#include "mdm/core/control/absence_check.h"
 #include "mdm/core/control/drills.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/sealing.h"
@@ -87,30 +88,10 @@ void drill_look(struct mdm_service *svc, const Pb__Drill *d, struct drill_view *
 	look_at_shards(svc, v);
 }
 
-/* PGs by what the targets' absence leaves of them. */
+/* PGs with a replica on the targets, and those of them that keep only one elsewhere. */
 struct exposure {
-	uint32_t hit, last_copy, lost;
-	uint32_t damaged; /* only the target has a replica without bad blocks */
+	uint32_t hit, last_copy;
 };
-
-static void expose_row(struct mdm_service *svc, const struct mdm_row *row, uint32_t pg,
-		       const struct ash_htab *hit, struct exposure *e)
-{
-	unsigned count[2] = {0}, good[2] = {0};
-
-	for (unsigned i = 0; i < row->replicas; i++) {
-		bool inside = ash_htab_get(hit, row->replica[i].device);
-
-		if (row->replica[i].state != ASH_REPLICA_IN_SYNC)
-			continue;
-		count[inside]++;
-		good[inside] += !health_is_damaged(svc, row->replica[i].device, pg);
-	}
-	e->hit += count[true] > 0;
-	e->last_copy += count[true] && count[false] == 1;
-	e->lost += count[true] && !count[false];
-	e->damaged += good[true] && !good[false];
-}
 
 static struct exposure expose(struct mdm_service *svc, const Pb__Drill *d)
 {
@@ -118,8 +99,16 @@ static struct exposure expose(struct mdm_service *svc, const Pb__Drill *d)
 	struct exposure e = {0};
 
 	for (size_t i = 0; i < svc->st->rows_count; i++)
-		for (uint32_t pg = 0; pg < svc->st->rows[i]->pg_count; pg++)
-			expose_row(svc, &svc->st->rows[i]->row[pg], pg, &hit, &e);
+		for (uint32_t pg = 0; pg < svc->st->rows[i]->pg_count; pg++) {
+			const struct mdm_row *row = &svc->st->rows[i]->row[pg];
+			unsigned inside = 0;
+
+			for (unsigned k = 0; k < row->replicas; k++)
+				inside += row->replica[k].state == ASH_REPLICA_IN_SYNC &&
+					  ash_htab_get(&hit, row->replica[k].device);
+			e.hit += inside > 0;
+			e.last_copy += inside && mdm_row_in_sync(row) == inside + 1;
+		}
 	ash_htab_done(&hit);
 	return e;
 }
@@ -342,22 +331,16 @@ struct ash_error drill_check_cluster(struct mdm_service *svc, uint64_t since_ns)
 	return err;
 }
 
-static struct ash_error check_shards(struct mdm_service *svc, const Pb__Drill *d, bool *ret_any)
+struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Drill *d)
 {
 	int kind = mdm_drill_target_kind(d->spec->kind);
 
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		unsigned shards = shard_places(svc->st, d, pool, true);
-		struct ash_error err = ash_error_ok();
 		const struct seal_table *t;
 
 		if (!shards)
 			continue;
-		*ret_any = true;
-		if (kind)
-			err = seal_check_absence(svc, pool, kind, d->spec->target, false, 0);
-		if (ash_failed(&err))
-			return err;
 		t = seal_table(svc, pool->id);
 		/* The reports count shards by server and fault set; only the layout limits a site.
 		 */
@@ -375,31 +358,48 @@ static struct ash_error check_shards(struct mdm_service *svc, const Pb__Drill *d
 	return ash_error_ok();
 }
 
+static bool holds_data(struct mdm_service *svc, const Pb__Drill *d)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (shard_places(svc->st, d, pool, true))
+			return true;
+	return expose(svc, d).hit;
+}
+
 struct ash_error drill_check_targets(struct mdm_service *svc, const Pb__Drill *d)
 {
-	struct exposure e = expose(svc, d);
-	bool holds_shards = false;
-	struct ash_error err = check_shards(svc, d, &holds_shards);
+	struct absence a = {.action = ABSENCE_DRILL,
+			    .kind = mdm_drill_target_kind(d->spec->kind),
+			    .id = d->spec->target,
+			    .drill = d};
+	struct absence_verdict v = absence_check(svc, &a);
 
-	if (ash_failed(&err))
-		return err;
-	if (!e.hit && !holds_shards)
+	if (!holds_data(svc, d))
 		return ash_error_make(
 			ASH_E_STALE,
 			"the target holds no replicas, so the drill would test nothing");
-	if (e.lost)
+	switch (v.hazard) {
+	case HAZARD_IN_FLIGHT:
+		return ash_error_make(ASH_E_STALE, "another device is being taken out of service");
+	case HAZARD_LAST_REPLICA:
 		return ash_error_make(
 			ASH_E_STATE,
 			"%u PG%s would be unavailable: the target holds all their replicas",
-			ASH_PLURAL(e.lost));
-	if (e.damaged)
+			ASH_PLURAL(v.pgs));
+	case HAZARD_SILENT:
+		return ash_error_make(ASH_E_STALE, "not all SDSs have reported their data yet");
+	case HAZARD_MAYBE_DAMAGED:
 		return ash_error_make(ASH_E_STATE,
 				      "only the target has an undamaged replica of %u PG%s; see "
 				      "`ashlar scrub start --help`",
-				      ASH_PLURAL(e.damaged));
+				      ASH_PLURAL(v.pgs));
+	default:
+		break;
+	}
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->leaving && mdm_drill_hits(d, dev))
+		if (dev->leaving && mdm_drill_hits(d, dev) &&
+		    (!v.hazard || v.hazard == HAZARD_NO_HEADROOM))
 			return ash_error_make(ASH_E_STATE, "device \"%s\" is being removed",
 					      dev->name);
-	return drill_check_room(svc, d);
+	return v.detail;
 }

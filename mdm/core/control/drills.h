@@ -80,6 +80,8 @@ struct ash_error drill_plan(struct mdm_service *svc, Pb__Drill *d);
  */
 struct ash_error drill_check_cluster(struct mdm_service *svc, uint64_t since_ns);
 struct ash_error drill_check_targets(struct mdm_service *svc, const Pb__Drill *d);
+/* Fails if the targets may hold more shards of a chunk than it can lose, also of a future one. */
+struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Drill *d);
 /* The longest grace period of the pools that @d hits. */
 uint32_t drill_grace_s(const struct mdm_state *st, const Pb__Drill *d);
 /* Updates @view, whose version is 0 at first. */

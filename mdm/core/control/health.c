@@ -20,8 +20,7 @@
 
 #include "common/attr/settings.h"
 #include "common/base/clean.h"
-#include "mdm/core/control/ledger.h"
-#include "mdm/core/control/sealing.h"
+#include "mdm/core/control/absence_check.h"
 #include "mdm/core/control/slow_devices.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
@@ -94,7 +93,6 @@ void health_forget(struct mdm_service *svc)
 	ash_htab_done(&svc->health);
 	memset(&svc->health, 0, sizeof(svc->health));
 	svc->health_ns = 0;
-	svc->health_flying = false;
 }
 
 /* ---------------------------------------------------------------- samples */
@@ -179,26 +177,11 @@ static bool others_heard_since(const struct look *l, uint64_t device, uint64_t n
 	return true;
 }
 
-/* Replicas that a sideline has taken from @x or its fault unit are no loss to wait for. */
-static bool all_in_sync(const struct look *l, const struct sample *x)
-{
-	const struct mdm_state *st = l->svc->st;
-
-	MDM_EACH_TABLE(st, l->pool->id, rows)
-		for (uint32_t pg = 0; pg < rows->pg_count; pg++)
-			if (!mdm_row_is_protected(mdm_pool(st, rows->pool), &rows->row[pg]) &&
-			    !mdm_row_lacks_only_sidelined(st, mdm_pool(st, rows->pool),
-							  &rows->row[pg], x->unit))
-				return false;
-	return true;
-}
-
 /* ---------------------------------------------------------------- verdicts */
 
 static void on_failed_out(struct mdm_service *svc, void *arg, int result,
 			  const struct mdm_result *res)
 {
-	svc->health_flying = false;
 	if (!result && ash_failed(&res->err))
 		svc_trace(svc, ASH_LOG_INFO, "event=not_failed_out why=\"%s\"", res->err.message);
 }
@@ -214,7 +197,6 @@ static void fail_out(struct look *l, const struct sample *x, const char *reason)
 	c.out = true;
 	cmd.c_case = PB__COMMAND__C_DEVICE_FAILED;
 	cmd.device_failed = &c;
-	l->svc->health_flying = true;
 	svc_propose(l->svc, &cmd, on_failed_out, NULL);
 }
 
@@ -241,8 +223,10 @@ static void tell(struct look *l, const struct sample *x, Pb__Severity severity, 
 	svc_propose(l->svc, &cmd, ignore, NULL);
 }
 
-static bool is_named(const struct svc_dev *d, uint32_t pg)
+bool health_lists_damage(const struct mdm_service *svc, uint64_t device, uint32_t pg)
 {
+	const struct svc_dev *d = ash_htab_get(&svc->devs, device);
+
 	for (size_t i = 0; d && i < d->damaged_count; i++)
 		if (d->damaged[i] == pg)
 			return true;
@@ -253,92 +237,28 @@ bool health_is_damaged(const struct mdm_service *svc, uint64_t device, uint32_t 
 {
 	const struct svc_dev *d = ash_htab_get(&svc->devs, device);
 
-	return is_named(d, pg) || (d && d->stats.more_damaged);
+	return health_lists_damage(svc, device, pg) || (d && d->stats.more_damaged);
 }
 
-/*
- * All other copies of a group have blocks that are known not to be good, and this one has none: it
- * may be the last that has their contents. Where it has some too they may be the same, which nobody
- * can help. Copies whose servers are silent do not count: they may be dead.
- */
-static void look_at_others(struct mdm_service *svc, const struct mdm_row *row, uint32_t pg,
-			   int kind, uint64_t id, uint64_t since_ns, struct health_others *ret)
+/* Why the device stays although it is over its budget; NULL: it has to go. May point into @v. */
+static const char *why_not(struct look *l, const struct sample *x, bool slow,
+			   const struct absence_verdict *v)
 {
-	bool here = false, here_good = false, heard = false, good = false, unnamed = false;
-
-	for (unsigned i = 0; i < row->replicas; i++) {
-		uint64_t device = row->replica[i].device;
-		const Pb__Device *dev = mdm_device(svc->st, device);
-		bool damaged = health_is_damaged(svc, device, pg);
-
-		if (row->replica[i].state != ASH_REPLICA_IN_SYNC)
-			continue;
-		if (mdm_belongs(svc->st, dev, kind, id)) {
-			here = true;
-			here_good |= !damaged;
-		} else if (links_known(svc, device) && svc_heard_since(svc, dev->sds, since_ns)) {
-			heard = true;
-			good |= !damaged;
-			unnamed |= !is_named(ash_htab_get(&svc->devs, device), pg);
-		}
-	}
-	ret->silent += here && !heard;
-	ret->damaged += here_good && heard && !good;
-	ret->named += here_good && heard && !unnamed;
-}
-
-void health_look_at_others(struct mdm_service *svc, int kind, uint64_t id, uint64_t since_ns,
-			   struct health_others *ret)
-{
-	*ret = (struct health_others){0};
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		const struct mdm_rows *rows = mdm_rows(svc->st, pool->id);
-
-		for (uint32_t pg = 0; pg < rows->pg_count && pool->had_volume; pg++)
-			look_at_others(svc, &rows->row[pg], pg, kind, id, since_ns, ret);
-		if (ret->damaged && !ret->pool)
-			ret->pool = pool;
-	}
-}
-
-static bool has_last_good_copy(const struct look *l, int kind, uint64_t id)
-{
-	struct health_others others;
-
-	health_look_at_others(l->svc, kind, id, 0, &others);
-	return others.damaged || others.silent;
-}
-
-static bool lacks_units_without(const struct look *l, int kind, uint64_t id)
-{
-	struct ledger_change change = {.kind = kind, .id = id, .lost = true};
-	struct ledger_limits limits = ledger_limits(l->svc, l->pool, &change);
-	char text[MDM_SHORTFALL_BYTES];
-
-	return mdm_capacity_shortfall(l->pool, &limits.present, text);
-}
-
-/* Why the device stays although it is over its budget; NULL: it has to go. */
-static const char *why_not(struct look *l, const struct sample *x, bool slow)
-{
-	int kind = slow && x->h->by_server ? PB__KIND__KIND_SDS : PB__KIND__KIND_DEVICE;
-	uint64_t id = kind == PB__KIND__KIND_SDS ? x->dev->sds : x->dev->id;
-
-	if (l->units - 1 < OTHERS_MIN || lacks_units_without(l, kind, id))
+	if (l->units - 1 < OTHERS_MIN || v->hazard == HAZARD_NO_UNIT)
 		return "its replicas cannot be rebuilt in another fault unit (add a server)";
-	if (!ledger_fits_without(l->svc, l->pool, kind, id))
+	if (v->hazard == HAZARD_NO_SPACE)
 		return "the other devices lack space for its replicas (add devices or "
 		       "delete volumes)";
-	if (mdm_device_needed(l->svc->st, x->dev))
+	if (v->hazard == HAZARD_LAST_REPLICA)
 		return "it holds the only current replica of some data";
-	if (!all_in_sync(l, x))
+	if (v->hazard == HAZARD_DEGRADED)
 		return "the pool is already degraded";
-	if (has_last_good_copy(l, kind, id))
+	if (v->hazard == HAZARD_SILENT || v->hazard == HAZARD_MAYBE_DAMAGED)
 		return "the other replica of some of its data has damaged blocks (see "
 		       "`ashlar scrub start --help`) or is on an unresponsive SDS";
-	if (slow && !all_up(l, x->h->by_server ? id : 0))
+	if (slow && !all_up(l, x->h->by_server ? x->dev->sds : 0))
 		return "another device of the pool is already missing";
-	return seal_eviction_blocker(l->svc, kind, id);
+	return v->hazard ? v->detail.message : NULL;
 }
 
 /* An upper bound of the recent errors that are timeouts. */
@@ -409,7 +329,9 @@ static bool is_sick(const struct look *l, const struct sample *x, bool *ret_slow
 
 static void judge(struct look *l, struct sample *x)
 {
-	char sick[100], text[400];
+	struct absence a = {.action = ABSENCE_EVICTION, .pool = l->pool};
+	char sick[100], text[400 + ASH_ERROR_TEXT];
+	struct absence_verdict v;
 	const char *why;
 	bool slow;
 
@@ -419,12 +341,17 @@ static void judge(struct look *l, struct sample *x)
 	}
 	if (!x->h->sick_ns)
 		x->h->sick_ns = l->now;
-	if (l->svc->health_flying || !others_heard_since(l, x->dev->id, x->h->sick_ns))
+	if (!others_heard_since(l, x->dev->id, x->h->sick_ns))
 		return;
-	why = why_not(l, x, slow);
+	a.kind = slow && x->h->by_server ? PB__KIND__KIND_SDS : PB__KIND__KIND_DEVICE;
+	a.id = a.kind == PB__KIND__KIND_SDS ? x->dev->sds : x->dev->id;
+	v = absence_check(l->svc, &a);
+	if (v.hazard == HAZARD_IN_FLIGHT)
+		return;
+	why = why_not(l, x, slow, &v);
 	if (!why) {
 		for (const struct sample *y = l->s; y < l->s + l->n; y++)
-			if (y == x || (slow && x->h->by_server && y->dev->sds == x->dev->sds))
+			if (absence_takes(l->svc->st, &a, y->dev))
 				fail_out(l, y, sick);
 		return;
 	}

@@ -119,7 +119,7 @@ struct ash_error seal_check_absence(struct mdm_service *svc, const Pb__Pool *poo
 			      noun, name, mdm_pool_noun(pool->name), pool->name);
 }
 
-const char *seal_eviction_blocker(struct mdm_service *svc, int kind, uint64_t id)
+struct ash_error seal_check_eviction(struct mdm_service *svc, int kind, uint64_t id)
 {
 	const struct mdm_seal_change without = {.kind = kind, .id = id};
 	char missing[MDM_SEAL_TEXT_BYTES];
@@ -133,11 +133,13 @@ const char *seal_eviction_blocker(struct mdm_service *svc, int kind, uint64_t id
 		err = seal_check_absence(svc, pool, kind, id, true, 0);
 		sum = &seal_table(svc, pool->id)->sum;
 		if (ash_failed(&err) || sum->degraded > sum->lost)
-			return "sealed chunks may already lack other shards";
+			return ash_error_make(ASH_E_IN_USE,
+					      "sealed chunks may already lack other shards");
 		if (mdm_seal_shortfall(svc->st, pool, &without, missing))
-			return "its shards cannot be rebuilt on another server";
+			return ash_error_make(ASH_E_CAPACITY,
+					      "its shards cannot be rebuilt on another server");
 	}
-	return NULL;
+	return ash_error_ok();
 }
 
 static uint64_t shards_named(struct mdm_service *svc, const Pb__Device *dev)

@@ -100,8 +100,8 @@ static inline bool seal_is_current(const struct seal_table *t)
  */
 struct ash_error seal_check_absence(struct mdm_service *svc, const Pb__Pool *pool, int kind,
 				    uint64_t id, bool for_good, uint64_t asked_ns);
-/* Why a failing device or SDS cannot be evicted, as the end of a message; NULL if it can. */
-const char *seal_eviction_blocker(struct mdm_service *svc, int kind, uint64_t id);
+/* Fails if a failing device or SDS cannot be evicted. The message is a subordinate clause. */
+struct ash_error seal_check_eviction(struct mdm_service *svc, int kind, uint64_t id);
 /* The shards that have yet to leave a device; at least 1 while that is not known. */
 uint64_t seal_shards_left(struct mdm_service *svc, const Pb__Device *dev);
 /*

@@ -38,6 +38,7 @@ struct proposal {
 	struct mdm_service *svc;
 	svc_done done;
 	void *arg;
+	struct absence absence;
 };
 
 static void on_proposed(void *arg, int result, const struct mdm_result *res)
@@ -64,10 +65,23 @@ void svc_propose(struct mdm_service *svc, Pb__Command *cmd, svc_done done, void 
 	p->svc = svc;
 	p->done = done;
 	p->arg = arg;
+	p->absence = absence_of(svc->st, cmd);
 	ash_list_push_back(&svc->proposals, &p->node);
 	svc->flying++;
 	svc->port->propose(svc->port, data, bytes, on_proposed, p);
 	free(data);
+}
+
+bool svc_absence_in_flight(const struct mdm_service *svc, const Pb__Device *dev)
+{
+	ash_list_each(it, &svc->proposals) {
+		const struct absence *a = &ash_container_of(it, struct proposal, node)->absence;
+
+		if (a->kind && a->action != ABSENCE_PROTECTED_MAINTENANCE &&
+		    (!dev || absence_takes(svc->st, a, dev)))
+			return true;
+	}
+	return false;
 }
 
 struct ash_error svc_not_leader(const struct mdm_service *svc)

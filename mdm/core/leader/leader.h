@@ -13,6 +13,7 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/leader/absence.h"
 #include "mdm/core/leader/clock.h"
 #include "mdm/core/leader/iostat.h"
 #include "mdm/core/leader/principal.h"
@@ -407,7 +408,6 @@ struct mdm_service {
 	struct ash_htab health; /* of devices, health.c */
 	uint64_t health_ns;
 	uint64_t label_seqs_ns; /* rollback.c: next replication */
-	bool health_flying;	/* a device is being failed out */
 	struct svc_member_try member_try[SVC_MEMBER_TRIES];
 	uint64_t member_flying;		     /* who is about to take a step */
 	uint64_t members_version, listed_ns; /* of the list of members, and since when we know it */
@@ -439,6 +439,8 @@ typedef void (*svc_done)(struct mdm_service *svc, void *arg, int result,
 			 const struct mdm_result *res);
 /* Stamps and proposes. @done runs once, with -ECANCELED when the service ends first. */
 void svc_propose(struct mdm_service *svc, Pb__Command *cmd, svc_done done, void *arg);
+/* Whether a proposal in flight takes @dev out of service at once; with NULL, any device. */
+bool svc_absence_in_flight(const struct mdm_service *svc, const Pb__Device *dev);
 void svc_cancel_proposals(struct mdm_service *svc);
 struct ash_error svc_not_leader(const struct mdm_service *svc);
 /* It leads, and the system is elsewhere: from now on it says so to everybody. */

@@ -52,7 +52,8 @@ bool admin_device_move_must_wait(const struct svc_call *call);
 struct ash_error admin_maintain_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					Pb__Command *cmd);
 bool admin_maintain_takes_room(const Pb__Command *cmd);
-struct ash_error admin_check_others(const struct svc_call *call, bool *ret_silent);
+/* Stamps an accepted loss of shards into a removal. */
+struct ash_error admin_check_absence(const struct svc_call *call, bool *ret_wait);
 void admin_maintain_applied(struct svc_call *call);
 struct ash_error admin_remove_resolve(struct mdm_service *svc, const Pb__Admin *r,
 				      Pb__Command *cmd);

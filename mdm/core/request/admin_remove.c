@@ -1,106 +1,86 @@
 // SPDX-License-Identifier: MIT
 /* The leader's part of removal, draining and maintenance. */
+#include <assert.h>
 #include <stdio.h>
 
 #include "common/base/plural.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/control/absence_check.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/request/admin.h"
-#include "mdm/core/request/admin_seal.h"
 #include "mdm/core/state/tables.h"
 
 #define MAINTAIN_WAIT_MS 8000
 
-/* ---------------------------------------------------------------- copies that go at once */
+/* ---------------------------------------------------------------- devices that go at once */
 
-/* Whose copies are gone, or away, as soon as the command is applied; KIND_NONE = nobody's. */
-static int parts_at_once(const Pb__Command *cmd, uint64_t *ret_id)
+static const char *way_around_shards(struct mdm_service *svc, const struct absence *a,
+				     const Pb__Pool *pool)
 {
-	if (cmd->c_case == PB__COMMAND__C_REMOVE && cmd->remove->force &&
-	    (cmd->remove->kind == PB__KIND__KIND_DEVICE ||
-	     cmd->remove->kind == PB__KIND__KIND_SDS)) {
-		*ret_id = cmd->remove->id;
-		return (int)cmd->remove->kind;
-	}
-	if (cmd->c_case == PB__COMMAND__C_MAINTAIN &&
-	    cmd->maintain->mode != PB__MAINTENANCE__MAINTENANCE_NONE) {
-		*ret_id = cmd->maintain->id;
-		return (int)cmd->maintain->kind;
-	}
-	return PB__KIND__KIND_NONE;
+	if (a->action == ABSENCE_MAINTENANCE)
+		return ", or use --force to risk that reads wait until it is back";
+	if (a->action == ABSENCE_MANUAL_EVICTION)
+		return "";
+	if (absence_can_drain(svc, a, pool))
+		return ", or remove it without --force, so that its shards move first";
+	return "; if its data is lost for good, --accept-data-loss gives up the chunks that need it";
 }
 
-/* Copies that are away come back, and those that are not named may be fine. What is removed is
- * gone. */
-static struct ash_error trusts_damaged(const struct svc_call *call, int kind, uint64_t id,
-				       const struct health_others *others)
+static struct ash_error refusal(struct mdm_service *svc, const struct absence *a,
+				const struct absence_verdict *v)
 {
-	bool removes = call->cmd->c_case == PB__COMMAND__C_REMOVE;
-	uint32_t groups = removes ? others->damaged : others->named;
+	const char *noun = mdm_kind_info(a->kind)->noun, *name = mdm_name(svc->st, a->kind, a->id);
 
-	if (!groups || (!removes && call->cmd->maintain->force))
-		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_IN_USE,
-		"%s \"%s\" is needed: the other replicas of %u of its PGs have damaged "
-		"blocks; `ashlar scrub start --pool %s --protection-domain %s` repairs them, then try again; or %s",
-		mdm_kind_info(kind)->noun, mdm_name(call->svc->st, kind, id), groups,
-		others->pool->name,
-		mdm_name(call->svc->st, PB__KIND__KIND_DOMAIN, others->pool->domain),
-		removes ? "remove it without --force: its data moves first"
-			: "use --force: these blocks are unreadable while it is down");
-}
-
-/* While its server restarts a copy that is the only current one is not in sync, and the command
- * itself does not see it (apply_maintain.c). */
-static struct ash_error ends_others(const struct svc_call *call, int kind, uint64_t id)
-{
-	const struct mdm_state *st = call->svc->st;
-	uint32_t groups = 0;
-
-	if (call->cmd->c_case != PB__COMMAND__C_MAINTAIN || call->cmd->maintain->force)
-		return ash_error_ok();
-	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (mdm_belongs(st, dev, kind, id) && dev->state != PB__DEVICE_STATE__DEVICE_FAILED)
-			groups += mdm_device_needed(st, dev);
-	if (!groups)
-		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_IN_USE,
-		"%s \"%s\" holds the only current replica of %u PG%s; wait until they are "
-		"in sync elsewhere (`ashlar rebuild list`), or use --force if it is already down",
-		mdm_kind_info(kind)->noun, mdm_name(st, kind, id), ASH_PLURAL(groups));
-}
-
-/* The other copies are trusted from then on, and what these are like only the leader knows. */
-struct ash_error admin_check_others(const struct svc_call *call, bool *ret_silent)
-{
-	uint64_t id = 0;
-	int kind = parts_at_once(call->cmd, &id);
-	struct health_others others;
-	struct ash_error err;
-
-	err = admin_seal_check_absence(call, ret_silent);
-	if (ash_failed(&err) || kind == PB__KIND__KIND_NONE)
-		return err;
-	err = ends_others(call, kind, id);
-	if (ash_failed(&err))
-		return err;
-	/* What is removed is gone, and who has the rest may have died a moment ago. Maintenance
-	 * looks again before any copy leaves. */
-	health_look_at_others(call->svc, kind, id,
-			      call->cmd->c_case == PB__COMMAND__C_REMOVE ? call->asked_ns : 0,
-			      &others);
-	*ret_silent |= others.silent != 0;
-	if (others.silent)
+	switch (v->hazard) {
+	case HAZARD_IN_FLIGHT:
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"%s \"%s\" may be needed: another device is being taken out of "
+			"service; retry shortly",
+			noun, name);
+	case HAZARD_LAST_REPLICA:
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"%s \"%s\" holds the only current replica of %u PG%s; wait until they are "
+			"in sync elsewhere (`ashlar rebuild list`), or use --force if it is already down",
+			noun, name, ASH_PLURAL(v->pgs));
+	case HAZARD_SILENT:
 		return ash_error_make(
 			ASH_E_IN_USE,
 			"%s \"%s\" is needed: the other replicas of %u of its PGs are on "
 			"unresponsive SDSs; retry shortly",
-			mdm_kind_info(kind)->noun, mdm_name(call->svc->st, kind, id),
-			others.silent);
-	return others.damaged ? trusts_damaged(call, kind, id, &others) : ash_error_ok();
+			noun, name, v->pgs);
+	case HAZARD_DAMAGED:
+	case HAZARD_MAYBE_DAMAGED:
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"%s \"%s\" is needed: the other replicas of %u of its PGs have damaged "
+			"blocks; `ashlar scrub start --pool %s --protection-domain %s` repairs them, then try again; or %s",
+			noun, name, v->pgs, v->pool->name,
+			mdm_name(svc->st, PB__KIND__KIND_DOMAIN, v->pool->domain),
+			a->removal ? "remove it without --force: its data moves first"
+				   : "use --force: these blocks are unreadable while it is down");
+	default:
+		assert(v->hazard == HAZARD_SHARD_MARGIN);
+		return ash_error_make(ASH_E_IN_USE, "%s; %s%s", v->detail.message,
+				      v->transient
+					      ? "retry shortly"
+					      : "restore the other devices or wait for the repair",
+				      way_around_shards(svc, a, v->pool));
+	}
+}
+
+struct ash_error admin_check_absence(const struct svc_call *call, bool *ret_wait)
+{
+	struct absence a = absence_of(call->svc->st, call->cmd);
+	struct absence_verdict v;
+
+	a.since_ns = call->asked_ns;
+	a.removal = call->cmd->c_case == PB__COMMAND__C_REMOVE ? call->cmd->remove : NULL;
+	v = absence_check(call->svc, &a);
+	*ret_wait |= v.transient;
+	return v.hazard ? refusal(call->svc, &a, &v) : ash_error_ok();
 }
 
 /* ---------------------------------------------------------------- the way into maintenance */

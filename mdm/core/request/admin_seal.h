@@ -5,8 +5,6 @@
 
 #include "mdm/core/request/admin.h"
 
-/* For commands that take devices away at once. Stamps an accepted loss into a removal. */
-struct ash_error admin_seal_check_absence(const struct svc_call *call, bool *ret_wait);
 /* For commands whose need for space follows from the seal reports. */
 struct ash_error admin_seal_check_reported(const struct svc_call *call, bool *ret_wait);
 /* What a change of the pool means for its protection; "" if it does not seal. */

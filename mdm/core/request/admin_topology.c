@@ -5,7 +5,6 @@
 #include "common/base/uuid.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/request/admin.h"
-#include "mdm/core/request/admin_seal.h"
 #include "mdm/core/state/gate.h"
 
 static void set_random_uuid(struct mdm_service *svc, ProtobufCBinaryData *field)
@@ -84,7 +83,7 @@ struct ash_error admin_accept_rollback_check(const struct svc_call *call, bool *
 	struct ash_error err = rollback_check_accept(
 		call->svc, mdm_device(call->svc->st, call->cmd->accept_rollback->device));
 
-	return ash_failed(&err) ? err : admin_seal_check_absence(call, ret_wait);
+	return ash_failed(&err) ? err : admin_check_absence(call, ret_wait);
 }
 
 /* The command needs the SDS to be down, and it may have been stopped a moment ago. */

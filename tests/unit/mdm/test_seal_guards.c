@@ -221,7 +221,7 @@ static void shards_are_lost_after_the_grace_period(void **state)
 	seal_pass(&s, 500);
 	assert_int_equal(ask_work(&s.d, "shard-repair").chunks_left, 3);
 	assert_true(has_event(&s, "SHARDS_DEGRADED"));
-	assert_non_null(seal_eviction_blocker(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]));
+	assert_true(seal_check_eviction(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]).code);
 	desk_servers[0].process += 50;
 	assert_int_equal(desk_register(&s.d, &desk_servers[0]), 0);
 	assert_int_equal(desk_open_device(&s.d, &desk_servers[0], s.d.c.dev[0], 2), 0);
@@ -230,10 +230,10 @@ static void shards_are_lost_after_the_grace_period(void **state)
 	seal_pass(&s, 30000);
 	assert_int_equal(mdm_shard_state(s.d.c.st, device(&s, 0)), ASH_SHARDS_OK);
 	assert_true(has_event(&s, "SHARDS_REPAIRED"));
-	assert_null(seal_eviction_blocker(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]));
+	assert_false(seal_check_eviction(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]).code);
 	s.facts.use.degraded = s.facts.use.unavailable = s.facts.use.lost = 1; /* beyond repair */
 	seal_pass(&s, 1000);
-	assert_null(seal_eviction_blocker(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]));
+	assert_false(seal_check_eviction(s.d.svc, PB__KIND__KIND_DEVICE, s.d.c.dev[1]).code);
 	desk_close(&s.d);
 }
 

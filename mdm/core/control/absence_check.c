@@ -1,0 +1,343 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/control/absence_check.h"
+
+#include <assert.h>
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/control/drills.h"
+#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/sealing.h"
+#include "mdm/core/state/sideline.h"
+#include "mdm/core/state/tables.h"
+
+/* ---------------------------------------------------------------- the policy */
+
+#define RULES_MAX 8
+
+enum waiver { NEVER, BY_FORCE, BY_ACCEPTED_LOSS };
+
+struct rule {
+	enum absence_hazard hazard;
+	enum waiver waiver;
+};
+
+/*
+ * The hazards that refuse each action, in the order of their precedence. It tolerates the others.
+ * The log commands of removals, rollbacks and evictions guard the last replica themselves, and the
+ * ledger admits the space that protected maintenance takes.
+ */
+static const struct policy {
+	bool permanent; /* the data of the devices does not return */
+	struct rule refuses[RULES_MAX];
+} policies[ABSENCE_ACTIONS] = {
+	[ABSENCE_REMOVAL] = {true, {{HAZARD_SHARD_MARGIN, BY_ACCEPTED_LOSS}}},
+	[ABSENCE_FORCED_REMOVAL] = {true,
+				    {{HAZARD_SHARD_MARGIN, BY_ACCEPTED_LOSS},
+				     {HAZARD_SILENT, NEVER},
+				     {HAZARD_MAYBE_DAMAGED, NEVER}}},
+	[ABSENCE_ROLLBACK] = {true, {{HAZARD_SHARD_MARGIN, BY_ACCEPTED_LOSS}}},
+	[ABSENCE_MAINTENANCE] = {false,
+				 {{HAZARD_SHARD_MARGIN, BY_FORCE},
+				  {HAZARD_LAST_REPLICA, BY_FORCE},
+				  {HAZARD_SILENT, NEVER},
+				  {HAZARD_DAMAGED, BY_FORCE}}},
+	[ABSENCE_PROTECTED_MAINTENANCE] = {false,
+					   {{HAZARD_LAST_REPLICA, BY_FORCE},
+					    {HAZARD_SILENT, NEVER},
+					    {HAZARD_DAMAGED, BY_FORCE}}},
+	[ABSENCE_MANUAL_EVICTION] = {false, {{HAZARD_SHARD_MARGIN, NEVER}}},
+	[ABSENCE_EVICTION] = {true,
+			      {{HAZARD_IN_FLIGHT, NEVER},
+			       {HAZARD_NO_UNIT, NEVER},
+			       {HAZARD_NO_SPACE, NEVER},
+			       {HAZARD_LAST_REPLICA, NEVER},
+			       {HAZARD_DEGRADED, NEVER},
+			       {HAZARD_SILENT, NEVER},
+			       {HAZARD_MAYBE_DAMAGED, NEVER},
+			       {HAZARD_SHARD_REPAIR, NEVER}}},
+	[ABSENCE_FAILURE] = {false, {{HAZARD_NONE, NEVER}}},
+	[ABSENCE_DRILL] = {false,
+			   {{HAZARD_IN_FLIGHT, NEVER},
+			    {HAZARD_SHARD_MARGIN, NEVER},
+			    {HAZARD_SHARD_LAYOUT, NEVER},
+			    {HAZARD_LAST_REPLICA, NEVER},
+			    {HAZARD_SILENT, NEVER},
+			    {HAZARD_MAYBE_DAMAGED, NEVER},
+			    {HAZARD_NO_HEADROOM, NEVER}}},
+	/* It is urgent, and loses nothing. The CLI warns of stale replicas. */
+	[ABSENCE_SHUTDOWN] = {false, {{HAZARD_NONE, NEVER}}},
+};
+
+/* ---------------------------------------------------------------- replicas */
+
+enum fate {
+	STAYS,
+	TAKEN,	 /* by the absence that is being judged */
+	GONE,	 /* by one in flight */
+	LEAVING, /* by one that has begun; its replicas stay while they are the last ones */
+	FATES
+};
+
+/* PGs by what the absence leaves of them. */
+struct replica_risk {
+	uint32_t last, silent, damaged, maybe_damaged;
+	uint32_t unheard_good; /* of @maybe_damaged: a good replica may yet be heard of */
+	const Pb__Pool *pool;  /* the first with @maybe_damaged */
+};
+
+struct assessment {
+	struct mdm_service *svc;
+	const struct absence *a;
+	bool in_flight;
+	struct ash_htab fates; /* by device; those that stay are missing */
+	struct replica_risk replicas;
+};
+
+static enum fate find_fate(struct mdm_service *svc, const struct absence *a, const Pb__Device *dev)
+{
+	const struct mdm_state *st = svc->st;
+	const Pb__Drill *drill = mdm_drill_running(st);
+
+	if (absence_takes(st, a, dev))
+		return TAKEN;
+	if (svc_absence_in_flight(svc, dev))
+		return GONE;
+	if ((mdm_is_away(st, dev->id) && !maintain_protects(st, dev->id)) ||
+	    (drill && drill->spec->builtin && drill->state <= MDM_DRILL_STATE(OUTAGE) &&
+	     mdm_drill_hits(drill, dev)))
+		return LEAVING;
+	return STAYS;
+}
+
+/* The in-sync replicas of one PG that share a fate. All but @count and @good need a live SDS. */
+struct tally {
+	unsigned count, good;
+	unsigned heard, heard_good, heard_unlisted;
+};
+
+static void tally_replica(const struct assessment *x, uint64_t device, uint32_t pg, struct tally *t)
+{
+	struct mdm_service *svc = x->svc;
+	bool good = !health_is_damaged(svc, device, pg);
+	/* Maintenance looks again before it drops a replica, and a drill can end. */
+	uint64_t since_ns = policies[x->a->action].permanent ? x->a->since_ns : 0;
+
+	t->count++;
+	t->good += good;
+	if (!links_known(svc, device) ||
+	    !svc_heard_since(svc, mdm_device(svc->st, device)->sds, since_ns))
+		return;
+	t->heard++;
+	t->heard_good += good;
+	t->heard_unlisted += !health_lists_damage(svc, device, pg);
+}
+
+/* If the replicas that are taken have bad blocks too, those may be the same: keeping them is
+ * futile. */
+static void assess_row(struct assessment *x, const struct mdm_row *row, uint32_t pg)
+{
+	struct replica_risk *risk = &x->replicas;
+	struct tally by_fate[FATES] = {0};
+	const struct tally *rest;
+
+	for (unsigned i = 0; i < row->replicas; i++) {
+		uint64_t device = row->replica[i].device;
+
+		if (row->replica[i].state == ASH_REPLICA_IN_SYNC)
+			tally_replica(x, device, pg,
+				      &by_fate[(uintptr_t)ash_htab_get(&x->fates, device)]);
+	}
+	if (!by_fate[TAKEN].count)
+		return;
+	rest = &by_fate[by_fate[STAYS].count ? STAYS : LEAVING];
+	risk->last += !rest->count;
+	risk->silent += !rest->heard;
+	if (!by_fate[TAKEN].good || !rest->heard || rest->heard_good)
+		return;
+	risk->maybe_damaged++;
+	risk->damaged += !rest->heard_unlisted;
+	risk->unheard_good += rest->good > 0;
+}
+
+static void assess_replicas(struct assessment *x)
+{
+	const struct mdm_state *st = x->svc->st;
+	struct replica_risk *risk = &x->replicas;
+	uint32_t needed = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		enum fate fate = find_fate(x->svc, x->a, dev);
+
+		if (fate && ash_htab_put(&x->fates, dev->id, (void *)(uintptr_t)fate))
+			abort();
+		/* While its SDS restarts, the last replica is not in sync. */
+		if (fate == TAKEN && dev->state != PB__DEVICE_STATE__DEVICE_FAILED)
+			needed += mdm_device_needed(st, dev);
+	}
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		const struct mdm_rows *rows = mdm_rows(st, pool->id);
+
+		/* A drill's load may create the first volume. */
+		for (uint32_t pg = 0; pg < rows->pg_count && (pool->had_volume || x->a->drill);
+		     pg++)
+			assess_row(x, &rows->row[pg], pg);
+		if (risk->maybe_damaged && !risk->pool)
+			risk->pool = pool;
+	}
+	ash_htab_done(&x->fates);
+	risk->last = MAX(risk->last, needed);
+}
+
+/* Replicas that a sideline has taken from the same fault unit are no loss to wait for. */
+static bool is_degraded(const struct mdm_state *st, const struct absence *a)
+{
+	uint64_t unit = a->kind == PB__KIND__KIND_SDS ? mdm_unit_of_sds(mdm_sds(st, a->id))
+						      : mdm_unit_of(st, a->id);
+
+	MDM_EACH_TABLE(st, a->pool->id, rows) {
+		const Pb__Pool *table = mdm_pool(st, rows->pool);
+
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+			if (!mdm_row_is_protected(table, &rows->row[pg]) &&
+			    !mdm_row_lacks_only_sidelined(st, table, &rows->row[pg], unit))
+				return true;
+	}
+	return false;
+}
+
+/* ---------------------------------------------------------------- shards and room */
+
+bool absence_can_drain(struct mdm_service *svc, const struct absence *a, const Pb__Pool *pool)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (absence_takes(svc->st, a, dev) && mdm_device_usable(svc->st, dev) &&
+		    !seal_is_stranded(svc, pool, dev))
+			return true;
+	return false;
+}
+
+/* A removal gives up no shards that a drain could save. */
+static bool gives_up_shards(struct mdm_service *svc, const struct absence *a, const Pb__Pool *pool)
+{
+	Pb__CmdRemove *c = a->removal;
+
+	if (a->action != ABSENCE_REMOVAL && a->action != ABSENCE_FORCED_REMOVAL)
+		return true;
+	if (absence_can_drain(svc, a, pool))
+		return false;
+	if (c) {
+		c->lose_shards =
+			ash_xrealloc(c->lose_shards, (c->n_lose_shards + 1) * sizeof(uint64_t));
+		c->lose_shards[c->n_lose_shards++] = pool->id;
+	}
+	return true;
+}
+
+/* The reports do not say which chunks two absences share, so the second waits for the first. */
+static struct absence_verdict check_shard_margin(const struct assessment *x, bool waived)
+{
+	const struct absence *a = x->a;
+	struct mdm_service *svc = x->svc;
+
+	if (!a->kind || !seal_refresh(svc))
+		return (struct absence_verdict){0};
+	if (x->in_flight)
+		return (struct absence_verdict){.hazard = HAZARD_IN_FLIGHT};
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		struct ash_error err = seal_check_absence(
+			svc, pool, a->kind, a->id, policies[a->action].permanent, a->since_ns);
+
+		if (ash_failed(&err) && !(waived && gives_up_shards(svc, a, pool)))
+			return (struct absence_verdict){.hazard = HAZARD_SHARD_MARGIN,
+							.transient = err.code == ASH_E_STALE,
+							.pool = pool,
+							.detail = err};
+	}
+	return (struct absence_verdict){0};
+}
+
+static bool lacks_units(struct mdm_service *svc, const struct absence *a)
+{
+	struct ledger_change change = {.kind = a->kind, .id = a->id, .lost = true};
+	struct ledger_limits limits = ledger_limits(svc, a->pool, &change);
+	char text[MDM_SHORTFALL_BYTES];
+
+	return mdm_capacity_shortfall(a->pool, &limits.present, text);
+}
+
+/* ---------------------------------------------------------------- the verdict */
+
+/* Return: whether @v->hazard exists. Fills in the rest of @v. */
+static bool find_hazard(const struct assessment *x, struct absence_verdict *v)
+{
+	const struct replica_risk *risk = &x->replicas;
+	const struct absence *a = x->a;
+
+	switch (v->hazard) {
+	case HAZARD_IN_FLIGHT:
+		return x->in_flight;
+	case HAZARD_LAST_REPLICA:
+		v->pgs = risk->last;
+		break;
+	case HAZARD_SILENT:
+		v->pgs = risk->silent;
+		v->transient = true;
+		break;
+	case HAZARD_DAMAGED:
+	case HAZARD_MAYBE_DAMAGED:
+		v->pgs = v->hazard == HAZARD_DAMAGED ? risk->damaged : risk->maybe_damaged;
+		v->pool = risk->pool;
+		v->transient = risk->unheard_good;
+		break;
+	case HAZARD_DEGRADED:
+		return is_degraded(x->svc->st, a);
+	case HAZARD_SHARD_LAYOUT:
+		v->detail = drill_check_shard_layout(x->svc, a->drill);
+		break;
+	case HAZARD_SHARD_REPAIR:
+		v->detail = seal_check_eviction(x->svc, a->kind, a->id);
+		break;
+	case HAZARD_NO_UNIT:
+		return lacks_units(x->svc, a);
+	case HAZARD_NO_SPACE:
+		return !ledger_fits_without(x->svc, a->pool, a->kind, a->id);
+	case HAZARD_NO_HEADROOM:
+		v->detail = drill_check_room(x->svc, a->drill);
+		break;
+	default:
+		break;
+	}
+	return v->pgs || ash_failed(&v->detail);
+}
+
+struct absence_verdict absence_check(struct mdm_service *svc, const struct absence *a)
+{
+	const struct rule *rules = policies[a->action].refuses;
+	struct assessment x = {.svc = svc, .a = a, .in_flight = svc_absence_in_flight(svc, NULL)};
+
+	assert(!a->drill == (a->action != ABSENCE_DRILL));
+	assert(!a->pool == (a->action != ABSENCE_EVICTION));
+	if (a->removal)
+		a->removal->n_lose_shards = 0;
+	if (rules->hazard)
+		assess_replicas(&x);
+	for (const struct rule *r = rules; r < rules + RULES_MAX && r->hazard; r++) {
+		bool waived = r->waiver == BY_FORCE
+				      ? a->force
+				      : r->waiver == BY_ACCEPTED_LOSS && a->accept_loss;
+		struct absence_verdict v = {.hazard = r->hazard};
+
+		if (r->hazard == HAZARD_SHARD_MARGIN)
+			v = check_shard_margin(&x, waived);
+		else if (waived || !find_hazard(&x, &v))
+			continue;
+		/* The absence in flight may be the cause, and its command may yet be refused. */
+		if (v.hazard && x.in_flight)
+			return (struct absence_verdict){.hazard = HAZARD_IN_FLIGHT,
+							.transient = true};
+		if (v.hazard)
+			return v;
+	}
+	return (struct absence_verdict){0};
+}

@@ -141,8 +141,13 @@ uint64_t ash_wait_settle_ms(const Pb__System *system)
 
 void ash_wait_reports(struct ash_wait *w, const Pb__QueryReply *status)
 {
-	if (!*w->pending && status->capacity && status->capacity->untold)
-		ash_wait_pending(w, "not all SDSs have reported to the MDM leader");
+	for (size_t i = 0; i < status->n_pools && !*w->pending; i++) {
+		const Pb__PoolStatus *pool = status->pools[i];
+
+		/* The SDSs of a pool that is wholly unavailable may never report. */
+		if (pool->capacity && pool->capacity->untold && pool->failed_pgs < pool->pgs)
+			ash_wait_pending(w, "not all SDSs have reported to the MDM leader");
+	}
 }
 
 /* ---------------------------------------------------------------- goals of one object */

@@ -126,6 +126,18 @@ static void warn_fill(struct mdm_service *svc, const Pb__Pool *pool, const struc
 				    "%llu %% of the usable capacity is in use%s", taken_pct, where);
 }
 
+/* The devices in service stand in for those that are down, unless no PG has a current replica. */
+static bool is_usage_known(struct mdm_service *svc, const Pb__Pool *pool, const Pb__PoolStatus *s)
+{
+	if (!s->failed_pgs || s->failed_pgs < s->pgs)
+		return groups_told(svc, pool);
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && groups_naming(svc, dev->id) &&
+		    !svc_dev(svc, dev->id)->reported)
+			return false;
+	return true;
+}
+
 void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q,
 		   Pb__PoolStatus *s)
 {
@@ -146,7 +158,7 @@ void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply
 	c->reserved_migration = a.migrations;
 	c->free = a.free;
 	c->provisioned = volumes.thick + volumes.thin;
-	c->untold = !svc_serves(svc) || !groups_told(svc, pool);
+	c->untold = !svc_serves(svc) || !is_usage_known(svc, pool, s);
 	warn_devices(svc, pool, &a.limits, q, s);
 	warn_fill(svc, pool, &a.limits, q, s);
 }

@@ -5,6 +5,7 @@ import pytest
 from lib import sealing
 from lib.gateway import Api
 from lib.native_api import Native
+from lib.ports import free_ports
 from lib.sealing import MakeCluster
 from lib.wait import wait_until
 
@@ -31,6 +32,11 @@ def test_usage_before_the_first_sample_and_the_first_report(make_cluster: MakeCl
 
     cluster.control("kill", "sds1", "sds2", "sds3", "mdm1")
     cluster.control("start", "mdm1")
+    for name in "sds1", "sds2", "sds3":
+        cluster.wait_down(name)
+    assert cluster.status()["capacity"]["used"] is None and cluster.allocated("v") is None
+    cluster.ashlar("sds", "add", "spare", "--address", f"127.0.0.1:{free_ports(1)[0]}")
+    cluster.ashlar("sds", "remove", "spare", "--wait", "--timeout", 50)  # not for reports that may never come
     wait_until("the new leader", 30,
                lambda: (reply := api.raw("GET", "/ashlar/overview")).ok and reply.json()["capacity"] is None)
     assert figures() == [None] * 4 and native.named("/pools", "pool1")["full"] is None

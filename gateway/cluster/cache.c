@@ -141,11 +141,15 @@ struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *
 	sample = take_sample(cache->link, ret_err);
 	if (!sample)
 		return NULL;
-	sample->refs++;
+	sample->asked_ns = now;
 	sample->map_version = view->version;
 	pthread_mutex_lock(&cache->lock);
-	gw_sample_unref(cache->sample);
-	cache->sample = sample;
+	/* A slow request must not replace the sample of a later one. */
+	if (!cache->sample || cache->sample->asked_ns <= now) {
+		gw_sample_unref(cache->sample);
+		cache->sample = sample;
+		sample->refs++;
+	}
 	pthread_mutex_unlock(&cache->lock);
 	return sample;
 }

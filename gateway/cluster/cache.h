@@ -13,7 +13,7 @@
 /* Health, usage and I/O rates at one moment. Immutable. */
 struct gw_sample {
 	atomic_uint refs;
-	uint64_t taken_ns;
+	uint64_t asked_ns, taken_ns;
 	uint64_t map_version; /* the sample is at least this new */
 	Pb__Reply *reply;
 	const Pb__QueryReply *status;

@@ -155,6 +155,10 @@ static bool serve_target(struct v1_call *c, const struct target *t)
 	if (!t->name && is_method(c, "GET")) {
 		if (!has_subject)
 			return v1_list(c);
+		/* Clients admit clones by a pool's provisioned_bytes, which follows from the map.
+		 */
+		if (c->resource == &v1_pool && !gw_load_current_sample(c->r))
+			return false;
 		return refuse_query(c) && find_object(c, t->id) && v1_check_match(c) &&
 		       v1_send_object(c, c->resource, c->object);
 	}

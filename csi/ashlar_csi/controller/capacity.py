@@ -15,7 +15,7 @@ from . import labels
 from .cluster import PAGE_SIZE, PURGE_ADVICE, Session
 
 MKFS_BYTES = 16 * MIB  # about what a new file system allocates
-SAMPLE_SECONDS = 2.0  # for which a gateway may use a pool's figures: 0.9 s, and as long again while it renews them
+SAMPLE_SECONDS = 2.0  # for which release 0.4.0 may use a pool's figures: 0.9 s, and as long again while it renews them
 
 
 def is_full(pool: models.Pool) -> bool:
@@ -69,6 +69,7 @@ def check_growth(session: Session, pool_id: str, more: int, code: grpc.StatusCod
 
 def check_clone(session: Session, clone: models.Volume, size: int) -> None:
     """After its creation, so that of concurrent clones the earlier ones get the room."""
-    time.sleep(min(SAMPLE_SECONDS, session.left()))
+    if "full" not in session.api.get_pool(clone["pool_id"], timeout=session.left()):  # a gateway of release 0.4.0
+        time.sleep(min(SAMPLE_SECONDS, session.left()))
     others = promised_bytes(session, clone["pool_id"], last=clone) - size
     check_headroom(session, clone["pool_id"], others, size, Code.RESOURCE_EXHAUSTED)

@@ -63,7 +63,7 @@ def create_empty(session: Session, request: pb.CreateVolumeRequest, size: int,
     capacity.check_growth(session, pool["id"], size, Code.RESOURCE_EXHAUSTED)
     return session.change(session.api.create_volume, name=f"csi-{marks[labels.ID]}", pool_id=pool["id"],
                           size_bytes=size, thick=parameters.flag(request.parameters, "thick"),
-                          labels={**marks, labels.FRESH: session.system})
+                          labels={**marks, labels.FRESH: session.system, labels.UNFINISHED: "true"})
 
 
 def check_clone_pool(session: Session, wanted: Mapping[str, str], source: models.Volume) -> None:

@@ -173,20 +173,45 @@ def test_a_bound_clone_has_room_to_be_attached(csi, nodes):
         csi.delete(volume)
 
 
+def test_a_pools_provisioned_size_is_current(csi):
+    """The room for a clone is checked against it."""
+    pool = next(csi.api.list_pools())["id"]
+    for _ in range(3):
+        before = csi.api.get_pool(pool)["provisioned_bytes"]
+        csi.create(16 * MIB)
+        assert csi.api.get_pool(pool)["provisioned_bytes"] == before + 16 * MIB
+
+
 @pytest.mark.ci
-def test_a_starting_controller_leaves_an_unfinished_clone_alone(csi):
-    """It labels the clones of release 0.4.0, which have no reserved room."""
+def test_a_starting_controller_leaves_an_unfinished_volume_alone(csi):
+    """It labels the volumes of release 0.4.0, whose clones have no reserved room. Its lock refuses other calls."""
     def then_label(send):
         response = send()
         load("ashlar_csi.controller.sweeper").label_origins(load("ashlar_csi.controller.cluster").Cluster(
             csi.cluster.env["ASHLAR_GATEWAY"], csi.credentials, "kubernetes"))
+        labelled.append("csi/origin" in csi.api.get_volume(response.json()["id"])["labels"])
         return response
-    source = csi.create()
+    labelled = []
     with Relay(csi.cluster) as relay:
+        relayed = Controller(csi.cluster, gateways=relay.url)
         relay.on_change = then_label
-        clone = Controller(csi.cluster, gateways=relay.url).create(source=source)
+        source = relayed.create()
+        relay.on_change = then_label
+        clone = relayed.create(source=source)
+        relayed.kill()
+    assert labelled == [False, False]
     labels = csi.api.get_volume(volume_id(clone))["labels"]
     assert labels["csi/size"] == str(16 * MIB) and "csi/unfinished" not in labels
+
+
+@pytest.mark.ci
+def test_a_volume_of_an_earlier_release_gets_its_origin(csi):
+    volume = csi.create()
+    csi.api.update_volume(volume_id(volume), labels={"csi/origin": None})
+    csi.kill()
+    csi.start()
+    origin = wait_until("the label", 30, lambda: csi.api.get_volume(volume_id(volume))["labels"].get("csi/origin"))
+    assert volume.volume_id.startswith(f"{origin}/")
 
 
 def test_a_class_can_bypass_the_undelete_retention(csi, nodes):

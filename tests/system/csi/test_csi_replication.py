@@ -151,12 +151,3 @@ def test_a_stale_original_does_not_hide_its_current_copy(sites):
     east.api.update_volume(volume_id(volume), labels={"csi/id": None, "csi/origin": None})
     east.attach(volume, node.id)
     assert [east.api.get_volume(each["volume_id"])["name"] for each in east.api.list_mappings()] == ["current"]
-
-
-def test_a_volume_of_an_earlier_release_gets_its_origin(csi):
-    volume = csi.create()
-    csi.api.update_volume(volume_id(volume), labels={"csi/origin": None})
-    csi.kill()
-    csi.start()
-    origin = wait_until("the label", 30, lambda: csi.api.get_volume(volume_id(volume))["labels"].get("csi/origin"))
-    assert volume.volume_id.startswith(f"{origin}/")

@@ -29,7 +29,8 @@ ROOT, SDC_ID, GUID = pathlib.Path(sys.argv[1]), *sys.argv[2:]
 
 
 class Disk:
-    def __init__(self, system, mapping, volume):
+    def __init__(self, api, system, mapping):
+        volume = api.get_volume(mapping["volume_id"])
         self.mapping, self.name, self.dead = mapping, f"ashlar{mapping['volume_id']}", False
         self.file, self.sysfs = ROOT / f"{self.name}.img", ROOT / "sys/block" / self.name
         self.socket, self.volume = ROOT / f"{self.name}.sock", volume["name"]
@@ -37,6 +38,12 @@ class Disk:
                                         "--state-dir", ROOT, *["--read-only"] * mapping["read_only"]])
         (ROOT / f"{self.name}.pid").write_text(str(self.server.pid))
         self.connect()
+        try:
+            api.get_mapping(mapping["id"])  # if it has ended, the server may have opened the volume under the next one
+        except ashlar_api.AshlarError:
+            self.server.kill()
+            self.server.wait()
+            raise
         self.file.touch()
         self.fuse = os.open("/dev/fuse", os.O_RDWR)
         options = f"fd={self.fuse},rootmode=100000,user_id=0,group_id=0".encode()
@@ -142,7 +149,7 @@ def follow(api, system, disks):
             disk.resize()
     for volume_id in mappings.keys() - disks.keys():
         if not (ROOT / "late").exists():
-            disks[volume_id] = Disk(system, mappings[volume_id], api.get_volume(volume_id))
+            disks[volume_id] = Disk(api, system, mappings[volume_id])
 
 
 def main():

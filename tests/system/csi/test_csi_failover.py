@@ -56,6 +56,13 @@ class Scene:
         return self.granted(), self.api.names(ATTACHMENTS), self.api.names(PODS)
 
 
+@pytest.fixture(autouse=True)
+def patient_calls(monkeypatch):
+    """A step of the manual clock must not fail, or return before its fence is confirmed, because the host is slow."""
+    monkeypatch.setattr(load("ashlar_csi.controller.failover"), "CALL_SECONDS", 120)
+    monkeypatch.setattr(load("ashlar_csi.controller.attachments"), "FENCE_WAIT_SECONDS", 120)
+
+
 @pytest.fixture(name="scene")
 def fixture_scene(csi, caplog):
     yield Scene(csi)
@@ -208,11 +215,12 @@ def test_a_slow_replica_leaves_a_later_attachment_alone(scene):
 
 
 @pytest.mark.full
-def test_nothing_is_released_while_the_mdm_cannot_fence(scene):
+def test_nothing_is_released_while_the_mdm_cannot_fence(scene, monkeypatch):
     def lose_leader(method, path):
         if (method, path) == ("GET", f"{ATTACHMENTS}/data"):
             scene.api.before = scene.check_order
             scene.csi.cluster.control("pause", "mdm")
+    monkeypatch.undo()  # here the calls must run out of time
     cluster, leader = scene.csi.cluster, scene.csi.cluster.leader()
     scene.attach("data")
     scene.api.add_pod("db", scene.node.name, "data")
@@ -245,15 +253,17 @@ def test_a_node_that_still_does_io_is_left_alone(csi, host):
         running = pool.submit(load_volume)
         try:
             for _ in range(3 * AFTER // STEP):  # on the manual clock, one sample would otherwise span the whole wait
-                wait_until("the rates", 20, lambda: csi.api.get_io_rates()["sdcs"])
+                wait_until("the rates", 20, lambda: any(row["id"] == host.client.sdc_id and row["iops"]
+                                                        for row in csi.api.get_io_rates()["sdcs"]))
                 scene.run(STEP)
             assert scene.state() == (["data"], ["data"], ["db"])
         finally:
             done.set()
         running.result()
-    wait_until("the failover", 30, lambda: scene.run(STEP) or not scene.granted())
-    with pytest.raises(OSError):
-        write(host.path(pod.target), b"y" * 4096)
+    with host.path(pod.target).open("rb"):  # as the kubelet does, so that its number cannot pass to another device
+        wait_until("the failover", 30, lambda: scene.run(STEP) or not scene.granted())
+        with pytest.raises(OSError, match="Input/output error"):
+            write(host.path(pod.target), b"y" * 4096)
     pod.stop()
     assert read(host.path(pod.start().target), 4096) == b"x" * 4096
     pod.stop()

@@ -228,10 +228,10 @@ class History:
         victim = self.c.pids()[VICTIM]
 
         def is_caught_unlabelled() -> bool:
-            time.sleep(1)  # so that the next change begins a period of the label
+            wait_until("the label to begin a period", 20, lambda: not self.now.disk.unlabelled_journal())
             self.c.ashlar("pool", "set", "pool1", "--compression", next(compressions))
             self.c.ashlar("volume", "seal", "hot")
-            time.sleep(0.6)  # holders hear of the old shards meanwhile
+            time.sleep(0.6)  # holders hear of the old shards meanwhile, which leaves no trace to wait for
             os.kill(victim, signal.SIGSTOP)
             if len(self.now.disk.unlabelled_journal()) >= 8:
                 return True

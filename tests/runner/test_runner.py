@@ -3,6 +3,7 @@
 import os
 import pathlib
 import subprocess
+from xml.etree import ElementTree
 
 import pytest
 
@@ -50,7 +51,7 @@ def pytest_configure(config): config.pluginmanager.register(RunnerPlugin(config)
 """
 # Logs its name when it runs, and then evaluates an expression.
 LOGGING = """
-import os, pathlib, pytest, socket, subprocess, time
+import os, pathlib, pytest, socket, subprocess
 {prelude}
 def test_{name}():
     with open("logs/ran", "a") as log: print("{name}", file=log)
@@ -219,11 +220,15 @@ def test_a_failure_records_the_cpu_pressure(project):
     assert ["% over 60 s)" in failure for failure in results.failed] == [bool(cpu_pressure())] * 3
 
 
-def test_recorded_durations_put_the_longest_first(project, monkeypatch):
-    monkeypatch.setattr(durations, "LEAST_S", 0.2)
+def test_recorded_durations_put_the_longest_first(project):
     project.add("fast")
-    project.add("slow", "not time.sleep(0.3)")
+    project.add("slow")
     assert project.resume(lambda steps: steps.pytest())[0] == ["fast", "slow"]
+    report = ElementTree.parse(project.logs / "a.1.xml")
+    for case, seconds in zip(report.iter("testcase"), ("6.0", "7.0"), strict=True):  # real times depend on the load
+        assert float(case.get("time")) >= 0
+        case.set("time", seconds)
+    report.write(project.logs / "a.1.xml")
     project.write(durations.FILE, "9.0 tests/system/test_deleted.py::test_deleted\n")
     durations.record(project.logs, durations.FILE)
     assert "deleted" not in durations.FILE.read_text()

@@ -54,7 +54,8 @@ def test_a_cache_that_cannot_be_formatted(cluster, api):
     for mode in "read", "write-back":
         assert "No such file" in api.why_not_added("/caches", sds_id=device["sds_id"], path=f"{cluster.dir}/missing",
                                                    mode=mode, device_ids=[device["id"]])
-        assert not api.all("/caches") and api.get("/status")["health"] == "ok"
+        assert not api.all("/caches")
+        wait_until_is(api, "/status", health="ok")
 
 
 def test_the_ram_cache(api):

@@ -112,7 +112,8 @@ def test_the_life_of_a_device(cluster, api):
     where = {"sds_id": api.named("/sdss", "sds1")["id"], "pool_id": api.named("/pools", "pool1")["id"]}
     for _ in range(2):
         assert "No such file" in api.why_not_added("/devices", name="bay2", path=f"{cluster.dir}/missing", **where)
-        assert not api.all("/devices", name="bay2") and api.get("/status")["health"] == "ok"
+        assert not api.all("/devices", name="bay2")
+        wait_until_is(api, "/status", health="ok")
     device = api.post("/devices", path=disk(cluster, "more", 256 * MIB), media="hdd", **where)
     path = f"/devices/{device['id']}"
     succeeds(api, device)

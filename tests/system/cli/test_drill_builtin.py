@@ -104,12 +104,15 @@ def test_the_default_deadline_follows_the_prediction(c: DevCluster) -> None:
     load.end()
 
 
+@pytest.mark.ci
 def test_wait_healthy_waits_for_a_drill_that_is_about_to_strike(c: DevCluster) -> None:
     c.ashlar("wait", "healthy", timeout=120)
     number = c.ashlar("drill", "run", "fault-set", "fs1", "--builtin", "--before", "1h", "--detach")["id"]
-    waited = c.run("wait", "healthy", "--timeout", "3")
-    c.ashlar("drill", "abort")
-    assert waited.returncode == 3 and f"drill {number} is running" in waited.stderr
+    with subprocess.Popen([f"{BIN}/ashlar", "wait", "healthy", "--timeout", "180"], env=c.env, stderr=subprocess.PIPE,
+                          text=True) as cli:
+        waited = any(f"drill {number} is running" in line for line in cli.stderr or ()) and cli.poll() is None
+        c.ashlar("drill", "abort")
+        assert waited and cli.wait() == 0 and c.ashlar("drill", "show")["state"] == "aborted"
 
 
 def test_bad_options(c: DevCluster) -> None:

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The driver on an unhealthy cluster, and interrupted."""
 import concurrent.futures
+import contextlib
 import errno
 import json
 import os
@@ -217,12 +218,19 @@ def test_formatting_10_tib_is_interrupted(make_cluster, make_host, fs_type):
 def test_a_full_pool_refuses_new_claims_and_can_be_emptied(make_cluster, make_host):
     def condition():
         return csi.ControllerGetVolume(volume_id=filler.volume.volume_id).status.volume_condition
+
+    def top_up():
+        """The first refusal means only that one device is full."""
+        with contextlib.suppress(OSError):
+            write(host.path(filler.target), b"x" * 4096, next(offsets, 0))
+        return (pool := next(csi.api.list_pools()))["used_bytes"] > 0.9 * pool["usable_bytes"]
     csi = Controller(make_cluster(*SHAPE, "--device-size", "256MiB"))
     host, xfs = make_host(csi, "a"), capability("xfs")
     waiting = Pod(csi, host, csi.create(using=xfs), xfs).attach()
     filler = Pod(csi, host, csi.create(1024 * MIB), capability()).start()
+    offsets = iter(range(0, 1024 * MIB, MIB))
     with pytest.raises(OSError):
-        for offset in range(0, 1024 * MIB, MIB):
+        for offset in offsets:
             write(host.path(filler.target), b"x" * 4096, offset)
     wait_until("the condition", 20, lambda: "pool is full" in condition().message)
     assert condition().abnormal and csi.GetCapacity().maximum_volume_size.value == 0
@@ -234,8 +242,7 @@ def test_a_full_pool_refuses_new_claims_and_can_be_emptied(make_cluster, make_ho
         assert (room.available_capacity, room.maximum_volume_size.value) == (0, 0)
         for source in (None, waiting.volume):
             refused("RESOURCE_EXHAUSTED", "'pool1' is full", uneven.create, source=source)
-    wait_until("every device's usage", 20,
-               lambda: (pool := next(csi.api.list_pools()))["used_bytes"] > 0.9 * pool["usable_bytes"])
+    wait_until("every device's usage", 20, top_up)
     refused("FAILED_PRECONDITION", "full", csi.snapshot, filler.volume)  # final, so the snapshot can be deleted
     with pytest.raises(Refused, match="mkfs.xfs failed"):
         retried(waiting.stage)

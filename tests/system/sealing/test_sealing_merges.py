@@ -127,7 +127,8 @@ def test_deleting_a_snapshot_relieves_a_full_cold_pool(make_cluster: MakeCluster
 
 @pytest.mark.ci
 def test_a_merge_that_lacks_shards_waits_and_says_so(make_cluster: MakeCluster) -> None:
-    c = start(make_cluster, sds=4, replicas=3, code=(*PARITY, "--force"))
+    """Each server has a replica of every PG and a shard of every chunk, whatever the placement."""
+    c = start(make_cluster, sds=3, replicas=3, code=(*PARITY, "--force"))
     data = sealed(c, "v", noise(8))
     c.ashlar("snapshot", "create", "old", "--volume", "v")
     data = overwrite(c, data, noise(8, seed=2), MIB // 2)

@@ -95,7 +95,6 @@ def test_expiry(cluster):
     assert "API_KEY_EXPIRING" not in str(cluster.status())
 
 
-@pytest.mark.ci
 def test_a_key_ends_no_later_than_the_key_that_created_it(cluster):
     keys = "/ashlar/v1/api-keys"
     parent = create(cluster, "parent", "SuperUser", "--expires", "1h")
@@ -109,6 +108,7 @@ def test_a_key_ends_no_later_than_the_key_that_created_it(cluster):
         Shell(cluster)("api-key", "delete", name)
 
 
+@pytest.mark.ci
 def test_keys_survive_a_failover_and_a_rotation_and_are_stored_nowhere(cluster, tmp_path):
     key = create(cluster, "durable", "Configure")
     cluster.ashlar("mdm", "transfer")

@@ -67,6 +67,12 @@ def system(steps):
     steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL, LIMIT, env=ISOLATED)
 
 
+@stage("ci", beside="system")
+def kmod_build(steps):
+    """Builds the kernel client strictly, and checks its style"""
+    steps.ctest("release", "-L", "ci")
+
+
 @stage("ci", beside="system-ci", release_build=False)
 def releases(steps):
     """Builds the earlier releases that the stage compat needs (cached)"""
@@ -96,8 +102,7 @@ def compat(steps):
 
 @stage("ci", minutes=7)
 def vm(steps):
-    """Builds the kernel client strictly, and runs it and RDMA in guests"""
-    steps.ctest("release", "-L", "ci")
+    """The kernel client and RDMA in guests"""
     steps.pytest(*GUESTS, *NOT_FULL, GUEST_LIMIT)
 
 

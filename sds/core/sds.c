@@ -320,8 +320,7 @@ const struct ash_map *sds_map(const struct sds *s)
 
 static bool serves(const struct sds_pg *pg)
 {
-	return pg->role == ROLE_PRIMARY && pg->ready && !pg->blocked &&
-	       !(pg->handed && ASH_RULE(HAND_STOP));
+	return pg_may(pg, PG_TO_ANSWER) && !pg->blocked;
 }
 
 void sds_count_served(const struct sds *s, uint64_t pool, uint8_t *servers, uint32_t pgs)

@@ -118,7 +118,7 @@ uint16_t fence_client(struct sds_op *op)
 		return stale(op);
 	/* A row may come ahead of the map, and with it the role. Without the map we may not know of
 	 * opens and unmaps that our predecessor obeyed already. */
-	if (pg->led_since > ash_map_version(s->map))
+	if (!pg_has_its_map(pg))
 		return behind(s);
 	/* Nor who has the other copies, and a change would be acknowledged without them. */
 	if (pg->role == ROLE_PRIMARY && !pg_knows_copies(pg))
@@ -132,10 +132,10 @@ uint16_t fence_client(struct sds_op *op)
 		return replica_admit(op);
 	if (s->cuts && op_is_change(op) && cut_holds(s, vol->id))
 		return FENCE_PARK;
-	if (hand_on(pg) && ASH_RULE(HAND_STOP))
+	if (pg_is_handing_over(pg) && ASH_RULE(HAND_STOP))
 		return FENCE_PARK;
 	op->stalled = op_would_stall(op);
-	return pg->ready && !pg->blocked && !op->stalled ? 0 : FENCE_PARK;
+	return pg_may(pg, PG_TO_BEGIN) && !op->stalled ? 0 : FENCE_PARK;
 }
 
 /* RETRY, which is also the answer of releases before 0.5.0, has the primary go on without us. */

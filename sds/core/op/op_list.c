@@ -22,9 +22,7 @@ struct listing {
 
 static bool serves(const struct sds_op *op, const struct sds_pg *pg, uint64_t now)
 {
-	return pg->pool == op->pg->pool && pg->role == ROLE_PRIMARY && pg->dev == op->dev &&
-	       pg->ready && !pg->blocked && !pg->handed &&
-	       pg->led_since <= ash_map_version(op->s->map) &&
+	return pg->pool == op->pg->pool && pg->dev == op->dev && pg_may(pg, PG_TO_LIST) &&
 	       pg_may_read(pg, now, op->begun_ns, op->confirm);
 }
 

@@ -582,7 +582,7 @@ static bool may_answer(const struct sds_op *op)
 {
 	if (op->secondary)
 		return op_serves(op);
-	return op_leads(op) && op->pg->ready && !(op->pg->handed && ASH_RULE(HAND_STOP));
+	return op_leads(op) && pg_may(op->pg, PG_TO_ANSWER);
 }
 
 static void answer(struct sds_op *op)

@@ -23,8 +23,7 @@ struct sds_pg *op_background_pg(const struct sds_dev *dev, uint64_t layer, uint6
 {
 	struct sds_pg *pg = pg_of(dev->s, layer, chunk);
 
-	if (!pg || pg->role != ROLE_PRIMARY || pg->dev != dev || !pg->ready || pg->blocked ||
-	    hand_on(pg) || pg->led_since > ash_map_version(dev->s->map))
+	if (!pg || pg->dev != dev || !pg_may(pg, PG_TO_BEGIN))
 		return NULL;
 	return pg_knows_copies(pg) ? pg : NULL;
 }

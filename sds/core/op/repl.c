@@ -13,7 +13,7 @@ static uint64_t number_and_watermark(const struct sds_slot *slot)
 	uint32_t number = op->change.number + slot->undo, lag = ASH_NO_WATERMARK;
 
 	/* A blocked primary has ended a change that some replicas may lack. */
-	if (pg->ready && !ash_list_empty(&pg->inflight) && (!pg->blocked || !ASH_RULE(LOG_FAILED)))
+	if (pg_may(pg, PG_TO_TRIM_LOGS) && !ash_list_empty(&pg->inflight))
 		lag = number -
 		      ash_list_first(&pg->inflight, struct sds_op, begun)->change.first_number;
 	if (op_changing(pg, pg->folded_seq))

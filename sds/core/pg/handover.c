@@ -12,45 +12,30 @@ static bool may(const struct sds_pg *pg)
 {
 	const struct ash_row *row = &pg->row;
 
-	return pg->role == ROLE_PRIMARY && pg->ready && !pg->blocked && pg->s->registered &&
-	       !pg->s->stopping && row->handover < row->replicas && row->handover != pg->me;
-}
-
-static void leave_list(struct sds_pg *pg)
-{
-	ash_list_remove(&pg->hand);
-	pg->handed = false;
+	return pg_may(pg, PG_TO_VOUCH) && pg->s->registered && !pg->s->stopping &&
+	       row->handover < row->replicas && row->handover != pg->me;
 }
 
 void hand_look(struct sds_pg *pg)
 {
-	if (pg->handed && pg->role == ROLE_PRIMARY)
-		return;
-	if (!may(pg)) {
-		if (!hand_on(pg))
-			return;
-		leave_list(pg);
-		if (pg->want.action == PB__PG_ACTION__PG_HANDED)
-			mdm_unwant(pg);
+	if (pg->phase == PG_SERVING && may(pg)) {
+		pg_enter(pg, PG_HANDING_OVER);
+	} else if (pg->phase == PG_HANDING_OVER && !may(pg)) {
+		pg_enter(pg, PG_SERVING);
 		pg_touch(pg); /* what waited goes on */
-		return;
 	}
-	if (hand_on(pg))
-		return;
-	pg->hand_ns = sds_now(pg->s);
-	ash_list_push_back(&pg->s->handing, &pg->hand);
 }
 
 void hand_row_new(struct sds_pg *pg)
 {
-	leave_list(pg);
+	if (pg->phase == PG_HANDING_OVER)
+		pg_enter(pg, PG_SERVING);
 }
 
 void hand_said(struct sds_pg *pg)
 {
-	if (!pg->handed)
-		pg->hand_ns = sds_now(pg->s);
-	pg->handed = true;
+	if (pg->phase != PG_HANDED)
+		pg_enter(pg, PG_HANDED);
 }
 
 void hand_turn(struct sds *s)
@@ -60,7 +45,7 @@ void hand_turn(struct sds *s)
 		const struct ash_replica *to;
 
 		hand_look(pg);
-		if (!hand_on(pg) || pg->handed ||
+		if (pg->phase != PG_HANDING_OVER ||
 		    (!ash_list_empty(&pg->inflight) && ASH_RULE(HAND_DRAIN)))
 			continue;
 		to = &pg->row.replica[pg->row.handover];
@@ -72,7 +57,8 @@ void hand_turn(struct sds *s)
 void hand_tick(struct sds_pg *pg, uint64_t now)
 {
 	hand_look(pg);
-	if (hand_on(pg) && now > pg->hand_ns + BUMP_AFTER_MS * MS)
+	if (pg_is_handing_over(pg) && now > pg->hand_ns + BUMP_AFTER_MS * MS)
 		mdm_want(pg, PB__PG_ACTION__PG_BUMP, 0, 0,
-			 pg->handed ? "a handover has no answer" : "a handover takes too long");
+			 pg->phase == PG_HANDED ? "a handover has no answer"
+						: "a handover takes too long");
 }

@@ -40,14 +40,14 @@ static void inherit_debts(struct sds_pg *to, const struct sds_pg *from)
 		change_log_add(&to->log, &from->log.entry[i]);
 	if ((int32_t)(from->change_number - to->change_number) > 0)
 		to->change_number = from->change_number;
-	if (to->role != ROLE_PRIMARY || from->ready)
+	to->startup_due |= from->startup_due;
+	if (!pg_is_starting(from))
 		return;
-	to->ready = false;
-	to->unreconciled |= from->unreconciled;
-	if (to->unreconciled && ash_list_empty(&to->reconcile_link))
-		ash_list_push_back(&to->s->unreconciled, &to->reconcile_link);
 	later_of(&to->ready_ns, from->ready_ns);
-	ash_timer_set(to->s->port->timers, &to->timer, pg_ready_ns(to));
+	if (to->phase == PG_HANDED)
+		to->startup_due = true;
+	else
+		pg_enter(to, to->phase == PG_RECONCILING ? PG_RECONCILING : from->phase);
 }
 
 static void copy(struct sds_pg *to, const struct sds_pg *from)
@@ -57,8 +57,6 @@ static void copy(struct sds_pg *to, const struct sds_pg *from)
 	to->me = from->me;
 	to->dev = from->dev;
 	to->built = from->built;
-	to->ready = from->ready;
-	to->handed = from->handed;
 	to->lost = from->lost;
 	to->led_since = from->led_since;
 	to->outage_gen = from->outage_gen;
@@ -67,6 +65,8 @@ static void copy(struct sds_pg *to, const struct sds_pg *from)
 	to->change_number = from->change_number;
 	to->folded_seq = from->folded_seq;
 	to->log.term_gen = from->log.term_gen;
+	if (PG_IN(from->phase) & PG_IN_TERM)
+		pg_enter(to, from->phase == PG_HANDED ? PG_HANDED : PG_SERVING);
 	inherit_debts(to, from);
 	to->built_new = from->built_new && !to->pool->vtree;
 	pg_count_parts(to, 1);

@@ -102,8 +102,8 @@ int pg_other_in_sync(const struct sds_pg *pg)
 
 bool pg_is_calm(const struct sds_pg *pg)
 {
-	return pg && !pg->pool->gone && pg->role == ROLE_PRIMARY && pg->ready && !pg->blocked &&
-	       !hand_on(pg) && !pg->sync && !pg->promised && pg_other_in_sync(pg) >= 0;
+	return pg && !pg->pool->gone && pg_may(pg, PG_TO_COMPARE) && !pg->sync && !pg->promised &&
+	       pg_other_in_sync(pg) >= 0;
 }
 
 /* A row can name a device that our map does not know yet. */
@@ -225,8 +225,6 @@ void pg_touch(struct sds_pg *pg)
  * asked before it left, and has not answered, must not land on what is written from now on. */
 static bool may_serve(const struct sds_pg *pg)
 {
-	if (pg->unreconciled && ASH_RULE(RECONCILE_WAIT))
-		return false;
 	return !pg->dev->left || !pg->s->pg_events->has_abandoned_io(pg);
 }
 
@@ -256,11 +254,11 @@ static void on_ready(struct ash_timer *timer)
 {
 	struct sds_pg *pg = ash_container_of(timer, struct sds_pg, timer);
 
-	if (!may_serve(pg)) {
+	if (pg->phase == PG_RECONCILING || !may_serve(pg)) {
 		ash_timer_set(pg->s->port->timers, timer, sds_now(pg->s) + LEFT_LOOK_MS * MS);
 		return;
 	}
-	pg->ready = true;
+	pg_enter(pg, PG_SERVING);
 	pg_touch(pg);
 }
 
@@ -313,34 +311,34 @@ static bool was_handed(const struct sds_pg *pg, const struct ash_row *old)
 
 void pg_reconciled(struct sds_pg *pg)
 {
-	pg->unreconciled = false;
+	assert(pg->phase == PG_RECONCILING);
 	change_log_clear(&pg->log);
-	if (!pg->ready)
-		ash_timer_set(pg->s->port->timers, &pg->timer, pg_ready_ns(pg));
+	pg_enter(pg, PG_AWAITING_LEASES);
 }
 
 /* Neither reads nor writes before what we granted to earlier primaries has run out. */
 static void promoted(struct sds_pg *pg, const struct ash_row *old)
 {
-	struct sds *s = pg->s;
-	uint64_t now = sds_now(s);
+	uint64_t now = sds_now(pg->s);
+	bool due = pg->startup_due;
 
+	pg->startup_due = false;
 	pg->led_since = pg->row.gen;
 	pg->ready_ns = 0;
-	if (was_handed(pg, old)) {
-		pg->ready = true;
+	if (was_handed(pg, old) && !due) {
+		pg_enter(pg, PG_SERVING);
 		return;
 	}
-	pg->unreconciled = pg_is_redundant(&pg->row) && pg->row.shrunk_at && ASH_RULE(RECONCILE);
-	if (pg->unreconciled && ash_list_empty(&pg->reconcile_link))
-		ash_list_push_back(&s->unreconciled, &pg->reconcile_link);
 	if (ASH_RULE(START_WAIT))
 		pg->ready_ns = pg->dev->serve_ns;
 	if (!old->gen)
 		note_leases(pg, &pg->row, old);
-	pg->ready = now >= pg_ready_ns(pg) && may_serve(pg);
-	if (!pg->ready)
-		ash_timer_set(s->port->timers, &pg->timer, pg_ready_ns(pg));
+	if (pg_is_redundant(&pg->row) && (pg->row.shrunk_at || due) && ASH_RULE(RECONCILE))
+		pg_enter(pg, PG_RECONCILING);
+	else if (now < pg_ready_ns(pg) || !may_serve(pg))
+		pg_enter(pg, PG_AWAITING_LEASES);
+	else
+		pg_enter(pg, PG_SERVING);
 }
 
 /* The device of ours, open as the row says, that has a copy in that state; *ret_at: its index. */
@@ -455,7 +453,7 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	struct sds_dev *old_dev = pg->dev, *old_built = pg->built, *dev;
 	enum sds_role was = pg->role;
 	/* We had told that we have stopped: another may have led since, unheard by us. */
-	bool anew = was != ROLE_PRIMARY || (pg->handed && pg->row.gen != old->gen);
+	bool anew = was != ROLE_PRIMARY || (pg->phase == PG_HANDED && pg->row.gen != old->gen);
 	uint64_t arrived = pg->built_new ? pg->arrived : 0;
 
 	pg_count_parts(pg, -1);
@@ -484,14 +482,12 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 		ash_list_remove(&pg->unrest);
 	else if (ash_list_empty(&pg->unrest))
 		ash_list_push_back(&s->restless, &pg->unrest);
-	if (was == ROLE_PRIMARY && (pg->role != ROLE_PRIMARY || dev != old_dev)) {
-		pg->lost = true;
-		pg->ready = pg->unreconciled = false;
-		ash_timer_cancel(s->port->timers, &pg->timer);
-	}
+	pg->lost |= was == ROLE_PRIMARY && (pg->role != ROLE_PRIMARY || dev != old_dev);
+	if (anew || pg->role != ROLE_PRIMARY || dev != old_dev)
+		pg_enter(pg, PG_NOT_PRIMARY);
 	if (was == ROLE_PRIMARY && pg->role == ROLE_SECONDARY)
 		pg->led_ns = sds_now(s);
-	if (pg->role == ROLE_PRIMARY && (anew || dev != old_dev))
+	if (pg->role == ROLE_PRIMARY && pg->phase == PG_NOT_PRIMARY)
 		promoted(pg, old);
 	if (pg->role == ROLE_PRIMARY &&
 	    (pg_was_left(&pg->row, old) || (old->gen && pg->row.shrunk_at > old->shrunk_at) ||

@@ -12,6 +12,7 @@
 #include "sds/core/device/device.h"
 #include "sds/core/net/net.h"
 #include "sds/core/pg/change_log.h"
+#include "sds/core/pg/phase.h"
 #include "sds/core/pg/recent_join.h"
 #include "sds/core/pg/witness.h"
 #include "sds/core/store/store_seal.h"
@@ -80,8 +81,8 @@ struct sds_pg {
 	struct sds_iostat_cache device_counters;
 	struct ash_row row; /* as adopted; gen 0 = never placed */
 	enum sds_role role;
+	enum pg_phase phase;
 	uint8_t me;	     /* index in the row; role not NONE */
-	bool ready;	     /* primary: begins operations */
 	bool blocked;	     /* a local write failed: nothing begins before a newer gen */
 	bool worn;	     /* has a block that @dev can neither read nor write */
 	struct sds_dev *dev; /* role not NONE */
@@ -122,10 +123,9 @@ struct sds_pg {
 	uint64_t sync_from, sync_session;
 	struct sync_pos listed; /* in its inventory for that session, so many pages of it */
 	uint64_t pages;
-	/* Primary that shall hand over (handover.c): nothing begins while it is in s->handing. */
-	struct ash_list hand;
-	uint64_t hand_ns;	   /* since when; then, since when it is said */
-	bool handed;		   /* said to the MDM: only a newer gen ends that promise */
+	struct ash_list hand;	   /* s->handing: in either phase of a handover */
+	uint64_t hand_ns;	   /* when that phase began */
+	bool startup_due;	   /* it took the chunks of a PG in startup while PG_HANDED */
 	bool lost;		   /* was primary until this row */
 	bool stamp_due;		   /* alone in sync since this row */
 	uint64_t stamp_gen;	   /* of it, once that is being seen to (settle.c) */
@@ -133,8 +133,7 @@ struct sds_pg {
 	uint32_t change_number;	   /* primary: of the last change sent */
 	uint64_t folded_seq;	   /* operations up to this one may have numbers of another PG */
 	bool folded;		   /* since the last row */
-	/* New primary: its secondaries may still differ from it; a job is working on that. */
-	bool unreconciled, reconciling;
+	bool reconciling;	   /* a job refers to it */
 	struct ash_list reconcile_link; /* s->unreconciled: waits for a job */
 	/* pg_distrust(): the device, and its opening; 0 = none. */
 	uint64_t failed_device, failed_incarnation;
@@ -156,6 +155,34 @@ static inline bool pg_is_placed(const struct sds_pg *pg)
 {
 	return pg->row.gen != 0;
 }
+
+/* A new primary that does not serve yet. */
+static inline bool pg_is_starting(const struct sds_pg *pg)
+{
+	return PG_IN(pg->phase) & PG_IN_STARTUP;
+}
+
+static inline bool pg_is_handing_over(const struct sds_pg *pg)
+{
+	return PG_IN(pg->phase) & PG_IN_HANDOVER;
+}
+
+/* Whether our map is as new as the row that made us primary. */
+static inline bool pg_has_its_map(const struct sds_pg *pg)
+{
+	return pg->led_since <= ash_map_version(pg->s->map);
+}
+
+static inline bool pg_may(const struct sds_pg *pg, enum pg_purpose purpose)
+{
+	const struct pg_permission may = pg_permission(purpose);
+
+	return (PG_IN(pg->phase) & may.phases) && (may.if_blocked || !pg->blocked) &&
+	       (!may.needs_map || pg_has_its_map(pg));
+}
+
+/* phase.c */
+void pg_enter(struct sds_pg *pg, enum pg_phase phase);
 
 struct sds_pg_events {
 	/* Whether pg->dev may still complete I/O of the PG that nobody waits for. */
@@ -272,10 +299,6 @@ void hand_row_new(struct sds_pg *pg); /* a newer gen: all that was is over */
 void hand_said(struct sds_pg *pg);    /* the MDM is being told: from now on we serve nothing */
 void hand_turn(struct sds *s);
 void hand_tick(struct sds_pg *pg, uint64_t now);
-static inline bool hand_on(const struct sds_pg *pg)
-{
-	return !ash_list_empty(&pg->hand);
-}
 
 /* requests.c */
 void mdm_want(struct sds_pg *pg, Pb__PgAction action, uint64_t device, uint64_t incarnation,

@@ -130,7 +130,7 @@ bool pg_serves_assigned(const struct sds *s, uint64_t pool_id)
 		const struct sds_pg *pg = pg_in(pool, i);
 		const struct ash_map_device *d;
 
-		if (pg->row.primary == ASH_NO_PRIMARY || (pg->role == ROLE_PRIMARY && !pg->blocked))
+		if (pg->row.primary == ASH_NO_PRIMARY || pg_may(pg, PG_TO_CONTINUE))
 			continue;
 		d = ash_map_device(s->map, pg->row.replica[pg->row.primary].device);
 		if (d && d->sds == s->self && d->reactor == s->cfg.reactor)

@@ -197,7 +197,7 @@ static void begin(struct sds *s, struct sds_peer *peer, uint64_t now)
 
 		if (is_whole(pg, peer))
 			ash_list_push_back(&e->pgs, &pg->round);
-		else if (pg->role == ROLE_PRIMARY && !pg->ready)
+		else if (pg_is_starting(pg))
 			peer->unequal = true; /* will be, without a newer row */
 	}
 	if (ash_list_empty(&e->pgs))

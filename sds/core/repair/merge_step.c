@@ -97,7 +97,8 @@ static const struct ash_map_layer *source_or_end(struct sds_op *op)
 {
 	const struct ash_map_layer *layer = ash_map_layer(op->s->map, op->h.node);
 
-	if (layer && op_leads(op) && !op->pg->blocked && ash_map_layer(op->s->map, op->target))
+	if (layer && op_leads(op) && pg_may(op->pg, PG_TO_CONTINUE) &&
+	    ash_map_layer(op->s->map, op->target))
 		return layer;
 	op_end(op);
 	return NULL;
@@ -222,7 +223,8 @@ static void copy_next(struct sds_op *op)
 	p = next_piece(op->state, m->copied);
 	m->copied = p.first;
 	m->blocks = m->failures && !p.zero ? 1 : p.blocks;
-	if (!p.blocks || m->copies == MERGE_COPIES || hand_on(op->pg) || buffer_in_use(op))
+	if (!p.blocks || m->copies == MERGE_COPIES || pg_is_handing_over(op->pg) ||
+	    buffer_in_use(op))
 		clear_next(op);
 	else if (!p.zero)
 		op_read_chain(op, p.first, m->blocks, op->buf->base, op->crcs, piece_read);

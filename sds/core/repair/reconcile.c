@@ -11,7 +11,7 @@
 
 static bool is_current(const struct sds_reconcile *job)
 {
-	return job->pg->unreconciled && job->pg->row.gen == job->gen;
+	return job->pg->phase == PG_RECONCILING && job->pg->row.gen == job->gen;
 }
 
 /* ------------------------------------------------------------ change logs */
@@ -270,7 +270,7 @@ static void end(struct sds_reconcile *job)
 	job->pg = NULL;
 	job->s->repair->reconciles.running--;
 	pg->reconciling = false;
-	if (pg->unreconciled && ash_list_empty(&pg->reconcile_link))
+	if (pg->phase == PG_RECONCILING && ash_list_empty(&pg->reconcile_link))
 		ash_list_push_front(&job->s->unreconciled, &pg->reconcile_link);
 }
 
@@ -280,7 +280,7 @@ static void go_on(struct sds_reconcile *job)
 	struct sds_pg *pg = job->pg;
 
 	job->kick = false;
-	if (job->asked_ns || pg->blocked || pg->led_since > ash_map_version(s->map))
+	if (job->asked_ns || !pg_may(pg, PG_TO_RECONCILE))
 		return;
 	/* Without the feature this was a handover, and the peer may not know the request. */
 	if ((ash_map_features(s->map) & ASH_GATE_REPLICAS) &&
@@ -299,7 +299,7 @@ static void start_next(struct sds_reconcile *job)
 	struct ash_list *l = ash_list_pop(&job->s->unreconciled);
 	struct sds_pg *pg = ash_container_of(l, struct sds_pg, reconcile_link);
 
-	if (!pg->unreconciled || pg->reconciling)
+	if (pg->phase != PG_RECONCILING || pg->reconciling)
 		return; /* end() queues it again */
 	pg->reconciling = true;
 	job->pg = pg;

@@ -511,7 +511,7 @@ static void go(struct sds_sync *y)
 			all_settled(y);
 		break;
 	case SYNC_PROMISE:
-		if (op_barrier(pg, y->promise) || preq_out(&y->preq) || hand_on(pg))
+		if (op_barrier(pg, y->promise) || preq_out(&y->preq) || pg_is_handing_over(pg))
 			break;
 		if (ASH_RULE(REPLICA_JOIN) && pg_has_stale_reader(pg, pg->row.gen, true))
 			break;

@@ -270,7 +270,7 @@ static void mend_begin(struct sds_op *op)
 	op->begun_ns = sds_now(op->s);
 	op->pg = pg_of(op->s, op->h.node, op->chunk);
 	op->dev = op->pg ? op->pg->dev : NULL;
-	if (!op->dev || op->pg->role != ROLE_PRIMARY || !op->pg->ready || op->s->stopping) {
+	if (!op->dev || !pg_may(op->pg, PG_TO_MEND) || op->s->stopping) {
 		op_finish(op, ASH_ST_OK);
 		return;
 	}

@@ -66,9 +66,7 @@ static void look_for_work(struct sds *s, uint64_t now, enum sds_pace_why why, bo
 			return;
 		if (pg_is_last_replica(&pg->row) != last_replica)
 			continue;
-		if (pg->led_since > ash_map_version(s->map))
-			continue; /* the target may have layers that our map lacks */
-		if (!pg->ready || pg->blocked || pg->sync || now < pg->sync_ns || s->stopping ||
+		if (!pg_may(pg, PG_TO_BUILD) || pg->sync || now < pg->sync_ns || s->stopping ||
 		    !(r = to_build(pg)) || !peer_of_replica(s, r) || pg_pace(pg) != why ||
 		    !device_may(s, pg, why, now, devices))
 			continue;

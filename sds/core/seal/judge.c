@@ -5,15 +5,6 @@
  */
 #include "sds/core/seal/seal_int.h"
 
-/* Whether every in-sync replica has the primary's stubs, except for changes in flight. */
-static bool speaks_for_all(const struct sds_pg *pg)
-{
-	if (ASH_RULE(CHECK_READY) && (!pg->ready || pg->unreconciled))
-		return false;
-	/* A change that failed here may have reached the secondaries. */
-	return !ASH_RULE(NOT_BLOCKED) || !pg->blocked;
-}
-
 static bool is_final(const struct sds_pg *pg, const struct shard_claim *claim)
 {
 	/* A later primary has put the shard, so this one may be deposed. */
@@ -66,7 +57,7 @@ enum ash_shard_verdict seal_judge(struct sds *s, const struct shard_claim *claim
 	if (named && claim->damaged && !seal_job_find(s, claim->layer, claim->chunk))
 		seal_damage_add(pg->dev, claim->layer, claim->chunk, claim->seal,
 				1U << claim->position);
-	if (!speaks_for_all(pg) || !is_final(pg, claim))
+	if (!pg_may(pg, PG_TO_JUDGE) || !is_final(pg, claim))
 		return ASH_SHARD_UNSURE;
 	if (named)
 		return ASH_SHARD_LIVE;

@@ -229,7 +229,7 @@ static void visit_stub(struct sds_dev *dev, struct seal_node *node,
 static bool leads(const struct sds_dev *dev, const struct sds_pg *pg)
 {
 	return pg && pg->role == ROLE_PRIMARY && pg->dev == dev && !pg->pool->gone &&
-	       pg->led_since <= ash_map_version(dev->s->map);
+	       pg_has_its_map(pg);
 }
 
 static bool is_lost(struct sds_dev *dev, uint64_t layer, uint64_t chunk)
@@ -323,7 +323,7 @@ static uint64_t survey_pgs(struct sds_dev *dev, bool map_changed)
 
 		if (!leads(dev, pg))
 			continue;
-		serving += pg->ready && !pg->blocked;
+		serving += pg_may(pg, PG_TO_VOUCH);
 		led += ash_mix64(ash_mix64(pg->pool->id + pg->led_since) + pg->pg +
 				 pg->pool->layout);
 	}

@@ -175,7 +175,7 @@ static void zeros_over_nothing_are_confirmed_by_others(void **state)
 
 	client_init(&wire, x);
 	new_row(x, 5);
-	x->pg.ready = true;
+	end_startup(x);
 	op = op_of_message(&wire.ses, &msg, false);
 	op_discard(op);
 	while (op->change.slot[0].state != SLOT_OUT) {
@@ -201,7 +201,7 @@ static void only_what_the_last_disk_does_not_take_is_lost(void **state)
 
 	new_row(x, 5);
 	other_leaves(x, 6);
-	x->pg.ready = true;
+	end_startup(x);
 	/* New space: there is more where that came from. */
 	x->refusals = 1;
 	assert_int_equal(change(x, 0, 10), 0);
@@ -230,7 +230,8 @@ static void a_copy_that_may_have_company_is_not_the_last(void **state)
 
 	x->row.replica[1].state = ASH_REPLICA_BUILDING;
 	new_row(x, 5);
-	x->pg.ready = x->pg.proposed = true;
+	end_startup(x);
+	x->pg.proposed = true;
 	x->pg.promised = OTHER;
 	x->refusals = 1;
 	op = begin_change(x, 0, 10);
@@ -257,7 +258,7 @@ static void a_write_is_on_the_copy_that_joins(void **state)
 	sync_init(&x->s);
 	x->row.replica[1].state = ASH_REPLICA_BUILDING;
 	new_row(x, 5);
-	x->pg.ready = true;
+	end_startup(x);
 	assert_true(sync_start(&x->s, &x->pg, &x->pg.row.replica[1]));
 	x->pg.sync->open = true;
 	pg_promise(&x->pg, OTHER);
@@ -292,7 +293,7 @@ static void what_was_never_written_stays_zero_without_space(void **state)
 
 	new_row(x, 5);
 	other_leaves(x, 6);
-	x->pg.ready = true;
+	end_startup(x);
 	assert_int_equal(change(x, 0, 10), 0);
 	x->bad = x->at + 9 * ASH_BLOCK_BYTES;
 	x->error = -ENOSPC;

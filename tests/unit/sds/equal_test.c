@@ -25,7 +25,8 @@ static struct side *begin(uint8_t primary)
 	x->s.cfg.equal_ms = 1000;
 	x->s.mdm_since_ns = 1;
 	new_row(x, 5);
-	x->pg.ready = true;
+	if (x->pg.role == ROLE_PRIMARY)
+		end_startup(x);
 	peer_get(&x->s, 2, 0)->features = ASH_FEATURE_EQUAL;
 	return x;
 }

@@ -128,7 +128,7 @@ static void a_change_that_the_primary_gave_up_stays_in_the_log(void **state)
 	struct side *x = start(&client, 0);
 	struct sds_op *first, *second;
 
-	assert_true(x->pg.ready);
+	assert_int_equal(x->pg.phase, PG_SERVING);
 	x->refusals = UINT32_MAX;
 	first = begin_change(x, 0, 10);
 	log_request(&log, &first->change.slot[0].preq);

@@ -35,7 +35,7 @@ static void rig_init(struct rig *r, enum sds_read_confirm confirm)
 	r->other = r->client[0];
 	x->s.cfg.read_confirm = confirm;
 	new_row(x, 5);
-	x->pg.ready = true;
+	end_startup(x);
 	r->peer = peer_get(&x->s, 2, 0);
 	r->peer->ctl.state = LINK_UP;
 	r->peer->ctl.conn = &r->other.conn;
@@ -259,7 +259,7 @@ static void a_sole_copy_asks_nobody(void **state)
 
 	rig_init(&r, SDS_CONFIRM_ALL);
 	other_leaves(r.x, 6);
-	r.x->pg.ready = true;
+	end_startup(r.x);
 	read_by(&r, 0);
 	assert_true(is_answered(&r, 0));
 	assert_false(is_asked(&r));

@@ -157,10 +157,11 @@ static void a_refused_block_is_referred_again(void **state)
 	struct pair *p = *state;
 
 	rot_and_find(p->y, 1);
-	p->x->pg.ready = false;
+	p->x->pg.ready_ns = UINT64_MAX;
+	pg_enter(&p->x->pg, PG_AWAITING_LEASES);
 	assert_in_range(pass(p, 200 * TICKS_PER_S), 5, 15);
 	assert_int_equal(read_block(p->y, 1), -EBADMSG);
-	p->x->pg.ready = true;
+	end_startup(p->x);
 	pass(p, 31 * TICKS_PER_S);
 	assert_int_equal(read_block(p->y, 1), 0);
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* Operations that are in flight when their PG splits. */
+/* Operations that are in flight when their PG splits, and waits that a fold passes on. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -70,7 +70,8 @@ static void a_handover_waits_for_a_write_from_before_the_split(void **state)
 
 	wire_init(&wire, x);
 	new_row(x, 5);
-	x->s.registered = x->pg.ready = true;
+	x->s.registered = true;
+	end_startup(x);
 	op = begin_change(x, 0, 10);
 	replication = &op->change.slot[0].preq;
 	while (op->local_busy)
@@ -92,10 +93,60 @@ static void a_handover_waits_for_a_write_from_before_the_split(void **state)
 	side_free(x);
 }
 
+static void publish_volume(struct side *x)
+{
+	Pb__Pool pool = PB__POOL__INIT, *pools = &pool;
+	Pb__Volume volume = PB__VOLUME__INIT, *volumes = &volume;
+	Pb__Map map = PB__MAP__INIT;
+
+	pool.id = volume.pool = POOL;
+	pool.pg_count = 1;
+	volume.id = volume.node = volume.vtree = NODE;
+	volume.size = ASH_CHUNK_BYTES;
+	map.version = pool.version = volume.version = 10;
+	map.pools = &pools;
+	map.volumes = &volumes;
+	map.n_pools = map.n_volumes = 1;
+	assert_int_equal(ash_map_apply(x->s.map, &map, NULL), 0);
+}
+
+static void a_handed_pg_keeps_the_startup_of_a_folded_one(void **state)
+{
+	struct sds_pg of_table;
+	struct sds_pool table = {.id = POOL + 1, .vtree = NODE, .pgs = 1, .pg = &of_table};
+	struct ash_row row;
+	struct ash_map_pool rows = {.id = table.id, .pg_count = 1, .rows = &row};
+	struct side *x = side_new(0);
+
+	publish_volume(x);
+	x->s.registered = true;
+	x->row.handover = 1;
+	new_row(x, 5);
+	end_startup(x);
+	hand_look(&x->pg);
+	hand_said(&x->pg);
+
+	pg_init(&of_table, &x->s, &table, 0);
+	assert_int_equal(ash_htab_put(&x->s.pool_by_id, table.id, &table), 0);
+	x->row.handover = ASH_NO_PRIMARY;
+	row = x->row;
+	row.gen = row.shrunk_at = 6;
+	pg_on_row(&x->s, &rows, 0, NULL);
+	assert_int_equal(of_table.phase, PG_RECONCILING);
+
+	pg_follow_pools(&x->s);
+	assert_true(table.gone);
+	assert_int_equal(x->pg.phase, PG_HANDED);
+	new_row(x, 7);
+	assert_int_equal(x->pg.phase, PG_RECONCILING);
+	side_free(x);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_handover_waits_for_a_write_from_before_the_split),
+		cmocka_unit_test(a_handed_pg_keeps_the_startup_of_a_folded_one),
 	};
 
 	if (argc > 1 && !disable_rule(argv[1]))

@@ -71,7 +71,8 @@ static void start(struct rig *r, uint8_t primary)
 	r->other.ses.sender = &r->other.sender;
 	r->x->s.cfg.read_confirm = SDS_CONFIRM_NONE;
 	new_row(r->x, EPOCH);
-	r->x->pg.ready = !primary;
+	if (!primary)
+		end_startup(r->x);
 	remap(r, false, false);
 	hold_lease_of(r, OTHER_SDS);
 }

@@ -45,7 +45,7 @@ static void session_begin(struct play *p, uint8_t with)
 	struct sds_sync *y;
 
 	other_leaves(x, gen + 1);
-	x->pg.ready = true;
+	end_startup(x);
 	assert_int_equal(change(x, 0, with), 0);
 	p->with = with;
 	for (unsigned i = 0; i < BLOCKS; i++)

@@ -123,7 +123,7 @@ static int set_up(void **state)
 	publish(r);
 	new_row(r->x, EPOCH);
 	run(r, 5);
-	assert_true(r->x->pg.ready);
+	assert_int_equal(r->x->pg.phase, PG_SERVING);
 	return 0;
 }
 

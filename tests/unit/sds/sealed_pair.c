@@ -341,7 +341,7 @@ int pair_setup(void **state)
 	p->y = start_side(&p->peer, 1);
 	p->peer.sender.kind = ASH_SENDER_SDS;
 	enable_features(p);
-	p->x->pg.ready = true;
+	end_startup(p->x);
 	lease_granted(&peer_get(&p->x->s, 2, 0)->lease, sds_now(&p->x->s), 1000 * SEC, 0, 0);
 	return 0;
 }

@@ -516,11 +516,9 @@ static void reconcile(struct pair *p)
 {
 	struct side *x = p->x;
 
-	x->pg.ready = false;
-	x->pg.unreconciled = true;
-	ash_list_push_back(&x->s.unreconciled, &x->pg.reconcile_link);
+	pg_enter(&x->pg, PG_RECONCILING);
 	pair_pass(p, TICKS);
-	assert_false(x->pg.unreconciled);
+	assert_int_not_equal(x->pg.phase, PG_RECONCILING);
 	pair_expect_equal(p, NODE);
 }
 

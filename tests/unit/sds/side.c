@@ -136,6 +136,14 @@ void side_free(struct side *x)
 	ash_bufs_free(bufs);
 }
 
+void end_startup(struct side *x)
+{
+	if (x->pg.phase == PG_RECONCILING)
+		pg_reconciled(&x->pg);
+	if (x->pg.phase != PG_SERVING)
+		pg_enter(&x->pg, PG_SERVING);
+}
+
 void new_row(struct side *x, uint64_t gen)
 {
 	x->row.gen = gen;

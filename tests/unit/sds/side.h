@@ -54,6 +54,8 @@ void on_end(void *arg, int result);
 /* Return: how it ended. */
 int wait_for(struct side *x);
 
+/* The primary serves at once, without reconciling or waiting for leases. */
+void end_startup(struct side *x);
 /* The row changes, and is heard of. */
 void new_row(struct side *x, uint64_t gen);
 void other_leaves(struct side *x, uint64_t gen);

@@ -62,7 +62,7 @@ static void outage(struct pair *p, bool primary_is_cold)
 		rows[i]->cold_at = primary_is_cold ? gen + 1 : 0;
 	}
 	next_row(p);
-	p->x->pg.ready = true;
+	end_startup(p->x);
 }
 
 static int setup(void **state)
@@ -156,7 +156,7 @@ static void leave_before_the_primary(struct pair *p)
 	x->replica[1].state = y->replica[0].state = ASH_REPLICA_ABSENT;
 	x->shrunk_at = y->shrunk_at = x->replica[1].left_gen = y->replica[0].left_gen = x->gen + 1;
 	next_row(p);
-	p->x->pg.ready = true;
+	end_startup(p->x);
 }
 
 static void an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier(void **state)

@@ -148,7 +148,7 @@ static struct side *send_damaged(bool by_us)
 	struct sds_op *op;
 
 	new_row(x, 5);
-	x->pg.ready = true;
+	end_startup(x);
 	op = begin_change(x, 0, 10);
 	x->data[17] ^= by_us;
 	while (op->change.slot[0].state == SLOT_OUT) {
@@ -298,7 +298,7 @@ static void a_write_of_old_is_waited_for(void **state)
 	new_row(x, 7);
 	assert_int_equal(x->pg.role, ROLE_PRIMARY);
 	assert_int_equal(x->dev.left, 1);
-	while (!x->pg.ready)
+	while (x->pg.phase != PG_SERVING)
 		assert_true(simworld_step(&x->w));
 	assert_int_equal(x->dev.left, 0);
 	side_free(x);
@@ -345,7 +345,7 @@ static struct sds_op *read_unreadable(struct side *x, uint16_t blocks)
 
 	new_row(x, 5);
 	other_leaves(x, 6);
-	x->pg.ready = true;
+	end_startup(x);
 	assert_int_equal(change(x, 0, 10), 0);
 	x->row.replica[1].state = ASH_REPLICA_IN_SYNC;
 	new_row(x, 7);

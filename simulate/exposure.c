@@ -183,20 +183,14 @@ int predict_replicas_left(const struct predict_index *x, struct ash_loss loss, c
 	return left < count && left < ash_pool_replicas(table) ? (int)left : -1;
 }
 
-/* Whether shards of @owner's volumes, also of those that migrate away, may lie in @holder. */
-static bool may_hold(const Pb__Map *map, const Pb__Pool *owner, uint64_t holder)
+static bool may_hold(const Pb__Pool *table, uint64_t holder)
 {
-	for (size_t i = 0; i < map->n_pools; i++) {
-		const Pb__Pool *table = map->pools[i];
+	struct ash_sealing code = ash_pool_sealing(table);
 
-		if (!table->sealing ||
-		    (table->table ? table->table->source : table->id) != owner->id)
-			continue;
-		for (size_t k = 0; k < table->sealing->n_holders; k++)
-			if (table->sealing->holders[k] == holder)
-				return true;
-	}
-	return ash_pool_sealing(owner).shard_pool == holder;
+	for (size_t i = 0; table->sealing && i < table->sealing->n_holders; i++)
+		if (table->sealing->holders[i] == holder)
+			return true;
+	return code.data_shards && code.shard_pool == holder;
 }
 
 /* While chunks have yet to follow the settings, only the primaries' reports describe them. */
@@ -211,24 +205,37 @@ static bool is_reported_fatal(const Pb__SealStatus *s, struct ash_loss loss)
 								  : s->survival->servers);
 }
 
+/* The chunks of a migration table are reported with its source pool. */
+static const Pb__SealStatus *reports_of(const struct predict_index *x, const Pb__Pool *table)
+{
+	uint64_t owner = table->table ? table->table->source : table->id;
+
+	for (size_t i = 0; i < x->c->status->n_pools; i++)
+		if (x->c->status->pools[i]->pool == owner)
+			return x->c->status->pools[i]->sealing;
+	return NULL;
+}
+
 int predict_shard_margin(const struct predict_index *x, struct ash_loss loss, const Pb__Pool *pool)
 {
-	struct ash_sealing code = ash_losses_code(x->losses, pool);
-	/* A pool that is being unsealed no longer says what its code was. */
-	int parity = code.data_shards ? code.parity_shards : 1, margin = parity;
+	int least = ASH_CODE_SHARDS_MAX;
 
-	for (size_t i = 0; i < x->c->status->n_pools; i++) {
-		const Pb__Pool *owner = ash_losses_pool(x->losses, x->c->status->pools[i]->pool);
-		const Pb__SealStatus *s = x->c->status->pools[i]->sealing;
+	for (size_t i = 0; i < x->c->map->n_pools; i++) {
+		const Pb__Pool *table = x->c->map->pools[i];
+		const Pb__SealStatus *s = reports_of(x, table);
+		struct ash_outlook o;
 
-		if (!owner || !s || !may_hold(x->c->map, owner, pool->id))
+		if (!may_hold(table, pool->id))
 			continue;
-		if (s->unavailable_chunks || is_reported_fatal(s, loss))
-			margin = -1;
-		else if (s->degraded_chunks)
-			margin = MIN(margin, s->at_risk_chunks ? 0 : parity - 1);
+		o = ash_loss_outlook(x->losses, loss, table, NULL);
+		if (s && (s->unavailable_chunks || is_reported_fatal(s, loss)))
+			o.shard_margin = -1;
+		else if (s && s->degraded_chunks)
+			o.shard_margin =
+				s->at_risk_chunks ? -(int)o.shards_lost : o.shard_margin - 1;
+		least = MIN(least, o.shard_margin);
 	}
-	return margin - (loss.kind ? (int)ash_loss_shards(x->losses, loss, pool) : 0);
+	return least;
 }
 
 uint64_t predict_mirrored_bytes(const struct predict_index *x, const Pb__Pool *pool)
@@ -244,8 +251,9 @@ uint64_t predict_mirrored_bytes(const struct predict_index *x, const Pb__Pool *p
 static Pb__PoolPrediction *assess(const struct predict_index *x, struct ash_loss loss,
 				  const struct predict_hit *hit)
 {
-	static const Pb__CapacityUse empty = PB__CAPACITY_USE__INIT;
 	const Pb__PoolStatus *status = ash_htab_get(&x->pools, hit->pool->id);
+	struct ash_outlook o =
+		ash_loss_outlook(x->losses, loss, hit->pool, status ? status->capacity : NULL);
 	Pb__PoolPrediction *p = ash_xcalloc(1, sizeof(*p));
 
 	pb__pool_prediction__init(p);
@@ -257,8 +265,8 @@ static Pb__PoolPrediction *assess(const struct predict_index *x, struct ash_loss
 	p->degraded_bytes = predict_mirrored_bytes(x, hit->pool) / hit->pool->pg_count *
 			    (hit->degraded + hit->unavailable - hit->migrating);
 	p->lost_shard_bytes = hit->shard_bytes;
-	p->outcome = ash_loss_room(x->losses, loss, hit->pool, status ? status->capacity : &empty,
-				   &p->missing_bytes);
+	p->outcome = o.outcome;
+	p->missing_bytes = o.missing_bytes;
 	p->spare_suffices = p->outcome == PB__FAILURE_OUTCOME__OUTCOME_REBUILDS;
 	if (hit->unavailable || (hit->shard_bytes && predict_shard_margin(x, loss, hit->pool) < 0))
 		p->outcome = PB__FAILURE_OUTCOME__OUTCOME_UNAVAILABLE;

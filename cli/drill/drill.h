@@ -54,8 +54,8 @@ struct drill_plan {
 	size_t targets;
 	uint32_t pgs;	   /* that lose a copy */
 	uint32_t lost_pgs; /* that lose all copies in sync: nobody could serve them */
-	uint32_t units;	   /* fault units left that work, in the worst pool that is hit */
 	bool healable;	   /* every pool that is hit can be rebuilt without the target */
+	bool narrows;	   /* it is not, only because sealed chunks would need a narrower code */
 	uint32_t grace_s;  /* until lost copies are made anew elsewhere; 0: at once */
 	bool leads;	   /* of an MDM: another one has to take over */
 	bool shards;	   /* the target may hold shards of sealed data */
@@ -83,9 +83,6 @@ void drill_plan_done(struct drill_plan *plan);
 struct ash_error drill_plan_check(const struct drill_plan *plan, const Pb__Map *map,
 				  const Pb__QueryReply *status, const Pb__QueryReply *mdms);
 bool drill_plan_hits(const struct drill_plan *p, const Pb__Device *d);
-/* shards.c: the parts of drill_plan_make() and drill_plan_check() about sealed data. */
-void drill_plan_add_shards(const Pb__Map *map, struct drill_plan *p);
-struct ash_error drill_plan_check_shards(const struct drill_plan *p, const Pb__SealStatus *s);
 
 /*
  * No drill had begun before the one whose client is called @own ("": before one that has none yet).

@@ -6,7 +6,7 @@
 #include "cli/bench/load.h"
 #include "cli/drill/drill.h"
 #include "common/base/clean.h"
-#include "common/map/replicas.h"
+#include "common/map/loss.h"
 #include "common/map/wait.h"
 
 const struct drill_kind_info drill_kinds[DRILL_KINDS] = {
@@ -176,66 +176,34 @@ static const Pb__Pool *find_pool(const Pb__Map *map, const struct drill_plan *p,
 	return best;
 }
 
-static uint32_t count_units(const Pb__Map *map, uint64_t pool, const struct drill_plan *p)
+static struct ash_loss loss_of(const Pb__Map *map, const struct drill_plan *p)
 {
-	ash_auto_free uint64_t *unit = ash_xcalloc(map->n_devices + 1, sizeof(*unit));
-	uint32_t units = 0;
-
-	for (size_t i = 0; i < map->n_devices; i++) {
-		const Pb__Device *d = map->devices[i];
-		const Pb__Sds *s = sds_of(map, d->sds);
-		uint64_t u = s && s->fault_set ? s->fault_set : d->sds; /* ids are of one counter */
-		bool seen = false;
-
-		if (d->pool != pool || drill_plan_hits(p, d) ||
-		    d->state != PB__DEVICE_STATE__DEVICE_UP)
-			continue;
-		for (uint32_t k = 0; k < units; k++)
-			seen |= unit[k] == u;
-		if (!seen)
-			unit[units++] = u;
+	switch (p->kind) {
+	case DRILL_MDM:
+		return (struct ash_loss){0};
+	case DRILL_DEVICE:
+		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_DEVICE, p->target[0].id};
+	case DRILL_FAULT_SET:
+		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_FAULT_SET,
+					 sds_of(map, p->target[0].id)->fault_set};
+	case DRILL_SITE:
+		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_SITE, ash_site_id(p->name)};
+	default:
+		return (struct ash_loss){PB__FAILURE_KIND__FAILURE_SDS, p->target[0].id};
 	}
-	return units;
 }
 
-/* All pools that lose copies have to heal, not only the one with the load. */
-static uint32_t fewest_units(const Pb__Map *map, const struct drill_plan *p)
+/* The MDM checks the space. */
+static void add_outlook(const Pb__Map *map, struct drill_plan *p)
 {
-	uint32_t fewest = UINT32_MAX;
+	struct ash_losses *losses = ash_losses_new(map);
+	struct ash_drill_outlook o = ash_loss_drill_outlook(losses, loss_of(map, p), NULL, true);
 
-	for (size_t i = 0; i < map->n_devices; i++) {
-		uint32_t units = drill_plan_hits(p, map->devices[i])
-					 ? count_units(map, map->devices[i]->pool, p)
-					 : fewest;
-
-		fewest = units < fewest ? units : fewest;
-	}
-	return fewest;
-}
-
-static bool keeps_site(const Pb__Map *map, const struct drill_plan *p, uint64_t pool,
-		       const char *site)
-{
-	for (size_t i = 0; i < map->n_devices; i++) {
-		const Pb__Device *d = map->devices[i];
-
-		if (d->pool == pool && !drill_plan_hits(p, d) &&
-		    d->state == PB__DEVICE_STATE__DEVICE_UP &&
-		    !strcmp(site_of(map, sds_of(map, d->sds)), site))
-			return true;
-	}
-	return false;
-}
-
-static bool is_healable(const Pb__Map *map, const struct drill_plan *p, const Pb__Pool *pool)
-{
-	bool hit = false, enough = count_units(map, pool->id, p) >= ash_pool_replicas(pool);
-
-	for (size_t i = 0; i < map->n_devices; i++)
-		hit |= map->devices[i]->pool == pool->id && drill_plan_hits(p, map->devices[i]);
-	for (size_t i = 0; i < pool->n_sites; i++)
-		enough &= keeps_site(map, p, pool->id, pool->sites[i]);
-	return !hit || enough;
+	ash_losses_free(losses);
+	p->healable = o.rebuilds;
+	p->narrows = o.narrows;
+	p->shards = o.shards;
+	p->loses_chunks = o.shard_margin < 0;
 }
 
 static struct ash_error nothing_there(const Pb__Map *map, const struct drill_plan *p,
@@ -326,11 +294,7 @@ struct ash_error drill_plan_make(const Pb__Map *map, enum drill_kind kind, const
 	p->grace_s = kind == DRILL_DEVICE ? 0 : (where->rebuild_grace_ms + 999) / 1000;
 	for (size_t i = 0; i < map->n_rows; i++)
 		count_row(map, map->rows[i], p);
-	p->units = fewest_units(map, p);
-	p->healable = true;
-	for (size_t i = 0; i < map->n_pools; i++)
-		p->healable &= is_healable(map, p, map->pools[i]);
-	drill_plan_add_shards(map, p);
+	add_outlook(map, p);
 	return ash_error_ok();
 }
 
@@ -388,6 +352,21 @@ struct ash_error drill_plan_alone(const Pb__Map *map, const char *own)
 	return ash_error_ok();
 }
 
+static struct ash_error check_shards(const struct drill_plan *p, const Pb__SealStatus *s)
+{
+	if (p->loses_chunks)
+		return ash_error_make(ASH_E_STATE,
+				      "sealed data could be unavailable: the target may "
+				      "hold more shards of a chunk than it can lose");
+	if (s && (s->degraded_chunks || s->unavailable_chunks))
+		return ash_error_make(ASH_E_STATE, "sealed chunks are already degraded; a second "
+						   "failure could lose data");
+	if (s && p->shards && (s->misplaced_chunks || !s->current))
+		return ash_error_make(ASH_E_STATE, "the shards of sealed data may still be moving; "
+						   "first run `ashlar wait rebalanced`");
+	return ash_error_ok();
+}
+
 static struct ash_error check_servers(const Pb__Map *map)
 {
 	for (size_t i = 0; i < map->n_sdss; i++)
@@ -423,7 +402,7 @@ struct ash_error drill_plan_check(const struct drill_plan *p, const Pb__Map *map
 			ASH_E_STATE,
 			"%u PG%s would be unavailable: the target holds all their replicas",
 			ASH_PLURAL(p->lost_pgs));
-	err = drill_plan_check_shards(p, status->sealing);
+	err = check_shards(p, status->sealing);
 	if (!ash_failed(&err))
 		err = check_servers(map);
 	if (!ash_failed(&err))

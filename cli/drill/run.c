@@ -205,8 +205,10 @@ static void tell_plan(struct drill *d, FILE *out)
 		fprintf(out, "  3. wait for the rebuild, which starts %u s after the fault\n",
 			d->plan.grace_s);
 	else
-		fprintf(out, "  3. wait %d s; too few fault units or sites remain for a rebuild\n",
-			UNHEALABLE_S);
+		fprintf(out, "  3. wait %d s; %s\n", UNHEALABLE_S,
+			d->plan.narrows
+				? "a rebuild would rewrite sealed chunks with fewer data shards"
+				: "too few fault units or sites remain for a rebuild");
 	for (size_t i = 0; i < d->plan.targets; i++)
 		fprintf(out, "  4. start: %s\n", d->start[i]);
 	fputs("  5. wait for the resync, verify all written data, delete the volume\n", out);

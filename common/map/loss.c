@@ -296,6 +296,14 @@ static uint64_t lost_bytes(const struct ash_losses *l, const struct pool_parts *
 	return dev ? dev->capacity : p->server[number - 1].bytes;
 }
 
+static bool hits_pool(const struct ash_losses *l, struct ash_loss loss, uint64_t pool)
+{
+	for (size_t i = 0; i < l->map->n_devices; i++)
+		if (l->map->devices[i]->pool == pool && ash_loss_hits(l, loss, l->map->devices[i]))
+			return true;
+	return false;
+}
+
 struct ash_loss ash_losses_largest_unit(const struct ash_losses *l, const Pb__Pool *pool)
 {
 	const struct pool_parts *p = ash_htab_get(&l->pools, pool->id);
@@ -320,33 +328,61 @@ struct ash_sealing ash_losses_code(const struct ash_losses *l, const Pb__Pool *p
 	return widest;
 }
 
-/* The most shards of one chunk on the servers that @loss affects, or on those that remain. */
-static unsigned count_places(const struct ash_losses *l, const struct pool_parts *p,
-			     struct ash_loss loss, const struct ash_sealing *code, bool affected)
+static struct ash_shard_layout empty_layout(const struct ash_sealing *code)
 {
-	struct ash_shard_layout layout = {.per_fault_set = MAX(code->shards_per_fault_set, 1),
-					  .per_site = code->shards_per_site};
+	return (struct ash_shard_layout){.per_fault_set = MAX(code->shards_per_fault_set, 1),
+					 .per_site = code->shards_per_site};
+}
 
-	for (size_t i = 0; i < p->servers && layout.count < ASH_CODE_SHARDS_MAX; i++) {
-		const struct part *s = &p->server[i];
-		struct ash_shard_place place = {
-			.sds = s->sds->id, .fault_set = s->sds->fault_set, .site = s->site};
-		uint64_t lost = lost_bytes(l, p, loss, s, false);
+static void add_place(const struct ash_losses *l, const Pb__Sds *sds,
+		      struct ash_shard_layout *layout)
+{
+	struct ash_shard_place place = {.sds = sds->id,
+					.fault_set = sds->fault_set,
+					.site = ash_site_id(ash_losses_site(l, sds))};
 
-		if (affected ? lost > 0 : lost < s->bytes)
-			ash_layout_fill(&layout, &place, 1);
-	}
+	ash_layout_fill(layout, &place, 1);
+}
+
+/* The most shards of one chunk on the servers of @p that remain after @loss. */
+static unsigned count_places(const struct ash_losses *l, const struct pool_parts *p,
+			     struct ash_loss loss, const struct ash_sealing *code)
+{
+	struct ash_shard_layout layout = empty_layout(code);
+
+	for (size_t i = 0; p && i < p->servers && layout.count < ASH_CODE_SHARDS_MAX; i++)
+		if (lost_bytes(l, p, loss, &p->server[i], false) < p->server[i].bytes)
+			add_place(l, p->server[i].sds, &layout);
 	return layout.count;
 }
 
-unsigned ash_loss_shards(const struct ash_losses *l, struct ash_loss loss, const Pb__Pool *pool)
+/* Shards stay in a former holder pool, and on a leaving device, until they have moved. */
+static bool holds_shards(const struct ash_losses *l, const Pb__Pool *owner,
+			 const struct ash_sealing *code, const Pb__Device *dev)
 {
-	struct ash_sealing code = ash_losses_code(l, pool);
+	bool holds = code->data_shards && dev->pool == code->shard_pool;
 
-	if (loss.kind != PB__FAILURE_KIND__FAILURE_SITE &&
-	    loss.kind != PB__FAILURE_KIND__FAILURE_FAULT_SET)
-		return 1;
-	return count_places(l, ash_htab_get(&l->pools, pool->id), loss, &code, true);
+	for (size_t i = 0; owner->sealing && i < owner->sealing->n_holders; i++)
+		holds |= owner->sealing->holders[i] == dev->pool;
+	return holds && ash_losses_is_working(l, dev);
+}
+
+static unsigned count_lost_shards(const struct ash_losses *l, struct ash_loss loss,
+				  const Pb__Pool *owner, const struct ash_sealing *code)
+{
+	struct ash_shard_layout layout = empty_layout(code);
+	const Pb__Device *dev = ash_losses_device(l, loss.id);
+
+	if (loss.kind == PB__FAILURE_KIND__FAILURE_DEVICE)
+		return dev && holds_shards(l, owner, code, dev);
+	for (size_t i = 0; i < l->map->n_devices; i++) {
+		dev = l->map->devices[i];
+		if ((loss.kind == PB__FAILURE_KIND__FAILURE_SDS ? dev->sds == loss.id
+								: ash_loss_hits(l, loss, dev)) &&
+		    holds_shards(l, owner, code, dev))
+			add_place(l, ash_losses_sds(l, dev->sds), &layout);
+	}
+	return layout.count;
 }
 
 /* A fault unit holds at most one replica of the data, and each site of a pool at least one. */
@@ -405,24 +441,18 @@ static double narrowed_bytes(const struct ash_sealing *code, unsigned places, ui
 	return (double)bytes / (k + m) * k / (places - m) * places;
 }
 
-Pb__FailureOutcome ash_loss_room(const struct ash_losses *l, struct ash_loss loss,
-				 const Pb__Pool *pool, const Pb__CapacityUse *use,
-				 uint64_t *ret_missing_bytes)
+static Pb__FailureOutcome find_room(const struct ash_losses *l, const struct pool_parts *p,
+				    struct ash_loss loss, const uint64_t *unit_bytes,
+				    const Pb__CapacityUse *use, uint64_t *ret_missing_bytes)
 {
-	const struct pool_parts *p = ash_htab_get(&l->pools, pool->id);
-	ash_auto_free uint64_t *unit_bytes = ash_xcalloc(p->units + 1, sizeof(*unit_bytes));
+	const Pb__Pool *pool = p->pool;
 	uint64_t taken = use->used + use->reserved_thick + use->reserved_migration;
 	struct ash_sealing code = use->shards ? ash_losses_code(l, pool) : (struct ash_sealing){0};
 	unsigned filled_percent = 100 - ash_kept_pct(0);
 
-	*ret_missing_bytes = 0;
-	for (size_t i = 0; i < p->units; i++)
-		unit_bytes[i] = p->unit[i].bytes - lost_bytes(l, p, loss, &p->unit[i], true);
-	if (pool->had_volume && !fits(p, unit_bytes, 1))
-		return PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS;
 	if (code.data_shards) {
 		unsigned width = code.data_shards + code.parity_shards;
-		unsigned places = count_places(l, p, loss, &code, false);
+		unsigned places = count_places(l, p, loss, &code);
 		uint64_t wide = use->shards - MIN(use->narrowed_shards, use->shards), after;
 		double share = places < width ? 1 : overflow_share(l, p, loss, width, wide);
 
@@ -443,6 +473,67 @@ Pb__FailureOutcome ash_loss_room(const struct ash_losses *l, struct ash_loss los
 		excess(p, unit_bytes, taken / filled_percent * 100) / 100 * filled_percent;
 	return *ret_missing_bytes ? PB__FAILURE_OUTCOME__OUTCOME_OUT_OF_SPACE
 				  : PB__FAILURE_OUTCOME__OUTCOME_REBUILDS;
+}
+
+static void add_chunks(const struct ash_losses *l, struct ash_loss loss, const Pb__Pool *pool,
+		       struct ash_outlook *o)
+{
+	struct ash_sealing code = ash_pool_sealing(pool);
+	unsigned places;
+
+	if (code.in_use || code.data_shards)
+		o->shards_lost = count_lost_shards(l, loss, pool, &code);
+	/* A pool that is being unsealed no longer says what its code was. */
+	o->shard_margin = (code.data_shards ? code.parity_shards : 1) - (int)o->shards_lost;
+	if (!o->shards_lost || !code.data_shards)
+		return;
+	places = count_places(l, ash_htab_get(&l->pools, code.shard_pool), loss, &code);
+	o->lacks_holders = places < (unsigned)code.data_shards + code.parity_shards;
+	o->narrows = o->lacks_holders && places > code.parity_shards;
+}
+
+struct ash_outlook ash_loss_outlook(const struct ash_losses *l, struct ash_loss loss,
+				    const Pb__Pool *pool, const Pb__CapacityUse *use)
+{
+	const struct pool_parts *p = ash_htab_get(&l->pools, pool->id);
+	ash_auto_free uint64_t *unit_bytes = ash_xcalloc(p->units + 1, sizeof(*unit_bytes));
+	struct ash_outlook o = {.outcome = PB__FAILURE_OUTCOME__OUTCOME_REBUILDS};
+
+	for (size_t i = 0; i < p->units; i++)
+		unit_bytes[i] = p->unit[i].bytes - lost_bytes(l, p, loss, &p->unit[i], true);
+	/* The replicas of a migration table lie on the devices of its pools. */
+	o.lacks_units = !pool->table && !fits(p, unit_bytes, 1);
+	if (pool->had_volume && o.lacks_units)
+		o.outcome = PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS;
+	else if (use && !pool->table)
+		o.outcome = find_room(l, p, loss, unit_bytes, use, &o.missing_bytes);
+	add_chunks(l, loss, pool, &o);
+	return o;
+}
+
+struct ash_drill_outlook ash_loss_drill_outlook(const struct ash_losses *l, struct ash_loss loss,
+						const Pb__CapacityUse *uses, bool with_load)
+{
+	struct ash_drill_outlook all = {.shard_margin = ASH_CODE_SHARDS_MAX};
+	bool blocked = !loss.kind, narrows = false;
+
+	for (size_t i = 0; i < l->map->n_pools; i++) {
+		const Pb__Pool *pool = l->map->pools[i];
+		struct ash_outlook o = ash_loss_outlook(l, loss, pool, uses ? &uses[i] : NULL);
+
+		if (hits_pool(l, loss, pool->id))
+			blocked |= o.outcome != PB__FAILURE_OUTCOME__OUTCOME_REBUILDS ||
+				   (with_load && o.lacks_units);
+		if (!o.shards_lost || !pool->had_volume)
+			continue;
+		all.shards = true;
+		all.shard_margin = MIN(all.shard_margin, o.shard_margin);
+		blocked |= o.lacks_holders && !o.narrows;
+		narrows |= o.narrows;
+	}
+	all.rebuilds = !blocked && !narrows;
+	all.narrows = !blocked && narrows;
+	return all;
 }
 
 /* ---------------------------------------------------------------- MDMs */

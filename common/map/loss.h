@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Whether a cluster could bear the loss of a device, SDS, fault set or site: the space and fault
- * units that a pool has left, and the MDMs' quorum. The MDM's warnings and the predictions share
- * these rules. What is down already counts as lost. Pure.
+ * units that a pool has left, and the MDMs' quorum. The status, the predictions and the drills
+ * share these rules. What is down already counts as lost. Pure.
  */
 #ifndef ASHLAR_COMMON_MAP_LOSS_H
 #define ASHLAR_COMMON_MAP_LOSS_H
@@ -46,17 +46,50 @@ bool ash_loss_hits(const struct ash_losses *l, struct ash_loss loss, const Pb__D
 struct ash_loss ash_losses_largest_unit(const struct ash_losses *l, const Pb__Pool *pool);
 /* The widest code whose shards lie on the devices of @pool; without one, @data_shards is 0. */
 struct ash_sealing ash_losses_code(const struct ash_losses *l, const Pb__Pool *pool);
-/* The most shards of one chunk of that code that @loss can take from @pool's devices. */
-unsigned ash_loss_shards(const struct ash_losses *l, struct ash_loss loss, const Pb__Pool *pool);
 
 /**
- * ash_loss_room() - whether the other devices of @pool could restore all its redundancy.
- * @ret_missing_bytes: the usable capacity that they lack; 0 unless out of space.
- * Return: OUTCOME_REBUILDS, OUTCOME_TOO_FEW_UNITS or OUTCOME_OUT_OF_SPACE.
+ * struct ash_outlook - what a loss means for one pool or migration table.
+ *
+ * For the replicas and shards on its devices:
+ * @outcome: OUTCOME_REBUILDS, OUTCOME_TOO_FEW_UNITS or OUTCOME_OUT_OF_SPACE.
+ * @missing_bytes: the usable capacity that the other devices lack; 0 unless out of space.
+ * @lacks_units: replicas could not be rebuilt, whether or not the pool has any yet.
+ *
+ * For the chunks that it seals, now or later, whichever pools hold their shards:
+ * @shards_lost: the most that one chunk loses.
+ * @shard_margin: how many more each chunk can lose; negative if some may be unreadable.
+ * @lacks_holders: too few servers remain for the width of its code.
+ * @narrows: but enough for a code with fewer data shards.
  */
-Pb__FailureOutcome ash_loss_room(const struct ash_losses *l, struct ash_loss loss,
-				 const Pb__Pool *pool, const Pb__CapacityUse *use,
-				 uint64_t *ret_missing_bytes);
+struct ash_outlook {
+	Pb__FailureOutcome outcome;
+	uint64_t missing_bytes;
+	bool lacks_units;
+	unsigned shards_lost;
+	int shard_margin;
+	bool lacks_holders, narrows;
+};
+
+/* @use: NULL if it is not known or does not matter; the outcome then ignores space. */
+struct ash_outlook ash_loss_outlook(const struct ash_losses *l, struct ash_loss loss,
+				    const Pb__Pool *pool, const Pb__CapacityUse *use);
+
+/**
+ * struct ash_drill_outlook - the outlooks of all pools together.
+ * @rebuilds: a drill waits for the rebuild. It does not wait for a narrower code, since that
+ *	rewrites all sealed chunks.
+ * @narrows: that is the only reason not to wait.
+ * @shards: the target may hold shards.
+ * @shard_margin: the least of the pools whose shards it may hold.
+ */
+struct ash_drill_outlook {
+	bool rebuilds, narrows, shards;
+	int shard_margin;
+};
+
+/* @uses: by the index of the map's pools, or NULL. @with_load: unused pools may get a volume. */
+struct ash_drill_outlook ash_loss_drill_outlook(const struct ash_losses *l, struct ash_loss loss,
+						const Pb__CapacityUse *uses, bool with_load);
 
 /*
  * An MDM fails with the SDSs that have one of its addresses, and with its site. If SDSs of several

@@ -305,7 +305,8 @@ static bool lacks_space(struct mdm_service *svc, const Pb__Drill *d)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (svc_pool(svc, pool->id)->stuck &&
-		    (d->rebuildable || (!pool->table && drill_leaves_units(svc->st, d, pool))))
+		    (d->rebuildable ||
+		     (!pool->table && !drill_pool_outlook(svc->st, d, pool).lacks_units)))
 			return true;
 	return false;
 }

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: MIT
 /* What a drill takes away, and whether the cluster can do without it. */
+#include <limits.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/base/plural.h"
-#include "common/map/shard_layout.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/control/absence_check.h"
+#include "mdm/core/control/drill_predict.h"
 #include "mdm/core/control/drills.h"
-#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/loss_health.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/state/sideline.h"
 
@@ -113,38 +114,50 @@ static struct exposure expose(struct mdm_service *svc, const Pb__Drill *d)
 	return e;
 }
 
-/* The most shards of one chunk that the devices inside, or outside, the targets can hold. */
-static unsigned shard_places(const struct mdm_state *st, const Pb__Drill *d, const Pb__Pool *pool,
-			     bool inside)
+struct ash_drill_outlook drill_outlook(struct mdm_service *svc, const Pb__Drill *d)
 {
-	struct ash_sealing s = ash_pool_sealing(pool);
-	struct ash_shard_layout layout = {.per_fault_set = s.shards_per_fault_set,
-					  .per_site = s.shards_per_site};
+	Pb__Map map = loss_health_map(svc->st);
+	ash_auto_free Pb__CapacityUse *uses = ash_xcalloc(map.n_pools + 1, sizeof(*uses));
+	struct ash_losses *losses = ash_losses_new(&map);
+	struct ash_drill_outlook o;
 
-	if (!pool->had_volume || !s.in_use)
-		return 0;
-	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		uint64_t unit = mdm_unit_of(st, dev->id);
-		struct ash_shard_place place = {.sds = dev->sds,
-						.fault_set = unit,
-						.site = ash_site_hash(mdm_site_of_unit(st, unit))};
-
-		if (mdm_drill_hits(d, dev) == inside &&
-		    (inside ? mdm_pool_has_holder(pool, dev->pool)
-			    : dev->pool == s.shard_pool && !dev->leaving))
-			ash_layout_fill(&layout, &place, 1);
-	}
-	return layout.count;
+	for (size_t i = 0; i < map.n_pools; i++)
+		if (drill_hits_pool(svc->st, d, map.pools[i]->id))
+			uses[i] = drill_pool_use(svc, map.pools[i]);
+	o = ash_loss_drill_outlook(losses, drill_loss(d->spec), uses, d->spec->attended);
+	ash_losses_free(losses);
+	return o;
 }
 
-/* The shards that every chunk of the pool can lose, also one that is sealed from now on. */
-static unsigned shard_margin(struct mdm_service *svc, const Pb__Pool *pool)
+struct ash_outlook drill_pool_outlook(const struct mdm_state *st, const Pb__Drill *d,
+				      const Pb__Pool *pool)
 {
-	const struct seal_table *t = seal_table(svc, pool->id);
-	struct ash_sealing s = ash_pool_sealing(pool);
-	unsigned margin = s.data_shards ? s.parity_shards : ASH_CODE_SHARDS_MAX;
+	Pb__Map map = loss_health_map(st);
+	struct ash_losses *losses = ash_losses_new(&map);
+	struct ash_outlook o = ash_loss_outlook(losses, drill_loss(d->spec), pool, NULL);
 
-	return t && t->sum.stubs ? MIN(margin, t->exposure.margin) : margin;
+	ash_losses_free(losses);
+	return o;
+}
+
+/*
+ * How many more shards each chunk of @pool can lose without the targets; INT_MAX if they hold none.
+ * The reports describe the chunks that exist, and the settings those that are sealed from now on.
+ */
+static int shard_margin(struct mdm_service *svc, const Pb__Drill *d, const Pb__Pool *pool)
+{
+	const struct seal_table *t;
+	struct ash_outlook o;
+	int margin;
+
+	if (!pool->had_volume || !mdm_sealing_in_use(pool))
+		return INT_MAX;
+	o = drill_pool_outlook(svc->st, d, pool);
+	if (!o.shards_lost)
+		return INT_MAX;
+	t = seal_table(svc, pool->id);
+	margin = ash_pool_sealing(pool).data_shards ? o.shard_margin : (int)ASH_CODE_SHARDS_MAX;
+	return t->sum.stubs ? MIN(margin, (int)t->exposure.margin - (int)o.shards_lost) : margin;
 }
 
 /* ---------------------------------------------------------------- the plan */
@@ -160,14 +173,6 @@ static bool is_target(const struct mdm_state *st, const Pb__DrillSpec *s, const 
 	return s->target == (s->kind == KIND(FAULT_SET) ? sds->fault_set : sds->id);
 }
 
-static bool can_rebuild(struct mdm_service *svc, const Pb__Drill *d, const Pb__Pool *pool)
-{
-	int kind = mdm_drill_target_kind(d->spec->kind);
-
-	return drill_leaves_units(svc->st, d, pool) &&
-	       (!kind || ledger_fits_without(svc, pool, kind, d->spec->target));
-}
-
 uint32_t drill_grace_s(const struct mdm_state *st, const Pb__Drill *d)
 {
 	uint32_t grace_ms = 0;
@@ -181,20 +186,9 @@ uint32_t drill_grace_s(const struct mdm_state *st, const Pb__Drill *d)
 static void find_outlook(struct mdm_service *svc, Pb__Drill *d)
 {
 	d->last_copy = expose(svc, d).last_copy > 0;
-	d->rebuildable = d->n_targets > 0;
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		unsigned shards = shard_places(svc->st, d, pool, true);
-		struct ash_sealing s = ash_pool_sealing(pool);
-
-		if (shards) {
-			d->last_copy |= shards >= shard_margin(svc, pool);
-			d->rebuildable &= shard_places(svc->st, d, pool, false) >=
-					  (unsigned)s.data_shards + s.parity_shards;
-		}
-		if (drill_hits_pool(svc->st, d, pool->id) &&
-		    (pool->had_volume || d->spec->attended))
-			d->rebuildable &= can_rebuild(svc, d, pool);
-	}
+	d->rebuildable = d->n_targets && drill_outlook(svc, d).rebuilds;
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		d->last_copy |= shard_margin(svc, d, pool) <= 0;
 }
 
 static void set_defaults(Pb__Drill *d, uint32_t grace_s)
@@ -336,10 +330,10 @@ struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Dri
 	int kind = mdm_drill_target_kind(d->spec->kind);
 
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		unsigned shards = shard_places(svc->st, d, pool, true);
+		int margin = shard_margin(svc, d, pool);
 		const struct seal_table *t;
 
-		if (!shards)
+		if (margin == INT_MAX)
 			continue;
 		t = seal_table(svc, pool->id);
 		/* The reports count shards by server and fault set; only the layout limits a site.
@@ -348,7 +342,7 @@ struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Dri
 			return ash_error_make(ASH_E_STATE,
 					      "the shards of sealed data are still moving; first "
 					      "run `ashlar wait rebalanced`");
-		if (shards > shard_margin(svc, pool))
+		if (margin < 0)
 			return ash_error_make(
 				ASH_E_STATE,
 				"sealed data of \"%s\" could be unavailable: the target "
@@ -356,14 +350,6 @@ struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Dri
 				pool->name);
 	}
 	return ash_error_ok();
-}
-
-static bool holds_data(struct mdm_service *svc, const Pb__Drill *d)
-{
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		if (shard_places(svc->st, d, pool, true))
-			return true;
-	return expose(svc, d).hit;
 }
 
 struct ash_error drill_check_targets(struct mdm_service *svc, const Pb__Drill *d)
@@ -374,7 +360,7 @@ struct ash_error drill_check_targets(struct mdm_service *svc, const Pb__Drill *d
 			    .drill = d};
 	struct absence_verdict v = absence_check(svc, &a);
 
-	if (!holds_data(svc, d))
+	if (!expose(svc, d).hit && !drill_outlook(svc, d).shards)
 		return ash_error_make(
 			ASH_E_STALE,
 			"the target holds no replicas, so the drill would test nothing");

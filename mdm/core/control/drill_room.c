@@ -39,20 +39,23 @@ static struct mdm_capacity capacity_without(const struct mdm_state *st, const Pb
 	return cap;
 }
 
-bool drill_leaves_units(const struct mdm_state *st, const Pb__Drill *d, const Pb__Pool *pool)
-{
-	struct mdm_capacity cap = capacity_without(st, d, pool);
-	char shortfall[MDM_SHORTFALL_BYTES];
-
-	return !mdm_capacity_shortfall(pool, &cap, shortfall);
-}
-
 bool drill_hits_pool(const struct mdm_state *st, const Pb__Drill *d, uint64_t pool)
 {
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool && mdm_drill_hits(d, dev))
 			return true;
 	return false;
+}
+
+Pb__CapacityUse drill_pool_use(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	Pb__CapacityUse use = PB__CAPACITY_USE__INIT;
+
+	if (!pool->table) {
+		use.used = ledger_account(svc, pool).taken;
+		use.shards = ledger_shards(svc, pool);
+	}
+	return use;
 }
 
 /* Only thin volumes get ENOSPC. */
@@ -151,18 +154,21 @@ static struct ash_error check_pool(struct mdm_service *svc, const Pb__Drill *d,
 				   const struct ash_losses *losses, const Pb__Pool *pool)
 {
 	struct ledger_account a = ledger_account(svc, pool);
-	bool grows = can_grow(svc->st, pool), has_units = drill_leaves_units(svc->st, d, pool);
-	bool rebuilds = may_rebuild(d, pool, has_units);
-	Pb__CapacityUse use = PB__CAPACITY_USE__INIT;
+	bool grows = can_grow(svc->st, pool), has_units, rebuilds;
+	Pb__CapacityUse use = drill_pool_use(svc, pool);
 	const Pb__Device *tight = NULL;
 	char size[24], shorter[60] = "";
+	struct ash_outlook o;
 	uint64_t missing = 0;
 
-	use.used = a.taken + (grows ? headroom_bytes(pool, &a) : 0);
-	use.shards = ledger_shards(svc, pool);
-	if (rebuilds && ash_loss_room(losses, drill_loss(d->spec), pool, &use, &missing) ==
-				PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS)
-		missing = missing_for_partial_rebuild(svc, d, pool, use.used);
+	use.used += grows ? headroom_bytes(pool, &a) : 0;
+	o = ash_loss_outlook(losses, drill_loss(d->spec), pool, &use);
+	has_units = !o.lacks_units;
+	rebuilds = may_rebuild(d, pool, has_units);
+	if (rebuilds)
+		missing = o.outcome == PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS
+				  ? missing_for_partial_rebuild(svc, d, pool, use.used)
+				  : o.missing_bytes;
 	if (grows && find_tight_device(svc, d, pool, &a, false))
 		return ash_error_make(ASH_E_STATE,
 				      "storage pool \"%s\" is nearly full, so writes could fail "

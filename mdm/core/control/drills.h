@@ -7,6 +7,7 @@
 #ifndef ASHLAR_MDM_CORE_CONTROL_DRILLS_H
 #define ASHLAR_MDM_CORE_CONTROL_DRILLS_H
 
+#include "common/map/loss.h"
 #include "mdm/core/control/control.h"
 #include "mdm/core/state/drills.h"
 
@@ -72,6 +73,10 @@ struct svc_drills {
 
 /* ---------------------------------------------------------------- drill_check.c */
 
+/* What the loss of the targets means now, for all pools and for one. */
+struct ash_drill_outlook drill_outlook(struct mdm_service *svc, const Pb__Drill *d);
+struct ash_outlook drill_pool_outlook(const struct mdm_state *st, const Pb__Drill *d,
+				      const Pb__Pool *pool);
 /* Fills in the targets, the outlook and the defaults of @d, whose spec names its target. */
 struct ash_error drill_plan(struct mdm_service *svc, Pb__Drill *d);
 /*
@@ -92,8 +97,8 @@ const Pb__MdmMember *drill_lost_member(struct mdm_service *svc);
 /* ---------------------------------------------------------------- drill_room.c */
 
 bool drill_hits_pool(const struct mdm_state *st, const Pb__Drill *d, uint64_t pool);
-/* Whether enough fault units and sites remain to rebuild the replicas of @pool. */
-bool drill_leaves_units(const struct mdm_state *st, const Pb__Drill *d, const Pb__Pool *pool);
+/* The figures that an outlook needs. */
+Pb__CapacityUse drill_pool_use(struct mdm_service *svc, const Pb__Pool *pool);
 /* Fails if the rebuild would not fit, or if writes could get ENOSPC. Needs room_known(). */
 struct ash_error drill_check_room(struct mdm_service *svc, const Pb__Drill *d);
 /* A pool that @d hits, and in which writes are about to get ENOSPC; NULL if there is none. */

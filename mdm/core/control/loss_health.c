@@ -31,26 +31,25 @@ static void warn_pool(struct mdm_service *svc, const struct ash_losses *losses, 
 	struct ash_loss unit = ash_losses_largest_unit(losses, pool);
 	const char *noun = is_fault_set(unit) ? "fault set" : "SDS";
 	size_t first = q->n_reasons;
-	Pb__FailureOutcome outcome;
-	uint64_t missing;
+	struct ash_outlook o;
 	char size[24];
 
 	if (!unit.kind || !s->capacity->used || !is_settled(svc->st, s))
 		return;
-	outcome = ash_loss_room(losses, unit, pool, s->capacity, &missing);
-	if (outcome == PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS)
+	o = ash_loss_outlook(losses, unit, pool, s->capacity);
+	if (o.outcome == PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS)
 		mdm_reason_add_pool(q, MDM_WARNING, "POOL_CANNOT_REBUILD", s,
 				    "if %s \"%s\" fails, its data stays degraded until it returns; "
 				    "add devices in a further fault unit%s",
 				    noun, ash_loss_name(losses, unit),
 				    mdm_pool_is_stretched(pool) ? " at each site" : "");
-	else if (outcome == PB__FAILURE_OUTCOME__OUTCOME_OUT_OF_SPACE)
+	else if (o.outcome == PB__FAILURE_OUTCOME__OUTCOME_OUT_OF_SPACE)
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_CANNOT_REBUILD", s,
 			"if %s \"%s\" fails, the others lack %s to restore its data; add "
 			"devices to them or free space, and see `ashlar rebuild what-if`",
 			noun, ash_loss_name(losses, unit),
-			ash_size_format(missing, size, sizeof(size)));
+			ash_size_format(o.missing_bytes, size, sizeof(size)));
 	mdm_reasons_qualify_pool(svc->st, q, first, pool);
 }
 

@@ -144,7 +144,7 @@ struct ash_error admin_drill_check(const struct svc_call *call, bool *ret_wait)
 	return ash_error_make(ASH_E_STATE, "drill refused: %s", err.message);
 }
 
-static void describe(const Pb__Drill *d, char *text, size_t room)
+static void describe(struct mdm_service *svc, const Pb__Drill *d, char *text, size_t room)
 {
 	const Pb__DrillSpec *s = d->spec;
 	bool may_expire = s->builtin && !s->outage_s && d->rebuildable;
@@ -154,6 +154,11 @@ static void describe(const Pb__Drill *d, char *text, size_t room)
 		snprintf(length, sizeof(length), "for %u s", s->outage_s);
 	else if (d->rebuildable)
 		snprintf(length, sizeof(length), "until the rebuild is complete");
+	else if (drill_outlook(svc, d).narrows)
+		snprintf(
+			length, sizeof(length),
+			"for %d s, since a rebuild would rewrite sealed chunks with fewer data shards",
+			DRILL_UNHEALABLE_S);
 	else
 		snprintf(length, sizeof(length),
 			 "for %d s, since too few fault units or too little space remain for a "
@@ -191,7 +196,7 @@ static void dry_run(struct svc_call *call)
 		svc_call_error(call, &err);
 		return;
 	}
-	describe(call->cmd->drill->drill, note, sizeof(note));
+	describe(call->svc, call->cmd->drill->drill, note, sizeof(note));
 	svc_admin_answer(call, note);
 }
 

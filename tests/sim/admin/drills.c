@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "mdm/core/state/drills.h"
+#include "tests/sim/admin/drill_outlook.h"
 #include "tests/sim/checks/room.h"
 #include "tests/sim/cluster/layout.h"
 
@@ -32,6 +33,8 @@ struct drills {
 	unsigned asking, begun;
 	uint64_t struck, judged; /* the last drill with a fault in force; with a verdict */
 	uint64_t until;
+	bool alone; /* the cluster is at rest but for one drill */
+	struct outlook_watch outlook;
 	uint64_t filling_ns; /* when a device last had less than FILLING_PCT */
 };
 
@@ -133,6 +136,11 @@ static bool had_event(const struct mdm_state *st, const Pb__Drill *d, const char
 	return false;
 }
 
+bool drills_was_blocked(const struct mdm_state *st, const Pb__Drill *d)
+{
+	return had_event(st, d, "NO_PLACE") && !had_event(st, d, "PLACE_FOUND");
+}
+
 /* NULL if the record and the events of @d agree that it has passed. */
 static const char *why_not_passed(const struct mdm_state *st, const Pb__Drill *d)
 {
@@ -146,7 +154,7 @@ static const char *why_not_passed(const struct mdm_state *st, const Pb__Drill *d
 		return "an I/O exceeded its stall limit";
 	if (d->unavailable_ms)
 		return "data was unavailable";
-	if (d->rebuildable && had_event(st, d, "NO_PLACE") && !had_event(st, d, "PLACE_FOUND"))
+	if (d->rebuildable && drills_was_blocked(st, d))
 		return "its rebuild was blocked";
 	if (d->rebuildable && !d->spec->outage_s && !ash_drill_phase(d, MDM_DRILL_PHASE(REBUILT)))
 		return "its rebuild did not complete";
@@ -189,6 +197,8 @@ static void on_look(struct sim_event *event)
 			look_at(x, &x->c->sds[i], r);
 	if (room_is_nearly_out(x->c, FILLING_PCT))
 		x->filling_ns = x->c->w->now;
+	if (x->alone)
+		outlook_watch(x->c, &x->outlook);
 	count_verdict(x);
 	sim_in(x->c->w, &x->look, LOOK_NS);
 }
@@ -457,8 +467,10 @@ static bool disturb(struct drills *x)
 }
 
 /* A drill rightly ends when it exposes a damaged block. */
-static bool may_have_damage(const struct sim_counters *n)
+bool drills_may_meet_damage(const struct sim_cluster *c)
 {
+	const struct sim_counters *n = &c->w->n;
+
 	return n->medium_error || n->bitrot || n->rot_while_down || n->ssd_bad_line ||
 	       n->shard_damage || n->moved_damaged;
 }
@@ -477,15 +489,18 @@ void drills_alone(struct drills *x)
 		return;
 	load_go_on(checks_load(x->checks), 15 * SIM_S);
 	asked_ns = c->w->now;
+	x->alone = true;
 	ask(x, PB__DRILL_OP__DRILL_START, &spec);
 	must_pass = sim_run_until(c, in_force, 5 * SIM_S) && disturb(x);
 	await_end(x);
 	sim_mdm_heal(c->mdm);
 	load_pause(checks_load(x->checks), true);
 	d = newest(x);
+	x->alone = false;
 	if (c->w->failed || !must_pass)
 		return;
-	if (d->state != PB__DRILL_STATE__DRILL_PASSED && !may_have_damage(&c->w->n) &&
+	outlook_compare(c, &x->outlook, d);
+	if (d->state != PB__DRILL_STATE__DRILL_PASSED && !drills_may_meet_damage(c) &&
 	    c->w->n.nospace_seen == refusals &&
 	    !(!d->n_problems && strstr(d->abort_reason, "nearly full") &&
 	      x->filling_ns >= asked_ns))

@@ -25,5 +25,9 @@ void drills_alone(struct drills *x);
 Pb__DrillSpec drills_draw_spec(struct sim_cluster *c);
 /* Counts the verdict of @d, which has ended, and fails if it contradicts what happened. */
 void drills_judge(struct sim_cluster *c, const Pb__Drill *d);
+/* Whether the events of @d show a blocked rebuild that never resumed. */
+bool drills_was_blocked(const struct mdm_state *st, const Pb__Drill *d);
+/* Whether the seed has damaged a block. */
+bool drills_may_meet_damage(const struct sim_cluster *c);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "mdm/core/state/drills.h"
 #include "mdm/core/state/sites.h"
+#include "tests/sim/admin/drill_outlook.h"
 #include "tests/sim/admin/drills.h"
 #include "tests/sim/capacity/capacity_int.h"
 
@@ -15,6 +16,7 @@
 struct filling {
 	struct capacity *k;
 	uint64_t pool, written; /* chunks of the thin volume */
+	struct outlook_watch outlook;
 };
 
 static const char thin[] = "thin";
@@ -158,6 +160,7 @@ static uint64_t write_during_drill(struct filling *f, uint64_t usable, uint64_t 
 	struct capacity *k = f->k;
 	uint64_t refused = 0;
 
+	outlook_watch(k->c, &f->outlook);
 	while (mdm_drill_running(capacity_state(k)) && !k->w->failed) {
 		uint64_t count = refused ? 0 : MIN(chunks, usable / MIB / 400 + 1);
 		struct written result = writer_write(k, thin, f->written, count);
@@ -169,6 +172,7 @@ static uint64_t write_during_drill(struct filling *f, uint64_t usable, uint64_t 
 		if (result.refused)
 			refused = result.refused_chunk + 1;
 		scan_for_closed_disks(k->c);
+		outlook_watch(k->c, &f->outlook);
 		capacity_pass(k, 250 * SIM_MS);
 	}
 	return refused;
@@ -181,6 +185,7 @@ static void check_outcome(struct filling *f, uint64_t refused)
 	const Pb__Drill *d = all->drills[all->n_drills - 1];
 
 	drills_judge(k->c, d);
+	outlook_compare(k->c, &f->outlook, d);
 	k->w->n.drills_when_full++;
 	k->w->n.drills_out_of_room += d->state == MDM_DRILL_STATE(ABORTED);
 	if (refused && d->state == MDM_DRILL_STATE(PASSED))

@@ -67,6 +67,7 @@ static void add_servers(void)
 		sys.dev[i].path = name("/dev/disk", i + 1, "");
 		sys.dev[i].sds = sys.sds[i].id;
 		sys.dev[i].pool = 5;
+		sys.dev[i].capacity = 1ull << 30;
 		sys.dev[i].state = PB__DEVICE_STATE__DEVICE_UP;
 	}
 	for (int i = 0; i < 2; i++) {
@@ -163,7 +164,7 @@ static void a_fault_set_is_all_its_servers(void **state)
 	assert_string_equal(p.target[1].name, "sds4");
 	assert_int_equal(p.pgs, ROWS); /* each row has one copy in each set */
 	assert_int_equal(p.lost_pgs, 0);
-	assert_int_equal(p.units, 1); /* so nothing can be made anew */
+	assert_false(p.healable); /* one fault unit remains */
 	assert_int_equal(p.grace_s, 60);
 	drill_plan_done(&p);
 }
@@ -188,7 +189,7 @@ static void sealed_data_must_survive_the_drill(void **state)
 	sealing.erasure_code = "2+2";
 	sealing.shards_per_fault_set = 2;
 	p = plan(DRILL_SDS, "sds1");
-	assert_true(p.shards && !p.loses_chunks && !p.healable);
+	assert_true(p.shards && !p.loses_chunks && !p.healable && p.narrows);
 	drill_plan_done(&p);
 }
 
@@ -211,7 +212,7 @@ static void others_are_one(void **state)
 	assert_false(p.leads);
 	drill_plan_done(&p);
 	p = plan(DRILL_SDS, "sds1");
-	assert_int_equal(p.units, 2);
+	assert_true(p.healable);
 	drill_plan_done(&p);
 }
 
@@ -221,8 +222,13 @@ static void what_cannot_heal_is_found_in_every_pool(void **state)
 	Pb__Device dev[2] = {sys.dev[0], sys.dev[1]};
 	Pb__Device *devs[SERVERS + 2] = {sys.devs[0], sys.devs[1], sys.devs[2],
 					 sys.devs[3], &dev[0],	   &dev[1]};
+	Pb__Pool other = sys.pool, *pools[] = {&sys.pool, &other};
 	struct drill_plan p;
 
+	other.id = 6;
+	other.name = name("pool", 2, "");
+	sys.map.pools = pools;
+	sys.map.n_pools = 2;
 	for (int i = 0; i < 2; i++) {
 		dev[i].id += 100;
 		dev[i].pool = 6;
@@ -231,10 +237,10 @@ static void what_cannot_heal_is_found_in_every_pool(void **state)
 	sys.map.n_devices = SERVERS + 2;
 	p = plan(DRILL_SDS, "sds1");
 	assert_string_equal(p.pool, "pool1");
-	assert_int_equal(p.units, 1);
+	assert_false(p.healable);
 	drill_plan_done(&p);
 	p = plan(DRILL_SDS, "sds3"); /* which has nothing of that pool */
-	assert_int_equal(p.units, 2);
+	assert_true(p.healable);
 	drill_plan_done(&p);
 }
 

@@ -422,10 +422,10 @@ static void test_narrowing_may_use_the_spare(void **state)
 static Pb__FailureOutcome room_without_device(void)
 {
 	struct ash_losses *losses = ash_losses_new(t.map);
-	uint64_t missing;
 	Pb__FailureOutcome outcome =
-		ash_loss_room(losses, (struct ash_loss){KIND(DEVICE), DEVICE(0)}, t.map->pools[0],
-			      t.status->pools[0]->capacity, &missing);
+		ash_loss_outlook(losses, (struct ash_loss){KIND(DEVICE), DEVICE(0)},
+				 t.map->pools[0], t.status->pools[0]->capacity)
+			.outcome;
 
 	ash_losses_free(losses);
 	return outcome;
@@ -447,6 +447,47 @@ static void test_a_small_server_makes_the_code_narrow(void **state)
 	status->capacity->shards = 460 * GIB;
 	status->capacity->used = 230 * GIB;
 	assert_int_equal(room_without_device(), OUTCOME(OUT_OF_SPACE));
+}
+
+static void compare_outlooks(unsigned k, unsigned m, unsigned sdss)
+{
+	struct ash_loss loss = {KIND(SDS), SDS(0)};
+	struct ash_drill_outlook drill;
+	struct ash_losses *losses;
+	Pb__Prediction **survey;
+
+	seal(sdss, 8);
+	free(t.map->pools[0]->sealing->erasure_code);
+	assert_true(asprintf(&t.map->pools[0]->sealing->erasure_code, "%u+%u", k, m) > 0);
+	losses = ash_losses_new(t.map);
+	drill = ash_loss_drill_outlook(losses, loss, t.status->pools[0]->capacity, false);
+	ash_losses_free(losses);
+	assert_int_equal(drill.shard_margin, m - 1);
+	assert_int_equal(drill.rebuilds, sdss > k + m);
+	assert_int_equal(drill.narrows, sdss == k + m && k > 1);
+	assert_int_equal(predict_survey(&t.cluster, &survey).code, 0);
+	assert_int_equal(survey[0]->target, loss.id);
+	assert_int_equal(survey[0]->outcome, drill.rebuilds || drill.narrows
+						     ? OUTCOME(REBUILDS)
+						     : OUTCOME(TOO_FEW_UNITS));
+	predict_survey_free(survey);
+}
+
+static void test_drills_and_what_if_agree_on_every_code(void **state)
+{
+	unsigned k, m, codes = 0;
+	char text[16];
+
+	for (unsigned data = 1; data < ASH_CODE_SHARDS_MAX; data++)
+		for (unsigned parity = 1; data + parity <= ASH_CODE_SHARDS_MAX; parity++) {
+			snprintf(text, sizeof(text), "%u+%u", data, parity);
+			if (ash_code_parse(text, &k, &m))
+				continue;
+			compare_outlooks(k, m, k + m);
+			compare_outlooks(k, m, k + m + 1);
+			codes++;
+		}
+	assert_true(codes >= 8);
 }
 
 static void test_chunks_that_have_yet_to_follow_the_settings(void **state)
@@ -631,6 +672,7 @@ int main(void)
 		cmocka_unit_test(test_sealed_data),
 		cmocka_unit_test(test_narrowing_may_use_the_spare),
 		cmocka_unit_test(test_a_small_server_makes_the_code_narrow),
+		cmocka_unit_test(test_drills_and_what_if_agree_on_every_code),
 		cmocka_unit_test(test_chunks_that_have_yet_to_follow_the_settings),
 		cmocka_unit_test(test_measured_speeds_decide),
 		cmocka_unit_test(test_speed_costs_latency),

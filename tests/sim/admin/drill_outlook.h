@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: MIT */
+/* Compares the plan of a drill and `rebuild what-if` with each other, and with what then happens.
+ */
+#ifndef ASHLAR_TESTS_SIM_DRILL_OUTLOOK_H
+#define ASHLAR_TESTS_SIM_DRILL_OUTLOOK_H
+
+#include "tests/sim/cluster/cluster.h"
+
+struct outlook_watch {
+	uint64_t drill;
+	bool predicted, exposed;
+	Pb__FailureOutcome what_if; /* the worst of the pools, during the baseline */
+	bool what_if_last_replica, seals;
+	bool lost_redundancy; /* during the outage, one more server could have taken data with it */
+	bool lost_shard_margin;
+};
+
+/* Call it at least twice a second while a drill runs. No time passes. */
+void outlook_watch(struct sim_cluster *c, struct outlook_watch *o);
+/* @d has ended. Only a drill that has passed had no other fault, so others are not compared. */
+void outlook_compare(struct sim_cluster *c, const struct outlook_watch *o, const Pb__Drill *d);
+
+#endif

@@ -107,10 +107,6 @@ static void keep_local(struct mdm_service *svc, struct record *r)
 		  r->pb.denied ? "denied" : "ok", r->source, r->actor, r->action);
 }
 
-static void on_noted(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-}
-
 static void propose_note(struct mdm_service *svc, struct record *r, svc_done done, void *arg)
 {
 	Pb__AccessChange note = PB__ACCESS_CHANGE__INIT;
@@ -141,7 +137,7 @@ void audit_request(struct mdm_service *svc, const struct mdm_principal *by, cons
 	record_message(&r, svc->st, by, req);
 	if (svc_serves(svc) && !svc->recovery && svc->flying < SVC_PROPOSALS_MAX &&
 	    mdm_gate_enabled(svc->st, ASH_GATE_SECURITY))
-		propose_note(svc, &r, on_noted, NULL);
+		propose_note(svc, &r, NULL, NULL);
 	else
 		keep_local(svc, &r);
 }

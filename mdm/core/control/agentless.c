@@ -20,11 +20,6 @@ static void describe(const Pb__Sdc *sdc, char text[TEXT_BYTES])
 		sdc->name);
 }
 
-static void ignore_result(struct mdm_service *svc, void *arg, int result,
-			  const struct mdm_result *res)
-{
-}
-
 static void raise_event(struct mdm_service *svc, const Pb__Sdc *sdc)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -41,7 +36,7 @@ static void raise_event(struct mdm_service *svc, const Pb__Sdc *sdc)
 	body.event = &event;
 	cmd.c_case = PB__COMMAND__C_EVENT;
 	cmd.event = &body;
-	svc_propose(svc, &cmd, ignore_result, NULL);
+	svc_propose(svc, &cmd, NULL, NULL);
 }
 
 static void note(struct mdm_service *svc, const Pb__Sdc *sdc)

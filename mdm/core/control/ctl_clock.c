@@ -88,12 +88,12 @@ void ctl_clock(struct mdm_service *svc, uint64_t now)
 	if (!mdm_gate_enabled(svc->st, ASH_GATE_CLUSTER_TIME))
 		return;
 	svc_clock_describe(svc, &c);
-	if (now < svc->clock.next_ns || !choose_op(svc, now, &c))
+	if (proposer_in_flight(svc, PROPOSER_CLOCK) || now < svc->clock.next_ns ||
+	    !choose_op(svc, now, &c))
 		return;
 	cmd.c_case = PB__COMMAND__C_CLOCK;
 	cmd.clock = &c;
-	svc->clock.next_ns = ASH_TIME_NEVER;
-	svc_propose(svc, &cmd, on_applied, NULL);
+	proposer_submit(svc, PROPOSER_CLOCK, &cmd, on_applied, NULL);
 }
 
 struct ash_error ctl_clock_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)

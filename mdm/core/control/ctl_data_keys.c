@@ -81,7 +81,6 @@ static struct laggards revocation_laggards(const struct mdm_service *svc, uint64
 
 static void on_step(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
-	svc->data_keys_flying = false;
 	svc->data_keys_step_ns = svc_now(svc);
 }
 
@@ -125,15 +124,15 @@ void ctl_data_keys(struct mdm_service *svc, uint64_t now)
 	uint8_t secret[ASH_AUTH_KEY_BYTES];
 
 	if (mdm_security_mode(svc->st) == PB__SECURITY_MODE__SECURITY_OPEN ||
-	    svc->data_keys_flying || !svc->port->random_bytes || !next_step(svc, now, &step))
+	    proposer_in_flight(svc, PROPOSER_DATA_KEYS) || !svc->port->random_bytes ||
+	    !next_step(svc, now, &step))
 		return;
 	if (step.add.len)
 		svc->port->random_bytes(svc->port, secret, sizeof(secret));
 	step.add.data = secret;
 	cmd.c_case = PB__COMMAND__C_DATA_SECRET;
 	cmd.data_secret = &step;
-	svc->data_keys_flying = true;
-	svc_propose(svc, &cmd, on_step, NULL);
+	proposer_submit(svc, PROPOSER_DATA_KEYS, &cmd, on_step, NULL);
 }
 
 /* ---------------------------------------------------------------- status */

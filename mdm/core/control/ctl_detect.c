@@ -42,11 +42,7 @@ void ctl_start(struct mdm_service *svc)
 	svc->shutdown = (struct svc_shutdown){0};
 	svc->ledger = (struct svc_ledger){0};
 	svc->leader_site = (struct svc_leader_site){0};
-	svc->repairing = svc->removing = svc->maintaining = false;
-	svc_backoff_clear(&svc->repair_backoff);
-	svc_backoff_clear(&svc->place_backoff);
-	svc_backoff_clear(&svc->remove_backoff);
-	svc_backoff_clear(&svc->maintain_backoff);
+	proposers_reset(svc);
 }
 
 /* While we stood still heartbeats waited unread: that time does not count. But where every turn

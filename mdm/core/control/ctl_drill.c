@@ -96,14 +96,6 @@ struct drill_run *drill_current(struct mdm_service *svc)
 	return r;
 }
 
-static void on_saved(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-	struct drill_run *r = svc->drills ? svc->drills->run : NULL;
-
-	if (r && r->flying)
-		r->flying--;
-}
-
 void drill_save(struct mdm_service *svc, struct drill_run *r)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -115,10 +107,9 @@ void drill_save(struct mdm_service *svc, struct drill_run *r)
 	c.drill = r->d;
 	cmd.c_case = PB__COMMAND__C_DRILL;
 	cmd.drill = &c;
-	r->flying++;
 	r->unsaved = false;
 	r->save_ns = svc_now(svc) + SAVE_MS * SVC_MS;
-	svc_propose(svc, &cmd, on_saved, NULL);
+	proposer_submit(svc, PROPOSER_DRILL, &cmd, NULL, NULL);
 }
 
 /* ---------------------------------------------------------------- decisions */
@@ -511,6 +502,6 @@ void ctl_drill(struct mdm_service *svc, uint64_t now)
 		abort_because(r, "", "its CLI is gone");
 		want_end(r);
 	}
-	if (!r->flying && (r->unsaved || now >= r->save_ns))
+	if (!proposer_in_flight(svc, PROPOSER_DRILL) && (r->unsaved || now >= r->save_ns))
 		drill_save(svc, r);
 }

@@ -116,12 +116,6 @@ static const Pb__TargetNode *choose(struct mdm_service *svc, const Pb__FloatingP
 
 /* ---------------------------------------------------------------- decisions */
 
-static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-	if (svc->targets)
-		svc->targets->floating.proposing = false;
-}
-
 /* @to may be NULL. */
 static void move(struct mdm_service *svc, const Pb__FloatingPortal *f, const Pb__TargetNode *to,
 		 Pb__FloatingCause cause)
@@ -134,8 +128,7 @@ static void move(struct mdm_service *svc, const Pb__FloatingPortal *f, const Pb_
 	c.cause = cause;
 	cmd.c_case = PB__COMMAND__C_FLOATING_STATE;
 	cmd.floating_state = &c;
-	svc->targets->floating.proposing = true;
-	svc_propose(svc, &cmd, on_applied, NULL);
+	proposer_submit(svc, PROPOSER_FLOATING, &cmd, NULL, NULL);
 }
 
 /* The node at which hosts have kept asking for the portal at @position; else NULL. */
@@ -212,7 +205,7 @@ static void look_at(struct mdm_service *svc, size_t position, uint64_t now)
 void floating_tick(struct mdm_service *svc, uint64_t now)
 {
 	for (size_t i = 0; i < mdm_targets(svc->st)->n_floating && i < ASH_FLOATING_MAX; i++)
-		if (!targets_of(svc)->floating.proposing)
+		if (!proposer_in_flight(svc, PROPOSER_FLOATING))
 			look_at(svc, i, now);
 }
 

@@ -83,13 +83,8 @@ static bool can_go(struct mdm_service *svc, const Pb__Device *dev)
 
 static void on_removed(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
-	svc->removing = false;
 	if (result)
 		svc->left_version = UINT64_MAX; /* the log did not take it: nothing has changed */
-	if (result || ash_failed(&res->err))
-		svc_backoff_more(svc, &svc->remove_backoff);
-	else
-		svc_backoff_clear(&svc->remove_backoff);
 }
 
 static void propose(struct mdm_service *svc, Pb__Kind kind, uint64_t id)
@@ -103,8 +98,7 @@ static void propose(struct mdm_service *svc, Pb__Kind kind, uint64_t id)
 	c.at_once = true;
 	cmd.c_case = PB__COMMAND__C_REMOVE;
 	cmd.remove = &c;
-	svc->removing = true;
-	svc_propose(svc, &cmd, on_removed, NULL);
+	proposer_submit(svc, PROPOSER_LEAVE, &cmd, on_removed, NULL);
 }
 
 static bool has_devices(const struct mdm_state *st, uint64_t sds)
@@ -120,7 +114,7 @@ void ctl_leave(struct mdm_service *svc, uint64_t now)
 {
 	const struct mdm_state *st = svc->st;
 
-	if (svc->removing || now < svc->remove_backoff.until_ns || svc->left_version == st->version)
+	if (!proposer_is_ready(svc, PROPOSER_LEAVE, now) || svc->left_version == st->version)
 		return;
 	svc->left_version = st->version;
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)

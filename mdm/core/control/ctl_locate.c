@@ -102,11 +102,6 @@ static const struct mdm_session *next_client(const struct mdm_service *svc, uint
 	return next;
 }
 
-static void on_located(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-	svc->locate.proposals--;
-}
-
 static void update(struct mdm_service *svc, const struct mdm_session *s)
 {
 	Pb__CmdSdcLocate body = PB__CMD_SDC_LOCATE__INIT;
@@ -127,15 +122,15 @@ static void update(struct mdm_service *svc, const struct mdm_session *s)
 	body.sdc = s->sdc;
 	cmd.c_case = PB__COMMAND__C_SDC_LOCATE;
 	cmd.sdc_locate = &body;
-	svc->locate.proposals++;
-	svc_propose(svc, &cmd, on_located, NULL);
+	proposer_submit(svc, PROPOSER_LOCATE, &cmd, NULL, NULL);
 }
 
 void ctl_locate(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_locate *own = &svc->locate;
 
-	if (!svc->st->system->replica_reads || now < own->look_ns || own->proposals)
+	if (!svc->st->system->replica_reads || now < own->look_ns ||
+	    proposer_in_flight(svc, PROPOSER_LOCATE))
 		return;
 	own->look_ns = now + LOOK_MS * SVC_MS;
 	for (unsigned i = 0; i < SDCS_PER_LOOK; i++) {

@@ -143,20 +143,15 @@ static const struct svc_work *upkeep(struct mdm_service *svc, const Pb__Sds *sds
 
 static void on_over(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
-	svc->maintaining = false;
-	if (result) {
+	if (result)
 		svc->maintained_version = UINT64_MAX; /* the log did not take it */
-		svc_backoff_more(svc, &svc->maintain_backoff);
-	} else {
-		svc_backoff_clear(&svc->maintain_backoff);
-	}
 }
 
 void ctl_maintain(struct mdm_service *svc, uint64_t now)
 {
 	const struct mdm_state *st = svc->st;
 
-	if (svc->maintaining || now < svc->maintain_backoff.until_ns ||
+	if (!proposer_is_ready(svc, PROPOSER_MAINTAIN, now) ||
 	    svc->maintained_version == st->version)
 		return;
 	svc->maintained_version = st->version;
@@ -178,8 +173,7 @@ void ctl_maintain(struct mdm_service *svc, uint64_t now)
 		c.over = true;
 		cmd.c_case = PB__COMMAND__C_MAINTAIN;
 		cmd.maintain = &c;
-		svc->maintaining = true;
-		svc_propose(svc, &cmd, on_over, NULL);
+		proposer_submit(svc, PROPOSER_MAINTAIN, &cmd, on_over, NULL);
 		return;
 	}
 }

@@ -59,14 +59,7 @@ static bool as_planned(const struct mdm_row *row, const struct mdm_place_row *ta
 static void on_placed(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
 	struct svc_pool *p = ash_htab_get(&svc->pools, (uint64_t)(uintptr_t)arg);
-	size_t applied = 0;
 
-	for (size_t i = 0; !result && i < res->answers_count; i++)
-		applied += res->answers[i]->applied;
-	if (applied)
-		svc_backoff_clear(&svc->place_backoff);
-	else
-		svc_backoff_more(svc, &svc->place_backoff);
 	if (p)
 		p->flying = false; /* and look again */
 }
@@ -100,7 +93,7 @@ static bool propose_batch(struct mdm_service *svc, struct svc_pool *p, const Pb_
 	cmd.pg_batch = &batch;
 	if (n) {
 		p->flying = true;
-		svc_propose(svc, &cmd, on_placed, (void *)(uintptr_t)pool->id);
+		proposer_submit(svc, PROPOSER_PLACE, &cmd, on_placed, (void *)(uintptr_t)pool->id);
 	}
 	free(change);
 	free(list);
@@ -150,7 +143,7 @@ void ctl_place(struct mdm_service *svc, uint64_t now)
 			continue;
 		p = svc_pool(svc, pool->id);
 		p->dirty |= moved;
-		if (p->dirty && now >= svc->place_backoff.until_ns)
+		if (p->dirty && !proposer_backs_off(svc, PROPOSER_PLACE, now))
 			place_pool(svc, p, pool, now);
 	}
 }

@@ -152,7 +152,6 @@ struct ash_error regroup_migration_blocker(struct mdm_service *svc, const Pb__Po
 
 static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
-	svc->regroup.flying = false;
 	svc->ledger.stale = true;
 }
 
@@ -164,8 +163,7 @@ static void try_step(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Mi
 
 	if (ash_failed(&err))
 		return;
-	svc->regroup.flying = true;
-	svc_propose(svc, &cmd, on_applied, NULL);
+	proposer_submit(svc, PROPOSER_REGROUP, &cmd, on_applied, NULL);
 }
 
 /* ---------------------------------------------------------------- automatic growth */
@@ -233,10 +231,10 @@ void ctl_regroup(struct mdm_service *svc, uint64_t now)
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		if (slow)
 			watch_count(svc, pool, now);
-		if (!g->flying && regroup_pg_goal(svc, pool))
+		if (!proposer_in_flight(svc, PROPOSER_REGROUP) && regroup_pg_goal(svc, pool))
 			try_step(svc, pool, NULL);
 	}
 	MDM_EACH_MIGRATION(svc->st, source, m)
-		if (!g->flying && (m->table || slow))
+		if (!proposer_in_flight(svc, PROPOSER_REGROUP) && (m->table || slow))
 			try_step(svc, source, m);
 }

@@ -427,15 +427,6 @@ static void follow_devices(struct mdm_service *svc, uint64_t now)
 static void on_repaired(struct mdm_service *svc, void *arg, int result,
 			const struct mdm_result *res)
 {
-	size_t applied = 0;
-
-	svc->repairing = false;
-	for (size_t i = 0; !result && i < res->answers_count; i++)
-		applied += res->answers[i]->applied;
-	if (applied)
-		svc_backoff_clear(&svc->repair_backoff);
-	else
-		svc_backoff_more(svc, &svc->repair_backoff);
 	svc->repaired_version = UINT64_MAX; /* there may be more to do */
 }
 
@@ -448,8 +439,7 @@ static void propose(struct repair *r)
 	batch.changes = r->list;
 	cmd.c_case = PB__COMMAND__C_PG_BATCH;
 	cmd.pg_batch = &batch;
-	r->svc->repairing = true;
-	svc_propose(r->svc, &cmd, on_repaired, NULL);
+	proposer_submit(r->svc, PROPOSER_REPAIR, &cmd, on_repaired, NULL);
 }
 
 static void report_completion(struct repair *r, struct svc_pool *p)
@@ -520,7 +510,7 @@ void ctl_repair(struct mdm_service *svc, uint64_t now)
 {
 	struct repair r = {.svc = svc, .now = now};
 
-	if (svc->repairing || now < svc->repair_backoff.until_ns ||
+	if (!proposer_is_ready(svc, PROPOSER_REPAIR, now) ||
 	    (svc->repaired_version == svc->st->version && now < svc->repair_ns))
 		return;
 	svc->repaired_version = svc->st->version;

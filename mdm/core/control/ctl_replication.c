@@ -82,12 +82,6 @@ const Pb__PeerReport *replication_peer_report(struct mdm_service *svc, uint64_t 
 	return report ? ASH_PB_FIND(report, peers, peer, peer) : NULL;
 }
 
-static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-	if (svc->replication && svc->replication->in_flight)
-		svc->replication->in_flight--;
-}
-
 static void propose(struct mdm_service *svc, Pb__CmdSdr *body)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -96,8 +90,7 @@ static void propose(struct mdm_service *svc, Pb__CmdSdr *body)
 	cmd.sdr = body;
 	if (mdm_check(svc->st, &cmd).code)
 		return;
-	records(svc)->in_flight++;
-	svc_propose(svc, &cmd, on_applied, NULL);
+	proposer_submit(svc, PROPOSER_REPLICATION, &cmd, NULL, NULL);
 }
 
 static void remember(struct mdm_service *svc, const Pb__SdrReport *report)
@@ -125,7 +118,7 @@ bool replication_heartbeat(struct mdm_service *svc, const Pb__SdrReport *report)
 	remember(svc, report);
 	if (sdc && mdm_bytes_equal(&sdc->guid, &report->guid))
 		return true;
-	if (records(svc)->in_flight || replication_active(svc) ||
+	if (proposer_in_flight(svc, PROPOSER_REPLICATION) || replication_active(svc) ||
 	    (sdc && !find_record(svc, &sdc->guid) && !replication_is_known(svc)))
 		return false;
 	c.op = SDR_OP(ACTIVATE);
@@ -163,8 +156,7 @@ static void log_stall(struct mdm_service *svc, const Pb__ReplicationGroup *g, co
 	c.event = &e;
 	cmd.c_case = PB__COMMAND__C_EVENT;
 	cmd.event = &c;
-	records(svc)->in_flight++;
-	svc_propose(svc, &cmd, on_applied, NULL);
+	proposer_submit(svc, PROPOSER_REPLICATION, &cmd, NULL, NULL);
 }
 
 /* The RPO event may be days away, and an initial copy has none. */
@@ -190,7 +182,8 @@ void replication_tick(struct mdm_service *svc, uint64_t now)
 	const Pb__Replication *r = mdm_replication(svc->st);
 	struct svc_replication *own = records(svc);
 
-	if (own->in_flight || now < own->look_ns || !r->n_groups || !replication_is_known(svc))
+	if (proposer_in_flight(svc, PROPOSER_REPLICATION) || now < own->look_ns || !r->n_groups ||
+	    !replication_is_known(svc))
 		return;
 	own->look_ns = now + LOOK_MS * SVC_MS;
 	for (size_t i = 0; i < r->n_groups; i++) {

@@ -30,12 +30,6 @@ static void add_id(struct step *s, uint64_t id)
 		s->ids[s->c.n_ids++] = id;
 }
 
-static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-	if (svc->seal)
-		svc->seal->flying = false;
-}
-
 /* Return: true. */
 static bool propose(struct mdm_service *svc, Pb__SealStep step, struct step *s)
 {
@@ -46,8 +40,7 @@ static bool propose(struct mdm_service *svc, Pb__SealStep step, struct step *s)
 	s->c.as_of = svc->st->version;
 	cmd.c_case = PB__COMMAND__C_SEAL_STEP;
 	cmd.seal_step = &s->c;
-	svc->seal->flying = true;
-	svc_propose(svc, &cmd, on_applied, NULL);
+	proposer_submit(svc, PROPOSER_SEAL, &cmd, NULL, NULL);
 	return true;
 }
 
@@ -304,7 +297,7 @@ void ctl_seal(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_seal *seal = seal_refresh(svc);
 
-	if (!seal || seal->flying || now < seal->step_ns ||
+	if (!seal || proposer_in_flight(svc, PROPOSER_SEAL) || now < seal->step_ns ||
 	    !mdm_gate_enabled(svc->st, ASH_GATE_SEALING))
 		return;
 	seal->step_ns = now + LOOK_MS * SVC_MS;

@@ -27,8 +27,7 @@ static void propose(struct mdm_service *svc, Pb__SecurityChange *change)
 
 	cmd.c_case = PB__COMMAND__C_SECURITY;
 	cmd.security = change;
-	svc->security_ns = ASH_TIME_NEVER;
-	svc_propose(svc, &cmd, on_applied, NULL);
+	proposer_submit(svc, PROPOSER_SECURITY, &cmd, on_applied, NULL);
 }
 
 static bool is_connected(struct mdm_service *svc, const Pb__Credential *c)
@@ -131,11 +130,6 @@ static const Pb__Authority *ca_missing_from_backup(const struct mdm_state *st)
 	return ca && !mdm_bytes_equal(&ca->certificate, &mdm_security(st)->backup_ca) ? ca : NULL;
 }
 
-static void on_recorded(struct mdm_service *svc, void *arg, int result,
-			const struct mdm_result *res)
-{
-}
-
 void ctl_security_backed_up(struct mdm_service *svc)
 {
 	const Pb__Authority *ca = ca_missing_from_backup(svc->st);
@@ -151,7 +145,7 @@ void ctl_security_backed_up(struct mdm_service *svc)
 	change.n_authorities = 1;
 	cmd.c_case = PB__COMMAND__C_SECURITY;
 	cmd.security = &change;
-	svc_propose(svc, &cmd, on_recorded, NULL);
+	svc_propose(svc, &cmd, NULL, NULL);
 }
 
 void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q)
@@ -228,7 +222,8 @@ void ctl_security(struct mdm_service *svc, uint64_t now)
 		svc->trust_epoch = sec->epoch;
 		svc->trust_epoch_ns = now;
 	}
-	if (!sec->epoch || !svc->port->new_authority || now < svc->security_ns)
+	if (!sec->epoch || !svc->port->new_authority || now < svc->security_ns ||
+	    proposer_in_flight(svc, PROPOSER_SECURITY))
 		return;
 	if (mdm_security_mode(svc->st)) {
 		svc->security_ns = now + IDLE_MS * SVC_MS;

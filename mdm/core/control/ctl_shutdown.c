@@ -15,19 +15,13 @@
 #define FIRST_COUNT_NS SECOND_NS /* short leaderships must use up the window too */
 #define COUNT_NS (10 * SECOND_NS)
 
-static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-	svc->shutdown.flying = false;
-}
-
 static void propose(struct mdm_service *svc, Pb__CmdShutdown *body)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;
 
 	cmd.c_case = PB__COMMAND__C_SHUTDOWN;
 	cmd.shutdown = body;
-	svc->shutdown.flying = true;
-	svc_propose(svc, &cmd, on_applied, NULL);
+	proposer_submit(svc, PROPOSER_SHUTDOWN, &cmd, NULL, NULL);
 }
 
 static uint32_t left_s(const struct mdm_service *svc, uint64_t now)
@@ -37,10 +31,6 @@ static uint32_t left_s(const struct mdm_service *svc, uint64_t now)
 	if (!svc->leader || own->version != svc->st->system->shutdown_version)
 		return svc->st->system->shutdown_left_s;
 	return now < own->end_ns ? (uint32_t)((own->end_ns - now - 1) / SECOND_NS) + 1 : 0;
-}
-
-static void ignore(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
 }
 
 static void tell_blocking(struct mdm_service *svc, const Pb__Sds *sds, uint64_t now)
@@ -63,7 +53,7 @@ static void tell_blocking(struct mdm_service *svc, const Pb__Sds *sds, uint64_t 
 	cmd.c_case = PB__COMMAND__C_EVENT;
 	cmd.event = &body;
 	svc->shutdown.blocking_told = true;
-	svc_propose(svc, &cmd, ignore, NULL);
+	svc_propose(svc, &cmd, NULL, NULL);
 }
 
 void ctl_shutdown(struct mdm_service *svc, uint64_t now)
@@ -76,14 +66,14 @@ void ctl_shutdown(struct mdm_service *svc, uint64_t now)
 		*own = (struct svc_shutdown){.version = system->shutdown_version,
 					     .end_ns = now + system->shutdown_left_s * SECOND_NS,
 					     .count_ns = now + FIRST_COUNT_NS,
-					     .ended_ns = now,
-					     .flying = own->flying};
+					     .ended_ns = now};
 	if (!own->version)
 		return;
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		if (!own->blocking_told && ctl_has_stopped(svc, sds))
 			tell_blocking(svc, sds, now);
-	if (own->flying || (now < own->count_ns && now < own->end_ns))
+	if (proposer_in_flight(svc, PROPOSER_SHUTDOWN) ||
+	    (now < own->count_ns && now < own->end_ns))
 		return;
 	own->count_ns = now + COUNT_NS;
 	body.op = OP(COUNT_DOWN);
@@ -98,7 +88,7 @@ void shutdown_note_restart(struct mdm_service *svc, uint64_t sds)
 
 	body.op = OP(RESTARTED);
 	body.sds = sds;
-	if (!svc->shutdown.flying)
+	if (!proposer_in_flight(svc, PROPOSER_SHUTDOWN))
 		propose(svc, &body);
 }
 

@@ -34,7 +34,7 @@ struct stage_timer {
 struct svc_sideline {
 	struct ash_htab timers;
 	uint64_t rated_ns; /* of the ratings that were last looked at */
-	bool due, flying;
+	bool due;
 };
 
 /* What is to happen to a device. */
@@ -231,10 +231,8 @@ static void hasten_rivals(struct mdm_service *svc, const Pb__Device *dev, uint64
 
 static void on_stepped(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
-	if (!svc->sideline)
-		return;
-	svc->sideline->flying = false;
-	svc->sideline->due |= !result && !ash_failed(&res->err);
+	if (svc->sideline)
+		svc->sideline->due |= !result && !ash_failed(&res->err);
 }
 
 /* The devices of a slow SDS take their steps together, so that there is one event. */
@@ -269,8 +267,7 @@ static void propose(struct mdm_service *svc, const Pb__Device *first, struct ste
 	}
 	cmd.c_case = PB__COMMAND__C_SIDELINE;
 	cmd.sideline = &c;
-	svc->sideline->flying = true;
-	svc_propose(svc, &cmd, on_stepped, NULL);
+	proposer_submit(svc, PROPOSER_SIDELINE, &cmd, on_stepped, NULL);
 	free(c.devices);
 }
 
@@ -287,7 +284,7 @@ void ctl_sideline(struct mdm_service *svc, uint64_t now)
 			hasten_rivals(svc, dev, now);
 		ctx->due = true;
 	}
-	if (!ctx->due || ctx->flying)
+	if (!ctx->due || proposer_in_flight(svc, PROPOSER_SIDELINE))
 		return;
 	ctx->due = false;
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {

@@ -57,12 +57,6 @@ void snapshots_forget(struct mdm_service *svc)
 	svc->snapshots = NULL;
 }
 
-static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-	if (svc->snapshots && svc->snapshots->in_flight)
-		svc->snapshots->in_flight--;
-}
-
 void snapshots_propose(struct mdm_service *svc, Pb__Command__CCase c_case, void *body)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -73,8 +67,7 @@ void snapshots_propose(struct mdm_service *svc, Pb__Command__CCase c_case, void 
 	err = mdm_check(svc->st, &cmd);
 	if (ash_failed(&err))
 		return;
-	snapshots_of(svc)->in_flight++;
-	svc_propose(svc, &cmd, on_applied, NULL);
+	proposer_submit(svc, PROPOSER_SNAPSHOTS, &cmd, NULL, NULL);
 }
 
 /* ---------------------------------------------------------------- reports */
@@ -155,12 +148,11 @@ static uint64_t merged_as_of(struct mdm_service *svc, const Pb__Layer *newest)
 
 static void retire_merged(struct mdm_service *svc)
 {
-	struct svc_snapshots *s = snapshots_of(svc);
-
 	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer) {
 		Pb__CmdLayerRetire c = PB__CMD_LAYER_RETIRE__INIT;
 
-		if (!layer->merge_since || s->in_flight >= RETIRES_MAX)
+		if (!layer->merge_since ||
+		    proposer_in_flight(svc, PROPOSER_SNAPSHOTS) >= RETIRES_MAX)
 			continue;
 		c.layer = layer->id;
 		c.as_of = merged_as_of(svc, layer);
@@ -275,7 +267,8 @@ void snapshots_tick(struct mdm_service *svc, uint64_t now)
 			cut_job_run(svc, job);
 	}
 	temporary_sweep(svc, now);
-	if (s->in_flight || !mdm_gate_enabled(svc->st, ASH_GATE_SNAPSHOTS))
+	if (proposer_in_flight(svc, PROPOSER_SNAPSHOTS) ||
+	    !mdm_gate_enabled(svc->st, ASH_GATE_SNAPSHOTS))
 		return;
 	cut_abandon_orphans(svc);
 	retire_merged(svc);

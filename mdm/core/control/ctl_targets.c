@@ -439,7 +439,7 @@ static void release_fences(struct mdm_service *svc)
 {
 	Pb__CmdFenceDone c = PB__CMD_FENCE_DONE__INIT;
 
-	if (snapshots_of(svc)->in_flight)
+	if (proposer_in_flight(svc, PROPOSER_SNAPSHOTS))
 		return;
 	MDM_EACH(svc->st, PB__KIND__KIND_FENCE, Pb__Fence, fence) {
 		c.fence = fence->id;
@@ -447,7 +447,8 @@ static void release_fences(struct mdm_service *svc)
 			const Pb__Sds *sds = mdm_sds(svc->st, fence->pending_sds[i]);
 
 			c.sds = fence->pending_sds[i];
-			if (sds && !sds->up && snapshots_of(svc)->in_flight < FENCE_PROPOSALS_MAX &&
+			if (sds && !sds->up &&
+			    proposer_in_flight(svc, PROPOSER_SNAPSHOTS) < FENCE_PROPOSALS_MAX &&
 			    fences_publication(svc->st, fence) &&
 			    fence_sds_is_superseded(svc->st, fence, c.sds))
 				snapshots_propose(svc, PB__COMMAND__C_FENCE_DONE, &c);
@@ -456,12 +457,6 @@ static void release_fences(struct mdm_service *svc)
 }
 
 /* ---------------------------------------------------------------- the tick */
-
-static void on_applied(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-	if (svc->targets)
-		svc->targets->proposing = false;
-}
 
 static void forgive_stall(struct svc_targets *t, uint64_t now)
 {
@@ -483,7 +478,7 @@ void targets_tick(struct mdm_service *svc, uint64_t now)
 		forgive_stall(t, now);
 	t->look_ns = now;
 	floating_tick(svc, now);
-	if (t->proposing)
+	if (proposer_in_flight(svc, PROPOSER_TARGETS))
 		return;
 	p = (struct plan){.svc = svc, .cmd = PB__CMD_TARGET_STATE__INIT};
 	for (size_t i = 0; i < targets->n_nodes; i++)
@@ -505,8 +500,7 @@ void targets_tick(struct mdm_service *svc, uint64_t now)
 	p.cmd.changes = p.change_list;
 	cmd.c_case = PB__COMMAND__C_TARGET_STATE;
 	cmd.target_state = &p.cmd;
-	t->proposing = true;
-	svc_propose(svc, &cmd, on_applied, NULL);
+	proposer_submit(svc, PROPOSER_TARGETS, &cmd, NULL, NULL);
 }
 
 /* ---------------------------------------------------------------- health */

@@ -29,7 +29,7 @@ static void remove_sdc(struct mdm_service *svc, uint64_t sdc)
 	c.kind = PB__KIND__KIND_SDC;
 	c.id = sdc;
 	c.force = true;
-	if (snapshots_of(svc)->in_flight < PROPOSALS_MAX)
+	if (proposer_in_flight(svc, PROPOSER_SNAPSHOTS) < PROPOSALS_MAX)
 		snapshots_propose(svc, PB__COMMAND__C_REMOVE, &c);
 }
 
@@ -92,7 +92,7 @@ static void release_fences(struct mdm_service *svc)
 		c.fence = fence->id;
 		for (size_t i = 0; i < fence->n_pending_sds; i++) {
 			c.sds = fence->pending_sds[i];
-			if (snapshots_of(svc)->in_flight < PROPOSALS_MAX &&
+			if (proposer_in_flight(svc, PROPOSER_SNAPSHOTS) < PROPOSALS_MAX &&
 			    fence_sds_is_superseded(svc->st, fence, c.sds))
 				snapshots_propose(svc, PB__COMMAND__C_FENCE_DONE, &c);
 		}
@@ -103,7 +103,7 @@ void temporary_sweep(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_snapshots *s = snapshots_of(svc);
 
-	if (s->in_flight || now < s->sweep_ns)
+	if (proposer_in_flight(svc, PROPOSER_SNAPSHOTS) || now < s->sweep_ns)
 		return;
 	s->sweep_ns = now + SWEEP_MS * SVC_MS;
 	expire_leases(svc, now);

@@ -32,10 +32,6 @@ uint64_t ctl_pool_used(struct mdm_service *svc, uint64_t pool, bool *ret_known)
 	return *ret_known ? used / ash_pool_replicas(mdm_pool(svc->st, pool)) : 0;
 }
 
-static void ignore(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-}
-
 void ctl_pool_event(struct mdm_service *svc, const Pb__Pool *pool, Pb__Severity severity,
 		    const char *code, const char *fmt, ...)
 {
@@ -58,7 +54,7 @@ void ctl_pool_event(struct mdm_service *svc, const Pb__Pool *pool, Pb__Severity 
 	c.event = &e;
 	cmd.c_case = PB__COMMAND__C_EVENT;
 	cmd.event = &c;
-	svc_propose(svc, &cmd, ignore, NULL);
+	svc_propose(svc, &cmd, NULL, NULL);
 }
 
 void ctl_watch(struct mdm_service *svc, uint64_t now)

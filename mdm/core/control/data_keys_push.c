@@ -72,10 +72,6 @@ static bool acts_for_sdc(struct mdm_session *s)
 	       (now.rights & MDM_AS_SDC);
 }
 
-static void on_lent(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-}
-
 /* Keys do not expire, so any later leader must know whose access ending invalidates them. */
 static void record_loan(struct mdm_session *s)
 {
@@ -95,7 +91,7 @@ static void record_loan(struct mdm_session *s)
 	step.lend = &loan;
 	cmd.c_case = PB__COMMAND__C_DATA_SECRET;
 	cmd.data_secret = &step;
-	svc_propose(s->svc, &cmd, on_lent, NULL);
+	svc_propose(s->svc, &cmd, NULL, NULL);
 }
 
 static void push_sdc(struct mdm_session *s, const Pb__Sdc *sdc, Pb__DataKeys keys)

@@ -23,15 +23,9 @@ void device_identity_note(struct mdm_service *svc, uint64_t sds, const Pb__Found
 	snprintf(identity->serial, sizeof(identity->serial), "%s", found->serial);
 }
 
-static void on_recorded(struct mdm_service *svc, void *arg, int result,
-			const struct mdm_result *res)
-{
-	svc->identities_flying--;
-}
-
 void device_identity_tick(struct mdm_service *svc, uint64_t now)
 {
-	if (now < svc->identities_ns || svc->identities_flying ||
+	if (now < svc->identities_ns || proposer_in_flight(svc, PROPOSER_IDENTITY) ||
 	    !mdm_gate_enabled(svc->st, ASH_GATE_DEVICE_DETAILS))
 		return;
 	svc->identities_ns = now + CHECK_MS * SVC_MS;
@@ -42,7 +36,7 @@ void device_identity_tick(struct mdm_service *svc, uint64_t now)
 
 		/* Another incarnation is a disk that was refused, such as a clone. */
 		if (!d || !dev->incarnation || d->identity.incarnation != dev->incarnation ||
-		    svc->identities_flying == BATCH_MAX ||
+		    proposer_in_flight(svc, PROPOSER_IDENTITY) == BATCH_MAX ||
 		    (!strcmp(d->identity.model, dev->model) &&
 		     !strcmp(d->identity.serial, dev->serial)))
 			continue;
@@ -51,7 +45,6 @@ void device_identity_tick(struct mdm_service *svc, uint64_t now)
 		c.serial = d->identity.serial;
 		cmd.c_case = PB__COMMAND__C_DEVICE_IDENTITY;
 		cmd.device_identity = &c;
-		svc->identities_flying++;
-		svc_propose(svc, &cmd, on_recorded, NULL);
+		proposer_submit(svc, PROPOSER_IDENTITY, &cmd, NULL, NULL);
 	}
 }

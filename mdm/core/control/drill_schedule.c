@@ -88,13 +88,6 @@ struct ash_error drill_schedule_check(struct mdm_service *svc, const Pb__DrillSc
 	return err;
 }
 
-static void on_proposed(struct mdm_service *svc, void *arg, int result,
-			const struct mdm_result *res)
-{
-	if (svc->drills)
-		svc->drills->schedule_flying = false;
-}
-
 /* Starts @d, or without one skips the window because of @why. */
 static void propose(struct mdm_service *svc, Pb__DrillSchedule *window, Pb__Drill *d,
 		    const char *why)
@@ -108,8 +101,7 @@ static void propose(struct mdm_service *svc, Pb__DrillSchedule *window, Pb__Dril
 	c.reason = (char *)why;
 	cmd.c_case = PB__COMMAND__C_DRILL;
 	cmd.drill = &c;
-	svc->drills->schedule_flying = true;
-	svc_propose(svc, &cmd, on_proposed, NULL);
+	proposer_submit(svc, PROPOSER_DRILL_SCHEDULE, &cmd, NULL, NULL);
 }
 
 static void try_window(struct mdm_service *svc, const Pb__DrillSchedule *s, uint64_t slot_s,
@@ -163,7 +155,8 @@ void drill_schedule_tick(struct mdm_service *svc, uint64_t now)
 	    now < own->since_ns + NEW_LEADER_MS * SVC_MS)
 		return;
 	own->schedule_ns = now + LOOK_MS * SVC_MS;
-	for (size_t i = 0; i < all->n_schedules && !own->schedule_flying; i++) {
+	for (size_t i = 0;
+	     i < all->n_schedules && !proposer_in_flight(svc, PROPOSER_DRILL_SCHEDULE); i++) {
 		const Pb__DrillSchedule *s = all->schedules[i];
 		uint64_t unix_s = svc_unix_ms(svc) / 1000,
 			 slot_s = ash_drill_window_last(s, unix_s);

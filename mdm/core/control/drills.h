@@ -52,7 +52,6 @@ struct drill_run {
 	uint64_t bad_device;	      /* a survivor that has reported a new read error */
 	uint32_t rebuilding;	      /* of the view before */
 	bool unsaved, inherited;
-	unsigned flying;
 	struct drill_view view;
 	struct drill_target *target; /* like d->targets */
 	/* drill_measure.c */
@@ -68,7 +67,6 @@ struct drill_run {
 struct svc_drills {
 	struct drill_run *run;
 	uint64_t since_ns, schedule_ns;
-	bool schedule_flying;
 };
 
 /* ---------------------------------------------------------------- drill_check.c */

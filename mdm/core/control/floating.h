@@ -9,7 +9,6 @@
 #define FLOATING_WHY_BYTES 300
 
 struct svc_floating {
-	bool proposing;
 	/* By position: since when hosts have looked for that portal at another node. */
 	struct {
 		uint64_t portal, since_ns;

@@ -200,10 +200,6 @@ static void fail_out(struct look *l, const struct sample *x, const char *reason)
 	svc_propose(l->svc, &cmd, on_failed_out, NULL);
 }
 
-static void ignore(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-}
-
 static void tell(struct look *l, const struct sample *x, Pb__Severity severity, const char *code,
 		 const char *text)
 {
@@ -220,7 +216,7 @@ static void tell(struct look *l, const struct sample *x, Pb__Severity severity, 
 	c.event = &e;
 	cmd.c_case = PB__COMMAND__C_EVENT;
 	cmd.event = &c;
-	svc_propose(l->svc, &cmd, ignore, NULL);
+	svc_propose(l->svc, &cmd, NULL, NULL);
 }
 
 bool health_lists_damage(const struct mdm_service *svc, uint64_t device, uint32_t pg)

@@ -72,10 +72,6 @@ static void describe_errors(const Pb__Sds *sds, const Pb__Cache *cache, uint64_t
 		 sds->name, (unsigned long long)cache->id);
 }
 
-static void on_raised(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-}
-
 static void raise_warning(struct mdm_service *svc, const Pb__Device *dev, const char *code,
 			  char *message)
 {
@@ -92,7 +88,7 @@ static void raise_warning(struct mdm_service *svc, const Pb__Device *dev, const 
 	body.event = &event;
 	cmd.c_case = PB__COMMAND__C_EVENT;
 	cmd.event = &body;
-	svc_propose(svc, &cmd, on_raised, NULL);
+	svc_propose(svc, &cmd, NULL, NULL);
 }
 
 static bool deletion_is_told(struct mdm_service *svc, const Pb__Cache *cache)

@@ -20,11 +20,6 @@ static Pb__CacheStats *keep(Pb__CacheStats *room, const Pb__CacheStats *from)
 }
 
 /* The next heartbeat repeats what was not recorded. */
-static void on_recorded(struct mdm_service *svc, void *arg, int result,
-			const struct mdm_result *res)
-{
-}
-
 static void propose(struct mdm_service *svc, const Pb__Device *dev, const Pb__MediaReport *from)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -39,7 +34,7 @@ static void propose(struct mdm_service *svc, const Pb__Device *dev, const Pb__Me
 	cmd.media_report = &report;
 	err = mdm_check(svc->st, &cmd);
 	if (!ash_failed(&err))
-		svc_propose(svc, &cmd, on_recorded, NULL);
+		svc_propose(svc, &cmd, NULL, NULL);
 }
 
 /* The SDS has looked for the SSD, and the state has the path where it was found. */

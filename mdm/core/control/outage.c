@@ -37,13 +37,7 @@ struct svc_outage {
 	uint64_t notices;
 	struct ash_htab faults; /* by pool id, and by complement of MDM id */
 	uint64_t check_ns;
-	unsigned in_flight;
 };
-
-static void on_raised(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-	svc->outage->in_flight--;
-}
 
 static __attribute__((format(printf, 5, 6))) void raise_event(struct mdm_service *svc,
 							      Pb__Severity severity,
@@ -66,8 +60,7 @@ static __attribute__((format(printf, 5, 6))) void raise_event(struct mdm_service
 	c.event = &e;
 	cmd.c_case = PB__COMMAND__C_EVENT;
 	cmd.event = &c;
-	svc->outage->in_flight++;
-	svc_propose(svc, &cmd, on_raised, NULL);
+	proposer_submit(svc, PROPOSER_OUTAGE, &cmd, NULL, NULL);
 }
 
 /* True if the history has a @begin event about @object, and no @end event after it. */
@@ -309,7 +302,7 @@ void outage_tick(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_outage *o = svc->outage;
 
-	if (now < o->check_ns || o->in_flight)
+	if (now < o->check_ns || proposer_in_flight(svc, PROPOSER_OUTAGE))
 		return;
 	o->check_ns = now + CHECK_MS * SVC_MS;
 	if (o->announce) {

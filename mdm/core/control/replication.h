@@ -21,7 +21,6 @@ struct svc_replication {
 	} stalls[ASH_REPLICATION_GROUPS_MAX]; /* in the order of the groups */
 	uint64_t since_ns;		      /* this leader has listened */
 	uint64_t look_ns;
-	unsigned in_flight;
 };
 
 /* ---------------------------------------------------------------- ctl_replication.c */

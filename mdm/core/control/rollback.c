@@ -13,10 +13,6 @@
 
 #define REPLICATE_MS 5000
 
-static void ignore(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-}
-
 /* A proposed event, unlike one raised in apply, is the same on MDMs of every release. */
 static void raise_event(struct mdm_service *svc, Pb__Severity severity, const char *code,
 			char *object, char *message)
@@ -32,7 +28,7 @@ static void raise_event(struct mdm_service *svc, Pb__Severity severity, const ch
 	body.event = &event;
 	cmd.c_case = PB__COMMAND__C_EVENT;
 	cmd.event = &body;
-	svc_propose(svc, &cmd, ignore, NULL);
+	svc_propose(svc, &cmd, NULL, NULL);
 }
 
 /* ---------------------------------------------------------------- sequence numbers */
@@ -100,7 +96,7 @@ void rollback_tick(struct mdm_service *svc, uint64_t now)
 	cmd.c_case = PB__COMMAND__C_LABEL_SEQS;
 	cmd.label_seqs = &body;
 	if (body.n_labels)
-		svc_propose(svc, &cmd, ignore, NULL);
+		svc_propose(svc, &cmd, NULL, NULL);
 	free(body.labels);
 	free(entries);
 }

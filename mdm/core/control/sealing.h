@@ -61,7 +61,7 @@ struct svc_seal {
 	struct ash_htab named;	 /* by device number: the shards that stubs name there */
 	uint64_t version;	 /* of the map that @tables follow */
 	uint64_t tally_ns, step_ns, balance_ns;
-	bool changed, flying;
+	bool changed;
 };
 
 void seal_take(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *from);

@@ -39,7 +39,6 @@ struct svc_snapshots {
 	struct ash_list jobs;
 	struct ash_htab reports;     /* struct snapshot_report by SDS */
 	struct ash_htab merge_bytes; /* uint64_t by the newest layer of a run: the most seen left */
-	unsigned in_flight;	     /* proposals of snapshots_propose() */
 	uint64_t expire_ns;
 	struct ash_htab unattended; /* uint64_t by temporary SDC: since when it has no session */
 	uint64_t sweep_ns;

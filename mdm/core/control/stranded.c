@@ -60,10 +60,6 @@ static const Pb__Publication *explain(struct mdm_service *svc, const struct stra
 	return target;
 }
 
-static void ignore(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
-{
-}
-
 /* One broken link strands a host on many volumes, which the status lists. */
 static void raise_event(struct mdm_service *svc, const struct stranded_host *h)
 {
@@ -85,7 +81,7 @@ static void raise_event(struct mdm_service *svc, const struct stranded_host *h)
 	body.event = &event;
 	cmd.c_case = PB__COMMAND__C_EVENT;
 	cmd.event = &body;
-	svc_propose(svc, &cmd, ignore, NULL);
+	svc_propose(svc, &cmd, NULL, NULL);
 }
 
 static void remember(struct mdm_service *svc, const Pb__WaitingHost *host, uint64_t sdc,

@@ -23,7 +23,7 @@ struct svc_targets {
 	struct svc_target_node nodes[MDM_TARGET_NODES_MAX + 1]; /* by TargetNode.index */
 	struct ash_htab moves; /* target -> time at which this leader first saw its planned move */
 	uint64_t look_ns;
-	bool proposing, reconciled;
+	bool reconciled;
 	Pb__Targets *view; /* for heartbeat replies */
 	uint64_t view_version;
 	Pb__Targets *spaces; /* has only those, as of @spaces_ns */

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
 /* Log proposals, their outcomes, backoff and tracing. */
+#include <assert.h>
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/clean.h"
 #include "mdm/core/leader/leader.h"
@@ -39,7 +41,34 @@ struct proposal {
 	svc_done done;
 	void *arg;
 	struct absence absence;
+	struct proposer *proposer; /* may be NULL */
 };
+
+/* These look again as soon as a proposal ends, so a futile one would repeat at once. */
+static const bool backs_off[PROPOSERS] = {[PROPOSER_REPAIR] = true,
+					  [PROPOSER_LEAVE] = true,
+					  [PROPOSER_MAINTAIN] = true,
+					  [PROPOSER_PLACE] = true};
+
+static bool made_progress(int result, const struct mdm_result *res)
+{
+	if (result || ash_failed(&res->err))
+		return false;
+	for (size_t i = 0; i < res->answers_count; i++)
+		if (res->answers[i]->applied)
+			return true;
+	return !res->answers_count;
+}
+
+static void proposer_finish(struct mdm_service *svc, struct proposer *p, bool progress)
+{
+	assert(p->in_flight);
+	p->in_flight--;
+	if (progress)
+		p->backoff = (struct svc_backoff){0};
+	else if (backs_off[p - svc->proposer])
+		svc_backoff_more(svc, &p->backoff);
+}
 
 static void on_proposed(void *arg, int result, const struct mdm_result *res)
 {
@@ -47,11 +76,15 @@ static void on_proposed(void *arg, int result, const struct mdm_result *res)
 
 	ash_list_remove(&p->node);
 	p->svc->flying--;
-	p->done(p->svc, p->arg, result, res);
+	if (p->proposer)
+		proposer_finish(p->svc, p->proposer, made_progress(result, res));
+	if (p->done)
+		p->done(p->svc, p->arg, result, res);
 	free(p);
 }
 
-void svc_propose(struct mdm_service *svc, Pb__Command *cmd, svc_done done, void *arg)
+static void propose(struct mdm_service *svc, struct proposer *proposer, Pb__Command *cmd,
+		    svc_done done, void *arg)
 {
 	struct proposal *p = ash_xcalloc(1, sizeof(*p));
 	uint8_t *data;
@@ -65,11 +98,49 @@ void svc_propose(struct mdm_service *svc, Pb__Command *cmd, svc_done done, void 
 	p->svc = svc;
 	p->done = done;
 	p->arg = arg;
+	p->proposer = proposer;
 	p->absence = absence_of(svc->st, cmd);
 	ash_list_push_back(&svc->proposals, &p->node);
 	svc->flying++;
 	svc->port->propose(svc->port, data, bytes, on_proposed, p);
 	free(data);
+}
+
+void svc_propose(struct mdm_service *svc, Pb__Command *cmd, svc_done done, void *arg)
+{
+	propose(svc, NULL, cmd, done, arg);
+}
+
+void proposer_submit(struct mdm_service *svc, enum proposer_id id, Pb__Command *cmd, svc_done done,
+		     void *arg)
+{
+	struct proposer *p = &svc->proposer[id];
+
+	assert(id >= PROPOSERS_SERIAL || !p->in_flight);
+	p->in_flight++;
+	propose(svc, p, cmd, done, arg);
+}
+
+unsigned proposer_in_flight(const struct mdm_service *svc, enum proposer_id id)
+{
+	return svc->proposer[id].in_flight;
+}
+
+bool proposer_backs_off(const struct mdm_service *svc, enum proposer_id id, uint64_t now)
+{
+	return now < svc->proposer[id].backoff.until_ns;
+}
+
+bool proposer_is_ready(const struct mdm_service *svc, enum proposer_id id, uint64_t now)
+{
+	return !proposer_in_flight(svc, id) && !proposer_backs_off(svc, id, now);
+}
+
+void proposers_reset(struct mdm_service *svc)
+{
+	ash_list_each(it, &svc->proposals)
+		ash_container_of(it, struct proposal, node)->proposer = NULL;
+	memset(svc->proposer, 0, sizeof(svc->proposer));
 }
 
 bool svc_absence_in_flight(const struct mdm_service *svc, const Pb__Device *dev)
@@ -121,12 +192,6 @@ void svc_backoff_more(struct mdm_service *svc, struct svc_backoff *b)
 	if (b->ms > SVC_BACKOFF_MAX_MS)
 		b->ms = SVC_BACKOFF_MAX_MS;
 	b->until_ns = svc_now(svc) + b->ms * SVC_MS;
-}
-
-void svc_backoff_clear(struct svc_backoff *b)
-{
-	b->ms = 0;
-	b->until_ns = 0;
 }
 
 void svc_cancel_proposals(struct mdm_service *svc)

@@ -17,6 +17,7 @@
 #include "mdm/core/leader/clock.h"
 #include "mdm/core/leader/iostat.h"
 #include "mdm/core/leader/principal.h"
+#include "mdm/core/leader/proposer.h"
 #include "mdm/core/leader/slow_sds.h"
 #include "mdm/core/placement/placement.h"
 
@@ -313,11 +314,6 @@ struct svc_call {
 	struct mdm_principal principal;
 };
 
-struct svc_backoff {
-	uint64_t until_ns;
-	uint32_t ms;
-};
-
 /* Somebody who was to join or go, and could not yet. */
 #define SVC_MEMBER_TRIES 8
 struct svc_member_try {
@@ -331,7 +327,6 @@ struct svc_regroup {
 	uint64_t since_ns;   /* first tick of this leadership */
 	uint64_t queue_ns;   /* next look at queued migrations and at PG counts */
 	size_t reserved_for; /* number of migrations at the last one */
-	bool flying;
 };
 
 /* ctl_shutdown.c */
@@ -340,7 +335,7 @@ struct svc_shutdown {
 	uint64_t end_ns;   /* when it expires */
 	uint64_t count_ns; /* when the remaining time is next replicated */
 	uint64_t ended_ns; /* of the previous one */
-	bool flying, blocking_told;
+	bool blocking_told;
 };
 
 /* ctl_leader_site.c */
@@ -354,7 +349,6 @@ struct svc_leader_site {
 /* ctl_locate.c */
 struct svc_locate {
 	uint64_t last_sdc, look_ns;
-	unsigned proposals;
 };
 
 struct mdm_service {
@@ -368,6 +362,7 @@ struct mdm_service {
 	struct mdm_restoration *restoration; /* not NULL: the state is an imported backup */
 	struct ash_list sessions, proposals, calls;
 	uint32_t flying; /* proposals */
+	struct proposer proposer[PROPOSERS];
 	struct ash_timer push_timer, tick_timer;
 	uint64_t exited_ns; /* of the latest exit report; 0 = none */
 	uint64_t search_ns; /* ctl_detect.c: SDSs may be looking for the leader until then */
@@ -383,11 +378,9 @@ struct mdm_service {
 	struct mdm_iostat iostat;
 	struct ash_htab acknowledged; /* request/acknowledge.c */
 	uint64_t data_keys_step_ns;
-	bool data_keys_flying;
 	struct svc_access *access;
 	struct svc_outage *outage; /* control/outage.c */
 	uint64_t identities_ns;	   /* device_identity.c: next check */
-	unsigned identities_flying;
 	uint64_t *demoted_ends; /* svc_path_verdicts.c: SDSs and SDCs with a PATH_DEMOTED event */
 	size_t demoted_count;
 	uint64_t verdicts_ns; /* next check */
@@ -397,12 +390,10 @@ struct mdm_service {
 	size_t agentless_count;
 	uint64_t last_tick_ns, repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
 	uint32_t transfer_ms;
-	bool repairing, removing, maintaining;
 	bool taking_room; /* an administrator's command that needs room is under way */
 	uint64_t left_version, maintained_version; /* at which ctl_leave and ctl_maintain looked */
 	uint64_t linked_ns;			   /* when links_look() was there */
 	uint64_t groups_version;		   /* of what is counted in devs */
-	struct svc_backoff repair_backoff, place_backoff, remove_backoff, maintain_backoff;
 	struct ash_htab vtrees; /* ledger_vtrees.c: their nodes, as of @vtrees_version */
 	uint64_t vtrees_version;
 	struct ash_htab health; /* of devices, health.c */
@@ -435,9 +426,8 @@ static inline bool svc_serves(const struct mdm_service *svc)
 void svc_trace(struct mdm_service *svc, int level, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 
-typedef void (*svc_done)(struct mdm_service *svc, void *arg, int result,
-			 const struct mdm_result *res);
-/* Stamps and proposes. @done runs once, with -ECANCELED when the service ends first. */
+/* Stamps and proposes. @done may be NULL. It runs once, with -ECANCELED when the service ends
+ * first. */
 void svc_propose(struct mdm_service *svc, Pb__Command *cmd, svc_done done, void *arg);
 /* Whether a proposal in flight takes @dev out of service at once; with NULL, any device. */
 bool svc_absence_in_flight(const struct mdm_service *svc, const Pb__Device *dev);
@@ -449,7 +439,6 @@ void svc_outdated(struct mdm_service *svc, const char *why);
 struct ash_error svc_outcome(struct mdm_service *svc, int result, const struct mdm_result *res);
 
 void svc_backoff_more(struct mdm_service *svc, struct svc_backoff *b);
-void svc_backoff_clear(struct svc_backoff *b);
 
 struct svc_sds *svc_sds(struct mdm_service *svc, uint64_t id); /* made if missing */
 /* It missed more than one heartbeat, and may be dead though nobody has said so yet: no copy is

@@ -152,11 +152,6 @@ void svc_verdicts_health(const struct mdm_state *st, Pb__PathReport *const *repo
 
 /* ---------------------------------------------------------------- events */
 
-static void ignore_result(struct mdm_service *svc, void *arg, int result,
-			  const struct mdm_result *res)
-{
-}
-
 static void raise_event(struct mdm_service *svc, uint64_t id, Pb__Severity severity,
 			const char *code, char *message)
 {
@@ -173,7 +168,7 @@ static void raise_event(struct mdm_service *svc, uint64_t id, Pb__Severity sever
 	body.event = &event;
 	cmd.c_case = PB__COMMAND__C_EVENT;
 	cmd.event = &body;
-	svc_propose(svc, &cmd, ignore_result, NULL);
+	svc_propose(svc, &cmd, NULL, NULL);
 }
 
 static bool is_announced(const struct mdm_service *svc, uint64_t id)

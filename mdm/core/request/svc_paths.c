@@ -11,11 +11,6 @@
 #define PAGE_PATHS 20000U /* a page ends with the reporter that exceeds this */
 #define ANNOUNCE_MS 5000U /* senders reach their verdicts at different times */
 
-static void ignore_result(struct mdm_service *svc, void *arg, int result,
-			  const struct mdm_result *res)
-{
-}
-
 /* If the proposal is lost, the next report repeats it. */
 static void publish_transports(struct mdm_service *svc, uint64_t id, Pb__SdsAddress *listener)
 {
@@ -35,7 +30,7 @@ static void publish_transports(struct mdm_service *svc, uint64_t id, Pb__SdsAddr
 	cmd.sds_address = &body;
 	err = mdm_check(svc->st, &cmd);
 	if (!ash_failed(&err))
-		svc_propose(svc, &cmd, ignore_result, NULL);
+		svc_propose(svc, &cmd, NULL, NULL);
 }
 
 /* The SDC, or the SDS if it is up and this is its current process; else 0. */

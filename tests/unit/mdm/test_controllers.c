@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /* Failure detector and repair, with a log and a clock that do as they are told. */
+#include <errno.h>
+
 #include "desk.h"
+#include "mdm/core/leader/leader.h"
 
 /* ---------------------------------------------------------------- failure */
 
@@ -504,6 +507,54 @@ static void reports_need_the_right_reporter(void **state)
 	desk_close(&d);
 }
 
+/* ---------------------------------------------------------------- proposers */
+
+static void submit(struct desk *d, enum proposer_id id)
+{
+	COMMAND(cmd, c, Shutdown, SHUTDOWN, CMD_SHUTDOWN, shutdown);
+
+	c.op = PB__CMD_SHUTDOWN__OP__CANCEL;
+	proposer_submit(d->svc, id, &cmd, NULL, NULL);
+}
+
+static void a_proposer_backs_off_until_it_makes_progress(void **state)
+{
+	struct desk d;
+
+	desk_open(&d);
+	d.fail_with = -EIO;
+	submit(&d, PROPOSER_LEAVE);
+	submit(&d, PROPOSER_SEAL);
+	assert_false(proposer_is_ready(d.svc, PROPOSER_SEAL, d.now));
+	desk_run(&d);
+	assert_true(proposer_is_ready(d.svc, PROPOSER_SEAL, d.now));
+	assert_false(proposer_is_ready(d.svc, PROPOSER_LEAVE, d.now));
+	assert_true(proposer_is_ready(d.svc, PROPOSER_LEAVE, d.now + SVC_BACKOFF_MS * DESK_MS));
+	submit(&d, PROPOSER_LEAVE);
+	desk_run(&d);
+	assert_false(proposer_is_ready(d.svc, PROPOSER_LEAVE, d.now + SVC_BACKOFF_MS * DESK_MS));
+	d.fail_with = 0;
+	submit(&d, PROPOSER_LEAVE);
+	desk_run(&d);
+	assert_true(proposer_is_ready(d.svc, PROPOSER_LEAVE, d.now));
+	desk_close(&d);
+}
+
+static void a_proposal_of_an_earlier_leadership_does_not_count(void **state)
+{
+	struct desk d;
+
+	desk_open(&d);
+	submit(&d, PROPOSER_LEAVE);
+	mdm_service_role(d.svc, false, "");
+	mdm_service_role(d.svc, true, "127.0.0.1:6611");
+	assert_true(proposer_is_ready(d.svc, PROPOSER_LEAVE, d.now));
+	d.fail_with = -EIO;
+	desk_run(&d);
+	assert_true(proposer_is_ready(d.svc, PROPOSER_LEAVE, d.now));
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -526,6 +577,8 @@ int main(void)
 		cmocka_unit_test(copies_are_built_again),
 		cmocka_unit_test(accused_copies_wait_longer_each_time),
 		cmocka_unit_test(reports_need_the_right_reporter),
+		cmocka_unit_test(a_proposer_backs_off_until_it_makes_progress),
+		cmocka_unit_test(a_proposal_of_an_earlier_leadership_does_not_count),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,6 +14,7 @@
 #define LOOK_NS (2 * SIM_MS)
 #define SCAN_NS (200 * SIM_MS) /* even if no count has changed */
 #define LEVELS 3U
+#define REBUILT_WITHIN (90 * SIM_S)
 
 /* One seal, since a primary was first seen with it. */
 struct seal_record {
@@ -28,6 +29,7 @@ struct shards {
 	struct sim_event look;
 	uint64_t counts, scan_ns;
 	uint64_t held[SIM_SDS_MAX][SIM_DISKS_MAX];
+	uint64_t rebuilt_ns[SIM_SDS_MAX][SIM_DISKS_MAX]; /* see shards_note_undone() */
 	uint64_t degraded[SIM_SDS_MAX][SIM_REACTORS_MAX];
 	char lack[256];
 };
@@ -213,7 +215,11 @@ static void check_named(struct visit *v)
 		struct sds_shard_key key = key_of(&v->at, p);
 
 		removed += !ash_map_device_by_number(v->x->c->map, v->at.stub.device[p]);
-		if (store && !sds_store_shard_lookup(store, &key, NULL))
+		if (!store || sds_store_shard_lookup(store, &key, NULL))
+			continue;
+		if (v->x->c->w->now < v->x->rebuilt_ns[s->index][disk])
+			shards_may_damage(v->x, &v->at.stub, p);
+		else
 			fail_at(v, "its holder lacks the shard at position", p);
 	}
 	if (removed > v->at.stub.m)
@@ -286,6 +292,12 @@ bool shards_pick(struct shards *x, struct sealed *ret_sealed)
 	visit_all(x, pick_one, &pick);
 	*ret_sealed = pick.sealed;
 	return pick.seen;
+}
+
+void shards_note_undone(struct shards *x, const struct sim_sds *s, unsigned disk)
+{
+	if (x)
+		x->rebuilt_ns[s->index][disk] = x->c->w->now + REBUILT_WITHIN;
 }
 
 bool shards_may_damage(struct shards *x, const struct sds_stub *stub, unsigned position)

@@ -31,6 +31,8 @@ struct sim_sds *shards_holder(struct sim_cluster *c, const struct sds_stub *stub
 			      unsigned *ret_disk);
 /* Records damage to a shard. Return: false, because its chunk would not survive it. */
 bool shards_may_damage(struct shards *x, const struct sds_stub *stub, unsigned position);
+/* A fault has undone writes of that disk. The shards that it lacks have to be rebuilt soon. */
+void shards_note_undone(struct shards *x, const struct sim_sds *s, unsigned disk);
 /* Whether other faults have destroyed m shards of a chunk that has one on @s. @disk: -1 for all. */
 bool shards_spent_beside(struct shards *x, const struct sim_sds *s, int disk);
 /* Whether every chunk has k shards on SDSs that are not @down, by index. */

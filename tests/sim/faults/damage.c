@@ -6,6 +6,7 @@
 #include "sds/core/cache/cache_format.h"
 #include "sds/core/store/store_format.h"
 #include "tests/sim/checks/history.h"
+#include "tests/sim/checks/shards.h"
 #include "tests/sim/world/medium.h"
 
 enum structure { LABEL, JOURNAL, TABLE, CHECKSUMS, DATA, OTHER, SSD_TABLE, STRUCTURES };
@@ -117,6 +118,8 @@ void damage_strike(struct damage_target *d)
 			  sim_disk_path(d->disk), structure_names[s], harm_names[harm],
 			  (unsigned long long)index * SIM_PAGE);
 		harm_page(d, index, harm);
+		if (s == JOURNAL)
+			shards_note_undone(d->c->shards, d->sds, d->disk_index);
 		w->n.rot_while_down++;
 	}
 	sim_disk_free(d->older);

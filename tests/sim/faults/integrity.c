@@ -4,6 +4,7 @@
 
 #include "common/base/gate.h"
 #include "sds/core/store/store_format.h"
+#include "tests/sim/checks/shards.h"
 #include "tests/sim/faults/damage.h"
 #include "tests/sim/faults/scrub.h"
 #include "tests/sim/world/medium.h"
@@ -212,6 +213,7 @@ static void salvage(const struct integrity *t, const struct damage_target *d)
 	cmd.accept_rollback = &accept;
 	if (t->c->w->failed || !sim_admin(t->c, &cmd, NULL))
 		return;
+	shards_note_undone(t->c->shards, d->sds, d->disk_index);
 	pass(t, SIM_S);
 	sim_sds_scan_disk(d->sds, d->disk_index);
 }
@@ -293,7 +295,7 @@ void integrity_revert_while_open(const struct integrity *t)
 	struct damage_target d = {.sds = any_sds(t)};
 
 	damaged_device = d.sds->device[0];
-	if (c->shape.sealing || !scrub_all(c) || !sim_store(d.sds, damaged_device) ||
+	if (!scrub_all(c) || !sim_store(d.sds, damaged_device) ||
 	    sds_store_label(sim_store(d.sds, damaged_device))->cache.binding)
 		return;
 	scrub_keep_sick_disks(c);
@@ -342,6 +344,8 @@ void integrity_rollback(const struct integrity *t)
 	sim_trace(c->w, "event=rollback sds=%s", s->host.name);
 	c->w->n.rollback++;
 	swap_disks(s, image);
+	for (unsigned d = 0; recent && d < c->shape.disks; d++)
+		shards_note_undone(c->shards, s, d);
 	pass(t, COOL_NS);
 	/* An image with the last label that the MDM knows is admitted; it is the disk now. */
 	for (unsigned d = 0; d < c->shape.disks; d++)

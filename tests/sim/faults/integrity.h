@@ -21,7 +21,7 @@ void integrity_rot_without_checksums(const struct integrity *t);
 void integrity_damage_in_outage(const struct integrity *t);
 /* A server starts from an image of its disks that lacks later writes; then the real ones return. */
 void integrity_rollback(const struct integrity *t);
-/* A disk without shards or a write-back cache is reverted while open, and accepted later. */
+/* A disk without a write-back cache is reverted while open, and accepted later. */
 void integrity_revert_while_open(const struct integrity *t);
 
 #endif

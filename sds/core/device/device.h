@@ -180,6 +180,8 @@ void dev_close(struct sds_dev *dev, const char *why);
 void dev_say(struct sds_dev *dev, int level, const char *event);
 /* Releases a closing or failed device once it is idle. May free @dev. */
 void dev_let_go(struct sds_dev *dev);
+/* Of an admitted device that has data of @layer: a salvage has brought back a deleted layer. */
+bool dev_has_revived(const struct sds_dev *dev, uint64_t layer);
 void stray_due(struct sds_dev *dev); /* schedules a scan for stray chunks */
 struct sds_dev *dev_by_id(const struct sds *s, uint64_t device); /* NULL unless open */
 /* Nothing of ours is in flight on it any more? Lets go of a failed one. */

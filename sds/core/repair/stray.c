@@ -28,6 +28,8 @@ static enum verdict judge(const struct sds *s, const struct sds_dev *dev, uint64
 {
 	const struct sds_pg *pg = pg_of(s, node, chunk);
 
+	if (!pg && dev_has_revived(dev, sds_twin_layer(node)))
+		return FREE;
 	/* Without a group the node is deleted, or news: not for us to say. */
 	if (!pg || !pg_is_placed(pg) || has_part(&pg->row, dev->id))
 		return KEEP;
@@ -71,7 +73,7 @@ static void begin(struct sds_op *op)
 		over(s);
 		return;
 	}
-	if (!sds_is_twin(op->h.node))
+	if (op->pg && !sds_is_twin(op->h.node))
 		space_departed(op->dev, op->pg->pool->id);
 	op_store(op, SDS_STORE_DROP, 0, ASH_CHUNK_BLOCKS, NULL, NULL, freed);
 }

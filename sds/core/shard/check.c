@@ -290,6 +290,12 @@ static bool visit(struct shard_checker *c, struct sds_dev *dev, const struct sds
 	struct batch *b;
 	uint32_t pg;
 
+	if (dev_has_revived(dev, info->key.layer)) {
+		if (c->freeing == FREES_MAX)
+			return false;
+		free_shard(c, dev, &info->key, 0);
+		return true;
+	}
 	/* The shards of a deleted layer are left to its tombstone. */
 	if ((live && c->since_gen == c->checked_gen) ||
 	    ash_map_locate(s->map, info->key.layer, info->key.chunk, &pool, &pg))

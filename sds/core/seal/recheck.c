@@ -51,13 +51,14 @@ unsigned seal_recheck_positions(const struct sds_dev *dev, const struct sds_stub
 	return positions;
 }
 
-static unsigned restarted_holders(const struct sds_dev *dev, const struct seal_view *view)
+static unsigned restarted_holders(const struct sds_dev *dev, const struct sds_pg *pg,
+				  const struct seal_view *view)
 {
 	unsigned positions = view->holders.away;
 
-	if (!dev->seal->met_holders && dev->label.incarnation > 1)
-		return shard_all(
-			&view->stub); /* any may have restarted while this device was down */
+	/* Any may have restarted before this device became the primary. */
+	if (pg->led_since > dev->seal->met_version)
+		return shard_all(&view->stub);
 	for (unsigned i = 0; i < view->stub.k + view->stub.m; i++) {
 		uint16_t number = view->stub.device[i];
 		const struct ash_map_device *d = ash_map_device_by_number(dev->s->map, number);
@@ -73,9 +74,11 @@ bool seal_doubt_recent(struct sds_dev *dev, const struct sds_chunk_info *info,
 		       const struct seal_view *view)
 {
 	const struct seal_holders *h = &view->holders;
-	unsigned positions =
-		info->unsettled && ASH_RULE(SHARD_DOUBT) ? restarted_holders(dev, view) : 0;
 	uint64_t layer = sds_twin_layer(info->node);
+	unsigned positions =
+		info->unsettled && ASH_RULE(SHARD_DOUBT)
+			? restarted_holders(dev, pg_of(dev->s, layer, info->chunk), view)
+			: 0;
 	struct seal_damage *d =
 		positions ? seal_damage_get(dev->seal, layer, info->chunk, view->stub.seal)
 			  : seal_damage_find(dev->seal, layer, info->chunk, view->stub.seal);

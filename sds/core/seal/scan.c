@@ -432,7 +432,8 @@ static void publish_summary(struct seal_device *sd)
 		if (sd->pass.complete)
 			named->met = named->meeting;
 	}
-	sd->met_holders |= sd->pass.complete;
+	if (sd->pass.complete)
+		sd->met_version = sd->pass.version;
 	/* The MDM then forgets the recheck, and a failover would lose the damage that it found. */
 	if (sd->pass.damage_left)
 		summary->rechecked = MIN(summary->rechecked, sd->summary.rechecked);

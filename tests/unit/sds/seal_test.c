@@ -694,6 +694,11 @@ static void a_new_primary_judges_only_when_it_is_ready(void **state)
 {
 	struct rig *r = *state;
 
+	r->x->pg.ready_ns = UINT64_MAX;
+	pg_enter(&r->x->pg, PG_AWAITING_LEASES);
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);
+	end_startup(r->x);
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_DEAD);
 	r->x->row.primary = 1;
 	third_copy(r->x, ASH_REPLICA_IN_SYNC, EPOCH + 1);
 	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);

@@ -393,7 +393,9 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 		.first_block = first,
 		.blocks = blocks,
 		.gen = row ? row->gen : 0,
-		.shrunk_at = row ? row->shrunk_at : 0,
+		.shrunk_at = row && (kind != SDS_STORE_READ || pg_is_last_replica(row))
+				     ? row->shrunk_at
+				     : 0,
 		.data = data,
 		.crc = crc,
 		.state = kind == SDS_STORE_READ ? op->state : NULL,

@@ -101,9 +101,11 @@ static bool witness_supplies(const struct sds_op *op, const struct ash_msg *m, u
 		return is_credible(op, m) && is_undecided(op, i);
 	if (op->state[i] != ASH_BLK_DATA || !op->read.crc[i])
 		return is_undecided(op, i);
-	/* If both disks have the same data, it is the local checksum that is outdated. */
-	return op->read.crc[i] == m->crc[i] ||
-	       (op->read.status != -EIO && has_same_data(op, m, i) && is_undecided(op, i));
+	if (op->read.crc[i] == m->crc[i])
+		return true;
+	/* The local checksum is outdated, or only the witness has a write that was in flight. */
+	return is_undecided(op, i) &&
+	       (is_credible(op, m) || (op->read.status != -EIO && has_same_data(op, m, i)));
 }
 
 static bool witness_is_disputed(const struct sds_op *op, const struct ash_msg *m)
@@ -121,10 +123,36 @@ static bool stale_may_supply(const struct sds_op *op)
 	       op->state[0] == ASH_BLK_DATA && op->read.crc[0] && is_bad(op, 0);
 }
 
+/* The checksum with which that stale replica may replace the first unverified block that it may. */
+static uint32_t checksum_before_crash(const struct sds_op *op, unsigned replica)
+{
+	uint32_t crc = 0;
+
+	for (unsigned i = 0; !op->read.status && !crc && i < op->read.blocks; i++)
+		if (ash_bit_get(op->sop.unverified, i))
+			crc = witness_checksum_for_stale(op->pg, replica, block_at(op, i));
+	return crc;
+}
+
+static bool stale_is_useful(const struct sds_op *op, unsigned replica)
+{
+	if (!op->read.status)
+		return checksum_before_crash(op, replica);
+	return op->read.blocks > 1 || stale_may_supply(op);
+}
+
+static bool awaits_replica(const struct sds_op *op)
+{
+	for (unsigned i = 0; i < op->pg->row.replicas; i++)
+		if (witness_stale_is_awaited(op->pg, i) && checksum_before_crash(op, i))
+			return true;
+	return witness_is_awaited(op->pg);
+}
+
 static bool reply_is_disputed(const struct sds_op *op, const struct ash_msg *m)
 {
 	if (op->read.stale)
-		return (m->h.flags & ASH_F_NO_EXTENT) || m->crc[0] != op->read.crc[0];
+		return (m->h.flags & ASH_F_NO_EXTENT) || m->crc[0] != op->read.stale_crc;
 	return op->read.witness ? witness_is_disputed(op, m) : is_disputed(op, m);
 }
 
@@ -254,7 +282,9 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
 						  op->read.first + i, 1);
 			continue;
 		}
-		if (op->read.witness && !is_bad(op, i))
+		if (op->read.witness && !has_same_data(op, m, i) &&
+		    (!is_bad(op, i) || (op->state[i] == ASH_BLK_DATA && op->read.crc[i] &&
+					op->read.crc[i] != m->crc[i])))
 			differing_note(op->dev, op_layer(op), op->chunk, op->read.first + i, 1);
 		memcpy(op->read.data + at, m->data + at, ASH_BLOCK_BYTES);
 		op->read.crc[i] = m->crc[i];
@@ -319,8 +349,7 @@ static int copy_to_ask(const struct sds_op *op)
 			may &= row->replica[i].sds != op->read.refused[k];
 		if (may && is_current(op->pg, i))
 			return (int)i;
-		if (may && witness_is_stale_source(op->pg, i) && op->read.status &&
-		    (op->read.blocks > 1 || stale_may_supply(op)))
+		if (may && witness_is_stale_source(op->pg, i) && stale_is_useful(op, i))
 			stale = (int)i;
 	}
 	return stale;
@@ -370,7 +399,7 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 			take_copy(op, m);
 			return;
 		}
-		if (op->read.witness && drop_unverified(op, m))
+		if (op->read.witness && !op->read.stale && drop_unverified(op, m))
 			return;
 		if (op->read.witness && !(m->h.flags & ASH_F_NO_EXTENT))
 			op->read.dissent = COPY_HAS_CHECKSUM | m->crc[0];
@@ -429,6 +458,8 @@ static void ask_copy(struct sds_op *op)
 		one_by_one(op);
 		return;
 	}
+	op->read.stale_crc =
+		op->read.status ? op->read.crc[0] : checksum_before_crash(op, (unsigned)i);
 	op->read.witness = witness_device_at(pg, i);
 	op->read.witness_incarnation =
 		op->read.witness ? ash_map_device(op->s->map, op->read.witness)->incarnation : 0;
@@ -464,7 +495,7 @@ static void blocks_read(struct sds_op *op, int status)
 	}
 	op->read.status = status;
 	op->read.asked_ns = sds_now(op->s);
-	op->read.skipped = witness_is_awaited(op->pg);
+	op->read.skipped = awaits_replica(op);
 	if (!can_repair(op->pg))
 		last_resort(op);
 	else

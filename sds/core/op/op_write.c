@@ -11,6 +11,7 @@
 #include "common/base/crc.h"
 #include "common/map/replication.h"
 #include "sds/core/op/op.h"
+#include "sds/core/store/evidence.h"
 
 /* ------------------------------------------------------------ steps */
 
@@ -275,12 +276,33 @@ static void accuse_refusing(struct sds_op *op)
 
 /* ------------------------------------------------------------ progress */
 
+static void stamped(struct sds_op *op, int status)
+{
+	op->change.local_status = status;
+	op_check(op);
+}
+
+/* For a write that began before the other replicas left; see store_evidence.c. */
+static bool awaits_stamp(struct sds_op *op)
+{
+	const struct ash_row *row = &op->pg->row;
+
+	if (!pg_is_last_replica(row) || op->dev->state != DEV_OPEN ||
+	    !sds_store_lacks_evidence(op->dev->store, op_layer(op), op->chunk, row->shrunk_at))
+		return false;
+	op->stamp = (struct sds_chunk_info){.node = op_layer(op), .chunk = op->chunk};
+	op_stamp(op, row->gen, stamped);
+	return true;
+}
+
 /* The step is on every copy that counts. */
 static void step_done(struct sds_op *op)
 {
 	bool building = waits_for_slots(op, false);
 
 	note_for_witnesses(op);
+	if (awaits_stamp(op))
+		return;
 	op->change.delayed = replica_delays_ack(op);
 	if (op->change.delayed)
 		return;

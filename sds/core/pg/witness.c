@@ -5,6 +5,7 @@
 
 #include "common/base/hash.h"
 #include "sds/core/pg/pg.h"
+#include "sds/core/store/evidence.h"
 
 #define BITMAPS_MAX (1U << 20) /* per reactor; they take 32 MiB */
 #define AWAIT_MAX_MS 60000U
@@ -22,6 +23,25 @@ static bool left_at_outage(const struct ash_row *row, unsigned i)
 	       row->replica[i].left_gen == row->shrunk_at;
 }
 
+static uint64_t last_left_gen(const struct ash_row *row)
+{
+	unsigned together = 0;
+	uint64_t gen = 0;
+
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (left_at_outage(row, i))
+			together++;
+		else
+			gen = MAX(gen, row->replica[i].left_gen);
+	return together == 1 ? gen : 0;
+}
+
+static bool left_last(const struct sds_pg *pg, unsigned i)
+{
+	return pg->witnesses.last_left_gen &&
+	       pg->row.replica[i].left_gen == pg->witnesses.last_left_gen;
+}
+
 /* Only a row without a primary shows the incarnations in which the replicas were in sync. */
 void witness_follow_row(struct sds_pg *pg)
 {
@@ -37,8 +57,9 @@ void witness_follow_row(struct sds_pg *pg)
 	}
 	witness_forget(pg);
 	pg->witnesses.outage_gen = ASH_RULE(WITNESS) ? row->shrunk_at : 0;
+	pg->witnesses.last_left_gen = last_left_gen(row);
 	for (unsigned i = 0; i < row->replicas; i++)
-		if (left_at_outage(row, i))
+		if (left_at_outage(row, i) || left_last(pg, i))
 			pg->witnesses.of[i] =
 				(struct sds_witness){.device = row->replica[i].device,
 						     .incarnation = row->replica[i].incarnation};
@@ -66,23 +87,54 @@ struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica)
 	return w;
 }
 
+static bool may_be_starting(const struct sds_pg *pg, unsigned replica)
+{
+	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
+	const struct ash_map_device *d =
+		ash_map_device(pg->s->map, pg->row.replica[replica].device);
+
+	return pool && d && d->state == PB__DEVICE_STATE__DEVICE_DOWN &&
+	       sds_now(pg->s) - pg->witnesses.restarted_ns <
+		       MIN(pool->rebuild_grace_ms, AWAIT_MAX_MS) * MS &&
+	       ASH_RULE(WITNESS_AWAITED);
+}
+
 /* For a primary that has lost its cache, the MDM has already waited. */
 bool witness_is_awaited(struct sds_pg *pg)
 {
-	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
-
-	if (!pg_has_witnesses(pg) || !pool || pg->row.cold_at >= pg->witnesses.outage_gen ||
-	    sds_now(pg->s) - pg->witnesses.restarted_ns >=
-		    MIN(pool->rebuild_grace_ms, AWAIT_MAX_MS) * MS)
+	if (!pg_has_witnesses(pg) || pg->row.cold_at >= pg->witnesses.outage_gen)
 		return false;
-	for (unsigned i = 0; i < pg->row.replicas; i++) {
-		const struct sds_witness *w = witness_at(pg, i);
-		const struct ash_map_device *d = w ? ash_map_device(pg->s->map, w->device) : NULL;
-
-		if (d && d->state == PB__DEVICE_STATE__DEVICE_DOWN)
-			return ASH_RULE(WITNESS_AWAITED);
-	}
+	for (unsigned i = 0; i < pg->row.replicas; i++)
+		if (witness_at(pg, i) && may_be_starting(pg, i))
+			return true;
 	return false;
+}
+
+bool witness_stale_is_awaited(const struct sds_pg *pg, unsigned replica)
+{
+	return left_last(pg, replica) && may_be_starting(pg, replica);
+}
+
+/* Otherwise the store's last crash is older than the record of changed and served blocks. */
+static bool reopened_since_outage(const struct sds_pg *pg)
+{
+	for (unsigned i = 0; i < ASH_ROW_REPLICAS_MAX; i++)
+		if (pg->witnesses.of[i].device == pg->dev->id)
+			return pg->witnesses.of[i].incarnation < pg->dev->label.incarnation;
+	return false;
+}
+
+uint32_t witness_checksum_for_stale(const struct sds_pg *pg, unsigned replica,
+				    struct sds_block_run block)
+{
+	if (!pg_has_witnesses(pg) || !left_last(pg, replica) || pg->dev->state != DEV_OPEN ||
+	    !reopened_since_outage(pg) ||
+	    witness_may_lack_writes(pg, pg->row.replica[replica].device) ||
+	    witness_noted(pg, WITNESS_BLOCK_CHANGED, block) ||
+	    witness_noted(pg, WITNESS_BLOCK_SERVED, block))
+		return 0;
+	return sds_store_checksum_before_crash(pg->dev->store, block.node, block.chunk, block.first,
+					       pg->witnesses.last_left_gen);
 }
 
 static bool has_left(const struct ash_row *row, unsigned i)

@@ -8,7 +8,8 @@
  * a client has read one, so the primary also tracks the unverified blocks that it has served.
  *
  * Any other replica that is not in sync is stale. It can still supply a block that matches the
- * primary's checksum.
+ * primary's checksum. If the primary went down alone, the replicas that left last before it may
+ * also restore blocks that it has not written since (store_evidence.c).
  */
 #ifndef ASHLAR_SDS_CORE_PG_WITNESS_H
 #define ASHLAR_SDS_CORE_PG_WITNESS_H
@@ -25,8 +26,10 @@ struct sds_witness {
 };
 
 struct sds_witnesses {
-	uint64_t outage_gen;   /* 0: there are none */
-	uint64_t restarted_ns; /* when the PG got its primary */
+	uint64_t outage_gen;	/* 0: there are none */
+	uint64_t last_left_gen; /* of the stale replicas that left last; 0: the outage took several
+				 */
+	uint64_t restarted_ns;	/* when the PG got its primary */
 	struct sds_witness of[ASH_ROW_REPLICAS_MAX];
 	struct ash_htab blocks; /* bitmaps of 64 blocks */
 };
@@ -47,6 +50,14 @@ struct sds_witness *witness_at(struct sds_pg *pg, unsigned replica);
 struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica);
 /* Whether a witness is still down, and may only be slower to start than the primary was. */
 bool witness_is_awaited(struct sds_pg *pg);
+/*
+ * The checksum with which the replica at that index may replace an unverified block; 0 = none.
+ * That needs a replica which left last before the outage, and a block that nobody has seen since.
+ */
+uint32_t witness_checksum_for_stale(const struct sds_pg *pg, unsigned replica,
+				    struct sds_block_run block);
+/* Whether such a replica is still down, and may only be slower to start than the primary was. */
+bool witness_stale_is_awaited(const struct sds_pg *pg, unsigned replica);
 /* Whether the replica at that index is not in sync, but was once, and its device is open. */
 bool witness_is_stale_source(const struct sds_pg *pg, unsigned replica);
 /* Then it can only supply blocks that match the primary's checksums. */

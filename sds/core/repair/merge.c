@@ -12,6 +12,7 @@
 
 #include "common/base/clean.h"
 #include "sds/core/repair/repair.h"
+#include "sds/core/store/retain.h"
 
 #define SCAN_ENTRIES 16384U /* per device and turn */
 #define PASS_PAUSE_MS 500U
@@ -61,7 +62,8 @@ bool merge_is_done(const struct sds *s, const struct ash_map_layer *newest)
 		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
 		if (dev->state == DEV_OPEN && ash_map_spans(s->map, pool, dev->label.pool) &&
-		    (has_extents(dev, newest) || !chain_may_merge(dev, since)))
+		    (has_extents(dev, newest) || !chain_may_merge(dev, since) ||
+		     !sds_store_emptied_for_good(dev->store)))
 			return false;
 	}
 	for (const struct ash_map_layer *l = newest; l && l->merge_into; l = l->parent)
@@ -76,7 +78,8 @@ bool merge_layer_is_empty(const struct sds *s, const struct ash_map_layer *layer
 	ash_list_each(l, &s->devs) {
 		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		if (dev->state == DEV_OPEN && has_chunks(dev, layer->id))
+		if (dev->state == DEV_OPEN &&
+		    (has_chunks(dev, layer->id) || !sds_store_emptied_for_good(dev->store)))
 			return false;
 	}
 	return !op_node_busy(s, layer->id, UINT64_MAX);

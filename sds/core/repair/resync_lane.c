@@ -191,13 +191,24 @@ static bool overrules_witness(const struct sds_lane *l, unsigned first, unsigned
 	       !witness_noted(pg, WITNESS_BLOCK_CHANGED, run);
 }
 
+/* Nothing shows that the local version of block @i is the right one. */
+static bool is_overruled(const struct sds_lane *l, unsigned i)
+{
+	const struct sds_op *work = l->work;
+
+	if (l->there[i].state == ASH_BLK_BAD)
+		return false;
+	return overrules_witness(l, work->first + i, 1) ||
+	       (l->y->left_gen && pg_has_witnesses(l->y->pg) &&
+		ash_bit_get(work->sop.unverified, i));
+}
+
 static void note_overruled(const struct sds_lane *l)
 {
 	const struct sds_op *work = l->work;
 
 	for (unsigned i = l->run, end; i < l->ends; i = end + 1) {
-		for (end = i; end < l->ends && l->there[end].state != ASH_BLK_BAD &&
-			      overrules_witness(l, work->first + end, 1);)
+		for (end = i; end < l->ends && is_overruled(l, end);)
 			end++;
 		if (end > i)
 			differing_note(work->dev, work->h.node, work->chunk, work->first + i,

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: MIT
 /*
  * A primary whose in-sync set has shrunk stamps, with that generation, every chunk that may differ
- * from the copies that left: hot in the activity log, or marked unsettled. The marks are this
- * copy's own and do not travel; stamps go along to whatever is built from it.
+ * from the copies that left: those marked unsettled. The marks are this copy's own and do not
+ * travel; stamps go along to whatever is built from it. Hot chunks are left out, so that after a
+ * crash their stamps show whether they were written (store_evidence.c). A resync stamps them.
  */
 #include <stdlib.h>
 
 #include "common/base/clean.h"
 #include "sds/core/repair/repair.h"
+#include "sds/core/store/evidence.h"
 
 #define LOOKS_PER_TICK 32768u
 
@@ -53,7 +55,8 @@ static void slice(struct sds *s, struct stamp_job *job, unsigned *look)
 	while (sds_store_next(dev->store, &job->cursor, look, &info)) {
 		const struct sds_pg *pg;
 
-		if (!info.unsettled || info.stamp >= job->gen)
+		if (!info.unsettled || info.stamp >= job->gen ||
+		    sds_store_is_hot(dev->store, info.node, info.chunk))
 			continue;
 		pg = pg_of(s, info.node, info.chunk);
 		if (pg && pg->dev == dev && pg->stamp_gen == job->gen)

@@ -214,7 +214,7 @@ void sds_journal_fw_done(struct sds_store *s, struct sds_opx *x)
 	}
 }
 
-static uint64_t sealable(const struct sds_store *s)
+uint64_t sds_journal_sealable(const struct sds_store *s)
 {
 	return s->disk->write_back && ASH_RULE(ORDER_FLUSH) ? s->j.fw_flushed : s->j.fw_done;
 }
@@ -226,7 +226,7 @@ static void seal_run(struct sds_store *s)
 
 	if (j->seal_want <= j->sealed_submitted)
 		return;
-	if (sealable(s) >= j->seal_want)
+	if (sds_journal_sealable(s) >= j->seal_want)
 		j->force = true;
 	else if (j->fw_done >= j->seal_want && !(s->flush_inflight && s->flush_fw >= j->seal_want))
 		sds_flush_ticket(s);
@@ -309,7 +309,7 @@ static void submit_block(struct sds_store *s)
 
 	b->h.incarnation = s->label.label.incarnation;
 	memcpy(b->h.device_uuid, s->label.label.device_uuid, 16);
-	b->h.sealed = sealable(s);
+	b->h.sealed = sds_journal_sealable(s);
 	b->h.tail = j->tail;
 	b->h.durable = j->durable;
 	b->done = false;

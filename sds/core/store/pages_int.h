@@ -30,6 +30,8 @@ struct sds_page {
 	struct ash_list restored;
 	struct ash_list unsaved; /* has checksums that are only in the journal, from @sums_seq on */
 	uint64_t sums_seq;
+	struct ash_list unjournalled; /* has checksums that are only in memory */
+	uint64_t unjournalled_no;
 	uint64_t label_check;		/* reads wait for this one; see store_revert.c */
 	uint32_t crc[ASH_CHUNK_BLOCKS]; /* last: all before it lies close together */
 };

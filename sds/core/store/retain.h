@@ -3,6 +3,7 @@
 #ifndef ASHLAR_SDS_CORE_STORE_RETAIN_H
 #define ASHLAR_SDS_CORE_STORE_RETAIN_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct sds_store;
@@ -14,7 +15,12 @@ struct sds_store_op;
  */
 struct sds_retained {
 	uint32_t first, last, count;
+	uint64_t labelled_seq; /* the journal block that the last complete label names */
+	uint64_t emptied_seq;  /* the journal block in which a node last lost all its chunks */
 };
+
+/* Whether an open would notice the loss of any record that has emptied a node. */
+bool sds_store_emptied_for_good(const struct sds_store *store);
 
 /* Within the store: the free record of @ext is durable, and its operation still pins it. */
 void sds_retain(struct sds_store *s, uint32_t ext);

@@ -204,7 +204,7 @@ enum sds_store_kind {
  * @node, chunk, first_block, blocks: where; first_block + blocks <= 256.
  * @gen, shrunk_at: of the PG; a change is journalled with stamp := gen if the chunk's stamp is
  *          below shrunk_at (that list drives resync). Rebuild passes the survivor's stamp instead:
- *          @stamp_exact.
+ *          @stamp_exact. READ: @shrunk_at only on a last replica; see store_evidence.c.
  * @data:   4 KiB aligned. READ: filled, blocks * 4096 (blocks not DATA are zeroed). WRITE:
  * borrowed.
  * @crc:    READ: filled, one per block (that of zeros for blocks not DATA). WRITE: given; the store

@@ -93,6 +93,7 @@ struct sds_page *sds_cache_take(struct sds_store *s)
 	ash_list_init(&page->write_queue);
 	ash_list_init(&page->restored);
 	ash_list_init(&page->unsaved);
+	ash_list_init(&page->unjournalled);
 	return page;
 }
 

@@ -57,13 +57,13 @@ static void healed(struct sds_store *s, const struct sds_store_op *op)
 		sds_label_soon(s);
 }
 
-/* Seals and merges may use all space, which tells them from a client's discard. */
+/* A chunk that is undone or dropped was never acknowledged here, or no longer belongs here. */
 static void free_is_durable(struct sds_store *s, const struct sds_store_op *op, uint32_t ext)
 {
 	if (s->failed || !s->ext[ext].freeing)
 		return;
 	s->ext[ext].free_durable = true;
-	if (op->kind == SDS_STORE_STRIP || (op->kind == SDS_STORE_DISCARD && op->all))
+	if (op->kind != SDS_STORE_WRITE && op->kind != SDS_STORE_UNDO && op->kind != SDS_STORE_DROP)
 		sds_retain(s, ext);
 }
 
@@ -167,6 +167,7 @@ static void drop_memory(struct sds_store *s, uint32_t ext)
 	sds_index_remove(s, ext);
 	sds_al_drop(s, ext);
 	sds_page_drop(s, ext);
+	sds_evidence_forget(s, ext);
 	if (e->e.flags & SDS_EXT_UNSETTLED)
 		s->stats.unsettled--;
 	e->e.flags &= SDS_EXT_RETIRED;

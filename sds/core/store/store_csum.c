@@ -24,6 +24,7 @@ int sds_pages_init(struct sds_store *s)
 	ash_list_init(&p->write_queue);
 	ash_list_init(&p->restored);
 	ash_list_init(&p->unsaved);
+	ash_list_init(&p->unjournalled);
 	if (count > s->extents)
 		count = s->extents + 8; /* pages of freed extents may linger */
 	p->count = sds_min(count, SDS_PAGES_OWN);
@@ -147,6 +148,8 @@ void sds_page_drop(struct sds_store *s, uint32_t ext)
 	ash_list_remove(&page->queue);
 	ash_list_remove(&page->write_queue);
 	ash_list_remove(&page->unsaved);
+	s->wake_seal |= !ash_list_empty(&page->unjournalled);
+	ash_list_remove(&page->unjournalled);
 	sds_page_unpin(s, page);
 }
 

@@ -56,6 +56,8 @@ static void start_run(struct sds_store *s, struct sds_store_op *op, unsigned at,
 	run->kind = SDS_STORE_READ;
 	run->node = op->sources[at];
 	run->chunk = op->chunk;
+	run->gen = op->gen;
+	run->shrunk_at = op->shrunk_at;
 	run->first_block = (uint16_t)(op->first_block + at);
 	run->blocks = (uint16_t)(end - at);
 	run->data = op->data + (size_t)at * ASH_BLOCK_BYTES;

@@ -35,6 +35,8 @@
 #include "common/base/htab.h"
 #include "common/base/list.h"
 #include "common/base/switches.h"
+#include "sds/core/store/barrier.h"
+#include "sds/core/store/evidence.h"
 #include "sds/core/store/pages_int.h"
 #include "sds/core/store/retain.h"
 #include "sds/core/store/revert.h"
@@ -168,6 +170,9 @@ void sds_journal_run(struct sds_store *s);
 /* First-write data of an operation has been written. */
 struct sds_opx;
 void sds_journal_fw_done(struct sds_store *s, struct sds_opx *x);
+/* The first writes that the next block seals. */
+uint64_t sds_journal_sealable(const struct sds_store *s);
+
 static inline void sds_want_seal(struct sds_journal *j, uint64_t fw_no)
 {
 	if (fw_no > j->seal_want)
@@ -205,6 +210,7 @@ struct sds_slot {
 	uint32_t page_seq; /* the low half of that page's `seq` */
 	uint64_t open_seq, age_seq, stamp_seq, fw_no, flush_ticket;
 	uint64_t older_no;
+	uint64_t sums_seq; /* of its last checksums; UINT64_MAX if some are not journalled */
 	uint64_t changed_ns;
 	uint64_t unsealed[SDS_BITMAP_WORDS], older[SDS_BITMAP_WORDS];
 	struct ash_list lru, age;
@@ -272,8 +278,9 @@ struct sds_span {
 	uint8_t *buf;
 	uint32_t first, count;		       /* extents */
 	struct sds_page *page[SDS_SPAN_PAGES]; /* pinned; NULL in a gap */
-	uint64_t sums_seq; /* the oldest of the pages that it is writing; 0 = none */
-	uint64_t seq;	   /* with which they were encoded */
+	uint64_t sums_seq;	  /* the oldest of the pages that it is writing; 0 = none */
+	uint64_t unjournalled_no; /* likewise */
+	uint64_t seq;		  /* with which they were encoded */
 	struct sds_span *next;
 };
 
@@ -296,8 +303,10 @@ struct sds_pages {
 	struct ash_list lru, queue, write_queue;
 	struct ash_list restored; /* with restored checksums to write back; pinned */
 	uint32_t restored_count;
-	struct ash_list unsaved; /* by sums_seq */
-	bool unflushed;		 /* a page of a chunk outside the activity log was written */
+	struct ash_list unsaved;      /* by sums_seq */
+	struct ash_list unjournalled; /* by unjournalled_no, the last of which is: */
+	uint64_t unjournalled_no;
+	bool unflushed; /* a page of a chunk outside the activity log was written */
 	struct sds_pbuf bufs[SDS_PBUFS];
 	struct sds_pbuf *free;
 	uint32_t bufs_busy;
@@ -470,19 +479,20 @@ uint32_t sds_table_run_end(const struct sds_store *s, uint32_t block);
 
 /* ------------------------------------------------------------ operations */
 
-#define SDS_X_DATA 1u	   /* data in flight */
-#define SDS_X_JOURNAL 2u   /* record in flight */
-#define SDS_X_DEFERRED 4u  /* data starts when the record is durable */
-#define SDS_X_FAILED 8u	   /* data could not be written: take the change back */
-#define SDS_X_PAGE 16u	   /* checksum page on its way */
-#define SDS_X_FREE 32u	   /* frees its extent */
-#define SDS_X_FIRST 64u	   /* has a first-write record */
-#define SDS_X_STAMP 256u   /* raised the chunk's stamp */
-#define SDS_X_FLUSHED 512U /* PRUNE: has waited for its flush */
-#define SDS_X_SINGLE 128u  /* read block by block after an error */
-#define SDS_X_QUEUED 1024U /* gather: waits to start further reads */
-#define SDS_X_BASE 2048U   /* gather: the read of [lo, hi) comes first */
-#define SDS_X_SHARD 4096U  /* the base of a struct sds_shard_op */
+#define SDS_X_DATA 1u	    /* data in flight */
+#define SDS_X_JOURNAL 2u    /* record in flight */
+#define SDS_X_DEFERRED 4u   /* data starts when the record is durable */
+#define SDS_X_FAILED 8u	    /* data could not be written: take the change back */
+#define SDS_X_PAGE 16u	    /* checksum page on its way */
+#define SDS_X_FREE 32u	    /* frees its extent */
+#define SDS_X_FIRST 64u	    /* has a first-write record */
+#define SDS_X_STAMP 256u    /* raised the chunk's stamp */
+#define SDS_X_FLUSHED 512U  /* PRUNE: has waited for its flush */
+#define SDS_X_SINGLE 128u   /* read block by block after an error */
+#define SDS_X_QUEUED 1024U  /* gather: waits to start further reads */
+#define SDS_X_BASE 2048U    /* gather: the read of [lo, hi) comes first */
+#define SDS_X_BARRIER 8192U /* @ticket and @fw_no say what it waits for */
+#define SDS_X_SHARD 4096U   /* the base of a struct sds_shard_op */
 
 /* What an operation keeps in its priv[]. */
 struct sds_opx {
@@ -636,6 +646,7 @@ struct sds_store {
 	struct sds_ckpt ck;
 	uint32_t digest; /* of the entries as journalled */
 	struct sds_recovered_sums recovered;
+	struct ash_htab evidence; /* see store_evidence.c */
 	struct sds_discard discard;
 	struct sds_retained retained;
 	struct sds_marks marks, shard_tables;

@@ -616,6 +616,7 @@ void sds_store_free(struct sds_store *s)
 	sds_al_done(s);
 	sds_pages_done(s);
 	sds_sums_done(s);
+	ash_htab_done(&s->evidence);
 	sds_ckpt_done(s);
 	sds_index_done(s);
 	sds_marks_done(s);

@@ -46,6 +46,16 @@ static void begin_flush(struct sds_store *s, struct sds_store_op *op)
 	sds_kick(s);
 }
 
+/* If not, the operation begins again. */
+static bool barrier_has_passed(struct sds_store *s, struct sds_store_op *op)
+{
+	if (sds_opx(op)->flags & SDS_X_FLUSHED)
+		return !sds_barrier_awaits_seal(s, op);
+	if (!sds_barrier_awaits_pages(s, op))
+		begin_flush(s, op);
+	return false;
+}
+
 void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_opx *x = sds_opx(op);
@@ -62,10 +72,10 @@ void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
 		sds_gather_begin(s, op);
 	else if (op->kind == SDS_STORE_READ && !sds_is_twin(op->node))
 		sds_read_begin(s, op);
-	else if (op->kind == SDS_STORE_FLUSH ||
-		 (op->kind == SDS_STORE_PRUNE && !(x->flags & SDS_X_FLUSHED) &&
-		  ASH_RULE(PRUNE_FLUSH)))
+	else if (op->kind == SDS_STORE_FLUSH)
 		begin_flush(s, op);
+	else if (sds_is_barrier(op) && !barrier_has_passed(s, op))
+		return;
 	else if (sds_is_twin(op->node) || op->kind == SDS_STORE_STUB)
 		sds_stub_begin(s, op);
 	else

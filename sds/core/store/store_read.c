@@ -230,6 +230,8 @@ void sds_read_begin(struct sds_store *s, struct sds_store_op *op)
 		finish(s, op);
 		return;
 	}
+	if (op->shrunk_at && sds_evidence_holds_read(s, op, ext))
+		return;
 	if (!sds_page_can_get(s, ext)) {
 		sds_queue_add(&s->q_page, op);
 		sds_kick(s); /* restored pages may hold the cache */

@@ -257,7 +257,8 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 		if (!has_block(s, r, seq, &h))
 			continue; /* only in a salvage */
 		r->digest = h.digest;
-		if (!r->salvage) /* a lost record may have given the extent to another chunk */
+		if (!r->journal_incomplete) /* a lost record may have given the extent to another
+					       chunk */
 			sds_sums_replay(s, block, &h);
 		fw_no = h.fw_first;
 		while (sds_jblock_next(block, &h, &pos, &rec)) {
@@ -288,6 +289,8 @@ static void mark_hot(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 		return;
 	}
 	s->recovered.page_seq[i] = sds_entry_page_seq(e);
+	if (!r->salvage)
+		sds_evidence_note_hot(s, i);
 	sds_regions_recover(e, r->hot[i]);
 	if (ASH_RULE(AL_RECOVER_U))
 		e->flags |= SDS_EXT_UNSETTLED;
@@ -362,6 +365,9 @@ static int index_one(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 		sds_node_took(s, i);
 		if (e->flags & SDS_EXT_UNSETTLED)
 			s->stats.unsettled++;
+		/* A resync must not clear the flag before the stub's shards have been verified. */
+		if ((e->flags & SDS_EXT_UNSETTLED) && sds_is_twin(e->node))
+			s->ext[i].changed = s->mark;
 		if (e->flags & (SDS_EXT_UNSETTLED | SDS_EXT_RETIRED))
 			ash_bit_set(s->unsettled, i / SDS_ENTRIES_PER_BLOCK);
 		if (e->stamp > s->stats.newest_stamp)

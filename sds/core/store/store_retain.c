@@ -2,13 +2,15 @@
 /*
  * Until a label names it, a journal block that the disk loses looks like one that a crash has cut
  * off. For a client's change that costs a write of the last second, but background work handles
- * data of any age. So two things wait for the label:
+ * data of any age. So three things wait for the label:
  *
- * - An extent that a seal or a merge has freed is neither reused nor discarded. A lost free record
- *   would bring its entry back over another chunk's data. A device that is short of space writes
- *   its label at once.
+ * - A freed extent is neither reused nor discarded. A lost free record would bring its entry back
+ *   over another chunk's data. A device that is short of space writes its label at once.
+ * - The report that a layer is empty. Its chunks would come back after the MDM has retired it.
  * - The flush that ends a resync. The replica would count as in sync without the lost chunks.
  */
+#include <sys/param.h>
+
 #include "sds/core/store/store_int.h"
 
 #define SHORT_EXTENTS 16u /* for the reservations between two turns */
@@ -34,6 +36,8 @@ void sds_retain(struct sds_store *s, uint32_t ext)
 {
 	struct sds_retained *r = &s->retained;
 
+	if (!sds_store_chunks_of(s, s->ext[ext].e.node))
+		r->emptied_seq = MAX(r->emptied_seq, s->ext[ext].e.seq);
 	if (sds_is_mark(s, ext))
 		return;
 	if (r->count++)
@@ -48,6 +52,11 @@ void sds_retain(struct sds_store *s, uint32_t ext)
 static bool label_covers(const struct sds_store *s, uint64_t seq)
 {
 	return !s->label_step && seq <= s->label.journal_durable;
+}
+
+bool sds_store_emptied_for_good(const struct sds_store *s)
+{
+	return s->retained.emptied_seq <= s->retained.labelled_seq;
 }
 
 void sds_await_label(struct sds_store *s, struct sds_store_op *op)
@@ -78,11 +87,14 @@ static void run_flushes(struct sds_store *s)
 
 void sds_retain_run(struct sds_store *s)
 {
-	const struct sds_retained *r = &s->retained;
+	struct sds_retained *r = &s->retained;
 
+	if (!s->label_step)
+		r->labelled_seq = s->label.journal_durable;
 	while (r->count && label_covers(s, s->ext[r->first].e.seq))
 		release_oldest(s);
-	if (r->count && !s->label_step && is_short(s))
+	if (!s->label_step &&
+	    ((r->count && is_short(s)) || (!s->closing && !sds_store_emptied_for_good(s))))
 		sds_label_write(s);
 	run_flushes(s);
 }

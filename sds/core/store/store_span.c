@@ -57,7 +57,8 @@ static void span_end(struct sds_store *s, struct sds_span *span)
 		sds_ext_unpin(s, span->first + i);
 		sds_page_unpin(s, span->page[i]);
 	}
-	span->sums_seq = 0;
+	s->wake_seal |= span->unjournalled_no != 0;
+	span->sums_seq = span->unjournalled_no = 0;
 	span->next = s->pages.free_span;
 	s->pages.free_span = span;
 	s->pages.spans_busy--;
@@ -155,6 +156,7 @@ static void page_refused(struct sds_store *s, uint32_t ext, int result)
 {
 	s->ext[ext].e.distrust = s->label.label.incarnation + 1;
 	s->ext[ext].e.intact = 0;
+	sds_evidence_forget(s, ext);
 	sds_table_dirty(s, ext);
 	if (result != -ENOSPC)
 		sds_ill(s, SDS_ILL_WRITE, ext, 0);
@@ -172,6 +174,10 @@ static void page_written(struct sds_store *s, struct sds_page *page, uint64_t se
 	if (result)
 		page_refused(s, page->ext, result);
 	sds_al_page_written(s, page, seq);
+	/* A request to write it was ignored meanwhile, or a barrier may be waiting for it. */
+	if (!ash_list_empty(&page->unjournalled) &&
+	    (ash_list_empty(&page->restored) || s->q_seal.head))
+		sds_page_write(s, page);
 	if (is_hot(s, page->ext))
 		return;
 	/* No eviction will flush this page, or write what was restored meanwhile. */
@@ -224,6 +230,7 @@ static void write_start(struct sds_store *s, struct sds_span *span)
 			continue;
 		sds_page_encode(s, page, block_of(span, i));
 		sds_sums_encoded(s, page, &span->sums_seq);
+		sds_barrier_note_encoded(page, span);
 		page->dirty = false;
 		any = true;
 	}

@@ -9,6 +9,7 @@
  * checksums of the outdated page, so a block is verified only by its newest known checksum.
  */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/bitmap.h"
 #include "sds/core/store/recovery_int.h"
@@ -20,16 +21,21 @@
 
 /* ------------------------------------------------------------ appending */
 
-void sds_sums_append(struct sds_store *s, const struct sds_store_op *op, struct sds_page *page)
+void sds_sums_append(struct sds_store *s, struct sds_store_op *op, struct sds_page *page)
 {
+	struct sds_slot *slot = sds_opx(op)->slot;
+
 	if (page->ext == SDS_NONE || !ASH_RULE(CSUM_JOURNAL))
 		return;
 	if (!s->unflushed_ns && s->disk->write_back && !op->fua)
 		s->unflushed_ns = s->port->turn_ns;
 	if (!sds_journal_sums(s, page->ext, op->first_block, op->blocks, op->crc)) {
+		slot->sums_seq = UINT64_MAX;
+		sds_barrier_note_unjournalled(s, page);
 		sds_page_rewrite(s, page);
 		return;
 	}
+	slot->sums_seq = MAX(slot->sums_seq, s->j.next_seq);
 	if (ash_list_empty(&page->unsaved)) {
 		page->sums_seq = s->j.next_seq;
 		ash_list_push_back(&s->pages.unsaved, &page->unsaved);

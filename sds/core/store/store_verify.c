@@ -40,6 +40,7 @@ bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block
 		trust(s, page, block);
 		return true;
 	}
+	sds_evidence_note_mismatch(s, page->ext, block, page->crc[block]);
 	page->crc[block] = crc;
 	ash_bit_set(page->provisional, block);
 	return false;

@@ -21,7 +21,7 @@ bool sds_journal_sums(struct sds_store *s, uint32_t ext, unsigned first, unsigne
 bool sds_journal_is_crowded(const struct sds_store *s);
 
 /* The write @op has completed, and @page has its checksums. */
-void sds_sums_append(struct sds_store *s, const struct sds_store_op *op, struct sds_page *page);
+void sds_sums_append(struct sds_store *s, struct sds_store_op *op, struct sds_page *page);
 /* @page is about to be written. Lowers *@oldest_seq (0 = none) to its oldest journalled checksum.
  */
 void sds_sums_encoded(struct sds_store *s, struct sds_page *page, uint64_t *oldest_seq);

@@ -169,6 +169,7 @@ static void a_permit_waits_for_the_writes_of_an_earlier_open(void **state)
 	remap(&r, false, true);
 	assert_false(gets_permit(&r));
 	other_leaves(r.x, r.epoch);
+	pass(&r, 1); /* for the stamp */
 	assert_int_equal(take_reply(&r, &r.client), ASH_ST_OK);
 	assert_true(gets_permit(&r));
 	side_free(r.x);
@@ -199,6 +200,8 @@ static void an_open_that_the_secondary_knew_does_not_wait(void **state)
 	grant_lease_to(&r, OTHER_SDS, r.epoch);
 	begin_write(&r);
 	other_leaves(r.x, r.mapping_version);
+	assert_int_equal(take_reply(&r, &r.client), NO_REPLY); /* before the stamp is durable */
+	pass(&r, 1);
 	assert_int_equal(take_reply(&r, &r.client), ASH_ST_OK);
 	side_free(r.x);
 }

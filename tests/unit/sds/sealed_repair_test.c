@@ -17,6 +17,7 @@
 
 static bool is_merged(struct pair *p)
 {
+	await_label(p->x);
 	return merge_is_done(&p->x->s, ash_map_layer(p->x->s.map, HEAD));
 }
 

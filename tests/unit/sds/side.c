@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "common/base/crc.h"
+#include "sds/core/store/retain.h"
 #include "tests/unit/sds/one_volume_map.h"
 #include "tests/unit/sds/side.h"
 
@@ -134,6 +135,12 @@ void side_free(struct side *x)
 	free(x->data);
 	free(x);
 	ash_bufs_free(bufs);
+}
+
+void await_label(struct side *x)
+{
+	while (!sds_store_emptied_for_good(x->dev.store))
+		assert_true(simworld_step(&x->w));
 }
 
 void end_startup(struct side *x)

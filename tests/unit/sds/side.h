@@ -54,6 +54,8 @@ void on_end(void *arg, int result);
 /* Return: how it ended. */
 int wait_for(struct side *x);
 
+/* Lets the label write end that follows the last chunk of a layer. */
+void await_label(struct side *x);
 /* The primary serves at once, without reconciling or waiting for leases. */
 void end_startup(struct side *x);
 /* The row changes, and is heard of. */

@@ -129,6 +129,7 @@ static bool merge(struct side *x)
 		while (x->dev.merge.busy)
 			assert_true(simworld_step(&x->w));
 	}
+	await_label(x);
 	return merge_is_done(&x->s, ash_map_layer(x->s.map, HEAD));
 }
 

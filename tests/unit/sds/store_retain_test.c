@@ -12,6 +12,7 @@
 #define EXTENTS 40U
 #define OLD 1U /* nodes */
 #define OTHER 2U
+#define KEPT 9U /* a chunk that keeps OLD from becoming empty */
 
 static struct rig r;
 
@@ -43,6 +44,7 @@ static void start_device(void)
 	r.stub = (struct sds_stub){.visible = {1}, .seal = 1, .k = 2, .m = 1};
 	assert_int_equal(rig_op(&r, SDS_STORE_STUB, sds_twin(OTHER), 0, 0, 0), 0);
 	write_chunk(OLD, 0);
+	write_chunk(OLD, KEPT);
 	assert_int_equal(rig_close(&r), 0);
 	assert_int_equal(rig_open(&r), 0);
 }
@@ -118,6 +120,27 @@ static void a_lost_discard_of_a_merge_leaves_the_data(void **state)
 	lose_free_record(SDS_STORE_DISCARD);
 }
 
+static void a_lost_discard_of_a_client_leaves_the_data(void **state)
+{
+	start_device();
+	assert_int_equal(rig_op(&r, SDS_STORE_DISCARD, OLD, 0, 0, ASH_CHUNK_BLOCKS), 0);
+	write_chunk(OTHER, 1);
+	crash_and_lose_journal_end();
+	assert_verified(0);
+}
+
+static void a_layer_is_empty_for_good_once_the_label_says_so(void **state)
+{
+	free_old_chunk(SDS_STORE_DISCARD);
+	assert_true(sds_store_emptied_for_good(r.store));
+	assert_int_equal(rig_op(&r, SDS_STORE_DISCARD, OLD, KEPT, 0, ASH_CHUNK_BLOCKS), 0);
+	assert_false(sds_store_emptied_for_good(r.store));
+	while (!sds_store_emptied_for_good(r.store))
+		assert_true(simworld_step(&r.w));
+	crash_and_lose_journal_end();
+	assert_int_equal(sds_store_chunks_of(r.store, OLD), 0);
+}
+
 static void the_next_label_releases_the_extent(void **state)
 {
 	free_old_chunk(SDS_STORE_STRIP);
@@ -131,7 +154,7 @@ static void a_full_device_writes_the_label_before_it_reuses_the_extent(void **st
 	uint64_t began;
 
 	start_device();
-	for (unsigned chunk = 1; chunk < EXTENTS - 1; chunk++) /* one is the mark table */
+	for (unsigned chunk = 2; chunk < EXTENTS - 1; chunk++) /* one is the mark table */
 		write_chunk(OTHER, chunk);
 	assert_int_equal(sds_space_free(r.store), 0);
 	r.all = true;
@@ -156,6 +179,9 @@ int main(void)
 					  end_rig),
 		cmocka_unit_test_teardown(a_lost_strip_leaves_the_data, end_rig),
 		cmocka_unit_test_teardown(a_lost_discard_of_a_merge_leaves_the_data, end_rig),
+		cmocka_unit_test_teardown(a_lost_discard_of_a_client_leaves_the_data, end_rig),
+		cmocka_unit_test_teardown(a_layer_is_empty_for_good_once_the_label_says_so,
+					  end_rig),
 		cmocka_unit_test_teardown(the_next_label_releases_the_extent, end_rig),
 		cmocka_unit_test_teardown(
 			a_full_device_writes_the_label_before_it_reuses_the_extent, end_rig),

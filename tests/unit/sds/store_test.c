@@ -103,6 +103,8 @@ static void discard_frees_and_reads_zero(void **state)
 	sds_store_stats(r.store, &st);
 	assert_int_equal(st.used, 1);
 	assert_int_equal(rig_op(&r, SDS_STORE_DISCARD, 1, 1, 0, 256), 0);
+	while (r.store->label_step) /* the extent waits for the label */
+		assert_true(simworld_step(&r.w));
 	sds_store_stats(r.store, &st);
 	assert_int_equal(st.used, 0);
 	assert_int_equal(st.pending_free, 0);

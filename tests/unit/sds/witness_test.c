@@ -282,6 +282,21 @@ static void an_unverified_block_that_the_witness_lacks_is_never_served(void **st
 	resync(p);
 }
 
+static void a_damaged_block_yields_to_a_write_that_only_the_witness_has(void **state)
+{
+	struct pair *p = *state;
+
+	fill(p->y, 'b');
+	side_store(p->y,
+		   (struct sds_store_op){
+			   .kind = SDS_STORE_WRITE, .node = NODE, .first_block = 1, .blocks = 1});
+	outage(p, false);
+	put_block(p->x, 1, 'x');
+	pair_expect(p, "aba.");
+	resync(p);
+	expect_reported(p, 1, 1);
+}
+
 static void a_lost_write_after_the_outage_is_an_error(void **state)
 {
 	struct pair *p = *state;
@@ -403,6 +418,7 @@ int main(int argc, char **argv)
 		TEST(without_evidence_the_primary_wins_and_reports_the_range),
 		TEST(a_chunk_that_only_the_witness_has_is_reported),
 		TEST(an_unverified_block_that_the_witness_lacks_is_never_served),
+		TEST(a_damaged_block_yields_to_a_write_that_only_the_witness_has),
 		TEST(a_lost_write_after_the_outage_is_an_error),
 		TEST(a_read_waits_for_a_witness_that_starts_late),
 		TEST(a_served_block_stays_when_the_witness_returns),

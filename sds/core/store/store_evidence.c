@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: MIT
+/*
+ * After a crash, a block that misses its newest durable checksum is damaged or was just written. A
+ * last replica tells the two apart by the chunk's stamp: it neither acknowledges nor reads a write
+ * before the stamp or the write's checksums are durable. Without a stamp, nobody has seen the
+ * block's present contents, and a replica that left earlier may restore the version with that
+ * checksum.
+ */
+#include "sds/core/store/store_int.h"
+
+#define STAMP_KEY ASH_CHUNK_BLOCKS
+
+static const struct sds_slot *slot_of(const struct sds_store *s, uint32_t ext)
+{
+	if (ext == SDS_NONE || sds_is_mark(s, ext) || s->ext[ext].slot == SDS_NONE)
+		return NULL;
+	return &s->al.slots[s->ext[ext].slot];
+}
+
+bool sds_store_is_hot(const struct sds_store *s, uint64_t node, uint64_t chunk)
+{
+	return slot_of(s, sds_index_find(s, node, chunk)) != NULL;
+}
+
+/* ------------------------------------------------------------ before a crash */
+
+static bool lacks_evidence(const struct sds_store *s, uint32_t ext, uint64_t shrunk_at)
+{
+	const struct sds_slot *slot = slot_of(s, ext);
+
+	return slot && shrunk_at && !sds_journal_durable(&s->j, slot->sums_seq) &&
+	       (s->ext[ext].e.stamp < shrunk_at || !sds_journal_durable(&s->j, slot->stamp_seq)) &&
+	       ASH_RULE(STAMP);
+}
+
+bool sds_store_lacks_evidence(const struct sds_store *s, uint64_t node, uint64_t chunk,
+			      uint64_t shrunk_at)
+{
+	return lacks_evidence(s, sds_index_find(s, node, chunk), shrunk_at);
+}
+
+static void journalled(struct sds_store *s, struct sds_jwait *wait)
+{
+	sds_op_begin(s, sds_op_of(ash_container_of(wait, struct sds_opx, wait)));
+}
+
+bool sds_evidence_holds_read(struct sds_store *s, struct sds_store_op *op, uint32_t ext)
+{
+	struct sds_opx *x = sds_opx(op);
+	struct sds_slot *slot;
+	uint64_t seq;
+
+	if (!lacks_evidence(s, ext, op->shrunk_at))
+		return false;
+	slot = &s->al.slots[s->ext[ext].slot];
+	if (s->ext[ext].e.stamp >= op->shrunk_at) {
+		seq = slot->stamp_seq;
+	} else if (slot->sums_seq !=
+		   UINT64_MAX) { /* a stamp would cost the other blocks' evidence */
+		seq = slot->sums_seq;
+		s->j.force |= seq == s->j.next_seq;
+		sds_kick(s);
+	} else if (sds_change_room(s, op, sds_jrec_entry_bytes(0))) {
+		s->ext[ext].e.stamp = op->gen;
+		seq = slot->stamp_seq = sds_journal_entry(s, 0, ext, 0, 0, NULL, NULL);
+	} else {
+		return true;
+	}
+	x->wait.fn = journalled;
+	sds_journal_wait(s, &x->wait, seq);
+	return true;
+}
+
+/* ------------------------------------------------------------ after it */
+
+static uint64_t key_of(uint32_t ext, unsigned block)
+{
+	return (uint64_t)ext << 32 | block;
+}
+
+static uint64_t get(const struct sds_store *s, uint32_t ext, unsigned block)
+{
+	return (uintptr_t)ash_htab_get(&s->evidence, key_of(ext, block));
+}
+
+/* The checksums of a chunk that was distrusted already may be older than data that was served. */
+void sds_evidence_note_hot(struct sds_store *s, uint32_t ext)
+{
+	const struct sds_entry *e = &s->ext[ext].e;
+
+	if (!e->distrust)
+		ash_htab_put(&s->evidence, key_of(ext, STAMP_KEY), (void *)(e->stamp + 1));
+}
+
+void sds_evidence_note_mismatch(struct sds_store *s, uint32_t ext, unsigned block, uint32_t crc)
+{
+	if (crc && get(s, ext, STAMP_KEY))
+		ash_htab_put(&s->evidence, key_of(ext, block), (void *)(uintptr_t)crc);
+}
+
+void sds_evidence_forget(struct sds_store *s, uint32_t ext)
+{
+	if (s->evidence.count)
+		ash_htab_remove(&s->evidence, key_of(ext, STAMP_KEY));
+}
+
+uint32_t sds_store_checksum_before_crash(const struct sds_store *s, uint64_t node, uint64_t chunk,
+					 unsigned block, uint64_t left_gen)
+{
+	uint32_t ext = sds_index_find(s, node, chunk);
+	uint64_t stamp_end = get(s, ext, STAMP_KEY);
+
+	return stamp_end && stamp_end <= left_gen ? (uint32_t)get(s, ext, block) : 0;
+}

@@ -1,0 +1,192 @@
+# SPDX-License-Identifier: MIT
+"""The cluster crashes at an awkward moment, and one disk is damaged. No data from before the last second may suffer."""
+import os
+import pathlib
+import random
+import signal
+import threading
+import time
+
+import pytest
+
+from lib import sealing
+from lib.disk_image import BLOCK, MIB, DiskImage
+from lib.outages import describe
+from lib.snapshots import connect, wait_merged
+from lib.wait import wait_until
+
+pytestmark = pytest.mark.full
+VICTIM = "sds1"
+
+
+class Story:
+    def __init__(self, make_cluster, servers, chunks, replicas=2):
+        self.c = make_cluster("--mdm", 1, "--sds", servers, "--replicas", replicas, "--pgs", 16,
+                              "--device-size", "256MiB", "--reactors", 1)
+        sealing.unpace(self.c)
+        self.c.ashlar("pool", "set", "pool1", "--rebuild-grace", 3600)
+        self.c.volume("v", chunks * MIB)
+        self.chunks = range(0, chunks * MIB, MIB)
+        self.rng = random.Random(1)
+        self.blocks = {}
+        self.connect()
+
+    def connect(self):
+        self.server = self.c.nbd("v")
+        self.client = connect(self.server.uri)
+
+    @property
+    def disk(self):
+        return DiskImage(pathlib.Path(self.c.dir, VICTIM, "dev1.img"))
+
+    def write(self, block, tag):
+        for at in (chunk + block * BLOCK for chunk in self.chunks):
+            self.blocks[at] = f"{tag}@{at}".encode().ljust(32) + self.rng.randbytes(BLOCK - 32)
+            self.client.pwrite(self.blocks[at], at)
+        self.client.flush()
+
+    def wait_labelled(self):
+        """By then the checksums of all writes are in the journal too."""
+        for _ in range(2):
+            since = time.monotonic()
+            wait_until("a label", 30, lambda since=since: time.monotonic() > since + 1 and
+                       not self.disk.unlabelled_journal())
+
+    def journal(self):
+        return self.disk.read(self.disk.journal_offset, self.disk.journal_blocks * BLOCK)
+
+    def lose_journal_end(self, old_journal):
+        disk = self.disk
+        for at in disk.unlabelled_journal():
+            disk.write(at, old_journal[at - disk.journal_offset:][:BLOCK])
+
+    def crash(self, pids=None):
+        for pid in (pids or {}).values():
+            os.kill(pid, signal.SIGKILL)
+        self.c.control("kill", "--host", "all")
+        self.server.proc.kill()
+
+    def wrong_blocks(self):
+        found = {at: bytes(self.client.pread(BLOCK, at)) for at in self.blocks}
+        return {at: describe(data) for at, data in found.items() if data != self.blocks[at]}
+
+    def restart(self):
+        self.c.control("start", "all")
+        self.connect()
+        self.client.pread(BLOCK, MIB - BLOCK)
+        self.c.ashlar("wait", "healthy", "--timeout", 120, timeout=140)
+
+    def restart_and_check(self, then_without=VICTIM):
+        self.restart()
+        assert self.wrong_blocks() == {}
+        self.c.control("kill", then_without)
+        assert self.wrong_blocks() == {}
+
+    def wait_reported(self):
+        wait_until("the event", 30, lambda: any(
+            event["code"] == "BLOCKS_DIFFERED" for event in self.c.ashlar("event", "list", "--limit", 1000)["events"]))
+
+    def kill_other_servers(self):
+        for name in sorted(name for name in self.c.pids() if name.startswith("sds") and name != VICTIM):
+            self.c.control("kill", name)
+            self.c.wait_down(name)
+
+    def damage_first_blocks(self):
+        disk = self.disk
+        damaged = [at for at in map(disk.data, range(2 * len(self.chunks))) if disk.read(at) in self.blocks.values()]
+        assert damaged
+        for at in damaged:
+            disk.write(at, self.rng.randbytes(BLOCK))
+
+
+@pytest.mark.parametrize("replicas", (2, 3))
+@pytest.mark.parametrize("others_late", (False, True))
+def test_the_last_server_to_crash_has_damaged_blocks(make_cluster, replicas, others_late):
+    story = Story(make_cluster, replicas, 16, replicas)
+    story.write(0, "old")
+    story.wait_labelled()
+    story.write(100, "hot")
+    story.kill_other_servers()
+    story.crash()
+    story.damage_first_blocks()
+    if others_late:
+        story.c.control("start", "mdm", VICTIM)
+        story.connect()
+        story.client.pread(BLOCK, MIB - BLOCK)
+        others = threading.Timer(2, story.c.control, ("start", "all"))
+        others.start()
+        assert story.wrong_blocks() == {}
+        others.join()
+        story.server.proc.kill()
+    story.restart_and_check()
+    story.wait_reported()
+
+
+def test_the_last_server_to_crash_keeps_the_writes_that_only_it_has(make_cluster):
+    story = Story(make_cluster, 2, 16)
+    story.write(0, "old")
+    story.wait_labelled()
+    story.write(100, "hot")
+    story.kill_other_servers()
+    pid = story.c.pids()[VICTIM]
+    story.write(0, "new")
+    story.crash({VICTIM: pid})
+    story.restart_and_check()
+
+
+def snapshot_and_write(story, block):
+    story.c.ashlar("snapshot", "create", "--volume", "v", "--name", "snapshot")
+    story.write(block, "new")
+    story.wait_labelled()
+
+
+def test_a_block_is_damaged_just_after_a_merge_has_copied_it(make_cluster):
+    story = Story(make_cluster, 2, 40)
+    story.write(0, "old")
+    snapshot_and_write(story, 1)
+    disk, pids = story.disk, story.c.pids()
+    targets = [disk.data(extent, 1) for extent in range(84) if disk.read(disk.data(extent)).startswith(b"old")]
+    deletion = threading.Thread(target=story.c.run, args=("volume", "delete", "snapshot", "--force", "--purge"))
+    deletion.start()
+    copied, deadline = [], time.monotonic() + 60
+    while len(copied) < 16:
+        copied += [at for at in targets if at not in copied and disk.read(at, 3) == b"new"]
+        assert time.monotonic() < deadline
+    story.crash(pids)
+    deletion.join()
+    for at in copied[-4:]:
+        disk.write(at, story.rng.randbytes(BLOCK))
+    story.restart_and_check()
+
+
+def test_the_journal_end_is_lost_just_after_a_merge(make_cluster):
+    story = Story(make_cluster, 3, 12)
+    story.write(0, "old")
+    snapshot_and_write(story, 1)
+    journal, pids = story.journal(), story.c.pids()
+    story.c.ashlar("volume", "delete", "snapshot", "--force", "--purge")
+    wait_merged(story.c)
+    story.crash(pids)
+    story.lose_journal_end(journal)
+    story.restart_and_check()
+
+
+def test_shards_that_are_lost_with_the_journal_end_are_rebuilt_without_a_scrub(make_cluster):
+    story = Story(make_cluster, 4, 24)
+    c = story.c
+    c.ashlar("pool", "set", "pool1", "--erasure-code", "2+1")
+    for block in range(16):
+        story.write(block, "old")
+    sealing.seal(c, "v")
+    sealing.wait_protected(c)
+    story.wait_labelled()
+    journal, pids = story.journal(), c.pids()
+    c.ashlar("pool", "set", "pool1", "--compression", "zstd")
+    c.ashlar("volume", "seal", "v")
+    wait_until("records of new shards", 30, lambda: len(story.disk.unlabelled_journal()) >= 8)
+    story.crash(pids)
+    story.lose_journal_end(journal)
+    story.restart()
+    sealing.wait_protected(c)
+    c.control("kill", "sds2")
+    assert story.wrong_blocks() == {}

@@ -61,6 +61,7 @@ static void give_verdict(struct sim_cluster *c, const Pb__Device *slow, bool by_
 	cmd.sideline = &body;
 	sim_trace(c->w, "event=sideline device=%llu server=%d", (unsigned long long)slow->id,
 		  by_server);
+	sim_mdm_set_time(c->mdm, &cmd);
 	sim_mdm_propose(c->mdm, &cmd);
 }
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "tests/sim/cluster/mdm.h"
+#include "mdm/core/leader/leader.h"
 #include "mdm/core/state/clock.h"
 #include "mdm/core/state/gate.h"
 
@@ -573,6 +574,14 @@ void sim_mdm_wall_step(struct sim_mdm *mdm, int member, int64_t ms)
 		if (member < 0 || member == i)
 			mdm->member[i].wall_step_ms = ms;
 	mdm->w->n.wall_steps++;
+}
+
+void sim_mdm_set_time(struct sim_mdm *mdm, Pb__Command *cmd)
+{
+	if (mdm->leader < 0)
+		return;
+	cmd->unix_ms = svc_unix_ms(mdm->member[mdm->leader].svc);
+	cmd->clock_shift_ms = mdm_clock(sim_mdm_state(mdm))->shift_ms;
 }
 
 void sim_mdm_propose(struct sim_mdm *mdm, const Pb__Command *cmd)

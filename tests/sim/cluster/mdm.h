@@ -52,6 +52,8 @@ void sim_mdm_lose(struct sim_mdm *mdm);
 
 /* Proposes through the leader, if there is one; what becomes of it is not told. */
 void sim_mdm_propose(struct sim_mdm *mdm, const Pb__Command *cmd);
+/* Before that, for a command whose effect depends on its time. */
+void sim_mdm_set_time(struct sim_mdm *mdm, Pb__Command *cmd);
 
 /* Called on each command that the leader applied. */
 void sim_mdm_watch(struct sim_mdm *mdm, void (*applied)(void *arg), void *arg);

@@ -257,7 +257,7 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 		if (!has_block(s, r, seq, &h))
 			continue; /* only in a salvage */
 		r->digest = h.digest;
-		if (!r->journal_incomplete) /* a lost record may have given the extent to another
+		if (!r->salvage) /* a lost record may have given the extent to another
 					       chunk */
 			sds_sums_replay(s, block, &h);
 		fw_no = h.fw_first;

@@ -216,18 +216,6 @@ static void read_data(struct sds_store *s)
 	submit(s, sds_data_offset(s, r->check.ext, r->check.block), r->check.count, data_read);
 }
 
-/* By its checksum page, or by the journal if that is complete. */
-static bool is_verified(const struct sds_store *s, const uint8_t *data)
-{
-	const struct sds_recovery *r = s->recovery;
-	uint32_t crc = ash_crc32c(data, ASH_BLOCK_BYTES);
-	struct sds_page journalled = {.ext = r->check.ext};
-
-	sds_sums_merge(s, &journalled, 0);
-	return crc &&
-	       (crc == r->check.crc[r->check.block] || crc == journalled.crc[r->check.block]);
-}
-
 static void data_read(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = ended(d, result);
@@ -244,8 +232,11 @@ static void data_read(struct ash_disk_op *d, int result)
 		return;
 	}
 	for (size_t i = 0; i < r->check.count; i++, r->check.block++) {
+		uint32_t crc = r->check.crc[r->check.block];
+
 		if (sds_entry_state(e, r->check.block) != ASH_BLK_DATA ||
-		    (!result && is_verified(s, r->buf + i * ASH_BLOCK_BYTES)))
+		    (!result && crc &&
+		     crc == ash_crc32c(r->buf + i * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES)))
 			continue;
 		sds_entry_set_state(e, r->check.block, ASH_BLK_BAD);
 		r->check.bad_blocks++;

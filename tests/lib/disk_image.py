@@ -5,6 +5,7 @@ import os
 import pathlib
 import struct
 
+from lib.crc import crc32c
 from lib.labels import LABEL_OFFSETS, SEQUENCE_OFFSET
 
 BLOCK = 4096
@@ -12,6 +13,8 @@ MIB = 1 << 20
 ENTRY_BYTES = 128
 USED, MARK_TABLE, STUB, SHARD, SHARD_TABLE = 1, 8, 16, 32, 64
 GEOMETRY_OFFSET = 160
+CHECKSUM_OFFSET = 12
+CACHE_LOSSES_OFFSET = 304
 JOURNAL_DURABLE_OFFSET = 496
 JOURNAL_MAGIC = b"AJB1"
 SSD_HEADER = MIB
@@ -55,6 +58,15 @@ class DiskImage(Image):
 
     def data(self, extent: int, block: int = 0) -> int:
         return self.data_offset + extent * MIB + block * BLOCK
+
+    def count_cache_loss(self) -> None:
+        """The next open reports that the disk may have lost its volatile cache, as after a reboot."""
+        for at in LABEL_OFFSETS:
+            label = bytearray(self.read(at))
+            struct.pack_into("<Q", label, CACHE_LOSSES_OFFSET, struct.unpack_from("<Q", label, CACHE_LOSSES_OFFSET)[0] + 1)
+            struct.pack_into("<I", label, CHECKSUM_OFFSET, 0)
+            struct.pack_into("<I", label, CHECKSUM_OFFSET, crc32c(label))
+            self.write(at, bytes(label))
 
     def checksum_page(self, extent: int) -> int:
         return self.checksum_offset + extent * BLOCK

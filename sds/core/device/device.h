@@ -113,6 +113,9 @@ struct sds_dev {
 	uint64_t equal_ns, equal_cursor;
 	bool equal_again; /* for groups that came when it had begun */
 	bool adding, force;
+	/* How often it became a last replica; up to which a flush in flight, and the last complete
+	 * one, include the checksums of earlier writes. */
+	uint32_t alone, alone_flushing, alone_flushed;
 	bool salvaged; /* in this opening, so any block may be outdated */
 	bool reporting, admitted, failure_told;
 	uint64_t check_id;  /* dev_check.c: of the request in flight; 0 = none */

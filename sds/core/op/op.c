@@ -380,6 +380,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 	      uint32_t *crc, void (*stored)(struct sds_op *op, int status))
 {
 	const struct ash_row *row = op->pg ? &op->pg->row : NULL;
+	bool stamps = row && (kind != SDS_STORE_READ || (!op->of_peer && pg_is_last_replica(row)));
 
 	assert(!op->local_busy && !op->left && op->dev && op->dev->store);
 	op->sop = (struct sds_store_op){
@@ -393,9 +394,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 		.first_block = first,
 		.blocks = blocks,
 		.gen = row ? row->gen : 0,
-		.shrunk_at = row && (kind != SDS_STORE_READ || pg_is_last_replica(row))
-				     ? row->shrunk_at
-				     : 0,
+		.shrunk_at = stamps ? row->shrunk_at : 0,
 		.data = data,
 		.crc = crc,
 		.state = kind == SDS_STORE_READ ? op->state : NULL,

@@ -134,6 +134,7 @@ struct sds_op_sealed {
 struct sds_op_flush {
 	uint8_t left; /* rounds that have yet to complete */
 	bool failed;
+	bool repeated; /* the round of the own devices */
 };
 
 /* The background job that runs an operation without a session: a resync, scrub, merge or cut. */

@@ -54,6 +54,22 @@ static bool lacks_any(const struct sds *s, const struct sds_op *op)
 	return false;
 }
 
+/*
+ * A replica that has left may lose a write that this flush covers. After a crash it would undo the
+ * write unless its checksum is durable here (store_evidence.c). A hung disk is left to lacks_any().
+ */
+static bool lacks_checksums(const struct sds *s, uint64_t node)
+{
+	ash_list_each(l, &s->devs) {
+		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->alone_flushed != dev->alone && dev->state == DEV_OPEN && dev->write_back &&
+		    !dev->hangs && may_have(dev, node))
+			return true;
+	}
+	return false;
+}
+
 static void flush_op_over(struct sds_op *op)
 {
 	uint16_t status;
@@ -62,9 +78,15 @@ static void flush_op_over(struct sds_op *op)
 		op_finish(op, op->flush.failed ? ASH_ST_MEDIUM : ASH_ST_OK);
 		return;
 	}
+	if (!op->flush.failed && !op->flush.repeated && lacks_checksums(op->s, op->h.node)) {
+		op->flush.repeated = true;
+		op->flush.left = 1;
+		ash_list_push_back(&op->s->flush_next, &op->link);
+		return;
+	}
 	/* Opened anew meanwhile: what the old open wrote may be gone with it. */
 	status = op->ses ? fence_open(op) : 0;
-	op->flush.failed |= any_untold(op->s, op->h.node);
+	op->flush.failed |= any_untold(op->s, op->h.node) || lacks_checksums(op->s, op->h.node);
 	op_finish(op, status ? status : op->flush.failed ? ASH_ST_RETRY : ASH_ST_OK);
 }
 
@@ -103,6 +125,7 @@ static void device_flushed(struct sds_store_op *sop, int status)
 	struct sds_dev *dev = sop->owner;
 
 	dev->flush_out = false;
+	dev->alone_flushed = dev->alone_flushing;
 	if (dev->flushing)
 		device_over(dev, status != 0);
 	dev_op_ended(dev);
@@ -126,7 +149,9 @@ static void own_begin(struct sds *s)
 		dev->unflushed = dev->state == DEV_OPEN && dev->flush_out && dev->current;
 		if (dev->state != DEV_OPEN || !dev->write_back || dev->flush_out)
 			continue; /* out: see own_tick() */
+		dev->alone_flushing = dev->alone;
 		dev->flush = (struct sds_store_op){.kind = SDS_STORE_FLUSH,
+						   .building = dev->alone != dev->alone_flushed,
 						   .buf_index = -1,
 						   .done = device_flushed,
 						   .owner = dev};
@@ -287,6 +312,8 @@ void flush_turn(struct sds *s)
 		own_begin(s);
 	if (!s->pflush_busy && !ash_list_empty(&s->pflush_next))
 		peers_begin(s);
+	if (!s->flush_busy && !ash_list_empty(&s->flush_next)) /* those that are repeated */
+		own_begin(s);
 }
 
 /* A disk that does not answer holds up the round until it has no copy that counts beside another
@@ -350,6 +377,7 @@ void op_flush_all(struct sds_op *op)
 
 	op->stage = OP_BEGUN;
 	op->flush.left = 2;
+	op->flush.repeated = false;
 	ash_list_push_back(&s->flush_next, &op->link);
 	ash_list_push_back(&s->pflush_next, &op->begun);
 }

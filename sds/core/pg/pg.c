@@ -491,8 +491,10 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 		promoted(pg, old);
 	if (pg->role == ROLE_PRIMARY &&
 	    (pg_was_left(&pg->row, old) || (old->gen && pg->row.shrunk_at > old->shrunk_at) ||
-	     (was != ROLE_PRIMARY && pg_is_last_replica(&pg->row))))
+	     (was != ROLE_PRIMARY && pg_is_last_replica(&pg->row)))) {
 		pg->stamp_due = s->stamp_due = true;
+		dev->alone += pg_is_last_replica(&pg->row);
+	}
 	if (!pg->built || !same_primary(&pg->row, old) || pg->built != old_built)
 		pg->sync_from = pg->sync_session = 0;
 	s->peers_stale = true;

@@ -11,7 +11,8 @@ bool sds_is_barrier(const struct sds_store_op *op)
 {
 	bool of_merge = op->kind == SDS_STORE_DISCARD && op->all && !op->building;
 
-	return (op->kind == SDS_STORE_PRUNE && ASH_RULE(PRUNE_FLUSH)) || of_merge;
+	return (op->kind == SDS_STORE_PRUNE && ASH_RULE(PRUNE_FLUSH)) || of_merge ||
+	       (op->kind == SDS_STORE_FLUSH && op->building);
 }
 
 void sds_barrier_note_unjournalled(struct sds_store *s, struct sds_page *page)
@@ -31,14 +32,57 @@ void sds_barrier_note_encoded(struct sds_page *page, struct sds_span *span)
 		span->unjournalled_no = page->unjournalled_no;
 }
 
-static bool pages_are_written(const struct sds_pages *p, uint64_t up_to)
+void sds_barrier_note_unwritten(struct sds_store *s, struct sds_page *page,
+				const struct sds_span *span)
 {
+	if (!span->unjournalled_no)
+		return;
+	ash_list_remove(&page->unjournalled);
+	page->unjournalled_no = 1; /* as the oldest of all, which keeps the list sorted */
+	ash_list_push_front(&s->pages.unjournalled, &page->unjournalled);
+}
+
+/* A discard relies only on the same chunk of other layers. */
+static bool relies_on(const struct sds_store *s, const struct sds_store_op *op,
+		      const struct sds_page *page)
+{
+	return page && page->ext != SDS_NONE &&
+	       (op->kind == SDS_STORE_FLUSH || s->ext[page->ext].e.chunk == op->chunk);
+}
+
+static bool awaits_span(const struct sds_store *s, struct sds_store_op *op,
+			const struct sds_span *span)
+{
+	if (!span->unjournalled_no || span->unjournalled_no > sds_opx(op)->ticket)
+		return false;
+	for (unsigned i = 0; i < span->count; i++)
+		if (relies_on(s, op, span->page[i]))
+			return true;
+	return false;
+}
+
+/* Has the pages written before all others. Return: some are not written yet. */
+static bool write_pages(struct sds_store *s, struct sds_store_op *op)
+{
+	bool waits = false;
+
 	for (unsigned i = 0; i < SDS_SPANS; i++)
-		if (p->spans[i].unjournalled_no && p->spans[i].unjournalled_no <= up_to)
-			return false;
-	return ash_list_empty(&p->unjournalled) ||
-	       ash_list_first(&p->unjournalled, struct sds_page, unjournalled)->unjournalled_no >
-		       up_to;
+		waits |= awaits_span(s, op, &s->pages.spans[i]);
+	ash_list_each(l, &s->pages.unjournalled) {
+		struct sds_page *page = ash_container_of(l, struct sds_page, unjournalled);
+
+		if (page->unjournalled_no > sds_opx(op)->ticket)
+			break;
+		if (!relies_on(s, op, page))
+			continue;
+		waits = true;
+		sds_page_write(s, page);
+		if (ash_list_empty(&page->write_queue))
+			continue; /* after the write in flight */
+		ash_list_remove(&page->write_queue);
+		ash_list_push_front(&s->pages.write_queue, &page->write_queue);
+	}
+	return waits;
 }
 
 bool sds_barrier_awaits_pages(struct sds_store *s, struct sds_store_op *op)
@@ -50,9 +94,8 @@ bool sds_barrier_awaits_pages(struct sds_store *s, struct sds_store_op *op)
 		x->ticket = s->pages.unjournalled_no;
 		x->fw_no = s->j.fw_last;
 	}
-	if (pages_are_written(&s->pages, x->ticket))
+	if (!write_pages(s, op))
 		return false;
-	sds_restored_write(s, true);
 	sds_queue_add(&s->q_seal, op);
 	sds_kick(s);
 	return true;

@@ -83,12 +83,12 @@ static uint64_t get(const struct sds_store *s, uint32_t ext, unsigned block)
 	return (uintptr_t)ash_htab_get(&s->evidence, key_of(ext, block));
 }
 
-/* The checksums of a chunk that was distrusted already may be older than data that was served. */
+/* A page that the disk has refused in the last opening may be older than data that was served. */
 void sds_evidence_note_hot(struct sds_store *s, uint32_t ext)
 {
 	const struct sds_entry *e = &s->ext[ext].e;
 
-	if (!e->distrust)
+	if (e->distrust < s->label.label.incarnation)
 		ash_htab_put(&s->evidence, key_of(ext, STAMP_KEY), (void *)(e->stamp + 1));
 }
 

@@ -72,7 +72,7 @@ void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
 		sds_gather_begin(s, op);
 	else if (op->kind == SDS_STORE_READ && !sds_is_twin(op->node))
 		sds_read_begin(s, op);
-	else if (op->kind == SDS_STORE_FLUSH)
+	else if (op->kind == SDS_STORE_FLUSH && !op->building)
 		begin_flush(s, op);
 	else if (sds_is_barrier(op) && !barrier_has_passed(s, op))
 		return;

@@ -147,6 +147,7 @@ static void retry_singly(struct sds_store *s, const struct sds_span *span)
 		page->writing = false;
 		page->dirty = page->single = true;
 		sds_sums_unsaved(s, page, span->sums_seq);
+		sds_barrier_note_unwritten(s, page, span);
 		sds_page_write(s, page);
 	}
 }
@@ -317,7 +318,8 @@ static uint32_t background_window(const struct sds_store *s)
 void sds_spans_run(struct sds_store *s)
 {
 	struct sds_pages *p = &s->pages;
-	bool urgent = s->al.urgent || s->q_page.head || sds_journal_is_crowded(s);
+	bool urgent = s->al.urgent || s->q_page.head || sds_journal_is_crowded(s) ||
+		      (s->q_seal.head && !ash_list_empty(&p->unjournalled));
 	uint32_t most = urgent ? SDS_SPANS : background_window(s);
 
 	while (p->spans_busy < most && !ash_list_empty(&p->write_queue)) {

@@ -39,11 +39,12 @@ class Story:
     def disk(self):
         return DiskImage(pathlib.Path(self.c.dir, VICTIM, "dev1.img"))
 
-    def write(self, block, tag):
+    def write(self, block, tag, flush=True):
         for at in (chunk + block * BLOCK for chunk in self.chunks):
             self.blocks[at] = f"{tag}@{at}".encode().ljust(32) + self.rng.randbytes(BLOCK - 32)
             self.client.pwrite(self.blocks[at], at)
-        self.client.flush()
+        if flush:
+            self.client.flush()
 
     def wait_labelled(self):
         """By then the checksums of all writes are in the journal too."""
@@ -131,6 +132,23 @@ def test_the_last_server_to_crash_keeps_the_writes_that_only_it_has(make_cluster
     pid = story.c.pids()[VICTIM]
     story.write(0, "new")
     story.crash({VICTIM: pid})
+    story.restart_and_check()
+
+
+def test_a_flush_of_the_last_server_alone_survives_a_power_cut_of_both(make_cluster):
+    story = Story(make_cluster, 2, 8)
+    story.write(0, "old")
+    story.wait_labelled()
+    other, pids = DiskImage(pathlib.Path(story.c.dir, "sds2", "dev1.img")), story.c.pids()
+    old = {at: other.read(at) for at in map(other.data, range(16)) if other.read(at, 3) == b"old"}
+    story.write(0, "new", flush=False)
+    os.kill(pids["sds2"], signal.SIGKILL)
+    story.client.flush()
+    story.crash({VICTIM: pids[VICTIM]})
+    for at, data in old.items():
+        other.write(at, data)
+    for disk in (other, story.disk):
+        disk.count_cache_loss()
     story.restart_and_check()
 
 

@@ -83,18 +83,18 @@ static void a_write_of_the_last_replica_voids_that_checksum(void **state)
 	assert_int_equal(checksum_before_crash(), 0);
 }
 
-static void a_second_crash_voids_it_too(void **state)
+static void an_earlier_crash_does_not_void_it(void **state)
 {
+	uint32_t crc;
+
 	start(false);
-	write_block(TARGET, 0, 1);
+	crc = write_block(TARGET, 0, 1);
+	journal_checksums();
+	crash_and_read(false);
+	write_block(TARGET, 1, 2);
 	journal_checksums();
 	crash_and_read(true);
-	write_block(TARGET, 1, 2);
-	rig_kill(&r);
-	assert_int_equal(rig_open(&r), 0);
-	assert_int_equal(rig_op(&r, SDS_STORE_READ, TARGET, 0, 0, 1), 0);
-	assert_true(r.op.unknown);
-	assert_int_equal(checksum_before_crash(), 0);
+	assert_int_equal(checksum_before_crash(), crc);
 }
 
 static void a_write_that_the_last_replica_has_read_is_verified(void **state)
@@ -154,7 +154,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_chunk_without_a_stamp_keeps_the_checksum_of_a_damaged_block),
 		TEST(a_write_of_the_last_replica_voids_that_checksum),
-		TEST(a_second_crash_voids_it_too),
+		TEST(an_earlier_crash_does_not_void_it),
 		TEST(a_write_that_the_last_replica_has_read_is_verified),
 		TEST(a_damaged_copy_is_not_rolled_back_once_its_source_is_gone),
 		TEST(a_copy_is_verified_although_the_journal_was_crowded),

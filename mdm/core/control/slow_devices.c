@@ -14,6 +14,7 @@
 #define INTERVAL_MAX_MS 30000u /* with fewer by then, the device is idle */
 #define WEIGHT_MAX_MS 2500u    /* of one sample, whose mean may be that of a single stall */
 #define SAMPLE_AGE_MAX_MS 10000u
+#define UNCONFIRMED_MAX_MS 5000u /* of slowness that rests on older samples of the peers */
 #define SLOW_MIN_NS SVC_MS
 #define SERVICE_TIMES 2u	   /* its service time over the peers' latency */
 #define SERVICE_TIMES_COPYING 8u   /* copies are large writes, and the peers may only be reading */
@@ -45,6 +46,7 @@ struct rated {
 	struct slow_device *slow;
 	uint64_t unit;
 	bool is_outlier;
+	bool unconfirmed; /* its peers may have become as slow since their samples */
 	struct slow_verdict verdict;
 };
 
@@ -251,23 +253,25 @@ static bool is_comparable(unsigned class, const struct medium *m)
 	return class == CLASS_CACHE ? m->class == CLASS_CACHE : m->class <= class;
 }
 
-static bool is_peer(const struct medium *of, const struct medium *m)
+static bool is_peer(const struct medium *of, const struct medium *m, uint64_t since_ns)
 {
-	return m->of->unit != of->of->unit && is_comparable(of->class, m);
+	return m->of->unit != of->of->unit && is_comparable(of->class, m) &&
+	       m->sample->end_ns >= since_ns + m->sample->ms * SVC_MS;
 }
 
 /*
- * The upper median; 0 unless the peers are in two fault units. One suffices while another is
- * sidelined, and so may have no load: the verdict then only brings that unit's trial forward.
+ * The upper median of the samples begun since then; 0 unless the peers are in two fault units. One
+ * suffices while another is sidelined, and so may have no load: the verdict then only brings that
+ * unit's trial forward.
  */
-static uint64_t peer_latency_ns(const struct look *l, const struct medium *of)
+static uint64_t peer_latency_ns(const struct look *l, const struct medium *of, uint64_t since_ns)
 {
 	const struct medium *m, *first = NULL;
 	bool two_units = false;
 	size_t peers = 0;
 
 	for (m = l->medium; m < l->medium + l->media; m++) {
-		if (!is_peer(of, m))
+		if (!is_peer(of, m, since_ns))
 			continue;
 		peers++;
 		first = first ?: m;
@@ -276,7 +280,7 @@ static uint64_t peer_latency_ns(const struct look *l, const struct medium *of)
 	if (!two_units && !(first && mdm_sideline_rival(l->svc->st, of->of->dev)))
 		return 0;
 	m = first;
-	for (size_t slower = (peers - 1) / 2; slower; slower -= is_peer(of, m))
+	for (size_t slower = (peers - 1) / 2; slower; slower -= is_peer(of, m, since_ns))
 		m++;
 	return m->sample->latency_ns;
 }
@@ -338,18 +342,21 @@ static void rate_media(struct look *l)
 
 		if (done[m->class] || s->latency_ns < SLOW_MIN_NS)
 			continue;
-		peers_ns = peer_latency_ns(l, m);
+		peers_ns = peer_latency_ns(l, m, 0);
 		if (!peers_ns || s->latency_ns / peers_ns < l->limit) {
 			done[m->class] = true;
 			continue;
 		}
 		note_outlier(l, m->of);
 		l->has_outlier[m->class] = true;
-		if (!m->of->verdict.times && is_slow_without_queue(l, s, peers_ns))
-			m->of->verdict = (struct slow_verdict){
-				.times = (uint32_t)MIN(s->latency_ns / peers_ns, UINT32_MAX),
-				.latency_us = (uint32_t)MIN(s->latency_ns / 1000, UINT32_MAX),
-				.cause = m->class == CLASS_CACHE ? SLOW_CACHE : SLOW_DISK};
+		if (m->of->verdict.times || !is_slow_without_queue(l, s, peers_ns))
+			continue;
+		m->of->verdict = (struct slow_verdict){
+			.times = (uint32_t)MIN(s->latency_ns / peers_ns, UINT32_MAX),
+			.latency_us = (uint32_t)MIN(s->latency_ns / 1000, UINT32_MAX),
+			.cause = m->class == CLASS_CACHE ? SLOW_CACHE : SLOW_DISK};
+		peers_ns = peer_latency_ns(l, m, m->of->slow->since_ns);
+		m->of->unconfirmed = !peers_ns || s->latency_ns / peers_ns < l->limit;
 	}
 }
 
@@ -380,6 +387,7 @@ static void rate_servers(struct look *l)
 			continue;
 		l->several |= !add_unit(&unit, 1, r->unit); /* two may share a switch */
 		note_outlier(l, r);
+		r->unconfirmed = false;
 		r->verdict = (struct slow_verdict){server->times, server->rtt_us, SLOW_SERVER};
 	}
 }
@@ -439,7 +447,10 @@ static void score(const struct look *l, const struct rated *r)
 		slow->slow_ms -= MIN(slow->slow_ms, 2 * ms);
 		return;
 	}
-	slow->slow_ms = MIN(slow->slow_ms + ms, INTERVAL_MAX_MS);
+	if (!slow->slow_ms)
+		slow->since_ns = l->now;
+	if (!r->unconfirmed || slow->slow_ms < UNCONFIRMED_MAX_MS)
+		slow->slow_ms = MIN(slow->slow_ms + ms, INTERVAL_MAX_MS);
 	slow->verdict = r->verdict;
 	slow->verdict_ns = l->now;
 }

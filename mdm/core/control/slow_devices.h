@@ -48,6 +48,7 @@ struct slow_device {
 	struct slow_sample sample[SLOW_SERVER];
 	struct slow_verdict verdict; /* the last one that found it slow, */
 	uint64_t verdict_ns;	     /* and when */
+	uint64_t since_ns;	     /* the look that began @slow_ms */
 	/* Since slow_device_restart(): */
 	uint32_t slow_ms;      /* for how long it has been slow; falls twice as fast */
 	uint32_t recurring_ms; /* the same, but falls slowly */

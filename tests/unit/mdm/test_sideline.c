@@ -83,6 +83,22 @@ static void explained_latency_sidelines_nobody(void **state)
 	assert_int_equal(events("SIDELINE_BEGUN"), 0);
 }
 
+static void earlier_samples_of_idle_peers_sideline_nobody(void **state)
+{
+	for (unsigned steps = 0; steps < 10; steps += 3) {
+		open_pool(4, 3);
+		pass(10);
+		for (unsigned i = 0; i < steps; i++)
+			step();
+		make_slow(SLOW);
+		for (unsigned i = SLOW + 1; i < 4; i++)
+			does[i].per_s = 0;
+		pass(30);
+		assert_int_equal(events("SIDELINE_BEGUN"), 0);
+		close_pool(state);
+	}
+}
+
 static void a_rebuild_target_is_busy_and_not_slow(void **state)
 {
 	open_pool(3, 3);
@@ -399,6 +415,7 @@ int main(int argc, char **argv)
 		TEST(a_slow_disk_gives_up_primaries_and_replicas),
 		TEST(with_two_replicas_only_primaries_move),
 		TEST(explained_latency_sidelines_nobody),
+		cmocka_unit_test(earlier_samples_of_idle_peers_sideline_nobody),
 		TEST(a_rebuild_target_is_busy_and_not_slow),
 		TEST(an_hdd_is_compared_with_hdds_that_have_no_cache),
 		TEST(a_slow_cache_ssd_sidelines_but_evicts_no_disk),

@@ -93,8 +93,8 @@ void sds_retain_run(struct sds_store *s)
 		r->labelled_seq = s->label.journal_durable;
 	while (r->count && label_covers(s, s->ext[r->first].e.seq))
 		release_oldest(s);
+	run_flushes(s); /* first, or they would never see the label at rest */
 	if (!s->label_step &&
 	    ((r->count && is_short(s)) || (!s->closing && !sds_store_emptied_for_good(s))))
 		sds_label_write(s);
-	run_flushes(s);
 }

@@ -91,7 +91,7 @@ static void lose_free_record(unsigned kind)
 static void flushed(struct sds_store_op *op, int status)
 {
 	assert_int_equal(status, 0);
-	r.flag = true;
+	*(bool *)op->owner = true;
 }
 
 static void the_flush_of_a_resync_covers_chunks_and_checksums(void **state)
@@ -103,11 +103,31 @@ static void the_flush_of_a_resync_covers_chunks_and_checksums(void **state)
 	fill(&r, 1, 77);
 	assert_int_equal(rig_op(&r, SDS_STORE_WRITE, OLD, 0, 0, 1), 0);
 	r.flag = false;
+	op.owner = &r.flag;
 	sds_store_submit(r.store, &op);
 	assert_true(simworld_until(&r.w, &r.flag, 1000));
 	crash_and_lose_journal_end();
 	assert_verified(0);
 	assert_verified(1);
+}
+
+static void a_flush_ends_while_a_full_device_keeps_freeing(void **state)
+{
+	struct sds_store_op op = {.kind = SDS_STORE_FLUSH, .building = true, .done = flushed};
+	bool done = false;
+	unsigned chunk;
+
+	start_device();
+	for (chunk = 2; chunk < EXTENTS - 1; chunk++)
+		write_chunk(OTHER, chunk);
+	assert_int_equal(rig_op(&r, SDS_STORE_DISCARD, OTHER, 2, 0, ASH_CHUNK_BLOCKS), 0);
+	op.owner = &done;
+	sds_store_submit(r.store, &op);
+	for (chunk = 3; !done; chunk++) {
+		assert_true(chunk < EXTENTS / 2);
+		assert_int_equal(rig_op(&r, SDS_STORE_DISCARD, OTHER, chunk, 0, ASH_CHUNK_BLOCKS),
+				 0);
+	}
 }
 
 static void a_lost_strip_leaves_the_data(void **state)
@@ -177,6 +197,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(the_flush_of_a_resync_covers_chunks_and_checksums,
 					  end_rig),
+		cmocka_unit_test_teardown(a_flush_ends_while_a_full_device_keeps_freeing, end_rig),
 		cmocka_unit_test_teardown(a_lost_strip_leaves_the_data, end_rig),
 		cmocka_unit_test_teardown(a_lost_discard_of_a_merge_leaves_the_data, end_rig),
 		cmocka_unit_test_teardown(a_lost_discard_of_a_client_leaves_the_data, end_rig),

@@ -75,6 +75,22 @@ static void release_held(struct sds *s, uint64_t now)
 	}
 }
 
+/* Any primary verifies the shards of a dirty stub when their holder returns (seal/recheck.c). */
+static bool awaits_holder(const struct sds_dev *dev, const struct sds_chunk_info *info)
+{
+	const struct ash_map *map = dev->s->map;
+	struct sds_stub stub;
+
+	if (!sds_is_twin(info->node) ||
+	    !sds_store_stub(dev->store, sds_twin_layer(info->node), info->chunk, &stub))
+		return false;
+	for (unsigned i = 0; i < stub.k + stub.m; i++)
+		if (ash_map_shard_state(map, ash_map_device_by_number(map, stub.device[i])) ==
+		    ASH_SHARDS_AWAY)
+			return true;
+	return false;
+}
+
 static void go_through(struct sds *s, struct sds_dev *dev, unsigned *look)
 {
 	struct sds_chunk_info info;
@@ -83,7 +99,11 @@ static void go_through(struct sds *s, struct sds_dev *dev, unsigned *look)
 	while (sds_store_next_unsettled(dev->store, &dev->equal_cursor, look, &info)) {
 		const struct sds_pg *pg = pg_of(s, info.node, info.chunk);
 
-		if (pg && pg->dev == dev && pg->equal)
+		if (!pg || pg->dev != dev || !pg->equal)
+			continue;
+		if (awaits_holder(dev, &info))
+			dev->equal_again = true;
+		else
 			cleared += sds_store_equal(dev->store, info.node, info.chunk, pg->equal);
 	}
 	if (cleared)

@@ -493,6 +493,32 @@ static void recent_shards_are_verified_when_their_holder_returns(void **state)
 	assert_int_equal(next(r, SEAL_VERIFY)->chunk, 2);
 }
 
+static bool stays_dirty(struct rig *r)
+{
+	struct sds_chunk_info info;
+
+	sds_store_mark(r->x->dev.store, 2);
+	r->x->pg.equal = 2;
+	r->x->dev.equal_ns = 1;
+	equal_tick(&r->x->s, r->x->w.now_ns);
+	assert_true(sds_store_lookup(r->x->dev.store, sds_twin(NODE), 1, &info));
+	return info.unsettled;
+}
+
+static void a_stub_stays_dirty_while_a_holder_is_away(void **state)
+{
+	struct rig *r = *state;
+
+	equal_init(&r->x->s);
+	add_stub(r, 1, 7);
+	r->sds[1].up = false;
+	publish(r);
+	assert_true(stays_dirty(r));
+	r->sds[1].up = true;
+	publish(r);
+	assert_false(stays_dirty(r));
+}
+
 /* ------------------------------------------------------------ jobs and reports */
 
 static struct seal_job *start_job(struct rig *r)
@@ -783,6 +809,7 @@ int main(int argc, char **argv)
 		TEST(shards_leave_a_draining_device_and_a_crowded_fault_set),
 		TEST(a_recheck_is_not_done_before_the_shards_are_verified),
 		TEST(recent_shards_are_verified_when_their_holder_returns),
+		TEST(a_stub_stays_dirty_while_a_holder_is_away),
 		TEST(a_report_waits_for_the_commits_of_older_maps),
 		TEST(a_commit_obeys_the_newest_map),
 		TEST(a_repair_preempts_a_seal_that_waits),

@@ -60,6 +60,7 @@ static void copy(struct sds_pg *to, const struct sds_pg *from)
 	to->lost = from->lost;
 	to->led_since = from->led_since;
 	to->outage_gen = from->outage_gen;
+	witness_copy(to, from);
 	to->stamp_due = from->stamp_due;
 	to->stamp_gen = from->stamp_gen;
 	to->change_number = from->change_number;
@@ -132,9 +133,10 @@ static void fold(struct sds *s, const struct sds_pool *table)
 
 	for (uint32_t i = 0; goal && (i < table->pgs || i < goal->pgs); i++) {
 		struct sds_pg *to = pg_in(goal, i & (goal->pgs - 1));
+		const struct sds_pg *from = pg_in(table, i & (table->pgs - 1));
 
-		inherit_debts(to, pg_in(table, i & (table->pgs - 1)));
-		witness_forget(to); /* it does not know which of the table's blocks have changed */
+		inherit_debts(to, from);
+		witness_merge(to, from);
 		/* The two PGs have numbered their changes independently. */
 		to->folded_seq = s->seq;
 		to->folded = true;

@@ -202,24 +202,66 @@ static uint64_t bits_of(const struct sds_block_run *run, unsigned word)
 	return UINT64_MAX >> (64 - (end - first)) << first % 64;
 }
 
-void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run)
+static void add_bits(struct sds_pg *pg, uint64_t key, uint64_t more)
 {
 	struct ash_htab *blocks = &pg->witnesses.blocks;
+	uint64_t bits = (uintptr_t)ash_htab_get(blocks, key);
 
-	for (unsigned word = run.first / 64;
-	     pg->witnesses.outage_gen && run.count && word * 64 < run.first + run.count; word++) {
-		uint64_t key = key_of(what, &run, word),
-			 bits = (uintptr_t)ash_htab_get(blocks, key);
-
-		if (pg->s->witness_bitmaps >= BITMAPS_MAX ||
-		    ash_htab_put(blocks, key, (void *)(bits | bits_of(&run, word)))) {
-			sds_trace(pg->s, ASH_LOG_NOTICE, "event=witnesses_expired pool=%llu pg=%u",
-				  (unsigned long long)pg->pool->id, pg->pg);
-			witness_forget(pg);
-			return;
-		}
-		pg->s->witness_bitmaps += !bits;
+	if (pg->s->witness_bitmaps >= BITMAPS_MAX ||
+	    ash_htab_put(blocks, key, (void *)(bits | more))) {
+		sds_trace(pg->s, ASH_LOG_NOTICE, "event=witnesses_expired pool=%llu pg=%u",
+			  (unsigned long long)pg->pool->id, pg->pg);
+		witness_forget(pg);
+		return;
 	}
+	pg->s->witness_bitmaps += !bits;
+}
+
+void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run)
+{
+	for (unsigned word = run.first / 64;
+	     pg->witnesses.outage_gen && run.count && word * 64 < run.first + run.count; word++)
+		add_bits(pg, key_of(what, &run, word), bits_of(&run, word));
+}
+
+static void add_history(struct sds_pg *to, const struct sds_pg *from)
+{
+	const void *bits;
+	uint64_t key;
+
+	for (size_t at = 0; to->witnesses.outage_gen &&
+			    (bits = ash_htab_next(&from->witnesses.blocks, &at, &key));)
+		add_bits(to, key, (uintptr_t)bits);
+}
+
+void witness_copy(struct sds_pg *to, const struct sds_pg *from)
+{
+	to->witnesses = from->witnesses;
+	to->witnesses.blocks = (struct ash_htab){0};
+	add_history(to, from);
+}
+
+static bool has_witness(const struct sds_witnesses *all, const struct sds_witness *wanted)
+{
+	for (const struct sds_witness *w = all->of; w < all->of + ASH_ROW_REPLICAS_MAX; w++)
+		if (w->device == wanted->device && w->incarnation == wanted->incarnation)
+			return true;
+	return false;
+}
+
+void witness_merge(struct sds_pg *to, const struct sds_pg *from)
+{
+	const struct sds_witnesses *ours = &to->witnesses, *theirs = &from->witnesses;
+	bool same = ours->outage_gen == theirs->outage_gen &&
+		    ours->last_left_gen == theirs->last_left_gen && to->dev == from->dev &&
+		    to->role == from->role;
+
+	for (unsigned i = 0; i < ASH_ROW_REPLICAS_MAX; i++)
+		same &= !ours->of[i].device || has_witness(theirs, &ours->of[i]);
+	if (same)
+		add_history(to, from);
+	else
+		witness_forget(to);
 }
 
 bool witness_noted(const struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run)

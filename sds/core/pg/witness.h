@@ -44,6 +44,10 @@ struct sds_block_run {
 
 void witness_follow_row(struct sds_pg *pg);
 void witness_forget(struct sds_pg *pg);
+/* For a PG that a split or a fork has just made of @from. */
+void witness_copy(struct sds_pg *to, const struct sds_pg *from);
+/* @to takes the chunks of @from. It keeps its witnesses only if both PGs had the same outage. */
+void witness_merge(struct sds_pg *to, const struct sds_pg *from);
 /* The witness that the row lists at that index, or NULL. */
 struct sds_witness *witness_at(struct sds_pg *pg, unsigned replica);
 /* The same if it is open, has lost no write that the primary has kept, and answers. */

@@ -152,6 +152,21 @@ def test_a_flush_of_the_last_server_alone_survives_a_power_cut_of_both(make_clus
     story.restart_and_check()
 
 
+def test_a_split_keeps_the_witnesses(make_cluster):
+    story = Story(make_cluster, 2, 16)
+    c = story.c
+    story.write(0, "old")
+    story.wait_labelled()
+    story.write(100, "hot")
+    story.crash()
+    story.damage_first_blocks()
+    c.control("start", "mdm", VICTIM)
+    wait_until("the PGs to restart", 30, lambda: ((status := c.status())["degraded_pgs"], status["failed_pgs"]) == (16, 0))
+    c.ashlar("pool", "set", "pool1", "--pg-count", 32)
+    wait_until("the split", 30, lambda: c.status()["degraded_pgs"] == 32)
+    story.restart_and_check()
+
+
 def snapshot_and_write(story, block):
     story.c.ashlar("snapshot", "create", "--volume", "v", "--name", "snapshot")
     story.write(block, "new")

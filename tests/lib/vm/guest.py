@@ -11,13 +11,16 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
+import time
 
 HERE = os.path.join(os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__)))), "vm")
 BASE_MODULES = ("virtio_pci", "virtio_net", "virtio_blk", "9pnet_virtio", "9p", "virtio_rng")
 TOP = os.path.dirname(os.path.dirname(HERE))
 # The guest mounts its own file systems here: see init.
 HIDDEN = ("/tmp", "/run", "/var/tmp", "/var/lib", "/mnt", "/media", "/root")
+KERNEL_BOOT_S = 120
 ENV_KEPT = re.compile(r"^(ASHLAR_\w+|VM_\w+|LANG|LC_\w+|PYTEST_\w+)$")
 
 # Kernels that tests/compat/debian13 unpacks, named by their Debian suite.
@@ -201,9 +204,26 @@ class Guest:
                      "-device", f"virtio-blk-pci,drive=d{i},serial=vm{i}"]
         return argv
 
-    def start(self, initrd, disk_files, stdout):
+    def emulate(self, initrd, disk_files, stdout):
         return subprocess.Popen(self.argv(initrd, disk_files), stdin=subprocess.DEVNULL, stdout=stdout,
                                 pass_fds=[self.link.fileno()] if self.link else [])
+
+    def start(self, initrd, disk_files, stdout):
+        """A stock kernel rarely spins on several emulated CPUs before it starts init. It is then booted once more."""
+        process = self.emulate(initrd, disk_files, stdout)
+        deadline = time.monotonic() + KERNEL_BOOT_S
+        try:
+            while process.poll() is None and "init has begun" not in self.console():
+                if time.monotonic() > deadline:
+                    print("the guest's kernel has not started init; booting it again", file=sys.stderr)
+                    self.kill(process)
+                    process.wait(60)
+                    return self.emulate(initrd, disk_files, stdout)
+                time.sleep(0.2)
+        except BaseException:
+            self.kill(process)
+            raise
+        return process
 
     @staticmethod
     def kill(process):

@@ -63,7 +63,8 @@ class DiskImage(Image):
         """The next open reports that the disk may have lost its volatile cache, as after a reboot."""
         for at in LABEL_OFFSETS:
             label = bytearray(self.read(at))
-            struct.pack_into("<Q", label, CACHE_LOSSES_OFFSET, struct.unpack_from("<Q", label, CACHE_LOSSES_OFFSET)[0] + 1)
+            losses = struct.unpack_from("<Q", label, CACHE_LOSSES_OFFSET)[0]
+            struct.pack_into("<Q", label, CACHE_LOSSES_OFFSET, losses + 1)
             struct.pack_into("<I", label, CHECKSUM_OFFSET, 0)
             struct.pack_into("<I", label, CHECKSUM_OFFSET, crc32c(label))
             self.write(at, bytes(label))

@@ -161,7 +161,8 @@ def test_a_split_keeps_the_witnesses(make_cluster):
     story.crash()
     story.damage_first_blocks()
     c.control("start", "mdm", VICTIM)
-    wait_until("the PGs to restart", 30, lambda: ((status := c.status())["degraded_pgs"], status["failed_pgs"]) == (16, 0))
+    wait_until("the PGs to restart", 30, lambda: (
+        (status := c.status())["degraded_pgs"], status["failed_pgs"]) == (16, 0))
     c.ashlar("pool", "set", "pool1", "--pg-count", 32)
     wait_until("the split", 30, lambda: c.status()["degraded_pgs"] == 32)
     story.restart_and_check()

@@ -224,7 +224,12 @@ static void refresh_unjoined(struct mdm_shell *sh)
 static void on_tick(struct ev_loop *loop, ev_timer *timer, int events)
 {
 	struct mdm_shell *sh = timer->data;
+	uint64_t revision = sh->security->own->revision;
 
+	/* A revocation in this very iteration of the loop has not been pushed yet. */
+	shell_security_update(sh);
+	if (sh->security->own->revision != revision)
+		return;
 	refresh_unjoined(sh);
 	confirm_epoch(sh);
 	shell_recheck_peers(sh);

@@ -118,6 +118,8 @@
 	X(JOURNAL_BOUND, "the journal must reach the block that the label names")                  \
 	X(WITNESS, "after an outage, the other last replicas vouch for bad or unverified blocks")  \
 	X(WITNESS_CHANGED, "a witness is not asked for blocks that have changed since it left")    \
+	X(STAMP_DEFERRED, "a last replica's first writes leave the evidence for other blocks")     \
+	X(ACK_EVIDENCE, "a last replica acknowledges no write that a crash could hide")            \
 	X(WITNESS_SERVED, "an unverified block that was served is not replaced from a witness")    \
 	X(WITNESS_AWAITED, "a read that needs a witness waits for one that starts late")           \
 	X(WITNESS_WARM, "a witness that lost its cache does not overrule a primary that kept it")  \

@@ -106,8 +106,9 @@ struct sds {
 	struct ash_list wants;
 	size_t witness_bitmaps; /* of all PGs; see witness.c */
 	bool stamp_due;
-	bool layout_changed; /* by the map being applied */
-	uint64_t rows_seen;  /* one more with each change of a row; from 1 */
+	uint64_t stamps_deferred_ns; /* when the next PG stops deferring; 0 = none does */
+	bool layout_changed;	     /* by the map being applied */
+	uint64_t rows_seen;	     /* one more with each change of a row; from 1 */
 
 	/* op/ */
 	const struct sds_sync_events *sync_events;

@@ -306,6 +306,11 @@ static void store_done(struct sds_store_op *sop, int status)
 	local_done(op, status);
 }
 
+static void evidence_done(struct sds_store_op *sop, int status)
+{
+	local_done(sop->owner, status);
+}
+
 static void stamp_done(void *arg, int status)
 {
 	local_done(arg, status);
@@ -376,6 +381,12 @@ static int32_t registered(const struct sds_op *op, const uint8_t *data)
 	return -1;
 }
 
+bool op_defers_stamp(const struct sds_op *op, unsigned kind)
+{
+	return pg_defers_stamps(op->pg) && !op->of_peer &&
+	       (kind == SDS_STORE_READ || op->change.running);
+}
+
 void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks, uint8_t *data,
 	      uint32_t *crc, void (*stored)(struct sds_op *op, int status))
 {
@@ -395,6 +406,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 		.blocks = blocks,
 		.gen = row ? row->gen : 0,
 		.shrunk_at = stamps ? row->shrunk_at : 0,
+		.defers_stamp = stamps && op_defers_stamp(op, kind),
 		.data = data,
 		.crc = crc,
 		.state = kind == SDS_STORE_READ ? op->state : NULL,
@@ -432,6 +444,23 @@ void op_stamp(struct sds_op *op, uint64_t gen, void (*stored)(struct sds_op *op,
 	op->local_busy = true;
 	op->dev->ops++;
 	sds_store_stamp(op->dev->store, &op->stamp, 1, gen, stamp_done, op);
+}
+
+void op_await_evidence(struct sds_op *op, void (*stored)(struct sds_op *op, int status))
+{
+	assert(!op->local_busy && !op->left);
+	op->sop = (struct sds_store_op){.kind = SDS_STORE_EVIDENCE,
+					.node = op_layer(op),
+					.chunk = op->chunk,
+					.gen = op->pg->row.gen,
+					.shrunk_at = op->pg->row.shrunk_at,
+					.defers_stamp = pg_defers_stamps(op->pg),
+					.done = evidence_done,
+					.owner = op};
+	op->stored = stored;
+	op->local_busy = true;
+	op->dev->ops++;
+	sds_store_submit(op->dev->store, &op->sop);
 }
 
 /* ------------------------------------------------------------ answers */

@@ -94,6 +94,7 @@ struct sds_op_change {
 	uint16_t single_at;	       /* next block when the last replica retries one by one */
 	uint32_t first_number, number; /* in the PG: no step has a lower one; the current step's */
 	uint64_t step_ns;
+	uint64_t evident_at; /* the row's shrunk_at for which the step has awaited its evidence */
 	/* Follows the steps instead of op_finish(); may be NULL. */
 	void (*done)(struct sds_op *op);
 	struct sds_slot slot[OTHERS_MAX];
@@ -300,6 +301,10 @@ bool op_buffer(struct sds_op *op, struct ash_buf **ret_buf, size_t bytes,
 void op_lock(struct sds_op *op, bool shared);
 void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks, uint8_t *data,
 	      uint32_t *crc, void (*stored)(struct sds_op *op, int status));
+/* Whether a store operation of that kind leaves the stamp alone; see store_evidence.c. */
+bool op_defers_stamp(const struct sds_op *op, unsigned kind);
+/* Submits SDS_STORE_EVIDENCE; else as op_store(). */
+void op_await_evidence(struct sds_op *op, void (*stored)(struct sds_op *op, int status));
 /* Journals @gen as the stamp of the chunk in op->stamp; else as op_store(). */
 void op_stamp(struct sds_op *op, uint64_t gen, void (*stored)(struct sds_op *op, int status));
 /* We lead its group, with the device that it began on. */

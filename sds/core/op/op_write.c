@@ -56,6 +56,7 @@ static void step_start(struct sds_op *op)
 	op->change.step_ns = op->s->port->turn_ns;
 	op->change.local_ok = op->change.undone = step->others_only;
 	op->change.local_status = 0;
+	op->change.evident_at = 0;
 	repl_send(op);
 	if (step->others_only) {
 		op->sop.first_only = op->change.over_marks = false;
@@ -276,22 +277,25 @@ static void accuse_refusing(struct sds_op *op)
 
 /* ------------------------------------------------------------ progress */
 
-static void stamped(struct sds_op *op, int status)
+static void evidence_is_durable(struct sds_op *op, int status)
 {
 	op->change.local_status = status;
 	op_check(op);
 }
 
-/* For a write that began before the other replicas left; see store_evidence.c. */
-static bool awaits_stamp(struct sds_op *op)
+/* For a step that has not stamped its chunk; see store_evidence.c. */
+static bool awaits_evidence(struct sds_op *op)
 {
 	const struct ash_row *row = &op->pg->row;
 
-	if (!pg_is_last_replica(row) || op->dev->state != DEV_OPEN ||
+	if ((!op->sop.defers_stamp && !pg_is_last_replica(row)) || op->dev->state != DEV_OPEN ||
+	    op->change.evident_at == row->shrunk_at || !ASH_RULE(ACK_EVIDENCE))
+		return false;
+	if (!op->sop.defers_stamp &&
 	    !sds_store_lacks_evidence(op->dev->store, op_layer(op), op->chunk, row->shrunk_at))
 		return false;
-	op->stamp = (struct sds_chunk_info){.node = op_layer(op), .chunk = op->chunk};
-	op_stamp(op, row->gen, stamped);
+	op->change.evident_at = row->shrunk_at;
+	op_await_evidence(op, evidence_is_durable);
 	return true;
 }
 
@@ -301,7 +305,7 @@ static void step_done(struct sds_op *op)
 	bool building = waits_for_slots(op, false);
 
 	note_for_witnesses(op);
-	if (awaits_stamp(op))
+	if (awaits_evidence(op))
 		return;
 	op->change.delayed = replica_delays_ack(op);
 	if (op->change.delayed)
@@ -381,6 +385,7 @@ void op_row_changed(struct sds_pg *pg)
 			/* The store looks at these when the change is made. */
 			op->sop.gen = pg->row.gen;
 			op->sop.shrunk_at = pg->row.shrunk_at;
+			op->sop.defers_stamp |= op_defers_stamp(op, op->sop.kind);
 		}
 		if (!op->change.running || op->stage != OP_BEGUN)
 			continue;

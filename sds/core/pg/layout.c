@@ -34,6 +34,7 @@ static void inherit_debts(struct sds_pg *to, const struct sds_pg *from)
 	if (!to->dev || to->dev != from->dev || to->role != from->role)
 		return;
 	to->blocked |= from->blocked;
+	to->stamp_due |= from->stamp_due;
 	to->worn |= from->worn;
 	to->log.active |= from->log.active;
 	for (uint32_t i = 0; i < from->log.count; i++)
@@ -61,7 +62,8 @@ static void copy(struct sds_pg *to, const struct sds_pg *from)
 	to->led_since = from->led_since;
 	to->outage_gen = from->outage_gen;
 	witness_copy(to, from);
-	to->stamp_due = from->stamp_due;
+	to->label_due = from->label_due;
+	to->defer_stamps_ns = from->defer_stamps_ns;
 	to->stamp_gen = from->stamp_gen;
 	to->change_number = from->change_number;
 	to->folded_seq = from->folded_seq;

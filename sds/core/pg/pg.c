@@ -438,12 +438,33 @@ static void follow_log(struct sds_pg *pg, const struct ash_row *old)
 		change_log_clear(&pg->log);
 }
 
+static bool has_incarnation(const struct ash_row *row, const struct sds_dev *dev)
+{
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].device == dev->id)
+			return row->replica[i].incarnation == dev->label.incarnation;
+	return false;
+}
+
 static bool row_names(const struct ash_row *row, uint64_t device)
 {
 	for (unsigned i = 0; i < row->replicas; i++)
 		if (row->replica[i].device == device)
 			return true;
 	return false;
+}
+
+/*
+ * Only a replica that was open when the others left defers. After a reopen it may have served a
+ * write that a crash had cut off, and a stale replica must not undo that. @stayed: in sync, on the
+ * same device.
+ */
+static void defer_stamps(struct sds_pg *pg, const struct ash_row *old, bool stayed)
+{
+	if (!stayed || pg->role != ROLE_PRIMARY || !pg_is_last_replica(&pg->row))
+		pg->defer_stamps_ns = 0;
+	else if (pg_is_redundant(old) && has_incarnation(old, pg->dev) && ASH_RULE(STAMP_DEFERRED))
+		pg->defer_stamps_ns = sds_now(pg->s) + WITNESS_OUTAGE_MS * MS;
 }
 
 /* Looks at the row and our devices. @old: the row before, for what is new in this one. */
@@ -489,10 +510,11 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 		pg->led_ns = sds_now(s);
 	if (pg->role == ROLE_PRIMARY && pg->phase == PG_NOT_PRIMARY)
 		promoted(pg, old);
+	defer_stamps(pg, old, dev == old_dev && was != ROLE_BUILDING);
 	if (pg->role == ROLE_PRIMARY &&
 	    (pg_was_left(&pg->row, old) || (old->gen && pg->row.shrunk_at > old->shrunk_at) ||
 	     (was != ROLE_PRIMARY && pg_is_last_replica(&pg->row)))) {
-		pg->stamp_due = s->stamp_due = true;
+		pg->label_due = pg->stamp_due = s->stamp_due = true;
 		dev->alone += pg_is_last_replica(&pg->row);
 	}
 	if (!pg->built || !same_primary(&pg->row, old) || pg->built != old_built)

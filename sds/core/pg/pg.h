@@ -128,6 +128,8 @@ struct sds_pg {
 	bool startup_due;	   /* it took the chunks of a PG in startup while PG_HANDED */
 	bool lost;		   /* was primary until this row */
 	bool stamp_due;		   /* alone in sync since this row */
+	bool label_due;		   /* the device's label has to name this row */
+	uint64_t defer_stamps_ns;  /* until then; 0 = not deferred */
 	uint64_t stamp_gen;	   /* of it, once that is being seen to (settle.c) */
 	struct sds_change_log log; /* as a secondary; a new primary reconciles from it */
 	uint32_t change_number;	   /* primary: of the last change sent */
@@ -217,6 +219,11 @@ static inline bool pg_is_last_replica(const struct ash_row *row)
 static inline bool pg_is_redundant(const struct ash_row *row)
 {
 	return ash_is_redundant(pg_in_sync(row));
+}
+/* In the first minute of a last replica; see store_evidence.c. */
+static inline bool pg_defers_stamps(const struct sds_pg *pg)
+{
+	return pg->defer_stamps_ns != 0;
 }
 /* The replica count of the PG's pool. */
 unsigned pg_replicas(const struct sds_pg *pg);

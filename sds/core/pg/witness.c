@@ -8,7 +8,6 @@
 #include "sds/core/store/evidence.h"
 
 #define BITMAPS_MAX (1U << 20) /* per reactor; they take 32 MiB */
-#define AWAIT_MAX_MS 60000U
 
 void witness_forget(struct sds_pg *pg)
 {
@@ -95,7 +94,7 @@ static bool may_be_starting(const struct sds_pg *pg, unsigned replica)
 
 	return pool && d && d->state == PB__DEVICE_STATE__DEVICE_DOWN &&
 	       sds_now(pg->s) - pg->witnesses.restarted_ns <
-		       MIN(pool->rebuild_grace_ms, AWAIT_MAX_MS) * MS &&
+		       MIN(pool->rebuild_grace_ms, WITNESS_OUTAGE_MS) * MS &&
 	       ASH_RULE(WITNESS_AWAITED);
 }
 

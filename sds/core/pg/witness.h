@@ -17,6 +17,9 @@
 #include "common/base/htab.h"
 #include "common/map/map.h"
 
+/* Servers that go down or return within this time count as one outage. */
+#define WITNESS_OUTAGE_MS 60000U
+
 struct sds_pg;
 
 struct sds_witness {

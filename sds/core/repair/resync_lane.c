@@ -414,7 +414,8 @@ static bool checksum_is_outdated(const struct sds_lane *l, const struct ash_msg 
 	       !(m->h.flags & (ASH_F_UNVERIFIED | ASH_F_NO_EXTENT)) &&
 	       !memcmp(work->buf->base, m->data, ASH_BLOCK_BYTES) &&
 	       sds_store_lookup(work->dev->store, work->h.node, work->chunk, &info) &&
-	       info.stamp < l->y->left_gen;
+	       info.stamp < l->y->left_gen &&
+	       (!info.unsettled || ash_regions_have(info.clean, work->first));
 }
 
 /* It is what we had, if it has the checksum that we have kept. Then it stays there, and from there

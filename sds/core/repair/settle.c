@@ -3,7 +3,8 @@
  * A primary whose in-sync set has shrunk stamps, with that generation, every chunk that may differ
  * from the copies that left: those marked unsettled. The marks are this copy's own and do not
  * travel; stamps go along to whatever is built from it. Hot chunks are left out, so that after a
- * crash their stamps show whether they were written (store_evidence.c). A resync stamps them.
+ * crash their stamps show whether they were written (store_evidence.c). A resync stamps them. For
+ * the same reason a last replica begins only when it has stopped deferring stamps.
  */
 #include <stdlib.h>
 
@@ -105,7 +106,6 @@ static void begin(struct sds *s, struct sds_dev *dev, uint64_t gen)
 		if (job->gen == gen && !job->begun)
 			return;
 	}
-	note_alone(s, dev, gen);
 	if (!ASH_RULE(STAMP))
 		return;
 	job = ash_xcalloc(1, sizeof(*job));
@@ -114,16 +114,32 @@ static void begin(struct sds *s, struct sds_dev *dev, uint64_t gen)
 	ash_list_push_back(&dev->stamping, &job->link);
 }
 
+static bool goes_on_deferring(struct sds *s, struct sds_pg *pg)
+{
+	if (!pg_defers_stamps(pg) || sds_now(s) >= pg->defer_stamps_ns) {
+		pg->defer_stamps_ns = 0;
+		return false;
+	}
+	if (!s->stamps_deferred_ns || pg->defer_stamps_ns < s->stamps_deferred_ns)
+		s->stamps_deferred_ns = pg->defer_stamps_ns;
+	return true;
+}
+
 static void begin_due(struct sds *s)
 {
 	s->stamp_due = false;
+	s->stamps_deferred_ns = 0;
 	ash_list_each(l, &s->local_pgs) {
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
+		bool leads = pg->role == ROLE_PRIMARY && pg->dev->state == DEV_OPEN;
 
-		if (!pg->stamp_due)
+		if (pg->label_due && leads)
+			note_alone(s, pg->dev, pg->row.gen);
+		pg->label_due = false;
+		if (goes_on_deferring(s, pg) || !pg->stamp_due)
 			continue;
 		pg->stamp_due = false;
-		if (pg->role != ROLE_PRIMARY || pg->dev->state != DEV_OPEN)
+		if (!leads)
 			continue;
 		pg->stamp_gen = pg->row.gen;
 		begin(s, pg->dev, pg->row.gen);
@@ -132,7 +148,8 @@ static void begin_due(struct sds *s)
 
 void settle_turn(struct sds *s)
 {
-	if (s->stamp_due)
+	if (s->stamp_due ||
+	    (s->ticked && s->stamps_deferred_ns && sds_now(s) >= s->stamps_deferred_ns))
 		begin_due(s);
 	else if (!s->ticked)
 		return;

@@ -26,7 +26,8 @@ uint32_t sds_store_checksum_before_crash(const struct sds_store *store, uint64_t
 void sds_evidence_note_hot(struct sds_store *s, uint32_t ext); /* before it is distrusted */
 void sds_evidence_note_mismatch(struct sds_store *s, uint32_t ext, unsigned block, uint32_t crc);
 void sds_evidence_forget(struct sds_store *s, uint32_t ext);
-/* Return: the read waits for the journal, and begins again. */
-bool sds_evidence_holds_read(struct sds_store *s, struct sds_store_op *op, uint32_t ext);
+/* Return: @op waits for the chunk's stamp or checksums, and begins again. */
+bool sds_evidence_is_awaited(struct sds_store *s, struct sds_store_op *op, uint32_t ext);
+void sds_evidence_begin(struct sds_store *s, struct sds_store_op *op);
 
 #endif

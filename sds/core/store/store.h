@@ -197,6 +197,9 @@ enum sds_store_kind {
 	SDS_STORE_PRUNE = 10, /* a DISCARD that begins once everything done before it is durable */
 	SDS_STORE_STUB = 11,  /* see store_seal.h */
 	SDS_STORE_STRIP = 12, /* likewise */
+	/* Done when a crash could no longer hide the chunk's completed changes; see
+	 * store_evidence.c. */
+	SDS_STORE_EVIDENCE = 13,
 };
 
 /**
@@ -205,6 +208,7 @@ enum sds_store_kind {
  * @gen, shrunk_at: of the PG; a change is journalled with stamp := gen if the chunk's stamp is
  *          below shrunk_at (that list drives resync). Rebuild passes the survivor's stamp instead:
  *          @stamp_exact. READ: @shrunk_at only on a last replica; see store_evidence.c.
+ * @defers_stamp: an existing extent keeps its stamp. A change then counts only after an EVIDENCE.
  * @data:   4 KiB aligned. READ: filled, blocks * 4096 (blocks not DATA are zeroed). WRITE:
  * borrowed.
  * @crc:    READ: filled, one per block (that of zeros for blocks not DATA). WRITE: given; the store
@@ -235,6 +239,7 @@ struct sds_store_op {
 	bool rebuild;
 	bool all;
 	bool stamp_exact;
+	bool defers_stamp;
 	bool regions;
 	bool building; /* STRIP: see store_seal.h; FLUSH: see store_retain.c */
 	bool unknown;

@@ -375,7 +375,7 @@ static bool plan(struct sds_store *s, struct sds_store_op *op, struct plan *p)
 		p->open = s->ext[p->ext].slot == SDS_NONE ||
 			  s->al.slots[s->ext[p->ext].slot].state == SDS_SLOT_GONE ||
 			  !sds_regions_covered(&s->al.slots[s->ext[p->ext].slot], op);
-		p->stamp = stamp_wanted(&s->ext[p->ext].e, op);
+		p->stamp = !op->defers_stamp && stamp_wanted(&s->ext[p->ext].e, op);
 	}
 	op->first_only = p->all_inherit;
 	op->zero_only = p->zero == op->blocks;
@@ -411,7 +411,7 @@ static void hold(struct sds_store *s, struct sds_store_op *op, const struct plan
 		sds_al_set_streaming(s, x->slot, fresh);
 	if (op->kind == SDS_STORE_WRITE)
 		x->page = sds_page_get(s, x->ext, fresh);
-	if (stamp_wanted(&s->ext[x->ext].e, op)) {
+	if ((fresh || !op->defers_stamp) && stamp_wanted(&s->ext[x->ext].e, op)) {
 		s->ext[x->ext].e.stamp = op->gen;
 		x->flags |= SDS_X_STAMP;
 	}

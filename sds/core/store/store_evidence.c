@@ -5,6 +5,9 @@
  * before the stamp or the write's checksums are durable. Without a stamp, nobody has seen the
  * block's present contents, and a replica that left earlier may restore the version with that
  * checksum.
+ *
+ * One stamp thus gives up the evidence for a whole chunk. While the other replicas may only be the
+ * first to go down in an outage of all, changes defer it, and each waits for its checksums instead.
  */
 #include "sds/core/store/store_int.h"
 
@@ -44,31 +47,54 @@ static void journalled(struct sds_store *s, struct sds_jwait *wait)
 	sds_op_begin(s, sds_op_of(ash_container_of(wait, struct sds_opx, wait)));
 }
 
-bool sds_evidence_holds_read(struct sds_store *s, struct sds_store_op *op, uint32_t ext)
+/* A stamp costs the evidence for the chunk's other blocks, but spares a flush. */
+static bool needs_stamp(const struct sds_store *s, const struct sds_store_op *op, uint32_t ext)
+{
+	bool page_was_refused = s->ext[ext].e.distrust > s->label.label.incarnation;
+
+	return page_was_refused || (slot_of(s, ext)->sums_seq == UINT64_MAX && !op->defers_stamp);
+}
+
+bool sds_evidence_is_awaited(struct sds_store *s, struct sds_store_op *op, uint32_t ext)
 {
 	struct sds_opx *x = sds_opx(op);
 	struct sds_slot *slot;
 	uint64_t seq;
 
-	if (!lacks_evidence(s, ext, op->shrunk_at))
+	if ((x->flags & SDS_X_EVIDENT) || !lacks_evidence(s, ext, op->shrunk_at))
 		return false;
 	slot = &s->al.slots[s->ext[ext].slot];
 	if (s->ext[ext].e.stamp >= op->shrunk_at) {
 		seq = slot->stamp_seq;
-	} else if (slot->sums_seq !=
-		   UINT64_MAX) { /* a stamp would cost the other blocks' evidence */
-		seq = slot->sums_seq;
-		s->j.force |= seq == s->j.next_seq;
-		sds_kick(s);
-	} else if (sds_change_room(s, op, sds_jrec_entry_bytes(0))) {
+	} else if (needs_stamp(s, op, ext)) {
+		if (!sds_change_room(s, op, sds_jrec_entry_bytes(0)))
+			return true;
 		s->ext[ext].e.stamp = op->gen;
 		seq = slot->stamp_seq = sds_journal_entry(s, 0, ext, 0, 0, NULL, NULL);
+	} else if (slot->sums_seq != UINT64_MAX) {
+		seq = slot->sums_seq;
+	} else if (sds_op_pages_are_flushed(s, op)) {
+		seq = sds_journal_last_seq(&s->j);
 	} else {
 		return true;
 	}
+	s->j.force |= seq == s->j.next_seq;
+	x->flags |= SDS_X_EVIDENT;
 	x->wait.fn = journalled;
 	sds_journal_wait(s, &x->wait, seq);
+	sds_kick(s);
 	return true;
+}
+
+/* Without a stamp, only the label shows an outdated MDM that this replica has gone on alone. */
+void sds_evidence_begin(struct sds_store *s, struct sds_store_op *op)
+{
+	if (sds_evidence_is_awaited(s, op, sds_index_find(s, op->node, op->chunk)))
+		return;
+	if (s->label.label.durable_map_version < op->shrunk_at)
+		sds_await_label(s, op);
+	else
+		sds_op_done(s, op, 0);
 }
 
 /* ------------------------------------------------------------ after it */

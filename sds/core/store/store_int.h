@@ -161,6 +161,11 @@ static inline bool sds_journal_durable(const struct sds_journal *j, uint64_t seq
 {
 	return seq <= (ASH_RULE(JOURNAL_PREFIX) ? j->durable : j->newest_done);
 }
+/* The block with the newest record or checksum. */
+static inline uint64_t sds_journal_last_seq(const struct sds_journal *j)
+{
+	return j->next_seq - !(j->records || j->sums_bytes);
+}
 void sds_journal_wait(struct sds_store *s, struct sds_jwait *wait, uint64_t seq);
 /* The device fails or closes: what comes after the last durable block never counts, and may be
  * unreadable. Then only the label can tell. Return: it is to be written (else it names them
@@ -479,20 +484,21 @@ uint32_t sds_table_run_end(const struct sds_store *s, uint32_t block);
 
 /* ------------------------------------------------------------ operations */
 
-#define SDS_X_DATA 1u	    /* data in flight */
-#define SDS_X_JOURNAL 2u    /* record in flight */
-#define SDS_X_DEFERRED 4u   /* data starts when the record is durable */
-#define SDS_X_FAILED 8u	    /* data could not be written: take the change back */
-#define SDS_X_PAGE 16u	    /* checksum page on its way */
-#define SDS_X_FREE 32u	    /* frees its extent */
-#define SDS_X_FIRST 64u	    /* has a first-write record */
-#define SDS_X_STAMP 256u    /* raised the chunk's stamp */
-#define SDS_X_FLUSHED 512U  /* PRUNE: has waited for its flush */
-#define SDS_X_SINGLE 128u   /* read block by block after an error */
-#define SDS_X_QUEUED 1024U  /* gather: waits to start further reads */
-#define SDS_X_BASE 2048U    /* gather: the read of [lo, hi) comes first */
-#define SDS_X_BARRIER 8192U /* @ticket and @fw_no say what it waits for */
-#define SDS_X_SHARD 4096U   /* the base of a struct sds_shard_op */
+#define SDS_X_DATA 1u	     /* data in flight */
+#define SDS_X_JOURNAL 2u     /* record in flight */
+#define SDS_X_DEFERRED 4u    /* data starts when the record is durable */
+#define SDS_X_FAILED 8u	     /* data could not be written: take the change back */
+#define SDS_X_PAGE 16u	     /* checksum page on its way */
+#define SDS_X_FREE 32u	     /* frees its extent */
+#define SDS_X_FIRST 64u	     /* has a first-write record */
+#define SDS_X_STAMP 256u     /* raised the chunk's stamp */
+#define SDS_X_FLUSHED 512U   /* PRUNE: has waited for its flush */
+#define SDS_X_SINGLE 128u    /* read block by block after an error */
+#define SDS_X_QUEUED 1024U   /* gather: waits to start further reads */
+#define SDS_X_BASE 2048U     /* gather: the read of [lo, hi) comes first */
+#define SDS_X_BARRIER 8192U  /* @ticket and @fw_no say what it waits for */
+#define SDS_X_SHARD 4096U    /* the base of a struct sds_shard_op */
+#define SDS_X_EVIDENT 16384U /* has waited for the evidence of its chunk */
 
 /* What an operation keeps in its priv[]. */
 struct sds_opx {
@@ -539,6 +545,9 @@ static inline void sds_queue_add(struct sds_queue *q, struct sds_store_op *op)
 void sds_op_start(struct sds_store *s, struct sds_store_op *op, uint32_t flags);
 void sds_op_begin(struct sds_store *s, struct sds_store_op *op);
 void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status);
+/* Return: earlier writes of the chunk and their checksum pages are durable. If not, @op begins
+ * again. */
+bool sds_op_pages_are_flushed(struct sds_store *s, struct sds_store_op *op);
 void sds_queues_run(struct sds_store *s);
 void sds_ops_fail(struct sds_store *s);
 #define SDS_GATHER_READS 64U

@@ -11,7 +11,8 @@ void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status)
 	struct sds_opx *x = sds_opx(op);
 
 	x->status = status;
-	s->changed |= op->kind != SDS_STORE_READ && op->kind != SDS_STORE_FLUSH;
+	s->changed |= op->kind != SDS_STORE_READ && op->kind != SDS_STORE_FLUSH &&
+		      op->kind != SDS_STORE_EVIDENCE;
 	ash_list_remove(&x->fw);
 	ash_list_remove(&x->wait.link);
 	sds_queue_add(&s->q_done, op);
@@ -46,14 +47,19 @@ static void begin_flush(struct sds_store *s, struct sds_store_op *op)
 	sds_kick(s);
 }
 
-/* If not, the operation begins again. */
-static bool barrier_has_passed(struct sds_store *s, struct sds_store_op *op)
+bool sds_op_pages_are_flushed(struct sds_store *s, struct sds_store_op *op)
 {
 	if (sds_opx(op)->flags & SDS_X_FLUSHED)
-		return !sds_barrier_awaits_seal(s, op);
+		return true;
 	if (!sds_barrier_awaits_pages(s, op))
 		begin_flush(s, op);
 	return false;
+}
+
+/* If not, the operation begins again. */
+static bool barrier_has_passed(struct sds_store *s, struct sds_store_op *op)
+{
+	return sds_op_pages_are_flushed(s, op) && !sds_barrier_awaits_seal(s, op);
 }
 
 void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
@@ -68,6 +74,8 @@ void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
 		sds_change_undo(s, op);
 	else if (x->flags & SDS_X_SHARD)
 		sds_shard_begin(s, op);
+	else if (op->kind == SDS_STORE_EVIDENCE)
+		sds_evidence_begin(s, op);
 	else if (op->kind == SDS_STORE_READ && op->sources)
 		sds_gather_begin(s, op);
 	else if (op->kind == SDS_STORE_READ && !sds_is_twin(op->node))
@@ -84,12 +92,13 @@ void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
 
 void sds_store_submit(struct sds_store *s, struct sds_store_op *op)
 {
-	assert(op->kind >= SDS_STORE_READ && op->kind <= SDS_STORE_STRIP);
+	assert(op->kind >= SDS_STORE_READ && op->kind <= SDS_STORE_EVIDENCE);
 	if (op->kind == SDS_STORE_STUB || op->kind == SDS_STORE_STRIP) {
 		op->first_block = 0;
 		op->blocks = ASH_CHUNK_BLOCKS;
 	}
 	assert(op->kind == SDS_STORE_FLUSH || op->kind == SDS_STORE_DROP ||
+	       op->kind == SDS_STORE_EVIDENCE ||
 	       (op->blocks > 0 && op->first_block + op->blocks <= ASH_CHUNK_BLOCKS));
 	sds_op_start(s, op, 0);
 }

@@ -230,7 +230,7 @@ void sds_read_begin(struct sds_store *s, struct sds_store_op *op)
 		finish(s, op);
 		return;
 	}
-	if (op->shrunk_at && sds_evidence_holds_read(s, op, ext))
+	if (op->shrunk_at && sds_evidence_is_awaited(s, op, ext))
 		return;
 	if (!sds_page_can_get(s, ext)) {
 		sds_queue_add(&s->q_page, op);

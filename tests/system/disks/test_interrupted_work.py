@@ -123,6 +123,20 @@ def test_the_last_server_to_crash_has_damaged_blocks(make_cluster, replicas, oth
     story.wait_reported()
 
 
+@pytest.mark.parametrize("replicas", (2, 3))
+def test_the_last_server_to_crash_has_written_beside_damaged_blocks(make_cluster, replicas):
+    story = Story(make_cluster, replicas, 16, replicas)
+    story.write(0, "old")
+    story.write(100, "old")
+    story.wait_labelled()
+    story.kill_other_servers()
+    story.write(100, "overwritten")
+    story.write(101, "first")
+    story.crash()
+    story.damage_first_blocks()
+    story.restart_and_check()
+
+
 def test_the_last_server_to_crash_keeps_the_writes_that_only_it_has(make_cluster):
     story = Story(make_cluster, 2, 16)
     story.write(0, "old")

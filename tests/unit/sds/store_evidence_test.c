@@ -109,6 +109,39 @@ static void a_write_that_the_last_replica_has_read_is_verified(void **state)
 	crash_and_read(false);
 }
 
+static void write_alone(unsigned block, bool crowded)
+{
+	uint32_t room = r.store->j.room;
+
+	r.gen = r.shrunk_at = LEFT_GEN;
+	r.defers_stamp = true;
+	sds_store_note_map(r.store, LEFT_GEN, 0, 0, true);
+	r.store->j.room = crowded ? 1 : room; /* no checksums fit */
+	write_block(TARGET, block, 2);
+	r.store->j.room = room;
+	assert_int_equal(rig_op(&r, SDS_STORE_EVIDENCE, TARGET, 0, 0, 0), 0);
+	assert_int_equal(r.store->label.label.durable_map_version, LEFT_GEN);
+}
+
+static void a_write_with_a_deferred_stamp_is_verified_and_voids_nothing(void **state)
+{
+	for (unsigned crowded = 0; crowded < 2; crowded++) {
+		uint32_t crc;
+
+		start(true);
+		crc = write_block(TARGET, 0, 1);
+		write_block(TARGET, 1, 1);
+		journal_checksums();
+		write_alone(1, crowded);
+		crash_and_read(true);
+		assert_int_equal(checksum_before_crash(), crc);
+		assert_int_equal(rig_op(&r, SDS_STORE_READ, TARGET, 0, 1, 1), 0);
+		assert_false(r.op.unknown);
+		if (!crowded)
+			rig_done(&r);
+	}
+}
+
 /* As a merge does. */
 static void move_block(bool crowded)
 {
@@ -156,6 +189,7 @@ int main(void)
 		TEST(a_write_of_the_last_replica_voids_that_checksum),
 		TEST(an_earlier_crash_does_not_void_it),
 		TEST(a_write_that_the_last_replica_has_read_is_verified),
+		TEST(a_write_with_a_deferred_stamp_is_verified_and_voids_nothing),
 		TEST(a_damaged_copy_is_not_rolled_back_once_its_source_is_gone),
 		TEST(a_copy_is_verified_although_the_journal_was_crowded),
 	};

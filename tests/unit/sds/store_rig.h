@@ -26,6 +26,7 @@ struct rig {
 	uint8_t state[ASH_CHUNK_BLOCKS];
 	struct sds_store_op op; /* of the last call */
 	uint64_t gen, shrunk_at;
+	bool defers_stamp;
 	bool accept_loss; /* a damaged cache table is abandoned */
 	bool all;	  /* operations may take kept extents */
 	bool fua;	  /* they are forced to the medium */

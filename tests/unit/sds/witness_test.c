@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "sds/core/store/evidence.h"
 #include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/sealed_pair.h"
 #include "tests/unit/sds/store_tamper.h"
@@ -163,6 +164,8 @@ static void an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier(vo
 {
 	struct pair *p = *state;
 
+	sds_store_mark(p->x->dev.store, 2);
+	assert_true(sds_store_equal(p->x->dev.store, NODE, CHUNK, 2));
 	leave_before_the_primary(p);
 	tamper_change_checksum(p->x->dev.store, block_id(1));
 	resync(p);
@@ -371,6 +374,53 @@ static void a_replica_that_left_earlier_is_no_witness(void **state)
 	pair_expect(p, "aba.");
 }
 
+static uint64_t stamp_of(const struct side *x)
+{
+	struct sds_chunk_info info;
+
+	assert_true(sds_store_lookup(x->dev.store, NODE, CHUNK, &info));
+	return info.stamp;
+}
+
+static void a_last_replica_waits_for_checksums_instead_of_stamping(void **state)
+{
+	struct pair *p = *state;
+	struct side *x = p->x;
+
+	leave_before_the_primary(p);
+	settle_turn(&x->s);
+	pair_write(p, 1, 1, 'b');
+	pair_discard(p, 2, 1);
+	assert_true(stamp_of(x) < x->row.shrunk_at);
+	assert_false(sds_store_lacks_evidence(x->dev.store, NODE, CHUNK, x->row.shrunk_at));
+	resync(p);
+	expect(p->y, 1, 0, 'b');
+}
+
+static void after_a_minute_it_stamps(void **state)
+{
+	struct pair *p = *state;
+	struct side *x = p->x;
+
+	leave_before_the_primary(p);
+	settle_turn(&x->s);
+	x->w.port.turn_ns = x->w.now_ns += WITNESS_OUTAGE_MS * MS;
+	x->s.ticked = true;
+	settle_turn(&x->s);
+	pair_write(p, 1, 1, 'b');
+	assert_int_equal(stamp_of(x), x->row.gen);
+}
+
+static void after_an_outage_it_stamps_at_once(void **state)
+{
+	struct pair *p = *state;
+
+	leave_before_the_primary(p);
+	outage(p, false);
+	pair_write(p, 1, 1, 'b');
+	assert_int_equal(stamp_of(p->x), p->x->row.gen);
+}
+
 static void a_witness_of_an_earlier_release_delays_nothing(void **state)
 {
 	struct pair *p = *state;
@@ -425,6 +475,9 @@ int main(int argc, char **argv)
 		TEST(a_cold_witness_does_not_revert_an_unflushed_write),
 		TEST(a_cold_witness_counts_after_a_power_cut_of_both),
 		TEST(a_replica_that_left_earlier_is_no_witness),
+		TEST(a_last_replica_waits_for_checksums_instead_of_stamping),
+		TEST(after_a_minute_it_stamps),
+		TEST(after_an_outage_it_stamps_at_once),
 		TEST(a_witness_of_an_earlier_release_delays_nothing),
 		TEST(a_silent_witness_delays_reads_for_a_bounded_time),
 	};

@@ -95,6 +95,9 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM, 0},
 	{ASH_GATE_CONDITIONAL_CHANGES, "conditional-changes",
 	 "If-Match and atomic patches in the API", ASH_GATE_MDM, 0},
+	{ASH_GATE_CACHE_VERSIONS, "cache-versions",
+	 "an outdated table block of a write-back cache is detected", ASH_GATE_MDM | ASH_GATE_SDS,
+	 0},
 	{0},
 };
 

@@ -133,6 +133,7 @@
 	X(CACHE_DRAIN_FIRST, "a block is durable on the disk before its line is clean")            \
 	X(CACHE_BIND, "lines become dirty only after the label names the cache")                   \
 	X(CACHE_UNBIND, "the label names the cache until the last line is clean")                  \
+	X(CACHE_VERSIONS, "an outdated block of a cache's table is refused")                       \
 	X(CACHE_WARM_IDLE, "clean lines are listed after the last fill and write-back has ended")  \
 	X(CACHE_WARM_DIRTY, "the list of clean lines overwrites no dirty line")                    \
 	X(CACHE_WARM_FLUSH, "disk and SSD are flushed before the header names the list")           \

@@ -115,5 +115,5 @@ class SsdImage(Image):
     def dirty(self) -> dict[int, int]:
         """For each dirty line, the offset of its block on the disk."""
         sectors = struct.iter_unpack(f"<{SSD_SECTOR_LINES}Q8x", self.read(self.table_offset, self.table_bytes))
-        blocks = (block for sector in sectors for block in sector)
+        blocks = (block % (1 << 48) for sector in sectors for block in sector)
         return {line: block * BLOCK for line, block in enumerate(blocks) if block}

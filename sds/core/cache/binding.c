@@ -55,8 +55,10 @@ static bool skips_damage(struct dc_tier *t, int error)
 static int load_block(struct dc_tier *t, uint32_t index, const uint8_t *in)
 {
 	uint64_t blocks[SDS_SHARE_TABLE_LINES];
-	int err = sds_share_table_decode(t->header.binding, index, in, blocks);
+	struct sds_sector_version versions[SDS_SHARE_TABLE_SECTORS];
+	int err = sds_share_table_decode(t->header.binding, index, in, blocks, versions);
 
+	dc_versions_load(t, index, versions);
 	for (uint32_t i = 0; i < SDS_SHARE_TABLE_LINES; i++) {
 		uint32_t slot = index * SDS_SHARE_TABLE_LINES + i;
 
@@ -83,6 +85,8 @@ static void read_table(struct dc_tier *t)
 			       t->table_at < t->singly_end ? 1 : table_piece(t), table_read);
 		return;
 	}
+	if (!t->cache->table_damaged && !dc_versions_match_header(t) && !skips_damage(t, -EBADMSG))
+		return;
 	t->changed = t->cache->table_damaged; /* the header may need a rewrite */
 	dc_warm_load(t);
 }
@@ -167,7 +171,12 @@ void dc_binding_load(struct dc_tier *t, const struct sds_label *label)
 
 static void header_written(struct ash_disk_op *op, int result)
 {
-	dc_meta_completed(op, result);
+	struct dc_tier *t = dc_meta_completed(op, result);
+
+	if (!t || t->next_header != DC_HEADER_WRITING)
+		return;
+	t->next_header = DC_HEADER_IDLE;
+	dc_flash_run_commits(t);
 }
 
 static void write_header(struct dc_tier *t)
@@ -176,6 +185,14 @@ static void write_header(struct dc_tier *t)
 	t->header_ns = t->port->turn_ns;
 	sds_share_header_encode(&t->header, t->meta);
 	dc_meta_submit(t, ASH_DISK_WRITE, 0, 1, header_written);
+}
+
+void dc_binding_write_due_header(struct dc_tier *t)
+{
+	t->next_header = DC_HEADER_WRITING;
+	t->header.seq++;
+	dc_versions_put_in_header(t);
+	write_header(t);
 }
 
 static void table_written(struct ash_disk_op *op, int result);
@@ -193,10 +210,14 @@ static void table_written(struct ash_disk_op *op, int result)
 {
 	struct dc_tier *t = dc_meta_completed(op, result);
 
-	if (t && table_piece(t))
+	if (!t)
+		return;
+	if (table_piece(t)) {
 		write_table(t);
-	else if (t)
-		write_header(t);
+		return;
+	}
+	dc_versions_put_in_header(t);
+	write_header(t);
 }
 
 static void format(struct dc_tier *t, const struct sds_label *label)
@@ -252,8 +273,8 @@ static void bound_pulse(struct dc_tier *t, const struct sds_label *label)
 	} else if (label->cache.seq != t->header.seq) {
 		name_in_label(t);
 	} else if (label->durable_cache.seq == t->header.seq && t->port->turn_ns >= due_ns) {
-		t->header.seq++;
-		write_header(t);
+		t->next_header = DC_HEADER_DUE;
+		dc_flash_run_commits(t);
 	}
 }
 
@@ -261,7 +282,7 @@ void dc_binding_pulse(struct dc_tier *t)
 {
 	const struct sds_label *label = sds_store_label(t->cache->store);
 
-	if (t->meta_busy)
+	if (t->meta_busy || t->next_header)
 		return;
 	switch (t->binding) {
 	case DC_UNBOUND:

@@ -67,6 +67,7 @@ static void tier_free(struct dc_tier *t)
 {
 	ash_list_remove(&t->link);
 	dc_lines_done(&t->lines);
+	free(t->versions.sector);
 	free(t->requests);
 	free(t->buffers);
 	free(t);
@@ -152,7 +153,9 @@ static int tier_allocate(struct dc_tier *t, uint32_t lines)
 	t->buffers =
 		aligned_alloc(ASH_BLOCK_BYTES, DC_REQUESTS * request_bytes + SSD_META_BYTES +
 						       (size_t)DC_COMMIT_BLOCKS * ASH_BLOCK_BYTES);
-	if (!t->requests || !t->buffers)
+	t->versions.sector = calloc(sds_share_table_blocks(lines),
+				    SDS_SHARE_TABLE_SECTORS * sizeof(*t->versions.sector));
+	if (!t->requests || !t->buffers || !t->versions.sector)
 		return -ENOMEM;
 	for (size_t i = 0; i < DC_REQUESTS; i++) {
 		t->requests[i].tier = t;
@@ -357,6 +360,11 @@ void sds_dcache_set_store(struct sds_dcache *c, struct sds_store *store)
 		sds_store_fail(store, -ENODEV, "cache");
 }
 
+void sds_dcache_number_sectors(struct sds_dcache *c)
+{
+	c->numbers_sectors = true;
+}
+
 void sds_dcache_set_mode(struct sds_dcache *c, enum sds_dcache_mode mode)
 {
 	c->mode = mode;
@@ -416,7 +424,7 @@ void sds_dcache_pulse(struct sds_dcache *c)
 	if (!c->store)
 		return;
 	t->ready = t->ready || (t->warm.state == DC_WARM_DONE && earlier_ops_completed(t));
-	dc_flash_mend_table(t);
+	dc_flash_run_commits(t);
 	dc_drain_run(t);
 	dc_binding_pulse(t);
 }

@@ -65,6 +65,8 @@ void sds_dcache_resume(struct sds_dcache *c, struct ash_disk *ssd,
  * (table_damaged in the statistics), the store must be opened with sds_store_salvage().
  */
 void sds_dcache_accept_loss(struct sds_dcache *c);
+/* From now on the table has a format that releases before 0.5.0 refuse; see versions.c. */
+void sds_dcache_number_sectors(struct sds_dcache *c);
 /* The goal that pulses work towards. SDS_DCACHE_OFF drains, then closes the SSD. */
 void sds_dcache_set_mode(struct sds_dcache *c, enum sds_dcache_mode mode);
 /* The disk has left the system: closing marks the share as unused, and drops its dirty data. */

@@ -10,11 +10,17 @@
 #define LABEL_MAGIC 0x0a0d636c48534101ULL
 #define HEADER_MAGIC 0x0a0d736c48534101ULL
 #define LIST_MAGIC 0x0a0d776c48534101ULL
+#define SUM_MAGIC 0x0a0d766c48534101ULL
 #define LIST_OFFSET 128U
+#define SUM_OFFSET 256U
 #define REFERENCED (1ULL << 63)
 #define VERSION 1U
 #define SECTOR_BYTES 512U
-#define SECTORS (ASH_BLOCK_BYTES / SECTOR_BYTES)
+#define SECTORS SDS_SHARE_TABLE_SECTORS
+/* A version is spread over the top bits of a sector's first entries. */
+#define BLOCK_BITS 48U
+#define PIECE_BITS (64U - BLOCK_BITS)
+#define PIECES 3U
 #define SECTOR_LINES (SDS_SHARE_TABLE_LINES / SECTORS)
 #define LINES_MAX (1U << 31)
 #define SHARE_MAX_BYTES (1ULL << 56)
@@ -43,8 +49,9 @@ struct disk_list {
 	ash_le32 lines, first, blocks, clean_lines, hand, wrapped;
 };
 _Static_assert(sizeof(struct disk_record) <= LIST_OFFSET &&
-		       LIST_OFFSET + sizeof(struct disk_list) <= SECTOR_BYTES,
-	       "the header and its list are written atomically");
+		       LIST_OFFSET + sizeof(struct disk_list) <= SUM_OFFSET &&
+		       SUM_OFFSET + sizeof(struct disk_record) <= SECTOR_BYTES,
+	       "the header, its list and its sum are written atomically");
 
 struct disk_kept {
 	ash_le64 block[SDS_SHARE_LIST_LINES]; /* with REFERENCED */
@@ -56,7 +63,7 @@ struct disk_kept {
 _Static_assert(sizeof(struct disk_kept) == ASH_BLOCK_BYTES, "it takes the place of a line");
 
 static void record_encode(uint64_t magic, const uint8_t uuid[16], const uint64_t value[3],
-			  uint8_t out[ASH_BLOCK_BYTES])
+			  uint8_t *out)
 {
 	struct disk_record d = {.magic = ash_put64(magic), .version = ash_put32(VERSION)};
 
@@ -64,7 +71,6 @@ static void record_encode(uint64_t magic, const uint8_t uuid[16], const uint64_t
 	for (unsigned i = 0; i < 3; i++)
 		d.value[i] = ash_put64(value[i]);
 	d.crc = ash_put32(ash_crc32c(&d, sizeof(d)));
-	memset(out, 0, ASH_BLOCK_BYTES);
 	memcpy(out, &d, sizeof(d));
 }
 
@@ -78,7 +84,7 @@ static bool matches(uint64_t stored, uint64_t computed)
 #endif
 }
 
-static int record_decode(uint64_t magic, const uint8_t in[ASH_BLOCK_BYTES], uint8_t ret_uuid[16],
+static int record_decode(uint64_t magic, const uint8_t *in, uint8_t ret_uuid[16],
 			 uint64_t ret_value[3])
 {
 	struct disk_record d;
@@ -99,6 +105,7 @@ static int record_decode(uint64_t magic, const uint8_t in[ASH_BLOCK_BYTES], uint
 
 void sds_ssd_label_encode(const struct sds_ssd_label *label, uint8_t out[ASH_BLOCK_BYTES])
 {
+	memset(out, 0, ASH_BLOCK_BYTES);
 	record_encode(LABEL_MAGIC, label->uuid, (uint64_t[3]){label->shares, label->share_bytes},
 		      out);
 }
@@ -122,8 +129,13 @@ int sds_ssd_label_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_ssd_label
 
 void sds_share_header_encode(const struct sds_share_header *header, uint8_t out[ASH_BLOCK_BYTES])
 {
+	memset(out, 0, ASH_BLOCK_BYTES);
 	record_encode(HEADER_MAGIC, header->device_uuid,
 		      (uint64_t[3]){header->binding, header->seq, header->lines}, out);
+	if (header->table_number)
+		record_encode(SUM_MAGIC, header->device_uuid,
+			      (uint64_t[3]){header->table_number, header->table_sum},
+			      out + SUM_OFFSET);
 }
 
 int sds_share_header_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_share_header *ret_header)
@@ -136,6 +148,10 @@ int sds_share_header_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_share_
 	ret_header->binding = value[0];
 	ret_header->seq = value[1];
 	ret_header->lines = value[2];
+	/* If this record is damaged, the sum differs from the table's. */
+	err = record_decode(SUM_MAGIC, in + SUM_OFFSET, (uint8_t[16]){0}, value);
+	ret_header->table_number = err ? 0 : value[0];
+	ret_header->table_sum = err ? 0 : value[1];
 	return 0;
 }
 
@@ -231,8 +247,26 @@ static uint64_t sector_check(const struct disk_sector *d, uint64_t binding, uint
 	return binding ^ position << 32 ^ ash_crc32c(d->block, sizeof(d->block));
 }
 
+static void put_pieces(ash_le64 entries[PIECES], uint64_t value)
+{
+	for (unsigned i = 0; i < PIECES; i++, value >>= PIECE_BITS)
+		entries[i] = ash_put64(ash_get64(entries[i]) | value << BLOCK_BITS);
+}
+
+static uint64_t take_pieces(uint64_t entries[PIECES])
+{
+	uint64_t value = 0;
+
+	for (unsigned i = 0; i < PIECES; i++) {
+		value |= entries[i] >> BLOCK_BITS << i * PIECE_BITS;
+		entries[i] &= UINT64_MAX >> PIECE_BITS;
+	}
+	return value;
+}
+
 void sds_share_table_encode(uint64_t binding, uint32_t index,
 			    const uint64_t blocks[SDS_SHARE_TABLE_LINES],
+			    const struct sds_sector_version versions[SDS_SHARE_TABLE_SECTORS],
 			    uint8_t out[ASH_BLOCK_BYTES])
 {
 	for (size_t s = 0; s < SECTORS; s++) {
@@ -240,13 +274,16 @@ void sds_share_table_encode(uint64_t binding, uint32_t index,
 
 		for (size_t i = 0; i < SECTOR_LINES; i++)
 			d.block[i] = ash_put64(blocks[s * SECTOR_LINES + i]);
+		put_pieces(d.block, versions[s].number);
+		put_pieces(d.block + PIECES, versions[s].at_header);
 		d.check = ash_put64(sector_check(&d, binding, (uint64_t)index * SECTORS + s));
 		memcpy(out + s * SECTOR_BYTES, &d, sizeof(d));
 	}
 }
 
 int sds_share_table_decode(uint64_t binding, uint32_t index, const uint8_t in[ASH_BLOCK_BYTES],
-			   uint64_t ret_blocks[SDS_SHARE_TABLE_LINES])
+			   uint64_t ret_blocks[SDS_SHARE_TABLE_LINES],
+			   struct sds_sector_version ret_versions[SDS_SHARE_TABLE_SECTORS])
 {
 	int err = 0;
 
@@ -261,6 +298,8 @@ int sds_share_table_decode(uint64_t binding, uint32_t index, const uint8_t in[AS
 		}
 		for (size_t i = 0; i < SECTOR_LINES; i++)
 			ret_blocks[s * SECTOR_LINES + i] = ash_get64(d.block[i]);
+		ret_versions[s].number = take_pieces(ret_blocks + s * SECTOR_LINES);
+		ret_versions[s].at_header = take_pieces(ret_blocks + s * SECTOR_LINES + PIECES);
 	}
 	return err;
 }

@@ -16,7 +16,8 @@
 #define SDS_SHARE_MIN_BYTES (16ULL << 20)
 #define SDS_SHARES_MAX 64U
 #define SDS_SHARE_TABLE_LINES 504U /* in one block */
-#define SDS_SHARE_LIST_LINES 340U  /* in one block */
+#define SDS_SHARE_TABLE_SECTORS 8U
+#define SDS_SHARE_LIST_LINES 340U /* in one block */
 
 /* Block 0 of the SSD. The shares follow the first margin. */
 struct sds_ssd_label {
@@ -29,6 +30,12 @@ struct sds_ssd_label {
 struct sds_share_header {
 	uint64_t binding, seq, lines;
 	uint8_t device_uuid[16];
+	uint64_t table_number, table_sum; /* see versions.c; 0 before its feature is enabled */
+};
+
+/* Of a table sector, in 48 bits each; see versions.c. */
+struct sds_sector_version {
+	uint64_t number, at_header;
 };
 
 /* The label of a disk that was closed cleanly. Any later use of the disk changes one of these. */
@@ -79,10 +86,12 @@ int sds_share_kept_decode(uint32_t index, const uint8_t in[ASH_BLOCK_BYTES], uin
 /* Table block @index: for each line, the disk block whose only current copy it holds, or 0. */
 void sds_share_table_encode(uint64_t binding, uint32_t index,
 			    const uint64_t blocks[SDS_SHARE_TABLE_LINES],
+			    const struct sds_sector_version versions[SDS_SHARE_TABLE_SECTORS],
 			    uint8_t out[ASH_BLOCK_BYTES]);
-/* Also after -EBADMSG, @ret_blocks has the entries of the intact sectors, and 0 for the others. */
+/* Also after -EBADMSG, the results are those of the intact sectors, and 0 for the others. */
 int sds_share_table_decode(uint64_t binding, uint32_t index, const uint8_t in[ASH_BLOCK_BYTES],
-			   uint64_t ret_blocks[SDS_SHARE_TABLE_LINES]);
+			   uint64_t ret_blocks[SDS_SHARE_TABLE_LINES],
+			   struct sds_sector_version ret_versions[SDS_SHARE_TABLE_SECTORS]);
 
 /* A share is its header, its table and its lines. */
 uint32_t sds_share_lines(uint64_t share_bytes);

@@ -151,6 +151,13 @@ struct dc_tier {
 		struct ash_disk_op op[DC_COMMIT_BLOCKS];
 	} commit;
 
+	/* versions.c */
+	struct {
+		struct sds_sector_version *sector;
+		uint64_t newest, sum;
+		uint64_t sum_at_header; /* as recovery computes it */
+	} versions;
+
 	/* drain.c */
 	struct {
 		uint64_t cursor, credit;
@@ -172,6 +179,8 @@ struct dc_tier {
 	struct sds_cache_link name;
 	struct sds_share_header header;
 	bool changed, meta_busy;
+	/* The next header waits for the commit in flight. Further commits wait for that header. */
+	enum { DC_HEADER_IDLE, DC_HEADER_DUE, DC_HEADER_WRITING } next_header;
 	uint64_t header_ns;
 	uint32_t table_at, singly_end; /* table blocks before @singly_end are read one by one */
 	uint8_t *meta;
@@ -193,7 +202,7 @@ struct sds_dcache {
 	struct dc_queue refused;
 	struct ash_task task;
 	bool posted, closing, recovery_failed, disowned;
-	bool accepts_loss, table_damaged;
+	bool accepts_loss, table_damaged, numbers_sectors;
 	void (*recovered)(void *arg, int result);
 	void *recovered_arg;
 	const struct sds_store *keeps_for; /* until it closes this disk */
@@ -293,14 +302,25 @@ void dc_flash_read(struct dc_request *r, void (*then)(struct dc_request *r));
 void dc_flash_write(struct dc_request *r, bool durable, void (*then)(struct dc_request *r));
 /* Makes the table entries of the window's lines durable. */
 void dc_flash_commit(struct dc_request *r, void (*then)(struct dc_request *r));
-/* Rewrites the damaged table blocks in the background. Needs the store. */
-void dc_flash_mend_table(struct dc_tier *t);
-void dc_table_encode(const struct dc_tier *t, uint32_t index, uint8_t out[ASH_BLOCK_BYTES]);
+/* Starts waiting commits. With the store, it also rewrites damaged table blocks. */
+void dc_flash_run_commits(struct dc_tier *t);
+/* The result must be written, before the block is encoded again. */
+void dc_table_encode(struct dc_tier *t, uint32_t index, uint8_t out[ASH_BLOCK_BYTES]);
 void dc_ssd_submit(struct dc_tier *t, struct ash_disk_op *op);
 /* First thing in a completion. Return: whether to go on. */
 bool dc_ssd_completed(struct dc_tier *t, int result);
 /* Submit time of the oldest SSD operation in flight, or 0. */
 uint64_t dc_ssd_oldest_ns(const struct dc_tier *t);
+
+/* versions.c */
+/* Return: the versions for the next write of that table block. */
+const struct sds_sector_version *dc_versions_advance(struct dc_tier *t, uint32_t index);
+bool dc_versions_are_in_header(const struct dc_tier *t);
+void dc_versions_put_in_header(struct dc_tier *t); /* no table write may be in flight */
+/* Recovery: for each table block, after the header; then the verdict. */
+void dc_versions_load(struct dc_tier *t, uint32_t index,
+		      const struct sds_sector_version found[SDS_SHARE_TABLE_SECTORS]);
+bool dc_versions_match_header(const struct dc_tier *t);
 
 /* requests.c */
 void dc_submit(struct dc_tier *t, struct ash_disk_op *op);
@@ -329,6 +349,7 @@ bool dc_drain_admits(struct dc_tier *t, unsigned lines, bool hot);
 
 /* binding.c */
 void dc_binding_pulse(struct dc_tier *t);
+void dc_binding_write_due_header(struct dc_tier *t); /* between two commits */
 /* Just before the tier stops. If it fails, the SSD can only be reused by force. */
 void dc_binding_abandon(struct dc_tier *t);
 void dc_binding_load(struct dc_tier *t, const struct sds_label *label);

@@ -179,7 +179,7 @@ void dc_flash_write(struct dc_request *r, bool durable, void (*then)(struct dc_r
 
 /* ------------------------------------------------------------ the table */
 
-void dc_table_encode(const struct dc_tier *t, uint32_t index, uint8_t out[ASH_BLOCK_BYTES])
+void dc_table_encode(struct dc_tier *t, uint32_t index, uint8_t out[ASH_BLOCK_BYTES])
 {
 	uint64_t blocks[SDS_SHARE_TABLE_LINES] = {0};
 	uint32_t first = index * SDS_SHARE_TABLE_LINES;
@@ -187,10 +187,9 @@ void dc_table_encode(const struct dc_tier *t, uint32_t index, uint8_t out[ASH_BL
 	for (uint32_t i = 0; t->lines.dirty && i < SDS_SHARE_TABLE_LINES; i++)
 		if (first + i < t->lines.count && t->lines.line[first + i].state == DC_DIRTY)
 			blocks[i] = t->lines.line[first + i].block;
-	sds_share_table_encode(t->header.binding, index, blocks, out);
+	sds_share_table_encode(t->header.binding, index, blocks, dc_versions_advance(t, index),
+			       out);
 }
-
-static void commit_run(struct dc_tier *t);
 
 static void note_listed(const struct dc_request *r)
 {
@@ -212,7 +211,7 @@ static void committed(struct ash_disk_op *op, int result)
 	if (!dc_ssd_completed(t, result) || t->commit.pending)
 		return;
 	DC_ASSERT_RULE(CACHE_COMMIT, op->fua);
-	commit_run(t);
+	dc_flash_run_commits(t);
 	for (; r && !t->stopped; r = next) {
 		next = r->next_commit;
 		note_listed(r);
@@ -231,13 +230,17 @@ static void add_table_block(uint32_t index, uint32_t *list, unsigned *count)
 }
 
 /* One batch at a time, so that two versions of a table block are never in flight together. */
-static void commit_run(struct dc_tier *t)
+void dc_flash_run_commits(struct dc_tier *t)
 {
 	struct dc_request *r = t->commit.head, *last = NULL;
 	uint32_t list[DC_COMMIT_BLOCKS];
 	unsigned count = 0;
 
 	if (t->commit.pending)
+		return;
+	if (t->next_header == DC_HEADER_DUE)
+		dc_binding_write_due_header(t);
+	if (t->next_header)
 		return;
 	for (; r && count + r->count <= DC_COMMIT_BLOCKS; r = r->next_commit) {
 		for (unsigned i = 0; i < r->count; i++)
@@ -271,11 +274,6 @@ static void commit_run(struct dc_tier *t)
 	}
 }
 
-void dc_flash_mend_table(struct dc_tier *t)
-{
-	commit_run(t);
-}
-
 void dc_flash_commit(struct dc_request *r, void (*then)(struct dc_request *r))
 {
 	struct dc_tier *t = r->tier;
@@ -285,5 +283,5 @@ void dc_flash_commit(struct dc_request *r, void (*then)(struct dc_request *r))
 	r->next_commit = NULL;
 	*(t->commit.head ? &t->commit.tail->next_commit : &t->commit.head) = r;
 	t->commit.tail = r;
-	commit_run(t);
+	dc_flash_run_commits(t);
 }

@@ -87,8 +87,10 @@ static void header_written(struct ash_disk_op *op, int result)
 
 static void write_header(struct dc_tier *t)
 {
+	dc_versions_put_in_header(t);
 	sds_share_header_encode(&t->header, t->meta);
-	sds_share_list_encode(&t->warm.list, t->meta);
+	if (t->warm.list.clean_lines)
+		sds_share_list_encode(&t->warm.list, t->meta);
 	dc_meta_submit(t, ASH_DISK_WRITE, 0, 1, header_written);
 }
 
@@ -181,7 +183,10 @@ static void begin_list(struct dc_tier *t)
 	t->warm.state = DC_WARM_SAVING;
 	list->clean_lines = l->used - l->dirty;
 	if (!list->clean_lines) {
-		dc_tier_stop(t, 0);
+		if (dc_is_bound(t) && !dc_versions_are_in_header(t))
+			write_header(t);
+		else
+			dc_tier_stop(t, 0);
 		return;
 	}
 	list->tag = t->port->rand64(t->port);

@@ -536,6 +536,8 @@ static void steer_ssd(struct sds_dev *dev, uint64_t now)
 			pursue_share(dev, now);
 		return;
 	}
+	if (ash_map_features(dev->s->map) & ASH_GATE_CACHE_VERSIONS)
+		sds_dcache_number_sectors(c->ssd);
 	sds_dcache_set_mode(c->ssd, is_ordered(order, &c->link) ? order->mode : SDS_DCACHE_OFF);
 	sds_dcache_pulse(c->ssd);
 	sds_dcache_stats(c->ssd, &stats);

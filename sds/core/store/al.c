@@ -224,18 +224,24 @@ static void left(struct sds_store *s, struct sds_jwait *wait)
 	slot_free(s, slot);
 }
 
+/* The durable page is trusted now; the next crash need not add to this one's losses. */
+bool sds_al_name_page(struct sds_store *s, const struct sds_slot *slot)
+{
+	struct sds_entry *e = &s->ext[slot->ext].e;
+
+	if (!slot->page_written || e->distrust > s->label.label.incarnation)
+		return false;
+	e->distrust = 0;
+	e->intact = slot->page_seq;
+	return true;
+}
+
 static void leave_record(struct sds_store *s, struct sds_slot *slot)
 {
 	struct sds_ext *ext = &s->ext[slot->ext];
-	bool changed = false;
+	bool changed = sds_al_name_page(s, slot);
 	uint64_t seq;
 
-	/* The durable page is trusted now; the next crash need not add to this one's losses. */
-	if (slot->page_written && ext->e.distrust <= s->label.label.incarnation) {
-		ext->e.distrust = 0;
-		ext->e.intact = slot->page_seq;
-		changed = true;
-	}
 	if (ASH_RULE(EVICT_U) && ext->changed && !(ext->e.flags & SDS_EXT_UNSETTLED)) {
 		ext->e.flags |= SDS_EXT_UNSETTLED;
 		s->stats.unsettled++;

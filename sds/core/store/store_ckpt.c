@@ -345,6 +345,37 @@ static bool tables_flushed(struct sds_store *s)
 	return sds_flush_passed(s, ck->flush_ticket) || !ASH_RULE(TAIL_MOVE);
 }
 
+static bool has_unnamed_page(const struct sds_store *s, const struct sds_slot *slot)
+{
+	return slot->state >= SDS_SLOT_HOT && slot->state <= SDS_SLOT_READY && slot->page_written &&
+	       sds_flush_passed(s, slot->flush_ticket) &&
+	       sds_entry_page_seq(&s->ext[slot->ext].e) != slot->page_seq;
+}
+
+/*
+ * One outdated block of a write-back cache's table can take back a hot chunk's data and its page
+ * together. Once the tail has passed the journalled checksums, only the entry would show that.
+ * Naming a page never takes the room that clients need.
+ */
+static bool pages_named(struct sds_store *s)
+{
+	struct sds_ckpt *ck = &s->ck;
+
+	for (; ck->slot_cursor < s->al.capacity && s->label.label.cache.binding &&
+	       s->j.next_seq - s->j.durable_tail + 1 < s->j.blocks / 8 * 5;
+	     ck->slot_cursor++) {
+		const struct sds_slot *slot = &s->al.slots[ck->slot_cursor];
+
+		if (!has_unnamed_page(s, slot))
+			continue;
+		if (!sds_journal_room(s, SDS_J_PEER, sds_jrec_entry_bytes(0)))
+			return false;
+		if (sds_al_name_page(s, slot))
+			ck->named_seq = sds_journal_entry(s, 0, slot->ext, 0, 0, NULL, NULL);
+	}
+	return sds_journal_durable(&s->j, ck->named_seq);
+}
+
 /* Recovery can ignore a block that the disk refused only if the tail lies before it. */
 static bool block_kept(struct sds_store *s)
 {
@@ -361,7 +392,7 @@ void sds_ckpt_start(struct sds_store *s, uint64_t target)
 	ck->target = target;
 	ck->moved = ck->flushing = ck->keep_block = false;
 	ck->carry_seq = 0;
-	ck->cursor = ck->page_cursor = 0;
+	ck->cursor = ck->page_cursor = ck->slot_cursor = 0;
 }
 
 void sds_ckpt_start_all(struct sds_store *s)
@@ -394,7 +425,7 @@ void sds_ckpt_run(struct sds_store *s)
 	ready &= block_kept(s);
 	ready &= carry_forward(s);
 	ready &= tables_flushed(s);
-	if (ready) {
+	if (ready && pages_named(s)) {
 		j->tail = ck->target;
 		j->force = true;
 		ck->moved = true;

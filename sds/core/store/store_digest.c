@@ -5,7 +5,9 @@
  * checksum cannot reveal that it is outdated, in the wrong place or missing; the digest does.
  *
  * Only journalled fields are hashed. Dirty flags, dirty regions, distrust and the retired flag can
- * change without a record, and a shard's sequence number belongs to its table block.
+ * change without a record, and a shard's sequence number belongs to its table block. A chunk's is
+ * hashed, since an overwrite changes nothing else: one outdated block of a cache's table can take
+ * back data, its checksum page and its entry together.
  */
 #include "common/base/hash.h"
 #include "common/base/log.h"
@@ -26,7 +28,7 @@ static uint64_t payload_of(const struct sds_entry *e)
 static uint32_t entry_hash(uint32_t number, const struct sds_entry *e)
 {
 	uint64_t kind = e->flags & KIND_FLAGS;
-	ash_le64 words[7 + 2 * SDS_BITMAP_WORDS];
+	ash_le64 words[8 + 2 * SDS_BITMAP_WORDS];
 
 	if (!kind)
 		return 0;
@@ -37,9 +39,10 @@ static uint32_t entry_hash(uint32_t number, const struct sds_entry *e)
 	words[4] = ash_put64(e->birth);
 	words[5] = ash_put64(payload_of(e));
 	words[6] = ash_put64(kind & (SDS_EXT_STUB | SDS_EXT_SHARD) ? e->intact : 0);
+	words[7] = ash_put64(kind == SDS_EXT_USED ? e->seq : 0);
 	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++) {
-		words[7 + 2 * i] = ash_put64(e->lo[i]);
-		words[8 + 2 * i] = ash_put64(e->hi[i]);
+		words[8 + 2 * i] = ash_put64(e->lo[i]);
+		words[9 + 2 * i] = ash_put64(e->hi[i]);
 	}
 	return (uint32_t)ash_hash64(words, sizeof(words));
 }

@@ -254,6 +254,8 @@ void sds_al_drop(struct sds_store *s, uint32_t ext); /* the chunk was freed */
 uint64_t sds_al_unsealed(struct sds_store *s, struct sds_slot *slot, unsigned first,
 			 unsigned count);
 void sds_al_page_written(struct sds_store *s, struct sds_page *page, uint64_t seq);
+/* Has the entry name the page that was written in this stay. Return: it has changed. */
+bool sds_al_name_page(struct sds_store *s, const struct sds_slot *slot);
 void sds_al_run(struct sds_store *s);
 /* Starts to evict up to @most chunks that have been idle for SDS_IDLE_NS. */
 void sds_al_evict_idle(struct sds_store *s, uint64_t most);
@@ -346,6 +348,8 @@ struct sds_ckpt {
 	uint32_t dirty;				  /* how many */
 	uint32_t cursor;      /* the running checkpoint has passed the blocks before it */
 	uint32_t page_cursor; /* likewise, of the extents whose checksum pages it writes */
+	uint32_t slot_cursor; /* likewise, of the slots whose entries it has name those pages */
+	uint64_t named_seq;   /* of the last such record */
 	struct sds_tbuf bufs[SDS_TBUFS];
 	struct sds_tbuf *free, *refused;
 	uint32_t writing, worn;

@@ -288,7 +288,7 @@ static void mark_hot(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 		sds_sums_forget(s, i);
 		return;
 	}
-	s->recovered.page_seq[i] = sds_entry_page_seq(e);
+	sds_sums_expect_page(s, i, sds_entry_page_seq(e));
 	if (!r->salvage)
 		sds_evidence_note_hot(s, i);
 	sds_regions_recover(e, r->hot[i]);

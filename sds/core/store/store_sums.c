@@ -18,6 +18,7 @@
 #define QUEUE_BATCH 512U /* pages that a checkpoint keeps queued, in extent order */
 #define LOOKS_PER_TURN 4096U
 #define RECOVERED_BATCH 64U
+#define NO_RUNS 1U /* in sds_recovered_sums.newest: only the page's `seq` is to be checked */
 
 /* ------------------------------------------------------------ appending */
 
@@ -156,6 +157,17 @@ void sds_sums_forget(struct sds_store *s, uint32_t ext)
 	recovered->extents--;
 }
 
+void sds_sums_expect_page(struct sds_store *s, uint32_t ext, uint32_t page_seq)
+{
+	struct sds_recovered_sums *recovered = &s->recovered;
+
+	recovered->page_seq[ext] = page_seq;
+	if (!page_seq || recovered->newest[ext])
+		return;
+	recovered->newest[ext] = NO_RUNS;
+	recovered->extents++;
+}
+
 uint32_t sds_sums_page_seq(const struct sds_store *s, uint32_t ext)
 {
 	return s->recovered.extents && s->recovered.newest[ext] ? s->recovered.page_seq[ext] : 0;
@@ -170,7 +182,7 @@ void sds_sums_merge(const struct sds_store *s, struct sds_page *page, uint64_t p
 
 	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
 		taken[i] = page->have[i] | page->known[i];
-	for (; at; at = run.ext) {
+	for (; at > NO_RUNS; at = run.ext) {
 		const uint8_t *block = recovered->ring + at - at % ASH_BLOCK_BYTES;
 
 		if (sds_jblock_seq(block) < page_seq)

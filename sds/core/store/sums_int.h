@@ -34,6 +34,7 @@ void sds_sums_replay(struct sds_store *s, uint8_t *block, const struct sds_jhdr 
 /* Applies the recovered checksums that are not older than the page on the disk. */
 void sds_sums_merge(const struct sds_store *s, struct sds_page *page, uint64_t page_seq);
 /* sds_entry_page_seq() of an extent that was hot in the crash, until its page is rewritten. */
+void sds_sums_expect_page(struct sds_store *s, uint32_t ext, uint32_t page_seq);
 uint32_t sds_sums_page_seq(const struct sds_store *s, uint32_t ext);
 void sds_sums_forget(struct sds_store *s, uint32_t ext);
 void sds_sums_pulse(struct sds_store *s);

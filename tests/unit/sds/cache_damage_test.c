@@ -9,6 +9,7 @@
 
 #include "common/base/crc.h"
 #include "sds/core/cache/cache_format.h"
+#include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/store_shard_cases.h"
 
 #define SSD_BLOCKS 2000U
@@ -381,6 +382,40 @@ static unsigned check_owners(void)
 }
 
 /* In turn each table sector in use, a whole block, and the header; with a crash in the salvage. */
+/* The SSD loses the last write of a table block. It is not refused without that fault. */
+static void lose_a_table_write(bool crash)
+{
+	uint8_t older[ASH_BLOCK_BYTES], newer[ASH_BLOCK_BYTES];
+
+	begin(12, SDS_DCACHE_WRITE_BACK);
+	sds_dcache_number_sectors(r.dcache);
+	assert_int_equal(put(1, 0, 0, 2, 'o'), 0);
+	pulse(20);
+	r.fua = true;
+	assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
+	simdisk_peek(r.ssd, BLOCK, older);
+	assert_int_equal(put(1, 0, 1, 1, 'b'), 0);
+	if (crash) {
+		pulse(300);
+		rig_kill(&r);
+	} else {
+		assert_int_equal(rig_close(&r), 0);
+	}
+	simdisk_peek(r.ssd, BLOCK, newer);
+	simdisk_poke(r.ssd, BLOCK, older);
+	assert_int_equal(rig_open(&r), -EBADMSG);
+	simdisk_poke(r.ssd, BLOCK, newer);
+	reopen();
+	assert_int_equal(get(1, 0, 1), 'b');
+	rig_done(&r);
+}
+
+static void an_outdated_table_block_is_refused(void **state)
+{
+	lose_a_table_write(false);
+	lose_a_table_write(true);
+}
+
 static void an_abandoned_table_exposes_no_other_data(void **state)
 {
 	unsigned bad = 0;
@@ -416,7 +451,7 @@ static void an_abandoned_table_exposes_no_other_data(void **state)
 	assert_true(bad > 0);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_unreadable_clean_line_is_read_from_the_disk),
@@ -430,8 +465,11 @@ int main(void)
 		cmocka_unit_test(a_bad_read_of_the_disk_is_not_cached),
 		cmocka_unit_test(shards_bypass_the_cache_until_a_client_reads_them),
 		cmocka_unit_test(a_shard_with_a_stranded_line_is_reported),
+		cmocka_unit_test(an_outdated_table_block_is_refused),
 		cmocka_unit_test(an_abandoned_table_exposes_no_other_data),
 	};
 
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -101,6 +101,7 @@ struct side *side_new(uint8_t primary)
 	x->dev.label.incarnation = 1;
 	x->dev.label.pool = POOL;
 	ash_list_init(&x->dev.space_wait);
+	ash_list_init(&x->dev.stamping);
 	ash_list_push_back(&s->devs, &x->dev.link);
 	x->pool = (struct sds_pool){.id = POOL, .pgs = 1, .pg = &x->pg};
 	pg_init(&x->pg, s, &x->pool, 0);

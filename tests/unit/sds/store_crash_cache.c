@@ -28,6 +28,8 @@ void crash_cache_plan(struct crash *t)
 {
 	t->ssd_fault_in = (unsigned)below(t, 100);
 	simdisk_set_fault(t->r.ssd, below(t, 12) ? NULL : ssd_fault, t);
+	if (t->ssd_fault_in % 4 == 0) /* a share then keeps that format */
+		sds_dcache_number_sectors(t->r.dcache);
 	sds_dcache_set_mode(t->r.dcache, t->cache_mode);
 }
 

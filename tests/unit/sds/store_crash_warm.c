@@ -61,10 +61,11 @@ static bool is_listed_dirty(struct crash *t, uint64_t binding, uint32_t slot)
 {
 	uint32_t index = slot / SDS_SHARE_TABLE_LINES;
 	uint64_t blocks[SDS_SHARE_TABLE_LINES];
+	struct sds_sector_version versions[SDS_SHARE_TABLE_SECTORS];
 	uint8_t block[ASH_BLOCK_BYTES];
 
 	simdisk_peek(t->r.ssd, (1ULL + index) * ASH_BLOCK_BYTES, block);
-	sds_share_table_decode(binding, index, block, blocks);
+	sds_share_table_decode(binding, index, block, blocks, versions);
 	return blocks[slot % SDS_SHARE_TABLE_LINES];
 }
 

@@ -390,6 +390,48 @@ static void an_outdated_checksum_page_is_unknown_not_bad(void **state)
 	lose_a_page_write(true);
 }
 
+/* As one outdated block of a write-back cache's table does. */
+static void revert_data_page_and_entry(bool hot)
+{
+	uint64_t offset[3], tail;
+	block_t old[3];
+	uint32_t ext;
+	int err;
+
+	use_device(false);
+	assert_int_equal(rig_open(&t.r), 0);
+	ext = sds_index_find(t.r.store, 1, 0);
+	offset[0] = sds_data_offset(t.r.store, ext, 0);
+	offset[1] = sds_csum_offset(t.r.store, ext);
+	offset[2] = t.r.store->label.geo.table_offset;
+	for (unsigned i = 0; i < 3; i++)
+		simdisk_peek(t.r.disk, offset[i], old[i]);
+	t.r.store->label.label.cache.binding = 1;
+	write_chunk(0, 0, 60);
+	if (!hot)
+		idle(100);
+	tail = t.r.store->j.next_seq + 1;
+	while (t.r.store->j.durable_tail < tail)
+		clear_chunk(0, 8, t.model[0][8].state ? SDS_STORE_DISCARD : SDS_STORE_MASK);
+	assert_int_equal(t.r.store->ext[ext].slot != SDS_NONE, hot);
+	rig_kill(&t.r);
+	for (unsigned i = 0; i < 3; i++)
+		simdisk_poke(t.r.disk, offset[i], old[i]);
+	err = rig_open(&t.r);
+	assert_int_equal(err, hot ? 0 : -EBADMSG);
+	if (!err) {
+		assert_int_equal(rig_op(&t.r, SDS_STORE_READ, 1, 0, 0, 1), 0);
+		assert_true(t.r.op.unknown);
+	}
+	end_sweep();
+}
+
+static void data_that_reverts_with_its_metadata_is_not_verified(void **state)
+{
+	revert_data_page_and_entry(false);
+	revert_data_page_and_entry(true);
+}
+
 static void overwrites_do_not_wait_for_their_checksums(void **state)
 {
 	const unsigned writes = 1000, per_block = SDS_JBLOCK_ROOM / sds_jsums_bytes(BLOCKS);
@@ -453,6 +495,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(recovered_checksums_survive_another_crash),
 		cmocka_unit_test(checksums_outlast_the_journal_tail),
 		cmocka_unit_test(an_outdated_checksum_page_is_unknown_not_bad),
+		cmocka_unit_test(data_that_reverts_with_its_metadata_is_not_verified),
 		cmocka_unit_test(overwrites_do_not_wait_for_their_checksums),
 		cmocka_unit_test(the_first_open_protects_a_device_of_an_earlier_release),
 	};

@@ -135,13 +135,14 @@ int ask_link_send_hello(struct ask_link *link, u16 queue, u16 path)
 		.dr_epoch = READ_ONCE(sys->dr_epoch),
 		.sender = sys->sdc,
 		.session = c->worker->session,
+		.features = (u64)READ_ONCE(sys->kernel_tag) << ASH_KERNEL_TAG_SHIFT,
 		.queue = queue,
 		.reactor = c->reactor,
 		.path = path,
 	};
 
 	if (queue & ASH_QUEUE_PROBE && ask_encrypt_lacks_agent(c))
-		self.features = ASH_FEATURE_NO_AGENT;
+		self.features |= ASH_FEATURE_NO_AGENT;
 	memcpy(self.system, sys->system, sizeof(self.system));
 	link->handshake.transport = link->transport->kind;
 	ask_keys_get(link, &link->handshake.keys);

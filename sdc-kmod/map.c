@@ -18,7 +18,7 @@ static u64 map_version, place_version;
 
 int ask_map_system(const struct ash_ctl_system *sys)
 {
-	if (!sys->sdc || sys->reserved || !memchr_inv(sys->system, 0, sizeof(sys->system)))
+	if (!sys->sdc || !memchr_inv(sys->system, 0, sizeof(sys->system)))
 		return -EINVAL;
 	if (!system_told.sdc) {
 		system_told = *sys;
@@ -32,6 +32,7 @@ int ask_map_system(const struct ash_ctl_system *sys)
 	system_told.sdc = sys->sdc;
 	/* Engines read it meanwhile. */
 	WRITE_ONCE(system_told.dr_epoch, max(system_told.dr_epoch, sys->dr_epoch));
+	WRITE_ONCE(system_told.kernel_tag, sys->kernel_tag);
 	return 0;
 }
 

@@ -109,8 +109,10 @@ def set_links(cluster, names, network, connected):
 
 
 def prefix(cluster, name):
-    """Enters the network only: 'ip netns exec' would hide mounts made later, such as disks that are plugged in."""
-    return ("nsenter", f"--net=/run/netns/{ns(cluster, name)}") if cluster.data["netns"] else ()
+    """Enters the network only: 'ip netns exec' would hide mounts made later, such as disks that are plugged in.
+    Each namespace stands for a server with a kernel of its own."""
+    space = ns(cluster, name)
+    return ("nsenter", f"--net=/run/netns/{space}", "env", f"ASHLAR_KERNEL_ID={space}") if cluster.data["netns"] else ()
 
 
 def isolate(cluster, name, others, direction):

@@ -39,10 +39,10 @@ struct ash_ctl_info {
  * changed: the highest counts.
  */
 struct ash_ctl_system {
-	__u8 system[16]; /* UUID, not all zero */
-	__u64 sdc;	 /* as the MDM numbers us, not 0 */
-	__u32 dr_epoch;	 /* raised when the system is recovered from one MDM */
-	__u32 reserved;
+	__u8 system[16];  /* UUID, not all zero */
+	__u64 sdc;	  /* as the MDM numbers us, not 0 */
+	__u32 dr_epoch;	  /* raised when the system is recovered from one MDM */
+	__u32 kernel_tag; /* proto/wire/kernel_tag.h; modules before 0.5.0 require 0 */
 };
 
 /* A pool that rows belong to. Told again: the same numbers, else -EINVAL. */

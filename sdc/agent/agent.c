@@ -11,6 +11,7 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
+#include "common/io/host/kernel_tag.h"
 #include "common/io/host/notify.h"
 #include "common/map/map.h"
 #include "proto/uapi/ashlar_ctl.h"
@@ -94,7 +95,12 @@ static bool tell_system(struct agent *a, const struct ash_map *map)
 	if (a->sdc_told == sys.sdc)
 		return true;
 	memcpy(sys.system, ash_map_system_uuid(map), sizeof(sys.system));
-	err = told(a, ASH_CTL_SYSTEM, &sys, "system");
+	sys.kernel_tag = ash_kernel_tag();
+	err = ioctl(a->ctl, ASH_CTL_SYSTEM, &sys);
+	if (err) {
+		sys.kernel_tag = 0; /* modules before 0.5.0 refuse it */
+		err = told(a, ASH_CTL_SYSTEM, &sys, "system");
+	}
 	if (err == -EBUSY && !a->stranger)
 		ash_log(ASH_LOG_ERROR,
 			"event=module_of_another_system note=\"the module ashlar_sdc serves another "

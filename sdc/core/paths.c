@@ -12,6 +12,7 @@ static void identify(struct ash_monitor *monitor, struct ash_hello *hello)
 	hello->sender = peer->sdc->id;
 	hello->session = peer->sdc->session;
 	hello->queue = peer->sdc->cfg.queue;
+	hello->features = (uint64_t)peer->sdc->cfg.kernel_tag << ASH_KERNEL_TAG_SHIFT;
 }
 
 static uint64_t domain_of(const struct ash_map *map, uint64_t id)

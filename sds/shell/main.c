@@ -13,6 +13,7 @@
 #include "common/base/uuid.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/host/hypervisor.h"
+#include "common/io/host/kernel_tag.h"
 #include "common/io/host/memory.h"
 #include "common/io/host/notify.h"
 #include "common/io/host/state_file.h"
@@ -193,6 +194,7 @@ static int open_outside(struct shell *sh, struct ash_error *ret_err)
 	sh->cfg.heartbeat_ms = 200;
 	sh->cfg.read_confirm = sh->opts.read_confirm;
 	sh->cfg.in_vm = ash_may_be_virtual_machine();
+	sh->cfg.kernel_tag = ash_kernel_tag();
 	return 0;
 }
 

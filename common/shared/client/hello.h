@@ -4,6 +4,7 @@
 #define ASHLAR_COMMON_SHARED_CLIENT_HELLO_H
 
 #include "common/shared/auth.h"
+#include "proto/wire/kernel_tag.h"
 #include "proto/wire/probe.h"
 
 /* A failed handshake counts as this many connection failures, which selects the longest backoff. */
@@ -40,7 +41,8 @@ static inline bool ash_handshake_offers(const struct ash_handshake *hs, uint64_t
 }
 
 /*
- * @self: the sender's identity; versions and features are filled in here, but for NO_AGENT.
+ * @self: the sender's identity; versions and features are filled in here, but for NO_AGENT and the
+ * kernel tag.
  * @nonce: fresh random bytes; unused without keys.
  */
 static inline void ash_handshake_begin(struct ash_handshake *hs, struct ash_hello self,
@@ -48,7 +50,8 @@ static inline void ash_handshake_begin(struct ash_handshake *hs, struct ash_hell
 {
 	self.version_min = ASH_WIRE_VERSION_MIN;
 	self.version_max = ASH_WIRE_VERSION;
-	self.features = ASH_FEATURES_KNOWN | (self.features & ASH_FEATURE_NO_AGENT);
+	self.features =
+		ASH_FEATURES_KNOWN | (self.features & (ASH_FEATURE_NO_AGENT | ASH_KERNEL_TAG_MASK));
 	hs->sds = sds;
 	hs->generation = 0;
 	hs->encrypted = false;

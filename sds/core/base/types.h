@@ -88,7 +88,8 @@ struct sds_cfg {
 	uint16_t paths_used;   /* of each peer from the start: for the simulator */
 	uint32_t link_mbit;    /* of the interface of @endpoint; 0 = not known */
 	enum sds_read_confirm read_confirm;
-	bool in_vm; /* SDS_CONFIRM_SHARED then also covers the clients on this host */
+	bool in_vm;	     /* SDS_CONFIRM_SHARED then also covers the clients on this host */
+	uint32_t kernel_tag; /* proto/wire/kernel_tag.h */
 	enum ash_transport_mode transport; /* of connections to peers */
 	struct ash_endpoint listen;	   /* the listener behind @endpoint; port 0: the same */
 };

@@ -41,6 +41,15 @@ static bool has_remote_replica(const struct sds_pg *pg)
 	return false;
 }
 
+/* Clients before 0.5.0 send no tag, and a relayed request does not carry its client's. */
+static bool runs_elsewhere(const struct sds_session *ses)
+{
+	uint32_t own = ses->s->cfg.kernel_tag;
+	uint32_t tag = (uint32_t)(ses->claim.hello.features >> ASH_KERNEL_TAG_SHIFT);
+
+	return !ses->conn->same_host && own && tag && tag != own;
+}
+
 /*
  * A client in our VM is paused with us. It then misses both the failover and the takeover or
  * sharing of its volume. No failover is possible if all replicas are in this VM.
@@ -50,7 +59,7 @@ static bool may_be_paused_together(const struct sds_op *op)
 	const struct sds_cfg *cfg = &op->s->cfg;
 
 	return cfg->in_vm && cfg->read_confirm == SDS_CONFIRM_SHARED && op->ses && op->ses->conn &&
-	       op->ses->conn->same_host && !op_is_change(op) && has_remote_replica(op->pg);
+	       !runs_elsewhere(op->ses) && !op_is_change(op) && has_remote_replica(op->pg);
 }
 
 /* Mapping and epoch. */

@@ -20,15 +20,27 @@ pytestmark = [pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="ne
 MIB, BLOCK, CHUNKS = 1 << 20, 4096, 32
 
 
+def namespace(c):
+    """That of sds1, and also its kernel ID."""
+    return f"ash{c.data()['base_port']}-sds1"
+
+
+def connect_from_another_address(c):
+    """Local connections to sds1 then look like those from a container."""
+    own, source = c.data()["nodes"]["sds1"]["ip"], "192.0.2.1"
+    for command in (f"addr add {source}/32 dev lo", f"route replace local {own} dev eth0 table local src {source}"):
+        subprocess.run(["ip", "-n", namespace(c), *command.split()], check=True)
+
+
 class ClientInVm:
     """`ashlar nbd` in the network namespace of sds1."""
 
-    def __init__(self, c):
+    def __init__(self, c, kernel):
         path = os.path.join(c.logs, "vm.sock")
         with open(os.path.join(c.logs, "vm.log"), "wb") as log:
             self.proc = subprocess.Popen(
-                ["nsenter", f"--net=/run/netns/ash{c.data()['base_port']}-sds1", f"{c.bin}/ashlar", "nbd",
-                 "--volume", "v", "--socket", path], env=c.env, stdout=log, stderr=log)
+                ["nsenter", f"--net=/run/netns/{namespace(c)}", f"{c.bin}/ashlar", "nbd", "--volume", "v",
+                 "--socket", path], env=dict(c.env, ASHLAR_KERNEL_ID=kernel), stdout=log, stderr=log)
         c.servers.append(self)
         wait_until("the NBD socket", 30, lambda: os.path.exists(path))
         self.handle = nbd.NBD()
@@ -64,9 +76,11 @@ def fill(handle, byte):
         handle.pwrite(byte * BLOCK, chunk * MIB)
 
 
-@pytest.mark.parametrize("options", ([], ["--no-read-confirm"]), ids=("default", "control"))
-@pytest.mark.parametrize("shared", ("before", "during"))
-def test_a_shared_volume_is_never_stale(make_cluster, options, shared):
+@pytest.mark.parametrize("control", (False, True), ids=("default", "control"))
+@pytest.mark.parametrize("shared, container", (("before", False), ("during", False), ("during", True)))
+def test_a_shared_volume_is_never_stale(make_cluster, control, shared, container):
+    """The control shows that the window exists: its SDS confirms nothing, or its container claims another kernel."""
+    options = ["--no-read-confirm"] if control and not container else []
     if shared == "during" and " hypervisor" not in pathlib.Path("/proc/cpuinfo").read_text(encoding="utf-8"):
         pytest.skip("the SDS must run in a virtual machine")
     c = make_cluster("--netns", "--mdm", "1", "--sds", "3", "--pgs", "32", "--device-size", "256MiB")
@@ -88,7 +102,9 @@ def test_a_shared_volume_is_never_stale(make_cluster, options, shared):
         writer.connect_uri(other.nbd("v").uri)
     if shared == "before":
         share()
-    client = ClientInVm(c)
+    if container:
+        connect_from_another_address(c)
+    client = ClientInVm(c, namespace(c) if container and not control else "another")
     fill(client.handle, b"o")
 
     with paused_and_cut_off(c, clock):
@@ -97,7 +113,7 @@ def test_a_shared_volume_is_never_stale(make_cluster, options, shared):
         fill(writer, b"n")
         client.start_reads()
     stale = poll(2, lambda: b"o" in client.results())
-    assert stale == bool(options)
+    assert stale == control
     c.control("rejoin", "sds1")
     wait_until("the reads", 30, lambda: len(client.results()) == CHUNKS)
-    assert options or set(client.read) == {b"n"}
+    assert control or set(client.read) == {b"n"}

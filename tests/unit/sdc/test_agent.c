@@ -5,10 +5,12 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
 
+#include "common/io/host/kernel_tag.h"
 #include "proto/uapi/ashlar_ctl.h"
 #include "sdc/agent/agent.h"
 #include "tests/unit/sdc/fake.h"
@@ -21,8 +23,10 @@ static struct ash_ctl_volume dev; /* the only one; volume 0: none */
 static bool held;		  /* somebody has it open */
 static unsigned made, revived;	  /* a device; an epoch for what waited in one that lives */
 static uint32_t version;	  /* of the module */
-static uint64_t sdc_told;	  /* to it */
-static bool multipath;		  /* the module knows the address commands */
+static bool refuses_tags;
+static uint32_t tag_told;
+static uint64_t sdc_told;		   /* to it */
+static bool multipath;			   /* the module knows the address commands */
 static struct ash_ctl_addresses addresses; /* the last that it got */
 
 static int fails(int code)
@@ -86,6 +90,9 @@ static int told_system(const struct ash_ctl_system *sys)
 {
 	if (sdc_told && sdc_told != sys->sdc && dev.volume)
 		return fails(EBUSY);
+	if (refuses_tags && sys->kernel_tag)
+		return fails(EINVAL);
+	tag_told = sys->kernel_tag;
 	sdc_told = sys->sdc;
 	return 0;
 }
@@ -256,6 +263,23 @@ static void test_a_module_of_the_release_before(void **state)
 	test_a_device_goes_on_under_a_new_agent(state);
 }
 
+static void test_the_module_gets_the_kernel_tag(void **state)
+{
+	assert_int_equal(setenv("ASHLAR_KERNEL_ID", "one", 1), 0);
+	test_a_device_goes_on_under_a_new_agent(state);
+	assert_int_not_equal(tag_told, 0);
+	assert_int_equal(tag_told, ash_kernel_tag());
+}
+
+static void test_a_module_that_refuses_kernel_tags(void **state)
+{
+	assert_int_equal(setenv("ASHLAR_KERNEL_ID", "one", 1), 0);
+	refuses_tags = true;
+	test_a_device_goes_on_under_a_new_agent(state);
+	refuses_tags = false;
+	assert_int_equal(tag_told, 0);
+}
+
 static void test_the_module_gets_addresses_and_transport(void **state)
 {
 	test_a_device_goes_on_under_a_new_agent(state);
@@ -275,6 +299,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_the_module_gets_addresses_and_transport, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(test_the_module_gets_the_kernel_tag, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(test_a_module_that_refuses_kernel_tags, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(test_a_module_without_multipath, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_a_device_goes_on_under_a_new_agent, setup,

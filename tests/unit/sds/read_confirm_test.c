@@ -177,6 +177,37 @@ static void shared_and_published_volumes_are_confirmed_by_default(void **state)
 	}
 }
 
+static void set_kernel_tags(struct rig *r, uint32_t sds, uint32_t client)
+{
+	r->x->s.cfg.kernel_tag = sds;
+	r->client[0].ses.claim.hello.features = (uint64_t)client << ASH_KERNEL_TAG_SHIFT;
+}
+
+/* The addresses of a container's connection look like those of a remote client. */
+static void only_two_known_kernel_tags_show_that_a_client_is_remote(void **state)
+{
+	static const struct {
+		uint32_t sds, client;
+		bool confirmed;
+	} cases[] = {{7, 7, true}, {7, 0, true}, {0, 7, true}, {0, 0, true}, {7, 1U << 31, false}};
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		struct rig r;
+
+		rig_init(&r, SDS_CONFIRM_SHARED);
+		r.x->s.cfg.in_vm = true;
+		set_kernel_tags(&r, cases[i].sds, cases[i].client);
+		read_by(&r, 0);
+		assert_int_equal(is_asked(&r), cases[i].confirmed);
+		if (cases[i].confirmed) {
+			assert_false(is_answered(&r, 0));
+			grant(&r, 600);
+		}
+		assert_true(is_answered(&r, 0));
+		side_free(r.x);
+	}
+}
+
 static void a_client_in_the_same_vm_is_confirmed_by_default(void **state)
 {
 	for (unsigned bits = 0; bits < 16; bits++) {
@@ -186,6 +217,7 @@ static void a_client_in_the_same_vm_is_confirmed_by_default(void **state)
 
 		rig_init(&r, bits & 8 ? SDS_CONFIRM_SHARED : SDS_CONFIRM_NONE);
 		r.x->s.cfg.in_vm = in_vm;
+		set_kernel_tags(&r, 1, 2);
 		r.client[0].conn.same_host = local_client;
 		r.peer->same_host = !remote_replica;
 		read_by(&r, 0);
@@ -273,6 +305,7 @@ int main(void)
 		cmocka_unit_test(each_read_is_confirmed_where_the_clock_may_stand),
 		cmocka_unit_test(shared_and_published_volumes_are_confirmed_by_default),
 		cmocka_unit_test(a_client_in_the_same_vm_is_confirmed_by_default),
+		cmocka_unit_test(only_two_known_kernel_tags_show_that_a_client_is_remote),
 		cmocka_unit_test(reads_share_the_next_question),
 		cmocka_unit_test(acknowledges_confirm_reads),
 		cmocka_unit_test(a_question_in_vain_is_repeated_with_the_next_tick),

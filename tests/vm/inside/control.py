@@ -86,7 +86,7 @@ class Control(unittest.TestCase):
     def test_malformed_commands(self):
         some = (ctypes.c_uint8 * 16)(1)
         with open(CTL, "r+b", buffering=0) as ctl:
-            for bad in (System(some, 0, 1, 0), System(some, 7, 1, 9), System((ctypes.c_uint8 * 16)(), 7, 1, 0)):
+            for bad in (System(some, 0, 1, 0), System((ctypes.c_uint8 * 16)(), 7, 1, 0)):
                 self.refused(errno.EINVAL, fcntl.ioctl, ctl, SYSTEM, bad)
             for number in (0, INFO ^ 0xFF, SYSTEM + (1 << 16)):
                 self.refused(errno.ENOTTY, fcntl.ioctl, ctl, number, System())

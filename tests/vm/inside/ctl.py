@@ -13,7 +13,7 @@ class Info(ctypes.Structure):
 
 class System(ctypes.Structure):
     _fields_ = [("system", ctypes.c_uint8 * 16), ("sdc", ctypes.c_uint64), ("dr_epoch", ctypes.c_uint32),
-                ("reserved", ctypes.c_uint32)]
+                ("kernel_tag", ctypes.c_uint32)]
 
 
 def cmd(direction, number, size):

@@ -4,7 +4,7 @@
  *
  * libraft takes any checksum error in an open segment for a torn write, and truncates the log
  * there. A torn write never reaches a durable entry, so a log that ends before the mark is damaged.
- * The mark is only a lower bound: it is written late, without a sync, and ignored if it is invalid.
+ * The mark is only a lower bound: it is written late, and ignored if it is invalid.
  */
 #include <endian.h>
 #include <errno.h>
@@ -52,7 +52,7 @@ static void write_mark(uv_work_t *work)
 	ash_auto_close int fd = open(mark->path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	struct mark_record record = encode(mark->index);
 
-	mark->error = fd < 0 || write(fd, &record, sizeof(record)) < 0 ? errno : 0;
+	mark->error = fd < 0 || write(fd, &record, sizeof(record)) < 0 || fdatasync(fd) ? errno : 0;
 }
 
 static void mark_written(uv_work_t *work, int status)

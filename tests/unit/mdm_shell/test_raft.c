@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 /* The log alone: what was applied comes back, whatever its length; answers come once and later. */
 #include <dlfcn.h>
+#include <endian.h>
 #include <ev.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <glob.h>
 #include <linux/aio_abi.h>
@@ -666,6 +668,21 @@ static void a_refused_write_ends_the_log(void **state)
 /* ------------------------------------------------------------ slow disks */
 
 static unsigned slow_ms; /* for what votes wait for */
+static _Atomic uint64_t synced_mark;
+
+static void note_mark(int fd)
+{
+	char link[64], path[256] = "";
+	uint64_t index;
+
+	snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+	if (readlink(link, path, sizeof(path) - 1) < 0 || !strstr(path, "/committed"))
+		return;
+	ash_auto_close int mark = open(path, O_RDONLY | O_CLOEXEC);
+
+	if (mark >= 0 && read(mark, &index, sizeof(index)) == sizeof(index))
+		synced_mark = le64toh(index);
+}
 
 int fdatasync(int fd)
 {
@@ -674,7 +691,27 @@ int fdatasync(int fd)
 	if (!next)
 		*(void **)&next = dlsym(RTLD_NEXT, "fdatasync");
 	poll(NULL, 0, (int)slow_ms);
+	note_mark(fd);
 	return next(fd);
+}
+
+/* After a power cut, only a durable mark tells damage from a torn write. */
+static void the_commit_mark_is_made_durable(void **state)
+{
+	char dir[sizeof(PLACE)];
+	struct node *n = node_new(dir);
+	ev_timer limit;
+
+	synced_mark = 0;
+	open_node(n, dir, free_port());
+	propose(n);
+	ev_timer_init(&limit, too_long, 60., 0.);
+	ev_timer_start(n->loop, &limit);
+	while (synced_mark < n->last_index)
+		ev_run(n->loop, EVRUN_ONCE);
+	ev_timer_stop(n->loop, &limit);
+	mdm_raft_free(n->raft);
+	node_free(n, dir);
 }
 
 static void on_elected(void *arg, bool leads, uint64_t leader)
@@ -784,6 +821,7 @@ int main(void)
 		cmocka_unit_test(a_vote_that_is_lost_is_not_forgotten),
 		cmocka_unit_test(a_snapshot_that_was_cut_off_is_told),
 		cmocka_unit_test(a_refused_write_ends_the_log),
+		cmocka_unit_test(the_commit_mark_is_made_durable),
 		cmocka_unit_test(a_vote_that_comes_late_counts_in_the_end),
 		cmocka_unit_test(election_timeouts_are_seeded_by_the_kernel),
 	};

@@ -11,7 +11,8 @@
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
 
-#define REPLICATE_MS 5000
+/* What the leader has heard since is lost if the whole cluster crashes. */
+#define REPLICATE_MS 500
 
 /* A proposed event, unlike one raised in apply, is the same on MDMs of every release. */
 static void raise_event(struct mdm_service *svc, Pb__Severity severity, const char *code,

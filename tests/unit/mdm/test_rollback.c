@@ -78,6 +78,22 @@ static void an_idle_device_causes_no_log_entries(void **state)
 	desk_close(&d);
 }
 
+/* After a crash of the whole cluster, only the log can expose a disk that lost flushed writes. */
+static void every_label_of_a_busy_device_reaches_the_log_before_the_next(void **state)
+{
+	Pb__DeviceStats *stats = &desk_servers[0].stats;
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	report_label(&d, 1, SEQ, SEQ);
+	for (uint64_t seq = SEQ + 1; seq < SEQ + 7; seq++) {
+		stats->label_seq = stats->changed_seq = seq;
+		desk_pass(&d, 1000);
+		assert_int_equal(device(&d)->label_seq, seq);
+	}
+	desk_close(&d);
+}
+
 static void a_server_restored_with_its_memory_is_refused(void **state)
 {
 	struct desk d;
@@ -175,6 +191,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(before_the_upgrade_it_detects_without_replicating),
 		cmocka_unit_test(an_idle_device_causes_no_log_entries),
+		cmocka_unit_test(every_label_of_a_busy_device_reaches_the_log_before_the_next),
 		cmocka_unit_test(a_server_restored_with_its_memory_is_refused),
 		cmocka_unit_test(numbers_of_another_incarnation_do_not_count),
 		cmocka_unit_test(only_a_refused_image_that_can_be_opened_is_accepted),

@@ -38,7 +38,7 @@ uint64_t dc_ssd_oldest_ns(const struct dc_tier *t)
 
 /* ------------------------------------------------------------ lines */
 
-/* Lines that were dirty at a restart have no checksum here; the store verifies those. */
+/* Lines that were dirty at a crash have no checksum here; the store verifies those. */
 static bool verifies(const struct dc_request *r, size_t i)
 {
 	const struct dc_line *line = &r->tier->lines.line[r->slot[i]];

@@ -382,12 +382,35 @@ static unsigned check_owners(void)
 }
 
 /* In turn each table sector in use, a whole block, and the header; with a crash in the salvage. */
+static void a_discard_of_data_and_its_page_after_a_clean_stop_is_an_error(void **state)
+{
+	uint8_t line[ASH_BLOCK_BYTES];
+	struct sds_csum page;
+
+	begin(13, SDS_DCACHE_WRITE_BACK);
+	r.keeps = true;
+	assert_int_equal(put(1, 0, 0, 1, 'o'), 0);
+	pulse(20);
+	stop_draining();
+	assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
+	assert_int_equal(rig_close(&r), 0);
+	for (uint64_t at = FIRST_LINE * BLOCK; at < SSD_BLOCKS * BLOCK; at += BLOCK) {
+		simdisk_peek(r.ssd, at, line);
+		if (has_tag(line, 'a') || !sds_csum_decode(line, &page))
+			simdisk_poke(r.ssd, at, memset(line, 0, sizeof(line)));
+	}
+	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(get(1, 0, 0), -EIO);
+	rig_done(&r);
+}
+
 /* The SSD loses the last write of a table block. It is not refused without that fault. */
 static void lose_a_table_write(bool crash)
 {
 	uint8_t older[ASH_BLOCK_BYTES], newer[ASH_BLOCK_BYTES];
 
 	begin(12, SDS_DCACHE_WRITE_BACK);
+	r.keeps = true;
 	sds_dcache_number_sectors(r.dcache);
 	assert_int_equal(put(1, 0, 0, 2, 'o'), 0);
 	pulse(20);
@@ -465,6 +488,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_bad_read_of_the_disk_is_not_cached),
 		cmocka_unit_test(shards_bypass_the_cache_until_a_client_reads_them),
 		cmocka_unit_test(a_shard_with_a_stranded_line_is_reported),
+		cmocka_unit_test(a_discard_of_data_and_its_page_after_a_clean_stop_is_an_error),
 		cmocka_unit_test(an_outdated_table_block_is_refused),
 		cmocka_unit_test(an_abandoned_table_exposes_no_other_data),
 	};

@@ -381,10 +381,9 @@ static int32_t registered(const struct sds_op *op, const uint8_t *data)
 	return -1;
 }
 
-bool op_defers_stamp(const struct sds_op *op, unsigned kind)
+bool op_defers_stamp(const struct sds_op *op)
 {
-	return pg_defers_stamps(op->pg) && !op->of_peer &&
-	       (kind == SDS_STORE_READ || op->change.running);
+	return op->change.running && !op->of_peer && pg_defers_stamps(op->pg);
 }
 
 void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks, uint8_t *data,
@@ -406,7 +405,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 		.blocks = blocks,
 		.gen = row ? row->gen : 0,
 		.shrunk_at = stamps ? row->shrunk_at : 0,
-		.defers_stamp = stamps && op_defers_stamp(op, kind),
+		.defers_stamp = stamps && op_defers_stamp(op),
 		.data = data,
 		.crc = crc,
 		.state = kind == SDS_STORE_READ ? op->state : NULL,
@@ -454,7 +453,6 @@ void op_await_evidence(struct sds_op *op, void (*stored)(struct sds_op *op, int 
 					.chunk = op->chunk,
 					.gen = op->pg->row.gen,
 					.shrunk_at = op->pg->row.shrunk_at,
-					.defers_stamp = pg_defers_stamps(op->pg),
 					.done = evidence_done,
 					.owner = op};
 	op->stored = stored;

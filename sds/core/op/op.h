@@ -301,8 +301,8 @@ bool op_buffer(struct sds_op *op, struct ash_buf **ret_buf, size_t bytes,
 void op_lock(struct sds_op *op, bool shared);
 void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks, uint8_t *data,
 	      uint32_t *crc, void (*stored)(struct sds_op *op, int status));
-/* Whether a store operation of that kind leaves the stamp alone; see store_evidence.c. */
-bool op_defers_stamp(const struct sds_op *op, unsigned kind);
+/* Whether its change leaves the stamp alone; see store_evidence.c. */
+bool op_defers_stamp(const struct sds_op *op);
 /* Submits SDS_STORE_EVIDENCE; else as op_store(). */
 void op_await_evidence(struct sds_op *op, void (*stored)(struct sds_op *op, int status));
 /* Journals @gen as the stamp of the chunk in op->stamp; else as op_store(). */

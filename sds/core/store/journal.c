@@ -116,8 +116,7 @@ bool sds_journal_sums(struct sds_store *s, uint32_t ext, unsigned first, unsigne
 	struct sds_journal *j = &s->j;
 	size_t bytes = sds_jsums_bytes(count);
 
-	if (bytes > j->room || sds_journal_is_crowded(s) ||
-	    j->next_seq + overflows(j, bytes) - j->durable > SDS_JBUFS)
+	if (bytes > j->room || !sds_journal_room(s, SDS_J_PEER, bytes))
 		return false;
 	if (overflows(j, bytes))
 		close_block(s);

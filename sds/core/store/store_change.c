@@ -411,10 +411,14 @@ static void hold(struct sds_store *s, struct sds_store_op *op, const struct plan
 		sds_al_set_streaming(s, x->slot, fresh);
 	if (op->kind == SDS_STORE_WRITE)
 		x->page = sds_page_get(s, x->ext, fresh);
-	if ((fresh || !op->defers_stamp) && stamp_wanted(&s->ext[x->ext].e, op)) {
-		s->ext[x->ext].e.stamp = op->gen;
-		x->flags |= SDS_X_STAMP;
+	if (!stamp_wanted(&s->ext[x->ext].e, op))
+		return;
+	if (op->defers_stamp && !fresh) {
+		x->slot->unstamped = true;
+		return;
 	}
+	s->ext[x->ext].e.stamp = op->gen;
+	x->flags |= SDS_X_STAMP;
 }
 
 static bool seal_missing(struct sds_store *s, struct sds_store_op *op, const struct plan *p)
@@ -508,7 +512,7 @@ static void write_begin(struct sds_store *s, struct sds_store_op *op)
 	if (seal_missing(s, op, &p))
 		return;
 	bytes = record_bytes(op, &p);
-	if (bytes && !sds_change_room(s, op, bytes))
+	if ((bytes || op->defers_stamp) && !sds_change_room(s, op, bytes))
 		return;
 	hold(s, op, &p);
 	s->stats.writes++;

@@ -345,33 +345,35 @@ static bool tables_flushed(struct sds_store *s)
 	return sds_flush_passed(s, ck->flush_ticket) || !ASH_RULE(TAIL_MOVE);
 }
 
-static bool has_unnamed_page(const struct sds_store *s, const struct sds_slot *slot)
+/*
+ * Once the tail has passed a hot chunk's checksums, only its entry would reveal a lost write of its
+ * page. That matters in two cases. Without a stamp, a stale replica would restore the blocks that
+ * the old page describes. And a write-back cache can lose the page and the data together.
+ */
+static bool needs_page_named(const struct sds_store *s, const struct sds_slot *slot)
 {
 	return slot->state >= SDS_SLOT_HOT && slot->state <= SDS_SLOT_READY && slot->page_written &&
-	       sds_flush_passed(s, slot->flush_ticket) &&
+	       (slot->unstamped || s->label.label.cache.binding) &&
 	       sds_entry_page_seq(&s->ext[slot->ext].e) != slot->page_seq;
 }
 
-/*
- * One outdated block of a write-back cache's table can take back a hot chunk's data and its page
- * together. Once the tail has passed the journalled checksums, only the entry would show that.
- * Naming a page never takes the room that clients need.
- */
+/* As the last step of a checkpoint, it may use nearly all of the ring. */
 static bool pages_named(struct sds_store *s)
 {
 	struct sds_ckpt *ck = &s->ck;
 
-	for (; ck->slot_cursor < s->al.capacity && s->label.label.cache.binding &&
-	       s->j.next_seq - s->j.durable_tail + 1 < s->j.blocks / 8 * 5;
+	for (; ck->slot_cursor < s->al.capacity &&
+	       s->j.next_seq - s->j.durable_tail + 2 < s->j.blocks / 32 * 31;
 	     ck->slot_cursor++) {
 		const struct sds_slot *slot = &s->al.slots[ck->slot_cursor];
 
-		if (!has_unnamed_page(s, slot))
+		if (!needs_page_named(s, slot))
 			continue;
-		if (!sds_journal_room(s, SDS_J_PEER, sds_jrec_entry_bytes(0)))
+		if (!sds_flush_passed(s, slot->flush_ticket) ||
+		    !sds_journal_room(s, SDS_J_INTERNAL, sds_jrec_entry_bytes(0)))
 			return false;
-		if (sds_al_name_page(s, slot))
-			ck->named_seq = sds_journal_entry(s, 0, slot->ext, 0, 0, NULL, NULL);
+		sds_al_name_page(s, slot); /* or the entry distrusts it */
+		ck->named_seq = sds_journal_entry(s, 0, slot->ext, 0, 0, NULL, NULL);
 	}
 	return sds_journal_durable(&s->j, ck->named_seq);
 }

@@ -47,14 +47,6 @@ static void journalled(struct sds_store *s, struct sds_jwait *wait)
 	sds_op_begin(s, sds_op_of(ash_container_of(wait, struct sds_opx, wait)));
 }
 
-/* A stamp costs the evidence for the chunk's other blocks, but spares a flush. */
-static bool needs_stamp(const struct sds_store *s, const struct sds_store_op *op, uint32_t ext)
-{
-	bool page_was_refused = s->ext[ext].e.distrust > s->label.label.incarnation;
-
-	return page_was_refused || (slot_of(s, ext)->sums_seq == UINT64_MAX && !op->defers_stamp);
-}
-
 bool sds_evidence_is_awaited(struct sds_store *s, struct sds_store_op *op, uint32_t ext)
 {
 	struct sds_opx *x = sds_opx(op);
@@ -66,15 +58,12 @@ bool sds_evidence_is_awaited(struct sds_store *s, struct sds_store_op *op, uint3
 	slot = &s->al.slots[s->ext[ext].slot];
 	if (s->ext[ext].e.stamp >= op->shrunk_at) {
 		seq = slot->stamp_seq;
-	} else if (needs_stamp(s, op, ext)) {
-		if (!sds_change_room(s, op, sds_jrec_entry_bytes(0)))
-			return true;
-		s->ext[ext].e.stamp = op->gen;
-		seq = slot->stamp_seq = sds_journal_entry(s, 0, ext, 0, 0, NULL, NULL);
 	} else if (slot->sums_seq != UINT64_MAX) {
 		seq = slot->sums_seq;
-	} else if (sds_op_pages_are_flushed(s, op)) {
-		seq = sds_journal_last_seq(&s->j);
+	} else if (sds_change_room(s, op, sds_jrec_entry_bytes(0))) {
+		/* Writing the page would not do: if it is torn, older checksums seem current. */
+		s->ext[ext].e.stamp = op->gen;
+		seq = slot->stamp_seq = sds_journal_entry(s, 0, ext, 0, 0, NULL, NULL);
 	} else {
 		return true;
 	}

@@ -58,7 +58,6 @@ static void start_run(struct sds_store *s, struct sds_store_op *op, unsigned at,
 	run->chunk = op->chunk;
 	run->gen = op->gen;
 	run->shrunk_at = op->shrunk_at;
-	run->defers_stamp = op->defers_stamp;
 	run->first_block = (uint16_t)(op->first_block + at);
 	run->blocks = (uint16_t)(end - at);
 	run->data = op->data + (size_t)at * ASH_BLOCK_BYTES;

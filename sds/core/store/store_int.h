@@ -161,11 +161,6 @@ static inline bool sds_journal_durable(const struct sds_journal *j, uint64_t seq
 {
 	return seq <= (ASH_RULE(JOURNAL_PREFIX) ? j->durable : j->newest_done);
 }
-/* The block with the newest record or checksum. */
-static inline uint64_t sds_journal_last_seq(const struct sds_journal *j)
-{
-	return j->next_seq - !(j->records || j->sums_bytes);
-}
 void sds_journal_wait(struct sds_store *s, struct sds_jwait *wait, uint64_t seq);
 /* The device fails or closes: what comes after the last durable block never counts, and may be
  * unreadable. Then only the label can tell. Return: it is to be written (else it names them
@@ -212,6 +207,7 @@ struct sds_slot {
 	uint32_t regions;  /* that the journal says may change */
 	uint8_t records;   /* that have added to them */
 	bool page_written; /* in this stay */
+	bool unstamped;	   /* a change in this stay has deferred its stamp */
 	uint32_t page_seq; /* the low half of that page's `seq` */
 	uint64_t open_seq, age_seq, stamp_seq, fw_no, flush_ticket;
 	uint64_t older_no;
@@ -549,9 +545,6 @@ static inline void sds_queue_add(struct sds_queue *q, struct sds_store_op *op)
 void sds_op_start(struct sds_store *s, struct sds_store_op *op, uint32_t flags);
 void sds_op_begin(struct sds_store *s, struct sds_store_op *op);
 void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status);
-/* Return: earlier writes of the chunk and their checksum pages are durable. If not, @op begins
- * again. */
-bool sds_op_pages_are_flushed(struct sds_store *s, struct sds_store_op *op);
 void sds_queues_run(struct sds_store *s);
 void sds_ops_fail(struct sds_store *s);
 #define SDS_GATHER_READS 64U

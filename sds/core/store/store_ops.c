@@ -47,19 +47,14 @@ static void begin_flush(struct sds_store *s, struct sds_store_op *op)
 	sds_kick(s);
 }
 
-bool sds_op_pages_are_flushed(struct sds_store *s, struct sds_store_op *op)
-{
-	if (sds_opx(op)->flags & SDS_X_FLUSHED)
-		return true;
-	if (!sds_barrier_awaits_pages(s, op))
-		begin_flush(s, op);
-	return false;
-}
-
 /* If not, the operation begins again. */
 static bool barrier_has_passed(struct sds_store *s, struct sds_store_op *op)
 {
-	return sds_op_pages_are_flushed(s, op) && !sds_barrier_awaits_seal(s, op);
+	if (sds_opx(op)->flags & SDS_X_FLUSHED)
+		return !sds_barrier_awaits_seal(s, op);
+	if (!sds_barrier_awaits_pages(s, op))
+		begin_flush(s, op);
+	return false;
 }
 
 void sds_op_begin(struct sds_store *s, struct sds_store_op *op)

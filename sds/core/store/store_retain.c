@@ -61,7 +61,7 @@ bool sds_store_emptied_for_good(const struct sds_store *s)
 
 void sds_await_label(struct sds_store *s, struct sds_store_op *op)
 {
-	sds_opx(op)->ticket = sds_journal_last_seq(&s->j);
+	sds_opx(op)->ticket = s->j.next_seq - !(s->j.records || s->j.sums_bytes);
 	sds_queue_add(&s->q_covered, op);
 	sds_kick(s);
 }

@@ -30,7 +30,9 @@ void sds_sums_append(struct sds_store *s, struct sds_store_op *op, struct sds_pa
 		return;
 	if (!s->unflushed_ns && s->disk->write_back && !op->fua)
 		s->unflushed_ns = s->port->turn_ns;
-	if (!sds_journal_sums(s, page->ext, op->first_block, op->blocks, op->crc)) {
+	/* A write that defers its stamp has waited for room, like one with a record. */
+	if ((sds_journal_is_crowded(s) && !op->defers_stamp) ||
+	    !sds_journal_sums(s, page->ext, op->first_block, op->blocks, op->crc)) {
 		slot->sums_seq = UINT64_MAX;
 		sds_barrier_note_unjournalled(s, page);
 		sds_page_rewrite(s, page);

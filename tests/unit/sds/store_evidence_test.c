@@ -123,7 +123,7 @@ static void write_alone(unsigned block, bool crowded)
 	assert_int_equal(r.store->label.label.durable_map_version, LEFT_GEN);
 }
 
-static void a_write_with_a_deferred_stamp_is_verified_and_voids_nothing(void **state)
+static void a_deferred_stamp_is_made_only_if_the_checksums_find_no_room(void **state)
 {
 	for (unsigned crowded = 0; crowded < 2; crowded++) {
 		uint32_t crc;
@@ -134,12 +134,35 @@ static void a_write_with_a_deferred_stamp_is_verified_and_voids_nothing(void **s
 		journal_checksums();
 		write_alone(1, crowded);
 		crash_and_read(true);
-		assert_int_equal(checksum_before_crash(), crc);
+		assert_int_equal(checksum_before_crash(), crowded ? 0 : crc);
 		assert_int_equal(rig_op(&r, SDS_STORE_READ, TARGET, 0, 1, 1), 0);
-		assert_false(r.op.unknown);
+		assert_int_equal(r.op.unknown, crowded);
 		if (!crowded)
 			rig_done(&r);
 	}
+}
+
+static void a_lost_page_write_is_no_evidence_against_an_unstamped_write(void **state)
+{
+	uint8_t old_page[ASH_BLOCK_BYTES];
+	uint64_t offset, passed;
+
+	start(false);
+	write_block(TARGET, 0, 1);
+	offset = sds_csum_offset(r.store, sds_index_find(r.store, TARGET, 0));
+	assert_int_equal(rig_close(&r), 0);
+	simdisk_peek(r.disk, offset, old_page);
+	assert_int_equal(rig_open(&r), 0);
+	write_alone(0, false);
+	passed = r.store->j.next_seq;
+	while (r.store->j.durable_tail < passed)
+		write_alone(1, false);
+	rig_kill(&r);
+	simdisk_poke(r.disk, offset, old_page);
+	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, TARGET, 0, 0, 1), 0);
+	assert_true(r.op.unknown);
+	assert_int_equal(checksum_before_crash(), 0);
 }
 
 /* As a merge does. */
@@ -189,7 +212,8 @@ int main(void)
 		TEST(a_write_of_the_last_replica_voids_that_checksum),
 		TEST(an_earlier_crash_does_not_void_it),
 		TEST(a_write_that_the_last_replica_has_read_is_verified),
-		TEST(a_write_with_a_deferred_stamp_is_verified_and_voids_nothing),
+		TEST(a_deferred_stamp_is_made_only_if_the_checksums_find_no_room),
+		TEST(a_lost_page_write_is_no_evidence_against_an_unstamped_write),
 		TEST(a_damaged_copy_is_not_rolled_back_once_its_source_is_gone),
 		TEST(a_copy_is_verified_although_the_journal_was_crowded),
 	};

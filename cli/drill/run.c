@@ -176,6 +176,12 @@ static bool can_heal(const struct drill *d)
 	return d->plan.kind != DRILL_MDM && d->plan.healable;
 }
 
+static const char *why_no_rebuild(const struct drill *d)
+{
+	return d->plan.narrows ? "a rebuild would rewrite sealed chunks with fewer data shards"
+			       : "too few fault units or sites remain for a rebuild";
+}
+
 static void tell_plan(struct drill *d, FILE *out)
 {
 	char title[200], size[24];
@@ -205,10 +211,7 @@ static void tell_plan(struct drill *d, FILE *out)
 		fprintf(out, "  3. wait for the rebuild, which starts %u s after the fault\n",
 			d->plan.grace_s);
 	else
-		fprintf(out, "  3. wait %d s; %s\n", UNHEALABLE_S,
-			d->plan.narrows
-				? "a rebuild would rewrite sealed chunks with fewer data shards"
-				: "too few fault units or sites remain for a rebuild");
+		fprintf(out, "  3. wait %d s; %s\n", UNHEALABLE_S, why_no_rebuild(d));
 	for (size_t i = 0; i < d->plan.targets; i++)
 		fprintf(out, "  4. start: %s\n", d->start[i]);
 	fputs("  5. wait for the resync, verify all written data, delete the volume\n", out);
@@ -298,8 +301,8 @@ static struct ash_error prepare(struct drill *d)
 			"the result; choose another target, or `drill tune device`",
 			d->plan.name, d->plan.pool);
 	if (!ash_failed(&err) && d->tuning && !can_heal(d))
-		err = ash_error_make(ASH_E_STATE,
-				     "too few fault units would remain to copy the data to");
+		err = ash_error_make(ASH_E_STATE, "cannot tune with \"%s\": without it, %s",
+				     d->plan.name, why_no_rebuild(d));
 	if (!ash_failed(&err) && cli_given(a, "report") && !cli_given(a, "dry-run"))
 		err = drill_report_folder(cli_text(a, "report"));
 	return err;

@@ -7,10 +7,12 @@ import xml.etree.ElementTree as xml
 
 import pytest
 
+from lib import sealing
 from lib.env import BIN
 from lib.wait import wait_until
 
 TUNE = ("drill", "tune", "--size", "32MiB", "--before", "1", "--queue-depth", "1", "--max-stall", "60", "--json")
+PARITY = ("--erasure-code", "2+1")
 
 
 @pytest.fixture
@@ -86,3 +88,11 @@ def test_simulate_reads_the_cluster(small):
     assert result["policy"] == "latency-target,max-p99=2500us,min-bandwidth=1MiB,concurrent=8"
     assert result["complete"] and "2 devices" in result["event"] and result["bottleneck"]
     assert small.run("simulate", "--live", "--pool", "other").returncode == 1
+
+
+@pytest.mark.parametrize("sds, code, reason", [(2, (), "too few fault units"), (3, PARITY, "with fewer data shards")])
+def test_a_refusal_says_why_nothing_would_be_rebuilt(make_cluster, tmp_path, sds, code, reason):
+    cluster = sealing.start(make_cluster, sds=sds, replicas=2, code=code)
+    cluster.volume("v", "1MiB")
+    p = cluster.run(*TUNE, "--builtin", "--max-p99", "10ms", "--report", tmp_path)
+    assert p.returncode == 1 and reason in p.stderr, p.stderr

@@ -161,3 +161,16 @@ def test_abort_compare_and_schedule(make_cluster: MakeCluster, page: Page) -> No
     page.shows("Drill 2")
     assert [button.text for button in page.all("//main//*[@class='actions']/button")] == ["Compare"]
     assert problems == []
+
+
+@pytest.mark.parametrize("sds, code, reason", [
+    (2, (), "Too few fault units remain"), (3, ("--erasure-code", "2+1"), "with fewer data shards")])
+def test_a_report_says_why_nothing_is_rebuilt(make_cluster: MakeCluster, page: Page, sds: int, code: tuple[str, ...],
+                                              reason: str) -> None:
+    cluster = sealing.start(make_cluster, "--gateway", sds=sds, replicas=2, code=code)
+    (sealing.sealed if code else sealing.create)(cluster, "db", sealing.noise(4))
+    page.sign_in(Api(cluster))
+    page.go("Disks", "sds1-d1", "What if this fails?")
+    page.shows("If disk sds1-d1 fails")
+    page.do("Drill", baseline_seconds="1", outage_seconds="1", max_stall_ms="30s")
+    page.wait(reason, lambda: page.all(f"//section[@aria-label='Rebuild']/p[contains(., '{reason}')]"), 60)

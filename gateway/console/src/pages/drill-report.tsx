@@ -146,7 +146,17 @@ const sideBySide = (titles: string[]): Column<Line>[] =>
     class: index ? "wrap half" : "wrap",
   }));
 
-function Rebuild({ drill }: { drill: pb.Drill }) {
+/** A drill does not record why it expects no rebuild. Its prediction tells, but is made only when the fault begins. */
+function whyNoRebuild(cluster: Cluster, { targets, prediction }: pb.Drill) {
+  if (!targets.length) return "No disk is affected, so nothing is rebuilt.";
+  if (prediction?.complete && cluster.map.pools.some((pool) => pool.sealing?.erasure_code))
+    return "The drill does not wait for a rebuild, which would rewrite sealed chunks with fewer data shards.";
+  if (prediction?.bottleneck === "too few fault units") return "Too few fault units remain for a rebuild.";
+  if (prediction?.bottleneck === "out of space") return "Too little space remains for a rebuild.";
+  return "The drill does not wait for a rebuild, which needs more fault units, more space or a narrower erasure code.";
+}
+
+function Rebuild({ cluster, drill }: { cluster: Cluster; drill: pb.Drill }) {
   const { prediction, rebuild_ms, rebuild_bytes } = drill;
   const predicted = prediction?.complete ? prediction : undefined;
   const unfinished = isRunning(drill) ? "Not yet" : "Not completed";
@@ -163,7 +173,7 @@ function Rebuild({ drill }: { drill: pb.Drill }) {
   const changes = policyChanges(drill);
   return (
     <Card title="Rebuild">
-      {!drill.rebuildable && <p>Too few fault units remain for a rebuild.</p>}
+      {!drill.rebuildable && <p>{whyNoRebuild(cluster, drill)}</p>}
       {drill.rebuildable && <Listing rows={lines} columns={sideBySide(["Figure", "Predicted", "Measured"])} />}
       {deviation(drill) && <p>The predicted duration was {deviation(drill)}.</p>}
       {predicted && changes.length > 0 && <p>The prediction is for the policy at the start, which was then changed.</p>}
@@ -216,7 +226,7 @@ export function Report({ cluster, id, actions }: { cluster: Cluster; id: number;
           {isRunning(drill) && <DataMovement work={cluster.status.work} />}
           <Phases drill={drill} />
           <DrillCharts drills={[drill]} />
-          <Rebuild drill={drill} />
+          <Rebuild cluster={cluster} drill={drill} />
           <Volumes cluster={cluster} drill={drill} />
           <EventsOfDrill cluster={cluster} drill={id} />
         </>

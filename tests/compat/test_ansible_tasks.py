@@ -71,3 +71,16 @@ def test_floating_portals_are_added_once(tmp_path: pathlib.Path) -> None:
         portal, = cluster.ashlar("target", "list-portals")["portals"]
         assert (portal["address"], portal["nvme_tls_port"], portal["state"]) == (address, 4421, "up")
         assert "has iscsi_port 3260, but the inventory says 3261" in apply(iscsi_port=3261)
+
+
+def test_pool_options_that_yaml_reads_as_booleans(cluster: Cluster, tmp_path: pathlib.Path) -> None:
+    tasks = tmp_path / "objects.yml"
+    tasks.write_text("- ashlar_objects: {objects: '{{ pools }}', aliases: {}}")
+    for name, value in (("off", False), ("on", True)):
+        inventory = example()
+        inventory["vars"].update(ashlar_pools={name: {"pg_count": 16, "ram_cache": value, "zero_padding": value,
+                                                      "require_encryption": False}},
+                                 ashlar_devices={name: ["/dev/sdb"]})
+        pools = [each for each in plan(inventory)["objects"] if each["noun"] == "pool"]
+        assert [changes(play(cluster, tmp_path, str(tasks), pools=pools)) for _ in range(2)] == [1, 0]
+        assert cluster.ashlar("pool", "show", name)["ram_cache"] is value

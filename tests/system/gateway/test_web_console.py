@@ -471,6 +471,42 @@ def test_replace_a_failed_disk(make_cluster, page):
     page.shows("has not failed")
 
 
+def test_a_refused_disk_leaves_no_record(make_cluster, page):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--gateway")
+    before = devices(cluster)
+    page.sign_in(Api(cluster))
+    page.go("Disks", "Add disk")
+    page.fill(sds_id="sds2", path=f"{cluster.dir}/sds2/missing" + ENTER)
+    alert, = page.wait("the refusal", lambda: page.all("//dialog//*[@role='alert']"), 20)
+    assert "No such file" in alert.text
+    wait_until("the record to go", 20, lambda: devices(cluster) == before)
+    cluster.ashlar("wait", "healthy")
+    disk = new_disk(cluster, "sds2/new.img")
+    page.fill(path=disk + ENTER)
+    page.wait("the new disk", lambda: not page.all("//dialog"), 20)
+    assert devices(cluster) == before | {disk: "up"}
+
+
+def test_a_replacement_keeps_the_name_and_media_type(make_cluster, page):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--gateway")
+    api = Api(cluster)
+    volume = api.volume("db")
+    qemu_io(cluster, api, volume, "write -P 7 0 8M")
+    page.sign_in(api)
+    page.go("Disks", "sds2-d1")
+    page.do("Media type", media="Hard disk")
+    page.do("Rename", name="sds2-bay7")
+    page.shows("sds2-bay7")
+    old, new = cluster.ashlar("device", "show", "sds2-bay7")["path"], new_disk(cluster, "sds2/new.img")
+    page.press("Replace", scope="//main")
+    page.fill(path=new + ENTER)
+    page.wait("the replacement", lambda: not page.all("//dialog//form"), 20)
+    wait_until("the old disk to go", 60, lambda: old not in devices(cluster))
+    shown = cluster.ashlar("device", "show", "sds2-bay7")
+    assert (shown["path"], shown["media"], shown["state"]) == (new, "hdd", "up")
+    qemu_io(cluster, api, volume, "read -P 7 0 8M")
+
+
 def test_nearest_reads_and_a_sidelined_disk(make_cluster, page):
     cluster = make_cluster("--mdm", "1", "--sds", "4", "--replicas", "3", "--pgs", "32", "--gateway")
     cluster.ashlar("pool", "set", "pool1", "--sideline-retry", "1h")

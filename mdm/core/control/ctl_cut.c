@@ -3,6 +3,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/control/drills.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/snapshots.h"
 
@@ -135,6 +136,8 @@ static void advance(struct mdm_service *svc, struct cut_job *job, const Pb__Cut 
 static void begin_attempt(struct mdm_service *svc, struct cut_job *job)
 {
 	job->err = mdm_check(svc->st, job->cmd);
+	if (!ash_failed(&job->err))
+		job->err = drill_give_way(svc, job->cmd);
 	if (!ash_failed(&job->err))
 		job->err = ledger_admit(svc, job->cmd);
 	if (ash_failed(&job->err)) {

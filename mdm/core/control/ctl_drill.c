@@ -136,12 +136,14 @@ static void abort_because(struct drill_run *r, const char *prefix, const char *w
 	char text[MDM_DRILL_TEXT_BYTES + 40];
 
 	snprintf(text, sizeof(text), "%s%s", prefix, why);
-	if (!*r->d->abort_reason)
+	if (!*r->d->abort_reason) {
 		mdm_set_string(&r->d->abort_reason, text);
+		r->unsaved = true;
+	}
 	if (drill_phase_now(r)->kind == PHASE(BASELINE))
 		want_end(r);
-	else
-		want(r, STATE(RECOVERING));
+	else if (r->d->spec->builtin || is_abandoned(r))
+		want(r, STATE(RECOVERING)); /* otherwise its CLI restores the target first */
 }
 
 static __attribute__((format(printf, 2, 3))) void problem(struct drill_run *r, const char *fmt, ...)
@@ -268,6 +270,8 @@ void drill_begin_fault(struct mdm_service *svc, struct drill_run *r)
 	if (drill_phase_now(r)->kind != PHASE(BASELINE))
 		return;
 	drill_phase_begin(r, PHASE(FAILOVER));
+	r->lacked_room =
+		!r->d->spec->builtin && room_known(svc) && drill_check_room(svc, r->d).code;
 	if (r->d->n_targets)
 		drill_predict(svc, r->d, on_predicted);
 }
@@ -312,12 +316,34 @@ static void watch_room(struct mdm_service *svc, struct drill_run *r)
 	r->room_ns = r->tick_ns + ROOM_MS * SVC_MS;
 	r->blocked_ns =
 		!r->view.rebuilding && lacks_space(svc, r->d) ? r->blocked_ns ?: r->tick_ns : 0;
-	pool = r->d->spec->builtin ? drill_find_filling_pool(svc, r->d) : NULL;
+	pool = r->lacked_room ? NULL : drill_find_filling_pool(svc, r->d);
 	if (!pool)
 		return;
 	snprintf(why, sizeof(why), "storage pool \"%s\" is nearly full without the target",
 		 pool->name);
 	abort_because(r, "", why);
+}
+
+struct ash_error drill_give_way(struct mdm_service *svc, const Pb__Command *cmd)
+{
+	struct drill_run *r = drill_current(svc);
+	char why[MDM_DRILL_TEXT_BYTES];
+	const Pb__Pool *pool;
+
+	if (!r || r->d->state == STATE(BASELINE) || r->lacked_room || mdm_drill_met_failure(r->d) ||
+	    (r->d->state > STATE(OUTAGE) && all_targets(svc, r, true) && room_known(svc)))
+		return ash_error_ok();
+	pool = drill_find_needed_pool(svc, r->d, cmd);
+	if (!pool)
+		return ash_error_ok();
+	snprintf(why, sizeof(why), "a request needs the target's space in storage pool \"%s\"",
+		 pool->name);
+	if (r->d->state == STATE(OUTAGE))
+		abort_because(r, "", why);
+	return ash_error_make(ASH_E_STATE,
+			      "storage pool \"%s\" has the space once the target of drill %" PRIu64
+			      " is back; retry shortly",
+			      pool->name, r->d->id);
 }
 
 /* Return: whether the rebuild has been blocked for @ms, which fails the drill. */

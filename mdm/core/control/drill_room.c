@@ -157,7 +157,7 @@ static struct ash_error check_pool(struct mdm_service *svc, const Pb__Drill *d,
 	bool grows = can_grow(svc->st, pool), has_units, rebuilds;
 	Pb__CapacityUse use = drill_pool_use(svc, pool);
 	const Pb__Device *tight = NULL;
-	char size[24], shorter[60] = "";
+	char size[24];
 	struct ash_outlook o;
 	uint64_t missing = 0;
 
@@ -178,52 +178,130 @@ static struct ash_error check_pool(struct mdm_service *svc, const Pb__Drill *d,
 		tight = find_tight_device(svc, d, pool, &a, true);
 	if (!missing && !tight)
 		return ash_error_ok();
-	if (d->spec->kind != MDM_DRILL_KIND(DEVICE) && pool->rebuild_grace_ms / 1000 > RETURN_S)
-		snprintf(shorter, sizeof(shorter), ", or avoid the rebuild with --outage %u",
-			 MIN(pool->rebuild_grace_ms / 1000 - RETURN_S, ASH_DRILL_OUTAGE_MAX_S));
 	if (!missing)
 		return ash_error_make(
 			ASH_E_STATE,
 			"storage pool \"%s\" lacks space for the rebuild: writes to device \"%s\" "
-			"could fail; add devices or free space%s",
-			pool->name, tight->name, shorter);
+			"could fail; add devices or free space",
+			pool->name, tight->name);
 	return ash_error_make(ASH_E_STATE,
 			      "storage pool \"%s\" lacks space for the rebuild%s; add devices or "
-			      "free %s%s",
+			      "free %s",
 			      pool->name, grows ? " and for new writes" : "",
-			      ash_size_format(missing, size, sizeof(size)), shorter);
+			      ash_size_format(missing, size, sizeof(size)));
+}
+
+static struct ash_error check_pools(struct mdm_service *svc, const Pb__Drill *d,
+				    const struct ash_losses *losses)
+{
+	struct ash_error err = ash_error_ok();
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (!ash_failed(&err) && drill_hits_pool(svc->st, d, pool->id))
+			err = check_pool(svc, d, losses, pool);
+	return err;
+}
+
+/* The longest outage below a grace period that every pool admits; 0 if there is none. */
+static uint32_t find_shorter_outage_s(struct mdm_service *svc, const Pb__Drill *d,
+				      const struct ash_losses *losses)
+{
+	uint32_t most_s = d->spec->deadline_s ?: ASH_DRILL_OUTAGE_MAX_S, best_s = 0;
+	Pb__DrillSpec spec = *d->spec;
+	Pb__Drill trial = *d;
+
+	trial.spec = &spec;
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		uint32_t grace_s = pool->rebuild_grace_ms / 1000;
+
+		spec.outage_s = MIN(grace_s - MIN(grace_s, RETURN_S), most_s);
+		spec.outage_s = MIN(spec.outage_s, ASH_DRILL_OUTAGE_MAX_S);
+		if (spec.outage_s > best_s && !check_pools(svc, &trial, losses).code)
+			best_s = spec.outage_s;
+	}
+	return best_s;
 }
 
 struct ash_error drill_check_room(struct mdm_service *svc, const Pb__Drill *d)
 {
 	Pb__Map map = loss_health_map(svc->st);
 	struct ash_losses *losses = ash_losses_new(&map);
-	struct ash_error err = ash_error_ok();
+	struct ash_error err = check_pools(svc, d, losses);
+	uint32_t outage_s = ash_failed(&err) ? find_shorter_outage_s(svc, d, losses) : 0;
 
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		if (!ash_failed(&err) && drill_hits_pool(svc->st, d, pool->id))
-			err = check_pool(svc, d, losses, pool);
 	ash_losses_free(losses);
-	return err;
+	if (!outage_s)
+		return err;
+	return ash_error_make(err.code, "%s, or avoid the rebuild with --outage %u", err.message,
+			      outage_s);
 }
 
 /* ---------------------------------------------------------------- during the fault */
 
-const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const Pb__Drill *d)
+/* The capacity of @pool once the target counts as lost; UINT64_MAX if no rebuild will lower it. */
+static uint64_t capacity_in_rebuild(const struct mdm_state *st, const Pb__Drill *d,
+				    const Pb__Pool *pool)
 {
-	uint64_t excused = 0;
+	struct mdm_capacity cap = capacity_without(st, d, pool);
+	char shortfall[MDM_SHORTFALL_BYTES];
+
+	if (mdm_capacity_shortfall(pool, &cap, shortfall) || !may_rebuild(d, pool, d->rebuildable))
+		return UINT64_MAX;
+	return cap.writable;
+}
+
+/* The limits per replica drop in one step when the grace period ends, so look beyond that. */
+static bool is_filling(struct mdm_service *svc, const Pb__Drill *d, const Pb__Pool *pool)
+{
+	uint64_t then_bytes = ledger_limits(svc, pool, NULL).lost_replicas
+				      ? UINT64_MAX
+				      : capacity_in_rebuild(svc->st, d, pool) / pool->pg_count;
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *known = svc_dev(svc, dev->id);
-		const Pb__Pool *pool;
+		const struct ledger_device *e = &known->ledger;
+		uint64_t drop =
+			e->strict ? e->replica_bytes - MIN(e->replica_bytes, then_bytes) : 0;
 
-		if (!known->reported || open_bytes(known) >= dev->capacity / 100 * STOP_PCT ||
-		    dev->pool == excused || mdm_drill_hits(d, dev))
-			continue;
-		pool = mdm_pool(svc->st, dev->pool);
-		if (drill_hits_pool(svc->st, d, pool->id) && can_grow(svc->st, pool))
-			return pool;
-		excused = pool->id;
+		if (dev->pool == pool->id && known->reported && !mdm_drill_hits(d, dev) &&
+		    open_bytes(known) <
+			    drop * e->pgs[ASH_REPLICA_IN_SYNC] + dev->capacity / 100 * STOP_PCT)
+			return true;
 	}
+	return false;
+}
+
+const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const Pb__Drill *d)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (drill_hits_pool(svc->st, d, pool->id) && is_filling(svc, d, pool) &&
+		    can_grow(svc->st, pool))
+			return pool;
+	return NULL;
+}
+
+/* Whether @cmd fits with the target, but would be refused or starve thin volumes without it. */
+static bool needs_target(struct mdm_service *svc, const Pb__Drill *d, const Pb__Command *cmd,
+			 const Pb__Pool *pool)
+{
+	uint64_t rest = capacity_in_rebuild(svc->st, d, pool), whole, taken;
+	struct ledger_claim claim = ledger_claim(svc, cmd, pool);
+	struct ledger_account a = ledger_account(svc, pool);
+
+	whole = a.limits.configured.writable;
+	taken = a.taken + claim.bytes;
+	if (rest >= whole || taken > whole)
+		return false;
+	if (claim.volume && taken + (can_grow(svc->st, pool) ? headroom_bytes(pool, &a) : 0) > rest)
+		return true;
+	return ledger_snapshot_needs(svc, cmd, pool, whole);
+}
+
+const Pb__Pool *drill_find_needed_pool(struct mdm_service *svc, const Pb__Drill *d,
+				       const Pb__Command *cmd)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (drill_hits_pool(svc->st, d, pool->id) && needs_target(svc, d, cmd, pool))
+			return pool;
 	return NULL;
 }

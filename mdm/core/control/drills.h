@@ -52,6 +52,8 @@ struct drill_run {
 	uint64_t bad_device;	      /* a survivor that has reported a new read error */
 	uint32_t rebuilding;	      /* of the view before */
 	bool unsaved, inherited;
+	bool lacked_room; /* already at its fault: it was forced, so a filling pool does not end it
+			   */
 	struct drill_view view;
 	struct drill_target *target; /* like d->targets */
 	/* drill_measure.c */
@@ -101,6 +103,9 @@ Pb__CapacityUse drill_pool_use(struct mdm_service *svc, const Pb__Pool *pool);
 struct ash_error drill_check_room(struct mdm_service *svc, const Pb__Drill *d);
 /* A pool that @d hits, and in which writes are about to get ENOSPC; NULL if there is none. */
 const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const Pb__Drill *d);
+/* A pool in which @cmd needs the space of the targets; NULL if there is none. */
+const Pb__Pool *drill_find_needed_pool(struct mdm_service *svc, const Pb__Drill *d,
+				       const Pb__Command *cmd);
 
 /* ---------------------------------------------------------------- drill_measure.c */
 
@@ -148,6 +153,13 @@ void drill_forget(struct mdm_service *svc);
 struct drill_run *drill_current(struct mdm_service *svc);
 /* Begins the phase of the fault, unless it has begun. */
 void drill_begin_fault(struct mdm_service *svc, struct drill_run *r);
+/**
+ * drill_give_way() - end the running drill's fault if @cmd needs the space that it takes.
+ * @cmd: has passed mdm_check(), and is about to be admitted by the ledger.
+ *
+ * Return: ASH_E_STATE while @cmd has to wait for the targets.
+ */
+struct ash_error drill_give_way(struct mdm_service *svc, const Pb__Command *cmd);
 /* Proposes the working copy. */
 void drill_save(struct mdm_service *svc, struct drill_run *r);
 

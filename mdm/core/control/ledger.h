@@ -114,6 +114,9 @@ uint64_t ledger_pending(struct mdm_service *svc, const Pb__Pool *pool);
  * Return: ASH_E_CAPACITY; ASH_E_STATE if a retry may succeed; code 0 also if it takes no space.
  */
 struct ash_error ledger_admit(struct mdm_service *svc, const Pb__Command *cmd);
+/* Whether @cmd is a snapshot for which @pool is too full now, but would not be with @capacity. */
+bool ledger_snapshot_needs(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
+			   uint64_t capacity);
 /* Fails while a pool of the replication target is too full to receive. */
 struct ash_error ledger_admit_receiving(struct mdm_service *svc, const Pb__ReplicationGroup *g);
 /* What the target may still allocate in @pool before that; UINT64_MAX if no limit applies. */

@@ -252,10 +252,11 @@ static bool switches_head_in(const struct mdm_state *st, const Pb__CmdSnapshot *
 	return false;
 }
 
+/* @capacity: 0 for the present one. */
 static struct ash_error admit_snapshot(struct mdm_service *svc, const Pb__CmdSnapshot *c,
-				       const Pb__Pool *pool)
+				       const Pb__Pool *pool, uint64_t capacity)
 {
-	uint64_t capacity, used;
+	uint64_t used;
 	bool known;
 
 	if (!switches_head_in(svc->st, c, pool->id) || ends_import(svc->st, c) ||
@@ -264,7 +265,7 @@ static struct ash_error admit_snapshot(struct mdm_service *svc, const Pb__CmdSna
 	if (!groups_told(svc, pool))
 		return ash_error_make(ASH_E_STATE,
 				      "not all SDSs have reported their usage yet; try again");
-	capacity = ledger_limits(svc, pool, NULL).capacity;
+	capacity = capacity ?: ledger_limits(svc, pool, NULL).capacity;
 	used = ledger_used(svc, pool, &known);
 	if (is_over(used, capacity, SNAPSHOT_PCT))
 		used -= MIN(used, freed_by_next_point(svc, c, pool->id));
@@ -274,6 +275,14 @@ static struct ash_error admit_snapshot(struct mdm_service *svc, const Pb__CmdSna
 			      "storage pool \"%s\" is over %d %% full, and every overwrite after a "
 			      "snapshot needs new space; %s",
 			      pool->name, SNAPSHOT_PCT, room_advice(svc->st, pool->id));
+}
+
+bool ledger_snapshot_needs(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
+			   uint64_t capacity)
+{
+	return cmd->c_case == PB__COMMAND__C_SNAPSHOT &&
+	       admit_snapshot(svc, cmd->snapshot, pool, 0).code == ASH_E_CAPACITY &&
+	       !admit_snapshot(svc, cmd->snapshot, pool, capacity).code;
 }
 
 static bool receives_into(const struct mdm_state *st, const Pb__ReplicationGroup *g, uint64_t pool)
@@ -579,7 +588,7 @@ static struct ash_error admit_in(struct mdm_service *svc, const Pb__Command *cmd
 	case PB__COMMAND__C_MAINTAIN:
 		return admit_maintenance(svc, cmd->maintain, pool);
 	case PB__COMMAND__C_SNAPSHOT:
-		err = admit_snapshot(svc, cmd->snapshot, pool);
+		err = admit_snapshot(svc, cmd->snapshot, pool, 0);
 		return ash_failed(&err) ? err : admit_claim(svc, cmd, pool);
 	default:
 		return admit_claim(svc, cmd, pool);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "mdm/core/apply/terms.h"
+#include "mdm/core/control/drills.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/svc_terms.h"
@@ -128,6 +129,10 @@ void svc_admin_propose(struct svc_call *call)
 	err = mdm_check(call->svc->st, cmd);
 	if (!ash_failed(&err) && command->check_leader)
 		err = command->check_leader(call, &wait);
+	if (!ash_failed(&err) && takes_room(cmd)) {
+		err = drill_give_way(call->svc, room_taker(cmd, &parts));
+		wait |= ash_failed(&err);
+	}
 	if (!ash_failed(&err) && takes_room(cmd))
 		err = ledger_admit(call->svc, room_taker(cmd, &parts));
 	/* Who misses some heartbeats is soon heard again, or known to be dead. */

@@ -121,6 +121,20 @@ static void name_actor(const struct mdm_principal *p, char **actor)
 
 /* ---------------------------------------------------------------- commands */
 
+static bool may_settle(const struct svc_call *call)
+{
+	return svc_now(call->svc) < call->asked_ns + SETTLE_MS * SVC_MS;
+}
+
+/* The CLI makes the other checks of a drill with commands. */
+static struct ash_error check_external(const struct svc_call *call, bool *ret_wait)
+{
+	if (room_known(call->svc))
+		return drill_check_room(call->svc, call->cmd->drill->drill);
+	*ret_wait |= may_settle(call);
+	return ash_error_make(ASH_E_STATE, "not all SDSs have reported their data yet");
+}
+
 struct ash_error admin_drill_check(const struct svc_call *call, bool *ret_wait)
 {
 	const Pb__CmdDrill *c = call->cmd->drill;
@@ -130,17 +144,14 @@ struct ash_error admin_drill_check(const struct svc_call *call, bool *ret_wait)
 		return drill_schedule_check(call->svc, c->schedule);
 	if (c->op != OP(START))
 		return ash_error_ok();
-	/* The CLI makes the other checks of a drill with commands. */
 	if (!c->drill->spec->builtin)
-		return c->force || !room_known(call->svc) ? ash_error_ok()
-							  : drill_check_room(call->svc, c->drill);
+		return c->force ? ash_error_ok() : check_external(call, ret_wait);
 	err = drill_check_cluster(call->svc, call->asked_ns);
 	if (!ash_failed(&err))
 		err = drill_check_targets(call->svc, c->drill);
 	if (!ash_failed(&err))
 		return err;
-	*ret_wait |=
-		err.code == ASH_E_STALE && svc_now(call->svc) < call->asked_ns + SETTLE_MS * SVC_MS;
+	*ret_wait |= err.code == ASH_E_STALE && may_settle(call);
 	return ash_error_make(ASH_E_STATE, "drill refused: %s", err.message);
 }
 

@@ -134,18 +134,24 @@ static void pass_until(Pb__DrillState state, unsigned limit_s)
 	}
 }
 
-static int ask(Pb__CmdDrill *c)
+static int ask_for(Pb__Command cmd)
 {
-	Pb__Command cmd = PB__COMMAND__INIT;
 	unsigned replies = w.cli->replies;
 
 	ADMIN(admin, cmd);
-	cmd.c_case = PB__COMMAND__C_DRILL;
-	cmd.drill = c;
 	desk_admin(w.cli, &admin);
 	while (w.cli->replies == replies)
 		pass(STEP_MS);
 	return w.cli->reply->error ? w.cli->reply->error->code : 0;
+}
+
+static int ask(Pb__CmdDrill *c)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	cmd.c_case = PB__COMMAND__C_DRILL;
+	cmd.drill = c;
+	return ask_for(cmd);
 }
 
 static Pb__DrillSpec fault_set_spec(void)
@@ -368,7 +374,11 @@ static void a_drill_whose_rebuild_would_not_fit_is_refused(void **state)
 	fill(70);
 	assert_int_equal(start(spec), ASH_E_STATE);
 	SAYS(w.cli, "lacks space for the rebuild");
-	SAYS(w.cli, "--outage 55");
+	SAYS(w.cli, "--outage 50");
+	spec.deadline_s = 40;
+	assert_int_equal(start(spec), ASH_E_STATE);
+	SAYS(w.cli, "--outage 40");
+	spec.deadline_s = 0;
 	spec.outage_s = 56;
 	assert_int_equal(start(spec), ASH_E_STATE);
 	spec.builtin = false;
@@ -405,9 +415,82 @@ static void the_fault_ends_before_the_pool_is_full(void **state)
 	assert_says(newest()->abort_reason, "nearly full");
 }
 
+/* The pool has less than the advised spare, so it shrinks when the grace period ends. */
+static void the_fault_ends_before_a_rebuild_that_no_longer_fits(void **state)
+{
+	for (uint32_t outage_s = 0; outage_s <= 55; outage_s += 55) {
+		Pb__DrillSpec spec = fault_set_spec();
+
+		fill(20);
+		spec.outage_s = outage_s;
+		begin_outage(spec);
+		fill(50);
+		assert_true(w.token[0]);
+		fill(75);
+		assert_int_equal(!w.token[0], !outage_s);
+		pass_until(STATE(PASSED), 80);
+		assert_int_equal(newest()->state, outage_s ? STATE(PASSED) : STATE(ABORTED));
+	}
+}
+
+static int add_thick_volume(const char *name, uint64_t mib)
+{
+	Pb__CmdVolumeAdd add = PB__CMD_VOLUME_ADD__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	add.name = (char *)name;
+	add.pool = w.d.c.pool;
+	add.size = mib << 20;
+	cmd.c_case = PB__COMMAND__C_VOLUME_ADD;
+	cmd.volume_add = &add;
+	return ask_for(cmd);
+}
+
+static void a_request_that_needs_the_space_of_the_target_ends_the_fault(void **state)
+{
+	fill(20);
+	w.copying = false;
+	begin_outage(fault_set_spec());
+	pass(65000);
+	assert_int_equal(add_thick_volume("small", 100), 0);
+	assert_int_equal(add_thick_volume("huge", 3000), ASH_E_CAPACITY);
+	assert_true(w.token[0]);
+	assert_int_equal(add_thick_volume("large", 1400), 0);
+	assert_int_equal(w.token[0], 0);
+	assert_says(newest()->abort_reason, "needs the target's space");
+}
+
+static void a_filling_pool_aborts_a_drill_with_commands_unless_it_was_forced(void **state)
+{
+	for (unsigned forced = 0; forced < 2; forced++) {
+		Pb__DrillSpec spec = fault_set_spec();
+		Pb__CmdDrill c = PB__CMD_DRILL__INIT;
+		Pb__Drill d = PB__DRILL__INIT;
+
+		spec.builtin = false;
+		spec.attended = true;
+		d.spec = &spec;
+		c.drill = &d;
+		fill(70);
+		change_leader();
+		assert_int_equal(ask(&c), ASH_E_STATE);
+		SAYS(w.cli, "lacks space");
+		fill(forced ? 70 : 20);
+		c.force = forced;
+		assert_int_equal(ask(&c), 0);
+		assert_int_equal(tell(OP(INJECT)), 0);
+		desk_servers[1].stats.free = 15 << 20;
+		pass(800);
+		assert_int_equal(newest()->state, STATE(OUTAGE));
+		assert_int_equal(!strstr(newest()->abort_reason, "nearly full"), forced);
+		assert_int_equal(tell(OP(FINISH)), 0);
+	}
+}
+
 /* The space was there at the start. */
 static void a_blocked_rebuild_fails_a_drill_with_an_outage(void **state)
 {
+	mdm_pool(w.d.c.st, w.d.c.pool)->spare_pct = 34; /* else the drill would give way earlier */
 	for (uint32_t outage_s = 68; outage_s <= 600; outage_s += 532) {
 		Pb__DrillSpec spec = fault_set_spec();
 
@@ -791,6 +874,9 @@ int main(void)
 		TEST(a_drill_whose_rebuild_would_not_fit_is_refused),
 		TEST(a_device_drill_has_no_grace_period_to_rely_on),
 		TEST(the_fault_ends_before_the_pool_is_full),
+		TEST(the_fault_ends_before_a_rebuild_that_no_longer_fits),
+		TEST(a_request_that_needs_the_space_of_the_target_ends_the_fault),
+		TEST(a_filling_pool_aborts_a_drill_with_commands_unless_it_was_forced),
 		TEST(a_blocked_rebuild_fails_a_drill_with_an_outage),
 		TEST(waiting_for_health_includes_the_baseline),
 		TEST(a_bad_block_of_a_survivor_ends_the_fault),

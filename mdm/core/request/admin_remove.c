@@ -27,6 +27,14 @@ static const char *way_around_shards(struct mdm_service *svc, const struct absen
 	return "; if its data is lost for good, --accept-data-loss gives up the chunks that need it";
 }
 
+static const char *way_around_damage(const struct absence *a)
+{
+	if (a->action == ABSENCE_MANUAL_EVICTION)
+		return "remove it instead: its data moves first";
+	return a->removal ? "remove it without --force: its data moves first"
+			  : "use --force: these blocks are unreadable while it is down";
+}
+
 static struct ash_error refusal(struct mdm_service *svc, const struct absence *a,
 				const struct absence_verdict *v)
 {
@@ -59,8 +67,7 @@ static struct ash_error refusal(struct mdm_service *svc, const struct absence *a
 			"blocks; `ashlar scrub start --pool %s --protection-domain %s` repairs them, then try again; or %s",
 			noun, name, v->pgs, v->pool->name,
 			mdm_name(svc->st, PB__KIND__KIND_DOMAIN, v->pool->domain),
-			a->removal ? "remove it without --force: its data moves first"
-				   : "use --force: these blocks are unreadable while it is down");
+			way_around_damage(a));
 	default:
 		assert(v->hazard == HAZARD_SHARD_MARGIN);
 		return ash_error_make(ASH_E_IN_USE, "%s; %s%s", v->detail.message,

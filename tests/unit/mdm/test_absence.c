@@ -336,10 +336,10 @@ static void each_action_meets_each_hazard(void **state)
 		const char *verdicts;
 	} table[] = {
 		{healthy, ".. ... .. . . . . .."},
-		{others_down, "SS LSL .L . L . . .."},
-		{others_silent, "SS SSS .S . S . . .."},
-		{others_damaged, "dd D.D .d . d . . .."},
-		{others_have_unlisted_damage, "dd ... .d . d . . .."},
+		{others_down, "SS LSL SL . L . . .."},
+		{others_silent, "SS SSS SS . S . . .."},
+		{others_damaged, "dd D.D dd . d . . .."},
+		{others_have_unlisted_damage, "dd ... dd . d . . .."},
 		{all_damaged, ".. ... .. . . . . .."},
 		{one_other_down, ".. ... .G . . . . .."},
 		{no_further_unit, ".. ... .U . . . . .."},
@@ -347,7 +347,7 @@ static void each_action_meets_each_hazard(void **state)
 		{sealed, ".. ... .. . . . . .."},
 		{no_shard_to_spare, "MM M.. MR . M . M M."},
 		{harmless_removal_in_flight, ".. ... .F . F . . .."},
-		{good_replica_in_flight, "FF F.F .F . F . . .."},
+		{good_replica_in_flight, "FF F.F FF . F . . .."},
 		{shards_in_flight, "FF FFF FF . F . F FF"},
 	};
 
@@ -419,13 +419,13 @@ static void each_pair_of_actions_is_judged_together(void **state)
 {
 	for (enum action first = 0; first < SHUTDOWN; first++)
 		for (enum action second = 0; second <= SHUTDOWN; second++) {
-			bool expected = second == FORCED_MAINTENANCE || second == MANUAL_EVICTION ||
-					second == FAILURE || second == SHUTDOWN;
+			bool expected = second == FORCED_MAINTENANCE || second == FAILURE ||
+					second == SHUTDOWN;
 
 			/* Its replica stays until there is another one. */
 			if (first == PROTECTED_MAINTENANCE)
-				expected |= second <= LOSSY_REMOVAL || second == EVICTION ||
-					    second == DRILL;
+				expected |= second <= LOSSY_REMOVAL || second == MANUAL_EVICTION ||
+					    second == EVICTION || second == DRILL;
 			if (both_happen(first, second) != expected)
 				fail_msg("action %d %s beside action %d", second,
 					 expected ? "is refused" : "happens", first);

@@ -144,11 +144,11 @@ static void sample(struct look *l)
 
 /* ---------------------------------------------------------------- the rest of the pool */
 
-/* Ignores the devices of @except_sds, unless that is 0. */
+/* Ignores the devices of @except_sds, unless that is 0, and those that never served. */
 static bool all_up(const struct look *l, uint64_t except_sds)
 {
 	MDM_EACH(l->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == l->pool->id && dev->sds != except_sds &&
+		if (dev->pool == l->pool->id && dev->sds != except_sds && dev->incarnation &&
 		    dev->state != PB__DEVICE_STATE__DEVICE_UP)
 			return false;
 	return true;
@@ -240,7 +240,9 @@ bool health_is_damaged(const struct mdm_service *svc, uint64_t device, uint32_t 
 static const char *why_not(struct look *l, const struct sample *x, bool slow,
 			   const struct absence_verdict *v)
 {
-	if (l->units - 1 < OTHERS_MIN || v->hazard == HAZARD_NO_UNIT)
+	bool lacks_units = l->units - 1 < OTHERS_MIN || v->hazard == HAZARD_NO_UNIT;
+
+	if (lacks_units && all_up(l, 0))
 		return "its replicas cannot be rebuilt in another fault unit (add a server)";
 	if (v->hazard == HAZARD_NO_SPACE)
 		return "the other devices lack space for its replicas (add devices or "
@@ -252,7 +254,7 @@ static const char *why_not(struct look *l, const struct sample *x, bool slow,
 	if (v->hazard == HAZARD_SILENT || v->hazard == HAZARD_MAYBE_DAMAGED)
 		return "the other replica of some of its data has damaged blocks (see "
 		       "`ashlar scrub start --help`) or is on an unresponsive SDS";
-	if (slow && !all_up(l, x->h->by_server ? x->dev->sds : 0))
+	if (lacks_units || (slow && !all_up(l, x->h->by_server ? x->dev->sds : 0)))
 		return "another device of the pool is already missing";
 	return v->hazard ? v->detail.message : NULL;
 }

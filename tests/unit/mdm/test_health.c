@@ -288,6 +288,49 @@ static void a_missing_fault_unit_is_not_taken_for_missing_space(void **state)
 	desk_close(&d);
 }
 
+static void a_server_that_is_down_is_not_taken_for_a_missing_fault_unit(void **state)
+{
+	struct desk d;
+
+	all_are_well(&d, 3);
+	pass(&d, 5);
+	desk_servers[2].alive = false;
+	pass(&d, 5);
+	desk_servers[1].stats.recent_errors = 1000;
+	pass(&d, 12);
+	assert_int_equal(events(&d, "DEVICE_SICK"), 1);
+	assert_non_null(strstr(d.c.st->events[d.c.st->events_count - 1]->message,
+			       "it holds the only current replica"));
+	desk_close(&d);
+}
+
+static void a_disk_that_could_not_be_added_delays_no_eviction(void **state)
+{
+	Pb__CmdDeviceFailed failed = PB__CMD_DEVICE_FAILED__INIT;
+	Pb__CmdDeviceAdd add = PB__CMD_DEVICE_ADD__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+	uint8_t uuid[16];
+	struct desk d;
+
+	all_are_well(&d, 4);
+	uuid_of(4242, uuid);
+	add.sds = d.c.sds[0];
+	add.pool = d.c.pool;
+	add.path = (char *)"/dev/mistyped";
+	add.uuid = (ProtobufCBinaryData){16, uuid};
+	cmd.c_case = PB__COMMAND__C_DEVICE_ADD;
+	cmd.device_add = &add;
+	failed.device = must(&d.c, &cmd);
+	cmd.c_case = PB__COMMAND__C_DEVICE_FAILED;
+	cmd.device_failed = &failed;
+	must(&d.c, &cmd);
+	does[1].wait_ms = 40;
+	does[1].work = 300;
+	pass(&d, 80);
+	assert_true(is_out(&d, 1));
+	desk_close(&d);
+}
+
 /* Everybody uses one device: it is slow because it does more than the others. */
 static void load_is_no_sickness(void **state)
 {
@@ -729,6 +772,8 @@ int main(void)
 		cmocka_unit_test(a_disk_that_is_slow_now_and_then_is_sidelined),
 		cmocka_unit_test(the_status_names_such_a_disk_between_its_episodes),
 		cmocka_unit_test(a_missing_fault_unit_is_not_taken_for_missing_space),
+		cmocka_unit_test(a_server_that_is_down_is_not_taken_for_a_missing_fault_unit),
+		cmocka_unit_test(a_disk_that_could_not_be_added_delays_no_eviction),
 		cmocka_unit_test(load_is_no_sickness),
 		cmocka_unit_test(several_slow_ones_excuse_each_other),
 		cmocka_unit_test(one_verdict_is_followed_by_no_other),

@@ -8,16 +8,18 @@
 
 struct outlook_watch {
 	uint64_t drill;
-	bool predicted, exposed;
+	uint64_t layout; /* a hash of what the prediction assumed */
+	bool predicted, changed, exposed;
 	Pb__FailureOutcome what_if; /* the worst of the pools, during the baseline */
 	bool what_if_last_replica, seals;
-	bool lost_redundancy; /* during the outage, one more server could have taken data with it */
+	/* While only the target was missing, one more server could have taken data with it. */
+	bool lost_redundancy;
 	bool lost_shard_margin;
 };
 
 /* Call it at least twice a second while a drill runs. No time passes. */
 void outlook_watch(struct sim_cluster *c, struct outlook_watch *o);
-/* @d has ended. Only a drill that has passed had no other fault, so others are not compared. */
+/* @d has ended, with any verdict. What the run did not get to is not compared. */
 void outlook_compare(struct sim_cluster *c, const struct outlook_watch *o, const Pb__Drill *d);
 
 #endif

@@ -33,7 +33,6 @@ struct drills {
 	unsigned asking, begun;
 	uint64_t struck, judged; /* the last drill with a fault in force; with a verdict */
 	uint64_t until;
-	bool alone; /* the cluster is at rest but for one drill */
 	struct outlook_watch outlook;
 	uint64_t filling_ns; /* when a device last had less than FILLING_PCT */
 };
@@ -186,6 +185,7 @@ static void count_verdict(struct drills *x)
 		return;
 	x->judged = d->id;
 	drills_judge(x->c, d);
+	outlook_compare(x->c, &x->outlook, d);
 }
 
 static void on_look(struct sim_event *event)
@@ -197,9 +197,8 @@ static void on_look(struct sim_event *event)
 			look_at(x, &x->c->sds[i], r);
 	if (room_is_nearly_out(x->c, FILLING_PCT))
 		x->filling_ns = x->c->w->now;
-	if (x->alone)
-		outlook_watch(x->c, &x->outlook);
 	count_verdict(x);
+	outlook_watch(x->c, &x->outlook);
 	sim_in(x->c->w, &x->look, LOOK_NS);
 }
 
@@ -489,17 +488,14 @@ void drills_alone(struct drills *x)
 		return;
 	load_go_on(checks_load(x->checks), 15 * SIM_S);
 	asked_ns = c->w->now;
-	x->alone = true;
 	ask(x, PB__DRILL_OP__DRILL_START, &spec);
 	must_pass = sim_run_until(c, in_force, 5 * SIM_S) && disturb(x);
 	await_end(x);
 	sim_mdm_heal(c->mdm);
 	load_pause(checks_load(x->checks), true);
 	d = newest(x);
-	x->alone = false;
 	if (c->w->failed || !must_pass)
 		return;
-	outlook_compare(c, &x->outlook, d);
 	if (d->state != PB__DRILL_STATE__DRILL_PASSED && !drills_may_meet_damage(c) &&
 	    c->w->n.nospace_seen == refusals &&
 	    !(!d->n_problems && strstr(d->abort_reason, "nearly full") &&

@@ -154,11 +154,16 @@ static void scan_for_closed_disks(struct sim_cluster *c)
 				sim_sds_scan_disk(s, d);
 }
 
-/* Grows the volume by @chunks, 1% of the pool per second. Return: a refused chunk, plus one. */
-static uint64_t write_during_drill(struct filling *f, uint64_t usable, uint64_t chunks)
+/*
+ * Grows the thin volume by @chunks, 1% of the pool per second, and at some point adds a thick one.
+ * Return: a refused chunk, plus one.
+ */
+static uint64_t write_during_drill(struct filling *f, uint64_t usable, uint64_t chunks,
+				   uint64_t thick_bytes)
 {
 	struct capacity *k = f->k;
-	uint64_t refused = 0;
+	uint64_t refused = 0, thick_ns = k->w->now + sim_below(k->w, 8 * SIM_S);
+	char name[32];
 
 	outlook_watch(k->c, &f->outlook);
 	while (mdm_drill_running(capacity_state(k)) && !k->w->failed) {
@@ -171,6 +176,12 @@ static uint64_t write_during_drill(struct filling *f, uint64_t usable, uint64_t 
 			result = writer_write(k, thin, sim_below(k->w, MIN(f->written, 64)), 1);
 		if (result.refused)
 			refused = result.refused_chunk + 1;
+		if (!refused && thick_bytes >= MIB && k->w->now >= thick_ns) {
+			snprintf(name, sizeof(name), "thick%llu",
+				 (unsigned long long)f->outlook.drill);
+			add_volume(f, name, thick_bytes);
+			thick_bytes = 0;
+		}
 		scan_for_closed_disks(k->c);
 		outlook_watch(k->c, &f->outlook);
 		capacity_pass(k, 250 * SIM_MS);
@@ -208,6 +219,8 @@ static void try_drill(struct filling *f)
 	struct capacity *k = f->k;
 	const Pb__CapacityUse *use = settle(f);
 	uint64_t usable = use->usable, growth = use->free / MIB * sim_below(k->w, 60) / 100;
+	uint64_t thick_bytes =
+		sim_chance(k->w, 300) ? sim_below(k->w, use->free - growth * MIB + 1) : 0;
 	Pb__DrillSpec spec = drills_draw_spec(k->c);
 	Pb__CmdPoolSet set = PB__CMD_POOL_SET__INIT;
 	bool fits = clearly_fits(f, &spec);
@@ -218,7 +231,7 @@ static void try_drill(struct filling *f)
 	sim_trace(k->w, "event=drill_asked kind=%s outage_s=%u grace_ms=%u fits=%d",
 		  ash_drill_kind_name(spec.kind), spec.outage_s, set.rebuild_grace_ms, fits);
 	if (start(f, &spec)) {
-		uint64_t refused = write_during_drill(f, usable, growth);
+		uint64_t refused = write_during_drill(f, usable, growth, thick_bytes);
 
 		if (!k->w->failed)
 			check_outcome(f, refused);

@@ -174,6 +174,8 @@ struct sim_slot {
 	X(drill_rebuilds)                                                                          \
 	X(drill_crashes)                                                                           \
 	X(drill_orphans)                                                                           \
+	X(drill_outlooks)                                                                          \
+	X(drill_outlooks_disturbed)                                                                \
 	X(drills_when_full)                                                                        \
 	X(drills_refused)                                                                          \
 	X(drills_out_of_room)                                                                      \

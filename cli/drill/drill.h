@@ -78,6 +78,9 @@ struct ash_error drill_plan_make(const Pb__Map *map, enum drill_kind kind, const
 				 const char *pool, const char *domain, const char *leader,
 				 struct drill_plan *ret_plan);
 void drill_plan_done(struct drill_plan *plan);
+/* Fails if the volume of the load would take the space that applications need. */
+struct ash_error drill_plan_check_load(const struct drill_plan *plan, const Pb__QueryReply *status,
+				       uint64_t load_bytes);
 /* What speaks against it: a code and the first reason. @status and @mdms: answers to those queries.
  */
 struct ash_error drill_plan_check(const struct drill_plan *plan, const Pb__Map *map,

@@ -6,8 +6,11 @@
 #include "cli/bench/load.h"
 #include "cli/drill/drill.h"
 #include "common/base/clean.h"
+#include "common/base/size.h"
 #include "common/map/loss.h"
 #include "common/map/wait.h"
+
+#define LOAD_MARGIN_PCT 4 /* of a pool, that the load leaves to the applications */
 
 const struct drill_kind_info drill_kinds[DRILL_KINDS] = {
 	[DRILL_SDS] = {"sds", "data server", "Data server", "is killed", "sds"},
@@ -379,6 +382,24 @@ static struct ash_error check_servers(const Pb__Map *map)
 					      "device \"%s\" is already out of service",
 					      map->devices[i]->name);
 	return drill_plan_alone(map, "");
+}
+
+struct ash_error drill_plan_check_load(const struct drill_plan *p, const Pb__QueryReply *status,
+				       uint64_t load_bytes)
+{
+	const Pb__CapacityUse *use = NULL;
+	char load[24], room[24];
+
+	for (size_t i = 0; i < status->n_pools; i++)
+		if (status->pools[i]->pool == p->pool_id)
+			use = status->pools[i]->capacity;
+	if (!use || use->untold || load_bytes + use->usable / 100 * LOAD_MARGIN_PCT <= use->free)
+		return ash_error_ok();
+	return ash_error_make(ASH_E_STATE,
+			      "a load of %s would fill storage pool \"%s\", which has %s free; "
+			      "choose a smaller --size",
+			      ash_size_format(load_bytes, load, sizeof(load)), p->pool,
+			      ash_size_format(use->free, room, sizeof(room)));
 }
 
 struct ash_error drill_plan_check(const struct drill_plan *p, const Pb__Map *map,

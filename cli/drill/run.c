@@ -101,7 +101,8 @@ static bool can_record(const struct drill *d, const Pb__Map *map, const Pb__Quer
 	return !d->rebalance && map->system->features & ASH_GATE_DRILLS;
 }
 
-static struct ash_error plan_once(struct drill *d)
+/* @ret_load: a refusal that only concerns the load. */
+static struct ash_error plan_once(struct drill *d, struct ash_error *ret_load)
 {
 	const struct cli_args *a = d->a;
 	const char *pool = cli_given(a, "pool") ? cli_text(a, "pool") : NULL;
@@ -126,6 +127,9 @@ static struct ash_error plan_once(struct drill *d)
 			if (ash_failed(&err))
 				ash_error_wrap(&err, "drill refused (--force overrides): ");
 		}
+		if (!ash_failed(&err) && !cli_given(a, "force"))
+			*ret_load = drill_plan_check_load(&d->plan, status->query,
+							  d->scratch.size_bytes);
 	}
 	if (map)
 		pb__reply__free_unpacked(map, NULL);
@@ -157,18 +161,20 @@ static struct ash_error make_plan(struct drill *d)
 {
 	const struct timespec pause = {.tv_nsec = 4 * PAUSE_MS * 1000000L};
 	uint64_t end_ms = cli_now_ms() + SETTLE_MS;
-	struct ash_error err = plan_once(d);
+	struct ash_error load = ash_error_ok(), err = plan_once(d, &load);
 
 	while (err.code == ASH_E_STATE && cli_now_ms() < end_ms) {
 		nanosleep(&pause, NULL);
 		drill_plan_done(&d->plan);
-		err = plan_once(d);
+		err = plan_once(d, &load);
 	}
 	d->plan.silenced = d->spec.builtin;
 	/* A built-in fault spares a site's MDMs, which come last. */
 	while (d->spec.builtin && d->plan.targets && d->plan.target[d->plan.targets - 1].is_mdm)
 		d->plan.targets--;
-	return ash_failed(&err) ? err : ask_mdm(d, NULL);
+	if (!ash_failed(&err))
+		err = ask_mdm(d, NULL);
+	return ash_failed(&err) ? err : load;
 }
 
 static bool can_heal(const struct drill *d)

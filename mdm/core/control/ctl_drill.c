@@ -287,6 +287,8 @@ static void in_baseline(struct mdm_service *svc, struct drill_run *r)
 	err = drill_check_cluster(svc, r->loaded_ns + (due_ms - r->loaded_ms) * SVC_MS);
 	if (!ash_failed(&err))
 		err = drill_check_targets(svc, r->d);
+	if (!ash_failed(&err))
+		err = drill_check_plan(svc, r->d);
 	if (!ash_failed(&err) && r->d->phases[0]->apps->stall_ms > s->max_stall_ms)
 		err = ash_error_make(ASH_E_STATE, "applications already exceed the stall limit");
 	if (!ash_failed(&err))
@@ -306,6 +308,15 @@ static bool lacks_space(struct mdm_service *svc, const Pb__Drill *d)
 	return false;
 }
 
+/* Some shards may wait for room while others are still being rebuilt. */
+static bool shard_repair_is_stuck(struct drill_run *r)
+{
+	uint64_t before = r->blocked_chunks;
+
+	r->blocked_chunks = r->view.blocked_chunks;
+	return r->d->rebuildable && r->blocked_chunks && r->blocked_chunks >= before;
+}
+
 static void watch_room(struct mdm_service *svc, struct drill_run *r)
 {
 	char why[MDM_DRILL_TEXT_BYTES];
@@ -314,8 +325,10 @@ static void watch_room(struct mdm_service *svc, struct drill_run *r)
 	if (r->tick_ns < r->room_ns)
 		return;
 	r->room_ns = r->tick_ns + ROOM_MS * SVC_MS;
-	r->blocked_ns =
-		!r->view.rebuilding && lacks_space(svc, r->d) ? r->blocked_ns ?: r->tick_ns : 0;
+	if (shard_repair_is_stuck(r) || (!r->view.rebuilding && lacks_space(svc, r->d)))
+		r->blocked_ns = r->blocked_ns ?: r->tick_ns;
+	else
+		r->blocked_ns = 0;
 	pool = r->lacked_room ? NULL : drill_find_filling_pool(svc, r->d);
 	if (!pool)
 		return;

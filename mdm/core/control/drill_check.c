@@ -57,6 +57,7 @@ static void look_at_row(const Pb__Pool *pool, const struct mdm_row *row, const s
 static void look_at_shards(struct mdm_service *svc, struct drill_view *v)
 {
 	v->lacks_shards = v->repairs_shards = v->shards_unavailable = false;
+	v->blocked_chunks = 0;
 	v->shards_as_of = UINT64_MAX;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		const struct seal_table *t = pool->had_volume && mdm_sealing_in_use(pool)
@@ -68,6 +69,7 @@ static void look_at_shards(struct mdm_service *svc, struct drill_view *v)
 		v->lacks_shards |= t->sum.degraded > t->sum.lost;
 		v->shards_unavailable |= t->sum.unavailable > t->sum.lost;
 		v->repairs_shards |= t->sum.to_repair > 0;
+		v->blocked_chunks += t->sum.no_holder ? t->sum.to_repair : 0;
 		v->shards_as_of = MIN(v->shards_as_of, seal_is_current(t) ? t->as_of : 0);
 	}
 }
@@ -189,6 +191,20 @@ static void find_outlook(struct mdm_service *svc, Pb__Drill *d)
 	d->rebuildable = d->n_targets && drill_outlook(svc, d).rebuilds;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		d->last_copy |= shard_margin(svc, d, pool) <= 0;
+}
+
+struct ash_error drill_check_plan(struct mdm_service *svc, const Pb__Drill *d)
+{
+	Pb__Drill now = *d;
+
+	find_outlook(svc, &now);
+	if (now.last_copy && !d->last_copy)
+		return ash_error_make(ASH_E_STATE, "contrary to the plan, data would now have no "
+						   "redundancy during the outage");
+	if (d->rebuildable && !now.rebuildable && !d->spec->outage_s)
+		return ash_error_make(ASH_E_STATE,
+				      "contrary to the plan, the rebuild could no longer complete");
+	return ash_error_ok();
 }
 
 static void set_defaults(Pb__Drill *d, uint32_t grace_s)

@@ -106,39 +106,43 @@ static uint64_t missing_for_partial_rebuild(struct mdm_service *svc, const Pb__D
 	return needed - MIN(needed, cap.writable);
 }
 
-/* Whether @dev stays open to thin volumes if its limit per replica goes from @now to @then. */
-static bool stays_open(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Device *dev,
-		       uint64_t now_bytes, uint64_t then_bytes, uint64_t moving_bytes)
+/*
+ * What @dev lacks to stay open to thin volumes if its limit per replica goes from @now_bytes to
+ * @then_bytes. Data is spread evenly, so the result is scaled to what the pool would have to free.
+ */
+static uint64_t shortage_of(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Device *dev,
+			    uint64_t now_bytes, uint64_t then_bytes, uint64_t moving_bytes)
 {
 	const struct svc_dev *known = svc_dev(svc, dev->id);
 	uint64_t normal = dev->capacity / 100 * (100 - ash_kept_pct(pool->spare_pct));
 	uint64_t replicas = known->ledger.pgs[ASH_REPLICA_IN_SYNC];
-	uint64_t limit = MAX(normal, replicas * known->ledger.replica_bytes);
+	uint64_t limit = MAX(normal, replicas * known->ledger.replica_bytes), needed;
 
 	/* One with few replicas gets no such limit. */
 	if (2 * replicas * now_bytes >= normal)
 		limit -= MIN(limit, replicas * then_bytes);
 	else
 		limit = 0;
-	return open_bytes(known) >= limit + moving_bytes + dev->capacity / 100 * START_PCT;
+	needed = limit + moving_bytes + dev->capacity / 100 * START_PCT;
+	return howmany(needed - MIN(needed, open_bytes(known)), MAX(replicas, 1)) * pool->pg_count;
 }
 
-static const Pb__Device *find_tight_device(struct mdm_service *svc, const Pb__Drill *d,
-					   const Pb__Pool *pool, const struct ledger_account *a,
-					   bool rebuilds)
+/* The largest shortage of a remaining device. */
+static uint64_t device_shortage(struct mdm_service *svc, const Pb__Drill *d, const Pb__Pool *pool,
+				const struct ledger_account *a, bool rebuilds)
 {
 	/* A replica that moves back takes its space until it has been deleted. */
 	uint64_t moving_bytes = rebuilds ? a->taken / pool->pg_count : 0;
-	uint64_t pg_bytes = a->limits.pg_bytes;
+	uint64_t pg_bytes = a->limits.pg_bytes, most = 0;
 
 	if (rebuilds)
 		pg_bytes =
 			MIN(pg_bytes, capacity_without(svc->st, d, pool).writable / pool->pg_count);
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool->id && !mdm_drill_hits(d, dev) &&
-		    !stays_open(svc, pool, dev, a->limits.pg_bytes, pg_bytes, moving_bytes))
-			return dev;
-	return NULL;
+		if (dev->pool == pool->id && !mdm_drill_hits(d, dev))
+			most = MAX(most, shortage_of(svc, pool, dev, a->limits.pg_bytes, pg_bytes,
+						     moving_bytes));
+	return most;
 }
 
 /* Replicas move in one piece, so a device may get one more than its share. */
@@ -156,7 +160,6 @@ static struct ash_error check_pool(struct mdm_service *svc, const Pb__Drill *d,
 	struct ledger_account a = ledger_account(svc, pool);
 	bool grows = can_grow(svc->st, pool), has_units, rebuilds;
 	Pb__CapacityUse use = drill_pool_use(svc, pool);
-	const Pb__Device *tight = NULL;
 	char size[24];
 	struct ash_outlook o;
 	uint64_t missing = 0;
@@ -169,24 +172,18 @@ static struct ash_error check_pool(struct mdm_service *svc, const Pb__Drill *d,
 		missing = o.outcome == PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS
 				  ? missing_for_partial_rebuild(svc, d, pool, use.used)
 				  : o.missing_bytes;
-	if (grows && find_tight_device(svc, d, pool, &a, false))
+	if (grows && device_shortage(svc, d, pool, &a, false))
 		return ash_error_make(ASH_E_STATE,
 				      "storage pool \"%s\" is nearly full, so writes could fail "
 				      "during the outage; add devices or free space",
 				      pool->name);
 	if (grows && rebuilds && has_units)
-		tight = find_tight_device(svc, d, pool, &a, true);
-	if (!missing && !tight)
-		return ash_error_ok();
+		missing = MAX(missing, device_shortage(svc, d, pool, &a, true));
 	if (!missing)
-		return ash_error_make(
-			ASH_E_STATE,
-			"storage pool \"%s\" lacks space for the rebuild: writes to device \"%s\" "
-			"could fail; add devices or free space",
-			pool->name, tight->name);
+		return ash_error_ok();
 	return ash_error_make(ASH_E_STATE,
 			      "storage pool \"%s\" lacks space for the rebuild%s; add devices or "
-			      "free %s",
+			      "free about %s",
 			      pool->name, grows ? " and for new writes" : "",
 			      ash_size_format(missing, size, sizeof(size)));
 }

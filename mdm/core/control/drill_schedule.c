@@ -39,7 +39,7 @@ static struct ash_error plan(struct mdm_service *svc, const Pb__DrillSchedule *s
 	return ash_error_for("accept_no_redundancy", ASH_E_STATE,
 			     "without fault set \"%s\", data has no redundancy, so that a real "
 			     "failure can make it unavailable or lose it; accept that with "
-			     "--accept-no-redundancy, or use three replicas",
+			     "--accept-no-redundancy",
 			     d->spec->name);
 }
 

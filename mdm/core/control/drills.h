@@ -24,7 +24,8 @@ struct drill_view {
 	uint32_t rebuilding, resyncing; /* degraded PGs that build elsewhere, and on the target */
 	uint32_t unexplained;		/* degraded PGs that lack more than the target's replicas */
 	bool lacks_shards, repairs_shards, shards_unavailable;
-	uint64_t shards_as_of; /* UINT64_MAX without sealed data */
+	uint64_t blocked_chunks; /* to repair, in pools that have too few devices with room */
+	uint64_t shards_as_of;	 /* UINT64_MAX without sealed data */
 };
 
 /* What the leader knows of one pb.DrillTarget of a built-in fault. */
@@ -48,6 +49,7 @@ struct drill_run {
 	uint64_t changed_version; /* at which the targets last went or came */
 	uint64_t member_lost_ns;
 	uint64_t room_ns, blocked_ns; /* of the next look at the space; since when it is lacking */
+	uint64_t blocked_chunks;      /* of the view at the last look */
 	uint64_t harmed_ms;	      /* when data was last unavailable, or possibly so */
 	uint64_t bad_device;	      /* a survivor that has reported a new read error */
 	uint32_t rebuilding;	      /* of the view before */
@@ -79,6 +81,8 @@ struct ash_outlook drill_pool_outlook(const struct mdm_state *st, const Pb__Dril
 				      const Pb__Pool *pool);
 /* Fills in the targets, the outlook and the defaults of @d, whose spec names its target. */
 struct ash_error drill_plan(struct mdm_service *svc, Pb__Drill *d);
+/* Fails if the cluster has changed so that the plan's promises no longer hold. */
+struct ash_error drill_check_plan(struct mdm_service *svc, const Pb__Drill *d);
 /*
  * Whether the cluster is healthy, and keeps all data available without the targets of @d.
  * ASH_E_STALE: that is not known yet. An SDS that was not heard after @since_ns may be dead.

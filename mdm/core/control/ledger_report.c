@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The ledger in the status and in events. */
+#include <stdio.h>
 #include <sys/param.h>
 
 #include "common/base/clean.h"
@@ -29,12 +30,32 @@ static const char *scope_of_loss(const Pb__Pool *pool, const struct mdm_capacity
 					   : "the largest fault unit";
 }
 
+#define FIRST_STEP_BYTES 60
+
+/* What must precede a spare of @pct, as the start of a clause; "" if it would be accepted now. */
+static const char *before_spare(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pct,
+				char text[FIRST_STEP_BYTES])
+{
+	uint64_t taken = ledger_account(svc, pool).taken, capacity;
+	Pb__Pool then = *pool;
+	char size[24];
+
+	then.spare_pct = pct;
+	then.raw_before_loss = 0;
+	capacity = ledger_limits(svc, &then, NULL).capacity;
+	if (taken <= capacity)
+		return "";
+	snprintf(text, FIRST_STEP_BYTES, "free %s, then ",
+		 ash_size_format(taken - capacity, size, sizeof(size)));
+	return text;
+}
+
 static void warn_spare(struct mdm_service *svc, const Pb__Pool *pool, const struct ledger_limits *l,
 		       Pb__QueryReply *q, Pb__PoolStatus *s)
 {
 	const struct mdm_capacity *cap = &l->configured;
 	uint32_t narrowing_pct = ledger_narrowing_spare_pct(svc->st, pool);
-	char spare[24], other[24];
+	char spare[24], other[24], first[FIRST_STEP_BYTES];
 
 	ash_size_format(l->spare, spare, sizeof(spare));
 	ash_size_format(l->spare_spent, other, sizeof(other));
@@ -55,16 +76,18 @@ static void warn_spare(struct mdm_service *svc, const Pb__Pool *pool, const stru
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_SPARE_LOW", s,
 			"the erasure code uses every server, so the repair of a lost one needs "
-			"larger shards, which may not fit into the spare of %s; add a server, or run "
+			"larger shards, which may not fit into the spare of %s; add a server, or %srun "
 			"`ashlar pool set --pool %s --spare %u%% --protection-domain %s`",
-			spare, pool->name, narrowing_pct, domain_of(svc, pool));
+			spare, before_spare(svc, pool, narrowing_pct, first), pool->name,
+			narrowing_pct, domain_of(svc, pool));
 	else if (pool->spare_pct < cap->spare_needed_pct)
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_SPARE_LOW", s,
 			"spare of %s is below %s, %s, so its loss may "
-			"not be fully rebuilt; run `ashlar pool set --pool %s --spare %u%% --protection-domain %s`",
+			"not be fully rebuilt; %srun `ashlar pool set --pool %s --spare %u%% --protection-domain %s`",
 			spare, scope_of_loss(pool, cap),
-			ash_size_format(cap->spare_needed, other, sizeof(other)), pool->name,
+			ash_size_format(cap->spare_needed, other, sizeof(other)),
+			before_spare(svc, pool, cap->spare_needed_pct, first), pool->name,
 			cap->spare_needed_pct, domain_of(svc, pool));
 }
 

@@ -119,6 +119,7 @@ def test_bad_options(c: DevCluster) -> None:
     for line, text in (("run sds sds1 --detach", "needs --builtin"), ("run mdm --builtin", "needs the kind"),
                        ("run sds sds1 --builtin --force", "--force cannot"), ("show 999", "no drill 999"),
                        ("run sds sds1 --builtin --no-load --outage 9 --deadline 5", "does not fit"),
+                       ("run sds sds1 --builtin --size 1TiB", "would fill storage pool"),
                        ("run sds nobody --builtin --detach", 'no SDS "nobody"'), ("abort", "no drill is running"),
                        ("schedule s --at 02:00", "needs a weekday"), ("schedule s", "needs a weekday"),
                        ("schedule s --at sun,02:00", "--accept-no-redundancy"), ("unschedule s", "no drill schedule")):

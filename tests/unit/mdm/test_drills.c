@@ -392,6 +392,42 @@ static void a_drill_whose_rebuild_would_not_fit_is_refused(void **state)
 	assert_null(ash_drill_phase(newest(), PHASE(REBUILD)));
 }
 
+static void the_advised_spare_says_what_to_free_first(void **state)
+{
+	fill(20);
+	assert_true(desk_status_says(&w.d, "fully rebuilt; run `ashlar pool set"));
+	fill(80);
+	assert_true(desk_status_says(&w.d, " MiB, then run `ashlar pool set"));
+}
+
+static void no_fault_follows_a_plan_that_has_become_untrue(void **state)
+{
+	Pb__CmdPoolSet set = PB__CMD_POOL_SET__INIT;
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+	Pb__DrillSpec spec = fault_set_spec();
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	spec.before_s = 120;
+	assert_int_equal(start(spec), 0);
+	assert_true(newest()->rebuildable);
+	layout.replicas = 3;
+	set.pool = w.d.c.pool;
+	set.layout = &layout;
+	cmd.c_case = PB__COMMAND__C_POOL_SET;
+	cmd.pool_set = &set;
+	assert_int_equal(ask_for(cmd), 0);
+	pass_until(STATE(OUTAGE), 140);
+	assert_says(newest()->abort_reason, "the rebuild could no longer complete");
+
+	assert_int_equal(start(spec), 0);
+	assert_false(newest()->last_copy);
+	layout.replicas = 2;
+	set.force = true;
+	assert_int_equal(ask_for(cmd), 0);
+	pass_until(STATE(OUTAGE), 140);
+	assert_says(newest()->abort_reason, "would now have no redundancy");
+}
+
 static void a_device_drill_has_no_grace_period_to_rely_on(void **state)
 {
 	Pb__DrillSpec spec = fault_set_spec();
@@ -872,6 +908,8 @@ int main(void)
 		TEST(a_real_failure_ends_the_fault_within_two_seconds),
 		TEST(the_report_covers_an_outage_that_the_drill_helped_to_cause),
 		TEST(a_drill_whose_rebuild_would_not_fit_is_refused),
+		TEST(the_advised_spare_says_what_to_free_first),
+		TEST(no_fault_follows_a_plan_that_has_become_untrue),
 		TEST(a_device_drill_has_no_grace_period_to_rely_on),
 		TEST(the_fault_ends_before_the_pool_is_full),
 		TEST(the_fault_ends_before_a_rebuild_that_no_longer_fits),

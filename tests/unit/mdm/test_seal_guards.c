@@ -3,6 +3,7 @@
 #include "common/map/wait.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/sealing.h"
+#include "mdm/core/state/drills.h"
 #include "seal_desk.h"
 #include "tests/unit/rule_switch.h"
 
@@ -484,6 +485,42 @@ static void tombstones_reach_the_cold_pool(void **state)
 	desk_close(&s.d);
 }
 
+static void tell_drill(struct seal_desk *s, Pb__DrillOp op)
+{
+	Pb__DrillSpec spec = PB__DRILL_SPEC__INIT;
+	Pb__Drill drill = PB__DRILL__INIT;
+	COMMAND(cmd, c, Drill, DRILL, CMD_DRILL, drill);
+
+	spec.target = s->d.c.sds[1];
+	spec.attended = true;
+	spec.outage_s = 60;
+	drill.spec = &spec;
+	c.op = op;
+	c.drill = op == MDM_DRILL_OP(START) ? &drill : NULL;
+	assert_int_equal(seal_ask(s, &cmd), 0);
+}
+
+static void a_blocked_repair_of_shards_fails_a_drill_with_an_outage(void **state)
+{
+	for (unsigned repaired = 0; repaired < 2; repaired++) {
+		struct seal_desk s;
+
+		seal_open_sealed(&s, 5);
+		tell_drill(&s, MDM_DRILL_OP(START));
+		tell_drill(&s, MDM_DRILL_OP(INJECT));
+		seal_kill(&s, 1);
+		s.facts.use.no_holder = 1;
+		for (unsigned second = 0; second < 5; second++) {
+			s.facts.use.degraded = s.facts.use.to_repair = 10 - second * repaired;
+			seal_pass(&s, 1000);
+		}
+		tell_drill(&s, MDM_DRILL_OP(RESTORED));
+		seal_pass(&s, 200);
+		assert_int_equal(mdm_drills(s.d.c.st)->drills[0]->n_problems, !repaired);
+		desk_close(&s.d);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -505,6 +542,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_cold_pool_keeps_its_devices),
 		cmocka_unit_test(a_cold_pool_is_as_large_as_its_shards_can_use),
 		cmocka_unit_test(tombstones_reach_the_cold_pool),
+		cmocka_unit_test(a_blocked_repair_of_shards_fails_a_drill_with_an_outage),
 	};
 
 	if (argc > 1 && !disable_rule(argv[1]))

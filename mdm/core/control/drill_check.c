@@ -286,24 +286,26 @@ const Pb__MdmMember *drill_lost_member(struct mdm_service *svc)
 	return NULL;
 }
 
+/* An SDS that has never registered, or a disk that could not be formatted, holds nothing. */
 static struct ash_error check_servers(struct mdm_service *svc, uint64_t since_ns)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		if (sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE)
 			return ash_error_make(ASH_E_STATE, "SDS \"%s\" is in maintenance",
 					      sds->name);
-		if (!sds->up)
+		if (!sds->up && sds->session.len)
 			return ash_error_make(ASH_E_STATE, "SDS \"%s\" is down", sds->name);
 	}
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		if (dev->state != PB__DEVICE_STATE__DEVICE_UP)
+		if (dev->state != PB__DEVICE_STATE__DEVICE_UP &&
+		    (dev->incarnation || dev->state != PB__DEVICE_STATE__DEVICE_FAILED))
 			return ash_error_make(ASH_E_STATE, "device \"%s\" is out of service",
 					      dev->name);
 		if (mdm_is_sidelined(dev))
 			return ash_error_make(ASH_E_STATE, "device \"%s\" is sidelined", dev->name);
 	}
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
-		if (!svc_heard_since(svc, sds->id, since_ns))
+		if (sds->up && !svc_heard_since(svc, sds->id, since_ns))
 			return ash_error_make(ASH_E_STALE, "SDS \"%s\" does not respond",
 					      sds->name);
 		if (svc_sds(svc, sds->id)->cut_peers)
@@ -368,14 +370,30 @@ struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Dri
 	return ash_error_ok();
 }
 
+/* The drill would wait in vain for the return of what has never served. */
+static struct ash_error check_in_service(const struct mdm_state *st, const Pb__Drill *d)
+{
+	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		if (!sds->up && mdm_drill_hits_sds(d, sds->id))
+			return ash_error_make(ASH_E_STATE, "SDS \"%s\" is down", sds->name);
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->state != PB__DEVICE_STATE__DEVICE_UP && mdm_drill_hits(d, dev))
+			return ash_error_make(ASH_E_STATE, "device \"%s\" is out of service",
+					      dev->name);
+	return ash_error_ok();
+}
+
 struct ash_error drill_check_targets(struct mdm_service *svc, const Pb__Drill *d)
 {
 	struct absence a = {.action = ABSENCE_DRILL,
 			    .kind = mdm_drill_target_kind(d->spec->kind),
 			    .id = d->spec->target,
 			    .drill = d};
+	struct ash_error err = check_in_service(svc->st, d);
 	struct absence_verdict v = absence_check(svc, &a);
 
+	if (ash_failed(&err))
+		return err;
 	if (!expose(svc, d).hit && !drill_outlook(svc, d).shards)
 		return ash_error_make(
 			ASH_E_STALE,

@@ -675,6 +675,31 @@ static void bad_requests_are_refused(void **state)
 	assert_int_equal(tell(OP(INJECT)), ASH_E_STATE);
 }
 
+static void what_has_never_served_neither_degrades_nor_prevents_other_drills(void **state)
+{
+	uint64_t idle = add_sds(&w.d.c, "new", w.d.c.domain, 0, 4241);
+	Pb__CmdDeviceFailed failed = PB__CMD_DEVICE_FAILED__INIT;
+	Pb__DrillSpec spec = fault_set_spec();
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	failed.device = add_device(&w.d.c, w.d.c.sds[1], w.d.c.pool, 4242);
+	cmd.c_case = PB__COMMAND__C_DEVICE_FAILED;
+	cmd.device_failed = &failed;
+	must(&w.d.c, &cmd);
+	desk_ask_status(w.cli);
+	assert_int_equal(w.cli->reply->query->health, PB__HEALTH__HEALTH_OK);
+	spec.kind = MDM_DRILL_KIND(SDS);
+	spec.target = idle;
+	assert_int_equal(start(spec), ASH_E_STATE);
+	SAYS(w.cli, "is down");
+	spec.target = w.d.c.sds[1];
+	assert_int_equal(start(spec), ASH_E_STATE);
+	SAYS(w.cli, "out of service");
+	begin_outage(fault_set_spec());
+	pass_until(STATE(PASSED), 120);
+	assert_int_equal(newest()->state, STATE(PASSED));
+}
+
 static void the_stored_reports_are_bounded(void **state)
 {
 	Pb__DrillSpec spec = fault_set_spec();
@@ -924,6 +949,7 @@ int main(void)
 		TEST(a_sidelined_survivor_ends_the_fault),
 		TEST(a_drill_without_its_cli_is_aborted),
 		TEST(bad_requests_are_refused),
+		TEST(what_has_never_served_neither_degrades_nor_prevents_other_drills),
 		TEST(the_stored_reports_are_bounded),
 		TEST(a_recovery_of_the_mdm_ends_the_fault),
 		cmocka_unit_test(monthly_windows_follow_the_local_calendar),

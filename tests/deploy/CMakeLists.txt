@@ -12,6 +12,7 @@ function(deploy_test name seconds)
     "ASHLAR_BUILD=${CMAKE_BINARY_DIR};ASHLAR_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};ASHLAR_CMAKE=${CMAKE_COMMAND}")
 endfunction()
 
+deploy_test(test_package_lists 120)
 if(TARGET ashlar_program_cli)
   deploy_test(test_completion 600)
   deploy_test(test_install 600)

@@ -61,12 +61,19 @@ static void wear(struct dc_tier *t, uint32_t slot)
 	t->recent_errors++;
 }
 
-/* The SSD has lost or changed it while it was not in use, which says nothing about the slot. */
+/*
+ * The SSD has lost or changed it while it was not in use, which says nothing about the slot. Giving
+ * up the SSD would also forget the checksums of the other dirty lines.
+ */
 static void drop_kept(struct dc_tier *t, uint32_t slot)
 {
 	if (t->lines.line[slot].bad)
 		return;
 	dc_line_set_bad(&t->lines, slot, true);
+	if (t->lines.line[slot].state == DC_DIRTY) {
+		t->stats.errors++;
+		return;
+	}
 	t->stats.kept_bytes -= ASH_BLOCK_BYTES;
 	t->stats.dropped_bytes += ASH_BLOCK_BYTES;
 }

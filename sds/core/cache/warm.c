@@ -286,7 +286,7 @@ static void load_block(struct dc_tier *t, uint32_t index, const uint8_t in[ASH_B
 
 		if (line->state == DC_DIRTY && line->block == kept[i].block) {
 			line->crc = kept[i].crc;
-			line->crc_known = 1;
+			line->crc_known = line->kept = 1;
 		}
 		if (slot >= t->warm.list.first || !dc_is_cacheable(t, kept[i].block) ||
 		    line->state != DC_FREE || dc_line_find(l, kept[i].block) != DC_NONE)

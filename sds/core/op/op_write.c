@@ -291,7 +291,9 @@ static bool awaits_evidence(struct sds_op *op)
 	if ((!op->sop.defers_stamp && !pg_is_last_replica(row)) || op->dev->state != DEV_OPEN ||
 	    op->change.evident_at == row->shrunk_at || !ASH_RULE(ACK_EVIDENCE))
 		return false;
-	if (!op->sop.defers_stamp &&
+	if (op->sop.kind == SDS_STORE_WRITE)
+		sds_store_note_last_replica(op->dev->store, &op->sop, row->shrunk_at);
+	if (!op->sop.defers_stamp && !pg_defers_stamps(op->pg) &&
 	    !sds_store_lacks_evidence(op->dev->store, op_layer(op), op->chunk, row->shrunk_at))
 		return false;
 	op->change.evident_at = row->shrunk_at;

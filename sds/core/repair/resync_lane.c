@@ -344,11 +344,23 @@ static bool any_unreadable(const struct sds_lane *l)
 	return false;
 }
 
+/* Whether the step's single block is as it was when the target left. */
+static bool is_unchanged(const struct sds_lane *l)
+{
+	const struct sds_op *work = l->work;
+	struct sds_chunk_info info;
+
+	return sds_store_lookup(work->dev->store, work->h.node, work->chunk, &info) &&
+	       info.stamp < l->y->left_gen &&
+	       (!info.unsettled || ash_regions_have(info.clean, work->first));
+}
+
 /* The target was in sync once, and may have the step's single block as it was when we could read
  * it. */
 static bool target_may_have(const struct sds_lane *l)
 {
-	return l->there[0].state == ASH_BLK_DATA && l->work->crcs[0] && unreadable(l, 0);
+	return l->there[0].state == ASH_BLK_DATA && (l->work->crcs[0] || is_unchanged(l)) &&
+	       unreadable(l, 0);
 }
 
 /* It came from the other copy a moment ago. */
@@ -402,20 +414,17 @@ static bool try_again(struct sds_lane *l)
 }
 
 /*
- * Both disks have the same data, which the target has verified, and the chunk has not changed since
- * the target left. So the local disk has lost a write of the checksum page, not one of the data.
+ * The target has verified a block that has not changed since it left, and our checksum does not
+ * speak against it: we have none, or both disks have the same data and we have lost a page write.
  */
-static bool checksum_is_outdated(const struct sds_lane *l, const struct ash_msg *m)
+static bool target_is_current(const struct sds_lane *l, const struct ash_msg *m)
 {
 	const struct sds_op *work = l->work;
-	struct sds_chunk_info info;
+	bool same =
+		l->local_status == -EBADMSG && !memcmp(work->buf->base, m->data, ASH_BLOCK_BYTES);
 
-	return l->local_status == -EBADMSG &&
-	       !(m->h.flags & (ASH_F_UNVERIFIED | ASH_F_NO_EXTENT)) &&
-	       !memcmp(work->buf->base, m->data, ASH_BLOCK_BYTES) &&
-	       sds_store_lookup(work->dev->store, work->h.node, work->chunk, &info) &&
-	       info.stamp < l->y->left_gen &&
-	       (!info.unsettled || ash_regions_have(info.clean, work->first));
+	return (same || !work->crcs[0]) && !(m->h.flags & (ASH_F_UNVERIFIED | ASH_F_NO_EXTENT)) &&
+	       is_unchanged(l);
 }
 
 /* It is what we had, if it has the checksum that we have kept. Then it stays there, and from there
@@ -430,8 +439,7 @@ static void took_copy(struct sds_lane *l, const struct ash_msg *m)
 		preq_send_later(&l->y->peer->data, &l->preq, RETRY_MS * MS);
 		return;
 	}
-	if (m->h.status == ASH_ST_OK &&
-	    (m->crc[0] == work->crcs[0] || checksum_is_outdated(l, m))) {
+	if (m->h.status == ASH_ST_OK && (m->crc[0] == work->crcs[0] || target_is_current(l, m))) {
 		sds_trace(l->y->s, ASH_LOG_WARN,
 			  "event=block_saved node=%llu chunk=%llu block=%u device=%llu",
 			  (unsigned long long)work->h.node, (unsigned long long)work->chunk,

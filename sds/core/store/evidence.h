@@ -15,6 +15,9 @@ bool sds_store_is_hot(const struct sds_store *store, uint64_t node, uint64_t chu
  */
 bool sds_store_lacks_evidence(const struct sds_store *store, uint64_t node, uint64_t chunk,
 			      uint64_t shrunk_at);
+/* The completed @write is about to count, although it may have begun before the others left. */
+void sds_store_note_last_replica(struct sds_store *store, const struct sds_store_op *write,
+				 uint64_t shrunk_at);
 /*
  * Of a block that was read as unverified: the checksum that it had before the last crash. 0 if that
  * is not known, or if the chunk had been stamped since @left_gen.

@@ -250,6 +250,7 @@ struct sds_store_op {
 	uint16_t first_block, blocks;
 	uint16_t bad_block;
 	uint64_t gen, shrunk_at;
+	uint64_t sums_seq; /* out: WRITE: the journal block with its checksums; 0 = none */
 	uint64_t unverified[ASH_CHUNK_BLOCKS / 64];
 	uint8_t *data;
 	uint32_t *crc;

@@ -411,14 +411,10 @@ static void hold(struct sds_store *s, struct sds_store_op *op, const struct plan
 		sds_al_set_streaming(s, x->slot, fresh);
 	if (op->kind == SDS_STORE_WRITE)
 		x->page = sds_page_get(s, x->ext, fresh);
-	if (!stamp_wanted(&s->ext[x->ext].e, op))
-		return;
-	if (op->defers_stamp && !fresh) {
-		x->slot->unstamped = true;
-		return;
+	if ((fresh || !op->defers_stamp) && stamp_wanted(&s->ext[x->ext].e, op)) {
+		s->ext[x->ext].e.stamp = op->gen;
+		x->flags |= SDS_X_STAMP;
 	}
-	s->ext[x->ext].e.stamp = op->gen;
-	x->flags |= SDS_X_STAMP;
 }
 
 static bool seal_missing(struct sds_store *s, struct sds_store_op *op, const struct plan *p)

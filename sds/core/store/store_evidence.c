@@ -9,11 +9,13 @@
  * One stamp thus gives up the evidence for a whole chunk. While the other replicas may only be the
  * first to go down in an outage of all, changes defer it, and each waits for its checksums instead.
  */
+#include <sys/param.h>
+
 #include "sds/core/store/store_int.h"
 
 #define STAMP_KEY ASH_CHUNK_BLOCKS
 
-static const struct sds_slot *slot_of(const struct sds_store *s, uint32_t ext)
+static struct sds_slot *slot_of(const struct sds_store *s, uint32_t ext)
 {
 	if (ext == SDS_NONE || sds_is_mark(s, ext) || s->ext[ext].slot == SDS_NONE)
 		return NULL;
@@ -42,6 +44,28 @@ bool sds_store_lacks_evidence(const struct sds_store *s, uint64_t node, uint64_t
 	return lacks_evidence(s, sds_index_find(s, node, chunk), shrunk_at);
 }
 
+/* Return: the slot, if its chunk lacks that stamp. Checkpoints name its page from now on. */
+static struct sds_slot *note_unstamped(struct sds_store *s, uint32_t ext, uint64_t shrunk_at)
+{
+	struct sds_slot *slot = slot_of(s, ext);
+
+	if (!slot || s->ext[ext].e.stamp >= shrunk_at)
+		return NULL;
+	slot->unstamped = true;
+	return slot;
+}
+
+void sds_store_note_last_replica(struct sds_store *s, const struct sds_store_op *write,
+				 uint64_t shrunk_at)
+{
+	struct sds_slot *slot =
+		note_unstamped(s, sds_index_find(s, write->node, write->chunk), shrunk_at);
+
+	/* A checkpoint may already have passed the write's checksums. Then it needs the stamp. */
+	if (slot && write->sums_seq < MAX(s->ck.target, s->j.tail))
+		slot->sums_seq = UINT64_MAX;
+}
+
 static void journalled(struct sds_store *s, struct sds_jwait *wait)
 {
 	sds_op_begin(s, sds_op_of(ash_container_of(wait, struct sds_opx, wait)));
@@ -53,6 +77,7 @@ bool sds_evidence_is_awaited(struct sds_store *s, struct sds_store_op *op, uint3
 	struct sds_slot *slot;
 	uint64_t seq;
 
+	note_unstamped(s, ext, op->shrunk_at);
 	if ((x->flags & SDS_X_EVIDENT) || !lacks_evidence(s, ext, op->shrunk_at))
 		return false;
 	slot = &s->al.slots[s->ext[ext].slot];

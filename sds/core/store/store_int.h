@@ -207,7 +207,7 @@ struct sds_slot {
 	uint32_t regions;  /* that the journal says may change */
 	uint8_t records;   /* that have added to them */
 	bool page_written; /* in this stay */
-	bool unstamped;	   /* a change in this stay has deferred its stamp */
+	bool unstamped;	   /* a last replica has relied on its checksums in this stay */
 	uint32_t page_seq; /* the low half of that page's `seq` */
 	uint64_t open_seq, age_seq, stamp_seq, fw_no, flush_ticket;
 	uint64_t older_no;

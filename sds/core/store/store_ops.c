@@ -111,6 +111,7 @@ void sds_op_start(struct sds_store *s, struct sds_store_op *op, uint32_t flags)
 	x->io.d.buf_index = op->buf_index;
 	op->unknown = op->existed = op->first_only = op->zero_only = false;
 	op->bad_block = 0;
+	op->sums_seq = 0;
 	memset(op->unverified, 0, sizeof(op->unverified));
 	s->ops++;
 	s->in_use_ns = s->port->turn_ns + SDS_IN_USE_NS;

@@ -38,6 +38,7 @@ void sds_sums_append(struct sds_store *s, struct sds_store_op *op, struct sds_pa
 		sds_page_rewrite(s, page);
 		return;
 	}
+	op->sums_seq = s->j.next_seq;
 	slot->sums_seq = MAX(slot->sums_seq, s->j.next_seq);
 	if (ash_list_empty(&page->unsaved)) {
 		page->sums_seq = s->j.next_seq;

@@ -165,6 +165,22 @@ static void a_lost_page_write_is_no_evidence_against_an_unstamped_write(void **s
 	assert_int_equal(checksum_before_crash(), 0);
 }
 
+static void a_write_whose_checksums_the_tail_has_passed_is_stamped(void **state)
+{
+	struct sds_store_op in_flight;
+
+	start(false);
+	write_block(TARGET, 0, 1);
+	in_flight = r.op;
+	sds_store_note_last_replica(r.store, &in_flight, LEFT_GEN);
+	journal_checksums();
+	assert_false(sds_store_lacks_evidence(r.store, TARGET, 0, LEFT_GEN));
+	sds_ckpt_start_all(r.store);
+	sds_store_note_last_replica(r.store, &in_flight, LEFT_GEN);
+	write_alone(1, false);
+	assert_int_equal(r.store->ext[sds_index_find(r.store, TARGET, 0)].e.stamp, LEFT_GEN);
+}
+
 /* As a merge does. */
 static void move_block(bool crowded)
 {
@@ -214,6 +230,7 @@ int main(void)
 		TEST(a_write_that_the_last_replica_has_read_is_verified),
 		TEST(a_deferred_stamp_is_made_only_if_the_checksums_find_no_room),
 		TEST(a_lost_page_write_is_no_evidence_against_an_unstamped_write),
+		TEST(a_write_whose_checksums_the_tail_has_passed_is_stamped),
 		TEST(a_damaged_copy_is_not_rolled_back_once_its_source_is_gone),
 		TEST(a_copy_is_verified_although_the_journal_was_crowded),
 	};

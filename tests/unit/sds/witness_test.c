@@ -173,6 +173,19 @@ static void an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier(vo
 	pair_expect(p, "aaa.");
 }
 
+static void an_unchanged_block_survives_the_loss_of_its_data_and_checksum(void **state)
+{
+	struct pair *p = *state;
+
+	sds_store_mark(p->x->dev.store, 2);
+	assert_true(sds_store_equal(p->x->dev.store, NODE, CHUNK, 2));
+	leave_before_the_primary(p);
+	lose_checksum(p->x, 1);
+	simdisk_medium_error(p->x->disk, tamper_offset(p->x->dev.store, block_id(1)));
+	resync(p);
+	pair_expect(p, "aaa.");
+}
+
 static void a_write_that_the_only_replica_lost_is_an_error_after_the_resync(void **state)
 {
 	struct pair *p = *state;
@@ -459,6 +472,7 @@ int main(int argc, char **argv)
 		TEST(a_read_takes_a_corrupt_block_from_the_witness),
 		TEST(an_outdated_checksum_does_not_destroy_two_good_blocks),
 		TEST(an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier),
+		TEST(an_unchanged_block_survives_the_loss_of_its_data_and_checksum),
 		TEST(a_write_that_the_only_replica_lost_is_an_error_after_the_resync),
 		TEST(a_stale_replica_supplies_only_blocks_that_match_the_checksum),
 		TEST(an_unverified_block_is_not_served_against_a_bad_mark),

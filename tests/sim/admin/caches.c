@@ -119,8 +119,7 @@ static void on_abandoned(void *arg, int code, uint64_t id)
 	((struct sim_world *)arg)->n.cache_abandoned += !code;
 }
 
-/* Follows the advice of the status. The MDM refuses it while that would lose data. */
-static void abandon_damage(struct sim_sds *s)
+void caches_abandon_damage(struct sim_sds *s)
 {
 	for (unsigned d = 0; d < s->c->shape.disks; d++) {
 		const Pb__Device *dev = mdm_device(sim_mdm_state(s->c->mdm), s->device[d]);
@@ -169,7 +168,7 @@ static void on_act(struct sim_event *event)
 		const Pb__Sds *sds = recorded(&c->sds[i]);
 
 		if (sds)
-			abandon_damage(&c->sds[i]);
+			caches_abandon_damage(&c->sds[i]);
 		if (sds && !k->calm && i == chosen)
 			act(k, &c->sds[i], sds);
 		else if (sds && sds->n_caches &&

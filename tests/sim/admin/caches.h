@@ -18,5 +18,7 @@ void caches_remove(struct caches *k);
 /* After the snapshots are gone; fails the run if a cache stays. False: none was left. */
 bool caches_finish(struct caches *k);
 void caches_free(struct caches *k); /* NULL is fine, here and above */
+/* Follows the advice of the status. The MDM refuses it while that would lose data. */
+void caches_abandon_damage(struct sim_sds *s);
 
 #endif

@@ -3,7 +3,10 @@
 #include "tests/sim/faults/integrity.h"
 
 #include "common/base/gate.h"
+#include "common/map/media.h"
+#include "mdm/core/state/state.h"
 #include "sds/core/store/store_format.h"
+#include "tests/sim/admin/caches.h"
 #include "tests/sim/checks/shards.h"
 #include "tests/sim/faults/damage.h"
 #include "tests/sim/faults/scrub.h"
@@ -211,7 +214,11 @@ static void salvage(const struct integrity *t, const struct damage_target *d)
 	accept.device = damaged_device;
 	cmd.c_case = PB__COMMAND__C_ACCEPT_ROLLBACK;
 	cmd.accept_rollback = &accept;
-	if (t->c->w->failed || !sim_admin(t->c, &cmd, NULL))
+	if (t->c->w->failed)
+		return;
+	if (ash_cache_is_damaged(mdm_device(sim_mdm_state(t->c->mdm), damaged_device)->failure))
+		caches_abandon_damage(d->sds);
+	else if (!sim_admin(t->c, &cmd, NULL))
 		return;
 	shards_note_undone(t->c->shards, d->sds, d->disk_index);
 	pass(t, SIM_S);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Routes incoming messages and PG changes to the layers that handle them. */
+#include <assert.h>
+
 #include "sds/core/layers_int.h"
 #include "sds/core/shard/shard.h"
 
@@ -123,6 +125,7 @@ static void parked_again(struct sds_pg *pg)
 	while ((l = ash_list_pop(&waiting))) {
 		struct sds_op *op = ash_container_of(l, struct sds_op, link);
 
+		assert(op->stage == OP_PARKED);
 		op_lock(op, op->range.shared);
 	}
 }

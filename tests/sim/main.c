@@ -17,6 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "common/base/switches.h"
 #include "tests/sim/run.h"
 #include "tests/unit/rule_switch.h"
@@ -555,6 +556,7 @@ int main(int argc, char **argv)
 	unsigned zero;
 	int bad;
 
+	ash_slow_asserts = true;
 	keep_memory();
 	setvbuf(stdout, NULL, _IOLBF, 0); /* findings of long runs are seen at once */
 	find_scenario("all", &o.run.kinds);

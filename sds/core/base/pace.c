@@ -93,6 +93,7 @@ void sds_pace_done(struct sds_pace *p, struct sds_pace_io *io, uint64_t now)
 		dequeue(&p->app, io);
 		sds_pace_latency(p, age_ns(io, now));
 	} else if (io->state == SDS_PACE_LOCAL) {
+		assert(p->why[io->why].in.steps > 0);
 		p->why[io->why].in.steps--;
 		sds_latency_sample_copy(&p->why[io->why].target, age_ns(io, now));
 		account(p, io->why, now);
@@ -304,6 +305,7 @@ struct sds_pace_io *sds_pace_release(struct sds_pace *p, uint64_t now, bool all)
 
 		if (!io || (!all && held_ns < hold_max_ns(target) && !has_room(p, why, now)))
 			continue;
+		assert(io->state == SDS_PACE_HELD && io->why == why);
 		dequeue(&p->why[why].in.held, io);
 		/* Longer pauses of the senders shorten the queue. */
 		if (held_ns > aim_ns)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/base/range_lock.h"
+#include "common/base/check.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -75,6 +76,7 @@ void sds_range_unlock(struct sds_locks *locks, struct sds_range *r)
 
 	if (r->state == IDLE)
 		return;
+	assert(r->state == HELD ? locks->held > 0 : locks->waiting > 0);
 	if (r->state == HELD)
 		locks->held--;
 	else
@@ -100,6 +102,8 @@ bool sds_locks_run(struct sds_locks *locks)
 	while ((l = ash_list_pop(&locks->ready))) {
 		struct sds_range *r = ash_container_of(l, struct sds_range, in_ready);
 
+		assert(r->state == READY && locks->waiting > 0);
+		ASH_ASSERT_SLOW(!blocked(bucket_of(locks, r), r));
 		r->state = HELD;
 		locks->waiting--;
 		locks->held++;

@@ -6,6 +6,7 @@
  * the disk's label. Unbinding: drain, clear the label, then the header. While bound, the header and
  * the label count up in lockstep, which exposes an older image of either disk.
  */
+#include "common/base/check.h"
 #include "sds/core/cache/cache_int.h"
 
 #define META_BLOCKS DC_REQUEST_LINES
@@ -240,7 +241,7 @@ static void name_in_label(struct dc_tier *t)
 /* Marks the SSD as unused, so that it can be reused. */
 static void unbound(struct dc_tier *t)
 {
-	DC_ASSERT_RULE(CACHE_UNBIND, !t->lines.dirty);
+	ASH_ASSERT_RULE(CACHE_UNBIND, !t->lines.dirty);
 	t->binding = DC_UNBOUND;
 	t->header.binding = 0;
 	write_header(t);

@@ -36,9 +36,6 @@
 #define DC_STREAMS 16U
 #define DC_FIRST_BLOCK 512U /* the labels, below it, are never cached */
 
-/* With a rule switched off, the tests must notice the consequences without this help. */
-#define DC_ASSERT_RULE(rule, condition) assert((condition) || !ASH_RULE(rule))
-
 enum dc_line_state { DC_FREE, DC_RESERVED, DC_CLEAN, DC_DIRTY };
 
 struct dc_line {

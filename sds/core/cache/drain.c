@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "common/base/bitmap.h"
+#include "common/base/check.h"
 #include "common/base/crc.h"
 #include "sds/core/cache/cache_int.h"
 
@@ -53,6 +54,7 @@ void dc_drain_note_served(struct dc_tier *t)
 
 static void drained(struct dc_request *r)
 {
+	assert(r->drains && r->tier->drain.inflight > 0);
 	r->tier->drain.inflight--;
 	dc_request_end(r);
 }
@@ -119,7 +121,7 @@ static void make_clean(struct dc_request *r, uint64_t first, uint64_t count)
 {
 	struct dc_tier *t = r->tier;
 
-	DC_ASSERT_RULE(CACHE_DRAIN_FIRST, r->disk_op.fua);
+	ASH_ASSERT_RULE(CACHE_DRAIN_FIRST, r->disk_op.fua);
 	for (uint64_t i = first; i < first + count; i++) {
 		struct dc_line *line = &t->lines.line[r->slot[i]];
 
@@ -142,6 +144,7 @@ static void written(struct ash_disk_op *op, int result)
 	struct dc_tier *t = r->tier;
 	uint64_t first = op->offset / ASH_BLOCK_BYTES - r->at, count = op->bytes / ASH_BLOCK_BYTES;
 
+	assert(t->drain.disk_ops > 0);
 	t->drain.disk_ops--;
 	if (!dc_disk_completed(r, result))
 		return;

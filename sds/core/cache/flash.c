@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Transfers of lines to and from the SSD, and group commits of the table. */
+#include "common/base/check.h"
 #include "common/base/crc.h"
 #include "sds/core/cache/cache_int.h"
 
@@ -15,6 +16,7 @@ void dc_ssd_submit(struct dc_tier *t, struct ash_disk_op *op)
 
 bool dc_ssd_completed(struct dc_tier *t, int result)
 {
+	assert(t->ssd_ops > 0);
 	t->ssd_ops--;
 	if (t->stopped)
 		dc_tier_reap(t);
@@ -114,6 +116,7 @@ static void transferred(struct ash_disk_op *op, int result)
 	struct dc_request *r = op->owner;
 	struct dc_tier *t = r->tier;
 
+	assert(r->pending > 0);
 	r->pending--;
 	if (result == -EIO)
 		r->failed |= 1U << ((uint8_t *)op->iov1.iov_base - r->data) / ASH_BLOCK_BYTES;
@@ -135,6 +138,7 @@ static void submit_lines(struct dc_request *r, unsigned kind, bool fua)
 {
 	struct dc_tier *t = r->tier;
 
+	assert(!r->pending);
 	r->failed = 0;
 	for (size_t i = 0, run; i < r->count; i += run) {
 		struct ash_disk_op *op = &r->ssd_op[r->pending];
@@ -214,10 +218,11 @@ static void committed(struct ash_disk_op *op, int result)
 	struct dc_tier *t = op->owner;
 	struct dc_request *r = t->commit.batch, *next;
 
+	assert(t->commit.pending > 0);
 	t->commit.pending--;
 	if (!dc_ssd_completed(t, result) || t->commit.pending)
 		return;
-	DC_ASSERT_RULE(CACHE_COMMIT, op->fua);
+	ASH_ASSERT_RULE(CACHE_COMMIT, op->fua);
 	dc_flash_run_commits(t);
 	for (; r && !t->stopped; r = next) {
 		next = r->next_commit;

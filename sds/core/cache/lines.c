@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/bitmap.h"
+#include "common/base/check.h"
 #include "sds/core/cache/cache_int.h"
 
 #define SEARCH_MAX 4096U /* lines that one allocation looks at */
@@ -59,7 +60,8 @@ void dc_line_set(struct dc_lines *l, uint32_t slot, enum dc_line_state state)
 {
 	struct dc_line *line = &l->line[slot];
 
-	DC_ASSERT_RULE(CACHE_DATA_FIRST, state != DC_DIRTY || line->durable);
+	assert(line->state != DC_FREE);
+	ASH_ASSERT_RULE(CACHE_DATA_FIRST, state != DC_DIRTY || line->durable);
 	assert(state != DC_FREE || (line->state != DC_DIRTY && !line->listed && !line->pins));
 	l->dirty -= line->state == DC_DIRTY;
 	l->lost -= line->state == DC_DIRTY && line->bad;

@@ -3,6 +3,7 @@
  * Reads and writes of the store. A miss transfers exactly what was asked for, and a write that
  * finds no room goes to the disk instead of waiting.
  */
+#include "common/base/check.h"
 #include "sds/core/cache/cache_int.h"
 
 #define SEQUENTIAL_BLOCKS 64U  /* a stream bypasses the cache from this length on */
@@ -76,7 +77,7 @@ static void window_close(struct dc_request *r)
 		line->pins--;
 		assert(line->listed == (line->state == DC_DIRTY));
 		if (line->state == DC_DIRTY && !line->bad && ASH_RULE(CACHE_DATA_FIRST))
-			DC_ASSERT_RULE(CACHE_UPDATE, line->durable);
+			ASH_ASSERT_RULE(CACHE_UPDATE, line->durable);
 		if (line->state == DC_RESERVED ||
 		    (line->state == DC_CLEAN && line->bad && !line->pins))
 			dc_line_set(l, r->slot[i], DC_FREE);
@@ -522,7 +523,7 @@ static void absorbed(struct dc_request *r)
 		invalidate(r);
 		pass(r);
 	} else if (window_set(r, DC_DIRTY)) {
-		DC_ASSERT_RULE(CACHE_BIND, label_names_share(r->tier) || !ASH_RULE(CACHE_UNBIND));
+		ASH_ASSERT_RULE(CACHE_BIND, label_names_share(r->tier) || !ASH_RULE(CACHE_UNBIND));
 		dc_flash_commit(r, complete_hit);
 	} else {
 		complete_hit(r);

@@ -72,6 +72,7 @@ static void preq_timer(struct ash_timer *timer)
 {
 	struct sds_preq *preq = ash_container_of(timer, struct sds_preq, timer);
 
+	assert(preq->state == PREQ_DELAYED);
 	preq_queue(preq->on, preq);
 }
 
@@ -115,6 +116,7 @@ static void preq_transmit(struct sds_link *on, struct sds_preq *preq)
 {
 	struct sds *s = preq->s;
 
+	assert(!preq->in_transport && ash_list_empty(&preq->link));
 	preq->tag = (uint64_t)++preq->seq << 24 | (preq->index + 1);
 	preq->state = PREQ_SENT;
 	preq->in_transport = true;
@@ -132,6 +134,7 @@ static void preq_sent(struct ash_msg *msg)
 {
 	struct sds_preq *preq = msg->owner;
 
+	assert(preq->in_transport);
 	preq->in_transport = false;
 	if (preq->state == PREQ_RETURNING)
 		preq_queue(preq->on, preq);
@@ -196,6 +199,7 @@ static void link_connect(struct sds_link *link)
 	struct sds_peer *peer = link->peer;
 	struct sds *s = peer->s;
 
+	assert(!link->conn);
 	if (s->stopping || ash_list_empty(&link->waiting)) {
 		link->state = LINK_IDLE;
 		return;
@@ -242,6 +246,7 @@ static void on_up(struct ash_conn *conn)
 	conn->buf_class = ASH_BUF_PEER;
 	hello.session = link->session;
 	hello.queue |= link->queue;
+	assert(link->path < UINT16_MAX);
 	hello.path = ++link->path;
 	link->state = LINK_HELLO;
 	ash_greeting_start(&link->greeting, &link->peer->monitor, conn, &hello);

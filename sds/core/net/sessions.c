@@ -3,6 +3,7 @@
  * Incoming connections: who sends, and the backlog. The highest path of each sender's
  * queue is kept beyond its connections, so that a late one cannot bring back what was superseded.
  */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,6 +35,7 @@ struct sds_sender *session_sender_get(struct sds *s, const struct ash_hello *h)
 			continue;
 		if (!x->refs++) {
 			ash_list_remove(&x->idle);
+			assert(s->senders_idle_count > 0);
 			s->senders_idle_count--;
 		}
 		return x;
@@ -52,6 +54,7 @@ struct sds_sender *session_sender_get(struct sds *s, const struct ash_hello *h)
 
 void session_sender_put(struct sds *s, struct sds_sender *x)
 {
+	assert(!x || x->refs > 0);
 	if (!x || --x->refs)
 		return;
 	x->idle_ns = sds_now(s);
@@ -62,6 +65,7 @@ void session_sender_put(struct sds *s, struct sds_sender *x)
 
 		if (x->idle_ns < old->idle_ns + SENDER_KEEP_NS)
 			return;
+		assert(!old->refs);
 		s->senders_idle_count--;
 		ash_list_remove(&old->idle);
 		ash_list_remove(&old->in_bucket);
@@ -105,6 +109,7 @@ static void grant_sent(struct ash_msg *msg)
 {
 	struct sds_session *ses = msg->owner;
 
+	assert(ses->grant_out);
 	ses->grant_out = false;
 	session_put(ses);
 }
@@ -276,6 +281,7 @@ static void leave_unverified(struct sds_session *ses)
 {
 	if (ash_list_empty(&ses->unverified))
 		return;
+	assert(ses->s->network->unverified_count > 0);
 	ash_list_remove(&ses->unverified);
 	ses->s->network->unverified_count--;
 }
@@ -349,8 +355,10 @@ void session_put(struct sds_session *ses)
 {
 	struct sds *s = ses->s;
 
+	assert(ses->refs > 0);
 	if (--ses->refs)
 		return;
+	assert(!ses->conn && !ses->backlog);
 	session_sender_put(s, ses->sender);
 	ash_list_remove(&ses->link);
 	free(ses);

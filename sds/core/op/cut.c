@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/op/cut.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "common/base/clean.h"
@@ -145,6 +146,7 @@ static void flushed(struct sds_op *op)
 	struct sds_cut *cut = op->owner.context;
 	const struct ash_map_cut *def = ash_map_cut(op->s->map, cut->id);
 
+	assert(cut->flushing);
 	cut->flushing = false;
 	if (!def)
 		return;

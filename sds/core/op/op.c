@@ -30,6 +30,7 @@ bool op_buffer(struct sds_op *op, struct ash_buf **ret_buf, size_t bytes,
 	*ret_buf = ash_buf_get(s->port->bufs, bytes, cls);
 	if (*ret_buf)
 		return true;
+	assert(ash_list_empty(&op->link));
 	op->stage = OP_BUFFER;
 	op->begin = again;
 	ash_list_push_back(&s->buf_wait, &op->link);
@@ -51,6 +52,7 @@ static void buffers_again(struct sds *s)
 	while ((l = ash_list_pop(&waiting))) {
 		struct sds_op *op = ash_container_of(l, struct sds_op, link);
 
+		assert(op->stage == OP_BUFFER);
 		op->stage = OP_NEW;
 		if (op->ses && !op->ses->conn)
 			op_finish(op, ASH_ST_RETRY);
@@ -63,6 +65,7 @@ static void buffers_again(struct sds *s)
 
 void op_lock(struct sds_op *op, bool shared)
 {
+	assert(!op->local_busy);
 	op->range.node = op->lock_key ? op->lock_key : chain_lock_key(op->s, op->h.node);
 	op->range.chunk = op->chunk;
 	op->range.first = op->first;
@@ -81,6 +84,7 @@ void op_lock(struct sds_op *op, bool shared)
 
 static void on_granted(struct sds_range *range)
 {
+	assert(((const struct sds_op *)range->owner)->stage == OP_LOCK);
 	begin(range->owner);
 }
 
@@ -118,6 +122,7 @@ static void park(struct sds_op *op)
 		return;
 	}
 	sds_range_unlock(&op->s->locks, &op->range);
+	assert(ash_list_empty(&op->link) && ash_list_empty(&op->begun));
 	op->stage = OP_PARKED;
 	ash_list_push_back(&op->pg->parked, &op->link);
 }
@@ -158,6 +163,9 @@ static void begin(struct sds_op *op)
 
 void op_mark_begun(struct sds_op *op)
 {
+	assert(op->stage == OP_BEGUN && ash_list_empty(&op->begun));
+	assert(ash_list_empty(&op->pg->inflight) ||
+	       ash_container_of(op->pg->inflight.prev, struct sds_op, begun)->seq < op->seq);
 	op->change.first_number = op->pg->change_number + 1;
 	ash_list_push_back(&op->pg->inflight, &op->begun);
 }
@@ -280,6 +288,7 @@ static void local_end(struct sds_op *op, int status)
 {
 	struct sds_dev *dev = op->dev;
 
+	assert(op->local_busy);
 	op->local_busy = false;
 	sds_pace_done(&dev->pace, &op->pace, op->s->port->turn_ns);
 	op->stored(op, status);
@@ -467,6 +476,7 @@ static void reply_sent(struct ash_msg *msg)
 {
 	struct sds_op *op = msg->owner;
 
+	assert(op->reply_out);
 	op->reply_out = false;
 	op_maybe_free(op);
 }

@@ -4,6 +4,7 @@
  * lead. Operations that come meanwhile share the next round. A copy that is flushed for somebody
  * else's primary waits for its own devices only, never for the network.
  */
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 
@@ -92,6 +93,7 @@ static void flush_op_over(struct sds_op *op)
 
 static void part_over(struct sds_op *op, bool failed)
 {
+	assert(op->flush.left > 0);
 	op->flush.failed |= failed;
 	if (--op->flush.left == 0)
 		flush_op_over(op);
@@ -114,6 +116,7 @@ static void device_over(struct sds_dev *dev, bool failed)
 {
 	struct sds *s = dev->s;
 
+	assert(dev->flushing && s->flush_busy > 0);
 	dev->flushing = false;
 	s->flush_failed |= failed;
 	if (--s->flush_busy == 0)
@@ -124,6 +127,7 @@ static void device_flushed(struct sds_store_op *sop, int status)
 {
 	struct sds_dev *dev = sop->owner;
 
+	assert(dev->flush_out);
 	dev->flush_out = false;
 	dev->alone_flushed = dev->alone_flushing;
 	if (dev->flushing)
@@ -135,6 +139,7 @@ static void own_begin(struct sds *s)
 {
 	struct ash_list *l;
 
+	assert(ash_list_empty(&s->flush_now));
 	while ((l = ash_list_pop(&s->flush_next)))
 		ash_list_push_back(&s->flush_now, l);
 	s->flush_failed = false;
@@ -230,6 +235,7 @@ static void peer_over(struct sds_peer *peer, bool flushed, bool failed)
 {
 	struct sds *s = peer->s;
 
+	assert(peer->flushing && s->pflush_busy > 0);
 	if (flushed)
 		peer->rows_flushed = peer->rows_flushing;
 	else
@@ -287,6 +293,7 @@ static void peers_begin(struct sds *s)
 	uint64_t now = sds_now(s);
 	struct ash_list *l;
 
+	assert(ash_list_empty(&s->pflush_now));
 	while ((l = ash_list_pop(&s->pflush_next)))
 		ash_list_push_back(&s->pflush_now, l);
 	s->pflush_failed = s->reactors_unsure;
@@ -294,6 +301,7 @@ static void peers_begin(struct sds *s)
 	for (struct sds_peer *p = s->peers; p && ASH_RULE(FLUSH_PEERS); p = p->next) {
 		if (!peer_unflushed(p) || !peer_needed(s, p, now))
 			continue;
+		assert(!p->flushing);
 		p->flushing = true;
 		p->unflushed = false;
 		p->rows_flushing = s->rows_seen;
@@ -375,6 +383,7 @@ void op_flush_all(struct sds_op *op)
 {
 	struct sds *s = op->s;
 
+	assert(ash_list_empty(&op->link) && ash_list_empty(&op->begun));
 	op->stage = OP_BEGUN;
 	op->flush.left = 2;
 	op->flush.repeated = false;

@@ -164,6 +164,7 @@ static void count_share(struct sds_op *op, int step)
 	struct sds_sender *of = op->ses->sender;
 	uint32_t bytes = answer_bytes(&op->h);
 
+	assert(step > 0 || (of->ops > 0 && op->s->clients_ops > 0));
 	of->ops += (uint32_t)step;
 	op->s->clients_ops += (uint32_t)step;
 	if (bytes)
@@ -172,6 +173,7 @@ static void count_share(struct sds_op *op, int step)
 
 void op_set_stuck(struct sds_op *op)
 {
+	assert(!op->of_peer && !op->stuck);
 	count_share(op, -1);
 	op->stuck = true;
 	op->s->stuck_ops++;
@@ -191,6 +193,7 @@ struct sds_op *op_get(struct sds *s, bool of_peer)
 	if (ash_list_empty(free_ops) && !make_one_more(s, of_peer))
 		return NULL;
 	op = ash_container_of(ash_list_pop(free_ops), struct sds_op, link);
+	assert(op->stage == OP_FREE && !op->left);
 	op->stage = OP_NEW;
 	op->ses = NULL;
 	op->sender = NULL;
@@ -260,6 +263,7 @@ void op_put(struct sds_op *op)
 	void (*gone)(struct sds_op * op) = op->owner.released;
 
 	assert(op->stage != OP_FREE && !op->local_busy);
+	assert(ash_list_empty(&op->link) && ash_list_empty(&op->begun));
 	op->stage = OP_FREE;
 	op->dev = NULL;
 	if (!op->left)
@@ -280,6 +284,7 @@ void op_put(struct sds_op *op)
 		put_aside(op);
 	else /* used next: its memory is still in the processor's cache */
 		ash_list_push_front(op->of_peer ? &s->peer_free : &s->client_free, &op->link);
+	assert(s->ops_in_flight > 0);
 	s->ops_in_flight--;
 	s->backlog_due = true;
 	if (gone)
@@ -289,6 +294,7 @@ void op_put(struct sds_op *op)
 /* The disk has let go of its memory. */
 void op_memory_back(struct sds_op *op)
 {
+	assert(op->left->left > 0);
 	op->left->left--;
 	op->left = NULL;
 	if (op->stage != OP_FREE)

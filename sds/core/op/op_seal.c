@@ -4,6 +4,7 @@
  * then does the task hear of the result, from a timer.
  */
 #include "sds/core/op/op_seal.h"
+#include "common/base/check.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -140,6 +141,7 @@ static void tell(struct ash_timer *timer)
 {
 	struct sds_seal_task *task = ash_container_of(timer, struct sds_seal_task, timer);
 
+	assert(!task->op && task->status != UNDECIDED);
 	task->done(task, task->status);
 }
 
@@ -245,6 +247,7 @@ static void released(struct sds_op *op)
 {
 	struct sds_seal_task *task = task_of(op);
 
+	assert(task->op == op);
 	if (task->status == UNDECIDED)
 		task->status = op->outcome == ASH_ST_NOSPACE ? -ENOSPC : -ESTALE;
 	task->op = NULL;
@@ -331,6 +334,7 @@ static bool seal_begins(struct sds_op *op)
 static void add_step(struct sds_op *op, uint8_t kind, uint64_t node, unsigned first,
 		     unsigned blocks)
 {
+	assert(op->change.steps < sizeof(op->change.step) / sizeof(op->change.step[0]));
 	op->change.step[op->change.steps++] = (struct sds_step){
 		.kind = kind, .node = node, .first = (uint16_t)first, .blocks = (uint16_t)blocks};
 }
@@ -570,6 +574,7 @@ static void plan_seal(struct sds_op *op, const struct sds_stub *stub, bool has_e
 {
 	uint64_t data[WORDS];
 
+	ASH_ASSERT_RULE(SAME_GEN, op->pg->row.gen == task_of(op)->gen);
 	if (!ASH_RULE(STUB_FIRST) &&
 	    overlay_blocks(op->dev->store, op->h.node, op->chunk, ASH_BLK_DATA, data))
 		add_step(op, SDS_STORE_DISCARD, op->h.node, find_bit(data, 0, true), 1);

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/crc.h"
 #include "common/map/replication.h"
 #include "sds/core/op/op.h"
@@ -40,6 +41,7 @@ static void step_start(struct sds_op *op)
 {
 	const struct sds_step *step = &op->change.step[op->change.at];
 
+	assert(op->change.at < op->change.steps && !op->local_busy);
 	for (unsigned i = 0; i < op->change.slots; i++) {
 		op->change.slot[i].state = SLOT_FREE;
 		op->change.slot[i].undo = false;
@@ -70,6 +72,7 @@ static void step_start(struct sds_op *op)
 
 void op_change(struct sds_op *op)
 {
+	assert(!ash_list_empty(&op->begun) && !op->range.shared);
 	op->change.at = 0;
 	if (!op_leads(op))
 		op_finish(op, ASH_ST_STALE);
@@ -301,11 +304,36 @@ static bool awaits_evidence(struct sds_op *op)
 	return true;
 }
 
+static bool is_acked_by(const struct sds_op *op, const struct ash_replica *r)
+{
+	for (unsigned i = 0; i < op->change.slots; i++) {
+		const struct sds_slot *slot = &op->change.slot[i];
+
+		if (slot->state == SLOT_ACKED && !slot->undo && slot->device == r->device &&
+		    slot->incarnation == r->incarnation)
+			return true;
+	}
+	return false;
+}
+
+/* Derived from the row, whereas op_check() relies on the slots that repl_send() has filled. */
+static bool is_on_all_in_sync(const struct sds_op *op)
+{
+	const struct ash_row *row = &op->pg->row;
+
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].state == ASH_REPLICA_IN_SYNC &&
+		    !(i == op->pg->me ? op->change.local_ok : is_acked_by(op, &row->replica[i])))
+			return false;
+	return true;
+}
+
 /* The step is on every copy that counts. */
 static void step_done(struct sds_op *op)
 {
 	bool building = waits_for_slots(op, false);
 
+	ASH_ASSERT_SLOW(op->change.step[op->change.at].building_only || is_on_all_in_sync(op));
 	note_for_witnesses(op);
 	if (awaits_evidence(op))
 		return;
@@ -490,6 +518,7 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 	if (r == -ENOSPC && space_takes_kept(op))
 		r = sds_store_reserve(op->dev->store, op_layer(op), op->chunk, true);
 	if (r == -EAGAIN) {
+		assert(ash_list_empty(&op->link));
 		op->stage = OP_SPACE;
 		op->begin = then;
 		ash_list_push_back(&op->dev->space_wait, &op->link);
@@ -513,6 +542,7 @@ void op_space_again(struct sds_dev *dev)
 	while ((l = ash_list_pop(&waiting))) {
 		struct sds_op *op = ash_container_of(l, struct sds_op, link);
 
+		assert(op->stage == OP_SPACE);
 		op->stage = OP_BEGUN;
 		if (dev->state == DEV_OPEN)
 			op_reserve(op, op->begin);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* What a primary sends to the other copies, and what their answers mean. */
+#include <assert.h>
 #include <string.h>
 
 #include "common/base/crc.h"
@@ -131,6 +132,7 @@ static void slot_answered(struct sds_preq *preq, struct ash_msg *m)
 	struct sds *s = op->s;
 	struct ash_wire_row row;
 
+	assert(slot->state == SLOT_OUT);
 	switch (m->h.status) {
 	case ASH_ST_OK:
 		if (m->h.flags & ASH_F_LEASE)

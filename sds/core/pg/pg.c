@@ -209,6 +209,7 @@ bool pg_has_stale_reader(const struct sds_pg *pg, uint64_t version, bool in_sync
 
 void pg_promise(struct sds_pg *pg, uint64_t device)
 {
+	assert(pg->role == ROLE_PRIMARY);
 	pg->promised = device;
 	pg->promised_ns = sds_now(pg->s);
 }
@@ -254,6 +255,7 @@ static void on_ready(struct ash_timer *timer)
 {
 	struct sds_pg *pg = ash_container_of(timer, struct sds_pg, timer);
 
+	assert(pg_is_starting(pg));
 	if (pg->phase == PG_RECONCILING || !may_serve(pg)) {
 		ash_timer_set(pg->s->port->timers, timer, sds_now(pg->s) + LEFT_LOOK_MS * MS);
 		return;
@@ -401,6 +403,8 @@ void pg_count_parts(struct sds_pg *pg, int step)
 {
 	uint32_t in_table = pg->pool->vtree ? (uint32_t)step : 0;
 
+	assert(step > 0 || !pg->dev || pg->dev->parts > 0);
+	assert(step > 0 || !pg->built || pg->built->built > 0);
 	if (pg->dev) {
 		pg->dev->parts += (uint32_t)step;
 		pg->dev->table_parts += in_table;
@@ -519,6 +523,7 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	}
 	if (!pg->built || !same_primary(&pg->row, old) || pg->built != old_built)
 		pg->sync_from = pg->sync_session = 0;
+	assert((pg->role == ROLE_PRIMARY) == (pg->phase != PG_NOT_PRIMARY));
 	s->peers_stale = true;
 	pg_touch(pg);
 }

@@ -3,6 +3,9 @@
  * Queues PG changes for the MDM and adopts the rows that come back. The control layer sends the
  * queue.
  */
+#include <assert.h>
+
+#include "common/base/check.h"
 #include "sds/core/pg/pg.h"
 
 /* It was made while the MDM could not be reached, and the copy has answered since. */
@@ -54,6 +57,9 @@ static void want(struct sds_pg *pg, Pb__PgAction action, uint64_t device, uint64
 void mdm_want(struct sds_pg *pg, Pb__PgAction action, uint64_t device, uint64_t incarnation,
 	      const char *reason)
 {
+	assert(action != PB__PG_ACTION__PG_JOIN || (pg->proposed && pg->promised == device));
+	ASH_ASSERT_RULE(HAND_DRAIN,
+			action != PB__PG_ACTION__PG_HANDED || ash_list_empty(&pg->inflight));
 	want(pg, action, device, incarnation, reason, false);
 }
 

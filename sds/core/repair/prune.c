@@ -6,6 +6,7 @@
  *
  * A stub that its own layer's overlay hides completely is freed in the same way.
  */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "common/base/bitmap.h"
@@ -190,6 +191,7 @@ static void step_ended(struct sds_op *op)
 {
 	struct sds_dev *dev = op->owner.context;
 
+	assert(dev->prune.busy);
 	dev->prune.busy = false;
 	dev->s->repair->merges.step_ended = dev->s->repair->step_ended = true;
 	sds_pace_end(&dev->pace, SDS_PACE_REBALANCE);

@@ -3,6 +3,7 @@
  * No client has seen the result of a write that only some survivors have, so the new primary's
  * contents may win. Where a job cannot complete, it has one of the two replicas dropped instead.
  */
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 
@@ -123,6 +124,7 @@ static void rewritten(struct sds_op *op)
 	struct sds_reconcile *job = op->owner.context;
 	struct sds_change *range = &job->ranges.entry[job->ranges.count - 1];
 
+	assert(job->ranges.count > 0 && job->blocks <= range->blocks);
 	job->rewritten += job->blocks;
 	range->first += job->blocks;
 	range->blocks -= job->blocks;
@@ -224,6 +226,7 @@ static void rewrite(struct sds_reconcile *job, const struct sds_change *range)
 	uint16_t blocks = range->blocks < SYNC_STEP_BLOCKS ? range->blocks : SYNC_STEP_BLOCKS;
 	struct sds_op *op = op_get(job->s, false);
 
+	assert(!job->op);
 	if (!op)
 		return;
 	op->buf = ash_buf_get(job->s->port->bufs, (size_t)blocks * ASH_BLOCK_BYTES, ASH_BUF_BUILD);
@@ -265,6 +268,7 @@ static void end(struct sds_reconcile *job)
 {
 	struct sds_pg *pg = job->pg;
 
+	assert(pg->reconciling && !job->op);
 	preq_cancel(&job->preq);
 	change_log_clear(&job->ranges);
 	job->pg = NULL;

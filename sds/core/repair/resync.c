@@ -34,6 +34,7 @@ static void prepare(struct sds_preq *preq)
 
 static void ask(struct sds_sync *y, uint8_t request)
 {
+	assert(!y->failed);
 	y->request = request;
 	preq_send(&y->peer->data, &y->preq);
 }
@@ -271,6 +272,7 @@ static bool lanes(struct sds_sync *y)
 
 static void all_settled(struct sds_sync *y)
 {
+	assert(y->open && y->at >= y->set.count);
 	/* From before the join is proposed, the copy counts. */
 	pg_promise(y->pg, y->device);
 	y->promise = y->s->seq;
@@ -310,6 +312,7 @@ static void release(struct sds_sync *y)
 {
 	struct sds_pg *pg = y->pg;
 
+	assert(y->failed && y->s->repair->syncs > 0);
 	if (!memory_back(y))
 		return;
 	sync_list_done(&y->mine);
@@ -369,6 +372,7 @@ bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r)
 {
 	struct sds_sync *y = NULL;
 
+	assert(pg->role == ROLE_PRIMARY && !pg->sync);
 	for (unsigned i = 0; i < SYNCS_MAX; i++)
 		if (!s->repair->sync[i].pg)
 			y = &s->repair->sync[i];

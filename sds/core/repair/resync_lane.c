@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "common/base/bitmap.h"
+#include "common/base/check.h"
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/repair/repair.h"
@@ -20,6 +21,7 @@
 
 static void ask(struct sds_lane *l, uint8_t request)
 {
+	ASH_ASSERT_RULE(RESYNC_LOCK, l->work->stage == OP_BEGUN);
 	l->request = request;
 	l->asked_ns = sds_now(l->y->s);
 	preq_send(&l->y->peer->data, &l->preq);
@@ -85,6 +87,7 @@ static bool may_step(struct sds_lane *l, uint32_t bytes)
 	const struct ash_policy *policy = sync_policy(l->y->s, l->work->dev->label.pool, why);
 	unsigned in_flight = 0;
 
+	assert(!l->paced);
 	for (unsigned i = 0; i < SYNC_LANES; i++)
 		in_flight += l->y->lane[i].paced;
 	if (!policy || (ASH_RULE(PACE) && !sds_throttle_allows(&l->y->throttle, pg, in_flight)))
@@ -105,6 +108,7 @@ static bool may_step(struct sds_lane *l, uint32_t bytes)
  * resync. */
 static bool get_buffer(struct sds_lane *l)
 {
+	assert(!l->work->buf || l->work->left);
 	l->work->buf = ash_buf_get(l->y->s->port->bufs, SYNC_STEP_BLOCKS * ASH_BLOCK_BYTES,
 				   l == l->y->lane ? ASH_BUF_BUILD : ASH_BUF_CLIENT);
 	return l->work->buf;
@@ -843,6 +847,7 @@ bool lane_start(struct sds_lane *l)
 {
 	struct sds_pg *pg = l->y->pg;
 
+	assert(!l->work);
 	l->work = op_get(l->y->s, true);
 	if (!l->work)
 		return false;

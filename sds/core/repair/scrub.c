@@ -16,6 +16,7 @@
  * A stub is one piece, which is compared and repaired like a single block. Then its holders verify
  * their shards, without the lock; the shard layer passes damage on to the repair jobs.
  */
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 
@@ -57,6 +58,7 @@ static void gone(struct sds_op *op)
 {
 	struct sds_scrub *x = op->owner.context;
 
+	assert(x->op == op);
 	x->op = NULL;
 	x->kick = x->s->repair->scrub_kick = true;
 }
@@ -85,6 +87,7 @@ static bool begin(struct sds_scrub *x, uint16_t first, uint16_t blocks, bool sha
 	struct sds *s = x->s;
 	struct sds_op *op = op_get(s, false);
 
+	assert(!x->op);
 	if (!op)
 		return false;
 	op->buf = ash_buf_get(s->port->bufs, (size_t)blocks * ASH_BLOCK_BYTES, ASH_BUF_CLIENT);
@@ -585,6 +588,7 @@ static void shards_verified(struct shard_request *request, int status)
 	struct sds_dev *dev = dev_by_id(x->s, x->device);
 	struct sds_stub stub;
 
+	assert(x->verifying);
 	/* The shards of a stub that has been replaced meanwhile are rightly gone. */
 	if (dev && !status && __builtin_popcount(request->destroyed) > x->stub.m &&
 	    op_background_pg(dev, x->node, x->chunk) &&

@@ -7,6 +7,8 @@
  * so the row is no older than it, and two other copies are in sync. Should the device get a part in
  * the group again, what is left here is compared before it counts.
  */
+#include <assert.h>
+
 #include "sds/core/repair/repair.h"
 
 #define SCAN_MS 50	/* between two looks at the table */
@@ -83,6 +85,7 @@ static bool free_chunk(struct sds *s, const struct sds_dev *dev, const struct sd
 {
 	struct sds_op *op = op_get(s, true);
 
+	assert(!s->repair->stray.op);
 	if (!op)
 		return true;
 	s->repair->stray.op = op;

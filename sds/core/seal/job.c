@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: MIT
 /* The life of a job: one chunk, from its start on a primary to its commit or its end without one.
  */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "sds/core/repair/merge.h"
 #include "sds/core/seal/seal_int.h"
 
@@ -91,6 +93,8 @@ struct seal_job *seal_job_new(struct sds_dev *dev, enum seal_kind kind,
 	struct sds_seal *seal = dev->s->seal;
 	struct seal_job *job = take(seal);
 
+	assert(seal->jobs < SEAL_JOBS);
+	ASH_ASSERT_SLOW(!seal_job_find(dev->s, candidate->layer, candidate->chunk));
 	if (!job)
 		return NULL;
 	if (op_seal_open(&job->task, dev, candidate->layer, candidate->chunk)) {
@@ -181,6 +185,7 @@ static void release(struct seal_job *job)
 {
 	struct sds_seal *seal = job->task.s->seal;
 
+	assert(seal->job[job->slot] == job && seal->jobs > 0);
 	shard_cancel(&job->request);
 	op_seal_close(&job->task);
 	seal->job[job->slot] = NULL;
@@ -193,6 +198,7 @@ void seal_job_end(struct seal_job *job, int status)
 	struct sds_dev *dev = job->dev;
 	struct sds *s = dev->s;
 
+	assert(!job->task.op);
 	note_result(job, status);
 	seal_job_end_pace(job);
 	if (job->positions && !s->stopping)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/seal/queue.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "common/base/clean.h"
@@ -79,6 +80,7 @@ const struct seal_candidate *seal_queue_head(const struct seal_queue *q)
 
 void seal_queue_pop(struct seal_queue *q)
 {
+	assert(q->count > 0);
 	q->count--;
 }
 

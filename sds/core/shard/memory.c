@@ -93,6 +93,7 @@ void shard_mem_put(struct shard_mem *mem)
 		cache->bytes += bytes;
 	}
 	mem->base = NULL;
+	assert(mem->budget->used >= bytes);
 	mem->budget->used -= bytes;
 	wake_first(mem->budget);
 }

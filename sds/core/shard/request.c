@@ -88,6 +88,7 @@ static void task_finish(struct shard_task *t)
 	struct sds *s = t->sh->s;
 	int status = t->status;
 
+	assert(request->task == t);
 	request->destroyed = t->destroyed;
 	request->failed = t->failed;
 	request->useless = shard_all(&t->stub) & ~t->stripes.alive;

@@ -3,6 +3,7 @@
  * A holder serves puts and gets. It keeps no buffer of the reactor's pool and never pauses a
  * connection: what it cannot queue, or has queued for too long, it answers as busy.
  */
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
@@ -78,6 +79,7 @@ static void service_put(struct shard_service *v)
 {
 	struct shard_disk *disk = v->disk;
 
+	assert(disk->services > 0);
 	if (v->asker.ses)
 		session_put(v->asker.ses);
 	shard_mem_put(&v->mem);
@@ -175,6 +177,7 @@ static void pace_end(struct shard_service *v)
 	uint64_t now = sds_now(dev->s);
 	struct sds_pace_hold hold;
 
+	assert(!follows_policy(v->work) || pace->running > 0);
 	sds_pace_done(&dev->pace, &v->pace, now);
 	v->disk->scrubbing &= v->work != ASH_SHARD_SCRUB;
 	pace->running -= follows_policy(v->work);
@@ -256,6 +259,7 @@ static void stored(struct sds_shard_op *op, int err)
 
 static void submit(struct shard_service *v, struct sds_dev *dev)
 {
+	assert(v->mem.base);
 	move_to(v, &v->disk->running);
 	v->dev = dev;
 	v->op.data = v->mem.base;

@@ -73,6 +73,7 @@ void sds_al_set_streaming(struct sds_store *s, struct sds_slot *slot, bool strea
 
 static void set_hot(struct sds_store *s, struct sds_slot *slot)
 {
+	assert(!ash_bit_get(s->al.hot, slot->ext));
 	slot->state = SDS_SLOT_HOT;
 	s->al.regions += !s->al.hot[slot->ext / 64];
 	ash_bit_set(s->al.hot, slot->ext);
@@ -80,6 +81,7 @@ static void set_hot(struct sds_store *s, struct sds_slot *slot)
 
 static void clear_hot(struct sds_store *s, struct sds_slot *slot)
 {
+	assert(slot->state == SDS_SLOT_HOT && s->al.regions > 0);
 	ash_bit_clear(s->al.hot, slot->ext);
 	s->al.regions -= !s->al.hot[slot->ext / 64];
 	sds_al_set_streaming(s, slot, false);
@@ -89,6 +91,7 @@ static void slot_free(struct sds_store *s, struct sds_slot *slot)
 {
 	struct sds_al *al = &s->al;
 
+	assert(slot->state != SDS_SLOT_FREE && !slot->inflight);
 	ash_list_remove(&slot->lru);
 	ash_list_remove(&slot->age);
 	ash_list_remove(&slot->wait.link);
@@ -125,6 +128,8 @@ struct sds_slot *sds_al_get(struct sds_store *s, uint32_t ext, bool *ret_open)
 		*ret_open = true;
 	} else {
 		slot = &al->slots[s->ext[ext].slot];
+		assert(slot->ext == ext && slot->state != SDS_SLOT_FREE &&
+		       slot->state != SDS_SLOT_ORPHAN);
 		if (slot->state != SDS_SLOT_HOT)
 			al->evicting--;
 		if (slot->state == SDS_SLOT_GONE) {
@@ -146,6 +151,7 @@ struct sds_slot *sds_al_get(struct sds_store *s, uint32_t ext, bool *ret_open)
 
 void sds_al_recorded(struct sds_store *s, struct sds_slot *slot, uint64_t seq, bool open)
 {
+	assert(slot->state != SDS_SLOT_FREE && seq >= slot->age_seq);
 	slot->age_seq = seq;
 	if (open)
 		slot->open_seq = seq;
@@ -171,6 +177,7 @@ void sds_al_drop(struct sds_store *s, uint32_t ext)
 	if (s->ext[ext].slot == SDS_NONE)
 		return;
 	slot = &s->al.slots[s->ext[ext].slot];
+	assert(slot->ext == ext);
 	if (slot->state != SDS_SLOT_HOT)
 		s->al.evicting--;
 	else
@@ -218,6 +225,7 @@ static void left(struct sds_store *s, struct sds_jwait *wait)
 {
 	struct sds_slot *slot = ash_container_of(wait, struct sds_slot, wait);
 
+	assert(slot->state == SDS_SLOT_GONE && s->al.evicting > 0);
 	s->ext[slot->ext].slot = SDS_NONE;
 	s->al.evicting--;
 	s->stats.al_evictions++;
@@ -242,6 +250,7 @@ static void leave_record(struct sds_store *s, struct sds_slot *slot)
 	bool changed = sds_al_name_page(s, slot);
 	uint64_t seq;
 
+	assert(!slot->inflight && slot->fw_no <= s->j.sealed);
 	if (ASH_RULE(EVICT_U) && ext->changed && !(ext->e.flags & SDS_EXT_UNSETTLED)) {
 		ext->e.flags |= SDS_EXT_UNSETTLED;
 		s->stats.unsettled++;
@@ -257,6 +266,7 @@ static void leave_record(struct sds_store *s, struct sds_slot *slot)
 
 static void page_is_written(struct sds_store *s, struct sds_slot *slot)
 {
+	assert(ash_list_empty(&slot->lru));
 	slot->state = sds_flush_passed(s, slot->flush_ticket) ? SDS_SLOT_READY : SDS_SLOT_FLUSH;
 	ash_list_push_back(&s->al.leaving, &slot->lru);
 	s->again = true;

@@ -64,6 +64,8 @@ static void close_block(struct sds_store *s)
 	struct sds_journal *j = &s->j;
 	struct sds_jbuf *b = building(j);
 
+	assert(j->next_seq - j->durable <= SDS_JBUFS);
+	assert(j->used + j->sums_bytes <= SDS_JBLOCK_ROOM);
 	b->h.seq = j->next_seq;
 	b->h.bytes = (uint16_t)j->used;
 	b->h.records = (uint16_t)j->records;
@@ -202,6 +204,7 @@ void sds_journal_fw_done(struct sds_store *s, struct sds_opx *x)
 {
 	struct sds_journal *j = &s->j;
 
+	assert(!ash_list_empty(&x->fw) && x->fw_no > j->fw_done);
 	ash_list_remove(&x->fw);
 	j->fw_done = ash_list_empty(&j->fw) ? j->fw_last
 					    : ash_list_first(&j->fw, struct sds_opx, fw)->fw_no - 1;
@@ -252,6 +255,7 @@ static void block_durable(struct sds_store *s, const struct sds_jbuf *b)
 {
 	struct sds_journal *j = &s->j;
 
+	assert(b->h.seq == j->durable + 1);
 	j->durable = b->h.seq;
 	s->wake_journal = true;
 	s->again = true;
@@ -280,6 +284,7 @@ static void write_done(struct ash_disk_op *d, int result)
 
 	if (sds_io_end(s, &b->io))
 		return;
+	assert(j->inflight > 0 && !b->done);
 	j->inflight--;
 	if (sds_recovery_skip(s, result))
 		return;
@@ -306,9 +311,11 @@ static void submit_block(struct sds_store *s)
 	struct sds_jbuf *b = &j->b[j->submit_seq % SDS_JBUFS];
 	bool fua = s->disk->write_back && ASH_RULE(ORDER_FLUSH);
 
+	assert(b->h.seq == j->submit_seq && b->h.seq < j->durable_tail + j->blocks);
 	b->h.incarnation = s->label.label.incarnation;
 	memcpy(b->h.device_uuid, s->label.label.device_uuid, 16);
 	b->h.sealed = sds_journal_sealable(s);
+	assert(b->h.sealed <= j->fw_done);
 	b->h.tail = j->tail;
 	b->h.durable = j->durable;
 	b->done = false;

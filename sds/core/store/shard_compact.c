@@ -42,6 +42,7 @@ static void pass_begin(struct sds_store *s, uint32_t quota)
 {
 	struct sds_compactor *c = &s->shards.compactor;
 
+	assert(!c->buf && !c->busy);
 	c->buf = sds_aligned((size_t)SDS_SHARD_BLOCKS_MAX * ASH_BLOCK_BYTES);
 	if (!c->buf)
 		return;
@@ -100,6 +101,7 @@ static void move_ended(struct sds_shard_op *op, int status)
 	struct sds_compactor *c = &s->shards.compactor;
 	uint64_t now = s->port->turn_ns, ops = s->stats.reads + s->stats.writes;
 
+	assert(c->running && c->busy);
 	c->busy = false;
 	c->moved_blocks += status ? 0 : op->blocks;
 	if (ops != c->ops && !sds_store_pressed(s))

@@ -130,6 +130,7 @@ void sds_shard_index_remove(struct sds_store *s, uint32_t ext)
 	struct sds_shard *shard = sds_shard_at(s, ext);
 	uint32_t *link = bucket_of(sh, shard->layer, shard->chunk);
 
+	assert(sh->count > 0 && shard->seal);
 	while (*link != ext - SDS_JREC_SHARD)
 		link = &sh->chain[*link];
 	*link = sh->chain[*link];

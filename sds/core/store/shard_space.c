@@ -4,6 +4,7 @@
  * fits it. Otherwise it begins in the longest hole and continues in another pack or a new one, so
  * that shards of any size fill the packs.
  */
+#include "common/base/check.h"
 #include "sds/core/store/store_int.h"
 
 #define RUN_MIN_BLOCKS 4U /* a shorter hole is not worth a second seek */
@@ -78,6 +79,7 @@ static void unlink_pack(struct sds_store *s, uint32_t ext)
 {
 	const struct sds_pack *pack = &s->ext[ext].pack;
 
+	assert(pack->prev != SDS_NONE || s->shards.list[pack->list] == ext);
 	if (pack->prev == SDS_NONE)
 		s->shards.list[pack->list] = pack->next;
 	else
@@ -177,6 +179,7 @@ static void place_run(struct sds_store *s, struct sds_run *run)
 		}
 	}
 	assert(best <= ASH_CHUNK_BLOCKS);
+	ASH_ASSERT_SLOW(!sds_run_meets(run, s->ext[run->ext].e.lo));
 	take_run(s, run);
 	sds_pack_link(s, run->ext);
 }
@@ -206,6 +209,7 @@ static void free_pack(struct sds_store *s, uint32_t ext)
 {
 	struct sds_entry *e = &s->ext[ext].e;
 
+	assert(s->shards.extents > 0);
 	*e = (struct sds_entry){
 		.seq = e->seq, .birth = e->birth, .flags = e->flags & SDS_EXT_RETIRED};
 	s->shards.extents--;
@@ -225,6 +229,7 @@ unsigned sds_pack_give(struct sds_store *s, const struct sds_run run[2])
 	for (const struct sds_run *r = run; r < run + 2 && r->blocks; r++) {
 		struct sds_ext *ext = &s->ext[r->ext];
 
+		assert((ext->e.flags & SDS_EXT_PACK) && ext->pack.taken >= r->blocks);
 		unlink_pack(s, r->ext);
 		for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++) {
 			ext->e.lo[i] &= ~word_of(r, i);

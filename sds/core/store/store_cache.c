@@ -67,6 +67,7 @@ static struct sds_page *borrow(struct sds_store *s)
 	struct sds_page *page =
 		link ? ash_container_of(link, struct sds_page, lru) : &cache->pages[cache->used++];
 
+	assert(cache->lent < cache->count);
 	memset(page, 0, sizeof(*page));
 	cache->lent++;
 	s->pages.borrowed++;
@@ -99,6 +100,7 @@ struct sds_page *sds_cache_take(struct sds_store *s)
 
 static void give_back(struct sds_pages *p, struct sds_page *page)
 {
+	assert(p->borrowed > 0 && p->cache->lent > 0);
 	page->borrower = NULL;
 	ash_list_push_back(&p->cache->returned, &page->lru);
 	p->cache->lent--;

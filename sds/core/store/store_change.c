@@ -8,6 +8,7 @@
  * blocks are sealed.
  */
 #include "common/base/bitmap.h"
+#include "common/base/check.h"
 #include "sds/core/store/store_int.h"
 
 static void data_start(struct sds_store *s, struct sds_store_op *op);
@@ -103,6 +104,7 @@ static void record_durable(struct sds_store *s, struct sds_jwait *wait)
 	struct sds_opx *x = ash_container_of(wait, struct sds_opx, wait);
 	struct sds_store_op *op = sds_op_of(x);
 
+	assert(x->flags & SDS_X_JOURNAL);
 	x->flags &= ~SDS_X_JOURNAL;
 	if (x->flags & SDS_X_DEFERRED) {
 		x->flags &= ~SDS_X_DEFERRED;
@@ -128,6 +130,7 @@ static void data_done(struct ash_disk_op *d, int result)
 
 	if (sds_io_end(s, &x->io) || sds_io_again(s, &x->io, result))
 		return;
+	assert(x->flags & SDS_X_DATA);
 	/* That ends operations that only wait for a record. This one must not be among them. */
 	if (result == -ENODEV)
 		sds_fail(s, -ENODEV, "data");
@@ -152,6 +155,8 @@ static void data_start(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_opx *x = sds_opx(op);
 
+	assert(x->slot->inflight > 0 && s->ext[x->ext].io > 0);
+	ASH_ASSERT_SLOW(sds_regions_covered(x->slot, op));
 	x->flags |= SDS_X_DATA;
 	sds_io_submit(s, &x->io, ASH_DISK_WRITE, sds_data_offset(s, x->ext, op->first_block),
 		      op->data, (uint64_t)op->blocks * ASH_BLOCK_BYTES,
@@ -215,6 +220,7 @@ void sds_change_undo(struct sds_store *s, struct sds_store_op *op)
 	struct sds_opx *x = sds_opx(op);
 	struct sds_entry *e = &s->ext[x->ext].e;
 
+	assert((x->flags & SDS_X_FAILED) && !(x->flags & (SDS_X_DATA | SDS_X_JOURNAL)));
 	if (!sds_journal_room(s, SDS_J_INTERNAL, sds_jrec_entry_bytes(0))) {
 		sds_queue_add(&s->q_journal[1], op);
 		return;
@@ -395,6 +401,7 @@ static void hold(struct sds_store *s, struct sds_store_op *op, const struct plan
 
 	x->ext = fresh ? sds_space_take(s, op) : p->ext;
 	use_reservation(s, op);
+	assert(!sds_is_mark(s, x->ext) && !s->ext[x->ext].freeing);
 	s->ext[x->ext].io++;
 	if (!fresh) /* a peer may still have a former extent of the chunk: no region is clean */
 		sds_regions_change(s, x->ext, op);
@@ -440,6 +447,7 @@ static void first_write(struct sds_store *s, struct sds_store_op *op)
 	struct sds_entry *e = &s->ext[x->ext].e, before = *e;
 	struct sds_slot *slot = x->slot;
 
+	assert(ash_list_empty(&x->fw));
 	memcpy(x->before_lo, e->lo, sizeof(x->before_lo));
 	memcpy(x->before_hi, e->hi, sizeof(x->before_hi));
 	if (slot->fw_no <= s->j.sealed)

@@ -9,6 +9,7 @@
  */
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "sds/core/store/store_int.h"
 
@@ -117,6 +118,7 @@ static void table_submit(struct sds_store *s, struct sds_jwait *wait);
 
 static void blocks_over(struct sds_store *s, struct sds_tbuf *t, uint32_t count)
 {
+	assert(s->ck.writing > 0 && t->block + count <= t->end);
 	while (count--)
 		sds_tblock(s, t->block++)->writing = false;
 	if (t->block < t->end) {
@@ -181,6 +183,7 @@ static void table_written(struct ash_disk_op *d, int result)
 		if (!sds_tblock(s, block)->worn)
 			continue;
 		sds_tblock(s, block)->worn = false;
+		assert(s->ck.worn > 0);
 		s->ck.worn--;
 		if (sds_health_written(&s->health, s->extents + block, 0, 1))
 			sds_label_soon(s);
@@ -249,6 +252,7 @@ static void table_write(struct sds_store *s)
 		uint64_t seq = sds_table_encode(
 			s, ck->cursor, t->buf + (size_t)(ck->cursor - t->first) * ASH_BLOCK_BYTES);
 
+		assert(!b->writing && (!b->dirty_from || ck->dirty > 0));
 		ck->dirty -= b->dirty_from != 0;
 		b->dirty_from = 0;
 		b->writing = true;
@@ -391,6 +395,7 @@ void sds_ckpt_start(struct sds_store *s, uint64_t target)
 {
 	struct sds_ckpt *ck = &s->ck;
 
+	assert(!ck->target);
 	ck->target = target;
 	ck->moved = ck->flushing = ck->keep_block = false;
 	ck->carry_seq = 0;
@@ -428,6 +433,10 @@ void sds_ckpt_run(struct sds_store *s)
 	ready &= carry_forward(s);
 	ready &= tables_flushed(s);
 	if (ready && pages_named(s)) {
+		assert(ck->target >= j->tail && ck->target <= j->next_seq);
+		ASH_ASSERT_RULE(TAIL_MOVE, !ck->writing && sds_flush_passed(s, ck->flush_ticket));
+		assert(ash_list_empty(&s->al.age) ||
+		       ash_list_first(&s->al.age, struct sds_slot, age)->age_seq >= ck->target);
 		j->tail = ck->target;
 		j->force = true;
 		ck->moved = true;

@@ -88,6 +88,7 @@ static struct sds_page *page_take(struct sds_store *s)
 	if (!l)
 		return NULL;
 	page = ash_container_of(l, struct sds_page, lru);
+	assert(!page->pins);
 	if (page->ext != SDS_NONE)
 		s->ext[page->ext].page = SDS_NONE;
 	return page;
@@ -98,6 +99,7 @@ struct sds_page *sds_page_get(struct sds_store *s, uint32_t ext, bool fresh)
 	struct sds_page *page = sds_page_of(s, ext);
 
 	if (page) {
+		assert(page->ext == ext);
 		ash_list_remove(&page->lru);
 		page->pins++;
 		return page;
@@ -245,6 +247,7 @@ void sds_page_encode(const struct sds_store *s, const struct sds_page *page, uin
 			     .seq = s->j.next_seq,
 			     .incarnation = s->label.label.incarnation};
 
+	assert(page->state == SDS_PAGE_LOADED);
 	memcpy(c.known, page->known, sizeof(c.known));
 	/* On disk a provisional checksum would verify the data that it was taken from. */
 	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
@@ -259,6 +262,7 @@ static void load_done(struct ash_disk_op *d, int result)
 
 	if (sds_io_end(s, &b->io))
 		return;
+	assert(s->ext[b->ext].page_busy && s->pages.bufs_busy > 0);
 	s->stats.csum_page_reads++;
 	s->ext[b->ext].page_busy = false;
 	sds_page_loaded(s, b->page, b->buf, result);

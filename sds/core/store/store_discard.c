@@ -45,6 +45,7 @@ static void submit_next(struct sds_store *s)
 	struct sds_discard *dc = &s->discard;
 	uint32_t count = 1, last, most;
 
+	assert(!dc->inflight && dc->done <= s->free_count);
 	if (s->failed || s->closing || !dc->requests_left)
 		return;
 	while (dc->done < s->free_count && !s->ext[s->free[dc->done]].e.birth)

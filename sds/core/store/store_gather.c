@@ -32,6 +32,7 @@ static void run_done(struct sds_store_op *run, int status)
 	struct sds_store_op *op = ash_container_of(run, struct sds_gather_read, op)->parent;
 	struct sds_opx *x = sds_opx(op);
 
+	assert(x->runs > 0);
 	if (!x->status || status == -ENODEV)
 		x->status = status;
 	op->unknown |= run->unknown;
@@ -52,6 +53,7 @@ static void start_run(struct sds_store *s, struct sds_store_op *op, unsigned at,
 {
 	struct sds_store_op *run = pop(&s->gather.free);
 
+	assert(at < end && end <= op->blocks);
 	ash_container_of(run, struct sds_gather_read, op)->parent = op;
 	run->kind = SDS_STORE_READ;
 	run->node = op->sources[at];

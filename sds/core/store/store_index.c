@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "common/base/bitmap.h"
+#include "common/base/check.h"
 #include "sds/core/store/store_int.h"
 
 uint64_t sds_index_hash(uint64_t node, uint64_t chunk)
@@ -199,6 +200,7 @@ static void resv_remove(struct sds_store *s, struct sds_resv *r)
 {
 	uint32_t hole = (uint32_t)(r - s->resv), at = hole;
 
+	assert(s->resv_count > 0);
 	s->resv_count--;
 	for (;;) {
 		uint32_t home;
@@ -272,6 +274,7 @@ void sds_store_unreserve(struct sds_store *s, uint64_t node, uint64_t chunk)
 	if (!r->count || --r->count)
 		return;
 	if (r->held) {
+		assert(s->held > 0);
 		s->held--;
 		s->wake_space = true;
 		sds_kick(s);
@@ -387,9 +390,12 @@ void sds_node_gave(struct sds_store *s, uint32_t ext)
 {
 	uint64_t node = s->ext[ext].e.node;
 
+	assert(sds_is_mark(s, ext) || s->used > 0);
+	ASH_ASSERT_SLOW(s->owed >= sds_store_owed_to(s, node));
 	s->owed -= sds_store_owed_to(s, node);
 	count_down(&s->nodes, node);
 	if (sds_is_twin(node)) {
+		assert(s->stubs > 0);
 		s->stubs--;
 		sds_stub_count(s, &s->ext[ext].e, -1);
 	}
@@ -483,11 +489,13 @@ uint32_t sds_space_take(struct sds_store *s, struct sds_store_op *op)
 
 	if (r->count && r->held) {
 		r->held = false;
+		assert(s->held > 0);
 		s->held--;
 	}
 	ext = &s->ext[i];
 	assert(ext->slot == SDS_NONE && ext->page == SDS_NONE);
-	assert(ext->io == 0 || !ASH_RULE(REUSE));
+	ASH_ASSERT_RULE(REUSE, !ext->io && !ext->freeing);
+	ASH_ASSERT_SLOW(sds_index_find(s, op->node, op->chunk) == SDS_NONE);
 	memset(&ext->e, 0, sizeof(ext->e));
 	ext->e.node = op->node;
 	ext->e.chunk = op->chunk;
@@ -507,9 +515,11 @@ void sds_space_release(struct sds_store *s, uint32_t i)
 		return;
 	ext->freeing = ext->free_durable = false;
 	if (sds_is_mark(s, i)) {
+		assert(s->marks.free_count < s->marks.capacity);
 		s->marks.free[s->marks.free_count++] = i;
 		return;
 	}
+	assert(s->pending_free > 0 && s->free_count < s->high);
 	s->pending_free--;
 	if (ext->e.flags & SDS_EXT_RETIRED) {
 		s->retired++;

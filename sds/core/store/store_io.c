@@ -77,6 +77,7 @@ bool sds_io_end(struct sds_store *s, struct sds_io *io)
 	const struct ash_disk_op *d = &io->d;
 	uint64_t now = s->port->turn_ns;
 
+	assert(s->inflight_count > 0 && !ash_list_empty(&io->link));
 	ash_list_remove(&io->link);
 	s->inflight_count--;
 	s->j.hold -= s->j.hold > 0;
@@ -141,6 +142,7 @@ static void flush_done(struct ash_disk_op *d, int result)
 
 	if (sds_io_end(s, sds_io_of(d)))
 		return;
+	assert(s->flush_inflight && s->flush_completed < s->flush_started);
 	s->flush_inflight = false;
 	if (result) {
 		sds_fail(s, result, "flush");
@@ -218,6 +220,7 @@ static bool report_done(struct sds_store *s)
 	if (!op->next)
 		s->q_done.tail = NULL;
 	op->next = NULL;
+	assert(s->ops > 0);
 	s->ops--;
 	op->done(op, sds_opx(op)->status);
 	return true;

@@ -15,6 +15,7 @@ static void job_durable(struct sds_store *s, struct sds_jwait *wait)
 {
 	struct sds_job *job = ash_container_of(wait, struct sds_job, wait);
 
+	assert(job->waiting);
 	job->waiting = false;
 	s->again = true;
 }
@@ -90,6 +91,7 @@ static void drop_done(struct sds_store_op *op, int status)
 {
 	struct sds_job *job = op->owner;
 
+	assert(job->inflight > 0);
 	job->inflight--;
 	if (status)
 		job->status = status;
@@ -146,6 +148,7 @@ static void shard_dropped(struct sds_shard_op *op, int status)
 {
 	struct sds_job *job = op->owner;
 
+	assert(job->inflight > 0);
 	job->inflight--;
 	if (status && status != -ENOENT)
 		job->status = status;
@@ -235,6 +238,7 @@ void sds_jobs_run(struct sds_store *s)
 			at = &job->next;
 			continue;
 		}
+		assert(!job->inflight);
 		*at = job->next;
 		if (!*at)
 			s->jobs_end = at;

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/bitmap.h"
+#include "common/base/check.h"
 #include "sds/core/store/store_int.h"
 
 #define MARKS_MAX (1U << 30)
@@ -170,6 +171,7 @@ void sds_entry_cover(struct sds_store *s, uint32_t ext)
 
 uint32_t sds_marks_pop(struct sds_store *s, struct sds_marks *m)
 {
+	assert(m->free_count || m->high < m->tables * SDS_MARK_TABLE_ENTRIES);
 	if (!m->free_count) {
 		uint32_t first = m->base + m->high;
 
@@ -184,6 +186,7 @@ uint32_t sds_marks_take(struct sds_store *s, uint64_t node, uint64_t chunk)
 {
 	uint32_t ext = sds_marks_pop(s, &s->marks);
 
+	ASH_ASSERT_SLOW(sds_index_find(s, node, chunk) == SDS_NONE);
 	s->ext[ext].e = (struct sds_entry){.node = node, .chunk = chunk, .flags = SDS_EXT_USED};
 	sds_node_took(s, ext);
 	sds_index_add(s, ext);
@@ -218,6 +221,7 @@ static void zeroed(struct ash_disk_op *d, int result)
 
 	if (sds_io_end(s, &m->io) || sds_io_again(s, &m->io, result))
 		return;
+	assert(m->adding != SDS_NONE && m->zeros);
 	free(m->zeros);
 	m->zeros = NULL;
 	if (result == -ENODEV)
@@ -270,6 +274,7 @@ static void record_table(struct sds_store *s, struct sds_marks *m)
 	if (m->adding == SDS_NONE || m->zeros ||
 	    !sds_journal_room(s, SDS_J_PEER, sds_jrec_entry_bytes(0)))
 		return;
+	assert(m->tables * SDS_MARK_TABLE_ENTRIES < m->capacity);
 	s->ext[m->adding].e = (struct sds_entry){.chunk = m->tables, .flags = m->flag};
 	sds_journal_entry(s, 0, m->adding, 0, 0, NULL, NULL);
 	m->table[m->tables++] = m->adding;

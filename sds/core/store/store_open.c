@@ -332,6 +332,7 @@ static void label_copy_written(struct sds_store *s, int result)
 {
 	uint8_t bad = s->label_bad;
 
+	assert(s->label_step == 1 || s->label_step == 2);
 	s->label_copy_seq[s->label_step - 1] = result ? 0 : s->label.seq;
 	s->label_bad = (uint8_t)(result ? bad | s->label_step : bad & ~s->label_step);
 	if (result == -ENODEV || (s->label_step == 2 && s->label_bad == 3))
@@ -401,6 +402,7 @@ void sds_label_write(struct sds_store *s)
 
 void sds_label_begin(struct sds_store *s)
 {
+	assert(s->label_step == 1 && !s->revert.in_flight);
 	label_submit(s, 1);
 }
 
@@ -566,6 +568,7 @@ void sds_close_run(struct sds_store *s)
 	case CLOSE_MOVED:
 		if (s->ck.target || s->label_step)
 			return;
+		assert(s->al.free_count == s->al.capacity);
 		s->label.label.clean = true;
 		sds_journal_over(s);
 		s->close_step = CLOSE_LABEL;
@@ -605,6 +608,7 @@ void sds_store_close(struct sds_store *s, void (*done)(void *arg, int result), v
 
 void sds_store_free(struct sds_store *s)
 {
+	assert(!s->in_turn);
 	sds_recovery_free(s->recovery);
 	while (s->jobs) {
 		struct sds_job *job = s->jobs;

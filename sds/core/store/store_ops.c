@@ -10,6 +10,7 @@ void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status)
 {
 	struct sds_opx *x = sds_opx(op);
 
+	assert(ash_list_empty(&x->io.link));
 	x->status = status;
 	s->changed |= op->kind != SDS_STORE_READ && op->kind != SDS_STORE_FLUSH &&
 		      op->kind != SDS_STORE_EVIDENCE;

@@ -80,6 +80,7 @@ static void data_done(struct ash_disk_op *d, int result)
 
 	if (sds_io_end(s, &x->io))
 		return;
+	assert(x->flags & SDS_X_DATA);
 	if (result == -ENODEV)
 		sds_fail(s, -ENODEV, "data");
 	if (result && result != -ENODEV && x->hi - x->lo > 1) {
@@ -99,6 +100,7 @@ static void data_done(struct ash_disk_op *d, int result)
 
 void sds_read_page_ready(struct sds_store *s, struct sds_store_op *op)
 {
+	assert(sds_opx(op)->flags & SDS_X_PAGE);
 	if (sds_revert_holds_read(s, op))
 		return;
 	sds_opx(op)->flags &= ~SDS_X_PAGE;

@@ -27,6 +27,7 @@ static void release_oldest(struct sds_store *s)
 	struct sds_retained *r = &s->retained;
 	uint32_t ext = r->first;
 
+	assert(s->ext[ext].freeing && s->ext[ext].free_durable);
 	r->first = s->chain[ext];
 	r->count--;
 	sds_ext_unpin(s, ext);

@@ -6,6 +6,7 @@
  * blocks that an entry gives up, by a put, a move or a free, are reused only after its record is
  * durable and the reads that began before it have ended.
  */
+#include "common/base/check.h"
 #include "common/base/crc.h"
 #include "sds/core/store/store_int.h"
 
@@ -75,6 +76,7 @@ static void transfer(struct sds_store *s, struct sds_shard_op *op)
 	bool read = op->kind == SDS_SHARD_READ;
 	struct sds_run run = rest_of(op);
 
+	assert(opx(op)->at < op->blocks);
 	io->d.uncached = !read || op->uncached;
 	sds_io_submit(s, io, read ? ASH_DISK_READ : ASH_DISK_WRITE,
 		      sds_data_offset(s, run.ext, run.first),
@@ -202,6 +204,7 @@ static void give_back(struct sds_store *s, struct sds_shard_op *op)
 		s->shards.compactor.gain += extents;
 	else
 		s->shards.freed += (uint64_t)x->run[0].blocks + x->run[1].blocks;
+	ASH_ASSERT_SLOW(!is_being_read(s, &x->run[0]));
 	memset(x->run, 0, sizeof(x->run));
 }
 
@@ -280,6 +283,7 @@ static void put_commit(struct sds_store *s, struct sds_shard_op *op, uint32_t ex
 {
 	struct sds_shard old = {0}, shard;
 
+	assert(opx(op)->at == op->blocks);
 	if (!has_entry(s, op, ext) || !sds_change_room(s, &op->base, sds_jrec_entry_bytes(0)))
 		return;
 	if (ext == SDS_NONE) {
@@ -299,6 +303,7 @@ static void put_commit(struct sds_store *s, struct sds_shard_op *op, uint32_t ex
 		.doubt = old.doubt,
 		.note = op->kind == SDS_SHARD_MOVE ? old.note : 0,
 	};
+	ASH_ASSERT_SLOW(sds_shard_find(s, &op->key) == SDS_NONE);
 	sds_shard_set_runs(&shard, opx(op)->run);
 	*sds_shard_at(s, ext) = shard;
 	sds_shard_index_add(s, ext);

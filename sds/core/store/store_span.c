@@ -20,11 +20,13 @@ static struct sds_span *span_take(struct sds_store *s, uint32_t first, uint32_t 
 {
 	struct sds_span *span = s->pages.free_span;
 
+	assert(span && count <= SDS_SPAN_PAGES);
 	s->pages.free_span = span->next;
 	s->pages.spans_busy++;
 	span->first = first;
 	span->count = count;
 	for (unsigned i = 0; i < count; i++) {
+		assert(!s->ext[first + i].page_busy);
 		span->page[i] = NULL;
 		s->ext[first + i].page_busy = true;
 	}
@@ -34,6 +36,7 @@ static struct sds_span *span_take(struct sds_store *s, uint32_t first, uint32_t 
 /* Takes over the caller's pin of @page. */
 static void span_add(struct sds_store *s, struct sds_span *span, struct sds_page *page)
 {
+	assert(page->pins > 0 && page->ext - span->first < span->count);
 	span->page[page->ext - span->first] = page;
 	s->ext[page->ext].io++;
 	if (page->state == SDS_PAGE_EMPTY)
@@ -51,6 +54,7 @@ static void span_submit(struct sds_store *s, struct sds_span *span, unsigned kin
 static void span_end(struct sds_store *s, struct sds_span *span)
 {
 	for (unsigned i = 0; i < span->count; i++) {
+		assert(s->ext[span->first + i].page_busy);
 		s->ext[span->first + i].page_busy = false;
 		if (!span->page[i])
 			continue;
@@ -61,6 +65,7 @@ static void span_end(struct sds_store *s, struct sds_span *span)
 	span->sums_seq = span->unjournalled_no = 0;
 	span->next = s->pages.free_span;
 	s->pages.free_span = span;
+	assert(s->pages.spans_busy > 0);
 	s->pages.spans_busy--;
 }
 
@@ -170,6 +175,7 @@ static bool is_hot(const struct sds_store *s, uint32_t ext)
 
 static void page_written(struct sds_store *s, struct sds_page *page, uint64_t seq, int result)
 {
+	assert(page->writing);
 	page->writing = false;
 	page->single = result != 0;
 	if (result)

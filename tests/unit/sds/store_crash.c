@@ -15,6 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/store_crash.h"
@@ -481,6 +482,7 @@ int main(int argc, char **argv)
 	struct counts n = {0};
 	double start = now_seconds();
 
+	ash_slow_asserts = true;
 	for (int i = 1; i < argc; i++) {
 		if (!strcmp(argv[i], "--points") && i + 1 < argc)
 			points = strtoull(argv[++i], NULL, 0);

@@ -13,10 +13,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/state/row_sound.h"
 #include "mdm/core/state/sideline.h"
 #include "mdm/core/state/tables.h"
 
@@ -392,15 +394,65 @@ static const char *do_change(struct change *x)
 	}
 }
 
+static uint64_t primary_of(const struct mdm_row *row)
+{
+	return row->primary ? row->replica[row->primary - 1].device : 0;
+}
+
+static bool had_state(const struct mdm_row *old, uint64_t device, uint8_t state)
+{
+	int at = mdm_row_find(old, device);
+
+	return at >= 0 && old->replica[at].state == state;
+}
+
+/* A replica that is new in the in-sync set. */
+static void assert_admission(const struct change *x, const struct mdm_row *old,
+			     const struct mdm_replica *r)
+{
+	assert(r->device == x->c->device && !r->left_gen);
+	ASH_ASSERT_RULE(INCARNATION, r->incarnation == x->dev->incarnation);
+	if (old->primary)
+		assert(had_state(old, r->device, ASH_REPLICA_BUILDING));
+	else
+		ASH_ASSERT_RULE(LAST_SET, in_last_set(old, r->device));
+}
+
+/* What every accepted change of a sound row guarantees, whichever command asked for it. */
+static void assert_transition(const struct change *x, const struct mdm_row *old)
+{
+	const struct mdm_row *row = x->row;
+
+	ASH_ASSERT_RULE(EXPECT_GEN, x->c->expect_gen == old->gen);
+	assert(mdm_row_is_sound(row));
+	assert(row->primary || !old->primary);
+	if (x->c->action == PB__PG_ACTION__PG_PLACE)
+		return;
+	/* An SDS tells a failover from a handover by shrunk_at. */
+	if (old->primary && primary_of(row) != primary_of(old))
+		assert(row->shrunk_at == x->st->making ||
+		       (old->handover &&
+			primary_of(row) == old->replica[old->handover - 1].device));
+	for (const struct mdm_replica *r = row->replica; r < row->replica + row->replicas; r++)
+		if (r->state == ASH_REPLICA_IN_SYNC &&
+		    !had_state(old, r->device, ASH_REPLICA_IN_SYNC))
+			assert_admission(x, old, r);
+}
+
 static Pb__PgAnswer *answer(struct mdm_state *st, const Pb__PgChange *c)
 {
 	struct change x = {.st = st, .c = c, .pool = mdm_pool(st, c->pool), .at = -1};
 	Pb__PgAnswer *a = ash_xcalloc(1, sizeof(*a));
+	struct mdm_row old = {0};
 	const char *why;
 
 	pb__pg_answer__init(a);
 	x.rows = x.pool ? mdm_rows(st, c->pool) : NULL;
+	if (x.rows && c->pg < x.rows->pg_count)
+		old = x.rows->row[c->pg];
 	why = do_change(&x);
+	if (!why && mdm_row_is_sound(&old))
+		assert_transition(&x, &old);
 	a->action = c->action;
 	a->applied = !why;
 	mdm_set_string(&a->why, why);

@@ -74,6 +74,7 @@ static void on_proposed(void *arg, int result, const struct mdm_result *res)
 {
 	struct proposal *p = arg;
 
+	assert(p->svc->flying > 0);
 	ash_list_remove(&p->node);
 	p->svc->flying--;
 	if (p->proposer)

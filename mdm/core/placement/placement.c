@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "mdm/core/placement/placement.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "mdm/core/placement/placement_int.h"
 
@@ -186,6 +188,15 @@ static int64_t plan_general(struct plan *p)
 	return moves;
 }
 
+/* Every place has a device, within the limits of its fault unit and its site. */
+static bool is_separated(const struct plan *p)
+{
+	for (uint32_t i = 0; i < p->replicas * p->pgs; i++)
+		if (p->at[i] == PLAN_NONE || !plan_fits(p, i, p->at[i]))
+			return false;
+	return true;
+}
+
 int64_t mdm_placement_plan(struct mdm_place_rule rule, const struct mdm_place_device *devices,
 			   size_t count, struct mdm_place_row *rows, uint32_t pgs, uint64_t seed)
 {
@@ -203,6 +214,7 @@ int64_t mdm_placement_plan(struct mdm_place_rule rule, const struct mdm_place_de
 	}
 	load_rows(&p, rows);
 	moves = rule.replicas == 2 && !rule.sites ? plan_pairs(&p) : plan_general(&p);
+	ASH_ASSERT_SLOW(is_separated(&p));
 	memset(rows, 0, pgs * sizeof(*rows));
 	for (uint32_t i = 0; i < p.replicas * pgs; i++)
 		rows[i / p.replicas].device[i % p.replicas] = p.dev[p.at[i]].id;
@@ -302,6 +314,7 @@ static void part_neighbours(struct mdm_place_row *rows, uint32_t pgs)
 	}
 	while (l.helds)
 		rows[n++] = l.held[--l.helds];
+	assert(n == pgs);
 	free(l.row);
 	free(l.held);
 }

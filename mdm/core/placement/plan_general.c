@@ -4,6 +4,7 @@
  * devices lack form a shuffled deck. Cards first fill holes, then replace surplus replicas; the
  * few that fit nowhere are exchanged with replicas of other PGs.
  */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "common/base/clean.h"
@@ -37,6 +38,7 @@ bool plan_fits(const struct plan *p, uint32_t place, uint32_t dev)
 
 static void put(struct plan *p, uint32_t place, uint32_t dev)
 {
+	assert(p->at[place] == PLAN_NONE || p->dev[p->at[place]].have > 0);
 	if (p->at[place] != PLAN_NONE)
 		p->dev[p->at[place]].have--;
 	p->at[place] = dev;
@@ -152,6 +154,7 @@ static void fill_anyhow(struct plan *p, uint32_t hole)
 		    (best == PLAN_NONE ||
 		     p->dev[d].have * p->dev[best].weight < p->dev[best].have * p->dev[d].weight))
 			best = d;
+	assert(best != PLAN_NONE);
 	put(p, hole, best);
 }
 
@@ -207,6 +210,7 @@ static bool even_out(struct plan *p, uint32_t *led)
 		for (uint32_t i = first + 1; i < first + p->replicas; i++) {
 			if (!may_lead(p, i) || !evens_out(p, led, p->at[first], p->at[i]))
 				continue;
+			assert(led[p->at[first]] > 0);
 			led[p->at[first]]--;
 			led[p->at[i]]++;
 			promote(p, first, i);

@@ -5,6 +5,7 @@
  * always exists; it is found from the present one by reversing shortest paths from vertices with
  * too many to vertices with too few, level by level, so that few primaries change.
  */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "common/base/clean.h"
@@ -89,6 +90,7 @@ static bool augment(struct roles *r, uint32_t source)
 		if (depth && is_sink(r, d)) {
 			for (uint32_t i = 0; i < depth; i++)
 				reverse(p, path[i]);
+			assert(r->out[source] > 0);
 			r->out[source]--;
 			r->out[d]++;
 			return true;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Replies, and calls that wait for a proposal or for the SDSs. */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "common/base/clean.h"
@@ -105,6 +106,7 @@ void svc_call_propose(struct svc_call *call, Pb__Command *cmd, svc_done done)
 
 bool svc_call_back(struct svc_call *call)
 {
+	assert(call->flying > 0);
 	call->flying--;
 	if (!call->answered)
 		return true;

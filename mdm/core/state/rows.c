@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
+#include "mdm/core/state/row_sound.h"
 #include "mdm/core/state/sites.h"
 #include "mdm/core/state/tables.h"
 
@@ -123,6 +124,24 @@ unsigned mdm_row_in_sync(const struct mdm_row *row)
 	return n;
 }
 
+/* @index: as in mdm_row.primary. */
+static bool is_in_sync_at(const struct mdm_row *row, unsigned index)
+{
+	return index <= row->replicas && row->replica[index - 1].state == ASH_REPLICA_IN_SYNC;
+}
+
+bool mdm_row_is_sound(const struct mdm_row *row)
+{
+	for (int i = 0; i < row->replicas; i++)
+		if (mdm_row_find(row, row->replica[i].device) != i)
+			return false;
+	if (!row->primary)
+		return !row->handover && !mdm_row_in_sync(row);
+	return is_in_sync_at(row, row->primary) &&
+	       (!row->handover ||
+		(row->handover != row->primary && is_in_sync_at(row, row->handover)));
+}
+
 static uint8_t index_after_cut(uint8_t index, unsigned cut)
 {
 	if (index == cut + 1)
@@ -132,6 +151,7 @@ static uint8_t index_after_cut(uint8_t index, unsigned cut)
 
 void mdm_row_cut(struct mdm_row *row, unsigned i)
 {
+	assert(i < row->replicas);
 	row->replicas--;
 	memmove(&row->replica[i], &row->replica[i + 1],
 		(row->replicas - i) * sizeof(row->replica[0]));
@@ -250,6 +270,7 @@ static unsigned successor(const struct mdm_state *st, const Pb__Pool *pool,
 			return (unsigned)i;
 		first = first < 0 ? i : first;
 	}
+	assert(first >= 0);
 	return (unsigned)first;
 }
 
@@ -301,6 +322,7 @@ static bool row_lose(const struct mdm_state *st, const Pb__Pool *pool, struct md
 {
 	uint64_t gen = st->making;
 	bool lost[ASH_ROW_REPLICAS_MAX] = {false}, changed = false;
+	bool was_sound = mdm_row_is_sound(row);
 	unsigned leaving = 0, in_sync = mdm_row_in_sync(row);
 
 	for (unsigned i = 0; i < row->replicas; i++) {
@@ -320,6 +342,7 @@ static bool row_lose(const struct mdm_state *st, const Pb__Pool *pool, struct md
 		some_left(st, pool, row, lost, gen);
 	if (changed)
 		mdm_row_part_from_primary(st, row);
+	assert(!was_sound || mdm_row_is_sound(row));
 	return changed;
 }
 

@@ -75,6 +75,7 @@ CASES = [
     ("cli/a.c", MIT_C + "/* see rule A" + "4 */\n", "say what it demands"),
     ("docs/a.md", "[gone](nowhere.md)\n", "no such file"),
     ("docs/internals/invariants.md", "Noticed by `test_that_is_gone`.\n", "no test test_that_is_gone"),
+    ("docs/internals/invariants.md", "Asserted in `gone()`.\n", "no function gone"),
     ("docs/monitoring.md", EVENTS % "`SDS_DOWN`, `DISK_EATEN`", "no event DISK_EATEN"),
     ("docs/monitoring.md", EVENTS % "", "SDS_DOWN is not explained"),
 ]

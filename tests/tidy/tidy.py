@@ -142,6 +142,7 @@ class Tidy:
                 self.check_links(path, text)
             if path == "docs/internals/invariants.md":
                 self.check_tests(path, text)
+                self.check_guards(path, text)
             if path == "tests/system/combinations/README.md":
                 self.check_tests(path, text)
                 self.check_combinations(path, text)
@@ -224,6 +225,15 @@ class Tidy:
         for match in re.finditer(r"`([a-z_0-9]{10,})`", text):
             if match.group(1) not in words:
                 self.say(path, line_of(text, match.start()), f"there is no test {match.group(1)}")
+
+    def check_guards(self, path, text):
+        """Functions that a page names are defined in a server's core or in the tests."""
+        folders = ("sds/core/", "mdm/core/", "tests/sim/", "tests/unit/sds/")
+        sources = [self.read(name) for name in self.files if name.startswith(folders) and name.endswith(".c")]
+        defined = {"assert", *re.findall(r"^[a-z][^(\n]*?\b(\w+)\(", "\n".join(sources), re.M)}
+        for match in re.finditer(r"`([a-z_0-9]+)\(\)`", text):
+            if match.group(1) not in defined:
+                self.say(path, line_of(text, match.start()), f"there is no function {match.group(1)}")
 
     def check_combinations(self, path, text):
         """Every cell of the first table is a key of the second."""

@@ -250,6 +250,12 @@ uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_kn
 	       ledger_shards(svc, pool) / ash_pool_replicas(pool);
 }
 
+/* Mirrors can fill the space that the codes cannot use. What they have taken of it is usable. */
+static uint64_t taken_beyond_shards(const struct ledger_limits *l, uint64_t taken)
+{
+	return MIN(l->beyond_shards, taken - MIN(taken, l->capacity));
+}
+
 struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	struct ledger_account a = {.limits = ledger_limits(svc, pool, NULL)};
@@ -260,6 +266,7 @@ struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *po
 	a.migrations = departed(svc, pool, pending) + ledger_conversions(svc, pool).growth;
 	charge_migrations(svc, pool, &a);
 	a.taken = a.used + a.thick + a.migrations;
+	a.limits.capacity += taken_beyond_shards(&a.limits, a.taken);
 	a.free = a.limits.capacity - MIN(a.taken, a.limits.capacity);
 	return a;
 }

@@ -7,19 +7,19 @@ ashlar_dependency(SODIUM libsodium)
 ashlar_library(ashlar_gateway_base cluster/cache.c cluster/link.c cluster/view.c)
 target_link_libraries(ashlar_gateway_base PUBLIC ashlar_mgmt ashlar_map ashlar_health Threads::Threads)
 
-ashlar_folder_sources(api api)
-ashlar_program(ashlar-gateway auth.c credentials.c login.c main.c names.c request.c ${api}
+ashlar_folder_sources(scaleio scaleio)
+ashlar_program(ashlar-gateway auth.c credentials.c login.c main.c names.c request.c ${scaleio}
   http/certificate.c http/files.c http/metrics.c http/overview.c http/routes.c http/server.c http/session.c)
-ashlar_folder_sources(native_sources native)
+ashlar_folder_sources(console_sources console_api shared)
 ashlar_folder_sources(v1_sources v1 v1/resources)
 set_source_files_properties(${v1_sources} PROPERTIES COMPILE_OPTIONS -Wno-missing-field-initializers)
-target_sources(ashlar-gateway PRIVATE recall.c ${native_sources} ${v1_sources})
+target_sources(ashlar-gateway PRIVATE recall.c ${console_sources} ${v1_sources})
 target_link_libraries(ashlar-gateway PRIVATE m ashlar_gateway_base ashlar_attr_json ashlar_simulate PkgConfig::MICROHTTPD
   PkgConfig::SODIUM)
 target_compile_definitions(ashlar-gateway PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 
-set(catalog ${CMAKE_CURRENT_SOURCE_DIR}/api/catalog.json)
-set_source_files_properties(api/objects.c PROPERTIES
+set(catalog ${CMAKE_CURRENT_SOURCE_DIR}/scaleio/catalog.json)
+set_source_files_properties(scaleio/objects.c PROPERTIES
   COMPILE_DEFINITIONS GW_CATALOG_PATH="${catalog}" OBJECT_DEPENDS ${catalog})
 set(style ${CMAKE_CURRENT_SOURCE_DIR}/v1/reference.css)
 set_source_files_properties(v1/reference.c PROPERTIES COMPILE_DEFINITIONS V1_STYLE_PATH="${style}" OBJECT_DEPENDS ${style})

@@ -8,11 +8,11 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/io/host/daemon.h"
-#include "gateway/api/api.h"
 #include "gateway/credentials.h"
 #include "gateway/http/server.h"
-#include "gateway/native/predictor.h"
-#include "gateway/native/watch.h"
+#include "gateway/scaleio/scaleio.h"
+#include "gateway/shared/predictor.h"
+#include "gateway/shared/watch.h"
 #include "gateway/v1/serve.h"
 
 #define DEFAULT_PORT 4443

@@ -10,8 +10,8 @@
 #include "gateway/auth.h"
 #include "gateway/cluster/cache.h"
 #include "gateway/http/certificate.h"
-#include "gateway/native/idempotency.h"
 #include "gateway/recall.h"
+#include "gateway/shared/idempotency.h"
 
 #define GW_PROXIES_MAX 16
 #define GW_ETAG_BYTES 20

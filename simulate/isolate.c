@@ -15,11 +15,13 @@
 
 #include "common/base/clean.h"
 #include "common/base/clock.h"
+#include "mdm/core/predictor.h"
 #include "simulate/predict_int.h"
 
 #define RESULT_FD 3
 #define LOWEST_PRIORITY 19
 #define READ_BYTES 65536U
+#define MDM_TIMEOUT_S 600U
 
 struct answer {
 	uint8_t *data;
@@ -145,4 +147,13 @@ struct ash_error predict_run_isolated(const struct predict_cluster *c,
 		err = decode(&answer, ret);
 	free(answer.data);
 	return err;
+}
+
+struct ash_error mdm_predict_failure(const Pb__QueryReply *facts, Pb__FailureKind kind,
+				     uint64_t target, int cancel_fd, Pb__Prediction **ret)
+{
+	const struct predict_cluster cluster = {facts->map, facts, facts};
+	const struct predict_question question = {.kind = kind, .target = target};
+
+	return predict_run_isolated(&cluster, &question, MDM_TIMEOUT_S, cancel_fd, ret);
 }

@@ -8,7 +8,7 @@
 #include "common/health/load.h"
 
 #define SAMPLE_NS 900000000ull
-#define ROUTINE_NS 7000000000ull /* native/watch.c takes a sample at least this often */
+#define ROUTINE_NS 7000000000ull /* shared/watch.c takes a sample at least this often */
 
 /* After a reconnect the map is loaded in full: disaster recovery may have rewritten history. */
 static struct gw_view *cached_view(struct gw_cache *cache, unsigned session)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Writes src/proto.d.ts: the messages of proto/mgmt, as gateway/native/pb_json.c encodes them.
+// Writes src/proto.d.ts: the messages of proto/mgmt, as gateway/console_api/pb_json.c encodes them.
 // @ts-check
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import protobuf from "protobufjs";

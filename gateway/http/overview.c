@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* Compact views of the cluster in Ashlar's own terms, for the console. Sizes are in bytes. */
-#include "gateway/api/api.h"
 #include "gateway/http/routes.h"
 #include "gateway/names.h"
+#include "gateway/scaleio/scaleio.h"
 
 #define EVENTS_MAX 1000
 

@@ -5,10 +5,10 @@
 #include <time.h>
 
 #include "common/base/log.h"
-#include "gateway/api/api.h"
+#include "gateway/console_api/routes.h"
 #include "gateway/deadline.h"
-#include "gateway/native/native.h"
-#include "gateway/native/watch.h"
+#include "gateway/scaleio/scaleio.h"
+#include "gateway/shared/watch.h"
 #include "gateway/v1/serve.h"
 
 #define ANONYMOUS_BODY_BYTES 4096

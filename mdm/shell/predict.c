@@ -8,9 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/pb.h"
-#include "simulate/predict.h"
-
-#define TIMEOUT_S 600
+#include "mdm/core/predictor.h"
 
 struct shell_prediction {
 	struct mdm_shell *sh;
@@ -22,7 +20,8 @@ struct shell_prediction {
 	void *arg;
 	/* The thread's, while it runs. */
 	Pb__QueryReply *facts;
-	struct predict_question question;
+	Pb__FailureKind kind;
+	uint64_t target;
 	Pb__Prediction *result;
 	struct ash_error err;
 };
@@ -30,9 +29,8 @@ struct shell_prediction {
 static void *work(void *arg)
 {
 	struct shell_prediction *p = arg;
-	struct predict_cluster cluster = {p->facts->map, p->facts, p->facts};
 
-	p->err = predict_run_isolated(&cluster, &p->question, TIMEOUT_S, p->cancel_fd, &p->result);
+	p->err = mdm_predict_failure(p->facts, p->kind, p->target, p->cancel_fd, &p->result);
 	ev_async_send(p->sh->loop, &p->finished);
 	return NULL;
 }
@@ -76,7 +74,8 @@ static void predict(struct mdm_port *port, Pb__QueryReply *facts, Pb__FailureKin
 				       .done = done,
 				       .arg = arg,
 				       .facts = facts,
-				       .question = {.kind = kind, .target = target}};
+				       .kind = kind,
+				       .target = target};
 	ev_async_init(&p->finished, on_finished);
 	ev_async_start(sh->loop, &p->finished);
 	sigfillset(&all);

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "gateway/native/pb_json.h"
+#include "gateway/console_api/pb_json.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -39,7 +39,7 @@ ROOMS = [
     ("mdm/core/", CORE),
     ("sds/core/", CORE),
     ("sdc/core/", CORE),
-    ("mdm/", ["mdm/core/", "proto/", "simulate/predict.h"] + COMMON),
+    ("mdm/", ["mdm/core/", "proto/"] + COMMON),
     ("sds/", ["sds/core/", "proto/"] + COMMON),
     ("sdc/transfer/", ["sdc/lib/ashlar.h", "common/base/", "proto/"]),
     ("sdc/load/", ["sdc/lib/ashlar.h", "common/base/", "common/shared/"]),

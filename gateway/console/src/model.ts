@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The cluster as /ashlar/state describes it; see gateway/native/state.c.
+// The cluster as /ashlar/state describes it; see gateway/console_api/state.c.
 import { createContext } from "preact";
 import { read } from "./api";
 import type * as pb from "./proto";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The policy for encryption in transit, its exceptions, and the senders that cannot follow it. */
-#include "gateway/native/join_token.h"
+#include "gateway/shared/join_token.h"
 #include "gateway/v1/resources/access.h"
 
 static bool load(struct v1_call *c, struct gw_table *table)

@@ -4,7 +4,7 @@
 
 #include "common/attr/tables/prediction.h"
 #include "common/map/loss.h"
-#include "gateway/native/predictor.h"
+#include "gateway/shared/predictor.h"
 
 /* clang-format off */
 const struct ash_attr v1_prediction_params[] = {

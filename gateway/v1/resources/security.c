@@ -3,7 +3,7 @@
 #include <endian.h>
 #include <string.h>
 
-#include "gateway/native/join_token.h"
+#include "gateway/shared/join_token.h"
 #include "gateway/v1/resources/access.h"
 
 #define TOKEN_ID_BYTES 4

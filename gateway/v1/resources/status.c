@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "common/map/drill.h"
-#include "gateway/native/health.h"
+#include "gateway/shared/health.h"
 #include "gateway/v1/v1.h"
 
 /* ---------------------------------------------------------------- status */

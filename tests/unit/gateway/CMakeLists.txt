@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: MIT
-set(native ${CMAKE_SOURCE_DIR}/gateway/native)
+set(console_api ${CMAKE_SOURCE_DIR}/gateway/console_api)
 ashlar_dependency(SODIUM libsodium)
-ashlar_unit_test(test_history SOURCES test_history.c ${native}/history.c LIBS ashlar_map PkgConfig::JANSSON m)
-ashlar_unit_test(test_copies SOURCES test_copies.c ${native}/copies.c LIBS ashlar_map)
-ashlar_unit_test(test_pb_json SOURCES test_pb_json.c ${native}/pb_json.c ${native}/map_text.c
+ashlar_unit_test(test_history SOURCES test_history.c ${console_api}/history.c LIBS ashlar_map PkgConfig::JANSSON m)
+ashlar_unit_test(test_copies SOURCES test_copies.c ${console_api}/copies.c LIBS ashlar_map)
+ashlar_unit_test(test_pb_json SOURCES test_pb_json.c ${console_api}/pb_json.c ${console_api}/map_text.c
   LIBS ashlar_map PkgConfig::JANSSON PkgConfig::SODIUM)
-ashlar_unit_test(test_health SOURCES test_health.c ${native}/pb_json.c
+ashlar_unit_test(test_health SOURCES test_health.c ${console_api}/pb_json.c
   LIBS ashlar_health PkgConfig::JANSSON PkgConfig::SODIUM)

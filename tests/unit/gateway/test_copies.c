@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "gateway/native/copies.h"
+#include "gateway/console_api/copies.h"
 
 #define DEVICE 7
 #define GAP_MS 30000

@@ -12,7 +12,7 @@
 #include "common/base/pb.h"
 #include "common/health/alerts.h"
 #include "common/shared/chunk_pg.h"
-#include "gateway/native/pb_json.h"
+#include "gateway/console_api/pb_json.h"
 
 /* Two domains, each with a pool "p". The second has a cache behind its disks d3 and d4. */
 #define HARDWARE                                                                                   \

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "gateway/native/history.h"
+#include "gateway/console_api/history.h"
 
 #define DAY_S 86400ll
 #define GIB (1ull << 30)

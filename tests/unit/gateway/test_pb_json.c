@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "gateway/native/map_text.h"
-#include "gateway/native/pb_json.h"
+#include "gateway/console_api/map_text.h"
+#include "gateway/console_api/pb_json.h"
 
 /* @text uses ' for ". */
 static void *read_text(const ProtobufCMessageDescriptor *type, const char *text,

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: MIT */
+/* The console's routes. docs/internals/console.md describes their requests and responses. */
+#ifndef ASHLAR_GATEWAY_CONSOLE_API_ROUTES_H
+#define ASHLAR_GATEWAY_CONSOLE_API_ROUTES_H
+
+#include "gateway/request.h"
+
+/* relay.c */
+bool gw_serve_mdm(struct gw_request *r);
+bool gw_serve_token(struct gw_request *r);
+
+/* parse.c */
+bool gw_serve_parse(struct gw_request *r);
+
+/* state.c */
+bool gw_serve_state(struct gw_request *r);
+bool gw_serve_history(struct gw_request *r);
+
+#endif

@@ -11,6 +11,8 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "proto/mgmt/admin.pb-c.h"
+#include "proto/mgmt/predict.pb-c.h"
 #include "simulate/simulate.h"
 
 #define PREDICT_POLICIES_MAX 16

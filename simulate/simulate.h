@@ -16,7 +16,7 @@
 
 #include "common/base/err.h"
 #include "common/base/units.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/objects.pb-c.h"
 
 /* Parses "favor-app,concurrent=2,bandwidth=50MiB"; omitted limits get their defaults. */
 struct ash_error simulate_policy(const char *text, Pb__Policy *ret);

@@ -6,6 +6,7 @@
 
 #include "common/attr/field.h"
 #include "common/base/name.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 const struct ash_attr *ash_attr_find(const struct ash_attr *attrs, const char *name)
 {

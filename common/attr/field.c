@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define PATH_BYTES 160
 

@@ -11,8 +11,6 @@
 
 #include <stdbool.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
-
 /* @message holds the field. It is NULL if a message on the way is absent. */
 struct ash_field {
 	void *message;

@@ -7,6 +7,7 @@
 
 #include "common/attr/attr.h"
 #include "common/attr/field.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 /* @field is like "rebuild.policy" or "sites[1]". The message of @error continues it. */
 struct ash_attr_refusal {

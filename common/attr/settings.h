@@ -8,6 +8,7 @@
 
 #include "common/attr/field.h"
 #include "common/attr/tables.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 /* In the order of pb.PolicyKind. */
 #define ASH_POLICY_KINDS "unlimited|limit-concurrent|favor-app|dynamic|latency-target"

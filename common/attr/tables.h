@@ -6,7 +6,6 @@
 #include "common/attr/attr.h"
 #include "common/base/gate.h"
 #include "common/base/role.h"
-#include "proto/mgmt/ashlar.pb-c.h"
 
 /* A figure of the object's status. */
 #define ASH_FIGURE(name, what, path, help) name, ASH_ATTR_NUMBER, help, what, .reported = path

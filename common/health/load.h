@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/health/states.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 /* Returns the MDM's reply, or NULL and *ret_err. */
 typedef Pb__Reply *ash_ask_fn(void *arg, Pb__Request *req, struct ash_error *ret_err);

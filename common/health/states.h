@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 /* The first that applies. */
 #define ASH_VOLUME_STATES "blocked|damaged|pool-full|degraded|migrating|available"

@@ -4,7 +4,7 @@
 #define ASHLAR_COMMON_MAP_CACHES_H
 
 #include "common/base/err.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/session.pb-c.h"
 
 /* A cache shows the highest state of its shares. */
 enum ash_share_state {

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 /* What the MDM stores at most. */
 #define ASH_DRILL_REPORTS 50

@@ -4,7 +4,7 @@
 #define ASHLAR_COMMON_MAP_HARDWARE_H
 
 #include "common/shared/client/path.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/session.pb-c.h"
 
 #define ASH_SDS_DEFAULT_PORT 7072
 #define ASH_NETWORK_TEST_MS 250u

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 
 #include "common/base/htab.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/session.pb-c.h"
 
 #define ASH_IOSTAT_OPS (PB__IO_OP__IO_DEVICE_WRITE + 1)
 #define ASH_IOSTAT_BUCKETS 20

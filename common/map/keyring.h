@@ -4,7 +4,7 @@
 #define ASHLAR_COMMON_MAP_KEYRING_H
 
 #include "common/shared/auth.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/data_auth.pb-c.h"
 
 struct ash_keyring {
 	Pb__DataKeys *keys; /* NULL: none received */

@@ -10,6 +10,8 @@
 #include <stdbool.h>
 
 #include "common/map/sealing.h"
+#include "proto/mgmt/admin.pb-c.h"
+#include "proto/mgmt/predict.pb-c.h"
 
 #define ASH_LOSS_SCOPES 4
 

@@ -13,7 +13,6 @@
 #include "common/map/sealing.h"
 #include "common/port/net.h"
 #include "common/shared/limiter.h"
-#include "proto/mgmt/ashlar.pb-c.h"
 #include "proto/wire/wire.h"
 
 #define ASH_NO_PRIMARY 255

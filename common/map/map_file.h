@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/objects.pb-c.h"
 
 #define ASH_MAP_FILE_MAX_BYTES ((size_t)256 << 20)
 

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/objects.pb-c.h"
 
 /* The device's override, else its pool's, else as detected. MEDIA_UNSET until it was opened. */
 static inline Pb__Media ash_device_media(const Pb__Device *dev, const Pb__Pool *pool)

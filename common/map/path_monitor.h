@@ -12,6 +12,7 @@
 #include "common/map/map.h"
 #include "common/port/ctl.h"
 #include "common/port/port.h"
+#include "proto/mgmt/session.pb-c.h"
 
 struct ash_monitor;
 

@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "common/map/path_monitor.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define TIMEOUT_MS 5000
 #define INTERVAL_NS 2000000000ULL

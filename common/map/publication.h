@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/target.pb-c.h"
 
 #define ASH_PORTAL_TEXT 64
 

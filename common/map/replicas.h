@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/objects.pb-c.h"
 
 #define ASH_REPLICAS_DEFAULT 2U
 #define ASH_REPLICAS_MAX 3U

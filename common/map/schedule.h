@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/snapshot.pb-c.h"
 
 /* Local minus UTC at @unix_s, in seconds. False if @rule is not a supported POSIX TZ string. */
 bool ash_zone_offset(const char *rule, int64_t unix_s, int32_t *ret_offset_s);

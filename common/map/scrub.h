@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/session.pb-c.h"
 
 /* The pool table's defaults. They also apply to a map whose pool has no scrub settings. */
 #define ASH_SCRUB_DEFAULT_PERIOD_S (14 * 86400ull)

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/objects.pb-c.h"
 
 #define ASH_CODE_SHARDS_MAX 10U /* k + m */
 #define ASH_DEVICE_NUMBER_MAX 65535U

@@ -3,7 +3,7 @@
 #ifndef ASHLAR_COMMON_MAP_THRESHOLDS_H
 #define ASHLAR_COMMON_MAP_THRESHOLDS_H
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 #define ASH_ALERT_HIGH_PCT 80U
 #define ASH_ALERT_CRITICAL_PCT 90U

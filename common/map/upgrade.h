@@ -4,7 +4,7 @@
 #define ASHLAR_COMMON_MAP_UPGRADE_H
 
 #include "common/base/err.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 #define ASH_UPGRADE_REACTORS_NOTE                                                                  \
 	"with reactors, a restarted SDS may also listen on the three ports after its own; extend " \

@@ -4,7 +4,7 @@
 #define ASHLAR_COMMON_MAP_WAIT_H
 
 #include "common/base/err.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 /* Starts as zeros. Each function adds to it. */
 struct ash_wait {

@@ -11,6 +11,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/uuid.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define TIMEOUT_MS 3000
 #define LOCK_RETRY_MS 20

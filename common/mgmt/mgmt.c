@@ -12,6 +12,7 @@
 #include "common/io/host/endpoint.h"
 #include "common/io/host/sock.h"
 #include "common/mgmt/mgmt_int.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define WATCH_S 0.25
 /* An MDM that owes an answer for so long may have stopped leading without a word. */

@@ -10,6 +10,7 @@
 
 #include "common/io/host/sock.h"
 #include "common/mgmt/mgmt_int.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define CHECK_S 0.05
 #define STALL_MS 200u /* after the first check; together above the longest delayed ACK */

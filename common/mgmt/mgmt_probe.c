@@ -10,6 +10,7 @@
 #include "common/io/host/endpoint.h"
 #include "common/io/host/sock.h"
 #include "common/mgmt/mgmt_int.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define ATTEMPT_S 2.0
 #define FIRST_DELAY_S 0.05

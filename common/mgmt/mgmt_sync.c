@@ -7,6 +7,7 @@
 
 #include "common/base/pb.h"
 #include "common/mgmt/mgmt_int.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define CHECK_S 0.05
 /* When nobody is there at all, a person need not wait for the whole time-out. */

@@ -10,6 +10,7 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/pb.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 struct ash_mgmt_thread {
 	struct ash_mgmt_opts opts;

@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/envelope.h"
 
 struct ash_ctl;
 

@@ -8,7 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/tls/cert.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/security.pb-c.h"
 
 #define ASH_CREDENTIALS_FILE "credentials" /* in a state directory */
 #define ASH_AUTHORITIES_MAX 8

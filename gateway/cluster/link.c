@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/mgmt/enrol.h"
 #include "common/mgmt/threaded.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define READ_TIMEOUT_MS 8000
 #define CHANGE_TIMEOUT_MS 25000 /* the MDM gives up first and says why */

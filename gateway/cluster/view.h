@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <wchar.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/objects.pb-c.h"
 
 #define GW_KIND(name) PB__KIND__KIND_##name
 #define GW_KINDS (GW_KIND(DELETED_VOLUME) + 1)

@@ -4,7 +4,7 @@
 #define ASHLAR_GATEWAY_CONSOLE_API_COPIES_H
 
 #include "common/base/htab.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 enum gw_copy { GW_COPY_REBUILD, GW_COPY_REBALANCE, GW_COPY_MIGRATION, GW_COPY_KINDS };
 

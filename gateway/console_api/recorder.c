@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/io/host/state_file.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define FILE_NAME "history"
 #define FILE_FORMAT 1

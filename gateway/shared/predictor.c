@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/clock.h"
 #include "common/shared/chunk_pg.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define SLOTS 64
 #define TIMEOUT_S 600

@@ -9,6 +9,7 @@
 #include "common/base/log.h"
 #include "common/base/name.h"
 #include "gateway/deadline.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define TRAPS_MAX 1000
 #define EVENTS_MAX 1000 /* per poll */

@@ -7,6 +7,7 @@
 
 #include "common/base/err.h"
 #include "common/base/log.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sdc/core/sdc_int.h"
 
 #define CALL_MS 5000u

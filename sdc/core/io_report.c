@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sdc/core/sdc_int.h"
 
 #define WATCH_MS 3000 /* after the last question */

@@ -16,6 +16,7 @@
 #include "common/io/host/state_file.h"
 #include "common/mgmt/enrol.h"
 #include "common/tls/data_support.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define LOOKUP_MS 5000u /* longer than an election takes */
 

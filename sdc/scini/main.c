@@ -13,6 +13,7 @@
 
 #include "common/base/uuid.h"
 #include "common/io/host/notify.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sdc/lib/agent_options.h"
 #include "sdc/lib/client.h"
 

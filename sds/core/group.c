@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/group_int.h"
 #include "sds/core/layers_int.h"
 

@@ -12,6 +12,7 @@
 #include "common/base/uuid.h"
 #include "common/io/host/state_file.h"
 #include "common/mgmt/enrol.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/shell/identity.h"
 
 /* A later report would gain nothing over the heartbeat timeout, and it delays the restart. */

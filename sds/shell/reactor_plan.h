@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "common/port/net.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/objects.pb-c.h"
 
 struct sds_reactor_plan {
 	unsigned reactors;

@@ -2,7 +2,7 @@
 #ifndef ASHLAR_SDS_SHELL_RELOCATED_H
 #define ASHLAR_SDS_SHELL_RELOCATED_H
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/objects.pb-c.h"
 #include "sds/shell/open_disk.h"
 
 /*

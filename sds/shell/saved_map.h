@@ -9,7 +9,7 @@
 #define ASHLAR_SDS_SHELL_SAVED_MAP_H
 
 #include "common/io/reactor.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/session.pb-c.h"
 
 struct sds_saved_map;
 

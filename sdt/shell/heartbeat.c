@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/pb.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sdt/shell/daemon.h"
 
 #define CALL_MS 1000

@@ -11,6 +11,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/mgmt/mgmt.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define TIMEOUT_MS 60000u
 #define VOLUME_BYTES (1ull << 20)

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "proto/mgmt/frame.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/mapcheck.h"

@@ -12,6 +12,7 @@
 #include "common/base/crc.h"
 #include "common/map/map_file.h"
 #include "common/shared/wire_codec.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "proto/mgmt/frame.h"
 #include "sds/core/cache/cache_format.h"
 #include "sds/core/store/store_format.h"

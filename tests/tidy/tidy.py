@@ -58,8 +58,7 @@ ROOMS = [
     ("gateway/", ["proto/", "simulate/predict.h"] + COMMON),
     ("tests/", [""]),
 ]
-GENERATED = {"proto/mgmt/target.pb-c.h", "proto/mgmt/ashlar.pb-c.h", "proto/mgmt/replication.pb-c.h",
-             "proto/mgmt/sdr_link.pb-c.h", "proto/mgmt/alert.pb-c.h", "compat/found.h"}
+GENERATED = {"compat/found.h"}
 
 PURE = ("mdm/core/", "sds/core/", "sdc/core/", "sdr/core/", "sdt/core/", "common/map/", "common/shared/",
         "common/port/", "common/attr/", "common/health/")
@@ -285,7 +284,7 @@ class Tidy:
                 continue
             if prefix == "sdc-kmod/" and (self.exists(prefix + name) or name in GENERATED):
                 continue  # as Kbuild has it
-            if name not in GENERATED and not self.exists(name):
+            if name not in GENERATED and not self.exists(name.replace(".pb-c.h", ".proto")):
                 self.say(path, line, f"\"{name}\" is not a path from the root")
                 continue
             own = name.startswith(prefix)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
+#include "proto/mgmt/access.pb-c.h"
 
 /* clang-format off */
 static const struct ash_attr attrs[] = {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
+#include "proto/mgmt/floating.pb-c.h"
 
 #define ISCSI_PORT 3260
 #define NVME_TCP_PORT 4420

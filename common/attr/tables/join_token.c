@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
+#include "proto/mgmt/security.pb-c.h"
 
 #define DAY_S 86400ull
 

@@ -2,6 +2,7 @@
 /* Clients, and the mappings of volumes to them. */
 #include "common/attr/tables.h"
 #include "common/shared/limiter.h"
+#include "proto/mgmt/objects.pb-c.h"
 
 /* clang-format off */
 static const struct ash_attr sdc[] = {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables/prediction.h"
 
+#include "proto/mgmt/predict.pb-c.h"
+
 #define OUTCOMES "unaffected|rebuilds|too-few-fault-units|out-of-space|unavailable|no-quorum"
 
 /* clang-format off */

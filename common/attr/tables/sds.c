@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
 #include "common/map/caches.h"
+#include "proto/mgmt/commands.pb-c.h"
 
 /* clang-format off */
 static const struct ash_attr attrs[] = {

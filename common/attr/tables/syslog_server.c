@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
+#include "proto/mgmt/access.pb-c.h"
 
 #define SYSLOG_PORT 514
 #define FACILITY_LOCAL0 16

@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_IOSTAT_H
 
 #include "common/map/iostat.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 struct mdm_service;
 

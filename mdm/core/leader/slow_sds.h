@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/session.pb-c.h"
 
 struct mdm_service;
 

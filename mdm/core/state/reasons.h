@@ -3,7 +3,7 @@
 #ifndef ASHLAR_MDM_CORE_REASONS_H
 #define ASHLAR_MDM_CORE_REASONS_H
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 /* Severities. A warning leaves the health at "ok". */
 #define MDM_WARNING PB__HEALTH__HEALTH_OK

@@ -9,6 +9,7 @@
 #include "common/port/ctl.h"
 #include "common/port/disk.h"
 #include "common/port/net.h"
+#include "proto/mgmt/session.pb-c.h"
 
 #define SDS_REACTORS_MAX 16U
 

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "common/map/drill.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/control/control.h"
 
 #define POLL_TIMEOUT_MS 1000U

@@ -12,6 +12,7 @@
 #ifndef ASHLAR_SDS_CORE_CONTROL_FAULT_H
 #define ASHLAR_SDS_CORE_CONTROL_FAULT_H
 
+#include "proto/mgmt/drill.pb-c.h"
 #include "sds/core/base/context.h"
 
 struct sds_fault {

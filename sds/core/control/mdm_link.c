@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/err.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/control/control.h"
 #include "sds/core/control/network_test.h"
 #include "sds/core/device/dev_cache.h"

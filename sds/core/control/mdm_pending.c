@@ -8,6 +8,7 @@
 
 #include "common/base/clean.h"
 #include "common/shared/chunk_pg.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/control/control.h"
 #include "sds/core/shard/shard.h"
 

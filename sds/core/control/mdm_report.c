@@ -10,6 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/err.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/control/control.h"
 
 /* ------------------------------------------------------------ answers */

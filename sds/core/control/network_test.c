@@ -8,6 +8,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/hist.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/control/control.h"
 
 #define REPLY_TIMEOUT_MS 3000u

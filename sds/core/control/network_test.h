@@ -3,7 +3,7 @@
 #ifndef ASHLAR_SDS_CORE_NETWORK_TEST_H
 #define ASHLAR_SDS_CORE_NETWORK_TEST_H
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 struct sds;
 

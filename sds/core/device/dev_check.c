@@ -8,6 +8,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/err.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/device/device.h"
 
 #define CHECK_TIMEOUT_MS 2000

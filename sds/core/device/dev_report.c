@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/err.h"
 #include "common/base/uuid.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/device/dev_cache.h"
 #include "sds/core/device/device.h"
 

@@ -8,7 +8,7 @@
 
 #include <stdint.h>
 
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "proto/mgmt/session.pb-c.h"
 
 #define DIFFERING_RANGES 32U /* the last one stands for all further layers */
 

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/sds.h"
 #include "tests/sim/world/disk.h"
 #include "tests/sim/world/net.h"

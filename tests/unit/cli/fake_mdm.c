@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "fake_mdm.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 struct fake_mdm fake;
 uint8_t system_uuid[16] = {1, 2, 3};

@@ -2,6 +2,7 @@
 /* The command line against an MDM of canned answers: what is sent, what is printed, what is
  * refused. */
 #include "fake_mdm.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 /* ---------------------------------------------------------------- usage */
 

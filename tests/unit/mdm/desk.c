@@ -2,6 +2,7 @@
 #include "desk.h"
 
 #include "common/base/list.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 struct desk_server desk_servers[8];
 struct desk_entry desk_asked[96];

@@ -4,6 +4,7 @@
 #define ASHLAR_TESTS_UNIT_MDM_DESK_H
 
 #include "cmd.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 #define DESK_MS 1000000ull
 #define DESK_CLIENTS 16

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "moves.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 const struct mdm_replica *third(const struct mdm_row *r)
 {

@@ -4,6 +4,7 @@
 #define ASHLAR_TESTS_UNIT_MDM_MOVES_H
 
 #include "desk.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 #define GROUPS 16
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "random.h"
+#include "proto/mgmt/commands.pb-c.h"
 
 static uint64_t below(struct random_run *r, uint64_t n)
 {

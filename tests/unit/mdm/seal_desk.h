@@ -4,6 +4,7 @@
 #define ASHLAR_TESTS_UNIT_MDM_SEAL_DESK_H
 
 #include "moves.h"
+#include "proto/mgmt/admin.pb-c.h"
 
 #define SEAL_SERVERS 8
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "sideline_desk.h"
+#include "proto/mgmt/commands.pb-c.h"
+#include "proto/mgmt/session.pb-c.h"
 
 struct desk d;
 bool copying;

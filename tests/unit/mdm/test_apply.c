@@ -3,6 +3,7 @@
 #include "random.h"
 
 #include "common/map/map.h"
+#include "proto/mgmt/commands.pb-c.h"
 
 static void assert_same(const struct mdm_state *a, const struct mdm_state *b)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Clients at the MDM: opening, maps that are pushed to them, unmapping under them. */
 #include "desk.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 static void an_open_waits_until_servers_know(void **state)
 {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* A disk's identity and last failure are replicated, but only once the feature is enabled. */
 #include "desk.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 static Pb__Device *first_device(struct desk *d)
 {

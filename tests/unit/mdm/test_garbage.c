@@ -2,6 +2,7 @@
 /* Requests and snapshots that are damaged, or of a newer version. */
 #include "common/base/prng.h"
 #include "desk.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 static void ask_everything(struct desk *d)
 {

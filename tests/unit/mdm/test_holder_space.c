@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The free space of holders in heartbeat replies. */
 #include "desk.h"
+#include "proto/mgmt/session.pb-c.h"
 
 #define MIB (1ull << 20)
 

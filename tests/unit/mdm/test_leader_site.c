@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The transfer of MDM leadership to the preferred site. */
 #include "desk.h"
+#include "proto/mgmt/commands.pb-c.h"
 
 static bool west_answers;
 

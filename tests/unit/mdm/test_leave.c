@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "moves.h"
+#include "proto/mgmt/commands.pb-c.h"
 
 #define LONG_MS 30000
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* Data whose only current copy is gone for good: older copies serve again, if somebody says so. */
 #include "cmd.h"
+#include "proto/mgmt/objects.pb-c.h"
+#include "proto/mgmt/placement.pb-c.h"
 
 /* Of the groups on the first two devices the first went on alone, and then failed as well; the
  * second is back. Return: one of them. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Maps for many at once: the log needs its turn meanwhile, or somebody else is elected. */
 #include "desk.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 static int ask_map(struct desk_client *c)
 {

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "cmd.h"
+#include "proto/mgmt/commands.pb-c.h"
 
 #define LARGE (64u << 20) /* more than is at hand without asking the kernel */
 

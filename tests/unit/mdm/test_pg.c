@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The state machine of a placement group. */
+#include "proto/mgmt/commands.pb-c.h"
 #include "random.h"
 
 #define DROP PB__PG_ACTION__PG_DROP

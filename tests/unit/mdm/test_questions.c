@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* What the MDM says about the system's health and room. */
 #include "desk.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 static void status_tells_health_and_capacity(void **state)
 {

@@ -8,6 +8,7 @@
 
 #include "common/base/prng.h"
 #include "moves.h"
+#include "proto/mgmt/commands.pb-c.h"
 
 #define SERVERS 6
 #define DISKS 12    /* number i, and i + 6, are those of server i */

@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "desk.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 
 /* ---------------------------------------------------------------- sessions, set-up */
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Sidelining slow devices and servers: verdicts and trials. */
+#include "proto/mgmt/commands.pb-c.h"
+#include "proto/mgmt/session.pb-c.h"
 #include "sideline_desk.h"
 #include "tests/unit/rule_switch.h"
 

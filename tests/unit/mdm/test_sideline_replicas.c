@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Sidelined devices beside failures, maintenance, removals and migrations. */
+#include "proto/mgmt/commands.pb-c.h"
 #include "sideline_desk.h"
 #include "tests/unit/rule_switch.h"
 

@@ -25,6 +25,7 @@
 #include "common/io/host/endpoint.h"
 #include "common/mgmt/mgmt.h"
 #include "mdm/shell/shell.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "tests/unit/mdm_shell/free_port.h"
 
 /* More than the log keeps before it takes a snapshot, and what it leaves behind that. */

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "common/base/prng.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/layers_int.h"
 #include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/table.h"

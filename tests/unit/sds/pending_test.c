@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/layers_int.h"
 #include "tests/unit/sds/table.h"
 

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "proto/mgmt/replication.pb-c.h"
 #include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/side.h"
 

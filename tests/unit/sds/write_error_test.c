@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "common/base/crc.h"
+#include "proto/mgmt/ashlar.pb-c.h"
 #include "tests/unit/sds/side.h"
 
 /* Others have what could not be written here. Was the row changed for another reason before the MDM

@@ -9,7 +9,10 @@
 #ifndef ASHLAR_COMMON_ATTR_FIELD_H
 #define ASHLAR_COMMON_ATTR_FIELD_H
 
+#include <protobuf-c/protobuf-c.h>
 #include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
 
 /* @message holds the field. It is NULL if a message on the way is absent. */
 struct ash_field {

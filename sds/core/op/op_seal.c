@@ -872,7 +872,8 @@ static void unseal_begin(struct sds_op *op)
 		op->h.flags |= ASH_F_MERGE;
 		op->all = true;
 		unseal_reserved(op);
-	} else if (op_seal_survey(op->dev, op->h.node, op->chunk).merging) {
+	} else if (op_seal_survey(op->dev, op->h.node, op->chunk).merging ||
+		   !pg_may_copy_old_data(op->pg)) {
 		end_step(op, -EBUSY);
 	} else {
 		keep_first_runs(task->left);

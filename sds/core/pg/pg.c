@@ -467,8 +467,9 @@ static void defer_stamps(struct sds_pg *pg, const struct ash_row *old, bool stay
 {
 	if (!stayed || pg->role != ROLE_PRIMARY || !pg_is_last_replica(&pg->row))
 		pg->defer_stamps_ns = 0;
-	else if (pg_is_redundant(old) && has_incarnation(old, pg->dev) && ASH_RULE(STAMP_DEFERRED))
-		pg->defer_stamps_ns = sds_now(pg->s) + WITNESS_OUTAGE_MS * MS;
+	else if (pg_is_redundant(old) && has_incarnation(old, pg->dev) && witness_outage_ns(pg) &&
+		 ASH_RULE(STAMP_DEFERRED))
+		pg->defer_stamps_ns = sds_now(pg->s) + witness_outage_ns(pg);
 }
 
 /* Looks at the row and our devices. @old: the row before, for what is new in this one. */

@@ -220,10 +220,15 @@ static inline bool pg_is_redundant(const struct ash_row *row)
 {
 	return ash_is_redundant(pg_in_sync(row));
 }
-/* In the first minute of a last replica; see store_evidence.c. */
+/* For witness_outage_ns() after the other replicas have left; see store_evidence.c. */
 static inline bool pg_defers_stamps(const struct sds_pg *pg)
 {
 	return pg->defer_stamps_ns != 0;
+}
+/* If it crashed in that time, no stale replica could repair the copy: its data is elsewhere. */
+static inline bool pg_may_copy_old_data(const struct sds_pg *pg)
+{
+	return !pg_defers_stamps(pg);
 }
 /* The replica count of the PG's pool. */
 unsigned pg_replicas(const struct sds_pg *pg);

@@ -8,6 +8,7 @@
 #include "sds/core/store/evidence.h"
 
 #define BITMAPS_MAX (1U << 20) /* per reactor; they take 32 MiB */
+#define OUTAGE_MAX_MS 60000U
 
 void witness_forget(struct sds_pg *pg)
 {
@@ -86,15 +87,20 @@ struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica)
 	return w;
 }
 
-static bool may_be_starting(const struct sds_pg *pg, unsigned replica)
+uint64_t witness_outage_ns(const struct sds_pg *pg)
 {
 	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->pool->id);
+
+	return pool ? MIN(pool->rebuild_grace_ms, OUTAGE_MAX_MS) * MS : 0;
+}
+
+static bool may_be_starting(const struct sds_pg *pg, unsigned replica)
+{
 	const struct ash_map_device *d =
 		ash_map_device(pg->s->map, pg->row.replica[replica].device);
 
-	return pool && d && d->state == PB__DEVICE_STATE__DEVICE_DOWN &&
-	       sds_now(pg->s) - pg->witnesses.restarted_ns <
-		       MIN(pool->rebuild_grace_ms, WITNESS_OUTAGE_MS) * MS &&
+	return d && d->state == PB__DEVICE_STATE__DEVICE_DOWN &&
+	       sds_now(pg->s) - pg->witnesses.restarted_ns < witness_outage_ns(pg) &&
 	       ASH_RULE(WITNESS_AWAITED);
 }
 

@@ -17,9 +17,6 @@
 #include "common/base/htab.h"
 #include "common/map/map.h"
 
-/* Servers that go down or return within this time count as one outage. */
-#define WITNESS_OUTAGE_MS 60000U
-
 struct sds_pg;
 
 struct sds_witness {
@@ -47,6 +44,8 @@ struct sds_block_run {
 
 void witness_follow_row(struct sds_pg *pg);
 void witness_forget(struct sds_pg *pg);
+/* Servers that go down or return within this time count as one outage. */
+uint64_t witness_outage_ns(const struct sds_pg *pg);
 /* For a PG that a split or a fork has just made of @from. */
 void witness_copy(struct sds_pg *to, const struct sds_pg *from);
 /* @to takes the chunks of @from. It keeps its witnesses only if both PGs had the same outage. */

@@ -224,7 +224,7 @@ static void copy_next(struct sds_op *op)
 	m->copied = p.first;
 	m->blocks = m->failures && !p.zero ? 1 : p.blocks;
 	if (!p.blocks || m->copies == MERGE_COPIES || pg_is_handing_over(op->pg) ||
-	    buffer_in_use(op))
+	    buffer_in_use(op) || (!p.zero && !pg_may_copy_old_data(op->pg)))
 		clear_next(op);
 	else if (!p.zero)
 		op_read_chain(op, p.first, m->blocks, op->buf->base, op->crcs, piece_read);

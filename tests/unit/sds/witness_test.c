@@ -410,18 +410,38 @@ static void a_last_replica_waits_for_checksums_instead_of_stamping(void **state)
 	expect(p->y, 1, 0, 'b');
 }
 
-static void after_a_minute_it_stamps(void **state)
+static void pass_the_grace_period(struct side *x)
 {
-	struct pair *p = *state;
-	struct side *x = p->x;
-
-	leave_before_the_primary(p);
 	settle_turn(&x->s);
-	x->w.port.turn_ns = x->w.now_ns += WITNESS_OUTAGE_MS * MS;
+	x->w.port.turn_ns = x->w.now_ns += GRACE_MS * MS;
 	x->s.ticked = true;
 	settle_turn(&x->s);
+}
+
+static void after_the_grace_period_it_stamps(void **state)
+{
+	struct pair *p = *state;
+
+	leave_before_the_primary(p);
+	pass_the_grace_period(p->x);
 	pair_write(p, 1, 1, 'b');
-	assert_int_equal(stamp_of(x), x->row.gen);
+	assert_int_equal(stamp_of(p->x), p->x->row.gen);
+}
+
+static void a_merge_waits_for_the_end_of_that_period(void **state)
+{
+	struct pair *p = *state;
+
+	pair_set_layers(p, false);
+	pair_write(p, 1, 1, 'b');
+	leave_before_the_primary(p);
+	pair_set_layers(p, true);
+	pair_pass(p, RESYNC_TICKS);
+	assert_true(side_has(p->x, HEAD));
+	pass_the_grace_period(p->x);
+	pair_pass(p, RESYNC_TICKS);
+	assert_false(side_has(p->x, HEAD));
+	pair_expect(p, "aba.");
 }
 
 static void after_an_outage_it_stamps_at_once(void **state)
@@ -490,7 +510,8 @@ int main(int argc, char **argv)
 		TEST(a_cold_witness_counts_after_a_power_cut_of_both),
 		TEST(a_replica_that_left_earlier_is_no_witness),
 		TEST(a_last_replica_waits_for_checksums_instead_of_stamping),
-		TEST(after_a_minute_it_stamps),
+		TEST(after_the_grace_period_it_stamps),
+		TEST(a_merge_waits_for_the_end_of_that_period),
 		TEST(after_an_outage_it_stamps_at_once),
 		TEST(a_witness_of_an_earlier_release_delays_nothing),
 		TEST(a_silent_witness_delays_reads_for_a_bounded_time),

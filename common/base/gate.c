@@ -73,6 +73,7 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_HOST_GROUPS, "host-groups",
 	 "host groups, floating portals, suspended publications and clearing reservations",
 	 ASH_GATE_MDM, 0},
+	{ASH_GATE_NVME_RDMA, "nvme-rdma", "RDMA portals of target nodes", ASH_GATE_MDM, 0},
 	{ASH_GATE_API_KEYS, "api-keys", "API keys for programs that use the gateway", ASH_GATE_MDM,
 	 0},
 	{ASH_GATE_IDEMPOTENCY, "idempotency",

@@ -108,7 +108,8 @@ interface Described {
 function portalsOf({ protocol }: pb.Publication, texts: string[] = []): pb.Portal[] {
   return texts.map((text) => {
     const colon = text.lastIndexOf(":");
-    return { protocol, host: text.slice(0, colon).replace(/[[\]]/g, ""), port: Number(text.slice(colon + 1)) };
+    const host = text.slice(0, colon).replace(/[[\]]/g, "");
+    return { protocol, host, port: Number(text.slice(colon + 1)), problem: "" };
   });
 }
 

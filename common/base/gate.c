@@ -99,6 +99,11 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_CACHE_VERSIONS, "cache-versions",
 	 "an outdated table block of a write-back cache is detected", ASH_GATE_MDM | ASH_GATE_SDS,
 	 0},
+	{ASH_GATE_CONFIRMED_SHARING, "confirmed-sharing",
+	 "flushes stay complete while a volume becomes shared", ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_LABEL_WITNESSES, "label-witnesses",
+	 "a disk that was reverted together with a single MDM is refused",
+	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{0},
 };
 

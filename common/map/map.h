@@ -154,11 +154,12 @@ struct ash_map_fault_set {
 };
 struct ash_map_volume {
 	uint64_t id, node, vtree, size, first_pg;
-	uint64_t pool;	     /* whose rows place it: a table while it migrates */
-	uint64_t cold_at;    /* see pb.Placement */
-	uint32_t pg_shift;   /* see ash_map_pg_shift() */
-	uint64_t layer;	     /* holds its contents; @node in a vtree without layer objects */
-	uint64_t next_layer; /* prepared child of @layer that is not switched to yet, or 0 */
+	uint64_t pool;	      /* whose rows place it: a table while it migrates */
+	uint64_t cold_at;     /* see pb.Placement */
+	uint32_t pg_shift;    /* see ash_map_pg_shift() */
+	uint64_t layer;	      /* holds its contents; @node in a vtree without layer objects */
+	uint64_t next_layer;  /* prepared child of @layer that is not switched to yet, or 0 */
+	uint64_t unaware_sdc; /* see pb.Volume */
 	bool thin;
 	bool damaged;  /* see pb.Volume.damaged_version */
 	bool receives; /* a replication target: each point changes it, without a write */

@@ -408,6 +408,7 @@ static int volume_fill(struct ash_map *map, void *obj, const void *p)
 	o->size = pb->size;
 	o->first_pg = pb->first_pg;
 	o->thin = pb->thin;
+	o->unaware_sdc = pb->unaware_sdc;
 	o->damaged = pb->damaged_version != 0;
 	o->receives = is_replication_target(pb);
 	o->no_seal = pb->no_seal;

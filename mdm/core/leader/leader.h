@@ -198,9 +198,14 @@ struct svc_dev {
 	bool reported;
 	struct svc_label { /* rollback.c */
 		uint64_t incarnation, seq, changed_seq;
+		uint64_t witnessed_seq;	     /* known to an SDS, but not to this leader before */
 		uint8_t refused_process[16]; /* has shown an older image of the disk */
 		bool acceptable;	     /* that image is of this incarnation */
 	} label;
+	struct svc_image { /* rollback.c: the first closed label that this leader has admitted */
+		uint64_t incarnation, seq;
+		bool reverted; /* an SDS has witnessed a newer one */
+	} image;
 	uint64_t differing_incarnation, differing_number; /* ctl_lost.c: the last range named */
 	struct svc_identity { /* device_identity.c: as reported for that incarnation */
 		uint64_t incarnation;

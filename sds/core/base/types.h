@@ -54,7 +54,8 @@ struct sds_share {
  * @open_share: the same for a share, exclusive until it is closed. @order is not kept.
  * @is_encrypted: may be NULL. Whether the disk at @path lies on dm-crypt.
  * @map_applied: may be NULL. Each map or delta that raised the version; @self is 0 if unknown.
- * @report_saved_map: may be NULL. Fills in the saved_* fields of a registration.
+ * @report_saved_map: may be NULL. Fills in the saved_* fields of a registration, and `witnessed`.
+ * @witness_labels: may be NULL. Keeps @labels for later registrations, also of later processes.
  */
 struct sds_shell_ops {
 	void (*open_disk)(void *shell, const char *path, bool force,
@@ -67,6 +68,7 @@ struct sds_shell_ops {
 	bool (*is_encrypted)(void *shell, const char *path);
 	void (*map_applied)(void *shell, const Pb__Map *map, uint64_t self);
 	void (*report_saved_map)(void *shell, Pb__SdsRegister *reg);
+	void (*witness_labels)(void *shell, const Pb__WitnessedLabels *labels);
 	/* Has @reactor open the disk at @path, which the caller has closed. */
 	void (*pass_disk)(void *shell, unsigned reactor, const char *path);
 	void *shell;

@@ -133,6 +133,7 @@
 	X(CACHE_DRAIN_FIRST, "a block is durable on the disk before its line is clean")            \
 	X(CACHE_BIND, "lines become dirty only after the label names the cache")                   \
 	X(CACHE_UNBIND, "the label names the cache until the last line is clean")                  \
+	X(CACHE_PAGES, "checksum pages are written through a write-back cache")                    \
 	X(CACHE_VERSIONS, "an outdated block of a cache's table is refused")                       \
 	X(CACHE_WARM_IDLE, "clean lines are listed after the last fill and write-back has ended")  \
 	X(CACHE_WARM_DIRTY, "the list of clean lines overwrites no dirty line")                    \
@@ -144,6 +145,7 @@
 	X(CACHE_WARM_VERIFY, "a kept line is checked against its listed checksum")                 \
 	X(SCRUB_MEDIUM, "scrub and resync read the disk, not the clean lines of its caches")       \
 	X(AL_IDLE, "idle chunks leave the activity log, so their checksums survive a crash")       \
+	X(JOIN_LABEL, "the label that ends a resync is replicated before the join")                \
 	X(LABEL_SEQ, "a device whose label is behind the last reported one is refused")            \
 	X(CUT_HOLD, "an SDS holds new writes from the switch until the release")                   \
 	X(CUT_EXPIRY, "an expired hold fails the cut")                                             \

@@ -356,7 +356,11 @@ void sds_dcache_forget_retired(struct ash_list *retired)
 void sds_dcache_set_store(struct sds_dcache *c, struct sds_store *store)
 {
 	c->store = store;
-	if (store && c->failed)
+	if (!store)
+		return;
+	c->pages_offset = sds_store_pages_offset(store);
+	c->pages_bytes = sds_store_label(store)->extents * ASH_BLOCK_BYTES;
+	if (c->failed)
 		sds_store_fail(store, -ENODEV, "cache");
 }
 

@@ -190,6 +190,7 @@ struct sds_dcache {
 	struct ash_port *port;
 	struct ash_list *retired;
 	struct sds_store *store;
+	uint64_t pages_offset, pages_bytes; /* its checksum pages, also while it closes */
 	struct dc_tier *tier;
 	enum sds_dcache_mode mode;
 	int error;

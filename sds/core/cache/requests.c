@@ -468,6 +468,14 @@ static bool is_metadata(const struct dc_request *r)
 	return !store || sds_store_is_metadata(store, r->op->offset);
 }
 
+/* A fault that hit dirty data and its checksums together would leave nothing to reveal it. */
+static bool must_write_through(const struct dc_request *r)
+{
+	const struct sds_dcache *c = r->tier->cache;
+
+	return r->op->offset - c->pages_offset < c->pages_bytes && ASH_RULE(CACHE_PAGES);
+}
+
 /* ------------------------------------------------------------ reads */
 
 /* Leaves no trace in the lines, the streams or the counters. */
@@ -569,10 +577,11 @@ static void begin_write(struct dc_request *r, bool small, bool random, bool meta
 	struct dc_tier *t = r->tier;
 	unsigned found = small ? window_open(r, r->first, DC_CLEAN) : 0;
 	bool hot = random && (found || metadata || missed_before(r));
+	bool through = must_write_through(r);
 
 	if (random)
 		window_reference(r);
-	if (small && may_absorb(r, found, random, hot)) {
+	if (small && !through && may_absorb(r, found, random, hot)) {
 		t->stats.write_hits++;
 		r->absorbs = true;
 		window_copy(r, false);
@@ -582,7 +591,7 @@ static void begin_write(struct dc_request *r, bool small, bool random, bool meta
 	t->stats.write_misses++;
 	if (ASH_RULE(CACHE_INVALIDATE))
 		invalidate(r);
-	r->admit = hot && !metadata;
+	r->admit = hot && (!metadata || through);
 	pass(r);
 }
 

@@ -8,8 +8,7 @@
  * else, so a matching label proves that the disk is unchanged. The header forgets the list before
  * a line is written again, which proves the same for the SSD.
  *
- * The list has the checksums of the dirty lines too. The store cannot verify those if one fault,
- * such as a stray discard, has hit a chunk's data and its checksum page together.
+ * The list has the checksums of the dirty lines too, so that their damage counts against the SSD.
  */
 #include <sys/param.h>
 

@@ -158,6 +158,8 @@ void sds_store_note_incompat(struct sds_store *store, uint64_t bits);
 void sds_store_note_cache(struct sds_store *store, const struct sds_cache_link *link);
 /* Whether that byte of the disk lies outside the data extents. */
 bool sds_store_is_metadata(const struct sds_store *store, uint64_t offset);
+/* Where the checksum pages begin. Each extent has one block there. */
+uint64_t sds_store_pages_offset(const struct sds_store *store);
 /**
  * sds_store_stranded() - a cache has lost the only current copy of the block at @offset.
  *

@@ -497,6 +497,11 @@ bool sds_store_is_metadata(const struct sds_store *s, uint64_t offset)
 	return offset < g->data_offset || offset >= g->data_offset + g->extents * ASH_CHUNK_BYTES;
 }
 
+uint64_t sds_store_pages_offset(const struct sds_store *s)
+{
+	return sds_csum_offset(s, 0);
+}
+
 const struct sds_label *sds_store_label(const struct sds_store *s)
 {
 	return &s->label.label;

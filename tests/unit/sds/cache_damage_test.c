@@ -381,12 +381,43 @@ static unsigned check_owners(void)
 	return bad;
 }
 
-/* In turn each table sector in use, a whole block, and the header; with a crash in the salvage. */
-static void a_discard_of_data_and_its_page_after_a_clean_stop_is_an_error(void **state)
+/* Zeros the lines with that tag, and those with a checksum page. */
+static void discard_with_pages(uint8_t tag)
 {
 	uint8_t line[ASH_BLOCK_BYTES];
 	struct sds_csum page;
 
+	for (uint64_t at = FIRST_LINE * BLOCK; at < SSD_BLOCKS * BLOCK; at += BLOCK) {
+		simdisk_peek(r.ssd, at, line);
+		if (has_tag(line, tag) || !sds_csum_decode(line, &page))
+			simdisk_poke(r.ssd, at, memset(line, 0, sizeof(line)));
+	}
+}
+
+static int lack_space(void *arg, const struct ash_disk_op *op)
+{
+	return refuse_line(arg, op) ? -ENOSPC : 0;
+}
+
+static void a_discard_on_the_ssd_leaves_the_checksums(void **state)
+{
+	uint64_t at;
+
+	begin(14, SDS_DCACHE_WRITE_BACK);
+	assert_int_equal(put(1, 0, 0, 1, 'o'), 0);
+	pulse(20);
+	at = sds_data_offset(r.store, sds_index_find(r.store, 1, 0), 0);
+	simdisk_set_fault(r.disk, lack_space, &at); /* which pauses the drain */
+	assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
+	assert_int_equal(rig_close(&r), 0);
+	discard_with_pages('a');
+	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(get(1, 0, 0), -EBADMSG);
+	rig_done(&r);
+}
+
+static void a_discard_of_data_and_its_page_after_a_clean_stop_is_an_error(void **state)
+{
 	begin(13, SDS_DCACHE_WRITE_BACK);
 	r.keeps = true;
 	assert_int_equal(put(1, 0, 0, 1, 'o'), 0);
@@ -394,11 +425,7 @@ static void a_discard_of_data_and_its_page_after_a_clean_stop_is_an_error(void *
 	stop_draining();
 	assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
 	assert_int_equal(rig_close(&r), 0);
-	for (uint64_t at = FIRST_LINE * BLOCK; at < SSD_BLOCKS * BLOCK; at += BLOCK) {
-		simdisk_peek(r.ssd, at, line);
-		if (has_tag(line, 'a') || !sds_csum_decode(line, &page))
-			simdisk_poke(r.ssd, at, memset(line, 0, sizeof(line)));
-	}
+	discard_with_pages('a');
 	assert_int_equal(rig_open(&r), 0);
 	assert_int_equal(get(1, 0, 0), -EIO);
 	rig_done(&r);
@@ -439,6 +466,7 @@ static void an_outdated_table_block_is_refused(void **state)
 	lose_a_table_write(true);
 }
 
+/* In turn each table sector in use, a whole block, and the header; with a crash in the salvage. */
 static void an_abandoned_table_exposes_no_other_data(void **state)
 {
 	unsigned bad = 0;
@@ -488,6 +516,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_bad_read_of_the_disk_is_not_cached),
 		cmocka_unit_test(shards_bypass_the_cache_until_a_client_reads_them),
 		cmocka_unit_test(a_shard_with_a_stranded_line_is_reported),
+		cmocka_unit_test(a_discard_on_the_ssd_leaves_the_checksums),
 		cmocka_unit_test(a_discard_of_data_and_its_page_after_a_clean_stop_is_an_error),
 		cmocka_unit_test(an_outdated_table_block_is_refused),
 		cmocka_unit_test(an_abandoned_table_exposes_no_other_data),

@@ -71,35 +71,66 @@ static bool is_due(const struct mdm_service *svc, const Pb__Device *dev)
 	return (up ? label->changed_seq : label->seq) > dev->label_seq;
 }
 
+static void add_label(Pb__CmdLabelSeqs *body, const Pb__Device *dev, uint64_t seq)
+{
+	Pb__LabelSeq *entry = ash_xcalloc(1, sizeof(*entry));
+
+	pb__label_seq__init(entry);
+	entry->device = dev->id;
+	entry->incarnation = dev->incarnation;
+	entry->seq = seq;
+	body->labels[body->n_labels++] = entry;
+}
+
+/* Frees the labels. */
+static void propose_labels(struct mdm_service *svc, Pb__CmdLabelSeqs *body)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	cmd.c_case = PB__COMMAND__C_LABEL_SEQS;
+	cmd.label_seqs = body;
+	if (body->n_labels)
+		svc_propose(svc, &cmd, NULL, NULL);
+	for (size_t i = 0; i < body->n_labels; i++)
+		free(body->labels[i]);
+	free(body->labels);
+}
+
 void rollback_tick(struct mdm_service *svc, uint64_t now)
 {
 	size_t most = svc->st->table[PB__KIND__KIND_DEVICE].count + 1;
-	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__CmdLabelSeqs body = PB__CMD_LABEL_SEQS__INIT;
-	Pb__LabelSeq *entries;
 
 	if (now < svc->label_seqs_ns || !mdm_gate_enabled(svc->st, ASH_GATE_ROLLBACK_DETECTION))
 		return;
 	svc->label_seqs_ns = now + REPLICATE_MS * SVC_MS;
-	entries = ash_xcalloc(most, sizeof(*entries));
 	body.labels = ash_xcalloc(most, sizeof(Pb__LabelSeq *));
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		Pb__LabelSeq *entry = &entries[body.n_labels];
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (is_due(svc, dev))
+			add_label(&body, dev, heard(svc, dev)->seq);
+	propose_labels(svc, &body);
+}
 
-		if (!is_due(svc, dev))
-			continue;
-		pb__label_seq__init(entry);
-		entry->device = dev->id;
-		entry->incarnation = dev->incarnation;
-		entry->seq = heard(svc, dev)->seq;
-		body.labels[body.n_labels++] = entry;
+/*
+ * A resync writes data of any age. The log has these numbers before the joins, so an image that
+ * lacks the end of its resync is refused, however soon after the join the cluster crashes.
+ */
+void rollback_before_joins(struct mdm_service *svc, const Pb__CmdPgBatch *batch)
+{
+	Pb__CmdLabelSeqs body = PB__CMD_LABEL_SEQS__INIT;
+
+	if (!mdm_gate_enabled(svc->st, ASH_GATE_ROLLBACK_DETECTION) || !ASH_RULE(JOIN_LABEL))
+		return;
+	body.labels = ash_xcalloc(batch->n_changes, sizeof(Pb__LabelSeq *));
+	for (size_t i = 0; i < batch->n_changes; i++) {
+		const Pb__PgChange *c = batch->changes[i];
+		const Pb__Device *dev = mdm_device(svc->st, c->device);
+
+		if (c->action == PB__PG_ACTION__PG_JOIN && dev &&
+		    dev->incarnation == c->incarnation && c->label_seq > dev->label_seq)
+			add_label(&body, dev, c->label_seq);
 	}
-	cmd.c_case = PB__COMMAND__C_LABEL_SEQS;
-	cmd.label_seqs = &body;
-	if (body.n_labels)
-		svc_propose(svc, &cmd, NULL, NULL);
-	free(body.labels);
-	free(entries);
+	propose_labels(svc, &body);
 }
 
 /* ---------------------------------------------------------------- verdicts */

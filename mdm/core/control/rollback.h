@@ -14,6 +14,8 @@
 void rollback_heard(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *stats);
 /* Replicates what was heard, when it is due. */
 void rollback_tick(struct mdm_service *svc, uint64_t now);
+/* Replicates the numbers that come with the joins of @batch. Call it before proposing @batch. */
+void rollback_before_joins(struct mdm_service *svc, const Pb__CmdPgBatch *batch);
 
 /* ASH_E_DENIED, and an event, if the disk that the SDS of @s has found is an older image. */
 struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *found);

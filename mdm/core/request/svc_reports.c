@@ -331,10 +331,12 @@ void svc_pg_report(struct mdm_session *s, uint64_t id, const Pb__PgReport *r)
 			judge(s, batch->changes[batch->n_changes - 1]);
 		}
 	}
-	if (batch->n_changes)
-		svc_call_propose(call, call->cmd, on_pgs);
-	else
+	if (!batch->n_changes) {
 		answer_pgs(call);
+		return;
+	}
+	rollback_before_joins(svc, batch);
+	svc_call_propose(call, call->cmd, on_pgs);
 }
 
 /* ---------------------------------------------------------------- fences and tombstones */

@@ -142,6 +142,7 @@ static void fill(const struct sds_pg *pg, Pb__PgChange *c)
 	if (pg->dev)
 		c->proposer_incarnation = pg->dev->label.incarnation;
 	c->reason = (char *)pg->want.reason;
+	c->label_seq = pg->want.label_seq;
 	if (pg->want.action == PB__PG_ACTION__PG_NO_ROOM)
 		c->bytes = pg->want.chunks * ASH_CHUNK_BYTES;
 }

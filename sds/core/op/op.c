@@ -542,6 +542,8 @@ void op_reply(struct sds_op *op, uint16_t status)
 		op->reply.h.mark = ash_map_version(op->s->map);
 	if (op->h.op == ASH_OP_READ_COPY && status == ASH_ST_MEDIUM)
 		op->reply.h.mark = op->read.evidence;
+	if (op->h.op == ASH_OP_SYNC_END && status == ASH_ST_OK && op->dev->store)
+		op->reply.h.mark = sds_store_label(op->dev->store)->durable_seq;
 	if (op->of_peer && status == ASH_ST_OK && (op->h.flags & ASH_F_LEASE)) {
 		/* The end is booked before the other can count. */
 		lease_by_ack(op->s, op->ses->sender);

@@ -36,7 +36,8 @@ struct sds_want {
 	bool passing;	     /* forgotten unless it is renewed, */
 	uint64_t renewed_ns; /* the last time then */
 	uint64_t device, incarnation, gen;
-	uint64_t chunks; /* NO_ROOM: of the group */
+	uint64_t chunks;    /* NO_ROOM: of the group */
+	uint64_t label_seq; /* JOIN: the replica's label that covers its resync */
 	const char *reason;
 };
 

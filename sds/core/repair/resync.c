@@ -76,6 +76,8 @@ static void took(struct sds_sync *y, const struct ash_msg *m)
 		y->pg->promised_ns = sds_now(s);
 		mdm_want(y->pg, PB__PG_ACTION__PG_JOIN, y->device, y->incarnation,
 			 "the replica is up to date");
+		if (y->pg->want.action == PB__PG_ACTION__PG_JOIN)
+			y->pg->want.label_seq = m->h.mark;
 		break;
 	default:
 		break;

@@ -448,6 +448,7 @@ int report(struct desk *d, struct desk_server *s, Pb__PgAction action, uint32_t 
 	change.expect_gen = r->gen;
 	change.device = dev;
 	change.incarnation = mdm_device(d->c.st, dev)->incarnation;
+	change.label_seq = d->joining_label_seq;
 	if (r->primary)
 		change.proposer_incarnation = r->replica[r->primary - 1].incarnation;
 	rep.n_changes = 1;

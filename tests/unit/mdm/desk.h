@@ -39,6 +39,8 @@ struct desk {
 	unsigned of_case[2048];
 	struct desk_client client[DESK_CLIENTS];
 	unsigned transfers;
+	uint64_t joining_label_seq; /* for report() */
+
 	uint64_t map_ns;   /* that it takes to make and send a map */
 	uint64_t worst_ns; /* the longest time without a turn of the log */
 };

@@ -2,6 +2,7 @@
 /* Which labels the MDM refuses as older images of a device. */
 #include "desk.h"
 #include "mdm/core/state/vtree.h"
+#include "tests/unit/rule_switch.h"
 
 #define SEQ 50
 
@@ -91,6 +92,33 @@ static void every_label_of_a_busy_device_reaches_the_log_before_the_next(void **
 		desk_pass(&d, 1000);
 		assert_int_equal(device(&d)->label_seq, seq);
 	}
+	desk_close(&d);
+}
+
+/* No heartbeat has named that label yet, and a crash of the whole cluster may come first. */
+static void an_image_from_before_a_join_is_refused_at_once(void **state)
+{
+	const struct mdm_row *r;
+	uint32_t pg = 0;
+	bool applied;
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	go_down_and_return(&d);
+	assert_int_equal(desk_open_device(&d, &desk_servers[0], d.c.dev[0], 2), 0);
+	report_label(&d, 2, SEQ, SEQ);
+	while (mdm_row_find(r = row(&d, pg), d.c.dev[0]) < 0)
+		pg++;
+	d.joining_label_seq = SEQ + 1;
+	assert_int_equal(report(&d, &desk_servers[server_of(&d, r->replica[r->primary - 1].device)],
+				PB__PG_ACTION__PG_JOIN, pg, d.c.dev[0], &applied),
+			 0);
+	assert_true(applied);
+	assert_int_equal(device(&d)->label_seq, SEQ + 1);
+	go_down_and_return(&d);
+	assert_int_equal(show_label(&d, SEQ, false), ASH_E_DENIED);
+	assert_int_equal(show_label(&d, SEQ + 1, false), 0);
 	desk_close(&d);
 }
 
@@ -186,17 +214,20 @@ static void each_range_of_differing_blocks_raises_one_event(void **state)
 	desk_close(&d);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(before_the_upgrade_it_detects_without_replicating),
 		cmocka_unit_test(an_idle_device_causes_no_log_entries),
 		cmocka_unit_test(every_label_of_a_busy_device_reaches_the_log_before_the_next),
+		cmocka_unit_test(an_image_from_before_a_join_is_refused_at_once),
 		cmocka_unit_test(a_server_restored_with_its_memory_is_refused),
 		cmocka_unit_test(numbers_of_another_incarnation_do_not_count),
 		cmocka_unit_test(only_a_refused_image_that_can_be_opened_is_accepted),
 		cmocka_unit_test(each_range_of_differing_blocks_raises_one_event),
 	};
 
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

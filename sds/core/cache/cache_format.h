@@ -60,7 +60,7 @@ struct sds_share_list {
 };
 
 struct sds_kept_line {
-	uint64_t block; /* of the disk; 0: the line is not listed */
+	uint64_t block; /* of the disk; 0: the line is not clean */
 	uint32_t crc;
 	bool referenced;
 };

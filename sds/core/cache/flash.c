@@ -40,7 +40,7 @@ uint64_t dc_ssd_oldest_ns(const struct dc_tier *t)
 
 /* ------------------------------------------------------------ lines */
 
-/* Lines that were dirty at a crash have no checksum here; the store verifies those. */
+/* Lines that were dirty at a restart have no checksum here; the store verifies those. */
 static bool verifies(const struct dc_request *r, size_t i)
 {
 	const struct dc_line *line = &r->tier->lines.line[r->slot[i]];
@@ -63,19 +63,12 @@ static void wear(struct dc_tier *t, uint32_t slot)
 	t->recent_errors++;
 }
 
-/*
- * The SSD has lost or changed it while it was not in use, which says nothing about the slot. Giving
- * up the SSD would also forget the checksums of the other dirty lines.
- */
+/* The SSD has lost or changed it while it was not in use, which says nothing about the slot. */
 static void drop_kept(struct dc_tier *t, uint32_t slot)
 {
 	if (t->lines.line[slot].bad)
 		return;
 	dc_line_set_bad(&t->lines, slot, true);
-	if (t->lines.line[slot].state == DC_DIRTY) {
-		t->stats.errors++;
-		return;
-	}
 	t->stats.kept_bytes -= ASH_BLOCK_BYTES;
 	t->stats.dropped_bytes += ASH_BLOCK_BYTES;
 }

@@ -7,8 +7,6 @@
  * store has left on the disk. Every opening, by any release, changes the label before anything
  * else, so a matching label proves that the disk is unchanged. The header forgets the list before
  * a line is written again, which proves the same for the SSD.
- *
- * The list has the checksums of the dirty lines too, so that their damage counts against the SSD.
  */
 #include <sys/param.h>
 
@@ -91,7 +89,7 @@ static void write_header(struct dc_tier *t)
 {
 	dc_versions_put_in_header(t);
 	sds_share_header_encode(&t->header, t->meta);
-	if (t->warm.list.tag)
+	if (t->warm.list.clean_lines)
 		sds_share_list_encode(&t->warm.list, t->meta);
 	dc_meta_submit(t, ASH_DISK_WRITE, 0, 1, header_written);
 }
@@ -133,13 +131,10 @@ static void encode_block(struct dc_tier *t, uint32_t index, uint8_t out[ASH_BLOC
 	struct sds_kept_line kept[SDS_SHARE_LIST_LINES] = {0};
 	uint32_t first = index * SDS_SHARE_LIST_LINES;
 
-	for (uint32_t i = 0; i < SDS_SHARE_LIST_LINES && first + i < t->lines.count; i++) {
+	for (uint32_t i = 0; i < SDS_SHARE_LIST_LINES && first + i < t->warm.list.first; i++) {
 		const struct dc_line *line = &t->lines.line[first + i];
 
-		if (line->state == DC_DIRTY && line->crc_known)
-			kept[i] = (struct sds_kept_line){line->block, line->crc, false};
-		if (first + i >= t->warm.list.first || line->state != DC_CLEAN || line->bad ||
-		    line->worn || !line->crc_known)
+		if (line->state != DC_CLEAN || line->bad || line->worn || !line->crc_known)
 			continue;
 		kept[i] = (struct sds_kept_line){line->block, line->crc, line->referenced};
 		t->warm.listed++;
@@ -187,14 +182,14 @@ static void begin_list(struct dc_tier *t)
 
 	t->warm.state = DC_WARM_SAVING;
 	list->clean_lines = l->used - l->dirty;
-	if (!l->used) {
+	if (!list->clean_lines) {
 		if (dc_is_bound(t) && !dc_versions_are_in_header(t))
 			write_header(t);
 		else
 			dc_tier_stop(t, 0);
 		return;
 	}
-	list->tag = t->port->rand64(t->port) | 1;
+	list->tag = t->port->rand64(t->port);
 	list->lines = list->first = l->count;
 	list->hand = l->hand;
 	list->wrapped = l->wrapped;
@@ -279,16 +274,12 @@ static void load_block(struct dc_tier *t, uint32_t index, const uint8_t in[ASH_B
 		return;
 	for (uint32_t i = 0; i < SDS_SHARE_LIST_LINES; i++)
 		dc_line_prefetch(l, kept[i].block);
-	for (uint32_t i = 0; i < SDS_SHARE_LIST_LINES && first + i < l->count; i++) {
+	for (uint32_t i = 0; i < SDS_SHARE_LIST_LINES && first + i < t->warm.list.first; i++) {
 		uint32_t slot = (uint32_t)first + i;
 		struct dc_line *line = &l->line[slot];
 
-		if (line->state == DC_DIRTY && line->block == kept[i].block) {
-			line->crc = kept[i].crc;
-			line->crc_known = line->kept = 1;
-		}
-		if (slot >= t->warm.list.first || !dc_is_cacheable(t, kept[i].block) ||
-		    line->state != DC_FREE || dc_line_find(l, kept[i].block) != DC_NONE)
+		if (!dc_is_cacheable(t, kept[i].block) || line->state != DC_FREE ||
+		    dc_line_find(l, kept[i].block) != DC_NONE)
 			continue;
 		dc_line_reserve_at(l, slot, kept[i].block);
 		dc_line_set(l, slot, DC_CLEAN);

@@ -375,7 +375,8 @@ bool dev_cache_lost_data(const struct sds_dev *dev)
 	struct sds_dcache_stats stats;
 
 	sds_dcache_stats(dev->cache.ssd, &stats);
-	return stats.lost_blocks || dev->cache.salvages;
+	/* A line that could not be read before the operator's consent may return garbage now. */
+	return stats.lost_blocks || dev->cache.salvages || is_abandoned(dev);
 }
 
 const char *dev_cache_try_salvage(struct sds_dev *dev)

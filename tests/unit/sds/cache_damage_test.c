@@ -416,21 +416,6 @@ static void a_discard_on_the_ssd_leaves_the_checksums(void **state)
 	rig_done(&r);
 }
 
-static void a_discard_of_data_and_its_page_after_a_clean_stop_is_an_error(void **state)
-{
-	begin(13, SDS_DCACHE_WRITE_BACK);
-	r.keeps = true;
-	assert_int_equal(put(1, 0, 0, 1, 'o'), 0);
-	pulse(20);
-	stop_draining();
-	assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
-	assert_int_equal(rig_close(&r), 0);
-	discard_with_pages('a');
-	assert_int_equal(rig_open(&r), 0);
-	assert_int_equal(get(1, 0, 0), -EIO);
-	rig_done(&r);
-}
-
 /* The SSD loses the last write of a table block. It is not refused without that fault. */
 static void lose_a_table_write(bool crash)
 {
@@ -517,7 +502,6 @@ int main(int argc, char **argv)
 		cmocka_unit_test(shards_bypass_the_cache_until_a_client_reads_them),
 		cmocka_unit_test(a_shard_with_a_stranded_line_is_reported),
 		cmocka_unit_test(a_discard_on_the_ssd_leaves_the_checksums),
-		cmocka_unit_test(a_discard_of_data_and_its_page_after_a_clean_stop_is_an_error),
 		cmocka_unit_test(an_outdated_table_block_is_refused),
 		cmocka_unit_test(an_abandoned_table_exposes_no_other_data),
 	};

@@ -4,7 +4,9 @@
  *
  * libraft takes any checksum error in an open segment for a torn write, and truncates the log
  * there. A torn write never reaches a durable entry, so a log that ends before the mark is damaged.
- * The mark is only a lower bound: it is written late, and ignored if it is invalid.
+ * The mark is only a lower bound: it is written late, and ignored if it is invalid. A sole voter
+ * has no other member to restore an entry from, so its entries commit only once the mark covers
+ * them.
  */
 #include <endian.h>
 #include <errno.h>
@@ -63,7 +65,25 @@ static void mark_written(uv_work_t *work, int status)
 		ash_log(ASH_LOG_WARN, "event=commit_mark_failed path=%s error=\"%s\"", mark->path,
 			strerror(mark->error));
 	mark->logged_error = mark->error;
+	mark->written = mark->index;
 	mark->writing = false;
+	raft_report_appends(ash_container_of(mark, struct mdm_raft, mark));
+}
+
+static void start_write(struct mdm_raft *r, raft_index index)
+{
+	struct raft_commit_mark *mark = &r->mark;
+
+	mark->index = index;
+	mark->next_ms = uv_now(&r->uv) + RAFT_TICK_MS;
+	mark->writing = uv_queue_work(&r->uv, &mark->work, write_mark, mark_written) == 0;
+}
+
+bool raft_mark_cover(struct mdm_raft *r, raft_index index, raft_index stored)
+{
+	if (!r->mark.writing && r->mark.index < index)
+		start_write(r, stored);
+	return index <= r->mark.written || !r->mark.writing;
 }
 
 void raft_mark_advance(struct mdm_raft *r)
@@ -73,7 +93,5 @@ void raft_mark_advance(struct mdm_raft *r)
 
 	if (r->dead || mark->writing || index <= mark->index || uv_now(&r->uv) < mark->next_ms)
 		return;
-	mark->index = index;
-	mark->next_ms = uv_now(&r->uv) + RAFT_TICK_MS;
-	mark->writing = uv_queue_work(&r->uv, &mark->work, write_mark, mark_written) == 0;
+	start_write(r, index);
 }

@@ -19,6 +19,9 @@
 struct append {
 	struct ash_list link; /* r->appends, the oldest first */
 	uint64_t since_ns;
+	raft_index last;
+	bool done, needs_mark;
+	int status;
 	struct raft_io_append mine, *theirs;
 	raft_io_append_cb cb;
 	struct mdm_raft *r;
@@ -65,6 +68,34 @@ void raft_look_at_disk(struct mdm_raft *r)
 
 /* ------------------------------------------------------------ entries */
 
+static bool is_sole_voter(struct mdm_raft *r)
+{
+	const struct raft_configuration *c = &r->raft.configuration;
+
+	for (unsigned i = 0; i < c->n; i++)
+		if (c->servers[i].role == RAFT_VOTER && c->servers[i].id != r->id)
+			return false;
+	return raft_state(&r->raft) == RAFT_LEADER;
+}
+
+void raft_report_appends(struct mdm_raft *r)
+{
+	while (!ash_list_empty(&r->appends)) {
+		struct append *a = ash_list_first(&r->appends, struct append, link);
+
+		if (!a->done)
+			return;
+		if (a->needs_mark && r->closing)
+			a->status = RAFT_CANCELED;
+		else if (a->needs_mark && !r->dead && !raft_mark_cover(r, a->last, r->stored_alone))
+			return;
+		ash_list_remove(&a->link);
+		if (!r->dead)
+			a->cb(a->theirs, a->status);
+		free(a);
+	}
+}
+
 static void on_appended(struct raft_io_append *mine, int status)
 {
 	struct append *a = ash_container_of(mine, struct append, mine);
@@ -72,10 +103,12 @@ static void on_appended(struct raft_io_append *mine, int status)
 
 	if (status && !r->closing)
 		refused(r, "the disk refused entries", status);
-	if (!r->dead)
-		a->cb(a->theirs, status ? RAFT_CANCELED : 0);
-	ash_list_remove(&a->link);
-	free(a);
+	a->done = true;
+	a->status = status ? RAFT_CANCELED : 0;
+	a->needs_mark = !status && is_sole_voter(r);
+	if (a->needs_mark)
+		r->stored_alone = a->last;
+	raft_report_appends(r);
 }
 
 static int append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
@@ -89,6 +122,7 @@ static int append(struct raft_io *io, struct raft_io_append *req, const struct r
 		return 0;
 	a = ash_xcalloc(1, sizeof(*a));
 	*a = (struct append){.since_ns = uv_hrtime(), .theirs = req, .cb = cb, .r = r};
+	a->last = raft_last_index(&r->raft); /* libraft counts the entries before it writes them */
 	if (ash_list_empty(&r->appends))
 		io->errmsg[0] = '\0';
 	ash_list_push_back(&r->appends, &a->link);

@@ -130,6 +130,7 @@ static void begin_close(struct mdm_raft *r)
 	r->closing = true;
 	mdm_raft_set_paths(r, NULL, 0);
 	raft_close(&r->raft, on_closed);
+	raft_report_appends(r); /* libraft's I/O does not wait for the commit mark */
 }
 
 static int open_log(struct mdm_raft *r, const char *dir, uint64_t id, const char *address,

@@ -41,6 +41,7 @@ struct raft_change_op {
 struct raft_commit_mark {
 	char path[PATH_MAX];
 	raft_index index;
+	raft_index written; /* by the last write that has ended, even with an error */
 	uint64_t next_ms;
 	bool writing;
 	int error, logged_error;
@@ -83,6 +84,7 @@ struct mdm_raft {
 	int (*send_io)(struct raft_io *io, struct raft_io_send *req, const struct raft_message *msg,
 		       raft_io_send_cb cb);
 	struct ash_list appends; /* disk.c: what the disk has not confirmed; and libraft's own */
+	raft_index stored_alone; /* the last entry that became durable with no other voter */
 	int (*append_io)(struct raft_io *io, struct raft_io_append *req,
 			 const struct raft_entry entries[], unsigned n, raft_io_append_cb cb);
 	int (*put_io)(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
@@ -153,9 +155,16 @@ bool raft_paths_is_retired(const struct mdm_raft *r, raft_id id, const char *add
 /* disk.c; before libraft uses the I/O */
 void raft_watch_disk(struct mdm_raft *r);
 void raft_look_at_disk(struct mdm_raft *r);
+/* Reports completed appends to libraft in order, except those that wait for the commit mark. */
+void raft_report_appends(struct mdm_raft *r);
 /* commit_mark.c. The index stays 0 without a valid mark in @dir. */
 void raft_mark_load(struct raft_commit_mark *mark, const char *dir);
 void raft_mark_advance(struct mdm_raft *r);
+/*
+ * False: the mark does not cover @index yet, and raft_report_appends() follows. The entries up to
+ * @stored, which is at least @index, must be durable and safe from truncation.
+ */
+bool raft_mark_cover(struct mdm_raft *r, raft_index index, raft_index stored);
 /* check.c; false: libraft must not read it. */
 bool raft_log_is_whole(const char *dir, char *ret_why, size_t room);
 /* Index of the newest snapshot file; 0 = none. */

@@ -714,6 +714,34 @@ static void the_commit_mark_is_made_durable(void **state)
 	node_free(n, dir);
 }
 
+static const char *apply_if_marked(void *arg, const uint8_t *data, size_t bytes, uint64_t index)
+{
+	assert_true(index <= synced_mark);
+	return on_apply(arg, data, bytes, index);
+}
+
+/* No other member could restore an entry that damage has made look like a torn write. */
+static void a_sole_voter_applies_only_what_its_mark_covers(void **state)
+{
+	struct mdm_raft_events checked = events;
+	char dir[sizeof(PLACE)], address[32];
+	struct mdm_raft_member self = {.id = 1, .address = address};
+	struct ash_error err = ash_error_ok();
+	struct node *n = node_new(dir);
+
+	synced_mark = 0;
+	checked.apply = apply_if_marked;
+	snprintf(address, sizeof(address), "127.0.0.1:%u", free_port());
+	n->raft = mdm_raft_new(n->loop, dir, a_system, 1, address, &self, 1, &checked, n, &err);
+	assert_non_null(n->raft);
+	run(n);
+	propose(n);
+	propose(n);
+	assert_int_equal(synced_mark, n->last_index);
+	mdm_raft_free(n->raft);
+	node_free(n, dir);
+}
+
 static void on_elected(void *arg, bool leads, uint64_t leader)
 {
 	if (leader)
@@ -822,6 +850,7 @@ int main(void)
 		cmocka_unit_test(a_snapshot_that_was_cut_off_is_told),
 		cmocka_unit_test(a_refused_write_ends_the_log),
 		cmocka_unit_test(the_commit_mark_is_made_durable),
+		cmocka_unit_test(a_sole_voter_applies_only_what_its_mark_covers),
 		cmocka_unit_test(a_vote_that_comes_late_counts_in_the_end),
 		cmocka_unit_test(election_timeouts_are_seeded_by_the_kernel),
 	};

@@ -99,6 +99,7 @@ struct sdc *sdc_new(struct ash_port *port, struct ash_ctl *ctl, const struct sdc
 	sdc->buf_waiter.fn = on_buffer;
 	sdc->register_timer.fn = sdc_register_tick;
 	sdc->map_timer.fn = sdc_map_tick;
+	sdc->sharing_timer.fn = sdc_sharing_tick;
 	ash_list_init(&sdc->free);
 	ash_list_init(&sdc->free_flush);
 	ash_list_init(&sdc->parked);
@@ -202,6 +203,7 @@ void sdc_stop(struct sdc *sdc, void (*done)(void *arg), void *arg)
 	sdc->stopped_arg = arg;
 	ash_timer_cancel(sdc->port->timers, &sdc->register_timer);
 	ash_timer_cancel(sdc->port->timers, &sdc->map_timer);
+	ash_timer_cancel(sdc->port->timers, &sdc->sharing_timer);
 	ash_timer_cancel(sdc->port->timers, &sdc->report_timer);
 	for (peer = sdc->peers; peer; peer = peer->next) {
 		ash_monitor_stop(&peer->monitor);
@@ -222,6 +224,7 @@ void sdc_abandon(struct sdc *sdc)
 		return;
 	ash_timer_cancel(sdc->port->timers, &sdc->register_timer);
 	ash_timer_cancel(sdc->port->timers, &sdc->map_timer);
+	ash_timer_cancel(sdc->port->timers, &sdc->sharing_timer);
 	ash_timer_cancel(sdc->port->timers, &sdc->report_timer);
 	if (sdc->buf_waiter.queued)
 		ash_bufs_unwait(sdc->port->bufs, &sdc->buf_waiter);

@@ -245,7 +245,7 @@ struct sdc {
 	bool map_wanted; /* until an answer has brought it */
 	bool renewing;	 /* a path number is used up: all opens get a new epoch */
 	uint64_t map_asked_ns, sum_told_ns;
-	struct ash_timer register_timer, map_timer, report_timer;
+	struct ash_timer register_timer, map_timer, report_timer, sharing_timer;
 	char refusal[256]; /* why the MDM would not register us */
 	struct sdc_req *req;
 	uint32_t reqs;
@@ -268,6 +268,11 @@ struct sdc {
 	void (*stopped)(void *arg);
 	void *stopped_arg;
 };
+
+/* sharing.c */
+/* Confirms each volume of which the map calls this client unaware, until it no longer does. */
+void sdc_confirm_sharing(struct sdc *sdc);
+void sdc_sharing_tick(struct ash_timer *timer);
 
 /* sdc.c */
 /* At most once a second for what *told_ns stands for. */

@@ -86,7 +86,9 @@ void sdc_vol_refresh(struct sdc_vol *vol)
 		vol->mapping_version = m->version;
 	}
 	vol->read_only = vol->asked_read_only || vol->mapped_read_only;
-	vol->shared = !m || m->shared;
+	vol->shared = !m || m->shared || ash_map_version(sdc->map) < vol->epoch;
+	if (v && v->unaware_sdc == sdc->id)
+		sdc_confirm_sharing(sdc);
 	sdc_nearest_follow(vol);
 	if (m) {
 		ash_limits_for(&m->limits, vol->size, &iops, &bytes_per_s);

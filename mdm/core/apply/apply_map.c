@@ -172,9 +172,26 @@ static struct ash_error map_check(const struct mdm_state *st, const void *body)
 	return ash_failed(&err) || c->read_only ? err : mdm_check_writable(st, vol);
 }
 
+static void set_unaware(struct mdm_state *st, uint64_t volume, uint64_t sdc)
+{
+	Pb__Volume *vol = mdm_volume(st, volume);
+
+	vol->unaware_sdc = sdc;
+	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+}
+
+static void clear_unaware(struct mdm_state *st, const Pb__Mapping *m)
+{
+	const Pb__Volume *vol = mdm_volume(st, m->volume);
+
+	if (vol && vol->unaware_sdc == m->sdc)
+		set_unaware(st, m->volume, 0);
+}
+
 /*
  * Whoever had the volume alone has it no more, and has to know: it may not take its own writes for
- * all that a flush has to make durable.
+ * all that a flush has to make durable. Until it confirms that, the SDSs make the other clients'
+ * writes durable at once.
  */
 static void share_others(struct mdm_state *st, uint64_t volume)
 {
@@ -183,6 +200,8 @@ static void share_others(struct mdm_state *st, uint64_t volume)
 			continue;
 		m->shared = true;
 		mdm_touch(st, PB__KIND__KIND_MAPPING, m);
+		if (m->epoch > m->created && mdm_gate_enabled(st, ASH_GATE_CONFIRMED_SHARING))
+			set_unaware(st, volume, m->sdc);
 	}
 }
 
@@ -283,7 +302,14 @@ static struct ash_error open_check(const struct mdm_state *st, const void *body)
 		return ash_error_make(ASH_E_DENIED,
 				      "a newer open of SDC \"%s\" has taken volume \"%s\"",
 				      SDC_NAME(st, c->sdc), vol->name);
-	return mdm_check_open_layout(st, c);
+	if (!c->confirms_version)
+		return mdm_check_open_layout(st, c);
+	if (vol->unaware_sdc != c->sdc || c->renews != m->epoch || c->confirms_version < m->version)
+		return ash_error_make(
+			ASH_E_STALE,
+			"the mapping of volume \"%s\" has changed since map version %llu",
+			vol->name, (unsigned long long)c->confirms_version);
+	return ash_error_ok();
 }
 
 static bool is_published(const struct mdm_state *st, const Pb__Mapping *m)
@@ -306,6 +332,10 @@ static void open_apply(struct mdm_state *st, const void *body, struct mdm_result
 	Pb__Mapping *m = mdm_find_mapping(st, c->volume, c->sdc);
 
 	res->id = m->id;
+	if (c->confirms_version) {
+		clear_unaware(st, m);
+		return;
+	}
 	/* A restarted target node has lost its range locks, so its earlier I/O must drain too. */
 	if (!c->renews && mdm_publication_using(st, c->volume)) {
 		mdm_mapping_fence(st, m);
@@ -370,6 +400,7 @@ void mdm_apply_unmap(struct mdm_state *st, Pb__Mapping *m, bool force)
 			  VOLUME_NAME(st, m->volume), SDC_NAME(st, m->sdc));
 	else
 		mdm_mapping_fence(st, m);
+	clear_unaware(st, m);
 	mdm_remove(st, PB__KIND__KIND_MAPPING, m->id);
 }
 

@@ -250,6 +250,26 @@ static void on_opened(struct mdm_service *svc, void *arg, int result, const stru
 	wait_for_servers(call);
 }
 
+static void confirm_sharing(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdOpen c = PB__CMD_OPEN__INIT;
+	struct ash_error err;
+
+	c.volume = r->volume_id;
+	c.sdc = s->sdc;
+	c.renews = r->renews;
+	c.confirms_version = r->confirms_version;
+	cmd.c_case = PB__COMMAND__C_OPEN;
+	cmd.open = &c;
+	/* Without the feature no SDC is unaware, so the check keeps the field out of the log. */
+	err = mdm_check(s->svc->st, &cmd);
+	if (ash_failed(&err))
+		svc_reply_error(s, id, &err);
+	else
+		svc_call_propose(svc_call_new(s, id), &cmd, svc_call_done);
+}
+
 void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r)
 {
 	struct mdm_service *svc = s->svc;
@@ -266,6 +286,10 @@ void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r
 		err = ash_error_make(ASH_E_NOT_FOUND,
 				     "there is no volume \"%s\"; see `ashlar volume list`",
 				     r->volume);
+	if (!ash_failed(&err) && r->confirms_version) {
+		confirm_sharing(s, id, r);
+		return;
+	}
 	c.volume = vol ? vol->id : 0;
 	c.sdc = s->sdc;
 	c.renews = r->renews;

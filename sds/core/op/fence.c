@@ -41,7 +41,7 @@ static bool has_remote_replica(const struct sds_pg *pg)
 	return false;
 }
 
-/* Clients before 0.5.0 send no tag, and a relayed request does not carry its client's. */
+/* Clients in VMs or before 0.5.0 send no tag, and a relayed request lacks its client's. */
 static bool runs_elsewhere(const struct sds_session *ses)
 {
 	uint32_t own = ses->s->cfg.kernel_tag;
@@ -134,6 +134,9 @@ uint16_t fence_client(struct sds_op *op)
 		return behind(s);
 	op->dev = pg->dev;
 	op->confirm |= may_be_paused_together(op);
+	/* That client's flushes may not cover other clients' changes yet. */
+	if (vol->unaware_sdc && vol->unaware_sdc != op->sender->id && op_is_change(op))
+		op->h.flags |= ASH_F_FUA;
 	op->lock_key = chain_volume_key(vol);
 	op->layered = vol->layer != vol->node || vol->next_layer;
 	op->layer = 0;

@@ -151,6 +151,55 @@ static void sharing_ends_once_running_servers_have_fenced(void **state)
 	assert_false(mapping(0)->shared);
 }
 
+static int confirm_sharing(uint64_t epoch, uint64_t version)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__OpenVolume open = PB__OPEN_VOLUME__INIT;
+
+	open.volume_id = vol->id;
+	open.renews = epoch;
+	open.confirms_version = version;
+	req.r_case = PB__REQUEST__R_OPEN_VOLUME;
+	req.open_volume = &open;
+	return desk_ask(holder, &req);
+}
+
+static void only_the_current_open_with_a_new_map_confirms_sharing(void **state)
+{
+	uint64_t before = d.c.st->version, epoch = mapping(0)->epoch;
+
+	assert_int_equal(map_volume(&d.c, vol->id, sdc[1], true), 0);
+	assert_int_equal(vol->unaware_sdc, sdc[0]);
+	assert_int_equal(confirm_sharing(epoch, before), ASH_E_STALE);
+	assert_int_equal(confirm_sharing(0, d.c.st->version), ASH_E_STALE);
+	assert_int_equal(confirm_sharing(epoch - 1, d.c.st->version), ASH_E_DENIED);
+	assert_int_equal(vol->unaware_sdc, sdc[0]);
+	assert_int_equal(confirm_sharing(epoch, d.c.st->version), 0);
+	assert_int_equal(vol->unaware_sdc, 0);
+	assert_int_equal(mapping(0)->epoch, epoch);
+}
+
+static void an_unmapped_client_need_not_confirm_sharing(void **state)
+{
+	assert_int_equal(map_volume(&d.c, vol->id, sdc[1], true), 0);
+	assert_int_equal(map_volume(&d.c, vol->id, sdc[2], true), 0);
+	assert_int_equal(unmap_volume(&d.c, vol->id, sdc[1], false), 0);
+	assert_int_equal(vol->unaware_sdc, sdc[0]);
+	assert_int_equal(unmap_volume(&d.c, vol->id, sdc[0], false), 0);
+	assert_int_equal(vol->unaware_sdc, 0);
+}
+
+static void sharing_is_not_confirmed_before_its_feature(void **state)
+{
+	unsigned proposed = d.proposed;
+
+	d.c.st->system->features &= ~ASH_GATE_CONFIRMED_SHARING;
+	assert_int_equal(map_volume(&d.c, vol->id, sdc[1], true), 0);
+	assert_int_equal(vol->unaware_sdc, 0);
+	assert_int_equal(confirm_sharing(mapping(0)->epoch, d.c.st->version), ASH_E_STALE);
+	assert_int_equal(d.proposed, proposed);
+}
+
 static void an_old_client_stays_shared(void **state)
 {
 	Pb__Request req = PB__REQUEST__INIT;
@@ -284,6 +333,9 @@ int main(void)
 		TEST(only_the_first_of_two_takeovers_wins),
 		TEST(a_move_needs_exactly_one_mapping),
 		TEST(sharing_ends_once_running_servers_have_fenced),
+		TEST(only_the_current_open_with_a_new_map_confirms_sharing),
+		TEST(an_unmapped_client_need_not_confirm_sharing),
+		TEST(sharing_is_not_confirmed_before_its_feature),
 		TEST(an_old_client_stays_shared),
 		TEST(the_access_mode_changes_under_an_open),
 		TEST(labels_are_sorted_replaced_and_removed),

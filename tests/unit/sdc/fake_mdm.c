@@ -51,6 +51,7 @@ static void build_map(struct fake *f, struct one_map *m)
 	m->mapping.created = f->created;
 	m->mapping.renewed = f->renewed;
 	m->mapping.shared = f->shared;
+	m->map.volumes[0]->unaware_sdc = f->unaware ? m->mapping.sdc : 0;
 	m->mapping.read_only = f->read_only;
 	m->mapping.limits = &f->limits;
 	m->pool.version = f->version;
@@ -94,6 +95,9 @@ static void answer_open(struct fake *f, const Pb__OpenVolume *req, struct one_re
 		one_reply_refused(r, ASH_E_DENIED, "volume \"v1\" is not mapped");
 	} else if (req->renews && req->renews != f->epoch) {
 		one_reply_refused(r, ASH_E_DENIED, "a newer open has taken the volume");
+	} else if (req->confirms_version) {
+		f->unaware = req->confirms_version < f->version;
+		fake_commit(f, true);
 	} else {
 		f->opens++;
 		fake_commit(f, true);

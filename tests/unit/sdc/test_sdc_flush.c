@@ -56,6 +56,25 @@ static void test_a_shared_volume_flushes_everybody_always(void **state)
 	}
 }
 
+static void test_sharing_is_confirmed_once_an_mdm_is_reachable(void **state)
+{
+	uint64_t opens = f.opens, calls;
+
+	f.unaware = f.shared = true;
+	fake_commit(&f, true);
+	fake_run(&f, f.latency_ns + 1, NULL);
+	fake_ctl_set(&f, false);
+	fake_run(&f, 3000 * FAKE_MS, NULL);
+	assert_true(f.unaware);
+	fake_ctl_set(&f, true);
+	fake_run(&f, 3000 * FAKE_MS, NULL);
+	assert_false(f.unaware);
+	assert_int_equal(f.opens, opens);
+	calls = f.ctl_calls;
+	fake_run(&f, 3000 * FAKE_MS, NULL);
+	assert_int_equal(f.ctl_calls, calls);
+}
+
 static void test_a_write_through_primary_with_a_write_back_second_is_flushed(void **state)
 {
 	f.write_back[1] = true; /* second copy of what SDS 0 leads */
@@ -454,6 +473,7 @@ int main(void)
 		RIG_TEST(test_flush_waits_for_a_dead_primary_until_it_is_replaced),
 		RIG_TEST(test_a_failed_flush_is_told_and_not_forgotten),
 		RIG_TEST(test_a_flush_tells_of_lost_caches_once),
+		RIG_TEST(test_sharing_is_confirmed_once_an_mdm_is_reachable),
 		RIG_TEST(test_lost_caches_without_unflushed_writes_are_no_error),
 		RIG_TEST(test_a_flush_fails_after_a_split_write_lost_its_first_part),
 		RIG_TEST(test_a_write_with_fua_is_not_lost_with_the_caches),

@@ -285,6 +285,38 @@ static void a_question_in_vain_is_repeated_with_the_next_tick(void **state)
 	side_free(r.x);
 }
 
+static bool gets_fua(struct rig *r, uint64_t unaware_sdc, uint8_t kind)
+{
+	struct ash_map_volume *vol = (void *)ash_map_volume_by_node(r->x->s.map, NODE);
+	struct sds_op op = {.s = &r->x->s,
+			    .ses = &r->client[0].ses,
+			    .sender = &r->client[0].sender,
+			    .h = {.op = kind,
+				  .node = NODE,
+				  .mark = EPOCH,
+				  .gen = r->x->pg.row.gen,
+				  .length = ASH_BLOCK_BYTES}};
+
+	vol->unaware_sdc = unaware_sdc;
+	assert_int_equal(fence_client(&op), 0);
+	return op.h.flags & ASH_F_FUA;
+}
+
+static void changes_are_durable_until_the_other_client_confirms_sharing(void **state)
+{
+	struct rig r;
+	uint64_t self;
+
+	rig_init(&r, SDS_CONFIRM_SHARED);
+	self = r.client[0].sender.id;
+	assert_true(gets_fua(&r, self + 1, ASH_OP_WRITE));
+	assert_true(gets_fua(&r, self + 1, ASH_OP_DISCARD));
+	assert_false(gets_fua(&r, self + 1, ASH_OP_READ));
+	assert_false(gets_fua(&r, self, ASH_OP_WRITE));
+	assert_false(gets_fua(&r, 0, ASH_OP_WRITE));
+	side_free(r.x);
+}
+
 static void a_sole_copy_asks_nobody(void **state)
 {
 	struct rig r;
@@ -310,6 +342,7 @@ int main(void)
 		cmocka_unit_test(acknowledges_confirm_reads),
 		cmocka_unit_test(a_question_in_vain_is_repeated_with_the_next_tick),
 		cmocka_unit_test(a_sole_copy_asks_nobody),
+		cmocka_unit_test(changes_are_durable_until_the_other_client_confirms_sharing),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -26,6 +26,10 @@ void group_merge_register(Pb__SdsRegister *to, Pb__SdsRegister *from)
 {
 	MOVE(to, from, endpoints);
 	MOVE(to, from, devices);
+	if (!to->witnessed) {
+		to->witnessed = from->witnessed;
+		from->witnessed = NULL;
+	}
 	to->row_gen = MAX(to->row_gen, from->row_gen);
 	if (to->map_version && (!from->map_version || from->map_version > to->map_version)) {
 		to->map_version = from->map_version;

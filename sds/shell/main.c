@@ -27,6 +27,7 @@
 #include "sds/shell/options.h"
 #include "sds/shell/reactor_plan.h"
 #include "sds/shell/relocated.h"
+#include "sds/shell/saved_labels.h"
 #include "sds/shell/saved_map.h"
 #include "sds/shell/workers.h"
 
@@ -40,6 +41,7 @@ struct shell {
 	struct ash_mgmt *mgmt;
 	struct sds_workers *workers;
 	struct sds_saved_map *saved_map;
+	struct sds_saved_labels *saved_labels;
 	struct sds_cfg cfg;
 	ev_signal term, intr;
 	ev_timer stop_timer;
@@ -68,6 +70,12 @@ static void on_map(void *opener, const Pb__Map *map, uint64_t self)
 static void report_saved_map(void *opener, Pb__SdsRegister *reg)
 {
 	sds_saved_map_report(shell.saved_map, reg);
+	reg->witnessed = sds_saved_labels_get(shell.saved_labels);
+}
+
+static void witness_labels(void *opener, const Pb__WitnessedLabels *labels)
+{
+	sds_saved_labels_add(shell.saved_labels, labels);
 }
 
 static void on_map_saved(void *arg)
@@ -227,7 +235,8 @@ static void let_go(void)
 static int run(struct shell *sh)
 {
 	const struct sds_shell_ops hooks = {.map_applied = on_map,
-					    .report_saved_map = report_saved_map};
+					    .report_saved_map = report_saved_map,
+					    .witness_labels = witness_labels};
 	struct ash_error err;
 
 	ash_memory_secure(ASH_OOM_SDS);
@@ -238,6 +247,7 @@ static int run(struct shell *sh)
 	if (ash_failed(&err))
 		ash_log(ASH_LOG_WARN, "event=exit_report_unavailable why=\"%s\"", err.message);
 	sh->saved_map = sds_saved_map_new(sh->reactor, sh->opts.state_dir);
+	sh->saved_labels = sds_saved_labels_new(sh->reactor, sh->opts.state_dir);
 	start_watchers(sh);
 	err = sds_workers_start(sh->workers, ash_mgmt_ctl(sh->mgmt), &sh->cfg, &hooks);
 	if (ash_failed(&err))
@@ -255,6 +265,7 @@ static int run(struct shell *sh)
 	sds_workers_end(sh->workers);
 	ash_mgmt_free(sh->mgmt);
 	sds_saved_map_free(sh->saved_map);
+	sds_saved_labels_free(sh->saved_labels);
 	ash_log(ASH_LOG_NOTICE, "event=ended");
 	let_go();
 	return 0;

@@ -200,8 +200,7 @@ void sds_saved_map_report(struct sds_saved_map *saved, Pb__SdsRegister *reg)
 	part->data.len = left < PART_BYTES ? left : PART_BYTES;
 }
 
-/* Left by a crash during ash_file_replace(). */
-static void remove_temporaries(const char *path)
+void sds_remove_temporaries(const char *path)
 {
 	char pattern[ASH_STATE_PATH_BYTES + 16];
 	glob_t found;
@@ -238,7 +237,7 @@ struct sds_saved_map *sds_saved_map_new(struct ash_reactor *reactor, const char 
 
 	saved->reactor = reactor;
 	snprintf(saved->path, sizeof(saved->path), "%s/map", state_dir);
-	remove_temporaries(saved->path);
+	sds_remove_temporaries(saved->path);
 	err = ash_file_read(saved->path, ASH_MAP_FILE_MAX_BYTES, &saved->image.data,
 			    &saved->image.bytes);
 	map = ash_map_file_replay(&saved->image, &used);

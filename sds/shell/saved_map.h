@@ -25,5 +25,7 @@ void sds_saved_map_add(struct sds_saved_map *saved, const Pb__Map *map);
 void sds_saved_map_drain(struct sds_saved_map *saved, void (*done)(void *arg), void *arg);
 /* Lends @reg the saved version, and the data at reg->saved_map->offset if that part is set. */
 void sds_saved_map_report(struct sds_saved_map *saved, Pb__SdsRegister *reg);
+/* Removes what a crash during ash_file_replace() of @path has left. Blocks. */
+void sds_remove_temporaries(const char *path);
 
 #endif

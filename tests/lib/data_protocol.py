@@ -25,16 +25,20 @@ def encode(fields):
                     for n, v in fields.items())
 
 
-def decode(data):
-    """The first value of each field of a protobuf message."""
-    stream, fields = iter(data), {}
+def each_field(data):
+    """The numbers and values in a protobuf message."""
+    stream = iter(data)
 
     def number(byte):
         return byte if byte < 128 else byte & 127 | number(next(stream)) << 7
     for first in stream:
         tag, value = number(first), number(next(stream))
-        fields.setdefault(tag >> 3, bytes(next(stream) for _ in range(value)) if tag & 7 else value)
-    return fields
+        yield tag >> 3, bytes(next(stream) for _ in range(value)) if tag & 7 else value
+
+
+def decode(data):
+    """The first value of each field of a protobuf message."""
+    return dict(reversed(list(each_field(data))))
 
 
 def fetch_keys(cluster, credentials, guid):

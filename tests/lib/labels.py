@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """The sequence numbers of device labels, by which the MDM recognizes an older image of a disk."""
+import pathlib
 import struct
 
+from lib.data_protocol import decode, each_field
 from lib.gateway import Session
 from lib.wait import wait_until
 
@@ -13,6 +15,14 @@ def sequence_number(path):
     with open(path, "rb") as disk:
         head = disk.read(max(LABEL_OFFSETS) + 4096)
     return max(struct.unpack_from("<Q", head, at + SEQUENCE_OFFSET)[0] for at in LABEL_OFFSETS)
+
+
+def witnessed(state_dir: str) -> dict[int, int]:
+    """The sequence numbers that an SDS has saved, by device ID."""
+    path = pathlib.Path(state_dir, "labels")
+    message = path.read_bytes()[4:] if path.exists() else b""
+    labels = [decode(value) for number, value in each_field(message) if number == 2]
+    return {label[1]: label[3] for label in labels}
 
 
 def wait_outdated(c, images, replicated=False):

@@ -13,6 +13,8 @@
 
 /* What the leader has heard since is lost if the whole cluster crashes. */
 #define REPLICATE_MS 500
+/* As the last sequence number, it has every image of the incarnation refused. */
+#define SEQ_REVERTED UINT64_MAX
 
 /* A proposed event, unlike one raised in apply, is the same on MDMs of every release. */
 static void raise_event(struct mdm_service *svc, Pb__Severity severity, const char *code,
@@ -52,11 +54,111 @@ static struct svc_label *heard_for_update(struct mdm_service *svc, const Pb__Dev
 	return label;
 }
 
+/* ---------------------------------------------------------------- witnesses */
+
+/* A device that was admitted with an older image leaves service until that is accepted. */
+static void refuse_if_reverted(struct mdm_service *svc, const Pb__Device *dev)
+{
+	struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdDeviceFailed body = PB__CMD_DEVICE_FAILED__INIT;
+	struct svc_label *label;
+
+	if (!d || !d->image.reverted || dev->rollback_accepted)
+		return;
+	label = heard_for_update(svc, dev);
+	label->seq = label->changed_seq = SEQ_REVERTED;
+	if (dev->state != PB__DEVICE_STATE__DEVICE_UP)
+		return;
+	body.device = dev->id;
+	body.incarnation = dev->incarnation;
+	body.reason = (char *)"it was rolled back together with the MDM";
+	cmd.c_case = PB__COMMAND__C_DEVICE_FAILED;
+	cmd.device_failed = &body;
+	svc_propose(svc, &cmd, NULL, NULL);
+}
+
+static void take_witnessed(struct mdm_service *svc, const Pb__Device *dev, const Pb__LabelSeq *seen)
+{
+	struct svc_image *image = &svc_dev(svc, dev->id)->image;
+	struct svc_label *label = heard_for_update(svc, dev);
+
+	if (seen->incarnation == dev->incarnation && seen->seq > label->seq &&
+	    seen->seq > dev->label_seq)
+		label->seq = label->changed_seq = label->witnessed_seq = seen->seq;
+	if (image->seq && seen->incarnation == image->incarnation && seen->seq > image->seq) {
+		image->reverted = true;
+		refuse_if_reverted(svc, dev);
+	}
+}
+
+void rollback_witnessed(struct mdm_service *svc, const Pb__SdsRegister *r)
+{
+	const Pb__Sds *sds = mdm_find_sds_uuid(svc->st, &r->uuid);
+	const Pb__WitnessedLabels *w = r->witnessed;
+
+	if (!sds || !w || !mdm_bytes_equal(&w->system, &svc->st->system->uuid))
+		return;
+	for (size_t i = 0; i < w->n_labels; i++) {
+		const Pb__Device *dev = mdm_device(svc->st, w->labels[i]->device);
+
+		if (dev && mdm_sds(svc->st, dev->sds)->domain == sds->domain)
+			take_witnessed(svc, dev, w->labels[i]);
+	}
+}
+
+/*
+ * With several MDMs, the other members are the witnesses. @seqs must come from heartbeats, so that
+ * no later heartbeat of a sound device has a lower number.
+ */
+static void tell_witnesses(struct mdm_service *svc, const Pb__CmdLabelSeqs *seqs)
+{
+	Pb__WitnessedLabels body = PB__WITNESSED_LABELS__INIT;
+	Pb__Push push = PB__PUSH__INIT;
+
+	if (!seqs->n_labels || svc->st->table[PB__KIND__KIND_MDM].count > 1 ||
+	    !mdm_gate_enabled(svc->st, ASH_GATE_LABEL_WITNESSES))
+		return;
+	body.system = svc->st->system->uuid;
+	body.n_labels = seqs->n_labels;
+	body.labels = seqs->labels;
+	push.p_case = PB__PUSH__P_WITNESSED;
+	push.witnessed = &body;
+	ash_list_each_safe(it, &svc->sessions) {
+		struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
+
+		if (s->role == SVC_SDS && s->sds)
+			svc->port->push(svc->port, s, &push);
+	}
+}
+
+/* A witness may report only after the disk has been opened with a new incarnation. */
+static void note_admitted(struct mdm_service *svc, const Pb__Device *dev,
+			  const Pb__FoundDevice *found)
+{
+	struct svc_image *image = &svc_dev(svc, dev->id)->image;
+
+	if (dev->rollback_accepted)
+		*image = (struct svc_image){0};
+	else if (!image->seq && !found->open && found->incarnation == dev->incarnation &&
+		 dev->state != PB__DEVICE_STATE__DEVICE_UP)
+		*image = (struct svc_image){.incarnation = found->incarnation,
+					    .seq = found->label_seq};
+}
+
+/* ---------------------------------------------------------------- replication */
+
 void rollback_heard(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *stats)
 {
 	struct svc_label *label = heard_for_update(svc, dev);
 
-	if (stats->incarnation != dev->incarnation || stats->label_seq <= label->seq)
+	if (stats->incarnation != dev->incarnation)
+		return;
+	if (stats->label_seq < label->witnessed_seq && !svc_dev(svc, dev->id)->image.reverted) {
+		svc_dev(svc, dev->id)->image.reverted = true; /* with the memory of its SDS */
+		refuse_if_reverted(svc, dev);
+	}
+	if (stats->label_seq <= label->seq)
 		return;
 	label->seq = stats->label_seq;
 	label->changed_seq = stats->changed_seq;
@@ -105,9 +207,12 @@ void rollback_tick(struct mdm_service *svc, uint64_t now)
 		return;
 	svc->label_seqs_ns = now + REPLICATE_MS * SVC_MS;
 	body.labels = ash_xcalloc(most, sizeof(Pb__LabelSeq *));
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		refuse_if_reverted(svc, dev);
 		if (is_due(svc, dev))
 			add_label(&body, dev, heard(svc, dev)->seq);
+	}
+	tell_witnesses(svc, &body);
 	propose_labels(svc, &body);
 }
 
@@ -204,10 +309,14 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 	struct mdm_service *svc = s->svc;
 	const Pb__Device *dev = device_of(svc, s->sds, found);
 	struct svc_label *label;
-	char object[80], text[640];
+	char object[80], last[64] = "reverted with the MDM", text[640];
 
-	if (!dev || !is_behind(svc, dev, found))
+	if (!dev)
 		return ash_error_ok();
+	if (!is_behind(svc, dev, found)) {
+		note_admitted(svc, dev, found);
+		return ash_error_ok();
+	}
 	label = heard_for_update(svc, dev);
 	label->acceptable = found->incarnation == dev->incarnation &&
 			    mdm_bytes_equal(&dev->nonce, &found->nonce);
@@ -215,13 +324,16 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 	    memcmp(label->refused_process, s->process, 16) != 0) {
 		memcpy(label->refused_process, s->process, 16);
 		snprintf(object, sizeof(object), "device:%s", dev->name);
+		if (last_seq(svc, dev) != SEQ_REVERTED)
+			snprintf(last, sizeof(last), "last reported %llu.%llu",
+				 (unsigned long long)dev->incarnation,
+				 (unsigned long long)last_seq(svc, dev));
 		snprintf(text, sizeof(text),
 			 "device \"%s\" refused: the disk on %s was rolled back or cloned "
-			 "(label %llu.%llu, last reported %llu.%llu); %s",
+			 "(label %llu.%llu, %s); %s",
 			 dev->name, mdm_sds(svc->st, dev->sds)->control_address,
 			 (unsigned long long)found->incarnation,
-			 (unsigned long long)found->label_seq, (unsigned long long)dev->incarnation,
-			 (unsigned long long)last_seq(svc, dev), advice(label));
+			 (unsigned long long)found->label_seq, last, advice(label));
 		raise_event(svc, PB__SEVERITY__SEV_ERROR, "DEVICE_ROLLED_BACK", object, text);
 	}
 	return ash_error_make(ASH_E_DENIED, "the disk was rolled back or cloned; %s",

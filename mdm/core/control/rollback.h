@@ -5,6 +5,7 @@
  * A device rewrites its label within a second of any change, and heartbeats report the label's
  * sequence number once it is durable. A disk that later shows a lower number is an older image.
  * The leader keeps the numbers in memory; with ASH_GATE_ROLLBACK_DETECTION it also replicates them.
+ * A single MDM can be reverted together with a disk, so it also leaves the numbers with the SDSs.
  */
 #ifndef ASHLAR_MDM_CORE_ROLLBACK_H
 #define ASHLAR_MDM_CORE_ROLLBACK_H
@@ -12,6 +13,8 @@
 #include "mdm/core/control/control.h"
 
 void rollback_heard(struct mdm_service *svc, const Pb__Device *dev, const Pb__DeviceStats *stats);
+/* Takes the numbers that a registering SDS has kept, and fails devices that they prove older. */
+void rollback_witnessed(struct mdm_service *svc, const Pb__SdsRegister *r);
 /* Replicates what was heard, when it is due. */
 void rollback_tick(struct mdm_service *svc, uint64_t now);
 /* Replicates the numbers that come with the joins of @batch. Call it before proposing @batch. */

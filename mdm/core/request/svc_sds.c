@@ -344,6 +344,7 @@ void svc_sds_register(struct mdm_session *s, uint64_t id, const Pb__SdsRegister 
 		svc_reply_error(s, id, &err);
 		return;
 	}
+	rollback_witnessed(svc, r);
 	if (mdm_sds_is_registered(svc->st, &c, &sds)) {
 		register_over(s, id, r, sds);
 		return;

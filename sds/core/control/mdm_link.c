@@ -231,6 +231,8 @@ void mdm_push(void *owner, const Pb__Push *push)
 		auth_update(s, push->data_keys);
 	else if (push->p_case == PB__PUSH__P_NETWORK_TEST)
 		network_test_start(s, push->network_test);
+	else if (push->p_case == PB__PUSH__P_WITNESSED && s->shell.witness_labels)
+		s->shell.witness_labels(s->shell.shell, push->witnessed);
 	else if (push->p_case == PB__PUSH__P_FAULT_POLL_NOW)
 		sds_fault_poll_soon(s);
 	else if (push->p_case == PB__PUSH__P_HEARTBEAT_NOW && !s->cfg.reactor)

@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: MIT
 """Images of a running server, as a clone or a snapshot makes them, never serve old data."""
 import os
+import shutil
 import subprocess
 import types
 
 import nbd
 import pytest
 
-from lib.labels import wait_outdated
+from lib.labels import sequence_number, wait_outdated, witnessed
 from lib.ports import free_ports
 from lib.wait import wait_until
 
@@ -153,3 +154,35 @@ def test_old_data_serves_only_when_the_loss_is_accepted(scene):
     c.ashlar("volume", "map", "--volume", "v", "--sdc", "sdc1")
     scene.connect()
     scene.expect(b"old ")
+
+
+@pytest.mark.ci
+def test_a_disk_that_is_reverted_with_the_only_mdm_is_refused(make_cluster, tmp_path):
+    """The map does not change after the image, and the witness restarts too."""
+    c = make_cluster("--mdm", "1", "--sds", "2", "--device-size", "256MiB", "--pgs", "16")
+    c.volume("v", f"{CHUNKS}MiB")
+    c.ashlar("wait", "rebalanced")
+    handle = nbd.NBD()
+    handle.connect_uri(c.nbd("v").uri)
+    handle.pwrite(b"old " * 1024, 0, nbd.CMD_FLAG_FUA)
+    for name in ("mdm1", "sds1"):
+        subprocess.run(["cp", "-a", "--sparse=always", f"{c.dir}/{name}", tmp_path / name], check=True)
+    (tmp_path / "mdm1" / "state" / "raft" / "committed").unlink()  # it may have been copied after the log
+    imaged = sequence_number(tmp_path / "sds1" / "dev1.img")
+    device = c.ashlar("device", "show", "sds1-d1")["id"]
+
+    def overwrite_until_witnessed():
+        handle.pwrite(b"new " * 1024, 0, nbd.CMD_FLAG_FUA)
+        return witnessed(f"{c.dir}/sds2/state").get(device, 0) > imaged
+    wait_until("sds2 to save a newer label of sds1", 30, overwrite_until_witnessed, 0.1)
+    c.control("kill", "mdm1")
+    c.control("kill", "sds1", "sds2")
+    for name in ("mdm1", "sds1"):
+        shutil.rmtree(f"{c.dir}/{name}")
+        shutil.move(tmp_path / name, f"{c.dir}/{name}")
+    c.control("start", "mdm1", "sds2")
+    assert bytes(handle.pread(4096, 0)[:4]) == b"new "
+    c.control("start", "sds1")
+    wait_until("the refusal", 60, lambda: any(
+        e["code"] == "DEVICE_ROLLED_BACK" for e in c.ashlar("event", "list")["events"]))
+    assert bytes(handle.pread(4096, 0)[:4]) == b"new "

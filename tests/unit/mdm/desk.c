@@ -339,6 +339,7 @@ int desk_register(struct desk *d, struct desk_server *s)
 	reg.session.len = 16;
 	reg.n_endpoints = 1;
 	reg.endpoints = &list;
+	reg.witnessed = s->witnessed;
 	req.r_case = PB__REQUEST__R_SDS_REGISTER;
 	req.sds_register = &reg;
 	code = desk_ask(s->c, &req);

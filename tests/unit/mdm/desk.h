@@ -76,6 +76,7 @@ struct desk_server {
 	 * one device (stats.device not 0). */
 	Pb__PgProgress resync;
 	Pb__DeviceStats stats;
+	Pb__WitnessedLabels *witnessed; /* told when it registers */
 	unsigned unheard;	/* bit by place in desk_servers: peers that are silent to it, */
 	uint64_t unheard_ns[8]; /* and since when; 0 = they are not */
 	bool asked;		/* to count its clients, which are: */

@@ -178,6 +178,79 @@ static void only_a_refused_image_that_can_be_opened_is_accepted(void **state)
 	desk_close(&d);
 }
 
+static void witness(struct desk *d, uint64_t incarnation, uint64_t seq)
+{
+	Pb__WitnessedLabels all = PB__WITNESSED_LABELS__INIT;
+	Pb__LabelSeq label = PB__LABEL_SEQ__INIT, *labels = &label;
+
+	label.device = d->c.dev[0];
+	label.incarnation = incarnation;
+	label.seq = seq;
+	all.system = d->c.st->system->uuid;
+	all.n_labels = 1;
+	all.labels = &labels;
+	desk_servers[1].witnessed = &all;
+	assert_int_equal(desk_register(d, &desk_servers[1]), 0);
+	desk_servers[1].witnessed = NULL;
+}
+
+static void a_witness_exposes_a_closed_disk(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	report_label(&d, 1, SEQ, SEQ);
+	go_down_and_return(&d);
+	witness(&d, 1, SEQ + 1);
+	assert_int_equal(show_label(&d, SEQ, false), ASH_E_DENIED);
+	assert_int_equal(show_label(&d, SEQ + 1, false), 0);
+	desk_close(&d);
+}
+
+/* The MDM may also just have crashed before it logged the number. */
+static void a_witness_exposes_a_running_server(void **state)
+{
+	for (unsigned reverted = 0; reverted < 2; reverted++) {
+		struct desk d;
+
+		desk_cluster(&d, 3);
+		report_label(&d, 1, SEQ, SEQ);
+		witness(&d, 1, SEQ + 1);
+		report_label(&d, 1, SEQ + 1 - reverted, SEQ);
+		assert_int_equal(device(&d)->state == PB__DEVICE_STATE__DEVICE_FAILED, reverted);
+		assert_int_equal(show_label(&d, SEQ + 9, false), reverted ? ASH_E_DENIED : 0);
+		desk_close(&d);
+	}
+}
+
+static void a_late_witness_exposes_a_disk_that_was_opened(void **state)
+{
+	struct desk d;
+	COMMAND(cmd, body, AcceptRollback, ACCEPT_ROLLBACK, CMD_ACCEPT_ROLLBACK, accept_rollback);
+	ADMIN(admin, cmd);
+
+	desk_cluster(&d, 3);
+	report_label(&d, 1, SEQ, SEQ);
+	go_down_and_return(&d);
+	desk_servers[0].alive = true;
+	assert_int_equal(show_label(&d, SEQ, false), 0);
+	assert_int_equal(desk_open_device(&d, &desk_servers[0], d.c.dev[0], 2), 0);
+	witness(&d, 1, SEQ);
+	assert_int_equal(device(&d)->state, PB__DEVICE_STATE__DEVICE_UP);
+	witness(&d, 1, SEQ + 1);
+	assert_int_equal(device(&d)->state, PB__DEVICE_STATE__DEVICE_FAILED);
+	assert_int_equal(show_label(&d, SEQ + 9, false), ASH_E_DENIED);
+
+	body.device = d.c.dev[0];
+	assert_int_equal(desk_admin(desk_client(&d, "cli", 1, 1), &admin), 0);
+	assert_int_equal(show_label(&d, SEQ + 9, false), 0);
+	assert_int_equal(desk_open_device(&d, &desk_servers[0], d.c.dev[0], 3), 0);
+	witness(&d, 1, SEQ + 1);
+	desk_pass(&d, 1000);
+	assert_int_equal(device(&d)->state, PB__DEVICE_STATE__DEVICE_UP);
+	desk_close(&d);
+}
+
 static unsigned events_that_say(const struct desk *d, const char *text)
 {
 	unsigned found = 0;
@@ -224,6 +297,9 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_server_restored_with_its_memory_is_refused),
 		cmocka_unit_test(numbers_of_another_incarnation_do_not_count),
 		cmocka_unit_test(only_a_refused_image_that_can_be_opened_is_accepted),
+		cmocka_unit_test(a_witness_exposes_a_closed_disk),
+		cmocka_unit_test(a_witness_exposes_a_running_server),
+		cmocka_unit_test(a_late_witness_exposes_a_disk_that_was_opened),
 		cmocka_unit_test(each_range_of_differing_blocks_raises_one_event),
 	};
 

@@ -11,6 +11,7 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
+#include "common/io/host/hypervisor.h"
 #include "common/io/host/kernel_tag.h"
 #include "common/io/host/notify.h"
 #include "common/map/map.h"
@@ -95,7 +96,7 @@ static bool tell_system(struct agent *a, const struct ash_map *map)
 	if (a->sdc_told == sys.sdc)
 		return true;
 	memcpy(sys.system, ash_map_system_uuid(map), sizeof(sys.system));
-	sys.kernel_tag = ash_kernel_tag();
+	sys.kernel_tag = ash_client_kernel_tag(ash_may_be_virtual_machine());
 	err = ioctl(a->ctl, ASH_CTL_SYSTEM, &sys);
 	if (err) {
 		sys.kernel_tag = 0; /* modules before 0.5.0 refuse it */

@@ -12,6 +12,7 @@
 #include "common/base/gate.h"
 #include "common/base/log.h"
 #include "common/base/uuid.h"
+#include "common/io/host/hypervisor.h"
 #include "common/io/host/kernel_tag.h"
 #include "common/io/host/state_file.h"
 #include "common/mgmt/enrol.h"
@@ -205,7 +206,7 @@ struct ash_error sdc_client_init(struct sdc_client *c, const struct sdc_client_o
 								   : SDC_DEFAULT_STATE_DIR};
 	struct sdc_cfg cfg = {.requests = opts->requests,
 			      .io_timeout_ms = opts->io_timeout_ms,
-			      .kernel_tag = ash_kernel_tag(),
+			      .kernel_tag = ash_client_kernel_tag(ash_may_be_virtual_machine()),
 			      .needs_serials = opts->needs_serials};
 	struct ash_error err = ash_error_ok();
 	struct ash_ctl *ctl;

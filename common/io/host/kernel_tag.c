@@ -19,16 +19,27 @@ static uint32_t tag_of(const char *id, size_t bytes)
 	return hash ? hash : 1;
 }
 
-uint32_t ash_kernel_tag(void)
+static uint32_t configured_tag(void)
 {
 	const char *given = secure_getenv("ASHLAR_KERNEL_ID");
+
+	return given && *given ? tag_of(given, strlen(given)) : 0;
+}
+
+uint32_t ash_client_kernel_tag(bool may_be_vm)
+{
+	return may_be_vm ? configured_tag() : ash_kernel_tag();
+}
+
+uint32_t ash_kernel_tag(void)
+{
 	char id[BOOT_ID_BYTES];
 	struct statfs fs;
-	uint32_t tag = 0;
+	uint32_t tag = configured_tag();
 	int fd;
 
-	if (given && *given)
-		return tag_of(given, strlen(given));
+	if (tag)
+		return tag;
 	fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		return 0;

@@ -271,6 +271,15 @@ static void test_the_module_gets_the_kernel_tag(void **state)
 	assert_int_equal(tag_told, ash_kernel_tag());
 }
 
+static void test_a_client_in_a_vm_sends_only_a_configured_tag(void **state)
+{
+	assert_int_equal(unsetenv("ASHLAR_KERNEL_ID"), 0);
+	assert_int_equal(ash_client_kernel_tag(true), 0);
+	assert_int_equal(ash_client_kernel_tag(false), ash_kernel_tag());
+	assert_int_equal(setenv("ASHLAR_KERNEL_ID", "one", 1), 0);
+	assert_int_not_equal(ash_client_kernel_tag(true), 0);
+}
+
 static void test_a_module_that_refuses_kernel_tags(void **state)
 {
 	assert_int_equal(setenv("ASHLAR_KERNEL_ID", "one", 1), 0);
@@ -300,6 +309,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_the_module_gets_addresses_and_transport, setup,
 						teardown),
+		cmocka_unit_test(test_a_client_in_a_vm_sends_only_a_configured_tag),
 		cmocka_unit_test_setup_teardown(test_the_module_gets_the_kernel_tag, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(test_a_module_that_refuses_kernel_tags, setup,

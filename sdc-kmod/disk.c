@@ -73,7 +73,8 @@ void ask_disk_closed(struct gendisk *disk)
 	struct ask_dev *dev = disk->private_data;
 
 	mutex_lock(&dev->open_lock);
-	dev->openers--;
+	if (!--dev->openers)
+		ask_flush_last_close(dev);
 	mutex_unlock(&dev->open_lock);
 }
 

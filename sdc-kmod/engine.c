@@ -319,7 +319,6 @@ void ask_req_submit(struct ask_dev *dev, struct ask_req *req, bool may_send)
 	bool limited = READ_ONCE(dev->told.iops_limit) || READ_ONCE(dev->told.bytes_per_s_limit);
 
 	ask_req_init(req);
-	req->loss_reports = READ_ONCE(dev->flush.loss.reports);
 	if (limited || req_op(rq) == REQ_OP_FLUSH)
 		req->lane = dev->home;
 	else

@@ -3,7 +3,10 @@
  * FLUSH in rounds, one at a time: a round asks every SDS that is primary of a placement group with
  * a part of the volume and a copy on a write-back device, whoever wrote there: another host may
  * have, before the volume came here. Flushes submitted meanwhile share the next one. The rules
- * for completion and for lost caches are in common/shared/client/flush_round.h.
+ * for completion are in common/shared/client/flush_round.h.
+ *
+ * The block layer does not say whose flush it sends, nor which requests belong to one write. So
+ * after a loss of caches every flush fails until all users have closed the device.
  */
 #include "kmod_int.h"
 
@@ -82,20 +85,9 @@ static void look_for_loss(struct ask_dev *dev)
 		if (!test_bit(pg, f->dirty) && !test_bit(pg, f->flushing))
 			continue;
 		ask_route_get(dev->pool, pg, &r);
-		f->loss.found |= r.cold_seq > f->colds && r.cold_seq <= colds;
+		f->lost |= r.cold_seq > f->colds && r.cold_seq <= colds;
 	}
 	WRITE_ONCE(f->colds, colds);
-}
-
-/* Is the request, or the I/O that the block layer cut it from, in several parts? */
-static bool is_split(struct ask_req *req)
-{
-	struct request *rq = ask_rq(req);
-
-	for (struct bio *bio = rq->bio; bio; bio = bio->bi_next)
-		if (bio->bi_opf & REQ_NOMERGE || bio_flagged(bio, BIO_CHAIN))
-			return true;
-	return req->length < blk_rq_bytes(rq);
 }
 
 void ask_flush_wrote(struct ask_dev *dev, struct ask_req *req)
@@ -108,29 +100,34 @@ void ask_flush_wrote(struct ask_dev *dev, struct ask_req *req)
 		return; /* durable already */
 	/* No lock if nothing changes: the round that clears the bit starts after this reply. */
 	ask_route_get(dev->pool, pg, &r);
-	if (likely(test_bit(pg, f->dirty) && req->gen >= max(r.cold_at, dev->cold_at) &&
-		   req->loss_reports == READ_ONCE(f->loss.reports)))
+	if (likely(test_bit(pg, f->dirty) && req->gen >= max(r.cold_at, dev->cold_at)))
 		return;
 	mutex_lock(&f->lock);
 	look_for_loss(dev); /* which is about writes before this one */
 	set_bit(pg, f->dirty);
 	ask_route_get(dev->pool, pg, &r);
 	/* The news of the loss came before the reply. */
-	f->loss.found |= req->gen < max(r.cold_at, dev->cold_at);
-	if (req->offset + req->length == req->end && is_split(req))
-		ash_cache_loss_split_done(&f->loss, req->loss_reports);
+	f->lost |= req->gen < max(r.cold_at, dev->cold_at);
 	mutex_unlock(&f->lock);
 }
 
-/* Tells of a loss, once. */
 static int take_loss(struct ask_dev *dev)
 {
+	struct ask_flush *f = &dev->flush;
+
 	look_for_loss(dev);
-	if (!ash_cache_loss_report(&dev->flush.loss))
-		return 0;
-	pr_err("%s: event=unflushed_lost volume=%s note=\"servers lost their caches; what was written since the last flush may be gone\"\n",
-	       dev->disk->disk_name, dev->name);
-	return -EIO;
+	if (f->lost && !READ_ONCE(f->failing)) {
+		WRITE_ONCE(f->failing, true);
+		pr_err("%s: event=unflushed_lost volume=%s note=\"servers lost their caches; what was written since the last flush may be gone; flushes fail until the last close\"\n",
+		       dev->disk->disk_name, dev->name);
+	}
+	f->lost = false;
+	return READ_ONCE(f->failing) ? -EIO : 0;
+}
+
+void ask_flush_last_close(struct ask_dev *dev)
+{
+	WRITE_ONCE(dev->flush.failing, false);
 }
 
 /* ------------------------------------------------------------ other PGs */
@@ -163,7 +160,7 @@ static void look_for_loss_elsewhere(struct ask_dev *dev)
 		if (!test_bit(pg, f->dirty) && !test_bit(pg, f->flushing))
 			continue;
 		ask_route_get(dev->pool, pg, &r);
-		f->loss.found |= max(r.cold_at, dev->cold_at) > ask_map_version();
+		f->lost |= max(r.cold_at, dev->cold_at) > ask_map_version();
 	}
 	f->colds = dev->pool->colds;
 }

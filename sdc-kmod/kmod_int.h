@@ -155,7 +155,6 @@ struct ask_req {
 	unsigned long due, sent_at, begun_at; /* jiffies */
 	u32 length;
 	u16 tries, badsums;
-	u16 loss_reports; /* ash_cache_loss.reports at submission */
 	u8 op, state;
 	bool write_like, fua, no_unmap;
 	bool wants_permit, primary_only;
@@ -305,11 +304,12 @@ struct ask_flush {
 	u64 need_version;
 	unsigned long *ours; /* groups with chunks of the volume, at the largest it has been */
 	u32 ours_count;
-	u64 chunks; /* looked at for that */
+	u64 chunks;   /* looked at for that */
+	bool failing; /* a loss was reported, and the device has been open since */
 
 	struct mutex lock; /* the rest, which all lanes update */
-	struct ash_cache_loss loss;
-	u32 colds;			 /* ask_pool.colds when losses were last checked */
+	bool lost;	   /* unflushed writes may be gone, and no flush has failed for it */
+	u32 colds;	   /* ask_pool.colds when losses were last checked */
 	unsigned long *dirty, *flushing; /* groups written since; written before this round */
 };
 
@@ -559,9 +559,10 @@ void ask_detour_unknown(struct ask_conn *conn);
 /* No answer came by way of another. @passed_on: it may still arrive. */
 void ask_detour_failed(struct ask_req *req, bool passed_on);
 
-/* flush.c; the home lane's worker, except for init, exit and ask_flush_wrote() */
+/* flush.c; the home lane's worker, except for init, exit, last_close and ask_flush_wrote() */
 int ask_flush_init(struct ask_dev *dev);
 void ask_flush_exit(struct ask_dev *dev);
+void ask_flush_last_close(struct ask_dev *dev);
 /* How large the volume is now, and whether it needs flushes. */
 void ask_flush_set(struct ask_dev *dev, const struct ash_ctl_volume *v);
 /* The workers are paused, and dev->pool has replaced one of @old_count PGs, or was split. */

@@ -14,7 +14,6 @@ struct io {
 	struct hist_op *op;
 	uint64_t losses; /* of caches, before it began */
 	uint64_t begun_at;
-	uint64_t failures; /* of its volume's flushes, before it began */
 	unsigned volume;
 	bool stuck; /* its volume is unavailable */
 	u8 *data;
@@ -25,8 +24,10 @@ struct io {
 
 static struct volume {
 	u32 in_flight;
-	uint64_t failed_at, failures; /* of flushes; those at one moment are one */
-	uint64_t late_parts;	      /* of changes during which caches were lost */
+	uint64_t failures; /* of flushes; those before one close are one */
+	bool closing;	   /* since a flush has failed */
+	u32 more;	   /* requests before that close, of users that have not seen the failure */
+	uint64_t late_parts; /* of changes during which caches were lost */
 } volumes[KM_VOLUMES];
 
 static struct {
@@ -55,12 +56,12 @@ static void check_error(const struct io *io, int err)
 	}
 	if (io->rq.op == REQ_OP_FLUSH && err == -EIO) {
 		km_count.flushes_failed++;
-		if (v->failed_at != km_world.now) {
+		if (!v->closing) {
 			v->failures++;
-			km_store_flush_failed(io->volume);
+			v->closing = true;
+			v->more = (u32)km_below(16);
 			km_faults_flushed(true);
 		}
-		v->failed_at = km_world.now;
 		if (v->failures <= reasons(v))
 			return;
 	}
@@ -83,16 +84,12 @@ void blk_mq_end_request(struct request *rq, int err)
 	struct io *io = container_of(rq, struct io, rq);
 	bool across = io->losses != km_count.caches_lost;
 	struct volume *v = &volumes[io->volume];
-	bool split =
-		rq->sector % KM_CHUNK_SECTORS + rq->bytes / ASH_SECTOR_BYTES > KM_CHUNK_SECTORS;
 	uint64_t took_ms = (km_world.now - io->begun_at) / SIM_MS;
 
 	km_rdma_check_released(rq);
 	if (km_plan.latency_ms && took_ms > km_plan.latency_ms && !io->stuck)
 		sim_fail(&km_world, "latency", "request %llu took %llu ms",
 			 (unsigned long long)io->op->id, (unsigned long long)took_ms);
-	/* A split change that spans the report of a loss repeats it. */
-	v->late_parts += split && km_count.caches_lost && io->failures != v->failures;
 	if (err)
 		check_error(io, err);
 	/* It may have been answered before caches were lost, and heard of after that: it tells
@@ -191,7 +188,6 @@ static void submit(unsigned volume, bool last)
 	memset(io, 0, offsetof(struct io, page));
 	_Static_assert(offsetof(struct io, req) == sizeof(struct request), "follows at once");
 	io->volume = volume;
-	io->failures = volumes[volume].failures;
 	io->stuck = km_plan.stuck && volume == 0;
 	volumes[volume].in_flight++;
 	/* Writes to the same few places would only wait for each other. */
@@ -214,6 +210,23 @@ static void submit(unsigned volume, bool last)
 	ask_req_submit(km_dev[volume], &io->req, last);
 }
 
+/* Only here have all users of the volume heard of a failed flush. */
+static bool takes_request(unsigned volume)
+{
+	struct volume *v = &volumes[volume];
+
+	if (v->closing && v->more) {
+		v->more--;
+		return true;
+	}
+	if (v->closing && !v->in_flight) {
+		km_store_flush_failed(volume);
+		ask_flush_last_close(km_dev[volume]);
+		v->closing = false;
+	}
+	return !v->closing;
+}
+
 static void next(struct sim_event *event)
 {
 	uint64_t many = km_chance(20) ? 1 + km_below(40) : 1;
@@ -222,7 +235,7 @@ static void next(struct sim_event *event)
 
 	if (km_dev[volume]->dead)
 		many = km_chance(10);
-	while (many-- && volumes[volume].in_flight < depth && !load.stop)
+	while (many-- && volumes[volume].in_flight < depth && !load.stop && takes_request(volume))
 		submit(volume, !many);
 	load.stop |= km_count.requests >= km_plan.requests;
 	if (!load.stop)

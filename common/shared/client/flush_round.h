@@ -77,7 +77,7 @@ static inline enum ash_flush_step ash_flush_next(struct ash_flush_target *t, uin
 
 /*
  * When all replicas of a PG lose their volatile caches (the row's cold_at), unflushed writes may be
- * gone and the next flush fails.
+ * gone and the next flush fails. This is libashlar's rule; the module's is in sdc-kmod/flush.c.
  *
  * That failure says nothing about a write that is still in flight. If the write was split, one part
  * may already be lost while the rest succeeds later, so the first flush after it fails too. Such

@@ -26,11 +26,8 @@ struct bio {
 	struct bio *bi_next;
 	struct bio_vec *bi_io_vec;
 	struct bvec_iter bi_iter;
-	u32 bi_opf, bi_flags;
+	u32 bi_opf;
 };
-
-#define BIO_CHAIN 1u
-#define bio_flagged(bio, flag) ((bio)->bi_flags & (flag))
 
 static inline struct bio_vec bio_iter_iovec(const struct bio *bio, struct bvec_iter iter)
 {

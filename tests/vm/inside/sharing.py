@@ -169,7 +169,7 @@ class Sharing(wire.Module):
         reported.set()
         split.result(150)
         self.assertRaises(OSError, os.fsync, fd)
-        os.fsync(fd)
+        os.fsync(self.reopen())
 
     def test_partitions_are_scanned_only_with_probing(self):
         self.server.data[:512] = bytes(446) + struct.pack("<4xB3xII", 0x83, 2048, 2048) + bytes(48) + b"\x55\xaa"

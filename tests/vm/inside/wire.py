@@ -96,6 +96,11 @@ class Module(unittest.TestCase):
         self.fds.append(os.open(DEV, flags | os.O_DIRECT))
         return self.fds[-1]
 
+    def reopen(self):
+        while self.fds:
+            os.close(self.fds.pop())
+        return self.open(os.O_RDWR)
+
 
 class Wire(Module):
     def another(self, sds=11, device=3, pool=5):
@@ -378,7 +383,7 @@ class Wire(Module):
         self.assertTrue("its host cannot be reached" in run("dmesg"), "it was left for another reason")
         other.close()
 
-    def test_a_lost_cache_fails_the_next_flush_once(self):
+    def test_a_lost_cache_fails_every_flush_until_the_last_close(self):
         self.map()
         fd = self.open(os.O_RDWR)
 
@@ -390,7 +395,10 @@ class Wire(Module):
             return 0
         write(fd, 0, bytes(BLOCK))
         self.rows(9, self.server.port, gen=20, version=20, cold_at=20)
-        self.assertEqual([flush(), flush()], [errno.EIO, 0])
+        self.assertRaises(OSError, os.fsync, self.open(os.O_RDWR))  # another user is first
+        os.close(self.fds.pop())
+        self.assertEqual([flush(), flush()], [errno.EIO, errno.EIO])
+        fd = self.reopen()
         write(fd, 0, bytes(BLOCK))  # after the loss
         self.assertEqual(flush(), 0)
         self.rows(9, self.server.port, gen=30, version=30, cold_at=30)
@@ -405,7 +413,9 @@ class Wire(Module):
         self.server.answer = late
         write(fd, 0, bytes(BLOCK))  # is acknowledged after the news
         self.assertTrue(held.is_set())
-        self.assertEqual([flush(), flush()], [errno.EIO, 0])
+        self.assertEqual(flush(), errno.EIO)
+        fd = self.reopen()
+        self.assertEqual(flush(), 0)
         self.assertIn(OP_FLUSH, [r.op for r in self.server.requests])
 
     def test_a_server_hands_over_all_its_groups_during_a_flush(self):

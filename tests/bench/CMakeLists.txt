@@ -26,10 +26,9 @@ set_tests_properties(bench_smoke PROPERTIES LABELS slow TIMEOUT 2400 ENVIRONMENT
 # The cluster model through a loss and a rebuild, and with a bound that applications alone exceed.
 set(small_model --sds 4 --devices 1 --device-size 2GiB --volumes 1 --volume-size 512MiB --pgs 64 --iops 200
   --warm 2 --measure 2 --event lose-sds --grace 2)
-# The p99 of one second is its second slowest I/O. One of the about 20 seconds may miss the bound.
 add_test(NAME model_latency_held COMMAND ashlar-bench-cluster ${small_model} --rebuild latency-target,max-p99=100)
 set_tests_properties(model_latency_held PROPERTIES LABELS unit TIMEOUT 600
-  PASS_REGULAR_EXPRESSION "result=copy complete=1 [^\n]* p99_ms=[0-9][0-9][.][0-9] within_bound=(1[.]000|0[.]9[5-9])"
+  PASS_REGULAR_EXPRESSION "result=copy complete=1 [^\n]* within_bound=1.000"
   FAIL_REGULAR_EXPRESSION LATENCY_BOUND_EXCEEDED)
 # A closed loop keeps a queue at every disk. At the minimum rate this rebuild would take over ten minutes.
 add_test(NAME model_latency_queued COMMAND ashlar-bench-cluster ${small_model} --iops 0 --depth 16 --limit-iops 0

@@ -302,7 +302,8 @@ struct sds_pages {
 	struct sds_span spans[SDS_SPANS];
 	struct sds_span *free_span;
 	uint32_t spans_busy;
-	uint32_t span_window; /* most spans in flight for background write-back */
+	uint32_t span_window;	    /* most spans in flight for background write-back */
+	uint64_t span_submitted_ns; /* of the last write */
 	struct ash_list lru, queue, write_queue;
 	struct ash_list restored; /* with restored checksums to write back; pinned */
 	uint32_t restored_count;

@@ -47,6 +47,8 @@ static void span_submit(struct sds_store *s, struct sds_span *span, unsigned kin
 			void (*done)(struct ash_disk_op *op, int result))
 {
 	span->io.d.buf_index = -1;
+	if (kind == ASH_DISK_WRITE)
+		s->pages.span_submitted_ns = s->port->turn_ns;
 	sds_io_submit(s, &span->io, kind, sds_csum_offset(s, span->first), span->buf,
 		      (uint64_t)span->count * ASH_BLOCK_BYTES, false, done);
 }
@@ -313,12 +315,25 @@ static void write_back(struct sds_store *s, const struct sds_page *head)
 		write_start(s, span);
 }
 
-/* On a hard disk each queued write would add a seek to the next request of a client. */
+/* The disk has served the last span before a request that was already waiting. */
+static bool has_overtaken(const struct sds_store *s)
+{
+	return !ash_list_empty(&s->inflight) &&
+	       ash_list_first(&s->inflight, struct sds_io, link)->d.submitted_ns <
+		       s->pages.span_submitted_ns;
+}
+
+/*
+ * On a hard disk each queued write would add a seek to the next request of a client. And the next
+ * span is always nearest to the head, so a checkpoint's series would starve all other requests.
+ */
 static uint32_t background_window(const struct sds_store *s)
 {
 	bool in_use = s->ops || s->port->turn_ns < s->in_use_ns;
 
-	return s->disk->rotational && in_use ? 1 : s->pages.span_window;
+	if (!s->disk->rotational || !in_use)
+		return s->pages.span_window;
+	return s->ck.target && has_overtaken(s) ? 0 : 1;
 }
 
 void sds_spans_run(struct sds_store *s)

@@ -145,6 +145,7 @@
 	X(CACHE_WARM_VERIFY, "a kept line is checked against its listed checksum")                 \
 	X(SCRUB_MEDIUM, "scrub and resync read the disk, not the clean lines of its caches")       \
 	X(AL_IDLE, "idle chunks leave the activity log, so their checksums survive a crash")       \
+	X(PAGE_BOUNDARY, "a disk with zeros across its checksum pages and data is refused")        \
 	X(JOIN_LABEL, "the label that ends a resync is replicated before the join")                \
 	X(LABEL_SEQ, "a device whose label is behind the last reported one is refused")            \
 	X(CUT_HOLD, "an SDS holds new writes from the switch until the release")                   \

@@ -569,7 +569,7 @@ static void index_next(struct sds_store *s)
 	} else if (r->salvage) {
 		sds_salvage_shards(s, checked);
 	} else {
-		checked(s, 0);
+		sds_boundary_check(s, checked);
 	}
 }
 

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include <stdlib.h>
 
+#include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/store_cases.h"
 
 static void bitrot_is_noticed_and_healed(void **state)
@@ -51,6 +52,42 @@ static void damaged_checksum_page_is_unknown_not_bad(void **state)
 	expect(&r, 1, 0, 4, 1);
 	assert_false(r.op.unknown);
 	rig_done(&r);
+}
+
+/*
+ * Four chunks, of which the first holds zeros. The discard reaches from the page of @first to the
+ * data before @end. Return: the result of the next open.
+ */
+static int open_after_discard(uint32_t first, uint32_t end)
+{
+	static const uint8_t zeros[ASH_BLOCK_BYTES];
+	uint64_t from, to;
+	struct rig r;
+	int result;
+
+	begin(&r, false);
+	memset(r.data, 0, ASH_BLOCK_BYTES);
+	r.crc[0] = ash_crc32c(zeros, sizeof(zeros));
+	assert_int_equal(rig_op(&r, SDS_STORE_WRITE, 1, 0, 0, 1), 0);
+	for (uint64_t chunk = 1; chunk < 4; chunk++)
+		assert_int_equal(put(&r, chunk, 3, 2, 1), 0);
+	from = sds_csum_offset(r.store, first);
+	to = sds_data_offset(r.store, end, 0);
+	assert_int_equal(rig_close(&r), 0);
+	for (; from < to; from += ASH_BLOCK_BYTES)
+		simdisk_poke(r.disk, from, zeros);
+	result = rig_open(&r);
+	rig_done(&r);
+	return result;
+}
+
+static void a_discard_of_pages_and_data_is_refused(void **state)
+{
+	assert_int_equal(open_after_discard(0, 4), -EBADMSG);
+	assert_int_equal(open_after_discard(2, 3), -EBADMSG);
+	/* The data is intact, and its zeros are no sign of damage. */
+	assert_int_equal(open_after_discard(1, 0), 0);
+	assert_int_equal(open_after_discard(3, 1), 0);
 }
 
 /* Formatting leaves the checksum pages: the same chunk may get the same extent in the same way. */
@@ -779,10 +816,11 @@ static void nonsense_with_right_checksums_is_survived(void **state)
 	assert_true(opened > 30);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(bitrot_is_noticed_and_healed),
+		cmocka_unit_test(a_discard_of_pages_and_data_is_refused),
 		cmocka_unit_test(damaged_checksum_page_is_unknown_not_bad),
 		cmocka_unit_test(checksums_from_before_formatting_are_not_believed),
 		cmocka_unit_test(unreadable_block_is_named),
@@ -811,5 +849,7 @@ int main(void)
 		cmocka_unit_test(nonsense_with_right_checksums_is_survived),
 	};
 
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

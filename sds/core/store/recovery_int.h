@@ -46,10 +46,13 @@ struct sds_recovery {
 	uint32_t left, slice; /* entries not yet indexed; how many in one turn */
 	bool salvage;
 	bool journal_incomplete; /* in a salvage: the tables may be newer than what is left of it */
+	uint32_t missing;	 /* journal blocks that the replay has passed so far */
+	uint32_t *named; /* per extent: 1 + @missing at the last record that names its owner */
 	struct {
 		uint32_t ext;
 		unsigned block, count;		/* being read */
 		uint32_t crc[ASH_CHUNK_BLOCKS]; /* 0: none */
+		uint32_t journalled[ASH_CHUNK_BLOCKS];
 		uint64_t bad_blocks;
 		uint32_t shard, run; /* being read */
 		void (*done)(struct sds_store *s, int result);
@@ -74,6 +77,10 @@ void sds_digest_update_block(struct sds_store *s, uint32_t block);
 bool sds_digest_matches(struct sds_store *s, const struct sds_recovery *r);
 /* Before the shard @ext is indexed, as sds_salvage_entry(). */
 void sds_salvage_shard(struct sds_store *s, uint32_t ext);
+/* In the replay of a salvage, after each record of an extent. */
+void sds_salvage_note_record(struct sds_store *s, const struct sds_jrec *rec);
+/* Whether an extent's checksums at this point of that replay may be another chunk's. */
+bool sds_salvage_doubts_owner(const struct sds_store *s, uint32_t ext);
 /* After the replay: checks the data of all extents, and finds the mark and shard tables. */
 void sds_salvage_extents(struct sds_store *s, void (*done)(struct sds_store *s, int result));
 /* After indexing: replaces lost tables, and checks the shards. */

@@ -33,6 +33,7 @@ void sds_recovery_free(struct sds_recovery *r)
 	free(r->pend);
 	free(r->buf);
 	free(r->hot);
+	free(r->named);
 	free(r->lost);
 	free(r);
 }
@@ -93,9 +94,10 @@ static int set_up(struct sds_store *s)
 	s->recovered.page_seq = calloc(s->extents, sizeof(*s->recovered.page_seq));
 	r->pend = calloc(s->extents, sizeof(*r->pend));
 	r->hot = calloc(s->extents, sizeof(*r->hot));
+	r->named = calloc(s->extents, sizeof(*r->named));
 	r->lost = calloc(ASH_BITMAP_WORDS(s->label.geo.journal_blocks), 8);
 	if (!s->ext || !s->j.fw_end || !s->recovered.ring || !r->pend || !r->hot || !r->lost ||
-	    !s->recovered.newest || !s->recovered.page_seq)
+	    !r->named || !s->recovered.newest || !s->recovered.page_seq)
 		return -ENOMEM;
 	for (unsigned i = 0; i < SDS_JBUFS; i++) {
 		s->j.b[i].buf = sds_aligned(ASH_BLOCK_BYTES);

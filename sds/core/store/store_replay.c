@@ -254,17 +254,19 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 		size_t pos = 0;
 		uint64_t fw_no;
 
-		if (!has_block(s, r, seq, &h))
-			continue; /* only in a salvage */
+		if (!has_block(s, r, seq, &h)) {
+			r->missing++; /* only in a salvage */
+			continue;
+		}
 		r->digest = h.digest;
-		if (!r->salvage) /* a lost record may have given the extent to another
-					       chunk */
-			sds_sums_replay(s, block, &h);
+		sds_sums_replay(s, block, &h);
 		fw_no = h.fw_first;
 		while (sds_jblock_next(block, &h, &pos, &rec)) {
 			err = apply(s, r, &rec, fw_no);
 			if (err)
 				return err;
+			if (r->salvage && !(rec.ext & SDS_JREC_MARK))
+				sds_salvage_note_record(s, &rec);
 			if (rec.flags & SDS_JF_FIRST && rec.type == SDS_JREC_ENTRY)
 				fw_no++;
 		}

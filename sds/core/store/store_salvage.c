@@ -4,8 +4,9 @@
  * write-back cache has lost part of its table.
  *
  * A stale data block may hold what a former owner of its extent wrote, and a stale entry may name
- * such an owner. So a block is kept only if it matches a checksum page of its own chunk. The others
- * are marked bad at once: a checksum alone would not protect them after the next crash.
+ * such an owner. So a block is kept only if it matches a checksum of its own chunk, from its page
+ * or the journal. The others are marked bad at once: a checksum alone would not protect them after
+ * the next crash.
  */
 #include "common/base/bitmap.h"
 #include "common/base/crc.h"
@@ -15,6 +16,42 @@
 void sds_store_salvage(struct sds_store *s)
 {
 	s->recovery->salvage = true;
+}
+
+/* ------------------------------------------------------------ journalled checksums */
+
+/*
+ * A run of checksums names only its extent. It counts from the entry's birth to the last record
+ * that names the entry's chunk, and beyond until two blocks are missing: a change of owner takes a
+ * free record and, in a later block, an allocation.
+ */
+void sds_salvage_note_record(struct sds_store *s, const struct sds_jrec *rec)
+{
+	const struct sds_entry *e = &s->ext[rec->ext].e;
+	bool owner = e->node == rec->entry.node && e->chunk == rec->entry.chunk &&
+		     (rec->type == SDS_JREC_HOT || e->birth == rec->entry.birth);
+
+	s->recovery->named[rec->ext] = owner ? 1 + s->recovery->missing : 0;
+}
+
+bool sds_salvage_doubts_owner(const struct sds_store *s, uint32_t ext)
+{
+	const struct sds_recovery *r = s->recovery;
+
+	return r->named[ext] && r->missing > r->named[ext];
+}
+
+static void take_journalled(struct sds_store *s, uint32_t ext)
+{
+	struct sds_recovery *r = s->recovery;
+	struct sds_page page = {.ext = ext};
+
+	if (!r->named[ext])
+		sds_sums_forget(s, ext);
+	if (s->recovered.newest[ext])
+		r->hot[ext] = UINT32_MAX; /* the record that says so may be lost */
+	sds_sums_merge(s, &page, s->ext[ext].e.birth);
+	memcpy(r->check.journalled, page.crc, sizeof(page.crc));
 }
 
 /* ------------------------------------------------------------ entries */
@@ -72,7 +109,7 @@ void sds_salvage_shard(struct sds_store *s, uint32_t ext)
 	}
 }
 
-/* After the check, these are the blocks that a checksum page has confirmed. */
+/* After the check, these are the blocks that a checksum has confirmed. */
 static unsigned data_blocks(const struct sds_store *s, uint32_t ext)
 {
 	const struct sds_entry *e = &s->ext[ext].e;
@@ -216,6 +253,14 @@ static void read_data(struct sds_store *s)
 	submit(s, sds_data_offset(s, r->check.ext, r->check.block), r->check.count, data_read);
 }
 
+static bool is_confirmed(const struct sds_recovery *r, const uint8_t *data)
+{
+	uint32_t crc = ash_crc32c(data, ASH_BLOCK_BYTES);
+
+	return crc &&
+	       (crc == r->check.crc[r->check.block] || crc == r->check.journalled[r->check.block]);
+}
+
 static void data_read(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = ended(d, result);
@@ -232,11 +277,8 @@ static void data_read(struct ash_disk_op *d, int result)
 		return;
 	}
 	for (size_t i = 0; i < r->check.count; i++, r->check.block++) {
-		uint32_t crc = r->check.crc[r->check.block];
-
 		if (sds_entry_state(e, r->check.block) != ASH_BLK_DATA ||
-		    (!result && crc &&
-		     crc == ash_crc32c(r->buf + i * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES)))
+		    (!result && is_confirmed(r, r->buf + i * ASH_BLOCK_BYTES)))
 			continue;
 		sds_entry_set_state(e, r->check.block, ASH_BLK_BAD);
 		r->check.bad_blocks++;
@@ -264,6 +306,7 @@ static void page_read(struct ash_disk_op *d, int result)
 	if (!result && !sds_csum_decode(r->buf, &page) && page.node == e->node &&
 	    page.chunk == e->chunk && page.birth == e->birth)
 		memcpy(r->check.crc, page.crc, sizeof(r->check.crc));
+	take_journalled(s, r->check.ext);
 	r->check.block = 0;
 	r->check.count = ASH_CHUNK_BLOCKS;
 	read_data(s);

@@ -144,6 +144,8 @@ void sds_sums_replay(struct sds_store *s, uint8_t *block, const struct sds_jhdr 
 	size_t pos = SDS_JHDR_BYTES + hdr->bytes, bytes;
 
 	for (; (bytes = sds_jsums_decode(block, pos, &run)) && run.ext < s->extents; pos += bytes) {
+		if (sds_salvage_doubts_owner(s, run.ext))
+			continue;
 		sds_jsums_set_ext(block + pos, recovered->newest[run.ext]);
 		recovered->extents += !recovered->newest[run.ext];
 		recovered->newest[run.ext] = (uint32_t)(block + pos - recovered->ring);

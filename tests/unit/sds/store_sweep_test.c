@@ -291,6 +291,44 @@ static void a_salvage_keeps_tables_that_are_newer_than_the_journal(void **state)
 	end_sweep();
 }
 
+static bool has_last_write(unsigned node)
+{
+	return read_block(node, 0, 1) && t.r.data[0] == t.model[node][0].seed + 1;
+}
+
+/* Only the journal has the checksums of the two chunks that were written last. */
+static void a_salvage_takes_the_checksums_around_a_gap_in_the_journal(void **state)
+{
+	uint64_t first, end;
+	struct sds_jhdr h;
+
+	use_device(true);
+	assert_int_equal(rig_open(&t.r), 0);
+	first = t.r.store->label.geo.journal_offset / ASH_BLOCK_BYTES;
+	end = first + t.r.store->label.geo.journal_blocks;
+	rig_kill(&t.r);
+	for (; first < end; first++) {
+		if (sds_jblock_decode(t.image[first], &h) || h.incarnation != 2)
+			continue;
+		restore_image();
+		damage(first, GARBAGE);
+		salvage();
+		assert_true(has_last_write(0) || has_last_write(1));
+		rig_kill(&t.r);
+		for (uint64_t last = first; last < end && !sds_jblock_decode(t.image[last], &h);
+		     last++) {
+			restore_image();
+			for (uint64_t block = first; block <= last; block++)
+				damage(block, ZEROS);
+			check_salvage();
+			rig_kill(&t.r);
+			t.opened++;
+		}
+	}
+	assert_true(t.opened >= 10);
+	end_sweep();
+}
+
 /* Two table blocks with a data extent each; the second one also names the mark table. */
 static void salvage_copied_table_block(unsigned from)
 {
@@ -490,6 +528,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_damage_goes_unnoticed_after_a_clean_stop),
 		cmocka_unit_test(no_damage_goes_unnoticed_after_a_crash),
+		cmocka_unit_test(a_salvage_takes_the_checksums_around_a_gap_in_the_journal),
 		cmocka_unit_test(a_salvage_keeps_tables_that_are_newer_than_the_journal),
 		cmocka_unit_test(a_salvage_tells_a_table_block_from_its_copy),
 		cmocka_unit_test(recovered_checksums_survive_another_crash),

@@ -138,6 +138,7 @@ void pg_turn(struct sds *s)
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, changed);
 
 		sync_row_changed(pg);
+		runner_pg_changed(pg);
 		if (pg->lost)
 			op_role_lost(pg);
 		pg->lost = false;

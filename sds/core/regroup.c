@@ -36,7 +36,7 @@ static void insert_in_flight(struct sds_pg *pg, struct sds_op *op)
 	ash_list_push_back(next, &op->begun);
 }
 
-/* Background jobs that have begun no change notice by themselves that the chunk has left. */
+/* The runner cancels the step of a background job whose chunk has left. */
 static bool follow_chunk(struct sds_op *op, const void *unused)
 {
 	bool in_flight = !ash_list_empty(&op->begun);
@@ -93,7 +93,8 @@ static bool is_in_use(struct sds *s, const struct sds_pool *pool)
 
 		if (pg->sync || pg->reconciling || !ash_list_empty(&pg->reconcile_link) ||
 		    !ash_list_empty(&pg->changed) || !ash_list_empty(&pg->hand) ||
-		    !ash_list_empty(&pg->want_link) || (pg == equal->pg && preq_out(&equal->preq)))
+		    !ash_list_empty(&pg->steps) || !ash_list_empty(&pg->want_link) ||
+		    (pg == equal->pg && preq_out(&equal->preq)))
 			return true;
 	}
 	return any_op(s, is_in_pool, pool);

@@ -36,6 +36,7 @@ static void on_tick(struct ash_timer *timer)
 	relay_tick(s, now);
 	flush_tick(s, now);
 	pg_tick(s, now);
+	runner_tick(s, now);
 	reconcile_tick(s, now);
 	sync_tick(s, now);
 	scrub_tick(s);

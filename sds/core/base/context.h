@@ -114,6 +114,7 @@ struct sds {
 	const struct sds_sync_events *sync_events;
 	const struct sds_seal_events *seal_events;
 	struct ash_list seal_tasks; /* struct sds_seal_task */
+	struct ash_list steps;	    /* of background jobs: struct sds_step_run */
 	uint64_t seq;
 	struct sds_locks locks;
 	struct sds_iostat iostat;

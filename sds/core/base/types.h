@@ -47,6 +47,37 @@ struct sds_share {
 	const char *message; /* after an error */
 };
 
+/* The steps of background jobs (op/runner.h). */
+enum sds_step_kind {
+	STEP_RESYNC,
+	STEP_RESYNC_MEND,
+	STEP_RESYNC_FLUSH,
+	STEP_SCRUB,
+	STEP_SCRUB_MEND,
+	STEP_RECONCILE,
+	STEP_MERGE,
+	STEP_PRUNE,
+	STEP_STRAY,
+	STEP_SEAL_READ,
+	STEP_SEAL_COMMIT,
+	STEP_SEAL_DRAIN,
+	STEP_SEAL_MOVE,
+	STEP_UNSEAL,
+	STEP_CUT,
+	STEP_KINDS
+};
+
+/* Where a step can be cancelled: before each kind of callback, and at a tick while it waits. */
+enum sds_step_event {
+	STEP_GRANT,
+	STEP_IO,
+	STEP_REPLY,
+	STEP_EXTENT,
+	STEP_CHANGE,
+	STEP_TICK,
+	STEP_EVENTS
+};
+
 /**
  * struct sds_shell_ops - what the core asks of its shell besides the port.
  * @open_disk: open @path (exclusive), answer with a disk or -errno: -EBUSY held by somebody,
@@ -56,6 +87,7 @@ struct sds_share {
  * @map_applied: may be NULL. Each map or delta that raised the version; @self is 0 if unknown.
  * @report_saved_map: may be NULL. Fills in the saved_* fields of a registration, and `witnessed`.
  * @witness_labels: may be NULL. Keeps @labels for later registrations, also of later processes.
+ * @cancels_step: NULL except in tests. Whether to cancel a step that could go on.
  */
 struct sds_shell_ops {
 	void (*open_disk)(void *shell, const char *path, bool force,
@@ -71,6 +103,7 @@ struct sds_shell_ops {
 	void (*witness_labels)(void *shell, const Pb__WitnessedLabels *labels);
 	/* Has @reactor open the disk at @path, which the caller has closed. */
 	void (*pass_disk)(void *shell, unsigned reactor, const char *path);
+	bool (*cancels_step)(void *shell, enum sds_step_kind kind, enum sds_step_event event);
 	void *shell;
 };
 

@@ -180,7 +180,7 @@ static void start_flush(struct sds *s, struct sds_cut *cut, const struct ash_map
 	if (!op)
 		return;
 	op->h = (struct ash_hdr){.op = ASH_OP_FLUSH, .node = flush_scope(s, def)};
-	op->owner = (struct sds_op_owner){cut, flushed};
+	op->owner = (struct sds_op_owner){.context = cut, .released = flushed};
 	cut->flushing = true;
 	if (ASH_RULE(CUT_FLUSH))
 		op_flush_all(op);

@@ -131,7 +131,7 @@ static void begin(struct sds_op *op)
 {
 	uint16_t status = 0;
 
-	if (!op->ses) { /* resync: its session looks itself whether it still may */
+	if (!op->ses) { /* a step of a background job: the runner checks it */
 		op->stage = OP_BEGUN;
 		op->seq = ++op->s->seq;
 		op->begin(op);
@@ -592,7 +592,7 @@ static bool slots_out(const struct sds_op *op)
 	for (unsigned i = 0; i < op->change.slots; i++)
 		if (preq_out(&op->change.slot[i].preq))
 			return true;
-	return preq_out(&op->copy);
+	return preq_out(&op->copy) || (op->owner.request && preq_out(op->owner.request));
 }
 
 void op_maybe_free(struct sds_op *op)

@@ -16,6 +16,7 @@
 #include "sds/core/op/cut.h"
 #include "sds/core/op/iostat.h"
 #include "sds/core/op/op_seal.h"
+#include "sds/core/op/runner.h"
 #include "sds/core/pg/pg.h"
 #include "sds/core/shard/shard.h"
 
@@ -143,6 +144,7 @@ struct sds_op_owner {
 	void *context;
 	/* The operation has ended and its memory is back; may be NULL. */
 	void (*released)(struct sds_op *op);
+	struct sds_preq *request; /* of runner_ask(), until it is answered */
 };
 
 struct sds_op {
@@ -212,6 +214,7 @@ struct sds_op {
 	uint8_t state[ASH_CHUNK_BLOCKS];
 	uint64_t sources[ASH_CHUNK_BLOCKS]; /* of a gathered read: the layer of each block */
 	struct sds_op_sealed sealed;
+	struct sds_step_run run;
 };
 
 static inline uint64_t op_layer(const struct sds_op *op)

@@ -64,6 +64,7 @@ void op_init(struct sds *s)
 	ash_list_init(&s->lease_wait);
 	ash_list_init(&s->relay_ops);
 	ash_list_init(&s->seal_tasks);
+	ash_list_init(&s->steps);
 	ash_list_init(&s->flush_next);
 	ash_list_init(&s->flush_now);
 	ash_list_init(&s->pflush_next);

@@ -289,7 +289,7 @@ static int start_step(struct sds_seal_task *task, bool shared, bool buffer,
 	task->status = UNDECIDED;
 	task->dev = task->pg->dev;
 	task->dev->ops++;
-	op->owner = (struct sds_op_owner){task, released};
+	op->owner = (struct sds_op_owner){.context = task, .released = released};
 	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .node = task->layer};
 	op->chunk = task->chunk;
 	op->first = 0;

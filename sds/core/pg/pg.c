@@ -633,6 +633,7 @@ void pg_init(struct sds_pg *pg, struct sds *s, struct sds_pool *pool, uint32_t a
 	ash_list_init(&pg->changed);
 	ash_list_init(&pg->inflight);
 	ash_list_init(&pg->parked);
+	ash_list_init(&pg->steps);
 	ash_list_init(&pg->want_link);
 	ash_list_init(&pg->hand);
 	ash_list_init(&pg->reconcile_link);

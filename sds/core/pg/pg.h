@@ -100,6 +100,7 @@ struct sds_pg {
 	struct ash_list unrest;	  /* s->restless: we lead it, and its row asks for a change */
 	struct ash_list inflight; /* changes begun, oldest first */
 	struct ash_list parked;	  /* ops that wait until it is ready */
+	struct ash_list steps;	  /* of background jobs; see op/runner.h */
 	uint64_t ready_ns;	  /* not before; the leases may end later */
 	uint64_t led_since;	  /* gen by which we became primary */
 	uint64_t row_ns;	  /* when @row was adopted */

@@ -34,6 +34,7 @@ enum pg_purpose {
 	PG_TO_TRIM_LOGS, /* tell secondaries which changes are complete */
 	PG_TO_RECONCILE,
 	PG_TO_CONTINUE, /* an operation that holds its range lock */
+	PG_TO_RESYNC,	/* a step of a resync that has started */
 };
 
 #define PG_IN(phase) (1u << (phase))
@@ -69,6 +70,7 @@ static inline struct pg_permission pg_permission(enum pg_purpose purpose)
 		[PG_TO_TRIM_LOGS] = {PG_IN_TERM, .if_blocked = !ASH_RULE(LOG_FAILED)},
 		[PG_TO_RECONCILE] = {PG_IN(PG_RECONCILING), .needs_map = true},
 		[PG_TO_CONTINUE] = {PG_IN_ANY},
+		[PG_TO_RESYNC] = {PG_IN_ANY, .if_blocked = true},
 	};
 
 	return table[purpose];

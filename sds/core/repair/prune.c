@@ -6,7 +6,6 @@
  *
  * A stub that its own layer's overlay hides completely is freed in the same way.
  */
-#include <assert.h>
 #include <stdlib.h>
 
 #include "common/base/bitmap.h"
@@ -170,56 +169,46 @@ static void find_chunk(struct sds_dev *dev, uint64_t now)
 /* Each replica flushes first, or a power failure could take the hiding blocks away again. */
 static void step_begin(struct sds_op *op)
 {
-	struct sds_dev *dev = op->owner.context;
+	struct sds_step change = {.kind = SDS_STORE_PRUNE, .blocks = ASH_CHUNK_BLOCKS};
 
-	op->pg = op_background_pg(dev, op->h.node, op->chunk);
-	if (!op->pg || !may_prune(dev, op->h.node, op->chunk)) {
-		op_end(op);
-		return;
-	}
-	op->dev = dev;
-	op->begun_ns = sds_now(op->s);
-	op_mark_begun(op);
-	op->change.step[0] = (struct sds_step){.kind = SDS_STORE_PRUNE, .blocks = ASH_CHUNK_BLOCKS};
 	if (sds_is_twin(op->h.node) && !ASH_RULE(UNSEAL_FLUSH))
-		op->change.step[0].kind = SDS_STORE_DISCARD;
-	op->change.steps = 1;
-	op_change(op);
+		change.kind = SDS_STORE_DISCARD;
+	op->h.flags = ASH_F_MERGE;
+	if (may_prune(op->dev, op->h.node, op->chunk))
+		runner_change(op, &change, NULL);
+	else
+		runner_end(op, 0);
 }
 
-static void step_ended(struct sds_op *op)
+static void step_done(struct sds_op *op, int status)
 {
-	struct sds_dev *dev = op->owner.context;
-
-	assert(dev->prune.busy);
-	dev->prune.busy = false;
-	dev->s->repair->merges.step_ended = dev->s->repair->step_ended = true;
-	sds_pace_end(&dev->pace, SDS_PACE_REBALANCE);
-	dev_op_ended(dev);
+	op->run.dev->prune.busy = false;
+	op->s->repair->merges.step_ended = true;
 }
 
-static void try_step(struct sds_dev *dev, uint64_t now)
-{
-	const struct ash_policy *policy = sync_policy(dev->s, dev->label.pool, SDS_PACE_REBALANCE);
-	struct sds_op *op = policy ? op_get(dev->s, false) : NULL;
+static const struct sds_step_type prune_step = {.kind = STEP_PRUNE,
+						.to_begin = PG_TO_BEGIN,
+						.to_continue = PG_TO_CONTINUE,
+						.pacing = STEP_PACED_AS_MERGE,
+						.replicates = true,
+						.begin = step_begin,
+						.done = step_done};
 
-	if (!op)
-		return;
-	if (!sds_pace_begin_merge(&dev->pace, policy, now, SYNC_SMALL_BYTES)) {
-		op_put(op);
-		return;
-	}
-	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .flags = ASH_F_MERGE, .node = dev->prune.layer};
-	op->owner = (struct sds_op_owner){dev, step_ended};
-	op->chunk = dev->prune.chunk;
-	op->first = 0;
-	op->blocks = ASH_CHUNK_BLOCKS;
-	op->exclusive = true;
-	op->begin = step_begin;
-	dev->ops++;
+static void try_step(struct sds_dev *dev)
+{
+	const struct sds_step_order order = {
+		.dev = dev,
+		.node = dev->prune.layer,
+		.chunk = dev->prune.chunk,
+		.blocks = ASH_CHUNK_BLOCKS,
+		.policy = sync_policy(dev->s, dev->label.pool, SDS_PACE_REBALANCE),
+		.bytes = SYNC_SMALL_BYTES};
+
 	dev->prune.busy = true;
-	dev->prune.layer = 0;
-	op_lock(op, false);
+	if (runner_start(dev->s, &prune_step, &order))
+		dev->prune.busy = false;
+	else
+		dev->prune.layer = 0;
 }
 
 void prune_turn(struct sds_dev *dev)
@@ -234,5 +223,5 @@ void prune_turn(struct sds_dev *dev)
 	if (!p->layer && (p->hidden_due || p->stub_cursor))
 		find_stub(dev);
 	if (p->layer)
-		try_step(dev, sds_now(s));
+		try_step(dev);
 }

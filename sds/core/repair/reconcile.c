@@ -235,7 +235,7 @@ static void rewrite(struct sds_reconcile *job, const struct sds_change *range)
 		return;
 	}
 	job->op = op;
-	op->owner = (struct sds_op_owner){job, rewrite_released};
+	op->owner = (struct sds_op_owner){.context = job, .released = rewrite_released};
 	/* The change in flight may have been a merge's: durable, and entitled to reserved space. */
 	op->h = (struct ash_hdr){
 		.op = ASH_OP_HASH, .flags = ASH_F_MERGE | ASH_F_FUA, .node = range->node};

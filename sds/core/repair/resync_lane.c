@@ -322,7 +322,7 @@ static bool mend(struct sds_lane *l)
 	op->blocks = work->blocks;
 	op->exclusive = op->uncached = true;
 	op->begin = mend_begin;
-	op->owner = (struct sds_op_owner){l, mend_gone};
+	op->owner = (struct sds_op_owner){.context = l, .released = mend_gone};
 	step_over(l);
 	l->mended = true;
 	l->mend = op;

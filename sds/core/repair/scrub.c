@@ -96,7 +96,7 @@ static bool begin(struct sds_scrub *x, uint16_t first, uint16_t blocks, bool sha
 		return false;
 	}
 	x->op = op;
-	op->owner = (struct sds_op_owner){x, gone};
+	op->owner = (struct sds_op_owner){.context = x, .released = gone};
 	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .node = x->node};
 	op->chunk = x->chunk;
 	op->first = first;

@@ -207,6 +207,7 @@ void pair_pass(struct pair *p, unsigned ticks)
 		x->dev.merge.next_ns = x->dev.prune.next_ns = 0;
 		x->s.ticked = true;
 		merge_turn(&x->s);
+		runner_tick(&x->s, x->w.now_ns);
 		reconcile_tick(&x->s, x->w.now_ns);
 		if (x->pg.sync)
 			sync_tick(&x->s, x->w.now_ns);

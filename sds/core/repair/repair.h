@@ -190,7 +190,7 @@ struct sds_repair {
 	struct sds_reconciles reconciles;
 	struct {
 		struct sds_op *op; /* frees one chunk */
-		uint64_t device, due_ns;
+		uint64_t due_ns;
 	} stray;
 };
 

@@ -7,7 +7,7 @@
  * so the row is no older than it, and two other copies are in sync. Should the device get a part in
  * the group again, what is left here is compared before it counts.
  */
-#include <assert.h>
+#include <errno.h>
 
 #include "sds/core/repair/repair.h"
 
@@ -38,65 +38,44 @@ static enum verdict judge(const struct sds *s, const struct sds_dev *dev, uint64
 	return pg_is_redundant(&pg->row) && pg->row.primary != ASH_NO_PRIMARY ? FREE : LATER;
 }
 
-static void over(struct sds *s)
+/* If the device hangs, what had the lock before was left behind, and may still write there. */
+static void step_begin(struct sds_op *op)
 {
-	struct sds_op *op = s->repair->stray.op;
-
-	sds_range_unlock(&s->locks, &op->range);
-	op->stage = OP_NEW;
-	op->pg = NULL;
-	op->dev = NULL;
-	op_put(op);
-	s->repair->stray.op = NULL;
-	s->repair->stray.due_ns = 0; /* go on in this turn */
-}
-
-static void freed(struct sds_op *op, int status)
-{
-	struct sds *s = op->s;
-
-	if (!status)
-		s->stats.strays_freed++;
-	if (!status && !sds_is_twin(op->h.node))
-		space_strays_freed(op->dev, 1);
-	over(s);
-}
-
-/* With the chunk locked: the row may be another one by now, and the device gone. Or it hangs, and
- * what had the lock before was left behind: it may still write there. */
-static void begin(struct sds_op *op)
-{
-	struct sds *s = op->s;
-
-	op->dev = dev_by_id(s, s->repair->stray.device);
-	op->pg = op->dev ? pg_of(s, op->h.node, op->chunk) : NULL;
-	if (!op->dev || !dev_admitted(op->dev) || !dev_answers(op->dev) || s->stopping ||
-	    judge(s, op->dev, op->h.node, op->chunk) != FREE) {
-		over(s);
+	if (!dev_admitted(op->dev) || !dev_answers(op->dev) ||
+	    judge(op->s, op->dev, op->h.node, op->chunk) != FREE) {
+		runner_end(op, -ESTALE);
 		return;
 	}
 	if (op->pg && !sds_is_twin(op->h.node))
 		space_departed(op->dev, op->pg->pool->id);
-	op_store(op, SDS_STORE_DROP, 0, ASH_CHUNK_BLOCKS, NULL, NULL, freed);
+	op_store(op, SDS_STORE_DROP, 0, ASH_CHUNK_BLOCKS, NULL, NULL, runner_then(op, NULL));
 }
 
-/* Return: an operation is out, or none can be had now. */
-static bool free_chunk(struct sds *s, const struct sds_dev *dev, const struct sds_chunk_info *e)
+static void step_done(struct sds_op *op, int status)
 {
-	struct sds_op *op = op_get(s, true);
+	if (!status)
+		op->s->stats.strays_freed++;
+	if (!status && !sds_is_twin(op->h.node))
+		space_strays_freed(op->run.dev, 1);
+	op->s->repair->stray.due_ns = 0; /* go on in this turn */
+}
 
-	assert(!s->repair->stray.op);
-	if (!op)
-		return true;
-	s->repair->stray.op = op;
-	s->repair->stray.device = dev->id;
-	op->h = (struct ash_hdr){.op = ASH_OP_DROP_CHUNK, .node = e->node};
-	op->chunk = e->chunk;
-	op->first = 0;
-	op->blocks = ASH_CHUNK_BLOCKS;
-	op->begin = begin;
-	op_lock(op, false);
-	return true;
+static const struct sds_step_type stray_step = {.kind = STEP_STRAY,
+						.any_role = true,
+						.of_peer = true,
+						.begin = step_begin,
+						.done = step_done};
+
+/* Without an operation, the next scan finds the chunk again. */
+static void free_chunk(struct sds_dev *dev, const struct sds_chunk_info *e)
+{
+	const struct sds_step_order order = {.handle = &dev->s->repair->stray.op,
+					     .dev = dev,
+					     .node = e->node,
+					     .chunk = e->chunk,
+					     .blocks = ASH_CHUNK_BLOCKS};
+
+	runner_start(dev->s, &stray_step, &order);
 }
 
 /* Return: something was found to do; the cursor stays in front of it. */
@@ -111,7 +90,8 @@ static bool scan(struct sds *s, struct sds_dev *dev)
 		for (unsigned i = 0; i < n; i++)
 			switch (judge(s, dev, info[i].node, info[i].chunk)) {
 			case FREE:
-				return free_chunk(s, dev, &info[i]);
+				free_chunk(dev, &info[i]);
+				return true;
 			case LATER:
 				dev->strays_later = true;
 				break;

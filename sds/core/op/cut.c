@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/op/cut.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 #include "common/base/clean.h"
@@ -141,16 +140,22 @@ static bool serves_all(const struct sds *s, const struct ash_map_cut *def)
 
 /* ------------------------------------------------------------ the flush */
 
-static void flushed(struct sds_op *op)
+static void flush_begin(struct sds_op *op)
+{
+	if (ASH_RULE(CUT_FLUSH))
+		runner_flush(op);
+	else
+		runner_end(op, 0);
+}
+
+static void flushed(struct sds_op *op, int status)
 {
 	struct sds_cut *cut = op->owner.context;
 	const struct ash_map_cut *def = ash_map_cut(op->s->map, cut->id);
 
-	assert(cut->flushing);
-	cut->flushing = false;
 	if (!def)
 		return;
-	if (op->flush.failed)
+	if (status)
 		fail(op->s, cut, "flush failed");
 	else if (!serves_all(op->s, def))
 		fail(op->s, cut, "a primary replica is failing over");
@@ -175,17 +180,12 @@ static uint64_t flush_scope(const struct sds *s, const struct ash_map_cut *def)
 
 static void start_flush(struct sds *s, struct sds_cut *cut, const struct ash_map_cut *def)
 {
-	struct sds_op *op = op_get(s, false);
+	static const struct sds_step_type type = {
+		.kind = STEP_CUT, .begin = flush_begin, .done = flushed};
+	const struct sds_step_order order = {
+		.context = cut, .handle = &cut->flush, .node = flush_scope(s, def)};
 
-	if (!op)
-		return;
-	op->h = (struct ash_hdr){.op = ASH_OP_FLUSH, .node = flush_scope(s, def)};
-	op->owner = (struct sds_op_owner){.context = cut, .released = flushed};
-	cut->flushing = true;
-	if (ASH_RULE(CUT_FLUSH))
-		op_flush_all(op);
-	else
-		op_end(op);
+	runner_start(s, &type, &order);
 }
 
 static void advance(struct sds *s, struct sds_cut *cut, const struct ash_map_cut *def)
@@ -195,7 +195,7 @@ static void advance(struct sds *s, struct sds_cut *cut, const struct ash_map_cut
 		if (ASH_RULE(CUT_EXPIRY))
 			fail(s, cut, "the write hold expired before the release");
 	}
-	if (cut->failed || cut->flushing || cut->done == cut->seen || s->stopping ||
+	if (cut->failed || cut->flush || cut->done == cut->seen || s->stopping ||
 	    !is_labelled(s, cut, def))
 		return;
 	if (cut->seen == PB__CUT_PHASE__CUT_PREPARE)
@@ -215,7 +215,7 @@ void cut_turn(struct sds *s)
 			advance(s, cut, def);
 		else
 			end_hold(s, cut);
-		if (def || cut->flushing) {
+		if (def || cut->flush) {
 			link = &cut->next;
 			continue;
 		}

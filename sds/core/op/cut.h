@@ -11,8 +11,9 @@ struct sds_cut {
 	struct sds_cut *next; /* s->cuts */
 	uint64_t id;
 	Pb__CutPhase seen, done; /* in the map; completed here */
-	bool failed, holding, flushing;
-	uint64_t version; /* of the map that brought it */
+	bool failed, holding;
+	struct sds_op *flush; /* in flight */
+	uint64_t version;     /* of the map that brought it */
 	uint64_t hold_until_ns;
 	uint64_t seq; /* operations up to this one began before the switch */
 };

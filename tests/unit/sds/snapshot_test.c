@@ -299,7 +299,7 @@ static void cut_waits_for_a_write_from_before_the_switch(void **state)
 	op = ash_list_first(&x->pg.inflight, struct sds_op, begun);
 	set_cut(x, PB__CUT_PHASE__CUT_SWITCH);
 	set_cut(x, PB__CUT_PHASE__CUT_RELEASE);
-	assert_false(x->s.cuts->flushing);
+	assert_null(x->s.cuts->flush);
 	assert_int_equal(x->s.cuts->done, PB__CUT_PHASE__CUT_SWITCH);
 
 	replication = &op->change.slot[0].preq;
@@ -308,7 +308,7 @@ static void cut_waits_for_a_write_from_before_the_switch(void **state)
 	assert_int_equal(wire.answer->h.status, ASH_ST_OK);
 	wire.answer->sent(wire.answer);
 	cut_turn(&x->s);
-	assert_true(x->s.cuts->flushing);
+	assert_non_null(x->s.cuts->flush);
 	stop(x);
 }
 

@@ -119,18 +119,21 @@ void reconcile_message(struct sds_session *ses, struct ash_msg *msg)
 
 /* ------------------------------------------------------------ rewriting */
 
-static void rewritten(struct sds_op *op)
+static void rewritten(struct sds_op *op, int status)
 {
 	struct sds_reconcile *job = op->owner.context;
 	struct sds_change *range = &job->ranges.entry[job->ranges.count - 1];
 
+	if (status == -ENODEV && job->pg->dev == op->run.dev && is_current(job))
+		pg_leave(job->pg);
+	if (status)
+		return; /* the next tick tries again */
 	assert(job->ranges.count > 0 && job->blocks <= range->blocks);
 	job->rewritten += job->blocks;
 	range->first += job->blocks;
 	range->blocks -= job->blocks;
 	job->ranges.count -= !range->blocks;
 	job->kick = true;
-	op_end(op);
 }
 
 /* The change that gives another replica the state that the operation's first block has here. */
@@ -154,17 +157,13 @@ static void range_read(struct sds_op *op, int status)
 {
 	struct sds_reconcile *job = op->owner.context;
 
-	if (!is_current(job) || !op_leads(op)) {
-		op_end(op);
-		return;
-	}
 	/*
 	 * Damaged blocks must not win, and a secondary that may differ cannot repair them. A bad
 	 * mark may: no replica had that block's contents.
 	 */
 	if ((status && status != -ENODATA) || op->sop.unknown) {
 		pg_leave(op->pg);
-		op_end(op);
+		runner_end(op, -EBADMSG);
 		return;
 	}
 	job->blocks = 1;
@@ -177,8 +176,7 @@ static void range_read(struct sds_op *op, int status)
 					       .data = op->buf->base,
 					       .crc = op->crcs};
 	op->change.steps = 1;
-	op->change.done = rewritten;
-	op_change(op);
+	runner_change_all(op, NULL);
 }
 
 /* A stub is sent whole, whichever of its blocks the interrupted change was about. */
@@ -192,59 +190,43 @@ static void rewrite_stub(struct sds_op *op)
 				  .others_only = true,
 				  .blocks = ASH_CHUNK_BLOCKS};
 	op->change.steps = 1;
-	op->change.done = rewritten;
-	op_change(op);
+	runner_change_all(op, NULL);
 }
 
 static void rewrite_begin(struct sds_op *op)
 {
-	struct sds_reconcile *job = op->owner.context;
-
-	if (!is_current(job)) {
-		op_end(op);
-		return;
-	}
-	op->pg = job->pg;
-	op->dev = job->pg->dev;
-	op->begun_ns = sds_now(op->s);
-	op_mark_begun(op);
+	/* The change in flight may have been a merge's: durable, and entitled to reserved space. */
+	op->h.flags = ASH_F_MERGE | ASH_F_FUA;
 	if (sds_is_twin(op->h.node))
 		rewrite_stub(op);
 	else
 		op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs,
-			 range_read);
+			 runner_then(op, range_read));
 }
 
-static void rewrite_released(struct sds_op *op)
-{
-	((struct sds_reconcile *)op->owner.context)->op = NULL;
-}
+static const struct sds_step_type rewrite_step = {.kind = STEP_RECONCILE,
+						  .to_begin = PG_TO_RECONCILE,
+						  .to_continue = PG_TO_RECONCILE,
+						  .replicates = true,
+						  .begin = rewrite_begin,
+						  .done = rewritten};
 
 /* Without an operation or a buffer, the next tick tries again. */
 static void rewrite(struct sds_reconcile *job, const struct sds_change *range)
 {
 	uint16_t blocks = range->blocks < SYNC_STEP_BLOCKS ? range->blocks : SYNC_STEP_BLOCKS;
-	struct sds_op *op = op_get(job->s, false);
+	const struct sds_step_order order = {.context = job,
+					     .handle = &job->op,
+					     .dev = job->pg->dev,
+					     .node = range->node,
+					     .chunk = range->chunk,
+					     .first = sds_is_twin(range->node) ? 0 : range->first,
+					     .blocks = sds_is_twin(range->node) ? ASH_CHUNK_BLOCKS
+										: blocks,
+					     .buffer_blocks = blocks,
+					     .buffer_class = ASH_BUF_BUILD};
 
-	assert(!job->op);
-	if (!op)
-		return;
-	op->buf = ash_buf_get(job->s->port->bufs, (size_t)blocks * ASH_BLOCK_BYTES, ASH_BUF_BUILD);
-	if (!op->buf) {
-		op_put(op);
-		return;
-	}
-	job->op = op;
-	op->owner = (struct sds_op_owner){.context = job, .released = rewrite_released};
-	/* The change in flight may have been a merge's: durable, and entitled to reserved space. */
-	op->h = (struct ash_hdr){
-		.op = ASH_OP_HASH, .flags = ASH_F_MERGE | ASH_F_FUA, .node = range->node};
-	op->chunk = range->chunk;
-	op->first = sds_is_twin(range->node) ? 0 : range->first;
-	op->blocks = sds_is_twin(range->node) ? ASH_CHUNK_BLOCKS : blocks;
-	op->exclusive = true;
-	op->begin = rewrite_begin;
-	op_lock(op, false);
+	runner_start(job->s, &rewrite_step, &order);
 }
 
 /* Return: a range is left. */

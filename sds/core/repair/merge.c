@@ -143,7 +143,7 @@ static const struct ash_map_layer *find_chunk(struct sds_dev *dev, uint64_t now)
 	return layer;
 }
 
-static void attempt_ended(struct sds_dev *dev)
+void merge_attempt_ended(struct sds_dev *dev)
 {
 	if (!dev->merge.advanced) { /* the next pass tries again */
 		dev->merge.layer = 0;
@@ -151,15 +151,6 @@ static void attempt_ended(struct sds_dev *dev)
 	}
 	dev->merge.busy = false;
 	dev->s->repair->merges.step_ended = dev->s->repair->step_ended = true;
-}
-
-static void step_ended(struct sds_op *op)
-{
-	struct sds_dev *dev = op->owner.context;
-
-	attempt_ended(dev);
-	sds_pace_end(&dev->pace, SDS_PACE_REBALANCE);
-	dev_op_ended(dev);
 }
 
 /* Copies would take an extent for a sealed chunk, which a pool under pressure cannot afford. */
@@ -194,7 +185,7 @@ void merge_fold_ended(struct sds_dev *dev, int status)
 	else if (status == -EBADMSG) /* of an overlay, whose extent pays for the copies */
 		merge_error_allow_copy(s, m->layer, m->chunk);
 	m->advanced = !status;
-	attempt_ended(dev);
+	merge_attempt_ended(dev);
 }
 
 static void try_fold(struct sds_dev *dev, const struct ash_map_layer *layer)
@@ -212,25 +203,14 @@ static void try_step(struct sds *s, struct sds_dev *dev, uint64_t now)
 {
 	const struct ash_policy *policy = sync_policy(s, dev->label.pool, SDS_PACE_REBALANCE);
 	const struct ash_map_layer *layer = policy ? find_chunk(dev, now) : NULL;
-	struct sds_op *op = NULL;
 
-	if (layer && merge_needs_fold(dev, layer, dev->merge.chunk))
+	if (layer && merge_needs_fold(dev, layer, dev->merge.chunk)) {
 		try_fold(dev, layer);
-	else if (layer)
-		op = op_get(s, false);
-	if (!op)
-		return;
-	op->buf = ash_buf_get(s->port->bufs, (size_t)MERGE_COPY_BLOCKS * ASH_BLOCK_BYTES,
-			      ASH_BUF_BUILD);
-	if (!op->buf ||
-	    !sds_pace_begin_merge(&dev->pace, policy, now, merge_step_bytes(dev, layer))) {
-		op_put(op);
-		return;
+	} else if (layer) {
+		dev->merge.busy = true;
+		if (merge_step_start(dev, layer, policy))
+			dev->merge.busy = false;
 	}
-	dev->ops++;
-	dev->merge.busy = true;
-	op->owner.released = step_ended;
-	merge_step_start(dev, op);
 }
 
 void merge_turn(struct sds *s)

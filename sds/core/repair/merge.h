@@ -49,6 +49,8 @@ void merge_free_all(struct sds *s);
 uint64_t merge_newest(const struct sds *s, const struct ash_map_layer *layer);
 /* The job that sds_seal_events.fold has started is over. @status: as for seal_job_end(). */
 void merge_fold_ended(struct sds_dev *dev, int status);
+/* A step or fold is over. It has set dev->merge.advanced if it has merged something. */
+void merge_attempt_ended(struct sds_dev *dev);
 
 /* prune.c: frees the chunks of forks that no volume reads any more, and hidden stubs */
 void prune_layers_changed(struct sds *s);
@@ -57,9 +59,8 @@ void prune_turn(struct sds_dev *dev);
 /* merge_step.c: one step on the chunk in dev->merge, under one lock */
 /* Whether the chunk of the source @layer needs a fold next, and not a step. */
 bool merge_needs_fold(struct sds_dev *dev, const struct ash_map_layer *layer, uint64_t chunk);
-/* What the next step would copy. */
-uint32_t merge_step_bytes(const struct sds_dev *dev, const struct ash_map_layer *layer);
-/* @op has a buffer of MERGE_COPY_BLOCKS. Sets dev->merge.advanced if it succeeds. */
-void merge_step_start(struct sds_dev *dev, struct sds_op *op);
+/* Return: as runner_start(). */
+int merge_step_start(struct sds_dev *dev, const struct ash_map_layer *layer,
+		     const struct ash_policy *policy);
 
 #endif

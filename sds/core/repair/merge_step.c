@@ -25,7 +25,7 @@ static void copy_next(struct sds_op *op);
 
 static struct sds_merge_state *state_of(const struct sds_op *op)
 {
-	return &((struct sds_dev *)op->owner.context)->merge;
+	return &op->run.dev->merge;
 }
 
 /* A layer of the run of @source whose stub supplies no block to the newest; 0 if there is none. */
@@ -75,7 +75,8 @@ static struct piece next_piece(const uint8_t *states, uint16_t from)
 	return p;
 }
 
-uint32_t merge_step_bytes(const struct sds_dev *dev, const struct ash_map_layer *layer)
+/* What the next step would copy. */
+static uint32_t step_bytes(const struct sds_dev *dev, const struct ash_map_layer *layer)
 {
 	struct chain_span span = {dev->store, dev->merge.chunk, 0, ASH_CHUNK_BLOCKS};
 	uint32_t bytes = SYNC_SMALL_BYTES;
@@ -92,45 +93,32 @@ uint32_t merge_step_bytes(const struct sds_dev *dev, const struct ash_map_layer 
 	return bytes;
 }
 
-/* The layer being merged; NULL if the step has had to end. */
-static const struct ash_map_layer *source_or_end(struct sds_op *op)
+/* The layer being merged. The runner cancels the step when it is gone. */
+static const struct ash_map_layer *source_of(const struct sds_op *op)
 {
-	const struct ash_map_layer *layer = ash_map_layer(op->s->map, op->h.node);
-
-	if (layer && op_leads(op) && pg_may(op->pg, PG_TO_CONTINUE) &&
-	    ash_map_layer(op->s->map, op->target))
-		return layer;
-	op_end(op);
-	return NULL;
+	return ash_map_layer(op->s->map, op->h.node);
 }
 
 static void change(struct sds_op *op, uint64_t layer, struct sds_step step,
 		   void (*then)(struct sds_op *op))
 {
 	op->layer = layer;
-	op->change.step[0] = step;
-	op->change.steps = 1;
-	op->change.done = then;
-	op_change(op);
+	runner_change(op, &step, then);
 }
 
 static void clear_next(struct sds_op *op)
 {
-	const struct ash_map_layer *l = source_or_end(op);
-	struct sds_merge_state *m;
-	struct chain_span span;
+	const struct ash_map_layer *l = source_of(op);
+	struct sds_merge_state *m = state_of(op);
+	struct chain_span span = chain_span_of(op, 0, m->copied);
 	uint64_t oldest = 0;
 
-	if (!l)
-		return;
-	m = state_of(op);
-	span = chain_span_of(op, 0, m->copied);
 	for (; m->copied && l && l->id > op->target; l = l->parent)
 		if (chain_layer_has(&span, l->id) && (!oldest || ASH_RULE(MERGE_ORDER)))
 			oldest = l->id;
 	if (!oldest) {
 		m->advanced = m->copies > 0;
-		op_end(op);
+		runner_end(op, 0);
 		return;
 	}
 	if (chain_node_has(&span, sds_twin(oldest)) &&
@@ -187,9 +175,7 @@ static void block_lost(struct sds_op *op, int status)
 
 static void piece_read(struct sds_op *op, int status)
 {
-	if (status == -ENODEV || status == -ESTALE)
-		op_end(op);
-	else if (!status)
+	if (!status)
 		copy(op, SDS_STORE_WRITE);
 	else if (status == -EHOSTDOWN && ASH_RULE(MERGE_POSTPONE)) /* until holders return */
 		clear_next(op);
@@ -210,15 +196,11 @@ static bool buffer_in_use(const struct sds_op *op)
 
 static void copy_next(struct sds_op *op)
 {
-	const struct ash_map_layer *layer = source_or_end(op);
-	struct sds_merge_state *m;
-	struct chain_span span;
+	const struct ash_map_layer *layer = source_of(op);
+	struct sds_merge_state *m = state_of(op);
+	struct chain_span span = chain_span_of(op, 0, ASH_CHUNK_BLOCKS);
 	struct piece p;
 
-	if (!layer)
-		return;
-	m = state_of(op);
-	span = chain_span_of(op, 0, ASH_CHUNK_BLOCKS);
 	chain_resolve(&span, layer, op->target, op->state);
 	p = next_piece(op->state, m->copied);
 	m->copied = p.first;
@@ -227,7 +209,8 @@ static void copy_next(struct sds_op *op)
 	    buffer_in_use(op) || (!p.zero && !pg_may_copy_old_data(op->pg)))
 		clear_next(op);
 	else if (!p.zero)
-		op_read_chain(op, p.first, m->blocks, op->buf->base, op->crcs, piece_read);
+		op_read_chain(op, p.first, m->blocks, op->buf->base, op->crcs,
+			      runner_then(op, piece_read));
 	else if (chain_is_thick(op->s, layer))
 		copy(op, SDS_STORE_ZERO);
 	else if (chain_needs_zero_marks(op, p.first, p.blocks) ||
@@ -240,62 +223,74 @@ static void copy_next(struct sds_op *op)
 static void pruned(struct sds_op *op)
 {
 	state_of(op)->advanced = true;
-	op_end(op);
+	runner_end(op, 0);
 }
 
 /* Each replica flushes first, or a power failure could take the hiding blocks away again. */
 static void prune_or_copy(struct sds_op *op)
 {
-	const struct ash_map_layer *layer = source_or_end(op);
-	uint64_t hidden = layer ? hidden_stub(op->dev, layer, op->chunk) : 0;
+	const struct ash_map_layer *layer = source_of(op);
+	uint64_t hidden = hidden_stub(op->dev, layer, op->chunk);
 	struct sds_step step = {.kind = ASH_RULE(UNSEAL_FLUSH) ? SDS_STORE_PRUNE
 							       : SDS_STORE_DISCARD,
 				.blocks = ASH_CHUNK_BLOCKS};
 
-	if (!layer)
-		return;
 	if (hidden && op_may_free_hidden(op->pg))
 		change(op, sds_twin(hidden), step, pruned);
 	else if (hidden || merge_needs_fold(op->dev, layer, op->chunk))
-		op_end(op);
+		runner_end(op, 0);
 	else
 		copy_next(op);
 }
 
 static void step_begin(struct sds_op *op)
 {
-	const struct ash_map_layer *layer = ash_map_layer(op->s->map, op->h.node);
-	struct sds_dev *dev = op->owner.context;
+	const struct ash_map_layer *layer = source_of(op);
 
-	op->pg = op_background_pg(dev, op->h.node, op->chunk);
-	if (!op->pg || !layer || !layer->merge_into ||
-	    !chain_may_merge(dev, op->s->repair->merges.since)) {
-		op_end(op);
+	if (!layer || !layer->merge_into ||
+	    !chain_may_merge(op->dev, op->s->repair->merges.since)) {
+		runner_end(op, 0);
 		return;
 	}
-	op->dev = dev;
 	op->target = layer->merge_into;
-	op->begun_ns = sds_now(op->s);
-	op_mark_begun(op);
+	op->h.flags = ASH_F_MERGE | (ASH_RULE(MERGE_DURABLE) ? ASH_F_FUA : 0);
+	op->layered = op->all = true;
 	if (!ASH_RULE(MERGE_LOCK))
 		sds_range_unlock(&op->s->locks, &op->range);
 	prune_or_copy(op);
 }
 
-void merge_step_start(struct sds_dev *dev, struct sds_op *op)
+static void step_done(struct sds_op *op, int status)
+{
+	struct sds_merge_state *m = state_of(op);
+
+	/* The copies may have borrowed an extent, so the next step stays with the chunk. */
+	m->advanced |= status == -ESTALE && m->copies > 0;
+	merge_attempt_ended(op->run.dev);
+}
+
+static const struct sds_step_type merge_step = {.kind = STEP_MERGE,
+						.to_begin = PG_TO_BEGIN,
+						.to_continue = PG_TO_CONTINUE,
+						.pacing = STEP_PACED_AS_MERGE,
+						.replicates = true,
+						.begin = step_begin,
+						.done = step_done};
+
+int merge_step_start(struct sds_dev *dev, const struct ash_map_layer *layer,
+		     const struct ash_policy *policy)
 {
 	struct sds_merge_state *m = &dev->merge;
+	const struct sds_step_order order = {.dev = dev,
+					     .node = m->layer,
+					     .chunk = m->chunk,
+					     .blocks = ASH_CHUNK_BLOCKS,
+					     .buffer_blocks = MERGE_COPY_BLOCKS,
+					     .buffer_class = ASH_BUF_BUILD,
+					     .policy = policy,
+					     .bytes = step_bytes(dev, layer)};
 
 	m->copied = m->copies = m->failures = 0;
 	m->advanced = false;
-	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .flags = ASH_F_MERGE, .node = m->layer};
-	if (ASH_RULE(MERGE_DURABLE))
-		op->h.flags |= ASH_F_FUA;
-	op->owner.context = dev;
-	op->chunk = m->chunk;
-	op->first = 0;
-	op->blocks = ASH_CHUNK_BLOCKS;
-	op->exclusive = op->layered = op->all = true;
-	op->begin = step_begin;
-	op_lock(op, false);
+	return runner_start(dev->s, &merge_step, &order);
 }

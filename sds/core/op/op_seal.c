@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 /*
- * Each step runs in an operation of its own, which keeps the device until its memory is back. Only
- * then does the task hear of the result, from a timer.
+ * The runner ends a step from within other calls, so a task hears of the result from a timer.
  */
 #include "sds/core/op/op_seal.h"
 #include "common/base/check.h"
@@ -16,7 +15,6 @@
 #define WORDS ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS)
 #define UNSEAL_RUNS 16U /* replicated writes under one lock */
 #define FOLD_CLEARS 32U /* replicated discards under one lock */
-#define UNDECIDED 1	/* task->status: the outcome of the operation says how the step ended */
 
 /* ------------------------------------------------------------ chunks */
 
@@ -141,7 +139,7 @@ static void tell(struct ash_timer *timer)
 {
 	struct sds_seal_task *task = ash_container_of(timer, struct sds_seal_task, timer);
 
-	assert(!task->op && task->status != UNDECIDED);
+	assert(!task->op);
 	task->done(task, task->status);
 }
 
@@ -243,91 +241,49 @@ static void tell_soon(struct sds_seal_task *task)
 	ash_timer_set(task->s->port->timers, &task->timer, task->s->port->turn_ns);
 }
 
-static void released(struct sds_op *op)
+static void step_done(struct sds_op *op, int status)
 {
-	struct sds_seal_task *task = task_of(op);
-
-	assert(task->op == op);
-	if (task->status == UNDECIDED)
-		task->status = op->outcome == ASH_ST_NOSPACE ? -ENOSPC : -ESTALE;
-	task->op = NULL;
-	tell_soon(task);
-	dev_op_ended(task->dev);
+	task_of(op)->status = status == -ECOMM ? -ESTALE : status;
+	tell_soon(task_of(op));
 }
 
-static void end_step(struct sds_op *op, int status)
+static int start_step(struct sds_seal_task *task, const struct sds_step_type *type, bool buffer)
 {
-	task_of(op)->status = status;
-	op_end(op);
-}
+	struct sds_step_order order = {.context = task,
+				       .handle = &task->op,
+				       .node = task->layer,
+				       .chunk = task->chunk,
+				       .blocks = ASH_CHUNK_BLOCKS,
+				       .buffer_blocks = buffer ? ASH_CHUNK_BLOCKS : 0,
+				       .buffer_class = ASH_BUF_BUILD};
 
-static void changed(struct sds_op *op)
-{
-	end_step(op, 0);
-}
-
-static int start_step(struct sds_seal_task *task, bool shared, bool buffer,
-		      void (*begin)(struct sds_op *op))
-{
-	struct sds_op *op;
-
-	assert(!task->op && !ash_timer_is_set(&task->timer));
+	assert(!ash_timer_is_set(&task->timer));
 	if (!op_seal_is_current(task)) {
 		task->status = -ESTALE;
 		tell_soon(task);
 		return 0;
 	}
-	op = op_get(task->s, false);
-	if (!op)
-		return -EAGAIN;
-	op->buf = buffer ? ash_buf_get(task->s->port->bufs, ASH_CHUNK_BYTES, ASH_BUF_BUILD) : NULL;
-	if (buffer && !op->buf) {
-		op_put(op);
-		return -EAGAIN;
-	}
-	task->op = op;
-	task->status = UNDECIDED;
-	task->dev = task->pg->dev;
-	task->dev->ops++;
-	op->owner = (struct sds_op_owner){.context = task, .released = released};
-	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .node = task->layer};
-	op->chunk = task->chunk;
-	op->first = 0;
-	op->blocks = ASH_CHUNK_BLOCKS;
-	op->exclusive = !shared;
-	op->begin = begin;
-	op_lock(op, shared);
-	return 0;
+	task->dev = order.dev = task->pg->dev;
+	return runner_start(task->s, type, &order);
 }
 
-/* With the lock. Return: the step may go on; else it has ended. */
-static bool step_begins(struct sds_op *op)
-{
-	struct sds_seal_task *task = task_of(op);
-
-	if (!op_seal_is_current(task) || !op_background_pg(task->dev, task->layer, task->chunk)) {
-		end_step(op, -ESTALE);
-		return false;
+/* A step that changes the chunk stops for a handover; the task may end after any change. */
+#define CHANGING_STEP(step_kind, begin_fn)                                                         \
+	{                                                                                          \
+		.kind = (step_kind), .to_begin = PG_TO_BEGIN, .to_continue = PG_TO_BEGIN,          \
+		.replicates = true, .begin = (begin_fn), .done = step_done                         \
 	}
-	op->pg = task->pg;
-	op->dev = task->dev;
-	op->begun_ns = sds_now(op->s);
-	return true;
-}
 
-/* The same for the steps of a seal. A merge source may replace its stub, but gets no new one. */
+/* A merge source may replace its stub, but gets no new one. Return: false if the step has ended. */
 static bool seal_begins(struct sds_op *op)
 {
 	const struct sds_seal_task *task = task_of(op);
-	struct sds_seal_survey survey;
+	struct sds_seal_survey survey = op_seal_survey(op->dev, op->h.node, op->chunk);
 
-	if (!step_begins(op))
-		return false;
-	survey = op_seal_survey(op->dev, op->h.node, op->chunk);
 	if (!survey.thick &&
 	    (is_fold(task) ? is_source(task, task->top) : !survey.merging || survey.has_stub))
 		return true;
-	end_step(op, -EBUSY);
+	runner_end(op, -EBUSY);
 	return false;
 }
 
@@ -350,13 +306,12 @@ static void add_stub_drop(struct sds_op *op)
 static void run_steps(struct sds_op *op)
 {
 	if (!op->change.steps) {
-		end_step(op, 0);
+		runner_end(op, 0);
 		return;
 	}
 	op->h.flags |= ASH_F_MERGE;
 	op->all = true;
-	op->change.done = changed;
-	op_change(op);
+	runner_change_all(op, NULL);
 }
 
 /* The first block from @from on whose bit is @set; ASH_CHUNK_BLOCKS if there is none. */
@@ -388,9 +343,9 @@ static bool read_goes_on(struct sds_op *op)
 {
 	const struct sds_seal_task *task = task_of(op);
 
-	if (op_leads(op) && (!is_fold(task) || is_source(task, task->top)))
+	if (!is_fold(task) || is_source(task, task->top))
 		return true;
-	end_step(op, op_leads(op) ? -EBUSY : -ESTALE);
+	runner_end(op, -EBUSY);
 	return false;
 }
 
@@ -401,7 +356,7 @@ static void read_stubs(struct sds_op *op, int status)
 	if (status == -ENOTRECOVERABLE && is_fold(task) && op_shards_may_return(op))
 		status = -EREMOTEIO;
 	if (status) {
-		end_step(op, status);
+		runner_end(op, status);
 		return;
 	}
 	if (!read_goes_on(op))
@@ -411,9 +366,9 @@ static void read_stubs(struct sds_op *op, int status)
 	while (task->at && !op_stub_supplies(op->dev, task->top, task->at, op->chunk, task->left));
 	if (task->at)
 		op_read_stub(op, task->at, task->left, 0, task->input->data, task->input->crc,
-			     read_stubs);
+			     runner_then(op, read_stubs));
 	else
-		end_step(op, 0);
+		runner_end(op, 0);
 }
 
 static void read_overlays(struct sds_op *op);
@@ -424,14 +379,10 @@ static void span_read(struct sds_op *op, int status)
 	struct sds_seal_task *task = task_of(op);
 	bool suspect = status || op->sop.unknown;
 
-	if (status == -ENODEV || !op_leads(op)) {
-		end_step(op, status == -ENODEV ? status : -ESTALE);
-	} else if (suspect && op->exclusive) {
-		end_step(op, -EBADMSG);
+	if (suspect && op->exclusive) {
+		runner_end(op, -EBADMSG);
 	} else if (suspect) {
-		sds_range_unlock(&op->s->locks, &op->range);
-		op->exclusive = true;
-		op_lock(op, false);
+		runner_restart_exclusive(op);
 	} else {
 		for (unsigned b = task->from; b < task->to; b++) {
 			size_t i = b - task->from;
@@ -452,21 +403,17 @@ static void read_span(struct sds_op *op)
 	const struct sds_seal_task *task = task_of(op);
 
 	op_store(op, SDS_STORE_READ, task->from, (uint16_t)(task->to - task->from), op->buf->base,
-		 op->crcs, span_read);
+		 op->crcs, runner_then(op, span_read));
 }
 
 static void span_repaired(struct sds_op *op, int status)
 {
-	if (!op_leads(op))
-		end_step(op, -ESTALE);
-	else if (status == -ENODEV || status == -ESTALE)
-		end_step(op, status);
-	else if (!status)
+	if (!status)
 		read_span(op);
 	else if (pg_other_in_sync(op->pg) < 0 || is_fold(task_of(op)))
-		end_step(op, -EBADMSG); /* a replica that returns may still have the block */
+		runner_end(op, -EBADMSG); /* a replica that returns may still have the block */
 	else
-		end_step(op, -ENOTRECOVERABLE);
+		runner_end(op, -ENOTRECOVERABLE);
 }
 
 /* One request reads an overlay, unless bad blocks divide it. */
@@ -500,7 +447,7 @@ static void read_overlays(struct sds_op *op)
 	choose_span(task);
 	if (op->exclusive)
 		op_read_blocks(op, task->from, (uint16_t)(task->to - task->from), op->buf->base,
-			       op->crcs, span_repaired);
+			       op->crcs, runner_then(op, span_repaired));
 	else
 		read_span(op);
 }
@@ -522,8 +469,15 @@ static void read_begin(struct sds_op *op)
 
 int op_seal_read(struct sds_seal_task *task, struct sds_seal_input *input)
 {
+	static const struct sds_step_type type = {.kind = STEP_SEAL_READ,
+						  .to_begin = PG_TO_BEGIN,
+						  .to_continue = PG_TO_CONTINUE,
+						  .shared = true,
+						  .begin = read_begin,
+						  .done = step_done};
+
 	task->input = input;
-	return start_step(task, true, true, read_begin);
+	return start_step(task, &type, true);
 }
 
 /* ------------------------------------------------------------ committing */
@@ -628,13 +582,9 @@ static void clear_next(struct sds_op *op)
 	struct sds_step step = {0};
 	struct sds_stub stub;
 
-	if (!op_leads(op) || !op_background_pg(op->dev, op->h.node, op->chunk)) {
-		end_step(op, -ESTALE);
-		return;
-	}
 	if (!sds_store_stub(op->dev->store, task->layer, op->chunk, &stub) ||
 	    stub.seal != task->seal_id || !is_source(task, task->top)) {
-		end_step(op, -ECANCELED);
+		runner_end(op, -ECANCELED);
 		return;
 	}
 	for (unsigned w = 0; w < WORDS; w++)
@@ -647,12 +597,10 @@ static void clear_next(struct sds_op *op)
 			find_clear(op, sds_twin(id), stub.visible, &step);
 	}
 	if (!step.blocks || task->clears++ == FOLD_CLEARS) {
-		end_step(op, step.blocks ? -EINPROGRESS : 0);
+		runner_end(op, step.blocks ? -EINPROGRESS : 0);
 		return;
 	}
-	op->change.step[0] = step;
-	op->change.steps = 1;
-	op_change(op);
+	runner_change(op, &step, clear_next);
 }
 
 static void prepare_clears(struct sds_op *op)
@@ -660,21 +608,21 @@ static void prepare_clears(struct sds_op *op)
 	task_of(op)->clears = 0;
 	op->h.flags |= ASH_F_MERGE | ASH_F_FUA;
 	op->all = true;
-	op->change.done = clear_next;
 }
 
 static void drain_begin(struct sds_op *op)
 {
 	if (!seal_begins(op))
 		return;
-	op_mark_begun(op);
 	prepare_clears(op);
 	clear_next(op);
 }
 
 int op_seal_drain(struct sds_seal_task *task)
 {
-	return start_step(task, false, false, drain_begin);
+	static const struct sds_step_type type = CHANGING_STEP(STEP_SEAL_DRAIN, drain_begin);
+
+	return start_step(task, &type, false);
 }
 
 static void commit_begin(struct sds_op *op)
@@ -688,10 +636,9 @@ static void commit_begin(struct sds_op *op)
 	if (!fit_to_changes(task, &stub) ||
 	    (task->stub ? !count_blocks(stub.visible) : task->changed || is_fold(task)) ||
 	    !may_commit(task)) {
-		end_step(op, -ECANCELED);
+		runner_end(op, -ECANCELED);
 		return;
 	}
-	op_mark_begun(op);
 	survey = op_seal_survey(op->dev, op->h.node, op->chunk);
 	if (task->stub)
 		plan_seal(op, &stub, survey.has_extent);
@@ -703,16 +650,18 @@ static void commit_begin(struct sds_op *op)
 	}
 	task->seal_id = stub.seal;
 	prepare_clears(op);
-	op_change(op);
+	runner_change_all(op, clear_next);
 }
 
 int op_seal_commit(struct sds_seal_task *task, const struct sds_stub *stub,
 		   bool (*may)(struct sds_seal_task *task))
 {
+	static const struct sds_step_type type = CHANGING_STEP(STEP_SEAL_COMMIT, commit_begin);
+
 	assert(!stub || sds_stub_valid(stub));
 	task->stub = stub;
 	task->may_commit = may;
-	return start_step(task, false, false, commit_begin);
+	return start_step(task, &type, false);
 }
 
 static void move_begin(struct sds_op *op)
@@ -720,17 +669,14 @@ static void move_begin(struct sds_op *op)
 	struct sds_seal_task *task = task_of(op);
 	struct sds_stub stub;
 
-	if (!step_begins(op))
-		return;
 	if (!sds_store_stub(op->dev->store, op->h.node, op->chunk, &stub) ||
 	    stub.seal != task->seal_id || stub.device[task->position] != task->from ||
 	    !may_commit(task)) {
-		end_step(op, -ECANCELED);
+		runner_end(op, -ECANCELED);
 		return;
 	}
 	stub.device[task->position] = task->to;
 	assert(sds_stub_valid(&stub));
-	op_mark_begun(op);
 	op_set_stub(op, &stub);
 	add_step(op, SDS_STORE_STUB, sds_twin(op->h.node), 0, ASH_CHUNK_BLOCKS);
 	run_steps(op);
@@ -739,13 +685,15 @@ static void move_begin(struct sds_op *op)
 int op_seal_move(struct sds_seal_task *task, uint64_t seal_id, unsigned position, uint16_t from,
 		 uint16_t to, bool (*may)(struct sds_seal_task *task))
 {
+	static const struct sds_step_type type = CHANGING_STEP(STEP_SEAL_MOVE, move_begin);
+
 	assert(position < SDS_STUB_SHARDS);
 	task->seal_id = seal_id;
 	task->position = (uint16_t)position;
 	task->from = from;
 	task->to = to;
 	task->may_commit = may;
-	return start_step(task, false, false, move_begin);
+	return start_step(task, &type, false);
 }
 
 /* ------------------------------------------------------------ unsealing */
@@ -789,9 +737,9 @@ static void end_unsealing(struct sds_op *op)
 	uint64_t sealed[WORDS];
 
 	if (chain_stub_shows(op->dev->store, op->h.node, op->chunk, sealed))
-		end_step(op, task_of(op)->skipped);
+		runner_end(op, task_of(op)->skipped);
 	else if (!overlay_is_final(op))
-		end_step(op, -EBUSY);
+		runner_end(op, -EBUSY);
 	else
 		drop_stub(op);
 }
@@ -801,18 +749,15 @@ static void write_next(struct sds_op *op)
 	struct sds_seal_task *task = task_of(op);
 	unsigned first = find_bit(task->left, 0, true), end = find_bit(task->left, first, false);
 
-	if (!op_leads(op) || !op_background_pg(op->dev, op->h.node, op->chunk)) {
-		end_step(op, -ESTALE);
-	} else if (first < end) {
+	if (first < end) {
 		ash_bits_assign(task->left, first, end - first, false);
 		op->change.steps = 0;
 		add_step(op, SDS_STORE_WRITE, op->h.node, first, end - first);
 		op->change.step[0].data = op->buf->base + (size_t)first * ASH_BLOCK_BYTES;
 		op->change.step[0].crc = op->crcs + first;
-		op->change.done = write_next;
-		op_change(op);
+		runner_change_all(op, write_next);
 	} else if (find_left(task)) {
-		end_step(op, -EINPROGRESS);
+		runner_end(op, -EINPROGRESS);
 	} else {
 		end_unsealing(op);
 	}
@@ -832,8 +777,8 @@ static void unseal_read(struct sds_op *op, int status)
 	const struct shard_request *request = &op->sealed.request;
 	struct sds_seal_task *task = task_of(op);
 
-	if (status && (!task->salvage || status == -ESTALE || !is_worth_salvaging(op))) {
-		end_step(op, status);
+	if (status && (!task->salvage || !is_worth_salvaging(op))) {
+		runner_end(op, status);
 		return;
 	}
 	for (unsigned w = 0; status && w < WORDS; w++) {
@@ -846,7 +791,8 @@ static void unseal_read(struct sds_op *op, int status)
 
 static void unseal_reserved(struct sds_op *op)
 {
-	op_read_stub(op, op->h.node, task_of(op)->left, 0, op->buf->base, op->crcs, unseal_read);
+	op_read_stub(op, op->h.node, task_of(op)->left, 0, op->buf->base, op->crcs,
+		     runner_then(op, unseal_read));
 }
 
 static void keep_first_runs(uint64_t *blocks)
@@ -862,9 +808,6 @@ static void unseal_begin(struct sds_op *op)
 {
 	struct sds_seal_task *task = task_of(op);
 
-	if (!step_begins(op))
-		return;
-	op_mark_begun(op);
 	if (!find_left(task)) {
 		end_unsealing(op);
 	} else if (task->salvage) {
@@ -874,16 +817,18 @@ static void unseal_begin(struct sds_op *op)
 		unseal_reserved(op);
 	} else if (op_seal_survey(op->dev, op->h.node, op->chunk).merging ||
 		   !pg_may_copy_old_data(op->pg)) {
-		end_step(op, -EBUSY);
+		runner_end(op, -EBUSY);
 	} else {
 		keep_first_runs(task->left);
-		op_reserve(op, unseal_reserved);
+		runner_allocate(op, unseal_reserved);
 	}
 }
 
 int op_seal_unseal(struct sds_seal_task *task)
 {
-	return start_step(task, false, true, unseal_begin);
+	static const struct sds_step_type type = CHANGING_STEP(STEP_UNSEAL, unseal_begin);
+
+	return start_step(task, &type, true);
 }
 
 int op_seal_salvage(struct sds_seal_task *task)

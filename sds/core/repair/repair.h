@@ -131,8 +131,7 @@ struct sds_scrub {
 	bool over;	   /* the piece is worth nothing: again, later */
 	bool kick;	   /* to be looked at in this turn */
 	struct sds_op *op; /* that holds the lock */
-	bool asks;	   /* the other copy, for its hashes */
-	bool fetches;	   /* or for a block that this replica lacks */
+	bool fetches;	   /* asks the other copy for a block that this one lacks, not for hashes */
 	bool have_local, have_there;
 	int local_status;
 	struct ash_blockhash there[SYNC_STEP_BLOCKS];

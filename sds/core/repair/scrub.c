@@ -31,7 +31,7 @@
 #define SETTLE_MS 5000u	  /* by then a device has its part in groups */
 #define TRIES 8u	  /* of one piece */
 
-/* ------------------------------------------------------------ what may be looked at */
+/* ------------------------------------------------------------ steps */
 
 static bool is_stub(const struct sds_scrub *x)
 {
@@ -44,84 +44,43 @@ static unsigned hashes_of(const struct sds_scrub *x)
 	return is_stub(x) ? 1 : x->op->blocks;
 }
 
-static bool still_good(const struct sds_scrub *x)
-{
-	const struct sds_op *op = x->op;
-
-	return !x->over && !x->s->stopping && pg_is_calm(op->pg) && op->pg->dev == op->dev &&
-	       op->dev->id == x->device && pg_of(x->s, op->h.node, op->chunk) == op->pg;
-}
-
-/* ------------------------------------------------------------ one operation of a step */
-
-static void gone(struct sds_op *op)
+/* The piece goes on in this turn; after a step that was given up, it is looked at again later. */
+static void step_done(struct sds_op *op, int status)
 {
 	struct sds_scrub *x = op->owner.context;
 
-	assert(x->op == op);
-	x->op = NULL;
+	x->over |= status && status != -ENOSPC && status != -ECOMM;
 	x->kick = x->s->repair->scrub_kick = true;
 }
 
-/* Ends the operation; the step goes on when its memory is back. */
 static void end(struct sds_scrub *x)
 {
-	x->asks = false;
-	preq_cancel(&x->preq);
-	op_finish(x->op, ASH_ST_OK);
+	runner_end(x->op, 0);
 }
 
-/* The piece is looked at again later. With the disk at work the end comes when that is done. */
 static void give_up(struct sds_scrub *x)
 {
-	x->over = true;
-	x->asks = false;
-	preq_cancel(&x->preq);
-	if (!x->op->local_busy)
-		end(x);
+	runner_end(x->op, -EAGAIN);
 }
 
-static bool begin(struct sds_scrub *x, uint16_t first, uint16_t blocks, bool shared,
-		  void (*fn)(struct sds_op *op))
+/* Return: false for want of memory. */
+static bool begin(struct sds_scrub *x, const struct sds_step_type *type, uint16_t first,
+		  uint16_t blocks)
 {
-	struct sds *s = x->s;
-	struct sds_op *op = op_get(s, false);
+	const struct sds_step_order order = {.context = x,
+					     .handle = &x->op,
+					     .dev = dev_by_id(x->s, x->device),
+					     .node = x->node,
+					     .chunk = x->chunk,
+					     .first = first,
+					     .blocks = is_stub(x) ? ASH_CHUNK_BLOCKS : blocks,
+					     .buffer_blocks = blocks,
+					     .buffer_class = ASH_BUF_CLIENT};
 
-	assert(!x->op);
-	if (!op)
-		return false;
-	op->buf = ash_buf_get(s->port->bufs, (size_t)blocks * ASH_BLOCK_BYTES, ASH_BUF_CLIENT);
-	if (!op->buf) {
-		op_put(op);
-		return false;
-	}
-	x->op = op;
-	op->owner = (struct sds_op_owner){.context = x, .released = gone};
-	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .node = x->node};
-	op->chunk = x->chunk;
-	op->first = first;
-	op->blocks = is_stub(x) ? ASH_CHUNK_BLOCKS : blocks;
-	op->exclusive = !shared;
-	op->uncached = true;
-	op->begin = fn;
-	x->have_local = x->have_there = x->asks = x->fetches = false;
+	assert(order.dev);
+	x->have_local = x->have_there = x->fetches = false;
 	x->confirms = 0;
-	op_lock(op, shared);
-	return true;
-}
-
-/* With the lock. Return: the step may go on; else it is over. */
-static bool begun(struct sds_scrub *x)
-{
-	struct sds_op *op = x->op;
-
-	op->begun_ns = sds_now(x->s);
-	op->pg = pg_of(x->s, op->h.node, op->chunk);
-	op->dev = op->pg ? op->pg->dev : NULL;
-	if (op->dev && still_good(x))
-		return true;
-	give_up(x);
-	return false;
+	return !runner_start(x->s, type, &order);
 }
 
 /* NULL if the PG has no more than @nth secondaries in sync. */
@@ -138,18 +97,16 @@ static void ask(struct sds_scrub *x)
 	const struct ash_replica *r = secondary(x->op->pg, x->secondary);
 	struct sds_peer *peer = r ? peer_of_replica(x->s, r) : NULL;
 
-	if (!peer) {
+	if (peer)
+		runner_ask(x->op, peer, &x->preq);
+	else
 		give_up(x);
-		return;
-	}
-	x->asks = true;
-	preq_send(&peer->data, &x->preq);
 }
 
 static void prepare(struct sds_preq *preq)
 {
-	const struct sds_scrub *x = preq->owner;
-	const struct sds_op *op = x->op;
+	const struct sds_op *op = preq->owner;
+	const struct sds_scrub *x = op->owner.context;
 	struct ash_msg *m = &preq->msg;
 
 	m->h.op = x->fetches ? ASH_OP_READ_COPY : ASH_OP_HASH;
@@ -241,14 +198,10 @@ static void compared(struct sds_scrub *x)
 
 	if (!x->have_local || !x->have_there)
 		return;
-	if (x->over || x->local_status == -ENODEV || op->pg->dev != op->dev) {
-		give_up(x);
-		return;
-	}
 	for (unsigned i = 0; i < op->blocks; i++)
 		if (!verifies(x, i) || !is_equal(x, i))
 			x->suspects |= 1u << i;
-	if ((op->sop.unknown || x->there_unverified) && still_good(x))
+	if (op->sop.unknown || x->there_unverified)
 		confirm(x);
 	else
 		end(x);
@@ -260,21 +213,16 @@ static void local_read(struct sds_op *op, int status)
 
 	x->local_status = status;
 	x->have_local = true;
-	if (x->over)
-		give_up(x);
-	else
-		compared(x);
+	compared(x);
 }
 
 static void compare(struct sds_op *op)
 {
 	struct sds_scrub *x = op->owner.context;
 
-	if (!begun(x))
-		return;
 	if (!is_stub(x))
 		op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs,
-			 local_read);
+			 runner_then(op, local_read));
 	ask(x);
 }
 
@@ -299,8 +247,7 @@ static void write_again(struct sds_scrub *x)
 		step->kind = SDS_STORE_ZERO;
 	}
 	op->change.steps = 1;
-	x->asks = false;
-	op_change(op);
+	runner_change_all(op, NULL);
 }
 
 static void say(const struct sds_scrub *x, int level, const char *event)
@@ -333,19 +280,19 @@ static void write_missing(struct sds_op *op)
 		op->change.step[0].crc = op->crcs;
 	}
 	op->change.steps = 1;
-	op_change(op);
+	runner_change_all(op, NULL);
 }
 
 static void fetched(struct sds_scrub *x, const struct ash_msg *m)
 {
 	if (m->data_bytes != ASH_BLOCK_BYTES || m->crcs != 1 || (m->h.flags & ASH_F_UNVERIFIED) ||
-	    ash_crc32c(m->data, ASH_BLOCK_BYTES) != m->crc[0] || !still_good(x)) {
+	    ash_crc32c(m->data, ASH_BLOCK_BYTES) != m->crc[0]) {
 		give_up(x);
 		return;
 	}
 	memcpy(x->op->buf->base, m->data, ASH_BLOCK_BYTES);
 	x->op->crcs[0] = m->crc[0];
-	op_reserve(x->op, write_missing);
+	runner_allocate(x->op, write_missing);
 }
 
 /* An unverified block may be what a former owner left in the extent, so it is only reported. */
@@ -359,7 +306,7 @@ static void restore_missing(struct sds_scrub *x)
 	else if (x->fetches)
 		ask(x);
 	else
-		op_reserve(x->op, write_missing);
+		runner_allocate(x->op, write_missing);
 }
 
 /* The local block is as good as it can be; the other one's hash is here. */
@@ -367,10 +314,6 @@ static void judge(struct sds_scrub *x)
 {
 	struct sds_dev *dev = x->op->dev;
 
-	if (!still_good(x)) {
-		give_up(x);
-		return;
-	}
 	if (is_equal(x, 0)) {
 		end(x);
 		return;
@@ -398,9 +341,7 @@ static void judge_stub(struct sds_scrub *x)
 {
 	struct sds_op *op = x->op;
 
-	if (!still_good(x)) {
-		give_up(x);
-	} else if (stub_is_equal(x)) {
+	if (stub_is_equal(x)) {
 		end(x);
 	} else if (!op->exclusive) {
 		x->suspects = 1;
@@ -415,7 +356,7 @@ static void judge_stub(struct sds_scrub *x)
 		op->change.step[0] = (struct sds_step){
 			.kind = SDS_STORE_STUB, .others_only = true, .blocks = ASH_CHUNK_BLOCKS};
 		op->change.steps = 1;
-		op_change(op);
+		runner_change_all(op, NULL);
 	}
 }
 
@@ -423,9 +364,7 @@ static void mended(struct sds_op *op, int status)
 {
 	struct sds_scrub *x = op->owner.context;
 
-	if (x->over || status == -ENODEV || status == -ESTALE || !still_good(x)) {
-		give_up(x);
-	} else if (status) {
+	if (status) {
 		op->dev->scrub.lost += !x->referred; /* which may be repeated */
 		say(x, ASH_LOG_ERROR, "scrub_block_lost");
 		end(x);
@@ -439,13 +378,10 @@ static void mend(struct sds_op *op)
 {
 	struct sds_scrub *x = op->owner.context;
 
-	if (!begun(x))
-		return;
-	op_mark_begun(op);
 	if (is_stub(x))
 		ask(x);
 	else
-		op_read_blocks(op, op->first, 1, op->buf->base, op->crcs, mended);
+		op_read_blocks(op, op->first, 1, op->buf->base, op->crcs, runner_then(op, mended));
 }
 
 /* ------------------------------------------------------------ answers */
@@ -464,14 +400,11 @@ static bool take_hashes(struct sds_scrub *x, const struct ash_msg *m)
 	return true;
 }
 
-static void answered(struct sds_preq *preq, struct ash_msg *m)
+static void answered(struct sds_op *op, struct ash_msg *m)
 {
-	struct sds_scrub *x = preq->owner;
+	struct sds_scrub *x = op->owner.context;
 	struct ash_wire_row row;
 
-	if (!x->op || !x->asks)
-		return;
-	x->asks = false;
 	if (m && m->h.status == ASH_ST_STALE && m->data_bytes >= sizeof(row)) {
 		memcpy(&row, m->data, sizeof(row));
 		mdm_take_row(x->s, &row);
@@ -495,6 +428,24 @@ static void answered(struct sds_preq *preq, struct ash_msg *m)
 	else
 		compared(x);
 }
+
+static const struct sds_step_type compare_step = {.kind = STEP_SCRUB,
+						  .to_begin = PG_TO_COMPARE,
+						  .to_continue = PG_TO_COMPARE,
+						  .shared = true,
+						  .uncached = true,
+						  .begin = compare,
+						  .reply = answered,
+						  .done = step_done};
+
+static const struct sds_step_type mend_step = {.kind = STEP_SCRUB_MEND,
+					       .to_begin = PG_TO_COMPARE,
+					       .to_continue = PG_TO_COMPARE,
+					       .replicates = true,
+					       .uncached = true,
+					       .begin = mend,
+					       .reply = answered,
+					       .done = step_done};
 
 /* ------------------------------------------------------------ pieces */
 
@@ -625,7 +576,7 @@ static bool compare_with_next(struct sds_scrub *x)
 	if (!pg_is_calm(pg) || !secondary(pg, x->secondary + 1U))
 		return false;
 	x->secondary++;
-	if (!begin(x, x->first, SYNC_STEP_BLOCKS, true, compare)) {
+	if (!begin(x, &compare_step, x->first, SYNC_STEP_BLOCKS)) {
 		x->secondary--;
 		x->kick = true; /* for want of memory */
 	}
@@ -643,13 +594,14 @@ static void go_on(struct sds_scrub *x)
 	if (x->mending)
 		x->suspects &= x->suspects - 1;
 	x->mending = false;
+	x->over |= !dev_by_id(x->s, x->device);
 	if (x->over || !x->suspects) {
 		if (x->over || !(compare_with_next(x) || verify_shards(x)))
 			piece_over(x);
 		return;
 	}
 	i = (unsigned)__builtin_ctz(x->suspects);
-	if (begin(x, (uint16_t)(x->first + i), 1, false, mend))
+	if (begin(x, &mend_step, (uint16_t)(x->first + i), 1))
 		x->mending = true;
 	else
 		x->kick = true; /* for want of memory */
@@ -673,7 +625,7 @@ static bool start(struct sds_dev *dev, struct sds_block_id first, bool referred)
 	x->referred = referred;
 	x->suspects = x->secondary = 0;
 	x->over = x->mending = false;
-	if (!begin(x, x->first, SYNC_STEP_BLOCKS, true, compare)) {
+	if (!begin(x, &compare_step, x->first, SYNC_STEP_BLOCKS)) {
 		x->device = 0;
 		return false;
 	}
@@ -803,25 +755,10 @@ void scrub_turn(struct sds *s)
 		look_at(s, ash_container_of(l, struct sds_dev, link), now);
 }
 
-/* With three replicas, the PG stays calm when the secondary that was asked leaves. */
-static bool may_answer(const struct sds_scrub *x)
-{
-	const struct ash_replica *r = secondary(x->op->pg, x->secondary);
-
-	return r && peer_holds(x->preq.on->peer, r);
-}
-
-/* A copy that does not answer keeps clients from a piece for some seconds only: then its connection
- * is given up (peers.c), and with it the question. */
 void scrub_tick(struct sds *s)
 {
-	for (unsigned i = 0; i < SCRUBS_MAX; i++) {
-		struct sds_scrub *x = &s->repair->scrub[i];
-
-		if (x->op && x->asks && !(still_good(x) && may_answer(x)))
-			give_up(x);
-		x->kick = true;
-	}
+	for (unsigned i = 0; i < SCRUBS_MAX; i++)
+		s->repair->scrub[i].kick = true;
 	s->repair->scrub_kick = true;
 }
 
@@ -831,10 +768,7 @@ void scrub_init(struct sds *s)
 		struct sds_scrub *x = &s->repair->scrub[i];
 
 		x->s = s;
-		preq_init(s, &x->preq, x);
-		x->preq.once = true;
-		x->preq.prepare = prepare;
-		x->preq.answered = answered;
+		runner_request_init(s, &x->preq, prepare);
 	}
 }
 

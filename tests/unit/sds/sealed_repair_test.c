@@ -733,7 +733,7 @@ static void a_scrub_does_not_wait_for_a_replica_that_has_left(void **state)
 	p->x->s.registered = true;
 	p->deliveries = 0;
 	pair_pass(p, TICKS);
-	assert_true(p->x->s.repair->scrub[SCRUBS_MAX - 1].asks);
+	assert_true(preq_out(&p->x->s.repair->scrub[SCRUBS_MAX - 1].preq));
 	assert_int_equal(p->x->s.ops_in_flight, 1);
 
 	p->x->s.registered = false; /* no further piece begins */

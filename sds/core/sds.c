@@ -358,7 +358,7 @@ unsigned sds_steps(const struct sds *s, uint64_t device, unsigned why)
 			const struct sds_lane *l = &y->lane[i];
 
 			steps += l->work && l->sub > LANE_READY && l->why == why && !l->urgent &&
-				 l->work->dev->id == device;
+				 l->work->run.dev->id == device;
 		}
 	return steps;
 }
@@ -372,7 +372,7 @@ unsigned sds_idle_buffers(const struct sds *s)
 		for (unsigned i = 0; y->pg && !y->failed && i < SYNC_LANES; i++) {
 			const struct sds_lane *l = &y->lane[i];
 
-			idle += l->work && l->work->buf && l->sub <= LANE_READY;
+			idle += l->reserve && l->reserve->buf;
 		}
 	return idle;
 }

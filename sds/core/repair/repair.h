@@ -58,9 +58,9 @@ struct sds_lane {
 	struct sds_sync *y;
 	enum lane_sub sub;
 	bool kick;   /* to be looked at in this turn */
-	bool paced;  /* counts as under way on the device, for @why */
-	bool urgent; /* and began exempt from the policy: see pg_is_urgent() */
+	bool urgent; /* its step began exempt from the policy: see pg_is_urgent() */
 	enum sds_pace_why why;
+	uint64_t node, chunk;
 	uint16_t at, end;   /* blocks of the chunk that are left */
 	uint32_t clean;	    /* its regions that are not compared */
 	bool lacking;	    /* the target did not list the chunk: perhaps nothing to compare */
@@ -72,22 +72,24 @@ struct sds_lane {
 	bool have_local, have_there;
 	int local_status;
 	struct ash_blockhash there[SYNC_STEP_BLOCKS];
-	struct sds_op *work;   /* node and chunk, range lock, store operation, buffer */
-	struct sds_op *mend;   /* LANE_MEND: its own lock, and buffer */
-	bool mended;	       /* the next step; what cannot be read still is lost */
-	bool there_unverified; /* some block of the target's hashes */
+	struct sds_op *work;	/* its step; NULL between steps */
+	struct sds_op *reserve; /* for the next one */
+	sds_step_fn begin;	/* of that step */
+	struct sds_op *mend;	/* the step of LANE_MEND */
+	bool mended;		/* the next step; what cannot be read still is lost */
+	bool there_unverified;	/* some block of the target's hashes */
 	bool carried; /* but one that the target got from the other copy, with this hash: */
 	uint64_t carried_hash;
 	uint8_t saves; /* LANE_SAVE: in a row for one block */
 	struct sds_preq preq;
-	uint8_t request;   /* op of preq */
-	uint64_t asked_ns; /* when it was first sent */
+	uint8_t request; /* op of preq */
 };
 
 /* The primary's side: one copy of one PG being brought up to date. */
 struct sds_sync {
 	struct sds *s;
-	struct sds_pg *pg; /* NULL: unused */
+	struct sds_pg *pg;   /* NULL: unused */
+	struct sds_dev *dev; /* the source; valid until the session fails */
 	struct sds_peer *peer;
 	uint64_t device, incarnation, left_gen;
 	enum sync_stage stage;
@@ -210,9 +212,9 @@ void sync_op_ended(struct sds_pg *pg);
 void sync_free_all(struct sds *s);
 /* Ends the session first if its PG has lost the primary role or its device. */
 bool sync_is_active(struct sds_sync *y);
-/* For its lanes: what an answer other than OK means. */
 void sync_fail(struct sds_sync *y, const char *why, uint64_t pause_ms);
-void sync_refused(struct sds_sync *y, struct sds_preq *preq, const struct ash_msg *m);
+/* Handles a reply other than OK. Return: the request is to be sent again. */
+bool sync_refused(struct sds_sync *y, const struct ash_msg *m);
 /* Begins to build a copy from ours. Return: false if there was no room for a session. */
 bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r);
 /* resync_plan.c */

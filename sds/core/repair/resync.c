@@ -85,18 +85,13 @@ static void took(struct sds_sync *y, const struct ash_msg *m)
 	y->kick = true;
 }
 
-static void again(struct sds_sync *y, struct sds_preq *preq)
-{
-	preq_send_later(&y->peer->data, preq, RETRY_MS * MS);
-}
-
-void sync_refused(struct sds_sync *y, struct sds_preq *preq, const struct ash_msg *m)
+bool sync_refused(struct sds_sync *y, const struct ash_msg *m)
 {
 	struct ash_wire_row row;
 
 	if (!m) {
 		sync_fail(y, "the connection ended", 100);
-		return;
+		return false;
 	}
 	switch (m->h.status) {
 	case ASH_ST_STALE:
@@ -104,23 +99,19 @@ void sync_refused(struct sds_sync *y, struct sds_preq *preq, const struct ash_ms
 			memcpy(&row, m->data, sizeof(row));
 			mdm_take_row(y->s, &row);
 		}
-		again(y, preq);
-		break;
+		return true;
 	case ASH_ST_BEHIND:
-		again(y, preq);
-		break;
+		return true;
 	case ASH_ST_BADSUM:
 		/* Perhaps in our own memory: then it has to be read anew. */
 		if (++y->badsums < BADSUMS_MAX)
-			again(y, preq);
-		else
-			sync_fail(y, "data corrupted in transit", 100);
+			return true;
+		sync_fail(y, "data corrupted in transit", 100);
 		break;
 	case ASH_ST_RETRY:
 		if (m->h.op == ASH_OP_SYNC_BEGIN)
-			again(y, preq);
-		else
-			sync_fail(y, "the replica has lost the session", 100);
+			return true;
+		sync_fail(y, "the replica has lost the session", 100);
 		break;
 	case ASH_ST_NOT_MAPPED:
 		sync_fail(y, "a node was deleted meanwhile", 100);
@@ -132,6 +123,7 @@ void sync_refused(struct sds_sync *y, struct sds_preq *preq, const struct ash_ms
 		sync_fail(y, ash_status_text(m->h.status), 1000);
 		break;
 	}
+	return false;
 }
 
 bool sync_is_active(struct sds_sync *y)
@@ -150,8 +142,8 @@ static void answered(struct sds_preq *preq, struct ash_msg *m)
 		return;
 	if (m && m->h.status == ASH_ST_OK)
 		took(y, m);
-	else
-		sync_refused(y, preq, m);
+	else if (sync_refused(y, m))
+		preq_send_later(&y->peer->data, preq, RETRY_MS * MS);
 }
 
 /* ------------------------------------------------------------ inventories */
@@ -232,9 +224,14 @@ static void flushed(struct sds_sync *y)
 	kick_lanes(y);
 }
 
+static void flush_own(struct sds_op *op)
+{
+	op_store(op, SDS_STORE_FLUSH, 0, 0, NULL, NULL, runner_then(op, NULL));
+}
+
 static void own_flushed(struct sds_op *op, int status)
 {
-	struct sds_sync *y = ((struct sds_lane *)op->owner.context)->y;
+	struct sds_sync *y = op->owner.context;
 
 	y->local_status = status;
 	y->have_local = true;
@@ -245,14 +242,24 @@ static void own_flushed(struct sds_op *op, int status)
 
 static void flush_both(struct sds_sync *y)
 {
-	struct sds_dev *dev = y->pg->dev;
+	static const struct sds_step_type type = {.kind = STEP_RESYNC_FLUSH,
+						  .to_begin = PG_TO_RESYNC,
+						  .to_continue = PG_TO_RESYNC,
+						  .any_generation = true,
+						  .begin = flush_own,
+						  .done = own_flushed};
+	const struct sds_step_order order = {.context = y,
+					     .handle = &y->lane[0].work,
+					     .reserve = &y->lane[0].reserve,
+					     .dev = y->dev,
+					     .pg = y->pg};
 
 	y->stage = SYNC_FLUSH;
-	y->have_local = !dev->write_back;
+	y->have_local = !y->dev->write_back;
 	y->have_there = false;
 	y->local_status = 0;
 	if (!y->have_local)
-		op_store(y->lane[0].work, SDS_STORE_FLUSH, 0, 0, NULL, NULL, own_flushed);
+		runner_start(y->s, &type, &order); /* it needs nothing that can run out */
 	ask(y, ASH_OP_REPL_FLUSH);
 }
 
@@ -386,6 +393,7 @@ bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r)
 		return false;
 	}
 	s->repair->syncs++;
+	y->dev = pg->dev;
 	y->peer = peer_of_replica(s, r);
 	y->device = r->device;
 	y->incarnation = r->incarnation;
@@ -414,7 +422,7 @@ void sync_row_changed(struct sds_pg *pg)
 	if (!y || y->failed)
 		return;
 	i = pg_replica_of(&pg->row, y->device, y->incarnation);
-	if (pg->role != ROLE_PRIMARY || pg->dev != y->lane[0].work->dev || i < 0 ||
+	if (pg->role != ROLE_PRIMARY || pg->dev != y->dev || i < 0 ||
 	    pg->row.replica[i].state == ASH_REPLICA_ABSENT ||
 	    !peer_holds(y->peer, &pg->row.replica[i])) {
 		sync_fail(y, "the PG map entry changed", 0);

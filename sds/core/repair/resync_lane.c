@@ -9,9 +9,9 @@
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/bitmap.h"
-#include "common/base/check.h"
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/repair/repair.h"
@@ -21,10 +21,8 @@
 
 static void ask(struct sds_lane *l, uint8_t request)
 {
-	ASH_ASSERT_RULE(RESYNC_LOCK, l->work->stage == OP_BEGUN);
 	l->request = request;
-	l->asked_ns = sds_now(l->y->s);
-	preq_send(&l->y->peer->data, &l->preq);
+	runner_ask(l->work, l->y->peer, &l->preq);
 }
 
 static void kick(struct sds_lane *l)
@@ -34,19 +32,6 @@ static void kick(struct sds_lane *l)
 
 /* ------------------------------------------------------------ between steps */
 
-static void paced_end(struct sds_lane *l)
-{
-	struct sds_dev *dev = l->work->dev;
-
-	if (!l->paced)
-		return;
-	l->paced = false;
-	sds_pace_done(&dev->pace, &l->work->pace, 0);
-	sds_pace_end(&dev->pace, l->why);
-	l->y->s->repair->step_ended = true;
-	dev_op_ended(dev);
-}
-
 /* From here on the step only waits for the target. */
 static void leave_device(struct sds_lane *l, uint64_t begun_ns)
 {
@@ -54,64 +39,15 @@ static void leave_device(struct sds_lane *l, uint64_t begun_ns)
 		      l->y->s->port->turn_ns);
 }
 
-/* A lane may wait for hours until a policy lets it do its next step. */
-static void put_buffer(struct sds_lane *l)
-{
-	if (l->work->left)
-		return; /* the disk may still write to it */
-	ash_buf_put(l->work->buf);
-	l->work->buf = NULL;
-}
-
 static void step_over(struct sds_lane *l)
 {
-	sds_range_unlock(&l->y->s->locks, &l->work->range);
-	put_buffer(l);
-	paced_end(l);
-	l->work->stage = OP_NEW;
-	l->sub = LANE_READY;
-	kick(l);
+	runner_end(l->work, 0);
 }
 
 static void piece_over(struct sds_lane *l)
 {
 	l->at = l->end;
 	step_over(l);
-}
-
-static bool may_step(struct sds_lane *l, uint32_t bytes)
-{
-	static const struct ash_policy unlimited = {.kind = PB__POLICY_KIND__POLICY_UNLIMITED};
-	struct sds_pg *pg = l->y->pg;
-	enum sds_pace_why why = pg_pace(pg);
-	const struct ash_policy *policy = sync_policy(l->y->s, l->work->dev->label.pool, why);
-	unsigned in_flight = 0;
-
-	assert(!l->paced);
-	for (unsigned i = 0; i < SYNC_LANES; i++)
-		in_flight += l->y->lane[i].paced;
-	if (!policy || (ASH_RULE(PACE) && !sds_throttle_allows(&l->y->throttle, pg, in_flight)))
-		return false;
-	l->why = why;
-	l->urgent = pg_is_urgent(pg);
-	if (l->urgent)
-		l->paced = sds_pace_begin_urgent(&l->work->dev->pace);
-	else
-		l->paced = sds_pace_begin(&l->work->dev->pace, why,
-					  ASH_RULE(PACE) ? policy : &unlimited, sds_now(l->y->s),
-					  bytes);
-	l->work->dev->ops += l->paced; /* it stays as long as the step */
-	return l->paced;
-}
-
-/* The first lane of each session may use some of what clients cannot, so that they cannot stop a
- * resync. */
-static bool get_buffer(struct sds_lane *l)
-{
-	assert(!l->work->buf || l->work->left);
-	l->work->buf = ash_buf_get(l->y->s->port->bufs, SYNC_STEP_BLOCKS * ASH_BLOCK_BYTES,
-				   l == l->y->lane ? ASH_BUF_BUILD : ASH_BUF_CLIENT);
-	return l->work->buf;
 }
 
 /* Copies besides the target that are to be brought up to date one day: our marks count for them. */
@@ -132,7 +68,7 @@ static bool look_up(struct sds_lane *l)
 {
 	const struct sds_sync *y = l->y;
 	struct sds_chunk_info info;
-	bool found = sds_store_lookup(l->work->dev->store, l->work->h.node, l->work->chunk, &info);
+	bool found = sds_store_lookup(y->dev->store, l->node, l->chunk, &info);
 
 	l->stamp = found ? info.stamp : 0;
 	l->no_extent = found && info.no_extent;
@@ -244,13 +180,12 @@ static void xfer_next(struct sds_lane *l)
 
 /* ------------------------------------------------------------ what cannot be read */
 
-static void mend_gone(struct sds_op *op)
+static void mend_done(struct sds_op *op, int status)
 {
 	struct sds_lane *l = op->owner.context;
 
-	if (l->mend != op)
-		return; /* the session is over */
-	l->mend = NULL;
+	if (status == -ESTALE)
+		l->mended = false; /* a replica that may have the blocks has not supplied them */
 	l->sub = LANE_READY;
 	kick(l);
 }
@@ -260,11 +195,8 @@ static void mend_read(struct sds_op *op, int status)
 {
 	struct sds_lane *l = op->owner.context;
 
-	if (status == -ESTALE && l->mend == op)
-		l->mended = false; /* a replica that may have the blocks has not supplied them */
-	if (status || op->blocks != 1 || l->mend != op || op->state[0] != ASH_BLK_DATA ||
-	    op->sop.unknown) {
-		op_finish(op, ASH_ST_OK);
+	if (status || op->blocks != 1 || op->state[0] != ASH_BLK_DATA || op->sop.unknown) {
+		runner_end(op, 0);
 		return;
 	}
 	l->carried = true;
@@ -277,21 +209,24 @@ static void mend_read(struct sds_op *op, int status)
 					       .data = op->buf->base,
 					       .crc = op->crcs};
 	op->change.steps = 1;
-	op_change(op);
+	runner_change_all(op, NULL);
 }
 
 static void mend_begin(struct sds_op *op)
 {
-	op->begun_ns = sds_now(op->s);
-	op->pg = pg_of(op->s, op->h.node, op->chunk);
-	op->dev = op->pg ? op->pg->dev : NULL;
-	if (!op->dev || !pg_may(op->pg, PG_TO_MEND) || op->s->stopping) {
-		op_finish(op, ASH_ST_OK);
-		return;
-	}
-	op_mark_begun(op);
-	op_read_blocks(op, op->first, op->blocks, op->buf->base, op->crcs, mend_read);
+	op_read_blocks(op, op->first, op->blocks, op->buf->base, op->crcs,
+		       runner_then(op, mend_read));
 }
+
+/* It outlives a generation, because its buffer may have the last copy of a block. */
+static const struct sds_step_type mend_step = {.kind = STEP_RESYNC_MEND,
+					       .to_begin = PG_TO_MEND,
+					       .to_continue = PG_TO_RESYNC,
+					       .any_generation = true,
+					       .replicates = true,
+					       .uncached = true,
+					       .begin = mend_begin,
+					       .done = mend_done};
 
 /*
  * A copy that moves is built from one of two, and then the other one may go. What the first cannot
@@ -302,32 +237,25 @@ static void mend_begin(struct sds_op *op)
 static bool mend(struct sds_lane *l)
 {
 	const struct sds_op *work = l->work;
-	struct sds_op *op;
+	const struct sds_step_order order = {.context = l,
+					     .handle = &l->mend,
+					     .dev = work->dev,
+					     .node = l->node,
+					     .chunk = l->chunk,
+					     .first = work->first,
+					     .blocks = work->blocks,
+					     .buffer_blocks = work->blocks,
+					     .buffer_class = ASH_BUF_BUILD};
 
 	if (l->mended || (!pg_can_compare(l->y->pg) && (work->blocks > 1 || !l->local_status)))
 		return false;
-	op = op_get(l->y->s, false);
-	if (op)
-		op->buf = ash_buf_get(l->y->s->port->bufs, work->blocks * ASH_BLOCK_BYTES,
-				      ASH_BUF_BUILD);
-	if (!op || !op->buf) {
-		if (op)
-			op_put(op);
-		step_over(l); /* until there is some memory */
-		return true;
-	}
-	op->h = (struct ash_hdr){.op = ASH_OP_HASH, .node = work->h.node};
-	op->chunk = work->chunk;
-	op->first = work->first;
-	op->blocks = work->blocks;
-	op->exclusive = op->uncached = true;
-	op->begin = mend_begin;
-	op->owner = (struct sds_op_owner){.context = l, .released = mend_gone};
 	step_over(l);
 	l->mended = true;
-	l->mend = op;
 	l->sub = LANE_MEND;
-	op_lock(op, false);
+	if (runner_start(l->y->s, &mend_step, &order)) { /* until there is some memory */
+		l->mended = false;
+		l->sub = LANE_READY;
+	}
 	return true;
 }
 
@@ -381,10 +309,6 @@ static bool mark_unreadable(struct sds_lane *l)
 
 	if (!l->local_status) /* unverified blocks are first compared with an in-sync replica */
 		return !(work->sop.unknown && ASH_RULE(CSUM_COMPARE) && mend(l));
-	if (l->local_status == -ENODEV) {
-		sync_fail(l->y, "the local device failed", 1000);
-		return false;
-	}
 	if (mend(l))
 		return false;
 	if (target_got_it(l) || l->suspect) {
@@ -440,7 +364,7 @@ static void took_copy(struct sds_lane *l, const struct ash_msg *m)
 	if (m->h.status == ASH_ST_OK &&
 	    (m->data_bytes != ASH_BLOCK_BYTES || m->crcs != 1 ||
 	     ash_crc32c(m->data, ASH_BLOCK_BYTES) != m->crc[0])) { /* damaged on its way */
-		preq_send_later(&l->y->peer->data, &l->preq, RETRY_MS * MS);
+		runner_ask_again(work, &l->preq);
 		return;
 	}
 	if (m->h.status == ASH_ST_OK && (m->crc[0] == work->crcs[0] || target_is_current(l, m))) {
@@ -471,7 +395,7 @@ static void compare_done(struct sds_lane *l)
 {
 	if (!l->have_local || !l->have_there)
 		return;
-	if (l->suspect && l->work->blocks > 1 && l->local_status != -ENODEV && has_damage(l)) {
+	if (l->suspect && l->work->blocks > 1 && has_damage(l)) {
 		l->step = 1;
 		step_over(l);
 		return;
@@ -506,10 +430,6 @@ static void local_read(struct sds_op *op, int status)
 	l->local_status = status;
 	l->have_local = true;
 	kick(l);
-	if (l->y->failed) {
-		paced_end(l);
-		return;
-	}
 	leave_device(l, op->submitted_ns);
 	if (l->lacking)
 		ask_if_needed(l);
@@ -540,13 +460,14 @@ static void compare_begin(struct sds_op *op)
 {
 	struct sds_lane *l = op->owner.context;
 
-	if (l->y->failed || !look_up(l)) {
+	if (!look_up(l)) {
 		step_over(l);
 		return;
 	}
 	l->sub = LANE_COMPARE;
 	l->have_local = l->have_there = false;
-	op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs, local_read);
+	op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs,
+		 runner_then(op, local_read));
 	if (!l->lacking)
 		ask(l, ASH_OP_HASH);
 }
@@ -555,7 +476,7 @@ static void stub_begin(struct sds_op *op)
 {
 	struct sds_lane *l = op->owner.context;
 
-	if (l->y->failed || !look_up(l) || !op_load_stub(op)) {
+	if (!look_up(l) || !op_load_stub(op)) {
 		step_over(l);
 		return;
 	}
@@ -568,7 +489,7 @@ static void drop_begin(struct sds_op *op)
 {
 	struct sds_lane *l = op->owner.context;
 
-	if (l->y->failed || look_up(l)) {
+	if (look_up(l)) {
 		step_over(l); /* written meanwhile: compare it after all */
 		return;
 	}
@@ -590,7 +511,7 @@ static void settle_begin(struct sds_op *op)
 {
 	struct sds_lane *l = op->owner.context;
 
-	if (l->y->failed || !look_up(l)) {
+	if (!look_up(l)) {
 		piece_over(l);
 		return;
 	}
@@ -606,7 +527,7 @@ static void settle_begin(struct sds_op *op)
 /* The node is still there, and its chunk of this group. */
 static bool still_ours(const struct sds_lane *l)
 {
-	return pg_of(l->y->s, l->work->h.node, l->work->chunk) == l->y->pg;
+	return pg_of(l->y->s, l->node, l->chunk) == l->y->pg;
 }
 
 /* The first block from @block on whose region is, or is not, @clean. */
@@ -653,8 +574,8 @@ static bool take_piece(struct sds_lane *l)
 
 		if (waits_for_phase(l))
 			return false;
-		l->work->h.node = e->node;
-		l->work->chunk = e->chunk;
+		l->node = e->node;
+		l->chunk = e->chunk;
 		if (!still_ours(l))
 			continue;
 		l->lacking = e->lacking;
@@ -677,45 +598,102 @@ static bool take_piece(struct sds_lane *l)
 	return false;
 }
 
-static void lock(struct sds_lane *l, uint16_t first, uint16_t blocks,
-		 void (*begin)(struct sds_op *op))
+static void step_begin(struct sds_op *op)
 {
-	struct sds_op *work = l->work;
-
-	work->first = first;
-	work->blocks = blocks;
-	work->begin = begin;
-	l->sub = LANE_LOCK;
-	if (ASH_RULE(RESYNC_LOCK))
-		op_lock(work, true); /* readers may share it, no change can begin */
-	else
-		begin(work);
+	((struct sds_lane *)op->owner.context)->begin(op);
 }
 
-/* False: the policy does not let it begin. */
+/*
+ * A step that has not run to its end may have left a transfer in flight without its lock, which
+ * could undo a later write. Only a new session is safe then.
+ */
+static void step_done(struct sds_op *op, int status)
+{
+	struct sds_lane *l = op->owner.context;
+	bool harmless = !status || (l->sub == LANE_LOCK && !still_ours(l));
+
+	l->sub = l->y->failed ? LANE_IDLE : LANE_READY;
+	kick(l);
+	if (harmless || !sync_is_active(l->y))
+		return;
+	if (status == -ETIMEDOUT)
+		sync_fail(l->y, "the replica gives no usable reply", 1000);
+	else if (status == -ENODEV)
+		sync_fail(l->y, "the local device failed", 1000);
+	else
+		sync_fail(l->y,
+			  still_ours(l) ? "a step was cancelled" : "a node was deleted meanwhile",
+			  100);
+}
+
+static void answered(struct sds_op *op, struct ash_msg *m);
+
+/* A session outlives generations: sync_row_changed() decides which rows end it. */
+static const struct sds_step_type lane_step = {.kind = STEP_RESYNC,
+					       .to_begin = PG_TO_RESYNC,
+					       .to_continue = PG_TO_RESYNC,
+					       .pacing = STEP_PACED_AS_COPY,
+					       .any_generation = true,
+					       .shared = true, /* no change can begin */
+					       .uncached = true,
+					       .begin = step_begin,
+					       .reply = answered,
+					       .done = step_done};
+
+/* NULL while the target holds the session back. */
+static const struct ash_policy *policy_of(const struct sds_sync *y)
+{
+	static const struct ash_policy unlimited = {.kind = PB__POLICY_KIND__POLICY_UNLIMITED};
+	const struct ash_policy *policy = sync_policy(y->s, y->dev->label.pool, pg_pace(y->pg));
+	unsigned in_flight = 0;
+
+	if (!policy || !ASH_RULE(PACE))
+		return policy ? &unlimited : NULL;
+	for (unsigned i = 0; i < SYNC_LANES; i++)
+		in_flight += y->lane[i].work != NULL;
+	return sds_throttle_allows(&y->throttle, y->pg, in_flight) ? policy : NULL;
+}
+
+/*
+ * The first lane of each session may use buffers that clients cannot, so that they cannot stop a
+ * resync. Return: false if the policy does not let the step begin.
+ */
 static bool step(struct sds_lane *l)
 {
-	uint16_t blocks = (uint16_t)(l->end - l->at);
+	struct sds_sync *y = l->y;
+	struct sds_step_order order = {.context = l,
+				       .handle = &l->work,
+				       .reserve = &l->reserve,
+				       .dev = y->dev,
+				       .node = l->node,
+				       .chunk = l->chunk,
+				       .blocks = ASH_CHUNK_BLOCKS,
+				       .buffer_class =
+					       l == y->lane ? ASH_BUF_BUILD : ASH_BUF_CLIENT,
+				       .policy = policy_of(y),
+				       .bytes = SYNC_SMALL_BYTES};
+	int err;
 
-	if (blocks > l->step)
-		blocks = l->step;
-	if (l->y->stage == SYNC_SETTLE || !look_up(l)) {
-		if (!may_step(l, SYNC_SMALL_BYTES))
-			return false;
-		lock(l, 0, ASH_CHUNK_BLOCKS,
-		     l->y->stage == SYNC_SETTLE ? settle_begin : drop_begin);
-	} else if (sds_is_twin(l->work->h.node)) {
-		if (!may_step(l, SYNC_SMALL_BYTES))
-			return false;
-		lock(l, 0, ASH_CHUNK_BLOCKS, stub_begin);
-	} else if (get_buffer(l)) {
-		if (!may_step(l, blocks * ASH_BLOCK_BYTES)) {
-			put_buffer(l);
-			return false;
-		}
-		lock(l, l->at, blocks, compare_begin);
+	if (y->stage == SYNC_SETTLE) {
+		l->begin = settle_begin;
+	} else if (!look_up(l)) {
+		l->begin = drop_begin;
+	} else if (sds_is_twin(l->node)) {
+		l->begin = stub_begin;
+	} else {
+		l->begin = compare_begin;
+		order.first = l->at;
+		order.blocks = (uint16_t)MIN(l->end - l->at, l->step);
+		order.buffer_blocks = SYNC_STEP_BLOCKS;
+		order.bytes = order.blocks * ASH_BLOCK_BYTES;
 	}
-	return true;
+	l->why = order.why = pg_pace(y->pg);
+	l->urgent = order.urgent = pg_is_urgent(y->pg);
+	l->sub = LANE_LOCK;
+	err = runner_start(y->s, &lane_step, &order);
+	if (err)
+		l->sub = LANE_READY;
+	return err != -EBUSY;
 }
 
 bool lane_turn(struct sds_lane *l)
@@ -738,8 +716,8 @@ bool lane_turn(struct sds_lane *l)
 
 static void prepare(struct sds_preq *preq)
 {
-	struct sds_lane *l = preq->owner;
-	struct sds_op *work = l->work;
+	struct sds_op *work = preq->owner;
+	struct sds_lane *l = work->owner.context;
 	struct ash_msg *m = &preq->msg;
 
 	m->h.op = l->request;
@@ -815,21 +793,17 @@ static void took(struct sds_lane *l, const struct ash_msg *m)
 	kick(l);
 }
 
-static void answered(struct sds_preq *preq, struct ash_msg *m)
+static void answered(struct sds_op *op, struct ash_msg *m)
 {
-	struct sds_lane *l = preq->owner;
+	struct sds_lane *l = op->owner.context;
 
-	if (!sync_is_active(l->y))
-		return;
 	if (m && (m->h.status == ASH_ST_OK ||
 		  (m->h.status == ASH_ST_MEDIUM && l->request == ASH_OP_READ_COPY)))
 		took(l, m);
-	else
-		sync_refused(l->y, preq, m);
-	/* Clients wait for the step's range lock during every retry. */
-	if (preq->state == PREQ_DELAYED &&
-	    sds_now(l->y->s) >= l->asked_ns + dev_deadline_ns(l->y->s))
-		sync_fail(l->y, "the replica gives no usable reply", 1000);
+	else if (sync_refused(l->y, m))
+		runner_ask_again(op, &l->preq);
+	else if (l->work) /* sync_no_room() leaves a session whose PG has a join in flight */
+		runner_end(op, -ENOSPC);
 }
 
 /* ------------------------------------------------------------ life */
@@ -837,56 +811,31 @@ static void answered(struct sds_preq *preq, struct ash_msg *m)
 void lane_init(struct sds_lane *l, struct sds_sync *y)
 {
 	l->y = y;
-	preq_init(y->s, &l->preq, l);
-	l->preq.once = true;
-	l->preq.prepare = prepare;
-	l->preq.answered = answered;
+	runner_request_init(y->s, &l->preq, prepare);
 }
 
 bool lane_start(struct sds_lane *l)
 {
-	struct sds_pg *pg = l->y->pg;
-
-	assert(!l->work);
-	l->work = op_get(l->y->s, true);
-	if (!l->work)
-		return false;
-	l->work->owner.context = l;
-	l->work->pg = pg;
-	l->work->dev = pg->dev;
-	l->work->uncached = true;
-	memset(&l->work->h, 0, sizeof(l->work->h));
-	l->work->h.op = ASH_OP_HASH;
+	assert(!l->work && !l->reserve && !l->mend);
+	l->reserve = runner_reserve(l->y->s);
 	l->sub = LANE_IDLE;
-	l->mend = NULL;
-	l->paced = false;
-	return true;
+	return l->reserve;
 }
 
+/* A mend may wait long for another replica, and must not keep the next session waiting. */
 void lane_cancel(struct sds_lane *l)
 {
-	if (!l->work)
-		return;
-	preq_cancel(&l->preq);
-	if (l->preq.in_transport)
-		link_close(l->preq.on);
-	sds_range_unlock(&l->y->s->locks, &l->work->range);
-	l->work->stage = OP_NEW;
-	l->sub = LANE_IDLE;
+	if (l->work)
+		runner_end(l->work, -ESTALE);
+	if (l->mend)
+		runner_abandon(l->mend);
 	l->mend = NULL;
-	if (!l->work->local_busy)
-		paced_end(l);
+	l->sub = LANE_IDLE;
 	kick(l);
 }
 
 bool lane_release(struct sds_lane *l)
 {
-	if (!l->work)
-		return true;
-	if (preq_out(&l->preq) || l->work->local_busy)
-		return false;
-	assert(!l->paced);
-	op_put(l->work);
-	l->work = NULL;
-	return true;
+	runner_unreserve(&l->reserve);
+	return !l->work;
 }

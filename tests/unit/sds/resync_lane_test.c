@@ -328,7 +328,7 @@ static void what_was_damaged_in_memory_is_read_again(void **state)
 	for (; !p.l->y->failed && times < 100; times++)
 		answer(&p.l->preq, &damaged);
 	assert_in_range(times, 2, 99); /* once or twice it may have been the network */
-	assert_int_equal(p.l->work->range.state, 0);
+	assert_int_equal(p.x->s.locks.held, 0);
 	play_free(&p);
 }
 
@@ -357,7 +357,7 @@ static void a_step_ends_when_its_layer_and_the_tombstone_are_gone(void **state)
 	p.x->s.map = ash_map_new();
 	answer_behind(p.l);
 	assert_true(p.l->y->failed);
-	assert_int_equal(p.l->work->range.state, 0);
+	assert_int_equal(p.x->s.locks.held, 0);
 	play_free(&p);
 }
 
@@ -371,7 +371,7 @@ static void a_step_that_is_refused_for_long_releases_its_lock(void **state)
 	p.x->w.now_ns += dev_deadline_ns(&p.x->s);
 	answer_behind(p.l);
 	assert_true(p.l->y->failed);
-	assert_int_equal(p.l->work->range.state, 0);
+	assert_int_equal(p.x->s.locks.held, 0);
 	play_free(&p);
 }
 

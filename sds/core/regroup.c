@@ -94,7 +94,7 @@ static bool is_in_use(struct sds *s, const struct sds_pool *pool)
 		if (pg->sync || pg->reconciling || !ash_list_empty(&pg->reconcile_link) ||
 		    !ash_list_empty(&pg->changed) || !ash_list_empty(&pg->hand) ||
 		    !ash_list_empty(&pg->steps) || !ash_list_empty(&pg->want_link) ||
-		    (pg == equal->pg && preq_out(&equal->preq)))
+		    (pg == equal->pg && preq_out(&equal->query.preq)))
 			return true;
 	}
 	return any_op(s, is_in_pool, pool);

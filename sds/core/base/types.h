@@ -64,6 +64,9 @@ enum sds_step_kind {
 	STEP_SEAL_MOVE,
 	STEP_UNSEAL,
 	STEP_CUT,
+	STEP_REFERRAL, /* from here on: queries */
+	STEP_INVENTORY,
+	STEP_EQUAL,
 	STEP_KINDS
 };
 

@@ -7,6 +7,8 @@
 #include "common/base/check.h"
 #include "sds/core/op/op.h"
 
+#define QUERY_MS 5000U
+
 /* ------------------------------------------------------------ cancellation */
 
 static bool pg_allows(struct sds_pg *pg, enum pg_purpose purpose)
@@ -40,12 +42,14 @@ static bool is_current(const struct sds_op *op)
 			  run->wait == STEP_WAITS_LOCK ? type->to_begin : type->to_continue));
 }
 
+static bool test_cancels(const struct sds *s, enum sds_step_kind kind, enum sds_step_event event)
+{
+	return s->shell.cancels_step && s->shell.cancels_step(s->shell.shell, kind, event);
+}
+
 static bool is_cancelled(const struct sds_op *op, enum sds_step_event event)
 {
-	const struct sds_shell_ops *shell = &op->s->shell;
-
-	return !is_current(op) || (shell->cancels_step &&
-				   shell->cancels_step(shell->shell, op->run.type->kind, event));
+	return !is_current(op) || test_cancels(op->s, op->run.type->kind, event);
 }
 
 /* Every callback of a step passes here. Return: it may run; else the step has ended. */
@@ -437,4 +441,32 @@ void runner_ask_again(struct sds_op *op, struct sds_preq *preq)
 	}
 	op->owner.request = preq;
 	preq_send_later(preq->on, preq, RETRY_MS * MS);
+}
+
+/* ------------------------------------------------------------ queries */
+
+static void query_answered(struct sds_preq *preq, struct ash_msg *reply)
+{
+	struct sds_query *query = ash_container_of(preq, struct sds_query, preq);
+
+	query->answered(preq,
+			reply && !test_cancels(preq->s, query->kind, STEP_REPLY) ? reply : NULL);
+}
+
+void runner_query_init(struct sds *s, struct sds_query *query, enum sds_step_kind kind, void *owner,
+		       void (*prepare)(struct sds_preq *preq),
+		       void (*on_reply)(struct sds_preq *preq, struct ash_msg *reply))
+{
+	*query = (struct sds_query){.kind = kind, .answered = on_reply};
+	preq_init(s, &query->preq, owner);
+	query->preq.once = true;
+	query->preq.prepare = prepare;
+	query->preq.answered = query_answered;
+}
+
+bool runner_query_expire(struct sds_query *query, uint64_t now)
+{
+	if (query->preq.state == PREQ_SENT && now > query->preq.sent_ns + QUERY_MS * MS)
+		preq_cancel(&query->preq);
+	return !preq_out(&query->preq);
 }

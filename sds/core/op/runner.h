@@ -132,4 +132,17 @@ uint64_t runner_reply_deadline_ns(const struct sds *s);
 void runner_pg_changed(struct sds_pg *pg);
 void runner_tick(struct sds *s, uint64_t now);
 
+/* A request of a job that holds no lock. A cancelled one looks like the end of its connection. */
+struct sds_query {
+	struct sds_preq preq;
+	enum sds_step_kind kind;
+	void (*answered)(struct sds_preq *preq, struct ash_msg *reply);
+};
+
+void runner_query_init(struct sds *s, struct sds_query *query, enum sds_step_kind kind, void *owner,
+		       void (*prepare)(struct sds_preq *preq),
+		       void (*on_reply)(struct sds_preq *preq, struct ash_msg *reply));
+/* Withdraws an overdue query without a callback. Return: the next one may be sent. */
+bool runner_query_expire(struct sds_query *query, uint64_t now);
+
 #endif

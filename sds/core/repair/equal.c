@@ -119,7 +119,7 @@ static void go_through(struct sds *s, struct sds_dev *dev, unsigned *look)
 
 static void ask(struct sds_equal *e)
 {
-	preq_send(&e->peer->data, &e->preq);
+	preq_send(&e->peer->data, &e->query.preq);
 }
 
 static void prepare(struct sds_preq *preq)
@@ -173,7 +173,7 @@ static void give_up(struct sds_equal *e)
 {
 	while (ash_list_pop(&e->pgs))
 		;
-	preq_cancel(&e->preq);
+	preq_cancel(&e->query.preq);
 	e->peer->unequal = true;
 	e->peer = NULL;
 }
@@ -243,7 +243,7 @@ void equal_tick(struct sds *s, uint64_t now)
 	/* Its last group has left: nothing is asked in vain, however long the peer is away. */
 	if (e->peer && (s->stopping || (ash_list_empty(&e->pgs) && !e->marked)))
 		give_up(e);
-	if (preq_out(&e->preq) || s->stopping)
+	if (preq_out(&e->query.preq) || s->stopping)
 		return;
 	if (e->peer)
 		go_on(e);
@@ -258,10 +258,7 @@ void equal_init(struct sds *s)
 
 	s->repair->mark = 1;
 	ash_list_init(&e->pgs);
-	preq_init(s, &e->preq, e);
-	e->preq.once = true;
-	e->preq.prepare = prepare;
-	e->preq.answered = answered;
+	runner_query_init(s, &e->query, STEP_EQUAL, e, prepare, answered);
 }
 
 /* ------------------------------------------------------------ the other side */

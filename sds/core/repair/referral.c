@@ -13,7 +13,6 @@
 
 #include "sds/core/repair/repair.h"
 
-#define REPLY_MS 5000u
 #define PAUSE_MIN_MS 1000u
 #define PAUSE_REFUSED_MAX_MS 30000u
 #define PAUSE_MAX_MS 3600000u /* reading a dead sector can stall a disk for seconds */
@@ -80,7 +79,7 @@ static void refer(struct sds_referral *r, struct sds_pg *pg)
 
 	r->device = pg->dev->id;
 	if (link)
-		preq_send(link, &r->preq);
+		preq_send(link, &r->query.preq);
 	else /* this SDS may have become the primary */
 		take_result(r, pg->dev, scrub_now(pg->s, &r->block));
 }
@@ -110,9 +109,7 @@ void referral_tick(struct sds *s, uint64_t now)
 {
 	struct sds_referral *r = &s->repair->referral;
 
-	if (r->preq.state == PREQ_SENT && now > r->preq.sent_ns + REPLY_MS * MS)
-		preq_cancel(&r->preq);
-	if (s->stopping || preq_out(&r->preq))
+	if (!runner_query_expire(&r->query, now) || s->stopping)
 		return;
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
@@ -127,10 +124,7 @@ void referral_init(struct sds *s)
 {
 	struct sds_referral *r = &s->repair->referral;
 
-	preq_init(s, &r->preq, r);
-	r->preq.once = true;
-	r->preq.prepare = prepare;
-	r->preq.answered = answered;
+	runner_query_init(s, &r->query, STEP_REFERRAL, r, prepare, answered);
 }
 
 static void look_up(struct sds_session *ses, const struct ash_msg *msg,

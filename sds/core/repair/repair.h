@@ -148,7 +148,7 @@ struct sds_referral {
 	uint64_t device;
 	struct sds_block_id block;
 	uint32_t cursor; /* that leads to @block again */
-	struct sds_preq preq;
+	struct sds_query query;
 };
 
 /* A secondary's question about one of its chunks (scrub_inventory.c); one at a time. */
@@ -156,7 +156,7 @@ struct sds_inventory_check {
 	uint64_t device;
 	struct sds_block_id block;
 	bool lacking; /* the primary lacks the chunk, and is to scrub the piece at @block */
-	struct sds_preq preq;
+	struct sds_query query;
 };
 
 /* ------------------------------------------------------------ marks that go (equal.c) */
@@ -170,7 +170,7 @@ struct sds_equal {
 	uint32_t here, there;
 	struct sds_pg *pg; /* that the other side is being told of, */
 	uint64_t gen;	   /* at that generation */
-	struct sds_preq preq;
+	struct sds_query query;
 };
 
 /* ------------------------------------------------------------ interface */

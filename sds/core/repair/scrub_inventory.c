@@ -9,7 +9,6 @@
 #include "common/base/gate.h"
 #include "sds/core/repair/repair.h"
 
-#define REPLY_MS 5000U
 #define FIRST_PASS_MS 600000U /* after the open */
 #define LOOKS 4096U
 
@@ -44,7 +43,7 @@ static bool ask_next(struct sds_inventory_check *c, struct sds_dev *dev)
 		link = link_for(dev, &c->block);
 	}
 	if (link)
-		preq_send(link, &c->preq);
+		preq_send(link, &c->query.preq);
 	else if (!pass->cursor)
 		pass->active = pass->ordered = false;
 	return link != NULL;
@@ -114,9 +113,7 @@ void scrub_inventory_tick(struct sds *s, uint64_t now)
 {
 	struct sds_inventory_check *c = &s->repair->inventory;
 
-	if (c->preq.state == PREQ_SENT && now > c->preq.sent_ns + REPLY_MS * MS)
-		preq_cancel(&c->preq);
-	if (!s->stopping && !preq_out(&c->preq) && !serve_pass(s, now, true))
+	if (runner_query_expire(&c->query, now) && !s->stopping && !serve_pass(s, now, true))
 		serve_pass(s, now, false);
 }
 
@@ -124,8 +121,5 @@ void scrub_inventory_init(struct sds *s)
 {
 	struct sds_inventory_check *c = &s->repair->inventory;
 
-	preq_init(s, &c->preq, c);
-	c->preq.once = true;
-	c->preq.prepare = prepare;
-	c->preq.answered = answered;
+	runner_query_init(s, &c->query, STEP_INVENTORY, c, prepare, answered);
 }

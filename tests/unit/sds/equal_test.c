@@ -60,7 +60,7 @@ static bool is_marked(const struct side *x)
 static void answer(struct side *x, uint8_t op, uint16_t status)
 {
 	struct ash_msg m = {.h = {.status = status, .offset = op == ASH_OP_MARK ? THEIRS : 0}};
-	struct sds_preq *preq = &x->s.repair->equal.preq;
+	struct sds_preq *preq = &x->s.repair->equal.query.preq;
 
 	assert_true(preq_out(preq));
 	preq->prepare(preq);
@@ -97,11 +97,11 @@ static void marks_go_when_all_is_on_every_copy(void **state)
 	assert_false(is_marked(x));
 	/* Nothing was changed since: nobody is asked again. */
 	seconds_pass(x, 10);
-	assert_false(preq_out(&x->s.repair->equal.preq));
+	assert_false(preq_out(&x->s.repair->equal.query.preq));
 	write_everywhere(x, 0);
 	assert_true(is_marked(x));
 	seconds_pass(x, 1);
-	assert_true(preq_out(&x->s.repair->equal.preq));
+	assert_true(preq_out(&x->s.repair->equal.query.preq));
 	side_free(x);
 }
 
@@ -118,7 +118,7 @@ static void changes_under_way_are_waited_for(void **state)
 	answer(x, ASH_OP_MARK, ASH_ST_OK);
 	/* Here it is done. The other copy may never get it. */
 	seconds_pass(x, 5);
-	assert_false(preq_out(&x->s.repair->equal.preq));
+	assert_false(preq_out(&x->s.repair->equal.query.preq));
 	assert_true(is_marked(x));
 	acknowledge(op);
 	assert_int_equal(wait_for(x), 0);
@@ -158,9 +158,9 @@ static void marks_stay_while_a_copy_is_away(void **state)
 	other_leaves(x, 6);
 	assert_null(ash_list_pop(&x->s.repair->equal.pgs));
 	assert_int_equal(x->pg.equal, 0);
-	preq_cancel(&x->s.repair->equal.preq);
+	preq_cancel(&x->s.repair->equal.query.preq);
 	seconds_pass(x, 10);
-	assert_false(preq_out(&x->s.repair->equal.preq));
+	assert_false(preq_out(&x->s.repair->equal.query.preq));
 	assert_true(is_marked(x));
 	side_free(x);
 }

@@ -19,6 +19,7 @@
 
 #include "common/base/check.h"
 #include "common/base/switches.h"
+#include "tests/sim/faults/cancel_steps.h"
 #include "tests/sim/run.h"
 #include "tests/unit/rule_switch.h"
 
@@ -100,7 +101,7 @@ static void usage(FILE *to)
 		"                  [--leave-out RULE] [--trace] [--twice] [--all-hit] [--keep-going]\n"
 		"                  [--canary lie|repl|queue] [--reactors] [--caches] [--layout NAME]\n"
 		"                  [--capacity | --capacity-only] [--sealing] [--drills] [--nearest]\n"
-		"                  [--sideline] [--encryption] [--bad-links]\n"
+		"                  [--sideline] [--encryption] [--bad-links] [--cancel-steps]\n"
 		"  --seed N         first seed (1)\n"
 		"  --runs M         how many seeds (1)\n"
 		"  --ops N          client operations per seed (2000)\n"
@@ -118,6 +119,7 @@ static void usage(FILE *to)
 		"  --sideline       devices are sidelined as slow; with all layouts by default\n"
 		"  --encryption     the encryption policy keeps changing, and ends as required\n"
 		"  --bad-links      two networks, whose links are slow or lossy in turn\n"
+		"  --cancel-steps   steps of background jobs are cancelled at their callbacks\n"
 		"  --capacity       every seed, not one in eight, ends with a run that checks the ledger\n"
 		"  --capacity-only  every seed is only such a run\n"
 		"  --layout NAME    pools: pairs (default), three (replicas), sites, or mixed (the last two)\n"
@@ -156,12 +158,13 @@ static void add(struct totals *t, const struct sim_outcome *o)
 	ADD(encrypted_messages)
 	ADD(demoted_paths)
 #undef ADD
+	cancel_steps_add(&t->n.steps, &o->n.steps);
 	t->recovered += o->mdm_recoveries[0];
 	t->refused += o->mdm_recoveries[1];
 }
 
 /* Return: how many kinds of faults never happened. Of use for the scenario "all".
- * With sealing, drills or sidelining, only their own counters count. */
+ * With sealing, drills, sidelining or cancelled steps, only their own counters count. */
 static unsigned print_totals(const struct totals *t, const struct sim_run_opts *run, double seconds)
 {
 	unsigned zero = 0;
@@ -191,6 +194,10 @@ static unsigned print_totals(const struct totals *t, const struct sim_run_opts *
 		PRINT(encrypted_messages)
 	}
 #undef PRINT
+	if (run->cancel_steps)
+		zero = cancel_steps_print(&t->n.steps);
+	printf(" longest_step_lock_ms=%llu",
+	       (unsigned long long)t->n.steps.longest_lock_ns / SIM_MS);
 	printf(" demoted_paths=%llu", (unsigned long long)t->n.demoted_paths);
 	printf(" mdm_recovered=%llu mdm_recovery_refused=%llu secondary_reads=%llu\n",
 	       (unsigned long long)t->recovered, (unsigned long long)t->refused,
@@ -408,18 +415,31 @@ static bool leave_out(const char *name)
 }
 
 static const struct option longs[] = {
-	{"seed", required_argument, NULL, 's'},	    {"runs", required_argument, NULL, 'r'},
-	{"ops", required_argument, NULL, 'o'},	    {"jobs", required_argument, NULL, 'j'},
-	{"scenario", required_argument, NULL, 'c'}, {"leave-out", required_argument, NULL, 'l'},
-	{"canary", required_argument, NULL, 'k'},   {"trace", no_argument, NULL, 't'},
-	{"twice", no_argument, NULL, '2'},	    {"all-hit", no_argument, NULL, 'a'},
-	{"keep-going", no_argument, NULL, 'g'},	    {"reactors", no_argument, NULL, 'R'},
-	{"capacity", no_argument, NULL, 'P'},	    {"capacity-only", no_argument, NULL, 'O'},
-	{"caches", no_argument, NULL, 'C'},	    {"layout", required_argument, NULL, 'Y'},
-	{"sealing", no_argument, NULL, 'S'},	    {"drills", no_argument, NULL, 'D'},
-	{"nearest", no_argument, NULL, 'N'},	    {"sideline", no_argument, NULL, 'I'},
-	{"encryption", no_argument, NULL, 'E'},	    {"bad-links", no_argument, NULL, 'B'},
-	{"help", no_argument, NULL, 'h'},	    {0},
+	{"seed", required_argument, NULL, 's'},
+	{"runs", required_argument, NULL, 'r'},
+	{"ops", required_argument, NULL, 'o'},
+	{"jobs", required_argument, NULL, 'j'},
+	{"scenario", required_argument, NULL, 'c'},
+	{"leave-out", required_argument, NULL, 'l'},
+	{"canary", required_argument, NULL, 'k'},
+	{"trace", no_argument, NULL, 't'},
+	{"twice", no_argument, NULL, '2'},
+	{"all-hit", no_argument, NULL, 'a'},
+	{"keep-going", no_argument, NULL, 'g'},
+	{"reactors", no_argument, NULL, 'R'},
+	{"capacity", no_argument, NULL, 'P'},
+	{"capacity-only", no_argument, NULL, 'O'},
+	{"caches", no_argument, NULL, 'C'},
+	{"layout", required_argument, NULL, 'Y'},
+	{"sealing", no_argument, NULL, 'S'},
+	{"drills", no_argument, NULL, 'D'},
+	{"nearest", no_argument, NULL, 'N'},
+	{"sideline", no_argument, NULL, 'I'},
+	{"encryption", no_argument, NULL, 'E'},
+	{"bad-links", no_argument, NULL, 'B'},
+	{"cancel-steps", no_argument, NULL, 'X'},
+	{"help", no_argument, NULL, 'h'},
+	{0},
 };
 
 static void set_layout(struct sim_run_opts *run, const char *name)
@@ -445,9 +465,9 @@ static bool enable_feature(struct sim_run_opts *run, int option)
 	const struct {
 		int option;
 		bool *enabled;
-	} features[] = {{'S', &run->sealing},	 {'D', &run->drills},	{'N', &run->nearest},
-			{'I', &run->sideline},	 {'R', &run->reactors}, {'C', &run->caches},
-			{'E', &run->encryption}, {'B', &run->bad_links}};
+	} features[] = {{'S', &run->sealing},	 {'D', &run->drills},	 {'N', &run->nearest},
+			{'I', &run->sideline},	 {'R', &run->reactors},	 {'C', &run->caches},
+			{'E', &run->encryption}, {'B', &run->bad_links}, {'X', &run->cancel_steps}};
 
 	for (size_t i = 0; i < sizeof(features) / sizeof(features[0]); i++) {
 		if (features[i].option != option)

@@ -16,6 +16,7 @@
 #include "tests/sim/admin/snapshots.h"
 #include "tests/sim/capacity/capacity.h"
 #include "tests/sim/checks/room.h"
+#include "tests/sim/faults/cancel_steps.h"
 #include "tests/sim/faults/cut_off.h"
 #include "tests/sim/faults/integrity.h"
 #include "tests/sim/faults/lost_chunk.h"
@@ -744,6 +745,7 @@ static void add_outcome(const struct sim_world *w, struct sim_outcome *o)
 	ADD(encrypted_messages)
 	ADD(demoted_paths)
 #undef ADD
+	cancel_steps_add(&o->n.steps, &w->n.steps);
 	snprintf(o->check, sizeof(o->check), "%s", w->check);
 	snprintf(o->verdict, sizeof(o->verdict), "%s", w->verdict);
 }
@@ -757,6 +759,7 @@ static bool run_faults(const struct sim_run_opts *opts, struct sim_outcome *outc
 	the_run = r;
 	sim_world_init(&r->w, opts->seed);
 	r->w.tracing = opts->trace;
+	r->w.cancels_steps = opts->cancel_steps;
 	r->ops = opts->ops;
 	r->kinds = opts->kinds;
 	begin(r, opts);

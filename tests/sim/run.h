@@ -23,6 +23,7 @@ enum sim_capacity {
 struct sim_run_opts {
 	uint64_t seed, ops;
 	bool trace, reactors, caches, sealing, drills, nearest, sideline, encryption, bad_links;
+	bool cancel_steps;
 	bool any_layout; /* @layout was not given */
 	uint64_t kinds;	 /* faults allowed, bit per fault_kind */
 	enum sim_layout layout;

@@ -10,6 +10,7 @@
 #include "sds/core/store/store_seal.h"
 #include "tests/sim/admin/policy.h"
 #include "tests/sim/checks/protection.h"
+#include "tests/sim/checks/step_locks.h"
 #include "tests/sim/cluster/layout.h"
 
 #define LOOK_EVERY (5 * SIM_MS)
@@ -44,6 +45,7 @@ struct checks {
 	struct ended ended[SIM_SDS_MAX][SIM_DISKS_MAX];
 	struct sim_event look;
 	struct policy_watch policies;
+	struct step_locks step_locks;
 	struct protection *protection;
 	bool tentative, differs; /* a difference is only noted */
 };
@@ -387,6 +389,7 @@ static void on_look(struct sim_event *event)
 	check_servers(k);
 	load_look_at_room(k->load);
 	policy_look(k->c, &k->policies);
+	step_locks_look(k->c, &k->step_locks);
 	sim_in(k->c->w, &k->look, LOOK_EVERY / 2 + sim_below(k->c->w, LOOK_EVERY));
 }
 
@@ -769,6 +772,7 @@ void checks_free(struct checks *k)
 	k->c->row_watch[0] = (struct sim_row_watch){0};
 	protection_free(k->protection);
 	free(k->pg);
+	step_locks_done(&k->step_locks);
 	free(k->servers);
 	free(k);
 }

@@ -7,6 +7,7 @@
 #include "sds/core/cache/cache_format.h"
 #include "sds/core/group.h"
 #include "tests/sim/cluster/cluster.h"
+#include "tests/sim/faults/cancel_steps.h"
 
 #define BUFFER_BYTES (4U << 20)
 
@@ -180,11 +181,17 @@ static void on_turn(void *owner)
 			c->turn_watch[i].after(c->turn_watch[i].arg, reactor);
 }
 
+static bool cancels_step(void *shell, enum sds_step_kind kind, enum sds_step_event event)
+{
+	return cancel_steps_now(((struct sim_reactor *)shell)->p->w, kind, event);
+}
+
 static void start_core(struct sim_reactor *reactor, struct ash_ctl *ctl, const struct sds_cfg *cfg)
 {
 	struct sds_shell_ops ops = {.open_disk = open_disk,
 				    .open_share = open_share,
 				    .pass_disk = pass_disk,
+				    .cancels_step = cancels_step,
 				    .shell = reactor};
 
 	reactor->core = sds_new(&reactor->p->port, ctl, cfg, &ops);

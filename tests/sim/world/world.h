@@ -188,6 +188,15 @@ struct sim_slot {
 	X(sideline_drops)                                                                          \
 	X(sideline_recalls)
 
+#define SIM_STEP_KINDS 24
+#define SIM_STEP_EVENTS 6
+
+/* Of the SDSs' background jobs; see faults/cancel_steps.h and checks/step_locks.h. */
+struct sim_step_counters {
+	uint64_t cancelled[SIM_STEP_KINDS][SIM_STEP_EVENTS];
+	uint64_t longest_lock_ns;
+};
+
 struct sim_counters {
 #define SIM_COUNTER_FIELD(name) uint64_t name;
 	SIM_COUNTERS(SIM_COUNTER_FIELD)
@@ -198,6 +207,7 @@ struct sim_counters {
 	uint64_t secondary_reads;    /* only with --nearest */
 	uint64_t encrypted_messages; /* only with --encryption */
 	uint64_t demoted_paths;	     /* expected with --bad-links */
+	struct sim_step_counters steps;
 };
 
 struct sim_world {
@@ -212,6 +222,7 @@ struct sim_world {
 	char check[64];	    /* which check found it */
 	char verdict[1024]; /* first violation */
 	uint64_t failed_at;
+	bool cancels_steps;
 	bool journal_worn; /* a device fails whenever its journal comes around to that place */
 	uint64_t mdm_recoveries[2]; /* gone through, refused: in a scenario of their own */
 	struct sim_counters n;

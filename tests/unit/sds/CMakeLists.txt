@@ -23,6 +23,7 @@ ashlar_unit_test(test_sds_client_change SOURCES client_change_test.c side.c LIBS
 ashlar_unit_test(test_sds_replica_read SOURCES replica_read_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_read_confirm SOURCES read_confirm_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_resync_lane SOURCES resync_lane_test.c side.c table.c LIBS ashlar_sds_core ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_runner SOURCES runner_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_space SOURCES space_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_snapshot SOURCES snapshot_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 foreach(part io repair)

@@ -141,6 +141,21 @@ static void a_chunk_that_only_the_secondary_has_is_restored(void **state)
 	pair_expect_equal(p, NODE);
 }
 
+static void a_cancelled_restore_is_repeated_by_the_next_pass(void **state)
+{
+	struct pair *p = *state;
+
+	pair_discard(p, 3, FAR_BLOCK - 2);
+	side_store(p->x, (struct sds_store_op){.kind = SDS_STORE_DROP, .node = NODE});
+	pair_cancel_once(p, STEP_SCRUB_MEND, STEP_EXTENT);
+	check_inventory(p);
+	assert_false(p->cancel_due);
+	assert_false(side_has(p->x, NODE));
+	check_inventory(p);
+	pair_expect(p, "aaa.");
+	pair_expect_equal(p, NODE);
+}
+
 static void a_stub_that_only_the_secondary_has_is_reported_and_kept(void **state)
 {
 	struct pair *p = *state;
@@ -209,6 +224,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(both_replicas_are_repaired_and_stay_in_sync),
 		TEST(a_chunk_that_only_the_secondary_has_is_restored),
+		TEST(a_cancelled_restore_is_repeated_by_the_next_pass),
 		TEST(a_stub_that_only_the_secondary_has_is_reported_and_kept),
 		TEST(a_refused_block_is_referred_again),
 		TEST(an_unanswered_request_is_repeated),

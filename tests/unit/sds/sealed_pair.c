@@ -511,6 +511,25 @@ void pair_prepare(struct pair *p, uint64_t layer)
 	read_and_put(p);
 }
 
+static bool cancels_step(void *shell, enum sds_step_kind kind, enum sds_step_event event)
+{
+	struct pair *p = shell;
+
+	if (!p->cancel_due || kind != p->cancel_kind || event != p->cancel_event)
+		return false;
+	p->cancel_due = false;
+	return true;
+}
+
+void pair_cancel_once(struct pair *p, enum sds_step_kind kind, enum sds_step_event event)
+{
+	p->x->s.shell.cancels_step = cancels_step;
+	p->x->s.shell.shell = p;
+	p->cancel_due = true;
+	p->cancel_kind = kind;
+	p->cancel_event = event;
+}
+
 void pair_prepare_fold(struct pair *p)
 {
 	pair_open(p, NODE);

@@ -44,6 +44,9 @@ struct pair {
 	int fold_refusal;  /* what starting a fold returns */
 	uint64_t fold_top; /* of the fold that the merge has asked for; 0 = none */
 	enum sds_merge_wait merge_wait;
+	bool cancel_due; /* see pair_cancel_once() */
+	enum sds_step_kind cancel_kind;
+	enum sds_step_event cancel_event;
 	/* The client. */
 	struct ash_msg request;
 	uint8_t *data;
@@ -89,6 +92,8 @@ void pair_prepare(struct pair *p, uint64_t layer);
 void pair_prepare_fold(struct pair *p);
 int pair_commit(struct pair *p);
 void pair_seal(struct pair *p, uint64_t layer);
+/* Cancels the next such step of the primary that reaches @event. */
+void pair_cancel_once(struct pair *p, enum sds_step_kind kind, enum sds_step_event event);
 
 /* Changes one store behind its SDS's back. */
 void side_store(struct side *x, struct sds_store_op op);

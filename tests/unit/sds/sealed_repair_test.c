@@ -349,10 +349,8 @@ static void every_state_of_a_fold_reads_the_same(void **state)
 	finish_merge(p, "bca.");
 }
 
-static void a_fold_of_scattered_blocks_takes_the_lock_several_times(void **state)
+static void commit_scattered_fold(struct pair *p)
 {
-	struct pair *p = *state;
-
 	pair_write(p, 0, 100, 'a');
 	pair_seal(p, NODE);
 	pair_set_layers(p, false);
@@ -366,6 +364,27 @@ static void a_fold_of_scattered_blocks_takes_the_lock_several_times(void **state
 	begin_folding(p);
 	pair_prepare_fold(p);
 	assert_int_equal(pair_commit(p), -EINPROGRESS);
+}
+
+static void a_cancelled_drain_leaves_the_rest_to_the_merge(void **state)
+{
+	struct pair *p = *state;
+
+	commit_scattered_fold(p);
+	pair_cancel_once(p, STEP_SEAL_DRAIN, STEP_GRANT);
+	assert_int_equal(pair_step(p, op_seal_drain(&p->task)), -ESTALE);
+	pair_cancel_once(p, STEP_SEAL_DRAIN, STEP_CHANGE);
+	assert_int_equal(pair_step(p, op_seal_drain(&p->task)), -ESTALE);
+	assert_int_equal(p->x->s.locks.held, 0);
+	pair_expect_equal(p, HEAD);
+	finish_merge(p, "ac.c.b");
+}
+
+static void a_fold_of_scattered_blocks_takes_the_lock_several_times(void **state)
+{
+	struct pair *p = *state;
+
+	commit_scattered_fold(p);
 	pair_write(p, 99, 1, 'd');
 	assert_int_equal(pair_step(p, op_seal_drain(&p->task)), 0);
 	assert_int_equal(op_seal_survey(&p->y->dev, HEAD, CHUNK).data, 1);
@@ -762,6 +781,7 @@ int main(int argc, char **argv)
 		TEST(a_fold_keeps_the_changes_since_its_read),
 		TEST(a_fold_keeps_the_zero_marks_and_bad_blocks_of_its_sources),
 		TEST(every_state_of_a_fold_reads_the_same),
+		TEST(a_cancelled_drain_leaves_the_rest_to_the_merge),
 		TEST(a_fold_of_scattered_blocks_takes_the_lock_several_times),
 		TEST(a_source_is_resealed_while_its_merge_waits),
 		TEST(a_chunk_is_copied_only_if_its_loss_is_certain_and_there_is_room),

@@ -465,7 +465,10 @@ static bool disturb(struct drills *x)
 	}
 }
 
-/* A drill rightly ends when it exposes a damaged block. */
+/*
+ * A drill rightly ends when it exposes a damaged block. scrub_moves_on() destroys some blocks on
+ * every replica, and counts that only as moved_damaged.
+ */
 bool drills_may_meet_damage(const struct sim_cluster *c)
 {
 	const struct sim_counters *n = &c->w->n;

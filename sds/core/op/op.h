@@ -52,6 +52,7 @@ struct sds_step {
 	uint64_t node;	    /* the layer or twin; 0 = that of the step before, or op_layer() */
 	bool others_only;   /* the local copy is so already */
 	bool building_only; /* and so are those in sync */
+	bool unseals;	    /* copies blocks of the stub into the overlay, which then hides them */
 	uint16_t first, blocks;
 	uint8_t *data;
 	uint32_t *crc;

@@ -755,6 +755,7 @@ static void write_next(struct sds_op *op)
 		add_step(op, SDS_STORE_WRITE, op->h.node, first, end - first);
 		op->change.step[0].data = op->buf->base + (size_t)first * ASH_BLOCK_BYTES;
 		op->change.step[0].crc = op->crcs + first;
+		op->change.step[0].unseals = !task->salvage;
 		runner_change_all(op, write_next);
 	} else if (find_left(task)) {
 		runner_end(op, -EINPROGRESS);

@@ -198,15 +198,21 @@ static void local_undone(struct sds_op *op, int status)
 	op_check(op);
 }
 
+/* The other replicas have left while it was in flight, and may have those blocks only as shards. */
+static bool must_withdraw_copy(const struct sds_op *op)
+{
+	return op->change.step[op->change.at].unseals && op->sop.first_only &&
+	       !pg_may_copy_old_data(op->pg);
+}
+
 /*
- * A copy has no room. Those that have the new blocks take them back, under the range lock, before
- * the client is told; then all are as before.
+ * A copy has no room, or the step is withdrawn. Those that have the new blocks take them back,
+ * under the range lock, before the client is told; then all are as before.
  */
-static void no_space(struct sds_op *op)
+static void undo(struct sds_op *op)
 {
 	const struct sds_step *step = &op->change.step[op->change.at];
 
-	op->change.failed = ASH_ST_NOSPACE;
 	for (unsigned i = 0; i < op->change.slots; i++) {
 		struct sds_slot *slot = &op->change.slot[i];
 
@@ -392,6 +398,8 @@ void op_check(struct sds_op *op)
 		}
 		op->change.failed = ASH_ST_NOSPACE;
 	}
+	if (!op->change.failed && must_withdraw_copy(op))
+		op->change.failed = ASH_ST_RETRY;
 	if (!op->change.failed) {
 		if (!pg_knows_copies(op->pg))
 			op_finish(op, ASH_ST_RETRY); /* one of them was not even asked */
@@ -401,9 +409,13 @@ void op_check(struct sds_op *op)
 			step_done(op);
 		return;
 	}
-	no_space(op);
-	if (!op->local_busy && !waits_for_slots(op, false))
+	undo(op);
+	if (op->local_busy || waits_for_slots(op, false))
+		return;
+	if (op->change.failed == ASH_ST_NOSPACE)
 		refuse(op);
+	else
+		op_finish(op, op->change.failed);
 }
 
 void op_row_changed(struct sds_pg *pg)

@@ -527,6 +527,23 @@ static void unsealing_flushes_before_it_drops_the_stub(void **state)
 	pair_expect_equal(p, NODE);
 }
 
+static void an_unsealing_is_undone_if_the_other_replica_leaves(void **state)
+{
+	struct pair *p = *state;
+
+	ash_map_pool(p->x->s.map, p->x->pg.pool->id)->rebuild_grace_ms = 60000;
+	write_and_seal(p, 3);
+	pair_open(p, NODE);
+	p->deliveries = 0;
+	assert_int_equal(pair_step(p, op_seal_unseal(&p->task)), PENDING);
+	assert_true(side_has(p->x, NODE));
+	pair_set_other(p, ASH_REPLICA_ABSENT);
+	pair_run(p);
+	assert_int_equal(p->step_status, -ESTALE);
+	assert_false(side_has(p->x, NODE));
+	pair_expect(p, "aaa.");
+}
+
 static void unsealing_takes_no_reserved_space(void **state)
 {
 	struct pair *p = *state;
@@ -635,6 +652,7 @@ int main(int argc, char **argv)
 		TEST(a_chunk_of_zero_marks_gives_up_its_extent),
 		TEST(a_move_changes_one_holder_of_the_current_stub),
 		TEST(unsealing_flushes_before_it_drops_the_stub),
+		TEST(an_unsealing_is_undone_if_the_other_replica_leaves),
 		TEST(unsealing_takes_no_reserved_space),
 		TEST(unsealing_takes_what_the_ledger_has_withheld_for_it),
 		TEST(a_secondary_refuses_malformed_requests),

@@ -444,6 +444,22 @@ static void a_merge_waits_for_the_end_of_that_period(void **state)
 	pair_expect(p, "aba.");
 }
 
+static void a_merge_in_flight_keeps_its_source(void **state)
+{
+	struct pair *p = *state;
+
+	pair_set_layers(p, false);
+	pair_write(p, 1, 1, 'b');
+	p->deliveries = 0;
+	pair_set_layers(p, true);
+	pair_pass(p, 3);
+	assert_false(ash_list_empty(&p->x->s.steps));
+	leave_before_the_primary(p);
+	pair_pass(p, RESYNC_TICKS);
+	assert_true(side_has(p->x, HEAD));
+	pair_expect(p, "aba.");
+}
+
 static void after_an_outage_it_stamps_at_once(void **state)
 {
 	struct pair *p = *state;
@@ -512,6 +528,7 @@ int main(int argc, char **argv)
 		TEST(a_last_replica_waits_for_checksums_instead_of_stamping),
 		TEST(after_the_grace_period_it_stamps),
 		TEST(a_merge_waits_for_the_end_of_that_period),
+		TEST(a_merge_in_flight_keeps_its_source),
 		TEST(after_an_outage_it_stamps_at_once),
 		TEST(a_witness_of_an_earlier_release_delays_nothing),
 		TEST(a_silent_witness_delays_reads_for_a_bounded_time),

@@ -55,10 +55,10 @@ static void damaged_checksum_page_is_unknown_not_bad(void **state)
 }
 
 /*
- * Four chunks, of which the first holds zeros. The discard reaches from the page of @first to the
- * data before @end. Return: the result of the next open.
+ * Four chunks. The first begins with zeros, and holds @more blocks. The discard reaches from the
+ * page of @first to the data before @end. Return: the result of the next open.
  */
-static int open_after_discard(uint32_t first, uint32_t end)
+static int open_after_discard(unsigned more, uint32_t first, uint32_t end)
 {
 	static const uint8_t zeros[ASH_BLOCK_BYTES];
 	uint64_t from, to;
@@ -69,6 +69,8 @@ static int open_after_discard(uint32_t first, uint32_t end)
 	memset(r.data, 0, ASH_BLOCK_BYTES);
 	r.crc[0] = ash_crc32c(zeros, sizeof(zeros));
 	assert_int_equal(rig_op(&r, SDS_STORE_WRITE, 1, 0, 0, 1), 0);
+	if (more)
+		assert_int_equal(put(&r, 0, 1, more, 1), 0);
 	for (uint64_t chunk = 1; chunk < 4; chunk++)
 		assert_int_equal(put(&r, chunk, 3, 2, 1), 0);
 	from = sds_csum_offset(r.store, first);
@@ -83,11 +85,12 @@ static int open_after_discard(uint32_t first, uint32_t end)
 
 static void a_discard_of_pages_and_data_is_refused(void **state)
 {
-	assert_int_equal(open_after_discard(0, 4), -EBADMSG);
-	assert_int_equal(open_after_discard(2, 3), -EBADMSG);
+	assert_int_equal(open_after_discard(0, 0, 4), -EBADMSG);
+	assert_int_equal(open_after_discard(0, 2, 3), -EBADMSG);
 	/* The data is intact, and its zeros are no sign of damage. */
-	assert_int_equal(open_after_discard(1, 0), 0);
-	assert_int_equal(open_after_discard(3, 1), 0);
+	assert_int_equal(open_after_discard(0, 1, 0), 0);
+	assert_int_equal(open_after_discard(1, 0, 0), 0);
+	assert_int_equal(open_after_discard(0, 3, 1), 0);
 }
 
 /* Formatting leaves the checksum pages: the same chunk may get the same extent in the same way. */

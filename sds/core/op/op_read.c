@@ -134,23 +134,35 @@ static uint32_t checksum_before_crash(const struct sds_op *op, unsigned replica)
 	return crc;
 }
 
+/* Whether that stale replica can decide about one of the unverified blocks. */
+static bool stale_may_verify(const struct sds_op *op, unsigned replica)
+{
+	for (unsigned i = 0; !op->read.status && i < op->read.blocks; i++)
+		if (ash_bit_get(op->sop.unverified, i) &&
+		    witness_stale_is_current(op->pg, replica, block_at(op, i)))
+			return true;
+	return checksum_before_crash(op, replica);
+}
+
 static bool stale_is_useful(const struct sds_op *op, unsigned replica)
 {
 	if (!op->read.status)
-		return checksum_before_crash(op, replica);
+		return stale_may_verify(op, replica);
 	return op->read.blocks > 1 || stale_may_supply(op);
 }
 
 static bool awaits_replica(const struct sds_op *op)
 {
 	for (unsigned i = 0; i < op->pg->row.replicas; i++)
-		if (witness_stale_is_awaited(op->pg, i) && checksum_before_crash(op, i))
+		if (witness_stale_is_awaited(op->pg, i) && stale_may_verify(op, i))
 			return true;
 	return witness_is_awaited(op->pg);
 }
 
 static bool reply_is_disputed(const struct sds_op *op, const struct ash_msg *m)
 {
+	if (op->read.stale && !op->read.status && !op->read.stale_crc)
+		return m->h.flags & (ASH_F_NO_EXTENT | ASH_F_UNVERIFIED);
 	if (op->read.stale)
 		return (m->h.flags & ASH_F_NO_EXTENT) || m->crc[0] != op->read.stale_crc;
 	return op->read.witness ? witness_is_disputed(op, m) : is_disputed(op, m);

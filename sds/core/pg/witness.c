@@ -129,17 +129,31 @@ static bool reopened_since_outage(const struct sds_pg *pg)
 	return false;
 }
 
+static bool stale_may_replace(const struct sds_pg *pg, unsigned replica, struct sds_block_run block)
+{
+	return pg_has_witnesses(pg) && left_last(pg, replica) && pg->dev->state == DEV_OPEN &&
+	       !witness_noted(pg, WITNESS_BLOCK_CHANGED, block) &&
+	       !witness_noted(pg, WITNESS_BLOCK_SERVED, block);
+}
+
 uint32_t witness_checksum_for_stale(const struct sds_pg *pg, unsigned replica,
 				    struct sds_block_run block)
 {
-	if (!pg_has_witnesses(pg) || !left_last(pg, replica) || pg->dev->state != DEV_OPEN ||
-	    !reopened_since_outage(pg) ||
-	    witness_may_lack_writes(pg, pg->row.replica[replica].device) ||
-	    witness_noted(pg, WITNESS_BLOCK_CHANGED, block) ||
-	    witness_noted(pg, WITNESS_BLOCK_SERVED, block))
+	if (!stale_may_replace(pg, replica, block) || !reopened_since_outage(pg) ||
+	    witness_may_lack_writes(pg, pg->row.replica[replica].device))
 		return 0;
 	return sds_store_checksum_before_crash(pg->dev->store, block.node, block.chunk, block.first,
 					       pg->witnesses.last_left_gen);
+}
+
+/* A lost cache does not matter here: a chunk that is not dirty is durable on every replica. */
+bool witness_stale_is_current(const struct sds_pg *pg, unsigned replica, struct sds_block_run block)
+{
+	struct sds_chunk_info info;
+
+	return stale_may_replace(pg, replica, block) &&
+	       sds_store_lookup(pg->dev->store, block.node, block.chunk, &info) &&
+	       !info.unsettled && info.stamp < pg->witnesses.last_left_gen;
 }
 
 static bool has_left(const struct ash_row *row, unsigned i)

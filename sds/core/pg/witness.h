@@ -62,6 +62,9 @@ bool witness_is_awaited(struct sds_pg *pg);
  */
 uint32_t witness_checksum_for_stale(const struct sds_pg *pg, unsigned replica,
 				    struct sds_block_run block);
+/* Whether the block has not changed since such a replica left, so that its version is current. */
+bool witness_stale_is_current(const struct sds_pg *pg, unsigned replica,
+			      struct sds_block_run block);
 /* Whether such a replica is still down, and may only be slower to start than the primary was. */
 bool witness_stale_is_awaited(const struct sds_pg *pg, unsigned replica);
 /* Whether the replica at that index is not in sync, but was once, and its device is open. */

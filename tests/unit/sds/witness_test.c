@@ -173,6 +173,52 @@ static void an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier(vo
 	pair_expect(p, "aaa.");
 }
 
+/* The replicas stop one after the other, and the last one starts first. */
+static void restart_last_replica(struct pair *p)
+{
+	struct ash_row *x = &p->x->row, *y = &p->y->row;
+
+	x->primary = y->primary = ASH_NO_PRIMARY;
+	x->replica[0].state = y->replica[1].state = ASH_REPLICA_ABSENT;
+	x->shrunk_at = y->shrunk_at = x->replica[0].left_gen = y->replica[1].left_gen = x->gen + 1;
+	next_row(p);
+	x->primary = 0;
+	y->primary = 1;
+	x->replica[0].state = y->replica[1].state = ASH_REPLICA_IN_SYNC;
+	x->replica[0].left_gen = y->replica[1].left_gen = 0;
+	next_row(p);
+	end_startup(p->x);
+}
+
+static void a_stale_replica_verifies_the_blocks_of_an_unchanged_chunk(void **state)
+{
+	struct pair *p = *state;
+
+	sds_store_mark(p->x->dev.store, 2);
+	assert_true(sds_store_equal(p->x->dev.store, NODE, CHUNK, 2));
+	leave_before_the_primary(p);
+	restart_last_replica(p);
+	make_unverified(p->x, 1, 0);
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_DOWN, 0);
+	assert_int_equal(read_status(p, 1), ASH_ST_STALE);
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
+	pair_expect(p, "aaa.");
+	expect(p->x, 1, 0, 'a');
+}
+
+static void it_does_not_revert_a_write_that_it_has_missed(void **state)
+{
+	struct pair *p = *state;
+
+	sds_store_mark(p->x->dev.store, 2);
+	assert_true(sds_store_equal(p->x->dev.store, NODE, CHUNK, 2));
+	leave_before_the_primary(p);
+	pair_write(p, 1, 1, 'b');
+	restart_last_replica(p);
+	lose_checksum(p->x, 1);
+	pair_expect(p, "aba.");
+}
+
 static void an_unchanged_block_survives_the_loss_of_its_data_and_checksum(void **state)
 {
 	struct pair *p = *state;
@@ -508,6 +554,8 @@ int main(int argc, char **argv)
 		TEST(a_read_takes_a_corrupt_block_from_the_witness),
 		TEST(an_outdated_checksum_does_not_destroy_two_good_blocks),
 		TEST(an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier),
+		TEST(a_stale_replica_verifies_the_blocks_of_an_unchanged_chunk),
+		TEST(it_does_not_revert_a_write_that_it_has_missed),
 		TEST(an_unchanged_block_survives_the_loss_of_its_data_and_checksum),
 		TEST(a_write_that_the_only_replica_lost_is_an_error_after_the_resync),
 		TEST(a_stale_replica_supplies_only_blocks_that_match_the_checksum),

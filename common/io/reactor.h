@@ -51,6 +51,9 @@ void ash_reactor_free(struct ash_reactor *r);
 int ash_reactor_listen(struct ash_reactor *r, const struct ash_endpoint *at, uint16_t *ret_port,
 		       struct ash_error *ret_err);
 
+/* For common/io/rdma/service.h. */
+struct ash_rdma *ash_reactor_rdma(struct ash_reactor *r);
+
 /**
  * ash_reactor_disk_open() - open a block device (O_EXCL) or file (flock) with O_DIRECT, waiting at
  * most @lock_wait_ms for a previous holder.

@@ -71,6 +71,11 @@ static void net_unlisten(struct ash_net *net, const struct ash_endpoint *at)
 	ash_tcp_unlisten(&stack->tcp, at);
 }
 
+struct ash_rdma *ash_reactor_rdma(struct ash_reactor *r)
+{
+	return io_stack_of(r)->rdma;
+}
+
 int ash_reactor_disk_open(struct ash_reactor *r, const char *path, uint32_t lock_wait_ms,
 			  int write_back, struct ash_disk **ret_disk, struct ash_error *ret_err)
 {

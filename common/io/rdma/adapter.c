@@ -24,11 +24,6 @@ static const char *name_of(const struct adapter *adapter)
 	return ash_rdma_lib.ibv_get_device_name(adapter->verbs->device);
 }
 
-static uint32_t entries_of(const struct qp *qp)
-{
-	return qp->tx.depth + qp->rx.buffer_count;
-}
-
 static struct shared_cq *cq_with_room(struct adapter *adapter, uint32_t needed)
 {
 	uint32_t entries = MIN(CQ_ENTRIES, adapter->max_cqe);
@@ -53,34 +48,41 @@ static struct shared_cq *cq_with_room(struct adapter *adapter, uint32_t needed)
 	return cq;
 }
 
-int cq_attach(struct qp *qp)
+int cq_attach(struct adapter *adapter, struct cq_user *user, uint32_t entries)
 {
-	struct shared_cq *cq = cq_with_room(qp->adapter, entries_of(qp));
+	struct shared_cq *cq = cq_with_room(adapter, entries);
 
 	if (!cq)
 		return verbs_error();
-	while (cq->slot[qp->work_id.slot])
-		qp->work_id.slot++;
-	cq->slot[qp->work_id.slot] = qp;
+	user->work_id = (union work_id){.serial = ++adapter->rdma->serial};
+	while (cq->slot[user->work_id.slot])
+		user->work_id.slot++;
+	cq->slot[user->work_id.slot] = user;
 	cq->users++;
-	cq->free_entries -= entries_of(qp);
-	qp->cq = cq;
+	cq->free_entries -= entries;
+	user->entries = entries;
+	user->cq = cq;
 	return 0;
 }
 
-void cq_detach(struct qp *qp)
+void cq_detach(struct cq_user *user)
 {
-	qp->cq->slot[qp->work_id.slot] = NULL;
-	qp->cq->users--;
-	qp->cq->stale_entries += entries_of(qp);
+	user->cq->slot[user->work_id.slot] = NULL;
+	user->cq->users--;
+	user->cq->stale_entries += user->entries;
+}
+
+static void fail_users(struct shared_cq *cq, int reason, const char *why)
+{
+	for (unsigned i = 0; i < CQ_SLOTS; i++)
+		if (cq->slot[i])
+			cq->slot[i]->fail(cq->slot[i], reason, why);
 }
 
 static void cq_fail(struct shared_cq *cq, const char *why)
 {
 	cq->free_entries = 0;
-	for (unsigned i = 0; i < CQ_SLOTS; i++)
-		if (cq->slot[i])
-			qp_fail(cq->slot[i], -EIO, why);
+	fail_users(cq, -EIO, why);
 }
 
 void cq_arm(struct shared_cq *cq)
@@ -112,10 +114,10 @@ unsigned cq_poll(struct shared_cq *cq)
 	while (total < POLL_MAX && cq_peek(cq)) {
 		for (int i = 0; i < cq->polled; i++) {
 			union work_id id = {.raw = cq->wc[i].wr_id};
-			struct qp *qp = cq->slot[id.slot % CQ_SLOTS];
+			struct cq_user *user = cq->slot[id.slot % CQ_SLOTS];
 
-			if (qp && qp->work_id.serial == id.serial)
-				qp_complete(qp, &cq->wc[i]);
+			if (user && user->work_id.serial == id.serial)
+				user->complete(user, &cq->wc[i]);
 		}
 		total += (unsigned)cq->polled;
 		cq->polled = 0;
@@ -132,11 +134,11 @@ static void mark_removed(struct adapter *adapter)
 	ash_log(ASH_LOG_WARN, "event=rdma_adapter_removed adapter=%s", name_of(adapter));
 	adapter->removed = rdma->adapter_removed = true;
 	ev_io_stop(rdma->r->loop, &adapter->channel_io);
-	ash_list_each(it, &rdma->qps) {
-		struct qp *qp = ash_container_of(it, struct qp, link);
+	ash_list_each(it, &rdma->cqs) {
+		struct shared_cq *cq = ash_container_of(it, struct shared_cq, link);
 
-		if (qp->adapter == adapter)
-			qp_end(qp, -ENODEV);
+		if (cq->adapter == adapter)
+			fail_users(cq, -ENODEV, NULL);
 	}
 }
 
@@ -201,11 +203,14 @@ static void deregister_slabs(struct adapter *adapter)
 }
 
 /* All or none: under a low limit, locked memory is better spent on connections. */
-static void register_slabs(struct adapter *adapter)
+void adapter_register_slabs(struct adapter *adapter)
 {
 	size_t bytes;
 	void *base;
 
+	if (adapter->slabs_tried)
+		return;
+	adapter->slabs_tried = true;
 	for (unsigned i = 0; ash_bufs_slab(adapter->rdma->r->port.bufs, i, &base, &bytes); i++) {
 		adapter->slab[i] =
 			ash_rdma_lib.ibv_reg_mr(adapter->pd, base, bytes, IBV_ACCESS_LOCAL_WRITE);
@@ -267,7 +272,6 @@ static int adapter_open(struct adapter *adapter, struct rdma_cm_id *id)
 		return verbs_error();
 	ev_io_init(&adapter->channel_io, on_completion_event, adapter->channel->fd, EV_READ);
 	ev_io_start(adapter->rdma->r->loop, &adapter->channel_io);
-	register_slabs(adapter);
 	pthread_once(&host_checked, check_host);
 	ash_log(ASH_LOG_INFO,
 		"event=rdma_adapter_opened adapter=%s max_sge=%u max_wr=%u max_reads=%u",

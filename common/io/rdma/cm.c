@@ -165,7 +165,7 @@ static void on_established(struct qp *qp, const struct rdma_conn_param *param)
 static void on_disconnected(struct qp *qp)
 {
 	if (qp->c.up) {
-		cq_poll(qp->cq);
+		cq_poll(qp->user.cq);
 		qp_rx_run(qp);
 	}
 	qp_end(qp, -ECONNRESET);
@@ -308,7 +308,10 @@ static void on_listener_event(struct cm_handler *handler, const struct rdma_cm_e
 	struct cm_listener *listener = ash_container_of(handler, struct cm_listener, handler);
 
 	if (event->event == RDMA_CM_EVENT_CONNECT_REQUEST) {
-		on_request(listener->rdma, event);
+		if (listener->service)
+			service_on_request(listener->rdma, listener->service, event);
+		else
+			on_request(listener->rdma, event);
 		return;
 	}
 	listener_close(listener);
@@ -332,15 +335,25 @@ static int listener_open(struct cm_listener *listener)
 		return verbs_error();
 	if (listener->id->verbs)
 		err = adapter_get(listener->rdma, listener->id, &listener->adapter);
+	if (listener->adapter && !listener->service)
+		adapter_register_slabs(listener->adapter);
 	if (!err && ash_rdma_lib.rdma_listen(listener->id, BACKLOG))
 		err = verbs_error();
 	return err;
 }
 
+static const char *listener_problem(int err)
+{
+	if (err == -ENODEV)
+		return "no RDMA adapter has this address";
+	return strerror(-err);
+}
+
 static void listener_try(struct cm_listener *listener)
 {
 	int err = listener_open(listener);
-	bool expected = err == -ENODEV && listener->rdma->opts.mode == ASH_MODE_AUTO;
+	bool expected =
+		err == -ENODEV && !listener->service && listener->rdma->opts.mode == ASH_MODE_AUTO;
 	char at[64];
 
 	ash_endpoint_text(&listener->at, at, sizeof(at));
@@ -349,25 +362,60 @@ static void listener_try(struct cm_listener *listener)
 	else if (err != listener->error)
 		ash_log(expected ? ASH_LOG_NOTICE : ASH_LOG_WARN,
 			"event=rdma_not_listening address=%s why=\"%s\"", at,
-			err == -ENODEV ? "no RDMA adapter has this address" : strerror(-err));
+			listener_problem(err));
 	if (err)
 		listener_close(listener);
 	listener->error = err;
 }
 
-void ash_rdma_listen(struct ash_rdma *rdma, const struct ash_endpoint *at)
+static struct cm_listener *listener_new(struct ash_rdma *rdma, const struct ash_endpoint *at,
+					struct ash_rdma_service *service)
 {
-	struct cm_listener *listener;
+	struct cm_listener *listener = ash_xcalloc(1, sizeof(*listener));
 
-	if (rdma->opts.mode == ASH_MODE_TCP)
-		return;
-	listener = ash_xcalloc(1, sizeof(*listener));
+	listener->service = service;
 	listener->rdma = rdma;
 	listener->at = *at;
 	listener->handler.on_event = on_listener_event;
 	ash_list_push_back(&rdma->listeners, &listener->link);
 	listener_try(listener);
 	ash_rdma_start_sweep(rdma);
+	return listener;
+}
+
+static void listener_free(struct cm_listener *listener)
+{
+	if (listener->service)
+		listener->service->listener = NULL;
+	listener_close(listener);
+	ash_list_remove(&listener->link);
+	free(listener);
+}
+
+void ash_rdma_listen(struct ash_rdma *rdma, const struct ash_endpoint *at)
+{
+	if (rdma->opts.mode != ASH_MODE_TCP)
+		listener_new(rdma, at, NULL);
+}
+
+void ash_rdma_service_start(struct ash_rdma *rdma, struct ash_rdma_service *service,
+			    const struct ash_endpoint *at)
+{
+	service->listener = listener_new(rdma, at, service);
+}
+
+const char *ash_rdma_service_problem(const struct ash_rdma_service *service)
+{
+	const struct cm_listener *listener = service->listener;
+
+	/* Without an error, its adapter has just been removed. */
+	return listener->id ? NULL : listener_problem(listener->error ? listener->error : -ENODEV);
+}
+
+void ash_rdma_service_stop(struct ash_rdma_service *service)
+{
+	if (service->listener)
+		listener_free(service->listener);
 }
 
 void ash_rdma_unlisten(struct ash_rdma *rdma, const struct ash_endpoint *at)
@@ -375,12 +423,10 @@ void ash_rdma_unlisten(struct ash_rdma *rdma, const struct ash_endpoint *at)
 	ash_list_each_safe(it, &rdma->listeners) {
 		struct cm_listener *listener = ash_container_of(it, struct cm_listener, link);
 
-		if (at && (listener->at.port != at->port ||
+		if (at && (listener->service || listener->at.port != at->port ||
 			   memcmp(listener->at.ip, at->ip, sizeof(at->ip)) != 0))
 			continue;
-		listener_close(listener);
-		ash_list_remove(it);
-		free(listener);
+		listener_free(listener);
 	}
 }
 
@@ -407,7 +453,7 @@ bool ash_rdma_accepts(struct ash_rdma *rdma, const struct ash_endpoint *at)
 	ash_list_each(it, &rdma->listeners) {
 		struct cm_listener *listener = ash_container_of(it, struct cm_listener, link);
 
-		if (!listener->id || listener->at.port != at->port)
+		if (!listener->id || listener->service || listener->at.port != at->port)
 			continue;
 		if (memcmp(listener->at.ip, at->ip, sizeof(at->ip)) == 0 ||
 		    (!listener->adapter && adapter_has_address(rdma, at)))

@@ -10,7 +10,17 @@
 #include "common/base/log.h"
 #include "common/io/rdma/rdma_int.h"
 
-#define INLINE_BYTES 128u /* an envelope and a header */
+static void on_completion(struct cq_user *user, const struct ibv_wc *wc);
+
+static void on_failure(struct cq_user *user, int reason, const char *why)
+{
+	struct qp *qp = ash_container_of(user, struct qp, user);
+
+	if (why)
+		qp_fail(qp, reason, why);
+	else
+		qp_end(qp, reason);
+}
 
 static void on_buffer(struct ash_buf_waiter *waiter)
 {
@@ -29,7 +39,7 @@ struct qp *qp_new(struct ash_rdma *rdma)
 	qp->c.net = &rdma->net.n;
 	qp->c.transport = ASH_TRANSPORT_RDMA;
 	qp->rdma = rdma;
-	qp->work_id.serial = ++rdma->serial;
+	qp->user = (struct cq_user){.complete = on_completion, .fail = on_failure};
 	qp->rx.waiter.fn = on_buffer;
 	qp->timer.fn = on_timeout;
 	qp->tx.end = &qp->tx.first;
@@ -58,12 +68,9 @@ int qp_alloc(struct qp *qp)
 		return -ENOMEM;
 	qp->memory_bytes =
 		qp->tx.staging_bytes + (size_t)rx->buffer_count * qp->offer.fragment_bytes;
-	memory = mmap(NULL, qp->memory_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS,
-		      -1, 0);
-	if (memory == MAP_FAILED)
+	memory = verbs_map(qp->memory_bytes);
+	if (!memory)
 		return -ENOMEM;
-	/* Otherwise a fork in the application copies every pinned page. */
-	(void)madvise(memory, qp->memory_bytes, MADV_DONTFORK);
 	qp->tx.staging = memory;
 	rx->buffers = memory + qp->tx.staging_bytes;
 	for (; rx->repost_count < rx->buffer_count; rx->repost_count++)
@@ -90,23 +97,6 @@ static struct ash_rdma_offer choose_offer(const struct qp *qp, const struct ash_
 	return offer;
 }
 
-static int create_queue_pair(struct qp *qp, uint32_t inline_bytes)
-{
-	struct ibv_qp_init_attr attr = {
-		.send_cq = qp->cq->cq,
-		.recv_cq = qp->cq->cq,
-		.cap = {.max_send_wr = qp->tx.depth,
-			.max_recv_wr = qp->rx.buffer_count,
-			.max_send_sge = qp->adapter->max_sge,
-			.max_recv_sge = 1,
-			.max_inline_data = inline_bytes},
-		.qp_type = IBV_QPT_RC,
-	};
-
-	qp->tx.inline_bytes = inline_bytes;
-	return ash_rdma_lib.rdma_create_qp(qp->id, qp->adapter->pd, &attr) ? verbs_error() : 0;
-}
-
 static int setup_failed(struct qp *qp, int err, const char *why)
 {
 	qp_fail(qp, err, why);
@@ -115,14 +105,14 @@ static int setup_failed(struct qp *qp, int err, const char *why)
 
 int qp_setup(struct qp *qp, const struct ash_rdma_offer *peer)
 {
-	uint8_t timeout = (uint8_t)qp->rdma->opts.ack_timeout;
 	int err = adapter_get(qp->rdma, qp->id, &qp->adapter);
 
 	if (err)
 		return setup_failed(qp, err, "cannot open the adapter");
-	if (ash_rdma_lib.rdma_set_option(qp->id, RDMA_OPTION_ID, RDMA_OPTION_ID_ACK_TIMEOUT,
-					 &timeout, 1))
-		return setup_failed(qp, verbs_error(), "cannot set the ACK timeout");
+	adapter_register_slabs(qp->adapter);
+	err = verbs_set_ack_timeout(qp->rdma, qp->id);
+	if (err)
+		return setup_failed(qp, err, "cannot set the ACK timeout");
 	qp->offer = choose_offer(qp, peer);
 	if (qp_alloc(qp))
 		return setup_failed(qp, -ENOMEM, "cannot allocate connection buffers");
@@ -130,11 +120,11 @@ int qp_setup(struct qp *qp, const struct ash_rdma_offer *peer)
 					 IBV_ACCESS_LOCAL_WRITE);
 	if (!qp->mr)
 		return setup_failed(qp, verbs_error(), "cannot register memory; " MEMLOCK_HINT);
-	err = cq_attach(qp);
+	err = cq_attach(qp->adapter, &qp->user, qp->tx.depth + qp->rx.buffer_count);
 	if (err)
 		return setup_failed(qp, err, "cannot create a completion queue");
-	/* Verbs cannot query the inline limit. */
-	err = create_queue_pair(qp, INLINE_BYTES) ? create_queue_pair(qp, 0) : 0;
+	err = verbs_create_qp(qp->id, qp->user.cq, qp->tx.depth, qp->rx.buffer_count,
+			      qp->adapter->max_sge, &qp->tx.inline_bytes);
 	if (!err)
 		err = qp_rx_repost(qp);
 	return err ? setup_failed(qp, err, "cannot create a queue pair") : 0;
@@ -164,8 +154,9 @@ static void complete_error(struct qp *qp, enum ibv_wc_status status)
 	}
 }
 
-void qp_complete(struct qp *qp, const struct ibv_wc *wc)
+static void on_completion(struct cq_user *user, const struct ibv_wc *wc)
 {
+	struct qp *qp = ash_container_of(user, struct qp, user);
 	union work_id id = {.raw = wc->wr_id};
 
 	if (wc->status != IBV_WC_SUCCESS)
@@ -210,29 +201,11 @@ void qp_fail(struct qp *qp, int reason, const char *why)
 	qp_end(qp, reason);
 }
 
-/*
- * The adapter cannot access a destroyed queue pair's memory. Waiting for flushed completions
- * instead would hang on drivers that lose them.
- */
 static void release_verbs(struct qp *qp)
 {
-	if (qp->id && qp->id->qp) {
-		int err;
-
-		(void)ash_rdma_lib.rdma_disconnect(qp->id); /* fails if it never connected */
-		err = ash_rdma_lib.ibv_destroy_qp(qp->id->qp);
-		/* EIO: the device was removed, and the kernel has destroyed its queue pairs. */
-		if (err && err != EIO) {
-			ash_log(ASH_LOG_ERROR,
-				"event=rdma_destroy_failed why=\"%s\" note=\"the adapter may still "
-				"write to buffers; aborting\"",
-				strerror(err));
-			abort();
-		}
-		qp->id->qp = NULL;
-	}
-	if (qp->cq)
-		cq_detach(qp);
+	verbs_destroy_qp(qp->id);
+	if (qp->user.cq)
+		cq_detach(&qp->user);
 	if (qp->mr)
 		ash_rdma_lib.ibv_dereg_mr(qp->mr);
 	if (qp->id)

@@ -6,6 +6,8 @@
  *   cm.c       RDMA CM: connect, listen, accept, device removal
  *   route.c    route resolution, off the reactor
  *   adapter.c  per-device resources: limits, registered slabs, completion queues
+ *   verbs.c    creating, posting to and destroying queue pairs
+ *   service.c  connections of other protocols, which use only the files above
  *   qp.c       per-connection resources and teardown
  *   rx.c, tx.c fragments to messages, and messages to work requests
  */
@@ -19,6 +21,7 @@
 #include "common/io/rdma/backend.h"
 #include "common/io/rdma/keys.h"
 #include "common/io/rdma/library.h"
+#include "common/io/rdma/service.h"
 #include "common/io/transport/msg.h"
 #include "common/io/transport/tls.h"
 #include "common/shared/rdma_codec.h"
@@ -68,7 +71,8 @@ struct cm_listener {
 	struct cm_handler handler;
 	struct ash_endpoint at;
 	struct rdma_cm_id *id;
-	struct adapter *adapter; /* NULL for a wildcard address */
+	struct adapter *adapter;	  /* NULL for a wildcard address */
+	struct ash_rdma_service *service; /* NULL: Ashlar's own protocol */
 	int error;
 };
 
@@ -90,7 +94,7 @@ struct adapter {
 	struct ibv_mr *slab[ASH_BUF_SIZES];
 	uint32_t max_sge, max_wr, max_cqe, max_reads;
 	unsigned users;
-	bool can_invalidate, removed;
+	bool can_invalidate, removed, slabs_tried;
 };
 
 /* A completion queue shared by up to CQ_SLOTS connections, each of which reserves its worst case.
@@ -99,7 +103,7 @@ struct shared_cq {
 	struct ash_list link;
 	struct adapter *adapter;
 	struct ibv_cq *cq;
-	struct qp *slot[CQ_SLOTS];
+	struct cq_user *slot[CQ_SLOTS];
 	uint32_t users, free_entries;
 	uint32_t stale_entries; /* of closed connections; free once the queue has been empty */
 	bool armed;
@@ -116,6 +120,18 @@ union work_id {
 		uint8_t slot;
 		uint8_t receive;
 	};
+};
+
+/**
+ * struct cq_user - a connection as its completion queue knows it.
+ * @fail: the queue has failed, or with a NULL @why its adapter was removed.
+ */
+struct cq_user {
+	void (*complete)(struct cq_user *user, const struct ibv_wc *wc);
+	void (*fail)(struct cq_user *user, int reason, const char *why);
+	struct shared_cq *cq;
+	union work_id work_id;
+	uint32_t entries;
 };
 
 struct fragment {
@@ -197,8 +213,7 @@ struct qp {
 	struct route_lookup *lookup;
 	struct ash_endpoint peer;
 	struct adapter *adapter;
-	struct shared_cq *cq;
-	union work_id work_id;
+	struct cq_user user;
 	size_t memory_bytes;
 	struct ibv_mr *mr; /* the staging ring, then the receive buffers */
 	struct ash_rdma_offer offer;
@@ -272,18 +287,35 @@ void route_lookup_abandon(struct qp *qp);
 /* Takes a reference to the adapter that @id is bound to. Return: 0 or -errno. */
 int adapter_get(struct ash_rdma *rdma, struct rdma_cm_id *id, struct adapter **ret_adapter);
 void adapter_put(struct adapter *adapter);
+/* Once per adapter; only Ashlar's own protocol uses them. */
+void adapter_register_slabs(struct adapter *adapter);
 /* Records that the provider has refused SEND WITH INVALIDATE. */
 void adapter_cannot_invalidate(struct adapter *adapter);
 /* Frees unused adapters that were removed, or with @all every unused one. */
 void adapter_reap(struct ash_rdma *rdma, bool all);
 /* Return: the registered slab that contains the range, or NULL. */
 const struct ibv_mr *adapter_region(const struct adapter *adapter, const void *at, size_t bytes);
-int cq_attach(struct qp *qp);
-void cq_detach(struct qp *qp);
+/* Reserves @entries, and sets @user->cq and @user->work_id. Return: 0 or -errno. */
+int cq_attach(struct adapter *adapter, struct cq_user *user, uint32_t entries);
+void cq_detach(struct cq_user *user);
 void cq_arm(struct shared_cq *cq);
 /* Return: true if cq_poll() has completions to handle. */
 bool cq_peek(struct shared_cq *cq);
 unsigned cq_poll(struct shared_cq *cq);
+
+/* verbs.c. Those that return an int return 0 or -errno. */
+/* Memory to register, for munmap(). NULL on failure. */
+void *verbs_map(size_t bytes);
+int verbs_set_ack_timeout(const struct ash_rdma *rdma, struct rdma_cm_id *id);
+int verbs_create_qp(struct rdma_cm_id *id, const struct shared_cq *cq, uint32_t sends,
+		    uint32_t receives, uint32_t send_sge, uint32_t *ret_inline_bytes);
+int verbs_post_send(struct adapter *adapter, struct rdma_cm_id *id, struct ibv_send_wr *first);
+/* Its buffers may be freed afterwards. Accepts NULL, and an id without a queue pair. */
+void verbs_destroy_qp(struct rdma_cm_id *id);
+
+/* service.c */
+void service_on_request(struct ash_rdma *rdma, struct ash_rdma_service *service,
+			const struct rdma_cm_event *event);
 
 /* qp.c */
 struct qp *qp_new(struct ash_rdma *rdma);
@@ -292,7 +324,6 @@ int qp_alloc(struct qp *qp);
 /* Chooses qp->offer, creates the queue pair on qp->id and posts its receives.
  * @peer: the initiator's offer; NULL on the initiator. Return: 0 or -errno. */
 int qp_setup(struct qp *qp, const struct ash_rdma_offer *peer);
-void qp_complete(struct qp *qp, const struct ibv_wc *wc);
 /* Schedules qp_destroy(). The first reason counts. */
 void qp_end(struct qp *qp, int reason);
 /* The same with a log line, at most one per peer, reason and minute. */

@@ -49,7 +49,7 @@ int qp_rx_repost(struct qp *qp)
 	struct ibv_recv_wr wr[REPOST_BATCH], *bad;
 	struct ibv_sge sge[REPOST_BATCH];
 	struct qp_rx *rx = &qp->rx;
-	union work_id id = qp->work_id;
+	union work_id id = qp->user.work_id;
 
 	id.receive = 1;
 	while (rx->repost_count) {

@@ -54,7 +54,7 @@ static uint8_t *staging_reserve(struct qp_tx *tx, uint32_t bytes)
 static struct ibv_send_wr *work_begin(struct batch *batch, enum ibv_wr_opcode opcode)
 {
 	struct ibv_send_wr *wr = &batch->wr[batch->count];
-	union work_id id = batch->qp->work_id;
+	union work_id id = batch->qp->user.work_id;
 
 	id.index = (uint16_t)batch->qp->tx.posted;
 	*wr = (struct ibv_send_wr){.wr_id = id.raw,
@@ -363,27 +363,6 @@ static bool add_work(struct batch *batch)
 	return true;
 }
 
-/*
- * bnxt_re before rdma-core 47 reports the capability but refuses SEND WITH INVALIDATE. The reply
- * then goes as a plain SEND, and the initiator invalidates the key itself.
- */
-static int post(struct qp *qp, struct ibv_send_wr *first)
-{
-	struct ibv_send_wr *bad = NULL;
-
-	if (!ibv_post_send(qp->id->qp, first, &bad))
-		return 0;
-	if (!bad || bad->opcode != IBV_WR_SEND_WITH_INV)
-		return -EIO;
-	for (struct ibv_send_wr *wr = bad; wr; wr = wr->next)
-		if (wr->opcode == IBV_WR_SEND_WITH_INV)
-			wr->opcode = IBV_WR_SEND;
-	if (ibv_post_send(qp->id->qp, bad, &bad))
-		return -EIO;
-	adapter_cannot_invalidate(qp->adapter);
-	return 0;
-}
-
 int qp_tx_post(struct qp *qp)
 {
 	struct qp_tx *tx = &qp->tx;
@@ -402,7 +381,7 @@ int qp_tx_post(struct qp *qp)
 			return 0;
 		batch.wr[batch.count - 1].next = NULL;
 		batch.wr[batch.count - 1].send_flags |= IBV_SEND_SIGNALED;
-		if (post(qp, batch.wr))
+		if (verbs_post_send(qp->adapter, qp->id, batch.wr))
 			return -EIO;
 	}
 }

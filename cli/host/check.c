@@ -18,6 +18,7 @@ static const struct check {
 	{"dkms", KERNEL_CLIENT, host_check_dkms},
 	{"secure_boot", KERNEL_CLIENT, host_check_secure_boot},
 	{"rdma", DATA_ROLES, host_check_rdma},
+	{"nvme_rdma", "sdt", host_check_nvme_rdma},
 	{"clock", ROLES, host_check_clock},
 };
 

@@ -3,7 +3,11 @@
 #include <errno.h>
 #include <glob.h>
 #include <grp.h>
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <netdb.h>
 #include <pwd.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
@@ -139,6 +143,62 @@ struct host_result host_check_rdma(void)
 		return host_result(HOST_WARNING, rdma_packages(),
 				   "libibverbs has no provider for the adapter");
 	return host_result(HOST_OK, NULL, "%zu of %zu ports are active", active, ports);
+}
+
+/* Whether an RDMA portal could listen at @address. iWARP is not supported. */
+static bool suits_portal(struct rdma_event_channel *channel, const struct ifaddrs *address)
+{
+	struct sockaddr *at = address->ifa_addr;
+	struct rdma_cm_id *id;
+	bool suits;
+
+	if (!at || (at->sa_family != AF_INET && at->sa_family != AF_INET6) ||
+	    (address->ifa_flags & IFF_LOOPBACK) ||
+	    (at->sa_family == AF_INET6 && ((struct sockaddr_in6 *)at)->sin6_scope_id) ||
+	    ash_rdma_lib.rdma_create_id(channel, &id, NULL, RDMA_PS_TCP))
+		return false;
+	suits = !ash_rdma_lib.rdma_bind_addr(id, at) && id->verbs &&
+		id->verbs->device->transport_type == IBV_TRANSPORT_IB;
+	ash_rdma_lib.rdma_destroy_id(id);
+	return suits;
+}
+
+static void list_portal_addresses(struct rdma_event_channel *channel, char *text, size_t room)
+{
+	struct ifaddrs *all;
+
+	if (getifaddrs(&all))
+		return;
+	for (const struct ifaddrs *a = all; a; a = a->ifa_next) {
+		char host[INET6_ADDRSTRLEN];
+		size_t at = strlen(text);
+
+		if (suits_portal(channel, a) &&
+		    !getnameinfo(a->ifa_addr, sizeof(struct sockaddr_in6), host, sizeof(host), NULL,
+				 0, NI_NUMERICHOST) &&
+		    at + strlen(host) + 2 < room)
+			snprintf(text + at, room - at, "%s%s", at ? ", " : "", host);
+	}
+	freeifaddrs(all);
+}
+
+/* The check "rdma" reports why an adapter is unusable. */
+struct host_result host_check_nvme_rdma(void)
+{
+	struct rdma_event_channel *channel = NULL;
+	char addresses[160] = "";
+
+	if (!access(ASH_RDMA_CM_DEVICE, R_OK | W_OK) && !ash_rdma_load() && has_provider())
+		channel = ash_rdma_lib.rdma_create_event_channel();
+	if (!channel)
+		return host_result(HOST_OK, NULL, "no usable adapter; hosts connect over TCP");
+	list_portal_addresses(channel, addresses, sizeof(addresses));
+	ash_rdma_lib.rdma_destroy_event_channel(channel);
+	if (!*addresses)
+		return host_result(HOST_WARNING,
+				   "for --nvme-rdma, give the adapter's interface an IP address",
+				   "no RoCE or InfiniBand adapter has an IP address");
+	return host_result(HOST_OK, NULL, "--nvme-rdma can use %s", addresses);
 }
 
 struct host_result host_check_clock(void)

@@ -40,6 +40,7 @@ size_t host_read(const char *path, char *ret_text, size_t room);
 struct host_result host_check_io_uring(void);
 struct host_result host_check_locked_memory(void);
 struct host_result host_check_rdma(void);
+struct host_result host_check_nvme_rdma(void);
 struct host_result host_check_clock(void);
 
 /* ---------------------------------------------------------------- module.c */

@@ -33,6 +33,7 @@ static const struct cli_col show_cols[] = {
 	{"Sessions", "sessions", CLI_COL_NUMBER},
 	{"Portals", "portals", CLI_COL_LIST},
 	{"TLS portals", "tls_portals", CLI_COL_LIST},
+	{"RDMA portals", "rdma_portals", CLI_COL_LIST},
 	{"Host group", "host_group", CLI_COL_TEXT},
 	{"LUN", "lun", CLI_COL_NUMBER},
 	{"Reservation", "reservation", CLI_COL_TEXT},
@@ -64,6 +65,7 @@ static const struct cli_col group_cols[] = {
 	{"Only in networks", "networks", CLI_COL_LIST},
 	{"Portals", "portals", CLI_COL_LIST},
 	{"TLS portals", "tls_portals", CLI_COL_LIST},
+	{"RDMA portals", "rdma_portals", CLI_COL_LIST},
 	{0},
 };
 
@@ -88,6 +90,7 @@ static const struct cli_col node_cols[] = {
 	{"ISCSI", "iscsi_portals", CLI_COL_LIST},
 	{"NVME-TCP", "nvme_tcp_portals", CLI_COL_LIST},
 	{"NVME-TLS", "nvme_tls_portals", CLI_COL_LIST},
+	{"NVME-RDMA", "nvme_rdma_portals", CLI_COL_LIST},
 	{0},
 };
 
@@ -103,9 +106,9 @@ static const Pb__HostGroup *group_of(const Pb__Targets *t, const Pb__Publication
 }
 
 static json_t *add_portals(json_t *list, const Pb__TargetNode *node, Pb__TargetProtocol protocol,
-			   const Pb__HostGroup *group, bool tls)
+			   const Pb__HostGroup *group, enum ash_portal_kind kind)
 {
-	const struct ash_portals portals = ash_node_portals(node, tls);
+	const struct ash_portals portals = ash_node_portals(node, kind);
 	char text[ASH_PORTAL_TEXT];
 
 	for (size_t i = 0; i < portals.count; i++)
@@ -168,16 +171,19 @@ static json_t *initiators_of(const Pb__Publication *pub)
 }
 
 /* The owner's come first. */
-static json_t *portals_of(const Pb__Targets *t, const Pb__Publication *pub, bool tls)
+static json_t *portals_of(const Pb__Targets *t, const Pb__Publication *pub,
+			  enum ash_portal_kind kind)
 {
 	const Pb__TargetNode *owner = owner_of(t, pub);
 	json_t *list = json_array();
 
+	if (kind == ASH_PORTAL_RDMA && ash_target_requires_tls(ash_publication_target(t, pub)))
+		return list;
 	if (owner)
-		add_portals(list, owner, pub->protocol, group_of(t, pub), tls);
+		add_portals(list, owner, pub->protocol, group_of(t, pub), kind);
 	for (size_t i = 0; i < t->n_nodes; i++)
 		if (t->nodes[i] != owner)
-			add_portals(list, t->nodes[i], pub->protocol, group_of(t, pub), tls);
+			add_portals(list, t->nodes[i], pub->protocol, group_of(t, pub), kind);
 	return list;
 }
 
@@ -202,7 +208,7 @@ static json_t *target_row(const struct ash_states *states, const Pb__Targets *t,
 {
 	const Pb__TargetNode *owner = owner_of(t, pub);
 
-	return json_pack("{s:o, s:o, s:s, s:o, s:o, s:b, s:s, s:o, s:o, s:o, s:o, s:o}", "id",
+	return json_pack("{s:o, s:o, s:s, s:o, s:o, s:b, s:s, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
 			 cli_json_number(pub->volume), pub->reservations ? "volume" : "name",
 			 cli_json_text(pub->volume_name), "protocol",
 			 is_iscsi(pub) ? "iscsi" : "nvme-tcp", "target",
@@ -211,8 +217,10 @@ static json_t *target_row(const struct ash_states *states, const Pb__Targets *t,
 			 ash_publication_state(states, pub, owner), "sessions",
 			 cli_json_number(pub->sessions), "initiators",
 			 initiators_of(ash_publication_target(t, pub)), "portals",
-			 portals_of(t, pub, false), "tls_portals", portals_of(t, pub, true),
-			 "floating_portals", floating_portals_of(t, pub));
+			 portals_of(t, pub, ASH_PORTAL_PLAIN), "tls_portals",
+			 portals_of(t, pub, ASH_PORTAL_TLS), "rdma_portals",
+			 portals_of(t, pub, ASH_PORTAL_RDMA), "floating_portals",
+			 floating_portals_of(t, pub));
 }
 
 const char *cli_reservation_type(const Pb__ReservationState *state, char buf[64])
@@ -315,16 +323,22 @@ static json_t *node_row(const Pb__Targets *t, const Pb__TargetNode *node)
 
 	for (size_t i = 0; i < node->n_counters; i++)
 		sessions += node->counters[i]->sessions;
-	return json_pack(
-		"{s:o, s:o, s:s, s:b, s:I, s:o, s:o, s:o, s:o}", "id", cli_json_number(node->sdc),
-		"name", cli_json_text(node->name), "state", ash_target_node_state(node), "drained",
-		node->drained, "volumes", CLI_COUNT(t, publications, owner, node->sdc), "sessions",
-		cli_json_number(sessions), "iscsi_portals",
-		add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_ISCSI, NULL, false),
-		"nvme_tcp_portals",
-		add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, false),
-		"nvme_tls_portals",
-		add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, true));
+	return json_pack("{s:o, s:o, s:s, s:b, s:I, s:o, s:o, s:o, s:o, s:o}", "id",
+			 cli_json_number(node->sdc), "name", cli_json_text(node->name), "state",
+			 ash_target_node_state(node), "drained", node->drained, "volumes",
+			 CLI_COUNT(t, publications, owner, node->sdc), "sessions",
+			 cli_json_number(sessions), "iscsi_portals",
+			 add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_ISCSI, NULL,
+				     ASH_PORTAL_PLAIN),
+			 "nvme_tcp_portals",
+			 add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL,
+				     ASH_PORTAL_PLAIN),
+			 "nvme_tls_portals",
+			 add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL,
+				     ASH_PORTAL_TLS),
+			 "nvme_rdma_portals",
+			 add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL,
+				     ASH_PORTAL_RDMA));
 }
 
 /* ---------------------------------------------------------------- commands for the host */
@@ -359,21 +373,15 @@ static void print_iscsi(FILE *out, const Pb__Publication *pub, const Pb__Initiat
 	      out);
 }
 
-static void print_nvme(FILE *out, const Pb__Targets *t, const Pb__Publication *pub,
-		       const Pb__Initiator *initiator)
+static void print_paths(FILE *out, const Pb__Targets *t, const Pb__Publication *pub,
+			const Pb__Initiator *initiator, enum ash_portal_kind kind)
 {
 	const char *secret = initiator->tls	     ? " --tls"
 			     : initiator->has_secret ? " --dhchap-secret SECRET"
 						     : "";
 
-	/* Only once: with `nvme connect --tls-key`, each path would revoke the previous one's key.
-	 */
-	if (initiator->tls)
-		fprintf(out,
-			"  nvme check-tls-key --insert --identity 1 --hostnqn %s --subsysnqn %s --keydata SECRET\n",
-			initiator->name, pub->target_name);
 	for (size_t n = 0; n < t->n_nodes; n++) {
-		const struct ash_portals portals = ash_node_portals(t->nodes[n], initiator->tls);
+		const struct ash_portals portals = ash_node_portals(t->nodes[n], kind);
 
 		for (size_t i = 0; i < portals.count; i++) {
 			const Pb__Portal *portal = portals.list[i];
@@ -381,17 +389,34 @@ static void print_nvme(FILE *out, const Pb__Targets *t, const Pb__Publication *p
 			if (portal->protocol == pub->protocol &&
 			    ash_host_group_uses(group_of(t, pub), t->nodes[n]->sdc, portal))
 				fprintf(out,
-					"  nvme connect -t tcp -a %s -s %u -n %s --hostnqn %s "
+					"  nvme connect -t %s -a %s -s %u -n %s --hostnqn %s "
 					"--ctrl-loss-tmo=-1 --reconnect-delay=1 --keep-alive-tmo=5%s%s\n",
-					portal->host, portal->port, pub->target_name,
-					initiator->name, secret,
+					kind == ASH_PORTAL_RDMA ? "rdma" : "tcp", portal->host,
+					portal->port, pub->target_name, initiator->name, secret,
 					initiator->has_target_secret
 						? " --dhchap-ctrl-secret TARGET_SECRET"
 						: "");
 		}
 	}
-	if (initiator->tls)
+}
+
+static void print_nvme(FILE *out, const Pb__Targets *t, const Pb__Publication *pub,
+		       const Pb__Initiator *initiator, const json_t *row)
+{
+	if (initiator->tls) {
+		/* Only once: with `nvme connect --tls-key`, each path would revoke the last key. */
+		fprintf(out,
+			"  nvme check-tls-key --insert --identity 1 --hostnqn %s --subsysnqn %s --keydata SECRET\n",
+			initiator->name, pub->target_name);
+		print_paths(out, t, pub, initiator, ASH_PORTAL_TLS);
 		fputs("TLS needs the service tlshd, from the package ktls-utils.\n", out);
+		return;
+	}
+	print_paths(out, t, pub, initiator, ASH_PORTAL_PLAIN);
+	if (json_array_size(json_object_get(row, "portals")) &&
+	    json_array_size(json_object_get(row, "rdma_portals")))
+		fputs("With an RDMA adapter, instead or in addition:\n", out);
+	print_paths(out, t, pub, initiator, ASH_PORTAL_RDMA);
 }
 
 static const Pb__Initiator *example_initiator(const struct cli_args *a, const Pb__Publication *pub)
@@ -466,7 +491,7 @@ static void print_access(const struct cli_args *a, const Pb__Targets *t,
 	if (is_iscsi(target))
 		print_iscsi(a->out, target, initiator, json_object_get(row, "portals"));
 	else
-		print_nvme(a->out, t, target, initiator);
+		print_nvme(a->out, t, target, initiator, row);
 	if (is_iscsi(target) && json_array_size(json_object_get(row, "floating_portals")))
 		fprintf(a->out,
 			"A host without multipath logs in only at the floating portal %s.\n",

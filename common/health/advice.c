@@ -89,6 +89,8 @@ static const struct {
 	 "Remove the cause named here, or cancel the migration."},
 	{"TARGET_NODE_CUT_OFF", "A target node is cut off",
 	 "Repair its network. Until then the other nodes serve its volumes."},
+	{"TARGET_PORTAL_DOWN", "An RDMA portal is down",
+	 "Check the adapter and its address. The node listens again by itself."},
 	{"TARGET_NODE_DRAINED", "A target node is drained", "Resume it when the work is done."},
 	{"TARGET_UNSERVED", "A published volume is not served",
 	 "Start a target node, or restore the servers that are down."},

@@ -79,7 +79,7 @@ def up(args):
     def address_of(name):
         return netns.address(base, next(numbers)) if args.netns else transport.address_of(name, args.address)
     cluster.plan(args, base, address_of)
-    targets.add(cluster, args.targets, address_of, args.nvme_tls)
+    targets.add(cluster, args.targets, address_of, args.nvme_tls, args.nvme_rdma)
     cluster.data["transport"] = args.transport
     cluster.data["reactors"] = args.reactors
     cluster.data["secure"] = args.secure
@@ -316,6 +316,7 @@ def parser():
     u.add_argument("--targets", type=int, default=0, choices=range(targets.MOST + 1), metavar="N",
                    help="target nodes sdt1 to sdtN, with iSCSI at base port +60.. and NVMe/TCP at +70.. (default 0)")
     u.add_argument("--nvme-tls", action="store_true", help="the target nodes also get TLS portals, at base port +30..")
+    u.add_argument("--nvme-rdma", metavar="IP", help="the target nodes also get RDMA portals, at this adapter's address")
     u.add_argument("--sdr", type=int, default=0, choices=range(5), metavar="N", help="replication daemons (default 0)")
     u.add_argument("--replication", action="store_true",
                    help="also start a paired second cluster in DIR/peer; each has two replication daemons unless --sdr is given")

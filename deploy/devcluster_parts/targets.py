@@ -24,7 +24,8 @@ def names(cluster: Cluster) -> list[str]:
     return [name for name, node in cluster.nodes.items() if node["kind"] == KIND]
 
 
-def add(cluster: Cluster, count: int, address_of: Callable[[str], str], tls: bool = False) -> None:
+def add(cluster: Cluster, count: int, address_of: Callable[[str], str], tls: bool = False,
+        rdma_ip: str | None = None) -> None:
     """Adds the nodes to the plan, without starting them."""
     base = cluster.data["base_port"]
     for i in range(count):
@@ -35,6 +36,8 @@ def add(cluster: Cluster, count: int, address_of: Callable[[str], str], tls: boo
                                "dir": directory, "log": f"{directory}/log"}
         if tls:
             cluster.nodes[name]["tls_port"] = base + TLS_OFFSET + i
+        if rdma_ip:
+            cluster.nodes[name]["rdma_ip"] = rdma_ip
 
 
 def command(cluster: Cluster, name: str) -> list[str]:
@@ -47,6 +50,8 @@ def command(cluster: Cluster, name: str) -> list[str]:
         argv += ["--iscsi", f"{ip}:{node['port']}", "--nvme-tcp", f"{ip}:{node['nvme_port']}"]
         if "tls_port" in node:
             argv += ["--nvme-tls", f"{ip}:{node['tls_port']}"]
+    if "rdma_ip" in node:
+        argv += ["--nvme-rdma", f"{node['rdma_ip']}:{node['nvme_port']}"]
     return argv
 
 

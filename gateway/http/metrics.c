@@ -608,6 +608,11 @@ static void write_replication(struct writer *w, const Pb__ReplicationStatus *r)
 static const struct field target_fields[] = {
 	{"sessions", "Connections that are logged in.", COUNTER(sessions)},
 	{"tls_sessions", "Of those, the encrypted ones.", COUNTER(tls_sessions)},
+	{"rdma_sessions", "Of the sessions, those over RDMA.", COUNTER(rdma_sessions)},
+	{"rdma_pinned_bytes", "Memory pinned for the RDMA queues of hosts.",
+	 COUNTER(rdma_pinned_bytes)},
+	{"rdma_regions", "Memory regions registered for them.", COUNTER(rdma_regions)},
+	{"rdma_rejected_total", "Rejected RDMA connection requests.", COUNTER(rdma_rejected)},
 	{"logins_total", "Successful logins.", COUNTER(logins)},
 	{"login_failures_total", "Refused logins.", COUNTER(login_failures)},
 	{"protocol_errors_total", "Malformed PDUs.", COUNTER(protocol_errors)},

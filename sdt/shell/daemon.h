@@ -6,6 +6,7 @@
 #include <ev.h>
 
 #include "common/io/host/acceptor.h"
+#include "common/io/rdma/service.h"
 #include "common/map/floating.h"
 #include "sdc/lib/client.h"
 #include "sdt/core/lu/lu.h"
@@ -17,17 +18,18 @@
 struct sdt_portal_kind {
 	const char *option;
 	const struct sdt_protocol *protocol;
-	bool tls;
+	enum ash_portal_kind kind;
 	uint16_t default_port;
 };
 
 struct sdt_portal {
 	struct ash_acceptor acceptor;
+	struct ash_rdma_service rdma;
 	struct sdt_daemon *daemon;
 	const struct sdt_protocol *protocol;
-	bool tls;
-	unsigned index; /* among those with its protocol and @tls */
-	int fd;		/* -1: a wildcard portal accepts its connections */
+	enum ash_portal_kind kind;
+	unsigned index; /* among those with its protocol and kind */
+	int fd;		/* -1: RDMA, or a wildcard portal accepts its connections */
 	struct ash_endpoint local;
 	char host[SDT_HOST_BYTES]; /* as advertised */
 	Pb__Portal pb;
@@ -69,7 +71,15 @@ void sdt_portals_close(struct sdt_daemon *d);
 /* Accepts at @ip, also before the host has that address. @portal->daemon is set on success. */
 struct ash_error sdt_portal_open_floating(struct sdt_daemon *d, struct sdt_portal *portal,
 					  const Pb__Portal *pb, bool tls, const uint8_t ip[16]);
+void sdt_host_text(const struct ash_endpoint *ep, char text[SDT_HOST_BYTES]);
 extern const struct sdt_transport sdt_sockets;
+
+/* ---------------------------------------------------------------- rdma.c */
+
+/* RDMA portals listen from the start, so that the first heartbeat has their state. */
+void sdt_rdma_start(struct sdt_daemon *d);
+/* Any portal, with its current problem. Until sdt_portals_close(). */
+Pb__Portal *sdt_portal_report(struct sdt_portal *portal);
 
 /* ---------------------------------------------------------------- floating.c */
 

@@ -158,21 +158,22 @@ void sdt_heartbeat(struct sdt_daemon *d)
 	Pb__RefusedLogin refused[SDT_REFUSALS], *refused_list[SDT_REFUSALS];
 	Pb__ReservationState *reservations[SDT_WANTED_MAX];
 	Pb__FloatingReport *floating[ASH_FLOATING_MAX];
-	Pb__Portal *portals[SDT_PORTALS_MAX], *tls_portals[SDT_PORTALS_MAX];
+	Pb__Portal *portals[ASH_PORTAL_KINDS][SDT_PORTALS_MAX];
+	size_t counts[ASH_PORTAL_KINDS] = {0};
 
 	d->heartbeat_wanted = d->heartbeat_in_flight;
 	if (d->heartbeat_in_flight || d->closing || !sdc_id(d->client.sdc))
 		return;
 	d->heartbeat_in_flight = true;
-	for (unsigned i = 0; i < d->portal_count; i++) {
-		if (d->portals[i].tls)
-			tls_portals[body.n_tls_portals++] = &d->portals[i].pb;
-		else
-			portals[body.n_portals++] = &d->portals[i].pb;
-	}
+	for (struct sdt_portal *p = d->portals; p < d->portals + d->portal_count; p++)
+		portals[p->kind][counts[p->kind]++] = sdt_portal_report(p);
 	body.have_version = d->node.view->version;
-	body.portals = portals;
-	body.tls_portals = tls_portals;
+	body.portals = portals[ASH_PORTAL_PLAIN];
+	body.n_portals = counts[ASH_PORTAL_PLAIN];
+	body.tls_portals = portals[ASH_PORTAL_TLS];
+	body.n_tls_portals = counts[ASH_PORTAL_TLS];
+	body.rdma_portals = portals[ASH_PORTAL_RDMA];
+	body.n_rdma_portals = counts[ASH_PORTAL_RDMA];
 	body.counters = counters;
 	body.n_counters = 2;
 	body.refused = refused_list;

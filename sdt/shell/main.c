@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: MIT
-/* ashlar-sdt: serves published volumes over iSCSI and NVMe/TCP. */
+/* ashlar-sdt: serves published volumes over iSCSI, NVMe/TCP and NVMe over RDMA. */
 #include <gnutls/crypto.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/base/size.h"
 #include "common/base/units.h"
 #include "common/io/host/daemon.h"
 #include "common/io/host/notify.h"
@@ -14,15 +15,17 @@
 #include "sdt/shell/daemon.h"
 
 #define STATE_DIR "/var/lib/ashlar/sdt"
-#define HANDOVER_MS 15000 /* for the MDM to move the volumes at shutdown */
-#define CLOSE_MS 10000	  /* then, for I/O in flight */
+#define HANDOVER_MS 15000		 /* for the MDM to move the volumes at shutdown */
+#define CLOSE_MS 10000			 /* then, for I/O in flight */
+#define RDMA_MEMORY_MIN_BYTES (4u << 20) /* one controller */
 #define MDM_GONE_MS 3000
 #define FIRST_VIEW_MS 2000 /* connections wait so long for it; later ones are turned away */
 
 static const struct sdt_portal_kind kinds[] = {
-	{"iscsi", &sdt_iscsi, false, ASH_ISCSI_PORT},
-	{"nvme-tcp", &sdt_nvme, false, ASH_NVME_TCP_PORT},
-	{"nvme-tls", &sdt_nvme, true, ASH_NVME_TLS_PORT},
+	{"iscsi", &sdt_iscsi, ASH_PORTAL_PLAIN, ASH_ISCSI_PORT},
+	{"nvme-tcp", &sdt_nvme, ASH_PORTAL_PLAIN, ASH_NVME_TCP_PORT},
+	{"nvme-tls", &sdt_nvme, ASH_PORTAL_TLS, ASH_NVME_TLS_PORT},
+	{"nvme-rdma", &sdt_nvme, ASH_PORTAL_RDMA, ASH_NVME_RDMA_PORT},
 };
 
 static const struct ash_option options[] = {
@@ -35,6 +38,12 @@ static const struct ash_option options[] = {
 	{"nvme-tls", "IP[:PORT]",
 	 "an NVMe/TCP portal for hosts with a TLS key; the default port is 4421", NULL,
 	 ASH_OPTION_LIST},
+	{"nvme-rdma", "IP[:PORT]",
+	 "a portal for NVMe over RoCE or InfiniBand; the default port is 4420", NULL,
+	 ASH_OPTION_LIST},
+	{"rdma-memory", "SIZE", "pin at most so much for the queues of all RDMA hosts", "4GiB",
+	 ASH_OPTION_SETTING},
+	{"rdma-host-memory", "SIZE", "the same for one host", "256MiB", ASH_OPTION_SETTING},
 	{"mdm", "ADDRESSES", "the MDMs, separated by commas (default: $ASHLAR_MDM)", NULL,
 	 ASH_OPTION_SETTING},
 	{"guid", "GUID", "this node's SDC (default: the file guid in the state directory)", NULL,
@@ -53,7 +62,7 @@ static const struct ash_program program = {
 	NULL, .options = options, .default_conf = "/etc/ashlar/sdt.conf"};
 
 static struct sdt_daemon sdt;
-static uint64_t started_ms, stop_deadline_ms;
+static uint64_t started_ms, stop_deadline_ms, rdma_bytes, rdma_host_bytes;
 static bool stopped;
 
 /* ---------------------------------------------------------------- what the core needs */
@@ -184,6 +193,9 @@ static void run(void)
 
 	sdt.loop = ash_reactor_loop(sdt.client.reactor);
 	sdt_node_init(&sdt.node, &ops);
+	sdt.node.pinned_bytes_max = rdma_bytes;
+	sdt.node.pinned_host_bytes_max = rdma_host_bytes;
+	sdt_rdma_start(&sdt);
 	ash_list_init(&sdt.floating);
 	started_ms = now_ms(&sdt.node);
 	sdt.client.on_turn = on_turn;
@@ -209,8 +221,19 @@ static struct ash_error add_portals(void)
 	}
 	if (!ash_failed(&err) && !sdt.portal_count)
 		return ash_error_make(
-			ASH_E_USAGE, "give at least one --iscsi, --nvme-tcp or --nvme-tls address");
+			ASH_E_USAGE,
+			"give at least one --iscsi, --nvme-tcp, --nvme-tls or --nvme-rdma address");
 	return err;
+}
+
+static struct ash_error read_rdma_limit(const char *option, uint64_t *ret_bytes)
+{
+	const char *text = ash_daemon_setting(option);
+
+	if (ash_size_parse(text, ret_bytes) || *ret_bytes < RDMA_MEMORY_MIN_BYTES)
+		return ash_error_make(ASH_E_USAGE, "--%s %s: expected a size of at least 4MiB",
+				      option, text);
+	return ash_error_ok();
 }
 
 static struct ash_error start(void)
@@ -228,7 +251,11 @@ static struct ash_error start(void)
 	/* They name the host's ordinary client, which is another SDC. */
 	unsetenv("ASHLAR_SDC_GUID");
 	unsetenv("ASHLAR_SDC_NAME");
-	err = add_portals();
+	err = read_rdma_limit("rdma-memory", &rdma_bytes);
+	if (!ash_failed(&err))
+		err = read_rdma_limit("rdma-host-memory", &rdma_host_bytes);
+	if (!ash_failed(&err))
+		err = add_portals();
 	if (!ash_failed(&err))
 		err = sdc_identity_find(ash_daemon_setting("guid"), ash_daemon_setting("sdc-name"),
 					opts.state_dir, opts.mdms, &opts.id);

@@ -120,7 +120,7 @@ const struct sdt_transport sdt_sockets = {transmit, disconnect};
 
 /* ---------------------------------------------------------------- listeners */
 
-static void host_text(const struct ash_endpoint *ep, char text[SDT_HOST_BYTES])
+void sdt_host_text(const struct ash_endpoint *ep, char text[SDT_HOST_BYTES])
 {
 	bool v4 = ash_ip_is_v4(ep->ip);
 
@@ -138,7 +138,7 @@ static bool is_floating(const struct sdt_portal *portal, int fd, char ret_host[S
 	    getsockname(fd, (struct sockaddr *)&address, &bytes))
 		return false;
 	ash_sock_endpoint(&address, &local);
-	host_text(&local, ret_host);
+	sdt_host_text(&local, ret_host);
 	return ash_floating_at(portal->daemon->node.view, ret_host);
 }
 
@@ -148,24 +148,24 @@ static void on_accept(struct ash_acceptor *acceptor, int fd, const struct sockad
 	struct socket *s = ash_xcalloc(1, sizeof(*s));
 	char peer_host[SDT_HOST_BYTES], floating[SDT_HOST_BYTES];
 	struct sdt_conn_address address = {portal->index, portal->host, peer_host,
-					   (uint16_t)portal->pb.port, portal->tls};
+					   (uint16_t)portal->pb.port, portal->kind};
 	struct ash_endpoint peer;
 
 	if (is_floating(portal, fd, floating))
 		address = (struct sdt_conn_address){UINT_MAX, floating, peer_host,
-						    portal->local.port, portal->tls};
+						    portal->local.port, portal->kind};
 	ash_sock_tune(fd, UNACKNOWLEDGED_MS);
 	ash_sock_endpoint(from, &peer);
-	host_text(&peer, peer_host);
+	sdt_host_text(&peer, peer_host);
 	s->fd = fd;
 	s->loop = portal->daemon->loop;
 	ev_io_init(&s->readable, on_readable, fd, EV_READ);
 	ev_io_init(&s->writable, on_writable, fd, EV_WRITE);
 	s->conn = sdt_conn_new(&portal->daemon->node, portal->protocol, &address);
 	s->conn->shell = s;
-	if (portal->tls)
+	if (sdt_conn_has_tls(s->conn))
 		s->tls = sdt_tls_new(s->conn, fd);
-	if (portal->tls && !s->tls)
+	if (sdt_conn_has_tls(s->conn) && !s->tls)
 		sdt_conn_fail(s->conn, "GnuTLS cannot start a session");
 }
 
@@ -186,6 +186,22 @@ static struct ash_error parse(const char *text, uint16_t default_port,
 	return err;
 }
 
+/* It is not bound yet, because its adapter may appear later. */
+static struct ash_error check_rdma(const struct sdt_daemon *d, const struct ash_endpoint *local,
+				   const char *text)
+{
+	if (!local->port || ash_endpoint_is_loopback(local))
+		return ash_error_make(ASH_E_USAGE,
+				      "--nvme-rdma %s: give the address of an RDMA adapter, and a "
+				      "port other than 0",
+				      text);
+	for (const struct sdt_portal *p = d->portals; p < d->portals + d->portal_count; p++)
+		if (p->kind == ASH_PORTAL_RDMA && p->local.port == local->port &&
+		    memcmp(p->local.ip, local->ip, sizeof(local->ip)) == 0)
+			return ash_error_make(ASH_E_USAGE, "--nvme-rdma %s is given twice", text);
+	return ash_error_ok();
+}
+
 struct ash_error sdt_portal_add(struct sdt_daemon *d, const struct sdt_portal_kind *kind,
 				const char *text)
 {
@@ -201,20 +217,25 @@ struct ash_error sdt_portal_add(struct sdt_daemon *d, const struct sdt_portal_ki
 		return ash_error_make(ASH_E_USAGE, "a node has at most %d portals",
 				      SDT_PORTALS_MAX);
 	*portal = (struct sdt_portal){
-		.daemon = d, .protocol = protocol, .tls = kind->tls, .pb = PB__PORTAL__INIT};
-	host_text(&advertised, portal->host);
+		.daemon = d, .protocol = protocol, .kind = kind->kind, .pb = PB__PORTAL__INIT};
+	sdt_host_text(&advertised, portal->host);
 	if (strcmp(portal->host, "0.0.0.0") == 0 || strcmp(portal->host, "::") == 0)
 		return ash_error_make(
 			ASH_E_USAGE,
 			"--%s %s: initiators are sent to this address, so give one that "
 			"they can reach, or %s=ADDRESS",
 			kind->option, text, text);
-	portal->fd = ash_sock_listen(&local, &port, &err);
-	if (portal->fd < 0)
+	port = local.port;
+	portal->fd = -1;
+	if (kind->kind == ASH_PORTAL_RDMA)
+		err = check_rdma(d, &local, text);
+	else
+		portal->fd = ash_sock_listen(&local, &port, &err);
+	if (ash_failed(&err))
 		return err;
 	for (unsigned i = 0; i < d->portal_count; i++)
 		portal->index +=
-			d->portals[i].protocol == protocol && d->portals[i].tls == kind->tls;
+			d->portals[i].protocol == protocol && d->portals[i].kind == kind->kind;
 	portal->local = local;
 	portal->local.port = port;
 	portal->pb.protocol = protocol->id;
@@ -234,7 +255,7 @@ static void start_accepting(struct sdt_portal *portal)
 static bool wildcard_covers(const struct sdt_daemon *d, const struct sdt_portal *floating)
 {
 	for (const struct sdt_portal *p = d->portals; p < d->portals + d->portal_count; p++)
-		if (p->protocol == floating->protocol && p->tls == floating->tls &&
+		if (p->protocol == floating->protocol && p->kind == floating->kind &&
 		    sdt_ip_is_any(p->local.ip) && p->local.port == floating->local.port &&
 		    (ash_ip_is_v4(floating->local.ip) || !ash_ip_is_v4(p->local.ip)))
 			return true;
@@ -248,14 +269,14 @@ struct ash_error sdt_portal_open_floating(struct sdt_daemon *d, struct sdt_porta
 
 	*portal = (struct sdt_portal){
 		.protocol = pb->protocol == sdt_iscsi.id ? &sdt_iscsi : &sdt_nvme,
-		.tls = tls,
+		.kind = tls ? ASH_PORTAL_TLS : ASH_PORTAL_PLAIN,
 		.index = UINT_MAX,
 		.fd = -1,
 		.local.port = (uint16_t)pb->port,
 		.pb.port = pb->port,
 	};
 	memcpy(portal->local.ip, ip, sizeof(portal->local.ip));
-	host_text(&portal->local, portal->host);
+	sdt_host_text(&portal->local, portal->host);
 	if (!wildcard_covers(d, portal))
 		portal->fd = ash_sock_listen_absent(&portal->local, &err);
 	if (ash_failed(&err))
@@ -271,14 +292,17 @@ void sdt_portals_start(struct sdt_daemon *d)
 	if (d->accepting || d->closing)
 		return;
 	for (unsigned i = 0; i < d->portal_count; i++)
-		start_accepting(&d->portals[i]);
+		if (d->portals[i].kind != ASH_PORTAL_RDMA)
+			start_accepting(&d->portals[i]);
 	d->accepting = true;
 }
 
 void sdt_portals_close(struct sdt_daemon *d)
 {
 	for (unsigned i = 0; i < d->portal_count; i++) {
-		if (d->accepting)
+		if (d->portals[i].kind == ASH_PORTAL_RDMA)
+			ash_rdma_service_stop(&d->portals[i].rdma);
+		else if (d->accepting)
 			ash_acceptor_close(&d->portals[i].acceptor);
 		else
 			close(d->portals[i].fd);

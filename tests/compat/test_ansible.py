@@ -60,6 +60,8 @@ def test_target_nodes_get_portals_and_an_identity():
     assert "at least one portal" in plan(inventory)["error"]
     inventory["hosts"]["host2"]["ashlar_nvme_tls_portals"] = ["10.1.0.2"]
     assert '--nvme-tls 10.1.0.2"' in plan(inventory)["hosts"]["host2"]["services"][-1]["settings"]
+    inventory["hosts"]["host2"]["ashlar_nvme_rdma_portals"] = ["10.2.0.2"]
+    assert '--nvme-rdma 10.2.0.2"' in plan(inventory)["hosts"]["host2"]["services"][-1]["settings"]
 
 
 def test_hosts_must_agree_on_the_encryption_policy():

@@ -29,7 +29,8 @@ RDMA_GUESTS = ("tests/vm/test_kmod_rdma.py", "tests/vm/test_rdma_user.py")
 ARM64_GUEST = "tests/vm/test_arm64.py"
 FAULT_GUESTS = ("tests/vm/test_kmod.py::test_faults", "tests/vm/test_kmod_rdma.py::test_one_guest[OneLink]",
                 "tests/vm/test_rdma_user.py::test_libashlar[faults]",
-                "tests/vm/test_targets.py::test_ext4_while_the_owner_fails")
+                "tests/vm/test_targets.py::test_ext4_while_the_owner_fails[iscsi]",
+                "tests/vm/test_targets.py::test_ext4_while_the_owner_fails[nvme]")
 OTHER_GUESTS = (*FULL, *(f"--deselect={test}" for test in FAULT_GUESTS))
 INSTALLED = ("ashlar_program_cli", "ashlar-mdm", "ashlar-sds", "ashlar-sdc", "ashlar-gateway", "ashlar_shared",
              "ashlar-sdr", "ashlar-sdt", "ashlar-snmp", "python-client")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Linux's own iSCSI and NVMe/TCP initiators against the target nodes of a secure cluster.
+"""Linux's own iSCSI, NVMe/TCP and NVMe over RDMA initiators against the target nodes of a secure cluster.
 
 The guest connects with the commands that `ashlar target publish` prints. Run pytest with -s to see the stalls.
 """
@@ -11,9 +11,9 @@ import subprocess
 import pytest
 
 from lib import nvme_tcp, nvme_tls
-from lib.cluster import DevCluster
 from lib.vm import guest
 from lib.vm.initiator import Initiator, debian13_kernel
+from lib.vm.rdma_targets import RdmaCluster
 from lib.wait import wait_in_guest
 
 pytestmark = [pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")]
@@ -31,7 +31,7 @@ MULTIPATH_CONF = os.path.join(guest.TOP, "deploy", "multipath", "ashlar.conf")
 def fixture_cluster(tmp_path):
     for program in ("iscsiadm", "multipathd", "nvme"):
         assert shutil.which(program, path="/usr/sbin:/sbin:/usr/bin"), "run: deploy/packages/install initiators"
-    cluster = DevCluster(tmp_path / "cluster", "--secure", "--netns", "--targets", "3", "--nvme-tls", "--pgs", "32")
+    cluster = RdmaCluster(tmp_path / "cluster", "--secure", "--netns", "--targets", "3", "--nvme-tls", "--pgs", "32")
     cluster.ashlar("volume", "create", "v1", "--size", "128MiB")
     yield cluster
     cluster.down()
@@ -83,16 +83,19 @@ class Iscsi:
 
 
 class Nvme:
-    def __init__(self, vm, cluster, secrets=(), options=""):
+    def __init__(self, vm, cluster, secrets=(), options="", transport="tcp"):
         self.vm, self.device = vm, "/dev/nvme0n1"
-        self.commands = publish(cluster, "nvme-tcp", NQN, secrets).splitlines()
+        if transport == "rdma":
+            cluster.move_targets(vm)
+        printed = publish(cluster, "nvme-tcp", NQN, secrets)
+        self.commands = re.findall(rf"nvme (?:check|connect -t {transport}).*", printed)
         vm.sh("modprobe nvme_tcp; mkdir -p /etc/nvme; cat /proc/sys/kernel/random/uuid >/etc/nvme/hostid\n"
               + "\n".join(f"{command} {options}" for command in self.commands))
         self.wait_for_paths()
 
-    def wait_for_paths(self):
-        expected = ["inaccessible"] * 2 + ["live"] * 3 + ["optimized"]
-        wait_in_guest("three paths, one of them optimized", 30, lambda: expected == sorted(self.vm.attempt(
+    def wait_for_paths(self, per_node=1):
+        expected = sorted((["inaccessible"] * 2 + ["live"] * 3 + ["optimized"]) * per_node)
+        wait_in_guest("the paths to three nodes, optimized at one", 30, lambda: expected == sorted(self.vm.attempt(
             "sleep 0.5; test -b /dev/nvme?n1; cd /sys/class/nvme; cat */state */nvme*/ana_state")[1].split()))
 
     def rescan(self):
@@ -104,7 +107,7 @@ class Nvme:
 
 def inject(cluster, fault, node):
     """Returns the devcluster command that ends the fault."""
-    if fault == "isolate-from-cluster":  # the guest still reaches it
+    if fault == "isolate-from-cluster" and not cluster.vm:  # the guest still reaches it
         others = [other["ip"] for name, other in cluster.data()["nodes"].items() if name != node]
         namespace = f"ash{cluster.data()['base_port']}-{node}"
         subprocess.run(["ip", "netns", "exec", namespace, "nft", "-f", "-"], check=True,
@@ -112,7 +115,7 @@ def inject(cluster, fault, node):
                                         f"ip saddr {{ {', '.join(others)} }} drop; }}; }}")
         return "rejoin"
     cluster.control(fault, node)
-    return {"pause": "resume", "isolate": "rejoin"}.get(fault, "start")
+    return {"pause": "resume", "isolate": "rejoin", "isolate-from-cluster": "rejoin"}.get(fault, "start")
 
 
 def probe_rounds(vm):
@@ -166,18 +169,25 @@ def resize_trim_and_check(vm, cluster, host):
     host.disconnect()
 
 
-@pytest.mark.parametrize("protocol", ["iscsi", "nvme"])
+@pytest.mark.parametrize("protocol", ["iscsi", "nvme", "rdma"])
 def test_ext4_while_the_owner_fails(cluster, tmp_path, protocol):
     with Initiator(tmp_path / "guest", cluster).booted() as vm:
-        host = Iscsi(vm, cluster) if protocol == "iscsi" else Nvme(vm, cluster, options="--hdr-digest --data-digest")
+        if protocol == "iscsi":
+            host = Iscsi(vm, cluster)
+        elif protocol == "rdma":
+            host = Nvme(vm, cluster, transport="rdma")
+        else:
+            host = Nvme(vm, cluster, options="--hdr-digest --data-digest")
         survive_faults(vm, cluster, host)
         resize_trim_and_check(vm, cluster, host)
 
 
-def test_nvme_authentication_discovery_and_reservations(cluster, tmp_path):
+@pytest.mark.parametrize("transport", ["tcp", "rdma"])
+def test_nvme_authentication_discovery_and_reservations(cluster, tmp_path, transport):
+    cluster.quirks = "no_invalidate"  # the other guest tests use SEND WITH INVALIDATE
     with Initiator(tmp_path / "guest", cluster, debian13_kernel()).booted() as vm:
         secrets = [vm.sh(f"nvme gen-dhchap-key --hmac {hash_id} --nqn {NQN}").strip() for hash_id in (1, 3)]
-        host = Nvme(vm, cluster, secrets)
+        host = Nvme(vm, cluster, secrets, transport=transport)
         vm.sh(f"""head -c 1M /dev/urandom >/run/data; dd if=/run/data of={host.device} bs=1M oflag=direct
             nvme resv-register {host.device} --nrkey 7; nvme resv-acquire {host.device} --crkey 7 --rtype 2""")
 
@@ -200,11 +210,12 @@ def test_nvme_authentication_discovery_and_reservations(cluster, tmp_path):
             assert vm.attempt("ls /dev/nvme*n1")[0] != 0
 
         cluster.ashlar("target", "publish", "v1", "--protocol", "nvme-tcp", "--initiator", NQN + "2", "--insecure")
-        portal = re.search(r"-t tcp -a \S+ -s \d+", connect)[0]
-        wait_in_guest("discovery", 10, lambda: vm.sh(f"nvme discover {portal} --hostnqn {NQN}2").count("subnqn") == 3)
+        portal, paths = re.search(r"-t \w+ -a \S+ -s \d+", connect)[0], 6 if transport == "rdma" else 3
+        wait_in_guest("discovery", 10,
+                      lambda: vm.sh(f"nvme discover {portal} --hostnqn {NQN}2").count("subnqn") == paths)
         assert "subnqn" not in vm.sh(f"nvme discover {portal} --hostnqn {NQN}3")
         vm.sh(f"nvme connect-all {portal} --hostnqn {NQN}2")
-        host.wait_for_paths()
+        host.wait_for_paths(paths // 3)
         host.disconnect()
 
 

@@ -41,6 +41,8 @@ static const struct ash_attr attrs[] = {
 	 .flags = ASH_ATTR_LIST},
 	{"tls_portals", ASH_ATTR_TEXT, "Where hosts with a TLS key connect; the owner's come first",
 	 .flags = ASH_ATTR_LIST},
+	{"rdma_portals", ASH_ATTR_TEXT, "Where hosts without a TLS key connect over RDMA",
+	 .flags = ASH_ATTR_LIST},
 	{"initiators", ASH_ATTR_OBJECT, "Its hosts", .flags = ASH_ATTR_LIST,
 	 .members = ash_initiator_attrs, .stored = "target.initiators"},
 	{"volumes", ASH_ATTR_NUMBER, "Volumes that are published to it"},

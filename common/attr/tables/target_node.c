@@ -16,6 +16,7 @@ static const struct ash_attr attrs[] = {
 	{"nvme_tcp_portals", ASH_ATTR_TEXT, "Its NVMe/TCP addresses", .flags = ASH_ATTR_LIST},
 	{"nvme_tls_portals", ASH_ATTR_TEXT, "Its addresses for NVMe/TCP with TLS",
 	 .flags = ASH_ATTR_LIST},
+	{"nvme_rdma_portals", ASH_ATTR_TEXT, "Its addresses for NVMe over RDMA", .flags = ASH_ATTR_LIST},
 	{0},
 };
 

@@ -20,7 +20,7 @@ CLIENTS = ("sdc", "nbd", "sdt")  # each is registered as an SDC
 VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
              "site", "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
              "snmpd_conf", "sdt_guid", "iscsi_portals", "nvme_tcp_portals", "caches", "luks_disks", "sealing",
-             "host_groups", "nvme_tls_portals", "floating_portals", "encryption",
+             "host_groups", "nvme_tls_portals", "nvme_rdma_portals", "floating_portals", "encryption",
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
 CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device", "cache", "sealing"]
 POOL = {"pg_count", "pgs", "spare", "replicas", "sites", "preferred_site", "media", "require_encryption", "ram_cache",
@@ -78,7 +78,7 @@ class Host:
 
     def portal_flags(self) -> str:
         flags = []
-        for option, port in (("iscsi", 3260), ("nvme-tcp", 4420), ("nvme-tls", None)):
+        for option, port in (("iscsi", 3260), ("nvme-tcp", 4420), ("nvme-tls", None), ("nvme-rdma", None)):
             key = f"{option.replace('-', '_')}_portals"
             portals = self.values[key] if key in self.values else [self.endpoint(port)] if port else []
             if not isinstance(portals, list) or not all(re.fullmatch(r"[]\[\w.:=]+", str(p)) for p in portals):

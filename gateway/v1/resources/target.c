@@ -42,9 +42,9 @@ static bool load_nodes(struct v1_call *c, struct gw_table *table)
 }
 
 static void add_portals(json_t *list, const Pb__TargetNode *node, Pb__TargetProtocol protocol,
-			const Pb__HostGroup *group, bool tls)
+			const Pb__HostGroup *group, enum ash_portal_kind kind)
 {
-	const struct ash_portals portals = ash_node_portals(node, tls);
+	const struct ash_portals portals = ash_node_portals(node, kind);
 	char text[ASH_PORTAL_TEXT];
 
 	for (size_t i = 0; i < portals.count; i++)
@@ -196,16 +196,19 @@ void v1_describe_service(struct v1_call *c, const Pb__Publication *pub, const Pb
 	const struct gw_table *nodes = v1_objects(c, &v1_target_node);
 	const struct gw_object *owner = nodes ? gw_table_find(nodes, pub->owner) : NULL;
 
-	for (int tls = 0; tls < 2; tls++) {
+	for (int kind = 0; kind < ASH_PORTAL_KINDS; kind++) {
+		static const char *const names[] = {"portals", "tls_portals", "rdma_portals"};
+		bool offered = kind != ASH_PORTAL_RDMA ||
+			       !ash_target_requires_tls(group ? group->target : pub);
 		json_t *portals = json_array();
 
-		if (owner)
-			add_portals(portals, owner->pb, pub->protocol, group, tls);
-		for (size_t i = 0; nodes && i < nodes->count; i++)
+		if (offered && owner)
+			add_portals(portals, owner->pb, pub->protocol, group, kind);
+		for (size_t i = 0; offered && nodes && i < nodes->count; i++)
 			if (nodes->objects[i] != owner)
 				add_portals(portals, nodes->objects[i]->pb, pub->protocol, group,
-					    tls);
-		gw_set(json, tls ? "tls_portals" : "portals", portals);
+					    kind);
+		gw_set(json, names[kind], portals);
 	}
 	gw_set_text(json, "state",
 		    ash_publication_state(c->r->sample->states, pub, owner ? owner->pb : NULL));
@@ -387,6 +390,8 @@ static const struct ash_attr target[] = {
 	 .flags = ASH_ATTR_LIST},
 	{"tls_portals", ASH_ATTR_TEXT, "Where hosts with a TLS key connect; the owner's come first",
 	 .flags = ASH_ATTR_LIST},
+	{"rdma_portals", ASH_ATTR_TEXT, "Where hosts without a TLS key connect over RDMA",
+	 .flags = ASH_ATTR_LIST},
 	{"initiators", ASH_ATTR_OBJECT, "The hosts that may use it", .flags = ASH_ATTR_LIST,
 	 .members = ash_initiator_attrs, .stored = "initiators"},
 	{"read_only", ASH_ATTR_BOOL, "It refuses writes", .stored = "read_only"},
@@ -474,21 +479,24 @@ const struct v1_resource v1_target = {
 static void describe_node(struct v1_call *c, const struct gw_object *o, json_t *json)
 {
 	const struct gw_table *targets = v1_objects(c, &v1_target);
-	json_t *iscsi = json_array(), *nvme = json_array(), *tls = json_array();
+	json_t *iscsi = json_array(), *nvme = json_array(), *tls = json_array(),
+	       *rdma = json_array();
 	const Pb__TargetNode *node = o->pb;
 	uint64_t sessions = 0;
 
 	for (size_t i = 0; i < node->n_counters; i++)
 		sessions += node->counters[i]->sessions;
-	add_portals(iscsi, node, PB__TARGET_PROTOCOL__TARGET_ISCSI, NULL, false);
-	add_portals(nvme, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, false);
-	add_portals(tls, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, true);
+	add_portals(iscsi, node, PB__TARGET_PROTOCOL__TARGET_ISCSI, NULL, ASH_PORTAL_PLAIN);
+	add_portals(nvme, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, ASH_PORTAL_PLAIN);
+	add_portals(tls, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, ASH_PORTAL_TLS);
+	add_portals(rdma, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, ASH_PORTAL_RDMA);
 	gw_set_text(json, "state", ash_target_node_state(node));
 	gw_set_number(json, "volumes", targets ? count_owned(targets, o->id) : 0);
 	gw_set_number(json, "sessions", sessions);
 	gw_set(json, "iscsi_portals", iscsi);
 	gw_set(json, "nvme_tcp_portals", nvme);
 	gw_set(json, "nvme_tls_portals", tls);
+	gw_set(json, "nvme_rdma_portals", rdma);
 }
 
 static bool prepare_drain(struct v1_call *c, Pb__Request *req)

@@ -26,7 +26,7 @@ extern const struct ash_attr v1_new_initiator[];
 
 /* The load function of @resource, which is targets, target nodes or host groups. */
 bool v1_load_targets(struct v1_call *c, struct gw_table *table, const struct v1_resource *resource);
-/* Sets "portals", "tls_portals" and "state". @group may be NULL. */
+/* Sets "portals", "tls_portals", "rdma_portals" and "state". @group may be NULL. */
 void v1_describe_service(struct v1_call *c, const Pb__Publication *pub, const Pb__HostGroup *group,
 			 json_t *json);
 /* From the input "initiators", for the same elements of the request. */

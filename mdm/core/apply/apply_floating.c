@@ -40,13 +40,15 @@ static uint32_t nvme_port(const Pb__CmdFloatingPortal *c)
 	return c->nvme_port ? c->nvme_port : ASH_NVME_TCP_PORT;
 }
 
-static bool has_address(const Pb__TargetNode *node, const char *address, bool tls)
+static bool has_address(const Pb__TargetNode *node, const char *address)
 {
-	const struct ash_portals portals = ash_node_portals(node, tls);
+	for (int kind = 0; kind < ASH_PORTAL_KINDS; kind++) {
+		const struct ash_portals portals = ash_node_portals(node, kind);
 
-	for (size_t i = 0; i < portals.count; i++)
-		if (strcmp(portals.list[i]->host, address) == 0)
-			return true;
+		for (size_t i = 0; i < portals.count; i++)
+			if (strcmp(portals.list[i]->host, address) == 0)
+				return true;
+	}
 	return false;
 }
 
@@ -55,8 +57,7 @@ static struct ash_error check_unused(const struct mdm_state *st, const char *add
 	const Pb__Targets *t = mdm_targets(st);
 
 	for (size_t n = 0; n < t->n_nodes; n++)
-		if (has_address(t->nodes[n], address, false) ||
-		    has_address(t->nodes[n], address, true))
+		if (has_address(t->nodes[n], address))
 			return ash_error_for(
 				"address", ASH_E_IN_USE,
 				"%s belongs to target node \"%s\"; choose an unused address "

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/map/publication.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
@@ -275,6 +276,33 @@ const struct mdm_verb mdm_verb_target_move = {move_check, move_apply};
 
 /* ---------------------------------------------------------------- the leader's decisions */
 
+/* The problem that @node has had with the address of @portal; empty if none, or if it is new. */
+static const char *former_problem(const Pb__TargetNode *node, const Pb__Portal *portal)
+{
+	for (size_t i = 0; i < node->n_rdma_portals; i++)
+		if (node->rdma_portals[i]->port == portal->port &&
+		    strcmp(node->rdma_portals[i]->host, portal->host) == 0)
+			return node->rdma_portals[i]->problem;
+	return "";
+}
+
+static void note_portal(struct mdm_state *st, const Pb__TargetNode *node, const Pb__Portal *portal)
+{
+	const char *name = node_name(st, node->sdc);
+	char text[ASH_PORTAL_TEXT];
+
+	if (!*former_problem(node, portal) == ash_portal_listens(portal))
+		return;
+	ash_portal_format(portal, text);
+	if (ash_portal_listens(portal))
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "TARGET_PORTAL_UP", PB__KIND__KIND_SDC, name,
+			  "RDMA portal %s of target node \"%s\" is up", text, name);
+	else
+		mdm_event(st, PB__SEVERITY__SEV_WARNING, "TARGET_PORTAL_DOWN", PB__KIND__KIND_SDC,
+			  name, "RDMA portal %s of target node \"%s\" is down: %s", text, name,
+			  portal->problem);
+}
+
 static void update_node(struct mdm_state *st, const Pb__TargetNode *c)
 {
 	Pb__TargetNode *node = mdm_target_node(st, c->sdc), *copy;
@@ -293,6 +321,8 @@ static void update_node(struct mdm_state *st, const Pb__TargetNode *c)
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "TARGET_NODE_CUT_OFF", PB__KIND__KIND_SDC,
 			  name, "target node \"%s\" is cut off from the %s", name,
 			  c->fault == PB__TARGET_FAULT__FAULT_HOSTS ? "hosts" : "SDSs");
+	for (size_t i = 0; i < c->n_rdma_portals; i++)
+		note_portal(st, node, c->rdma_portals[i]);
 	copy = ash_pb_clone(c);
 	old = *node;
 	node->up = c->up;
@@ -301,6 +331,10 @@ static void update_node(struct mdm_state *st, const Pb__TargetNode *c)
 	node->n_portals = copy->n_portals;
 	node->tls_portals = copy->tls_portals;
 	node->n_tls_portals = copy->n_tls_portals;
+	node->rdma_portals = copy->rdma_portals;
+	node->n_rdma_portals = copy->n_rdma_portals;
+	copy->rdma_portals = old.rdma_portals;
+	copy->n_rdma_portals = old.n_rdma_portals;
 	copy->tls_portals = old.tls_portals;
 	copy->n_tls_portals = old.n_tls_portals;
 	copy->portals = old.portals;

@@ -8,6 +8,7 @@
 
 #include "common/base/clean.h"
 #include "common/map/nvme_tls.h"
+#include "common/map/publication.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/control/targets.h"
 #include "mdm/core/state/gate.h"
@@ -90,7 +91,7 @@ struct plan {
 	Pb__OwnerChange changes[CHANGES_MAX], *change_list[CHANGES_MAX];
 	struct mdm_target_load load;
 	uint64_t stopping, unsteady, overdue; /* bits by TargetNode.index */
-	bool sweep;
+	bool sweep, portal_down;
 };
 
 static bool is_up(struct plan *p, const Pb__TargetNode *node, const struct svc_target_node *record)
@@ -133,12 +134,69 @@ static bool may_move_some(const struct plan *p, const Pb__Publication *pub)
 	return may_move(p, pub);
 }
 
+static bool any_portal_is_down(const Pb__Targets *t)
+{
+	for (size_t n = 0; n < t->n_nodes; n++)
+		for (size_t i = 0; i < t->nodes[n]->n_rdma_portals; i++)
+			if (!ash_portal_listens(t->nodes[n]->rdma_portals[i]))
+				return true;
+	return false;
+}
+
+/* Bits by TargetNode.index. Both are 0 unless some portal is down and @pub may use RDMA. */
+struct rdma_nodes {
+	uint64_t listening, failed;
+};
+
+static struct rdma_nodes rdma_nodes(const struct plan *p, const Pb__Publication *pub)
+{
+	const Pb__HostGroup *group;
+	const Pb__Targets *t = mdm_targets(p->svc->st);
+	struct rdma_nodes found = {0};
+
+	if (!p->portal_down || ash_target_requires_tls(pub))
+		return found;
+	group = mdm_host_group(p->svc->st, pub->volume);
+	for (size_t n = 0; n < t->n_nodes; n++) {
+		const Pb__TargetNode *node = t->nodes[n];
+
+		for (size_t i = 0; i < node->n_rdma_portals; i++) {
+			const Pb__Portal *portal = node->rdma_portals[i];
+
+			if (portal->protocol == pub->protocol &&
+			    ash_host_group_uses(group, node->sdc, portal))
+				*(ash_portal_listens(portal) ? &found.listening : &found.failed) |=
+					1ull << node->index;
+		}
+	}
+	found.failed &= ~found.listening;
+	return found;
+}
+
 /* If the MDM loses all nodes at once, the last to count as down must not displace the owners. */
 static const Pb__TargetNode *choose(const struct plan *p, const Pb__Publication *pub,
 				    uint64_t excluded, bool last_resort)
 {
-	return mdm_target_choose(p->svc->st, &p->load, pub, mdm_host_group(p->svc->st, pub->volume),
-				 excluded | p->overdue, last_resort);
+	const struct mdm_state *st = p->svc->st;
+	const Pb__HostGroup *group = mdm_host_group(st, pub->volume);
+	uint64_t failed = rdma_nodes(p, pub).failed;
+	const Pb__TargetNode *to = NULL;
+
+	excluded |= p->overdue;
+	if (failed)
+		to = mdm_target_choose(st, &p->load, pub, group, excluded | failed, false);
+	return to ? to : mdm_target_choose(st, &p->load, pub, group, excluded, last_resort);
+}
+
+/* A node whose RDMA portals listen, if those of @owner have failed; else NULL. */
+static const Pb__TargetNode *rdma_refuge(const struct plan *p, const Pb__Publication *pub,
+					 const Pb__TargetNode *owner)
+{
+	const struct rdma_nodes rdma = rdma_nodes(p, pub);
+
+	if (pub->pinned || !(rdma.failed >> owner->index & 1))
+		return NULL;
+	return choose(p, pub, p->stopping | ~rdma.listening, false);
 }
 
 /* The node to which hosts have come for @pub while its owner heard none of them; else NULL. */
@@ -203,10 +261,11 @@ static Pb__TargetFault find_fault(struct plan *p, const Pb__TargetNode *node,
 	return PB__TARGET_FAULT__FAULT_NONE;
 }
 
-static bool same_portals(const Pb__TargetNode *node, const Pb__TargetNode *next, bool tls)
+static bool same_portals(const Pb__TargetNode *node, const Pb__TargetNode *next,
+			 enum ash_portal_kind kind)
 {
-	const struct ash_portals old = ash_node_portals(node, tls),
-				 new = ash_node_portals(next, tls);
+	const struct ash_portals old = ash_node_portals(node, kind),
+				 new = ash_node_portals(next, kind);
 
 	if (old.count != new.count)
 		return false;
@@ -214,7 +273,7 @@ static bool same_portals(const Pb__TargetNode *node, const Pb__TargetNode *next,
 		const Pb__Portal *a = old.list[i], *b = new.list[i];
 
 		if (a->protocol != b->protocol || a->port != b->port ||
-		    strcmp(a->host, b->host) != 0)
+		    strcmp(a->host, b->host) != 0 || strcmp(a->problem, b->problem) != 0)
 			return false;
 	}
 	return true;
@@ -247,8 +306,13 @@ static void look_at_node(struct plan *p, const Pb__TargetNode *node)
 		next->tls_portals = report ? report->tls_portals : node->tls_portals;
 		next->n_tls_portals = report ? report->n_tls_portals : node->n_tls_portals;
 	}
-	if (up != !!node->up || fault != node->fault || !same_portals(node, next, false) ||
-	    !same_portals(node, next, true))
+	if (mdm_gate_enabled(p->svc->st, ASH_GATE_NVME_RDMA)) {
+		next->rdma_portals = report ? report->rdma_portals : node->rdma_portals;
+		next->n_rdma_portals = report ? report->n_rdma_portals : node->n_rdma_portals;
+	}
+	if (up != !!node->up || fault != node->fault ||
+	    !same_portals(node, next, ASH_PORTAL_PLAIN) ||
+	    !same_portals(node, next, ASH_PORTAL_TLS) || !same_portals(node, next, ASH_PORTAL_RDMA))
 		p->node_list[p->cmd.n_nodes++] = next;
 }
 
@@ -323,6 +387,8 @@ static void look_at_target(struct plan *p, const Pb__Publication *pub)
 			    p->stopping >> owner->index & 1);
 		if (to && may_move(p, pub))
 			change(p, pub, to, true);
+	} else if ((to = rdma_refuge(p, pub, owner)) && may_move(p, pub)) {
+		change(p, pub, to, true);
 	}
 }
 
@@ -339,7 +405,8 @@ static void balance(struct plan *p)
 	while (count--) {
 		const Pb__Publication *pub = candidates[count];
 		const Pb__TargetNode *owner = mdm_target_node(st, pub->owner);
-		const Pb__TargetNode *to = choose(p, pub, p->unsteady, false);
+		const Pb__TargetNode *to =
+			choose(p, pub, p->unsteady | rdma_nodes(p, pub).failed, false);
 
 		if (owner && to &&
 		    p->load.volumes[owner->index] >
@@ -485,6 +552,7 @@ void targets_tick(struct mdm_service *svc, uint64_t now)
 		targets_record(svc, targets->nodes[i]);
 	p.now = svc_now(svc); /* not before any record's time */
 	p.overdue = find_overdue(&p);
+	p.portal_down = any_portal_is_down(targets);
 	mdm_target_load(svc->st, &p.load);
 	for (size_t i = 0; i < targets->n_nodes; i++)
 		look_at_node(&p, targets->nodes[i]);
@@ -545,6 +613,24 @@ static void check_standby(const struct mdm_state *st, Pb__QueryReply *q, const P
 			       group->name, group->name);
 }
 
+static void check_portals(Pb__QueryReply *q, const Pb__TargetNode *node, const char *name)
+{
+	char text[ASH_PORTAL_TEXT];
+
+	for (size_t i = 0; node->up && i < node->n_rdma_portals; i++) {
+		const Pb__Portal *portal = node->rdma_portals[i];
+
+		if (ash_portal_listens(portal))
+			continue;
+		mdm_reason_add(
+			q, MDM_WARNING, "TARGET_PORTAL_DOWN", "sdc", name,
+			"RDMA portal %s of target node \"%s\" is down: %s; on that node, run "
+			"`ashlar host check --role sdt`",
+			ash_portal_format(portal, text), name, portal->problem);
+		return;
+	}
+}
+
 void targets_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	const Pb__Targets *t = mdm_targets(svc->st);
@@ -554,6 +640,7 @@ void targets_health(struct mdm_service *svc, Pb__QueryReply *q)
 		const Pb__TargetNode *node = t->nodes[i];
 		const char *name = mdm_name(svc->st, PB__KIND__KIND_SDC, node->sdc);
 
+		check_portals(q, node, name);
 		if (node->drained)
 			mdm_reason_add(
 				q, MDM_WARNING, "TARGET_NODE_DRAINED", "sdc", name,

@@ -12,6 +12,7 @@
 #define WANTED_MAX 16 /* reservation states per heartbeat */
 #define TARGETS_MAX (MDM_PUBLICATIONS_MAX + MDM_HOST_GROUPS_MAX)
 #define HOST_MAX_BYTES 45
+#define PROBLEM_MAX_BYTES 100
 
 /* The recovery point that a replication target shows; 0 for other volumes. */
 static uint64_t contents_of(const struct mdm_state *st, const Pb__Publication *pub)
@@ -64,23 +65,35 @@ const Pb__Targets *svc_targets_view(struct mdm_service *svc)
 	return t->view;
 }
 
-static bool portal_is_valid(const Pb__Portal *p, bool tls)
+static bool problem_is_valid(const char *text, enum ash_portal_kind kind)
+{
+	size_t length = 0;
+
+	while (text[length] >= ' ' && text[length] <= '~')
+		length++;
+	return !text[length] && length <= (kind == ASH_PORTAL_RDMA ? PROBLEM_MAX_BYTES : 0);
+}
+
+static bool portal_is_valid(const Pb__Portal *p, enum ash_portal_kind kind)
 {
 	return (p->protocol == PB__TARGET_PROTOCOL__TARGET_NVME_TCP ||
-		(p->protocol == PB__TARGET_PROTOCOL__TARGET_ISCSI && !tls)) &&
-	       p->port && p->port <= UINT16_MAX && *p->host && strlen(p->host) <= HOST_MAX_BYTES &&
-	       !p->host[strspn(p->host, "0123456789abcdef.:")];
+		(p->protocol == PB__TARGET_PROTOCOL__TARGET_ISCSI && kind == ASH_PORTAL_PLAIN)) &&
+	       problem_is_valid(p->problem, kind) && p->port && p->port <= UINT16_MAX && *p->host &&
+	       strlen(p->host) <= HOST_MAX_BYTES && !p->host[strspn(p->host, "0123456789abcdef.:")];
 }
 
 static bool portals_are_valid(const Pb__TargetHeartbeat *r)
 {
 	for (size_t i = 0; i < r->n_portals; i++)
-		if (!portal_is_valid(r->portals[i], false))
+		if (!portal_is_valid(r->portals[i], ASH_PORTAL_PLAIN))
 			return false;
 	for (size_t i = 0; i < r->n_tls_portals; i++)
-		if (!portal_is_valid(r->tls_portals[i], true))
+		if (!portal_is_valid(r->tls_portals[i], ASH_PORTAL_TLS))
 			return false;
-	return r->n_portals + r->n_tls_portals <= MDM_PORTALS_MAX;
+	for (size_t i = 0; i < r->n_rdma_portals; i++)
+		if (!portal_is_valid(r->rdma_portals[i], ASH_PORTAL_RDMA))
+			return false;
+	return r->n_portals + r->n_tls_portals + r->n_rdma_portals <= MDM_PORTALS_MAX;
 }
 
 bool svc_has_target_user(Pb__Initiator *const *initiators, size_t count)

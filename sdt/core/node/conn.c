@@ -25,11 +25,16 @@ void sdt_conn_touch(struct sdt_conn *conn)
 		ash_list_push_back(&conn->node->dirty, &conn->dirty);
 }
 
+static const char *protocol_name(const struct sdt_conn *conn)
+{
+	return conn->kind == ASH_PORTAL_RDMA ? "nvme-rdma" : conn->protocol->name;
+}
+
 /* ---------------------------------------------------------------- input */
 
 static bool takes_input(const struct sdt_conn *conn)
 {
-	return sdt_conn_is_open(conn) && conn->filled && !(conn->target && conn->target->held) &&
+	return sdt_conn_admits_commands(conn) && conn->filled &&
 	       conn->out_count < (conn->logged_in ? SDT_OUT_BACKLOG : LOGIN_BACKLOG);
 }
 
@@ -86,12 +91,17 @@ unsigned sdt_conn_input(struct sdt_conn *conn, struct iovec iov[2])
 	return count;
 }
 
+void sdt_conn_heard(struct sdt_conn *conn, size_t bytes)
+{
+	sdt_conn_counters(conn)->received_bytes += bytes;
+	conn->heard = true;
+}
+
 void sdt_conn_received(struct sdt_conn *conn, size_t bytes)
 {
 	uint32_t direct = (uint32_t)MIN(bytes, direct_bytes(conn));
 
-	sdt_conn_counters(conn)->received_bytes += bytes;
-	conn->heard = true;
+	sdt_conn_heard(conn, bytes);
 	if (direct) {
 		conn->want += direct;
 		conn->want_bytes -= direct;
@@ -213,6 +223,14 @@ static void drop_anonymous(struct sdt_node *node)
 	sdt_conn_close(peers[busiest].oldest);
 }
 
+static void resize_staging(struct sdt_conn *conn, uint32_t bytes)
+{
+	if (conn->kind == ASH_PORTAL_RDMA)
+		return;
+	conn->staging_bytes = bytes;
+	conn->staging = ash_xrealloc(conn->staging, bytes);
+}
+
 struct sdt_conn *sdt_conn_new(struct sdt_node *node, const struct sdt_protocol *protocol,
 			      const struct sdt_conn_address *address)
 {
@@ -225,13 +243,12 @@ struct sdt_conn *sdt_conn_new(struct sdt_node *node, const struct sdt_protocol *
 	conn->protocol = protocol;
 	conn->portal_index = address->portal_index;
 	conn->local_port = address->local_port;
-	conn->tls = address->tls;
+	conn->kind = address->kind;
 	snprintf(conn->local_host, sizeof(conn->local_host), "%s", address->local_host);
 	snprintf(conn->peer_host, sizeof(conn->peer_host), "%s", address->peer_host);
 	conn->heard_ms = sdt_now_ms(node);
 	conn->deadline_ms = conn->heard_ms + SDT_LOGIN_MS;
-	conn->staging_bytes = LOGIN_STAGING_BYTES;
-	conn->staging = ash_xrealloc(NULL, conn->staging_bytes);
+	resize_staging(conn, LOGIN_STAGING_BYTES);
 	ash_list_init(&conn->dirty);
 	ash_list_init(&conn->target_link);
 	ash_list_push_back(&node->conns, &conn->link);
@@ -243,8 +260,8 @@ struct sdt_conn *sdt_conn_new(struct sdt_node *node, const struct sdt_protocol *
 bool sdt_conn_suits(const struct sdt_conn *conn, const Pb__Initiator *host)
 {
 	if (!ash_host_uses_tls(conn->protocol->id, host))
-		return !conn->tls;
-	return conn->tls && host->secret.len == sizeof(conn->tls_peer.key) &&
+		return !sdt_conn_has_tls(conn);
+	return sdt_conn_has_tls(conn) && host->secret.len == sizeof(conn->tls_peer.key) &&
 	       memcmp(host->secret.data, conn->tls_peer.key, host->secret.len) == 0;
 }
 
@@ -294,7 +311,7 @@ bool sdt_conn_portal_is_chosen(const struct sdt_conn *conn)
 	if (!self)
 		return false;
 	/* The choice names advertised addresses, which may differ from the local ones. */
-	portals = ash_node_portals(self, conn->tls);
+	portals = ash_node_portals(self, conn->kind);
 	for (size_t i = 0; i < portals.count; i++)
 		if (portals.list[i]->protocol == conn->protocol->id &&
 		    index++ == conn->portal_index)
@@ -352,11 +369,11 @@ bool sdt_conn_login(struct sdt_conn *conn)
 	conn->logged_in = true;
 	conn->deadline_ms = 0;
 	conn->node->anonymous--;
-	conn->staging_bytes = STAGING_BYTES;
-	conn->staging = ash_xrealloc(conn->staging, conn->staging_bytes);
+	resize_staging(conn, STAGING_BYTES);
 	sdt_conn_counters(conn)->logins++;
 	sdt_conn_counters(conn)->sessions++;
-	sdt_conn_counters(conn)->tls_sessions += conn->tls;
+	sdt_conn_counters(conn)->tls_sessions += sdt_conn_has_tls(conn);
+	sdt_conn_counters(conn)->rdma_sessions += conn->kind == ASH_PORTAL_RDMA;
 	return true;
 }
 
@@ -383,7 +400,7 @@ void sdt_conn_refused(struct sdt_conn *conn, const struct sdt_target *target, co
 	sdt_printable(initiator, r.initiator, sizeof(r.initiator));
 	sdt_log(conn->node, ASH_LOG_WARN,
 		"event=sdt_login_refused protocol=%s peer=%s initiator=%s target=%s why=\"%s\"",
-		conn->protocol->name, conn->peer_host, r.initiator,
+		protocol_name(conn), conn->peer_host, r.initiator,
 		target && target->pub ? target->pub->target_name : "-", why);
 	if (!target)
 		return;
@@ -410,7 +427,8 @@ void sdt_conn_close(struct sdt_conn *conn)
 	conn->state = SDT_CONN_CLOSING;
 	if (conn->logged_in) {
 		sdt_conn_counters(conn)->sessions--;
-		sdt_conn_counters(conn)->tls_sessions -= conn->tls;
+		sdt_conn_counters(conn)->tls_sessions -= sdt_conn_has_tls(conn);
+		sdt_conn_counters(conn)->rdma_sessions -= conn->kind == ASH_PORTAL_RDMA;
 	} else {
 		conn->node->anonymous--;
 	}
@@ -423,7 +441,7 @@ void sdt_conn_fail(struct sdt_conn *conn, const char *why)
 		return;
 	sdt_conn_counters(conn)->protocol_errors++;
 	sdt_log(conn->node, ASH_LOG_WARN, "event=sdt_protocol_error protocol=%s peer=%s why=\"%s\"",
-		conn->protocol->name, conn->peer_host, why);
+		protocol_name(conn), conn->peer_host, why);
 	sdt_conn_finish(conn);
 }
 
@@ -456,11 +474,13 @@ static void disconnect(struct sdt_conn *conn, const struct sdt_transport *transp
 static void flush_conn(struct sdt_conn *conn, const struct sdt_transport *transport)
 {
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed connection has left the list */
+	if (conn->transport)
+		transport = conn->transport;
 	while (conn->state < SDT_CONN_CLOSING) {
 		if (conn->paused && takes_input(conn))
 			deliver(conn);
 		transport->transmit(conn);
-		if (conn->state == SDT_CONN_FINISHING && !conn->out_head)
+		if (conn->state == SDT_CONN_FINISHING && !conn->out_head && !conn->unacknowledged)
 			sdt_conn_close(conn);
 		if (!conn->paused || !takes_input(conn))
 			break;

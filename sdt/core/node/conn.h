@@ -6,6 +6,8 @@
  * many small PDUs; the rest of a large payload is received in place. Output: the protocol queues
  * its own memory, and everything queued in a turn leaves in one system call.
  *
+ * An RDMA connection has no byte stream, and brings its own struct sdt_transport.
+ *
  * Until sdt_conn_login(), a connection has SDT_LOGIN_MS to live and counts towards
  * SDT_ANONYMOUS_MAX. The protocol must not allocate more than about 64 KiB for it.
  */
@@ -73,8 +75,10 @@ struct sdt_tls_peer {
 /**
  * struct sdt_conn - read-only for protocols.
  * @portal_index: of the portal that accepted it, among this node's portals of the protocol that
- *	have the same @tls; UINT_MAX for a floating portal.
- * @tls_peer: with @tls, it is set before the first input.
+ *	have the same @kind; UINT_MAX for a floating portal.
+ * @tls_peer: with TLS, it is set before the first input.
+ * @transport: replaces that of sdt_node_flush(), and sets the next two. NULL for a socket.
+ * @unacknowledged: output is still in flight, which closing would lose.
  * @local_host, local_port: the address that the peer connected to.
  * @target, initiator: see sdt_conn_bind().
  * @heard_ms: the tick at which input was last seen.
@@ -86,13 +90,16 @@ struct sdt_conn {
 	unsigned portal_index;
 	char local_host[SDT_HOST_BYTES], peer_host[SDT_HOST_BYTES];
 	uint16_t local_port;
-	bool tls;
+	enum ash_portal_kind kind;
 	struct sdt_tls_peer tls_peer;
 	struct sdt_target *target;
 	char initiator[SDT_NAME_MAX + 1];
 	bool logged_in;
 	uint64_t heard_ms;
 	struct ash_list link, target_link;
+	const struct sdt_transport *transport;
+	bool unacknowledged;
+	uint32_t pinned_bytes;
 
 	struct ash_list dirty;
 	uint64_t deadline_ms;
@@ -114,6 +121,17 @@ struct sdt_conn {
 static inline bool sdt_conn_is_open(const struct sdt_conn *conn)
 {
 	return conn->state == SDT_CONN_OPEN;
+}
+
+static inline bool sdt_conn_has_tls(const struct sdt_conn *conn)
+{
+	return conn->kind == ASH_PORTAL_TLS;
+}
+
+/* False while its target is held for a planned move. */
+static inline bool sdt_conn_admits_commands(const struct sdt_conn *conn)
+{
+	return sdt_conn_is_open(conn) && !(conn->target && conn->target->held);
 }
 
 static inline Pb__TargetCounters *sdt_conn_counters(const struct sdt_conn *conn)
@@ -168,7 +186,7 @@ struct sdt_conn_address {
 	unsigned portal_index;
 	const char *local_host, *peer_host;
 	uint16_t local_port;
-	bool tls;
+	enum ash_portal_kind kind;
 };
 
 struct sdt_conn *sdt_conn_new(struct sdt_node *node, const struct sdt_protocol *protocol,
@@ -178,6 +196,8 @@ void sdt_conn_secured(struct sdt_conn *conn, const struct sdt_tls_peer *peer);
 /* Where to receive. Return: the number of vectors; 0 while it takes no input. */
 unsigned sdt_conn_input(struct sdt_conn *conn, struct iovec iov[2]);
 void sdt_conn_received(struct sdt_conn *conn, size_t bytes);
+/* Only counts input, for a transport without a byte stream. */
+void sdt_conn_heard(struct sdt_conn *conn, size_t bytes);
 /* What to send. Return: the number of vectors, at most @room, which is at least SDT_OUT_IOVS. */
 unsigned sdt_conn_output(struct sdt_conn *conn, struct iovec *iov, unsigned room);
 void sdt_conn_sent(struct sdt_conn *conn, size_t bytes);

@@ -108,6 +108,8 @@ struct sdt_node_ops {
  * @view: all nodes and publications; never NULL, and replaced by every update.
  * @self: this node in @view; NULL until the MDM has answered.
  * @counters: protocols count digest_errors and commands; conn.c counts the rest.
+ * @pinned_bytes_max, @pinned_host_bytes_max: for the RDMA connections that are logged in to
+ *	targets: in all, and of one host.
  */
 struct sdt_node {
 	const struct sdt_node_ops *ops;
@@ -118,6 +120,7 @@ struct sdt_node {
 	struct ash_list conns;	 /* struct sdt_conn.link, oldest first */
 	Pb__TargetCounters counters[SDT_PROTOCOLS];
 	struct sdt_refusal refusals[SDT_REFUSALS];
+	uint64_t pinned_bytes_max, pinned_host_bytes_max;
 	bool short_of_space; /* some pool is above a threshold */
 
 	struct ash_list dirty;

@@ -91,7 +91,7 @@ static int set_queue_count(struct nvme_request *req, struct nvme_controller *ctr
 	for (uint16_t id = 1; id <= ctrl->io_queues; id++)
 		if (nvme_controller_has_queue(ctrl, id))
 			return NVME_SEQUENCE_ERROR;
-	ctrl->io_queues = MIN(MIN(submission, completion) + 1, NVME_IO_QUEUES);
+	ctrl->io_queues = MIN(MIN(submission, completion) + 1, req->queue->transport->io_queues);
 	return get_feature(req, ctrl, NUMBER_OF_QUEUES);
 }
 

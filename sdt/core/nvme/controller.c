@@ -103,7 +103,7 @@ struct nvme_controller *nvme_controller_new(struct nvme_queue *admin, const uint
 		ctrl->admin = admin;
 		ctrl->target = target;
 		ctrl->id = id;
-		ctrl->io_queues = NVME_IO_QUEUES;
+		ctrl->io_queues = admin->transport->io_queues;
 		ctrl->heard = true;
 		memcpy(ctrl->host_id, host_id, sizeof(ctrl->host_id));
 		ash_list_init(&ctrl->queues);
@@ -146,11 +146,17 @@ bool nvme_controller_has_queue(const struct nvme_controller *ctrl, uint16_t id)
 bool nvme_controller_login(struct nvme_queue *q)
 {
 	struct nvme_controller *ctrl = q->controller;
+	const char *why;
 
 	if (q->authenticated)
 		return true;
 	if (nvme_controller_has_queue(ctrl, q->id))
 		return false;
+	why = q->transport->admit ? q->transport->admit(q) : NULL;
+	if (why) {
+		sdt_conn_refused(&q->conn, ctrl->target, q->conn.initiator, why);
+		return false;
+	}
 	/* A stranger may read its empty discovery log, within the limits that precede a login. */
 	if ((ctrl->target || nvme_discovery_knows_host(&q->conn)) && !sdt_conn_login(&q->conn))
 		return false;
@@ -175,7 +181,7 @@ void nvme_controller_reset(struct nvme_controller *ctrl)
 	close_io_queues(ctrl);
 	while (ctrl->event_request_count)
 		nvme_request_free(ctrl->event_requests[--ctrl->event_request_count]);
-	ctrl->io_queues = NVME_IO_QUEUES;
+	ctrl->io_queues = ctrl->admin->transport->io_queues;
 	ctrl->notices_enabled = ctrl->events_masked = 0;
 	ctrl->copies_across = false;
 }
@@ -207,7 +213,9 @@ static void on_accepted(struct sdt_conn *conn)
 
 	ash_list_init(&q->free);
 	ash_list_init(&q->starved);
-	nvme_tcp_start(q);
+	q->transport = conn->kind == ASH_PORTAL_RDMA ? &nvme_rdma_transport : &nvme_tcp_transport;
+	if (q->transport == &nvme_tcp_transport)
+		nvme_tcp_start(q);
 }
 
 static void on_changed(struct sdt_conn *conn)
@@ -230,8 +238,11 @@ static void on_tick(struct sdt_conn *conn, uint64_t now_ms)
 {
 	struct nvme_controller *ctrl = administered(conn);
 	char host[SDT_NAME_MAX + 1];
+	struct nvme_queue *q = nvme_queue_of(conn);
 	uint32_t timeout_ms;
 
+	if (q->transport->tick)
+		q->transport->tick(q, now_ms);
 	if (!ctrl || !ctrl->admin->authenticated)
 		return;
 	if (ctrl->unsettled)

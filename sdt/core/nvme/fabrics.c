@@ -40,7 +40,8 @@ static int join_controller(struct nvme_request *req, uint16_t id, struct nvme_co
 		return invalid(req, QUEUE_ID);
 	ctrl = nvme_controller_find(conn->target, nvme_get16(req->data + CONTROLLER_ID));
 	/* It may have ended a moment ago, so the host should try again. */
-	if (!ctrl || strcmp(ctrl->admin->conn.initiator, conn->initiator) != 0 ||
+	if (!ctrl || ctrl->admin->transport != req->queue->transport ||
+	    strcmp(ctrl->admin->conn.initiator, conn->initiator) != 0 ||
 	    memcmp(ctrl->host_id, req->data + HOST_ID, sizeof(ctrl->host_id)) != 0)
 		return invalid(req, IN_DATA | CONTROLLER_ID) & ~NVME_DNR;
 	if (id > ctrl->io_queues)
@@ -71,8 +72,8 @@ static const char *why_refused(const struct sdt_conn *conn, const struct sdt_tar
 {
 	const Pb__Initiator *known = target ? sdt_target_initiator(target, host) : NULL;
 
-	if (conn->tls && (strcmp(host, conn->tls_peer.host) != 0 ||
-			  strcmp(subsystem, conn->tls_peer.subsystem) != 0))
+	if (sdt_conn_has_tls(conn) && (strcmp(host, conn->tls_peer.host) != 0 ||
+				       strcmp(subsystem, conn->tls_peer.subsystem) != 0))
 		return "its TLS identity names another host or subsystem";
 	if (strcmp(subsystem, NVME_DISCOVERY_NQN) == 0)
 		return NULL;
@@ -80,7 +81,8 @@ static const char *why_refused(const struct sdt_conn *conn, const struct sdt_tar
 		return "not published to this host";
 	if (sdt_conn_suits(conn, known))
 		return NULL;
-	return conn->tls ? "wrong TLS key" : "it has a TLS key, but came to a portal without TLS";
+	return sdt_conn_has_tls(conn) ? "wrong TLS key"
+				      : "it has a TLS key, but came to a portal without TLS";
 }
 
 /* An unknown subsystem and one that is not published to the host get the same answer. */
@@ -116,6 +118,8 @@ static int connect_queue(struct nvme_request *req)
 		return NVME_CONNECT_FORMAT;
 	if (!last || last >= NVME_QUEUE_ENTRIES)
 		return invalid(req, QUEUE_SIZE);
+	if (q->transport->suits && !q->transport->suits(q, id, last + 1))
+		return invalid(req, q->transport->suits(q, id, 0) ? QUEUE_SIZE : QUEUE_ID);
 	if (!is_nqn(req->data + SUBSYSTEM_NQN))
 		return invalid(req, IN_DATA | SUBSYSTEM_NQN);
 	if (!is_nqn(req->data + HOST_NQN))
@@ -133,7 +137,7 @@ static int connect_queue(struct nvme_request *req)
 	q->no_flow_control = req->sqe[ATTRIBUTES] & DISABLE_FLOW_CONTROL;
 	nvme_controller_attach(ctrl, q);
 	req->result = ctrl->id;
-	if (ctrl->target && !q->conn.tls &&
+	if (ctrl->target && !sdt_conn_has_tls(&q->conn) &&
 	    sdt_target_initiator(ctrl->target, q->conn.initiator)->secret.len)
 		req->result |= AUTHENTICATION_REQUIRED;
 	else if (!nvme_controller_login(q))
@@ -144,6 +148,7 @@ static int connect_queue(struct nvme_request *req)
 static int execute_connect(struct nvme_request *req)
 {
 	struct sdt_conn *conn = &req->queue->conn;
+	uint64_t failures = sdt_conn_counters(conn)->login_failures;
 	int status;
 
 	/* Commands that were admitted earlier must not run as another kind of queue's. */
@@ -152,8 +157,7 @@ static int execute_connect(struct nvme_request *req)
 	status = connect_queue(req);
 	if (status == NVME_OK)
 		return NVME_OK;
-	if (status != NVME_CONNECT_INVALID_HOST) /* which bind_host() has counted */
-		sdt_conn_counters(conn)->login_failures++;
+	sdt_conn_counters(conn)->login_failures = failures + 1; /* some refusals count themselves */
 	nvme_respond(req, status);
 	sdt_conn_finish(conn);
 	return NVME_DEFERRED;

@@ -20,6 +20,7 @@ enum {
 	CNS_COMMAND_SET_CONTROLLER = 6,
 };
 
+enum { SGL_SUPPORTED = 1, SGL_KEYED = 1 << 2, SGL_OFFSETS = 1 << 20, SGL_TRANSPORT = 1 << 21 };
 enum { CONTROLLER_IO = 1, CONTROLLER_DISCOVERY = 2 };
 enum { DESCRIPTOR_NGUID = 2, DESCRIPTOR_UUID = 3 };
 
@@ -51,7 +52,8 @@ static void put_serial(uint8_t *field, const Pb__Publication *pub)
 	nvme_put_text(field, SERIAL_BYTES, serial);
 }
 
-static void describe_io_controller(struct nvme_id_controller *id, uint32_t namespaces)
+static void describe_io_controller(struct nvme_id_controller *id, uint32_t namespaces,
+				   const struct nvme_transport *transport)
 {
 	id->cmic = 0x0b; /* several ports and controllers, ANA */
 	id->oaes = htole32(NVME_NOTICE_NAMESPACE | NVME_NOTICE_ANA);
@@ -71,12 +73,12 @@ static void describe_io_controller(struct nvme_id_controller *id, uint32_t names
 	id->fuses = htole16(1);	  /* compare and write */
 	id->vwc = 0x06;		  /* no cache; Flush accepts the broadcast NSID */
 	id->acwu = htole16(SDT_ATOMIC_BYTES / SDT_SECTOR_BYTES - 1);
-	id->ioccsz = htole32((NVME_SQE_BYTES + NVME_CAPSULE_DATA_BYTES) / 16);
+	id->ioccsz = htole32((NVME_SQE_BYTES + transport->capsule_data_bytes) / 16);
 	id->iorcsz = htole32(1);
 }
 
 static void describe_controller(struct nvme_id_controller *id, const struct nvme_controller *ctrl,
-				const Pb__Publication *pub)
+				const Pb__Publication *pub, const struct nvme_transport *transport)
 {
 	put_serial(id->sn, pub);
 	nvme_put_text(id->mn, sizeof(id->mn), "Ashlar");
@@ -89,11 +91,12 @@ static void describe_controller(struct nvme_id_controller *id, const struct nvme
 	id->lpa = 0x04; /* offsets and long transfers */
 	id->kas = htole16(SDT_TICK_MS / 100);
 	id->maxcmd = htole16(NVME_QUEUE_ENTRIES);
-	id->sgls = htole32(1 | 1 << 20 | 1 << 21); /* offsets, transport descriptors */
+	id->sgls = htole32(SGL_SUPPORTED | SGL_OFFSETS |
+			   (transport->keyed ? SGL_KEYED : SGL_TRANSPORT));
 	snprintf(id->subnqn, sizeof(id->subnqn), "%s", pub ? pub->target_name : NVME_DISCOVERY_NQN);
 	id->msdbd = 1;
 	if (pub) {
-		describe_io_controller(id, ctrl->namespace_slots - 1);
+		describe_io_controller(id, ctrl->namespace_slots - 1, transport);
 	} else {
 		id->oaes = htole32(NVME_NOTICE_DISCOVERY);
 		id->cntrltype = CONTROLLER_DISCOVERY;
@@ -188,7 +191,7 @@ int nvme_identify(struct nvme_request *req)
 		return NVME_INVALID_FIELD;
 	switch (structure) {
 	case CNS_CONTROLLER:
-		describe_controller(data, ctrl, pub);
+		describe_controller(data, ctrl, pub, req->queue->transport);
 		return NVME_OK;
 	case CNS_NAMESPACE:
 	case CNS_DESCRIPTORS:

@@ -10,9 +10,9 @@
 
 #define RETAIN_EVENT (1u << 15)
 #define GROUPS_ONLY (1u << 8)
-#define TLS_PORT_ID 0x80u
 
-enum { TRANSPORT_TCP = 3 };
+enum { TRANSPORT_RDMA = 1, TRANSPORT_TCP = 3 };
+enum { RDMA_RELIABLE_CONNECTED = 1, RDMA_ANY_PROVIDER = 1, RDMA_IP_CM = 1 };
 enum { FAMILY_IPV4 = 1, FAMILY_IPV6 = 2 };
 enum { SUBSYSTEM_NVM = 2 };
 enum { SECURE_CHANNEL_REQUIRED = 1, FLOW_CONTROL_OPTIONAL = 4 };
@@ -56,8 +56,9 @@ bool nvme_discovery_knows_host(const struct sdt_conn *conn)
 }
 
 static void put_entry(struct nvme_discovery_entry *entry, const Pb__Publication *pub,
-		      const Pb__Portal *portal, uint16_t port_id, bool tls)
+		      const Pb__Portal *portal, uint16_t port_id, enum ash_portal_kind kind)
 {
+	bool tls = kind == ASH_PORTAL_TLS;
 	char service[16];
 
 	memset(entry, 0, sizeof(*entry));
@@ -67,6 +68,12 @@ static void put_entry(struct nvme_discovery_entry *entry, const Pb__Publication 
 	/* "TLS not required" would make nvme-cli 2.3 use TLS. */
 	entry->treq = FLOW_CONTROL_OPTIONAL | (tls ? SECURE_CHANNEL_REQUIRED : 0);
 	entry->sectype = tls ? SECURITY_TLS_1_3 : 0;
+	if (kind == ASH_PORTAL_RDMA) {
+		entry->trtype = TRANSPORT_RDMA;
+		entry->rdma_qptype = RDMA_RELIABLE_CONNECTED;
+		entry->rdma_prtype = RDMA_ANY_PROVIDER;
+		entry->rdma_cms = RDMA_IP_CM;
+	}
 	entry->portid = htole16(port_id);
 	entry->cntlid = UINT16_MAX; /* dynamic */
 	entry->asqsz = htole16(NVME_QUEUE_ENTRIES);
@@ -82,22 +89,24 @@ struct listing {
 };
 
 static void list_portals(struct listing *list, const struct sdt_target *target,
-			 const Pb__TargetNode *node, bool tls)
+			 const Pb__TargetNode *node, enum ash_portal_kind kind)
 {
-	const struct ash_portals portals = ash_node_portals(node, tls);
+	static const uint8_t first_port_id[] = {[ASH_PORTAL_RDMA] = 0x40, [ASH_PORTAL_TLS] = 0x80};
+	const struct ash_portals portals = ash_node_portals(node, kind);
 	const struct window *w = list->window;
 	struct nvme_discovery_entry entry;
 
 	for (size_t i = 0; i < portals.count; i++) {
 		uint64_t offset = (list->count + 1) * sizeof(entry);
 
-		if (!sdt_target_uses(target, node, portals.list[i]))
+		if (!ash_portal_listens(portals.list[i]) ||
+		    !sdt_target_uses(target, node, portals.list[i]))
 			continue;
 		list->count++;
 		if (w && (offset + sizeof(entry) <= w->offset || offset >= w->offset + w->bytes))
 			continue;
 		put_entry(&entry, target->pub, portals.list[i],
-			  node->index << 8 | (tls ? TLS_PORT_ID : 0) | i, tls);
+			  node->index << 8 | first_port_id[kind] | i, kind);
 		if (w)
 			copy_out(w, offset, &entry, sizeof(entry));
 		else
@@ -106,8 +115,8 @@ static void list_portals(struct listing *list, const struct sdt_target *target,
 }
 
 /*
- * A host gets only the kind of portal that admits it. Nodes that are down are left out: it would
- * wait minutes for each.
+ * A host gets only the kinds of portal that admit it. Nodes and portals that are down are left out:
+ * it would wait minutes for each.
  */
 static void list_entries(struct listing *list, const struct sdt_conn *conn)
 {
@@ -119,8 +128,9 @@ static void list_entries(struct listing *list, const struct sdt_conn *conn)
 			   ash_host_has_tls_key(sdt_target_initiator(target, conn->initiator));
 
 		for (size_t i = 0; target && i < view->n_nodes; i++)
-			if (view->nodes[i]->up)
-				list_portals(list, target, view->nodes[i], tls);
+			for (int kind = 0; view->nodes[i]->up && kind < ASH_PORTAL_KINDS; kind++)
+				if (tls == (kind == ASH_PORTAL_TLS))
+					list_portals(list, target, view->nodes[i], kind);
 	}
 }
 

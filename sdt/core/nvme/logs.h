@@ -29,8 +29,13 @@ struct nvme_discovery_entry {
 	NVME_UNUSED(64, 255);
 	char subnqn[256];
 	uint8_t traddr[256];
-	uint8_t sectype;
-	NVME_UNUSED(769, 1023);
+	union {
+		uint8_t sectype; /* TCP */
+		uint8_t rdma_qptype;
+	};
+	uint8_t rdma_prtype;
+	uint8_t rdma_cms;
+	NVME_UNUSED(771, 1023);
 };
 
 NVME_AT(nvme_discovery_entry, portid, 4);
@@ -40,6 +45,7 @@ NVME_AT(nvme_discovery_entry, trsvcid, 32);
 NVME_AT(nvme_discovery_entry, subnqn, 256);
 NVME_AT(nvme_discovery_entry, traddr, 512);
 NVME_AT(nvme_discovery_entry, sectype, 768);
+NVME_AT(nvme_discovery_entry, rdma_cms, 770);
 _Static_assert(sizeof(struct nvme_discovery_entry) == NVME_DISCOVERY_RECORD_BYTES, "size");
 
 /* The counters have 128 bits, of which the upper 64 stay zero. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * tcp.c frames PDUs and moves data; request.c takes a command from arrival to its handler, in
- * fabrics.c, auth.c, admin.c, identify.c, logs.c, io.c or reserve.c; controller.c ties a host's
+ * tcp.c and rdma.c carry capsules and data; request.c takes a command from arrival to its handler,
+ * in fabrics.c, auth.c, admin.c, identify.c, logs.c, io.c or reserve.c; controller.c ties a host's
  * queues together, and namespace.c ties a controller to the logical units.
  */
 #ifndef ASHLAR_SDT_CORE_NVME_NVME_INT_H
@@ -29,6 +29,11 @@
 #define NVME_LOGIN_ENTRIES 4u
 #define NVME_LOGIN_TRANSFER_BYTES 8192u
 
+/* RDMA pins a buffer for every capsule, so it offers less. */
+#define NVME_RDMA_IO_QUEUES 4u
+#define NVME_RDMA_CAPSULE_DATA_BYTES 4096u
+#define NVME_RDMA_LOGIN_BYTES (32u << 10) /* pinned per connection, until an I/O queue logs in */
+
 #define NVME_EVENT_REQUESTS 4u
 #define NVME_RESERVATION_NOTICES 16u
 #define NVME_HOST_ID_BYTES 16u
@@ -37,6 +42,28 @@
 #define NVME_DEFERRED (-1)
 
 struct nvme_queue;
+struct nvme_request;
+
+/**
+ * struct nvme_transport - the last three functions may be NULL.
+ * @keyed: data outside capsules has keyed descriptors instead of transport descriptors.
+ * @request_data: fills @req->data, then calls nvme_request_execute().
+ * @respond: sends the data, if any is due, and the completion. The request is then freed.
+ * @suits: whether the connection can carry the queue that a Connect command describes.
+ * @admit: the host has authenticated. Returns NULL, or as a literal why it must be refused.
+ */
+struct nvme_transport {
+	uint32_t capsule_data_bytes;
+	uint16_t io_queues;
+	bool keyed;
+	void (*request_data)(struct nvme_request *req);
+	void (*respond)(struct nvme_request *req, uint16_t status);
+	bool (*suits)(const struct nvme_queue *q, uint16_t id, uint16_t entries);
+	const char *(*admit)(struct nvme_queue *q);
+	void (*tick)(struct nvme_queue *q, uint64_t now_ms);
+};
+
+extern const struct nvme_transport nvme_tcp_transport, nvme_rdma_transport;
 
 enum nvme_request_state {
 	NVME_REQUEST_FREE,
@@ -59,7 +86,7 @@ struct nvme_request {
 	struct nvme_queue *queue;
 	uint16_t tag; /* index in queue->requests */
 	enum nvme_request_state state;
-	struct ash_list link; /* in queue->free or queue->starved */
+	struct ash_list link; /* in queue->free, queue->starved, or a list of rdma.c */
 	uint8_t sqe[NVME_SQE_BYTES];
 	uint8_t *buffer, *data, *extra;
 	uint32_t buffer_bytes, bytes, received, extra_bytes;
@@ -99,6 +126,8 @@ struct nvme_auth {
 /* A connection, which carries one queue pair. */
 struct nvme_queue {
 	struct sdt_conn conn;
+	const struct nvme_transport *transport;
+	struct nvme_rdma *rdma;		    /* while it has a queue pair */
 	struct nvme_controller *controller; /* from Connect on */
 	struct ash_list link;		    /* in controller->queues */
 	uint16_t id, entries, head;
@@ -113,7 +142,7 @@ struct nvme_queue {
 	uint32_t buffer_bytes;
 	struct nvme_request *fused_first; /* the last command, if it awaits its partner */
 
-	/* The PDU being received. */
+	/* TCP: the PDU being received. */
 	uint8_t pdu[NVME_IC_BYTES], digest[NVME_DIGEST_BYTES];
 	struct nvme_request *receiving;
 	uint8_t *payload;
@@ -211,6 +240,11 @@ static inline unsigned nvme_direction(const struct nvme_request *req)
 	       NVME_DIRECTION_MASK;
 }
 
+static inline bool nvme_returns_data(const struct nvme_request *req, uint16_t status)
+{
+	return status == NVME_OK && req->bytes && nvme_direction(req) == NVME_TO_HOST;
+}
+
 static inline struct nvme_queue *nvme_queue_of(struct sdt_conn *conn)
 {
 	return ash_container_of(conn, struct nvme_queue, conn);
@@ -223,11 +257,12 @@ static inline bool nvme_controller_ready(const struct nvme_controller *ctrl)
 
 /* tcp.c */
 void nvme_tcp_start(struct nvme_queue *q);
-void nvme_tcp_request_data(struct nvme_request *req);
-/* Sends the data, if any is due, and the completion. The request is then freed. */
-void nvme_respond(struct nvme_request *req, uint16_t status);
 
 /* request.c */
+/* Sends the data, if any is due, and the completion. The request is then freed. */
+void nvme_respond(struct nvme_request *req, uint16_t status);
+void nvme_put_completion(uint8_t cqe[NVME_CQE_BYTES], const struct nvme_request *req,
+			 uint16_t status);
 /* Return: NULL if the host has overrun the queue. */
 struct nvme_request *nvme_request_new(struct nvme_queue *q, const uint8_t *sqe,
 				      uint32_t capsule_bytes);

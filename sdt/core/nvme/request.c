@@ -66,6 +66,30 @@ struct nvme_request *nvme_request_new(struct nvme_queue *q, const uint8_t *sqe,
 	return req;
 }
 
+/* ------------------------------------------------------------ responses */
+
+void nvme_put_completion(uint8_t cqe[NVME_CQE_BYTES], const struct nvme_request *req,
+			 uint16_t status)
+{
+	const struct nvme_queue *q = req->queue;
+
+	nvme_put64(cqe, req->result);
+	nvme_put16(cqe + 8, q->no_flow_control ? UINT16_MAX : q->head);
+	nvme_put16(cqe + 10, q->id);
+	memcpy(cqe + 12, req->sqe + NVME_SQE_CID, 2);
+	nvme_put16(cqe + 14, status << 1);
+}
+
+void nvme_respond(struct nvme_request *req, uint16_t status)
+{
+	if (req->abandoned) {
+		nvme_request_free(req);
+		return;
+	}
+	req->state = NVME_REQUEST_RESPONDING;
+	req->queue->transport->respond(req, status);
+}
+
 /* ------------------------------------------------------------ execution */
 
 static int dispatch(struct nvme_request *req)
@@ -128,7 +152,8 @@ static void start_transfer(struct nvme_request *req)
 	req->buffer_bytes = req->bytes;
 	req->data = req->buffer = get_buffer(req->queue, req->bytes);
 	if (nvme_direction(req) == NVME_TO_CONTROLLER) {
-		nvme_tcp_request_data(req);
+		req->state = NVME_REQUEST_RECEIVING;
+		req->queue->transport->request_data(req);
 		return;
 	}
 	if (!req->queue->id || nvme_opcode(req) != NVME_READ)
@@ -138,9 +163,12 @@ static void start_transfer(struct nvme_request *req)
 
 static uint16_t parse_sgl(struct nvme_request *req)
 {
-	uint32_t bytes = nvme_get32(req->sqe + NVME_SQE_SGL_LENGTH);
-	uint64_t offset = nvme_get64(req->sqe + NVME_SQE_SGL_ADDRESS);
 	uint8_t type = req->sqe[NVME_SQE_SGL_TYPE];
+	bool keyed = type == NVME_SGL_KEYED || type == NVME_SGL_KEYED_INVALIDATE;
+	bool remote = req->queue->transport->keyed ? keyed : type == NVME_SGL_TRANSPORT;
+	uint32_t bytes =
+		nvme_get32(req->sqe + NVME_SQE_SGL_LENGTH) & (keyed ? 0xffffff : UINT32_MAX);
+	uint64_t offset = nvme_get64(req->sqe + NVME_SQE_SGL_ADDRESS);
 	unsigned direction = nvme_direction(req);
 
 	if (!bytes || !direction)
@@ -157,7 +185,7 @@ static uint16_t parse_sgl(struct nvme_request *req)
 		if (bytes > req->buffer_bytes - offset)
 			return NVME_SGL_LENGTH_INVALID;
 		req->data = req->buffer + offset;
-	} else if (type != NVME_SGL_TRANSPORT || req->buffer) {
+	} else if (!remote || req->buffer) {
 		return NVME_SGL_TYPE_INVALID;
 	}
 	req->bytes = bytes;
@@ -332,7 +360,7 @@ void nvme_queue_closed(struct nvme_queue *q)
 
 		if (req->state == NVME_REQUEST_SUBMITTED)
 			sdt_cmd_abort(&req->cmd);
-		else if (req->state == NVME_REQUEST_HELD || req->state == NVME_REQUEST_RECEIVING)
+		else if (req->state != NVME_REQUEST_FREE && req->state != NVME_REQUEST_FOLLOWING)
 			recycle(req);
 	}
 	release_if_idle(q);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Layouts and codes of the NVMe base, NVM command set and TCP transport specifications. */
+/* Layouts and codes of the NVMe base, NVM command set and transport specifications. */
 #ifndef ASHLAR_SDT_CORE_NVME_SPEC_H
 #define ASHLAR_SDT_CORE_NVME_SPEC_H
 
@@ -68,6 +68,7 @@ enum { NVME_F_HDGST = 1, NVME_F_DDGST = 2, NVME_F_LAST = 4, NVME_F_SUCCESS = 8 }
 #define NVME_COMMON_HEADER_BYTES 8u
 #define NVME_SHORT_HEADER_BYTES 24u /* of every PDU except commands and initialisation */
 #define NVME_SQE_BYTES 64u
+#define NVME_CQE_BYTES 16u
 #define NVME_COMMAND_HEADER_BYTES (NVME_COMMON_HEADER_BYTES + NVME_SQE_BYTES)
 #define NVME_IC_BYTES 128u
 #define NVME_DIGEST_BYTES 4u
@@ -82,6 +83,19 @@ enum nvme_fatal_error {
 	NVME_FES_UNSUPPORTED = 6,
 };
 
+/* ---------------------------------------------------------------- RDMA transport */
+
+enum nvme_rdma_rejection {
+	NVME_RDMA_ACCEPTED = 0,
+	NVME_RDMA_INVALID_LENGTH = 1,
+	NVME_RDMA_INVALID_FORMAT = 2,
+	NVME_RDMA_INVALID_QUEUE = 3,
+	NVME_RDMA_INVALID_SEND_SIZE = 4,
+	NVME_RDMA_INVALID_RECEIVE_SIZE = 5,
+	NVME_RDMA_NO_RESOURCES = 6,
+	NVME_RDMA_INVALID_READ_DEPTH = 7,
+};
+
 /* ---------------------------------------------------------------- commands */
 
 /* Byte offsets in a submission queue entry. */
@@ -93,11 +107,17 @@ enum {
 	NVME_SQE_FCTYPE = 4,
 	NVME_SQE_SGL_ADDRESS = 24,
 	NVME_SQE_SGL_LENGTH = 32,
+	NVME_SQE_SGL_KEY = 35, /* of a keyed descriptor, whose length has three bytes */
 	NVME_SQE_SGL_TYPE = 39,
 	NVME_SQE_SLBA = 40,
 };
 
-enum { NVME_SGL_IN_CAPSULE = 0x01, NVME_SGL_TRANSPORT = 0x5a };
+enum {
+	NVME_SGL_IN_CAPSULE = 0x01,
+	NVME_SGL_KEYED = 0x40,
+	NVME_SGL_KEYED_INVALIDATE = 0x4f,
+	NVME_SGL_TRANSPORT = 0x5a,
+};
 enum { NVME_FUSE_FIRST = 1, NVME_FUSE_SECOND = 2, NVME_FUSE_MASK = 3 };
 /* The two low bits of an opcode or a Fabrics command type. */
 enum { NVME_TO_CONTROLLER = 1, NVME_TO_HOST = 2, NVME_DIRECTION_MASK = 3 };

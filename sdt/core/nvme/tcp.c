@@ -57,11 +57,10 @@ static void on_requested(struct sdt_conn *conn, struct sdt_out *out)
 	out->iov_count = 0;
 }
 
-void nvme_tcp_request_data(struct nvme_request *req)
+static void request_data(struct nvme_request *req)
 {
 	struct nvme_queue *q = req->queue;
 
-	req->state = NVME_REQUEST_RECEIVING;
 	put_common_header(req->head, NVME_PDU_R2T, 0, NVME_SHORT_HEADER_BYTES, 0,
 			  NVME_SHORT_HEADER_BYTES + header_digest_bytes(q));
 	put_transfer(req->head, req, req->tag);
@@ -90,15 +89,10 @@ static uint32_t put_data_header(struct nvme_request *req)
 static uint32_t put_completion(uint8_t *pdu, const struct nvme_request *req, uint16_t status)
 {
 	const struct nvme_queue *q = req->queue;
-	uint8_t *cqe = pdu + NVME_COMMON_HEADER_BYTES;
 
 	put_common_header(pdu, NVME_PDU_RESPONSE, 0, NVME_SHORT_HEADER_BYTES, 0,
 			  NVME_SHORT_HEADER_BYTES + header_digest_bytes(q));
-	nvme_put64(cqe, req->result);
-	nvme_put16(cqe + 8, q->no_flow_control ? UINT16_MAX : q->head);
-	nvme_put16(cqe + 10, q->id);
-	memcpy(cqe + 12, req->sqe + NVME_SQE_CID, 2);
-	nvme_put16(cqe + 14, status << 1);
+	nvme_put_completion(pdu + NVME_COMMON_HEADER_BYTES, req, status);
 	return seal_header(q, pdu);
 }
 
@@ -107,18 +101,13 @@ static void on_responded(struct sdt_conn *conn, struct sdt_out *out)
 	nvme_request_free(ash_container_of(out, struct nvme_request, out));
 }
 
-void nvme_respond(struct nvme_request *req, uint16_t status)
+static void respond(struct nvme_request *req, uint16_t status)
 {
 	struct nvme_queue *q = req->queue;
 	struct sdt_out *out = &req->out;
-	bool with_data = status == NVME_OK && req->bytes && nvme_direction(req) == NVME_TO_HOST;
+	bool with_data = nvme_returns_data(req, status);
 	uint32_t tail_bytes = 0;
 
-	if (req->abandoned) {
-		nvme_request_free(req);
-		return;
-	}
-	req->state = NVME_REQUEST_RESPONDING;
 	out->iov_count = 0;
 	if (with_data) {
 		out->iov[out->iov_count++] = (struct iovec){req->head, put_data_header(req)};
@@ -133,6 +122,13 @@ void nvme_respond(struct nvme_request *req, uint16_t status)
 	out->release = on_responded;
 	sdt_conn_send(&q->conn, out);
 }
+
+const struct nvme_transport nvme_tcp_transport = {
+	.capsule_data_bytes = NVME_CAPSULE_DATA_BYTES,
+	.io_queues = NVME_IO_QUEUES,
+	.request_data = request_data,
+	.respond = respond,
+};
 
 /* @field: the byte offset of the offending field. The common header is quoted. */
 static void terminate(struct nvme_queue *q, enum nvme_fatal_error error, uint32_t field,

@@ -140,16 +140,24 @@ class NvmeTcp(Disk):
 class AshlarNvme(Disk):
     name, title = "ashlar-nvme", "nvme-tcp to ashlar-sdt, mirrored over two data servers"
     polling = "the target and the servers poll for 50 us before they sleep"
+    transport, portals = "tcp", "portals"
 
     def start(self):
         provide_devices(self.disks)
-        client.Cluster("--mdm", "1", "--sds", "2", "--targets", "1")
+        options = ["--nvme-rdma", roce_address()] if self.transport == "rdma" else []
+        client.Cluster("--mdm", "1", "--sds", "2", "--targets", "1", *options)
         client.create("v0", str(self.size))
         target = client.ashlar_json("target", "publish", "v0", "--protocol", "nvme-tcp", "--initiator", HOST_NQN)
         wait_for("the target", 60, lambda: client.ashlar_json("target", "show", "v0")["state"] == "served")
-        address, _, port = target["portals"][0].rpartition(":")
-        run("modprobe", "nvme-tcp")
-        self.device = connect_nvme(f"nqn={target['target']},transport=tcp,traddr={address},trsvcid={port},hostnqn={HOST_NQN}")
+        address, _, port = target[self.portals][0].rpartition(":")
+        run("modprobe", f"nvme-{self.transport}")
+        self.device = connect_nvme(f"nqn={target['target']},transport={self.transport},traddr={address},trsvcid={port},"
+                                   f"hostnqn={HOST_NQN}")
+
+
+class AshlarNvmeRdma(AshlarNvme):
+    name, title = "ashlar-nvme-rdma", "nvme-rdma to ashlar-sdt over Soft-RoCE, mirrored over two data servers"
+    transport, portals = "rdma", "rdma_portals"
 
 
 class NvmeTcpDigest(NvmeTcp):
@@ -201,4 +209,4 @@ class Drbd(Disk):
         self.device = "/dev/drbd0"
 
 
-ALL = {p.name: p for p in (Raw, NvmeTcp, NvmeTcpDigest, NvmeRdma, Ashlar, AshlarRdma, AshlarNvme, Nbd, Drbd)}
+ALL = {p.name: p for p in (Raw, NvmeTcp, NvmeTcpDigest, NvmeRdma, Ashlar, AshlarRdma, AshlarNvme, AshlarNvmeRdma, Nbd, Drbd)}

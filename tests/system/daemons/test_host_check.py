@@ -51,7 +51,7 @@ def test_roles_select_the_checks():
     assert list(check("mdm", "gateway", prefix=denied())) == ["clock"]
     assert list(check("mdm", "sds")) == ["io_uring", "locked_memory", "rdma", "clock"]
     everything = check()
-    assert len(everything) == 7 and everything["io_uring"].startswith("ok")
+    assert len(everything) == 8 and everything["io_uring"].startswith("ok")
     assert everything["kernel_headers"].startswith("warning")
     refused = run([f"{BIN}/ashlar", "host", "check", "--role", "tape", "--role", "sds"])
     assert refused.returncode == 2 and "gateway" in refused.stderr
@@ -135,6 +135,10 @@ def test_secure_boot(setup, expected):
     (PORT % "4: ACTIVE" + "hide /dev; put /dev/infiniband/rdma_cm x", "warning.*no provider")])
 def test_rdma(setup, expected):
     assert re.match(expected, check("sds", setup=setup)["rdma"])
+
+
+def test_a_target_node_needs_no_adapter():
+    assert check("sdt", setup="hide /dev")["nvme_rdma"].startswith("ok: no usable adapter")
 
 
 def test_an_sds_with_an_adapter_but_no_rdma_libraries_listens_on_tcp(tmp_path):

@@ -221,6 +221,68 @@ static void a_tls_key_needs_the_feature_and_an_owner_with_a_tls_portal(void **st
 	assert_false(mdm_node_can_serve(d.c.st, mdm_target_node(d.c.st, nodes[1]), pub));
 }
 
+/* For @ms, both nodes report a TCP and an RDMA portal. Those of @failed (a bit per node) are down.
+ */
+static void pass_with_rdma(struct desk_client *clients[2], unsigned failed, unsigned ms)
+{
+	Pb__TargetHeartbeat beat = PB__TARGET_HEARTBEAT__INIT;
+	Pb__Portal tcp = PB__PORTAL__INIT, rdma;
+	Pb__Request req = PB__REQUEST__INIT;
+
+	tcp.protocol = PB__TARGET_PROTOCOL__TARGET_NVME_TCP;
+	tcp.host = (char *)"192.0.2.1";
+	tcp.port = 4420;
+	rdma = tcp;
+	beat.portals = (Pb__Portal *[]){&tcp};
+	beat.rdma_portals = (Pb__Portal *[]){&rdma};
+	beat.n_portals = beat.n_rdma_portals = 1;
+	req.r_case = PB__REQUEST__R_TARGET_HEARTBEAT;
+	req.target_heartbeat = &beat;
+	for (unsigned passed = 0; passed < ms; passed += 200) {
+		for (unsigned i = 0; i < 2; i++) {
+			rdma.problem = (char *)(failed >> i & 1 ? "no adapter" : "");
+			assert_int_equal(desk_ask(clients[i], &req), 0);
+		}
+		desk_pass(&d, 200);
+	}
+}
+
+static void rdma_portals_need_the_feature_and_volumes_leave_a_failed_one(void **state)
+{
+	struct desk_client *clients[] = {connect_node(80), connect_node(81)};
+	COMMAND(cmd, c, Publish, PUBLISH, CMD_PUBLISH, publish);
+	Pb__Initiator host = PB__INITIATOR__INIT;
+	const Pb__Publication *pub;
+	uint64_t generation;
+	unsigned first;
+
+	d.c.st->system->features &= ~ASH_GATE_NVME_RDMA;
+	pass_with_rdma(clients, 0, 1000);
+	assert_int_equal(mdm_target_node(d.c.st, nodes[0])->n_rdma_portals, 0);
+	d.c.st->system->features |= ASH_GATE_NVME_RDMA;
+	pass_with_rdma(clients, 0, 1000);
+	assert_int_equal(mdm_target_node(d.c.st, nodes[0])->n_rdma_portals, 1);
+
+	assert_int_equal(add_volume(&d.c, "v2", d.c.pool, 8 << 20, true), 0);
+	host.name = (char *)"nqn.2026-01.com.example:host";
+	c.volume = d.c.res.id;
+	c.protocol = PB__TARGET_PROTOCOL__TARGET_NVME_TCP;
+	c.initiators = (Pb__Initiator *[]){&host};
+	c.n_initiators = 1;
+	must(&d.c, &cmd);
+	pub = mdm_publication(d.c.st, c.volume);
+	first = pub->owner == nodes[1];
+	generation = pub->generation;
+	pass_with_rdma(clients, 1u << !first, 1000);
+	pass_with_rdma(clients, 3, 5000);
+	assert_int_equal(pub->generation, generation); /* no node is better */
+	pass_with_rdma(clients, 1u << first, 5000);
+	assert_int_equal(pub->owner, nodes[!first]);
+	generation = pub->generation;
+	pass_with_rdma(clients, 1u << first, 20000);
+	assert_int_equal(pub->generation, generation);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -229,6 +291,7 @@ int main(void)
 		TEST(both_volumes_move_and_a_stale_decision_is_ignored),
 		TEST(a_new_secret_keeps_the_other_settings_and_awaits_the_owner),
 		TEST(a_tls_key_needs_the_feature_and_an_owner_with_a_tls_portal),
+		TEST(rdma_portals_need_the_feature_and_volumes_leave_a_failed_one),
 		TEST(only_orphan_reservation_volumes_are_swept),
 		TEST(an_owner_is_not_fenced_for_a_node_that_is_silent_too),
 	};

@@ -6,9 +6,10 @@ ashlar_unit_test(test_sdt_lu SOURCES test_sdt_lu.c LIBS ashlar_sdt_lu_rig)
 ashlar_library(ashlar_sdt_node_rig node_rig.c)
 target_link_libraries(ashlar_sdt_node_rig PUBLIC ashlar_sdt_node ashlar_sdt_lu_rig)
 
-ashlar_library(ashlar_sdt_nvme_host nvme_host.c)
+ashlar_library(ashlar_sdt_nvme_host nvme_host.c rdma_host.c)
 target_link_libraries(ashlar_sdt_nvme_host PUBLIC ashlar_sdt_nvme ashlar_sdt_node_rig)
 ashlar_unit_test(test_sdt_nvme SOURCES test_sdt_nvme.c LIBS ashlar_sdt_nvme_host)
+ashlar_unit_test(test_sdt_rdma SOURCES test_sdt_rdma.c LIBS ashlar_sdt_nvme_host)
 
 ashlar_library(ashlar_sdt_iscsi_host iscsi_host.c)
 target_link_libraries(ashlar_sdt_iscsi_host PUBLIC ashlar_sdt_iscsi ashlar_sdt_node_rig)

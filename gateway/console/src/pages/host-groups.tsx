@@ -103,6 +103,7 @@ interface Described {
   state: string;
   portals: string[];
   tls_portals: string[];
+  rdma_portals: string[];
 }
 
 function portalsOf({ protocol }: pb.Publication, texts: string[] = []): pb.Portal[] {
@@ -132,7 +133,11 @@ function Group({ group, target, ...known }: Known & { group: pb.HostGroup; targe
     action("Rename", "frontend", () => rename(HOST_GROUP, group)),
     action("Delete", "frontend", remove, { blocked: members.length ? "Unpublish its volumes first" : undefined }),
   ];
-  const portals = { portals: portalsOf(target, data?.portals), tls_portals: portalsOf(target, data?.tls_portals) };
+  const portals = {
+    portals: portalsOf(target, data?.portals),
+    tls_portals: portalsOf(target, data?.tls_portals),
+    rdma_portals: portalsOf(target, data?.rdma_portals),
+  };
   return (
     <Item
       title={[group.name, " ", data && <Badge key="state" state={data.state} />]}

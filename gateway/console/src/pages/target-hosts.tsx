@@ -105,15 +105,17 @@ const authentication = (each: pb.Initiator) =>
 function connectCommands({ protocol, target_name }: pb.Publication, host: pb.Initiator, all: Portals) {
   const portals = host.tls ? all.tls_portals : all.portals;
   if (protocol === "TARGET_NVME_TCP") {
-    const paths = portals.map(
-      (portal) =>
-        `nvme connect -t tcp -a ${portal.host} -s ${portal.port} -n ${target_name} --hostnqn ${host.name} ` +
-        "--ctrl-loss-tmo=-1 --reconnect-delay=1 --keep-alive-tmo=5" +
-        (host.tls ? " --tls" : host.has_secret ? " --dhchap-secret SECRET" : "") +
-        (host.has_target_secret ? " --dhchap-ctrl-secret TARGET_SECRET" : ""),
-    );
+    const connect = (transport: string) => (portal: pb.Portal) =>
+      `nvme connect -t ${transport} -a ${portal.host} -s ${portal.port} -n ${target_name} --hostnqn ${host.name} ` +
+      "--ctrl-loss-tmo=-1 --reconnect-delay=1 --keep-alive-tmo=5" +
+      (host.tls ? " --tls" : host.has_secret ? " --dhchap-secret SECRET" : "") +
+      (host.has_target_secret ? " --dhchap-ctrl-secret TARGET_SECRET" : "");
+    const paths = portals.map(connect("tcp"));
     const names = `--hostnqn ${host.name} --subsysnqn ${target_name}`;
-    return host.tls ? [`nvme check-tls-key --insert --identity 1 ${names} --keydata SECRET`, ...paths] : paths;
+    if (host.tls) return [`nvme check-tls-key --insert --identity 1 ${names} --keydata SECRET`, ...paths];
+    const rdma = all.rdma_portals.map(connect("rdma"));
+    const note = paths.length > 0 && rdma.length > 0 ? ["# With an RDMA adapter, instead or in addition:"] : [];
+    return [...paths, ...note, ...rdma];
   }
   const node = `iscsiadm -m node -T ${target_name}`;
   const auth = (name: string, value: string) => `${node} -o update -n node.session.auth.${name} -v ${value}`;
@@ -125,13 +127,14 @@ function connectCommands({ protocol, target_name }: pb.Publication, host: pb.Ini
   return [...lines, `${node} -o update -n node.startup -v automatic`, `${node} --login`];
 }
 
-export type Portals = Pick<pb.TargetNode, "portals" | "tls_portals">;
+export type Portals = Pick<pb.TargetNode, "portals" | "tls_portals" | "rdma_portals">;
 
-export const hostFacts = (target: pb.Publication, { portals, tls_portals }: Portals) => ({
+export const hostFacts = (target: pb.Publication, { portals, tls_portals, rdma_portals }: Portals) => ({
   Sessions: target.sessions,
   "Target name": target.target_name,
   Portals: portals.map(endpoint).join(", ") || "–",
   ...(tls_portals.length > 0 && { "TLS portals": tls_portals.map(endpoint).join(", ") }),
+  ...(rdma_portals.length > 0 && { "RDMA portals": rdma_portals.map(endpoint).join(", ") }),
   Initiators: target.initiators.map((each) => `${each.name} (${authentication(each)})`).join(", ") || "–",
   "Last refused login": target.refused
     ? `${target.refused.initiator} from ${target.refused.address}: ${target.refused.reason}`

@@ -109,6 +109,8 @@ function Node({ node }: { node: pb.TargetNode }) {
   ];
   const sessions = node.counters.reduce((sum, each) => sum + each.sessions, 0);
   const encrypted = node.counters.reduce((sum, each) => sum + each.tls_sessions, 0);
+  const overRdma = node.counters.reduce((sum, each) => sum + each.rdma_sessions, 0);
+  const down = node.rdma_portals.filter((each) => each.problem);
   return (
     <Item
       title={[node.name, " ", <Badge key="state" state={stateOf(node)} />]}
@@ -118,10 +120,17 @@ function Node({ node }: { node: pb.TargetNode }) {
         {[
           ...node.portals.map((each) => `${labelOf(PROTOCOLS, each.protocol)} ${endpoint(each)}`),
           ...node.tls_portals.map((each) => `NVMe/TCP with TLS ${endpoint(each)}`),
-          plural(sessions, "session") + (encrypted ? `, ${encrypted} with TLS` : ""),
+          ...node.rdma_portals.map((each) => `NVMe over RDMA ${endpoint(each)}`),
+          plural(sessions, "session") +
+            (encrypted ? `, ${encrypted} with TLS` : "") +
+            (overRdma ? `, ${overRdma} over RDMA` : ""),
         ].join(" · ")}
       </span>
       {node.up && <Alert message={FAULTS[node.fault]} />}
+      {node.up &&
+        down.map((each) => (
+          <Alert key={endpoint(each)} message={`RDMA portal ${endpoint(each)} is down: ${each.problem}`} />
+        ))}
     </Item>
   );
 }
@@ -139,9 +148,13 @@ export function Published({ cluster, unit, targets }: { cluster: Cluster; unit: 
     action("Unpublish", "frontend", () => unpublish(unit)),
   ];
   const state = cluster.states.publications[unit.volume] ?? "opening";
-  const portalsOf = (kind: "portals" | "tls_portals") =>
+  const portalsOf = (kind: "portals" | "tls_portals" | "rdma_portals") =>
     nodes.flatMap((node) => node[kind]).filter((portal) => portal.protocol === unit.protocol);
-  const portals = { portals: portalsOf("portals"), tls_portals: portalsOf("tls_portals") };
+  const portals = {
+    portals: portalsOf("portals"),
+    tls_portals: portalsOf("tls_portals"),
+    rdma_portals: unit.initiators.every((each) => each.tls) ? [] : portalsOf("rdma_portals"),
+  };
   return (
     <Item
       title={[<Link key="volume" to="volumes" id={unit.volume} />, " ", <Badge key="state" state={state} />]}

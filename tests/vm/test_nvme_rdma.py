@@ -1,0 +1,151 @@
+# SPDX-License-Identifier: MIT
+"""What only NVMe over RDMA has, with Linux's host over Soft-RoCE. test_targets.py runs its NVMe tests over RDMA too."""
+import os
+import pathlib
+import re
+from collections.abc import Iterator
+
+import pytest
+
+from lib.vm import guest
+from lib.vm.initiator import Initiator
+from lib.vm.rdma_targets import RdmaCluster
+from lib.wait import wait_in_guest
+
+pytestmark = [pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")]
+
+NQN = "nqn.2026-01.com.example:guest"
+RECONNECTS = 200
+DISKS = "/dev/nvme0n1", "/dev/nvme0n2"
+FIO = ("fio --name=load --size=8M --rw=randwrite --bsrange=512-1m --ioengine=libaio --direct=1 --iodepth=32 "
+       "--verify=crc32c --verify_fatal=1 --verify_state_save=0")
+
+
+@pytest.fixture(name="cluster")
+def fixture_cluster(tmp_path: pathlib.Path) -> Iterator[RdmaCluster]:
+    cluster = RdmaCluster(tmp_path / "cluster", "--secure", "--netns", "--targets", "2", "--mdm", "1", "--pgs", "32")
+    yield cluster
+    cluster.down()
+
+
+class Host:
+    """The guest, as the only host of a group with two volumes."""
+
+    def __init__(self, vm: Initiator, cluster: RdmaCluster) -> None:
+        self.vm, self.cluster = vm, cluster
+        cluster.ashlar("host-group", "create", "g", "--protocol", "nvme-tcp")
+        cluster.ashlar("host-group", "add-host", "g", "--initiator", NQN, "--insecure")
+        for name in ("v1", "v2"):
+            cluster.ashlar("volume", "create", name, "--size", "32MiB")
+            cluster.ashlar("target", "publish", name, "--host-group", "g")
+        self.commands = re.findall(r"nvme connect .*", cluster.run("host-group", "show", "g").stdout)
+        vm.sh("""udevadm control --exit; modprobe nvme_tcp; mkdir -p /etc/nvme
+            cat /proc/sys/kernel/random/uuid >/etc/nvme/hostid; head -c 3M /dev/urandom >/run/data""")
+
+    def owner(self, other_than: str | None = None) -> str:
+        def served() -> str | None:
+            shown = self.cluster.ashlar("target", "show", "v1")
+            return shown["owner"] if shown["state"] == "served" and shown["owner"] != other_than else None
+        return str(wait_in_guest("the volume to be served", 30, served))
+
+    def connect(self, transport: str, controllers: int) -> None:
+        self.vm.sh("\n".join(command for command in self.commands if f"-t {transport}" in command))
+        self.wait_for_paths(controllers)
+
+    def wait_for_paths(self, controllers: int) -> None:
+        expected = ["inaccessible"] * controllers + ["live"] * controllers + ["optimized"] * controllers
+        wait_in_guest(f"{controllers} controllers", 30, lambda: expected == sorted(self.vm.attempt(
+            f"sleep 0.5; test -b {DISKS[0]} -a -b {DISKS[1]}; cd /sys/class/nvme; "
+            "cat */state */nvme*/ana_state")[1].split()))
+
+    def controller(self, transport: str, node: str) -> str:
+        return str(self.vm.sh(f"""cd /sys/class/nvme; for each in *; do
+            ! grep -qx {transport} $each/transport || ! grep -q ^traddr={self.cluster.address(node)}, $each/address ||
+            echo $each; done""").strip())
+
+    def resources(self, node: str) -> tuple[int, int, int]:
+        """The node's memory regions, queue pairs and pinned KiB, as the kernel counts them."""
+        device = f"rxe_{self.cluster.netdev(node)}"
+        shown = self.vm.sh(f"rdma resource show {device} || :; grep VmPin /proc/$(cat /run/{node}.pid)/status")
+        regions, pairs, pinned = (re.search(rf"\b{name}\s+(\d+)", shown) for name in ("mr", "qp", "VmPin:"))
+        assert pinned
+        return int(regions[1]) if regions else 0, int(pairs[1]) if pairs else 0, int(pinned[1])
+
+    def check_data(self) -> None:
+        self.vm.sh(f"dd if={DISKS[1]} bs=1M count=3 iflag=direct | cmp - /run/data")
+
+
+def transfer_and_copy(host: Host) -> None:
+    host.vm.sh(f"""{FIO} --filename={DISKS[0]}; dd if=/run/data of={DISKS[1]} bs=1M oflag=direct
+        nvme copy {DISKS[1]} --sdlba=16384 --slbs=0,2048 --blocks=2047,4095
+        dd if={DISKS[1]} bs=1M skip=8 count=3 iflag=direct | cmp - /run/data""")
+
+
+def make_mistakes(host: Host) -> None:
+    node = host.owner()
+    log = pathlib.Path(host.vm.out, f"{node}.log")
+    logged, said = len(log.read_text()), len(host.vm.console())
+    shown = host.vm.sh(f"{guest.TOP}/build/bin/nvme_rdma_probe {host.cluster.address(node)} 4420 format short long key")
+    assert shown.splitlines() == ["format: rejected with 2", "short: disconnected",
+                                  "long: disconnected", "key: disconnected"]
+    assert re.search("shorter than a command.*key is invalid", log.read_text()[logged:], re.S)
+    host.check_data()
+    assert "error recovery" not in host.vm.console()[said:]
+
+
+def use_both_transports(host: Host) -> None:
+    """Round-robin spreads each load over the owner's TCP and RDMA controllers, also through a planned move."""
+    host.connect("tcp", 4)
+    node = host.owner()
+    host.vm.sh(f"""echo round-robin | tee /sys/class/nvme-subsystem/*/iopolicy
+        {FIO} --filename={DISKS[0]} --bsrange=4k-64k""")
+    for transport in ("tcp", "rdma"):
+        stat = host.vm.sh(f"cat /sys/class/nvme/{host.controller(transport, node)}/nvme*n1/stat").split()
+        assert int(stat[0]) > 10 and int(stat[4]) > 10, f"reads and writes over {transport}"
+    host.vm.sh(f"""(until [ -e /run/stop ]; do {FIO} --filename={DISKS[0]} --randseed=$(date +%s) >/run/fio 2>&1 ||
+        {{ cp /run/fio /run/failed; break; }}; touch /run/round; done; touch /run/done) &
+        until [ -e /run/round -o -e /run/done ]; do sleep 0.5; done""")
+    host.cluster.ashlar("host-group", "move", "g", *(host.cluster.ports_of.keys() - {node}))
+    host.owner(other_than=node)
+    host.vm.sh("touch /run/stop; until [ -e /run/done ]; do sleep 0.5; done; ! grep -s . /run/failed")
+    for each in host.cluster.ports_of:
+        host.vm.sh(f"nvme disconnect -d {host.controller('tcp', each)}")
+    host.cluster.ashlar("host-group", "move", "g", "--unpin")
+
+
+def reconnect(host: Host) -> None:
+    node = host.owner()
+    before = host.resources(node)
+    assert before[0] == 3  # the admin queue's region, and two of the I/O queue
+    host.vm.sh(f"""for i in $(seq {RECONNECTS}); do
+        echo 1 >/sys/class/nvme/{host.controller("rdma", node)}/reset_controller; done""", 1800)
+    wait_in_guest("the former resources", 20, lambda: host.resources(node) == before)
+    host.check_data()
+
+
+def remove_the_adapter(host: Host) -> None:
+    cluster, node = host.cluster, host.owner()
+    before, netdev = host.resources(node), cluster.netdev(node)
+    host.vm.sh(f"rdma link delete rxe_{netdev}")
+    host.owner(other_than=node)
+    host.check_data()
+    assert host.resources(node) == (0, 0, 0)
+    assert "TARGET_PORTAL_DOWN" in [reason["code"] for reason in cluster.status()["reason_details"]]
+    host.vm.sh(f"rdma link add rxe_{netdev} type rxe netdev {netdev}; chmod a+rw /dev/infiniband/*")
+    host.wait_for_paths(2)
+    wait_in_guest("the former resources", 20, lambda: host.resources(node) == before)
+    wait_in_guest("the event", 10, lambda: "TARGET_PORTAL_UP" in cluster.run("event", "list").stdout)
+
+
+def test_a_host_group_over_rdma(cluster: RdmaCluster, tmp_path: pathlib.Path) -> None:
+    with Initiator(tmp_path / "guest", cluster).booted() as vm:
+        cluster.move_targets(vm)
+        assert cluster.address("sdt1") in vm.sh(f"{cluster.bin}/ashlar host check --role sdt | grep -A1 ^nvme_rdma")
+        host = Host(vm, cluster)
+        host.connect("rdma", 2)
+        for step in (transfer_and_copy, make_mistakes, use_both_transports, reconnect, remove_the_adapter):
+            print(step.__name__, flush=True)
+            step(host)
+        vm.sh("nvme disconnect-all")
+        for node in cluster.ports_of:
+            wait_in_guest("the memory to be returned", 20, lambda node=node: host.resources(node)[::2] == (0, 0))

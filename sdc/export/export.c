@@ -90,6 +90,11 @@ void sdc_session_end(struct sdc_session *session)
 		ash_list_push_back(&session->exp->orphans, l);
 }
 
+void sdc_session_reset(struct sdc_session *session)
+{
+	session->losses = session->exp->losses;
+}
+
 /* ------------------------------------------------------------ requests */
 
 /*
@@ -140,19 +145,17 @@ static void release_reads(struct sdc_export *exp)
 
 /*
  * The data client reports a loss once, to the flushes that are waiting then. The lost writes may
- * have been any session's.
+ * have been any session's. Its other flush errors end the open.
  */
 static int flush_status(struct sdc_request *req, int status)
 {
-	struct sdc_session *session = req->session;
-	struct sdc_export *exp = session->exp;
+	struct sdc_export *exp = req->session->exp;
 
-	if (status && req->losses == exp->losses)
+	if (status) {
 		exp->losses++;
-	else if (!status && session->losses != exp->losses)
-		status = -EIO;
-	session->losses = exp->losses;
-	return status;
+		return status;
+	}
+	return req->losses == exp->losses ? 0 : -EIO;
 }
 
 static void on_io(struct sdc_io *io, int status)
@@ -171,7 +174,7 @@ static void on_io(struct sdc_io *io, int status)
 	req->done(req, status);
 }
 
-void sdc_session_submit(struct sdc_session *session, struct sdc_request *req)
+static void submit(struct sdc_session *session, struct sdc_request *req, uint32_t losses)
 {
 	struct sdc_export *exp = session->exp;
 	struct sdc_io *io = &req->io;
@@ -182,7 +185,7 @@ void sdc_session_submit(struct sdc_session *session, struct sdc_request *req)
 	io->done = on_io;
 	if (io->kind == SDC_FLUSH) {
 		io->offset = io->bytes = 0;
-		req->losses = exp->losses;
+		req->losses = losses;
 	} else if (sdc_kind_is_change(io->kind)) {
 		ash_list_push_back(&session->changes, &req->link);
 	} else if (overlaps_orphan(exp, io)) {
@@ -190,6 +193,17 @@ void sdc_session_submit(struct sdc_session *session, struct sdc_request *req)
 		return;
 	}
 	start(exp, req);
+}
+
+void sdc_session_submit(struct sdc_session *session, struct sdc_request *req)
+{
+	submit(session, req, session->losses);
+}
+
+void sdc_session_flush_since(struct sdc_session *session, struct sdc_request *req, uint32_t losses)
+{
+	req->io = (struct sdc_io){.kind = SDC_FLUSH};
+	submit(session, req, losses);
 }
 
 void sdc_request_cancel(struct sdc_request *req)

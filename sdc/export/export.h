@@ -2,7 +2,8 @@
 /*
  * The data-path rules that every block protocol needs, so that a front end only translates:
  *
- * - Lost unflushed writes are reported to every session of the export, at its next flush.
+ * - Once a flush has failed, every flush fails in each session that existed then. A session may
+ *   stand for many users, such as a guest's file systems, and any of them may have lost writes.
  * - A read waits for overlapping writes that an ended session left in flight.
  * - When an export loses its volume, its sessions end, because their caches may be stale.
  *
@@ -58,7 +59,7 @@ struct sdc_export {
 	struct ash_list sessions;
 	struct ash_list orphans; /* changes in flight whose session has ended */
 	struct ash_list held;	 /* reads that wait for an orphan */
-	uint32_t losses;	 /* of unflushed writes, as reported by flushes */
+	uint32_t losses;	 /* flushes that the data client has failed */
 	uint64_t buffer_bytes;	 /* held by its sessions */
 };
 
@@ -78,7 +79,7 @@ struct sdc_session {
 	struct ash_list link;
 	struct ash_list changes; /* in flight */
 	uint32_t in_flight;
-	uint32_t losses; /* the export's that the client was told of, or that preceded it */
+	uint32_t losses; /* the export's when the session began or was reset */
 	uint64_t buffer_bytes;
 	bool active; /* begun and not ended */
 };
@@ -96,7 +97,7 @@ struct sdc_request {
 	const struct sdc_extent *extents;
 	unsigned extent_count;
 
-	uint32_t losses; /* the export's at submission */
+	uint32_t losses; /* a flush fails if the export's differ from these */
 	struct sdc_session *session;
 	struct ash_list link;
 };
@@ -131,8 +132,15 @@ void sdc_session_begin(struct sdc_session *session, struct sdc_export *exp,
 		       const struct sdc_session_ops *ops);
 /* Requests in flight still complete. Accepts an ended or zeroed session. */
 void sdc_session_end(struct sdc_session *session);
+/* The client has forgotten all that it had written, as in a reboot. Its flushes succeed again. */
+void sdc_session_reset(struct sdc_session *session);
 /* @session must be active. @req->done is never called before this returns. */
 void sdc_session_submit(struct sdc_session *session, struct sdc_request *req);
+/*
+ * Submits a flush that answers only for the changes submitted since the export had @losses. For a
+ * front end that makes each command durable before it completes.
+ */
+void sdc_session_flush_since(struct sdc_session *session, struct sdc_request *req, uint32_t losses);
 /*
  * For a request in flight; both do nothing unless it waits for a QoS limit. It then completes with
  * -ECANCELED, from a later turn, or goes ahead of the others.

@@ -38,6 +38,8 @@
  * followed the other, in the order of submission where they overlap. A write that has completed is
  * seen by every later read and survives the loss of any one server. It survives the power loss of
  * all servers once a flush that was submitted after its completion has completed (or with ASH_FUA).
+ * If the servers lose such writes before, the flushes in flight or the next one give -EIO, and
+ * later ones succeed: a program must pass that error on to all users of the open.
  * A write that ended with an error may have happened wholly, in part, or not at all.
  */
 #ifndef ASHLAR_SDC_LIB_ASHLAR_H

@@ -65,6 +65,18 @@ void vhost_device_rejoin(struct vhost_device *dev)
 {
 	if (!dev->session.active && !dev->exp->withdrawn)
 		sdc_session_begin(&dev->session, dev->exp, &session_ops);
+	sdc_session_reset(&dev->session);
+	vhost_device_set_flush_failed(dev, false);
+}
+
+void vhost_device_fail_flushes(struct vhost_device *dev)
+{
+	if (dev->flush_failed)
+		return;
+	vhost_device_set_flush_failed(dev, true);
+	dev->ops->report(dev, ASH_LOG_ERROR, "vhost_flush_failed",
+			 "note=\"writes that the guest had not flushed may be lost; its flushes "
+			 "fail until it has restarted\"");
 }
 
 bool vhost_device_own_journal(struct vhost_device *dev)
@@ -171,11 +183,8 @@ static void on_flushed(struct sdc_request *request, int status)
 {
 	struct vhost_device *dev = ash_container_of(request, struct vhost_device, flush);
 
-	if (status) {
-		vhost_device_set_flush_failed(dev, true);
-		dev->ops->report(dev, ASH_LOG_ERROR, "vhost_flush_failed",
-				 "note=\"writes that the guest had not flushed may be lost\"");
-	}
+	if (status)
+		vhost_device_fail_flushes(dev);
 	dev->ops->drained(dev);
 }
 

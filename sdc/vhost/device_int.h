@@ -10,7 +10,7 @@ static inline bool vhost_device_has(const struct vhost_device *dev, unsigned fea
 	return dev->features & VHOST_BIT(feature);
 }
 
-/* While it is set, the guest's next flush fails, also after a restart of this process. */
+/* While it is set, the guest's flushes fail, also after a restart of this process. */
 static inline void vhost_device_set_flush_failed(struct vhost_device *dev, bool failed)
 {
 	dev->flush_failed = failed;
@@ -25,10 +25,12 @@ struct vhost_queue *vhost_device_queue(struct vhost_device *dev, uint32_t index)
 void vhost_device_resume(struct vhost_device *dev);
 /* Stops the device because of a fault in @q. */
 void vhost_device_break(struct vhost_queue *q, const char *fault);
-/* The guest has reset the device, so it caches nothing from before a withdrawal. */
+/* The guest has reset the device, so it caches nothing from before a withdrawal or a loss. */
 void vhost_device_rejoin(struct vhost_device *dev);
 /* Binds dev->journals to the volume, or resumes from it. Return: false if it is another's. */
 bool vhost_device_own_journal(struct vhost_device *dev);
+/* A flush has failed, and any of the guest's users may have lost writes. */
+void vhost_device_fail_flushes(struct vhost_device *dev);
 /* The device must be drained. */
 void vhost_device_stop_queue(struct vhost_queue *q);
 

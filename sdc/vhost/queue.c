@@ -122,9 +122,8 @@ static void on_done(struct sdc_request *request, int status)
 	struct vhost_io *io = ash_container_of(request, struct vhost_io, request);
 	struct vhost_device *dev = io->queue->dev;
 
-	if (request->io.kind == SDC_FLUSH && dev->flush_failed) {
-		/* A completion that is dropped tells the guest nothing. */
-		vhost_device_set_flush_failed(dev, dev->detached);
+	if (request->io.kind == SDC_FLUSH && (status || dev->flush_failed)) {
+		vhost_device_fail_flushes(dev);
 		status = -EIO;
 	}
 	if (status == -ENOSPC && dev->wait_for_space && sdc_kind_is_change(request->io.kind))
@@ -339,7 +338,7 @@ static const char *start(struct vhost_queue *q)
 	const char *fault;
 
 	if (vhost_ring_take_loss(&q->ring))
-		vhost_device_set_flush_failed(dev, true);
+		vhost_device_fail_flushes(dev);
 	fault = vhost_ring_start(&q->ring, heads, &count);
 	if (!fault && !q->io)
 		fault = allocate_requests(q);

@@ -106,7 +106,7 @@ void vhost_ring_mute(struct vhost_ring *ring);
 bool vhost_ring_unmute(struct vhost_ring *ring);
 
 /*
- * Passes an unreported loss of writes across a live migration, where only guest memory travels with
+ * Passes a loss of writes across a live migration, where only guest memory travels with
  * the guest. The mark is a stopped ring whose notifications are suppressed. Set it last when
  * stopping, and take it before vhost_ring_start().
  * @for_old_servers: also sets the reserved flag that 0.3.0 reads, and that drivers ignore.

@@ -190,15 +190,20 @@ static bool interrupted(struct sdt_cmd *cmd, int status)
 	return true;
 }
 
-/* FUA covers only writes of data. The flush is free unless a device has a volatile cache. */
+/*
+ * FUA covers only writes of data. The flush is free unless a device has a volatile cache. It also
+ * fails if another command's flush has reported a loss since this command started.
+ */
 static void flush_then_complete(struct sdc_request *req, int status)
 {
 	struct sdt_cmd *cmd = sdt_cmd_of(req, req);
 
-	if (status || cmd->aborted)
+	if (status || cmd->aborted) {
 		sdt_cmd_complete(cmd, status);
-	else
-		issue(cmd, SDC_FLUSH, 0, 0, NULL, on_last_step);
+		return;
+	}
+	req->done = on_last_step;
+	sdc_session_flush_since(&cmd->nexus->lu->session, req, cmd->losses);
 }
 
 static void deallocate_next(struct sdc_request *req, int status)
@@ -280,6 +285,7 @@ static void start(struct sdt_cmd *cmd)
 		return;
 	}
 	cmd->stage = SDT_STAGE_RUNNING;
+	cmd->losses = cmd->nexus->lu->data->losses;
 	switch (cmd->op) {
 	case SDT_READ:
 		issue(cmd, SDC_READ, offset, bytes, cmd->data, on_last_step);

@@ -109,6 +109,7 @@ struct sdt_cmd {
 	uint64_t sequence;
 	uint64_t progress; /* bytes issued, of the command or of ranges[range_at] */
 	unsigned range_at;
+	uint32_t losses; /* the export's when it started */
 	uint64_t lock_start, lock_end;
 	uint8_t stage;
 	bool exclusive, aborted;

@@ -361,16 +361,17 @@ def test_a_failed_flush_follows_the_guest_to_its_next_server(make_cluster):
     """By migration, with either kind of notification, and through the journal if a server is killed."""
     cluster = make_cluster("--mdm", "1", "--sds", "3", "--pgs", "64")
     features = vhost.F_VERSION_1 | vhost.F_INDIRECT | vhost.F_FLUSH
-    volumes = {"flags": features, "event": features | vhost.F_EVENT_IDX, "stays": features}
+    volumes = {"flags": features, "event": features | vhost.F_EVENT_IDX, "stays": features, "told": features}
     source = serve(cluster, *volumes, options=["--io-timeout", "3000"])
     clients = {name: vhost.Client(source.socket(name), features=bits) for name, bits in volumes.items()}
     for client in clients.values():
         client.write(0, b"a" * 512)
     for name in ("sds1", "sds2", "sds3"):
         cluster.control("kill", name)
-    bases = {name: client.stop() for name, client in clients.items()}
-    assert bases == dict.fromkeys(volumes, [1]) and source.log().count("event=vhost_flush_failed") == 3
-    assert [client.used_flags() for client in clients.values()] == [1, 0, 1]  # what the specification allows
+    assert clients["told"].wait(clients["told"].submit(FLUSH))[0] == IOERR  # only one of its users sees this
+    assert [client.stop() for client in clients.values()] == [[1], [1], [1], [2]]
+    assert source.log().count("event=vhost_flush_failed") == 4
+    assert [client.used_flags() for client in clients.values()] == [1, 0, 1, 1]  # what the specification allows
     source.kill()
     for name in ("sds1", "sds2", "sds3"):
         cluster.control("start", name)
@@ -385,7 +386,9 @@ def test_a_failed_flush_follows_the_guest_to_its_next_server(make_cluster):
     target.start()
     for client in clients.values():
         client.connect()
-        assert [client.wait(client.submit(FLUSH))[0] for _ in range(2)] == [IOERR, OK]
+        assert [client.wait(client.submit(FLUSH))[0] for _ in range(2)] == [IOERR, IOERR]
+        client.reset()
+        client.check(client.submit(FLUSH))
     target.kill()
     target.start()
     for client in clients.values():

@@ -282,8 +282,8 @@ static uint32_t flush(int fd)
 	return flush_answer(fd);
 }
 
-/* What was lost may have been written by any of them, and the backend tells of it once. */
-static void test_each_connection_hears_once_of_a_loss(void **state)
+/* The backend reports a loss once, but any user of any connection may have made the writes. */
+static void test_flushes_fail_until_a_reconnect_after_a_loss(void **state)
 {
 	int fd[4], late;
 
@@ -300,19 +300,17 @@ static void test_each_connection_hears_once_of_a_loss(void **state)
 	assert_int_equal(flush_answer(fd[1]), NBD_EIO);
 	w.fail_with = 0;
 	raw_go(late = raw_client(), "v1");
-	assert_int_equal(flush(late), 0);
-	assert_int_equal(flush(fd[0]), 0);
-	assert_int_equal(flush(fd[1]), 0);
-	assert_int_equal(flush(fd[3]), 0);
-	/* Another loss, of which one hears that does not know of the first. */
+	for (int round = 0; round < 2; round++) {
+		for (int i = 0; i < 3; i++)
+			assert_int_equal(flush(fd[i]), NBD_EIO);
+		assert_int_equal(flush(fd[3]), 0);
+		assert_int_equal(flush(late), 0);
+	}
+	/* A second loss is reported to a connection whose flushes fail already. */
 	w.fail_with = -EIO;
 	assert_int_equal(flush(fd[2]), NBD_EIO);
 	w.fail_with = 0;
-	assert_int_equal(flush(fd[2]), 0);
-	for (int i = 0; i < 2; i++) {
-		assert_int_equal(flush(fd[i]), NBD_EIO);
-		assert_int_equal(flush(fd[i]), 0);
-	}
+	assert_int_equal(flush(late), NBD_EIO);
 	for (int i = 0; i < 4; i++)
 		close(fd[i]);
 	close(late);
@@ -492,7 +490,7 @@ int main(void)
 		RIG_TEST(test_data_goes_both_ways),
 		RIG_TEST(test_block_status_tells_holes),
 		RIG_TEST(test_errors_have_their_numbers),
-		RIG_TEST(test_each_connection_hears_once_of_a_loss),
+		RIG_TEST(test_flushes_fail_until_a_reconnect_after_a_loss),
 		RIG_TEST(test_many_in_flight_end_in_any_order),
 		RIG_TEST(test_stop_answers_what_was_begun),
 		RIG_TEST(test_the_socket_path_is_kept_clean),

@@ -180,6 +180,27 @@ static void write_same_and_deallocation(void **state)
 				 s == 0 || s == 2 || s == 8 || s == 9 || s >= 12 ? 0 : 7);
 }
 
+/* The data client reports lost caches to one flush, which may be another host's. */
+static void a_loss_fails_every_deallocation_in_flight(void **state)
+{
+	struct sdt_range ranges[] = {{0, 512}, {4096, 512}};
+	struct op first, second;
+
+	submit(&a, &first,
+	       (struct sdt_cmd){.op = SDT_DEALLOCATE, .ranges = ranges, .range_count = 2});
+	lu_rig_complete(rig, 0);
+	begin_io(&b, &second, SDT_WRITE_ZEROES, 100, 0, 0);
+	lu_rig_complete(rig, 1);
+	assert_int_equal(rig->pending[1].io->kind, SDC_FLUSH);
+	rig->data.fail_with = -EIO;
+	lu_rig_complete(rig, 1);
+	rig->data.fail_with = 0;
+	lu_rig_run(rig);
+	assert_int_equal(second.status, -EIO);
+	assert_int_equal(first.status, -EIO);
+	assert_int_equal(io(&a, SDT_WRITE_ZEROES), 0);
+}
+
 static void compare_and_write_excludes_overlaps(void **state)
 {
 	struct op before, swap, after, elsewhere;
@@ -466,6 +487,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(ranges_are_validated),
 		TEST(write_same_and_deallocation),
+		TEST(a_loss_fails_every_deallocation_in_flight),
 		TEST(compare_and_write_excludes_overlaps),
 		TEST(no_increment_is_lost_in_any_order),
 		TEST(retry_cannot_be_overtaken_by_the_original),

@@ -66,6 +66,9 @@ static void refuse_if_reverted(struct mdm_service *svc, const Pb__Device *dev)
 
 	if (!d || !d->image.reverted || dev->rollback_accepted)
 		return;
+	/* Until the image is opened, its own number exposes it, and the original may return. */
+	if (d->image.seq && d->image.incarnation == dev->incarnation)
+		return;
 	label = heard_for_update(svc, dev);
 	label->seq = label->changed_seq = SEQ_REVERTED;
 	if (dev->state != PB__DEVICE_STATE__DEVICE_UP)
@@ -132,18 +135,22 @@ static void tell_witnesses(struct mdm_service *svc, const Pb__CmdLabelSeqs *seqs
 	}
 }
 
-/* A witness may report only after the disk has been opened with a new incarnation. */
+/*
+ * A witness may report only after the disk has been opened with a new incarnation. Until then, a
+ * later admission replaces the image, which has not served.
+ */
 static void note_admitted(struct mdm_service *svc, const Pb__Device *dev,
 			  const Pb__FoundDevice *found)
 {
 	struct svc_image *image = &svc_dev(svc, dev->id)->image;
+	bool has_served = image->seq && image->incarnation != dev->incarnation;
 
 	if (dev->rollback_accepted)
 		*image = (struct svc_image){0};
-	else if (!image->seq && !found->open && found->incarnation == dev->incarnation &&
+	else if (!has_served && found->incarnation == dev->incarnation &&
 		 dev->state != PB__DEVICE_STATE__DEVICE_UP)
 		*image = (struct svc_image){.incarnation = found->incarnation,
-					    .seq = found->label_seq};
+					    .seq = found->open ? 0 : found->label_seq};
 }
 
 /* ---------------------------------------------------------------- replication */
@@ -155,7 +162,8 @@ void rollback_heard(struct mdm_service *svc, const Pb__Device *dev, const Pb__De
 	if (stats->incarnation != dev->incarnation)
 		return;
 	if (stats->label_seq < label->witnessed_seq && !svc_dev(svc, dev->id)->image.reverted) {
-		svc_dev(svc, dev->id)->image.reverted = true; /* with the memory of its SDS */
+		/* It was reverted with the memory of its SDS. */
+		svc_dev(svc, dev->id)->image = (struct svc_image){.reverted = true};
 		refuse_if_reverted(svc, dev);
 	}
 	if (stats->label_seq <= label->seq)
@@ -280,8 +288,12 @@ static bool is_refused(const struct mdm_service *svc, const Pb__Device *dev)
 	       !memcmp(heard(svc, dev)->refused_process, sds->session.data, 16);
 }
 
-static const char *advice(const struct svc_label *label)
+static const char *advice(const struct mdm_service *svc, const Pb__Device *dev)
 {
+	const struct svc_label *label = heard(svc, dev);
+
+	if (label->acceptable && last_seq(svc, dev) == SEQ_REVERTED) /* the original fails too */
+		return "see `ashlar device accept-rollback --help`";
 	if (label->acceptable)
 		return "start the original server or disk, or see `ashlar device accept-rollback --help`";
 	return "start the original server or disk, or remove the device and add it again";
@@ -300,7 +312,7 @@ struct ash_error rollback_check_accept(const struct mdm_service *svc, const Pb__
 	if (!heard(svc, dev)->acceptable)
 		return ash_error_make(ASH_E_STATE,
 				      "the image predates the last open of device \"%s\"; %s",
-				      dev->name, advice(heard(svc, dev)));
+				      dev->name, advice(svc, dev));
 	return ash_error_ok();
 }
 
@@ -333,11 +345,11 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 			 "(label %llu.%llu, %s); %s",
 			 dev->name, mdm_sds(svc->st, dev->sds)->control_address,
 			 (unsigned long long)found->incarnation,
-			 (unsigned long long)found->label_seq, last, advice(label));
+			 (unsigned long long)found->label_seq, last, advice(svc, dev));
 		raise_event(svc, PB__SEVERITY__SEV_ERROR, "DEVICE_ROLLED_BACK", object, text);
 	}
 	return ash_error_make(ASH_E_DENIED, "the disk was rolled back or cloned; %s",
-			      advice(label));
+			      advice(svc, dev));
 }
 
 bool rollback_displaces(struct mdm_service *svc, const Pb__Sds *sds, const Pb__SdsRegister *r)
@@ -372,7 +384,6 @@ bool rollback_add_reason(const struct mdm_service *svc, const Pb__Device *dev, P
 	if (!is_refused(svc, dev))
 		return false;
 	mdm_reason_add(q, MDM_DEGRADED, "DEVICE_ROLLED_BACK", "device", dev->name,
-		       "device \"%s\" was rolled back or cloned; %s", dev->name,
-		       advice(heard(svc, dev)));
+		       "device \"%s\" was rolled back or cloned; %s", dev->name, advice(svc, dev));
 	return true;
 }

@@ -251,6 +251,53 @@ static void a_late_witness_exposes_a_disk_that_was_opened(void **state)
 	desk_close(&d);
 }
 
+/* The image is admitted, but the original returns before it is opened. */
+static void a_witness_spares_the_original_of_an_image_that_never_served(void **state)
+{
+	for (unsigned variant = 0; variant < 4; variant++) {
+		bool early_witness = variant & 1, still_open = variant & 2;
+		struct desk d;
+
+		desk_cluster(&d, 3);
+		report_label(&d, 1, SEQ, SEQ);
+		go_down_and_return(&d);
+		desk_servers[0].stats.device = 0;
+		desk_servers[0].alive = true;
+		assert_int_equal(show_label(&d, SEQ, false), 0);
+		if (early_witness) {
+			witness(&d, 1, SEQ + 1);
+			desk_pass(&d, 1000);
+			assert_int_equal(show_label(&d, SEQ, false), ASH_E_DENIED);
+		}
+		assert_int_equal(show_label(&d, SEQ + 1, still_open), 0);
+		if (!still_open)
+			assert_int_equal(desk_open_device(&d, &desk_servers[0], d.c.dev[0], 2), 0);
+		witness(&d, 1, SEQ + 1);
+		desk_pass(&d, 1000);
+		assert_int_equal(device(&d)->state, PB__DEVICE_STATE__DEVICE_UP);
+		desk_close(&d);
+	}
+}
+
+static void a_witness_exposes_a_disk_that_is_being_opened(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	report_label(&d, 1, SEQ, SEQ);
+	go_down_and_return(&d);
+	desk_servers[0].stats.device = 0;
+	desk_servers[0].alive = true;
+	assert_int_equal(show_label(&d, SEQ, false), 0);
+	witness(&d, 1, SEQ + 1);
+	assert_int_equal(desk_open_device(&d, &desk_servers[0], d.c.dev[0], 2), 0);
+	desk_pass(&d, 1000);
+	assert_int_equal(device(&d)->state, PB__DEVICE_STATE__DEVICE_FAILED);
+	assert_int_equal(show_label(&d, SEQ + 9, false), ASH_E_DENIED);
+	SAYS(desk_servers[0].c, "cloned; see `ashlar device accept-rollback");
+	desk_close(&d);
+}
+
 static unsigned events_that_say(const struct desk *d, const char *text)
 {
 	unsigned found = 0;
@@ -300,6 +347,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_witness_exposes_a_closed_disk),
 		cmocka_unit_test(a_witness_exposes_a_running_server),
 		cmocka_unit_test(a_late_witness_exposes_a_disk_that_was_opened),
+		cmocka_unit_test(a_witness_spares_the_original_of_an_image_that_never_served),
+		cmocka_unit_test(a_witness_exposes_a_disk_that_is_being_opened),
 		cmocka_unit_test(each_range_of_differing_blocks_raises_one_event),
 	};
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The system itself, its MDM members, events from outside. */
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/clean.h"
@@ -191,10 +192,22 @@ static void note_earlier_loss(struct mdm_state *st)
 			mdm_note_loss(st, pool->id);
 }
 
+/* The names that any release before 0.5.0 can enable fit, so its entries replay unchanged. */
+static void announce_upgrade(struct mdm_state *st, uint64_t added)
+{
+	char names[ASH_GATE_NAMES_BYTES];
+	char text[512]; /* mdm_event() cuts a longer one */
+
+	if (snprintf(text, sizeof(text), "features enabled: %s", ash_gate_names(added, names)) >=
+	    (int)sizeof(text))
+		snprintf(text, sizeof(text), "%d features enabled; `ashlar system show` lists them",
+			 __builtin_popcountll(added));
+	mdm_event(st, PB__SEVERITY__SEV_INFO, "SYSTEM_UPGRADED", 0, st->system->name, "%s", text);
+}
+
 static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	uint64_t added = ((const Pb__CmdUpgrade *)body)->features & ~st->system->features;
-	char names[ASH_GATE_NAMES_BYTES];
 
 	if (!added)
 		return;
@@ -214,8 +227,7 @@ static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_res
 		note_earlier_loss(st);
 	st->system->version = st->making;
 	st->changed = true;
-	mdm_event(st, PB__SEVERITY__SEV_INFO, "SYSTEM_UPGRADED", 0, st->system->name,
-		  "features enabled: %s", ash_gate_names(added, names));
+	announce_upgrade(st, added);
 }
 
 const struct mdm_verb mdm_verb_upgrade = {upgrade_check, upgrade_apply};

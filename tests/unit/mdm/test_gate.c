@@ -170,6 +170,25 @@ static void old_or_offline_mdm_blocks(void **state)
 	desk_close(&d);
 }
 
+static void the_upgrade_event_is_never_cut(void **state)
+{
+	for (unsigned all = 0; all < 2; all++) {
+		struct desk d;
+		struct desk_client *cli = open_legacy(&d);
+		char text[80] = "features enabled: label-witnesses";
+
+		if (all)
+			snprintf(text, sizeof(text),
+				 "%d features enabled; `ashlar system show` lists them",
+				 __builtin_popcountll(ASH_GATE_SUPPORTED));
+		else
+			d.c.st->system->features = ASH_GATE_SUPPORTED & ~ASH_GATE_LABEL_WITNESSES;
+		upgrade(cli, false, false);
+		assert_string_equal(d.c.st->events[d.c.st->events_count - 1]->message, text);
+		desk_close(&d);
+	}
+}
+
 static void future_features_stop_this_mdm(void **state)
 {
 	struct desk d;
@@ -197,6 +216,7 @@ int main(void)
 		cmocka_unit_test(offline_sds_blocks_unless_forced),
 		cmocka_unit_test(upgrade_flags_the_snapshots_of_an_earlier_loss),
 		cmocka_unit_test(old_or_offline_mdm_blocks),
+		cmocka_unit_test(the_upgrade_event_is_never_cut),
 		cmocka_unit_test(future_features_stop_this_mdm),
 	};
 

@@ -742,6 +742,33 @@ static void a_sole_voter_applies_only_what_its_mark_covers(void **state)
 	node_free(n, dir);
 }
 
+/* Each turn of the loop adds an entry, so some wait for the disk and others for the mark. */
+static void a_sole_voter_stops_while_entries_wait_for_its_mark(void **state)
+{
+	for (unsigned turns = 1; turns <= 12; turns++) {
+		char dir[sizeof(PLACE)];
+		struct node *n = node_new(dir);
+		unsigned port = free_port();
+		size_t acknowledged;
+
+		open_node(n, dir, port);
+		slow_ms = 3;
+		for (unsigned i = 0; i < turns; i++) {
+			mdm_raft_propose(n->raft, (const uint8_t *)"entry", 5, on_done, n);
+			ev_run(n->loop, EVRUN_ONCE);
+		}
+		mdm_raft_free(n->raft);
+		slow_ms = 0;
+		assert_int_equal(n->done, turns);
+		acknowledged = n->good;
+		*n = (struct node){.loop = n->loop};
+		open_node(n, dir, port);
+		assert_in_range(n->count, acknowledged, turns);
+		mdm_raft_free(n->raft);
+		node_free(n, dir);
+	}
+}
+
 static void on_elected(void *arg, bool leads, uint64_t leader)
 {
 	if (leader)
@@ -851,6 +878,7 @@ int main(void)
 		cmocka_unit_test(a_refused_write_ends_the_log),
 		cmocka_unit_test(the_commit_mark_is_made_durable),
 		cmocka_unit_test(a_sole_voter_applies_only_what_its_mark_covers),
+		cmocka_unit_test(a_sole_voter_stops_while_entries_wait_for_its_mark),
 		cmocka_unit_test(a_vote_that_comes_late_counts_in_the_end),
 		cmocka_unit_test(election_timeouts_are_seeded_by_the_kernel),
 	};

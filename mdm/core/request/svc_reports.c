@@ -336,6 +336,8 @@ void svc_pg_report(struct mdm_session *s, uint64_t id, const Pb__PgReport *r)
 		return;
 	}
 	rollback_before_joins(svc, batch);
+	for (size_t i = 0; i < batch->n_changes; i++)
+		batch->changes[i]->label_seq = 0; /* an older MDM would exit on it */
 	svc_call_propose(call, call->cmd, on_pgs);
 }
 

@@ -45,6 +45,10 @@ static void port_propose(struct mdm_port *port, const uint8_t *cmd, size_t bytes
 	assert_non_null(copy);
 	d->proposed++;
 	d->of_case[copy->c_case]++;
+	/* MDMs before 0.5.0 exit on this field. */
+	for (size_t i = 0; copy->c_case == PB__COMMAND__C_PG_BATCH && i < copy->pg_batch->n_changes;
+	     i++)
+		assert_int_equal(copy->pg_batch->changes[i]->label_seq, 0);
 	pb__command__free_unpacked(copy, NULL);
 	d->log = realloc(d->log, (d->entries + 1) * sizeof(*d->log));
 	d->log[d->entries++] = (struct desk_entry){

@@ -42,7 +42,6 @@ static void forget_all(struct mdm_service *svc)
 	slow_devices_forget(svc);
 	sideline_forget(svc);
 	ledger_forget(svc);
-	ledger_forget_growth(svc);
 	seal_forget(svc);
 	snapshots_forget(svc);
 	replication_forget(svc);

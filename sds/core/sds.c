@@ -25,7 +25,7 @@ static void on_tick(struct ash_timer *timer)
 	sds_fault_tick(s, now);
 	mdm_tick(s, now);
 	dev_tick(s, now);
-	space_tick(s, now);
+	space_follow_map(s, now);
 	session_tick(s, now);
 	peer_tick(s, now);
 	addresses_tick(s, now);
@@ -258,8 +258,7 @@ void sds_free(struct sds *s)
 	sds_cache_put(s->cache);
 	ash_iostat_done(&s->iostat.deltas);
 	sds_locks_done(&s->locks);
-	ash_htab_done(&s->table_sizes);
-	ash_htab_done(&s->growth_limits);
+	allowance_free(s);
 	ash_htab_done(&s->pool_by_id);
 	ash_htab_done(&s->peer_by_id);
 	free(s->owner);

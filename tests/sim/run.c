@@ -658,8 +658,8 @@ static void work(struct run *r)
 	even_out(r);
 	no_strays(r);
 	sealing_settle(r->sealing);
-	/* The reservation of a migration that has just ended lasts until the next ledger. */
-	if (!r->w.failed && !sim_run_until(r->c, room_is_even, 4 * SIM_S) && !r->w.failed)
+	/* The SDSs learn with their next heartbeat that a migration's reservation has ended. */
+	if (!r->w.failed && !sim_run_until(r->c, room_is_even, 300 * SIM_MS) && !r->w.failed)
 		sim_fail(&r->w, "room", "a device is full while the pool is not");
 	if (!r->w.failed && r->kinds == 1ull << FAULT_LINK_CUT)
 		multipath_check_failover(r->c, r->load);

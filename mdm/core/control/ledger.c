@@ -227,6 +227,16 @@ static uint64_t departed(struct mdm_service *svc, const Pb__Pool *source, uint64
 	return MAX(arrived, settled - MIN(settled, left));
 }
 
+/* A replica that has just moved may be in the reports of neither pool. */
+static uint64_t yet_to_arrive(struct mdm_service *svc, const Pb__Pool *source,
+			      const Pb__Migration *m)
+{
+	uint64_t settled = m->table ? svc_pool(svc, m->table)->ledger.table.settled : 0;
+	uint64_t arrived = settled ? ledger_allocated(svc, m->vtree, m->target) : 0;
+
+	return MAX(ledger_allocated(svc, m->vtree, source->id), settled - MIN(settled, arrived));
+}
+
 /* Each side is charged for the data on the other, so the migration can end in either direction. */
 static void charge_migrations(struct mdm_service *svc, const Pb__Pool *pool,
 			      struct ledger_account *a)
@@ -240,7 +250,7 @@ static void charge_migrations(struct mdm_service *svc, const Pb__Pool *pool,
 		a->unwritten += thick;
 		a->migrations += thick;
 		if (!m->cancelled)
-			a->migrations += ledger_allocated(svc, m->vtree, source->id);
+			a->migrations += yet_to_arrive(svc, source, m);
 	}
 }
 
@@ -265,7 +275,8 @@ struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *po
 	a.thick = a.unwritten = unwritten(svc, pool) + pending;
 	a.migrations = departed(svc, pool, pending) + ledger_conversions(svc, pool).growth;
 	charge_migrations(svc, pool, &a);
-	a.taken = a.used + a.thick + a.migrations;
+	a.taken = a.used + a.thick + a.migrations + svc_pool(svc, pool->id)->ledger.assumed;
+	a.most = a.limits.capacity + a.limits.beyond_shards;
 	a.limits.capacity += taken_beyond_shards(&a.limits, a.taken);
 	a.free = a.limits.capacity - MIN(a.taken, a.limits.capacity);
 	return a;

@@ -38,7 +38,8 @@ struct ledger_account {
 	uint64_t migrations; /* to complete or cancel them, and for ledger_conversions() */
 	uint64_t unwritten;  /* @thick, and the thick volumes' part of @migrations */
 	uint64_t taken, free;
-	bool known; /* some device has reported its usage */
+	uint64_t most; /* that mirrors can fill: the capacity, and what a code cannot use */
+	bool known;    /* some device has reported its usage */
 };
 
 /* @pool may be a modified copy, such as one with another layout. @change may be NULL. */
@@ -60,8 +61,12 @@ struct ledger_flow {
 
 /* What @pool needs to unseal, reseal or take in sealed chunks, or to cancel their migration. */
 struct ledger_flow ledger_conversions(struct mdm_service *svc, const Pb__Pool *pool);
+/* The sealed chunks in @table's protection domain that no seal report shows yet. */
+uint64_t ledger_unreported_stubs(struct mdm_service *svc, const Pb__Pool *table);
 /* The pool or table whose sealed chunks @cmd unseals, recodes or migrates; NULL if none. */
 const Pb__Pool *ledger_converted_table(const struct mdm_state *st, const Pb__Command *cmd);
+/* Whether it turns sealed chunks into mirrors in @pool. */
+bool ledger_unseals_into(const struct mdm_state *st, const Pb__Command *cmd, const Pb__Pool *pool);
 /* What that adds to the use of @pool. */
 uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd,
 				 const Pb__Pool *pool);
@@ -114,6 +119,12 @@ uint64_t ledger_pending(struct mdm_service *svc, const Pb__Pool *pool);
  * Return: ASH_E_CAPACITY; ASH_E_STATE if a retry may succeed; code 0 also if it takes no space.
  */
 struct ash_error ledger_admit(struct mdm_service *svc, const Pb__Command *cmd);
+/* Whether @pool would admit @cmd if it held @unseen more than its reports show. */
+bool ledger_fits(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
+		 uint64_t unseen);
+/* Adds what the reports miss of the replicas that were built since. */
+void ledger_charge_unreported(struct mdm_service *svc, const Pb__Pool *pool,
+			      struct ledger_account *a);
 /* Whether @cmd is a snapshot for which @pool is too full now, but would not be with @capacity. */
 bool ledger_snapshot_needs(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
 			   uint64_t capacity);
@@ -137,17 +148,26 @@ uint64_t ledger_margin(struct mdm_service *svc, const Pb__Pool *pool, uint32_t p
 uint32_t ledger_unreported_pgs(const struct svc_dev *d);
 /* Adds the entries to a heartbeat's reply. The caller frees @reply->incoming. */
 void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__HeartbeatReply *reply);
-/* Adds the sizes of @domain's running migrations. The caller frees @reply->migrations. */
-void ledger_tell_sizes(struct mdm_service *svc, uint64_t domain, Pb__HeartbeatReply *reply);
 
-/* ---------------------------------------------------------------- ledger_growth.c */
+/* ---------------------------------------------------------------- ledger_ration.c */
 
-/* Derives the limits from the charges of the last tick. */
-void ledger_limit_growth(struct mdm_service *svc);
-void ledger_forget_growth(struct mdm_service *svc);
-/* Adds the limits of @domain's migrating vtrees. The caller frees @reply->growth. */
-void ledger_tell_growth(struct mdm_service *svc, uint64_t domain, Pb__HeartbeatReply *reply);
-/* Adds a health reason if the limit makes SDSs refuse writes to @volume. */
+/**
+ * ledger_confirm() - decide whether a command that ledger_admit() has passed still fits with
+ * everything that the reports can have missed.
+ * @asked_ns: when the command arrived.
+ *
+ * On success the caller must propose it at once.
+ * Return: ASH_E_STATE if that is not certain yet. The pools are then rationed; call again.
+ */
+struct ash_error ledger_confirm(struct mdm_service *svc, const Pb__Command *cmd, uint64_t asked_ns);
+bool ledger_round_is_due(struct mdm_service *svc, uint64_t now);
+/* The charges must be up to date. */
+void ledger_begin_round(struct mdm_service *svc, uint64_t now);
+/* Adds the allowances of @domain's pools. The caller calls ledger_free_round(). */
+void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heartbeat *beat,
+		       Pb__HeartbeatReply *reply);
+void ledger_free_round(Pb__HeartbeatReply *reply);
+/* Adds a health reason if a full pool makes SDSs refuse writes to @volume. */
 void ledger_warn_growth(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Pool *source,
 			const Pb__Migration *m, const char *volume);
 

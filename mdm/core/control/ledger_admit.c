@@ -107,7 +107,7 @@ static const Pb__Device *overfull_device(struct mdm_service *svc, const Pb__Pool
 }
 
 /* Replicas that were built since their devices' last heartbeats make the usage look smaller. */
-static void charge_unreported(struct mdm_service *svc, const Pb__Pool *pool,
+void ledger_charge_unreported(struct mdm_service *svc, const Pb__Pool *pool,
 			      struct ledger_account *a)
 {
 	const struct svc_pool *p = svc_pool(svc, pool->id);
@@ -152,7 +152,7 @@ static struct ash_error admit_claim(struct mdm_service *svc, const Pb__Command *
 			"the free space of storage pool \"%s\" is not known yet; try again",
 			pool->name);
 	a = ledger_account(svc, pool);
-	charge_unreported(svc, pool, &a);
+	ledger_charge_unreported(svc, pool, &a);
 	/* Also for an empty claim: use by layer lags, and a new leader has none. The sum is right.
 	 */
 	if (a.taken > a.limits.capacity || claim.bytes > a.free)
@@ -181,10 +181,12 @@ static struct ash_error admit_conversion(struct mdm_service *svc, const Pb__Comm
 	uint64_t bytes = ledger_conversion_claim(svc, cmd, pool);
 	struct ledger_account a;
 
-	if (!bytes)
+	/* An empty claim may be due to late reports. */
+	if (!bytes &&
+	    (!svc_pool(svc, pool->id)->ledger.assumed || !ledger_unseals_into(svc->st, cmd, pool)))
 		return ash_error_ok();
 	a = ledger_account(svc, pool);
-	if (bytes <= a.free)
+	if (MAX(bytes, 1) <= a.free)
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_CAPACITY,
@@ -519,6 +521,29 @@ static bool is_loss(const struct mdm_state *st, const Pb__Pool *pool, int kind, 
 	return false;
 }
 
+/* Whether devices that were added after the loss make up for those that are being removed. */
+static bool is_replaced(struct mdm_service *svc, const Pb__Pool *pool, int kind, uint64_t id)
+{
+	uint64_t lost_ns = 0, lost = 0, added = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		if (dev->pool != pool->id)
+			continue;
+		if (mdm_device_usable(svc->st, dev) && mdm_belongs(svc->st, dev, kind, id))
+			return false;
+		if (mdm_device_usable(svc->st, dev))
+			continue;
+		lost += dev->capacity;
+		lost_ns = MAX(lost_ns, svc_dev(svc, dev->id)->gone_ns);
+	}
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && !dev->leaving && mdm_device_usable(svc->st, dev) &&
+		    svc_dev(svc, dev->id)->ledger.seen_ns > lost_ns)
+			added += dev->capacity;
+	return lost_ns && added >= lost && !pool->raw_before_loss &&
+	       ledger_account(svc, pool).taken <= shrunk(svc, pool, kind, id).capacity;
+}
+
 /* A pool that would be below its first alert level shrinks instead, and has a full spare again. */
 static void list_spenders(struct mdm_service *svc, int kind, uint64_t id, bool force,
 			  uint64_t **pools, size_t *count)
@@ -529,7 +554,7 @@ static void list_spenders(struct mdm_service *svc, int kind, uint64_t id, bool f
 	if (!mdm_gate_enabled(svc->st, ASH_GATE_LEDGER))
 		return;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		if (!is_loss(svc->st, pool, kind, id, force) ||
+		if (!is_loss(svc->st, pool, kind, id, force) || is_replaced(svc, pool, kind, id) ||
 		    (groups_told(svc, pool) &&
 		     ledger_account(svc, pool).taken <=
 			     shrunk(svc, pool, kind, id).capacity / 100 *
@@ -593,6 +618,18 @@ static struct ash_error admit_in(struct mdm_service *svc, const Pb__Command *cmd
 	default:
 		return admit_claim(svc, cmd, pool);
 	}
+}
+
+bool ledger_fits(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
+		 uint64_t unseen)
+{
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	struct ash_error err;
+
+	p->assumed = unseen;
+	err = admit_in(svc, cmd, pool);
+	p->assumed = 0;
+	return !ash_failed(&err);
 }
 
 struct ash_error ledger_admit(struct mdm_service *svc, const Pb__Command *cmd)

@@ -13,8 +13,9 @@
 #define LIMITS_MS 250
 #define CHARGES_MS 1000 /* they take a pass over the volumes */
 #define HOLD_MS 3000
-#define UNEVEN_PART 8 /* of a conversion, by which a device may exceed its share */
-#define EXCESS_PCT 1  /* of the capacity, by which the charges may exceed it */
+#define UNEVEN_PART 8	 /* of a conversion, by which a device may exceed its share */
+#define ESTIMATE_PART 64 /* of the usage, by which it is uncertain while replicas are missing */
+#define EXCESS_PCT 1	 /* of the capacity, by which the charges may exceed it */
 
 /* ---------------------------------------------------------------- migrations */
 
@@ -28,7 +29,6 @@ static bool has_in_sync(const struct mdm_row *row, uint64_t device)
 /* Spreads @bytes over the devices of @pool, except for the PGs that they have in @table, if any. */
 static void spread(struct mdm_service *svc, uint64_t pool, uint64_t table, uint64_t bytes)
 {
-	bool is_source = table && mdm_pool(svc->st, table)->table->source == pool;
 	const struct mdm_rows *goal = mdm_rows(svc->st, pool);
 	const struct mdm_rows *rows = table ? mdm_rows(svc->st, table) : NULL;
 	uint32_t pgs = rows ? rows->pg_count : goal->pg_count;
@@ -42,7 +42,6 @@ static void spread(struct mdm_service *svc, uint64_t pool, uint64_t table, uint6
 			if (rows && has_in_sync(&rows->row[pg], to->replica[i].device))
 				continue;
 			e->incoming += bytes / pgs;
-			e->returning += is_source ? bytes / pgs : 0;
 		}
 	}
 }
@@ -134,13 +133,46 @@ static void note_committed(struct svc_pool *pool, uint64_t bytes, uint64_t now)
 	p->committed = now < p->hold_ns ? MAX(bytes, p->committed) : bytes;
 }
 
+static uint64_t room_of(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_account a)
+{
+	const struct svc_pool *p = svc_pool(svc, pool->id);
+
+	ledger_charge_unreported(svc, pool, &a);
+	if (p->copies_there != p->copies_due)
+		a.taken += a.used / ESTIMATE_PART;
+	return a.most - MIN(a.most, a.taken);
+}
+
+/*
+ * The devices' limits add up to the capacity, and so suffice while every device is within its
+ * own. A thick volume or a large replica can take one beyond it, and moves change the limits.
+ */
+static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	struct mdm_capacity volumes = {0};
+	bool uneven = p->has_thick, raised = false;
+	uint64_t open = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *d = svc_dev(svc, dev->id);
+
+		if (dev->pool != pool->id || !d->ledger.pgs[ASH_REPLICA_IN_SYNC])
+			continue;
+		raised |= d->ledger.replica_bytes != 0;
+		uneven |= d->stats.free < d->stats.kept;
+		open += d->stats.free - MIN(d->stats.free, d->stats.kept);
+	}
+	if (!p->capacity || !(raised || (uneven && open > p->room * ash_pool_replicas(pool))))
+		return false;
+	mdm_capacity_add_volumes(svc->st, pool, &volumes);
+	return volumes.thin > p->room;
+}
+
 static void update_charges(struct mdm_service *svc, uint64_t now)
 {
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		struct ledger_device *e = &svc_dev(svc, dev->id)->ledger;
-
-		e->incoming = e->returning = 0;
-	}
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		svc_dev(svc, dev->id)->ledger.incoming = 0;
 	MDM_EACH_MIGRATION(svc->st, source, m)
 		if (m->table)
 			ledger_sample(svc, m, now);
@@ -157,6 +189,8 @@ static void update_charges(struct mdm_service *svc, uint64_t now)
 		p->unwritten = a.unwritten;
 		note_committed(svc_pool(svc, pool->id), a.used + a.unwritten, now);
 		p->overcommitted = a.taken > a.limits.capacity / 100 * (100 + EXCESS_PCT);
+		p->room = room_of(svc, pool, a);
+		p->overdrawn = is_overdrawn(svc, pool);
 		reserve_migrations(svc, pool);
 		reserve_conversions(svc, pool);
 	}
@@ -239,6 +273,7 @@ static void limit_devices(struct mdm_service *svc, const Pb__Pool *pool)
 
 		if (dev->pool != pool->id)
 			continue;
+		e->seen_ns = e->seen_ns ?: svc_now(svc);
 		named += e->pgs[ASH_REPLICA_BUILDING] + e->pgs[ASH_REPLICA_ABSENT];
 		/* Rounding alone gives a device up to one replica more than its share. */
 		e->replica_bytes = unsettled || named * limits.pg_bytes > normal + limits.pg_bytes
@@ -269,24 +304,27 @@ void ledger_tick(struct mdm_service *svc, uint64_t now)
 
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		silent += svc_is_silent(svc, sds->id);
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		migrations += pool->n_migrations;
+	l->stale |= ledger_round_is_due(svc, now) || migrations != l->migrations;
 	if (now < l->limits_ns && !l->stale && silent == l->silent_sdss)
 		return;
 	l->silent_sdss = silent;
 	l->limits_ns = now + LIMITS_MS * SVC_MS;
 	groups_count(svc);
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		migrations += pool->n_migrations;
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (!pool->table)
 			limit_devices(svc, pool);
-	}
-	if (now < l->charges_ns && migrations == l->migrations && l->known && !l->stale)
+	if (now < l->charges_ns && l->known && !l->stale)
 		return;
 	l->stale = false;
 	l->charges_ns = now + CHARGES_MS * SVC_MS;
 	l->migrations = migrations;
 	l->known = l->known || all_reported(svc);
 	update_charges(svc, now);
-	ledger_limit_growth(svc);
+	/* In the same tick in which a new leader stops saying `incoming_unknown`. */
+	if (ledger_round_is_due(svc, now))
+		ledger_begin_round(svc, now);
 }
 
 uint32_t ledger_unreported_pgs(const struct svc_dev *d)
@@ -306,6 +344,8 @@ void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__Hea
 
 		if (d)
 			d->ledger.reported_pgs = d->ledger.pgs[ASH_REPLICA_IN_SYNC];
+		if (d && beat->devices[i]->listed_round > 1)
+			d->ledger.round = beat->devices[i]->listed_round;
 		if (!d || (!d->ledger.incoming && !d->ledger.replica_bytes))
 			continue;
 		if (!next) {
@@ -316,34 +356,11 @@ void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__Hea
 		pb__incoming_bytes__init(next);
 		next->device = d->id;
 		next->bytes = d->ledger.incoming;
-		next->returning_bytes = d->ledger.returning;
 		next->replica_bytes = d->ledger.replica_bytes;
 		next->replica_shard_bytes = d->ledger.replica_shard_bytes;
 		next->shard_limit_bytes = d->ledger.shard_limit_bytes;
 		next->strict = d->ledger.strict;
 		next->absent_replicas = d->ledger.pgs[ASH_REPLICA_ABSENT];
 		reply->incoming[reply->n_incoming++] = next++;
-	}
-}
-
-void ledger_tell_sizes(struct mdm_service *svc, uint64_t domain, Pb__HeartbeatReply *reply)
-{
-	Pb__MigrationSize *next;
-	size_t count = 0;
-
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		count += pool->table && pool->domain == domain;
-	if (!count)
-		return;
-	reply->migrations =
-		(Pb__MigrationSize **)ash_xcalloc(count, sizeof(void *) + sizeof(*next));
-	next = (Pb__MigrationSize *)(reply->migrations + count);
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		if (!pool->table || pool->domain != domain)
-			continue;
-		pb__migration_size__init(next);
-		next->table = pool->id;
-		next->bytes = svc_pool(svc, pool->id)->ledger.table.bytes;
-		reply->migrations[reply->n_migrations++] = next++;
 	}
 }

@@ -246,6 +246,25 @@ static void watch_spare(struct mdm_service *svc, const Pb__Pool *pool,
 		       ash_size_format(l->spare, left, sizeof(left)));
 }
 
+/* Once its devices have been replaced, a pool forgets the loss. Setting the spare does that. */
+static void forget_loss(struct mdm_service *svc, const Pb__Pool *pool,
+			const struct ledger_limits *l)
+{
+	Pb__CmdPoolSet set = PB__CMD_POOL_SET__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	/* An operator's change of the spare may be in flight. */
+	if (!pool->raw_before_loss || svc->taking_room ||
+	    l->configured.data * ash_pool_replicas(pool) < pool->raw_before_loss)
+		return;
+	set.pool = pool->id;
+	set.has_spare = true;
+	set.spare_pct = pool->spare_pct;
+	cmd.c_case = PB__COMMAND__C_POOL_SET;
+	cmd.pool_set = &set;
+	svc_propose(svc, &cmd, NULL, NULL);
+}
+
 void ledger_watch(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	struct ledger_account a;
@@ -257,4 +276,5 @@ void ledger_watch(struct mdm_service *svc, const Pb__Pool *pool)
 		return;
 	watch_fill(svc, pool, a.taken * 100 / a.limits.capacity);
 	watch_spare(svc, pool, &a.limits);
+	forget_loss(svc, pool, &a.limits);
 }

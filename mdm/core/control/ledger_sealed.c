@@ -118,14 +118,21 @@ static void add_reversal(struct mdm_service *svc, struct ledger_flow *flow, cons
 	add_flow(flow, &v, pool);
 }
 
+static uint64_t mirrors_of(const Pb__Pool *table)
+{
+	return table->table ? table->sealing->own_pool : table->id;
+}
+
 /* Chunks that are to be unsealed or resealed, or to move to another pool's devices. */
 static void add_table(struct mdm_service *svc, struct ledger_flow *flow, const Pb__Pool *table,
 		      const Pb__Pool *pool)
 {
 	const struct seal_counts *c = &seal_table(svc, table->id)->sum;
-	struct conversion v = {.counts = part_of(c, c->to_unseal),
+	/* The reports may predate the end of sealing. */
+	struct conversion v = {.counts =
+				       part_of(c, mdm_pool_seals(table) ? c->to_unseal : c->stubs),
 			       .from = ash_pool_sealing(table),
-			       .mirrors = table->table ? table->sealing->own_pool : table->id};
+			       .mirrors = mirrors_of(table)};
 
 	if (!mdm_pool_has_holder(table, pool->id))
 		v.from.shard_pool = 0;
@@ -184,6 +191,39 @@ const Pb__Pool *ledger_converted_table(const struct mdm_state *st, const Pb__Com
 	return pool && mdm_sealing_in_use(pool) ? pool : NULL;
 }
 
+bool ledger_unseals_into(const struct mdm_state *st, const Pb__Command *cmd, const Pb__Pool *pool)
+{
+	const Pb__Pool *table = ledger_converted_table(st, cmd);
+	struct mdm_pool_preview then;
+
+	if (!table || mirrors_of(table) != pool->id)
+		return false;
+	if (cmd->c_case != PB__COMMAND__C_POOL_SET)
+		return cmd->c_case == PB__COMMAND__C_VOLUME_SET;
+	mdm_pool_preview(table, cmd->pool_set, &then);
+	return !ash_pool_sealing(&then.pool).data_shards;
+}
+
+/* A seal report takes a scan, whereas every heartbeat has the number of stubs. */
+uint64_t ledger_unreported_stubs(struct mdm_service *svc, const Pb__Pool *table)
+{
+	uint64_t domain = table->domain, reported = 0;
+	double held = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (pool->domain == domain && mdm_sealing_in_use(pool))
+			reported += seal_table(svc, pool->id)->sum.stubs;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const Pb__Pool *pool = mdm_pool(svc->st, dev->pool);
+
+		if (pool->domain == domain)
+			held += groups_weight(svc, dev) *
+				(double)svc_dev(svc, dev->id)->stats.stubs /
+				ash_pool_replicas(pool);
+	}
+	return (uint64_t)held - MIN((uint64_t)held, reported);
+}
+
 static uint64_t migration_claim(struct mdm_service *svc, const Pb__CmdMigrate *c,
 				const Pb__Pool *pool)
 {
@@ -213,8 +253,7 @@ uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd
 	if (cmd->c_case == PB__COMMAND__C_MIGRATE)
 		return migration_claim(svc, cmd->migrate, pool);
 	c = seal_table(svc, table->id)->sum;
-	v = (struct conversion){.from = ash_pool_sealing(table),
-				.mirrors = table->table ? table->sealing->own_pool : table->id};
+	v = (struct conversion){.from = ash_pool_sealing(table), .mirrors = mirrors_of(table)};
 	if (cmd->c_case == PB__COMMAND__C_POOL_SET) {
 		mdm_pool_preview(table, cmd->pool_set, &then);
 		v.to = ash_pool_sealing(&then.pool);

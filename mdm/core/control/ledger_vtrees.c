@@ -110,7 +110,8 @@ uint64_t ledger_thin_size(struct mdm_service *svc, uint64_t vtree)
 
 /*
  * The SDSs report at different times, so a replica that has just moved counts twice or not at all.
- * The settled size changes only as far as all samples of a period agree.
+ * The settled size changes only as far as all samples of a period agree. A period contains a whole
+ * round, and so a report of every device.
  */
 void ledger_sample(struct mdm_service *svc, const Pb__Migration *m, uint64_t now)
 {
@@ -119,7 +120,7 @@ void ledger_sample(struct mdm_service *svc, const Pb__Migration *m, uint64_t now
 
 	t->least = t->end_ns ? MIN(t->least, bytes) : bytes;
 	t->most = MAX(t->most, bytes);
-	if (now >= t->end_ns) {
+	if (now >= t->end_ns && svc->ledger.answered_round + PERIOD_MS * SVC_MS >= t->end_ns) {
 		t->settled = MIN(MAX(t->settled, t->least), t->most);
 		t->least = t->most = bytes;
 		/* A new leader follows the reports until it has them all. */

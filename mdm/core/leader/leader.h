@@ -141,21 +141,39 @@ struct svc_sds {
 struct ledger_device {
 	uint32_t pgs[ASH_REPLICA_IN_SYNC + 1]; /* of its pool, by the state of its replica */
 	uint64_t incoming, replica_bytes;      /* see pb.IncomingBytes */
-	uint64_t returning;		       /* likewise */
 	uint64_t replica_shard_bytes, shard_limit_bytes; /* likewise */
+	uint64_t round;					 /* the last that it has answered */
+	uint64_t seen_ns;				 /* when this leader first saw it */
 	uint32_t reported_pgs;				 /* in sync at its last heartbeat */
 	bool strict;
 };
 
 /* The vtree of a running migration. */
 struct ledger_table {
-	uint64_t bytes;	      /* see pb.MigrationSize */
+	uint64_t bytes;	      /* with its unwritten thick space */
 	uint64_t settled;     /* its allocation, without the noise of replicas that move */
 	uint64_t least, most; /* of the samples in the period that ends at @end_ns */
 	uint64_t end_ns;
 };
 
+/* See ledger_ration.c. */
+struct ledger_ration {
+	bool on, full;		       /* in this round; see pb.Allowance */
+	bool capped;		       /* by @most */
+	uint64_t extents;	       /* for each device in this round */
+	uint64_t most;		       /* the allowance that a waiting command tolerates */
+	uint64_t most_round;	       /* in which that was determined */
+	uint64_t awaited_ns;	       /* until when the command is taken to wait */
+	uint64_t granted[3];	       /* in this round and the two before */
+	uint64_t converting;	       /* admitted, but not yet in the seal reports */
+	uint64_t until_ns;	       /* it lasts at least until then */
+	uint32_t rounds, until_rounds; /* that were answered; and until so many are */
+};
+
 struct ledger_pool {
+	struct ledger_ration ration;
+	uint64_t room;		   /* what mirrors can still take */
+	uint64_t assumed;	   /* charged in addition, during ledger_fits() */
 	struct ledger_table table; /* if it is one */
 	uint64_t capacity, reserved, taken;
 	uint64_t unwritten;  /* by thick volumes */
@@ -164,18 +182,16 @@ struct ledger_pool {
 	uint64_t hold_ns;    /* it does not fall before then: reports lag while replicas change */
 	uint64_t replicas;   /* that existed at the last update */
 	uint32_t short_pgs;  /* with fewer replicas that hold data than the pool wants */
+	bool overdrawn;	     /* its devices might let thin volumes take more than @room */
 	bool has_thick, overcommitted, spent_told;
 	bool skewed;	 /* a failure has left some devices more than their share of the shards */
 	bool skew_known; /* this leader has had the reports to decide that */
 };
 
-struct ledger_growth {
-	uint64_t domain, vtree, bytes; /* see pb.GrowthLimit */
-};
-
 struct svc_ledger {
-	struct ledger_growth *growth;
-	size_t growth_count;
+	uint64_t round, answered_round; /* named by when they began; 0 = none */
+	uint64_t round_version;		/* of the map then */
+	bool hurry;			/* a command waits for the round */
 	uint64_t limits_ns, charges_ns; /* next updates */
 	size_t migrations, silent_sdss; /* at the last one */
 	bool stale;			/* an admitted command was applied since */

@@ -135,6 +135,11 @@ void svc_admin_propose(struct svc_call *call)
 	}
 	if (!ash_failed(&err) && takes_room(cmd))
 		err = ledger_admit(call->svc, room_taker(cmd, &parts));
+	if (!ash_failed(&err) && takes_room(cmd) &&
+	    (!wait || svc_now(call->svc) >= call->deadline_ns)) {
+		err = ledger_confirm(call->svc, room_taker(cmd, &parts), call->asked_ns);
+		wait = ash_failed(&err);
+	}
 	/* Who misses some heartbeats is soon heard again, or known to be dead. */
 	if (wait && svc_now(call->svc) < call->deadline_ns) {
 		call->poll = call->give_up = svc_admin_propose;

@@ -143,16 +143,14 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 		hb.count_clients = links_ask_clients(svc, sds->id);
 		hb.list_nodes = lacks_nodes(svc, r);
 		ledger_tell_sds(svc, r, &hb);
-		ledger_tell_sizes(svc, sds->domain, &hb);
-		ledger_tell_growth(svc, sds->domain, &hb);
+		ledger_tell_round(svc, sds->domain, r, &hb);
 		holder_space_tell(svc, sds, &hb);
 	}
 	reply.r_case = PB__REPLY__R_HEARTBEAT;
 	reply.heartbeat = &hb;
 	svc_reply(s, id, &reply);
 	free((void *)hb.incoming);
-	free((void *)hb.migrations);
-	free((void *)hb.growth);
+	ledger_free_round(&hb);
 	free(hb.holder_numbers);
 	free(hb.holder_free_bytes);
 	free(hb.closed_holders);

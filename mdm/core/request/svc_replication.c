@@ -156,7 +156,9 @@ static struct ash_error admit_offer(struct mdm_service *svc, const Pb__Replicati
 
 	cmd.c_case = PB__COMMAND__C_SDR;
 	cmd.sdr = (Pb__CmdSdr *)r;
-	return ash_failed(&err) ? err : ledger_admit(svc, &cmd);
+	if (!ash_failed(&err))
+		err = ledger_admit(svc, &cmd);
+	return ash_failed(&err) ? err : ledger_confirm(svc, &cmd, svc_now(svc));
 }
 
 void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)

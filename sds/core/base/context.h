@@ -89,12 +89,11 @@ struct sds {
 	/* device/ */
 	const struct sds_dev_events *dev_events;
 	struct ash_list devs;
-	uint64_t space_ns;	       /* when to look at what is kept on devices */
-	uint64_t space_cost_ns;	       /* estimated, of the last look */
-	uint64_t space_version;	       /* of the map at the last look; 0 = the ledger has changed */
-	struct ash_htab table_sizes;   /* table: bytes; see pb.MigrationSize */
-	struct ash_htab growth_limits; /* vtree: extents + 1; see op/growth.c */
-	bool devs_due;		       /* look at devices */
+	uint64_t space_ns;		   /* when to renew the promises to thick volumes */
+	uint64_t space_cost_ns;		   /* estimated, of the last renewal */
+	uint64_t space_version;		   /* of the map at that time */
+	struct sds_allowances *allowances; /* NULL until the MDM has answered a heartbeat */
+	bool devs_due;			   /* look at devices */
 
 	/* pg/ */
 	const struct sds_pg_events *pg_events;

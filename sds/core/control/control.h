@@ -19,6 +19,7 @@ struct sds_control {
 	bool reporting;
 	bool upload_wanted; /* a restoring MDM has asked for the saved map from @upload_offset */
 	uint64_t upload_offset;
+	uint64_t list_cost_ns; /* the least pause after the last list of nodes */
 	uint64_t register_ns, map_ns, beat_ns, slow_beat_ns, report_ns, told_ns, last_turn_ns;
 	uint64_t listed_ns;	 /* the last slow beat */
 	uint64_t layers_version; /* of the last map that changed a layer or began a cut */

@@ -22,6 +22,7 @@
 #define LIST_NS (2 * SEC)
 #define LIST_MOST_NS (60 * SEC)
 #define LIST_EACH_NS (LIST_NS / 20000)
+#define LIST_SHORT 200 /* entries */
 
 /* ------------------------------------------------------------ the map */
 
@@ -49,6 +50,7 @@ static void map_moved(struct sds *s, const Pb__Map *update)
 		pg_locate_all(s);
 	}
 	snapshots_map_changed(s);
+	space_follow_map(s, s->port->turn_ns);
 	peer_refresh(s);
 	lease_version_moved(s);
 	s->devs_due = s->control->pending_due = true;
@@ -287,9 +289,35 @@ static void listed(struct sds *s, uint64_t now, uint64_t entries)
 {
 	uint64_t pause = entries * LIST_EACH_NS;
 
+	s->control->list_cost_ns = pause;
 	pause = pause > LIST_NS ? pause : LIST_NS;
 	s->control->listed_ns = now;
 	s->control->slow_beat_ns = now + (pause < LIST_MOST_NS ? pause : LIST_MOST_NS);
+}
+
+static bool use_has_changed(const struct sds *s)
+{
+	ash_list_each(l, &s->devs) {
+		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+		struct sds_store_stats st;
+
+		if (dev->state != DEV_OPEN)
+			continue;
+		sds_store_stats(dev->store, &st);
+		if (st.used != dev->listed)
+			return true;
+	}
+	return false;
+}
+
+/* A short list follows every change, so that the MDM's sums by node agree with the totals. */
+static bool list_is_due(const struct sds *s, uint64_t now)
+{
+	const struct sds_control *c = s->control;
+
+	return now >= c->slow_beat_ns ||
+	       (now >= c->listed_ns + c->list_cost_ns && allowance_open_round(s)) ||
+	       (c->list_cost_ns <= LIST_SHORT * LIST_EACH_NS && use_has_changed(s));
 }
 
 /* A thousandth of the device is less than what is left free for errors like this. */
@@ -325,11 +353,12 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
 	space_set_incoming(s, reply->heartbeat);
+	allowance_update(s, reply->heartbeat);
 	shard_heartbeat_reply(s, reply->heartbeat);
 	ask_clients(s, reply->heartbeat->count_clients);
 	if (reply->heartbeat->count_clients)
 		idle_survey(s);
-	if (reply->heartbeat->list_nodes)
+	if (reply->heartbeat->list_nodes || allowance_is_awaited(s))
 		list_soon(s);
 	if (!reply->heartbeat->registered && s->registered) {
 		s->registered = false;
@@ -436,8 +465,9 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->device = dev->id;
 		d->used = st.used * ASH_CHUNK_BYTES;
 		d->free = (st.extents - st.used - st.retired - st.mark_tables) * ASH_CHUNK_BYTES;
-		d->kept = sds_store_withheld(dev->store) * ASH_CHUNK_BYTES;
+		d->kept = sds_store_floor(dev->store, SDS_SPACE_THIN) * ASH_CHUNK_BYTES;
 		d->refused = dev->refused;
+		d->listed_round = slow ? allowance_answer(s) : 1;
 		d->incarnation = dev->label.incarnation;
 		d->label_seq = sds_store_label(dev->store)->durable_seq;
 		d->changed_seq = st.changed_seq;
@@ -589,7 +619,7 @@ static void beat(struct sds *s, uint64_t now)
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Heartbeat hb = PB__HEARTBEAT__INIT;
 	struct beat b = {0};
-	bool slow = now >= s->control->slow_beat_ns;
+	bool slow = list_is_due(s, now);
 	Pb__NodeUse **nodes;
 
 	put_devices(s, &b, slow);

@@ -70,11 +70,10 @@ struct sds_prune_state {
 /* space.c. Sizes are in extents unless they say otherwise. */
 struct dev_space {
 	/* From the MDM's ledger; see pb.IncomingBytes. */
-	uint64_t incoming, returning, replica_bytes, replica_shard_bytes, shard_limit_bytes;
+	uint64_t incoming, replica_bytes, replica_shard_bytes, shard_limit_bytes;
 	uint32_t absent;
 	bool strict;
 	/* From the map and the PGs. */
-	uint32_t spare_pct;
 	uint32_t new_parts;	   /* replicas of its pool that are being built from nothing */
 	uint64_t arrived;	   /* what those have received */
 	uint64_t unwritten_new;	   /* promised to thick volumes in @new_parts */
@@ -83,10 +82,6 @@ struct dev_space {
 	uint64_t unwritten_before; /* @unwritten_new at the previous look */
 	uint64_t early, early_ns; /* taken by new replicas without a limit per replica; when last */
 	uint64_t strays;	  /* estimate of what replicas that have left still occupy */
-	uint64_t keep_plus_limit; /* @keep is this less the fill limit, but at least @keep_min */
-	uint64_t keep_receiving;  /* beyond @keep */
-	uint64_t keep_reserved;	  /* the part of @keep that unsealing and moving shards leave */
-	uint64_t keep, keep_min;  /* not for thin volumes; arrivals lower it to @keep_min at most */
 };
 
 struct sds_dev {
@@ -231,31 +226,43 @@ void dev_report(struct sds_dev *dev, uint64_t now); /* if something is due */
 bool dev_failure_recorded(const struct sds_dev *dev);
 void dev_find_missing(struct sds *s); /* the map has them as up, and they are not here */
 
-/* space.c: free extents that are not for everybody */
-void space_tick(struct sds *s, uint64_t now);
+/* space.c: who may take the last free extents */
+/* The floor function of the store of device @arg. */
+uint64_t space_floor(void *arg, enum sds_space_class class);
+/* Whether more is free than the class must leave. Extents that are being freed count as free. */
+bool space_admits(const struct sds_dev *dev, enum sds_space_class class);
+/* Renews the stores' promises to thick volumes, as often as their number allows. */
+void space_follow_map(struct sds *s, uint64_t now);
 /* One of the device's new parts has taken an extent. */
 void space_arrived(struct sds_dev *dev);
-/* An extent of a PG of pool or table @pool is being freed, because its replica has moved. */
-void space_departed(struct sds_dev *dev, uint64_t pool);
-/* The device has lost a replica, which lowers a limit per replica. */
-void space_replica_left(struct sds_dev *dev);
 /* A replica has left its row, or a new one has with @arrived extents. Its extents count as free. */
 void space_replica_moved(struct sds_dev *dev);
 void space_build_abandoned(struct sds_dev *dev, uint64_t arrived);
 /* So many of those extents are free now. UINT64_MAX: no more are about to be freed. */
 void space_strays_freed(struct sds_dev *dev, uint64_t extents);
-/* Whether every free extent may be needed by thick volumes. */
-bool space_only_promised_left(const struct sds_dev *dev);
-/* Whether the device has only left what a replication transfer must leave to other volumes. */
-bool space_stops_receiving(const struct sds_dev *dev);
-/* Whether unsealing, resealing or moving a chunk may take an extent that is kept. */
-bool space_has_reserved(const struct sds_dev *dev);
-/* Whether no more is free than is kept for moves and promised to thick volumes. */
-bool space_is_exhausted(const struct sds_dev *dev);
 /* Whether further shards would take the room that the ledger keeps for writes. */
 bool space_shards_at_limit(const struct sds_dev *dev);
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply);
 /* Pure. Extents of a device that are the pool's spare. */
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct);
+
+/* allowance.c: what primaries may allocate for thin volumes in a pool that the MDM rations */
+struct allowance_request {
+	uint64_t vtree, layer, chunk;
+	bool above_stub;
+};
+
+void allowance_update(struct sds *s, const Pb__HeartbeatReply *reply);
+/* Counts a new extent. Return: ASH_ST_OK; ASH_ST_RETRY until a later round; ASH_ST_NOSPACE. */
+uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req);
+/* Another replica has refused the chunk. Only the last one that was counted is refunded. */
+void allowance_return(struct sds_dev *dev, uint64_t layer, uint64_t chunk);
+/* The round that a list of nodes would answer now, unless it has been answered; else 0. */
+uint64_t allowance_open_round(const struct sds *s);
+/* For a list of nodes that is being sent. Return: DeviceStats.listed_round. */
+uint64_t allowance_answer(struct sds *s);
+/* Whether a write waits for the next round. */
+bool allowance_is_awaited(const struct sds *s);
+void allowance_free(struct sds *s);
 
 #endif

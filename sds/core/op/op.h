@@ -384,8 +384,6 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op));
 bool space_takes_all(const struct sds_op *op);
 /* The same, or it unseals a chunk for which the device has space reserved. */
 bool space_takes_kept(const struct sds_op *op);
-/* growth.c. Counts the new extent of a client's operation. Return: an ASH_ST_ status. */
-uint16_t growth_admit(struct sds_op *op);
 void op_space_again(struct sds_dev *dev);
 /* Runs op->change.step[] one after the other on every copy, then op_finish(). */
 void op_change(struct sds_op *op);

@@ -227,6 +227,7 @@ static void undo(struct sds_op *op)
 
 static void refuse(struct sds_op *op)
 {
+	allowance_return(op->dev, op_layer(op), op->chunk);
 	uint16_t status = starve_refuse(op);
 
 	op->dev->refused += op->ses && status == ASH_ST_NOSPACE;
@@ -479,7 +480,8 @@ static bool is_unsealing(const struct sds_op *op)
 
 bool space_takes_kept(const struct sds_op *op)
 {
-	return space_takes_all(op) || (is_unsealing(op) && space_has_reserved(op->dev));
+	return space_takes_all(op) ||
+	       (is_unsealing(op) && space_admits(op->dev, SDS_SPACE_CONVERSION));
 }
 
 bool space_takes_all(const struct sds_op *op)
@@ -499,6 +501,20 @@ static bool is_receiving(const struct sds_op *op)
 			       strlen(ASH_REPLICATION_VOLUME_PREFIX));
 }
 
+static uint16_t take_allowance(const struct sds_op *op)
+{
+	const struct ash_map_volume *vol =
+		op->ses ? ash_map_volume_by_node(op->s->map, op->h.node) : NULL;
+	struct allowance_request req = {.layer = op_layer(op), .chunk = op->chunk};
+
+	if (!vol || !vol->thin)
+		return ASH_ST_OK;
+	req.vtree = vol->vtree;
+	req.above_stub = sds_store_has_stubs(op->dev->store) &&
+			 sds_store_stub(op->dev->store, req.layer, req.chunk, NULL);
+	return allowance_take(op->dev, &req);
+}
+
 /* The device has an extent for the operation. Return: whether it may take it, as a status. */
 static uint16_t admit_extent(struct sds_op *op)
 {
@@ -506,8 +522,9 @@ static uint16_t admit_extent(struct sds_op *op)
 
 	if (is_unsealing(op))
 		return ASH_ST_OK;
-	status = is_receiving(op) && space_stops_receiving(op->dev) ? ASH_ST_NOSPACE
-								    : growth_admit(op);
+	status = is_receiving(op) && !space_admits(op->dev, SDS_SPACE_RECEIVING)
+			 ? ASH_ST_NOSPACE
+			 : take_allowance(op);
 	return status == ASH_ST_NOSPACE ? starve_refuse(op) : status;
 }
 

@@ -167,7 +167,7 @@ static unsigned store_kind(const struct ash_hdr *h)
 static bool takes_promised(struct sds_op *op)
 {
 	if (op->h.op != ASH_OP_XFER || op->dev != op->pg->built || !op->pg->built_new ||
-	    !space_only_promised_left(op->dev) || space_takes_all(op) ||
+	    space_admits(op->dev, SDS_SPACE_REPAIR) || space_takes_all(op) ||
 	    sds_store_reserve(op->dev->store, op_layer(op), op->chunk, true))
 		return false;
 	sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);

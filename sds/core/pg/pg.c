@@ -489,8 +489,6 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 		space_replica_moved(old_dev);
 	if (old_built && !row_names(&pg->row, old_built->id))
 		space_build_abandoned(old_built, arrived);
-	if (old_dev && old_dev != pg->dev)
-		space_replica_left(old_dev);
 	if (pg->role != ROLE_NONE)
 		pg_locate(pg);
 	follow_log(pg, old);

@@ -58,15 +58,8 @@ struct sds_pool {
 	uint32_t layout;
 	uint32_t pgs;
 	struct sds_starvation starved[2];   /* new chunks; overlays above a stub */
-	struct sds_starvation outgrown;	    /* writes that a growth limit of 0 has stopped */
 	struct sds_pg *pg;		    /* those that it had at first */
 	struct sds_pg *grown[PG_DOUBLINGS]; /* [k]: those from 2^k on, if a split added them */
-};
-
-/* What migrating thin volumes have allocated in the current period (op/growth.c). */
-struct sds_growth {
-	uint64_t end_ns, extents;
-	uint64_t layer, chunk; /* the last */
 };
 
 /* A mark before which the replicas were found equal at @ns; 0 = none. */
@@ -94,7 +87,6 @@ struct sds_pg {
 	struct sds_dev *built;
 	bool built_new;			  /* from nothing, and not for a migration */
 	uint64_t arrived;		  /* extents that such a replica has taken */
-	struct sds_growth growth;	  /* primary */
 	struct sds_starvation starved[2]; /* as in the pool */
 	struct ash_list local;		  /* s->local_pgs */
 	struct ash_list unrest;	  /* s->restless: we lead it, and its row asks for a change */

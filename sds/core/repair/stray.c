@@ -46,8 +46,6 @@ static void step_begin(struct sds_op *op)
 		runner_end(op, -ESTALE);
 		return;
 	}
-	if (op->pg && !sds_is_twin(op->h.node))
-		space_departed(op->dev, op->pg->pool->id);
 	op_store(op, SDS_STORE_DROP, 0, ASH_CHUNK_BLOCKS, NULL, NULL, runner_then(op, NULL));
 }
 

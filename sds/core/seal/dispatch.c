@@ -257,7 +257,7 @@ static enum outcome start_salvage(const struct start *st)
 
 	if (st->now < d->salvage_ns || !preempt(st))
 		return DONE;
-	if (space_is_exhausted(st->dev)) {
+	if (!space_admits(st->dev, SDS_SPACE_SALVAGE)) {
 		seal_damage_salvaged(st->dev, c->layer, c->chunk, st->view.stub.seal);
 		return BLOCKED;
 	}

@@ -160,7 +160,7 @@ static bool has_room_to_narrow(const struct seal_job *job)
 		return true;
 	return job->kind == SEAL_REPAIR && op_seal_is_current(&job->task) &&
 	       pg_is_redundant(&job->task.pg->row) &&
-	       (job->sealing.cold || !space_is_exhausted(job->dev));
+	       (job->sealing.cold || space_admits(job->dev, SDS_SPACE_SALVAGE));
 }
 
 /* With too few servers left for this width, a narrower stub restores the protection. */

@@ -310,7 +310,7 @@ static bool replaces_larger(const struct sds_dev *dev, const struct sds_shard_op
 static bool may_take_kept(const struct shard_service *v, const struct sds_dev *dev, bool cold)
 {
 	if (v->work == ASH_SHARD_MOVE)
-		return space_has_reserved(dev) || replaces_larger(dev, &v->op);
+		return space_admits(dev, SDS_SPACE_CONVERSION) || replaces_larger(dev, &v->op);
 	/* Sealing within a pool frees more than it takes. */
 	return v->work == ASH_SHARD_REPAIR || (v->work == ASH_SHARD_URGENT && !cold);
 }

@@ -224,7 +224,7 @@ enum sds_store_kind {
  * @fua:    durable (on write-back disks: flushed) before done.
  * @rebuild: WRITE, ZERO, BAD: may not use space that pending frees would give; uses the reserve of
  *          the journal, and implies @all.
- * @all:    may take extents that are kept (sds_store_keep).
+ * @all:    may take the last extent (SDS_SPACE_ANY).
  * @regions: only the regions that it changes become dirty, not the whole chunk.
  * @done:   status 0;
  *          -ENOSPC no extent left (nothing was changed);
@@ -277,25 +277,41 @@ void sds_store_confirm(struct sds_store *store, uint64_t node, uint64_t chunk, u
  * sds_store_reserve() - make sure a write to (node, chunk) will find an extent.
  * The primary calls it before it sends to the secondary. The reservation is used up by the next
  * WRITE/ZERO to that chunk, or given back with sds_store_unreserve().
- * @all: kept extents may be taken.
+ * @all: as in the operation.
  * Return: 1 chunk has an extent, nothing reserved; 0 reserved; -EAGAIN frees are pending: ask again
  * after the event `space`; -ENOSPC also with what is being freed.
  */
 int sds_store_reserve(struct sds_store *store, uint64_t node, uint64_t chunk, bool all);
 void sds_store_unreserve(struct sds_store *store, uint64_t node, uint64_t chunk);
-/* So many free extents are left to operations with @all. May be more than there are. */
-void sds_store_keep(struct sds_store *store, uint64_t extents);
+
+/* Who takes an extent. Each class must leave a number of free extents: its floor. */
+enum sds_space_class {
+	SDS_SPACE_ANY,	      /* operations with @all, such as a thick volume's; no floor */
+	SDS_SPACE_REPAIR,     /* thin data of a new replica; shards with @all */
+	SDS_SPACE_SALVAGE,    /* an extent for the readable blocks of a damaged sealed chunk */
+	SDS_SPACE_CONVERSION, /* unsealing and shard moves, which the MDM has reserved space for */
+	SDS_SPACE_SEALED,     /* other shards, and chunks above a stub of their own layer */
+	SDS_SPACE_THIN,	      /* other chunks */
+	SDS_SPACE_RECEIVING,  /* those of a replication transfer */
+	SDS_SPACE_PRESSURE,   /* not a consumer: the threshold of sds_store_pressed(); 0 = none */
+};
+
+/* Returns the class's floor beyond sds_store_owed(). It may exceed the device. */
+typedef uint64_t sds_store_floor_fn(void *arg, enum sds_space_class class);
+
+/* The store calls @fn at each allocation and caches nothing. Without one it returns 0. */
+void sds_store_set_floor(struct sds_store *store, sds_store_floor_fn *fn, void *arg);
+/* The whole floor, at most the size of the device. */
+uint64_t sds_store_floor(const struct sds_store *store, enum sds_space_class class);
 /*
- * Keeps more: as many extents as @node lacks of @extents, which follows each allocation and
- * discard. Promises to one node add up. Node 0 never has an extent.
+ * Raises the floors by as many extents as @node lacks of @extents, which follows each allocation
+ * and discard. Promises to one node add up. Node 0 never has an extent.
  */
 void sds_store_promise(struct sds_store *store, uint64_t node, uint64_t extents);
 void sds_store_forget_promises(struct sds_store *store);
 /* What the nodes still lack of their promises. */
 uint64_t sds_store_owed(const struct sds_store *store);
 uint64_t sds_store_owed_to(const struct sds_store *store, uint64_t node);
-/* Both kinds together. */
-uint64_t sds_store_kept(const struct sds_store *store);
 /* Chunks of one node, and those among them that have an extent. */
 uint64_t sds_store_chunks_of(const struct sds_store *store, uint64_t node);
 uint64_t sds_store_extents_of(const struct sds_store *store, uint64_t node);

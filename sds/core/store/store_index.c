@@ -233,8 +233,9 @@ static uint64_t left_by(const struct sds_store *s, uint64_t node, uint64_t chunk
 {
 	if (all)
 		return 0;
-	return s->margin && sds_store_stub(s, node, chunk, NULL) ? sds_store_kept(s)
-								 : sds_store_withheld(s);
+	if (s->stubs && sds_store_stub(s, node, chunk, NULL))
+		return sds_store_floor(s, SDS_SPACE_SEALED);
+	return sds_store_floor(s, SDS_SPACE_THIN);
 }
 
 int sds_store_reserve(struct sds_store *s, uint64_t node, uint64_t chunk, bool all)
@@ -288,40 +289,27 @@ void sds_space_used(struct sds_store *s, uint64_t node, uint64_t chunk)
 		sds_store_unreserve(s, node, chunk);
 }
 
-void sds_store_keep(struct sds_store *s, uint64_t extents)
+void sds_store_set_floor(struct sds_store *s, sds_store_floor_fn *fn, void *arg)
 {
-	uint32_t keep = extents < s->extents ? (uint32_t)extents : s->extents;
-
-	if (keep < s->keep) {
-		s->wake_space = true;
-		sds_kick(s);
-	}
-	s->keep = keep;
+	s->floor = fn;
+	s->floor_arg = arg;
 }
 
-void sds_store_set_margins(struct sds_store *s, uint64_t margin, uint64_t pressure)
+static uint64_t beyond_owed(const struct sds_store *s, enum sds_space_class class)
 {
-	if (margin < s->margin) {
-		s->wake_space = true;
-		sds_kick(s);
-	}
-	s->margin = margin;
-	s->pressure = pressure;
+	return s->floor ? s->floor(s->floor_arg, class) : 0;
 }
 
-void sds_store_set_promise_margin(struct sds_store *s, uint64_t extents)
+uint64_t sds_store_floor(const struct sds_store *s, enum sds_space_class class)
 {
-	s->promise_margin = extents;
-}
-
-uint64_t sds_store_withheld(const struct sds_store *s)
-{
-	return MIN(sds_store_kept(s) + s->margin, s->extents);
+	return class == SDS_SPACE_ANY ? 0 : MIN(s->owed + beyond_owed(s, class), s->extents);
 }
 
 bool sds_store_pressed(const struct sds_store *s)
 {
-	return s->pressure && one_more(s, sds_store_kept(s) + s->pressure) == -ENOSPC;
+	uint64_t floor = beyond_owed(s, SDS_SPACE_PRESSURE);
+
+	return floor && one_more(s, s->owed + floor) == -ENOSPC;
 }
 
 uint64_t sds_store_owed_to(const struct sds_store *s, uint64_t node)
@@ -360,11 +348,6 @@ void sds_store_forget_promises(struct sds_store *s)
 uint64_t sds_store_owed(const struct sds_store *s)
 {
 	return s->owed;
-}
-
-uint64_t sds_store_kept(const struct sds_store *s)
-{
-	return MIN(s->keep + s->owed, s->extents);
 }
 
 /* ------------------------------------------------------------ space */
@@ -436,7 +419,7 @@ int sds_space_check(const struct sds_store *s, const struct sds_store_op *op)
 
 uint64_t sds_space_left_by_shards(const struct sds_store *s, bool all)
 {
-	return all ? s->owed + s->promise_margin : sds_store_kept(s);
+	return sds_store_floor(s, all ? SDS_SPACE_REPAIR : SDS_SPACE_SEALED);
 }
 
 int sds_space_check_shards(const struct sds_store *s, unsigned extents, bool all)

@@ -635,7 +635,6 @@ struct sds_store {
 	uint64_t *unsettled; /* bitmap of table blocks that may hold an unsettled chunk */
 	uint32_t *free;
 	uint32_t free_count, held, used, pending_free, retired;
-	uint32_t keep;	   /* free extents that are not for everybody */
 	uint32_t *buckets; /* of the index: the first extent of each, or SDS_NONE */
 	uint32_t *chain;   /* per extent: the next in its bucket or in @retained, or SDS_NONE */
 	uint32_t bucket_count;
@@ -659,8 +658,8 @@ struct sds_store {
 	struct sds_marks marks, shard_tables;
 	uint64_t stubs, stub_blocks;
 	struct ash_htab twin_blocks; /* visible blocks by twin */
-	uint64_t margin, pressure;   /* see sds_store_set_margins() */
-	uint64_t promise_margin;
+	sds_store_floor_fn *floor;
+	void *floor_arg;
 	struct sds_shards shards;
 	struct sds_gather gather;
 	uint64_t idle_ns, idle_ops; /* last background pass; reads and writes until then */

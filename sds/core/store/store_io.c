@@ -233,7 +233,8 @@ static void tell_events(struct sds_store *s)
 		if (s->events.failed)
 			s->events.failed(s->events.owner, s->failed);
 	}
-	if (!s->dead && s->space_asked && sds_space_free(s) > s->held + sds_store_kept(s)) {
+	if (!s->dead && s->space_asked &&
+	    sds_space_free(s) > s->held + sds_store_floor(s, SDS_SPACE_SEALED)) {
 		s->space_asked = false;
 		if (s->events.space)
 			s->events.space(s->events.owner);

@@ -19,7 +19,8 @@ static bool is_short(const struct sds_store *s)
 {
 	if (s->q_space.head)
 		return true;
-	return !s->closing && sds_space_free(s) <= s->held + sds_store_withheld(s) + SHORT_EXTENTS;
+	return !s->closing &&
+	       sds_space_free(s) <= s->held + sds_store_floor(s, SDS_SPACE_THIN) + SHORT_EXTENTS;
 }
 
 static void release_oldest(struct sds_store *s)

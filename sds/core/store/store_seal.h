@@ -148,7 +148,7 @@ enum sds_shard_kind {
  * @gen:      PUT: given. READ: filled.
  * @checksum: PUT: CRC32C of @data, which the caller has verified. READ: filled, of the whole shard.
  * @doubt:    FREE: 0, or the tag that the shard must still have.
- * @all:      PUT: may take extents that are kept (sds_store_keep), but none that are promised.
+ * @all:      PUT: is of class SDS_SPACE_REPAIR, not SDS_SPACE_SEALED.
  * @uncached: READ: neither served from clean cache lines nor added to a cache.
  * @disk_reads: READ, filled after -EIO or -EBADMSG: the disk has just completed a read, so the
  *            damage is local to the shard.
@@ -211,16 +211,7 @@ uint64_t sds_store_shards_of_layer(const struct sds_store *store, uint64_t layer
 
 /* ------------------------------------------------------------ space */
 
-/*
- * Both count free extents beyond sds_store_kept(). A chunk leaves @margin of them to shards, and to
- * chunks that lie above a stub of their own layer. sds_store_pressed() is true while no more than
- * @pressure are free; never if that is 0.
- */
-void sds_store_set_margins(struct sds_store *store, uint64_t margin, uint64_t pressure);
-/* Shards leave so many extents beyond those that are owed (sds_store_promise), even if none are. */
-void sds_store_set_promise_margin(struct sds_store *store, uint64_t extents);
-/* The free extents that a new chunk must leave: the kept ones and the margin. */
-uint64_t sds_store_withheld(const struct sds_store *store);
+/* Whether no more is free than the floor of SDS_SPACE_PRESSURE. */
 bool sds_store_pressed(const struct sds_store *store);
 /* Bytes that puts could still take, with the holes in shard extents. @all: as in the operation. */
 uint64_t sds_store_shard_room_bytes(const struct sds_store *store, bool all);

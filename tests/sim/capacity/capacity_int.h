@@ -26,7 +26,13 @@ struct capacity {
 	uint64_t usable[SIM_POOLS_MAX];	   /* at that time; 0 = the operator has changed it since */
 	unsigned faulty, refusals; /* the SDS whose disks are damaged; writes yet to fail there */
 	bool damaged;
+	uint64_t late_until; /* usage reports */
 };
+
+/* ---------------------------------------------------------------- charges.c */
+
+/* Fails the run if a pool has taken or promised more than its capacity. */
+void charges_check(struct capacity *k);
 
 /* ---------------------------------------------------------------- drills.c */
 
@@ -35,6 +41,16 @@ void capacity_drills(struct capacity *k, bool sealing);
 /* ---------------------------------------------------------------- media.c */
 
 void media_damage(struct capacity *k);
+
+/* ---------------------------------------------------------------- reports.c */
+
+/* The MDM learns nothing of the usage of @sdss, a bit each. Without @totals it learns only those.
+ */
+void reports_hold(struct capacity *k, unsigned sdss, uint64_t ns, bool totals);
+/* May hold some for up to a minute. */
+void reports_delay_some(struct capacity *k);
+bool reports_are_late(const struct capacity *k);
+void reports_release(struct capacity *k);
 
 /* ---------------------------------------------------------------- writer.c */
 

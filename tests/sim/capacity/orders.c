@@ -131,25 +131,13 @@ static void toggle_snapshot(struct capacity *k, unsigned slot)
 		k->cursor[slot] = 0;
 }
 
-static bool is_migrating(struct capacity *k, const Pb__Volume *vol)
-{
-	return mdm_migration(mdm_pool(capacity_state(k), vol->pool), vol->vtree);
-}
-
-/* A migrating thin volume and the other volumes learn from reports what each has taken. */
 static void write_chunks(struct capacity *k, unsigned slot, uint64_t count)
 {
 	const Pb__Volume *vol = find(k, 'v', slot);
-	uint64_t pause_ns;
 
-	if (!vol || !is_mapped(k, vol))
-		return;
-	pause_ns = vol->thin && is_migrating(k, vol) ? REPORTS_NS : 0;
-	capacity_pass(k, pause_ns);
-	vol = find(k, 'v', slot);
-	k->cursor[slot] +=
-		promise_write(k, vol, k->cursor[slot], MIN(count, vol->size / MIB)).chunks;
-	capacity_pass(k, pause_ns);
+	if (vol && is_mapped(k, vol))
+		k->cursor[slot] +=
+			promise_write(k, vol, k->cursor[slot], MIN(count, vol->size / MIB)).chunks;
 }
 
 static void write_some(struct capacity *k, unsigned slot)
@@ -160,6 +148,24 @@ static void write_some(struct capacity *k, unsigned slot)
 static void write_all(struct capacity *k, unsigned slot)
 {
 	write_chunks(k, slot, UINT64_MAX);
+}
+
+static void ignore_answer(void *arg, int code, uint64_t id)
+{
+}
+
+/* A write begins while a command is being admitted. */
+static void race(struct capacity *k, unsigned slot)
+{
+	struct name name = name_of('v', (unsigned)sim_below(k->w, CAPACITY_VOLUMES));
+	COMMAND(volume_add, CMD_VOLUME_ADD, CmdVolumeAdd, VOLUME_ADD);
+
+	volume_add.name = name.text;
+	volume_add.pool = find(k, 'v', slot)->pool;
+	volume_add.size = draw_bytes(k, volume_add.pool);
+	sim_admin_ask(k->c, &cmd, ignore_answer, NULL);
+	capacity_pass(k, sim_below(k->w, 600 * SIM_MS));
+	write_all(k, slot);
 }
 
 static void discard(struct capacity *k, unsigned slot)
@@ -186,7 +192,6 @@ static void migrate(struct capacity *k, unsigned slot)
 {
 	if (k->c->shape.pools < 2)
 		return;
-	capacity_pass(k, 2 * SIM_S); /* its size is known from reports */
 	MDM_EACH_MIGRATION(capacity_state(k), source, m) {
 		const Pb__Volume *vol = mdm_vtree_volume(capacity_state(k), m->vtree);
 
@@ -363,8 +368,8 @@ static const struct {
 	{write_some, 20},     {write_all, 14},	 {discard, 6},	       {destroy, 6},
 	{resize, 5},	      {migrate, 16},	 {toggle_snapshot, 7}, {change_pace, 5},
 	{change_replicas, 5}, {change_spare, 3}, {drain_device, 3},    {lose_or_restore, 8},
-	{remove_lost, 2},     {fail_over, 2},	 {settle, 3},	       {change_code, 8},
-	{seal_now, 8},	      {overwrite, 8},
+	{remove_lost, 2},     {fail_over, 2},	 {settle, 3},	       {race, 5},
+	{change_code, 8},     {seal_now, 8},	 {overwrite, 8},
 };
 
 static void step(struct capacity *k)
@@ -384,7 +389,8 @@ static void step(struct capacity *k)
 	for (uint64_t at = sim_below(k->w, total); at >= orders[i].weight; i++)
 		at -= orders[i].weight;
 	orders[i].run(k, slot);
-	capacity_pass(k, sim_between(k->w, 500 * SIM_MS, 3 * SIM_S));
+	charges_check(k);
+	capacity_pass(k, sim_chance(k->w, 300) ? 0 : sim_below(k->w, 3 * SIM_S));
 }
 
 /* Shards are real data, so the disks are few and small. */
@@ -449,10 +455,13 @@ void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool 
 	for (unsigned i = 0; i < STEPS && !w->failed; i++) {
 		if (media && sim_chance(w, 400))
 			media_damage(&k);
+		reports_delay_some(&k);
 		step(&k);
 	}
+	reports_release(&k);
 	for (unsigned slot = 0; slot < CAPACITY_VOLUMES && !w->failed; slot++)
 		write_all(&k, slot);
+	charges_check(&k);
 	if (!w->failed)
 		promise_completion(&k);
 	capacity_trace_devices(&k);

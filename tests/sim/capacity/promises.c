@@ -2,6 +2,7 @@
 /* The ledger's invariants, as an operator sees them: through the status, and through ENOSPC. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "mdm/core/state/sealing.h"
 #include "tests/sim/capacity/capacity_int.h"
@@ -9,7 +10,7 @@
 #define COMPLETE_WITHIN_S 300
 /* Of the usable capacity. Devices hold whole PGs and PGs whole chunks, so one fills up first. */
 #define UNEVEN_PCT 12
-#define EXCESS_PCT 4
+#define OVERWRITES_PCT 3 /* that a pool which seals has beyond its usable capacity */
 /* A replica of a PG is about 4% of one of these devices, and so more than the rebalance reserve. */
 #define BRIM_PCT 5
 #define BRIM_PGS 4
@@ -256,18 +257,44 @@ static uint64_t stored(struct capacity *k, uint64_t pool)
 	return extents * ASH_CHUNK_BYTES / ash_map_pool(k->c->map, pool)->replicas;
 }
 
+/* Chunks are sealed by age, which is no pending work. Returns a status that the stores are no newer
+ * than. */
+static const Pb__PoolStatus *status_at_rest(struct capacity *k, uint64_t pool)
+{
+	for (unsigned tries = 0;; tries++) {
+		uint64_t before = stored(k, pool);
+		bool changed = false;
+		const Pb__PoolStatus *s;
+
+		for (unsigned i = 0;
+		     i < 10 && mdm_sealing_in_use(mdm_pool(capacity_state(k), pool)); i++) {
+			capacity_pass(k, 50 * SIM_MS);
+			changed |= stored(k, pool) != before;
+		}
+		s = capacity_status(k, pool);
+		if (tries == COMPLETE_WITHIN_S)
+			sim_fail(k->w, "liveness", "the stores do not come to rest");
+		if (k->w->failed || (!changed && stored(k, pool) == before))
+			return s;
+	}
+}
+
 static void check_account(struct capacity *k, unsigned pool)
 {
-	const Pb__PoolStatus *s = capacity_status(k, k->c->pool[pool]);
+	const Pb__PoolStatus *s = status_at_rest(k, k->c->pool[pool]);
 	const Pb__CapacityUse *c = s->capacity;
-	uint64_t data = stored(k, s->pool), slack = c->usable / 100 * EXCESS_PCT;
+	const Pb__Pool *pb = mdm_pool(capacity_state(k), s->pool);
+	uint64_t data = stored(k, s->pool), limit = c->usable;
 
 	if (k->w->failed)
 		return;
-	if (data + c->reserved_thick > c->usable + slack)
+	if (mdm_pool_seals(pb))
+		limit += c->raw / ash_pool_replicas(pb) * OVERWRITES_PCT / 100;
+	/* The ledger rounds down by some bytes. */
+	if (data + c->reserved_thick > roundup(limit, ASH_BLOCK_BYTES))
 		sim_fail(k->w, "ledger", "%s holds %llu MiB and reserves %llu, but %llu are usable",
 			 s->name, mib(data), mib(c->reserved_thick), mib(c->usable));
-	else if (c->used + slack < data)
+	else if (c->used + ASH_BLOCK_BYTES < data)
 		sim_fail(k->w, "ledger", "%s holds %llu MiB, but the ledger counts %llu", s->name,
 			 mib(data), mib(c->used));
 	else if (k->lost && c->usable < k->usable[pool])
@@ -280,6 +307,7 @@ void promise_completion(struct capacity *k)
 {
 	const char *what = NULL;
 
+	reports_release(k);
 	if (!k->covered)
 		capacity_restore_lost(k);
 	for (unsigned i = 0; i < k->c->shape.pools; i++)
@@ -315,6 +343,10 @@ static void check_refusal(struct capacity *k, const char *name, uint64_t pool, u
 	const Pb__PoolStatus *s;
 	const Pb__Volume *vol;
 
+	/* The status cannot judge it now. Each run ends with a write to every volume that it can.
+	 */
+	if (reports_are_late(k))
+		return;
 	capacity_pass(k, REPORTS_NS);
 	if (is_full(k, pool))
 		return;

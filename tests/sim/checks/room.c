@@ -27,7 +27,7 @@ static bool look_at(const struct sim_cluster *c, unsigned sds, unsigned disk, st
 	*ret = (struct room){.all = st.extents,
 			     .used = st.used,
 			     .free = st.extents - st.used - st.retired - st.mark_tables,
-			     .kept = sds_store_kept(store)};
+			     .kept = sds_store_floor(store, SDS_SPACE_SEALED)};
 	if (ash_map_pool(c->map, c->pool[sim_pool_of_disk(&c->shape, sds, disk)])->sealing.in_use)
 		ret->kept += st.extents * SEAL_MARGIN_PCT / 100;
 	return true;

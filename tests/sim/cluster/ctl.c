@@ -7,6 +7,7 @@
 
 #include "common/base/err.h"
 #include "common/base/gate.h"
+#include "tests/sim/cluster/late_reports.h"
 #include "tests/sim/cluster/mdm_int.h"
 
 enum letter_kind { LETTER_REQUEST, LETTER_REPLY, LETTER_PUSH, LETTER_CLOSE };
@@ -66,6 +67,7 @@ struct sim_ctl {
 	uint64_t next_id, hello_id;
 	int hint; /* member that is said to lead, -1 unknown */
 	uint64_t deaf_until;
+	struct late_reports reports;
 	struct call *calls, **calls_end;
 	struct sim_event connect_event;
 };
@@ -498,6 +500,8 @@ static void member_letter(struct link *l, struct letter *m)
 	if (!l->session)
 		open_session(l);
 	req = pb__request__unpack(NULL, m->bytes, m->data);
+	if (req && req->r_case == PB__REQUEST__R_HEARTBEAT)
+		late_reports_apply(&l->of->reports, l->mdm->w->now, req->heartbeat);
 	if (req)
 		mdm_service_request(l->member->svc, l->session, req);
 	pb__request__free_unpacked(req, NULL);
@@ -600,6 +604,11 @@ struct sim_ctl *sim_ctl_new(struct sim_mdm *mdm, struct sim_proc *p, const struc
 struct ash_ctl *sim_ctl_port(struct sim_ctl *ctl)
 {
 	return &ctl->c;
+}
+
+struct late_reports *sim_ctl_reports(struct sim_ctl *ctl)
+{
+	return &ctl->reports;
 }
 
 bool sim_ctl_is_up(const struct sim_ctl *ctl)

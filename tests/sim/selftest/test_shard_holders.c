@@ -11,6 +11,7 @@
 
 #include "tests/sim/selftest/shard_rig.h"
 #include "tests/unit/rule_switch.h"
+#include "tests/unit/sds/floors.h"
 
 #define ALL 0x3fu /* of 4+2 */
 #define QUIET_NS (20 * SIM_S)
@@ -68,7 +69,7 @@ static void a_verdict_that_is_revoked_within_a_second_frees_nothing(void **state
 static void a_full_holder_needs_the_second_verdict_too(void **state)
 {
 	seal_and_confirm();
-	sds_store_keep(rig->node[1].dev->store, UINT32_MAX);
+	floors_keep(rig->node[1].dev->store, FLOOR_ALL);
 	hint(1 << 1);
 	run_until(!holds(1));
 	assert_int_equal(rig->claims, 8);
@@ -210,7 +211,7 @@ static int put_as(enum ash_shard_work work)
 static void only_repairs_and_urgent_seals_take_the_spare(void **state)
 {
 	encode(SAMPLE_RANDOM, 1, 1);
-	sds_store_keep(rig->node[1].dev->store, UINT32_MAX);
+	floors_keep(rig->node[1].dev->store, FLOOR_ALL);
 	assert_int_equal(put_as(ASH_SHARD_SEAL), -EAGAIN);
 	assert_int_equal(put_as(ASH_SHARD_MOVE), -EAGAIN);
 	assert_int_equal(put_as(ASH_SHARD_URGENT), 0);

@@ -196,17 +196,11 @@ def test_hosts_are_warned_before_the_pool_is_full(cluster: DevCluster) -> None:
     def counts() -> tuple[int, int]:
         return struct.unpack_from(">8xI8xI", host.query(struct.pack(">BxB4xHx", 0x4d, 0x4c, 64), 64))
 
-    def usage_is_exact() -> bool:
-        """A thick volume's new chunk counts as both used and reserved until its SDS has reported the volume's usage."""
-        pool, = cluster.ashlar("pool", "list")["pools"]
-        return pool["reserved_thick_bytes"] == 7 * MIB and counts()[1] == pool["used_bytes"] // MIB + 7
-
     pub = publish(cluster, "filling", size="1GiB")
     cluster.ashlar("volume", "create", "reserved", "--size", "8MiB", "--thick")
     with log_in(pub) as host, log_in(pub, OTHER) as other, log_in(publish(cluster, "reserved", size="")) as thick:
         assert {session.write(0, b"w" * 512) for session in (host, other, thick)} == {iscsi.GOOD}
         assert (host.vital_data(0xb2)[4], thick.vital_data(0xb2)[4]) == (11, 0)
-        wait_until("the exact usage", 20, usage_is_exact, pause=0.1)
         usable = sum(counts())
         page = host.query(struct.pack(">BBBBBx", 0x1a, 8, 0x1c, 2, 255), 255)
         assert [round(100 * left / usable) for left in struct.unpack_from(">24xI4xI", page)] == [20, 10]

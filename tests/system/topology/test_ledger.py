@@ -95,6 +95,20 @@ def test_a_spare_that_a_rebuild_has_used_is_not_reserved_again(make_cluster, rem
     wait_until("the spare to be back", 60, lambda: "POOL_SPARE_SPENT" not in reasons(c))
 
 
+@pytest.mark.full
+def test_a_disk_that_is_replaced_before_its_removal_leaves_the_capacity_as_it_was(make_cluster, tmp_path):
+    c = make_cluster(*SMALL, "--sds", "4", "--pgs", "64", "--spare", "26")
+    before = pool(c)
+    fill_to(c, 90)
+    lose(c, "sds4")
+    wait_rebuilt(c)
+    with open(tmp_path / "new.disk", "wb") as disk:
+        disk.truncate(256 * MIB)
+    c.ashlar("device", "add", "--sds", "sds3", "--pool", "pool1", "--path", disk.name)
+    c.ashlar("sds", "remove", "sds4", "--force")
+    assert (pool(c)["usable_bytes"], pool(c)["spare_spent_bytes"]) == (before["usable_bytes"], 0)
+
+
 def test_a_rebuild_leaves_a_thick_volume_its_space(make_cluster):
     c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "10", "--gateway")
     chunks = pool(c)["free_bytes"] // MIB

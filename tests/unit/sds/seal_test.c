@@ -11,6 +11,7 @@
 #include "common/base/gate.h"
 #include "sds/core/seal/seal_int.h"
 #include "tests/unit/rule_switch.h"
+#include "tests/unit/sds/floors.h"
 #include "tests/unit/sds/side.h"
 
 #define SERVERS 7U /* SDS and device number i + 1 is device MINE + i */
@@ -748,7 +749,7 @@ static void a_last_replica_frees_shards_only_if_space_is_short(void **state)
 	add_stub(r, CHUNK, 7);
 	other_leaves(r->x, EPOCH + 1);
 	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);
-	sds_store_set_margins(r->x->dev.store, 0, UINT32_MAX);
+	floors_set(r->x->dev.store, (struct floors){.pressure = FLOOR_ALL});
 	assert_int_equal(ask_about_orphan(r), ASH_SHARD_DEAD);
 	assert_int_equal(ask(r, SEAL, 1, EPOCH), ASH_SHARD_LIVE);
 }
@@ -783,7 +784,7 @@ static void shards_stay_for_a_stale_replica_unless_space_is_short(void **state)
 	new_row(r->x, EPOCH + 2);
 	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);
 	assert_int_equal(ask(r, SEAL, 1, EPOCH + 1), ASH_SHARD_DEAD); /* put after it left */
-	sds_store_set_margins(r->x->dev.store, 0, UINT32_MAX);
+	floors_set(r->x->dev.store, (struct floors){.pressure = FLOOR_ALL});
 	assert_int_equal(ask_about_orphan(r), ASH_SHARD_DEAD);
 }
 

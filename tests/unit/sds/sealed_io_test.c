@@ -11,6 +11,7 @@
 
 #include "common/base/crc.h"
 #include "tests/unit/rule_switch.h"
+#include "tests/unit/sds/floors.h"
 #include "tests/unit/sds/sealed_pair.h"
 
 #define TWIN sds_twin(NODE)
@@ -106,7 +107,7 @@ static void a_discard_needs_no_space_and_frees_the_stub(void **state)
 	struct pair *p = *state;
 
 	write_and_seal(p, 4);
-	sds_store_keep(p->x->dev.store, UINT32_MAX);
+	floors_keep(p->x->dev.store, FLOOR_ALL);
 	pair_discard(p, 1, 2);
 	pair_expect(p, "a..a");
 	assert_false(side_has(p->x, NODE));
@@ -216,23 +217,23 @@ static void a_full_replica_means_retry_until_sealing_stalls(void **state)
 	struct pair *p = *state;
 
 	write_and_seal(p, 2);
-	sds_store_keep(p->y->dev.store, UINT32_MAX);
+	floors_keep(p->y->dev.store, FLOOR_ALL);
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'b'), ASH_ST_NOSPACE);
 	p->can_free = true;
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'b'), ASH_ST_RETRY);
 	wait_seconds(p, 29);
-	sds_store_keep(p->x->dev.store, UINT32_MAX);
+	floors_keep(p->x->dev.store, FLOOR_ALL);
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'b'), ASH_ST_RETRY);
 	wait_seconds(p, 1);
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'b'), ASH_ST_NOSPACE);
 	assert_true(ash_list_empty(&p->x->s.wants)); /* no replica is dropped */
 	pair_expect(p, "aa");
 
-	sds_store_keep(p->x->dev.store, 0);
-	sds_store_keep(p->y->dev.store, 0);
+	floors_keep(p->x->dev.store, 0);
+	floors_keep(p->y->dev.store, 0);
 	pair_write(p, 0, 1, 'b');
 	pair_seal(p, NODE);
-	sds_store_keep(p->x->dev.store, UINT32_MAX);
+	floors_keep(p->x->dev.store, FLOOR_ALL);
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'c'), ASH_ST_RETRY);
 }
 
@@ -252,7 +253,7 @@ static void a_write_that_is_retried_does_not_count_as_refused(void **state)
 	pb.pools = &pools;
 	pb.n_pools = 1;
 	pair_apply(p, &pb);
-	sds_store_keep(p->y->dev.store, UINT32_MAX);
+	floors_keep(p->y->dev.store, FLOOR_ALL);
 	p->can_free = true;
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'b'), ASH_ST_RETRY);
 	assert_int_equal(p->x->dev.refused + p->y->dev.refused, 0);
@@ -261,29 +262,41 @@ static void a_write_that_is_retried_does_not_count_as_refused(void **state)
 	assert_int_equal(p->x->dev.refused + p->y->dev.refused, 1);
 }
 
-static void a_growth_limit_of_zero_must_last_before_a_write_fails(void **state)
+static void hear_round(struct pair *p, uint64_t round, uint64_t pool, uint64_t extents, bool full)
 {
-	Pb__GrowthLimit limit = PB__GROWTH_LIMIT__INIT, *limits = &limit;
+	Pb__Allowance allowance = PB__ALLOWANCE__INIT, *list = &allowance;
 	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
+	uint64_t vtree = VTREE;
+
+	allowance.pool = pool;
+	allowance.extents = extents;
+	allowance.full = full;
+	allowance.vtrees = &vtree;
+	allowance.n_vtrees = 1;
+	reply.registered = true;
+	reply.round = round;
+	reply.allowances = &list;
+	reply.n_allowances = round != 0;
+	allowance_update(&p->x->s, &reply);
+}
+
+static void a_write_fails_only_if_a_later_round_finds_the_other_pool_full(void **state)
+{
 	struct pair *p = *state;
 
 	pair_set_layers(p, false);
-	limit.vtree = VTREE;
-	reply.growth = &limits;
-	reply.n_growth = 1;
-	space_set_incoming(&p->x->s, &reply);
-	for (unsigned i = 0; i < 4; i++) {
+	hear_round(p, 10, POOL + 1, 0, true);
+	for (unsigned i = 0; i < 10; i++) {
 		assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_RETRY);
 		wait_seconds(p, 1);
+		hear_round(p, i < 8 ? 10 : 3 + i, POOL + 1, 0, true);
 	}
-	assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_NOSPACE);
-	wait_seconds(p, 30);
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_NOSPACE);
 	p->can_free = true;
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_RETRY);
-	reply.n_growth = 0;
-	space_set_incoming(&p->x->s, &reply);
+	hear_round(p, 0, 0, 0, false);
 	pair_write(p, 0, 1, 'a');
+	allowance_free(&p->x->s);
 }
 
 static void a_write_over_marks_and_sealed_blocks_can_be_refused(void **state)
@@ -295,12 +308,12 @@ static void a_write_over_marks_and_sealed_blocks_can_be_refused(void **state)
 	pair_write(p, 0, 2, 'b');
 	pair_seal(p, HEAD);
 	pair_discard(p, 1, 1);
-	sds_store_keep(p->y->dev.store, UINT32_MAX);
+	floors_keep(p->y->dev.store, FLOOR_ALL);
 	assert_int_equal(pair_write_bytes(p, 0, 8192, 'c'), ASH_ST_NOSPACE);
 	assert_int_equal(extents(p, HEAD), 0);
 	assert_true(ash_list_empty(&p->x->s.wants));
 	pair_expect(p, "b.");
-	sds_store_keep(p->y->dev.store, 0);
+	floors_keep(p->y->dev.store, 0);
 	pair_write(p, 0, 2, 'c');
 	pair_expect(p, "cc");
 	pair_expect_equal(p, HEAD);
@@ -551,7 +564,7 @@ static void unsealing_takes_no_reserved_space(void **state)
 	write_and_seal(p, 2);
 	pair_open(p, NODE);
 	for (unsigned i = 0; i < 2; i++) {
-		sds_store_keep((i ? p->x : p->y)->dev.store, UINT32_MAX);
+		floors_keep((i ? p->x : p->y)->dev.store, FLOOR_ALL);
 		assert_int_equal(pair_step(p, op_seal_unseal(&p->task)), -ENOSPC);
 		assert_int_equal(extents(p, NODE), 0);
 	}
@@ -566,12 +579,12 @@ static void unsealing_takes_what_the_ledger_has_withheld_for_it(void **state)
 	write_and_seal(p, 2);
 	pair_open(p, NODE);
 	for (unsigned i = 0; i < 2; i++) {
-		sds_store_keep(sides[i]->dev.store, UINT32_MAX);
-		sides[i]->dev.space.incoming = 1;
+		sds_store_set_floor(sides[i]->dev.store, space_floor, &sides[i]->dev);
+		sides[i]->dev.space.incoming = UINT32_MAX;
 	}
-	p->y->dev.space.keep_reserved = UINT32_MAX;
+	p->y->dev.space.thick_margin = UINT32_MAX;
 	assert_int_equal(pair_step(p, op_seal_unseal(&p->task)), -ENOSPC);
-	p->y->dev.space.keep_reserved = 0;
+	p->y->dev.space.thick_margin = 0;
 	assert_int_equal(pair_write_bytes(p, ASH_CHUNK_BYTES, 4096, 'b'), ASH_ST_NOSPACE);
 	assert_int_equal(pair_step(p, op_seal_unseal(&p->task)), 0);
 	pair_expect(p, "aa");
@@ -638,7 +651,7 @@ int main(int argc, char **argv)
 		TEST(destroyed_shards_are_an_error_only_under_a_new_lease),
 		TEST(a_full_replica_means_retry_until_sealing_stalls),
 		TEST(a_write_that_is_retried_does_not_count_as_refused),
-		TEST(a_growth_limit_of_zero_must_last_before_a_write_fails),
+		TEST(a_write_fails_only_if_a_later_round_finds_the_other_pool_full),
 		TEST(a_write_over_marks_and_sealed_blocks_can_be_refused),
 		TEST(a_commit_keeps_the_writes_since_its_read),
 		TEST(a_reseal_keeps_overwritten_blocks_but_not_discarded_ones),

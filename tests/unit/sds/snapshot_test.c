@@ -10,6 +10,7 @@
 
 #include "common/base/gate.h"
 #include "tests/unit/rule_switch.h"
+#include "tests/unit/sds/floors.h"
 #include "tests/unit/sds/side.h"
 
 #define HEAD 30
@@ -181,7 +182,7 @@ static void merge_waits_for_the_label_and_uses_reserved_space(void **state)
 	struct side *x = start(&wire);
 
 	store(x, SDS_STORE_WRITE, HEAD, 0, BLOCKS);
-	sds_store_keep(x->dev.store, UINT32_MAX);
+	floors_keep(x->dev.store, FLOOR_ALL);
 	set_layers(x, true);
 	merge_turn(&x->s);
 	assert_false(x->dev.merge.busy);

@@ -41,7 +41,7 @@ static unsigned looks_in_ten_seconds(size_t volumes)
 	add_thick_volumes(x, volumes);
 	for (uint64_t now = SEC; now < 11 * SEC; now += 50 * MS) {
 		x->s.space_version = 0;
-		space_tick(&x->s, now);
+		space_follow_map(&x->s, now);
 		looks += x->s.space_version != 0;
 	}
 	side_free(x);
@@ -50,7 +50,7 @@ static unsigned looks_in_ten_seconds(size_t volumes)
 
 static void a_small_system_follows_changes_at_once(void **state)
 {
-	assert_int_equal(looks_in_ten_seconds(100), 100);
+	assert_int_equal(looks_in_ten_seconds(100), 200);
 }
 
 /* No I/O is served while the reactor goes through the volumes. */
@@ -59,94 +59,44 @@ static void a_large_system_looks_once_a_second(void **state)
 	assert_int_equal(looks_in_ten_seconds(30000), 10);
 }
 
-#define TABLE 2
 #define PGS 4
 
-/* The device has all PGs of its pool, and those of a migration from @moved on. */
-static void map_migration(struct side *x, uint32_t moved)
+static void map_pool(struct side *x)
 {
-	Pb__Pool pools[2] = {PB__POOL__INIT, PB__POOL__INIT}, *list[] = {&pools[0], &pools[1]};
-	Pb__MigrationTable table = PB__MIGRATION_TABLE__INIT;
+	Pb__Pool pool = PB__POOL__INIT, *list = &pool;
 	Pb__Map pb = PB__MAP__INIT;
 
-	pb.version = ash_map_version(x->s.map) + 1;
-	pb.pools = list;
-	pb.n_pools = 2;
-	table.vtree = NODE;
-	table.source = POOL;
-	pools[1].table = &table;
-	for (unsigned i = 0; i < 2; i++) {
-		pools[i].id = i ? TABLE : POOL;
-		pools[i].pg_count = PGS;
-		pools[i].version = pb.version;
-	}
+	pb.version = pool.version = ash_map_version(x->s.map) + 1;
+	pb.pools = &list;
+	pb.n_pools = 1;
+	pool.id = POOL;
+	pool.pg_count = PGS;
 	assert_int_equal(ash_map_apply(x->s.map, &pb, NULL), 0);
-	for (uint32_t pg = 0; pg < PGS; pg++) {
-		ash_map_pool(x->s.map, POOL)->rows[pg] = x->row;
-		ash_map_pool(x->s.map, TABLE)->rows[pg] = x->row;
-		ash_map_pool(x->s.map, TABLE)->rows[pg].replica[0].device =
-			pg < moved ? THIRD : MINE;
-	}
+	sds_store_set_floor(x->dev.store, space_floor, &x->dev);
 }
 
-/* The vtree has 3 extents per PG. */
-static void hear_ledger(struct side *x, uint32_t moved)
+static uint64_t kept(struct side *x)
 {
-	Pb__IncomingBytes entry = PB__INCOMING_BYTES__INIT, *entries = &entry;
-	Pb__MigrationSize size = PB__MIGRATION_SIZE__INIT, *sizes = &size;
-	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
-
-	entry.device = MINE;
-	entry.bytes = entry.returning_bytes = 3ull * moved * ASH_CHUNK_BYTES;
-	size.table = TABLE;
-	size.bytes = 3ull * PGS * ASH_CHUNK_BYTES;
-	reply.incoming = &entries;
-	reply.migrations = &sizes;
-	reply.n_incoming = reply.n_migrations = 1;
-	space_set_incoming(&x->s, &reply);
-}
-
-static void what_a_migration_frees_is_withheld_before_the_mdm_says_so(void **state)
-{
-	struct side *x = side_new(0);
-
-	map_migration(x, 0);
-	hear_ledger(x, 0);
-	space_tick(&x->s, SEC);
-	assert_int_equal(sds_store_kept(x->dev.store), 0);
-
-	map_migration(x, 2);
-	space_departed(&x->dev, TABLE);
-	space_departed(&x->dev, POOL);
-	assert_int_equal(sds_store_kept(x->dev.store), 1);
-	space_tick(&x->s, 2 * SEC);
-	space_departed(&x->dev, TABLE);
-	assert_int_equal(sds_store_kept(x->dev.store), 6);
-
-	hear_ledger(x, 2);
-	space_tick(&x->s, 3 * SEC);
-	assert_int_equal(sds_store_kept(x->dev.store), 6);
-	ash_htab_done(&x->s.table_sizes);
-	side_free(x);
+	return space_floor(&x->dev, SDS_SPACE_SEALED);
 }
 
 static void the_share_of_a_departed_replica_is_withheld_immediately(void **state)
 {
 	struct side *x = side_new(0);
 
-	map_migration(x, 0);
+	map_pool(x);
 	ash_map_pool(x->s.map, POOL)->spare_pct = 90;
 	x->dev.label.extents = 100;
 	x->dev.parts = PGS;
 	x->dev.space.replica_bytes = 20ull * ASH_CHUNK_BYTES;
-	space_tick(&x->s, SEC);
-	assert_int_equal(x->dev.space.keep, 20);
+	space_follow_map(&x->s, SEC);
+	assert_int_equal(kept(x), 20);
 
 	x->dev.parts--;
-	space_replica_left(&x->dev);
-	assert_int_equal(x->dev.space.keep, 40);
-	space_tick(&x->s, 2 * SEC);
-	assert_int_equal(x->dev.space.keep, 40);
+	assert_int_equal(kept(x), 40);
+	x->dev.space.strict = true;
+	x->dev.parts--;
+	assert_int_equal(kept(x), 60);
 	side_free(x);
 }
 
@@ -155,7 +105,7 @@ static struct side *side_with_spare(void)
 {
 	struct side *x = side_new(0);
 
-	map_migration(x, 0);
+	map_pool(x);
 	ash_map_pool(x->s.map, POOL)->spare_pct = 50 - ASH_MOVING_PCT;
 	x->dev.label.extents = 100;
 	x->dev.parts = PGS;
@@ -173,7 +123,7 @@ static void hear_limit(struct side *x, uint64_t extents_per_replica, uint64_t no
 	reply.n_incoming = 1;
 	x->s.port->turn_ns = now;
 	space_set_incoming(&x->s, &reply);
-	space_tick(&x->s, now);
+	space_follow_map(&x->s, now);
 }
 
 static void the_extents_of_a_departed_replica_count_as_free_until_they_are(void **state)
@@ -183,14 +133,13 @@ static void the_extents_of_a_departed_replica_count_as_free_until_they_are(void 
 	hear_limit(x, 20, SEC);
 	x->dev.parts--;
 	space_build_abandoned(&x->dev, 15);
-	space_replica_left(&x->dev);
-	assert_int_equal(x->dev.space.keep, 25);
+	assert_int_equal(kept(x), 25);
 	space_strays_freed(&x->dev, 1);
-	assert_int_equal(x->dev.space.keep, 26);
+	assert_int_equal(kept(x), 26);
 	hear_limit(x, 0, 2 * SEC);
-	assert_int_equal(x->dev.space.keep, 50 - 14);
+	assert_int_equal(kept(x), 50 - 14);
 	space_strays_freed(&x->dev, UINT64_MAX);
-	assert_int_equal(x->dev.space.keep, 50);
+	assert_int_equal(kept(x), 50);
 	side_free(x);
 }
 
@@ -201,24 +150,28 @@ static void a_rebuild_uses_the_spare_before_the_ledger_says_so(void **state)
 	hear_limit(x, 0, 10 * SEC);
 	for (unsigned i = 0; i < 10; i++)
 		space_arrived(&x->dev);
-	assert_int_equal(x->dev.space.keep, 40);
+	assert_int_equal(kept(x), 40);
 	hear_limit(x, 0, 11 * SEC); /* computed before the failure */
-	assert_int_equal(x->dev.space.keep, 40);
+	assert_int_equal(kept(x), 40);
 	hear_limit(x, 0, 13 * SEC);
-	assert_int_equal(x->dev.space.keep, 50);
+	assert_int_equal(kept(x), 50);
 	side_free(x);
 }
 
-static void an_arrival_uses_its_share_of_the_limit_before_the_next_look(void **state)
+static void a_new_replica_raises_the_limit_immediately(void **state)
 {
 	struct side *x = side_with_spare();
 
 	hear_limit(x, 15, SEC);
-	assert_int_equal(x->dev.space.keep, 40);
+	assert_int_equal(kept(x), 40);
 	x->dev.parts++;
-	for (unsigned i = 1; i < 20; i++) {
+	assert_int_equal(kept(x), 25);
+	/* Under a strict limit, thin writes leave its share to it. */
+	x->dev.space.strict = true;
+	x->dev.space.new_parts = 1;
+	for (unsigned i = 0; i < 10; i++) {
+		assert_int_equal(kept(x), 40 - i);
 		space_arrived(&x->dev);
-		assert_int_equal(x->dev.space.keep, i < 15 ? 40 - i : 25);
 	}
 	side_free(x);
 }
@@ -232,9 +185,11 @@ static void the_thick_margin_outlasts_the_average_share(void **state)
 	sds_store_stats(x->dev.store, &st);
 	assert_int_equal(sds_store_owed(x->dev.store), 0);
 	x->dev.space.thick_margin = st.extents - st.used - st.mark_tables - 1;
-	assert_false(space_only_promised_left(&x->dev) || space_is_exhausted(&x->dev));
+	assert_true(space_admits(&x->dev, SDS_SPACE_REPAIR) &&
+		    space_admits(&x->dev, SDS_SPACE_SALVAGE));
 	x->dev.space.thick_margin++;
-	assert_true(space_only_promised_left(&x->dev) && space_is_exhausted(&x->dev));
+	assert_false(space_admits(&x->dev, SDS_SPACE_REPAIR) ||
+		     space_admits(&x->dev, SDS_SPACE_SALVAGE));
 	side_free(x);
 }
 
@@ -243,14 +198,73 @@ static void only_a_pool_that_seals_has_a_margin(void **state)
 	struct side *x = side_new(0);
 	const struct sds_store *store = x->dev.store;
 
-	map_migration(x, 0);
+	map_pool(x);
 	x->dev.label.extents = 100;
-	space_tick(&x->s, SEC);
-	assert_int_equal(sds_store_withheld(store), ASH_MOVING_PCT);
+	space_follow_map(&x->s, SEC);
+	assert_int_equal(sds_store_floor(store, SDS_SPACE_THIN), ASH_MOVING_PCT);
 	ash_map_pool(x->s.map, POOL)->sealing.data_shards = 4;
-	space_tick(&x->s, 2 * SEC);
-	assert_int_equal(sds_store_kept(store), ASH_MOVING_PCT);
-	assert_int_equal(sds_store_withheld(store), 5);
+	space_follow_map(&x->s, 2 * SEC);
+	assert_int_equal(sds_store_floor(store, SDS_SPACE_SEALED), ASH_MOVING_PCT);
+	assert_int_equal(sds_store_floor(store, SDS_SPACE_THIN), 5);
+	side_free(x);
+}
+
+static void hear_round(struct side *x, uint64_t round, uint64_t version, uint64_t extents)
+{
+	Pb__Allowance allowance = PB__ALLOWANCE__INIT, *list = &allowance;
+	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
+
+	allowance.pool = POOL;
+	allowance.extents = extents;
+	reply.registered = true;
+	reply.round = round;
+	reply.round_version = version;
+	reply.allowances = &list;
+	reply.n_allowances = 1;
+	allowance_update(&x->s, &reply);
+}
+
+static uint16_t take(struct side *x, uint64_t chunk)
+{
+	return allowance_take(&x->dev, &(struct allowance_request){.layer = NODE, .chunk = chunk});
+}
+
+static void only_a_new_round_or_the_loss_of_the_leader_ends_an_allowance(void **state)
+{
+	struct side *x = side_new(0);
+
+	x->s.port->turn_ns = SEC;
+	hear_round(x, 10, 0, 2);
+	assert_int_equal(take(x, 0), ASH_ST_RETRY); /* its last process may have spent it */
+	hear_round(x, 11, 0, 2);
+	assert_int_equal(take(x, 0), ASH_ST_OK);
+	assert_int_equal(take(x, 0), ASH_ST_OK);
+	assert_int_equal(take(x, 3), ASH_ST_OK);
+	allowance_return(&x->dev, NODE, 3);
+	assert_int_equal(take(x, 1), ASH_ST_OK);
+	for (unsigned i = 0; i < 60; i++) {
+		x->s.port->turn_ns += SEC;
+		hear_round(x, 11, 0, 2);
+		assert_int_equal(take(x, 2), ASH_ST_RETRY);
+	}
+	x->s.port->turn_ns += 5 * SEC;
+	assert_int_equal(take(x, 2), ASH_ST_OK);
+	allowance_free(&x->s);
+	side_free(x);
+}
+
+static void a_round_is_answered_once_its_map_is_enforced(void **state)
+{
+	struct side *x = side_new(0);
+
+	hear_round(x, 10, 1, 2);
+	map_pool(x);
+	assert_int_equal(allowance_answer(&x->s), 1);
+	space_follow_map(&x->s, SEC);
+	assert_int_equal(allowance_open_round(&x->s), 10);
+	assert_int_equal(allowance_answer(&x->s), 10);
+	assert_int_equal(allowance_open_round(&x->s), 0);
+	allowance_free(&x->s);
 	side_free(x);
 }
 
@@ -259,13 +273,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_small_system_follows_changes_at_once),
 		cmocka_unit_test(a_large_system_looks_once_a_second),
-		cmocka_unit_test(what_a_migration_frees_is_withheld_before_the_mdm_says_so),
 		cmocka_unit_test(the_share_of_a_departed_replica_is_withheld_immediately),
 		cmocka_unit_test(the_extents_of_a_departed_replica_count_as_free_until_they_are),
 		cmocka_unit_test(a_rebuild_uses_the_spare_before_the_ledger_says_so),
-		cmocka_unit_test(an_arrival_uses_its_share_of_the_limit_before_the_next_look),
+		cmocka_unit_test(a_new_replica_raises_the_limit_immediately),
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
 		cmocka_unit_test(only_a_pool_that_seals_has_a_margin),
+		cmocka_unit_test(only_a_new_round_or_the_loss_of_the_leader_ends_an_allowance),
+		cmocka_unit_test(a_round_is_answered_once_its_map_is_enforced),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

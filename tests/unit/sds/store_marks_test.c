@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "tests/unit/sds/floors.h"
 #include "tests/unit/sds/store_cases.h"
 
 static int mask(struct rig *r, uint64_t chunk, unsigned first, unsigned blocks)
@@ -67,7 +68,7 @@ static void a_full_device_takes_marks_but_no_data(void **state)
 	struct rig r;
 
 	begin(&r, false);
-	sds_store_keep(r.store, UINT32_MAX);
+	floors_keep(r.store, FLOOR_ALL);
 	assert_int_equal(mask(&r, 0, 0, 128), 0);
 	assert_int_equal(sds_store_reserve(r.store, 1, 0, false), -ENOSPC);
 	assert_int_equal(put(&r, 0, 0, 1, 1), -ENOSPC);

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "tests/unit/sds/floors.h"
 #include "tests/unit/sds/store_cases.h"
 #include "tests/unit/sds/store_shard_cases.h"
 
@@ -141,8 +142,7 @@ static void shards_of_any_size_fill_the_extents(void **state)
 static void kept_extents_are_for_repairs(void **state)
 {
 	begin(&r, false);
-	sds_store_keep(r.store, 10);
-	sds_store_set_margins(r.store, 5, 5);
+	floors_set(r.store, (struct floors){.kept = 10, .margin = 5, .pressure = 5});
 	assert_int_equal(shard_put(&r, 0, 200, 1), 0);
 	assert_int_equal(sds_store_shard_room_bytes(r.store, false), 56 * ASH_BLOCK_BYTES);
 	assert_int_equal(shard_put(&r, 1, 57, 1), -ENOSPC);
@@ -150,7 +150,7 @@ static void kept_extents_are_for_repairs(void **state)
 	r.all = true;
 	assert_int_equal(shard_put(&r, 2, 256, 1), 0);
 	sds_store_promise(r.store, 1, 7); /* of the 9 that are left */
-	sds_store_set_promise_margin(r.store, 1);
+	floors_set(r.store, (struct floors){.kept = 10, .margin = 5, .pressure = 5, .repair = 1});
 	assert_int_equal(shard_put(&r, 3, 256, 1), 0);
 	assert_int_equal(shard_put(&r, 4, 1, 1), -ENOSPC);
 	assert_int_equal(sds_store_shard_room_bytes(r.store, true), 0);
@@ -164,7 +164,7 @@ static void repairs_leave_the_thick_margin_when_nothing_is_owed(void **state)
 
 	begin(&r, false);
 	r.all = true;
-	sds_store_set_promise_margin(r.store, 2);
+	floors_set(r.store, (struct floors){.repair = 2});
 	while (shard_put(&r, count, ASH_CHUNK_BLOCKS, 1) == 0)
 		count++;
 	assert_int_equal(shard_call.status, -ENOSPC);

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "common/base/bitmap.h"
+#include "tests/unit/sds/floors.h"
 #include "tests/unit/sds/store_cases.h"
 
 #define TWIN (1 | SDS_TWIN_BIT)
@@ -247,8 +248,7 @@ static void the_margin_is_left_to_overlays(void **state)
 	begin(&r, false);
 	assert_int_equal(seal(&r, 100, 77, 0, 256), 0); /* 11 extents are left */
 	assert_int_equal(seal(&r, 101, 77, 0, 256), 0);
-	sds_store_keep(r.store, 8);
-	sds_store_set_margins(r.store, 1, 2);
+	floors_set(r.store, (struct floors){.kept = 8, .margin = 1, .pressure = 2});
 	assert_false(sds_store_pressed(r.store));
 	assert_int_equal(put(&r, 0, 0, 1, 1), 0);
 	assert_true(sds_store_pressed(r.store));

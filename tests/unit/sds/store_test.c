@@ -9,6 +9,7 @@
 #include <cmocka.h>
 #include <stdlib.h>
 
+#include "tests/unit/sds/floors.h"
 #include "tests/unit/sds/store_cases.h"
 
 static void write_read_overwrite(void **state)
@@ -186,7 +187,7 @@ static void kept_extents_are_not_for_everybody(void **state)
 	struct rig r;
 
 	begin(&r, false);
-	sds_store_keep(r.store, 3);
+	floors_keep(r.store, 3);
 	for (uint64_t c = 1; c < 10; c++)
 		assert_int_equal(put(&r, c, 0, 1, (uint8_t)c), 0);
 	assert_int_equal(put(&r, 99, 0, 1, 1), -ENOSPC);
@@ -204,7 +205,7 @@ static void kept_extents_are_not_for_everybody(void **state)
 	assert_int_equal(put(&r, 99, 0, 1, 1), -ENOSPC);
 	assert_int_equal(rig_op(&r, SDS_STORE_DROP, 1, 4, 0, 0), 0);
 	assert_int_equal(put(&r, 99, 0, 1, 1), 0);
-	sds_store_keep(r.store, 0);
+	floors_keep(r.store, 0);
 	assert_int_equal(put(&r, 94, 0, 1, 1), 0);
 	assert_int_equal(sds_store_extents_of(r.store, 1), 10);
 	assert_int_equal(sds_store_extents_of(r.store, 2), 0);
@@ -219,10 +220,10 @@ static void a_promise_follows_allocations_and_discards(void **state)
 	sds_store_promise(r.store, 2, 3);
 	sds_store_promise(r.store, 2, 1);
 	sds_store_promise(r.store, 0, 1);
-	assert_int_equal(sds_store_kept(r.store), 5);
+	assert_int_equal(sds_store_floor(r.store, SDS_SPACE_THIN), 5);
 	for (uint64_t c = 0; c < 4; c++)
 		assert_int_equal(rig_op(&r, SDS_STORE_WRITE, 2, c, 0, 1), 0);
-	assert_int_equal(sds_store_kept(r.store), 1);
+	assert_int_equal(sds_store_floor(r.store, SDS_SPACE_THIN), 1);
 	for (uint64_t c = 0; c < 7; c++)
 		assert_int_equal(put(&r, c, 0, 1, 1), 0);
 	for (uint64_t c = 0; c < 4; c++)
@@ -230,7 +231,7 @@ static void a_promise_follows_allocations_and_discards(void **state)
 	assert_int_equal(put(&r, 99, 0, 1, 1), -ENOSPC);
 	assert_int_equal(sds_store_reserve(r.store, 1, 99, false), -ENOSPC);
 	sds_store_forget_promises(r.store);
-	assert_int_equal(sds_store_kept(r.store), 0);
+	assert_int_equal(sds_store_floor(r.store, SDS_SPACE_THIN), 0);
 	assert_int_equal(put(&r, 99, 0, 1, 1), 0);
 	rig_done(&r);
 }

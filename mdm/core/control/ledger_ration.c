@@ -1,0 +1,407 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Rationing bounds what a pool's reports can have missed, however late they are. In each round the
+ * devices get allowances for thin writes (sds/core/device/allowance.c), and the next round begins
+ * only when all have reported. A command is admitted if it fits even with the allowances spent.
+ *
+ * Devices enter a round at different times, so its reports can miss the allowances of that round
+ * and of the one before. See docs/internals/capacity.md.
+ */
+#include <assert.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/sealing.h"
+#include "mdm/core/state/reasons.h"
+#include "mdm/core/state/tables.h"
+
+#define ROUND_MS 250	   /* at least, unless a command waits */
+#define LINGER_MS 10000	   /* after a command, for those that follow it */
+#define POLL_MS 200	   /* in which a command that waits asks again */
+#define OFFER_POLL_MS 6000 /* and a replication offer, which its source repeats */
+#define COUNTED 2	   /* rounds until the reports show all that preceded the rationing */
+#define SETTLED 3	   /* rounds until every device withholds what a command has reserved */
+#define HALVINGS 5	   /* in the search for the thin writes that a command tolerates */
+#define UNBOUNDED (UINT64_MAX / 8)
+
+static struct ledger_ration *ration_of(struct mdm_service *svc, uint64_t pool)
+{
+	return &svc_pool(svc, pool)->ledger.ration;
+}
+
+/* SDSs before 0.5.0 neither follow allowances nor answer rounds. */
+static bool takes_part(struct mdm_service *svc, const Pb__Device *dev)
+{
+	return mdm_device_usable(svc->st, dev) && svc_dev(svc, dev->id)->stats.listed_round;
+}
+
+/* Whether a migration's growth is charged to @pool: it can still end there. */
+static bool is_charged(const Pb__Pool *source, const Pb__Migration *m, uint64_t pool)
+{
+	return source->id == pool || (m->target == pool && !m->cancelled);
+}
+
+/* ---------------------------------------------------------------- rounds */
+
+static bool has_migration(const struct mdm_state *st, uint64_t pool)
+{
+	MDM_EACH_MIGRATION(st, source, m)
+		if (is_charged(source, m, pool))
+			return true;
+	return false;
+}
+
+static bool is_wanted(struct mdm_service *svc, const Pb__Pool *pool, uint64_t now)
+{
+	const struct ledger_ration *r = ration_of(svc, pool->id);
+
+	return !pool->table &&
+	       (now < r->until_ns || r->rounds < r->until_rounds || r->converting ||
+		svc_pool(svc, pool->id)->ledger.overdrawn || has_migration(svc->st, pool->id));
+}
+
+/* Whether the devices of @other can allocate at the expense of @pool. */
+static bool is_linked(const struct mdm_state *st, uint64_t pool, uint64_t other)
+{
+	MDM_EACH_MIGRATION(st, source, m)
+		if (is_charged(source, m, pool) && (source->id == other || m->target == other))
+			return true;
+	return pool == other;
+}
+
+static uint64_t count_spenders(const struct mdm_state *st, uint64_t pool)
+{
+	uint64_t count = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, other) {
+		if (other->table || !is_linked(st, pool, other->id))
+			continue;
+		MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+			count += dev->pool == other->id;
+	}
+	return MAX(count, 1);
+}
+
+static bool seal_reports_are_current(struct mdm_service *svc, uint64_t pool)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table)
+		if (mdm_sealing_in_use(table) &&
+		    (table->id == pool || mdm_pool_has_holder(table, pool)) &&
+		    !seal_is_current(seal_table(svc, table->id)))
+			return false;
+	return true;
+}
+
+/* Half of what is certainly free. Return: extents for each of the @spenders. */
+static uint64_t share_of(const struct ledger_ration *r, uint64_t room, uint64_t spenders)
+{
+	uint64_t missed = r->granted[0] + r->granted[1] + r->granted[2];
+	uint64_t left = room - MIN(room, missed), extent_each = spenders * ASH_CHUNK_BYTES;
+	uint64_t bytes = MAX(left / 2, MIN(left, extent_each));
+
+	return (r->capped ? MIN(bytes, r->most) : bytes) / extent_each;
+}
+
+static void grant(struct mdm_service *svc, const Pb__Pool *pool, bool answered, uint64_t now)
+{
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	struct ledger_ration *r = ration_of(svc, pool->id);
+	uint64_t spenders = count_spenders(svc->st, pool->id), room;
+
+	if (answered) {
+		r->granted[2] = r->granted[1];
+		r->granted[1] = r->granted[0];
+		r->granted[0] = 0;
+	}
+	/* A pool with too few fault units has no capacity, but takes writes. */
+	room = p->capacity ? p->room - MIN(p->room, r->converting) : UNBOUNDED / 8;
+	r->on = true;
+	r->capped = now < r->awaited_ns;
+	r->full = room < spenders * ASH_CHUNK_BYTES;
+	r->extents = share_of(r, room, spenders);
+	/* The allowances of the previous leader are not known. */
+	if (r->rounds < COUNTED && has_migration(svc->st, pool->id))
+		r->extents = 0;
+	assert(!r->full || !r->extents);
+	r->granted[0] += r->extents * spenders * ASH_CHUNK_BYTES;
+	svc_trace(svc, ASH_LOG_DEBUG, "event=allowance pool=%s extents=%llu room=%llu full=%d",
+		  pool->name, (unsigned long long)r->extents, (unsigned long long)room, r->full);
+}
+
+static bool is_answered(struct mdm_service *svc)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (ration_of(svc, dev->pool)->on && takes_part(svc, dev) &&
+		    svc_dev(svc, dev->id)->ledger.round != svc->ledger.round)
+			return false;
+	return true;
+}
+
+bool ledger_round_is_due(struct mdm_service *svc, uint64_t now)
+{
+	const struct svc_ledger *l = &svc->ledger;
+	bool due = false;
+
+	/* A command that is being proposed has been admitted, but is not charged yet. */
+	if (!l->known || svc->taking_room || (!l->hurry && now < l->round + ROUND_MS * SVC_MS))
+		return false;
+	if (l->round && is_answered(svc))
+		return true;
+	/* A late report must not hold up writes for a command that waits no more. */
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		const struct ledger_ration *r = ration_of(svc, pool->id);
+
+		due |= l->round ? r->capped && now >= r->awaited_ns : is_wanted(svc, pool, now);
+	}
+	return due;
+}
+
+void ledger_begin_round(struct mdm_service *svc, uint64_t now)
+{
+	struct svc_ledger *l = &svc->ledger;
+	bool answered = is_answered(svc), any = false;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		struct ledger_ration *r = ration_of(svc, pool->id);
+
+		r->rounds += r->on && answered;
+		if (is_wanted(svc, pool, now) || (r->on && !answered))
+			grant(svc, pool, answered, now);
+		else
+			*r = (struct ledger_ration){0};
+		any |= r->on;
+		/* Only now: this round's reservations are the first to show the conversion. */
+		if (r->converting && seal_reports_are_current(svc, pool->id)) {
+			r->converting = 0;
+			r->until_rounds = r->rounds + SETTLED;
+		}
+	}
+	if (answered)
+		l->answered_round = l->round;
+	l->round = any ? MAX(now, l->round + 2) : 0;
+	l->round_version = svc->st->version;
+	l->hurry = false;
+}
+
+static Pb__Allowance *new_allowance(struct mdm_service *svc, uint64_t pool)
+{
+	const struct ledger_ration *r = ration_of(svc, pool);
+	Pb__Allowance *a;
+	size_t count = 0;
+
+	MDM_EACH_MIGRATION(svc->st, source, m)
+		count += is_charged(source, m, pool);
+	a = ash_xcalloc(1, sizeof(*a) + count * sizeof(*a->vtrees));
+	pb__allowance__init(a);
+	a->pool = pool;
+	a->extents = r->extents;
+	a->full = r->full;
+	a->vtrees = (uint64_t *)(a + 1);
+	MDM_EACH_MIGRATION(svc->st, source, m)
+		if (is_charged(source, m, pool))
+			a->vtrees[a->n_vtrees++] = m->vtree;
+	return a;
+}
+
+void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heartbeat *beat,
+		       Pb__HeartbeatReply *reply)
+{
+	const struct svc_ledger *l = &svc->ledger;
+
+	if (!l->round || !beat->n_devices || !beat->devices[0]->listed_round)
+		return;
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		if (pool->domain != domain || !ration_of(svc, pool->id)->on)
+			continue;
+		reply->allowances = (Pb__Allowance **)mdm_list_grow((void *)reply->allowances,
+								    reply->n_allowances);
+		reply->allowances[reply->n_allowances++] = new_allowance(svc, pool->id);
+	}
+	if (!reply->n_allowances)
+		return;
+	reply->round = l->round;
+	reply->round_version = l->round_version;
+	reply->list_nodes |= l->hurry;
+}
+
+void ledger_free_round(Pb__HeartbeatReply *reply)
+{
+	for (size_t i = 0; i < reply->n_allowances; i++)
+		free(reply->allowances[i]);
+	free((void *)reply->allowances);
+}
+
+/* ---------------------------------------------------------------- confirmation */
+
+/* Whether @cmd depends on the usage of @pool, and its devices can be rationed. */
+static bool needs_confirmation(struct mdm_service *svc, const Pb__Command *cmd,
+			       const Pb__Pool *pool)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && takes_part(svc, dev))
+			return !ledger_fits(svc, cmd, pool, UNBOUNDED);
+	return false;
+}
+
+static bool is_counted(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	return ration_of(svc, pool->id)->rounds >= COUNTED;
+}
+
+/* The most that thin writes can add to the reported charges of @pool before they are restrained. */
+static uint64_t thin_growth(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct ledger_ration *r = ration_of(svc, pool->id);
+	uint64_t sizes = 0;
+
+	if (is_counted(svc, pool))
+		return r->granted[0] + r->granted[1] + r->granted[2] + r->converting;
+	if (mdm_sealing_in_use(pool) || mdm_pool_holds_shards(svc->st, pool->id))
+		return UNBOUNDED;
+	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->thin && mdm_volume_counts_in(svc->st, vol, pool->id))
+			sizes = MIN(sizes + vol->size, UNBOUNDED);
+	return sizes;
+}
+
+/* The pool that @cmd migrates a volume from, if that is not @pool; else NULL. */
+static const Pb__Pool *other_source(const struct mdm_state *st, const Pb__Command *cmd,
+				    const Pb__Pool *pool)
+{
+	const Pb__Volume *vol =
+		cmd->c_case == PB__COMMAND__C_MIGRATE ? mdm_volume(st, cmd->migrate->volume) : NULL;
+
+	return vol && vol->pool != pool->id ? mdm_pool(st, vol->pool) : NULL;
+}
+
+/* By how much @cmd's claim can exceed the reported one, for other reasons than thin writes. */
+static uint64_t claim_error(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
+			    uint64_t asked_ns)
+{
+	const Pb__Pool *converted = ledger_converted_table(svc->st, cmd);
+	bool fresh = is_counted(svc, pool) && svc->ledger.answered_round >= asked_ns;
+
+	if (converted)
+		return fresh ? ledger_unreported_stubs(svc, converted) * ASH_CHUNK_BYTES
+			     : UNBOUNDED;
+	if (cmd->c_case == PB__COMMAND__C_MIGRATE)
+		return is_counted(svc, pool) ? 0 : UNBOUNDED;
+	/* These reserve again what a thick volume has written, which needs no allowance. */
+	if (!fresh &&
+	    (cmd->c_case == PB__COMMAND__C_SNAPSHOT || cmd->c_case == PB__COMMAND__C_REVERT))
+		return svc_pool(svc, pool->id)->ledger.unwritten;
+	return 0;
+}
+
+/* Rations @pool, with allowances of @most at most. */
+static void demand(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
+		   uint64_t most)
+{
+	struct ledger_ration *r = ration_of(svc, pool->id);
+
+	r->most = most;
+	r->most_round = svc->ledger.round;
+	r->awaited_ns = svc_now(svc) +
+			(cmd->c_case == PB__COMMAND__C_SDR ? OFFER_POLL_MS : POLL_MS) * SVC_MS;
+	svc->ledger.hurry = true;
+	r->until_ns = svc_now(svc) + LINGER_MS * SVC_MS;
+}
+
+/* An allowance with which @cmd would fit: three rounds of two pools can be outstanding. */
+static uint64_t tolerated(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool)
+{
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+
+	if (svc_now(svc) < p->ration.awaited_ns && p->ration.most_round == svc->ledger.round)
+		return p->ration.most; /* one search per round */
+	for (unsigned i = 1; i <= HALVINGS; i++)
+		if (ledger_fits(svc, cmd, pool, p->room >> i))
+			return (p->room >> i) / 8;
+	return 0;
+}
+
+static bool is_confirmed_in(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
+			    uint64_t asked_ns)
+{
+	const Pb__Pool *source = other_source(svc->st, cmd, pool);
+	uint64_t unseen = thin_growth(svc, pool) + claim_error(svc, cmd, pool, asked_ns);
+
+	if (source)
+		unseen += is_counted(svc, source) ? thin_growth(svc, source) : UNBOUNDED;
+	if (ledger_fits(svc, cmd, pool, unseen))
+		return true;
+	demand(svc, cmd, pool, tolerated(svc, cmd, pool));
+	if (source)
+		demand(svc, cmd, source, ration_of(svc, pool->id)->most);
+	return false;
+}
+
+/* The rationing lasts until the devices withhold what the command takes. */
+static void hold(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool)
+{
+	const Pb__Pool *converted = ledger_converted_table(svc->st, cmd);
+	const Pb__Pool *source = other_source(svc->st, cmd, pool);
+	struct ledger_ration *r = ration_of(svc, pool->id);
+
+	r->until_ns = svc_now(svc) + LINGER_MS * SVC_MS;
+	r->until_rounds = r->rounds + SETTLED;
+	r->awaited_ns = 0;
+	if (source && cmd->migrate->pool == pool->id)
+		for (unsigned i = 0; i < 2; i++)
+			r->granted[i] += ration_of(svc, source->id)->granted[i];
+	/* A queued migration is charged from the map; other conversions only once reported. */
+	if (converted && cmd->c_case != PB__COMMAND__C_MIGRATE)
+		r->converting += ledger_conversion_claim(svc, cmd, pool);
+}
+
+struct ash_error ledger_confirm(struct mdm_service *svc, const Pb__Command *cmd, uint64_t asked_ns)
+{
+	const Pb__Pool *waits = NULL;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (needs_confirmation(svc, cmd, pool) &&
+		    !is_confirmed_in(svc, cmd, pool, asked_ns))
+			waits = pool;
+	if (waits)
+		return ash_error_make(ASH_E_STATE,
+				      "the free space of storage pool \"%s\" is not confirmed: not "
+				      "all SDSs have reported their current usage; try again",
+				      waits->name);
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (ration_of(svc, pool->id)->on && needs_confirmation(svc, cmd, pool))
+			hold(svc, cmd, pool);
+	return ash_error_ok();
+}
+
+/* ---------------------------------------------------------------- status */
+
+/* As of the last tick. A pool with too few fault units has no capacity, but takes writes. */
+static uint64_t free_bytes(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+
+	return p->capacity ? p->room : UINT64_MAX;
+}
+
+void ledger_warn_growth(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Pool *source,
+			const Pb__Migration *m, const char *volume)
+{
+	const Pb__Pool *pool = mdm_pool(svc->st, m->target);
+	uint64_t extent_per_pg = (uint64_t)source->pg_count * ASH_CHUNK_BYTES, bytes;
+
+	if (m->cancelled || (m->table && free_bytes(svc, source) < free_bytes(svc, pool)))
+		pool = source;
+	bytes = free_bytes(svc, pool);
+	/* A small pool with many PGs has less than an extent for each even when it is empty. */
+	if (!svc->ledger.known || ledger_thin_size(svc, m->vtree) <= bytes ||
+	    (!ration_of(svc, pool->id)->full &&
+	     bytes >= MIN(extent_per_pg, svc_pool(svc, pool->id)->ledger.capacity / 4)))
+		return;
+	mdm_reason_add(q, MDM_WARNING, "POOL_NEAR_FULL", "pool", pool->name,
+		       "storage pool \"%s\": volume \"%s\" needs space here until its migration "
+		       "ends, so its writes that need new space may be refused; %s",
+		       pool->name, volume, room_advice(svc->st, pool->id));
+	mdm_reasons_qualify_pool(svc->st, q, q->n_reasons - 1, pool);
+}

@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: MIT
+/*
+ * While the MDM depends on exact usage, it rations a pool: in each round a device may allocate a
+ * fixed number of extents for thin volumes, in the PGs that it leads. The next round begins once
+ * all devices have reported. See docs/internals/capacity.md.
+ */
+#include <stdlib.h>
+
+#include "common/base/clean.h"
+#include "sds/core/device/device.h"
+
+#define LEADERLESS_MS 5000 /* without a heartbeat reply; then the allowances lapse */
+#define FULL_ROUNDS 2	   /* after a refusal, so that the verdict is newer than the write */
+
+struct allowance {
+	uint64_t pool;
+	struct ash_htab left;	/* device: extents + 1; none for one that was opened since */
+	struct ash_htab vtrees; /* a set */
+	bool full;
+	uint64_t refused_at; /* rounds at the first refusal since the pool is full; 0 = none */
+};
+
+struct sds_allowances {
+	uint64_t round, version; /* see pb.HeartbeatReply */
+	uint64_t rounds;	 /* that were seen */
+	uint64_t heard_ns;
+	bool answered, awaited;
+	struct allowance_request last; /* that was counted */
+	uint64_t last_device;
+	struct allowance *pool;
+	size_t count;
+};
+
+static void put(struct ash_htab *t, uint64_t key, uintptr_t value)
+{
+	if (key && ash_htab_put(t, key, (void *)value))
+		abort();
+}
+
+static void free_pools(struct sds_allowances *all)
+{
+	for (size_t i = 0; i < all->count; i++) {
+		ash_htab_done(&all->pool[i].left);
+		ash_htab_done(&all->pool[i].vtrees);
+	}
+	free(all->pool);
+}
+
+static struct allowance allowance_of(const struct sds *s, const Pb__Allowance *pb)
+{
+	const struct sds_allowances *all = s->allowances;
+	struct allowance a = {.pool = pb->pool, .full = pb->full};
+
+	for (size_t i = 0; i < all->count && a.full; i++)
+		if (all->pool[i].pool == a.pool)
+			a.refused_at = all->pool[i].refused_at;
+	for (size_t i = 0; i < pb->n_vtrees; i++)
+		put(&a.vtrees, pb->vtrees[i], 1);
+	/* An earlier process may have spent the round that this one finds. */
+	if (all->heard_ns)
+		ash_list_each(l, &s->devs)
+			put(&a.left, ash_container_of(l, struct sds_dev, link)->id,
+			    pb->extents + 1);
+	return a;
+}
+
+static void begin_round(struct sds *s, const Pb__HeartbeatReply *reply)
+{
+	struct sds_allowances *all = s->allowances;
+	struct allowance *pools = ash_xcalloc(reply->n_allowances + 1, sizeof(*pools));
+
+	for (size_t i = 0; i < reply->n_allowances; i++)
+		pools[i] = allowance_of(s, reply->allowances[i]);
+	free_pools(all);
+	*all = (struct sds_allowances){.round = reply->round,
+				       .version = reply->round_version,
+				       .rounds = all->rounds + 1,
+				       .pool = pools,
+				       .count = reply->n_allowances};
+}
+
+void allowance_update(struct sds *s, const Pb__HeartbeatReply *reply)
+{
+	if (!reply->registered)
+		return;
+	if (!s->allowances)
+		s->allowances = ash_xcalloc(1, sizeof(*s->allowances));
+	if (!reply->incoming_unknown && reply->round != s->allowances->round)
+		begin_round(s, reply);
+	s->allowances->heard_ns = s->port->turn_ns;
+}
+
+static bool is_charged(const struct allowance *a, const struct sds_dev *dev,
+		       const struct allowance_request *req)
+{
+	/* A pool that seals keeps space beyond its capacity for overwrites. */
+	if (a->pool == dev->label.pool)
+		return !a->full || !req->above_stub;
+	return a->vtrees.count && ash_htab_get(&a->vtrees, req->vtree);
+}
+
+static uint16_t refuse(struct sds_allowances *all, struct allowance *a)
+{
+	all->awaited = true;
+	if (!a->full)
+		return ASH_ST_RETRY;
+	a->refused_at = a->refused_at ?: all->rounds;
+	return all->rounds < a->refused_at + FULL_ROUNDS ? ASH_ST_RETRY : ASH_ST_NOSPACE;
+}
+
+static void adjust(struct sds_dev *dev, const struct allowance_request *req, int extents)
+{
+	struct sds_allowances *all = dev->s->allowances;
+
+	for (struct allowance *a = all->pool; a < all->pool + all->count; a++)
+		if (is_charged(a, dev, req))
+			put(&a->left, dev->id,
+			    (uintptr_t)ash_htab_get(&a->left, dev->id) + (uintptr_t)extents);
+}
+
+uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req)
+{
+	struct sds_allowances *all = dev->s->allowances;
+
+	if (!all || !all->count || dev->s->port->turn_ns >= all->heard_ns + LEADERLESS_MS * MS)
+		return ASH_ST_OK;
+	if (all->last.layer == req->layer && all->last.chunk == req->chunk)
+		return ASH_ST_OK; /* concurrent writes to a new chunk share its extent */
+	for (struct allowance *a = all->pool; a < all->pool + all->count; a++)
+		if (is_charged(a, dev, req) && (uintptr_t)ash_htab_get(&a->left, dev->id) <= 1)
+			return refuse(all, a);
+	adjust(dev, req, -1);
+	all->last_device = dev->id;
+	all->last = *req;
+	return ASH_ST_OK;
+}
+
+void allowance_return(struct sds_dev *dev, uint64_t layer, uint64_t chunk)
+{
+	struct sds_allowances *all = dev->s->allowances;
+
+	if (!all || all->last_device != dev->id || all->last.layer != layer ||
+	    all->last.chunk != chunk)
+		return;
+	adjust(dev, &all->last, 1);
+	all->last = (struct allowance_request){0};
+}
+
+/* An answer also says that the stores withhold what the round's map has promised. */
+static uint64_t answerable_round(const struct sds *s)
+{
+	return s->allowances && s->space_version >= s->allowances->version ? s->allowances->round
+									   : 0;
+}
+
+uint64_t allowance_open_round(const struct sds *s)
+{
+	return s->allowances && !s->allowances->answered ? answerable_round(s) : 0;
+}
+
+uint64_t allowance_answer(struct sds *s)
+{
+	uint64_t round = answerable_round(s);
+
+	if (round)
+		s->allowances->answered = true;
+	return round ?: 1;
+}
+
+bool allowance_is_awaited(const struct sds *s)
+{
+	return s->allowances && s->allowances->awaited;
+}
+
+void allowance_free(struct sds *s)
+{
+	if (s->allowances)
+		free_pools(s->allowances);
+	free(s->allowances);
+	s->allowances = NULL;
+}

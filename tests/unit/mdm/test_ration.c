@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: MIT
+/* Admission with late usage reports. Three devices of 1 GiB; the pool has a thin volume. */
+#include "mdm/core/control/ledger.h"
+#include "mdm/core/state/sealing.h"
+#include "seal_desk.h"
+
+#define MIB (1ull << 20)
+#define SERVERS 3
+
+static const Pb__HeartbeatReply *told(unsigned server)
+{
+	return desk_servers[server].c->reply->heartbeat;
+}
+
+/* The SDSs in @late, a bit each, answer no round. */
+static void pass(struct seal_desk *s, unsigned ms, unsigned late)
+{
+	for (unsigned t = 0; t < ms; t += 100) {
+		for (unsigned i = 0; i < SERVERS; i++)
+			desk_servers[i].stats.listed_round =
+				late >> i & 1 || !told(i) ? 1 : told(i)->round ?: 1;
+		seal_pass(s, 100);
+	}
+}
+
+/* Return: the code, or -1 while the command waits. */
+static int ask(struct seal_desk *s, Pb__Command *cmd)
+{
+	ADMIN(admin, *cmd);
+
+	return desk_admin(s->cli, &admin);
+}
+
+static int add_thick(struct seal_desk *s, const char *name, uint64_t mib)
+{
+	COMMAND(cmd, c, VolumeAdd, VOLUME_ADD, CMD_VOLUME_ADD, volume_add);
+
+	c.name = (char *)name;
+	c.pool = s->d.c.pool;
+	c.size = mib * MIB;
+	return ask(s, &cmd);
+}
+
+static int stop_sealing(struct seal_desk *s)
+{
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	Pb__PoolSealing sealing = PB__POOL_SEALING__INIT;
+
+	sealing.has_erasure_code = true;
+	sealing.erasure_code = (char *)"off";
+	c.pool = s->d.c.pool;
+	c.sealing = &sealing;
+	return ask(s, &cmd);
+}
+
+static int answer(struct seal_desk *s, unsigned replies)
+{
+	if (s->cli->replies == replies)
+		return -1;
+	return s->cli->reply->error ? (int)s->cli->reply->error->code : 0;
+}
+
+static void a_claim_that_no_thin_write_can_defeat_does_not_wait(void **state)
+{
+	struct seal_desk s;
+
+	seal_open(&s, SERVERS);
+	pass(&s, 1000, 0);
+	assert_int_equal(add_thick(&s, "small", 64), 0);
+	pass(&s, 1000, 0);
+	assert_int_equal(told(0)->n_allowances, 0);
+	desk_close(&s.d);
+}
+
+static void a_claim_waits_for_the_report_that_refutes_it(void **state)
+{
+	struct seal_desk s;
+	unsigned replies;
+
+	seal_open(&s, SERVERS);
+	pass(&s, 1000, 0);
+	replies = s.cli->replies;
+	assert_int_equal(add_thick(&s, "large", 1024), -1);
+	pass(&s, 5000, 1);
+	assert_int_equal(answer(&s, replies), -1);
+	/* What the thin volume may take meanwhile leaves room for the claim. */
+	assert_in_range(told(1)->allowances[0]->extents * SERVERS, 1, 300);
+	s.facts.used_bytes = 500 * MIB;
+	pass(&s, 1000, 0);
+	assert_int_equal(answer(&s, replies), ASH_E_CAPACITY);
+	desk_close(&s.d);
+}
+
+static void a_command_that_has_given_up_holds_no_writes_back(void **state)
+{
+	struct seal_desk s;
+	unsigned replies;
+
+	seal_open(&s, SERVERS);
+	seal_pool(&s)->spare_pct = 10;
+	pass(&s, 1000, 0);
+	replies = s.cli->replies;
+	assert_int_equal(add_thick(&s, "all", ledger_account(s.d.svc, seal_pool(&s)).free / MIB),
+			 -1);
+	pass(&s, 9000, 1);
+	assert_int_equal(told(1)->allowances[0]->extents, 0);
+	pass(&s, 2000, 1);
+	assert_int_equal(answer(&s, replies), ASH_E_STATE);
+	assert_in_range(told(1)->allowances[0]->extents * SERVERS, 600, 700);
+	desk_close(&s.d);
+}
+
+static void all_free_space_can_be_claimed_and_the_rationing_ends(void **state)
+{
+	struct seal_desk s;
+	unsigned replies;
+
+	seal_open(&s, SERVERS);
+	seal_pool(&s)->spare_pct = 10;
+	pass(&s, 1000, 0);
+	replies = s.cli->replies;
+	assert_int_equal(add_thick(&s, "all", ledger_account(s.d.svc, seal_pool(&s)).free / MIB),
+			 -1);
+	pass(&s, 3000, 0);
+	assert_int_equal(answer(&s, replies), 0);
+	assert_true(told(0)->allowances[0]->full);
+	for (unsigned i = 0; i < SERVERS; i++)
+		desk_servers[i].stats.kept = 1024 * MIB;
+	pass(&s, 12000, 0);
+	assert_int_equal(told(0)->n_allowances, 0);
+	desk_close(&s.d);
+}
+
+/* Data that compresses well is sealed faster than the primaries' scans count it. */
+static void unsealing_waits_until_every_stub_is_counted(void **state)
+{
+	struct seal_desk s;
+	unsigned replies;
+
+	seal_open_sealed(&s, SERVERS);
+	for (unsigned i = 0; i < SERVERS; i++)
+		desk_servers[i].stats.stubs = 1200;
+	pass(&s, 1000, 0);
+	replies = s.cli->replies;
+	assert_int_equal(stop_sealing(&s), -1);
+	pass(&s, 5000, 0);
+	assert_int_equal(answer(&s, replies), -1);
+	s.facts.use.stubs = 600;
+	pass(&s, 1000, 0);
+	assert_int_equal(answer(&s, replies), ASH_E_CAPACITY);
+	desk_close(&s.d);
+}
+
+static void unsealing_is_charged_before_the_primaries_report_it(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, SERVERS);
+	s.facts.use.stubs = 400;
+	pass(&s, 1000, 0);
+	assert_int_equal(stop_sealing(&s), -1);
+	pass(&s, 3000, 0);
+	assert_false(mdm_pool_seals(seal_pool(&s)));
+	assert_in_range(ledger_account(s.d.svc, seal_pool(&s)).migrations / MIB, 1150, 1200);
+	desk_close(&s.d);
+}
+
+static void a_pool_that_is_whole_again_forgets_its_loss(void **state)
+{
+	struct seal_desk s;
+
+	seal_open(&s, SERVERS);
+	seal_pool(&s)->raw_before_loss = 4096 * MIB;
+	pass(&s, 3000, 0);
+	assert_int_equal(seal_pool(&s)->raw_before_loss, 4096 * MIB);
+	seal_pool(&s)->raw_before_loss = 3072 * MIB;
+	pass(&s, 3000, 0);
+	assert_int_equal(seal_pool(&s)->raw_before_loss, 0);
+	desk_close(&s.d);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_claim_that_no_thin_write_can_defeat_does_not_wait),
+		cmocka_unit_test(a_claim_waits_for_the_report_that_refutes_it),
+		cmocka_unit_test(a_command_that_has_given_up_holds_no_writes_back),
+		cmocka_unit_test(all_free_space_can_be_claimed_and_the_rationing_ends),
+		cmocka_unit_test(unsealing_waits_until_every_stub_is_counted),
+		cmocka_unit_test(unsealing_is_charged_before_the_primaries_report_it),
+		cmocka_unit_test(a_pool_that_is_whole_again_forgets_its_loss),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -10,6 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/err.h"
+#include "common/base/gate.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/control/control.h"
 
@@ -142,7 +143,9 @@ static void fill(const struct sds_pg *pg, Pb__PgChange *c)
 	if (pg->dev)
 		c->proposer_incarnation = pg->dev->label.incarnation;
 	c->reason = (char *)pg->want.reason;
-	c->label_seq = pg->want.label_seq;
+	/* An older leader would log the field, and older MDMs exit on an unknown one. */
+	if (ash_map_features(pg->s->map) & ASH_GATE_LABEL_WITNESSES)
+		c->label_seq = pg->want.label_seq;
 	if (pg->want.action == PB__PG_ACTION__PG_NO_ROOM)
 		c->bytes = pg->want.chunks * ASH_CHUNK_BYTES;
 }

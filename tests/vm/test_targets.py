@@ -93,9 +93,9 @@ class Nvme:
               + "\n".join(f"{command} {options}" for command in self.commands))
         self.wait_for_paths()
 
-    def wait_for_paths(self, per_node=1):
-        expected = sorted((["inaccessible"] * 2 + ["live"] * 3 + ["optimized"]) * per_node)
-        wait_in_guest("the paths to three nodes, optimized at one", 30, lambda: expected == sorted(self.vm.attempt(
+    def wait_for_paths(self):
+        expected = ["inaccessible"] * 2 + ["live"] * 3 + ["optimized"]
+        wait_in_guest("three paths, one of them optimized", 30, lambda: expected == sorted(self.vm.attempt(
             "sleep 0.5; test -b /dev/nvme?n1; cd /sys/class/nvme; cat */state */nvme*/ana_state")[1].split()))
 
     def rescan(self):
@@ -215,7 +215,8 @@ def test_nvme_authentication_discovery_and_reservations(cluster, tmp_path, trans
                       lambda: vm.sh(f"nvme discover {portal} --hostnqn {NQN}2").count("subnqn") == paths)
         assert "subnqn" not in vm.sh(f"nvme discover {portal} --hostnqn {NQN}3")
         vm.sh(f"nvme connect-all {portal} --hostnqn {NQN}2")
-        host.wait_for_paths(paths // 3)
+        host.wait_for_paths()  # nvme-cli connects only the entries of the discovery controller's transport
+        assert vm.sh("cat /sys/class/nvme/*/transport").split() == [transport] * 3
         host.disconnect()
 
 

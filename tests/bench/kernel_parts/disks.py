@@ -156,7 +156,7 @@ class AshlarNvme(Disk):
 
 
 class AshlarNvmeRdma(AshlarNvme):
-    name, title = "ashlar-nvme-rdma", "nvme-rdma to ashlar-sdt over Soft-RoCE, mirrored over two data servers"
+    name, title = "ashlar-roce", "nvme-rdma to ashlar-sdt over Soft-RoCE, mirrored over two data servers"
     transport, portals = "rdma", "rdma_portals"
 
 

@@ -131,7 +131,8 @@ void svc_admin_propose(struct svc_call *call)
 		err = command->check_leader(call, &wait);
 	if (!ash_failed(&err) && takes_room(cmd)) {
 		err = drill_give_way(call->svc, room_taker(cmd, &parts));
-		wait |= ash_failed(&err);
+		/* An SDS may have registered while the command waited for confirmation. */
+		wait |= ash_failed(&err) || !room_known(call->svc);
 	}
 	if (!ash_failed(&err) && takes_room(cmd))
 		err = ledger_admit(call->svc, room_taker(cmd, &parts));

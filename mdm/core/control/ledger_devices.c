@@ -307,7 +307,9 @@ void ledger_tick(struct mdm_service *svc, uint64_t now)
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		migrations += pool->n_migrations;
 	l->stale |= ledger_round_is_due(svc, now) || migrations != l->migrations;
-	if (now < l->limits_ns && !l->stale && silent == l->silent_sdss)
+	/* Writes resume when a silent SDS fails, so the rationing must have begun by then. */
+	l->stale |= silent != l->silent_sdss;
+	if (now < l->limits_ns && !l->stale)
 		return;
 	l->silent_sdss = silent;
 	l->limits_ns = now + LIMITS_MS * SVC_MS;

@@ -76,10 +76,13 @@ static bool is_closed(const struct mdm_service *svc, uint64_t device)
 uint32_t room_closed_groups(const struct mdm_service *svc, const Pb__Pool *pool)
 {
 	const struct mdm_rows *rows = mdm_rows(svc->st, pool->id);
+	const struct svc_pool *p = ash_htab_get(&svc->pools, pool->id);
 	uint32_t n = 0;
 
 	if (!has_thin(svc->st, pool))
 		return 0;
+	if (p && p->ledger.ration.full)
+		return rows->pg_count;
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
 		const struct mdm_row *row = &rows->row[pg];
 		bool closed = false;

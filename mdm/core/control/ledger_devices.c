@@ -149,7 +149,9 @@ static uint64_t room_of(struct mdm_service *svc, const Pb__Pool *pool, struct le
  */
 static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool)
 {
-	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	const struct svc_pool *counts = svc_pool(svc, pool->id);
+	const struct ledger_pool *p = &counts->ledger;
+	bool is_scaled = counts->copies_there < counts->copies_due;
 	struct mdm_capacity volumes = {0};
 	bool uneven = p->has_thick, raised = false;
 	uint64_t open = 0;
@@ -157,6 +159,9 @@ static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool)
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = svc_dev(svc, dev->id);
 
+		/* A rebuild's usage counts twice. Only the devices' limits allow for that. */
+		if (dev->pool == pool->id && d->ledger.pgs[ASH_REPLICA_BUILDING] && is_scaled)
+			return false;
 		if (dev->pool != pool->id || !d->ledger.pgs[ASH_REPLICA_IN_SYNC])
 			continue;
 		raised |= d->ledger.replica_bytes != 0;

@@ -119,7 +119,8 @@ static void grant(struct mdm_service *svc, const Pb__Pool *pool, bool answered, 
 	room = p->capacity ? p->room - MIN(p->room, r->converting) : UNBOUNDED / 8;
 	r->on = true;
 	r->capped = now < r->awaited_ns;
-	r->full = room < spenders * ASH_CHUNK_BYTES;
+	/* r->converting is an estimate, which may delay writes but must not fail them. */
+	r->full = p->capacity && p->room < spenders * ASH_CHUNK_BYTES;
 	r->extents = share_of(r, room, spenders);
 	/* The allowances of the previous leader are not known. */
 	if (r->rounds < COUNTED && has_migration(svc->st, pool->id))
@@ -213,8 +214,11 @@ void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heart
 	if (!l->round || !beat->n_devices || !beat->devices[0]->listed_round)
 		return;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		if (pool->domain != domain || !ration_of(svc, pool->id)->on)
+		const struct ledger_ration *r = ration_of(svc, pool->id);
+
+		if (pool->domain != domain || !r->on)
 			continue;
+		reply->list_nodes |= !r->extents && !r->full; /* writes wait for the next round */
 		reply->allowances = (Pb__Allowance **)mdm_list_grow((void *)reply->allowances,
 								    reply->n_allowances);
 		reply->allowances[reply->n_allowances++] = new_allowance(svc, pool->id);
@@ -351,8 +355,10 @@ static void hold(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool
 	if (source && cmd->migrate->pool == pool->id)
 		for (unsigned i = 0; i < 2; i++)
 			r->granted[i] += ration_of(svc, source->id)->granted[i];
-	/* A queued migration is charged from the map; other conversions only once reported. */
-	if (converted && cmd->c_case != PB__COMMAND__C_MIGRATE)
+	/* The map shows a migration and the end of sealing; only reports show other conversions. */
+	if (cmd->c_case == PB__COMMAND__C_POOL_SET && ledger_unseals_into(svc->st, cmd, pool))
+		r->converting += ledger_unreported_stubs(svc, converted) * ASH_CHUNK_BYTES;
+	else if (converted && cmd->c_case != PB__COMMAND__C_MIGRATE)
 		r->converting += ledger_conversion_claim(svc, cmd, pool);
 }
 

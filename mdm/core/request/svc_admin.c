@@ -80,6 +80,9 @@ static void room_is_taken(struct mdm_service *svc)
 {
 	svc->taking_room = false;
 	svc->ledger.stale = true;
+	/* A queue of such commands must not keep thin writes waiting for their next allowance. */
+	if (svc_serves(svc) && !svc->closing && ledger_round_is_due(svc, svc_now(svc)))
+		ledger_tick(svc, svc_now(svc));
 	ash_list_each_safe(it, &svc->calls) {
 		struct svc_call *call = ash_container_of(it, struct svc_call, node);
 

@@ -146,6 +146,16 @@ void allowance_return(struct sds_dev *dev, uint64_t layer, uint64_t chunk)
 	all->last = (struct allowance_request){0};
 }
 
+bool allowance_is_full(const struct sds_dev *dev)
+{
+	const struct sds_allowances *all = dev->s->allowances;
+
+	for (size_t i = 0; all && i < all->count; i++)
+		if (all->pool[i].pool == dev->label.pool)
+			return all->pool[i].full;
+	return false;
+}
+
 /* An answer also says that the stores withhold what the round's map has promised. */
 static uint64_t answerable_round(const struct sds *s)
 {

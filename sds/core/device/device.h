@@ -257,6 +257,8 @@ void allowance_update(struct sds *s, const Pb__HeartbeatReply *reply);
 uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req);
 /* Another replica has refused the chunk. Only the last one that was counted is refunded. */
 void allowance_return(struct sds_dev *dev, uint64_t layer, uint64_t chunk);
+/* Whether the device's own pool has no allowance because it is full. */
+bool allowance_is_full(const struct sds_dev *dev);
 /* The round that a list of nodes would answer now, unless it has been answered; else 0. */
 uint64_t allowance_open_round(const struct sds *s);
 /* For a list of nodes that is being sent. Return: DeviceStats.listed_round. */

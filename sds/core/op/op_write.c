@@ -522,10 +522,14 @@ static uint16_t admit_extent(struct sds_op *op)
 
 	if (is_unsealing(op))
 		return ASH_ST_OK;
-	status = is_receiving(op) && !space_admits(op->dev, SDS_SPACE_RECEIVING)
-			 ? ASH_ST_NOSPACE
-			 : take_allowance(op);
-	return status == ASH_ST_NOSPACE ? starve_refuse(op) : status;
+	if (is_receiving(op) && !space_admits(op->dev, SDS_SPACE_RECEIVING))
+		return starve_refuse(op);
+	status = take_allowance(op);
+	if (status != ASH_ST_NOSPACE)
+		return status;
+	status = starve_refuse(op);
+	op->dev->refused += op->ses && status == ASH_ST_NOSPACE && allowance_is_full(op->dev);
+	return status;
 }
 
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))

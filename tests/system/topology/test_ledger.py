@@ -7,7 +7,7 @@ import nbd
 import pytest
 
 from lib.gateway import Api, metric
-from lib.migration import add_pool, migrations, speed_up, start_and_pause
+from lib.migration import add_pool, migrations, reading, speed_up, start_and_pause
 from lib.replication import events, pair, reasons, wait_group, write
 from lib.snapshots import MIB, assert_contents, attached, refused
 from lib.wait import wait_until
@@ -334,3 +334,20 @@ def test_a_thick_volume_keeps_what_it_discards(make_cluster):
             assert allocate(c, "filler", range(chunks, chunks + 160)) < 40
             for chunk in range(160):
                 disk.pwrite(b"t" * 4096, chunk * MIB)
+
+
+@pytest.mark.full
+def test_thin_writes_continue_while_a_nearly_full_pool_rebuilds(make_cluster):
+    """The reported usage then includes the replicas being built twice, and exceeds the capacity."""
+    c = make_cluster(*SMALL, "--sds", "3", "--pgs", "16", "--spare", "34")
+    filled = pool(c)["usable_bytes"] // MIB * 89 // 100
+    c.ashlar("volume", "create", "v", "--size", "1GiB")
+    c.ashlar("volume", "create", "old", "--size", "512MiB")
+    write(c, "old", (0, b"a" * (filled * MIB)))
+    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app", "--bandwidth", "5MiB")
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1")
+    with attached(c, "v") as disk, attached(c, "old", "--read-only") as old, reading(old):
+        c.control("kill", "sds3")
+        wait_until("the overestimate", 60, lambda: pool(c)["free_bytes"] == 0)
+        for chunk in range(8):
+            disk.pwrite(b"b" * 4096, chunk * MIB)

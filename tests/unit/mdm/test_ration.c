@@ -124,6 +124,7 @@ static void all_free_space_can_be_claimed_and_the_rationing_ends(void **state)
 	pass(&s, 3000, 0);
 	assert_int_equal(answer(&s, replies), 0);
 	assert_true(told(0)->allowances[0]->full);
+	assert_true(desk_status_says(&s.d, "PGs are full"));
 	for (unsigned i = 0; i < SERVERS; i++)
 		desk_servers[i].stats.kept = 1024 * MIB;
 	pass(&s, 12000, 0);
@@ -159,7 +160,10 @@ static void unsealing_is_charged_before_the_primaries_report_it(void **state)
 	s.facts.use.stubs = 400;
 	pass(&s, 1000, 0);
 	assert_int_equal(stop_sealing(&s), -1);
-	pass(&s, 3000, 0);
+	for (unsigned ms = 0; ms < 3000; ms += 100) {
+		pass(&s, 100, 0);
+		assert_false(told(0)->n_allowances && told(0)->allowances[0]->full);
+	}
 	assert_false(mdm_pool_seals(seal_pool(&s)));
 	assert_in_range(ledger_account(s.d.svc, seal_pool(&s)).migrations / MIB, 1150, 1200);
 	desk_close(&s.d);

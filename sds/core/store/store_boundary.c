@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
 /*
  * Refuses a disk on which one discard has zeroed both checksum pages and data. Those blocks would
- * merely be unverified, and a last replica would serve and spread the zeros.
+ * merely be unverified, and a last replica would serve and spread the zeros of its dirty chunks.
+ * Without any, the disk opens, because a stale replica can repair all other chunks.
  *
  * Such a discard crosses the boundary between the two areas, so it covers the last page and the
  * first extent. A single block would not show that: clients write zeros too. An intact disk costs
@@ -123,7 +124,7 @@ static void last_page_read(struct ash_disk_op *d, int result)
 
 void sds_boundary_check(struct sds_store *s, void (*done)(struct sds_store *s, int result))
 {
-	uint32_t end = s->high;
+	uint32_t end = s->stats.unsettled ? s->high : 0;
 
 	while (end && !has_written_page(s, end - 1))
 		end--;

@@ -83,6 +83,27 @@ static int open_after_discard(unsigned more, uint32_t first, uint32_t end)
 	return result;
 }
 
+static void without_dirty_chunks_that_discard_leaves_blocks_unverified(void **state)
+{
+	static const uint8_t zeros[ASH_BLOCK_BYTES];
+	uint64_t from, to;
+	struct rig r;
+
+	begin(&r, false);
+	assert_int_equal(put(&r, 1, 0, 2, 1), 0);
+	sds_store_mark(r.store, 2);
+	assert_true(sds_store_equal(r.store, 1, 1, 2));
+	from = sds_csum_offset(r.store, 0);
+	to = sds_data_offset(r.store, 1, 0);
+	assert_int_equal(rig_close(&r), 0);
+	for (; from < to; from += ASH_BLOCK_BYTES)
+		simdisk_poke(r.disk, from, zeros);
+	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 1, 0, 2), 0);
+	assert_true(r.op.unknown);
+	rig_done(&r);
+}
+
 static void a_discard_of_pages_and_data_is_refused(void **state)
 {
 	assert_int_equal(open_after_discard(0, 0, 4), -EBADMSG);
@@ -823,6 +844,7 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(bitrot_is_noticed_and_healed),
+		cmocka_unit_test(without_dirty_chunks_that_discard_leaves_blocks_unverified),
 		cmocka_unit_test(a_discard_of_pages_and_data_is_refused),
 		cmocka_unit_test(damaged_checksum_page_is_unknown_not_bad),
 		cmocka_unit_test(checksums_from_before_formatting_are_not_believed),

@@ -278,6 +278,7 @@ int ash_disks_open_range(struct ash_disks *disks, const char *path,
 	if (err)
 		return err;
 	disk_of(*ret_disk)->range = *range;
+	disk_of(*ret_disk)->whole_bytes = (uint64_t)end;
 	(*ret_disk)->bytes = range->bytes;
 	(*ret_disk)->discards = false;
 	return 0;

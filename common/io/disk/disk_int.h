@@ -16,6 +16,7 @@ struct disk {
 	struct ash_list link, closing_link;
 	int fd;
 	struct ash_disk_range range; /* zeros: the whole disk */
+	uint64_t whole_bytes;	     /* of a range's file or device, when it was opened */
 	uint64_t serial;	     /* among the disks opened here */
 	bool plain, no_punch, closing;
 	bool block;	    /* a block device, not a file */

@@ -133,8 +133,9 @@ void ash_disks_watch(struct ash_disks *disks)
 		const struct disk *k = ash_container_of(l, struct disk, link);
 		struct watched *w = &x->w[x->count];
 
+		/* A write to a later range extends a truncated file over this one again. */
 		*w = (struct watched){.serial = k->serial,
-				      .bytes = k->range.offset + k->d.bytes,
+				      .bytes = k->whole_bytes ?: k->d.bytes,
 				      .fd = dup(k->fd),
 				      .cache = k->cache_watched};
 		x->count += w->fd >= 0;

@@ -4,7 +4,7 @@ import os
 import pathlib
 import uuid
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Optional
 
 from . import netns
 from .state import Cluster
@@ -25,7 +25,7 @@ def names(cluster: Cluster) -> list[str]:
 
 
 def add(cluster: Cluster, count: int, address_of: Callable[[str], str], tls: bool = False,
-        rdma_ip: str | None = None) -> None:
+        rdma_ip: Optional[str] = None) -> None:
     """Adds the nodes to the plan, without starting them."""
     base = cluster.data["base_port"]
     for i in range(count):

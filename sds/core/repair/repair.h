@@ -75,7 +75,7 @@ struct sds_lane {
 	struct sds_op *work;	/* its step; NULL between steps */
 	struct sds_op *reserve; /* for the next one */
 	sds_step_fn begin;	/* of that step */
-	struct sds_op *mend;	/* the step of LANE_MEND */
+	struct sds_op *repair;	/* the step of LANE_MEND */
 	bool mended;		/* the next step; what cannot be read still is lost */
 	bool there_unverified;	/* some block of the target's hashes */
 	bool carried; /* but one that the target got from the other copy, with this hash: */

@@ -238,7 +238,7 @@ static bool mend(struct sds_lane *l)
 {
 	const struct sds_op *work = l->work;
 	const struct sds_step_order order = {.context = l,
-					     .handle = &l->mend,
+					     .handle = &l->repair,
 					     .dev = work->dev,
 					     .node = l->node,
 					     .chunk = l->chunk,
@@ -816,20 +816,20 @@ void lane_init(struct sds_lane *l, struct sds_sync *y)
 
 bool lane_start(struct sds_lane *l)
 {
-	assert(!l->work && !l->reserve && !l->mend);
+	assert(!l->work && !l->reserve && !l->repair);
 	l->reserve = runner_reserve(l->y->s);
 	l->sub = LANE_IDLE;
 	return l->reserve;
 }
 
-/* A mend may wait long for another replica, and must not keep the next session waiting. */
+/* A repair may wait long for another replica, and must not keep the next session waiting. */
 void lane_cancel(struct sds_lane *l)
 {
 	if (l->work)
 		runner_end(l->work, -ESTALE);
-	if (l->mend)
-		runner_abandon(l->mend);
-	l->mend = NULL;
+	if (l->repair)
+		runner_abandon(l->repair);
+	l->repair = NULL;
 	l->sub = LANE_IDLE;
 	kick(l);
 }

@@ -169,7 +169,7 @@ static void others_answer(struct play *p, struct sds_op *op)
 		answer_read(p, &op->copy, p->other + op->read.first, op->read.blocks);
 		return;
 	}
-	for (unsigned i = 0; i < op->change.slots && p->l->mend == op; i++) {
+	for (unsigned i = 0; i < op->change.slots && p->l->repair == op; i++) {
 		const struct sds_step *step = &op->change.step[op->change.at];
 
 		if (op->change.slot[i].state != SLOT_OUT)
@@ -189,8 +189,8 @@ static void turn(struct play *p)
 		lane_turn(l);
 	if (l->preq.state != PREQ_IDLE)
 		target_answers(p);
-	if (l->mend)
-		others_answer(p, l->mend);
+	if (l->repair)
+		others_answer(p, l->repair);
 	sds_locks_run(&p->x->s.locks);
 	assert_true(simworld_step(&p->x->w));
 }
@@ -277,7 +277,7 @@ static void what_the_target_got_counts_for_that_session(void **state)
 	p.x->bad = p.x->at;
 	p.x->error = -EIO;
 	p.x->dead = true;
-	while (p.target[0].state != ASH_BLK_DATA || p.l->mend)
+	while (p.target[0].state != ASH_BLK_DATA || p.l->repair)
 		turn(&p);
 	assert_int_equal(p.l->at, 0);
 	sync_fail(p.l->y, "of a test", 1000);
@@ -384,9 +384,9 @@ static void a_block_is_not_given_up_while_its_other_replica_is_behind(void **sta
 	play_init(&p);
 	simdisk_rot(p.x->disk, p.x->at + SICK * ASH_BLOCK_BYTES, 5);
 	while (skipped < 3) {
-		if (p.l->mend && p.l->mend->copy.state != PREQ_IDLE) {
+		if (p.l->repair && p.l->repair->copy.state != PREQ_IDLE) {
 			p.x->w.now_ns += dev_deadline_ns(&p.x->s);
-			answer(&p.l->mend->copy, &behind);
+			answer(&p.l->repair->copy, &behind);
 			skipped++;
 		}
 		if (p.l->kick)

@@ -131,6 +131,7 @@ static const struct mdm_command *const commands[] = {
 		.feature = ASH_GATE_ROLLBACK_DETECTION,
 		.what = "accepting a rollback",
 		.names = {NAME(AcceptRollback, device, DEVICE)},
+		.resolve = admin_accept_rollback_resolve,
 		.check_leader = admin_accept_rollback_check),
 	COMMAND(LEAVE, leave, .rights = MDM_BACKEND,
 		.resolve = admin_leave_resolve,

@@ -4,6 +4,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/verification.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/tables.h"
 
 /* Only MDMs use these numbers, so the map keeps its version and nothing is pushed. */
@@ -31,6 +32,13 @@ static bool waits_for(const struct mdm_row *row, uint64_t device)
 	return false;
 }
 
+/* Older MDMs count the PGs of a pool without data too: see admin_accept_rollback_resolve(). */
+static bool may_lose_data(const struct mdm_state *st, const Pb__Device *dev)
+{
+	return mdm_pool(st, dev->pool)->had_volume ||
+	       !mdm_gate_enabled(st, ASH_GATE_LABEL_WITNESSES);
+}
+
 static struct ash_error accept_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdAcceptRollback *c = body;
@@ -44,6 +52,8 @@ static struct ash_error accept_check(const struct mdm_state *st, const void *bod
 		return ash_error_make(ASH_E_STATE,
 				      "device \"%s\" is not down; there is no rollback to accept",
 				      dev->name);
+	if (!may_lose_data(st, dev))
+		return ash_error_ok();
 	MDM_EACH_TABLE(st, dev->pool, rows)
 		for (uint32_t pg = 0; pg < rows->pg_count; pg++)
 			unavailable += !rows->row[pg].primary &&
@@ -68,7 +78,7 @@ static void accept_apply(struct mdm_state *st, const void *body, struct mdm_resu
 		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
 			struct mdm_row *row = &rows->row[pg];
 			int at = mdm_row_find(row, dev->id);
-			bool serves = waits_for(row, dev->id);
+			bool serves = waits_for(row, dev->id) && may_lose_data(st, dev);
 
 			if (at < 0)
 				continue;

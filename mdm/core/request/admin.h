@@ -44,6 +44,8 @@ struct ash_error admin_device_add_resolve(struct mdm_service *svc, const Pb__Adm
 void admin_device_add_applied(struct svc_call *call);
 struct ash_error admin_device_failed_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					     Pb__Command *cmd);
+struct ash_error admin_accept_rollback_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					       Pb__Command *cmd);
 struct ash_error admin_accept_rollback_check(const struct svc_call *call, bool *ret_wait);
 bool admin_sds_reinstall_must_wait(const struct svc_call *call);
 bool admin_device_move_must_wait(const struct svc_call *call);

@@ -78,6 +78,18 @@ struct ash_error admin_device_failed_resolve(struct mdm_service *svc, const Pb__
 	return ash_error_ok();
 }
 
+/* Before the upgrade, the replicated check demands the consent even for a pool without data. */
+struct ash_error admin_accept_rollback_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					       Pb__Command *cmd)
+{
+	const Pb__Device *dev = mdm_device(svc->st, cmd->accept_rollback->device);
+
+	if (dev && !mdm_pool(svc->st, dev->pool)->had_volume &&
+	    !mdm_gate_enabled(svc->st, ASH_GATE_LABEL_WITNESSES))
+		cmd->accept_rollback->accept_loss = true;
+	return ash_error_ok();
+}
+
 struct ash_error admin_accept_rollback_check(const struct svc_call *call, bool *ret_wait)
 {
 	struct ash_error err = rollback_check_accept(

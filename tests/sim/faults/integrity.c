@@ -180,10 +180,12 @@ static bool is_open_or_refused(struct sim_cluster *c)
 	       sim_store(sim_sds_of_device(c, damaged_device, NULL), damaged_device);
 }
 
+/* A pool without data is not activated but placed again, which may need the refused disk. */
 static bool all_served(struct sim_cluster *c)
 {
 	SIM_EACH_GROUP(c, g)
-		if (sim_row(c, g)->gen && sim_row(c, g)->primary == ASH_NO_PRIMARY)
+		if (sim_row(c, g)->gen && sim_row(c, g)->primary == ASH_NO_PRIMARY &&
+		    ash_map_pool(c->map, sim_pool_of_group(c, g))->had_volume)
 			return false;
 	return true;
 }

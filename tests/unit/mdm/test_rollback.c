@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Which labels the MDM refuses as older images of a device. */
 #include "desk.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/vtree.h"
 #include "tests/unit/rule_switch.h"
 
@@ -178,6 +179,42 @@ static void only_a_refused_image_that_can_be_opened_is_accepted(void **state)
 	desk_close(&d);
 }
 
+/* Both servers fail, and only the second returns with its disk. */
+static void a_pool_without_data_needs_no_accepted_loss(void **state)
+{
+	for (unsigned upgraded = 0; upgraded < 2; upgraded++) {
+		struct desk d;
+		COMMAND(cmd, body, AcceptRollback, ACCEPT_ROLLBACK, CMD_ACCEPT_ROLLBACK,
+			accept_rollback);
+		ADMIN(admin, cmd);
+
+		desk_cluster(&d, 2);
+		if (!upgraded)
+			d.c.st->system->features &= ~ASH_GATE_LABEL_WITNESSES;
+		report_label(&d, 1, SEQ, SEQ);
+		desk_servers[1].alive = false;
+		go_down_and_return(&d);
+		assert_int_equal(desk_register(&d, &desk_servers[1]), 0);
+		desk_servers[0].alive = desk_servers[1].alive = true;
+		assert_int_equal(desk_open_device(&d, &desk_servers[1], d.c.dev[1], 2), 0);
+		assert_int_equal(show_label(&d, SEQ - 1, false), ASH_E_DENIED);
+		desk_pass(&d, 3000);
+		assert_false(row(&d, 0)->primary);
+
+		body.device = d.c.dev[0];
+		assert_int_equal(desk_admin(desk_client(&d, "cli", 1, 1), &admin), 0);
+		if (upgraded)
+			assert_int_equal(d.c.st->events[d.c.st->events_count - 1]->severity,
+					 PB__SEVERITY__SEV_WARNING);
+		assert_int_equal(show_label(&d, SEQ - 1, false), 0);
+		assert_int_equal(desk_open_device(&d, &desk_servers[0], d.c.dev[0], 2), 0);
+		desk_pass(&d, 1000);
+		desk_volume(&d, NULL);
+		assert_int_equal(in_state(&d, 2), mdm_rows(d.c.st, device(&d)->pool)->pg_count);
+		desk_close(&d);
+	}
+}
+
 static void witness(struct desk *d, uint64_t incarnation, uint64_t seq)
 {
 	Pb__WitnessedLabels all = PB__WITNESSED_LABELS__INIT;
@@ -344,6 +381,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_server_restored_with_its_memory_is_refused),
 		cmocka_unit_test(numbers_of_another_incarnation_do_not_count),
 		cmocka_unit_test(only_a_refused_image_that_can_be_opened_is_accepted),
+		cmocka_unit_test(a_pool_without_data_needs_no_accepted_loss),
 		cmocka_unit_test(a_witness_exposes_a_closed_disk),
 		cmocka_unit_test(a_witness_exposes_a_running_server),
 		cmocka_unit_test(a_late_witness_exposes_a_disk_that_was_opened),

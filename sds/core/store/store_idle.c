@@ -15,10 +15,17 @@
 #define QUIET_BATCH 64u
 #define BUSY_BATCH 4u
 #define BUSY_OPS_PER_EVICTION 256u /* a fast device can afford a larger batch */
+#define HDD_SATURATED_OPS 8U
 #define SSD_EXPIRY_NS 120000000000ull
 #define HDD_EXPIRY_NS 1200000000000ull
 #define QUIET_CHECKPOINT_NS 2000000000ull
 #define BUSY_CHECKPOINT_NS 300000000000ull
+
+/* Each eviction would take a seek from the clients. The journal has the checksums meanwhile. */
+static bool is_saturated(const struct sds_store *s)
+{
+	return s->disk->rotational && s->ops >= HDD_SATURATED_OPS;
+}
 
 static void evict(struct sds_store *s, uint64_t now, uint64_t batch)
 {
@@ -28,7 +35,7 @@ static void evict(struct sds_store *s, uint64_t now, uint64_t batch)
 	s->al.expired_ns = now > expiry ? now - expiry : 0;
 	if (!s->al.regions)
 		return;
-	if (!s->al.draining && !s->al.swept)
+	if (!s->al.draining && !s->al.swept && !is_saturated(s))
 		sds_al_evict_idle(s, batch);
 	s->al.swept = false;
 	sds_kick(s);

@@ -71,6 +71,7 @@ static int relocate(int fd, struct sds_label_full *label, const struct sds_geo *
 		err = copy_region(fd, from->csum_offset, from->extents, to->csum_offset,
 				  to->extents);
 	label->geo = *to;
+	label->has_marker = false;
 	label->label.disk_bytes = disk_bytes;
 	label->label.incompat |= SDS_INCOMPAT_GROWN;
 	if (!err)

@@ -47,6 +47,8 @@ static void on_failed(void *owner, int err)
 	else if (err == -ESTALE)
 		snprintf(dev->why, sizeof(dev->why),
 			 "the disk was rolled back while in use, or has lost a durable write");
+	else if (err == -EBADMSG)
+		snprintf(dev->why, sizeof(dev->why), "its metadata was zeroed while in use");
 	else
 		snprintf(dev->why, sizeof(dev->why), "disk error %d (%s)", -err, strerror(-err));
 	dev_cache_blame(dev, err);
@@ -102,11 +104,16 @@ static void not_opened(struct sds_dev *dev, int result)
 	dev_let_disk_go(dev);
 }
 
-static bool may_salvage(const struct sds_dev *dev, int result)
+static bool is_loss_accepted(const struct sds_dev *dev)
 {
 	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
 
-	return is_damaged(dev, result) && !dev->salvaged && d && d->rollback_accepted;
+	return d && d->rollback_accepted;
+}
+
+static bool may_salvage(const struct sds_dev *dev, int result)
+{
+	return is_damaged(dev, result) && !dev->salvaged && is_loss_accepted(dev);
 }
 
 static void use_cache(struct sds *s, struct sds_store *store)
@@ -186,6 +193,8 @@ static void caches_ready(struct sds_dev *dev, const char *error)
 	dev->salvaged |= dev->cache.salvages || (dev->label.incompat & SDS_INCOMPAT_SALVAGE);
 	if (dev->salvaged)
 		sds_store_salvage(dev->store);
+	else if (is_loss_accepted(dev))
+		sds_store_accept_discard(dev->store);
 }
 
 static void open_store(struct sds_dev *dev)

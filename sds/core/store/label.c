@@ -8,6 +8,7 @@
 
 #define LABEL_MAGIC 0x0a0d6c6c48534101ull
 #define FLAG_CLEAN 1u
+#define FLAG_MARKER 2U
 #define JOURNAL_BLOCKS_MAX 16384u
 #define JOURNAL_IN_FLIGHT 256u /* blocks allowed for records of operations in flight */
 /*
@@ -167,7 +168,7 @@ void sds_label_encode(const struct sds_label_full *f, uint8_t out[ASH_BLOCK_BYTE
 	d.ro_compat = ash_put64(l->ro_compat);
 	d.dr_epoch = ash_put32(l->dr_epoch);
 	d.longest_lease_ms = ash_put32(l->longest_lease_ms);
-	d.flags = ash_put32(l->clean ? FLAG_CLEAN : 0);
+	d.flags = ash_put32((l->clean ? FLAG_CLEAN : 0) | (f->has_marker ? FLAG_MARKER : 0));
 	d.al_capacity = ash_put32(f->geo.al_capacity);
 	d.disk_bytes = ash_put64(l->disk_bytes);
 	d.extents = ash_put64(f->geo.extents);
@@ -230,6 +231,7 @@ static void decode_fields(const struct disk_label *d, struct sds_label_full *f)
 	l->dr_epoch = ash_get32(d->dr_epoch);
 	l->longest_lease_ms = ash_get32(d->longest_lease_ms);
 	l->clean = ash_get32(d->flags) & FLAG_CLEAN;
+	f->has_marker = ash_get32(d->flags) & FLAG_MARKER;
 	l->extents = ash_get64(d->extents);
 	l->disk_bytes = ash_get64(d->disk_bytes);
 	f->geo.al_capacity = ash_get32(d->al_capacity);

@@ -56,7 +56,12 @@ struct sds_recovery {
 		uint64_t bad_blocks;
 		uint32_t shard, run; /* being read */
 		void (*done)(struct sds_store *s, int result);
-	} check;			    /* store_salvage.c, store_boundary.c */
+	} check; /* store_salvage.c, store_boundary.c */
+	struct {
+		bool has_marker;
+		bool accepted; /* what a discard may have zeroed is marked bad */
+		uint64_t unknown[SDS_BITMAP_WORDS]; /* blocks of check.ext without a checksum */
+	} boundary;
 	void (*go_on)(struct sds_store *s); /* in a turn of its own; NULL = waits for the disk */
 };
 
@@ -89,6 +94,8 @@ void sds_salvage_shards(struct sds_store *s, void (*done)(struct sds_store *s, i
 void sds_salvage_entry(struct sds_store *s, uint32_t ext);
 /* After indexing. -EBADMSG: one discard has zeroed checksum pages and data. */
 void sds_boundary_check(struct sds_store *s, void (*done)(struct sds_store *s, int result));
+/* Once the outcome of that check is durable. */
+void sds_boundary_mark(struct sds_store *s, void (*done)(struct sds_store *s, int result));
 /* store_replay.c: what the journal says about the table; pure but for tracing. */
 int sds_replay(struct sds_store *s, struct sds_recovery *r);
 /* Marks what was hot, builds index and free list, for the next r->slice of r->left extents. */

@@ -1,138 +1,251 @@
 // SPDX-License-Identifier: MIT
 /*
- * Refuses a disk on which one discard has zeroed both checksum pages and data. Those blocks would
- * merely be unverified, and a last replica would serve and spread the zeros of its dirty chunks.
- * Without any, the disk opens, because a stale replica can repair all other chunks.
+ * Detects a discard that has zeroed both checksum pages and data. Those blocks would merely be
+ * unverified, and a last replica would serve and spread their zeros.
  *
- * Such a discard crosses the boundary between the two areas, so it covers the last page and the
- * first extent. A single block would not show that: clients write zeros too. An intact disk costs
- * one read.
+ * Such a discard covers the boundary between the two areas, where a marker block is never zeros.
+ * Each open reads the marker, and so does a running store that misses a page (store_revert.c).
+ * Without the marker, the blocks that have no checksum show whether the discard has reached data.
  */
 #include <string.h>
 
-#include "common/base/crc.h"
+#include "common/base/bitmap.h"
 #include "common/base/log.h"
 #include "sds/core/store/recovery_int.h"
 
-static const uint8_t zeros[ASH_BLOCK_BYTES];
+static void read_pages(struct sds_store *s);
 
-static void probe_next_extent(struct sds_store *s);
-
-/* Blocks for which @page has the checksum of zeros do not count. */
-static bool has_data(const struct sds_entry *e, const struct sds_csum *page)
+bool sds_block_is_zeros(const uint8_t *block)
 {
-	uint32_t zero_crc = page ? ash_crc32c(zeros, sizeof(zeros)) : 0;
-	unsigned b = e->flags & SDS_EXT_USED ? 0 : ASH_CHUNK_BLOCKS;
+	static const uint8_t zeros[ASH_BLOCK_BYTES];
 
-	while (b < ASH_CHUNK_BLOCKS &&
-	       (sds_entry_state(e, b) != ASH_BLK_DATA || (page && page->crc[b] == zero_crc)))
-		b++;
-	return b < ASH_CHUNK_BLOCKS;
+	return !memcmp(block, zeros, sizeof(zeros));
 }
 
-/* A crash or a refused write can leave a chunk without a page. */
-static bool has_written_page(const struct sds_store *s, uint32_t ext)
+static bool pages_follow_data(const struct sds_store *s)
 {
-	const struct sds_entry *e = &s->ext[ext].e;
-
-	return (!e->distrust || sds_sums_page_seq(s, ext)) && has_data(e, NULL);
+	return s->label.geo.csum_offset > s->label.geo.data_offset;
 }
 
-static void read_blocks(struct sds_store *s, uint64_t offset, uint64_t blocks,
-			void (*done)(struct ash_disk_op *d, int result))
+uint64_t sds_marker_offset(const struct sds_store *s)
+{
+	const struct sds_geo *g = &s->label.geo;
+
+	return (pages_follow_data(s) ? g->csum_offset : g->data_offset) - ASH_BLOCK_BYTES;
+}
+
+/* A clean line of a cache would hide what the disk has. */
+static void submit(struct sds_store *s, unsigned kind, uint64_t offset, uint64_t blocks,
+		   void (*done)(struct ash_disk_op *d, int result))
 {
 	struct sds_recovery *r = s->recovery;
 
 	r->io.d.buf_index = -1;
-	sds_io_submit(s, &r->io, ASH_DISK_READ, offset, r->buf, blocks * ASH_BLOCK_BYTES, false,
-		      done);
+	r->io.d.uncached = true;
+	sds_io_submit(s, &r->io, kind, offset, r->buf, blocks * ASH_BLOCK_BYTES,
+		      kind == ASH_DISK_WRITE && s->disk->write_back, done);
 }
 
-/* NULL if the check is over. An unreadable block was not discarded. */
-static struct sds_store *read_ended(struct ash_disk_op *d, int result)
+/* NULL if the open is over. */
+static struct sds_store *ended(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = d->owner;
 
 	if (sds_io_end(s, sds_io_of(d)))
 		return NULL;
-	if (!result)
+	d->uncached = false;
+	if (!result || result == -EIO)
 		return s;
-	s->recovery->check.done(s, result == -EIO ? 0 : result);
+	s->recovery->check.done(s, result);
 	return NULL;
 }
 
-static bool has_read_zeros(const struct sds_store *s, size_t block)
+/* ------------------------------------------------------------ without the marker */
+
+void sds_store_accept_discard(struct sds_store *s)
 {
-	return !memcmp(s->recovery->buf + block * ASH_BLOCK_BYTES, zeros, sizeof(zeros));
+	s->recovery->boundary.accepted = true;
 }
 
+/* Notes the extent's data blocks that have no checksum at all. Return: there is one. */
+static bool lacks_checksums(struct sds_store *s, uint32_t ext, const uint8_t *page_block)
+{
+	const struct sds_entry *e = &s->ext[ext].e;
+	struct sds_page page = {.ext = ext};
+	struct sds_csum stored;
+	bool any = false;
+
+	if (!(e->flags & SDS_EXT_USED))
+		return false;
+	if (!sds_csum_decode(page_block, &stored) && stored.node == e->node &&
+	    stored.chunk == e->chunk && stored.birth == e->birth)
+		memcpy(page.crc, stored.crc, sizeof(page.crc));
+	sds_sums_merge(s, &page, e->birth);
+	memset(s->recovery->boundary.unknown, 0, sizeof(s->recovery->boundary.unknown));
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
+		if (sds_entry_state(e, b) == ASH_BLK_DATA && !page.crc[b]) {
+			ash_bit_set(s->recovery->boundary.unknown, b);
+			any = true;
+		}
+	return any;
+}
+
+static void refuse(struct sds_store *s)
+{
+	sds_store_trace(s, ASH_LOG_ERROR, "event=pages_and_data_zeroed extent=%u",
+			s->recovery->check.ext);
+	s->recovery->check.done(s, -EBADMSG);
+}
+
+static void mark_bad(struct sds_store *s, uint32_t ext, unsigned block)
+{
+	sds_entry_set_state(&s->ext[ext].e, block, ASH_BLK_BAD);
+	sds_tblock_of(s, ext)->changed = true;
+	s->recovery->unverified++;
+}
+
+/*
+ * Zeros that a client wrote cannot be told from discarded data. But a discard is contiguous, so it
+ * has ended before the first block that kept other data. A chunk that was hot at a crash shows no
+ * end, because it may have been written after the discard.
+ */
+static void judge_blocks(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+	bool shows_end = !s->ext[r->check.ext].e.distrust && !pages_follow_data(s);
+
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
+		if (!ash_bit_get(r->boundary.unknown, b))
+			continue;
+		if (!sds_block_is_zeros(r->buf + (size_t)b * ASH_BLOCK_BYTES)) {
+			if (!shows_end)
+				continue;
+			r->check.done(s, 0);
+			return;
+		}
+		if (!r->boundary.accepted) {
+			refuse(s);
+			return;
+		}
+		mark_bad(s, r->check.ext, b);
+	}
+	r->check.ext++;
+	read_pages(s);
+}
+
+/* A discard leaves nothing unreadable, so it has not covered all of this extent. */
 static void data_read(struct ash_disk_op *d, int result)
 {
-	struct sds_store *s = read_ended(d, result);
-	unsigned block = 0;
+	struct sds_store *s = ended(d, result);
 
-	if (!s)
-		return;
-	while (block < ASH_CHUNK_BLOCKS && has_read_zeros(s, block))
-		block++;
-	if (block == ASH_CHUNK_BLOCKS)
-		sds_store_trace(s, ASH_LOG_ERROR, "event=pages_and_data_zeroed extent=%u",
-				s->recovery->check.ext);
-	s->recovery->check.done(s, block == ASH_CHUNK_BLOCKS ? -EBADMSG : 0);
+	if (s && result) {
+		s->recovery->check.ext++;
+		read_pages(s);
+	} else if (s) {
+		judge_blocks(s);
+	}
 }
 
-static void page_read(struct ash_disk_op *d, int result)
+static void pages_read(struct ash_disk_op *d, int result)
 {
-	struct sds_store *s = read_ended(d, result);
-	const struct sds_entry *e;
+	struct sds_store *s = ended(d, result);
 	struct sds_recovery *r;
-	struct sds_csum page;
 
 	if (!s)
 		return;
 	r = s->recovery;
-	e = &s->ext[r->check.ext].e;
-	if (has_data(e, sds_csum_decode(r->buf, &page) ? NULL : &page)) {
-		read_blocks(s, sds_data_offset(s, r->check.ext, 0), ASH_CHUNK_BLOCKS, data_read);
+	if (result && r->check.count > 1) {
+		r->singly = r->check.ext + r->check.count;
+		read_pages(s);
 		return;
 	}
-	r->check.ext++;
-	probe_next_extent(s);
+	for (size_t i = 0; i < r->check.count; i++, r->check.ext++)
+		if (!result && lacks_checksums(s, r->check.ext, r->buf + i * ASH_BLOCK_BYTES)) {
+			submit(s, ASH_DISK_READ, sds_data_offset(s, r->check.ext, 0),
+			       ASH_CHUNK_BLOCKS, data_read);
+			return;
+		}
+	read_pages(s);
 }
 
-static void probe_next_extent(struct sds_store *s)
+static void read_pages(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
 
-	while (r->check.ext < s->high && !has_written_page(s, r->check.ext))
-		r->check.ext++;
-	if (r->check.ext < s->high)
-		read_blocks(s, sds_csum_offset(s, r->check.ext), 1, page_read);
-	else
+	if (r->check.ext >= s->high) {
 		r->check.done(s, 0);
+		return;
+	}
+	r->check.count =
+		r->check.ext < r->singly ? 1 : sds_min(ASH_CHUNK_BLOCKS, s->high - r->check.ext);
+	submit(s, ASH_DISK_READ, sds_csum_offset(s, r->check.ext), r->check.count, pages_read);
 }
 
-static void last_page_read(struct ash_disk_op *d, int result)
+static void marker_read(struct ash_disk_op *d, int result)
 {
-	struct sds_store *s = read_ended(d, result);
+	struct sds_store *s = ended(d, result);
+	struct sds_recovery *r;
 
-	if (s && has_read_zeros(s, 0))
-		probe_next_extent(s);
-	else if (s)
-		s->recovery->check.done(s, 0);
+	if (!s)
+		return;
+	r = s->recovery;
+	r->boundary.has_marker = result || !sds_block_is_zeros(r->buf);
+	if (r->boundary.has_marker) {
+		r->check.done(s, 0);
+		return;
+	}
+	sds_store_trace(s, ASH_LOG_WARN, "event=boundary_marker_zeroed");
+	r->check.ext = 0;
+	r->singly = 0;
+	read_pages(s);
 }
 
 void sds_boundary_check(struct sds_store *s, void (*done)(struct sds_store *s, int result))
 {
-	uint32_t end = s->stats.unsettled ? s->high : 0;
-
-	while (end && !has_written_page(s, end - 1))
-		end--;
 	s->recovery->check.done = done;
-	s->recovery->check.ext = 0;
-	/* On a grown device the table lies between the two areas. */
-	if (end && s->label.geo.csum_offset < s->label.geo.data_offset && ASH_RULE(PAGE_BOUNDARY))
-		read_blocks(s, sds_csum_offset(s, end - 1), 1, last_page_read);
+	if (s->label.has_marker && ASH_RULE(PAGE_BOUNDARY))
+		submit(s, ASH_DISK_READ, sds_marker_offset(s), 1, marker_read);
 	else
 		done(s, 0);
+}
+
+/* ------------------------------------------------------------ writing the marker */
+
+static void marker_written(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d, result);
+
+	if (!s)
+		return;
+	s->label.has_marker = !result;
+	s->recovery->check.done(s, 0);
+}
+
+/*
+ * The block is padding, the last extent's page, or the end of a grown disk's table. Any contents
+ * will do, so only zeros are replaced, and by what is valid in a table: a free entry.
+ */
+static void place_read(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d, result);
+
+	if (!s)
+		return;
+	if (result || !sds_block_is_zeros(s->recovery->buf)) {
+		s->label.has_marker = !result;
+		s->recovery->check.done(s, 0);
+		return;
+	}
+	sds_entry_encode(&(struct sds_entry){0},
+			 s->recovery->buf + ASH_BLOCK_BYTES - SDS_ENTRY_BYTES);
+	submit(s, ASH_DISK_WRITE, sds_marker_offset(s), 1, marker_written);
+}
+
+void sds_boundary_mark(struct sds_store *s, void (*done)(struct sds_store *s, int result))
+{
+	s->recovery->check.done = done;
+	if (s->recovery->boundary.has_marker)
+		done(s, 0);
+	else
+		submit(s, ASH_DISK_READ, sds_marker_offset(s), 1, place_read);
 }

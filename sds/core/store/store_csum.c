@@ -197,6 +197,12 @@ static bool is_outdated(uint32_t least, const struct sds_csum *c)
 	return least && (int32_t)((uint32_t)c->seq - least) < 0 && ASH_RULE(CSUM_CURRENT);
 }
 
+/* The chunk was hot at the crash before this open, and recovery has yet to write its page. */
+static bool may_be_unwritten(const struct sds_store *s, uint32_t ext)
+{
+	return s->recovered.extents && s->recovered.newest[ext] && !sds_sums_page_seq(s, ext);
+}
+
 static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *block, int result)
 {
 	const struct sds_entry *e = &s->ext[page->ext].e;
@@ -219,6 +225,8 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 	sds_sums_merge(s, page, ours ? c.seq : 0);
 	if (ours && !least)
 		sds_revert_adopt_page(s, page->ext, c.seq);
+	if (!ours && !result && !may_be_unwritten(s, page->ext) && sds_block_is_zeros(block))
+		sds_revert_note_zeroed_page(s);
 	page->label_check = s->revert.wanted;
 }
 

@@ -594,12 +594,12 @@ static uint64_t next_lost(const struct sds_store *s, const struct sds_recovery *
 
 /* Nothing is written to a place that may be unreadable afterwards: had the journal ended just
  * before it, the next opening would miss the block there. */
-static void first_block_durable(struct sds_store *s, struct sds_jwait *wait)
+static void marked(struct sds_store *s, int result)
 {
 	struct sds_recovery *r = s->recovery;
 
-	if (s->failed) {
-		finish(s, s->failed);
+	if (result) {
+		finish(s, result);
 		return;
 	}
 	r->begun = true;
@@ -609,6 +609,14 @@ static void first_block_durable(struct sds_store *s, struct sds_jwait *wait)
 	s->label.refused_end = s->j.worn ? s->j.worn + 1 : 0;
 	s->label_done = begun;
 	sds_label_write(s);
+}
+
+static void first_block_durable(struct sds_store *s, struct sds_jwait *wait)
+{
+	if (s->failed)
+		finish(s, s->failed);
+	else
+		sds_boundary_mark(s, marked);
 }
 
 static void start_journal(struct sds_store *s)

@@ -2,7 +2,8 @@
 /*
  * Between two label writes, a reverted disk is exposed by checksum pages that are older than their
  * entries say. An entry from before 0.5.0, or from a crash, names no page. Its page is therefore
- * used only after a later read of the label has shown that the disk is current.
+ * used only after a later read of the label has shown that the disk is current. A page that reads
+ * as zeros waits in the same way for the boundary marker (store_boundary.c).
  */
 #include "sds/core/store/store_int.h"
 
@@ -20,6 +21,15 @@ void sds_revert_adopt_page(struct sds_store *s, uint32_t ext, uint64_t seq)
 
 	if (!e->distrust)
 		e->intact = (uint32_t)seq; /* stored with the entry's next image */
+	s->revert.wanted = s->revert.started + 1;
+	sds_kick(s);
+}
+
+void sds_revert_note_zeroed_page(struct sds_store *s)
+{
+	if (!s->label.has_marker || !ASH_RULE(PAGE_BOUNDARY))
+		return;
+	s->revert.marker_wanted = true;
 	s->revert.wanted = s->revert.started + 1;
 	sds_kick(s);
 }
@@ -69,21 +79,51 @@ static void label_read(struct ash_disk_op *d, int result)
 	sds_store_turn(s);
 }
 
+static void read_block(struct sds_store *s, uint64_t offset,
+		       void (*done)(struct ash_disk_op *d, int result))
+{
+	struct sds_io *io = &s->revert.io;
+
+	io->d.buf_index = -1;
+	io->d.uncached = true;
+	sds_io_submit(s, io, ASH_DISK_READ, offset, label_block(s), ASH_BLOCK_BYTES, false, done);
+}
+
 /* After a complete label write, the first copy shows any revert that the write has missed. */
+static void read_label(struct sds_store *s)
+{
+	unsigned copy = !s->label_copy_seq[0];
+
+	s->revert.label_seq = s->label_copy_seq[copy];
+	read_block(s, copy ? SDS_LABEL_B_OFFSET : SDS_LABEL_A_OFFSET, label_read);
+}
+
+/* The next open finds out whether the discard has reached data. */
+static void marker_read(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = d->owner;
+
+	if (sds_io_end(s, &s->revert.io))
+		return;
+	if (!result && sds_block_is_zeros(label_block(s)))
+		sds_fail(s, -EBADMSG, "boundary marker");
+	read_label(s);
+	sds_store_turn(s);
+}
+
 void sds_revert_run(struct sds_store *s)
 {
 	struct sds_revert_check *check = &s->revert;
-	unsigned copy = !s->label_copy_seq[0];
 
 	if (check->passed >= check->wanted || check->in_flight || s->label_step)
 		return;
 	check->started++;
 	check->in_flight = true;
-	check->label_seq = s->label_copy_seq[copy];
-	check->io.d.buf_index = -1;
-	check->io.d.uncached = true;
-	sds_io_submit(s, &check->io, ASH_DISK_READ, copy ? SDS_LABEL_B_OFFSET : SDS_LABEL_A_OFFSET,
-		      label_block(s), ASH_BLOCK_BYTES, false, label_read);
+	if (check->marker_wanted)
+		read_block(s, sds_marker_offset(s), marker_read);
+	else
+		read_label(s);
+	check->marker_wanted = false;
 }
 
 void sds_revert_fail(struct sds_store *s)

@@ -96,6 +96,7 @@ STRUCTURES: dict[str, Callable[[Outage, Outage], list[int]]] = {
     "stubs": lambda now, old: table_block(now, old, now.disk.entries(STUB, MARK_TABLE)[::-1]),
     "shard_table": lambda now, old: table_block(now, old, now.disk.entries(SHARD, SHARD_TABLE)),
     "checksums": checksums,
+    "marker": lambda now, old: [now.disk.data_offset - BLOCK],
     "data": data,
     "old_data": old_data,
     "shards": shards,
@@ -132,6 +133,8 @@ DISK_CASES = [
     *cases("clean", "label journal_end extents table_descriptor marks stubs shard_table checksums data shards"),
     *cases("clean", "reused_extents second_label", ("older",)),
     *cases("clean", "extents", ("misdirected",)),
+    *cases("clean", "marker", ("zeros", "garbage", "discard", "wide")),
+    *cases("crash", "marker", ("zeros", "wide")),
     *cases("staggered", "data", ("garbage", "older")),
     *cases("staggered", "checksums", ("garbage", "older")),
     *cases("crash", "label journal_end journal extents marks checksums data"),
@@ -175,6 +178,8 @@ def damage(history: History, case: Case) -> None:
         older = next((old for old in (case.image(each).read(at) for each in earlier) if old != block), block)
         if case.fault == "discard":
             image.write(at - at % MIB, bytes(MIB))
+        elif case.fault == "wide":
+            image.write(now.disk.checksum_offset, bytes(at + 16 * MIB - now.disk.checksum_offset))
         elif case.fault == "misdirected":
             image.write(at, older + block)
         elif case.fault == "neighbour":

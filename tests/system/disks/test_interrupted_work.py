@@ -7,6 +7,7 @@ import signal
 import threading
 import time
 
+import nbd
 import pytest
 
 from lib import sealing
@@ -237,4 +238,62 @@ def test_shards_that_are_lost_with_the_journal_end_are_rebuilt_without_a_scrub(m
     story.restart()
     sealing.wait_protected(c)
     c.control("kill", "sds2")
+    assert story.wrong_blocks() == {}
+
+
+def discard_pages_and_data(story, extents):
+    disk = story.disk
+    disk.write(disk.checksum_offset, bytes(disk.data(extents) - disk.checksum_offset))
+
+
+def wait_refused(c):
+    wait_until("the refusal", 60, lambda: any("its metadata is damaged" in reason["message"]
+                                              for reason in c.status()["reason_details"]))
+
+
+@pytest.mark.parametrize("later_writes", (False, True))
+def test_a_wide_discard_hits_the_last_server_to_stop(make_cluster, later_writes):
+    story = Story(make_cluster, 2, 8)
+    c = story.c
+    story.write(0, "old")
+    c.control("stop", "sds2")
+    c.wait_down("sds2")
+    if later_writes:
+        story.write(1, "new")
+    story.server.proc.kill()
+    c.control("stop", "all")
+    discard_pages_and_data(story, 2)
+    c.control("start", "all")
+    wait_refused(c)
+    c.ashlar("volume", "unmap", "v", "sdc1", "--force")
+    if later_writes:
+        c.ashlar("device", "accept-rollback", f"{VICTIM}-d1", "--accept-data-loss")
+    else:
+        c.ashlar("device", "remove", f"{VICTIM}-d1", "--force", "--accept-data-loss")
+    wait_until("every PG to serve", 90, lambda: not c.status()["failed_pgs"])
+    c.ashlar("volume", "map", "v", "sdc1")
+    story.connect()
+    lost = 0
+    for at, data in story.blocks.items():
+        try:
+            assert story.client.pread(BLOCK, at) == data
+        except nbd.Error:
+            lost += 1
+    assert lost == (4 if later_writes else 0)
+
+
+def test_a_wide_discard_hits_a_running_server(make_cluster):
+    story = Story(make_cluster, 3, 96)
+    story.write(0, "old")
+    story.c.ashlar("scrub", "pause", "pool1")
+    story.c.control("stop", VICTIM)
+    story.c.control("start", VICTIM)
+    story.c.wait_in_sync()
+    discard_pages_and_data(story, 96)
+    story.c.ashlar("scrub", "resume", "pool1")
+    story.c.ashlar("scrub", "start", "pool1")
+    assert story.wrong_blocks() == {}
+    wait_until("the disk to fail", 20, lambda: story.c.ashlar("device", "show", f"{VICTIM}-d1")["state"] != "up")
+    story.c.wait_in_sync()
+    story.c.control("kill", "sds2")
     assert story.wrong_blocks() == {}

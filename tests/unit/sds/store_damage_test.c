@@ -54,66 +54,6 @@ static void damaged_checksum_page_is_unknown_not_bad(void **state)
 	rig_done(&r);
 }
 
-/*
- * Four chunks. The first begins with zeros, and holds @more blocks. The discard reaches from the
- * page of @first to the data before @end. Return: the result of the next open.
- */
-static int open_after_discard(unsigned more, uint32_t first, uint32_t end)
-{
-	static const uint8_t zeros[ASH_BLOCK_BYTES];
-	uint64_t from, to;
-	struct rig r;
-	int result;
-
-	begin(&r, false);
-	memset(r.data, 0, ASH_BLOCK_BYTES);
-	r.crc[0] = ash_crc32c(zeros, sizeof(zeros));
-	assert_int_equal(rig_op(&r, SDS_STORE_WRITE, 1, 0, 0, 1), 0);
-	if (more)
-		assert_int_equal(put(&r, 0, 1, more, 1), 0);
-	for (uint64_t chunk = 1; chunk < 4; chunk++)
-		assert_int_equal(put(&r, chunk, 3, 2, 1), 0);
-	from = sds_csum_offset(r.store, first);
-	to = sds_data_offset(r.store, end, 0);
-	assert_int_equal(rig_close(&r), 0);
-	for (; from < to; from += ASH_BLOCK_BYTES)
-		simdisk_poke(r.disk, from, zeros);
-	result = rig_open(&r);
-	rig_done(&r);
-	return result;
-}
-
-static void without_dirty_chunks_that_discard_leaves_blocks_unverified(void **state)
-{
-	static const uint8_t zeros[ASH_BLOCK_BYTES];
-	uint64_t from, to;
-	struct rig r;
-
-	begin(&r, false);
-	assert_int_equal(put(&r, 1, 0, 2, 1), 0);
-	sds_store_mark(r.store, 2);
-	assert_true(sds_store_equal(r.store, 1, 1, 2));
-	from = sds_csum_offset(r.store, 0);
-	to = sds_data_offset(r.store, 1, 0);
-	assert_int_equal(rig_close(&r), 0);
-	for (; from < to; from += ASH_BLOCK_BYTES)
-		simdisk_poke(r.disk, from, zeros);
-	assert_int_equal(rig_open(&r), 0);
-	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 1, 0, 2), 0);
-	assert_true(r.op.unknown);
-	rig_done(&r);
-}
-
-static void a_discard_of_pages_and_data_is_refused(void **state)
-{
-	assert_int_equal(open_after_discard(0, 0, 4), -EBADMSG);
-	assert_int_equal(open_after_discard(0, 2, 3), -EBADMSG);
-	/* The data is intact, and its zeros are no sign of damage. */
-	assert_int_equal(open_after_discard(0, 1, 0), 0);
-	assert_int_equal(open_after_discard(1, 0, 0), 0);
-	assert_int_equal(open_after_discard(0, 3, 1), 0);
-}
-
 /* Formatting leaves the checksum pages: the same chunk may get the same extent in the same way. */
 static void checksums_from_before_formatting_are_not_believed(void **state)
 {
@@ -637,6 +577,8 @@ static void a_first_write_that_could_not_be_verified_is_not_believed(void **stat
 	at = sds_data_offset(r.store, sds_index_find(r.store, 1, 1), 0);
 	simdisk_peek(r.disk, at, old);
 	assert_int_equal(rig_op(&r, SDS_STORE_DROP, 1, 1, 0, 0), 0);
+	while (simworld_step(&r.w)) /* so that the next record precedes its data */
+		;
 	assert_int_equal(put(&r, 2, 0, 1, 2), 0);
 	assert_int_equal(sds_data_offset(r.store, sds_index_find(r.store, 1, 2), 0), at);
 	assert_true(r.store->j.sealed < r.store->j.fw_last);
@@ -844,8 +786,6 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(bitrot_is_noticed_and_healed),
-		cmocka_unit_test(without_dirty_chunks_that_discard_leaves_blocks_unverified),
-		cmocka_unit_test(a_discard_of_pages_and_data_is_refused),
 		cmocka_unit_test(damaged_checksum_page_is_unknown_not_bad),
 		cmocka_unit_test(checksums_from_before_formatting_are_not_believed),
 		cmocka_unit_test(unreadable_block_is_named),

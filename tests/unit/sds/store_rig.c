@@ -108,6 +108,8 @@ static void open_store(void *arg, int result)
 		sds_dcache_stats(r->dcache, &stats);
 	if (stats.table_damaged)
 		sds_store_salvage(r->store);
+	else if (r->accept_loss)
+		sds_store_accept_discard(r->store);
 }
 
 struct sds_label rig_peek_label(const struct rig *r)

@@ -27,7 +27,7 @@ struct rig {
 	struct sds_store_op op; /* of the last call */
 	uint64_t gen, shrunk_at;
 	bool defers_stamp;
-	bool accept_loss; /* a damaged cache table is abandoned */
+	bool accept_loss; /* of a damaged cache table, or a wide discard */
 	bool all;	  /* operations may take kept extents */
 	bool fua;	  /* they are forced to the medium */
 	bool regions;	  /* as in sds_store_op */

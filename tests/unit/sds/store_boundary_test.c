@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: MIT
+/* One discard that covers checksum pages, and perhaps the data behind them. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/rule_switch.h"
+#include "tests/unit/sds/store_cases.h"
+
+#define CHUNKS 4U
+
+static struct rig r;
+static struct sds_geo geo;
+
+static uint64_t page_at(uint64_t ext)
+{
+	return geo.csum_offset + ext * ASH_BLOCK_BYTES;
+}
+
+static uint64_t data_at(uint64_t ext, uint64_t block)
+{
+	return geo.data_offset + ext * ASH_CHUNK_BYTES + block * ASH_BLOCK_BYTES;
+}
+
+static void discard(uint64_t from, uint64_t to)
+{
+	static const uint8_t zeros[ASH_BLOCK_BYTES];
+
+	for (; from < to; from += ASH_BLOCK_BYTES)
+		simdisk_poke(r.disk, from, zeros);
+}
+
+static void restart(void)
+{
+	assert_int_equal(rig_close(&r), 0);
+	assert_int_equal(rig_open(&r), 0);
+}
+
+/* Each chunk has data in its blocks 0 and 1, and written zeros in block 2. */
+static int start(void **state)
+{
+	begin(&r, false);
+	geo = r.store->label.geo;
+	for (uint64_t chunk = 0; chunk < CHUNKS; chunk++) {
+		assert_int_equal(put(&r, chunk, 0, 2, 1), 0);
+		assert_int_equal(put(&r, chunk, 2, 1, 0), 0);
+	}
+	return 0;
+}
+
+static int end(void **state)
+{
+	rig_done(&r);
+	return 0;
+}
+
+static int open_after_discard(uint64_t from, uint64_t to)
+{
+	assert_int_equal(rig_close(&r), 0);
+	discard(from, to);
+	return rig_open(&r);
+}
+
+static void a_discard_of_pages_and_data_is_refused(void **state)
+{
+	assert_int_equal(open_after_discard(page_at(2), data_at(3, 0)), -EBADMSG);
+	assert_int_equal(rig_open(&r), -EBADMSG);
+}
+
+static void one_block_of_data_is_enough(void **state)
+{
+	assert_int_equal(open_after_discard(page_at(0), data_at(0, 1)), -EBADMSG);
+}
+
+static void a_disk_without_dirty_chunks_is_refused_too(void **state)
+{
+	sds_store_mark(r.store, 2);
+	for (uint64_t chunk = 0; chunk < CHUNKS; chunk++)
+		assert_true(sds_store_equal(r.store, 1, chunk, 2));
+	assert_int_equal(open_after_discard(page_at(0), data_at(1, 0)), -EBADMSG);
+}
+
+static void an_earlier_crash_does_not_hide_it(void **state)
+{
+	reopen(&r);
+	assert_int_equal(open_after_discard(page_at(0), data_at(1, 0)), -EBADMSG);
+}
+
+static void later_writes_do_not_hide_it(void **state)
+{
+	restart();
+	expect(&r, 0, 0, 2, 1);
+	expect(&r, CHUNKS - 1, 0, 2, 1);
+	discard(page_at(0), data_at(CHUNKS, 0));
+	assert_int_equal(put(&r, 0, 0, 1, 7), 0);
+	assert_int_equal(put(&r, CHUNKS - 1, 0, 1, 7), 0);
+	assert_int_equal(rig_close(&r), 0);
+	assert_int_equal(rig_open(&r), -EBADMSG);
+}
+
+static void a_running_store_fails_before_it_serves_the_zeros(void **state)
+{
+	restart();
+	discard(page_at(0), data_at(CHUNKS, 0));
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 1, 0, 2), -ENODEV);
+	rig_kill(&r);
+	assert_int_equal(rig_open(&r), -EBADMSG);
+}
+
+static void expect_unverified(uint64_t chunk)
+{
+	expect(&r, chunk, 0, 2, 1);
+	assert_true(r.op.unknown);
+	expect(&r, chunk, 2, 1, 0);
+}
+
+static void a_discard_of_pages_alone_leaves_blocks_unverified(void **state)
+{
+	assert_int_equal(open_after_discard(page_at(0), data_at(0, 0)), 0);
+	expect_unverified(0);
+	/* The marker is back. */
+	assert_int_equal(open_after_discard(page_at(0), data_at(0, 1)), -EBADMSG);
+}
+
+static void data_that_has_kept_its_page_fails_its_checksum(void **state)
+{
+	assert_int_equal(open_after_discard(page_at(1), data_at(1, 0)), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 0, 1), -EBADMSG);
+	expect_unverified(1);
+}
+
+static void a_zeroed_page_or_marker_costs_nothing_else(void **state)
+{
+	uint64_t marker = sds_marker_offset(r.store);
+
+	assert_int_equal(open_after_discard(marker, marker + ASH_BLOCK_BYTES), 0);
+	discard(page_at(1), page_at(2));
+	expect_unverified(1);
+	expect(&r, 0, 0, 2, 1);
+	assert_false(r.op.unknown);
+}
+
+static void a_disk_of_an_older_release_gains_the_marker(void **state)
+{
+	r.store->label.has_marker = false;
+	discard(data_at(0, 0) - ASH_BLOCK_BYTES, data_at(0, 0));
+	assert_int_equal(put(&r, 0, 0, 1, 0), 0);
+	reopen(&r);
+	assert_true(r.store->label.has_marker);
+	assert_int_equal(open_after_discard(page_at(0), data_at(2, 0)), -EBADMSG);
+}
+
+static void the_override_loses_only_what_was_discarded(void **state)
+{
+	assert_int_equal(open_after_discard(page_at(0), data_at(1, 1)), -EBADMSG);
+	r.accept_loss = true;
+	assert_int_equal(rig_open(&r), 0);
+	r.accept_loss = false;
+	restart();
+	for (unsigned block = 0; block < 3; block++)
+		assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, block, 1), -ENODATA);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 1, 0, 1), -ENODATA);
+	expect(&r, 1, 1, 1, 2);
+	expect_unverified(2);
+}
+
+int main(int argc, char **argv)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, start, end)
+	const struct CMUnitTest tests[] = {
+		TEST(a_discard_of_pages_and_data_is_refused),
+		TEST(one_block_of_data_is_enough),
+		TEST(a_disk_without_dirty_chunks_is_refused_too),
+		TEST(an_earlier_crash_does_not_hide_it),
+		TEST(later_writes_do_not_hide_it),
+		TEST(a_running_store_fails_before_it_serves_the_zeros),
+		TEST(a_discard_of_pages_alone_leaves_blocks_unverified),
+		TEST(data_that_has_kept_its_page_fails_its_checksum),
+		TEST(a_zeroed_page_or_marker_costs_nothing_else),
+		TEST(a_disk_of_an_older_release_gains_the_marker),
+		TEST(the_override_loses_only_what_was_discarded),
+	};
+
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

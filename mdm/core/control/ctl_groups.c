@@ -34,12 +34,10 @@ static bool lacks_site(const Pb__Pool *pool, const struct mdm_row *row,
 	return sites != (1U << pool->n_sites) - 1;
 }
 
-/* A new copy in the place of one that is away or missing begins empty; all others take room. */
 static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struct mdm_row *row,
 		      const struct ash_htab *site_bits, struct svc_pool *p)
 {
-	unsigned there = 0, filling = 0, away = 0, with_data = 0,
-		 replicas = ash_pool_replicas(pool);
+	unsigned with_data = 0, replicas = ash_pool_replicas(pool);
 	bool extra = mdm_row_has_surplus(pool, row);
 
 	for (unsigned i = 0; i < row->replicas; i++) {
@@ -49,17 +47,10 @@ static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struc
 		d->unsettled |= extra || comes_back(&row->replica[i]);
 		d->ledger.pgs[row->replica[i].state] += !pool->table;
 		with_data += has_data(&row->replica[i]);
-		if (!d->counts)
-			away++;
-		else if (row->replica[i].state == ASH_REPLICA_BUILDING && !row->replica[i].left_gen)
-			filling++;
-		else
-			there++;
+		d->held += !pool->table && has_data(&row->replica[i]);
+		p->copies_there += d->counts && has_data(&row->replica[i]);
 	}
-	there += away || there < replicas ? 0 : filling;
 	p->ledger.short_pgs += with_data < replicas || lacks_site(pool, row, site_bits);
-	p->copies_there += there;
-	p->copies_due += there > replicas ? there : replicas;
 }
 
 static uint32_t naming(const struct svc_dev *d)
@@ -92,6 +83,7 @@ void groups_count(struct mdm_service *svc)
 			abort();
 		memset(d->groups, 0, sizeof(d->groups));
 		memset(d->ledger.pgs, 0, sizeof(d->ledger.pgs));
+		d->held = 0;
 		d->unsettled = false;
 		d->counts = mdm_device_usable(svc->st, dev);
 	}
@@ -100,7 +92,7 @@ void groups_count(struct mdm_service *svc)
 		const struct mdm_rows *rows = mdm_rows(svc->st, pool->id);
 		struct svc_pool *p = svc_pool(svc, pool->id);
 
-		p->copies_there = p->copies_due = p->ledger.short_pgs = 0;
+		p->copies_there = p->ledger.short_pgs = 0;
 		for (uint32_t pg = 0; pg < rows->pg_count && pool->had_volume; pg++)
 			count_row(svc, pool, &rows->row[pg], &site_bits, p);
 	}
@@ -114,18 +106,10 @@ void groups_count(struct mdm_service *svc)
 	node_use_recount(svc);
 }
 
-double groups_pool_weight(struct mdm_service *svc, uint64_t pool)
-{
-	const struct svc_pool *p = svc_pool(svc, pool);
-
-	groups_count(svc);
-	return p->copies_there ? (double)p->copies_due / (double)p->copies_there : 1;
-}
-
 double groups_weight(struct mdm_service *svc, const Pb__Device *dev)
 {
 	groups_count(svc);
-	return svc_dev(svc, dev->id)->counts ? groups_pool_weight(svc, dev->pool) : 0;
+	return svc_dev(svc, dev->id)->counts ? node_use_weight(svc, dev->pool) : 0;
 }
 
 uint32_t groups_naming(struct mdm_service *svc, uint64_t device)

@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/map/thick.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/node_use.h"
 #include "mdm/core/state/tables.h"
 
 #define LIMITS_MS 250
@@ -133,14 +134,30 @@ static void note_committed(struct svc_pool *pool, uint64_t bytes, uint64_t now)
 	p->committed = now < p->hold_ns ? MAX(bytes, p->committed) : bytes;
 }
 
-static uint64_t room_of(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_account a)
+static uint64_t stray_bytes(struct mdm_service *svc, const Pb__Pool *pool)
 {
-	const struct svc_pool *p = svc_pool(svc, pool->id);
+	double bytes = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const Pb__DeviceStats *stats = &svc_dev(svc, dev->id)->stats;
+
+		if (dev->pool == pool->id)
+			bytes += groups_weight(svc, dev) *
+				 (double)MIN(stats->stray_bytes, svc_mirrored_bytes(stats));
+	}
+	return (uint64_t)bytes / ash_pool_replicas(pool);
+}
+
+static void find_room(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_account a)
+{
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	uint64_t error = a.used / ESTIMATE_PART, strays = stray_bytes(svc, pool);
 
 	ledger_charge_unreported(svc, pool, &a);
-	if (p->copies_there != p->copies_due)
-		a.taken += a.used / ESTIMATE_PART;
-	return a.most - MIN(a.most, a.taken);
+	if (node_use_is_scaled(svc, pool))
+		a.taken += error;
+	p->room = a.most - MIN(a.most, a.taken);
+	p->freeing = strays > error && a.taken + error < a.most + strays;
 }
 
 /*
@@ -149,9 +166,7 @@ static uint64_t room_of(struct mdm_service *svc, const Pb__Pool *pool, struct le
  */
 static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool)
 {
-	const struct svc_pool *counts = svc_pool(svc, pool->id);
-	const struct ledger_pool *p = &counts->ledger;
-	bool is_scaled = counts->copies_there < counts->copies_due;
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
 	struct mdm_capacity volumes = {0};
 	bool uneven = p->has_thick, raised = false;
 	uint64_t open = 0;
@@ -159,8 +174,9 @@ static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool)
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = svc_dev(svc, dev->id);
 
-		/* A rebuild's usage counts twice. Only the devices' limits allow for that. */
-		if (dev->pool == pool->id && d->ledger.pgs[ASH_REPLICA_BUILDING] && is_scaled)
+		/* An SDS before 0.5.0 does not say what a new replica has received. */
+		if (dev->pool == pool->id && d->ledger.pgs[ASH_REPLICA_BUILDING] && d->reported &&
+		    !d->stats.listed_round)
 			return false;
 		if (dev->pool != pool->id || !d->ledger.pgs[ASH_REPLICA_IN_SYNC])
 			continue;
@@ -194,7 +210,7 @@ static void update_charges(struct mdm_service *svc, uint64_t now)
 		p->unwritten = a.unwritten;
 		note_committed(svc_pool(svc, pool->id), a.used + a.unwritten, now);
 		p->overcommitted = a.taken > a.limits.capacity / 100 * (100 + EXCESS_PCT);
-		p->room = room_of(svc, pool, a);
+		find_room(svc, pool, a);
 		p->overdrawn = is_overdrawn(svc, pool);
 		reserve_migrations(svc, pool);
 		reserve_conversions(svc, pool);

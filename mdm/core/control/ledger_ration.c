@@ -119,8 +119,8 @@ static void grant(struct mdm_service *svc, const Pb__Pool *pool, bool answered, 
 	room = p->capacity ? p->room - MIN(p->room, r->converting) : UNBOUNDED / 8;
 	r->on = true;
 	r->capped = now < r->awaited_ns;
-	/* r->converting is an estimate, which may delay writes but must not fail them. */
-	r->full = p->capacity && p->room < spenders * ASH_CHUNK_BYTES;
+	/* r->converting and the strays may delay writes, but must not fail them. */
+	r->full = p->capacity && !p->freeing && p->room < spenders * ASH_CHUNK_BYTES;
 	r->extents = share_of(r, room, spenders);
 	/* The allowances of the previous leader are not known. */
 	if (r->rounds < COUNTED && has_migration(svc->st, pool->id))
@@ -150,11 +150,11 @@ bool ledger_round_is_due(struct mdm_service *svc, uint64_t now)
 		return false;
 	if (l->round && is_answered(svc))
 		return true;
-	/* A late report must not hold up writes for a command that waits no more. */
+	/* A late report delays neither a pool's first round nor the end of a command's cap. */
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		const struct ledger_ration *r = ration_of(svc, pool->id);
 
-		due |= l->round ? r->capped && now >= r->awaited_ns : is_wanted(svc, pool, now);
+		due |= r->on ? r->capped && now >= r->awaited_ns : is_wanted(svc, pool, now);
 	}
 	return due;
 }
@@ -179,6 +179,8 @@ void ledger_begin_round(struct mdm_service *svc, uint64_t now)
 			r->until_rounds = r->rounds + SETTLED;
 		}
 	}
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		svc_dev(svc, dev->id)->ledger.counted_used = svc_dev(svc, dev->id)->stats.used;
 	if (answered)
 		l->answered_round = l->round;
 	l->round = any ? MAX(now, l->round + 2) : 0;
@@ -206,6 +208,26 @@ static Pb__Allowance *new_allowance(struct mdm_service *svc, uint64_t pool)
 	return a;
 }
 
+/* Until rounds bound it, only the devices know how much the pool has grown since their reports. */
+static void tell_counted(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__Allowance *a)
+{
+	Pb__CountedUse *next;
+
+	a->counted =
+		(Pb__CountedUse **)ash_xcalloc(beat->n_devices, sizeof(void *) + sizeof(*next));
+	next = (Pb__CountedUse *)(a->counted + beat->n_devices);
+	for (size_t i = 0; i < beat->n_devices; i++) {
+		const Pb__Device *dev = mdm_device(svc->st, beat->devices[i]->device);
+
+		if (!dev || dev->pool != a->pool)
+			continue;
+		pb__counted_use__init(next);
+		next->device = dev->id;
+		next->used = svc_dev(svc, dev->id)->ledger.counted_used;
+		a->counted[a->n_counted++] = next++;
+	}
+}
+
 void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heartbeat *beat,
 		       Pb__HeartbeatReply *reply)
 {
@@ -222,6 +244,8 @@ void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heart
 		reply->allowances = (Pb__Allowance **)mdm_list_grow((void *)reply->allowances,
 								    reply->n_allowances);
 		reply->allowances[reply->n_allowances++] = new_allowance(svc, pool->id);
+		if (r->rounds < COUNTED)
+			tell_counted(svc, beat, reply->allowances[reply->n_allowances - 1]);
 	}
 	if (!reply->n_allowances)
 		return;
@@ -232,8 +256,10 @@ void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heart
 
 void ledger_free_round(Pb__HeartbeatReply *reply)
 {
-	for (size_t i = 0; i < reply->n_allowances; i++)
+	for (size_t i = 0; i < reply->n_allowances; i++) {
+		free((void *)reply->allowances[i]->counted);
 		free(reply->allowances[i]);
+	}
 	free((void *)reply->allowances);
 }
 

@@ -7,6 +7,7 @@
 
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/node_use.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
@@ -216,8 +217,8 @@ uint64_t ledger_unreported_stubs(struct mdm_service *svc, const Pb__Pool *table)
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const Pb__Pool *pool = mdm_pool(svc->st, dev->pool);
 
-		if (pool->domain == domain)
-			held += groups_weight(svc, dev) *
+		if (pool->domain == domain && groups_weight(svc, dev))
+			held += node_use_replica_weight(svc, pool) *
 				(double)svc_dev(svc, dev->id)->stats.stubs /
 				ash_pool_replicas(pool);
 	}

@@ -137,12 +137,19 @@ struct svc_sds {
 	bool comes_back;
 };
 
+/* What usage reports stand for; see control/node_use.c. */
+struct use_basis {
+	uint64_t share;		 /* replicas with data, in units of 1/MDM_PG_MAX of the pool */
+	uint64_t bytes, arrived; /* mirrored; their part in other replicas */
+};
+
 /* The capacity ledger's entries; see control/ledger_devices.c. */
 struct ledger_device {
 	uint32_t pgs[ASH_REPLICA_IN_SYNC + 1]; /* of its pool, by the state of its replica */
 	uint64_t incoming, replica_bytes;      /* see pb.IncomingBytes */
 	uint64_t replica_shard_bytes, shard_limit_bytes; /* likewise */
 	uint64_t round;					 /* the last that it has answered */
+	uint64_t counted_used;				 /* its usage when the round began */
 	uint64_t seen_ns;				 /* when this leader first saw it */
 	uint32_t reported_pgs;				 /* in sync at its last heartbeat */
 	bool strict;
@@ -173,6 +180,7 @@ struct ledger_ration {
 struct ledger_pool {
 	struct ledger_ration ration;
 	uint64_t room;		   /* what mirrors can still take */
+	bool freeing;		   /* @room is about to grow, because strays are being freed */
 	uint64_t assumed;	   /* charged in addition, during ledger_fits() */
 	struct ledger_table table; /* if it is one */
 	uint64_t capacity, reserved, taken;
@@ -234,9 +242,13 @@ struct svc_dev {
 	bool disk_deleted, ssd_deleted, ssd_errors; /* media_health.c: the event was raised */
 	uint64_t *nodes, *extents;		    /* node_use.c */
 	size_t node_count;
-	uint64_t listed_extents; /* their sum */
-	uint64_t summed_in;	 /* the pool whose sums include them; 0 = none */
-	uint32_t *damaged;	 /* groups with blocks there that are known not to be good */
+	uint64_t listed_extents;		  /* their sum */
+	uint64_t summed_in;			  /* the pool whose sums include them; 0 = none */
+	struct use_basis total_basis, list_basis; /* of @stats and of @nodes; in the same sums */
+	uint32_t held;	       /* ctl_groups.c: its pool's replicas with data here, by the map */
+	uint64_t mapped_share; /* the same as a share */
+	bool basis_reported;   /* otherwise the bases have that share */
+	uint32_t *damaged;     /* groups with blocks there that are known not to be good */
 	size_t damaged_count;
 	uint32_t
 		*worn; /* groups whose copy there has blocks that can neither be read nor written */
@@ -288,9 +300,9 @@ struct svc_pool {
 	uint32_t waits;	    /* groups with one copy whose other one may still return */
 	uint32_t resting;   /* groups with one copy until a maintenance is over */
 	uint32_t roles_off; /* groups with the right copies and the wrong primary */
-	/* ctl_groups.c: copies that servers have which are up, and how many there would be if no
-	 * group lacked one. */
-	uint64_t copies_there, copies_due;
+	/* ctl_groups.c: replicas with data on the devices that are up. */
+	uint64_t copies_there;
+	struct use_basis total_basis, list_basis; /* node_use.c: of the devices that count */
 	struct svc_work work[SVC_WORKS];
 	bool was_degraded; /* the end of the rebuild is still to be reported */
 	struct ledger_pool ledger;

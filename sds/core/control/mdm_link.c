@@ -466,6 +466,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->used = st.used * ASH_CHUNK_BYTES;
 		d->free = (st.extents - st.used - st.retired - st.mark_tables) * ASH_CHUNK_BYTES;
 		d->kept = sds_store_floor(dev->store, SDS_SPACE_THIN) * ASH_CHUNK_BYTES;
+		space_report(dev, d);
 		d->refused = dev->refused;
 		d->listed_round = slow ? allowance_answer(s) : 1;
 		d->incarnation = dev->label.incarnation;

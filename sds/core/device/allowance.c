@@ -5,6 +5,7 @@
  * all devices have reported. See docs/internals/capacity.md.
  */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "sds/core/device/device.h"
@@ -46,6 +47,20 @@ static void free_pools(struct sds_allowances *all)
 	free(all->pool);
 }
 
+/* What the device has taken since the report on which the MDM has relied. */
+static uint64_t uncounted(const struct sds_dev *dev, const Pb__Allowance *pb)
+{
+	struct sds_store_stats st;
+
+	for (size_t i = 0; i < pb->n_counted && dev->state == DEV_OPEN; i++) {
+		if (pb->counted[i]->device != dev->id)
+			continue;
+		sds_store_stats(dev->store, &st);
+		return st.used - MIN(st.used, pb->counted[i]->used / ASH_CHUNK_BYTES);
+	}
+	return 0;
+}
+
 static struct allowance allowance_of(const struct sds *s, const Pb__Allowance *pb)
 {
 	const struct sds_allowances *all = s->allowances;
@@ -57,10 +72,13 @@ static struct allowance allowance_of(const struct sds *s, const Pb__Allowance *p
 	for (size_t i = 0; i < pb->n_vtrees; i++)
 		put(&a.vtrees, pb->vtrees[i], 1);
 	/* An earlier process may have spent the round that this one finds. */
-	if (all->heard_ns)
-		ash_list_each(l, &s->devs)
-			put(&a.left, ash_container_of(l, struct sds_dev, link)->id,
-			    pb->extents + 1);
+	if (!all->heard_ns)
+		return a;
+	ash_list_each(l, &s->devs) {
+		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		put(&a.left, dev->id, pb->extents - MIN(pb->extents, uncounted(dev, pb)) + 1);
+	}
 	return a;
 }
 

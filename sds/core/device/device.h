@@ -76,12 +76,15 @@ struct dev_space {
 	/* From the map and the PGs. */
 	uint32_t new_parts;	   /* replicas of its pool that are being built from nothing */
 	uint64_t arrived;	   /* what those have received */
+	uint64_t arrived_thick;	   /* and what they have received of @unwritten_new */
+	uint32_t idle_parts;	   /* replicas of its pool that have data but no role */
 	uint64_t unwritten_new;	   /* promised to thick volumes in @new_parts */
 	uint64_t remainders;	   /* of their sizes, for ash_thick_margin() */
 	uint64_t thick_margin;	   /* its result */
 	uint64_t unwritten_before; /* @unwritten_new at the previous look */
 	uint64_t early, early_ns; /* taken by new replicas without a limit per replica; when last */
 	uint64_t strays;	  /* estimate of what replicas that have left still occupy */
+	bool swept;		  /* it was searched for strays since it was opened */
 };
 
 struct sds_dev {
@@ -242,6 +245,8 @@ void space_build_abandoned(struct sds_dev *dev, uint64_t arrived);
 void space_strays_freed(struct sds_dev *dev, uint64_t extents);
 /* Whether further shards would take the room that the ledger keeps for writes. */
 bool space_shards_at_limit(const struct sds_dev *dev);
+/* Says what @stats->used stands for. */
+void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats);
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply);
 /* Pure. Extents of a device that are the pool's spare. */
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct);

@@ -235,6 +235,25 @@ void space_build_abandoned(struct sds_dev *dev, uint64_t arrived)
 void space_strays_freed(struct sds_dev *dev, uint64_t extents)
 {
 	dev->space.strays -= MIN(dev->space.strays, extents);
+	dev->space.swept |= extents == UINT64_MAX;
+}
+
+void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats)
+{
+	const struct ash_map_pool *pool = ash_map_pool(dev->s->map, dev->label.pool);
+	const struct dev_space *space = &dev->space;
+	uint64_t used = stats->used / ASH_CHUNK_BYTES, strays = space->strays, expected;
+	uint64_t arrived = space->arrived + space->arrived_thick;
+
+	assert(dev->parts >= dev->table_parts + space->new_parts);
+	stats->pg_count = pool && dev_admitted(dev) ? pool->pg_count : 0;
+	stats->held_replicas = dev->parts - dev->table_parts - space->new_parts + space->idle_parts;
+	stats->arrived_bytes = arrived * ASH_CHUNK_BYTES;
+	/* Its replicas may have been rebuilt elsewhere while it was away. */
+	expected = replicas_limit(dev, stats->held_replicas) + arrived;
+	if (!space->swept && dev->strays_due)
+		strays = MAX(strays, used - MIN(used, expected));
+	stats->stray_bytes = strays * ASH_CHUNK_BYTES;
 }
 
 void space_follow_map(struct sds *s, uint64_t now)

@@ -103,6 +103,18 @@ static bool may_be_retried(const struct sds_op *op)
 	return pool && pool->sealing.data_shards;
 }
 
+static void count_arrival(struct sds_op *op)
+{
+	/* The device's limit already includes what a thick volume was promised. */
+	if (sds_store_owed_to(op->dev->store, op_layer(op))) {
+		op->pg->arrived_thick++;
+		op->dev->space.arrived_thick++;
+		return;
+	}
+	op->pg->arrived++;
+	space_arrived(op->dev);
+}
+
 /* What a thick volume was promised is looked for only when there is nothing else. */
 static void changed(struct sds_op *op, int err)
 {
@@ -118,13 +130,9 @@ static void changed(struct sds_op *op, int err)
 	if (op->pg->log.active && is_logged(op))
 		log_change(op, err);
 	op->dev->refused += err == -ENOSPC && !may_be_retried(op);
-	/* The device's limit already includes what a thick volume was promised. */
 	if (!err && op->dev == op->pg->built && op->pg->built_new &&
-	    op->sop.kind == SDS_STORE_WRITE && !op->sop.existed &&
-	    !sds_store_owed_to(op->dev->store, op_layer(op))) {
-		op->pg->arrived++;
-		space_arrived(op->dev);
-	}
+	    op->sop.kind == SDS_STORE_WRITE && !op->sop.existed)
+		count_arrival(op);
 	/* The primary says so, too, if it can: should it be lost now, we would lead with that. */
 	if (err == -EIO && op->pg->role == ROLE_SECONDARY && op->dev == op->pg->dev)
 		op_leave_after_write_error(op);

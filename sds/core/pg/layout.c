@@ -72,6 +72,7 @@ static void copy(struct sds_pg *to, const struct sds_pg *from)
 		pg_enter(to, from->phase == PG_HANDED ? PG_HANDED : PG_SERVING);
 	inherit_debts(to, from);
 	to->built_new = from->built_new && !to->pool->vtree;
+	to->idle = to->pool->vtree ? NULL : from->idle;
 	pg_count_parts(to, 1);
 	if (to->role != ROLE_NONE)
 		ash_list_push_back(&to->s->local_pgs, &to->local);

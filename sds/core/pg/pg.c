@@ -358,6 +358,19 @@ static struct sds_dev *part(const struct sds_pg *pg, uint8_t state, unsigned *re
 	return NULL;
 }
 
+static struct sds_dev *idle_part(const struct sds_pg *pg)
+{
+	for (unsigned i = 0; i < pg->row.replicas && !pg->pool->vtree; i++) {
+		const struct ash_replica *r = &pg->row.replica[i];
+		bool has_data = r->state == ASH_REPLICA_IN_SYNC || r->left_gen;
+		struct sds_dev *dev = has_data ? dev_by_id(pg->s, r->device) : NULL;
+
+		if (dev && dev != pg->dev && dev != pg->built)
+			return dev;
+	}
+	return NULL;
+}
+
 /* Sets role, me, dev and built. A copy that moves between two devices of ours has a part on both:
  * the one in sync is what we are, the other one is built beside it. */
 static void find_role(struct sds_pg *pg)
@@ -366,7 +379,7 @@ static void find_role(struct sds_pg *pg)
 	unsigned at = 0, built_at = 0;
 
 	pg->role = ROLE_NONE;
-	pg->dev = pg->built = NULL;
+	pg->dev = pg->built = pg->idle = NULL;
 	pg->me = 0;
 	if (pg->s->stopping || pg->pool->gone)
 		return;
@@ -374,7 +387,8 @@ static void find_role(struct sds_pg *pg)
 	pg->built = part(pg, ASH_REPLICA_BUILDING, &built_at);
 	pg->built_new = pg->built && !pg->pool->vtree && !pg->row.replica[built_at].left_gen;
 	if (pg->built != was_built)
-		pg->arrived = 0;
+		pg->arrived = pg->arrived_thick = 0;
+	pg->idle = idle_part(pg);
 	if (pg->dev) {
 		pg->role = pg->row.primary == at ? ROLE_PRIMARY : ROLE_SECONDARY;
 	} else if (pg->built) {
@@ -420,7 +434,10 @@ void pg_count_parts(struct sds_pg *pg, int step)
 	if (pg->built && pg->built_new) {
 		pg->built->space.new_parts += (uint32_t)step;
 		pg->built->space.arrived += (uint64_t)step * pg->arrived;
+		pg->built->space.arrived_thick += (uint64_t)step * pg->arrived_thick;
 	}
+	if (pg->idle)
+		pg->idle->space.idle_parts += (uint32_t)step;
 }
 
 bool pg_asks_for_work(const struct ash_row *row)
@@ -605,7 +622,7 @@ static void all_roles(struct sds *s, struct sds_pool *pool)
 	for (uint32_t i = 0; i < pool->pgs; i++) {
 		struct ash_row same = pg_in(pool, i)->row;
 
-		if (pg_in(pool, i)->role != ROLE_NONE)
+		if (pg_in(pool, i)->role != ROLE_NONE || pg_in(pool, i)->idle)
 			set_role(pg_in(pool, i), &same);
 	}
 }

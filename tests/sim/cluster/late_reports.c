@@ -29,12 +29,18 @@ void late_reports_apply(struct late_reports *late, uint64_t now, Pb__Heartbeat *
 		if (now < late->until)
 			drop_lists(s);
 		if (now >= late->until || !late->totals || !last->device)
-			*last = (struct late_device){s->device, s->used,	s->free,
-						     s->kept,	s->shard_bytes, s->stubs};
+			*last = (struct late_device){s->device,	       s->used,	       s->free,
+						     s->kept,	       s->shard_bytes, s->stubs,
+						     s->arrived_bytes, s->stray_bytes, s->pg_count,
+						     s->held_replicas};
 		s->used = last->used;
 		s->free = last->free;
 		s->kept = last->kept;
 		s->shard_bytes = last->shard_bytes;
 		s->stubs = last->stubs;
+		s->arrived_bytes = last->arrived_bytes;
+		s->stray_bytes = last->stray_bytes;
+		s->pg_count = last->pg_count;
+		s->held_replicas = last->held_replicas;
 	}
 }

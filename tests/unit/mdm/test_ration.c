@@ -183,6 +183,86 @@ static void a_pool_that_is_whole_again_forgets_its_loss(void **state)
 	desk_close(&s.d);
 }
 
+/* Each SDS says that its @used_mib are in @held of 128 PGs, besides @arrived_mib in new replicas.
+ */
+static void report_replicas(struct seal_desk *s, uint64_t used_mib, unsigned held,
+			    uint64_t arrived_mib)
+{
+	s->facts.used_bytes = (used_mib + arrived_mib) * MIB;
+	for (unsigned i = 0; i < SERVERS; i++) {
+		desk_servers[i].stats.pg_count = 128;
+		desk_servers[i].stats.held_replicas = held;
+		desk_servers[i].stats.arrived_bytes = arrived_mib * MIB;
+	}
+}
+
+static void expect_used(struct seal_desk *s, unsigned ms, uint64_t mib)
+{
+	for (unsigned t = 0; t < ms; t += 100) {
+		pass(s, 100, 0);
+		assert_in_range(ledger_account(s->d.svc, seal_pool(s)).used, mib * MIB - 2,
+				mib * MIB + 2);
+	}
+}
+
+static void a_rebuild_does_not_change_the_usage_however_late_the_reports(void **state)
+{
+	struct seal_desk s;
+
+	seal_open(&s, SERVERS);
+	seal_pool(&s)->rebuild_grace_ms = 1;
+	report_replicas(&s, 420, 84, 0);
+	pass(&s, 1000, 0);
+	expect_used(&s, 1000, 640);
+	desk_servers[2].alive = false;
+	expect_used(&s, 15000, 640);
+	assert_int_equal(groups_naming(s.d.svc, s.d.c.dev[2]), 0);
+	report_replicas(&s, 420, 84, 150);
+	expect_used(&s, 1000, 640);
+	report_replicas(&s, 640, 128, 0);
+	expect_used(&s, 1000, 640);
+	desk_close(&s.d);
+}
+
+static void strays_delay_thin_writes_but_do_not_fail_them(void **state)
+{
+	struct seal_desk s;
+
+	seal_open(&s, SERVERS);
+	seal_pool(&s)->spare_pct = 34;
+	report_replicas(&s, 700, 84, 0);
+	for (unsigned i = 0; i < SERVERS; i++)
+		desk_servers[i].stats.stray_bytes = 200 * MIB;
+	svc_pool(s.d.svc, s.d.c.pool)->ledger.ration.until_ns = UINT64_MAX;
+	pass(&s, 3000, 0);
+	assert_int_equal(told(0)->allowances[0]->extents, 0);
+	assert_false(told(0)->allowances[0]->full);
+	for (unsigned i = 0; i < SERVERS; i++)
+		desk_servers[i].stats.stray_bytes = 0;
+	pass(&s, 3000, 0);
+	assert_true(told(0)->allowances[0]->full);
+	desk_close(&s.d);
+}
+
+static void a_late_round_does_not_delay_the_rationing_of_another_pool(void **state)
+{
+	struct seal_desk s;
+	uint64_t other;
+
+	seal_open(&s, SERVERS);
+	other = add_pool(&s.d.c, "pool2", s.d.c.domain, 16);
+	report_replicas(&s, 100, 84, 0);
+	pass(&s, 1000, 0);
+	svc_pool(s.d.svc, s.d.c.pool)->ledger.ration.until_ns = UINT64_MAX;
+	pass(&s, 1000, 1);
+	assert_int_equal(told(0)->n_allowances, 1);
+	assert_int_equal(told(0)->allowances[0]->counted[0]->used, 100 * MIB);
+	svc_pool(s.d.svc, other)->ledger.ration.until_ns = UINT64_MAX;
+	pass(&s, 1000, 1);
+	assert_int_equal(told(0)->n_allowances, 2);
+	desk_close(&s.d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -193,6 +273,9 @@ int main(void)
 		cmocka_unit_test(unsealing_waits_until_every_stub_is_counted),
 		cmocka_unit_test(unsealing_is_charged_before_the_primaries_report_it),
 		cmocka_unit_test(a_pool_that_is_whole_again_forgets_its_loss),
+		cmocka_unit_test(a_rebuild_does_not_change_the_usage_however_late_the_reports),
+		cmocka_unit_test(strays_delay_thin_writes_but_do_not_fail_them),
+		cmocka_unit_test(a_late_round_does_not_delay_the_rationing_of_another_pool),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

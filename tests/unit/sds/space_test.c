@@ -253,6 +253,37 @@ static void only_a_new_round_or_the_loss_of_the_leader_ends_an_allowance(void **
 	side_free(x);
 }
 
+static void growth_since_the_counted_report_is_already_spent(void **state)
+{
+	Pb__Allowance allowance = PB__ALLOWANCE__INIT, *allowances = &allowance;
+	Pb__CountedUse counted = PB__COUNTED_USE__INIT, *list = &counted;
+	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
+	struct side *x = side_new(0);
+	struct sds_store_stats st;
+
+	other_leaves(x, 1);
+	end_startup(x);
+	assert_int_equal(change(x, 0, 'a'), ASH_ST_OK);
+	x->s.port->turn_ns += SEC;
+	hear_round(x, 10, 0, 2);
+	sds_store_stats(x->dev.store, &st);
+	assert_int_equal(st.used, 1);
+	counted.device = MINE;
+	allowance.pool = POOL;
+	allowance.extents = 2;
+	allowance.counted = &list;
+	allowance.n_counted = 1;
+	reply.registered = true;
+	reply.round = 11;
+	reply.allowances = &allowances;
+	reply.n_allowances = 1;
+	allowance_update(&x->s, &reply);
+	assert_int_equal(take(x, 1), ASH_ST_OK);
+	assert_int_equal(take(x, 2), ASH_ST_RETRY);
+	allowance_free(&x->s);
+	side_free(x);
+}
+
 static void a_round_is_answered_once_its_map_is_enforced(void **state)
 {
 	struct side *x = side_new(0);
@@ -280,6 +311,7 @@ int main(void)
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
 		cmocka_unit_test(only_a_pool_that_seals_has_a_margin),
 		cmocka_unit_test(only_a_new_round_or_the_loss_of_the_leader_ends_an_allowance),
+		cmocka_unit_test(growth_since_the_counted_report_is_already_spent),
 		cmocka_unit_test(a_round_is_answered_once_its_map_is_enforced),
 	};
 

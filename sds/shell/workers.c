@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/clean.h"
 #include "common/base/list.h"
@@ -168,6 +169,16 @@ struct ash_reactor *sds_workers_first(struct sds_workers *all)
 	return all->worker[0].opener.r;
 }
 
+/* A clean stop would write labels that make the old disks look current. */
+static void exit_reverted(void *shell, uint64_t peer)
+{
+	ash_log(ASH_LOG_ERROR,
+		"event=memory_reverted peer=%llu note=\"this server was resumed from an older "
+		"memory image; exiting, so that its disks are checked\"",
+		(unsigned long long)peer);
+	_exit(1);
+}
+
 static bool start_core(struct worker *w, struct ash_ctl *ctl, const struct sds_cfg *cfg,
 		       struct sds_shell_ops ops)
 {
@@ -177,6 +188,7 @@ static bool start_core(struct worker *w, struct ash_ctl *ctl, const struct sds_c
 	ops.open_share = sds_open_share;
 	ops.is_encrypted = sds_is_encrypted;
 	ops.pass_disk = pass_disk;
+	ops.reverted = exit_reverted;
 	ops.shell = &w->opener;
 	w->sds = sds_new(port, ctl, cfg, &ops);
 	if (!w->sds)

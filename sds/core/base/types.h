@@ -90,6 +90,8 @@ enum sds_step_event {
  * @map_applied: may be NULL. Each map or delta that raised the version; @self is 0 if unknown.
  * @report_saved_map: may be NULL. Fills in the saved_* fields of a registration, and `witnessed`.
  * @witness_labels: may be NULL. Keeps @labels for later registrations, also of later processes.
+ * @reverted: may be NULL. A peer has shown that this process runs from an older memory image. The
+ * shell must end it as a crash would.
  * @cancels_step: NULL except in tests. Whether to cancel a step that could go on.
  */
 struct sds_shell_ops {
@@ -106,6 +108,7 @@ struct sds_shell_ops {
 	void (*witness_labels)(void *shell, const Pb__WitnessedLabels *labels);
 	/* Has @reactor open the disk at @path, which the caller has closed. */
 	void (*pass_disk)(void *shell, unsigned reactor, const char *path);
+	void (*reverted)(void *shell, uint64_t peer);
 	bool (*cancels_step)(void *shell, enum sds_step_kind kind, enum sds_step_event event);
 	void *shell;
 };

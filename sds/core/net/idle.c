@@ -66,7 +66,7 @@ static unsigned classify(struct sds *s, uint64_t now)
 		p->read = false;
 		p->missed = p->owed_ns && now > p->owed_ns + 2 * p->way_ns + MISSED_MS * MS;
 		p->idle = p->shared && !is_needed(p, now) &&
-			  !(few && now < p->used_ns + ACTIVE_MS * MS);
+			  !((few || lease_may_revert(p)) && now < p->used_ns + ACTIVE_MS * MS);
 		survey |= p->shared && p->missed && !is_down(p);
 		net->shared_peers += p->shared;
 		idle += p->idle;

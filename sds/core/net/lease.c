@@ -12,10 +12,14 @@
  * Where the clock may stand still (sds_read_confirm) that is all that a grant is good for. So the
  * peers are asked at once when a read begins; those that begin while a question is under way share
  * the next one.
+ *
+ * A VM that is resumed from a memory image has valid leases and current rows, but old data. Only
+ * its peers can tell, because it repeats the numbers of its lease requests.
  */
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/gate.h"
 #include "sds/core/net/net.h"
 
 /* ------------------------------------------------------------ arithmetic */
@@ -139,6 +143,8 @@ static void ask_answered(struct sds_preq *preq, struct ash_msg *reply)
 	bool all;
 
 	s->confirm_due = true;
+	if (reply && reply->h.status == ASH_ST_FENCED && s->shell.reverted)
+		s->shell.reverted(s->shell.shell, peer->sds);
 	if (!reply || reply->h.status != ASH_ST_OK ||
 	    ash_lease_decode(reply->data, reply->data_bytes, &grant) ||
 	    grant.ask_id != peer->ask_id)
@@ -154,9 +160,11 @@ static void ask_answered(struct sds_preq *preq, struct ash_msg *reply)
 	      !(reply->h.flags & ASH_F_MORE);
 	if (version > ash_map_place_version(s->map))
 		mdm_want_map(s);
-	if (grant.duration_ms)
+	if (grant.duration_ms) {
+		peer->checked_ns = preq->sent_ns;
 		lease_granted(&peer->lease, preq->sent_ns, grant.duration_ms * MS,
 			      all ? 0 : version, ash_map_place_version(s->map));
+	}
 	s->lease_moved = true;
 }
 
@@ -212,6 +220,34 @@ void lease_want(struct sds_peer *peer, uint64_t since)
 	peer->s->confirm_due = true;
 }
 
+void lease_note_connection(struct sds *s)
+{
+	s->network->reconnected_ns = sds_now(s);
+}
+
+bool lease_may_revert(const struct sds_peer *peer)
+{
+	const struct sds_cfg *cfg = &peer->s->cfg;
+
+	return cfg->in_vm && cfg->read_confirm != SDS_CONFIRM_NONE && !peer->same_host;
+}
+
+/*
+ * A client's writes break its connection to a reverted primary. They do not pass through its
+ * connection to a secondary, which may therefore survive.
+ */
+bool lease_is_checked(const struct sds_peer *peer, uint64_t since, bool secondary)
+{
+	return !lease_may_revert(peer) || peer->checked_ns > since ||
+	       (!secondary && peer->checked_ns > peer->s->network->reconnected_ns);
+}
+
+void lease_want_check(struct sds_peer *peer, uint64_t since)
+{
+	peer->check_ns = later(peer->check_ns, since);
+	lease_want(peer, since);
+}
+
 bool lease_is_old(const struct sds_peer *peer)
 {
 	return !lease_holds(&peer->lease, peer->s->port->turn_ns + duration_ns(peer->s) / 2);
@@ -219,7 +255,8 @@ bool lease_is_old(const struct sds_peer *peer)
 
 bool lease_is_awaited(const struct sds_peer *p)
 {
-	return p->confirm_ns && !lease_confirms(&p->lease, p->confirm_ns);
+	return (p->confirm_ns && !lease_confirms(&p->lease, p->confirm_ns)) ||
+	       (p->check_ns && p->checked_ns <= p->check_ns);
 }
 
 /* A question that did not bring what it was sent for is repeated with the next tick only. */
@@ -289,8 +326,12 @@ void lease_by_ack(struct sds *s, const struct sds_sender *sender)
 {
 	struct sds_peer *peer = peer_of_sender(s, sender);
 
-	if (peer)
-		lease_book(&peer->lease, sender->id, sender->session, sds_now(s), duration_ns(s));
+	if (!peer)
+		return;
+	lease_book(&peer->lease, sender->id, sender->session, sds_now(s), duration_ns(s));
+	if (lease_may_revert(peer))
+		peer->used_ns =
+			s->port->turn_ns; /* it counts our requests while our data changes */
 }
 
 /* Rows newer than @have, as many as fit. */
@@ -318,6 +359,13 @@ static uint32_t put_rows(struct sds *s, uint64_t have, uint8_t *out, uint32_t ro
 	return bytes;
 }
 
+/* Requests of one sender arrive in order, since a new connection closes the earlier ones. */
+static bool is_repeated(const struct sds_session *ses, const struct ash_lease *asked)
+{
+	return asked->ask_id <= ses->sender->ask_id && ses->sender->ask_id &&
+	       (ash_map_features(ses->s->map) & ASH_GATE_LABEL_WITNESSES) && ASH_RULE(FENCE_PATH);
+}
+
 void lease_on_ask(struct sds_session *ses, struct ash_msg *msg)
 {
 	struct sds *s = ses->s;
@@ -334,6 +382,11 @@ void lease_on_ask(struct sds_session *ses, struct ash_msg *msg)
 		session_answer(ses, &msg->h, ASH_ST_INVALID, 0, 0, NULL, 0);
 		return;
 	}
+	if (is_repeated(ses, &asked)) {
+		session_answer(ses, &msg->h, ASH_ST_FENCED, 0, 0, NULL, 0);
+		return;
+	}
+	ses->sender->ask_id = asked.ask_id;
 	peer->lease.holder_version = msg->h.gen;
 	/* The last grant may still be on its way out when the next question is here. */
 	buf = behind || ses->grant_out ? ash_buf_get(s->port->bufs, room, ASH_BUF_PEER) : NULL;

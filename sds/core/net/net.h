@@ -106,6 +106,8 @@ struct sds_peer {
 	bool dormant;	     /* is not asked, and so does not count as silent */
 	bool probe;	     /* its turn has come: ask it in this tick */
 	uint64_t confirm_ns; /* a lease is wanted that is asked for after this: the newest read */
+	uint64_t checked_ns; /* when the last lease request that it has granted was sent */
+	uint64_t check_ns;   /* a read waits for @checked_ns to pass this; 0 = none has */
 	struct sds_preq rows;
 	uint64_t rows_ns;
 	/* flush round in which it takes part */
@@ -135,6 +137,7 @@ struct sds_sender {
 	uint16_t queue, path;
 	uint64_t id, session;
 	uint64_t to; /* who we were: to one that was added again everybody counts from the start */
+	uint64_t ask_id; /* of its newest lease request */
 	uint32_t refs;
 	uint64_t idle_ns; /* without references: since when */
 	/* Of clients, until they have taken the answers: operations; reads, by size of buffer. */
@@ -276,6 +279,13 @@ void lease_by_ack(struct sds *s, const struct sds_sender *sender);
 void lease_version_moved(struct sds *s);
 /* A read that began at @since waits for a lease of that peer that is asked for after it. */
 void lease_want(struct sds_peer *peer, uint64_t since);
+/* A connection has begun or ended, as all do that carried I/O after a memory image was taken. */
+void lease_note_connection(struct sds *s);
+/* Whether we may be resumed from a memory image without @peer. */
+bool lease_may_revert(const struct sds_peer *peer);
+/* Has @peer ruled that out for a read that began at @since? An acknowledgement does not. */
+bool lease_is_checked(const struct sds_peer *peer, uint64_t since, bool secondary);
+void lease_want_check(struct sds_peer *peer, uint64_t since);
 void lease_turn(struct sds *s);
 
 #endif

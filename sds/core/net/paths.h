@@ -25,6 +25,7 @@ struct sds_network {
 	unsigned listeners;
 	uint64_t version; /* of this SDS in the map, when the listeners were updated */
 	uint64_t next_listen_ns, surveyed_ns, next_report_ns, reported_ns;
+	uint64_t reconnected_ns; /* see lease_note_connection() */
 	/* idle.c */
 	uint64_t next_probe_ns; /* 0 unless peers are dormant */
 	uint64_t survey_end_ns, next_round_ns;

@@ -373,6 +373,8 @@ static void on_down(struct ash_conn *conn, int reason)
 	if (link->state != LINK_CLOSING &&
 	    !(link->state == LINK_UP && ash_greeting_expects_close(&link->greeting)))
 		ash_monitor_failed(&peer->monitor, &link->use, reason);
+	if (link->state == LINK_UP)
+		lease_note_connection(s);
 	link->conn = NULL;
 	link->state = LINK_BACKOFF;
 	link->failures++;

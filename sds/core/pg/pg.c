@@ -148,6 +148,8 @@ static bool lets_read(const struct sds_pg *pg, unsigned i, uint64_t now, uint64_
 	peer = peer_find(pg->s, pg->row.replica[i].sds, pg->row.replica[i].reactor);
 	if (!peer || pg->row.replica[i].reactor_unsure)
 		return false;
+	if (!lease_is_checked(peer, since, pg->role == ROLE_SECONDARY))
+		return false;
 	return lease_confirms(&peer->lease, since) || (lease_holds(&peer->lease, now) && !confirm);
 }
 
@@ -176,7 +178,9 @@ void pg_confirm(const struct sds_pg *pg, uint64_t since, bool confirm)
 		if (!peer)
 			continue;
 		peer->read = true;
-		if (confirm || lease_is_old(peer))
+		if (!lease_is_checked(peer, since, pg->role == ROLE_SECONDARY))
+			lease_want_check(peer, since);
+		else if (confirm || lease_is_old(peer))
 			lease_want(peer, since);
 	}
 }

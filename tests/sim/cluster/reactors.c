@@ -186,11 +186,18 @@ static bool cancels_step(void *shell, enum sds_step_kind kind, enum sds_step_eve
 	return cancel_steps_now(((struct sim_reactor *)shell)->p->w, kind, event);
 }
 
+static void reverted(void *shell, uint64_t peer)
+{
+	sim_fail(((struct sim_reactor *)shell)->p->w, "reverted",
+		 "SDS %llu takes a sound process for a memory image", (unsigned long long)peer);
+}
+
 static void start_core(struct sim_reactor *reactor, struct ash_ctl *ctl, const struct sds_cfg *cfg)
 {
 	struct sds_shell_ops ops = {.open_disk = open_disk,
 				    .open_share = open_share,
 				    .pass_disk = pass_disk,
+				    .reverted = reverted,
 				    .cancels_step = cancels_step,
 				    .shell = reactor};
 

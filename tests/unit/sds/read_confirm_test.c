@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/gate.h"
 #include "tests/unit/sds/side.h"
 
 #define CLIENTS 3
@@ -40,7 +41,9 @@ static void rig_init(struct rig *r, enum sds_read_confirm confirm)
 	r->peer->ctl.state = LINK_UP;
 	r->peer->ctl.conn = &r->other.conn;
 	lease_granted(&r->peer->lease, sds_now(&x->s), 100 * SEC, 0, 0);
+	r->peer->checked_ns = sds_now(&x->s) + 1;
 	system.lease_ms = 600;
+	system.features = ASH_GATE_LABEL_WITNESSES;
 	pb.base_version = ash_map_version(x->s.map);
 	system.version = pb.version = pb.base_version + 1;
 	pb.system = &system;
@@ -231,6 +234,103 @@ static void a_client_in_the_same_vm_is_confirmed_by_default(void **state)
 	}
 }
 
+/* Client 0 runs on bare metal, and has just connected. */
+static void reconnect(struct rig *r, bool in_vm)
+{
+	rig_init(r, SDS_CONFIRM_SHARED);
+	r->x->s.cfg.in_vm = in_vm;
+	set_kernel_tags(r, 1, 2);
+	r->x->w.now_ns += MS;
+	ash_list_init(&r->client[0].ses.unverified);
+	session_verified(&r->client[0].ses);
+}
+
+static void a_vm_asks_its_peer_once_after_a_new_connection(void **state)
+{
+	struct rig r;
+
+	reconnect(&r, true);
+	read_by(&r, 0);
+	assert_true(is_asked(&r));
+	lease_from_ack(r.peer, sds_now(&r.x->s) + 1, 0); /* a reverted SDS gets those too */
+	turn(&r);
+	assert_false(is_answered(&r, 0));
+	grant(&r, 600);
+	assert_true(is_answered(&r, 0));
+	read_by(&r, 0);
+	assert_true(is_answered(&r, 0));
+	assert_false(is_asked(&r));
+	assert_false(lease_is_checked(r.peer, sds_now(&r.x->s), true)); /* as a secondary */
+	side_free(r.x);
+
+	reconnect(&r, false);
+	read_by(&r, 0);
+	assert_true(is_answered(&r, 0));
+	assert_false(is_asked(&r));
+	side_free(r.x);
+}
+
+static uint64_t exposed_by;
+
+static void on_reverted(void *shell, uint64_t peer)
+{
+	exposed_by = peer;
+}
+
+/* Our own granter stands in for the peer's. Return: the status of its reply. */
+static uint16_t relay_question(struct rig *r, struct wire *granter)
+{
+	struct ash_msg *question = r->other.answer, *reply;
+	uint16_t status;
+
+	assert_non_null(question);
+	lease_on_ask(&granter->ses, question);
+	assert_true(is_asked(r));
+	reply = granter->answer;
+	granter->answer = NULL;
+	status = reply->h.status;
+	preq_cancel(&r->peer->ask);
+	r->peer->ask.answered(&r->peer->ask, reply);
+	reply->sent(reply);
+	turn(r);
+	return status;
+}
+
+static void a_process_from_a_memory_image_is_exposed_before_it_answers(void **state)
+{
+	struct wire granter;
+	uint64_t imaged;
+	struct rig r;
+
+	reconnect(&r, true);
+	r.x->s.shell.reverted = on_reverted;
+	granter = r.client[0];
+	granter.sender.kind = ASH_SENDER_SDS;
+	granter.ses.sender = &granter.sender;
+	granter.ses.conn = &granter.conn;
+	imaged = r.peer->ask_id;
+	for (unsigned i = 0; i < 2; i++) {
+		read_by(&r, 0);
+		assert_int_equal(relay_question(&r, &granter), ASH_ST_OK);
+		assert_true(is_answered(&r, 0));
+		session_verified(&r.client[0].ses);
+	}
+	assert_int_equal(exposed_by, 0);
+
+	r.peer->ask_id = imaged + 1; /* one request is lost on the broken connection */
+	read_by(&r, 0);
+	assert_int_equal(relay_question(&r, &granter), ASH_ST_FENCED);
+	assert_int_equal(exposed_by, r.peer->sds);
+	assert_false(is_answered(&r, 0));
+
+	r.peer->shared = true;
+	lease_tick(&r.x->s, sds_now(&r.x->s)); /* lets the read end */
+	assert_true(is_asked(&r));
+	grant(&r, 600);
+	assert_true(is_answered(&r, 0));
+	side_free(r.x);
+}
+
 /* It may have been answered before they came. */
 static void reads_share_the_next_question(void **state)
 {
@@ -338,6 +438,8 @@ int main(void)
 		cmocka_unit_test(shared_and_published_volumes_are_confirmed_by_default),
 		cmocka_unit_test(a_client_in_the_same_vm_is_confirmed_by_default),
 		cmocka_unit_test(only_two_known_kernel_tags_show_that_a_client_is_remote),
+		cmocka_unit_test(a_vm_asks_its_peer_once_after_a_new_connection),
+		cmocka_unit_test(a_process_from_a_memory_image_is_exposed_before_it_answers),
 		cmocka_unit_test(reads_share_the_next_question),
 		cmocka_unit_test(acknowledges_confirm_reads),
 		cmocka_unit_test(a_question_in_vain_is_repeated_with_the_next_tick),

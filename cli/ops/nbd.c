@@ -28,6 +28,9 @@ static const struct cli_opt opts[] = {
 	{.name = "insecure",
 	 .type = CLI_FLAG,
 	 .help = "allow plaintext beyond loopback on a secure cluster"},
+	{.name = "tcp-write-back",
+	 .type = CLI_FLAG,
+	 .help = "answer TCP writes before they are durable; a power cut can lose them unreported"},
 	CLI_FRONT_END_OPTS,
 	{.name = "spin",
 	 .type = CLI_NUMBER,
@@ -50,6 +53,7 @@ static int nbd(const struct cli_args *a)
 		.listen = text_or_null(a, "listen"),
 		.tls_certificates = text_or_null(a, "tls-certificates"),
 		.tls_psk = text_or_null(a, "tls-psk"),
+		.tcp_write_back = cli_given(a, "tcp-write-back"),
 	};
 	struct ash_error err = cli_transport_apply(a);
 

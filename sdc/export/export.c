@@ -179,7 +179,7 @@ static void submit(struct sdc_session *session, struct sdc_request *req, uint32_
 	struct sdc_export *exp = session->exp;
 	struct sdc_io *io = &req->io;
 
-	assert(session->active);
+	assert(session->active || (io->kind == SDC_FLUSH && !exp->withdrawn));
 	session->in_flight++;
 	req->session = session;
 	io->done = on_io;

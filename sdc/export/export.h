@@ -138,7 +138,8 @@ void sdc_session_reset(struct sdc_session *session);
 void sdc_session_submit(struct sdc_session *session, struct sdc_request *req);
 /*
  * Submits a flush that answers only for the changes submitted since the export had @losses. For a
- * front end that makes each command durable before it completes.
+ * front end that makes each command durable before it completes. From the @done of that command, it
+ * also accepts an ended session, unless the export is withdrawn.
  */
 void sdc_session_flush_since(struct sdc_session *session, struct sdc_request *req, uint32_t losses);
 /*

@@ -394,6 +394,8 @@ void nbd_conn_new(struct nbd_server *srv, int fd)
 	c->srv = srv;
 	c->fd = fd;
 	c->local = domain == AF_UNIX;
+	/* Even a loopback address may be a tunnel's. */
+	c->durable = !c->local && !srv->tcp_write_back;
 	if (c->local) /* UNIX sockets are not autotuned, and the default splits large replies */
 		setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &(int){LOCAL_SNDBUF_BYTES}, sizeof(int));
 	c->in = ash_xrealloc(NULL, STAGING_BYTES);

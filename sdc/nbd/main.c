@@ -30,6 +30,7 @@ static struct ash_error start_listening(struct sdc_service *svc)
 
 	app->srv = nbd_server_new(ash_reactor_loop(svc->client.reactor));
 	nbd_server_use_tls(app->srv, app->tls);
+	nbd_server_allow_tcp_write_back(app->srv, o->tcp_write_back);
 	nbd_server_pause(app->srv, true);
 	for (size_t i = 0; i < o->service.volume_count; i++) {
 		struct sdc_attachment *a = &svc->attachments[i];

@@ -91,6 +91,11 @@ void nbd_server_use_tls(struct nbd_server *srv, const struct nbd_tls_config *con
 	srv->tls = config;
 }
 
+void nbd_server_allow_tcp_write_back(struct nbd_server *srv, bool allow)
+{
+	srv->tcp_write_back = allow;
+}
+
 /* Unauthenticated connections must not lock clients out: the oldest gives way. */
 static bool evict_unauthenticated(struct nbd_server *srv)
 {

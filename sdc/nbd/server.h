@@ -26,6 +26,12 @@ void nbd_server_add(struct nbd_server *srv, struct sdc_export *exp);
 /* TLS becomes mandatory over TCP and optional on UNIX sockets. @config outlives the server. */
 void nbd_server_use_tls(struct nbd_server *srv, const struct nbd_tls_config *config);
 
+/*
+ * A client on another host can outlive a power cut of this host and the SDSs, and then reconnect to
+ * a server that knows of no loss. So changes over TCP are durable when answered, unless @allow.
+ */
+void nbd_server_allow_tcp_write_back(struct nbd_server *srv, bool allow);
+
 /* Replaces a socket that nobody listens on; refuses one in use. Removed by nbd_server_stop(). */
 struct ash_error nbd_server_listen_unix(struct nbd_server *srv, const char *path);
 struct ash_error nbd_server_listen_tcp(struct nbd_server *srv, const struct ash_endpoint *at);

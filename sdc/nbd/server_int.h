@@ -44,6 +44,7 @@ struct nbd_req {
 	uint16_t type, flags;
 	uint32_t length;
 	uint64_t offset;
+	uint32_t losses;       /* the export's at the submission */
 	struct sdc_buffer buf; /* payload, or extents of a status */
 	uint8_t head[48];      /* reply */
 	uint32_t head_bytes, data_bytes;
@@ -59,6 +60,7 @@ struct nbd_conn {
 	enum conn_state state;
 	bool no_zeroes, structured, meta, stalled, broken;
 	bool local;	  /* a UNIX socket */
+	bool durable;	  /* changes are answered only once they are */
 	bool behind;	  /* more came than was read at once */
 	bool disc_queued; /* the unread input ends with NBD_CMD_DISC */
 	char meta_export[64];
@@ -93,7 +95,7 @@ struct nbd_server {
 	char socket_path[108];
 	struct ash_list conns, dirty, free_reqs;
 	uint32_t stalled; /* connections that wait for memory */
-	bool stopping, paused;
+	bool stopping, paused, tcp_write_back;
 	struct ash_log_limit limit;
 	void (*stopped)(void *arg);
 	void *stopped_arg;

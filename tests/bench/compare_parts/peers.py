@@ -215,7 +215,7 @@ class AshlarNbd(Ashlar):
 
 class AshlarNbdTcp(AshlarNbd):
     name, title = "ashlar-nbd-tcp", "Ashlar, `ashlar nbd` over TCP"
-    listen = ("--listen", "127.0.0.1:25809")
+    listen = ("--listen", "127.0.0.1:25809", "--tcp-write-back")
 
     def job(self, volume: int) -> list[str]:
         return ["ioengine=nbd", f"uri=nbd://{self.listen[1]}/v{volume}"]

@@ -316,6 +316,40 @@ static void test_flushes_fail_until_a_reconnect_after_a_loss(void **state)
 	close(late);
 }
 
+static void allow_write_back(void *arg)
+{
+	nbd_server_allow_tcp_write_back(w.srv, true);
+}
+
+/* Closes @fd. */
+static void assert_changes_durable(int fd, bool durable)
+{
+	static const uint8_t data[4096];
+
+	w.fua = w.flushes = 0;
+	raw_go(fd, "v1");
+	raw_request(fd, NBD_CMD_WRITE, 0, 0, sizeof(data));
+	put(fd, data, sizeof(data));
+	assert_int_equal(flush_answer(fd), 0);
+	assert_int_equal(w.fua, durable);
+	raw_request(fd, NBD_CMD_TRIM, 0, 0, sizeof(data));
+	assert_int_equal(flush_answer(fd), 0);
+	assert_int_equal(w.flushes, durable);
+	raw_request(fd, NBD_CMD_WRITE_ZEROES, 0, 0, sizeof(data));
+	raw_request(fd, NBD_CMD_DISC, 0, 0, 0); /* it may end the session before the flush */
+	assert_int_equal(flush_answer(fd), 0);
+	assert_int_equal(w.flushes, 2 * durable);
+	close(fd);
+}
+
+static void test_changes_over_tcp_are_durable_when_answered(void **state)
+{
+	assert_changes_durable(raw_tcp_client(), true);
+	assert_changes_durable(raw_client(), false);
+	on_server(allow_write_back, NULL);
+	assert_changes_durable(raw_tcp_client(), false);
+}
+
 #define QD 64
 static void test_many_in_flight_end_in_any_order(void **state)
 {
@@ -491,6 +525,7 @@ int main(void)
 		RIG_TEST(test_block_status_tells_holes),
 		RIG_TEST(test_errors_have_their_numbers),
 		RIG_TEST(test_flushes_fail_until_a_reconnect_after_a_loss),
+		RIG_TEST(test_changes_over_tcp_are_durable_when_answered),
 		RIG_TEST(test_many_in_flight_end_in_any_order),
 		RIG_TEST(test_stop_answers_what_was_begun),
 		RIG_TEST(test_the_socket_path_is_kept_clean),

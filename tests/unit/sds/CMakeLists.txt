@@ -21,6 +21,7 @@ ashlar_unit_test(test_sds_regroup SOURCES regroup_test.c side.c LIBS ashlar_sds_
 ashlar_unit_test(test_sds_failover SOURCES failover_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_client_change SOURCES client_change_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_replica_read SOURCES replica_read_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_abandon SOURCES abandon_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_read_confirm SOURCES read_confirm_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_resync_lane SOURCES resync_lane_test.c side.c table.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_runner SOURCES runner_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)

@@ -339,7 +339,9 @@ const struct cli_verb cli_device_verbs[] = {
 	 "The disk is resynced in full from its mirrors, and the original disk is refused from then\n"
 	 "on. An image taken before the device was last opened cannot be accepted: remove the device\n"
 	 "and add it again. A disk with damaged metadata is salvaged: blocks whose entries are lost\n"
-	 "read as zeros or as older data, and blocks that no checksum confirms fail.",
+	 "read as zeros or as older data, and blocks that no checksum confirms fail. If nothing was\n"
+	 "written since its mirrors left, `ashlar device remove DEVICE --accept-data-loss` activates\n"
+	 "them instead, and loses less.",
 	 "ashlar device accept-rollback sds1-d1", accept_rollback_opts, accept_rollback, NULL},
 	{"device", "remove", "Drain and remove a device",
 	 "Its replicas first move to other devices, online. The remaining devices must have enough\n"

@@ -244,7 +244,7 @@ static void advise_outage(const struct incident *in, char *text)
 {
 	uint64_t domain = health_domain_of(in->g->reason[0]);
 	const Pb__Map *map = in->h->map;
-	struct names n = {0};
+	struct names n = {0}, damaged = {0};
 
 	for (size_t s = 0; s < map->n_sdss; s++) {
 		const Pb__Sds *sds = map->sdss[s];
@@ -257,13 +257,23 @@ static void advise_outage(const struct incident *in, char *text)
 			    !ash_device_is_needed(in->h->states, d->id))
 				continue;
 			needed = true;
-			if (sds->up)
+			if (sds->up && ash_device_is_damaged(d))
+				add_name(&damaged, "%s", d->name);
+			else if (sds->up)
 				add_name(&n, "%sdisk %s",
 					 ash_device_lacks_cache(d) ? "the cache SSD of " : "",
 					 d->name);
 		}
 		if (needed && !sds->up)
 			add_name(&n, "%s", sds->name);
+	}
+	if (damaged.count && !n.count) {
+		append(text, " ",
+		       "Only damaged disks have the current replicas: %s. Activate the stale "
+		       "replicas if no write since they left matters, and otherwise salvage. The "
+		       "disk's reason has the commands.",
+		       join(&damaged, STEP_NAMES));
+		return;
 	}
 	append(text, " ",
 	       "Bring back %s: the only current replicas are there. Do not remove or replace them. "

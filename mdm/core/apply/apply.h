@@ -146,6 +146,13 @@ struct ash_error mdm_check_remove_device(const struct mdm_state *st, const Pb__C
  * older_copy(). */
 struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *dev, uint64_t sds);
 void mdm_apply_loss(struct mdm_state *st, const Pb__Device *dev, uint64_t sds);
+/*
+ * For a refused disk that is the last current replica of some PGs: the ways to go on, and when each
+ * applies. Return: false, and an empty @text, if no PG depends on it alone.
+ */
+#define MDM_RECOVERY_BYTES 440
+bool mdm_describe_recovery(const struct mdm_state *st, const Pb__Device *dev,
+			   char text[MDM_RECOVERY_BYTES]);
 /* Data may revert only while no volume of the pool is mapped. */
 struct ash_error mdm_check_unmapped(const struct mdm_state *st, uint64_t pool);
 void mdm_apply_remove_device(struct mdm_state *st, Pb__Device *dev);

@@ -4,6 +4,8 @@
  * was out of service when the others went on, serves again. What was written since is lost, and the
  * device that had it is void. So are all other copies of these groups, which may have some of it.
  */
+#include <stdio.h>
+
 #include "common/base/clean.h"
 #include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
@@ -86,6 +88,38 @@ struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *de
 			"be removed only after deleting the volumes of its pool",
 			dev->name, ASH_PLURAL(without));
 	return mdm_check_unmapped(st, dev->pool);
+}
+
+bool mdm_describe_recovery(const struct mdm_state *st, const Pb__Device *dev,
+			   char text[MDM_RECOVERY_BYTES])
+{
+	uint32_t last = 0, stale = 0;
+
+	text[0] = '\0';
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			if (!is_last(&rows->row[pg], dev->id))
+				continue;
+			last++;
+			stale += older_copy(st, &rows->row[pg], dev->id, 0) >= 0;
+		}
+	if (!last || !mdm_pool(st, dev->pool)->had_volume)
+		return false;
+	if (stale < last)
+		snprintf(text, MDM_RECOVERY_BYTES,
+			 "unmap the pool's volumes and run `ashlar device accept-rollback %s "
+			 "--accept-data-loss`, which keeps what this disk still has; %u PG%s no "
+			 "stale replica to activate instead",
+			 dev->name, last - stale, last - stale == 1 ? " has" : "s have");
+	else
+		snprintf(
+			text, MDM_RECOVERY_BYTES,
+			"unmap the pool's volumes. If no write since the other replicas left "
+			"matters, activate them with `ashlar device remove %s --accept-data-loss`. "
+			"Otherwise keep what this disk still has with `ashlar device "
+			"accept-rollback %s --accept-data-loss`",
+			dev->name, dev->name);
+	return true;
 }
 
 static void serve_older(struct mdm_row *row, unsigned at)

@@ -39,6 +39,41 @@ static bool may_lose_data(const struct mdm_state *st, const Pb__Device *dev)
 	       !mdm_gate_enabled(st, ASH_GATE_LABEL_WITNESSES);
 }
 
+/* A device other than @dev that an unavailable PG of @dev waits for, or NULL. */
+static const Pb__Device *other_awaited(const struct mdm_state *st, const Pb__Device *dev)
+{
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			const struct mdm_row *row = &rows->row[pg];
+
+			if (row->primary || mdm_row_find(row, dev->id) < 0)
+				continue;
+			for (unsigned i = 0; i < row->last_count; i++)
+				if (row->last[i] != dev->id)
+					return mdm_device(st, row->last[i]);
+		}
+	return NULL;
+}
+
+static struct ash_error refuse_loss(const struct mdm_state *st, const Pb__Device *dev,
+				    uint32_t unavailable)
+{
+	const Pb__Device *other = other_awaited(st, dev);
+	char ways[MDM_RECOVERY_BYTES];
+
+	if (!other && mdm_describe_recovery(st, dev, ways))
+		return ash_error_make(ASH_E_IN_USE, "%u PG%s no other current replica: %s",
+				      unavailable, unavailable == 1 ? " has" : "s have", ways);
+	return ash_error_make(
+		ASH_E_IN_USE,
+		"%u PGs of device \"%s\" have no replica to resync from yet; %s device \"%s\", or "
+		"pass --accept-data-loss to go on with the old data",
+		unavailable, dev->name,
+		other && mdm_device_usable(st, other) ? "retry once they are served by"
+						      : "bring back",
+		other ? other->name : dev->name);
+}
+
 static struct ash_error accept_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdAcceptRollback *c = body;
@@ -59,12 +94,7 @@ static struct ash_error accept_check(const struct mdm_state *st, const void *bod
 			unavailable += !rows->row[pg].primary &&
 				       mdm_row_find(&rows->row[pg], dev->id) >= 0;
 	if (unavailable && !c->accept_loss)
-		return ash_error_make(
-			ASH_E_IN_USE,
-			"%u PGs of device \"%s\" have no replica to resync from; start "
-			"their other servers, or pass --accept-data-loss to go on "
-			"with the old data",
-			unavailable, dev->name);
+		return refuse_loss(st, dev, unavailable);
 	return unavailable ? mdm_check_unmapped(st, dev->pool) : ash_error_ok();
 }
 

@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "common/map/media.h"
+#include "mdm/core/apply/apply.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
 
@@ -381,9 +382,14 @@ void rollback_note_address(struct mdm_service *svc, const Pb__Sds *sds, const ch
 
 bool rollback_add_reason(const struct mdm_service *svc, const Pb__Device *dev, Pb__QueryReply *q)
 {
+	char ways[MDM_RECOVERY_BYTES] = "";
+
 	if (!is_refused(svc, dev))
 		return false;
+	if (heard(svc, dev)->acceptable)
+		mdm_describe_recovery(svc->st, dev, ways);
 	mdm_reason_add(q, MDM_DEGRADED, "DEVICE_ROLLED_BACK", "device", dev->name,
-		       "device \"%s\" was rolled back or cloned; %s", dev->name, advice(svc, dev));
+		       "device \"%s\" was rolled back or cloned; %s%s%s", dev->name,
+		       advice(svc, dev), *ways ? ". To go on without the original, " : "", ways);
 	return true;
 }

@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/map/media.h"
+#include "mdm/core/apply/apply.h"
 #include "mdm/core/control/agentless.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
@@ -383,13 +384,19 @@ static void add_servers(struct report *r)
 		const char *what = dev->state == PB__DEVICE_STATE__DEVICE_FAILED ? "has failed"
 				   : dev->state == PB__DEVICE_STATE__DEVICE_DOWN ? "is not open"
 										 : NULL;
-		char health[300];
+		char health[600], ways[MDM_RECOVERY_BYTES];
 
 		/* CACHE_FAILED names the cause instead. */
 		if (rollback_add_reason(r->svc, dev, r->q) || ash_device_lacks_cache(dev))
 			continue;
 		if (leave_held_up(r->svc, dev)) {
 			describe_held_removal(st, dev, health, sizeof(health));
+			what = health;
+		} else if (ash_device_is_damaged(dev) && mdm_describe_recovery(st, dev, ways)) {
+			snprintf(health, sizeof(health),
+				 "has failed: " ASH_METADATA_DAMAGED
+				 ", and it has the last current replica of some PGs; %s",
+				 ways);
 			what = health;
 		} else if (health_text(r->svc, dev, health, sizeof(health))) {
 			what = health;

@@ -74,9 +74,9 @@ static const char *why_not_opened(const struct sds_dev *dev, int result)
 {
 	if (is_damaged(dev, result) && !dev->adding && !dev->salvaged)
 		return ASH_METADATA_DAMAGED
-			" or unreadable; remove the device and add it again or, "
-			"if it has the last replica of any data, see `ashlar "
-			"device accept-rollback --help`";
+			" or unreadable; remove the device and add it again. If it has the last "
+			"current replica of any data, `ashlar status` tells when to activate stale "
+			"replicas and when to salvage it";
 	if (result != -EBADMSG)
 		return strerror(-result);
 	if (dev->disk->bytes < dev->label.disk_bytes)

@@ -391,7 +391,7 @@ def test_a_salvage_loses_only_what_was_damaged(history_of: Callable[[int, bool],
     damage(history, case)
     damaged = chunks_of_damaged_entries(history.saved[case.outage].disk, history.now.disk)
     c.control("start", "all")
-    assert "`ashlar device accept-rollback --help`" in wait_until("the refusal", 30, lambda: refusal(c), pause=0.2)
+    wait_until("the refusal", 30, lambda: f"`ashlar device accept-rollback {DEVICE} --accept" in refusal(c), pause=0.2)
     assert "--accept-data-loss" in refused(c, "device", "accept-rollback", DEVICE)
     for volume in history.volumes:
         c.ashlar("volume", "unmap", volume, "sdc1", "--force")

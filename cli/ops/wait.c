@@ -258,7 +258,8 @@ static int wait_verb(const struct cli_args *a)
 
 const struct cli_verb cli_wait_verbs[] = {
 	{"wait", "healthy", "Wait until health is ok and all PGs have their replicas",
-	 "It also waits while a drill runs, or a schedule will start one within a minute.\n" WAIT_HELP,
+	 "It also waits while a drill runs, or a schedule will start one within a minute. It does not\n"
+	 "wait for a volume's lost blocks to be overwritten.\n" WAIT_HELP,
 	 "ashlar wait healthy --timeout 10m", NULL, wait_verb, NULL},
 	{"wait", "rebalanced", "Wait until no rebuild, rebalance, migration or removal runs",
 	 WAIT_HELP, "ashlar wait rebalanced --timeout 2h", NULL, wait_verb, NULL},

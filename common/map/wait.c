@@ -102,17 +102,28 @@ static void check_redundancy(struct ash_wait *w, const Pb__QueryReply *status)
 		ash_wait_pending(w, "%u PG%s degraded", ASH_PLURAL(lacking));
 }
 
+/* No wait ends a loss, and it must not hold up the rolling restart of a cluster. */
+static bool is_awaited(const Pb__ReasonDetail *reason)
+{
+	return reason->severity != PB__HEALTH__HEALTH_OK &&
+	       strcmp(reason->code, "BLOCKS_LOST") != 0 && strcmp(reason->code, "SHARDS_LOST") != 0;
+}
+
 void ash_wait_healthy(struct ash_wait *w, const Pb__QueryReply *status)
 {
+	bool explained = false;
+
 	count_work(w, status, "rebuild", NULL);
 	check_redundancy(w, status);
 	if (status->health == PB__HEALTH__HEALTH_OK)
 		return;
-	ash_wait_pending(w, "health is not ok");
+	for (size_t i = 0; i < status->n_reason_details && i < status->n_reasons; i++)
+		explained |= status->reason_details[i]->severity == status->health;
+	if (!explained)
+		ash_wait_pending(w, "health is not ok");
 	/* The last reason wins: causes (an SDS is down) follow their effects (degraded PGs). */
 	for (size_t i = 0; i < status->n_reasons; i++)
-		if (i >= status->n_reason_details ||
-		    status->reason_details[i]->severity != PB__HEALTH__HEALTH_OK)
+		if (i >= status->n_reason_details || is_awaited(status->reason_details[i]))
 			ash_wait_pending(w, "%s", status->reasons[i]);
 }
 

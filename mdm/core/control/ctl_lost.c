@@ -41,7 +41,7 @@ static void report_sds(struct mdm_service *svc, const struct snapshot_report *re
 		if (!pool || mdm_count(named, vol->id) > 1)
 			continue;
 		mdm_reason_add(
-			q, MDM_WARNING, "BLOCKS_LOST", "volume", vol->name,
+			q, MDM_DEGRADED, "BLOCKS_LOST", "volume", vol->name,
 			"volume \"%s\" has blocks with no valid replica, one at offset %" PRIu64
 			"; %s. `ashlar snapshot export %s "
 			"--skip-unreadable --output FILE` lists all and saves the rest; "

@@ -157,7 +157,7 @@ static const char *state_of(const struct mdm_state *st, const Pb__Volume *vol, u
 
 static void tell_lost(Pb__QueryReply *q, const Pb__Volume *vol, uint64_t chunks)
 {
-	mdm_reason_add(q, MDM_WARNING, "SHARDS_LOST", "volume", vol->name,
+	mdm_reason_add(q, MDM_DEGRADED, "SHARDS_LOST", "volume", vol->name,
 		       "volume \"%s\": up to %" PRIu64
 		       " sealed chunks have lost too many shards, and "
 		       "reads of them fail; overwrite them or restore the volume. `ashlar snapshot "

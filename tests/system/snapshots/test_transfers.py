@@ -214,6 +214,8 @@ def test_lost_block_is_located_and_can_be_skipped(make_cluster, finder):
     else:
         refused(c, "volume", "copy", "v", "twin")
     assert re.match(f'volume "v" .* offset {offset};', wait_until("the warning", 60, lambda: lost_warnings(c))[0])
+    assert c.status()["health"] == "degraded"
+    c.ashlar("wait", "healthy", "--timeout", "60")
     wait_until("the event", 60, lambda: f'offset {offset} of volume "v"' in c.run("event", "list").stdout)
     assert f"offset {offset};" in refused(c, "volume", "copy", "v", "twin")
     done = c.run("volume", "copy", "v", "twin", "--skip-unreadable")

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /* Sick disks: who is failed out, and who is not although it looks like it. */
+#include "common/map/wait.h"
 #include "desk.h"
 #include "mdm/core/control/control.h"
+#include "mdm/core/state/vtree.h"
 
 #define MS 1000000ull
 
@@ -700,6 +702,31 @@ static void what_a_scrub_finds_is_told(void **state)
 	desk_close(&d);
 }
 
+static void health_is_degraded_while_a_block_is_lost(void **state)
+{
+	Pb__LostBlock block = PB__LOST_BLOCK__INIT, *lost = &block;
+	struct desk_client *cli;
+	struct desk d;
+
+	all_are_well(&d, 3);
+	MDM_EACH(d.c.st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		block.node = mdm_volume_layer(vol);
+	cli = desk_client(&d, "cli", 1, 1);
+	desk_servers[1].stats.lost = &lost;
+	for (unsigned count = 2; count-- > 0;) {
+		struct ash_wait wait = {0};
+
+		desk_servers[1].stats.n_lost = count;
+		pass(&d, 10);
+		desk_ask_status(cli);
+		assert_int_equal(cli->reply->query->health,
+				 count ? PB__HEALTH__HEALTH_DEGRADED : PB__HEALTH__HEALTH_OK);
+		ash_wait_healthy(&wait, cli->reply->query);
+		assert_string_equal(wait.pending, "");
+	}
+	desk_close(&d);
+}
+
 static void a_slow_server_is_named_and_evicted(void **state)
 {
 	struct desk d;
@@ -788,6 +815,7 @@ int main(void)
 		cmocka_unit_test(no_room_for_its_copies),
 		cmocka_unit_test(errors_are_told_once_an_hour),
 		cmocka_unit_test(what_a_scrub_finds_is_told),
+		cmocka_unit_test(health_is_degraded_while_a_block_is_lost),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

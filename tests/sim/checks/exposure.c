@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "tests/sim/checks/exposure.h"
 
+#include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/htab.h"
 #include "tests/sim/checks/shards.h"
 #include "tests/sim/cluster/layout.h"
 
@@ -130,20 +132,59 @@ static unsigned pool_index(const struct sim_cluster *c, const struct ash_map_poo
 	return (table->vtree ? table->source : table->id) != c->pool[0];
 }
 
-/* A closed store that the map shows as up is a fault that the MDM has yet to hear of. */
-static bool holds_shard(struct sim_cluster *c, const struct ash_map_device *dev,
-			const struct sds_shard_key *key)
-{
-	const struct sim_sds *s = dev ? sim_sds_of_device(c, dev->id, NULL) : NULL;
-	const struct sds_store *store = s ? sim_store(s, dev->id) : NULL;
+/* A device that the map shows as up. A closed store is a fault that the MDM has yet to hear of. */
+struct holder {
+	uint16_t number;
+	const struct sds_store *store;
+	struct piece piece;
+};
 
-	return s && dev->state == PB__DEVICE_STATE__DEVICE_UP &&
-	       ash_map_sds(c->map, dev->sds)->up &&
-	       (!store || sds_store_shard_lookup(store, key, NULL));
+struct survey {
+	struct holder holder[SIM_SDS_MAX * SIM_DISKS_MAX];
+	unsigned holders;
+	struct ash_htab seen; /* see is_new() */
+};
+
+static void find_holders(struct survey *v, struct sim_cluster *c)
+{
+	for (unsigned i = 0; i < c->shape.sdss; i++)
+		for (unsigned d = 0; d < c->shape.disks; d++) {
+			const struct ash_map_device *dev =
+				ash_map_device(c->map, c->sds[i].device[d]);
+
+			if (dev && dev->number && dev->state == PB__DEVICE_STATE__DEVICE_UP &&
+			    ash_map_sds(c->map, dev->sds)->up)
+				v->holder[v->holders++] = (struct holder){
+					dev->number, sim_store(&c->sds[i], dev->id), {i, d}};
+		}
+}
+
+static void add_shard(struct pieces *p, const struct survey *v, uint16_t number,
+		      const struct sds_shard_key *key)
+{
+	for (const struct holder *h = v->holder; h < v->holder + v->holders; h++)
+		if (h->number == number &&
+		    (!h->store || sds_store_shard_lookup(h->store, key, NULL)))
+			p->at[p->count++] = h->piece;
+}
+
+/* Thousands of chunks share a few sets of holders. Return: whether @p was not in @seen yet. */
+static bool is_new(struct ash_htab *seen, unsigned pool, const struct pieces *p)
+{
+	uint64_t key = ((uint64_t)p->needed * SIM_POOLS_MAX + pool + 1) << 56;
+
+	_Static_assert(SIM_SDS_MAX * SIM_DISKS_MAX * 4 <= 56, "four bits count a disk's pieces");
+	for (unsigned i = 0; i < p->count; i++)
+		key += 1ull << 4 * (p->at[i].sds * SIM_DISKS_MAX + p->at[i].disk);
+	if (ash_htab_get(seen, key))
+		return false;
+	if (ash_htab_put(seen, key, seen))
+		abort();
+	return true;
 }
 
 static void add_stub(struct exposure *e, struct sim_cluster *c, uint64_t device,
-		     const struct sealed *at)
+		     const struct sealed *at, struct survey *v)
 {
 	struct pieces p = {.needed = at->stub.k};
 	const struct ash_row *row;
@@ -155,21 +196,19 @@ static void add_stub(struct exposure *e, struct sim_cluster *c, uint64_t device,
 	row = &table->rows[pg];
 	if (row->primary == ASH_NO_PRIMARY || row->replica[row->primary].device != device)
 		return;
-	for (uint8_t i = 0; i < at->stub.k + at->stub.m; i++) {
-		const struct ash_map_device *dev =
-			ash_map_device_by_number(c->map, at->stub.device[i]);
-
-		if (holds_shard(c, dev,
-				&(struct sds_shard_key){at->layer, at->chunk, at->stub.seal, i}))
-			pieces_add(&p, c, dev->id);
-	}
-	add_pieces(&p, &c->shape, &e->shards[pool_index(c, table)], &e->to_shards);
+	for (uint8_t i = 0; i < at->stub.k + at->stub.m; i++)
+		add_shard(&p, v, at->stub.device[i],
+			  &(struct sds_shard_key){at->layer, at->chunk, at->stub.seal, i});
+	if (is_new(&v->seen, pool_index(c, table), &p))
+		add_pieces(&p, &c->shape, &e->shards[pool_index(c, table)], &e->to_shards);
 }
 
 struct exposure exposure_of(struct sim_cluster *c)
 {
+	struct survey v = {0};
 	struct exposure e = {0};
 
+	find_holders(&v, c);
 	for (unsigned i = 0; i < SIM_POOLS_MAX; i++)
 		e.replicas[i] = e.shards[i] = unexposed;
 	SIM_EACH_GROUP(c, g) {
@@ -186,7 +225,8 @@ struct exposure exposure_of(struct sim_cluster *c)
 			struct sealed at;
 
 			for (uint64_t cursor = 0; shards_next_stub(store, &cursor, &at);)
-				add_stub(&e, c, c->sds[i].device[d], &at);
+				add_stub(&e, c, c->sds[i].device[d], &at, &v);
 		}
+	ash_htab_done(&v.seen);
 	return e;
 }

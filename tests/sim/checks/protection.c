@@ -9,6 +9,7 @@
 #include "common/base/clean.h"
 #include "common/base/htab.h"
 #include "sds/core/seal/seal_int.h"
+#include "sds/core/store/store_int.h"
 #include "tests/sim/checks/claims.h"
 #include "tests/sim/checks/exposure.h"
 #include "tests/sim/checks/shards.h"
@@ -31,7 +32,14 @@ struct settings_seen {
 	uint64_t version[SCOPES][ASH_ROW_REPLICAS_MAX];
 };
 
+/* The fields of a stub's entry that name its seal and its holders. */
+struct checked_stub {
+	uint64_t birth, distrust, hi[2];
+};
+
 struct disk_watch {
+	struct checked_stub *checked; /* by position in the store's table */
+	uint64_t checked_count;
 	uint64_t fingerprint, map_version;
 	uint64_t idle_version; /* no older map can have allowed a commit that has yet to be seen */
 };
@@ -300,18 +308,44 @@ static uint64_t fingerprint_of(const struct sds_dev *dev)
 	       ((uint64_t)dev->s->seal->jobs << 56);
 }
 
+/* Each commit causes a look, so it decodes only the entries that have changed since the last. */
+static void check_changed_stubs(struct protection *x, struct disk_watch *watch,
+				const struct sds_store *store)
+{
+	uint64_t base = store->marks.base, count = sds_entries_end(store);
+
+	count = sds_store_has_stubs(store) ? count - MIN(count, base) : 0;
+	if (count > watch->checked_count) {
+		free(watch->checked);
+		watch->checked_count = 2 * count;
+		watch->checked = ash_xcalloc(watch->checked_count, sizeof(*watch->checked));
+	}
+	for (uint64_t i = 0; i < count; i++) {
+		const struct sds_entry *e = &store->ext[base + i].e;
+		struct checked_stub *old = &watch->checked[i];
+		struct sealed at;
+
+		if (!(e->flags & SDS_EXT_USED) || !sds_is_twin(e->node) ||
+		    (e->birth == old->birth && e->distrust == old->distrust &&
+		     e->hi[2] == old->hi[0] && e->hi[3] == old->hi[1]))
+			continue;
+		*old = (struct checked_stub){e->birth, e->distrust, {e->hi[2], e->hi[3]}};
+		at = (struct sealed){.layer = sds_twin_layer(e->node), .chunk = e->chunk};
+		sds_stub_from_entry(e, &at.stub);
+		check_stub(x, &at);
+	}
+}
+
 static void look_at_device(struct protection *x, struct disk_watch *watch,
 			   const struct sds_dev *dev)
 {
 	uint64_t version = ash_map_version(dev->s->map), fingerprint = fingerprint_of(dev);
-	struct sealed at;
 
 	if (version == watch->map_version && fingerprint == watch->fingerprint)
 		return;
 	if (version != watch->map_version)
 		note_settings(x, dev->s->map);
-	for (uint64_t cursor = 0; shards_next_stub(dev->store, &cursor, &at);)
-		check_stub(x, &at);
+	check_changed_stubs(x, watch, dev->store);
 	watch->map_version = version;
 	watch->fingerprint = fingerprint;
 	if (!dev->s->seal->jobs)
@@ -375,6 +409,9 @@ void protection_free(struct protection *x)
 			next = p->next;
 			free(p);
 		}
+	for (unsigned i = 0; i < SIM_SDS_MAX; i++)
+		for (unsigned d = 0; d < SIM_DISKS_MAX; d++)
+			free(x->disk[i][d].checked);
 	ash_htab_done(&x->seals);
 	free_values(&x->settings);
 	free_values(&x->holders);

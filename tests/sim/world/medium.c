@@ -10,7 +10,10 @@
 #define PAGES_PER_SLAB 64u
 #define VOLATILE_MAX 4096u /* then the cache writes its oldest back by itself */
 
-/* @dur: what a power loss would leave, NULL = same as cur. cur NULL = zeros. */
+/*
+ * @dur: what a power loss would leave, NULL = same as cur. cur NULL = zeros. Both may be shared
+ * (see uniform[]); own_page() precedes a change in place.
+ */
 struct page {
 	uint8_t *cur, *dur;
 	uint32_t records; /* volatile records of this page */
@@ -26,8 +29,11 @@ struct medium_record {
 	struct medium_record *next;
 	uint64_t seq, index;
 	bool fua; /* is on the medium whatever happens; kept for its place in the order */
-	uint8_t data[SIM_PAGE];
+	uint8_t *data;
 };
+
+/* Pages of one repeated byte, which fill whole disks in a capacity run, take no memory. */
+static _Alignas(SIM_PAGE) uint8_t uniform[256][SIM_PAGE];
 
 /* ------------------------------------------------------------ medium */
 
@@ -55,10 +61,17 @@ struct medium_slab {
 	struct medium_page *page;
 };
 
+static bool is_shared(const uint8_t *memory)
+{
+	return (uintptr_t)memory - (uintptr_t)uniform < sizeof(uniform);
+}
+
 static void page_free(struct sim_medium *m, uint8_t *memory)
 {
 	struct medium_page *page = (struct medium_page *)(void *)memory;
 
+	if (!memory || is_shared(memory))
+		return;
 	page->next = m->free_pages;
 	m->free_pages = page;
 }
@@ -94,11 +107,33 @@ static void load(const uint8_t *from, uint8_t *to)
 		memset(to, 0, SIM_PAGE);
 }
 
+/* Return: the shared page with these contents, or else @data. */
+static const uint8_t *shared_if_uniform(const uint8_t *data)
+{
+	if (data[0] != data[SIM_PAGE - 1])
+		return data;
+	if (uniform[data[0]][0] != data[0])
+		memset(uniform[data[0]], data[0], SIM_PAGE);
+	return memcmp(data, uniform[data[0]], SIM_PAGE) ? data : uniform[data[0]];
+}
+
 static void store_page(struct sim_medium *m, uint8_t **at, const uint8_t *from)
 {
-	if (!*at)
+	if (is_shared(from)) {
+		page_free(m, *at);
+		*at = uniform[from[0]];
+		return;
+	}
+	if (!*at || is_shared(*at))
 		*at = page_memory(m);
 	memcpy(*at, from, SIM_PAGE);
+}
+
+static uint8_t *own_page(struct sim_medium *m, uint8_t **at)
+{
+	if (is_shared(*at))
+		*at = memcpy(page_memory(m), *at, SIM_PAGE);
+	return *at;
 }
 
 static struct medium_record *record_new(struct sim_medium *m)
@@ -111,7 +146,15 @@ static struct medium_record *record_new(struct sim_medium *m)
 		r = malloc(sizeof(*r));
 	if (!r)
 		abort();
+	r->data = NULL;
 	return r;
+}
+
+static void record_free(struct sim_medium *m, struct medium_record *r)
+{
+	page_free(m, r->data);
+	r->next = m->free_records;
+	m->free_records = r;
 }
 
 /* The oldest volatile record reaches the medium. */
@@ -130,8 +173,7 @@ static void destage_oldest(struct sim_medium *m)
 	} else {
 		store_page(m, &pg->dur, r->data);
 	}
-	r->next = m->free_records;
-	m->free_records = r;
+	record_free(m, r);
 }
 
 void medium_write(struct sim_medium *m, uint64_t index, const uint8_t *data, bool fua)
@@ -140,17 +182,18 @@ void medium_write(struct sim_medium *m, uint64_t index, const uint8_t *data, boo
 	struct medium_record *r;
 
 	pg->bad = false;
+	data = shared_if_uniform(data);
 	if (m->write_back && !(fua && !pg->records)) {
 		if (!pg->records++) {
-			pg->dur = page_memory(m);
-			load(pg->cur, pg->dur);
+			pg->dur = pg->cur ?: uniform[0];
+			pg->cur = NULL;
 		}
 		r = record_new(m);
 		r->next = NULL;
 		r->seq = m->seq;
 		r->index = index;
 		r->fua = fua;
-		memcpy(r->data, data, SIM_PAGE);
+		store_page(m, &r->data, data);
 		*m->newest = r;
 		m->newest = &r->next;
 		m->volatile_count++;
@@ -192,12 +235,12 @@ unsigned medium_lose_cache(struct sim_medium *m)
 
 		/* fewer than 3: all is lost; 3: nothing; 4 to 6: by record; else by sector */
 		if (r->fua || mode == 3 || (mode > 3 && mode < 7 && sim_chance(w, 500))) {
-			memcpy(pg->dur, r->data, SIM_PAGE);
+			store_page(m, &pg->dur, r->data);
 			continue;
 		}
 		for (unsigned s = 0; s < SECTORS && mode >= 7; s++)
 			if (sim_chance(w, 500))
-				memcpy(pg->dur + s * 512, r->data + s * 512, 512);
+				memcpy(own_page(m, &pg->dur) + s * 512, r->data + s * 512, 512);
 		lost++;
 	}
 	while ((r = m->oldest)) {
@@ -205,12 +248,11 @@ unsigned medium_lose_cache(struct sim_medium *m)
 
 		m->oldest = r->next;
 		if (--pg->records == 0) {
-			memcpy(pg->cur, pg->dur, SIM_PAGE);
+			store_page(m, &pg->cur, pg->dur);
 			page_free(m, pg->dur);
 			pg->dur = NULL;
 		}
-		r->next = m->free_records;
-		m->free_records = r;
+		record_free(m, r);
 	}
 	m->newest = &m->oldest;
 	m->volatile_count = 0;
@@ -240,7 +282,7 @@ uint64_t medium_pick(struct sim_medium *m, bool (*wanted)(void *arg, const uint8
 void medium_flip(struct sim_medium *m, uint64_t index, struct medium_flip *ret_flip)
 {
 	struct page *pg = page_at(m, index, true);
-	uint8_t *version[] = {pg->cur, pg->dur};
+	uint8_t *version[] = {own_page(m, &pg->cur), own_page(m, &pg->dur)};
 	unsigned at = (unsigned)sim_below(m->w, SIM_PAGE);
 
 	*ret_flip = (struct medium_flip){.index = index, .at = at};
@@ -259,7 +301,7 @@ void medium_flip(struct sim_medium *m, uint64_t index, struct medium_flip *ret_f
 void medium_unflip(struct sim_medium *m, const struct medium_flip *flip)
 {
 	struct page *pg = page_at(m, flip->index, true);
-	uint8_t *version[] = {pg->cur, pg->dur};
+	uint8_t *version[] = {own_page(m, &pg->cur), own_page(m, &pg->dur)};
 
 	for (unsigned i = 0; i < 2 && version[i]; i++) {
 		const uint8_t *sector = version[i] + (flip->at & ~511u);

@@ -106,6 +106,8 @@ def test_a_shared_volume_is_never_stale(make_cluster, control, shared, container
         connect_from_another_address(c)
     client = ClientInVm(c, namespace(c) if container and not control else "another")
     fill(client.handle, b"o")
+    for chunk in range(CHUNKS):  # the first reads after a new connection are always confirmed
+        assert client.handle.pread(BLOCK, chunk * MIB) == b"o" * BLOCK
 
     with paused_and_cut_off(c, clock):
         if shared == "during":

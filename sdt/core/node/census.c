@@ -49,10 +49,9 @@ static struct visit *visit_of(const struct sdt_conn *conn)
 }
 
 /* @waits_ms: for how long this shows that the host wants the owner; 0 if it does not. */
-static void note(const struct sdt_conn *conn, uint64_t waits_ms)
+static void note(const struct sdt_conn *conn, uint64_t now, uint64_t waits_ms)
 {
 	struct visit *v = visit_of(conn);
-	uint64_t now = sdt_now_ms(conn->node);
 
 	if (!v)
 		return;
@@ -69,7 +68,7 @@ static void note(const struct sdt_conn *conn, uint64_t waits_ms)
 
 void sdt_census_note(const struct sdt_conn *conn, bool redirected)
 {
-	note(conn, redirected ? REDIRECTED_MS : 0);
+	note(conn, sdt_now_ms(conn->node), redirected ? REDIRECTED_MS : 0);
 }
 
 static int compare_visits(const void *a, const void *b)
@@ -151,7 +150,7 @@ Pb__HostCensus *sdt_census_take(struct sdt_node *node)
 		const struct sdt_conn *conn = ash_container_of(l, struct sdt_conn, link);
 
 		if (conn->target && conn->logged_in && sdt_conn_is_open(conn))
-			note(conn, !sdt_target_is_ours(conn->target));
+			note(conn, now, !sdt_target_is_ours(conn->target));
 	}
 	return list_visits(census, now);
 }

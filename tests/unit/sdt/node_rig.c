@@ -19,7 +19,7 @@ static struct node_rig *rig_of(struct sdt_node *node)
 
 static uint64_t now_ms(struct sdt_node *node)
 {
-	return rig_of(node)->now_ms;
+	return rig_of(node)->now_ms += rig_of(node)->drift_ms;
 }
 
 static void random_bytes(struct sdt_node *node, void *out, size_t bytes)

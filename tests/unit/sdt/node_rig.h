@@ -36,6 +36,7 @@ struct node_rig {
 	struct lu_rig *lu;
 	const struct sdt_protocol *protocol;
 	uint64_t now_ms;
+	unsigned drift_ms; /* added by each reading of the clock */
 	char last_log[256];
 
 	Pb__Publication pub;

@@ -424,6 +424,18 @@ static void a_dead_host_without_a_keep_alive_timeout_is_found(void **state)
 	assert_false(admin.open || io.open);
 }
 
+/* Otherwise the MDM reports the host as stranded. */
+static void the_census_keeps_a_host_while_the_clock_advances(void **state)
+{
+	Pb__HostCensus *census;
+
+	node_rig_advance(rig, 2000);
+	rig->drift_ms = 1;
+	census = sdt_census_take(&rig->node);
+	assert_int_equal(census->n_arrived, 1);
+	pb__host_census__free_unpacked(census, NULL);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -447,6 +459,7 @@ int main(void)
 		TEST(discovery_lists_the_portals_that_listen),
 		TEST(a_host_with_a_tls_key_is_neither_offered_nor_served_rdma),
 		TEST(a_dead_host_without_a_keep_alive_timeout_is_found),
+		TEST(the_census_keeps_a_host_while_the_clock_advances),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What only NVMe over RDMA has, with Linux's host over Soft-RoCE. test_targets.py runs its NVMe tests over RDMA too."""
+import contextlib
 import os
 import pathlib
 import re
@@ -71,8 +72,26 @@ class Host:
         assert pinned
         return int(regions[1]) if regions else 0, int(pairs[1]) if pairs else 0, int(pinned[1])
 
+    @contextlib.contextmanager
+    def verified_load(self) -> Iterator[None]:
+        self.vm.sh(f"""rm -f /run/stop /run/round /run/done
+            (until [ -e /run/stop ]; do {FIO} --filename={DISKS[0]} --randseed=$(date +%s) >/run/fio 2>&1 ||
+            {{ cp /run/fio /run/failed; break; }}; touch /run/round; done; touch /run/done) &
+            until [ -e /run/round -o -e /run/done ]; do sleep 0.5; done""")
+        yield
+        self.vm.sh("touch /run/stop; until [ -e /run/done ]; do sleep 0.5; done; ! grep -s . /run/failed")
+
     def check_data(self) -> None:
         self.vm.sh(f"dd if={DISKS[1]} bs=1M count=3 iflag=direct | cmp - /run/data")
+
+
+def discover(host: Host) -> None:
+    """Either transport lists the portals of both."""
+    expected = sorted((transport, host.cluster.address(node))
+                      for transport in ("rdma", "tcp") for node in host.cluster.ports_of)
+    for transport, address in expected[1:3]:
+        log = host.vm.sh(f"nvme discover -t {transport} -a {address} -s 4420 --hostnqn {NQN}")
+        assert sorted(re.findall(r"trtype: +(\w+).*?traddr: +(\S+)", log, re.S)) == expected
 
 
 def transfer_and_copy(host: Host) -> None:
@@ -102,15 +121,29 @@ def use_both_transports(host: Host) -> None:
     for transport in ("tcp", "rdma"):
         stat = host.vm.sh(f"cat /sys/class/nvme/{host.controller(transport, node)}/nvme*n1/stat").split()
         assert int(stat[0]) > 10 and int(stat[4]) > 10, f"reads and writes over {transport}"
-    host.vm.sh(f"""(until [ -e /run/stop ]; do {FIO} --filename={DISKS[0]} --randseed=$(date +%s) >/run/fio 2>&1 ||
-        {{ cp /run/fio /run/failed; break; }}; touch /run/round; done; touch /run/done) &
-        until [ -e /run/round -o -e /run/done ]; do sleep 0.5; done""")
-    host.cluster.ashlar("host-group", "move", "g", *(host.cluster.ports_of.keys() - {node}))
-    host.owner(other_than=node)
-    host.vm.sh("touch /run/stop; until [ -e /run/done ]; do sleep 0.5; done; ! grep -s . /run/failed")
+    with host.verified_load():
+        host.cluster.ashlar("host-group", "move", "g", *(host.cluster.ports_of.keys() - {node}))
+        host.owner(other_than=node)
     for each in host.cluster.ports_of:
         host.vm.sh(f"nvme disconnect -d {host.controller('tcp', each)}")
     host.cluster.ashlar("host-group", "move", "g", "--unpin")
+
+
+def lose_an_sds_and_the_leader(host: Host) -> None:
+    """The SDS that is down keeps the rotation pending."""
+    cluster = host.cluster
+    with host.verified_load():
+        cluster.control("kill", "sds1")
+        cluster.wait_down("sds1")
+        cluster.ashlar("security", "rotate", "--no-wait")
+        cluster.control("kill", "mdm1")
+        cluster.control("start", "mdm1")
+        host.check_data()
+        assert cluster.ashlar("security", "status")["pending"]
+    cluster.control("start", "sds1")
+    cluster.wait_in_sync()
+    wait_in_guest("the rotation", 30, lambda: not cluster.ashlar("security", "status")["pending"])
+    host.wait_for_paths(2)
 
 
 def reconnect(host: Host) -> None:
@@ -143,7 +176,8 @@ def test_a_host_group_over_rdma(cluster: RdmaCluster, tmp_path: pathlib.Path) ->
         assert cluster.address("sdt1") in vm.sh(f"{cluster.bin}/ashlar host check --role sdt | grep -A1 ^nvme_rdma")
         host = Host(vm, cluster)
         host.connect("rdma", 2)
-        for step in (transfer_and_copy, make_mistakes, use_both_transports, reconnect, remove_the_adapter):
+        for step in (discover, transfer_and_copy, make_mistakes, use_both_transports, reconnect, remove_the_adapter,
+                     lose_an_sds_and_the_leader):
             print(step.__name__, flush=True)
             step(host)
         vm.sh("nvme disconnect-all")

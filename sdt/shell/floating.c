@@ -172,12 +172,17 @@ static void close_neighbors(struct floating *f)
 	close(f->neighbors.fd);
 }
 
+/* RDMA portals count too, because their hosts discover them here, over TCP. */
 static bool cluster_serves(const Pb__Targets *view, Pb__TargetProtocol protocol)
 {
-	for (size_t n = 0; n < view->n_nodes; n++)
+	for (size_t n = 0; n < view->n_nodes; n++) {
+		if (protocol == PB__TARGET_PROTOCOL__TARGET_NVME_TCP &&
+		    view->nodes[n]->n_rdma_portals)
+			return true;
 		for (size_t i = 0; i < view->nodes[n]->n_portals; i++)
 			if (view->nodes[n]->portals[i]->protocol == protocol)
 				return true;
+	}
 	return false;
 }
 

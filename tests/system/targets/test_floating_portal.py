@@ -317,6 +317,23 @@ def test_addresses_that_cannot_float(make_site: Callable[..., Site]) -> None:
     wait_until("the address to go", 10, lambda: not site.configured())
 
 
+def test_discovery_works_if_the_nodes_have_only_rdma_portals(make_site: Callable[..., Site]) -> None:
+    """They have no adapter here, so the log is empty. tests/vm/test_nvme_rdma.py reads one with RDMA portals."""
+    site = make_site("--mdm", "1")
+    for node in NODES:
+        data = site.cluster.data()["nodes"][node]
+        argv = pathlib.Path(f"/proc/{data['pid']}/cmdline").read_text("utf-8").split("\0")
+        site.cluster.control("kill", node)
+        process = subprocess.Popen([*site.inside(node), *argv[:argv.index("--iscsi")], "--nvme-rdma", data["ip"]])
+        site.stack.callback(process.wait)
+        site.stack.callback(process.kill)
+    wait_until("the nodes", 20, lambda: all(row["nvme_rdma_portals"] and row["state"] == "up"
+                                            for row in site.cluster.ashlar("target", "list-nodes")["nodes"]))
+    site.cluster.ashlar("target", "add-portal", site.address)
+    site.settle()
+    assert not nvme.discover(f"nvme+tcp://{site.address}:4420/", NQN)
+
+
 def test_hosts_that_do_not_reach_a_busy_owner_are_reported(make_site: Callable[..., Site]) -> None:
     site, good = make_site("--mdm", "1"), "nqn.2026-01.com.example:good"
     cluster = site.cluster

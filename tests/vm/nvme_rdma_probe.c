@@ -30,7 +30,7 @@ static size_t put_capsule(uint8_t *capsule, const char *mistake)
 	capsule[33] = 4;
 	memset(capsule + 35, 0x11, 4);
 	capsule[39] = 0x40;
-	return !strcmp(mistake, "short") ? 63 : !strcmp(mistake, "long") ? 128 : 64;
+	return !strcmp(mistake, "short") ? 63 : !strcmp(mistake, "long") ? 8192 : 64;
 }
 
 static const char *await_disconnection(struct rdma_cm_id *id)
@@ -48,7 +48,7 @@ static const char *await_disconnection(struct rdma_cm_id *id)
 
 static void try(struct rdma_addrinfo *portal, const char *mistake)
 {
-	static uint8_t capsule[128];
+	static uint8_t capsule[8192];
 	struct ibv_qp_init_attr attr = {.cap = {1, 1, 1, 1, 0}, .sq_sig_all = 1};
 	uint8_t request[32] = {[0] = !strcmp(mistake, "format"), [4] = 32, [6] = 31};
 	struct rdma_conn_param param = {request, sizeof(request), .responder_resources = 1,

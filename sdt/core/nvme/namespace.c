@@ -110,9 +110,13 @@ static void on_notice(struct sdt_nexus *nexus, enum sdt_pr_notice notice, bool a
 	ash_list_each(l, &ns->controller->queues) {
 		struct nvme_queue *q = ash_container_of(l, struct nvme_queue, link);
 
-		for (unsigned i = 0; q->id && i < q->allocated; i++)
-			if (!q->requests[i]->status && nvme_nsid(q->requests[i]) == ns->id)
-				q->requests[i]->status = NVME_PREEMPTED;
+		for (unsigned i = 0; q->id && i < q->allocated; i++) {
+			struct nvme_request *req = q->requests[i];
+
+			if (!req->status && req->state != NVME_REQUEST_RESPONDING &&
+			    nvme_nsid(req) == ns->id)
+				req->status = NVME_PREEMPTED;
+		}
 	}
 }
 

@@ -20,8 +20,9 @@ enum { FORMAT = 0, QUEUE_ID = 2, HOST_RECEIVES = 4, HOST_SENDS = 6, ANSWER = 2 }
 #define PRIVATE_DATA_BYTES 32u
 #define REJECTION_BYTES 4u
 
-#define IO_CAPSULE_BYTES (NVME_SQE_BYTES + NVME_RDMA_CAPSULE_DATA_BYTES)
-#define LOGIN_CAPSULES_BYTES (NVME_LOGIN_ENTRIES * IO_CAPSULE_BYTES)
+/* On admin queues too: SPDK's host applies IOCCSZ to them, although the standard does not. */
+#define CAPSULE_BYTES (NVME_SQE_BYTES + NVME_RDMA_CAPSULE_DATA_BYTES)
+#define LOGIN_CAPSULES_BYTES (NVME_LOGIN_ENTRIES * CAPSULE_BYTES)
 #define RING_BYTES (256u << 10)
 #define PIECE_BYTES (64u << 10) /* of a transfer, per work request */
 #define ALIGNMENT 64u
@@ -30,8 +31,6 @@ enum { FORMAT = 0, QUEUE_ID = 2, HOST_RECEIVES = 4, HOST_SENDS = 6, ANSWER = 2 }
 #define ADMIN_SENDS 16u
 #define STALL_MS 30000
 #define PROBE_MS 10000
-
-_Static_assert(NVME_QUEUE_ENTRIES *NVME_SQE_BYTES <= LOGIN_CAPSULES_BYTES, "an admin queue fits");
 
 /* What the completion of a work request ends. @req is set only for an RDMA READ. */
 struct work {
@@ -53,7 +52,6 @@ struct work {
 struct nvme_rdma {
 	struct ash_qp *qp;
 	uint16_t queue_id, entries, login_entries;
-	uint32_t capsule_bytes;
 	uint8_t *capsules[ASH_QP_REGIONS];
 	unsigned regions;
 	struct {
@@ -118,8 +116,8 @@ static void add_buffers(struct nvme_rdma *r, uint16_t first, uint16_t end)
 static uint8_t *capsule_at(const struct nvme_rdma *r, uint16_t buffer)
 {
 	if (buffer < r->login_entries)
-		return r->capsules[0] + (size_t)buffer * r->capsule_bytes;
-	return r->capsules[1] + (size_t)(buffer - r->login_entries) * r->capsule_bytes;
+		return r->capsules[0] + (size_t)buffer * CAPSULE_BYTES;
+	return r->capsules[1] + (size_t)(buffer - r->login_entries) * CAPSULE_BYTES;
 }
 
 /* Discovery is left out, since anybody could use up a host's share in its name. */
@@ -143,21 +141,26 @@ static const char *check_limits(const struct sdt_conn *conn, uint32_t more_bytes
 	return NULL;
 }
 
-/* An I/O queue gets its full memory now. An admin queue keeps what it has. */
+/*
+ * A queue gets the rest of its receive buffers now, and an I/O queue a larger ring. Discovery keeps
+ * the few of the login, which are posted again as soon as their capsules have been copied.
+ */
 static const char *admit(struct nvme_queue *q)
 {
 	struct nvme_rdma *r = q->rdma;
-	uint32_t capsules = roundup((r->entries - r->login_entries) * r->capsule_bytes, PAGE_BYTES);
+	uint32_t capsules = roundup((r->entries - r->login_entries) * CAPSULE_BYTES, PAGE_BYTES);
+	uint32_t bytes = r->regions > 1 ? 0 : capsules + (q->id ? RING_BYTES : 0);
 	const char *why;
 
 	if (!q->conn.target)
 		return NULL;
-	why = check_limits(&q->conn, q->id ? capsules + RING_BYTES : 0);
-	if (why || !q->id || r->regions > 1)
+	why = check_limits(&q->conn, bytes);
+	if (why || !bytes)
 		return why;
-	if (!pin(q, capsules + RING_BYTES))
+	if (!pin(q, bytes))
 		return "cannot pin memory for RDMA; check the node's LimitMEMLOCK";
-	use_ring(r, r->capsules[1] + capsules, RING_BYTES);
+	if (q->id)
+		use_ring(r, r->capsules[1] + capsules, RING_BYTES);
 	add_buffers(r, r->login_entries, r->entries);
 	return NULL;
 }
@@ -282,7 +285,7 @@ static int post_receives(struct nvme_rdma *r)
 			batch.work[batch.count] = (struct ash_work){.verb = ASH_VERB_RECEIVE,
 								    .id = buffer,
 								    .local = capsule_at(r, buffer),
-								    .bytes = r->capsule_bytes};
+								    .bytes = CAPSULE_BYTES};
 		}
 		err = r->qp->ops->receive(r->qp, batch.work, batch.count);
 	}
@@ -358,7 +361,7 @@ static void on_received(struct ash_qp *qp, uint16_t id, uint32_t bytes)
 	struct nvme_rdma *r = q->rdma;
 	unsigned next = r->waiting_tail++ % NVME_QUEUE_ENTRIES;
 
-	assert(id < r->entries && bytes <= r->capsule_bytes);
+	assert(id < r->entries && bytes <= CAPSULE_BYTES);
 	r->waiting[next].buffer = id;
 	r->waiting[next].bytes = bytes;
 	sdt_conn_heard(&q->conn, bytes);
@@ -511,8 +514,7 @@ static struct nvme_rdma *rdma_new(struct ash_qp *qp, const uint8_t *request)
 	r->qp = qp;
 	r->queue_id = nvme_get16(request + QUEUE_ID);
 	r->entries = nvme_get16(request + HOST_SENDS) + 1;
-	r->login_entries = r->queue_id ? MIN(r->entries, NVME_LOGIN_ENTRIES) : r->entries;
-	r->capsule_bytes = r->queue_id ? IO_CAPSULE_BYTES : NVME_SQE_BYTES;
+	r->login_entries = MIN(r->entries, NVME_LOGIN_ENTRIES);
 	r->sends = r->queue_id ? IO_SENDS : ADMIN_SENDS;
 	ash_list_init(&r->sending);
 	ash_list_init(&r->fetched);

@@ -20,6 +20,7 @@
 #define FLUSH COMMAND(.opcode = NVME_FLUSH, .nsid = 1)
 #define TLS_KEY "NVMeTLSkey-1:01:VRLbtnN9AQb2WXW3c9+wEf/DRLz0QuLdbYvEhwtdWwNf9LrZ:"
 #define IO_QUEUE_BYTES (792u << 10) /* as docs/nvme-rdma.md says */
+#define ADMIN_QUEUE_BYTES (148u << 10)
 
 static struct node_rig *rig;
 static Pb__TargetCounters *counters;
@@ -140,6 +141,20 @@ static void bad_descriptors_fail_only_their_command(void **state)
 	assert_int_equal(rdma_reap(&io), NVME_SGL_TYPE_INVALID);
 	assert_int_equal(rdma_execute(&io, TRANSFER(NVME_READ, 0, MIB + 512)), NVME_INVALID_FIELD);
 	assert_int_equal(rdma_execute(&io, FLUSH), NVME_OK);
+}
+
+static void an_admin_queue_takes_data_in_every_capsule(void **state)
+{
+	admin.stalled = true;
+	for (unsigned i = 0; i < 31; i++)
+		rdma_submit(&admin,
+			    COMMAND(.opcode = NVME_SET_FEATURES, .dwords = {0x16}, .bytes = 512,
+				    .capsule_data = zeros),
+			    0);
+	admin.stalled = false;
+	for (unsigned i = 0; i < 31; i++)
+		assert_int_equal(rdma_reap(&admin), NVME_OK);
+	assert_int_equal(counters->rdma_pinned_bytes, ADMIN_QUEUE_BYTES + IO_QUEUE_BYTES);
 }
 
 static void assert_only_io_has_ended(uint64_t errors)
@@ -280,6 +295,34 @@ static void a_reservation_over_tcp_stops_a_write_that_is_being_fetched(void **st
 			 NVME_OK);
 	assert_int_equal(rdma_reap(&io), NVME_RESERVATION_CONFLICT);
 	assert_memory_equal(rig->lu->data.mem, zeros, 8192);
+}
+
+static int reserve(struct rdma_queue *q, uint8_t opcode, uint32_t action, uint8_t key,
+		   uint8_t other)
+{
+	const uint8_t keys[16] = {[0] = key, [8] = other};
+
+	return rdma_execute(q, COMMAND(.opcode = opcode, .nsid = 1, .dwords = {action}, .bytes = 16,
+				       .capsule_data = keys));
+}
+
+static void a_preemption_spares_responses_that_wait_for_the_send_queue(void **state)
+{
+	uint8_t data[512];
+
+	scramble(data, sizeof(data));
+	rdma_attach(rig, 1, &admin2, &io2);
+	assert_int_equal(reserve(&io, NVME_RESERVATION_REGISTER, 0, 0, 1), NVME_OK);
+	assert_int_equal(reserve(&io2, NVME_RESERVATION_REGISTER, 0, 0, 2), NVME_OK);
+	io.stalled = true;
+	rdma_submit(&io, TRANSFER(NVME_READ, MIB, MIB), 0); /* fills the ring */
+	rdma_submit(&io, TRANSFER(NVME_WRITE, 0, 512, .capsule_data = data), 0);
+	assert_memory_equal(rig->lu->data.mem, data, sizeof(data));
+	assert_int_equal(reserve(&io2, NVME_RESERVATION_ACQUIRE, 0x102, 2, 1),
+			 NVME_OK); /* and abort */
+	io.stalled = false;
+	for (unsigned i = 0; i < 2; i++)
+		assert_int_equal(rdma_reap(&io), NVME_OK);
 }
 
 static void a_planned_move_holds_capsules_and_fetched_writes(void **state)
@@ -446,12 +489,14 @@ int main(void)
 		TEST(a_full_queue_of_commands_waits_for_the_send_queue),
 		TEST(a_response_frees_its_entry_before_it_is_acknowledged),
 		TEST(bad_descriptors_fail_only_their_command),
+		TEST(an_admin_queue_takes_data_in_every_capsule),
 		TEST(a_malformed_capsule_or_wrong_key_ends_only_that_connection),
 		TEST(invalid_connection_requests_are_rejected),
 		TEST(connect_must_match_the_request_and_the_controller),
 		TEST(teardown_with_work_in_flight_returns_the_pinned_memory_at_once),
 		TEST(ownership_is_checked_after_the_data_has_arrived),
 		TEST(a_reservation_over_tcp_stops_a_write_that_is_being_fetched),
+		TEST(a_preemption_spares_responses_that_wait_for_the_send_queue),
 		TEST(a_planned_move_holds_capsules_and_fetched_writes),
 		TEST(a_host_group_answers_for_a_namespace_that_it_loses),
 		TEST(pinned_memory_is_bounded_per_host_and_node),

@@ -153,7 +153,7 @@ static bool suits_portal(struct rdma_event_channel *channel, const struct ifaddr
 	bool suits;
 
 	if (!at || (at->sa_family != AF_INET && at->sa_family != AF_INET6) ||
-	    (address->ifa_flags & IFF_LOOPBACK) ||
+	    (address->ifa_flags & (IFF_LOOPBACK | IFF_RUNNING)) != IFF_RUNNING ||
 	    (at->sa_family == AF_INET6 && ((struct sockaddr_in6 *)at)->sin6_scope_id) ||
 	    ash_rdma_lib.rdma_create_id(channel, &id, NULL, RDMA_PS_TCP))
 		return false;
@@ -191,13 +191,15 @@ struct host_result host_check_nvme_rdma(void)
 	if (!access(ASH_RDMA_CM_DEVICE, R_OK | W_OK) && !ash_rdma_load() && has_provider())
 		channel = ash_rdma_lib.rdma_create_event_channel();
 	if (!channel)
-		return host_result(HOST_OK, NULL, "no usable adapter; hosts connect over TCP");
+		return host_result(HOST_OK, NULL,
+				   "no usable adapter, so --nvme-rdma cannot listen");
 	list_portal_addresses(channel, addresses, sizeof(addresses));
 	ash_rdma_lib.rdma_destroy_event_channel(channel);
 	if (!*addresses)
-		return host_result(HOST_WARNING,
-				   "for --nvme-rdma, give the adapter's interface an IP address",
-				   "no RoCE or InfiniBand adapter has an IP address");
+		return host_result(
+			HOST_WARNING,
+			"for --nvme-rdma, give the adapter's interface a link and an IP address",
+			"no RoCE or InfiniBand adapter has a link and an IP address");
 	return host_result(HOST_OK, NULL, "--nvme-rdma can use %s", addresses);
 }
 

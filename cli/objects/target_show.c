@@ -91,6 +91,7 @@ static const struct cli_col node_cols[] = {
 	{"NVME-TCP", "nvme_tcp_portals", CLI_COL_LIST},
 	{"NVME-TLS", "nvme_tls_portals", CLI_COL_LIST},
 	{"NVME-RDMA", "nvme_rdma_portals", CLI_COL_LIST},
+	{"DOWN", "down_portals", CLI_COL_LIST},
 	{0},
 };
 
@@ -319,11 +320,17 @@ static json_t *group_row(const struct ash_states *states, const Pb__Targets *t,
 
 static json_t *node_row(const Pb__Targets *t, const Pb__TargetNode *node)
 {
+	json_t *down = json_array();
+	char text[ASH_PORTAL_TEXT];
 	uint64_t sessions = 0;
 
 	for (size_t i = 0; i < node->n_counters; i++)
 		sessions += node->counters[i]->sessions;
-	return json_pack("{s:o, s:o, s:s, s:b, s:I, s:o, s:o, s:o, s:o, s:o}", "id",
+	for (size_t i = 0; i < node->n_rdma_portals; i++)
+		if (!ash_portal_listens(node->rdma_portals[i]))
+			json_array_append_new(down, cli_json_text(ash_portal_format(
+							    node->rdma_portals[i], text)));
+	return json_pack("{s:o, s:o, s:s, s:b, s:I, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
 			 cli_json_number(node->sdc), "name", cli_json_text(node->name), "state",
 			 ash_target_node_state(node), "drained", node->drained, "volumes",
 			 CLI_COUNT(t, publications, owner, node->sdc), "sessions",
@@ -338,7 +345,8 @@ static json_t *node_row(const Pb__Targets *t, const Pb__TargetNode *node)
 				     ASH_PORTAL_TLS),
 			 "nvme_rdma_portals",
 			 add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL,
-				     ASH_PORTAL_RDMA));
+				     ASH_PORTAL_RDMA),
+			 "down_portals", down);
 }
 
 /* ---------------------------------------------------------------- commands for the host */

@@ -33,6 +33,7 @@ struct sdt_portal {
 	struct ash_endpoint local;
 	char host[SDT_HOST_BYTES]; /* as advertised */
 	Pb__Portal pb;
+	const char *link_problem; /* of an RDMA portal's interface; static, or NULL */
 };
 
 struct sdt_daemon {
@@ -45,6 +46,8 @@ struct sdt_daemon {
 	struct ash_list floating;
 	bool upkeep_running; /* of their addresses */
 	uint64_t upkeep_due_ms;
+	bool survey_running; /* of the RDMA portals' interfaces */
+	uint64_t survey_due_ms;
 
 	bool stopping;	  /* has asked the MDM to move its volumes */
 	bool closing;	  /* closes those that it still has */
@@ -78,6 +81,8 @@ extern const struct sdt_transport sdt_sockets;
 
 /* RDMA portals listen from the start, so that the first heartbeat has their state. */
 void sdt_rdma_start(struct sdt_daemon *d);
+/* Checks their interfaces once per second. */
+void sdt_rdma_tick(struct sdt_daemon *d);
 /* Any portal, with its current problem. Until sdt_portals_close(). */
 Pb__Portal *sdt_portal_report(struct sdt_portal *portal);
 

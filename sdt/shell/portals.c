@@ -186,11 +186,11 @@ static struct ash_error parse(const char *text, uint16_t default_port,
 	return err;
 }
 
-/* It is not bound yet, because its adapter may appear later. */
+/* It is not bound yet, because its adapter may appear later. A wildcard would hide its failure. */
 static struct ash_error check_rdma(const struct sdt_daemon *d, const struct ash_endpoint *local,
 				   const char *text)
 {
-	if (!local->port || ash_endpoint_is_loopback(local))
+	if (!local->port || ash_endpoint_is_loopback(local) || sdt_ip_is_any(local->ip))
 		return ash_error_make(ASH_E_USAGE,
 				      "--nvme-rdma %s: give the address of an RDMA adapter, and a "
 				      "port other than 0",
@@ -218,6 +218,10 @@ struct ash_error sdt_portal_add(struct sdt_daemon *d, const struct sdt_portal_ki
 				      SDT_PORTALS_MAX);
 	*portal = (struct sdt_portal){
 		.daemon = d, .protocol = protocol, .kind = kind->kind, .pb = PB__PORTAL__INIT};
+	if (kind->kind == ASH_PORTAL_RDMA)
+		err = check_rdma(d, &local, text);
+	if (ash_failed(&err))
+		return err;
 	sdt_host_text(&advertised, portal->host);
 	if (strcmp(portal->host, "0.0.0.0") == 0 || strcmp(portal->host, "::") == 0)
 		return ash_error_make(
@@ -227,9 +231,7 @@ struct ash_error sdt_portal_add(struct sdt_daemon *d, const struct sdt_portal_ki
 			kind->option, text, text);
 	port = local.port;
 	portal->fd = -1;
-	if (kind->kind == ASH_PORTAL_RDMA)
-		err = check_rdma(d, &local, text);
-	else
+	if (kind->kind != ASH_PORTAL_RDMA)
 		portal->fd = ash_sock_listen(&local, &port, &err);
 	if (ash_failed(&err))
 		return err;

@@ -145,6 +145,8 @@ class Tidy:
             if path == "tests/system/combinations/README.md":
                 self.check_tests(path, text)
                 self.check_combinations(path, text)
+            if path == "common/health/advice.c":
+                self.check_advice(path, text)
             if path == "docs/monitoring.md":
                 self.check_events(path, text)
         for path, text in layers.check(self.files, self.read, strip_c):
@@ -243,6 +245,12 @@ class Tidy:
             for column, cell in zip(pairs[0][1:], cells + [""] * len(pairs[0])):
                 if cell not in keys:
                     self.say(path, 0, f"no test for {feature} with {column}")
+
+    def check_advice(self, path, text):
+        """Only the last entry for a code takes effect."""
+        codes = re.findall(r'^\t\{"(\w+)",', text, re.M)
+        for code in sorted({code for code in codes if codes.count(code) > 1}):
+            self.say(path, 0, f"{code} has two entries")
 
     def check_events(self, path, text):
         """Events and health reasons that the system can have are explained, and no others."""

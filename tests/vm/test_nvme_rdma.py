@@ -107,7 +107,7 @@ def make_mistakes(host: Host) -> None:
     shown = host.vm.sh(f"{guest.TOP}/build/bin/nvme_rdma_probe {host.cluster.address(node)} 4420 format short long key")
     assert shown.splitlines() == ["format: rejected with 2", "short: disconnected",
                                   "long: disconnected", "key: disconnected"]
-    assert re.search("shorter than a command.*key is invalid", log.read_text()[logged:], re.S)
+    assert re.search("shorter than a command.*larger than the receive buffer.*key is invalid", log.read_text()[logged:], re.S)
     host.check_data()
     assert "error recovery" not in host.vm.console()[said:]
 
@@ -149,11 +149,22 @@ def lose_an_sds_and_the_leader(host: Host) -> None:
 def reconnect(host: Host) -> None:
     node = host.owner()
     before = host.resources(node)
-    assert before[0] == 3  # the admin queue's region, and two of the I/O queue
+    assert before[0] == 4  # two regions each for the admin queue and the I/O queue
     host.vm.sh(f"""for i in $(seq {RECONNECTS}); do
         echo 1 >/sys/class/nvme/{host.controller("rdma", node)}/reset_controller; done""", 1800)
     wait_in_guest("the former resources", 20, lambda: host.resources(node) == before)
     host.check_data()
+
+
+def lose_the_link(host: Host) -> None:
+    cluster, node = host.cluster, host.owner()
+    host.vm.sh(f"ip link set {cluster.netdev(node)} protodown on")
+    wait_in_guest("the report", 10, lambda: "its interface has no link" in str(cluster.status()["reasons"]))
+    host.owner(other_than=node)
+    host.check_data()
+    host.vm.sh(f"ip link set {cluster.netdev(node)} protodown off")
+    wait_in_guest("the report to end", 10, lambda: "RDMA portal" not in str(cluster.status()["reasons"]))
+    host.wait_for_paths(2)
 
 
 def remove_the_adapter(host: Host) -> None:
@@ -163,11 +174,11 @@ def remove_the_adapter(host: Host) -> None:
     host.owner(other_than=node)
     host.check_data()
     assert host.resources(node) == (0, 0, 0)
-    assert "TARGET_PORTAL_DOWN" in [reason["code"] for reason in cluster.status()["reason_details"]]
+    assert "TARGET_RDMA_PORTAL_DOWN" in [reason["code"] for reason in cluster.status()["reason_details"]]
     host.vm.sh(f"rdma link add rxe_{netdev} type rxe netdev {netdev}; chmod a+rw /dev/infiniband/*")
     host.wait_for_paths(2)
     wait_in_guest("the former resources", 20, lambda: host.resources(node) == before)
-    wait_in_guest("the event", 10, lambda: "TARGET_PORTAL_UP" in cluster.run("event", "list").stdout)
+    wait_in_guest("the event", 10, lambda: "TARGET_RDMA_PORTAL_UP" in cluster.run("event", "list").stdout)
 
 
 def test_a_host_group_over_rdma(cluster: RdmaCluster, tmp_path: pathlib.Path) -> None:
@@ -177,7 +188,7 @@ def test_a_host_group_over_rdma(cluster: RdmaCluster, tmp_path: pathlib.Path) ->
         host = Host(vm, cluster)
         host.connect("rdma", 2)
         for step in (discover, transfer_and_copy, make_mistakes, use_both_transports, reconnect, remove_the_adapter,
-                     lose_an_sds_and_the_leader):
+                     lose_the_link, lose_an_sds_and_the_leader):
             print(step.__name__, flush=True)
             step(host)
         vm.sh("nvme disconnect-all")

@@ -17,6 +17,7 @@ static const struct ash_attr attrs[] = {
 	{"nvme_tls_portals", ASH_ATTR_TEXT, "Its addresses for NVMe/TCP with TLS",
 	 .flags = ASH_ATTR_LIST},
 	{"nvme_rdma_portals", ASH_ATTR_TEXT, "Its addresses for NVMe over RDMA", .flags = ASH_ATTR_LIST},
+	{"down_portals", ASH_ATTR_TEXT, "The RDMA portals that hosts cannot use", .flags = ASH_ATTR_LIST},
 	{0},
 };
 

@@ -174,7 +174,8 @@ static int query_limits(struct adapter *adapter)
 		return -err;
 	adapter->max_cqe = (uint32_t)attr.max_cqe;
 	adapter->max_sge = MIN((uint32_t)attr.max_sge, opts->max_sge);
-	adapter->max_wr = MIN((uint32_t)MIN(attr.max_qp_wr, attr.max_cqe / 2), opts->max_wr);
+	adapter->device_max_wr = (uint32_t)MIN(attr.max_qp_wr, attr.max_cqe / 2);
+	adapter->max_wr = MIN(adapter->device_max_wr, opts->max_wr);
 	adapter->max_reads = MIN((uint32_t)attr.max_qp_init_rd_atom, opts->max_reads);
 	adapter->can_invalidate = attr.device_cap_flags & IBV_DEVICE_MEM_MGT_EXTENSIONS;
 	/* iWARP would need remote write access to the slabs for RDMA READ. */

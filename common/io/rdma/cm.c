@@ -345,7 +345,7 @@ static int listener_open(struct cm_listener *listener)
 static const char *listener_problem(int err)
 {
 	if (err == -ENODEV)
-		return "no RDMA adapter has this address";
+		return ASH_RDMA_NO_ADAPTER;
 	return strerror(-err);
 }
 

@@ -93,6 +93,7 @@ struct adapter {
 	ev_io channel_io;
 	struct ibv_mr *slab[ASH_BUF_SIZES];
 	uint32_t max_sge, max_wr, max_cqe, max_reads;
+	uint32_t device_max_wr; /* regardless of the setting, which is for the data path */
 	unsigned users;
 	bool can_invalidate, removed, slabs_tried;
 };

@@ -50,7 +50,8 @@ static void on_completion(struct cq_user *user, const struct ibv_wc *wc)
 		go_down(s, -ECONNRESET, NULL);
 	else if (wc->status == IBV_WC_REM_ACCESS_ERR)
 		go_down(s, -EACCES, "a key is invalid or does not cover its buffer");
-	else if (wc->status == IBV_WC_LOC_LEN_ERR)
+	else if (wc->status == IBV_WC_LOC_LEN_ERR ||
+		 (wc->status == IBV_WC_REM_INV_REQ_ERR && id.receive)) /* Soft-RoCE */
 		go_down(s, -EBADMSG, "a message is larger than the receive buffer");
 	else if (wc->status != IBV_WC_SUCCESS)
 		go_down(s, -EIO, ash_rdma_lib.ibv_wc_status_str(wc->status));
@@ -83,7 +84,7 @@ static int op_open(struct ash_qp *qp, unsigned sends, unsigned receives)
 
 	if (err)
 		return err;
-	if (MAX(sends, receives) > s->adapter->max_wr)
+	if (MAX(sends, receives) > s->adapter->device_max_wr)
 		return -EOPNOTSUPP;
 	err = verbs_set_ack_timeout(s->rdma, s->id);
 	if (!err)

@@ -9,6 +9,8 @@
 #include "common/io/host/endpoint.h"
 #include "common/port/verbs.h"
 
+#define ASH_RDMA_NO_ADAPTER "no RDMA adapter has this address"
+
 struct ash_rdma;
 
 /* @on_request takes over @qp. It accepts or rejects the request before it returns. */

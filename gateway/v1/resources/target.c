@@ -480,8 +480,9 @@ static void describe_node(struct v1_call *c, const struct gw_object *o, json_t *
 {
 	const struct gw_table *targets = v1_objects(c, &v1_target);
 	json_t *iscsi = json_array(), *nvme = json_array(), *tls = json_array(),
-	       *rdma = json_array();
+	       *rdma = json_array(), *down = json_array();
 	const Pb__TargetNode *node = o->pb;
+	char text[ASH_PORTAL_TEXT];
 	uint64_t sessions = 0;
 
 	for (size_t i = 0; i < node->n_counters; i++)
@@ -490,6 +491,10 @@ static void describe_node(struct v1_call *c, const struct gw_object *o, json_t *
 	add_portals(nvme, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, ASH_PORTAL_PLAIN);
 	add_portals(tls, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, ASH_PORTAL_TLS);
 	add_portals(rdma, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, ASH_PORTAL_RDMA);
+	for (size_t i = 0; i < node->n_rdma_portals; i++)
+		if (!ash_portal_listens(node->rdma_portals[i]))
+			json_array_append_new(
+				down, json_string(ash_portal_format(node->rdma_portals[i], text)));
 	gw_set_text(json, "state", ash_target_node_state(node));
 	gw_set_number(json, "volumes", targets ? count_owned(targets, o->id) : 0);
 	gw_set_number(json, "sessions", sessions);
@@ -497,6 +502,7 @@ static void describe_node(struct v1_call *c, const struct gw_object *o, json_t *
 	gw_set(json, "nvme_tcp_portals", nvme);
 	gw_set(json, "nvme_tls_portals", tls);
 	gw_set(json, "nvme_rdma_portals", rdma);
+	gw_set(json, "down_portals", down);
 }
 
 static bool prepare_drain(struct v1_call *c, Pb__Request *req)

@@ -295,11 +295,12 @@ static void note_portal(struct mdm_state *st, const Pb__TargetNode *node, const 
 		return;
 	ash_portal_format(portal, text);
 	if (ash_portal_listens(portal))
-		mdm_event(st, PB__SEVERITY__SEV_INFO, "TARGET_PORTAL_UP", PB__KIND__KIND_SDC, name,
-			  "RDMA portal %s of target node \"%s\" is up", text, name);
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "TARGET_RDMA_PORTAL_UP", PB__KIND__KIND_SDC,
+			  name, "RDMA portal %s of target node \"%s\" is up", text, name);
 	else
-		mdm_event(st, PB__SEVERITY__SEV_WARNING, "TARGET_PORTAL_DOWN", PB__KIND__KIND_SDC,
-			  name, "RDMA portal %s of target node \"%s\" is down: %s", text, name,
+		mdm_event(st, PB__SEVERITY__SEV_WARNING, "TARGET_RDMA_PORTAL_DOWN",
+			  PB__KIND__KIND_SDC, name,
+			  "RDMA portal %s of target node \"%s\" is down: %s", text, name,
 			  portal->problem);
 }
 

@@ -26,8 +26,10 @@ def fixture_cluster(tmp_path: pathlib.Path) -> Iterator[DevCluster]:
 
 def test_a_portal_without_an_adapter_is_reported_and_never_offered_for_tls(cluster: DevCluster) -> None:
     portals = [f"{ADDRESS}:{cluster.data()['nodes']['sdt1']['nvme_port']}"]
-    assert cluster.ashlar("target", "list-nodes")["nodes"][0]["nvme_rdma_portals"] == portals
-    assert "TARGET_PORTAL_DOWN" in [reason["code"] for reason in cluster.status()["reason_details"]]
+    node = cluster.ashlar("target", "list-nodes")["nodes"][0]
+    assert node["nvme_rdma_portals"] == node["down_portals"] == portals
+    wait_until("the alert", 10, lambda: "An RDMA portal is down" in cluster.run("status").stdout)
+    assert "TARGET_RDMA_PORTAL_DOWN" in [reason["code"] for reason in cluster.status()["reason_details"]]
     assert "no RDMA adapter has this address" in cluster.run("event", "list").stdout
 
     cluster.ashlar("volume", "create", "v1", "--size", "8MiB")
@@ -40,13 +42,14 @@ def test_a_portal_without_an_adapter_is_reported_and_never_offered_for_tls(clust
 
     assert f"nvme connect -t rdma -a {ADDRESS}" in cluster.run(*publish, B, "--insecure").stdout
     wait_until("the API to offer RDMA", 10, lambda: api.all("/targets")[0]["rdma_portals"] == portals)
-    assert api.all("/target-nodes")[0]["nvme_rdma_portals"] == portals
+    node = api.all("/target-nodes")[0]
+    assert node["nvme_rdma_portals"] == node["down_portals"] == portals
     wait_until("the metric", 10, lambda: 'ashlar_target_rdma_pinned_bytes{node="sdt1",protocol="nvme-tcp"} 0\n' in
                api.session.get(f"{api.url}/metrics", headers={"Authorization": f"Bearer {token}"}, timeout=60).text)
 
 
 @pytest.mark.parametrize("options, words", [
-    (["--nvme-rdma", "127.0.0.1"], "address of an RDMA adapter"), (["--nvme-rdma", "0.0.0.0"], "0.0.0.0=ADDRESS"),
+    *((["--nvme-rdma", text], "address of an RDMA adapter") for text in ("127.0.0.1", "0.0.0.0", f"[::]={ADDRESS}")),
     (["--nvme-rdma", ADDRESS, "--nvme-rdma", f"{ADDRESS}:4420"], "given twice"),
     (["--nvme-rdma", ADDRESS, "--rdma-host-memory", "1MiB"], "at least 4MiB"),
     (["--nvme-rdma", ADDRESS, "--rdma-memory", "much"], "expected a size")])

@@ -91,7 +91,7 @@ struct plan {
 	Pb__OwnerChange changes[CHANGES_MAX], *change_list[CHANGES_MAX];
 	struct mdm_target_load load;
 	uint64_t stopping, unsteady, overdue; /* bits by TargetNode.index */
-	bool sweep, portal_down;
+	bool sweep, has_rdma, portal_down;
 };
 
 static bool is_up(struct plan *p, const Pb__TargetNode *node, const struct svc_target_node *record)
@@ -134,13 +134,21 @@ static bool may_move_some(const struct plan *p, const Pb__Publication *pub)
 	return may_move(p, pub);
 }
 
-static bool any_portal_is_down(const Pb__Targets *t)
+static size_t listening_portals(const Pb__TargetNode *node)
 {
-	for (size_t n = 0; n < t->n_nodes; n++)
-		for (size_t i = 0; i < t->nodes[n]->n_rdma_portals; i++)
-			if (!ash_portal_listens(t->nodes[n]->rdma_portals[i]))
-				return true;
-	return false;
+	size_t count = 0;
+
+	for (size_t i = 0; i < node->n_rdma_portals; i++)
+		count += ash_portal_listens(node->rdma_portals[i]);
+	return count;
+}
+
+static void survey_rdma(struct plan *p, const Pb__Targets *t)
+{
+	for (size_t n = 0; n < t->n_nodes; n++) {
+		p->has_rdma |= t->nodes[n]->n_rdma_portals != 0;
+		p->portal_down |= listening_portals(t->nodes[n]) < t->nodes[n]->n_rdma_portals;
+	}
 }
 
 /* Bits by TargetNode.index. Both are 0 unless some portal is down and @pub may use RDMA. */
@@ -173,30 +181,69 @@ static struct rdma_nodes rdma_nodes(const struct plan *p, const Pb__Publication 
 	return found;
 }
 
+/* The nodes that would cut off some of the hosts of @pub: they lack a transport of its owner. */
+static uint64_t lacking_nodes(const struct plan *p, const Pb__Publication *pub)
+{
+	static const enum ash_portal_kind kinds[] = {ASH_PORTAL_PLAIN, ASH_PORTAL_RDMA};
+	const Pb__Targets *t = mdm_targets(p->svc->st);
+	const Pb__TargetNode *owner;
+	const Pb__HostGroup *group;
+	uint64_t lacking = 0;
+
+	if (!p->has_rdma || ash_target_requires_tls(pub))
+		return 0;
+	owner = mdm_target_node(p->svc->st, pub->owner);
+	group = mdm_host_group(p->svc->st, pub->volume);
+	for (size_t k = 0; owner && k < sizeof(kinds) / sizeof(*kinds); k++) {
+		if (!ash_node_has_portal(owner, pub->protocol, group, kinds[k]))
+			continue;
+		for (size_t n = 0; n < t->n_nodes; n++)
+			if (!ash_node_has_portal(t->nodes[n], pub->protocol, group, kinds[k]))
+				lacking |= 1ull << t->nodes[n]->index;
+	}
+	return lacking;
+}
+
 /* If the MDM loses all nodes at once, the last to count as down must not displace the owners. */
 static const Pb__TargetNode *choose(const struct plan *p, const Pb__Publication *pub,
 				    uint64_t excluded, bool last_resort)
 {
 	const struct mdm_state *st = p->svc->st;
 	const Pb__HostGroup *group = mdm_host_group(st, pub->volume);
-	uint64_t failed = rdma_nodes(p, pub).failed;
+	uint64_t avoided = rdma_nodes(p, pub).failed | lacking_nodes(p, pub);
 	const Pb__TargetNode *to = NULL;
 
 	excluded |= p->overdue;
-	if (failed)
-		to = mdm_target_choose(st, &p->load, pub, group, excluded | failed, false);
+	if (avoided)
+		to = mdm_target_choose(st, &p->load, pub, group, excluded | avoided, false);
 	return to ? to : mdm_target_choose(st, &p->load, pub, group, excluded, last_resort);
 }
 
-/* A node whose RDMA portals listen, if those of @owner have failed; else NULL. */
+/* A node whose RDMA portals listen, even a drained one, if those of @owner have failed; else NULL.
+ */
 static const Pb__TargetNode *rdma_refuge(const struct plan *p, const Pb__Publication *pub,
 					 const Pb__TargetNode *owner)
 {
 	const struct rdma_nodes rdma = rdma_nodes(p, pub);
+	const Pb__TargetNode *to;
 
 	if (pub->pinned || !(rdma.failed >> owner->index & 1))
 		return NULL;
-	return choose(p, pub, p->stopping | ~rdma.listening, false);
+	to = choose(p, pub, p->stopping | ~rdma.listening | lacking_nodes(p, pub), true);
+	return to && !to->fault ? to : NULL;
+}
+
+/* An owner that is only drained keeps @pub rather than give it to a node whose RDMA has failed. */
+static const Pb__TargetNode *successor(const struct plan *p, const Pb__Publication *pub,
+				       const Pb__TargetNode *owner)
+{
+	const struct rdma_nodes rdma = rdma_nodes(p, pub);
+	bool stopping = p->stopping >> owner->index & 1;
+	uint64_t excluded = p->stopping | 1ull << owner->index;
+
+	if (!stopping && !owner->fault && (rdma.listening >> owner->index & 1))
+		excluded |= rdma.failed;
+	return choose(p, pub, excluded, stopping);
 }
 
 /* The node to which hosts have come for @pub while its owner heard none of them; else NULL. */
@@ -289,12 +336,6 @@ static void look_at_node(struct plan *p, const Pb__TargetNode *node)
 
 	if (report && report->stopping)
 		p->stopping |= 1ull << node->index;
-	if (!up || !report || report->stopping || fault)
-		record->steady_ns = 0;
-	else if (!record->steady_ns)
-		record->steady_ns = p->now;
-	if (!record->steady_ns || p->now - record->steady_ns < STEADY_MS * SVC_MS)
-		p->unsteady |= 1ull << node->index;
 	p->sweep |= !mdm_sdc(p->svc->st, node->sdc);
 	pb__target_node__init(next);
 	next->sdc = node->sdc;
@@ -310,6 +351,14 @@ static void look_at_node(struct plan *p, const Pb__TargetNode *node)
 		next->rdma_portals = report ? report->rdma_portals : node->rdma_portals;
 		next->n_rdma_portals = report ? report->n_rdma_portals : node->n_rdma_portals;
 	}
+	/* Hosts need time to reconnect to a portal that has returned. */
+	if (!up || !report || report->stopping || fault ||
+	    listening_portals(next) > listening_portals(node))
+		record->steady_ns = 0;
+	else if (!record->steady_ns)
+		record->steady_ns = p->now;
+	if (!record->steady_ns || p->now - record->steady_ns < STEADY_MS * SVC_MS)
+		p->unsteady |= 1ull << node->index;
 	if (up != !!node->up || fault != node->fault ||
 	    !same_portals(node, next, ASH_PORTAL_PLAIN) ||
 	    !same_portals(node, next, ASH_PORTAL_TLS) || !same_portals(node, next, ASH_PORTAL_RDMA))
@@ -341,6 +390,17 @@ static bool wants_to_leave(const struct plan *p, const Pb__TargetNode *node)
 	       (p->stopping >> node->index & 1);
 }
 
+/* A drained node may be the only refuge from an owner whose RDMA portals have failed. */
+static bool declines(const struct plan *p, const Pb__Publication *pub, const Pb__TargetNode *next)
+{
+	const Pb__TargetNode *owner = mdm_target_node(p->svc->st, pub->owner);
+
+	if (!wants_to_leave(p, next))
+		return false;
+	return next->fault || (p->stopping >> next->index & 1) ||
+	       !(rdma_nodes(p, pub).failed >> owner->index & 1);
+}
+
 static void continue_move(struct plan *p, const Pb__Publication *pub)
 {
 	const Pb__TargetNode *next = mdm_target_node(p->svc->st, pub->next_owner);
@@ -351,7 +411,7 @@ static void continue_move(struct plan *p, const Pb__Publication *pub)
 
 	if (!since_ms && ash_htab_put(moves, pub->volume, (void *)now_ms))
 		abort();
-	if (!mdm_node_can_serve(p->svc->st, next, pub) || wants_to_leave(p, next) ||
+	if (!mdm_node_can_serve(p->svc->st, next, pub) || declines(p, pub, next) ||
 	    !may_move(p, pub))
 		change(p, pub, NULL, true);
 	else if ((report && report->released) || (since_ms && now_ms - since_ms >= RELEASE_MS))
@@ -383,8 +443,7 @@ static void look_at_target(struct plan *p, const Pb__Publication *pub)
 	} else if ((to = reached_instead(p, pub)) && may_move_some(p, pub)) {
 		change(p, pub, to, false)->pin = true; /* other hosts may reach the old owner */
 	} else if (wants_to_leave(p, owner)) {
-		to = choose(p, pub, p->stopping | 1ull << owner->index,
-			    p->stopping >> owner->index & 1);
+		to = successor(p, pub, owner);
 		if (to && may_move(p, pub))
 			change(p, pub, to, true);
 	} else if ((to = rdma_refuge(p, pub, owner)) && may_move(p, pub)) {
@@ -406,7 +465,7 @@ static void balance(struct plan *p)
 		const Pb__Publication *pub = candidates[count];
 		const Pb__TargetNode *owner = mdm_target_node(st, pub->owner);
 		const Pb__TargetNode *to =
-			choose(p, pub, p->unsteady | rdma_nodes(p, pub).failed, false);
+			choose(p, pub, p->unsteady | lacking_nodes(p, pub), false);
 
 		if (owner && to &&
 		    p->load.volumes[owner->index] >
@@ -552,7 +611,7 @@ void targets_tick(struct mdm_service *svc, uint64_t now)
 		targets_record(svc, targets->nodes[i]);
 	p.now = svc_now(svc); /* not before any record's time */
 	p.overdue = find_overdue(&p);
-	p.portal_down = any_portal_is_down(targets);
+	survey_rdma(&p, targets);
 	mdm_target_load(svc->st, &p.load);
 	for (size_t i = 0; i < targets->n_nodes; i++)
 		look_at_node(&p, targets->nodes[i]);
@@ -623,7 +682,7 @@ static void check_portals(Pb__QueryReply *q, const Pb__TargetNode *node, const c
 		if (ash_portal_listens(portal))
 			continue;
 		mdm_reason_add(
-			q, MDM_WARNING, "TARGET_PORTAL_DOWN", "sdc", name,
+			q, MDM_WARNING, "TARGET_RDMA_PORTAL_DOWN", "sdc", name,
 			"RDMA portal %s of target node \"%s\" is down: %s; on that node, run "
 			"`ashlar host check --role sdt`",
 			ash_portal_format(portal, text), name, portal->problem);

@@ -183,7 +183,7 @@ static const char *pending(struct svc_call *call)
 	if (cmd->c_case == PB__COMMAND__C_TARGET_NODE &&
 	    cmd->target_node->op == PB__TARGET_NODE_OP__NODE_DRAIN &&
 	    !is_drained(call->svc, call->result_id))
-		return "the node still owns volumes; see `ashlar target list`";
+		return "the node still owns volumes; see `ashlar target list` and `ashlar status`";
 	if (pub && pub->revoked && pub->owner)
 		return pub->reservations
 			       ? "the volume's owner has not withdrawn the access yet; see `ashlar status`"

@@ -221,69 +221,173 @@ static void a_tls_key_needs_the_feature_and_an_owner_with_a_tls_portal(void **st
 	assert_false(mdm_node_can_serve(d.c.st, mdm_target_node(d.c.st, nodes[1]), pub));
 }
 
-/* For @ms, both nodes report a TCP and an RDMA portal. Those of @failed (a bit per node) are down.
- */
-static void pass_with_rdma(struct desk_client *clients[2], unsigned failed, unsigned ms)
+/* ---------------------------------------------------------------- RDMA portals */
+
+static struct {
+	struct desk_client *clients[2];
+	unsigned without_tcp, without_rdma; /* a bit per node */
+	uint64_t volumes[2];
+	unsigned count;
+} fabric;
+
+static void beat_with_rdma(unsigned i, bool failed)
 {
 	Pb__TargetHeartbeat beat = PB__TARGET_HEARTBEAT__INIT;
 	Pb__Portal tcp = PB__PORTAL__INIT, rdma;
 	Pb__Request req = PB__REQUEST__INIT;
+	Pb__UnitReport units[2], *list[2];
 
 	tcp.protocol = PB__TARGET_PROTOCOL__TARGET_NVME_TCP;
 	tcp.host = (char *)"192.0.2.1";
 	tcp.port = 4420;
 	rdma = tcp;
+	rdma.problem = (char *)(failed ? "no adapter" : "");
 	beat.portals = (Pb__Portal *[]){&tcp};
 	beat.rdma_portals = (Pb__Portal *[]){&rdma};
-	beat.n_portals = beat.n_rdma_portals = 1;
+	beat.n_portals = !(fabric.without_tcp >> i & 1);
+	beat.n_rdma_portals = !(fabric.without_rdma >> i & 1);
+	beat.units = list;
+	for (unsigned v = 0; v < fabric.count; v++) {
+		const Pb__Publication *pub = mdm_publication(d.c.st, fabric.volumes[v]);
+
+		pb__unit_report__init(&units[v]);
+		units[v].volume = pub->volume;
+		units[v].generation = pub->generation;
+		units[v].served = !pub->next_owner;
+		units[v].released = pub->next_owner != 0;
+		if (pub->owner == nodes[i])
+			list[beat.n_units++] = &units[v];
+	}
 	req.r_case = PB__REQUEST__R_TARGET_HEARTBEAT;
 	req.target_heartbeat = &beat;
+	assert_int_equal(desk_ask(fabric.clients[i], &req), 0);
+}
+
+/* For @ms, the nodes serve. The RDMA portals of @failed (a bit per node) are down. */
+static void pass_with_rdma(unsigned failed, unsigned ms)
+{
 	for (unsigned passed = 0; passed < ms; passed += 200) {
-		for (unsigned i = 0; i < 2; i++) {
-			rdma.problem = (char *)(failed >> i & 1 ? "no adapter" : "");
-			assert_int_equal(desk_ask(clients[i], &req), 0);
-		}
+		for (unsigned i = 0; i < 2; i++)
+			beat_with_rdma(i, failed >> i & 1);
 		desk_pass(&d, 200);
 	}
 }
 
-static void rdma_portals_need_the_feature_and_volumes_leave_a_failed_one(void **state)
+static int set_up_fabric(void **state)
 {
-	struct desk_client *clients[] = {connect_node(80), connect_node(81)};
+	COMMAND(cmd, c, Unpublish, UNPUBLISH, CMD_UNPUBLISH, unpublish);
+
+	set_up(state);
+	c.volume = volume;
+	must(&d.c, &cmd);
+	memset(&fabric, 0, sizeof(fabric));
+	for (unsigned i = 0; i < 2; i++)
+		fabric.clients[i] = connect_node(80 + i);
+	return 0;
+}
+
+static void publish_nvme(unsigned count)
+{
 	COMMAND(cmd, c, Publish, PUBLISH, CMD_PUBLISH, publish);
 	Pb__Initiator host = PB__INITIATOR__INIT;
-	const Pb__Publication *pub;
-	uint64_t generation;
-	unsigned first;
 
-	d.c.st->system->features &= ~ASH_GATE_NVME_RDMA;
-	pass_with_rdma(clients, 0, 1000);
-	assert_int_equal(mdm_target_node(d.c.st, nodes[0])->n_rdma_portals, 0);
-	d.c.st->system->features |= ASH_GATE_NVME_RDMA;
-	pass_with_rdma(clients, 0, 1000);
-	assert_int_equal(mdm_target_node(d.c.st, nodes[0])->n_rdma_portals, 1);
-
-	assert_int_equal(add_volume(&d.c, "v2", d.c.pool, 8 << 20, true), 0);
+	pass_with_rdma(0, 20000);
 	host.name = (char *)"nqn.2026-01.com.example:host";
-	c.volume = d.c.res.id;
 	c.protocol = PB__TARGET_PROTOCOL__TARGET_NVME_TCP;
 	c.initiators = (Pb__Initiator *[]){&host};
 	c.n_initiators = 1;
+	for (; fabric.count < count; fabric.count++) {
+		assert_int_equal(
+			add_volume(&d.c, fabric.count ? "n2" : "n1", d.c.pool, 8 << 20, true), 0);
+		c.volume = fabric.volumes[fabric.count] = d.c.res.id;
+		must(&d.c, &cmd);
+	}
+}
+
+/* Return: how many volumes nodes[0] has after that time. */
+static unsigned owned_after(unsigned failed, unsigned ms)
+{
+	unsigned count = 0;
+
+	pass_with_rdma(failed, ms);
+	for (unsigned v = 0; v < fabric.count; v++)
+		count += mdm_publication(d.c.st, fabric.volumes[v])->owner == nodes[0];
+	return count;
+}
+
+static void drain(uint64_t sdc)
+{
+	COMMAND(cmd, c, TargetNode, TARGET_NODE, CMD_TARGET_NODE, target_node);
+
+	c.op = PB__TARGET_NODE_OP__NODE_DRAIN;
+	c.sdc = sdc;
 	must(&d.c, &cmd);
-	pub = mdm_publication(d.c.st, c.volume);
-	first = pub->owner == nodes[1];
+}
+
+static void rdma_portals_need_the_feature_and_volumes_leave_a_failed_one(void **state)
+{
+	const Pb__Publication *pub;
+	uint64_t generation;
+
+	d.c.st->system->features &= ~ASH_GATE_NVME_RDMA;
+	pass_with_rdma(0, 1000);
+	assert_int_equal(mdm_target_node(d.c.st, nodes[0])->n_rdma_portals, 0);
+	d.c.st->system->features |= ASH_GATE_NVME_RDMA;
+	publish_nvme(1);
+	assert_int_equal(mdm_target_node(d.c.st, nodes[0])->n_rdma_portals, 1);
+
+	pub = mdm_publication(d.c.st, fabric.volumes[0]);
 	generation = pub->generation;
-	pass_with_rdma(clients, 1u << !first, 1000);
-	pass_with_rdma(clients, 3, 5000);
+	pass_with_rdma(2, 1000);
+	assert_int_equal(owned_after(3, 5000), 1);
 	assert_int_equal(pub->generation, generation); /* no node is better */
-	pass_with_rdma(clients, 1u << first, 5000);
-	assert_int_equal(pub->owner, nodes[!first]);
+	assert_int_equal(owned_after(1, 5000), 0);
 	generation = pub->generation;
-	pass_with_rdma(clients, 1u << first, 20000);
+	pass_with_rdma(1, 20000);
 	assert_int_equal(pub->generation, generation);
 }
 
+static void a_drained_node_is_preferred_to_one_whose_rdma_has_failed(void **state)
+{
+	publish_nvme(1);
+	pass_with_rdma(2, 1000);
+	drain(nodes[0]);
+	assert_int_equal(owned_after(2, 20000), 1);
+	assert_int_equal(owned_after(0, 2000), 0);
+	for (unsigned i = 0; i < 10; i++)
+		assert_int_equal(owned_after(2, 2000), 1);
+}
+
+static void balance_waits_until_a_portal_has_been_up_for_a_while(void **state)
+{
+	publish_nvme(2);
+	for (unsigned i = 0; i < 5; i++) {
+		assert_int_equal(owned_after(1, 2000), 0);
+		assert_int_equal(owned_after(0, 4000), 0);
+	}
+	assert_int_equal(owned_after(0, 15000), 1);
+}
+
+static void balance_continues_if_every_portal_is_down(void **state)
+{
+	publish_nvme(2);
+	assert_int_equal(owned_after(1, 2000), 0);
+	assert_int_equal(owned_after(3, 2000), 1);
+}
+
+static void no_optional_move_takes_a_transport_from_the_hosts(void **state)
+{
+	publish_nvme(2);
+	fabric.without_tcp = 2;
+	assert_int_equal(owned_after(1, 5000), 1);
+	fabric.without_tcp = 0;
+	assert_int_equal(owned_after(1, 2000), 0);
+	fabric.without_rdma = 1;
+	assert_int_equal(owned_after(0, 30000), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define FABRIC_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_fabric, tear_down)
 
 int main(void)
 {
@@ -291,7 +395,11 @@ int main(void)
 		TEST(both_volumes_move_and_a_stale_decision_is_ignored),
 		TEST(a_new_secret_keeps_the_other_settings_and_awaits_the_owner),
 		TEST(a_tls_key_needs_the_feature_and_an_owner_with_a_tls_portal),
-		TEST(rdma_portals_need_the_feature_and_volumes_leave_a_failed_one),
+		FABRIC_TEST(rdma_portals_need_the_feature_and_volumes_leave_a_failed_one),
+		FABRIC_TEST(a_drained_node_is_preferred_to_one_whose_rdma_has_failed),
+		FABRIC_TEST(balance_waits_until_a_portal_has_been_up_for_a_while),
+		FABRIC_TEST(balance_continues_if_every_portal_is_down),
+		FABRIC_TEST(no_optional_move_takes_a_transport_from_the_hosts),
 		TEST(only_orphan_reservation_volumes_are_swept),
 		TEST(an_owner_is_not_fenced_for_a_node_that_is_silent_too),
 	};

@@ -195,6 +195,10 @@ static struct ash_error check_rdma(const struct sdt_daemon *d, const struct ash_
 				      "--nvme-rdma %s: give the address of an RDMA adapter, and a "
 				      "port other than 0",
 				      text);
+	if (local->ip[0] == 0xfe && (local->ip[1] & 0xc0) == 0x80)
+		return ash_error_make(ASH_E_USAGE,
+				      "--nvme-rdma %s: give an address that is not link-local",
+				      text);
 	for (const struct sdt_portal *p = d->portals; p < d->portals + d->portal_count; p++)
 		if (p->kind == ASH_PORTAL_RDMA && p->local.port == local->port &&
 		    memcmp(p->local.ip, local->ip, sizeof(local->ip)) == 0)

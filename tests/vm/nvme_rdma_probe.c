@@ -21,15 +21,19 @@ static void check(bool failed, const char *what)
 	exit(1);
 }
 
-/* Return: the length of a Connect command with the mistake. Its data has a key that is not valid.
+/*
+ * Return: the length of a Connect command with the mistake. Its data has a key that is not valid.
+ * For "early" it is an Authentication Receive, whose refusal is to invalidate that key.
  */
 static size_t put_capsule(uint8_t *capsule, const char *mistake)
 {
+	bool early = !strcmp(mistake, "early");
+
 	capsule[0] = 0x7f;
-	capsule[4] = 1;
+	capsule[4] = early ? 6 : 1;
 	capsule[33] = 4;
 	memset(capsule + 35, 0x11, 4);
-	capsule[39] = 0x40;
+	capsule[39] = early ? 0x4f : 0x40;
 	return !strcmp(mistake, "short") ? 63 : !strcmp(mistake, "long") ? 8192 : 64;
 }
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from lib.vm import guest
+from lib.vm import console, guest
 from lib.vm.initiator import Initiator
 from lib.vm.rdma_targets import RdmaCluster
 from lib.wait import wait_in_guest
@@ -114,6 +114,9 @@ def make_mistakes(host: Host) -> None:
 
 def use_both_transports(host: Host) -> None:
     """Round-robin spreads each load over the owner's TCP and RDMA controllers, also through a planned move."""
+    # Linux 6.1 passes its host's buffers to a local target by reference. If one packet spans two huge pages, hardened
+    # usercopy stops the receiver with "kernel BUG at mm/usercopy.c".
+    host.vm.sh("echo never >/sys/kernel/mm/transparent_hugepage/enabled")
     host.connect("tcp", 4)
     node = host.owner()
     host.vm.sh(f"""echo round-robin | tee /sys/class/nvme-subsystem/*/iopolicy
@@ -181,6 +184,28 @@ def remove_the_adapter(host: Host) -> None:
     wait_in_guest("the event", 10, lambda: "TARGET_RDMA_PORTAL_UP" in cluster.run("event", "list").stdout)
 
 
+def use_an_awkward_adapter(host: Host) -> None:
+    """It fails SEND WITH INVALIDATE, the data path has short queues, and the address moves to another adapter."""
+    cluster, vm, node, address = host.cluster, host.vm, "sdt1", "10.77.0.1"
+    log = pathlib.Path(vm.out, f"{node}.log")
+    cluster.control("kill", node)
+    vm.sh(f"""for each in one two; do
+            ip link add $each up type dummy; rdma link add rxe_$each type rxe netdev $each; done
+        ip address add {address}/24 dev one; chmod a+rw /dev/infiniband/*""")
+    cluster.quirks, cluster.options = "bad_invalidate", f"--nvme-rdma {address}"
+    ready = log.read_text().count("sdt_ready")
+    vm.sh(f"export ASHLAR_RDMA_MAX_WR=64; {cluster.guest_script('start', node)}")
+    wait_in_guest("the node", 30, lambda: log.read_text().count("sdt_ready") > ready)
+    vm.sh(f"ip address del {address}/24 dev one; ip address add {address}/24 dev two")
+    wait_in_guest("a new listener", 10, lambda: log.read_text().count(f"rdma_listening address={address}") == 2)
+    assert vm.sh(f"{guest.TOP}/build/bin/nvme_rdma_probe {address} 4420 early") == "early: disconnected\n"
+    assert "rdma_no_remote_invalidation adapter=rxe_two" in log.read_text()
+    cluster.ashlar("host-group", "move", "g", node)
+    vm.sh(re.sub(r"-a \S+", f"-a {address}", next(command for command in host.commands if "-t rdma" in command)))
+    wait_in_guest("the disk", 30, lambda: not vm.attempt(f"sleep 0.5; test -b {DISKS[1]}")[0])
+    host.check_data()
+
+
 def test_a_host_group_over_rdma(cluster: RdmaCluster, tmp_path: pathlib.Path) -> None:
     with Initiator(tmp_path / "guest", cluster).booted() as vm:
         cluster.move_targets(vm)
@@ -191,6 +216,8 @@ def test_a_host_group_over_rdma(cluster: RdmaCluster, tmp_path: pathlib.Path) ->
                      lose_the_link, lose_an_sds_and_the_leader):
             print(step.__name__, flush=True)
             step(host)
+            assert not console.findings(vm.console())
         vm.sh("nvme disconnect-all")
         for node in cluster.ports_of:
             wait_in_guest("the memory to be returned", 20, lambda node=node: host.resources(node)[::2] == (0, 0))
+        use_an_awkward_adapter(host)

@@ -116,6 +116,10 @@ unsigned cq_poll(struct shared_cq *cq)
 			union work_id id = {.raw = cq->wc[i].wr_id};
 			struct cq_user *user = cq->slot[id.slot % CQ_SLOTS];
 
+			/* Some bnxt_re versions accept SEND WITH INVALIDATE, and then fail it. */
+			if (cq->wc[i].status == IBV_WC_LOC_QP_OP_ERR && !id.receive &&
+			    cq->adapter->can_invalidate)
+				adapter_cannot_invalidate(cq->adapter);
 			if (user && user->work_id.serial == id.serial)
 				user->complete(user, &cq->wc[i]);
 		}

@@ -344,7 +344,7 @@ static int listener_open(struct cm_listener *listener)
 
 static const char *listener_problem(int err)
 {
-	if (err == -ENODEV)
+	if (err == -ENODEV || err == -EADDRNOTAVAIL)
 		return ASH_RDMA_NO_ADAPTER;
 	return strerror(-err);
 }
@@ -462,11 +462,31 @@ bool ash_rdma_accepts(struct ash_rdma *rdma, const struct ash_endpoint *at)
 	return false;
 }
 
+/* The kernel sends no event when an address moves to another adapter or port. */
+static bool has_moved(const struct cm_listener *listener)
+{
+	struct ash_endpoint any_port = listener->at;
+	struct sockaddr_storage addr;
+	struct rdma_cm_id *id = NULL;
+	bool moved;
+
+	any_port.port = 0;
+	ash_sock_address(&any_port, &addr);
+	moved = !create_id(listener->rdma, &any_port, NULL, &id) &&
+		!ash_rdma_lib.rdma_bind_addr(id, (struct sockaddr *)&addr) && id->verbs &&
+		(id->verbs != listener->id->verbs || id->port_num != listener->id->port_num);
+	if (id)
+		ash_rdma_lib.rdma_destroy_id(id);
+	return moved;
+}
+
 void cm_retry_listeners(struct ash_rdma *rdma)
 {
 	ash_list_each(it, &rdma->listeners) {
 		struct cm_listener *listener = ash_container_of(it, struct cm_listener, link);
 
+		if (listener->id && listener->adapter && has_moved(listener))
+			listener_close(listener);
 		if (!listener->id)
 			listener_try(listener);
 	}

@@ -41,6 +41,13 @@ static void on_failure(struct cq_user *user, int error, const char *why)
 		why ? why : "the adapter was removed");
 }
 
+/* Of a receive. Soft-RoCE uses the last two, depending on its version. */
+static bool is_overflow(enum ibv_wc_status status)
+{
+	return status == IBV_WC_LOC_LEN_ERR || status == IBV_WC_LOC_QP_OP_ERR ||
+	       status == IBV_WC_REM_INV_REQ_ERR;
+}
+
 static void on_completion(struct cq_user *user, const struct ibv_wc *wc)
 {
 	struct served *s = ash_container_of(user, struct served, user);
@@ -50,8 +57,7 @@ static void on_completion(struct cq_user *user, const struct ibv_wc *wc)
 		go_down(s, -ECONNRESET, NULL);
 	else if (wc->status == IBV_WC_REM_ACCESS_ERR)
 		go_down(s, -EACCES, "a key is invalid or does not cover its buffer");
-	else if (wc->status == IBV_WC_LOC_LEN_ERR ||
-		 (wc->status == IBV_WC_REM_INV_REQ_ERR && id.receive)) /* Soft-RoCE */
+	else if (id.receive && is_overflow(wc->status))
 		go_down(s, -EBADMSG, "a message is larger than the receive buffer");
 	else if (wc->status != IBV_WC_SUCCESS)
 		go_down(s, -EIO, ash_rdma_lib.ibv_wc_status_str(wc->status));

@@ -21,6 +21,7 @@ class RdmaCluster(DevCluster):
         self.vm: Initiator | None = None
         self.ports_of: dict[str, int] = {}  # the host has port 1
         self.quirks = ""  # for ASHLAR_STRICT_VERBS
+        self.options = ""  # of the nodes that start from now on
         super().__init__(*args)
 
     def move_targets(self, vm: Initiator) -> None:
@@ -54,7 +55,7 @@ class RdmaCluster(DevCluster):
             "start": f"""ulimit -l unlimited
                 LD_PRELOAD={STRICT_VERBS} ASHLAR_STRICT_VERBS={self.quirks} setpriv --reuid {uid} \\
                     {self.bin}/ashlar-sdt --state-dir /run/{node} --mdm {self.exports['ASHLAR_MDM']} --spin-us 0 \\
-                    --nvme-tcp {address} --nvme-rdma {address} >>/tmp/vm/{node}.log 2>&1 &
+                    --nvme-tcp {address} --nvme-rdma {address} {self.options} >>/tmp/vm/{node}.log 2>&1 &
                 echo $! >/run/{node}.pid""",
             "kill": f"kill -KILL {pid}; {gone}",
             "stop": f"kill -TERM {pid}; {gone}",

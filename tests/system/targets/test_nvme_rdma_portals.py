@@ -50,6 +50,7 @@ def test_a_portal_without_an_adapter_is_reported_and_never_offered_for_tls(clust
 
 @pytest.mark.parametrize("options, words", [
     *((["--nvme-rdma", text], "address of an RDMA adapter") for text in ("127.0.0.1", "0.0.0.0", f"[::]={ADDRESS}")),
+    (["--nvme-rdma", "[fe80::1]"], "not link-local"),
     (["--nvme-rdma", ADDRESS, "--nvme-rdma", f"{ADDRESS}:4420"], "given twice"),
     (["--nvme-rdma", ADDRESS, "--rdma-host-memory", "1MiB"], "at least 4MiB"),
     (["--nvme-rdma", ADDRESS, "--rdma-memory", "much"], "expected a size")])

@@ -107,7 +107,8 @@ def make_mistakes(host: Host) -> None:
     shown = host.vm.sh(f"{guest.TOP}/build/bin/nvme_rdma_probe {host.cluster.address(node)} 4420 format short long key")
     assert shown.splitlines() == ["format: rejected with 2", "short: disconnected",
                                   "long: disconnected", "key: disconnected"]
-    assert re.search("shorter than a command.*larger than the receive buffer.*key is invalid", log.read_text()[logged:], re.S)
+    assert re.search("shorter than a command.*larger than the receive buffer.*key is invalid",
+                     log.read_text()[logged:], re.S)
     host.check_data()
     assert "error recovery" not in host.vm.console()[said:]
 

@@ -122,6 +122,7 @@ struct ash_map_device {
 	uint8_t state; /* Pb__DeviceState */
 	bool write_back, force;
 	bool rollback_accepted;
+	bool damaged; /* see ash_device_is_damaged() */
 	uint64_t cold_incarnation;
 	bool out;		       /* failed out: not to be opened */
 	uint8_t media, detected_media; /* Pb__Media */

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "common/base/gate.h"
 #include "proto/mgmt/objects.pb-c.h"
 
 /* The device's override, else its pool's, else as detected. MEDIA_UNSET until it was opened. */
@@ -43,6 +44,13 @@ static inline bool ash_device_is_damaged(const Pb__Device *dev)
 {
 	return dev->state == PB__DEVICE_STATE__DEVICE_FAILED &&
 	       strstr(dev->failure, ASH_METADATA_DAMAGED);
+}
+
+/* Whether a report of that damage replaces the reason for which the device failed first. */
+static inline bool ash_damage_replaces_failure(uint64_t features, const char *reason)
+{
+	return (features & ASH_GATE_DEVICE_DETAILS) && (features & ASH_GATE_LABEL_WITNESSES) &&
+	       strstr(reason, ASH_METADATA_DAMAGED);
 }
 
 /* How an SDS reports a write-back cache that keeps its device closed until it is abandoned. */

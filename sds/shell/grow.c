@@ -27,6 +27,13 @@ static int read_label(int fd, uint64_t offset, struct sds_label_full *ret_label)
 	return err ? err : sds_label_decode(buffer, ret_label);
 }
 
+/* As in an open, an unreadable block was not discarded. */
+static bool has_marker(int fd, const struct sds_geo *geo)
+{
+	return pread(fd, buffer, ASH_BLOCK_BYTES, (off_t)sds_geo_marker_offset(geo)) < 0 ||
+	       sds_is_marker(buffer);
+}
+
 /* Durable on return, and ordered after all earlier writes. */
 static int write_label(int fd, uint64_t offset, const struct sds_label_full *label)
 {
@@ -99,6 +106,10 @@ static struct ash_error grow(int fd)
 		return ash_error_make(
 			ASH_E_STATE,
 			"its write-back cache may hold newer metadata; start ashlar-sds, switch the cache to read mode with `ashlar cache set`, and stop it again");
+	if (label.has_marker && !has_marker(fd, &label.geo))
+		return ash_error_make(
+			ASH_E_STATE,
+			"its metadata may be damaged; start ashlar-sds, wait until the device is up, and stop it again");
 	before = label.geo.extents;
 	if ((uint64_t)bytes == label.label.disk_bytes)
 		return ash_error_make(

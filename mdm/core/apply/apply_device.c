@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/plural.h"
 #include "common/base/switches.h"
+#include "common/map/media.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/caches.h"
 #include "mdm/core/apply/derived_name.h"
@@ -408,6 +409,19 @@ static void take_back(struct mdm_state *st, Pb__Device *dev, const char *reason)
 	mdm_apply_remove_device(st, dev);
 }
 
+/* `device accept-rollback` depends on the reason. */
+static void note_refusal(struct mdm_state *st, Pb__Device *dev, const char *reason)
+{
+	if (ash_device_is_damaged(dev) ||
+	    !ash_damage_replaces_failure(mdm_gate_features(st), reason))
+		return;
+	mdm_set_string(&dev->failure, reason);
+	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
+	mdm_event(st, PB__SEVERITY__SEV_ERROR, "DEVICE_FAILED", PB__KIND__KIND_DEVICE, dev->name,
+		  "device \"%s\" (%s of SDS \"%s\") is refused: %s", dev->name, dev->path,
+		  mdm_name(st, PB__KIND__KIND_SDS, dev->sds), reason);
+}
+
 static void failed_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdDeviceFailed *c = body;
@@ -424,6 +438,7 @@ static void failed_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	}
 	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED) {
 		mdm_cache_note_damage(st, dev, c);
+		note_refusal(st, dev, c->reason);
 		return;
 	}
 	mdm_rows_lose(st, &dev->id, 1);

@@ -33,6 +33,11 @@ static void order_failed(struct sds_dev *dev, int err, const char *why)
 	}
 }
 
+static const char damage_advice[] = ASH_METADATA_DAMAGED
+	" or unreadable; remove the device and add it again. If it has the last "
+	"current replica of any data, `ashlar status` tells when to activate stale "
+	"replicas and when to salvage it";
+
 static void on_failed(void *owner, int err)
 {
 	struct sds_dev *dev = owner;
@@ -48,7 +53,7 @@ static void on_failed(void *owner, int err)
 		snprintf(dev->why, sizeof(dev->why),
 			 "the disk was rolled back while in use, or has lost a durable write");
 	else if (err == -EBADMSG)
-		snprintf(dev->why, sizeof(dev->why), "its metadata was zeroed while in use");
+		snprintf(dev->why, sizeof(dev->why), "%s", damage_advice);
 	else
 		snprintf(dev->why, sizeof(dev->why), "disk error %d (%s)", -err, strerror(-err));
 	dev_cache_blame(dev, err);
@@ -73,10 +78,7 @@ static bool is_damaged(const struct sds_dev *dev, int result)
 static const char *why_not_opened(const struct sds_dev *dev, int result)
 {
 	if (is_damaged(dev, result) && !dev->adding && !dev->salvaged)
-		return ASH_METADATA_DAMAGED
-			" or unreadable; remove the device and add it again. If it has the last "
-			"current replica of any data, `ashlar status` tells when to activate stale "
-			"replicas and when to salvage it";
+		return damage_advice;
 	if (result != -EBADMSG)
 		return strerror(-result);
 	if (dev->disk->bytes < dev->label.disk_bytes)

@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/err.h"
 #include "common/base/uuid.h"
+#include "common/map/media.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/device/dev_cache.h"
 #include "sds/core/device/device.h"
@@ -18,7 +19,9 @@ bool dev_failure_recorded(const struct sds_dev *dev)
 	/* Down is not enough: that may be for our sake, and with us it would be up again. */
 	return !d || d->incarnation != dev->label.incarnation ||
 	       (d->state == PB__DEVICE_STATE__DEVICE_FAILED && !dev_cache_disk_renamed(dev) &&
-		!dev_cache_damage_is_news(dev));
+		!dev_cache_damage_is_news(dev) &&
+		(d->damaged ||
+		 !ash_damage_replaces_failure(ash_map_features(dev->s->map), dev->why)));
 }
 
 static bool is_here(const struct sds *s, uint64_t device)

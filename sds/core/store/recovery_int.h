@@ -59,7 +59,8 @@ struct sds_recovery {
 	} check; /* store_salvage.c, store_boundary.c */
 	struct {
 		bool has_marker;
-		bool accepted; /* what a discard may have zeroed is marked bad */
+		bool reads_zeros;		    /* the lost marker does */
+		bool accepted;			    /* what a discard may have hit is marked bad */
 		uint64_t unknown[SDS_BITMAP_WORDS]; /* blocks of check.ext without a checksum */
 	} boundary;
 	void (*go_on)(struct sds_store *s); /* in a turn of its own; NULL = waits for the disk */
@@ -92,7 +93,7 @@ void sds_salvage_extents(struct sds_store *s, void (*done)(struct sds_store *s, 
 void sds_salvage_shards(struct sds_store *s, void (*done)(struct sds_store *s, int result));
 /* Before the entry @ext is indexed: resolves its conflicts with a journal that has gaps. */
 void sds_salvage_entry(struct sds_store *s, uint32_t ext);
-/* After indexing. -EBADMSG: one discard has zeroed checksum pages and data. */
+/* After indexing. -EBADMSG: one discard has destroyed checksum pages and data. */
 void sds_boundary_check(struct sds_store *s, void (*done)(struct sds_store *s, int result));
 /* Once the outcome of that check is durable. */
 void sds_boundary_mark(struct sds_store *s, void (*done)(struct sds_store *s, int result));

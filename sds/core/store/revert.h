@@ -16,11 +16,8 @@ bool sds_label_is_older(const struct sds_store *s, const uint8_t *block, uint64_
 void sds_label_begin(struct sds_store *s);
 /* A page with @seq was loaded for an entry that names no sequence number. */
 void sds_revert_adopt_page(struct sds_store *s, uint32_t ext, uint64_t seq);
-/* A page that should exist was loaded as zeros. */
-void sds_revert_note_zeroed_page(struct sds_store *s);
-/* store_boundary.c */
-uint64_t sds_marker_offset(const struct sds_store *s);
-bool sds_block_is_zeros(const uint8_t *block);
+/* A page that should exist was not found in its place. */
+void sds_revert_note_lost_page(struct sds_store *s);
 /* Return: the read has been queued, and sds_read_page_ready() follows. */
 bool sds_revert_holds_read(struct sds_store *s, struct sds_store_op *op);
 void sds_revert_run(struct sds_store *s);

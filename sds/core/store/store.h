@@ -115,7 +115,7 @@ struct sds_store *sds_store_open(struct ash_port *port, struct ash_disk *disk,
  * leaves all chunks unsettled. If it is interrupted, the next opening repeats it.
  */
 void sds_store_salvage(struct sds_store *store);
-/* Likewise: blocks that a wide discard may have zeroed are marked bad, and do not fail the open. */
+/* Likewise: blocks that a wide discard may have hit are marked bad, and do not fail the open. */
 void sds_store_accept_discard(struct sds_store *store);
 
 /* Waits for operations in flight, checkpoints, writes the clean mark, closes the disk, frees. */

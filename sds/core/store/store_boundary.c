@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 /*
- * Detects a discard that has zeroed both checksum pages and data. Those blocks would merely be
- * unverified, and a last replica would serve and spread their zeros.
+ * Detects a discard that has destroyed both checksum pages and data. Those blocks would merely be
+ * unverified, and a last replica would serve and spread them.
  *
- * Such a discard covers the boundary between the two areas, where a marker block is never zeros.
+ * Such a discard covers the boundary between the two areas, where a marker block lies.
  * Each open reads the marker, and so does a running store that misses a page (store_revert.c).
  * Without the marker, the blocks that have no checksum show whether the discard has reached data.
  */
@@ -15,23 +15,11 @@
 
 static void read_pages(struct sds_store *s);
 
-bool sds_block_is_zeros(const uint8_t *block)
+static bool is_zeros(const uint8_t *block)
 {
 	static const uint8_t zeros[ASH_BLOCK_BYTES];
 
 	return !memcmp(block, zeros, sizeof(zeros));
-}
-
-static bool pages_follow_data(const struct sds_store *s)
-{
-	return s->label.geo.csum_offset > s->label.geo.data_offset;
-}
-
-uint64_t sds_marker_offset(const struct sds_store *s)
-{
-	const struct sds_geo *g = &s->label.geo;
-
-	return (pages_follow_data(s) ? g->csum_offset : g->data_offset) - ASH_BLOCK_BYTES;
 }
 
 /* A clean line of a cache would hide what the disk has. */
@@ -92,7 +80,7 @@ static bool lacks_checksums(struct sds_store *s, uint32_t ext, const uint8_t *pa
 
 static void refuse(struct sds_store *s)
 {
-	sds_store_trace(s, ASH_LOG_ERROR, "event=pages_and_data_zeroed extent=%u",
+	sds_store_trace(s, ASH_LOG_ERROR, "event=pages_and_data_discarded extent=%u",
 			s->recovery->check.ext);
 	s->recovery->check.done(s, -EBADMSG);
 }
@@ -105,20 +93,28 @@ static void mark_bad(struct sds_store *s, uint32_t ext, unsigned block)
 }
 
 /*
- * Zeros that a client wrote cannot be told from discarded data. But a discard is contiguous, so it
- * has ended before the first block that kept other data. A chunk that was hot at a crash shows no
- * end, because it may have been written after the discard.
+ * A discard is contiguous, so it has ended before the first block that kept its data. That does not
+ * hold for a block that may have been written later, or that was in a write-back cache.
+ */
+static bool shows_end(const struct sds_store *s, uint32_t ext)
+{
+	return !s->ext[ext].e.distrust && !s->label.label.cache.binding &&
+	       s->label.geo.csum_offset < s->label.geo.data_offset;
+}
+
+/*
+ * Zeros that a client wrote cannot be told from discarded data. Where a discard reads as garbage,
+ * as under disk encryption, no block can.
  */
 static void judge_blocks(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
-	bool shows_end = !s->ext[r->check.ext].e.distrust && !pages_follow_data(s);
 
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
 		if (!ash_bit_get(r->boundary.unknown, b))
 			continue;
-		if (!sds_block_is_zeros(r->buf + (size_t)b * ASH_BLOCK_BYTES)) {
-			if (!shows_end)
+		if (r->boundary.reads_zeros && !is_zeros(r->buf + (size_t)b * ASH_BLOCK_BYTES)) {
+			if (!shows_end(s, r->check.ext))
 				continue;
 			r->check.done(s, 0);
 			return;
@@ -189,22 +185,50 @@ static void marker_read(struct ash_disk_op *d, int result)
 	if (!s)
 		return;
 	r = s->recovery;
-	r->boundary.has_marker = result || !sds_block_is_zeros(r->buf);
-	if (r->boundary.has_marker) {
+	if (result || sds_is_marker(r->buf)) {
+		r->boundary.has_marker = s->label.has_marker;
 		r->check.done(s, 0);
 		return;
 	}
-	sds_store_trace(s, ASH_LOG_WARN, "event=boundary_marker_zeroed");
+	sds_store_trace(s, ASH_LOG_WARN, "event=boundary_marker_lost");
+	r->boundary.reads_zeros = is_zeros(r->buf);
 	r->check.ext = 0;
 	r->singly = 0;
 	read_pages(s);
 }
 
+/* A crash or a refused write can leave a chunk without a page. */
+static bool has_written_page(const struct sds_store *s, uint32_t ext)
+{
+	const struct sds_entry *e = &s->ext[ext].e;
+	unsigned block = 0;
+
+	if (!(e->flags & SDS_EXT_USED) || (e->distrust && !sds_sums_page_seq(s, ext)))
+		return false;
+	while (block < ASH_CHUNK_BLOCKS && sds_entry_state(e, block) != ASH_BLK_DATA)
+		block++;
+	return block < ASH_CHUNK_BLOCKS;
+}
+
+/* Until a disk has a marker, the page that is nearest to the data serves as one. 0: none. */
+static uint64_t marker_place(const struct sds_store *s)
+{
+	uint32_t end = s->high;
+
+	if (s->label.has_marker)
+		return sds_geo_marker_offset(&s->label.geo);
+	while (end && !has_written_page(s, end - 1))
+		end--;
+	return end ? sds_csum_offset(s, end - 1) : 0;
+}
+
 void sds_boundary_check(struct sds_store *s, void (*done)(struct sds_store *s, int result))
 {
+	uint64_t offset = marker_place(s);
+
 	s->recovery->check.done = done;
-	if (s->label.has_marker && ASH_RULE(PAGE_BOUNDARY))
-		submit(s, ASH_DISK_READ, sds_marker_offset(s), 1, marker_read);
+	if (offset && ASH_RULE(PAGE_BOUNDARY))
+		submit(s, ASH_DISK_READ, offset, 1, marker_read);
 	else
 		done(s, 0);
 }
@@ -221,24 +245,19 @@ static void marker_written(struct ash_disk_op *d, int result)
 	s->recovery->check.done(s, 0);
 }
 
-/*
- * The block is padding, the last extent's page, or the end of a grown disk's table. Any contents
- * will do, so only zeros are replaced, and by what is valid in a table: a free entry.
- */
 static void place_read(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = ended(d, result);
 
 	if (!s)
 		return;
-	if (result || !sds_block_is_zeros(s->recovery->buf)) {
+	if (result || sds_is_marker(s->recovery->buf)) {
 		s->label.has_marker = !result;
 		s->recovery->check.done(s, 0);
 		return;
 	}
-	sds_entry_encode(&(struct sds_entry){0},
-			 s->recovery->buf + ASH_BLOCK_BYTES - SDS_ENTRY_BYTES);
-	submit(s, ASH_DISK_WRITE, sds_marker_offset(s), 1, marker_written);
+	sds_marker_encode(s->recovery->buf);
+	submit(s, ASH_DISK_WRITE, sds_geo_marker_offset(&s->label.geo), 1, marker_written);
 }
 
 void sds_boundary_mark(struct sds_store *s, void (*done)(struct sds_store *s, int result))
@@ -247,5 +266,5 @@ void sds_boundary_mark(struct sds_store *s, void (*done)(struct sds_store *s, in
 	if (s->recovery->boundary.has_marker)
 		done(s, 0);
 	else
-		submit(s, ASH_DISK_READ, sds_marker_offset(s), 1, place_read);
+		submit(s, ASH_DISK_READ, sds_geo_marker_offset(&s->label.geo), 1, place_read);
 }

@@ -137,3 +137,21 @@ int sds_csum_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_csum *ret_page
 		ret_page->crc[i] = ash_get32(d.crcs[i]);
 	return 0;
 }
+
+/* Free entries are valid in a table. */
+void sds_marker_encode(uint8_t out[ASH_BLOCK_BYTES])
+{
+	for (size_t at = 0; at < ASH_BLOCK_BYTES; at += SDS_ENTRY_BYTES)
+		sds_entry_encode(&(struct sds_entry){0}, out + at);
+}
+
+bool sds_is_marker(const uint8_t in[ASH_BLOCK_BYTES])
+{
+	static const uint8_t zeros[SDS_ENTRY_BYTES];
+	struct sds_entry entry;
+	ash_le32 magic;
+
+	memcpy(&magic, in + offsetof(struct disk_csum, magic), sizeof(magic));
+	return ash_get32(magic) == CSUM_MAGIC ||
+	       (memcmp(in, zeros, sizeof(zeros)) != 0 && !sds_entry_decode(in, &entry));
+}

@@ -225,8 +225,8 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 	sds_sums_merge(s, page, ours ? c.seq : 0);
 	if (ours && !least)
 		sds_revert_adopt_page(s, page->ext, c.seq);
-	if (!ours && !result && !may_be_unwritten(s, page->ext) && sds_block_is_zeros(block))
-		sds_revert_note_zeroed_page(s);
+	if (!ours && !result && !may_be_unwritten(s, page->ext))
+		sds_revert_note_lost_page(s);
 	page->label_check = s->revert.wanted;
 }
 

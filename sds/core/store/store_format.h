@@ -67,6 +67,20 @@ int sds_geo_grow(const struct sds_geo *old, uint64_t old_bytes, uint64_t disk_by
 /* Whether a geometry is consistent and fits in @disk_bytes: 0 or -EBADMSG. */
 int sds_geo_check(const struct sds_geo *geo, uint64_t disk_bytes);
 
+/*
+ * The boundary marker (store_boundary.c) is the block between the checksum pages and the data:
+ * padding, the last extent's page, or the end of a grown disk's table.
+ */
+static inline uint64_t sds_geo_marker_offset(const struct sds_geo *geo)
+{
+	return (geo->csum_offset > geo->data_offset ? geo->csum_offset : geo->data_offset) -
+	       ASH_BLOCK_BYTES;
+}
+
+void sds_marker_encode(uint8_t out[ASH_BLOCK_BYTES]);
+/* Also accepts a page or table block, even a torn one. */
+bool sds_is_marker(const uint8_t in[ASH_BLOCK_BYTES]);
+
 /* The whole label: what others see, and what only the store needs. */
 struct sds_label_full {
 	struct sds_label label;

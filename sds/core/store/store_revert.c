@@ -2,8 +2,8 @@
 /*
  * Between two label writes, a reverted disk is exposed by checksum pages that are older than their
  * entries say. An entry from before 0.5.0, or from a crash, names no page. Its page is therefore
- * used only after a later read of the label has shown that the disk is current. A page that reads
- * as zeros waits in the same way for the boundary marker (store_boundary.c).
+ * used only after a later read of the label has shown that the disk is current. A page that is
+ * missing waits in the same way for the boundary marker (store_boundary.c).
  */
 #include "sds/core/store/store_int.h"
 
@@ -25,7 +25,7 @@ void sds_revert_adopt_page(struct sds_store *s, uint32_t ext, uint64_t seq)
 	sds_kick(s);
 }
 
-void sds_revert_note_zeroed_page(struct sds_store *s)
+void sds_revert_note_lost_page(struct sds_store *s)
 {
 	if (!s->label.has_marker || !ASH_RULE(PAGE_BOUNDARY))
 		return;
@@ -105,7 +105,7 @@ static void marker_read(struct ash_disk_op *d, int result)
 
 	if (sds_io_end(s, &s->revert.io))
 		return;
-	if (!result && sds_block_is_zeros(label_block(s)))
+	if (!result && !sds_is_marker(label_block(s)))
 		sds_fail(s, -EBADMSG, "boundary marker");
 	read_label(s);
 	sds_store_turn(s);
@@ -120,7 +120,7 @@ void sds_revert_run(struct sds_store *s)
 	check->started++;
 	check->in_flight = true;
 	if (check->marker_wanted)
-		read_block(s, sds_marker_offset(s), marker_read);
+		read_block(s, sds_geo_marker_offset(&s->label.geo), marker_read);
 	else
 		read_label(s);
 	check->marker_wanted = false;

@@ -297,3 +297,15 @@ def test_a_wide_discard_hits_a_running_server(make_cluster):
     story.c.wait_in_sync()
     story.c.control("kill", "sds2")
     assert story.wrong_blocks() == {}
+
+
+def test_a_disk_is_not_grown_over_a_wide_discard(make_cluster):
+    story = Story(make_cluster, 2, 8)
+    story.write(0, "old")
+    story.c.control("stop", VICTIM)
+    discard_pages_and_data(story, 8)
+    os.truncate(story.disk.path, 512 * MIB)
+    grown = story.c.run("--grow", story.disk.path, program="ashlar-sds")
+    assert grown.returncode and "its metadata may be damaged" in grown.stderr
+    story.c.control("start", VICTIM)
+    wait_refused(story.c)

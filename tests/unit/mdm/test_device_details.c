@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* A disk's identity and last failure are replicated, but only once the feature is enabled. */
 #include "desk.h"
+
+#include "common/map/media.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
 static Pb__Device *first_device(struct desk *d)
@@ -29,17 +31,39 @@ static void report_identity(struct desk *d)
 	assert_int_equal(desk_ask(desk_servers[server_of(d, dev->id)].c, &req), 0);
 }
 
-static void report_failure(struct desk *d)
+static void report_reason(struct desk *d, const char *reason)
 {
 	Pb__DeviceFailed failed = PB__DEVICE_FAILED__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
 
 	failed.device = first_device(d)->id;
 	failed.incarnation = first_device(d)->incarnation;
-	failed.reason = (char *)"I/O error";
+	failed.reason = (char *)reason;
 	req.r_case = PB__REQUEST__R_DEVICE_FAILED;
 	req.device_failed = &failed;
 	assert_int_equal(desk_ask(desk_servers[server_of(d, failed.device)].c, &req), 0);
+}
+
+static void report_failure(struct desk *d)
+{
+	report_reason(d, "I/O error");
+}
+
+static void a_refusal_replaces_an_earlier_failure(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	report_failure(&d);
+	d.c.st->system->features &= ~ASH_GATE_LABEL_WITNESSES;
+	report_reason(&d, ASH_METADATA_DAMAGED);
+	assert_string_equal(first_device(&d)->failure, "I/O error");
+	d.c.st->system->features |= ASH_GATE_LABEL_WITNESSES;
+	report_reason(&d, ASH_METADATA_DAMAGED);
+	assert_true(ash_device_is_damaged(first_device(&d)));
+	report_failure(&d);
+	assert_true(ash_device_is_damaged(first_device(&d)));
+	desk_close(&d);
 }
 
 static void a_disk_opened_before_the_upgrade_is_recorded_after_it(void **state)
@@ -103,6 +127,7 @@ static void a_schedule_needs_the_upgrade(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_refusal_replaces_an_earlier_failure),
 		cmocka_unit_test(a_disk_opened_before_the_upgrade_is_recorded_after_it),
 		cmocka_unit_test(a_failure_before_the_upgrade_adds_no_field),
 		cmocka_unit_test(a_schedule_needs_the_upgrade),

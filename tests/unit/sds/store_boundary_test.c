@@ -14,6 +14,7 @@
 
 static struct rig r;
 static struct sds_geo geo;
+static uint8_t discarded_byte;
 
 static uint64_t page_at(uint64_t ext)
 {
@@ -27,10 +28,11 @@ static uint64_t data_at(uint64_t ext, uint64_t block)
 
 static void discard(uint64_t from, uint64_t to)
 {
-	static const uint8_t zeros[ASH_BLOCK_BYTES];
+	uint8_t block[ASH_BLOCK_BYTES];
 
+	memset(block, discarded_byte, sizeof(block));
 	for (; from < to; from += ASH_BLOCK_BYTES)
-		simdisk_poke(r.disk, from, zeros);
+		simdisk_poke(r.disk, from, block);
 }
 
 static void restart(void)
@@ -44,6 +46,7 @@ static int start(void **state)
 {
 	begin(&r, false);
 	geo = r.store->label.geo;
+	discarded_byte = 0;
 	for (uint64_t chunk = 0; chunk < CHUNKS; chunk++) {
 		assert_int_equal(put(&r, chunk, 0, 2, 1), 0);
 		assert_int_equal(put(&r, chunk, 2, 1, 0), 0);
@@ -110,6 +113,27 @@ static void a_running_store_fails_before_it_serves_the_zeros(void **state)
 	assert_int_equal(rig_open(&r), -EBADMSG);
 }
 
+static void a_discard_that_reads_as_garbage_is_found_too(void **state)
+{
+	discarded_byte = 0xa5;
+	a_running_store_fails_before_it_serves_the_zeros(state);
+}
+
+static void the_first_open_after_an_upgrade_finds_it(void **state)
+{
+	r.store->label.has_marker = false;
+	assert_int_equal(open_after_discard(page_at(1), data_at(2, 0)), -EBADMSG);
+}
+
+static void a_block_of_a_write_back_cache_does_not_show_its_end(void **state)
+{
+	r.store->label.label.cache.binding = 1;
+	assert_int_equal(rig_close(&r), 0);
+	discard(page_at(0), data_at(0, 0));
+	discard(data_at(0, 1), data_at(1, 0));
+	assert_int_equal(rig_open(&r), -EBADMSG);
+}
+
 static void expect_unverified(uint64_t chunk)
 {
 	expect(&r, chunk, 0, 2, 1);
@@ -134,7 +158,7 @@ static void data_that_has_kept_its_page_fails_its_checksum(void **state)
 
 static void a_zeroed_page_or_marker_costs_nothing_else(void **state)
 {
-	uint64_t marker = sds_marker_offset(r.store);
+	uint64_t marker = sds_geo_marker_offset(&geo);
 
 	assert_int_equal(open_after_discard(marker, marker + ASH_BLOCK_BYTES), 0);
 	discard(page_at(1), page_at(2));
@@ -177,6 +201,9 @@ int main(int argc, char **argv)
 		TEST(an_earlier_crash_does_not_hide_it),
 		TEST(later_writes_do_not_hide_it),
 		TEST(a_running_store_fails_before_it_serves_the_zeros),
+		TEST(a_discard_that_reads_as_garbage_is_found_too),
+		TEST(the_first_open_after_an_upgrade_finds_it),
+		TEST(a_block_of_a_write_back_cache_does_not_show_its_end),
 		TEST(a_discard_of_pages_alone_leaves_blocks_unverified),
 		TEST(data_that_has_kept_its_page_fails_its_checksum),
 		TEST(a_zeroed_page_or_marker_costs_nothing_else),

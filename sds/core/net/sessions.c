@@ -290,7 +290,8 @@ void session_verified(struct sds_session *ses)
 {
 	leave_unverified(ses);
 	ses->conn->unverified = false;
-	lease_note_connection(ses->s);
+	if (!claim_is_probe(&ses->claim))
+		lease_note_connection(ses->s);
 	ses->s->network->auth.report_valid = false;
 }
 

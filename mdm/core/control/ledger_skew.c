@@ -59,6 +59,13 @@ static uint32_t replicas_on(const struct svc_dev *d)
 	       d->ledger.pgs[ASH_REPLICA_ABSENT];
 }
 
+/* Until then the others hold its replicas, which makes its shards look like their share. */
+static bool awaits_replicas(struct mdm_service *svc, const Pb__Pool *pool, const struct svc_dev *d)
+{
+	return pool->had_volume && (!replicas_on(d) || d->unsettled ||
+				    svc_pool(svc, pool->id)->work[SVC_REBALANCE].left);
+}
+
 /* It begins with a missing device, and lasts until the shards are wide and evenly spread again. */
 static bool is_skewed(struct mdm_service *svc, const Pb__Pool *pool, uint64_t per_replica)
 {
@@ -69,7 +76,7 @@ static bool is_skewed(struct mdm_service *svc, const Pb__Pool *pool, uint64_t pe
 
 		if (dev->pool != pool->id || !mdm_device_holds_shards(svc->st, dev) || dev->leaving)
 			continue;
-		if (!takes_shards(svc->st, pool, dev))
+		if (!takes_shards(svc->st, pool, dev) || (was && awaits_replicas(svc, pool, d)))
 			return true;
 		if (was && d->stats.shard_bytes >
 				   replicas_on(d) * per_replica + dev->capacity / 100 * EVEN_PCT)

@@ -378,6 +378,28 @@ static void a_new_leader_lets_the_spare_pay_for_narrow_chunks(void **state)
 	desk_close(&s.d);
 }
 
+static void the_skew_lasts_until_the_replicas_have_moved_back(void **state)
+{
+	const struct svc_dev *returned, *other;
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	seal_pool(&s)->rebuild_grace_ms = 1;
+	returned = svc_dev(s.d.svc, s.d.c.dev[0]);
+	other = svc_dev(s.d.svc, s.d.c.dev[1]);
+	seal_kill(&s, 0);
+	seal_pass(&s, 10000);
+	assert_int_equal(groups_naming(s.d.svc, returned->id), 0);
+	desk_servers[0].process += 50;
+	assert_int_equal(desk_register(&s.d, &desk_servers[0]), 0);
+	assert_int_equal(desk_open_device(&s.d, &desk_servers[0], returned->id, 2), 0);
+	for (unsigned ms = 0; ms < 120000 && other->ledger.replica_shard_bytes; ms += 100)
+		seal_pass(&s, 100);
+	assert_int_equal(other->ledger.replica_shard_bytes, 0);
+	assert_int_equal(groups_naming(s.d.svc, returned->id), groups_naming(s.d.svc, other->id));
+	desk_close(&s.d);
+}
+
 static void an_accepted_rollback_is_verified(void **state)
 {
 	COMMAND(cmd, c, AcceptRollback, ACCEPT_ROLLBACK, CMD_ACCEPT_ROLLBACK, accept_rollback);
@@ -538,6 +560,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(status_follows_the_shards_and_not_the_settings),
 		cmocka_unit_test(the_spare_pays_for_narrowing_only_after_a_failure),
 		cmocka_unit_test(a_new_leader_lets_the_spare_pay_for_narrow_chunks),
+		cmocka_unit_test(the_skew_lasts_until_the_replicas_have_moved_back),
 		cmocka_unit_test(an_accepted_rollback_is_verified),
 		cmocka_unit_test(a_cold_pool_keeps_its_devices),
 		cmocka_unit_test(a_cold_pool_is_as_large_as_its_shards_can_use),

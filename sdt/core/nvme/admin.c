@@ -153,8 +153,10 @@ int nvme_admin_execute(struct nvme_request *req)
 		return feature == HOST_IDENTIFIER ? get_host_identifier(req, ctrl)
 						  : get_feature(req, ctrl, feature);
 	case NVME_ASYNC_EVENT:
+		ctrl->started = true;
 		return await_event(req, ctrl);
 	case NVME_KEEP_ALIVE:
+		ctrl->started = true;
 		return NVME_OK;
 	default:
 		return NVME_INVALID_OPCODE;

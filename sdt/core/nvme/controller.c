@@ -10,6 +10,7 @@
 #define ID_NODE_SHIFT 10
 #define IDS_PER_NODE 1008u
 #define IDLE_DISCOVERY_MS 120000u
+#define NAMESPACE_START_MS 200u
 
 /* ------------------------------------------------------------ events */
 
@@ -234,6 +235,22 @@ static void on_unit_changed(struct sdt_conn *conn, struct sdt_unit *unit)
 		nvme_namespace_update(ctrl, unit->number);
 }
 
+/*
+ * When it reconnects, Linux 6.1 freezes the queue of each namespace in turn before it starts its
+ * keep-alives. With many namespaces, every attempt would expire.
+ */
+static uint64_t start_grace_ms(const struct nvme_controller *ctrl)
+{
+	uint64_t grace_ms = 0;
+
+	if (ctrl->started || !ctrl->target || !ctrl->target->is_group)
+		return 0;
+	for (const struct nvme_namespace *ns = nvme_namespace_next(ctrl, 0); ns;
+	     ns = nvme_namespace_next(ctrl, ns->id))
+		grace_ms += NAMESPACE_START_MS;
+	return grace_ms;
+}
+
 static void on_tick(struct sdt_conn *conn, uint64_t now_ms)
 {
 	struct nvme_controller *ctrl = administered(conn);
@@ -251,7 +268,8 @@ static void on_tick(struct sdt_conn *conn, uint64_t now_ms)
 		ctrl->heard_ms = now_ms;
 	ctrl->heard = false;
 	timeout_ms = ctrl->keep_alive_ms || ctrl->target ? ctrl->keep_alive_ms : IDLE_DISCOVERY_MS;
-	if (!timeout_ms || now_ms - ctrl->heard_ms <= timeout_ms)
+	if (!timeout_ms || now_ms - ctrl->heard_ms <= timeout_ms ||
+	    now_ms - ctrl->heard_ms <= timeout_ms + start_grace_ms(ctrl))
 		return;
 	sdt_log(conn->node, ASH_LOG_WARN, "event=sdt_keep_alive_expired initiator=%s peer=%s",
 		sdt_printable(conn->initiator, host, sizeof(host)), conn->peer_host);

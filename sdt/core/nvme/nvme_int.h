@@ -199,6 +199,7 @@ struct nvme_controller {
 	uint32_t keep_alive_ms;
 	uint64_t heard_ms;
 	bool heard;
+	bool started;	    /* the host has sent a Keep Alive or asked for events */
 	bool copies_across; /* the host has enabled copies between namespaces */
 
 	/* What the host is told. */

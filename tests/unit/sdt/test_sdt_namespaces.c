@@ -279,6 +279,18 @@ static void only_the_chosen_portals_connect(void **state)
 			 NVME_CONNECT_INVALID_HOST);
 }
 
+/* The timeout is 5 s, and each namespace adds 200 ms. */
+static void only_the_first_keep_alive_may_be_late(void **state)
+{
+	node_rig_advance(rig, 5400);
+	assert_int_equal(host_execute(&admin, COMMAND(.opcode = NVME_KEEP_ALIVE)), NVME_OK);
+	node_rig_advance(rig, 5400);
+	assert_null(admin.peer.conn);
+	reconnect(0);
+	node_rig_advance(rig, 5700);
+	assert_null(admin.peer.conn);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -293,6 +305,7 @@ int main(void)
 		TEST(a_copy_from_a_stalled_namespace_is_returned),
 		TEST(a_slow_namespace_leaves_buffers_for_the_others),
 		TEST(a_suspended_namespace_fails_its_commands),
+		TEST(only_the_first_keep_alive_may_be_late),
 		TEST(only_the_chosen_portals_connect),
 	};
 

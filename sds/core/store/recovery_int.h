@@ -59,6 +59,7 @@ struct sds_recovery {
 	} check; /* store_salvage.c, store_boundary.c */
 	struct {
 		bool has_marker;
+		bool probed;
 		bool reads_zeros;		    /* the lost marker does */
 		bool accepted;			    /* what a discard may have hit is marked bad */
 		uint64_t unknown[SDS_BITMAP_WORDS]; /* blocks of check.ext without a checksum */

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/base/bitmap.h"
+#include "common/base/crc.h"
 #include "common/base/log.h"
 #include "sds/core/store/recovery_int.h"
 
@@ -20,6 +21,11 @@ static bool is_zeros(const uint8_t *block)
 	static const uint8_t zeros[ASH_BLOCK_BYTES];
 
 	return !memcmp(block, zeros, sizeof(zeros));
+}
+
+static bool is_grown(const struct sds_store *s)
+{
+	return s->label.geo.csum_offset > s->label.geo.data_offset;
 }
 
 /* A clean line of a cache would hide what the disk has. */
@@ -69,6 +75,7 @@ static bool lacks_checksums(struct sds_store *s, uint32_t ext, const uint8_t *pa
 	    stored.chunk == e->chunk && stored.birth == e->birth)
 		memcpy(page.crc, stored.crc, sizeof(page.crc));
 	sds_sums_merge(s, &page, e->birth);
+	memcpy(s->recovery->check.crc, page.crc, sizeof(page.crc));
 	memset(s->recovery->boundary.unknown, 0, sizeof(s->recovery->boundary.unknown));
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
 		if (sds_entry_state(e, b) == ASH_BLK_DATA && !page.crc[b]) {
@@ -98,8 +105,7 @@ static void mark_bad(struct sds_store *s, uint32_t ext, unsigned block)
  */
 static bool shows_end(const struct sds_store *s, uint32_t ext)
 {
-	return !s->ext[ext].e.distrust && !s->label.label.cache.binding &&
-	       s->label.geo.csum_offset < s->label.geo.data_offset;
+	return !s->ext[ext].e.distrust && !s->label.label.cache.binding && !is_grown(s);
 }
 
 /*
@@ -142,6 +148,45 @@ static void data_read(struct ash_disk_op *d, int result)
 	}
 }
 
+static void probe_read(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d, result);
+	struct sds_recovery *r;
+
+	if (!s)
+		return;
+	r = s->recovery;
+	if (!result && !d->by_cache &&
+	    ash_crc32c(r->buf, ASH_BLOCK_BYTES) == r->check.crc[r->check.block]) {
+		r->check.done(s, 0);
+		return;
+	}
+	r->boundary.probed = true;
+	r->check.ext++;
+	read_pages(s);
+}
+
+/*
+ * A page that stands in for the marker may be the only damage. The first block that has a checksum
+ * tells. Return: it is being read.
+ */
+static bool probe(struct sds_store *s, uint32_t ext)
+{
+	struct sds_recovery *r = s->recovery;
+	const struct sds_entry *e = &s->ext[ext].e;
+
+	if (s->label.has_marker || r->boundary.probed || !(e->flags & SDS_EXT_USED) || e->distrust)
+		return false;
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
+		if (sds_entry_state(e, b) == ASH_BLK_DATA &&
+		    r->check.crc[b] != ash_crc32c_zero_block()) {
+			r->check.block = b;
+			submit(s, ASH_DISK_READ, sds_data_offset(s, ext, b), 1, probe_read);
+			return true;
+		}
+	return false;
+}
+
 static void pages_read(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = ended(d, result);
@@ -155,12 +200,17 @@ static void pages_read(struct ash_disk_op *d, int result)
 		read_pages(s);
 		return;
 	}
-	for (size_t i = 0; i < r->check.count; i++, r->check.ext++)
-		if (!result && lacks_checksums(s, r->check.ext, r->buf + i * ASH_BLOCK_BYTES)) {
+	for (size_t i = 0; i < r->check.count; i++, r->check.ext++) {
+		if (result)
+			continue;
+		if (lacks_checksums(s, r->check.ext, r->buf + i * ASH_BLOCK_BYTES)) {
 			submit(s, ASH_DISK_READ, sds_data_offset(s, r->check.ext, 0),
 			       ASH_CHUNK_BLOCKS, data_read);
 			return;
 		}
+		if (probe(s, r->check.ext))
+			return;
+	}
 	read_pages(s);
 }
 
@@ -210,10 +260,13 @@ static bool has_written_page(const struct sds_store *s, uint32_t ext)
 	return block < ASH_CHUNK_BLOCKS;
 }
 
-/* Until a disk has a marker, the page that is nearest to the data serves as one. 0: none. */
+/*
+ * Until a disk has a marker, the page that is nearest to the data stands in. A grown disk needs
+ * none, because the digest has verified the table between the two areas. 0: none.
+ */
 static uint64_t marker_place(const struct sds_store *s)
 {
-	uint32_t end = s->high;
+	uint32_t end = is_grown(s) ? 0 : s->high;
 
 	if (s->label.has_marker)
 		return sds_geo_marker_offset(&s->label.geo);

@@ -125,6 +125,13 @@ static void the_first_open_after_an_upgrade_finds_it(void **state)
 	assert_int_equal(open_after_discard(page_at(1), data_at(2, 0)), -EBADMSG);
 }
 
+static void that_open_tolerates_one_damaged_page(void **state)
+{
+	r.store->label.has_marker = false;
+	discarded_byte = 0xa5;
+	assert_int_equal(open_after_discard(page_at(CHUNKS - 1), page_at(CHUNKS)), 0);
+}
+
 static void a_block_of_a_write_back_cache_does_not_show_its_end(void **state)
 {
 	r.store->label.label.cache.binding = 1;
@@ -203,6 +210,7 @@ int main(int argc, char **argv)
 		TEST(a_running_store_fails_before_it_serves_the_zeros),
 		TEST(a_discard_that_reads_as_garbage_is_found_too),
 		TEST(the_first_open_after_an_upgrade_finds_it),
+		TEST(that_open_tolerates_one_damaged_page),
 		TEST(a_block_of_a_write_back_cache_does_not_show_its_end),
 		TEST(a_discard_of_pages_alone_leaves_blocks_unverified),
 		TEST(data_that_has_kept_its_page_fails_its_checksum),

@@ -74,8 +74,8 @@ static void assert_majority(const struct world *w)
 
 static void start(struct world *w, unsigned members)
 {
-	uint64_t ids[5];
-	unsigned machine[5];
+	uint64_t ids[5] = {0};
+	unsigned machine[5] = {0};
 
 	memset(w, 0, sizeof(*w));
 	new_system(&w->c);

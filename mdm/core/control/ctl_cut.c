@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Moves cuts through their phases as the SDSs confirm them, and retries abandoned ones. */
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/access/access.h"
@@ -54,6 +55,7 @@ static void propose(struct mdm_service *svc, struct cut_job *job, Pb__Command *c
 	uint64_t *request = ash_xcalloc(1, sizeof(*request));
 	struct mdm_principal by = job->by;
 
+	ASH_ASSERT_SLOW(!job->in_flight);
 	*request = job->request;
 	job->in_flight = true;
 	by.audited &= cmd == job->cmd;
@@ -101,6 +103,24 @@ static bool handover_pending(const struct mdm_state *st, const Pb__Cut *cut)
 	return false;
 }
 
+static bool replicas_have_confirmed(struct mdm_service *svc, const Pb__Cut *cut,
+				    const struct mdm_rows *rows)
+{
+	for (const struct mdm_row *row = rows->row; row < rows->row + rows->pg_count; row++)
+		for (unsigned i = 0; i < row->replicas; i++) {
+			uint64_t sds = mdm_device(svc->st, row->replica[i].device)->sds;
+			const Pb__CutReport *report;
+
+			if (row->replica[i].state != ASH_REPLICA_IN_SYNC ||
+			    !mdm_sds(svc->st, sds)->up)
+				continue;
+			report = ash_htab_get(&snapshots_report(svc, sds)->cuts, cut->id);
+			if (!report || report->failed || report->phase != cut->phase)
+				return false;
+		}
+	return true;
+}
+
 static void advance(struct mdm_service *svc, struct cut_job *job, const Pb__Cut *cut)
 {
 	uint64_t waited_ms = (svc_now(svc) - job->phase_ns) / SVC_MS;
@@ -128,6 +148,9 @@ static void advance(struct mdm_service *svc, struct cut_job *job, const Pb__Cut 
 		step.phase = PB__CUT_PHASE__CUT_ABANDON;
 		step.reason = err.message;
 	}
+	for (size_t i = 0; i < cut->n_pools && !ash_failed(&err); i++)
+		ASH_ASSERT_SLOW(
+			replicas_have_confirmed(svc, cut, mdm_rows(svc->st, cut->pools[i])));
 	propose(svc, job, &cmd);
 }
 

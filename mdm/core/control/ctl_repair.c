@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/repair_int.h"
@@ -57,6 +58,7 @@ void repair_add(struct repair *r, const struct mdm_rows *rows, uint32_t pg, Pb__
 	Pb__PgChange *c = &r->change[r->n];
 	const Pb__Device *dev = mdm_device(r->svc->st, device);
 
+	assert(r->n < REPAIR_BATCH_MAX && pg < rows->pg_count);
 	pb__pg_change__init(c);
 	c->action = action;
 	c->pool = rows->pool;

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/map/thresholds.h"
@@ -626,6 +627,7 @@ bool ledger_fits(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool
 	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
 	struct ash_error err;
 
+	assert(!p->assumed);
 	p->assumed = unseen;
 	err = admit_in(svc, cmd, pool);
 	p->assumed = 0;

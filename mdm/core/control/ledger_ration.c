@@ -126,6 +126,7 @@ static void grant(struct mdm_service *svc, const Pb__Pool *pool, bool answered, 
 	if (r->rounds < COUNTED && has_migration(svc->st, pool->id))
 		r->extents = 0;
 	assert(!r->full || !r->extents);
+	assert(r->extents * spenders * ASH_CHUNK_BYTES <= room);
 	r->granted[0] += r->extents * spenders * ASH_CHUNK_BYTES;
 	svc_trace(svc, ASH_LOG_DEBUG, "event=allowance pool=%s extents=%llu room=%llu full=%d",
 		  pool->name, (unsigned long long)r->extents, (unsigned long long)room, r->full);
@@ -164,6 +165,7 @@ void ledger_begin_round(struct mdm_service *svc, uint64_t now)
 	struct svc_ledger *l = &svc->ledger;
 	bool answered = is_answered(svc), any = false;
 
+	assert(l->known && !svc->taking_room);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		struct ledger_ration *r = ration_of(svc, pool->id);
 

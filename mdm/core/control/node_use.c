@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/map/map.h"
 
@@ -51,6 +52,7 @@ static void add_basis(struct use_basis *sum, const struct use_basis *b)
 
 static void subtract_basis(struct use_basis *sum, const struct use_basis *b)
 {
+	assert(sum->share >= b->share);
 	sum->share -= b->share;
 	sum->bytes -= b->bytes;
 	sum->arrived -= b->arrived;

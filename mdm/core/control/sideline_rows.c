@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* What each PG does about a sidelined device. tests/model/sideline.pml models the conditions. */
+#include "common/base/check.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/sideline.h"
@@ -157,6 +158,19 @@ static bool may_drop(const struct repair *r, const struct mdm_row *row, uint64_t
 	       stand_ins_are_heard(r, row);
 }
 
+/* The replicas besides @device's that this leader knows to be current, intact and reachable. */
+static unsigned count_trusted(const struct repair *r, const struct mdm_row *row, uint64_t device)
+{
+	unsigned count = 0;
+
+	EACH_REPLICA(row, c)
+		count += c->device != device && c->state == ASH_REPLICA_IN_SYNC &&
+			 !health_is_damaged(r->svc, c->device, pg_of(r, row)) &&
+			 svc_dev(r->svc, c->device)->reported &&
+			 !svc_is_silent(r->svc, device_of(r, c->device)->sds);
+	return count;
+}
+
 static bool can_resync(const struct repair *r, const struct mdm_row *row,
 		       const struct mdm_replica *c)
 {
@@ -213,6 +227,7 @@ bool sideline_row(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 			if (stop_building(r, rows, pg, c))
 				return true;
 		} else if (may_drop(r, row, c->device)) {
+			ASH_ASSERT_SLOW(count_trusted(r, row, c->device) >= 2);
 			repair_add(r, rows, pg, PB__PG_ACTION__PG_DROP, c->device);
 			return true;
 		}

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "sds/core/shard/shard_int.h"
 
@@ -82,6 +83,8 @@ static void task_start(struct shard_task *t, int (*advance)(struct shard_task *t
 		task_wake(t);
 }
 
+static int advance_read(struct shard_task *t);
+
 static void task_finish(struct shard_task *t)
 {
 	struct shard_request *request = t->request;
@@ -89,6 +92,8 @@ static void task_finish(struct shard_task *t)
 	int status = t->status;
 
 	assert(request->task == t);
+	ASH_ASSERT_SLOW(status != -ENOTRECOVERABLE || t->advance != advance_read || !t->damaged ||
+			t->stripes.begun);
 	request->destroyed = t->destroyed;
 	request->failed = t->failed;
 	request->useless = shard_all(&t->stub) & ~t->stripes.alive;

@@ -391,6 +391,15 @@ static bool block_kept(struct sds_store *s)
 	return s->j.durable >= s->ck.target;
 }
 
+/* Whether a page has checksums that only the journal before @seq holds. */
+static bool has_unsaved_sums(const struct sds_store *s, uint64_t seq)
+{
+	ash_list_each(l, &s->pages.unsaved)
+		if (ash_container_of(l, struct sds_page, unsaved)->sums_seq < seq)
+			return true;
+	return false;
+}
+
 void sds_ckpt_start(struct sds_store *s, uint64_t target)
 {
 	struct sds_ckpt *ck = &s->ck;
@@ -437,6 +446,7 @@ void sds_ckpt_run(struct sds_store *s)
 		ASH_ASSERT_RULE(TAIL_MOVE, !ck->writing && sds_flush_passed(s, ck->flush_ticket));
 		assert(ash_list_empty(&s->al.age) ||
 		       ash_list_first(&s->al.age, struct sds_slot, age)->age_seq >= ck->target);
+		ASH_ASSERT_SLOW(!has_unsaved_sums(s, ck->target));
 		j->tail = ck->target;
 		j->force = true;
 		ck->moved = true;

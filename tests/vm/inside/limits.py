@@ -118,14 +118,10 @@ class Limits:
 
 class Many(client.Case):
     def each_gets_it(self, load, per_s, what):
-        """No measurement may exceed a limit. One that falls short is repeated, because the host may have been busy."""
-        def all_get_it():
-            got = sorted(100 * r / per_s for r in load.rates(60).values())
-            print(f"{what}: {got[0]:.1f} % to {got[-1]:.1f} % of it", flush=True)
-            self.assertLessEqual(got[-1], 105, got)
-            return got[0] >= 95
         load.measure(5)
-        wait_until("every device to get its limit", 240, all_get_it)
+        got = sorted(100 * r / per_s for r in load.rates(60).values())
+        print(f"{what}: {got[0]:.1f} % to {got[-1]:.1f} % of it", flush=True)
+        self.assertTrue(95 <= got[0] and got[-1] <= 105, got)
 
     def test_each_of_thirty_gets_its_limit(self):
         names = [f"v{i}" for i in range(30)]

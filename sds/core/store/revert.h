@@ -18,6 +18,8 @@ void sds_label_begin(struct sds_store *s);
 void sds_revert_adopt_page(struct sds_store *s, uint32_t ext, uint64_t seq);
 /* A page that should exist was not found in its place. */
 void sds_revert_note_lost_page(struct sds_store *s);
+/* Until the marker has been read, a page write could hide a discard from the next open. */
+bool sds_revert_holds_pages(const struct sds_store *s);
 /* Return: the read has been queued, and sds_read_page_ready() follows. */
 bool sds_revert_holds_read(struct sds_store *s, struct sds_store_op *op);
 void sds_revert_run(struct sds_store *s);

@@ -61,25 +61,36 @@ void sds_store_accept_discard(struct sds_store *s)
 	s->recovery->boundary.accepted = true;
 }
 
-/* Notes the extent's data blocks that have no checksum at all. Return: there is one. */
+/* The journal has all the checksums of a newer chunk, except those of the last second. */
+static bool must_have_page(const struct sds_store *s, uint32_t ext)
+{
+	const struct sds_entry *e = &s->ext[ext].e;
+
+	return !e->distrust || sds_sums_page_seq(s, ext) || e->birth < s->recovery->tail;
+}
+
+/* Notes the data blocks whose only checksum was lost with the page. Return: there is one. */
 static bool lacks_checksums(struct sds_store *s, uint32_t ext, const uint8_t *page_block)
 {
 	const struct sds_entry *e = &s->ext[ext].e;
+	struct sds_recovery *r = s->recovery;
 	struct sds_page page = {.ext = ext};
 	struct sds_csum stored;
 	bool any = false;
 
-	if (!(e->flags & SDS_EXT_USED))
+	memset(r->check.crc, 0, sizeof(r->check.crc));
+	if (!(e->flags & SDS_EXT_USED) || !must_have_page(s, ext))
 		return false;
-	if (!sds_csum_decode(page_block, &stored) && stored.node == e->node &&
-	    stored.chunk == e->chunk && stored.birth == e->birth)
-		memcpy(page.crc, stored.crc, sizeof(page.crc));
+	if (!sds_csum_decode(page_block, &stored)) {
+		if (stored.node == e->node && stored.chunk == e->chunk && stored.birth == e->birth)
+			memcpy(r->check.crc, stored.crc, sizeof(stored.crc));
+		return false;
+	}
 	sds_sums_merge(s, &page, e->birth);
-	memcpy(s->recovery->check.crc, page.crc, sizeof(page.crc));
-	memset(s->recovery->boundary.unknown, 0, sizeof(s->recovery->boundary.unknown));
+	memset(r->boundary.unknown, 0, sizeof(r->boundary.unknown));
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
 		if (sds_entry_state(e, b) == ASH_BLK_DATA && !page.crc[b]) {
-			ash_bit_set(s->recovery->boundary.unknown, b);
+			ash_bit_set(r->boundary.unknown, b);
 			any = true;
 		}
 	return any;
@@ -178,7 +189,7 @@ static bool probe(struct sds_store *s, uint32_t ext)
 	if (s->label.has_marker || r->boundary.probed || !(e->flags & SDS_EXT_USED) || e->distrust)
 		return false;
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
-		if (sds_entry_state(e, b) == ASH_BLK_DATA &&
+		if (sds_entry_state(e, b) == ASH_BLK_DATA && r->check.crc[b] &&
 		    r->check.crc[b] != ash_crc32c_zero_block()) {
 			r->check.block = b;
 			submit(s, ASH_DISK_READ, sds_data_offset(s, ext, b), 1, probe_read);

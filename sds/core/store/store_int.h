@@ -619,6 +619,7 @@ struct sds_revert_check {
 	uint64_t wanted, started, passed;
 	uint64_t label_seq; /* the least that the read in flight may find */
 	bool in_flight;
+	bool reading_marker;
 	bool marker_wanted; /* the next check reads the boundary marker first */
 	struct sds_io io;
 	struct sds_queue readers;

@@ -34,6 +34,11 @@ void sds_revert_note_lost_page(struct sds_store *s)
 	sds_kick(s);
 }
 
+bool sds_revert_holds_pages(const struct sds_store *s)
+{
+	return (s->revert.marker_wanted || s->revert.reading_marker) && !s->failed;
+}
+
 bool sds_revert_holds_read(struct sds_store *s, struct sds_store_op *op)
 {
 	if (sds_opx(op)->page->label_check <= s->revert.passed || s->failed)
@@ -105,6 +110,7 @@ static void marker_read(struct ash_disk_op *d, int result)
 
 	if (sds_io_end(s, &s->revert.io))
 		return;
+	s->revert.reading_marker = false;
 	if (!result && !sds_is_marker(label_block(s)))
 		sds_fail(s, -EBADMSG, "boundary marker");
 	read_label(s);
@@ -119,11 +125,12 @@ void sds_revert_run(struct sds_store *s)
 		return;
 	check->started++;
 	check->in_flight = true;
-	if (check->marker_wanted)
+	check->reading_marker = check->marker_wanted;
+	check->marker_wanted = false;
+	if (check->reading_marker)
 		read_block(s, sds_geo_marker_offset(&s->label.geo), marker_read);
 	else
 		read_label(s);
-	check->marker_wanted = false;
 }
 
 void sds_revert_fail(struct sds_store *s)

@@ -256,7 +256,7 @@ static void read_for_write_done(struct ash_disk_op *d, int result)
 
 	if (sds_io_end(s, &span->io))
 		return;
-	if (span_loaded(s, span, result)) {
+	if (span_loaded(s, span, result) || sds_revert_holds_pages(s)) {
 		retry_singly(s, span);
 		span_end(s, span);
 	} else {
@@ -343,6 +343,8 @@ void sds_spans_run(struct sds_store *s)
 		      (s->q_seal.head && !ash_list_empty(&p->unjournalled));
 	uint32_t most = urgent ? SDS_SPANS : background_window(s);
 
+	if (sds_revert_holds_pages(s))
+		return;
 	while (p->spans_busy < most && !ash_list_empty(&p->write_queue)) {
 		const struct sds_page *head =
 			ash_list_first(&p->write_queue, struct sds_page, write_queue);

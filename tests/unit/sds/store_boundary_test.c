@@ -174,6 +174,27 @@ static void a_zeroed_page_or_marker_costs_nothing_else(void **state)
 	assert_false(r.op.unknown);
 }
 
+static void a_damaged_marker_does_not_refuse_the_last_writes_before_a_crash(void **state)
+{
+	restart();
+	assert_int_equal(put(&r, 0, 9, 1, 0), 0);
+	assert_int_equal(put(&r, CHUNKS, 0, 1, 0), 0);
+	rig_kill(&r);
+	discarded_byte = 0xa5;
+	discard(data_at(0, 0) - ASH_BLOCK_BYTES, data_at(0, 0));
+	assert_int_equal(rig_open(&r), 0);
+}
+
+static void a_page_write_does_not_hide_the_discard(void **state)
+{
+	restart();
+	discard(page_at(0), data_at(CHUNKS, 0));
+	for (uint64_t chunk = 0; chunk < CHUNKS; chunk++)
+		put(&r, chunk, 5, 1, 7); /* the store fails at its first eviction */
+	assert_int_equal(rig_close(&r), -EBADMSG);
+	assert_int_equal(rig_open(&r), -EBADMSG);
+}
+
 static void a_disk_of_an_older_release_gains_the_marker(void **state)
 {
 	r.store->label.has_marker = false;
@@ -215,6 +236,8 @@ int main(int argc, char **argv)
 		TEST(a_discard_of_pages_alone_leaves_blocks_unverified),
 		TEST(data_that_has_kept_its_page_fails_its_checksum),
 		TEST(a_zeroed_page_or_marker_costs_nothing_else),
+		TEST(a_damaged_marker_does_not_refuse_the_last_writes_before_a_crash),
+		TEST(a_page_write_does_not_hide_the_discard),
 		TEST(a_disk_of_an_older_release_gains_the_marker),
 		TEST(the_override_loses_only_what_was_discarded),
 	};

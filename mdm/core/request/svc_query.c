@@ -392,6 +392,9 @@ static void add_servers(struct report *r)
 		if (leave_held_up(r->svc, dev)) {
 			describe_held_removal(st, dev, health, sizeof(health));
 			what = health;
+		} else if (ash_device_is_damaged(dev) && dev->rollback_accepted) {
+			what = "has failed: " ASH_METADATA_DAMAGED ", and a salvage was ordered; "
+			       "the log of its SDS shows the progress";
 		} else if (ash_device_is_damaged(dev) && mdm_describe_recovery(st, dev, ways)) {
 			snprintf(health, sizeof(health),
 				 "has failed: " ASH_METADATA_DAMAGED

@@ -163,6 +163,8 @@ struct ash_error ledger_confirm(struct mdm_service *svc, const Pb__Command *cmd,
 bool ledger_round_is_due(struct mdm_service *svc, uint64_t now);
 /* The charges must be up to date. */
 void ledger_begin_round(struct mdm_service *svc, uint64_t now);
+/* Instead, if none is due: records that the current map needs no rationing, if that is so. */
+void ledger_skip_round(struct mdm_service *svc, uint64_t now);
 /* Adds the allowances of @domain's pools. The caller calls ledger_free_round(). */
 void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heartbeat *beat,
 		       Pb__HeartbeatReply *reply);

@@ -163,6 +163,7 @@ static void find_room(struct mdm_service *svc, const Pb__Pool *pool, struct ledg
 /*
  * The devices' limits add up to the capacity, and so suffice while every device is within its
  * own. A thick volume or a large replica can take one beyond it, and moves change the limits.
+ * What is written while a replica is absent counts against no limit until that replica returns.
  */
 static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool)
 {
@@ -178,7 +179,10 @@ static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool)
 		if (dev->pool == pool->id && d->ledger.pgs[ASH_REPLICA_BUILDING] && d->reported &&
 		    !d->stats.listed_round)
 			return false;
-		if (dev->pool != pool->id || !d->ledger.pgs[ASH_REPLICA_IN_SYNC])
+		if (dev->pool != pool->id)
+			continue;
+		raised |= d->unsettled;
+		if (!d->ledger.pgs[ASH_REPLICA_IN_SYNC])
 			continue;
 		raised |= d->ledger.replica_bytes != 0;
 		uneven |= d->stats.free < d->stats.kept;
@@ -306,6 +310,17 @@ static void limit_devices(struct mdm_service *svc, const Pb__Pool *pool)
 	ledger_limit_shards(svc, pool, &limits);
 }
 
+/* The devices because of which is_overdrawn() may hold whatever their usage. */
+static size_t count_irregular(struct mdm_service *svc)
+{
+	size_t count = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		count += svc_dev(svc, dev->id)->unsettled ||
+			 svc_dev(svc, dev->id)->ledger.replica_bytes;
+	return count;
+}
+
 static bool all_reported(struct mdm_service *svc)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
@@ -321,7 +336,7 @@ static bool all_reported(struct mdm_service *svc)
 void ledger_tick(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_ledger *l = &svc->ledger;
-	size_t migrations = 0, silent = 0;
+	size_t migrations = 0, silent = 0, irregular;
 
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 		silent += svc_is_silent(svc, sds->id);
@@ -338,6 +353,9 @@ void ledger_tick(struct mdm_service *svc, uint64_t now)
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (!pool->table)
 			limit_devices(svc, pool);
+	irregular = count_irregular(svc);
+	l->stale |= irregular > l->irregular_devices;
+	l->irregular_devices = irregular;
 	if (now < l->charges_ns && l->known && !l->stale)
 		return;
 	l->stale = false;
@@ -348,6 +366,8 @@ void ledger_tick(struct mdm_service *svc, uint64_t now)
 	/* In the same tick in which a new leader stops saying `incoming_unknown`. */
 	if (ledger_round_is_due(svc, now))
 		ledger_begin_round(svc, now);
+	else
+		ledger_skip_round(svc, now);
 }
 
 uint32_t ledger_unreported_pgs(const struct svc_dev *d)

@@ -117,6 +117,10 @@ static void grant(struct mdm_service *svc, const Pb__Pool *pool, bool answered, 
 	}
 	/* A pool with too few fault units has no capacity, but takes writes. */
 	room = p->capacity ? p->room - MIN(p->room, r->converting) : UNBOUNDED / 8;
+	/* A returning replica can take its device beyond its limit, which only later reports show.
+	 */
+	if (p->overdrawn)
+		r->until_rounds = MAX(r->until_rounds, r->rounds + COUNTED);
 	r->on = true;
 	r->capped = now < r->awaited_ns;
 	/* r->converting and the strays may delay writes, but must not fail them. */
@@ -190,6 +194,16 @@ void ledger_begin_round(struct mdm_service *svc, uint64_t now)
 	l->hurry = false;
 }
 
+void ledger_skip_round(struct mdm_service *svc, uint64_t now)
+{
+	if (svc->ledger.round || !svc->ledger.known)
+		return;
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (is_wanted(svc, pool, now))
+			return;
+	svc->ledger.round_version = svc->st->version;
+}
+
 static Pb__Allowance *new_allowance(struct mdm_service *svc, uint64_t pool)
 {
 	const struct ledger_ration *r = ration_of(svc, pool);
@@ -235,7 +249,10 @@ void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heart
 {
 	const struct svc_ledger *l = &svc->ledger;
 
-	if (!l->round || !beat->n_devices || !beat->devices[0]->listed_round)
+	if (!beat->n_devices || !beat->devices[0]->listed_round)
+		return;
+	reply->round_version = l->round_version;
+	if (!l->round)
 		return;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		const struct ledger_ration *r = ration_of(svc, pool->id);
@@ -252,7 +269,6 @@ void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heart
 	if (!reply->n_allowances)
 		return;
 	reply->round = l->round;
-	reply->round_version = l->round_version;
 	reply->list_nodes |= l->hurry;
 }
 

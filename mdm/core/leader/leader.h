@@ -198,10 +198,11 @@ struct ledger_pool {
 
 struct svc_ledger {
 	uint64_t round, answered_round; /* named by when they began; 0 = none */
-	uint64_t round_version;		/* of the map then */
+	uint64_t round_version;		/* of the map then, or when no round was needed */
 	bool hurry;			/* a command waits for the round */
 	uint64_t limits_ns, charges_ns; /* next updates */
 	size_t migrations, silent_sdss; /* at the last one */
+	size_t irregular_devices;	/* likewise */
 	bool stale;			/* an admitted command was applied since */
 	bool known;			/* all SDSs have reported to this leader */
 };

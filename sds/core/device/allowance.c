@@ -24,6 +24,7 @@ struct allowance {
 struct sds_allowances {
 	uint64_t round, version; /* see pb.HeartbeatReply */
 	uint64_t rounds;	 /* that were seen */
+	uint64_t assessed;	 /* the latest round_version, also without a round */
 	uint64_t heard_ns;
 	bool answered, awaited;
 	struct allowance_request last; /* that was counted */
@@ -105,7 +106,30 @@ void allowance_update(struct sds *s, const Pb__HeartbeatReply *reply)
 		s->allowances = ash_xcalloc(1, sizeof(*s->allowances));
 	if (!reply->incoming_unknown && reply->round != s->allowances->round)
 		begin_round(s, reply);
+	if (!reply->incoming_unknown)
+		s->allowances->assessed = reply->round_version;
 	s->allowances->heard_ns = s->port->turn_ns;
+}
+
+static const struct allowance *own_allowance(const struct sds_dev *dev)
+{
+	const struct sds_allowances *all = dev->s->allowances;
+
+	for (size_t i = 0; all && i < all->count; i++)
+		if (all->pool[i].pool == dev->label.pool)
+			return &all->pool[i];
+	return NULL;
+}
+
+/*
+ * The devices' limits bound a pool's data only while each chunk takes all its replicas. The ledger
+ * rations a pool that lacks some, but may not have noticed yet.
+ */
+static bool escapes_limits(const struct sds_dev *dev, const struct allowance_request *req)
+{
+	const struct sds_allowances *all = dev->s->allowances;
+
+	return req->missing && all->assessed && req->gen > all->assessed && !own_allowance(dev);
 }
 
 static bool is_charged(const struct allowance *a, const struct sds_dev *dev,
@@ -140,7 +164,11 @@ uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req
 {
 	struct sds_allowances *all = dev->s->allowances;
 
-	if (!all || !all->count || dev->s->port->turn_ns >= all->heard_ns + LEADERLESS_MS * MS)
+	if (!all || dev->s->port->turn_ns >= all->heard_ns + LEADERLESS_MS * MS)
+		return ASH_ST_OK;
+	if (escapes_limits(dev, req) && !space_defer(dev, req->missing, req->gen))
+		return ASH_ST_RETRY;
+	if (!all->count)
 		return ASH_ST_OK;
 	if (all->last.layer == req->layer && all->last.chunk == req->chunk)
 		return ASH_ST_OK; /* concurrent writes to a new chunk share its extent */
@@ -166,12 +194,9 @@ void allowance_return(struct sds_dev *dev, uint64_t layer, uint64_t chunk)
 
 bool allowance_is_full(const struct sds_dev *dev)
 {
-	const struct sds_allowances *all = dev->s->allowances;
+	const struct allowance *a = own_allowance(dev);
 
-	for (size_t i = 0; all && i < all->count; i++)
-		if (all->pool[i].pool == dev->label.pool)
-			return all->pool[i].full;
-	return false;
+	return a && a->full;
 }
 
 /* An answer also says that the stores withhold what the round's map has promised. */

@@ -84,7 +84,10 @@ struct dev_space {
 	uint64_t unwritten_before; /* @unwritten_new at the previous look */
 	uint64_t early, early_ns; /* taken by new replicas without a limit per replica; when last */
 	uint64_t strays;	  /* estimate of what replicas that have left still occupy */
-	bool swept;		  /* it was searched for strays since it was opened */
+	/* Extents that missing replicas of its PGs would have taken, since that version of the map.
+	 */
+	uint64_t deferred, deferred_version;
+	bool swept; /* it was searched for strays since it was opened */
 };
 
 struct sds_dev {
@@ -250,11 +253,18 @@ void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats);
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply);
 /* Pure. Extents of a device that are the pool's spare. */
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct);
+/*
+ * Withholds the @extents that replicas missing since map @version will need, until the ledger has
+ * assessed that version. Return: false if the device has too little room for that.
+ */
+bool space_defer(struct sds_dev *dev, unsigned extents, uint64_t version);
 
 /* allowance.c: what primaries may allocate for thin volumes in a pool that the MDM rations */
 struct allowance_request {
 	uint64_t vtree, layer, chunk;
 	bool above_stub;
+	unsigned missing; /* replicas of the chunk's PG that are not in sync */
+	uint64_t gen;	  /* of its row */
 };
 
 void allowance_update(struct sds *s, const Pb__HeartbeatReply *reply);

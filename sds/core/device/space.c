@@ -23,6 +23,7 @@
 #define GAP_FACTOR 200 /* early looks are this many times their cost apart */
 
 #define LEDGER_LAG_MS 2000 /* until the ledger's limits reflect a rebuild */
+#define DEFERRED_PART 8	   /* of a device's room for thin writes that space_defer() may withhold */
 
 /* In a pool that seals, of each device and beyond what is kept: */
 #define SEAL_MARGIN_PCT 3   /* new chunks leave this much to overwrites of sealed ones */
@@ -105,6 +106,8 @@ void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply)
 		space->shard_limit_bytes = entry->shard_limit_bytes;
 		space->strict = entry->strict;
 		space->absent = entry->absent_replicas;
+		if (!reply->round_version || reply->round_version >= space->deferred_version)
+			space->deferred = 0;
 	}
 }
 
@@ -158,7 +161,7 @@ uint64_t space_floor(void *arg, enum sds_space_class class)
 	uint64_t spare = extents - limit, moving = space_spare(extents, 0);
 	uint64_t kept = MAX(spare, margin) + dev->space.incoming;
 	uint64_t sealing = pool && pool->sealing.data_shards ? extents : 0;
-	uint64_t thin = kept + howmany(sealing * SEAL_MARGIN_PCT, 100);
+	uint64_t thin = kept + howmany(sealing * SEAL_MARGIN_PCT, 100) + dev->space.deferred;
 
 	assert(limit <= extents);
 	switch (class) {
@@ -183,13 +186,31 @@ uint64_t space_floor(void *arg, enum sds_space_class class)
 	return 0;
 }
 
-bool space_admits(const struct sds_dev *dev, enum sds_space_class class)
+static uint64_t room_for(const struct sds_dev *dev, enum sds_space_class class)
 {
 	struct sds_store_stats st;
+	uint64_t taken;
 
 	sds_store_stats(dev->store, &st);
-	return st.used + st.retired + st.mark_tables + sds_store_floor(dev->store, class) <
-	       st.extents;
+	taken = st.used + st.retired + st.mark_tables + sds_store_floor(dev->store, class);
+	return st.extents - MIN(st.extents, taken);
+}
+
+bool space_admits(const struct sds_dev *dev, enum sds_space_class class)
+{
+	return room_for(dev, class);
+}
+
+bool space_defer(struct sds_dev *dev, unsigned extents, uint64_t version)
+{
+	struct dev_space *space = &dev->space;
+
+	if ((space->deferred + extents) * DEFERRED_PART > room_for(dev, SDS_SPACE_THIN))
+		return false;
+	if (!space->deferred)
+		space->deferred_version = version;
+	space->deferred += extents;
+	return true;
 }
 
 /* A failed device is rebuilt at once, before the ledger's limits can have arrived. */

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/crc.h"
@@ -506,9 +507,13 @@ static uint16_t take_allowance(const struct sds_op *op)
 	const struct ash_map_volume *vol =
 		op->ses ? ash_map_volume_by_node(op->s->map, op->h.node) : NULL;
 	struct allowance_request req = {.layer = op_layer(op), .chunk = op->chunk};
+	unsigned replicas;
 
 	if (!vol || !vol->thin)
 		return ASH_ST_OK;
+	replicas = pg_replicas(op->pg);
+	req.missing = replicas - MIN(replicas, pg_in_sync(&op->pg->row));
+	req.gen = op->pg->row.gen;
 	req.vtree = vol->vtree;
 	req.above_stub = sds_store_has_stubs(op->dev->store) &&
 			 sds_store_stub(op->dev->store, req.layer, req.chunk, NULL);

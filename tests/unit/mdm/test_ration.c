@@ -263,6 +263,30 @@ static void a_late_round_does_not_delay_the_rationing_of_another_pool(void **sta
 	desk_close(&s.d);
 }
 
+static void a_pool_is_rationed_while_a_working_device_has_an_absent_replica(void **state)
+{
+	const struct mdm_row *first;
+	struct seal_desk s;
+	bool applied;
+
+	seal_open(&s, SERVERS);
+	report_replicas(&s, 400, 84, 0);
+	pass(&s, 2000, 0);
+	assert_int_equal(told(0)->n_allowances, 0);
+	assert_int_equal(told(0)->round_version, s.d.c.st->version);
+	first = row(&s.d, 0);
+	report(&s.d, &desk_servers[server_of(&s.d, first->replica[first->primary - 1].device)],
+	       PB__PG_ACTION__PG_DROP, 0, first->replica[2 - first->primary].device, &applied);
+	assert_true(applied);
+	for (unsigned ms = 0; ms < 900 && told(0)->round_version < first->gen; ms += 100)
+		pass(&s, 100, 0);
+	assert_true(told(0)->round_version >= first->gen);
+	assert_int_equal(told(0)->n_allowances, 1);
+	pass(&s, 6000, 0);
+	assert_int_equal(told(0)->n_allowances, 0);
+	desk_close(&s.d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -276,6 +300,7 @@ int main(void)
 		cmocka_unit_test(a_rebuild_does_not_change_the_usage_however_late_the_reports),
 		cmocka_unit_test(strays_delay_thin_writes_but_do_not_fail_them),
 		cmocka_unit_test(a_late_round_does_not_delay_the_rationing_of_another_pool),
+		cmocka_unit_test(a_pool_is_rationed_while_a_working_device_has_an_absent_replica),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

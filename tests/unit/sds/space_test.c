@@ -284,6 +284,45 @@ static void growth_since_the_counted_report_is_already_spent(void **state)
 	side_free(x);
 }
 
+static void hear_assessment(struct side *x, uint64_t version)
+{
+	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
+
+	reply.registered = true;
+	reply.round_version = version;
+	space_set_incoming(&x->s, &reply);
+	allowance_update(&x->s, &reply);
+}
+
+static void a_missing_replica_is_charged_to_the_primary_until_the_ledger_knows(void **state)
+{
+	struct allowance_request req = {.layer = NODE, .missing = 1, .gen = 7};
+	struct side *x = side_new(0);
+	struct sds_store_stats st;
+	uint64_t floor;
+
+	sds_store_stats(x->dev.store, &st);
+	x->dev.label.extents = st.extents;
+	map_pool(x);
+	hear_assessment(x, 0); /* an MDM before 0.5.0 */
+	floor = sds_store_floor(x->dev.store, SDS_SPACE_THIN);
+	assert_int_equal(allowance_take(&x->dev, &req), ASH_ST_OK);
+	assert_int_equal(sds_store_floor(x->dev.store, SDS_SPACE_THIN), floor);
+	hear_assessment(x, 6);
+	while (req.chunk < x->dev.label.extents && allowance_take(&x->dev, &req) == ASH_ST_OK)
+		req.chunk++;
+	assert_in_range(req.chunk, 1, x->dev.label.extents / 8);
+	hear_assessment(x, 6);
+	assert_int_equal(sds_store_floor(x->dev.store, SDS_SPACE_THIN), floor + req.chunk);
+	assert_int_equal(allowance_take(&x->dev, &req), ASH_ST_RETRY);
+	assert_int_equal(take(x, 0), ASH_ST_OK);
+	hear_assessment(x, 7);
+	assert_int_equal(allowance_take(&x->dev, &req), ASH_ST_OK);
+	assert_int_equal(sds_store_floor(x->dev.store, SDS_SPACE_THIN), floor);
+	allowance_free(&x->s);
+	side_free(x);
+}
+
 static void a_round_is_answered_once_its_map_is_enforced(void **state)
 {
 	struct side *x = side_new(0);
@@ -312,6 +351,8 @@ int main(void)
 		cmocka_unit_test(only_a_pool_that_seals_has_a_margin),
 		cmocka_unit_test(only_a_new_round_or_the_loss_of_the_leader_ends_an_allowance),
 		cmocka_unit_test(growth_since_the_counted_report_is_already_spent),
+		cmocka_unit_test(
+			a_missing_replica_is_charged_to_the_primary_until_the_ledger_knows),
 		cmocka_unit_test(a_round_is_answered_once_its_map_is_enforced),
 	};
 

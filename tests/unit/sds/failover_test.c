@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The two sides of a failover in a PG with three replicas: the old primary and the new one. */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -120,6 +121,13 @@ static void log_request(struct sds_change_log *log, struct sds_preq *preq)
 						 .blocks = BLOCKS});
 }
 
+static void complete_change(struct side *x, struct sds_op *op)
+{
+	for (unsigned i = 0; i < 2; i++)
+		acknowledge(&op->change.slot[i].preq);
+	wait_for(x);
+}
+
 /* Only the second replica gets the first write, so its log must show it to the next primary. */
 static void a_change_that_the_primary_gave_up_stays_in_the_log(void **state)
 {
@@ -129,7 +137,9 @@ static void a_change_that_the_primary_gave_up_stays_in_the_log(void **state)
 	struct sds_op *first, *second;
 
 	assert_int_equal(x->pg.phase, PG_SERVING);
-	x->refusals = UINT32_MAX;
+	complete_change(x, begin_change(x, 0, 9));
+	x->bad = x->at; /* the second write lies beside it */
+	x->error = -EIO;
 	first = begin_change(x, 0, 10);
 	log_request(&log, &first->change.slot[0].preq);
 	second = begin_change(x, BLOCKS, 11);
@@ -139,7 +149,7 @@ static void a_change_that_the_primary_gave_up_stays_in_the_log(void **state)
 
 	log_request(&log, &second->change.slot[0].preq);
 	assert_int_equal(log.count, 2);
-	wait_for(x);
+	complete_change(x, second);
 	change_log_clear(&log);
 	side_free(x);
 }

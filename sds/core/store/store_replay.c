@@ -355,6 +355,8 @@ static int index_one(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 {
 	const struct sds_entry *e = &s->ext[i].e;
 
+	if (r->salvage && !fits_its_table(s, i)) /* the block belongs to another kind of table */
+		sds_tblock_of(s, i)->damaged |= sds_entry_bit(i);
 	if (r->salvage)
 		sds_salvage_entry(s, i);
 	/* nothing reaches the table before the journal */

@@ -364,6 +364,29 @@ static void a_salvage_tells_a_table_block_from_its_copy(void **state)
 	salvage_copied_table_block(1);
 }
 
+/* The tables of extents, marks and shards, each copied over each other. */
+static void a_salvage_survives_a_block_of_another_kind_of_table(void **state)
+{
+	uint64_t block[3];
+
+	use_device(false);
+	assert_int_equal(rig_open(&t.r), 0);
+	block[0] = t.r.store->label.geo.table_offset / ASH_BLOCK_BYTES;
+	block[1] = sds_data_offset(t.r.store, t.r.store->marks.table[0], 0) / ASH_BLOCK_BYTES;
+	block[2] =
+		sds_data_offset(t.r.store, t.r.store->shard_tables.table[0], 0) / ASH_BLOCK_BYTES;
+	rig_kill(&t.r);
+	for (unsigned from = 0; from < 3; from++)
+		for (unsigned to = (from + 1) % 3; to != from; to = (to + 1) % 3) {
+			restore_image();
+			simdisk_poke(t.r.disk, block[to] * ASH_BLOCK_BYTES, t.image[block[from]]);
+			assert_int_equal(rig_open(&t.r), -EBADMSG);
+			check_salvage();
+			rig_kill(&t.r);
+		}
+	end_sweep();
+}
+
 static void recovered_checksums_survive_another_crash(void **state)
 {
 	use_device(true);
@@ -531,6 +554,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_salvage_takes_the_checksums_around_a_gap_in_the_journal),
 		cmocka_unit_test(a_salvage_keeps_tables_that_are_newer_than_the_journal),
 		cmocka_unit_test(a_salvage_tells_a_table_block_from_its_copy),
+		cmocka_unit_test(a_salvage_survives_a_block_of_another_kind_of_table),
 		cmocka_unit_test(recovered_checksums_survive_another_crash),
 		cmocka_unit_test(checksums_outlast_the_journal_tail),
 		cmocka_unit_test(an_outdated_checksum_page_is_unknown_not_bad),

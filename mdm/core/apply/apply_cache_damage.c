@@ -18,6 +18,16 @@ void mdm_cache_note_damage(struct mdm_state *st, Pb__Device *dev, const Pb__CmdD
 	mdm_cache_failed(st, dev, c->reason);
 }
 
+void mdm_cache_forget_damage(struct mdm_state *st, Pb__Device *dev)
+{
+	if (!dev->cache || !ash_cache_is_damaged(dev->cache->error) ||
+	    !mdm_gate_enabled(st, ASH_GATE_CACHE_VERSIONS))
+		return;
+	dev->cache->state = PB__CACHE_STATE__CACHE_PENDING;
+	mdm_set_string(&dev->cache->error, "");
+	mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
+}
+
 static struct ash_error check_device(const struct mdm_state *st, const Pb__Cache *cache,
 				     const Pb__Device *dev, bool accept_loss)
 {

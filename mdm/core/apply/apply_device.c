@@ -457,6 +457,8 @@ static void failed_apply(struct mdm_state *st, const void *body, struct mdm_resu
 		  outcome_of(st, c), *c->reason ? c->reason : "no reason given");
 	if (c->cache_lost && dev->cache)
 		mdm_cache_failed(st, dev, c->reason);
+	else
+		mdm_cache_forget_damage(st, dev);
 }
 
 const struct mdm_verb mdm_verb_device_failed = {failed_check, failed_apply};

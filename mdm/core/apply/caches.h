@@ -69,6 +69,8 @@ struct ash_error mdm_cache_check_abandon(const struct mdm_state *st, const Pb__C
 void mdm_cache_apply_abandon(struct mdm_state *st, const Pb__CmdCacheSet *c);
 /* A device that had failed already reports @c: records if its cache's damage begins or ends. */
 void mdm_cache_note_damage(struct mdm_state *st, Pb__Device *dev, const Pb__CmdDeviceFailed *c);
+/* A salvaged device fails for another reason before it has reported its cache as intact. */
+void mdm_cache_forget_damage(struct mdm_state *st, Pb__Device *dev);
 
 /* apply_media.c. @media may be NULL: unchanged. */
 struct ash_error mdm_check_media(Pb__Media media);

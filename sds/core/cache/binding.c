@@ -88,7 +88,7 @@ static void read_table(struct dc_tier *t)
 	}
 	if (!t->cache->table_damaged && !dc_versions_match_header(t) && !skips_damage(t, -EBADMSG))
 		return;
-	t->changed = t->cache->table_damaged; /* the header may need a rewrite */
+	t->repairing = t->cache->table_damaged;
 	dc_warm_load(t);
 }
 
@@ -174,7 +174,10 @@ static void header_written(struct ash_disk_op *op, int result)
 {
 	struct dc_tier *t = dc_meta_completed(op, result);
 
-	if (!t || t->next_header != DC_HEADER_WRITING)
+	if (!t)
+		return;
+	t->repairing = false;
+	if (t->next_header != DC_HEADER_WRITING)
 		return;
 	t->next_header = DC_HEADER_IDLE;
 	dc_flash_run_commits(t);
@@ -264,16 +267,22 @@ static bool is_drained(const struct dc_tier *t)
 	return !t->lines.dirty && !t->commit.pending && !t->drain.inflight;
 }
 
+/* A repair ends with the header, whose sum has to cover the rewritten table blocks. */
+static bool header_is_due(const struct dc_tier *t)
+{
+	if (t->repairing)
+		return t->commit.mend_at == t->commit.mend_end;
+	return t->port->turn_ns >= t->header_ns + (t->changed ? CHANGED_HEADER_NS : IDLE_HEADER_NS);
+}
+
 static void bound_pulse(struct dc_tier *t, const struct sds_label *label)
 {
-	uint64_t due_ns = t->header_ns + (t->changed ? CHANGED_HEADER_NS : IDLE_HEADER_NS);
-
 	if (!dc_absorbs(t) && (is_drained(t) || !ASH_RULE(CACHE_UNBIND))) {
 		t->binding = DC_UNBINDING;
 		sds_store_note_cache(t->cache->store, &(struct sds_cache_link){0});
 	} else if (label->cache.seq != t->header.seq) {
 		name_in_label(t);
-	} else if (label->durable_cache.seq == t->header.seq && t->port->turn_ns >= due_ns) {
+	} else if (label->durable_cache.seq == t->header.seq && header_is_due(t)) {
 		t->next_header = DC_HEADER_DUE;
 		dc_flash_run_commits(t);
 	}

@@ -448,6 +448,7 @@ void sds_dcache_stats(const struct sds_dcache *c, struct sds_dcache_stats *ret_s
 		return;
 	ret_stats->mode = t->binding >= DC_BOUND ? SDS_DCACHE_WRITE_BACK : SDS_DCACHE_READ;
 	ret_stats->saving = dc_is_saving(t);
+	ret_stats->repairing = t->repairing;
 	ret_stats->bytes = (uint64_t)t->lines.count * ASH_BLOCK_BYTES;
 	ret_stats->used_bytes = (uint64_t)t->lines.used * ASH_BLOCK_BYTES;
 	ret_stats->lost_blocks = t->lines.lost;

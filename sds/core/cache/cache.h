@@ -105,6 +105,7 @@ enum sds_warm {
  * @disk_failed: that error came from the disk below, during a write-back.
  * @drain_error: the disk has refused a write-back since the cache was last clean.
  * @table_damaged: recovery has found the header or the table damaged or unreadable.
+ * @repairing: that damage was skipped and is still on the SSD, so another recovery would find it.
  * @errors: lines that the SSD could not read or write, or returned damaged.
  * @lost_blocks: dirty lines among them. They fail reads, and stay until they are overwritten.
  * @saving: the clean lines are being listed.
@@ -115,7 +116,7 @@ enum sds_warm {
 struct sds_dcache_stats {
 	enum sds_dcache_mode mode;
 	enum sds_warm warm;
-	bool bound, disk_failed, table_damaged, saving;
+	bool bound, disk_failed, table_damaged, repairing, saving;
 	int error, drain_error;
 	uint64_t bytes, used_bytes, dirty_bytes, drained_bytes;
 	uint64_t errors, lost_blocks, kept_bytes, dropped_bytes;

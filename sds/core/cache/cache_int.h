@@ -178,6 +178,7 @@ struct dc_tier {
 	bool changed, meta_busy;
 	/* The next header waits for the commit in flight. Further commits wait for that header. */
 	enum { DC_HEADER_IDLE, DC_HEADER_DUE, DC_HEADER_WRITING } next_header;
+	bool repairing; /* from a recovery that skipped damage until the next header is durable */
 	uint64_t header_ns;
 	uint32_t table_at, singly_end; /* table blocks before @singly_end are read one by one */
 	uint8_t *meta;

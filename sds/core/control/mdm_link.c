@@ -176,7 +176,8 @@ static void register_now(struct sds *s)
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		if (dev->state != DEV_OPEN && dev->state != DEV_FOUND)
+		if ((dev->state != DEV_OPEN && dev->state != DEV_FOUND) ||
+		    dev_cache_is_repairing(dev))
 			continue;
 		pb__found_device__init(&found[n]);
 		dev_fill_found(dev, &found[n]);

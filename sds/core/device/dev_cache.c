@@ -391,6 +391,16 @@ const char *dev_cache_try_salvage(struct sds_dev *dev)
 	return tried ? UNUSABLE "too much is lost for a salvage" : UNUSABLE ASH_CACHE_DAMAGED;
 }
 
+bool dev_cache_is_repairing(const struct sds_dev *dev)
+{
+	struct sds_dcache_stats stats;
+
+	if (dev->state != DEV_OPEN || !dev->cache.salvages)
+		return false;
+	sds_dcache_stats(dev->cache.ssd, &stats);
+	return stats.repairing;
+}
+
 bool dev_cache_damage_is_news(const struct sds_dev *dev)
 {
 	const struct ash_map_cache *order = order_of(dev);

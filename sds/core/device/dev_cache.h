@@ -60,6 +60,11 @@ void dev_cache_open(struct sds_dev *dev, void (*ready)(struct sds_dev *dev, cons
 bool dev_cache_lost_data(const struct sds_dev *dev);
 /* Then: NULL if the store is to be opened again, for a salvage; else why the device fails. */
 const char *dev_cache_try_salvage(struct sds_dev *dev);
+/*
+ * Whether an open device must not be offered to the MDM yet. Its admission ends the operator's
+ * consent, so a crash would leave it refused for damage that was already abandoned.
+ */
+bool dev_cache_is_repairing(const struct sds_dev *dev);
 /* Whether the MDM has yet to learn that this failed device's cache is damaged, or no longer. */
 bool dev_cache_damage_is_news(const struct sds_dev *dev);
 /* The disk for the store, and for closing. */

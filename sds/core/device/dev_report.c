@@ -194,7 +194,8 @@ void dev_report(struct sds_dev *dev, uint64_t now)
 {
 	struct sds *s = dev->s;
 
-	if (!s->registered || dev->reporting || now < dev->report_ns || s->stopping)
+	if (!s->registered || dev->reporting || now < dev->report_ns || s->stopping ||
+	    dev_cache_is_repairing(dev))
 		return;
 	if (dev->state == DEV_OPEN && !dev_admitted(dev))
 		report_opened(dev);

@@ -66,6 +66,23 @@ static void a_refusal_replaces_an_earlier_failure(void **state)
 	desk_close(&d);
 }
 
+/* Otherwise new damage would be no news, and could not be abandoned. */
+static void a_failure_after_a_salvage_clears_the_caches_damage(void **state)
+{
+	Pb__DeviceCache cache = PB__DEVICE_CACHE__INIT;
+	struct desk d;
+	Pb__Device *dev;
+
+	desk_cluster(&d, 3);
+	dev = mdm_device(d.c.st, first_device(&d)->id);
+	cache.state = PB__CACHE_STATE__CACHE_FAILED;
+	cache.error = ASH_CACHE_DAMAGED;
+	dev->cache = ash_pb_clone(&cache);
+	report_failure(&d);
+	assert_false(ash_cache_is_damaged(dev->cache->error));
+	desk_close(&d);
+}
+
 static void a_disk_opened_before_the_upgrade_is_recorded_after_it(void **state)
 {
 	struct desk d;
@@ -128,6 +145,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_refusal_replaces_an_earlier_failure),
+		cmocka_unit_test(a_failure_after_a_salvage_clears_the_caches_damage),
 		cmocka_unit_test(a_disk_opened_before_the_upgrade_is_recorded_after_it),
 		cmocka_unit_test(a_failure_before_the_upgrade_adds_no_field),
 		cmocka_unit_test(a_schedule_needs_the_upgrade),

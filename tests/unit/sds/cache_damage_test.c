@@ -487,6 +487,30 @@ static void an_abandoned_table_exposes_no_other_data(void **state)
 	assert_true(bad > 0);
 }
 
+static void an_abandoned_table_is_repaired_at_once(void **state)
+{
+	for (unsigned block = 0; block < 2; block++) {
+		begin(140 + block, SDS_DCACHE_WRITE_BACK);
+		sds_dcache_number_sectors(r.dcache);
+		reuse_extents();
+		pulse(100);
+		rig_cut(&r);
+		simdisk_medium_error(r.ssd, block * BLOCK);
+		r.accept_loss = true;
+		assert_int_equal(rig_open(&r), 0);
+		sds_dcache_set_mode(r.dcache, SDS_DCACHE_WRITE_BACK);
+		assert_true(stats().repairing);
+		for (unsigned pulses = 0; stats().repairing; pulses++) {
+			assert_true(pulses < 10);
+			pulse(1);
+		}
+		r.accept_loss = false;
+		reopen();
+		assert_false(stats().table_damaged);
+		rig_done(&r);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -503,6 +527,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_shard_with_a_stranded_line_is_reported),
 		cmocka_unit_test(a_discard_on_the_ssd_leaves_the_checksums),
 		cmocka_unit_test(an_outdated_table_block_is_refused),
+		cmocka_unit_test(an_abandoned_table_is_repaired_at_once),
 		cmocka_unit_test(an_abandoned_table_exposes_no_other_data),
 	};
 

@@ -79,6 +79,8 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_test(sim_disk_is_pulled_during_an_inventory unit 600 --seed 98)
   sim_test(sim_pool_fills_as_replicas_leave unit 600 --seed 376 --caches)
   sim_test(sim_mirrors_fill_more_than_the_code_can unit 600 --seed 3200124 --drills --sealing --capacity-only)
+  sim_test(sim_sideline_and_migration_disagree_on_a_primary slow 3600 --seed 5100825
+    --caches --sealing --nearest --sideline --encryption)
   sim_test(sim_deterministic unit 600 --runs 6 --jobs 2 --twice)
   sim_test(sim_long slow 3600 --runs 1000 --jobs 2 --all-hit)
   # What is planted must be found, and by the right check.

@@ -259,12 +259,16 @@ static struct svc_dev *giver(const struct repair *r, uint64_t device)
 	return d && d->feeding < at_a_time(r, FEEDING_MAX) ? d : NULL;
 }
 
-static bool primary_can_build(const struct repair *r, const struct mdm_row *row, uint64_t to)
+static bool can_build(const struct repair *r, const struct mdm_row *row, uint64_t lead, uint64_t to)
 {
 	const struct mdm_replica *old = beside(r, row, to);
-	uint64_t lead = primary_of(row);
 
 	return !(old && old->device == lead) && !links_silent_ms(r->svc, lead, to);
+}
+
+static bool primary_can_build(const struct repair *r, const struct mdm_row *row, uint64_t to)
+{
+	return can_build(r, row, primary_of(row), to);
 }
 
 /* Return: begun. */
@@ -361,6 +365,24 @@ static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 	} else if (primary_of(row) != target->device[0]) {
 		even_out_roles(r, rows, pg, target->device[0]);
 	}
+}
+
+bool balance_would_hand_back(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
+			     uint64_t to)
+{
+	const struct mdm_row *row = &rows->row[pg];
+	const struct mdm_place_row *target;
+
+	if (sideline_avoids(r, row, primary_of(row)) || !plan_make(r, rows))
+		return false;
+	target = &svc_pool(r->svc, r->pool->id)->target[pg];
+	if (mdm_row_has_surplus(r->pool, row))
+		return !wanted(target, to);
+	for (unsigned k = 0; k < r->replicas; k++)
+		if (mdm_row_find(row, target->device[k]) < 0 &&
+		    !can_build(r, row, to, target->device[k]))
+			return true;
+	return !missing(r, row, target) && target->device[0] == primary_of(row);
 }
 
 static bool as_planned(const struct repair *r, const struct mdm_row *row,

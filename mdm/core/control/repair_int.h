@@ -123,6 +123,9 @@ void balance_pool(struct repair *r, const struct mdm_rows *rows);
 /* Whether @device can become the primary. @goes leaves the PG soon (0 = none). */
 bool balance_can_lead(const struct repair *r, const struct mdm_row *row, uint64_t device,
 		      uint64_t goes);
+/* Whether the next step of the PG's move may return the role from @to to the present primary. */
+bool balance_would_hand_back(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
+			     uint64_t to);
 
 /* ---------------------------------------------------------------- sideline_rows.c */
 

@@ -141,9 +141,10 @@ static bool hand_over(struct repair *r, const struct mdm_rows *rows, uint32_t pg
 	if (row->handover || leads_goal(r, pg, from) || mdm_pool_has_cut(r->svc->st, rows->pool))
 		return false;
 	to = successor(r, row, pg);
-	if (to)
-		repair_add(r, rows, pg, PB__PG_ACTION__PG_HANDOVER, to);
-	return to;
+	if (!to || balance_would_hand_back(r, rows, pg, to))
+		return false;
+	repair_add(r, rows, pg, PB__PG_ACTION__PG_HANDOVER, to);
+	return true;
 }
 
 /* ---------------------------------------------------------------- replicas */

@@ -325,18 +325,24 @@ static bool exceeds_shard_limit(const struct sds_dev *dev, const struct sds_shar
 }
 
 /* Decided when the write begins: the MDM and tombstones rely on the map that holds then. */
+/* The layer is deleted, or newer than our map. */
+static bool lacks_layer(struct sds *s, uint64_t layer, struct ash_seal_goal *ret_goal)
+{
+	if ((!ash_map_seal_goal(s->map, layer, ret_goal) && !ash_map_tombstone(s->map, layer)) ||
+	    !ASH_RULE(SHARD_TOMBSTONE))
+		return false;
+	mdm_want_map(s);
+	return true;
+}
+
 static uint16_t admit_put(struct shard_service *v, struct sds_dev *dev)
 {
 	struct sds *s = dev->s;
 	bool seals = v->work == ASH_SHARD_SEAL || v->work == ASH_SHARD_URGENT;
 	struct ash_seal_goal goal = {.sealing.memory_bytes = UINT64_MAX};
 
-	if ((ash_map_seal_goal(s->map, v->op.key.layer, &goal) ||
-	     ash_map_tombstone(s->map, v->op.key.layer)) &&
-	    ASH_RULE(SHARD_TOMBSTONE)) {
-		mdm_want_map(s);
+	if (lacks_layer(s, v->op.key.layer, &goal))
 		return ASH_ST_BEHIND;
-	}
 	if (ash_map_shard_state(s->map, ash_map_device(s->map, dev->id)) != ASH_SHARDS_OK &&
 	    ASH_RULE(SHARD_LEAVING))
 		return ASH_ST_NOSPACE;
@@ -352,9 +358,12 @@ static uint16_t admit_get(struct shard_service *v, const struct sds_dev *dev)
 {
 	uint32_t begin = offset_in_shard(&v->h);
 	struct sds_shard_info info;
+	struct ash_seal_goal goal;
 
+	/* A primary that is cut off from the MDM must not take a deletion for a loss. */
 	if (!sds_store_shard_lookup(dev->store, &v->op.key, &info))
-		return ASH_ST_NOT_MAPPED;
+		return lacks_layer(dev->s, v->op.key.layer, &goal) ? ASH_ST_BEHIND
+								   : ASH_ST_NOT_MAPPED;
 	if (begin + v->h.length > info.blocks * ASH_BLOCK_BYTES)
 		return ASH_ST_MEDIUM; /* it is not the shard that the stub describes */
 	v->op.first_block =

@@ -248,6 +248,18 @@ static void a_tombstone_waits_for_puts_and_none_follows(void **state)
 	assert_int_equal(shards_held(), 1);
 }
 
+/* A primary with an old map may still read the layer. */
+static void the_shards_of_a_deleted_layer_do_not_count_as_lost(void **state)
+{
+	encode(SAMPLE_TEXT, 4, 2);
+	assert_int_equal(read_blocks(0, 1), -ENODATA);
+	rig->deleted = true;
+	rig_publish();
+	rig->damaged = 0;
+	assert_int_equal(read_blocks(0, 1), -EAGAIN);
+	assert_int_equal(rig->damaged, 0);
+}
+
 static void count_success(struct shard_request *r, int status)
 {
 	assert_int_equal(status, 0);
@@ -486,6 +498,7 @@ int main(int argc, char **argv)
 		TEST(only_repairs_and_urgent_seals_take_the_spare),
 		TEST(the_memory_limit_stops_seals_but_not_repairs),
 		TEST(a_tombstone_waits_for_puts_and_none_follows),
+		TEST(the_shards_of_a_deleted_layer_do_not_count_as_lost),
 		TEST(background_work_follows_the_holders_policies),
 		TEST(verification_has_a_scrub_budget_of_its_own),
 		TEST(puts_that_wait_for_a_hung_holder_fail_together),

@@ -7,6 +7,7 @@
 #include "common/map/media.h"
 #include "mdm/core/state/state.h"
 #include "tests/sim/checks/kept_lines.h"
+#include "tests/sim/checks/shards.h"
 
 #define PATH "/dev/ssd"
 #define RAM_BYTES (16U << 20)
@@ -135,6 +136,7 @@ void caches_abandon_damage(struct sim_sds *s)
 		c.n_abandon = 1;
 		cmd.c_case = PB__COMMAND__C_CACHE_SET;
 		cmd.cache_set = &c;
+		shards_note_undone(s->c->shards, s, d);
 		sim_admin_ask(s->c, &cmd, on_abandoned, s->c->w);
 	}
 }

@@ -24,6 +24,7 @@ static void predict_loss(struct sim_cluster *c, const Pb__Drill *d, struct outlo
 	if (!status)
 		return;
 	map = mdm_map_for(sim_mdm_state(c->mdm), MDM_FOR_ADMIN, 0, 0);
+	o->version = map->version;
 	predict_survey(&(struct predict_cluster){.map = map, .status = status}, &list);
 	for (Pb__Prediction **p = list; p && *p; p++)
 		for (size_t i = 0; (*p)->target == drill_loss(d->spec).id && i < (*p)->n_pools;
@@ -37,6 +38,18 @@ static void predict_loss(struct sim_cluster *c, const Pb__Drill *d, struct outlo
 	predict_survey_free(list);
 	ash_pb_free(map);
 	ash_pb_free(status);
+}
+
+/* What-if describes the present placement, which a rebalance may change until the fault. */
+static void follow_rebalance(struct sim_cluster *c, const Pb__Drill *d, struct outlook_watch *o)
+{
+	struct outlook_watch now = {0};
+
+	predict_loss(c, d, &now);
+	if (!now.predicted)
+		return;
+	o->what_if_last_replica = now.what_if_last_replica;
+	o->version = now.version;
 }
 
 static void look_at_data(struct sim_cluster *c, struct outlook_watch *o)
@@ -144,6 +157,9 @@ void outlook_watch(struct sim_cluster *c, struct outlook_watch *o)
 	if (d->state > MDM_DRILL_STATE(OUTAGE))
 		return;
 	o->changed |= o->layout != hash_layout(st);
+	if (o->predicted && !o->exposed && o->version != mdm_state_version(st) &&
+	    !ash_drill_phase(d, MDM_DRILL_PHASE(DEGRADED)) && lacks_only(st, NULL))
+		follow_rebalance(c, d, o);
 	if (!o->exposed && !o->changed && ash_drill_phase(d, MDM_DRILL_PHASE(DEGRADED)) &&
 	    !ash_drill_phase(d, MDM_DRILL_PHASE(REBUILT)) && lacks_only(st, d))
 		look_at_data(c, o);

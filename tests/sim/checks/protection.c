@@ -235,39 +235,56 @@ static void note_holders(struct protection *x)
 	}
 }
 
-/* With all holders in service: their failures are no doing of the background work. */
-static struct tolerance tolerance_of_stub(struct protection *x, const struct sds_stub *stub)
+/*
+ * With all holders in service: their failures are no doing of the background work. With @remaining,
+ * only those that have not been removed.
+ */
+static struct tolerance tolerance_of_holders(struct protection *x, const struct sds_stub *stub,
+					     const uint16_t *device, bool remaining)
 {
 	struct pieces p = {.needed = stub->k};
 
-	note_holders(x);
 	for (unsigned i = 0; i < stub->k + stub->m; i++) {
-		const struct piece *at = ash_htab_get(&x->holders, stub->device[i]);
+		const struct piece *at = ash_htab_get(&x->holders, device[i]);
 
-		if (at)
+		if (at && (!remaining || ash_map_device_by_number(x->c->map, device[i])))
 			p.at[p.count++] = *at;
 	}
 	return pieces_tolerance(&p, &x->c->shape);
 }
 
+static bool names_removed_holder(const struct protection *x, const struct sds_stub *stub)
+{
+	for (unsigned i = 0; i < stub->k + stub->m; i++)
+		if (!ash_map_device_by_number(x->c->map, stub->device[i]))
+			return true;
+	return false;
+}
+
 /*
  * A failover may revert a move, so a placement need not follow from the last one. Return: how many
- * holders differ from the nearest in @list, and in @ret_tolerance what that one survived.
+ * holders differ from the nearest in @list. @ret_tolerance is what that one survived, and
+ * @ret_remaining what it survives without the holders that have been removed.
  */
-static unsigned find_origin(const struct placement *list, const struct sds_stub *stub,
-			    struct tolerance *ret_tolerance)
+static unsigned find_origin(struct protection *x, const struct placement *list,
+			    const struct sds_stub *stub, struct tolerance *ret_tolerance,
+			    struct tolerance *ret_remaining)
 {
 	unsigned least = SDS_STUB_SHARDS + 1;
 
 	for (const struct placement *p = list; p && least; p = p->next) {
+		struct tolerance remaining = tolerance_of_holders(x, stub, p->device, true);
 		unsigned differ = 0;
 
 		for (unsigned i = 0; i < SDS_STUB_SHARDS; i++)
 			differ += p->device[i] != stub->device[i];
-		if (differ < least)
+		if (differ < least) {
 			*ret_tolerance = p->tolerance;
-		else if (differ == least)
+			*ret_remaining = remaining;
+		} else if (differ == least) {
 			*ret_tolerance = tolerance_min(*ret_tolerance, p->tolerance);
+			*ret_remaining = tolerance_min(*ret_remaining, remaining);
+		}
 		least = MIN(least, differ);
 	}
 	return least;
@@ -276,25 +293,29 @@ static unsigned find_origin(const struct placement *list, const struct sds_stub 
 static void check_stub(struct protection *x, const struct sealed *at)
 {
 	struct placement *list = ash_htab_get(&x->seals, at->stub.seal), *p;
-	struct tolerance floor, before = {0};
+	struct tolerance floor, now, before = {0}, remaining = {0};
+	/* A removed holder has no place: a new SDS may have taken its server. */
+	bool partial = list && names_removed_holder(x, &at->stub);
 
-	if (!find_origin(list, &at->stub, &before))
+	if (!find_origin(x, list, &at->stub, &before, &remaining))
 		return;
+	note_holders(x);
+	now = tolerance_of_holders(x, &at->stub, at->stub.device, partial);
 	p = ash_xcalloc(1, sizeof(*p));
-	*p = (struct placement){.next = list, .tolerance = tolerance_of_stub(x, &at->stub)};
+	*p = (struct placement){.next = list, .tolerance = partial ? before : now};
 	memcpy(p->device, at->stub.device, sizeof(p->device));
 	if (ash_htab_put(&x->seals, at->stub.seal, p))
 		abort();
 	x->changed_ns = x->c->w->now;
 	floor = ordered_for(x, at->layer);
 	if (list)
-		floor = tolerance_min(floor, before);
-	if (tolerance_below(p->tolerance, floor))
+		floor = tolerance_min(floor, partial ? remaining : before);
+	if (tolerance_below(now, floor))
 		sim_fail(x->c->w, "protection",
 			 "a %s lowers what layer %llu chunk %llu (%u+%u) survives from %s to %s",
 			 list ? "move" : "seal", (unsigned long long)at->layer,
 			 (unsigned long long)at->chunk, at->stub.k, at->stub.m,
-			 tolerance_text(floor).text, tolerance_text(p->tolerance).text);
+			 tolerance_text(floor).text, tolerance_text(now).text);
 }
 
 /* Changes with each commit of the device as a primary, and when a job ends without one. */

@@ -14,6 +14,7 @@ struct predict_hit {
 	uint32_t degraded, last_replica, unavailable; /* PGs; the first includes the second */
 	uint32_t migrating;			      /* of them, in the tables of migrations */
 	uint64_t shard_bytes;
+	bool has_shards; /* or may have got some since its last report */
 };
 
 /* ---------------------------------------------------------------- the index */
@@ -95,17 +96,55 @@ static void add_row(struct predict_index *x, const Pb__Row *row)
 		}
 }
 
+static bool may_hold(const Pb__Pool *table, uint64_t holder)
+{
+	struct ash_sealing code = ash_pool_sealing(table);
+
+	for (size_t i = 0; table->sealing && i < table->sealing->n_holders; i++)
+		if (table->sealing->holders[i] == holder)
+			return true;
+	return code.data_shards && code.shard_pool == holder;
+}
+
+/* The chunks of a migration table are reported with its source pool. */
+static const Pb__SealStatus *reports_of(const struct predict_index *x, const Pb__Pool *table)
+{
+	const Pb__PoolStatus *status =
+		ash_htab_get(&x->pools, table->table ? table->table->source : table->id);
+
+	return status ? status->sealing : NULL;
+}
+
+/* A degraded chunk depends on a device from the moment that one of its shards moves there. */
+static bool takes_degraded_shards(const struct predict_index *x, uint64_t pool)
+{
+	for (size_t i = 0; i < x->c->map->n_pools; i++) {
+		const Pb__Pool *table = x->c->map->pools[i];
+		const Pb__SealStatus *s = reports_of(x, table);
+
+		if (s && s->degraded_chunks && ash_pool_sealing(table).shard_pool == pool)
+			return true;
+	}
+	return false;
+}
+
 static void add_shards(struct predict_index *x, const Pb__DeviceStats *stats)
 {
 	const Pb__Device *dev = ash_losses_device(x->losses, stats->device);
 	uint64_t ids[ASH_LOSS_SCOPES];
 
-	if (!dev || !stats->shard_bytes || !ash_losses_is_working(x->losses, dev))
+	if (!dev || !ash_losses_is_working(x->losses, dev) ||
+	    (!stats->shard_bytes && !takes_degraded_shards(x, dev->pool)))
 		return;
 	ash_losses_scopes(x->losses, dev, ids);
-	for (unsigned scope = 0; scope < ASH_LOSS_SCOPES; scope++)
-		if (ids[scope])
-			hit_of(x, ids[scope], dev->pool)->shard_bytes += stats->shard_bytes;
+	for (unsigned scope = 0; scope < ASH_LOSS_SCOPES; scope++) {
+		struct predict_hit *hit = ids[scope] ? hit_of(x, ids[scope], dev->pool) : NULL;
+
+		if (!hit)
+			continue;
+		hit->shard_bytes += stats->shard_bytes;
+		hit->has_shards = true;
+	}
 }
 
 /* Each degraded chunk is taken to lack one shard. */
@@ -148,6 +187,9 @@ struct ash_error predict_index_init(struct predict_index *x, const struct predic
 		put(&x->devices, status->devices[i]->device, status->devices[i]);
 		add_shards(x, status->devices[i]);
 	}
+	for (size_t i = 0; i < c->map->n_devices; i++)
+		if (c->map->devices[i]->recheck)
+			put(&x->unverified, c->map->devices[i]->pool, c->map->devices[i]);
 	for (size_t i = 0; i < c->map->n_rows; i++)
 		add_row(x, c->map->rows[i]);
 	return ash_error_ok();
@@ -164,6 +206,7 @@ void predict_index_done(struct predict_index *x)
 		}
 	ash_htab_done(&x->hits);
 	ash_htab_done(&x->devices);
+	ash_htab_done(&x->unverified);
 	ash_htab_done(&x->pools);
 	ash_losses_free(x->losses);
 }
@@ -183,37 +226,28 @@ int predict_replicas_left(const struct predict_index *x, struct ash_loss loss, c
 	return left < count && left < ash_pool_replicas(table) ? (int)left : -1;
 }
 
-static bool may_hold(const Pb__Pool *table, uint64_t holder)
+static bool has_unverified_holder(const struct predict_index *x, const Pb__Pool *table)
 {
-	struct ash_sealing code = ash_pool_sealing(table);
+	uint64_t pool;
 
-	for (size_t i = 0; table->sealing && i < table->sealing->n_holders; i++)
-		if (table->sealing->holders[i] == holder)
+	for (size_t at = 0; ash_htab_next(&x->unverified, &at, &pool);)
+		if (may_hold(table, pool))
 			return true;
-	return code.data_shards && code.shard_pool == holder;
+	return false;
 }
 
 /* While chunks have yet to follow the settings, only the primaries' reports describe them. */
-static bool is_reported_fatal(const Pb__SealStatus *s, struct ash_loss loss)
+static bool is_reported_fatal(const struct predict_index *x, const Pb__Pool *table,
+			      const Pb__SealStatus *s, struct ash_loss loss)
 {
 	if (!s->survival || !loss.kind ||
-	    (s->current && !s->misplaced_chunks && !s->unseal_chunks && !s->degraded_chunks))
+	    (s->current && !s->misplaced_chunks && !s->unseal_chunks && !s->degraded_chunks &&
+	     !has_unverified_holder(x, table)))
 		return false;
 	if (loss.kind == PB__FAILURE_KIND__FAILURE_SITE)
 		return !s->survival->site;
 	return !(loss.kind == PB__FAILURE_KIND__FAILURE_FAULT_SET ? s->survival->units
 								  : s->survival->servers);
-}
-
-/* The chunks of a migration table are reported with its source pool. */
-static const Pb__SealStatus *reports_of(const struct predict_index *x, const Pb__Pool *table)
-{
-	uint64_t owner = table->table ? table->table->source : table->id;
-
-	for (size_t i = 0; i < x->c->status->n_pools; i++)
-		if (x->c->status->pools[i]->pool == owner)
-			return x->c->status->pools[i]->sealing;
-	return NULL;
 }
 
 int predict_shard_margin(const struct predict_index *x, struct ash_loss loss, const Pb__Pool *pool)
@@ -228,7 +262,7 @@ int predict_shard_margin(const struct predict_index *x, struct ash_loss loss, co
 		if (!may_hold(table, pool->id))
 			continue;
 		o = ash_loss_outlook(x->losses, loss, table, NULL);
-		if (s && (s->unavailable_chunks || is_reported_fatal(s, loss)))
+		if (s && (s->unavailable_chunks || is_reported_fatal(x, table, s, loss)))
 			o.shard_margin = -1;
 		else if (s && s->degraded_chunks)
 			o.shard_margin =
@@ -268,7 +302,8 @@ static Pb__PoolPrediction *assess(const struct predict_index *x, struct ash_loss
 	p->outcome = o.outcome;
 	p->missing_bytes = o.missing_bytes;
 	p->spare_suffices = p->outcome == PB__FAILURE_OUTCOME__OUTCOME_REBUILDS;
-	if (hit->unavailable || (hit->shard_bytes && predict_shard_margin(x, loss, hit->pool) < 0))
+	if (hit->unavailable ||
+	    ((hit->shard_bytes || hit->has_shards) && predict_shard_margin(x, loss, hit->pool) < 0))
 		p->outcome = PB__FAILURE_OUTCOME__OUTCOME_UNAVAILABLE;
 	return p;
 }

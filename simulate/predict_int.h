@@ -21,7 +21,8 @@ struct predict_index {
 	const struct predict_cluster *c;
 	struct ash_losses *losses;
 	struct ash_htab devices, pools; /* DeviceStats, PoolStatus */
-	struct ash_htab hits; /* lists of struct predict_hit, by target; 0 is FAILURE_NONE */
+	struct ash_htab hits;	    /* lists of struct predict_hit, by target; 0 is FAILURE_NONE */
+	struct ash_htab unverified; /* by pool: a device that may lack shards unknowingly */
 };
 
 /* ---------------------------------------------------------------- exposure.c */

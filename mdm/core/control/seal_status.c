@@ -233,12 +233,18 @@ static const char *repair_advice(const struct seal_counts *c, bool failure, bool
 	return "restore the devices that are down, or wait for the grace period";
 }
 
-/* A holder that was rolled back may lack shards that no count shows yet. Return: one, or NULL. */
+/* A holder that was rolled back may lack shards that no count shows yet. */
+static bool is_unverified(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Device *dev)
+{
+	return dev->recheck && mdm_pool_has_holder(pool, dev->pool) &&
+	       mdm_device_usable(svc->st, dev) && seal_named(svc, dev);
+}
+
+/* Return: one, or NULL. */
 static const Pb__Device *unverified_holder(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->recheck && mdm_pool_has_holder(pool, dev->pool) &&
-		    mdm_device_usable(svc->st, dev) && seal_named(svc, dev))
+		if (is_unverified(svc, pool, dev))
 			return dev;
 	return NULL;
 }
@@ -323,13 +329,26 @@ static bool counts_in(const Pb__Pool *table, const Pb__Pool *pool)
 	return (table->table ? table->table->source : table->id) == pool->id;
 }
 
+/* Each unverified holder counts as lost. */
+static struct ash_survival verified_survival(struct mdm_service *svc, const Pb__Pool *table)
+{
+	const struct seal_table *t = seal_table(svc, table->id);
+	struct ash_survival left = t->survival;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (t->sum.stubs && is_unverified(svc, table, dev))
+			left = (struct ash_survival){MAX(left.servers, 1) - 1,
+						     MAX(left.units, 1) - 1, false};
+	return left;
+}
+
 static struct ash_survival sealed_survival(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	struct ash_survival least = ASH_SURVIVES_ALL;
 
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table)
 		if (counts_in(table, pool) && mdm_sealing_in_use(table) && ASH_RULE(SHARDS_PENDING))
-			least = ash_survival_min(least, seal_table(svc, table->id)->survival);
+			least = ash_survival_min(least, verified_survival(svc, table));
 	return least;
 }
 

@@ -417,10 +417,12 @@ static void an_accepted_rollback_is_verified(void **state)
 	assert_int_equal(enter(&s, 1, false), ASH_E_IN_USE);
 	SAYS(s.cli, "still being verified");
 	assert_true(desk_status_says(&s.d, "sealed chunks may lack shards"));
+	assert_string_equal(survives(&s), "no further server");
 	s.facts.rechecked = device(&s, 0)->recheck;
 	seal_pass(&s, 1000);
 	assert_int_equal(device(&s, 0)->recheck, 0);
 	assert_false(desk_status_says(&s.d, "sealed chunks may lack shards"));
+	assert_string_equal(survives(&s), "one server or fault set");
 	assert_int_equal(enter(&s, 1, false), 0);
 	desk_close(&s.d);
 }

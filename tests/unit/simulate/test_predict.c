@@ -410,6 +410,14 @@ static void test_sealed_data(void **state)
 	t.status->pools[0]->sealing->degraded_chunks = t.status->pools[0]->sealing->at_risk_chunks =
 		1;
 	assert_int_equal(LOSE(SDS, SDS(0))->outcome, OUTCOME(UNAVAILABLE));
+	t.status->devices[0]->shard_bytes = 0; /* a repair may have used it since its report */
+	assert_int_equal(LOSE(SDS, SDS(0))->outcome, OUTCOME(UNAVAILABLE));
+
+	seal(4, 80);
+	t.status->pools[0]->sealing->current = true;
+	t.status->pools[0]->sealing->survival = make(&pb__survival__descriptor);
+	t.map->devices[1]->recheck = 1;
+	assert_int_equal(LOSE(SDS, SDS(0))->outcome, OUTCOME(UNAVAILABLE));
 }
 
 static void test_narrowing_may_use_the_spare(void **state)

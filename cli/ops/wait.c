@@ -17,10 +17,11 @@
 struct wait {
 	const struct cli_args *args;
 	enum cli_goal goal;
-	uint64_t subject;	      /* id of the volume, device, SDS or fault set */
-	uint64_t pool;		      /* target of a migration; 0: any */
-	uint64_t settle_ms;	      /* how long the goal must hold */
-	struct cli_progress progress; /* of the last poll */
+	uint64_t subject;	       /* id of the volume, device, SDS or fault set */
+	uint64_t pool;		       /* target of a migration; 0: any */
+	uint64_t settle_ms;	       /* how long the goal must hold */
+	struct cli_progress progress;  /* of the last poll */
+	char loss[2 * ASH_ERROR_TEXT]; /* likewise */
 };
 
 #define PENDING(w, ...) snprintf((w)->progress.pending, sizeof((w)->progress.pending), __VA_ARGS__)
@@ -129,8 +130,10 @@ static struct ash_error check_goal(struct wait *w, const Pb__QueryReply *status,
 		err = cli_migrate_progress(w->subject, w->pool, status, map, &w->progress);
 	if (w->goal == CLI_GOAL_SEALED)
 		err = cli_seal_progress(w->subject, status, map, &w->progress);
-	if (w->goal == CLI_GOAL_HEALTHY)
+	if (w->goal == CLI_GOAL_HEALTHY) {
 		ash_drill_is_near(status, state.pending, sizeof(state.pending));
+		snprintf(w->loss, sizeof(w->loss), "%s", ash_wait_loss(status));
+	}
 	ash_wait_reports(&state, status);
 	if (!*w->progress.pending)
 		PENDING(w, "%s", state.pending);
@@ -160,6 +163,14 @@ static struct ash_error poll_once(struct wait *w)
 	return err;
 }
 
+static void warn_of_loss(const struct wait *w)
+{
+	if (!*w->loss)
+		return;
+	cli_progress_clear();
+	cli_line(stderr, "ashlar: warning: ", w->loss);
+}
+
 static struct ash_error wait_for(const struct cli_args *a, struct wait w)
 {
 	const struct timespec interval = {.tv_nsec = POLL_MS * 1000000L};
@@ -184,8 +195,10 @@ static struct ash_error wait_for(const struct cli_args *a, struct wait w)
 			met_ms = UINT64_MAX;
 		else if (met_ms == UINT64_MAX)
 			met_ms = answered_ms;
-		if (met_ms != UINT64_MAX && answered_ms - met_ms >= w.settle_ms)
+		if (met_ms != UINT64_MAX && answered_ms - met_ms >= w.settle_ms) {
+			warn_of_loss(&w);
 			return err;
+		}
 		cli_progress_show(&w.progress, &next_line_ms);
 		nanosleep(&interval, NULL);
 	} while (cli_left_ms(&args) > POLL_MS);

@@ -102,11 +102,23 @@ static void check_redundancy(struct ash_wait *w, const Pb__QueryReply *status)
 		ash_wait_pending(w, "%u PG%s degraded", ASH_PLURAL(lacking));
 }
 
+static bool is_loss(const Pb__ReasonDetail *reason)
+{
+	return !strcmp(reason->code, "BLOCKS_LOST") || !strcmp(reason->code, "SHARDS_LOST");
+}
+
+const char *ash_wait_loss(const Pb__QueryReply *status)
+{
+	for (size_t i = 0; i < status->n_reason_details && i < status->n_reasons; i++)
+		if (is_loss(status->reason_details[i]))
+			return status->reasons[i];
+	return "";
+}
+
 /* No wait ends a loss, and it must not hold up the rolling restart of a cluster. */
 static bool is_awaited(const Pb__ReasonDetail *reason)
 {
-	return reason->severity != PB__HEALTH__HEALTH_OK &&
-	       strcmp(reason->code, "BLOCKS_LOST") != 0 && strcmp(reason->code, "SHARDS_LOST") != 0;
+	return reason->severity != PB__HEALTH__HEALTH_OK && !is_loss(reason);
 }
 
 void ash_wait_healthy(struct ash_wait *w, const Pb__QueryReply *status)

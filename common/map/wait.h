@@ -18,6 +18,8 @@ void ash_wait_add_work(struct ash_wait *w, const Pb__Work *work);
 
 /* Until sealed chunks are known to have all their shards. @s may be NULL. */
 void ash_wait_shards(struct ash_wait *w, const Pb__SealStatus *s);
+/* The first reason about lost data, which ash_wait_healthy() does not wait for; or "". */
+const char *ash_wait_loss(const Pb__QueryReply *status);
 void ash_wait_healthy(struct ash_wait *w, const Pb__QueryReply *status);
 void ash_wait_rebalanced(struct ash_wait *w, const Pb__QueryReply *status);
 /* How long those two must hold before they can be trusted. */

@@ -7,6 +7,7 @@
 #include "common/base/plural.h"
 #include "mdm/core/control/control.h"
 #include "mdm/core/control/snapshots.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
 
 #define VOLUMES_MAX 20 /* in one status */
@@ -41,7 +42,8 @@ static void report_sds(struct mdm_service *svc, const struct snapshot_report *re
 		if (!pool || mdm_count(named, vol->id) > 1)
 			continue;
 		mdm_reason_add(
-			q, MDM_DEGRADED, "BLOCKS_LOST", "volume", vol->name,
+			q, mdm_loss_severity(mdm_gate_features(svc->st)), "BLOCKS_LOST", "volume",
+			vol->name,
 			"volume \"%s\" has blocks with no valid replica, one at offset %" PRIu64
 			"; %s. `ashlar snapshot export %s "
 			"--skip-unreadable --output FILE` lists all and saves the rest; "

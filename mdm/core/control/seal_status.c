@@ -9,6 +9,7 @@
 #include "common/base/switches.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/control/sealing.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/sites.h"
 #include "mdm/core/state/tables.h"
@@ -155,14 +156,15 @@ static const char *state_of(const struct mdm_state *st, const Pb__Volume *vol, u
 	return vol->seal_request ? "requested" : "on";
 }
 
-static void tell_lost(Pb__QueryReply *q, const Pb__Volume *vol, uint64_t chunks)
+static void tell_lost(const struct mdm_state *st, Pb__QueryReply *q, const Pb__Volume *vol,
+		      uint64_t chunks)
 {
-	mdm_reason_add(q, MDM_DEGRADED, "SHARDS_LOST", "volume", vol->name,
-		       "volume \"%s\": up to %" PRIu64
-		       " sealed chunks have lost too many shards, and "
-		       "reads of them fail; overwrite them or restore the volume. `ashlar snapshot "
-		       "export %s --skip-unreadable --output FILE` lists them and saves the rest",
-		       vol->name, chunks, vol->name);
+	mdm_reason_add(
+		q, mdm_loss_severity(mdm_gate_features(st)), "SHARDS_LOST", "volume", vol->name,
+		"volume \"%s\": up to %" PRIu64 " sealed chunks have lost too many shards, and "
+		"reads of them fail; overwrite them or restore the volume. `ashlar snapshot "
+		"export %s --skip-unreadable --output FILE` lists them and saves the rest",
+		vol->name, chunks, vol->name);
 }
 
 static void add_volumes(struct mdm_service *svc, Pb__QueryReply *q)
@@ -183,7 +185,7 @@ static void add_volumes(struct mdm_service *svc, Pb__QueryReply *q)
 		if (vol->seal_request && seal_is_behind(svc, pool, why, sizeof(why)))
 			mdm_set_string(&q->volumes[i]->sealing->waiting, why);
 		if (c.lost > c.hides_lost && !vol->owner && lost++ < LOST_VOLUMES_MAX)
-			tell_lost(q, vol, c.lost - c.hides_lost);
+			tell_lost(svc->st, q, vol, c.lost - c.hides_lost);
 	}
 }
 

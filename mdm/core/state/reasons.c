@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "mdm/core/state/state.h"
 
 #define MESSAGE_BYTES 1200
@@ -34,6 +35,11 @@ void mdm_reason_add(Pb__QueryReply *q, Pb__Health severity, const char *code, co
 	q->reason_details[q->n_reason_details++] = detail;
 	if (severity > q->health)
 		q->health = severity;
+}
+
+Pb__Health mdm_loss_severity(uint64_t features)
+{
+	return features & ASH_GATE_LABEL_WITNESSES ? MDM_DEGRADED : MDM_WARNING;
 }
 
 const char *mdm_pool_noun(const char *name)

@@ -10,6 +10,12 @@
 #define MDM_DEGRADED PB__HEALTH__HEALTH_DEGRADED
 #define MDM_FAILED PB__HEALTH__HEALTH_FAILED
 
+/*
+ * The severity of a volume's lost blocks. Released CLIs wait for health "ok" between the restarts
+ * of an upgrade, so it is a warning until the upgrade has ended.
+ */
+Pb__Health mdm_loss_severity(uint64_t features);
+
 /* What messages call the pool of that name. The table of a migration is named "POOL/VOLUME". */
 const char *mdm_pool_noun(const char *name);
 

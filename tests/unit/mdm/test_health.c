@@ -723,7 +723,15 @@ static void health_is_degraded_while_a_block_is_lost(void **state)
 				 count ? PB__HEALTH__HEALTH_DEGRADED : PB__HEALTH__HEALTH_OK);
 		ash_wait_healthy(&wait, cli->reply->query);
 		assert_string_equal(wait.pending, "");
+		assert_int_equal(!!strstr(ash_wait_loss(cli->reply->query), "no valid replica"),
+				 count);
 	}
+	d.c.st->system->features &= ~ASH_GATE_LABEL_WITNESSES; /* released CLIs wait for "ok" */
+	desk_servers[1].stats.n_lost = 1;
+	pass(&d, 10);
+	desk_ask_status(cli);
+	assert_int_equal(cli->reply->query->health, PB__HEALTH__HEALTH_OK);
+	assert_non_null(strstr(ash_wait_loss(cli->reply->query), "no valid replica"));
 	desk_close(&d);
 }
 

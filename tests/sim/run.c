@@ -820,6 +820,8 @@ static bool run_capacity(const struct sim_run_opts *opts, struct sim_outcome *ou
 	w->tracing = opts->trace;
 	if (opts->drills)
 		capacity_run_drills(w, layout_of(opts), opts->sealing);
+	else if (opts->layout == LAYOUT_SITES && !opts->sealing && opts->seed % 4 == 1)
+		capacity_run_site_loss(w);
 	else
 		capacity_run(w, mixed ? LAYOUT_MIXED : opts->layout,
 			     opts->caches || opts->seed % 5 == 1, opts->sealing);

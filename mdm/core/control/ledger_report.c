@@ -80,6 +80,14 @@ static void warn_spare(struct mdm_service *svc, const Pb__Pool *pool, const stru
 			"`ashlar pool set --pool %s --spare %u%% --protection-domain %s`",
 			spare, before_spare(svc, pool, narrowing_pct, first), pool->name,
 			narrowing_pct, domain_of(svc, pool));
+	else if (pool->spare_pct < cap->spare_needed_pct && cap->spare_for_site)
+		mdm_reason_add_pool(
+			q, MDM_WARNING, "POOL_SPARE_LOW", s,
+			"if a site is lost, the other builds second replicas, which may not fit "
+			"into the spare of %s; %srun `ashlar pool set --pool %s --spare %u%% "
+			"--protection-domain %s`",
+			spare, before_spare(svc, pool, cap->spare_needed_pct, first), pool->name,
+			cap->spare_needed_pct, domain_of(svc, pool));
 	else if (pool->spare_pct < cap->spare_needed_pct)
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_SPARE_LOW", s,

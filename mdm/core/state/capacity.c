@@ -109,6 +109,23 @@ static uint64_t after_worst_loss(const Pb__Pool *pool, struct unit *units,
 	return largest ? without(pool, units, cap, largest, largest->bytes) : rest;
 }
 
+/* After the loss of the other site, each PG gets a second replica at @site if it has two units. */
+static uint64_t after_site_loss(const Pb__Pool *pool, const struct unit *units,
+				const struct mdm_capacity *cap, unsigned site)
+{
+	uint64_t bytes = 0, largest = 0;
+
+	if (pool->n_sites != 2 || mdm_pool_per_site(pool) < 2 || cap->site_units[site] < 2)
+		return cap->data;
+	for (const struct unit *u = units; u < units + cap->units; u++) {
+		if (u->site != site)
+			continue;
+		bytes += u->bytes;
+		largest = MAX(largest, u->bytes);
+	}
+	return least(bytes / 2, bytes - largest);
+}
+
 /* A stretched pool rebuilds within a site, so a unit's share of its site counts, not of the pool.
  */
 static void find_spare_needed(const Pb__Pool *pool, struct unit *units, struct mdm_capacity *cap)
@@ -117,6 +134,12 @@ static void find_spare_needed(const Pb__Pool *pool, struct unit *units, struct m
 
 	for (unsigned site = 0; site < MDM_SITES_MAX; site++)
 		rest = least(rest, after_worst_loss(pool, units, cap, site));
+	for (unsigned site = 0; site < MDM_SITES_MAX; site++) {
+		uint64_t alone = after_site_loss(pool, units, cap, site);
+
+		cap->spare_for_site |= alone + ASH_CHUNK_BYTES < rest;
+		rest = least(rest, alone);
+	}
 	lost_mib = (cap->data - rest) >> 20;
 	if (!lost_mib)
 		return;

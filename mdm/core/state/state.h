@@ -233,6 +233,7 @@ struct mdm_capacity {
 	uint64_t thick, thin;  /* sizes of volumes */
 	uint64_t spare_needed; /* of raw, to rebuild any one fault unit of a full pool */
 	uint32_t spare_needed_pct;
+	bool spare_for_site; /* it is needed for the loss of a site, not of a fault unit */
 	uint32_t units, devices;
 	uint32_t site_units[MDM_SITES_MAX]; /* by the pool's sites; without sites all are in [0] */
 };

@@ -9,6 +9,8 @@
 
 #define STEPS 30
 #define SEALING_ORDERS 3 /* the last of the orders */
+#define SITE_FULL_PCT 93 /* devices hold whole PGs, so one fills up before the pool does */
+#define SITE_REBUILT_WITHIN_S 300
 #define MIB (1ull << 20)
 
 struct name {
@@ -470,6 +472,83 @@ void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool 
 	ash_pb_free(k.status);
 	protection_free(protection);
 	caches_free(caches);
+	sim_cluster_free(k.c);
+}
+
+static void write_up_to(struct capacity *k, unsigned pct, const char *when)
+{
+	const Pb__CapacityUse *c = capacity_status(k, k->c->pool[0])->capacity;
+	uint64_t goal = c->usable / 100 * pct / MIB;
+	struct written result =
+		writer_write(k, name_of('v', 0).text, k->cursor[0], goal - k->cursor[0]);
+
+	k->cursor[0] = goal;
+	if (result.refused)
+		sim_fail(k->w, "ledger", "%s, chunk %llu gets ENOSPC below %u%% of the capacity",
+			 when, (unsigned long long)result.refused_chunk, pct);
+	capacity_pass(k, REPORTS_NS);
+}
+
+static bool has_second_replicas(struct capacity *k)
+{
+	MDM_EACH(capacity_state(k), PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		const struct mdm_rows *rows = mdm_rows(capacity_state(k), pool->id);
+
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			unsigned in_sync = 0;
+
+			for (unsigned i = 0; i < rows->row[pg].replicas; i++)
+				in_sync += rows->row[pg].replica[i].state == ASH_REPLICA_IN_SYNC;
+			if (in_sync != 2)
+				return false;
+		}
+	}
+	return true;
+}
+
+static void lose_site(struct capacity *k)
+{
+	unsigned site = (unsigned)sim_below(k->w, k->c->shape.sites);
+
+	for (unsigned i = 0; i < k->c->shape.sdss; i++) {
+		if (layout_site(&k->c->shape, k->c->shape.fault_set_of[i]) != site)
+			continue;
+		k->lost |= 1U << i;
+		sim_sds_kill(&k->c->sds[i], false);
+	}
+	for (unsigned s = 0; !k->w->failed && !has_second_replicas(k); s++) {
+		if (s == SITE_REBUILT_WITHIN_S)
+			sim_fail(k->w, "ledger", "the surviving site lacks second replicas");
+		capacity_pass(k, SIM_S);
+	}
+}
+
+void capacity_run_site_loss(struct sim_world *w)
+{
+	struct capacity k = {.w = w};
+	struct sim_shape shape;
+
+	do
+		draw_shape(w, &shape, LAYOUT_SITES, false);
+	while (shape.pools > 1 || shape.sites != 2 || shape.replicas != 3 ||
+	       shape.fault_sets != SIM_SDS_DRAWN_MAX);
+	k.c = sim_cluster_new(w, &shape);
+	if (w->failed)
+		return;
+	orders_set_pace(&k, k.c->pool[0], false);
+	set_spare(&k, k.c->pool[0], capacity_advised_spare(&k, k.c->pool[0]));
+	create_in(&k, 0, k.c->pool[0], true);
+	map_volume(&k, 0);
+	write_up_to(&k, (unsigned)sim_between(w, 30, SITE_FULL_PCT), "with both sites up");
+	lose_site(&k);
+	write_up_to(&k, SITE_FULL_PCT, "after the loss of a site");
+	charges_check(&k);
+	if (!w->failed)
+		promise_completion(&k);
+	capacity_trace_devices(&k);
+	if (w->failed)
+		return;
+	ash_pb_free(k.status);
 	sim_cluster_free(k.c);
 }
 

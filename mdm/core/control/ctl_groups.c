@@ -48,6 +48,8 @@ static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struc
 		d->ledger.pgs[row->replica[i].state] += !pool->table;
 		with_data += has_data(&row->replica[i]);
 		d->held += !pool->table && has_data(&row->replica[i]);
+		if (pool->table && has_data(&row->replica[i]))
+			node_use_add_replica(p, d);
 		p->copies_there += d->counts && has_data(&row->replica[i]);
 	}
 	p->ledger.short_pgs += with_data < replicas || lacks_site(pool, row, site_bits);
@@ -93,6 +95,7 @@ void groups_count(struct mdm_service *svc)
 		struct svc_pool *p = svc_pool(svc, pool->id);
 
 		p->copies_there = p->ledger.short_pgs = 0;
+		ash_htab_done(&p->table_basis.mapped);
 		for (uint32_t pg = 0; pg < rows->pg_count && pool->had_volume; pg++)
 			count_row(svc, pool, &rows->row[pg], &site_bits, p);
 	}

@@ -211,17 +211,18 @@ static uint64_t unwritten(struct mdm_service *svc, const Pb__Pool *pool)
  */
 static uint64_t departed(struct mdm_service *svc, const Pb__Pool *source, uint64_t pending)
 {
-	uint64_t arrived = 0, settled = 0, left = 0, freed;
+	uint64_t size = 0, settled = 0, left = 0, arrived, freed;
 
 	for (size_t i = 0; i < source->n_migrations; i++) {
 		const Pb__Migration *m = source->migrations[i];
 
 		if (!m->table)
 			continue;
-		arrived += ledger_allocated(svc, m->vtree, m->target);
+		size += ledger_allocated(svc, m->vtree, 0);
 		left += ledger_allocated(svc, m->vtree, source->id);
 		settled += svc_pool(svc, m->table)->ledger.table.settled;
 	}
+	arrived = size - MIN(size, left);
 	freed = left ? ledger_freed(svc, source) : 0;
 	left -= MIN(left, freed - MIN(freed, pending));
 	return MAX(arrived, settled - MIN(settled, left));
@@ -231,10 +232,14 @@ static uint64_t departed(struct mdm_service *svc, const Pb__Pool *source, uint64
 static uint64_t yet_to_arrive(struct mdm_service *svc, const Pb__Pool *source,
 			      const Pb__Migration *m)
 {
-	uint64_t settled = m->table ? svc_pool(svc, m->table)->ledger.table.settled : 0;
-	uint64_t arrived = settled ? ledger_allocated(svc, m->vtree, m->target) : 0;
+	uint64_t size, arrived;
 
-	return MAX(ledger_allocated(svc, m->vtree, source->id), settled - MIN(settled, arrived));
+	if (!m->table)
+		return ledger_allocated(svc, m->vtree, source->id);
+	size = ledger_allocated(svc, m->vtree, 0);
+	size = MAX(size, svc_pool(svc, m->table)->ledger.table.settled);
+	arrived = ledger_allocated(svc, m->vtree, m->target);
+	return size - MIN(size, arrived);
 }
 
 /* Each side is charged for the data on the other, so the migration can end in either direction. */

@@ -2,6 +2,7 @@
 /*
  * Space by node, from the SDSs' reports. Each report also says which replicas its bytes stand for,
  * so the scaling to a whole pool does not depend on the report's age or on the current map.
+ * A migrating vtree has the replicas of its migration table, in two pools, and is scaled by those.
  */
 #include "mdm/core/control/node_use.h"
 
@@ -11,6 +12,7 @@
 #include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/map/map.h"
+#include "mdm/core/state/tables.h"
 
 static void replace(struct ash_htab *sums, uint64_t node, uint64_t old, uint64_t extents)
 {
@@ -23,6 +25,11 @@ static void replace(struct ash_htab *sums, uint64_t node, uint64_t old, uint64_t
 		ash_htab_remove(sums, node);
 	else if (ash_htab_put(sums, node, (void *)(uintptr_t)sum))
 		abort();
+}
+
+static uint64_t count_at(const struct ash_htab *counts, uint64_t key)
+{
+	return (uintptr_t)ash_htab_get(counts, key);
 }
 
 /* Successive reports mostly have the same nodes in the same order. */
@@ -86,6 +93,28 @@ static void take_basis(struct mdm_service *svc, struct svc_dev *d, const Pb__Dev
 	enter_bases(svc, d, add_basis);
 }
 
+void node_use_add_replica(struct svc_pool *table, const struct svc_dev *d)
+{
+	replace(&table->table_basis.mapped, d->id, 0, 1);
+}
+
+static void take_table_bases(struct mdm_service *svc, const struct svc_dev *d)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
+		struct table_basis *b;
+		uint64_t was, is;
+
+		if (!table->table)
+			continue;
+		groups_count(svc);
+		b = &svc_pool(svc, table->id)->table_basis;
+		was = count_at(&b->listed, d->id);
+		is = count_at(&b->mapped, d->id);
+		replace(&b->listed, d->id, was, is);
+		b->replicas += d->counts ? is - was : 0;
+	}
+}
+
 void node_use_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceStats *from)
 {
 	/* The slow report has all nodes; without any a device in use sent the short one. */
@@ -94,6 +123,7 @@ void node_use_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceS
 	take_basis(svc, d, from, listed);
 	if (!listed)
 		return;
+	take_table_bases(svc, d);
 	if (d->summed_in)
 		follow_report(&svc_pool(svc, d->summed_in)->extents, d, from);
 	free(d->nodes);
@@ -123,10 +153,55 @@ static void sum_in(struct mdm_service *svc, struct svc_dev *d, uint64_t pool)
 	}
 }
 
+static void recount_table(struct mdm_service *svc, struct table_basis *b)
+{
+	uint64_t device;
+	void *count;
+
+	/* The lists that precede a table stand for its first rows. */
+	for (size_t at = 0; !b->known && (count = ash_htab_next(&b->mapped, &at, &device));)
+		replace(&b->listed, device, 0, (uintptr_t)count);
+	b->known = true;
+	b->replicas = 0;
+	for (size_t at = 0; (count = ash_htab_next(&b->listed, &at, &device));)
+		if (mdm_device(svc->st, device) && svc_dev(svc, device)->counts)
+			b->replicas += (uintptr_t)count;
+}
+
+static void add_unlayered(struct mdm_service *svc, const struct ash_htab *tables, int kind)
+{
+	MDM_EACH(svc->st, kind, Pb__Volume, vol)
+		if (!vol->layer)
+			replace(&svc->moving_nodes, vol->node,
+				count_at(&svc->moving_nodes, vol->node),
+				count_at(tables, vol->vtree));
+}
+
+static void recount_tables(struct mdm_service *svc)
+{
+	struct ash_htab tables = {0}; /* by vtree */
+
+	ash_htab_done(&svc->moving_nodes);
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
+		if (!table->table)
+			continue;
+		recount_table(svc, &svc_pool(svc, table->id)->table_basis);
+		replace(&tables, table->table->vtree, 0, table->id);
+	}
+	if (!tables.count)
+		return;
+	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
+		replace(&svc->moving_nodes, layer->id, 0, count_at(&tables, layer->vtree));
+	add_unlayered(svc, &tables, PB__KIND__KIND_VOLUME);
+	add_unlayered(svc, &tables, PB__KIND__KIND_DELETED_VOLUME);
+	ash_htab_done(&tables);
+}
+
 void node_use_recount(struct mdm_service *svc)
 {
 	struct svc_dev *d;
 
+	recount_tables(svc);
 	for (size_t at = 0; (d = ash_htab_next(&svc->devs, &at, NULL));) {
 		const Pb__Device *dev = mdm_device(svc->st, d->id);
 		uint64_t pool = dev && d->counts ? dev->pool : 0;
@@ -171,22 +246,64 @@ double node_use_replica_weight(struct mdm_service *svc, const Pb__Pool *pool)
 	return replica_weight(pool, &svc_pool(svc, pool->id)->total_basis);
 }
 
+int64_t node_use_moving_excess(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct svc_pool *p = svc_pool(svc, pool->id);
+	uint64_t extents = 0, node;
+
+	for (size_t at = 0; ash_htab_next(&svc->moving_nodes, &at, &node);)
+		extents += count_at(&p->extents, node);
+	return (int64_t)((replica_weight(pool, &p->total_basis) - 1) *
+			 (double)MIN(extents * ASH_CHUNK_BYTES, p->total_basis.bytes));
+}
+
+/*
+ * How many replicas the lists show of an average PG of @table. Surplus ones count as data, and so
+ * do those that have joined since their devices' lists, which errs on the safe side.
+ */
+static double table_replicas(struct mdm_service *svc, const Pb__Pool *table)
+{
+	uint64_t source = ash_pool_replicas(mdm_pool(svc->st, table->table->source));
+	uint64_t target = ash_pool_replicas(mdm_pool(svc->st, table->table->target));
+	const struct svc_pool *p = svc_pool(svc, table->id);
+	uint64_t least = MIN(p->copies_there, MIN(source, target) * table->pg_count);
+	uint64_t count = MAX(p->table_basis.replicas, least);
+
+	return count ? MIN((double)count / table->pg_count, (double)MAX(source, target))
+		     : ash_pool_replicas(table);
+}
+
 bool node_use_is_scaled(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	const struct use_basis *sum = &svc_pool(svc, pool->id)->total_basis;
 
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
+		const Pb__MigrationTable *t = table->table;
+
+		if (t && (t->source == pool->id || t->target == pool->id) &&
+		    table_replicas(svc, table) != ash_pool_replicas(table))
+			return true;
+	}
 	return sum->arrived || (sum->share && sum->share != whole_share(pool));
 }
 
-static void add_pool(struct mdm_service *svc, const Pb__Pool *pool, const struct ash_htab *by_node)
+/* @whole: a migrating node's share of its own size, not of the pool's usage. */
+static void add_pool(struct mdm_service *svc, const Pb__Pool *pool, bool whole,
+		     const struct ash_htab *by_node)
 {
 	const struct ash_htab *sums = &svc_pool(svc, pool->id)->extents;
-	double share = weight_of(pool, &svc_pool(svc, pool->id)->list_basis) * ASH_CHUNK_BYTES /
-		       ash_pool_replicas(pool);
+	double unscaled = (double)ASH_CHUNK_BYTES / ash_pool_replicas(pool);
+	double scaled = weight_of(pool, &svc_pool(svc, pool->id)->list_basis) * unscaled;
 	uint64_t *bytes, node;
 
-	for (size_t at = 0; sums->count && (bytes = ash_htab_next(by_node, &at, &node));)
-		*bytes += (uint64_t)((double)(uintptr_t)ash_htab_get(sums, node) * share);
+	for (size_t at = 0; sums->count && (bytes = ash_htab_next(by_node, &at, &node));) {
+		uint64_t table = count_at(&svc->moving_nodes, node);
+		double share = table ? unscaled : scaled;
+
+		if (table && whole)
+			share = ASH_CHUNK_BYTES / table_replicas(svc, mdm_pool(svc->st, table));
+		*bytes += (uint64_t)((double)count_at(sums, node) * share);
+	}
 }
 
 void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_htab *by_node)
@@ -194,5 +311,5 @@ void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_hta
 	groups_count(svc);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, p)
 		if (!pool || p->id == pool)
-			add_pool(svc, p, by_node);
+			add_pool(svc, p, !pool, by_node);
 }

@@ -11,12 +11,16 @@
 
 /* Takes the list of nodes from a device's report, if it has one. */
 void node_use_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceStats *from);
+/* For groups_count(): the device has a replica with data in migration table @table. */
+void node_use_add_replica(struct svc_pool *table, const struct svc_dev *d);
 /* After groups_count(): the sums include exactly the devices that count. */
 void node_use_recount(struct mdm_service *svc);
 /* After groups_count(): the factor that turns the pool's reported totals into its full usage. */
 double node_use_weight(struct mdm_service *svc, uint64_t pool);
 /* The same without deducting what new replicas have received: an upper bound for other counts. */
 double node_use_replica_weight(struct mdm_service *svc, const Pb__Pool *pool);
+/* What that factor adds to the raw bytes of migrating vtrees, to which it does not apply. */
+int64_t node_use_moving_excess(struct mdm_service *svc, const Pb__Pool *pool);
 /* Whether they show missing, surplus or partial replicas, so that the usage is an estimate. */
 bool node_use_is_scaled(struct mdm_service *svc, const Pb__Pool *pool);
 

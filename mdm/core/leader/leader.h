@@ -276,6 +276,14 @@ static inline uint64_t svc_mirrored_bytes(const Pb__DeviceStats *stats)
 enum { SVC_REBUILD, SVC_REBALANCE, SVC_WORKS };
 
 /* Where a pool's copies belong: first placement while it never had a volume, then rebuilding. */
+/* node_use.c: a migration table's replicas with data. The numbers themselves are the values. */
+struct table_basis {
+	struct ash_htab mapped; /* by device */
+	struct ash_htab listed; /* the same when the device last listed its nodes */
+	uint64_t replicas;	/* the sum of @listed over the devices that count */
+	bool known;
+};
+
 struct svc_pool {
 	uint64_t id;
 	uint64_t devices_hash, calm_ns, placed_ns;
@@ -304,6 +312,7 @@ struct svc_pool {
 	/* ctl_groups.c: replicas with data on the devices that are up. */
 	uint64_t copies_there;
 	struct use_basis total_basis, list_basis; /* node_use.c: of the devices that count */
+	struct table_basis table_basis;
 	struct svc_work work[SVC_WORKS];
 	bool was_degraded; /* the end of the rebuild is still to be reported */
 	struct ledger_pool ledger;
@@ -430,7 +439,8 @@ struct mdm_service {
 	uint64_t groups_version;		   /* of what is counted in devs */
 	struct ash_htab vtrees; /* ledger_vtrees.c: their nodes, as of @vtrees_version */
 	uint64_t vtrees_version;
-	struct ash_htab health; /* of devices, health.c */
+	struct ash_htab moving_nodes; /* node_use.c: the id of each one's migration table */
+	struct ash_htab health;	      /* of devices, health.c */
 	uint64_t health_ns;
 	uint64_t label_seqs_ns; /* rollback.c: next replication */
 	struct svc_member_try member_try[SVC_MEMBER_TRIES];

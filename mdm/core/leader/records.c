@@ -68,8 +68,11 @@ void svc_forget_records(struct mdm_service *svc)
 		free(pool->target);
 		ash_htab_done(&pool->sizes);
 		ash_htab_done(&pool->extents);
+		ash_htab_done(&pool->table_basis.mapped);
+		ash_htab_done(&pool->table_basis.listed);
 		free(pool);
 	}
+	ash_htab_done(&svc->moving_nodes);
 	ash_htab_done(&svc->sdss);
 	ash_htab_done(&svc->devs);
 	ash_htab_done(&svc->pools);

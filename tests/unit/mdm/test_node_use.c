@@ -255,6 +255,92 @@ static void the_source_stays_charged_while_reports_lag(void **state)
 	desk_close(&d);
 }
 
+/* Both devices of an SDS list @node, with @extents for each replica that they have in @table. */
+static void report_table(struct desk *d, uint64_t table, uint64_t node, uint64_t extents)
+{
+	const struct mdm_rows *rows = mdm_rows(d->c.st, table);
+
+	MDM_EACH(d->c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		Pb__NodeUse use = PB__NODE_USE__INIT;
+		unsigned server = 0;
+
+		while (d->c.sds[server] != dev->sds)
+			server++;
+		use.node = node;
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			int i = mdm_row_find(&rows->row[pg], dev->id);
+
+			if (i >= 0 && rows->row[pg].replica[i].state == ASH_REPLICA_IN_SYNC)
+				use.extents += extents;
+		}
+		report_use(d, server, dev->id, &use, use.extents != 0);
+	}
+}
+
+static void join_one(struct desk *d, uint64_t table)
+{
+	const struct mdm_rows *rows = mdm_rows(d->c.st, table);
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+		const struct mdm_row *row = &rows->row[pg];
+
+		for (unsigned i = 0; i < row->replicas; i++) {
+			Pb__PgChange c = PB__PG_CHANGE__INIT;
+
+			if (row->replica[i].state != ASH_REPLICA_BUILDING)
+				continue;
+			c.pool = table;
+			c.pg = pg;
+			c.action = PB__PG_ACTION__PG_JOIN;
+			c.device = row->replica[i].device;
+			c.incarnation = row->replica[i].incarnation;
+			c.proposer_incarnation = row->replica[row->primary - 1].incarnation;
+			c.expect_gen = row->gen;
+			assert_true(change_pg_as(&d->c, &c));
+			return;
+		}
+	}
+}
+
+/* Its PGs gain their third replica in the target while the source still has two. */
+static void a_migrating_vtree_is_scaled_by_the_replicas_of_its_table(void **state)
+{
+	COMMAND(cmd, set, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+	uint64_t target, node, vtree, table;
+	struct desk d;
+
+	target = set.pool = open_two_pools(&d);
+	set.layout = &layout;
+	layout.replicas = 3;
+	must(&d.c, &cmd);
+	assert_int_equal(add_volume(&d.c, "thin", d.c.pool, 1024 * MIB, true), 0);
+	node = mdm_volume(d.c.st, d.c.res.id)->node;
+	vtree = mdm_volume(d.c.st, d.c.res.id)->vtree;
+	desk_pass(&d, 1000);
+	report_table(&d, d.c.pool, node, 30);
+	assert_int_equal(migrate(desk_client(&d, "cli", 55, 56),
+				 mdm_vtree_volume(d.c.st, vtree)->id,
+				 PB__MIGRATE_ACTION__MIGRATE_START, target),
+			 0);
+	desk_pass(&d, 2000);
+	table = mdm_migration(mdm_pool(d.c.st, d.c.pool), vtree)->table;
+	for (unsigned step = 0; step < 12; step++) {
+		join_one(&d, table);
+		for (unsigned fresh = 0; fresh < 2; fresh++) {
+			if (fresh)
+				report_table(&d, table, node, 30);
+			assert_in_range(ledger_allocated(d.svc, vtree, 0), 480 * MIB - 4,
+					480 * MIB);
+			assert_in_range(taken(&d, target), 480 * MIB - 4, 480 * MIB + 4);
+			assert_in_range(taken(&d, d.c.pool), 480 * MIB - 4, 480 * MIB + 4);
+		}
+		desk_pass(&d, 300);
+	}
+	assert_int_equal(ledger_allocated(d.svc, vtree, target), 12 * 30 * MIB / 3);
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -262,6 +348,7 @@ int main(void)
 		cmocka_unit_test(a_vtree_is_charged_for_its_current_size),
 		cmocka_unit_test(reversing_a_cancellation_needs_space),
 		cmocka_unit_test(the_source_stays_charged_while_reports_lag),
+		cmocka_unit_test(a_migrating_vtree_is_scaled_by_the_replicas_of_its_table),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -55,6 +55,7 @@ struct sdt_daemon {
 	uint32_t volume_count;
 
 	bool heartbeat_in_flight, heartbeat_wanted;
+	uint64_t ticked_ms;   /* the last tick, or the last interim heartbeat in its place */
 	uint64_t answered_ms; /* the last heartbeat; 0: never */
 	uint64_t answers;
 	uint64_t wanted[SDT_WANTED_MAX]; /* volumes whose reservations the MDM asked for */
@@ -125,5 +126,10 @@ Pb__ReservationState *sdt_reservations_describe(const struct sdt_lu *lu, uint64_
 
 /* Sends one now, or after the one in flight. */
 void sdt_heartbeat(struct sdt_daemon *d);
+/*
+ * Sends an interim one if the tick is overdue. One turn of the loop may open or release every
+ * volume, so call this once per volume: a node that makes progress must not be taken for dead.
+ */
+void sdt_heartbeat_if_busy(struct sdt_daemon *d);
 
 #endif

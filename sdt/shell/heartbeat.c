@@ -12,6 +12,7 @@
 #include "sdt/shell/daemon.h"
 
 #define CALL_MS 1000
+#define BUSY_MS 500 /* without a tick; the MDM takes over after 2.5 s of silence */
 
 static void take_view(struct sdt_daemon *d, const Pb__Targets *view)
 {
@@ -65,6 +66,15 @@ static void on_reply(void *arg, int result, const Pb__Reply *reply)
 	ash_log(ASH_LOG_NOTICE, "event=sdt_ready portals=%u", d->portal_count);
 }
 
+/* The regular heartbeat fetches the view, so that only one request for it is in flight. */
+static void on_interim_reply(void *arg, int result, const Pb__Reply *reply)
+{
+	struct sdt_daemon *d = arg;
+
+	if (!result && d->answers && reply->r_case == PB__REPLY__R_TARGETS)
+		d->answered_ms = sdt_now_ms(&d->node);
+}
+
 static int compare_reports(const void *a, const void *b)
 {
 	uint64_t x = (*(Pb__UnitReport *const *)a)->volume,
@@ -89,7 +99,7 @@ static size_t list_reservations(struct sdt_daemon *d, Pb__ReservationState *list
 	return count;
 }
 
-static void send_with_units(struct sdt_daemon *d, Pb__TargetHeartbeat *body)
+static void send_with_units(struct sdt_daemon *d, Pb__TargetHeartbeat *body, bool interim)
 {
 	size_t room = d->node.view->n_publications + d->node.view->n_groups + 1;
 	ash_auto_free Pb__UnitReport *units = ash_xcalloc(room, sizeof(*units));
@@ -123,7 +133,7 @@ static void send_with_units(struct sdt_daemon *d, Pb__TargetHeartbeat *body)
 	body->suspected = suspected;
 	req.r_case = PB__REQUEST__R_TARGET_HEARTBEAT;
 	req.target_heartbeat = body;
-	ctl->ops->call(ctl, &req, CALL_MS, on_reply, d);
+	ctl->ops->call(ctl, &req, CALL_MS, interim ? on_interim_reply : on_reply, d);
 	body->units = NULL;
 	body->awaited = body->suspected = NULL;
 }
@@ -150,7 +160,7 @@ static size_t list_refusals(struct sdt_node *node, Pb__RefusedLogin logins[SDT_R
 	return count;
 }
 
-void sdt_heartbeat(struct sdt_daemon *d)
+static void send_heartbeat(struct sdt_daemon *d, bool interim)
 {
 	Pb__TargetCounters *counters[] = {&d->node.counters[PB__TARGET_PROTOCOL__TARGET_ISCSI],
 					  &d->node.counters[PB__TARGET_PROTOCOL__TARGET_NVME_TCP]};
@@ -161,10 +171,6 @@ void sdt_heartbeat(struct sdt_daemon *d)
 	Pb__Portal *portals[ASH_PORTAL_KINDS][SDT_PORTALS_MAX];
 	size_t counts[ASH_PORTAL_KINDS] = {0};
 
-	d->heartbeat_wanted = d->heartbeat_in_flight;
-	if (d->heartbeat_in_flight || d->closing || !sdc_id(d->client.sdc))
-		return;
-	d->heartbeat_in_flight = true;
 	for (struct sdt_portal *p = d->portals; p < d->portals + d->portal_count; p++)
 		portals[p->kind][counts[p->kind]++] = sdt_portal_report(p);
 	body.have_version = d->node.view->version;
@@ -180,15 +186,40 @@ void sdt_heartbeat(struct sdt_daemon *d)
 	body.n_refused = list_refusals(&d->node, refused, refused_list);
 	body.stopping = d->stopping;
 	body.quiet = sdt_now_ms(&d->node) - d->node.heard_ms >= SDT_QUIET_MS;
-	if (d->node.self && d->node.self->fault == PB__TARGET_FAULT__FAULT_STORAGE)
+	/* An interim heartbeat may be sent from a callback of the data client. */
+	if (!interim && d->node.self && d->node.self->fault == PB__TARGET_FAULT__FAULT_STORAGE)
 		body.reaches_storage = sdc_probe_domains(d->client.sdc);
 	body.reservations = reservations;
 	body.n_reservations = list_reservations(d, reservations);
 	body.floating = floating;
 	body.n_floating = sdt_floating_report(d, floating);
 	body.census = sdt_census_take(&d->node);
-	send_with_units(d, &body);
+	send_with_units(d, &body, interim);
 	ash_pb_free(body.census);
 	for (size_t i = 0; i < body.n_reservations; i++)
 		ash_pb_free(reservations[i]);
+}
+
+static bool may_send(const struct sdt_daemon *d)
+{
+	return !d->closing && sdc_id(d->client.sdc);
+}
+
+void sdt_heartbeat(struct sdt_daemon *d)
+{
+	d->heartbeat_wanted = d->heartbeat_in_flight;
+	if (d->heartbeat_in_flight || !may_send(d))
+		return;
+	d->heartbeat_in_flight = true;
+	send_heartbeat(d, false);
+}
+
+void sdt_heartbeat_if_busy(struct sdt_daemon *d)
+{
+	uint64_t now = sdt_now_ms(&d->node);
+
+	if (now - d->ticked_ms < BUSY_MS || !may_send(d))
+		return;
+	d->ticked_ms = now;
+	send_heartbeat(d, true);
 }

@@ -165,6 +165,7 @@ static void on_signal(struct ev_loop *loop, ev_signal *w, int revents)
 
 static void on_tick(struct ev_loop *loop, ev_timer *w, int revents)
 {
+	sdt.ticked_ms = now_ms(&sdt.node);
 	sdt_node_tick(&sdt.node);
 	sdt_rdma_tick(&sdt);
 	if (now_ms(&sdt.node) - started_ms >= FIRST_VIEW_MS)
@@ -198,7 +199,7 @@ static void run(void)
 	sdt.node.pinned_host_bytes_max = rdma_host_bytes;
 	sdt_rdma_start(&sdt);
 	ash_list_init(&sdt.floating);
-	started_ms = now_ms(&sdt.node);
+	started_ms = sdt.ticked_ms = now_ms(&sdt.node);
 	sdt.client.on_turn = on_turn;
 	ash_daemon_watch_signals(&signals, sdt.loop, on_signal, NULL);
 	ev_timer_init(&tick, on_tick, 0., SDT_TICK_MS / 1000.);

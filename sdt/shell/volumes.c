@@ -107,6 +107,7 @@ static void on_changed(void *arg)
 	struct part *part = arg;
 	struct sdc_vol_info info;
 
+	sdt_heartbeat_if_busy(part->volume->daemon);
 	sdc_vol_info(part->vol, &info);
 	if (!info.dead) {
 		sdc_export_update(&part->exp, info.size_bytes, info.read_only);
@@ -121,6 +122,7 @@ static void on_open(void *arg, int result, struct sdc_vol *vol, const char *mess
 {
 	struct part *part = arg;
 
+	sdt_heartbeat_if_busy(part->volume->daemon);
 	settle(part->volume);
 	part->vol = vol;
 	if (result) {
@@ -355,6 +357,7 @@ static void step_unit(struct sdt_daemon *d, struct sdt_unit *unit)
 	v = unit->shell;
 	if (!v)
 		return;
+	sdt_heartbeat_if_busy(d);
 	step(v);
 	if (v->state != CLOSED || wanted)
 		return;

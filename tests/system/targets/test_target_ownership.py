@@ -5,11 +5,14 @@ import os
 import pathlib
 import struct
 import threading
+from collections.abc import Callable
+from unittest import mock
 
 import pytest
 
 from lib import iscsi, nvme_tcp as nvme
 from lib.cluster import DevCluster
+from lib.env import compile_shim, preload
 from lib.wait import poll, wait_until
 
 pytestmark = pytest.mark.full
@@ -18,6 +21,16 @@ A, B = "iqn.2026-01.com.example:a", "iqn.2026-01.com.example:b"
 NQN = "nqn.2026-01.com.example:a"
 SECRET = "host-secret-0123"
 TIB = 1 << 40
+SLOW_LOG = """
+#include <sys/syscall.h>
+#include <unistd.h>
+ssize_t write(int fd, const void *data, size_t bytes)
+{
+    if (fd == STDERR_FILENO)
+        usleep(100000);
+    return syscall(SYS_write, fd, data, bytes);
+}
+"""
 
 
 @pytest.fixture(name="start")
@@ -157,3 +170,25 @@ def test_without_a_quorum_sessions_stay_and_a_restarted_node_turns_logins_away(s
     wait_until("a refusal", 10, turned_away)
     cluster.control("start", "mdm1")
     assert iscsi.connect(A, pub).read(0) == bytes(512)
+
+
+def test_a_node_that_is_slow_to_open_and_release_volumes_stays_up(start: Callable[..., DevCluster],
+                                                                  tmp_path: pathlib.Path) -> None:
+    """Each volume logs two lines when it opens and three when it is released, which takes 6 and 10 s in all."""
+    cluster = start("--secure")
+    cluster.control("stop", "sdt2")
+    cluster.ashlar("host-group", "create", "g", "--protocol", "nvme-tcp")
+    for number in range(32):
+        publish(cluster, f"v{number}", "--host-group", "g")
+    with mock.patch.dict(os.environ, LD_PRELOAD=preload(compile_shim(tmp_path, SLOW_LOG))):
+        cluster.control("start", "sdt2")
+    wait_until("sdt2 to be up", 30, lambda: all(
+        node["state"] == "up" for node in cluster.ashlar("target", "list-nodes")["nodes"]))
+    failures = cluster.run("event", "list").stdout.count("TARGET_NODE_DOWN")
+    log = pathlib.Path(cluster.data()["nodes"]["sdt2"]["log"])
+    for node, event in (("sdt2", "sdt_serving"), ("sdt1", "sdt_released")):
+        cluster.run("host-group", "move", "g", node)
+        wait_until(event, 30, lambda event=event: log.read_text().count(event) >= 32 or
+                   cluster.run("event", "list").stdout.count("TARGET_NODE_DOWN") > failures, pause=0.5)
+        assert cluster.run("event", "list").stdout.count("TARGET_NODE_DOWN") == failures
+        wait_served(cluster, "v31", node)

@@ -7,6 +7,8 @@ bool ash_slow_asserts = true;
 bool ash_slow_asserts;
 #endif
 
+bool ash_guards_kept;
+
 bool ash_rule_any_left_out(void)
 {
 #ifdef ASHLAR_TEST_SWITCHES

@@ -45,6 +45,7 @@
 	X(START_WAIT, "a starting device waits for leases it may have granted before")             \
 	X(FENCE_BEGIN, "generation, epoch and path are checked when an operation begins")          \
 	X(FENCE_PATH, "an operation from an older path is refused")                                \
+	X(LEASE_REPEATED, "a lease request whose number has been seen before is refused")          \
 	X(FENCE_EPOCH, "an operation from an older open is refused")                               \
 	X(RANGE_LOCK, "an operation keeps its range lock until its device I/O has ended")          \
 	X(HOLD_OVERLAP, "a client never has two overlapping writes in flight")                     \

@@ -76,6 +76,7 @@ CASES = [
     ("docs/a.md", "[gone](nowhere.md)\n", "no such file"),
     ("docs/internals/invariants.md", "Noticed by `test_that_is_gone`.\n", "no test test_that_is_gone"),
     ("docs/internals/invariants.md", "Asserted in `gone()`.\n", "no function gone"),
+    ("docs/internals/invariants.md", "| `SEAL` | Overwrites wait. | none |\n", "SEAL names no assertion or checker"),
     ("docs/monitoring.md", EVENTS % "`SDS_DOWN`, `DISK_EATEN`", "no event DISK_EATEN"),
     ("docs/monitoring.md", EVENTS % "", "SDS_DOWN is not explained"),
 ]

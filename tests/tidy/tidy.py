@@ -228,13 +228,17 @@ class Tidy:
                 self.say(path, line_of(text, match.start()), f"there is no test {match.group(1)}")
 
     def check_guards(self, path, text):
-        """Functions that a page names are defined in a server's core or in the tests."""
+        """Functions that a page names are defined in a server's core or in the tests, and each rule has a guard."""
         folders = ("sds/core/", "mdm/core/", "tests/sim/", "tests/unit/sds/")
         sources = [self.read(name) for name in self.files if name.startswith(folders) and name.endswith(".c")]
         defined = {"assert", *re.findall(r"^[a-z][^(\n]*?\b(\w+)\(", "\n".join(sources), re.M)}
         for match in re.finditer(r"`([a-z_0-9]+)\(\)`", text):
             if match.group(1) not in defined:
                 self.say(path, line_of(text, match.start()), f"there is no function {match.group(1)}")
+        checkers = set(re.findall(r"^\| ([a-z]+) \| `\w+\(\)`", text, re.M))
+        for match in re.finditer(r"^\| `([A-Z_]+)`.*\|(.*)\|$", text, re.M):
+            if not all(guard.endswith("()`") or guard in checkers for guard in match.group(2).strip().split(", ")):
+                self.say(path, line_of(text, match.start()), f"{match.group(1)} names no assertion or checker")
 
     def check_combinations(self, path, text):
         """Every cell of the first table is a key of the second."""

@@ -143,6 +143,11 @@ void encryption_insist(struct sds_link *link, uint64_t hold_ns)
 		set_insistence(link, true);
 }
 
+bool encryption_is_wanted(const struct sds_link *link)
+{
+	return settings_of(link->peer->s)->encryption || link->greeting.insist;
+}
+
 void encryption_tick(struct sds_link *link, uint64_t now)
 {
 	if (link->greeting.insist && now >= link->insist_until_ns && ash_list_empty(&link->waiting))

@@ -57,6 +57,8 @@ bool encryption_excuses(const struct sds *s, uint64_t sdc);
 /* Has @link encrypt for @hold_ns, even if this SDS has missed the policy that its client follows.
  */
 void encryption_insist(struct sds_link *link, uint64_t hold_ns);
+/* Whether @link asks for encryption, by this SDS's policy or by encryption_insist(). */
+bool encryption_is_wanted(const struct sds_link *link);
 void encryption_tick(struct sds_link *link, uint64_t now);
 
 /* Adds @sender to @list, unless it is there or the list is full. */

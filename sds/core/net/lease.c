@@ -19,6 +19,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/gate.h"
 #include "sds/core/net/net.h"
 
@@ -363,7 +364,8 @@ static uint32_t put_rows(struct sds *s, uint64_t have, uint8_t *out, uint32_t ro
 static bool is_repeated(const struct sds_session *ses, const struct ash_lease *asked)
 {
 	return asked->ask_id <= ses->sender->ask_id && ses->sender->ask_id &&
-	       (ash_map_features(ses->s->map) & ASH_GATE_LABEL_WITNESSES) && ASH_RULE(FENCE_PATH);
+	       (ash_map_features(ses->s->map) & ASH_GATE_LABEL_WITNESSES) &&
+	       ASH_RULE(LEASE_REPEATED);
 }
 
 void lease_on_ask(struct sds_session *ses, struct ash_msg *msg)
@@ -386,6 +388,8 @@ void lease_on_ask(struct sds_session *ses, struct ash_msg *msg)
 		session_answer(ses, &msg->h, ASH_ST_FENCED, 0, 0, NULL, 0);
 		return;
 	}
+	ASH_ASSERT_SLOW(asked.ask_id > ses->sender->ask_id || !ses->sender->ask_id ||
+			!(ash_map_features(s->map) & ASH_GATE_LABEL_WITNESSES));
 	ses->sender->ask_id = asked.ask_id;
 	peer->lease.holder_version = msg->h.gen;
 	/* The last grant may still be on its way out when the next question is here. */

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/gate.h"
 #include "sds/core/op/op.h"
 #include "sds/core/op/throttle.h"
@@ -582,6 +583,7 @@ void op_reply_data(struct sds_op *op, uint8_t *data, uint32_t bytes, uint32_t *c
 		op->reply.h.flags |= ASH_F_NO_EXTENT;
 	if (op->h.op == ASH_OP_READ && (op->h.flags & ASH_F_REPLICA))
 		replica_permit(op);
+	ASH_ASSERT_SLOW(!(op->reply.h.flags & ASH_F_REPLICA) || !replica_is_of_target(op));
 	ash_conn_send(op->ses->conn, &op->reply);
 }
 

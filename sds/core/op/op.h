@@ -428,6 +428,8 @@ bool replica_delays_ack(const struct sds_op *op);
 void replica_note_change(struct sds_op *op);
 /* Whether a secondary may begin the read. Return: 0, or the status to answer with. */
 uint16_t replica_admit(struct sds_op *op);
+/* Whether the operation's volume is a replication target. */
+bool replica_is_of_target(const struct sds_op *op);
 /* Whether part of the read is in shards, which only the primary reads. Needs the range lock. */
 bool replica_lacks_data(const struct sds_op *op);
 /* Whether a read that waits for leases should go to the primary instead. */

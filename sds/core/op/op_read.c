@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "common/base/bitmap.h"
+#include "common/base/check.h"
 #include "common/base/crc.h"
 #include "sds/core/op/op.h"
 
@@ -151,6 +152,25 @@ static bool stale_is_useful(const struct sds_op *op, unsigned replica)
 	return op->read.blocks > 1 || stale_may_supply(op);
 }
 
+/* Whether a stale replica on an open device of another SDS has not answered this read. */
+static bool has_unasked_stale(const struct sds_op *op, unsigned refusals)
+{
+	const struct ash_row *row = &op->pg->row;
+
+	for (const struct ash_replica *r = row->replica; r < row->replica + row->replicas; r++) {
+		const struct ash_map_device *d = ash_map_device(op->s->map, r->device);
+		bool open = r->state != ASH_REPLICA_IN_SYNC && r->left_gen && d &&
+			    d->state == PB__DEVICE_STATE__DEVICE_UP &&
+			    d->sds != row->replica[op->pg->me].sds;
+
+		for (unsigned k = 0; k < refusals; k++)
+			open &= r->sds != op->read.refused[k];
+		if (open)
+			return true;
+	}
+	return false;
+}
+
 static bool awaits_replica(const struct sds_op *op)
 {
 	for (unsigned i = 0; i < op->pg->row.replicas; i++)
@@ -255,6 +275,8 @@ static void last_resort(struct sds_op *op)
 		op->read.done(op, -ESTALE);
 		return;
 	}
+	ASH_ASSERT_SLOW(!op_leads(op) || !stale_may_supply(op) ||
+			!has_unasked_stale(op, op->read.refusals));
 	if (!op->read.status && ASH_RULE(WITNESS_SERVED))
 		for (unsigned i = 0; i < op->read.blocks; i++)
 			if (ash_bit_get(op->sop.unverified, i))
@@ -285,6 +307,8 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
 {
 	unsigned n = 0;
 
+	ASH_ASSERT_SLOW(!op->read.stale || !op->read.status ||
+			(op->read.blocks == 1 && m->crc[0] == op->read.crc[0]));
 	for (unsigned i = 0; i < op->read.blocks; i++) {
 		size_t at = (size_t)i * ASH_BLOCK_BYTES;
 
@@ -709,6 +733,13 @@ void op_read_failed(struct sds_op *op, int status)
 		op_finish(op, status == -ENODEV ? ASH_ST_RETRY : ASH_ST_MEDIUM);
 }
 
+static void read_given_up(struct sds_op *op, int status)
+{
+	ASH_ASSERT_SLOW(status != -EBADMSG || op->exclusive || !op_leads(op) ||
+			!has_unasked_stale(op, 0));
+	op_read_failed(op, status);
+}
+
 static void lock_again(struct sds_op *op);
 
 static void read_done(struct sds_op *op, int status)
@@ -723,7 +754,7 @@ static void read_done(struct sds_op *op, int status)
 		 !is_about_shards(status) && !op->exclusive && can_repair(op->pg))
 		lock_again(op);
 	else
-		op_read_failed(op, status);
+		read_given_up(op, status);
 }
 
 /* A repair writes: alone in the range. */
@@ -761,6 +792,7 @@ static void gathered(struct sds_op *op, int status)
 
 static void read_begin(struct sds_op *op)
 {
+	ASH_ASSERT_SLOW(!op->secondary || !replica_is_of_target(op));
 	if (op->secondary && replica_lacks_data(op)) {
 		op_finish(op, ASH_ST_RETRY);
 		return;

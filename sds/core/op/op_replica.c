@@ -15,12 +15,17 @@ static bool is_only_open(const struct sds_op *op, const struct ash_map_mapping *
 	       (!m->shared || !ASH_RULE(REPLICA_EXCLUSIVE));
 }
 
-/* A new point reaches each replica with its map, so a secondary could go back to an older one. */
-static bool changes_without_writes(const struct sds_op *op)
+bool replica_is_of_target(const struct sds_op *op)
 {
 	const struct ash_map_volume *vol = ash_map_volume_by_node(op->s->map, op->h.node);
 
-	return vol && vol->receives && ASH_RULE(REPLICA_TARGET);
+	return vol && vol->receives;
+}
+
+/* A new point reaches each replica with its map, so a secondary could go back to an older one. */
+static bool changes_without_writes(const struct sds_op *op)
+{
+	return replica_is_of_target(op) && ASH_RULE(REPLICA_TARGET);
 }
 
 /* ------------------------------------------------------------ at the primary */

@@ -11,6 +11,7 @@
  */
 #include <string.h>
 
+#include "common/base/check.h"
 #include "sds/core/op/op.h"
 
 /* ------------------------------------------------------------ in the middle */
@@ -40,12 +41,22 @@ static void no_route(struct sds_op *op)
 	relay_end(op);
 }
 
+/* Or could not, or need not: RDMA may be trusted. */
+static bool has_asked_to_encrypt(const struct sds_link *link)
+{
+	const struct ash_handshake *hs = &link->greeting.handshake;
+
+	return hs->encrypted || ash_handshake_offers(hs, ASH_FEATURE_ENCRYPT) ||
+	       !ash_handshake_offers(hs, ASH_FEATURE_TLS) || hs->transport == ASH_TRANSPORT_RDMA;
+}
+
 static void relay_prepare(struct sds_preq *preq)
 {
 	struct sds_op *op = preq->owner;
 	const struct sds_sender *client = op->ses->sender;
 	struct ash_msg *m = &preq->msg;
 
+	ASH_ASSERT_SLOW(!preq->on->greeting.insist || has_asked_to_encrypt(preq->on));
 	m->h = op->h;
 	m->h.tag = preq->tag;
 	m->relay = (struct ash_relay){.sdc = client->id,
@@ -102,6 +113,7 @@ void relay_request(struct sds_session *ses, struct ash_msg *msg)
 	op = op_of_message(ses, msg, false);
 	if (!op)
 		return; /* kept in the backlog */
+	ASH_ASSERT_RULE(RELAY_SECOND_HOP, !ses->claim.encrypted || encryption_is_wanted(link));
 	op->stage = OP_RELAY;
 	op->begun_ns = sds_now(s);
 	ash_list_push_back(&s->relay_ops, &op->link);
@@ -143,6 +155,16 @@ static bool has_valid_route(const struct sds *s, const struct ash_relay *relay)
 	       (relay->hops == 1 && encryption_excuses(s, relay->sdc));
 }
 
+/* Whether the client's connection to the relay would be refused if it led here. */
+static bool first_hop_is_refused(const struct sds *s, const struct ash_hello *client, uint8_t hops)
+{
+	const struct sds_claim claim = {.hello = *client,
+					.transport = ASH_TRANSPORT_TCP,
+					.encrypted = hops & ASH_RELAY_PROTECTED};
+
+	return encryption_refuses(s, &claim);
+}
+
 struct sds_sender *relay_origin(struct sds_session *ses, const struct ash_msg *msg)
 {
 	struct sds *s = ses->s;
@@ -162,6 +184,7 @@ struct sds_sender *relay_origin(struct sds_session *ses, const struct ash_msg *m
 		session_answer(ses, &msg->h, ASH_ST_RETRY, 0, msg->h.offset, NULL, 0);
 		return NULL;
 	}
+	ASH_ASSERT_SLOW(!first_hop_is_refused(s, &client, msg->relay.hops));
 	origin = session_sender_get(s, &client);
 	if (msg->h.path > origin->path)
 		origin->path = msg->h.path;

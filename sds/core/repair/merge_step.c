@@ -12,6 +12,7 @@
  */
 #include <errno.h>
 
+#include "common/base/check.h"
 #include "sds/core/repair/repair.h"
 
 #define READ_TRIES 3U /* of a single block, before it counts as lost */
@@ -29,12 +30,12 @@ static struct sds_merge_state *state_of(const struct sds_op *op)
 }
 
 /* A layer of the run of @source whose stub supplies no block to the newest; 0 if there is none. */
-static uint64_t hidden_stub(const struct sds_dev *dev, const struct ash_map_layer *source,
-			    uint64_t chunk)
+static uint64_t find_hidden_stub(const struct sds_dev *dev, const struct ash_map_layer *source,
+				 uint64_t chunk)
 {
 	uint64_t blocks[ASH_CHUNK_BLOCKS / 64], newest;
 
-	if (!sds_store_has_stubs(dev->store) || !ASH_RULE(MERGE_PRUNE))
+	if (!sds_store_has_stubs(dev->store))
 		return 0;
 	newest = merge_newest(dev->s, source);
 	for (const struct ash_map_layer *l = ash_map_layer(dev->s->map, newest);
@@ -43,6 +44,12 @@ static uint64_t hidden_stub(const struct sds_dev *dev, const struct ash_map_laye
 		    !op_stub_supplies(dev, newest, l->id, chunk, blocks))
 			return l->id;
 	return 0;
+}
+
+static uint64_t hidden_stub(const struct sds_dev *dev, const struct ash_map_layer *source,
+			    uint64_t chunk)
+{
+	return ASH_RULE(MERGE_PRUNE) ? find_hidden_stub(dev, source, chunk) : 0;
 }
 
 bool merge_needs_fold(struct sds_dev *dev, const struct ash_map_layer *layer, uint64_t chunk)
@@ -167,6 +174,7 @@ static void block_lost(struct sds_op *op, int status)
 		clear_next(op);
 		return;
 	}
+	ASH_ASSERT_RULE(MERGE_CERTAIN, !sealed || !op->sealed.request.may_return);
 	sds_trace(op->s, ASH_LOG_ERROR, "event=merge_block_lost node=%llu chunk=%llu block=%u",
 		  (unsigned long long)op->h.node, (unsigned long long)op->chunk,
 		  state_of(op)->copied);
@@ -220,6 +228,23 @@ static void copy_next(struct sds_op *op)
 		copy(op, SDS_STORE_DISCARD);
 }
 
+/* Whether copies through @source could turn sealed blocks into replicated ones without a need. */
+static bool copies_unseal(struct sds_op *op, const struct ash_map_layer *source)
+{
+	for (const struct ash_map_layer *l = source; l && l->id > op->target; l = l->parent)
+		if (sds_store_stub(op->dev->store, l->id, op->chunk, NULL))
+			return !merge_error_allows_copy(op->s, source->id, op->chunk) &&
+			       op->s->seal_events->seals_layer(op->dev, op->target);
+	return false;
+}
+
+static void copy_first(struct sds_op *op)
+{
+	ASH_ASSERT_SLOW(!find_hidden_stub(op->dev, source_of(op), op->chunk));
+	ASH_ASSERT_SLOW(!copies_unseal(op, source_of(op)));
+	copy_next(op);
+}
+
 static void pruned(struct sds_op *op)
 {
 	state_of(op)->advanced = true;
@@ -240,7 +265,7 @@ static void prune_or_copy(struct sds_op *op)
 	else if (hidden || merge_needs_fold(op->dev, layer, op->chunk))
 		runner_end(op, 0);
 	else
-		copy_next(op);
+		copy_first(op);
 }
 
 static void step_begin(struct sds_op *op)

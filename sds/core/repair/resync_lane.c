@@ -12,6 +12,7 @@
 #include <sys/param.h>
 
 #include "common/base/bitmap.h"
+#include "common/base/check.h"
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/repair/repair.h"
@@ -564,6 +565,14 @@ static bool waits_for_phase(const struct sds_lane *l)
 	return false;
 }
 
+static bool a_stub_is_in_flight(const struct sds_sync *y)
+{
+	for (unsigned i = 0; i < SYNC_LANES; i++)
+		if (y->lane[i].sub != LANE_IDLE && sds_is_twin(y->lane[i].node))
+			return true;
+	return false;
+}
+
 /* The next piece of the session's set; false: none can be taken now. */
 static bool take_piece(struct sds_lane *l)
 {
@@ -574,6 +583,8 @@ static bool take_piece(struct sds_lane *l)
 
 		if (waits_for_phase(l))
 			return false;
+		ASH_ASSERT_SLOW(y->stage != SYNC_CHUNKS || y->at < y->phases.chunks ||
+				y->at >= y->phases.leftovers || !a_stub_is_in_flight(y));
 		l->node = e->node;
 		l->chunk = e->chunk;
 		if (!still_ours(l))

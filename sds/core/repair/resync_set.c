@@ -2,6 +2,7 @@
 /* Which chunks of a PG a returning copy has to be compared in. Pure. */
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "sds/core/repair/repair.h"
 #include "sds/core/store/regions.h"
@@ -187,7 +188,7 @@ static void append(struct sync_list *to, struct sync_list *from)
  * gets each stub before the overlay that the stub replaces is freed, and the unsealed or merged
  * blocks before it drops a stub. Surplus chunks that may hide such a stub are freed with it.
  */
-struct sync_phases sync_order_stubs(struct sync_list *set, const struct sync_list *mine)
+static struct sync_phases order_stubs(struct sync_list *set, const struct sync_list *mine)
 {
 	struct sync_list stubs = {0}, chunks = {0}, leftovers = {0};
 	struct sync_phases phases = {0};
@@ -219,5 +220,29 @@ struct sync_phases sync_order_stubs(struct sync_list *set, const struct sync_lis
 	append(set, &stubs);
 	append(set, &chunks);
 	append(set, &leftovers);
+	return phases;
+}
+
+/* Stubs to send precede everything else, and nothing is sent after a stub has been dropped. */
+static bool stubs_are_in_order(const struct sync_list *set, const struct sync_list *mine)
+{
+	bool sending_stubs = true, dropping = false;
+
+	for (uint32_t i = 0; i < set->count; i++) {
+		bool stub = sds_is_twin(set->entry[i].node), sent = has(mine, &set->entry[i]);
+
+		if (sent && (dropping || (stub && !sending_stubs)))
+			return false;
+		sending_stubs &= stub && sent;
+		dropping |= stub && !sent;
+	}
+	return true;
+}
+
+struct sync_phases sync_order_stubs(struct sync_list *set, const struct sync_list *mine)
+{
+	struct sync_phases phases = order_stubs(set, mine);
+
+	ASH_ASSERT_SLOW(stubs_are_in_order(set, mine));
 	return phases;
 }

@@ -7,7 +7,6 @@
 #include "common/shared/chunk_pg.h"
 #include "sds/core/seal/seal_int.h"
 
-#define RECORDS_MAX 262144U /* per device */
 #define SALVAGE_AGAIN_NS (30 * SEC)
 
 static uint64_t key_of(uint64_t layer, uint64_t chunk)
@@ -40,7 +39,7 @@ struct seal_damage *seal_damage_get(struct seal_device *sd, uint64_t layer, uint
 {
 	struct seal_damage *d = seal_damage_find(sd, layer, chunk, seal);
 
-	if (d || sd->damage.count >= RECORDS_MAX)
+	if (d || sd->damage.count >= SEAL_DAMAGE_MAX)
 		return d;
 	d = ash_xcalloc(1, sizeof(*d));
 	*d = (struct seal_damage){.layer = layer, .chunk = chunk, .seal = seal};

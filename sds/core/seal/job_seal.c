@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "sds/core/seal/seal_int.h"
 
 #define PUT_ROUNDS 3U
@@ -13,9 +14,20 @@ static struct seal_job *job_of(struct sds_seal_task *task)
 	return ash_container_of(task, struct seal_job, task);
 }
 
+/* Its chunk would keep too little redundancy, the wrong code or a merging layer if it gave way. */
+static bool must_persist(const struct seal_job *job)
+{
+	return job->kind != SEAL_OVERLAY ||
+	       (job->old.seal &&
+		seal_is_outdated(&job->old, &job->sealing, job->sealing.data_shards));
+}
+
 static bool is_cancelled(const struct seal_job *job)
 {
-	return job->task.changed && (job->yields || !ASH_RULE(RESEAL_PERSISTS));
+	bool cancelled = job->task.changed && (job->yields || !ASH_RULE(RESEAL_PERSISTS));
+
+	ASH_ASSERT_SLOW(!cancelled || !must_persist(job));
+	return cancelled;
 }
 
 /* ------------------------------------------------------------ unsealing */

@@ -70,6 +70,28 @@ static unsigned restarted_holders(const struct sds_dev *dev, const struct sds_pg
 	return positions;
 }
 
+bool seal_doubts_are_noted(const struct sds_dev *dev, const struct sds_chunk_info *info,
+			   const struct seal_view *view)
+{
+	const struct seal_device *sd = dev->seal;
+	const struct seal_damage *d =
+		seal_damage_find(sd, sds_twin_layer(info->node), info->chunk, view->stub.seal);
+
+	if (!info->unsettled || (!d && sd->damage.count >= SEAL_DAMAGE_MAX))
+		return true;
+	for (unsigned i = 0; i < view->stub.k + view->stub.m; i++) {
+		uint16_t number = view->stub.device[i];
+		const struct ash_map_device *holder = ash_map_device_by_number(dev->s->map, number);
+		const struct seal_named *named = ash_htab_get(&sd->named, number);
+
+		if (holder && named && named->met && named->met != holder->incarnation &&
+		    !(view->holders.gone >> i & 1) &&
+		    !(d && (d->doubted >> i & 1) && d->pass == sd->pass.number))
+			return false;
+	}
+	return true;
+}
+
 bool seal_doubt_recent(struct sds_dev *dev, const struct sds_chunk_info *info,
 		       const struct seal_view *view)
 {

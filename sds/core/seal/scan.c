@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/shared/chunk_pg.h"
 #include "sds/core/repair/repair.h"
@@ -184,6 +185,17 @@ static void await_salvage(struct sds_dev *dev, uint64_t layer, uint64_t chunk,
 	}
 }
 
+/* A salvage has been tried, or fewer than k holders could supply a stripe. */
+static bool is_beyond_salvage(const struct sds_dev *dev, uint64_t layer, uint64_t chunk,
+			      const struct seal_view *view)
+{
+	const struct seal_damage *d = seal_damage_find(dev->seal, layer, chunk, view->stub.seal);
+	const struct seal_holders *h = &view->holders;
+	unsigned present = shard_all(&view->stub) & ~(h->away | h->lost | h->gone);
+
+	return (d && d->salvage_ns) || __builtin_popcount(present) < view->stub.k;
+}
+
 static void visit_stub(struct sds_dev *dev, struct seal_node *node,
 		       const struct sds_chunk_info *info, uint64_t now)
 {
@@ -199,6 +211,7 @@ static void visit_stub(struct sds_dev *dev, struct seal_node *node,
 	recode = seal_recode_needed(dev, node, chunk, &view, widest_for(dev, node));
 	if (seal_needs_salvage(&view))
 		await_salvage(dev, node->id, chunk, &view, now);
+	ASH_ASSERT_SLOW(!view.health.lost || is_beyond_salvage(dev, node->id, chunk, &view));
 	if (view.health.lost)
 		sd->lost_pass = sd->pass.number;
 	count_stub(node, &view);
@@ -209,6 +222,7 @@ static void visit_stub(struct sds_dev *dev, struct seal_node *node,
 	margin = (unsigned)MAX(view.health.margin, 0);
 	if (seal_doubt_recent(dev, info, &view))
 		offer_stub(dev, SEAL_VERIFY, node->id, chunk, margin);
+	ASH_ASSERT_SLOW(seal_doubts_are_noted(dev, info, &view));
 	if (view.health.repair)
 		offer_stub(dev, SEAL_REPAIR, node->id, chunk, margin);
 	if (view.move)

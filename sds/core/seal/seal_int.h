@@ -99,6 +99,8 @@ struct seal_recheck {
 	bool waits; /* for a device that is away */
 };
 
+#define SEAL_DAMAGE_MAX 262144U /* records per device */
+
 struct seal_damage {
 	uint64_t layer, chunk, seal;
 	unsigned positions;
@@ -256,6 +258,9 @@ void seal_recheck_look(struct sds_dev *dev, uint64_t led);
 void seal_recheck_advance(struct sds_dev *dev, uint64_t now);
 /* The shards of @stub whose holders still have to be rechecked. */
 unsigned seal_recheck_positions(const struct sds_dev *dev, const struct sds_stub *stub);
+/* For assertions: the shards of a dirty stub on restarted holders are doubted beyond this pass. */
+bool seal_doubts_are_noted(const struct sds_dev *dev, const struct sds_chunk_info *info,
+			   const struct seal_view *view);
 /* For each stub of a pass. Return: it has doubted shards whose holders can be asked. */
 bool seal_doubt_recent(struct sds_dev *dev, const struct sds_chunk_info *info,
 		       const struct seal_view *view);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "common/base/bitmap.h"
+#include "common/base/check.h"
 #include "sds/core/store/store_int.h"
 
 #define HDD_BUSY_REQUESTS 16u
@@ -194,7 +195,7 @@ static uint32_t least_page_seq(const struct sds_store *s, uint32_t ext)
  */
 static bool is_outdated(uint32_t least, const struct sds_csum *c)
 {
-	return least && (int32_t)((uint32_t)c->seq - least) < 0 && ASH_RULE(CSUM_CURRENT);
+	return least && (int32_t)((uint32_t)c->seq - least) < 0;
 }
 
 /* The chunk was hot at the crash before this open, and recovery has yet to write its page. */
@@ -210,9 +211,11 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 	bool ours = result == 0 && sds_csum_decode(block, &c) == 0 && c.node == e->node &&
 		    c.chunk == e->chunk && c.birth == e->birth;
 	uint32_t least = least_page_seq(s, page->ext);
-	bool current = ours && !is_outdated(least, &c);
+	bool current = ours && !(is_outdated(least, &c) && ASH_RULE(CSUM_CURRENT));
 	bool trusted = current && (c.incarnation >= e->distrust || !ASH_RULE(CSUM_DISTRUST));
+	uint64_t known[SDS_BITMAP_WORDS];
 
+	memcpy(known, page->known, sizeof(known));
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
 		uint64_t bit = 1ull << (b % 64);
 
@@ -223,6 +226,8 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 			page->known[b / 64] |= c.known[b / 64] & bit;
 	}
 	sds_sums_merge(s, page, ours ? c.seq : 0);
+	ASH_ASSERT_SLOW((ours && !is_outdated(least, &c)) ||
+			!memcmp(known, page->known, sizeof(known)));
 	if (ours && !least)
 		sds_revert_adopt_page(s, page->ext, c.seq);
 	if (!ours && !result && !may_be_unwritten(s, page->ext))

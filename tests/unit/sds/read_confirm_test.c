@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "common/base/gate.h"
+#include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/side.h"
 
 #define CLIENTS 3
@@ -430,7 +431,7 @@ static void a_sole_copy_asks_nobody(void **state)
 	side_free(r.x);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(by_the_clock_a_lease_is_enough),
@@ -447,5 +448,7 @@ int main(void)
 		cmocka_unit_test(changes_are_durable_until_the_other_client_confirms_sharing),
 	};
 
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -793,6 +793,7 @@ static void gathered(struct sds_op *op, int status)
 static void read_begin(struct sds_op *op)
 {
 	ASH_ASSERT_SLOW(!op->secondary || !replica_is_of_target(op));
+	ASH_ASSERT_SLOW(op->pg->phase != PG_RECONCILING);
 	if (op->secondary && replica_lacks_data(op)) {
 		op_finish(op, ASH_ST_RETRY);
 		return;

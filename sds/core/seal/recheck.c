@@ -83,9 +83,9 @@ bool seal_doubts_are_noted(const struct sds_dev *dev, const struct sds_chunk_inf
 		uint16_t number = view->stub.device[i];
 		const struct ash_map_device *holder = ash_map_device_by_number(dev->s->map, number);
 		const struct seal_named *named = ash_htab_get(&sd->named, number);
+		bool restarted = holder && named && named->met && named->met != holder->incarnation;
 
-		if (holder && named && named->met && named->met != holder->incarnation &&
-		    !(view->holders.gone >> i & 1) &&
+		if ((restarted || view->holders.away >> i & 1) && !(view->holders.gone >> i & 1) &&
 		    !(d && (d->doubted >> i & 1) && d->pass == sd->pass.number))
 			return false;
 	}

@@ -258,7 +258,7 @@ void seal_recheck_look(struct sds_dev *dev, uint64_t led);
 void seal_recheck_advance(struct sds_dev *dev, uint64_t now);
 /* The shards of @stub whose holders still have to be rechecked. */
 unsigned seal_recheck_positions(const struct sds_dev *dev, const struct sds_stub *stub);
-/* For assertions: the shards of a dirty stub on restarted holders are doubted beyond this pass. */
+/* For assertions: a dirty stub's shards on absent or restarted holders are doubted. */
 bool seal_doubts_are_noted(const struct sds_dev *dev, const struct sds_chunk_info *info,
 			   const struct seal_view *view);
 /* For each stub of a pass. Return: it has doubted shards whose holders can be asked. */

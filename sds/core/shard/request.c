@@ -92,7 +92,7 @@ static void task_finish(struct shard_task *t)
 	int status = t->status;
 
 	assert(request->task == t);
-	ASH_ASSERT_SLOW(status != -ENOTRECOVERABLE || t->advance != advance_read || !t->damaged ||
+	ASH_ASSERT_SLOW(status != -ENODATA || t->advance != advance_read || !t->damaged ||
 			t->stripes.begun);
 	request->destroyed = t->destroyed;
 	request->failed = t->failed;

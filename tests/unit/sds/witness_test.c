@@ -449,6 +449,7 @@ static void a_last_replica_waits_for_checksums_instead_of_stamping(void **state)
 	leave_before_the_primary(p);
 	settle_turn(&x->s);
 	pair_write(p, 1, 1, 'b');
+	assert_false(sds_store_lacks_evidence(x->dev.store, NODE, CHUNK, x->row.shrunk_at));
 	pair_discard(p, 2, 1);
 	assert_true(stamp_of(x) < x->row.shrunk_at);
 	assert_false(sds_store_lacks_evidence(x->dev.store, NODE, CHUNK, x->row.shrunk_at));

@@ -18,6 +18,7 @@
 #include "mdm/core/state/addresses.h"
 #include "mdm/core/state/clock.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/invariants.h"
 #include "mdm/core/state/receipts.h"
 
 struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_command *command)
@@ -114,6 +115,7 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 	res.err = mdm_check(st, cmd);
 	if (!ash_failed(&res.err)) {
 		uint64_t first_event = st->next_event;
+		bool was_sound = mdm_invariants_apply(st);
 
 		mdm_command_of(cmd)->verb->apply(st, cmd->domain_add, &res);
 		if (cmd->parts)
@@ -129,6 +131,8 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 			st->version = st->making;
 			st->mark = mark_of(cmd, index);
 		}
+		if (was_sound)
+			mdm_assert_invariants(st);
 	}
 	*ret_result = res;
 }

@@ -7,6 +7,7 @@
  * The row keeps the lost copy until the PG is protected again: it may return, and be up to date
  * sooner.
  */
+#include "common/base/check.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/tables.h"
 
@@ -196,6 +197,7 @@ void rebuild_extra(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 		if (worst_absent(row))
 			repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, worst_absent(row));
 	} else {
+		ASH_ASSERT_SLOW(d->usable && mdm_row_find(row, d->id) < 0);
 		d->copies++;
 		d->filling++;
 		repair_add(r, rows, pg, PB__PG_ACTION__PG_REPLACE, d->id);

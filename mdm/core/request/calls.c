@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* Replies, and calls that wait for a proposal or for the SDSs. */
-#include <assert.h>
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
@@ -57,6 +57,7 @@ struct svc_call *svc_call_new(struct mdm_session *s, uint64_t id)
 
 void call_free(struct svc_call *call)
 {
+	ASH_ASSERT_SLOW(!call->flying);
 	ash_list_remove(&call->node);
 	if (call->cmd)
 		ash_pb_free(call->cmd);
@@ -73,6 +74,7 @@ void call_free(struct svc_call *call)
 
 static void call_end(struct svc_call *call)
 {
+	ASH_ASSERT_SLOW(!call->answered);
 	call->answered = true;
 	call->poll = NULL;
 	if (!call->flying)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Pushes map deltas and leader changes to sessions. */
+#include "common/base/check.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/request/request.h"
 
@@ -29,6 +30,8 @@ static void push_map(struct mdm_session *s, Pb__Map *map)
 {
 	Pb__Push push = PB__PUSH__INIT;
 
+	/* A delta continues where the session's last map ended. */
+	ASH_ASSERT_SLOW(!map->base_version || map->base_version == s->sent_version);
 	push.p_case = PB__PUSH__P_MAP;
 	push.map = map;
 	s->sent_version = map->version;

@@ -9,6 +9,7 @@
 #include "mdm/core/state/addresses.h"
 #include "mdm/core/state/data_keys.h"
 #include "mdm/core/state/drills.h"
+#include "mdm/core/state/invariants.h"
 #include "mdm/core/state/receipts.h"
 #include "mdm/core/state/state.h"
 #include "mdm/core/state/tables.h"
@@ -131,7 +132,7 @@ static const char *take_objects(struct mdm_state *st, Pb__Map *map)
 }
 
 /* References that apply follows without asking. */
-static const char *check_links(const struct mdm_state *st)
+const char *mdm_links_verify(const struct mdm_state *st)
 {
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (!mdm_domain(st, pool->domain) || pool->pg_count < MDM_PG_MIN ||
@@ -219,7 +220,7 @@ static const char *take_all(struct mdm_state *st, Pb__Map *map)
 	st->system = map->system;
 	map->system = NULL;
 	if (!why)
-		why = check_links(st);
+		why = mdm_links_verify(st);
 	if (!why)
 		why = take_rows(st, map);
 	if (!why)

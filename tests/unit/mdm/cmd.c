@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "cmd.h"
 
+#include "mdm/core/state/invariants.h"
 #include "mdm/core/state/tables.h"
 
 int run(struct cluster *c, const Pb__Command *cmd)
@@ -397,4 +398,6 @@ void check_state(const struct mdm_state *st)
 	for (int kind = 1; kind < MDM_KINDS; kind++)
 		for (size_t i = 0; i < st->table[kind].count; i++)
 			assert_true(*mdm_obj_version(kind, st->table[kind].obj[i]) <= st->version);
+	if (mdm_broken_invariant(st))
+		fail_msg("the state breaks %s", mdm_broken_invariant(st));
 }

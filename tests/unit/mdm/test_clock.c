@@ -74,6 +74,8 @@ static const Pb__Volume *protect(void)
 
 	desk.c.st->system->features |= ASH_GATE_CLOCK_STEPS;
 	desk_volume(&desk, &sdc);
+	MDM_EACH(desk.c.st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
+		m->read_only = true;
 	MDM_EACH(desk.c.st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
 		vol->secure_until_unix_s = (svc_unix_ms(desk.svc) + MINUTE_MS) / 1000;
 		return vol;

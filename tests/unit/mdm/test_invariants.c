@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: MIT
+/* The scan of the state's invariants finds damage, and an unsound state does not abort the MDM. */
+#include "cmd.h"
+#include "common/base/check.h"
+#include "mdm/core/state/invariants.h"
+
+static struct cluster c;
+static Pb__Volume *vol;
+static Pb__Mapping *mapping;
+
+static int set_up(void **state)
+{
+	ash_slow_asserts = true;
+	make_cluster(&c, 3, 1024);
+	assert_int_equal(add_volume(&c, "v", c.pool, 8U << 20, true), 0);
+	vol = mdm_volume(c.st, c.res.id);
+	for (unsigned i = 1; i <= 2; i++) {
+		assert_int_equal(add_sdc(&c, i == 1 ? "a" : "b", i), 0);
+		assert_int_equal(map_volume(&c, vol->id, c.res.id, true), 0);
+	}
+	mapping = mdm_mapping(c.st, c.res.id);
+	assert_true(mdm_invariants_apply(c.st));
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	free_cluster(&c);
+	return 0;
+}
+
+static void assert_broken(const char *part)
+{
+	const char *broken = mdm_broken_invariant(c.st);
+
+	assert_non_null(broken);
+	assert_non_null(strstr(broken, part));
+}
+
+#define ASSERT_BREAKS(field, value, part)                                                          \
+	do {                                                                                       \
+		__typeof__(field) kept = (field);                                                  \
+		(field) = (value);                                                                 \
+		assert_broken(part);                                                               \
+		(field) = kept;                                                                    \
+	} while (0)
+
+static void each_kind_of_damage_is_named(void **state)
+{
+	struct mdm_row *row = row_of(&c, 0);
+
+	ASSERT_BREAKS(vol->pool, vol->id, "mdm_links_verify");
+	ASSERT_BREAKS(vol->version, c.st->version + 1, "mdm_obj_version");
+	ASSERT_BREAKS(c.st->next_id, mapping->id, "next_id");
+	ASSERT_BREAKS(mapping->shared, false, "shared");
+	ASSERT_BREAKS(mapping->epoch, mapping->created - 1, "epoch");
+	ASSERT_BREAKS(row->replica[1].incarnation, 99, "incarnation");
+	ASSERT_BREAKS(row->primary, 0, "mdm_row_is_sound");
+	ASSERT_BREAKS(mdm_rows(c.st, c.pool)->newest, MDM_NO_ROW, "unchained");
+	assert_null(mdm_broken_invariant(c.st));
+}
+
+static void an_unsound_state_still_applies_commands(void **state)
+{
+	mapping->shared = false;
+	assert_int_equal(add_sdc(&c, "c", 3), 0);
+	assert_broken("shared");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(each_kind_of_damage_is_named),
+		TEST(an_unsound_state_still_applies_commands),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -20,11 +20,25 @@ RECONNECTS = 200
 DISKS = "/dev/nvme0n1", "/dev/nvme0n2"
 FIO = ("fio --name=load --size=8M --rw=randwrite --bsrange=512-1m --ioengine=libaio --direct=1 --iodepth=32 "
        "--verify=crc32c --verify_fatal=1 --verify_state_save=0")
+# Writes to one chunk after another, and prints the first that is refused for lack of space.
+FILL = """
+import errno, mmap, os, sys
+disk, block = os.open(sys.argv[1], os.O_WRONLY | os.O_DIRECT), mmap.mmap(-1, 4096)
+for chunk in range(32, 1024):
+    try:
+        os.pwrite(disk, block, chunk << 20)
+    except OSError as error:
+        assert error.errno == errno.ENOSPC, error
+        print(chunk)
+        sys.exit()
+sys.exit("the pool accepted more than it can hold")
+"""
 
 
 @pytest.fixture(name="cluster")
 def fixture_cluster(tmp_path: pathlib.Path) -> Iterator[RdmaCluster]:
-    cluster = RdmaCluster(tmp_path / "cluster", "--secure", "--netns", "--targets", "2", "--mdm", "1", "--pgs", "32")
+    cluster = RdmaCluster(tmp_path / "cluster", "--secure", "--netns", "--targets", "2", "--mdm", "1", "--pgs", "32",
+                          "--device-size", "256MiB")
     yield cluster
     cluster.down()
 
@@ -150,6 +164,37 @@ def lose_an_sds_and_the_leader(host: Host) -> None:
     host.wait_for_paths(2)
 
 
+def step_the_clock(host: Host) -> None:
+    """The nodes share the guest's clock. The volumes move while it is ten years ahead of the cluster's."""
+    node = host.owner()
+    with host.verified_load():
+        host.vm.sh("date -s '3650 days'")
+        host.cluster.ashlar("host-group", "move", "g", *(host.cluster.ports_of.keys() - {node}))
+        host.owner(other_than=node)
+        host.check_data()
+        host.vm.sh("date -s '3650 days ago'")
+    host.cluster.ashlar("host-group", "move", "g", "--unpin")
+
+
+def fill_the_pool(host: Host) -> None:
+    """Only writes that need space fail, whether their data is in the capsule or fetched. No connection ends."""
+    vm, said = host.vm, len(host.vm.console())
+    nsid = int(vm.sh(f"cat /sys/block/{os.path.basename(DISKS[1])}/nsid"))  # Linux 6.12 names disks in any order
+    host.cluster.ashlar("volume", "resize", f"v{nsid}", "--size", "1GiB")
+    wait_in_guest("the new size", 20, lambda: int(vm.sh(f"sleep 0.5; blockdev --getsize64 {DISKS[1]}")) == 1 << 30)
+    chunk = int(vm.sh(f"python3 -c '{FILL}' {DISKS[1]}"))
+    writes = [f"dd if=/run/data of={DISKS[1]} bs={size} count=1 seek={chunk}M oflag=direct,seek_bytes"
+              for size in ("4k", "1M")]
+    for write in writes:
+        assert "No space left on device" in vm.attempt(write)[1]
+    vm.sh(f"{FIO} --filename={DISKS[0]}")
+    host.check_data()
+    vm.sh(f"blkdiscard --force --offset 32M {DISKS[1]}")
+    wait_in_guest("free space", 30, lambda: not vm.attempt(f"sleep 0.5; {writes[0]}; {writes[1]}")[0])
+    vm.sh(f"dd if={DISKS[1]} bs=1M skip={chunk} count=1 iflag=direct | cmp -n 1M - /run/data")
+    assert "error recovery" not in vm.console()[said:]
+
+
 def reconnect(host: Host) -> None:
     node = host.owner()
     before = host.resources(node)
@@ -161,13 +206,18 @@ def reconnect(host: Host) -> None:
 
 
 def lose_the_link(host: Host) -> None:
+    """The filters lose packets silently, as an adapter does. Without them a send fails, and on Linux 6.12 that leaves
+    Soft-RoCE's queue pair 1 in the error state: no program can accept a connection there again."""
     cluster, node = host.cluster, host.owner()
-    host.vm.sh(f"ip link set {cluster.netdev(node)} protodown on")
+    netdev = cluster.netdev(node)
+    host.vm.sh(f"""tc qdisc add dev {netdev} clsact; tc filter add dev {netdev} egress matchall action trap
+        tc filter add dev {netdev} ingress matchall action drop; ip link set {netdev} protodown on""")
     wait_in_guest("the report", 10, lambda: "its interface has no link" in str(cluster.status()["reasons"]))
     host.owner(other_than=node)
     host.check_data()
-    host.vm.sh(f"ip link set {cluster.netdev(node)} protodown off")
+    host.vm.sh(f"ip link set {netdev} protodown off")
     wait_in_guest("the report to end", 10, lambda: "RDMA portal" not in str(cluster.status()["reasons"]))
+    host.vm.sh(f"tc qdisc del dev {netdev} clsact")
     host.wait_for_paths(2)
 
 
@@ -214,7 +264,7 @@ def test_a_host_group_over_rdma(cluster: RdmaCluster, tmp_path: pathlib.Path) ->
         host = Host(vm, cluster)
         host.connect("rdma", 2)
         for step in (discover, transfer_and_copy, make_mistakes, use_both_transports, reconnect, remove_the_adapter,
-                     lose_the_link, lose_an_sds_and_the_leader):
+                     lose_the_link, lose_an_sds_and_the_leader, step_the_clock, fill_the_pool):
             print(step.__name__, flush=True)
             step(host)
             assert not console.findings(vm.console())

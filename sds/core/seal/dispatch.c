@@ -127,13 +127,28 @@ static enum outcome start_paced(struct start *st, void (*first_step)(struct seal
 	return DONE;
 }
 
+/* Whether the job would read and encode the chunk, only to find its code too narrow to gain. */
+static bool lacks_holders(const struct start *st)
+{
+	const struct ash_sealing *sealing = &st->node->goal.sealing;
+	uint64_t layer = st->candidate.layer, chunk = st->candidate.chunk;
+	unsigned widest = shard_widest(st->dev->s, sealing);
+	struct sds_seal_survey survey;
+
+	if (!widest || widest >= sealing->data_shards || st->rescue)
+		return !widest;
+	survey = op_seal_survey(st->dev, layer, chunk);
+	return !seal_may_gain(survey.data + survey.sealed, widest, sealing,
+			      pg_replicas(op_background_pg(st->dev, layer, chunk)));
+}
+
 static enum outcome start_seal(struct start *st)
 {
 	struct seal_work *work = &st->dev->seal->work[st->kind];
 
 	if (!st->view.stub.seal && !seal_has_memory(st->dev, &st->node->goal.sealing))
 		return BLOCKED;
-	if (shard_widest(st->dev->s, &st->node->goal.sealing))
+	if (!lacks_holders(st))
 		return start_paced(st, seal_job_seal);
 	work->no_holder = true;
 	return BLOCKED;

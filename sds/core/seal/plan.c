@@ -97,9 +97,22 @@ uint64_t seal_raw_bytes(const struct sds_stub *stub)
 	return (uint64_t)(stub->k + stub->m) * shard_bytes(stub);
 }
 
-bool seal_gains(const struct sds_stub *stub, const struct ash_sealing *sealing, unsigned replicas)
+static bool beats_mirrors(uint64_t raw_bytes, const struct ash_sealing *sealing, unsigned replicas)
 {
 	uint64_t mirrored = (uint64_t)replicas * ASH_CHUNK_BYTES;
 
-	return sealing->cold || seal_raw_bytes(stub) <= mirrored - mirrored / GAIN_MIN_DIVISOR;
+	return sealing->cold || raw_bytes <= mirrored - mirrored / GAIN_MIN_DIVISOR;
+}
+
+bool seal_gains(const struct sds_stub *stub, const struct ash_sealing *sealing, unsigned replicas)
+{
+	return beats_mirrors(seal_raw_bytes(stub), sealing, replicas);
+}
+
+bool seal_may_gain(unsigned blocks, unsigned k, const struct ash_sealing *sealing,
+		   unsigned replicas)
+{
+	uint64_t least = (uint64_t)blocks * ASH_BLOCK_BYTES * (k + sealing->parity_shards) / k;
+
+	return sealing->compression || beats_mirrors(least, sealing, replicas);
 }

@@ -49,5 +49,8 @@ uint64_t seal_narrowed_bytes(const struct sds_stub *stub, const struct ash_seali
 uint64_t seal_raw_bytes(const struct sds_stub *stub);
 /* Whether the stub is better than an extent on each of @replicas devices. */
 bool seal_gains(const struct sds_stub *stub, const struct ash_sealing *sealing, unsigned replicas);
+/* The same before the chunk is read: false only if @blocks in @k data shards cannot be better. */
+bool seal_may_gain(unsigned blocks, unsigned k, const struct ash_sealing *sealing,
+		   unsigned replicas);
 
 #endif

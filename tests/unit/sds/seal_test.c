@@ -289,6 +289,30 @@ static void a_wider_code_waits_for_enough_holders(void **state)
 	assert_non_null(next(r, SEAL_RECODE));
 }
 
+static void a_chunk_is_not_read_for_a_code_too_narrow_to_gain(void **state)
+{
+	struct rig *r = *state;
+
+	fill(r->x, 1);
+	for (uint16_t first = 0; first < ASH_CHUNK_BLOCKS; first += BLOCKS)
+		submit(r, (struct sds_store_op){.kind = SDS_STORE_WRITE,
+						.node = NODE,
+						.chunk = CHUNK,
+						.first_block = first,
+						.blocks = BLOCKS,
+						.data = r->x->data,
+						.crc = r->x->crc});
+	for (unsigned i = 3; i < SERVERS; i++)
+		r->sds[i].up = false;
+	publish(r);
+	run(r, AFTER_S + 5);
+	assert_non_null(next(r, SEAL_OVERLAY));
+	seal_dispatch(&r->x->s, r->x->w.now_ns);
+	assert_null(next(r, SEAL_OVERLAY));
+	assert_int_equal(r->x->s.seal->jobs, 0);
+	assert_int_equal(use(r)->no_holder, 1);
+}
+
 /* It cannot be sealed, so a request that waited for it would never end. */
 static void a_new_code_unseals_a_chunk_with_a_bad_block(void **state)
 {
@@ -799,6 +823,7 @@ int main(int argc, char **argv)
 		TEST(a_thick_or_opted_out_volume_is_unsealed),
 		TEST(a_migration_unseals_only_in_the_target),
 		TEST(a_wider_code_waits_for_enough_holders),
+		TEST(a_chunk_is_not_read_for_a_code_too_narrow_to_gain),
 		TEST(a_new_code_unseals_a_chunk_with_a_bad_block),
 		TEST(a_refused_write_makes_young_chunks_due),
 		TEST(writes_do_not_wait_long_if_nothing_can_be_sealed),

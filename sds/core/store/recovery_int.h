@@ -60,6 +60,7 @@ struct sds_recovery {
 	struct {
 		bool has_marker;
 		bool probed;
+		bool has_intact_block;		    /* in the hot chunks so far */
 		bool reads_zeros;		    /* the lost marker does */
 		bool accepted;			    /* what a discard may have hit is marked bad */
 		uint64_t unknown[SDS_BITMAP_WORDS]; /* blocks of check.ext without a checksum */

@@ -5,7 +5,7 @@
  *
  * Such a discard covers the boundary between the two areas, where a marker block lies.
  * Each open reads the marker, and so does a running store that misses a page (store_revert.c).
- * Without the marker, the blocks that have no checksum show whether the discard has reached data.
+ * Without the marker, the blocks that no checksum protects show whether it has reached data.
  */
 #include <string.h>
 
@@ -69,31 +69,35 @@ static bool must_have_page(const struct sds_store *s, uint32_t ext)
 	return !e->distrust || sds_sums_page_seq(s, ext) || e->birth < s->recovery->tail;
 }
 
-/* Notes the data blocks whose only checksum was lost with the page. Return: there is one. */
-static bool lacks_checksums(struct sds_store *s, uint32_t ext, const uint8_t *page_block)
+/*
+ * Notes the extent's checksums, and the data blocks whose only one was lost with the page.
+ * Return: a discard of its data would go unnoticed. That also holds in a chunk that was hot at a
+ * crash, where a mismatch passes for a newer write.
+ */
+static bool is_exposed(struct sds_store *s, uint32_t ext, const uint8_t *page_block)
 {
 	const struct sds_entry *e = &s->ext[ext].e;
 	struct sds_recovery *r = s->recovery;
 	struct sds_page page = {.ext = ext};
 	struct sds_csum stored;
-	bool any = false;
+	bool any = false, decodes;
 
 	memset(r->check.crc, 0, sizeof(r->check.crc));
-	if (!(e->flags & SDS_EXT_USED) || !must_have_page(s, ext))
-		return false;
-	if (!sds_csum_decode(page_block, &stored)) {
-		if (stored.node == e->node && stored.chunk == e->chunk && stored.birth == e->birth)
-			memcpy(r->check.crc, stored.crc, sizeof(stored.crc));
-		return false;
-	}
-	sds_sums_merge(s, &page, e->birth);
 	memset(r->boundary.unknown, 0, sizeof(r->boundary.unknown));
-	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
+	if (!(e->flags & SDS_EXT_USED))
+		return false;
+	decodes = !sds_csum_decode(page_block, &stored);
+	if (decodes && stored.node == e->node && stored.chunk == e->chunk &&
+	    stored.birth == e->birth)
+		memcpy(r->check.crc, stored.crc, sizeof(stored.crc));
+	sds_sums_merge(s, &page, e->birth);
+	memcpy(r->check.journalled, page.crc, sizeof(page.crc));
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS && !decodes && must_have_page(s, ext); b++)
 		if (sds_entry_state(e, b) == ASH_BLK_DATA && !page.crc[b]) {
 			ash_bit_set(r->boundary.unknown, b);
 			any = true;
 		}
-	return any;
+	return any || e->distrust;
 }
 
 static void refuse(struct sds_store *s)
@@ -119,6 +123,29 @@ static bool shows_end(const struct sds_store *s, uint32_t ext)
 	return !s->ext[ext].e.distrust && !s->label.label.cache.binding && !is_grown(s);
 }
 
+/* Collects the data blocks of a hot chunk that have checksums and match none. */
+static void find_mismatches(struct sds_store *s, uint64_t ret_blocks[SDS_BITMAP_WORDS])
+{
+	struct sds_recovery *r = s->recovery;
+	const struct sds_entry *e = &s->ext[r->check.ext].e;
+
+	memset(ret_blocks, 0, SDS_BITMAP_WORDS * sizeof(*ret_blocks));
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS && e->distrust; b++) {
+		uint32_t crc = ash_crc32c(r->buf + (size_t)b * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES);
+
+		if (sds_entry_state(e, b) != ASH_BLK_DATA ||
+		    !(r->check.crc[b] || r->check.journalled[b]))
+			continue;
+		if (crc == r->check.crc[b] || crc == r->check.journalled[b])
+			r->boundary.has_intact_block = true;
+		else
+			ash_bit_set(ret_blocks, b);
+	}
+	/* Garbage looks like any write of the last second. A discard would have begun earlier. */
+	if (!r->boundary.reads_zeros && r->boundary.has_intact_block)
+		memset(ret_blocks, 0, SDS_BITMAP_WORDS * sizeof(*ret_blocks));
+}
+
 /*
  * Zeros that a client wrote cannot be told from discarded data. Where a discard reads as garbage,
  * as under disk encryption, no block can.
@@ -126,9 +153,11 @@ static bool shows_end(const struct sds_store *s, uint32_t ext)
 static void judge_blocks(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
+	uint64_t mismatched[SDS_BITMAP_WORDS];
 
+	find_mismatches(s, mismatched);
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
-		if (!ash_bit_get(r->boundary.unknown, b))
+		if (!ash_bit_get(r->boundary.unknown, b) && !ash_bit_get(mismatched, b))
 			continue;
 		if (r->boundary.reads_zeros && !is_zeros(r->buf + (size_t)b * ASH_BLOCK_BYTES)) {
 			if (!shows_end(s, r->check.ext))
@@ -214,7 +243,7 @@ static void pages_read(struct ash_disk_op *d, int result)
 	for (size_t i = 0; i < r->check.count; i++, r->check.ext++) {
 		if (result)
 			continue;
-		if (lacks_checksums(s, r->check.ext, r->buf + i * ASH_BLOCK_BYTES)) {
+		if (is_exposed(s, r->check.ext, r->buf + i * ASH_BLOCK_BYTES)) {
 			submit(s, ASH_DISK_READ, sds_data_offset(s, r->check.ext, 0),
 			       ASH_CHUNK_BLOCKS, data_read);
 			return;

@@ -185,6 +185,53 @@ static void a_damaged_marker_does_not_refuse_the_last_writes_before_a_crash(void
 	assert_int_equal(rig_open(&r), 0);
 }
 
+static int open_after_crash_and_discard(uint64_t from, uint64_t to)
+{
+	for (unsigned tenths = 0; tenths < 15; tenths++) { /* the checksums reach the journal */
+		r.w.port.turn_ns = r.w.now_ns += 100000000ULL;
+		sds_store_pulse(r.store);
+		while (simworld_step(&r.w))
+			;
+	}
+	rig_kill(&r);
+	discard(from, to);
+	return rig_open(&r);
+}
+
+static void journalled_checksums_show_it_after_a_crash(void **state)
+{
+	assert_int_equal(open_after_crash_and_discard(page_at(0), data_at(0, 1)), -EBADMSG);
+	r.accept_loss = true;
+	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 0, 1), -ENODATA);
+	expect(&r, 0, 1, 1, 2);
+}
+
+static void they_show_garbage_too(void **state)
+{
+	discarded_byte = 0xa5;
+	assert_int_equal(open_after_crash_and_discard(page_at(0), data_at(1, 0)), -EBADMSG);
+}
+
+static void so_does_the_intact_page_of_a_hot_chunk(void **state)
+{
+	restart();
+	assert_int_equal(put(&r, 0, 0, 1, 7), 0);
+	assert_int_equal(open_after_crash_and_discard(page_at(CHUNKS), data_at(0, 1)), -EBADMSG);
+}
+
+static void a_damaged_marker_does_not_refuse_the_last_overwrites(void **state)
+{
+	for (unsigned garbage = 0; garbage < 2; garbage++) {
+		restart();
+		assert_int_equal(put(&r, 0, 0, 1, (uint8_t)(7 + garbage)), 0);
+		rig_kill(&r);
+		discarded_byte = garbage ? 0xa5 : 0;
+		discard(data_at(0, 0) - ASH_BLOCK_BYTES, data_at(0, 0));
+		assert_int_equal(rig_open(&r), 0);
+	}
+}
+
 static void a_page_write_does_not_hide_the_discard(void **state)
 {
 	restart();
@@ -198,6 +245,9 @@ static void a_page_write_does_not_hide_the_discard(void **state)
 static void a_disk_of_an_older_release_gains_the_marker(void **state)
 {
 	r.store->label.has_marker = false;
+	sds_store_note_map(r.store, 1, 1, 0, true); /* writes the label */
+	while (simworld_step(&r.w))
+		;
 	discard(data_at(0, 0) - ASH_BLOCK_BYTES, data_at(0, 0));
 	assert_int_equal(put(&r, 0, 0, 1, 0), 0);
 	reopen(&r);
@@ -237,6 +287,10 @@ int main(int argc, char **argv)
 		TEST(data_that_has_kept_its_page_fails_its_checksum),
 		TEST(a_zeroed_page_or_marker_costs_nothing_else),
 		TEST(a_damaged_marker_does_not_refuse_the_last_writes_before_a_crash),
+		TEST(journalled_checksums_show_it_after_a_crash),
+		TEST(they_show_garbage_too),
+		TEST(so_does_the_intact_page_of_a_hot_chunk),
+		TEST(a_damaged_marker_does_not_refuse_the_last_overwrites),
 		TEST(a_page_write_does_not_hide_the_discard),
 		TEST(a_disk_of_an_older_release_gains_the_marker),
 		TEST(the_override_loses_only_what_was_discarded),

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/base/uuid.h"
 #include "sds/core/store/store_format.h"
 #include "sds/shell/open_disk.h"
 
@@ -45,6 +46,33 @@ int sds_ssd_read_label(int fd, struct sds_ssd_label *ret_label)
 	if ((err == -EIO || err == -EBADMSG) && !label_at(fd, BACKUP_LABEL_OFFSET, ret_label))
 		return 0;
 	return err;
+}
+
+static uint64_t share_bytes_of(uint64_t ssd_bytes, uint32_t shares)
+{
+	return (ssd_bytes - 2 * SDS_SSD_MARGIN_BYTES) / shares / ASH_CHUNK_BYTES * ASH_CHUNK_BYTES;
+}
+
+bool sds_ssd_recover_label(int fd, uint32_t share, uint64_t binding, struct sds_ssd_label *label)
+{
+	off_t bytes = lseek(fd, 0, SEEK_END);
+	uint8_t block[ASH_BLOCK_BYTES];
+	struct sds_share_header header;
+	struct sds_ssd_label backup;
+
+	if (label_at(fd, 0, &backup) != -ENODATA)
+		return false;
+	if (!label_at(fd, BACKUP_LABEL_OFFSET, &backup)) {
+		label->shares = backup.shares;
+		label->share_bytes = backup.share_bytes;
+		return ash_uuid_equal(backup.uuid, label->uuid);
+	}
+	if (share >= label->shares || bytes < (off_t)(2 * SDS_SSD_MARGIN_BYTES))
+		return false;
+	label->share_bytes = share_bytes_of((uint64_t)bytes, label->shares);
+	return read_block(fd, sds_ssd_share_offset(label, share), block) &&
+	       !sds_share_header_decode(block, &header) && header.binding == binding &&
+	       header.lines == sds_share_lines(label->share_bytes);
 }
 
 /* Return: 1 if it was written, 0 if it was intact, or -errno. */
@@ -160,8 +188,7 @@ int sds_ssd_format(const char *path, int fd, bool force, struct sds_ssd_label *l
 	err = sds_take_over(path, fd, force, message, room);
 	if (err)
 		return err;
-	label->share_bytes = ((uint64_t)bytes - 2 * SDS_SSD_MARGIN_BYTES) / label->shares /
-			     ASH_CHUNK_BYTES * ASH_CHUNK_BYTES;
+	label->share_bytes = share_bytes_of((uint64_t)bytes, label->shares);
 	err = reserve(fd, bytes);
 	if (!err)
 		err = write_shares(fd, label);

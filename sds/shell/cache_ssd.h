@@ -9,6 +9,11 @@
 
 /* Falls back to the backup if the label is damaged. Return: as sds_ssd_label_decode(), or -EIO. */
 int sds_ssd_read_label(int fd, struct sds_ssd_label *ret_label);
+/*
+ * For an SSD whose first block is no label at all. @label has the cache's UUID and its number of
+ * shares. Return: it is complete, by the backup or because the header of @share has @binding.
+ */
+bool sds_ssd_recover_label(int fd, uint32_t share, uint64_t binding, struct sds_ssd_label *label);
 /* Rewrites whichever of the label and its backup differs from @label. Failures are only logged. */
 void sds_ssd_mend_label(const char *path, int fd, const struct sds_ssd_label *label);
 /* Whether it is a cache on which a device may have its only current copy of some blocks. */

@@ -173,6 +173,13 @@ out:
 	return rv;
 }
 
+bool sds_may_be_foreign(const char *path, int fd)
+{
+	char message[ASH_ERROR_TEXT];
+
+	return examine_data(path, fd, NULL, false, message, sizeof(message)) != 0;
+}
+
 static int label_at(int fd, off_t offset, struct sds_label_full *ret_label)
 {
 	uint8_t block[ASH_BLOCK_BYTES];

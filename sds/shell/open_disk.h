@@ -45,7 +45,9 @@ int sds_lock_disk(const char *path, int *ret_fd, char *message, size_t room);
  * a message for people.
  */
 int sds_foreign_check(const char *path, bool force, int *ret_fd, char *message, size_t room);
-/* Its second half, for a disk that is locked already. */
+/* Only reads. True if a signature is found, or the disk cannot be examined. */
+bool sds_may_be_foreign(const char *path, int fd);
+/* sds_foreign_check()'s second half, for a disk that is locked already. */
 int sds_take_over(const char *path, int fd, bool force, char *message, size_t room);
 
 /**

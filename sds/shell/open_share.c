@@ -14,6 +14,7 @@
 #include "common/base/list.h"
 #include "common/base/uuid.h"
 #include "common/io/reactor/aside.h"
+#include "common/map/media.h"
 #include "sds/shell/cache_ssd.h"
 #include "sds/shell/encrypted.h"
 #include "sds/shell/identity.h"
@@ -130,9 +131,21 @@ static int refuse(struct opening *o, int err, const char *why)
 	return err;
 }
 
+/* The SSD was wiped, or its start is damaged. Nothing else has been put on it. */
+static bool has_lost_label(struct opening *o, int fd)
+{
+	o->label.shares = o->order.shares;
+	memcpy(o->label.uuid, o->order.uuid, sizeof(o->label.uuid));
+	return o->order.binding &&
+	       sds_ssd_recover_label(fd, o->order.share, o->order.binding, &o->label) &&
+	       !sds_may_be_foreign(o->path, fd);
+}
+
 static bool is_wanted(struct opening *o, int fd)
 {
-	return !sds_ssd_read_label(fd, &o->label) && ash_uuid_equal(o->label.uuid, o->order.uuid);
+	if (sds_ssd_read_label(fd, &o->label))
+		return o->order.abandoned && has_lost_label(o, fd);
+	return ash_uuid_equal(o->label.uuid, o->order.uuid);
 }
 
 /* Only reads: another disk may have got the name, and must not be locked. */
@@ -176,14 +189,22 @@ static void try_other_path(void *arg, const char *path)
 
 static int not_found(struct opening *o)
 {
+	bool damaged;
+	int fd;
+
 	if (!*o->path) {
 		snprintf(o->message, sizeof(o->message),
 			 "no known path has its SSD; name it with `ashlar cache add --device`");
 		return -ENOENT;
 	}
-	if (access(o->path, R_OK))
+	fd = open(o->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+	if (fd < 0)
 		return refuse(o, -errno, strerror(errno));
-	return refuse(o, -ENODATA, "it does not have this cache's label");
+	damaged = has_lost_label(o, fd);
+	close(fd);
+	return refuse(o, -ENODATA,
+		      damaged ? "its label is overwritten, so " ASH_CACHE_DAMAGED
+			      : "it does not have this cache's label");
 }
 
 /*

@@ -32,12 +32,15 @@ enum sds_read_confirm {
  * @path: where to look first; may be empty.
  * @format: a disk at @path without that label becomes the cache, with @shares shares.
  * @force: even if it has other contents.
+ * @binding: not 0 if the device needs the share. An overwritten label is then reported as damage.
+ * @abandoned: the operator has accepted such damage, so the label is restored.
  */
 struct sds_share_order {
 	const char *path;
 	uint8_t uuid[16];
 	uint32_t share, shares;
-	bool format, force, encrypted_only;
+	uint64_t binding;
+	bool format, force, encrypted_only, abandoned;
 };
 
 struct sds_share {

@@ -118,19 +118,23 @@ static void table_read(struct ash_disk_op *op, int result)
 	read_table(t);
 }
 
+/*
+ * The label has identified the SSD, and a share keeps its header after a release. So a header that
+ * is missing or outdated is damage. One of another binding, or a newer one, has another disk.
+ */
 static int check_header(struct dc_tier *t)
 {
 	struct sds_share_header found;
 	int err = sds_share_header_decode(t->meta, &found);
 
 	if (err)
-		return err == -ENODATA ? -ESTALE : err;
+		return -EBADMSG;
 	if (found.binding != t->header.binding ||
 	    memcmp(found.device_uuid, t->header.device_uuid, 16) != 0 ||
-	    found.seq < t->header.seq || found.seq - t->header.seq > SEQ_AHEAD_MAX)
+	    found.seq > t->header.seq + SEQ_AHEAD_MAX || found.lines != t->lines.count)
 		return -ESTALE;
-	if (found.lines != t->lines.count)
-		return -ESTALE;
+	if (found.seq < t->header.seq)
+		return -EBADMSG;
 	t->header = found;
 	dc_warm_note_header(t, t->meta);
 	return 0;

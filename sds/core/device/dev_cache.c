@@ -268,6 +268,8 @@ static void open_share(struct sds_dev *dev, uint64_t now)
 	snprintf(c->listed, sizeof(c->listed), "%s", order->path);
 	if (waits_for_bound_share(dev)) {
 		request->name = dev->label.cache;
+		ask.binding = dev->label.cache.binding;
+		ask.abandoned = is_abandoned(dev);
 	} else {
 		memcpy(request->name.uuid, order->uuid, sizeof(order->uuid));
 		request->name.share = order->share;

@@ -350,6 +350,9 @@ def overwrite(path, offset, data):
         os.pwrite(f.fileno(), data, offset)
 
 
+SWAP_HEADER = (bytes(1024) + (1).to_bytes(4, "little") + (1000).to_bytes(4, "little")).ljust(4086, b"\0") + b"SWAPSPACE2"
+
+
 def test_a_damaged_ssd_label_is_repaired_from_its_backup(make_cluster):
     c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2", "--devices", "2")
     path, names = ssd(c, "ssd"), ("sds1-d1", "sds1-d2")
@@ -364,11 +367,22 @@ def test_a_damaged_ssd_label_is_repaired_from_its_backup(make_cluster):
         assert block_at(path, 0) == block_at(path, BACKUP_LABEL) == label
     c.wait_in_sync()
 
+    for wiped in 4096, MIB:  # perhaps for another use, so it takes a consent
+        kill(c, "sds1")
+        overwrite(path, 0, bytes(wiped))
+        c.control("start", "sds1")
+        command = advice(only_reason(c, "CACHE_FAILED", 'is damaged and takes device "sds1-d1"'), "--abandon")
+        assert block_at(path, 0) == bytes(4096)
+        c.ashlar(*command)
+        wait_state(c, "up", *names)
+        assert block_at(path, 0) == label
+        c.wait_in_sync()
+
     kill(c, "sds1")
-    overwrite(path, 0, bytes(4096))  # wiped for another use
+    overwrite(path, 0, SWAP_HEADER)
     c.control("start", "sds1")
     only_reason(c, "CACHE_FAILED", "does not have this cache's label")
-    assert block_at(path, 0) == bytes(4096)
+    assert block_at(path, 0) == SWAP_HEADER
     load.end()
 
 

@@ -511,6 +511,28 @@ static void an_abandoned_table_is_repaired_at_once(void **state)
 	}
 }
 
+static void a_zeroed_or_outdated_header_can_be_abandoned(void **state)
+{
+	for (unsigned outdated = 0; outdated < 2; outdated++) {
+		uint8_t header[ASH_BLOCK_BYTES] = {0};
+
+		begin(150 + outdated, SDS_DCACHE_WRITE_BACK);
+		if (outdated)
+			simdisk_peek(r.ssd, 0, header);
+		assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
+		pulse(300);
+		assert_int_equal(rig_close(&r), 0);
+		simdisk_poke(r.ssd, 0, header);
+		assert_int_equal(rig_open(&r), -EBADMSG);
+		assert_true(stats().table_damaged);
+		rig_cut(&r);
+		r.accept_loss = true;
+		assert_int_equal(rig_open(&r), 0);
+		assert_int_equal(get(1, 0, 0), 'a');
+		rig_done(&r);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -528,6 +550,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_discard_on_the_ssd_leaves_the_checksums),
 		cmocka_unit_test(an_outdated_table_block_is_refused),
 		cmocka_unit_test(an_abandoned_table_is_repaired_at_once),
+		cmocka_unit_test(a_zeroed_or_outdated_header_can_be_abandoned),
 		cmocka_unit_test(an_abandoned_table_exposes_no_other_data),
 	};
 

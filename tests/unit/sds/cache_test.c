@@ -251,7 +251,7 @@ static void a_lost_write_back_cache_fails_the_store(void **state)
 	check_all();
 	rig_cut(&r);
 	simdisk_clear(r.ssd);
-	assert_int_equal(rig_open(&r), -ESTALE);
+	assert_int_equal(rig_open(&r), -EBADMSG);
 	rig_done(&r);
 }
 
@@ -281,7 +281,7 @@ static void an_older_image_of_either_disk_is_refused(void **state)
 	}
 	rig_cut(&r);
 	swap_image(r.ssd, ssd, SSD_BLOCKS, true);
-	assert_int_equal(rig_open(&r), -ESTALE);
+	assert_int_equal(rig_open(&r), -EBADMSG);
 	rig_cut(&r);
 	swap_image(r.ssd, ssd, SSD_BLOCKS, true);
 	swap_image(r.disk, labels, 512, true);

@@ -65,9 +65,25 @@ void witness_follow_row(struct sds_pg *pg)
 						     .incarnation = row->replica[i].incarnation};
 }
 
+/*
+ * A salvage leaves older blocks that match their own checksums. The device itself knows of it only
+ * until its next restart.
+ */
+static bool was_salvaged(const struct sds_pg *pg, uint64_t device)
+{
+	const struct ash_map_device *d = ash_map_device(pg->s->map, device);
+	const struct sds_witness *all = pg->witnesses.of;
+
+	for (const struct sds_witness *w = all; d && w < all + ASH_ROW_REPLICAS_MAX; w++)
+		if (w->device == device)
+			return d->cache.abandon && d->cache.abandon >= w->incarnation;
+	return false;
+}
+
 struct sds_witness *witness_at(struct sds_pg *pg, unsigned replica)
 {
-	if (!pg_has_witnesses(pg) || !left_at_outage(&pg->row, replica))
+	if (!pg_has_witnesses(pg) || !left_at_outage(&pg->row, replica) ||
+	    was_salvaged(pg, pg->row.replica[replica].device))
 		return NULL;
 	for (unsigned i = 0; i < ASH_ROW_REPLICAS_MAX; i++)
 		if (pg->witnesses.of[i].device == pg->row.replica[replica].device)
@@ -132,6 +148,7 @@ static bool reopened_since_outage(const struct sds_pg *pg)
 static bool stale_may_replace(const struct sds_pg *pg, unsigned replica, struct sds_block_run block)
 {
 	return pg_has_witnesses(pg) && left_last(pg, replica) && pg->dev->state == DEV_OPEN &&
+	       !was_salvaged(pg, pg->row.replica[replica].device) &&
 	       !witness_noted(pg, WITNESS_BLOCK_CHANGED, block) &&
 	       !witness_noted(pg, WITNESS_BLOCK_SERVED, block);
 }

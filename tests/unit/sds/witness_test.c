@@ -423,6 +423,19 @@ static void a_cold_witness_counts_after_a_power_cut_of_both(void **state)
 	resync(p);
 }
 
+/* Its SDS has restarted since, and does not know of the salvage any more. */
+static void a_salvaged_replica_is_no_witness(void **state)
+{
+	struct pair *p = *state;
+
+	outage(p, false);
+	((struct ash_map_device *)ash_map_device(p->x->s.map, OTHER))->cache.abandon = 1;
+	make_unverified(p->x, 1, 'n');
+	pair_expect(p, "ana.");
+	resync(p);
+	expect(p->y, 1, 0, 'n');
+}
+
 static void a_replica_that_left_earlier_is_no_witness(void **state)
 {
 	struct pair *p = *state;
@@ -573,6 +586,7 @@ int main(int argc, char **argv)
 		TEST(a_served_block_stays_when_the_witness_returns),
 		TEST(a_cold_witness_does_not_revert_an_unflushed_write),
 		TEST(a_cold_witness_counts_after_a_power_cut_of_both),
+		TEST(a_salvaged_replica_is_no_witness),
 		TEST(a_replica_that_left_earlier_is_no_witness),
 		TEST(a_last_replica_waits_for_checksums_instead_of_stamping),
 		TEST(after_the_grace_period_it_stamps),

@@ -2,6 +2,7 @@
 """Two paired dev clusters, the link between them, and a workload whose every consistent state can be recognized."""
 import collections
 import contextlib
+import copy
 import json
 import pathlib
 import select
@@ -166,7 +167,7 @@ def write(c, volume, *pieces):
         disk.flush()
 
 
-def restore(c, backup):
+def restore(c, backup, secure=False):
     """Loses the MDM, and returns the plan of its restore."""
     state = pathlib.Path(c.dir, "mdm1", "state")
     command = ("mdm", "restore", "--address", "{ip}:{port}".format(**c.data()["nodes"]["mdm1"]))
@@ -175,8 +176,11 @@ def restore(c, backup):
     state.mkdir()
     assert c.run("--state-dir", state, "--import-backup", backup, program="ashlar-mdm").returncode == 0
     c.control("start", "mdm1")
-    wait_until("the plan", 40, lambda: json.loads(c.run(*command, "--json").stdout).get("blockers") == [])
-    plan = c.ashlar(*command, "--apply")
+    root = copy.copy(c)
+    if secure:
+        root.env = c.env | {"ASHLAR_CREDENTIALS": str(state / "credentials")}
+    wait_until("the plan", 40, lambda: json.loads(root.run(*command, "--json").stdout or "{}").get("blockers") == [])
+    plan = root.ashlar(*command, "--apply")
     wait_until("a leader", 20, c.leader)
     return plan
 

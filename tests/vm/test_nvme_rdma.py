@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from lib.replication import restore
 from lib.vm import console, guest
 from lib.vm.initiator import Initiator
 from lib.vm.rdma_targets import RdmaCluster
@@ -164,6 +165,17 @@ def lose_an_sds_and_the_leader(host: Host) -> None:
     host.wait_for_paths(2)
 
 
+def restore_the_mdm(host: Host) -> None:
+    cluster, backup = host.cluster, pathlib.Path(host.cluster.dir, "backup.mdm")
+    cluster.ashlar("mdm", "backup", backup)
+    with host.verified_load():
+        restore(cluster, backup, secure=True)
+        cluster.wait_in_sync()
+        host.check_data()
+    host.owner()
+    host.wait_for_paths(2)
+
+
 def step_the_clock(host: Host) -> None:
     """The nodes share the guest's clock. The volumes move while it is ten years ahead of the cluster's."""
     node = host.owner()
@@ -264,7 +276,7 @@ def test_a_host_group_over_rdma(cluster: RdmaCluster, tmp_path: pathlib.Path) ->
         host = Host(vm, cluster)
         host.connect("rdma", 2)
         for step in (discover, transfer_and_copy, make_mistakes, use_both_transports, reconnect, remove_the_adapter,
-                     lose_the_link, lose_an_sds_and_the_leader, step_the_clock, fill_the_pool):
+                     lose_the_link, lose_an_sds_and_the_leader, step_the_clock, fill_the_pool, restore_the_mdm):
             print(step.__name__, flush=True)
             step(host)
             assert not console.findings(vm.console())

@@ -76,6 +76,8 @@ void mdm_cache_apply_abandon(struct mdm_state *st, const Pb__CmdCacheSet *c)
 		if (dev->cache->abandon == dev->incarnation)
 			continue;
 		dev->cache->abandon = dev->incarnation;
+		if (mdm_gate_enabled(st, ASH_GATE_CACHE_VERSIONS))
+			mdm_device_distrust(st, dev);
 		mdm_device_recheck(st, dev);
 		mdm_touch(st, PB__KIND__KIND_DEVICE, dev);
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "CACHE_ABANDONED", PB__KIND__KIND_DEVICE,

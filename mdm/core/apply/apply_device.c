@@ -361,6 +361,20 @@ uint32_t mdm_device_needed(const struct mdm_state *st, const Pb__Device *dev)
 	return needs;
 }
 
+void mdm_device_distrust(struct mdm_state *st, const Pb__Device *dev)
+{
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			struct mdm_row *row = &rows->row[pg];
+			int at = mdm_row_find(row, dev->id);
+
+			if (at < 0 || !row->replica[at].left_gen || row_needs(row, dev->id))
+				continue;
+			row->replica[at].left_gen = 0;
+			mdm_row_touch(st, rows, pg);
+		}
+}
+
 /* By judgement, not because it is gone: never at the price of data. */
 static struct ash_error out_check(const struct mdm_state *st, const Pb__Device *dev)
 {

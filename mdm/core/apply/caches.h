@@ -63,6 +63,9 @@ void mdm_caches_settle(struct mdm_state *st, uint64_t sds_id);
 /* Raises an event unless this failure of the cache is known. */
 void mdm_cache_failed(struct mdm_state *st, Pb__Device *dev, const char *error);
 
+/* apply_device.c. Where no PG needs them, its replicas count as never in sync: no witnesses. */
+void mdm_device_distrust(struct mdm_state *st, const Pb__Device *dev);
+
 /* apply_cache_damage.c: `cache set --abandon`. */
 struct ash_error mdm_cache_check_abandon(const struct mdm_state *st, const Pb__Cache *cache,
 					 const Pb__CmdCacheSet *c);

@@ -350,7 +350,8 @@ def overwrite(path, offset, data):
         os.pwrite(f.fileno(), data, offset)
 
 
-SWAP_HEADER = (bytes(1024) + (1).to_bytes(4, "little") + (1000).to_bytes(4, "little")).ljust(4086, b"\0") + b"SWAPSPACE2"
+SWAP_FIELDS = bytes(1024) + (1).to_bytes(4, "little") + (1000).to_bytes(4, "little")
+SWAP_HEADER = SWAP_FIELDS.ljust(4086, b"\0") + b"SWAPSPACE2"
 
 
 def test_a_damaged_ssd_label_is_repaired_from_its_backup(make_cluster):

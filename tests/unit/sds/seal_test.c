@@ -294,7 +294,7 @@ static void a_chunk_is_not_read_for_a_code_too_narrow_to_gain(void **state)
 	struct rig *r = *state;
 
 	fill(r->x, 1);
-	for (uint16_t first = 0; first < ASH_CHUNK_BLOCKS; first += BLOCKS)
+	for (unsigned first = 0; first < ASH_CHUNK_BLOCKS; first += BLOCKS)
 		submit(r, (struct sds_store_op){.kind = SDS_STORE_WRITE,
 						.node = NODE,
 						.chunk = CHUNK,

@@ -54,6 +54,8 @@ CASES = [
     ("sdc/core/a.c", MIT_C + "#include <pthread.h>\n", "pure room"),
     ("cli/a.c", MIT_C + "void x(void)\n{\n\tstrcpy(a, b);\n}\n", "strcpy"),
     ("tests/unit/b.c", MIT_C + "void x(void)\n{\n\tusleep (1);\n}\n", "usleep"),
+    ("mdm/core/control/a.c", MIT_C + "void y(void)\n{\n\tsvc_propose(s);\n}\n", "use proposer_submit"),
+    ("sds/core/repair/a.c", MIT_C + "void y(void)\n{\n\top_get(s);\n}\n", "use runner_start"),
     # licences
     ("cli/a.c", "int x;\n", "no SPDX"),
     ("sdc-kmod/a.c", MIT_C, "must be GPL-2.0-only"),

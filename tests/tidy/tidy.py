@@ -79,6 +79,11 @@ EVERYWHERE_CALLS = (
     "strcpy strcat sprintf vsprintf gets alloca atoi atol atoll atof system popen "
     "sleep usleep tmpnam mktemp tempnam strtok rand srand strncat "
     "strerror_l asctime ctime gmtime localtime gethostbyname").split()
+# (function, where it is not called, its owner's replacement)
+BYPASSES = [
+    ("svc_propose", re.compile(r"mdm/core/control/"), "proposer_submit"),
+    ("op_get", re.compile(r"sds/(?!core/op/(op\.h|op_pool\.c|runner\.c)$)"), "runner_start"),
+]
 
 LICENCE = [("sdc-kmod/", "GPL-2.0-only"), ("proto/wire/", "GPL-2.0-only OR MIT"),
            ("proto/uapi/", "GPL-2.0-only OR MIT"), ("common/shared/", "GPL-2.0-only OR MIT"),
@@ -308,6 +313,7 @@ class Tidy:
 
     def check_calls(self, path, code):
         pure = path.startswith(PURE)
+        bypasses = {name: instead for name, where, instead in BYPASSES if where.match(path)}
         for match in re.finditer(r"(?<![\w.])(?<!->)([A-Za-z_]\w*)\s*\(", code):
             name = match.group(1)
             line = line_of(code, match.start())
@@ -315,6 +321,8 @@ class Tidy:
                 self.say(path, line, f"{name}() is not used here: see EVERYWHERE_CALLS")
             elif pure and (name in PURE_CALLS or name.startswith(PURE_CALL_PREFIXES)):
                 self.say(path, line, f"{name}() in a pure room: use common/port")
+            elif name in bypasses:
+                self.say(path, line, f"{name}() bypasses the rule's owner: use {bypasses[name]}()")
 
     def check_functions(self, path, code):
         start = None

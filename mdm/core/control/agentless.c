@@ -22,21 +22,11 @@ static void describe(const Pb__Sdc *sdc, char text[TEXT_BYTES])
 
 static void raise_event(struct mdm_service *svc, const Pb__Sdc *sdc)
 {
-	Pb__Command cmd = PB__COMMAND__INIT;
-	Pb__CmdEvent body = PB__CMD_EVENT__INIT;
-	Pb__Event event = PB__EVENT__INIT;
 	char object[80], text[TEXT_BYTES];
 
 	snprintf(object, sizeof(object), "sdc:%s", sdc->name);
 	describe(sdc, text);
-	event.code = (char *)CODE;
-	event.severity = PB__SEVERITY__SEV_WARNING;
-	event.object = object;
-	event.message = text;
-	body.event = &event;
-	cmd.c_case = PB__COMMAND__C_EVENT;
-	cmd.event = &body;
-	svc_propose(svc, &cmd, NULL, NULL);
+	proposer_raise(svc, PROPOSER_EVENT, PB__SEVERITY__SEV_WARNING, CODE, object, text);
 }
 
 static void note(struct mdm_service *svc, const Pb__Sdc *sdc)

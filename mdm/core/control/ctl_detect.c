@@ -132,7 +132,7 @@ static void propose_failed(struct mdm_service *svc, const uint64_t *list, size_t
 	body[0].also = also + 1;
 	cmd.c_case = PB__COMMAND__C_SDS_STATE;
 	cmd.sds_state = &body[0];
-	svc_propose(svc, &cmd, on_failed, v);
+	proposer_submit(svc, PROPOSER_DETECT, &cmd, on_failed, v);
 	free(body);
 	free(also);
 }

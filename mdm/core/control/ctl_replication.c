@@ -143,20 +143,11 @@ static void schedule_verification(struct mdm_service *svc, const Pb__Replication
 static void log_stall(struct mdm_service *svc, const Pb__ReplicationGroup *g, const char *cause)
 {
 	char object[128], text[2 * ASH_ERROR_TEXT];
-	Pb__Command cmd = PB__COMMAND__INIT;
-	Pb__CmdEvent c = PB__CMD_EVENT__INIT;
-	Pb__Event e = PB__EVENT__INIT;
 
 	snprintf(object, sizeof(object), "replication-group:%s", g->name);
 	snprintf(text, sizeof(text), "replication group \"%s\" is stalled: %s", g->name, cause);
-	e.code = (char *)"REPLICATION_STALLED";
-	e.severity = PB__SEVERITY__SEV_WARNING;
-	e.object = object;
-	e.message = text;
-	c.event = &e;
-	cmd.c_case = PB__COMMAND__C_EVENT;
-	cmd.event = &c;
-	proposer_submit(svc, PROPOSER_REPLICATION, &cmd, NULL, NULL);
+	proposer_raise(svc, PROPOSER_REPLICATION, PB__SEVERITY__SEV_WARNING, "REPLICATION_STALLED",
+		       object, text);
 }
 
 /* The RPO event may be days away, and an initial copy has none. */

@@ -145,7 +145,7 @@ void ctl_security_backed_up(struct mdm_service *svc)
 	change.n_authorities = 1;
 	cmd.c_case = PB__COMMAND__C_SECURITY;
 	cmd.security = &change;
-	svc_propose(svc, &cmd, NULL, NULL);
+	proposer_submit(svc, PROPOSER_CREDENTIALS, &cmd, NULL, NULL);
 }
 
 void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q)

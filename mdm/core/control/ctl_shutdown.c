@@ -36,24 +36,15 @@ static uint32_t left_s(const struct mdm_service *svc, uint64_t now)
 static void tell_blocking(struct mdm_service *svc, const Pb__Sds *sds, uint64_t now)
 {
 	char object[80], text[300], left[ASH_QUANTITY_TEXT];
-	Pb__Command cmd = PB__COMMAND__INIT;
-	Pb__CmdEvent body = PB__CMD_EVENT__INIT;
-	Pb__Event event = PB__EVENT__INIT;
 
 	snprintf(object, sizeof(object), "system:%s", svc->st->system->name);
 	snprintf(text, sizeof(text),
 		 "SDS \"%s\" has stopped during a shutdown, so I/O to its PGs blocks for up to %s; "
 		 "to fail over now, run `ashlar system shutdown --cancel`",
 		 sds->name, ash_duration_format(left_s(svc, now), left));
-	event.code = (char *)"SHUTDOWN_BLOCKS_IO";
-	event.severity = PB__SEVERITY__SEV_ERROR;
-	event.object = object;
-	event.message = text;
-	body.event = &event;
-	cmd.c_case = PB__COMMAND__C_EVENT;
-	cmd.event = &body;
 	svc->shutdown.blocking_told = true;
-	svc_propose(svc, &cmd, NULL, NULL);
+	proposer_raise(svc, PROPOSER_EVENT, PB__SEVERITY__SEV_ERROR, "SHUTDOWN_BLOCKS_IO", object,
+		       text);
 }
 
 void ctl_shutdown(struct mdm_service *svc, uint64_t now)

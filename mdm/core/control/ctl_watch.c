@@ -40,9 +40,6 @@ uint64_t ctl_pool_used(struct mdm_service *svc, uint64_t pool, bool *ret_known)
 void ctl_pool_event(struct mdm_service *svc, const Pb__Pool *pool, Pb__Severity severity,
 		    const char *code, const char *fmt, ...)
 {
-	Pb__Command cmd = PB__COMMAND__INIT;
-	Pb__CmdEvent c = PB__CMD_EVENT__INIT;
-	Pb__Event e = PB__EVENT__INIT;
 	char object[80], text[512];
 	va_list ap;
 	int n;
@@ -52,14 +49,7 @@ void ctl_pool_event(struct mdm_service *svc, const Pb__Pool *pool, Pb__Severity 
 	va_start(ap, fmt);
 	vsnprintf(text + n, sizeof(text) - (size_t)n, fmt, ap);
 	va_end(ap);
-	e.code = (char *)code;
-	e.severity = severity;
-	e.object = object;
-	e.message = text;
-	c.event = &e;
-	cmd.c_case = PB__COMMAND__C_EVENT;
-	cmd.event = &c;
-	svc_propose(svc, &cmd, NULL, NULL);
+	proposer_raise(svc, PROPOSER_EVENT, severity, code, object, text);
 }
 
 void ctl_watch(struct mdm_service *svc, uint64_t now)

@@ -91,7 +91,7 @@ static void record_loan(struct mdm_session *s)
 	step.lend = &loan;
 	cmd.c_case = PB__COMMAND__C_DATA_SECRET;
 	cmd.data_secret = &step;
-	svc_propose(s->svc, &cmd, NULL, NULL);
+	proposer_submit(s->svc, PROPOSER_CREDENTIALS, &cmd, NULL, NULL);
 }
 
 static void push_sdc(struct mdm_session *s, const Pb__Sdc *sdc, Pb__DataKeys keys)

@@ -197,26 +197,16 @@ static void fail_out(struct look *l, const struct sample *x, const char *reason)
 	c.out = true;
 	cmd.c_case = PB__COMMAND__C_DEVICE_FAILED;
 	cmd.device_failed = &c;
-	svc_propose(l->svc, &cmd, on_failed_out, NULL);
+	proposer_submit(l->svc, PROPOSER_EVICTION, &cmd, on_failed_out, NULL);
 }
 
 static void tell(struct look *l, const struct sample *x, Pb__Severity severity, const char *code,
 		 const char *text)
 {
-	Pb__Command cmd = PB__COMMAND__INIT;
-	Pb__CmdEvent c = PB__CMD_EVENT__INIT;
-	Pb__Event e = PB__EVENT__INIT;
 	char object[80];
 
 	snprintf(object, sizeof(object), "device:%s", x->dev->name);
-	e.code = (char *)code;
-	e.severity = severity;
-	e.object = object;
-	e.message = (char *)text;
-	c.event = &e;
-	cmd.c_case = PB__COMMAND__C_EVENT;
-	cmd.event = &c;
-	svc_propose(l->svc, &cmd, NULL, NULL);
+	proposer_raise(l->svc, PROPOSER_EVENT, severity, code, object, text);
 }
 
 bool health_lists_damage(const struct mdm_service *svc, uint64_t device, uint32_t pg)

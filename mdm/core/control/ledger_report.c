@@ -270,7 +270,7 @@ static void forget_loss(struct mdm_service *svc, const Pb__Pool *pool,
 	set.spare_pct = pool->spare_pct;
 	cmd.c_case = PB__COMMAND__C_POOL_SET;
 	cmd.pool_set = &set;
-	svc_propose(svc, &cmd, NULL, NULL);
+	proposer_submit(svc, PROPOSER_SPARE, &cmd, NULL, NULL);
 }
 
 void ledger_watch(struct mdm_service *svc, const Pb__Pool *pool)

@@ -75,20 +75,10 @@ static void describe_errors(const Pb__Sds *sds, const Pb__Cache *cache, uint64_t
 static void raise_warning(struct mdm_service *svc, const Pb__Device *dev, const char *code,
 			  char *message)
 {
-	Pb__Command cmd = PB__COMMAND__INIT;
-	Pb__CmdEvent body = PB__CMD_EVENT__INIT;
-	Pb__Event event = PB__EVENT__INIT;
 	char object[80];
 
 	snprintf(object, sizeof(object), "device:%s", dev->name);
-	event.code = (char *)code;
-	event.severity = PB__SEVERITY__SEV_WARNING;
-	event.object = object;
-	event.message = message;
-	body.event = &event;
-	cmd.c_case = PB__COMMAND__C_EVENT;
-	cmd.event = &body;
-	svc_propose(svc, &cmd, NULL, NULL);
+	proposer_raise(svc, PROPOSER_EVENT, PB__SEVERITY__SEV_WARNING, code, object, message);
 }
 
 static bool deletion_is_told(struct mdm_service *svc, const Pb__Cache *cache)

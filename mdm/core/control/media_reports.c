@@ -34,7 +34,7 @@ static void propose(struct mdm_service *svc, const Pb__Device *dev, const Pb__Me
 	cmd.media_report = &report;
 	err = mdm_check(svc->st, &cmd);
 	if (!ash_failed(&err))
-		svc_propose(svc, &cmd, NULL, NULL);
+		proposer_submit(svc, PROPOSER_MEDIA, &cmd, NULL, NULL);
 }
 
 /* The SDS has looked for the SSD, and the state has the path where it was found. */

@@ -44,23 +44,13 @@ static __attribute__((format(printf, 5, 6))) void raise_event(struct mdm_service
 							      const char *code, const char *object,
 							      const char *fmt, ...)
 {
-	Pb__Command cmd = PB__COMMAND__INIT;
-	Pb__CmdEvent c = PB__CMD_EVENT__INIT;
-	Pb__Event e = PB__EVENT__INIT;
 	char text[400];
 	va_list ap;
 
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof(text), fmt, ap);
 	va_end(ap);
-	e.code = (char *)code;
-	e.severity = severity;
-	e.object = (char *)object;
-	e.message = text;
-	c.event = &e;
-	cmd.c_case = PB__COMMAND__C_EVENT;
-	cmd.event = &c;
-	proposer_submit(svc, PROPOSER_OUTAGE, &cmd, NULL, NULL);
+	proposer_raise(svc, PROPOSER_OUTAGE, severity, code, object, text);
 }
 
 /* True if the history has a @begin event about @object, and no @end event after it. */

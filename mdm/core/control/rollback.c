@@ -17,24 +17,6 @@
 /* As the last sequence number, it has every image of the incarnation refused. */
 #define SEQ_REVERTED UINT64_MAX
 
-/* A proposed event, unlike one raised in apply, is the same on MDMs of every release. */
-static void raise_event(struct mdm_service *svc, Pb__Severity severity, const char *code,
-			char *object, char *message)
-{
-	Pb__Command cmd = PB__COMMAND__INIT;
-	Pb__CmdEvent body = PB__CMD_EVENT__INIT;
-	Pb__Event event = PB__EVENT__INIT;
-
-	event.code = (char *)code;
-	event.severity = severity;
-	event.object = object;
-	event.message = message;
-	body.event = &event;
-	cmd.c_case = PB__COMMAND__C_EVENT;
-	cmd.event = &body;
-	svc_propose(svc, &cmd, NULL, NULL);
-}
-
 /* ---------------------------------------------------------------- sequence numbers */
 
 /* What this leader has heard of the device's current incarnation. */
@@ -79,7 +61,7 @@ static void refuse_if_reverted(struct mdm_service *svc, const Pb__Device *dev)
 	body.reason = (char *)"it was rolled back together with the MDM";
 	cmd.c_case = PB__COMMAND__C_DEVICE_FAILED;
 	cmd.device_failed = &body;
-	svc_propose(svc, &cmd, NULL, NULL);
+	proposer_submit(svc, PROPOSER_ROLLBACK, &cmd, NULL, NULL);
 }
 
 static void take_witnessed(struct mdm_service *svc, const Pb__Device *dev, const Pb__LabelSeq *seen)
@@ -201,7 +183,7 @@ static void propose_labels(struct mdm_service *svc, Pb__CmdLabelSeqs *body)
 	cmd.c_case = PB__COMMAND__C_LABEL_SEQS;
 	cmd.label_seqs = body;
 	if (body->n_labels)
-		svc_propose(svc, &cmd, NULL, NULL);
+		proposer_submit(svc, PROPOSER_ROLLBACK, &cmd, NULL, NULL);
 	for (size_t i = 0; i < body->n_labels; i++)
 		free(body->labels[i]);
 	free(body->labels);
@@ -347,7 +329,8 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 			 dev->name, mdm_sds(svc->st, dev->sds)->control_address,
 			 (unsigned long long)found->incarnation,
 			 (unsigned long long)found->label_seq, last, advice(svc, dev));
-		raise_event(svc, PB__SEVERITY__SEV_ERROR, "DEVICE_ROLLED_BACK", object, text);
+		proposer_raise(svc, PROPOSER_EVENT, PB__SEVERITY__SEV_ERROR, "DEVICE_ROLLED_BACK",
+			       object, text);
 	}
 	return ash_error_make(ASH_E_DENIED, "the disk was rolled back or cloned; %s",
 			      advice(svc, dev));
@@ -377,7 +360,7 @@ void rollback_note_address(struct mdm_service *svc, const Pb__Sds *sds, const ch
 	snprintf(text, sizeof(text),
 		 "SDS \"%s\" registered at %s instead of %s; if it was not moved, look for a clone",
 		 sds->name, sds->control_address, before);
-	raise_event(svc, PB__SEVERITY__SEV_WARNING, "SDS_MOVED", object, text);
+	proposer_raise(svc, PROPOSER_EVENT, PB__SEVERITY__SEV_WARNING, "SDS_MOVED", object, text);
 }
 
 bool rollback_add_reason(const struct mdm_service *svc, const Pb__Device *dev, Pb__QueryReply *q)

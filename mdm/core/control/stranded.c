@@ -64,9 +64,6 @@ static const Pb__Publication *explain(struct mdm_service *svc, const struct stra
 static void raise_event(struct mdm_service *svc, const struct stranded_host *h)
 {
 	struct svc_stranded *s = &svc->targets->stranded;
-	Pb__Command cmd = PB__COMMAND__INIT;
-	Pb__CmdEvent body = PB__CMD_EVENT__INIT;
-	Pb__Event event = PB__EVENT__INIT;
 	char object[80], text[TEXT_BYTES];
 
 	if (s->event_ns && h->at_ns - s->event_ns < EVENT_GAP_MS * SVC_MS)
@@ -74,14 +71,8 @@ static void raise_event(struct mdm_service *svc, const struct stranded_host *h)
 	s->event_ns = h->at_ns;
 	snprintf(object, sizeof(object), "sdc:%s",
 		 mdm_name(svc->st, PB__KIND__KIND_SDC, explain(svc, h, text)->owner));
-	event.code = (char *)"TARGET_HOST_STRANDED";
-	event.severity = PB__SEVERITY__SEV_WARNING;
-	event.object = object;
-	event.message = text;
-	body.event = &event;
-	cmd.c_case = PB__COMMAND__C_EVENT;
-	cmd.event = &body;
-	svc_propose(svc, &cmd, NULL, NULL);
+	proposer_raise(svc, PROPOSER_EVENT, PB__SEVERITY__SEV_WARNING, "TARGET_HOST_STRANDED",
+		       object, text);
 }
 
 static void remember(struct mdm_service *svc, const Pb__WaitingHost *host, uint64_t sdc,

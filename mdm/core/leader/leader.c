@@ -122,6 +122,23 @@ void proposer_submit(struct mdm_service *svc, enum proposer_id id, Pb__Command *
 	propose(svc, p, cmd, done, arg);
 }
 
+void proposer_raise(struct mdm_service *svc, enum proposer_id id, Pb__Severity severity,
+		    const char *code, const char *object, const char *message)
+{
+	Pb__Command cmd = PB__COMMAND__INIT;
+	Pb__CmdEvent body = PB__CMD_EVENT__INIT;
+	Pb__Event event = PB__EVENT__INIT;
+
+	event.code = (char *)code;
+	event.severity = severity;
+	event.object = (char *)object;
+	event.message = (char *)message;
+	body.event = &event;
+	cmd.c_case = PB__COMMAND__C_EVENT;
+	cmd.event = &body;
+	proposer_submit(svc, id, &cmd, NULL, NULL);
+}
+
 unsigned proposer_in_flight(const struct mdm_service *svc, enum proposer_id id)
 {
 	return svc->proposer[id].in_flight;

@@ -33,6 +33,14 @@ enum proposer_id {
 	PROPOSER_LOCATE,
 	PROPOSER_IDENTITY,
 	PROPOSER_OUTAGE,
+	/* These never wait for a proposal about another object. */
+	PROPOSER_DETECT,
+	PROPOSER_EVICTION,
+	PROPOSER_ROLLBACK,
+	PROPOSER_MEDIA,
+	PROPOSER_SPARE,
+	PROPOSER_CREDENTIALS,
+	PROPOSER_EVENT,
 	PROPOSERS
 };
 
@@ -52,6 +60,9 @@ typedef void (*svc_done)(struct mdm_service *svc, void *arg, int result,
 /* Like svc_propose(). The proposer is updated before @done runs. */
 void proposer_submit(struct mdm_service *svc, enum proposer_id id, Pb__Command *cmd, svc_done done,
 		     void *arg);
+/* Proposes an event. Unlike one raised in apply, it is the same on MDMs of every release. */
+void proposer_raise(struct mdm_service *svc, enum proposer_id id, Pb__Severity severity,
+		    const char *code, const char *object, const char *message);
 unsigned proposer_in_flight(const struct mdm_service *svc, enum proposer_id id);
 bool proposer_backs_off(const struct mdm_service *svc, enum proposer_id id, uint64_t now);
 /* Neither of the above. */

@@ -155,20 +155,10 @@ void svc_verdicts_health(const struct mdm_state *st, Pb__PathReport *const *repo
 static void raise_event(struct mdm_service *svc, uint64_t id, Pb__Severity severity,
 			const char *code, char *message)
 {
-	Pb__Command cmd = PB__COMMAND__INIT;
-	Pb__CmdEvent body = PB__CMD_EVENT__INIT;
-	Pb__Event event = PB__EVENT__INIT;
 	char object[80];
 
 	snprintf(object, sizeof(object), "%s:%s", kind_of(svc->st, id), name_of(svc->st, id));
-	event.code = (char *)code;
-	event.severity = severity;
-	event.object = object;
-	event.message = message;
-	body.event = &event;
-	cmd.c_case = PB__COMMAND__C_EVENT;
-	cmd.event = &body;
-	svc_propose(svc, &cmd, NULL, NULL);
+	proposer_raise(svc, PROPOSER_EVENT, severity, code, object, message);
 }
 
 static bool is_announced(const struct mdm_service *svc, uint64_t id)

@@ -53,6 +53,8 @@ struct sds_recovery {
 		unsigned block, count;		/* being read */
 		uint32_t crc[ASH_CHUNK_BLOCKS]; /* 0: none */
 		uint32_t journalled[ASH_CHUNK_BLOCKS];
+		struct sds_csum page; /* in a salvage: as it is to be on the disk */
+		bool page_changed;
 		uint64_t bad_blocks;
 		uint32_t shard, run; /* being read */
 		void (*done)(struct sds_store *s, int result);
@@ -60,7 +62,8 @@ struct sds_recovery {
 	struct {
 		bool has_marker;
 		bool probed;
-		bool has_intact_block;		    /* in the hot chunks so far */
+		bool reached_data;		    /* a cold chunk has failed its checksums */
+		bool ended;			    /* before the blocks that follow */
 		bool reads_zeros;		    /* the lost marker does */
 		bool accepted;			    /* what a discard may have hit is marked bad */
 		uint64_t unknown[SDS_BITMAP_WORDS]; /* blocks of check.ext without a checksum */

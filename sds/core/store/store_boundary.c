@@ -97,7 +97,7 @@ static bool is_exposed(struct sds_store *s, uint32_t ext, const uint8_t *page_bl
 			ash_bit_set(r->boundary.unknown, b);
 			any = true;
 		}
-	return any || e->distrust;
+	return any || (e->distrust && !r->boundary.ended);
 }
 
 static void refuse(struct sds_store *s)
@@ -123,39 +123,82 @@ static bool shows_end(const struct sds_store *s, uint32_t ext)
 	return !s->ext[ext].e.distrust && !s->label.label.cache.binding && !is_grown(s);
 }
 
-/* Collects the data blocks of a hot chunk that have checksums and match none. */
-static void find_mismatches(struct sds_store *s, uint64_t ret_blocks[SDS_BITMAP_WORDS])
+/*
+ * Collects the blocks of a hot chunk that match none of their checksums, up to the discard's end.
+ * Garbage looks like any write of the last second, so an intact block has to pass for that end.
+ */
+static void find_mismatches(struct sds_store *s, bool by_cache,
+			    uint64_t ret_blocks[SDS_BITMAP_WORDS])
 {
 	struct sds_recovery *r = s->recovery;
 	const struct sds_entry *e = &s->ext[r->check.ext].e;
 
-	memset(ret_blocks, 0, SDS_BITMAP_WORDS * sizeof(*ret_blocks));
-	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS && e->distrust; b++) {
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS && !r->boundary.ended; b++) {
 		uint32_t crc = ash_crc32c(r->buf + (size_t)b * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES);
 
 		if (sds_entry_state(e, b) != ASH_BLK_DATA ||
 		    !(r->check.crc[b] || r->check.journalled[b]))
 			continue;
-		if (crc == r->check.crc[b] || crc == r->check.journalled[b])
-			r->boundary.has_intact_block = true;
-		else
+		if (crc != r->check.crc[b] && crc != r->check.journalled[b])
 			ash_bit_set(ret_blocks, b);
+		else if (!by_cache && !r->boundary.reads_zeros && !r->boundary.reached_data)
+			r->boundary.ended = true;
 	}
-	/* Garbage looks like any write of the last second. A discard would have begun earlier. */
-	if (!r->boundary.reads_zeros && r->boundary.has_intact_block)
-		memset(ret_blocks, 0, SDS_BITMAP_WORDS * sizeof(*ret_blocks));
+}
+
+/* The block of a cold chunk that can tell whether it was discarded. ASH_CHUNK_BLOCKS: none. */
+static unsigned first_witness_block(const struct sds_store *s, uint32_t ext)
+{
+	const struct sds_recovery *r = s->recovery;
+	const struct sds_entry *e = &s->ext[ext].e;
+
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS && (e->flags & SDS_EXT_USED) && !e->distrust; b++)
+		if (sds_entry_state(e, b) == ASH_BLK_DATA && r->check.crc[b] &&
+		    r->check.crc[b] != ash_crc32c_zero_block())
+			return b;
+	return ASH_CHUNK_BLOCKS;
+}
+
+static bool may_show_end(const struct sds_store *s, uint32_t ext)
+{
+	return s->label.has_marker && !s->recovery->boundary.ended && !is_grown(s) &&
+	       first_witness_block(s, ext) < ASH_CHUNK_BLOCKS;
+}
+
+/*
+ * Single blocks may have been rewritten since the discard, so all have to be intact. Even that is
+ * no proof, and excuses only the mismatches of hot chunks, never a lost page.
+ */
+static void look_for_end(struct sds_store *s, bool by_cache)
+{
+	struct sds_recovery *r = s->recovery;
+	const struct sds_entry *e = &s->ext[r->check.ext].e;
+
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
+		uint32_t crc = ash_crc32c(r->buf + (size_t)b * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES);
+
+		if (sds_entry_state(e, b) == ASH_BLK_DATA && r->check.crc[b] &&
+		    crc != r->check.crc[b]) {
+			r->boundary.reached_data = true;
+			return;
+		}
+	}
+	r->boundary.ended = !by_cache;
 }
 
 /*
  * Zeros that a client wrote cannot be told from discarded data. Where a discard reads as garbage,
  * as under disk encryption, no block can.
  */
-static void judge_blocks(struct sds_store *s)
+static void judge_blocks(struct sds_store *s, bool by_cache)
 {
 	struct sds_recovery *r = s->recovery;
-	uint64_t mismatched[SDS_BITMAP_WORDS];
+	uint64_t mismatched[SDS_BITMAP_WORDS] = {0};
 
-	find_mismatches(s, mismatched);
+	if (s->ext[r->check.ext].e.distrust)
+		find_mismatches(s, by_cache, mismatched);
+	else if (may_show_end(s, r->check.ext))
+		look_for_end(s, by_cache);
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
 		if (!ash_bit_get(r->boundary.unknown, b) && !ash_bit_get(mismatched, b))
 			continue;
@@ -184,7 +227,7 @@ static void data_read(struct ash_disk_op *d, int result)
 		s->recovery->check.ext++;
 		read_pages(s);
 	} else if (s) {
-		judge_blocks(s);
+		judge_blocks(s, d->by_cache);
 	}
 }
 
@@ -213,18 +256,14 @@ static void probe_read(struct ash_disk_op *d, int result)
 static bool probe(struct sds_store *s, uint32_t ext)
 {
 	struct sds_recovery *r = s->recovery;
-	const struct sds_entry *e = &s->ext[ext].e;
 
-	if (s->label.has_marker || r->boundary.probed || !(e->flags & SDS_EXT_USED) || e->distrust)
+	if (s->label.has_marker || r->boundary.probed)
 		return false;
-	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
-		if (sds_entry_state(e, b) == ASH_BLK_DATA && r->check.crc[b] &&
-		    r->check.crc[b] != ash_crc32c_zero_block()) {
-			r->check.block = b;
-			submit(s, ASH_DISK_READ, sds_data_offset(s, ext, b), 1, probe_read);
-			return true;
-		}
-	return false;
+	r->check.block = first_witness_block(s, ext);
+	if (r->check.block == ASH_CHUNK_BLOCKS)
+		return false;
+	submit(s, ASH_DISK_READ, sds_data_offset(s, ext, r->check.block), 1, probe_read);
+	return true;
 }
 
 static void pages_read(struct ash_disk_op *d, int result)
@@ -243,7 +282,8 @@ static void pages_read(struct ash_disk_op *d, int result)
 	for (size_t i = 0; i < r->check.count; i++, r->check.ext++) {
 		if (result)
 			continue;
-		if (is_exposed(s, r->check.ext, r->buf + i * ASH_BLOCK_BYTES)) {
+		if (is_exposed(s, r->check.ext, r->buf + i * ASH_BLOCK_BYTES) ||
+		    may_show_end(s, r->check.ext)) {
 			submit(s, ASH_DISK_READ, sds_data_offset(s, r->check.ext, 0),
 			       ASH_CHUNK_BLOCKS, data_read);
 			return;

@@ -224,12 +224,46 @@ static void a_damaged_marker_does_not_refuse_the_last_overwrites(void **state)
 {
 	for (unsigned garbage = 0; garbage < 2; garbage++) {
 		restart();
-		assert_int_equal(put(&r, 0, 0, 1, (uint8_t)(7 + garbage)), 0);
+		assert_int_equal(put(&r, 0, 1, 1, (uint8_t)(7 + garbage)), 0);
 		rig_kill(&r);
 		discarded_byte = garbage ? 0xa5 : 0;
 		discard(data_at(0, 0) - ASH_BLOCK_BYTES, data_at(0, 0));
 		assert_int_equal(rig_open(&r), 0);
 	}
+}
+
+static void garbage_that_ends_inside_a_hot_chunk_is_found(void **state)
+{
+	discarded_byte = 0xa5;
+	so_does_the_intact_page_of_a_hot_chunk(state);
+	r.accept_loss = true;
+	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 0, 1), -ENODATA);
+	expect(&r, 0, 1, 1, 2);
+}
+
+static void an_intact_cold_chunk_vouches_for_the_last_writes_behind_it(void **state)
+{
+	for (uint8_t garbage = 0; garbage < 2; garbage++) {
+		restart();
+		assert_int_equal(put(&r, 1 + garbage, 0, 1, 0), 0);
+		assert_int_equal(put(&r, 1 + garbage, 1, 2, 7), 0);
+		rig_kill(&r);
+		discarded_byte = garbage ? 0xa5 : 0;
+		discard(data_at(0, 0) - ASH_BLOCK_BYTES, data_at(0, 0));
+		assert_int_equal(rig_open(&r), 0);
+		expect(&r, 1 + garbage, 0, 1, 0);
+		expect(&r, 1 + garbage, 1, 2, 7);
+	}
+}
+
+static void after_a_damaged_cold_chunk_a_later_write_is_not_the_end(void **state)
+{
+	restart();
+	discarded_byte = 0xa5;
+	discard(page_at(CHUNKS), data_at(2, 0));
+	assert_int_equal(put(&r, 1, 0, 1, 7), 0);
+	assert_int_equal(open_after_crash_and_discard(0, 0), -EBADMSG);
 }
 
 static void a_page_write_does_not_hide_the_discard(void **state)
@@ -291,6 +325,9 @@ int main(int argc, char **argv)
 		TEST(they_show_garbage_too),
 		TEST(so_does_the_intact_page_of_a_hot_chunk),
 		TEST(a_damaged_marker_does_not_refuse_the_last_overwrites),
+		TEST(garbage_that_ends_inside_a_hot_chunk_is_found),
+		TEST(an_intact_cold_chunk_vouches_for_the_last_writes_behind_it),
+		TEST(after_a_damaged_cold_chunk_a_later_write_is_not_the_end),
 		TEST(a_page_write_does_not_hide_the_discard),
 		TEST(a_disk_of_an_older_release_gains_the_marker),
 		TEST(the_override_loses_only_what_was_discarded),

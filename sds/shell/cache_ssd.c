@@ -53,26 +53,35 @@ static uint64_t share_bytes_of(uint64_t ssd_bytes, uint32_t shares)
 	return (ssd_bytes - 2 * SDS_SSD_MARGIN_BYTES) / shares / ASH_CHUNK_BYTES * ASH_CHUNK_BYTES;
 }
 
+static bool has_binding(int fd, const struct sds_ssd_label *label, uint32_t share, uint64_t binding)
+{
+	uint8_t block[ASH_BLOCK_BYTES];
+	struct sds_share_header header;
+
+	return read_block(fd, sds_ssd_share_offset(label, share), block) &&
+	       !sds_share_header_decode(block, &header) && header.binding == binding &&
+	       header.lines == sds_share_lines(label->share_bytes);
+}
+
 bool sds_ssd_recover_label(int fd, uint32_t share, uint64_t binding, struct sds_ssd_label *label)
 {
 	off_t bytes = lseek(fd, 0, SEEK_END);
-	uint8_t block[ASH_BLOCK_BYTES];
-	struct sds_share_header header;
-	struct sds_ssd_label backup;
+	struct sds_ssd_label first, backup;
+	int err = label_at(fd, 0, &first);
 
-	if (label_at(fd, 0, &backup) != -ENODATA)
+	if (err && err != -ENODATA)
 		return false;
 	if (!label_at(fd, BACKUP_LABEL_OFFSET, &backup)) {
 		label->shares = backup.shares;
 		label->share_bytes = backup.share_bytes;
-		return ash_uuid_equal(backup.uuid, label->uuid);
+		/* Before 0.5.0, formatting for another cache left the backup in place. */
+		return ash_uuid_equal(backup.uuid, label->uuid) &&
+		       (err || has_binding(fd, label, share, binding));
 	}
-	if (share >= label->shares || bytes < (off_t)(2 * SDS_SSD_MARGIN_BYTES))
+	if (!err || share >= label->shares || bytes < (off_t)(2 * SDS_SSD_MARGIN_BYTES))
 		return false;
 	label->share_bytes = share_bytes_of((uint64_t)bytes, label->shares);
-	return read_block(fd, sds_ssd_share_offset(label, share), block) &&
-	       !sds_share_header_decode(block, &header) && header.binding == binding &&
-	       header.lines == sds_share_lines(label->share_bytes);
+	return has_binding(fd, label, share, binding);
 }
 
 /* Return: 1 if it was written, 0 if it was intact, or -errno. */
@@ -138,11 +147,14 @@ static const char *why_precious(int fd)
 				    : NULL;
 }
 
-/* The first header also replaces a device's second label. The label comes last. */
+/*
+ * The first header also replaces a device's second label. The label comes last, when the backup of
+ * a former cache is gone.
+ */
 static int write_shares(int fd, const struct sds_ssd_label *label)
 {
 	uint8_t block[ASH_BLOCK_BYTES] = {0};
-	int err = 0;
+	int err = write_block(fd, BACKUP_LABEL_OFFSET, block);
 
 	for (uint32_t i = 0; i < label->shares && !err; i++)
 		err = write_block(fd, sds_ssd_share_offset(label, i), block);

@@ -50,6 +50,7 @@ struct ssd {
 	uint64_t held;	       /* bit per share */
 	pthread_mutex_t setup; /* for @fd and the label; held across I/O, never by a reactor */
 	int fd;		       /* has the lock on the disk; -1 before */
+	uint8_t uuid[16];      /* of the cache whose shares are held; under @setup */
 };
 
 static pthread_mutex_t registry_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -143,9 +144,9 @@ static bool has_lost_label(struct opening *o, int fd)
 
 static bool is_wanted(struct opening *o, int fd)
 {
-	if (sds_ssd_read_label(fd, &o->label))
-		return o->order.abandoned && has_lost_label(o, fd);
-	return ash_uuid_equal(o->label.uuid, o->order.uuid);
+	if (!sds_ssd_read_label(fd, &o->label) && ash_uuid_equal(o->label.uuid, o->order.uuid))
+		return true;
+	return o->order.abandoned && has_lost_label(o, fd);
 }
 
 /* Only reads: another disk may have got the name, and must not be locked. */
@@ -253,6 +254,9 @@ static int set_up(struct opening *o)
 		return err;
 	if (o->order.share >= o->label.shares)
 		return refuse(o, -EBADMSG, "its label has too few shares");
+	if (ssd_hold(ssd, 0, 0) && !ash_uuid_equal(ssd->uuid, o->label.uuid))
+		return refuse(o, -EBUSY, "it is in use as another cache");
+	memcpy(ssd->uuid, o->label.uuid, sizeof(ssd->uuid));
 	sds_ssd_mend_label(o->path, ssd->fd, &o->label);
 	if (ssd_hold(ssd, share, share) & share)
 		return refuse(o, -EBUSY, "earlier I/O on it has not completed");

@@ -104,9 +104,10 @@ static void table_read(struct ash_disk_op *op, int result)
 		count = 0;
 	}
 	for (size_t i = 0; i < count; i++, t->table_at++) {
-		int err =
-			result ? result : load_block(t, t->table_at, t->meta + i * ASH_BLOCK_BYTES);
+		int err = t->table_is_foreign ? -EBADMSG : result;
 
+		if (!err)
+			err = load_block(t, t->table_at, t->meta + i * ASH_BLOCK_BYTES);
 		if (!err)
 			continue;
 		if (!skips_damage(t, err))
@@ -120,7 +121,8 @@ static void table_read(struct ash_disk_op *op, int result)
 
 /*
  * The label has identified the SSD, and a share keeps its header after a release. So a header that
- * is missing or outdated is damage. One of another binding, or a newer one, has another disk.
+ * is missing or outdated is damage. One of another binding may be damage too, or another device's.
+ * If the binding is the same, the table is valid, but for another state of the disk.
  */
 static int check_header(struct dc_tier *t)
 {
@@ -129,9 +131,12 @@ static int check_header(struct dc_tier *t)
 
 	if (err)
 		return -EBADMSG;
-	if (found.binding != t->header.binding ||
-	    memcmp(found.device_uuid, t->header.device_uuid, 16) != 0 ||
-	    found.seq > t->header.seq + SEQ_AHEAD_MAX || found.lines != t->lines.count)
+	if (found.binding != t->header.binding)
+		return -ESTALE;
+	t->table_is_foreign = memcmp(found.device_uuid, t->header.device_uuid, 16) != 0 ||
+			      found.seq > t->header.seq + SEQ_AHEAD_MAX ||
+			      found.lines != t->lines.count;
+	if (t->table_is_foreign)
 		return -ESTALE;
 	if (found.seq < t->header.seq)
 		return -EBADMSG;
@@ -148,7 +153,7 @@ static void header_read(struct ash_disk_op *op, int result)
 	if (!t)
 		return;
 	err = result ? result : check_header(t);
-	if (err == -ESTALE)
+	if (err == -ESTALE && !t->cache->owns_share)
 		dc_tier_stop(t, err);
 	else if (!err || skips_damage(t, err))
 		read_table(t);

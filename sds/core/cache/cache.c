@@ -374,9 +374,10 @@ void sds_dcache_set_mode(struct sds_dcache *c, enum sds_dcache_mode mode)
 	c->mode = mode;
 }
 
-void sds_dcache_accept_loss(struct sds_dcache *c)
+void sds_dcache_accept_loss(struct sds_dcache *c, bool owns_share)
 {
 	c->accepts_loss = true;
+	c->owns_share = owns_share;
 }
 
 void sds_dcache_disown(struct sds_dcache *c)

@@ -63,8 +63,9 @@ void sds_dcache_resume(struct sds_dcache *c, struct ash_disk *ssd,
 /*
  * Before sds_dcache_recover(): it skips what is damaged in the header and the table. If it has
  * (table_damaged in the statistics), the store must be opened with sds_store_salvage().
+ * @owns_share: no other device can need the share, so the causes of -ESTALE count as damage too.
  */
-void sds_dcache_accept_loss(struct sds_dcache *c);
+void sds_dcache_accept_loss(struct sds_dcache *c, bool owns_share);
 /* From now on the table has a format that releases before 0.5.0 refuse; see versions.c. */
 void sds_dcache_number_sectors(struct sds_dcache *c);
 /* The goal that pulses work towards. SDS_DCACHE_OFF drains, then closes the SSD. */

@@ -179,6 +179,7 @@ struct dc_tier {
 	/* The next header waits for the commit in flight. Further commits wait for that header. */
 	enum { DC_HEADER_IDLE, DC_HEADER_DUE, DC_HEADER_WRITING } next_header;
 	bool repairing; /* from a recovery that skipped damage until the next header is durable */
+	bool table_is_foreign; /* it belongs to another state of the disk, and is not loaded */
 	uint64_t header_ns;
 	uint32_t table_at, singly_end; /* table blocks before @singly_end are read one by one */
 	uint8_t *meta;
@@ -201,7 +202,7 @@ struct sds_dcache {
 	struct dc_queue refused;
 	struct ash_task task;
 	bool posted, closing, recovery_failed, disowned;
-	bool accepts_loss, table_damaged, numbers_sectors;
+	bool accepts_loss, owns_share, table_damaged, numbers_sectors;
 	void (*recovered)(void *arg, int result);
 	void *recovered_arg;
 	const struct sds_store *keeps_for; /* until it closes this disk */

@@ -12,6 +12,7 @@
 
 #define STABLE_NAMES "/dev/disk/"
 #define UNUSABLE "its write-back cache is unusable: "
+#define MISMATCH "it does not match the disk; one of them was replaced or rolled back"
 #define RETRY_NS (10 * SEC)
 #define RETRY_SOON_NS (300 * MS)
 #define BUSY_NS (3 * SEC)	   /* the share's last user may still be closing it */
@@ -41,6 +42,12 @@ static bool is_ordered(const struct ash_map_cache *order, const struct sds_cache
 {
 	return order->order && ash_uuid_equal(order->uuid, link->uuid) &&
 	       order->share == link->share;
+}
+
+/* The map gives a share to one device at a time. */
+static bool owns_bound_share(const struct sds_dev *dev)
+{
+	return is_ordered(order_of(dev), &dev->label.cache);
 }
 
 static bool reports_recovery(const struct sds *s)
@@ -100,7 +107,7 @@ static const char *error_text(int error)
 {
 	switch (error) {
 	case -ESTALE:
-		return "it does not match the disk; one of them was replaced or rolled back";
+		return MISMATCH;
 	case -EBADMSG:
 		return "it returned damaged data";
 	case -ETIMEDOUT:
@@ -174,6 +181,8 @@ static void recovered(void *arg, int result)
 	dev->cache.salvages = stats.table_damaged && !result;
 	if (stats.table_damaged && (result == -EIO || result == -EBADMSG))
 		end_wait(dev, ASH_CACHE_DAMAGED);
+	else if (result == -ESTALE && owns_bound_share(dev))
+		end_wait(dev, MISMATCH ", or " ASH_CACHE_DAMAGED);
 	else
 		end_wait(dev, result ? error_text(result) : NULL);
 }
@@ -211,7 +220,7 @@ static void attach(struct sds_dev *dev, const struct sds_share *share)
 	snprintf(c->path, sizeof(c->path), "%s", share->path ? share->path : c->listed);
 	if (waits_for_bound_share(dev)) {
 		if (is_abandoned(dev))
-			sds_dcache_accept_loss(c->ssd);
+			sds_dcache_accept_loss(c->ssd, owns_bound_share(dev));
 		sds_dcache_recover(c->ssd, share->disk, &dev->label, recovered, dev);
 		return;
 	}

@@ -253,12 +253,43 @@ static void read_data(struct sds_store *s)
 	submit(s, sds_data_offset(s, r->check.ext, r->check.block), r->check.count, data_read);
 }
 
-static bool is_confirmed(const struct sds_recovery *r, const uint8_t *data)
+/* Return: a checksum confirms the block. One that only the journal has goes into the page. */
+static bool confirm(struct sds_recovery *r, const uint8_t *data)
 {
 	uint32_t crc = ash_crc32c(data, ASH_BLOCK_BYTES);
+	unsigned block = r->check.block;
 
-	return crc &&
-	       (crc == r->check.crc[r->check.block] || crc == r->check.journalled[r->check.block]);
+	if (!crc || crc == r->check.page.crc[block])
+		return crc != 0;
+	if (crc != r->check.journalled[block])
+		return false;
+	r->check.page.crc[block] = crc;
+	ash_bit_clear(r->check.page.known, block);
+	r->check.page_changed = true;
+	return true;
+}
+
+static void page_written(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = ended(d, result);
+
+	if (!s)
+		return;
+	s->recovery->check.ext++;
+	next_extent(s);
+}
+
+/*
+ * The old journal ends with this opening. After a crash, another salvage would find no checksum for
+ * the blocks that only the journal has confirmed. The page keeps its age, so it gains no trust.
+ */
+static void write_page(struct sds_store *s)
+{
+	struct sds_recovery *r = s->recovery;
+
+	sds_csum_encode(&r->check.page, r->buf);
+	sds_io_submit(s, &r->io, ASH_DISK_WRITE, sds_csum_offset(s, r->check.ext), r->buf,
+		      ASH_BLOCK_BYTES, false, page_written);
 }
 
 static void data_read(struct ash_disk_op *d, int result)
@@ -278,17 +309,19 @@ static void data_read(struct ash_disk_op *d, int result)
 	}
 	for (size_t i = 0; i < r->check.count; i++, r->check.block++) {
 		if (sds_entry_state(e, r->check.block) != ASH_BLK_DATA ||
-		    (!result && is_confirmed(r, r->buf + i * ASH_BLOCK_BYTES)))
+		    (!result && confirm(r, r->buf + i * ASH_BLOCK_BYTES)))
 			continue;
 		sds_entry_set_state(e, r->check.block, ASH_BLK_BAD);
 		r->check.bad_blocks++;
 	}
 	if (r->check.block < ASH_CHUNK_BLOCKS) {
 		read_data(s);
-		return;
+	} else if (r->check.page_changed) {
+		write_page(s);
+	} else {
+		r->check.ext++;
+		next_extent(s);
 	}
-	r->check.ext++;
-	next_extent(s);
 }
 
 static void page_read(struct ash_disk_op *d, int result)
@@ -296,16 +329,18 @@ static void page_read(struct ash_disk_op *d, int result)
 	struct sds_store *s = ended(d, result);
 	const struct sds_entry *e;
 	struct sds_recovery *r;
-	struct sds_csum page;
+	struct sds_csum *page;
 
 	if (!s)
 		return;
 	r = s->recovery;
 	e = &s->ext[r->check.ext].e;
-	memset(r->check.crc, 0, sizeof(r->check.crc));
-	if (!result && !sds_csum_decode(r->buf, &page) && page.node == e->node &&
-	    page.chunk == e->chunk && page.birth == e->birth)
-		memcpy(r->check.crc, page.crc, sizeof(r->check.crc));
+	page = &r->check.page;
+	if (result || sds_csum_decode(r->buf, page) || page->node != e->node ||
+	    page->chunk != e->chunk || page->birth != e->birth)
+		*page = (struct sds_csum){
+			.node = e->node, .chunk = e->chunk, .birth = e->birth, .seq = e->birth};
+	r->check.page_changed = false;
 	take_journalled(s, r->check.ext);
 	r->check.block = 0;
 	r->check.count = ASH_CHUNK_BLOCKS;

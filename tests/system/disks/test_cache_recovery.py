@@ -350,6 +350,15 @@ def overwrite(path, offset, data):
         os.pwrite(f.fileno(), data, offset)
 
 
+def write_and_flush(c, volume, data):
+    server, h = c.nbd(volume), nbd.NBD()
+    h.connect_uri(server.uri)
+    h.pwrite(data, 0)
+    h.flush()
+    h.shutdown()
+    server.stop()
+
+
 SWAP_FIELDS = bytes(1024) + (1).to_bytes(4, "little") + (1000).to_bytes(4, "little")
 SWAP_HEADER = SWAP_FIELDS.ljust(4086, b"\0") + b"SWAPSPACE2"
 
@@ -387,6 +396,31 @@ def test_a_damaged_ssd_label_is_repaired_from_its_backup(make_cluster):
     load.end()
 
 
+@pytest.mark.parametrize("offset", [0, MIB], ids=["label", "share_header"])
+def test_a_block_of_a_former_cache_does_not_close_the_last_replica_for_good(make_cluster, offset):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
+    path, data = ssd(c, "ssd"), os.urandom(2 * MIB)
+    former = add_cache(c, path, "sds1-d1")
+    c.ashlar("cache", "remove", "--sds", "sds1", "--id", str(former), "--wait")
+    older = block_at(path, offset)
+    add_cache(c, path, "sds1-d1")
+    c.volume("v", "8MiB")
+    kill(c, "sds2")
+    write_and_flush(c, "v", data)
+    c.control("stop", "sds1")
+    assert block_at(path, offset) != older
+    overwrite(path, offset, older)
+    c.control("start", "sds1")
+
+    command = advice(only_reason(c, "CACHE_FAILED", "is damaged"), "--accept-data-loss")
+    assert block_at(path, offset) == older
+    c.ashlar("volume", "unmap", "v", "sdc1", "--force")
+    c.ashlar(*command, "--wait", "--timeout", "60")
+    c.control("start", "sds2")
+    c.wait_in_sync()
+    assert contents(c, "v")[:len(data)] == data
+
+
 def test_a_damaged_table_is_abandoned_without_loss_while_another_replica_is_current(make_cluster):
     c = make_cluster(*SMALL, "--sds", "2", "--secure")
     path = ssd(c, "ssd")
@@ -416,12 +450,7 @@ def test_a_damaged_table_with_the_only_current_replicas_needs_accepted_loss(make
     path, data = ssd(c, "ssd"), os.urandom(4 * MIB)
     c.volume("v", "8MiB")
     kill(c, "sds2")
-    server, h = c.nbd("v"), nbd.NBD()
-    h.connect_uri(server.uri)
-    h.pwrite(data, 0)
-    h.flush()
-    h.shutdown()
-    server.stop()
+    write_and_flush(c, "v", data)
     c.control("stop", "sds1")  # cleanly, so that its checksums are on the disk
     c.control("start", "sds1")
     wait_state(c, "up", "sds1-d1")

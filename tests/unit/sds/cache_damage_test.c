@@ -533,6 +533,96 @@ static void a_zeroed_or_outdated_header_can_be_abandoned(void **state)
 	}
 }
 
+static void open_abandoned(void)
+{
+	assert_int_equal(rig_open(&r), -ESTALE);
+	rig_cut(&r);
+	r.accept_loss = r.lacks_share = true;
+	assert_int_equal(rig_open(&r), -ESTALE);
+	rig_cut(&r);
+	r.lacks_share = false;
+	assert_int_equal(rig_open(&r), 0);
+	assert_true(stats().table_damaged);
+}
+
+static void check_repaired(uint8_t tag)
+{
+	assert_int_equal(get(1, 0, 0), tag);
+	sds_dcache_set_mode(r.dcache, SDS_DCACHE_WRITE_BACK);
+	pulse(10);
+	r.accept_loss = false;
+	reopen();
+	assert_false(stats().table_damaged);
+	assert_int_equal(get(1, 0, 0), tag);
+	rig_done(&r);
+}
+
+/* That of a released share, and that of another binding. The dirty line survives. */
+static void a_foreign_header_can_be_abandoned_by_the_owner_of_the_share(void **state)
+{
+	for (uint64_t binding = 0; binding < 2; binding++) {
+		uint8_t header[ASH_BLOCK_BYTES];
+
+		begin(160 + binding, SDS_DCACHE_WRITE_BACK);
+		sds_dcache_number_sectors(r.dcache);
+		stop_draining();
+		assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
+		assert_int_equal(rig_close(&r), 0);
+		sds_share_header_encode(&(struct sds_share_header){.binding = binding, .seq = 1},
+					header);
+		simdisk_poke(r.ssd, 0, header);
+		open_abandoned();
+		check_repaired('a');
+	}
+}
+
+static void a_share_that_is_newer_than_its_disk_is_abandoned_whole(void **state)
+{
+	uint8_t block[ASH_BLOCK_BYTES];
+	struct sds_share_header header;
+
+	begin(162, SDS_DCACHE_WRITE_BACK);
+	sds_dcache_number_sectors(r.dcache);
+	assert_int_equal(put(1, 0, 0, 1, 'o'), 0);
+	assert_int_equal(rig_close(&r), 0);
+	assert_int_equal(rig_open(&r), 0);
+	sds_dcache_set_mode(r.dcache, SDS_DCACHE_WRITE_BACK);
+	pulse(300);
+	assert_int_equal(stats().dirty_bytes, 0);
+	stop_draining();
+	r.fua = true;
+	assert_int_equal(put(1, 0, 0, 1, 'n'), 0);
+	assert_int_not_equal(stats().dirty_bytes, 0);
+	rig_cut(&r);
+	simdisk_peek(r.ssd, 0, block);
+	assert_int_equal(sds_share_header_decode(block, &header), 0);
+	header.seq += 10;
+	sds_share_header_encode(&header, block);
+	simdisk_poke(r.ssd, 0, block);
+	open_abandoned();
+	check_repaired('o');
+}
+
+/* Its checksums are only in the journal, which the first salvage ends. */
+static void a_repeated_salvage_keeps_what_the_first_has_confirmed(void **state)
+{
+	uint8_t zeros[ASH_BLOCK_BYTES] = {0};
+
+	begin(163, SDS_DCACHE_WRITE_BACK);
+	assert_int_equal(put(1, 0, 0, 1, 'o'), 0);
+	assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
+	pulse(100);
+	r.accept_loss = true;
+	for (unsigned salvage = 0; salvage < 2; salvage++) {
+		rig_cut(&r);
+		simdisk_poke(r.ssd, 0, zeros);
+		assert_int_equal(rig_open(&r), 0);
+		assert_true(stats().table_damaged);
+	}
+	assert_int_equal(get(1, 0, 0), 'a');
+	rig_done(&r);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -551,6 +641,9 @@ int main(int argc, char **argv)
 		cmocka_unit_test(an_outdated_table_block_is_refused),
 		cmocka_unit_test(an_abandoned_table_is_repaired_at_once),
 		cmocka_unit_test(a_zeroed_or_outdated_header_can_be_abandoned),
+		cmocka_unit_test(a_foreign_header_can_be_abandoned_by_the_owner_of_the_share),
+		cmocka_unit_test(a_share_that_is_newer_than_its_disk_is_abandoned_whole),
+		cmocka_unit_test(a_repeated_salvage_keeps_what_the_first_has_confirmed),
 		cmocka_unit_test(an_abandoned_table_exposes_no_other_data),
 	};
 

@@ -133,7 +133,7 @@ static void open_cache(struct rig *r, void (*then)(void *arg, int result))
 		forget_cache(r);
 		r->dcache = sds_dcache_new(&r->w.port, simdisk_handle(r->disk), &r->retired);
 		if (r->accept_loss)
-			sds_dcache_accept_loss(r->dcache);
+			sds_dcache_accept_loss(r->dcache, !r->lacks_share);
 		label = rig_peek_label(r);
 	}
 	if (label.cache.binding)

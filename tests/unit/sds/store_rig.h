@@ -28,6 +28,7 @@ struct rig {
 	uint64_t gen, shrunk_at;
 	bool defers_stamp;
 	bool accept_loss; /* of a damaged cache table, or a wide discard */
+	bool lacks_share; /* the map has given it to another device */
 	bool all;	  /* operations may take kept extents */
 	bool fua;	  /* they are forced to the medium */
 	bool regions;	  /* as in sds_store_op */

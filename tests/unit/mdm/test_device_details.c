@@ -3,6 +3,8 @@
 #include "desk.h"
 
 #include "common/map/media.h"
+#include "mdm/core/apply/caches.h"
+#include "mdm/core/state/tables.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
 static Pb__Device *first_device(struct desk *d)
@@ -83,6 +85,45 @@ static void a_failure_after_a_salvage_clears_the_caches_damage(void **state)
 	desk_close(&d);
 }
 
+static unsigned possible_witnesses(struct desk *d, const Pb__Device *dev)
+{
+	unsigned count = 0;
+
+	MDM_EACH_TABLE(d->c.st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			int at = mdm_row_find(&rows->row[pg], dev->id);
+
+			count += at >= 0 && rows->row[pg].replica[at].left_gen;
+		}
+	return count;
+}
+
+/* The consent ends with the cache, so the rows have to remember it. */
+static void an_abandoned_cache_leaves_no_witness_after_the_upgrade(void **state)
+{
+	for (unsigned upgraded = 0; upgraded < 2; upgraded++) {
+		Pb__DeviceCache cache = PB__DEVICE_CACHE__INIT;
+		Pb__CmdCacheSet abandon = PB__CMD_CACHE_SET__INIT;
+		struct desk d;
+		Pb__Device *dev;
+		unsigned before;
+
+		desk_cluster(&d, 3);
+		report_failure(&d);
+		dev = mdm_device(d.c.st, first_device(&d)->id);
+		dev->cache = ash_pb_clone(&cache);
+		before = possible_witnesses(&d, dev);
+		assert_true(before > 0);
+		if (!upgraded)
+			d.c.st->system->features &= ~ASH_GATE_CACHE_VERSIONS;
+		abandon.abandon = &dev->id;
+		abandon.n_abandon = 1;
+		mdm_cache_apply_abandon(d.c.st, &abandon);
+		assert_int_equal(possible_witnesses(&d, dev), upgraded ? 0 : before);
+		desk_close(&d);
+	}
+}
+
 static void a_disk_opened_before_the_upgrade_is_recorded_after_it(void **state)
 {
 	struct desk d;
@@ -146,6 +187,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_refusal_replaces_an_earlier_failure),
 		cmocka_unit_test(a_failure_after_a_salvage_clears_the_caches_damage),
+		cmocka_unit_test(an_abandoned_cache_leaves_no_witness_after_the_upgrade),
 		cmocka_unit_test(a_disk_opened_before_the_upgrade_is_recorded_after_it),
 		cmocka_unit_test(a_failure_before_the_upgrade_adds_no_field),
 		cmocka_unit_test(a_schedule_needs_the_upgrade),

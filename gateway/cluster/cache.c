@@ -84,10 +84,38 @@ static bool add_states(struct gw_link *link, struct gw_sample *sample, struct as
 	return sample->states;
 }
 
+static struct gw_sample *sample_new(Pb__Reply *reply)
+{
+	struct gw_sample *sample = ash_xcalloc(1, sizeof(*sample));
+	const Pb__QueryReply *q = reply->query;
+
+	sample->refs = 1;
+	sample->taken_ns = ash_clock_ns();
+	sample->reply = reply;
+	sample->status = q;
+	for (size_t i = 0; i < q->n_pools; i++)
+		index_entry(sample, q->pools[i]->pool, q->pools[i]);
+	for (size_t i = 0; i < q->n_devices; i++)
+		index_entry(sample, q->devices[i]->device, q->devices[i]);
+	for (size_t i = 0; i < q->n_volumes; i++)
+		index_entry(sample, q->volumes[i]->volume, q->volumes[i]);
+	for (size_t i = 0; i < q->n_sdc_sessions; i++)
+		index_entry(sample, q->sdc_sessions[i]->sdc, q->sdc_sessions[i]);
+	return sample;
+}
+
+struct gw_sample *gw_sample_of(Pb__Reply *status, const Pb__Map *map)
+{
+	struct gw_sample *sample = sample_new(status);
+
+	sample->map_version = map->version;
+	sample->states = ash_states_new(sample->status, map, NULL);
+	return sample;
+}
+
 static struct gw_sample *take_sample(struct gw_link *link, struct ash_error *ret_err)
 {
 	Pb__Reply *rates, *reply = gw_link_query(link, "status", 0, ret_err);
-	const Pb__QueryReply *q;
 	struct gw_sample *sample;
 
 	if (!reply)
@@ -98,19 +126,7 @@ static struct gw_sample *take_sample(struct gw_link *link, struct ash_error *ret
 		ash_pb_free(reply);
 		return NULL;
 	}
-	sample = ash_xcalloc(1, sizeof(*sample));
-	sample->refs = 1;
-	sample->taken_ns = ash_clock_ns();
-	sample->reply = reply;
-	sample->status = q = reply->query;
-	for (size_t i = 0; i < q->n_pools; i++)
-		index_entry(sample, q->pools[i]->pool, q->pools[i]);
-	for (size_t i = 0; i < q->n_devices; i++)
-		index_entry(sample, q->devices[i]->device, q->devices[i]);
-	for (size_t i = 0; i < q->n_volumes; i++)
-		index_entry(sample, q->volumes[i]->volume, q->volumes[i]);
-	for (size_t i = 0; i < q->n_sdc_sessions; i++)
-		index_entry(sample, q->sdc_sessions[i]->sdc, q->sdc_sessions[i]);
+	sample = sample_new(reply);
 	if (rates)
 		ash_iostat_load(&sample->rates, rates->query->io, rates->query->n_io);
 	ash_pb_free(rates);

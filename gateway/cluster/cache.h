@@ -50,6 +50,9 @@ void gw_cache_expire_sample(struct gw_cache *cache);
 Pb__Reply *gw_cache_full_map(struct gw_link *link, struct ash_error *ret_err);
 void gw_cache_done(struct gw_cache *cache);
 
+/* Of a remembered @status, which it takes over, and its @map. It has no I/O rates and no targets.
+ */
+struct gw_sample *gw_sample_of(Pb__Reply *status, const Pb__Map *map);
 /* Accepts NULL. */
 void gw_sample_unref(struct gw_sample *sample);
 /* These return NULL if the sample has nothing about the object. */

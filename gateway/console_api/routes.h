@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The console's routes. docs/internals/console.md describes their requests and responses. */
+/* The routes of earlier releases' consoles; see docs/internals/console.md. */
 #ifndef ASHLAR_GATEWAY_CONSOLE_API_ROUTES_H
 #define ASHLAR_GATEWAY_CONSOLE_API_ROUTES_H
 

@@ -49,14 +49,16 @@ const struct gw_route gw_routes[] = {
 	 "Volumes with mappings, usage and I/O rates"},
 	{"GET", "/ashlar/events", GW_TOKEN, gw_serve_events, "Event history"},
 	{"GET", "/ashlar/audit", GW_TOKEN, gw_serve_audit, "The newest audit records"},
-	{"POST", "/ashlar/state", GW_TOKEN, gw_serve_state, "For the console: the map and status"},
+	{"POST", "/ashlar/state", GW_TOKEN, gw_serve_state,
+	 "Superseded by the native API: the map and status"},
 	{"POST", "/ashlar/history", GW_TOKEN, gw_serve_history,
-	 "For the console: past I/O and capacity"},
+	 "Superseded by the native API: past I/O and capacity"},
 	{"POST", "/ashlar/mdm", GW_TOKEN, gw_serve_mdm,
-	 "For the console: relay a request to the MDM"},
-	{"POST", "/ashlar/token", GW_TOKEN, gw_serve_token, "For the console: create a join token"},
+	 "Superseded by the native API: relay a request to the MDM"},
+	{"POST", "/ashlar/token", GW_TOKEN, gw_serve_token,
+	 "Superseded by the native API: create a join token"},
 	{"POST", "/ashlar/parse", GW_TOKEN, gw_serve_parse,
-	 "For the console: read a value as the CLI does"},
+	 "Superseded by the native API: read a value as the CLI does"},
 	{"GET", V1_PREFIX "openapi.json", GW_PUBLIC, v1_serve_openapi,
 	 "The description of the native API"},
 	{"GET", V1_PREFIX "reference", GW_PUBLIC, v1_serve_reference, "The same as a web page"},
@@ -112,8 +114,10 @@ static bool parse_body(struct gw_request *r)
 	       gw_fail(r, 400, GW_E_SYNTAX, "The request body must be a JSON object");
 }
 
-static bool works_without_leader(const struct gw_route *route)
+static bool works_without_leader(const struct gw_request *r, const struct gw_route *route)
 {
+	if (route->handle == v1_serve)
+		return v1_works_without_leader(r);
 	return route->handle == gw_serve_state || route->handle == gw_serve_history ||
 	       route->handle == gw_serve_session_login || route->handle == gw_serve_session_logout;
 }
@@ -129,7 +133,7 @@ static bool dispatch(struct gw_request *r, const struct gw_route *route)
 	if (route->access == GW_PUBLIC && r->data_bytes > ANONYMOUS_BODY_BYTES)
 		return gw_fail(r, 413, GW_E_SYNTAX, "The request body exceeds %d bytes",
 			       ANONYMOUS_BODY_BYTES);
-	if (works_without_leader(route))
+	if (works_without_leader(r, route))
 		r->leaderless = gw_watch_is_leaderless(r->gw->watch, r->follower);
 	if (route->access == GW_PUBLIC)
 		return parse_body(r) && route->handle(r);

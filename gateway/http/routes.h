@@ -30,6 +30,11 @@ void gw_route(struct gw_request *r);
 
 /* session.c */
 bool gw_authenticate(struct gw_request *r, enum gw_access access);
+/* Refuses a request that another site could have made the browser send. */
+bool gw_check_csrf(struct gw_request *r);
+void gw_set_cookie(struct gw_request *r, const char *token, unsigned lifetime_s);
+/* Ends the session of r->token, and clears the cookie. Without a leader, only on this gateway. */
+bool gw_end_session(struct gw_request *r);
 bool gw_serve_login(struct gw_request *r);
 bool gw_serve_logout(struct gw_request *r);
 bool gw_serve_bearer_login(struct gw_request *r);

@@ -18,7 +18,7 @@ static struct gw_login api_login(const struct gw_request *r, const char *name, c
 		.name = name, .password = password, .lifetime_s = r->gw->token_lifetime_s};
 }
 
-static bool check_csrf(struct gw_request *r)
+bool gw_check_csrf(struct gw_request *r)
 {
 	return r->csrf_header ||
 	       gw_fail(r, 403, GW_E_DENIED, "Session requests need the header " GW_CSRF_HEADER);
@@ -30,7 +30,7 @@ static bool identify(struct gw_request *r, enum gw_access access)
 
 	r->token = r->bearer ? r->bearer : r->basic_password;
 	if (!r->token && r->cookie) {
-		if (!check_csrf(r))
+		if (!gw_check_csrf(r))
 			return false;
 		r->token = r->cookie;
 	}
@@ -79,7 +79,7 @@ bool gw_serve_bearer_login(struct gw_request *r)
 				    "expires_in", lifetime, "refresh_expires_in", lifetime));
 }
 
-static void set_cookie(struct gw_request *r, const char *token, unsigned lifetime_s)
+void gw_set_cookie(struct gw_request *r, const char *token, unsigned lifetime_s)
 {
 	snprintf(r->set_cookie, sizeof(r->set_cookie),
 		 GW_COOKIE "=%s; Max-Age=%u; Path=/; HttpOnly; SameSite=Strict%s", token,
@@ -96,9 +96,9 @@ bool gw_serve_session_login(struct gw_request *r)
 
 	if (!follower)
 		*r->follower = '\0';
-	if (!check_csrf(r) || !gw_login(r, &login) || (!follower && !gw_load_cluster(r)))
+	if (!gw_check_csrf(r) || !gw_login(r, &login) || (!follower && !gw_load_cluster(r)))
 		return false;
-	set_cookie(r, login.token, GW_SESSION_S);
+	gw_set_cookie(r, login.token, GW_SESSION_S);
 	return gw_send(r,
 		       json_pack("{s:s, s:o, s:b}", "role", ash_role_name(r->user.role), "systemId",
 				 gw_json_id(follower ? 0 : gw_view_system(r->view)->id),
@@ -124,7 +124,7 @@ bool gw_serve_set_password(struct gw_request *r)
 		return r->status == 401 &&
 		       gw_fail(r, 500, GW_E_OLD_PASSWORD, "The old password is wrong");
 	if (r->csrf_header)
-		set_cookie(r, login.token, GW_SESSION_S);
+		gw_set_cookie(r, login.token, GW_SESSION_S);
 	return gw_send(r, json_object());
 }
 
@@ -139,11 +139,14 @@ bool gw_serve_bearer_logout(struct gw_request *r)
 	return gw_logout(r, false);
 }
 
+bool gw_end_session(struct gw_request *r)
+{
+	gw_set_cookie(r, "", 0);
+	gw_recall_remove(&r->gw->recall, r->token);
+	return gw_logout(r, !r->leaderless);
+}
+
 bool gw_serve_session_logout(struct gw_request *r)
 {
-	set_cookie(r, "", 0);
-	gw_recall_remove(&r->gw->recall, r->token);
-	if (r->leaderless) /* the other gateways cannot be told */
-		return gw_logout(r, false) && gw_send(r, json_object());
-	return gw_logout(r, true) && gw_send(r, json_object());
+	return gw_end_session(r) && gw_send(r, json_object());
 }

@@ -11,13 +11,46 @@
 #include "gateway/console_api/pb_json.h"
 #include "gateway/shared/watch.h"
 
+/* Without a leader, the gateway probes the MDMs itself, and what the last status says is stale. */
+static void drop_mdm_alerts(Pb__Alerts *alerts)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < alerts->n_alerts; i++) {
+		if (gw_after(alerts->alerts[i]->key, "MDM_"))
+			ash_pb_free(alerts->alerts[i]);
+		else
+			alerts->alerts[kept++] = alerts->alerts[i];
+	}
+	alerts->n_alerts = kept;
+}
+
+/* NULL unless the request is served from the last known state. */
+static Pb__Alerts *last_alerts(struct gw_request *r)
+{
+	struct gw_last_state last;
+	Pb__Alerts *alerts;
+
+	if (!r->leaderless || !gw_watch_last_state(r->gw->watch, &last))
+		return NULL;
+	alerts = ash_alerts_new(r->sample->status, gw_map_text_map(last.map), r->sample->states,
+				false);
+	drop_mdm_alerts(alerts);
+	gw_map_text_unref(last.map);
+	ash_pb_free(last.status);
+	json_decref(last.outage);
+	return alerts;
+}
+
 Pb__Alerts *gw_alerts(struct gw_request *r)
 {
 	const Pb__QueryReply *status = r->sample->status;
 	struct gw_map_text *map = NULL;
+	Pb__Alerts *alerts = last_alerts(r);
 	struct ash_error err;
-	Pb__Alerts *alerts;
 
+	if (alerts)
+		return alerts;
 	if (status->n_reasons) {
 		map = gw_watch_map(r->gw->watch, r->view, &err);
 		if (!map) {
@@ -93,20 +126,6 @@ static json_t *states_json(const Pb__QueryReply *status, const Pb__Map *map,
 					      json_integer((json_int_t)map->devices[i]->id));
 	return json_pack("{s:o, s:o, s:o, s:o, s:o}", "objects", objects, "publications", published,
 			 "neededDevices", needed, "fullPools", full, "pools", pools_json(map));
-}
-
-/* Without a leader, the gateway probes the MDMs itself, and what the last status says is stale. */
-static void drop_mdm_alerts(Pb__Alerts *alerts)
-{
-	size_t kept = 0;
-
-	for (size_t i = 0; i < alerts->n_alerts; i++) {
-		if (gw_after(alerts->alerts[i]->key, "MDM_"))
-			ash_pb_free(alerts->alerts[i]);
-		else
-			alerts->alerts[kept++] = alerts->alerts[i];
-	}
-	alerts->n_alerts = kept;
 }
 
 void gw_health_write(FILE *out, const Pb__QueryReply *status, const Pb__Map *map,

@@ -185,7 +185,7 @@ static bool serve_path(struct v1_call *c, char *path)
 	if (!c->resource || !parse_target(c->resource, path, &t))
 		return unknown_path(c);
 	c->r->routine_sample = c->resource->keeps_sample;
-	return gw_load_cluster(c->r) && serve_target(c, &t);
+	return (v1_load_last_state(c->r) || gw_load_cluster(c->r)) && serve_target(c, &t);
 }
 
 bool v1_serve(struct gw_request *r)

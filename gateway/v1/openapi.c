@@ -46,6 +46,13 @@ static json_t *ref_to(const char *name)
 	return json_pack("{s:s+}", "$ref", "#/components/schemas/", name);
 }
 
+json_t *v1_schema_reference(const char *table)
+{
+	char name[TEXT_BYTES];
+
+	return ref_to(camel(name, table, "", ""));
+}
+
 /* Takes over @schema, and returns a reference to it. */
 static json_t *named(struct document *d, const char *name, json_t *schema)
 {

@@ -2,13 +2,13 @@
 /* Every resource and kind of operation, in the order of the reference. */
 #include "gateway/v1/resources/access.h"
 #include "gateway/v1/resources/drill.h"
+#include "gateway/v1/resources/inventory.h"
 #include "gateway/v1/resources/prediction.h"
 #include "gateway/v1/resources/replication.h"
 #include "gateway/v1/resources/storage.h"
 #include "gateway/v1/resources/target.h"
 
-extern const struct v1_resource v1_status, v1_alert;
-extern const struct v1_resource v1_floating_portal;
+extern const struct v1_resource v1_floating_portal, v1_stranded_host;
 extern const struct v1_operation v1_migration;
 
 /* clang-format off */
@@ -19,12 +19,14 @@ const struct v1_resource *const v1_resources[] = {
 	&v1_deleted_volume,
 	&v1_snapshot_policy,
 	&v1_transfer,
+	&v1_volume_migration,
 	&v1_sdc,
 	&v1_mapping,
 	&v1_target,
 	&v1_target_node,
 	&v1_host_group,
 	&v1_floating_portal,
+	&v1_stranded_host,
 	&v1_pool,
 	&v1_domain,
 	&v1_fault_set,

@@ -86,6 +86,8 @@ static json_t *value_schema(const struct ash_attr *attr, enum v1_view view, enum
 	case ASH_ATTR_LABELS:
 		return labels_schema(view == V1_INPUT && use == ASH_FOR_PATCH);
 	case ASH_ATTR_OBJECT:
+		if (attr->refers)
+			return v1_schema_reference(attr->refers);
 		return v1_object_schema(attr->members, view, ASH_FOR_ACTION);
 	default:
 		return text_schema(attr, view);

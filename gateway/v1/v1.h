@@ -48,6 +48,7 @@ struct v1_resource;
  * @result: members of the response besides the object's.
  * @terms: its preconditions go with the next change; see v1_pin_subject().
  * @is_repeat: v1_recall() has found that an earlier attempt made a change.
+ * @from_sample: replication and drills are loaded from the sample, without asking the MDM.
  */
 struct v1_call {
 	struct gw_request *r;
@@ -58,7 +59,7 @@ struct v1_call {
 	Pb__Reply *reply;
 	Pb__Request *terms;
 	uint64_t created;
-	bool is_repeat;
+	bool is_repeat, from_sample;
 	struct v1_loaded {
 		const struct v1_resource *resource;
 		struct gw_table table;
@@ -262,6 +263,10 @@ bool v1_serve_operations(struct v1_call *c, const char *id);
 /* resources/snapshot_policy.c */
 /* The MDMs store a zone's rule, so that they need no time zone database. @schedule may be NULL. */
 bool v1_add_zone_rule(struct v1_call *c, Pb__Schedule *schedule, const char *field);
+
+/* openapi.c */
+/* A row of type ASH_ATTR_OBJECT in a result has whole objects of the table that it refers to. */
+json_t *v1_schema_reference(const char *table);
 
 /* schema.c */
 enum v1_view { V1_OUTPUT, V1_INPUT };

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/settings.h"
+#include "common/health/states.h"
 #include "common/map/replicas.h"
 #include "common/map/scrub.h"
 #include "common/map/sealing.h"
@@ -222,6 +223,13 @@ static const struct ash_attr attrs[] = {
 		    "PGs that await a new replica count or site")},
 	{"pg_goal", ASH_ATTR_NUMBER, "The number of PGs to which it is growing",
 	 .flags = ASH_ATTR_NULLABLE, .reported = "pg_goal"},
+	{"pg_goal_waiting", ASH_ATTR_TEXT, "What that growth waits for", .flags = ASH_ATTR_NULLABLE,
+	 .reported = "growth_waiting"},
+	{"state", ASH_ATTR_CHOICE, "The first that applies", .choices = ASH_POOL_STATES},
+	{"rebuild_starts_in_seconds", ASH_ATTR_NUMBER, "Until the running grace period ends", ASH_UNIT_S,
+	 ASH_ATTR_NULLABLE, .reported = "rebuild_in_s"},
+	{"sealing_waiting", ASH_ATTR_TEXT, "What sealing waits for", .flags = ASH_ATTR_NULLABLE,
+	 .reported = "sealing.waiting"},
 	ASH_SEALING_FIGURES("off|on|unsealing"),
 	{"survives", ASH_ATTR_TEXT, "The failures that a pool with sealed data survives",
 	 .flags = ASH_ATTR_NULLABLE, .reported = "sealing.survives"},

@@ -25,6 +25,7 @@ static const struct ash_attr attrs[] = {
 	{"state", ASH_ATTR_CHOICE, "As the MDM sees it", .choices = "never-seen|up|down|removing"},
 	{"maintenance", ASH_ATTR_CHOICE, "Its maintenance mode",
 	 .choices = "none|instant|protected|ending"},
+	{"up", ASH_ATTR_BOOL, "It is connected, even if its state is removing", .stored = "up"},
 	{"reinstalling", ASH_ATTR_BOOL, "The next ashlar-sds at its address takes it over",
 	 .stored = "reinstalling"},
 	{"device_count", ASH_ATTR_NUMBER, "Number of its devices"},

@@ -41,6 +41,7 @@ static const struct ash_attr attrs[] = {
 	{"last_unix_s", ASH_ATTR_NUMBER, "Time of the last snapshots", ASH_UNIT_UNIX_S,
 	 ASH_ATTR_NULLABLE, .stored = "published_unix_s"},
 	{"next_unix_s", ASH_ATTR_NUMBER, "Time of the next ones", ASH_UNIT_UNIX_S, ASH_ATTR_NULLABLE},
+	{"rounds", ASH_ATTR_NUMBER, "How often it has taken snapshots", .stored = "published"},
 	{"failures", ASH_ATTR_NUMBER, "Failed attempts so far", .stored = "failures"},
 	{"last_failure_unix_s", ASH_ATTR_NUMBER, "Time of the last failure", ASH_UNIT_UNIX_S,
 	 ASH_ATTR_NULLABLE, .stored = "failed_unix_s"},

@@ -68,6 +68,10 @@ static const struct ash_attr attrs[] = {
 	{ASH_FIGURE("exclusive_bytes", ASH_UNIT_BYTES, "exclusive",
 		    "Data that no other volume shares")},
 	{ASH_FIGURE("shared_bytes", ASH_UNIT_BYTES, "shared", "Data that other volumes share")},
+	{"sealing_waiting", ASH_ATTR_TEXT, "What sealing waits for", .flags = ASH_ATTR_NULLABLE,
+	 .reported = "sealing.waiting"},
+	{"policy_round", ASH_ATTR_NUMBER, "The rounds of its policy before it; 0 without one",
+	 .stored = "policy_seq"},
 	ASH_SEALING_FIGURES("off|on|unsealing|requested|thick"),
 	{0},
 };

@@ -41,6 +41,8 @@ static const struct ash_attr attrs[] = {
 	{"name", ASH_ATTR_NAME, "Its former name", .stored = "name"},
 	{"pool_id", ASH_ATTR_ID, "The pool that holds it", .refers = "pool", .stored = "pool"},
 	{"size_bytes", ASH_ATTR_NUMBER, "Size", ASH_UNIT_BYTES, .stored = "size"},
+	{"type", ASH_ATTR_CHOICE, "What it was", .choices = "volume|snapshot|clone", .stored = "type"},
+	{"thick", ASH_ATTR_BOOL, "Its full size is reserved", .stored = "!thin"},
 	{"labels", ASH_ATTR_LABELS, "Labels", .stored = "labels"},
 	{"retained_until_unix_s", ASH_ATTR_NUMBER, "When it will be purged", ASH_UNIT_UNIX_S,
 	 .stored = "purge_unix_s"},

@@ -25,6 +25,13 @@ static void describe_sideline(const Pb__Sideline *s, json_t *json)
 		gw_set_number(json, "sideline_trial_unix_s", ash_sideline_trial_unix_s(s));
 }
 
+static const char *cache_failure(const Pb__Device *dev)
+{
+	if (!ash_cache_is_damaged(dev->failure))
+		return "lost";
+	return dev->cache->abandon == dev->incarnation ? "salvaging" : "damaged";
+}
+
 static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 {
 	const Pb__DeviceStats *stats = report(c, o);
@@ -42,8 +49,12 @@ static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 		gw_set_text(json, "cache_state", ash_share_state_name(ash_share_state(dev)));
 	if (dev->sideline)
 		describe_sideline(dev->sideline, json);
+	gw_set_bool(json, "needed", ash_device_is_needed(c->r->sample->states, o->id));
+	if (ash_device_lacks_cache(dev))
+		gw_set_text(json, "cache_failure", cache_failure(dev));
 	if (!stats)
 		return;
+	gw_set(json, "ram_cache_statistics", v1_cache_statistics(stats->ram_cache));
 	if (dev->cache)
 		gw_set(json, "cache_statistics", v1_cache_statistics(stats->ssd_cache));
 	gw_set_number(json, "resync_compared_bytes", stats->rebuild_bytes + stats->rebalance_bytes);

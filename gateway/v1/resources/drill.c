@@ -55,6 +55,13 @@ static const struct ash_attr verified_load[] = {
 	{0},
 };
 
+static const struct ash_attr target[] = {
+	{"sds_id", ASH_ATTR_ID, "An SDS, which may be gone", .stored = "sds"},
+	{"device_id", ASH_ATTR_ID, "Its device; null for the whole SDS", .flags = ASH_ATTR_NULLABLE,
+	 .stored = "device"},
+	{0},
+};
+
 static const struct ash_attr attrs[] = {
 	{"kind", ASH_ATTR_CHOICE, "What fails", .choices = ASH_DRILL_KINDS, .stored = "spec.kind"},
 	{"target_id", ASH_ATTR_ID, "The SDS, fault set, device or MDM; null for a site",
@@ -85,6 +92,7 @@ static const struct ash_attr attrs[] = {
 	FIGURE_OR_NULL("rebuild_ms", ASH_UNIT_MS, "rebuild_ms", "Duration of the rebuild, if it completed"),
 	FIGURE("rebuild_bytes", ASH_UNIT_BYTES, "rebuild_bytes", "Data that the rebuild copied"),
 	FIGURE("copied_bytes", ASH_UNIT_BYTES, "copied_bytes", "The same with the resync"),
+	PART("targets", ASH_ATTR_LIST, target, "The storage that it takes away"),
 	PART("phases", ASH_ATTR_LIST, phase, "Those that have begun, in order"),
 	PART("prediction", ASH_ATTR_NULLABLE, prediction, "Made for the policy at the start"),
 	PART("load", ASH_ATTR_NULLABLE, verified_load, "The result of the CLI's verified load"),
@@ -142,6 +150,8 @@ const Pb__Drills *v1_load_drills(struct v1_call *c)
 
 	if (!(v1_features(c) & ASH_GATE_DRILLS))
 		return &none;
+	if (c->from_sample)
+		return c->r->sample->status->drills ?: &none;
 	ash_pb_free(c->reply);
 	c->reply = v1_query(c, "/query.what=drills");
 	if (!c->reply)

@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "common/map/io_summary.h"
+#include "gateway/v1/resources/inventory.h"
 #include "gateway/v1/resources/storage.h"
 
 #define ROWS_DEFAULT 10
@@ -15,7 +16,7 @@ const struct ash_attr v1_io_rates_params[] = {
 	{0},
 };
 
-static const struct ash_attr rates[] = {
+const struct ash_attr v1_io_rate_attrs[] = {
 	{"id", ASH_ATTR_ID, "The object"},
 	{"name", ASH_ATTR_TEXT, "Its name"},
 	{"iops", ASH_ATTR_NUMBER, "Reads and writes", ASH_UNIT_PER_S},
@@ -33,10 +34,10 @@ static const struct ash_attr rates[] = {
 };
 
 const struct ash_attr v1_io_rates_result[] = {
-	{"system", ASH_ATTR_OBJECT, "All I/O of clients", .members = rates},
-	{"volumes", ASH_ATTR_OBJECT, "The busiest first", .flags = ASH_ATTR_LIST, .members = rates},
-	{"sdcs", ASH_ATTR_OBJECT, "The busiest first", .flags = ASH_ATTR_LIST, .members = rates},
-	{"devices", ASH_ATTR_OBJECT, "The slowest first", .flags = ASH_ATTR_LIST, .members = rates},
+	{"system", ASH_ATTR_OBJECT, "All I/O of clients", .members = v1_io_rate_attrs},
+	{"volumes", ASH_ATTR_OBJECT, "The busiest first", .flags = ASH_ATTR_LIST, .members = v1_io_rate_attrs},
+	{"sdcs", ASH_ATTR_OBJECT, "The busiest first", .flags = ASH_ATTR_LIST, .members = v1_io_rate_attrs},
+	{"devices", ASH_ATTR_OBJECT, "The slowest first", .flags = ASH_ATTR_LIST, .members = v1_io_rate_attrs},
 	{0},
 };
 /* clang-format on */
@@ -103,4 +104,22 @@ bool v1_read_io_rates(struct v1_call *c)
 	gw_set(c->result, "sdcs", highest(c, GW_KIND(SDC)));
 	gw_set(c->result, "devices", highest(c, GW_KIND(DEVICE)));
 	return true;
+}
+
+json_t *v1_all_io_rates(const struct v1_call *c)
+{
+	static const Pb__Kind kinds[] = {GW_KIND(POOL), GW_KIND(SDS), GW_KIND(DEVICE),
+					 GW_KIND(VOLUME), GW_KIND(SDC)};
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+		GW_EACH(c->r->view, kinds[i], o) {
+			struct ash_io_summary io = ash_io_summary(&c->r->sample->rates, o->id,
+								  kinds[i] == GW_KIND(DEVICE));
+
+			if (io.iops || io.errors_per_s)
+				json_array_append_new(list, describe(o, io));
+		}
+	}
+	return list;
 }

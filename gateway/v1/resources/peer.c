@@ -14,6 +14,15 @@ bool v1_load_replication(struct v1_call *c, struct gw_table *table,
 
 	if (!(v1_features(c) & ASH_GATE_REPLICATION))
 		return true;
+	if (c->from_sample) {
+		const Pb__ReplicationStatus *shared = c->r->sample->status->replication;
+		Pb__ReplicationStatus *status = shared ? ash_pb_clone(shared) : NULL;
+
+		if (status)
+			insert(table, status);
+		ash_pb_free(status);
+		return true;
+	}
 	reply = gw_link_query(c->r->gw->cache.link, "replication", 0, &err);
 	if (!reply)
 		return gw_fail_mdm(c->r, &err);

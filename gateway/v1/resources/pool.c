@@ -19,6 +19,7 @@ static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 	bool known = status && status->capacity && !status->capacity->untold;
 
 	gw_set(json, "full", full || known ? json_boolean(full) : json_null());
+	gw_set_text(json, "state", ash_pool_state(c->r->sample->states, o->id));
 	gw_set_number(json, "alert_high_percent", t.high_pct);
 	gw_set_number(json, "alert_critical_percent", t.critical_pct);
 	if (status && status->capacity && status->capacity->untold)

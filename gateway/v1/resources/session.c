@@ -2,6 +2,7 @@
 /* The caller: who it is, logging in and out, and its own password. */
 #include <string.h>
 
+#include "gateway/http/routes.h"
 #include "gateway/login.h"
 #include "gateway/v1/resources/access.h"
 
@@ -26,12 +27,20 @@ static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 	       user->expires_unix_s ? json_integer((json_int_t)user->expires_unix_s) : json_null());
 }
 
-static bool start_session(struct v1_call *c, struct gw_login *login)
+static bool uses_cookie(const struct gw_request *r)
 {
-	login->lifetime_s = v1_given(c, "lifetime_seconds") ? v1_number(c, "lifetime_seconds")
-							    : c->r->gw->token_lifetime_s;
+	return r->cookie && r->token == r->cookie;
+}
+
+static bool start_session(struct v1_call *c, struct gw_login *login, bool cookie)
+{
+	login->lifetime_s = v1_number(c, "lifetime_seconds");
+	if (!login->lifetime_s)
+		login->lifetime_s = cookie ? GW_SESSION_S : c->r->gw->token_lifetime_s;
 	if (!gw_login(c->r, login))
 		return false;
+	if (cookie)
+		gw_set_cookie(c->r, login->token, login->lifetime_s);
 	gw_set_text(c->result, "token", login->token);
 	gw_set_number(c->result, "lifetime_seconds", login->lifetime_s);
 	gw_set_text(c->result, "role", ash_role_name(c->r->user.role));
@@ -41,16 +50,21 @@ static bool start_session(struct v1_call *c, struct gw_login *login)
 
 static bool log_in(struct v1_call *c)
 {
-	struct gw_login login = {.name = v1_text(c, "name"), .password = v1_text(c, "password")};
+	bool cookie = v1_flag(c, "cookie");
+	struct gw_login login = {.name = v1_text(c, "name"),
+				 .password = v1_text(c, "password"),
+				 .interactive = cookie};
 
-	return start_session(c, &login);
+	return (!cookie || gw_check_csrf(c->r)) && start_session(c, &login, cookie);
 }
 
 static bool log_out(struct v1_call *c)
 {
 	if (c->r->user.is_api_key)
 		gw_set_text(c->result, "note", "an API key stays valid until it is deleted");
-	return gw_logout(c->r, true);
+	else if (c->r->leaderless)
+		gw_set_text(c->result, "note", "no MDM leads, so it ended only on this gateway");
+	return uses_cookie(c->r) ? gw_end_session(c->r) : gw_logout(c->r, !c->r->leaderless);
 }
 
 static bool change_password(struct v1_call *c)
@@ -67,7 +81,7 @@ static bool change_password(struct v1_call *c)
 	if (!strcmp(login.password, login.new_password))
 		return v1_fail(c, V1_INVALID, "new_password",
 			       "new_password must differ from old_password");
-	if (start_session(c, &login))
+	if (start_session(c, &login, uses_cookie(c->r)))
 		return true;
 	c->r->user = user; /* for the log */
 	return c->r->status == 401 &&
@@ -106,7 +120,10 @@ static const struct ash_attr new_session[] = {
 static const struct v1_action actions[] = {
 	{"login", "Exchange a name and a password for a token",
 	 ASH_ATTRS({"name", ASH_ATTR_NAME, "The user", .flags = ASH_ATTR_REQUIRED | ASH_ATTR_USER_NAME},
-		   SECRET("password", "Their password", 1), LIFETIME),
+		   SECRET("password", "Their password", 1), LIFETIME,
+		   {"cookie", ASH_ATTR_BOOL,
+		    "For a browser: also set a session cookie, by default for 8 hours. This request, and "
+		    "each that uses the cookie, needs the header " GW_CSRF_HEADER, ASH_DEFAULT(false)}),
 	 .personal = true, .anonymous = true, .run = log_in, .result = new_session, .id = "logIn"},
 	{"logout", "End the session on every gateway; a gateway's own user's only on this one",
 	 .personal = true, .run = log_out, .id = "logOut"},

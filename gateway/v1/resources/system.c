@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "common/map/thresholds.h"
+#include "gateway/v1/resources/inventory.h"
 #include "gateway/v1/resources/storage.h"
 
 static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
@@ -67,7 +68,7 @@ static bool name_shutdown(struct v1_call *c, Pb__Request *req)
 /* ---------------------------------------------------------------- copying */
 
 /* clang-format off */
-static const struct ash_attr work[] = {
+const struct ash_attr v1_work_attrs[] = {
 	{"kind", ASH_ATTR_TEXT,
 	 "rebuild, rebalance, removal, migration, maintenance, shard-repair, shard-move or unseal",
 	 .stored = "kind"},
@@ -100,8 +101,8 @@ static bool read_work(struct v1_call *c)
 		return false;
 	items = json_array();
 	for (size_t i = 0; i < c->r->sample->status->n_work; i++)
-		json_array_append_new(items,
-				      ash_attrs_read(work, c->r->sample->status->work[i], NULL));
+		json_array_append_new(
+			items, ash_attrs_read(v1_work_attrs, c->r->sample->status->work[i], NULL));
 	gw_set(c->result, "items", items);
 	return true;
 }
@@ -112,10 +113,17 @@ static const struct v1_action actions[] = {
 	 .reads = true, .run = v1_begin_wait, .result = v1_wait_result, .id = "waitForSystem"},
 	{"work", "Get the details of all copying between devices", .reads = true, .run = read_work,
 	 .result = ASH_ATTRS({"items", ASH_ATTR_OBJECT, "Empty when no work is pending",
-			      .flags = ASH_ATTR_LIST, .members = work}), .id = "getSystemWork"},
+			      .flags = ASH_ATTR_LIST, .members = v1_work_attrs}), .id = "getSystemWork"},
 	{"io-rates", "Get the I/O rates, with the busiest volumes and SDCs and the slowest devices",
 	 v1_io_rates_params, .reads = true, .run = v1_read_io_rates, .result = v1_io_rates_result,
 	 .id = "getIoRates"},
+	{"inventory", "Get the cluster's objects in one response, even while no MDM leads",
+	 v1_inventory_params, .reads = true, .run = v1_read_inventory, .result = v1_inventory_result,
+	 .id = "getInventory"},
+	{"history", "Get the I/O and capacity that this gateway has recorded", v1_history_params,
+	 .reads = true, .run = v1_read_history, .result = v1_history_result, .id = "getHistory"},
+	{"parse-value", "Read a typed value, such as 1.5 TiB, as the CLI does", v1_value_params,
+	 .reads = true, .run = v1_parse_value, .result = v1_value_result, .id = "parseValue"},
 	{"upgrade-plan", "Get what an upgrade would enable, and what blocks it", v1_upgrade_params,
 	 "/upgrade.dry_run=1", .reads = true, .finish = v1_show_upgrade, .result = v1_upgrade_result,
 	 .id = "getUpgradePlan"},

@@ -403,6 +403,10 @@ static const struct ash_attr target[] = {
 	 .refers = "target-node", .stored = "owner"},
 	{"pinned", ASH_ATTR_BOOL, "It is not moved for balance", .stored = "pinned"},
 	{"sessions", ASH_ATTR_NUMBER, "Sessions on its owner", .stored = "sessions"},
+	{"reservation_keys", ASH_ATTR_NUMBER, "Registered reservation keys", ASH_DEFAULT(0),
+	 .stored = "reservation.count"},
+	{"reserved_by", ASH_ATTR_TEXT, "The initiator port that holds a SCSI-2 reservation",
+	 .flags = ASH_ATTR_NULLABLE, .stored = "reservation.reserved_by"},
 	{"last_refused_login", ASH_ATTR_OBJECT, "The last login that a node refused",
 	 .flags = ASH_ATTR_NULLABLE, .members = ash_refused_login_attrs, .stored = "refused"},
 	{0},
@@ -483,10 +487,13 @@ static void describe_node(struct v1_call *c, const struct gw_object *o, json_t *
 	       *rdma = json_array(), *down = json_array();
 	const Pb__TargetNode *node = o->pb;
 	char text[ASH_PORTAL_TEXT];
-	uint64_t sessions = 0;
+	uint64_t sessions = 0, tls_sessions = 0, rdma_sessions = 0;
 
-	for (size_t i = 0; i < node->n_counters; i++)
+	for (size_t i = 0; i < node->n_counters; i++) {
 		sessions += node->counters[i]->sessions;
+		tls_sessions += node->counters[i]->tls_sessions;
+		rdma_sessions += node->counters[i]->rdma_sessions;
+	}
 	add_portals(iscsi, node, PB__TARGET_PROTOCOL__TARGET_ISCSI, NULL, ASH_PORTAL_PLAIN);
 	add_portals(nvme, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, ASH_PORTAL_PLAIN);
 	add_portals(tls, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, ASH_PORTAL_TLS);
@@ -498,6 +505,8 @@ static void describe_node(struct v1_call *c, const struct gw_object *o, json_t *
 	gw_set_text(json, "state", ash_target_node_state(node));
 	gw_set_number(json, "volumes", targets ? count_owned(targets, o->id) : 0);
 	gw_set_number(json, "sessions", sessions);
+	gw_set_number(json, "tls_sessions", tls_sessions);
+	gw_set_number(json, "rdma_sessions", rdma_sessions);
 	gw_set(json, "iscsi_portals", iscsi);
 	gw_set(json, "nvme_tcp_portals", nvme);
 	gw_set(json, "nvme_tls_portals", tls);

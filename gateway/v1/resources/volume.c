@@ -55,6 +55,22 @@ static bool check_patch(struct v1_call *c, Pb__Request *req)
 	return true;
 }
 
+/* A cluster without snapshots knows only the plain removal. */
+static bool prepare_delete(struct v1_call *c, Pb__Request *req)
+{
+	Pb__Request *plain;
+	Pb__Command *wanted = req->admin->command;
+
+	if (v1_features(c) & ASH_GATE_SNAPSHOTS || wanted->volume_delete->mode ||
+	    wanted->volume_delete->force)
+		return v1_require_feature(c, ASH_GATE_SNAPSHOTS, NULL);
+	plain = v1_request(c, "remove.kind=KIND_VOLUME remove.id=$id");
+	req->admin->command = plain->admin->command;
+	plain->admin->command = wanted;
+	ash_pb_free(plain);
+	return true;
+}
+
 /* ---------------------------------------------------------------- migration */
 
 static const Pb__MigrationStatus *migration_of(const struct v1_call *c, uint64_t vtree)
@@ -248,6 +264,6 @@ const struct v1_resource v1_volume = {
 			   .request = "volume_set.volume=$id volume_label.volume=$id "
 				      "snapshot_set.volume=$id"),
 	.remove = V1_ACTION(.help = "Delete a volume and its data", .params = delete_params,
-			    .request = "volume_delete.volume=$id", .feature = ASH_GATE_SNAPSHOTS),
+			    .request = "volume_delete.volume=$id", .prepare = prepare_delete),
 	.actions = actions,
 };

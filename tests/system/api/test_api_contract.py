@@ -44,7 +44,7 @@ CHANGERS = {
     "clock": SUPER,
     "security encryption credentials join-tokens exceptions syslog-servers": SECURITY,
     "session": EVERYONE,
-    "status events scrubs paths operations replication-daemons failure-scenarios": set(),
+    "status events scrubs paths operations replication-daemons failure-scenarios migrations stranded-hosts": set(),
 }
 # Exceptions and other collections, by METHOD:PATH. The first match counts.
 ALLOWED = {
@@ -140,6 +140,7 @@ def make_examples(cluster, stack):
         "createDrill": drill,
         "previewDrill": drill,
         "createDrillSchedule": lambda: {"zone": "UTC", "paused": True, "accept_no_redundancy": True},
+        "parseValue": lambda: {"text": "5k"},
         "acceptClock": lambda: {"caller_unix_ms": 1},
         "createReplicationGroup": lambda: {"members": [{"volume_id": examples.make("volumes")}], "rpo_seconds": 3600},
     }

@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: MIT
+/* The objects of the cluster in one response, for user interfaces that poll. */
+#include "gateway/v1/resources/inventory.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "gateway/shared/health.h"
+#include "gateway/shared/watch.h"
+#include "gateway/v1/resources/access.h"
+#include "gateway/v1/resources/drill.h"
+#include "gateway/v1/resources/replication.h"
+#include "gateway/v1/resources/storage.h"
+
+/* clang-format off */
+const struct ash_attr v1_inventory_params[] = {
+	{"known_version", ASH_ATTR_NUMBER,
+	 "The version of an earlier response. While it is current, the three long lists are null"},
+	{0},
+};
+
+static const struct ash_attr probe[] = {
+	{"mdm_id", ASH_ATTR_ID, "The MDM", .refers = "mdm"},
+	{"state", ASH_ATTR_TEXT, "What it says about itself, such as candidate; down without an answer"},
+	{"error", ASH_ATTR_TEXT, "Why it does not answer", .flags = ASH_ATTR_NULLABLE},
+	{0},
+};
+
+static const struct ash_attr outage[] = {
+	{"age_seconds", ASH_ATTR_NUMBER, "Of the state; null if this gateway has never reached a leader",
+	 ASH_UNIT_S, ASH_ATTR_NULLABLE},
+	{"mdms", ASH_ATTR_OBJECT, "What each MDM answers now", .flags = ASH_ATTR_LIST, .members = probe},
+	{0},
+};
+
+/* The rows that refer to a table are filled from its resource. */
+#define ONE(name, help) {name, ASH_ATTR_OBJECT, help, .refers = (name)}
+#define ALL(name, table) {name, ASH_ATTR_OBJECT, "All", .flags = ASH_ATTR_LIST, .refers = (table)}
+#define LONG_LIST(name, table) \
+	{name, ASH_ATTR_OBJECT, "All; null if known_version is current, though usage may have changed", \
+	 .flags = ASH_ATTR_LIST | ASH_ATTR_NULLABLE, .refers = (table)}
+
+const struct ash_attr v1_inventory_result[] = {
+	{"version", ASH_ATTR_NUMBER, "For known_version"},
+	{"outage", ASH_ATTR_OBJECT, "Set while no MDM leads; the rest is then the last known state",
+	 .flags = ASH_ATTR_NULLABLE, .members = outage},
+	{"cluster_unix_ms", ASH_ATTR_NUMBER, "Cluster time; null if the cluster keeps none",
+	 ASH_UNIT_UNIX_MS, ASH_ATTR_NULLABLE},
+	{"security_mode", ASH_ATTR_CHOICE, "As in /security", .choices = "open|permissive|enforced"},
+	ONE("session", "The caller"),
+	ONE("system", "As in /system"),
+	ONE("status", "As in /status"),
+	{"alerts", ASH_ATTR_OBJECT, "The most severe first", .flags = ASH_ATTR_LIST, .refers = "alert"},
+	ALL("mdms", "mdm"),
+	ALL("protection_domains", "protection-domain"),
+	ALL("fault_sets", "fault-set"),
+	ALL("sdss", "sds"),
+	ALL("devices", "device"),
+	ALL("caches", "cache"),
+	ALL("pools", "pool"),
+	ALL("sdcs", "sdc"),
+	ALL("snapshot_policies", "snapshot-policy"),
+	ALL("migrations", "migration"),
+	ALL("peers", "peer"),
+	ALL("replication_groups", "replication-group"),
+	ALL("replication_daemons", "replication-daemon"),
+	ALL("drill_schedules", "drill-schedule"),
+	{"drills", ASH_ATTR_OBJECT, "At least the running ones", .flags = ASH_ATTR_LIST, .refers = "drill"},
+	LONG_LIST("volumes", "volume"),
+	LONG_LIST("deleted_volumes", "deleted-volume"),
+	LONG_LIST("mappings", "mapping"),
+	{"work", ASH_ATTR_OBJECT, "As in /system/work", .flags = ASH_ATTR_LIST, .members = v1_work_attrs},
+	{"io_rates", ASH_ATTR_OBJECT, "Of the pools, SDSs, devices, volumes and SDCs that are not idle",
+	 .flags = ASH_ATTR_LIST, .members = v1_io_rate_attrs},
+	{"forecasts", ASH_ATTR_OBJECT, "Of the pools with ten minutes of history on this gateway",
+	 .flags = ASH_ATTR_LIST, .members = v1_forecast_attrs},
+	{0},
+};
+/* clang-format on */
+
+static const struct v1_resource *resource_named(const char *table)
+{
+	for (const struct v1_resource *const *resource = v1_resources; *resource; resource++)
+		if (!strcmp((*resource)->table->name, table))
+			return *resource;
+	abort();
+}
+
+/* Not from the resource's table, which is in the order of the ids. */
+static json_t *describe_alerts(struct v1_call *c)
+{
+	Pb__Alerts *alerts = gw_alerts(c->r);
+	json_t *list = alerts ? json_array() : NULL;
+
+	for (size_t i = 0; alerts && i < alerts->n_alerts; i++) {
+		Pb__Alert *alert = alerts->alerts[i];
+		struct gw_object o = {.id = v1_id_of(alert->key, strlen(alert->key)), .pb = alert};
+
+		json_array_append_new(list, v1_describe(c, &v1_alert, &o));
+	}
+	ash_pb_free(alerts);
+	return list;
+}
+
+/* NULL if they cannot be loaded. */
+static json_t *describe_all(struct v1_call *c, const struct v1_resource *resource)
+{
+	const struct gw_table *table;
+	json_t *list;
+
+	if (resource == &v1_alert)
+		return describe_alerts(c);
+	table = v1_objects(c, resource);
+	if (!table)
+		return NULL;
+	list = json_array();
+	for (size_t i = 0; i < table->count; i++)
+		json_array_append_new(list, v1_describe(c, resource, table->objects[i]));
+	v1_unload(c); /* there are more resources than V1_LOADED_MAX */
+	return list;
+}
+
+static bool add_objects(struct v1_call *c, bool known)
+{
+	for (const struct ash_attr *row = v1_inventory_result; row->name; row++) {
+		json_auto_t *list = NULL;
+
+		if (!row->refers)
+			continue;
+		if (known && row->flags & ASH_ATTR_NULLABLE)
+			list = json_null();
+		else
+			list = describe_all(c, resource_named(row->refers));
+		if (!list)
+			return false;
+		json_object_set(c->result, row->name,
+				row->flags & ASH_ATTR_LIST ? list : json_array_get(list, 0));
+	}
+	return true;
+}
+
+static json_t *describe_probe(const json_t *answer)
+{
+	uint64_t id = (uint64_t)json_integer_value(json_object_get(answer, "id"));
+	json_t *why = json_object_get(answer, "why");
+
+	return json_pack("{s:o, s:O, s:O?}", "mdm_id", ash_json_id(id), "state",
+			 json_object_get(answer, "state"), "error",
+			 json_string_length(why) ? why : NULL);
+}
+
+static json_t *describe_outage(const struct gw_request *r)
+{
+	struct gw_last_state last;
+	json_t *mdms, *answer, *json;
+	size_t i;
+
+	if (!r->leaderless || !gw_watch_last_state(r->gw->watch, &last))
+		return json_null();
+	mdms = json_array();
+	json_array_foreach(json_object_get(last.outage, "mdms"), i, answer)
+		json_array_append_new(mdms, describe_probe(answer));
+	json = json_pack("{s:O, s:o}", "age_seconds", json_object_get(last.outage, "seconds"),
+			 "mdms", mdms);
+	gw_map_text_unref(last.map);
+	ash_pb_free(last.status);
+	json_decref(last.outage);
+	return json;
+}
+
+static json_t *describe_work(const Pb__QueryReply *status)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < status->n_work; i++)
+		json_array_append_new(list, ash_attrs_read(v1_work_attrs, status->work[i], NULL));
+	return list;
+}
+
+static const char *security_mode(const Pb__System *system)
+{
+	if (system->security_mode == PB__SECURITY_MODE__SECURITY_OPEN)
+		return "open";
+	return system->security_mode == PB__SECURITY_MODE__SECURITY_ENFORCED ? "enforced"
+									     : "permissive";
+}
+
+bool v1_read_inventory(struct v1_call *c)
+{
+	const struct gw_request *r = c->r;
+	const Pb__QueryReply *status = r->sample->status;
+
+	c->from_sample = true;
+	/* A volume's state comes from the sample, so the caller asks again until that is current.
+	 */
+	gw_set_number(c->result, "version", MIN(r->view->version, r->sample->map_version));
+	gw_set(c->result, "outage", describe_outage(r));
+	gw_set(c->result, "cluster_unix_ms",
+	       status->clock ? json_integer((json_int_t)status->clock->unix_ms) : json_null());
+	gw_set_text(c->result, "security_mode", security_mode(gw_view_system(r->view)->pb));
+	gw_set(c->result, "work", describe_work(status));
+	gw_set(c->result, "io_rates", v1_all_io_rates(c));
+	gw_set(c->result, "forecasts", v1_forecasts(c));
+	return add_objects(c, v1_number(c, "known_version") == r->view->version);
+}

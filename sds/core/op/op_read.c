@@ -14,6 +14,7 @@
 #include "common/base/check.h"
 #include "common/base/crc.h"
 #include "sds/core/op/op.h"
+#include "sds/core/store/evidence.h"
 
 /* ------------------------------------------------------------ repair */
 
@@ -87,11 +88,14 @@ static bool is_undecided(const struct sds_op *op, unsigned i)
 	       !witness_noted(op->pg, WITNESS_BLOCK_SERVED, block_at(op, i));
 }
 
-/* The block is verified, or another witness has the same. */
-static bool is_credible(const struct sds_op *op, const struct ash_msg *m)
+/* The block is verified, another witness has the same, or it has the last local checksum. */
+static bool is_credible(const struct sds_op *op, const struct ash_msg *m, unsigned i)
 {
 	return !(m->h.flags & ASH_F_UNVERIFIED) ||
-	       op->read.dissent == (COPY_HAS_CHECKSUM | m->crc[0]);
+	       op->read.dissent == (COPY_HAS_CHECKSUM | m->crc[0]) ||
+	       (m->crc[i] && m->crc[i] == sds_store_checksum_before_crash(
+						  op->dev->store, op_layer(op), op->chunk,
+						  op->read.first + i, UINT64_MAX));
 }
 
 static bool witness_supplies(const struct sds_op *op, const struct ash_msg *m, unsigned i)
@@ -99,14 +103,14 @@ static bool witness_supplies(const struct sds_op *op, const struct ash_msg *m, u
 	if (m->h.flags & ASH_F_NO_EXTENT)
 		return false;
 	if (!is_bad(op, i) || (op->state[i] == ASH_BLK_BAD && ASH_RULE(BAD_EVIDENCE)))
-		return is_credible(op, m) && is_undecided(op, i);
+		return is_credible(op, m, i) && is_undecided(op, i);
 	if (op->state[i] != ASH_BLK_DATA || !op->read.crc[i])
 		return is_undecided(op, i);
 	if (op->read.crc[i] == m->crc[i])
 		return true;
 	/* The local checksum is outdated, or only the witness has a write that was in flight. */
 	return is_undecided(op, i) &&
-	       (is_credible(op, m) || (op->read.status != -EIO && has_same_data(op, m, i)));
+	       (is_credible(op, m, i) || (op->read.status != -EIO && has_same_data(op, m, i)));
 }
 
 static bool witness_is_disputed(const struct sds_op *op, const struct ash_msg *m)

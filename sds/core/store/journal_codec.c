@@ -270,6 +270,15 @@ uint32_t sds_jsums_crc(const struct sds_jsums *run, unsigned i)
 	return ash_get32(value);
 }
 
+uint8_t *sds_jsums_from_first(uint8_t block[ASH_BLOCK_BYTES], const struct sds_jrec *rec)
+{
+	struct disk_jsums d = {.ext = ash_put32(rec->ext),
+			       .first = ash_put16(rec->first),
+			       .count = ash_put16(rec->count)};
+
+	return memcpy(block + (rec->list - block) - sizeof(d), &d, sizeof(d));
+}
+
 void sds_jsums_set_ext(uint8_t *at, uint32_t ext)
 {
 	ash_le32 value = ash_put32(ext);

@@ -346,6 +346,8 @@ void sds_jsums_encode(uint8_t *at, uint32_t ext, unsigned first, unsigned count,
 size_t sds_jsums_decode(const uint8_t block[ASH_BLOCK_BYTES], size_t pos,
 			struct sds_jsums *ret_run);
 uint32_t sds_jsums_crc(const struct sds_jsums *run, unsigned i);
+/* Turns a record of @block with SDS_JF_FIRST into a run, in place. Return: where the run begins. */
+uint8_t *sds_jsums_from_first(uint8_t block[ASH_BLOCK_BYTES], const struct sds_jrec *rec);
 void sds_jsums_set_ext(uint8_t *at, uint32_t ext);
 
 #endif

@@ -562,7 +562,7 @@ void sds_close_run(struct sds_store *s)
 	case CLOSE_COOL:
 		/* Restored checksums, too, must be written before the last flush. */
 		if (s->al.free_count == s->al.capacity && !s->inflight_count &&
-		    ash_list_empty(&s->pages.write_queue)) {
+		    ash_list_empty(&s->pages.write_queue) && sds_sums_are_saved(s)) {
 			s->close_step = CLOSE_TABLE;
 			s->again = true;
 		}

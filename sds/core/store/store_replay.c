@@ -267,8 +267,10 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 				return err;
 			if (r->salvage && !(rec.ext & SDS_JREC_MARK))
 				sds_salvage_note_record(s, &rec);
-			if (rec.flags & SDS_JF_FIRST && rec.type == SDS_JREC_ENTRY)
+			if (rec.flags & SDS_JF_FIRST && rec.type == SDS_JREC_ENTRY) {
+				sds_sums_replay_first(s, block, &rec);
 				fw_no++;
+			}
 		}
 		if (fw_no > r->fw_last)
 			r->fw_last = fw_no;

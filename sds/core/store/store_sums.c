@@ -137,19 +137,31 @@ bool sds_sums_saved(struct sds_store *s)
  * The runs stay in the copy of the ring that recovery has read. Those of one extent form a list,
  * newest first: each run's extent number is replaced by the offset of its predecessor.
  */
+static void link_run(struct sds_recovered_sums *recovered, uint32_t ext, uint8_t *run)
+{
+	sds_jsums_set_ext(run, recovered->newest[ext]);
+	recovered->extents += !recovered->newest[ext];
+	recovered->newest[ext] = (uint32_t)(run - recovered->ring);
+}
+
 void sds_sums_replay(struct sds_store *s, uint8_t *block, const struct sds_jhdr *hdr)
 {
-	struct sds_recovered_sums *recovered = &s->recovered;
 	struct sds_jsums run;
 	size_t pos = SDS_JHDR_BYTES + hdr->bytes, bytes;
 
-	for (; (bytes = sds_jsums_decode(block, pos, &run)) && run.ext < s->extents; pos += bytes) {
-		if (sds_salvage_doubts_owner(s, run.ext))
-			continue;
-		sds_jsums_set_ext(block + pos, recovered->newest[run.ext]);
-		recovered->extents += !recovered->newest[run.ext];
-		recovered->newest[run.ext] = (uint32_t)(block + pos - recovered->ring);
-	}
+	for (; (bytes = sds_jsums_decode(block, pos, &run)) && run.ext < s->extents; pos += bytes)
+		if (!sds_salvage_doubts_owner(s, run.ext))
+			link_run(&s->recovered, run.ext, block + pos);
+}
+
+/* An overwrite waits for this record, so the runs of the same journal block are older. */
+void sds_sums_replay_first(struct sds_store *s, uint8_t *block, const struct sds_jrec *rec)
+{
+	const struct sds_entry *e = rec->ext < s->extents ? &s->ext[rec->ext].e : NULL;
+
+	if (e && rec->count && e->node == rec->entry.node && e->chunk == rec->entry.chunk &&
+	    e->birth == rec->entry.birth && ASH_RULE(CSUM_JOURNAL))
+		link_run(&s->recovered, rec->ext, sds_jsums_from_first(block, rec));
 }
 
 void sds_sums_forget(struct sds_store *s, uint32_t ext)
@@ -209,13 +221,16 @@ void sds_sums_done(struct sds_store *s)
 	s->recovered = (struct sds_recovered_sums){0};
 }
 
-/* Moves recovered checksums into their pages, because the new journal does not have them. */
-static void save_recovered(struct sds_store *s)
+/*
+ * The new journal does not have the recovered checksums, so a second crash would lose them. Their
+ * pages are written at once, a batch at a time, so that evictions do not wait behind all of them.
+ */
+void sds_sums_save_recovered(struct sds_store *s)
 {
 	struct sds_recovered_sums *recovered = &s->recovered;
 	unsigned queued = 0;
 
-	if (!ash_list_empty(&s->pages.write_queue))
+	if (sds_sums_are_saved(s) || !ash_list_empty(&s->pages.write_queue))
 		return;
 	for (unsigned looks = 0; looks < SDS_INDEX_SLICE && queued < RECOVERED_BATCH; looks++) {
 		uint32_t ext = recovered->cursor;
@@ -227,10 +242,18 @@ static void save_recovered(struct sds_store *s)
 		if (!recovered->newest[ext])
 			continue;
 		page = sds_page_get(s, ext, false);
-		sds_page_rewrite(s, page);
+		page->dirty = true;
+		sds_page_write(s, page);
 		sds_page_unpin(s, page);
 		queued++;
 	}
+	if (!queued)
+		sds_post(s);
+}
+
+bool sds_sums_are_saved(const struct sds_store *s)
+{
+	return !s->started || !s->recovered.extents || s->recovered.cursor >= s->high;
 }
 
 void sds_sums_pulse(struct sds_store *s)
@@ -246,6 +269,6 @@ void sds_sums_pulse(struct sds_store *s)
 	}
 	if (!s->recovered.extents)
 		sds_sums_done(s);
-	else if (!s->pages.restored_count)
-		save_recovered(s);
+	else if (!sds_sums_are_saved(s))
+		sds_kick(s);
 }

@@ -31,12 +31,17 @@ void sds_sums_unsaved(struct sds_store *s, struct sds_page *page, uint64_t oldes
 bool sds_sums_saved(struct sds_store *s);
 /* Recovery: takes the runs of a block of s->recovered.ring, before its records are applied. */
 void sds_sums_replay(struct sds_store *s, uint8_t *block, const struct sds_jhdr *hdr);
+/* Likewise the checksums of a first write, after its record was applied. Overwrites the record. */
+void sds_sums_replay_first(struct sds_store *s, uint8_t *block, const struct sds_jrec *rec);
 /* Applies the recovered checksums that are not older than the page on the disk. */
 void sds_sums_merge(const struct sds_store *s, struct sds_page *page, uint64_t page_seq);
 /* sds_entry_page_seq() of an extent that was hot in the crash, until its page is rewritten. */
 void sds_sums_expect_page(struct sds_store *s, uint32_t ext, uint32_t page_seq);
 uint32_t sds_sums_page_seq(const struct sds_store *s, uint32_t ext);
 void sds_sums_forget(struct sds_store *s, uint32_t ext);
+void sds_sums_save_recovered(struct sds_store *s);
+/* Every page with recovered checksums has been queued for writing. */
+bool sds_sums_are_saved(const struct sds_store *s);
 void sds_sums_pulse(struct sds_store *s);
 void sds_sums_done(struct sds_store *s);
 

@@ -68,6 +68,7 @@ static void checksums_from_before_formatting_are_not_believed(void **state)
 	assert_int_equal(rig_close(&r), 0);
 	assert_int_equal(rig_format(&r, &params), 0);
 	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(put(&r, 1, 0, 4, 98), 0); /* its record has checksums */
 	assert_int_equal(put(&r, 1, 0, 4, 99), 0);
 	reopen(&r);
 	expect(&r, 1, 0, 4, 99);

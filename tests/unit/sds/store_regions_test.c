@@ -58,6 +58,8 @@ static void a_crash_loses_only_the_written_regions(void **state)
 	simdisk_rot(r.disk, sds_data_offset(r.store, sds_index_find(r.store, 1, 0), 100), 0);
 	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 100, 1), -EBADMSG);
 	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 2 * ASH_REGION_BLOCKS, 1), 0);
+	assert_false(r.op.unknown); /* its journalled checksum has survived both crashes */
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 9 * ASH_REGION_BLOCKS, 1), 0);
 	assert_true(r.op.unknown);
 	rig_done(&r);
 }

@@ -23,6 +23,12 @@ void tamper_lose_checksum(struct sds_store *store, struct sds_block_id id)
 	page_of(store, id)->crc[id.block] = 0;
 }
 
+void tamper_distrust_checksum(struct sds_store *store, struct sds_block_id id)
+{
+	ash_bit_clear(page_of(store, id)->known, id.block);
+	sds_evidence_note_hot(store, page_of(store, id)->ext);
+}
+
 void tamper_change_checksum(struct sds_store *store, struct sds_block_id id)
 {
 	page_of(store, id)->crc[id.block] ^= 1;

@@ -26,8 +26,10 @@ static void restart(struct rig *r)
 	assert_int_equal(rig_open(r), 0);
 }
 
+/* An overwrite, since the record of a first write has its checksums. */
 static void write_and_crash(struct rig *r, uint64_t chunk, unsigned blocks, uint8_t seed)
 {
+	assert_int_equal(put(r, chunk, 0, blocks, (uint8_t)~seed), 0);
 	assert_int_equal(put(r, chunk, 0, blocks, seed), 0);
 	assert_int_equal(rig_flush(r), 0);
 	reopen(r);
@@ -128,6 +130,44 @@ static void more_pages_are_restored_than_the_cache_holds(void **state)
 	rig_done(&r);
 }
 
+static void the_record_of_a_first_write_verifies_it(void **state)
+{
+	struct rig r;
+
+	for (unsigned flushed = 0; flushed < 2; flushed++) {
+		begin(&r, false);
+		assert_int_equal(put(&r, 1, 0, 4, 1), 0);
+		if (flushed)
+			assert_int_equal(rig_flush(&r), 0);
+		reopen(&r);
+		expect(&r, 1, 0, 4, 1);
+		assert_false(r.op.unknown);
+		rig_done(&r);
+	}
+}
+
+/* Otherwise a lost write would match the older page, and overrule the other replica. */
+static void a_clean_stop_saves_the_recovered_checksums(void **state)
+{
+	const uint64_t chunks = params.al_capacity - 1;
+	struct rig r;
+
+	begin(&r, false);
+	for (uint64_t chunk = 0; chunk < chunks; chunk++)
+		assert_int_equal(put(&r, chunk, 0, 1, 1), 0);
+	restart(&r);
+	for (uint64_t chunk = 0; chunk < chunks; chunk++)
+		assert_int_equal(put(&r, chunk, 0, 1, 2), 0);
+	idle(&r, 1);
+	reopen(&r);
+	restart(&r);
+	for (uint64_t chunk = 0; chunk < chunks; chunk++) {
+		expect(&r, chunk, 0, 1, 2);
+		assert_false(r.op.unknown);
+	}
+	rig_done(&r);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -135,6 +175,8 @@ int main(void)
 		cmocka_unit_test(reads_do_not_hold_back_idle_checksums),
 		cmocka_unit_test(only_confirmed_checksums_survive_a_crash),
 		cmocka_unit_test(a_stale_page_verifies_unchanged_blocks),
+		cmocka_unit_test(the_record_of_a_first_write_verifies_it),
+		cmocka_unit_test(a_clean_stop_saves_the_recovered_checksums),
 		cmocka_unit_test(more_pages_are_restored_than_the_cache_holds),
 	};
 

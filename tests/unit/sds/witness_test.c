@@ -400,6 +400,20 @@ static void a_served_block_stays_when_the_witness_returns(void **state)
 	expect_reported(p, 1, 1);
 }
 
+/* The primary's disk has lost a write whose checksum only the primary has journalled. */
+static void the_primarys_last_checksum_vouches_for_an_unverified_witness(void **state)
+{
+	struct pair *p = *state;
+
+	outage(p, false);
+	put_block(p->x, 1, 'x');
+	tamper_distrust_checksum(p->x->dev.store, block_id(1));
+	lose_checksum(p->y, 1);
+	pair_expect(p, "aaa.");
+	resync(p);
+	expect(p->y, 1, 0, 'a');
+}
+
 static void a_cold_witness_does_not_revert_an_unflushed_write(void **state)
 {
 	struct pair *p = *state;
@@ -584,6 +598,7 @@ int main(int argc, char **argv)
 		TEST(a_lost_write_after_the_outage_is_an_error),
 		TEST(a_read_waits_for_a_witness_that_starts_late),
 		TEST(a_served_block_stays_when_the_witness_returns),
+		TEST(the_primarys_last_checksum_vouches_for_an_unverified_witness),
 		TEST(a_cold_witness_does_not_revert_an_unflushed_write),
 		TEST(a_cold_witness_counts_after_a_power_cut_of_both),
 		TEST(a_salvaged_replica_is_no_witness),

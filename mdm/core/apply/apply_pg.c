@@ -18,6 +18,7 @@
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/row_sound.h"
 #include "mdm/core/state/sideline.h"
 #include "mdm/core/state/tables.h"
@@ -285,6 +286,31 @@ static bool in_last_set(const struct mdm_row *row, uint64_t device)
 	return false;
 }
 
+/*
+ * A restarted replica cannot tell damage from its last writes without a witness. In a power cut,
+ * one with a volatile cache may have lost those writes, so using it has to fail the next flush.
+ */
+static bool needs_cold_witness(struct change *x)
+{
+	bool any_cold = false;
+
+	if (x->dev->write_back || x->dev->incarnation == subject(x)->incarnation ||
+	    !mdm_gate_enabled(x->st, ASH_GATE_LABEL_WITNESSES))
+		return false;
+	for (unsigned i = 0; i < x->row->replicas; i++) {
+		const struct mdm_replica *r = &x->row->replica[i];
+		const Pb__Device *dev = mdm_device(x->st, r->device);
+
+		if (r == subject(x) || !in_last_set(x->row, r->device))
+			continue;
+		if (mdm_device_cold(dev, r->incarnation))
+			any_cold = true;
+		else if (dev->state == PB__DEVICE_STATE__DEVICE_UP)
+			return false;
+	}
+	return any_cold;
+}
+
 /* After an outage of the whole set: it narrows to the subject before anything is served. */
 static const char *do_activate(struct change *x)
 {
@@ -297,7 +323,8 @@ static const char *do_activate(struct change *x)
 	if (x->at < 0 || (ASH_RULE(LAST_SET) && !in_last_set(x->row, x->c->device)))
 		return "the device is not one of the last replicas in sync";
 	/* Clients that have unflushed writes there are to hear of it at their next flush. */
-	if (ASH_RULE(COLD_FLUSH) && mdm_device_cold(x->dev, subject(x)->incarnation))
+	if (ASH_RULE(COLD_FLUSH) &&
+	    (mdm_device_cold(x->dev, subject(x)->incarnation) || needs_cold_witness(x)))
 		x->row->cold_at = x->st->making;
 	subject(x)->state = ASH_REPLICA_IN_SYNC;
 	subject(x)->incarnation = x->dev->incarnation;

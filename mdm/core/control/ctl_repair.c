@@ -112,7 +112,19 @@ bool repair_parted(const struct repair *r, const struct mdm_row *row, uint64_t d
 	return ms && ms >= rebuild_grace_ms(r, device);
 }
 
-enum past { STAYED, RESTARTED, COLD };
+/* MIXED: it has no volatile cache, but another of the last replicas has. */
+enum past { STAYED, RESTARTED, MIXED, COLD };
+
+static bool has_volatile_member(const struct repair *r, const struct mdm_row *row)
+{
+	for (unsigned i = 0; i < row->last_count; i++) {
+		const Pb__Device *dev = mdm_device(r->svc->st, row->last[i]);
+
+		if (dev && dev->write_back)
+			return true;
+	}
+	return false;
+}
 
 /* What became of the device since it was in sync. */
 static enum past past_of(const struct repair *r, const struct mdm_row *row, uint64_t device)
@@ -122,7 +134,9 @@ static enum past past_of(const struct repair *r, const struct mdm_row *row, uint
 
 	if (i < 0 || !dev || mdm_device_cold(dev, row->replica[i].incarnation))
 		return COLD;
-	return dev->incarnation == row->replica[i].incarnation ? STAYED : RESTARTED;
+	if (dev->incarnation == row->replica[i].incarnation)
+		return STAYED;
+	return !dev->write_back && has_volatile_member(r, row) ? MIXED : RESTARTED;
 }
 
 /* In maintenance a server may be away for long, and nobody misses it; but clients of this group
@@ -142,7 +156,7 @@ static bool others_lost(const struct repair *r, const struct mdm_row *row, uint6
 /*
  * One that lost least is best; of equals the old primary, which stands first. One whose volatile
  * cache is gone may lack what was acknowledged, and a member that is missing may have it: that one
- * is waited for until it counts as lost.
+ * is waited for until it counts as lost. So is one that may turn out to be a cold witness.
  */
 static void activate(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 {
@@ -177,7 +191,7 @@ static void activate(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 	if (!best)
 		return;
 	if (all || (r->now - since >= ACTIVATE_WAIT_MS * SVC_MS &&
-		    (best_past != COLD || others_lost(r, row, since))))
+		    (best_past < MIXED || others_lost(r, row, since))))
 		repair_add(r, rows, pg, PB__PG_ACTION__PG_ACTIVATE, best);
 	else
 		r->waiting = true;

@@ -104,21 +104,6 @@ static void expect_repair(const struct integrity *t)
 	t->read_all();
 }
 
-static bool has_mixed_caches(const struct sim_cluster *c)
-{
-	for (unsigned i = 0; i < c->shape.sdss; i++)
-		for (unsigned d = 0; d < c->shape.disks; d++)
-			if (c->shape.write_back[i][d] != c->shape.any_write_back)
-				return true;
-	return false;
-}
-
-/* A replica that alone loses its cache settles no dispute, so the chunks have to cool first. */
-static void leave_last_second(const struct integrity *t, bool power)
-{
-	pass(t, power && has_mixed_caches(t->c) ? COOL_NS : LAST_SECOND_NS);
-}
-
 void integrity_rot_after_crash(const struct integrity *t)
 {
 	struct sim_world *w = t->c->w;
@@ -131,7 +116,7 @@ void integrity_rot_after_crash(const struct integrity *t)
 		crash(t, sim_chance(w, 500) ? s : NULL, power);
 	}
 	t->settle();
-	leave_last_second(t, true);
+	pass(t, LAST_SECOND_NS);
 	crash(t, NULL, true);
 	corrupt(t, s->disk[0], false);
 	expect_repair(t);
@@ -243,7 +228,7 @@ void integrity_damage_in_outage(const struct integrity *t)
 	load_pause(t->load, true);
 	await(t, is_idle, "I/O has not ended");
 	if (!clean) {
-		leave_last_second(t, power);
+		pass(t, LAST_SECOND_NS);
 		pass(t, sim_below(w, 5 * SIM_S));
 	}
 	if (clean && !w->failed)

@@ -256,6 +256,33 @@ static void one_without_its_cache_waits_for_the_others(void **state)
 	}
 }
 
+/* Only the second disk has a volatile cache. It is the first one's witness, and returns later. */
+static void a_power_cut_of_mixed_disks_counts_as_a_lost_cache(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 2);
+	desk_volume(&d, NULL);
+	mdm_device(d.c.st, d.c.dev[1])->write_back = true;
+	desk_servers[0].alive = desk_servers[1].alive = false;
+	desk_pass(&d, 5500);
+	for (unsigned i = 0; i < 2; i++) {
+		assert_int_equal(in_state(&d, 0), 16);
+		desk_servers[i].process = 900 + i;
+		desk_servers[i].alive = true;
+		assert_int_equal(desk_register(&d, &desk_servers[i]), 0);
+		assert_int_equal(desk_open_device(&d, &desk_servers[i], d.c.dev[i], 2), 0);
+		desk_pass(&d, i ? 1000 : 20000);
+	}
+	for (uint32_t pg = 0; pg < 16; pg++) {
+		const struct mdm_row *r = row(&d, pg);
+
+		assert_true(r->primary && r->cold_at);
+		assert_int_equal(r->replica[r->primary - 1].device, d.c.dev[0]);
+	}
+	desk_close(&d);
+}
+
 /* After a cut that took MDMs and SDSs: one registers, and has to wait, for the other is silent. */
 static void power_comes_back(struct desk *d)
 {
@@ -568,6 +595,7 @@ int main(void)
 		cmocka_unit_test(overloaded_ones_do_not_fall_in_a_row),
 		cmocka_unit_test(whole_set_back_is_served_at_once),
 		cmocka_unit_test(one_without_its_cache_waits_for_the_others),
+		cmocka_unit_test(a_power_cut_of_mixed_disks_counts_as_a_lost_cache),
 		cmocka_unit_test(restarted_servers_wait_for_the_verdict_on_others),
 		cmocka_unit_test(a_late_leader_is_waited_for),
 		cmocka_unit_test(an_sds_may_find_the_leader_late_after_an_outage),

@@ -221,10 +221,13 @@ static inline bool pg_defers_stamps(const struct sds_pg *pg)
 {
 	return pg->defer_stamps_ns != 0;
 }
-/* If it crashed in that time, no stale replica could repair the copy: its data is elsewhere. */
+/*
+ * Not while the other replicas are about to go down with this one, or to return. They have that
+ * data elsewhere, so none of them could repair the copy.
+ */
 static inline bool pg_may_copy_old_data(const struct sds_pg *pg)
 {
-	return !pg_defers_stamps(pg);
+	return !pg_defers_stamps(pg) && !witness_is_returning(pg);
 }
 /* The replica count of the PG's pool. */
 unsigned pg_replicas(const struct sds_pg *pg);

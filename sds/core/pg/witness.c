@@ -131,6 +131,22 @@ bool witness_is_awaited(struct sds_pg *pg)
 	return false;
 }
 
+bool witness_is_returning(const struct sds_pg *pg)
+{
+	if (!pg->witnesses.outage_gen || !pg->witnesses.restarted_ns)
+		return false;
+	for (unsigned i = 0; i < pg->row.replicas; i++) {
+		bool is_witness = left_at_outage(&pg->row, i);
+
+		if (is_witness && pg->row.replica[i].state == ASH_REPLICA_BUILDING)
+			return true;
+		if ((is_witness || left_last(pg, i)) &&
+		    sds_now(pg->s) - pg->witnesses.restarted_ns < witness_outage_ns(pg))
+			return true;
+	}
+	return false;
+}
+
 bool witness_stale_is_awaited(const struct sds_pg *pg, unsigned replica)
 {
 	return left_last(pg, replica) && may_be_starting(pg, replica);

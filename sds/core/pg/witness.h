@@ -56,6 +56,8 @@ struct sds_witness *witness_at(struct sds_pg *pg, unsigned replica);
 struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica);
 /* Whether a witness is still down, and may only be slower to start than the primary was. */
 bool witness_is_awaited(struct sds_pg *pg);
+/* Whether a witness, or the stale replica that left last, may still be starting or is resynced. */
+bool witness_is_returning(const struct sds_pg *pg);
 /*
  * The checksum with which the replica at that index may replace an unverified block; 0 = none.
  * That needs a replica which left last before the outage, and a block that nobody has seen since.

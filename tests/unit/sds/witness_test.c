@@ -414,6 +414,20 @@ static void the_primarys_last_checksum_vouches_for_an_unverified_witness(void **
 	expect(p->y, 1, 0, 'a');
 }
 
+static void old_data_is_not_copied_while_the_witness_returns(void **state)
+{
+	struct pair *p = *state;
+
+	outage(p, false);
+	assert_false(pg_may_copy_old_data(&p->x->pg));
+	ash_map_pool(p->x->s.map, p->x->pg.pool->id)->rebuild_grace_ms = 0;
+	assert_true(pg_may_copy_old_data(&p->x->pg));
+	pair_set_other(p, ASH_REPLICA_BUILDING);
+	assert_false(pg_may_copy_old_data(&p->x->pg));
+	pair_set_other(p, ASH_REPLICA_IN_SYNC);
+	assert_true(pg_may_copy_old_data(&p->x->pg));
+}
+
 static void a_cold_witness_does_not_revert_an_unflushed_write(void **state)
 {
 	struct pair *p = *state;
@@ -599,6 +613,7 @@ int main(int argc, char **argv)
 		TEST(a_read_waits_for_a_witness_that_starts_late),
 		TEST(a_served_block_stays_when_the_witness_returns),
 		TEST(the_primarys_last_checksum_vouches_for_an_unverified_witness),
+		TEST(old_data_is_not_copied_while_the_witness_returns),
 		TEST(a_cold_witness_does_not_revert_an_unflushed_write),
 		TEST(a_cold_witness_counts_after_a_power_cut_of_both),
 		TEST(a_salvaged_replica_is_no_witness),

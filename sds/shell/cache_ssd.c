@@ -53,7 +53,28 @@ static uint64_t share_bytes_of(uint64_t ssd_bytes, uint32_t shares)
 	return (ssd_bytes - 2 * SDS_SSD_MARGIN_BYTES) / shares / ASH_CHUNK_BYTES * ASH_CHUNK_BYTES;
 }
 
-static bool has_binding(int fd, const struct sds_ssd_label *label, uint32_t share, uint64_t binding)
+static bool is_table_block(int fd, uint64_t share_offset, uint32_t index, uint64_t binding)
+{
+	struct sds_sector_version versions[SDS_SHARE_TABLE_SECTORS];
+	uint64_t lines[SDS_SHARE_TABLE_LINES];
+	uint8_t block[ASH_BLOCK_BYTES];
+
+	return read_block(fd, share_offset + (1ULL + index) * ASH_BLOCK_BYTES, block) &&
+	       !sds_share_table_decode(binding, index, block, lines, versions);
+}
+
+/* Like the header, it proves both the binding and the size of the share. */
+static bool has_table_end(int fd, const struct sds_ssd_label *label, uint32_t share,
+			  uint64_t binding)
+{
+	uint32_t blocks = sds_share_table_blocks(sds_share_lines(label->share_bytes));
+	uint64_t offset = sds_ssd_share_offset(label, share);
+
+	return blocks && is_table_block(fd, offset, blocks - 1, binding) &&
+	       !is_table_block(fd, offset, blocks, binding);
+}
+
+static bool has_header(int fd, const struct sds_ssd_label *label, uint32_t share, uint64_t binding)
 {
 	uint8_t block[ASH_BLOCK_BYTES];
 	struct sds_share_header header;
@@ -76,12 +97,12 @@ bool sds_ssd_recover_label(int fd, uint32_t share, uint64_t binding, struct sds_
 		label->share_bytes = backup.share_bytes;
 		/* Before 0.5.0, formatting for another cache left the backup in place. */
 		return ash_uuid_equal(backup.uuid, label->uuid) &&
-		       (err || has_binding(fd, label, share, binding));
+		       (err || has_header(fd, label, share, binding));
 	}
 	if (!err || share >= label->shares || bytes < (off_t)(2 * SDS_SSD_MARGIN_BYTES))
 		return false;
 	label->share_bytes = share_bytes_of((uint64_t)bytes, label->shares);
-	return has_binding(fd, label, share, binding);
+	return has_header(fd, label, share, binding) || has_table_end(fd, label, share, binding);
 }
 
 /* Return: 1 if it was written, 0 if it was intact, or -errno. */

@@ -11,8 +11,8 @@
 int sds_ssd_read_label(int fd, struct sds_ssd_label *ret_label);
 /*
  * For an SSD whose first block is no label at all, or another cache's. @label has the cache's UUID
- * and its number of shares. Return: it is complete, by the backup or because the header of @share
- * has @binding. Another cache's label yields only to both.
+ * and its number of shares. Return: it is complete, by the backup or because the header or table of
+ * @share has @binding. Another cache's label yields only to the backup and the header.
  */
 bool sds_ssd_recover_label(int fd, uint32_t share, uint64_t binding, struct sds_ssd_label *label);
 /* Rewrites whichever of the label and its backup differs from @label. Failures are only logged. */

@@ -377,7 +377,7 @@ def test_a_damaged_ssd_label_is_repaired_from_its_backup(make_cluster):
         assert block_at(path, 0) == block_at(path, BACKUP_LABEL) == label
     c.wait_in_sync()
 
-    for wiped in 4096, MIB:  # perhaps for another use, so it takes a consent
+    for wiped in 4096, MIB, FIRST_TABLE:  # perhaps for another use, so it takes a consent
         kill(c, "sds1")
         overwrite(path, 0, bytes(wiped))
         c.control("start", "sds1")

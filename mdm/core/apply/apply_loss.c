@@ -8,6 +8,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/plural.h"
+#include "common/map/media.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/state/tables.h"
@@ -90,6 +91,20 @@ struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *de
 	return mdm_check_unmapped(st, dev->pool);
 }
 
+/* The PG waits for this device, and any other that went down with it is damaged. */
+static bool is_last_hope(const struct mdm_state *st, const struct mdm_row *row, uint64_t device)
+{
+	bool member = false;
+
+	for (unsigned i = 0; !row->primary && i < row->last_count; i++) {
+		if (row->last[i] == device)
+			member = true;
+		else if (!ash_device_is_damaged(mdm_device(st, row->last[i])))
+			return false;
+	}
+	return member;
+}
+
 bool mdm_describe_recovery(const struct mdm_state *st, const Pb__Device *dev,
 			   char text[MDM_RECOVERY_BYTES])
 {
@@ -98,10 +113,12 @@ bool mdm_describe_recovery(const struct mdm_state *st, const Pb__Device *dev,
 	text[0] = '\0';
 	MDM_EACH_TABLE(st, dev->pool, rows)
 		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
-			if (!is_last(&rows->row[pg], dev->id))
+			const struct mdm_row *row = &rows->row[pg];
+
+			if (!is_last_hope(st, row, dev->id))
 				continue;
 			last++;
-			stale += older_copy(st, &rows->row[pg], dev->id, 0) >= 0;
+			stale += is_last(row, dev->id) && older_copy(st, row, dev->id, 0) >= 0;
 		}
 	if (!last || !mdm_pool(st, dev->pool)->had_volume)
 		return false;

@@ -5,6 +5,7 @@
  * referred to it piece by piece; the primary compares it under the range lock.
  *
  * A pass begins with every ordered scrub, which waits for it, and otherwise once per scrub period.
+ * It first has the store rewrite its tables.
  */
 #include "common/base/gate.h"
 #include "sds/core/repair/repair.h"
@@ -76,6 +77,7 @@ void scrub_inventory_order(struct sds_dev *dev)
 
 	pass->active = pass->ordered = ash_map_features(dev->s->map) & ASH_GATE_LOCALITY;
 	pass->cursor = 0;
+	sds_store_refresh_tables(dev->store);
 }
 
 /* Return: whether the device is in a pass that may go on. */
@@ -93,7 +95,7 @@ static bool follow_schedule(struct sds_dev *dev, uint64_t now)
 		pass->ordered = false;
 		pass->due_ns = now + pool->scrub.period_ns;
 	}
-	return pass->active;
+	return pass->active && !sds_store_is_refreshing(dev->store);
 }
 
 /* Return: a request is in flight. */

@@ -426,6 +426,9 @@ void sds_store_note_intact(struct sds_store *store, uint64_t node, uint64_t chun
 const struct sds_lost *sds_store_review_lost(struct sds_store *store);
 /* For the label. @soon: to be written within some seconds; else with whatever comes next. */
 void sds_store_note_scrub(struct sds_store *store, const struct sds_scrub_pos *pos, bool soon);
+/* Rewrites the tables in the background. Only an open reads them, so damage would accumulate. */
+void sds_store_refresh_tables(struct sds_store *store);
+bool sds_store_is_refreshing(const struct sds_store *store);
 /**
  * sds_store_next() - the next chunk in table order.
  * @cursor: 0 first; moves behind the chunk, 0 = the end.

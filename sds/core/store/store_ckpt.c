@@ -219,7 +219,16 @@ static uint32_t blocks_in_use(const struct sds_store *s)
 	return (s->high + SDS_ENTRIES_PER_BLOCK - 1) / SDS_ENTRIES_PER_BLOCK;
 }
 
-static uint32_t span_end(const struct sds_store *s, uint32_t first)
+/* @block, or the first block after it that has entries. At least sds_table_end(): none. */
+static uint32_t used_block_from(const struct sds_store *s, uint32_t block)
+{
+	if (block >= blocks_in_use(s) && block < s->label.geo.table_blocks)
+		block = (uint32_t)s->label.geo.table_blocks; /* on to the mark tables */
+	return sds_block_from(s, block);
+}
+
+/* @all: also blocks that are not due. */
+static uint32_t span_end(const struct sds_store *s, uint32_t first, bool all)
 {
 	uint32_t last = first < blocks_in_use(s) ? blocks_in_use(s) : sds_table_run_end(s, first);
 	uint32_t limit = sds_min(first + span_blocks(s), last), end = first + 1;
@@ -230,13 +239,14 @@ static uint32_t span_end(const struct sds_store *s, uint32_t first)
 	for (uint32_t block = end; block < limit && block - end <= gap; block++) {
 		if (sds_tblock(s, block)->writing || sds_tblock(s, block)->worn)
 			break;
-		if (is_due(s, block))
+		if (all || is_due(s, block))
 			end = block + 1;
 	}
 	return end;
 }
 
-static void table_write(struct sds_store *s)
+/* Writes a span from *@cursor on, and moves the cursor behind it. */
+static void table_write(struct sds_store *s, uint32_t *cursor, bool all)
 {
 	struct sds_ckpt *ck = &s->ck;
 	struct sds_tbuf *t = ck->free;
@@ -244,13 +254,13 @@ static void table_write(struct sds_store *s)
 
 	ck->free = t->next;
 	ck->writing++;
-	t->first = t->block = ck->cursor;
-	t->end = span_end(s, t->first);
+	t->first = t->block = *cursor;
+	*cursor = t->end = span_end(s, t->first, all);
 	t->singly = false;
-	for (; ck->cursor < t->end; ck->cursor++) {
-		struct sds_tblock *b = sds_tblock(s, ck->cursor);
+	for (uint32_t block = t->first; block < t->end; block++) {
+		struct sds_tblock *b = sds_tblock(s, block);
 		uint64_t seq = sds_table_encode(
-			s, ck->cursor, t->buf + (size_t)(ck->cursor - t->first) * ASH_BLOCK_BYTES);
+			s, block, t->buf + (size_t)(block - t->first) * ASH_BLOCK_BYTES);
 
 		assert(!b->writing && (!b->dirty_from || ck->dirty > 0));
 		ck->dirty -= b->dirty_from != 0;
@@ -273,12 +283,7 @@ static bool write_tables(struct sds_store *s)
 	struct sds_ckpt *ck = &s->ck;
 
 	/* One pass is enough: a block that changes behind the cursor does so after the target. */
-	while (ck->dirty && (ck->cursor = sds_block_from(s, ck->cursor)) < sds_table_end(s)) {
-		if (ck->cursor >= blocks_in_use(s) && ck->cursor < s->label.geo.table_blocks) {
-			ck->cursor =
-				(uint32_t)s->label.geo.table_blocks; /* on to the mark tables */
-			continue;
-		}
+	while (ck->dirty && (ck->cursor = used_block_from(s, ck->cursor)) < sds_table_end(s)) {
 		if (!is_due(s, ck->cursor)) {
 			ck->cursor++;
 			continue;
@@ -287,10 +292,36 @@ static bool write_tables(struct sds_store *s)
 		if (!ck->free || sds_tblock(s, ck->cursor)->writing ||
 		    (s->disk->rotational && s->ops && ck->writing))
 			return false;
-		table_write(s);
+		table_write(s, &ck->cursor, false);
 		ck->flushing = false;
 	}
 	return ck->writing == 0;
+}
+
+void sds_store_refresh_tables(struct sds_store *s)
+{
+	s->ck.refreshing = true;
+	s->ck.refreshed = 0;
+}
+
+bool sds_store_is_refreshing(const struct sds_store *s)
+{
+	return s->ck.refreshing;
+}
+
+/* A checkpoint goes first. Its flush also covers the dirty blocks that were written here. */
+void sds_table_refresh_some(struct sds_store *s)
+{
+	struct sds_ckpt *ck = &s->ck;
+
+	while (ck->refreshing && !ck->target && ck->free && !(s->disk->rotational && ck->writing)) {
+		ck->refreshed = used_block_from(s, ck->refreshed);
+		ck->refreshing = ck->refreshed < sds_table_end(s);
+		if (!ck->refreshing || sds_tblock(s, ck->refreshed)->writing)
+			return;
+		table_write(s, &ck->refreshed, true);
+		sds_kick(s);
+	}
 }
 
 /* ------------------------------------------------------------ moving the tail */

@@ -76,5 +76,6 @@ void sds_idle_run(struct sds_store *s)
 	}
 	if (ASH_RULE(AL_IDLE))
 		evict(s, now, batch + ops / BUSY_OPS_PER_EVICTION);
+	sds_table_refresh_some(s);
 	checkpoint(s, now);
 }

@@ -353,7 +353,8 @@ struct sds_ckpt {
 	uint64_t target;    /* tail to reach; 0 = idle */
 	uint64_t carry_seq; /* every hot chunk has a record from the target to here; 0 = not yet */
 	uint64_t flush_ticket;
-	bool flushing, moved;
+	uint32_t refreshed; /* a refresh has rewritten the blocks before it */
+	bool flushing, moved, refreshing;
 	bool keep_block;     /* the target block must be durable before it becomes the tail */
 	uint64_t settled_ns; /* since when a crash may bring cleared marks back; 0 = none */
 };
@@ -376,6 +377,7 @@ bool sds_table_worn(struct sds_store *s, uint32_t block);
 void sds_ckpt_start(struct sds_store *s, uint64_t target);
 /* The same for everything recorded so far. */
 void sds_ckpt_start_all(struct sds_store *s);
+void sds_table_refresh_some(struct sds_store *s);
 void sds_ckpt_run(struct sds_store *s);
 
 /* ------------------------------------------------------------ index, space */

@@ -35,6 +35,33 @@ static void bitrot_is_noticed_and_healed(void **state)
 	rig_done(&r);
 }
 
+/* Without the refresh, the same damage is refused. */
+static void a_refresh_repairs_the_table_of_a_running_store(void **state)
+{
+	for (unsigned refresh = 0; refresh < 2; refresh++) {
+		struct rig r;
+
+		begin(&r, true);
+		assert_int_equal(put(&r, 1, 0, 4, 1), 0);
+		assert_int_equal(rig_close(&r), 0);
+		assert_int_equal(rig_open(&r), 0);
+		simdisk_rot(r.disk, r.store->label.geo.table_offset, 7);
+		if (refresh)
+			sds_store_refresh_tables(r.store);
+		while (sds_store_is_refreshing(r.store)) {
+			r.w.port.turn_ns = r.w.now_ns += 100000000ULL;
+			sds_store_pulse(r.store);
+			while (simworld_step(&r.w))
+				;
+		}
+		assert_int_equal(rig_close(&r), 0);
+		assert_int_equal(rig_open(&r), refresh ? 0 : -EBADMSG);
+		if (refresh)
+			expect(&r, 1, 0, 4, 1);
+		rig_done(&r);
+	}
+}
+
 static void damaged_checksum_page_is_unknown_not_bad(void **state)
 {
 	struct rig r;
@@ -787,6 +814,7 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(bitrot_is_noticed_and_healed),
+		cmocka_unit_test(a_refresh_repairs_the_table_of_a_running_store),
 		cmocka_unit_test(damaged_checksum_page_is_unknown_not_bad),
 		cmocka_unit_test(checksums_from_before_formatting_are_not_believed),
 		cmocka_unit_test(unreadable_block_is_named),

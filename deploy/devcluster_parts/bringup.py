@@ -75,6 +75,8 @@ def command_of(cluster, name):
         argv += cluster.data["sds_options"]
     elif cluster.data.get("reactors"):
         argv += ["--reactors", str(cluster.data["reactors"])]
+    if not cluster.data.get("device_patterns", True):  # as packaged
+        return argv
     return argv + ["--devices", os.path.join(glob.escape(node["dir"]), "*.img")]
 
 

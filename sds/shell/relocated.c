@@ -40,6 +40,12 @@ static void finish(struct ash_aside *aside)
 	free(note);
 }
 
+static bool is_closed(const Pb__Device *dev)
+{
+	return dev->incarnation && (dev->state == PB__DEVICE_STATE__DEVICE_DOWN ||
+				    dev->state == PB__DEVICE_STATE__DEVICE_FAILED);
+}
+
 void sds_find_relocated(const struct sds_opener *opener, const Pb__Map *map, uint64_t self)
 {
 	for (size_t i = 0; i < map->n_devices; i++) {
@@ -52,9 +58,11 @@ void sds_find_relocated(const struct sds_opener *opener, const Pb__Map *map, uin
 		/* A new order for its cache may tell a failed device where the SSD is. */
 		if (dev->cache && dev->cache->order == dev->version)
 			sds_scan_reset_backoff(opener->scan);
-		if (!dev->relocated)
+		if (!dev->relocated && !is_closed(dev))
 			continue;
-		sds_scan_add(opener->scan, dev->path);
+		/* The file of remembered paths may be damaged. */
+		if (!sds_scan_add(opener->scan, dev->path) && !dev->relocated)
+			continue;
 		sds_scan_reset_backoff(opener->scan);
 		note = ash_xcalloc(1, sizeof(*note));
 		note->aside = (struct ash_aside){.work = remember, .done = finish, .drop = finish};

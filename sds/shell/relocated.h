@@ -6,8 +6,8 @@
 #include "sds/shell/open_disk.h"
 
 /*
- * Scans and remembers the paths of the devices that @map gives to SDS @self after `sds reinstall`
- * or `device move`. Context: the reactor's thread.
+ * Scans and remembers the paths of the devices of SDS @self that @map shows as not open, or as
+ * relocated by `sds reinstall` or `device move`. Context: the reactor's thread.
  */
 void sds_find_relocated(const struct sds_opener *opener, const Pb__Map *map, uint64_t self);
 

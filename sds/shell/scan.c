@@ -83,18 +83,19 @@ void sds_scan_free(struct sds_scan *scan)
 	free(scan);
 }
 
-static void add(struct sds_scan *scan, const char *text, bool literal)
+static bool add(struct sds_scan *scan, const char *text, bool literal)
 {
 	for (size_t i = 0; i < scan->patterns; i++)
 		if (scan->pattern[i].literal == literal && !strcmp(scan->pattern[i].text, text))
-			return;
+			return false;
 	scan->pattern = ash_xrealloc(scan->pattern, (scan->patterns + 1) * sizeof(*scan->pattern));
 	scan->pattern[scan->patterns++] = (struct pattern){ash_xstrdup(text), literal};
+	return true;
 }
 
-void sds_scan_add(struct sds_scan *scan, const char *path)
+bool sds_scan_add(struct sds_scan *scan, const char *path)
 {
-	add(scan, path, true);
+	return add(scan, path, true);
 }
 
 void sds_scan_add_pattern(struct sds_scan *scan, const char *pattern)

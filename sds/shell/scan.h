@@ -8,6 +8,7 @@
 #ifndef ASHLAR_SDS_SHELL_SCAN_H
 #define ASHLAR_SDS_SHELL_SCAN_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/io/reactor.h"
@@ -20,8 +21,8 @@ struct sds_scan *sds_scan_new(struct ash_reactor *r,
 			      void *arg);
 /* The reactor runs no more. Paths may still be under way: see common/io/reactor/aside.h. */
 void sds_scan_free(struct sds_scan *scan);
-/* @path is literal, even if it contains wildcard characters. */
-void sds_scan_add(struct sds_scan *scan, const char *path);
+/* @path is literal, even if it contains wildcard characters. Return: it is new. */
+bool sds_scan_add(struct sds_scan *scan, const char *path);
 /* Pattern as of glob(3); plain paths are patterns too. */
 void sds_scan_add_pattern(struct sds_scan *scan, const char *pattern);
 

@@ -22,6 +22,12 @@ class DevCluster(Cluster):
         if "--pgs" in options:  # the test may rely on the count
             self.run("pool", "set", "pool1", "--auto-pgs", "off")
 
+    def drop_device_patterns(self) -> None:
+        """From their next start on, the SDSs run without --devices, as they do when packaged."""
+        plan = self.data() | {"device_patterns": False}
+        with open(os.path.join(self.dir, "cluster.json"), "w", encoding="utf-8") as file:
+            json.dump(plan, file)
+
     def leader(self):
         """Name of the leading MDM; None while there is none."""
         p = self.run("mdm", "list", "--json", "--timeout", "3")

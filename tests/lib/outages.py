@@ -60,6 +60,7 @@ class History:
         self.directory, self.replicas, self.cached = directory, replicas, cached
         self.c = DevCluster(directory / "cluster", "--mdm", 1, "--sds", len(SERVERS), "--replicas", replicas,
                             "--pgs", 16, "--device-size", "256MiB", "--reactors", 1)
+        self.c.drop_device_patterns()
         self.now = Outage(pathlib.Path(self.c.dir), {}, set())
         self.saved: dict[str, Outage] = {}
         self.volumes = list(CHUNKS)

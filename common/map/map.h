@@ -140,7 +140,8 @@ struct ash_map_sds {
 	uint8_t uuid[16], session[16];
 	uint8_t exited[16]; /* a session whose process is known to have exited, or zeros */
 	bool up;
-	uint8_t maintenance; /* Pb__Maintenance; none once it is ending */
+	uint8_t maintenance;   /* Pb__Maintenance; none once it is ending */
+	bool maintenance_ends; /* its replicas are being resynchronized */
 	uint32_t endpoints;
 	struct ash_endpoint endpoint[64];
 	uint32_t addresses; /* of reactor 0, endpoint[0] first; 0 until the SDS has registered */

@@ -143,6 +143,7 @@ static int sds_fill(struct ash_map *map, void *obj, const void *p)
 	take16(o->exited, &pb->exited);
 	o->up = pb->up;
 	o->maintenance = pb->maintenance_ends ? 0 : (uint8_t)pb->maintenance;
+	o->maintenance_ends = pb->maintenance && pb->maintenance_ends;
 	o->endpoints = (uint32_t)pb->n_endpoints;
 	for (size_t i = 0; i < pb->n_endpoints; i++) {
 		memcpy(o->endpoint[i].ip, pb->endpoints[i]->ip.data, 16);

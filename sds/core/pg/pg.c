@@ -493,6 +493,29 @@ static void defer_stamps(struct sds_pg *pg, const struct ash_row *old, bool stay
 		pg->defer_stamps_ns = sds_now(pg->s) + witness_outage_ns(pg);
 }
 
+static bool has_replica_in_maintenance(const struct sds_pg *pg)
+{
+	for (unsigned i = 0; i < pg->row.replicas; i++) {
+		const struct ash_replica *r = &pg->row.replica[i];
+		const struct ash_map_sds *sds =
+			r->left_gen ? ash_map_sds(pg->s->map, r->sds) : NULL;
+
+		if (sds && (sds->maintenance || sds->maintenance_ends))
+			return true;
+	}
+	return false;
+}
+
+/* Maintenance has no time limit, so the need for space ends that wait. */
+bool pg_may_copy_old_data(const struct sds_pg *pg)
+{
+	if (pg_defers_stamps(pg) || witness_is_returning(pg))
+		return false;
+	return !pg_is_last_replica(&pg->row) || !has_replica_in_maintenance(pg) ||
+	       pg->peer_lacks_room ||
+	       (pg->dev && pg->dev->state == DEV_OPEN && space_is_short(pg->dev));
+}
+
 /* Looks at the row and our devices. @old: the row before, for what is new in this one. */
 static void set_role(struct sds_pg *pg, const struct ash_row *old)
 {
@@ -514,6 +537,7 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 		pg_locate(pg);
 	follow_log(pg, old);
 	dev = pg->dev;
+	pg->peer_lacks_room &= pg_is_last_replica(&pg->row);
 	pg->worn &= dev == old_dev && pg->role != ROLE_BUILDING;
 	if (dev && dev == old_built && pg->role != ROLE_BUILDING && pg->failed_device == dev->id)
 		pg->failed_device = 0; /* looked at */

@@ -123,6 +123,7 @@ struct sds_pg {
 	uint64_t hand_ns;	   /* when that phase began */
 	bool startup_due;	   /* it took the chunks of a PG in startup while PG_HANDED */
 	bool lost;		   /* was primary until this row */
+	bool peer_lacks_room;	   /* a resync has found so, and may need a merge to go on */
 	bool stamp_due;		   /* alone in sync since this row */
 	bool label_due;		   /* the device's label has to name this row */
 	uint64_t defer_stamps_ns;  /* until then; 0 = not deferred */
@@ -222,13 +223,10 @@ static inline bool pg_defers_stamps(const struct sds_pg *pg)
 	return pg->defer_stamps_ns != 0;
 }
 /*
- * Not while the other replicas are about to go down with this one, or to return. They have that
- * data elsewhere, so none of them could repair the copy.
+ * Not while the other replicas are about to go down with this one, are restarting or are in
+ * maintenance. They have that data elsewhere, so none of them could repair the copy.
  */
-static inline bool pg_may_copy_old_data(const struct sds_pg *pg)
-{
-	return !pg_defers_stamps(pg) && !witness_is_returning(pg);
-}
+bool pg_may_copy_old_data(const struct sds_pg *pg);
 /* The replica count of the PG's pool. */
 unsigned pg_replicas(const struct sds_pg *pg);
 /* The pace for building a replica: a rebuild if the PG is degraded, otherwise a rebalance. */

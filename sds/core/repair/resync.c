@@ -466,6 +466,7 @@ void sync_no_room(struct sds_pg *pg, uint64_t device)
 		return;
 	mdm_want(pg, PB__PG_ACTION__PG_NO_ROOM, device, y->incarnation, "no space for the replica");
 	pg->want.chunks = y->chunks;
+	pg->peer_lacks_room = true;
 	if (!pg->proposed)
 		sync_fail(y, "no space for the replica", 1000);
 }

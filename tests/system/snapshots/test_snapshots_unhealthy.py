@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: MIT
 """Snapshots and backups during an outage, a rebalance and a lack of space."""
 import random
+import time
 
 import nbd
 import pytest
 
+from lib.rot import places
 from lib.snapshots import KIB, MIB, assert_contents, attached, wait_merged, wait_space
 from lib.wait import wait_until
 
@@ -179,3 +181,21 @@ def test_policy_repeats_a_missed_slot(make_cluster):
     (snapshot,) = c.ashlar("snapshot", "list")["snapshots"]
     assert snapshot["created_unix_s"] % 40 >= 8, "that was the next slot"
     assert "SNAPSHOT_POLICY_FAILING" not in [reason["code"] for reason in c.status()["reason_details"]]
+
+
+def test_a_merge_copies_no_data_while_the_other_replica_is_in_maintenance(make_cluster):
+    """That replica has the data in another layer, and could not repair the copy."""
+    c = make_cluster("--mdm", 1, "--sds", 2, "--pgs", 16, "--device-size", "256MiB")
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", 1)  # also the pause after a failure
+    prepare(c)
+    disk, block = c.ashlar("device", "show", "sds1-d1")["path"], b"only in the newer layer"
+    with attached(c, "v") as volume:
+        volume.pwrite(block.ljust(MIB, b"b"), 0)
+    c.ashlar("sds", "enter-maintenance", "sds2", "--wait")
+    before = places(disk, block)
+    c.ashlar("snapshot", "delete", "before", "--purge")
+    time.sleep(3)
+    assert places(disk, block) == before and len(before) == 1
+    c.ashlar("sds", "exit-maintenance", "sds2", "--wait")
+    wait_merged(c)
+    assert_contents(c, {"v": block.ljust(MIB, b"b") + b"a" * (SIZE_MIB - 1) * MIB})

@@ -1,25 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "common/base/crc.h"
 
-#include <isa-l/crc.h>
-
 #define BLOCK 4096u
-
-uint32_t ash_crc32c(const void *data, size_t bytes)
-{
-	/* ISA-L takes an int length and a non-const pointer, and does no final xor. */
-	const uint8_t *p = data;
-	uint32_t crc = 0xffffffffu;
-
-	while (bytes > 0) {
-		size_t step = bytes < (1u << 30) ? bytes : (1u << 30);
-
-		crc = crc32_iscsi((unsigned char *)(uintptr_t)p, (int)step, crc);
-		p += step;
-		bytes -= step;
-	}
-	return crc ^ 0xffffffffu;
-}
 
 uint32_t ash_crc32c_zero_block(void)
 {

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: MIT
 /*
- * CRC32C of a 4 KiB block. Without AVX-512, ISA-L reads a block as three short streams, which
+ * CRC32C in 4 KiB blocks. Without AVX-512, ISA-L reads a block as three short streams, which
  * defeats the hardware prefetcher on data that a disk or another core has written. This version
  * prefetches the next block, and runs the CRC and carry-less multiply units in parallel.
  */
+#include <isa-l/crc.h>
 #include <string.h>
 
 #include "common/base/crc.h"
@@ -50,10 +51,10 @@ VECTOR static inline uint64_t scalar_step(uint64_t crc, const uint8_t *data)
 }
 
 /* The first half goes through four scalar lanes, the second through four vector lanes. */
-VECTOR static uint32_t crc_avx2(const uint8_t *block, const uint8_t *ahead)
+VECTOR static uint32_t crc_avx2(uint32_t state, const uint8_t *block, const uint8_t *ahead)
 {
 	const __m256i_u *second_half = (const void *)(block + BLOCK_BYTES / 2);
-	uint64_t scalar[LANES] = {UINT32_MAX}, shifted = 0, crc = 0;
+	uint64_t scalar[LANES] = {state}, shifted = 0, crc = 0;
 	__m256i vector[LANES] = {0}, sum = {0};
 
 	for (size_t at = 0; at < LANE_BYTES; at += STEP_BYTES) {
@@ -73,16 +74,41 @@ VECTOR static uint32_t crc_avx2(const uint8_t *block, const uint8_t *ahead)
 	UNROLL
 	for (size_t i = 0; i < 3; i++)
 		crc = _mm_crc32_u64(crc, (uint64_t)sum[i]);
-	return ~(uint32_t)_mm_crc32_u64(crc, (uint64_t)sum[3] ^ shifted);
+	return (uint32_t)_mm_crc32_u64(crc, (uint64_t)sum[3] ^ shifted);
+}
+
+static bool beats_isal(void)
+{
+	return __builtin_cpu_supports("avx2") && __builtin_cpu_supports("vpclmulqdq") &&
+	       !__builtin_cpu_supports("avx512f");
 }
 #endif
+
+uint32_t ash_crc32c(const void *data, size_t bytes)
+{
+	const uint8_t *p = data;
+	uint32_t crc = UINT32_MAX;
+
+#ifdef __x86_64__
+	for (; bytes >= BLOCK_BYTES && beats_isal(); p += BLOCK_BYTES, bytes -= BLOCK_BYTES)
+		crc = crc_avx2(crc, p, bytes >= 2 * BLOCK_BYTES ? p + BLOCK_BYTES : p);
+#endif
+	/* ISA-L takes an int length and a non-const pointer, and does no final xor. */
+	while (bytes > 0) {
+		size_t step = bytes < (1u << 30) ? bytes : (1u << 30);
+
+		crc = crc32_iscsi((unsigned char *)(uintptr_t)p, (int)step, crc);
+		p += step;
+		bytes -= step;
+	}
+	return ~crc;
+}
 
 uint32_t ash_crc32c_block(const uint8_t *block, bool more)
 {
 #ifdef __x86_64__
-	if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("vpclmulqdq") &&
-	    !__builtin_cpu_supports("avx512f"))
-		return crc_avx2(block, more ? block + BLOCK_BYTES : block);
+	if (beats_isal())
+		return ~crc_avx2(UINT32_MAX, block, more ? block + BLOCK_BYTES : block);
 #endif
 	return ash_crc32c(block, BLOCK_BYTES);
 }

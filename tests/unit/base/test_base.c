@@ -81,19 +81,33 @@ static void crc_vectors(void **state)
 	assert_int_equal(ash_crc32c_check(data, 4096 - 512, 9000, crc), 2);
 }
 
+static uint32_t bitwise_crc(const uint8_t *data, size_t bytes)
+{
+	uint32_t crc = UINT32_MAX;
+
+	for (size_t bit = 0; bit < 8 * bytes; bit++)
+		crc = crc >> 1 ^ ((crc ^ data[bit / 8] >> bit % 8) & 1 ? 0x82f63b78 : 0);
+	return ~crc;
+}
+
 /* The CRC is affine, so agreement on every single-bit change covers all blocks. */
-static void block_crc_matches_the_general_one(void **state)
+static void crcs_match_the_definition(void **state)
 {
 	static uint8_t data[3 * 4096];
 
 	for (uint32_t i = 0; i < sizeof(data); i++)
 		data[i] = (uint8_t)ash_crc32c(&i, sizeof(i));
-	for (unsigned shift = 0; shift < 64; shift++)
+	for (unsigned shift = 0; shift < 64; shift++) {
 		assert_int_equal(ash_crc32c_block(data + shift, true),
-				 ash_crc32c(data + shift, 4096));
+				 bitwise_crc(data + shift, 4096));
+		for (size_t bytes = 4095; bytes + shift <= sizeof(data);
+		     bytes += bytes % 4096 == 1 ? 4094 : 1)
+			assert_int_equal(ash_crc32c(data + shift, bytes),
+					 bitwise_crc(data + shift, bytes));
+	}
 	for (unsigned bit = 0; bit < 8 * 4096; bit++) {
 		data[bit / 8] ^= (uint8_t)(1u << bit % 8);
-		assert_int_equal(ash_crc32c_block(data, false), ash_crc32c(data, 4096));
+		assert_int_equal(ash_crc32c_block(data, false), bitwise_crc(data, 4096));
 	}
 }
 
@@ -342,7 +356,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(sizes),
 		cmocka_unit_test(crc_vectors),
-		cmocka_unit_test(block_crc_matches_the_general_one),
+		cmocka_unit_test(crcs_match_the_definition),
 		cmocka_unit_test(names),
 		cmocka_unit_test(uuids),
 		cmocka_unit_test(htab_model),

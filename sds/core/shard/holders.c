@@ -281,19 +281,20 @@ unsigned shard_misplaced(const struct sds *s, const struct ash_sealing *sealing,
 			 const struct sds_stub *stub)
 {
 	struct ash_shard_layout layout = layout_for(sealing, stub->m);
-	unsigned misplaced = 0;
+	const struct ash_map_device *device[SDS_STUB_SHARDS];
+	unsigned in_state[ASH_SHARDS_GONE + 1] = {0}, misplaced = 0;
 
+	each_position(i, shard_all(stub)) {
+		device[i] = ash_map_device_by_number(s->map, stub->device[i]);
+		in_state[ash_map_shard_state(s->map, device[i])] |= 1u << i;
+	}
 	/* Of two that conflict, the healthy one stays. */
 	for (unsigned state = ASH_SHARDS_OK; state < ASH_SHARDS_GONE; state++)
-		each_position(i, shard_all(stub)) {
-			const struct ash_map_device *d =
-				ash_map_device_by_number(s->map, stub->device[i]);
-			struct ash_shard_place place;
+		each_position(i, in_state[state]) {
+			struct ash_shard_place place = place_of(s, device[i]);
 
-			if (ash_map_shard_state(s->map, d) != state)
-				continue;
-			place = place_of(s, d);
-			if (d->pool == sealing->shard_pool && ash_layout_admits(&layout, &place))
+			if (device[i]->pool == sealing->shard_pool &&
+			    ash_layout_admits(&layout, &place))
 				ash_layout_add(&layout, &place);
 			else
 				misplaced |= 1u << i;

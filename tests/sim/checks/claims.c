@@ -164,7 +164,7 @@ static bool is_below_settings(struct sim_cluster *c, const struct exposure *e)
 	return false;
 }
 
-void claims_check(struct sim_cluster *c)
+void claims_check(struct sim_cluster *c, struct exposure_survey *survey)
 {
 	struct member *leader = leader_of(c);
 	Pb__QueryReply *status;
@@ -172,7 +172,7 @@ void claims_check(struct sim_cluster *c)
 
 	if (!leader)
 		return;
-	e = exposure_of(c);
+	e = exposure_update(survey, c);
 	if (!is_below_settings(c, &e))
 		return;
 	status = status_of(leader);

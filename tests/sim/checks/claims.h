@@ -3,7 +3,7 @@
 #ifndef ASHLAR_TESTS_SIM_CLAIMS_H
 #define ASHLAR_TESTS_SIM_CLAIMS_H
 
-#include "tests/sim/cluster/cluster.h"
+#include "tests/sim/checks/exposure.h"
 
 /* The leader's status of this instant, for ash_pb_free(); NULL while there is no leader. */
 Pb__QueryReply *claims_status(struct sim_cluster *c);
@@ -12,6 +12,6 @@ Pb__QueryReply *claims_status(struct sim_cluster *c);
  * Fails the run if `wait healthy`, a pool's `survives` or `rebuild what-if` promises too much.
  * Claims about sealed chunks count whenever the status calls its reports current. No time passes.
  */
-void claims_check(struct sim_cluster *c);
+void claims_check(struct sim_cluster *c, struct exposure_survey *survey);
 
 #endif

@@ -2,13 +2,18 @@
 #include "tests/sim/checks/exposure.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
+#include "common/base/bitmap.h"
+#include "common/base/clean.h"
 #include "common/base/htab.h"
-#include "tests/sim/checks/shards.h"
+#include "common/shared/chunk_pg.h"
+#include "sds/core/store/store_int.h"
 #include "tests/sim/cluster/layout.h"
 
 #define TOLERANCE_MAX 2U
+#define SEAL_BUCKETS 16384U
 
 static const struct tolerance unexposed = {{TOLERANCE_MAX, TOLERANCE_MAX, TOLERANCE_MAX}};
 
@@ -139,14 +144,42 @@ struct holder {
 	struct piece piece;
 };
 
-struct survey {
-	struct holder holder[SIM_SDS_MAX * SIM_DISKS_MAX];
-	unsigned holders;
-	struct ash_htab seen; /* see is_new() */
+/* An entry of a store's table as the last survey saw it. */
+struct seen_shard {
+	uint64_t layer, seal, place;
 };
 
-static void find_holders(struct survey *v, struct sim_cluster *c)
+struct seen_stub {
+	struct sds_entry entry;
+	uint64_t survey; /* the last that saw it */
+	uint64_t pieces; /* see pieces_of_stub() */
+};
+
+struct seen_disk {
+	uint64_t device;
+	bool open;
+	struct seen_shard *shard;
+	struct seen_stub *stub;
+	size_t shards, stubs;
+};
+
+/*
+ * A stub's pieces follow from its entry, the map, which stores are open, and the shards of its
+ * seal. Each survey compares all of these with the last one's, so it trusts no counter of the
+ * stores.
+ */
+struct exposure_survey {
+	struct holder holder[SIM_SDS_MAX * SIM_DISKS_MAX];
+	unsigned holders;
+	struct seen_disk disk[SIM_SDS_MAX][SIM_DISKS_MAX];
+	uint64_t number, map_version;
+	uint64_t changed_seals[ASH_BITMAP_WORDS(SEAL_BUCKETS)];
+	struct ash_htab added; /* sets of pieces: thousands of chunks share a few */
+};
+
+static void find_holders(struct exposure_survey *v, struct sim_cluster *c)
 {
+	v->holders = 0;
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		for (unsigned d = 0; d < c->shape.disks; d++) {
 			const struct ash_map_device *dev =
@@ -159,56 +192,140 @@ static void find_holders(struct survey *v, struct sim_cluster *c)
 		}
 }
 
-static void add_shard(struct pieces *p, const struct survey *v, uint16_t number,
-		      const struct sds_shard_key *key)
+static unsigned bucket_of(uint64_t seal)
 {
-	for (const struct holder *h = v->holder; h < v->holder + v->holders; h++)
-		if (h->number == number &&
-		    (!h->store || sds_store_shard_lookup(h->store, key, NULL)))
-			p->at[p->count++] = h->piece;
+	return ash_mix64(seal) % SEAL_BUCKETS;
 }
 
-/* Thousands of chunks share a few sets of holders. Return: whether @p was not in @seen yet. */
-static bool is_new(struct ash_htab *seen, unsigned pool, const struct pieces *p)
+static void *extend(void *array, size_t *count, size_t wanted, size_t each)
 {
-	uint64_t key = ((uint64_t)p->needed * SIM_POOLS_MAX + pool + 1) << 56;
-
-	_Static_assert(SIM_SDS_MAX * SIM_DISKS_MAX * 4 <= 56, "four bits count a disk's pieces");
-	for (unsigned i = 0; i < p->count; i++)
-		key += 1ull << 4 * (p->at[i].sds * SIM_DISKS_MAX + p->at[i].disk);
-	if (ash_htab_get(seen, key))
-		return false;
-	if (ash_htab_put(seen, key, seen))
-		abort();
-	return true;
+	if (wanted <= *count)
+		return array;
+	array = ash_xrealloc(array, wanted * each);
+	memset((char *)array + *count * each, 0, (wanted - *count) * each);
+	*count = wanted;
+	return array;
 }
 
-static void add_stub(struct exposure *e, struct sim_cluster *c, uint64_t device,
-		     const struct sealed *at, struct survey *v)
+static void find_changed_shards(struct exposure_survey *v, struct seen_disk *seen,
+				const struct sds_store *store)
 {
-	struct pieces p = {.needed = at->stub.k};
+	size_t count = store ? store->shard_tables.high : 0;
+
+	seen->shard = extend(seen->shard, &seen->shards, count, sizeof(*seen->shard));
+	for (size_t i = 0; i < seen->shards; i++) {
+		const struct sds_shard *e =
+			i < count ? &store->shards.entry[i] : &(struct sds_shard){0};
+		struct seen_shard now = {e->layer, e->seal, (uint64_t)e->chunk << 8 | e->position};
+		struct seen_shard *old = &seen->shard[i];
+
+		if (now.seal == old->seal && now.layer == old->layer && now.place == old->place)
+			continue;
+		ash_bit_set(v->changed_seals, bucket_of(old->seal));
+		ash_bit_set(v->changed_seals, bucket_of(now.seal));
+		*old = now;
+	}
+}
+
+/* Skipping a number invalidates what the last survey has found. */
+static void find_changes(struct exposure_survey *v, struct sim_cluster *c)
+{
+	bool all = v->map_version != ash_map_version(c->map);
+
+	memset(v->changed_seals, 0, sizeof(v->changed_seals));
+	for (unsigned i = 0; i < c->shape.sdss; i++)
+		for (unsigned d = 0; d < c->shape.disks; d++) {
+			const struct sds_store *store = sim_store(&c->sds[i], c->sds[i].device[d]);
+			struct seen_disk *seen = &v->disk[i][d];
+
+			all |= seen->device != c->sds[i].device[d] || seen->open != (store != NULL);
+			seen->device = c->sds[i].device[d];
+			seen->open = store;
+			find_changed_shards(v, seen, store);
+		}
+	v->map_version = ash_map_version(c->map);
+	v->number += all ? 2 : 1;
+}
+
+/* Return: k and the pool in the top byte, and four bits that count each disk's shards; 0 unless
+ * @device is the chunk's primary. */
+static uint64_t pieces_of_stub(const struct exposure_survey *v, struct sim_cluster *c,
+			       uint64_t device, const struct sds_entry *e)
+{
+	struct sds_shard_key key = {sds_twin_layer(e->node), e->chunk, 0, 0};
 	const struct ash_row *row;
 	struct ash_map_pool *table;
+	struct sds_stub stub;
+	uint64_t pieces;
 	uint32_t pg;
 
-	if (ash_map_locate(c->map, at->layer, at->chunk, &table, &pg))
-		return;
+	_Static_assert(SIM_SDS_MAX * SIM_DISKS_MAX * 4 <= 56, "four bits count a disk's pieces");
+	if (ash_map_locate(c->map, key.layer, key.chunk, &table, &pg))
+		return 0;
 	row = &table->rows[pg];
 	if (row->primary == ASH_NO_PRIMARY || row->replica[row->primary].device != device)
-		return;
-	for (uint8_t i = 0; i < at->stub.k + at->stub.m; i++)
-		add_shard(&p, v, at->stub.device[i],
-			  &(struct sds_shard_key){at->layer, at->chunk, at->stub.seal, i});
-	if (is_new(&v->seen, pool_index(c, table), &p))
-		add_pieces(&p, &c->shape, &e->shards[pool_index(c, table)], &e->to_shards);
+		return 0;
+	sds_stub_from_entry(e, &stub);
+	pieces = ((uint64_t)stub.k * SIM_POOLS_MAX + pool_index(c, table)) << 56;
+	for (key.seal = stub.seal; key.position < stub.k + stub.m; key.position++)
+		for (const struct holder *h = v->holder; h < v->holder + v->holders; h++)
+			if (h->number == stub.device[key.position] &&
+			    (!h->store || sds_store_shard_lookup(h->store, &key, NULL)))
+				pieces += 1ull
+					  << 4 * (h->piece.sds * SIM_DISKS_MAX + h->piece.disk);
+	return pieces;
 }
 
-struct exposure exposure_of(struct sim_cluster *c)
+static void add_shards(struct exposure *e, const struct sim_shape *shape, uint64_t pieces)
 {
-	struct survey v = {0};
+	struct pieces p = {.needed = (unsigned)(pieces >> 56) / SIM_POOLS_MAX};
+
+	for (unsigned i = 0; i < SIM_SDS_MAX * SIM_DISKS_MAX; i++)
+		for (unsigned n = pieces >> 4 * i & 15; n; n--)
+			p.at[p.count++] = (struct piece){i / SIM_DISKS_MAX, i % SIM_DISKS_MAX};
+	add_pieces(&p, shape, &e->shards[(pieces >> 56) % SIM_POOLS_MAX], &e->to_shards);
+}
+
+/* Compares the chunk, the seal, the code and the holders. */
+static bool is_same_stub(const struct sds_entry *a, const struct sds_entry *b)
+{
+	return a->node == b->node && a->chunk == b->chunk && a->birth == b->birth &&
+	       a->intact == b->intact && a->distrust == b->distrust && a->hi[2] == b->hi[2] &&
+	       a->hi[3] == b->hi[3];
+}
+
+static void add_stubs(struct exposure *e, struct exposure_survey *v, struct sim_cluster *c,
+		      struct seen_disk *seen, const struct sds_store *store)
+{
+	size_t count = store ? store->marks.high : 0;
+
+	seen->stub = extend(seen->stub, &seen->stubs, count, sizeof(*seen->stub));
+	for (size_t i = 0; i < count; i++) {
+		const struct sds_entry *entry = &store->ext[store->marks.base + i].e;
+		struct seen_stub *old = &seen->stub[i];
+
+		if (!(entry->flags & SDS_EXT_USED) || !sds_is_twin(entry->node))
+			continue;
+		if (old->survey + 1 != v->number || !is_same_stub(&old->entry, entry) ||
+		    ash_bit_get(v->changed_seals, bucket_of(entry->birth))) {
+			old->entry = *entry;
+			old->pieces = pieces_of_stub(v, c, seen->device, entry);
+		}
+		old->survey = v->number;
+		if (!old->pieces || ash_htab_get(&v->added, old->pieces))
+			continue;
+		if (ash_htab_put(&v->added, old->pieces, v))
+			abort();
+		add_shards(e, &c->shape, old->pieces);
+	}
+}
+
+struct exposure exposure_update(struct exposure_survey *v, struct sim_cluster *c)
+{
 	struct exposure e = {0};
 
-	find_holders(&v, c);
+	find_holders(v, c);
+	find_changes(v, c);
 	for (unsigned i = 0; i < SIM_POOLS_MAX; i++)
 		e.replicas[i] = e.shards[i] = unexposed;
 	SIM_EACH_GROUP(c, g) {
@@ -220,13 +337,33 @@ struct exposure exposure_of(struct sim_cluster *c)
 				   &e.to_replicas);
 	}
 	for (unsigned i = 0; i < c->shape.sdss; i++)
-		for (unsigned d = 0; d < c->shape.disks; d++) {
-			const struct sds_store *store = sim_store(&c->sds[i], c->sds[i].device[d]);
-			struct sealed at;
+		for (unsigned d = 0; d < c->shape.disks; d++)
+			add_stubs(&e, v, c, &v->disk[i][d],
+				  sim_store(&c->sds[i], c->sds[i].device[d]));
+	ash_htab_done(&v->added);
+	return e;
+}
 
-			for (uint64_t cursor = 0; shards_next_stub(store, &cursor, &at);)
-				add_stub(&e, c, c->sds[i].device[d], &at, &v);
+struct exposure_survey *exposure_survey_new(void)
+{
+	return ash_xcalloc(1, sizeof(struct exposure_survey));
+}
+
+void exposure_survey_free(struct exposure_survey *v)
+{
+	for (unsigned i = 0; i < SIM_SDS_MAX; i++)
+		for (unsigned d = 0; d < SIM_DISKS_MAX; d++) {
+			free(v->disk[i][d].shard);
+			free(v->disk[i][d].stub);
 		}
-	ash_htab_done(&v.seen);
+	free(v);
+}
+
+struct exposure exposure_of(struct sim_cluster *c)
+{
+	struct exposure_survey *v = exposure_survey_new();
+	struct exposure e = exposure_update(v, c);
+
+	exposure_survey_free(v);
 	return e;
 }

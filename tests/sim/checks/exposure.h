@@ -56,4 +56,10 @@ struct exposure {
 
 struct exposure exposure_of(struct sim_cluster *c);
 
+/* The same for frequent callers: a survey looks up only the chunks that changed since its last use.
+ */
+struct exposure_survey *exposure_survey_new(void);
+struct exposure exposure_update(struct exposure_survey *v, struct sim_cluster *c);
+void exposure_survey_free(struct exposure_survey *v);
+
 #endif

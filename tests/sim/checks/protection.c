@@ -50,6 +50,7 @@ struct protection {
 	struct ash_htab settings; /* by vtree */
 	struct ash_htab holders;  /* by device number: struct piece; kept after a removal */
 	struct disk_watch disk[SIM_SDS_MAX][SIM_DISKS_MAX];
+	struct exposure_survey *survey;
 	uint64_t map_version, changed_ns, claims_ns;
 };
 
@@ -397,7 +398,7 @@ static void after_turn(void *arg, const struct sim_reactor *reactor)
 	    x->claims_ns + (now < x->changed_ns + REPORTED_NS ? CLAIMS_SOON_NS : CLAIMS_LATER_NS))
 		return;
 	x->claims_ns = now;
-	claims_check(c);
+	claims_check(c, x->survey);
 }
 
 struct protection *protection_new(struct sim_cluster *c)
@@ -405,6 +406,7 @@ struct protection *protection_new(struct sim_cluster *c)
 	struct protection *x = ash_xcalloc(1, sizeof(*x));
 
 	x->c = c;
+	x->survey = exposure_survey_new();
 	c->row_watch[3] = (struct sim_row_watch){.changed = on_row, .arg = x};
 	c->turn_watch[2] = (struct sim_turn_watch){after_turn, x};
 	return x;
@@ -433,6 +435,7 @@ void protection_free(struct protection *x)
 	for (unsigned i = 0; i < SIM_SDS_MAX; i++)
 		for (unsigned d = 0; d < SIM_DISKS_MAX; d++)
 			free(x->disk[i][d].checked);
+	exposure_survey_free(x->survey);
 	ash_htab_done(&x->seals);
 	free_values(&x->settings);
 	free_values(&x->holders);

@@ -100,17 +100,11 @@ static void do_write(struct sim_disk *disk, struct io *io)
 	}
 }
 
-/* A discarded range holds anything: here zeros, at once and durably. */
 static void do_punch(struct sim_disk *disk, const struct io *io)
 {
-	static const uint8_t zeros[PAGE];
-	uint8_t page[PAGE];
-
 	disk->m.seq++;
 	for (uint64_t i = io->offset / PAGE; i < (io->offset + io->bytes) / PAGE; i++)
-		if (medium_read(&disk->m, i, 1, page) && memcmp(page, zeros, PAGE) != 0 &&
-		    !medium_is_worn(&disk->m, i, 1))
-			medium_write(&disk->m, i, zeros, true);
+		medium_discard(&disk->m, i);
 }
 
 /* The disk says no, and nobody knows how far it came. Return: it does. */

@@ -32,7 +32,7 @@ struct medium_record {
 	uint8_t *data;
 };
 
-/* Pages of one repeated byte, which fill whole disks in a capacity run, take no memory. */
+/* Pages of one repeated byte take no memory. */
 static _Alignas(SIM_PAGE) uint8_t uniform[256][SIM_PAGE];
 
 /* ------------------------------------------------------------ medium */
@@ -107,14 +107,13 @@ static void load(const uint8_t *from, uint8_t *to)
 		memset(to, 0, SIM_PAGE);
 }
 
-/* Return: the shared page with these contents, or else @data. */
-static const uint8_t *shared_if_uniform(const uint8_t *data)
+bool sim_page_is_uniform(const uint8_t page[SIM_PAGE])
 {
-	if (data[0] != data[SIM_PAGE - 1])
-		return data;
-	if (uniform[data[0]][0] != data[0])
-		memset(uniform[data[0]], data[0], SIM_PAGE);
-	return memcmp(data, uniform[data[0]], SIM_PAGE) ? data : uniform[data[0]];
+	if (page[0] != page[SIM_PAGE - 1])
+		return false;
+	if (uniform[page[0]][0] != page[0])
+		memset(uniform[page[0]], page[0], SIM_PAGE);
+	return !memcmp(page, uniform[page[0]], SIM_PAGE);
 }
 
 static void store_page(struct sim_medium *m, uint8_t **at, const uint8_t *from)
@@ -182,7 +181,8 @@ void medium_write(struct sim_medium *m, uint64_t index, const uint8_t *data, boo
 	struct medium_record *r;
 
 	pg->bad = false;
-	data = shared_if_uniform(data);
+	if (!is_shared(data) && sim_page_is_uniform(data))
+		data = uniform[data[0]];
 	if (m->write_back && !(fua && !pg->records)) {
 		if (!pg->records++) {
 			pg->dur = pg->cur ?: uniform[0];
@@ -201,6 +201,14 @@ void medium_write(struct sim_medium *m, uint64_t index, const uint8_t *data, boo
 	store_page(m, &pg->cur, data);
 	while (m->volatile_count > VOLATILE_MAX)
 		destage_oldest(m);
+}
+
+void medium_discard(struct sim_medium *m, uint64_t index)
+{
+	const struct page *pg = page_at(m, index, false);
+
+	if (pg && pg->cur && !pg->bad && !pg->worn && (pg->cur[0] || !sim_page_is_uniform(pg->cur)))
+		medium_write(m, index, uniform[0], true);
 }
 
 void medium_flush(struct sim_medium *m, uint64_t seq)
@@ -370,15 +378,21 @@ bool medium_is_worn(const struct sim_medium *m, uint64_t index, uint64_t pages)
 	return worn;
 }
 
-/* How many of the pages from there on were never written. */
-static uint64_t unwritten(const struct sim_medium *m, uint64_t index, uint64_t most)
+static const uint8_t *contents(const struct page *pg)
+{
+	return pg && pg->cur ? pg->cur : uniform[0];
+}
+
+/* How many of the pages from there on are readable and consist of the shared @page. */
+static uint64_t run_of(const struct sim_medium *m, const uint8_t *page, uint64_t index,
+		       uint64_t most)
 {
 	uint64_t n = 0;
 
 	while (n < most) {
 		const struct page *pg = page_at(m, index + n, false);
 
-		if (pg && (pg->cur || pg->bad))
+		if ((pg && pg->bad) || contents(pg) != page)
 			break;
 		n += pg ? 1 : PAGES_PER_GROUP - (index + n) % PAGES_PER_GROUP;
 	}
@@ -403,11 +417,11 @@ bool medium_read(const struct sim_medium *m, uint64_t index, uint64_t pages, uin
 		if (pg && pg->bad) {
 			memset(to, 0xbb, SIM_PAGE);
 			fine = false;
-		} else if (pg && pg->cur) {
-			memcpy(to, pg->cur, SIM_PAGE);
+		} else if (is_shared(contents(pg))) {
+			n = run_of(m, contents(pg), index, pages);
+			memset(to, *contents(pg), n * SIM_PAGE);
 		} else {
-			n = unwritten(m, index, pages);
-			memset(to, 0, n * SIM_PAGE);
+			memcpy(to, pg->cur, SIM_PAGE);
 		}
 		index += n;
 		pages -= n;

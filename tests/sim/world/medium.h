@@ -7,6 +7,9 @@
 
 #define SIM_PAGE 4096u
 
+/* Whether it is one repeated byte. Such pages fill whole disks in a capacity run. */
+bool sim_page_is_uniform(const uint8_t page[SIM_PAGE]);
+
 struct medium_group;
 struct medium_record;
 struct medium_page;
@@ -33,6 +36,8 @@ void medium_done(struct sim_medium *m);
 void medium_write(struct sim_medium *m, uint64_t index, const uint8_t *data, bool fua);
 /* Zeros where nothing was written. False: one of the pages cannot be read. */
 bool medium_read(const struct sim_medium *m, uint64_t index, uint64_t pages, uint8_t *to);
+/* A discarded page holds anything: here zeros, at once and durably, unless it is bad or worn. */
+void medium_discard(struct sim_medium *m, uint64_t index);
 bool medium_was_written(const struct sim_medium *m, uint64_t index);
 /* All writes up to number @seq are durable. */
 void medium_flush(struct sim_medium *m, uint64_t seq);

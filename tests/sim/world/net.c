@@ -5,7 +5,9 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "tests/sim/world/medium.h"
 #include "tests/sim/world/net_int.h"
 
 #define MSGS_PER_SLAB 64
@@ -61,18 +63,59 @@ struct packet *sim_packet_new(uint32_t payload)
 
 	if (!k)
 		abort();
-	memset(k, 0, sizeof(*k));
+	memset(k, 0, offsetof(struct packet, repeated));
 	return k;
 }
 
-void sim_copy_data(const struct sim_fabric *f, const struct packet *k, uint8_t *to,
-		   const uint8_t *from)
+static void copy_samples(const struct packet *k, uint8_t *to, const uint8_t *from)
 {
-	if (!f->sampled || !k->crcs)
-		memcpy(to, from, k->data_bytes);
-	else
-		for (uint32_t at = 0; at < k->data_bytes; at += ASH_BLOCK_BYTES)
-			to[at] = from[at];
+	for (uint32_t at = 0; at < k->data_bytes; at += ASH_BLOCK_BYTES)
+		to[at] = from[at];
+}
+
+static uint32_t whole_blocks(const struct packet *k)
+{
+	return k->crcs ? MIN(k->data_bytes, ASH_CHUNK_BYTES) / SIM_PAGE : 0;
+}
+
+void sim_packet_fill(const struct sim_fabric *f, struct packet *k, const uint8_t *data)
+{
+	uint8_t *to = k->payload + k->crcs * 4;
+	size_t at = 0;
+
+	if (f->sampled && k->crcs) {
+		copy_samples(k, to, data);
+		return;
+	}
+	for (uint32_t i = 0; i < whole_blocks(k); i++, at += SIM_PAGE) {
+		if (sim_page_is_uniform(data + at)) {
+			ash_bit_set(k->uniform, i);
+			k->repeated[i] = data[at];
+		} else {
+			to = mempcpy(to, data + at, SIM_PAGE);
+		}
+	}
+	memcpy(to, data + at, k->data_bytes - at);
+}
+
+static void packet_drain(const struct sim_fabric *f, const struct packet *k, uint8_t *data)
+{
+	const uint8_t *from = k->payload + k->crcs * 4;
+	size_t at = 0;
+
+	if (f->sampled && k->crcs) {
+		copy_samples(k, data, from);
+		return;
+	}
+	for (uint32_t i = 0; i < whole_blocks(k); i++, at += SIM_PAGE) {
+		if (ash_bit_get(k->uniform, i)) {
+			memset(data + at, k->repeated[i], SIM_PAGE);
+		} else {
+			memcpy(data + at, from, SIM_PAGE);
+			from += SIM_PAGE;
+		}
+	}
+	memcpy(data + at, from, k->data_bytes - at);
 }
 
 void sim_drop_packets(struct sim_conn *c)
@@ -257,7 +300,7 @@ static void place(struct sim_conn *c, struct ash_msg *m, const struct packet *k,
 	m->crc = k->crcs ? crc : NULL;
 	if (k->crcs)
 		memcpy(crc, k->payload, k->crcs * 4);
-	sim_copy_data(c->f, k, data, k->payload + k->crcs * 4);
+	packet_drain(c->f, k, data);
 }
 
 /* Puts the payload where the core wants it. False: no buffer now. */

@@ -3,6 +3,7 @@
 #ifndef ASHLAR_TESTS_SIM_NET_INT_H
 #define ASHLAR_TESTS_SIM_NET_INT_H
 
+#include "common/base/bitmap.h"
 #include "common/base/list.h"
 #include "tests/sim/world/net.h"
 
@@ -14,6 +15,9 @@ struct packet {
 	bool fin;
 	int reason;
 	uint8_t hdr[96];
+	/* Blocks of checksummed data that are one repeated byte, and left out of @payload. */
+	uint64_t uniform[ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS)];
+	uint8_t repeated[ASH_CHUNK_BLOCKS];
 	uint8_t payload[]; /* checksums (host order), then data */
 };
 
@@ -57,8 +61,8 @@ struct sim_net {
 	void *slabs;
 };
 
-void sim_copy_data(const struct sim_fabric *f, const struct packet *k, uint8_t *to,
-		   const uint8_t *from);
+/* Copies the @k->data_bytes at @data into the payload. */
+void sim_packet_fill(const struct sim_fabric *f, struct packet *k, const uint8_t *data);
 struct packet *sim_packet_new(uint32_t payload);
 void sim_drop_packets(struct sim_conn *c);
 struct sim_conn *sim_conn_new(struct sim_fabric *f, struct sim_proc *p, const struct sim_host *to);

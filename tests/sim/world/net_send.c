@@ -39,7 +39,7 @@ static struct packet *encode(struct sim_conn *c, const struct ash_msg *m)
 	if (crcs)
 		memcpy(k->payload, m->crc, crcs * 4);
 	if (data_bytes)
-		sim_copy_data(c->f, k, k->payload + crcs * 4, m->data);
+		sim_packet_fill(c->f, k, m->data);
 	return k;
 }
 

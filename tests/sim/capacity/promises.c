@@ -160,8 +160,11 @@ void promise_before_loss(struct capacity *k, unsigned sdss)
 	k->covered = true;
 	for (unsigned i = 0; i < k->c->shape.pools; i++) {
 		const Pb__CapacityUse *c = capacity_status(k, k->c->pool[i])->capacity;
+		uint64_t replicas = ash_map_pool(k->c->map, k->c->pool[i])->replicas;
 
-		k->usable[i] = c->usable;
+		/* What the spare lends to chunks that an earlier loss has narrowed goes with them.
+		 */
+		k->usable[i] = c->usable - MIN(c->usable, c->narrowed_shards / replicas);
 		if (c->spare_spent || capacity_advised_spare(k, k->c->pool[i]) ||
 		    !layout_fits(k->c, i, sets_left(k, k->c->pool[i], sdss)))
 			k->covered = false;

@@ -312,6 +312,22 @@ static void begin_sealed(struct capacity *k)
 
 /* ---------------------------------------------------------------- failures */
 
+/* The map shows the replicas of an SDS as in sync for a while after its process has ended. */
+static bool is_redundant(struct capacity *k)
+{
+	if (!sim_all_in_sync(k->c))
+		return false;
+	SIM_EACH_GROUP(k->c, g) {
+		const struct ash_row *row = sim_row(k->c, g);
+
+		for (unsigned i = 0; i < row->replicas; i++)
+			if (row->replica[i].state == ASH_REPLICA_IN_SYNC &&
+			    !sim_replica_store(k->c, &row->replica[i]))
+				return false;
+	}
+	return true;
+}
+
 static void lose_or_restore(struct capacity *k, unsigned slot)
 {
 	const struct sim_shape *shape = &k->c->shape;
@@ -327,10 +343,10 @@ static void lose_or_restore(struct capacity *k, unsigned slot)
 		if (k->c->sds[i].p &&
 		    (i == one || (whole_set && shape->fault_set_of[i] == shape->fault_set_of[one])))
 			sdss |= 1U << i;
-	if (!sim_all_in_sync(k->c))
+	if (!is_redundant(k))
 		promise_completion(k);
 	promise_before_loss(k, sdss);
-	if (!sim_all_in_sync(k->c))
+	if (!is_redundant(k))
 		return;
 	sim_trace(k->w, "event=loss sdss=%#x covered=%d", sdss, k->covered);
 	k->w->n.sds_lost++;

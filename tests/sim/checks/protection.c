@@ -92,21 +92,13 @@ static bool lacks_blocks(const struct sds_store *store, const struct sds_store *
 	return lacking;
 }
 
-/* NULL unless it is still the opening that the row names. */
-static const struct sds_store *store_of(struct sim_cluster *c, const struct ash_replica *r)
-{
-	const struct sim_sds *s = sim_sds_of_device(c, r->device, NULL);
-	const struct sds_store *store = s ? sim_store(s, r->device) : NULL;
-
-	return store && sds_store_label(store)->incarnation == r->incarnation ? store : NULL;
-}
-
 /* From now on the replica counts as protection, so it must hold what the primary holds. */
 static void check_joined(struct sim_cluster *c, const struct ash_map_pool *table, uint32_t pg,
 			 const struct ash_replica *joined)
 {
 	const struct ash_replica *primary = &table->rows[pg].replica[table->rows[pg].primary];
-	const struct sds_store *source = store_of(c, primary), *store = store_of(c, joined);
+	const struct sds_store *source = sim_replica_store(c, primary),
+			       *store = sim_replica_store(c, joined);
 	struct sds_chunk_info info;
 	unsigned look = UINT32_MAX;
 	uint64_t cursor = 0;

@@ -318,6 +318,14 @@ bool sim_all_in_sync(struct sim_cluster *c)
 	return true;
 }
 
+const struct sds_store *sim_replica_store(struct sim_cluster *c, const struct ash_replica *r)
+{
+	const struct sim_sds *s = sim_sds_of_device(c, r->device, NULL);
+	const struct sds_store *store = s ? sim_store(s, r->device) : NULL;
+
+	return store && sds_store_label(store)->incarnation == r->incarnation ? store : NULL;
+}
+
 struct sim_sds *sim_sds_of_device(struct sim_cluster *c, uint64_t device, unsigned *ret_disk)
 {
 	for (unsigned i = 0; i < c->shape.sdss; i++)

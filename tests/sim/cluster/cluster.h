@@ -223,5 +223,7 @@ void sim_sds_pause(struct sim_sds *s, uint64_t for_ns);
 const struct sim_reactor *sim_owner(const struct sim_sds *s, uint64_t device);
 /* NULL unless @device is open. */
 struct sds_store *sim_store(const struct sim_sds *s, uint64_t device);
+/* NULL unless it is still the opening that the row names. */
+const struct sds_store *sim_replica_store(struct sim_cluster *c, const struct ash_replica *r);
 
 #endif

@@ -88,4 +88,5 @@ def test_servers_and_client_on_one_host_for_long(monkeypatch):
 
 @pytest.mark.long_only
 def test_limits_of_many_devices():
-    run(("limits.py", kmod.module()))  # pytest -rP shows its figures
+    """With a counted clock, so that the rates do not depend on the host. pytest -rP shows them."""
+    run(("limits.py", kmod.module()), options=("--counted",))

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """In the guest: limits of mappings. The short tests are part of semantics.py. Run by itself this is the long form, which shows
-with up to 30 devices that each gets its limit, beside a neighbour without one. That wants a machine with nothing else to do: an
-emulated guest does some hundred I/Os a second, and no limit is below 10."""
+with 30 devices that each gets its limit, beside a neighbour without one. That needs a counted clock."""
 import os
 import signal
 import subprocess
@@ -15,6 +14,7 @@ from client import run, wait_until  # noqa: E402
 from lib.load import Program  # noqa: E402
 
 DEPTH = 16
+MEASURED = 600  # requests of each device, so that those in flight are an error of less than 3%
 MIX = f"--rw=randrw --bssplit=32k/45:64k/55 --iodepth={DEPTH}"
 # One block that lies across a chunk's border, again and again: the block layer makes two requests of each read.
 ACROSS = f"--rw=randread --bs=64k --offset={(1 << 20) - 32768} --size=64k --iodepth={DEPTH}"
@@ -118,8 +118,8 @@ class Limits:
 
 class Many(client.Case):
     def each_gets_it(self, load, per_s, what):
-        load.measure(5)
-        got = sorted(100 * r / per_s for r in load.rates(60).values())
+        load.measure(MEASURED / 12 / per_s)
+        got = sorted(100 * r / per_s for r in load.rates(MEASURED / per_s).values())
         print(f"{what}: {got[0]:.1f} % to {got[-1]:.1f} % of it", flush=True)
         self.assertTrue(95 <= got[0] and got[-1] <= 105, got)
 
@@ -129,10 +129,8 @@ class Many(client.Case):
             client.create(name, "8MiB")
         devs = {name: client.attach(name) for name in names + ["free"]}
         with Fio({devs[name]: MIX for name in names}) as load:
-            total = sum(load.rates(20).values())
-        # Together half of what the machine does. There is a lowest limit: a slow machine has no room for thirty.
-        names = names[:int(total / 2 / 10)]
-        per_s = int(total / 2 / len(names))
+            total = sum(load.rates(2).values())
+        per_s = int(total / 2 / len(names))  # together half of what the guest does
         print(f"\nwithout limits: {total:.0f} I/Os a second; {len(names)} devices with a limit of {per_s}", flush=True)
         for name in names:
             limit(name, "--iops-limit", str(per_s))
@@ -140,7 +138,7 @@ class Many(client.Case):
             self.each_gets_it(load, per_s, "alone")
             with Fio({devs["free"]: MIX}) as other:
                 self.each_gets_it(load, per_s, "beside one without a limit")
-                print(f"which does {other.rates(5)[devs['free']]:.0f} a second", flush=True)
+                print(f"which does {other.rates(1)[devs['free']]:.0f} a second", flush=True)
 
 
 if __name__ == "__main__":

@@ -70,6 +70,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_test(sim_sealed_pool_loses_servers slow 3600 --seed 8 --sealing --capacity-only)
   # Rare histories that once failed.
   sim_test(sim_fewer_replicas_as_a_site_fails unit 600 --seed 344 --layout mixed)
+  sim_test(sim_journal_wears_out_in_an_outage unit 600 --seed 92 --layout three --scenario outage,meta_error)
   sim_test(sim_thick_data_arrives_once unit 600 --seed 832 --caches --capacity)
   sim_test(sim_first_volume_with_an_sds_down unit 600 --seed 2273 --caches --capacity)
   sim_test(sim_full_replica_returns_after_a_merge unit 600 --seed 1220 --caches --capacity-only)

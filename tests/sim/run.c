@@ -322,27 +322,39 @@ static void with_small_mtu(struct run *r)
 		mtu_mismatch_is_noticed(r->c, r->load);
 }
 
-/* An outage is as large as the pool can survive, so no further fault may coincide with it. */
+/* Half of the seeds with worn disks keep the wear. Return: whether this one does. */
+static bool prepare_outage(struct run *r)
+{
+	bool worn = has_worn_disks(r) && sim_chance(&r->w, 500);
+
+	if (!worn)
+		faults_end_wear(r->faults);
+	even_out(r);
+	return worn;
+}
+
 static void with_outage(struct run *r)
 {
+	bool worn;
+
 	if (!(r->kinds & 1ull << FAULT_OUTAGE) || layout_is_pairs(&r->c->shape) ||
 	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 300))
 		return;
-	faults_end_wear(r->faults);
-	even_out(r);
+	worn = prepare_outage(r);
 	if (!r->w.failed)
-		outage_is_survived(r->c, r->load, r->checks);
+		outage_is_survived(r->c, r->load, r->checks, worn);
 }
 
 static void with_stranded_writes(struct run *r)
 {
+	bool worn;
+
 	if (!(r->kinds & 1ull << FAULT_DIVERGE) || layout_is_pairs(&r->c->shape) ||
 	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 300))
 		return;
-	faults_end_wear(r->faults);
-	even_out(r);
+	worn = prepare_outage(r);
 	if (!r->w.failed)
-		outage_strands_writes(r->c, r->load, r->checks);
+		outage_strands_writes(r->c, r->load, r->checks, worn);
 }
 
 static void with_shards_away(struct run *r)

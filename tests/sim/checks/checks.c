@@ -142,6 +142,17 @@ static enum member_fate fate_of_new(const struct checks *k, const struct ash_rep
 	return e && r->incarnation <= e->incarnation ? e->fate : FATE_OK;
 }
 
+/* A store fails by itself at a journal block that it knows to be worn, so no disk tells of that. */
+static void note_worn_journal(const struct checks *k, struct pg_track *t)
+{
+	for (unsigned m = 0; k->c->w->journal_worn && m < t->count; m++) {
+		const struct ash_map_device *dev = ash_map_device(k->c->map, t->device[m]);
+
+		if (dev && dev->state == PB__DEVICE_STATE__DEVICE_FAILED && dev->write_back)
+			t->fate[m] = FATE_LOST;
+	}
+}
+
 static void track_row(struct checks *k, uint32_t pg, const struct ash_row *row,
 		      const struct ash_row *old)
 {
@@ -163,6 +174,8 @@ static void track_row(struct checks *k, uint32_t pg, const struct ash_row *row,
 	load_note_degraded(k->load, pg, n < 2);
 	if (n)
 		now->count = n; /* else: the last set still counts */
+	else
+		note_worn_journal(k, now);
 	/* Between losing its disk and noticing it a server may say yes to what needs no I/O. That
 	 * is lost, too: it ends when the group is served again, by a copy without its cache. */
 	if (may_have_lost(now) && (!may_have_lost(&was) || row->cold_at > (old ? old->cold_at : 0)))

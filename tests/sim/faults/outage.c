@@ -11,6 +11,7 @@
 /* For sim_run_until(). */
 static const struct load *clients;
 static uint64_t until;
+static bool has_wear, wear_has_struck;
 
 /* One I/O may be caught by two failovers. */
 static uint64_t stall_most(const struct sim_cluster *c)
@@ -18,11 +19,30 @@ static uint64_t stall_most(const struct sim_cluster *c)
 	return 2 * (FAILOVER_MOST + 2ULL * c->shape.lease_ms * SIM_MS);
 }
 
+/* A running SDS has lost a replica or a disk, which the outage itself does not cause. */
+static bool has_further_failure(struct sim_cluster *c)
+{
+	SIM_EACH_GROUP(c, g) {
+		const struct ash_row *row = sim_row(c, g);
+
+		for (const struct ash_replica *r = row->replica; r < row->replica + row->replicas;
+		     r++) {
+			struct sim_sds *s = sim_sds_of_device(c, r->device, NULL);
+
+			if (s && s->p &&
+			    (r->state == ASH_REPLICA_ABSENT || !sim_store(s, r->device)))
+				return true;
+		}
+	}
+	return false;
+}
+
 static bool over(struct sim_cluster *c)
 {
 	uint64_t waits_ns = load_waits_ns(clients);
 
-	if (waits_ns > stall_most(c))
+	wear_has_struck = wear_has_struck || (has_wear && has_further_failure(c));
+	if (waits_ns > stall_most(c) && !wear_has_struck)
 		sim_fail(c->w, "stall", "an I/O waits for %llu ms although a replica has survived",
 			 (unsigned long long)(waits_ns / SIM_MS));
 	return c->w->now >= until;
@@ -33,6 +53,14 @@ static void watch(struct sim_cluster *c, uint64_t ns)
 	until = c->w->now + ns;
 	if (!c->w->failed)
 		sim_run_until(c, over, 2 * ns + SIM_S);
+}
+
+static void begin(struct sim_cluster *c, const struct load *load, bool worn)
+{
+	clients = load;
+	has_wear = worn;
+	wear_has_struck = false;
+	watch(c, OLD_ONES_END);
 }
 
 /* @sets: a bit for each fault set. */
@@ -128,15 +156,15 @@ static void strand_writes(struct sim_cluster *c, struct sim_sds *primary)
 	}
 }
 
-void outage_strands_writes(struct sim_cluster *c, struct load *load, struct checks *checks)
+void outage_strands_writes(struct sim_cluster *c, struct load *load, struct checks *checks,
+			   bool worn)
 {
 	struct sim_sds *primary = &c->sds[sim_below(c->w, c->shape.sdss)];
 	bool down[SIM_SDS_MAX] = {false};
 
 	if (!primary->p || !all_have_three(c))
 		return;
-	clients = load;
-	watch(c, OLD_ONES_END);
+	begin(c, load, worn);
 	load_go_on(load, 200 * SIM_MS);
 	watch(c, 20 * SIM_MS);
 	sim_trace(c->w, "event=strand_writes primary=%s", primary->host.name);
@@ -175,15 +203,15 @@ static bool shards_keep_up(const struct sim_cluster *c, bool split)
 	return true;
 }
 
-void outage_is_survived(struct sim_cluster *c, struct load *load, struct checks *checks)
+void outage_is_survived(struct sim_cluster *c, struct load *load, struct checks *checks, bool worn)
 {
-	unsigned kind = c->shape.sites ? (unsigned)sim_below(c->w, 3) : 0;
+	/* A split drops replicas of running SDSs too, which would hide what the wear has done. */
+	unsigned kind = c->shape.sites ? (unsigned)sim_below(c->w, worn ? 2 : 3) : 0;
 	bool split = kind == 2;
 
 	if ((!kind && !all_have_three(c)) || !shards_keep_up(c, split))
 		return;
-	clients = load;
-	watch(c, OLD_ONES_END);
+	begin(c, load, worn);
 	load_go_on(load, 10 * SIM_S);
 	watch(c, SIM_S);
 	if (c->w->failed)

@@ -8,13 +8,16 @@
 /*
  * Under load, loses two fault sets up to 5 s apart, loses a site, or splits the sites. I/O must
  * continue before anything returns. Afterwards the SDSs are started and the network is mended.
+ *
+ * With @worn, latent disk errors may take a further replica, after which I/O may wait.
  */
-void outage_is_survived(struct sim_cluster *c, struct load *load, struct checks *checks);
+void outage_is_survived(struct sim_cluster *c, struct load *load, struct checks *checks, bool worn);
 
 /*
  * An SDS dies together with all clients while its writes reach only some secondaries, and returns
  * after the failover. No write follows, so any difference between the survivors remains.
  */
-void outage_strands_writes(struct sim_cluster *c, struct load *load, struct checks *checks);
+void outage_strands_writes(struct sim_cluster *c, struct load *load, struct checks *checks,
+			   bool worn);
 
 #endif

@@ -104,6 +104,11 @@ class TidyTest(unittest.TestCase):
             with unittest.mock.patch.dict(os.environ, PATH=root):
                 self.assertRegex("".join(tidy.run()), "clang-format.* not installed")
 
+    def test_a_switch_needs_a_row(self) -> None:
+        found = findings({"common/base/switches.h": MIT_H % '\tX(SEAL, "overwrites wait")\n',
+                          "docs/internals/invariants.md": "`SEAL` is only mentioned.\n"})
+        self.assertRegex("".join(found), "^docs/internals/invariants.md.* the switch SEAL has no row$")
+
     def test_finds(self):
         for name, text, says in CASES:
             with self.subTest(name=name, says=says):

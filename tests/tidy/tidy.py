@@ -58,6 +58,7 @@ ROOMS = [
     ("gateway/", ["proto/", "simulate/predict.h"] + COMMON),
     ("tests/", [""]),
 ]
+SWITCHES = "common/base/switches.h"
 GENERATED = {"compat/found.h"}
 
 PURE = ("mdm/core/", "sds/core/", "sdc/core/", "sdr/core/", "sdt/core/", "common/map/", "common/shared/",
@@ -244,6 +245,10 @@ class Tidy:
         for match in re.finditer(r"^\| `([A-Z_]+)`.*\|(.*)\|$", text, re.M):
             if not all(guard.endswith("()`") or guard in checkers for guard in match.group(2).strip().split(", ")):
                 self.say(path, line_of(text, match.start()), f"{match.group(1)} names no assertion or checker")
+        guarded = "".join(re.findall(r"^\| `[A-Z_]+`[^|]*", text, re.M))
+        for name in re.findall(r"^\tX\((\w+),", self.read(SWITCHES), re.M) if self.exists(SWITCHES) else ():
+            if f"`{name}`" not in guarded:
+                self.say(path, 0, f"the switch {name} has no row")
 
     def check_combinations(self, path, text):
         """Every cell of the first table is a key of the second."""

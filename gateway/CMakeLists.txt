@@ -14,7 +14,7 @@ ashlar_folder_sources(console_sources console_api shared)
 ashlar_folder_sources(v1_sources v1 v1/resources)
 set_source_files_properties(${v1_sources} PROPERTIES COMPILE_OPTIONS -Wno-missing-field-initializers)
 target_sources(ashlar-gateway PRIVATE recall.c ${console_sources} ${v1_sources})
-target_link_libraries(ashlar-gateway PRIVATE m ashlar_gateway_base ashlar_attr_json ashlar_simulate PkgConfig::MICROHTTPD
+target_link_libraries(ashlar-gateway PRIVATE m ashlar_gateway_base ashlar_view ashlar_simulate PkgConfig::MICROHTTPD
   PkgConfig::SODIUM)
 target_compile_definitions(ashlar-gateway PRIVATE ASHLAR_VERSION="${PROJECT_VERSION}")
 

@@ -95,6 +95,15 @@ bool gw_load_cluster(struct gw_request *r)
 	return r->sample || gw_fail_mdm(r, &err);
 }
 
+struct ash_facts gw_facts(const struct gw_request *r)
+{
+	return (struct ash_facts){.map = &r->view->map,
+				  .status = r->sample->status,
+				  .replication = r->sample->status->replication,
+				  .states = r->sample->states,
+				  .reports = &r->sample->by_id};
+}
+
 /* While another request is refreshing the sample, the cache hands out the previous one. */
 bool gw_load_current_sample(struct gw_request *r)
 {

@@ -7,6 +7,7 @@
 #include <semaphore.h>
 #include <stdio.h>
 
+#include "common/view/facts.h"
 #include "gateway/auth.h"
 #include "gateway/cluster/cache.h"
 #include "gateway/http/certificate.h"
@@ -137,6 +138,8 @@ void gw_clear_error(struct gw_request *r);
 bool gw_send(struct gw_request *r, json_t *value);
 /* Loads r->view and r->sample, or sets the error response. */
 bool gw_load_cluster(struct gw_request *r);
+/* What views read of r->view and r->sample. Needs ash_facts_done(). */
+struct ash_facts gw_facts(const struct gw_request *r);
 /* Replaces a sample that is older than the view, and would lack new objects and new work. */
 bool gw_load_current_sample(struct gw_request *r);
 /* gw_link_call() with the rights of r->user, who appears in the audit log. With r->idempotency, a

@@ -18,7 +18,7 @@
 #include "common/base/err.h"
 #include "common/base/name.h"
 #include "common/mgmt/mgmt.h"
-#include "proto/mgmt/ashlar.pb-c.h"
+#include "common/view/views.h"
 
 #define CLI_OPTS_MAX 32
 
@@ -311,8 +311,7 @@ const char *cli_health_name(Pb__Health health);
 
 /* ---------------------------------------------------------------- rebuild.c */
 
-/* What of it is shown in the status, too. */
-json_t *cli_work(const Pb__QueryReply *q);
+/* Shown in the status, too. */
 extern const struct cli_col cli_work_cols[];
 
 /* ---------------------------------------------------------------- member.c */
@@ -366,7 +365,10 @@ struct ash_error cli_device_wait(const struct cli_args *a, uint64_t id);
 /* Sorts what the answer has by id; cli_ask() has done it. The functions below need that. */
 void cli_order(Pb__QueryReply *q);
 /* In a list of the answer or its map, of count @count; NULL there is none of that id. */
-void *cli_find(void *list, size_t count, uint64_t id);
+static inline void *cli_find(void *list, size_t count, uint64_t id)
+{
+	return ash_find_by_id(list, count, id);
+}
 
 /* The MDM that answered knows what is on the pool's devices; a new leader has to hear it first. */
 bool cli_told(const Pb__QueryReply *status, uint64_t pool);
@@ -393,45 +395,23 @@ struct ash_error cli_check_expected(const struct cli_args *a);
 struct ash_error cli_find_pool(const Pb__Map *map, const char *name, const char *domain,
 			       const Pb__Pool **ret_pool);
 
-/* Mappings, those of one volume (@of_sdc: of one client) side by side. Free @list. */
-struct cli_mappings {
-	Pb__Mapping **list;
-	size_t count;
-	bool of_sdc;
-};
-void cli_mappings_order(const Pb__Map *map, bool of_sdc, struct cli_mappings *ret);
-/* Those of the volume or client @id. */
-Pb__Mapping *const *cli_mappings_of(const struct cli_mappings *m, uint64_t id, size_t *ret_count);
-
 /* ---------------------------------------------------------------- object.c */
-
-/* What rows are made of. */
-struct cli_facts {
-	const Pb__Map *map;	      /* objects in the map only */
-	const Pb__QueryReply *status; /* with_status only */
-	struct cli_mappings mappings; /* by client in lists of clients, else by volume */
-};
-
-/* What the volume is mapped to, or (in lists of clients) what is mapped to the client. */
-json_t *cli_mapped(const struct cli_facts *f, uint64_t id);
 
 struct cli_object {
 	const char *noun;   /* in messages: "storage pool" */
 	const char *option; /* that names it: "pool" */
 	Pb__Kind kind;
-	const char *key;		  /* of its list in JSON: "pools" */
-	const char *from;		  /* the query that brings it: CLI_IN_MAP or CLI_IN_REPLY */
-	size_t count_at, list_at;	  /* in the map ("map"), else in the answer to the query */
-	bool with_status;		  /* rows need the answer to the query "status" too */
-	const struct cli_col *cols;	  /* of the list */
-	const struct cli_col *field_cols; /* of one; may be NULL */
-	json_t *(*row)(const struct cli_facts *f, const void *object);
+	const char *key; /* of its list in JSON: "pools" */
+	const struct ash_view *view;
+	const char *from;		      /* the query that brings view->list; NULL for "map" */
+	bool with_status;		      /* rows need the answer to the query "status" too */
+	const struct cli_col *cols;	      /* of the list */
+	const struct cli_col *field_cols;     /* of one; may be NULL */
+	bool (*includes)(const void *object); /* NULL: all of view->list */
 };
-#define CLI_IN_MAP(field)                                                                          \
-	.from = "map", .count_at = offsetof(Pb__Map, n_##field), .list_at = offsetof(Pb__Map, field)
-#define CLI_IN_REPLY(query, field)                                                                 \
-	.from = query, .count_at = offsetof(Pb__QueryReply, n_##field),                            \
-	.list_at = offsetof(Pb__QueryReply, field)
+
+/* The objects of @view in the answer to a query, as a JSON array. */
+json_t *cli_view_rows(const struct ash_view *view, const Pb__QueryReply *q);
 
 /* Verbs of every object: all of a kind; one, by its name; the removal of one, by its name. */
 int cli_list(const struct cli_args *a);
@@ -447,26 +427,6 @@ json_t *cli_rows(const struct cli_args *a, struct ash_error *ret_err);
 int cli_list_rows(const struct cli_args *a, json_t *rows);
 /* For objects with names: --names. */
 extern const struct cli_opt cli_list_opts[];
-
-/* How many objects of a list of the map have that id in a field of theirs. */
-#define CLI_COUNT(map, list, field, id)                                                            \
-	({                                                                                         \
-		json_int_t count_ = 0;                                                             \
-		for (size_t i_ = 0; i_ < (map)->n_##list; i_++)                                    \
-			count_ += (map)->list[i_]->field == (id);                                  \
-		count_;                                                                            \
-	})
-/* And what they are called: name_of(map, name_id of theirs). */
-#define CLI_NAMES(map, list, field, id, name_of, name_id)                                          \
-	({                                                                                         \
-		json_t *names_ = json_array();                                                     \
-		for (size_t i_ = 0; i_ < (map)->n_##list; i_++)                                    \
-			if ((map)->list[i_]->field == (id))                                        \
-				json_array_append_new(                                             \
-					names_,                                                    \
-					cli_json_text(name_of(map, (map)->list[i_]->name_id)));    \
-		names_;                                                                            \
-	})
 
 /* ---------------------------------------------------------------- main */
 

@@ -29,6 +29,16 @@ static bool matches(const struct cli_opt *o, const json_t *row, const char *text
 	return is_value(o, field, text);
 }
 
+static void keep_matches(const struct cli_opt *o, json_t *rows, const char *text)
+{
+	json_auto_t *all = json_copy(rows);
+
+	json_array_clear(rows);
+	for (size_t i = 0; i < json_array_size(all); i++)
+		if (matches(o, json_array_get(all, i), text))
+			json_array_append(rows, json_array_get(all, i));
+}
+
 #define HAS_NAME(map, list, text)                                                                  \
 	({                                                                                         \
 		bool found_ = false;                                                               \
@@ -98,9 +108,7 @@ struct ash_error cli_filter_rows(const struct cli_args *a, json_t *rows)
 	for (const struct cli_opt *o = a->verb->opts; o && o->name && !ash_failed(&err); o++) {
 		if (!o->filter || !cli_given(a, o->name))
 			continue;
-		for (size_t i = json_array_size(rows); i-- > 0;)
-			if (!matches(o, json_array_get(rows, i), cli_text(a, o->name)))
-				json_array_remove(rows, i);
+		keep_matches(o, rows, cli_text(a, o->name));
 		if (o->type == CLI_NAME && !json_array_size(rows))
 			err = check_exists(a, o->name);
 	}

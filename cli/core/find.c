@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "cli/core/cli.h"
-#include "common/base/clean.h"
 
 /* The number that comes first in every message that is looked for. */
 static uint64_t id_of(const void *message)
@@ -23,6 +22,9 @@ ID_COMES_FIRST(Pb__Device, id);
 ID_COMES_FIRST(Pb__Pool, id);
 ID_COMES_FIRST(Pb__Volume, id);
 ID_COMES_FIRST(Pb__Sdc, id);
+ID_COMES_FIRST(Pb__SnapshotPolicy, id);
+ID_COMES_FIRST(Pb__TargetNode, sdc);
+ID_COMES_FIRST(Pb__HostGroup, id);
 ID_COMES_FIRST(Pb__VolumeUse, volume);
 ID_COMES_FIRST(Pb__DeviceStats, device);
 
@@ -54,22 +56,6 @@ void cli_order(Pb__QueryReply *q)
 	sort(map->pools, map->n_pools);
 	sort(map->volumes, map->n_volumes);
 	sort(map->sdcs, map->n_sdcs);
-}
-
-void *cli_find(void *list, size_t count, uint64_t id)
-{
-	void *const *obj = list;
-	size_t from = 0, to = count;
-
-	while (from < to) {
-		size_t mid = from + (to - from) / 2;
-
-		if (id_of(obj[mid]) < id)
-			from = mid + 1;
-		else
-			to = mid;
-	}
-	return from < count && id_of(obj[from]) == id ? obj[from] : NULL;
 }
 
 bool cli_told(const Pb__QueryReply *status, uint64_t pool)
@@ -185,73 +171,4 @@ struct ash_error cli_find_pool(const Pb__Map *map, const char *name, const char 
 			"there is no storage pool \"%s\"%s%s%s; see `ashlar pool list`", name,
 			*domain ? " in protection domain \"" : "", domain, *domain ? "\"" : "");
 	return ash_error_ok();
-}
-
-/* ---------------------------------------------------------------- mappings */
-
-static int by_volume(const void *a, const void *b)
-{
-	const Pb__Mapping *x = *(Pb__Mapping *const *)a, *y = *(Pb__Mapping *const *)b;
-
-	if (x->volume != y->volume)
-		return x->volume < y->volume ? -1 : 1;
-	return x->id < y->id ? -1 : x->id > y->id;
-}
-
-static int by_sdc(const void *a, const void *b)
-{
-	const Pb__Mapping *x = *(Pb__Mapping *const *)a, *y = *(Pb__Mapping *const *)b;
-
-	if (x->sdc != y->sdc)
-		return x->sdc < y->sdc ? -1 : 1;
-	return x->id < y->id ? -1 : x->id > y->id;
-}
-
-void cli_mappings_order(const Pb__Map *map, bool of_sdc, struct cli_mappings *ret)
-{
-	size_t count = map ? map->n_mappings : 0;
-
-	*ret = (struct cli_mappings){.of_sdc = of_sdc, .count = count};
-	if (!count)
-		return;
-	ret->list = ash_xcalloc(count, sizeof(*ret->list));
-	memcpy(ret->list, map->mappings, count * sizeof(*ret->list));
-	qsort(ret->list, count, sizeof(*ret->list), of_sdc ? by_sdc : by_volume);
-}
-
-static uint64_t whose(const struct cli_mappings *m, size_t i)
-{
-	return m->of_sdc ? m->list[i]->sdc : m->list[i]->volume;
-}
-
-Pb__Mapping *const *cli_mappings_of(const struct cli_mappings *m, uint64_t id, size_t *ret_count)
-{
-	size_t from = 0, to = m->count;
-
-	while (from < to) {
-		size_t mid = from + (to - from) / 2;
-
-		if (whose(m, mid) < id)
-			from = mid + 1;
-		else
-			to = mid;
-	}
-	while (to < m->count && whose(m, to) == id)
-		to++;
-	*ret_count = to - from;
-	return m->list + from;
-}
-
-json_t *cli_mapped(const struct cli_facts *f, uint64_t id)
-{
-	const struct cli_mappings *m = &f->mappings;
-	json_t *names = json_array();
-	size_t count;
-	Pb__Mapping *const *list = cli_mappings_of(m, id, &count);
-
-	for (size_t i = 0; i < count; i++)
-		json_array_append_new(
-			names, cli_json_text(m->of_sdc ? cli_volume_name(f->map, list[i]->volume)
-						       : cli_sdc_name(f->map, list[i]->sdc)));
-	return names;
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 /* What all objects can: be listed, be shown, be removed. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "cli/core/states.h"
+#include "common/base/pb.h"
 
 const struct cli_opt cli_list_opts[] = {
 	{CLI_NAMES_ONLY},
@@ -12,60 +12,84 @@ const struct cli_opt cli_list_opts[] = {
 
 /* ---------------------------------------------------------------- rows */
 
-/* The array of @o's kind in the answer. */
-static void *const *objects(const struct cli_object *o, const Pb__QueryReply *q, size_t *ret_count)
+static struct ash_facts facts_of(const Pb__QueryReply *q)
 {
-	const char *base = !strcmp(o->from, "map") ? (const char *)q->map : (const char *)q;
-
-	*ret_count = *(const size_t *)(const void *)(base + o->count_at);
-	return *(void *const *const *)(const void *)(base + o->list_at);
+	return (struct ash_facts){
+		.map = q->map, .status = q, .targets = q->targets, .replication = q->replication};
 }
 
-static bool lists_volumes(const struct cli_object *o)
+json_t *cli_view_rows(const struct ash_view *view, const Pb__QueryReply *q)
 {
-	return !strcmp(o->from, "map") && o->list_at == offsetof(Pb__Map, volumes);
+	ash_auto_facts struct ash_facts facts = facts_of(q);
+
+	return ash_view_list(view, &facts, ASH_CLI);
 }
 
-/* @states: of volumes; NULL for other objects. */
-static json_t *make_rows(const struct cli_object *o, const Pb__QueryReply *q,
-			 const struct cli_facts *facts, const struct ash_states *states)
+/* The fields that a list's table and its filters read. NULL for output that has all fields. */
+static json_t *needed_keys(const struct cli_args *a)
 {
+	bool names = cli_has(a, "names") && cli_given(a, "names");
+	json_t *keys;
+
+	if ((a->json && !names) || strncmp(a->verb->verb, "list", strlen("list")) != 0)
+		return NULL;
+	keys = json_pack("{s:n, s:n, s:n}", "name", "protection_domain", "labels");
+	for (const struct cli_col *col = a->verb->object->cols; col->title && !names; col++)
+		json_object_setn_new(keys, col->key, strcspn(col->key, "."), json_null());
+	for (const struct cli_opt *o = a->verb->opts; o && o->name; o++)
+		if (o->filter)
+			json_object_set_new(keys, o->filter, json_null());
+	return keys;
+}
+
+static bool has_name(const void *object, const char *name)
+{
+	return !strcmp(*(char **)ash_field_at(ash_field_find(object, "name"), 0), name);
+}
+
+static json_t *make_rows(const struct cli_args *a, struct ash_facts *facts, const char *name)
+{
+	const struct cli_object *o = a->verb->object;
+	json_auto_t *keys = needed_keys(a);
 	json_t *rows = json_array();
-	size_t count;
-	void *const *list = objects(o, q, &count);
 
-	for (size_t i = 0; i < count; i++) {
-		json_t *row = o->row(facts, list[i]);
+	ASH_EACH(void, object, ash_facts_list(facts, o->view->list)) {
+		struct ash_subject s;
 
-		if (row && states)
-			cli_add_volume_state(row, states, list[i]);
-		json_array_append_new(rows, row);
+		if ((o->includes && !o->includes(object)) || (name && !has_name(object, name)))
+			continue;
+		s = ash_view_subject(o->view, facts, ASH_CLI, object);
+		json_array_append_new(rows, ash_view_add(json_object(), o->view, &s, keys));
 	}
+	return rows;
+}
+
+/* With @name, only the objects that have it. */
+static json_t *rows_named(const struct cli_args *a, const char *name, struct ash_error *ret_err)
+{
+	const struct cli_object *o = a->verb->object;
+	Pb__Reply *reply = cli_query(a, o->from ?: "map", ret_err);
+	Pb__Reply *status = reply && o->with_status ? cli_query(a, "status", ret_err) : NULL;
+	cli_auto_states struct cli_states states = {0};
+	json_t *rows = NULL;
+
+	if (status && o->view == &ash_volume_view)
+		*ret_err = cli_states_load(a, status->query, true, &states);
+	if (reply && !ash_failed(ret_err)) {
+		ash_auto_facts struct ash_facts facts = facts_of(reply->query);
+
+		facts.status = status ? status->query : facts.status;
+		facts.states = states.index;
+		rows = make_rows(a, &facts, name);
+	}
+	ash_pb_free(reply);
+	ash_pb_free(status);
 	return rows;
 }
 
 json_t *cli_rows(const struct cli_args *a, struct ash_error *ret_err)
 {
-	const struct cli_object *o = a->verb->object;
-	Pb__Reply *reply = cli_query(a, o->from, ret_err);
-	Pb__Reply *status = reply && o->with_status ? cli_query(a, "status", ret_err) : NULL;
-	struct cli_facts facts = {.map = reply ? reply->query->map : NULL,
-				  .status = status ? status->query : NULL};
-	struct cli_states states = {0};
-	json_t *rows = NULL;
-
-	if (status && lists_volumes(o))
-		*ret_err = cli_states_load(a, status->query, true, &states);
-	cli_mappings_order(facts.map, o->kind == PB__KIND__KIND_SDC, &facts.mappings);
-	if (reply && !ash_failed(ret_err))
-		rows = make_rows(o, reply->query, &facts, states.index);
-	cli_states_done(&states);
-	free(facts.mappings.list);
-	if (reply)
-		pb__reply__free_unpacked(reply, NULL);
-	if (status)
-		pb__reply__free_unpacked(status, NULL);
-	return rows;
+	return rows_named(a, NULL, ret_err);
 }
 
 /* ---------------------------------------------------------------- verbs */
@@ -114,9 +138,7 @@ static bool is_meant(const struct cli_args *a, const json_t *row)
 		cli_has(a, "protection-domain") ? cli_text(a, "protection-domain") : "";
 	const char *its = json_string_value(json_object_get(row, "protection_domain"));
 
-	return !strcmp(json_string_value(json_object_get(row, "name")),
-		       cli_text(a, a->verb->object->option)) &&
-	       (!*domain || !its || !strcmp(its, domain));
+	return !*domain || !its || !strcmp(its, domain);
 }
 
 static struct ash_error ambiguous(const struct cli_args *a, const char *name)
@@ -135,7 +157,7 @@ int cli_show(const struct cli_args *a)
 	const struct cli_object *o = a->verb->object;
 	const char *name = cli_text(a, o->option);
 	struct ash_error err;
-	json_t *rows = cli_rows(a, &err), *row, *one = NULL;
+	json_t *rows = rows_named(a, name, &err), *row, *one = NULL;
 	size_t i, found = 0;
 
 	if (!rows)

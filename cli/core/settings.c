@@ -519,13 +519,6 @@ static bool is_shown(const struct ash_attr *attr)
 	return attr->stored && attr->type != ASH_ATTR_ID && !(attr->flags & ASH_ATTR_WRITE_ONLY);
 }
 
-void cli_settings_show(json_t *row, const struct ash_attr *attrs, const void *stored)
-{
-	for (const struct ash_attr *attr = attrs; attr->name; attr++)
-		if (is_shown(attr) && !json_object_get(row, attr->name))
-			json_object_set_new(row, attr->name, ash_attr_read(attr, stored, NULL));
-}
-
 static bool has_field(const struct cli_col *cols, const char *name)
 {
 	while (cols->title && !ash_path_starts_at(cols->key, name))

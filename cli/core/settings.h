@@ -83,9 +83,6 @@ struct ash_error cli_settings_read(const struct cli_args *a, const struct cli_se
 int cli_settings_send(const struct cli_args *a, const struct cli_settings *s, const Pb__Map *map,
 		      const void *stored, const json_t *values, const char *text);
 
-/* Adds the attributes of @stored that @row lacks, except references and figures. */
-void cli_settings_show(json_t *row, const struct ash_attr *attrs, const void *stored);
-
 struct cli_settings_fields {
 	struct cli_col cols[CLI_FIELDS_MAX + 1];
 	char title[CLI_FIELDS_MAX][64];

@@ -13,21 +13,12 @@
 
 json_t *cli_json_text(const char *text)
 {
-	json_t *value = json_string(text ? text : "");
-	ash_auto_free char *copy = NULL;
-
-	if (value)
-		return value;
-	copy = ash_xstrdup(text);
-	for (char *c = copy; *c; c++)
-		if ((unsigned char)*c >= 0x80)
-			*c = '?';
-	return json_string(copy);
+	return ash_json_text(text ? text : "");
 }
 
 json_t *cli_json_number(uint64_t number)
 {
-	return json_integer(number > INT64_MAX ? INT64_MAX : (json_int_t)number);
+	return ash_json_number(number);
 }
 
 json_t *cli_json_known(bool known, uint64_t number)

@@ -21,9 +21,5 @@ void cli_states_done(struct cli_states *s);
 
 /* The map with the tables of migrations; with @any, also from an MDM that does not lead. */
 Pb__Reply *cli_query_tables(const struct cli_args *a, bool any, struct ash_error *ret_err);
-/* Gives the groups of @replication, which may be NULL, the states that people see. */
-void cli_set_group_states(const struct ash_states *states, Pb__ReplicationStatus *replication);
-/* Adds "state", "publication" and "replication" to the row of a volume or snapshot. */
-void cli_add_volume_state(json_t *row, const struct ash_states *states, const Pb__Volume *v);
 
 #endif

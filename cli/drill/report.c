@@ -205,8 +205,8 @@ json_t *drill_report_json(const struct drill_story *s, const struct drill_facts 
 					      cli_json_number(s->read_back), "marks", marks_json(s),
 					      "load", timeline_json(s), "copies", copies_json(s)));
 	json_object_update_new(all, json_pack("{s:o, s:o, s:i, s:o}", "rebuild",
-					      cli_policy_json(&s->plan->rebuild), "rebalance",
-					      cli_policy_json(&s->plan->rebalance), "grace_seconds",
+					      ash_json_policy(&s->plan->rebuild), "rebalance",
+					      ash_json_policy(&s->plan->rebalance), "grace_seconds",
 					      (int)s->plan->grace_s, "phases", phases_json(f)));
 	json_object_set_new(all, "drill", s->stored ? drill_stored_json(s->stored) : json_null());
 	json_object_set_new(all, "events",

@@ -131,7 +131,7 @@ static json_t *name_or_null(const char *name)
 static json_t *row(const Pb__Map *map, const Pb__DrillSchedule *s)
 {
 	json_t *r = json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b}", "name",
-			      cli_json_text(s->name), "at", cli_schedule_json(s->when), "zone",
+			      cli_json_text(s->name), "at", ash_json_schedule(s->when), "zone",
 			      cli_json_text(s->when ? s->when->zone : ""), "week",
 			      s->week ? json_sprintf("%u", s->week) : json_string("every"),
 			      "window_seconds", cli_json_number(s->window_s), "outage_seconds",
@@ -143,7 +143,7 @@ static json_t *row(const Pb__Map *map, const Pb__DrillSchedule *s)
 			       json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "protection_domain",
 					 name_or_null(cli_domain_name(map, s->domain)),
 					 "created_by", cli_json_text(s->created_by), "next",
-					 cli_json_unix_time(s->next_unix_s), "next_fault_set",
+					 ash_json_time(s->next_unix_s), "next_fault_set",
 					 name_or_null(cli_fault_set_name(map, s->next_fault_set)),
 					 "last_drill", cli_json_known(s->last_drill, s->last_drill),
 					 "skipped", name_or_null(s->skipped)));

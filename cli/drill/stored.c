@@ -91,7 +91,7 @@ static json_t *policies_json(const Pb__Drill *d)
 				      json_pack("{s:o, s:o, s:o, s:o}", "pool",
 						cli_json_text(p->pool_name), "changed_seconds",
 						p->at_ms ? after_fault(d, p->at_ms) : json_null(),
-						"rebuild", cli_policy_json(p->rebuild),
+						"rebuild", ash_json_policy(p->rebuild),
 						"grace_seconds", seconds(p->grace_ms)));
 	}
 	return rows;
@@ -142,13 +142,13 @@ static json_t *summary_json(const Pb__Drill *d)
 
 	for (size_t i = 0; i < d->n_problems; i++)
 		json_array_append_new(problems, cli_json_text(d->problems[i]));
-	all = json_pack(
-		"{s:o, s:s, s:o, s:b, s:s, s:o, s:o, s:o, s:o, s:o}", "id", cli_json_number(d->id),
-		"kind", ash_drill_kind_name(d->spec->kind), "target", cli_json_text(d->spec->name),
-		"builtin", d->spec->builtin, "state", ash_drill_state_name(d->state), "started_by",
-		cli_json_text(d->started_by), "started",
-		cli_json_unix_time(d->started_unix_ms / 1000), "seconds", seconds(d->elapsed_ms),
-		"abort_reason", text_or_null(d->abort_reason), "problems", problems);
+	all = json_pack("{s:o, s:s, s:o, s:b, s:s, s:o, s:o, s:o, s:o, s:o}", "id",
+			cli_json_number(d->id), "kind", ash_drill_kind_name(d->spec->kind),
+			"target", cli_json_text(d->spec->name), "builtin", d->spec->builtin,
+			"state", ash_drill_state_name(d->state), "started_by",
+			cli_json_text(d->started_by), "started",
+			ash_json_time(d->started_unix_ms / 1000), "seconds", seconds(d->elapsed_ms),
+			"abort_reason", text_or_null(d->abort_reason), "problems", problems);
 	json_object_update_new(all,
 			       json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "stall_ms",
 					 cli_json_number(d->stall_ms), "degraded_seconds",
@@ -270,7 +270,7 @@ void drill_stored_figures(FILE *out, const Pb__Drill *d)
 
 void drill_stored_text(FILE *out, const Pb__Drill *d)
 {
-	json_t *started = cli_json_unix_time(d->started_unix_ms / 1000);
+	json_t *started = ash_json_time(d->started_unix_ms / 1000);
 	char text[400], size[24];
 
 	snprintf(text, sizeof(text), "Drill %" PRIu64 " of %s \"%s\": %s", d->id,

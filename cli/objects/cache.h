@@ -8,8 +8,6 @@
 
 extern const struct cli_verb cli_cache_verbs[];
 
-/* Adds sizes, counters and the hit rate to @row; null if @stats is NULL. */
-void cli_cache_counters(json_t *row, const Pb__CacheStats *stats);
 int cli_cache_list(const struct cli_args *a);
 int cli_cache_show(const struct cli_args *a);
 

@@ -42,90 +42,20 @@ static const struct cli_col show_cols[] = {
 	{0},
 };
 
-void cli_cache_counters(json_t *row, const Pb__CacheStats *stats)
+static json_t *rows_of(const Pb__Map *map, const Pb__QueryReply *status)
 {
-	static const Pb__CacheStats none = PB__CACHE_STATS__INIT;
-	const Pb__CacheStats *s = stats ? stats : &none;
-	double hits = ash_cache_hit_percent(s);
-	const struct {
-		const char *key;
-		uint64_t value;
-	} counts[] = {
-		{"used_bytes", s->used_bytes},	     {"dirty_bytes", s->dirty_bytes},
-		{"drained_bytes", s->drained_bytes}, {"read_hits", s->read_hits},
-		{"read_misses", s->read_misses},     {"write_hits", s->write_hits},
-		{"write_misses", s->write_misses},   {"bad_blocks", s->errors},
-		{"kept_bytes", s->kept_bytes},	     {"dropped_bytes", s->dropped_bytes},
-	};
-
-	for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++)
-		json_object_set_new(row, counts[i].key, cli_json_known(stats, counts[i].value));
-	json_object_set_new(row, "hit_percent", hits >= 0 ? json_real(hits) : json_null());
-}
-
-static const Pb__DeviceStats *stats_of(const struct cli_facts *f, const Pb__Device *dev)
-{
-	return cli_find(f->status->devices, f->status->n_devices, dev->id);
-}
-
-static json_t *ssd_row(const struct cli_facts *f, const Pb__Sds *sds, const Pb__Cache *cache)
-{
-	static const char *const modes[] = {"off", "read", "write-back"};
-	struct ash_cache_sum sum = ASH_CACHE_SUM_INIT;
-	json_t *devices = json_array(), *row;
-
-	for (size_t i = 0; i < f->map->n_devices; i++) {
-		const Pb__Device *dev = f->map->devices[i];
-
-		if (!ash_device_uses_cache(dev, cache->id))
-			continue;
-		json_array_append_new(devices, cli_json_text(dev->name));
-		ash_cache_sum_add(&sum, dev, stats_of(f, dev));
-	}
-	row = json_pack("{s:o, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:I, s:b, s:b, s:o}", "id",
-			cli_json_number(cache->id), "sds", cli_json_text(sds->name), "kind", "ssd",
-			"path", cli_json_text(cache->path), "mode",
-			cache->mode < 3 ? modes[cache->mode] : "unknown", "state",
-			ash_share_state_name(sum.state), "error",
-			sum.error ? cli_json_text(sum.error) : json_null(), "size_bytes",
-			cli_json_known(cache->bytes, cache->bytes * cache->shares), "shares",
-			(json_int_t)cache->shares, "automatic", cache->automatic, "encrypted",
-			sum.encrypted, "devices", devices);
-	cli_cache_counters(row, sum.stats.bytes ? &sum.stats : NULL);
-	return row;
-}
-
-static json_t *ram_row(const struct cli_facts *f, const Pb__Sds *sds)
-{
-	struct ash_cache_sum sum = ASH_CACHE_SUM_INIT;
-	json_t *devices = json_array(), *row;
-
-	for (size_t i = 0; i < f->map->n_devices; i++) {
-		const Pb__Device *dev = f->map->devices[i];
-
-		if (dev->sds == sds->id && ash_cache_sum_add_ram(&sum, dev, stats_of(f, dev)))
-			json_array_append_new(devices, cli_json_text(dev->name));
-	}
-	row = json_pack("{s:o, s:s, s:s, s:s, s:s, s:o, s:o}", "sds", cli_json_text(sds->name),
-			"kind", "ram", "path", "RAM", "mode", "read", "state",
-			ash_share_state_name(sds->up ? sum.state : ASH_SHARE_OFFLINE), "size_bytes",
-			cli_json_number(sum.stats.bytes ? sum.stats.bytes : sds->ram_cache_bytes),
-			"devices", devices);
-	cli_cache_counters(row, sum.stats.bytes ? &sum.stats : NULL);
-	return row;
-}
-
-static json_t *rows_of(const struct cli_facts *f)
-{
+	ash_auto_facts struct ash_facts facts = {.map = map, .status = status};
 	json_t *rows = json_array();
 
-	for (size_t i = 0; i < f->map->n_sdss; i++) {
-		const Pb__Sds *sds = f->map->sdss[i];
+	for (size_t i = 0; i < map->n_sdss; i++) {
+		const Pb__Sds *sds = map->sdss[i];
 
 		for (size_t k = 0; k < sds->n_caches; k++)
-			json_array_append_new(rows, ssd_row(f, sds, sds->caches[k]));
+			json_array_append_new(rows, ash_view_one(&ash_cache_view, &facts, ASH_CLI,
+								 sds->caches[k]));
 		if (sds->ram_cache_bytes)
-			json_array_append_new(rows, ram_row(f, sds));
+			json_array_append_new(
+				rows, ash_view_one(&ash_ram_cache_view, &facts, ASH_CLI, sds));
 	}
 	return rows;
 }
@@ -139,8 +69,7 @@ static json_t *filtered_rows(const struct cli_args *a, struct ash_error *ret_err
 	json_t *rows = NULL;
 
 	if (status) {
-		rows = rows_of(
-			&(struct cli_facts){.map = map->query->map, .status = status->query});
+		rows = rows_of(map->query->map, status->query);
 		err = cli_filter_rows(a, rows);
 	}
 	pb__reply__free_unpacked(map, NULL);

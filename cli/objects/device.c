@@ -4,9 +4,7 @@
 
 #include "cli/core/settings.h"
 #include "cli/objects/device_replace.h"
-#include "cli/objects/media.h"
-#include "cli/snapshot/snapshot.h"
-#include "common/map/hardware.h"
+#include "common/map/media.h"
 
 static const struct cli_opt add_opts[] = {
 	{CLI_NAME_OPT("sds", "SDS that has the disk"), .required = true},
@@ -177,92 +175,15 @@ static int accept_rollback(const struct cli_args *a)
 			   cli_text(a, "device"));
 }
 
-static const Pb__DeviceStats *stats_of(const Pb__QueryReply *status, uint64_t device)
-{
-	static const Pb__DeviceStats none = PB__DEVICE_STATS__INIT;
-
-	const Pb__DeviceStats *stats = cli_find(status->devices, status->n_devices, device);
-
-	return stats ? stats : &none;
-}
-
-static void add_counts(json_t *row, const Pb__DeviceStats *s)
-{
-	const struct {
-		const char *key;
-		uint64_t value;
-	} counts[] = {
-		{"checksum_errors", s->checksum_errors},
-		{"medium_errors", s->medium_errors},
-		{"write_errors", s->write_errors},
-		{"timeouts", s->timeouts},
-		{"recent_errors", s->recent_errors},
-		{"repaired_blocks", s->repaired},
-		{"bad_blocks", s->bad_blocks},
-		{"copies", s->copies},
-		{"primaries", s->primaries},
-		{"resync_sent_bytes", s->resync_bytes},
-		{"resync_compared_bytes", s->rebuild_bytes + s->rebalance_bytes},
-	};
-
-	for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++)
-		json_object_set_new(row, counts[i].key, cli_json_number(counts[i].value));
-	if (s->work)
-		json_object_set_new(row, "wait_us", cli_json_number(s->wait_ns / s->work / 1000));
-}
-
-static json_t *text_or_null(const char *text)
-{
-	return *text ? cli_json_text(text) : json_null();
-}
-
-static void add_sideline(json_t *row, const Pb__Sideline *s)
-{
-	json_object_set_new(row, "sideline", cli_json_text(ash_sideline_stage_name(s)));
-	json_object_set_new(row, "sideline_cause", cli_json_text(ash_sideline_cause_name(s)));
-	json_object_set_new(row, "sideline_times", cli_json_number(s->times));
-	json_object_set_new(row, "sideline_trial_at",
-			    cli_json_unix_time(ash_sideline_trial_unix_s(s)));
-}
-
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__Device *d = object;
-	const Pb__DeviceStats *s = stats_of(f->status, d->id);
-	bool told = s->device; /* by its server, to the MDM that leads now */
-
-	json_t *row = json_pack(
-		"{s:o, s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o}", "id",
-		cli_json_number(d->id), "name", cli_json_text(d->name), "state",
-		ash_device_state_name(d), "sds", cli_json_text(cli_sds_name(f->map, d->sds)),
-		"pool", cli_json_text(cli_pool_name(f->map, d->pool)), "path",
-		cli_json_text(d->path), "capacity_bytes", cli_json_number(d->capacity),
-		"used_bytes", cli_json_known(told, s->used), "size_bytes", cli_json_number(d->size),
-		"errors",
-		cli_json_known(told, s->checksum_errors + s->medium_errors + s->write_errors +
-					     s->timeouts),
-		"write_back", d->write_back, "uuid", cli_json_uuid(&d->uuid));
-
-	if (*d->out)
-		json_object_set_new(row, "failed_out", cli_json_text(d->out));
-	if (d->sideline)
-		add_sideline(row, d->sideline);
-	json_object_set_new(row, "protection_domain",
-			    cli_json_text(cli_pool_domain_name(f->map, d->pool)));
-	json_object_set_new(row, "reactor", cli_json_number(d->reactor));
-	json_object_set_new(row, "model", text_or_null(d->model));
-	json_object_set_new(row, "serial", text_or_null(d->serial));
-	json_object_set_new(row, "failure", text_or_null(d->failure));
-	json_object_set_new(row, "failed_at", cli_json_unix_time(d->failed_unix_s));
-	add_counts(row, s);
-	cli_device_media_show(row, f->map, d, s);
-	return row;
-}
-
 static const struct cli_object object = {
-	CLI_IN_MAP(devices), .noun = "device",	  .option = "device", .kind = PB__KIND__KIND_DEVICE,
-	.key = "devices",    .with_status = true, .cols = cols,	      .field_cols = show_cols,
-	.row = row,
+	.view = &ash_device_view,
+	.noun = "device",
+	.option = "device",
+	.kind = PB__KIND__KIND_DEVICE,
+	.key = "devices",
+	.with_status = true,
+	.cols = cols,
+	.field_cols = show_cols,
 };
 
 static const struct cli_opt rename_opts[] = {
@@ -277,6 +198,18 @@ static const struct cli_opt set_opts[] = {
 	{0},
 };
 CLI_SETTINGS(set_settings, ash_device_table, ASH_FOR_PATCH, "device_media", set_opts);
+
+static int set(const struct cli_args *a)
+{
+	Pb__CmdDeviceMedia c = PB__CMD_DEVICE_MEDIA__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
+
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	return cli_command(a, PB__COMMAND__C_DEVICE_MEDIA, &c, "device \"%s\" has media type %s",
+			   cli_text(a, "device"), c.media ? ash_media_name(c.media) : "auto");
+}
 
 static const struct cli_opt move_opts[] = {
 	{CLI_SUBJECT("device", "device whose disk has moved")},
@@ -329,7 +262,7 @@ const struct cli_verb cli_device_verbs[] = {
 	 "ashlar device show sds1-d1", show_opts, cli_show, &object},
 	{"device", "set", "Override a device's media type",
 	 "Caches follow at once. The device's I/O scheduling follows when it is next opened.",
-	 "ashlar device set sds1-d1 --media hdd", set_settings.opts, cli_device_set, NULL},
+	 "ashlar device set sds1-d1 --media hdd", set_settings.opts, set, NULL},
 	{"device", "readmit", "Return an evicted or sidelined device to service",
 	 "A device with too many errors, or much slower than its peers, is evicted automatically\n"
 	 "(`ashlar pool set --max-errors`, `--slow-times`) and stays closed until it is readmitted.\n"

@@ -47,21 +47,14 @@ static const struct cli_opt show_opts[] = {
 	{0},
 };
 
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__Domain *d = object;
-
-	return json_pack("{s:o, s:o, s:I, s:I, s:I}", "id", cli_json_number(d->id), "name",
-			 cli_json_text(d->name), "sds", CLI_COUNT(f->map, sdss, domain, d->id),
-			 "pools", CLI_COUNT(f->map, pools, domain, d->id), "fault_sets",
-			 CLI_COUNT(f->map, fault_sets, domain, d->id));
-}
-
 static const struct cli_object object = {
-	CLI_IN_MAP(domains),	       .noun = "protection domain",
-	.option = "protection-domain", .kind = PB__KIND__KIND_DOMAIN,
-	.key = "protection_domains",   .cols = cols,
-	.field_cols = show_cols,       .row = row,
+	.view = &ash_domain_view,
+	.noun = "protection domain",
+	.option = "protection-domain",
+	.kind = PB__KIND__KIND_DOMAIN,
+	.key = "protection_domains",
+	.cols = cols,
+	.field_cols = show_cols,
 };
 
 static const struct cli_opt rename_opts[] = {

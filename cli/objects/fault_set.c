@@ -2,7 +2,6 @@
 /* ashlar fault-set */
 #include "cli/core/settings.h"
 #include "cli/objects/layout.h"
-#include "cli/snapshot/snapshot.h"
 
 static const struct cli_opt create_opts[] = {
 	{CLI_NEW_NAME("name of the new fault set")},
@@ -56,27 +55,6 @@ static const struct cli_opt show_opts[] = {
 	{0},
 };
 
-static json_t *last_drill(const Pb__FaultSet *fs)
-{
-	if (!fs->last_drill)
-		return json_null();
-	return json_pack("{s:o, s:o, s:o}", "id", cli_json_number(fs->last_drill), "verdict",
-			 cli_json_text(fs->last_drill_verdict), "ended",
-			 cli_json_unix_time(fs->last_drill_unix_s));
-}
-
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__FaultSet *fs = object;
-
-	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "id", cli_json_number(fs->id), "name",
-			 cli_json_text(fs->name), "protection_domain",
-			 cli_json_text(cli_domain_name(f->map, fs->domain)), "site",
-			 cli_json_text(fs->site), "sds",
-			 CLI_NAMES(f->map, sdss, fault_set, fs->id, cli_sds_name, id), "last_drill",
-			 last_drill(fs));
-}
-
 static const struct cli_opt clear_opts[] = {
 	{CLI_SUBJECT("fault-set", "fault set to empty")},
 	{CLI_DOMAIN("parent domain")},
@@ -114,9 +92,13 @@ static int clear(const struct cli_args *a)
 }
 
 static const struct cli_object object = {
-	CLI_IN_MAP(fault_sets),		  .noun = "fault set", .option = "fault-set",
-	.kind = PB__KIND__KIND_FAULT_SET, .key = "fault_sets", .cols = cols,
-	.field_cols = show_cols,	  .row = row,
+	.view = &ash_fault_set_view,
+	.noun = "fault set",
+	.option = "fault-set",
+	.kind = PB__KIND__KIND_FAULT_SET,
+	.key = "fault_sets",
+	.cols = cols,
+	.field_cols = show_cols,
 };
 
 static const struct cli_opt site_opts[] = {

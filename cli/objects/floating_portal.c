@@ -19,45 +19,15 @@ static const struct cli_col cols[] = {
 	{0},
 };
 
-static json_t *row_of(const Pb__FloatingPortal *f)
-{
-	json_t *standby = json_array(), *problems = json_array();
-	const char *network = "";
-	uint64_t connections = 0;
-
-	for (size_t i = 0; i < f->n_reports; i++) {
-		const Pb__FloatingReport *r = f->reports[i];
-
-		network = *network ? network : r->network;
-		connections += r->connections;
-		if (*r->problem)
-			json_array_append_new(problems,
-					      json_sprintf("%s: %s", r->node, r->problem));
-		else if (strcmp(r->node, f->holder_name) != 0)
-			json_array_append_new(standby, cli_json_text(r->node));
-	}
-	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:o, s:o, s:o}", "id",
-			 cli_json_number(f->id), "address", cli_json_text(f->address), "network",
-			 cli_json_text(network), "iscsi_port", cli_json_number(f->iscsi_port),
-			 "nvme_tcp_port", cli_json_number(f->nvme_port), "nvme_tls_port",
-			 cli_json_known(f->nvme_tls_port, f->nvme_tls_port), "state",
-			 f->held ? "up" : "down", "holder", cli_json_text(f->holder_name),
-			 "connections", cli_json_number(connections), "standby", standby,
-			 "problems", problems);
-}
-
 int cli_portal_list(const struct cli_args *a)
 {
 	struct ash_error err;
 	Pb__Reply *reply = cli_query(a, "targets", &err);
-	const Pb__Targets *t = reply ? reply->query->targets : NULL;
 	json_t *rows;
 
 	if (!reply)
 		return cli_fail(a, &err);
-	rows = json_array();
-	for (size_t i = 0; t && i < t->n_floating; i++)
-		json_array_append_new(rows, row_of(t->floating[i]));
+	rows = cli_view_rows(&ash_floating_portal_view, reply->query);
 	pb__reply__free_unpacked(reply, NULL);
 	return cli_show_list(a, "portals", rows, cols);
 }

@@ -39,15 +39,6 @@ void cli_labels_done(struct cli_labels *labels)
 	free(labels->list);
 }
 
-json_t *cli_labels_json(const Pb__Volume *v)
-{
-	json_t *labels = json_object();
-
-	for (size_t i = 0; i < v->n_labels; i++)
-		json_object_set_new(labels, v->labels[i]->key, cli_json_text(v->labels[i]->value));
-	return labels;
-}
-
 /* @wanted: KEY or KEY=VALUE. */
 static bool has_label(const json_t *row, const char *wanted)
 {

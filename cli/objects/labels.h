@@ -22,8 +22,6 @@ struct ash_error cli_labels_read(const struct cli_args *a, const char *option,
 				 struct cli_labels *ret_labels);
 void cli_labels_done(struct cli_labels *labels);
 #define cli_auto_labels __attribute__((cleanup(cli_labels_done)))
-/* {"KEY": "VALUE", ...} */
-json_t *cli_labels_json(const Pb__Volume *v);
 
 /* cli_list() for a verb with CLI_FILTER_LABEL. */
 int cli_list_labelled(const struct cli_args *a);

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "cli/core/settings.h"
-#include "cli/objects/limits.h"
 #include "cli/snapshot/snapshot.h"
 
 static const struct cli_col cols[] = {
@@ -36,25 +35,11 @@ static const struct cli_opt show_opts[] = {
 	{0},
 };
 
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__Mapping *m = object;
-	json_t *shown = json_pack("{s:o, s:o, s:o, s:b, s:b}", "id", cli_json_number(m->id),
-				  "volume", cli_json_text(cli_volume_name(f->map, m->volume)),
-				  "sdc", cli_json_text(cli_sdc_name(f->map, m->sdc)), "read_only",
-				  m->read_only, "shared", m->shared);
-
-	json_object_set_new(shown, "probe",
-			    json_string(m->probe == PB__MAPPING_PROBE__PROBE_OFF ? "off"
-					: m->probe				 ? "on"
-										 : "default-on"));
-	cli_limits_add(shown, f->map, m);
-	return shown;
-}
-
-static const struct cli_object object = {CLI_IN_MAP(mappings),	  .noun = "mapping",
-					 .key = "mappings",	  .cols = cols,
-					 .field_cols = show_cols, .row = row};
+static const struct cli_object object = {.view = &ash_mapping_view,
+					 .noun = "mapping",
+					 .key = "mappings",
+					 .cols = cols,
+					 .field_cols = show_cols};
 
 static bool matches(const struct cli_args *a, const json_t *row, const char *key)
 {

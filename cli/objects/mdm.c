@@ -37,36 +37,13 @@ static const struct cli_opt show_opts[] = {
 	{0},
 };
 
-static json_t *strings(char *const *list, size_t count)
-{
-	json_t *array = json_array();
-
-	for (size_t i = 0; i < count; i++)
-		json_array_append_new(array, cli_json_text(list[i]));
-	return array;
-}
-
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__MdmStatus *m = object;
-	bool tb = m->role == PB__MDM_ROLE__MDM_TIE_BREAKER;
-
-	return json_pack(
-		"{s:o, s:o, s:s, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
-		cli_json_number(m->id), "name", cli_json_text(m->name), "role",
-		tb ? "tie-breaker" : "manager", "state", cli_json_text(m->state), "reachable",
-		m->reachable, "client_address", cli_json_text(m->client_address), "raft_address",
-		cli_json_text(m->raft_address), "applied", cli_json_number(m->applied), "why",
-		cli_json_text(m->why), "extra_client_addresses",
-		strings(m->extra_client_addresses, m->n_extra_client_addresses),
-		"extra_raft_addresses", strings(m->extra_raft_addresses, m->n_extra_raft_addresses),
-		"down_raft_addresses", strings(m->down_raft_addresses, m->n_down_raft_addresses),
-		"site", cli_json_text(m->site));
-}
-
-static const struct cli_object object = {
-	CLI_IN_REPLY("mdm", mdms), .noun = "MDM", .option = "name", .key = "mdms", .cols = cols,
-	.field_cols = show_cols,   .row = row};
+static const struct cli_object object = {.view = &ash_mdm_view,
+					 .from = "mdm",
+					 .noun = "MDM",
+					 .option = "name",
+					 .key = "mdms",
+					 .cols = cols,
+					 .field_cols = show_cols};
 
 /* ---------------------------------------------------------------- verbs */
 

@@ -117,31 +117,10 @@ static const struct cli_col cols[] = {
 	{"WAITING FOR", "waiting", CLI_COL_TEXT},    {0},
 };
 
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__MigrationStatus *m = object;
-	json_t *row = json_object();
-
-	json_object_set_new(row, "volume", cli_json_text(m->volume));
-	json_object_set_new(row, "source_pool", cli_json_text(m->source_name));
-	json_object_set_new(row, "target_pool", cli_json_text(m->target_name));
-	json_object_set_new(row, "state", cli_json_text(m->state));
-	json_object_set_new(row, "waiting", cli_json_text(m->waiting));
-	json_object_set_new(row, "percent", cli_json_number(m->percent));
-	json_object_set_new(row, "pgs", cli_json_number(m->pgs));
-	json_object_set_new(row, "pgs_left", cli_json_number(m->pgs_left));
-	json_object_set_new(row, "bytes_total", cli_json_number(m->bytes_total));
-	json_object_set_new(row, "bytes_left", cli_json_number(m->bytes_left));
-	json_object_set_new(row, "bytes_per_s", cli_json_number(m->bytes_per_s));
-	json_object_set_new(row, "seconds_left", cli_json_known(m->seconds_left, m->seconds_left));
-	json_object_set_new(row, "started_unix_s", cli_json_number(m->started_unix_s));
-	return row;
-}
-
 const struct cli_object cli_migration_object = {
-	CLI_IN_REPLY("status", migrations),
+	.view = &ash_migration_view,
+	.from = "status",
 	.noun = "migration",
 	.key = "migrations",
 	.cols = cols,
-	.row = row,
 };

@@ -6,11 +6,6 @@
 #include "cli/objects/policy.h"
 #include "simulate/simulate.h"
 
-static const struct ash_attr *members(void)
-{
-	return ash_setting_row(&ash_pool_table, "rebuild")->members;
-}
-
 struct ash_error cli_policy_max_p99(const struct cli_args *a, uint32_t *ret_us)
 {
 	struct ash_error err = simulate_max_p99(cli_text(a, "max-p99"), ret_us);
@@ -18,19 +13,6 @@ struct ash_error cli_policy_max_p99(const struct cli_args *a, uint32_t *ret_us)
 	if (ash_failed(&err))
 		ash_error_wrap(&err, "%s %s: --", a->verb->noun, a->verb->verb);
 	return err;
-}
-
-json_t *cli_policy_json(const Pb__Policy *p)
-{
-	static const Pb__Policy none = PB__POLICY__INIT;
-	json_t *json = ash_attrs_read(members(), p ? p : &none, NULL);
-
-	if (json_is_null(json_object_get(json, "policy")))
-		json_object_set_new(json, "policy", json_string("unknown"));
-	if (json_is_null(json_object_get(json, "concurrent")))
-		json_object_set(json, "concurrent", json_object_get(json, "max_concurrent"));
-	json_object_del(json, "max_concurrent");
-	return json;
 }
 
 const char *cli_policy_text(const Pb__Policy *p, char buf[CLI_POLICY_TEXT])

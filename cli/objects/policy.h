@@ -1,13 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/* Policies of a pool as options, and as JSON. */
+/* Policies of a pool as options. */
 #ifndef ASHLAR_CLI_POLICY_H
 #define ASHLAR_CLI_POLICY_H
 
 #include "cli/core/cli.h"
-
-/* NULL: unlimited, as an MDM that knows of no policy has it. Numbers that limit nothing are null.
- */
-json_t *cli_policy_json(const Pb__Policy *p);
 
 /* Reads --max-p99; a bare number means milliseconds. */
 struct ash_error cli_policy_max_p99(const struct cli_args *a, uint32_t *ret_us);

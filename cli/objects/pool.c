@@ -3,12 +3,10 @@
 #include <string.h>
 
 #include "cli/core/settings.h"
-#include "cli/objects/media.h"
 #include "cli/objects/policy.h"
 #include "cli/objects/sealing.h"
 #include "common/base/gate.h"
 #include "common/base/pb.h"
-#include "common/map/thresholds.h"
 
 static struct cli_settings create_settings, set_settings, policy_settings;
 
@@ -257,81 +255,6 @@ static const struct cli_opt show_opts[] = {
 	{0},
 };
 
-static void add_use(json_t *row, const Pb__QueryReply *status, uint64_t pool)
-{
-	for (size_t i = 0; i < status->n_pools; i++) {
-		const Pb__PoolStatus *s = status->pools[i];
-		const Pb__CapacityUse *c = s->capacity;
-
-		if (s->pool != pool || !c)
-			continue;
-		json_object_set_new(row, "raw_bytes", cli_json_number(c->raw));
-		json_object_set_new(row, "spare_bytes", cli_json_number(c->spare));
-		json_object_set_new(row, "spare_spent_bytes", cli_json_number(c->spare_spent));
-		json_object_set_new(row, "held_shard_bytes", cli_json_known(!c->untold, c->shards));
-		cli_sealing_show(row, s->sealing);
-		json_object_set_new(row, "survives",
-				    s->sealing ? cli_json_text(s->sealing->survives) : json_null());
-		json_object_set_new(row, "usable_bytes", cli_json_number(c->usable));
-		json_object_set_new(row, "used_bytes", cli_json_known(!c->untold, c->used));
-		json_object_set_new(row, "exclusive_bytes",
-				    cli_json_known(!c->untold, c->exclusive));
-		json_object_set_new(row, "shared_bytes", cli_json_known(!c->untold, c->shared));
-		json_object_set_new(row, "reclaimable_bytes",
-				    cli_json_known(!c->untold, c->reclaimable));
-		json_object_set_new(row, "reserved_thick_bytes",
-				    cli_json_known(!c->untold, c->reserved_thick));
-		json_object_set_new(row, "reserved_migration_bytes",
-				    cli_json_known(!c->untold, c->reserved_migration));
-		json_object_set_new(row, "free_bytes", cli_json_known(!c->untold, c->free));
-		json_object_set_new(row, "provisioned_bytes", cli_json_number(c->provisioned));
-		json_object_set_new(row, "degraded_pgs", json_integer(s->degraded_pgs));
-		json_object_set_new(row, "one_copy_pgs",
-				    json_integer((json_int_t)s->degraded_pgs + s->maintenance_pgs));
-		json_object_set_new(row, "maintenance_pgs", json_integer(s->maintenance_pgs));
-		json_object_set_new(row, "sidelined_pgs", json_integer(s->sidelined_pgs));
-		json_object_set_new(row, "last_replica_pgs", json_integer(s->last_replica_pgs));
-		json_object_set_new(row, "pending_pgs", json_integer(s->pending_pgs));
-		json_object_set_new(row, "pg_goal", cli_json_known(s->pg_goal, s->pg_goal));
-		json_object_set_new(row, "failed_pgs", json_integer(s->failed_pgs));
-		json_object_set_new(row, "building_pgs", json_integer(s->building_pgs));
-	}
-}
-
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__Pool *p = object;
-	/* These are not attributes, or were released in another form. */
-	json_t *row =
-		json_pack("{s:o, s:o, s:o, s:o, s:I, s:o, s:o}", "id", cli_json_number(p->id),
-			  "name", cli_json_text(p->name), "protection_domain",
-			  cli_json_text(cli_domain_name(f->map, p->domain)), "preferred_site",
-			  cli_json_text(p->preferred_site), "rebuild_grace_seconds",
-			  (json_int_t)(p->rebuild_grace_ms + 999) / 1000, "rebuild",
-			  cli_policy_json(p->rebuild), "rebalance", cli_policy_json(p->rebalance));
-
-	cli_pool_media_show(row, f->map, p);
-	json_object_set_new(row, "cold_pool",
-			    p->sealing && p->sealing->cold_pool
-				    ? cli_json_text(cli_pool_name(f->map, p->sealing->cold_pool))
-				    : json_null());
-	cli_settings_show(row, ash_pool_table.attrs, p);
-	json_object_set_new(row, "budget",
-			    json_pack("{s:O, s:O, s:O}", "errors_per_hour",
-				      json_object_get(row, "max_errors_per_hour"), "slow_times",
-				      json_object_get(row, "slow_times"), "slow_seconds",
-				      json_object_get(row, "slow_seconds")));
-	if (f->map->system) {
-		struct ash_thresholds alerts = ash_thresholds_of(f->map->system, p);
-
-		json_object_set_new(row, "alert_high_percent", json_integer(alerts.high_pct));
-		json_object_set_new(row, "alert_critical_percent",
-				    json_integer(alerts.critical_pct));
-	}
-	add_use(row, f->status, p->id);
-	return row;
-}
-
 static struct cli_settings_fields fields;
 
 __attribute__((constructor)) static void read_table(void)
@@ -346,9 +269,14 @@ __attribute__((constructor)) static void read_table(void)
 }
 
 static const struct cli_object object = {
-	CLI_IN_MAP(pools), .noun = "storage pool", .option = "pool", .kind = PB__KIND__KIND_POOL,
-	.key = "pools",	   .with_status = true,	   .cols = cols,     .field_cols = fields.cols,
-	.row = row,
+	.view = &ash_pool_view,
+	.noun = "storage pool",
+	.option = "pool",
+	.kind = PB__KIND__KIND_POOL,
+	.key = "pools",
+	.with_status = true,
+	.cols = cols,
+	.field_cols = fields.cols,
 };
 
 #define POLICY_MORE                                                                                     \

@@ -2,7 +2,6 @@
 /* ashlar sdc */
 #include "cli/core/settings.h"
 #include "cli/objects/layout.h"
-#include "cli/objects/limits.h"
 
 static const struct cli_opt add_opts[] = {
 	{CLI_NEW_NAME("client name")},
@@ -37,17 +36,6 @@ static const struct cli_col cols[] = {
 	{0},
 };
 
-/* Where its processes talk to the leading MDM from. */
-static json_t *sessions_of(const Pb__QueryReply *status, uint64_t sdc)
-{
-	json_t *from = json_array();
-
-	for (size_t i = 0; i < status->n_sdc_sessions; i++)
-		if (status->sdc_sessions[i]->sdc == sdc)
-			json_array_append_new(from, cli_json_text(status->sdc_sessions[i]->from));
-	return from;
-}
-
 static const struct cli_col show_cols[] = {
 	{"Name", "name", CLI_COL_TEXT},
 	{"Id", "id", CLI_COL_NUMBER},
@@ -65,21 +53,15 @@ static const struct cli_opt show_opts[] = {
 	{0},
 };
 
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__Sdc *c = object;
-
-	return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "id", cli_json_number(c->id),
-			 "name", cli_json_text(c->name), "guid", cli_json_uuid(&c->guid), "address",
-			 cli_json_text(c->address), "connected_from", sessions_of(f->status, c->id),
-			 "volumes", cli_mapped(f, c->id), "limits", cli_limits_of(f, c->id), "site",
-			 cli_json_text(c->site));
-}
-
 static const struct cli_object object = {
-	CLI_IN_MAP(sdcs),	    .noun = "SDC", .option = "sdc",
-	.kind = PB__KIND__KIND_SDC, .key = "sdcs", .cols = cols,
-	.field_cols = show_cols,    .row = row,	   .with_status = true,
+	.view = &ash_sdc_view,
+	.noun = "SDC",
+	.option = "sdc",
+	.kind = PB__KIND__KIND_SDC,
+	.key = "sdcs",
+	.cols = cols,
+	.field_cols = show_cols,
+	.with_status = true,
 };
 
 static const struct cli_opt rename_opts[] = {

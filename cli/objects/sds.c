@@ -97,23 +97,14 @@ static const struct cli_opt show_opts[] = {
 	{0},
 };
 
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__Sds *sds = object;
-
-	return json_pack("{s:o, s:o, s:s, s:s, s:o, s:o, s:o, s:I, s:o}", "id",
-			 cli_json_number(sds->id), "name", cli_json_text(sds->name), "state",
-			 ash_sds_state_name(sds), "maintenance", ash_sds_maintenance_name(sds),
-			 "protection_domain", cli_json_text(cli_domain_name(f->map, sds->domain)),
-			 "fault_set", cli_json_text(cli_fault_set_name(f->map, sds->fault_set)),
-			 "address", cli_json_text(sds->control_address), "devices",
-			 CLI_COUNT(f->map, devices, sds, sds->id), "uuid",
-			 cli_json_uuid(&sds->uuid));
-}
-
 static const struct cli_object object = {
-	CLI_IN_MAP(sdss), .noun = "SDS", .option = "sds",	  .kind = PB__KIND__KIND_SDS,
-	.key = "sds",	  .cols = cols,	 .field_cols = show_cols, .row = row,
+	.view = &ash_sds_view,
+	.noun = "SDS",
+	.option = "sds",
+	.kind = PB__KIND__KIND_SDS,
+	.key = "sds",
+	.cols = cols,
+	.field_cols = show_cols,
 };
 
 static const struct cli_opt rename_opts[] = {

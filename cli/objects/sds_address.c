@@ -109,24 +109,15 @@ static Pb__Reply *query_map(const struct cli_args *a, struct ash_error *ret_err)
 	return NULL;
 }
 
-static json_t *json_address(const ProtobufCBinaryData *ip, uint32_t port)
+static json_t *address_row(const Pb__Map *map, const Pb__Sds *sds, size_t index)
 {
-	char text[ASH_ADDRESS_TEXT];
+	ash_auto_facts struct ash_facts facts = {.map = map};
+	Pb__SdsAddress address = ash_sds_address_at(sds, index);
+	Pb__CmdSdsAddress entry = PB__CMD_SDS_ADDRESS__INIT;
 
-	return json_string(ip->len == 16 ? ash_address_text(ip->data, port, text) : "");
-}
-
-static json_t *address_row(const Pb__Sds *sds, const Pb__SdsAddress *address, bool primary)
-{
-	json_t *transports = json_array();
-
-	if (address->transports & ASH_TRANSPORT_RDMA)
-		json_array_append_new(transports, json_string("rdma"));
-	if (address->transports & ASH_TRANSPORT_TCP)
-		json_array_append_new(transports, json_string("tcp"));
-	return json_pack("{s:o, s:o, s:b, s:s, s:o}", "sds", cli_json_text(sds->name), "address",
-			 json_address(&address->ip, address->port), "primary", primary, "role",
-			 ash_address_role_text(address->role), "transports", transports);
+	entry.sds = sds->id;
+	entry.address = &address;
+	return ash_view_one(&ash_sds_address_view, &facts, ASH_CLI, &entry);
 }
 
 static int list_addresses(const struct cli_args *a)
@@ -150,11 +141,8 @@ static int list_addresses(const struct cli_args *a)
 		const Pb__Sds *sds = reply->query->map->sdss[i];
 
 		for (size_t k = 0; k < ash_sds_address_count(sds) && matches(a, "sds", sds->name);
-		     k++) {
-			Pb__SdsAddress address = ash_sds_address_at(sds, k);
-
-			json_array_append_new(rows, address_row(sds, &address, k == 0));
-		}
+		     k++)
+			json_array_append_new(rows, address_row(reply->query->map, sds, k));
 	}
 	pb__reply__free_unpacked(reply, NULL);
 	return cli_show_list(a, "addresses", rows, cols);
@@ -165,30 +153,18 @@ static void append_paths(const struct cli_args *a, const Pb__Map *map, const Pb_
 {
 	const char *sds = cli_sds_name(map, report->reporter);
 	const char *sdc = cli_sdc_name(map, report->reporter);
+	ash_auto_facts struct ash_facts facts = {.map = map};
+	Pb__PathReport one = *report;
 
 	for (size_t i = 0; i < report->n_paths && matches(a, "sdc", sdc); i++) {
 		const Pb__PathStatus *path = report->paths[i];
-		const char *to = cli_sds_name(map, path->sds);
-		const Pb__Endpoint *at = path->endpoint;
-		json_t *row;
 
-		if (!at || (!matches(a, "sds", sds) && !matches(a, "sds", to)))
-			continue;
-		row = json_pack("{s:o, s:s, s:o, s:o, s:s, s:s, s:b, s:o, s:o, s:s, s:o}", "from",
-				cli_json_text(*sds ? sds : sdc), "from_kind", *sds ? "sds" : "sdc",
-				"to", cli_json_text(to), "address", json_address(&at->ip, at->port),
-				"transport", ash_transport_text(at->transport), "state",
-				ash_path_status_name(path), "active", path->active, "sent_bytes",
-				cli_json_number(path->sent_bytes), "received_bytes",
-				cli_json_number(path->received_bytes), "reason",
-				ash_path_reason_text(path->fault, path->verdict), "age_ms",
-				cli_json_number(report->age_ms));
-		json_object_set_new(row, "encrypted",
-				    path->active ? json_boolean(path->encrypted) : json_null());
-		json_object_set_new(row, "rtt_us",
-				    path->rtt_us ? cli_json_number(path->rtt_us) : json_null());
-		json_object_set_new(row, "loss_permille", cli_json_number(path->loss_permille));
-		json_array_append_new(rows, row);
+		one.paths = &report->paths[i];
+		one.n_paths = 1;
+		if (path->endpoint &&
+		    (matches(a, "sds", sds) || matches(a, "sds", cli_sds_name(map, path->sds))))
+			json_array_append_new(rows,
+					      ash_view_one(&ash_path_view, &facts, ASH_CLI, &one));
 	}
 }
 

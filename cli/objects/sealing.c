@@ -4,8 +4,6 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/attr/json.h"
-#include "common/attr/tables.h"
 #include "common/base/gate.h"
 #include "common/base/pb.h"
 
@@ -37,17 +35,6 @@ struct ash_error cli_cold_pool_read(const struct cli_args *a, const Pb__Map *map
 		return err;
 	json_object_set_new(values, "cold_pool_id", ash_json_id(ash_failed(&err) ? 0 : cold->id));
 	return ash_error_ok();
-}
-
-void cli_sealing_show(json_t *row, const Pb__SealStatus *status)
-{
-	Pb__PoolStatus pool = PB__POOL_STATUS__INIT;
-
-	pool.sealing = (Pb__SealStatus *)status;
-	for (const struct ash_attr *attr = ash_pool_table.attrs; attr->name; attr++)
-		if (attr->reported && strcmp(attr->name, "survives") != 0 &&
-		    ash_path_starts_at(attr->reported, "sealing"))
-			json_object_set_new(row, attr->name, ash_attr_read(attr, NULL, &pool));
 }
 
 /* ---------------------------------------------------------------- volume seal */

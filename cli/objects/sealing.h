@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The sealing settings and figures of pools and volumes. */
+/* The sealing settings of pools and volumes. */
 #ifndef ASHLAR_CLI_OBJECTS_SEALING_H
 #define ASHLAR_CLI_OBJECTS_SEALING_H
 
@@ -17,9 +17,6 @@ struct ash_error cli_sealing_require(const struct cli_args *a);
 /* Adds --cold-pool, if it is given, to the attributes @values of @pool. */
 struct ash_error cli_cold_pool_read(const struct cli_args *a, const Pb__Map *map,
 				    const Pb__Pool *pool, json_t *values);
-
-/* Adds the figures to a row. @status may be NULL. */
-void cli_sealing_show(json_t *row, const Pb__SealStatus *status);
 
 #define CLI_SEALING_COLS                                                                           \
 	{"Sealing", "sealing", CLI_COL_TEXT}, {"  hot", "hot_bytes", CLI_COL_SIZE},                \

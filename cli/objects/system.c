@@ -15,7 +15,6 @@
 #include "common/base/plural.h"
 #include "common/base/units.h"
 #include "common/base/uuid.h"
-#include "common/map/thresholds.h"
 #include "common/map/wait.h"
 
 #define MEMBERS_MAX 5
@@ -302,22 +301,9 @@ static const struct cli_col cols[] = {
 
 static json_t *to_json(const Pb__Map *map)
 {
-	const Pb__System *s = map->system;
-	struct ash_thresholds alerts = ash_thresholds_of(s, NULL);
-	json_t *mdms = json_array();
+	ash_auto_facts struct ash_facts facts = {.map = map};
 
-	for (size_t i = 0; i < map->n_mdms; i++)
-		json_array_append_new(mdms, cli_json_text(map->mdms[i]->name));
-	return json_pack(
-		"{s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:i, s:i}",
-		"name", cli_json_text(s->name), "uuid", cli_json_uuid(&s->uuid), "mdms", mdms,
-		"lease_ms", (json_int_t)s->lease_ms, "fail_after_ms", (json_int_t)s->fail_after_ms,
-		"protection_domains", (json_int_t)map->n_domains, "sds", (json_int_t)map->n_sdss,
-		"devices", (json_int_t)map->n_devices, "volumes", (json_int_t)map->n_volumes,
-		"sdcs", (json_int_t)map->n_sdcs, "map_version", cli_json_number(map->version),
-		"features", cli_json_features(s->features), "created_features",
-		cli_json_features(s->created_features), "alert_high_percent", (int)alerts.high_pct,
-		"alert_critical_percent", (int)alerts.critical_pct);
+	return ash_view_one(&ash_system_view, &facts, ASH_CLI, map->system);
 }
 
 static int create(const struct cli_args *a)

@@ -72,7 +72,6 @@ struct ash_error cli_find_host_group(const Pb__Targets *t, const char *name,
 				     const Pb__HostGroup **ret_group);
 struct ash_error cli_find_publication(const Pb__Targets *t, const char *name,
 				      const Pb__Publication **ret_publication);
-const char *cli_reservation_type(const Pb__ReservationState *state, char buf[64]);
 int cli_target_list(const struct cli_args *a);
 int cli_target_list_nodes(const struct cli_args *a);
 int cli_host_group_list(const struct cli_args *a);

@@ -85,7 +85,6 @@ static json_t *state_row(const Pb__Publication *pub)
 {
 	const Pb__ReservationState *state = pub->reservation;
 	json_t *list = json_array();
-	char type[64];
 
 	for (size_t i = 0; i < state->n_registrations; i++) {
 		const Pb__Registration *r = state->registrations[i];
@@ -95,8 +94,8 @@ static json_t *state_row(const Pb__Publication *pub)
 						      json_sprintf("0x%" PRIx64, r->key), "holder",
 						      r->holder));
 	}
-	return json_pack("{s:o, s:s, s:o, s:o, s:o}", "volume", cli_json_text(pub->volume_name),
-			 "reservation", cli_reservation_type(state, type), "reserved_by",
+	return json_pack("{s:o, s:o, s:o, s:o, s:o}", "volume", cli_json_text(pub->volume_name),
+			 "reservation", ash_json_reservation(state), "reserved_by",
 			 *state->reserved_by ? cli_json_text(state->reserved_by) : json_null(),
 			 "generation", cli_json_number(state->generation), "registrations", list);
 }

@@ -106,28 +106,6 @@ static const Pb__HostGroup *group_of(const Pb__Targets *t, const Pb__Publication
 	return ash_host_group(t, pub->host_group ? pub->host_group : pub->volume);
 }
 
-static json_t *add_portals(json_t *list, const Pb__TargetNode *node, Pb__TargetProtocol protocol,
-			   const Pb__HostGroup *group, enum ash_portal_kind kind)
-{
-	const struct ash_portals portals = ash_node_portals(node, kind);
-	char text[ASH_PORTAL_TEXT];
-
-	for (size_t i = 0; i < portals.count; i++)
-		if (portals.list[i]->protocol == protocol &&
-		    ash_host_group_uses(group, node->sdc, portals.list[i]))
-			json_array_append_new(
-				list, cli_json_text(ash_portal_format(portals.list[i], text)));
-	return list;
-}
-
-static const Pb__TargetNode *owner_of(const Pb__Targets *t, const Pb__Publication *pub)
-{
-	for (size_t i = 0; i < t->n_nodes; i++)
-		if (t->nodes[i]->sdc == pub->owner)
-			return t->nodes[i];
-	return NULL;
-}
-
 static const char *chap_user(const Pb__Initiator *initiator)
 {
 	return *initiator->user ? initiator->user : initiator->name;
@@ -136,217 +114,6 @@ static const char *chap_user(const Pb__Initiator *initiator)
 static const char *target_chap_user(const Pb__Publication *pub, const Pb__Initiator *initiator)
 {
 	return *initiator->target_user ? initiator->target_user : pub->target_name;
-}
-
-static json_t *refusal_of(const Pb__RefusedLogin *login)
-{
-	if (!login)
-		return json_null();
-	return json_pack("{s:o, s:o, s:o, s:o, s:o}", "initiator", cli_json_text(login->initiator),
-			 "address", cli_json_text(login->address), "node",
-			 cli_json_text(login->node), "reason", cli_json_text(login->reason),
-			 "age_s", cli_json_number(login->age_ms / 1000));
-}
-
-static json_t *initiators_of(const Pb__Publication *pub)
-{
-	json_t *list = json_array();
-
-	for (size_t i = 0; i < pub->n_initiators; i++) {
-		const Pb__Initiator *c = pub->initiators[i];
-		json_t *row =
-			json_pack("{s:o, s:s}", "name", cli_json_text(c->name), "authentication",
-				  c->tls		 ? "tls"
-				  : c->has_target_secret ? "mutual"
-				  : c->has_secret	 ? "one-way"
-							 : "none");
-
-		if (is_iscsi(pub) && c->has_secret)
-			json_object_set_new(row, "chap_user", cli_json_text(chap_user(c)));
-		if (is_iscsi(pub) && c->has_target_secret)
-			json_object_set_new(row, "target_chap_user",
-					    cli_json_text(target_chap_user(pub, c)));
-		json_array_append_new(list, row);
-	}
-	return list;
-}
-
-/* The owner's come first. */
-static json_t *portals_of(const Pb__Targets *t, const Pb__Publication *pub,
-			  enum ash_portal_kind kind)
-{
-	const Pb__TargetNode *owner = owner_of(t, pub);
-	json_t *list = json_array();
-
-	if (kind == ASH_PORTAL_RDMA && ash_target_requires_tls(ash_publication_target(t, pub)))
-		return list;
-	if (owner)
-		add_portals(list, owner, pub->protocol, group_of(t, pub), kind);
-	for (size_t i = 0; i < t->n_nodes; i++)
-		if (t->nodes[i] != owner)
-			add_portals(list, t->nodes[i], pub->protocol, group_of(t, pub), kind);
-	return list;
-}
-
-static json_t *floating_portals_of(const Pb__Targets *t, const Pb__Publication *pub)
-{
-	json_t *list = json_array();
-	char text[ASH_PORTAL_TEXT];
-
-	for (size_t i = 0; i < t->n_floating; i++) {
-		const Pb__Portal portal = ash_floating_portal(t->floating[i], pub->protocol);
-
-		if (ash_floating_serves(t, t->floating[i], pub))
-			json_array_append_new(list,
-					      cli_json_text(ash_portal_format(&portal, text)));
-	}
-	return list;
-}
-
-/* What volumes and host groups have in common. */
-static json_t *target_row(const struct ash_states *states, const Pb__Targets *t,
-			  const Pb__Publication *pub)
-{
-	const Pb__TargetNode *owner = owner_of(t, pub);
-
-	return json_pack("{s:o, s:o, s:s, s:o, s:o, s:b, s:s, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
-			 cli_json_number(pub->volume), pub->reservations ? "volume" : "name",
-			 cli_json_text(pub->volume_name), "protocol",
-			 is_iscsi(pub) ? "iscsi" : "nvme-tcp", "target",
-			 cli_json_text(pub->target_name), "owner",
-			 cli_json_text(owner ? owner->name : ""), "pinned", pub->pinned, "state",
-			 ash_publication_state(states, pub, owner), "sessions",
-			 cli_json_number(pub->sessions), "initiators",
-			 initiators_of(ash_publication_target(t, pub)), "portals",
-			 portals_of(t, pub, ASH_PORTAL_PLAIN), "tls_portals",
-			 portals_of(t, pub, ASH_PORTAL_TLS), "rdma_portals",
-			 portals_of(t, pub, ASH_PORTAL_RDMA), "floating_portals",
-			 floating_portals_of(t, pub));
-}
-
-const char *cli_reservation_type(const Pb__ReservationState *state, char buf[64])
-{
-	size_t length = 0;
-	const char *name = ash_choice_at(ASH_RESERVATION_TYPES, state->type, &length);
-
-	snprintf(buf, 64, "%.*s", (int)length, name ? name : "");
-	return *state->reserved_by ? "scsi-2" : buf;
-}
-
-/* Floating portals come first for iSCSI, whose logins they redirect to the owner. */
-static json_t *urls_of(const Pb__Publication *pub, json_t *row)
-{
-	json_auto_t *portals =
-		is_iscsi(pub) ? json_copy(json_object_get(row, "floating_portals")) : json_array();
-	json_t *urls = json_array();
-
-	json_array_extend(portals, json_object_get(row, "portals"));
-	for (size_t i = 0; i < json_array_size(portals); i++) {
-		const char *portal = json_string_value(json_array_get(portals, i));
-
-		json_array_append_new(urls, is_iscsi(pub) ? json_sprintf("iscsi://%s/%s/%u", portal,
-									 pub->target_name, pub->lun)
-							  : json_sprintf("nvme+tcp://%s/%s", portal,
-									 pub->target_name));
-	}
-	return urls;
-}
-
-static json_t *publication_row(const struct ash_states *states, const Pb__Targets *t,
-			       const Pb__Publication *pub)
-{
-	const Pb__ReservationState *state = pub->reservation;
-	const Pb__HostGroup *group = group_of(t, pub);
-	json_t *row = target_row(states, t, pub);
-	char type[64];
-
-	json_object_update_new(
-		row,
-		json_pack("{s:o, s:b, s:o, s:o, s:I, s:s?, s:o}", "uuid", cli_json_uuid(&pub->uuid),
-			  "read_only", pub->read_only, "urls", urls_of(pub, row), "host_group",
-			  group ? cli_json_text(group->name) : json_null(), "lun",
-			  (json_int_t)(group ? pub->lun : !is_iscsi(pub)), "reservation",
-			  state ? cli_reservation_type(state, type) : NULL, "registrations",
-			  cli_json_known(state, state ? state->count : 0)));
-	return row;
-}
-
-/* By LUN. */
-static json_t *members_of(const struct ash_states *states, const Pb__Targets *t,
-			  const Pb__HostGroup *group)
-{
-	const Pb__Publication *by_lun[ASH_HOST_GROUP_LUNS + 1] = {0};
-	json_t *list = json_array();
-
-	for (size_t i = 0; i < t->n_publications; i++)
-		if (t->publications[i]->host_group == group->id &&
-		    t->publications[i]->lun <= ASH_HOST_GROUP_LUNS)
-			by_lun[t->publications[i]->lun] = t->publications[i];
-	for (size_t lun = 0; lun <= ASH_HOST_GROUP_LUNS; lun++) {
-		const Pb__Publication *pub = by_lun[lun];
-
-		if (pub)
-			json_array_append_new(
-				list,
-				json_pack("{s:I, s:o, s:o, s:o, s:b, s:s}", "lun", (json_int_t)lun,
-					  "volume", cli_json_text(pub->volume_name), "uuid",
-					  cli_json_uuid(&pub->uuid), "size_bytes",
-					  cli_json_number(pub->size), "read_only", pub->read_only,
-					  "state",
-					  ash_publication_state(states, pub, owner_of(t, pub))));
-	}
-	return list;
-}
-
-static json_t *group_row(const struct ash_states *states, const Pb__Targets *t,
-			 const Pb__HostGroup *group)
-{
-	json_t *row = target_row(states, t, group->target), *members = members_of(states, t, group);
-	json_t *networks = json_array(), *nodes = json_array();
-
-	for (size_t i = 0; i < group->n_networks; i++)
-		json_array_append_new(networks, cli_json_text(group->networks[i]));
-	for (size_t i = 0; i < group->n_nodes; i++)
-		for (size_t n = 0; n < t->n_nodes; n++)
-			if (t->nodes[n]->sdc == group->nodes[i])
-				json_array_append_new(nodes, cli_json_text(t->nodes[n]->name));
-	json_object_update_new(
-		row, json_pack("{s:o, s:o, s:o, s:o, s:o}", "networks", networks, "nodes", nodes,
-			       "host_count", cli_json_number(group->target->n_initiators),
-			       "volume_count", cli_json_number(json_array_size(members)), "volumes",
-			       members));
-	return row;
-}
-
-static json_t *node_row(const Pb__Targets *t, const Pb__TargetNode *node)
-{
-	json_t *down = json_array();
-	char text[ASH_PORTAL_TEXT];
-	uint64_t sessions = 0;
-
-	for (size_t i = 0; i < node->n_counters; i++)
-		sessions += node->counters[i]->sessions;
-	for (size_t i = 0; i < node->n_rdma_portals; i++)
-		if (!ash_portal_listens(node->rdma_portals[i]))
-			json_array_append_new(down, cli_json_text(ash_portal_format(
-							    node->rdma_portals[i], text)));
-	return json_pack("{s:o, s:o, s:s, s:b, s:I, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
-			 cli_json_number(node->sdc), "name", cli_json_text(node->name), "state",
-			 ash_target_node_state(node), "drained", node->drained, "volumes",
-			 CLI_COUNT(t, publications, owner, node->sdc), "sessions",
-			 cli_json_number(sessions), "iscsi_portals",
-			 add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_ISCSI, NULL,
-				     ASH_PORTAL_PLAIN),
-			 "nvme_tcp_portals",
-			 add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL,
-				     ASH_PORTAL_PLAIN),
-			 "nvme_tls_portals",
-			 add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL,
-				     ASH_PORTAL_TLS),
-			 "nvme_rdma_portals",
-			 add_portals(json_array(), node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL,
-				     ASH_PORTAL_RDMA),
-			 "down_portals", down);
 }
 
 /* ---------------------------------------------------------------- commands for the host */
@@ -518,20 +285,15 @@ static int print_target(const struct cli_args *a, const Pb__Targets *t, const Pb
 	const Pb__HostGroup *group = ash_host_group(t, pub->volume);
 	cli_auto_states struct cli_states states = {0};
 	struct ash_error err = cli_states_load(a, NULL, false, &states);
+	ash_auto_facts struct ash_facts facts = {.targets = t};
 	json_t *row;
 
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	row = group ? group_row(states.index, t, group) : publication_row(states.index, t, pub);
-	json_object_set_new(row, "last_refused_login", refusal_of(target->refused));
+	facts.states = states.index;
+	row = group ? ash_view_one(&ash_host_group_view, &facts, ASH_CLI, group)
+		    : ash_view_one(&ash_target_view, &facts, ASH_CLI, pub);
 	add_generated(json_object_get(row, "initiators"), hosts);
-	if (is_iscsi(pub) && !group) {
-		json_object_set_new(row, "physical_block_bytes",
-				    cli_json_number(pub->physical_block_bytes
-							    ? pub->physical_block_bytes
-							    : 512));
-		json_object_set_new(row, "naa", cli_json_number(pub->naa ? pub->naa : 6));
-	}
 	if (a->json) {
 		json_object_set_new(row, "note", cli_json_text(note));
 		return cli_show_json(a, row);
@@ -611,33 +373,22 @@ int cli_target_show(const struct cli_args *a)
 	return cli_target_show_changed(a, "", &(struct cli_hosts){0});
 }
 
-enum listing { PUBLICATIONS, NODES, GROUPS };
-
-static json_t *rows_of(const struct ash_states *states, const Pb__Targets *t, enum listing what)
-{
-	json_t *rows = json_array();
-
-	for (size_t i = 0; what == PUBLICATIONS && i < t->n_publications; i++)
-		json_array_append_new(rows, publication_row(states, t, t->publications[i]));
-	for (size_t i = 0; what == NODES && i < t->n_nodes; i++)
-		json_array_append_new(rows, node_row(t, t->nodes[i]));
-	for (size_t i = 0; what == GROUPS && i < t->n_groups; i++)
-		json_array_append_new(rows, group_row(states, t, t->groups[i]));
-	return rows;
-}
-
-static int list(const struct cli_args *a, enum listing what, const char *key,
+static int list(const struct cli_args *a, const struct ash_view *view, const char *key,
 		const struct cli_col *cols)
 {
 	cli_auto_states struct cli_states states = {0};
-	struct ash_error err =
-		what == NODES ? ash_error_ok() : cli_states_load(a, NULL, false, &states);
+	struct ash_error err = view == &ash_target_node_view
+				       ? ash_error_ok()
+				       : cli_states_load(a, NULL, false, &states);
 	Pb__Reply *reply = ash_failed(&err) ? NULL : cli_query(a, "targets", &err);
+	struct ash_facts facts;
 	json_t *rows;
 
 	if (!reply)
 		return cli_fail(a, &err);
-	rows = rows_of(states.index, cli_targets_in(reply), what);
+	facts = (struct ash_facts){.targets = cli_targets_in(reply), .states = states.index};
+	rows = ash_view_list(view, &facts, ASH_CLI);
+	ash_facts_done(&facts);
 	pb__reply__free_unpacked(reply, NULL);
 	if (!cli_given(a, "names") || a->json)
 		return cli_show_list(a, key, rows, cols);
@@ -650,15 +401,15 @@ static int list(const struct cli_args *a, enum listing what, const char *key,
 
 int cli_target_list(const struct cli_args *a)
 {
-	return list(a, PUBLICATIONS, "targets", list_cols);
+	return list(a, &ash_target_view, "targets", list_cols);
 }
 
 int cli_target_list_nodes(const struct cli_args *a)
 {
-	return list(a, NODES, "nodes", node_cols);
+	return list(a, &ash_target_node_view, "nodes", node_cols);
 }
 
 int cli_host_group_list(const struct cli_args *a)
 {
-	return list(a, GROUPS, "host_groups", group_list_cols);
+	return list(a, &ash_host_group_view, "host_groups", group_list_cols);
 }

@@ -4,7 +4,6 @@
 
 #include "cli/core/settings.h"
 #include "cli/objects/labels.h"
-#include "cli/objects/limits.h"
 #include "cli/objects/migrate.h"
 #include "cli/objects/sealing.h"
 #include "cli/snapshot/snapshot.h"
@@ -265,59 +264,20 @@ static const struct cli_col show_cols[] = {
 	{0},
 };
 
-/* More than its size is a third copy for a while, or the MDM's guess for a server that is away. */
-static json_t *allocated(const Pb__QueryReply *status, const Pb__Volume *v)
-{
-	const Pb__VolumeUse *use = cli_find(status->volumes, status->n_volumes, v->id);
-
-	return cli_json_known(cli_told(status, v->pool),
-			      use ? (use->allocated < v->size ? use->allocated : v->size) : 0);
-}
-
-/* The clients that some SDS has not fenced yet. A temporary or removed one has no name. */
-static json_t *unmap_pending(const Pb__Map *map, const Pb__Volume *v)
-{
-	json_t *names = json_array();
-
-	for (size_t i = 0; i < map->n_fences; i++) {
-		const Pb__Sdc *sdc;
-
-		if (map->fences[i]->node != v->node)
-			continue;
-		sdc = cli_find(map->sdcs, map->n_sdcs, map->fences[i]->sdc);
-		json_array_append_new(names, json_string(sdc && !sdc->temporary ? sdc->name : ""));
-	}
-	return names;
-}
-
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__Volume *v = object;
-	const Pb__VolumeUse *use = cli_find(f->status->volumes, f->status->n_volumes, v->id);
-	json_t *fields = json_pack(
-		"{s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:o, s:o}", "id", cli_json_number(v->id),
-		"name", cli_json_text(v->name), "pool",
-		cli_json_text(cli_pool_name(f->map, v->pool)), "size_bytes",
-		cli_json_number(v->size), "allocated_bytes", allocated(f->status, v), "type",
-		v->thin ? "thin" : "thick", "mapped_to", cli_mapped(f, v->id), "limits",
-		cli_limits_of(f, v->id), "created_unix_s", cli_json_number(v->created_unix_s));
-
-	json_object_set_new(fields, "serial", *v->serial ? cli_json_text(v->serial) : json_null());
-	json_object_set_new(fields, "unmap_pending", unmap_pending(f->map, v));
-	json_object_set_new(fields, "seal", json_boolean(!v->no_seal));
-	cli_sealing_show(fields, use ? use->sealing : NULL);
-	return cli_add_vtree_fields(fields, f, v);
-}
-
 static const struct cli_opt show_opts[] = {
 	{CLI_SUBJECT("volume", "name to look up")},
 	{0},
 };
 
 static const struct cli_object object = {
-	CLI_IN_MAP(volumes), .noun = "volume",	  .option = "volume", .kind = PB__KIND__KIND_VOLUME,
-	.key = "volumes",    .with_status = true, .cols = cols,	      .field_cols = show_cols,
-	.row = row,
+	.view = &ash_volume_view,
+	.noun = "volume",
+	.option = "volume",
+	.kind = PB__KIND__KIND_VOLUME,
+	.key = "volumes",
+	.with_status = true,
+	.cols = cols,
+	.field_cols = show_cols,
 };
 
 static const struct cli_opt list_opts[] = {

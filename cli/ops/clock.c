@@ -6,18 +6,6 @@
 
 #include "cli/security/access.h"
 
-static json_t *clock_json(const Pb__ClockStatus *c)
-{
-	uint64_t leader_ms = c->unix_ms + (uint64_t)c->offset_ms;
-
-	return json_pack(
-		"{s:o, s:o, s:o, s:I, s:b, s:o, s:o}", "cluster_time",
-		cli_access_time(c->unix_ms / 1000), "cluster_unix_ms", cli_json_number(c->unix_ms),
-		"leader_time", cli_access_time(leader_ms / 1000), "offset_s",
-		(json_int_t)(c->offset_ms / 1000), "skewed", c->skewed, "sds",
-		cli_json_number(c->sds_count), "sds_agreeing", cli_json_number(c->sds_agreeing));
-}
-
 static int show(const struct cli_args *a)
 {
 	static const struct cli_col cols[] = {
@@ -30,7 +18,9 @@ static int show(const struct cli_args *a)
 	};
 	struct ash_error err;
 	Pb__Reply *reply = cli_query(a, "status", &err);
-	json_t *json = reply && reply->query->clock ? clock_json(reply->query->clock) : NULL;
+	json_t *json = reply && reply->query->clock
+			       ? ash_view_one(&ash_clock_view, NULL, ASH_CLI, reply->query->clock)
+			       : NULL;
 
 	if (reply && !json)
 		err = ash_error_make(

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: MIT
 /* ashlar event */
 #include <string.h>
-#include <time.h>
 
 #include "cli/core/cli.h"
 
-#define SEVERITIES "info|warning|error|critical"
 #define DEFAULT_LIMIT 100
 #define MAX_LIMIT 100000
 
@@ -26,7 +24,7 @@ static const struct cli_opt list_opts[] = {
 	 .help = "only since then: 2h (ago), 2026-12-31 or 2026-12-31T18:00, in UTC"},
 	{.name = "severity",
 	 .type = CLI_CHOICE,
-	 .choices = SEVERITIES,
+	 .choices = ASH_SEVERITIES,
 	 .help = "only of this severity or worse"},
 	{.name = "code",
 	 .type = CLI_TEXT,
@@ -51,39 +49,8 @@ static const struct cli_col cols[] = {
 	{0},
 };
 
-static const char *severity(Pb__Severity s)
-{
-	switch (s) {
-	case PB__SEVERITY__SEV_INFO:
-		return "info";
-	case PB__SEVERITY__SEV_WARNING:
-		return "warning";
-	case PB__SEVERITY__SEV_ERROR:
-		return "error";
-	case PB__SEVERITY__SEV_CRITICAL:
-		return "critical";
-	default:
-		return "unknown";
-	}
-}
-
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__Event *e = object;
-	time_t seconds = (time_t)(e->unix_ms / 1000);
-	char when[32] = "";
-	struct tm tm;
-
-	if (gmtime_r(&seconds, &tm))
-		strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%SZ", &tm);
-	return json_pack("{s:o, s:s, s:o, s:s, s:o, s:o, s:o}", "seq", cli_json_number(e->seq),
-			 "time", when, "unix_ms", cli_json_number(e->unix_ms), "severity",
-			 severity(e->severity), "code", cli_json_text(e->code), "object",
-			 cli_json_text(e->object), "message", cli_json_text(e->message));
-}
-
-static const struct cli_object object = {CLI_IN_REPLY("events", events), .noun = "event",
-					 .key = "events", .cols = cols, .row = row};
+static const struct cli_object object = {
+	.view = &ash_event_view, .from = "events", .noun = "event", .key = "events", .cols = cols};
 
 static bool is_wanted(const struct cli_args *a, const Pb__Event *e)
 {
@@ -107,7 +74,8 @@ static int list_filtered(const struct cli_args *a)
 	rows = json_array();
 	for (size_t i = 0; i < reply->query->n_events; i++)
 		if (is_wanted(a, reply->query->events[i]))
-			json_array_append_new(rows, row(NULL, reply->query->events[i]));
+			json_array_append_new(rows, ash_view_one(&ash_event_view, NULL, ASH_CLI,
+								 reply->query->events[i]));
 	pb__reply__free_unpacked(reply, NULL);
 	cli_filter_rows(a, rows);
 	while (json_array_size(rows) > limit)

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 /* ashlar rebuild: copies that are being made. */
-#include <string.h>
 
 #include "cli/core/cli.h"
 #include "cli/ops/what_if.h"
@@ -21,44 +20,11 @@ const struct cli_col cli_work_cols[] = {
 	{0},
 };
 
-/* "1:02:03", or "" while nobody can tell. */
-static json_t *time_left(uint64_t s)
-{
-	return s ? json_sprintf("%llu:%02llu:%02llu", (unsigned long long)(s / 3600),
-				(unsigned long long)(s / 60 % 60), (unsigned long long)(s % 60))
-		 : json_string("");
-}
-
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__Work *w = object;
-	/* Of a server that is stopped, or comes back, nobody can say beforehand. */
-	bool bytes = w->bytes_done || w->bytes_left || strcmp(w->kind, "maintenance");
-
-	return json_pack(
-		"{s:o, s:o, s:o, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o}", "pool",
-		cli_json_text(w->pool_name), "kind", cli_json_text(w->kind), "object",
-		cli_json_text(w->object), "groups_done", (json_int_t)w->groups_done, "groups_left",
-		(json_int_t)w->groups_left, "groups_waiting", (json_int_t)w->waiting,
-		"primaries_left", (json_int_t)w->primaries_left, "bytes_done",
-		cli_json_known(bytes, w->bytes_done), "bytes_left",
-		cli_json_known(bytes, w->bytes_left), "bytes_per_s",
-		cli_json_known(bytes, w->bytes_per_s), "seconds_left",
-		w->seconds_left ? cli_json_number(w->seconds_left) : json_null(), "time_left",
-		time_left(w->seconds_left), "chunks_left", cli_json_number(w->chunks_left));
-}
-
-json_t *cli_work(const Pb__QueryReply *q)
-{
-	json_t *rows = json_array();
-
-	for (size_t i = 0; i < q->n_work; i++)
-		json_array_append_new(rows, row(NULL, q->work[i]));
-	return rows;
-}
-
-static const struct cli_object object = {CLI_IN_REPLY("status", work), .noun = "work",
-					 .key = "work", .cols = cli_work_cols, .row = row};
+static const struct cli_object object = {.view = &ash_work_view,
+					 .from = "status",
+					 .noun = "work",
+					 .key = "work",
+					 .cols = cli_work_cols};
 
 const struct cli_verb cli_rebuild_verbs[] = {
 	{"rebuild", "list", "Show rebuild and rebalance progress",

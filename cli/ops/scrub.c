@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* ashlar scrub: reading and comparing all copies in the background. */
-#include "common/map/scrub.h"
 
 #include "cli/core/settings.h"
-
-#define DAY_S 86400u
 
 static const struct cli_opt pool_opts[] = {
 	{CLI_SUBJECT("pool", "storage pool")},
@@ -93,47 +90,15 @@ static const struct cli_col show_cols[] = {
 	{0},
 };
 
-static struct ash_scrub_sum sum_of(const struct cli_facts *f, const Pb__Pool *pool)
-{
-	struct ash_scrub_sum sum = {0};
-
-	for (size_t i = 0; i < f->status->n_devices; i++) {
-		const Pb__DeviceStats *s = f->status->devices[i];
-		const Pb__Device *dev = cli_find(f->map->devices, f->map->n_devices, s->device);
-
-		if (dev && dev->pool == pool->id)
-			ash_scrub_sum_add(&sum, pool, s);
-	}
-	return sum;
-}
-
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__Pool *p = object;
-	struct ash_scrub_sum sum = sum_of(f, p);
-	const char *state = ash_scrub_state_name(&sum, p);
-	bool told = cli_told(f->status, p->id);
-	json_t *row = json_pack(
-		"{s:o, s:o, s:o, s:s, s:o, s:o, s:o, s:o, s:o}", "id", cli_json_number(p->id),
-		"name", cli_json_text(p->name), "protection_domain",
-		cli_json_text(cli_domain_name(f->map, p->domain)), "state", state, "done_bytes",
-		cli_json_known(told, sum.done_bytes), "total_bytes",
-		cli_json_known(told, sum.total_bytes), "rounds", cli_json_known(told, sum.rounds),
-		"different_blocks", cli_json_known(told, sum.different_blocks), "lost_blocks",
-		cli_json_known(told, sum.lost_blocks));
-
-	if (p->scrub) {
-		json_object_set_new(row, "days", cli_json_number(p->scrub->period_s / DAY_S));
-		json_object_set_new(row, "bandwidth_bytes",
-				    cli_json_number((uint64_t)p->scrub->bw_kib_per_s << 10));
-	}
-	return row;
-}
-
 static const struct cli_object object = {
-	CLI_IN_MAP(pools), .noun = "storage pool", .option = "pool", .kind = PB__KIND__KIND_POOL,
-	.key = "pools",	   .with_status = true,	   .cols = cols,     .field_cols = show_cols,
-	.row = row,
+	.view = &ash_scrub_view,
+	.noun = "storage pool",
+	.option = "pool",
+	.kind = PB__KIND__KIND_POOL,
+	.key = "pools",
+	.with_status = true,
+	.cols = cols,
+	.field_cols = show_cols,
 };
 
 const struct cli_verb cli_scrub_verbs[] = {

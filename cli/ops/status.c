@@ -4,7 +4,6 @@
 
 #include "cli/core/states.h"
 #include "cli/drill/stored.h"
-#include "cli/objects/sealing.h"
 #include "cli/replication/replication.h"
 #include "cli/security/security.h"
 #include "cli/snapshot/snapshot.h"
@@ -57,15 +56,6 @@ static json_t *resync(const Pb__QueryReply *q)
 			 cli_json_number(done), "left", cli_json_number(left));
 }
 
-static json_t *merges(const Pb__QueryReply *q)
-{
-	json_t *rows = json_array();
-
-	for (size_t i = 0; i < q->n_merges; i++)
-		json_array_append_new(rows, cli_merge_object.row(NULL, q->merges[i]));
-	return rows;
-}
-
 static json_t *reason_detail(const char *code, Pb__Health severity, const char *object,
 			     const char *message)
 {
@@ -90,47 +80,9 @@ static json_t *reason_details(const Pb__QueryReply *q)
 	return details;
 }
 
-static json_t *text_or_null(const char *text)
-{
-	return *text ? cli_json_text(text) : json_null();
-}
-
-static json_t *ids_json(const uint64_t *ids, size_t count)
-{
-	json_t *list = json_array();
-
-	for (size_t i = 0; i < count; i++)
-		json_array_append_new(list, cli_json_number(ids[i]));
-	return list;
-}
-
-static json_t *alert_json(const Pb__Alert *alert)
-{
-	json_t *reasons = json_array();
-
-	for (size_t i = 0; i < alert->n_reasons; i++) {
-		const Pb__AlertReason *r = alert->reasons[i];
-
-		json_array_append_new(reasons, json_pack("{s:o, s:s, s:s, s:o, s:o, s:o}", "code",
-							 cli_json_text(r->code), "severity",
-							 r->severity, "role", r->role, "object",
-							 text_or_null(r->object), "object_id",
-							 cli_json_known(r->object_id, r->object_id),
-							 "message", cli_json_text(r->message)));
-	}
-	return json_pack(
-		"{s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "key",
-		cli_json_text(alert->key), "severity", alert->severity, "title",
-		cli_json_text(alert->title), "next_step", text_or_null(alert->next_step),
-		"acknowledged_by", text_or_null(alert->acknowledged_by), "reasons", reasons,
-		"pool_ids", ids_json(alert->pools, alert->n_pools), "failed_device_ids",
-		ids_json(alert->failed_devices, alert->n_failed_devices), "failed_cache_id",
-		cli_json_known(alert->failed_cache, alert->failed_cache), "drill_id",
-		cli_json_known(alert->drill, alert->drill));
-}
-
-/* Also corrects the states of the groups. The status is worth showing even if no map arrives. */
-static json_t *alerts_json(const struct cli_args *a, Pb__QueryReply *q, bool leader)
+/* Alerts and replication groups need the map. The status is worth showing even if none arrives. */
+static void add_states(const struct cli_args *a, json_t *status, const Pb__QueryReply *q,
+		       bool leader)
 {
 	struct cli_args step = leader ? *a : cli_within(a, MAP_MS);
 	struct ash_error err;
@@ -143,13 +95,14 @@ static json_t *alerts_json(const struct cli_args *a, Pb__QueryReply *q, bool lea
 	if (q->n_reasons && !reply)
 		cli_line(stderr,
 			 "ashlar: warning: the causes of the alerts are unknown: ", err.message);
-	cli_set_group_states(states, q->replication);
+	json_object_set_new(status, "alerts", list);
+	json_object_set_new(status, "replication", cli_replication_rows(q->replication, states));
 	for (size_t i = 0; i < alerts->n_alerts; i++)
-		json_array_append_new(list, alert_json(alerts->alerts[i]));
+		json_array_append_new(
+			list, ash_view_one(&ash_alert_view, NULL, ASH_CLI, alerts->alerts[i]));
 	ash_pb_free(alerts);
 	ash_states_free(states);
 	ash_pb_free(reply);
-	return list;
 }
 
 static json_t *to_json(const Pb__QueryReply *q)
@@ -165,7 +118,7 @@ static json_t *to_json(const Pb__QueryReply *q)
 		"one_copy_pgs", cli_json_number(ash_pgs_lacking_replica(q)), "maintenance_pgs",
 		cli_json_number(ash_pgs_lacking_replica(q) - q->degraded_pgs), "failed_pgs",
 		(json_int_t)q->failed_pgs, "capacity", capacity(q->capacity), "resync", resync(q),
-		"work", cli_work(q), "leader", cli_json_text(q->leader));
+		"work", cli_view_rows(&ash_work_view, q), "leader", cli_json_text(q->leader));
 }
 
 static const struct cli_col cols[] = {
@@ -237,15 +190,6 @@ static void add_reads(const struct cli_args *a, json_t *status)
 					 ash_io_read_percent(&io, io.secondary_read_iops))));
 	ash_iostat_done(&rates);
 	ash_pb_free(reply);
-}
-
-static json_t *sealing(const Pb__SealStatus *s)
-{
-	json_t *figures = json_object();
-
-	cli_sealing_show(figures, s);
-	json_object_del(figures, "sealing");
-	return figures;
 }
 
 /* Not among the reasons: scripts expect those of a healthy cluster to be empty. */
@@ -369,14 +313,17 @@ static int status(const struct cli_args *a)
 	if (ash_failed(&no_leader))
 		add_no_leader(reply->query);
 	value = to_json(reply->query);
-	json_object_set_new(value, "alerts", alerts_json(a, reply->query, !ash_failed(&no_leader)));
+	add_states(a, value, reply->query, !ash_failed(&no_leader));
 	if (reply->query->sealing)
-		json_object_set_new(value, "sealing", sealing(reply->query->sealing));
+		json_object_set_new(value, "sealing",
+				    ash_view_object(ash_sealing_fields,
+						    &(struct ash_subject){.audience = ASH_CLI,
+									  .reported = reply->query},
+						    NULL));
 	if (ash_drill_running(reply->query->drills))
 		json_object_set_new(value, "drill",
 				    drill_stored_json(ash_drill_running(reply->query->drills)));
-	json_object_set_new(value, "merges", merges(reply->query));
-	json_object_set_new(value, "replication", cli_replication_rows(reply->query->replication));
+	json_object_set_new(value, "merges", cli_view_rows(&ash_merge_view, reply->query));
 	if (reply->query->map && reply->query->map->system)
 		json_object_set_new(value, "security",
 				    json_string(cli_security_mode_name(

@@ -116,7 +116,7 @@ static json_t *health_json(const Pb__QueryReply *status)
 			 "degraded_pgs", cli_json_number(status->degraded_pgs), "maintenance_pgs",
 			 cli_json_number(ash_pgs_lacking_replica(status) - status->degraded_pgs),
 			 "failed_pgs", cli_json_number(status->failed_pgs), "work",
-			 cli_work(status));
+			 cli_view_rows(&ash_work_view, status));
 }
 
 static void print_health(FILE *out, const Pb__QueryReply *status, const json_t *work)

@@ -21,17 +21,6 @@ static const struct cli_col cols[] = {
 	{0},
 };
 
-json_t *cli_json_features(uint64_t features)
-{
-	json_t *list = json_array();
-	char name[ASH_GATE_NAMES_BYTES];
-
-	for (uint64_t bit = 1; bit; bit <<= 1)
-		if (features & bit)
-			json_array_append_new(list, cli_json_text(ash_gate_names(bit, name)));
-	return list;
-}
-
 static json_t *components(const Pb__UpgradeReply *r)
 {
 	json_t *rows = json_array();
@@ -43,7 +32,7 @@ static json_t *components(const Pb__UpgradeReply *r)
 			rows, json_pack("{s:s, s:o, s:s, s:b, s:o}", "type", ash_component_type(c),
 					"name", cli_json_text(c->name), "state",
 					ash_component_state(c), "blocks_upgrade", c->blocks,
-					"missing_features", cli_json_features(c->missing)));
+					"missing_features", ash_json_features(c->missing)));
 	}
 	return rows;
 }
@@ -55,9 +44,9 @@ static int show(const struct cli_args *a, const Pb__UpgradeReply *r, bool ready)
 
 	if (a->json)
 		return cli_show_json(a, json_pack("{s:b, s:o, s:o, s:o, s:o}", "ready", ready,
-						  "features", cli_json_features(r->enabled),
-						  "added", cli_json_features(r->added), "pending",
-						  cli_json_features(pending), "components",
+						  "features", ash_json_features(r->enabled),
+						  "added", ash_json_features(r->added), "pending",
+						  ash_json_features(pending), "components",
 						  components(r)));
 	if (r->added)
 		cli_line(a->out, "enabled: ", ash_gate_names(r->added, names));

@@ -8,7 +8,4 @@
 extern const struct cli_opt cli_upgrade_opts[];
 int cli_upgrade(const struct cli_args *a);
 
-/* A new array with the names of @features (common/base/gate.h). */
-json_t *cli_json_features(uint64_t features);
-
 #endif

@@ -214,25 +214,6 @@ static const struct cli_col cols[] = {
 	{"ERROR", "error", CLI_COL_TEXT},      {0},
 };
 
-static json_t *peer_row(const Pb__PeerStatus *p)
-{
-	json_t *r = json_object();
-
-	json_object_set_new(r, "id", cli_json_number(p->id));
-	json_object_set_new(r, "name", cli_json_text(p->name));
-	json_object_set_new(r, "system", cli_json_uuid(&p->system));
-	json_object_set_new(r, "state", cli_json_text(p->state));
-	json_object_set_new(r, "rtt_ms", p->rtt_us ? json_real(p->rtt_us / 1000.0) : json_null());
-	json_object_set_new(r, "bandwidth_limit",
-			    cli_json_known(p->bytes_per_s != 0, p->bytes_per_s));
-	json_object_set_new(r, "groups", cli_json_number(p->groups));
-	json_object_set_new(r, "remote_control", json_boolean(p->remote_control));
-	json_object_set_new(r, "pools", cli_json_texts(p->pools, p->n_pools));
-	json_object_set_new(r, "addresses", cli_json_texts(p->addresses, p->n_addresses));
-	json_object_set_new(r, "error", *p->error ? cli_json_text(p->error) : json_null());
-	return r;
-}
-
 static int list_peers(const struct cli_args *a)
 {
 	struct ash_error err;
@@ -241,9 +222,7 @@ static int list_peers(const struct cli_args *a)
 
 	if (!reply)
 		return cli_fail(a, &err);
-	rows = json_array();
-	for (size_t i = 0; i < reply->query->replication->n_peers; i++)
-		json_array_append_new(rows, peer_row(reply->query->replication->peers[i]));
+	rows = cli_view_rows(&ash_peer_view, reply->query);
 	pb__reply__free_unpacked(reply, NULL);
 	return cli_list_rows(a, rows);
 }
@@ -265,19 +244,11 @@ static const struct cli_col show_cols[] = {
 /* NULL if there is none. */
 static json_t *describe_peer(const Pb__ReplicationStatus *status, const char *name)
 {
-	for (size_t i = 0; i < status->n_peers; i++) {
-		json_t *r, *groups;
+	ash_auto_facts struct ash_facts facts = {.replication = status};
 
-		if (strcmp(status->peers[i]->name, name) != 0)
-			continue;
-		r = peer_row(status->peers[i]);
-		json_object_set_new(r, "replication_groups", groups = json_array());
-		for (size_t k = 0; k < status->n_groups; k++)
-			if (status->groups[k]->peer == status->peers[i]->id)
-				json_array_append_new(groups,
-						      cli_json_text(status->groups[k]->name));
-		return r;
-	}
+	for (size_t i = 0; i < status->n_peers; i++)
+		if (!strcmp(status->peers[i]->name, name))
+			return ash_view_one(&ash_peer_view, &facts, ASH_CLI, status->peers[i]);
 	return NULL;
 }
 
@@ -292,13 +263,7 @@ static int show_peer(const struct cli_args *a)
 				     "there is no peer \"%s\"; see `ashlar peer list`",
 				     cli_text(a, "peer"));
 	pb__reply__free_unpacked(reply, NULL);
-	if (!r)
-		return cli_fail(a, &err);
-	if (a->json)
-		return cli_show_json(a, r);
-	cli_fields(a->out, r, show_cols);
-	json_decref(r);
-	return cli_written(a);
+	return r ? cli_show_object(a, r, show_cols) : cli_fail(a, &err);
 }
 
 static const struct cli_object object = {

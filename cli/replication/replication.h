@@ -15,9 +15,8 @@ Pb__Reply *cli_replication_query(const struct cli_args *a, struct ash_error *ret
 const Pb__GroupStatus *cli_replication_find(const Pb__ReplicationStatus *status, const char *name,
 					    struct ash_error *ret_err);
 /* One row per group, for cli_replication_cols. @status may be NULL. */
-json_t *cli_replication_rows(const Pb__ReplicationStatus *status);
+json_t *cli_replication_rows(const Pb__ReplicationStatus *status, const struct ash_states *states);
 extern const struct cli_col cli_replication_cols[];
-json_t *cli_json_texts(char *const *texts, size_t count);
 int cli_replication_list(const struct cli_args *a);
 int cli_replication_show(const struct cli_args *a);
 int cli_replication_daemons(const struct cli_args *a);

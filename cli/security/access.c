@@ -4,7 +4,6 @@
 #include <netdb.h>
 #include <stdarg.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/base/password.h"
@@ -119,8 +118,7 @@ int cli_access_change(const struct cli_args *a, Pb__AccessChange *change, const 
 }
 
 int cli_access_list(const struct cli_args *a, Pb__AccessList list, const char *key,
-		    void (*add_rows)(json_t *rows, const Pb__Access *access),
-		    const struct cli_col *cols)
+		    const struct ash_view *view, const struct cli_col *cols)
 {
 	Pb__AccessQuery query = PB__ACCESS_QUERY__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
@@ -139,8 +137,7 @@ int cli_access_list(const struct cli_args *a, Pb__AccessList list, const char *k
 	reply = cli_access_ask(a, &req, PB__REPLY__R_ACCESS, &err);
 	if (!reply)
 		return cli_fail(a, &err);
-	rows = json_array();
-	add_rows(rows, reply->access);
+	rows = ash_view_list(view, &(struct ash_facts){.access = reply->access}, ASH_CLI);
 	pb__reply__free_unpacked(reply, NULL);
 	if (a->json || !cli_has(a, "names") || !cli_given(a, "names"))
 		return cli_show_list(a, key, rows, cols);
@@ -167,16 +164,4 @@ struct ash_error cli_access_address(const struct cli_args *a, char ret_ip[INET6_
 		return ash_error_make(ASH_E_USAGE, "--address is not an IP address");
 	*port = at.port;
 	return ash_error_ok();
-}
-
-json_t *cli_access_time(uint64_t unix_s)
-{
-	time_t seconds = (time_t)unix_s;
-	char text[32];
-	struct tm tm;
-
-	if (!unix_s || !gmtime_r(&seconds, &tm) ||
-	    !strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%SZ", &tm))
-		return json_null();
-	return json_string(text);
 }

@@ -35,13 +35,10 @@ Pb__Reply *cli_who_am_i(const struct cli_args *a, struct ash_error *ret_err);
 int cli_access_change(const struct cli_args *a, Pb__AccessChange *change, const char *done, ...)
 	__attribute__((format(printf, 3, 4)));
 int cli_access_list(const struct cli_args *a, Pb__AccessList list, const char *key,
-		    void (*add_rows)(json_t *rows, const Pb__Access *access),
-		    const struct cli_col *cols);
+		    const struct ash_view *view, const struct cli_col *cols);
 
 /* Resolves --address. *@port is the default on entry. */
 struct ash_error cli_access_address(const struct cli_args *a, char ret_ip[INET6_ADDRSTRLEN],
 				    uint32_t *port);
-/* ISO 8601; null for 0. */
-json_t *cli_access_time(uint64_t unix_s);
 
 #endif

@@ -60,21 +60,6 @@ static int delete_key(const struct cli_args *a)
 	return cli_access_change(a, &change, "API key \"%s\" deleted", key.name);
 }
 
-static void add_rows(json_t *rows, const Pb__Access *access)
-{
-	for (size_t i = 0; i < access->n_api_keys; i++) {
-		const Pb__ApiKey *k = access->api_keys[i];
-
-		json_array_append_new(
-			rows, json_pack("{s:o, s:o, s:s, s:o, s:o, s:o, s:b}", "id",
-					cli_json_number(k->id), "name", cli_json_text(k->name),
-					"role", ash_role_name(k->role), "created",
-					cli_access_time(k->created_unix_s), "created_by",
-					cli_json_text(k->created_by), "expires",
-					cli_access_time(k->expires_unix_s), "expired", k->expired));
-	}
-}
-
 static int list(const struct cli_args *a)
 {
 	static const struct cli_col cols[] = {
@@ -87,7 +72,8 @@ static int list(const struct cli_args *a)
 		{0},
 	};
 
-	return cli_access_list(a, PB__ACCESS_LIST__LIST_API_KEYS, "api_keys", add_rows, cols);
+	return cli_access_list(a, PB__ACCESS_LIST__LIST_API_KEYS, "api_keys", &ash_api_key_view,
+			       cols);
 }
 
 const struct cli_verb cli_api_key_verbs[] = {

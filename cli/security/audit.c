@@ -17,24 +17,6 @@ static const struct cli_opt audit_opts[] = {
 	{0},
 };
 
-static void add_records(json_t *rows, const Pb__Access *access)
-{
-	for (size_t i = 0; i < access->n_audit; i++) {
-		const Pb__AuditRecord *r = access->audit[i];
-
-		json_array_append_new(
-			rows,
-			json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:o}", "seq",
-				  cli_json_known(r->seq, r->seq), "time",
-				  cli_access_time(r->unix_ms / 1000), "unix_ms",
-				  cli_json_number(r->unix_ms), "actor", cli_json_text(r->actor),
-				  "source", cli_json_text(r->source), "via",
-				  *r->via ? cli_json_text(r->via) : json_null(), "action",
-				  cli_json_text(r->action), "result", r->denied ? "denied" : "ok",
-				  "detail", cli_json_text(r->detail)));
-	}
-}
-
 static int list_records(const struct cli_args *a)
 {
 	static const struct cli_col cols[] = {
@@ -49,7 +31,8 @@ static int list_records(const struct cli_args *a)
 		{0},
 	};
 
-	return cli_access_list(a, PB__ACCESS_LIST__LIST_AUDIT, "audit", add_records, cols);
+	return cli_access_list(a, PB__ACCESS_LIST__LIST_AUDIT, "audit", &ash_audit_record_view,
+			       cols);
 }
 
 const struct cli_verb cli_audit_verbs[] = {
@@ -104,20 +87,6 @@ static int change_server(const struct cli_args *a)
 				 add ? "added" : "removed");
 }
 
-static void add_servers(json_t *rows, const Pb__Access *access)
-{
-	for (size_t i = 0; i < access->n_syslog; i++) {
-		const Pb__SyslogTarget *t = access->syslog[i];
-
-		json_array_append_new(
-			rows,
-			json_pack("{s:o, s:o, s:s, s:o, s:o}", "address", cli_json_text(t->address),
-				  "port", cli_json_number(t->port), "protocol",
-				  t->tcp ? "tcp" : "udp", "facility", cli_json_number(t->facility),
-				  "error", *t->error ? cli_json_text(t->error) : json_null()));
-	}
-}
-
 static int list_servers(const struct cli_args *a)
 {
 	static const struct cli_col cols[] = {
@@ -126,7 +95,8 @@ static int list_servers(const struct cli_args *a)
 		{"ERROR", "error", CLI_COL_TEXT},	{0},
 	};
 
-	return cli_access_list(a, PB__ACCESS_LIST__LIST_SYSLOG, "servers", add_servers, cols);
+	return cli_access_list(a, PB__ACCESS_LIST__LIST_SYSLOG, "servers", &ash_syslog_server_view,
+			       cols);
 }
 
 const struct cli_verb cli_syslog_verbs[] = {

@@ -44,18 +44,6 @@ static int change_exception(const struct cli_args *a)
 	return cli_access_change(a, &change, "exception for %s %s", ip, add ? "added" : "removed");
 }
 
-static void add_rows(json_t *rows, const Pb__Access *access)
-{
-	for (size_t i = 0; i < access->n_exceptions; i++) {
-		const Pb__AccessException *e = access->exceptions[i];
-
-		json_array_append_new(
-			rows, json_pack("{s:o, s:s?, s:o}", "address", cli_json_text(e->address),
-					"role", e->role ? ash_role_name(e->role) : NULL, "sdc",
-					e->sdc ? cli_json_text(e->sdc_name) : json_null()));
-	}
-}
-
 static int list(const struct cli_args *a)
 {
 	static const struct cli_col cols[] = {
@@ -65,7 +53,8 @@ static int list(const struct cli_args *a)
 		{0},
 	};
 
-	return cli_access_list(a, PB__ACCESS_LIST__LIST_EXCEPTIONS, "exceptions", add_rows, cols);
+	return cli_access_list(a, PB__ACCESS_LIST__LIST_EXCEPTIONS, "exceptions",
+			       &ash_exception_view, cols);
 }
 
 const struct cli_verb cli_exception_verbs[] = {

@@ -95,22 +95,6 @@ static int create(const struct cli_args *a)
 	return cli_written(a);
 }
 
-static json_t *token_json(const Pb__JoinToken *t)
-{
-	char id[2 * ID_BYTES + 1], expires[32] = "";
-	time_t when = (time_t)(t->expires_unix_ms / 1000);
-	struct tm tm;
-
-	if (gmtime_r(&when, &tm))
-		strftime(expires, sizeof(expires), "%Y-%m-%dT%H:%M:%SZ", &tm);
-	ash_hex_format(t->hash.data, t->hash.len < ID_BYTES ? 0 : ID_BYTES, id);
-	return json_pack("{s:s, s:s, s:o, s:s?, s:b, s:o, s:s}", "id", id, "kind",
-			 ash_identity_kind_name(t->kind), "name",
-			 *t->name ? cli_json_text(t->name) : json_null(), "role",
-			 t->role ? ash_role_name(t->role) : NULL, "adopt", t->adopt, "uses_left",
-			 cli_json_number(t->uses_left), "expires", expires);
-}
-
 static int list(const struct cli_args *a)
 {
 	static const struct cli_col cols[] = {
@@ -125,9 +109,8 @@ static int list(const struct cli_args *a)
 
 	if (!reply)
 		return cli_fail(a, &err);
-	rows = json_array();
-	for (size_t i = 0; i < reply->security->n_tokens; i++)
-		json_array_append_new(rows, token_json(reply->security->tokens[i]));
+	rows = ash_view_list(&ash_join_token_view, &(struct ash_facts){.security = reply->security},
+			     ASH_CLI);
 	pb__reply__free_unpacked(reply, NULL);
 	return cli_show_list(a, "tokens", rows, cols);
 }

@@ -100,15 +100,7 @@ static int delete_user(const struct cli_args *a)
 
 static json_t *user_json(const Pb__User *user)
 {
-	return json_pack("{s:o, s:o, s:s, s:b}", "id", cli_json_known(user->id, user->id), "name",
-			 cli_json_text(user->name), "role", ash_role_name(user->role),
-			 "temporary_password", user->temporary);
-}
-
-static void add_rows(json_t *rows, const Pb__Access *access)
-{
-	for (size_t i = 0; i < access->n_users; i++)
-		json_array_append_new(rows, user_json(access->users[i]));
+	return ash_view_one(&ash_user_view, NULL, ASH_CLI, user);
 }
 
 static const struct cli_opt show_opts[] = {
@@ -156,7 +148,7 @@ static int list(const struct cli_args *a)
 		{0},
 	};
 
-	return cli_access_list(a, PB__ACCESS_LIST__LIST_USERS, "users", add_rows, cols);
+	return cli_access_list(a, PB__ACCESS_LIST__LIST_USERS, "users", &ash_user_view, cols);
 }
 
 const struct cli_verb cli_user_verbs[] = {
@@ -192,7 +184,7 @@ int cli_show_principal(const struct cli_args *a, Pb__Reply *reply)
 
 	json_object_set_new(json, "kind",
 			    json_string(ash_identity_kind_name(reply->principal->kind)));
-	json_object_set_new(json, "expires", cli_access_time(reply->principal->expires_unix_s));
+	json_object_set_new(json, "expires", ash_json_time(reply->principal->expires_unix_s));
 	pb__reply__free_unpacked(reply, NULL);
 	return cli_show_object(a, json, cols);
 }

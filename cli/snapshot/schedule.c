@@ -68,14 +68,3 @@ struct ash_error cli_schedule_read(const struct cli_args *a, const Pb__Schedule 
 			      " (package tzdata); examples: UTC, Europe/Berlin, America/New_York",
 			      zone);
 }
-
-json_t *cli_schedule_json(const Pb__Schedule *schedule)
-{
-	static const char *const days[] = {"",	   "Mon ", "Tue ", "Wed ",
-					   "Thu ", "Fri ", "Sat ", "Sun "};
-
-	if (!schedule)
-		return json_null();
-	return json_sprintf("%s%02u:%02u", days[schedule->weekday % 8], schedule->at_s / 3600,
-			    schedule->at_s / 60 % 60);
-}

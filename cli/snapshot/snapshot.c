@@ -119,7 +119,7 @@ static json_t *secure_until(const struct cli_args *a, const char *name)
 		if (!strcmp(reply->query->map->volumes[i]->name, name))
 			until = reply->query->map->volumes[i]->secure_until_unix_s;
 	pb__reply__free_unpacked(reply, NULL);
-	return cli_json_unix_time(until);
+	return ash_json_time(until);
 }
 
 static void print_secure(const struct cli_args *a, const char *name, uint64_t seconds)
@@ -396,7 +396,7 @@ static void note_retention(const struct cli_args *a, uint64_t id, bool is_group)
 
 		if ((is_group ? v->group : v->id) != id)
 			continue;
-		until = cli_json_unix_time(v->purge_unix_s);
+		until = ash_json_time(v->purge_unix_s);
 		fprintf(stderr,
 			"ashlar: note: \"%s\" is retained and keeps its space until %s; "
 			"`ashlar volume purge --id %llu` frees it now\n",

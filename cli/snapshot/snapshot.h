@@ -35,10 +35,6 @@ int cli_volume_delete(const struct cli_args *a);
 /* ---------------------------------------------------------------- snapshot_show.c */
 
 extern const struct cli_object cli_snapshot_object, cli_merge_object;
-/* Adds ancestry, protection and shared space to a volume's row. Returns @row. */
-json_t *cli_add_vtree_fields(json_t *row, const struct cli_facts *f, const Pb__Volume *v);
-/* ISO 8601 in UTC; null for 0. */
-json_t *cli_json_unix_time(uint64_t unix_s);
 
 /* ---------------------------------------------------------------- schedule.c */
 
@@ -50,8 +46,6 @@ struct cli_schedule {
 /* Reads --at and --zone. @current (may be NULL) supplies the one that is not given. */
 struct ash_error cli_schedule_read(const struct cli_args *a, const Pb__Schedule *current,
 				   struct cli_schedule *ret_schedule);
-/* "02:00" or "Sun 02:00"; null without a schedule. */
-json_t *cli_schedule_json(const Pb__Schedule *schedule);
 
 /* ---------------------------------------------------------------- undelete.c */
 

@@ -112,25 +112,24 @@ static const Pb__SnapshotPolicy *find_policy(const Pb__Map *map, const char *nam
 	return NULL;
 }
 
+ASH_RELATION(mappings, map, mappings, o->volume);
+
 /* How many of its snapshots @policy would delete with the retention of @c. */
 static size_t count_expiring(const Pb__Map *map, const Pb__SnapshotPolicy *policy,
 			     const Pb__CmdSnapshotPolicy *c)
 {
-	struct cli_mappings mappings;
-	size_t count = 0, mapped;
+	ash_auto_facts struct ash_facts facts = {.map = map};
+	size_t count = 0;
 
-	cli_mappings_order(map, false, &mappings);
 	for (size_t i = 0; i < map->n_volumes; i++) {
 		const Pb__Volume *v = map->volumes[i];
 
 		if (v->policy != policy->id || v->locked || v->secure_until_unix_s)
 			continue;
-		cli_mappings_of(&mappings, v->id, &mapped);
-		count +=
-			!mapped && policy->published - v->policy_seq >
-					   ash_schedule_lifetime(c->keep, c->n_keep, v->policy_seq);
+		count += !ash_facts_related(&facts, &mappings, v->id).count &&
+			 policy->published - v->policy_seq >
+				 ash_schedule_lifetime(c->keep, c->n_keep, v->policy_seq);
 	}
-	free(mappings.list);
 	return count;
 }
 
@@ -138,7 +137,7 @@ static size_t count_expiring(const Pb__Map *map, const Pb__SnapshotPolicy *polic
 static void describe_timing(uint64_t interval_s, const Pb__Schedule *schedule, char *text,
 			    size_t room)
 {
-	json_t *at = cli_schedule_json(schedule);
+	json_t *at = ash_json_schedule(schedule);
 	char every[ASH_QUANTITY_TEXT];
 
 	ash_duration_format(interval_s, every);
@@ -298,56 +297,13 @@ static const struct cli_col show_cols[] = {
 	{0},
 };
 
-static json_t *keep_text(const Pb__SnapshotPolicy *p)
-{
-	char text[LEVELS_MAX * 12] = "";
-	size_t at = 0;
-
-	for (size_t i = 0; i < p->n_keep && i < LEVELS_MAX; i++)
-		at += (size_t)snprintf(text + at, sizeof(text) - at, "%s%u", i ? "," : "",
-				       p->keep[i]);
-	return json_string(text);
-}
-
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__SnapshotPolicy *p = object;
-	json_t *volumes = CLI_NAMES(f->map, volumes, source_policy, p->id, cli_volume_name, id);
-	const char *state = *p->error ? "failing" : "active";
-	json_t *r = json_object();
-	uint64_t next = 0;
-
-	if (!p->paused && p->interval_s && json_array_size(volumes))
-		next = ash_schedule_next(p->schedule, p->interval_s, p->slot_unix_s);
-	json_object_set_new(r, "id", cli_json_number(p->id));
-	json_object_set_new(r, "name", cli_json_text(p->name));
-	json_object_set_new(r, "state", json_string(p->paused ? "paused" : state));
-	json_object_set_new(r, "every_seconds", cli_json_number(p->interval_s));
-	json_object_set_new(r, "at", cli_schedule_json(p->schedule));
-	json_object_set_new(r, "zone",
-			    p->schedule ? cli_json_text(p->schedule->zone) : json_null());
-	json_object_set_new(r, "keep", keep_text(p));
-	json_object_set_new(r, "read_only", json_boolean(p->read_only));
-	json_object_set_new(r, "secure", json_boolean(p->secure));
-	json_object_set_new(r, "volumes", volumes);
-	json_object_set_new(r, "snapshots",
-			    json_integer(CLI_COUNT(f->map, volumes, policy, p->id)));
-	json_object_set_new(r, "last", cli_json_unix_time(p->published_unix_s));
-	json_object_set_new(r, "next", cli_json_unix_time(next));
-	json_object_set_new(r, "failures", cli_json_number(p->failures));
-	json_object_set_new(r, "last_failure", cli_json_unix_time(p->failed_unix_s));
-	json_object_set_new(r, "last_error", cli_json_text(p->error));
-	return r;
-}
-
 static const struct cli_object object = {
-	CLI_IN_MAP(snapshot_policies),
+	.view = &ash_snapshot_policy_view,
 	.noun = "snapshot policy",
 	.option = "snapshot-policy",
 	.key = "snapshot_policies",
 	.cols = cols,
 	.field_cols = show_cols,
-	.row = row,
 };
 
 const struct cli_verb cli_snapshot_policy_verbs[] = {

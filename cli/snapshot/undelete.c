@@ -49,16 +49,7 @@ static const struct cli_col cols[] = {
 	{0},
 };
 
-static json_t *row(const struct cli_facts *f, const void *object)
-{
-	const Pb__Volume *v = object;
-
-	return json_pack("{s:o, s:o, s:o, s:o, s:o}", "id", cli_json_number(v->id), "name",
-			 cli_json_text(v->name), "pool",
-			 cli_json_text(cli_pool_name(f->map, v->pool)), "size_bytes",
-			 cli_json_number(v->size), "retained_until",
-			 cli_json_unix_time(v->purge_unix_s));
-}
-
-const struct cli_object cli_deleted_object = {CLI_IN_MAP(deleted_volumes), .noun = "deleted volume",
-					      .key = "deleted_volumes", .cols = cols, .row = row};
+const struct cli_object cli_deleted_object = {.view = &ash_deleted_volume_view,
+					      .noun = "deleted volume",
+					      .key = "deleted_volumes",
+					      .cols = cols};

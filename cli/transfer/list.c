@@ -10,21 +10,19 @@ static const struct cli_col cols[] = {
 	{0},
 };
 
-/* The first volume of a transfer is a snapshot of its source, or the target of an import. */
-static json_t *transfer_row(const Pb__Map *map, const Pb__Sdc *sdc)
+static json_t *rows_of(const Pb__Map *map)
 {
-	const Pb__Volume *first = NULL, *source;
+	ash_auto_facts struct ash_facts facts = {.map = map};
+	json_t *rows = json_array();
 
-	for (size_t i = 0; i < map->n_volumes; i++)
-		if (map->volumes[i]->owner == sdc->id &&
-		    (!first || map->volumes[i]->id < first->id))
-			first = map->volumes[i];
-	source = first && first->read_only ? cli_find(map->volumes, map->n_volumes, first->parent)
-					   : NULL;
-	return json_pack("{s:o, s:o, s:o, s:o}", "name", cli_json_text(sdc->name), "source",
-			 cli_json_text(source ? source->name : ""), "pool",
-			 cli_json_text(first ? cli_pool_name(map, first->pool) : ""), "size_bytes",
-			 cli_json_number(first ? first->size : 0));
+	for (size_t i = 0; map && i < map->n_sdcs; i++) {
+		Pb__Volume first = ash_transfer_of(&facts, map->sdcs[i]);
+
+		if (map->sdcs[i]->temporary)
+			json_array_append_new(
+				rows, ash_view_one(&ash_transfer_view, &facts, ASH_CLI, &first));
+	}
+	return rows;
 }
 
 int cli_snapshot_transfers(const struct cli_args *a)
@@ -32,7 +30,6 @@ int cli_snapshot_transfers(const struct cli_args *a)
 	Pb__Request request = PB__REQUEST__INIT;
 	Pb__Query query = PB__QUERY__INIT;
 	struct ash_error err;
-	const Pb__Map *map;
 	Pb__Reply *reply;
 	json_t *rows;
 
@@ -43,11 +40,7 @@ int cli_snapshot_transfers(const struct cli_args *a)
 	reply = cli_ask(a, NULL, &request, false, &err);
 	if (!reply)
 		return cli_fail(a, &err);
-	map = reply->r_case == PB__REPLY__R_QUERY ? reply->query->map : NULL;
-	rows = json_array();
-	for (size_t i = 0; map && i < map->n_sdcs; i++)
-		if (map->sdcs[i]->temporary)
-			json_array_append_new(rows, transfer_row(map, map->sdcs[i]));
+	rows = rows_of(reply->r_case == PB__REPLY__R_QUERY ? reply->query->map : NULL);
 	pb__reply__free_unpacked(reply, NULL);
 	return cli_show_list(a, "transfers", rows, cols);
 }

@@ -149,6 +149,8 @@ static bool suits(const struct ash_attr *attr, const ProtobufCFieldDescriptor *f
 
 static bool is_complete(const struct ash_attr *attr)
 {
+	if (!ash_attr_is_for(attr, ASH_API))
+		return (attr->type == ASH_ATTR_CHOICE) == (attr->choices != NULL);
 	return attr->help && (attr->type == ASH_ATTR_CHOICE) == (attr->choices != NULL) &&
 	       (attr->type == ASH_ATTR_OBJECT) == (attr->members != NULL) &&
 	       (attr->has_default || !(attr->flags & ASH_ATTR_ALWAYS_SENT));
@@ -176,12 +178,16 @@ struct ash_error ash_attrs_verify(const struct ash_attr *attrs,
 	struct ash_error err = ash_error_ok();
 
 	for (const struct ash_attr *attr = attrs; attr && attr->name && !err.code; attr++) {
-		if (!is_complete(attr) || ash_attr_find(attrs, attr->name) != attr ||
+		if (!is_complete(attr) ||
+		    (ash_attr_is_for(attr, ASH_API) && ash_attr_find(attrs, attr->name) != attr) ||
 		    (attr->present && !ash_field_type(request, attr->present)))
 			return ash_error_make(ASH_E_INTERNAL, "%s: inconsistent row", attr->name);
 		err = verify_path(attr, stored_type, attr->stored);
 		if (!err.code)
 			err = verify_path(attr, reported_type, attr->reported);
+		if (!err.code && attr->only == ASH_CLI && !attr->get && !attr->stored &&
+		    !attr->reported)
+			err = ash_attrs_verify(attr->members, stored_type, reported_type);
 		if (!err.code)
 			err = verify_path(attr, request, attr->input);
 		if (!err.code)

@@ -54,7 +54,13 @@ enum ash_attr_flag {
 	ASH_ATTR_FILTER = 1 << 9, /* lists filter by it, as by all ids, names, choices and labels */
 	ASH_ATTR_STORED_BY_CODE = 1 << 10, /* ash_settings_store() does not copy it */
 	ASH_ATTR_USER_NAME = 1 << 11,	   /* a name that may have an "@" */
+	ASH_ATTR_AMENDS = 1 << 12,	   /* see ASH_AMEND() */
 };
+
+enum ash_audience { ASH_API = 1 << 0, ASH_CLI = 1 << 1, ASH_METRICS = 1 << 2 };
+
+struct ash_subject;
+struct json_t;
 
 /* What a set of input values is for. */
 enum ash_attr_use { ASH_FOR_CREATE, ASH_FOR_PATCH, ASH_FOR_ACTION };
@@ -86,6 +92,17 @@ enum ash_attr_use { ASH_FOR_CREATE, ASH_FOR_PATCH, ASH_FOR_ACTION };
  *
  * @input and @patch start at pb.Command, or at pb.Request if they begin with a slash. A leading
  * exclamation mark negates a boolean. Without @stored and @reported, code sets the output.
+ *
+ * The other columns are for views (common/view/view.h):
+ * @get: computes the value, in the API's form, instead of @stored or @reported.
+ * @when: the value is null unless this holds.
+ * @only: the one audience that sees it as a field; 0 for the API and the CLI.
+ * @cli: its name in the CLI, if that differs. With "", its members take its place there.
+ * @empty: the audiences that see "" or 0 instead of null.
+ * @omit: the CLI leaves it out instead of showing null.
+ * @gauge: the end of a metric's name, possibly with a label: "pgs{state=ok}". Null has no sample.
+ * @gauge_help: if it differs from @help. Only the first row of a metric needs one.
+ * @gauge_when: there is no sample unless this holds.
  */
 struct ash_attr {
 	const char *name;
@@ -102,7 +119,20 @@ struct ash_attr {
 	uint64_t feature;
 	const char *only_with, *option, *label;
 	const char *stored, *reported, *input, *patch, *present;
+	struct json_t *(*get)(const struct ash_subject *s);
+	bool (*when)(const struct ash_subject *s);
+	enum ash_audience only;
+	const char *cli;
+	unsigned empty;
+	bool omit;
+	const char *gauge, *gauge_help;
+	bool (*gauge_when)(const struct ash_subject *s);
 };
+
+static inline bool ash_attr_is_for(const struct ash_attr *attr, enum ash_audience audience)
+{
+	return !attr->only || attr->only == audience;
+}
 
 #define ASH_DEFAULT(value) .has_default = true, .fallback = (value)
 #define ASH_ATTRS(...) ((const struct ash_attr[]){__VA_ARGS__, {0}})

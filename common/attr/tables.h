@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The attribute tables that several programs use. Each has a file in tables/. */
+/* The settings of the resources, each in a file in tables/. common/view adds the other fields. */
 #ifndef ASHLAR_COMMON_ATTR_TABLES_H
 #define ASHLAR_COMMON_ATTR_TABLES_H
 
@@ -30,7 +30,6 @@ extern const struct ash_attr_table ash_system_table, ash_mdm_table, ash_encrypti
 extern const struct ash_attr_table ash_domain_table, ash_fault_set_table;
 extern const struct ash_attr_table ash_sds_table, ash_sds_address_table;
 extern const struct ash_attr_table ash_device_table, ash_cache_table;
-extern const struct ash_attr ash_cache_statistics[]; /* of pb.CacheStats */
 extern const struct ash_attr_table ash_peer_table;
 extern const struct ash_attr_table ash_floating_portal_table;
 extern const struct ash_attr_table ash_pool_table;
@@ -42,7 +41,6 @@ extern const struct ash_attr_table ash_snapshot_policy_table;
 extern const struct ash_attr_table ash_sdc_table;
 extern const struct ash_attr_table ash_mapping_table;
 extern const struct ash_attr_table ash_target_node_table, ash_host_group_table;
-extern const struct ash_attr ash_initiator_attrs[], ash_refused_login_attrs[];
 extern const struct ash_attr_table ash_user_table, ash_api_key_table, ash_join_token_table;
 extern const struct ash_attr_table ash_exception_table, ash_syslog_server_table;
 
@@ -57,31 +55,13 @@ extern const struct ash_attr_table ash_exception_table, ash_syslog_server_table;
 	 .flags = ASH_ATTR_NULLABLE, .max = 223, .feature = ASH_GATE_TARGET_OPTIONS, \
 	 .stored = "target_user"}
 
-#define ASH_SEALING_FIGURE(name, unit, field, help) \
-	{name, ASH_ATTR_NUMBER, help, unit, ASH_DEFAULT(0), .reported = "sealing." field}
-
-/* The rows of a pb.SealStatus, for pools and volumes. */
-#define ASH_SEALING_FIGURES(states) \
-	{"sealing", ASH_ATTR_CHOICE, "The state of sealing", .choices = (states), ASH_DEFAULT(0), \
-	 .reported = "sealing.state"}, \
-	{"hot_bytes", ASH_ATTR_NUMBER, "Mirrored data, where sealing is in use", ASH_UNIT_BYTES, \
-	 .reported = "sealing.hot_bytes"}, \
-	ASH_SEALING_FIGURE("sealed_bytes", ASH_UNIT_BYTES, "sealed_bytes", "Sealed data, before compression"), \
-	ASH_SEALING_FIGURE("shard_bytes", ASH_UNIT_BYTES, "shard_bytes", "Raw size of its shards"), \
-	{"shard_percent", ASH_ATTR_NUMBER, "Raw size of the shards relative to the sealed data", \
-	 ASH_UNIT_PERCENT, ASH_ATTR_NULLABLE, .reported = "sealing.raw_percent"}, \
-	ASH_SEALING_FIGURE("sealed_chunks", ASH_UNIT_NONE, "sealed_chunks", "Chunks that are sealed"), \
-	ASH_SEALING_FIGURE("due_chunks", ASH_UNIT_NONE, "due_chunks", "Chunks that wait to be sealed"), \
-	ASH_SEALING_FIGURE("unseal_chunks", ASH_UNIT_NONE, "unseal_chunks", "Chunks that wait to be unsealed"), \
-	ASH_SEALING_FIGURE("misplaced_chunks", ASH_UNIT_NONE, "misplaced_chunks", \
-			   "Chunks that await the present code or cold pool"), \
-	ASH_SEALING_FIGURE("degraded_chunks", ASH_UNIT_NONE, "degraded_chunks", \
-			   "Readable chunks that lack a shard"), \
-	ASH_SEALING_FIGURE("at_risk_chunks", ASH_UNIT_NONE, "at_risk_chunks", \
-			   "Degraded chunks that cannot lose another shard"), \
-	ASH_SEALING_FIGURE("unavailable_chunks", ASH_UNIT_NONE, "unavailable_chunks", \
-			   "Chunks that are unreadable until a device returns"), \
-	ASH_SEALING_FIGURE("lost_chunks", ASH_UNIT_NONE, "lost_chunks", "Chunks with too many destroyed shards")
+#define ASH_PHYSICAL_BLOCK_COLUMNS \
+	"physical_block_bytes", ASH_ATTR_NUMBER, "iSCSI: size by which hosts align, 512 or 4096", \
+	ASH_UNIT_BYTES, ASH_ATTR_POWER_OF_TWO, .min = 512, .max = 4096, ASH_DEFAULT(512), \
+	.feature = ASH_GATE_TARGET_OPTIONS
+#define ASH_NAA_COLUMNS \
+	"naa", ASH_ATTR_NUMBER, "iSCSI: format of the disk's identifier; 3 is locally assigned", \
+	.min = 3, .max = 6, .step = 3, ASH_DEFAULT(6), .feature = ASH_GATE_TARGET_OPTIONS
 /* clang-format on */
 
 #endif

@@ -124,7 +124,14 @@ void gw_table_done(struct gw_table *t)
 	for (size_t i = 0; i < t->count; i++)
 		object_unref(t->objects[i]);
 	free(t->objects);
+	free(t->messages);
 	free(t->name_hashes);
+}
+
+static void append(struct gw_table *t, struct gw_object *o)
+{
+	t->messages[t->count] = o->pb;
+	t->objects[t->count++] = o;
 }
 
 static struct gw_table merge(const struct gw_table *old, void *const *changed, size_t count,
@@ -134,6 +141,7 @@ static struct gw_table merge(const struct gw_table *old, void *const *changed, s
 	struct gw_object **fresh = ash_xcalloc(count + 1, sizeof(*fresh));
 	size_t next = 0;
 
+	t.messages = ash_xcalloc(old->count + count + 1, sizeof(*t.messages));
 	for (size_t i = 0; i < count; i++)
 		fresh[i] = gw_object_new(changed[i]);
 	qsort(fresh, count, sizeof(*fresh), by_id);
@@ -141,14 +149,14 @@ static struct gw_table merge(const struct gw_table *old, void *const *changed, s
 		struct gw_object *o = old->objects[i];
 
 		while (next < count && fresh[next]->id < o->id)
-			t.objects[t.count++] = fresh[next++];
+			append(&t, fresh[next++]);
 		if ((next < count && fresh[next]->id == o->id) || ash_htab_get(removed, o->id))
 			continue;
 		o->refs++;
-		t.objects[t.count++] = o;
+		append(&t, o);
 	}
 	while (next < count)
-		t.objects[t.count++] = fresh[next++];
+		append(&t, fresh[next++]);
 	free(fresh);
 	return t;
 }
@@ -177,16 +185,16 @@ static bool any_internal(const struct gw_view *view, Pb__Kind kind, const void *
 static void drop_internal(struct gw_view *view, Pb__Kind kind)
 {
 	struct gw_table *t = &view->table[kind];
-	size_t kept = 0;
+	size_t count = t->count;
 
-	for (size_t i = 0; i < t->count; i++) {
+	t->count = 0;
+	for (size_t i = 0; i < count; i++) {
 		if (is_internal(view, kind, t->objects[i]->pb))
 			object_unref(t->objects[i]);
 		else
-			t->objects[kept++] = t->objects[i];
+			append(t, t->objects[i]);
 	}
-	t->count = kept;
-	t->objects[kept] = NULL;
+	t->objects[t->count] = NULL;
 }
 
 /* Every change makes a new view, so this is an array: a hash table would cost more to build. */
@@ -211,6 +219,31 @@ static void index_mappings(struct gw_view *view, const struct gw_view *base)
 	for (size_t i = 0; i < t->count; i++)
 		view->mappings_by_volume[i] = t->objects[i]->pb;
 	qsort(view->mappings_by_volume, t->count, sizeof(*view->mappings_by_volume), by_volume);
+}
+
+#define LEND(KIND, field)                                                                          \
+	do {                                                                                       \
+		view->map.field = (void *)view->table[GW_KIND(KIND)].messages;                     \
+		view->map.n_##field = view->table[GW_KIND(KIND)].count;                            \
+	} while (0)
+
+static void lend_to_map(struct gw_view *view)
+{
+	pb__map__init(&view->map);
+	view->map.version = view->version;
+	view->map.system = view->table[GW_KIND(NONE)].messages[0];
+	LEND(DOMAIN, domains);
+	LEND(FAULT_SET, fault_sets);
+	LEND(SDS, sdss);
+	LEND(DEVICE, devices);
+	LEND(POOL, pools);
+	LEND(VOLUME, volumes);
+	LEND(SDC, sdcs);
+	LEND(MAPPING, mappings);
+	LEND(FENCE, fences);
+	LEND(DELETED_VOLUME, deleted_volumes);
+	LEND(MDM, mdms);
+	LEND(SNAPSHOT_POLICY, snapshot_policies);
 }
 
 /* An empty delta stands for a change that the map does not show, such as a replication role. */
@@ -269,6 +302,7 @@ struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
 	}
 	index_names(&view->table[GW_KIND(VOLUME)]);
 	index_mappings(view, base);
+	lend_to_map(view);
 	return view;
 }
 

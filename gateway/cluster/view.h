@@ -23,6 +23,7 @@ struct gw_object {
 /* Sorted by id and terminated by NULL. */
 struct gw_table {
 	struct gw_object **objects;
+	void **messages;      /* in a view, the pb of each object; else NULL */
 	wchar_t *name_hashes; /* of a view's volumes, for wmemchr(); else NULL */
 	size_t count;
 };
@@ -33,6 +34,7 @@ struct gw_view {
 	uint64_t layout_version; /* since then, the map changed only in volumes and mappings */
 	struct gw_table table[GW_KINDS]; /* KIND_NONE holds the system */
 	const Pb__Mapping **mappings_by_volume;
+	Pb__Map map; /* the same objects, borrowed from the tables */
 };
 
 #define GW_EACH_IN(t, o)                                                                           \

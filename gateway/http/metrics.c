@@ -3,9 +3,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/map/drill.h"
-#include "common/map/replicas.h"
+#include "common/view/views.h"
 #include "gateway/http/routes.h"
 #include "gateway/names.h"
 
@@ -28,7 +29,6 @@ struct writer {
 static const char *const scopes[GW_KINDS] = {
 	[GW_KIND(NONE)] = "system",   [GW_KIND(POOL)] = "pool",	    [GW_KIND(SDS)] = "sds",
 	[GW_KIND(DEVICE)] = "device", [GW_KIND(VOLUME)] = "volume", [GW_KIND(SDC)] = "sdc",
-	[GW_KIND(MDM)] = "mdm",
 };
 static const char *const ops[ASH_IOSTAT_OPS] = {"read", "write", "trim", "device_read",
 						"device_write"};
@@ -49,6 +49,15 @@ static void typed_family(struct writer *w, Pb__Kind kind, const char *name, cons
 static void family(struct writer *w, Pb__Kind kind, const char *name, const char *help)
 {
 	typed_family(w, kind, name, strstr(name, "_total") ? "counter" : "gauge", help);
+}
+
+static void feature_family(struct writer *w, const char *feature, const char *name,
+			   const char *help)
+{
+	w->kind = GW_KIND(NONE);
+	snprintf(w->name, sizeof(w->name), "ashlar_%s_%s", feature, name);
+	fprintf(w->out, "# HELP %s %s\n# TYPE %s %s\n", w->name, help, w->name,
+		strstr(name, "_total") ? "counter" : "gauge");
 }
 
 static void label(struct writer *w, const char *key, const char *stored)
@@ -97,6 +106,109 @@ static void sample(struct writer *w, const struct gw_object *o, const char *key,
 	end(w, value);
 }
 
+/* ---------------------------------------------------------------- the gauges of views */
+
+/* @labels is like "pool=$name state=ok", and ends with a NUL or a closing brace. */
+static void write_labels(struct writer *w, const struct ash_view *view, const char *labels,
+			 struct ash_subject s)
+{
+	char text[128], *rest = text, *value;
+
+	snprintf(text, sizeof(text), "%.*s", (int)strcspn(labels, "}"), labels);
+	s.audience = ASH_CLI;
+	while ((value = strsep(&rest, " "))) {
+		const char *key = strsep(&value, "=");
+		json_auto_t *field =
+			*value == '$' ? ash_view_value(ash_attr_find(view->rows, value + 1), &s)
+				      : NULL;
+
+		label(w, key, field ? json_string_value(field) ?: "" : value);
+	}
+}
+
+/* An object of a view, and the offset of its labels in a text that has those of all. */
+struct series {
+	struct ash_subject subject;
+	long labels_at;
+};
+
+static bool in_one_family(const struct ash_attr *a, const struct ash_attr *b)
+{
+	size_t length = strcspn(a->gauge, "{");
+
+	return b->gauge && strcspn(b->gauge, "{") == length && !memcmp(a->gauge, b->gauge, length);
+}
+
+static void gauge_family(struct writer *w, const char *metric, const struct ash_attr *row)
+{
+	char name[64], help[160];
+
+	snprintf(name, sizeof(name), "%.*s", (int)strcspn(row->gauge, "{"), row->gauge);
+	snprintf(help, sizeof(help), "%s.", row->gauge_help ?: row->help);
+	feature_family(w, metric, name, help);
+}
+
+/* Writes nothing unless @first is the first row of its family. */
+static void write_gauge(struct writer *w, const struct ash_view *view, const struct ash_attr *first,
+			const struct series *all, size_t count, const char *labels)
+{
+	for (const struct ash_attr *row = view->rows; row < first; row++)
+		if (in_one_family(first, row))
+			return;
+	gauge_family(w, view->metric, first);
+	for (const struct ash_attr *row = first; row->name; row++) {
+		const char *more = in_one_family(first, row) ? strchrnul(row->gauge, '{') : NULL;
+		uint64_t value;
+
+		for (size_t i = 0; more && i < count; i++) {
+			if (!ash_view_gauge(row, &all[i].subject, &value))
+				continue;
+			fputs(w->name, w->out);
+			fputs(labels + all[i].labels_at, w->out);
+			w->has_labels = true;
+			if (*more)
+				write_labels(w, view, more + 1, all[i].subject);
+			end(w, value);
+		}
+	}
+}
+
+static void write_view(struct writer *w, const struct ash_view *view, struct ash_facts *facts)
+{
+	struct ash_objects objects = ash_facts_list(facts, view->list);
+	ash_auto_free struct series *all = ash_xcalloc(objects.count + 1, sizeof(*all));
+	ash_auto_free char *labels = NULL;
+	size_t bytes;
+	struct writer buffer = {.out = open_memstream(&labels, &bytes)};
+
+	if (!buffer.out)
+		abort();
+	for (size_t i = 0; i < objects.count; i++) {
+		all[i].subject = ash_view_subject(view, facts, ASH_METRICS, objects.items[i]);
+		all[i].labels_at = ftell(buffer.out);
+		buffer.has_labels = false;
+		write_labels(&buffer, view, view->labels, all[i].subject);
+		fputc('\0', buffer.out);
+	}
+	if (fclose(buffer.out))
+		abort();
+	for (const struct ash_attr *row = view->rows; row->name; row++)
+		if (row->gauge)
+			write_gauge(w, view, row, all, objects.count, labels);
+}
+
+static void write_views(struct writer *w, const Pb__Targets *targets)
+{
+	ash_auto_facts struct ash_facts facts = gw_facts(w->r);
+
+	facts.targets = targets;
+	for (const struct ash_view *const *view = ash_views; *view; view++)
+		if ((*view)->metric)
+			write_view(w, *view, &facts);
+}
+
+/* ---------------------------------------------------------------- other metrics */
+
 static void write_health(struct writer *w, const Pb__QueryReply *q)
 {
 	json_auto_t *counts = json_object();
@@ -112,12 +224,6 @@ static void write_health(struct writer *w, const Pb__QueryReply *q)
 	}
 	json_object_foreach(counts, code, count)
 		sample(w, NULL, "code", code, json_integer_value(count));
-	family(w, GW_KIND(MDM), "up", "1 if the leader reaches this MDM.");
-	for (size_t i = 0; i < q->n_mdms; i++)
-		sample(w, NULL, "mdm", q->mdms[i]->name, q->mdms[i]->reachable);
-	family(w, GW_KIND(MDM), "leader", "1 for the leader.");
-	for (size_t i = 0; i < q->n_mdms; i++)
-		sample(w, NULL, "mdm", q->mdms[i]->name, !strcmp(q->mdms[i]->state, "leader"));
 }
 
 static void write_clock(struct writer *w, const Pb__ClockStatus *clock)
@@ -139,290 +245,26 @@ static void write_certificate(struct writer *w)
 			name, name, name, w->r->gw->certificate.expires_unix_s);
 }
 
-static void write_demotions(struct writer *w, Pb__Kind kind)
-{
-	const Pb__QueryReply *q = w->r->sample->status;
-	json_auto_t *blamed = json_object();
-	char object[128];
-
-	for (size_t i = 0; i < q->n_reason_details; i++)
-		if (!strcmp(q->reason_details[i]->code, "PATH_DEMOTED"))
-			gw_set(blamed, q->reason_details[i]->object, json_true());
-	family(w, kind, "paths_demoted", "1 if a slow or lossy link of this host is avoided.");
-	GW_EACH(w->r->view, kind, o) {
-		snprintf(object, sizeof(object), "%s:%s", scopes[kind], o->name);
-		sample(w, o, NULL, NULL, json_object_get(blamed, object) != NULL);
-	}
-}
-
-static void write_objects(struct writer *w, const struct gw_view *view)
-{
-	const Pb__CapacityUse *capacity = w->r->sample->status->capacity;
-
-	family(w, GW_KIND(SDS), "up", "1 if the SDS sends heartbeats.");
-	GW_EACH(view, w->kind, o)
-		sample(w, o, NULL, NULL, ((const Pb__Sds *)o->pb)->up);
-	family(w, GW_KIND(SDS), "maintenance", "1 in maintenance mode.");
-	GW_EACH(view, w->kind, o) {
-		const Pb__Sds *sds = o->pb;
-
-		sample(w, o, NULL, NULL, sds->maintenance && !sds->maintenance_ends);
-	}
-	family(w, GW_KIND(DEVICE), "up", "1 if the device is in service.");
-	GW_EACH(view, w->kind, o)
-		sample(w, o, NULL, NULL,
-		       ((const Pb__Device *)o->pb)->state == PB__DEVICE_STATE__DEVICE_UP);
-	family(w, GW_KIND(DEVICE), "sidelined", "1 while it is sidelined as slow, or on trial.");
-	GW_EACH(view, w->kind, o) {
-		const Pb__Sideline *s = ((const Pb__Device *)o->pb)->sideline;
-
-		sample(w, o, NULL, NULL, s && s->stage != PB__SIDELINE_STAGE__SIDELINE_PROBATION);
-	}
-	family(w, GW_KIND(SDC), "connected", "1 if the SDC is connected to the MDM leader.");
-	GW_EACH(view, w->kind, o)
-		sample(w, o, NULL, NULL, gw_sample_session(w->r->sample, o->id) != NULL);
-	family(w, GW_KIND(VOLUME), "size_bytes", "Provisioned size.");
-	GW_EACH(view, w->kind, o)
-		sample(w, o, NULL, NULL, ((const Pb__Volume *)o->pb)->size);
-	if (!capacity || capacity->untold)
-		return;
-	family(w, GW_KIND(VOLUME), "allocated_bytes", "Allocated space, counting one replica.");
-	GW_EACH(view, w->kind, o) {
-		const Pb__VolumeUse *use = gw_sample_usage(w->r->sample, o->pb);
-
-		if (use)
-			sample(w, o, NULL, NULL, use->allocated);
-	}
-}
-
-static void write_pools(struct writer *w, const struct gw_view *view)
-{
-	static const struct field fields[] = {
-		{"raw_bytes", "Capacity of all devices.", offsetof(Pb__CapacityUse, raw)},
-		{"spare_bytes", "Raw capacity reserved for rebuilds.",
-		 offsetof(Pb__CapacityUse, spare)},
-		{"spare_spent_bytes", "Raw spare capacity that replaces lost devices.",
-		 offsetof(Pb__CapacityUse, spare_spent)},
-		{"reserved_thick_bytes", "Space that thick volumes have yet to write.",
-		 offsetof(Pb__CapacityUse, reserved_thick)},
-		{"reserved_migration_bytes", "Space to complete or cancel migrations.",
-		 offsetof(Pb__CapacityUse, reserved_migration)},
-		{"usable_bytes", "Capacity after mirroring and spare.",
-		 offsetof(Pb__CapacityUse, usable)},
-		{"used_bytes", "Allocated space, counting one replica.",
-		 offsetof(Pb__CapacityUse, used)},
-		{"free_bytes", "Space that thin volumes can still allocate.",
-		 offsetof(Pb__CapacityUse, free)},
-		{"provisioned_bytes", "Sum of the volume sizes.",
-		 offsetof(Pb__CapacityUse, provisioned)},
-	};
-
-	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
-		family(w, GW_KIND(POOL), f->name, f->help);
-		GW_EACH(view, w->kind, o) {
-			const Pb__PoolStatus *s = gw_sample_pool(w->r->sample, o->id);
-
-			if (s && s->capacity && !s->capacity->untold)
-				sample(w, o, NULL, NULL, value_of(s->capacity, f));
-		}
-	}
-	family(w, GW_KIND(POOL), "pgs", "Placement groups by state.");
-	GW_EACH(view, w->kind, o) {
-		const Pb__PoolStatus *s = gw_sample_pool(w->r->sample, o->id);
-
-		if (!s)
-			continue;
-		sample(w, o, "state", "ok",
-		       s->pgs - s->degraded_pgs - s->failed_pgs - s->maintenance_pgs);
-		sample(w, o, "state", "degraded", s->degraded_pgs);
-		sample(w, o, "state", "maintenance", s->maintenance_pgs);
-		sample(w, o, "state", "unavailable", s->failed_pgs);
-	}
-	family(w, GW_KIND(POOL), "replicas", "Replicas of each block.");
-	GW_EACH(view, w->kind, o)
-		sample(w, o, NULL, NULL, ash_pool_replicas(o->pb));
-	family(w, GW_KIND(POOL), "last_replica_pgs", "Placement groups with one in-sync replica.");
-	GW_EACH(view, w->kind, o) {
-		const Pb__PoolStatus *s = gw_sample_pool(w->r->sample, o->id);
-
-		if (s)
-			sample(w, o, NULL, NULL, s->last_replica_pgs);
-	}
-	family(w, GW_KIND(POOL), "sidelined_pgs",
-	       "Degraded placement groups that lack only a sidelined replica.");
-	GW_EACH(view, w->kind, o) {
-		const Pb__PoolStatus *s = gw_sample_pool(w->r->sample, o->id);
-
-		if (s)
-			sample(w, o, NULL, NULL, s->sidelined_pgs);
-	}
-	family(w, GW_KIND(POOL), "pending_bytes", "Estimate of the data left to move.");
-	GW_EACH(view, w->kind, o) {
-		sample(w, o, "kind", "rebuild",
-		       gw_sample_work(w->r->sample, o->id, "rebuild")->bytes_left);
-		sample(w, o, "kind", "rebalance",
-		       gw_sample_work(w->r->sample, o->id, "rebalance")->bytes_left);
-	}
-}
-
-static const Pb__SealStatus *sealing_of(struct writer *w, const struct gw_object *o)
-{
-	const Pb__PoolStatus *pool;
-	const Pb__VolumeUse *use;
-
-	if (w->kind == GW_KIND(POOL)) {
-		pool = gw_sample_pool(w->r->sample, o->id);
-		return pool ? pool->sealing : NULL;
-	}
-	use = gw_sample_volume(w->r->sample, o->id);
-	return use ? use->sealing : NULL;
-}
-
-static void write_sealed_bytes(struct writer *w, const struct gw_view *view, Pb__Kind kind)
-{
-	static const struct field fields[] = {
-		{"hot_bytes", "Mirrored data, where sealing is in use.",
-		 offsetof(Pb__SealStatus, hot_bytes)},
-		{"sealed_bytes", "Sealed data, before compression.",
-		 offsetof(Pb__SealStatus, sealed_bytes)},
-		{"shard_bytes", "Raw size of the sealed data's shards.",
-		 offsetof(Pb__SealStatus, shard_bytes)},
-	};
-
-	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
-		family(w, kind, f->name, f->help);
-		GW_EACH(view, w->kind, o)
-			if (sealing_of(w, o))
-				sample(w, o, NULL, NULL, value_of(sealing_of(w, o), f));
-	}
-}
-
-static void write_sealing(struct writer *w, const struct gw_view *view)
-{
-	static const struct field states[] =
-		{
-			{"all", NULL, offsetof(Pb__SealStatus, sealed_chunks)},
-			{"degraded", NULL, offsetof(Pb__SealStatus, degraded_chunks)},
-			{"at_risk", NULL, offsetof(Pb__SealStatus, at_risk_chunks)},
-			{"unavailable", NULL, offsetof(Pb__SealStatus, unavailable_chunks)},
-			{"lost", NULL, offsetof(Pb__SealStatus, lost_chunks)},
-		},
-				  work[] = {
-					  {"seal", NULL, offsetof(Pb__SealStatus, due_chunks)},
-					  {"unseal", NULL, offsetof(Pb__SealStatus, unseal_chunks)},
-					  {"repair", NULL, offsetof(Pb__SealStatus, repair_chunks)},
-					  {"move", NULL, offsetof(Pb__SealStatus, move_chunks)},
-				  };
-
-	if (!w->r->sample->status->sealing)
-		return;
-	write_sealed_bytes(w, view, GW_KIND(POOL));
-	write_sealed_bytes(w, view, GW_KIND(VOLUME));
-	family(w, GW_KIND(POOL), "sealed_chunks", "Sealed chunks by state; the states overlap.");
-	GW_EACH(view, w->kind, o)
-		for (size_t i = 0; i < COUNT(states) && sealing_of(w, o); i++)
-			sample(w, o, "state", states[i].name,
-			       value_of(sealing_of(w, o), &states[i]));
-	family(w, GW_KIND(POOL), "pending_chunks", "Chunks that wait for sealing work.");
-	GW_EACH(view, w->kind, o)
-		for (size_t i = 0; i < COUNT(work) && sealing_of(w, o); i++)
-			sample(w, o, "kind", work[i].name, value_of(sealing_of(w, o), &work[i]));
-}
-
-static void write_migrations(struct writer *w, const Pb__QueryReply *q)
-{
-	family(w, GW_KIND(VOLUME), "migration_pending_bytes",
-	       "Estimate of the data left to migrate.");
-	for (size_t i = 0; i < q->n_migrations; i++) {
-		begin(w, "", NULL);
-		label(w, "volume", q->migrations[i]->volume);
-		label(w, "state", q->migrations[i]->state);
-		end(w, q->migrations[i]->bytes_left);
-	}
-}
-
-static void write_devices(struct writer *w, const struct gw_view *view)
-{
-	static const struct field fields[] = {
-		{"used_bytes", "Allocated space.", offsetof(Pb__DeviceStats, used)},
-		{"free_bytes", "Unallocated space.", offsetof(Pb__DeviceStats, free)},
-		{"checksum_errors_total", "Checksum mismatches.",
-		 offsetof(Pb__DeviceStats, checksum_errors)},
-		{"read_errors_total", "Read errors.", offsetof(Pb__DeviceStats, medium_errors)},
-		{"write_errors_total", "Write errors.", offsetof(Pb__DeviceStats, write_errors)},
-		{"timeouts_total", "I/O timeouts.", offsetof(Pb__DeviceStats, timeouts)},
-		{"repaired_blocks_total", "Blocks repaired from a replica.",
-		 offsetof(Pb__DeviceStats, repaired)},
-		{"bad_blocks", "Blocks whose contents are lost.",
-		 offsetof(Pb__DeviceStats, bad_blocks)},
-		{"rebuild_bytes_total", "Data read for rebuilds.",
-		 offsetof(Pb__DeviceStats, rebuild_bytes)},
-		{"rebalance_bytes_total", "Data read for rebalancing.",
-		 offsetof(Pb__DeviceStats, rebalance_bytes)},
-		{"copied_rebuild_bytes_total", "Data copied for rebuilds and shard repairs.",
-		 offsetof(Pb__DeviceStats, copied_rebuild_bytes)},
-		{"copied_rebalance_bytes_total", "Data copied for rebalancing and shard moves.",
-		 offsetof(Pb__DeviceStats, copied_rebalance_bytes)},
-		{"copied_migration_bytes_total", "Replicas copied for migrations.",
-		 offsetof(Pb__DeviceStats, copied_migration_bytes)},
-		{"shard_bytes", "The part of the allocated space that shards take.",
-		 offsetof(Pb__DeviceStats, shard_bytes)},
-		{"sealed_chunks_total", "Chunks sealed as a primary.",
-		 offsetof(Pb__DeviceStats, sealed_total)},
-		{"unsealed_chunks_total", "Chunks unsealed as a primary.",
-		 offsetof(Pb__DeviceStats, unsealed_total)},
-		{"repaired_shards_total", "Shards rebuilt as a primary.",
-		 offsetof(Pb__DeviceStats, repaired_total)},
-	};
-
-	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
-		family(w, GW_KIND(DEVICE), f->name, f->help);
-		GW_EACH(view, w->kind, o) {
-			const Pb__DeviceStats *s = gw_sample_device(w->r->sample, o->id);
-
-			if (s)
-				sample(w, o, NULL, NULL, value_of(s, f));
-		}
-	}
-}
-
 static void write_caches(struct writer *w, const struct gw_view *view)
 {
-	static const struct field fields[] = {
-		{"cache_size_bytes", "Capacity of its share.", offsetof(Pb__CacheStats, bytes)},
-		{"cache_used_bytes", "Cached data.", offsetof(Pb__CacheStats, used_bytes)},
-		{"cache_dirty_bytes", "Data that is not on the disk yet.",
-		 offsetof(Pb__CacheStats, dirty_bytes)},
-		{"cache_kept_bytes", "Clean data kept across the last restart.",
-		 offsetof(Pb__CacheStats, kept_bytes)},
-		{"cache_dropped_bytes", "Clean data of the last clean stop that was not kept.",
-		 offsetof(Pb__CacheStats, dropped_bytes)},
-		{"cache_drained_bytes_total", "Data written back.",
-		 offsetof(Pb__CacheStats, drained_bytes)},
-		{"cache_read_hits_total", "Reads served by the cache.",
-		 offsetof(Pb__CacheStats, read_hits)},
-		{"cache_read_misses_total", "Reads passed on.",
-		 offsetof(Pb__CacheStats, read_misses)},
-		{"cache_write_hits_total", "Writes absorbed.",
-		 offsetof(Pb__CacheStats, write_hits)},
-		{"cache_write_misses_total", "Writes passed on.",
-		 offsetof(Pb__CacheStats, write_misses)},
-		{"cache_bad_blocks_total",
-		 "Blocks that the cache could not read or write, or returned damaged.",
-		 offsetof(Pb__CacheStats, errors)},
-	};
-
-	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
-		family(w, GW_KIND(DEVICE), f->name, f->help);
+	for (const struct ash_attr *row = ash_cache_statistics; row->name; row++) {
+		if (!row->gauge)
+			continue;
+		gauge_family(w, "device", row);
+		w->kind = GW_KIND(DEVICE);
 		GW_EACH(view, w->kind, o) {
 			const Pb__DeviceStats *s = gw_sample_device(w->r->sample, o->id);
 
 			if (!s || ((const Pb__Device *)o->pb)->state != PB__DEVICE_STATE__DEVICE_UP)
 				continue;
 			if (s->ssd_cache)
-				sample(w, o, "cache", "ssd", value_of(s->ssd_cache, f));
+				sample(w, o, "cache", "ssd",
+				       ash_field_number(ash_field_find(s->ssd_cache, row->stored),
+							0));
 			if (s->ram_cache)
-				sample(w, o, "cache", "ram", value_of(s->ram_cache, f));
+				sample(w, o, "cache", "ram",
+				       ash_field_number(ash_field_find(s->ram_cache, row->stored),
+							0));
 		}
 	}
 }
@@ -507,7 +349,7 @@ static void write_io(struct writer *w, const Pb__QueryReply *q)
 
 	ash_iostat_load(&totals, q->io, q->n_io);
 	for (unsigned kind = 0; kind < GW_KINDS; kind++) {
-		if (!scopes[kind] || kind == GW_KIND(MDM))
+		if (!scopes[kind])
 			continue;
 		for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
 			family(w, kind, f->name, f->help);
@@ -525,83 +367,12 @@ static void write_io(struct writer *w, const Pb__QueryReply *q)
 	ash_iostat_done(&totals);
 }
 
-static void feature_family(struct writer *w, const char *feature, const char *name,
-			   const char *help)
-{
-	w->kind = GW_KIND(NONE);
-	snprintf(w->name, sizeof(w->name), "ashlar_%s_%s", feature, name);
-	fprintf(w->out, "# HELP %s %s\n# TYPE %s %s\n", w->name, help, w->name,
-		strstr(name, "_total") ? "counter" : "gauge");
-}
-
-static void replication_family(struct writer *w, const char *name, const char *help)
-{
-	feature_family(w, "replication", name, help);
-}
-
-static const struct field group_fields[] = {
-	{"source", "1 if this cluster is the group's source.", 0},
-	{"lag_seconds", "Age of the target's newest recovery point.", 0},
-	{"rpo_seconds", "The greatest acceptable lag.", 0},
-	{"rpo_violated", "1 if the lag exceeds the RPO.", 0},
-	{"stalled", "1 if an error holds the group up.", 0},
-	{"conflict", "1 if both clusters are the source.", 0},
-	{"cycles_total", "Recovery points sent or received.", 0},
-	{"bytes_total", "Bytes on the link for those.", 0},
-	{"unprotected_volumes", "Volumes that have left the group without being removed.", 0},
-	{"point_damaged", "1 if the newest recovery point may be damaged, or differs.", 0},
-	{"verifying", "1 while a verification runs.", 0},
-	{"verified_timestamp_seconds", "End of the last complete verification, or 0.", 0},
-	{"differing_bytes", "Differences found by the running or the last verification.", 0},
-};
-
-static uint64_t differing_bytes(const Pb__GroupStatus *g)
-{
-	if (g->verification && g->verification->differing_bytes)
-		return g->verification->differing_bytes;
-	return g->verified ? g->verified->differing_bytes : 0;
-}
-
-static uint64_t group_value(const Pb__GroupStatus *g, size_t field)
-{
-	const uint64_t values[COUNT(group_fields)] = {
-		g->role == PB__REPLICATION_ROLE__REPLICATION_SOURCE,
-		g->lag_ms / 1000,
-		g->rpo_s,
-		g->rpo_violated != 0,
-		*g->error && strcmp(g->state, "paused") != 0,
-		!strcmp(g->state, "conflict"),
-		g->totals ? g->totals->cycles : 0,
-		g->totals ? g->totals->bytes : 0,
-		g->n_unprotected,
-		*g->damage != '\0',
-		g->verification != NULL,
-		g->verified ? g->verified->finished_unix_ms / 1000 : 0,
-		differing_bytes(g),
-	};
-
-	return values[field];
-}
-
 static void write_replication(struct writer *w, const Pb__ReplicationStatus *r)
 {
 	if (!r)
 		return;
-	replication_family(w, "daemons", "Running replication daemons.");
+	feature_family(w, "replication", "daemons", "Running replication daemons.");
 	sample(w, NULL, NULL, NULL, r->n_daemons);
-	replication_family(w, "peer_connected", "1 if the peer cluster answers.");
-	for (size_t i = 0; i < r->n_peers; i++)
-		sample(w, NULL, "peer", r->peers[i]->name,
-		       !strcmp(r->peers[i]->state, "connected"));
-	for (size_t f = 0; f < COUNT(group_fields); f++) {
-		replication_family(w, group_fields[f].name, group_fields[f].help);
-		for (size_t i = 0; i < r->n_groups; i++) {
-			begin(w, "", NULL);
-			label(w, "group", r->groups[i]->name);
-			label(w, "peer", r->groups[i]->peer_name);
-			end(w, group_value(r->groups[i], f));
-		}
-	}
 }
 
 #define COUNTER(member) offsetof(Pb__TargetCounters, member)
@@ -643,42 +414,10 @@ static void write_target_counter(struct writer *w, const Pb__TargetNode *node,
 	}
 }
 
-static void write_host_groups(struct writer *w, const Pb__Targets *t)
-{
-	if (!t->n_groups)
-		return;
-	feature_family(w, "target", "host_group_sessions", "Sessions on the host group's owner.");
-	for (size_t i = 0; i < t->n_groups; i++)
-		sample(w, NULL, "host_group", t->groups[i]->name, t->groups[i]->target->sessions);
-	feature_family(w, "target", "host_group_volumes", "Volumes published to the host group.");
-	for (size_t i = 0; i < t->n_groups; i++) {
-		uint64_t count = 0;
-
-		for (size_t n = 0; n < t->n_publications; n++)
-			count += t->publications[n]->host_group == t->groups[i]->id;
-		sample(w, NULL, "host_group", t->groups[i]->name, count);
-	}
-}
-
 static void write_targets(struct writer *w, const Pb__Targets *t)
 {
 	if (!t || !t->n_nodes)
 		return;
-	feature_family(w, "target", "node_up", "1 if the target node sends heartbeats.");
-	for (size_t i = 0; i < t->n_nodes; i++)
-		sample(w, NULL, "node", t->nodes[i]->name, t->nodes[i]->up);
-	feature_family(w, "target", "volume_served", "1 if a node serves the published volume.");
-	for (size_t i = 0; i < t->n_publications; i++)
-		sample(w, NULL, "volume", t->publications[i]->volume_name,
-		       t->publications[i]->served);
-	feature_family(w, "target", "volume_suspended", "1 if the publication is suspended.");
-	for (size_t i = 0; i < t->n_publications; i++)
-		sample(w, NULL, "volume", t->publications[i]->volume_name,
-		       t->publications[i]->suspended);
-	write_host_groups(w, t);
-	feature_family(w, "target", "floating_portal_up", "1 if a node holds the floating portal.");
-	for (size_t i = 0; i < t->n_floating; i++)
-		sample(w, NULL, "address", t->floating[i]->address, t->floating[i]->held);
 	feature_family(w, "target", "stranded_hosts",
 		       "Pairs of a host and a target whose owner it does not reach.");
 	sample(w, NULL, NULL, NULL, t->n_stranded);
@@ -686,23 +425,6 @@ static void write_targets(struct writer *w, const Pb__Targets *t)
 		feature_family(w, "target", target_fields[f].name, target_fields[f].help);
 		for (size_t i = 0; i < t->n_nodes; i++)
 			write_target_counter(w, t->nodes[i], &target_fields[f]);
-	}
-}
-
-static void write_last_drills(struct writer *w, const struct gw_view *view)
-{
-	feature_family(w, "fault_set", "last_drill_timestamp_seconds",
-		       "End of the last drill of the fault set, with its verdict.");
-	GW_EACH(view, GW_KIND(FAULT_SET), o) {
-		const Pb__FaultSet *set = o->pb;
-
-		if (!set->last_drill)
-			continue;
-		begin(w, "", NULL);
-		label(w, "fault_set", set->name);
-		label(w, "domain", gw_view_name(view, GW_KIND(DOMAIN), set->domain));
-		label(w, "verdict", set->last_drill_verdict);
-		end(w, set->last_drill_unix_s);
 	}
 }
 
@@ -728,7 +450,6 @@ static void write_drills(struct writer *w, const Pb__Drills *all)
 	sample(w, NULL, "verdict", "failed", all->failed);
 	sample(w, NULL, "verdict", "aborted", all->aborted);
 	sample(w, NULL, "verdict", "skipped", all->skipped);
-	write_last_drills(w, w->r->view);
 }
 
 static void write_connections(struct writer *w, const Pb__EncryptionStatus *s)
@@ -820,13 +541,6 @@ bool gw_serve_metrics(struct gw_request *r)
 	write_health(&w, r->sample->status);
 	write_clock(&w, r->sample->status->clock);
 	write_certificate(&w);
-	write_objects(&w, r->view);
-	write_demotions(&w, GW_KIND(SDS));
-	write_demotions(&w, GW_KIND(SDC));
-	write_pools(&w, r->view);
-	write_sealing(&w, r->view);
-	write_migrations(&w, r->sample->status);
-	write_devices(&w, r->view);
 	write_replication(&w, r->sample->status->replication);
 	write_caches(&w, r->view);
 	write_drills(&w, r->sample->status->drills);
@@ -835,6 +549,7 @@ bool gw_serve_metrics(struct gw_request *r)
 		write_io(&w, totals->query);
 	ash_pb_free(totals);
 	targets = gw_link_query(r->gw->cache.link, "targets", 0, &err);
+	write_views(&w, targets ? targets->query->targets : NULL);
 	if (targets) /* an MDM before 0.3.0 refuses the query */
 		write_targets(&w, targets->query->targets);
 	ash_pb_free(targets);

@@ -49,26 +49,36 @@ static bool matches(const struct ash_attr *attr, const json_t *value, const json
 	return json_equal(value, wanted);
 }
 
-/* Returns the object's JSON if it passes. Stored attributes are tested without building that. */
+/* Only a resource without a view has to describe the whole object for one attribute. */
+static json_t *value_of(struct v1_call *c, const struct gw_object *o, const struct ash_attr *attr)
+{
+	json_auto_t *json = NULL;
+
+	if (attr->stored && !attr->get && !attr->when)
+		return ash_attr_read(attr, o->pb, NULL);
+	if (c->resource->view) {
+		struct ash_subject s = v1_subject(c, c->resource, o);
+
+		return ash_view_value(attr, &s);
+	}
+	json = v1_describe(c, c->resource, o);
+	return json_incref(json_object_get(json, attr->name));
+}
+
+/* Returns the object's JSON if it passes. */
 static json_t *filter(struct v1_call *c, const struct gw_object *o, json_t *filters)
 {
-	const struct ash_attr *attrs = c->resource->table->attrs;
-	json_auto_t *json = NULL;
 	const char *name;
 	json_t *wanted;
 
 	json_object_foreach(filters, name, wanted) {
-		const struct ash_attr *attr = ash_attr_find(attrs, name);
-		json_auto_t *value = NULL;
+		const struct ash_attr *attr = ash_attr_find(c->resource->table->attrs, name);
+		json_auto_t *value = value_of(c, o, attr);
 
-		if (!attr->stored && !json)
-			json = v1_describe(c, c->resource, o);
-		value = attr->stored ? ash_attr_read(attr, o->pb, NULL)
-				     : json_incref(json_object_get(json, name));
 		if (!matches(attr, value, wanted))
 			return NULL;
 	}
-	return json ? json_incref(json) : v1_describe(c, c->resource, o);
+	return v1_describe(c, c->resource, o);
 }
 
 static bool check_filter(struct v1_call *c, const struct ash_attr *attr, json_t *wanted)

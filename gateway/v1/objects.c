@@ -25,13 +25,50 @@ void v1_insert(struct gw_table *table, uint64_t id, const void *pb)
 	gw_table_insert(table, gw_object_with_id(pb, id));
 }
 
+void v1_insert_all(struct gw_table *table, const struct ash_view *view,
+		   const struct ash_facts *facts)
+{
+	ASH_EACH(void, object, ash_facts_list(facts, view->list))
+		v1_insert(table, ash_field_number(ash_field_find(object, view->id), 0), object);
+}
+
 uint64_t v1_id_of(const void *identity, size_t bytes)
 {
 	return ash_hash64(identity, bytes) >> 1 | 1;
 }
 
+static void forget_facts(struct v1_call *c)
+{
+	ash_facts_done(&c->facts);
+	gw_sample_unref(c->facts_sample);
+	c->facts_sample = NULL;
+}
+
+struct ash_facts *v1_facts(struct v1_call *c)
+{
+	const Pb__Targets *targets = c->targets ? c->targets->query->targets : NULL;
+
+	if (c->facts_sample != c->r->sample || c->facts.targets != targets) {
+		forget_facts(c);
+		c->facts = gw_facts(c->r);
+		c->facts.targets = targets;
+		c->facts_sample = c->r->sample;
+		c->facts_sample->refs++;
+	}
+	return &c->facts;
+}
+
+struct ash_subject v1_subject(struct v1_call *c, const struct v1_resource *resource,
+			      const struct gw_object *o)
+{
+	return ash_view_subject(resource->view, v1_facts(c), ASH_API, o->pb);
+}
+
 void v1_unload(struct v1_call *c)
 {
+	forget_facts(c);
+	ash_pb_free(c->targets);
+	c->targets = NULL;
 	for (size_t i = 0; i < V1_LOADED_MAX; i++) {
 		gw_table_done(&c->loaded[i].table);
 		c->loaded[i] = (struct v1_loaded){0};
@@ -59,6 +96,11 @@ bool v1_reload(struct v1_call *c)
 	return table;
 }
 
+json_t *v1_show(const struct ash_attr *rows, const void *message)
+{
+	return ash_view_object(rows, &(struct ash_subject){.audience = ASH_API}, message);
+}
+
 json_t *v1_describe(struct v1_call *c, const struct v1_resource *resource,
 		    const struct gw_object *o)
 {
@@ -68,6 +110,12 @@ json_t *v1_describe(struct v1_call *c, const struct v1_resource *resource,
 
 	v1_etag(c, resource, o, etag);
 	gw_set_text(json, v1_etag_attr.name, etag);
+	if (resource->view) {
+		struct ash_subject s = v1_subject(c, resource, o);
+
+		ash_view_add(json, resource->view, &s, NULL);
+		return json;
+	}
 	json_object_update_new(json, ash_attrs_read(resource->table->attrs, o->pb, report));
 	if (resource->describe)
 		resource->describe(c, o, json);
@@ -88,13 +136,4 @@ bool v1_send_object(struct v1_call *c, const struct v1_resource *resource,
 uint64_t v1_features(const struct v1_call *c)
 {
 	return ((const Pb__System *)gw_view_system(c->r->view)->pb)->features;
-}
-
-uint64_t v1_count(const struct v1_call *c, Pb__Kind kind, uint64_t owner)
-{
-	uint64_t count = 0;
-
-	GW_EACH(c->r->view, kind, o)
-		count += gw_view_belongs(c->r->view, kind, o, owner);
-	return count;
 }

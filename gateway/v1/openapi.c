@@ -323,7 +323,7 @@ static struct ash_error verify(const struct v1_resource *resource)
 	struct ash_error err = ash_attrs_verify(t->attrs, t->stored_type, t->reported_type);
 
 	if (!err.code)
-		err = ash_settings_verify(t);
+		err = ash_settings_verify(resource->view ? resource->view->settings ?: t : t);
 	if (!err.code)
 		err = v1_verify_subject(resource);
 	for (size_t i = 0; i < sizeof(standard) / sizeof(standard[0]) && !err.code; i++)

@@ -138,8 +138,9 @@ json_t *v1_object_schema(const struct ash_attr *attrs, enum v1_view view, enum a
 	json_t *properties = json_object(), *required = json_array(), *schema;
 
 	for (const struct ash_attr *attr = attrs; attr && attr->name; attr++) {
-		if (view == V1_OUTPUT ? attr->flags & ASH_ATTR_WRITE_ONLY
-				      : !ash_attr_accepts(attr, use))
+		if (view == V1_OUTPUT
+			    ? attr->flags & ASH_ATTR_WRITE_ONLY || !ash_attr_is_for(attr, ASH_API)
+			    : !ash_attr_accepts(attr, use))
 			continue;
 		gw_set(properties, attr->name, v1_attr_schema(attr, view, use));
 		if (view == V1_OUTPUT ||

@@ -8,6 +8,7 @@
 
 #include "common/attr/json.h"
 #include "common/attr/settings.h"
+#include "common/view/views.h"
 #include "gateway/v1/serve.h"
 
 #define V1_PAGE_DEFAULT 100
@@ -49,6 +50,8 @@ struct v1_resource;
  * @terms: its preconditions go with the next change; see v1_pin_subject().
  * @is_repeat: v1_recall() has found that an earlier attempt made a change.
  * @from_sample: replication and drills are loaded from the sample, without asking the MDM.
+ * @targets: the reply to the query "targets", once a resource has needed it.
+ * @facts: see v1_facts(). They were made for @facts_sample, of which the call has a reference.
  */
 struct v1_call {
 	struct gw_request *r;
@@ -60,6 +63,9 @@ struct v1_call {
 	Pb__Request *terms;
 	uint64_t created;
 	bool is_repeat, from_sample;
+	Pb__Reply *targets;
+	struct ash_facts facts;
+	struct gw_sample *facts_sample;
 	struct v1_loaded {
 		const struct v1_resource *resource;
 		struct gw_table table;
@@ -107,15 +113,17 @@ struct v1_action {
 
 /**
  * struct v1_resource
+ * @view: its attributes; V1_VIEW() sets it and @table. Only what the CLI does not list has none.
  * @kind: the table of the view that has its objects, unless there is @load.
  * @load: inserts the objects into @table, which is empty, with v1_insert().
  * @singleton: there is one object, at the table's name and without an id in its path.
  * @keeps_sample: changes come in bursts and affect no status, so the cached one stays valid.
- * @report: the message for the attributes that are reported, or NULL.
- * @describe: sets or corrects attributes in @json.
+ * @report: without a view, the message for the attributes that are reported, or NULL.
+ * @describe: without a view, sets or corrects attributes in @json.
  * @actions: ends with a NULL name. Like the three before it, it may be NULL.
  */
 struct v1_resource {
+	const struct ash_view *view;
 	const struct ash_attr_table *table;
 	Pb__Kind kind;
 	bool (*load)(struct v1_call *c, struct gw_table *table);
@@ -124,6 +132,8 @@ struct v1_resource {
 	void (*describe)(struct v1_call *c, const struct gw_object *o, json_t *json);
 	const struct v1_action *create, *patch, *remove, *actions;
 };
+
+#define V1_VIEW(name) .view = &(name), .table = &(name).table
 
 enum v1_state { V1_RUNNING, V1_PAUSED, V1_SUCCEEDED, V1_FAILED };
 
@@ -172,15 +182,22 @@ bool v1_fail_refused(struct v1_call *c, const struct ash_error *err);
 const struct gw_table *v1_objects(struct v1_call *c, const struct v1_resource *resource);
 /* Copies @pb. An object without an id of its own gets one from v1_id_of() of what identifies it. */
 void v1_insert(struct gw_table *table, uint64_t id, const void *pb);
+/* Inserts the objects that @facts have of @view, which has an id. */
+void v1_insert_all(struct gw_table *table, const struct ash_view *view,
+		   const struct ash_facts *facts);
 uint64_t v1_id_of(const void *identity, size_t bytes);
 /* Loads the current view and forgets the loaded objects. c->object becomes NULL if it is gone. */
 bool v1_reload(struct v1_call *c);
 void v1_unload(struct v1_call *c);
+/* For views. Valid until the call loads or reloads anything. */
+struct ash_facts *v1_facts(struct v1_call *c);
+struct ash_subject v1_subject(struct v1_call *c, const struct v1_resource *resource,
+			      const struct gw_object *o);
+/* An object of @rows, which are those of a view and need no facts. */
+json_t *v1_show(const struct ash_attr *rows, const void *message);
 json_t *v1_describe(struct v1_call *c, const struct v1_resource *resource,
 		    const struct gw_object *o);
 uint64_t v1_features(const struct v1_call *c);
-/* Of the objects that belong to @owner, as in gw_view_belongs(). */
-uint64_t v1_count(const struct v1_call *c, Pb__Kind kind, uint64_t owner);
 /* Sends the object, with its ETag. */
 bool v1_send_object(struct v1_call *c, const struct v1_resource *resource,
 		    const struct gw_object *o);

@@ -18,7 +18,7 @@ import layers
 # Room -> prefixes of what it may include besides itself. The first prefix that fits a path is its
 # room, so that longer ones stand first.
 COMMON = ["common/base/", "common/shared/", "common/port/", "common/map/", "common/io/",
-          "common/mgmt/", "common/tls/", "common/attr/", "common/health/"]
+          "common/mgmt/", "common/tls/", "common/attr/", "common/health/", "common/view/"]
 CORE = ["common/base/", "common/shared/", "common/port/", "common/map/", "common/attr/", "proto/"]
 # Front ends reach volumes only through sdc/export. The CLI sees sdc/NAME/NAME.h of each.
 FRONT_ENDS = ["nbd", "vhost"]
@@ -32,7 +32,8 @@ ROOMS = [
     ("common/port/", ["common/base/", "common/shared/", "proto/"]),
     ("common/map/", ["common/port/", "common/base/", "common/shared/", "proto/"]),
     ("common/health/", ["common/map/", "common/base/", "common/shared/", "proto/"]),
-    ("common/attr/", ["common/health/states.h", "common/map/", "common/base/", "common/shared/", "proto/"]),
+    ("common/attr/", ["common/map/", "common/base/", "common/shared/", "proto/"]),
+    ("common/view/", ["common/attr/", "common/health/", "common/map/", "common/base/", "common/shared/", "proto/"]),
     ("common/tls/", ["common/base/", "proto/"]),
     ("common/io/", ["common/tls/", "common/port/", "common/base/", "common/shared/", "proto/"]),
     ("common/mgmt/", ["common/io/", "common/tls/", "common/port/", "common/base/", "common/shared/", "proto/"]),
@@ -62,7 +63,7 @@ SWITCHES = "common/base/switches.h"
 GENERATED = {"compat/found.h"}
 
 PURE = ("mdm/core/", "sds/core/", "sdc/core/", "sdr/core/", "sdt/core/", "common/map/", "common/shared/",
-        "common/port/", "common/attr/", "common/health/")
+        "common/port/", "common/attr/", "common/health/", "common/view/")
 PURE_CALLS = (
     "time clock_gettime gettimeofday clock nanosleep clock_nanosleep "
     "socket bind listen accept connect send sendto sendmsg recv recvfrom recvmsg poll select "

@@ -14,14 +14,6 @@ static const struct ash_attr attrs[] = {
 	 "Its lifetime from its creation, unlimited if not given. Null if it never expires",
 	 ASH_UNIT_S, ASH_ATTR_NULLABLE, .min = 1, .max = ASH_API_KEY_LIFETIME_MAX_S,
 	 .option = "expires", .stored = "lifetime_s", .input = "/access.api_key.lifetime_s"},
-	{"created_unix_s", ASH_ATTR_NUMBER, "Time of creation", ASH_UNIT_UNIX_S,
-	 .stored = "created_unix_s"},
-	{"created_by", ASH_ATTR_TEXT, "Its creator, as an actor of the audit log",
-	 .flags = ASH_ATTR_FILTER, .stored = "created_by"},
-	{"expires_unix_s", ASH_ATTR_NUMBER, "In cluster time", ASH_UNIT_UNIX_S, ASH_ATTR_NULLABLE,
-	 .stored = "expires_unix_s"},
-	{"expired", ASH_ATTR_BOOL, "It is no longer accepted", .flags = ASH_ATTR_FILTER,
-	 .stored = "expired"},
 	{0},
 };
 

@@ -1,30 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
-#include "common/map/caches.h"
+#include "proto/mgmt/objects.pb-c.h"
 
 /* clang-format off */
-const struct ash_attr ash_cache_statistics[] = {
-	{"capacity_bytes", ASH_ATTR_NUMBER, "Space that open devices have in it", ASH_UNIT_BYTES,
-	 .stored = "bytes"},
-	{"used_bytes", ASH_ATTR_NUMBER, "Cached data", ASH_UNIT_BYTES, .stored = "used_bytes"},
-	{"dirty_bytes", ASH_ATTR_NUMBER, "Data that is not on the disks yet", ASH_UNIT_BYTES,
-	 .stored = "dirty_bytes"},
-	{"drained_bytes", ASH_ATTR_NUMBER, "Data that was written back", ASH_UNIT_BYTES,
-	 .stored = "drained_bytes"},
-	{"read_hits", ASH_ATTR_NUMBER, "Reads that it served", .stored = "read_hits"},
-	{"read_misses", ASH_ATTR_NUMBER, "Reads that went to a disk", .stored = "read_misses"},
-	{"write_hits", ASH_ATTR_NUMBER, "Writes that it absorbed", .stored = "write_hits"},
-	{"write_misses", ASH_ATTR_NUMBER, "Writes that went to a disk", .stored = "write_misses"},
-	{"bad_blocks", ASH_ATTR_NUMBER, "Blocks that failed or were damaged", .stored = "errors"},
-	{"kept_bytes", ASH_ATTR_NUMBER, "Clean data that it kept across the last restart",
-	 ASH_UNIT_BYTES, .stored = "kept_bytes"},
-	{"dropped_bytes", ASH_ATTR_NUMBER, "Clean data of the last clean stop that it did not keep",
-	 ASH_UNIT_BYTES, .stored = "dropped_bytes"},
-	{"hit_percent", ASH_ATTR_REAL, "Share of read hits; null without reads", ASH_UNIT_PERCENT,
-	 ASH_ATTR_NULLABLE},
-	{0},
-};
-
 static const struct ash_attr attrs[] = {
 	{"sds_id", ASH_ATTR_ID, "The SDS that has the SSD", .flags = ASH_ATTR_REQUIRED,
 	 .refers = "sds", .input = "cache_add.sds"},
@@ -45,15 +23,6 @@ static const struct ash_attr attrs[] = {
 	{"force", ASH_ATTR_BOOL, "Overwrite an existing file system or other signature",
 	 .flags = ASH_ATTR_WRITE_ONLY, ASH_DEFAULT(false), .option = "force",
 	 .input = "cache_add.force"},
-	{"automatic", ASH_ATTR_BOOL, "Hard disks without a cache get its free shares",
-	 .stored = "automatic"},
-	{"state", ASH_ATTR_CHOICE, "The worst state of its shares", .choices = ASH_SHARE_STATES},
-	{"error", ASH_ATTR_TEXT, "Why a share has failed or cannot drain", .flags = ASH_ATTR_NULLABLE},
-	{"encrypted", ASH_ATTR_BOOL, "It is on dm-crypt"},
-	{"size_bytes", ASH_ATTR_NUMBER, "Of all shares; null until it is formatted", ASH_UNIT_BYTES,
-	 ASH_ATTR_NULLABLE},
-	{"statistics", ASH_ATTR_OBJECT, "Null while no open device uses it",
-	 .flags = ASH_ATTR_NULLABLE, .members = ash_cache_statistics},
 	{0},
 };
 

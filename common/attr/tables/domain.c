@@ -6,9 +6,6 @@
 static const struct ash_attr attrs[] = {
 	{"name", ASH_ATTR_NAME, "Unique among protection domains", .flags = ASH_ATTR_REQUIRED,
 	 .option = "name", .stored = "name", .input = "domain_add.name", .patch = "rename.name"},
-	{"sds_count", ASH_ATTR_NUMBER, "Number of its SDSs"},
-	{"pool_count", ASH_ATTR_NUMBER, "Number of its pools"},
-	{"fault_set_count", ASH_ATTR_NUMBER, "Number of its fault sets"},
 	{0},
 };
 

@@ -12,13 +12,6 @@ static const struct ash_attr attrs[] = {
 	{"site", ASH_ATTR_NAME, "Its site, for stretched pools", .flags = ASH_ATTR_NULLABLE,
 	 .feature = ASH_GATE_REPLICAS, .option = "site", .stored = "site",
 	 .input = "fault_set_add.site", .patch = "site.site"},
-	{"sds_ids", ASH_ATTR_ID, "Its SDSs", .flags = ASH_ATTR_LIST, .refers = "sds"},
-	{"last_drill_id", ASH_ATTR_ID, "The last drill that took it down, alone or with its site",
-	 .flags = ASH_ATTR_NULLABLE, .stored = "last_drill"},
-	{"last_drill_verdict", ASH_ATTR_CHOICE, "Its verdict", .flags = ASH_ATTR_NULLABLE,
-	 .choices = "passed|failed|aborted", .stored = "last_drill_verdict"},
-	{"last_drill_unix_s", ASH_ATTR_NUMBER, "Its time", ASH_UNIT_UNIX_S, ASH_ATTR_NULLABLE,
-	 .stored = "last_drill_unix_s"},
 	{0},
 };
 

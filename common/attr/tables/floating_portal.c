@@ -6,16 +6,6 @@
 #define NVME_TCP_PORT 4420
 
 /* clang-format off */
-static const struct ash_attr standby[] = {
-	{"node", ASH_ATTR_NAME, "A target node that is up", .stored = "node"},
-	{"network", ASH_ATTR_TEXT, "Of its interface for the address", .flags = ASH_ATTR_NULLABLE,
-	 .stored = "network"},
-	{"problem", ASH_ATTR_TEXT, "Why it cannot hold the address", .flags = ASH_ATTR_NULLABLE,
-	 .stored = "problem"},
-	{"connections", ASH_ATTR_NUMBER, "To the address", .stored = "connections"},
-	{0},
-};
-
 static const struct ash_attr attrs[] = {
 	{"address", ASH_ATTR_TEXT, "An unused IP address in a network of the nodes' portals",
 	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_FILTER, .min = 2, .max = ASH_IP_TEXT_MAX,
@@ -30,11 +20,6 @@ static const struct ash_attr attrs[] = {
 	 .max = UINT16_MAX, ASH_DEFAULT(0), .feature = ASH_GATE_ENCRYPTION,
 	 .label = "NVMe/TCP port with TLS", .option = "nvme-tls-port", .stored = "nvme_tls_port",
 	 .input = "floating_portal.nvme_tls_port"},
-	{"state", ASH_ATTR_CHOICE, "Whether a node holds it", .choices = "down|up", .stored = "held"},
-	{"node_id", ASH_ATTR_ID, "The node that is to hold it", .flags = ASH_ATTR_NULLABLE,
-	 .refers = "target-node", .stored = "holder"},
-	{"nodes", ASH_ATTR_OBJECT, "What the nodes report about it", .flags = ASH_ATTR_LIST,
-	 .members = standby, .stored = "reports"},
 	{0},
 };
 

@@ -23,9 +23,6 @@ static const struct ash_attr attrs[] = {
 	{"lifetime_seconds", ASH_ATTR_NUMBER, "Its lifetime from its creation", ASH_UNIT_S,
 	 ASH_ATTR_WRITE_ONLY | ASH_ATTR_BY_CODE, .min = 1, .max = 366 * DAY_S, ASH_DEFAULT(DAY_S),
 	 .option = "ttl"},
-	{"expires_unix_ms", ASH_ATTR_NUMBER, "In cluster time", ASH_UNIT_UNIX_MS,
-	 .stored = "expires_unix_ms"},
-	{"short_id", ASH_ATTR_TEXT, "Its id in `ashlar token list`", .flags = ASH_ATTR_FILTER},
 	{0},
 };
 

@@ -16,9 +16,6 @@ static const struct ash_attr sdc[] = {
 	{"site", ASH_ATTR_NAME, "Its site, for nearest reads; by default that of an SDS on its host",
 	 .flags = ASH_ATTR_NULLABLE, .feature = ASH_GATE_LOCALITY,
 	 .option = "site", .stored = "site", .patch = "site.site"},
-	{"plaintext_allowed", ASH_ATTR_BOOL, "It has an exception to the encryption policy",
-	 .flags = ASH_ATTR_FILTER, .stored = "plaintext_allowed"},
-	{"connected_from", ASH_ATTR_TEXT, "Its connections to the MDM leader", .flags = ASH_ATTR_LIST},
 	{0},
 };
 
@@ -52,10 +49,6 @@ static const struct ash_attr mapping[] = {
 	{"bandwidth_per_gib_bytes", ASH_ATTR_NUMBER, "Bandwidth limit per GiB of volume size",
 	 ASH_UNIT_BYTES_PER_S, LIMIT("bytes_per_s_per_gib", 1024), .option = "bandwidth-per-gib",
 	 .label = "Bandwidth per GiB"},
-	{"effective_iops_limit", ASH_ATTR_NUMBER, "The lower of the two IOPS limits",
-	 ASH_UNIT_PER_S, ASH_ATTR_NULLABLE},
-	{"effective_bandwidth_limit_bytes", ASH_ATTR_NUMBER, "The lower of the two bandwidth limits",
-	 ASH_UNIT_BYTES_PER_S, ASH_ATTR_NULLABLE},
 	{0},
 };
 

@@ -20,16 +20,6 @@ static const struct ash_attr attrs[] = {
 	 "It may choose unused volumes as targets, change shared groups, and order a failback",
 	 ASH_DEFAULT(false), .option = "remote-control", .stored = "remote_control",
 	 .patch = "peer.remote_control"},
-	{"system_uuid", ASH_ATTR_UUID, "The other cluster's identity", .stored = "system"},
-	{"state", ASH_ATTR_CHOICE, "Of the link", .choices = "pairing|connected|unreachable",
-	 .stored = "state"},
-	{"error", ASH_ATTR_TEXT, "What is wrong with the link", .flags = ASH_ATTR_NULLABLE,
-	 .stored = "error"},
-	{"rtt_us", ASH_ATTR_NUMBER, "Round-trip time", ASH_UNIT_US, ASH_ATTR_NULLABLE,
-	 .stored = "rtt_us"},
-	{"pools", ASH_ATTR_TEXT, "Names of its storage pools, while it is connected",
-	 .flags = ASH_ATTR_LIST, .stored = "pools"},
-	{"group_count", ASH_ATTR_NUMBER, "Replication groups that it shares", .stored = "groups"},
 	{0},
 };
 /* clang-format on */

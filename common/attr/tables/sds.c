@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
-#include "common/map/caches.h"
 #include "proto/mgmt/commands.pb-c.h"
 
 /* clang-format off */
@@ -20,21 +19,6 @@ static const struct ash_attr attrs[] = {
 	 ASH_UNIT_BYTES, .max = 1ull << 40, ASH_DEFAULT(0), .feature = ASH_GATE_CACHES,
 	 .option = "ram", .stored = "ram_cache_bytes", .patch = "cache_set.ram_bytes",
 	 .present = "cache_set.has_ram", .label = "RAM cache"},
-	{"uuid", ASH_ATTR_UUID, "Its identity; null until it has registered",
-	 .flags = ASH_ATTR_NULLABLE, .stored = "uuid"},
-	{"state", ASH_ATTR_CHOICE, "As the MDM sees it", .choices = "never-seen|up|down|removing"},
-	{"maintenance", ASH_ATTR_CHOICE, "Its maintenance mode",
-	 .choices = "none|instant|protected|ending"},
-	{"up", ASH_ATTR_BOOL, "It is connected, even if its state is removing", .stored = "up"},
-	{"reinstalling", ASH_ATTR_BOOL, "The next ashlar-sds at its address takes it over",
-	 .stored = "reinstalling"},
-	{"device_count", ASH_ATTR_NUMBER, "Number of its devices"},
-	{"ram_cache_state", ASH_ATTR_CHOICE, "Null without a RAM cache", .flags = ASH_ATTR_NULLABLE,
-	 .choices = ASH_SHARE_STATES},
-	{"ram_cache_device_ids", ASH_ATTR_ID, "The devices that use the RAM cache",
-	 .flags = ASH_ATTR_LIST, .refers = "device"},
-	{"ram_cache_statistics", ASH_ATTR_OBJECT, "Null while no device uses the RAM cache",
-	 .flags = ASH_ATTR_NULLABLE, .members = ash_cache_statistics},
 	{0},
 };
 
@@ -51,10 +35,6 @@ static const struct ash_attr address_attrs[] = {
 	{"role", ASH_ATTR_CHOICE, "Who connects to it", .choices = "both|sdc|sds|none", ASH_DEFAULT(0),
 	 .option = "role", .stored = "address.role", .input = "sds_address.address.role",
 	 .patch = "sds_address.address.role"},
-	{"primary", ASH_ATTR_BOOL, "The SDS registers with it, and it cannot be removed",
-	 .flags = ASH_ATTR_FILTER},
-	{"transports", ASH_ATTR_CHOICE, "Empty until the SDS listens on it", .flags = ASH_ATTR_LIST,
-	 .choices = "tcp|rdma"},
 	{0},
 };
 

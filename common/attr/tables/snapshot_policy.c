@@ -36,17 +36,6 @@ static const struct ash_attr attrs[] = {
 	 .option = "read-only", SETTING("read_only")},
 	{"secure", ASH_ATTR_BOOL, "Its snapshots cannot be deleted or changed before they expire",
 	 ASH_DEFAULT(false), .option = "secure", SETTING("secure")},
-	{"volume_ids", ASH_ATTR_ID, "The volumes that it takes snapshots of", .flags = ASH_ATTR_LIST,
-	 .refers = "volume"},
-	{"last_unix_s", ASH_ATTR_NUMBER, "Time of the last snapshots", ASH_UNIT_UNIX_S,
-	 ASH_ATTR_NULLABLE, .stored = "published_unix_s"},
-	{"next_unix_s", ASH_ATTR_NUMBER, "Time of the next ones", ASH_UNIT_UNIX_S, ASH_ATTR_NULLABLE},
-	{"rounds", ASH_ATTR_NUMBER, "How often it has taken snapshots", .stored = "published"},
-	{"failures", ASH_ATTR_NUMBER, "Failed attempts so far", .stored = "failures"},
-	{"last_failure_unix_s", ASH_ATTR_NUMBER, "Time of the last failure", ASH_UNIT_UNIX_S,
-	 ASH_ATTR_NULLABLE, .stored = "failed_unix_s"},
-	{"last_error", ASH_ATTR_TEXT, "Why the last attempt failed; null after a success",
-	 .flags = ASH_ATTR_NULLABLE, .stored = "error"},
 	{0},
 };
 

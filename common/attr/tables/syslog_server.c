@@ -19,8 +19,6 @@ static const struct ash_attr attrs[] = {
 	{"facility", ASH_ATTR_NUMBER, "The syslog facility; 16 is local0",
 	 .flags = ASH_ATTR_ALWAYS_SENT, .min = 1, .max = 23, ASH_DEFAULT(FACILITY_LOCAL0),
 	 .option = "facility", .stored = "facility", .input = "/access.syslog.facility"},
-	{"error", ASH_ATTR_TEXT, "Why the MDM leader cannot send to it", .flags = ASH_ATTR_NULLABLE,
-	 .stored = "error"},
 	{0},
 };
 

@@ -34,28 +34,6 @@ static bool load_records(struct v1_call *c, struct gw_table *table)
 	return true;
 }
 
-/* clang-format off */
-#define TEXT(name, help) {name, ASH_ATTR_TEXT, help, .flags = ASH_ATTR_FILTER, .stored = (name)}
-#define RECORD \
-	{"time_unix_ms", ASH_ATTR_NUMBER, "In cluster time", ASH_UNIT_UNIX_MS, .stored = "unix_ms"}, \
-	TEXT("actor", "Such as user:alice or api-key:csi"), \
-	TEXT("source", "The actor's IP address"), \
-	{"via", ASH_ATTR_TEXT, "The gateway", .flags = ASH_ATTR_NULLABLE | ASH_ATTR_FILTER, \
-	 .stored = "via"}, \
-	TEXT("action", "Such as volume_add"), \
-	{"detail", ASH_ATTR_TEXT, "The parameters, or why it was denied", .stored = "detail"}
-
-static const struct ash_attr record_attrs[] = {RECORD, {0}};
-
-static const struct ash_attr recent_attrs[] = {
-	{"id", ASH_ATTR_ID, "Null for logins, logouts and denials", .flags = ASH_ATTR_NULLABLE,
-	 .stored = "seq"},
-	RECORD,
-	{"denied", ASH_ATTR_BOOL, "The request was refused", .stored = "denied"},
-	{0},
-};
-/* clang-format on */
-
 static bool list_recent(struct v1_call *c)
 {
 	Pb__AccessQuery query = PB__ACCESS_QUERY__INIT;
@@ -70,7 +48,7 @@ static bool list_recent(struct v1_call *c)
 	items = json_array();
 	for (size_t i = 0; i < reply->access->n_audit; i++)
 		json_array_append_new(items,
-				      ash_attrs_read(recent_attrs, reply->access->audit[i], NULL));
+				      v1_show(ash_recent_audit_fields, reply->access->audit[i]));
 	gw_set(c->result, "items", items);
 	ash_pb_free(reply);
 	return true;
@@ -83,16 +61,12 @@ static const struct v1_action record_actions[] = {
 		    ASH_DEFAULT(V1_PAGE_DEFAULT)}),
 	 .collection = true, .reads = true, .run = list_recent,
 	 .result = ASH_ATTRS({"items", ASH_ATTR_OBJECT, "Oldest first", .flags = ASH_ATTR_LIST,
-			      .members = recent_attrs}), .id = "getRecentAuditRecords"},
+			      .members = ash_recent_audit_fields}), .id = "getRecentAuditRecords"},
 	{0},
 };
 
-static const struct ash_attr_table record_table = {
-	"audit-record", "audit-records", "One of the last 10,000 changes; ids count up without gaps",
-	&pb__audit_record__descriptor, NULL, record_attrs};
-
 const struct v1_resource v1_audit_record = {
-	.table = &record_table,
+	V1_VIEW(ash_audit_record_view),
 	.load = load_records,
 	.actions = record_actions,
 };
@@ -139,7 +113,7 @@ static bool prepare_remove(struct v1_call *c, Pb__Request *req)
 
 /* clang-format off */
 const struct v1_resource v1_syslog_server = {
-	.table = &ash_syslog_server_table,
+	V1_VIEW(ash_syslog_server_view),
 	.load = load_servers,
 	.create = V1_ACTION(.help = "Start forwarding to a server",
 			    .request = "/access.op=ACCESS_SYSLOG_ADD", .prepare = prepare_add,

@@ -3,18 +3,6 @@
 #include "common/map/media.h"
 #include "gateway/v1/resources/storage.h"
 
-json_t *v1_cache_statistics(const Pb__CacheStats *stats)
-{
-	json_t *json;
-
-	if (!stats || !stats->bytes)
-		return json_null();
-	json = ash_attrs_read(ash_cache_statistics, stats, NULL);
-	if (ash_cache_hit_percent(stats) >= 0)
-		gw_set(json, "hit_percent", json_real(ash_cache_hit_percent(stats)));
-	return json;
-}
-
 static bool load(struct v1_call *c, struct gw_table *table)
 {
 	GW_EACH(c->r->view, GW_KIND(SDS), o) {
@@ -26,39 +14,11 @@ static bool load(struct v1_call *c, struct gw_table *table)
 	return true;
 }
 
-static uint64_t sds_of(const struct v1_call *c, uint64_t cache)
+static uint64_t sds_of(struct v1_call *c, uint64_t cache)
 {
-	GW_EACH(c->r->view, GW_KIND(SDS), o) {
-		const Pb__Sds *sds = o->pb;
+	const Pb__Sds *sds = ash_facts_cache_host(v1_facts(c), cache);
 
-		for (size_t i = 0; i < sds->n_caches; i++)
-			if (sds->caches[i]->id == cache)
-				return sds->id;
-	}
-	return 0;
-}
-
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	struct ash_cache_sum sum = ASH_CACHE_SUM_INIT;
-	json_t *devices = json_array();
-	const Pb__Cache *cache = o->pb;
-
-	GW_EACH(c->r->view, GW_KIND(DEVICE), dev) {
-		if (!ash_device_uses_cache(dev->pb, o->id))
-			continue;
-		json_array_append_new(devices, ash_json_id(dev->id));
-		ash_cache_sum_add(&sum, dev->pb, gw_sample_device(c->r->sample, dev->id));
-	}
-	gw_set(json, "sds_id", ash_json_id(sds_of(c, o->id)));
-	gw_set(json, "device_ids", devices);
-	gw_set_text(json, "state", ash_share_state_name(sum.state));
-	gw_set_bool(json, "encrypted", sum.encrypted);
-	gw_set(json, "statistics", v1_cache_statistics(&sum.stats));
-	if (sum.error)
-		gw_set_text(json, "error", sum.error);
-	if (cache->bytes)
-		gw_set_number(json, "size_bytes", cache->bytes * cache->shares);
+	return sds ? sds->id : 0;
 }
 
 /* ---------------------------------------------------------------- operations */
@@ -285,9 +245,8 @@ static const struct v1_action actions[] = {
 /* clang-format on */
 
 const struct v1_resource v1_cache = {
-	.table = &ash_cache_table,
+	V1_VIEW(ash_cache_view),
 	.load = load,
-	.describe = describe,
 	.create = V1_ACTION(.help = "Add a cache; the SSD is formatted and loses its contents",
 			    .request = "cache_add", .feature = ASH_GATE_CACHES,
 			    .prepare = prepare_addition, .finish = name_addition),

@@ -1,24 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "gateway/v1/resources/storage.h"
 
-/* clang-format off */
-static const struct ash_attr attrs[] = {
-	{"cluster_unix_ms", ASH_ATTR_NUMBER, "Cluster time", ASH_UNIT_UNIX_MS, .stored = "unix_ms"},
-	{"leader_unix_ms", ASH_ATTR_NUMBER, "The MDM leader's clock", ASH_UNIT_UNIX_MS},
-	{"offset_ms", ASH_ATTR_REAL, "The leader's clock minus cluster time", ASH_UNIT_MS},
-	{"skewed", ASH_ATTR_BOOL, "The offset is implausible, so that clock is ignored",
-	 .stored = "skewed"},
-	{"sds_count", ASH_ATTR_NUMBER, "Number of SDSs", .stored = "sds_count"},
-	{"sds_agreeing", ASH_ATTR_NUMBER, "SDSs whose clocks agree with the leader's",
-	 .stored = "sds_agreeing"},
-	{0},
-};
-
-static const struct ash_attr_table clock_table = {
-	"clock", "clocks", "Cluster time, on which retention and secure snapshots depend",
-	&pb__clock_status__descriptor, NULL, attrs};
-/* clang-format on */
-
 static bool load(struct v1_call *c, struct gw_table *table)
 {
 	if (!c->r->sample->status->clock)
@@ -27,14 +9,6 @@ static bool load(struct v1_call *c, struct gw_table *table)
 			       "MDMs and run `ashlar system upgrade`");
 	v1_insert(table, gw_view_system(c->r->view)->id, c->r->sample->status->clock);
 	return true;
-}
-
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__ClockStatus *clock = o->pb;
-
-	gw_set_number(json, "leader_unix_ms", clock->unix_ms + (uint64_t)clock->offset_ms);
-	gw_set(json, "offset_ms", json_integer(clock->offset_ms));
 }
 
 /* The gateway's own clock would be no check: it may run on the leader's host. */
@@ -64,9 +38,8 @@ static const struct v1_action actions[] = {
 /* clang-format on */
 
 const struct v1_resource v1_clock = {
-	.table = &clock_table,
+	V1_VIEW(ash_clock_view),
 	.load = load,
 	.singleton = true,
-	.describe = describe,
 	.actions = actions,
 };

@@ -37,23 +37,6 @@ static bool list_merges(struct v1_call *c)
 const struct v1_operation v1_merge = {"merge", "vtree", poll_merge, list_merges};
 
 /* clang-format off */
-static const struct ash_attr attrs[] = {
-	{"name", ASH_ATTR_NAME, "Its former name", .stored = "name"},
-	{"pool_id", ASH_ATTR_ID, "The pool that holds it", .refers = "pool", .stored = "pool"},
-	{"size_bytes", ASH_ATTR_NUMBER, "Size", ASH_UNIT_BYTES, .stored = "size"},
-	{"type", ASH_ATTR_CHOICE, "What it was", .choices = "volume|snapshot|clone", .stored = "type"},
-	{"thick", ASH_ATTR_BOOL, "Its full size is reserved", .stored = "!thin"},
-	{"labels", ASH_ATTR_LABELS, "Labels", .stored = "labels"},
-	{"retained_until_unix_s", ASH_ATTR_NUMBER, "When it will be purged", ASH_UNIT_UNIX_S,
-	 .stored = "purge_unix_s"},
-	{0},
-};
-
-static const struct ash_attr_table table = {
-	"deleted-volume", "deleted-volumes",
-	"A volume or snapshot that can be undeleted, because its pool has an undelete retention",
-	&pb__volume__descriptor, NULL, attrs};
-
 static const struct v1_action actions[] = {
 	{"undelete", "Restore it, without its mappings and its snapshot policy",
 	 ASH_ATTRS({"name", ASH_ATTR_NAME, "Restore it under another name", .input = "undelete.name"}),
@@ -62,7 +45,7 @@ static const struct v1_action actions[] = {
 };
 
 const struct v1_resource v1_deleted_volume = {
-	.table = &table,
+	V1_VIEW(ash_deleted_volume_view),
 	.kind = GW_KIND(DELETED_VOLUME),
 	.remove = V1_ACTION(.id = "purgeDeletedVolume",
 			    .help = "Purge it before its retention ends",

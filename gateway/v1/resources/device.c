@@ -1,66 +1,11 @@
 // SPDX-License-Identifier: MIT
-#include "common/map/caches.h"
-#include "common/map/hardware.h"
-#include "common/map/media.h"
 #include "gateway/v1/resources/storage.h"
-
-static const void *report(struct v1_call *c, const struct gw_object *o)
-{
-	return gw_sample_device(c->r->sample, o->id);
-}
 
 static const void *find(const struct v1_call *c, Pb__Kind kind, uint64_t id)
 {
 	const struct gw_object *o = gw_view_find(c->r->view, kind, id);
 
 	return o ? o->pb : NULL;
-}
-
-static void describe_sideline(const Pb__Sideline *s, json_t *json)
-{
-	gw_set_text(json, "sideline", ash_sideline_stage_name(s));
-	gw_set_text(json, "sideline_cause", ash_sideline_cause_name(s));
-	gw_set_number(json, "sideline_times", s->times);
-	if (ash_sideline_trial_unix_s(s))
-		gw_set_number(json, "sideline_trial_unix_s", ash_sideline_trial_unix_s(s));
-}
-
-static const char *cache_failure(const Pb__Device *dev)
-{
-	if (!ash_cache_is_damaged(dev->failure))
-		return "lost";
-	return dev->cache->abandon == dev->incarnation ? "salvaging" : "damaged";
-}
-
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__DeviceStats *stats = report(c, o);
-	const Pb__Device *dev = o->pb;
-	const Pb__Sds *sds = find(c, GW_KIND(SDS), dev->sds);
-	Pb__Media media = ash_device_media(dev, find(c, GW_KIND(POOL), dev->pool));
-
-	gw_set(json, "protection_domain_id", ash_json_id(sds ? sds->domain : 0));
-	gw_set_text(json, "state", ash_device_state_name(dev));
-	if (media)
-		gw_set_text(json, "effective_media", ash_media_name(media));
-	if (dev->detected_media)
-		gw_set_bool(json, "encrypted", dev->encrypted);
-	if (dev->cache)
-		gw_set_text(json, "cache_state", ash_share_state_name(ash_share_state(dev)));
-	if (dev->sideline)
-		describe_sideline(dev->sideline, json);
-	gw_set_bool(json, "needed", ash_device_is_needed(c->r->sample->states, o->id));
-	if (ash_device_lacks_cache(dev))
-		gw_set_text(json, "cache_failure", cache_failure(dev));
-	if (!stats)
-		return;
-	gw_set(json, "ram_cache_statistics", v1_cache_statistics(stats->ram_cache));
-	if (dev->cache)
-		gw_set(json, "cache_statistics", v1_cache_statistics(stats->ssd_cache));
-	gw_set_number(json, "resync_compared_bytes", stats->rebuild_bytes + stats->rebalance_bytes);
-	gw_set_number(json, "errors", ash_device_errors(stats));
-	if (stats->work)
-		gw_set_number(json, "wait_us", stats->wait_ns / stats->work / 1000);
 }
 
 /* ---------------------------------------------------------------- formatting */
@@ -135,10 +80,8 @@ static const struct v1_action actions[] = {
 /* clang-format on */
 
 const struct v1_resource v1_device = {
-	.table = &ash_device_table,
+	V1_VIEW(ash_device_view),
 	.kind = GW_KIND(DEVICE),
-	.report = report,
-	.describe = describe,
 	.create = V1_ACTION(.help = "Add a disk to a pool; it is formatted and loses its contents",
 			    .request = "device_add", .prepare = mark_provisional,
 			    .finish = name_addition),

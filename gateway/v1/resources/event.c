@@ -6,35 +6,6 @@
 
 #include "gateway/v1/resources/storage.h"
 
-#define SEVERITIES "info|warning|error|critical"
-
-/* clang-format off */
-#define EVENT_ATTRS \
-	{"unix_ms", ASH_ATTR_NUMBER, "When it happened", ASH_UNIT_UNIX_MS, .stored = "unix_ms"}, \
-	{"severity", ASH_ATTR_CHOICE, "How serious it is", .choices = SEVERITIES, \
-	 .stored = "severity"}, \
-	{"code", ASH_ATTR_TEXT, "Stable, such as SDS_DOWN", .flags = ASH_ATTR_FILTER, \
-	 .stored = "code"}, \
-	{"object", ASH_ATTR_TEXT, "KIND:NAME at that time, such as device:sds1-d1", \
-	 .flags = ASH_ATTR_FILTER, .stored = "object"}, \
-	{"message", ASH_ATTR_TEXT, "For people", .stored = "message"}, \
-	{"drill_id", ASH_ATTR_ID, "The drill that it is about, or that caused it", \
-	 .flags = ASH_ATTR_NULLABLE, .stored = "drill"}
-
-static const struct ash_attr attrs[] = {EVENT_ATTRS, {0}};
-static const struct ash_attr item[] = {
-	{"id", ASH_ATTR_ID, "Its sequence number", .stored = "seq"},
-	{"etag", ASH_ATTR_TEXT, "Its ETag"},
-	EVENT_ATTRS,
-	{0},
-};
-
-static const struct ash_attr_table event_table = {
-	"event", "events",
-	"One of the MDM's recent events. Its id is a sequence number, so \"after\" follows new ones",
-	&pb__event__descriptor, NULL, attrs};
-/* clang-format on */
-
 bool v1_load_events(struct v1_call *c)
 {
 	ash_pb_free(c->reply);
@@ -86,7 +57,7 @@ static bool has_text(const struct v1_call *c, const char *name, const char *text
 static bool is_wanted(const struct v1_call *c, const Pb__Event *e)
 {
 	return e->unix_ms >= v1_number(c, "since_unix_ms") &&
-	       (int)e->severity >= ash_choice_index(SEVERITIES, v1_text(c, "min_severity")) &&
+	       (int)e->severity >= ash_choice_index(ASH_SEVERITIES, v1_text(c, "min_severity")) &&
 	       has_text(c, "code", e->code) && has_text(c, "object", e->object);
 }
 
@@ -118,14 +89,14 @@ static const struct v1_action actions[] = {
 		    ASH_DEFAULT(V1_PAGE_DEFAULT)},
 		   {"since_unix_ms", ASH_ATTR_NUMBER, "Only from this time on", ASH_UNIT_UNIX_MS},
 		   {"min_severity", ASH_ATTR_CHOICE, "Only of this severity or worse",
-		    .choices = SEVERITIES},
+		    .choices = ASH_SEVERITIES},
 		   {"code", ASH_ATTR_TEXT, "Only with this code", .max = 255},
 		   {"object", ASH_ATTR_TEXT, "Only about this KIND:NAME", .max = 255}),
 	 .collection = true, .reads = true, .run = read_latest,
 	 .result = ASH_ATTRS({"items", ASH_ATTR_OBJECT, "The newest first", .flags = ASH_ATTR_LIST,
-			      .members = item}), .id = "getLatestEvents"},
+			      .members = ash_event_item}), .id = "getLatestEvents"},
 	{0},
 };
 /* clang-format on */
 
-const struct v1_resource v1_event = {.table = &event_table, .load = load, .actions = actions};
+const struct v1_resource v1_event = {V1_VIEW(ash_event_view), .load = load, .actions = actions};

@@ -44,7 +44,7 @@ static bool prepare_remove(struct v1_call *c, Pb__Request *req)
 
 /* clang-format off */
 const struct v1_resource v1_exception = {
-	.table = &ash_exception_table,
+	V1_VIEW(ash_exception_view),
 	.load = load,
 	.create = V1_ACTION(.help = "Admit anyone who can use or spoof the address",
 			    .request = "/access.op=ACCESS_EXCEPTION_ADD /access.exception",

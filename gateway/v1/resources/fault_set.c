@@ -1,16 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "gateway/v1/resources/storage.h"
 
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	json_t *ids = json_array();
-
-	GW_EACH(c->r->view, GW_KIND(SDS), sds)
-		if (((Pb__Sds *)sds->pb)->fault_set == o->id)
-			json_array_append_new(ids, ash_json_id(sds->id));
-	gw_set(json, "sds_ids", ids);
-}
-
 static bool name_clearing(struct v1_call *c, Pb__Request *req)
 {
 	return v1_started(c, &v1_fault_set_clearing, c->object->id, 0);
@@ -33,9 +23,8 @@ static const struct v1_action actions[] = {
 /* clang-format on */
 
 const struct v1_resource v1_fault_set = {
-	.table = &ash_fault_set_table,
+	V1_VIEW(ash_fault_set_view),
 	.kind = GW_KIND(FAULT_SET),
-	.describe = describe,
 	.create = V1_ACTION(.help = "Create a fault set", .request = "fault_set_add"),
 	.patch = V1_ACTION(.help = "Change a fault set",
 			   .request = "rename.kind=KIND_FAULT_SET rename.id=$id "

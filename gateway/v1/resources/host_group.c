@@ -4,19 +4,7 @@
 
 static bool load(struct v1_call *c, struct gw_table *table)
 {
-	return v1_load_targets(c, table, &v1_host_group);
-}
-
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const struct gw_table *targets = v1_objects(c, &v1_target);
-	const Pb__HostGroup *group = o->pb;
-	uint64_t volumes = 0;
-
-	for (size_t i = 0; targets && i < targets->count; i++)
-		volumes += ((Pb__Publication *)targets->objects[i]->pb)->host_group == o->id;
-	gw_set_number(json, "volumes", volumes);
-	v1_describe_service(c, group->target, group, json);
+	return v1_load_targets(c, table, &ash_host_group_view);
 }
 
 /* ---------------------------------------------------------------- operations */
@@ -102,9 +90,8 @@ static const struct v1_action actions[] = {
 };
 
 const struct v1_resource v1_host_group = {
-	.table = &ash_host_group_table,
+	V1_VIEW(ash_host_group_view),
 	.load = load,
-	.describe = describe,
 	.create = V1_ACTION(.help = "Create a host group, without hosts or volumes",
 			    .request = "host_group", .feature = ASH_GATE_HOST_GROUPS),
 	.patch = V1_ACTION(.help = "Rename it, or change its portals. Hosts lose their paths through others",

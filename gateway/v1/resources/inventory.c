@@ -69,7 +69,7 @@ const struct ash_attr v1_inventory_result[] = {
 	LONG_LIST("volumes", "volume"),
 	LONG_LIST("deleted_volumes", "deleted-volume"),
 	LONG_LIST("mappings", "mapping"),
-	{"work", ASH_ATTR_OBJECT, "As in /system/work", .flags = ASH_ATTR_LIST, .members = v1_work_attrs},
+	{"work", ASH_ATTR_OBJECT, "As in /system/work", .flags = ASH_ATTR_LIST, .members = ash_work_fields},
 	{"io_rates", ASH_ATTR_OBJECT, "Of the pools, SDSs, devices, volumes and SDCs that are not idle",
 	 .flags = ASH_ATTR_LIST, .members = v1_io_rate_attrs},
 	{"forecasts", ASH_ATTR_OBJECT, "Of the pools with ten minutes of history on this gateway",
@@ -168,15 +168,6 @@ static json_t *describe_outage(const struct gw_request *r)
 	return json;
 }
 
-static json_t *describe_work(const Pb__QueryReply *status)
-{
-	json_t *list = json_array();
-
-	for (size_t i = 0; i < status->n_work; i++)
-		json_array_append_new(list, ash_attrs_read(v1_work_attrs, status->work[i], NULL));
-	return list;
-}
-
 static const char *security_mode(const Pb__System *system)
 {
 	if (system->security_mode == PB__SECURITY_MODE__SECURITY_OPEN)
@@ -198,7 +189,7 @@ bool v1_read_inventory(struct v1_call *c)
 	gw_set(c->result, "cluster_unix_ms",
 	       status->clock ? json_integer((json_int_t)status->clock->unix_ms) : json_null());
 	gw_set_text(c->result, "security_mode", security_mode(gw_view_system(r->view)->pb));
-	gw_set(c->result, "work", describe_work(status));
+	gw_set(c->result, "work", ash_view_list(&ash_work_view, v1_facts(c), ASH_API));
 	gw_set(c->result, "io_rates", v1_all_io_rates(c));
 	gw_set(c->result, "forecasts", v1_forecasts(c));
 	return add_objects(c, v1_number(c, "known_version") == r->view->version);

@@ -26,7 +26,4 @@ extern const struct ash_attr v1_io_rate_attrs[];
 /* Of the pools, SDSs, devices, volumes and SDCs that are not idle. */
 json_t *v1_all_io_rates(const struct v1_call *c);
 
-/* system.c. The rows of a pb.Work. */
-extern const struct ash_attr v1_work_attrs[];
-
 #endif

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 /* Clients, their mappings, and the fencing that follows the end of a mapping. */
-#include "common/shared/limiter.h"
 #include "gateway/v1/v1.h"
 
 /* ---------------------------------------------------------------- fencing */
@@ -46,28 +45,6 @@ const struct v1_operation v1_fence = {"fence", "volume", poll_fence, list_fences
 
 /* ---------------------------------------------------------------- mappings */
 
-static json_t *limit(uint64_t value)
-{
-	return value ? json_integer((json_int_t)value) : json_null();
-}
-
-static void describe_mapping(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__Mapping *m = o->pb;
-	const struct gw_object *volume = gw_view_find(c->r->view, GW_KIND(VOLUME), m->volume);
-	struct ash_limits given = {0};
-	uint64_t iops, bytes_per_s;
-
-	if (m->limits)
-		given = (struct ash_limits){m->limits->iops, m->limits->bytes_per_s,
-					    m->limits->iops_per_gib,
-					    m->limits->bytes_per_s_per_gib};
-	ash_limits_for(&given, volume ? ((Pb__Volume *)volume->pb)->size : 0, &iops, &bytes_per_s);
-	gw_set_bool(json, "probe", m->probe != PB__MAPPING_PROBE__PROBE_OFF);
-	gw_set(json, "effective_iops_limit", limit(iops));
-	gw_set(json, "effective_bandwidth_limit_bytes", limit(bytes_per_s));
-}
-
 static bool check_patch(struct v1_call *c, Pb__Request *req)
 {
 	return !v1_flag(c, "shared") || ((Pb__Mapping *)c->object->pb)->shared ||
@@ -112,10 +89,9 @@ static const struct v1_action mapping_actions[] = {
 };
 
 const struct v1_resource v1_mapping = {
-	.table = &ash_mapping_table,
+	V1_VIEW(ash_mapping_view),
 	.kind = GW_KIND(MAPPING),
 	.keeps_sample = true,
-	.describe = describe_mapping,
 	.create = V1_ACTION(.help = "Map a volume to a client", .request = "map"),
 	.patch = V1_ACTION(.help = "Change a mapping; limits take effect at once",
 			   .request = "map_set.mapping=$id map_set.limits", .prepare = check_patch),
@@ -127,17 +103,6 @@ const struct v1_resource v1_mapping = {
 
 /* ---------------------------------------------------------------- clients */
 
-static void describe_sdc(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__QueryReply *status = c->r->sample->status;
-	json_t *from = json_array();
-
-	for (size_t i = 0; i < status->n_sdc_sessions; i++)
-		if (status->sdc_sessions[i]->sdc == o->id)
-			json_array_append_new(from, gw_json_text(status->sdc_sessions[i]->from));
-	gw_set(json, "connected_from", from);
-}
-
 static const struct ash_attr remove_params[] = {
 	{"force", ASH_ATTR_BOOL, "Unmap its volumes first", ASH_DEFAULT(false),
 	 .input = "remove.force"},
@@ -145,9 +110,8 @@ static const struct ash_attr remove_params[] = {
 };
 
 const struct v1_resource v1_sdc = {
-	.table = &ash_sdc_table,
+	V1_VIEW(ash_sdc_view),
 	.kind = GW_KIND(SDC),
-	.describe = describe_sdc,
 	.create = V1_ACTION(.help = "Register a client", .request = "sdc_add"),
 	.patch = V1_ACTION(.help = "Change a client", .request =
 							      "rename.kind=KIND_SDC rename.id=$id "

@@ -5,25 +5,6 @@
 
 #define MEMBERS_MAX 5
 
-static const void *report(struct v1_call *c, const struct gw_object *o)
-{
-	const Pb__QueryReply *status = c->r->sample->status;
-
-	for (size_t i = 0; i < status->n_mdms; i++)
-		if (status->mdms[i]->id == o->id)
-			return status->mdms[i];
-	return NULL;
-}
-
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__System *system = gw_view_system(c->r->view)->pb;
-
-	for (size_t i = 0; i < system->n_mdm_sites; i++)
-		if (system->mdm_sites[i]->mdm == o->id && *system->mdm_sites[i]->site)
-			gw_set_text(json, "site", system->mdm_sites[i]->site);
-}
-
 /* Moving MDMs may have to pass through a layout that risks the quorum, so it is not refused. */
 static bool note_consequences(struct v1_call *c)
 {
@@ -181,10 +162,8 @@ static const struct v1_action actions[] = {
 /* clang-format on */
 
 const struct v1_resource v1_mdm = {
-	.table = &ash_mdm_table,
+	V1_VIEW(ash_mdm_view),
 	.kind = GW_KIND(MDM),
-	.report = report,
-	.describe = describe,
 	.create = V1_ACTION(.help = "Add a running, uninitialized MDM",
 			    .request = "/mdm_change.op=switch", .finish = find_new),
 	.patch = V1_ACTION(.help = "Change an MDM", .finish = note_consequences,

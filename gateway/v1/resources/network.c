@@ -8,40 +8,6 @@
 /* The MDM may take twice this and 10 s, which must stay within the timeout of gw_link_call(). */
 #define DURATION_MAX_MS 5000
 
-/* clang-format off */
-static const struct ash_attr path_attrs[] = {
-	{"from_id", ASH_ATTR_ID, "The SDS or SDC that reports it", .stored = "reporter"},
-	{"from_kind", ASH_ATTR_CHOICE, "Which of the two that is", .choices = "sds|sdc"},
-	{"to_sds_id", ASH_ATTR_ID, "The SDS that it leads to", .refers = "sds", .stored = "paths.sds"},
-	{"address", ASH_ATTR_TEXT, "The address of that SDS", .flags = ASH_ATTR_FILTER},
-	{"transport", ASH_ATTR_CHOICE, "Its transport", .choices = TRANSPORTS,
-	 .stored = "paths.endpoint.transport"},
-	{"state", ASH_ATTR_CHOICE,
-	 "demoted: slow or lossy; unavailable: the reporter has no RDMA device",
-	 .choices = "untested|up|demoted|recovering|down|unavailable"},
-	{"reason", ASH_ATTR_TEXT, "Its last fault, or else slow, packet loss or busy",
-	 .flags = ASH_ATTR_NULLABLE},
-	{"rtt_us", ASH_ATTR_NUMBER, "Round-trip time of a 16 KiB probe", ASH_UNIT_US,
-	 ASH_ATTR_NULLABLE, .stored = "paths.rtt_us"},
-	{"loss_permille", ASH_ATTR_NUMBER, "Echoes per thousand that the last loss test lost",
-	 .stored = "paths.loss_permille"},
-	{"active", ASH_ATTR_BOOL, "It carries a data connection", .flags = ASH_ATTR_FILTER,
-	 .stored = "paths.active"},
-	{"encrypted", ASH_ATTR_BOOL, "It is active, and all its data connections are encrypted",
-	 .flags = ASH_ATTR_FILTER, .stored = "paths.encrypted"},
-	{"sent_bytes", ASH_ATTR_NUMBER, "Since the reporter started", ASH_UNIT_BYTES,
-	 .stored = "paths.sent_bytes"},
-	{"received_bytes", ASH_ATTR_NUMBER, "Since the reporter started", ASH_UNIT_BYTES,
-	 .stored = "paths.received_bytes"},
-	{"age_ms", ASH_ATTR_NUMBER, "Age of the report", ASH_UNIT_MS, .stored = "age_ms"},
-	{0},
-};
-
-static const struct ash_attr_table path_table = {
-	"path", "paths", "A network path from an SDS or a client to an address of an SDS",
-	&pb__path_report__descriptor, NULL, path_attrs};
-/* clang-format on */
-
 /* An object is a report with one path. Several processes can report as one SDC. */
 static void insert_paths(struct gw_table *table, const Pb__PathReport *report)
 {
@@ -95,20 +61,7 @@ static bool load(struct v1_call *c, struct gw_table *table)
 	return true;
 }
 
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__PathReport *report = o->pb;
-	const Pb__PathStatus *path = report->paths[0];
-
-	gw_set_text(json, "from_kind",
-		    gw_view_find(c->r->view, GW_KIND(SDS), report->reporter) ? "sds" : "sdc");
-	gw_set(json, "address", v1_json_address(&path->endpoint->ip, path->endpoint->port));
-	gw_set_text(json, "state", ash_path_status_name(path));
-	if (path->fault || path->verdict)
-		gw_set_text(json, "reason", ash_path_reason_text(path->fault, path->verdict));
-}
-
-const struct v1_resource v1_path = {.table = &path_table, .load = load, .describe = describe};
+const struct v1_resource v1_path = {V1_VIEW(ash_path_view), .load = load};
 
 /* ---------------------------------------------------------------- tests */
 
@@ -169,7 +122,7 @@ static bool test_path(struct v1_call *c, Pb__Endpoint *path)
 	if (c->reply->r_case != PB__REPLY__R_NETWORK_RESULT)
 		return v1_fail(c, V1_INTERNAL, NULL, "The MDM's reply has no test result");
 	json = ash_attrs_read(measured, c->reply->network_result, NULL);
-	gw_set(json, "address", v1_json_address(&path->ip, path->port));
+	gw_set(json, "address", ash_json_address(&path->ip, path->port));
 	gw_set_text(json, "transport", ash_transport_text(path->transport));
 	gw_set(json, "rtt_p50_us", microseconds(c->reply->network_result->rtt_p50_ns));
 	gw_set(json, "rtt_p99_us", microseconds(c->reply->network_result->rtt_p99_ns));

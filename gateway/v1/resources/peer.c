@@ -7,7 +7,8 @@
 
 /* The cached status could lack what another gateway has just created. */
 bool v1_load_replication(struct v1_call *c, struct gw_table *table,
-			 void (*insert)(struct gw_table *table, Pb__ReplicationStatus *status))
+			 void (*insert)(struct gw_table *table,
+					const Pb__ReplicationStatus *status))
 {
 	struct ash_error err;
 	Pb__Reply *reply;
@@ -15,12 +16,8 @@ bool v1_load_replication(struct v1_call *c, struct gw_table *table,
 	if (!(v1_features(c) & ASH_GATE_REPLICATION))
 		return true;
 	if (c->from_sample) {
-		const Pb__ReplicationStatus *shared = c->r->sample->status->replication;
-		Pb__ReplicationStatus *status = shared ? ash_pb_clone(shared) : NULL;
-
-		if (status)
-			insert(table, status);
-		ash_pb_free(status);
+		if (c->r->sample->status->replication)
+			insert(table, c->r->sample->status->replication);
 		return true;
 	}
 	reply = gw_link_query(c->r->gw->cache.link, "replication", 0, &err);
@@ -32,7 +29,7 @@ bool v1_load_replication(struct v1_call *c, struct gw_table *table,
 	return true;
 }
 
-static void insert_peers(struct gw_table *table, Pb__ReplicationStatus *status)
+static void insert_peers(struct gw_table *table, const Pb__ReplicationStatus *status)
 {
 	for (size_t i = 0; i < status->n_peers; i++)
 		v1_insert(table, status->peers[i]->id, status->peers[i]);
@@ -109,7 +106,7 @@ static const struct v1_action actions[] = {
 };
 
 const struct v1_resource v1_peer = {
-	.table = &ash_peer_table,
+	V1_VIEW(ash_peer_view),
 	.load = load_peers,
 	.create = V1_ACTION(.help = "Pair with the cluster that made a token",
 			    .request = "peer.op=PEER_ADD", .feature = ASH_GATE_REPLICATION,
@@ -123,7 +120,7 @@ const struct v1_resource v1_peer = {
 
 /* ---------------------------------------------------------------- daemons */
 
-static void insert_daemons(struct gw_table *table, Pb__ReplicationStatus *status)
+static void insert_daemons(struct gw_table *table, const Pb__ReplicationStatus *status)
 {
 	for (size_t i = 0; i < status->n_daemons; i++) {
 		const Pb__SdrStatus *d = status->daemons[i];
@@ -140,20 +137,5 @@ static bool load_daemons(struct v1_call *c, struct gw_table *table)
 	return v1_load_replication(c, table, insert_daemons);
 }
 
-/* clang-format off */
-static const struct ash_attr daemon_attrs[] = {
-	{"name", ASH_ATTR_NAME, "Its name", .stored = "name"},
-	{"address", ASH_ATTR_TEXT, "Where peers reach it", .stored = "address"},
-	{"state", ASH_ATTR_CHOICE, "One is active", .choices = "standby|active", .stored = "active"},
-	{0},
-};
-/* clang-format on */
-
-static const struct ash_attr_table daemon_table = {"replication-daemon",
-						   "replication-daemons",
-						   "A running ashlar-sdr",
-						   &pb__sdr_status__descriptor,
-						   NULL,
-						   daemon_attrs};
-
-const struct v1_resource v1_replication_daemon = {.table = &daemon_table, .load = load_daemons};
+const struct v1_resource v1_replication_daemon = {V1_VIEW(ash_replication_daemon_view),
+						  .load = load_daemons};

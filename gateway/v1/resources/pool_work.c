@@ -169,19 +169,6 @@ bool v1_name_layout_change(struct v1_call *c)
 
 /* ---------------------------------------------------------------- scrub */
 
-static struct ash_scrub_sum sum_scrub(const struct v1_call *c, const Pb__Pool *pool)
-{
-	struct ash_scrub_sum sum = {0};
-
-	GW_EACH(c->r->view, GW_KIND(DEVICE), dev) {
-		const Pb__DeviceStats *stats = gw_sample_device(c->r->sample, dev->id);
-
-		if (stats && ((Pb__Device *)dev->pb)->pool == pool->id)
-			ash_scrub_sum_add(&sum, pool, stats);
-	}
-	return sum;
-}
-
 /* Also for a device that seems empty: its report may predate the data. */
 static bool is_scrubbing(const struct v1_call *c, const Pb__Pool *pool)
 {
@@ -204,7 +191,7 @@ static bool poll_scrub(struct v1_call *c, uint64_t id, uint64_t goal, struct v1_
 
 	if (!pool)
 		return fail_deleted(p);
-	sum = sum_scrub(c, pool);
+	sum = ash_pool_scrub(v1_facts(c), pool);
 	if (is_scrubbing(c, pool)) {
 		*p = (struct v1_progress){
 			.done = sum.done_bytes, .total = sum.total_bytes, .unit = "bytes"};
@@ -227,40 +214,4 @@ bool v1_name_scrub(struct v1_call *c)
 	return !c->object || v1_started(c, &v1_scrub_round, c->object->id, 0);
 }
 
-/* clang-format off */
-static const struct ash_attr scrub_attrs[] = {
-	{"pool_id", ASH_ATTR_ID, "The pool, which has the settings", .refers = "pool", .stored = "id"},
-	{"state", ASH_ATTR_CHOICE, "running: a round that was started by command; scheduled: by interval",
-	 .choices = "scheduled|running|paused|unknown"},
-	{"done_bytes", ASH_ATTR_NUMBER, "Scrubbed in this round", ASH_UNIT_BYTES, ASH_ATTR_NULLABLE},
-	{"total_bytes", ASH_ATTR_NUMBER, "Estimated size of a round", ASH_UNIT_BYTES, ASH_ATTR_NULLABLE},
-	{"rounds", ASH_ATTR_NUMBER, "Rounds that every device has completed",
-	 .flags = ASH_ATTR_NULLABLE},
-	{"different_blocks", ASH_ATTR_NUMBER, "Blocks whose replicas were valid but differed",
-	 .flags = ASH_ATTR_NULLABLE},
-	{"lost_blocks", ASH_ATTR_NUMBER, "Blocks without a good replica", .flags = ASH_ATTR_NULLABLE},
-	{0},
-};
-
-static const struct ash_attr_table scrub_table = {
-	"scrub", "scrubs", "The progress and findings of a pool's scrub. It has the pool's id",
-	&pb__pool__descriptor, NULL, scrub_attrs};
-/* clang-format on */
-
-static void describe_scrub(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__CapacityUse *capacity = status_of(c, o->id)->capacity;
-	struct ash_scrub_sum sum = sum_scrub(c, o->pb);
-
-	gw_set_text(json, "state", ash_scrub_state_name(&sum, o->pb));
-	if (!capacity || capacity->untold)
-		return;
-	gw_set_number(json, "done_bytes", sum.done_bytes);
-	gw_set_number(json, "total_bytes", sum.total_bytes);
-	gw_set_number(json, "rounds", sum.rounds);
-	gw_set_number(json, "different_blocks", sum.different_blocks);
-	gw_set_number(json, "lost_blocks", sum.lost_blocks);
-}
-
-const struct v1_resource v1_scrub = {
-	.table = &scrub_table, .kind = GW_KIND(POOL), .describe = describe_scrub};
+const struct v1_resource v1_scrub = {V1_VIEW(ash_scrub_view), .kind = GW_KIND(POOL)};

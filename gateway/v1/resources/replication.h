@@ -7,7 +7,8 @@
 
 /* peer.c. Asks the MDM for the status, and calls @insert with it unless the feature is off. */
 bool v1_load_replication(struct v1_call *c, struct gw_table *table,
-			 void (*insert)(struct gw_table *table, Pb__ReplicationStatus *status));
+			 void (*insert)(struct gw_table *table,
+					const Pb__ReplicationStatus *status));
 
 extern const struct v1_resource v1_peer, v1_replication_daemon, v1_replication_group;
 extern const struct v1_operation v1_pairing;

@@ -8,28 +8,10 @@
 
 /* ---------------------------------------------------------------- output */
 
-/* The API names a member by its volume, so that replaces the key. */
-static void name_differences(const Pb__GroupStatus *g, const Pb__Verification *pass)
+static void insert_groups(struct gw_table *table, const Pb__ReplicationStatus *status)
 {
-	for (size_t i = 0; pass && i < pass->n_differences; i++) {
-		const Pb__ReplicationMember *m =
-			ASH_PB_FIND(g, members, key, pass->differences[i]->key);
-
-		pass->differences[i]->key = m ? m->volume : 0;
-	}
-}
-
-static void insert_groups(struct gw_table *table, Pb__ReplicationStatus *status)
-{
-	for (size_t i = 0; i < status->n_groups; i++) {
-		Pb__GroupStatus *g = status->groups[i];
-
-		if (!g->totals)
-			g->totals = ash_message_new(&pb__replication_totals__descriptor);
-		name_differences(g, g->verification);
-		name_differences(g, g->verified);
-		v1_insert(table, g->id, g);
-	}
+	v1_insert_all(table, &ash_replication_group_view,
+		      &(struct ash_facts){.replication = status});
 }
 
 static bool load(struct v1_call *c, struct gw_table *table)
@@ -37,75 +19,13 @@ static bool load(struct v1_call *c, struct gw_table *table)
 	return v1_load_replication(c, table, insert_groups);
 }
 
-static void describe_members(const Pb__GroupStatus *g, json_t *json)
-{
-	json_t *seeding = json_array(), *oversized = json_array();
-
-	for (size_t i = 0; i < g->n_members; i++) {
-		const Pb__ReplicationMember *m = g->members[i];
-		const char *name = ash_member_peer_name(g, m);
-
-		gw_set(json_array_get(json_object_get(json, "members"), i), "peer_volume_name",
-		       *name ? gw_json_text(name) : json_null());
-		if (m->seeding || m->blank)
-			json_array_append_new(seeding, ash_json_id(m->volume));
-		if (m->source_size)
-			json_array_append_new(oversized, ash_json_id(m->volume));
-	}
-	gw_set(json, "seeding_volume_ids", seeding);
-	gw_set(json, "oversized_volume_ids", oversized);
-}
-
-/* The status has only their names. */
-static json_t *unprotected_ids(const struct v1_call *c, const Pb__GroupStatus *g)
-{
-	json_t *ids = json_array();
-
-	for (size_t i = 0; i < g->n_unprotected; i++)
-		GW_EACH(c->r->view, GW_KIND(VOLUME), o)
-			if (!strcmp(((const Pb__Volume *)o->pb)->name, g->unprotected[i]))
-				json_array_append_new(ids, ash_json_id(o->id));
-	return ids;
-}
-
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__GroupStatus *g = o->pb;
-
-	describe_members(g, json);
-	gw_set_text(json, "state", ash_group_state(c->r->sample->states, g));
-	gw_set(json, "unprotected_volume_ids", unprotected_ids(c, g));
-	if (!g->verify_interval_s)
-		gw_set(json, "verify_interval_seconds", json_null());
-}
-
-static json_t *describe_point(const Pb__GroupStatus *g, const Pb__RecoveryPoint *point)
-{
-	json_t *snapshots = json_array();
-
-	for (size_t i = 0; i < point->n_volumes; i++) {
-		const Pb__ReplicationMember *m =
-			ASH_PB_FIND(g, members, key, point->volumes[i]->key);
-
-		if (m)
-			json_array_append_new(snapshots,
-					      json_pack("{s:o, s:o}", "volume_id",
-							ash_json_id(m->volume), "snapshot_id",
-							ash_json_id(point->volumes[i]->snapshot)));
-	}
-	return json_pack("{s:I, s:I, s:s, s:o}", "number", (json_int_t)point->number,
-			 "taken_unix_ms", (json_int_t)point->unix_ms, "condition",
-			 ash_point_condition(point), "snapshots", snapshots);
-}
-
 static bool show_points(struct v1_call *c)
 {
 	const Pb__GroupStatus *g = c->object->pb;
-	json_t *items = json_array();
+	struct ash_subject s = v1_subject(c, c->resource, c->object);
+	struct ash_objects points = {(void *const *)g->points, g->n_points};
 
-	for (size_t i = 0; i < g->n_points; i++)
-		json_array_append_new(items, describe_point(g, g->points[i]));
-	gw_set(c->result, "items", items);
+	gw_set(c->result, "items", ash_view_array(ash_recovery_point_fields, &s, points));
 	return true;
 }
 
@@ -191,28 +111,11 @@ static const struct ash_attr leaving_member[] = {
 	{0},
 };
 
-static const struct ash_attr point_snapshot[] = {
-	{"volume_id", ASH_ATTR_ID, "The member", .refers = "volume"},
-	{"snapshot_id", ASH_ATTR_ID, "Its snapshot in this point", .refers = "volume"},
-	{0},
-};
-
-static const struct ash_attr point_attrs[] = {
-	{"number", ASH_ATTR_NUMBER, "Counts the group's points"},
-	{"taken_unix_ms", ASH_ATTR_NUMBER, "It has every write acknowledged before this time",
-	 ASH_UNIT_UNIX_MS},
-	{"condition", ASH_ATTR_CHOICE, "Whether a data loss or a verification has put it in doubt",
-	 .choices = "ok|damaged|differs"},
-	{"snapshots", ASH_ATTR_OBJECT, "One for each volume", .flags = ASH_ATTR_LIST,
-	 .members = point_snapshot},
-	{0},
-};
-
 static const struct v1_action actions[] = {
 	{"recovery-points", "List the recovery points in this cluster", .reads = true,
 	 .run = show_points,
 	 .result = ASH_ATTRS({"items", ASH_ATTR_OBJECT, "Oldest first", .flags = ASH_ATTR_LIST,
-			      .members = point_attrs}), .id = "getRecoveryPoints"},
+			      .members = ash_recovery_point_fields}), .id = "getRecoveryPoints"},
 	{"add-volumes", "At the source: add volumes, which join the points once they are copied",
 	 MEMBERS(ash_replication_member_attrs), OP(ADD_VOLUMES),
 	 .id = "addVolumesToReplicationGroup"},
@@ -265,9 +168,8 @@ static const struct ash_attr delete_params[] = {
 };
 
 const struct v1_resource v1_replication_group = {
-	.table = &ash_replication_group_table,
+	V1_VIEW(ash_replication_group_view),
 	.load = load,
-	.describe = describe,
 	.create = V1_ACTION(.help = "Replicate volumes to a peer", .feature = ASH_GATE_REPLICATION,
 			    .request = "replication.op=REPLICATION_CREATE",
 			    .prepare = check_creation, .finish = name_first_copy),

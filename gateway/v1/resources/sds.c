@@ -1,34 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "common/base/address.h"
 #include "common/io/host/endpoint.h"
-#include "common/map/caches.h"
 #include "common/map/hardware.h"
 #include "gateway/v1/resources/storage.h"
-
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	struct ash_cache_sum ram = ASH_CACHE_SUM_INIT;
-	json_t *cached = json_array();
-	const Pb__Sds *sds = o->pb;
-	uint64_t devices = 0;
-
-	GW_EACH(c->r->view, GW_KIND(DEVICE), dev) {
-		if (((Pb__Device *)dev->pb)->sds != sds->id)
-			continue;
-		devices++;
-		if (sds->ram_cache_bytes &&
-		    ash_cache_sum_add_ram(&ram, dev->pb, gw_sample_device(c->r->sample, dev->id)))
-			json_array_append_new(cached, ash_json_id(dev->id));
-	}
-	gw_set_text(json, "state", ash_sds_state_name(sds));
-	gw_set_text(json, "maintenance", ash_sds_maintenance_name(sds));
-	gw_set_number(json, "device_count", devices);
-	gw_set(json, "ram_cache_device_ids", cached);
-	gw_set(json, "ram_cache_statistics", v1_cache_statistics(&ram.stats));
-	if (sds->ram_cache_bytes)
-		gw_set_text(json, "ram_cache_state",
-			    ash_share_state_name(sds->up ? ram.state : ASH_SHARE_OFFLINE));
-}
 
 /* The MDM compares it as text with the address at which an SDS registers. */
 static bool normalize_address(struct v1_call *c, Pb__Request *req)
@@ -68,9 +42,8 @@ static const struct v1_action actions[] = {
 /* clang-format on */
 
 const struct v1_resource v1_sds = {
-	.table = &ash_sds_table,
+	V1_VIEW(ash_sds_view),
 	.kind = GW_KIND(SDS),
-	.describe = describe,
 	.create = V1_ACTION(.help = "Add an SDS; its ashlar-sds waits until then",
 			    .request = "sds_add", .prepare = normalize_address),
 	.patch = V1_ACTION(.help = "Change an SDS",

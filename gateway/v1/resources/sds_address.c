@@ -21,13 +21,6 @@ bool v1_read_address(struct v1_call *c, uint16_t default_port, struct ash_endpoi
 	return true;
 }
 
-json_t *v1_json_address(const ProtobufCBinaryData *ip, uint32_t port)
-{
-	char text[ASH_ADDRESS_TEXT];
-
-	return json_string(ip->len == 16 ? ash_address_text(ip->data, port, text) : "");
-}
-
 uint64_t v1_part_id(uint64_t owner, const void *identity, size_t bytes)
 {
 	return owner << 32 | v1_id_of(identity, bytes) >> 31;
@@ -69,22 +62,6 @@ static const Pb__Endpoint *primary_of(const struct v1_call *c, uint64_t id)
 									  : NULL;
 }
 
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__CmdSdsAddress *entry = o->pb;
-	const Pb__Endpoint *primary = primary_of(c, entry->sds);
-	json_t *transports = json_array();
-
-	if (entry->address->transports & ASH_TRANSPORT_RDMA)
-		json_array_append_new(transports, json_string("rdma"));
-	if (entry->address->transports & ASH_TRANSPORT_TCP)
-		json_array_append_new(transports, json_string("tcp"));
-	gw_set(json, "address", v1_json_address(&entry->address->ip, entry->address->port));
-	gw_set_bool(json, "primary",
-		    primary && id_of(entry->sds, primary->ip.data, primary->port) == o->id);
-	gw_set(json, "transports", transports);
-}
-
 static void set_address(Pb__Request *req, const uint8_t *ip, uint32_t port)
 {
 	Pb__SdsAddress *address = ash_field_add_message(ash_field_make(req, "sds_address.address"));
@@ -124,9 +101,8 @@ static bool prepare_subject(struct v1_call *c, Pb__Request *req)
 }
 
 const struct v1_resource v1_sds_address = {
-	.table = &ash_sds_address_table,
+	V1_VIEW(ash_sds_address_view),
 	.load = load,
-	.describe = describe,
 	.create = V1_ACTION(.help = "Add an address; it is used once the SDS listens on it",
 			    .request = "sds_address.action=ADDRESS_ADD",
 			    .feature = ASH_GATE_MULTIPATH, .prepare = prepare_new,

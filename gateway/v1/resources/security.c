@@ -225,14 +225,6 @@ static bool load_tokens(struct v1_call *c, struct gw_table *table)
 	return s;
 }
 
-static void describe_token(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	char text[2 * TOKEN_ID_BYTES + 1];
-
-	gw_set_text(json, "short_id",
-		    ash_hex_format(((Pb__JoinToken *)o->pb)->hash.data, TOKEN_ID_BYTES, text));
-}
-
 static bool check_terms(struct v1_call *c, const Pb__JoinToken *t)
 {
 	if ((t->kind == ASH_ID_SCRIPT) != (t->role != 0))
@@ -283,10 +275,9 @@ static bool prepare_deletion(struct v1_call *c, Pb__Request *req)
 
 /* clang-format off */
 const struct v1_resource v1_join_token = {
-	.table = &ash_join_token_table,
+	V1_VIEW(ash_join_token_view),
 	.load = load_tokens,
 	.keeps_sample = true,
-	.describe = describe_token,
 	.create = V1_ACTION(.help = "Create a join token, for `ashlar token install` on the node",
 			    .request = "/security.op=SECURITY_TOKEN_CREATE", .prepare = mint,
 			    .finish = show_token_once,

@@ -4,20 +4,6 @@
 #include "common/map/schedule.h"
 #include "gateway/v1/v1.h"
 
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__SnapshotPolicy *p = o->pb;
-	json_t *volumes = json_array();
-
-	GW_EACH(c->r->view, GW_KIND(VOLUME), volume)
-		if (((Pb__Volume *)volume->pb)->source_policy == p->id)
-			json_array_append_new(volumes, ash_json_id(volume->id));
-	if (!p->paused && p->interval_s && json_array_size(volumes))
-		gw_set_number(json, "next_unix_s",
-			      ash_schedule_next(p->schedule, p->interval_s, p->slot_unix_s));
-	gw_set(json, "volume_ids", volumes);
-}
-
 bool v1_add_zone_rule(struct v1_call *c, Pb__Schedule *schedule, const char *field)
 {
 	char rule[ASH_ZONE_RULE_BYTES];
@@ -58,9 +44,8 @@ static const struct v1_action actions[] = {
 };
 
 const struct v1_resource v1_snapshot_policy = {
-	.table = &ash_snapshot_policy_table,
+	V1_VIEW(ash_snapshot_policy_view),
 	.kind = GW_KIND(SNAPSHOT_POLICY),
-	.describe = describe,
 	.create = V1_ACTION(.help = "Create a snapshot policy", .request = "snapshot_policy",
 			    .feature = ASH_GATE_SNAPSHOTS, .prepare = add_zone_rule),
 	.patch = V1_ACTION(.help = "Change a snapshot policy", .request = REQUEST("SET"),

@@ -78,48 +78,6 @@ const struct v1_resource v1_status = {
 
 /* ---------------------------------------------------------------- alerts */
 
-/* clang-format off */
-static const struct ash_attr reason_attrs[] = {
-	{"code", ASH_ATTR_TEXT, "A stable code, such as SDS_DOWN", .stored = "code"},
-	{"severity", ASH_ATTR_CHOICE, "Its effect on the health; a warning has none",
-	 .choices = "warning|degraded|failed", .stored = "severity"},
-	{"role", ASH_ATTR_CHOICE, "A part belongs to the cause before it, as a disk to its server",
-	 .choices = "cause|part|effect", .stored = "role"},
-	{"object", ASH_ATTR_TEXT, "The kind and name of its object, such as sds:sds1",
-	 .flags = ASH_ATTR_NULLABLE, .stored = "object"},
-	{"object_id", ASH_ATTR_ID, "That object", .flags = ASH_ATTR_NULLABLE, .stored = "object_id"},
-	{"message", ASH_ATTR_TEXT, "For people", .stored = "message"},
-	{0},
-};
-
-static const struct ash_attr alert_attrs[] = {
-	{"key", ASH_ATTR_TEXT, "The code of its reasons, or DOMAIN_ and an id for the hardware of a protection domain",
-	 .flags = ASH_ATTR_FILTER, .stored = "key"},
-	{"severity", ASH_ATTR_CHOICE, "Critical if I/O blocks or fails", .choices = ASH_ALERT_SEVERITIES,
-	 .stored = "severity"},
-	{"title", ASH_ATTR_TEXT, "The cause, for people", .stored = "title"},
-	{"next_step", ASH_ATTR_TEXT, "What to do, unless the messages say it", .flags = ASH_ATTR_NULLABLE,
-	 .stored = "next_step"},
-	{"acknowledged_by", ASH_ATTR_TEXT, "Who has seen all its reasons", .flags = ASH_ATTR_NULLABLE,
-	 .stored = "acknowledged_by"},
-	{"reasons", ASH_ATTR_OBJECT, "The MDM's health reasons, causes first", .flags = ASH_ATTR_LIST,
-	 .max_items = 1u << 20, .members = reason_attrs, .stored = "reasons"},
-	{"pool_ids", ASH_ATTR_ID, "The pools that lack replicas or space because of it",
-	 .flags = ASH_ATTR_LIST, .refers = "pool", .stored = "pools"},
-	{"failed_device_ids", ASH_ATTR_ID, "The devices that can be replaced without losing data",
-	 .flags = ASH_ATTR_LIST, .stored = "failed_devices"},
-	{"failed_cache_id", ASH_ATTR_ID, "The first write-back cache that keeps devices offline",
-	 .flags = ASH_ATTR_NULLABLE, .stored = "failed_cache"},
-	{"drill_id", ASH_ATTR_ID, "The running drill that causes it", .flags = ASH_ATTR_NULLABLE,
-	 .stored = "drill"},
-	{0},
-};
-/* clang-format on */
-
-static const struct ash_attr_table alert_table = {
-	"alert", "alerts",   "Health reasons that have one cause", &pb__alert__descriptor,
-	NULL,	 alert_attrs};
-
 static bool load_alerts(struct v1_call *c, struct gw_table *table)
 {
 	Pb__Alerts *alerts = gw_alerts(c->r);
@@ -171,7 +129,7 @@ static const struct v1_action alert_actions[] = {
 };
 
 const struct v1_resource v1_alert = {
-	.table = &alert_table,
+	V1_VIEW(ash_alert_view),
 	.load = load_alerts,
 	.actions = alert_actions,
 };

@@ -16,9 +16,6 @@ extern const struct v1_operation v1_device_addition, v1_device_removal, v1_sds_r
 	v1_cache_removal, v1_rebuild, v1_rebalance, v1_layout_change, v1_scrub_round, v1_mdm_change,
 	v1_shutdown, v1_seal, v1_wait_healthy, v1_wait_rebalanced;
 
-/* cache.c. Null unless @stats, which may be NULL, are known. */
-json_t *v1_cache_statistics(const Pb__CacheStats *stats);
-
 /* event.c. All that the MDM keeps, in c->reply. */
 bool v1_load_events(struct v1_call *c);
 /* Marks @p as failed if an event with @code says why the provisional object @id was not added. */
@@ -49,14 +46,12 @@ bool v1_name_seal(struct v1_call *c);
 /* sds_address.c */
 /* Reads the input "address". Its port is @default_port, which may be 0, unless it has one. */
 bool v1_read_address(struct v1_call *c, uint16_t default_port, struct ash_endpoint *ret_endpoint);
-json_t *v1_json_address(const ProtobufCBinaryData *ip, uint32_t port);
 /* An id for a part of the object @owner. Such ids are in the order of their owners. */
 uint64_t v1_part_id(uint64_t owner, const void *identity, size_t bytes);
 
 /* upgrade.c */
 extern const struct ash_attr v1_upgrade_params[], v1_upgrade_result[];
 bool v1_show_upgrade(struct v1_call *c);
-json_t *v1_json_features(uint64_t features);
 
 /* wait.c. The first two return true. */
 bool v1_set_state(struct v1_progress *p, enum v1_state state, const char *fmt, ...)

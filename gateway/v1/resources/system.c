@@ -1,29 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include <string.h>
 
-#include "common/map/thresholds.h"
 #include "gateway/v1/resources/inventory.h"
 #include "gateway/v1/resources/storage.h"
-
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const struct gw_table *table = c->r->view->table;
-	const Pb__System *system = o->pb;
-	struct ash_thresholds t = ash_thresholds_of(system, NULL);
-
-	gw_set_number(json, "alert_high_percent", t.high_pct);
-	gw_set_number(json, "alert_critical_percent", t.critical_pct);
-	gw_set(json, "features", v1_json_features(system->features));
-	gw_set(json, "created_features", v1_json_features(system->created_features));
-	gw_set_number(json, "map_version", c->r->view->version);
-	gw_set_number(json, "mdm_count", table[GW_KIND(MDM)].count);
-	gw_set_number(json, "protection_domain_count", table[GW_KIND(DOMAIN)].count);
-	gw_set_number(json, "sds_count", table[GW_KIND(SDS)].count);
-	gw_set_number(json, "device_count", table[GW_KIND(DEVICE)].count);
-	gw_set_number(json, "pool_count", table[GW_KIND(POOL)].count);
-	gw_set_number(json, "volume_count", table[GW_KIND(VOLUME)].count);
-	gw_set_number(json, "sdc_count", table[GW_KIND(SDC)].count);
-}
 
 /* ---------------------------------------------------------------- shutdown */
 
@@ -67,43 +46,11 @@ static bool name_shutdown(struct v1_call *c, Pb__Request *req)
 
 /* ---------------------------------------------------------------- copying */
 
-/* clang-format off */
-const struct ash_attr v1_work_attrs[] = {
-	{"kind", ASH_ATTR_TEXT,
-	 "rebuild, rebalance, removal, migration, maintenance, shard-repair, shard-move or unseal",
-	 .stored = "kind"},
-	{"pool_id", ASH_ATTR_ID, "The pool", .flags = ASH_ATTR_NULLABLE, .refers = "pool",
-	 .stored = "pool"},
-	{"object", ASH_ATTR_TEXT, "What is drained, moved or maintained, such as sds:sds1",
-	 .flags = ASH_ATTR_NULLABLE, .stored = "object"},
-	{"pgs_done", ASH_ATTR_NUMBER, "PGs that are complete", .stored = "groups_done"},
-	{"pgs_left", ASH_ATTR_NUMBER, "PGs that are not", .stored = "groups_left"},
-	{"pgs_waiting", ASH_ATTR_NUMBER, "Of those, in the grace period or without a target",
-	 .stored = "waiting"},
-	{"primaries_left", ASH_ATTR_NUMBER, "Pending handovers of primaries",
-	 .stored = "primaries_left"},
-	{"chunks_left", ASH_ATTR_NUMBER, "Sealed chunks that are not complete", .stored = "chunks_left"},
-	{"done_bytes", ASH_ATTR_NUMBER, "An estimate", ASH_UNIT_BYTES, .stored = "bytes_done"},
-	{"left_bytes", ASH_ATTR_NUMBER, "An estimate; null if there is none", ASH_UNIT_BYTES,
-	 ASH_ATTR_NULLABLE, .stored = "bytes_left"},
-	{"bytes_per_s", ASH_ATTR_NUMBER, "Current rate", ASH_UNIT_BYTES_PER_S, .stored = "bytes_per_s"},
-	{"seconds_left", ASH_ATTR_NUMBER, "An estimate", ASH_UNIT_S, ASH_ATTR_NULLABLE,
-	 .stored = "seconds_left"},
-	{0},
-};
-/* clang-format on */
-
 static bool read_work(struct v1_call *c)
 {
-	json_t *items;
-
 	if (!gw_load_current_sample(c->r))
 		return false;
-	items = json_array();
-	for (size_t i = 0; i < c->r->sample->status->n_work; i++)
-		json_array_append_new(
-			items, ash_attrs_read(v1_work_attrs, c->r->sample->status->work[i], NULL));
-	gw_set(c->result, "items", items);
+	gw_set(c->result, "items", ash_view_list(&ash_work_view, v1_facts(c), ASH_API));
 	return true;
 }
 
@@ -113,7 +60,7 @@ static const struct v1_action actions[] = {
 	 .reads = true, .run = v1_begin_wait, .result = v1_wait_result, .id = "waitForSystem"},
 	{"work", "Get the details of all copying between devices", .reads = true, .run = read_work,
 	 .result = ASH_ATTRS({"items", ASH_ATTR_OBJECT, "Empty when no work is pending",
-			      .flags = ASH_ATTR_LIST, .members = v1_work_attrs}), .id = "getSystemWork"},
+			      .flags = ASH_ATTR_LIST, .members = ash_work_fields}), .id = "getSystemWork"},
 	{"io-rates", "Get the I/O rates, with the busiest volumes and SDCs and the slowest devices",
 	 v1_io_rates_params, .reads = true, .run = v1_read_io_rates, .result = v1_io_rates_result,
 	 .id = "getIoRates"},
@@ -142,10 +89,9 @@ static const struct v1_action actions[] = {
 /* clang-format on */
 
 const struct v1_resource v1_system = {
-	.table = &ash_system_table,
+	V1_VIEW(ash_system_view),
 	.kind = GW_KIND(NONE),
 	.singleton = true,
-	.describe = describe,
 	.patch = V1_ACTION(.help = "Change the system", .request = "rename thresholds"),
 	.actions = actions,
 };

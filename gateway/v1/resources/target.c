@@ -10,57 +10,25 @@
 #include "common/map/replication.h"
 #include "common/tls/host_secret.h"
 
-bool v1_load_targets(struct v1_call *c, struct gw_table *table, const struct v1_resource *resource)
+bool v1_load_targets(struct v1_call *c, struct gw_table *table, const struct ash_view *view)
 {
-	Pb__Reply *reply;
-	const Pb__Targets *t;
-
 	if (!(v1_features(c) & ASH_GATE_TARGETS))
 		return true;
-	reply = v1_query(c, "/query.what=targets");
-	if (!reply)
-		return false;
-	t = reply->query->targets;
-	for (size_t i = 0; t && resource == &v1_target_node && i < t->n_nodes; i++)
-		v1_insert(table, t->nodes[i]->sdc, t->nodes[i]);
-	for (size_t i = 0; t && resource == &v1_target && i < t->n_publications; i++)
-		v1_insert(table, t->publications[i]->volume, t->publications[i]);
-	for (size_t i = 0; t && resource == &v1_host_group && i < t->n_groups; i++)
-		v1_insert(table, t->groups[i]->id, t->groups[i]);
-	ash_pb_free(reply);
-	return true;
+	if (!c->targets)
+		c->targets = v1_query(c, "/query.what=targets");
+	if (c->targets)
+		v1_insert_all(table, view, v1_facts(c));
+	return c->targets;
 }
 
 static bool load_targets(struct v1_call *c, struct gw_table *table)
 {
-	return v1_load_targets(c, table, &v1_target);
+	return v1_load_targets(c, table, &ash_target_view);
 }
 
 static bool load_nodes(struct v1_call *c, struct gw_table *table)
 {
-	return v1_load_targets(c, table, &v1_target_node);
-}
-
-static void add_portals(json_t *list, const Pb__TargetNode *node, Pb__TargetProtocol protocol,
-			const Pb__HostGroup *group, enum ash_portal_kind kind)
-{
-	const struct ash_portals portals = ash_node_portals(node, kind);
-	char text[ASH_PORTAL_TEXT];
-
-	for (size_t i = 0; i < portals.count; i++)
-		if (portals.list[i]->protocol == protocol &&
-		    ash_host_group_uses(group, node->sdc, portals.list[i]))
-			json_array_append_new(
-				list, gw_json_text(ash_portal_format(portals.list[i], text)));
-}
-
-/* NULL if there is none. */
-static const Pb__HostGroup *find_group(struct v1_call *c, uint64_t id)
-{
-	const struct gw_table *groups = id ? v1_objects(c, &v1_host_group) : NULL;
-	const struct gw_object *o = groups ? gw_table_find(groups, id) : NULL;
-
-	return o ? o->pb : NULL;
+	return v1_load_targets(c, table, &ash_target_node_view);
 }
 
 static size_t count_owned(const struct gw_table *targets, uint64_t node)
@@ -190,45 +158,6 @@ const struct v1_operation v1_drain_node = {"drain", "target-node", poll_drain, l
 
 /* ---------------------------------------------------------------- targets */
 
-void v1_describe_service(struct v1_call *c, const Pb__Publication *pub, const Pb__HostGroup *group,
-			 json_t *json)
-{
-	const struct gw_table *nodes = v1_objects(c, &v1_target_node);
-	const struct gw_object *owner = nodes ? gw_table_find(nodes, pub->owner) : NULL;
-
-	for (int kind = 0; kind < ASH_PORTAL_KINDS; kind++) {
-		static const char *const names[] = {"portals", "tls_portals", "rdma_portals"};
-		bool offered = kind != ASH_PORTAL_RDMA ||
-			       !ash_target_requires_tls(group ? group->target : pub);
-		json_t *portals = json_array();
-
-		if (offered && owner)
-			add_portals(portals, owner->pb, pub->protocol, group, kind);
-		for (size_t i = 0; offered && nodes && i < nodes->count; i++)
-			if (nodes->objects[i] != owner)
-				add_portals(portals, nodes->objects[i]->pb, pub->protocol, group,
-					    kind);
-		gw_set(json, names[kind], portals);
-	}
-	gw_set_text(json, "state",
-		    ash_publication_state(c->r->sample->states, pub, owner ? owner->pb : NULL));
-}
-
-static void describe_target(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	static const char *const of_group[] = {"initiators", "last_refused_login"};
-	const Pb__Publication *pub = o->pb;
-	const Pb__HostGroup *group = find_group(c, pub->host_group);
-
-	v1_describe_service(c, pub, group, json);
-	if (!group && pub->protocol == PB__TARGET_PROTOCOL__TARGET_NVME_TCP)
-		gw_set_number(json, "lun", 1);
-	for (size_t i = 0; group && i < 2; i++)
-		gw_set(json, of_group[i],
-		       ash_attr_read(ash_attr_find(ash_host_group_table.attrs, of_group[i]), group,
-				     NULL));
-}
-
 static void copy_secret(const json_t *initiator, const char *name, ProtobufCBinaryData *ret_secret)
 {
 	const char *text = json_string_value(json_object_get(initiator, name));
@@ -336,14 +265,6 @@ static bool prepare_move(struct v1_call *c, Pb__Request *req)
 }
 
 /* clang-format off */
-#define PHYSICAL_BLOCK \
-	"physical_block_bytes", ASH_ATTR_NUMBER, "iSCSI: size by which hosts align, 512 or 4096", \
-	ASH_UNIT_BYTES, ASH_ATTR_POWER_OF_TWO, .min = 512, .max = 4096, ASH_DEFAULT(512), \
-	.feature = ASH_GATE_TARGET_OPTIONS
-#define NAA \
-	"naa", ASH_ATTR_NUMBER, "iSCSI: format of the disk's identifier; 3 is locally assigned", \
-	.min = 3, .max = 6, .step = 3, ASH_DEFAULT(6), .feature = ASH_GATE_TARGET_OPTIONS
-
 const struct ash_attr v1_new_initiator[] = {
 	ASH_INITIATOR_NAME,
 	{"secret", ASH_ATTR_TEXT, "Its CHAP secret, DHHC-1 key or TLS key (NVMeTLSkey-1)",
@@ -371,50 +292,10 @@ static const struct ash_attr publish_params[] = {
 	{"read_only", ASH_ATTR_BOOL, "Refuse writes from all initiators", ASH_DEFAULT(false),
 	 .input = "publish.read_only"},
 	{V1_INSECURE, .input = "publish.insecure"},
-	{PHYSICAL_BLOCK, .input = "publish.physical_block_bytes"},
-	{NAA, .input = "publish.naa"},
+	{ASH_PHYSICAL_BLOCK_COLUMNS, .input = "publish.physical_block_bytes"},
+	{ASH_NAA_COLUMNS, .input = "publish.naa"},
 	{0},
 };
-
-static const struct ash_attr target[] = {
-	{"volume_id", ASH_ATTR_ID, "The volume, whose id the target shares", .refers = "volume",
-	 .stored = "volume"},
-	{"protocol", ASH_ATTR_CHOICE, "Its protocol", .choices = ASH_TARGET_PROTOCOLS, .stored = "protocol"},
-	{"target_name", ASH_ATTR_TEXT, "IQN or subsystem NQN", .flags = ASH_ATTR_FILTER,
-	 .stored = "target_name"},
-	{"host_group_id", ASH_ATTR_ID, "The host group whose target it is part of",
-	 .flags = ASH_ATTR_NULLABLE, .refers = "host-group", .stored = "host_group"},
-	{"lun", ASH_ATTR_NUMBER, "Its LUN or namespace id", .stored = "lun"},
-	{"uuid", ASH_ATTR_UUID, "Identifies the logical unit or namespace", .stored = "uuid"},
-	{"portals", ASH_ATTR_TEXT, "Where hosts connect; the owner's come first",
-	 .flags = ASH_ATTR_LIST},
-	{"tls_portals", ASH_ATTR_TEXT, "Where hosts with a TLS key connect; the owner's come first",
-	 .flags = ASH_ATTR_LIST},
-	{"rdma_portals", ASH_ATTR_TEXT, "Where hosts without a TLS key connect over RDMA",
-	 .flags = ASH_ATTR_LIST},
-	{"initiators", ASH_ATTR_OBJECT, "The hosts that may use it", .flags = ASH_ATTR_LIST,
-	 .members = ash_initiator_attrs, .stored = "initiators"},
-	{"read_only", ASH_ATTR_BOOL, "It refuses writes", .stored = "read_only"},
-	{PHYSICAL_BLOCK, .only_with = "iscsi", .stored = "physical_block_bytes"},
-	{NAA, .only_with = "iscsi", .stored = "naa"},
-	{"state", ASH_ATTR_CHOICE, "Whether hosts can use it",
-	 .choices = ASH_PUBLICATION_STATES},
-	{"node_id", ASH_ATTR_ID, "The node that owns it", .flags = ASH_ATTR_NULLABLE,
-	 .refers = "target-node", .stored = "owner"},
-	{"pinned", ASH_ATTR_BOOL, "It is not moved for balance", .stored = "pinned"},
-	{"sessions", ASH_ATTR_NUMBER, "Sessions on its owner", .stored = "sessions"},
-	{"reservation_keys", ASH_ATTR_NUMBER, "Registered reservation keys", ASH_DEFAULT(0),
-	 .stored = "reservation.count"},
-	{"reserved_by", ASH_ATTR_TEXT, "The initiator port that holds a SCSI-2 reservation",
-	 .flags = ASH_ATTR_NULLABLE, .stored = "reservation.reserved_by"},
-	{"last_refused_login", ASH_ATTR_OBJECT, "The last login that a node refused",
-	 .flags = ASH_ATTR_NULLABLE, .members = ash_refused_login_attrs, .stored = "refused"},
-	{0},
-};
-
-static const struct ash_attr_table target_table = {
-	"target", "targets", "A volume that is published over iSCSI or NVMe/TCP",
-	&pb__publication__descriptor, NULL, target};
 
 static const struct ash_attr registration[] = {
 	{"initiator", ASH_ATTR_TEXT, "An iSCSI initiator port, or an NVMe host identifier"},
@@ -466,9 +347,8 @@ static const struct v1_action target_actions[] = {
 };
 
 const struct v1_resource v1_target = {
-	.table = &target_table,
+	V1_VIEW(ash_target_view),
 	.load = load_targets,
-	.describe = describe_target,
 	.create = V1_ACTION(.help = "Publish a volume, or add initiators to its target",
 			    .params = publish_params, .request = "publish",
 			    .feature = ASH_GATE_TARGETS, .prepare = prepare_publish),
@@ -479,40 +359,6 @@ const struct v1_resource v1_target = {
 /* clang-format on */
 
 /* ---------------------------------------------------------------- nodes */
-
-static void describe_node(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const struct gw_table *targets = v1_objects(c, &v1_target);
-	json_t *iscsi = json_array(), *nvme = json_array(), *tls = json_array(),
-	       *rdma = json_array(), *down = json_array();
-	const Pb__TargetNode *node = o->pb;
-	char text[ASH_PORTAL_TEXT];
-	uint64_t sessions = 0, tls_sessions = 0, rdma_sessions = 0;
-
-	for (size_t i = 0; i < node->n_counters; i++) {
-		sessions += node->counters[i]->sessions;
-		tls_sessions += node->counters[i]->tls_sessions;
-		rdma_sessions += node->counters[i]->rdma_sessions;
-	}
-	add_portals(iscsi, node, PB__TARGET_PROTOCOL__TARGET_ISCSI, NULL, ASH_PORTAL_PLAIN);
-	add_portals(nvme, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, ASH_PORTAL_PLAIN);
-	add_portals(tls, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, ASH_PORTAL_TLS);
-	add_portals(rdma, node, PB__TARGET_PROTOCOL__TARGET_NVME_TCP, NULL, ASH_PORTAL_RDMA);
-	for (size_t i = 0; i < node->n_rdma_portals; i++)
-		if (!ash_portal_listens(node->rdma_portals[i]))
-			json_array_append_new(
-				down, json_string(ash_portal_format(node->rdma_portals[i], text)));
-	gw_set_text(json, "state", ash_target_node_state(node));
-	gw_set_number(json, "volumes", targets ? count_owned(targets, o->id) : 0);
-	gw_set_number(json, "sessions", sessions);
-	gw_set_number(json, "tls_sessions", tls_sessions);
-	gw_set_number(json, "rdma_sessions", rdma_sessions);
-	gw_set(json, "iscsi_portals", iscsi);
-	gw_set(json, "nvme_tcp_portals", nvme);
-	gw_set(json, "nvme_tls_portals", tls);
-	gw_set(json, "nvme_rdma_portals", rdma);
-	gw_set(json, "down_portals", down);
-}
 
 static bool prepare_drain(struct v1_call *c, Pb__Request *req)
 {
@@ -528,9 +374,8 @@ static const struct v1_action node_actions[] = {
 };
 
 const struct v1_resource v1_target_node = {
-	.table = &ash_target_node_table,
+	V1_VIEW(ash_target_node_view),
 	.load = load_nodes,
-	.describe = describe_node,
 	.create = V1_ACTION(.help = "Allow a client to run ashlar-sdt and receive all secrets",
 			    .request = "target_node", .feature = ASH_GATE_TARGETS),
 	.remove = V1_ACTION(.help = "Remove a node that owns no volume",

@@ -24,11 +24,8 @@ extern const struct v1_resource v1_host_group;
 extern const struct v1_operation v1_suspend_target, v1_serve_host_group, v1_suspend_host_group;
 extern const struct ash_attr v1_new_initiator[];
 
-/* The load function of @resource, which is targets, target nodes or host groups. */
-bool v1_load_targets(struct v1_call *c, struct gw_table *table, const struct v1_resource *resource);
-/* Sets "portals", "tls_portals", "rdma_portals" and "state". @group may be NULL. */
-void v1_describe_service(struct v1_call *c, const Pb__Publication *pub, const Pb__HostGroup *group,
-			 json_t *json);
+/* The load function of targets, target nodes, host groups and floating portals. */
+bool v1_load_targets(struct v1_call *c, struct gw_table *table, const struct ash_view *view);
 /* From the input "initiators", for the same elements of the request. */
 void v1_copy_secrets(struct v1_call *c, Pb__Initiator **initiators, size_t count);
 /* The progress of the volume or host group @id towards being suspended, or else served. */

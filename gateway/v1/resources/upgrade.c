@@ -32,17 +32,6 @@ const struct ash_attr v1_upgrade_result[] = {
 };
 /* clang-format on */
 
-json_t *v1_json_features(uint64_t features)
-{
-	json_t *list = json_array();
-	char name[ASH_GATE_NAMES_BYTES];
-
-	for (uint64_t bit = 1; bit; bit <<= 1)
-		if (features & bit)
-			json_array_append_new(list, json_string(ash_gate_names(bit, name)));
-	return list;
-}
-
 static json_t *components_of(const Pb__UpgradeReply *report)
 {
 	json_t *list = json_array();
@@ -53,7 +42,7 @@ static json_t *components_of(const Pb__UpgradeReply *report)
 
 		gw_set_text(json, "type", ash_component_type(part));
 		gw_set_text(json, "state", ash_component_state(part));
-		gw_set(json, "missing_features", v1_json_features(part->missing));
+		gw_set(json, "missing_features", ash_json_features(part->missing));
 		json_array_append_new(list, json);
 	}
 	return list;
@@ -71,9 +60,9 @@ bool v1_show_upgrade(struct v1_call *c)
 	if (ash_failed(&err) && !c->action->reads)
 		return gw_fail_mdm(c->r, &err);
 	gw_set_bool(c->result, "ready", !ash_failed(&err));
-	gw_set(c->result, "features", v1_json_features(report->enabled));
-	gw_set(c->result, "added", v1_json_features(report->added));
-	gw_set(c->result, "pending", v1_json_features(report->supported & ~report->enabled));
+	gw_set(c->result, "features", ash_json_features(report->enabled));
+	gw_set(c->result, "added", ash_json_features(report->added));
+	gw_set(c->result, "pending", ash_json_features(report->supported & ~report->enabled));
 	gw_set(c->result, "components", components_of(report));
 	if (report->added & ASH_GATE_REACTORS)
 		gw_set_text(c->result, "note", ASH_UPGRADE_REACTORS_NOTE);

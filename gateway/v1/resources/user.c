@@ -13,8 +13,7 @@ static bool load_users(struct v1_call *c, struct gw_table *table)
 
 	if (!reply)
 		return false;
-	for (size_t i = 0; i < reply->access->n_users; i++)
-		v1_insert(table, reply->access->users[i]->id, reply->access->users[i]);
+	v1_insert_all(table, &ash_user_view, &(struct ash_facts){.access = reply->access});
 	ash_pb_free(reply);
 	return true;
 }
@@ -38,7 +37,7 @@ static const struct v1_action user_actions[] = {
 };
 
 const struct v1_resource v1_user = {
-	.table = &ash_user_table,
+	V1_VIEW(ash_user_view),
 	.load = load_users,
 	.keeps_sample = true,
 	.create = V1_ACTION(.help = "Create a user", .request = "/access.op=ACCESS_USER_CREATE",
@@ -63,8 +62,7 @@ static bool load_keys(struct v1_call *c, struct gw_table *table)
 	reply = v1_access_list(c, PB__ACCESS_LIST__LIST_API_KEYS);
 	if (!reply)
 		return false;
-	for (size_t i = 0; i < reply->access->n_api_keys; i++)
-		v1_insert(table, reply->access->api_keys[i]->id, reply->access->api_keys[i]);
+	v1_insert_all(table, &ash_api_key_view, &(struct ash_facts){.access = reply->access});
 	ash_pb_free(reply);
 	return true;
 }
@@ -87,7 +85,7 @@ static bool show_key_once(struct v1_call *c)
 
 /* clang-format off */
 const struct v1_resource v1_api_key = {
-	.table = &ash_api_key_table,
+	V1_VIEW(ash_api_key_view),
 	.load = load_keys,
 	.create = V1_ACTION(.help = "Create an API key", .request = "/access.op=ACCESS_API_KEY_CREATE",
 			    .feature = ASH_GATE_API_KEYS, .prepare = generate_key,

@@ -2,43 +2,10 @@
 /* Volumes, which include snapshots and clones, and their migration. */
 #include <string.h>
 
-#include "common/base/real_name.h"
 #include "gateway/v1/resources/storage.h"
 #include "gateway/v1/v1.h"
 
 #define DURATION_MAX_S (3650 * 86400ull)
-
-static const void *report(struct v1_call *c, const struct gw_object *o)
-{
-	return gw_sample_usage(c->r->sample, o->pb);
-}
-
-static void describe_relations(const struct ash_relations *r, json_t *json)
-{
-	gw_set(json, "publication_protocol",
-	       r->publication ? json_string(r->protocol) : json_null());
-	gw_set(json, "publication_target",
-	       r->publication ? gw_json_text(r->publication->target_name) : json_null());
-	gw_set(json, "replication_group_id", r->group ? ash_json_id(r->group->id) : json_null());
-	gw_set(json, "replication_role", r->group ? json_string(r->role) : json_null());
-}
-
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__VolumeUse *use = report(c, o);
-	const Pb__Volume *volume = o->pb;
-	struct ash_relations relations = ash_volume_relations(c->r->sample->states, volume);
-
-	gw_set_text(json, "display_name", ash_name_display(volume->name).text);
-	gw_set_text(json, "state", ash_volume_state(c->r->sample->states, volume));
-	/* A revert or a replicated point gives a volume data without a mapping, but in a layer. */
-	gw_set_bool(json, "blank", volume->never_mapped && !volume->layer);
-	describe_relations(&relations, json);
-	/* A third replica counts for a while, as does the MDM's estimate for an SDS that is down.
-	 */
-	if (use && use->allocated > volume->size)
-		gw_set_number(json, "allocated_bytes", volume->size);
-}
 
 /* A patch may repeat what the volume shows, also of attributes that do not apply to it. */
 static bool check_patch(struct v1_call *c, Pb__Request *req)
@@ -254,11 +221,9 @@ static const struct v1_action actions[] = {
 /* clang-format on */
 
 const struct v1_resource v1_volume = {
-	.table = &ash_volume_table,
+	V1_VIEW(ash_volume_view),
 	.kind = GW_KIND(VOLUME),
 	.keeps_sample = true,
-	.report = report,
-	.describe = describe,
 	.create = V1_ACTION(.help = "Create a volume", .request = "volume_add"),
 	.patch = V1_ACTION(.help = "Change a volume", .prepare = check_patch,
 			   .request = "volume_set.volume=$id volume_label.volume=$id "

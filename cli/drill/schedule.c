@@ -123,33 +123,6 @@ int drill_unschedule(const struct cli_args *a)
 	return cli_command(a, PB__COMMAND__C_DRILL, &c, "drill schedule \"%s\" deleted", s.name);
 }
 
-static json_t *name_or_null(const char *name)
-{
-	return *name ? cli_json_text(name) : json_null();
-}
-
-static json_t *row(const Pb__Map *map, const Pb__DrillSchedule *s)
-{
-	json_t *r = json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b}", "name",
-			      cli_json_text(s->name), "at", ash_json_schedule(s->when), "zone",
-			      cli_json_text(s->when ? s->when->zone : ""), "week",
-			      s->week ? json_sprintf("%u", s->week) : json_string("every"),
-			      "window_seconds", cli_json_number(s->window_s), "outage_seconds",
-			      cli_json_known(s->outage_s, s->outage_s), "max_stall_ms",
-			      cli_json_number(s->max_stall_ms), "accept_no_redundancy",
-			      s->accept_no_redundancy, "paused", s->paused);
-
-	json_object_update_new(r,
-			       json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "protection_domain",
-					 name_or_null(cli_domain_name(map, s->domain)),
-					 "created_by", cli_json_text(s->created_by), "next",
-					 ash_json_time(s->next_unix_s), "next_fault_set",
-					 name_or_null(cli_fault_set_name(map, s->next_fault_set)),
-					 "last_drill", cli_json_known(s->last_drill, s->last_drill),
-					 "skipped", name_or_null(s->skipped)));
-	return r;
-}
-
 int drill_schedules(const struct cli_args *a)
 {
 	static const struct cli_col cols[] = {
@@ -168,11 +141,14 @@ int drill_schedules(const struct cli_args *a)
 	struct ash_error err;
 	Pb__Reply *reply = drill_stored_query(a, "drills", 0, &err);
 	Pb__Reply *map = reply ? cli_query(a, "map", &err) : NULL;
-	json_t *rows = map ? json_array() : NULL;
+	json_t *rows = NULL;
 
-	for (size_t i = 0; map && i < reply->query->drills->n_schedules; i++)
-		json_array_append_new(rows,
-				      row(map->query->map, reply->query->drills->schedules[i]));
+	if (map) {
+		ash_auto_facts struct ash_facts facts = {.map = map->query->map,
+							 .drills = reply->query->drills};
+
+		rows = ash_view_list(&ash_drill_schedule_view, &facts, ASH_CLI);
+	}
 	ash_pb_free(reply);
 	ash_pb_free(map);
 	return rows ? cli_show_list(a, "schedules", rows, cols) : cli_fail(a, &err);

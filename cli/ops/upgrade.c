@@ -21,22 +21,6 @@ static const struct cli_col cols[] = {
 	{0},
 };
 
-static json_t *components(const Pb__UpgradeReply *r)
-{
-	json_t *rows = json_array();
-
-	for (size_t i = 0; i < r->n_components; i++) {
-		const Pb__Component *c = r->components[i];
-
-		json_array_append_new(
-			rows, json_pack("{s:s, s:o, s:s, s:b, s:o}", "type", ash_component_type(c),
-					"name", cli_json_text(c->name), "state",
-					ash_component_state(c), "blocks_upgrade", c->blocks,
-					"missing_features", ash_json_features(c->missing)));
-	}
-	return rows;
-}
-
 static int show(const struct cli_args *a, const Pb__UpgradeReply *r, bool ready)
 {
 	uint64_t pending = r->supported & ~r->enabled;
@@ -47,7 +31,7 @@ static int show(const struct cli_args *a, const Pb__UpgradeReply *r, bool ready)
 						  "features", ash_json_features(r->enabled),
 						  "added", ash_json_features(r->added), "pending",
 						  ash_json_features(pending), "components",
-						  components(r)));
+						  ash_json_components(r, ASH_CLI)));
 	if (r->added)
 		cli_line(a->out, "enabled: ", ash_gate_names(r->added, names));
 	else if (pending)
@@ -58,7 +42,7 @@ static int show(const struct cli_args *a, const Pb__UpgradeReply *r, bool ready)
 	if ((r->added | pending) & ASH_GATE_REACTORS)
 		cli_line(a->out, "note: ", ASH_UPGRADE_REACTORS_NOTE);
 	if (cli_given(a, "dry-run"))
-		return cli_show_list(a, "components", components(r), cols);
+		return cli_show_list(a, "components", ash_json_components(r, ASH_CLI), cols);
 	return cli_written(a);
 }
 

@@ -6,62 +6,6 @@
 
 /* ---------------------------------------------------------------- status */
 
-static const char *obstacle_name(Pb__EncryptionObstacle obstacle)
-{
-	static const char *const names[] = {NULL, "unsupported", "no-credentials", "unknown"};
-
-	return (unsigned)obstacle < sizeof(names) / sizeof(names[0]) ? names[obstacle] : "unknown";
-}
-
-static json_t *sender_json(const Pb__EncryptionSender *s)
-{
-	return json_pack("{s:s, s:o, s:s?, s:b, s:b, s:b}", "kind", s->is_sds ? "sds" : "sdc",
-			 "name", cli_json_text(s->name), "obstacle", obstacle_name(s->obstacle),
-			 "excepted", s->excepted, "plaintext", s->plaintext, "refused", s->refused);
-}
-
-static void add_count(json_t *value, const char *key, uint64_t count)
-{
-	json_object_set_new(
-		value, key,
-		cli_json_number(count + (uint64_t)json_integer_value(json_object_get(value, key))));
-}
-
-static void add_counters(json_t *value, const Pb__EncryptionCounters *c)
-{
-	add_count(value, "encrypted_connections", c->encrypted_connections);
-	add_count(value, "plaintext_connections", c->plaintext_connections);
-	add_count(value, "trusted_connections", c->trusted_connections);
-	add_count(value, "refused_connections", c->refused_total);
-	add_count(value, "handshake_failures", c->handshake_failures_total);
-	add_count(value, "damaged_records", c->damaged_records_total);
-}
-
-json_t *cli_encryption_json(const Pb__EncryptionStatus *s)
-{
-	json_t *senders, *exceptions, *value;
-
-	if (!s)
-		return json_null();
-	senders = json_array();
-	exceptions = json_array();
-	for (size_t i = 0; i < s->n_senders; i++) {
-		json_array_append_new(senders, sender_json(s->senders[i]));
-		if (s->senders[i]->excepted)
-			json_array_append_new(exceptions, cli_json_text(s->senders[i]->name));
-	}
-	value = json_pack("{s:s, s:b, s:o, s:o, s:o, s:o}", "policy",
-			  ash_encryption_name(s->policy), "trust_rdma", s->trust_rdma, "exceptions",
-			  exceptions, "senders", senders, "pending",
-			  cli_security_lines(s->pending, s->n_pending), "blockers",
-			  cli_security_lines(s->blockers, s->n_blockers));
-	add_counters(value, &(Pb__EncryptionCounters)PB__ENCRYPTION_COUNTERS__INIT);
-	for (size_t i = 0; i < s->n_sdss; i++)
-		if (s->sdss[i]->counters)
-			add_counters(value, s->sdss[i]->counters);
-	return value;
-}
-
 static long long count_of(const json_t *value, const char *key)
 {
 	return json_integer_value(json_object_get(value, key));

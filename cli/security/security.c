@@ -126,7 +126,7 @@ static const struct cli_col credential_cols[] = {
 	{0},
 };
 
-json_t *cli_security_lines(char **lines, size_t count)
+static json_t *lines_json(char **lines, size_t count)
 {
 	json_t *list = json_array();
 
@@ -138,28 +138,17 @@ json_t *cli_security_lines(char **lines, size_t count)
 static json_t *status_json(const Pb__SecurityStatus *s)
 {
 	const ProtobufCBinaryData *ca = &s->ca_certificate;
-	json_t *credentials = json_array();
+	ash_auto_facts struct ash_facts facts = {.security = s};
 	char text[ASH_FINGERPRINT_TEXT];
 
-	for (size_t i = 0; i < s->n_credentials; i++) {
-		const Pb__Credential *c = s->credentials[i];
-		const char *state = c->epoch == s->epoch ? "current" : "renewal-due";
-
-		json_array_append_new(credentials,
-				      json_pack("{s:s, s:o, s:o, s:s?, s:s, s:o}", "kind",
-						ash_identity_kind_name(c->kind), "name",
-						cli_json_text(c->name), "uuid",
-						cli_json_uuid(&c->uuid), "role",
-						c->role ? ash_role_name(c->role) : NULL, "state",
-						c->revoked ? "revoked" : state, "enrolled_unix_ms",
-						cli_json_number(c->enrolled_unix_ms)));
-	}
 	return json_pack(
 		"{s:s, s:s?, s:o, s:o, s:o, s:o}", "mode", cli_security_mode_name(s->mode),
 		"ca_fingerprint", ca->len ? ash_cert_fingerprint(ca->data, ca->len, text) : NULL,
-		"credentials", credentials, "pending", cli_security_lines(s->pending, s->n_pending),
-		"blockers", cli_security_lines(s->blockers, s->n_blockers), "encryption",
-		cli_encryption_json(s->encryption));
+		"credentials", ash_view_list(&ash_credential_view, &facts, ASH_CLI), "pending",
+		lines_json(s->pending, s->n_pending), "blockers",
+		lines_json(s->blockers, s->n_blockers), "encryption",
+		s->encryption ? ash_view_one(&ash_encryption_view, &facts, ASH_CLI, s->encryption)
+			      : json_null());
 }
 
 void cli_security_print_lines(FILE *out, const char *title, const json_t *lines)

@@ -32,15 +32,12 @@ struct ash_error cli_security_wait(const struct cli_args *a, unsigned topics);
 struct ash_error cli_security_bootstrap(const struct cli_args *a, const char *mdms);
 /* Ends a verb: with @err, or with the resulting status. Returns the exit code. */
 int cli_security_report(const struct cli_args *a, struct ash_error err, bool with_holders);
-json_t *cli_security_lines(char **lines, size_t count);
 /* Prints nothing if @lines is empty. */
 void cli_security_print_lines(FILE *out, const char *title, const json_t *lines);
 
 /* encrypt.c */
 extern struct cli_settings cli_encrypt_settings;
 int cli_security_encrypt(const struct cli_args *a);
-/* JSON null if @s is NULL. */
-json_t *cli_encryption_json(const Pb__EncryptionStatus *s);
 /* Adds "encryption_summary", a line for people, to the JSON of the security status. */
 void cli_encryption_summary(json_t *status);
 void cli_encryption_print(FILE *out, const json_t *encryption, bool enforced);

@@ -24,6 +24,7 @@ struct ash_facts {
 	const Pb__QueryReply *status;
 	const Pb__Targets *targets;
 	const Pb__ReplicationStatus *replication;
+	const Pb__Drills *drills;
 	const Pb__Access *access;
 	const Pb__SecurityStatus *security;
 	const struct ash_states *states;
@@ -69,7 +70,7 @@ struct ash_objects {
 	} \
 	static const struct ash_relation name = {ASH_LIST(reply, field), name##_key}
 
-/* Declares the loop's variable @o, a const @type *. */
+/* Declares the loop's variable @o, a const @type *. A break acts like a continue. */
 #define ASH_EACH(type, o, objects) \
 	for (struct ash_objects o##_left = (objects); o##_left.count; o##_left.count--, o##_left.items++) \
 		for (const type *(o) = *o##_left.items; (o); (o) = NULL)

@@ -33,10 +33,16 @@ extern struct ash_view ash_system_view, ash_mdm_view, ash_clock_view, ash_event_
 extern struct ash_view ash_alert_view;
 /* The view's fields, after "id" and "etag". */
 extern const struct ash_attr ash_event_item[];
+/* Of a pb.Component in the report of an upgrade. */
+extern const struct ash_attr ash_component_fields[];
+json_t *ash_json_components(const Pb__UpgradeReply *report, enum ash_audience audience);
 json_t *ash_json_features(uint64_t features);
 
 /* device.c */
 extern struct ash_view ash_device_view;
+
+/* drill_schedule.c */
+extern struct ash_view ash_drill_schedule_view;
 
 /* mapping.c */
 extern struct ash_view ash_sdc_view, ash_mapping_view;
@@ -70,6 +76,9 @@ extern const struct ash_attr ash_recovery_point_fields[];
 /* sds.c */
 extern struct ash_view ash_domain_view, ash_fault_set_view, ash_sds_view;
 struct ash_objects ash_sds_devices(struct ash_facts *f, uint64_t sds);
+
+/* security.c */
+extern struct ash_view ash_credential_view, ash_encryption_view;
 
 /* snapshot_policy.c */
 extern struct ash_view ash_snapshot_policy_view;

@@ -55,6 +55,7 @@ struct ash_facts *v1_facts(struct v1_call *c)
 		c->facts_sample = c->r->sample;
 		c->facts_sample->refs++;
 	}
+	c->facts.security = c->security;
 	return &c->facts;
 }
 
@@ -69,6 +70,7 @@ void v1_unload(struct v1_call *c)
 	forget_facts(c);
 	ash_pb_free(c->targets);
 	c->targets = NULL;
+	c->security = NULL;
 	for (size_t i = 0; i < V1_LOADED_MAX; i++) {
 		gw_table_done(&c->loaded[i].table);
 		c->loaded[i] = (struct v1_loaded){0};

@@ -51,6 +51,7 @@ struct v1_resource;
  * @is_repeat: v1_recall() has found that an earlier attempt made a change.
  * @from_sample: replication and drills are loaded from the sample, without asking the MDM.
  * @targets: the reply to the query "targets", once a resource has needed it.
+ * @security: in the loaded table of v1_security, once credentials have needed it.
  * @facts: see v1_facts(). They were made for @facts_sample, of which the call has a reference.
  */
 struct v1_call {
@@ -64,6 +65,7 @@ struct v1_call {
 	uint64_t created;
 	bool is_repeat, from_sample;
 	Pb__Reply *targets;
+	const Pb__SecurityStatus *security;
 	struct ash_facts facts;
 	struct gw_sample *facts_sample;
 	struct v1_loaded {

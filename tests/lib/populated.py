@@ -41,6 +41,7 @@ target publish namespace --protocol nvme-tcp --initiator nqn.2026-01.org.example
 host-group create esx --protocol iscsi --node sdt2 --network 127.0.0.0/8
 host-group add-host esx --initiator {HOST} --generate-secret
 target publish member --host-group esx
+drill schedule weekly --at sun,02:00 --protection-domain pd1 --accept-no-redundancy on --paused on
 api-key create csi --role FrontendConfig --expires 90d
 token create --kind sdc --uses 2
 exception add 127.0.0.7 --role Monitor

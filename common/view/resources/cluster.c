@@ -4,6 +4,7 @@
 
 #include "common/health/alerts.h"
 #include "common/map/thresholds.h"
+#include "common/map/upgrade.h"
 #include "common/view/views.h"
 
 json_t *ash_json_features(uint64_t features)
@@ -70,6 +71,32 @@ static const struct ash_attr system_fields[] = {
 
 ASH_VIEW(ash_system_view, system_fields, &ash_system_table);
 /* clang-format on */
+
+/* ---------------------------------------------------------------- upgrades */
+
+ASH_GET_TEXT(component_type, Pb__Component, ash_component_type(o));
+ASH_GET_TEXT(component_state, Pb__Component, ash_component_state(o));
+ASH_GET(missing, Pb__Component, ash_json_features(o->missing));
+
+/* clang-format off */
+const struct ash_attr ash_component_fields[] = {
+	{"type", ASH_ATTR_CHOICE, "What it is", .choices = "MDM|SDS|SDC", .get = component_type},
+	{"id", ASH_ATTR_ID, "Its id", .flags = ASH_ATTR_NULLABLE, .stored = "id"},
+	{"name", ASH_ATTR_TEXT, "Its name", .stored = "name"},
+	{"state", ASH_ATTR_CHOICE, "Compared with the leader", .choices = "current|outdated|offline",
+	 .get = component_state},
+	{"blocks_upgrade", ASH_ATTR_BOOL, "It must be updated or started first", .stored = "blocks"},
+	{"missing_features", ASH_ATTR_TEXT, "What it lacks", .flags = ASH_ATTR_LIST, .get = missing},
+	{0},
+};
+/* clang-format on */
+
+json_t *ash_json_components(const Pb__UpgradeReply *report, enum ash_audience audience)
+{
+	return ash_view_array(
+		ash_component_fields, &(struct ash_subject){.audience = audience},
+		(struct ash_objects){(void *const *)report->components, report->n_components});
+}
 
 /* ---------------------------------------------------------------- MDMs */
 

@@ -202,7 +202,7 @@ ASH_GET_NUMBER(differing, Pb__GroupStatus, differing_bytes(o));
 /* clang-format off */
 #define BYTES(name, help) name, ASH_ATTR_NUMBER, help, ASH_UNIT_BYTES
 #define VOLUMES(name, help) name, ASH_ATTR_ID, help, .flags = ASH_ATTR_LIST, .refers = "volume"
-#define ZERO_IF_NULL .empty = ASH_API | ASH_CLI | ASH_METRICS
+#define ZERO_IF_NULL .empty = (ASH_API | ASH_CLI | ASH_METRICS)
 
 static const struct ash_attr transfer[] = {
 	{BYTES("done_bytes", "Position in the sum of the volumes' sizes"), .stored = "done_bytes"},

@@ -16,36 +16,6 @@ static bool load(struct v1_call *c, struct gw_table *table)
 	return true;
 }
 
-static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	Pb__EncryptionCounters sum = PB__ENCRYPTION_COUNTERS__INIT;
-	const Pb__EncryptionStatus *s = o->pb;
-	json_t *exceptions = json_array();
-
-	for (size_t i = 0; i < s->n_senders; i++)
-		if (s->senders[i]->excepted)
-			json_array_append_new(exceptions, ash_json_id(s->senders[i]->id));
-	for (size_t i = 0; i < s->n_sdss; i++) {
-		const Pb__EncryptionCounters *each = s->sdss[i]->counters;
-
-		if (!each)
-			continue;
-		sum.encrypted_connections += each->encrypted_connections;
-		sum.plaintext_connections += each->plaintext_connections;
-		sum.trusted_connections += each->trusted_connections;
-		sum.refused_total += each->refused_total;
-		sum.handshake_failures_total += each->handshake_failures_total;
-		sum.damaged_records_total += each->damaged_records_total;
-	}
-	gw_set(json, "exception_sdc_ids", exceptions);
-	gw_set_number(json, "encrypted_connections", sum.encrypted_connections);
-	gw_set_number(json, "plaintext_connections", sum.plaintext_connections);
-	gw_set_number(json, "trusted_connections", sum.trusted_connections);
-	gw_set_number(json, "refused_connections", sum.refused_total);
-	gw_set_number(json, "handshake_failures", sum.handshake_failures_total);
-	gw_set_number(json, "damaged_records", sum.damaged_records_total);
-}
-
 /* ---------------------------------------------------------------- the operation */
 
 /* NULL if it cannot be loaded. */
@@ -107,10 +77,9 @@ static const struct v1_action actions[] = {
 };
 
 const struct v1_resource v1_encryption = {
-	.table = &ash_encryption_table,
+	V1_VIEW(ash_encryption_view),
 	.load = load,
 	.singleton = true,
-	.describe = describe,
 	.patch = V1_ACTION(.help = "Change the policy online. Any but off needs enforced security",
 			   .request = "encryption", .prepare = prepare_change),
 	.actions = actions,

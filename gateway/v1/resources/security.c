@@ -146,21 +146,13 @@ static bool load_credentials(struct v1_call *c, struct gw_table *table)
 {
 	const Pb__SecurityStatus *s = status_of(c);
 
+	c->security = s;
 	for (size_t i = 0; s && i < s->n_credentials; i++) {
 		const ProtobufCBinaryData *key = &s->credentials[i]->key;
 
 		v1_insert(table, v1_id_of(key->data, key->len), s->credentials[i]);
 	}
 	return s;
-}
-
-static void describe_credential(struct v1_call *c, const struct gw_object *o, json_t *json)
-{
-	const Pb__SecurityStatus *s = status_of(c);
-	const Pb__Credential *credential = o->pb;
-	const char *state = s && s->epoch == credential->epoch ? "current" : "renewal-due";
-
-	gw_set_text(json, "state", credential->revoked ? "revoked" : state);
 }
 
 static bool prepare_revocation(struct v1_call *c, Pb__Request *req)
@@ -174,32 +166,15 @@ static bool prepare_revocation(struct v1_call *c, Pb__Request *req)
 }
 
 /* clang-format off */
-static const struct ash_attr credential_attrs[] = {
-	{"kind", ASH_ATTR_CHOICE, "Of its holder", .choices = ASH_IDENTITY_CHOICES, .stored = "kind"},
-	{"name", ASH_ATTR_NAME, "Of its holder", .stored = "name"},
-	{"role", ASH_ATTR_CHOICE, "Of a script", .flags = ASH_ATTR_NULLABLE, .choices = ASH_ROLE_CHOICES,
-	 .stored = "role"},
-	{"state", ASH_ATTR_CHOICE, "A renewal is due until the holder has the current CA",
-	 .choices = "current|renewal-due|revoked"},
-	{"enrolled_unix_ms", ASH_ATTR_NUMBER, "Time of enrolment", ASH_UNIT_UNIX_MS,
-	 .stored = "enrolled_unix_ms"},
-	{0},
-};
-
 static const struct v1_action credential_actions[] = {
 	{"revoke", "End the holder's access. To return, it needs a join token that names it", NULL,
 	 "/security.op=SECURITY_REVOKE /security.credential.name=$name", .prepare = prepare_revocation},
 	{0},
 };
 
-static const struct ash_attr_table credential_table = {
-	"credential", "credentials", "The key of an enrolled node or script",
-	&pb__credential__descriptor, NULL, credential_attrs};
-
 const struct v1_resource v1_credential = {
-	.table = &credential_table,
+	V1_VIEW(ash_credential_view),
 	.load = load_credentials,
-	.describe = describe_credential,
 	.actions = credential_actions,
 };
 /* clang-format on */

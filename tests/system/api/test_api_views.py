@@ -53,6 +53,8 @@ RESOURCES = {
                            "shared_id= lag_ms= last_cycle_ms= verified= verify_done_bytes= verify_size_bytes= "
                            "test_volume_ids= diverged_snapshot_ids="),
     "replication-daemons": ("replication daemons", "address", ""),
+    "drill-schedules": ("drill schedules", "name", "next_unix_s=next"),
+    "credentials": ("security status", "name", ""),
     "users": ("user list", "name", ""),
     "api-keys": ("api-key list", "name", "created_unix_s=created expires_unix_s=expires"),
     "join-tokens": ("token list", "short_id", "id= short_id=id expires_unix_ms=expires"),
@@ -128,7 +130,8 @@ def test_the_cli_and_the_api_agree(site: tuple[DevCluster, Native], collection: 
         return aliases.get(field, field.removesuffix("_id"))
 
     def differences() -> Iterator[str]:
-        listed, = cluster.ashlar(*command.split()).values()
+        shown = cluster.ashlar(*command.split())
+        listed, = [shown[collection]] if collection in shown else shown.values()
         rows = {row[key_of(identity)]: row for row in listed if row.get("kind") != "ram"}
         items = {in_cli_form(identity, "", item[identity], names): item for item in api.all(f"/{collection}")}
         assert rows and rows.keys() == items.keys()

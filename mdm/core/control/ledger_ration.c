@@ -17,7 +17,10 @@
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/tables.h"
 
-#define ROUND_MS 250	   /* at least, unless a command waits */
+#define ROUND_MS 250	   /* at least, unless a command or a write waits */
+#define SCARCE_MS 1000	   /* of quick rounds; longer than a client's backoff */
+#define SDS_COST_US 500	   /* quick rounds are this far apart for each SDS, */
+#define VOLUME_COST_US 2   /* and for each volume */
 #define LINGER_MS 10000	   /* after a command, for those that follow it */
 #define POLL_MS 200	   /* in which a command that waits asks again */
 #define OFFER_POLL_MS 6000 /* and a replication offer, which its source repeats */
@@ -104,12 +107,30 @@ static uint64_t share_of(const struct ledger_ration *r, uint64_t room, uint64_t 
 	return (r->capped ? MIN(bytes, r->most) : bytes) / extent_each;
 }
 
+/*
+ * Whether writes probably wait for the next round. The SDSs do not report that, but a primary that
+ * has run out has grown by its allowance, between at most two reports.
+ */
+static bool is_spent(struct mdm_service *svc, uint64_t pool, uint64_t extents)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *d = svc_dev(svc, dev->id);
+
+		if (d->stats.used > d->ledger.counted_used + extents / 2 * ASH_CHUNK_BYTES &&
+		    is_linked(svc->st, pool, dev->pool))
+			return true;
+	}
+	return false;
+}
+
 static void grant(struct mdm_service *svc, const Pb__Pool *pool, bool answered, uint64_t now)
 {
 	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
 	struct ledger_ration *r = ration_of(svc, pool->id);
 	uint64_t spenders = count_spenders(svc->st, pool->id), room;
 
+	if (r->on && !r->full && is_spent(svc, pool->id, r->extents))
+		svc->ledger.scarce_ns = now + SCARCE_MS * SVC_MS;
 	if (answered) {
 		r->granted[2] = r->granted[1];
 		r->granted[1] = r->granted[0];
@@ -145,13 +166,44 @@ static bool is_answered(struct mdm_service *svc)
 	return true;
 }
 
+/* A round costs two heartbeats of each SDS, and a pass over the volumes. */
+static uint64_t round_ns(const struct mdm_service *svc, uint64_t now)
+{
+	uint64_t cost_us = svc->st->table[PB__KIND__KIND_SDS].count * SDS_COST_US +
+			   svc->st->table[PB__KIND__KIND_VOLUME].count * VOLUME_COST_US;
+
+	return now < svc->ledger.scarce_ns ? MIN(cost_us * 1000, ROUND_MS * SVC_MS)
+					   : ROUND_MS * SVC_MS;
+}
+
+static bool is_quick(const struct mdm_service *svc, uint64_t now)
+{
+	return round_ns(svc, now) < ROUND_MS * SVC_MS;
+}
+
+static bool is_rationed(struct mdm_service *svc, uint64_t domain)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (pool->domain == domain && ration_of(svc, pool->id)->on)
+			return true;
+	return false;
+}
+
+/* The SDSs learn of a round from the replies to their heartbeats. */
+static void announce_round(struct mdm_service *svc)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DOMAIN, Pb__Domain, domain)
+		if (is_rationed(svc, domain->id))
+			svc_request_heartbeats(svc, domain->id);
+}
+
 bool ledger_round_is_due(struct mdm_service *svc, uint64_t now)
 {
 	const struct svc_ledger *l = &svc->ledger;
 	bool due = false;
 
 	/* A command that is being proposed has been admitted, but is not charged yet. */
-	if (!l->known || svc->taking_room || (!l->hurry && now < l->round + ROUND_MS * SVC_MS))
+	if (!l->known || svc->taking_room || (!l->hurry && now < l->round + round_ns(svc, now)))
 		return false;
 	if (l->round && is_answered(svc))
 		return true;
@@ -192,6 +244,8 @@ void ledger_begin_round(struct mdm_service *svc, uint64_t now)
 	l->round = any ? MAX(now, l->round + 2) : 0;
 	l->round_version = svc->st->version;
 	l->hurry = false;
+	if (is_quick(svc, now))
+		announce_round(svc);
 }
 
 void ledger_skip_round(struct mdm_service *svc, uint64_t now)
@@ -269,7 +323,7 @@ void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heart
 	if (!reply->n_allowances)
 		return;
 	reply->round = l->round;
-	reply->list_nodes |= l->hurry;
+	reply->list_nodes |= l->hurry || is_quick(svc, svc_now(svc));
 }
 
 void ledger_free_round(Pb__HeartbeatReply *reply)

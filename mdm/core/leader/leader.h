@@ -200,6 +200,7 @@ struct svc_ledger {
 	uint64_t round, answered_round; /* named by when they began; 0 = none */
 	uint64_t round_version;		/* of the map then, or when no round was needed */
 	bool hurry;			/* a command waits for the round */
+	uint64_t scarce_ns;		/* until when writes are taken to wait for it */
 	uint64_t limits_ns, charges_ns; /* next updates */
 	size_t migrations, silent_sdss; /* at the last one */
 	size_t irregular_devices;	/* likewise */
@@ -492,6 +493,8 @@ bool svc_is_silent(struct mdm_service *svc, uint64_t id);
 bool svc_heard_since(struct mdm_service *svc, uint64_t id, uint64_t ns);
 /* Records a sign of life. */
 void svc_heard(struct mdm_service *svc, struct svc_sds *known);
+/* Asks the SDSs of @domain for a heartbeat now. */
+void svc_request_heartbeats(struct mdm_service *svc, uint64_t domain);
 struct svc_dev *svc_dev(struct mdm_service *svc, uint64_t id);
 struct svc_pool *svc_pool(struct mdm_service *svc, uint64_t id);
 /* Gives @p->target room for @pgs rows, whose contents are undefined afterwards. */

@@ -95,6 +95,22 @@ void svc_heard(struct mdm_service *svc, struct svc_sds *known)
 	known->stalls = 0;
 }
 
+void svc_request_heartbeats(struct mdm_service *svc, uint64_t domain)
+{
+	Pb__Push push = PB__PUSH__INIT;
+	Pb__Ping ping = PB__PING__INIT;
+
+	push.p_case = PB__PUSH__P_HEARTBEAT_NOW;
+	push.heartbeat_now = &ping;
+	ash_list_each_safe(it, &svc->sessions) {
+		struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
+		const Pb__Sds *sds = s->role == SVC_SDS ? mdm_sds(svc->st, s->sds) : NULL;
+
+		if (sds && sds->domain == domain)
+			svc->port->push(svc->port, s, &push);
+	}
+}
+
 bool svc_is_silent(struct mdm_service *svc, uint64_t id)
 {
 	const struct svc_sds *known = svc_sds(svc, id);

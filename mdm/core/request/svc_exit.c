@@ -6,23 +6,6 @@
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/gate.h"
 
-/* Their replies show quickly which SDSs did not die with the one that exited. */
-static void request_heartbeats(struct mdm_service *svc, uint64_t domain)
-{
-	Pb__Push push = PB__PUSH__INIT;
-	Pb__Ping ping = PB__PING__INIT;
-
-	push.p_case = PB__PUSH__P_HEARTBEAT_NOW;
-	push.heartbeat_now = &ping;
-	ash_list_each_safe(it, &svc->sessions) {
-		struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
-		const Pb__Sds *sds = s->role == SVC_SDS ? mdm_sds(svc->st, s->sds) : NULL;
-
-		if (sds && sds->domain == domain)
-			svc->port->push(svc->port, s, &push);
-	}
-}
-
 void svc_sds_exit(struct mdm_session *s, uint64_t id, const Pb__SdsExit *r)
 {
 	struct mdm_service *svc = s->svc;
@@ -43,6 +26,7 @@ void svc_sds_exit(struct mdm_session *s, uint64_t id, const Pb__SdsExit *r)
 	memcpy(known->exited, sds->session.data, sizeof(known->exited));
 	known->exited_ns = svc->exited_ns = svc_now(svc);
 	svc_trace(svc, ASH_LOG_NOTICE, "event=sds_exited sds=\"%s\"", sds->name);
-	request_heartbeats(svc, sds->domain);
+	/* Their replies show quickly which SDSs did not die with the one that exited. */
+	svc_request_heartbeats(svc, sds->domain);
 	ctl_detect_exits(svc);
 }

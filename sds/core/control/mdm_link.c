@@ -343,6 +343,7 @@ static void note_contact(struct sds *s, bool answered)
 static void beaten(void *arg, int result, const Pb__Reply *reply)
 {
 	struct sds *s = arg;
+	uint64_t open_round = allowance_open_round(s);
 
 	s->control->beating = false;
 	if (result != -ECANCELED) /* the next heartbeat has replaced it */
@@ -361,6 +362,10 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 		idle_survey(s);
 	if (reply->heartbeat->list_nodes || allowance_is_awaited(s))
 		list_soon(s);
+	/* A command or a write waits for the answer to a new round. The other reactors join in. */
+	if (reply->heartbeat->list_nodes && !s->cfg.reactor && allowance_open_round(s) &&
+	    allowance_open_round(s) != open_round)
+		s->report_due = true;
 	if (!reply->heartbeat->registered && s->registered) {
 		s->registered = false;
 		s->control->register_ns = 0;

@@ -244,6 +244,50 @@ static void strays_delay_thin_writes_but_do_not_fail_them(void **state)
 	desk_close(&s.d);
 }
 
+/* Rounds in 2 s. Every 100 ms the SDSs report and grow by @mib, which they free again later. */
+static unsigned count_rounds(struct seal_desk *s, unsigned mib)
+{
+	unsigned rounds = 0;
+
+	for (unsigned i = 0; i < 20; i++) {
+		uint64_t round = s->d.svc->ledger.round;
+
+		s->facts.used_bytes += i % 5 == 4 ? -4 * (mib * MIB) : mib * MIB;
+		for (unsigned server = 0; server < SERVERS; server++)
+			desk_servers[server].next_ns = 0;
+		pass(s, 100, 0);
+		rounds += s->d.svc->ledger.round != round;
+	}
+	return rounds;
+}
+
+static void rounds_are_quick_only_while_allowances_run_out(void **state)
+{
+	struct seal_desk s;
+	unsigned pushes;
+
+	seal_open(&s, SERVERS);
+	seal_pool(&s)->spare_pct = 34;
+	report_replicas(&s, 100, 84, 0);
+	svc_pool(s.d.svc, s.d.c.pool)->ledger.ration.until_ns = UINT64_MAX;
+	pass(&s, 3000, 0);
+	pushes = desk_servers[0].c->pushes;
+	assert_in_range(count_rounds(&s, 1), 4, 8);
+	assert_int_equal(desk_servers[0].c->pushes, pushes);
+
+	report_replicas(&s, 625, 84, 0);
+	pass(&s, 3000, 0);
+	assert_in_range(told(0)->allowances[0]->extents, 1, 3);
+	count_rounds(&s, 2);
+	pushes = desk_servers[0].c->pushes;
+	assert_in_range(count_rounds(&s, 2), 10, 20);
+	assert_in_range(desk_servers[0].c->pushes - pushes, 10, 20);
+
+	pass(&s, 2000, 0);
+	assert_in_range(count_rounds(&s, 0), 4, 8);
+	desk_close(&s.d);
+}
+
 static void a_late_round_does_not_delay_the_rationing_of_another_pool(void **state)
 {
 	struct seal_desk s;
@@ -299,6 +343,7 @@ int main(void)
 		cmocka_unit_test(a_pool_that_is_whole_again_forgets_its_loss),
 		cmocka_unit_test(a_rebuild_does_not_change_the_usage_however_late_the_reports),
 		cmocka_unit_test(strays_delay_thin_writes_but_do_not_fail_them),
+		cmocka_unit_test(rounds_are_quick_only_while_allowances_run_out),
 		cmocka_unit_test(a_late_round_does_not_delay_the_rationing_of_another_pool),
 		cmocka_unit_test(a_pool_is_rationed_while_a_working_device_has_an_absent_replica),
 	};

@@ -10,8 +10,9 @@
 #include "common/base/clean.h"
 #include "sds/core/device/device.h"
 
-#define LEADERLESS_MS 5000 /* without a heartbeat reply; then the allowances lapse */
-#define FULL_ROUNDS 2	   /* after a refusal, so that the verdict is newer than the write */
+#define LEADERLESS_MS 5000  /* without a heartbeat reply; then the allowances lapse */
+#define UNINFORMED_MS 90000 /* that a new process waits for a new leader's first limits */
+#define FULL_ROUNDS 2	    /* after a refusal, so that the verdict is newer than the write */
 
 struct allowance {
 	uint64_t pool;
@@ -26,6 +27,7 @@ struct sds_allowances {
 	uint64_t rounds;	 /* that were seen */
 	uint64_t assessed;	 /* the latest round_version, also without a round */
 	uint64_t heard_ns;
+	uint64_t uninformed_ns; /* until then it lacks the limits that an earlier process had */
 	bool answered, awaited;
 	struct allowance_request last; /* that was counted */
 	uint64_t last_device;
@@ -102,12 +104,16 @@ void allowance_update(struct sds *s, const Pb__HeartbeatReply *reply)
 {
 	if (!reply->registered)
 		return;
-	if (!s->allowances)
+	if (!s->allowances) {
 		s->allowances = ash_xcalloc(1, sizeof(*s->allowances));
+		s->allowances->uninformed_ns = s->port->turn_ns + UNINFORMED_MS * MS;
+	}
 	if (!reply->incoming_unknown && reply->round != s->allowances->round)
 		begin_round(s, reply);
-	if (!reply->incoming_unknown)
+	if (!reply->incoming_unknown) {
 		s->allowances->assessed = reply->round_version;
+		s->allowances->uninformed_ns = 0;
+	}
 	s->allowances->heard_ns = s->port->turn_ns;
 }
 
@@ -166,6 +172,8 @@ uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req
 
 	if (!all || dev->s->port->turn_ns >= all->heard_ns + LEADERLESS_MS * MS)
 		return ASH_ST_OK;
+	if (dev->s->port->turn_ns < all->uninformed_ns)
+		return ASH_ST_RETRY;
 	if (escapes_limits(dev, req) && !space_defer(dev, req->missing, req->gen))
 		return ASH_ST_RETRY;
 	if (!all->count)

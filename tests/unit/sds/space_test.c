@@ -253,6 +253,36 @@ static void only_a_new_round_or_the_loss_of_the_leader_ends_an_allowance(void **
 	side_free(x);
 }
 
+static void hear_new_leader(struct side *x, bool known)
+{
+	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
+
+	reply.registered = true;
+	reply.incoming_unknown = !known;
+	allowance_update(&x->s, &reply);
+}
+
+static void a_new_process_waits_for_the_limits_of_a_new_leader(void **state)
+{
+	struct side *x = side_new(0);
+
+	for (x->s.port->turn_ns = SEC; x->s.port->turn_ns <= 90 * SEC; x->s.port->turn_ns += SEC) {
+		hear_new_leader(x, false);
+		assert_int_equal(take(x, 0), ASH_ST_RETRY);
+	}
+	assert_int_equal(take(x, 0), ASH_ST_OK);
+	allowance_free(&x->s);
+
+	hear_new_leader(x, false);
+	assert_int_equal(take(x, 0), ASH_ST_RETRY);
+	hear_new_leader(x, true);
+	assert_int_equal(take(x, 0), ASH_ST_OK);
+	hear_new_leader(x, false); /* the last leader's limits stay in force */
+	assert_int_equal(take(x, 1), ASH_ST_OK);
+	allowance_free(&x->s);
+	side_free(x);
+}
+
 static void growth_since_the_counted_report_is_already_spent(void **state)
 {
 	Pb__Allowance allowance = PB__ALLOWANCE__INIT, *allowances = &allowance;
@@ -350,6 +380,7 @@ int main(void)
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
 		cmocka_unit_test(only_a_pool_that_seals_has_a_margin),
 		cmocka_unit_test(only_a_new_round_or_the_loss_of_the_leader_ends_an_allowance),
+		cmocka_unit_test(a_new_process_waits_for_the_limits_of_a_new_leader),
 		cmocka_unit_test(growth_since_the_counted_report_is_already_spent),
 		cmocka_unit_test(
 			a_missing_replica_is_charged_to_the_primary_until_the_ledger_knows),

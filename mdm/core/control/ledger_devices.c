@@ -191,11 +191,13 @@ static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool)
 	if (!p->capacity || !(raised || (uneven && open > p->room * ash_pool_replicas(pool))))
 		return false;
 	mdm_capacity_add_volumes(svc->st, pool, &volumes);
+	svc->ledger.leaky |= volumes.thin <= p->room;
 	return volumes.thin > p->room;
 }
 
 static void update_charges(struct mdm_service *svc, uint64_t now)
 {
+	svc->ledger.leaky = false;
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		svc_dev(svc, dev->id)->ledger.incoming = 0;
 	MDM_EACH_MIGRATION(svc->st, source, m)

@@ -200,18 +200,19 @@ static void announce_round(struct mdm_service *svc)
 bool ledger_round_is_due(struct mdm_service *svc, uint64_t now)
 {
 	const struct svc_ledger *l = &svc->ledger;
-	bool due = false;
+	bool early = !l->hurry && now < l->round + round_ns(svc, now), due = false;
 
 	/* A command that is being proposed has been admitted, but is not charged yet. */
-	if (!l->known || svc->taking_room || (!l->hurry && now < l->round + round_ns(svc, now)))
+	if (!l->known || svc->taking_room)
 		return false;
-	if (l->round && is_answered(svc))
+	if (!early && l->round && is_answered(svc))
 		return true;
 	/* A late report delays neither a pool's first round nor the end of a command's cap. */
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		const struct ledger_ration *r = ration_of(svc, pool->id);
 
-		due |= r->on ? r->capped && now >= r->awaited_ns : is_wanted(svc, pool, now);
+		due |= r->on ? !early && r->capped && now >= r->awaited_ns
+			     : is_wanted(svc, pool, now);
 	}
 	return due;
 }
@@ -219,11 +220,12 @@ bool ledger_round_is_due(struct mdm_service *svc, uint64_t now)
 void ledger_begin_round(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_ledger *l = &svc->ledger;
-	bool answered = is_answered(svc), any = false;
+	bool answered = is_answered(svc), any = false, first = false;
 
 	assert(l->known && !svc->taking_room);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		struct ledger_ration *r = ration_of(svc, pool->id);
+		bool was_on = r->on;
 
 		r->rounds += r->on && answered;
 		if (is_wanted(svc, pool, now) || (r->on && !answered))
@@ -231,6 +233,7 @@ void ledger_begin_round(struct mdm_service *svc, uint64_t now)
 		else
 			*r = (struct ledger_ration){0};
 		any |= r->on;
+		first |= r->on && !was_on;
 		/* Only now: this round's reservations are the first to show the conversion. */
 		if (r->converting && seal_reports_are_current(svc, pool->id)) {
 			r->converting = 0;
@@ -244,7 +247,7 @@ void ledger_begin_round(struct mdm_service *svc, uint64_t now)
 	l->round = any ? MAX(now, l->round + 2) : 0;
 	l->round_version = svc->st->version;
 	l->hurry = false;
-	if (is_quick(svc, now))
+	if (first || is_quick(svc, now))
 		announce_round(svc);
 }
 

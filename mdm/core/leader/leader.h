@@ -206,6 +206,7 @@ struct svc_ledger {
 	size_t irregular_devices;	/* likewise */
 	bool stale;			/* an admitted command was applied since */
 	bool known;			/* all SDSs have reported to this leader */
+	bool leaky;			/* more thin volumes would make a pool overdrawn */
 };
 
 struct svc_dev {

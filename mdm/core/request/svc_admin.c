@@ -76,12 +76,22 @@ static bool waits_for_room(struct svc_call *call)
 	return true;
 }
 
+/* A thin volume claims nothing, but a client can fill it before the ledger's next update. */
+static void ration_at_once(struct mdm_service *svc)
+{
+	if (!(svc->ledger.leaky || svc->ledger.stale) || !svc_serves(svc) || svc->closing)
+		return;
+	svc->ledger.stale = true;
+	ledger_tick(svc, svc_now(svc));
+}
+
 static void room_is_taken(struct mdm_service *svc)
 {
 	svc->taking_room = false;
 	svc->ledger.stale = true;
 	/* A queue of such commands must not keep thin writes waiting for their next allowance. */
-	if (svc_serves(svc) && !svc->closing && ledger_round_is_due(svc, svc_now(svc)))
+	if (svc_serves(svc) && !svc->closing &&
+	    (svc->ledger.leaky || ledger_round_is_due(svc, svc_now(svc))))
 		ledger_tick(svc, svc_now(svc));
 	ash_list_each_safe(it, &svc->calls) {
 		struct svc_call *call = ash_container_of(it, struct svc_call, node);
@@ -112,11 +122,15 @@ static void on_applied(struct mdm_service *svc, void *arg, int result, const str
 {
 	struct svc_call *call = arg;
 	bool took_room = takes_room(call->cmd);
+	bool adds_thin_space = call->cmd->c_case == PB__COMMAND__C_VOLUME_ADD ||
+			       call->cmd->c_case == PB__COMMAND__C_VOLUME_SET;
 
 	if (svc_call_passed(call, result, res))
 		answer_applied(call, res);
 	if (took_room)
 		room_is_taken(svc);
+	else if (adds_thin_space)
+		ration_at_once(svc);
 }
 
 void svc_admin_propose(struct svc_call *call)

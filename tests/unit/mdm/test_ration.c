@@ -288,6 +288,33 @@ static void rounds_are_quick_only_while_allowances_run_out(void **state)
 	desk_close(&s.d);
 }
 
+/* The devices' limits leave more than is free, which is harmless until a thin volume can take it.
+ */
+static void a_thin_volume_that_can_overdraw_its_pool_is_rationed_at_once(void **state)
+{
+	COMMAND(cmd, c, VolumeAdd, VOLUME_ADD, CMD_VOLUME_ADD, volume_add);
+	struct seal_desk s;
+	unsigned pushes;
+
+	seal_open(&s, SERVERS);
+	seal_volume(&s)->size = MIB;
+	pass(&s, 1000, 0);
+	assert_int_equal(add_thick(&s, "thick", 600), 0);
+	for (unsigned i = 0; i < SERVERS; i++)
+		desk_servers[i].stats.kept = 0;
+	pass(&s, 3000, 0);
+	assert_int_equal(told(0)->n_allowances, 0);
+	pushes = desk_servers[0].c->pushes;
+	c.name = (char *)"thin";
+	c.pool = s.d.c.pool;
+	c.size = 2048 * MIB;
+	c.thin = true;
+	assert_int_equal(ask(&s, &cmd), 0);
+	assert_true(svc_pool(s.d.svc, s.d.c.pool)->ledger.ration.on);
+	assert_true(desk_servers[0].c->pushes > pushes);
+	desk_close(&s.d);
+}
+
 static void a_late_round_does_not_delay_the_rationing_of_another_pool(void **state)
 {
 	struct seal_desk s;
@@ -344,6 +371,7 @@ int main(void)
 		cmocka_unit_test(a_rebuild_does_not_change_the_usage_however_late_the_reports),
 		cmocka_unit_test(strays_delay_thin_writes_but_do_not_fail_them),
 		cmocka_unit_test(rounds_are_quick_only_while_allowances_run_out),
+		cmocka_unit_test(a_thin_volume_that_can_overdraw_its_pool_is_rationed_at_once),
 		cmocka_unit_test(a_late_round_does_not_delay_the_rationing_of_another_pool),
 		cmocka_unit_test(a_pool_is_rationed_while_a_working_device_has_an_absent_replica),
 	};

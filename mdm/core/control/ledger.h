@@ -122,7 +122,8 @@ struct ash_error ledger_admit(struct mdm_service *svc, const Pb__Command *cmd);
 /* Whether @pool would admit @cmd if it held @unseen more than its reports show. */
 bool ledger_fits(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
 		 uint64_t unseen);
-/* Adds what the reports miss of the replicas that were built since. */
+#define LEDGER_ESTIMATE_PART 64 /* of the usage, by which it is uncertain while it is scaled */
+/* Adds the error of a scaled usage, and what the reports miss of the replicas built since. */
 void ledger_charge_unreported(struct mdm_service *svc, const Pb__Pool *pool,
 			      struct ledger_account *a);
 /* Whether @cmd is a snapshot for which @pool is too full now, but would not be with @capacity. */

@@ -13,6 +13,7 @@
 #include "common/map/thresholds.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/node_use.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/replication.h"
@@ -108,19 +109,28 @@ static const Pb__Device *overfull_device(struct mdm_service *svc, const Pb__Pool
 }
 
 /* Replicas that were built since their devices' last heartbeats make the usage look smaller. */
-void ledger_charge_unreported(struct mdm_service *svc, const Pb__Pool *pool,
-			      struct ledger_account *a)
+static uint64_t unreported_replicas(struct mdm_service *svc, const Pb__Pool *pool,
+				    const struct ledger_account *a)
 {
 	const struct svc_pool *p = svc_pool(svc, pool->id);
 	uint64_t before = p->ledger.committed, now = a->used + a->unwritten;
-	uint64_t replicas = 0, bytes;
+	uint64_t replicas = 0;
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool->id)
 			replicas += ledger_unreported_pgs(svc_dev(svc, dev->id));
 	if (before <= now || replicas >= p->copies_there)
-		return;
-	bytes = MIN(before - now, a->used / (p->copies_there - replicas) * replicas);
+		return 0;
+	return MIN(before - now, a->used / (p->copies_there - replicas) * replicas);
+}
+
+void ledger_charge_unreported(struct mdm_service *svc, const Pb__Pool *pool,
+			      struct ledger_account *a)
+{
+	uint64_t bytes = unreported_replicas(svc, pool, a);
+
+	if (node_use_is_scaled(svc, pool))
+		bytes += a->used / LEDGER_ESTIMATE_PART;
 	a->taken += bytes;
 	a->free -= MIN(a->free, bytes);
 }

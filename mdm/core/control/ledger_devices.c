@@ -14,9 +14,8 @@
 #define LIMITS_MS 250
 #define CHARGES_MS 1000 /* they take a pass over the volumes */
 #define HOLD_MS 3000
-#define UNEVEN_PART 8	 /* of a conversion, by which a device may exceed its share */
-#define ESTIMATE_PART 64 /* of the usage, by which it is uncertain while replicas are missing */
-#define EXCESS_PCT 1	 /* of the capacity, by which the charges may exceed it */
+#define UNEVEN_PART 8 /* of a conversion, by which a device may exceed its share */
+#define EXCESS_PCT 1  /* of the capacity, by which the charges may exceed it */
 
 /* ---------------------------------------------------------------- migrations */
 
@@ -151,11 +150,9 @@ static uint64_t stray_bytes(struct mdm_service *svc, const Pb__Pool *pool)
 static void find_room(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_account a)
 {
 	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
-	uint64_t error = a.used / ESTIMATE_PART, strays = stray_bytes(svc, pool);
+	uint64_t error = a.used / LEDGER_ESTIMATE_PART, strays = stray_bytes(svc, pool);
 
 	ledger_charge_unreported(svc, pool, &a);
-	if (node_use_is_scaled(svc, pool))
-		a.taken += error;
 	p->room = a.most - MIN(a.most, a.taken);
 	p->freeing = strays > error && a.taken + error < a.most + strays;
 }

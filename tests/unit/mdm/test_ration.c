@@ -224,6 +224,25 @@ static void a_rebuild_does_not_change_the_usage_however_late_the_reports(void **
 	desk_close(&s.d);
 }
 
+static void a_claim_leaves_the_error_of_a_scaled_usage(void **state)
+{
+	struct seal_desk s;
+	uint64_t free_mib;
+
+	seal_open(&s, SERVERS);
+	seal_volume(&s)->size = MIB;
+	seal_pool(&s)->spare_pct = 34;
+	seal_pool(&s)->rebuild_grace_ms = 1;
+	report_replicas(&s, 420, 84, 0);
+	pass(&s, 1000, 0);
+	desk_servers[2].alive = false;
+	expect_used(&s, 15000, 640);
+	free_mib = ledger_account(s.d.svc, seal_pool(&s)).free / MIB;
+	assert_int_equal(add_thick(&s, "all", free_mib - 8), ASH_E_CAPACITY);
+	assert_int_equal(add_thick(&s, "most", free_mib - 12), 0);
+	desk_close(&s.d);
+}
+
 static void strays_delay_thin_writes_but_do_not_fail_them(void **state)
 {
 	struct seal_desk s;
@@ -369,6 +388,7 @@ int main(void)
 		cmocka_unit_test(unsealing_is_charged_before_the_primaries_report_it),
 		cmocka_unit_test(a_pool_that_is_whole_again_forgets_its_loss),
 		cmocka_unit_test(a_rebuild_does_not_change_the_usage_however_late_the_reports),
+		cmocka_unit_test(a_claim_leaves_the_error_of_a_scaled_usage),
 		cmocka_unit_test(strays_delay_thin_writes_but_do_not_fail_them),
 		cmocka_unit_test(rounds_are_quick_only_while_allowances_run_out),
 		cmocka_unit_test(a_thin_volume_that_can_overdraw_its_pool_is_rationed_at_once),

@@ -189,13 +189,13 @@ static char *title_of(const struct incident *in)
 	} clauses[] = {
 		{"SITE_DOWN", "site", "is down", "are down"},
 		{"FAULT_SET_DOWN", "fault set", "is down", "are down"},
-		{"SDS_DOWN", "server", "is down", "are down"},
-		{"SDS_PARTITIONED", "server", "is partitioned", "are partitioned"},
-		{DISK_FAULTS, "disk", "is out of service", "are out of service"},
-		{"SDS_SIDELINED", "server", "is sidelined as slow", "are sidelined as slow"},
-		{"DEVICE_SIDELINED", "disk", "is sidelined as slow", "are sidelined as slow"},
-		{"CACHE_SIDELINED", "disk", "has a slow cache SSD", "have a slow cache SSD"},
-		{"SDS_MAINTENANCE", "server", "is in maintenance", "are in maintenance"},
+		{"SDS_DOWN", "SDS", "is down", "are down"},
+		{"SDS_PARTITIONED", "SDS", "is partitioned", "are partitioned"},
+		{DISK_FAULTS, "device", "is out of service", "are out of service"},
+		{"SDS_SIDELINED", "SDS", "is sidelined as slow", "are sidelined as slow"},
+		{"DEVICE_SIDELINED", "device", "is sidelined as slow", "are sidelined as slow"},
+		{"CACHE_SIDELINED", "device", "has a slow cache SSD", "have a slow cache SSD"},
+		{"SDS_MAINTENANCE", "SDS", "is in maintenance", "are in maintenance"},
 	};
 	char title[HEALTH_TEXT_BYTES] = "", drill[HEALTH_TEXT_BYTES] = "";
 	struct names n = {0};
@@ -260,7 +260,7 @@ static void advise_outage(const struct incident *in, char *text)
 			if (sds->up && ash_device_is_damaged(d))
 				add_name(&damaged, "%s", d->name);
 			else if (sds->up)
-				add_name(&n, "%sdisk %s",
+				add_name(&n, "%sdevice %s",
 					 ash_device_lacks_cache(d) ? "the cache SSD of " : "",
 					 d->name);
 		}
@@ -269,16 +269,16 @@ static void advise_outage(const struct incident *in, char *text)
 	}
 	if (damaged.count && !n.count) {
 		append(text, " ",
-		       "Only damaged disks have the current replicas: %s. Activate the stale "
+		       "Only damaged devices have the current replicas: %s. Activate the stale "
 		       "replicas if no write since they left matters, and otherwise salvage. The "
-		       "disk's reason has the commands.",
+		       "device's reason has the commands.",
 		       join(&damaged, STEP_NAMES));
 		return;
 	}
 	append(text, " ",
 	       "Bring back %s: the only current replicas are there. Do not remove or replace them. "
 	       "Blocked I/O resumes by itself.",
-	       n.count ? join(&n, STEP_NAMES) : "the servers that failed last");
+	       n.count ? join(&n, STEP_NAMES) : "the SDSs that failed last");
 }
 
 static void advise_cache(const struct incident *in, const struct health_reason *r, char *text)
@@ -297,12 +297,13 @@ static void advise_cache(const struct incident *in, const struct health_reason *
 	}
 	if (lost)
 		append(text, " ",
-		       "Restore the SSD %s in %s, or give its new path; its disks are sound. %s",
+		       "Restore the SSD %s in %s, or give its new path; its devices are sound. %s",
 		       cache->path, r->sds->name,
 		       needed ? "Keep it: some PGs have no other current replica."
 			      : "If it is lost, give it up.");
 	else if (damaged)
-		append(text, " ", "Salvage the disks behind %s in %s.", cache->path, r->sds->name);
+		append(text, " ", "Salvage the devices behind %s in %s.", cache->path,
+		       r->sds->name);
 	else
 		append(text, " ", "Wait for the salvage.");
 }
@@ -334,24 +335,25 @@ static char *next_step(const struct incident *in)
 		{"SITE_DOWN", "Check the site's power and its links to the other sites."},
 		{"FAULT_SET_DOWN", "Check what the fault set shares, such as power and switches."},
 		{"SDS_DOWN",
-		 "Check the server and `systemctl status ashlar-sds`. If it is lost for "
+		 "Check the SDS's server and `systemctl status ashlar-sds`. If it is lost for "
 		 "good, remove it."},
-		{"SDS_PARTITIONED", "Check the network between the servers."},
-		{"DEVICE_DOWN", "Check that the server still has the disk at its path."},
-		{"DEVICE_FAILED", "Replace the failed disk."},
+		{"SDS_PARTITIONED", "Check the network between the SDSs."},
+		{"DEVICE_DOWN", "Check that the device's disk is still at its path."},
+		{"DEVICE_FAILED", "Replace the failed device."},
 		{"DEVICE_EVICTED",
-		 "Replace the evicted disk, or fix its cable or controller and readmit it."},
+		 "Replace the evicted device, or fix its cable or controller and readmit it."},
 		{"DEVICE_ROLLED_BACK",
 		 "Put the original disk back, or see `ashlar device accept-rollback --help`."},
-		{"SDS_SIDELINED", "Check the slow server's CPU load and network. It is tried again "
-				  "automatically; readmit one of its disks to return it now."},
-		{"DEVICE_SIDELINED", "Replace the slow disk, or repair and readmit it. It is tried "
-				     "again automatically."},
+		{"SDS_SIDELINED", "Check the slow SDS's CPU load and network. It is tried again "
+				  "automatically; readmit one of its devices to return it now."},
+		{"DEVICE_SIDELINED",
+		 "Replace the slow device, or repair and readmit it. It is tried "
+		 "again automatically."},
 		{"CACHE_SIDELINED",
 		 "Remove the cache, which ends the sideline, and replace its SSD."},
 		{"SDS_MAINTENANCE", "Exit maintenance when the work is done."},
 		{"REBUILD_BLOCKED",
-		 "The rebuild needs disks with free space in another fault unit."},
+		 "The rebuild needs devices with free space in another fault unit."},
 	};
 	char text[HEALTH_TEXT_BYTES] = "";
 
@@ -361,7 +363,7 @@ static char *next_step(const struct incident *in)
 	}
 	if (has(in, "SHARDS_UNAVAILABLE")) {
 		append(text, " ",
-		       "Bring back the servers and disks that are down: sealed data needs their "
+		       "Bring back the SDSs and devices that are down: sealed data needs their "
 		       "shards. Do not remove or replace them. Blocked reads resume by themselves.");
 		return finish(text);
 	}

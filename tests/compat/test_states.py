@@ -18,4 +18,4 @@ def test_an_outage_under_a_released_mdm(cluster_of, version):
     status = c.ashlar("status", build=NEW)
     assert sum(len(alert["reasons"]) for alert in status["alerts"]) == len(status["reasons"])
     assert status["alerts"][0]["severity"] == "critical"
-    assert version == "0.1.0" or status["alerts"][0]["title"].startswith("Server")
+    assert version == "0.1.0" or status["alerts"][0]["title"].startswith("SDSs")

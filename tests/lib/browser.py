@@ -3,11 +3,14 @@
 import base64
 import contextlib
 import fcntl
+import json
 import os
 import pathlib
 import shutil
 import subprocess
 import tempfile
+import urllib.parse
+from typing import Any
 
 from lib.env import BIN, ROOT, compile_shim
 from lib.namespace import host_network
@@ -47,6 +50,17 @@ def build_console() -> None:
                 subprocess.run([source / "run", "build", BUILD], check=True, timeout=900)
 
 
+def foreign_requests(driver: Any) -> set[str]:
+    """What the console has requested since the last call, apart from its static files and the native API."""
+    files = {"/", *(f"/{path.name}" for path in (BUILD / "share/ashlar/console").iterdir())}
+    events = (json.loads(entry["message"])["message"] for entry in driver.get_log("performance"))
+    requests = [(event["params"]["request"]["url"], urllib.parse.urlsplit(event["params"]["documentURL"]))
+                for event in events if event["method"] == "Network.requestWillBeSent"]
+    return {url for url, page in requests if page.scheme in ("http", "https")
+            and (path := url.removeprefix(f"{page.scheme}://{page.netloc}")) not in files
+            and not path.startswith("/ashlar/v1/")}
+
+
 @contextlib.contextmanager
 def chromium():
     # Imported here because the default suite collects the tests without Selenium installed.
@@ -56,6 +70,8 @@ def chromium():
     options = webdriver.ChromeOptions()
     options.binary_location = shutil.which("chromium")
     options.ignore_local_proxy_environment_variables()
+    options.set_capability("goog:loggingPrefs", {"performance": "ALL"})
+    options.add_experimental_option("perfLoggingPrefs", {"enablePage": False})
     for flag in CHROMIUM_FLAGS + (["--no-sandbox"] if os.geteuid() == 0 else []):
         options.add_argument(flag)
     with tempfile.TemporaryDirectory() as directory:
@@ -63,6 +79,7 @@ def chromium():
         service = Service(shutil.which("chromedriver"), env=os.environ | {"LD_PRELOAD": shim})
         with webdriver.Chrome(service=service, options=options) as driver:
             yield driver
+            assert foreign_requests(driver) == set()
 
 
 class Page:

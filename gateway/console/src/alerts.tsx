@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
-import { change } from "./api";
+import { post } from "./api";
 import { cacheFailure } from "./cache-failures";
 import { duration, listed, plural } from "./format";
 import { action, Actions, prompt } from "./forms";
 import { linesOf, placeOf } from "./incidents";
 import { byId, isSnapshot, mappingsOf, volumeState, type Cluster } from "./model";
 import { recoveryActions } from "./pages/cache-prompts";
-import { replaceDisk } from "./pages/disk-prompts";
+import { replaceDevice } from "./pages/device-prompts";
 import { Mdms } from "./pages/mdms";
-import type * as pb from "./proto";
+import type * as v1 from "./v1";
 import { Badge, Card, Link, Links, Message } from "./widgets";
 
 const LINES_SHOWN = 8;
 
 /** Mapped volumes first, since their clients are affected. */
-function volumesWhere(cluster: Cluster, wanted: (volume: pb.Volume) => boolean) {
-  const mapped = (volume: pb.Volume) => mappingsOf(cluster, volume).length;
-  return cluster.map.volumes
+function volumesWhere(cluster: Cluster, wanted: (volume: v1.Volume) => boolean) {
+  const mapped = (volume: v1.Volume) => mappingsOf(cluster, volume).length;
+  return cluster.volumes
     .filter((volume) => wanted(volume) && (!isSnapshot(volume) || mapped(volume)))
     .sort((a, b) => mapped(b) - mapped(a))
     .map((volume) => volume.id);
@@ -34,9 +34,10 @@ function Strip(props: { tone: string; title: string; link?: boolean; children?: 
 /** A target is healthy by itself, even when its source is lost. */
 function LateReplication({ cluster, link }: { cluster: Cluster; link: boolean }) {
   const late = cluster.alerts
+    .filter((alert) => !alert.acknowledged_by)
     .flatMap((alert) => alert.reasons)
-    .filter((reason) => reason.code === "REPLICATION_RPO_VIOLATED" && !reason.acknowledged_by);
-  const lost = cluster.status.replication?.peers.filter((peer) => peer.groups && peer.state !== "connected") ?? [];
+    .filter((reason) => reason.code === "REPLICATION_RPO_VIOLATED");
+  const lost = cluster.peers.filter((peer) => peer.group_count && peer.state !== "connected");
   return late.length ? (
     <Strip tone="warn" title={`The RPO is violated for ${plural(late.length, "replication group")}.`} link={link}>
       {lost.length > 0 && `There is no connection to ${listed(lost.map((peer) => peer.name))}.`}
@@ -46,8 +47,8 @@ function LateReplication({ cluster, link }: { cluster: Cluster; link: boolean })
 
 /** On every page. An acknowledgement, or a drill as the cause, hides it unless data or the quorum is lost. */
 export function Banner({ cluster, error, link }: { cluster: Cluster; error?: Error; link: boolean }) {
-  const worst = cluster.alerts.find((each) => each.severity === "critical" || !(each.acknowledged_by || each.drill));
-  const blocked = volumesWhere(cluster, (volume) => volumeState(cluster, volume) === "blocked");
+  const worst = cluster.alerts.find((each) => each.severity === "critical" || !(each.acknowledged_by || each.drill_id));
+  const blocked = volumesWhere(cluster, (volume) => volumeState(volume) === "blocked");
   if (error)
     return (
       <Strip tone="bad" title={`${error.message}.`}>
@@ -58,7 +59,7 @@ export function Banner({ cluster, error, link }: { cluster: Cluster; error?: Err
     return (
       <Strip tone="bad" title="No MDM quorum." link={link}>
         Changes and failover are suspended. This is the last known state
-        {cluster.outage.seconds !== null && `, from ${duration(cluster.outage.seconds)} ago`}.
+        {cluster.outage.age_seconds !== null && `, from ${duration(cluster.outage.age_seconds)} ago`}.
       </Strip>
     );
   if (!worst || worst.severity === "warning") return <LateReplication cluster={cluster} link={link} />;
@@ -75,32 +76,33 @@ export function Banner({ cluster, error, link }: { cluster: Cluster; error?: Err
   );
 }
 
-const acknowledge = (alert: pb.Alert, undo: boolean) =>
+const acknowledge = (alert: v1.Alert, undo: boolean) =>
   prompt({
     title: undo ? "Show this alert again?" : "Acknowledge this alert?",
     verb: undo ? "Show again" : "Acknowledge",
     text: `${alert.title}. An acknowledged alert is folded for all users until it changes or the MDM leader does.
       Health, metrics and events are not affected.`,
-    submit: async () => {
-      for (const { code, object } of alert.reasons) await change({ acknowledge: { code, object, undo } });
-    },
+    submit: () => post(`alerts/${alert.id}/actions/${undo ? "unacknowledge" : "acknowledge"}`),
   });
 
-function Line({ cluster, reasons: [cause, ...followers] }: { cluster: Cluster; reasons: pb.AlertReason[] }) {
+function Line({ cluster, reasons: [cause, ...followers] }: { cluster: Cluster; reasons: v1.AlertReason[] }) {
   const object = placeOf(cluster, cause!);
-  const disks = followers.map((reason) => reason.object_id);
+  const devices = followers.flatMap((reason) => reason.object_id ?? []);
   return (
     <li>
       {object && [<Link key="object" {...object} />, ": "]}
       <Message text={cause!.message} />
-      {disks.length > 0 && [`, with ${plural(disks.length, "disk")}: `, <Links key="disks" to="disks" ids={disks} />]}
+      {devices.length > 0 && [
+        `, with ${plural(devices.length, "device")}: `,
+        <Links key="devices" to="devices" ids={devices} />,
+      ]}
     </li>
   );
 }
 
-function Details({ cluster, alert }: { cluster: Cluster; alert: pb.Alert }) {
+function Details({ cluster, alert }: { cluster: Cluster; alert: v1.Alert }) {
   const affected = (wanted: (state: string) => boolean) =>
-    volumesWhere(cluster, (volume) => alert.pools.includes(volume.pool) && wanted(volumeState(cluster, volume)));
+    volumesWhere(cluster, (volume) => alert.pool_ids.includes(volume.pool_id) && wanted(volumeState(volume)));
   const full = alert.key === "POOL_FULL";
   const blocked = affected((state) => !full && state === "blocked");
   const exposed = affected((state) => !full && state !== "blocked");
@@ -139,14 +141,16 @@ function Details({ cluster, alert }: { cluster: Cluster; alert: pb.Alert }) {
   );
 }
 
-function AlertItem({ cluster, alert }: { cluster: Cluster; alert: pb.Alert }) {
+function AlertItem({ cluster, alert }: { cluster: Cluster; alert: v1.Alert }) {
   const folded = !!alert.acknowledged_by;
   const actions = [
-    ...recoveryActions(cluster, cacheFailure(cluster, alert.failed_cache)),
-    ...(alert.drill ? [] : alert.failed_devices)
+    ...recoveryActions(cacheFailure(cluster, alert.failed_cache_id)),
+    ...(alert.drill_id ? [] : alert.failed_device_ids)
       .slice(0, 3)
-      .flatMap((id) => byId(cluster.map.devices, id) ?? [])
-      .map((disk) => action(`Replace ${disk.name}`, "backend", () => replaceDisk(cluster, disk), { primary: true })),
+      .flatMap((id) => byId(cluster.devices, id) ?? [])
+      .map((device) =>
+        action(`Replace ${device.name}`, "backend", () => replaceDevice(cluster, device), { primary: true }),
+      ),
     action(folded ? "Show again" : "Acknowledge", "acknowledge", () => acknowledge(alert, folded)),
   ];
   return (
@@ -167,8 +171,8 @@ export const QuorumAdvice = () => (
   <p>
     <strong>Next step:</strong>{" "}
     <Message
-      text="Start `ashlar-mdm` on the hosts that are down, or repair the network between them; a majority must run,
-        with a manager among it. Until then I/O continues, but a server that fails blocks its data. If the MDMs are lost
+      text="Start `ashlar-mdm` on the servers that are down, or repair the network between them; a majority must run,
+        with a manager among it. Until then I/O continues, but an SDS that fails blocks its data. If the MDMs are lost
         for good, see `ashlar mdm recover --help`."
     />
   </p>
@@ -178,7 +182,7 @@ export function Alerts({ cluster }: { cluster: Cluster }) {
   // During an outage, standing warnings would push its figures off a small screen.
   const urgent = !!cluster.outage || cluster.alerts.some(({ severity }) => severity !== "warning");
   const folded = cluster.alerts.filter(({ severity }) => urgent && severity === "warning");
-  const item = (alert: pb.Alert) => <AlertItem key={alert.key} cluster={cluster} alert={alert} />;
+  const item = (alert: v1.Alert) => <AlertItem key={alert.key} cluster={cluster} alert={alert} />;
   return (
     <>
       {cluster.outage && (

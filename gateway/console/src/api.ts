@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
+// All requests of the console. They go to the native API.
 import { useEffect, useState } from "preact/hooks";
-import type * as pb from "./proto";
 
+const PREFIX = "/ashlar/v1/";
+const PAGE_ITEMS = 1000;
 const READ_TIMEOUT_MS = 12_000;
 const CHANGE_TIMEOUT_MS = 60_000;
 const changes = new EventTarget();
@@ -15,60 +17,50 @@ export class ApiError extends Error {
   }
 }
 
-async function request<T>(path: string, body: object | undefined, change: boolean, method = "POST"): Promise<T> {
+/** What is undefined is left out. */
+export type Query = Record<string, string | number | boolean | undefined>;
+
+function urlOf(path: string, query: Query) {
+  const given = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
+  return PREFIX + path + (given.length ? `?${new URLSearchParams(given).toString()}` : "");
+}
+
+async function request<T>(method: string, path: string, query: Query, body?: object): Promise<T> {
+  const change = method !== "GET";
   const unreachable = () => {
     throw new ApiError(0, `No answer from the gateway${change ? "; the outcome is unknown" : ""}`);
   };
-  const response = await fetch(path, {
+  const response = await fetch(urlOf(path, query), {
     method,
     headers: { "X-Ashlar-Request": "1", "Content-Type": "application/json" },
     body: JSON.stringify(body),
     signal: AbortSignal.timeout(change ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS),
   }).catch(unreachable);
-  const value = (await response.json().catch(unreachable)) as T & { message?: string; detail: string };
-  if (!response.ok) throw new ApiError(response.status, value.message ?? value.detail);
+  const value = (await response.json().catch(unreachable)) as T & { detail: string };
+  if (!response.ok) throw new ApiError(response.status, value.detail);
   return value;
 }
 
-export const read = <T>(path: string, body: object) => request<T>(path, body, false);
+export const get = <T>(path: string, query: Query = {}) => request<T>("GET", path, query);
+
+/** All pages of a collection. */
+export async function getAll<T>(collection: string, query: Query = {}): Promise<T[]> {
+  const { items, next } = await get<{ items: T[]; next: string | null }>(collection, { ...query, limit: PAGE_ITEMS });
+  return next ? [...items, ...(await getAll<T>(collection, { ...query, after: next }))] : items;
+}
 
 /** Sends a change, then refreshes everything on screen. */
-export async function post<T>(path: string, body: object = {}, method?: string) {
+async function change<T>(...parameters: Parameters<typeof request>) {
   try {
-    return await request<T>(path, body, true, method);
+    return await request<T & { note?: string }>(...parameters);
   } finally {
     changes.dispatchEvent(new Event("change"));
   }
 }
 
-/** These two use the native API. */
-export const rest = <T>(path: string) => request<T>(`/ashlar/v1/${path}`, undefined, false, "GET");
-export const restChange = <T = object>(method: "POST" | "PATCH" | "DELETE", path: string, body: object) =>
-  post<T & { id: string; note?: string }>(`/ashlar/v1/${path}`, body, method);
-
-/** A message in which any field may be left out. */
-export type Draft<T> = T extends (infer Item)[]
-  ? Draft<Item>[]
-  : T extends object
-    ? { [Key in keyof T]?: Draft<T[Key]> }
-    : T;
-
-export const query = (body: Draft<pb.Request>) => read<pb.Reply>("/ashlar/mdm", body);
-
-export async function change(body: Draft<pb.Request>) {
-  await post("/ashlar/mdm", body);
-}
-
-export async function command(body: Draft<pb.Command>) {
-  const { admin } = await post<pb.Reply>("/ashlar/mdm", { admin: { command: body } });
-  return { id: admin?.id ?? 0, note: admin?.note ?? "" };
-}
-
-export const toggle = (on?: boolean): pb.Toggle => (on === undefined ? "TOGGLE_KEEP" : on ? "TOGGLE_ON" : "TOGGLE_OFF");
-
-/** Text as the value of a bytes field. */
-export const hex = (text: string) =>
-  Array.from(new TextEncoder().encode(text), (byte) => byte.toString(16).padStart(2, "0")).join("");
+export const post = <T = object>(path: string, body: object = {}) => change<T>("POST", path, {}, body);
+export const patch = (path: string, body: object) => change<object>("PATCH", path, {}, body);
+export const del = (path: string, query: Query = {}) => change<object>("DELETE", path, query);
 
 /**
  * Calls `load` again after each interval, and at once after a change or when `key` changes. Keeps the last good result

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 // Forms that are built from the native API's OpenAPI document, and submit to that API.
-import { rest, restChange } from "./api";
+import { get, patch, post } from "./api";
 import * as field from "./fields";
 import { capitalize, count, exactBytes } from "./format";
 import { action, prompt, type Outcome, type Prompt } from "./forms";
-import type { Right } from "./model";
+import type { Id, Named, Right } from "./model";
 
 const FEW_CHOICES = 4;
 
@@ -47,7 +47,7 @@ export interface Style {
   initial?: unknown;
   /** Adds to the field that the document describes. */
   wrap?: (input: field.Field<unknown>) => field.Field<unknown>;
-  /** Replaces the whole field. Ids may be numbers, and 0 for none. */
+  /** Replaces the whole field. An empty id stands for none. */
   field?: field.Field<unknown>;
   /** Replaces it by several fields. */
   parts?: { fields: Fields; value: (values: Values) => unknown };
@@ -67,7 +67,7 @@ const INPUTS: Record<string, typeof field.number | undefined> = {
 let schemas: Record<string, Schema> | undefined;
 
 export async function loadSchemas() {
-  schemas ??= (await rest<{ components: { schemas: Record<string, Schema> } }>("openapi.json")).components.schemas;
+  schemas ??= (await get<{ components: { schemas: Record<string, Schema> } }>("openapi.json")).components.schemas;
   return schemas;
 }
 
@@ -178,7 +178,7 @@ function describedField(name: string, schema: Schema, current: unknown, style: S
   });
 }
 
-const idOf = (id: unknown): unknown => (Array.isArray(id) ? id.map(idOf) : id ? String(Number(id)) : null);
+const idOf = (id: unknown) => (id === "" ? null : id);
 
 /** `current` is undefined if there is no present setting. */
 function fieldOf(name: string, schema: Schema, current: unknown, style: Style = {}): field.Field<unknown> {
@@ -263,13 +263,13 @@ function formOf(
   });
 }
 
-/** Undefined for a singleton. */
-type Id = number | string | undefined;
+/** `id` is undefined for a singleton. */
+export const pathOf = ({ plural }: Resource, id?: Id) => (id === undefined ? plural : `${plural}/${id}`);
 
-const pathOf = ({ plural }: Resource, id: Id) => (id === undefined ? plural : `${plural}/${id}`);
-
-export const create = <T = object>({ plural }: Resource, body: Values) => restChange<T>("POST", plural, body);
-export const update = (resource: Resource, id: Id, body: Values) => restChange("PATCH", pathOf(resource, id), body);
+export const create = <T = object>({ plural }: Resource, body: Values) => post<T & { id: Id }>(plural, body);
+export const update = (resource: Resource, id: Id | undefined, body: Values) => patch(pathOf(resource, id), body);
+export const act = (resource: Resource, id: Id, name: string, body?: Values) =>
+  post(`${pathOf(resource, id)}/actions/${name}`, body);
 
 /** Sends only what differs from the defaults, so that the MDM chooses those. The page supplies `fixed`. */
 export async function creation(
@@ -291,13 +291,13 @@ export async function creation(
 /** Edits the attributes that `names` lists, or all. `current` replaces values that the API reports. */
 export async function editor(
   resource: Resource,
-  id: Id,
+  id: Id | undefined,
   names: string[] | undefined,
   dialog: Dialog & { current?: Values },
 ): Promise<Prompt> {
   const [schema, object] = await Promise.all([
     loadSchema(`${resource.noun}UpdateRequest`),
-    rest<Values>(pathOf(resource, id)),
+    get<Values>(pathOf(resource, id)),
   ]);
   return formOf(
     resource,
@@ -314,10 +314,10 @@ function otherAttributes({ noun, dialogs }: Resource, loaded = schemas) {
 }
 
 /** Edits the attributes that none of the resource's other dialogs has. */
-export const settings = async (resource: Resource, id: number, dialog: Parameters<typeof editor>[3]) =>
+export const settings = async (resource: Resource, id: Id, dialog: Parameters<typeof editor>[3]) =>
   editor(resource, id, otherAttributes(resource, await loadSchemas()), dialog);
 
 /** Offers those settings if there are any, so that a new attribute needs no code in the console. */
-export const settingsAction = (resource: Resource, right: Right, { id, name }: { id: number; name: string }) =>
+export const settingsAction = (resource: Resource, right: Right, { id, name }: Named) =>
   otherAttributes(resource).length > 0 &&
   action("Settings", right, () => settings(resource, id, { title: `Settings of ${name}` }));

@@ -1,41 +1,32 @@
 // SPDX-License-Identifier: MIT
-// Write-back caches that keep their disks offline. The conditions are those of common/map/media.h.
-import { byId, type Cluster } from "./model";
-import type * as pb from "./proto";
-
-const DAMAGED = "its table or the metadata in it is damaged";
+// Write-back caches that keep their devices offline.
+import { byId, type Cluster, type Id } from "./model";
+import type * as v1 from "./v1";
 
 export interface CacheFailure {
-  sds: pb.Sds;
-  cache: pb.Cache;
-  /** All disks that have failed with the cache. */
-  disks: pb.Device[];
+  sds: v1.Sds;
+  cache: v1.Cache;
+  /** All devices that have failed with the cache. */
+  devices: v1.Device[];
   /** Those that wait for the operator to abandon the damaged part of their share. */
-  damaged: pb.Device[];
+  damaged: v1.Device[];
   /** The SSD is missing or does not answer. */
   lost: boolean;
-  /** A disk has the only current replica of a PG. */
+  /** A device has the only current replica of a PG. */
   needed: boolean;
 }
 
-/** Whether the disk has failed for want of its cache, and is itself sound. */
-export const lacksCache = ({ state, cache, failure }: pb.Device) =>
-  state === "DEVICE_FAILED" && cache?.state === "CACHE_FAILED" && cache.error === failure;
-
-const isDamaged = (disk: pb.Device) => disk.failure.includes(DAMAGED);
-
-export function cacheFailure({ map, states }: Cluster, id?: number): CacheFailure | undefined {
-  const disks = map.devices.filter((disk) => disk.cache?.id === id && lacksCache(disk));
-  const sds = byId(map.sdss, disks[0]?.sds);
-  const cache = sds && byId(sds.caches, id);
-  return (
-    cache && {
-      sds,
-      cache,
-      disks,
-      damaged: disks.filter((disk) => isDamaged(disk) && disk.cache?.abandon !== disk.incarnation),
-      lost: !disks.every(isDamaged),
-      needed: disks.some((disk) => states.neededDevices.includes(disk.id)),
-    }
-  );
+export function cacheFailure(cluster: Cluster, id: Id | null): CacheFailure | undefined {
+  const devices = cluster.devices.filter((device) => device.cache_id === id && device.cache_failure);
+  const sds = byId(cluster.sdss, devices[0]?.sds_id);
+  const cache = byId(cluster.caches, id);
+  if (!sds || !cache) return undefined;
+  return {
+    sds,
+    cache,
+    devices,
+    damaged: devices.filter((device) => device.cache_failure === "damaged"),
+    lost: devices.some((device) => device.cache_failure === "lost"),
+    needed: devices.some((device) => device.needed),
+  };
 }

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 // Typed input fields. The gateway reads quantities with the CLI's parser, so both accept the same text.
-import { read } from "./api";
+import { get } from "./api";
 import { count, exactBytes, exactDuration, exactRate, micros } from "./format";
+import type { Id, Named } from "./model";
+import type * as v1 from "./v1";
 
 export type Texts = Record<string, string>;
 export type Option<T> = [value: T, label: string];
@@ -50,10 +52,8 @@ function base<T>(label: string, { hint, initial, current }: Common<T>, show: (va
   };
 }
 
-async function parseRemotely<T>(kind: string, text: string, more?: object) {
-  const result = await read<Parsed<T> & { error?: string }>("/ashlar/parse", { kind, text, ...more });
-  return result.error ? fail(result.error) : result;
-}
+const parseRemotely = (kind: string, text: string, port?: number) =>
+  get<v1.ParsedValue>("system/parse-value", { kind, text, port });
 
 interface TextOptions extends Common<string> {
   /** What an empty field means. Without it, a value is required. */
@@ -79,7 +79,7 @@ export function checkName(name: string) {
 export const name = (label = "Name", options?: TextOptions) => text(label, options, checkName);
 
 export const path = (label: string, options?: TextOptions) =>
-  text(label, options, (value) => value.startsWith("/") || fail("Give an absolute path on that server"));
+  text(label, options, (value) => value.startsWith("/") || fail("Give an absolute path on the SDS's server"));
 
 export const matches = (expected: string) => (value: string) => value === expected || fail("The name does not match");
 
@@ -127,7 +127,8 @@ function quantity(kind: string, show: (value: number) => string, example: string
       placeholder: zero ?? example,
       parse: async (typed) => {
         if (!typed && !zero) fail("A value is required");
-        const parsed = typed ? await parseRemotely<number>(kind, typed) : { value: 0, preview: "" };
+        const read = typed ? await parseRemotely(kind, typed) : undefined;
+        const parsed = { value: read?.number ?? 0, preview: read?.preview ?? "" };
         if (zero && !parsed.value) return { value: 0, preview: typed && zero };
         if (parsed.value < min) fail(`${parsed.preview} is too small; the minimum is ${show(min)}`);
         if (parsed.value > max) fail(`${parsed.preview} is too large; the maximum is ${show(max)}`);
@@ -149,19 +150,20 @@ export const days = quantity("days", (value) => exactDuration(Math.round(value *
 /** A period for which data is kept; "M" and a bare number are refused as ambiguous. */
 export const protection = quantity("protection", exactDuration, "Such as 7 d or 3 mo");
 
-function remote<T>(kind: string, label: string, options: Common<string>, more?: object): Field<T> {
+function remote(kind: string, label: string, options: Common<string>, port?: number): Field<string> {
   return {
     ...base(label, options, String),
     current: undefined,
-    parse: (typed) => (typed ? parseRemotely<T>(kind, typed, more) : fail("A value is required")),
+    parse: async (typed) => {
+      const read = typed ? await parseRemotely(kind, typed, port) : fail("A value is required");
+      return { value: read.text ?? "", preview: read.preview };
+    },
   };
 }
 
-export const address = (label: string, port: number, hint?: string) =>
-  remote<string>("address", label, { hint }, { port });
-export const guid = (label: string, hint?: string) => remote<string>("guid", label, { hint });
-export const zone = (label: string, initial: string) =>
-  remote<{ zone: string; zone_rule: string }>("zone", label, { initial });
+export const address = (label: string, port: number, hint?: string) => remote("address", label, { hint }, port);
+export const guid = (label: string, hint?: string) => remote("guid", label, { hint });
+export const zone = (label: string, initial: string) => remote("zone", label, { initial });
 
 export function checkbox(label: string, options: Common<boolean> = {}): Field<boolean> {
   return {
@@ -204,20 +206,19 @@ export function pick<T extends string | number>(...definition: Parameters<typeof
 }
 
 /** One or more ids, in the order in which they were chosen. */
-export const several = (label: string, choices: Option<number>[]): Field<number[]> => ({
+export const several = (label: string, choices: Option<Id>[]): Field<Id[]> => ({
   label,
   control: "picker",
   initial: "",
-  items: choices.map(([id, shown]) => [String(id), shown]),
+  items: choices,
   explain: (chosen) => (chosen ? `${count(chosen.split(",").length)} chosen` : ""),
   parse: (chosen) =>
     chosen
-      ? { value: chosen.split(",").map(Number) }
+      ? { value: chosen.split(",") }
       : fail(choices.length ? "Choose at least one" : "There is nothing to choose from"),
 });
 
-export const named = (objects: { id: number; name: string }[]) =>
-  objects.map((object): Option<number> => [object.id, object.name]);
+export const named = (objects: Named[]) => objects.map((object): Option<Id> => [object.id, object.name]);
 
 /** A hidden field has no value. */
 export const when = <T>(shown: (texts: Texts) => boolean, field: Field<T>): Field<T | undefined> => ({

@@ -7,6 +7,16 @@ const TIME_UNITS: [unit: string, seconds: number][] = [
   ["s", 1],
 ];
 
+export const WEEKDAYS = {
+  mon: "Monday",
+  tue: "Tuesday",
+  wed: "Wednesday",
+  thu: "Thursday",
+  fri: "Friday",
+  sat: "Saturday",
+  sun: "Sunday",
+};
+
 function scaled(value: number, step: number, units: string[]) {
   let unit = 0;
   for (; value >= step && unit < units.length - 1; unit++) value /= step;
@@ -46,7 +56,6 @@ export const count = (value: number) => value.toLocaleString("en-US");
 export const plural = (amount: number, noun: string) => `${count(amount)} ${noun}${amount === 1 ? "" : "s"}`;
 export const capitalize = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 export const yesNo = (value: boolean) => (value ? "Yes" : "No");
-export const guid = (digits: string) => digits.replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
 
 export const duration = (seconds: number) =>
   seconds < 2 * 86400 ? scaled(seconds, 60, [" s", " min", " h"]) : plural(Math.round(seconds / 86400), "day");

@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: MIT
 // The charts of the gateway's history.
 import { useContext, useState } from "preact/hooks";
-import { read, usePoll } from "./api";
+import { get, usePoll } from "./api";
 import { Chart, MarkList, type Timeline } from "./chart";
 import { bytes, compact, dateTime, micros, plural, rate } from "./format";
 import { useMarks } from "./marks";
-import { ClusterContext } from "./model";
+import { ClusterContext, type Id } from "./model";
+import type * as v1 from "./v1";
 import { Card } from "./widgets";
 
 const GAP_STEPS = 3;
 const SPANS = Object.entries({ "10 min": 600, "1 h": 3600, "24 h": 86400, "7 d": 7 * 86400, "30 d": 30 * 86400 });
 
-/** The first column is the age in seconds. Null: unknown, or a latency without I/O. */
-type Row = (number | null)[];
+type Figure = Exclude<keyof v1.HistoryPoint, "age_seconds">;
 
-interface History {
-  step: number;
+/** A figure is null if it is unknown, or a latency without I/O. */
+type Row = Partial<v1.HistoryPoint>;
+
+interface History extends v1.History {
   end: number;
-  columns: string[];
-  rows: Row[];
 }
 
 function clock(time: number, span: number) {
@@ -27,24 +27,25 @@ function clock(time: number, span: number) {
   return date.toLocaleTimeString("en-GB", { hour: "2-digit", minute: "2-digit" });
 }
 
-const age = (row?: Row) => row?.[0] ?? 0;
+const age = (row?: Row) => row?.age_seconds ?? 0;
 
 /** Inserts a gap where the gateway has no samples. */
-const withGaps = ({ step, rows }: History) =>
+const withGaps = ({ step_seconds: step, items: rows }: History): Row[] =>
   rows.flatMap((row, index) =>
-    index && age(rows[index - 1]) - age(row) > GAP_STEPS * step ? [[age(row) + step], row] : [row],
+    index && age(rows[index - 1]) - age(row) > GAP_STEPS * step ? [{ age_seconds: age(row) + step }, row] : [row],
   );
 
-const readWrite = (column: string) => ({ Read: `read${column}`, Write: `write${column}` });
+const readWrite = (figure: "iops" | "bytes_per_s" | "mean_latency_us" | "p99_latency_us") =>
+  ({ Read: `read_${figure}`, Write: `write_${figure}` }) as const;
 
 /** Of a pool, or of the system. */
-export function Charts({ pool = 0 }: { pool?: number }) {
+export function Charts({ pool }: { pool?: Id }) {
   const [span, setSpan] = useState(600);
   const { data } = usePoll<History>(`${pool}/${span}`, span > 3600 ? 30_000 : 2500, async () => ({
-    ...(await read<History>("/ashlar/history", { pool, seconds: span })),
+    ...(await get<v1.History>("system/history", { pool_id: pool, seconds: span })),
     end: Date.now() / 1000,
   }));
-  const history = data ?? { step: 0, end: Date.now() / 1000, columns: [], rows: [] };
+  const history = data ?? { step_seconds: 0, end: Date.now() / 1000, items: [] };
   const marks = useMarks(useContext(ClusterContext), pool, span);
   const rows = withGaps(history);
   const timeline: Timeline = {
@@ -52,12 +53,12 @@ export function Charts({ pool = 0 }: { pool?: number }) {
     from: history.end - span,
     to: history.end,
     marks,
-    current: age(rows.at(-1)) <= GAP_STEPS * history.step,
+    current: age(rows.at(-1)) <= GAP_STEPS * history.step_seconds,
     tick: (time) => clock(time, span),
     describe: (time) => dateTime(time * 1000),
   };
-  const chart = (title: string, columns: Record<string, string>, format: (value: number) => string) => {
-    const values = (name: string) => rows.map((row) => row[history.columns.indexOf(name)] ?? null);
+  const chart = (title: string, columns: Record<string, Figure>, format: (value: number) => string) => {
+    const values = (name: Figure) => rows.map((row) => row[name] ?? null);
     const series = Object.fromEntries(Object.entries(columns).map(([label, name]) => [label, values(name)]));
     return <Chart {...{ title, timeline, series, format }} />;
   };
@@ -74,13 +75,17 @@ export function Charts({ pool = 0 }: { pool?: number }) {
         </span>
       </header>
       <div class="grid charts">
-        {chart("IOPS", readWrite("Iops"), compact)}
-        {chart("Bandwidth", readWrite("Bytes"), rate)}
-        {chart("Mean latency", readWrite("MeanUs"), micros)}
-        {chart("p99 latency", readWrite("P99Us"), micros)}
-        {chart("Degraded data", { Degraded: "degraded", Unavailable: "unavailable" }, bytes)}
-        {chart("Copy rate", { Rebuild: "rebuild", Rebalance: "rebalance", Migration: "migration" }, rate)}
-        {chart("Capacity", { Taken: "taken", Usable: "usable" }, bytes)}
+        {chart("IOPS", readWrite("iops"), compact)}
+        {chart("Bandwidth", readWrite("bytes_per_s"), rate)}
+        {chart("Mean latency", readWrite("mean_latency_us"), micros)}
+        {chart("p99 latency", readWrite("p99_latency_us"), micros)}
+        {chart("Degraded data", { Degraded: "degraded_bytes", Unavailable: "unavailable_bytes" }, bytes)}
+        {chart(
+          "Copy rate",
+          { Rebuild: "rebuild_bytes_per_s", Rebalance: "rebalance_bytes_per_s", Migration: "migration_bytes_per_s" },
+          rate,
+        )}
+        {chart("Capacity", { Taken: "taken_bytes", Usable: "usable_bytes" }, bytes)}
         <Card title="Marked events" aside={<small class="muted">{plural(marks.length, "event")} in this period</small>}>
           {!marks.length && <p class="muted">Failures, drills, policy changes and data movement are marked.</p>}
           {marks.length > 0 && (

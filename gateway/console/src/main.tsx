@@ -11,7 +11,7 @@ import { Access } from "./pages/access";
 import { Audit } from "./pages/audit";
 import { Clients } from "./pages/clients";
 import { Dashboard } from "./pages/dashboard";
-import { Disks } from "./pages/disks";
+import { Devices } from "./pages/devices";
 import { DrillBanner, Drills } from "./pages/drills";
 import { Events } from "./pages/events";
 import { Pools } from "./pages/pools";
@@ -27,7 +27,7 @@ import { Alert, Badge } from "./widgets";
 const PAGES = Object.entries({
   Dashboard,
   Servers,
-  Disks,
+  Devices,
   Pools,
   Volumes,
   Snapshots,
@@ -40,7 +40,7 @@ const PAGES = Object.entries({
   Access,
   Audit,
 });
-const HEALTH = { HEALTH_OK: "healthy", HEALTH_DEGRADED: "degraded", HEALTH_FAILED: "failed" };
+const HEALTH = { ok: "healthy", degraded: "degraded", failed: "failed" };
 const SCHEMA_RETRY_MS = 10_000;
 const MANY_VOLUMES = 1000;
 
@@ -55,7 +55,7 @@ const SIGN_IN = prompt({
   title: "Sign in",
   verb: "Sign in",
   fields: { username: field.text("User name"), password: field.password("Password") },
-  submit: (values) => post("/ashlar/login", { ...values, withoutLeader: true }),
+  submit: ({ username, password }) => post("session/actions/login", { name: username, password, cookie: true }),
 });
 
 const CHANGE_PASSWORD = prompt({
@@ -66,13 +66,13 @@ const CHANGE_PASSWORD = prompt({
     newPassword: field.password("New password", 8),
     repeated: field.password("Repeat it"),
   },
-  submit: async ({ repeated, ...values }) => {
-    if (repeated !== values.newPassword) throw new Error("The new passwords differ.");
-    await post("/api/instances/User/action/setPassword", values);
+  submit: async ({ oldPassword, newPassword, repeated }) => {
+    if (repeated !== newPassword) throw new Error("The new passwords differ.");
+    await post("session/actions/change-password", { old_password: oldPassword, new_password: newPassword });
   },
 });
 
-const signOut = () => void post("/ashlar/logout").catch(() => location.reload());
+const signOut = () => void post("session/actions/logout").catch(() => location.reload());
 
 function applyTheme() {
   const preferred = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
@@ -94,7 +94,11 @@ function useRoute() {
     addEventListener("hashchange", update);
     return () => removeEventListener("hashchange", update);
   }, []);
-  return hash.slice(1).split("/");
+  // Earlier releases called the page of devices "disks".
+  return hash
+    .slice(1)
+    .replace(/^disks\b/, "devices")
+    .split("/");
 }
 
 function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
@@ -124,10 +128,10 @@ function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
         </nav>
         <div class="account">
           <span>
-            {cluster.user.name} <small>{cluster.user.role}</small>
+            {cluster.session.name} <small>{cluster.session.role}</small>
           </span>
           <button onClick={toggleTheme}>Theme</button>
-          {cluster.user.clusterUser && <button onClick={() => ask(CHANGE_PASSWORD)}>Password</button>}
+          {cluster.session.kind === "user" && <button onClick={() => ask(CHANGE_PASSWORD)}>Password</button>}
           <button onClick={signOut}>Sign out</button>
         </div>
       </aside>
@@ -140,14 +144,14 @@ function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
             {cluster.name} <Badge state={health} />
           </span>
         </header>
-        <Page cluster={cluster} id={Number(path[0]) || undefined} path={path} />
+        <Page cluster={cluster} id={path[0]} path={path} />
         <Dialog />
       </main>
     </div>
   );
 }
 
-const interval = (cluster?: Cluster) => ((cluster?.map.volumes.length ?? 0) > MANY_VOLUMES ? 5000 : 1000);
+const interval = (cluster?: Cluster) => ((cluster?.volumes.length ?? 0) > MANY_VOLUMES ? 5000 : 1000);
 
 function App() {
   const { data, error } = usePoll("state", interval, loadCluster);

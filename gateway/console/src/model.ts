@@ -1,66 +1,34 @@
 // SPDX-License-Identifier: MIT
-// The cluster as /ashlar/state describes it; see gateway/console_api/state.c.
+// The cluster, as the inventory of the native API describes it.
 import { createContext } from "preact";
-import { read } from "./api";
-import type * as pb from "./proto";
+import { get } from "./api";
+import type * as v1 from "./v1";
+
+/** How stale the usage of volumes may get, for each one. A list of 10,000 takes megabytes. */
+const USAGE_MS_PER_VOLUME = 2;
+
+export type Id = string;
 
 export interface Named {
-  id: number;
+  id: Id;
   name: string;
 }
 
-/** Per second, of reads and writes together. */
-export interface Io {
-  iops: number;
-  bytes: number;
-  latencyUs: number;
-  p99Us: number;
-  /** The reads among `iops`; those served on the client's host; and there or at its site. */
-  reads: number;
-  hostReads: number;
-  siteReads: number;
-}
-
-/** See common/health/states.h. */
-interface States {
-  /** Of volumes, pools and replication groups, by id. Volumes that are available are left out. */
-  objects: Record<number, string>;
-  /** By volume. */
-  publications: Record<number, string>;
-  /** Disks with the only current replica of an unavailable PG. */
-  neededDevices: number[];
-  /** Pools that refuse writes which allocate. */
-  fullPools: number[];
-  /** The settings in effect, with the capacity thresholds in percent. */
-  pools: { id: number; replicas: number; high: number; critical: number; overprovision: number }[];
-}
-
-interface State {
-  user: { name: string; role: string; clusterUser: boolean };
-  /** Set while no MDM leads; everything else is then the last that was known. */
-  outage: { seconds: number | null; mdms: { id: number; state: string; why: string }[] } | null;
-  forecasts: { pool: number; bytesPerSecond: number; basisSeconds: number }[];
-  rates: (Io & { id: number })[];
-  status: pb.QueryReply;
-  hashes: Record<string, string>;
-  map: pb.Map;
-  alerts: pb.Alert[];
-  states: States;
-}
-
-export interface Cluster extends State {
+export interface Cluster extends v1.Inventory {
+  volumes: v1.Volume[];
+  deleted_volumes: v1.DeletedVolume[];
+  mappings: v1.Mapping[];
+  /** When those three were loaded, by `performance.now()`. */
+  volumesLoadedMs: number;
   name: string;
-  names: Map<number, string>;
-  io: Map<number, Io>;
-  full: Set<number>;
-  /** By volume. */
-  mappings: Map<number, pb.Mapping[]>;
-  volumeUse: Map<number, pb.VolumeUse>;
+  names: Map<Id, string>;
+  io: Map<Id, v1.IoRates>;
+  mappingsByVolume: Map<Id, v1.Mapping[]>;
 }
 
 export interface PageProps {
   cluster: Cluster;
-  id?: number;
+  id?: Id;
   /** The parts of the route after the page. */
   path: string[];
 }
@@ -92,40 +60,28 @@ export function groupBy<T, Key>(items: T[], key: (item: T) => Key) {
   return groups;
 }
 
-function sumRates(rates: State["rates"]) {
-  const io = new Map<number, Io>();
-  for (const rate of rates) {
-    const sum = io.get(rate.id);
-    io.set(rate.id, {
-      iops: rate.iops + (sum?.iops ?? 0),
-      bytes: rate.bytes + (sum?.bytes ?? 0),
-      latencyUs: rate.latencyUs + (sum?.latencyUs ?? 0),
-      p99Us: Math.max(rate.p99Us, sum?.p99Us ?? 0),
-      reads: rate.reads + (sum?.reads ?? 0),
-      hostReads: rate.hostReads + (sum?.hostReads ?? 0),
-      siteReads: rate.siteReads + (sum?.siteReads ?? 0),
-    });
-  }
-  return io;
-}
-
-const NAMED = ["domains", "fault_sets", "sdss", "devices", "pools", "volumes", "sdcs", "snapshot_policies"] as const;
-
-/** The gateway sends only the parts of the map that differ from `last`. */
+/** While the map is unchanged, a long list of volumes is not loaded every time. */
 export async function loadCluster(last?: Cluster): Promise<Cluster> {
-  const state = await read<State>("/ashlar/state", { have: last?.hashes });
-  for (const list of [...NAMED, "deleted_volumes"] as const)
-    for (const object of (state.map as Partial<pb.Map>)[list] ?? []) object.name = displayName(object.name);
-  const map = { ...last?.map, ...state.map };
+  const now = performance.now();
+  const recent = last && now - last.volumesLoadedMs < last.volumes.length * USAGE_MS_PER_VOLUME;
+  const inventory = await get<v1.Inventory>("system/inventory", { known_version: recent ? last.version : undefined });
+  const { protection_domains, fault_sets, sdss, devices, pools, sdcs, snapshot_policies } = inventory;
+  const volumes = inventory.volumes ?? last?.volumes ?? [];
+  const deleted_volumes = inventory.deleted_volumes ?? last?.deleted_volumes ?? [];
+  const mappings = inventory.mappings ?? last?.mappings ?? [];
+  const short: Named[] = [protection_domains, fault_sets, sdss, devices, pools, sdcs, snapshot_policies].flat();
+  for (const object of [short, inventory.volumes ?? [], inventory.deleted_volumes ?? []].flat())
+    object.name = displayName(object.name);
   return {
-    ...state,
-    map,
-    name: displayName(map.system?.name ?? ""),
-    names: new Map(NAMED.flatMap((list) => map[list].map((object) => [object.id, object.name] as const))),
-    io: sumRates(state.rates),
-    full: new Set(state.states.fullPools),
-    mappings: groupBy(map.mappings, (mapping) => mapping.volume),
-    volumeUse: new Map(state.status.volumes.map((use) => [use.volume, use])),
+    ...inventory,
+    volumes,
+    deleted_volumes,
+    mappings,
+    volumesLoadedMs: last && !inventory.volumes ? last.volumesLoadedMs : now,
+    name: displayName(inventory.system.name),
+    names: new Map([...short, ...volumes].map(({ id, name }) => [id, name])),
+    io: new Map(inventory.io_rates.map((rates) => [rates.id, rates])),
+    mappingsByVolume: groupBy(mappings, (mapping) => mapping.volume_id),
   };
 }
 
@@ -143,54 +99,43 @@ const RIGHTS = {
 };
 export type Right = keyof typeof RIGHTS;
 
-export const isOpen = (cluster: Cluster) => cluster.map.system?.security_mode === "SECURITY_OPEN";
+export const isOpen = (cluster: Cluster) => cluster.security_mode === "open";
 
 /** Only hides controls; the MDM decides. It treats a gateway-local Administrator as an anonymous caller. */
 export function may(cluster: Cluster, right: Right) {
-  const { role, clusterUser } = cluster.user;
+  const { role, kind } = cluster.session;
   const anonymous = isOpen(cluster) ? "SuperUser" : "Configure";
-  return RIGHTS[right].includes(clusterUser || role === "Monitor" ? role : anonymous);
+  return RIGHTS[right].includes(kind !== "gateway-user" || role === "Monitor" ? role : anonymous);
 }
 
-export const byId = <T extends { id: number }>(list: T[], id?: number) => list.find((item) => item.id === id);
-export const nameOf = (cluster: Cluster, id: number) => cluster.names.get(id) ?? "";
-export const nowMs = (cluster: Cluster) => cluster.status.clock?.unix_ms ?? Date.now();
-export const poolStatus = (cluster: Cluster, id: number) => cluster.status.pools.find((each) => each.pool === id);
-export const deviceStats = (cluster: Cluster, id: number) => cluster.status.devices.find((each) => each.device === id);
-export const mappingsOf = (cluster: Cluster, volume: pb.Volume) => cluster.mappings.get(volume.id) ?? [];
-export const isSnapshot = (volume: pb.Volume) => volume.type === "VOLUME_SNAPSHOT";
-export const isReadOnly = (volume: pb.Volume) => volume.read_only || volume.secure_until_unix_s > 0;
-export const volumeState = (cluster: Cluster, { id }: pb.Volume) =>
-  cluster.states.objects[id]?.replace("-", " ") ?? "available";
-export const settingsOf = (cluster: Cluster, pool: pb.Pool) => byId(cluster.states.pools, pool.id);
-
-/** Undefined until a new leader has heard from every device. */
-export const known = (capacity?: pb.CapacityUse | null) => (capacity && !capacity.untold ? capacity : undefined);
-
-/** Undefined while the usage of its pool is. */
-export const usageOf = (cluster: Cluster, volume: pb.Volume) =>
-  known(poolStatus(cluster, volume.pool)?.capacity) && cluster.volumeUse.get(volume.id);
+export const byId = <T extends { id: Id }>(list: T[], id?: Id | null) => list.find((item) => item.id === id);
+export const nameOf = (cluster: Cluster, id: Id | null) => cluster.names.get(id ?? "") ?? "";
+export const nowMs = (cluster: Cluster) => cluster.cluster_unix_ms ?? Date.now();
+export const mappingsOf = (cluster: Cluster, volume: v1.Volume) => cluster.mappingsByVolume.get(volume.id) ?? [];
+export const isSnapshot = ({ type }: Pick<v1.Volume, "type">) => type === "snapshot";
+export const isReadOnly = (volume: v1.Volume) => volume.read_only || !!volume.secure_until_unix_s;
+export const volumeState = (volume: v1.Volume) => volume.state.replace("-", " ");
 
 /** Pool names are unique only within a protection domain. */
-export const poolLabel = (cluster: Cluster, pool: pb.Pool) =>
-  cluster.map.domains.length > 1 ? `${nameOf(cluster, pool.domain)} / ${pool.name}` : pool.name;
+export const poolLabel = (cluster: Cluster, pool: v1.Pool) =>
+  cluster.protection_domains.length > 1 ? `${nameOf(cluster, pool.protection_domain_id)} / ${pool.name}` : pool.name;
 
-export function sdsState(cluster: Cluster, sds: pb.Sds) {
-  if (sds.maintenance !== "MAINTENANCE_NONE" && !sds.maintenance_ends) {
-    const objects = [`sds:${sds.name}`, `fault-set:${nameOf(cluster, sds.fault_set)}`];
-    const draining = cluster.status.work.some((job) => job.kind === "maintenance" && objects.includes(job.object));
+export const inMaintenance = ({ maintenance }: v1.Sds) => maintenance === "instant" || maintenance === "protected";
+
+export function sdsState(cluster: Cluster, sds: v1.Sds) {
+  if (inMaintenance(sds)) {
+    const objects = [`sds:${sds.name}`, `fault-set:${nameOf(cluster, sds.fault_set_id)}`];
+    const draining = cluster.work.some((job) => job.kind === "maintenance" && objects.includes(job.object ?? ""));
     return draining ? "draining" : "maintenance";
   }
-  if (!sds.up) return sds.session ? "down" : "waiting";
-  if (sds.maintenance_ends) return "resyncing";
-  return sds.leaving ? "removing" : "up";
+  if (!sds.up) return sds.state === "never-seen" ? "waiting" : "down";
+  return sds.maintenance === "ending" ? "resyncing" : sds.state;
 }
 
-export const isSidelined = ({ sideline }: pb.Device) =>
-  sideline?.stage === "SIDELINE_ACTIVE" || sideline?.stage === "SIDELINE_TRIAL";
+export const isSidelined = ({ sideline }: v1.Device) => sideline === "active" || sideline === "trial";
 
-export function deviceState(device: pb.Device) {
-  if (device.out) return "evicted";
-  if (device.state === "DEVICE_UP") return device.leaving ? "removing" : isSidelined(device) ? "sidelined" : "up";
-  return device.state.replace("DEVICE_", "").toLowerCase();
+export function deviceState(device: v1.Device) {
+  if (device.eviction) return "evicted";
+  if (device.base_state !== "up") return device.base_state;
+  return device.state === "up" && isSidelined(device) ? "sidelined" : device.state;
 }

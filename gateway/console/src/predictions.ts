@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The native API's failure scenarios and predictions; see proto/mgmt/predict.proto.
-import { rest, usePoll } from "./api";
+import { get, getAll, usePoll } from "./api";
 import { duration, micros } from "./format";
 import type { Cluster } from "./model";
 
@@ -73,8 +73,8 @@ export interface Prediction extends Omit<Scenario, "id" | "kind"> {
 }
 
 export const NOUNS: Record<UnitKind, string> = {
-  device: "disk",
-  sds: "server",
+  device: "device",
+  sds: "SDS",
   "fault-set": "fault set",
   site: "site",
 };
@@ -89,29 +89,24 @@ export const OUTCOMES: Record<Outcome, [string, string]> = {
   ],
   "out-of-space": [
     "spare too small",
-    "All data stays available, but the remaining disks lack the space to rebuild it.",
+    "All data stays available, but the remaining devices lack the space to rebuild it.",
   ],
   unavailable: ["data unavailable", "Some data becomes unavailable, and I/O to it blocks."],
-  "no-quorum": ["no quorum", "The MDMs lose their quorum, so nothing fails over and I/O to the lost disks blocks."],
+  "no-quorum": ["no quorum", "The MDMs lose their quorum, so nothing fails over and I/O to the lost devices blocks."],
 };
 
 const needsLeader = () => Promise.reject(new Error("Predictions need an MDM leader."));
 
-async function loadScenarios(after = ""): Promise<Scenario[]> {
-  const page = await rest<{ items: Scenario[]; next: string | null }>(`failure-scenarios?limit=1000${after}`);
-  return page.next ? [...page.items, ...(await loadScenarios(`&after=${page.next}`))] : page.items;
-}
-
 export function useScenarios(cluster: Cluster) {
   const { data, error } = usePoll(`scenarios/${!cluster.outage}`, 2 * REFRESH_MS, () =>
-    cluster.outage ? needsLeader() : loadScenarios(),
+    cluster.outage ? needsLeader() : getAll<Scenario>("failure-scenarios"),
   );
   return { scenarios: data, error: error?.message };
 }
 
 /** A site has no id in the map. */
-export const scenarioOf = (scenarios: Scenario[] | undefined, kind: UnitKind, idOrSite: number | string) =>
-  scenarios?.find((each) => each.kind === kind && (kind === "site" ? each.name : each.id) === String(idOrSite));
+export const scenarioOf = (scenarios: Scenario[] | undefined, kind: UnitKind, idOrSite: string) =>
+  scenarios?.find((each) => each.kind === kind && (kind === "site" ? each.name : each.id) === idOrSite);
 
 interface Answer {
   state: "pending" | "ready" | "failed";
@@ -126,7 +121,7 @@ export function usePrediction(cluster: Cluster, path: string | undefined) {
     (last) => (last?.state === "pending" ? PENDING_MS : REFRESH_MS),
     async (last) => {
       if (!path) return undefined;
-      const answer = await (cluster.outage ? needsLeader() : rest<Answer>(path));
+      const answer = await (cluster.outage ? needsLeader() : get<Answer>(path));
       return answer.state === "pending"
         ? { ...answer, prediction: answer.prediction ?? last?.prediction ?? null }
         : answer;
@@ -144,6 +139,6 @@ export const appLatency = ({ app_latency_us: us }: { app_latency_us: number | nu
 /** What the figures of a pool rest on. */
 export const basisOf = ({ speeds_measured, app_iops }: PoolOutlook) =>
   (speeds_measured
-    ? "Based on the measured speed of its disks. "
-    : "Its disks have not had enough I/O to measure their speed, so typical disks are assumed. ") +
+    ? "Based on the measured speed of its devices. "
+    : "Its devices have not had enough I/O to measure their speed, so typical disks are assumed. ") +
   (app_iops ? "The present application load is assumed to continue." : "It has no application load at present.");

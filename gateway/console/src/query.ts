@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: MIT
+// Polls what is not part of the inventory, and therefore needs an MDM leader.
 import { useContext } from "preact/hooks";
-import { query, rest, usePoll, type Draft } from "./api";
-import { ClusterContext, type Cluster } from "./model";
-import type * as pb from "./proto";
+import { get, getAll, usePoll, type Query } from "./api";
+import { ClusterContext } from "./model";
 
-function useLeader<T>(cluster: Cluster, key: unknown, load: () => Promise<T>) {
-  const { data, error } = usePoll(JSON.stringify([key, !cluster.outage]), 2500, () =>
-    cluster.outage ? Promise.reject(new Error("This list needs an MDM leader.")) : load(),
+const POLL_MS = 2500;
+
+export function useLeader<T>(key: unknown, load: () => Promise<T>) {
+  const { outage } = useContext(ClusterContext);
+  const { data, error } = usePoll(JSON.stringify([key, !outage]), POLL_MS, () =>
+    outage ? Promise.reject(new Error("This list needs an MDM leader.")) : load(),
   );
   return { data, error: error?.message };
 }
 
-/** Polls something that is not part of the cluster state, and that only the MDM leader is asked for. */
-export const useQuery = (cluster: Cluster, request: Draft<pb.Request>) =>
-  useLeader(cluster, request, () => query(request));
-
-/** The same through the native API. */
-export const useRest = <T>(path: string) => useLeader(useContext(ClusterContext), path, () => rest<T>(path));
+export const useGet = <T>(path: string, query?: Query) => useLeader([path, query], () => get<T>(path, query));
+export const useAll = <T>(collection: string, query?: Query) =>
+  useLeader([collection, query], () => getAll<T>(collection, query));

@@ -12,7 +12,7 @@ const unlimited: Style = { none: "Unlimited" };
 const path: Style = {
   wrap: (input) =>
     convert(input, (text) =>
-      String(text).startsWith("/") ? text : field.fail("Give an absolute path on that server"),
+      String(text).startsWith("/") ? text : field.fail("Give an absolute path on the SDS's server"),
     ),
 };
 
@@ -53,9 +53,9 @@ export const CACHE = {
     path,
     mode: {
       choices: { "write-back": "Write-back" },
-      hint: "Losing a read cache costs only speed. Losing a write-back cache fails its disks, which are rebuilt.",
+      hint: "Losing a read cache costs only speed. Losing a write-back cache fails its devices, which are rebuilt.",
     },
-    shares: { hint: "Split it for this many disks, to leave room for more." },
+    shares: { hint: "Split it for this many devices, to leave room for more." },
   },
   dialogs: { path: ["path"], mode: ["mode"] },
 } satisfies Resource;
@@ -209,7 +209,7 @@ export const JOIN_TOKEN = {
   noun: "JoinToken",
   plural: "join-tokens",
   styles: {
-    name: { label: "Name of the holder", none: "Any new server or client", hint: "" },
+    name: { label: "Name of the holder", none: "Any new SDS or client", hint: "" },
     uses_left: { label: "Uses" },
   },
   dialogs: {},
@@ -221,6 +221,8 @@ export const SYSLOG_SERVER = {
   styles: { protocol: { choices: { tcp: "TCP", udp: "UDP" } } },
   dialogs: {},
 } satisfies Resource;
+
+export const TARGET = { noun: "Target", plural: "targets", dialogs: {} } satisfies Resource;
 
 export const TARGET_NODE = { noun: "TargetNode", plural: "target-nodes", dialogs: {} } satisfies Resource;
 

@@ -3,7 +3,8 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { count, micros, rate } from "./format";
 import { Actions, type ActionList } from "./forms";
-import { nameOf, type Cluster, type Io } from "./model";
+import { nameOf, type Cluster, type Id } from "./model";
+import type * as v1 from "./v1";
 import { Badge, Link, type Page } from "./widgets";
 
 const PAGE_ROWS = 50;
@@ -24,7 +25,7 @@ export function numeric<T>(title: string, value: (row: T) => number, format: (va
 /** A figure that is not known yet is shown as a dash, and sorts first. */
 export function figure<T>(
   title: string,
-  value: (row: T) => number | undefined,
+  value: (row: T) => number | null,
   format: (value: number) => string,
 ): Column<T> {
   return numeric(
@@ -42,7 +43,7 @@ export function badge<T>(title: string, state: (row: T) => string): Column<T> {
   return { title, value: state, render: (row) => <Badge state={state(row)} /> };
 }
 
-export function link<T>(title: string, cluster: Cluster, to: Page, id: (row: T) => number): Column<T> {
+export function link<T>(title: string, cluster: Cluster, to: Page, id: (row: T) => Id | null): Column<T> {
   return { title, value: (row) => nameOf(cluster, id(row)), render: (row) => <Link to={to} id={id(row)} /> };
 }
 
@@ -51,9 +52,14 @@ export function controls<T>(of: (row: T) => string, list: (row: T) => ActionList
 }
 
 /** Without I/O there is no latency, and without a leader there are no figures. */
-export function ioColumns(cluster: Cluster): Column<{ id: number }>[] {
-  const figure = (title: string, value: (io: Io) => number, format: (value: number) => string, idle: string) => {
-    const of = ({ id }: { id: number }) => {
+export function ioColumns(cluster: Cluster): Column<{ id: Id }>[] {
+  const figure = (
+    title: string,
+    value: (io: v1.IoRates) => number,
+    format: (value: number) => string,
+    idle: string,
+  ) => {
+    const of = ({ id }: { id: Id }) => {
       const io = cluster.io.get(id);
       return io ? value(io) : 0;
     };
@@ -61,19 +67,19 @@ export function ioColumns(cluster: Cluster): Column<{ id: number }>[] {
   };
   return [
     figure("IOPS", (io) => io.iops, count, "0"),
-    figure("Bandwidth", (io) => io.bytes, rate, "0"),
-    figure("Latency", (io) => io.latencyUs / io.iops, micros, "–"),
-    figure("p99", (io) => io.p99Us, micros, "–"),
+    figure("Bandwidth", (io) => io.read_bytes_per_s + io.write_bytes_per_s, rate, "0"),
+    figure("Latency", (io) => io.mean_latency_us, micros, "–"),
+    figure("p99", (io) => io.p99_latency_us, micros, "–"),
   ];
 }
 
 /** Where the current reads of a pool, volume or client are served; false without any. */
-export function localReads(cluster: Cluster, id: number) {
+export function localReads(cluster: Cluster, id: Id) {
   const io = cluster.io.get(id);
-  if (!io?.reads || cluster.outage) return false;
-  const share = (part: number) => `${Math.round((100 * part) / io.reads)}%`;
-  const site = io.siteReads > io.hostReads ? `, ${share(io.siteReads)} same site` : "";
-  return `${share(io.hostReads)} same host${site}`;
+  if (!io?.read_iops || cluster.outage) return false;
+  const share = (part: number) => `${Math.round((100 * part) / io.read_iops)}%`;
+  const site = io.site_read_iops > io.host_read_iops ? `, ${share(io.site_read_iops)} same site` : "";
+  return `${share(io.host_read_iops)} same host${site}`;
 }
 
 /** The columns of one row, for `Facts`. */

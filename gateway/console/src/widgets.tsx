@@ -2,7 +2,8 @@
 import type { ComponentChildren } from "preact";
 import { useContext, useState } from "preact/hooks";
 import { bytes, capitalize, count, duration, rate } from "./format";
-import { ClusterContext, displayNames, nameOf } from "./model";
+import { ClusterContext, displayNames, nameOf, type Id } from "./model";
+import type * as v1 from "./v1";
 
 export function Card(props: { title: string; badge?: string; aside?: ComponentChildren; children: ComponentChildren }) {
   return (
@@ -33,10 +34,10 @@ export function Badge({ state }: { state: string }) {
   return <span class={`badge ${tone}`}>{capitalize(state)}</span>;
 }
 
-/** A pool gives its alert thresholds. Disks have none, and are coloured at fixed levels. */
-export function Usage({ used, total, high = 80, critical = 90 }: Record<string, number | undefined>) {
+/** A pool gives its alert thresholds. Devices have none, and are coloured at fixed levels. */
+export function Usage({ used, total, high, critical }: Record<string, number | null | undefined>) {
   const percent = total ? (100 * (used ?? 0)) / total : 0;
-  const tone = percent >= critical ? "bad" : percent >= high ? "warn" : "";
+  const tone = percent >= (critical ?? 90) ? "bad" : percent >= (high ?? 80) ? "warn" : "";
   return <progress class={tone} value={percent} max={100} aria-label="Used capacity" />;
 }
 
@@ -49,7 +50,7 @@ export const Message = ({ text }: { text: string }) => (
   </>
 );
 
-export function Alert({ message }: { message?: string }) {
+export function Alert({ message }: { message?: string | null }) {
   return message ? (
     <p class="notice bad" role="alert">
       <Message text={message} />
@@ -57,15 +58,15 @@ export function Alert({ message }: { message?: string }) {
   ) : null;
 }
 
-export type Page = "servers" | "disks" | "pools" | "volumes" | "clients" | "replication" | "drills" | "what-if";
+export type Page = "servers" | "devices" | "pools" | "volumes" | "clients" | "replication" | "drills" | "what-if";
 
-export function Link({ to, id, name }: { to: Page; id: number; name?: string }) {
+export function Link({ to, id, name }: { to: Page; id: Id | null; name?: string }) {
   const cluster = useContext(ClusterContext);
   const text = name ?? nameOf(cluster, id);
-  return text ? <a href={`#${to}/${id}`}>{text}</a> : <>–</>;
+  return text ? <a href={`#${to}/${id ?? ""}`}>{text}</a> : <>–</>;
 }
 
-export function Links({ to, ids, most = 8 }: { to: Page; ids: number[]; most?: number }) {
+export function Links({ to, ids, most = 8 }: { to: Page; ids: Id[]; most?: number }) {
   return (
     <span>
       {ids.slice(0, most).map((id, index) => [index ? ", " : "", <Link key={id} to={to} id={id} />])}
@@ -83,12 +84,12 @@ export const Back = ({ to }: { to: Page }) => (
   </a>
 );
 
-/** Leaves out the facts that are false or undefined. */
+/** Leaves out the facts that are false, null or undefined. */
 export function Facts({ of, wide }: { of: Record<string, ComponentChildren>; wide?: boolean }) {
   return (
     <dl class={wide ? "long" : undefined}>
       {Object.entries(of)
-        .filter(([, value]) => value !== false && value !== undefined)
+        .filter(([, value]) => value !== false && value !== undefined && value !== null)
         .map(([label, value]) => (
           <div key={label}>
             <dt class="muted">{label}</dt>
@@ -125,6 +126,6 @@ export function Copyable({ label, text }: { label: string; text: string }) {
   );
 }
 
-export const remaining = (left: { bytes_left: number; bytes_per_s: number; seconds_left: number }) =>
-  `${bytes(left.bytes_left)} left at ${rate(left.bytes_per_s)}` +
+export const remaining = (left: Pick<v1.Work, "left_bytes" | "bytes_per_s" | "seconds_left">) =>
+  `${bytes(left.left_bytes ?? 0)} left at ${rate(left.bytes_per_s)}` +
   (left.seconds_left ? `, about ${duration(left.seconds_left)}` : "");

@@ -67,16 +67,16 @@ def test_one_story_through_an_outage(make_cluster):
 
     c.control("kill", "sds2")
     all_three.wait_states("degraded")
-    alert = all_three.agreed_alert("Server sds2 is down")
+    alert = all_three.agreed_alert("SDS sds2 is down")
     assert [reason["role"] for reason in alert["reasons"]][:3] == ["cause", "part", "effect"]
-    assert "[degraded] Server sds2 is down" in c.run("status").stdout
+    assert "[degraded] SDS sds2 is down" in c.run("status").stdout
     all_three.api.post(f"/alerts/{alert['id']}/actions/acknowledge")
-    assert all_three.agreed_alert("Server sds2 is down")["acknowledged_by"] == "admin"
+    assert all_three.agreed_alert("SDS sds2 is down")["acknowledged_by"] == "admin"
     all_three.api.post(f"/alerts/{alert['id']}/actions/unacknowledge")
-    assert all_three.agreed_alert("Server sds2 is down")["acknowledged_by"] is None
+    assert all_three.agreed_alert("SDS sds2 is down")["acknowledged_by"] is None
 
     c.control("kill", "sds3")
-    outage = all_three.agreed_alert("Servers sds2 and sds3 are down")
+    outage = all_three.agreed_alert("SDSs sds2 and sds3 are down")
     assert outage["id"] == alert["id"] and "Bring back sds3" in outage["next_step"]
     assert all_three.api.get("/status")["health"] == "failed"
     blocked = c.ashlar("volume", "list", "--state", "blocked")["volumes"]

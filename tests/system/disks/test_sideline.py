@@ -48,7 +48,7 @@ def check_reports(c: DevCluster) -> None:
     assert [metric(api, "device_sidelined", sds=name) for name in ("sds1", "sds2")] == [1, 0]
     shown = native.named("/devices", "sds1-d1")
     assert shown["sideline"] == "active" and shown["sideline_times"] >= 10 and shown["sideline_trial_unix_s"]
-    wait_until("the alert", 20, lambda: "Disk sds1-d1 is sidelined as slow" in str(native.all("/alerts")))
+    wait_until("the alert", 20, lambda: "Device sds1-d1 is sidelined as slow" in str(native.all("/alerts")))
     assert "is sidelined" in refused(c, "drill", "run", "sds", "sds2", *QUICK, "--detach")
 
 

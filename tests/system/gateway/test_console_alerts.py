@@ -25,7 +25,7 @@ def test_an_outage_folds_the_warnings_and_links_the_right_pool(make_cluster, pag
     assert page.find("//div[div/h3[contains(., 'not ready')]]//li/a").get_attribute("href").endswith(f"#pools/{second}")
 
     c.control("kill", "sds2")
-    page.shows("Server sds2 is down", 30)
+    page.shows("SDS sds2 is down", 30)
     page.shows("SQL Data 01")
     page.lacks("A pool is not ready")
     assert page.inspect("folded-warnings") == []

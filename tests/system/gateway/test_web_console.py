@@ -98,9 +98,9 @@ def test_fields_follow_the_cli(make_cluster, page):
     page.do("Add to policy")
     page.do("Clone", name="copy")
     page.press("Protect: s1")
-    page.fill(secure_s="3M")
+    page.fill(secure_seconds="3M")
     page.shows("is ambiguous")
-    page.fill(secure_s="1h")
+    page.fill(secure_seconds="1h")
     page.confirm()
     page.shows("Secure until")
     page.press("copy")
@@ -129,7 +129,7 @@ def test_mappings_groups_and_policies(make_cluster, page):
     page.shows("Choose one")
     page.fill(sdc_id="sdc1")
     page.confirm()
-    page.shows("Read-write, no limits")
+    page.shows("Writable, no limits")
     page.press("Map to client")
     page.shows("already mapped")
     page.fill(read_only="Read-only")
@@ -206,7 +206,7 @@ def test_migrate_a_volume_and_grow_a_pool(make_cluster, page):
             page.do("Rebalance policy", **policy)
         page.go("Volumes", "db")
     set_pace(policy="Favor", bandwidth_bytes="1MiB/s")
-    page.do("Migrate", pool="gold")
+    page.do("Migrate", pool_id="gold")
     page.shows("From pool1 to gold")
     page.do("Pause migration")
     page.find("//h2[starts-with(., 'Migration')]/span[.='Paused']")
@@ -214,7 +214,7 @@ def test_migrate_a_volume_and_grow_a_pool(make_cluster, page):
     page.do("Cancel migration")
     page.lacks("From pool1 to gold", 60)
     assert cluster.ashlar("volume", "show", "db")["pool"] == "pool1"
-    page.do("Migrate", pool="gold")
+    page.do("Migrate", pool_id="gold")
     page.do("Pause migration")
     page.do("Resume migration")
     set_pace(policy="Unlimited")
@@ -270,7 +270,7 @@ def test_fail_over_a_replication_group(make_cluster, page):
     main.ashlar("volume", "map", "db", "sdc1", "--iops-limit", "500")
     page.shows("Replicating")
     page.go("Volumes", "db")
-    page.shows("Read-write, 500 IOPS")
+    page.shows("Writable, 500 IOPS")
     page.press("erp", "Fail over")
     page.fill(confirmation="erp" + ENTER)
     page.shows("is mapped writable")
@@ -295,7 +295,7 @@ def test_fail_over_a_replication_group(make_cluster, page):
     page.shows("db-drill, log-drill")
     main.ashlar("volume", "map", "db-drill", "sdc1")
     page.press("db-drill")
-    page.shows("Read-write, no limits")
+    page.shows("Writable, no limits")
     page.go("Replication", "erp")
     page.do("End test", force=True)
     page.lacks("db-drill")
@@ -343,7 +343,7 @@ def test_publish_a_volume(make_cluster, page):
         cluster.ashlar("volume", "create", name, "--size", "16MiB")
     page.sign_in(Api(cluster))
     page.go("Volumes", "db", "Publish")
-    page.fill(initiator=HOST + ENTER)
+    page.fill(generate=False, initiator=HOST + ENTER)
     page.shows("enforces security")
     page.fill(secret="initiator-secret ")
     page.shows("Begins or ends with a space")
@@ -358,10 +358,10 @@ def test_publish_a_volume(make_cluster, page):
     nodes = {node["name"]: node for node in cluster.ashlar("target", "list-nodes")["nodes"]}
     first = unit()["owner"]
     other, = nodes.keys() - {first}
-    page.do("Owner: db", sdc=other)
+    page.do("Owner: db", node_id=other)
     page.wait("the move", lambda: page.all(f"//dd[.='{other}']") and unit()["state"] == "served", 20)
     target = page.find("//div[dt='Target name']/dd").text
-    portal = page.find("//div[dt='Portals']/dd").text.split(", ")[list(nodes).index(other)]
+    portal = page.find("//div[dt='Portals']/dd").text.split(", ")[0]  # the owner's comes first
     session = iscsi.Session(HOST, portal, target, chap=("host1", "initiator-secret"),
                             target_chap=("array", "the-target-secret"))
     assert session.write(0, b"x" * 512) == iscsi.GOOD
@@ -377,9 +377,9 @@ def test_publish_a_volume(make_cluster, page):
     page.shows("authentication failed", 20)
     assert page.inspect("targets") == []
 
-    page.press("Add initiator: db")
+    page.press("Add host: db")
     page.shows("Without it, this one is one-way")
-    page.fill(initiator=HOST + "b", insecure=True)
+    page.fill(initiator=HOST + "b", generate=False, insecure=True)
     page.confirm()
     page.shows(f"{HOST}b (no secret)")
     page.press("db")
@@ -387,7 +387,8 @@ def test_publish_a_volume(make_cluster, page):
     page.do("Unpublish: db", only=HOST + "b")
     page.lacks("no secret")
     page.go("Targets")
-    page.do("Publish", volume="fast", protocol="NVMe", initiator="nqn.2014-08.com.example:host1", insecure=True)
+    page.do("Publish", volume="fast", protocol="NVMe", initiator="nqn.2014-08.com.example:host1", generate=False,
+            insecure=True)
     page.shows("NVMe/TCP, 16 MiB")
     page.do(f"Drain: {first}")
     page.do(f"Resume: {first}")
@@ -443,7 +444,7 @@ def test_replace_a_failed_disk(make_cluster, page):
     old = cluster.ashlar("device", "show", "sds2-d1")["path"]
     cluster.control("disk", "pull", "sds2")
     qemu_io(cluster, api, volume, "write -P 9 0 8M")
-    page.shows("Disk sds2-d1 is out of service", 20)
+    page.shows("Device sds2-d1 is out of service", 20)
     page.press("Replace sds2-d1")
     page.fill(path=f"{cluster.dir}/missing" + ENTER)
     page.find("//dialog//*[@role='alert']")
@@ -457,8 +458,8 @@ def test_replace_a_failed_disk(make_cluster, page):
     qemu_io(cluster, api, volume, "read -P 9 0 8M")
 
     cluster.control("kill", "sds1")
-    page.shows("Server sds1 is down", 20)
-    page.go("Disks", "sds1-d1", "Replace")
+    page.shows("SDS sds1 is down", 20)
+    page.go("Devices", "sds1-d1", "Replace")
     gateway = cluster.pids()["gateway"]
     os.kill(gateway, signal.SIGSTOP)
     try:
@@ -475,7 +476,7 @@ def test_a_refused_disk_leaves_no_record(make_cluster, page):
     cluster = make_cluster(*SMALL, "--mdm", "1", "--gateway")
     before = devices(cluster)
     page.sign_in(Api(cluster))
-    page.go("Disks", "Add disk")
+    page.go("Devices", "Add device")
     page.fill(sds_id="sds2", path=f"{cluster.dir}/sds2/missing" + ENTER)
     alert, = page.wait("the refusal", lambda: page.all("//dialog//*[@role='alert']"), 20)
     assert "No such file" in alert.text
@@ -493,7 +494,7 @@ def test_a_replacement_keeps_the_name_and_media_type(make_cluster, page):
     volume = api.volume("db")
     qemu_io(cluster, api, volume, "write -P 7 0 8M")
     page.sign_in(api)
-    page.go("Disks", "sds2-d1")
+    page.go("Devices", "sds2-d1")
     page.do("Media type", media="Hard disk")
     page.do("Rename", name="sds2-bay7")
     page.shows("sds2-bay7")
@@ -521,7 +522,7 @@ def test_nearest_reads_and_a_sidelined_disk(make_cluster, page):
     page.shows("Local reads", 20)
     with starved(cluster, "sds1", 0.12):
         wait_until("the sideline", 60, lambda: sidelined(cluster))
-    page.go("Disks")
+    page.go("Devices")
     page.shows("Sidelined")
     page.press("sds1-d1", scope="//main")
     page.shows("times slower than its peers; next trial")
@@ -538,7 +539,7 @@ def test_add_a_server(make_cluster, page):
     page.go("Servers")
     page.do("Add fault set", name="rack9")
     page.shows("Fault set rack9")
-    token = page.secret("Add server", name="sds9", address=f"127.0.0.1:{port}", fault_set_id="rack9")
+    token = page.secret("Add SDS", name="sds9", address=f"127.0.0.1:{port}", fault_set_id="rack9")
     disk = new_disk(cluster, "sds9/disk.img")
     token_file = pathlib.Path(cluster.dir, "sds9/join-token")
     token_file.touch(mode=0o600)
@@ -547,7 +548,7 @@ def test_add_a_server(make_cluster, page):
                     "1", "--listen", f"127.0.0.1:{port}", "--mdm", cluster.env["ASHLAR_MDM"], "--devices", disk,
                     "--run-dir", str(token_file.parent)])
     page.find("//h2[starts-with(., 'sds9')]/span[.='Up']")
-    page.do("Add disk", path=disk)
+    page.do("Add device", path=disk)
     wait_until("replicas on the new disk", 60, lambda: cluster.ashlar("device", "show", "sds9-d1")["copies"])
     cluster.wait_balanced()
     page.do("Enter maintenance")
@@ -557,7 +558,7 @@ def test_add_a_server(make_cluster, page):
 def test_caches_pools_and_mdms(make_cluster, page):
     cluster = make_cluster(*SMALL, "--gateway")
     page.sign_in(Api(cluster))
-    page.go("Disks", "sds1-d1")
+    page.go("Devices", "sds1-d1")
     page.do("Media type", media="Hard disk")
     page.press("sds1", scope="//main")
     ssd = new_disk(cluster, "ssd.img", 96 << 20)
@@ -612,9 +613,9 @@ def test_users_and_roles(make_cluster, page):
     port, = free_ports(1)
     page.do("Add syslog server", address="127.0.0.1", port=str(port), protocol="UDP")
     page.do(f"Remove: 127.0.0.1 port {port}")
-    offered = {"Monitor": set(), "FrontendConfig": {"Create volume"}, "BackendConfig": {"Add server"},
+    offered = {"Monitor": set(), "FrontendConfig": {"Create volume"}, "BackendConfig": {"Add SDS"},
                "Security": {"Create user", "Create token"},
-               "Administrator": {"Create volume", "Add server", "Create user"}}
+               "Administrator": {"Create volume", "Add SDS", "Create user"}}
     for role in offered:
         page.do("Create user", name=role, role=role, newPassword="pässword", repeated="pässword",
                 temporary_password=False)
@@ -672,7 +673,7 @@ def test_rotation_failover_wrong_clocks_and_a_full_pool(make_cluster, page):
         page.sign_in(Api(cluster))
         create(f"clock{offset_s}")
     page.press("rotating")
-    page.do("Take snapshot", name="vault", secure_s="1h")
+    page.do("Take snapshot", name="vault", secure_seconds="1h")
     assert abs(Api(cluster).show("Volume", Api(cluster).id_of("Volume", "vault"))["secureSnapshotExpTime"]
                - time.time() - 3600) < 120
     clock.set(0)
@@ -756,7 +757,7 @@ def test_healthy_pages(busy, page):
 def test_outage_pages(busy, page):
     api = Api(busy)
     busy.control("kill", "sds2")
-    page.shows("Server sds2 is down")
+    page.shows("SDS sds2 is down")
     page.shows("The rebuild starts in")
     page.do("Acknowledge")
     page.shows("Acknowledged by admin")
@@ -799,6 +800,10 @@ def test_ten_thousand_volumes(make_cluster, page):
     stats = api.query("Volume", "querySelectedStatistics", properties=["userDataReadBwc", "userDataWriteBwc"])
     print(f"10,000 volumes with statistics: {time.monotonic() - start:.2f} s")
     assert len(listed.json()) == len(stats) == 10000
+    start = time.monotonic()
+    inventory = api.raw("GET", "/ashlar/v1/system/inventory")
+    print(f"Their inventory: {time.monotonic() - start:.2f} s, {len(inventory.content) / 1e6:.1f} MB")
+    assert len(inventory.json()["volumes"]) == 10000
     page.sign_in(api)
     page.go("Volumes")
     page.shows("10,000 of 10,000 volumes")

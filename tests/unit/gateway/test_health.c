@@ -118,7 +118,7 @@ static void a_server_explains_its_disks_and_each_pool_has_its_countdown(void **s
 	add(&w, "SDS_DOWN", "sds:sds1", PB__HEALTH__HEALTH_DEGRADED, "");
 	add(&w, "DEVICE_DOWN", "device:d1", PB__HEALTH__HEALTH_DEGRADED, "");
 	alert = derive(&w, NULL, 2)[0];
-	assert_string_equal(alert->title, "Server sds1 is down");
+	assert_string_equal(alert->title, "SDS sds1 is down");
 	assert_string_equal(alert->key, "DOMAIN_1");
 	assert_string_equal(alert->reasons[0]->role, "cause");
 	assert_string_equal(alert->reasons[1]->role, "part");
@@ -133,7 +133,7 @@ static void a_fault_set_or_a_drill_is_named_as_the_cause(void **state)
 {
 	static const char *const titles[] = {"Fault set fs1 is down",
 					     "Drill 7: fault set fs1 is down",
-					     "Fault set fs1 is down; server sds3 is down"};
+					     "Fault set fs1 is down; SDS sds3 is down"};
 
 	for (unsigned variant = 0; variant < 3; variant++) {
 		struct world w = make(
@@ -173,7 +173,7 @@ static void a_lost_cache_is_the_cause_and_its_disks_are_not_to_be_replaced(void 
 	add(&w, "CACHE_FAILED", "device:d4", PB__HEALTH__HEALTH_DEGRADED, "");
 	alert = derive(&w, NULL, 1)[0];
 	assert_string_equal(alert->title,
-			    "Cache SSD /dev/ssd of Rack 2 has failed; disk d2 is out of service");
+			    "Cache SSD /dev/ssd of Rack 2 has failed; device d2 is out of service");
 	assert_true(alert->n_failed_devices == 1 && alert->failed_devices[0] == 22);
 	assert_true(alert->failed_cache == 40 && alert->n_pools == 1 && alert->pools[0] == 32);
 	done(&w);

@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: MIT
-import { change, hex } from "../api";
-import { creation, type Values } from "../attributes";
+import { del } from "../api";
+import { act, creation, pathOf, update, type Values } from "../attributes";
 import * as field from "../fields";
 import { action, Actions, prompt } from "../forms";
 import { isOpen, may, type Cluster, type PageProps } from "../model";
-import type * as pb from "../proto";
-import { useQuery } from "../query";
+import { useAll } from "../query";
 import { SYSLOG_SERVER, USER } from "../resources";
 import { controls, Table, type Column } from "../table";
+import type * as v1 from "../v1";
 import { Alert, Badge, Card, Item, Message } from "../widgets";
 import { ApiKeys } from "./api-keys";
 import { Encryption } from "./encryption";
-import { grantable, rightOver, ROLES, Tokens } from "./tokens";
+import { grantable, rightOver, Tokens } from "./tokens";
 
 const PASSWORD_FIELDS = { newPassword: field.password("Password", 8), repeated: field.password("Repeat it") };
-const TEMPORARY = { label: "The user must change it at the first login", initial: true };
+const TEMPORARY = { label: "The user must change it at the first sign-in", initial: true };
 
 const password = ({ newPassword, repeated }: Values) =>
   newPassword === repeated ? String(newPassword) : field.fail("The passwords differ.");
@@ -32,47 +32,47 @@ const createUser = (cluster: Cluster) =>
 
 const ownAccount = (name: string): field.Field<string> => ({
   ...field.confirmation("user", name),
-  hint: "This is your own account. If no other user can undo this, only root on an MDM host can.",
+  hint: "This is your own account. If no other user can undo this, only root on an MDM's server can.",
 });
 
-const setRole = (cluster: Cluster, { name, role }: pb.User) =>
+const setRole = (cluster: Cluster, { id, name, role }: v1.User) =>
   prompt({
     title: `Role of ${name}`,
     verb: "Save",
     edits: true,
     fields: {
-      role: field.choice("Role", grantable(cluster), { current: ROLES[role] }),
-      own: field.when((texts) => name === cluster.user.name && texts.role !== ROLES[role], ownAccount(name)),
+      role: field.choice("Role", grantable(cluster), { current: role }),
+      own: field.when((texts) => name === cluster.session.name && texts.role !== role, ownAccount(name)),
     },
-    submit: (values) => change({ access: { op: "ACCESS_USER_SET", user: { name, role: ROLES.indexOf(values.role) } } }),
+    submit: (values) => update(USER, id, { role: values.role }),
   });
 
-const resetPassword = ({ name }: pb.User) =>
+const resetPassword = ({ id, name }: v1.User) =>
   prompt({
     title: `Reset the password of ${name}`,
     verb: "Reset password",
     text: "This ends all sessions of the user.",
     fields: { ...PASSWORD_FIELDS, temporary: field.checkbox(TEMPORARY.label, TEMPORARY) },
     submit: ({ temporary, ...typed }) =>
-      change({ access: { op: "ACCESS_USER_SET", user: { name, temporary }, password: hex(password(typed)) } }),
+      act(USER, id, "reset-password", { password: password(typed), temporary_password: temporary }),
   });
 
-const deleteUser = (cluster: Cluster, { name }: pb.User) =>
+const deleteUser = (cluster: Cluster, { id, name }: v1.User) =>
   prompt({
     title: `Delete ${name}?`,
     verb: "Delete",
     danger: true,
     text: "This ends all sessions of the user.",
-    fields: { own: field.onlyIf(name === cluster.user.name, ownAccount(name)) },
-    submit: () => change({ access: { op: "ACCESS_USER_DELETE", user: { name } } }),
+    fields: { own: field.onlyIf(name === cluster.session.name, ownAccount(name)) },
+    submit: () => del(pathOf(USER, id)),
   });
 
 function Users({ cluster }: { cluster: Cluster }) {
-  const { data, error } = useQuery(cluster, { access_query: { list: "LIST_USERS" } });
-  const columns: Column<pb.User>[] = [
+  const { data, error } = useAll<v1.User>(USER.plural);
+  const columns: Column<v1.User>[] = [
     { title: "Name", value: (user) => user.name },
-    { title: "Role", value: (user) => ROLES[user.role] ?? "" },
-    { title: "Password", value: (user) => (user.temporary ? "Temporary" : "Set") },
+    { title: "Role", value: (user) => user.role },
+    { title: "Password", value: (user) => (user.temporary_password ? "Temporary" : "Set") },
     controls(
       (user) => user.name,
       (user) => [
@@ -87,7 +87,7 @@ function Users({ cluster }: { cluster: Cluster }) {
     <Table
       title="Users"
       noun="users"
-      rows={data?.access?.users}
+      rows={data}
       columns={columns}
       rowKey={(user) => user.id}
       actions={[action("Create user", "users", () => createUser(cluster), { primary: true })]}
@@ -102,21 +102,21 @@ const addSyslog = () =>
     text: "The MDM leader forwards events and audit records to it.",
   });
 
-const removeSyslog = ({ address, port }: pb.SyslogTarget) =>
+const removeSyslog = ({ id, address }: v1.SyslogServer) =>
   prompt({
     title: `Stop forwarding to ${address}?`,
     verb: "Remove",
     danger: true,
-    submit: () => change({ access: { op: "ACCESS_SYSLOG_REMOVE", syslog: { address, port } } }),
+    submit: () => del(pathOf(SYSLOG_SERVER, id)),
   });
 
-function Syslog({ cluster }: { cluster: Cluster }) {
-  const { data, error } = useQuery(cluster, { access_query: { list: "LIST_SYSLOG" } });
+function Syslog() {
+  const { data, error } = useAll<v1.SyslogServer>(SYSLOG_SERVER.plural);
   return (
     <Card title="Syslog servers" aside={<Actions list={[action("Add syslog server", "secure", addSyslog)]} />}>
       <Alert message={error} />
-      {data?.access?.syslog.length === 0 && <p class="muted">Events are not forwarded.</p>}
-      {data?.access?.syslog.map((server) => {
+      {data?.length === 0 && <p class="muted">Events are not forwarded.</p>}
+      {data?.map((server) => {
         const name = `${server.address} port ${server.port}`;
         return (
           <Item
@@ -125,7 +125,7 @@ function Syslog({ cluster }: { cluster: Cluster }) {
             aside={<Actions of={name} list={[action("Remove", "secure", () => removeSyslog(server))]} />}
           >
             <span class="muted">
-              {server.tcp ? "TCP" : "UDP"}, facility {server.facility}. <Message text={server.error} />
+              {server.protocol.toUpperCase()}, facility {server.facility}. <Message text={server.error ?? ""} />
             </span>
           </Item>
         );
@@ -138,7 +138,7 @@ export function Access({ cluster }: PageProps) {
   if (cluster.outage) return <Alert message="Users, tokens and syslog servers need an MDM leader." />;
   return (
     <>
-      {cluster.map.system?.security_mode !== "SECURITY_ENFORCED" && (
+      {cluster.security_mode !== "enforced" && (
         <p class="notice warn">
           <Message
             text="Security is not enforced: anyone who reaches the cluster can manage it and read its data. See
@@ -149,7 +149,7 @@ export function Access({ cluster }: PageProps) {
       {!isOpen(cluster) && may(cluster, "users") && <Users cluster={cluster} />}
       {!isOpen(cluster) && may(cluster, "users") && <ApiKeys cluster={cluster} />}
       {!isOpen(cluster) && <Encryption cluster={cluster} />}
-      <Syslog cluster={cluster} />
+      <Syslog />
       {!isOpen(cluster) && <Tokens cluster={cluster} />}
     </>
   );

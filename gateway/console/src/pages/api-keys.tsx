@@ -1,20 +1,22 @@
 // SPDX-License-Identifier: MIT
-import { change } from "../api";
-import { create, creation } from "../attributes";
+import { del } from "../api";
+import { create, creation, pathOf } from "../attributes";
 import * as field from "../fields";
 import { dateTime } from "../format";
 import { action, prompt } from "../forms";
 import type { Cluster } from "../model";
-import type * as pb from "../proto";
-import { useQuery } from "../query";
+import { useAll } from "../query";
 import { API_KEY } from "../resources";
 import { controls, numeric, Table, type Column } from "../table";
+import type * as v1 from "../v1";
 import { Alert, Copyable } from "../widgets";
-import { grantable, rightOver, ROLES } from "./tokens";
+import { grantable, rightOver } from "./tokens";
 
 /** A key has no right that its creator lacks. */
 const creatable = (cluster: Cluster) =>
-  grantable(cluster).filter(([role]) => cluster.user.role !== "Security" || role === "Monitor" || role === "Security");
+  grantable(cluster).filter(
+    ([role]) => cluster.session.role !== "Security" || role === "Monitor" || role === "Security",
+  );
 
 const createKey = (cluster: Cluster) =>
   creation(API_KEY, {
@@ -33,23 +35,23 @@ const createKey = (cluster: Cluster) =>
     },
   });
 
-const remove = ({ id, name }: pb.ApiKey) =>
+const remove = ({ id, name }: v1.ApiKey) =>
   prompt({
     title: `Delete API key ${name}?`,
     verb: "Delete",
     danger: true,
     text: "Programs that use it lose access at once.",
-    submit: () => change({ access: { op: "ACCESS_API_KEY_DELETE", api_key: { id } } }),
+    submit: () => del(pathOf(API_KEY, id)),
   });
 
-function expiry(key: pb.ApiKey) {
+function expiry(key: v1.ApiKey) {
   if (!key.expires_unix_s) return "Never";
   return key.expired ? "Expired" : dateTime(key.expires_unix_s * 1000);
 }
 
-const COLUMNS: Column<pb.ApiKey>[] = [
+const COLUMNS: Column<v1.ApiKey>[] = [
   { title: "Name", value: (key) => key.name },
-  { title: "Role", value: (key) => ROLES[key.role] ?? "" },
+  { title: "Role", value: (key) => key.role },
   { title: "Created by", value: (key) => key.created_by },
   numeric("Created", (key) => key.created_unix_s * 1000, dateTime),
   { title: "Expires", value: expiry },
@@ -60,13 +62,13 @@ const COLUMNS: Column<pb.ApiKey>[] = [
 ];
 
 export function ApiKeys({ cluster }: { cluster: Cluster }) {
-  const { data, error } = useQuery(cluster, { access_query: { list: "LIST_API_KEYS" } });
+  const { data, error } = useAll<v1.ApiKey>(API_KEY.plural);
   if (error && !data) return <Alert message={error} />;
   return (
     <Table
       title="API keys"
       noun="API keys"
-      rows={data?.access?.api_keys}
+      rows={data}
       columns={COLUMNS}
       rowKey={(key) => key.id}
       actions={[action("Create API key", "users", () => createKey(cluster))]}

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 import { capitalize, dateTime } from "../format";
-import { displayNames, type PageProps } from "../model";
-import type * as pb from "../proto";
-import { useQuery } from "../query";
+import { displayNames } from "../model";
+import { useGet } from "../query";
 import { badge, Table, type Column } from "../table";
+import type * as v1 from "../v1";
 import { Alert } from "../widgets";
 
 /** By the MDM's name for the action, without its qualifier. */
@@ -25,8 +25,8 @@ const ACTIONS: Record<string, string> = {
   access_query: "list",
   access: "",
   security: "",
-  sds_fault_set: "change fault set of server",
-  device_media: "change media type of disk",
+  sds_fault_set: "change fault set of SDS",
+  device_media: "change media type of device",
   migrate: "migrate volume",
   publish: "publish volume",
   unpublish: "unpublish volume",
@@ -39,10 +39,10 @@ const ACTIONS: Record<string, string> = {
   floating_portal: "change floating portal",
   replication: "replication group:",
 };
-const WORDS: Record<string, string> = { sds: "server", sdc: "client", device: "disk", mdm: "MDM", none: "system" };
+const WORDS: Record<string, string> = { sds: "SDS", sdc: "client", device: "device", mdm: "MDM", none: "system" };
 const VERBS = ["add", "create", "set", "delete", "remove", "move", "readmit", "reinstall", "label"];
 
-/** "pool_set" becomes "Change pool", and "remove.sds" "Remove server". */
+/** "pool_set" becomes "Change pool", and "remove.sds" "Remove SDS". */
 function describe(action: string) {
   const parts = action.split(".").map((part, index) => {
     const words = (index ? part : (ACTIONS[part] ?? part)).split(/[_ ]/).map((word) => WORDS[word] ?? word);
@@ -53,10 +53,10 @@ function describe(action: string) {
   return capitalize(parts.flat().join(" ").trim().replace(/:$/, ""));
 }
 
-const COLUMNS: Column<pb.AuditRecord & { index: number }>[] = [
-  { title: "Time", value: (record) => record.index, render: (record) => dateTime(record.unix_ms), class: "muted" },
+const COLUMNS: Column<v1.AuditRecord & { index: number }>[] = [
+  { title: "Time", value: (record) => record.index, render: (record) => dateTime(record.time_unix_ms), class: "muted" },
   { title: "Actor", value: (record) => record.actor, class: "wrap" },
-  { title: "Source", value: (record) => record.source + (record.via && ` via ${record.via}`), class: "wrap" },
+  { title: "Source", value: (record) => record.source + (record.via ? ` via ${record.via}` : ""), class: "wrap" },
   {
     title: "Action",
     value: (record) => `${describe(record.action)} ${record.action}`,
@@ -67,9 +67,9 @@ const COLUMNS: Column<pb.AuditRecord & { index: number }>[] = [
   { title: "Detail", value: (record) => displayNames(record.detail), class: "prose" },
 ];
 
-export function Audit({ cluster }: PageProps) {
-  const { data, error } = useQuery(cluster, { access_query: { list: "LIST_AUDIT", limit: 1000 } });
-  const rows = data?.access?.audit.map((record, index) => ({ ...record, index }));
+export function Audit() {
+  const { data, error } = useGet<v1.RecentAuditRecords>("audit-records/recent", { limit: 1000 });
+  const rows = data?.items.map((record, index) => ({ ...record, index }));
   return (
     <>
       <Alert message={error} />

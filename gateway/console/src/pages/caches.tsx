@@ -1,109 +1,98 @@
 // SPDX-License-Identifier: MIT
-import { command } from "../api";
-import { creation, editor, settingsAction } from "../attributes";
+import { del } from "../api";
+import { creation, editor, pathOf, settingsAction } from "../attributes";
 import { cacheFailure } from "../cache-failures";
 import * as field from "../fields";
 import { bytes, plural } from "../format";
 import { action, Actions, prompt } from "../forms";
-import { deviceStats, type Cluster } from "../model";
-import type * as pb from "../proto";
+import { type Cluster } from "../model";
 import { CACHE, SDS } from "../resources";
+import type * as v1 from "../v1";
 import { Alert, Badge, Card, Item, Links } from "../widgets";
 import { recoveryActions } from "./cache-prompts";
-import { labelOf } from "./common-prompts";
 
-const MODES: field.Option<pb.CacheMode>[] = [
-  ["CACHE_READ", "Read"],
-  ["CACHE_WRITE_BACK", "Write-back"],
-];
+const MODES = { read: "Read", "write-back": "Write-back" };
 
-export function cacheSummary(all: (pb.CacheStats | null | undefined)[]) {
-  const sum = (key: keyof pb.CacheStats) => all.reduce((total, stats) => total + Number(stats?.[key] ?? 0), 0);
-  const reads = sum("read_hits") + sum("read_misses");
-  if (!sum("bytes")) return "No statistics yet";
+export function cacheSummary(stats: v1.CacheStatistics | null) {
+  if (!stats) return "No statistics yet";
   return [
-    `${bytes(sum("used_bytes"))} of ${bytes(sum("bytes"))} used`,
-    `${bytes(sum("dirty_bytes"))} dirty`,
-    reads ? `${Math.round((100 * sum("read_hits")) / reads)}% read hits` : "no reads yet",
-    ...(sum("kept_bytes") ? [`${bytes(sum("kept_bytes"))} kept at the last restart`] : []),
-    ...(sum("errors") ? [plural(sum("errors"), "bad block")] : []),
+    `${bytes(stats.used_bytes)} of ${bytes(stats.capacity_bytes)} used`,
+    `${bytes(stats.dirty_bytes)} dirty`,
+    stats.hit_percent === null ? "no reads yet" : `${Math.round(stats.hit_percent)}% read hits`,
+    ...(stats.kept_bytes ? [`${bytes(stats.kept_bytes)} kept at the last restart`] : []),
+    ...(stats.bad_blocks ? [plural(stats.bad_blocks, "bad block")] : []),
   ].join(", ");
 }
 
-const addCache = (sds: pb.Sds, disks: pb.Device[]) =>
+const addCache = (sds: v1.Sds, devices: v1.Device[]) =>
   creation(CACHE, {
     title: `Add an SSD cache to ${sds.name}`,
     verb: "Add cache",
-    text: "The SSD is formatted and split evenly among its disks.",
-    fixed: { sds_id: String(sds.id) },
+    text: "The SSD is formatted and split evenly among its devices.",
+    fixed: { sds_id: sds.id },
     styles: {
       device_ids: {
         field: field.list(
-          "Disks, separated by commas",
-          (name) => disks.find((disk) => disk.name === name)?.id ?? field.fail(`${sds.name} has no disk "${name}"`),
+          "Devices, separated by commas",
+          (name) =>
+            devices.find((device) => device.name === name)?.id ?? field.fail(`${sds.name} has no device "${name}"`),
           { empty: "All hard disks without a cache" },
         ),
       },
     },
   });
 
-const setMode = ({ id, path }: pb.Cache) => editor(CACHE, id, CACHE.dialogs.mode, { title: `Mode of ${path}` });
+const setMode = ({ id, path }: v1.Cache) => editor(CACHE, id, CACHE.dialogs.mode, { title: `Mode of ${path}` });
 
-const removeCache = (sds: pb.Sds, { id, path }: pb.Cache) =>
+const removeCache = ({ id, path }: v1.Cache) =>
   prompt({
     title: `Remove the cache ${path}?`,
     verb: "Remove",
     danger: true,
-    text: "Dirty data is written to the disks first. Keep the SSD in place until the cache has left this page.",
+    text: "Dirty data is written to the devices first. Keep the SSD in place until the cache has left this page.",
     fields: {
-      force: field.checkbox("Do not wait for disks that are down", { hint: "They may be unable to open afterwards." }),
+      force: field.checkbox("Do not wait for devices that are down", {
+        hint: "They may be unable to open afterwards.",
+      }),
     },
-    submit: (values) => command({ cache_remove: { sds: sds.id, id, ...values } }),
+    submit: (values) => del(pathOf(CACHE, id), values),
   });
 
-const setRam = ({ id, name }: pb.Sds) => editor(SDS, id, SDS.dialogs.ram, { title: `RAM read cache of ${name}` });
+const setRam = ({ id, name }: v1.Sds) => editor(SDS, id, SDS.dialogs.ram, { title: `RAM read cache of ${name}` });
 
-function stateOf(cache: pb.Cache, disks: pb.Device[]) {
-  const has = (state: pb.CacheState) => disks.some((disk) => disk.cache?.state === state);
-  if (has("CACHE_FAILED")) return "failed";
-  if (cache.mode === "CACHE_OFF") return "removing";
-  return has("CACHE_DRAINING") ? "draining" : has("CACHE_PENDING") || !disks.length ? "pending" : "active";
-}
-
-export function Caches({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
-  const disks = cluster.map.devices.filter((device) => device.sds === sds.id);
+export function Caches({ cluster, sds }: { cluster: Cluster; sds: v1.Sds }) {
+  const devices = cluster.devices.filter((device) => device.sds_id === sds.id);
+  const caches = cluster.caches.filter((cache) => cache.sds_id === sds.id);
   const actions = [
     action("RAM cache", "backend", () => setRam(sds)),
-    action("Add cache", "backend", () => addCache(sds, disks)),
+    action("Add cache", "backend", () => addCache(sds, devices)),
   ];
   return (
     <Card title="Caches" aside={<Actions list={actions} />}>
-      {!sds.caches.length && !sds.ram_cache_bytes && <p class="muted">No SSD or RAM cache.</p>}
-      {sds.ram_cache_bytes > 0 && (
+      {!caches.length && !sds.ram_cache_bytes && <p class="muted">No SSD or RAM cache.</p>}
+      {!!sds.ram_cache_bytes && (
         <Item title={`RAM, ${bytes(sds.ram_cache_bytes)}`}>
-          <span class="muted">{cacheSummary(disks.map((disk) => deviceStats(cluster, disk.id)?.ram_cache))}</span>
+          <span class="muted">{cacheSummary(sds.ram_cache_statistics)}</span>
         </Item>
       )}
-      {sds.caches.map((cache) => {
-        const served = disks.filter((disk) => disk.cache?.id === cache.id);
-        const ids = served.map(({ id }) => id);
+      {caches.map((cache) => {
         const list = [
-          ...recoveryActions(cluster, cacheFailure(cluster, cache.id)),
-          cache.mode !== "CACHE_OFF" && action("Mode", "backend", () => setMode(cache)),
+          ...recoveryActions(cacheFailure(cluster, cache.id)),
+          !!cache.mode && action("Mode", "backend", () => setMode(cache)),
           settingsAction(CACHE, "backend", { id: cache.id, name: cache.path }),
-          action("Remove", "backend", () => removeCache(sds, cache)),
+          action("Remove", "backend", () => removeCache(cache)),
         ];
         return (
           <Item
             key={cache.id}
-            title={[cache.path, " ", <Badge key="state" state={stateOf(cache, served)} />]}
+            title={[cache.path, " ", <Badge key="state" state={cache.state} />]}
             aside={<Actions of={cache.path} list={list} />}
           >
             <p class="muted">
-              {labelOf(MODES, cache.mode) || "Former"} cache of <Links to="disks" ids={ids} />.{" "}
-              {cacheSummary(served.map((disk) => deviceStats(cluster, disk.id)?.ssd_cache))}.
+              {cache.mode ? MODES[cache.mode] : "Former"} cache of <Links to="devices" ids={cache.device_ids} />.{" "}
+              {cacheSummary(cache.statistics)}.
             </p>
-            <Alert message={served.find((disk) => disk.cache?.error)?.cache?.error} />
+            <Alert message={cache.error} />
           </Item>
         );
       })}

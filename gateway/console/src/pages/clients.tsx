@@ -1,22 +1,19 @@
 // SPDX-License-Identifier: MIT
 import { create, creation, settingsAction } from "../attributes";
-import { guid } from "../format";
 import { action, Actions } from "../forms";
 import { byId, type Cluster, type PageProps } from "../model";
-import type * as pb from "../proto";
 import { SDC } from "../resources";
 import { badge, factsOf, ioColumns, link, localReads, Table, type Column } from "../table";
+import type * as v1 from "../v1";
 import { Back, Card, Facts, Link } from "../widgets";
 import { remove, rename } from "./common-prompts";
 import { MappingItem } from "./mappings";
 import { Paths } from "./paths";
 import { enrolment } from "./tokens";
 
-const sessionsOf = (cluster: Cluster, sdc: pb.Sdc) => cluster.status.sdc_sessions.filter((each) => each.sdc === sdc.id);
-
-function stateOf(cluster: Cluster, sdc: pb.Sdc) {
+function stateOf(cluster: Cluster, sdc: v1.Sdc) {
   if (cluster.outage) return "unknown";
-  return sessionsOf(cluster, sdc).length ? "connected" : "offline";
+  return sdc.connected_from.length ? "connected" : "offline";
 }
 
 const addClient = (cluster: Cluster) =>
@@ -29,18 +26,18 @@ const addClient = (cluster: Cluster) =>
     },
   });
 
-const facts = (cluster: Cluster): Column<pb.Sdc>[] => [
-  { title: "Address", value: (sdc) => sessionsOf(cluster, sdc)[0]?.from.replace(/:\d+$/, "") ?? (sdc.address || "–") },
-  { title: "GUID", value: (sdc) => guid(sdc.guid), class: "muted" },
+const facts = (cluster: Cluster): Column<v1.Sdc>[] => [
+  { title: "Address", value: (sdc) => sdc.connected_from[0]?.replace(/:\d+$/, "") ?? sdc.address ?? "–" },
+  { title: "GUID", value: (sdc) => sdc.guid, class: "muted" },
   ...ioColumns(cluster),
 ];
 
-function Details({ cluster, sdc }: { cluster: Cluster; sdc: pb.Sdc }) {
-  const mappings = cluster.map.mappings.filter((mapping) => mapping.sdc === sdc.id);
+function Details({ cluster, sdc }: { cluster: Cluster; sdc: v1.Sdc }) {
+  const mappings = cluster.mappings.filter((mapping) => mapping.sdc_id === sdc.id);
   const actions = [
     action("Rename", "frontend", () => rename(SDC, sdc)),
     settingsAction(SDC, "frontend", sdc),
-    action("Remove", "frontend", () => remove("KIND_SDC", sdc, "The client loses its access to the cluster."), {
+    action("Remove", "frontend", () => remove(SDC, sdc, "The client loses its access to the cluster."), {
       blocked: mappings.length ? "Unmap its volumes first" : undefined,
     }),
   ];
@@ -51,7 +48,7 @@ function Details({ cluster, sdc }: { cluster: Cluster; sdc: pb.Sdc }) {
         <Facts
           of={{
             ...factsOf(facts(cluster), sdc),
-            Site: sdc.site || false,
+            Site: sdc.site,
             "Local reads": localReads(cluster, sdc.id),
             Encryption: sdc.plaintext_allowed && "It may use plaintext",
           }}
@@ -64,7 +61,7 @@ function Details({ cluster, sdc }: { cluster: Cluster; sdc: pb.Sdc }) {
             key={mapping.id}
             cluster={cluster}
             mapping={mapping}
-            title={<Link to="volumes" id={mapping.volume} />}
+            title={<Link to="volumes" id={mapping.volume_id} />}
           />
         ))}
       </Card>
@@ -74,13 +71,13 @@ function Details({ cluster, sdc }: { cluster: Cluster; sdc: pb.Sdc }) {
 }
 
 export function Clients({ cluster, id }: PageProps) {
-  const selected = byId(cluster.map.sdcs, id);
+  const selected = byId(cluster.sdcs, id);
   if (selected) return <Details cluster={cluster} sdc={selected} />;
-  const columns: Column<pb.Sdc>[] = [
+  const columns: Column<v1.Sdc>[] = [
     link("Name", cluster, "clients", (sdc) => sdc.id),
     badge("State", (sdc) => stateOf(cluster, sdc)),
     ...facts(cluster),
   ];
   const add = action("Add client", "frontend", () => addClient(cluster), { primary: true });
-  return <Table noun="clients" rows={cluster.map.sdcs} columns={columns} rowKey={(sdc) => sdc.id} actions={[add]} />;
+  return <Table noun="clients" rows={cluster.sdcs} columns={columns} rowKey={(sdc) => sdc.id} actions={[add]} />;
 }

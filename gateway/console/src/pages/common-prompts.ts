@@ -1,64 +1,58 @@
 // SPDX-License-Identifier: MIT
-import { command, type Draft } from "../api";
-import { editor, type Resource } from "../attributes";
+import { del } from "../api";
+import { act, editor, pathOf, type Resource } from "../attributes";
 import * as field from "../fields";
-import { prompt } from "../forms";
-import { isSnapshot, poolLabel, type Cluster, type Named } from "../model";
-import type * as pb from "../proto";
+import { prompt, type Outcome } from "../forms";
+import { isSnapshot, poolLabel, type Cluster, type Id, type Named } from "../model";
+import type * as v1 from "../v1";
 
-export const confirm = (title: string, verb: string, text: string, body: Draft<pb.Command>, danger = false) =>
-  prompt({ title, verb, text, danger, submit: () => command(body) });
+export const confirm = (title: string, verb: string, text: string, submit: () => Promise<Outcome>, danger = false) =>
+  prompt({ title, verb, text, danger, submit });
 
 export const rename = (resource: Resource, { id, name }: Named) =>
   editor(resource, id, ["name"], { title: `Rename ${name}`, verb: "Rename", current: { name } });
 
-export const remove = (kind: pb.Kind, { id, name }: Named, text: string) =>
-  confirm(`Remove ${name}?`, "Remove", text, { remove: { kind, id } }, true);
+export const remove = (resource: Resource, { id, name }: Named, text: string) =>
+  confirm(`Remove ${name}?`, "Remove", text, () => del(pathOf(resource, id)), true);
 
 /** Of something that holds replicas. The MDM refuses to remove the last current one either way. */
-export const drain = (kind: pb.Kind, noun: string, { id, name }: Named) =>
+export const drain = (resource: Resource, noun: string, { id, name }: Named) =>
   prompt({
     title: `Remove ${noun} ${name}?`,
     verb: "Remove",
     danger: true,
-    text: "Its data first moves to the other disks, online. A removed disk can only be added again as an empty one.",
+    text: "Its data first moves to the other devices, online. A removed device can only be added again empty.",
     fields: {
       force: field.checkbox("Remove it at once", { hint: "Its data has a replica less until it is rebuilt." }),
       confirmation: field.confirmation(noun, name),
     },
-    submit: ({ force }) => command({ remove: { kind, id, force } }),
+    submit: ({ force }) => del(pathOf(resource, id), { force }),
   });
 
-export const cancelRemoval = (kind: pb.Kind, { id, name }: Named) =>
-  confirm(`Keep ${name}?`, "Keep it", "The removal stops, and data is rebalanced onto it again.", {
-    leave: { kind, id, stay: true },
-  });
+export const cancelRemoval = (resource: Resource, { id, name }: Named) =>
+  confirm(`Keep ${name}?`, "Keep it", "The removal stops, and data is rebalanced onto it again.", () =>
+    act(resource, id, "cancel-removal"),
+  );
 
 export const setSite = (resource: Resource, { id, name }: Named) =>
   editor(resource, id, ["site"], { title: `Site of ${name}` });
 
-export const poolOptions = (cluster: Cluster, pools = cluster.map.pools) =>
-  pools.map((pool): field.Option<number> => [pool.id, poolLabel(cluster, pool)]);
+export const poolOptions = (cluster: Cluster, pools = cluster.pools) =>
+  pools.map((pool): field.Option<Id> => [pool.id, poolLabel(cluster, pool)]);
 
 export const domainChoice = (cluster: Cluster) => ({
-  field: field.choice("Protection domain", field.named(cluster.map.domains)),
+  field: field.choice("Protection domain", field.named(cluster.protection_domains)),
 });
 
 /** Snapshots come last, since they are rarely meant. */
-export const volumePicker = (cluster: Cluster, offered: (volume: pb.Volume) => boolean = () => true) =>
+export const volumePicker = (cluster: Cluster, offered: (volume: v1.Volume) => boolean = () => true) =>
   field.several(
     "Volumes",
     field.named(
-      cluster.map.volumes
-        .filter((volume) => !volume.owner && offered(volume))
+      cluster.volumes
+        .filter(offered)
         .sort((a, b) => Number(isSnapshot(a)) - Number(isSnapshot(b)) || a.name.localeCompare(b.name)),
     ),
   );
 
-export const MEDIA: field.Option<pb.Media>[] = [
-  ["MEDIA_UNSET", "As detected"],
-  ["MEDIA_SSD", "SSD"],
-  ["MEDIA_HDD", "Hard disk"],
-];
-
-export const labelOf = <T>(options: field.Option<T>[], value: T) => options.find(([each]) => each === value)?.[1] ?? "";
+export const MEDIA = { auto: "As detected", ssd: "SSD", hdd: "Hard disk" };

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { Alerts } from "../alerts";
 import { bytes, count, plural } from "../format";
 import { Charts } from "../history";
-import { isSnapshot, known, poolLabel, sdsState, volumeState, type Cluster, type PageProps } from "../model";
+import { isSnapshot, poolLabel, sdsState, type Cluster, type PageProps } from "../model";
 import { Card, Item, Link } from "../widgets";
 import { DataMovement } from "./movement";
 import { PoolUsage } from "./pools";
@@ -18,8 +18,8 @@ function Figure(props: { title: string; value: string; tone?: string | false; ch
   );
 }
 
-function Protection({ cluster: { status, outage } }: { cluster: Cluster }) {
-  const resting = status.pools.reduce((sum, pool) => sum + pool.maintenance_pgs, 0);
+function Protection({ cluster: { status, outage, pools } }: { cluster: Cluster }) {
+  const resting = pools.reduce((sum, pool) => sum + (pool.maintenance_pgs ?? 0), 0);
   const total = `of ${count(status.pgs)}`;
   if (status.failed_pgs)
     return (
@@ -40,26 +40,26 @@ function Protection({ cluster: { status, outage } }: { cluster: Cluster }) {
 }
 
 function Figures({ cluster }: { cluster: Cluster }) {
-  const { sdss, devices, volumes } = cluster.map;
-  const capacity = known(cluster.status.capacity);
-  const reserved = capacity ? capacity.usable - capacity.free - capacity.used : 0;
-  const servers = sdss.filter((sds) => sdsState(cluster, sds) === "up").length;
-  const disks = devices.filter((device) => device.state === "DEVICE_UP").length;
+  const { sdss, devices, volumes } = cluster;
+  const { usable_bytes: usable, used_bytes: used, free_bytes: free } = cluster.status;
+  const reserved = used === null || free === null ? 0 : usable - free - used;
+  const sdssUp = sdss.filter((sds) => sdsState(cluster, sds) === "up").length;
+  const devicesUp = devices.filter((device) => device.base_state === "up").length;
   const snapshots = volumes.filter(isSnapshot).length;
-  const blocked = volumes.filter((volume) => !isSnapshot(volume) && volumeState(cluster, volume) === "blocked").length;
+  const blocked = volumes.filter((volume) => !isSnapshot(volume) && volume.state === "blocked").length;
   return (
     <div class="grid figures">
       <Protection cluster={cluster} />
-      <Figure title="Used capacity" value={capacity ? bytes(capacity.used) : "–"}>
-        {capacity ? `of ${bytes(capacity.usable)} usable` : "not reported yet"}
+      <Figure title="Used capacity" value={used === null ? "–" : bytes(used)}>
+        {used === null ? "not reported yet" : `of ${bytes(usable)} usable`}
         {reserved > 0 && `; ${bytes(reserved)} reserved`}
       </Figure>
       <Figure
-        title="Servers in service"
-        value={`${servers} of ${sdss.length}`}
-        tone={(servers < sdss.length || disks < devices.length) && "warn"}
+        title="SDSs in service"
+        value={`${sdssUp} of ${sdss.length}`}
+        tone={(sdssUp < sdss.length || devicesUp < devices.length) && "warn"}
       >
-        {disks} of {plural(devices.length, "disk")}
+        {devicesUp} of {plural(devices.length, "device")}
       </Figure>
       <Figure title="Volumes" value={count(volumes.length - snapshots)} tone={blocked > 0 && "bad"}>
         {blocked > 0 ? `${count(blocked)} blocked` : `and ${plural(snapshots, "snapshot")}`}
@@ -74,15 +74,15 @@ export function Dashboard({ cluster }: PageProps) {
       <Alerts cluster={cluster} />
       <Figures cluster={cluster} />
       <div class="grid wide">
-        <Card title="Storage pools">
-          {!cluster.map.pools.length && <p class="muted">No storage pools.</p>}
-          {cluster.map.pools.map((pool) => (
+        <Card title="Pools">
+          {!cluster.pools.length && <p class="muted">No pools.</p>}
+          {cluster.pools.map((pool) => (
             <Item key={pool.id} title={<Link to="pools" id={pool.id} name={poolLabel(cluster, pool)} />}>
               <PoolUsage cluster={cluster} pool={pool} />
             </Item>
           ))}
         </Card>
-        <DataMovement work={cluster.status.work} />
+        <DataMovement work={cluster.work} />
       </div>
       <Charts />
     </>

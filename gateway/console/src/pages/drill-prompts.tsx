@@ -1,32 +1,31 @@
 // SPDX-License-Identifier: MIT
 import { useContext, useEffect, useState } from "preact/hooks";
-import { rest, restChange } from "../api";
-import { convert, create, creation, editor, type Styles, type Values } from "../attributes";
+import { del, get } from "../api";
+import { act, convert, create, creation, editor, pathOf, update, type Styles, type Values } from "../attributes";
 import { canAbort, runningDrills, sitesOf, targetOf } from "../drills";
 import * as field from "../fields";
-import { capitalize, millis } from "../format";
+import { capitalize, millis, WEEKDAYS } from "../format";
 import { action, prompt, type GuideProps } from "../forms";
-import { ClusterContext, type Cluster } from "../model";
+import { ClusterContext, type Cluster, type Id, type Named } from "../model";
 import { appThroughput, NOUNS, OUTCOMES, scenarioOf, usePrediction, useScenarios } from "../predictions";
 import type { Rebuild, UnitKind } from "../predictions";
-import type * as pb from "../proto";
 import { DRILL, DRILL_SCHEDULE } from "../resources";
+import type * as v1 from "../v1";
 import { Alert, Message } from "../widgets";
 
 export interface Unit {
   kind: UnitKind;
   /** A site has only a name. */
-  id: number | string;
+  id: string;
 }
 
 const KINDS: UnitKind[] = ["fault-set", "sds", "device", "site"];
 export const WEEKS = ["Every week", ...["First", "Second", "Third", "Fourth"].map((nth) => `${nth} week of the month`)];
-export const WEEKDAYS = ["", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 
 function targetFields(cluster: Cluster, unit?: Unit) {
-  const { fault_sets, sdss, devices } = cluster.map;
-  const units: Record<UnitKind, { id: number | string; name: string }[]> = {
-    "fault-set": fault_sets.filter((set) => sdss.some((sds) => sds.fault_set === set.id)),
+  const { fault_sets, sdss, devices } = cluster;
+  const units: Record<UnitKind, Named[]> = {
+    "fault-set": fault_sets.filter((set) => sdss.some((sds) => sds.fault_set_id === set.id)),
     sds: sdss,
     device: devices,
     site: sitesOf(cluster).map((name) => ({ id: name, name })),
@@ -38,7 +37,7 @@ function targetFields(cluster: Cluster, unit?: Unit) {
   return {
     kind: field.choice(
       "What fails",
-      kinds.map((kind): field.Option<string> => [kind, `A ${NOUNS[kind]}`]),
+      kinds.map((kind): field.Option<string> => [kind, capitalize(NOUNS[kind])]),
       { initial: unit?.kind },
     ),
     target: field.pick("Target", targets, {
@@ -62,7 +61,7 @@ function usePreview(values?: Values) {
   useEffect(() => {
     let wanted = !!key;
     if (key)
-      rest<{ description: string }>(`drills/preview?${key}`).then(
+      get<{ description: string }>(`drills/preview?${key}`).then(
         ({ description }) => wanted && setState({ key, description }),
         (error: Error) => wanted && setState({ key, refusal: error.message }),
       );
@@ -131,22 +130,22 @@ export const startAction = (cluster: Cluster, unit?: Unit) =>
     blocked: runningDrills(cluster).length ? "A drill is running" : undefined,
   });
 
-export const abortAction = (drill: pb.Drill) =>
+export const abortAction = (drill: v1.Drill) =>
   canAbort(drill) &&
   action("Abort drill", "operate", () =>
     prompt({
       title: `Abort drill ${drill.id}?`,
       verb: "Abort drill",
-      text: drill.spec?.builtin
+      text: drill.builtin
         ? `${capitalize(targetOf(drill))} returns at once and is resynchronized. The report is kept.`
         : `The CLI that runs it brings ${targetOf(drill)} back. If that CLI is gone, start the target yourself.`,
       fields: { reason: field.text("Reason", { empty: "None" }) },
-      submit: async (_values, changed) => void (await restChange("POST", `drills/${drill.id}/actions/abort`, changed)),
+      submit: async (_values, changed) => void (await act(DRILL, drill.id, "abort", changed)),
     }),
   );
 
-export const compare = (drills: pb.Drill[], first?: pb.Drill) => {
-  const options = [...drills].reverse().map((each): field.Option<number> => [each.id, `${each.id}: ${targetOf(each)}`]);
+export const compare = (drills: v1.Drill[], first?: v1.Drill) => {
+  const options = [...drills].reverse().map((each): field.Option<Id> => [each.id, `${each.id}: ${targetOf(each)}`]);
   const newest = first ?? drills.at(-1);
   const others = drills.filter((each) => each !== newest);
   const alike = others.filter((each) => newest && targetOf(each) === targetOf(newest)).at(-1) ?? others.at(-1);
@@ -155,7 +154,7 @@ export const compare = (drills: pb.Drill[], first?: pb.Drill) => {
     verb: "Compare",
     fields: {
       drill: field.choice("Drill", options, { initial: newest?.id }),
-      other: field.choice("With", options, { initial: alike?.id, offered: (id, texts) => id !== Number(texts.drill) }),
+      other: field.choice("With", options, { initial: alike?.id, offered: (id, texts) => id !== texts.drill }),
     },
     submit: ({ drill, other }) => Promise.resolve(void (location.hash = `drills/${drill}/${other}`)),
   });
@@ -168,22 +167,24 @@ function readClockTime(text: string) {
   return Number(hour) * 3600 + Number(minute) * 60;
 }
 
-function scheduleStyles(cluster: Cluster, schedule?: pb.DrillSchedule): Styles {
-  const at = { [schedule ? "current" : "initial"]: clockTime(schedule?.when?.at_s ?? 7200) };
-  const zone = schedule?.when?.zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone;
+function scheduleStyles(cluster: Cluster, schedule?: v1.DrillSchedule): Styles {
+  const at = { [schedule ? "current" : "initial"]: clockTime(schedule?.at_seconds ?? 7200) };
+  const zone = schedule?.zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone;
   const weeks = WEEKS.map((label, week): field.Option<number> => [week, label]);
-  const domains: field.Option<number>[] = [[0, "All"], ...field.named(cluster.map.domains)];
+  const domains: field.Option<Id>[] = [["", "All"], ...field.named(cluster.protection_domains)];
   return {
     weekday: {
       initial: "sun",
-      choices: Object.fromEntries(WEEKDAYS.map((day) => [day.slice(0, 3).toLowerCase(), day])),
+      choices: WEEKDAYS,
     },
     at_seconds: { field: convert(field.text("Start of the window", at, readClockTime), readClockTime) },
-    zone: { field: convert(field.zone("Time zone", zone), (read) => read.zone) },
+    zone: { field: field.zone("Time zone", zone) },
     week_of_month: {
-      field: convert(field.choice("Repeat", weeks, { current: schedule?.week ?? 0 }), (n) => n || null),
+      field: convert(field.choice("Repeat", weeks, { current: schedule?.week_of_month ?? 0 }), (n) => n || null),
     },
-    protection_domain_id: { field: field.choice("Protection domain", domains, { current: schedule?.domain ?? 0 }) },
+    protection_domain_id: {
+      field: field.choice("Protection domain", domains, { current: schedule?.protection_domain_id ?? "" }),
+    },
   };
 }
 
@@ -192,34 +193,28 @@ const ROTATION = "Each window drills the next fault set. It is skipped while the
 export const createSchedule = (cluster: Cluster) =>
   creation(DRILL_SCHEDULE, { title: "Schedule drills", text: ROTATION, styles: scheduleStyles(cluster) });
 
-/** The API's id of a schedule is derived from its name. */
-async function idOf({ name }: pb.DrillSchedule) {
-  const { items } = await rest<{ items: { id: string }[] }>(`drill-schedules?name=${name}`);
-  return items[0]?.id ?? field.fail(`Schedule ${name} no longer exists`);
-}
-
-export const editSchedule = async (cluster: Cluster, schedule: pb.DrillSchedule) =>
-  editor(DRILL_SCHEDULE, await idOf(schedule), undefined, {
+export const editSchedule = (cluster: Cluster, schedule: v1.DrillSchedule) =>
+  editor(DRILL_SCHEDULE, schedule.id, undefined, {
     title: `Edit ${schedule.name}`,
     text: ROTATION,
     styles: scheduleStyles(cluster, schedule),
   });
 
-export function pauseSchedule(schedule: pb.DrillSchedule) {
+export function pauseSchedule(schedule: v1.DrillSchedule) {
   const verb = schedule.paused ? "Resume" : "Pause";
   return prompt({
     title: `${verb} ${schedule.name}?`,
     verb,
     text: schedule.paused ? "The next drill starts in the next window." : "It starts no drills until it is resumed.",
-    submit: async () => restChange("PATCH", `drill-schedules/${await idOf(schedule)}`, { paused: !schedule.paused }),
+    submit: () => update(DRILL_SCHEDULE, schedule.id, { paused: !schedule.paused }),
   });
 }
 
-export const removeSchedule = (schedule: pb.DrillSchedule) =>
+export const removeSchedule = (schedule: v1.DrillSchedule) =>
   prompt({
     title: `Remove ${schedule.name}?`,
     verb: "Remove",
     danger: true,
     text: "Its reports are kept, and a drill that it has started continues.",
-    submit: async () => restChange("DELETE", `drill-schedules/${await idOf(schedule)}`, {}),
+    submit: () => del(pathOf(DRILL_SCHEDULE, schedule.id)),
   });

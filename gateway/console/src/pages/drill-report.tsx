@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The report of a drill, also while it runs, and the comparison of two.
 import type { ComponentChildren } from "preact";
-import { query, usePoll } from "../api";
+import { get, usePoll } from "../api";
 import {
   currentPhase,
   drillState,
@@ -11,12 +11,13 @@ import {
   secondsToDeadline,
   starterOf,
   targetOf,
+  type DrillReport,
 } from "../drills";
 import { bytes, capitalize, count, dateTime, duration, exactDuration, micros, millis, plural, rate } from "../format";
 import { Actions, type ActionList } from "../forms";
-import { byId, displayName, type Cluster } from "../model";
-import type * as pb from "../proto";
+import { byId, displayName, type Cluster, type Id } from "../model";
 import { Listing, text, type Column } from "../table";
+import type * as v1 from "../v1";
 import { Alert, Back, Badge, Card, Facts, Link, Message } from "../widgets";
 import { DrillCharts, policyChanges, sinceFault } from "./drill-charts";
 import { abortAction } from "./drill-prompts";
@@ -26,42 +27,41 @@ import { describePolicy } from "./policies";
 
 const FINISHED_REFRESH_MS = 10_000;
 
-function useDrill(cluster: Cluster, id: number) {
-  const { data, error } = usePoll<pb.Drill>(
+function useDrill(cluster: Cluster, id: Id) {
+  const { data, error } = usePoll<DrillReport>(
     `drill/${id}`,
     (last) => (last && !isRunning(last) ? FINISHED_REFRESH_MS : 1000),
     async () => {
-      const drill = (await query({ query: { what: "drill", after: id } })).query?.drills?.drills[0];
-      if (!drill) throw new Error(`Drill ${id} is not stored.`);
-      return drill;
+      const path = `drills/${id}`;
+      const [drill, details] = await Promise.all([get<v1.Drill>(path), get<v1.DrillDetails>(`${path}/details`)]);
+      return { ...drill, ...details };
     },
   );
   return { drill: data, error: error && (cluster.outage ? "Reports need an MDM leader." : error.message) };
 }
 
-const timeOrDash = (ms?: number) => (ms ? millis(ms) : "–");
-const iopsOf = (io?: pb.DrillIo | null) => (io ? count(io.iops) : "–");
-const p99Of = (io?: { p99_us: number } | null) => (io?.p99_us ? micros(io.p99_us) : "–");
-const stallOf = (io?: pb.DrillIo | null) => (io && (io.ops || io.stall_ms) ? millis(io.stall_ms) : "–");
-const rebuildRate = (ms: number, copied: number) => (ms ? rate((copied * 1000) / ms) : "–");
+const timeOrDash = (ms?: number | null) => (ms ? millis(ms) : "–");
+const iopsOf = (io?: v1.DrillIo | null) => (io ? count(io.iops) : "–");
+const p99Of = (io?: { p99_us: number | null } | null) => (io?.p99_us ? micros(io.p99_us) : "–");
+const stallOf = (io?: v1.DrillIo | null) => (io && (io.ops || io.stall_ms) ? millis(io.stall_ms) : "–");
+const rebuildRate = (ms: number | null, copied: number) => (ms ? rate((copied * 1000) / ms) : "–");
 
 /** The applications' IOPS during the rebuild, as a share of the baseline. */
-function keptPercent(drill: pb.Drill) {
-  const before = phaseOf(drill, "PHASE_BASELINE")?.apps?.iops;
-  const during = phaseOf(drill, "PHASE_REBUILD")?.apps;
+function keptPercent(drill: DrillReport) {
+  const before = phaseOf(drill, "baseline")?.apps?.iops;
+  const during = phaseOf(drill, "rebuild")?.apps;
   return before && during ? `${Math.round((100 * during.iops) / before)}%` : "–";
 }
 
 /** Of the prediction from the measurement. A change of the policy invalidates the prediction. */
-function deviation(drill: pb.Drill) {
+function deviation(drill: DrillReport) {
   if (!drill.rebuild_ms || !drill.prediction?.complete || policyChanges(drill).length) return undefined;
   if (drill.rebuild_bytes < 0.8 * drill.prediction.rebuild_bytes) return "not comparable: the data was sparse";
   const percent = Math.round((100 * drill.prediction.rebuild_ms) / drill.rebuild_ms) - 100;
   return `${Math.abs(percent)}% too ${percent < 0 ? "short" : "long"}`;
 }
 
-function Summary({ drill, actions }: { drill: pb.Drill; actions: ActionList }) {
-  const { spec } = drill;
+function Summary({ drill, actions }: { drill: DrillReport; actions: ActionList }) {
   const left = secondsToDeadline(drill);
   const [phase, meaning] = currentPhase(drill);
   return (
@@ -88,14 +88,14 @@ function Summary({ drill, actions }: { drill: pb.Drill; actions: ActionList }) {
           Started: dateTime(drill.started_unix_ms),
           By: starterOf(drill),
           Duration: millis(drill.elapsed_ms),
-          Fault: spec?.builtin ? "Built in" : "External commands",
-          Outage: spec?.outage_s ? exactDuration(spec.outage_s) : drill.rebuildable && "Until rebuilt",
+          Fault: drill.builtin ? "Built in" : "External commands",
+          Outage: drill.outage_seconds ? exactDuration(drill.outage_seconds) : drill.rebuildable && "Until rebuilt",
           "Deadline in": left !== undefined && duration(left),
-          "Longest stall": `${millis(drill.stall_ms)}, of ${millis(spec?.max_stall_ms ?? 0)} allowed`,
+          "Longest stall": `${millis(drill.stall_ms)}, of ${millis(drill.max_stall_ms)} allowed`,
           "Degraded for": timeOrDash(drill.degraded_ms),
           "Unavailable for": drill.unavailable_ms > 0 && millis(drill.unavailable_ms),
           "Most degraded PGs": count(drill.degraded_pgs),
-          "Redundancy left": drill.last_copy ? "None for some data" : "For all data",
+          "Redundancy left": drill.no_redundancy ? "None for some data" : "For all data",
           "Data copied": bytes(drill.copied_bytes),
         }}
       />
@@ -103,10 +103,10 @@ function Summary({ drill, actions }: { drill: pb.Drill; actions: ActionList }) {
   );
 }
 
-function Phases({ drill }: { drill: pb.Drill }) {
+function Phases({ drill }: { drill: DrillReport }) {
   const loaded = drill.phases.some((phase) => phase.load);
-  const columns: Column<pb.DrillPhase>[] = [
-    text("Phase", ({ kind }) => PHASES[kind][0]),
+  const columns: Column<v1.DrillPhase>[] = [
+    text("Phase", ({ phase }) => PHASES[phase][0]),
     text("Began", ({ begin_ms }) => sinceFault(drill, begin_ms), "number"),
     text("Duration", ({ duration_ms }) => millis(duration_ms), "number"),
     text("IOPS", ({ apps }) => iopsOf(apps), "number"),
@@ -115,7 +115,7 @@ function Phases({ drill }: { drill: pb.Drill }) {
     text("Errors", ({ apps }) => count(apps?.errors ?? 0), "number"),
     text("Copied", ({ copied_bytes }) => bytes(copied_bytes), "number"),
   ];
-  const ofLoad: Column<pb.DrillPhase>[] = [
+  const ofLoad: Column<v1.DrillPhase>[] = [
     text("Load IOPS", ({ load }) => iopsOf(load), "number"),
     text("Load p99", ({ load }) => p99Of(load), "number"),
     text("Load stall", ({ load }) => stallOf(load), "number"),
@@ -126,7 +126,7 @@ function Phases({ drill }: { drill: pb.Drill }) {
       {!drill.phases.some(({ apps }) => apps?.ops) && <p class="muted">No application I/O was reported.</p>}
       {!!drill.load?.workload && (
         <p>
-          <strong>Verified load:</strong> {drill.load.workload}; {plural(drill.load.ios, "I/O")},{" "}
+          <strong>Verified load:</strong> {drill.load.workload}; {plural(drill.load.ops, "I/O")},{" "}
           {plural(drill.load.errors, "error")}, {plural(drill.load.wrong_sectors, "wrong sector")} in{" "}
           {bytes(drill.load.verified_bytes)}.
         </p>
@@ -147,16 +147,16 @@ const sideBySide = (titles: string[]): Column<Line>[] =>
   }));
 
 /** A drill does not record why it expects no rebuild. Its prediction tells, but is made only when the fault begins. */
-function whyNoRebuild(cluster: Cluster, { targets, prediction }: pb.Drill) {
-  if (!targets.length) return "No disk is affected, so nothing is rebuilt.";
-  if (prediction?.complete && cluster.map.pools.some((pool) => pool.sealing?.erasure_code))
+function whyNoRebuild(cluster: Cluster, { targets, prediction }: DrillReport) {
+  if (!targets.length) return "No device is affected, so nothing is rebuilt.";
+  if (prediction?.complete && cluster.pools.some((pool) => pool.erasure_code))
     return "The drill does not wait for a rebuild, which would rewrite sealed chunks with fewer data shards.";
   if (prediction?.bottleneck === "too few fault units") return "Too few fault units remain for a rebuild.";
   if (prediction?.bottleneck === "out of space") return "Too little space remains for a rebuild.";
   return "The drill does not wait for a rebuild, which needs more fault units, more space or a narrower erasure code.";
 }
 
-function Rebuild({ cluster, drill }: { cluster: Cluster; drill: pb.Drill }) {
+function Rebuild({ cluster, drill }: { cluster: Cluster; drill: DrillReport }) {
   const { prediction, rebuild_ms, rebuild_bytes } = drill;
   const predicted = prediction?.complete ? prediction : undefined;
   const unfinished = isRunning(drill) ? "Not yet" : "Not completed";
@@ -168,7 +168,11 @@ function Rebuild({ cluster, drill }: { cluster: Cluster; drill: pb.Drill }) {
       rebuildRate(predicted?.rebuild_ms ?? 0, predicted?.rebuild_bytes ?? 0),
       rebuildRate(rebuild_ms, rebuild_bytes),
     ],
-    ["Throughput kept", predicted?.app_percent ? `${predicted.app_percent}%` : "–", keptPercent(drill)],
+    [
+      "Throughput kept",
+      predicted?.app_throughput_percent ? `${predicted.app_throughput_percent}%` : "–",
+      keptPercent(drill),
+    ],
   ];
   const changes = policyChanges(drill);
   return (
@@ -183,7 +187,7 @@ function Rebuild({ cluster, drill }: { cluster: Cluster; drill: pb.Drill }) {
           <li key={index}>
             {displayName(entry.pool_name)}
             {changes.includes(entry) ? `, from ${sinceFault(drill, entry.at_ms)}` : ""}: {describePolicy(entry.rebuild)}
-            ; grace period {exactDuration(entry.grace_ms / 1000)}
+            ; grace period {exactDuration(entry.rebuild_grace_ms / 1000)}
           </li>
         ))}
       </ul>
@@ -191,10 +195,10 @@ function Rebuild({ cluster, drill }: { cluster: Cluster; drill: pb.Drill }) {
   );
 }
 
-function Volumes({ cluster, drill }: { cluster: Cluster; drill: pb.Drill }) {
-  const name = ({ volume, name }: pb.DrillVolume) =>
-    byId(cluster.map.volumes, volume) ? <Link to="volumes" id={volume} /> : displayName(name);
-  const columns: Column<pb.DrillVolume>[] = [
+function Volumes({ cluster, drill }: { cluster: Cluster; drill: DrillReport }) {
+  const name = ({ volume_id: volume, name }: v1.DrillVolume) =>
+    byId(cluster.volumes, volume) ? <Link to="volumes" id={volume} /> : displayName(name);
+  const columns: Column<v1.DrillVolume>[] = [
     { title: "Volume", value: (volume) => volume.name, render: name, class: "wrap" },
     text("Longest stall", ({ stall_ms, estimated }) => (estimated ? "≥ " : "") + millis(stall_ms), "number"),
     text("IOPS before", (volume) => count(volume.baseline_iops), "number"),
@@ -213,7 +217,7 @@ function Volumes({ cluster, drill }: { cluster: Cluster; drill: pb.Drill }) {
   );
 }
 
-export function Report({ cluster, id, actions }: { cluster: Cluster; id: number; actions: ActionList }) {
+export function Report({ cluster, id, actions }: { cluster: Cluster; id: Id; actions: ActionList }) {
   const { drill, error } = useDrill(cluster, id);
   return (
     <>
@@ -223,7 +227,7 @@ export function Report({ cluster, id, actions }: { cluster: Cluster; id: number;
       {drill && (
         <>
           <Summary drill={drill} actions={actions} />
-          {isRunning(drill) && <DataMovement work={cluster.status.work} />}
+          {isRunning(drill) && <DataMovement work={cluster.work} />}
           <Phases drill={drill} />
           <DrillCharts drills={[drill]} />
           <Rebuild cluster={cluster} drill={drill} />
@@ -235,29 +239,29 @@ export function Report({ cluster, id, actions }: { cluster: Cluster; id: number;
   );
 }
 
-const during = (drill: pb.Drill, kind: pb.DrillPhaseKind) => phaseOf(drill, kind)?.apps;
+const during = (drill: DrillReport, kind: v1.DrillPhase["phase"]) => phaseOf(drill, kind)?.apps;
 
-const COMPARED = Object.entries<(drill: pb.Drill) => ComponentChildren>({
+const COMPARED = Object.entries<(drill: DrillReport) => ComponentChildren>({
   Target: (drill) => <Link to="drills" id={drill.id} name={capitalize(targetOf(drill))} />,
   Verdict: (drill) => <Badge state={drillState(drill)} />,
   Started: (drill) => dateTime(drill.started_unix_ms),
   "Rebuild policy": ({ policies }) =>
     [...new Set(policies.map((each) => describePolicy(each.rebuild)))].join("; ") || "–",
-  "Time to detect": (drill) => timeOrDash(phaseOf(drill, "PHASE_FAILOVER")?.duration_ms),
+  "Time to detect": (drill) => timeOrDash(phaseOf(drill, "failover")?.duration_ms),
   "Longest stall": (drill) => timeOrDash(drill.stall_ms),
   "Degraded for": (drill) => timeOrDash(drill.degraded_ms),
   Rebuild: (drill) => timeOrDash(drill.rebuild_ms),
   "Predicted rebuild": ({ prediction }) => timeOrDash(prediction?.complete ? prediction.rebuild_ms : 0),
   "Data rebuilt": (drill) => bytes(drill.rebuild_bytes),
   "Rebuild rate": (drill) => rebuildRate(drill.rebuild_ms, drill.rebuild_bytes),
-  "IOPS before": (drill) => iopsOf(during(drill, "PHASE_BASELINE")),
-  "IOPS in the rebuild": (drill) => iopsOf(during(drill, "PHASE_REBUILD")),
-  "p99 before": (drill) => p99Of(during(drill, "PHASE_BASELINE")),
-  "p99 in the rebuild": (drill) => p99Of(during(drill, "PHASE_REBUILD")),
+  "IOPS before": (drill) => iopsOf(during(drill, "baseline")),
+  "IOPS in the rebuild": (drill) => iopsOf(during(drill, "rebuild")),
+  "p99 before": (drill) => p99Of(during(drill, "baseline")),
+  "p99 in the rebuild": (drill) => p99Of(during(drill, "rebuild")),
   "Worst-hit volume": ({ volumes: [worst] }) => (worst ? displayName(worst.name) : "–"),
 });
 
-export function Comparison({ cluster, ids }: { cluster: Cluster; ids: [number, number] }) {
+export function Comparison({ cluster, ids }: { cluster: Cluster; ids: [Id, Id] }) {
   const loaded = [useDrill(cluster, ids[0]), useDrill(cluster, ids[1])];
   const drills = loaded.flatMap(({ drill }) => drill ?? []);
   const error = loaded.find((each) => each.error)?.error;

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
 // The policy for encryption in transit, and the senders that cannot follow it.
-import { restChange } from "../api";
+import { post } from "../api";
 import { editor } from "../attributes";
 import * as field from "../fields";
 import { capitalize, count } from "../format";
 import { action, Actions, prompt, type GuideProps } from "../forms";
 import type { Cluster } from "../model";
-import { useRest } from "../query";
+import { useGet } from "../query";
 import { ENCRYPTION } from "../resources";
 import { Alert, Badge, Card, Facts, Item, Link, Message } from "../widgets";
 
@@ -47,7 +47,7 @@ interface Status {
 }
 
 function PolicyGuide({ texts: { policy = "" } }: GuideProps) {
-  const { data, error } = useRest<Status>(ENCRYPTION.plural);
+  const { data, error } = useGet<Status>(ENCRYPTION.plural);
   return (
     <>
       <p>{EFFECTS[policy]}</p>
@@ -81,9 +81,9 @@ const addExceptions = (cluster: Cluster) =>
     verb: "Add exceptions",
     text: "They still encrypt once they can.",
     fields: {
-      clients: field.several("Clients", field.named(cluster.map.sdcs.filter((sdc) => !sdc.plaintext_allowed))),
+      clients: field.several("Clients", field.named(cluster.sdcs.filter((sdc) => !sdc.plaintext_allowed))),
     },
-    submit: ({ clients }) => restChange("POST", "encryption/actions/add-exceptions", { sdc_ids: clients.map(String) }),
+    submit: ({ clients }) => post("encryption/actions/add-exceptions", { sdc_ids: clients }),
   });
 
 const removeException = ({ policy }: Status, { id, name, obstacle }: Sender) =>
@@ -93,7 +93,7 @@ const removeException = ({ policy }: Status, { id, name, obstacle }: Sender) =>
     danger: true,
     text: obstacle ? OBSTACLES[obstacle] : undefined,
     fields: { force: field.onlyIf(policy === "required", field.checkbox("Even if that stops its I/O")) },
-    submit: ({ force }) => restChange("POST", "encryption/actions/remove-exceptions", { sdc_ids: [id], force }),
+    submit: ({ force }) => post("encryption/actions/remove-exceptions", { sdc_ids: [id], force }),
   });
 
 function stateOf({ excepted, plaintext, refused }: Sender) {
@@ -102,7 +102,7 @@ function stateOf({ excepted, plaintext, refused }: Sender) {
 }
 
 function SenderItem({ status, sender }: { status: Status; sender: Sender }) {
-  const link = <Link to={sender.kind === "sds" ? "servers" : "clients"} id={Number(sender.id)} />;
+  const link = <Link to={sender.kind === "sds" ? "servers" : "clients"} id={sender.id} />;
   const end = sender.excepted && action("End exception", "secure", () => removeException(status, sender));
   return (
     <Item
@@ -115,7 +115,7 @@ function SenderItem({ status, sender }: { status: Status; sender: Sender }) {
 }
 
 export function Encryption({ cluster }: { cluster: Cluster }) {
-  const { data, error } = useRest<Status>(ENCRYPTION.plural);
+  const { data, error } = useGet<Status>(ENCRYPTION.plural);
   const actions = [
     action("Change policy", "secure", changePolicy),
     action("Add exceptions", "secure", () => addExceptions(cluster)),

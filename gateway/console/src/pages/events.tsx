@@ -1,38 +1,38 @@
 // SPDX-License-Identifier: MIT
 import { dateTime } from "../format";
 import { locate } from "../incidents";
-import { displayName, displayNames, type Cluster, type PageProps } from "../model";
-import type * as pb from "../proto";
-import { useQuery } from "../query";
+import { displayName, displayNames, type Cluster, type Id, type PageProps } from "../model";
+import { useGet } from "../query";
 import { badge, Table, type Column } from "../table";
+import type * as v1 from "../v1";
 import { Alert, Link, Message } from "../widgets";
 
-function EventTable({ cluster, object, drill }: { cluster: Cluster; object?: string; drill?: number }) {
-  const { data, error } = useQuery(cluster, { query: { what: "events", limit: 1000 } });
-  const subject = (event: pb.Event) => {
+function EventTable({ cluster, object, drill }: { cluster: Cluster; object?: string; drill?: Id }) {
+  const { data, error } = useGet<v1.LatestEvents>("events/latest", { limit: 1000 });
+  const subject = (event: v1.Event) => {
     const found = locate(cluster, event.object);
     return found ? <Link {...found} /> : displayName(event.object.replace(/^[^:]*:/, "")) || "–";
   };
-  const columns: Column<pb.Event>[] = [
-    { title: "Time", value: (event) => event.seq, render: (event) => dateTime(event.unix_ms), class: "muted" },
-    badge("Severity", (event) => event.severity.replace("SEV_", "").toLowerCase()),
+  const columns: Column<v1.Event>[] = [
+    { title: "Time", value: (event) => Number(event.id), render: (event) => dateTime(event.unix_ms), class: "muted" },
+    badge("Severity", (event) => event.severity),
     { title: "Code", value: (event) => event.code },
-    ...(object ? [] : [{ title: "Object", value: (event: pb.Event) => event.object, render: subject, class: "wrap" }]),
+    ...(object ? [] : [{ title: "Object", value: (event: v1.Event) => event.object, render: subject, class: "wrap" }]),
     {
       title: "Message",
       value: (event) => displayNames(event.message),
       render: (event) => (
         <>
           <Message text={event.message} />{" "}
-          {event.drill > 0 && !drill && <Link to="drills" id={event.drill} name={`Drill ${event.drill}`} />}
+          {event.drill_id && !drill && <Link to="drills" id={event.drill_id} name={`Drill ${event.drill_id}`} />}
         </>
       ),
       class: "prose",
     },
   ];
-  const rows = data?.query?.events
+  const rows = data?.items
     .filter((event) => !object || event.object.replace(/[^:]*$/, displayName) === object)
-    .filter((event) => !drill || event.drill === drill);
+    .filter((event) => !drill || event.drill_id === drill);
   const whole = !object && !drill;
   if (!whole && !rows?.length) return null;
   return (
@@ -44,7 +44,7 @@ function EventTable({ cluster, object, drill }: { cluster: Cluster; object?: str
           title={whole ? undefined : "Events"}
           rows={rows}
           columns={columns}
-          rowKey={({ seq }) => seq}
+          rowKey={({ id }) => id}
           descending
         />
       )}
@@ -53,5 +53,5 @@ function EventTable({ cluster, object, drill }: { cluster: Cluster; object?: str
 }
 
 export const Events = ({ cluster }: PageProps) => <EventTable cluster={cluster} />;
-export const EventsOfDrill = (props: { cluster: Cluster; drill: number }) => <EventTable {...props} />;
+export const EventsOfDrill = (props: { cluster: Cluster; drill: Id }) => <EventTable {...props} />;
 export const EventsOf = (props: { cluster: Cluster; object: string }) => <EventTable {...props} />;

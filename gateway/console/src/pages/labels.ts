@@ -1,15 +1,19 @@
 // SPDX-License-Identifier: MIT
 // The labels of a volume or snapshot.
-import { command } from "../api";
+import { update } from "../attributes";
 import * as field from "../fields";
 import { prompt } from "../forms";
-import type * as pb from "../proto";
+import { VOLUME } from "../resources";
+import type * as v1 from "../v1";
 
-type Label = Pick<pb.VolumeLabel, "key" | "value">;
+interface Label {
+  key: string;
+  value: string;
+}
 
-const pairs = ({ labels }: pb.Volume) => labels.map(({ key, value }) => `${key}=${value}`);
+const pairs = ({ labels }: v1.Volume) => Object.entries(labels).map(([key, value]) => `${key}=${value}`);
 
-export const labelText = (volume: pb.Volume) => pairs(volume).join(", ");
+export const labelText = (volume: v1.Volume) => pairs(volume).join(", ");
 
 function parseLabels(text: string): Label[] {
   const lines = text.split("\n").filter((line) => line.trim());
@@ -24,7 +28,7 @@ function parseLabels(text: string): Label[] {
 }
 
 /** Sends only the differences, so that labels which a program sets meanwhile survive. */
-export const editLabels = (volume: pb.Volume) =>
+export const editLabels = (volume: v1.Volume) =>
   prompt({
     title: `Labels of ${volume.name}`,
     verb: "Save",
@@ -39,9 +43,12 @@ export const editLabels = (volume: pb.Volume) =>
       } satisfies field.Field<Label[]>,
     },
     submit: async ({ labels }) => {
-      const before = new Map(volume.labels.map(({ key, value }) => [key, value.trim()]));
-      const set = labels.filter(({ key, value }) => before.get(key) !== value);
-      const remove = [...before.keys()].filter((key) => !labels.some((label) => label.key === key));
-      if (set.length || remove.length) await command({ volume_label: { volume: volume.id, set, remove } });
+      const before = new Map(Object.entries(volume.labels).map(([key, value]) => [key, value.trim()]));
+      const changes = new Map<string, string | null>([...before.keys()].map((key) => [key, null]));
+      for (const { key, value } of labels) {
+        if (before.get(key) === value) changes.delete(key);
+        else changes.set(key, value);
+      }
+      if (changes.size) await update(VOLUME, volume.id, { labels: Object.fromEntries(changes) });
     },
   });

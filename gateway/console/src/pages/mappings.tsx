@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
-import { creation, editor, settingsAction } from "../attributes";
+import { del } from "../api";
+import { creation, editor, pathOf, settingsAction } from "../attributes";
 import * as field from "../fields";
 import { count, rate } from "../format";
 import { action, Actions } from "../forms";
 import { isReadOnly, mappingsOf, nameOf, type Cluster } from "../model";
-import type * as pb from "../proto";
 import { MAPPING } from "../resources";
+import type * as v1 from "../v1";
 import { Item } from "../widgets";
 import { confirm } from "./common-prompts";
 
-const UNLIMITED: pb.Limits = { iops: 0, bytes_per_s: 0, iops_per_gib: 0, bytes_per_s_per_gib: 0 };
 const ACCESS: field.Option<boolean>[] = [
-  [false, "Read-write"],
+  [false, "Writable"],
   [true, "Read-only"],
 ];
 
-export function map(cluster: Cluster, volume: pb.Volume) {
+export function map(cluster: Cluster, volume: v1.Volume) {
   const others = mappingsOf(cluster, volume);
   const shared = others.length > 0;
   return creation(MAPPING, {
@@ -28,12 +28,12 @@ export function map(cluster: Cluster, volume: pb.Volume) {
         This volume is already mapped. Clients that share it without coordination will corrupt its data.
       </p>
     ),
-    fixed: { volume_id: String(volume.id), shared },
+    fixed: { volume_id: volume.id, shared },
     styles: {
       sdc_id: {
         field: field.pick(
           "Client",
-          field.named(cluster.map.sdcs.filter(({ id }) => !others.some(({ sdc }) => sdc === id))),
+          field.named(cluster.sdcs.filter(({ id }) => !others.some(({ sdc_id }) => sdc_id === id))),
         ),
       },
       read_only: { field: field.choice("Access", ACCESS.slice(isReadOnly(volume) ? 1 : 0)) },
@@ -41,36 +41,36 @@ export function map(cluster: Cluster, volume: pb.Volume) {
   });
 }
 
-const nameOfMapping = (cluster: Cluster, { sdc, volume }: pb.Mapping) =>
+const nameOfMapping = (cluster: Cluster, { sdc_id: sdc, volume_id: volume }: v1.Mapping) =>
   `${nameOf(cluster, sdc)} on ${nameOf(cluster, volume)}`;
 
-const limits = (cluster: Cluster, mapping: pb.Mapping) =>
+const limits = (cluster: Cluster, mapping: v1.Mapping) =>
   editor(MAPPING, mapping.id, MAPPING.dialogs.limits, {
     title: `Limits of ${nameOfMapping(cluster, mapping)}`,
     text: "Where a limit is given both ways, the lower one counts.",
   });
 
-const unmap = (cluster: Cluster, { volume, sdc }: pb.Mapping) =>
+const unmap = (cluster: Cluster, { id, volume_id: volume, sdc_id: sdc }: v1.Mapping) =>
   confirm(
     `Unmap ${nameOf(cluster, volume)} from ${nameOf(cluster, sdc)}?`,
     "Unmap",
     "The client's I/O to this volume will fail immediately. Unmount it first.",
-    { unmap: { volume, sdc } },
+    () => del(pathOf(MAPPING, id)),
     true,
   );
 
-function describe(mapping: pb.Mapping) {
-  const { iops, iops_per_gib, bytes_per_s, bytes_per_s_per_gib } = mapping.limits ?? UNLIMITED;
+function describe(mapping: v1.Mapping) {
+  const { iops_limit, iops_per_gib, bandwidth_limit_bytes, bandwidth_per_gib_bytes } = mapping;
   const given = [
-    iops && `${count(iops)} IOPS`,
+    iops_limit && `${count(iops_limit)} IOPS`,
     iops_per_gib && `${count(iops_per_gib)} IOPS per GiB`,
-    bytes_per_s && rate(bytes_per_s),
-    bytes_per_s_per_gib && `${rate(bytes_per_s_per_gib)} per GiB`,
+    bandwidth_limit_bytes && rate(bandwidth_limit_bytes),
+    bandwidth_per_gib_bytes && `${rate(bandwidth_per_gib_bytes)} per GiB`,
   ].filter(Boolean);
-  return `${mapping.read_only ? "Read-only" : "Read-write"}, ${given.join(", ") || "no limits"}`;
+  return `${mapping.read_only ? "Read-only" : "Writable"}, ${given.join(", ") || "no limits"}`;
 }
 
-export function MappingItem(props: { cluster: Cluster; mapping: pb.Mapping; title: ComponentChildren }) {
+export function MappingItem(props: { cluster: Cluster; mapping: v1.Mapping; title: ComponentChildren }) {
   const { cluster, mapping } = props;
   const actions = [
     action("Limits", "frontend", () => limits(cluster, mapping)),

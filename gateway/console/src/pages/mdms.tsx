@@ -1,54 +1,50 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
-import { change, restChange } from "../api";
-import { creation, settingsAction } from "../attributes";
+import { del, post } from "../api";
+import { act, creation, pathOf, settingsAction } from "../attributes";
 import * as field from "../fields";
 import { action, Actions, prompt } from "../forms";
-import { byId, type Cluster } from "../model";
-import type * as pb from "../proto";
+import { type Cluster } from "../model";
 import { MDM } from "../resources";
+import type * as v1 from "../v1";
 import { Badge, Card, Item } from "../widgets";
-import { labelOf, rename, setSite } from "./common-prompts";
+import { rename, setSite } from "./common-prompts";
 
-const ROLES: field.Option<pb.MdmRole>[] = [
-  ["MDM_MANAGER", "Manager"],
-  ["MDM_TIE_BREAKER", "Tie-breaker"],
-];
+const ROLES = { manager: "Manager", "tie-breaker": "Tie-breaker" };
 
-const addMdm = (old?: pb.MdmStatus) =>
+const addMdm = (old?: v1.Mdm) =>
   creation(MDM, {
     title: old ? `Replace ${old.name}` : "Add an MDM",
     verb: old ? "Replace" : "Add MDM",
-    text: `Start \`ashlar-mdm\` on the new host first, with an empty state directory and, in a secured cluster, a join
-      token. Afterwards update the list of MDM addresses on your hosts.`,
+    text: `Start \`ashlar-mdm\` on the new server first, with an empty state directory and, in a secured cluster, a join
+      token. Afterwards update the list of MDM addresses on your servers and clients.`,
     styles: {
       role: {
-        initial: old?.role === "MDM_TIE_BREAKER" ? "tie-breaker" : undefined,
+        initial: old?.role === "tie-breaker" ? "tie-breaker" : undefined,
         choices: { "tie-breaker": "Tie-breaker" },
       },
       client_address: { field: field.address("Client address", 6611) },
       raft_address: { field: field.address("Raft address", 9011) },
     },
-    send: (member) =>
-      restChange("POST", "mdms/actions/switch", { add: [member], remove_ids: old ? [String(old.id)] : [] }),
+    send: (member) => post("mdms/actions/switch", { add: [member], remove_ids: old ? [old.id] : [] }),
   });
 
-const removeMdm = ({ name }: pb.MdmStatus) =>
+const removeMdm = ({ id, name }: v1.Mdm) =>
   prompt({
     title: `Remove ${name}?`,
     verb: "Remove",
     danger: true,
     text: "Keep it running until it has left this page. Two MDMs tolerate no failure, and four only one.",
     fields: { confirmation: field.confirmation("MDM", name) },
-    submit: () => change({ mdm_change: { op: "switch", remove: [name] } }),
+    submit: () => del(pathOf(MDM, id)),
   });
 
-const makeLeader = ({ name }: pb.MdmStatus) =>
+const makeLeader = ({ id, name }: v1.Mdm) =>
   prompt({
     title: `Make ${name} the leader?`,
     verb: "Make leader",
     text: "I/O is not affected.",
-    submit: () => change({ mdm_change: { op: "transfer", member: { name } } }),
+    submit: () => act(MDM, id, "transfer-leadership"),
   });
 
 export function Mdms({ cluster, children }: { cluster: Cluster; children?: ComponentChildren }) {
@@ -57,10 +53,10 @@ export function Mdms({ cluster, children }: { cluster: Cluster; children?: Compo
     <Card title="MDMs" aside={!outage && <Actions list={[action("Add MDM", "administer", () => addMdm())]} />}>
       {children}
       <div class="grid">
-        {cluster.status.mdms.map((mdm) => {
-          const probe = byId(outage?.mdms ?? [], mdm.id);
-          const state = probe?.state ?? (mdm.reachable ? mdm.state : "down");
-          const canLead = mdm.role === "MDM_MANAGER" && mdm.reachable && state !== "leader";
+        {cluster.mdms.map((mdm) => {
+          const probe = outage?.mdms.find((each) => each.mdm_id === mdm.id);
+          const state = probe?.state ?? (mdm.reachable ? mdm.state : null) ?? "down";
+          const canLead = mdm.role === "manager" && !!mdm.reachable && state !== "leader";
           const list = [
             canLead && action("Make leader", "backend", () => makeLeader(mdm)),
             action("Site", "backend", () => setSite(MDM, mdm)),
@@ -72,7 +68,12 @@ export function Mdms({ cluster, children }: { cluster: Cluster; children?: Compo
           return (
             <Item key={mdm.id} title={mdm.name} aside={<Badge state={state} />}>
               <span class="muted">
-                {[labelOf(ROLES, mdm.role), mdm.client_address, mdm.site, (probe ?? mdm).why.replace(/.*: /, "")]
+                {[
+                  ROLES[mdm.role],
+                  mdm.client_address,
+                  mdm.site,
+                  (probe ? probe.error : mdm.join_blocked_by)?.replace(/.*: /, ""),
+                ]
                   .filter(Boolean)
                   .join(" · ")}
               </span>

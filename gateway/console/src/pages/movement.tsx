@@ -2,13 +2,13 @@
 import { useContext } from "preact/hooks";
 import { capitalize, count } from "../format";
 import { Actions } from "../forms";
-import { byId, ClusterContext } from "../model";
-import type * as pb from "../proto";
+import { byId, ClusterContext, nameOf } from "../model";
+import type * as v1 from "../v1";
 import { Card, Item, remaining } from "../widgets";
 import { describePolicy, policyAction } from "./policies";
 
-function Policy({ job }: { job: pb.Work }) {
-  const pool = byId(useContext(ClusterContext).map.pools, job.pool);
+function Policy({ job }: { job: v1.Work }) {
+  const pool = byId(useContext(ClusterContext).pools, job.pool_id);
   const work = job.kind === "rebuild" || job.kind === "shard-repair" ? "rebuild" : "rebalance";
   return pool ? (
     <div class="row">
@@ -18,26 +18,28 @@ function Policy({ job }: { job: pb.Work }) {
   ) : null;
 }
 
-export function DataMovement(props: { work: pb.Work[] }) {
+export function DataMovement(props: { work: v1.Work[] }) {
+  const cluster = useContext(ClusterContext);
+  const subjectOf = (job: v1.Work) => job.object?.replace(/^[^:]*:/, "") ?? nameOf(cluster, job.pool_id);
   // A rebalance that only reassigns primaries moves no data.
-  const work = props.work.filter((job) => job.groups_left || job.waiting || job.chunks_left);
+  const work = props.work.filter((job) => job.pgs_left || job.pgs_waiting || job.chunks_left);
   return (
     <Card title="Data movement">
       {!work.length && <p class="muted">No rebuild, rebalance or migration is running.</p>}
       {work.map((job) => (
         <Item
-          key={job.kind + job.object + job.pool}
-          title={`${capitalize(job.kind.replace("-", " "))} of ${job.object.replace(/^[^:]*:/, "") || job.pool_name}`}
+          key={[job.kind, job.object, job.pool_id].join()}
+          title={`${capitalize(job.kind.replace("-", " "))} of ${subjectOf(job)}`}
           aside={
-            job.groups_left || job.waiting
-              ? `${count(job.groups_done)} of ${count(job.groups_done + job.groups_left)} PGs`
+            job.pgs_left || job.pgs_waiting
+              ? `${count(job.pgs_done)} of ${count(job.pgs_done + job.pgs_left)} PGs`
               : `${count(job.chunks_left)} sealed chunks left`
           }
         >
-          <progress value={job.groups_done} max={job.groups_done + job.groups_left || 1} aria-label="Progress" />
+          <progress value={job.pgs_done} max={job.pgs_done + job.pgs_left || 1} aria-label="Progress" />
           <span class="muted">
             {remaining(job)}
-            {job.waiting > 0 && `; ${count(job.waiting)} PGs waiting`}
+            {job.pgs_waiting > 0 && `; ${count(job.pgs_waiting)} PGs waiting`}
           </span>
           <Policy job={job} />
         </Item>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-import type { Cluster } from "../model";
-import { useRest } from "../query";
+import type { Cluster, Id } from "../model";
+import { useAll } from "../query";
 import { badge, link, Table, text, type Column } from "../table";
 import { Alert } from "../widgets";
 
@@ -14,16 +14,16 @@ interface Path {
   encrypted: boolean;
 }
 
-/** The paths from a server or a client to the servers. */
-export function Paths({ cluster, from }: { cluster: Cluster; from: number }) {
-  const { data, error } = useRest<{ items: Path[] }>(`paths?from_id=${from}&limit=1000`);
+/** The paths from an SDS or a client to the SDSs. */
+export function Paths({ cluster, from }: { cluster: Cluster; from: Id }) {
+  const { data, error } = useAll<Path>("paths", { from_id: from });
   const columns: Column<Path>[] = [
-    link("To", cluster, "servers", (path) => Number(path.to_sds_id)),
+    link("To", cluster, "servers", (path) => path.to_sds_id),
     text("Address", (path) => path.address),
     text("Transport", (path) => path.transport.toUpperCase()),
     badge("State", (path) => path.state),
     text("Data", (path) => (!path.active ? "–" : path.encrypted ? "Encrypted" : "Plaintext")),
   ];
   if (error && !data) return <Alert message={error} />;
-  return <Table title="Network paths" noun="paths" rows={data?.items} columns={columns} rowKey={(path) => path.id} />;
+  return <Table title="Network paths" noun="paths" rows={data} columns={columns} rowKey={(path) => path.id} />;
 }

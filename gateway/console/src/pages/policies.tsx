@@ -2,14 +2,13 @@
 // The dialog for a pool's rebuild or rebalance policy.
 import { useContext } from "preact/hooks";
 import { editor, type Values } from "../attributes";
-import type { Option } from "../fields";
 import { micros, rate } from "../format";
 import { action, type GuideProps } from "../forms";
-import { byId, ClusterContext } from "../model";
+import { byId, ClusterContext, type Id } from "../model";
 import { appLatency, appThroughput, basisOf, NOUNS, rebuildTime, usePrediction } from "../predictions";
 import type { PoolOutlook, Prediction, Rebuild } from "../predictions";
-import type * as pb from "../proto";
 import { POOL } from "../resources";
+import type * as v1 from "../v1";
 import { Alert, Badge } from "../widgets";
 
 type Work = "rebuild" | "rebalance";
@@ -17,26 +16,22 @@ type Work = "rebuild" | "rebalance";
 /** As in simulate_policy_text(). */
 const NO_LIMIT_BYTES = 3 * 2 ** 40;
 
-/** The name in the API, the label, and what it does. */
-const POLICIES: Record<pb.PolicyKind, [...Option<string>, string]> = {
-  POLICY_UNLIMITED: ["unlimited", "Unlimited", "Saturates the disks: the fastest, and the hardest on applications."],
-  POLICY_LIMIT_CONCURRENT: [
-    "limit-concurrent",
+/** The label, and what it does. */
+const POLICIES: Record<v1.Policy["policy"], [string, string]> = {
+  unlimited: ["Unlimited", "Saturates the devices: the fastest, and the hardest on applications."],
+  "limit-concurrent": [
     "Limit concurrent I/O",
-    "A fixed number of copy I/Os per disk at a time, whether or not applications are busy.",
+    "A fixed number of copy I/Os per device at a time, whether or not applications are busy.",
   ],
-  POLICY_FAVOR_APP: [
-    "favor-app",
+  "favor-app": [
     "Favor application I/O",
-    "Limits bandwidth and concurrency while a disk has application I/O. An idle disk copies at full speed.",
+    "Limits bandwidth and concurrency while a device has application I/O. An idle device copies at full speed.",
   ],
-  POLICY_DYNAMIC_BW: [
-    "dynamic",
+  dynamic: [
     "Dynamic throttling",
     "The same limits, but only from a threshold of application load until a quiet period has passed.",
   ],
-  POLICY_LATENCY_TARGET: [
-    "latency-target",
+  "latency-target": [
     "Latency target",
     "As fast as the applications' p99 latency stays within a bound, but not below a minimum rate.",
   ],
@@ -54,12 +49,12 @@ const LIMITS = Object.entries({
   min_bandwidth_bytes: "min-bandwidth",
 });
 
-export function describePolicy(policy: pb.Policy | null) {
-  const kind = policy?.kind ?? "POLICY_UNLIMITED";
+export function describePolicy(policy: v1.Policy | null) {
+  const concurrent = policy?.concurrent ?? policy?.max_concurrent;
   const parts = [
-    POLICIES[kind][1],
-    kind !== "POLICY_UNLIMITED" && `${policy?.concurrent_per_device} at a time`,
-    /APP|BW/.test(kind) && rate((policy?.bw_kib_per_s ?? 0) * 1024),
+    POLICIES[policy?.policy ?? "unlimited"][0],
+    concurrent && `${concurrent} at a time`,
+    policy?.bandwidth_bytes && rate(policy.bandwidth_bytes),
     policy?.max_p99_us && `p99 within ${micros(policy.max_p99_us)}`,
   ];
   return parts.filter(Boolean).join(", ");
@@ -69,7 +64,7 @@ const kindOf = ({ policy }: Rebuild) => policy.split(",")[0];
 const limitsOf = ({ policy }: Rebuild) => policy.split(",").slice(1);
 
 export const policyLabel = (rebuild: Rebuild) =>
-  [Object.values(POLICIES).find(([name]) => name === kindOf(rebuild))?.[1], ...limitsOf(rebuild)].join(", ");
+  [Object.entries(POLICIES).find(([name]) => name === kindOf(rebuild))?.[1][0], ...limitsOf(rebuild)].join(", ");
 
 function policyText(given: Values) {
   const values = given.bandwidth_bytes === null ? { ...given, bandwidth_bytes: NO_LIMIT_BYTES } : given;
@@ -110,15 +105,15 @@ function Subject({ prediction, pool }: { prediction?: Prediction; pool?: PoolOut
   );
 }
 
-function Guide({ id, work, texts, values, fill }: GuideProps & { id: number; work: Work }) {
+function Guide({ id, work, texts, values, fill }: GuideProps & { id: Id; work: Work }) {
   const cluster = useContext(ClusterContext);
   const path = work === "rebuild" ? `pools/${id}/rebuild-prediction` : undefined;
   const all = usePrediction(cluster, path && `${path}?all_policies=true`);
   const typed = usePrediction(cluster, path && values && `${path}?policy=${encodeURIComponent(policyText(values))}`);
-  const poolOf = (prediction?: Prediction) => prediction?.pools.find((each) => each.pool_id === String(id));
+  const poolOf = (prediction?: Prediction) => prediction?.pools.find((each) => each.pool_id === id);
   const pool = poolOf(all.prediction);
-  const current = POLICIES[byId(cluster.map.pools, id)?.[work]?.kind ?? "POLICY_UNLIMITED"][0];
-  const option = ([name, label, help]: [string, string, string]) => {
+  const current = byId(cluster.pools, id)?.[work]?.policy;
+  const option = ([name, [label, help]]: [string, [string, string]]) => {
     const standard = pool?.rebuilds.find((each) => kindOf(each) === name);
     const chosen = name === texts.policy;
     const own = chosen && poolOf(typed.prediction)?.rebuilds.at(-1);
@@ -143,7 +138,7 @@ function Guide({ id, work, texts, values, fill }: GuideProps & { id: number; wor
       )}
       <Alert message={all.error && `No prediction: ${all.error}`} />
       <div class="options" role="group" aria-label="Policies">
-        {Object.values(POLICIES).map(option)}
+        {Object.entries(POLICIES).map(option)}
       </div>
     </>
   );
@@ -155,7 +150,7 @@ const TEXTS = {
 };
 
 export function policyAction(
-  pool: pb.Pool,
+  pool: v1.Pool,
   work: Work,
   label = `${work === "rebuild" ? "Rebuild" : "Rebalance"} policy`,
 ) {

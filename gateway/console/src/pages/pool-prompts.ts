@@ -1,60 +1,93 @@
 // SPDX-License-Identifier: MIT
 import * as attributes from "../attributes";
 import * as field from "../fields";
-import type { Cluster } from "../model";
-import type * as pb from "../proto";
+import { listed } from "../format";
+import { groupBy, type Cluster, type Id } from "../model";
 import { POOL } from "../resources";
+import type * as v1 from "../v1";
 import { domainChoice, poolOptions } from "./common-prompts";
 
 const DIALOGS = POOL.dialogs;
+const DEFAULT_SPARE_PERCENT = 10;
 
-const edit = (pool: pb.Pool, names: string[], dialog: Parameters<typeof attributes.editor>[3]) =>
+const edit = (pool: v1.Pool, names: string[], dialog: Parameters<typeof attributes.editor>[3]) =>
   attributes.editor(POOL, pool.id, names, dialog);
+
+/**
+ * The spare in percent that covers the loss of the domain's largest fault unit, if its SDSs contribute equally.
+ * Undefined if no unit can be rebuilt, or if the MDM's default suffices.
+ */
+function spareFor({ sdss }: Cluster, domain: unknown, replicas: number) {
+  const members = sdss.filter((sds) => sds.protection_domain_id === domain);
+  const units = [...groupBy(members, (sds) => sds.fault_set_id ?? sds.id).values()];
+  const percent = Math.ceil((100 * Math.max(...units.map((unit) => unit.length))) / members.length);
+  return units.length > replicas && percent > DEFAULT_SPARE_PERCENT ? percent : undefined;
+}
+
+function spareField(cluster: Cluster) {
+  const shares = cluster.protection_domains.flatMap(({ id, name }) => {
+    const percent = spareFor(cluster, id, 2);
+    return percent ? `${percent}% in ${name}` : [];
+  });
+  const figures = shares.length ? `: with two replicas, ${listed(shares)}` : "";
+  const input = field.percent("Spare", {
+    min: 0,
+    hint: `Kept free for rebuilds. Automatic covers the loss of the largest fault unit${figures}.`,
+  });
+  return {
+    ...input,
+    placeholder: "Automatic",
+    parse: (text: string) => (text ? input.parse(text) : { value: undefined }),
+  };
+}
 
 export const create = (cluster: Cluster) =>
   attributes.creation(POOL, {
-    title: "Create a storage pool",
-    styles: { protection_domain_id: domainChoice(cluster) },
-    send: async (body) => {
-      const { id, note } = await attributes.create(POOL, body);
+    title: "Create a pool",
+    styles: { protection_domain_id: domainChoice(cluster), spare_percent: { field: spareField(cluster) } },
+    send: async (body, { replicas }) => {
+      const spare_percent = body.spare_percent ?? spareFor(cluster, body.protection_domain_id, Number(replicas));
+      const { id, note } = await attributes.create(POOL, { ...body, spare_percent });
       location.hash = `pools/${id}`;
       return { note };
     },
   });
 
-export const settings = (pool: pb.Pool) => attributes.settings(POOL, pool.id, { title: `Settings of ${pool.name}` });
+export const settings = (pool: v1.Pool) => attributes.settings(POOL, pool.id, { title: `Settings of ${pool.name}` });
 
-export const thresholds = (pool: pb.Pool) =>
+export const thresholds = (pool: v1.Pool) =>
   edit(pool, DIALOGS.thresholds, { title: `Capacity alerts of ${pool.name}` });
 
-export const layout = (pool: pb.Pool) =>
+export const layout = (pool: v1.Pool) =>
   edit(pool, DIALOGS.layout, {
     title: `Replicas of ${pool.name}`,
     text: "Changes are online. New replicas are built at the pace of the rebalance policy.",
   });
 
-export const growth = (pool: pb.Pool) =>
+export const growth = (pool: v1.Pool) =>
   edit(pool, DIALOGS.growth, {
     title: `Placement groups of ${pool.name}`,
     text: "The count can only grow. That is done online, and a rebalance follows.",
-    styles: { pgs: { min: pool.pg_count } },
-    current: { pgs: pool.pg_goal || pool.pg_count },
+    styles: { pgs: { min: pool.pgs } },
+    current: { pgs: pool.pg_goal ?? pool.pgs },
   });
 
-export const media = (pool: pb.Pool) => edit(pool, DIALOGS.media, { title: `Media of ${pool.name}` });
+export const media = (pool: v1.Pool) => edit(pool, DIALOGS.media, { title: `Media of ${pool.name}` });
 
-export function sealing(cluster: Cluster, pool: pb.Pool) {
-  const others = cluster.map.pools.filter((each) => each.id !== pool.id && each.domain === pool.domain);
-  const options: field.Option<number>[] = [[0, "None"], ...poolOptions(cluster, others)];
+export function sealing(cluster: Cluster, pool: v1.Pool) {
+  const others = cluster.pools.filter(
+    (each) => each.id !== pool.id && each.protection_domain_id === pool.protection_domain_id,
+  );
+  const options: field.Option<Id>[] = [["", "None"], ...poolOptions(cluster, others)];
   return edit(pool, DIALOGS.sealing, {
     title: `Sealing of ${pool.name}`,
     text: "Cold data of thin volumes is compressed and cut into shards in the background. Writes stay mirrored.",
-    styles: { cold_pool_id: { field: field.choice("Cold pool", options, { current: pool.sealing?.cold_pool ?? 0 }) } },
+    styles: { cold_pool_id: { field: field.choice("Cold pool", options, { current: pool.cold_pool_id ?? "" }) } },
     current: { force: false },
   });
 }
 
-export const eviction = (pool: pb.Pool) =>
-  edit(pool, DIALOGS.eviction, { title: `Eviction of failing disks in ${pool.name}` });
+export const eviction = (pool: v1.Pool) =>
+  edit(pool, DIALOGS.eviction, { title: `Eviction of failing devices in ${pool.name}` });
 
-export const scrub = (pool: pb.Pool) => edit(pool, DIALOGS.scrub, { title: `Scrubbing of ${pool.name}` });
+export const scrub = (pool: v1.Pool) => edit(pool, DIALOGS.scrub, { title: `Scrubbing of ${pool.name}` });

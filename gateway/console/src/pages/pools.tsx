@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
+import { act } from "../attributes";
 import { bytes, count, duration, exactDuration, rate, yesNo } from "../format";
 import { action, Actions, type ActionList, type Prompt } from "../forms";
 import { Charts } from "../history";
-import { byId, deviceStats, known, poolLabel, poolStatus, settingsOf } from "../model";
+import { byId, poolLabel } from "../model";
 import type { Cluster, PageProps } from "../model";
-import type * as pb from "../proto";
+import { useGet } from "../query";
 import { POOL } from "../resources";
-import { badge, ioColumns, localReads, numeric, Table, type Column } from "../table";
+import { badge, figure, ioColumns, localReads, numeric, Table, type Column } from "../table";
+import type * as v1 from "../v1";
 import { Back, Card, Facts, Link, Usage } from "../widgets";
-import { confirm, labelOf, MEDIA, remove, rename } from "./common-prompts";
+import { confirm, MEDIA, remove, rename } from "./common-prompts";
 import { DataMovement } from "./movement";
 import { describePolicy, policyAction } from "./policies";
 import * as prompts from "./pool-prompts";
@@ -17,63 +19,68 @@ import { sealingFacts } from "./sealing";
 
 const DAY_S = 86400;
 const SOON_S = 14 * DAY_S;
-const HORIZON_S = 5 * 365 * DAY_S;
+/** A trend is extrapolated to at most this multiple of its history: a day gives half a year. */
+const HORIZON_TIMES = 180;
 
-const poolState = (cluster: Cluster, pool: pb.Pool) => cluster.states.objects[pool.id] ?? "waiting";
-
-function Forecast({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
-  const capacity = known(poolStatus(cluster, pool.id)?.capacity);
-  const trend = cluster.forecasts.find((each) => each.pool === pool.id);
-  if (!capacity?.usable) return null;
-  if (!capacity.free || cluster.full.has(pool.id)) return <span class="problem">Full.</span>;
+function Forecast({ cluster, pool, free }: { cluster: Cluster; pool: v1.Pool; free: number }) {
+  const trend = cluster.forecasts.find((each) => each.pool_id === pool.id);
+  if (!pool.usable_bytes) return null;
+  if (!free || pool.full) return <span class="problem">Full.</span>;
   if (!trend) return <span class="muted">The forecast needs ten minutes of history.</span>;
-  const left = trend.bytesPerSecond > 0 ? capacity.free / trend.bytesPerSecond : Infinity;
-  const basis = `over the last ${duration(trend.basisSeconds)}`;
-  if (left > HORIZON_S) return <span class="muted">Not full within five years, at the trend {basis}.</span>;
+  const left = trend.growth_bytes_per_s > 0 ? free / trend.growth_bytes_per_s : Infinity;
+  const basis = `over the last ${duration(trend.basis_seconds)}`;
+  const horizon = HORIZON_TIMES * trend.basis_seconds;
+  if (left > horizon)
+    return (
+      <span class="muted">
+        Not full within {duration(horizon)}, at the trend {basis}.
+      </span>
+    );
   return (
     <span class={left < SOON_S ? "problem" : "muted"}>
-      Full in about {duration(left)}, at {bytes(trend.bytesPerSecond * DAY_S)} a day {basis}.
+      Full in about {duration(left)}, at {bytes(trend.growth_bytes_per_s * DAY_S)} a day {basis}.
     </span>
   );
 }
 
-export function PoolUsage({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
-  const capacity = known(poolStatus(cluster, pool.id)?.capacity);
-  const settings = settingsOf(cluster, pool);
-  if (!capacity || !settings) return <span class="muted">Usage is not reported yet.</span>;
+export function PoolUsage({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
+  const { usable_bytes: usable, free_bytes: free } = pool;
+  if (usable === null || free === null) return <span class="muted">Usage is not reported yet.</span>;
   return (
     <>
       <Usage
-        used={capacity.usable - capacity.free}
-        total={capacity.usable}
-        high={settings.high}
-        critical={settings.critical}
+        used={usable - free}
+        total={usable}
+        high={pool.alert_high_percent}
+        critical={pool.alert_critical_percent}
       />
       <span>
-        {bytes(capacity.free)} free of {bytes(capacity.usable)}. <Forecast cluster={cluster} pool={pool} />
+        {bytes(free)} free of {bytes(usable)}. <Forecast cluster={cluster} pool={pool} free={free} />
       </span>
     </>
   );
 }
 
-const describeScrub = ({ paused, period_s, bw_kib_per_s }: pb.Scrub) =>
-  paused ? "Paused" : `Every ${exactDuration(period_s)}, ${rate(bw_kib_per_s * 1024)}`;
-const describeErrors = ({ errors_per_hour }: pb.Budget) =>
-  errors_per_hour ? `At ${count(errors_per_hour)} an hour` : "Never";
-const describeSlowness = ({ slow_times, slow_s }: pb.Budget) =>
-  slow_times ? `${slow_times} times, for ${exactDuration(slow_s)}` : "Never";
+const describeScrub = (pool: v1.Pool) =>
+  pool.scrub_paused
+    ? "Paused"
+    : `Every ${exactDuration(pool.scrub_interval_seconds)}, ${rate(pool.scrub_bandwidth_bytes)}`;
+const describeErrors = ({ max_errors_per_hour: errors }: v1.Pool) => (errors ? `At ${count(errors)} an hour` : "Never");
+const describeSlowness = ({ slow_times, slow_seconds }: v1.Pool) =>
+  slow_times ? `${slow_times} times, for ${exactDuration(slow_seconds)}` : "Never";
 
-function describeSidelining({ sideline }: pb.Pool, { slow_times }: pb.Budget) {
-  if (!slow_times || sideline === "SIDELINE_OFF") return "Never";
-  return sideline === "SIDELINE_PRIMARIES" ? "Primaries only" : "Primaries and replicas";
+function describeSidelining({ sideline, slow_times }: v1.Pool) {
+  if (!slow_times || sideline === "off") return "Never";
+  return sideline === "primaries" ? "Primaries only" : "Primaries and replicas";
 }
 
-function scrubProgress(cluster: Cluster, pool: pb.Pool) {
-  const all = cluster.map.devices.filter((each) => each.pool === pool.id).map(({ id }) => deviceStats(cluster, id));
-  const sum = (key: "scrub_done" | "scrub_total") => all.reduce((total, stats) => total + (stats?.[key] ?? 0), 0);
-  if (!all.some(Boolean)) return "–";
-  return `${bytes(sum("scrub_done"))} of ${bytes(sum("scrub_total"))}`;
+function useScrubProgress(pool: v1.Pool) {
+  const { done_bytes = null, total_bytes = null } = useGet<v1.Scrub>(`scrubs/${pool.id}`).data ?? {};
+  return done_bytes === null || total_bytes === null ? "–" : `${bytes(done_bytes)} of ${bytes(total_bytes)}`;
 }
+
+/** Null while it is unknown. */
+const amount = (value: number | null) => (value === null ? null : bytes(value));
 
 const Group = (props: { title: string; actions: ActionList; of: Record<string, ComponentChildren> }) => (
   <Card title={props.title} aside={<Actions list={props.actions} />}>
@@ -81,54 +88,54 @@ const Group = (props: { title: string; actions: ActionList; of: Record<string, C
   </Card>
 );
 
-function Settings({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
-  const edit = (label: string, prompt: (pool: pb.Pool) => Prompt | Promise<Prompt>) =>
+function Settings({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
+  const edit = (label: string, prompt: (pool: v1.Pool) => Prompt | Promise<Prompt>) =>
     action(label, "backend", () => prompt(pool));
   const scrubNow = () =>
-    confirm(`Scrub ${pool.name} now?`, "Start", "All replicas are read and compared, within the bandwidth limit.", {
-      scrub: { pool: pool.id, start: true },
-    });
-  const { budget, scrub } = pool;
-  const settings = settingsOf(cluster, pool);
-  const waiting = poolStatus(cluster, pool.id)?.growth_waiting;
-  const sealing = poolStatus(cluster, pool.id)?.sealing;
+    confirm(`Scrub ${pool.name} now?`, "Start", "All replicas are read and compared, within the bandwidth limit.", () =>
+      act(POOL, pool.id, "scrub"),
+    );
+  const scrubProgress = useScrubProgress(pool);
+  const waiting = pool.pg_goal_waiting;
   return (
     <div class="grid wide">
       <Group
         title="Settings"
         actions={[edit("Edit settings", prompts.settings), edit("Alerts", prompts.thresholds)]}
         of={{
-          Spare: `${pool.spare_pct}%`,
-          "Read from": pool.read_from === "READ_NEAREST" ? "Nearest replica" : "Primary",
+          Spare: `${pool.spare_percent}%`,
+          "Read from": pool.read_from === "nearest" ? "Nearest replica" : "Primary",
           "Local reads": localReads(cluster, pool.id),
           "Rebuild grace period": exactDuration(pool.rebuild_grace_ms / 1000),
-          "Deleted volumes": pool.undelete_s ? `Kept for ${exactDuration(pool.undelete_s)}` : "Not kept",
-          Overprovisioning: settings && `Up to ${settings.overprovision} times`,
-          "Capacity alerts": settings && `${settings.high}% and ${settings.critical}%`,
+          "Deleted volumes": pool.undelete_retention_seconds
+            ? `Kept for ${exactDuration(pool.undelete_retention_seconds)}`
+            : "Not kept",
+          Overprovisioning: `Up to ${pool.overprovision} times`,
+          "Capacity alerts": `${pool.alert_high_percent}% and ${pool.alert_critical_percent}%`,
         }}
       />
       <Group
         title="Layout"
         actions={[edit("Replicas", prompts.layout), edit("PGs", prompts.growth), edit("Media", prompts.media)]}
         of={{
-          Replicas: settings?.replicas,
+          Replicas: pool.replicas,
           Sites: pool.sites.length > 0 && pool.sites.join(", "),
-          "Preferred site": pool.preferred_site || false,
-          "Placement groups": `${count(pool.pg_count)}, ${pool.fixed_pgs ? "fixed" : "automatic"}`,
-          "Growing to": pool.pg_goal > 0 && `${count(pool.pg_goal)}${waiting ? `: ${waiting}` : ""}`,
-          "Media type": labelOf(MEDIA, pool.media),
+          "Preferred site": pool.preferred_site,
+          "Placement groups": `${count(pool.pgs)}, ${pool.auto_pgs ? "automatic" : "fixed"}`,
+          "Growing to": pool.pg_goal && `${count(pool.pg_goal)}${waiting ? `: ${waiting}` : ""}`,
+          "Media type": MEDIA[pool.media],
           "Encryption required": yesNo(pool.require_encryption),
         }}
       />
       <Group
-        title="Cold data"
+        title="Erasure coding and compression"
         actions={[edit("Sealing", () => prompts.sealing(cluster, pool))]}
         of={{
-          Compression: pool.sealing?.compression === "COMPRESSION_ZSTD" ? "zstd" : "Off",
-          "Erasure code": pool.sealing?.erasure_code || "Off",
-          "Cold pool": !!pool.sealing?.cold_pool && <Link to="pools" id={pool.sealing.cold_pool} />,
-          ...sealingFacts(sealing),
-          "Survives the loss of": !!sealing && sealing.survives,
+          Compression: pool.compression === "zstd" ? "zstd" : "Off",
+          "Erasure code": pool.erasure_code ?? "Off",
+          "Cold pool": pool.cold_pool_id && <Link to="pools" id={pool.cold_pool_id} />,
+          ...sealingFacts(pool),
+          "Survives the loss of": pool.survives,
         }}
       />
       <Group
@@ -137,82 +144,70 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
         of={{ Rebuild: describePolicy(pool.rebuild), Rebalance: describePolicy(pool.rebalance) }}
       />
       <Group
-        title="Disk health"
+        title="Device health"
         actions={[edit("Scrubbing", prompts.scrub), edit("Scrub now", scrubNow), edit("Eviction", prompts.eviction)]}
         of={{
-          Scrub: !!scrub && describeScrub(scrub),
-          "This pass": scrubProgress(cluster, pool),
-          "Evict for errors": !!budget && describeErrors(budget),
-          "Sideline if slow": !!budget && describeSidelining(pool, budget),
-          "Evict if slow": !!budget && describeSlowness(budget),
+          Scrub: describeScrub(pool),
+          "This pass": scrubProgress,
+          "Evict for errors": describeErrors(pool),
+          "Sideline if slow": describeSidelining(pool),
+          "Evict if slow": describeSlowness(pool),
         }}
       />
     </div>
   );
 }
 
-function Details({ cluster, pool }: { cluster: Cluster; pool: pb.Pool }) {
-  const status = poolStatus(cluster, pool.id);
-  const capacity = known(status?.capacity);
+function Details({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
   const actions = [
     action("Rename", "backend", () => rename(POOL, pool)),
-    action("Remove", "backend", () =>
-      remove("KIND_POOL", pool, "Only a pool without volumes and disks can be removed."),
-    ),
+    action("Remove", "backend", () => remove(POOL, pool, "Only a pool without volumes and devices can be removed.")),
   ];
   return (
     <>
       <Back to="pools" />
-      <Card title={poolLabel(cluster, pool)} badge={poolState(cluster, pool)} aside={<Actions list={actions} />}>
+      <Card title={poolLabel(cluster, pool)} badge={pool.state} aside={<Actions list={actions} />}>
         <PoolUsage cluster={cluster} pool={pool} />
         <Facts
           of={{
-            Raw: capacity && bytes(capacity.raw),
-            Used: capacity && bytes(capacity.used),
-            "Reserved for thick volumes": !!capacity?.reserved_thick && bytes(capacity.reserved_thick),
-            "Reserved for migrations": !!capacity?.reserved_migration && bytes(capacity.reserved_migration),
-            Spare: capacity && bytes(capacity.spare),
-            "Spare spent": !!capacity?.spare_spent && bytes(capacity.spare_spent),
-            Provisioned: capacity && bytes(capacity.provisioned),
-            "Held by deleted data": capacity && bytes(capacity.reclaimable),
-            "Degraded PGs": status && count(status.degraded_pgs),
-            "Unavailable PGs": status && count(status.failed_pgs),
-            "Rebuild starts in": !!status?.rebuild_in_s && duration(status.rebuild_in_s),
+            Raw: amount(pool.raw_bytes),
+            Used: amount(pool.used_bytes),
+            "Reserved for thick volumes": !!pool.reserved_thick_bytes && bytes(pool.reserved_thick_bytes),
+            "Reserved for migrations": !!pool.reserved_migration_bytes && bytes(pool.reserved_migration_bytes),
+            Spare: amount(pool.spare_bytes),
+            "Spare spent": !!pool.spare_spent_bytes && bytes(pool.spare_spent_bytes),
+            Provisioned: amount(pool.provisioned_bytes),
+            "Held by deleted data": amount(pool.reclaimable_bytes),
+            "Degraded PGs": pool.degraded_pgs !== null && count(pool.degraded_pgs),
+            "Unavailable PGs": pool.failed_pgs !== null && count(pool.failed_pgs),
+            "Rebuild starts in": pool.rebuild_starts_in_seconds && duration(pool.rebuild_starts_in_seconds),
           }}
         />
       </Card>
       <Settings cluster={cluster} pool={pool} />
-      <DataMovement work={cluster.status.work.filter((job) => job.pool === pool.id)} />
+      <DataMovement work={cluster.work.filter((job) => job.pool_id === pool.id)} />
       <Charts pool={pool.id} />
     </>
   );
 }
 
 export function Pools({ cluster, id }: PageProps) {
-  const selected = byId(cluster.map.pools, id);
-  const amount = (title: string, key: "usable" | "used" | "free" | "provisioned") =>
-    numeric<pb.Pool>(
-      title,
-      (pool) => known(poolStatus(cluster, pool.id)?.capacity)?.[key] ?? -1,
-      (value) => (value < 0 ? "–" : bytes(value)),
-    );
-  const columns: Column<pb.Pool>[] = [
+  const selected = byId(cluster.pools, id);
+  const columns: Column<v1.Pool>[] = [
     {
       title: "Name",
       value: (pool) => poolLabel(cluster, pool),
       render: (pool) => <Link to="pools" id={pool.id} name={poolLabel(cluster, pool)} />,
     },
-    badge("State", (pool) => poolState(cluster, pool)),
-    numeric("Replicas", (pool) => settingsOf(cluster, pool)?.replicas ?? 0, String),
-    amount("Usable", "usable"),
-    amount("Used", "used"),
-    amount("Free", "free"),
-    amount("Provisioned", "provisioned"),
+    badge("State", (pool) => pool.state),
+    numeric("Replicas", (pool) => pool.replicas, String),
+    figure("Usable", (pool) => pool.usable_bytes, bytes),
+    figure("Used", (pool) => pool.used_bytes, bytes),
+    figure("Free", (pool) => pool.free_bytes, bytes),
+    figure("Provisioned", (pool) => pool.provisioned_bytes, bytes),
     ...ioColumns(cluster),
   ];
   if (selected) return <Details cluster={cluster} pool={selected} />;
   const create = action("Create pool", "backend", () => prompts.create(cluster), { primary: true });
-  return (
-    <Table noun="pools" rows={cluster.map.pools} columns={columns} rowKey={(pool) => pool.id} actions={[create]} />
-  );
+  return <Table noun="pools" rows={cluster.pools} columns={columns} rowKey={(pool) => pool.id} actions={[create]} />;
 }

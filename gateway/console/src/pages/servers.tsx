@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: MIT
-import { settingsAction } from "../attributes";
+import { settingsAction, type Resource } from "../attributes";
 import { isDrilled, sitesOf } from "../drills";
 import { bytes, listed } from "../format";
 import { action, Actions } from "../forms";
-import { byId, deviceState, deviceStats, nameOf, sdsState, type Cluster, type Named, type PageProps } from "../model";
-import type * as pb from "../proto";
+import { byId, deviceState, inMaintenance, nameOf, sdsState, type Cluster, type Named, type PageProps } from "../model";
 import { DOMAIN, FAULT_SET, SDS } from "../resources";
 import { factsOf, ioColumns } from "../table";
+import type * as v1 from "../v1";
 import { Back, Badge, Card, Facts, Item, Link, Usage } from "../widgets";
 import { Caches } from "./caches";
 import { cancelRemoval, drain, remove, rename, setSite } from "./common-prompts";
-import { DiskTable } from "./disks";
+import { DeviceTable } from "./devices";
 import { startAction } from "./drill-prompts";
 import { LastDrill } from "./drills";
 import { EventsOf } from "./events";
@@ -19,32 +19,29 @@ import { Paths } from "./paths";
 import * as prompts from "./server-prompts";
 import { WhatIfLink } from "./what-if";
 
-const inMaintenance = (sds: pb.Sds) => sds.maintenance !== "MAINTENANCE_NONE" && !sds.maintenance_ends;
-
-const maintenance = (kind: pb.Kind, target: Named, members: pb.Sds[]) =>
+const maintenance = (resource: Resource, target: Named, members: v1.Sds[]) =>
   members.every(inMaintenance)
-    ? action("Exit maintenance", "backend", () => prompts.exitMaintenance(kind, target))
-    : action("Enter maintenance", "backend", () => prompts.enterMaintenance(kind, target));
+    ? action("Exit maintenance", "backend", () => prompts.exitMaintenance(resource, target))
+    : action("Enter maintenance", "backend", () => prompts.enterMaintenance(resource, target));
 
-function Disk({ cluster, device }: { cluster: Cluster; device: pb.Device }) {
-  const stats = deviceStats(cluster, device.id);
+function Device({ device }: { device: v1.Device }) {
   const state = deviceState(device);
   return (
     <div class="device">
       <div class="row">
-        <Link to="disks" id={device.id} />
+        <Link to="devices" id={device.id} />
         {state !== "up" && <Badge state={state} />}
-        {state === "up" && !!stats?.recent_errors && <span class="badge warn">{stats.recent_errors} errors</span>}
+        {state === "up" && !!device.recent_errors && <span class="badge warn">{device.recent_errors} errors</span>}
         <span class="muted">
-          {stats ? bytes(stats.used) : "–"} of {bytes(device.capacity)}
+          {device.used_bytes === null ? "–" : bytes(device.used_bytes)} of {bytes(device.capacity_bytes)}
         </span>
       </div>
-      <Usage used={stats?.used} total={device.capacity} />
+      <Usage used={device.used_bytes} total={device.capacity_bytes} />
     </div>
   );
 }
 
-function Server({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
+function Server({ cluster, sds }: { cluster: Cluster; sds: v1.Sds }) {
   return (
     <Item
       title={<Link to="servers" id={sds.id} />}
@@ -54,30 +51,32 @@ function Server({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
         </span>
       }
     >
-      <span class="muted">{sds.control_address}</span>
-      {cluster.map.devices
-        .filter((device) => device.sds === sds.id)
+      <span class="muted">{sds.address}</span>
+      {cluster.devices
+        .filter((device) => device.sds_id === sds.id)
         .map((device) => (
-          <Disk key={device.id} cluster={cluster} device={device} />
+          <Device key={device.id} device={device} />
         ))}
     </Item>
   );
 }
 
-function FaultSet({ cluster, domain, set }: { cluster: Cluster; domain: pb.Domain; set?: pb.FaultSet }) {
-  const members = cluster.map.sdss.filter((sds) => sds.domain === domain.id && sds.fault_set === (set?.id ?? 0));
+function FaultSet({ cluster, domain, set }: { cluster: Cluster; domain: v1.ProtectionDomain; set?: v1.FaultSet }) {
+  const members = cluster.sdss.filter(
+    (sds) => sds.protection_domain_id === domain.id && sds.fault_set_id === (set?.id ?? null),
+  );
   const actions = set && [
     members.length > 0 && startAction(cluster, { kind: "fault-set", id: set.id }),
-    members.length > 0 && maintenance("KIND_FAULT_SET", set, members),
+    members.length > 0 && maintenance(FAULT_SET, set, members),
     action("Rename", "backend", () => rename(FAULT_SET, set)),
     action("Site", "backend", () => setSite(FAULT_SET, set)),
     settingsAction(FAULT_SET, "backend", set),
-    !members.length && action("Remove", "backend", () => remove("KIND_FAULT_SET", set, "It has no servers.")),
+    !members.length && action("Remove", "backend", () => remove(FAULT_SET, set, "It has no SDSs.")),
   ];
   if (!set && !members.length) return null;
   return (
     <Card title={set ? `Fault set ${set.name}` : "No fault set"} aside={set?.site && `Site ${set.site}`}>
-      {!members.length && <p class="muted">No servers.</p>}
+      {!members.length && <p class="muted">No SDSs.</p>}
       {members.map((sds) => (
         <Server key={sds.id} cluster={cluster} sds={sds} />
       ))}
@@ -93,13 +92,13 @@ function FaultSet({ cluster, domain, set }: { cluster: Cluster; domain: pb.Domai
   );
 }
 
-function Domain({ cluster, domain }: { cluster: Cluster; domain: pb.Domain }) {
-  const { fault_sets, sdss, pools } = cluster.map;
-  const empty = ![...fault_sets, ...sdss, ...pools].some((each) => each.domain === domain.id);
+function Domain({ cluster, domain }: { cluster: Cluster; domain: v1.ProtectionDomain }) {
+  const { fault_sets, sdss, pools } = cluster;
+  const empty = ![...fault_sets, ...sdss, ...pools].some((each) => each.protection_domain_id === domain.id);
   const actions = [
     action("Rename", "backend", () => rename(DOMAIN, domain)),
     settingsAction(DOMAIN, "backend", domain),
-    empty && action("Remove", "backend", () => remove("KIND_DOMAIN", domain, "It is empty.")),
+    empty && action("Remove", "backend", () => remove(DOMAIN, domain, "It is empty.")),
   ];
   return (
     <>
@@ -108,7 +107,7 @@ function Domain({ cluster, domain }: { cluster: Cluster; domain: pb.Domain }) {
         <Actions of={domain.name} list={actions} />
       </header>
       <div class="grid tiles">
-        {[...fault_sets.filter((set) => set.domain === domain.id), undefined].map((set) => (
+        {[...fault_sets.filter((set) => set.protection_domain_id === domain.id), undefined].map((set) => (
           <FaultSet key={set?.id} cluster={cluster} domain={domain} set={set} />
         ))}
       </div>
@@ -117,7 +116,7 @@ function Domain({ cluster, domain }: { cluster: Cluster; domain: pb.Domain }) {
 }
 
 function Sites({ cluster }: { cluster: Cluster }) {
-  const at = (site: string, list: (Named & { site: string })[]) =>
+  const at = (site: string, list: (Named & { site: string | null })[]) =>
     listed(
       list.filter((each) => each.site === site).map(({ name }) => name),
       8,
@@ -136,7 +135,7 @@ function Sites({ cluster }: { cluster: Cluster }) {
           }
         >
           <span class="muted">
-            Fault sets: {at(site, cluster.map.fault_sets)}. MDMs: {at(site, cluster.status.mdms)}.
+            Fault sets: {at(site, cluster.fault_sets)}. MDMs: {at(site, cluster.mdms)}.
           </span>
         </Item>
       ))}
@@ -144,17 +143,17 @@ function Sites({ cluster }: { cluster: Cluster }) {
   ) : null;
 }
 
-function Details({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
+function Details({ cluster, sds }: { cluster: Cluster; sds: v1.Sds }) {
   const unit = { kind: "sds", id: sds.id } as const;
   const blocked = isDrilled(cluster, sds.id) ? "It is the target of the running drill" : undefined;
   const actions = [
     startAction(cluster, unit),
-    maintenance("KIND_SDS", sds, [sds]),
+    maintenance(SDS, sds, [sds]),
     action("Rename", "backend", () => rename(SDS, sds)),
     action("Fault set", "backend", () => prompts.setFaultSet(cluster, sds)),
     settingsAction(SDS, "backend", sds),
-    sds.leaving && action("Cancel removal", "backend", () => cancelRemoval("KIND_SDS", sds)),
-    action("Remove", "backend", () => drain("KIND_SDS", "server", sds), { blocked }),
+    sds.state === "removing" && action("Cancel removal", "backend", () => cancelRemoval(SDS, sds)),
+    action("Remove", "backend", () => drain(SDS, "SDS", sds), { blocked }),
   ];
   return (
     <>
@@ -170,14 +169,14 @@ function Details({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
       >
         <Facts
           of={{
-            Address: sds.control_address,
-            "Protection domain": nameOf(cluster, sds.domain),
-            "Fault set": nameOf(cluster, sds.fault_set) || "None",
+            Address: sds.address,
+            "Protection domain": nameOf(cluster, sds.protection_domain_id),
+            "Fault set": nameOf(cluster, sds.fault_set_id) || "None",
             ...factsOf(ioColumns(cluster), sds),
           }}
         />
       </Card>
-      <DiskTable cluster={cluster} sds={sds} />
+      <DeviceTable cluster={cluster} sds={sds} />
       <Caches cluster={cluster} sds={sds} />
       <Paths cluster={cluster} from={sds.id} />
       <EventsOf cluster={cluster} object={`sds:${sds.name}`} />
@@ -186,11 +185,11 @@ function Details({ cluster, sds }: { cluster: Cluster; sds: pb.Sds }) {
 }
 
 export function Servers({ cluster, id }: PageProps) {
-  const sds = byId(cluster.map.sdss, id);
+  const sds = byId(cluster.sdss, id);
   const actions = [
     action("Add domain", "backend", prompts.addDomain),
     action("Add fault set", "backend", () => prompts.addFaultSet(cluster)),
-    action("Add server", "backend", () => prompts.addServer(cluster), { primary: true }),
+    action("Add SDS", "backend", () => prompts.addServer(cluster), { primary: true }),
   ];
   if (sds) return <Details cluster={cluster} sds={sds} />;
   return (
@@ -198,7 +197,7 @@ export function Servers({ cluster, id }: PageProps) {
       <Actions list={actions} />
       <Mdms cluster={cluster} />
       <Sites cluster={cluster} />
-      {cluster.map.domains.map((domain) => (
+      {cluster.protection_domains.map((domain) => (
         <Domain key={domain.id} cluster={cluster} domain={domain} />
       ))}
     </>

@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: MIT
-import { command, toggle } from "../api";
-import { convert, creation, editor, settings, update, type Style, type Styles } from "../attributes";
+import { del, post } from "../api";
+import { act, creation, editor, pathOf, settings, update, type Style, type Styles } from "../attributes";
 import * as field from "../fields";
-import { dateTime, listed, plural } from "../format";
+import { capitalize, dateTime, listed, plural, WEEKDAYS } from "../format";
 import { prompt } from "../forms";
 import { isSnapshot, mappingsOf, nowMs, type Cluster } from "../model";
-import type * as pb from "../proto";
 import { SNAPSHOT_POLICY, VOLUME } from "../resources";
+import type * as v1 from "../v1";
 import { confirm, volumePicker } from "./common-prompts";
 import { retention } from "./volume-prompts";
 
-const WEEKDAYS = ["", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 const NAMED_INTERVALS: field.Texts = { hourly: "1h", daily: "1d", weekly: "1w" };
 
 const ACCESS_HINT = "The console proposes read-only snapshots; the CLI makes writable ones by default.";
@@ -25,26 +24,26 @@ const access = () =>
     { hint: ACCESS_HINT },
   );
 
-function secureFor(cluster: Cluster, label: string, zero: string): field.Field<number> {
+function secureFor(cluster: Cluster, label: string, zero: string): field.Field<number | undefined> {
   const period = field.protection(label, { zero, hint: "Until then nobody can delete or change it." });
   const parse = async (text: string) => {
     const { value, preview } = await period.parse(text);
     const end = dateTime(nowMs(cluster) + value * 1000);
-    return { value, preview: value ? `${preview}: until ${end}. This cannot be shortened.` : "" };
+    return { value: value || undefined, preview: value ? `${preview}: until ${end}. This cannot be shortened.` : "" };
   };
   return { ...period, parse };
 }
 
-export const snapshot = (cluster: Cluster, volume: pb.Volume) =>
+export const snapshot = (cluster: Cluster, volume: v1.Volume) =>
   prompt({
     title: `Snapshot of ${volume.name}`,
     verb: "Take snapshot",
     fields: {
       name: field.name("Name", { empty: "Automatic" }),
       read_only: access(),
-      secure_s: secureFor(cluster, "Secure for", "Not secure"),
+      secure_seconds: secureFor(cluster, "Secure for", "Not secure"),
     },
-    submit: ({ name, ...values }) => command({ snapshot: { defs: [{ volume: volume.id, name }], ...values } }),
+    submit: ({ name, ...values }) => act(VOLUME, volume.id, "snapshot", { name: name || undefined, ...values }),
   });
 
 export const snapshotGroup = (cluster: Cluster) =>
@@ -55,35 +54,33 @@ export const snapshotGroup = (cluster: Cluster) =>
     fields: {
       volumes: volumePicker(cluster),
       read_only: access(),
-      secure_s: secureFor(cluster, "Secure for", "Not secure"),
+      secure_seconds: secureFor(cluster, "Secure for", "Not secure"),
     },
     submit: ({ volumes, ...values }) =>
-      command({ snapshot: { defs: volumes.map((volume) => ({ volume })), ...values } }),
+      post("volumes/actions/snapshot", { members: volumes.map((volume_id) => ({ volume_id })), ...values }),
   });
 
-/** Sends one command, so that a secure period does not forbid the other changes. */
-export const protect = (cluster: Cluster, volume: pb.Volume) =>
+/** The secure period comes last, because it forbids the other changes. */
+export const protect = (cluster: Cluster, volume: v1.Volume) =>
   editor(VOLUME, volume.id, VOLUME.dialogs.protect, {
     title: `Protect ${volume.name}`,
-    styles: { locked: { wrap: (input) => field.onlyIf(volume.policy > 0, input) } },
-    more: { secure_s: secureFor(cluster, "Secure from now for", "Unchanged") },
-    send: (_, __, changed) => {
-      const { read_only, locked, secure_s } = changed as { read_only?: boolean; locked?: boolean; secure_s?: number };
-      return command({
-        snapshot_set: { volume: volume.id, read_only: toggle(read_only), locked: toggle(locked), secure_s },
-      });
+    styles: { locked: { wrap: (input) => field.onlyIf(!!volume.created_by_policy_id, input) } },
+    more: { secure_seconds: secureFor(cluster, "Secure from now for", "Unchanged") },
+    send: async (body, { secure_seconds: seconds }) => {
+      const outcome = Object.keys(body).length ? await update(VOLUME, volume.id, body) : undefined;
+      return seconds ? await act(VOLUME, volume.id, "secure", { seconds }) : outcome;
     },
   });
 
-export const clone = (source: pb.Volume) =>
+export const clone = (source: v1.Volume) =>
   prompt({
     title: `Clone ${source.name}`,
     verb: "Clone",
     fields: { name: field.name("Name of the new volume") },
-    submit: ({ name }) => command({ snapshot: { defs: [{ volume: source.id, name }], clone: true } }),
+    submit: ({ name }) => act(VOLUME, source.id, "clone", { name }),
   });
 
-export const revert = (cluster: Cluster, volume: pb.Volume, source: pb.Volume) =>
+export const revert = (cluster: Cluster, volume: v1.Volume, source: v1.Volume) =>
   prompt({
     title: `Revert ${volume.name}?`,
     verb: "Revert",
@@ -91,10 +88,10 @@ export const revert = (cluster: Cluster, volume: pb.Volume, source: pb.Volume) =
     text: `Its current data will be replaced by that of ${source.name}, created
       ${dateTime(source.created_unix_s * 1000)}. ${retention(cluster, volume).replace(/^It /, "The current data ")}`,
     fields: { confirmation: field.confirmation("volume", volume.name) },
-    submit: () => command({ revert: { volume: volume.id, source: source.id } }),
+    submit: () => act(VOLUME, volume.id, "revert", { source_id: source.id }),
   });
 
-export function removeGroup(cluster: Cluster, volume: pb.Volume, members: pb.Volume[]) {
+export function removeGroup(cluster: Cluster, volume: v1.Volume, members: v1.Volume[]) {
   const names = members.map(({ name }) => name);
   return prompt({
     title: `Delete ${plural(members.length, members.every(isSnapshot) ? "snapshot" : "volume")}?`,
@@ -102,41 +99,40 @@ export function removeGroup(cluster: Cluster, volume: pb.Volume, members: pb.Vol
     danger: true,
     text: `This deletes ${listed(names, 10)}. ${retention(cluster, volume)}`,
     fields: { confirmation: field.text(`Type ${volume.name} to confirm`, {}, field.matches(volume.name)) },
-    submit: () => command({ volume_delete: { group: volume.group } }),
+    submit: () => post("volumes/actions/delete-group", { consistency_group_id: volume.consistency_group_id }),
   });
 }
 
 /** "02:00" or "Sun 02:00"; empty without a schedule. */
-export function timeOfDay(schedule?: pb.Schedule | null) {
-  const time = new Date((schedule?.at_s ?? 0) * 1000).toISOString().slice(11, 16);
-  return schedule ? `${WEEKDAYS[schedule.weekday]?.slice(0, 3)} ${time}`.trim() : "";
+export function timeOfDay(schedule?: v1.Schedule | null) {
+  const time = new Date((schedule?.at_seconds ?? 0) * 1000).toISOString().slice(11, 16);
+  return schedule ? `${capitalize(schedule.weekday ?? "")} ${time}`.trim() : "";
 }
 
 function readTimeOfDay(text: string) {
   const [, day = "", hour, minute] = /^(?:([a-z]{3,})[ ,]+)?([01]?\d|2[0-3]):([0-5]\d)$/i.exec(text) ?? [];
-  const weekday = WEEKDAYS.findIndex((each) => each.toLowerCase().startsWith(day.toLowerCase()));
-  if (!hour || weekday < 0) field.fail("Give a time of day, such as 02:00 or Sun 23:30");
+  const weekday = day
+    ? Object.entries(WEEKDAYS).find(([, name]) => name.toLowerCase().startsWith(day.toLowerCase()))?.[0]
+    : null;
+  if (!hour || weekday === undefined) field.fail("Give a time of day, such as 02:00 or Sun 23:30");
   return {
-    weekday: WEEKDAYS[weekday]?.slice(0, 3).toLowerCase() || null,
+    weekday,
     at_seconds: Number(hour) * 3600 + Number(minute) * 60,
   };
 }
 
-function scheduleParts(schedule?: pb.Schedule | null): Style["parts"] {
+function scheduleParts(schedule?: v1.Schedule | null): Style["parts"] {
   const zone = schedule?.zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone;
   return {
     fields: {
       at: field.text("Time of day", { current: timeOfDay(schedule), empty: "Any" }, readTimeOfDay),
-      zone: field.when(
-        (texts) => !!texts.at?.trim(),
-        convert(field.zone("Time zone", zone), (read) => read.zone),
-      ),
+      zone: field.when((texts) => !!texts.at?.trim(), field.zone("Time zone", zone)),
     },
     value: ({ at, zone }) => (at ? { ...readTimeOfDay(at as string), zone } : null),
   };
 }
 
-const policyStyles = (policy?: pb.SnapshotPolicy): Styles => ({
+const policyStyles = (policy?: v1.SnapshotPolicy): Styles => ({
   every_seconds: {
     input: field.protection,
     initial: 3600,
@@ -167,17 +163,17 @@ export const createPolicy = () =>
   creation(SNAPSHOT_POLICY, { title: "Create snapshot policy", styles: policyStyles() });
 
 /** How many snapshots the policy would delete with this retention; see ash_schedule_lifetime(). */
-function expiring(cluster: Cluster, policy: pb.SnapshotPolicy, keep: number[]) {
+function expiring(cluster: Cluster, policy: v1.SnapshotPolicy, keep: number[]) {
   const lifetime = (seq: number) => keep.reduce((stride, level) => (seq % stride ? stride : stride * level), 1);
-  return cluster.map.volumes.filter(
+  return cluster.volumes.filter(
     (each) =>
-      each.policy === policy.id &&
-      !(each.locked || each.secure_until_unix_s || mappingsOf(cluster, each).length) &&
-      policy.published - each.policy_seq > lifetime(each.policy_seq),
+      each.created_by_policy_id === policy.id &&
+      !(each.locked || !!each.secure_until_unix_s || mappingsOf(cluster, each).length) &&
+      policy.rounds - each.policy_round > lifetime(each.policy_round),
   ).length;
 }
 
-export function editPolicy(cluster: Cluster, policy: pb.SnapshotPolicy) {
+export function editPolicy(cluster: Cluster, policy: v1.SnapshotPolicy) {
   const doomed = (texts: field.Texts) => {
     const keep = (texts.keep ?? "").split(",").map(Number);
     return keep.every(Boolean) && keep.join() !== policy.keep.join() ? expiring(cluster, policy, keep) : 0;
@@ -198,35 +194,32 @@ export function editPolicy(cluster: Cluster, policy: pb.SnapshotPolicy) {
   });
 }
 
-export function pausePolicy({ id, name, paused }: pb.SnapshotPolicy) {
+export function pausePolicy({ id, name, paused }: v1.SnapshotPolicy) {
   const verb = paused ? "Resume" : "Pause";
   const text = paused
     ? "The next snapshot is taken at the next interval."
     : "No snapshots are taken until it is resumed.";
-  return confirm(`${verb} ${name}?`, verb, text, {
-    snapshot_policy: { action: "SNAPSHOT_POLICY_SET", policy: id, paused: toggle(!paused) },
-  });
+  return confirm(`${verb} ${name}?`, verb, text, () => update(SNAPSHOT_POLICY, id, { paused: !paused }));
 }
 
-export const removePolicy = ({ id, name }: pb.SnapshotPolicy) =>
+export const removePolicy = ({ id, name }: v1.SnapshotPolicy) =>
   confirm(
     `Remove ${name}?`,
     "Remove",
     "Only a policy without volumes can be removed.",
-    { snapshot_policy: { action: "SNAPSHOT_POLICY_DELETE", policy: id } },
+    () => del(pathOf(SNAPSHOT_POLICY, id)),
     true,
   );
 
-export const joinPolicy = (cluster: Cluster, volume: pb.Volume) =>
+export const joinPolicy = (cluster: Cluster, volume: v1.Volume) =>
   prompt({
     title: `Schedule snapshots of ${volume.name}`,
     verb: "Add to policy",
-    fields: { policy: field.choice("Policy", field.named(cluster.map.snapshot_policies)) },
-    submit: (values) =>
-      command({ snapshot_policy: { action: "SNAPSHOT_POLICY_ADD_VOLUME", volume: volume.id, ...values } }),
+    fields: { policy: field.choice("Policy", field.named(cluster.snapshot_policies)) },
+    submit: ({ policy }) => act(SNAPSHOT_POLICY, policy, "add-volume", { volume_id: volume.id }),
   });
 
-export const leavePolicy = (volume: pb.Volume, policy: pb.SnapshotPolicy) =>
+export const leavePolicy = (volume: v1.Volume, policy: v1.SnapshotPolicy) =>
   prompt({
     title: `Remove ${volume.name} from ${policy.name}?`,
     verb: "Leave policy",
@@ -237,8 +230,5 @@ export const leavePolicy = (volume: pb.Volume, policy: pb.SnapshotPolicy) =>
         [true, "Delete them"],
       ]),
     },
-    submit: (values) =>
-      command({
-        snapshot_policy: { action: "SNAPSHOT_POLICY_REMOVE_VOLUME", policy: policy.id, volume: volume.id, ...values },
-      }),
+    submit: (values) => act(SNAPSHOT_POLICY, policy.id, "remove-volume", { volume_id: volume.id, ...values }),
   });

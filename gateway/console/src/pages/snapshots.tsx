@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: MIT
 import { bytes, dateTime, exactDuration, plural } from "../format";
 import { action, Actions } from "../forms";
-import { byId, isSnapshot, mappingsOf, usageOf, type Cluster, type PageProps } from "../model";
-import type * as pb from "../proto";
+import { byId, isSnapshot, mappingsOf, type Cluster, type PageProps } from "../model";
 import { SNAPSHOT_POLICY } from "../resources";
 import { controls, figure, link, numeric, Table, type Column } from "../table";
+import type * as v1 from "../v1";
 import { Alert, Badge, Card, Item, Link, Links } from "../widgets";
 import { rename } from "./common-prompts";
 import * as prompts from "./snapshot-prompts";
 
-function protection(volume: pb.Volume) {
+function protection(volume: v1.Volume) {
   if (volume.secure_until_unix_s) return `Secure until ${dateTime(volume.secure_until_unix_s * 1000)}`;
   return (volume.read_only ? "Read-only" : "Writable") + (volume.locked ? ", locked" : "");
 }
 
 /** The snapshots and clones of one volume, on its page. */
-export function SnapshotsOf({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
-  const policies = cluster.map.snapshot_policies;
-  const policy = byId(policies, volume.source_policy);
-  const children = cluster.map.volumes.filter((each) => each.parent === volume.id).reverse();
-  const release = volume.id in cluster.states.publications ? "Suspend" : "Unmap";
+export function SnapshotsOf({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
+  const policies = cluster.snapshot_policies;
+  const policy = byId(policies, volume.snapshot_policy_id);
+  const children = cluster.volumes.filter((each) => each.parent_id === volume.id).reverse();
+  const release = volume.publication_protocol ? "Suspend" : "Unmap";
   const blocked = mappingsOf(cluster, volume).length ? `${release} ${volume.name} first` : undefined;
   const actions = [
     policy && action("Leave policy", "frontend", () => prompts.leavePolicy(volume, policy)),
@@ -52,8 +52,8 @@ export function SnapshotsOf({ cluster, volume }: { cluster: Cluster; volume: pb.
   );
 }
 
-function Policy({ cluster, policy }: { cluster: Cluster; policy: pb.SnapshotPolicy }) {
-  const { volumes } = cluster.map;
+function Policy({ cluster, policy }: { cluster: Cluster; policy: v1.SnapshotPolicy }) {
+  const { volumes } = cluster;
   const at = policy.schedule ? ` at ${prompts.timeOfDay(policy.schedule)} ${policy.schedule.zone}` : "";
   const actions = [
     action("Edit", "frontend", () => prompts.editPolicy(cluster, policy)),
@@ -67,26 +67,31 @@ function Policy({ cluster, policy }: { cluster: Cluster; policy: pb.SnapshotPoli
       aside={<Actions of={policy.name} list={actions} />}
     >
       <p class="muted">
-        Every {exactDuration(policy.interval_s)}
+        Every {exactDuration(policy.every_seconds)}
         {at}, keeping {policy.keep.join(" + ")};{" "}
         {policy.secure ? "secure" : policy.read_only ? "read-only" : "writable"}.{" "}
-        {plural(volumes.filter((each) => each.policy === policy.id).length, "snapshot")}. Volumes:{" "}
-        <Links to="volumes" ids={volumes.filter((each) => each.source_policy === policy.id).map(({ id }) => id)} />
+        {plural(volumes.filter((each) => each.created_by_policy_id === policy.id).length, "snapshot")}. Volumes:{" "}
+        <Links to="volumes" ids={policy.volume_ids} />
       </p>
-      <Alert message={policy.error && `The last snapshot failed: ${policy.error}`} />
+      <Alert message={policy.last_error && `The last snapshot failed: ${policy.last_error}`} />
     </Item>
   );
 }
 
 export function Snapshots({ cluster }: PageProps) {
-  const policies = cluster.map.snapshot_policies;
-  const columns: Column<pb.Volume>[] = [
-    { title: "Created", value: (row) => row.id, render: (row) => dateTime(row.created_unix_s * 1000), class: "muted" },
-    { ...link<pb.Volume>("Name", cluster, "volumes", (row) => row.id), class: "wrap" },
-    { ...link<pb.Volume>("Source", cluster, "volumes", (row) => row.parent), class: "wrap" },
+  const policies = cluster.snapshot_policies;
+  const columns: Column<v1.Volume>[] = [
+    {
+      title: "Created",
+      value: (row) => Number(row.id),
+      render: (row) => dateTime(row.created_unix_s * 1000),
+      class: "muted",
+    },
+    { ...link<v1.Volume>("Name", cluster, "volumes", (row) => row.id), class: "wrap" },
+    { ...link<v1.Volume>("Source", cluster, "volumes", (row) => row.parent_id), class: "wrap" },
     { title: "Protection", value: protection, class: "wrap" },
-    numeric("Size", (row) => row.size, bytes),
-    figure("Exclusive", (row) => usageOf(cluster, row)?.exclusive, bytes),
+    numeric("Size", (row) => row.size_bytes, bytes),
+    figure("Exclusive", (row) => row.exclusive_bytes, bytes),
     controls(
       (row) => row.name,
       (row) => [action("Protect", "frontend", () => prompts.protect(cluster, row))],
@@ -105,7 +110,7 @@ export function Snapshots({ cluster }: PageProps) {
       </Card>
       <Table
         noun="snapshots"
-        rows={cluster.map.volumes.filter(isSnapshot)}
+        rows={cluster.volumes.filter(isSnapshot)}
         columns={columns}
         rowKey={(row) => row.id}
         actions={[action("Take snapshots", "frontend", () => prompts.snapshotGroup(cluster), { primary: true })]}

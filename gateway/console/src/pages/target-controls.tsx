@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: MIT
 // The operator's controls of a published volume, or of the target of a host group.
 import { useState } from "preact/hooks";
-import { command, rest, restChange, usePoll } from "../api";
+import { get, post, usePoll } from "../api";
+import { act, type Resource } from "../attributes";
 import * as field from "../fields";
 import { plural } from "../format";
 import { prompt } from "../forms";
-import type * as pb from "../proto";
+import type { Id, Named } from "../model";
+import type * as v1 from "../v1";
 import { Alert } from "../widgets";
 import { confirm } from "./common-prompts";
 
@@ -17,67 +19,66 @@ interface ReservationState {
   registrations: { initiator: string; key: string; holder: boolean }[];
 }
 
-export const move = ({ volume, volume_name, owner, pinned }: pb.Publication, nodes: pb.TargetNode[]) =>
+/** A published volume, or a host group. */
+interface Unit extends Named {
+  resource: Resource;
+}
+
+export const move = ({ resource, id, name }: Unit, nodes: v1.TargetNode[], pinnedTo: Id | null) =>
   prompt({
-    title: `Owner of ${volume_name}`,
+    title: `Owner of ${name}`,
     verb: "Save",
     edits: true,
-    text: "Initiators with multipath follow the move.",
+    text: "Hosts with multipath follow the move.",
     fields: {
-      sdc: field.choice(
-        "Target node",
-        [[0, "Automatic"], ...nodes.map((node): field.Option<number> => [node.sdc, node.name])],
-        { current: pinned ? owner : 0 },
-      ),
+      node_id: field.choice("Target node", [["", "Automatic"], ...field.named(nodes)], { current: pinnedTo ?? "" }),
     },
-    submit: (values) => command({ target_move: { volume, ...values } }),
+    submit: ({ node_id }) => (node_id ? act(resource, id, "move", { node_id }) : act(resource, id, "unpin")),
   });
 
-export const suspend = ({ volume, volume_name }: pb.Publication) =>
+export const suspend = ({ resource, id, name }: Unit) =>
   confirm(
-    `Suspend ${volume_name}?`,
+    `Suspend ${name}?`,
     "Suspend",
     "I/O fails until you resume it, so unmount it first. Its hosts, secrets, LUN and limits stay.",
-    { publication: { op: "PUBLICATION_SUSPEND", volume } },
+    () => act(resource, id, "suspend"),
   );
 
-export const resume = ({ volume, volume_name }: pb.Publication) =>
+export const resume = ({ resource, id, name }: Unit) =>
   prompt({
-    title: `Resume ${volume_name}`,
+    title: `Resume ${name}`,
     verb: "Resume",
     fields: {
-      access: field.choice<pb.PublicationAccess>("Access", [
-        ["PUBLICATION_UNCHANGED", "As before"],
-        ["PUBLICATION_READ_ONLY", "Read-only"],
-        ["PUBLICATION_WRITABLE", "Writable"],
+      access: field.choice("Access", [
+        ["", "As before"],
+        ["read-only", "Read-only"],
+        ["writable", "Writable"],
       ]),
     },
-    submit: ({ access }) => command({ publication: { op: "PUBLICATION_RESUME", volume, access } }),
+    submit: ({ access }) => act(resource, id, "resume", access ? { access } : {}),
   });
 
-export const isReserved = ({ reservation }: pb.Publication) =>
-  !!reservation && (reservation.count > 0 || !!reservation.reserved_by);
+export const isReserved = (target: v1.Target) => target.reservation_keys > 0 || !!target.reserved_by;
 
-const loadReservations = (volume: number) => rest<ReservationState>(`targets/${volume}/reservations`);
+const loadReservations = (volume: Id) => get<ReservationState>(`targets/${volume}/reservations`);
 
-export async function clearReservations({ volume, volume_name }: pb.Publication) {
+export async function clearReservations({ id: volume, name }: Named) {
   const { registrations, reserved_by } = await loadReservations(volume);
   const holders = [...registrations.map(({ initiator }) => initiator), ...(reserved_by ? [reserved_by] : [])];
   return prompt({
-    title: `Clear reservations of ${volume_name}?`,
+    title: `Clear reservations of ${name}?`,
     verb: "Clear",
     danger: true,
     text: "Cluster software fences its nodes with reservations. Stop it first, or choose a host that is gone.",
     fields: {
       initiator: field.choice("Of", [["", "All hosts"], ...holders.map((name): field.Option<string> => [name, name])]),
-      confirmation: field.confirmation("volume", volume_name),
+      confirmation: field.confirmation("volume", name),
     },
-    submit: ({ initiator }) =>
-      restChange("POST", `targets/${volume}/actions/clear-reservations`, initiator ? { initiator } : {}),
+    submit: ({ initiator }) => post(`targets/${volume}/actions/clear-reservations`, initiator ? { initiator } : {}),
   });
 }
 
-function Keys({ volume }: { volume: number }) {
+function Keys({ volume }: { volume: Id }) {
   const { data, error } = usePoll(`reservations ${volume}`, POLL_MS, () => loadReservations(volume));
   return (
     <>
@@ -94,12 +95,12 @@ function Keys({ volume }: { volume: number }) {
 }
 
 /** The keys are loaded only while they are shown. */
-export function Reservations({ unit }: { unit: pb.Publication }) {
+export function Reservations({ unit }: { unit: v1.Target }) {
   const [open, setOpen] = useState(false);
   return (
     <details onToggle={(event) => setOpen(event.currentTarget.open)}>
-      <summary>Reservations: {plural(unit.reservation?.count ?? 0, "key")}</summary>
-      {open && <Keys volume={unit.volume} />}
+      <summary>Reservations: {plural(unit.reservation_keys, "key")}</summary>
+      {open && <Keys volume={unit.volume_id} />}
     </details>
   );
 }

@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: MIT
-import { command } from "../api";
-import { creation } from "../attributes";
+import { del, getAll, post } from "../api";
+import { act, creation, pathOf } from "../attributes";
 import * as field from "../fields";
 import { bytes, plural } from "../format";
 import { action, Actions, prompt } from "../forms";
-import { isReadOnly, isSnapshot, type Cluster, type PageProps } from "../model";
-import type * as pb from "../proto";
-import { useQuery } from "../query";
-import { TARGET_NODE } from "../resources";
+import { byId, isReadOnly, isSnapshot, nameOf, type Cluster, type PageProps } from "../model";
+import { useLeader } from "../query";
+import { HOST_GROUP, TARGET, TARGET_NODE } from "../resources";
+import type * as v1 from "../v1";
 import { Alert, Badge, Card, Facts, Item, Link, Message } from "../widgets";
-import { confirm, labelOf } from "./common-prompts";
+import { confirm } from "./common-prompts";
 import { FloatingPortals } from "./floating-portals";
 import { HostGroups } from "./host-groups";
 import { clearReservations, isReserved, move, Reservations, resume, suspend } from "./target-controls";
-import { admit, endpoint, HostCommands, hostFacts, initiatorFields, PROTOCOLS } from "./target-hosts";
+import { admit, diskOptions, endpoint, HostCommands, hostFacts, initiatorFields, PROTOCOLS } from "./target-hosts";
 
-const choosesIscsi = (texts: field.Texts) => texts.protocol !== "TARGET_NVME_TCP";
+const choosesIscsi = (texts: field.Texts) => texts.protocol !== "nvme-tcp";
 
-export const publish = (cluster: Cluster, volume?: pb.Volume) =>
+export const publish = (cluster: Cluster, volume?: v1.Volume) =>
   prompt({
     title: `Publish ${volume?.name ?? "a volume"}`,
     verb: "Publish",
@@ -25,58 +25,57 @@ export const publish = (cluster: Cluster, volume?: pb.Volume) =>
       volume: field.pick(
         "Volume",
         field.named(
-          volume ? [volume] : cluster.map.volumes.filter((v) => !isSnapshot(v) && !cluster.mappings.has(v.id)),
+          volume ? [volume] : cluster.volumes.filter((v) => !isSnapshot(v) && !cluster.mappingsByVolume.has(v.id)),
         ),
         { hint: "It must not be mapped to a client." },
       ),
-      protocol: field.choice("Protocol", PROTOCOLS),
-      ...initiatorFields(choosesIscsi),
+      protocol: field.choice("Protocol", Object.entries(PROTOCOLS) as field.Option<v1.Target["protocol"]>[]),
+      ...initiatorFields(cluster, choosesIscsi),
       large: field.when(choosesIscsi, field.checkbox("Report 4 KiB physical blocks")),
       local: field.when(choosesIscsi, field.checkbox("Use a locally assigned identifier (NAA 3)")),
       read_only: field.checkbox("Read-only", { initial: volume && isReadOnly(volume) }),
     },
     submit: async ({ volume, protocol, read_only, large, local, ...initiator }) => {
-      const options = { read_only, physical_block_bytes: large ? 4096 : 0, naa: local ? 3 : 0 };
-      const outcome = await admit(cluster, protocol, initiator, (hosts) => ({
-        publish: { volume, protocol, ...options, ...hosts },
-      }));
+      const options = { volume_id: volume, protocol, read_only, ...diskOptions(large, local) };
+      const outcome = await admit(cluster, protocol, initiator, (hosts) =>
+        post(TARGET.plural, { ...options, ...hosts }),
+      );
       location.hash = "targets";
       return outcome;
     },
   });
 
-const addInitiator = (cluster: Cluster, { volume, volume_name, protocol, read_only, initiators }: pb.Publication) =>
+const addHost = (cluster: Cluster, { volume_id, protocol, read_only, initiators }: v1.Target) =>
   prompt({
-    title: `Add an initiator to ${volume_name}`,
-    verb: "Add initiator",
+    title: `Add a host to ${nameOf(cluster, volume_id)}`,
+    verb: "Add host",
     fields: initiatorFields(
-      () => protocol === "TARGET_ISCSI",
+      cluster,
+      () => protocol === "iscsi",
       initiators.some((each) => each.has_target_secret),
     ),
     submit: (initiator) =>
-      admit(cluster, protocol, initiator, (hosts) => ({ publish: { volume, protocol, read_only, ...hosts } })),
+      admit(cluster, protocol, initiator, (hosts) => post(TARGET.plural, { volume_id, protocol, read_only, ...hosts })),
   });
 
-const unpublish = ({ volume, volume_name, initiators }: pb.Publication) =>
+const unpublish = (cluster: Cluster, { volume_id, initiators }: v1.Target) =>
   prompt({
-    title: `Unpublish ${volume_name}?`,
+    title: `Unpublish ${nameOf(cluster, volume_id)}?`,
     verb: "Unpublish",
     danger: true,
-    text: "The initiator's I/O to this volume will fail immediately. Log it out first.",
+    text: "The host's I/O to this volume will fail immediately. Log it out first.",
     fields: {
       only: field.onlyIf(
         initiators.length > 0,
-        field.choice("For", [
-          ["", "All initiators"],
-          ...initiators.map(({ name }): field.Option<string> => [name, name]),
-        ]),
+        field.choice("For", [["", "All hosts"], ...initiators.map(({ name }): field.Option<string> => [name, name])]),
       ),
     },
-    submit: ({ only }) => command({ unpublish: { volume, initiators: only ? [only] : [] } }),
+    submit: ({ only }) =>
+      only ? act(TARGET, volume_id, "remove-initiators", { initiators: [only] }) : del(pathOf(TARGET, volume_id)),
   });
 
-function addNode(cluster: Cluster, nodes: pb.TargetNode[]) {
-  const others = cluster.map.sdcs.filter(({ id }) => !nodes.some(({ sdc }) => sdc === id));
+function addNode(cluster: Cluster, nodes: v1.TargetNode[]) {
+  const others = cluster.sdcs.filter(({ id }) => !byId(nodes, id));
   return creation(TARGET_NODE, {
     title: "Add a target node",
     verb: "Add node",
@@ -85,32 +84,26 @@ function addNode(cluster: Cluster, nodes: pb.TargetNode[]) {
   });
 }
 
-const FAULTS: Record<pb.TargetFault, string> = {
-  FAULT_NONE: "",
-  FAULT_STORAGE: "It cannot reach the servers. Repair its network.",
-  FAULT_HOSTS: "The hosts cannot reach it. Repair its network.",
+const FAULTS: Partial<Record<v1.TargetNode["state"], string>> = {
+  "no-storage": "It cannot reach the SDSs. Repair its network.",
+  "no-hosts": "The hosts cannot reach it. Repair its network.",
 };
 
-function stateOf(node: pb.TargetNode) {
-  if (!node.up) return "down";
-  return FAULTS[node.fault] ? "cut off" : node.drained ? "drained" : "up";
+function stateOf({ state, drained }: v1.TargetNode) {
+  if (state === "down") return "down";
+  return FAULTS[state] ? "cut off" : drained ? "drained" : "up";
 }
 
-function Node({ node }: { node: pb.TargetNode }) {
-  const order = (verb: string, op: pb.TargetNodeOp, text: string) =>
-    action(verb, "frontend", () =>
-      confirm(`${verb} ${node.name}?`, verb, text, { target_node: { op, sdc: node.sdc } }),
-    );
+function Node({ node }: { node: v1.TargetNode }) {
+  const order = (verb: string, text: string, send = () => act(TARGET_NODE, node.id, verb.toLowerCase())) =>
+    action(verb, "frontend", () => confirm(`${verb} ${node.name}?`, verb, text, send));
   const actions = [
-    (node.drained || node.fault !== "FAULT_NONE") &&
-      order("Resume", "NODE_RESUME", "It gets its share of the volumes again."),
-    !node.drained && order("Drain", "NODE_DRAIN", "Its volumes move to the other nodes, online."),
-    order("Remove", "NODE_REMOVE", "It no longer serves volumes. Drain it first."),
+    (node.drained || node.state in FAULTS) && order("Resume", "It gets its share of the volumes again."),
+    !node.drained && order("Drain", "Its volumes move to the other nodes, online."),
+    order("Remove", "It no longer serves volumes. Drain it first.", () => del(pathOf(TARGET_NODE, node.id))),
   ];
-  const sessions = node.counters.reduce((sum, each) => sum + each.sessions, 0);
-  const encrypted = node.counters.reduce((sum, each) => sum + each.tls_sessions, 0);
-  const overRdma = node.counters.reduce((sum, each) => sum + each.rdma_sessions, 0);
-  const down = node.rdma_portals.filter((each) => each.problem);
+  const { sessions, tls_sessions: encrypted, rdma_sessions: overRdma } = node;
+  const down = node.rdma_listeners.filter((each) => each.problem);
   return (
     <Item
       title={[node.name, " ", <Badge key="state" state={stateOf(node)} />]}
@@ -118,16 +111,17 @@ function Node({ node }: { node: pb.TargetNode }) {
     >
       <span class="muted">
         {[
-          ...node.portals.map((each) => `${labelOf(PROTOCOLS, each.protocol)} ${endpoint(each)}`),
-          ...node.tls_portals.map((each) => `NVMe/TCP with TLS ${endpoint(each)}`),
-          ...node.rdma_portals.map((each) => `NVMe over RDMA ${endpoint(each)}`),
+          ...node.iscsi_portals.map((portal) => `iSCSI ${portal}`),
+          ...node.nvme_tcp_portals.map((portal) => `NVMe/TCP ${portal}`),
+          ...node.nvme_tls_portals.map((portal) => `NVMe/TCP with TLS ${portal}`),
+          ...node.rdma_listeners.map((each) => `NVMe over RDMA ${endpoint(each)}`),
           plural(sessions, "session") +
             (encrypted ? `, ${encrypted} with TLS` : "") +
             (overRdma ? `, ${overRdma} over RDMA` : ""),
         ].join(" · ")}
       </span>
-      {node.up && <Alert message={FAULTS[node.fault]} />}
-      {node.up &&
+      <Alert message={FAULTS[node.state]} />
+      {node.state !== "down" &&
         down.map((each) => (
           <Alert key={endpoint(each)} message={`RDMA portal ${endpoint(each)} is down: ${each.problem}`} />
         ))}
@@ -135,57 +129,57 @@ function Node({ node }: { node: pb.TargetNode }) {
   );
 }
 
-export function Published({ cluster, unit, targets }: { cluster: Cluster; unit: pb.Publication; targets: Known }) {
+export function Published({ cluster, unit, targets }: { cluster: Cluster; unit: v1.Target; targets: Known }) {
   const { nodes, groups } = targets;
-  const group = groups.find(({ id }) => id === unit.host_group);
+  const group = byId(groups, unit.host_group_id);
+  const subject = { resource: TARGET, id: unit.id, name: nameOf(cluster, unit.id) };
+  const size = byId(cluster.volumes, unit.id)?.size_bytes ?? 0;
   const actions = [
-    !group && action("Add initiator", "frontend", () => addInitiator(cluster, unit)),
-    !group && action("Owner", "frontend", () => move(unit, nodes)),
-    unit.suspended
-      ? action("Resume", "frontend", () => resume(unit))
-      : action("Suspend", "frontend", () => suspend(unit)),
-    isReserved(unit) && action("Clear reservations", "frontend", () => clearReservations(unit)),
-    action("Unpublish", "frontend", () => unpublish(unit)),
+    !group && action("Add host", "frontend", () => addHost(cluster, unit)),
+    !group && action("Owner", "frontend", () => move(subject, nodes, unit.pinned ? unit.node_id : null)),
+    unit.state === "suspended"
+      ? action("Resume", "frontend", () => resume(subject))
+      : action("Suspend", "frontend", () => suspend(subject)),
+    isReserved(unit) && action("Clear reservations", "frontend", () => clearReservations(subject)),
+    action("Unpublish", "frontend", () => unpublish(cluster, unit)),
   ];
-  const state = cluster.states.publications[unit.volume] ?? "opening";
-  const portalsOf = (kind: "portals" | "tls_portals" | "rdma_portals") =>
-    nodes.flatMap((node) => node[kind]).filter((portal) => portal.protocol === unit.protocol);
-  const portals = {
-    portals: portalsOf("portals"),
-    tls_portals: portalsOf("tls_portals"),
-    rdma_portals: unit.initiators.every((each) => each.tls) ? [] : portalsOf("rdma_portals"),
-  };
   return (
     <Item
-      title={[<Link key="volume" to="volumes" id={unit.volume} />, " ", <Badge key="state" state={state} />]}
-      aside={<Actions of={unit.volume_name} list={actions} />}
+      title={[<Link key="volume" to="volumes" id={unit.volume_id} />, " ", <Badge key="state" state={unit.state} />]}
+      aside={<Actions of={subject.name} list={actions} />}
     >
       <Facts
         wide
         of={{
-          Protocol: `${labelOf(PROTOCOLS, unit.protocol)}, ${bytes(unit.size)}${unit.read_only ? ", read-only" : ""}`,
-          Owner: nodes.find((node) => node.sdc === unit.owner)?.name ?? "–",
+          Protocol: `${PROTOCOLS[unit.protocol]}, ${bytes(size)}${unit.read_only ? ", read-only" : ""}`,
+          Owner: byId(nodes, unit.node_id)?.name ?? "–",
           ...(group
-            ? { "Host group": `${group.name}, ${unit.protocol === "TARGET_ISCSI" ? "LUN" : "namespace"} ${unit.lun}` }
-            : hostFacts(unit, portals)),
+            ? { "Host group": `${group.name}, ${unit.protocol === "iscsi" ? "LUN" : "namespace"} ${unit.lun}` }
+            : hostFacts(unit)),
         }}
       />
       {isReserved(unit) && <Reservations unit={unit} />}
-      {!group && <HostCommands target={unit} portals={portals} />}
+      {!group && <HostCommands target={unit} />}
     </Item>
   );
 }
 
 type Known = ReturnType<typeof useTargets>;
 
-export function useTargets(cluster: Cluster) {
-  const { data, error } = useQuery(cluster, { query: { what: "targets" } });
-  const { nodes = [], publications = [], groups = [], floating = [], stranded = [] } = data?.query?.targets ?? {};
-  return { loaded: !!data, error, nodes, publications, groups, floating, stranded };
+export function useTargets() {
+  const { data, error } = useLeader("targets", () =>
+    Promise.all([
+      getAll<v1.TargetNode>(TARGET_NODE.plural),
+      getAll<v1.Target>(TARGET.plural),
+      getAll<v1.HostGroup>(HOST_GROUP.plural),
+    ]),
+  );
+  const [nodes, publications, groups] = data ?? [[], [], []];
+  return { loaded: !!data, error, nodes, publications, groups };
 }
 
 export function Targets({ cluster }: PageProps) {
-  const targets = useTargets(cluster);
+  const targets = useTargets();
   const { loaded, error, nodes, publications } = targets;
   if (!loaded) return error ? <Alert message={error} /> : <p class="muted">Loading…</p>;
   return (
@@ -201,10 +195,10 @@ export function Targets({ cluster }: PageProps) {
           </p>
         )}
         {nodes.map((node) => (
-          <Node key={node.sdc} node={node} />
+          <Node key={node.sdc_id} node={node} />
         ))}
       </Card>
-      <FloatingPortals {...targets} />
+      <FloatingPortals />
       <HostGroups cluster={cluster} {...targets} />
       <Card
         title="Published volumes"
@@ -212,7 +206,7 @@ export function Targets({ cluster }: PageProps) {
       >
         {!publications.length && <p class="muted">No volume is published.</p>}
         {publications.map((unit) => (
-          <Published key={unit.volume} cluster={cluster} unit={unit} targets={targets} />
+          <Published key={unit.volume_id} cluster={cluster} unit={unit} targets={targets} />
         ))}
       </Card>
     </>

@@ -1,34 +1,35 @@
 // SPDX-License-Identifier: MIT
-import { change } from "../api";
-import { create, creation, type Values } from "../attributes";
+import { del, getAll, post } from "../api";
+import { create, creation, pathOf, type Values } from "../attributes";
 import * as field from "../fields";
 import { dateTime } from "../format";
 import { action, prompt, type Outcome } from "../forms";
 import { isOpen, may, type Cluster, type Right } from "../model";
-import type * as pb from "../proto";
-import { useQuery } from "../query";
+import { useLeader } from "../query";
 import { JOIN_TOKEN } from "../resources";
 import { controls, numeric, Table, type Column } from "../table";
+import type * as v1 from "../v1";
 import { Alert, Copyable, Message } from "../widgets";
 
-/** By their numbers in common/base/identity.h and role.h. */
-const KINDS = ["", "mdm", "sds", "sdc", "gateway", "script", "user", "sdr"] as const;
-const KIND_NAMES = ["", "MDM", "Server", "Client", "Gateway", "Script", "", "Replication daemon"];
-export const ROLES = [
-  "",
-  ..."Monitor FrontendConfig BackendConfig Configure Administrator Security SuperUser".split(" "),
-];
-const MDM = KINDS.indexOf("mdm");
+const KINDS = {
+  mdm: "MDM",
+  sds: "SDS",
+  sdc: "Client",
+  gateway: "Gateway",
+  script: "Script",
+  sdr: "Replication daemon",
+};
+const ROLES = "Monitor FrontendConfig BackendConfig Configure Administrator Security SuperUser".split(" ");
 
 /** What it takes to grant a role, or to change its holder. */
-export const rightOver = (role: number): Right =>
-  role <= ROLES.indexOf("Configure") ? "users" : ROLES[role] === "SuperUser" ? "superuser" : "secure";
+export const rightOver = (role: string): Right =>
+  ROLES.indexOf(role) <= ROLES.indexOf("Configure") ? "users" : role === "SuperUser" ? "superuser" : "secure";
 
 export const grantable = (cluster: Cluster) =>
-  ROLES.filter((_, role) => role && may(cluster, rightOver(role))).map((name): field.Option<string> => [name, name]);
+  ROLES.filter((role) => may(cluster, rightOver(role))).map((role): field.Option<string> => [role, role]);
 
-const rightOverHolder = ({ kind, role }: { kind: number; role: number }): Right =>
-  kind === MDM || rightOver(role) === "superuser" ? "superuser" : "secure";
+const rightOverHolder = ({ kind, role }: { kind: string; role?: string | null }): Right =>
+  kind === "mdm" || role === "SuperUser" ? "superuser" : "secure";
 
 async function mint(terms: Values): Promise<Outcome> {
   const minted = await create<{ token: string }>(JOIN_TOKEN, terms);
@@ -38,7 +39,7 @@ async function mint(terms: Values): Promise<Outcome> {
     result: (
       <>
         <p>
-          <Message text={`Run ${use} on that host and paste this join token. It is shown only once.`} />
+          <Message text={`Run ${use} on that machine and paste this join token. It is shown only once.`} />
         </p>
         <Copyable label="Join token" text={minted.token} />
       </>
@@ -57,9 +58,7 @@ export async function enrolment(cluster: Cluster, kind: "sds" | "sdc", name: str
 }
 
 const creatableKinds = (cluster: Cluster) =>
-  KINDS.flatMap((name, kind): field.Option<string>[] =>
-    KIND_NAMES[kind] && may(cluster, rightOverHolder({ kind, role: 0 })) ? [[name, KIND_NAMES[kind]]] : [],
-  );
+  Object.entries(KINDS).filter(([kind]) => may(cluster, rightOverHolder({ kind })));
 
 const createToken = (cluster: Cluster) =>
   creation(JOIN_TOKEN, {
@@ -74,70 +73,72 @@ const createToken = (cluster: Cluster) =>
     send: mint,
   });
 
-const deleteToken = ({ hash }: pb.JoinToken) =>
+const deleteToken = ({ id, short_id }: v1.JoinToken) =>
   prompt({
-    title: `Delete token ${hash}?`,
+    title: `Delete token ${short_id}?`,
     verb: "Delete",
     danger: true,
     text: "Nodes that have enrolled with it keep their credentials.",
-    submit: () => change({ security: { op: "SECURITY_TOKEN_DELETE", token: { hash } } }),
+    submit: () => del(pathOf(JOIN_TOKEN, id)),
   });
 
-const revoke = ({ kind, name }: pb.Credential) =>
+const revoke = ({ id, name }: v1.Credential) =>
   prompt({
     title: `Revoke ${name}?`,
     verb: "Revoke",
     danger: true,
     text: "It loses access to the cluster at once, and needs a new join token to return.",
     fields: { confirmation: field.confirmation("holder's", name) },
-    submit: () => change({ security: { op: "SECURITY_REVOKE", credential: { kind, name } } }),
+    submit: () => post(`credentials/${id}/actions/revoke`),
   });
 
-const HOLDER: Column<{ kind: number; name: string; role: number }>[] = [
-  { title: "Name", value: (holder) => holder.name || "Any" },
-  { title: "Kind", value: (holder) => KIND_NAMES[holder.kind] ?? "" },
-  { title: "Role", value: (holder) => ROLES[holder.role] || "–" },
+const HOLDER: Column<v1.JoinToken | v1.Credential>[] = [
+  { title: "Name", value: (holder) => holder.name ?? "Any" },
+  { title: "Kind", value: (holder) => KINDS[holder.kind] },
+  { title: "Role", value: (holder) => holder.role ?? "–" },
 ];
 
-const TOKENS: Column<pb.JoinToken>[] = [
-  { title: "ID", value: (token) => token.hash },
+const TOKENS: Column<v1.JoinToken>[] = [
+  { title: "ID", value: (token) => token.short_id },
   ...HOLDER,
   numeric("Uses left", (token) => token.uses_left, String),
   numeric("Expires", (token) => token.expires_unix_ms, dateTime),
   controls(
-    (token) => token.hash,
+    (token) => token.short_id,
     (token) => [action("Delete", rightOverHolder(token), () => deleteToken(token))],
   ),
 ];
 
-const CREDENTIALS: Column<pb.Credential>[] = [
+const CREDENTIALS: Column<v1.Credential>[] = [
   ...HOLDER,
   numeric("Enrolled", (holder) => holder.enrolled_unix_ms, dateTime),
   controls(
     (holder) => holder.name,
-    (holder) => [holder.kind !== MDM && action("Revoke", rightOverHolder(holder), () => revoke(holder))],
+    (holder) => [holder.kind !== "mdm" && action("Revoke", rightOverHolder(holder), () => revoke(holder))],
   ),
 ];
 
 export function Tokens({ cluster }: { cluster: Cluster }) {
-  const { data, error } = useQuery(cluster, { security_status: {} });
+  const { data, error } = useLeader("tokens", () =>
+    Promise.all([getAll<v1.JoinToken>(JOIN_TOKEN.plural), getAll<v1.Credential>("credentials")]),
+  );
   if (error && !data) return <Alert message={error} />;
   return (
     <>
       <Table
         title="Join tokens"
         noun="tokens"
-        rows={data?.security?.tokens}
+        rows={data?.[0]}
         columns={TOKENS}
-        rowKey={(token) => token.hash}
+        rowKey={(token) => token.short_id}
         actions={[action("Create token", "secure", () => createToken(cluster))]}
       />
       <Table
         title="Enrolled nodes and scripts"
         noun="credentials"
-        rows={data?.security?.credentials.filter((holder) => !holder.revoked)}
+        rows={data?.[1].filter((holder) => holder.state !== "revoked")}
         columns={CREDENTIALS}
-        rowKey={(holder) => holder.key}
+        rowKey={(holder) => holder.id}
       />
     </>
   );

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
-import { settingsAction } from "../attributes";
+import { act, settingsAction } from "../attributes";
 import { bytes, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
-import { byId, displayName, isReadOnly, isSnapshot, mappingsOf, nameOf, usageOf, volumeState } from "../model";
+import { byId, displayName, isReadOnly, isSnapshot, mappingsOf, nameOf, volumeState } from "../model";
 import type { Cluster, PageProps } from "../model";
-import type * as pb from "../proto";
 import { VOLUME } from "../resources";
 import { badge, controls, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
+import type * as v1 from "../v1";
 import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
 import { confirm, rename } from "./common-prompts";
 import { editLabels, labelText } from "./labels";
@@ -17,23 +17,23 @@ import { SnapshotsOf } from "./snapshots";
 import { publish, Published, useTargets } from "./targets";
 import * as prompts from "./volume-prompts";
 
-const migrationOf = (cluster: Cluster, volume: pb.Volume) =>
-  cluster.status.migrations.find((each) => each.vtree === volume.vtree);
+const migrationOf = (cluster: Cluster, volume: v1.Volume) =>
+  cluster.migrations.find((each) => each.vtree_id === volume.vtree_id);
 
-function typeOf(volume: pb.Volume) {
-  if (volume.type === "VOLUME_BASE") return volume.thin ? "Thin" : "Thick";
+function typeOf(volume: v1.Volume | v1.DeletedVolume) {
+  if (volume.type === "volume") return volume.thick ? "Thick" : "Thin";
   return isSnapshot(volume) ? "Snapshot" : "Clone";
 }
 
-const facts = (cluster: Cluster): Column<pb.Volume>[] => [
-  numeric("Size", (volume) => volume.size, bytes),
-  figure("Allocated", (volume) => usageOf(cluster, volume)?.allocated, bytes),
-  link("Pool", cluster, "pools", (volume) => volume.pool),
+const facts = (cluster: Cluster): Column<v1.Volume>[] => [
+  numeric("Size", (volume) => volume.size_bytes, bytes),
+  figure("Allocated", (volume) => volume.allocated_bytes, bytes),
+  link("Pool", cluster, "pools", (volume) => volume.pool_id),
   { title: "Type", value: typeOf },
   ...ioColumns(cluster),
 ];
 
-function Migration({ volume, status }: { volume: pb.Volume; status: pb.MigrationStatus }) {
+function Migration({ volume, status }: { volume: v1.Volume; status: v1.Migration }) {
   const steer = (verb: "Pause" | "Resume" | "Cancel") =>
     status.state !== "cancelling" &&
     action(`${verb} migration`, "frontend", () => prompts.steerMigration(volume, verb));
@@ -41,39 +41,38 @@ function Migration({ volume, status }: { volume: pb.Volume; status: pb.Migration
   return (
     <Card title="Migration" badge={status.state} aside={<Actions list={actions} />}>
       <p>
-        From <Link to="pools" id={status.source} /> to <Link to="pools" id={status.target} />: {status.percent}%,{" "}
-        {remaining(status)}. <Message text={status.waiting} />
+        From <Link to="pools" id={status.source_pool_id} /> to <Link to="pools" id={status.target_pool_id} />:{" "}
+        {status.done_percent}%, {remaining(status)}. <Message text={status.waiting ?? ""} />
       </p>
-      <progress value={status.percent} max={100} aria-label="Progress" />
+      <progress value={status.done_percent} max={100} aria-label="Progress" />
     </Card>
   );
 }
 
-function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
+function Details({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
   const mappings = mappingsOf(cluster, volume);
-  const state = volumeState(cluster, volume);
+  const state = volumeState(volume);
   const migration = migrationOf(cluster, volume);
-  const targets = useTargets(cluster);
+  const targets = useTargets();
   const { nodes, publications } = targets;
-  const unit = publications.find((each) => each.volume === volume.id);
-  const group = volume.group ? cluster.map.volumes.filter((each) => each.group === volume.group) : [];
-  const replication = cluster.status.replication?.groups.find(({ members }) =>
-    members.some((member) => member.volume === volume.id),
-  );
-  const policy = volume.policy || volume.source_policy;
-  const sealing = cluster.volumeUse.get(volume.id)?.sealing;
+  const unit = publications.find((each) => each.volume_id === volume.id);
+  const group = volume.consistency_group_id
+    ? cluster.volumes.filter((each) => each.consistency_group_id === volume.consistency_group_id)
+    : [];
+  const replication = byId(cluster.replication_groups, volume.replication_group_id);
+  const policy = volume.created_by_policy_id ?? volume.snapshot_policy_id;
   const seal = () =>
-    confirm(`Seal ${volume.name} now?`, "Seal", "Its data is sealed in the background, whatever its age.", {
-      volume_set: { volume: volume.id, seal_now: true },
-    });
+    confirm(`Seal ${volume.name} now?`, "Seal", "Its data is sealed in the background, whatever its age.", () =>
+      act(VOLUME, volume.id, "seal"),
+    );
   const actions = [
     action("Rename", "frontend", () => rename(VOLUME, volume)),
     action("Resize", "frontend", () => prompts.resize(volume)),
     action("Labels", "frontend", () => editLabels(volume)),
     settingsAction(VOLUME, "frontend", volume),
     isSnapshot(volume) && action("Protect", "frontend", () => protect(cluster, volume)),
-    !migration && cluster.map.pools.length > 1 && action("Migrate", "frontend", () => prompts.migrate(cluster, volume)),
-    sealing?.state === "on" && action("Seal now", "frontend", seal),
+    !migration && cluster.pools.length > 1 && action("Migrate", "frontend", () => prompts.migrate(cluster, volume)),
+    volume.sealing === "on" && action("Seal now", "frontend", seal),
     action("Delete", "frontend", () => prompts.remove(cluster, volume), {
       blocked: unit ? "Unpublish it first" : mappings.length ? "Unmap it first" : undefined,
     }),
@@ -91,18 +90,18 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
         <Facts
           of={{
             ...factsOf(facts(cluster), volume),
-            ...sealingFacts(sealing),
+            ...sealingFacts(volume),
             Created: dateTime(volume.created_unix_s * 1000),
-            Source: volume.parent > 0 && <Link to="volumes" id={volume.parent} />,
-            "Read-only": volume.type !== "VOLUME_BASE" && yesNo(isReadOnly(volume)),
-            Locked: volume.policy > 0 && yesNo(volume.locked),
-            "Secure until": volume.secure_until_unix_s > 0 && dateTime(volume.secure_until_unix_s * 1000),
+            Source: volume.parent_id && <Link to="volumes" id={volume.parent_id} />,
+            "Read-only": volume.type !== "volume" && yesNo(isReadOnly(volume)),
+            Locked: volume.created_by_policy_id && yesNo(volume.locked),
+            "Secure until": volume.secure_until_unix_s && dateTime(volume.secure_until_unix_s * 1000),
             Replication: replication && (
               <Link to="replication" id={replication.id} name={displayName(replication.name)} />
             ),
-            "Replication role": replication && (replication.role === "REPLICATION_SOURCE" ? "Source" : "Target"),
-            "Snapshot policy": policy > 0 && nameOf(cluster, policy),
-            Labels: volume.labels.length > 0 && labelText(volume),
+            "Replication role": replication && (replication.role === "source" ? "Source" : "Target"),
+            "Snapshot policy": policy && nameOf(cluster, policy),
+            Labels: labelText(volume) || false,
           }}
         />
       </Card>
@@ -119,7 +118,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
               key={mapping.id}
               cluster={cluster}
               mapping={mapping}
-              title={<Link to="clients" id={mapping.sdc} />}
+              title={<Link to="clients" id={mapping.sdc_id} />}
             />
           ))}
         </Card>
@@ -130,12 +129,12 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: pb.Volume }) {
 }
 
 function Deleted({ cluster }: { cluster: Cluster }) {
-  const columns: Column<pb.Volume>[] = [
+  const columns: Column<v1.DeletedVolume>[] = [
     { title: "Name", value: (volume) => volume.name, class: "wrap" },
     { title: "Type", value: typeOf },
-    link("Pool", cluster, "pools", (volume) => volume.pool),
-    numeric("Size", (volume) => volume.size, bytes),
-    numeric("Kept until", (volume) => volume.purge_unix_s * 1000, dateTime),
+    link("Pool", cluster, "pools", (volume) => volume.pool_id),
+    numeric("Size", (volume) => volume.size_bytes, bytes),
+    numeric("Kept until", (volume) => volume.retained_until_unix_s * 1000, dateTime),
     controls(
       (volume) => volume.name,
       (volume) => [
@@ -144,16 +143,16 @@ function Deleted({ cluster }: { cluster: Cluster }) {
       ],
     ),
   ];
-  const rows = cluster.map.deleted_volumes;
+  const rows = cluster.deleted_volumes;
   return <Table title="Deleted volumes" noun="deleted volumes" rows={rows} columns={columns} rowKey={({ id }) => id} />;
 }
 
 export function Volumes({ cluster, id }: PageProps) {
-  const selected = byId(cluster.map.volumes, id);
-  const clients = (volume: pb.Volume) => mappingsOf(cluster, volume).map((mapping) => mapping.sdc);
-  const columns: Column<pb.Volume>[] = [
-    { ...link<pb.Volume>("Name", cluster, "volumes", (volume) => volume.id), class: "wrap" },
-    badge("State", (volume) => volumeState(cluster, volume)),
+  const selected = byId(cluster.volumes, id);
+  const clients = (volume: v1.Volume) => mappingsOf(cluster, volume).map((mapping) => mapping.sdc_id);
+  const columns: Column<v1.Volume>[] = [
+    { ...link<v1.Volume>("Name", cluster, "volumes", (volume) => volume.id), class: "wrap" },
+    badge("State", (volume) => volumeState(volume)),
     {
       title: "Mapped to",
       value: (volume) =>
@@ -164,8 +163,7 @@ export function Volumes({ cluster, id }: PageProps) {
     },
     ...facts(cluster),
   ];
-  if (cluster.map.volumes.some(({ labels }) => labels.length))
-    columns.push({ title: "Labels", value: labelText, class: "wrap" });
+  if (cluster.volumes.some(labelText)) columns.push({ title: "Labels", value: labelText, class: "wrap" });
   // The list stays mounted, so that its search survives a visit to a volume.
   return (
     <>
@@ -173,12 +171,12 @@ export function Volumes({ cluster, id }: PageProps) {
       <div class="stack" hidden={!!selected}>
         <Table
           noun="volumes"
-          rows={selected ? [] : cluster.map.volumes.filter((volume) => !isSnapshot(volume))}
+          rows={selected ? [] : cluster.volumes.filter((volume) => !isSnapshot(volume))}
           columns={columns}
           rowKey={(volume) => volume.id}
           actions={[action("Create volume", "frontend", () => prompts.create(cluster), { primary: true })]}
         />
-        {!selected && cluster.map.deleted_volumes.length > 0 && <Deleted cluster={cluster} />}
+        {!selected && cluster.deleted_volumes.length > 0 && <Deleted cluster={cluster} />}
       </div>
     </>
   );

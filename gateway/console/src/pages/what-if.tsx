@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// "What if this fails?" for disks, servers, fault sets and sites.
+// "What if this fails?" for devices, SDSs, fault sets and sites.
 import { bytes, capitalize, count, duration, listed, millis, plural, yesNo } from "../format";
 import { Actions } from "../forms";
 import { byId, displayName, type Cluster, type PageProps } from "../model";
@@ -23,7 +23,7 @@ export const WhatIfLink = ({ unit, of }: { unit: Unit; of?: string }) => (
 );
 
 function Pool({ cluster, outlook }: { cluster: Cluster; outlook: PoolOutlook }) {
-  const pool = byId(cluster.map.pools, Number(outlook.pool_id));
+  const pool = byId(cluster.pools, outlook.pool_id);
   const columns: Column<Rebuild>[] = [
     text("Policy", (each) => policyLabel(each) + (each.current ? " (current)" : ""), "prose"),
     text("Limited by", (each) => each.bottleneck ?? "–"),
@@ -61,7 +61,7 @@ function Volumes({ prediction: { volumes, exposed_volumes } }: { prediction: Pre
     {
       title: "Volume",
       value: ({ name }) => name,
-      render: ({ volume_id, name }) => <Link to="volumes" id={Number(volume_id)} name={displayName(name)} />,
+      render: ({ volume_id, name }) => <Link to="volumes" id={volume_id} name={displayName(name)} />,
       class: "wrap",
     },
     badge("Would be", ({ exposure }) => (exposure === "last-replica" ? "without redundancy" : exposure)),
@@ -143,7 +143,7 @@ export function WhatIf({ cluster, path: [kind, id] }: PageProps) {
     return (
       <>
         <Back to="what-if" />
-        <Alert message={error ?? (scenarios && !scenario ? "It no longer exists, or has no disks." : undefined)} />
+        <Alert message={error ?? (scenarios && !scenario ? "It no longer exists, or has no devices." : undefined)} />
         {!scenarios && !error && <p role="status">Loading…</p>}
         {scenario && <Details cluster={cluster} scenario={scenario} />}
       </>
@@ -151,7 +151,7 @@ export function WhatIf({ cluster, path: [kind, id] }: PageProps) {
   return (
     <>
       <p class="muted">
-        The outcome of losing each site, fault set, server and disk now, the worst first. Open one for the exposed
+        The outcome of losing each site, fault set, SDS and device now, the worst first. Open one for the exposed
         volumes, the rebuild time and the cost to applications.
       </p>
       <Alert message={error} />

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: MIT
+import { settingsAction } from "../attributes";
+import { cacheFailure } from "../cache-failures";
+import { isDrilled } from "../drills";
+import { bytes, count, dateTime, yesNo } from "../format";
+import { action, Actions } from "../forms";
+import { byId, deviceState, isSidelined, type Cluster, type PageProps } from "../model";
+import { DEVICE } from "../resources";
+import { badge, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
+import type * as v1 from "../v1";
+import { Alert, Back, Card, Facts, Usage } from "../widgets";
+import { recoveryActions } from "./cache-prompts";
+import { cacheSummary } from "./caches";
+import { cancelRemoval, drain, MEDIA, rename } from "./common-prompts";
+import * as prompts from "./device-prompts";
+import { startAction } from "./drill-prompts";
+import { EventsOf } from "./events";
+import { WhatIfLink } from "./what-if";
+
+const mediaOf = ({ effective_media }: v1.Device) => (effective_media ? MEDIA[effective_media] : "–");
+
+const placeColumns = (cluster: Cluster): Column<v1.Device>[] => [
+  link("SDS", cluster, "servers", (device) => device.sds_id),
+  link("Pool", cluster, "pools", (device) => device.pool_id),
+  { title: "Media", value: mediaOf },
+  numeric("Capacity", (device) => device.capacity_bytes, bytes),
+  figure("Used", (device) => device.used_bytes, bytes),
+];
+
+export function DeviceTable({ cluster, sds }: { cluster: Cluster; sds?: v1.Sds }) {
+  const columns: Column<v1.Device>[] = [
+    link("Name", cluster, "devices", (device) => device.id),
+    badge("State", deviceState),
+    ...placeColumns(cluster).slice(sds ? 1 : 0),
+    figure("Errors/h", (device) => device.recent_errors, count),
+    ...ioColumns(cluster).filter(({ title }) => title === "IOPS" || title === "Latency"),
+    { title: "Path", value: (device) => device.path, class: "wrap muted" },
+  ];
+  return (
+    <Table
+      noun="devices"
+      title={sds && "Devices"}
+      rows={cluster.devices.filter((device) => !sds || device.sds_id === sds.id)}
+      columns={columns}
+      rowKey={(device) => device.id}
+      actions={[action("Add device", "backend", () => prompts.addDevice(cluster, sds), { primary: true })]}
+    />
+  );
+}
+
+function Errors({ device }: { device: v1.Device }) {
+  const figures = Object.entries({
+    "In the last hour": device.recent_errors,
+    "Checksum errors": device.checksum_errors,
+    "Unreadable blocks": device.medium_errors,
+    "Failed writes": device.write_errors,
+    Timeouts: device.timeouts,
+    "Blocks repaired": device.repaired_blocks,
+    "Blocks marked bad": device.bad_blocks,
+  });
+  return (
+    <Card title="Errors">
+      {device.recent_errors === null ? (
+        <p class="muted">Its SDS has not reported to this MDM leader.</p>
+      ) : (
+        <Facts of={Object.fromEntries(figures.map(([label, value]) => [label, count(value ?? 0)]))} />
+      )}
+    </Card>
+  );
+}
+
+const SLOW_PARTS = { device: "It", cache: "Its cache SSD", sds: "Its SDS" };
+
+function describeSideline({ sideline_cause, sideline_times, sideline_trial_unix_s: trial }: v1.Device) {
+  const subject = SLOW_PARTS[sideline_cause ?? "device"];
+  const verdict = `${subject} was ${count(sideline_times ?? 0)} times slower than its peers`;
+  return trial ? `${verdict}; next trial ${dateTime(trial * 1000)}` : `${verdict}; a trial is running`;
+}
+
+function Details({ cluster, device }: { cluster: Cluster; device: v1.Device }) {
+  const broken = device.base_state === "failed";
+  const unit = { kind: "device", id: device.id } as const;
+  const blocked = isDrilled(cluster, device.sds_id, device.id) ? "It is the target of the running drill" : undefined;
+  const actions = [
+    startAction(cluster, unit),
+    ...(device.cache_failure
+      ? recoveryActions(cacheFailure(cluster, device.cache_id))
+      : [
+          action("Replace", "backend", () => prompts.replaceDevice(cluster, device), {
+            primary: broken && !blocked,
+            blocked,
+          }),
+        ]),
+    (!!device.eviction || isSidelined(device)) && action("Readmit", "backend", () => prompts.readmit(device)),
+    action("Rename", "backend", () => rename(DEVICE, device)),
+    action("Media type", "backend", () => prompts.setMedia(device)),
+    settingsAction(DEVICE, "backend", device),
+    device.state === "removing" && action("Cancel removal", "backend", () => cancelRemoval(DEVICE, device)),
+    action("Remove", "backend", () => drain(DEVICE, "device", device), { blocked }),
+  ];
+  return (
+    <>
+      <Back to="devices" />
+      <Card
+        title={device.name}
+        badge={deviceState(device)}
+        aside={
+          <Actions list={actions}>
+            <WhatIfLink unit={unit} />
+          </Actions>
+        }
+      >
+        <Alert message={device.eviction ? `Evicted: ${device.eviction}` : broken ? device.failure : ""} />
+        <Usage used={device.used_bytes} total={device.capacity_bytes} />
+        <Facts
+          of={{
+            ...factsOf(placeColumns(cluster), device),
+            Path: device.path,
+            Model: device.model ?? "–",
+            "Serial number": device.serial ?? "–",
+            Encrypted: device.encrypted === null ? "–" : yesNo(device.encrypted),
+            "Volatile write cache": yesNo(device.write_back),
+            Replicas: device.pgs !== null && `${count(device.pgs)}, ${count(device.primaries ?? 0)} primary`,
+            "SSD cache": !!device.cache_id && cacheSummary(device.cache_statistics),
+            "RAM cache": !!device.ram_cache_statistics && cacheSummary(device.ram_cache_statistics),
+            Sidelined: isSidelined(device) && describeSideline(device),
+            "Last failure": !!device.failure && `${dateTime((device.failed_unix_s ?? 0) * 1000)}: ${device.failure}`,
+            ...factsOf(ioColumns(cluster), device),
+          }}
+        />
+      </Card>
+      <Errors device={device} />
+      <EventsOf cluster={cluster} object={`device:${device.name}`} />
+    </>
+  );
+}
+
+export function Devices({ cluster, id }: PageProps) {
+  const device = byId(cluster.devices, id);
+  return device ? <Details cluster={cluster} device={device} /> : <DeviceTable cluster={cluster} />;
+}

@@ -104,7 +104,8 @@ uint32_t ash_crc32c(const void *data, size_t bytes)
 	return ~crc;
 }
 
-uint32_t ash_crc32c_block(const uint8_t *block, bool more)
+/* Weak, because the model of a cluster replaces it and keeps ash_crc32c(). */
+__attribute__((weak)) uint32_t ash_crc32c_block(const uint8_t *block, bool more)
 {
 #ifdef __x86_64__
 	if (beats_isal())

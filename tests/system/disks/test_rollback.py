@@ -66,7 +66,9 @@ class Scene:
 
     def start_clone(self, sds):
         home, address = self.images / sds, f"127.0.0.1:{free_ports(1)[0]}"
-        (home / "state" / "devices").unlink()  # on another host, the paths would not lead to the real disk
+        # On another host, neither the remembered paths nor the map's would lead to the real disk.
+        (home / "state" / "devices").unlink()
+        os.rename(self.disk(sds), os.path.join(self.c.dir, sds, "dev9.img"))
         with open(home / "log", "wb") as log:
             proc = subprocess.Popen([f"{self.c.bin}/ashlar-sds", "--state-dir", home / "state", "--run-dir", home,
                                      "--listen", address, "--mdm", self.c.env["ASHLAR_MDM"],

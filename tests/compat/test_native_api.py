@@ -1,12 +1,15 @@
 # SPDX-License-Identifier: MIT
 """The native API during a rolling update from 0.3.0: before `system upgrade`, while it is blocked, and after it."""
+import contextlib
+import urllib.request
 from collections.abc import Callable
 
 import pytest
-from mixed import NEW, MixedCluster, wait_until
+from mixed import NEW, MixedCluster, run, wait_until
 
 from lib.api_examples import operations
 from lib.native_api import Native, Problem, problem
+from lib.ports import free_ports
 
 MIB = 1 << 20
 
@@ -73,3 +76,28 @@ def test_a_rolling_update(cluster_of: Callable[[str], MixedCluster]) -> None:
     for _, call in gated_calls(api):
         call()
     use_what_the_release_had(api, "after")
+
+
+def test_a_volume_is_deleted_before_snapshots_are_enabled(cluster: MixedCluster) -> None:
+    c = cluster
+    c.up(mdms=1, sdss=2)
+    c.ashlar("volume", "create", "v", "--size", "1MiB", build=NEW)
+    c.restart("mdm1", NEW)
+    gateway = [NEW / "ashlar-gateway", "--credentials", c.dir / "gateway.json"]
+    run(*gateway, "--set-user", "admin", input="a-long-password\n")
+    port, = free_ports(1)
+    c.spawn("gateway", *gateway, "--listen", f"127.0.0.1:{port}")
+
+    def serves() -> bool:
+        with contextlib.suppress(OSError), urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+                f"http://127.0.0.1:{port}/healthz", timeout=30):
+            return True
+        return False
+    wait_until("the gateway", 30, serves)
+    api = Native(c, f"http://127.0.0.1:{port}", ("admin", "a-long-password"))
+    inventory = api.get("/system/inventory")
+    assert "snapshots" not in inventory["system"]["features"]
+    path = f"/volumes/{inventory['volumes'][0]['id']}"
+    assert problem(api.delete, path, mode="whole-vtree") == ("unsupported", None)
+    api.delete(path)
+    assert api.all("/volumes") == []

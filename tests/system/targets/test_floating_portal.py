@@ -346,6 +346,13 @@ def test_hosts_that_do_not_reach_a_busy_owner_are_reported(make_site: Callable[.
     pub, urls = cluster.ashlar("target", "show", "v"), cluster.ashlar("target", "show", "n")["urls"]
     site.ip("host", "route", "add", "unreachable", cluster.data()["nodes"]["sdt1"]["ip"])
     inquire = [*site.inside("host"), "iscsi-inq", "-i", IQN, pub["urls"][1]]
+    key = cluster.ashlar("api-key", "create", "tests", "--role", "Monitor")["key"]
+    api = Native(cluster, second_gateway(cluster)[1], ("", ""), key)
+
+    def listed() -> list[tuple[str, ...]]:
+        busy.read(0)
+        return sorted((host["initiator"], host["name"], host["node"], host["owner"])
+                      for host in api.all("/stranded-hosts"))
 
     def stranded() -> list[str]:
         busy.read(0)
@@ -356,6 +363,7 @@ def test_hosts_that_do_not_reach_a_busy_owner_are_reported(make_site: Callable[.
         with subprocess.Popen(inquire, stdout=subprocess.DEVNULL) as hanging:
             try:
                 wait_until("the report", 30, lambda: stranded() == [IQN, NQN], pause=0.5)
+                wait_until("the API", 10, lambda: listed() == [(IQN, "v", "sdt2", "sdt1"), (NQN, "n", "sdt2", "sdt1")])
             finally:
                 hanging.kill()
         assert cluster.run("event", "list").stdout.count("TARGET_HOST_STRANDED") == 1

@@ -242,7 +242,7 @@ struct ask_conn {
 	u32 addresses_version;
 	u16 shunned;  /* slots of TCP paths whose address offers RDMA, which it may not use */
 	bool stalled; /* a stall calls for probes at this tick */
-	unsigned long probed_at;
+	unsigned long probed_at, replied_at;
 	u64 observed_ms;
 	u32 fastest_reply; /* since then, in jiffies plus one; 0: there was none */
 	u32 spread;	   /* the SDS's position in the address table, the same for all workers */

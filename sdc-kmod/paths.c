@@ -49,10 +49,19 @@ void ask_paths_count(struct ask_conn *c, u32 sent_bytes, u32 received_bytes)
 
 void ask_paths_replied(struct ask_conn *c, unsigned long sent_at)
 {
-	u32 took = (u32)(jiffies - sent_at) + 1;
+	unsigned long now = jiffies, waited = min(now - sent_at, now - c->replied_at);
+	u32 took = (u32)(now - sent_at) + 1;
 
 	if (!c->fastest_reply || took < c->fastest_reply)
 		c->fastest_reply = took;
+	c->replied_at = now;
+	/*
+	 * RDMA has no packet counters, and a stall that ask_paths_confirm() excuses starts no
+	 * probe. A retransmission timeout is such a stall, and the only sign of loss.
+	 */
+	if (waited && !c->link->transport->packets &&
+	    jiffies_to_msecs(waited) >= ash_paths_stall_ms(&c->paths))
+		ash_paths_stalled(&c->paths, c->worker->now_ms);
 }
 
 /* Routine probes are too rare to notice delay, but it shows in even the fastest reply. */

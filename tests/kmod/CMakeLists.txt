@@ -19,7 +19,7 @@ target_include_directories(ashlar_kmod_engine BEFORE PUBLIC ${headers} PUBLIC ${
 target_link_libraries(ashlar_kmod_engine PUBLIC ashlar_flags)
 
 ashlar_program(ashlar-kmodsim main.c run.c map.c store.c net.c sds.c sds_op.c kernel.c socket.c agent.c load.c
-  faults.c rdma.c auth.c replica.c locality.c tls.c)
+  faults.c rdma.c auth.c replica.c locality.c tls.c bad_link.c)
 target_link_libraries(ashlar-kmodsim PRIVATE ashlar_kmod_engine ashlar_simworld ashlar_map ashlar_base)
 
 # kmod_test(NAME arguments...)
@@ -39,10 +39,13 @@ kmod_test(kmod_sim_stuck --runs 10 --scenario stuck)
 kmod_test(kmod_sim_nearest --runs 10 --scenario nearest --all-hit)
 kmod_test(kmod_sim_locality --runs 5 --scenario locality)
 kmod_test(kmod_sim_encrypted --runs 30 --scenario encrypted --all-hit)
+kmod_test(kmod_sim_bad_link --seed 8 --runs 3 --scenario bad_link)
 kmod_test(kmod_sim_long --seed 1000 --runs 400)
 kmod_test(kmod_sim_flush_long --seed 1000 --runs 100 --scenario flush)
 kmod_test(kmod_sim_nearest_long --seed 1000 --runs 100 --scenario nearest)
-set_tests_properties(kmod_sim_long kmod_sim_flush_long kmod_sim_nearest_long PROPERTIES LABELS slow)
+kmod_test(kmod_sim_bad_link_long --seed 11 --runs 20 --scenario bad_link)
+set_tests_properties(kmod_sim_long kmod_sim_flush_long kmod_sim_nearest_long kmod_sim_bad_link_long
+  PROPERTIES LABELS slow)
 # What is planted must be found, and by the right check.
 foreach(canary path flush cold queue)
   kmod_test(kmod_sim_canary_${canary} --runs 100 --canary ${canary})

@@ -233,6 +233,11 @@ void km_replica_free(void);
 void km_locality_start(void);
 uint64_t km_locality_read(unsigned sds, unsigned group); /* Return: how long it takes */
 
+/* bad_link.c; without effect in other scenarios */
+void km_bad_link_start(void);
+bool km_bad_link_loses(unsigned route); /* one segment */
+uint64_t km_bad_link_delay_ns(unsigned route);
+
 /* ------------------------------------------------------------ net.c: connections of the client */
 
 struct km_link;
@@ -256,6 +261,7 @@ struct km_link_state {
 	unsigned retransmits;  /* of that */
 	unsigned unanswered_s; /* questions whether the other host is there */
 	uint64_t heard_at;     /* from the host */
+	uint32_t sent, sent_lost, received, received_lost; /* segments */
 };
 
 void km_link_ask(const struct km_link *l, struct km_link_state *ret_state);
@@ -355,6 +361,7 @@ enum km_scenario {
 	KM_NEAREST,   /* reads from secondaries, which are dropped, while mappings change */
 	KM_LOCALITY,  /* reads go to the nearest replica that is not slow */
 	KM_ENCRYPTED, /* all faults, with encryption */
+	KM_BAD_LINK,  /* a lossy and a slow network under a heavy load */
 };
 
 struct km_outcome {
@@ -365,7 +372,9 @@ struct km_outcome {
 	char check[64], verdict[1024];
 };
 
-void km_come_to_rest(void); /* load and faults end */
+unsigned km_best_routes(void);
+unsigned km_take_used_routes(void); /* that have carried requests since the last call */
+void km_come_to_rest(void);	    /* load and faults end */
 /* Once in a process: a module cannot be loaded twice. */
 void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, bool trace,
 	    struct km_outcome *ret_outcome);

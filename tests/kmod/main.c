@@ -32,8 +32,8 @@ struct totals {
 static const char *const canaries[] = {"none",	 "path",    "flush",	"cold",
 				       "queue",	 "release", "permit",	"mapping",
 				       "newest", "overlap", "overtaken"};
-static const char *const scenarios[] = {"all",	 "flush",   "rack",	"failover",
-					"stuck", "nearest", "locality", "encrypted"};
+static const char *const scenarios[] = {"all",	   "flush",    "rack",	    "failover", "stuck",
+					"nearest", "locality", "encrypted", "bad_link"};
 
 #define COUNT(names) (sizeof(names) / sizeof((names)[0]))
 
@@ -50,7 +50,8 @@ static void usage(FILE *to)
 		"                   stuck: one of several volumes is unavailable; nearest: reads from\n"
 		"                   secondaries while they are dropped and volumes are shared;\n"
 		"                   locality: reads go to the nearest replica that is not slow;\n"
-		"                   encrypted: all faults, while the encryption policy changes\n"
+		"                   encrypted: all faults, while the encryption policy changes;\n"
+		"                   bad_link: a lossy and a slow network under a heavy load\n"
 		"  --trace          print what happens\n"
 		"  --all-hit        fail if something that should happen never did\n"
 		"  --keep-going     do not stop at the first seed that fails\n"

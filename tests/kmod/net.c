@@ -10,7 +10,9 @@
 #include "tests/kmod/kmod_sim.h"
 
 #define ROOM (256u << 10) /* bytes on their way */
-#define TRIES_MAX 5	  /* after so many the pauses grow no more */
+#define RTO_NS (200 * SIM_MS)
+#define RDMA_RTO_NS (134 * SIM_MS) /* the default ack_timeout */
+#define TRIES_MAX 5		   /* after so many the pauses grow no more */
 
 struct segment {
 	struct segment *next;
@@ -24,6 +26,8 @@ struct pipe {
 	struct segment *first, *last;
 	uint64_t last_at;
 	uint32_t bytes;
+	uint32_t segments, lost; /* so far */
+	unsigned route;
 	unsigned tries; /* to deliver the first, in vain */
 	struct sim_event arrives;
 };
@@ -53,10 +57,22 @@ static uint64_t again_in(uint64_t first_ns, unsigned tries)
 	return first_ns << (tries < TRIES_MAX ? tries : TRIES_MAX);
 }
 
+/* A stream recovers from a loss at once, but a lone segment only by a timeout. */
+static uint64_t impairment_ns(struct pipe *p)
+{
+	p->segments++;
+	if (!km_bad_link_loses(p->route))
+		return km_bad_link_delay_ns(p->route);
+	p->lost++;
+	if (p->first)
+		return SIM_MS;
+	return KM_RDMA_ROUTES >> p->route & 1 ? RDMA_RTO_NS : RTO_NS;
+}
+
 static void push_one(struct pipe *p, const void *data, uint32_t bytes, int end)
 {
 	struct segment *s = calloc(1, sizeof(*s) + bytes);
-	uint64_t at = km_world.now + sim_latency(&km_world, 100 * SIM_US);
+	uint64_t at = km_world.now + sim_latency(&km_world, 100 * SIM_US) + impairment_ns(p);
 
 	if (!s)
 		abort();
@@ -108,7 +124,7 @@ static void empty(struct pipe *p)
 static bool arrives(struct km_link *l, struct pipe *p)
 {
 	if (km_sds_cut(&l->end, p->first->bytes)) {
-		sim_in(&km_world, &p->arrives, again_in(200 * SIM_MS, p->tries++));
+		sim_in(&km_world, &p->arrives, again_in(RTO_NS, p->tries++));
 		return false;
 	}
 	p->tries = 0;
@@ -235,7 +251,7 @@ struct km_link *km_link_open(unsigned sds, unsigned route,
 	l->hear = hear;
 	l->owner = owner;
 	l->end.sds = sds;
-	l->end.route = route;
+	l->end.route = l->to_server.route = l->to_client.route = route;
 	l->room = ROOM;
 	l->end.opened_at = km_world.now;
 	l->connects.fn = connects;
@@ -327,7 +343,11 @@ void km_link_ask(const struct km_link *l, struct km_link_state *ret_state)
 	*ret_state = (struct km_link_state){.readable = l->got != NULL,
 					    .unconfirmed = l->to_server.first != NULL,
 					    .retransmits = tries ? tries - 1 : 0,
-					    .heard_at = km_world.now};
+					    .heard_at = km_world.now,
+					    .sent = l->to_server.segments,
+					    .sent_lost = l->to_server.lost,
+					    .received = l->to_client.segments,
+					    .received_lost = l->to_client.lost};
 	if (!km_sds_cut(&l->end, 0))
 		return;
 	ret_state->heard_at = s->cut_since > l->end.opened_at ? s->cut_since : l->end.opened_at;

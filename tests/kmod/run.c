@@ -149,6 +149,15 @@ static const struct km_plan locality = {
 	.locality = true,
 };
 
+static const struct km_plan bad_link = {
+	.request_us = 1000,
+	.requests = UINT32_MAX,
+	.chunks = KM_CHUNKS,
+	.workers = 2,
+	.networks = 2,
+	.latency_ms = 10000,
+};
+
 static void draw_nearest(void)
 {
 	draw();
@@ -161,19 +170,30 @@ static void draw_nearest(void)
 		km_sds[i].distance = (uint8_t)km_below(3);
 }
 
-/* Each cut is followed by time to recover, and then by a look at the routes in use. */
-static void cut_next(struct sim_event *event)
+unsigned km_best_routes(void)
 {
-	static const unsigned cuts[] = {KM_NETWORK_0, KM_NETWORK_1, KM_RDMA_ROUTES};
-	static unsigned step;
-	unsigned best = km_plan.rdma ? KM_RDMA_ROUTES : KM_ALL_ROUTES & ~KM_RDMA_ROUTES;
-	unsigned used = 0, round = step / 2;
-	bool observed = step++ % 2;
+	return km_plan.rdma ? KM_RDMA_ROUTES : KM_ALL_ROUTES & ~KM_RDMA_ROUTES;
+}
+
+unsigned km_take_used_routes(void)
+{
+	unsigned used = 0;
 
 	for (unsigned i = 1; i <= KM_SERVERS; i++) {
 		used |= km_sds[i].used;
 		km_sds[i].used = 0;
 	}
+	return used;
+}
+
+/* Each cut is followed by time to recover, and then by a look at the routes in use. */
+static void cut_next(struct sim_event *event)
+{
+	static const unsigned cuts[] = {KM_NETWORK_0, KM_NETWORK_1, KM_RDMA_ROUTES};
+	static unsigned step;
+	unsigned best = km_best_routes(), used = km_take_used_routes(), round = step / 2;
+	bool observed = step++ % 2;
+
 	if (!observed) {
 		sim_in(&km_world, event, SIM_S + km_below(SIM_S));
 		return;
@@ -228,11 +248,9 @@ static void begin_all(void)
 void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, bool trace,
 	    struct km_outcome *ret_outcome)
 {
-	static const struct km_plan *const plans[] = {[KM_FLUSH] = &flush,
-						      [KM_RACK] = &rack,
-						      [KM_FAILOVER] = &failover,
-						      [KM_STUCK] = &stuck,
-						      [KM_LOCALITY] = &locality};
+	static const struct km_plan *const plans[] = {
+		[KM_FLUSH] = &flush, [KM_RACK] = &rack,		[KM_FAILOVER] = &failover,
+		[KM_STUCK] = &stuck, [KM_LOCALITY] = &locality, [KM_BAD_LINK] = &bad_link};
 	static struct sim_event cuts = {.fn = cut_next};
 
 	sim_world_init(&km_world, seed);
@@ -264,6 +282,8 @@ void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, boo
 		sim_in(&km_world, &cuts, SIM_S);
 	else if (scenario == KM_LOCALITY)
 		km_locality_start();
+	else if (scenario == KM_BAD_LINK)
+		km_bad_link_start();
 	else
 		begin_all();
 	km_kernel_run();

@@ -164,6 +164,10 @@ const struct tcp_sock *tcp_sk(const struct sock *sk)
 	tcp.packets_out = state.unconfirmed;
 	tcp.icsk_retransmits = state.retransmits;
 	tcp.icsk_probes_out = state.unanswered_s;
+	tcp.data_segs_out = state.sent;
+	tcp.total_retrans = state.sent_lost;
+	tcp.data_segs_in = state.received;
+	tcp.rcv_ooopack = state.received_lost;
 	tcp.rcv_tstamp = tcp_jiffies32 - (u32)((km_world.now - state.heard_at) * HZ / SIM_S);
 	return &tcp;
 }

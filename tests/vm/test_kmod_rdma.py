@@ -8,8 +8,8 @@ import pytest
 from lib.vm import checks, guest, kmod
 
 
-def run(script, *args, options=()):
-    p = kmod.run_inside((script, kmod.module(), *args), timeout=1500, options=options)
+def run(script, *args, options=(), timeout=1500):
+    p = kmod.run_inside((script, kmod.module(), *args), timeout=timeout, options=options)
     print(p.stdout)
     assert p.returncode == 0 and "\nOK" in p.stdout, p.stdout
 
@@ -40,6 +40,13 @@ def test_two_links():
 @pytest.mark.parametrize("case", ["BadLink", "BadTcpLink"])
 def test_bad_link_is_demoted(case):
     run("kmod_rdma.py", case, options=("--counted",))
+
+
+@pytest.mark.long_only
+@pytest.mark.parametrize("case", ["BusyBadLink", "BusyBadTcpLink"])
+def test_demotion_under_saturation(case: str) -> None:
+    """Each second of a saturated guest's counted clock takes the emulator many."""
+    run("kmod_rdma.py", case, options=("--counted",), timeout=kmod.TIMEOUT)
 
 
 @pytest.mark.full

@@ -331,7 +331,7 @@ void ash_paths_suspect(struct ash_paths *set, uint64_t now_ms)
 		return;
 	set->next_suspect_ms =
 		now_ms + (set->count > 1 ? SUSPECT_INTERVAL_MS : SINGLE_SUSPECT_INTERVAL_MS);
-	ash_quality_stalled(set, now_ms);
+	ash_paths_stalled(set, now_ms);
 	for (unsigned int i = 0; i < ASH_PATHS_MAX; i++) {
 		struct ash_path *path = &set->path[i];
 

@@ -246,6 +246,8 @@ void ash_paths_failed(struct ash_paths *set, uint32_t id, int error, uint64_t no
 uint32_t ash_paths_stall_ms(const struct ash_paths *set);
 /* Makes a probe of every path due. Rate-limited: repeat it while the stall lasts. */
 void ash_paths_suspect(struct ash_paths *set, uint64_t now_ms);
+/* Only the loss test that ash_paths_suspect() implies, for a stall on a path that still works. */
+void ash_paths_stalled(struct ash_paths *set, uint64_t now_ms);
 
 /* A path whose probe the caller must start now, or ASH_PATH_NONE. */
 uint32_t ash_paths_next_probe(struct ash_paths *set, uint64_t now_ms);

@@ -17,7 +17,6 @@ static inline bool ash_path_is_usable(const struct ash_path *path)
 void ash_quality_tick(struct ash_paths *set, uint64_t now_ms);
 /* When to call ash_quality_tick(), or ASH_PATH_NEVER. */
 uint64_t ash_quality_deadline_ms(const struct ash_paths *set);
-void ash_quality_stalled(struct ash_paths *set, uint64_t now_ms);
 /* The path's outstanding echo, if any, will not be reported. */
 void ash_quality_abandon_echo(struct ash_path *path, uint64_t now_ms);
 

@@ -647,7 +647,7 @@ bool ash_paths_awaits_echo(const struct ash_paths *set, uint32_t id)
 /* ------------------------------------------------------------ signs from the data connections */
 
 /* Delayed, so that the probes for the stall can first fail a path that is cut. */
-void ash_quality_stalled(struct ash_paths *set, uint64_t now_ms)
+void ash_paths_stalled(struct ash_paths *set, uint64_t now_ms)
 {
 	if (set->count < 2 || set->rounds.end_ms)
 		return;

@@ -253,30 +253,34 @@ class TwoLinks(Case):
         self.assertEqual(self.resyncs(), resyncs, "a lost link degraded PGs")
 
 
-class Trickle(Threads):
-    """Light verified I/O on every SDS. The counted clock runs at real time only while the guest is idle."""
+class Scatter(Threads):
+    """Verified I/O on every SDS. Each thread has its own place in every chunk."""
     CHUNKS = 32
 
-    def __init__(self, dev: str) -> None:
-        self.dev = dev
-        super().__init__([0])
+    def __init__(self, dev: str, threads: int, pause_s: float, largest: int) -> None:
+        self.dev, self.pause_s, self.sizes = dev, pause_s, [size for size in SIZES if 4096 <= size <= largest]
+        super().__init__(range(threads))
 
-    def work(self, seed: int) -> None:
-        rng, buffer = random.Random(seed), mmap.mmap(-1, 4096)
+    def work(self, thread: int) -> None:
+        rng, memory = random.Random(thread), memoryview(mmap.mmap(-1, max(self.sizes)))
         with open(os.open(self.dev, os.O_RDWR | os.O_DIRECT), "r+b", buffering=0) as disk:
-            while not self.stop.wait(0.05):
-                at, data = rng.randrange(self.CHUNKS) * MIB, rng.randbytes(len(buffer))
+            while not self.stop.wait(self.pause_s):
+                at = rng.randrange(self.CHUNKS) * MIB + thread * len(memory)
+                data = rng.randbytes(rng.choice(self.sizes))
+                buffer = memory[:len(data)]
                 buffer[:] = data
                 assert os.pwritev(disk.fileno(), [buffer], at) == len(data)
                 buffer[:] = bytes(len(data))
-                assert os.preadv(disk.fileno(), [buffer], at) == len(data) and buffer[:] == data, f"wrong data at {at}"
+                assert os.preadv(disk.fileno(), [buffer], at) == len(data)
+                assert bytes(buffer) == data, f"wrong data at {at}"
 
 
 class BadLink(TwoLinks):
-    sds_count = 2
+    """Under a light load, in which a fault shows few signs."""
+    sds_count, threads, pause_s, largest_io = 2, 1, 0.05, 4096
     test_each_link_cut = None
 
-    def check_avoids(self, load: Trickle, number: int, fault: Callable[[], None], reason: str) -> None:
+    def check_avoids(self, load: Scatter, number: int, fault: Callable[[], None], reason: str) -> None:
         def wait(what: str, reached: Callable[[], bool], pause: float = 1) -> None:
             began = time.monotonic()
             if not poll(60, lambda: load.check() or reached(), pause):
@@ -299,8 +303,8 @@ class BadLink(TwoLinks):
         wait("the traffic to return", lambda: self.networks_in_use() == {1, 2})
 
     def test_delay_and_loss(self) -> None:
-        with self.volume(str(Trickle.CHUNKS * MIB)) as dev:
-            load = Trickle(dev)
+        with self.volume(str(Scatter.CHUNKS * MIB)) as dev:
+            load = Scatter(dev, self.threads, self.pause_s, self.largest_io)
             try:
                 self.check_avoids(load, 2, lambda: self.networks[1].cut(percent=2), "packet loss")
                 self.check_avoids(load, 1, lambda: self.networks[0].delay(10), "slow")
@@ -309,6 +313,15 @@ class BadLink(TwoLinks):
 
 
 class BadTcpLink(BadLink):
+    transport = "tcp"
+
+
+class BusyBadLink(BadLink):
+    """The load saturates the guest's only CPU, which delays the echoes on both networks."""
+    threads, pause_s, largest_io = STRIPES, 0, 65536
+
+
+class BusyBadTcpLink(BusyBadLink):
     transport = "tcp"
 
 

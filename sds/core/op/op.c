@@ -285,7 +285,7 @@ void op_session_gone(struct sds_session *ses)
 
 /* ------------------------------------------------------------ the local device */
 
-static void local_end(struct sds_op *op, int status)
+static inline void local_end(struct sds_op *op, int status)
 {
 	struct sds_dev *dev = op->dev;
 

@@ -137,6 +137,21 @@ void sds_ssd_mend_label(const char *path, int fd, const struct sds_ssd_label *la
 	}
 }
 
+int sds_ssd_read_header(int fd, const uint8_t uuid[16], uint32_t share,
+			struct sds_share_header *ret_header)
+{
+	uint8_t block[ASH_BLOCK_BYTES];
+	struct sds_ssd_label label;
+
+	if (sds_ssd_read_label(fd, &label) || !ash_uuid_equal(label.uuid, uuid) ||
+	    share >= label.shares)
+		return -ENODEV;
+	if (!read_block(fd, sds_ssd_share_offset(&label, share), block) ||
+	    sds_share_header_decode(block, ret_header))
+		return -EBADMSG;
+	return 0;
+}
+
 bool sds_ssd_is_bound(int fd)
 {
 	uint8_t block[ASH_BLOCK_BYTES];

@@ -17,6 +17,9 @@ int sds_ssd_read_label(int fd, struct sds_ssd_label *ret_label);
 bool sds_ssd_recover_label(int fd, uint32_t share, uint64_t binding, struct sds_ssd_label *label);
 /* Rewrites whichever of the label and its backup differs from @label. Failures are only logged. */
 void sds_ssd_mend_label(const char *path, int fd, const struct sds_ssd_label *label);
+/* Return: 0; -ENODEV if @fd is not the cache @uuid; -EBADMSG if the share has no valid header. */
+int sds_ssd_read_header(int fd, const uint8_t uuid[16], uint32_t share,
+			struct sds_share_header *ret_header);
 /* Whether it is a cache on which a device may have its only current copy of some blocks. */
 bool sds_ssd_is_bound(int fd);
 /**

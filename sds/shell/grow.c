@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/uuid.h"
 #include "sds/core/store/store_format.h"
 #include "sds/shell/open_disk.h"
 
@@ -98,6 +99,7 @@ static struct ash_error grow(int fd)
 	posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
 	if (bytes < 0 || read_label(fd, SDS_LABEL_A_OFFSET, &label) ||
 	    read_label(fd, SDS_LABEL_B_OFFSET, &second) || label.seq != second.seq ||
+	    !ash_uuid_equal(label.label.device_uuid, second.label.device_uuid) ||
 	    !label.label.clean)
 		return ash_error_make(
 			ASH_E_STATE,

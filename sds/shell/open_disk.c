@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -17,7 +18,7 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/io/reactor/aside.h"
-#include "sds/core/store/store_format.h"
+#include "sds/core/store/probe.h"
 #include "sds/shell/cache_ssd.h"
 #include "sds/shell/erase.h"
 #include "sds/shell/identity.h"
@@ -122,9 +123,7 @@ static int refuse_foreign(blkid_probe pr, const char *path, char *message, size_
 		table = NULL;
 	if (blkid_probe_lookup_value(pr, "LABEL", &label, NULL))
 		label = NULL;
-	snprintf(message, room,
-		 "%s: it holds %s%s%s%s%s; to overwrite it, add the device with --force", path,
-		 type ? type : "",
+	snprintf(message, room, "%s: it holds %s%s%s%s%s", path, type ? type : "",
 		 table ? (type ? " and a partition table of type " : "a partition table of type ")
 		       : (type ? "" : "multiple signatures"),
 		 table ? table : "", label ? ", named " : "", label ? label : "");
@@ -180,7 +179,7 @@ bool sds_may_be_foreign(const char *path, int fd)
 	return examine_data(path, fd, NULL, false, message, sizeof(message)) != 0;
 }
 
-static int label_at(int fd, off_t offset, struct sds_label_full *ret_label)
+int sds_label_at(int fd, off_t offset, struct sds_label_full *ret_label)
 {
 	uint8_t block[ASH_BLOCK_BYTES];
 	ssize_t n = pread(fd, block, sizeof(block), offset);
@@ -198,8 +197,21 @@ static bool will_be_formatted(int fd, bool force)
 	off_t end = lseek(fd, 0, SEEK_END);
 
 	return end > 0 && !sds_geo_compute((uint64_t)end, NULL, &geo) &&
-	       label_at(fd, SDS_LABEL_A_OFFSET, &label) == -ENODATA &&
-	       (force || label_at(fd, SDS_LABEL_B_OFFSET, &label) == -ENODATA);
+	       sds_label_at(fd, SDS_LABEL_A_OFFSET, &label) == -ENODATA &&
+	       (force || sds_label_at(fd, SDS_LABEL_B_OFFSET, &label) == -ENODATA);
+}
+
+static void advise_force(int fd, char *message, size_t room)
+{
+	struct sds_label_full label;
+	bool ours = !sds_label_at(fd, SDS_LABEL_A_OFFSET, &label) ||
+		    !sds_label_at(fd, SDS_LABEL_B_OFFSET, &label);
+	size_t used = strlen(message);
+
+	snprintf(message + used, room - used, "%s to overwrite it, add the device with --force",
+		 ours ? ", and an Ashlar label. If `ashlar status` names the disk, follow its "
+			"advice. Otherwise,"
+		      : ";");
 }
 
 int sds_take_over(const char *path, int fd, bool force, char *message, size_t room)
@@ -208,6 +220,8 @@ int sds_take_over(const char *path, int fd, bool force, char *message, size_t ro
 	int rv = examine_data(path, fd, NULL, false, message, room);
 	bool foreign = rv == -EEXIST && force, erase;
 
+	if (rv == -EEXIST && !force)
+		advise_force(fd, message, room);
 	if (rv && !foreign)
 		return rv;
 	erase = will_be_formatted(fd, foreign);
@@ -300,16 +314,25 @@ static int check_ours(const char *path, int fd, char *message, size_t room)
 {
 	static char *before[] = {(char *)"btrfs", (char *)"crypto_LUKS", NULL};
 	struct sds_label_full first, second;
-	int a = label_at(fd, SDS_LABEL_A_OFFSET, &first);
-	int b = label_at(fd, SDS_LABEL_B_OFFSET, &second);
-	const struct sds_label_full *known = !a ? &first : !b ? &second : NULL;
+	int a = sds_label_at(fd, SDS_LABEL_A_OFFSET, &first);
+	int b = sds_label_at(fd, SDS_LABEL_B_OFFSET, &second);
+	/* One of the two may be another device's. */
+	off_t known = MAX(a ? 0 : end_of_data(&first.geo), b ? 0 : end_of_data(&second.geo));
 
 	if (a == -ENODATA && b == -ENODATA)
 		return say(message, room, path, -ENODATA, "it has no label");
+	if (sds_label_is_lost(a) && sds_label_is_lost(b))
+		return say(message, room, path, -EBADMSG, "its labels are damaged");
 	/* These take the first block, too, and one that cannot be read was not written since. What
 	 * is found behind it was there before the disk was ours. */
-	return examine_ours(path, fd, !a || a == -EIO ? before : NULL,
-			    known ? end_of_data(&known->geo) : INT64_MAX, message, room);
+	return examine_ours(path, fd, !a || a == -EIO ? before : NULL, known ? known : INT64_MAX,
+			    message, room);
+}
+
+int sds_check_unlabelled(const char *path, int fd, char *message, size_t room)
+{
+	return examine_ours(path, fd, NULL, lseek(fd, 0, SEEK_END) - ASH_CHUNK_BYTES, message,
+			    room);
 }
 
 static int look_at_disk(const char *path, char *message, size_t room)

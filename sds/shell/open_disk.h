@@ -9,6 +9,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/types.h>
 
 #include "common/io/reactor.h"
 
@@ -16,6 +17,7 @@
  * system has free: if the file is not more than about four times as large as that. */
 #define SDS_RESERVE_SHARE 64u
 
+struct sds_label_full;
 struct sds_scan;
 
 struct sds_opener {
@@ -55,9 +57,14 @@ int sds_take_over(const char *path, int fd, bool force, char *message, size_t ro
  * held, so whoever wants to format or mount it can, nor opened for writing, after which udev would
  * look at it anew. Blocking; any thread.
  * @was_held: the last time it was ours and -EBUSY: while that is so, it is not even read.
- * Return: 0 and the locked descriptor; -ENODATA no label, -EEXIST something else was put on it
- * since, -EBUSY held, other -errno, with a message for people.
+ * Return: 0 and the locked descriptor; -ENODATA no label, -EBADMSG both are damaged, -EEXIST
+ * something else was put on it since, -EBUSY held, other -errno, with a message for people.
  */
 int sds_lock_ours(const char *path, bool was_held, int *ret_fd, char *message, size_t room);
+/* Only reads the places where Ashlar keeps no data. Return: 0, -EEXIST foreign signature, -errno.
+ */
+int sds_check_unlabelled(const char *path, int fd, char *message, size_t room);
+/* Return: as sds_label_decode(), or -EIO. */
+int sds_label_at(int fd, off_t offset, struct sds_label_full *ret_label);
 
 #endif

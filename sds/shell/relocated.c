@@ -60,6 +60,7 @@ void sds_find_relocated(const struct sds_opener *opener, const Pb__Map *map, uin
 			sds_scan_reset_backoff(opener->scan);
 		if (!dev->relocated && !is_closed(dev))
 			continue;
+		sds_scan_retry_unrecognized(opener->scan);
 		/* The file of remembered paths may be damaged. */
 		if (!sds_scan_add(opener->scan, dev->path) && !dev->relocated)
 			continue;

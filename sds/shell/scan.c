@@ -13,6 +13,7 @@
 #include "common/base/log.h"
 #include "common/io/reactor/aside.h"
 #include "sds/shell/open_disk.h"
+#include "sds/shell/relabel.h"
 
 #define SEC_NS 1000000000ull
 #define WAIT_MIN_NS (2 * SEC_NS)
@@ -23,6 +24,8 @@ struct seen {
 	char *path;
 	int error; /* of the last try, to tell of each only once */
 	bool handed, trying;
+	bool literal; /* not only a match of a wildcard */
+	int relabel_error;
 	uint64_t next_ns, wait_ns;
 };
 
@@ -33,7 +36,9 @@ struct look {
 	struct seen *seen;
 	char *path;
 	uint64_t now_ns;
-	bool was_held;
+	bool was_held, identify;
+	struct sds_traces traces;
+	struct sds_relabel relabel;
 	int result, fd;
 	char message[512];
 };
@@ -46,6 +51,7 @@ struct pattern {
 struct sds_scan {
 	struct ash_reactor *r;
 	void (*found)(void *arg, struct ash_disk *disk, const char *path);
+	const struct sds_scan_judge *judge;
 	void *arg;
 	struct ash_list seen;
 	struct pattern *pattern;
@@ -64,6 +70,11 @@ struct sds_scan *sds_scan_new(struct ash_reactor *r,
 	scan->arg = arg;
 	ash_list_init(&scan->seen);
 	return scan;
+}
+
+void sds_scan_set_judge(struct sds_scan *scan, const struct sds_scan_judge *judge)
+{
+	scan->judge = judge;
 }
 
 void sds_scan_free(struct sds_scan *scan)
@@ -131,11 +142,18 @@ static void tell(struct seen *s, int rv, const char *why)
 	s->error = rv;
 }
 
+static bool is_unrecognized(int error)
+{
+	return error == -ENODATA || error == -EBADMSG || error == -EEXIST;
+}
+
 static void look(struct ash_aside *a)
 {
 	struct look *l = ash_container_of(a, struct look, aside);
 
 	l->result = sds_lock_ours(l->path, l->was_held, &l->fd, l->message, sizeof(l->message));
+	if (l->identify && is_unrecognized(l->result))
+		sds_read_traces(l->path, l->result == -EEXIST ? l->message : NULL, &l->traces);
 }
 
 static void drop(struct ash_aside *a)
@@ -155,6 +173,46 @@ static void let_rest(struct seen *s, uint64_t now_ns)
 	s->wait_ns = s->wait_ns * 2 < WAIT_MAX_NS ? s->wait_ns * 2 : WAIT_MAX_NS;
 }
 
+static void relabel(struct ash_aside *a)
+{
+	struct look *l = ash_container_of(a, struct look, aside);
+
+	l->result = sds_relabel(l->path, &l->relabel, l->message, sizeof(l->message));
+}
+
+static void relabelled(struct ash_aside *a)
+{
+	struct look *l = ash_container_of(a, struct look, aside);
+	unsigned long long device = l->relabel.label.device;
+	struct seen *s = l->seen;
+
+	l->scan->running--;
+	s->trying = false;
+	if (!l->result) {
+		ash_log(ASH_LOG_WARN, "event=label_rebuilt path=%s device=%llu", s->path, device);
+		s->next_ns = 0;
+	} else if (l->result != s->relabel_error) {
+		ash_log(ASH_LOG_ERROR, "event=label_not_rebuilt path=%s device=%llu why=\"%s\"",
+			s->path, device, l->message);
+	}
+	s->relabel_error = l->result;
+	drop(a);
+}
+
+/* Return: a thread has taken @l over, to rebuild the disk's label. */
+static bool judge(struct sds_scan *scan, struct look *l)
+{
+	if (!l->traces.owners.count ||
+	    !scan->judge->unrecognized(scan->arg, l->path, &l->traces, &l->relabel))
+		return false;
+	l->aside = (struct ash_aside){.work = relabel, .done = relabelled, .drop = drop};
+	if (ash_aside_start(scan->r, &l->aside))
+		return false;
+	l->seen->trying = true;
+	scan->running++;
+	return true;
+}
+
 static void looked(struct ash_aside *a)
 {
 	struct look *l = ash_container_of(a, struct look, aside);
@@ -169,8 +227,10 @@ static void looked(struct ash_aside *a)
 	s->trying = false;
 	if (rv)
 		tell(s, rv, l->message);
-	if (rv == -ENODATA || rv == -EEXIST)
+	if (is_unrecognized(rv))
 		let_rest(s, now_ns);
+	if (judge(scan, l))
+		return;
 	drop(a); /* the reactor takes the same lock in this very turn */
 	if (rv)
 		return;
@@ -200,6 +260,8 @@ static void try_path(struct sds_scan *scan, struct seen *s, uint64_t now_ns)
 	l->path = ash_xstrdup(s->path);
 	l->now_ns = now_ns;
 	l->was_held = s->error == -EBUSY;
+	/* That may read 64 MiB, and a wildcard may match every disk of the host. */
+	l->identify = s->literal && scan->judge && scan->judge->misses_disk(scan->arg);
 	l->fd = -1;
 	if (ash_aside_start(scan->r, &l->aside)) {
 		drop(&l->aside);
@@ -227,7 +289,10 @@ static void try_pattern(struct sds_scan *scan, struct pattern pattern, uint64_t 
 
 	/* A plain path is not looked at by glob(), which would wait for a disk that hangs. */
 	if (pattern.literal) {
-		try_path(scan, seen_of(scan, pattern.text), now_ns);
+		struct seen *s = seen_of(scan, pattern.text);
+
+		s->literal = true;
+		try_path(scan, s, now_ns);
 		return;
 	}
 	if (glob(pattern.text, GLOB_NOSORT, NULL, &g) == 0)
@@ -260,6 +325,18 @@ unsigned sds_scan_running(const struct sds_scan *scan)
 void sds_scan_retry(struct sds_scan *scan, const char *path)
 {
 	seen_of(scan, path)->next_ns = 0;
+}
+
+void sds_scan_retry_unrecognized(struct sds_scan *scan)
+{
+	ash_list_each(l, &scan->seen) {
+		struct seen *s = ash_container_of(l, struct seen, link);
+
+		if (s->literal && is_unrecognized(s->error)) {
+			s->next_ns = 0;
+			s->wait_ns = WAIT_MIN_NS;
+		}
+	}
 }
 
 void sds_scan_reset_backoff(struct sds_scan *scan)

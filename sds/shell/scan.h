@@ -13,12 +13,23 @@
 
 #include "common/io/reactor.h"
 
+struct sds_relabel;
 struct sds_scan;
+struct sds_traces;
+
+/* See sds/core/device/unrecognized.h. @arg is that of sds_scan_new(). */
+struct sds_scan_judge {
+	bool (*misses_disk)(void *arg);
+	bool (*unrecognized)(void *arg, const char *path, const struct sds_traces *traces,
+			     struct sds_relabel *ret_order);
+};
 
 /* @found: takes the disk over. Called from the reactor's loop. */
 struct sds_scan *sds_scan_new(struct ash_reactor *r,
 			      void (*found)(void *arg, struct ash_disk *disk, const char *path),
 			      void *arg);
+/* From now on, disks without a usable label are identified while @judge misses one. */
+void sds_scan_set_judge(struct sds_scan *scan, const struct sds_scan_judge *judge);
 /* The reactor runs no more. Paths may still be under way: see common/io/reactor/aside.h. */
 void sds_scan_free(struct sds_scan *scan);
 /* @path is literal, even if it contains wildcard characters. Return: it is new. */
@@ -39,6 +50,8 @@ unsigned sds_scan_run(struct sds_scan *scan, uint64_t now_ns);
 unsigned sds_scan_running(const struct sds_scan *scan);
 /* The next run also tries the paths whose disks were refused. */
 void sds_scan_reset_backoff(struct sds_scan *scan);
+/* The next run tries the disks that had no usable label. */
+void sds_scan_retry_unrecognized(struct sds_scan *scan);
 /* The next run tries @path, however recently it was refused. */
 void sds_scan_retry(struct sds_scan *scan, const char *path);
 

@@ -12,6 +12,7 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
+#include "sds/core/device/unrecognized.h"
 #include "sds/core/group.h"
 #include "sds/shell/encrypted.h"
 #include "sds/shell/identity.h"
@@ -68,6 +69,19 @@ static void on_found(void *arg, struct ash_disk *disk, const char *path)
 {
 	sds_disk_found(((struct worker *)arg)->sds, disk, path);
 }
+
+static bool misses_disk(void *arg)
+{
+	return dev_misses_disk(((struct worker *)arg)->sds);
+}
+
+static bool on_unrecognized(void *arg, const char *path, const struct sds_traces *traces,
+			    struct sds_relabel *ret_order)
+{
+	return dev_disk_unrecognized(((struct worker *)arg)->sds, path, traces, ret_order);
+}
+
+static const struct sds_scan_judge judge = {misses_disk, on_unrecognized};
 
 static void on_scan(struct ev_loop *loop, ev_timer *timer, int revents)
 {
@@ -199,6 +213,7 @@ static bool start_core(struct worker *w, struct ash_ctl *ctl, const struct sds_c
 	port->net->on_accept = sds_on_accept;
 	ash_reactor_on_turn(w->opener.r, on_turn, w);
 	w->opener.scan = sds_scan_new(w->opener.r, on_found, w);
+	sds_scan_set_judge(w->opener.scan, &judge);
 	ev_timer_init(&w->scan_timer, on_scan, 0, SCAN_S);
 	ev_timer_start(ash_reactor_loop(w->opener.r), &w->scan_timer);
 	return true;

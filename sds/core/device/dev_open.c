@@ -12,6 +12,7 @@
 #include "common/map/media.h"
 #include "sds/core/device/dev_cache.h"
 #include "sds/core/device/device.h"
+#include "sds/core/device/unrecognized.h"
 
 static void nothing(void *arg)
 {
@@ -184,6 +185,7 @@ static void power_of(const struct sds_dev *dev, uint8_t ret_id[16])
 
 static void caches_ready(struct sds_dev *dev, const char *error)
 {
+	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
 	uint8_t power[16];
 
 	if (error) {
@@ -192,6 +194,8 @@ static void caches_ready(struct sds_dev *dev, const char *error)
 	}
 	power_of(dev, power);
 	dev->store = sds_store_open(dev->s->port, dev_top_disk(dev), power, opened, dev);
+	if (d)
+		sds_store_expect(dev->store, d->uuid);
 	dev->salvaged |= dev->cache.salvages || (dev->label.incompat & SDS_INCOMPAT_SALVAGE);
 	if (dev->salvaged)
 		sds_store_salvage(dev->store);
@@ -295,18 +299,27 @@ void dev_judge(struct sds_dev *dev)
 		open_store(dev);
 }
 
-static void probed(void *arg, int result, const struct sds_label *label)
+static const char *why_no_label(int result)
+{
+	if (result == -ENOTUNIQ)
+		return "its two labels name different devices";
+	return result == -ENODATA ? "it has no label" : "its label cannot be read";
+}
+
+static void probed(void *arg, const struct sds_probed *found)
 {
 	struct sds_dev *dev = arg;
 
-	dev->error = result;
-	if (result) {
-		ignore(dev, result == -ENODATA ? ASH_LOG_INFO : ASH_LOG_WARN,
-		       result == -ENODATA ? "it has no label" : "its label cannot be read");
+	dev->error = found->result;
+	if (found->result) {
+		ignore(dev, found->result == -ENODATA ? ASH_LOG_INFO : ASH_LOG_WARN,
+		       why_no_label(found->result));
 		return;
 	}
-	dev->label = *label;
-	dev->id = label->device;
+	dev->label = found->label;
+	dev->id = found->label.device;
+	if (found->contested)
+		dev_say(dev, ASH_LOG_WARN, "foreign_label_overruled");
 	dev->state = DEV_FOUND;
 	dev->s->devs_due = true;
 }
@@ -317,7 +330,7 @@ void dev_disk_found(struct sds *s, struct ash_disk *disk, const char *path)
 
 	dev->disk = disk;
 	dev->state = DEV_PROBING;
-	sds_store_probe(s->port, disk, probed, dev);
+	sds_probe(disk, s->self ? ash_map_system_uuid(s->map) : NULL, false, probed, dev);
 }
 
 /* ------------------------------------------------------------ adding by order of the map */
@@ -382,8 +395,22 @@ static void is_another(struct sds_dev *dev, const struct ash_map_device *other)
 	order_failed(dev, -EEXIST, why);
 }
 
-static void order_probed(void *arg, int result, const struct sds_label *label)
+/* A device, of any SDS, that is not open. If @owners is given, one that is among them. */
+static const struct ash_map_device *find_missing(const struct sds *s,
+						 const struct sds_owners *owners)
 {
+	const struct ash_map_device *d = NULL;
+
+	while ((d = ash_map_next_device(s->map, d ? d->id : 0)))
+		if (dev_is_closed(d) && (!owners || sds_owners_find(owners, d->uuid)))
+			break;
+	return d;
+}
+
+static void order_probed(void *arg, const struct sds_probed *found)
+{
+	const struct sds_label *label = &found->label;
+	int result = found->result == -ENOTUNIQ ? -EBADMSG : found->result;
 	struct sds_dev *dev = arg;
 	struct sds *s = dev->s;
 	const struct ash_map_device *d = dev_order(dev);
@@ -401,13 +428,15 @@ static void order_probed(void *arg, int result, const struct sds_label *label)
 	}
 	same_system = result == 0 && ash_uuid_equal(label->system, ash_map_system_uuid(s->map));
 	other = result == 0 && same_system ? ash_map_device(s->map, label->device) : NULL;
+	if (result && !dev->force)
+		other = find_missing(s, &found->journal);
 	if (other)
 		is_another(dev, other);
 	else if (result == 0 && !same_system && !dev->force)
 		order_failed(dev, -EEXIST,
 			     "the disk belongs to another Ashlar system; add it with --force to "
 			     "overwrite it");
-	else if (result == -EBADMSG && !dev->force)
+	else if ((result == -EBADMSG || found->contested) && !dev->force)
 		order_failed(dev, -EEXIST,
 			     "the disk has damaged Ashlar labels; add it with --force to overwrite "
 			     "it");
@@ -436,7 +465,9 @@ static void order_opened(void *arg, int result, struct ash_disk *disk, const cha
 	}
 	dev->found_ns = sds_now(dev->s);
 	dev->state = DEV_PROBING;
-	sds_store_probe(dev->s->port, disk, order_probed, dev);
+	/* A disk without labels may be a missing device's, with the last replica of some PGs. */
+	sds_probe(disk, ash_map_system_uuid(dev->s->map), find_missing(dev->s, NULL) != NULL,
+		  order_probed, dev);
 }
 
 void dev_order_begin(struct sds_dev *dev)

@@ -135,6 +135,7 @@ static void report_done(void *arg, int result, const Pb__Reply *reply)
 	struct report r = *(struct report *)arg;
 	struct sds_dev *dev = reported(&r);
 	int code = result == 0 && reply->error ? reply->error->code : 0;
+	char reason[sizeof(dev->why)];
 
 	free(arg);
 	if (!dev)
@@ -143,9 +144,12 @@ static void report_done(void *arg, int result, const Pb__Reply *reply)
 	dev->report_ns = sds_now(r.s) + (result || code ? 500 : 100) * MS;
 	if (!code)
 		return;
+	memcpy(reason, dev->why, sizeof(reason));
 	snprintf(dev->why, sizeof(dev->why), "%.150s", reply->error->message);
 	dev->error = code;
 	dev_say(dev, ASH_LOG_WARN, "device_report_refused");
+	if (dev->state == DEV_FAILED) /* the report is repeated */
+		memcpy(dev->why, reason, sizeof(reason));
 	if (dev->state == DEV_OPEN && (code == ASH_E_DENIED || code == ASH_E_NOT_FOUND ||
 				       code == ASH_E_INVALID || code == ASH_E_STATE))
 		dev_close(dev, "the MDM refuses it");

@@ -1,45 +1,9 @@
 // SPDX-License-Identifier: MIT
-/* Labels, probing, formatting, closing, freeing. */
+/* Labels, formatting, closing, freeing. */
 #include <stdlib.h>
 
 #include "common/base/log.h"
 #include "sds/core/store/recovery_int.h"
-
-/* ------------------------------------------------------------ choosing a label */
-
-int sds_label_choose(const uint8_t *a, int a_result, const uint8_t *b, int b_result,
-		     struct sds_label_full *ret_label)
-{
-	struct sds_label_full la, lb;
-	int ra = a_result ? a_result : sds_label_decode(a, &la);
-	int rb = b_result ? b_result : sds_label_decode(b, &lb);
-
-	if (ra == 0 && (rb != 0 || la.seq >= lb.seq)) {
-		*ret_label = la;
-		ret_label->label.copies_agree = rb == 0 && !memcmp(a, b, ASH_BLOCK_BYTES);
-		return 0;
-	}
-	if (rb == 0) {
-		*ret_label = lb;
-		return 0;
-	}
-	if (ra == -EPROTONOSUPPORT || rb == -EPROTONOSUPPORT)
-		return -EPROTONOSUPPORT;
-	if (ra == -ENODATA && rb == -ENODATA)
-		return -ENODATA;
-	if (a_result && b_result)
-		return a_result;
-	return -EBADMSG;
-}
-
-struct prober {
-	struct ash_disk *disk;
-	struct ash_disk_op op;
-	uint8_t *buf;
-	int result;
-	void (*done)(void *arg, int result, const struct sds_label *label);
-	void *arg;
-};
 
 static void simple_io(struct ash_disk *disk, struct ash_disk_op *op, unsigned kind, uint64_t offset,
 		      void *data, uint64_t bytes, bool fua,
@@ -55,44 +19,6 @@ static void simple_io(struct ash_disk *disk, struct ash_disk_op *op, unsigned ki
 	op->iov = &op->iov1;
 	op->done = done;
 	ash_disk_submit(disk, op);
-}
-
-static void probe_b_done(struct ash_disk_op *op, int result)
-{
-	struct prober *p = ash_container_of(op, struct prober, op);
-	struct sds_label_full label;
-	int err;
-
-	memset(&label, 0, sizeof(label));
-	err = sds_label_choose(p->buf, p->result, p->buf + ASH_BLOCK_BYTES, result, &label);
-	label.label.durable_seq = label.seq;
-	p->done(p->arg, err, err ? NULL : &label.label);
-	free(p->buf);
-	free(p);
-}
-
-static void probe_a_done(struct ash_disk_op *op, int result)
-{
-	struct prober *p = ash_container_of(op, struct prober, op);
-
-	p->result = result;
-	simple_io(p->disk, op, ASH_DISK_READ, SDS_LABEL_B_OFFSET, p->buf + ASH_BLOCK_BYTES,
-		  ASH_BLOCK_BYTES, false, probe_b_done);
-}
-
-void sds_store_probe(struct ash_port *port, struct ash_disk *disk,
-		     void (*done)(void *arg, int result, const struct sds_label *label), void *arg)
-{
-	struct prober *p = calloc(1, sizeof(*p));
-
-	assert(p);
-	p->buf = sds_aligned(2 * ASH_BLOCK_BYTES);
-	assert(p->buf);
-	p->disk = disk;
-	p->done = done;
-	p->arg = arg;
-	simple_io(disk, &p->op, ASH_DISK_READ, SDS_LABEL_A_OFFSET, p->buf, ASH_BLOCK_BYTES, false,
-		  probe_a_done);
 }
 
 /* ------------------------------------------------------------ format */

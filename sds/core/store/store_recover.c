@@ -11,6 +11,7 @@
 #include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "common/base/log.h"
+#include "sds/core/store/probe.h"
 #include "sds/core/store/recovery_int.h"
 
 static void read_table(struct sds_store *s);
@@ -160,8 +161,7 @@ static void label_b_done(struct ash_disk_op *d, int result)
 	if (!s)
 		return;
 	r = s->recovery;
-	err = sds_label_choose(r->buf, r->label_result, r->buf + ASH_BLOCK_BYTES, result,
-			       &s->label);
+	err = sds_label_choose_expected(s, r->buf, r->label_result, result);
 	if (err)
 		finish(s, err);
 	else

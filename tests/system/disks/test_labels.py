@@ -1,19 +1,31 @@
 # SPDX-License-Identifier: MIT
 """What identifies a disk is damaged: its labels, or the SDS's list of paths."""
+import hashlib
+import os
 import pathlib
 import random
+import re
+import shlex
+import signal
+import struct
+import subprocess
 from collections.abc import Callable
 
+import nbd
 import pytest
 
 from lib.cluster import DevCluster
-from lib.disk_image import MIB
-from lib.snapshots import attached, contents
+from lib.disk_image import BLOCK, GEOMETRY_OFFSET, MIB, DiskImage, Image, SsdImage
+from lib.labels import LABEL_OFFSETS, SEQUENCE_OFFSET, sequence_number
+from lib.snapshots import attached, connect, contents, refused
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.ci
 MakeCluster = Callable[..., DevCluster]
 DATA = random.Random(1).randbytes(8 * MIB)
+NEWER = DATA[::-1]
+LAYOUT = (GEOMETRY_OFFSET, 56)
+BINDING_OFFSET = 352
 
 
 def start(make_cluster: MakeCluster, *options: object) -> DevCluster:
@@ -22,10 +34,14 @@ def start(make_cluster: MakeCluster, *options: object) -> DevCluster:
     c.drop_device_patterns()
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", 3600)
     c.ashlar("volume", "create", "v", "--pool", "pool1", "--size", len(DATA))
-    with attached(c, "v") as volume:
-        volume.pwrite(DATA, 0)
-        volume.flush()
+    write(c, DATA)
     return c
+
+
+def write(c: DevCluster, data: bytes) -> None:
+    with attached(c, "v") as volume:
+        volume.pwrite(data, 0)
+        volume.flush()
 
 
 def stop(c: DevCluster, *servers: str) -> None:
@@ -52,3 +68,269 @@ def test_the_map_replaces_a_damaged_list_of_paths(make_cluster: MakeCluster) -> 
     wait_all_up(c)
     assert contents(c, "v") == DATA
     wait_until("the paths to be listed again", 10, lambda: listed <= set(paths.read_text().split()))
+
+
+def disk_of(c: DevCluster, number: int = 1) -> Image:
+    return Image(pathlib.Path(c.dir, "sds1", f"dev{number}.img"))
+
+
+def log_of(c: DevCluster) -> str:
+    return pathlib.Path(c.dir, "sds1", "log").read_text(encoding="utf-8")
+
+
+def digest(disk: Image) -> bytes:
+    """Of the metadata and the first extents."""
+    return hashlib.sha256(disk.read(0, 24 * MIB)).digest()
+
+
+def failure(c: DevCluster) -> str:
+    return " ".join(reason["message"] for reason in c.status()["reason_details"] if reason["code"] == "DEVICE_FAILED")
+
+
+def advised(c: DevCluster, start_of_command: str) -> list[str]:
+    found = wait_until(f"the advice to run {start_of_command}", 30,
+                       lambda: re.search(f"`({start_of_command}.*?)`", failure(c)), pause=0.2)
+    return shlex.split(found[1])
+
+
+def grow(c: DevCluster, disk: Image, size: int) -> subprocess.CompletedProcess[str]:
+    os.truncate(disk.path, size)
+    return c.run("--grow", disk.path, program="ashlar-sds")
+
+
+# ---------------------------------------------------------------- labels of two devices
+
+def restart_often(c: DevCluster) -> None:
+    for _ in range(3):
+        stop(c, "sds1")
+        c.control("start", "sds1")
+        wait_all_up(c)
+
+
+def assert_opens_with_its_data(c: DevCluster) -> None:
+    """sds1 was the last to stop."""
+    c.control("start", "sds1")
+    wait_until("its devices to be up", 30,
+               lambda: all(state == "up" for name, state in states(c).items() if name.startswith("sds1")), pause=0.2)
+    assert contents(c, "v") == DATA
+    assert "event=foreign_label_overruled" in log_of(c) and "event=device_refused" not in log_of(c)
+
+
+@pytest.mark.parametrize("offset", LABEL_OFFSETS)
+def test_the_label_of_a_sibling_is_overruled(make_cluster: MakeCluster, offset: int) -> None:
+    c = start(make_cluster, "--sds", 2, "--devices", 2)
+    stop(c, "sds2", "sds1")
+    victim, sibling = sorted((disk_of(c, 1), disk_of(c, 2)), key=lambda disk: sequence_number(disk.path))
+    own = victim.read(0)
+    victim.write(offset, sibling.read(offset))
+    before = digest(victim)
+    assert "a label is damaged" in grow(c, victim, 300 * MIB).stderr
+    assert digest(victim) == before
+    assert_opens_with_its_data(c)
+    assert [victim.read(at)[24:56] for at in LABEL_OFFSETS] == [own[24:56]] * 2  # the two UUIDs
+
+
+def test_the_label_of_a_former_format_is_overruled(make_cluster: MakeCluster) -> None:
+    c = start(make_cluster, "--sds", 3)
+    disk = disk_of(c)
+    restart_often(c)
+    c.ashlar("device", "remove", "sds1-d1", "--wait", "--timeout", 60, timeout=80)
+    former = disk.read(MIB)
+    c.ashlar("device", "add", "--sds", "sds1", "--path", disk.path, "--name", "sds1-d1")
+    wait_all_up(c)
+    c.wait_balanced()
+    stop(c, "sds1")
+    assert struct.unpack_from("<Q", former, SEQUENCE_OFFSET)[0] > sequence_number(disk.path)
+    disk.write(MIB, former)
+    before = digest(disk)
+    assert "is another device of this system" in refused(c, "device", "add", "--sds", "sds2", "--path", disk.path)
+    assert digest(disk) == before
+    assert_opens_with_its_data(c)
+
+
+# ---------------------------------------------------------------- labels that are lost or masked
+
+def discard(disk: Image) -> None:
+    disk.write(0, bytes(2 * MIB))
+
+
+def corrupt(disk: Image) -> None:
+    for at in LABEL_OFFSETS:
+        disk.write(at + 100, b"garbage")
+
+
+def partition(disk: Image) -> None:
+    entry = struct.pack("<B3sB3sII", 0, b"", 0x83, b"", 2048, 40960)
+    disk.write(0, (bytes(446) + entry + bytes(48) + b"\x55\xaa").ljust(BLOCK, b"\0"))
+
+
+@pytest.mark.parametrize(("damage", "reason"), [(discard, "both labels"), (corrupt, "both labels"),
+                                                (partition, "a partition table of type dos")])
+def test_the_reason_is_shown_and_the_rebuild_starts(make_cluster: MakeCluster, damage: Callable[[Image], None],
+                                                    reason: str) -> None:
+    c = start(make_cluster, "--sds", 3, "--devices", 2, "--reactors", 2)
+    stop(c, "sds1")
+    disks = [disk_of(c, 1), disk_of(c, 2)]  # one for each reactor
+    for disk in disks:
+        damage(disk)
+    before = list(map(digest, disks))
+    c.control("start", "sds1")
+    wait_until("both reasons", 30, lambda: failure(c).count(reason) == 2, pause=0.2)
+    c.wait_in_sync(30)
+    assert "--force" not in failure(c) + log_of(c)
+    refusal = refused(c, "device", "add", "--sds", "sds2", "--path", disks[0].path)
+    assert ("follow its advice" if damage is partition else "is another device of this system") in refusal
+    assert list(map(digest, disks)) == before
+    assert contents(c, "v") == DATA
+    if damage is not partition:
+        assert "remove the device and add it again" in failure(c)
+        c.ashlar("device", "remove", "sds1-d1", "--wait", "--timeout", 60, timeout=80)
+        c.ashlar("device", "add", "--sds", "sds1", "--path", disks[0].path, *["--force"] * (damage is corrupt))
+
+
+def test_an_erased_image_does_not_fail_a_disk_that_is_away(make_cluster: MakeCluster) -> None:
+    c = start(make_cluster, "--sds", 2)
+    disk = disk_of(c)
+    image, away = disk.path.with_name("image"), disk.path.with_name("away")
+    stop(c, "sds1")
+    subprocess.run(["cp", "--sparse=always", disk.path, image], check=True)
+    c.control("start", "sds1")
+    wait_all_up(c)
+    stop(c, "sds1")
+    disk.path.rename(away)
+    image.rename(disk.path)
+    discard(disk)
+    c.control("start", "sds1")
+    wait_until("the image to be examined", 30, lambda: "event=disk_of_older_open" in log_of(c))
+    away.rename(disk.path)
+    wait_all_up(c)
+    assert "DEVICE_FAILED" not in [event["code"] for event in c.ashlar("event", "list", "--limit", 1000)["events"]]
+
+
+def leave_last_replica(c: DevCluster, how: str = "stop") -> Image:
+    """Only the stopped sds1 has the newest data."""
+    stop(c, "sds2")
+    write(c, NEWER)
+    c.control(how, "sds1")
+    c.wait_down("sds1")
+    return disk_of(c)
+
+
+def assert_recovered(c: DevCluster) -> None:
+    wait_all_up(c)
+    assert contents(c, "v") == NEWER
+    c.wait_in_sync()
+    stop(c, "sds2", "sds1")
+    c.control("start", "sds1")
+    wait_until("the disk to open again", 30, lambda: states(c)["sds1-d1"] == "up", pause=0.2)
+    assert contents(c, "v") == NEWER
+
+
+def accept_loss(c: DevCluster, disk: Image) -> None:
+    before = digest(disk)
+    c.control("start", "sds1", "sds2")
+    command = advised(c, "ashlar device accept-rollback")
+    assert digest(disk) == before
+    c.ashlar(*command[1:])
+
+
+@pytest.mark.parametrize("erased", [False, True])
+def test_wipefs_recovers_a_masked_last_replica(make_cluster: MakeCluster, erased: bool) -> None:
+    c = start(make_cluster, "--sds", 2)
+    disk = leave_last_replica(c)
+    if erased:
+        discard(disk)
+    partition(disk)
+    c.control("start", "sds1", "sds2")
+    subprocess.run(advised(c, "wipefs"), check=True, capture_output=True, env={"PATH": "/usr/sbin:/sbin"})
+    if erased:
+        c.ashlar(*advised(c, "ashlar device accept-rollback")[1:])
+    assert_recovered(c)
+
+
+@pytest.mark.parametrize(("how", "grown_to", "enlarged"), [("stop", (), False), ("kill", (), True),
+                                                           ("kill", (266,), False), ("stop", (300, 2048), True)])
+def test_a_last_replica_gets_new_labels(make_cluster: MakeCluster, how: str, grown_to: tuple[int, ...],
+                                        enlarged: bool) -> None:
+    c = start(make_cluster, "--sds", 2)
+    for mib in grown_to:
+        stop(c, "sds1")
+        assert grow(c, disk_of(c), mib * MIB).returncode == 0
+        c.control("start", "sds1")
+        wait_all_up(c)
+        c.wait_in_sync()
+    disk = leave_last_replica(c, how)
+    layout = disk.read(*LAYOUT)
+    if enlarged:
+        os.truncate(disk.path, disk.path.stat().st_size + 64 * MIB)
+    discard(disk)
+    accept_loss(c, disk)
+    assert_recovered(c)
+    assert disk.read(*LAYOUT) == layout
+    stop(c, "sds1")
+    assert ("grown from" if enlarged else "already fills") in grow(c, disk, disk.path.stat().st_size).stdout
+
+
+def test_no_label_is_written_for_an_unproven_layout(make_cluster: MakeCluster) -> None:
+    c = start(make_cluster, "--sds", 2)
+    stop(c, "sds1")
+    assert grow(c, disk_of(c), 266 * MIB).returncode == 0
+    c.control("start", "sds1")
+    wait_all_up(c)
+    c.wait_in_sync()
+    disk = DiskImage(leave_last_replica(c).path)
+    disk.write(disk.checksum_offset, bytes(disk.extents * BLOCK))
+    discard(disk)
+    before = digest(disk)
+    accept_loss(c, disk)
+    wait_until("the refusal", 30, lambda: "do not prove its layout" in log_of(c))
+    assert digest(disk) == before
+
+
+def kill_with_dirty_cache(c: DevCluster, ssd: SsdImage) -> None:
+    """An idle cache drains within milliseconds, so the same data is written until the kill finds it dirty."""
+    pid = c.pids()["sds1"]
+    c.ashlar("volume", "map", "v", "sdc1")
+    server = c.nbd("v")
+    volume = connect(server.uri)
+
+    def is_caught_dirty() -> bool:
+        for at in range(0, len(NEWER), MIB // 8):
+            volume.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(NEWER[at:at + BLOCK])), at, flags=nbd.CMD_FLAG_FUA)
+        while volume.aio_in_flight() > 8:
+            volume.poll(-1)
+        os.kill(pid, signal.SIGSTOP)
+        dirty = bool(ssd.dirty())
+        os.kill(pid, signal.SIGKILL if dirty else signal.SIGCONT)
+        return dirty
+    wait_until("dirty blocks in the cache", 10, is_caught_dirty)
+    server.proc.kill()
+    c.control("kill", "sds1")
+    c.wait_down("sds1")
+    c.ashlar("volume", "unmap", "v", "sdc1", "--force")
+
+
+@pytest.mark.parametrize("way_out", ["put back", "read mode"])
+def test_new_labels_keep_the_write_back_cache(make_cluster: MakeCluster, way_out: str) -> None:
+    c = start(make_cluster, "--sds", 2)
+    disk, ssd = disk_of(c), pathlib.Path(c.dir, "sds1", "ssd")
+    ssd.touch()
+    os.truncate(ssd, 20 * MIB)
+    c.ashlar("cache", "add", "--sds", "sds1", "--path", ssd, "--mode", "write-back", "--device", "sds1-d1")
+    wait_until("the binding", 30, lambda: any(disk.read(MIB + BINDING_OFFSET, 8)))
+    binding = disk.read(BINDING_OFFSET, 8)
+    stop(c, "sds2")
+    write(c, NEWER)
+    kill_with_dirty_cache(c, SsdImage(ssd))
+    discard(disk)
+    away = ssd.rename(ssd.with_name("away"))
+    accept_loss(c, disk)
+    wait_until("the refusal", 30, lambda: "put it back, or switch it to read mode" in log_of(c))
+    if way_out == "put back":
+        away.rename(ssd)
+        assert_recovered(c)
+        assert disk.read(BINDING_OFFSET, 8) == binding
+    else:
+        c.ashlar("cache", "set", "--sds", "sds1", "--path", ssd, "--mode", "read")
+        wait_all_up(c)
+        assert not any(disk.read(BINDING_OFFSET, 8))

@@ -14,6 +14,7 @@ ashlar_unit_test(test_sds_store_damage SOURCES store_damage_test.c LIBS ashlar_s
 ashlar_unit_test(test_sds_store_marks SOURCES store_marks_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_open SOURCES store_open_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_order SOURCES store_order_test.c LIBS ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_store_probe SOURCES store_probe_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_regions SOURCES store_regions_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_rollback SOURCES store_rollback_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_shards SOURCES store_shards_test.c LIBS ashlar_sds_simdisk)

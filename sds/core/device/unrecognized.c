@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: MIT
+#include "sds/core/device/unrecognized.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/gate.h"
+#include "common/map/media.h"
+#include "sds/core/device/device.h"
+
+bool dev_is_closed(const struct ash_map_device *d)
+{
+	return d->incarnation && (d->state == PB__DEVICE_STATE__DEVICE_DOWN ||
+				  d->state == PB__DEVICE_STATE__DEVICE_FAILED);
+}
+
+static bool is_missing(const struct sds *s, const struct ash_map_device *d)
+{
+	return d->sds == s->self && dev_is_closed(d) && !d->out &&
+	       (!d->damaged || d->rollback_accepted);
+}
+
+bool dev_misses_disk(const struct sds *s)
+{
+	const struct ash_map_device *d = NULL;
+
+	while (s->self && (d = ash_map_next_device(s->map, d ? d->id : 0)))
+		if (is_missing(s, d))
+			return true;
+	return false;
+}
+
+/*
+ * The device's own disk may be elsewhere, and slow to appear. So an image from before its last open
+ * does not count, nor does an undamaged disk with a signature, which may be a member of the array
+ * that the device is on. Both count at the device's path, the former only if a cache may hold the
+ * newest journal blocks.
+ */
+static bool is_disk_of(struct sds *s, const struct ash_map_device *d, const char *path,
+		       const struct sds_traces *traces)
+{
+	uint64_t incarnation = sds_owners_find(&traces->owners, d->uuid)->incarnation;
+	bool at_home = !strcmp(d->path, path);
+
+	if (traces->first_label_valid && !at_home)
+		return false;
+	if (incarnation >= d->incarnation || (at_home && d->cache.order))
+		return true;
+	sds_trace(s, ASH_LOG_NOTICE,
+		  "event=disk_of_older_open path=%s device=%llu incarnation=%llu", path,
+		  (unsigned long long)d->id, (unsigned long long)incarnation);
+	return false;
+}
+
+/* A disk that was formatted again keeps traces of its former devices, which have lower IDs. */
+static const struct ash_map_device *last_owner(const struct sds *s, const struct sds_traces *traces)
+{
+	const struct ash_map_device *d = NULL, *last = NULL;
+
+	while ((d = ash_map_next_device(s->map, d ? d->id : 0)))
+		if (sds_owners_find(&traces->owners, d->uuid))
+			last = d;
+	return last;
+}
+
+/* A disk that is being probed may turn out to be the device's. */
+static bool may_be_here(const struct sds *s, uint64_t device)
+{
+	ash_list_each(l, &s->devs) {
+		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->id == device || (dev->state == DEV_PROBING && !dev->adding))
+			return true;
+	}
+	return false;
+}
+
+static void report(struct sds *s, const struct ash_map_device *d, const char *path,
+		   const struct sds_traces *traces)
+{
+	struct sds_dev *dev = dev_new(s, path);
+
+	dev->id = d->id;
+	dev->label.incarnation = d->incarnation;
+	dev->state = DEV_FAILED;
+	dev->error = traces->signature[0] ? -EEXIST : -ENODATA;
+	if (traces->signature[0])
+		snprintf(dev->why, sizeof(dev->why),
+			 "its disk holds %.40s. If it was reused, remove the device. If not, "
+			 "verify the path and run `wipefs %.3s %.255s`",
+			 traces->signature, traces->nested_table ? "-af" : "-a", path);
+	else
+		snprintf(
+			dev->why, sizeof(dev->why),
+			ASH_METADATA_DAMAGED
+			": both labels of %.200s are lost; remove the device and add it again. If "
+			"it has the last current replica of any data, `ashlar status` tells how to "
+			"recover it",
+			path);
+	if (!dev_failure_recorded(dev))
+		dev_say(dev, ASH_LOG_ERROR, "device_refused");
+}
+
+/* The label is that of the last open that the MDM knows, with every feature that it may have had.
+ */
+static void order_relabel(const struct sds *s, const struct ash_map_device *d,
+			  const struct sds_traces *traces, struct sds_relabel *ret_order)
+{
+	bool seals = ash_map_features(s->map) & ASH_GATE_SEALING;
+	struct sds_label *label = &ret_order->label;
+
+	*label = (struct sds_label){.device = d->id,
+				    .pool = d->pool,
+				    .incarnation = d->incarnation,
+				    .dr_epoch = ash_map_dr_epoch(s->map),
+				    .map_version = ash_map_version(s->map),
+				    .map_mark = ash_map_mark(s->map),
+				    .longest_lease_ms = ash_map_lease_ms(s->map),
+				    .incompat = SDS_INCOMPAT_SALVAGE | SDS_INCOMPAT_LAYERS |
+						SDS_INCOMPAT_MARKS |
+						(seals ? SDS_INCOMPAT_SEALED : 0),
+				    .extents = d->capacity / ASH_CHUNK_BYTES};
+	memcpy(label->system, ash_map_system_uuid(s->map), 16);
+	memcpy(label->device_uuid, d->uuid, 16);
+	memcpy(label->nonce, d->nonce, 16);
+	ret_order->journal_seq = sds_owners_find(&traces->owners, d->uuid)->seq;
+	ret_order->cache = d->cache;
+}
+
+bool dev_disk_unrecognized(struct sds *s, const char *path, const struct sds_traces *traces,
+			   struct sds_relabel *ret_order)
+{
+	const struct ash_map_device *d;
+
+	if (!s->self || s->stopping || dev_owners_pending(s))
+		return false;
+	d = last_owner(s, traces);
+	if (!d || !is_missing(s, d) || !is_disk_of(s, d, path, traces))
+		return false;
+	if (dev_owner(s, d->id) != s->cfg.reactor) {
+		s->shell.pass_disk(s->shell.shell, dev_owner(s, d->id), path);
+		return false;
+	}
+	if (may_be_here(s, d->id))
+		return false;
+	if (d->rollback_accepted && !traces->signature[0]) {
+		order_relabel(s, d, traces, ret_order);
+		return true;
+	}
+	report(s, d, path, traces);
+	return false;
+}

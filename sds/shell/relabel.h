@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: MIT */
+/* Identifies a disk without usable labels, and rebuilds them. Blocking; any thread. */
+#ifndef ASHLAR_SDS_SHELL_RELABEL_H
+#define ASHLAR_SDS_SHELL_RELABEL_H
+
+#include "sds/core/device/unrecognized.h"
+
+/*
+ * Only reads, and takes no lock. @foreign: the message with which sds_lock_ours() has returned
+ * -EEXIST, or NULL. A disk that cannot be examined has no owners.
+ */
+void sds_read_traces(const char *path, const char *foreign, struct sds_traces *ret_traces);
+/*
+ * Writes labels with which the next open salvages the disk. Nothing is written unless the layout is
+ * certain. Return: 0, or -errno with a message for the operator.
+ */
+int sds_relabel(const char *path, const struct sds_relabel *order, char *message, size_t room);
+
+#endif

@@ -334,7 +334,8 @@ void sds_pages_run(struct sds_store *s)
 {
 	if (s->pages.restored_count)
 		sds_restored_write(s, s->closing || s->q_page.head);
-	sds_sums_save_recovered(s);
+	if (s->recovered.extents)
+		sds_sums_save_recovered(s);
 	start_loads(s);
 	sds_spans_run(s);
 }

@@ -280,10 +280,11 @@ void shell_transfer(struct mdm_port *port, uint64_t to, mdm_port_done done, void
 			ASH_E_STATE,
 			"no other MDM is reachable, so none can take over; see `ashlar mdm list`");
 		end(c, &err);
-	} else if (!to) {
+	} else if (!to && sh->opts.tie_breaker) { /* it retries, perhaps with another successor */
 		mdm_raft_transfer(sh->raft, c->to, end, c);
 	} else {
-		snprintf(c->name, sizeof(c->name), "%s", mdm_name(sh->st, PB__KIND__KIND_MDM, to));
+		snprintf(c->name, sizeof(c->name), "%s",
+			 mdm_name(sh->st, PB__KIND__KIND_MDM, c->to));
 		c->until_ns = sh->port.now_ns(&sh->port) + TRANSFER_WAIT_NS;
 		if (mdm_raft_peer(sh->raft, sh->who.id, &self))
 			c->match = self.match;

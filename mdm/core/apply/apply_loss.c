@@ -91,16 +91,21 @@ struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *de
 	return mdm_check_unmapped(st, dev->pool);
 }
 
-/* The PG waits for this device, and any other that went down with it is damaged. */
-static bool is_last_hope(const struct mdm_state *st, const struct mdm_row *row, uint64_t device)
+/* Return: the PG waits for @device. @ret_intact: an undamaged one that went down with it, or NULL.
+ */
+static bool waits_for(const struct mdm_state *st, const struct mdm_row *row, uint64_t device,
+		      const Pb__Device **ret_intact)
 {
 	bool member = false;
 
+	*ret_intact = NULL;
 	for (unsigned i = 0; !row->primary && i < row->last_count; i++) {
+		const Pb__Device *dev = mdm_device(st, row->last[i]);
+
 		if (row->last[i] == device)
 			member = true;
-		else if (!ash_device_is_damaged(mdm_device(st, row->last[i])))
-			return false;
+		else if (!ash_device_is_damaged(dev))
+			*ret_intact = dev;
 	}
 	return member;
 }
@@ -108,6 +113,7 @@ static bool is_last_hope(const struct mdm_state *st, const struct mdm_row *row, 
 bool mdm_describe_recovery(const struct mdm_state *st, const Pb__Device *dev,
 			   char text[MDM_RECOVERY_BYTES])
 {
+	const Pb__Device *intact, *awaited = NULL;
 	uint32_t last = 0, stale = 0;
 
 	text[0] = '\0';
@@ -115,14 +121,24 @@ bool mdm_describe_recovery(const struct mdm_state *st, const Pb__Device *dev,
 		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
 			const struct mdm_row *row = &rows->row[pg];
 
-			if (!is_last_hope(st, row, dev->id))
+			if (!waits_for(st, row, dev->id, &intact))
 				continue;
+			if (intact) {
+				awaited = intact;
+				continue;
+			}
 			last++;
 			stale += is_last(row, dev->id) && older_copy(st, row, dev->id, 0) >= 0;
 		}
 	if (!last || !mdm_pool(st, dev->pool)->had_volume)
 		return false;
-	if (stale < last)
+	if (awaited)
+		snprintf(
+			text, MDM_RECOVERY_BYTES,
+			"first bring back device \"%s\" if you can: a salvage now would discard its "
+			"current replicas. If it is lost, see `ashlar device accept-rollback --help`",
+			awaited->name);
+	else if (stale < last)
 		snprintf(text, MDM_RECOVERY_BYTES,
 			 "unmap the pool's volumes and run `ashlar device accept-rollback %s "
 			 "--accept-data-loss`, which keeps what this disk still has; %u PG%s no "

@@ -51,6 +51,21 @@ static uint64_t grown_bytes(uint64_t data_offset, uint64_t extents)
 	       extents * (ASH_CHUNK_BYTES + ASH_BLOCK_BYTES + SDS_ENTRY_BYTES);
 }
 
+static bool is_of_this_format(const struct disk *d, uint64_t seq)
+{
+	return seq + SEQ_SPAN - d->journal_seq <= 2 * SEQ_SPAN;
+}
+
+/* A format leaves a grown table in place. A later growth would have rewritten its first block. */
+static bool is_former_table(const struct disk *d, const struct sds_geo *geo)
+{
+	uint8_t block[ASH_BLOCK_BYTES];
+	struct sds_entry first;
+
+	return read_block(d, geo->table_offset, block) && !sds_entry_decode(block, &first) &&
+	       first.seq && !is_of_this_format(d, first.seq);
+}
+
 static bool may_have_table(const struct disk *d, const struct sds_geo *geo)
 {
 	uint8_t block[ASH_BLOCK_BYTES];
@@ -75,8 +90,7 @@ static enum proof proof_by(const struct disk *d, const struct sds_geo *geo, uint
 	struct sds_csum page;
 	unsigned i = 0;
 
-	if (!(entry->flags & SDS_EXT_USED) ||
-	    entry->birth + SEQ_SPAN - d->journal_seq > 2 * SEQ_SPAN ||
+	if (!(entry->flags & SDS_EXT_USED) || !is_of_this_format(d, entry->birth) ||
 	    !read_block(d, geo->csum_offset + ext * ASH_BLOCK_BYTES, block) ||
 	    sds_csum_decode(block, &page) || page.birth != entry->birth ||
 	    page.node != entry->node || page.chunk != entry->chunk)
@@ -155,6 +169,8 @@ static int find_grown(const struct disk *d, const struct sds_geo *plain, struct 
 		if (!may_have_table(d, &geo))
 			continue;
 		proof = proof_of(d, &geo);
+		if (!proof && is_former_table(d, &geo))
+			continue;
 		candidates++;
 		with_data += proof == PROOF_DATA;
 		if (proof > best) {

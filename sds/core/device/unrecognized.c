@@ -32,9 +32,9 @@ bool dev_misses_disk(const struct sds *s)
 
 /*
  * The device's own disk may be elsewhere, and slow to appear. So an image from before its last open
- * does not count, nor does an undamaged disk with a signature, which may be a member of the array
- * that the device is on. Both count at the device's path, the former only if a cache may hold the
- * newest journal blocks.
+ * does not count, nor does a disk with a signature, which may hold the array, partition or
+ * volume that the device is on. Both count at the device's path, the former only if a cache may
+ * hold the newest journal blocks.
  */
 static bool is_disk_of(struct sds *s, const struct ash_map_device *d, const char *path,
 		       const struct sds_traces *traces)
@@ -42,7 +42,7 @@ static bool is_disk_of(struct sds *s, const struct ash_map_device *d, const char
 	uint64_t incarnation = sds_owners_find(&traces->owners, d->uuid)->incarnation;
 	bool at_home = !strcmp(d->path, path);
 
-	if (traces->first_label_valid && !at_home)
+	if ((traces->first_label_valid || traces->signature[0]) && !at_home)
 		return false;
 	if (incarnation >= d->incarnation || (at_home && d->cache.order))
 		return true;

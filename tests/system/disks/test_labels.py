@@ -9,6 +9,7 @@ import shlex
 import signal
 import struct
 import subprocess
+import time
 from collections.abc import Callable
 
 import nbd
@@ -207,6 +208,42 @@ def test_an_erased_image_does_not_fail_a_disk_that_is_away(make_cluster: MakeClu
     assert "DEVICE_FAILED" not in [event["code"] for event in c.ashlar("event", "list", "--limit", 1000)["events"]]
 
 
+def test_the_disk_around_a_late_partition_does_not_fail_it(make_cluster: MakeCluster) -> None:
+    """A partition at 1 MiB has its first label where the whole disk would have its second."""
+    c = start(make_cluster, "--sds", 2)
+    disk = disk_of(c)
+    whole, away = disk.path.with_name("whole"), disk.path.with_name("away")
+    stop(c, "sds1")
+    whole.touch()
+    os.truncate(whole, 258 * MIB)
+    partition(Image(whole))
+    Image(whole).write(MIB, disk.read(0, 16 * MIB))
+    with pathlib.Path(c.dir, "sds1", "state", "devices").open("a", encoding="utf-8") as paths:
+        print(whole, file=paths)
+    disk.path.rename(away)
+    c.control("start", "sds1")
+    wait_until("the whole disk to be examined", 30, lambda: f"path={whole}" in log_of(c))
+    time.sleep(3)
+    away.rename(disk.path)
+    wait_all_up(c)
+    assert "DEVICE_FAILED" not in [event["code"] for event in c.ashlar("event", "list", "--limit", 1000)["events"]]
+
+
+def test_no_salvage_is_advised_while_it_would_discard_a_current_replica(make_cluster: MakeCluster) -> None:
+    c = start(make_cluster, "--sds", 3)
+    stop(c, "sds2")
+    write(c, NEWER)
+    c.ashlar("system", "shutdown")
+    c.control("stop", "sds", "mdm")
+    disk = DiskImage(disk_of(c).path)
+    disk.write(disk.table_offset, bytes(BLOCK))
+    c.control("start", "mdm", "sds1", "sds2")
+    wait_until("the advice to wait", 30, lambda: 'first bring back device "sds3-d1"' in failure(c), pause=0.2)
+    assert "--accept-data-loss" not in failure(c)
+    c.control("start", "sds3")
+    advised(c, "ashlar device accept-rollback sds1-d1")
+
+
 def leave_last_replica(c: DevCluster, how: str = "stop") -> Image:
     """Only the stopped sds1 has the newest data."""
     stop(c, "sds2")
@@ -269,6 +306,23 @@ def test_a_last_replica_gets_new_labels(make_cluster: MakeCluster, how: str, gro
     assert disk.read(*LAYOUT) == layout
     stop(c, "sds1")
     assert ("grown from" if enlarged else "already fills") in grow(c, disk, disk.path.stat().st_size).stdout
+
+
+def test_a_growth_under_a_former_format_does_not_prevent_new_labels(make_cluster: MakeCluster) -> None:
+    c = start(make_cluster, "--sds", 3)
+    stop(c, "sds1")
+    assert grow(c, disk_of(c), 2048 * MIB).returncode == 0
+    c.control("start", "sds1")
+    wait_all_up(c)
+    c.ashlar("device", "remove", "sds1-d1", "--wait", "--timeout", 60, timeout=80)
+    c.ashlar("device", "add", "--sds", "sds1", "--path", disk_of(c).path, "--name", "sds1-d1")
+    wait_all_up(c)
+    c.ashlar("sds", "remove", "sds3", "--wait", "--timeout", 60, timeout=80)
+    c.wait_in_sync()
+    disk = leave_last_replica(c)
+    discard(disk)
+    accept_loss(c, disk)
+    assert_recovered(c)
 
 
 def test_no_label_is_written_for_an_unproven_layout(make_cluster: MakeCluster) -> None:

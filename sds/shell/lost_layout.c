@@ -63,7 +63,7 @@ static bool is_former_table(const struct disk *d, const struct sds_geo *geo)
 	struct sds_entry first;
 
 	return read_block(d, geo->table_offset, block) && !sds_entry_decode(block, &first) &&
-	       first.seq && !is_of_this_format(d, first.seq);
+	       first.seq > 1 && !is_of_this_format(d, first.seq); /* 1: placed by a salvage */
 }
 
 static bool may_have_table(const struct disk *d, const struct sds_geo *geo)

@@ -11,11 +11,14 @@
 #include "common/map/replicas.h"
 #include "common/map/shard_layout.h"
 
+#define CRITICAL_UNITS (2 * ASH_REPLICAS_MAX) /* two for each site of a pool */
+
 /* A server or a fault unit, with its working devices in one pool. */
 struct part {
 	const Pb__Sds *sds; /* of a unit: any of its servers */
 	uint64_t site, bytes;
 	size_t unit;	    /* of a server: the index of its unit */
+	size_t servers;	    /* of a unit */
 	unsigned pool_site; /* index in the pool's sites; 0 if it is not stretched */
 };
 
@@ -77,16 +80,18 @@ static void add_device(struct ash_losses *l, const Pb__Device *dev)
 {
 	struct pool_parts *p = ash_htab_get(&l->pools, dev->pool);
 	struct part part = {.sds = ash_losses_sds(l, dev->sds)};
-	size_t server;
+	size_t server, known;
 
 	if (!p || dev->leaving || !ash_losses_is_working(l, dev))
 		return;
+	known = p->servers;
 	part.site = ash_site_id(ash_losses_site(l, part.sds));
 	for (unsigned i = 0; i < MIN(p->pool->n_sites, ASH_REPLICAS_MAX); i++)
 		if (ash_site_id(p->pool->sites[i]) == part.site)
 			part.pool_site = i;
 	part.unit = find_or_add(&p->unit, &p->units, &p->unit_index, unit_of(part.sds), &part);
 	server = find_or_add(&p->server, &p->servers, &p->server_index, dev->sds, &part);
+	p->unit[part.unit].servers += server == known;
 	p->unit[part.unit].bytes += dev->capacity;
 	p->server[server].bytes += dev->capacity;
 }
@@ -509,6 +514,46 @@ struct ash_outlook ash_loss_outlook(const struct ash_losses *l, struct ash_loss 
 		o.outcome = find_room(l, p, loss, unit_bytes, use, &o.missing_bytes);
 	add_chunks(l, loss, pool, &o);
 	return o;
+}
+
+/*
+ * A pool rebuilds within each site. There, the largest unit takes the most space with it, and the
+ * one with the most servers the most places for shards. The other units need no outlook.
+ */
+static void find_critical_units(const struct pool_parts *p, const struct part *ret[CRITICAL_UNITS])
+{
+	for (const struct part *u = p->unit; u < p->unit + p->units; u++) {
+		const struct part **largest = &ret[u->pool_site];
+		const struct part **widest = &ret[ASH_REPLICAS_MAX + u->pool_site];
+
+		if (!*largest || u->bytes > (*largest)->bytes)
+			*largest = u;
+		if (!*widest || u->servers > (*widest)->servers ||
+		    (u->servers == (*widest)->servers && u->bytes > (*widest)->bytes))
+			*widest = u;
+	}
+}
+
+struct ash_loss ash_losses_worst_unit(const struct ash_losses *l, const Pb__Pool *pool,
+				      const Pb__CapacityUse *use, Pb__FailureOutcome outcome,
+				      uint64_t *ret_missing_bytes)
+{
+	const struct part *units[CRITICAL_UNITS] = {0};
+	struct ash_loss worst = {0};
+
+	find_critical_units(ash_htab_get(&l->pools, pool->id), units);
+	for (unsigned i = 0; i < CRITICAL_UNITS; i++) {
+		struct ash_outlook o;
+
+		if (!units[i] || (i >= ASH_REPLICAS_MAX && units[i] == units[i - ASH_REPLICAS_MAX]))
+			continue;
+		o = ash_loss_outlook(l, loss_of_unit(units[i]->sds), pool, use);
+		if (o.outcome != outcome || (worst.kind && o.missing_bytes <= *ret_missing_bytes))
+			continue;
+		worst = loss_of_unit(units[i]->sds);
+		*ret_missing_bytes = o.missing_bytes;
+	}
+	return worst;
 }
 
 struct ash_drill_outlook ash_loss_drill_outlook(const struct ash_losses *l, struct ash_loss loss,

@@ -77,6 +77,16 @@ struct ash_outlook ash_loss_outlook(const struct ash_losses *l, struct ash_loss 
 				    const Pb__Pool *pool, const Pb__CapacityUse *use);
 
 /**
+ * ash_losses_worst_unit() - find a fault unit whose loss has @outcome for @pool.
+ * @ret_missing_bytes: that of its outlook. No other unit with that outcome lacks more.
+ *
+ * Return: FAILURE_NONE if there is none.
+ */
+struct ash_loss ash_losses_worst_unit(const struct ash_losses *l, const Pb__Pool *pool,
+				      const Pb__CapacityUse *use, Pb__FailureOutcome outcome,
+				      uint64_t *ret_missing_bytes);
+
+/**
  * struct ash_drill_outlook - the outlooks of all pools together.
  * @rebuilds: a drill waits for the rebuild. It does not wait for a narrower code, since that
  *	rewrites all sealed chunks.

@@ -24,32 +24,40 @@ static bool is_settled(const struct mdm_state *st, const Pb__PoolStatus *s)
 	return !s->capacity->untold && !s->degraded_pgs && !s->failed_pgs && !mdm_drill_running(st);
 }
 
+static const char *noun_of(struct ash_loss unit)
+{
+	return is_fault_set(unit) ? "fault set" : "SDS";
+}
+
+/* One unit may be irreplaceable while another is too large, and the remedies differ. */
 static void warn_pool(struct mdm_service *svc, const struct ash_losses *losses, Pb__QueryReply *q,
 		      Pb__PoolStatus *s)
 {
 	const Pb__Pool *pool = mdm_pool(svc->st, s->pool);
-	struct ash_loss unit = ash_losses_largest_unit(losses, pool);
-	const char *noun = is_fault_set(unit) ? "fault set" : "SDS";
 	size_t first = q->n_reasons;
-	struct ash_outlook o;
+	uint64_t missing = 0;
+	struct ash_loss unit;
 	char size[24];
 
-	if (!unit.kind || !s->capacity->used || !is_settled(svc->st, s))
+	if (!s->capacity->used || !is_settled(svc->st, s))
 		return;
-	o = ash_loss_outlook(losses, unit, pool, s->capacity);
-	if (o.outcome == PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS)
+	unit = ash_losses_worst_unit(losses, pool, s->capacity,
+				     PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS, &missing);
+	if (unit.kind)
 		mdm_reason_add_pool(q, MDM_WARNING, "POOL_CANNOT_REBUILD", s,
 				    "if %s \"%s\" fails, its data stays degraded until it returns; "
 				    "add devices in a further fault unit%s",
-				    noun, ash_loss_name(losses, unit),
+				    noun_of(unit), ash_loss_name(losses, unit),
 				    mdm_pool_is_stretched(pool) ? " at each site" : "");
-	else if (o.outcome == PB__FAILURE_OUTCOME__OUTCOME_OUT_OF_SPACE)
+	unit = ash_losses_worst_unit(losses, pool, s->capacity,
+				     PB__FAILURE_OUTCOME__OUTCOME_OUT_OF_SPACE, &missing);
+	if (unit.kind)
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_CANNOT_REBUILD", s,
 			"if %s \"%s\" fails, the others lack %s to restore its data; add "
 			"devices to them or free space, and see `ashlar rebuild what-if`",
-			noun, ash_loss_name(losses, unit),
-			ash_size_format(o.missing_bytes, size, sizeof(size)));
+			noun_of(unit), ash_loss_name(losses, unit),
+			ash_size_format(missing, size, sizeof(size)));
 	mdm_reasons_qualify_pool(svc->st, q, first, pool);
 }
 
@@ -71,8 +79,7 @@ static void warn_quorum(const struct ash_losses *losses, size_t mdms, Pb__QueryR
 			is_fault_set(unit) ? "fault-set" : "sds", ash_loss_name(losses, unit),
 			"if %s \"%s\" fails, it takes %zu of %zu MDMs with it, and no leader "
 			"can fail its I/O over; run at least three MDMs in separate fault units",
-			is_fault_set(unit) ? "fault set" : "SDS", ash_loss_name(losses, unit), lost,
-			mdms);
+			noun_of(unit), ash_loss_name(losses, unit), lost, mdms);
 	}
 }
 

@@ -78,6 +78,8 @@ void capacity_trace_devices(struct capacity *k);
 const Pb__PoolStatus *capacity_status(struct capacity *k, uint64_t pool);
 /* The spare that the status advises for the pool; 0 = none. */
 uint32_t capacity_advised_spare(struct capacity *k, uint64_t pool);
+/* Whether the layout of the pool with this index fits without the SDSs in @sdss, a bit each. */
+bool capacity_fits_without(struct capacity *k, unsigned pool, unsigned sdss);
 /* To be called before the SDSs in @sdss, a bit each, are killed. */
 void promise_before_loss(struct capacity *k, unsigned sdss);
 void capacity_restore_lost(struct capacity *k);

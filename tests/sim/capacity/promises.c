@@ -155,6 +155,11 @@ static unsigned sets_left(struct capacity *k, uint64_t pool, unsigned sdss)
 	return sets;
 }
 
+bool capacity_fits_without(struct capacity *k, unsigned pool, unsigned sdss)
+{
+	return layout_fits(k->c, pool, sets_left(k, k->c->pool[pool], sdss));
+}
+
 void promise_before_loss(struct capacity *k, unsigned sdss)
 {
 	k->covered = true;
@@ -166,7 +171,7 @@ void promise_before_loss(struct capacity *k, unsigned sdss)
 		 */
 		k->usable[i] = c->usable - MIN(c->usable, c->narrowed_shards / replicas);
 		if (c->spare_spent || capacity_advised_spare(k, k->c->pool[i]) ||
-		    !layout_fits(k->c, i, sets_left(k, k->c->pool[i], sdss)))
+		    !capacity_fits_without(k, i, sdss))
 			k->covered = false;
 	}
 }

@@ -144,6 +144,16 @@ static bool warns_of(struct capacity *k, const char *text)
 	return false;
 }
 
+static bool fits_without_unit_of(struct capacity *k, const struct sim_sds *s)
+{
+	const struct sim_shape *shape = &k->c->shape;
+	unsigned sdss = 0;
+
+	for (unsigned i = 0; i < shape->sdss; i++)
+		sdss |= (unsigned)(shape->fault_set_of[i] == shape->fault_set_of[s->index]) << i;
+	return capacity_fits_without(k, 0, sdss);
+}
+
 static void await_repair(struct capacity *k, enum routine event)
 {
 	capacity_pass(k, 2 * REPORTS_NS);
@@ -217,7 +227,8 @@ void sealed_routine(struct capacity *k, const char *name)
 	added = chunks_until(k, threshold - 1);
 	if (warns_of(k, "the others lack"))
 		sim_fail(k->w, "ledger", "with the advised spare, status predicts a lack of space");
-	repairs &= !warns_of(k, "stays degraded");
+	/* The warning may be about a fault unit at another site. */
+	repairs &= !warns_of(k, "stays degraded") || fits_without_unit_of(k, s);
 	if (k->w->failed)
 		return;
 	begin_routine(k, event, s);

@@ -105,6 +105,15 @@ static void spend_spare(struct view *v, struct ledger_limits *l)
 	l->spare_spent = spare - MIN(spare, l->spare);
 }
 
+static struct ash_sealing sealing_in_view(const struct view *v, const Pb__Pool *user)
+{
+	const Pb__Pool *recoded = v->change ? v->change->recoded : NULL;
+
+	if (recoded && recoded->id == user->id)
+		return ash_pool_sealing(recoded);
+	return ash_pool_sealing(user->id == v->pool->id ? v->pool : user);
+}
+
 /* The part of the mirrors' raw capacity that the shards of every code in the pool can use. */
 static double shard_share(struct view *v, const struct ledger_limits *l)
 {
@@ -114,7 +123,7 @@ static double shard_share(struct view *v, const struct ledger_limits *l)
 
 	v->up_to = DEVICE_GONE;
 	MDM_EACH(v->svc->st, PB__KIND__KIND_POOL, Pb__Pool, user) {
-		struct ash_sealing s = ash_pool_sealing(user);
+		struct ash_sealing s = sealing_in_view(v, user);
 		uint64_t limit = s.data_shards && !user->table && s.shard_pool == pool->id
 					 ? mdm_seal_raw_limit(v->svc->st, &s, unit_in_view, v)
 					 : 0;
@@ -139,14 +148,32 @@ static void limit_to_codes(struct view *v, struct ledger_limits *l)
 	uint64_t mirrored = 0;
 	bool known;
 
+	l->shard_share = l->mirror_weight = share;
 	if (share == 1)
 		return;
 	if (!own.data_shards || own.cold)
 		mirrored = ctl_pool_used(v->svc, v->pool->id, &known);
+	else
+		l->mirror_weight = MAX(share, (double)(own.data_shards + own.parity_shards) /
+						      own.data_shards / ash_pool_replicas(v->pool));
 	mdm_capacity_add_volumes(v->svc->st, v->pool, &volumes);
 	mirrored = MIN(MAX(mirrored, volumes.thick), l->capacity);
 	l->beyond_shards = (uint64_t)((double)(l->capacity - mirrored) * (1 - share));
 	l->capacity -= l->beyond_shards;
+	l->unsealable = mirrored;
+}
+
+/*
+ * Mirrors may go beyond the capacity, but the small servers must hold them both before and after
+ * they are sealed. Otherwise seals fill those servers' spare, and no conversion finds room there.
+ * Against the capacity, a mirrored byte therefore weighs the shards' share, or its sealed size.
+ */
+uint64_t ledger_most(const struct ledger_limits *l, uint64_t shards)
+{
+	uint64_t open = l->capacity - MIN(l->capacity, l->unsealable + shards);
+	double beyond = (double)open * (1 / MIN(l->mirror_weight, 1) - 1);
+
+	return l->capacity + MIN((uint64_t)beyond, l->beyond_shards);
 }
 
 /* The spare also pays for the larger shards of a narrower code, so the free space stays. */
@@ -275,13 +302,15 @@ struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *po
 {
 	struct ledger_account a = {.limits = ledger_limits(svc, pool, NULL)};
 	uint64_t pending = ledger_pending(svc, pool);
+	uint64_t growth = ledger_conversions(svc, pool).growth;
 
 	a.used = ledger_used(svc, pool, &a.known);
 	a.thick = a.unwritten = unwritten(svc, pool) + pending;
-	a.migrations = departed(svc, pool, pending) + ledger_conversions(svc, pool).growth;
+	a.migrations = departed(svc, pool, pending) + growth;
 	charge_migrations(svc, pool, &a);
 	a.taken = a.used + a.thick + a.migrations + svc_pool(svc, pool->id)->ledger.assumed;
-	a.most = a.limits.capacity + a.limits.beyond_shards;
+	a.shards = ledger_shards(svc, pool) / ash_pool_replicas(pool) + growth;
+	a.most = ledger_most(&a.limits, a.shards);
 	a.limits.capacity += taken_beyond_shards(&a.limits, a.taken);
 	a.free = a.limits.capacity - MIN(a.taken, a.limits.capacity);
 	return a;

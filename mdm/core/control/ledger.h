@@ -16,9 +16,10 @@
 struct ledger_change {
 	int kind;
 	uint64_t id;
-	uint64_t unit; /* it moves to this fault unit */
-	bool lost;     /* the spare stands in for it */
-	bool up_only;  /* every device that is down counts as lost */
+	uint64_t unit;		 /* it moves to this fault unit */
+	bool lost;		 /* the spare stands in for it */
+	bool up_only;		 /* every device that is down counts as lost */
+	const Pb__Pool *recoded; /* these sealing settings replace those of the pool with its id */
 };
 
 struct ledger_limits {
@@ -26,10 +27,19 @@ struct ledger_limits {
 	struct mdm_capacity configured; /* the lost ones too */
 	uint64_t capacity;		/* for data and reservations */
 	uint64_t beyond_shards;		/* not in @capacity: a code cannot use it */
+	uint64_t unsealable;		/* the part of @capacity for data that stays mirrored */
+	double shard_share;		/* of the raw capacity, that every code can use */
+	double mirror_weight;		/* see ledger_most() */
 	uint64_t pg_bytes;		/* per PG; also if the layout cannot be restored */
 	uint64_t spare, spare_spent;	/* raw */
 	bool lost_replicas;		/* PGs still name a lost device */
 };
+
+/* Whether small servers or fault sets cost a code more than the devices' margins absorb. */
+static inline bool ledger_is_code_limited(const struct ledger_limits *l)
+{
+	return l->beyond_shards > l->capacity / 50;
+}
 
 struct ledger_account {
 	struct ledger_limits limits;
@@ -38,13 +48,16 @@ struct ledger_account {
 	uint64_t migrations; /* to complete or cancel them, and for ledger_conversions() */
 	uint64_t unwritten;  /* @thick, and the thick volumes' part of @migrations */
 	uint64_t taken, free;
-	uint64_t most; /* that mirrors can fill: the capacity, and what a code cannot use */
-	bool known;    /* some device has reported its usage */
+	uint64_t shards; /* the part of @taken that is sealed or reserved for conversions */
+	uint64_t most;	 /* see ledger_most() */
+	bool known;	 /* some device has reported its usage */
 };
 
 /* @pool may be a modified copy, such as one with another layout. @change may be NULL. */
 struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool,
 				   const struct ledger_change *change);
+/* How far thin writes may fill a pool that holds @shards. It is never below the capacity. */
+uint64_t ledger_most(const struct ledger_limits *l, uint64_t shards);
 struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool);
 /* The same as the account's @used. */
 uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known);
@@ -57,6 +70,7 @@ uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool);
 struct ledger_flow {
 	uint64_t growth;
 	uint64_t replaced; /* taken in addition, but made up for by the shards that are freed */
+	uint64_t saved;	   /* freed beyond that, but only in the end */
 };
 
 /* What @pool needs to unseal, reseal or take in sealed chunks, or to cancel their migration. */
@@ -67,7 +81,10 @@ uint64_t ledger_unreported_stubs(struct mdm_service *svc, const Pb__Pool *table)
 const Pb__Pool *ledger_converted_table(const struct mdm_state *st, const Pb__Command *cmd);
 /* Whether it turns sealed chunks into mirrors in @pool. */
 bool ledger_unseals_into(const struct mdm_state *st, const Pb__Command *cmd, const Pb__Pool *pool);
-/* What that adds to the use of @pool. */
+/* What a change of a pool's settings or of a volume's does to the use of @pool. */
+struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Command *cmd,
+				       const Pb__Pool *pool);
+/* What that, or a migration, adds to the use of @pool. */
 uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd,
 				 const Pb__Pool *pool);
 /* The spare that @holder needs to repair a code that spans all its servers; 0 if it has none. */

@@ -185,6 +185,20 @@ static struct ash_error admit_claim(struct mdm_service *svc, const Pb__Command *
 		room_advice(svc->st, pool->id));
 }
 
+/* A narrower code, or none, can use space that the present one cannot. */
+static uint64_t capacity_after(struct mdm_service *svc, const Pb__Command *cmd,
+			       const Pb__Pool *pool, const struct ledger_account *a)
+{
+	struct ledger_limits now = ledger_limits(svc, pool, NULL), then;
+	struct mdm_pool_preview recoded;
+
+	if (cmd->c_case != PB__COMMAND__C_POOL_SET || !now.beyond_shards)
+		return a->limits.capacity;
+	mdm_pool_preview(mdm_pool(svc->st, cmd->pool_set->pool), cmd->pool_set, &recoded);
+	then = ledger_limits(svc, pool, &(struct ledger_change){.recoded = &recoded.pool});
+	return MAX(a->limits.capacity, then.capacity);
+}
+
 /* A migration's claim includes its sealed chunks. */
 static struct ash_error admit_conversion(struct mdm_service *svc, const Pb__Command *cmd,
 					 const Pb__Pool *pool)
@@ -197,6 +211,8 @@ static struct ash_error admit_conversion(struct mdm_service *svc, const Pb__Comm
 	    (!svc_pool(svc, pool->id)->ledger.assumed || !ledger_unseals_into(svc->st, cmd, pool)))
 		return ash_error_ok();
 	a = ledger_account(svc, pool);
+	a.limits.capacity = capacity_after(svc, cmd, pool, &a);
+	a.free = a.limits.capacity - MIN(a.limits.capacity, a.taken);
 	if (MAX(bytes, 1) <= a.free)
 		return ash_error_ok();
 	return ash_error_make(
@@ -394,6 +410,54 @@ static struct ash_error admit_pool_set(struct mdm_service *svc, const Pb__CmdPoo
 		room_advice(svc->st, pool->id));
 }
 
+/*
+ * A wider code saves space, but needs more of it on the small servers. So may a change of the
+ * fault sets. @then: the pool after @change, which has @flow as its effect on the sealed data.
+ */
+static struct ash_error admit_shards(struct mdm_service *svc, const Pb__Pool *then,
+				     struct ledger_change change, struct ledger_flow flow)
+{
+	const Pb__Pool *pool = mdm_pool(svc->st, then->id);
+	struct ledger_limits limits = ledger_limits(svc, then, &change);
+	uint64_t shards, taken, most;
+	struct ledger_account now;
+
+	if (!limits.beyond_shards)
+		return ash_error_ok();
+	now = ledger_account(svc, pool);
+	shards = now.shards + flow.growth - MIN(now.shards, flow.saved);
+	shards = shards * ash_pool_replicas(pool) / ash_pool_replicas(then);
+	taken = now.taken - MIN(now.taken, now.shards) + shards;
+	most = ledger_most(&limits, shards);
+	if (!now.known || taken <= most || limits.shard_share >= now.limits.shard_share)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_CAPACITY,
+		"storage pool \"%s\" would hold %s, but its smaller servers and fault sets would "
+		"limit the shards, and so the pool, to %s; add a server, add devices to the smaller "
+		"ones, or see `ashlar pool set --erasure-code`",
+		pool->name, beside(taken, most).text, beside(most, taken).text);
+}
+
+/* @pool is any pool, since the command may concern it as a cold pool. */
+static struct ash_error admit_code(struct mdm_service *svc, const Pb__Command *cmd,
+				   const Pb__Pool *pool)
+{
+	const Pb__CmdPoolSet *c = cmd->pool_set;
+	const Pb__Pool *owner = mdm_pool(svc->st, c->pool);
+	struct mdm_pool_preview then;
+
+	if (!owner || (!c->sealing && !c->layout))
+		return ash_error_ok();
+	mdm_pool_preview(owner, c, &then);
+	if (!mdm_pool_seals(&then.pool) || ash_pool_sealing(&then.pool).shard_pool != pool->id ||
+	    (!owner->had_volume && !has_data(svc->st, pool)))
+		return ash_error_ok();
+	return admit_shards(svc, pool == owner ? &then.pool : pool,
+			    (struct ledger_change){.recoded = &then.pool},
+			    ledger_command_flow(svc, cmd, pool));
+}
+
 /* ---------------------------------------------------------------- devices */
 
 static bool is_affected(const struct mdm_state *st, const Pb__Pool *pool,
@@ -433,6 +497,18 @@ static struct ash_error admit_move(struct mdm_service *svc, struct ledger_change
 		ASH_E_CAPACITY,
 		"storage pool \"%s\" holds %s, and only %s could be mirrored across the new fault units; add devices first",
 		pool->name, rounded(now.taken).text, rounded(then.configured.writable).text);
+}
+
+static struct ash_error admit_fault_set(struct mdm_service *svc, const Pb__CmdSdsFaultSet *c,
+					const Pb__Pool *pool)
+{
+	struct ledger_change change = {
+		.kind = PB__KIND__KIND_SDS, .id = c->sds, .unit = c->fault_set ?: c->sds};
+	struct ash_error err = admit_move(svc, change, pool);
+
+	if (ash_failed(&err) || !is_affected(svc->st, pool, &change))
+		return err;
+	return admit_shards(svc, pool, change, (struct ledger_flow){0});
 }
 
 static struct ash_error admit_device_move(struct mdm_service *svc, const Pb__CmdDeviceMove *c,
@@ -594,23 +670,19 @@ void ledger_stamp_removal(struct mdm_service *svc, Pb__Command *cmd)
 static struct ash_error admit_in(struct mdm_service *svc, const Pb__Command *cmd,
 				 const Pb__Pool *pool)
 {
-	const Pb__CmdSdsFaultSet *joins = cmd->sds_fault_set;
 	struct ash_error err = ash_error_ok();
 
 	switch (cmd->c_case) {
 	case PB__COMMAND__C_POOL_SET:
 		err = admit_pool_set(svc, cmd->pool_set, pool);
-		return ash_failed(&err) ? err : admit_conversion(svc, cmd, pool);
+		if (!ash_failed(&err))
+			err = admit_conversion(svc, cmd, pool);
+		return ash_failed(&err) ? err : admit_code(svc, cmd, pool);
 	case PB__COMMAND__C_VOLUME_SET:
 		err = admit_conversion(svc, cmd, pool);
 		return ash_failed(&err) ? err : admit_claim(svc, cmd, pool);
 	case PB__COMMAND__C_SDS_FAULT_SET:
-		return admit_move(svc,
-				  (struct ledger_change){.kind = PB__KIND__KIND_SDS,
-							 .id = joins->sds,
-							 .unit = joins->fault_set ? joins->fault_set
-										  : joins->sds},
-				  pool);
+		return admit_fault_set(svc, cmd->sds_fault_set, pool);
 	case PB__COMMAND__C_DEVICE_MOVE:
 		return admit_device_move(svc, cmd->device_move, pool);
 	case PB__COMMAND__C_REMOVE:

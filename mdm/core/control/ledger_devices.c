@@ -161,12 +161,14 @@ static void find_room(struct mdm_service *svc, const Pb__Pool *pool, struct ledg
  * The devices' limits add up to the capacity, and so suffice while every device is within its
  * own. A thick volume or a large replica can take one beyond it, and moves change the limits.
  * What is written while a replica is absent counts against no limit until that replica returns.
+ * If small servers limit a code, the large ones' limits add up to more than the pool can seal.
  */
-static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool)
+static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool,
+			 const struct ledger_limits *limits)
 {
 	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
 	struct mdm_capacity volumes = {0};
-	bool uneven = p->has_thick, raised = false;
+	bool uneven = p->has_thick || ledger_is_code_limited(limits), raised = false;
 	uint64_t open = 0;
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
@@ -214,7 +216,7 @@ static void update_charges(struct mdm_service *svc, uint64_t now)
 		note_committed(svc_pool(svc, pool->id), a.used + a.unwritten, now);
 		p->overcommitted = a.taken > a.limits.capacity / 100 * (100 + EXCESS_PCT);
 		find_room(svc, pool, a);
-		p->overdrawn = is_overdrawn(svc, pool);
+		p->overdrawn = is_overdrawn(svc, pool, &a.limits);
 		reserve_migrations(svc, pool);
 		reserve_conversions(svc, pool);
 	}

@@ -124,7 +124,7 @@ static const char *where_to_add(const Pb__Pool *pool, const struct ledger_limits
 {
 	const struct mdm_capacity *cap = &l->configured;
 
-	if (l->beyond_shards > l->capacity / 50)
+	if (ledger_is_code_limited(l))
 		return "; add a server, or devices to the smaller servers and fault sets, since "
 		       "their size limits the shards";
 	if (!cap->data || cap->data * ash_pool_replicas(pool) >= cap->raw - cap->raw / 50)

@@ -73,6 +73,7 @@ static void add_flow(struct ledger_flow *flow, const struct conversion *v, const
 			ash_pool_replicas(pool);
 	flow->growth += needed - MIN(needed, freed);
 	flow->replaced += MIN(needed, freed);
+	flow->saved += freed - MIN(needed, freed);
 }
 
 static struct seal_counts part_of(const struct seal_counts *c, uint64_t stubs)
@@ -240,8 +241,8 @@ static uint64_t migration_claim(struct mdm_service *svc, const Pb__CmdMigrate *c
 	return flow.growth;
 }
 
-uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd,
-				 const Pb__Pool *pool)
+struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Command *cmd,
+				       const Pb__Pool *pool)
 {
 	const Pb__Pool *table = ledger_converted_table(svc->st, cmd);
 	struct ledger_flow flow = {0};
@@ -250,9 +251,7 @@ uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd
 	struct conversion v;
 
 	if (!table)
-		return 0;
-	if (cmd->c_case == PB__COMMAND__C_MIGRATE)
-		return migration_claim(svc, cmd->migrate, pool);
+		return flow;
 	c = seal_table(svc, table->id)->sum;
 	v = (struct conversion){.from = ash_pool_sealing(table), .mirrors = mirrors_of(table)};
 	if (cmd->c_case == PB__COMMAND__C_POOL_SET) {
@@ -263,7 +262,15 @@ uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd
 	}
 	v.counts = part_of(&c, c.stubs - c.to_unseal);
 	add_flow(&flow, &v, pool);
-	return flow.growth;
+	return flow;
+}
+
+uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd,
+				 const Pb__Pool *pool)
+{
+	if (cmd->c_case != PB__COMMAND__C_MIGRATE)
+		return ledger_command_flow(svc, cmd, pool).growth;
+	return ledger_converted_table(svc->st, cmd) ? migration_claim(svc, cmd->migrate, pool) : 0;
 }
 
 /* ---------------------------------------------------------------- the spare */

@@ -28,7 +28,7 @@ static void add_limit(struct mdm_service *svc, const Pb__Pool *holder, char *not
 	size_t at = strlen(note);
 	char size[24];
 
-	if (l.beyond_shards > l.capacity / 50)
+	if (ledger_is_code_limited(&l))
 		snprintf(note + at, room - at,
 			 "; the smaller servers limit the usable capacity of \"%s\" to %s",
 			 holder->name, ash_size_format(l.capacity, size, sizeof(size)));

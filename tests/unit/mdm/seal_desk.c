@@ -33,7 +33,7 @@ static void fill_report(struct seal_desk *s, unsigned i)
 	stats->device = dev ? dev->id : 0;
 	stats->incarnation = dev ? dev->incarnation : 0;
 	stats->used = s->facts.used_bytes;
-	stats->free = (1ull << 30) - stats->used;
+	stats->free = (s->facts.device_bytes ?: 1ull << 30) - stats->used;
 	stats->shard_bytes = s->facts.shard_bytes;
 	stats->shards = s->facts.held[i];
 	stats->seal = r;

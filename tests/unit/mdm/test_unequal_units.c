@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: MIT
+/* Pools whose servers, fault sets or sites differ: what they admit, and what status warns of. */
+#include "common/base/clean.h"
+#include "mdm/core/control/ledger.h"
+#include "seal_desk.h"
+
+#define MIB (1ull << 20)
+
+static void set_size(struct seal_desk *s, unsigned server, uint64_t mib)
+{
+	mdm_device(s->d.c.st, s->d.c.dev[server])->capacity = mib * MIB;
+}
+
+/* Each device holds so many shards and mirrors, and leads the chunks of as many shards. */
+static void fill(struct seal_desk *s, unsigned data_shards, uint64_t shard_mib, uint64_t hot_mib)
+{
+	struct seal_facts *f = &s->facts;
+
+	f->use.stubs = f->by_margin[1] = shard_mib * data_shards / (data_shards + 1);
+	f->use.sealed_bytes = f->use.stubs * MIB;
+	f->use.shard_bytes = f->shard_bytes = shard_mib * MIB;
+	f->used_bytes = (shard_mib + hot_mib) * MIB;
+	f->device_bytes = 2048 * MIB;
+	seal_pass(s, 2000);
+}
+
+/* Three servers of 2 GiB and one of 1 GiB. 2+1 can use them all, and 3+1 only 4 of the 7 GiB. */
+static void open_lopsided(struct seal_desk *s)
+{
+	seal_open_sealed(s, 4);
+	for (unsigned i = 0; i < 4; i++)
+		set_size(s, i, i ? 2048 : 1024);
+	seal_volume(s)->size = 8192 * MIB;
+}
+
+static void a_wider_code_must_fit_on_the_smallest_server(void **state)
+{
+	struct seal_desk s;
+
+	open_lopsided(&s);
+	/* A quarter of the new shards is 1,000 MiB, and the small server can hold 972. */
+	fill(&s, 2, 1125, 0);
+	assert_int_equal(seal_set_code(&s, "3+1", false), ASH_E_CAPACITY);
+	SAYS(s.cli, "smaller servers and fault sets would limit the shards");
+	/* The mirrors will be sealed too. */
+	fill(&s, 2, 900, 200);
+	assert_int_equal(seal_set_code(&s, "3+1", false), 0);
+	assert_int_equal(seal_set_code(&s, "2+1", false), 0);
+	fill(&s, 2, 1080, 70);
+	assert_int_equal(seal_set_code(&s, "3+1", false), ASH_E_CAPACITY);
+	fill(&s, 2, 1080, 0);
+	assert_int_equal(seal_set_code(&s, "3+1", false), 0);
+	desk_close(&s.d);
+}
+
+static void an_overfull_pool_may_keep_or_narrow_its_code(void **state)
+{
+	struct seal_desk s;
+
+	open_lopsided(&s);
+	assert_int_equal(seal_set_code(&s, "3+1", false), 0);
+	fill(&s, 3, 1000, 0);
+	assert_int_equal(seal_set_code(&s, "3+1", false), 0);
+	assert_int_equal(seal_set_code(&s, "2+1", false), 0);
+	desk_close(&s.d);
+}
+
+static void thin_writes_end_where_their_shards_would_not_fit(void **state)
+{
+	const struct ledger_pool *p;
+	struct seal_desk s;
+
+	open_lopsided(&s);
+	p = &svc_pool(s.d.svc, s.d.c.pool)->ledger;
+	assert_int_equal(seal_set_code(&s, "3+1", false), 0);
+	/* The small server has 172 MiB left, for a third of each new chunk. */
+	fill(&s, 3, 800, 0);
+	assert_in_range(p->room / MIB, 516, 520);
+	assert_true(p->overdrawn && p->ration.on);
+	fill(&s, 3, 800, 260);
+	assert_int_equal(p->room, 0);
+	desk_close(&s.d);
+}
+
+static int join(struct seal_desk *s, unsigned server, uint64_t fault_set)
+{
+	COMMAND(cmd, c, SdsFaultSet, SDS_FAULT_SET, CMD_SDS_FAULT_SET, sds_fault_set);
+
+	c.sds = s->d.c.sds[server];
+	c.fault_set = fault_set;
+	return seal_ask(s, &cmd);
+}
+
+/* With two of four servers in one fault set, 2+1 can use three quarters of the pool. */
+static void a_fault_set_must_leave_room_for_the_shards(void **state)
+{
+	COMMAND(cmd, c, SdsFaultSet, SDS_FAULT_SET, CMD_SDS_FAULT_SET, sds_fault_set);
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	c.fault_set = add_fault_set(&s.d.c, "rack", s.d.c.domain);
+	c.sds = s.d.c.sds[1];
+	fill(&s, 2, 750, 0);
+	assert_int_equal(join(&s, 0, c.fault_set), 0);
+	assert_non_null(strstr(ledger_admit(s.d.svc, &cmd).message, "would limit the shards"));
+	fill(&s, 2, 710, 0);
+	assert_int_equal(ledger_admit(s.d.svc, &cmd).code, 0);
+	desk_close(&s.d);
+}
+
+/* ---------------------------------------------------------------- warnings */
+
+/* Each server is a fault set. The first two are at one site, and the others have one each. */
+static void open_sites(struct seal_desk *s)
+{
+	static const char *const sites[] = {"a", "b", "c"};
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+
+	seal_open(s, 4);
+	for (unsigned i = 0; i < 4; i++) {
+		char name[8];
+		uint64_t set;
+
+		snprintf(name, sizeof(name), "fs%u", i + 1);
+		set = add_fault_set(&s->d.c, name, s->d.c.domain);
+		mdm_set_string(&mdm_fault_set(s->d.c.st, set)->site, sites[i ? i - 1 : 0]);
+		assert_int_equal(join(s, i, set), 0);
+	}
+	layout.replicas = 3;
+	c.pool = s->d.c.pool;
+	c.layout = &layout;
+	assert_int_equal(seal_ask(s, &cmd), 0);
+	/* The command would also need MDMs at these sites. */
+	seal_pool(s)->sites = (char **)ash_xcalloc(3, sizeof(char *));
+	for (unsigned i = 0; i < 3; i++)
+		seal_pool(s)->sites[seal_pool(s)->n_sites++] = ash_xstrdup(sites[i]);
+	seal_pass(s, 30000);
+}
+
+static void a_site_with_one_server_is_warned_of_although_it_is_not_the_largest(void **state)
+{
+	struct seal_desk s;
+
+	open_sites(&s);
+	fill(&s, 2, 0, 100);
+	assert_true(desk_status_says(&s.d, "if fault set \"fs3\" fails, its data stays degraded"));
+	assert_false(desk_status_says(&s.d, "the others lack"));
+	/* The second server of the first site cannot stand in for its neighbour. */
+	set_size(&s, 1, 110);
+	seal_pass(&s, 30000);
+	assert_true(desk_status_says(&s.d, "if fault set \"fs1\" fails, the others lack"));
+	assert_true(desk_status_says(&s.d, "if fault set \"fs3\" fails, its data stays degraded"));
+	desk_close(&s.d);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_wider_code_must_fit_on_the_smallest_server),
+		cmocka_unit_test(an_overfull_pool_may_keep_or_narrow_its_code),
+		cmocka_unit_test(thin_writes_end_where_their_shards_would_not_fit),
+		cmocka_unit_test(a_fault_set_must_leave_room_for_the_shards),
+		cmocka_unit_test(
+			a_site_with_one_server_is_warned_of_although_it_is_not_the_largest),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

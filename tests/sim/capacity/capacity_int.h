@@ -24,6 +24,7 @@ struct capacity {
 	unsigned lost;			   /* SDSs that were killed, a bit each */
 	bool covered;			   /* the advised spare was there when they were lost */
 	uint64_t usable[SIM_POOLS_MAX];	   /* at that time; 0 = the operator has changed it since */
+	double shard_share[SIM_POOLS_MAX]; /* of @usable, that the pool's codes could use */
 	unsigned faulty, refusals; /* the SDS whose disks are damaged; writes yet to fail there */
 	bool damaged;
 	uint64_t late_until; /* usage reports */

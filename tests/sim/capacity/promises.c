@@ -160,6 +160,55 @@ bool capacity_fits_without(struct capacity *k, unsigned pool, unsigned sdss)
 	return layout_fits(k->c, pool, sets_left(k, k->c->pool[pool], sdss));
 }
 
+static uint64_t unit_of(void *arg, const Pb__Device *dev)
+{
+	return mdm_unit_of(arg, dev->id);
+}
+
+/* The share of @cap that every code whose shards lie in @pool can use. */
+static double shard_share(const struct mdm_state *st, const Pb__Pool *pool,
+			  const struct mdm_capacity *cap)
+{
+	uint64_t raw = cap->data * ash_pool_replicas(pool), least = raw;
+
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, user) {
+		struct ash_sealing s = ash_pool_sealing(user);
+
+		if (s.data_shards && !user->table && s.shard_pool == pool->id)
+			least = MIN(least, mdm_seal_raw_limit(st, &s, unit_of, (void *)st) ?: raw);
+	}
+	return least + ASH_CHUNK_BYTES < raw ? (double)least / (double)raw : 1;
+}
+
+/*
+ * If small servers limit a code, the usable capacity follows the pool's mirrors, with or without a
+ * loss. What a loss must not lower is then the capacity for mirrors, and the shards' share of it.
+ */
+static void note_code_limit(struct capacity *k, unsigned index)
+{
+	const struct mdm_state *st = capacity_state(k);
+	const Pb__Pool *pool = mdm_pool(st, k->c->pool[index]);
+	struct mdm_capacity cap;
+
+	mdm_capacity(st, pool, pool->spare_pct, &cap);
+	k->shard_share[index] = shard_share(st, pool, &cap);
+	if (k->shard_share[index] < 1)
+		k->usable[index] =
+			cap.writable - (mdm_pool_seals(pool) ? cap.data / 100 * OVERWRITES_PCT : 0);
+}
+
+/* The usable capacity before the loss, with the thick volumes that the pool has now. */
+static uint64_t usable_before_loss(struct capacity *k, unsigned index)
+{
+	const struct mdm_state *st = capacity_state(k);
+	struct mdm_capacity volumes = {0};
+	uint64_t thick;
+
+	mdm_capacity_add_volumes(st, mdm_pool(st, k->c->pool[index]), &volumes);
+	thick = MIN(volumes.thick, k->usable[index]);
+	return thick + (uint64_t)((double)(k->usable[index] - thick) * k->shard_share[index]);
+}
+
 void promise_before_loss(struct capacity *k, unsigned sdss)
 {
 	k->covered = true;
@@ -170,6 +219,7 @@ void promise_before_loss(struct capacity *k, unsigned sdss)
 		/* What the spare lends to chunks that an earlier loss has narrowed goes with them.
 		 */
 		k->usable[i] = c->usable - MIN(c->usable, c->narrowed_shards / replicas);
+		note_code_limit(k, i);
 		if (c->spare_spent || capacity_advised_spare(k, k->c->pool[i]) ||
 		    !capacity_fits_without(k, i, sdss))
 			k->covered = false;
@@ -305,10 +355,10 @@ static void check_account(struct capacity *k, unsigned pool)
 	else if (c->used + ASH_BLOCK_BYTES < data)
 		sim_fail(k->w, "ledger", "%s holds %llu MiB, but the ledger counts %llu", s->name,
 			 mib(data), mib(c->used));
-	else if (k->lost && c->usable < k->usable[pool])
+	else if (k->lost && c->usable < usable_before_loss(k, pool))
 		sim_fail(k->w, "ledger",
 			 "with the advised spare, a loss has cut %s from %llu to %llu MiB", s->name,
-			 mib(k->usable[pool]), mib(c->usable));
+			 mib(usable_before_loss(k, pool)), mib(c->usable));
 }
 
 void promise_completion(struct capacity *k)

@@ -104,6 +104,10 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_LABEL_WITNESSES, "label-witnesses",
 	 "a disk that was reverted together with a single MDM is refused",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_SERVERS, "servers", "holds on servers, and operations that the MDM runs",
+	 ASH_GATE_MDM, 0},
+	{ASH_GATE_AGENTS, "agents", "server agents and disk discovery", ASH_GATE_MDM | ASH_GATE_SDS,
+	 0},
 	{0},
 };
 

@@ -21,6 +21,7 @@ enum ash_identity_kind {
 	ASH_ID_USER = 6, /* logged in with a password; not enrolled */
 	ASH_ID_SDR = 7,
 	ASH_ID_API_KEY = 8, /* only through a gateway; never in a certificate */
+	ASH_ID_SERVER = 9,  /* a server's agent */
 	ASH_ID_KINDS
 };
 
@@ -39,8 +40,8 @@ struct ash_identity {
 
 static inline const char *ash_identity_kind_name(unsigned kind)
 {
-	static const char *const names[] = {"anonymous", "mdm",	 "sds", "sdc",	  "gateway",
-					    "script",	 "user", "sdr", "api-key"};
+	static const char *const names[] = {"anonymous", "mdm",	 "sds", "sdc",	   "gateway",
+					    "script",	 "user", "sdr", "api-key", "server"};
 
 	return kind < ASH_ID_KINDS ? names[kind] : "unknown";
 }
@@ -48,8 +49,8 @@ static inline const char *ash_identity_kind_name(unsigned kind)
 /* ASH_ID_ANONYMOUS unless @name is a kind that certificates have. */
 static inline enum ash_identity_kind ash_identity_kind_parse(const char *name)
 {
-	for (enum ash_identity_kind kind = ASH_ID_MDM; kind < ASH_ID_API_KEY; kind++)
-		if (!strcmp(name, ash_identity_kind_name(kind)))
+	for (enum ash_identity_kind kind = ASH_ID_MDM; kind < ASH_ID_KINDS; kind++)
+		if (kind != ASH_ID_API_KEY && !strcmp(name, ash_identity_kind_name(kind)))
 			return kind;
 	return ASH_ID_ANONYMOUS;
 }

@@ -120,7 +120,7 @@ struct ash_map_device {
 	uint8_t uuid[16], nonce[16], boot_id[16];
 	uint32_t reactor;
 	uint8_t state; /* Pb__DeviceState */
-	bool write_back, force;
+	bool write_back, force, blank;
 	bool rollback_accepted;
 	bool damaged; /* see ash_device_is_damaged() */
 	uint64_t cold_incarnation;

@@ -174,6 +174,14 @@ static const struct mdm_command *const commands[] = {
 		.prepare = admin_drill_prepare,
 		.check_leader = admin_drill_check),
 
+	/* Servers */
+	COMMAND(AGENT, agent, .internal = true,
+		.feature = ASH_GATE_AGENTS),
+	COMMAND(SERVER, server, .internal = true,
+		.feature = ASH_GATE_SERVERS),
+	COMMAND(OPERATION, operation, .internal = true,
+		.feature = ASH_GATE_SERVERS),
+
 	/* Media and caches */
 	COMMAND(DEVICE_MEDIA, device_media, .rights = MDM_BACKEND,
 		.feature = ASH_GATE_CACHES,

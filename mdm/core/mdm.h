@@ -132,6 +132,7 @@ struct mdm_port {
 	/* UUID of the system whose log this is; it may be read only once somebody leads. NULL:
 	 * there is no entry yet, or no shell (simulator). */
 	const uint8_t *system;
+	const Pb__Machine *machine; /* of this MDM; NULL in the simulator */
 	uint64_t (*now_ns)(struct mdm_port *port);
 	uint64_t (*unix_ms)(struct mdm_port *port); /* may be wrong: use svc_unix_ms() */
 	uint64_t (*rand64)(struct mdm_port *port);
@@ -161,6 +162,10 @@ struct mdm_port {
 	 * where all members run this build (simulator). */
 	void (*member_features)(struct mdm_port *port, const Pb__MdmMember *m,
 				uint64_t *ret_features, mdm_port_done done, void *arg);
+	/* The HELLO reply of an MDM, which need not be a member. @done runs later, with NULL if
+	 * there is none. NULL if @peers is. */
+	void (*member_hello)(struct mdm_port *port, const Pb__MdmMember *m,
+			     void (*done)(void *arg, const Pb__HelloReply *hello), void *arg);
 	/* Asks a member whether it can listen on the addresses of @cmd. NULL if @peers is. */
 	void (*check_address)(struct mdm_port *port, const Pb__MdmMember *m,
 			      const Pb__CmdMdmAddress *cmd, mdm_port_done done, void *arg);

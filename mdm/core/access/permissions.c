@@ -101,6 +101,7 @@ static const struct access_permission table[] = {
 	CHANGE("security.revoke", MDM_SECURE),
 	CHANGE("security.rotate", MDM_SECURE),
 
+	LEADER_ONLY("agent.*"),
 	LEADER_ONLY("security.enrol"),
 	LEADER_ONLY("security.confirm"),
 	LEADER_ONLY("security.advance"),

@@ -11,6 +11,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/drills.h"
 #include "mdm/core/apply/group_recovery.h"
+#include "mdm/core/apply/servers.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/terms.h"
 #include "mdm/core/apply/vtree.h"
@@ -41,6 +42,8 @@ static struct ash_error check_one(const struct mdm_state *st, const Pb__Command 
 	err = cmd->receipt ? mdm_receipt_check(st, cmd->receipt) : ash_error_ok();
 	if (!ash_failed(&err))
 		err = mdm_check_feature(st, command);
+	if (!ash_failed(&err) && cmd->step)
+		err = mdm_check_step(st, cmd->step);
 	if (!ash_failed(&err))
 		err = mdm_check_preconditions(st, cmd->preconditions, cmd->n_preconditions);
 	if (!ash_failed(&err))
@@ -120,6 +123,8 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 		mdm_command_of(cmd)->verb->apply(st, cmd->domain_add, &res);
 		if (cmd->parts)
 			apply_parts(st, cmd->parts);
+		if (cmd->step && !ash_failed(&res.err))
+			mdm_step_issued(st, cmd->step, res.id);
 		mdm_drill_mark_events(st, first_event);
 		mdm_cuts_revalidate(st);
 		mdm_groups_settle(st, cmd);

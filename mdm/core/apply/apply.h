@@ -69,6 +69,9 @@ MDM_VERB(thresholds);
 MDM_VERB(sdc_claim);
 MDM_VERB(sdc_locate);
 MDM_VERB(sideline);
+MDM_VERB(agent);
+MDM_VERB(server);
+MDM_VERB(operation);
 
 /* Refuses @command while there is no system or its feature is not enabled. */
 struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_command *command);

@@ -11,6 +11,7 @@
 #include "mdm/core/apply/caches.h"
 #include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/sealing.h"
+#include "mdm/core/apply/servers.h"
 #include "mdm/core/apply/sideline.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/tables.h"
@@ -420,6 +421,7 @@ static void take_back(struct mdm_state *st, Pb__Device *dev, const char *reason)
 		  dev->name, "device %llu (\"%s\" of SDS \"%s\") was not added: %s",
 		  (unsigned long long)dev->id, dev->name,
 		  mdm_name(st, PB__KIND__KIND_SDS, dev->sds), *reason ? reason : "no reason given");
+	mdm_operations_disk_refused(st, dev, *reason ? reason : "no reason given");
 	mdm_apply_remove_device(st, dev);
 }
 

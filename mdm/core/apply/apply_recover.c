@@ -10,6 +10,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/apply/drills.h"
 #include "mdm/core/apply/sealing.h"
+#include "mdm/core/apply/servers.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/apply/vtree.h"
@@ -162,6 +163,8 @@ static void recover_apply(struct mdm_state *st, const void *body, struct mdm_res
 	mdm_cuts_recover(st);
 	mdm_publications_recover(st);
 	mdm_drills_recover(st);
+	mdm_operations_recover(st);
+	mdm_holds_recover(st);
 	note_losses(st, c);
 	mdm_device_numbers_recover(st);
 	tell_all_anew(st);

@@ -17,6 +17,7 @@ enum absence_action {
 	ABSENCE_FAILURE,
 	ABSENCE_DRILL,
 	ABSENCE_SHUTDOWN,
+	ABSENCE_HOLD, /* a server may be stopped at any moment */
 	ABSENCE_ACTIONS
 };
 
@@ -24,6 +25,7 @@ enum absence_action {
  * struct absence - an action, and the devices that it takes.
  * @kind: with @id, a device, SDS or fault set. KIND_NONE for a site or the whole cluster.
  * @drill: for ABSENCE_DRILL; its targets are the devices.
+ * @hold: for ABSENCE_HOLD; the devices are those of its SDSs.
  * @pool: for ABSENCE_EVICTION, the pool that must rebuild.
  * @since_ns: an SDS that was not heard after this time may be dead.
  * @removal: optional; receives the pools whose shards @accept_loss gives up.
@@ -34,12 +36,13 @@ struct absence {
 	uint64_t id;
 	bool force, accept_loss;
 	const Pb__Drill *drill;
+	const Pb__Hold *hold;
 	const Pb__Pool *pool;
 	uint64_t since_ns;
 	Pb__CmdRemove *removal;
 };
 
-/* The absence that applying @cmd would begin, or ABSENCE_NONE. The result holds no pointers. */
+/* The absence that applying @cmd would begin, or ABSENCE_NONE. Only its @hold borrows from @cmd. */
 struct absence absence_of(const struct mdm_state *st, const Pb__Command *cmd);
 bool absence_takes(const struct mdm_state *st, const struct absence *a, const Pb__Device *dev);
 

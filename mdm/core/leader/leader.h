@@ -61,7 +61,11 @@ struct mdm_session {
 	bool has_clock;
 	uint64_t clock_origin_ms;	/* its wall clock minus our monotonic clock, at HELLO */
 	struct mdm_principal principal; /* of the current request */
-	Pb__Command *terms; /* of the current request, until a call takes them; see svc_terms.h */
+	Pb__Command *terms;   /* of the current request, until a call takes them; see svc_terms.h */
+	Pb__Machine *machine; /* from its HELLO; owned. NULL from an older release */
+	char sds_address[64]; /* of its last SdsRegister */
+	/* Not NULL: the leader's own session, which has no connection; see svc_operation.c. */
+	void (*deliver)(struct mdm_session *s, const Pb__Reply *reply);
 };
 
 /* Something that may pass. */
@@ -346,7 +350,7 @@ struct svc_call {
 	void (*poll)(struct svc_call *call);
 	void (*give_up)(struct svc_call *call);
 	Pb__Command *cmd;   /* owned; may be NULL */
-	Pb__Command *terms; /* owned; may be NULL. Has only preconditions and parts. */
+	Pb__Command *terms; /* owned; may be NULL. Has only preconditions, parts and step. */
 	uint64_t volume, epoch, fence;
 	bool read_only, renews;
 	uint64_t *wait_sds; /* owned */
@@ -420,6 +424,9 @@ struct mdm_service {
 	struct svc_drills *drills;	     /* control/drills.h; NULL until needed */
 	struct svc_slow *slow;		     /* control/slow_devices.c; NULL until needed */
 	struct svc_sideline *sideline;	     /* control/ctl_sideline.c; NULL until needed */
+	struct svc_servers *servers;	     /* control/servers.c; NULL until needed */
+	struct svc_operations *operations;   /* request/svc_operation.c; NULL until needed */
+	struct svc_agents *agents;	     /* NULL until needed */
 	struct mdm_iostat iostat;
 	struct ash_htab acknowledged; /* request/acknowledge.c */
 	uint64_t data_keys_step_ns;

@@ -49,6 +49,7 @@ struct ash_error admin_device_add_resolve(struct mdm_service *svc, const Pb__Adm
 {
 	set_random_uuid(svc, &cmd->device_add->uuid);
 	cmd->device_add->provisional &= mdm_gate_enabled(svc->st, ASH_GATE_CONDITIONAL_CHANGES);
+	cmd->device_add->blank &= mdm_gate_enabled(svc->st, ASH_GATE_AGENTS);
 	if (cmd->device_add->media)
 		return mdm_gate_require(svc->st, ASH_GATE_CACHES, "setting a media type");
 	return ash_error_ok();

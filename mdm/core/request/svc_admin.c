@@ -209,7 +209,7 @@ void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r)
 	struct svc_call *call;
 	struct ash_error err;
 
-	if (command && (r->command->parts || r->command->n_preconditions)) {
+	if (command && (r->command->parts || r->command->n_preconditions || r->command->step)) {
 		err = ash_error_make(ASH_E_INVALID,
 				     "preconditions and parts belong in the request");
 		svc_reply_error(s, id, &err);

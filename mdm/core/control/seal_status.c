@@ -364,6 +364,16 @@ struct ash_survival seal_pool_survival(struct mdm_service *svc, const Pb__Pool *
 	return least;
 }
 
+/* A new leader knows nothing about shards until the primaries' first heartbeats. */
+static bool awaits_first_reports(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (ash_htab_get(&seal_table(svc, pool->id)->leaders, dev->id) &&
+		    !svc_dev(svc, dev->id)->reported)
+			return true;
+	return false;
+}
+
 static void tell_survival(struct mdm_service *svc, const Pb__Pool *pool, Pb__SealStatus *s)
 {
 	struct ash_survival shards = sealed_survival(svc, pool);
@@ -374,7 +384,10 @@ static void tell_survival(struct mdm_service *svc, const Pb__Pool *pool, Pb__Sea
 	survival.units = shards.units;
 	survival.site = shards.site;
 	s->survival = ash_pb_clone(&survival);
-	mdm_set_string(&s->survives, mdm_survival_text(seal_pool_survival(svc, pool), text));
+	mdm_set_string(&s->survives,
+		       awaits_first_reports(svc, pool)
+			       ? "unknown until every SDS has reported"
+			       : mdm_survival_text(seal_pool_survival(svc, pool), text));
 }
 
 /* Until a migration ends, its volume is owed no more than the protection of its source. */

@@ -308,6 +308,14 @@ static void status_follows_the_shards_and_not_the_settings(void **state)
 	assert_true(wait_is_for(&s, "sealed chunks awaiting the new layout"));
 	assert_int_equal(seal_check_arrived(s.d.svc, seal_pool(&s)).code, ASH_E_STALE);
 
+	mdm_service_role(s.d.svc, false, "");
+	mdm_service_role(s.d.svc, true, "127.0.0.1:6611");
+	assert_string_equal(survives(&s), "unknown until every SDS has reported");
+	for (unsigned i = 0; i < 4; i++)
+		assert_int_equal(desk_register(&s.d, &desk_servers[i]), 0);
+	seal_pass(&s, 3000);
+	assert_string_equal(survives(&s), "one server, but not every fault set");
+
 	survival.units = 1; /* only the compression differs */
 	s.facts.use.underprotected = 0;
 	seal_pass(&s, 1000);

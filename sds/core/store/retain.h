@@ -19,6 +19,11 @@ struct sds_retained {
 	uint64_t emptied_seq;  /* the journal block in which a node last lost all its chunks */
 };
 
+static inline bool sds_retain_is_idle(const struct sds_retained *r, uint64_t labelled_seq)
+{
+	return !r->count && r->labelled_seq == labelled_seq && r->emptied_seq <= labelled_seq;
+}
+
 /* Whether an open would notice the loss of any record that has emptied a node. */
 bool sds_store_emptied_for_good(const struct sds_store *store);
 

@@ -336,6 +336,8 @@ void sds_pages_run(struct sds_store *s)
 		sds_restored_write(s, s->closing || s->q_page.head);
 	if (s->recovered.extents)
 		sds_sums_save_recovered(s);
-	start_loads(s);
-	sds_spans_run(s);
+	if (!ash_list_empty(&s->pages.queue))
+		start_loads(s);
+	if (!ash_list_empty(&s->pages.write_queue))
+		sds_spans_run(s);
 }

@@ -241,19 +241,24 @@ static void tell_events(struct sds_store *s)
 	}
 }
 
+/* Runs three times per write, so the rare work is skipped without a call. */
 static void work(struct sds_store *s)
 {
 	if (s->failed) {
 		sds_jobs_run(s);
 		return;
 	}
-	sds_revert_run(s);
-	sds_retain_run(s);
-	sds_marks_run(s);
+	if (s->revert.passed < s->revert.wanted)
+		sds_revert_run(s);
+	if (!sds_retain_is_idle(&s->retained, s->label.journal_durable) || s->q_covered.head)
+		sds_retain_run(s);
+	if (s->marks.adding != SDS_NONE || s->shard_tables.adding != SDS_NONE)
+		sds_marks_run(s);
 	sds_queues_run(s);
 	sds_pages_run(s);
 	sds_al_run(s);
-	sds_jobs_run(s);
+	if (s->jobs)
+		sds_jobs_run(s);
 	if (s->shards.compactor.running)
 		sds_compact_run(s);
 	sds_ckpt_run(s);

@@ -121,7 +121,7 @@ void sds_revert_run(struct sds_store *s)
 {
 	struct sds_revert_check *check = &s->revert;
 
-	if (check->passed >= check->wanted || check->in_flight || s->label_step)
+	if (check->in_flight || s->label_step)
 		return;
 	check->started++;
 	check->in_flight = true;

@@ -11,6 +11,7 @@
  * before it.
  */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "sds/core/repair/repair.h"
@@ -202,6 +203,19 @@ static bool buffer_in_use(const struct sds_op *op)
 	return false;
 }
 
+static bool awaits_replica(struct sds_op *op)
+{
+	struct sds_merge_state *m = state_of(op);
+
+	if (pg_may_copy_old_data(op->pg))
+		return false;
+	if (op->pg->row.gen > m->waited_gen)
+		sds_trace(op->s, ASH_LOG_NOTICE, "event=merge_awaits_replica device=%llu",
+			  (unsigned long long)op->dev->id);
+	m->waited_gen = MAX(m->waited_gen, op->pg->row.gen);
+	return true;
+}
+
 static void copy_next(struct sds_op *op)
 {
 	const struct ash_map_layer *layer = source_of(op);
@@ -214,7 +228,7 @@ static void copy_next(struct sds_op *op)
 	m->copied = p.first;
 	m->blocks = m->failures && !p.zero ? 1 : p.blocks;
 	if (!p.blocks || m->copies == MERGE_COPIES || pg_is_handing_over(op->pg) ||
-	    buffer_in_use(op) || (!p.zero && !pg_may_copy_old_data(op->pg)))
+	    buffer_in_use(op) || (!p.zero && awaits_replica(op)))
 		clear_next(op);
 	else if (!p.zero)
 		op_read_chain(op, p.first, m->blocks, op->buf->base, op->crcs,

@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Snapshots and backups during an outage, a rebalance and a lack of space."""
 import random
-import time
 
 import nbd
 import pytest
 
 from lib.rot import places
 from lib.snapshots import KIB, MIB, assert_contents, attached, wait_merged, wait_space
+from lib.topology import log
 from lib.wait import wait_until
 
 CYCLES = [pytest.param(12, id="short"), pytest.param(300, id="300", marks=pytest.mark.full),
@@ -194,7 +194,7 @@ def test_a_merge_copies_no_data_while_the_other_replica_is_in_maintenance(make_c
     c.ashlar("sds", "enter-maintenance", "sds2", "--wait")
     before = places(disk, block)
     c.ashlar("snapshot", "delete", "before", "--purge")
-    time.sleep(3)
+    wait_until("the merge to wait", 30, lambda: "event=merge_awaits_replica" in log(c, "sds1"))
     assert places(disk, block) == before and len(before) == 1
     c.ashlar("sds", "exit-maintenance", "sds2", "--wait")
     wait_merged(c)

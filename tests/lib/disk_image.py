@@ -16,6 +16,7 @@ GEOMETRY_OFFSET = 160
 CHECKSUM_OFFSET = 12
 CACHE_LOSSES_OFFSET = 304
 JOURNAL_DURABLE_OFFSET = 496
+CHECKSUMMED_VERSION_OFFSET = 504
 JOURNAL_MAGIC = b"AJB1"
 SSD_HEADER = MIB
 SSD_SECTOR_BYTES = 512
@@ -58,6 +59,10 @@ class DiskImage(Image):
 
     def data(self, extent: int, block: int = 0) -> int:
         return self.data_offset + extent * MIB + block * BLOCK
+
+    @property
+    def checksummed_version(self) -> int:
+        return int.from_bytes(self.read(LABEL_OFFSETS[1] + CHECKSUMMED_VERSION_OFFSET, 8), "little")
 
     def count_cache_loss(self) -> None:
         """The next open reports that the disk may have lost its volatile cache, as after a reboot."""

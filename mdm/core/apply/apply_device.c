@@ -315,6 +315,7 @@ static void opened_apply(struct mdm_state *st, const void *body, struct mdm_resu
 		dev->label_seq = 0;
 	if (dev->recheck) /* its shards could not be verified while it was closed */
 		dev->recheck = st->making;
+	dev->checksummed_version = c->checksummed_version;
 	dev->rollback_accepted = false;
 	dev->relocated = false;
 	dev->incarnation = c->incarnation;

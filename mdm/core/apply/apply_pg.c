@@ -19,6 +19,7 @@
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/outage_set.h"
 #include "mdm/core/state/row_sound.h"
 #include "mdm/core/state/sideline.h"
 #include "mdm/core/state/tables.h"
@@ -292,18 +293,19 @@ static bool in_last_set(const struct mdm_row *row, uint64_t device)
  */
 static bool needs_cold_witness(struct change *x)
 {
+	struct mdm_outage_set set = mdm_outage_set(x->st, x->row);
 	bool any_cold = false;
 
 	if (x->dev->write_back || x->dev->incarnation == subject(x)->incarnation ||
 	    !mdm_gate_enabled(x->st, ASH_GATE_LABEL_WITNESSES))
 		return false;
-	for (unsigned i = 0; i < x->row->replicas; i++) {
-		const struct mdm_replica *r = &x->row->replica[i];
-		const Pb__Device *dev = mdm_device(x->st, r->device);
+	for (unsigned i = 0; i < set.count; i++) {
+		const Pb__Device *dev = mdm_device(x->st, set.device[i]);
+		int at = mdm_row_find(x->row, set.device[i]);
 
-		if (r == subject(x) || !in_last_set(x->row, r->device))
+		if (at < 0 || at == x->at)
 			continue;
-		if (mdm_device_cold(dev, r->incarnation))
+		if (mdm_device_cold(dev, x->row->replica[at].incarnation))
 			any_cold = true;
 		else if (dev->state == PB__DEVICE_STATE__DEVICE_UP)
 			return false;

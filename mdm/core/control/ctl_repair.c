@@ -12,6 +12,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/repair_int.h"
+#include "mdm/core/state/outage_set.h"
 
 #define ACTIVATE_WAIT_MS 5000 /* for the rest of a last set, once one of it is there */
 #define LOOK_MS 500	      /* delays run out without a change of the map */
@@ -117,8 +118,10 @@ enum past { STAYED, RESTARTED, MIXED, COLD };
 
 static bool has_volatile_member(const struct repair *r, const struct mdm_row *row)
 {
-	for (unsigned i = 0; i < row->last_count; i++) {
-		const Pb__Device *dev = mdm_device(r->svc->st, row->last[i]);
+	struct mdm_outage_set set = mdm_outage_set(r->svc->st, row);
+
+	for (unsigned i = 0; i < set.count; i++) {
+		const Pb__Device *dev = mdm_device(r->svc->st, set.device[i]);
 
 		if (dev && dev->write_back)
 			return true;
@@ -143,13 +146,25 @@ static enum past past_of(const struct repair *r, const struct mdm_row *row, uint
  * have waited since @since. */
 static bool others_lost(const struct repair *r, const struct mdm_row *row, uint64_t since)
 {
-	for (unsigned i = 0; i < row->last_count; i++) {
-		bool late = r->now - since >= rebuild_grace_ms(r, row->last[i]) * SVC_MS;
+	struct mdm_outage_set set = mdm_outage_set(r->svc->st, row);
 
-		if (!repair_usable(r, row->last[i]) && !rebuild_gone(r, row->last[i]) &&
-		    !(late && mdm_is_away(r->svc->st, row->last[i])))
+	for (const uint64_t *device = set.device; device < set.device + set.count; device++) {
+		bool late = r->now - since >= rebuild_grace_ms(r, *device) * SVC_MS;
+
+		if (!repair_usable(r, *device) && !rebuild_gone(r, *device) &&
+		    !(late && mdm_is_away(r->svc->st, *device)))
 			return false;
 	}
+	return true;
+}
+
+static bool all_are_back(const struct repair *r, const struct mdm_row *row)
+{
+	struct mdm_outage_set set = mdm_outage_set(r->svc->st, row);
+
+	for (unsigned i = 0; i < set.count; i++)
+		if (!repair_usable(r, set.device[i]))
+			return false;
 	return true;
 }
 
@@ -163,7 +178,6 @@ static void activate(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 	const struct mdm_row *row = &rows->row[pg];
 	uint64_t best = 0, since = r->now;
 	enum past best_past = COLD, past;
-	bool all = true;
 
 	if (!ASH_RULE(LAST_SET)) {
 		for (unsigned i = 0; i < row->replicas; i++)
@@ -176,10 +190,8 @@ static void activate(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 	for (unsigned i = 0; i < row->last_count; i++) {
 		const struct svc_dev *dev = repair_usable(r, row->last[i]);
 
-		if (!dev) {
-			all = false;
+		if (!dev)
 			continue;
-		}
 		past = past_of(r, row, row->last[i]);
 		if (!best || past < best_past) {
 			best = row->last[i];
@@ -190,8 +202,8 @@ static void activate(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 	}
 	if (!best)
 		return;
-	if (all || (r->now - since >= ACTIVATE_WAIT_MS * SVC_MS &&
-		    (best_past < MIXED || others_lost(r, row, since))))
+	if (all_are_back(r, row) || (r->now - since >= ACTIVATE_WAIT_MS * SVC_MS &&
+				     (best_past < MIXED || others_lost(r, row, since))))
 		repair_add(r, rows, pg, PB__PG_ACTION__PG_ACTIVATE, best);
 	else
 		r->waiting = true;

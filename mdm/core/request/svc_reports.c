@@ -47,6 +47,8 @@ static void fill_opened(struct mdm_session *s, const Pb__FoundDevice *f, Pb__Cmd
 	c->path = f->path;
 	c->prev_incarnation = f->prev_incarnation;
 	c->prev_nonce = f->prev_nonce;
+	if (mdm_gate_enabled(s->svc->st, ASH_GATE_LABEL_WITNESSES))
+		c->checksummed_version = f->checksummed_version;
 }
 
 /* Devices that are open already when the SDS registers. */

@@ -95,6 +95,7 @@ void dev_fill_found(const struct sds_dev *dev, Pb__FoundDevice *f)
 		f->serial = dev->disk->serial;
 	}
 	fill_newest(dev, f);
+	f->checksummed_version = dev->label.checksummed_at_open;
 	f->capacity = dev->label.extents * ASH_CHUNK_BYTES;
 	f->size = dev->label.disk_bytes;
 	if (dev->store && f->open) {

@@ -118,6 +118,9 @@ struct sds_dev {
 	/* How often it became a last replica; up to which a flush in flight, and the last complete
 	 * one, include the checksums of earlier writes. */
 	uint32_t alone, alone_flushing, alone_flushed;
+	/* checksum_barrier.c: the map versions that are due and in flight; 0 = none */
+	uint64_t barrier_due, barrier_version;
+	struct sds_store_op barrier;
 	bool salvaged; /* in this opening, so any block may be outdated */
 	bool reporting, admitted, failure_told;
 	uint64_t check_id;  /* dev_check.c: of the request in flight; 0 = none */

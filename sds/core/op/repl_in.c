@@ -136,7 +136,11 @@ static void changed(struct sds_op *op, int err)
 	/* The primary says so, too, if it can: should it be lost now, we would lead with that. */
 	if (err == -EIO && op->pg->role == ROLE_SECONDARY && op->dev == op->pg->dev)
 		op_leave_after_write_error(op);
-	op_finish(op, status_of(err));
+	/* A deposed primary must not acknowledge a write that the checksum barrier has missed. */
+	if (!err && op->pg->role == ROLE_PRIMARY && pg_is_last_replica(&op->pg->row))
+		op_finish(op, ASH_ST_STALE);
+	else
+		op_finish(op, status_of(err));
 }
 
 /* ------------------------------------------------------------ changes */

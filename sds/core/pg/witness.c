@@ -169,11 +169,19 @@ static bool stale_may_replace(const struct sds_pg *pg, unsigned replica, struct 
 	       !witness_noted(pg, WITNESS_BLOCK_SERVED, block);
 }
 
+/* An unflushed write that the stale replica has lost would look like damage without its checksum.
+ */
+static bool could_revert_write(const struct sds_pg *pg, unsigned replica)
+{
+	return witness_may_lack_writes(pg, pg->row.replica[replica].device) &&
+	       pg->dev->label.checksummed_at_open < pg->witnesses.last_left_gen;
+}
+
 uint32_t witness_checksum_for_stale(const struct sds_pg *pg, unsigned replica,
 				    struct sds_block_run block)
 {
 	if (!stale_may_replace(pg, replica, block) || !reopened_since_outage(pg) ||
-	    witness_may_lack_writes(pg, pg->row.replica[replica].device))
+	    could_revert_write(pg, replica))
 		return 0;
 	return sds_store_checksum_before_crash(pg->dev->store, block.node, block.chunk, block.first,
 					       pg->witnesses.last_left_gen);

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
+#include "sds/core/repair/checksum_barrier.h"
 #include "sds/core/repair/repair.h"
 #include "sds/core/store/evidence.h"
 
@@ -133,8 +134,10 @@ static void begin_due(struct sds *s)
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
 		bool leads = pg->role == ROLE_PRIMARY && pg->dev->state == DEV_OPEN;
 
-		if (pg->label_due && leads)
+		if (pg->label_due && leads) {
 			note_alone(s, pg->dev, pg->row.gen);
+			checksum_barrier_follow_row(pg);
+		}
 		pg->label_due = false;
 		if (goes_on_deferring(s, pg) || !pg->stamp_due)
 			continue;
@@ -153,8 +156,12 @@ void settle_turn(struct sds *s)
 		begin_due(s);
 	else if (!s->ticked)
 		return;
-	ash_list_each(l, &s->devs)
-		go_on(s, ash_container_of(l, struct sds_dev, link));
+	ash_list_each(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		checksum_barrier_run(dev);
+		go_on(s, dev);
+	}
 }
 
 void settle_free(struct sds_dev *dev)

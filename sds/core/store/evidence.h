@@ -19,6 +19,11 @@ bool sds_store_lacks_evidence(const struct sds_store *store, uint64_t node, uint
 void sds_store_note_last_replica(struct sds_store *store, const struct sds_store_op *write,
 				 uint64_t shrunk_at);
 /*
+ * Records in the label that the writes of all generations before @map_version have durable
+ * checksums. A flush with `building` must have established that.
+ */
+void sds_store_note_checksummed(struct sds_store *store, uint64_t map_version);
+/*
  * Of a block that was read as unverified: the checksum that it had before the last crash. 0 if that
  * is not known, or if the chunk had been stamped since @left_gen.
  */

@@ -40,7 +40,8 @@ struct disk_label {
 		ash_le64 node, block; /* node 0: unused */
 	} lost[SDS_LOST_MAX];
 	ash_le64 journal_durable;
-	uint8_t reserved[3592];
+	ash_le64 checksummed_version;
+	uint8_t reserved[3584];
 };
 _Static_assert(sizeof(struct disk_label) == ASH_BLOCK_BYTES, "a label is one block");
 _Static_assert(offsetof(struct disk_label, reserved) <= 512, "a torn label is either old or new");
@@ -191,6 +192,7 @@ void sds_label_encode(const struct sds_label_full *f, uint8_t out[ASH_BLOCK_BYTE
 	d.refused = ash_put64(f->refused);
 	d.refused_end = ash_put64(f->refused_end);
 	d.journal_durable = ash_put64(f->journal_durable);
+	d.checksummed_version = ash_put64(f->checksummed_version);
 	memcpy(d.cache_uuid, l->cache.uuid, 16);
 	d.cache_share = ash_put64(l->cache.share);
 	d.cache_binding = ash_put64(l->cache.binding);
@@ -222,6 +224,7 @@ static void decode_fields(const struct disk_label *d, struct sds_label_full *f)
 	f->refused = ash_get64(d->refused);
 	f->refused_end = ash_get64(d->refused_end);
 	f->journal_durable = ash_get64(d->journal_durable);
+	f->checksummed_version = l->checksummed_at_open = ash_get64(d->checksummed_version);
 	memcpy(l->cache.uuid, d->cache_uuid, 16);
 	l->cache.share = ash_get64(d->cache_share);
 	l->cache.binding = ash_get64(d->cache_binding);

@@ -73,6 +73,7 @@ struct sds_label {
 	/* Sequence number of the newest durable label. It rises within a second of any change. */
 	uint64_t durable_seq;
 	uint64_t durable_map_version; /* map_version of that label; only in an open store */
+	uint64_t checksummed_at_open; /* see sds_store_note_checksummed() */
 	struct sds_cache_link cache, durable_cache; /* the latter only in an open store */
 };
 

@@ -111,6 +111,14 @@ void sds_evidence_begin(struct sds_store *s, struct sds_store_op *op)
 		sds_op_done(s, op, 0);
 }
 
+void sds_store_note_checksummed(struct sds_store *s, uint64_t map_version)
+{
+	if (map_version <= s->label.checksummed_version || s->failed || s->closing)
+		return;
+	s->label.checksummed_version = map_version;
+	sds_label_write(s);
+}
+
 /* ------------------------------------------------------------ after it */
 
 static uint64_t key_of(uint32_t ext, unsigned block)

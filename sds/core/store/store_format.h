@@ -92,7 +92,8 @@ struct sds_label_full {
 	uint64_t refused, refused_end;
 	/* The journal has at least reached this block. 0: written by a release before 0.5.0. */
 	uint64_t journal_durable;
-	bool has_marker; /* see store_boundary.c; a release before 0.5.0 clears it */
+	uint64_t checksummed_version; /* see sds_store_note_checksummed() */
+	bool has_marker;	      /* see store_boundary.c; a release before 0.5.0 clears it */
 };
 
 void sds_label_encode(const struct sds_label_full *label, uint8_t out[ASH_BLOCK_BYTES]);

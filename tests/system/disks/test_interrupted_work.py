@@ -124,6 +124,19 @@ def test_the_last_server_to_crash_has_damaged_blocks(make_cluster, replicas, oth
     story.wait_reported()
 
 
+def test_a_server_that_lost_its_cache_earlier_repairs_the_last_one_to_crash(make_cluster):
+    story = Story(make_cluster, 2, 16)
+    story.write(0, "old")
+    story.wait_labelled()
+    story.write(100, "hot")
+    story.kill_other_servers()
+    wait_until("the checksum barrier", 30, lambda: story.disk.checksummed_version)
+    story.crash()
+    DiskImage(pathlib.Path(story.c.dir, "sds2", "dev1.img")).count_cache_loss()
+    story.damage_first_blocks()
+    story.restart_and_check()
+
+
 @pytest.mark.parametrize("replicas", (2, 3))
 def test_the_last_server_to_crash_has_written_beside_damaged_blocks(make_cluster, replicas):
     story = Story(make_cluster, replicas, 16, replicas)

@@ -372,6 +372,7 @@ int desk_open_device(struct desk *d, struct desk_server *s, uint64_t dev, uint64
 	f.capacity = 1ull << 30;
 	f.size = 2ull << 30;
 	f.open = true;
+	f.checksummed_version = s->checksummed_version;
 	opened.device = &f;
 	req.r_case = PB__REQUEST__R_DEVICE_OPENED;
 	req.device_opened = &opened;

@@ -79,7 +79,8 @@ struct desk_server {
 	Pb__WitnessedLabels *witnessed; /* told when it registers */
 	unsigned unheard;	/* bit by place in desk_servers: peers that are silent to it, */
 	uint64_t unheard_ns[8]; /* and since when; 0 = they are not */
-	bool asked;		/* to count its clients, which are: */
+	uint64_t checksummed_version; /* of the devices that it opens */
+	bool asked;		      /* to count its clients, which are: */
 	uint32_t clients, clients_lost;
 };
 extern struct desk_server desk_servers[8];

@@ -283,6 +283,37 @@ static void a_power_cut_of_mixed_disks_counts_as_a_lost_cache(void **state)
 	desk_close(&d);
 }
 
+/* The volatile disk leaves first. Its writes are in doubt until the other's checksum barrier. */
+static void a_staggered_power_cut_counts_as_one_before_the_checksum_barrier(void **state)
+{
+	for (unsigned passed = 0; passed < 2; passed++) {
+		struct desk d;
+
+		desk_cluster(&d, 2);
+		desk_volume(&d, NULL);
+		mdm_device(d.c.st, d.c.dev[1])->write_back = true;
+		desk_servers[1].alive = false;
+		desk_pass(&d, 5500);
+		assert_int_equal(in_state(&d, 1), 16);
+		desk_servers[0].checksummed_version = passed ? d.c.st->version : 0;
+		desk_servers[0].alive = false;
+		desk_pass(&d, 5500);
+		for (unsigned i = 0; i < 2; i++) {
+			assert_int_equal(in_state(&d, 0), i && passed ? 0 : 16);
+			desk_servers[i].process = 900 + i;
+			desk_servers[i].alive = true;
+			assert_int_equal(desk_register(&d, &desk_servers[i]), 0);
+			assert_int_equal(desk_open_device(&d, &desk_servers[i], d.c.dev[i], 2), 0);
+			desk_pass(&d, i ? 1000 : 5000);
+		}
+		for (uint32_t pg = 0; pg < 16; pg++) {
+			assert_true(row(&d, pg)->primary);
+			assert_int_equal(row(&d, pg)->cold_at != 0, !passed);
+		}
+		desk_close(&d);
+	}
+}
+
 /* After a cut that took MDMs and SDSs: one registers, and has to wait, for the other is silent. */
 static void power_comes_back(struct desk *d)
 {
@@ -596,6 +627,7 @@ int main(void)
 		cmocka_unit_test(whole_set_back_is_served_at_once),
 		cmocka_unit_test(one_without_its_cache_waits_for_the_others),
 		cmocka_unit_test(a_power_cut_of_mixed_disks_counts_as_a_lost_cache),
+		cmocka_unit_test(a_staggered_power_cut_counts_as_one_before_the_checksum_barrier),
 		cmocka_unit_test(restarted_servers_wait_for_the_verdict_on_others),
 		cmocka_unit_test(a_late_leader_is_waited_for),
 		cmocka_unit_test(an_sds_may_find_the_leader_late_after_an_outage),

@@ -17,6 +17,11 @@ uint64_t tamper_offset(const struct sds_store *store, struct sds_block_id id)
 	return sds_data_offset(store, sds_index_find(store, id.node, id.chunk), id.block);
 }
 
+uint64_t tamper_checksummed_version(const struct sds_store *store)
+{
+	return store->label.checksummed_version;
+}
+
 void tamper_lose_checksum(struct sds_store *store, struct sds_block_id id)
 {
 	ash_bit_clear(page_of(store, id)->known, id.block);

@@ -7,6 +7,7 @@
 #include "sds/core/store/store.h"
 
 uint64_t tamper_offset(const struct sds_store *store, struct sds_block_id id);
+uint64_t tamper_checksummed_version(const struct sds_store *store);
 void tamper_lose_checksum(struct sds_store *store, struct sds_block_id id);
 /* As after a crash: the checksum is the newest that is known, but not trusted. */
 void tamper_distrust_checksum(struct sds_store *store, struct sds_block_id id);

@@ -27,6 +27,7 @@ static void set_witness_device(struct pair *p, Pb__DeviceState state, uint64_t c
 	device.incarnation = 1;
 	device.cold_incarnation = cold_incarnation;
 	device.state = state;
+	device.write_back = true;
 	device.version = ash_map_version(p->x->s.map) + 1;
 	pb.devices = &devices;
 	pb.n_devices = 1;
@@ -451,6 +452,44 @@ static void a_cold_witness_counts_after_a_power_cut_of_both(void **state)
 	resync(p);
 }
 
+/* Block 1 misses the primary's last checksum, and the replica that left first has lost its cache.
+ */
+static void crash_after_a_cold_replica(struct pair *p, uint64_t checksummed_version)
+{
+	restart_last_replica(p);
+	p->x->dev.label.incarnation++;
+	p->x->dev.label.checksummed_at_open = checksummed_version;
+	p->x->pg.row.replica[0].incarnation = p->x->row.replica[0].incarnation =
+		p->x->dev.label.incarnation;
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 2);
+	put_block(p->x, 1, 'b');
+	tamper_distrust_checksum(p->x->dev.store, block_id(1));
+}
+
+static void a_cold_stale_replica_repairs_after_the_checksum_barrier(void **state)
+{
+	struct pair *p = *state;
+
+	leave_before_the_primary(p);
+	settle_turn(&p->x->s);
+	assert_int_equal(tamper_checksummed_version(p->x->dev.store), 0);
+	while (p->x->dev.barrier_version)
+		assert_true(simworld_step(&p->x->w));
+	assert_int_equal(tamper_checksummed_version(p->x->dev.store), ash_map_version(p->x->s.map));
+	assert_false(sds_store_lacks_evidence(p->x->dev.store, NODE, CHUNK, p->x->row.shrunk_at));
+	crash_after_a_cold_replica(p, tamper_checksummed_version(p->x->dev.store));
+	pair_expect(p, "aaa.");
+}
+
+static void before_it_such_a_replica_reverts_no_write(void **state)
+{
+	struct pair *p = *state;
+
+	leave_before_the_primary(p);
+	crash_after_a_cold_replica(p, p->x->row.shrunk_at - 1);
+	pair_expect(p, "aba.");
+}
+
 /* Its SDS has restarted since, and does not know of the salvage any more. */
 static void a_salvaged_replica_is_no_witness(void **state)
 {
@@ -616,6 +655,8 @@ int main(int argc, char **argv)
 		TEST(old_data_is_not_copied_while_the_witness_returns),
 		TEST(a_cold_witness_does_not_revert_an_unflushed_write),
 		TEST(a_cold_witness_counts_after_a_power_cut_of_both),
+		TEST(a_cold_stale_replica_repairs_after_the_checksum_barrier),
+		TEST(before_it_such_a_replica_reverts_no_write),
 		TEST(a_salvaged_replica_is_no_witness),
 		TEST(a_replica_that_left_earlier_is_no_witness),
 		TEST(a_last_replica_waits_for_checksums_instead_of_stamping),

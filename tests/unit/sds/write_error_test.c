@@ -256,6 +256,20 @@ static void a_secondary_asks_to_leave_itself(void **state)
 	side_free(x);
 }
 
+static void a_new_last_replica_does_not_acknowledge_to_its_deposed_primary(void **state)
+{
+	struct side *x = side_new(1);
+	struct wire wire;
+
+	wire_init(&wire, x);
+	new_row(x, 5);
+	post(x, &wire, ASH_OP_REPL_WRITE, 0);
+	x->row.primary = 0;
+	other_leaves(x, 6);
+	assert_int_equal(take_answer(x, &wire), ASH_ST_STALE);
+	side_free(x);
+}
+
 /* The copy leaves while its disk still has a write, which it refuses if @refusals. */
 static struct side *leave_with_a_write(unsigned refusals)
 {
@@ -526,6 +540,7 @@ int main(void)
 		cmocka_unit_test(who_damages_a_change_leaves),
 		cmocka_unit_test(who_only_knows_more_stays),
 		cmocka_unit_test(a_secondary_asks_to_leave_itself),
+		cmocka_unit_test(a_new_last_replica_does_not_acknowledge_to_its_deposed_primary),
 		cmocka_unit_test(a_late_refusal_counts_as_well),
 		cmocka_unit_test(a_write_of_old_is_waited_for),
 		cmocka_unit_test(a_copy_that_is_built_finds_another_place),

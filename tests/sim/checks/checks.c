@@ -35,6 +35,7 @@ struct pg_track {
 struct ended {
 	enum member_fate fate;
 	uint64_t incarnation;
+	uint64_t lost_incarnation; /* the latest that ended with FATE_LOST */
 };
 
 struct checks {
@@ -153,10 +154,33 @@ static void note_worn_journal(const struct checks *k, struct pg_track *t)
 	}
 }
 
+/*
+ * The only member has no volatile cache, and went down before its label recorded that a replica
+ * had left. That replica has lost its cache, so all replicas went down in one outage after all.
+ */
+static bool fell_before_barrier(const struct checks *k, const struct pg_track *t,
+				const struct ash_row *old)
+{
+	const Pb__Device *last = mdm_device(sim_mdm_state(k->c->mdm), t->device[0]);
+
+	if (t->count != 1 || t->fate[0] == FATE_OK || !last || last->write_back)
+		return false;
+	for (const struct ash_replica *r = old->replica; r < old->replica + old->replicas; r++) {
+		unsigned d;
+		const struct sim_sds *s = sim_sds_of_device(k->c, r->device, &d);
+
+		if (s && r->device != last->id && r->left_gen > last->checksummed_version &&
+		    k->ended[s->index][d].lost_incarnation >= r->incarnation)
+			return true;
+	}
+	return false;
+}
+
 static void track_row(struct checks *k, uint32_t pg, const struct ash_row *row,
 		      const struct ash_row *old)
 {
 	struct pg_track was = k->pg[pg], *now = &k->pg[pg];
+	bool turned_cold = row->cold_at > (old ? old->cold_at : 0);
 	unsigned n = 0;
 
 	for (unsigned i = 0; i < row->replicas; i++) {
@@ -178,7 +202,8 @@ static void track_row(struct checks *k, uint32_t pg, const struct ash_row *row,
 		note_worn_journal(k, now);
 	/* Between losing its disk and noticing it a server may say yes to what needs no I/O. That
 	 * is lost, too: it ends when the group is served again, by a copy without its cache. */
-	if (may_have_lost(now) && (!may_have_lost(&was) || row->cold_at > (old ? old->cold_at : 0)))
+	if ((may_have_lost(now) && (!may_have_lost(&was) || turned_cold)) ||
+	    (turned_cold && old && fell_before_barrier(k, &was, old)))
 		lose_group(k, pg);
 }
 
@@ -275,11 +300,14 @@ static void note_fate(struct checks *k, struct pg_track *t, unsigned m, bool pow
 static void note_end(struct checks *k, const struct sim_sds *s, unsigned disk, bool power)
 {
 	const struct ash_map_device *dev = ash_map_device(k->c->map, s->device[disk]);
+	struct ended *e = &k->ended[s->index][disk];
 
-	if (dev)
-		k->ended[s->index][disk] = (struct ended){
-			power && k->c->shape.write_back[s->index][disk] ? FATE_LOST : FATE_GONE,
-			dev->incarnation};
+	if (!dev)
+		return;
+	e->fate = power && k->c->shape.write_back[s->index][disk] ? FATE_LOST : FATE_GONE;
+	e->incarnation = dev->incarnation;
+	if (e->fate == FATE_LOST)
+		e->lost_incarnation = e->incarnation;
 }
 
 static void lose_what_may_be_lost(struct checks *k)

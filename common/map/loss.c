@@ -9,6 +9,7 @@
 #include "common/base/htab.h"
 #include "common/map/map.h"
 #include "common/map/replicas.h"
+#include "common/map/shard_capacity.h"
 #include "common/map/shard_layout.h"
 
 #define CRITICAL_UNITS (2 * ASH_REPLICAS_MAX) /* two for each site of a pool */
@@ -419,23 +420,47 @@ static uint64_t excess(const struct pool_parts *p, const uint64_t *unit_bytes, u
 	return data - low;
 }
 
-/*
- * If the code needs every server, each must hold a shard of every chunk. Return: the share of the
- * chunks for which the smallest has no room after @loss.
- */
-static double overflow_share(const struct ash_losses *l, const struct pool_parts *p,
-			     struct ash_loss loss, unsigned width, uint64_t shard_bytes)
+/* The most shards of @code that the servers of @p can hold after @loss, in their spare too. */
+static uint64_t shard_room(const struct ash_losses *l, const struct pool_parts *p,
+			   struct ash_loss loss, const struct ash_sealing *code)
 {
-	uint64_t least = UINT64_MAX, needed = shard_bytes / MAX(width, 1U);
-	unsigned servers = 0;
+	ash_auto_free struct ash_shard_server *servers =
+		ash_xcalloc(p->servers + 1, sizeof(*servers));
 
-	for (const struct part *s = p->server; s < p->server + p->servers; s++) {
-		uint64_t left = s->bytes - lost_bytes(l, p, loss, s, false);
+	for (size_t i = 0; i < p->servers; i++) {
+		const struct part *s = &p->server[i];
 
-		servers += left > 0;
-		least = left ? MIN(least, left / 100 * (100 - ash_kept_pct(0))) : least;
+		servers[i] = (struct ash_shard_server){s->site, unit_of(s->sds),
+						       s->bytes - lost_bytes(l, p, loss, s, false)};
 	}
-	return servers == width && least < needed ? 1 - (double)least / (double)needed : 0;
+	ash_shard_servers_sort(servers, p->servers);
+	return ash_shard_raw_limit(code, servers, p->servers) / 100 * (100 - ash_kept_pct(0));
+}
+
+/*
+ * Whether the chunks for which the servers have no room get a narrower code. The ledger closes only
+ * a single smallest fault unit to shards, and primaries narrow only a code that needs that unit.
+ */
+static bool overflow_narrows(const struct ash_losses *l, const struct pool_parts *p,
+			     struct ash_loss loss, const uint64_t *unit_bytes,
+			     const struct ash_sealing *code)
+{
+	struct ash_shard_layout layout = empty_layout(code);
+	uint64_t least = UINT64_MAX;
+	size_t smallest = SIZE_MAX;
+
+	for (size_t i = 0; i < p->units; i++) {
+		if (!unit_bytes[i] || unit_bytes[i] > least)
+			continue;
+		smallest = unit_bytes[i] < least ? i : SIZE_MAX;
+		least = unit_bytes[i];
+	}
+	for (const struct part *s = p->server; s < p->server + p->servers; s++)
+		if (s->unit != smallest && layout.count < ASH_CODE_SHARDS_MAX &&
+		    lost_bytes(l, p, loss, s, false) < s->bytes)
+			add_place(l, s->sds, &layout);
+	return layout.count > code->parity_shards &&
+	       layout.count < (unsigned)code->data_shards + code->parity_shards;
 }
 
 /* The raw size of shards of @code, once they are sealed again as @places shards. */
@@ -454,19 +479,21 @@ static Pb__FailureOutcome find_room(const struct ash_losses *l, const struct poo
 	uint64_t taken = use->used + use->reserved_thick + use->reserved_migration;
 	struct ash_sealing code = use->shards ? ash_losses_code(l, pool) : (struct ash_sealing){0};
 	unsigned filled_percent = 100 - ash_kept_pct(0);
+	uint64_t unplaced = 0;
 
 	if (code.data_shards) {
 		unsigned width = code.data_shards + code.parity_shards;
 		unsigned places = count_places(l, p, loss, &code);
 		uint64_t wide = use->shards - MIN(use->narrowed_shards, use->shards), after;
-		double share = places < width ? 1 : overflow_share(l, p, loss, width, wide);
+		uint64_t overflow = wide - MIN(wide, shard_room(l, p, loss, &code));
+		double share = places < width ? 1 : (double)overflow / (double)MAX(wide, 1);
 
 		if (places <= code.parity_shards)
 			return PB__FAILURE_OUTCOME__OUTCOME_TOO_FEW_UNITS;
-		if (share > 0 && code.data_shards == 1) {
-			*ret_missing_bytes =
-				(uint64_t)(share * (double)wide) / ash_pool_replicas(pool);
-			return PB__FAILURE_OUTCOME__OUTCOME_OUT_OF_SPACE;
+		if (places >= width && overflow &&
+		    !overflow_narrows(l, p, loss, unit_bytes, &code)) {
+			unplaced = howmany(overflow, ash_pool_replicas(pool));
+			share = 0;
 		}
 		after = share > 0 ? (uint64_t)((1 - share) * (double)wide +
 					       share * narrowed_bytes(&code, MIN(places, width - 1),
@@ -476,6 +503,7 @@ static Pb__FailureOutcome find_room(const struct ash_losses *l, const struct poo
 	}
 	*ret_missing_bytes =
 		excess(p, unit_bytes, taken / filled_percent * 100) / 100 * filled_percent;
+	*ret_missing_bytes = MAX(*ret_missing_bytes, unplaced);
 	return *ret_missing_bytes ? PB__FAILURE_OUTCOME__OUTCOME_OUT_OF_SPACE
 				  : PB__FAILURE_OUTCOME__OUTCOME_REBUILDS;
 }

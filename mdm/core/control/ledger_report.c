@@ -54,7 +54,7 @@ static void warn_spare(struct mdm_service *svc, const Pb__Pool *pool, const stru
 		       Pb__QueryReply *q, Pb__PoolStatus *s)
 {
 	const struct mdm_capacity *cap = &l->configured;
-	uint32_t narrowing_pct = ledger_narrowing_spare_pct(svc->st, pool);
+	struct ash_shard_spare shards = mdm_seal_spare_needed(svc->st, pool);
 	char spare[24], other[24], first[FIRST_STEP_BYTES];
 
 	ash_size_format(l->spare, spare, sizeof(spare));
@@ -72,14 +72,17 @@ static void warn_spare(struct mdm_service *svc, const Pb__Pool *pool, const stru
 			"%s of the spare replace devices that are out of service and %s are left, "
 			"so another loss may not be fully rebuilt; restore or replace them",
 			other, spare);
-	else if (narrowing_pct > MAX(pool->spare_pct, cap->spare_needed_pct))
+	else if (shards.pct > MAX(pool->spare_pct, cap->spare_needed_pct))
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_SPARE_LOW", s,
-			"the erasure code uses every server, so the repair of a lost one needs "
-			"larger shards, which may not fit into the spare of %s; add a server, or %srun "
+			"%s, which may not fit into the spare of %s; add a server, or %srun "
 			"`ashlar pool set --pool %s --spare %u%% --protection-domain %s`",
-			spare, before_spare(svc, pool, narrowing_pct, first), pool->name,
-			narrowing_pct, domain_of(svc, pool));
+			shards.narrows ? "the erasure code uses every server, so the repair of a "
+					 "lost one needs larger shards"
+				       : "after the loss of a fault unit, the smaller servers need "
+					 "more than their share of the shards",
+			spare, before_spare(svc, pool, shards.pct, first), pool->name, shards.pct,
+			domain_of(svc, pool));
 	else if (pool->spare_pct < cap->spare_needed_pct && cap->spare_for_site)
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_SPARE_LOW", s,

@@ -124,52 +124,19 @@ bool mdm_seal_shortfall(const struct mdm_state *st, const Pb__Pool *pool,
 
 /* ---------------------------------------------------------------- capacity */
 
-struct server {
-	uint64_t site, unit, bytes;
-};
-
-static int by_place(const void *a, const void *b)
+/* The servers of the shard pool, sorted. The caller frees them. */
+static struct ash_shard_server *list_servers(const struct mdm_state *st, uint64_t pool,
+					     uint64_t (*unit_of)(void *arg, const Pb__Device *dev),
+					     void *arg, size_t *ret_count)
 {
-	const struct server *x = a, *y = b;
-
-	if (x->site != y->site)
-		return x->site < y->site ? -1 : 1;
-	return (x->unit > y->unit) - (x->unit < y->unit);
-}
-
-/* Whether the servers, sorted by_place(), hold @bytes for each position of the code. */
-static bool holds_positions(const struct ash_sealing *s, const struct server *servers, size_t count,
-			    uint64_t bytes)
-{
-	uint64_t in_unit = 0, in_site = 0, total = 0;
-
-	for (const struct server *at = servers, *end = servers + count; at < end; at++) {
-		in_unit += MIN(at->bytes, bytes);
-		if (at + 1 < end && at[1].unit == at->unit)
-			continue;
-		in_site += MIN(in_unit, s->shards_per_fault_set * bytes);
-		in_unit = 0;
-		if (at + 1 < end && at[1].site == at->site)
-			continue;
-		total += s->shards_per_site ? MIN(in_site, s->shards_per_site * bytes) : in_site;
-		in_site = 0;
-	}
-	return total >= (uint64_t)(s->data_shards + s->parity_shards) * bytes;
-}
-
-uint64_t mdm_seal_raw_limit(const struct mdm_state *st, const struct ash_sealing *s,
-			    uint64_t (*unit_of)(void *arg, const Pb__Device *dev), void *arg)
-{
-	ash_auto_free struct server *servers =
+	struct ash_shard_server *servers =
 		ash_xcalloc(st->table[PB__KIND__KIND_DEVICE].count + 1, sizeof(*servers));
-	unsigned width = s->data_shards + s->parity_shards;
-	uint64_t raw = 0, low = 0, high;
 	struct ash_htab by_sds = {0};
 	size_t count = 0;
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		uint64_t unit = dev->pool == s->shard_pool && !dev->leaving ? unit_of(arg, dev) : 0;
-		struct server *server = unit ? ash_htab_get(&by_sds, dev->sds) : NULL;
+		uint64_t unit = dev->pool == pool && !dev->leaving ? unit_of(arg, dev) : 0;
+		struct ash_shard_server *server = unit ? ash_htab_get(&by_sds, dev->sds) : NULL;
 
 		if (!unit || dev->state == PB__DEVICE_STATE__DEVICE_ADDING)
 			continue;
@@ -181,16 +148,46 @@ uint64_t mdm_seal_raw_limit(const struct mdm_state *st, const struct ash_sealing
 				abort();
 		}
 		server->bytes += dev->capacity;
-		raw += dev->capacity;
 	}
 	ash_htab_done(&by_sds);
-	qsort(servers, count, sizeof(*servers), by_place);
-	for (high = raw / width + 1; high - low > 1;) {
-		uint64_t middle = low + (high - low) / 2;
+	ash_shard_servers_sort(servers, count);
+	*ret_count = count;
+	return servers;
+}
 
-		*(holds_positions(s, servers, count, middle) ? &low : &high) = middle;
+uint64_t mdm_seal_raw_limit(const struct mdm_state *st, const struct ash_sealing *s,
+			    uint64_t (*unit_of)(void *arg, const Pb__Device *dev), void *arg)
+{
+	size_t count;
+	ash_auto_free struct ash_shard_server *servers =
+		list_servers(st, s->shard_pool, unit_of, arg, &count);
+
+	return ash_shard_raw_limit(s, servers, count);
+}
+
+static uint64_t unit_unless_failed(void *arg, const Pb__Device *dev)
+{
+	return dev->state == PB__DEVICE_STATE__DEVICE_FAILED ? 0 : mdm_unit_of(arg, dev->id);
+}
+
+struct ash_shard_spare mdm_seal_spare_needed(const struct mdm_state *st, const Pb__Pool *holder)
+{
+	ash_auto_free struct ash_shard_server *servers = NULL;
+	struct ash_shard_spare most = {0}, spare;
+	size_t count = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		struct ash_sealing s = ash_pool_sealing(pool);
+
+		if (pool->table || !s.data_shards || s.shard_pool != holder->id)
+			continue;
+		if (!servers)
+			servers = list_servers(st, holder->id, unit_unless_failed, (void *)st,
+					       &count);
+		spare = ash_shard_spare_needed(&s, servers, count);
+		most = spare.pct > most.pct ? spare : most;
 	}
-	return low * width;
+	return most;
 }
 
 /* ---------------------------------------------------------------- survival */

@@ -3,6 +3,7 @@
 #ifndef ASHLAR_MDM_CORE_STATE_SEALING_H
 #define ASHLAR_MDM_CORE_STATE_SEALING_H
 
+#include "common/map/shard_capacity.h"
 #include "common/map/shard_layout.h"
 #include "mdm/core/state/state.h"
 
@@ -54,6 +55,8 @@ bool mdm_seal_shortfall(const struct mdm_state *st, const Pb__Pool *pool,
  */
 uint64_t mdm_seal_raw_limit(const struct mdm_state *st, const struct ash_sealing *s,
 			    uint64_t (*unit_of)(void *arg, const Pb__Device *dev), void *arg);
+/* The most that any code whose shards lie in @holder needs. */
+struct ash_shard_spare mdm_seal_spare_needed(const struct mdm_state *st, const Pb__Pool *holder);
 
 struct ash_survival mdm_pool_survival(const Pb__Pool *pool);
 /* Writes "two servers, or one fault set". Returns @buf. */

@@ -71,6 +71,7 @@ struct ledger_flow {
 	uint64_t growth;
 	uint64_t replaced; /* taken in addition, but made up for by the shards that are freed */
 	uint64_t saved;	   /* freed beyond that, but only in the end */
+	bool recodes;	   /* chunks get new shards here, even if that takes no more space */
 };
 
 /* What @pool needs to unseal, reseal or take in sealed chunks, or to cancel their migration. */
@@ -87,8 +88,6 @@ struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Comman
 /* What that, or a migration, adds to the use of @pool. */
 uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd,
 				 const Pb__Pool *pool);
-/* The spare that @holder needs to repair a code that spans all its servers; 0 if it has none. */
-uint32_t ledger_narrowing_spare_pct(const struct mdm_state *st, const Pb__Pool *holder);
 
 /* ---------------------------------------------------------------- ledger_skew.c */
 

@@ -4,47 +4,19 @@
  * layout of a pool, whose charges must then still fit.
  */
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/clean.h"
-#include "common/base/size.h"
 #include "common/map/thresholds.h"
 #include "mdm/core/apply/sealing.h"
-#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/ledger_admit_int.h"
 #include "mdm/core/control/node_use.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/replication.h"
 
 #define SNAPSHOT_PCT 90 /* of the capacity in use: no snapshots beyond */
-
-struct size_text {
-	char text[24];
-};
-
-static struct size_text rounded(uint64_t bytes)
-{
-	struct size_text t;
-
-	ash_size_format(bytes, t.text, sizeof(t.text));
-	return t;
-}
-
-static struct size_text exact(uint64_t bytes)
-{
-	struct size_text t;
-
-	ash_size_exact(bytes, t.text, sizeof(t.text));
-	return t;
-}
-
-/* Rounded, unless that hides the difference from @other. */
-static struct size_text beside(uint64_t bytes, uint64_t other)
-{
-	return strcmp(rounded(bytes).text, rounded(other).text) ? rounded(bytes) : exact(bytes);
-}
 
 /* ---------------------------------------------------------------- claims */
 
@@ -185,44 +157,6 @@ static struct ash_error admit_claim(struct mdm_service *svc, const Pb__Command *
 		room_advice(svc->st, pool->id));
 }
 
-/* A narrower code, or none, can use space that the present one cannot. */
-static uint64_t capacity_after(struct mdm_service *svc, const Pb__Command *cmd,
-			       const Pb__Pool *pool, const struct ledger_account *a)
-{
-	struct ledger_limits now = ledger_limits(svc, pool, NULL), then;
-	struct mdm_pool_preview recoded;
-
-	if (cmd->c_case != PB__COMMAND__C_POOL_SET || !now.beyond_shards)
-		return a->limits.capacity;
-	mdm_pool_preview(mdm_pool(svc->st, cmd->pool_set->pool), cmd->pool_set, &recoded);
-	then = ledger_limits(svc, pool, &(struct ledger_change){.recoded = &recoded.pool});
-	return MAX(a->limits.capacity, then.capacity);
-}
-
-/* A migration's claim includes its sealed chunks. */
-static struct ash_error admit_conversion(struct mdm_service *svc, const Pb__Command *cmd,
-					 const Pb__Pool *pool)
-{
-	uint64_t bytes = ledger_conversion_claim(svc, cmd, pool);
-	struct ledger_account a;
-
-	/* An empty claim may be due to late reports. */
-	if (!bytes &&
-	    (!svc_pool(svc, pool->id)->ledger.assumed || !ledger_unseals_into(svc->st, cmd, pool)))
-		return ash_error_ok();
-	a = ledger_account(svc, pool);
-	a.limits.capacity = capacity_after(svc, cmd, pool, &a);
-	a.free = a.limits.capacity - MIN(a.limits.capacity, a.taken);
-	if (MAX(bytes, 1) <= a.free)
-		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_CAPACITY,
-		"the sealed data would need %s more in storage pool \"%s\", which has %s "
-		"free: %s are missing; %s",
-		beside(bytes, a.free).text, pool->name, beside(a.free, bytes).text,
-		rounded(bytes + a.taken - a.limits.capacity).text, room_advice(svc->st, pool->id));
-}
-
 /* ---------------------------------------------------------------- fill levels */
 
 /* With one fault unit left the capacity is 0, however empty the pool is. */
@@ -355,11 +289,6 @@ struct ash_error ledger_admit_receiving(struct mdm_service *svc, const Pb__Repli
 
 /* ---------------------------------------------------------------- spare and layout */
 
-static bool has_data(const struct mdm_state *st, const Pb__Pool *pool)
-{
-	return pool->had_volume || mdm_pool_holds_shards(st, pool->id);
-}
-
 static bool overflows(const struct ledger_account *now, const struct ledger_limits *then)
 {
 	uint64_t whole = then->configured.writable; /* once lost devices are back */
@@ -369,9 +298,23 @@ static bool overflows(const struct ledger_account *now, const struct ledger_limi
 		(whole < now->limits.configured.writable && now->taken > whole));
 }
 
-static struct ash_error admit_pool_set(struct mdm_service *svc, const Pb__CmdPoolSet *c,
+/* What @pool is charged in addition as @then, because the same command converts its shards. */
+static uint64_t sealed_growth(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
+			      const Pb__Pool *then)
+{
+	uint64_t shards = ledger_shards(svc, pool) / ash_pool_replicas(pool), after;
+	uint64_t growth = ledger_conversion_claim(svc, cmd, pool);
+
+	if (ledger_unseals_into(svc->st, cmd, pool))
+		return growth;
+	after = (shards + growth) * ash_pool_replicas(pool) / ash_pool_replicas(then);
+	return after - MIN(after, shards);
+}
+
+static struct ash_error admit_pool_set(struct mdm_service *svc, const Pb__Command *cmd,
 				       const Pb__Pool *pool)
 {
+	const Pb__CmdPoolSet *c = cmd->pool_set;
 	bool needs_more = mdm_layout_needs_more(pool, c->layout);
 	Pb__Pool then = mdm_pool_with_layout(pool, c->layout);
 	char shortfall[MDM_SHORTFALL_BYTES];
@@ -385,6 +328,7 @@ static struct ash_error admit_pool_set(struct mdm_service *svc, const Pb__CmdPoo
 		then.raw_before_loss = 0;
 	}
 	now = ledger_account(svc, pool);
+	now.taken += sealed_growth(svc, cmd, pool, &then);
 	limits = ledger_limits(svc, &then, NULL);
 	if (needs_more && mdm_capacity_shortfall(&then, &limits.present, shortfall))
 		return ash_error_make(
@@ -408,54 +352,6 @@ static struct ash_error admit_pool_set(struct mdm_service *svc, const Pb__CmdPoo
 		"would fail; choose less spare, %s",
 		pool->name, c->spare_pct, rounded(limits.capacity).text, rounded(now.taken).text,
 		room_advice(svc->st, pool->id));
-}
-
-/*
- * A wider code saves space, but needs more of it on the small servers. So may a change of the
- * fault sets. @then: the pool after @change, which has @flow as its effect on the sealed data.
- */
-static struct ash_error admit_shards(struct mdm_service *svc, const Pb__Pool *then,
-				     struct ledger_change change, struct ledger_flow flow)
-{
-	const Pb__Pool *pool = mdm_pool(svc->st, then->id);
-	struct ledger_limits limits = ledger_limits(svc, then, &change);
-	uint64_t shards, taken, most;
-	struct ledger_account now;
-
-	if (!limits.beyond_shards)
-		return ash_error_ok();
-	now = ledger_account(svc, pool);
-	shards = now.shards + flow.growth - MIN(now.shards, flow.saved);
-	shards = shards * ash_pool_replicas(pool) / ash_pool_replicas(then);
-	taken = now.taken - MIN(now.taken, now.shards) + shards;
-	most = ledger_most(&limits, shards);
-	if (!now.known || taken <= most || limits.shard_share >= now.limits.shard_share)
-		return ash_error_ok();
-	return ash_error_make(
-		ASH_E_CAPACITY,
-		"storage pool \"%s\" would hold %s, but its smaller servers and fault sets would "
-		"limit the shards, and so the pool, to %s; add a server, add devices to the smaller "
-		"ones, or see `ashlar pool set --erasure-code`",
-		pool->name, beside(taken, most).text, beside(most, taken).text);
-}
-
-/* @pool is any pool, since the command may concern it as a cold pool. */
-static struct ash_error admit_code(struct mdm_service *svc, const Pb__Command *cmd,
-				   const Pb__Pool *pool)
-{
-	const Pb__CmdPoolSet *c = cmd->pool_set;
-	const Pb__Pool *owner = mdm_pool(svc->st, c->pool);
-	struct mdm_pool_preview then;
-
-	if (!owner || (!c->sealing && !c->layout))
-		return ash_error_ok();
-	mdm_pool_preview(owner, c, &then);
-	if (!mdm_pool_seals(&then.pool) || ash_pool_sealing(&then.pool).shard_pool != pool->id ||
-	    (!owner->had_volume && !has_data(svc->st, pool)))
-		return ash_error_ok();
-	return admit_shards(svc, pool == owner ? &then.pool : pool,
-			    (struct ledger_change){.recoded = &then.pool},
-			    ledger_command_flow(svc, cmd, pool));
 }
 
 /* ---------------------------------------------------------------- devices */
@@ -508,7 +404,7 @@ static struct ash_error admit_fault_set(struct mdm_service *svc, const Pb__CmdSd
 
 	if (ash_failed(&err) || !is_affected(svc->st, pool, &change))
 		return err;
-	return admit_shards(svc, pool, change, (struct ledger_flow){0});
+	return ledger_admit_shards(svc, pool, change, (struct ledger_flow){0});
 }
 
 static struct ash_error admit_device_move(struct mdm_service *svc, const Pb__CmdDeviceMove *c,
@@ -576,17 +472,32 @@ bool ledger_fits_without(struct mdm_service *svc, const Pb__Pool *pool, int kind
 	return ledger_account(svc, pool).taken <= capacity_without_spare(svc, pool, kind, id);
 }
 
+/* The shards move too, and the small servers among the others may be unable to take their part. */
+static uint64_t shard_capacity_without(struct mdm_service *svc, const Pb__Pool *pool, int kind,
+				       uint64_t id, uint64_t shards)
+{
+	Pb__Pool then = *pool;
+	struct ledger_limits l;
+
+	then.spare_pct = 0;
+	l = shrunk(svc, &then, kind, id);
+	return l.beyond_shards ? ledger_most(&l, shards) : UINT64_MAX;
+}
+
 static struct ash_error admit_maintenance(struct mdm_service *svc, const Pb__CmdMaintain *c,
 					  const Pb__Pool *pool)
 {
 	int kind = (int)c->kind;
 	uint64_t taken, capacity;
+	struct ledger_account a;
 
 	if (c->mode != PB__MAINTENANCE__MAINTENANCE_PROTECTED ||
 	    !is_affected(svc->st, pool, &(struct ledger_change){.kind = kind, .id = c->id}))
 		return ash_error_ok();
-	taken = ledger_account(svc, pool).taken;
+	a = ledger_account(svc, pool);
+	taken = a.taken;
 	capacity = capacity_without_spare(svc, pool, kind, c->id);
+	capacity = MIN(capacity, shard_capacity_without(svc, pool, kind, c->id, a.shards));
 	if (taken <= capacity)
 		return ash_error_ok();
 	return ash_error_make(ASH_E_CAPACITY,
@@ -674,12 +585,12 @@ static struct ash_error admit_in(struct mdm_service *svc, const Pb__Command *cmd
 
 	switch (cmd->c_case) {
 	case PB__COMMAND__C_POOL_SET:
-		err = admit_pool_set(svc, cmd->pool_set, pool);
+		err = admit_pool_set(svc, cmd, pool);
 		if (!ash_failed(&err))
-			err = admit_conversion(svc, cmd, pool);
-		return ash_failed(&err) ? err : admit_code(svc, cmd, pool);
+			err = ledger_admit_conversion(svc, cmd, pool);
+		return ash_failed(&err) ? err : ledger_admit_code(svc, cmd, pool);
 	case PB__COMMAND__C_VOLUME_SET:
-		err = admit_conversion(svc, cmd, pool);
+		err = ledger_admit_conversion(svc, cmd, pool);
 		return ash_failed(&err) ? err : admit_claim(svc, cmd, pool);
 	case PB__COMMAND__C_SDS_FAULT_SET:
 		return admit_fault_set(svc, cmd->sds_fault_set, pool);
@@ -697,6 +608,9 @@ static struct ash_error admit_in(struct mdm_service *svc, const Pb__Command *cmd
 		return admit_maintenance(svc, cmd->maintain, pool);
 	case PB__COMMAND__C_SNAPSHOT:
 		err = admit_snapshot(svc, cmd->snapshot, pool, 0);
+		return ash_failed(&err) ? err : admit_claim(svc, cmd, pool);
+	case PB__COMMAND__C_MIGRATE:
+		err = ledger_admit_arrival(svc, cmd, pool);
 		return ash_failed(&err) ? err : admit_claim(svc, cmd, pool);
 	default:
 		return admit_claim(svc, cmd, pool);

@@ -75,15 +75,42 @@ static bool takes_conversions(struct mdm_service *svc, const Pb__Pool *pool, con
 	return dev->pool == pool->id && !dev->leaving && mdm_device_usable(svc->st, dev);
 }
 
+static bool is_cold_pool(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, user)
+		if (user->sealing && user->sealing->cold_pool == pool->id)
+			return true;
+	return false;
+}
+
+/*
+ * The part of the smallest servers that shards will fill after @flow, if conversions need more
+ * there than a share by capacity; else 0. A pool's own chunks are rationed, but nothing else stops
+ * the seals of other pools from taking that space.
+ */
+static double final_shard_fill(struct mdm_service *svc, const Pb__Pool *pool,
+			       const struct ledger_account *a, const struct ledger_flow *flow)
+{
+	const struct ledger_limits *l = &a->limits;
+
+	if (!ledger_is_code_limited(l) || l->spare_spent || !is_cold_pool(svc->st, pool))
+		return 0;
+	return (double)(a->shards - MIN(a->shards, flow->saved)) /
+	       ((double)l->configured.data * l->shard_share);
+}
+
 /* New extents and shards arrive by capacity, but a device frees only the shards that it has. */
-static void reserve_conversions(struct mdm_service *svc, const Pb__Pool *pool)
+static void reserve_conversions(struct mdm_service *svc, const Pb__Pool *pool,
+				const struct ledger_account *a)
 {
 	struct ledger_flow flow = ledger_conversions(svc, pool);
 	double replicas = ash_pool_replicas(pool), capacity = 1, shards = 1;
 	uint64_t needed = flow.growth + flow.growth / UNEVEN_PART + flow.replaced;
+	double fill;
 
-	if (!needed)
+	if (!needed && !flow.recodes)
 		return;
+	fill = final_shard_fill(svc, pool, a, &flow);
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		if (!takes_conversions(svc, pool, dev))
 			continue;
@@ -94,11 +121,12 @@ static void reserve_conversions(struct mdm_service *svc, const Pb__Pool *pool)
 		struct svc_dev *d = svc_dev(svc, dev->id);
 		double taken = (double)needed * (double)dev->capacity / capacity;
 		double freed = (double)flow.replaced * (double)d->stats.shard_bytes / shards;
+		double lacking = fill * (double)dev->capacity - (double)d->stats.shard_bytes;
 
 		/* At least an extent: a chunk takes its new space before it frees the old. */
 		if (takes_conversions(svc, pool, dev))
-			d->ledger.incoming +=
-				(uint64_t)MAX((taken - freed) * replicas, ASH_CHUNK_BYTES);
+			d->ledger.incoming += (uint64_t)MAX(
+				MAX((taken - freed) * replicas, lacking), ASH_CHUNK_BYTES);
 	}
 }
 
@@ -218,7 +246,7 @@ static void update_charges(struct mdm_service *svc, uint64_t now)
 		find_room(svc, pool, a);
 		p->overdrawn = is_overdrawn(svc, pool, &a.limits);
 		reserve_migrations(svc, pool);
-		reserve_conversions(svc, pool);
+		reserve_conversions(svc, pool, &a);
 	}
 }
 

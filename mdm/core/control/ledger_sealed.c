@@ -130,6 +130,8 @@ static void add_table(struct mdm_service *svc, struct ledger_flow *flow, const P
 		      const Pb__Pool *pool)
 {
 	const struct seal_counts *c = &seal_table(svc, table->id)->sum;
+	const struct mdm_seal_change up = {.up_only = true};
+	char missing[MDM_SEAL_TEXT_BYTES];
 	/* The reports may predate the end of sealing. */
 	struct conversion v = {.counts =
 				       part_of(c, mdm_pool_seals(table) ? c->to_unseal : c->stubs),
@@ -139,8 +141,13 @@ static void add_table(struct mdm_service *svc, struct ledger_flow *flow, const P
 	if (!mdm_pool_has_holder(table, pool->id))
 		v.from.shard_pool = 0;
 	add_flow(flow, &v, pool);
-	if (mdm_pool_seals(table) && v.from.shard_pool == pool->id)
-		flow->growth += c->growth_bytes / ash_pool_replicas(pool);
+	if (!mdm_pool_seals(table) || v.from.shard_pool != pool->id)
+		return;
+	flow->growth += c->growth_bytes / ash_pool_replicas(pool);
+	if (!c->misplaced || mdm_seal_shortfall(svc->st, table, &up, missing))
+		return;
+	flow->saved += c->narrowed_bytes / ash_pool_replicas(pool);
+	flow->recodes = true;
 }
 
 struct ledger_flow ledger_conversions(struct mdm_service *svc, const Pb__Pool *pool)
@@ -261,6 +268,9 @@ struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Comman
 		c = seal_counts_of(svc, mdm_volume(svc->st, cmd->volume_set->volume));
 	}
 	v.counts = part_of(&c, c.stubs - c.to_unseal);
+	/* What narrow chunks have borrowed from the spare returns there, not to their mirrors. */
+	if (!v.to.data_shards && ledger_narrowed_shards(svc, pool))
+		v.counts.shard_bytes -= MIN(v.counts.shard_bytes, c.narrowed_bytes);
 	add_flow(&flow, &v, pool);
 	return flow;
 }
@@ -271,29 +281,4 @@ uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd
 	if (cmd->c_case != PB__COMMAND__C_MIGRATE)
 		return ledger_command_flow(svc, cmd, pool).growth;
 	return ledger_converted_table(svc->st, cmd) ? migration_claim(svc, cmd->migrate, pool) : 0;
-}
-
-/* ---------------------------------------------------------------- the spare */
-
-/* Without a further server, the loss of one rewrites every chunk with one data shard less. */
-static uint32_t narrowing_pct(const struct mdm_state *st, const Pb__Pool *pool)
-{
-	struct ash_sealing s = ash_pool_sealing(pool);
-	unsigned k = s.data_shards, n = k + s.parity_shards;
-
-	if (k < 2 || mdm_seal_places(st, pool, NULL).servers != n)
-		return 0;
-	/* The same servers remain for each chunk, and each shard grows by k / (k - 1). */
-	return howmany(100, k);
-}
-
-uint32_t ledger_narrowing_spare_pct(const struct mdm_state *st, const Pb__Pool *holder)
-{
-	uint32_t pct = 0;
-
-	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		if (!pool->table && mdm_pool_seals(pool) &&
-		    ash_pool_sealing(pool).shard_pool == holder->id)
-			pct = MAX(pct, narrowing_pct(st, pool));
-	return pct;
 }

@@ -356,6 +356,28 @@ static void the_spare_pays_for_narrowing_only_after_a_failure(void **state)
 	desk_close(&s.d);
 }
 
+/* 900 chunks have become 1+1, as large as their mirrors. The capacity is 690 MiB without a loan. */
+static void unsealing_may_not_keep_the_spare_that_narrow_chunks_have_borrowed(void **state)
+{
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 3);
+	c.pool = s.d.c.pool;
+	c.has_spare = true;
+	c.spare_pct = 50;
+	assert_int_equal(seal_ask(&s, &cmd), 0);
+	seal_kill(&s, 0);
+	s.facts.use.stubs = s.facts.by_margin[1] = 450;
+	s.facts.use.shard_bytes = s.facts.used_bytes = s.facts.shard_bytes = 900 << 20;
+	s.facts.use.narrowed_bytes = 225 << 20;
+	seal_pass(&s, 2000);
+	assert_int_not_equal(ledger_account(s.d.svc, seal_pool(&s)).free, 0);
+	assert_int_equal(seal_set_code(&s, "off", false), ASH_E_CAPACITY);
+	assert_int_equal(seal_set_volume(&s, PB__TOGGLE__TOGGLE_OFF, false), ASH_E_CAPACITY);
+	desk_close(&s.d);
+}
+
 /* The server has returned, but its chunks are still narrow. */
 static void a_new_leader_lets_the_spare_pay_for_narrow_chunks(void **state)
 {
@@ -569,6 +591,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_code_that_no_longer_fits_is_reported),
 		cmocka_unit_test(status_follows_the_shards_and_not_the_settings),
 		cmocka_unit_test(the_spare_pays_for_narrowing_only_after_a_failure),
+		cmocka_unit_test(unsealing_may_not_keep_the_spare_that_narrow_chunks_have_borrowed),
 		cmocka_unit_test(a_new_leader_lets_the_spare_pay_for_narrow_chunks),
 		cmocka_unit_test(the_skew_lasts_until_the_replicas_have_moved_back),
 		cmocka_unit_test(an_accepted_rollback_is_verified),

@@ -108,7 +108,157 @@ static void a_fault_set_must_leave_room_for_the_shards(void **state)
 	desk_close(&s.d);
 }
 
+/* Without the large server, the small one would need a third of the shards. */
+static void protected_maintenance_needs_room_for_the_shards(void **state)
+{
+	COMMAND(cmd, c, Maintain, MAINTAIN, CMD_MAINTAIN, maintain);
+	struct seal_desk s;
+
+	open_lopsided(&s);
+	c.kind = PB__KIND__KIND_SDS;
+	c.id = s.d.c.sds[1];
+	c.mode = PB__MAINTENANCE__MAINTENANCE_PROTECTED;
+	fill(&s, 2, 750, 0);
+	assert_int_equal(seal_ask(&s, &cmd), ASH_E_CAPACITY);
+	SAYS(s.cli, "cannot enter protected maintenance");
+	fill(&s, 2, 700, 0);
+	assert_int_equal(ledger_admit(s.d.svc, &cmd).code, 0);
+	desk_close(&s.d);
+}
+
+/* The 1,600 chunks fit as mirrors, and the shards fit beside the spare, but not both at once. */
+static void unsealing_must_fit_with_the_other_changes_of_its_command(void **state)
+{
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	Pb__PoolSealing sealing = PB__POOL_SEALING__INIT;
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	fill(&s, 2, 600, 0);
+	c.pool = s.d.c.pool;
+	c.has_spare = true;
+	c.spare_pct = 30;
+	assert_int_equal(ledger_admit(s.d.svc, &cmd).code, 0);
+	sealing.has_erasure_code = true;
+	sealing.erasure_code = "off";
+	c.sealing = &sealing;
+	assert_int_equal(seal_ask(&s, &cmd), ASH_E_CAPACITY);
+	c.has_spare = false;
+	layout.replicas = 3;
+	c.layout = &layout;
+	assert_int_equal(seal_ask(&s, &cmd), ASH_E_CAPACITY);
+	c.layout = NULL;
+	assert_int_equal(seal_ask(&s, &cmd), 0);
+	desk_close(&s.d);
+}
+
+/* ---------------------------------------------------------------- cold pools */
+
+/* Return: a further pool on @servers others. */
+static uint64_t add_other_pool(struct seal_desk *s, const char *name, unsigned servers)
+{
+	uint64_t own = s->d.c.pool, other = add_pool(&s->d.c, name, s->d.c.domain, GROUPS);
+
+	s->d.c.pool = other;
+	for (unsigned i = 0; i < servers; i++)
+		add_server(&s->d, 0);
+	s->d.c.pool = own;
+	seal_pass(s, 1000);
+	return other;
+}
+
+static uint64_t withheld_mib(struct seal_desk *s, unsigned server)
+{
+	seal_pass(s, 2000);
+	return svc_dev(s->d.svc, s->d.c.dev[server])->ledger.incoming / MIB;
+}
+
+static void a_cold_pool_withholds_its_small_servers_space_for_a_wider_code(void **state)
+{
+	struct seal_desk s;
+	uint64_t cold;
+
+	seal_open(&s, 2);
+	cold = add_other_pool(&s, "cold", 4);
+	assert_int_equal(seal_set_cold_pool(&s, cold), 0);
+	for (unsigned i = 2; i < 6; i++)
+		set_size(&s, i, i > 2 ? 2048 : 1024);
+	assert_int_equal(seal_set_code(&s, "3+1", false), 0);
+	/* The two primaries report 2,700 MiB of 2+1, and the small server holds 300 of them. */
+	s.facts.use.stubs = s.facts.by_margin[1] = 900;
+	s.facts.use.shard_bytes = 1350 * MIB;
+	s.facts.used_bytes = s.facts.shard_bytes = 300 * MIB;
+	assert_int_equal(withheld_mib(&s, 2), 0);
+	s.facts.use.misplaced = 900;
+	s.facts.use.narrowed_bytes = 150 * MIB;
+	assert_in_range(withheld_mib(&s, 2), 299, 300);
+	/* On equal servers, an extent lets the recodes use the space that is kept for moves. */
+	set_size(&s, 2, 2048);
+	assert_int_equal(withheld_mib(&s, 2), 1);
+	desk_close(&s.d);
+}
+
+static void sealed_data_does_not_migrate_to_a_pool_that_cannot_place_it(void **state)
+{
+	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
+	COMMAND(set_cmd, set, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	Pb__PoolSealing sealing = PB__POOL_SEALING__INIT;
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+	struct seal_desk s;
+
+	seal_open(&s, 2);
+	assert_int_equal(seal_set_code(&s, "1+1", false), 0);
+	c.volume = seal_volume(&s)->id;
+	set.pool = c.pool = add_other_pool(&s, "target", 3);
+	sealing.has_cold_pool = true;
+	sealing.cold_pool = add_other_pool(&s, "cold", 3);
+	layout.replicas = 3;
+	set.sealing = &sealing;
+	set.layout = &layout;
+	assert_int_equal(seal_ask(&s, &set_cmd), 0);
+	fill(&s, 1, 20, 0);
+	assert_int_equal(ledger_admit(s.d.svc, &cmd).code, 0);
+	assert_int_equal(remove_object(&s.d.c, PB__KIND__KIND_DEVICE, s.d.c.dev[7], true), 0);
+	assert_int_equal(seal_ask(&s, &cmd), ASH_E_CAPACITY);
+	SAYS(s.cli, "1+2 needs devices on 3 servers");
+	desk_close(&s.d);
+}
+
 /* ---------------------------------------------------------------- warnings */
+
+static void the_advised_spare_covers_the_shards_of_the_small_servers(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	assert_true(desk_status_says(&s.d, "--spare 25%"));
+	assert_false(desk_status_says(&s.d, "more than their share of the shards"));
+	/* 2+1 can use all 7 GiB, but only 3 GiB without a large server. */
+	for (unsigned i = 1; i < 4; i++)
+		set_size(&s, i, 2048);
+	assert_true(desk_status_says(&s.d, "more than their share of the shards"));
+	assert_true(desk_status_says(&s.d, "--spare 58%"));
+	assert_int_equal(seal_set_code(&s, "3+1", false), 0);
+	assert_true(desk_status_says(&s.d, "the erasure code uses every server"));
+	assert_true(desk_status_says(&s.d, "--spare 34%"));
+	desk_close(&s.d);
+}
+
+/* Without a large server, the two small ones share a position. Neither is closed to shards. */
+static void shards_that_fit_nowhere_after_a_loss_are_warned_of(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 5);
+	for (unsigned i = 0; i < 5; i++)
+		set_size(&s, i, i < 2 ? 600 : 8192);
+	fill(&s, 2, 700, 0);
+	assert_false(desk_status_says(&s.d, "the others lack"));
+	fill(&s, 2, 720, 0);
+	assert_true(desk_status_says(&s.d, "the others lack"));
+	desk_close(&s.d);
+}
 
 /* Each server is a fault set. The first two are at one site, and the others have one each. */
 static void open_sites(struct seal_desk *s)
@@ -161,6 +311,12 @@ int main(void)
 		cmocka_unit_test(an_overfull_pool_may_keep_or_narrow_its_code),
 		cmocka_unit_test(thin_writes_end_where_their_shards_would_not_fit),
 		cmocka_unit_test(a_fault_set_must_leave_room_for_the_shards),
+		cmocka_unit_test(protected_maintenance_needs_room_for_the_shards),
+		cmocka_unit_test(unsealing_must_fit_with_the_other_changes_of_its_command),
+		cmocka_unit_test(a_cold_pool_withholds_its_small_servers_space_for_a_wider_code),
+		cmocka_unit_test(sealed_data_does_not_migrate_to_a_pool_that_cannot_place_it),
+		cmocka_unit_test(the_advised_spare_covers_the_shards_of_the_small_servers),
+		cmocka_unit_test(shards_that_fit_nowhere_after_a_loss_are_warned_of),
 		cmocka_unit_test(
 			a_site_with_one_server_is_warned_of_although_it_is_not_the_largest),
 	};

@@ -289,7 +289,7 @@ static bool write_tables(struct sds_store *s)
 			continue;
 		}
 		/* On a hard disk a stream of table writes would starve clients. */
-		if (!ck->free || sds_tblock(s, ck->cursor)->writing ||
+		if (!ck->free || ck->checking_unused || sds_tblock(s, ck->cursor)->writing ||
 		    (s->disk->rotational && s->ops && ck->writing))
 			return false;
 		table_write(s, &ck->cursor, false);
@@ -297,6 +297,8 @@ static bool write_tables(struct sds_store *s)
 	}
 	return ck->writing == 0;
 }
+
+/* ------------------------------------------------------------ refresh */
 
 void sds_store_refresh_tables(struct sds_store *s)
 {
@@ -309,17 +311,102 @@ bool sds_store_is_refreshing(const struct sds_store *s)
 	return s->ck.refreshing;
 }
 
+/* The blocks of one kind of table: [first, unused) have entries, [unused, end) must be zeros. */
+struct table_range {
+	uint32_t first, unused, end;
+};
+
+static struct table_range range_of_set(const struct sds_marks *m)
+{
+	uint32_t first = m->base / SDS_ENTRIES_PER_BLOCK;
+
+	return (struct table_range){first, sds_marks_end(m),
+				    first + m->tables * (uint32_t)SDS_MARK_TABLE_BLOCKS};
+}
+
+/*
+ * The first range that ends after @block; all zero if there is none. An open reads
+ * SDS_TABLE_END_BYTES of unused entries. As much again allows for allocations until the next scrub.
+ */
+static struct table_range range_from(const struct sds_store *s, uint32_t block)
+{
+	uint32_t used = blocks_in_use(s), ahead = 2 * SDS_TABLE_END_BYTES / ASH_BLOCK_BYTES;
+	const struct table_range ranges[] = {
+		{0, used, sds_min(used + ahead, (uint32_t)s->label.geo.table_blocks)},
+		range_of_set(&s->marks),
+		range_of_set(&s->shard_tables)};
+
+	for (size_t i = 0; i < sizeof(ranges) / sizeof(ranges[0]); i++)
+		if (block < ranges[i].end && ranges[i].first < ranges[i].end)
+			return ranges[i];
+	return (struct table_range){0};
+}
+
+static void unused_done(struct ash_disk_op *d, int result)
+{
+	struct sds_store *s = d->owner;
+	struct sds_tbuf *t = ash_container_of(sds_io_of(d), struct sds_tbuf, io);
+
+	if (sds_io_end(s, &t->io))
+		return;
+	d->uncached = false;
+	if (result == -ENODEV)
+		sds_fail(s, result, "extent table");
+	if (d->kind == ASH_DISK_READ && !s->failed &&
+	    (result || t->buf[0] || memcmp(t->buf, t->buf + 1, d->bytes - 1) != 0)) {
+		sds_store_trace(s, ASH_LOG_WARN, "event=unused_table_damaged block=%u blocks=%u",
+				t->first, t->end - t->first);
+		memset(t->buf, 0, d->bytes);
+		sds_io_submit(s, &t->io, ASH_DISK_WRITE, d->offset, t->buf, d->bytes, false,
+			      unused_done);
+		return;
+	}
+	s->ck.checking_unused = false;
+	t->next = s->ck.free;
+	s->ck.free = t;
+	if (!s->failed && !s->closing)
+		sds_table_refresh_some(s);
+	sds_store_turn(s);
+}
+
+/* Unused blocks are written only if they are damaged, so that a sparse file stays sparse. */
+static void check_unused(struct sds_store *s, struct table_range range)
+{
+	struct sds_ckpt *ck = &s->ck;
+	struct sds_tbuf *t = ck->free;
+	uint32_t in_extent = (ck->refreshed - range.first) % SDS_MARK_TABLE_BLOCKS;
+	uint32_t count = sds_min(span_blocks(s), (uint32_t)SDS_MARK_TABLE_BLOCKS - in_extent);
+
+	ck->free = t->next;
+	ck->checking_unused = true;
+	t->first = ck->refreshed;
+	ck->refreshed = t->end = sds_min(t->first + count, range.end);
+	t->io.d.buf_index = -1;
+	t->io.d.uncached = true;
+	sds_io_submit(s, &t->io, ASH_DISK_READ, sds_table_offset(s, t->first), t->buf,
+		      (uint64_t)(t->end - t->first) * ASH_BLOCK_BYTES, false, unused_done);
+}
+
 /* A checkpoint goes first. Its flush also covers the dirty blocks that were written here. */
 void sds_table_refresh_some(struct sds_store *s)
 {
 	struct sds_ckpt *ck = &s->ck;
 
-	while (ck->refreshing && !ck->target && ck->free && !(s->disk->rotational && ck->writing)) {
-		ck->refreshed = used_block_from(s, ck->refreshed);
-		ck->refreshing = ck->refreshed < sds_table_end(s);
-		if (!ck->refreshing || sds_tblock(s, ck->refreshed)->writing)
+	while (ck->refreshing && !ck->target && ck->free && !ck->checking_unused &&
+	       !(s->disk->rotational && ck->writing)) {
+		struct table_range range = range_from(s, ck->refreshed);
+
+		if (ck->refreshed < range.first)
+			ck->refreshed = range.first;
+		ck->refreshing = range.end != 0;
+		if (!ck->refreshing)
 			return;
-		table_write(s, &ck->refreshed, true);
+		if (ck->refreshed >= range.unused)
+			check_unused(s, range);
+		else if (!sds_tblock(s, ck->refreshed)->writing)
+			table_write(s, &ck->refreshed, true);
+		else
+			return;
 		sds_kick(s);
 	}
 }

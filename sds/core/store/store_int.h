@@ -355,8 +355,9 @@ struct sds_ckpt {
 	uint64_t flush_ticket;
 	uint32_t refreshed; /* a refresh has rewritten the blocks before it */
 	bool flushing, moved, refreshing;
-	bool keep_block;     /* the target block must be durable before it becomes the tail */
-	uint64_t settled_ns; /* since when a crash may bring cleared marks back; 0 = none */
+	bool checking_unused; /* no table write starts meanwhile: the blocks may come into use */
+	bool keep_block;      /* the target block must be durable before it becomes the tail */
+	uint64_t settled_ns;  /* since when a crash may bring cleared marks back; 0 = none */
 };
 
 int sds_ckpt_init(struct sds_store *s);

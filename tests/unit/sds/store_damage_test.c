@@ -35,6 +35,16 @@ static void bitrot_is_noticed_and_healed(void **state)
 	rig_done(&r);
 }
 
+static void finish_refresh(struct rig *r)
+{
+	while (sds_store_is_refreshing(r->store)) {
+		r->w.port.turn_ns = r->w.now_ns += 100000000ULL;
+		sds_store_pulse(r->store);
+		while (simworld_step(&r->w))
+			;
+	}
+}
+
 /* Without the refresh, the same damage is refused. */
 static void a_refresh_repairs_the_table_of_a_running_store(void **state)
 {
@@ -48,12 +58,44 @@ static void a_refresh_repairs_the_table_of_a_running_store(void **state)
 		simdisk_rot(r.disk, r.store->label.geo.table_offset, 7);
 		if (refresh)
 			sds_store_refresh_tables(r.store);
-		while (sds_store_is_refreshing(r.store)) {
-			r.w.port.turn_ns = r.w.now_ns += 100000000ULL;
-			sds_store_pulse(r.store);
-			while (simworld_step(&r.w))
-				;
-		}
+		finish_refresh(&r);
+		assert_int_equal(rig_close(&r), 0);
+		assert_int_equal(rig_open(&r), refresh ? 0 : -EBADMSG);
+		if (refresh)
+			expect(&r, 1, 0, 4, 1);
+		rig_done(&r);
+	}
+}
+
+static uint64_t last_block_of_new_table(struct rig *r, struct sds_marks *m)
+{
+	while (sds_marks_check(r->store, m) == -EAGAIN)
+		assert_true(simworld_step(&r->w));
+	assert_int_equal(m->tables, 1);
+	return sds_data_offset(r->store, m->table[0], SDS_MARK_TABLE_BLOCKS - 1);
+}
+
+static void a_refresh_repairs_unused_table_blocks(void **state)
+{
+	for (unsigned i = 0; i < 6; i++) {
+		unsigned table = i / 2, refresh = i % 2;
+		struct sds_store *s;
+		struct rig r;
+		uint64_t at;
+
+		rig_init(&r, 1, 128 << 20, true);
+		assert_int_equal(rig_format(&r, &(struct sds_format_params){0}), 0);
+		assert_int_equal(rig_open(&r), 0);
+		assert_int_equal(put(&r, 1, 0, 4, 1), 0);
+		s = r.store;
+		at = table ? last_block_of_new_table(&r, table == 1 ? &s->marks : &s->shard_tables)
+			   : s->label.geo.csum_offset - ASH_BLOCK_BYTES;
+		assert_int_equal(rig_close(&r), 0);
+		assert_int_equal(rig_open(&r), 0);
+		simdisk_rot(r.disk, at, 7);
+		if (refresh)
+			sds_store_refresh_tables(r.store);
+		finish_refresh(&r);
 		assert_int_equal(rig_close(&r), 0);
 		assert_int_equal(rig_open(&r), refresh ? 0 : -EBADMSG);
 		if (refresh)
@@ -815,6 +857,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(bitrot_is_noticed_and_healed),
 		cmocka_unit_test(a_refresh_repairs_the_table_of_a_running_store),
+		cmocka_unit_test(a_refresh_repairs_unused_table_blocks),
 		cmocka_unit_test(damaged_checksum_page_is_unknown_not_bad),
 		cmocka_unit_test(checksums_from_before_formatting_are_not_believed),
 		cmocka_unit_test(unreadable_block_is_named),

@@ -148,6 +148,8 @@ struct ash_error mdm_check_remove_device(const struct mdm_state *st, const Pb__C
 /* The device has the only current copies of something, and is not removed yet. @sds: see
  * older_copy(). */
 struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *dev, uint64_t sds);
+/* Whether mdm_check_loss() passes once the pool's volumes are unmapped. */
+bool mdm_may_declare_lost(const struct mdm_state *st, const Pb__Device *dev);
 void mdm_apply_loss(struct mdm_state *st, const Pb__Device *dev, uint64_t sds);
 /*
  * For a refused disk that is the last current replica of some PGs: the ways to go on, and when each

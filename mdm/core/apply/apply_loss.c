@@ -57,7 +57,8 @@ struct ash_error mdm_check_unmapped(const struct mdm_state *st, uint64_t pool)
 	return ash_error_ok();
 }
 
-struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *dev, uint64_t sds)
+static struct ash_error check_stale_replicas(const struct mdm_state *st, const Pb__Device *dev,
+					     uint64_t sds)
 {
 	uint32_t without = 0;
 	int older;
@@ -88,11 +89,24 @@ struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *de
 			"device \"%s\" holds the only complete replica of %u PG%s: it can "
 			"be removed only after deleting the volumes of its pool",
 			dev->name, ASH_PLURAL(without));
-	return mdm_check_unmapped(st, dev->pool);
+	return ash_error_ok();
 }
 
-/* Return: the PG waits for @device. @ret_intact: an undamaged one that went down with it, or NULL.
- */
+struct ash_error mdm_check_loss(const struct mdm_state *st, const Pb__Device *dev, uint64_t sds)
+{
+	struct ash_error err = check_stale_replicas(st, dev, sds);
+
+	return ash_failed(&err) ? err : mdm_check_unmapped(st, dev->pool);
+}
+
+bool mdm_may_declare_lost(const struct mdm_state *st, const Pb__Device *dev)
+{
+	struct ash_error err = check_stale_replicas(st, dev, 0);
+
+	return !ash_failed(&err);
+}
+
+/* Return: the PG waits for @device. @ret_intact: an undamaged device that went down with it. */
 static bool waits_for(const struct mdm_state *st, const struct mdm_row *row, uint64_t device,
 		      const Pb__Device **ret_intact)
 {
@@ -104,7 +118,7 @@ static bool waits_for(const struct mdm_state *st, const struct mdm_row *row, uin
 
 		if (row->last[i] == device)
 			member = true;
-		else if (!ash_device_is_damaged(dev))
+		else if (dev && !ash_device_is_damaged(dev))
 			*ret_intact = dev;
 	}
 	return member;
@@ -136,8 +150,11 @@ bool mdm_describe_recovery(const struct mdm_state *st, const Pb__Device *dev,
 		snprintf(
 			text, MDM_RECOVERY_BYTES,
 			"first bring back device \"%s\" if you can: a salvage now would discard its "
-			"current replicas. If it is lost, see `ashlar device accept-rollback --help`",
-			awaited->name);
+			"current replicas. If it is lost, %s",
+			awaited->name,
+			mdm_may_declare_lost(st, awaited)
+				? "remove it first"
+				: "see `ashlar device accept-rollback --help`");
 	else if (stale < last)
 		snprintf(text, MDM_RECOVERY_BYTES,
 			 "unmap the pool's volumes and run `ashlar device accept-rollback %s "

@@ -11,6 +11,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/tables.h"
 
 /* What the leader has heard since is lost if the whole cluster crashes. */
 #define REPLICATE_MS 500
@@ -280,6 +281,77 @@ static const char *advice(const struct mdm_service *svc, const Pb__Device *dev)
 	if (label->acceptable)
 		return "start the original server or disk, or see `ashlar device accept-rollback --help`";
 	return "start the original server or disk, or remove the device and add it again";
+}
+
+static bool is_within_grace(struct mdm_service *svc, const Pb__Device *dev)
+{
+	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
+	uint64_t grace_ns = mdm_pool(svc->st, dev->pool)->rebuild_grace_ms * SVC_MS;
+
+	return !d || !d->gone_ns || svc_now(svc) - d->gone_ns < grace_ns;
+}
+
+/*
+ * A server may take longer to boot than the grace period, so the operator has to declare its device
+ * lost by removing it. Where the MDM would refuse that removal, the grace period must do.
+ */
+static struct ash_error check_discardable(struct mdm_service *svc, const Pb__Device *dev)
+{
+	const Pb__Sds *sds = mdm_sds(svc->st, dev->sds);
+	bool waiting = is_within_grace(svc, dev);
+
+	if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED || is_refused(svc, dev))
+		return ash_error_ok();
+	if (mdm_device_usable(svc->st, dev))
+		return ash_error_make(ASH_E_IN_USE,
+				      "this would discard the current replicas on device \"%s\"; "
+				      "retry once it serves them",
+				      dev->name);
+	if ((waiting || !sds->up) && mdm_may_declare_lost(svc->st, dev))
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"this would discard the current replicas on device \"%s\", which is only "
+			"down; bring it back. If it is lost, first run `ashlar device remove %s "
+			"--accept-data-loss`",
+			dev->name, dev->name);
+	if (waiting)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"this would discard the current replicas on device \"%s\", which is only "
+			"down; bring it back. If it is lost, %sretry after the pool's grace period",
+			dev->name, mdm_is_away(svc->st, dev->id) ? "end its maintenance and " : "");
+	return ash_error_ok();
+}
+
+static bool is_awaited_with(const struct mdm_state *st, const Pb__Device *dev, uint64_t other)
+{
+	MDM_EACH_TABLE(st, dev->pool, rows)
+		for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
+			const struct mdm_row *row = &rows->row[pg];
+			unsigned members = 0;
+
+			for (unsigned i = 0; !row->primary && i < row->last_count; i++)
+				members += row->last[i] == dev->id || row->last[i] == other;
+			if (members == 2)
+				return true;
+		}
+	return false;
+}
+
+struct ash_error rollback_check_discarded(struct mdm_service *svc, const Pb__Device *dev)
+{
+	if (!mdm_pool(svc->st, dev->pool)->had_volume)
+		return ash_error_ok();
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, other) {
+		struct ash_error err;
+
+		if (other == dev || !is_awaited_with(svc->st, dev, other->id))
+			continue;
+		err = check_discardable(svc, other);
+		if (ash_failed(&err))
+			return err;
+	}
+	return ash_error_ok();
 }
 
 struct ash_error rollback_check_accept(const struct mdm_service *svc, const Pb__Device *dev)

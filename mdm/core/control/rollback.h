@@ -24,6 +24,8 @@ void rollback_before_joins(struct mdm_service *svc, const Pb__CmdPgBatch *batch)
 struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *found);
 /* Accepting gives up other replicas, so it needs a refused image that can then be opened. */
 struct ash_error rollback_check_accept(const struct mdm_service *svc, const Pb__Device *dev);
+/* Refuses while accepting @dev would discard a replica that went down with it and may be intact. */
+struct ash_error rollback_check_discarded(struct mdm_service *svc, const Pb__Device *dev);
 /* The registered process of @sds has only older images, and @r comes with a real disk. */
 bool rollback_displaces(struct mdm_service *svc, const Pb__Sds *sds, const Pb__SdsRegister *r);
 /* Raises an event if @sds has registered at another address than @before, as a clone would. */

@@ -93,9 +93,11 @@ struct ash_error admin_accept_rollback_resolve(struct mdm_service *svc, const Pb
 
 struct ash_error admin_accept_rollback_check(const struct svc_call *call, bool *ret_wait)
 {
-	struct ash_error err = rollback_check_accept(
-		call->svc, mdm_device(call->svc->st, call->cmd->accept_rollback->device));
+	const Pb__Device *dev = mdm_device(call->svc->st, call->cmd->accept_rollback->device);
+	struct ash_error err = rollback_check_accept(call->svc, dev);
 
+	if (!ash_failed(&err))
+		err = rollback_check_discarded(call->svc, dev);
 	return ash_failed(&err) ? err : admin_check_absence(call, ret_wait);
 }
 

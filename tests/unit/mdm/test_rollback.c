@@ -215,6 +215,43 @@ static void a_pool_without_data_needs_no_accepted_loss(void **state)
 	}
 }
 
+/* Both servers fail, and only the first returns, with an older image. */
+static void a_replica_that_is_only_down_is_not_discarded(void **state)
+{
+	for (unsigned removable = 0; removable < 2; removable++) {
+		struct desk_client *cli;
+		struct desk d;
+		COMMAND(cmd, body, AcceptRollback, ACCEPT_ROLLBACK, CMD_ACCEPT_ROLLBACK,
+			accept_rollback);
+		ADMIN(admin, cmd);
+
+		desk_cluster(&d, 2);
+		assert_int_equal(add_volume(&d.c, "v1", d.c.pool, 8 << 20, true), 0);
+		report_label(&d, 1, SEQ, SEQ);
+		desk_servers[0].alive = desk_servers[1].alive = false;
+		desk_pass(&d, 30000);
+		go_down_and_return(&d);
+		desk_servers[0].alive = true;
+		assert_int_equal(show_label(&d, SEQ - 1, false), ASH_E_DENIED);
+		assert_int_equal(row(&d, 1)->last_count, 2);
+		if (!removable) { /* the stale replica of this PG is not up */
+			struct mdm_row *alone = &mdm_rows(d.c.st, device(&d)->pool)->row[0];
+
+			alone->last[0] = d.c.dev[1];
+			alone->last_count = 1;
+		}
+		body.device = d.c.dev[0];
+		body.accept_loss = true;
+		cli = desk_client(&d, "cli", 1, 1);
+		assert_int_equal(desk_admin(cli, &admin), ASH_E_IN_USE);
+		SAYS(cli, removable ? "ashlar device remove" : "after the pool's grace period");
+		desk_pass(&d, mdm_pool(d.c.st, device(&d)->pool)->rebuild_grace_ms + 1000);
+		assert_int_equal(desk_admin(desk_client(&d, "cli", 2, 2), &admin),
+				 removable ? ASH_E_IN_USE : 0);
+		desk_close(&d);
+	}
+}
+
 static void witness(struct desk *d, uint64_t incarnation, uint64_t seq)
 {
 	Pb__WitnessedLabels all = PB__WITNESSED_LABELS__INIT;
@@ -382,6 +419,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(numbers_of_another_incarnation_do_not_count),
 		cmocka_unit_test(only_a_refused_image_that_can_be_opened_is_accepted),
 		cmocka_unit_test(a_pool_without_data_needs_no_accepted_loss),
+		cmocka_unit_test(a_replica_that_is_only_down_is_not_discarded),
 		cmocka_unit_test(a_witness_exposes_a_closed_disk),
 		cmocka_unit_test(a_witness_exposes_a_running_server),
 		cmocka_unit_test(a_late_witness_exposes_a_disk_that_was_opened),

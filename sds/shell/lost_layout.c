@@ -13,6 +13,7 @@
 #include "common/base/crc.h"
 
 #define ENTRIES_TRIED 8192U
+#define TABLE_END_ENTRIES ((16U << 20) / SDS_ENTRY_BYTES) /* an open stops after so many unused */
 /* Journal numbers start at random, and one format never uses this many. */
 #define SEQ_SPAN (1ULL << 40)
 
@@ -218,4 +219,61 @@ int sds_find_layout(int fd, uint64_t journal_seq, struct sds_label_full *label)
 	label->label.disk_bytes = !err && filled.extents == extents ? d.bytes : needed;
 	label->label.incompat |= grown ? SDS_INCOMPAT_GROWN : 0;
 	return 0;
+}
+
+/* ------------------------------------------------------------ with a saved label */
+
+static uint64_t page_seq(const struct disk *d, const struct sds_geo *geo, uint64_t ext)
+{
+	uint8_t block[ASH_BLOCK_BYTES];
+	struct sds_csum page;
+
+	if (!read_block(d, geo->csum_offset + ext * ASH_BLOCK_BYTES, block) ||
+	    sds_csum_decode(block, &page))
+		return 0;
+	return is_of_this_format(d, page.seq) ? page.seq : 0;
+}
+
+/* @end: of the entries. @all: otherwise it stops after ENTRIES_TRIED, and reads no pages. */
+static struct sds_table_survey survey(int fd, const struct sds_label_full *saved, uint64_t end,
+				      bool all)
+{
+	const struct disk d = {.fd = fd, .journal_seq = saved->journal_durable};
+	const struct sds_geo *geo = &saved->geo;
+	struct sds_table_survey found = {0};
+	uint8_t block[ASH_BLOCK_BYTES];
+	uint64_t seen = 0, last = 0;
+	bool readable = false;
+
+	for (uint64_t ext = 0;
+	     ext < end && ext < last + TABLE_END_ENTRIES && (all || seen < ENTRIES_TRIED); ext++) {
+		size_t at = ext % SDS_ENTRIES_PER_BLOCK * SDS_ENTRY_BYTES;
+		struct sds_entry entry;
+		uint64_t page;
+
+		if (!at)
+			readable = read_block(&d, geo->table_offset + ext * SDS_ENTRY_BYTES, block);
+		if (!readable || sds_entry_decode(block + at, &entry) || entry.seq <= 1)
+			continue;
+		seen++;
+		last = ext;
+		if (!is_of_this_format(&d, entry.seq)) {
+			found.foreign = true;
+			continue;
+		}
+		page = all && (entry.flags & SDS_EXT_USED) ? page_seq(&d, geo, ext) : 0;
+		found.own = true;
+		found.newest = MAX(found.newest, MAX(entry.seq, page));
+	}
+	return found;
+}
+
+struct sds_table_survey sds_table_sample(int fd, const struct sds_label_full *saved, uint64_t bytes)
+{
+	return survey(fd, saved, MIN(saved->geo.extents, bytes / SDS_ENTRY_BYTES), false);
+}
+
+uint64_t sds_table_newest(int fd, const struct sds_label_full *saved)
+{
+	return survey(fd, saved, saved->geo.extents, true).newest;
 }

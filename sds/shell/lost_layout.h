@@ -13,4 +13,16 @@
  */
 int sds_find_layout(int fd, uint64_t journal_seq, struct sds_label_full *label);
 
+/* What the extent table shows, if it is where a saved label has it. */
+struct sds_table_survey {
+	bool own, foreign; /* there are entries of that label's format, or of another */
+	uint64_t newest;   /* the highest journal number of that format; 0: none */
+};
+
+/* Reads the start of the table, up to @bytes, until it has seen enough entries. */
+struct sds_table_survey sds_table_sample(int fd, const struct sds_label_full *saved,
+					 uint64_t bytes);
+/* Reads the table as far as an open does, and the checksum pages of its chunks. */
+uint64_t sds_table_newest(int fd, const struct sds_label_full *saved);
+
 #endif

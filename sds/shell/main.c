@@ -21,6 +21,7 @@
 #include "common/mgmt/mgmt.h"
 #include "sds/core/sds.h"
 #include "sds/shell/absent_address.h"
+#include "sds/shell/disk_record.h"
 #include "sds/shell/exit_report.h"
 #include "sds/shell/grow.h"
 #include "sds/shell/identity.h"
@@ -65,6 +66,7 @@ static void on_map(void *opener, const Pb__Map *map, uint64_t self)
 {
 	sds_saved_map_add(shell.saved_map, map);
 	sds_find_relocated(opener, map, self);
+	sds_disk_records_update(opener, map, self);
 }
 
 static void report_saved_map(void *opener, Pb__SdsRegister *reg)

@@ -12,10 +12,14 @@
 #include "common/base/uuid.h"
 #include "proto/mgmt/objects.pb-c.h"
 #include "sds/shell/cache_ssd.h"
+#include "sds/shell/disk_record.h"
 #include "sds/shell/lost_layout.h"
 #include "sds/shell/open_disk.h"
 
 #define HOLDS ": it holds "
+/* Of an extent table, on the recorded hardware and on any other. */
+#define OWN_SAMPLE_BYTES (16U << 20)
+#define SAMPLE_BYTES (1U << 20)
 
 static bool read_block(int fd, uint64_t offset, uint8_t block[ASH_BLOCK_BYTES])
 {
@@ -57,14 +61,61 @@ static int add_label(int fd, uint64_t offset, struct sds_traces *traces)
 	struct sds_label_full found;
 	int err = sds_label_at(fd, (off_t)offset, &found);
 
-	if (!err)
-		sds_owners_add(&traces->owners, found.label.device_uuid, found.label.incarnation,
-			       0);
-	return err;
+	if (err)
+		return err;
+	sds_owners_add(&traces->owners, found.label.device_uuid, found.label.incarnation, 0);
+	traces->fills_disk |= found.label.disk_bytes == size_of(fd);
+	return 0;
+}
+
+struct comparison {
+	int fd;
+	char medium[SDS_MEDIUM_BYTES];
+	bool read_tables;
+	struct sds_traces *traces;
+};
+
+static void compare_record(void *arg, const struct sds_disk_record *record)
+{
+	const struct sds_label *label = &record->label.label;
+	const struct comparison *c = arg;
+	bool same = c->medium[0] && !strcmp(c->medium, record->medium) &&
+		    size_of(c->fd) >= label->disk_bytes;
+	struct sds_table_survey table;
+
+	if (same)
+		sds_owners_add(&c->traces->media, label->device_uuid, label->incarnation, 0);
+	if (!c->read_tables)
+		return;
+	table = sds_table_sample(c->fd, &record->label, same ? OWN_SAMPLE_BYTES : SAMPLE_BYTES);
+	if (table.own && !table.foreign)
+		sds_owners_add(
+			&c->traces->tables, label->device_uuid,
+			table.newest > record->label.journal_durable ? label->incarnation : 0, 0);
+}
+
+static void compare_records(const char *state_dir, int fd, bool read_tables,
+			    struct sds_traces *traces)
+{
+	struct comparison c = {.fd = fd, .read_tables = read_tables, .traces = traces};
+
+	sds_medium_of(fd, c.medium);
+	sds_disk_records_each(state_dir, compare_record, &c);
+}
+
+bool sds_is_recorded_medium(const char *state_dir, const char *path)
+{
+	ash_auto_close int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+	struct sds_traces traces = {0};
+
+	if (fd >= 0)
+		compare_records(state_dir, fd, false, &traces);
+	return traces.media.count != 0;
 }
 
 /* Return: both labels are lost. */
-static bool read_traces(const char *path, int fd, const char *foreign, struct sds_traces *traces)
+static bool read_traces(const char *state_dir, const char *path, int fd, const char *foreign,
+			struct sds_traces *traces)
 {
 	uint64_t end = sds_journal_end_max(size_of(fd));
 	int a = add_label(fd, SDS_LABEL_A_OFFSET, traces);
@@ -75,10 +126,12 @@ static bool read_traces(const char *path, int fd, const char *foreign, struct sd
 
 	traces->first_label_valid = !a;
 	if (!sds_label_is_lost(a) || !sds_label_is_lost(b)) {
-		if (foreign)
-			name_signature(traces, path, fd, foreign);
-		else /* it has got a label meanwhile */
+		if (!foreign) { /* it has got a label meanwhile */
 			traces->owners.count = 0;
+			return false;
+		}
+		name_signature(traces, path, fd, foreign);
+		compare_records(state_dir, fd, false, traces);
 		return false;
 	}
 	err = sds_check_unlabelled(path, fd, message, sizeof(message));
@@ -89,16 +142,18 @@ static bool read_traces(const char *path, int fd, const char *foreign, struct sd
 	for (uint64_t at = SDS_JOURNAL_OFFSET; at < end; at += ASH_BLOCK_BYTES)
 		if (read_block(fd, at, block))
 			sds_owners_add_journal(&traces->owners, block, sizeof(block));
+	compare_records(state_dir, fd, true, traces);
 	return true;
 }
 
-void sds_read_traces(const char *path, const char *foreign, struct sds_traces *ret_traces)
+void sds_read_traces(const char *state_dir, const char *path, const char *foreign,
+		     struct sds_traces *ret_traces)
 {
 	ash_auto_close int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	*ret_traces = (struct sds_traces){0};
 	if (fd >= 0)
-		read_traces(path, fd, foreign, ret_traces);
+		read_traces(state_dir, path, fd, foreign, ret_traces);
 }
 
 /* ------------------------------------------------------------ the cache */
@@ -138,16 +193,46 @@ static int write_label(int fd, uint64_t offset, const struct sds_label_full *lab
 }
 
 /* The disk was examined without a lock. */
-static bool is_unchanged(const char *path, int fd, const struct sds_relabel *order)
+static bool is_unchanged(const char *state_dir, const char *path, int fd,
+			 const struct sds_relabel *order)
 {
 	struct sds_traces traces = {0};
 	const struct sds_disk_owner *owner;
 
 	posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
-	if (!read_traces(path, fd, NULL, &traces) || traces.signature[0])
+	if (!read_traces(state_dir, path, fd, NULL, &traces) || traces.signature[0])
 		return false;
 	owner = sds_owners_find(&traces.owners, order->label.device_uuid);
-	return owner && owner->seq == order->journal_seq;
+	if (owner)
+		return owner->seq == order->journal_seq;
+	return !order->journal_seq && sds_owners_find(&traces.tables, order->label.device_uuid);
+}
+
+/*
+ * Each growth adds extents, so a saved label with the same number has the current layout.
+ * @ret_newest: the highest journal number of which there is a trace. Return: as sds_find_layout().
+ */
+static int find_layout(const char *state_dir, int fd, const struct sds_relabel *order,
+		       struct sds_label_full *full, uint64_t *ret_newest)
+{
+	struct sds_disk_record record;
+	const struct sds_label_full *saved = &record.label;
+	uint64_t newest;
+
+	if (!sds_disk_record_read(state_dir, order->label.device_uuid, &record) ||
+	    saved->geo.extents != order->label.extents) {
+		*ret_newest = order->journal_seq;
+		return order->journal_seq ? sds_find_layout(fd, order->journal_seq, full)
+					  : -EBADMSG;
+	}
+	if (size_of(fd) < saved->label.disk_bytes)
+		return -EOVERFLOW;
+	full->geo = saved->geo;
+	full->label.disk_bytes = saved->label.disk_bytes;
+	full->label.incompat |= saved->label.incompat & SDS_INCOMPAT_GROWN;
+	newest = sds_table_newest(fd, saved);
+	*ret_newest = MAX(newest, MAX(order->journal_seq, saved->journal_durable));
+	return 0;
 }
 
 static int refuse(char *message, size_t room, int err, const char *why)
@@ -156,19 +241,21 @@ static int refuse(char *message, size_t room, int err, const char *why)
 	return err;
 }
 
-int sds_relabel(const char *path, const struct sds_relabel *order, char *message, size_t room)
+int sds_relabel(const char *state_dir, const char *path, const struct sds_relabel *order,
+		char *message, size_t room)
 {
 	/* Above the number of any label that the device has written. */
 	struct sds_label_full full = {.label = order->label,
 				      .seq = (order->label.incarnation + 1) << 32};
 	ash_auto_close int fd = -1;
+	uint64_t newest = 0;
 	int err = sds_lock_disk(path, &fd, message, room);
 
 	if (err)
 		return err;
-	if (!is_unchanged(path, fd, order))
+	if (!is_unchanged(state_dir, path, fd, order))
 		return refuse(message, room, -ESTALE, "the disk has changed since it was examined");
-	err = sds_find_layout(fd, order->journal_seq, &full);
+	err = find_layout(state_dir, fd, order, &full, &newest);
 	if (err == -EOVERFLOW)
 		return refuse(message, room, err,
 			      "the disk is smaller than the device; restore its size");
@@ -185,7 +272,7 @@ int sds_relabel(const char *path, const struct sds_relabel *order, char *message
 		return -ENODEV;
 	}
 	/* Whatever erased the labels may have taken the end of the journal, up to a whole lap. */
-	full.journal_durable = order->journal_seq + full.geo.journal_blocks;
+	full.journal_durable = newest + full.geo.journal_blocks;
 	err = write_label(fd, SDS_LABEL_A_OFFSET, &full);
 	if (!write_label(fd, SDS_LABEL_B_OFFSET, &full))
 		err = 0;

@@ -7,13 +7,17 @@
 
 /*
  * Only reads, and takes no lock. @foreign: the message with which sds_lock_ours() has returned
- * -EEXIST, or NULL. A disk that cannot be examined has no owners.
+ * -EEXIST, or NULL. A disk that cannot be examined has no traces.
  */
-void sds_read_traces(const char *path, const char *foreign, struct sds_traces *ret_traces);
+void sds_read_traces(const char *state_dir, const char *path, const char *foreign,
+		     struct sds_traces *ret_traces);
+/* Whether a device of this SDS was last opened on this hardware. Reads none of its blocks. */
+bool sds_is_recorded_medium(const char *state_dir, const char *path);
 /*
  * Writes labels with which the next open salvages the disk. Nothing is written unless the layout is
  * certain. Return: 0, or -errno with a message for the operator.
  */
-int sds_relabel(const char *path, const struct sds_relabel *order, char *message, size_t room);
+int sds_relabel(const char *state_dir, const char *path, const struct sds_relabel *order,
+		char *message, size_t room);
 
 #endif

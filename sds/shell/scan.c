@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <glob.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -11,6 +12,7 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
+#include "common/io/host/state_file.h"
 #include "common/io/reactor/aside.h"
 #include "sds/shell/open_disk.h"
 #include "sds/shell/relabel.h"
@@ -36,7 +38,8 @@ struct look {
 	struct seen *seen;
 	char *path;
 	uint64_t now_ns;
-	bool was_held, identify;
+	char state_dir[ASH_STATE_PATH_BYTES];
+	bool was_held, identify, literal;
 	struct sds_traces traces;
 	struct sds_relabel relabel;
 	int result, fd;
@@ -52,6 +55,7 @@ struct sds_scan {
 	struct ash_reactor *r;
 	void (*found)(void *arg, struct ash_disk *disk, const char *path);
 	const struct sds_scan_judge *judge;
+	const char *state_dir;
 	void *arg;
 	struct ash_list seen;
 	struct pattern *pattern;
@@ -72,8 +76,10 @@ struct sds_scan *sds_scan_new(struct ash_reactor *r,
 	return scan;
 }
 
-void sds_scan_set_judge(struct sds_scan *scan, const struct sds_scan_judge *judge)
+void sds_scan_set_judge(struct sds_scan *scan, const struct sds_scan_judge *judge,
+			const char *state_dir)
 {
+	scan->state_dir = state_dir;
 	scan->judge = judge;
 }
 
@@ -152,8 +158,11 @@ static void look(struct ash_aside *a)
 	struct look *l = ash_container_of(a, struct look, aside);
 
 	l->result = sds_lock_ours(l->path, l->was_held, &l->fd, l->message, sizeof(l->message));
-	if (l->identify && is_unrecognized(l->result))
-		sds_read_traces(l->path, l->result == -EEXIST ? l->message : NULL, &l->traces);
+	/* That may read 64 MiB, and a wildcard may match every disk of the host. */
+	if (l->identify && is_unrecognized(l->result) &&
+	    (l->literal || sds_is_recorded_medium(l->state_dir, l->path)))
+		sds_read_traces(l->state_dir, l->path, l->result == -EEXIST ? l->message : NULL,
+				&l->traces);
 }
 
 static void drop(struct ash_aside *a)
@@ -177,7 +186,7 @@ static void relabel(struct ash_aside *a)
 {
 	struct look *l = ash_container_of(a, struct look, aside);
 
-	l->result = sds_relabel(l->path, &l->relabel, l->message, sizeof(l->message));
+	l->result = sds_relabel(l->state_dir, l->path, &l->relabel, l->message, sizeof(l->message));
 }
 
 static void relabelled(struct ash_aside *a)
@@ -202,7 +211,7 @@ static void relabelled(struct ash_aside *a)
 /* Return: a thread has taken @l over, to rebuild the disk's label. */
 static bool judge(struct sds_scan *scan, struct look *l)
 {
-	if (!l->traces.owners.count ||
+	if (!(l->traces.owners.count + l->traces.media.count + l->traces.tables.count) ||
 	    !scan->judge->unrecognized(scan->arg, l->path, &l->traces, &l->relabel))
 		return false;
 	l->aside = (struct ash_aside){.work = relabel, .done = relabelled, .drop = drop};
@@ -260,8 +269,10 @@ static void try_path(struct sds_scan *scan, struct seen *s, uint64_t now_ns)
 	l->path = ash_xstrdup(s->path);
 	l->now_ns = now_ns;
 	l->was_held = s->error == -EBUSY;
-	/* That may read 64 MiB, and a wildcard may match every disk of the host. */
-	l->identify = s->literal && scan->judge && scan->judge->misses_disk(scan->arg);
+	l->literal = s->literal;
+	l->identify = scan->judge && scan->judge->misses_disk(scan->arg);
+	if (l->identify)
+		snprintf(l->state_dir, sizeof(l->state_dir), "%s", scan->state_dir);
 	l->fd = -1;
 	if (ash_aside_start(scan->r, &l->aside)) {
 		drop(&l->aside);
@@ -332,7 +343,7 @@ void sds_scan_retry_unrecognized(struct sds_scan *scan)
 	ash_list_each(l, &scan->seen) {
 		struct seen *s = ash_container_of(l, struct seen, link);
 
-		if (s->literal && is_unrecognized(s->error)) {
+		if (is_unrecognized(s->error)) {
 			s->next_ns = 0;
 			s->wait_ns = WAIT_MIN_NS;
 		}

@@ -29,7 +29,8 @@ struct sds_scan *sds_scan_new(struct ash_reactor *r,
 			      void (*found)(void *arg, struct ash_disk *disk, const char *path),
 			      void *arg);
 /* From now on, disks without a usable label are identified while @judge misses one. */
-void sds_scan_set_judge(struct sds_scan *scan, const struct sds_scan_judge *judge);
+void sds_scan_set_judge(struct sds_scan *scan, const struct sds_scan_judge *judge,
+			const char *state_dir);
 /* The reactor runs no more. Paths may still be under way: see common/io/reactor/aside.h. */
 void sds_scan_free(struct sds_scan *scan);
 /* @path is literal, even if it contains wildcard characters. Return: it is new. */

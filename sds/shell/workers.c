@@ -213,7 +213,7 @@ static bool start_core(struct worker *w, struct ash_ctl *ctl, const struct sds_c
 	port->net->on_accept = sds_on_accept;
 	ash_reactor_on_turn(w->opener.r, on_turn, w);
 	w->opener.scan = sds_scan_new(w->opener.r, on_found, w);
-	sds_scan_set_judge(w->opener.scan, &judge);
+	sds_scan_set_judge(w->opener.scan, &judge, w->opener.state_dir);
 	ev_timer_init(&w->scan_timer, on_scan, 0, SCAN_S);
 	ev_timer_start(ash_reactor_loop(w->opener.r), &w->scan_timer);
 	return true;

@@ -30,37 +30,73 @@ bool dev_misses_disk(const struct sds *s)
 	return false;
 }
 
-/*
- * The device's own disk may be elsewhere, and slow to appear. So an image from before its last open
- * does not count, nor does a disk with a signature, which may hold the array, partition or
- * volume that the device is on. Both count at the device's path, the former only if a cache may
- * hold the newest journal blocks.
- */
-static bool is_disk_of(struct sds *s, const struct ash_map_device *d, const char *path,
-		       const struct sds_traces *traces)
+static bool shows_last_open(const struct sds_owners *owners, const struct ash_map_device *d)
 {
-	uint64_t incarnation = sds_owners_find(&traces->owners, d->uuid)->incarnation;
-	bool at_home = !strcmp(d->path, path);
+	const struct sds_disk_owner *owner = sds_owners_find(owners, d->uuid);
 
-	if ((traces->first_label_valid || traces->signature[0]) && !at_home)
-		return false;
-	if (incarnation >= d->incarnation || (at_home && d->cache.order))
-		return true;
-	sds_trace(s, ASH_LOG_NOTICE,
-		  "event=disk_of_older_open path=%s device=%llu incarnation=%llu", path,
-		  (unsigned long long)d->id, (unsigned long long)incarnation);
-	return false;
+	return owner && owner->incarnation >= d->incarnation;
 }
 
-/* A disk that was formatted again keeps traces of its former devices, which have lower IDs. */
+static bool has_journal_in_cache(const struct ash_map_device *d, const struct sds_traces *traces)
+{
+	return d->cache.order && sds_owners_find(&traces->owners, d->uuid);
+}
+
+/*
+ * The device's own disk may be elsewhere, and slow to appear. So unless the hardware is the same,
+ * an image from before its last open does not count, nor does a larger disk with a signature, which
+ * may hold the array, partition or volume that the device is on. Both count at the device's path,
+ * the former only if a cache may hold the newest journal blocks.
+ * Return: NULL, or why the disk does not count.
+ */
+static const char *why_not_disk_of(const struct ash_map_device *d, const char *path,
+				   const struct sds_traces *traces)
+{
+	bool at_home = !strcmp(d->path, path);
+
+	if (shows_last_open(&traces->media, d))
+		return NULL;
+	if ((traces->first_label_valid || traces->signature[0]) && !at_home && !traces->fills_disk)
+		return "disk_may_hold_device";
+	if (shows_last_open(&traces->owners, d) || shows_last_open(&traces->tables, d) ||
+	    (at_home && has_journal_in_cache(d, traces)))
+		return NULL;
+	return "disk_of_older_open";
+}
+
+/* A salvage of anything less would overwrite the stale replicas with nothing. */
+static bool has_data_of(const struct ash_map_device *d, const struct sds_traces *traces)
+{
+	return shows_last_open(&traces->owners, d) || sds_owners_find(&traces->tables, d->uuid) ||
+	       has_journal_in_cache(d, traces);
+}
+
+/*
+ * A disk that was formatted again keeps traces of its former devices, which have lower IDs. The
+ * hardware counts last, and only if it is unique: some enclosures give all disks one serial number.
+ */
 static const struct ash_map_device *last_owner(const struct sds *s, const struct sds_traces *traces)
 {
-	const struct ash_map_device *d = NULL, *last = NULL;
+	const struct ash_map_device *d = NULL, *last = NULL, *by_medium = NULL;
+	unsigned media = 0;
 
-	while ((d = ash_map_next_device(s->map, d ? d->id : 0)))
-		if (sds_owners_find(&traces->owners, d->uuid))
+	while ((d = ash_map_next_device(s->map, d ? d->id : 0))) {
+		if (sds_owners_find(&traces->owners, d->uuid) ||
+		    sds_owners_find(&traces->tables, d->uuid))
 			last = d;
-	return last;
+		if (shows_last_open(&traces->media, d)) {
+			by_medium = d;
+			media++;
+		}
+	}
+	return last || media != 1 ? last : by_medium;
+}
+
+const struct ash_map_device *dev_missing_owner(const struct sds *s, const struct sds_traces *traces)
+{
+	const struct ash_map_device *d = s->self ? last_owner(s, traces) : NULL;
+
+	return d && dev_is_closed(d) && has_data_of(d, traces) ? d : NULL;
 }
 
 /* A disk that is being probed may turn out to be the device's. */
@@ -84,7 +120,13 @@ static void report(struct sds *s, const struct ash_map_device *d, const char *pa
 	dev->label.incarnation = d->incarnation;
 	dev->state = DEV_FAILED;
 	dev->error = traces->signature[0] ? -EEXIST : -ENODATA;
-	if (traces->signature[0])
+	if (!has_data_of(d, traces))
+		snprintf(
+			dev->why, sizeof(dev->why),
+			"its disk %.200s was erased%s%.40s: its labels, journal and extent table are "
+			"lost, so it cannot be salvaged; remove the device",
+			path, traces->signature[0] ? " and holds " : "", traces->signature);
+	else if (traces->signature[0])
 		snprintf(dev->why, sizeof(dev->why),
 			 "its disk holds %.40s. If it was reused, remove the device. If not, "
 			 "verify the path and run `wipefs %.3s %.255s`",
@@ -107,6 +149,7 @@ static void order_relabel(const struct sds *s, const struct ash_map_device *d,
 			  const struct sds_traces *traces, struct sds_relabel *ret_order)
 {
 	bool seals = ash_map_features(s->map) & ASH_GATE_SEALING;
+	const struct sds_disk_owner *journal = sds_owners_find(&traces->owners, d->uuid);
 	struct sds_label *label = &ret_order->label;
 
 	*label = (struct sds_label){.device = d->id,
@@ -123,7 +166,7 @@ static void order_relabel(const struct sds *s, const struct ash_map_device *d,
 	memcpy(label->system, ash_map_system_uuid(s->map), 16);
 	memcpy(label->device_uuid, d->uuid, 16);
 	memcpy(label->nonce, d->nonce, 16);
-	ret_order->journal_seq = sds_owners_find(&traces->owners, d->uuid)->seq;
+	ret_order->journal_seq = journal ? journal->seq : 0;
 	ret_order->cache = d->cache;
 }
 
@@ -131,19 +174,26 @@ bool dev_disk_unrecognized(struct sds *s, const char *path, const struct sds_tra
 			   struct sds_relabel *ret_order)
 {
 	const struct ash_map_device *d;
+	const char *verdict;
 
 	if (!s->self || s->stopping || dev_owners_pending(s))
 		return false;
 	d = last_owner(s, traces);
-	if (!d || !is_missing(s, d) || !is_disk_of(s, d, path, traces))
+	if (!d || !is_missing(s, d))
 		return false;
+	verdict = why_not_disk_of(d, path, traces);
+	if (verdict) {
+		sds_trace(s, ASH_LOG_NOTICE, "event=%s path=%s device=%llu", verdict, path,
+			  (unsigned long long)d->id);
+		return false;
+	}
 	if (dev_owner(s, d->id) != s->cfg.reactor) {
 		s->shell.pass_disk(s->shell.shell, dev_owner(s, d->id), path);
 		return false;
 	}
 	if (may_be_here(s, d->id))
 		return false;
-	if (d->rollback_accepted && !traces->signature[0]) {
+	if (d->rollback_accepted && !traces->signature[0] && has_data_of(d, traces)) {
 		order_relabel(s, d, traces, ret_order);
 		return true;
 	}

@@ -13,15 +13,22 @@ struct sds;
 
 struct sds_traces {
 	struct sds_owners owners; /* by the valid labels; without any, by the journal */
-	char signature[96];	  /* what libblkid has found; empty if nothing */
-	bool nested_table;	  /* a partition table in a partition or file: wipefs needs -f */
+	/*
+	 * By the SDS's records of its disks. @media: the hardware is the same as in that
+	 * incarnation. @tables: the device's extent table is there; the incarnation is 0 unless the
+	 * table has changed since the recorded open.
+	 */
+	struct sds_owners media, tables;
+	char signature[96]; /* what libblkid has found; empty if nothing */
+	bool nested_table;  /* a partition table in a partition or file: wipefs needs -f */
 	bool first_label_valid;
+	bool fills_disk; /* a valid label has the size of this disk */
 };
 
 /* The operator has accepted the loss of a device's labels. */
 struct sds_relabel {
 	struct sds_label label; /* without @disk_bytes and @cache */
-	uint64_t journal_seq;	/* the device's newest block on the disk */
+	uint64_t journal_seq;	/* the device's newest block on the disk; 0: none */
 	struct ash_map_cache cache;
 };
 
@@ -35,5 +42,8 @@ bool dev_misses_disk(const struct sds *s);
  */
 bool dev_disk_unrecognized(struct sds *s, const char *path, const struct sds_traces *traces,
 			   struct sds_relabel *ret_order);
+/* The device that is not open and whose data is on this disk, or NULL. */
+const struct ash_map_device *dev_missing_owner(const struct sds *s,
+					       const struct sds_traces *traces);
 
 #endif

@@ -9,7 +9,6 @@ import shlex
 import signal
 import struct
 import subprocess
-import time
 from collections.abc import Callable
 
 import nbd
@@ -27,6 +26,7 @@ DATA = random.Random(1).randbytes(8 * MIB)
 NEWER = DATA[::-1]
 LAYOUT = (GEOMETRY_OFFSET, 56)
 BINDING_OFFSET = 352
+UUIDS_AND_NONCE = slice(24, 72)
 
 
 def start(make_cluster: MakeCluster, *options: object) -> DevCluster:
@@ -94,6 +94,21 @@ def advised(c: DevCluster, start_of_command: str) -> list[str]:
     return shlex.split(found[1])
 
 
+def records(c: DevCluster) -> list[pathlib.Path]:
+    return list(pathlib.Path(c.dir, "sds1", "state").glob("disk-" + "?" * 36))
+
+
+def wait_recorded(c: DevCluster) -> None:
+    """The SDS saves the label of each open in the background."""
+    wait_until("the record", 10, lambda: any(record.read_bytes()[UUIDS_AND_NONCE] == disk_of(c).read(0)[UUIDS_AND_NONCE]
+                                             for record in records(c)))
+
+
+def forget_records(c: DevCluster) -> None:
+    for record in records(c):
+        record.unlink()
+
+
 def grow(c: DevCluster, disk: Image, size: int) -> subprocess.CompletedProcess[str]:
     os.truncate(disk.path, size)
     return c.run("--grow", disk.path, program="ashlar-sds")
@@ -155,6 +170,15 @@ def discard(disk: Image) -> None:
     disk.write(0, bytes(2 * MIB))
 
 
+def discard_journal(disk: Image) -> None:
+    layout = DiskImage(disk.path)
+    disk.write(0, bytes(layout.journal_offset + layout.journal_blocks * BLOCK))
+
+
+def erase(disk: Image) -> None:
+    disk.write(0, bytes(32 * MIB))
+
+
 def corrupt(disk: Image) -> None:
     for at in LABEL_OFFSETS:
         disk.write(at + 100, b"garbage")
@@ -187,6 +211,62 @@ def test_the_reason_is_shown_and_the_rebuild_starts(make_cluster: MakeCluster, d
         assert "remove the device and add it again" in failure(c)
         c.ashlar("device", "remove", "sds1-d1", "--wait", "--timeout", 60, timeout=80)
         c.ashlar("device", "add", "--sds", "sds1", "--path", disks[0].path, *["--force"] * (damage is corrupt))
+
+
+@pytest.mark.parametrize(("damage", "reason"), [(discard_journal, "both labels"), (erase, "was erased")])
+def test_a_disk_without_its_journal_fails_at_once_after_a_power_cut(
+        make_cluster: MakeCluster, damage: Callable[[Image], None], reason: str) -> None:
+    c = start(make_cluster, "--sds", 3)
+    stop(c, "sds1")  # writes the extent table
+    c.control("start", "sds1")
+    wait_all_up(c)
+    c.wait_in_sync()
+    wait_recorded(c)
+    c.control("kill", "--host", "all")
+    for sds in "sds1", "sds2", "sds3":
+        DiskImage(pathlib.Path(c.dir, sds, "dev1.img")).count_cache_loss()
+    damage(disk_of(c))
+    c.control("start", "all")
+    wait_until("the reason", 30, lambda: reason in failure(c), pause=0.2)
+    c.wait_in_sync(30)
+    assert contents(c, "v") == DATA
+    c.ashlar("device", "remove", "sds1-d1", "--wait", "--timeout", 60, timeout=80)
+    c.ashlar("device", "add", "--sds", "sds1", "--path", disk_of(c).path)
+
+
+def test_a_blank_disk_under_the_old_name_does_not_fail_a_late_one(make_cluster: MakeCluster) -> None:
+    """The sibling's failure shows that the SDS has judged its disks."""
+    c = start(make_cluster, "--sds", 2, "--devices", 2)
+    wait_until("the records", 10, lambda: len(records(c)) == 2)
+    disk = disk_of(c)
+    stop(c, "sds1")
+    away = disk.path.rename(disk.path.with_name("away"))
+    disk.path.touch()
+    os.truncate(disk.path, 256 * MIB)
+    erase(disk_of(c, 2))
+    c.control("start", "sds1")
+    wait_until("the sibling to fail", 30, lambda: states(c)["sds1-d2"] == "failed", pause=0.2)
+    away.rename(disk.path)
+    wait_until("the late disk", 30, lambda: states(c)["sds1-d1"] == "up", pause=0.2)
+    assert log_of(c).count("event=device_refused") == 1
+
+
+@pytest.mark.parametrize("recorded", [True, False])
+def test_a_masked_disk_is_recognized_under_another_name(make_cluster: MakeCluster, recorded: bool) -> None:
+    """With its record, even if it has lost both labels and only a wildcard of --devices finds it."""
+    c = make_cluster("--mdm", 1, "--sds", 2, "--device-size", "256MiB", "--pgs", 16)
+    wait_recorded(c)
+    stop(c, "sds1")
+    disk = Image(disk_of(c).path.rename(disk_of(c, 7).path))
+    if recorded:
+        discard(disk)
+    else:
+        forget_records(c)
+        with pathlib.Path(c.dir, "sds1", "state", "devices").open("a", encoding="utf-8") as paths:
+            print(disk.path, file=paths)
+    partition(disk)
+    c.control("start", "sds1")
+    assert advised(c, "wipefs")[-1] == str(disk.path)
 
 
 def test_an_erased_image_does_not_fail_a_disk_that_is_away(make_cluster: MakeCluster) -> None:
@@ -222,14 +302,14 @@ def test_the_disk_around_a_late_partition_does_not_fail_it(make_cluster: MakeClu
         print(whole, file=paths)
     disk.path.rename(away)
     c.control("start", "sds1")
-    wait_until("the whole disk to be examined", 30, lambda: f"path={whole}" in log_of(c))
-    time.sleep(3)
+    wait_until("the verdict", 30, lambda: f"event=disk_may_hold_device path={whole}" in log_of(c))
     away.rename(disk.path)
     wait_all_up(c)
     assert "DEVICE_FAILED" not in [event["code"] for event in c.ashlar("event", "list", "--limit", 1000)["events"]]
 
 
-def test_no_salvage_is_advised_while_it_would_discard_a_current_replica(make_cluster: MakeCluster) -> None:
+@pytest.mark.parametrize("way_out", ["boots", "lost"])
+def test_no_salvage_discards_a_current_replica(make_cluster: MakeCluster, way_out: str) -> None:
     c = start(make_cluster, "--sds", 3)
     stop(c, "sds2")
     write(c, NEWER)
@@ -240,12 +320,20 @@ def test_no_salvage_is_advised_while_it_would_discard_a_current_replica(make_clu
     c.control("start", "mdm", "sds1", "sds2")
     wait_until("the advice to wait", 30, lambda: 'first bring back device "sds3-d1"' in failure(c), pause=0.2)
     assert "--accept-data-loss" not in failure(c)
-    c.control("start", "sds3")
-    advised(c, "ashlar device accept-rollback sds1-d1")
+    salvage = ("device", "accept-rollback", "sds1-d1", "--accept-data-loss")
+    assert 'would discard the current replicas on device "sds3-d1"' in refused(c, *salvage)
+    if way_out == "boots":
+        c.control("start", "sds3")
+    else:
+        c.wait_down("sds3")
+        c.ashlar(*re.findall("`ashlar (device remove .*?)`", refused(c, *salvage))[0].split())
+    c.ashlar(*advised(c, "ashlar device accept-rollback sds1-d1")[1:])
+    wait_until("the PGs to be served", 30, lambda: not c.status()["failed_pgs"], pause=0.2)
 
 
 def leave_last_replica(c: DevCluster, how: str = "stop") -> Image:
     """Only the stopped sds1 has the newest data."""
+    wait_recorded(c)
     stop(c, "sds2")
     write(c, NEWER)
     c.control(how, "sds1")
@@ -297,6 +385,7 @@ def test_a_last_replica_gets_new_labels(make_cluster: MakeCluster, how: str, gro
         wait_all_up(c)
         c.wait_in_sync()
     disk = leave_last_replica(c, how)
+    forget_records(c)
     layout = disk.read(*LAYOUT)
     if enlarged:
         os.truncate(disk.path, disk.path.stat().st_size + 64 * MIB)
@@ -320,25 +409,103 @@ def test_a_growth_under_a_former_format_does_not_prevent_new_labels(make_cluster
     c.ashlar("sds", "remove", "sds3", "--wait", "--timeout", 60, timeout=80)
     c.wait_in_sync()
     disk = leave_last_replica(c)
+    forget_records(c)
     discard(disk)
     accept_loss(c, disk)
     assert_recovered(c)
 
 
-def test_no_label_is_written_for_an_unproven_layout(make_cluster: MakeCluster) -> None:
+def start_grown(make_cluster: MakeCluster) -> DevCluster:
     c = start(make_cluster, "--sds", 2)
     stop(c, "sds1")
     assert grow(c, disk_of(c), 266 * MIB).returncode == 0
     c.control("start", "sds1")
     wait_all_up(c)
     c.wait_in_sync()
+    return c
+
+
+def chunks(c: DevCluster) -> list[bytes | None]:
+    """The first block of each; None if it fails."""
+    def read(volume: nbd.NBD, at: int) -> bytes | None:
+        try:
+            return bytes(volume.pread(BLOCK, at))
+        except nbd.Error:
+            return None
+    with attached(c, "v") as volume:
+        return [read(volume, at) for at in range(0, len(DATA), MIB)]
+
+
+@pytest.mark.parametrize("recorded", [False, True])
+def test_an_unproven_layout_needs_the_record(make_cluster: MakeCluster, recorded: bool) -> None:
+    c = start_grown(make_cluster)
     disk = DiskImage(leave_last_replica(c).path)
+    layout = disk.read(*LAYOUT)
     disk.write(disk.checksum_offset, bytes(disk.extents * BLOCK))
     discard(disk)
     before = digest(disk)
+    if not recorded:
+        records(c)[0].write_bytes(records(c)[0].read_bytes()[::-1])
     accept_loss(c, disk)
-    wait_until("the refusal", 30, lambda: "do not prove its layout" in log_of(c))
-    assert digest(disk) == before
+    if recorded:
+        wait_all_up(c)
+        assert disk.read(*LAYOUT) == layout
+        assert chunks(c) == [None] * 8  # no checksum confirms them
+    else:
+        wait_until("the refusal", 30, lambda: "do not prove its layout" in log_of(c))
+        assert digest(disk) == before
+
+
+@pytest.mark.parametrize("grown", [False, True])
+def test_a_last_replica_is_salvaged_without_its_journal(make_cluster: MakeCluster, grown: bool) -> None:
+    c = start_grown(make_cluster) if grown else start(make_cluster, "--sds", 2)
+    disk = leave_last_replica(c)
+    discard_journal(disk)
+    accept_loss(c, disk)
+    assert_recovered(c)
+
+
+def test_a_salvage_from_an_outdated_table_serves_no_other_volume(make_cluster: MakeCluster) -> None:
+    """The extents of v have gone to another volume, which only the lost journal says."""
+    c = start(make_cluster, "--sds", 2)
+    stop(c, "sds2", "sds1")
+    c.control("start", "sds1")
+    wait_until("the device", 30, lambda: states(c)["sds1-d1"] == "up", pause=0.2)
+    wait_recorded(c)
+    disk = DiskImage(disk_of(c).path)
+    table = disk.read(disk.table_offset)
+    with attached(c, "v") as volume:
+        volume.trim(len(DATA), 0)
+        volume.flush()
+    c.ashlar("volume", "create", "other", "--pool", "pool1", "--size", len(NEWER))
+    with attached(c, "other") as volume:
+        volume.pwrite(NEWER, 0)
+        volume.flush()
+    c.control("kill", "sds1")
+    c.wait_down("sds1")
+    assert any(disk.read(disk.data(extent)) in NEWER for extent in range(8))
+    disk.write(disk.table_offset, table)
+    discard_journal(disk)
+    accept_loss(c, disk)
+    wait_all_up(c)
+    for number, block in enumerate(chunks(c)):
+        assert block in (None, bytes(BLOCK), DATA[number * MIB:][:BLOCK])
+
+
+@pytest.mark.parametrize("table", ["erased", "foreign"])
+def test_a_disk_without_its_table_is_not_salvaged(make_cluster: MakeCluster, table: str) -> None:
+    c = start(make_cluster, "--sds", 2)
+    disk = DiskImage(leave_last_replica(c).path)
+    erase(disk)
+    if table == "foreign":
+        other = Image(pathlib.Path(c.dir, "sds2", "dev1.img"))
+        disk.write(disk.table_offset, other.read(disk.table_offset, 16 * MIB))
+    c.control("start", "sds1", "sds2")
+    wait_until("the reason", 30, lambda: "cannot be salvaged" in failure(c), pause=0.2)
+    refused(c, "device", "accept-rollback", "sds1-d1", "--accept-data-loss")
+    wait_until("the stale replicas", 30, lambda: states(c)["sds2-d1"] == "up", pause=0.2)
+    c.ashlar("device", "remove", "sds1-d1", "--accept-data-loss")
+    assert contents(c, "v") == DATA
 
 
 def kill_with_dirty_cache(c: DevCluster, ssd: SsdImage) -> None:

@@ -11,6 +11,7 @@
 #include "common/base/log.h"
 #include "common/base/uuid.h"
 #include "sds/core/store/store_format.h"
+#include "sds/shell/holders.h"
 #include "sds/shell/open_disk.h"
 
 #define BACKUP_LABEL_OFFSET (SDS_SSD_MARGIN_BYTES / 2)
@@ -233,7 +234,9 @@ int sds_ssd_format(const char *path, int fd, bool force, struct sds_ssd_label *l
 			 precious);
 		return -EEXIST;
 	}
-	err = sds_take_over(path, fd, force, message, room);
+	err = force ? 0 : sds_check_no_holder(path, fd, message, room);
+	if (!err)
+		err = sds_take_over(path, fd, force, message, room);
 	if (err)
 		return err;
 	label->share_bytes = share_bytes_of((uint64_t)bytes, label->shares);

@@ -17,11 +17,14 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
+#include "common/io/disk/disks.h"
 #include "common/io/reactor/aside.h"
 #include "sds/core/store/probe.h"
 #include "sds/shell/cache_ssd.h"
 #include "sds/shell/erase.h"
+#include "sds/shell/holders.h"
 #include "sds/shell/identity.h"
+#include "sds/shell/relabel.h"
 #include "sds/shell/scan.h"
 
 #define STABLE_NAMES "/dev/disk/by-id"
@@ -34,6 +37,7 @@ struct opening {
 	char *path, *state_dir, *link;
 	bool force;
 	int result, remembered, fd;
+	struct sds_traces traces;
 	char message[ASH_ERROR_TEXT];
 	void (*done)(void *arg, int result, struct ash_disk *disk, const char *message);
 	void *arg;
@@ -189,8 +193,8 @@ int sds_label_at(int fd, off_t offset, struct sds_label_full *ret_label)
 	return n == sizeof(block) ? sds_label_decode(block, ret_label) : -ENODATA;
 }
 
-/* False for a disk that the core may still refuse or reopen: it must stay untouched. */
-static bool will_be_formatted(int fd, bool force)
+/* False for a former device, whose contents were erased when it was first added. */
+static bool needs_erasing(int fd, bool force)
 {
 	struct sds_label_full label;
 	struct sds_geo geo;
@@ -224,7 +228,7 @@ int sds_take_over(const char *path, int fd, bool force, char *message, size_t ro
 		advise_force(fd, message, room);
 	if (rv && !foreign)
 		return rv;
-	erase = will_be_formatted(fd, foreign);
+	erase = needs_erasing(fd, foreign);
 	rv = erase ? sds_erase_backups(fd) : 0;
 	if (rv)
 		return say(message, room, path, rv, failed);
@@ -233,6 +237,17 @@ int sds_take_over(const char *path, int fd, bool force, char *message, size_t ro
 		return rv;
 	rv = sds_erase_margins(fd);
 	return rv ? say(message, room, path, rv, failed) : 0;
+}
+
+static int check_free(const char *path, int fd, bool force, char *message, size_t room)
+{
+	int rv = examine_data(path, fd, NULL, false, message, room);
+
+	if (force)
+		return rv == -EEXIST ? 0 : rv;
+	if (rv == -EEXIST)
+		advise_force(fd, message, room);
+	return rv ? rv : sds_check_no_holder(path, fd, message, room);
 }
 
 int sds_foreign_check(const char *path, bool force, int *ret_fd, char *message, size_t room)
@@ -246,7 +261,7 @@ int sds_foreign_check(const char *path, bool force, int *ret_fd, char *message, 
 			 "it is a write-back cache that a device may still need; to overwrite it, "
 			 "add it with --force");
 	else
-		rv = sds_take_over(path, fd, force, message, room);
+		rv = check_free(path, fd, force, message, room);
 	if (rv)
 		close(fd);
 	else
@@ -407,6 +422,8 @@ static void examine(struct ash_aside *a)
 	/* Here, because it syncs: the reactor has leases to renew. A path that cannot be opened in
 	 * the end does no harm on the list, a disk is taken only by its label. */
 	if (!o->result) {
+		if (!o->force)
+			sds_read_traces(o->state_dir, o->path, NULL, &o->traces);
 		reserve(o->path, o->fd);
 		o->remembered = sds_paths_add(o->state_dir, o->path);
 		if (!o->remembered)
@@ -433,12 +450,28 @@ static void drop(struct ash_aside *a)
 	free(o);
 }
 
+/* The core reads only the journal, which may be lost with the labels. */
+static int check_owner(struct opening *o)
+{
+	const struct sds_opener *opener = o->opener;
+	const char *owner =
+		opener->missing_owner ? opener->missing_owner(opener, &o->traces) : NULL;
+
+	if (!owner)
+		return 0;
+	snprintf(o->message, sizeof(o->message),
+		 "the disk is another device of this system; first remove the one that `ashlar "
+		 "device list` shows at %s",
+		 owner);
+	return -EEXIST;
+}
+
 static void examined(struct ash_aside *a)
 {
 	struct opening *o = ash_container_of(a, struct opening, aside);
 	struct ash_error err = {0};
 	struct ash_disk *disk = NULL;
-	int rv = o->result;
+	int rv = o->result ? o->result : check_owner(o);
 
 	o->opener->running--;
 	unlock(o); /* the reactor takes the same lock in this very turn */
@@ -490,5 +523,76 @@ void sds_open_disk(void *shell, const char *path, bool force,
 				"no thread to examine it could be started");
 		o->aside.task.fn = not_examined;
 		port->post(port, &o->aside.task);
+	}
+}
+
+/* ------------------------------------------------------------ clearing */
+
+struct clearing {
+	struct ash_aside aside;
+	struct sds_opener *opener;
+	char *path;
+	bool force;
+	int result, held; /* a duplicate of the reactor's descriptor, with its lock */
+	char message[ASH_ERROR_TEXT];
+	void (*done)(void *arg, int result, const char *message);
+	void *arg;
+};
+
+/* The reactor's descriptor has O_DIRECT, and the path may name another disk by now. */
+static void clear(struct ash_aside *a)
+{
+	struct clearing *c = ash_container_of(a, struct clearing, aside);
+	ash_auto_close int fd = -1;
+	char self[40];
+
+	snprintf(self, sizeof(self), "/proc/self/fd/%d", c->held);
+	fd = open(self, O_RDWR | O_CLOEXEC);
+	if (fd < 0) {
+		c->result =
+			say(c->message, sizeof(c->message), c->path, -errno, why_not_open(errno));
+		return;
+	}
+	c->result = sds_take_over(c->path, fd, c->force, c->message, sizeof(c->message));
+	posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+}
+
+static void drop_clearing(struct ash_aside *a)
+{
+	struct clearing *c = ash_container_of(a, struct clearing, aside);
+
+	if (c->held >= 0)
+		close(c->held);
+	free(c->path);
+	free(c);
+}
+
+static void cleared(struct ash_aside *a)
+{
+	struct clearing *c = ash_container_of(a, struct clearing, aside);
+
+	c->opener->running--;
+	c->done(c->arg, c->result, c->message);
+	drop_clearing(a);
+}
+
+void sds_clear_disk(void *shell, struct ash_disk *disk, const char *path, bool force,
+		    void (*done)(void *arg, int result, const char *message), void *arg)
+{
+	struct clearing *c = ash_xcalloc(1, sizeof(*c));
+	int rv;
+
+	c->aside = (struct ash_aside){.work = clear, .done = cleared, .drop = drop_clearing};
+	c->opener = shell;
+	c->path = ash_xstrdup(path);
+	c->force = force;
+	c->done = done;
+	c->arg = arg;
+	c->opener->running++;
+	c->held = fcntl(ash_disk_fd(disk), F_DUPFD_CLOEXEC, 0);
+	rv = c->held < 0 ? -errno : ash_aside_start(c->opener->r, &c->aside);
+	if (rv) {
+		c->result = say(c->message, sizeof(c->message), path, rv, strerror(-rv));
+		cleared(&c->aside);
 	}
 }

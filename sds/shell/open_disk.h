@@ -19,18 +19,25 @@
 
 struct sds_label_full;
 struct sds_scan;
+struct sds_traces;
 
 struct sds_opener {
 	struct ash_reactor *r;
 	const char *state_dir; /* paths opened are remembered here */
 	struct sds_scan *scan; /* looks there from then on: a disk that was away comes back */
 	unsigned running;      /* threads at work */
+	/* May be NULL. The path of the closed device whose data a disk holds, or NULL. */
+	const char *(*missing_owner)(const struct sds_opener *opener,
+				     const struct sds_traces *traces);
 };
 
 /* sds_shell_ops.open_disk; @shell is a struct sds_opener. */
 void sds_open_disk(void *shell, const char *path, bool force,
 		   void (*done)(void *arg, int result, struct ash_disk *disk, const char *message),
 		   void *arg);
+/* sds_shell_ops.clear_disk, likewise. */
+void sds_clear_disk(void *shell, struct ash_disk *disk, const char *path, bool force,
+		    void (*done)(void *arg, int result, const char *message), void *arg);
 
 /**
  * sds_lock_disk() - take the lock that also the reactor takes of a disk in use. Blocking, for ever
@@ -42,14 +49,14 @@ int sds_lock_disk(const char *path, int *ret_fd, char *message, size_t room);
 
 /**
  * sds_foreign_check() - lock a disk and see whether something else is on it. Blocking; any thread.
- * @force: wipe what is found.
- * Return: 0 and the locked descriptor; -EEXIST foreign signature, -EBUSY held, other -errno, with
+ * It writes nothing. @force: accept signatures, and processes that have the disk open.
+ * Return: 0 and the locked descriptor; -EEXIST it needs @force, -EBUSY held, other -errno, with
  * a message for people.
  */
 int sds_foreign_check(const char *path, bool force, int *ret_fd, char *message, size_t room);
 /* Only reads. True if a signature is found, or the disk cannot be examined. */
 bool sds_may_be_foreign(const char *path, int fd);
-/* sds_foreign_check()'s second half, for a disk that is locked already. */
+/* Erases the former contents of a locked disk. -EEXIST if it has a signature and not @force. */
 int sds_take_over(const char *path, int fd, bool force, char *message, size_t room);
 
 /**

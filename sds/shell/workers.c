@@ -81,6 +81,14 @@ static bool on_unrecognized(void *arg, const char *path, const struct sds_traces
 	return dev_disk_unrecognized(((struct worker *)arg)->sds, path, traces, ret_order);
 }
 
+static const char *missing_owner(const struct sds_opener *opener, const struct sds_traces *traces)
+{
+	const struct ash_map_device *d =
+		dev_missing_owner(ash_container_of(opener, struct worker, opener)->sds, traces);
+
+	return d ? d->path : NULL;
+}
+
 static const struct sds_scan_judge judge = {misses_disk, on_unrecognized};
 
 static void on_scan(struct ev_loop *loop, ev_timer *timer, int revents)
@@ -199,6 +207,7 @@ static bool start_core(struct worker *w, struct ash_ctl *ctl, const struct sds_c
 	struct ash_port *port = ash_reactor_port(w->opener.r);
 
 	ops.open_disk = sds_open_disk;
+	ops.clear_disk = sds_clear_disk;
 	ops.open_share = sds_open_share;
 	ops.is_encrypted = sds_is_encrypted;
 	ops.pass_disk = pass_disk;
@@ -214,6 +223,7 @@ static bool start_core(struct worker *w, struct ash_ctl *ctl, const struct sds_c
 	ash_reactor_on_turn(w->opener.r, on_turn, w);
 	w->opener.scan = sds_scan_new(w->opener.r, on_found, w);
 	sds_scan_set_judge(w->opener.scan, &judge, w->opener.state_dir);
+	w->opener.missing_owner = missing_owner;
 	ev_timer_init(&w->scan_timer, on_scan, 0, SCAN_S);
 	ev_timer_start(ash_reactor_loop(w->opener.r), &w->scan_timer);
 	return true;

@@ -291,3 +291,8 @@ bool ash_disks_is_open(const struct ash_disks *disks, const char *path)
 			return true;
 	return false;
 }
+
+int ash_disk_fd(struct ash_disk *disk)
+{
+	return disk_of(disk)->fd;
+}

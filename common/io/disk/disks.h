@@ -37,5 +37,7 @@ int ash_disks_open_range(struct ash_disks *disks, const char *path,
 			 struct ash_error *ret_err);
 bool ash_disks_is_open(const struct ash_disks *disks, const char *path);
 void ash_disks_watch(struct ash_disks *disks);
+/* The descriptor of a disk from ash_disks_open(), valid until that is closed. */
+int ash_disk_fd(struct ash_disk *disk);
 
 #endif

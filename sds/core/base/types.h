@@ -88,7 +88,9 @@ enum sds_step_event {
  * struct sds_shell_ops - what the core asks of its shell besides the port.
  * @open_disk: open @path (exclusive), answer with a disk or -errno: -EBUSY held by somebody,
  * -EEXIST foreign signature found and not @force (message says which), -ENOENT ... Exactly once.
- * @open_share: the same for a share, exclusive until it is closed. @order is not kept.
+ * It writes nothing.
+ * @clear_disk: may be NULL. Erases the former contents of such a disk, just before it is formatted.
+ * @open_share: as @open_disk for a share, exclusive until it is closed. @order is not kept.
  * @is_encrypted: may be NULL. Whether the disk at @path lies on dm-crypt.
  * @map_applied: may be NULL. Each map or delta that raised the version; @self is 0 if unknown.
  * @report_saved_map: may be NULL. Fills in the saved_* fields of a registration, and `witnessed`.
@@ -102,6 +104,8 @@ struct sds_shell_ops {
 			  void (*done)(void *arg, int result, struct ash_disk *disk,
 				       const char *message),
 			  void *arg);
+	void (*clear_disk)(void *shell, struct ash_disk *disk, const char *path, bool force,
+			   void (*done)(void *arg, int result, const char *message), void *arg);
 	void (*open_share)(void *shell, const struct sds_share_order *order,
 			   void (*done)(void *arg, int result, const struct sds_share *share),
 			   void *arg);

@@ -384,6 +384,32 @@ static void format(struct sds_dev *dev, const struct ash_map_device *d)
 	sds_store_format(s->port, dev->disk, &label, formatted, dev);
 }
 
+static void cleared(void *arg, int result, const char *message)
+{
+	struct sds_dev *dev = arg;
+	const struct ash_map_device *d = dev_order(dev);
+
+	if (!d)
+		dev_let_disk_go(dev);
+	else if (result)
+		order_failed(dev, result, message);
+	else
+		format(dev, d);
+}
+
+/* Nothing has been written yet, and no refusal may follow. A format rejects a small disk first. */
+static void take_over(struct sds_dev *dev, const struct ash_map_device *d)
+{
+	const struct sds_shell_ops *shell = &dev->s->shell;
+
+	if (!shell->clear_disk || dev->disk->bytes < SDS_DEVICE_MIN_BYTES) {
+		format(dev, d);
+		return;
+	}
+	dev->state = DEV_FORMATTING;
+	shell->clear_disk(shell->shell, dev->disk, dev->path, dev->force, cleared, dev);
+}
+
 static void is_another(struct sds_dev *dev, const struct ash_map_device *other)
 {
 	char why[400];
@@ -442,7 +468,7 @@ static void order_probed(void *arg, const struct sds_probed *found)
 			     "it");
 	else if (result == 0 || result == -ENODATA || (result == -EBADMSG && dev->force) ||
 		 (result == -EPROTONOSUPPORT && dev->force))
-		format(dev, d);
+		take_over(dev, d);
 	else
 		order_failed(dev, result, strerror(-result));
 }
@@ -473,7 +499,7 @@ static void order_opened(void *arg, int result, struct ash_disk *disk, const cha
 void dev_order_begin(struct sds_dev *dev)
 {
 	struct sds *s = dev->s;
-	const char *why = dev_unencrypted(s, dev->id, dev->path); /* before --force wipes it */
+	const char *why = dev_unencrypted(s, dev->id, dev->path);
 
 	dev->retry_ns = 0;
 	if (why) {

@@ -508,6 +508,23 @@ def test_a_disk_without_its_table_is_not_salvaged(make_cluster: MakeCluster, tab
     assert contents(c, "v") == DATA
 
 
+@pytest.mark.parametrize("damage", [discard, discard_journal])
+def test_a_refused_add_leaves_a_last_replica_unchanged(make_cluster: MakeCluster,
+                                                       damage: Callable[[Image], None]) -> None:
+    c = start(make_cluster, "--sds", 2)
+    disk = leave_last_replica(c)
+    damage(disk)
+    disk.write(8 * MIB + 1024 + 56, b"\x53\xef")  # like a backup superblock of ext4
+    before = digest(disk)
+    alias = disk.path.with_name("alias")
+    alias.symlink_to(disk.path)
+    c.control("start", "sds1", "sds2")
+    advised(c, "ashlar device accept-rollback")
+    for sds in ("sds1", "sds2") if damage is discard else ("sds1",):
+        assert "is another device of this system" in refused(c, "device", "add", "--sds", sds, "--path", alias)
+    assert digest(disk) == before
+
+
 def kill_with_dirty_cache(c: DevCluster, ssd: SsdImage) -> None:
     """An idle cache drains within milliseconds, so the same data is written until the kill finds it dirty."""
     pid = c.pids()["sds1"]

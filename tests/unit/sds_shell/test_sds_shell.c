@@ -22,6 +22,7 @@
 #include "common/io/host/endpoint.h"
 #include "sds/core/store/store_format.h"
 #include "sds/shell/identity.h"
+#include "sds/shell/medium.h"
 #include "sds/shell/open_disk.h"
 #include "sds/shell/options.h"
 #include "sds/shell/scan.h"
@@ -367,6 +368,25 @@ static void a_name_that_stays_is_remembered(void **state)
 	assert_string_equal(all, want);
 }
 
+static void a_medium_is_named_by_its_hardware(void **state)
+{
+	char whole[SDS_MEDIUM_BYTES], part[SDS_MEDIUM_BYTES];
+
+	assert_int_equal(mkdir(in_dir("sda"), 0700), 0);
+	assert_int_equal(mkdir(in_dir("sda/device"), 0700), 0);
+	assert_int_equal(mkdir(in_dir("sda/sda1"), 0700), 0);
+	write_file(in_dir("sda/sda1/start"), "2048\n");
+	write_file(in_dir("sda/serial"), "");
+	write_file(in_dir("sda/device/serial"), "of the controller\n");
+	sds_medium_in_sysfs(in_dir("sda/sda1"), part);
+	assert_string_equal(part, "");
+	write_file(in_dir("sda/device/wwid"), "naa.5000c500\n");
+	sds_medium_in_sysfs(in_dir("sda"), whole);
+	sds_medium_in_sysfs(in_dir("sda/sda1"), part);
+	assert_string_equal(whole, "device/wwid=naa.5000c500 start=0");
+	assert_string_equal(part, "device/wwid=naa.5000c500 start=2048");
+}
+
 /* ------------------------------------------------------------ foreign data */
 
 static void empty_file_is_free(void **state)
@@ -408,6 +428,8 @@ static void force_wipes(void **state)
 	make_disk(in_dir("disk"));
 	put_ext2(in_dir("disk"));
 	assert_int_equal(sds_foreign_check(in_dir("disk"), true, &fd, why, sizeof(why)), 0);
+	assert_true(sds_may_be_foreign(in_dir("disk"), fd));
+	assert_int_equal(sds_take_over(in_dir("disk"), fd, true, why, sizeof(why)), 0);
 	close(fd);
 	assert_int_equal(sds_foreign_check(in_dir("disk"), false, &fd, why, sizeof(why)), 0);
 	close(fd);
@@ -423,6 +445,8 @@ static void force_wipes_all(void **state)
 	put_ext2(in_dir("disk"));
 	put_md(in_dir("disk"), 4 * MIB);
 	assert_int_equal(sds_foreign_check(in_dir("disk"), true, &fd, why, sizeof(why)), 0);
+	assert_true(sds_may_be_foreign(in_dir("disk"), fd));
+	assert_int_equal(sds_take_over(in_dir("disk"), fd, true, why, sizeof(why)), 0);
 	close(fd);
 	assert_int_equal(sds_foreign_check(in_dir("disk"), false, &fd, why, sizeof(why)), 0);
 	close(fd);
@@ -742,6 +766,7 @@ int main(void)
 		TEST(identity_names_the_directory_and_the_way_out),
 		TEST(paths_are_remembered_once),
 		TEST(a_name_that_stays_is_remembered),
+		TEST(a_medium_is_named_by_its_hardware),
 		TEST(empty_file_is_free),
 		TEST(foreign_data_is_named_and_kept),
 		TEST(force_wipes),

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: MIT
 /* Space by layer, from the SDSs' reports: staged, exclusive and shared use. */
+#include <stdio.h>
+
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/redundancy.h"
 #include "mdm/core/state/replication.h"
 #include "mdm/core/state/tables.h"
 
@@ -158,9 +161,50 @@ static bool waits_for_seal(struct mdm_service *svc, const Pb__Layer *newest, cha
 	return pool && seal_merge_waits(svc, pool, &c, text, room);
 }
 
+/* Return: an SDS whose maintenance leaves a PG of the table with one replica, or NULL. */
+static const Pb__Sds *maintained_sds(const struct mdm_state *st, const struct mdm_rows *rows)
+{
+	for (const struct mdm_row *row = rows->row; row < rows->row + rows->pg_count; row++)
+		for (unsigned i = 0; mdm_row_is_last_replica(row) && i < row->replicas; i++)
+			if (row->replica[i].left_gen && mdm_is_away(st, row->replica[i].device))
+				return mdm_sds(st, mdm_device(st, row->replica[i].device)->sds);
+	return NULL;
+}
+
+/* By table. A last replica copies no old data meanwhile (pg_may_copy_old_data()). */
+static struct ash_htab find_maintained(const struct mdm_state *st)
+{
+	struct ash_htab found = {0};
+	bool any = false;
+
+	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		any |= mdm_sds_is_away(sds);
+	for (size_t i = 0; any && i < st->rows_count; i++) {
+		const Pb__Sds *sds = maintained_sds(st, st->rows[i]);
+
+		if (sds && ash_htab_put(&found, st->rows[i]->pool, (void *)sds))
+			abort();
+	}
+	return found;
+}
+
+static bool waits_for_maintenance(const struct ash_htab *maintained, const Pb__Layer *layer,
+				  char *text, size_t room)
+{
+	const Pb__Sds *sds = ash_htab_get(maintained, MDM_PLACED_BY(layer));
+
+	if (sds)
+		snprintf(text, room,
+			 "PGs with one replica copy no data during maintenance; if you need the "
+			 "space sooner, run `ashlar sds exit-maintenance %s`",
+			 sds->name);
+	return sds;
+}
+
 static void report_merges(const struct tally *t)
 {
 	struct ash_htab *totals = &snapshots_of(t->svc)->merge_bytes, before = *totals;
+	struct ash_htab maintained = find_maintained(t->svc->st);
 	uint64_t *total;
 
 	*totals = (struct ash_htab){0};
@@ -184,7 +228,9 @@ static void report_merges(const struct tally *t)
 		m.bytes_left = u->merge_left;
 		m.bytes_total = *total;
 		m.waiting = !m.bytes_left && mdm_run_waits(t->svc->st, u->layer);
-		if (m.bytes_left && waits_for_seal(t->svc, u->layer, reason, sizeof(reason))) {
+		if (m.bytes_left &&
+		    (waits_for_seal(t->svc, u->layer, reason, sizeof(reason)) ||
+		     waits_for_maintenance(&maintained, u->layer, reason, sizeof(reason)))) {
 			m.waiting = true;
 			m.reason = reason;
 		}
@@ -194,6 +240,7 @@ static void report_merges(const struct tally *t)
 	for (size_t at = 0; (total = ash_htab_next(&before, &at, NULL));)
 		free(total);
 	ash_htab_done(&before);
+	ash_htab_done(&maintained);
 }
 
 static void warn_skew(const struct tally *t, const struct use *root)

@@ -241,8 +241,6 @@ void dev_find_missing(struct sds *s); /* the map has them as up, and they are no
 uint64_t space_floor(void *arg, enum sds_space_class class);
 /* Whether more is free than the class must leave. Extents that are being freed count as free. */
 bool space_admits(const struct sds_dev *dev, enum sds_space_class class);
-/* Clients can fill less than another eighth of the device. */
-bool space_is_short(const struct sds_dev *dev);
 /* Renews the stores' promises to thick volumes, as often as their number allows. */
 void space_follow_map(struct sds *s, uint64_t now);
 /* One of the device's new parts has taken an extent. */

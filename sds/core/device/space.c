@@ -196,11 +196,6 @@ static uint64_t room_for(const struct sds_dev *dev, enum sds_space_class class)
 	return st.extents - MIN(st.extents, taken);
 }
 
-bool space_is_short(const struct sds_dev *dev)
-{
-	return room_for(dev, SDS_SPACE_THIN) < dev->label.extents / 8;
-}
-
 bool space_admits(const struct sds_dev *dev, enum sds_space_class class)
 {
 	return room_for(dev, class);

@@ -506,14 +506,13 @@ static bool has_replica_in_maintenance(const struct sds_pg *pg)
 	return false;
 }
 
-/* Maintenance has no time limit, so the need for space ends that wait. */
+/* A resync that lacks room cannot complete before the merge does. */
 bool pg_may_copy_old_data(const struct sds_pg *pg)
 {
 	if (pg_defers_stamps(pg) || witness_is_returning(pg))
 		return false;
 	return !pg_is_last_replica(&pg->row) || !has_replica_in_maintenance(pg) ||
-	       pg->peer_lacks_room ||
-	       (pg->dev && pg->dev->state == DEV_OPEN && space_is_short(pg->dev));
+	       pg->peer_lacks_room;
 }
 
 /* Looks at the row and our devices. @old: the row before, for what is new in this one. */

@@ -183,11 +183,14 @@ def test_policy_repeats_a_missed_slot(make_cluster):
     assert "SNAPSHOT_POLICY_FAILING" not in [reason["code"] for reason in c.status()["reason_details"]]
 
 
-def test_a_merge_copies_no_data_while_the_other_replica_is_in_maintenance(make_cluster):
+@pytest.mark.parametrize("returns", (True, False))
+def test_a_merge_copies_no_data_while_the_other_replica_is_in_maintenance(make_cluster, returns):
     """That replica has the data in another layer, and could not repair the copy."""
     c = make_cluster("--mdm", 1, "--sds", 2, "--pgs", 16, "--device-size", "256MiB")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", 1)  # also the pause after a failure
     prepare(c)
+    spare = c.ashlar("pool", "show", "pool1")["free_bytes"]
+    c.ashlar("volume", "create", "filler", "--size", (spare // (8 * MIB) - 2) * 8 * MIB, "--thick")
     disk, block = c.ashlar("device", "show", "sds1-d1")["path"], b"only in the newer layer"
     with attached(c, "v") as volume:
         volume.pwrite(block.ljust(MIB, b"b"), 0)
@@ -196,6 +199,14 @@ def test_a_merge_copies_no_data_while_the_other_replica_is_in_maintenance(make_c
     c.ashlar("snapshot", "delete", "before", "--purge")
     wait_until("the merge to wait", 30, lambda: "event=merge_awaits_replica" in log(c, "sds1"))
     assert places(disk, block) == before and len(before) == 1
-    c.ashlar("sds", "exit-maintenance", "sds2", "--wait")
+    merge, = wait_until("the reason", 30, lambda: [m for m in c.ashlar("snapshot", "merges")["merges"]
+                                                   if "`ashlar sds exit-maintenance sds2`" in (m["reason"] or "")])
+    assert merge["state"] == "waiting"
+    if not returns:
+        c.control("kill", "sds2")
+    c.ashlar("sds", "exit-maintenance", "sds2")
+    if not returns:
+        wait_until("the space", 30, lambda: not any(m["bytes_left"] for m in c.ashlar("snapshot", "merges")["merges"]))
+        c.control("start", "sds2")
     wait_merged(c)
     assert_contents(c, {"v": block.ljust(MIB, b"b") + b"a" * (SIZE_MIB - 1) * MIB})

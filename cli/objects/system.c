@@ -372,8 +372,10 @@ static void warn_of_stale_replicas(const struct cli_args *a)
 		fprintf(stderr,
 			"ashlar: warning: %u PG%s without all replicas in sync, so the cluster may "
 			"need every SDS that is up now to restart. If there is time, first run "
-			"`ashlar wait healthy`\n",
-			ASH_PLURAL(pgs));
+			"`ashlar system shutdown --cancel`%s and run `ashlar wait healthy`\n",
+			ASH_PLURAL(pgs),
+			ash_pgs_lacking_replica(q) > q->degraded_pgs ? ", end the maintenance,"
+								     : "");
 	pb__reply__free_unpacked(reply, NULL);
 }
 

@@ -74,6 +74,11 @@ def test_a_shutdown_warns_of_replicas_that_are_not_in_sync(make_cluster):
     c.wait_in_sync()
     assert c.run("system", "shutdown").stderr == ""
     c.ashlar("system", "shutdown", "--cancel")
+    c.ashlar("sds", "enter-maintenance", "sds1", "--wait")
+    assert "--cancel`, end the maintenance, and run `ashlar wait healthy`" in c.run("system", "shutdown").stderr
+    c.ashlar("system", "shutdown", "--cancel")
+    c.ashlar("sds", "exit-maintenance", "sds1", "--wait")
+    c.wait_in_sync()
     c.control("kill", "sds1")
     c.wait_down("sds1")
     done = c.run("system", "shutdown")

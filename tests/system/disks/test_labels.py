@@ -234,6 +234,21 @@ def test_a_disk_without_its_journal_fails_at_once_after_a_power_cut(
     c.ashlar("device", "add", "--sds", "sds1", "--path", disk_of(c).path)
 
 
+def test_an_erased_block_device_is_identified(make_cluster: MakeCluster, loop: Callable[..., str],
+                                              tmp_path: pathlib.Path) -> None:
+    c = make_cluster("--mdm", 1, "--sds", 2, "--device-size", "256MiB", "--pgs", 16)
+    backing = tmp_path / "backing"
+    backing.touch()
+    os.truncate(backing, 256 * MIB)
+    path = loop(backing)
+    c.ashlar("device", "add", "--sds", "sds1", "--path", path)
+    wait_until("the records", 10, lambda: len(records(c)) == 2)
+    stop(c, "sds1")
+    subprocess.run(["/sbin/blkdiscard", "--zeroout", path], check=True, capture_output=True)
+    c.control("start", "sds1")
+    wait_until("the reason", 30, lambda: f"{path} was erased" in failure(c), pause=0.2)
+
+
 def test_a_blank_disk_under_the_old_name_does_not_fail_a_late_one(make_cluster: MakeCluster) -> None:
     """The sibling's failure shows that the SDS has judged its disks."""
     c = start(make_cluster, "--sds", 2, "--devices", 2)

@@ -66,11 +66,36 @@ static bool awaits_replicas(struct mdm_service *svc, const Pb__Pool *pool, const
 				    svc_pool(svc, pool->id)->work[SVC_REBALANCE].left);
 }
 
+/* A device that returns still holds the shards that were replaced, and seems to have its share. */
+static uint64_t live_shards(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	double bytes = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const Pb__DeviceStats *stats = &svc_dev(svc, dev->id)->stats;
+		double named = (double)seal_named(svc, dev), held = (double)stats->shards;
+
+		if (dev->pool == pool->id && mdm_device_usable(svc->st, dev))
+			bytes += (double)stats->shard_bytes * (named < held ? named / held : 1);
+	}
+	return (uint64_t)bytes;
+}
+
+static uint64_t share_per_replica(const Pb__Pool *pool, const struct ledger_limits *limits,
+				  uint64_t shards)
+{
+	return (shards / ash_pool_replicas(pool) + limits->beyond_shards) / pool->pg_count;
+}
+
 /* It begins with a missing device, and lasts until the shards are wide and evenly spread again. */
-static bool is_skewed(struct mdm_service *svc, const Pb__Pool *pool, uint64_t per_replica)
+static bool is_skewed(struct mdm_service *svc, const Pb__Pool *pool,
+		      const struct ledger_limits *limits)
 {
 	bool was = may_be_skewed(svc, pool);
+	uint64_t per_replica = was ? share_per_replica(pool, limits, live_shards(svc, pool)) : 0;
 
+	if (svc_pool(svc, pool->id)->ledger.skewed && !shards_are_reported(svc, pool))
+		return true;
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = svc_dev(svc, dev->id);
 
@@ -151,12 +176,11 @@ void ledger_limit_shards(struct mdm_service *svc, const Pb__Pool *pool,
 {
 	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
 	uint64_t shards = ledger_shards(svc, pool);
-	uint64_t per_replica =
-		(shards / ash_pool_replicas(pool) + limits->beyond_shards) / pool->pg_count;
+	uint64_t per_replica = share_per_replica(pool, limits, shards);
 	uint64_t small = 0;
 	double mean = 0;
 
-	p->skewed = shards && limits->pg_bytes && is_skewed(svc, pool, per_replica);
+	p->skewed = shards && limits->pg_bytes && is_skewed(svc, pool, limits);
 	p->skew_known = p->skew_known || shards_are_reported(svc, pool);
 	/* With the devices of several units closed, no code might fit at all. */
 	if (p->skewed && can_narrow(svc->st, pool)) {

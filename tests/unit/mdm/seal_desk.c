@@ -32,9 +32,9 @@ static void fill_report(struct seal_desk *s, unsigned i)
 	r->most_per_unit = s->facts.per_unit;
 	stats->device = dev ? dev->id : 0;
 	stats->incarnation = dev ? dev->incarnation : 0;
-	stats->used = s->facts.used_bytes;
+	stats->used = s->facts.used_bytes - s->facts.fewer_bytes[i];
 	stats->free = (s->facts.device_bytes ?: 1ull << 30) - stats->used;
-	stats->shard_bytes = s->facts.shard_bytes;
+	stats->shard_bytes = s->facts.shard_bytes - s->facts.fewer_bytes[i];
 	stats->shards = s->facts.held[i];
 	stats->seal = r;
 }

@@ -10,12 +10,13 @@
 
 /* What the devices report of the first volume. Tests change it, then call seal_pass(). */
 struct seal_facts {
-	Pb__SealUse use;		  /* every primary's; its table is filled in */
-	uint64_t by_margin[3];		  /* of @use */
-	uint64_t named[SEAL_SERVERS + 1]; /* by device number */
-	uint64_t held[SEAL_SERVERS];	  /* shards, by server */
-	uint64_t used_bytes, shard_bytes; /* of every device */
-	uint64_t device_bytes;		  /* used and free together; 0 = 1 GiB */
+	Pb__SealUse use;		    /* every primary's; its table is filled in */
+	uint64_t by_margin[3];		    /* of @use */
+	uint64_t named[SEAL_SERVERS + 1];   /* by device number */
+	uint64_t held[SEAL_SERVERS];	    /* shards, by server */
+	uint64_t used_bytes, shard_bytes;   /* of every device */
+	uint64_t fewer_bytes[SEAL_SERVERS]; /* of both, by server */
+	uint64_t device_bytes;		    /* used and free together; 0 = 1 GiB */
 	unsigned per_server, per_unit;
 	uint64_t rechecked;
 	unsigned stale; /* bit by server: its report keeps its as_of */

@@ -430,6 +430,30 @@ static void the_skew_lasts_until_the_replicas_have_moved_back(void **state)
 	desk_close(&s.d);
 }
 
+/* All chunks were sealed again during its reboot, so the other servers hold all live shards. */
+static void the_dead_shards_of_a_returned_server_do_not_end_the_skew(void **state)
+{
+	const struct svc_dev *other;
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	other = svc_dev(s.d.svc, s.d.c.dev[1]);
+	seal_kill(&s, 0);
+	s.facts.used_bytes = s.facts.shard_bytes = 600 << 20;
+	s.facts.fewer_bytes[0] = 150 << 20;
+	s.facts.named[1] = 0;
+	desk_servers[0].process += 50;
+	assert_int_equal(desk_register(&s.d, &desk_servers[0]), 0);
+	assert_int_equal(desk_open_device(&s.d, &desk_servers[0], s.d.c.dev[0], 2), 0);
+	seal_pass(&s, 30000);
+	assert_int_equal(in_state(&s.d, 2), GROUPS);
+	assert_int_not_equal(other->ledger.replica_shard_bytes, 0);
+	s.facts.named[1] = 30;
+	seal_pass(&s, 1000);
+	assert_int_equal(other->ledger.replica_shard_bytes, 0);
+	desk_close(&s.d);
+}
+
 static void an_accepted_rollback_is_verified(void **state)
 {
 	COMMAND(cmd, c, AcceptRollback, ACCEPT_ROLLBACK, CMD_ACCEPT_ROLLBACK, accept_rollback);
@@ -594,6 +618,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(unsealing_may_not_keep_the_spare_that_narrow_chunks_have_borrowed),
 		cmocka_unit_test(a_new_leader_lets_the_spare_pay_for_narrow_chunks),
 		cmocka_unit_test(the_skew_lasts_until_the_replicas_have_moved_back),
+		cmocka_unit_test(the_dead_shards_of_a_returned_server_do_not_end_the_skew),
 		cmocka_unit_test(an_accepted_rollback_is_verified),
 		cmocka_unit_test(a_cold_pool_keeps_its_devices),
 		cmocka_unit_test(a_cold_pool_is_as_large_as_its_shards_can_use),

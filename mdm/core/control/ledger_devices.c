@@ -318,6 +318,7 @@ static void limit_devices(struct mdm_service *svc, const Pb__Pool *pool)
 	bool unsettled = owes || limits.spare_spent || p->work[SVC_REBALANCE].left;
 
 	p->ledger.capacity = limits.capacity;
+	ledger_note_shards(svc, pool);
 	count_loads(svc, pool, loads);
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		struct svc_dev *d = svc_dev(svc, dev->id);

@@ -87,16 +87,6 @@ static uint64_t count_spenders(const struct mdm_state *st, uint64_t pool)
 	return MAX(count, 1);
 }
 
-static bool seal_reports_are_current(struct mdm_service *svc, uint64_t pool)
-{
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table)
-		if (mdm_sealing_in_use(table) &&
-		    (table->id == pool || mdm_pool_has_holder(table, pool)) &&
-		    !seal_is_current(seal_table(svc, table->id)))
-			return false;
-	return true;
-}
-
 /* Half of what is certainly free. Return: extents for each of the @spenders. */
 static uint64_t share_of(const struct ledger_ration *r, uint64_t room, uint64_t spenders)
 {
@@ -235,7 +225,7 @@ void ledger_begin_round(struct mdm_service *svc, uint64_t now)
 		any |= r->on;
 		first |= r->on && !was_on;
 		/* Only now: this round's reservations are the first to show the conversion. */
-		if (r->converting && seal_reports_are_current(svc, pool->id)) {
+		if (r->converting && ledger_seals_are_current(svc, pool->id)) {
 			r->converting = 0;
 			r->until_rounds = r->rounds + SETTLED;
 		}
@@ -433,6 +423,7 @@ static bool is_confirmed_in(struct mdm_service *svc, const Pb__Command *cmd, con
 	const Pb__Pool *source = other_source(svc->st, cmd, pool);
 	uint64_t unseen = thin_growth(svc, pool) + claim_error(svc, cmd, pool, asked_ns);
 
+	unseen += ledger_unknown_shards(svc, pool) / ash_pool_replicas(pool);
 	if (source)
 		unseen += is_counted(svc, source) ? thin_growth(svc, source) : UNBOUNDED;
 	if (ledger_fits(svc, cmd, pool, unseen))

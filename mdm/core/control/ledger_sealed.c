@@ -17,6 +17,45 @@ static uint64_t share(uint64_t bytes, uint64_t part, uint64_t whole)
 	return whole ? (uint64_t)((double)bytes * (double)MIN(part, whole) / (double)whole) : 0;
 }
 
+bool ledger_seals_are_current(struct mdm_service *svc, uint64_t pool)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table)
+		if (mdm_sealing_in_use(table) &&
+		    (table->id == pool || mdm_pool_has_holder(table, pool)) &&
+		    !seal_is_current(seal_table(svc, table->id)))
+			return false;
+	return true;
+}
+
+static uint64_t held_by(struct mdm_service *svc, const Pb__Device *dev)
+{
+	return dev->number && mdm_device_usable(svc->st, dev)
+		       ? svc_dev(svc, dev->id)->stats.shard_bytes
+		       : 0;
+}
+
+/*
+ * A server that fails takes its shards and its primaries' reports with it. Until the new primaries
+ * have reported, the shards that are missing follow from the last current figures.
+ */
+static uint64_t missing_since_reports(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	uint64_t missing = svc_pool(svc, pool->id)->ledger.missing_shards, returned = 0, lost = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		uint64_t counted;
+
+		if (dev->pool != pool->id)
+			continue;
+		counted = svc_dev(svc, dev->id)->ledger.counted_shards;
+		if (!mdm_device_usable(svc->st, dev))
+			lost += counted;
+		else if (!counted)
+			returned += held_by(svc, dev);
+	}
+	return missing - MIN(missing, returned) + lost;
+}
+
 uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	uint64_t held = 0, named = 0;
@@ -24,8 +63,10 @@ uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool)
 	if (!seal_refresh(svc))
 		return 0;
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool->id && dev->number && mdm_device_usable(svc->st, dev))
-			held += svc_dev(svc, dev->id)->stats.shard_bytes;
+		if (dev->pool == pool->id)
+			held += held_by(svc, dev);
+	if (!ledger_seals_are_current(svc, pool->id))
+		held += missing_since_reports(svc, pool);
 	/* This includes the shards that are missing, and will be rebuilt. */
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
 		const struct seal_counts *c;
@@ -38,6 +79,40 @@ uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool)
 			named += share(c->shard_bytes, c->stubs - c->foreign, c->stubs);
 	}
 	return MAX(held, named);
+}
+
+void ledger_note_shards(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	uint64_t held = 0, shards;
+	bool whole = true;
+
+	if (!seal_refresh(svc) || !ledger_seals_are_current(svc, pool->id))
+		return;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		if (dev->pool != pool->id)
+			continue;
+		held += svc_dev(svc, dev->id)->ledger.counted_shards = held_by(svc, dev);
+		whole &= mdm_device_usable(svc->st, dev);
+	}
+	shards = ledger_shards(svc, pool);
+	/* If nothing is missing, the reports exceed the devices' totals only by being older. */
+	p->missing_shards = whole && !pool->raw_before_loss ? 0 : shards - held;
+	p->shards_counted = true;
+}
+
+uint64_t ledger_unknown_shards(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	uint64_t bytes = 0;
+
+	if (svc_pool(svc, pool->id)->ledger.shards_counted ||
+	    ledger_seals_are_current(svc, pool->id))
+		return 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && !mdm_device_usable(svc->st, dev) &&
+		    mdm_device_holds_shards(svc->st, dev))
+			bytes += dev->capacity;
+	return bytes;
 }
 
 /* Sealed chunks that change from one pool's settings to another's. */

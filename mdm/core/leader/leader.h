@@ -155,7 +155,8 @@ struct ledger_device {
 	uint64_t round;					 /* the last that it has answered */
 	uint64_t counted_used;				 /* its usage when the round began */
 	uint64_t seen_ns;				 /* when this leader first saw it */
-	uint32_t reported_pgs;				 /* in sync at its last heartbeat */
+	uint64_t counted_shards; /* bytes that it held at the last current seal reports */
+	uint32_t reported_pgs;	 /* in sync at its last heartbeat */
 	bool strict;
 };
 
@@ -193,11 +194,13 @@ struct ledger_pool {
 	uint64_t committed;  /* @unwritten and the data */
 	uint64_t hold_ns;    /* it does not fall before then: reports lag while replicas change */
 	uint64_t replicas;   /* that existed at the last update */
-	uint32_t short_pgs;  /* with fewer replicas that hold data than the pool wants */
-	bool overdrawn;	     /* its devices might let thin volumes take more than @room */
+	uint64_t missing_shards; /* bytes that no device held at the last current seal reports */
+	uint32_t short_pgs;	 /* with fewer replicas that hold data than the pool wants */
+	bool overdrawn;		 /* its devices might let thin volumes take more than @room */
 	bool has_thick, overcommitted, spent_told;
-	bool skewed;	 /* a failure has left some devices more than their share of the shards */
-	bool skew_known; /* this leader has had the reports to decide that */
+	bool skewed; /* a failure has left some devices more than their share of the shards */
+	bool shards_counted; /* this leader has had current seal reports */
+	bool skew_known;     /* this leader has had the reports to decide that */
 };
 
 struct svc_ledger {

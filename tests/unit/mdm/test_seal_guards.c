@@ -454,6 +454,44 @@ static void the_dead_shards_of_a_returned_server_do_not_end_the_skew(void **stat
 	desk_close(&s.d);
 }
 
+static uint64_t shard_mib(struct seal_desk *s)
+{
+	return ledger_shards(s->d.svc, seal_pool(s)) >> 20;
+}
+
+static void a_lost_servers_shards_count_until_the_new_primaries_report(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	s.facts.use.shard_bytes = s.facts.used_bytes = s.facts.shard_bytes = 600 << 20;
+	seal_pass(&s, 1000);
+	assert_int_equal(shard_mib(&s), 2400);
+	s.facts.stale = ~0U;
+	seal_kill(&s, 0);
+	assert_int_equal(shard_mib(&s), 2400);
+	assert_int_equal(ledger_unknown_shards(s.d.svc, seal_pool(&s)), 0);
+
+	/* They have, and a second failure makes their reports outdated again. */
+	s.facts.stale = 0;
+	s.facts.use.shard_bytes = 800 << 20;
+	seal_pass(&s, 1000);
+	s.facts.stale = ~0U;
+	s.facts.use.shard_bytes = 0;
+	assert_int_equal(fail_device(&s.d.c, s.d.c.dev[1], 1), 0);
+	seal_pass(&s, 1000);
+	assert_int_equal(shard_mib(&s), 2400);
+
+	/* A new leader can only bound them. */
+	mdm_service_role(s.d.svc, false, "");
+	mdm_service_role(s.d.svc, true, "127.0.0.1:6611");
+	for (unsigned i = 1; i < 4; i++)
+		assert_int_equal(desk_register(&s.d, &desk_servers[i]), 0);
+	seal_pass(&s, 1000);
+	assert_int_equal(ledger_unknown_shards(s.d.svc, seal_pool(&s)), 2ull << 30);
+	desk_close(&s.d);
+}
+
 static void an_accepted_rollback_is_verified(void **state)
 {
 	COMMAND(cmd, c, AcceptRollback, ACCEPT_ROLLBACK, CMD_ACCEPT_ROLLBACK, accept_rollback);
@@ -619,6 +657,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_new_leader_lets_the_spare_pay_for_narrow_chunks),
 		cmocka_unit_test(the_skew_lasts_until_the_replicas_have_moved_back),
 		cmocka_unit_test(the_dead_shards_of_a_returned_server_do_not_end_the_skew),
+		cmocka_unit_test(a_lost_servers_shards_count_until_the_new_primaries_report),
 		cmocka_unit_test(an_accepted_rollback_is_verified),
 		cmocka_unit_test(a_cold_pool_keeps_its_devices),
 		cmocka_unit_test(a_cold_pool_is_as_large_as_its_shards_can_use),

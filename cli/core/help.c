@@ -6,6 +6,7 @@
 #include "cli/core/cli.h"
 #include "cli/host/host.h"
 #include "cli/objects/cache.h"
+#include "cli/objects/operation.h"
 #include "cli/objects/target.h"
 #include "cli/ops/clock.h"
 #include "cli/ops/front_end.h"
@@ -19,21 +20,53 @@
 
 /* In the order of the help. A noun belongs to the group that starts before it. */
 const struct cli_verb *const cli_nouns[] = {
-	cli_status_verbs,      cli_top_verbs,	      cli_wait_verbs,
-	cli_event_verbs,       cli_rebuild_verbs,     cli_support_bundle_verbs,
-	cli_volume_verbs,      cli_snapshot_verbs,    cli_snapshot_policy_verbs,
-	cli_peer_verbs,	       cli_replication_verbs, cli_sdc_verbs,
-	cli_mapping_verbs,     cli_nbd_verbs,	      cli_vhost_verbs,
-	cli_target_verbs,      cli_host_group_verbs,  cli_domain_verbs,
-	cli_fault_set_verbs,   cli_sds_verbs,	      cli_pool_verbs,
-	cli_device_verbs,      cli_cache_verbs,	      cli_scrub_verbs,
-	cli_system_verbs,      cli_mdm_verbs,	      cli_clock_verbs,
-	cli_sds_address_verbs, cli_path_verbs,	      cli_network_verbs,
-	cli_login_verbs,       cli_logout_verbs,      cli_whoami_verbs,
-	cli_user_verbs,	       cli_api_key_verbs,     cli_security_verbs,
-	cli_token_verbs,       cli_exception_verbs,   cli_audit_verbs,
-	cli_syslog_verbs,      cli_bench_verbs,	      cli_host_verbs,
-	cli_simulate_verbs,    cli_drill_verbs,	      NULL,
+	cli_status_verbs,
+	cli_top_verbs,
+	cli_wait_verbs,
+	cli_event_verbs,
+	cli_rebuild_verbs,
+	cli_support_bundle_verbs,
+	cli_volume_verbs,
+	cli_snapshot_verbs,
+	cli_snapshot_policy_verbs,
+	cli_peer_verbs,
+	cli_replication_verbs,
+	cli_sdc_verbs,
+	cli_mapping_verbs,
+	cli_nbd_verbs,
+	cli_vhost_verbs,
+	cli_target_verbs,
+	cli_host_group_verbs,
+	cli_domain_verbs,
+	cli_fault_set_verbs,
+	cli_server_verbs,
+	cli_sds_verbs,
+	cli_pool_verbs,
+	cli_device_verbs,
+	cli_cache_verbs,
+	cli_scrub_verbs,
+	cli_operation_verbs,
+	cli_system_verbs,
+	cli_mdm_verbs,
+	cli_clock_verbs,
+	cli_sds_address_verbs,
+	cli_path_verbs,
+	cli_network_verbs,
+	cli_login_verbs,
+	cli_logout_verbs,
+	cli_whoami_verbs,
+	cli_user_verbs,
+	cli_api_key_verbs,
+	cli_security_verbs,
+	cli_token_verbs,
+	cli_exception_verbs,
+	cli_audit_verbs,
+	cli_syslog_verbs,
+	cli_bench_verbs,
+	cli_host_verbs,
+	cli_simulate_verbs,
+	cli_drill_verbs,
+	NULL,
 };
 
 const char *cli_group_title(const struct cli_verb *verbs)
@@ -114,6 +147,33 @@ static void one_noun(FILE *out, const struct cli_verb *verbs)
 	fputc('\n', out);
 }
 
+/* So that the overview fits a page. The line is printed for the first of its nouns. */
+static bool shared_line(FILE *out, const char *noun)
+{
+	static const struct {
+		const char *nouns, *line;
+	} lines[] = {
+		{"status|top",
+		 "status, top        Show health and capacity; the busiest volumes and slowest devices"},
+		{"nbd|vhost",
+		 "nbd, vhost         Serve volumes over NBD or as vhost-user-blk devices"},
+		{"path|network", "path list, network test"},
+		{"login|logout|whoami", "login, logout, whoami"},
+		{"bench|simulate",
+		 "bench, simulate    Benchmark a volume; predict a rebuild's time and impact"},
+	};
+
+	for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+		int place = cli_word_index(lines[i].nouns, noun, strlen(noun));
+
+		if (!place)
+			fprintf(out, "  %s\n", lines[i].line);
+		if (place >= 0)
+			return true;
+	}
+	return false;
+}
+
 void cli_help_all(FILE *out)
 {
 	fputs("Usage: ashlar OBJECT VERB [NAME] [--option value ...] [--json] [--mdm HOST:PORT,...] [--help]\n",
@@ -123,9 +183,7 @@ void cli_help_all(FILE *out)
 
 		if (title)
 			fprintf(out, "%s:\n", title);
-		if (cli_nouns[i] == cli_login_verbs)
-			fputs("  login, logout, whoami\n", out);
-		else if (cli_nouns[i] != cli_logout_verbs && cli_nouns[i] != cli_whoami_verbs)
+		if (!shared_line(out, cli_nouns[i]->noun))
 			one_noun(out, cli_nouns[i]);
 	}
 	fputs("SDS: data server. SDC: client host. MDM: metadata manager. Sizes are binary (16G = 16GB = 16GiB).\n"

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: MIT
-/* ashlar device replace: the steps of the console's Replace. */
+/* ashlar device replace: an operation of the MDM, or before the feature servers the same steps. */
 #include "cli/objects/device_replace.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/objects/operation.h"
+#include "common/base/gate.h"
 #include "common/base/pb.h"
-#include "common/map/media.h"
-#include "common/map/replication.h"
+#include "common/map/replacement.h"
 
 const struct cli_opt cli_device_replace_opts[] = {
 	{CLI_SUBJECT("device", "device to replace")},
@@ -20,6 +22,8 @@ const struct cli_opt cli_device_replace_opts[] = {
 	{CLI_WAIT(CLI_GOAL_REMOVED, "wait until the old device is drained and removed")},
 	{0},
 };
+
+/* ---------------------------------------------------------------- step by step */
 
 static struct ash_error remove_device(const struct cli_args *a, const Pb__Device *old, bool at_once,
 				      bool *ret_draining)
@@ -55,17 +59,6 @@ static struct ash_error add_disk(const struct cli_args *a, const Pb__Device *old
 	return err;
 }
 
-/* A generated name, such as sds1-d2, says nothing about the disk's place. */
-static bool has_chosen_name(const Pb__Device *dev, const Pb__Map *map)
-{
-	const Pb__Sds *sds = ASH_PB_FIND(map, sdss, id, dev->sds);
-	const char *suffix = strrchr(dev->name, '-');
-
-	return !sds || !suffix || suffix != dev->name + strlen(sds->name) ||
-	       strncmp(dev->name, sds->name, strlen(sds->name)) != 0 || suffix[1] != 'd' ||
-	       !suffix[2] || suffix[2 + strspn(suffix + 2, "0123456789")];
-}
-
 static struct ash_error rename_device(const struct cli_args *a, uint64_t id, const char *name)
 {
 	Pb__CmdRename c = PB__CMD_RENAME__INIT;
@@ -94,36 +87,12 @@ static struct ash_error pass_name_on(const struct cli_args *a, const Pb__Device 
 	return err;
 }
 
-/* The old device has to go first, and undrained. The MDM refuses if a PG still needs it. */
-static struct ash_error check_same_path(const Pb__Device *old)
-{
-	if (old->state == PB__DEVICE_STATE__DEVICE_UP)
-		return ash_error_make(
-			ASH_E_STATE,
-			"device \"%s\" still works at this path; run `ashlar device remove "
-			"%s --wait`, then exchange the disk and add it",
-			old->name, old->name);
-	if (old->state != PB__DEVICE_STATE__DEVICE_FAILED && !*old->out)
-		return ash_error_make(
-			ASH_E_STATE,
-			"device \"%s\" has not failed, and may hold current data; bring "
-			"it or its server back, or remove it first",
-			old->name);
-	return ash_error_ok();
-}
-
 static struct ash_error replace(const struct cli_args *a, const Pb__Device *old, uint64_t *ret_id,
 				bool *ret_draining)
 {
 	bool same_path = !strcmp(old->path, cli_text(a, "path"));
-	struct ash_error err = same_path ? check_same_path(old) : ash_error_ok();
+	struct ash_error err = ash_replacement_check(old, cli_text(a, "path"));
 
-	if (ash_device_lacks_cache(old))
-		return ash_error_make(
-			ASH_E_STATE,
-			"the disk of device \"%s\" is sound, but its write-back cache has "
-			"failed; see `ashlar status`",
-			old->name);
 	if (same_path && !ash_failed(&err))
 		err = remove_device(a, old, true, ret_draining);
 	if (ash_failed(&err))
@@ -148,6 +117,78 @@ static struct ash_error replace(const struct cli_args *a, const Pb__Device *old,
 	return err;
 }
 
+static struct ash_error take_steps(const struct cli_args *a, const Pb__Map *map,
+				   const Pb__Device *old, uint64_t *ret_id, bool *ret_draining)
+{
+	struct ash_error err = replace(a, old, ret_id, ret_draining);
+
+	if (!ash_failed(&err) && ash_replacement_keeps_name(old, cli_sds_name(map, old->sds)))
+		err = pass_name_on(a, old, *ret_id);
+	return err;
+}
+
+/* ---------------------------------------------------------------- as an operation */
+
+/* The command ends when only the drain remains. */
+static bool is_decided(const Pb__Operation *op)
+{
+	return op->state != ASH_PROCEDURE_STATE(RUNNING) || !ash_operation_step(op) ||
+	       ash_operation_step(op)->kind == ASH_STEP(AWAIT_REMOVAL);
+}
+
+static struct ash_error still_running(const struct cli_args *a, uint64_t id, const char *why)
+{
+	return ash_error_make(ASH_E_UNREACHABLE,
+			      "device \"%s\" is not replaced after %u s%s%.250s; the operation "
+			      "continues, see `ashlar operation show %" PRIu64 "`",
+			      cli_text(a, "device"), a->timeout_ms / 1000, *why ? ": " : "", why,
+			      id);
+}
+
+static struct ash_error await_decision(const struct cli_args *a, uint64_t id, uint64_t *ret_device,
+				       bool *ret_draining)
+{
+	struct ash_error err;
+
+	do {
+		Pb__Operation *op = cli_operation_get(a, id, &err);
+		bool decided = op ? is_decided(op) : err.code != ASH_E_UNREACHABLE;
+
+		if (op && decided) {
+			const Pb__OperationStep *last = op->steps[op->n_steps - 1];
+
+			err = cli_operation_error(op);
+			*ret_device = ash_operation_new_device(op);
+			*ret_draining = last->kind == ASH_STEP(AWAIT_REMOVAL) &&
+					last->state != ASH_STEP_STATE(SKIPPED);
+		} else if (!decided) {
+			err = still_running(a, id, op ? op->waiting : err.message);
+		}
+		ash_pb_free(op);
+		if (decided)
+			break;
+	} while (cli_pause(a));
+	return err;
+}
+
+static struct ash_error run_operation(const struct cli_args *a, const Pb__Device *old,
+				      uint64_t *ret_id, bool *ret_draining)
+{
+	Pb__CmdOperation c = PB__CMD_OPERATION__INIT;
+	struct ash_error err;
+	Pb__Reply *reply;
+
+	c.op = PB__OPERATION_OP__OPERATION_REPLACE_DEVICE;
+	c.device = old->id;
+	c.path = cli_text(a, "path");
+	c.force = cli_given(a, "force");
+	reply = cli_change(a, PB__COMMAND__C_OPERATION, &c, &err);
+	if (reply)
+		err = await_decision(a, reply->admin->id, ret_id, ret_draining);
+	ash_pb_free(reply);
+	return err;
+}
+
 int cli_device_replace(const struct cli_args *a)
 {
 	const char *name = cli_text(a, "device");
@@ -162,13 +203,13 @@ int cli_device_replace(const struct cli_args *a)
 	for (size_t i = 0; reply && i < reply->query->map->n_devices; i++)
 		if (!strcmp(reply->query->map->devices[i]->name, name))
 			old = reply->query->map->devices[i];
-	if (old)
-		err = replace(a, old, &added.id, &draining);
+	if (old && reply->query->map->system->features & ASH_GATE_SERVERS)
+		err = run_operation(a, old, &added.id, &draining);
+	else if (old)
+		err = take_steps(a, reply->query->map, old, &added.id, &draining);
 	else if (reply)
 		err = ash_error_make(ASH_E_NOT_FOUND,
 				     "there is no device \"%s\"; see `ashlar device list`", name);
-	if (old && !ash_failed(&err) && has_chosen_name(old, reply->query->map))
-		err = pass_name_on(a, old, added.id);
 	ash_pb_free(reply);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);

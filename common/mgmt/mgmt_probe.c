@@ -9,6 +9,7 @@
 #include "common/base/gate.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/host/sock.h"
+#include "common/mgmt/machine.h"
 #include "common/mgmt/mgmt_int.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
@@ -86,6 +87,7 @@ static void on_up(struct ash_ctl_stream *s)
 	hello.version_min = hello.version_max = 1;
 	hello.features = ASH_GATE_SUPPORTED & ~m->missing_features;
 	hello.unix_ms = (uint64_t)(ev_time() * 1000);
+	hello.machine = (Pb__Machine *)ash_machine();
 	hello.role = m->role;
 	hello.name = m->name;
 	hello.uuid = (ProtobufCBinaryData){16, m->uuid};

@@ -80,6 +80,9 @@ struct ash_objects ash_sds_devices(struct ash_facts *f, uint64_t sds);
 /* security.c */
 extern struct ash_view ash_credential_view, ash_encryption_view;
 
+/* server.c */
+extern struct ash_view ash_server_view, ash_operation_view;
+
 /* snapshot_policy.c */
 extern struct ash_view ash_snapshot_policy_view;
 /* "02:00" or "Sun 02:00"; null without a schedule. */

@@ -90,6 +90,8 @@ def start_node(cluster, name):
     node = cluster.node(name)
     stop_reporter(node)
     argv, prefix = command_of(cluster, name), netns.prefix(cluster, name)
+    if "machine" in node:
+        prefix = (*prefix, "env", f"ASHLAR_MACHINE={node['machine']}")
     process.launch(node, argv, prefix)
     if node["kind"] == "mdm":
         process.prioritize(node, -10)

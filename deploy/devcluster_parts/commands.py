@@ -94,6 +94,8 @@ def up(args):
         if args.gateway:
             gateway.add(cluster, args.gateway)
         replication.add(cluster, args.sdr)
+        if args.servers:
+            cluster.spread()
         bringup.bring_up(cluster, say)
     except BaseException:  # no daemon is left behind, whatever it was
         if not args.keep:
@@ -183,10 +185,10 @@ def env(args):
 
 
 def names(cluster, wanted):
-    """Daemon names for names and groups: 'all', 'sds', 'mdm', a fault set, a site."""
+    """Daemon names for names and groups: 'all', 'sds', 'mdm', a fault set, a site, a server."""
     found = []
     for word in wanted:
-        group = [n for n, v in cluster.nodes.items() if word in ("all", v["kind"], v.get("fault_set"), v.get("site"))]
+        group = [n for n, v in cluster.nodes.items() if word in ("all", v["kind"], v.get("fault_set"), v.get("site"), v.get("machine"))]
         if not group:
             cluster.node(word)  # refuses an unknown name
         found += group or [word]
@@ -280,7 +282,7 @@ def link(args):
 def parser():
     p = argparse.ArgumentParser(prog="devcluster",
                                 description="Run a complete Ashlar cluster on this machine, with files as disks.",
-                                epilog="NAME: mdm1, tb1, sds1 ..., or a group: all, mdm, sds, fs1, east.")
+                                epilog="NAME: mdm1, tb1, sds1 ..., or a group: all, mdm, sds, fs1, east, host1.")
     sub = p.add_subparsers(dest="verb", required=True, metavar="VERB")
 
     def verb(name, fn, text, with_names=False):
@@ -310,6 +312,8 @@ def parser():
                    help="to listen on (default 127.0.0.1, with rdma the first adapter's); if repeated, SDSs take them in turn")
     u.add_argument("--breakable", action="append", default=[], metavar="NAME",
                    help="an SDS, or all: enable fault injection with 'disk' (root, FUSE); may be repeated")
+    u.add_argument("--servers", action="store_true",
+                   help="the Nth daemon of each kind reports the machine hostN, for `ashlar server`")
     u.add_argument("--secure", action="store_true", help="enforce authentication; 'env' selects the credentials")
     u.add_argument("--gateway", nargs="?", const="http", choices=("http", "https"),
                    help="also start the REST gateway and console; 'env' prints its URL and login")

@@ -89,6 +89,13 @@ class Cluster:
         return ",".join(f"{ip}:{n['port']}" for n in self.nodes.values() if n["kind"] == "mdm"
                         for ip in [n["ip"], *n.get("extra_ips", [])])
 
+    def spread(self) -> None:
+        """Puts the Nth daemon of each kind on the server hostN."""
+        counts: dict[str, int] = {}
+        for node in self.nodes.values():
+            counts[node["kind"]] = counts.get(node["kind"], 0) + 1
+            node["machine"] = f"host{counts[node['kind']]}"
+
     def plan(self, args, base_port, addresses):
         """addresses: name -> ip (all 127.0.0.1 on loopback)."""
         nodes = {}

@@ -133,13 +133,23 @@ static void add_members(json_t *schema, const struct ash_attr *attrs, bool requi
 				  json_object_get(more, "required"));
 }
 
+/* Whether it is the response to some change. */
+static bool is_returned(const struct v1_resource *resource)
+{
+	for (const struct v1_resource *const *other = v1_resources; *other; other++)
+		for (const struct v1_action *a = (*other)->actions; a && a->name; a++)
+			if (a->returns == resource)
+				return true;
+	return resource->create || resource->patch;
+}
+
 static json_t *resource_schema(const struct v1_resource *resource)
 {
 	json_t *schema =
 		v1_object_schema(ASH_ATTRS(id_attr, v1_etag_attr), V1_OUTPUT, ASH_FOR_ACTION);
 
 	add_members(schema, resource->table->attrs, true);
-	if (resource->create || resource->patch)
+	if (is_returned(resource))
 		add_members(schema, outcome, false);
 	gw_set_text(schema, "description", resource->table->help);
 	return schema;

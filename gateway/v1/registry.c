@@ -5,6 +5,7 @@
 #include "gateway/v1/resources/inventory.h"
 #include "gateway/v1/resources/prediction.h"
 #include "gateway/v1/resources/replication.h"
+#include "gateway/v1/resources/server.h"
 #include "gateway/v1/resources/storage.h"
 #include "gateway/v1/resources/target.h"
 
@@ -30,11 +31,13 @@ const struct v1_resource *const v1_resources[] = {
 	&v1_pool,
 	&v1_domain,
 	&v1_fault_set,
+	&v1_server,
 	&v1_sds,
 	&v1_sds_address,
 	&v1_device,
 	&v1_cache,
 	&v1_scrub,
+	&v1_cluster_operation,
 	&v1_failure_scenario,
 	&v1_path,
 	&v1_system,
@@ -80,6 +83,7 @@ const struct v1_operation *const v1_operations[] = {
 	&v1_fault_set_maintenance_exit,
 	&v1_cache_change,
 	&v1_cache_removal,
+	&v1_cluster_operation_run,
 	&v1_mdm_change,
 	&v1_shutdown,
 	&v1_wait_healthy,

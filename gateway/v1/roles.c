@@ -32,14 +32,14 @@ static const struct {
 	{BACKEND, "post:mdms/*-leadership post:mdms/*-address"},
 	{ADMIN, "*:mdms* *:drills* *:drill-schedules*"},
 	{ADMIN | SECURITY, "*:peers*"},
-	{SUPER, "*:clock*"},
+	{SUPER, "*:clock* post:servers/*replace*"},
 	{SECURITY, "*:security* *:encryption* *:credentials* *:join-tokens* *:exceptions* "
 		   "*:syslog-servers*"},
 	{FRONTEND, "*:volumes* *:deleted-volumes* *:snapshot-policies* *:transfers* *:sdcs* "
 		   "*:mappings* *:targets* *:target-nodes* *:replication-groups* *:host-groups* "
 		   "*:floating-portals*"},
 	{BACKEND, "*:pools* *:protection-domains* *:fault-sets* *:sdss* *:sds-addresses* "
-		  "*:devices* *:caches* *:system*"},
+		  "*:devices* *:caches* *:system* *:servers* *:cluster-operations*"},
 };
 
 static unsigned roles_of(const char *operation)

@@ -17,6 +17,7 @@
 #include "mdm/core/request/admin_cache.h"
 #include "mdm/core/request/admin_seal.h"
 #include "mdm/core/request/svc_drill.h"
+#include "mdm/core/request/svc_operation.h"
 #include "mdm/core/request/svc_replication.h"
 #include "mdm/core/request/svc_snapshot.h"
 #include "mdm/core/request/svc_targets.h"
@@ -177,10 +178,21 @@ static const struct mdm_command *const commands[] = {
 	/* Servers */
 	COMMAND(AGENT, agent, .internal = true,
 		.feature = ASH_GATE_AGENTS),
-	COMMAND(SERVER, server, .internal = true,
-		.feature = ASH_GATE_SERVERS),
-	COMMAND(OPERATION, operation, .internal = true,
-		.feature = ASH_GATE_SERVERS),
+	COMMAND(SERVER, server,
+		.rights_for = admin_server_rights,
+		.feature = ASH_GATE_SERVERS,
+		.what = "checking or holding a server",
+		.resolve = admin_server_resolve,
+		.prepare = admin_server_prepare,
+		.check_leader = admin_server_check,
+		.applied = admin_server_applied),
+	COMMAND(OPERATION, operation,
+		.rights_for = admin_operation_rights,
+		.feature = ASH_GATE_SERVERS,
+		.what = "an operation that the MDM runs",
+		.names = {NAME(Operation, device, DEVICE)},
+		.resolve = admin_operation_resolve,
+		.prepare = admin_operation_prepare),
 
 	/* Media and caches */
 	COMMAND(DEVICE_MEDIA, device_media, .rights = MDM_BACKEND,

@@ -16,6 +16,7 @@
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/sealing.h"
+#include "mdm/core/control/servers.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/control/sideline.h"
 #include "mdm/core/control/slow_devices.h"
@@ -26,6 +27,7 @@
 #include "mdm/core/request/security.h"
 #include "mdm/core/request/svc_access.h"
 #include "mdm/core/request/svc_drill.h"
+#include "mdm/core/request/svc_operation.h"
 #include "mdm/core/request/svc_receipt.h"
 #include "mdm/core/request/svc_replication.h"
 #include "mdm/core/request/svc_targets.h"
@@ -47,6 +49,8 @@ static void forget_all(struct mdm_service *svc)
 	replication_forget(svc);
 	targets_forget(svc);
 	drill_forget(svc);
+	servers_forget(svc);
+	operations_forget(svc);
 	svc->trust_epoch = 0;
 	svc->regroup = (struct svc_regroup){0};
 }
@@ -97,6 +101,8 @@ static void on_tick(struct ash_timer *timer)
 	ctl_members(svc, now);
 	ctl_leader_site(svc, now);
 	ctl_locate(svc, now);
+	ctl_servers(svc, now);
+	operations_tick(svc, now);
 	outage_tick(svc, now);
 	device_identity_tick(svc, now);
 	ctl_security(svc, now);
@@ -263,6 +269,7 @@ void mdm_session_free(struct mdm_session *s)
 	}
 	if (s->paths)
 		ash_pb_free(s->paths);
+	ash_pb_free(s->machine);
 	free(s);
 }
 

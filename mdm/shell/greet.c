@@ -27,6 +27,8 @@ struct greeting {
 	Pb__MdmMember *joiner; /* owned; asked to enter once its features are checked */
 	bool only_ask;
 	uint64_t features, *ret_features;
+	void (*got_hello)(void *arg, const Pb__HelloReply *hello); /* instead of @done */
+	Pb__HelloReply *hello;					   /* for that; owned */
 };
 
 static void free_greeting(struct greeting *g)
@@ -34,6 +36,7 @@ static void free_greeting(struct greeting *g)
 	ash_mgmt_free(g->mgmt);
 	if (g->joiner)
 		ash_pb_free(g->joiner);
+	ash_pb_free(g->hello);
 	ash_list_remove(&g->node);
 	free(g);
 }
@@ -42,9 +45,12 @@ static void on_over(struct ash_timer *timer)
 {
 	struct greeting *g = ash_container_of(timer, struct greeting, timer);
 	struct ash_error err = g->err;
-	mdm_port_done done = g->sh->svc && g->life == g->sh->life ? g->done : NULL;
+	bool awaited = g->sh->svc && g->life == g->sh->life;
+	mdm_port_done done = awaited ? g->done : NULL;
 	void *arg = g->arg;
 
+	if (awaited && g->got_hello)
+		g->got_hello(arg, g->hello);
 	if (done && g->ret_features && !ash_failed(&err))
 		*g->ret_features = g->features;
 	free_greeting(g);
@@ -160,6 +166,8 @@ static void on_features(void *arg, int result, const Pb__Reply *reply)
 		return;
 	}
 	g->features = reply->hello->features;
+	if (g->got_hello)
+		g->hello = ash_pb_try_clone(reply->hello);
 	if (g->joiner)
 		g->err = mdm_gate_admit(g->sh->st, ASH_GATE_MDM, g->name, g->features);
 	if (g->joiner && !ash_failed(&g->err))
@@ -205,6 +213,12 @@ void shell_member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64
 			   mdm_port_done done, void *arg)
 {
 	query_features(port->shell, m, done, arg)->ret_features = ret_features;
+}
+
+void shell_member_hello(struct mdm_port *port, const Pb__MdmMember *m,
+			void (*done)(void *arg, const Pb__HelloReply *hello), void *arg)
+{
+	query_features(port->shell, m, NULL, arg)->got_hello = done;
 }
 
 void shell_check_address(struct mdm_port *port, const Pb__MdmMember *m,

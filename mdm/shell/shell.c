@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/shell/shell.h"
+#include "common/mgmt/machine.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -522,6 +523,8 @@ static void init(struct mdm_shell *sh, struct ev_loop *loop, const struct mdm_sh
 				     .greet = shell_greet,
 				     .check_address = shell_check_address,
 				     .member_features = shell_member_features,
+				     .member_hello = shell_member_hello,
+				     .machine = ash_machine(),
 				     .member_step = shell_member_step,
 				     .transfer = shell_transfer,
 				     .member_status = shell_member_status};

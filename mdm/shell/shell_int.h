@@ -83,6 +83,8 @@ bool shell_enter_again(struct mdm_shell *sh, struct shell_peer *p, const Pb__Req
 /* greet.c */
 void shell_greet(struct mdm_port *port, const Pb__MdmMember *m, bool only_ask, mdm_port_done done,
 		 void *arg);
+void shell_member_hello(struct mdm_port *port, const Pb__MdmMember *m,
+			void (*done)(void *arg, const Pb__HelloReply *hello), void *arg);
 void shell_member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64_t *ret_features,
 			   mdm_port_done done, void *arg);
 void shell_check_address(struct mdm_port *port, const Pb__MdmMember *m,

@@ -152,6 +152,11 @@ class Names(unittest.TestCase):
         self.assertEqual(self.names("ashlar pool create p"), [])
         self.assertEqual(self.names("ashlar pool show pool1 --p"), ["--protection-domain"])
 
+    def test_servers(self):
+        name, = self.names("ashlar server can-stop --server ")
+        self.assertEqual(self.names("ashlar server show "), [name])
+        self.assertEqual(self.names("ashlar server replace old --with "), [name])
+
     def test_the_mdm_of_the_line_is_asked(self):
         self.assertEqual(complete(f"ashlar sdc remove --mdm {self.mdm.address} --sdc "), ["host7"])
         self.assertEqual(complete(f"ashlar --mdm={self.mdm.address} sdc remove --sdc "), ["host7"])

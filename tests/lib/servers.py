@@ -36,7 +36,7 @@ class Server:
             shutil.copy(f"{rack.root}/etc/default/{name_}", f"{self.dir}/default")
         os.chmod(self.dir, 0o755)
         script = f"mount --make-rprivate / && {' && '.join(mounts)} && exec bash --norc"
-        env = {**os.environ, "ASHLAR_INSTALLED": rack.root,
+        env = {**os.environ, "ASHLAR_INSTALLED": rack.root, "ASHLAR_MACHINE": name,
                "PATH": f"{rack.bin}:{rack.root}/usr/bin:{rack.root}/usr/sbin:{os.environ['PATH']}"}
         env.pop("ASHLAR_MDM", None)
         self.shell = subprocess.Popen(["ip", "netns", "exec", self.space, "unshare", "-m", "bash", "-c", script],

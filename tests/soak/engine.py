@@ -23,7 +23,7 @@ from lib.wait import poll
 from model import Model
 
 SHAPE = ("--secure", "--sds", "4", "--pgs", "64", "--device-size", "256MiB", "--spare", "26%", "--gateway",
-         "--targets", "2", "--nvme-tls", "--sdr", "1")
+         "--targets", "2", "--nvme-tls", "--sdr", "1", "--servers")
 HANG_S = 120
 STEPS_PER_CHECKPOINT = 150
 CHECKPOINTS_PER_CLEANUP = 4

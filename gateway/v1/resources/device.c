@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "gateway/v1/resources/server.h"
 #include "gateway/v1/resources/storage.h"
 
 static const void *find(const struct v1_call *c, Pb__Kind kind, uint64_t id)
@@ -75,6 +76,13 @@ static const struct v1_action actions[] = {
 		    .min = 1, .max = 255, .feature = ASH_GATE_CACHE_RECOVERY,
 		    .input = "device_move.cache_path"}),
 	 "device_move.device=$id", ASH_GATE_RELOCATION},
+	{"replace", "Add a new disk of the same SDS to its pool, then drain and remove the device",
+	 ASH_ATTRS({"path", ASH_ATTR_TEXT, "Of the new disk; the device's own only if that has failed",
+		    .flags = ASH_ATTR_REQUIRED, .min = 1, .max = 255, .input = "operation.path"},
+		   {"force", ASH_ATTR_BOOL, "Overwrite an existing file system or other signature",
+		    ASH_DEFAULT(false), .input = "operation.force"}),
+	 "operation.op=OPERATION_REPLACE_DEVICE operation.device=$id", ASH_GATE_SERVERS,
+	 .finish = v1_name_cluster_operation, .returns = &v1_cluster_operation},
 	{0},
 };
 /* clang-format on */

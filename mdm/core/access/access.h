@@ -144,6 +144,10 @@ void access_describe(const struct mdm_state *st, const ProtobufCMessage *m, char
 /* Makes @text printable ASCII: backslashes and other bytes become \xNN. Returns @buf. */
 char *access_escape(const char *text, char *buf, size_t room);
 
+#define ACCESS_ACTOR_TEXT 100
+/* Printable, like "user:alice" or "an operator at 10.0.0.5". Returns @buf. */
+char *access_actor(const struct mdm_principal *p, char buf[ACCESS_ACTOR_TEXT]);
+
 /* ---------------------------------------------------------------- password.c */
 
 /* Runs once, possibly at once. @hash is borrowed; it is NULL on failure and on a cache hit. */

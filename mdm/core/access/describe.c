@@ -13,7 +13,7 @@
 	" id domain fault_set sds device pool volume sdc from_sdc mapping source policy host_group nodes " \
 	"add_exceptions remove_exceptions "
 #define INTERNAL_FIELDS                                                                            \
-	" op unix_s at_once request generation previous_role ended authorities before "
+	" op unix_s at_once request generation previous_role ended authorities before plan hold actor "
 
 struct writer {
 	const struct mdm_state *st;
@@ -195,4 +195,16 @@ char *access_escape(const char *text, char *buf, size_t room)
 			break;
 	buf[at] = '\0';
 	return buf;
+}
+
+char *access_actor(const struct mdm_principal *p, char buf[ACCESS_ACTOR_TEXT])
+{
+	char text[ACCESS_ACTOR_TEXT];
+
+	if (p->kind && *p->name)
+		snprintf(text, sizeof(text), "%s:%s", ash_identity_kind_name(p->kind), p->name);
+	else
+		snprintf(text, sizeof(text), "an operator%s%s", *p->source ? " at " : "",
+			 p->source);
+	return access_escape(text, buf, ACCESS_ACTOR_TEXT);
 }

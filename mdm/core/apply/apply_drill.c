@@ -9,6 +9,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/apply/drills.h"
 #include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/servers.h"
 
 #define STATE MDM_DRILL_STATE
 #define OP MDM_DRILL_OP
@@ -91,6 +92,8 @@ static struct ash_error check_start(const struct mdm_state *st, const Pb__CmdDri
 				      "drill abort`",
 				      running->id, ash_drill_noun(running->spec->kind),
 				      running->spec->name, running->started_by);
+	if (mdm_server_records(st)->n_holds && !c->force)
+		return mdm_check_no_hold(st);
 	return check_times(s);
 }
 

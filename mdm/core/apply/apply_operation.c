@@ -50,8 +50,7 @@ static struct ash_error check_start(const struct mdm_state *st, const Pb__Operat
 	if (!plan || !plan->n_steps || plan->n_steps > MDM_OPERATION_STEPS_MAX)
 		return ash_error_make(ASH_E_INVALID, "an operation has 1 to %d steps",
 				      MDM_OPERATION_STEPS_MAX);
-	MDM_EACH_UNFINISHED(st, op)
-	{
+	MDM_EACH_UNFINISHED(st, op) {
 		bool overlaps = op->kind == plan->kind && op->subject == plan->subject;
 
 		for (size_t i = 0; i < plan->n_claims; i++)
@@ -125,12 +124,41 @@ struct ash_error mdm_check_step(const struct mdm_state *st, const Pb__StepClaim 
 	return ash_error_ok();
 }
 
+static void skip_drain(Pb__Operation *op, uint64_t object)
+{
+	for (size_t i = 0; i < op->n_steps; i++) {
+		if (op->steps[i]->kind != ASH_STEP(AWAIT_REMOVAL) || op->steps[i]->object != object)
+			continue;
+		op->steps[i]->state = ASH_STEP_STATE(SKIPPED);
+		mdm_set_string(&op->steps[i]->note, "it was removed at once");
+	}
+}
+
+/* The step's name is the site of the old MDM. */
+static void pass_site_on(struct mdm_state *st, const Pb__OperationStep *step)
+{
+	const Pb__MdmMember *m = mdm_find_name(st, PB__KIND__KIND_MDM, step->mdm->name, 0, NULL);
+	Pb__CmdSite c = PB__CMD_SITE__INIT;
+
+	c.kind = PB__KIND__KIND_MDM;
+	c.id = m ? m->id : 0;
+	c.site = step->name;
+	if (!mdm_verb_site.check(st, &c).code)
+		mdm_verb_site.apply(st, &c, &(struct mdm_result){0});
+}
+
 void mdm_step_issued(struct mdm_state *st, const Pb__StepClaim *claim, uint64_t result)
 {
-	Pb__OperationStep *step = mdm_operation(st, claim->operation)->steps[claim->step];
+	Pb__Operation *op = mdm_operation(st, claim->operation);
+	Pb__OperationStep *step = op->steps[claim->step];
 
 	step->state = ASH_STEP_STATE(ISSUED);
 	step->result = result;
+	if (step->mdm && *step->name)
+		pass_site_on(st, step);
+	if ((step->kind == ASH_STEP(REMOVE_DEVICE) && !mdm_device(st, step->object)) ||
+	    (step->kind == ASH_STEP(REMOVE_SDS) && !mdm_sds(st, step->object)))
+		skip_drain(op, step->object);
 }
 
 static void advance(struct mdm_state *st, Pb__Operation *op, const char *skipped)
@@ -166,12 +194,13 @@ static bool is_formatting(const Pb__OperationStep *step, const Pb__Device *dev)
 void mdm_operations_disk_refused(struct mdm_state *st, const Pb__Device *dev, const char *reason)
 {
 	MDM_EACH_UNFINISHED(st, op)
-	if (ash_operation_step(op) && is_formatting(ash_operation_step(op), dev))
-		refuse_step(st, op,
-			    ash_error_make(ASH_E_STATE,
-					   "device \"%s\" (%s of SDS \"%s\") failed: %s", dev->name,
-					   dev->path, mdm_name(st, PB__KIND__KIND_SDS, dev->sds),
-					   reason));
+		if (ash_operation_step(op) && is_formatting(ash_operation_step(op), dev))
+			refuse_step(st, op,
+				    ash_error_make(ASH_E_STATE,
+						   "device \"%s\" (%s of SDS \"%s\") failed: %s",
+						   dev->name, dev->path,
+						   mdm_name(st, PB__KIND__KIND_SDS, dev->sds),
+						   reason));
 }
 
 /* ---------------------------------------------------------------- cancellation */
@@ -199,7 +228,7 @@ static void cancel(struct mdm_state *st, Pb__Operation *op, const char *reason)
 void mdm_operations_recover(struct mdm_state *st)
 {
 	MDM_EACH_UNFINISHED(st, op)
-	set_state(st, op, STATE(CANCELLED), "the MDM was recovered or restored", 0);
+		set_state(st, op, STATE(CANCELLED), "the MDM was recovered or restored", 0);
 }
 
 /* ---------------------------------------------------------------- the command */

@@ -8,6 +8,7 @@
 #include "mdm/core/control/drills.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/sealing.h"
+#include "mdm/core/state/servers.h"
 #include "mdm/core/state/sideline.h"
 #include "mdm/core/state/tables.h"
 
@@ -70,6 +71,12 @@ static const struct policy {
 			    {HAZARD_NO_HEADROOM, NEVER}}},
 	/* It is urgent, and loses nothing. The CLI warns of stale replicas. */
 	[ABSENCE_SHUTDOWN] = {false, {{HAZARD_NONE, NEVER}}},
+	[ABSENCE_HOLD] = {false,
+			  {{HAZARD_IN_FLIGHT, NEVER},
+			   {HAZARD_LAST_REPLICA, NEVER},
+			   {HAZARD_SHARD_MARGIN, NEVER},
+			   {HAZARD_SILENT, NEVER},
+			   {HAZARD_MAYBE_DAMAGED, NEVER}}},
 };
 
 /* ---------------------------------------------------------------- replicas */
@@ -77,7 +84,7 @@ static const struct policy {
 enum fate {
 	STAYS,
 	TAKEN,	 /* by the absence that is being judged */
-	GONE,	 /* by one in flight */
+	GONE,	 /* by one in flight, or by a hold */
 	LEAVING, /* by one that has begun; its replicas stay while they are the last ones */
 	FATES
 };
@@ -93,23 +100,48 @@ struct assessment {
 	struct mdm_service *svc;
 	const struct absence *a;
 	bool in_flight;
+	const Pb__Hold *hold;  /* the first on other devices; NULL: holds do not count */
+	bool held_apart;       /* one of those shares no device with the absence */
 	struct ash_htab fates; /* by device; those that stay are missing */
 	struct replica_risk replicas;
 };
 
-static enum fate find_fate(struct mdm_service *svc, const struct absence *a, const Pb__Device *dev)
+static void find_holds(struct assessment *x)
 {
+	const struct mdm_state *st = x->svc->st;
+	const Pb__ServerRecords *all = mdm_server_records(st);
+
+	for (size_t i = 0; i < all->n_holds && !x->held_apart; i++) {
+		bool shared = false, others = false;
+
+		MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+			if (!mdm_hold_covers(all->holds[i], MDM_DAEMON(SDS), dev->sds))
+				continue;
+			shared |= absence_takes(st, x->a, dev);
+			others |= !absence_takes(st, x->a, dev);
+		}
+		x->held_apart = others && !shared;
+		if (x->held_apart || (others && !x->hold))
+			x->hold = all->holds[i];
+	}
+}
+
+static enum fate find_fate(const struct assessment *x, const Pb__Device *dev)
+{
+	struct mdm_service *svc = x->svc;
+	const struct absence *a = x->a;
 	const struct mdm_state *st = svc->st;
 	const Pb__Drill *drill = mdm_drill_running(st);
 
 	if (absence_takes(st, a, dev))
 		return TAKEN;
-	if (svc_absence_in_flight(svc, dev))
+	if (svc_absence_in_flight(svc, dev) ||
+	    (x->hold && mdm_hold_covering(st, MDM_DAEMON(SDS), dev->sds)))
 		return GONE;
 	if ((mdm_is_away(st, dev->id) && !maintain_protects(st, dev->id)) ||
 	    (drill && drill->spec->builtin && drill->state <= MDM_DRILL_STATE(OUTAGE) &&
 	     mdm_drill_hits(drill, dev)))
-		return LEAVING;
+		return a->hold ? GONE : LEAVING; /* nothing would keep a held server running */
 	return STAYS;
 }
 
@@ -124,7 +156,7 @@ static void tally_replica(const struct assessment *x, uint64_t device, uint32_t 
 	struct mdm_service *svc = x->svc;
 	bool good = !health_is_damaged(svc, device, pg);
 	/* Maintenance looks again before it drops a replica, and a drill can end. */
-	uint64_t since_ns = policies[x->a->action].permanent ? x->a->since_ns : 0;
+	uint64_t since_ns = policies[x->a->action].permanent || x->a->hold ? x->a->since_ns : 0;
 
 	t->count++;
 	t->good += good;
@@ -170,7 +202,7 @@ static void assess_replicas(struct assessment *x)
 	uint32_t needed = 0;
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		enum fate fate = find_fate(x->svc, x->a, dev);
+		enum fate fate = find_fate(x, dev);
 
 		if (fate && ash_htab_put(&x->fates, dev->id, (void *)(uintptr_t)fate))
 			abort();
@@ -237,16 +269,34 @@ static bool gives_up_shards(struct mdm_service *svc, const struct absence *a, co
 	return true;
 }
 
+/* The reports count shards by SDS and by fault set, which this server is neither of. */
+static struct absence_verdict check_scattered_shards(const struct assessment *x)
+{
+	MDM_EACH(x->svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (absence_takes(x->svc->st, x->a, dev) && svc_dev(x->svc, dev->id)->stats.shards)
+			return (struct absence_verdict){
+				.hazard = HAZARD_SHARD_MARGIN,
+				.detail = ash_error_make(
+					ASH_E_IN_USE,
+					"its SDSs hold shards in several fault units, "
+					"so sealed data could be unavailable")};
+	return (struct absence_verdict){0};
+}
+
 /* The reports do not say which chunks two absences share, so the second waits for the first. */
 static struct absence_verdict check_shard_margin(const struct assessment *x, bool waived)
 {
 	const struct absence *a = x->a;
 	struct mdm_service *svc = x->svc;
 
-	if (!a->kind || !seal_refresh(svc))
+	if ((!a->kind && !(a->hold && a->hold->n_sdss)) || !seal_refresh(svc))
 		return (struct absence_verdict){0};
 	if (x->in_flight)
 		return (struct absence_verdict){.hazard = HAZARD_IN_FLIGHT};
+	if (x->held_apart || (x->hold && policies[a->action].permanent))
+		return (struct absence_verdict){.hazard = HAZARD_HELD};
+	if (!a->kind)
+		return check_scattered_shards(x);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		struct ash_error err = seal_check_absence(
 			svc, pool, a->kind, a->id, policies[a->action].permanent, a->since_ns);
@@ -278,8 +328,8 @@ static bool find_hazard(const struct assessment *x, struct absence_verdict *v)
 	const struct absence *a = x->a;
 
 	switch (v->hazard) {
-	case HAZARD_IN_FLIGHT:
-		return x->in_flight;
+	case HAZARD_IN_FLIGHT: /* several holds are judged by their devices */
+		return x->in_flight || (x->hold && !a->hold);
 	case HAZARD_LAST_REPLICA:
 		v->pgs = risk->last;
 		break;
@@ -314,17 +364,16 @@ static bool find_hazard(const struct assessment *x, struct absence_verdict *v)
 	return v->pgs || ash_failed(&v->detail);
 }
 
-struct absence_verdict absence_check(struct mdm_service *svc, const struct absence *a)
+static struct absence_verdict judge(struct assessment *x)
 {
+	const struct absence *a = x->a;
 	const struct rule *rules = policies[a->action].refuses;
-	struct assessment x = {.svc = svc, .a = a, .in_flight = svc_absence_in_flight(svc, NULL)};
 
-	assert(!a->drill == (a->action != ABSENCE_DRILL));
-	assert(!a->pool == (a->action != ABSENCE_EVICTION));
 	if (a->removal)
 		a->removal->n_lose_shards = 0;
+	x->replicas = (struct replica_risk){0};
 	if (rules->hazard)
-		assess_replicas(&x);
+		assess_replicas(x);
 	for (const struct rule *r = rules; r < rules + RULES_MAX && r->hazard; r++) {
 		bool waived = r->waiver == BY_FORCE
 				      ? a->force
@@ -332,15 +381,36 @@ struct absence_verdict absence_check(struct mdm_service *svc, const struct absen
 		struct absence_verdict v = {.hazard = r->hazard};
 
 		if (r->hazard == HAZARD_SHARD_MARGIN)
-			v = check_shard_margin(&x, waived);
-		else if (waived || !find_hazard(&x, &v))
+			v = check_shard_margin(x, waived);
+		else if (waived || !find_hazard(x, &v))
 			continue;
 		/* The absence in flight may be the cause, and its command may yet be refused. */
-		if (v.hazard && x.in_flight)
+		if (v.hazard && x->in_flight)
 			return (struct absence_verdict){.hazard = HAZARD_IN_FLIGHT,
 							.transient = true};
 		if (v.hazard)
 			return v;
 	}
 	return (struct absence_verdict){0};
+}
+
+struct absence_verdict absence_check(struct mdm_service *svc, const struct absence *a)
+{
+	struct assessment x = {.svc = svc, .a = a, .in_flight = svc_absence_in_flight(svc, NULL)};
+	struct absence_verdict v;
+
+	assert(!a->drill == (a->action != ABSENCE_DRILL));
+	assert(!a->pool == (a->action != ABSENCE_EVICTION));
+	assert(!a->hold == (a->action != ABSENCE_HOLD));
+	v = judge(&x);
+	find_holds(&x);
+	if (v.hazard || !x.hold)
+		return v;
+	v = judge(&x);
+	if (!v.hazard || x.in_flight)
+		return v;
+	/* The SDS with the remaining replicas may yet be heard. */
+	return (struct absence_verdict){.hazard = HAZARD_HELD,
+					.transient = v.transient && !x.replicas.last,
+					.detail = mdm_hold_refusal(x.hold)};
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Whether the cluster can do without some devices. One table says which hazards refuse each action,
- * and what waives them. Absences in flight count as gone. Callers word the refusal. See
- * docs/internals/absences.md.
+ * and what waives them. Absences in flight and held servers count as gone. Callers word the
+ * refusal. See docs/internals/absences.md.
  */
 #ifndef ASHLAR_MDM_CORE_CONTROL_ABSENCE_CHECK_H
 #define ASHLAR_MDM_CORE_CONTROL_ABSENCE_CHECK_H
@@ -23,6 +23,7 @@ enum absence_hazard {
 	HAZARD_NO_UNIT,	      /* too few fault units remain for a rebuild */
 	HAZARD_NO_SPACE,      /* the rebuild would not fit */
 	HAZARD_NO_HEADROOM,   /* writes could get ENOSPC */
+	HAZARD_HELD,	      /* it is safe only without the holds on other servers */
 };
 
 /**
@@ -30,7 +31,7 @@ enum absence_hazard {
  * @transient: the next heartbeats, reports or commits may change the verdict.
  * @pgs: those at risk, for the hazards of replicas.
  * @pool: the first one at risk, for damage and the shard margin.
- * @detail: the reason, for the hazards of shards and headroom.
+ * @detail: the reason, for the hazards of holds, shards and headroom.
  */
 struct absence_verdict {
 	enum absence_hazard hazard;

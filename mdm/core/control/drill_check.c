@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/plural.h"
 #include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/servers.h"
 #include "mdm/core/control/absence_check.h"
 #include "mdm/core/control/drill_predict.h"
 #include "mdm/core/control/drills.h"
@@ -324,6 +325,8 @@ struct ash_error drill_check_cluster(struct mdm_service *svc, uint64_t since_ns)
 
 	if (svc->st->system->shutdown_version)
 		return ash_error_make(ASH_E_STATE, "a cluster shutdown is pending");
+	if (mdm_server_records(svc->st)->n_holds)
+		return mdm_check_no_hold(svc->st);
 	if (ash_failed(&err))
 		return err;
 	if (lost)

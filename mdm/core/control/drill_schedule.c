@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/drills.h"
+#include "mdm/core/state/servers.h"
 
 #define LOOK_MS 1000
 #define NEW_LEADER_MS 5000 /* until its reports and its clock can be trusted */
@@ -116,7 +117,7 @@ static void try_window(struct mdm_service *svc, const Pb__DrillSchedule *s, uint
 	Pb__Drill *d = NULL;
 	struct ash_error err;
 
-	if (fits && mdm_drill_running(svc->st))
+	if (fits && (mdm_drill_running(svc->st) || mdm_server_records(svc->st)->n_holds))
 		return;
 	window.name = s->name;
 	window.slot_unix_s = slot_s;

@@ -3,6 +3,7 @@
 
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/drills.h"
+#include "mdm/core/state/servers.h"
 
 static struct absence of_removal(const struct mdm_state *st, const Pb__CmdRemove *c)
 {
@@ -56,6 +57,10 @@ struct absence absence_of(const struct mdm_state *st, const Pb__Command *cmd)
 		return (struct absence){.action = cmd->shutdown->op == PB__CMD_SHUTDOWN__OP__BEGIN
 							  ? ABSENCE_SHUTDOWN
 							  : ABSENCE_NONE};
+	case PB__COMMAND__C_SERVER:
+		if (cmd->server->op != MDM_SERVER_OP(HOLD) || !cmd->server->hold)
+			return (struct absence){0};
+		return (struct absence){.action = ABSENCE_HOLD, .hold = cmd->server->hold};
 	default:
 		return (struct absence){0};
 	}
@@ -63,5 +68,7 @@ struct absence absence_of(const struct mdm_state *st, const Pb__Command *cmd)
 
 bool absence_takes(const struct mdm_state *st, const struct absence *a, const Pb__Device *dev)
 {
+	if (a->hold)
+		return mdm_hold_covers(a->hold, MDM_DAEMON(SDS), dev->sds);
 	return a->drill ? mdm_drill_hits(a->drill, dev) : mdm_belongs(st, dev, a->kind, a->id);
 }

@@ -40,7 +40,7 @@ struct proposal {
 	struct mdm_service *svc;
 	svc_done done;
 	void *arg;
-	struct absence absence;
+	struct absence absence;	   /* owns its hold */
 	struct proposer *proposer; /* may be NULL */
 };
 
@@ -81,6 +81,7 @@ static void on_proposed(void *arg, int result, const struct mdm_result *res)
 		proposer_finish(p->svc, p->proposer, made_progress(result, res));
 	if (p->done)
 		p->done(p->svc, p->arg, result, res);
+	ash_pb_free((void *)p->absence.hold);
 	free(p);
 }
 
@@ -101,6 +102,7 @@ static void propose(struct mdm_service *svc, struct proposer *proposer, Pb__Comm
 	p->arg = arg;
 	p->proposer = proposer;
 	p->absence = absence_of(svc->st, cmd);
+	p->absence.hold = ash_pb_clone(p->absence.hold);
 	ash_list_push_back(&svc->proposals, &p->node);
 	svc->flying++;
 	svc->port->propose(svc->port, data, bytes, on_proposed, p);
@@ -166,7 +168,7 @@ bool svc_absence_in_flight(const struct mdm_service *svc, const Pb__Device *dev)
 	ash_list_each(it, &svc->proposals) {
 		const struct absence *a = &ash_container_of(it, struct proposal, node)->absence;
 
-		if (a->kind && a->action != ABSENCE_PROTECTED_MAINTENANCE &&
+		if ((a->kind || a->hold) && a->action != ABSENCE_PROTECTED_MAINTENANCE &&
 		    (!dev || absence_takes(svc->st, a, dev)))
 			return true;
 	}

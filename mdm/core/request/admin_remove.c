@@ -47,6 +47,9 @@ static struct ash_error refusal(struct mdm_service *svc, const struct absence *a
 			"%s \"%s\" may be needed: another device is being taken out of "
 			"service; retry shortly",
 			noun, name);
+	case HAZARD_HELD:
+		return ash_error_make(ASH_E_IN_USE, "%s \"%s\" is needed: %s", noun, name,
+				      v->detail.message);
 	case HAZARD_LAST_REPLICA:
 		return ash_error_make(
 			ASH_E_IN_USE,

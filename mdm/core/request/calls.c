@@ -14,7 +14,10 @@ void svc_reply(struct mdm_session *s, uint64_t id, Pb__Reply *reply)
 	if (!s || s->svc->closing)
 		return;
 	reply->id = id;
-	s->svc->port->reply(s->svc->port, s, reply);
+	if (s->deliver)
+		s->deliver(s, reply);
+	else
+		s->svc->port->reply(s->svc->port, s, reply);
 }
 
 void svc_reply_error(struct mdm_session *s, uint64_t id, const struct ash_error *err)
@@ -101,6 +104,7 @@ void svc_call_propose(struct svc_call *call, Pb__Command *cmd, svc_done done)
 		whole.preconditions = call->terms->preconditions;
 		whole.n_preconditions = call->terms->n_preconditions;
 		whole.parts = call->terms->parts;
+		whole.step = call->terms->step;
 	}
 	call->flying++;
 	audit_propose(call->svc, &call->principal, &whole, done, call);

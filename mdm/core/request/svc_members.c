@@ -16,6 +16,7 @@
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/members.h"
 #include "mdm/core/state/security.h"
+#include "mdm/core/state/servers.h"
 
 /**
  * struct change
@@ -132,7 +133,8 @@ static struct ash_error check_reachable(struct mdm_service *svc, const struct ch
 {
 	struct mdm_peer peer[MEMBERS_PEERS_MAX];
 	size_t peers = svc->port->peers(svc->port, peer, MEMBERS_PEERS_MAX);
-	size_t old = c->set->n_members - c->joins, there = c->joins;
+	size_t old = c->set->n_members - c->joins, there = c->joins, held = 0;
+	const Pb__Hold *hold = NULL;
 	char away[300] = "";
 
 	for (size_t i = 0; i < old; i++) {
@@ -142,12 +144,17 @@ static struct ash_error check_reachable(struct mdm_service *svc, const struct ch
 		for (size_t k = 0; k < peers; k++)
 			recent |= peer[k].id == m->id && peer[k].recent;
 		there += recent;
+		if (recent && mdm_hold_covering(svc->st, MDM_DAEMON(MDM), m->id)) {
+			hold = mdm_hold_covering(svc->st, MDM_DAEMON(MDM), m->id);
+			held++;
+		}
 		if (!recent)
 			snprintf(away + strlen(away), sizeof(away) - strlen(away), "%s\"%s\"",
 				 *away ? ", " : "", m->name);
 	}
 	if (there > c->set->n_members / 2)
-		return ash_error_ok();
+		return there - held > c->set->n_members / 2 ? ash_error_ok()
+							    : mdm_hold_refusal(hold);
 	return ash_error_make(
 		ASH_E_STATE,
 		"of the %zu remaining MDMs only %zu are reachable, which is no quorum: "

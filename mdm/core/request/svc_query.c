@@ -24,6 +24,7 @@
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/control/security.h"
+#include "mdm/core/control/servers.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/control/sideline.h"
 #include "mdm/core/control/snapshots.h"
@@ -31,6 +32,7 @@
 #include "mdm/core/request/request.h"
 #include "mdm/core/request/svc_access.h"
 #include "mdm/core/request/svc_drill.h"
+#include "mdm/core/request/svc_operation.h"
 #include "mdm/core/request/svc_targets.h"
 #include "mdm/core/state/mapping_probe.h"
 #include "mdm/core/state/reasons.h"
@@ -626,6 +628,8 @@ static void add_status(struct report *r)
 	targets_health(r->svc, r->q);
 	floating_health(r->svc, r->q);
 	stranded_health(r->svc, r->q);
+	servers_health(r->svc, r->q);
+	operations_health(r->svc, r->q);
 	add_sdc_sessions(r);
 	add_mdms(r);
 	if (!r->svc->leader)
@@ -660,6 +664,8 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 	if (!strcmp(query->what, "status") || !*query->what) {
 		add_status(&r);
 		drill_status(svc, r.q);
+		servers_report(svc, r.q);
+		operations_report(svc, false, r.q);
 		acknowledge_mark(svc, r.q);
 		add_system(&r);
 	} else if (!strcmp(query->what, "map")) {
@@ -682,6 +688,10 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		drill_history(svc, r.q);
 	} else if (!strcmp(query->what, "drill")) {
 		err = drill_report(svc, query->after, r.q);
+	} else if (!strcmp(query->what, "servers")) {
+		servers_report(svc, r.q);
+	} else if (!strcmp(query->what, "operations")) {
+		operations_report(svc, true, r.q);
 	} else if (!strcmp(query->what, "system")) {
 		add_system(&r);
 	} else if (!strcmp(query->what, "mdm")) {

@@ -5,12 +5,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/address.h"
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/rollback.h"
+#include "mdm/core/control/servers.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/state/security.h"
 
 #define PROTOCOL_VERSION 1
 #define REGISTER_WAIT_MS 2000 /* longer than it takes to be declared failed */
@@ -66,6 +69,11 @@ void svc_hello(struct mdm_session *s, uint64_t id, const Pb__Hello *r)
 		memcpy(s->process, r->session.data, 16);
 	snprintf(s->name, sizeof(s->name), "%s", r->name);
 	s->features = r->features;
+	ash_pb_free(s->machine);
+	s->machine = census_clean_report(r->machine);
+	if (s->identity.kind == ASH_ID_MDM ||
+	    mdm_security_mode(svc->st) != PB__SECURITY_MODE__SECURITY_ENFORCED)
+		hello.machine = (Pb__Machine *)svc->port->machine;
 	hello.version = PROTOCOL_VERSION;
 	hello.features = ASH_GATE_SUPPORTED;
 	if (svc->st->system)
@@ -340,6 +348,10 @@ void svc_sds_register(struct mdm_session *s, uint64_t id, const Pb__SdsRegister 
 				     "this SDS still knows another system; restart it");
 	else
 		err = is_outdated(svc, r) ? svc_not_leader(svc) : mdm_check(svc->st, &cmd);
+	if (err.code == ASH_E_NOT_FOUND) { /* `server replace` can add it */
+		memcpy(s->uuid, r->uuid.data, 16);
+		ash_address_text(r->endpoints[0]->ip.data, r->endpoints[0]->port, s->sds_address);
+	}
 	if (ash_failed(&err)) {
 		svc_reply_error(s, id, &err);
 		return;

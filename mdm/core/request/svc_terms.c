@@ -120,6 +120,7 @@ void svc_terms_move(struct svc_call *call)
 	call->cmd->preconditions = terms->preconditions;
 	call->cmd->n_preconditions = terms->n_preconditions;
 	call->cmd->parts = terms->parts;
+	call->cmd->step = terms->step;
 	pb__command__init(terms);
 	ash_pb_free(terms);
 	call->terms = NULL;

@@ -21,18 +21,18 @@ Pb__Operation *mdm_operation(const struct mdm_state *st, uint64_t id)
 const Pb__Operation *mdm_operation_claiming(const struct mdm_state *st, uint64_t id)
 {
 	MDM_EACH_UNFINISHED(st, op)
-	for (size_t i = 0; i < op->n_claims; i++)
-		if (op->claims[i] == id)
-			return op;
+		for (size_t i = 0; i < op->n_claims; i++)
+			if (op->claims[i] == id)
+				return op;
 	return NULL;
 }
 
 const Pb__Operation *mdm_operation_on_server(const struct mdm_state *st, uint64_t server)
 {
 	MDM_EACH_UNFINISHED(st, op)
-	for (size_t i = 0; i < op->n_steps; i++)
-		if (op->steps[i]->server == server)
-			return op;
+		for (size_t i = 0; i < op->n_steps; i++)
+			if (op->steps[i]->server == server)
+				return op;
 	return NULL;
 }
 

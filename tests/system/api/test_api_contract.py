@@ -38,6 +38,7 @@ CHANGERS = {
     "volumes deleted-volumes snapshot-policies transfers sdcs mappings targets target-nodes": FRONTEND,
     "replication-groups host-groups floating-portals": FRONTEND,
     "pools protection-domains fault-sets sdss sds-addresses devices caches system": BACKEND,
+    "servers cluster-operations": BACKEND,
     "mdms drills drill-schedules": ADMIN,
     "peers": ADMIN | SECURITY,
     "alerts": EVERYONE - {"Monitor"},
@@ -49,6 +50,7 @@ CHANGERS = {
 # Exceptions and other collections, by METHOD:PATH. The first match counts.
 ALLOWED = {
     "POST:/targets/actions/generate-secret": EVERYONE,
+    "POST:/servers/*replace*": SUPER,
     "POST:/drills/*/abort": FRONTEND | BACKEND,
     "POST:/mdms/*-leadership POST:/mdms/*-address": BACKEND,
     "*:/users* *:/api-keys* *:/audit-records* GET:/exceptions*": ADMIN | SECURITY,

@@ -11,7 +11,7 @@ from lib.env import BIN
 VERBS = {"create": "create", "add": "create", "show": "get", "set": "update", "rename": "update", "delete": "delete",
          "remove": "delete", "set-site": "update", "set-alerts": "update"}
 NOUNS = {"snapshot": "volume", "replication": "replication-group", "token": "join-token", "syslog": "syslog-server",
-         "audit": "audit-record"}
+         "audit": "audit-record", "operation": "cluster-operation"}
 OTHERS = {
     "getStatus": ["status"], "getIoRates": ["top"], "getSystemWork": ["rebuild list"],
     "listFailureScenarios getFailurePrediction": ["rebuild what-if"], "getRebuildPrediction": ["rebuild predict"],
@@ -32,7 +32,7 @@ OTHERS = {
     "createFloatingPortal": ["target add-portal"], "deleteFloatingPortal": ["target remove-portal"],
     "listFloatingPortals": ["target list-portals"],
     "scrubPool": ["scrub start"], "updateSds": ["sds set-fault-set"],
-    "createDevice deleteDevice": ["device replace"],
+    "checkServerStop holdServer": ["server can-stop"],
     "createDrill previewDrill": ["drill run"], "listDrills": ["drill history"],
     "getDrill getDrillDetails": ["drill show"], "createDrillSchedule updateDrillSchedule": ["drill schedule"],
     "listDrillSchedules": ["drill schedules"], "deleteDrillSchedule": ["drill unschedule"],

@@ -24,6 +24,7 @@ RESOURCES = {
                            "fault_set_count=fault_sets"),
     "fault-sets": ("fault-set list", "name", "sds_ids=sds last_drill_id= last_drill_verdict= last_drill_unix_s="),
     "sdss": ("sds list", "name", "device_count=devices ram_cache_state= ram_cache_device_ids= ram_cache_statistics="),
+    "servers": ("server list", "name", "daemons= cluster_operation_id=operation"),
     "sds-addresses": ("sds-address list", "address", ""),
     "devices": ("device list", "name", "effective_media=media media= pgs=copies eviction=failed_out wait_us= needed= "
                 "failed_unix_s=failed_at sideline_trial_unix_s=sideline_trial_at cache_id= cache_state= "
@@ -72,6 +73,7 @@ GAUGES = [
      "read_errors_total=medium_errors write_errors_total=write_errors timeouts_total=timeouts "
      "repaired_blocks_total=repaired_blocks"),
     ("sdss", "sds", "sds=name", "up"),
+    ("servers", "server", "server=name", "held"),
     ("mdms", "mdm", "mdm=name", "up=reachable"),
     ("host-groups", "target_host_group", "host_group=name", "sessions volumes"),
     ("replication-groups", "replication", "group=name", "rpo_seconds rpo_violated cycles_total=cycles "
@@ -146,7 +148,7 @@ def test_the_cli_and_the_api_agree(site: tuple[DevCluster, Native], collection: 
 
 
 @pytest.mark.parametrize("noun", ["volume", "snapshot", "pool", "sds", "fault-set", "sdc", "snapshot-policy", "user",
-                                  "protection-domain"])
+                                  "protection-domain", "server"])
 def test_show_has_the_row_of_the_list(site: tuple[DevCluster, Native], noun: str) -> None:
     cluster, _ = site
 

@@ -34,6 +34,8 @@ ashlar_unit_test(test_mdm_recover SOURCES test_recover.c desk.c cmd.c LIBS ashla
 ashlar_unit_test(test_mdm_drills SOURCES test_drills.c drill_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_drill_schedules SOURCES test_drill_schedules.c drill_desk.c moves.c desk.c cmd.c
   LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_servers SOURCES test_servers.c server_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_operations SOURCES test_operations.c server_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_shutdown SOURCES test_shutdown.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_leader_site SOURCES test_leader_site.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_clock SOURCES test_clock.c desk.c cmd.c LIBS ashlar_mdm_core)

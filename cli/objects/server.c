@@ -1,0 +1,291 @@
+// SPDX-License-Identifier: MIT
+/* ashlar server */
+#include <inttypes.h>
+#include <string.h>
+
+#include "cli/objects/operation.h"
+#include "common/attr/field.h"
+#include "common/base/clean.h"
+#include "common/base/pb.h"
+
+#define HOLD_MAX_S (7 * 86400)
+#define SERVER_OPT(text)                                                                           \
+	.name = "server", .type = CLI_TEXT, .arg = "NAME", .help = (text), .required = true,       \
+	.bare = true, .alias = "name"
+
+/* ---------------------------------------------------------------- list and show */
+
+static const struct cli_col cols[] = {
+	{"NAME", "name", CLI_COL_TEXT},
+	{"STATE", "state", CLI_COL_TEXT},
+	{"ADDRESS", "addresses", CLI_COL_LIST},
+	{"RELEASE", "releases", CLI_COL_LIST},
+	{"SDS", "sds", CLI_COL_LIST},
+	{"MDM", "mdm", CLI_COL_LIST},
+	{"OTHERS", "others", CLI_COL_LIST},
+	{"HOLD", "hold_seconds_left", CLI_COL_SECONDS},
+	{0},
+};
+
+static const struct cli_object object = {
+	.view = &ash_server_view, .noun = "server", .key = "servers", .cols = cols};
+
+static int by_name(const void *a, const void *b)
+{
+	return strverscmp((*(Pb__Server *const *)a)->name, (*(Pb__Server *const *)b)->name);
+}
+
+static json_t *all_servers(const struct cli_args *a, struct ash_error *ret_err)
+{
+	Pb__Reply *reply = cli_query_recent(a, "servers", ret_err);
+	json_t *rows;
+
+	if (!reply)
+		return NULL;
+	if (reply->query->n_servers)
+		qsort(reply->query->servers, reply->query->n_servers, sizeof(Pb__Server *),
+		      by_name);
+	rows = cli_view_rows(&ash_server_view, reply->query);
+	ash_pb_free(reply);
+	return rows;
+}
+
+static int list(const struct cli_args *a)
+{
+	struct ash_error err;
+	json_t *rows = all_servers(a, &err);
+
+	return rows ? cli_list_rows(a, rows) : cli_fail(a, &err);
+}
+
+static const struct cli_col show_cols[] = {
+	{"Name", "name", CLI_COL_TEXT},
+	{"Id", "id", CLI_COL_NUMBER},
+	{"State", "state", CLI_COL_TEXT},
+	{"Addresses", "addresses", CLI_COL_LIST},
+	{"Held by", "held_by", CLI_COL_TEXT},
+	{"Hold reason", "hold_reason", CLI_COL_TEXT},
+	{"Hold ends in", "hold_seconds_left", CLI_COL_SECONDS},
+	{"Operation", "operation", CLI_COL_NUMBER},
+	{0},
+};
+
+static const struct cli_col daemon_cols[] = {
+	{"DAEMON", "kind", CLI_COL_TEXT},     {"NAME", "name", CLI_COL_TEXT},
+	{"STATE", "state", CLI_COL_TEXT},     {"RELEASE", "release", CLI_COL_TEXT},
+	{"ADDRESS", "address", CLI_COL_TEXT}, {0},
+};
+
+static int print_server(const struct cli_args *a, const json_t *row)
+{
+	cli_fields(a->out, row, show_cols);
+	fputc('\n', a->out);
+	cli_table(a->out, json_object_get(row, "daemons"), daemon_cols);
+	if (json_is_true(json_object_get(row, "by_address")))
+		cli_line(a->out, "note: ",
+			 "some daemons report no machine, and are grouped by their address");
+	if (json_is_true(json_object_get(row, "cloned")))
+		cli_line(a->out, "note: ", "several machines have the same /etc/machine-id");
+	return cli_written(a);
+}
+
+static int show(const struct cli_args *a)
+{
+	const char *name = cli_text(a, "server");
+	struct ash_error err;
+	json_auto_t *rows = all_servers(a, &err);
+
+	for (size_t i = 0; i < json_array_size(rows); i++) {
+		json_t *row = json_array_get(rows, i);
+
+		if (!strcmp(json_string_value(json_object_get(row, "name")), name))
+			return a->json ? cli_show_object(a, json_incref(row), NULL)
+				       : print_server(a, row);
+	}
+	if (rows)
+		err = ash_error_make(ASH_E_NOT_FOUND,
+				     "there is no server \"%.100s\"; see `ashlar server list`",
+				     name);
+	return cli_fail(a, &err);
+}
+
+/* ---------------------------------------------------------------- holds */
+
+static const struct cli_opt can_stop_opts[] = {
+	{SERVER_OPT("server to check")},
+	{.name = "hold",
+	 .type = CLI_NUMBER,
+	 .arg = "SECONDS",
+	 .help = "also keep the answer true for this long, such as 30m",
+	 .min = 1,
+	 .max = HOLD_MAX_S},
+	{.name = "reason", .type = CLI_TEXT, .arg = "TEXT", .help = "shown with the hold"},
+	{0},
+};
+
+static int can_stop(const struct cli_args *a)
+{
+	Pb__CmdServer c = PB__CMD_SERVER__INIT;
+	char length[ASH_QUANTITY_TEXT];
+
+	c.name = cli_text(a, "server");
+	c.hold_s = (uint32_t)cli_number(a, "hold");
+	c.reason = cli_text(a, "reason");
+	c.op = c.hold_s ? PB__SERVER_OP__SERVER_HOLD : PB__SERVER_OP__SERVER_CAN_STOP;
+	if (*c.reason && !c.hold_s) {
+		struct ash_error err = ash_error_make(ASH_E_USAGE, "--reason needs --hold");
+
+		return cli_fail(a, &err);
+	}
+	if (!c.hold_s)
+		return cli_command(a, PB__COMMAND__C_SERVER, &c, "server \"%s\" can stop", c.name);
+	return cli_command(
+		a, PB__COMMAND__C_SERVER, &c,
+		"server \"%s\" can stop, and is held for %s; when it is back, run `ashlar "
+		"server release %s`",
+		c.name, ash_duration_format(c.hold_s, length), c.name);
+}
+
+static int release(const struct cli_args *a)
+{
+	Pb__CmdServer c = PB__CMD_SERVER__INIT;
+
+	c.op = PB__SERVER_OP__SERVER_RELEASE;
+	c.name = cli_text(a, "server");
+	return cli_command(a, PB__COMMAND__C_SERVER, &c, "server \"%s\" is no longer held", c.name);
+}
+
+/* ---------------------------------------------------------------- replace */
+
+static const struct cli_opt replace_opts[] = {
+	{SERVER_OPT("server to replace; it may be dead")},
+	{.name = "with",
+	 .type = CLI_TEXT,
+	 .arg = "NAME",
+	 .help = "new server, whose daemons are running",
+	 .required = true},
+	{.name = "new-disk",
+	 .type = CLI_TEXT,
+	 .arg = "DEVICE=PATH",
+	 .help = "empty disk of the new server, for that device's pool",
+	 .many = true},
+	{.name = "moved-disk",
+	 .type = CLI_TEXT,
+	 .arg = "DEVICE[=PATH]",
+	 .help = "disk that was moved to the new server, with its data",
+	 .many = true},
+	{.name = "new-mdm",
+	 .type = CLI_TEXT,
+	 .arg = CLI_MEMBER_ARG,
+	 .help = "new MDM (default: the old one's ports on the new server)"},
+	{CLI_FORCE("overwrite a file system or other signature on the new disks")},
+	{.name = "dry-run", .type = CLI_FLAG, .help = "only check, and list the steps"},
+	{CLI_WAIT_OPERATION},
+	{0},
+};
+
+static struct ash_error add_disks(const struct cli_args *a, const char *option, const char *field,
+				  Pb__CmdOperation *c)
+{
+	const struct cli_value *given = cli_value(a, option);
+
+	for (size_t i = 0; i < given->count; i++) {
+		ash_auto_free char *name = ash_xstrdup(given->list[i]);
+		char *path = name;
+		Pb__DiskChoice *choice;
+
+		strsep(&path, "=");
+		if (!*name || (path ? !*path : !strcmp(option, "new-disk")))
+			return ash_error_make(ASH_E_USAGE,
+					      "--%s %.200s: give DEVICE=PATH as in "
+					      "sds3-d1=/dev/disk/by-id/nvme-A",
+					      option, given->list[i]);
+		choice = ash_field_add_message(ash_field_make(c, field));
+		ash_field_add_text(ash_field_make(choice, "name"), name);
+		ash_field_add_text(ash_field_make(choice, "path"), path ?: "");
+	}
+	return ash_error_ok();
+}
+
+static struct ash_error read_replacement(const struct cli_args *a, Pb__CmdOperation *c)
+{
+	struct ash_error err = add_disks(a, "new-disk", "new_disks", c);
+	struct cli_member mdm;
+
+	if (!ash_failed(&err))
+		err = add_disks(a, "moved-disk", "moved_disks", c);
+	if (!ash_failed(&err) && cli_given(a, "new-mdm")) {
+		err = cli_member_read(&mdm, "new-mdm", PB__MDM_ROLE__MDM_MANAGER,
+				      cli_text(a, "new-mdm"));
+		c->mdm = ash_failed(&err) ? NULL : ash_pb_clone(&mdm.pb);
+	}
+	c->op = PB__OPERATION_OP__OPERATION_REPLACE_SERVER;
+	c->force = cli_given(a, "force");
+	c->dry_run = cli_given(a, "dry-run");
+	ash_field_add_text(ash_field_make(c, "old_name"), cli_text(a, "server"));
+	ash_field_add_text(ash_field_make(c, "new_name"), cli_text(a, "with"));
+	if (!ash_failed(&err) && c->dry_run && cli_given(a, "wait"))
+		err = ash_error_make(ASH_E_USAGE, "--wait and --dry-run are mutually exclusive");
+	return err;
+}
+
+static int show_plan(const struct cli_args *a, char *lines)
+{
+	json_t *steps = json_array();
+	char number[24], *line;
+
+	while ((line = strsep(&lines, "\n"))) {
+		json_array_append_new(steps, cli_json_text(line));
+		snprintf(number, sizeof(number), "%2zu  ", json_array_size(steps));
+		if (!a->json)
+			cli_line(a->out, number, line);
+	}
+	if (a->json)
+		return cli_show_json(a, json_pack("{s:o}", "steps", steps));
+	json_decref(steps);
+	return cli_written(a);
+}
+
+static int replace(const struct cli_args *a)
+{
+	Pb__CmdOperation *c = ash_message_new(&pb__cmd_operation__descriptor);
+	struct ash_error err = read_replacement(a, c);
+	Pb__Reply *reply =
+		ash_failed(&err) ? NULL : cli_change(a, PB__COMMAND__C_OPERATION, c, &err);
+	char text[400];
+	int code;
+
+	ash_pb_free(c);
+	if (!reply)
+		return cli_fail(a, &err);
+	snprintf(text, sizeof(text),
+		 "server \"%.100s\" is being replaced by \"%.100s\"; see `ashlar operation show "
+		 "%" PRIu64 "`",
+		 cli_text(a, "server"), cli_text(a, "with"), reply->admin->id);
+	code = cli_given(a, "dry-run") ? show_plan(a, reply->admin->note)
+				       : cli_operation_started(a, reply, text);
+	ash_pb_free(reply);
+	return code;
+}
+
+static const struct cli_opt show_opts[] = {{SERVER_OPT("server to show")}, {0}};
+static const struct cli_opt release_opts[] = {{SERVER_OPT("server that is held")}, {0}};
+
+const struct cli_verb cli_server_verbs[] = {
+	{"server", "list", "List the machines that run the cluster's daemons", NULL,
+	 "ashlar server list", cli_list_opts, list, &object},
+	{"server", "show", "Show a server and its daemons", NULL, "ashlar server show host2",
+	 show_opts, show, NULL},
+	{"server", "can-stop", "Check whether the cluster can do without a server",
+	 "Exits with 1 unless all data, the MDM quorum and all targets stay available. While it is held,\n"
+	 "drills, maintenance, forced removals and other holds count the server as absent.",
+	 "ashlar server can-stop host2 --hold 30m", can_stop_opts, can_stop, NULL},
+	{"server", "release", "End the hold on a server", NULL, "ashlar server release host2",
+	 release_opts, release, NULL},
+	{"server", "replace", "Put a new server in the place of another",
+	 "First start the same daemons on the new server. The MDM adds its SDS to the old fault set, adds\n"
+	 "the disks, replaces the old MDM, and removes the old SDS and target node.",
+	 "ashlar server replace host3 --with host4 --new-disk sds3-d1=/dev/nvme1n1 --wait",
+	 replace_opts, replace, NULL},
+	{0},
+};

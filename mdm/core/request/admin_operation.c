@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: MIT
+/* Administrators' requests that start and control operations. */
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/clean.h"
+#include "common/base/name.h"
+#include "mdm/core/access/access.h"
+#include "mdm/core/control/operations.h"
+#include "mdm/core/request/svc_operation.h"
+
+#define OP MDM_OPERATION_OP
+
+/* The replacement of a server may admit an MDM, which gets the CA's key. */
+unsigned admin_operation_rights(const Pb__Command *cmd)
+{
+	if (cmd->operation->op == OP(REPLACE_SERVER))
+		return MDM_SUPERUSER;
+	return (unsigned)cmd->operation->op <= OP(CANCEL) ? MDM_BACKEND : 0;
+}
+
+/* What the first command would be refused for leaves no record. */
+static struct ash_error check_first_step(struct mdm_service *svc, const Pb__Operation *plan)
+{
+	struct step_verdict v = operation_judge(svc, plan, plan->steps[0]);
+	struct ash_error err = ash_error_ok();
+
+	if (v.request && v.request->r_case == PB__REQUEST__R_ADMIN) {
+		err = svc_resolve(svc, v.request->admin, v.request->admin->command);
+		if (!ash_failed(&err))
+			err = mdm_check(svc->st, v.request->admin->command);
+	}
+	if (ash_failed(&err))
+		mdm_operation_explain(plan, plan->steps[0], &err);
+	ash_pb_free(v.request);
+	return err;
+}
+
+struct ash_error admin_operation_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					 Pb__Command *cmd)
+{
+	Pb__CmdOperation *c = cmd->operation;
+	struct ash_error err;
+
+	if (!admin_operation_rights(cmd) || c->plan || *c->reason)
+		return ash_error_make(ASH_E_INVALID, "not an administrative command");
+	if (c->op != OP(REPLACE_DEVICE) && c->op != OP(REPLACE_SERVER))
+		return c->dry_run ? ash_error_invalid("dry_run", "only a start has a dry run")
+				  : ash_error_ok();
+	err = c->op == OP(REPLACE_DEVICE) ? operation_plan_device(svc, c)
+					  : operation_plan_server(svc, c);
+	if (!ash_failed(&err))
+		err = mdm_check(svc->st, cmd);
+	return ash_failed(&err) ? err : check_first_step(svc, c->plan);
+}
+
+/* ---------------------------------------------------------------- starting */
+
+static void answer_with_plan(struct svc_call *call)
+{
+	const Pb__Operation *plan = call->cmd->operation->plan;
+	size_t room = 1, at = 0;
+	ash_auto_free char *text = NULL;
+
+	for (size_t i = 0; i < plan->n_steps; i++)
+		room += strlen(plan->steps[i]->text) + 1;
+	text = ash_xcalloc(1, room);
+	for (size_t i = 0; i < plan->n_steps; i++)
+		at += (size_t)snprintf(text + at, room - at, "%s%s", i ? "\n" : "",
+				       plan->steps[i]->text);
+	svc_admin_answer(call, text);
+}
+
+static void start(struct svc_call *call)
+{
+	if (call->cmd->operation->dry_run)
+		answer_with_plan(call);
+	else
+		svc_admin_propose(call);
+}
+
+static Pb__OperationStep *mdm_step(const Pb__Operation *plan)
+{
+	for (size_t i = 0; plan && i < plan->n_steps; i++)
+		if (plan->steps[i]->mdm)
+			return plan->steps[i];
+	return NULL;
+}
+
+static struct ash_error check_new_mdm(struct mdm_service *svc, const Pb__MdmMember *m,
+				      const Pb__HelloReply *hello)
+{
+	bool tie_breaker = m->role == PB__MDM_ROLE__MDM_TIE_BREAKER;
+
+	if (!hello)
+		return ash_error_for(
+			"mdm", ASH_E_STATE,
+			"no %sMDM answers at %.100s; start ashlar-mdm on the new server%s, "
+			"or give its addresses with --new-mdm",
+			access_is_open(svc) ? "" : "enrolled ", m->client_address,
+			access_is_open(svc) ? "" : " with a token of kind mdm");
+	if (strcmp(hello->state, tie_breaker ? "uninitialised tie-breaker" : "uninitialised") != 0)
+		return ash_error_for(
+			"mdm", ASH_E_STATE,
+			"the MDM at %.100s must have an empty state directory, and run %s "
+			"--tie-breaker; or give another with --new-mdm",
+			m->client_address, tie_breaker ? "with" : "without");
+	if (*m->name && strcmp(m->name, hello->mdm_name) != 0)
+		return ash_error_invalid("mdm", "the MDM at %.100s is called \"%.63s\"",
+					 m->client_address, hello->mdm_name);
+	return ash_error_in("mdm", ash_name_check("MDM", hello->mdm_name));
+}
+
+static void on_new_mdm(void *arg, const Pb__HelloReply *hello)
+{
+	struct svc_call *call = arg;
+	Pb__OperationStep *step;
+	struct ash_error err;
+	char text[400];
+
+	if (!svc_call_back(call))
+		return;
+	step = mdm_step(call->cmd->operation->plan);
+	err = svc_serves(call->svc) ? check_new_mdm(call->svc, step->mdm, hello)
+				    : svc_not_leader(call->svc);
+	if (ash_failed(&err)) {
+		svc_call_error(call, &err);
+		return;
+	}
+	mdm_set_string(&step->mdm->name, hello->mdm_name);
+	snprintf(text, sizeof(text), "%s with \"%s\" at %s", step->text, step->mdm->name,
+		 step->mdm->client_address);
+	mdm_set_string(&step->text, text);
+	start(call);
+}
+
+/* Controlling an operation takes the rights that starting it does. */
+static bool may_control(const struct svc_call *call)
+{
+	const Pb__CmdOperation *c = call->cmd->operation;
+	const Pb__Operation *op = c->plan ? NULL : mdm_operation(call->svc->st, c->operation);
+
+	return !op || op->kind != ASH_PROCEDURE(SERVER_REPLACEMENT) || access_is_open(call->svc) ||
+	       (call->principal.rights & MDM_SUPERUSER);
+}
+
+void admin_operation_prepare(struct svc_call *call)
+{
+	struct mdm_port *port = call->svc->port;
+	Pb__CmdOperation *c = call->cmd->operation;
+	const Pb__OperationStep *step = mdm_step(c->plan);
+	char actor[ACCESS_ACTOR_TEXT];
+
+	mdm_set_string(&c->actor, access_actor(&call->principal, actor));
+	call->give_up = svc_give_up;
+	if (!may_control(call)) {
+		struct ash_error err = ash_error_make(
+			ASH_E_DENIED, "permission denied: the replacement of a server is "
+				      "controlled by the role SuperUser");
+
+		audit_local(call->svc, &call->principal, "operation", true, err.message);
+		svc_call_error(call, &err);
+	} else if (step && port->member_hello) {
+		call->flying++;
+		port->member_hello(port, step->mdm, on_new_mdm, call);
+	} else {
+		start(call);
+	}
+}

@@ -19,6 +19,7 @@ function kindOf(cluster: Cluster, object: string) {
     volume: ["volumes", cluster.volumes, true],
     sdc: ["clients", cluster.sdcs, true],
     "fault-set": ["servers", cluster.fault_sets, false],
+    server: ["servers", cluster.servers, false],
     mdm: ["servers", cluster.mdms, false],
     "replication-group": ["replication", cluster.replication_groups, true],
     peer: ["replication", cluster.peers, false],

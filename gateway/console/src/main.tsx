@@ -14,6 +14,7 @@ import { Dashboard } from "./pages/dashboard";
 import { Devices } from "./pages/devices";
 import { DrillBanner, Drills } from "./pages/drills";
 import { Events } from "./pages/events";
+import { Operations } from "./pages/operations";
 import { Pools } from "./pages/pools";
 import { Replication } from "./pages/replication";
 import { Servers } from "./pages/servers";
@@ -36,6 +37,7 @@ const PAGES = Object.entries({
   Replication,
   "What if": WhatIf,
   Drills,
+  Operations,
   Events,
   Access,
   Audit,

@@ -99,6 +99,8 @@ const RIGHTS = {
 };
 export type Right = keyof typeof RIGHTS;
 
+export const hasFeature = (cluster: Cluster, name: string) => cluster.system.features.includes(name);
+
 export const isOpen = (cluster: Cluster) => cluster.security_mode === "open";
 
 /** Only hides controls; the MDM decides. It treats a gateway-local Administrator as an anonymous caller. */

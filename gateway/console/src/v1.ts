@@ -15,6 +15,7 @@ export interface Inventory {
   mdms: Mdm[];
   protection_domains: ProtectionDomain[];
   fault_sets: FaultSet[];
+  servers: Server[];
   sdss: Sds[];
   devices: Device[];
   caches: Cache[];
@@ -60,6 +61,7 @@ export interface System {
   name: string;
   alert_high_percent: number;
   alert_critical_percent: number;
+  features: string[];
 }
 
 export interface Status {
@@ -827,6 +829,56 @@ export interface Operation {
   unit: string | null;
   bytes_per_s: number | null;
   seconds_left: number | null;
+}
+
+export interface Server {
+  id: string;
+  name: string;
+  state: "up" | "degraded" | "down" | "new";
+  addresses: string[];
+  releases: string[];
+  daemons: ServerDaemon[];
+  cloned: boolean;
+  held: boolean;
+  hold_seconds_left: number | null;
+  held_by: string | null;
+  hold_reason: string | null;
+  cluster_operation_id: string | null;
+}
+
+export interface ServerDaemon {
+  kind: "sds" | "mdm" | "target-node" | "gateway" | "replication-daemon" | "client";
+  name: string;
+  object_id: string | null;
+  state: "up" | "down" | "not-added";
+}
+
+/** ServerCanStopResult */
+export interface StopCheck {
+  reason: string | null;
+  effects: string | null;
+}
+
+export interface ClusterOperation {
+  id: string;
+  kind: "device-replacement" | "server-replacement";
+  state: "running" | "paused" | "succeeded" | "failed" | "cancelled";
+  subject: string;
+  replacement: string;
+  steps_done: number;
+  step_count: number;
+  waiting: string | null;
+  reason: string | null;
+  started_by: string;
+  started_unix_ms: number;
+  ended_unix_ms: number | null;
+  steps: OperationStep[];
+}
+
+export interface OperationStep {
+  description: string;
+  state: "pending" | "running" | "done" | "skipped" | "refused" | "stopped";
+  note: string | null;
 }
 
 export interface User {

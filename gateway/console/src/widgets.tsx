@@ -20,13 +20,14 @@ export function Card(props: { title: string; badge?: string; aside?: ComponentCh
 }
 
 const TONES = Object.entries({
-  good: "healthy up connected leader active available replicating served running passed rebuilds unaffected",
+  good: `healthy up connected leader active available replicating served running passed rebuilds unaffected
+    succeeded done`,
   warn: `degraded warning maintenance draining resyncing removing adding joining paused waiting pending queued
     cancelling migrating initializing failover failback pairing moving opening fencing drained candidate aborting
-    aborted skipped suspended sidelined demoted plaintext stays-degraded without-redundancy`,
+    aborted skipped suspended sidelined demoted plaintext stays-degraded without-redundancy held stopped`,
   bad: `failed down error critical denied evicted blocked unreachable stalled conflict late no-quorum cut-off
-    full pool-full damaged spare-too-small data-unavailable`,
-  info: "drill in-progress current",
+    full pool-full damaged spare-too-small data-unavailable refused`,
+  info: "drill in-progress current new not-added",
 }).map(([tone, states]) => ({ tone, states: states.split(/\s+/) }));
 
 export function Badge({ state }: { state: string }) {
@@ -58,7 +59,8 @@ export function Alert({ message }: { message?: string | null }) {
   ) : null;
 }
 
-export type Page = "servers" | "devices" | "pools" | "volumes" | "clients" | "replication" | "drills" | "what-if";
+export type Page =
+  "servers" | "devices" | "pools" | "volumes" | "clients" | "replication" | "drills" | "operations" | "what-if";
 
 export function Link({ to, id, name }: { to: Page; id: Id | null; name?: string }) {
   const cluster = useContext(ClusterContext);

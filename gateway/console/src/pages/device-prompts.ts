@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
-import { del, get, getAll } from "../api";
+import { del, get, getAll, post } from "../api";
 import { act, create, creation, editor, pathOf, update, type Values } from "../attributes";
 import * as field from "../fields";
 import { prompt } from "../forms";
-import { byId, nameOf, type Cluster, type Id } from "../model";
+import { byId, hasFeature, nameOf, type Cluster, type Id } from "../model";
 import { DEVICE } from "../resources";
 import type * as v1 from "../v1";
 import { confirm, poolOptions } from "./common-prompts";
@@ -63,6 +63,20 @@ async function passNameOn(cluster: Cluster, old: v1.Device, path: string) {
   await rename(added.id, old.name);
 }
 
+/** The dialog closes when only the last step is left, which is the drain. */
+async function replaceAsOperation(old: v1.Device, body: Values) {
+  const { id } = await post<v1.ClusterOperation>(`${pathOf(DEVICE, old.id)}/actions/replace`, body);
+  for (const end = Date.now() + FORMAT_WAIT_MS; Date.now() < end;) {
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    const now = await get<v1.ClusterOperation>(`cluster-operations/${id}`).catch(() => undefined);
+    if (now?.reason) throw new Error(now.reason);
+    if (now?.state === "succeeded") return {};
+    if (now && body.path !== old.path && now.steps_done === now.step_count - 1)
+      return { note: `Keep the old disk until operation ${id} has drained it.` };
+  }
+  return { note: `Its SDS has not formatted the disk yet. Operation ${id} continues.` };
+}
+
 export const replaceDevice = (cluster: Cluster, old: v1.Device) =>
   prompt({
     title: `Replace ${old.name}`,
@@ -75,6 +89,7 @@ export const replaceDevice = (cluster: Cluster, old: v1.Device) =>
       force: field.checkbox("Overwrite an existing file system or other signature"),
     },
     submit: async (values) => {
+      if (hasFeature(cluster, "servers")) return await replaceAsOperation(old, values);
       const now = byId(await getAll<v1.Device>(DEVICE.plural, { sds_id: old.sds_id }), old.id);
       if (now?.path === values.path) {
         if (now.base_state === "up")

@@ -14,6 +14,7 @@ import { DeviceTable } from "./devices";
 import { startAction } from "./drill-prompts";
 import { LastDrill } from "./drills";
 import { EventsOf } from "./events";
+import { Machines } from "./machines";
 import { Mdms } from "./mdms";
 import { Paths } from "./paths";
 import * as prompts from "./server-prompts";
@@ -195,6 +196,7 @@ export function Servers({ cluster, id }: PageProps) {
   return (
     <>
       <Actions list={actions} />
+      <Machines cluster={cluster} />
       <Mdms cluster={cluster} />
       <Sites cluster={cluster} />
       {cluster.protection_domains.map((domain) => (

@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: MIT
+// The servers: machines with their daemons, holds, and replacement.
+import { get, post } from "../api";
+import * as field from "../fields";
+import { duration } from "../format";
+import { action, prompt, type Prompt } from "../forms";
+import { displayName, hasFeature, nameOf, type Cluster } from "../model";
+import { controls, Listing, text, type Column } from "../table";
+import type * as v1 from "../v1";
+import { Badge, Card, Link, Message } from "../widgets";
+import { confirm } from "./common-prompts";
+
+const HOLD_S = 1800;
+const HOLD_MAX_S = 7 * 86400;
+const KINDS = {
+  sds: "SDS",
+  mdm: "MDM",
+  "target-node": "target node",
+  gateway: "gateway",
+  "replication-daemon": "replication daemon",
+  client: "client",
+};
+
+const act = <T = object,>(server: v1.Server, name: string, body?: object) =>
+  post<T>(`servers/${server.id}/actions/${name}`, body);
+
+async function hold(server: v1.Server): Promise<Prompt> {
+  const { reason, effects } = await get<v1.StopCheck>(`servers/${server.id}/can-stop`);
+  if (reason) throw new Error(reason);
+  return prompt({
+    title: `Hold ${server.name}`,
+    verb: "Hold",
+    text: `It can stop now${effects ? `, but ${effects}` : ""}. While it is held, nothing else may take away what the
+      cluster then needs. Put its SDS into maintenance too, so that no rebuild starts.`,
+    fields: {
+      seconds: field.seconds("Duration", { initial: HOLD_S, max: HOLD_MAX_S }),
+      reason: field.text("Reason", { empty: "Optional" }),
+    },
+    submit: async (values) => void (await act(server, "hold", values)),
+  });
+}
+
+const release = (server: v1.Server) =>
+  confirm(`Release ${server.name}?`, "Release", "The safety checks count on it again.", () => act(server, "release"));
+
+function diskFields(devices: v1.Device[]) {
+  const fields: Record<string, field.Field<string | undefined>> = {};
+  for (const { name, path, id } of devices) {
+    const is = (fate: string) => (texts: field.Texts) => texts[`fate${id}`] === fate;
+    fields[`fate${id}`] = field.choice(`Device ${name}`, [
+      ["new", "An empty disk takes its place"],
+      ["moved", "It was moved, with its data"],
+      ["none", "No disk takes its place"],
+    ]);
+    fields[`new${id}`] = field.when(is("new"), field.path(`Path of the new disk for ${name}`, { initial: path }));
+    fields[`moved${id}`] = field.when(is("moved"), field.path(`New path of ${name}`, { initial: path }));
+  }
+  return fields;
+}
+
+function replace(cluster: Cluster, old: v1.Server) {
+  const sdss = old.daemons.filter(({ kind }) => kind === "sds").map(({ object_id }) => object_id);
+  const devices = cluster.devices.filter(({ sds_id }) => sdss.includes(sds_id));
+  const hasMdm = (server: v1.Server) => server.daemons.some(({ kind }) => kind === "mdm");
+  const offered = cluster.servers.filter((each) => each.id !== old.id && !(hasMdm(old) && hasMdm(each)));
+  return prompt({
+    title: `Replace ${old.name}`,
+    verb: "Replace",
+    danger: true,
+    text: `First start the same daemons on the new server${hasMdm(old) ? ", its MDM on the same ports" : ""}. The new
+      disks are formatted, and ${old.name} is removed from the cluster.`,
+    fields: {
+      server: field.pick("New server", field.named(offered)),
+      ...diskFields(devices),
+      force: field.checkbox("Overwrite a file system or other signature on the new disks"),
+      confirmation: field.confirmation("server", old.name),
+    },
+    submit: async (values) => {
+      const disks = (fate: string) =>
+        devices
+          .map(({ id }) => ({ device_id: id, path: (values as Record<string, unknown>)[fate + id] }))
+          .filter(({ path }) => path);
+      const { id } = await act<v1.ClusterOperation>(old, "replace", {
+        new_server_id: values.server,
+        new_disks: disks("new"),
+        moved_disks: disks("moved"),
+        force: values.force,
+      });
+      location.hash = `operations/${id}`;
+    },
+  });
+}
+
+function Daemon({ cluster, daemon }: { cluster: Cluster; daemon: v1.ServerDaemon }) {
+  const linked = daemon.kind === "sds" && nameOf(cluster, daemon.object_id);
+  const label = `${KINDS[daemon.kind]} ${daemon.name === daemon.kind ? "" : displayName(daemon.name)}`;
+  return (
+    <div>
+      {linked ? <Link to="servers" id={daemon.object_id} name={label} /> : label}{" "}
+      {daemon.state !== "up" && <Badge state={daemon.state.replace("-", " ")} />}
+    </div>
+  );
+}
+
+function State({ server }: { server: v1.Server }) {
+  return (
+    <>
+      <Badge state={server.state} /> {server.held && <Badge state="held" />}
+      {server.held && (
+        <div class="muted">
+          By {server.held_by}, for {duration(server.hold_seconds_left ?? 0)}
+          {server.hold_reason && `: ${server.hold_reason}`}
+        </div>
+      )}
+      {server.cloned && <Message text="Several machines have its `/etc/machine-id`." />}
+      {server.cluster_operation_id && (
+        <div>
+          <Link to="operations" id={server.cluster_operation_id} name={`Operation ${server.cluster_operation_id}`} />
+        </div>
+      )}
+    </>
+  );
+}
+
+export function Machines({ cluster }: { cluster: Cluster }) {
+  const blocked = hasFeature(cluster, "servers") ? undefined : "It needs `ashlar system upgrade`";
+  const columns: Column<v1.Server>[] = [
+    text("Name", ({ name }) => name, "wrap"),
+    { title: "State", value: ({ state }) => state, render: (server) => <State server={server} />, class: "wrap" },
+    {
+      title: "Daemons",
+      value: () => 0,
+      render: ({ daemons }) => daemons.map((daemon, index) => <Daemon key={index} cluster={cluster} daemon={daemon} />),
+    },
+    text("Address", ({ addresses }) => addresses.join(", "), "wrap"),
+    text("Release", ({ releases }) => releases.join(", "), "wrap"),
+    controls(
+      ({ name }) => name,
+      (server) => [
+        server.held
+          ? action("Release", "backend", () => release(server))
+          : server.state !== "new" && action("Hold", "backend", () => hold(server), { blocked }),
+        server.state !== "new" && action("Replace", "superuser", () => replace(cluster, server), { blocked }),
+      ],
+    ),
+  ];
+  const rows = [...cluster.servers].sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
+  return rows.length ? (
+    <Card title="Machines">
+      <Listing rows={rows} columns={columns} />
+    </Card>
+  ) : null;
+}

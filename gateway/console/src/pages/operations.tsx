@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: MIT
+// The operations that the MDM runs.
+import { post } from "../api";
+import { capitalize, dateTime } from "../format";
+import { action, Actions } from "../forms";
+import { displayName, type Cluster, type Id, type PageProps } from "../model";
+import { useAll, useGet } from "../query";
+import { badge, Table, text, type Column } from "../table";
+import type * as v1 from "../v1";
+import { Alert, Back, Badge, Card, Facts, Item, Link, Message } from "../widgets";
+import { confirm } from "./common-prompts";
+import { EventsOf } from "./events";
+
+const titleOf = ({ kind, subject }: v1.ClusterOperation) =>
+  `Replacement of ${kind === "device-replacement" ? "device" : "server"} ${displayName(subject)}`;
+
+function controlsOf({ id, kind, state }: v1.ClusterOperation) {
+  const right = kind === "device-replacement" ? "backend" : "superuser";
+  const control = (label: string, verb: string, effect: string) =>
+    action(label, right, () =>
+      confirm(`${capitalize(verb)} operation ${id}?`, label, effect, () =>
+        post(`cluster-operations/${id}/actions/${verb}`),
+      ),
+    );
+  return [
+    state === "running" && control("Pause", "pause", "No further step starts. A drain that has begun continues."),
+    state === "paused" && control("Resume", "resume", "A step that was refused is tried again."),
+    (state === "running" || state === "paused") &&
+      control("Cancel operation", "cancel", "Its drain stops. Steps that are done are not undone."),
+  ];
+}
+
+function Details({ cluster, id }: { cluster: Cluster; id: Id }) {
+  const { data: operation, error } = useGet<v1.ClusterOperation>(`cluster-operations/${id}`);
+  const remark = (step: v1.OperationStep, index: number) =>
+    index === operation?.steps_done ? (operation.reason ?? operation.waiting) : step.note;
+  return (
+    <>
+      <Back to="operations" />
+      <Alert message={error} />
+      {operation && (
+        <Card title={titleOf(operation)} badge={operation.state} aside={<Actions list={controlsOf(operation)} />}>
+          <Facts
+            of={{
+              Replacement: operation.replacement,
+              Started: dateTime(operation.started_unix_ms),
+              By: operation.started_by,
+              Ended: operation.ended_unix_ms && dateTime(operation.ended_unix_ms),
+            }}
+          />
+          {operation.steps.map((step, index) => (
+            <Item key={index} title={<Message text={step.description} />} aside={<Badge state={step.state} />}>
+              {remark(step, index) && (
+                <span class="muted">
+                  <Message text={remark(step, index) ?? ""} />
+                </span>
+              )}
+            </Item>
+          ))}
+        </Card>
+      )}
+      <EventsOf cluster={cluster} object={`operation:${id}`} />
+    </>
+  );
+}
+
+const COLUMNS: Column<v1.ClusterOperation>[] = [
+  {
+    title: "Operation",
+    value: ({ id }) => Number(id),
+    render: ({ id }) => <Link to="operations" id={id} name={`Operation ${id}`} />,
+  },
+  text("What", titleOf, "wrap"),
+  badge("State", ({ state }) => state),
+  text("Steps", ({ steps_done, step_count }) => `${steps_done} of ${step_count}`),
+  { title: "Started", value: (each) => each.started_unix_ms, render: (each) => dateTime(each.started_unix_ms) },
+  text("By", ({ started_by }) => started_by, "wrap"),
+];
+
+function History() {
+  const { data, error } = useAll<v1.ClusterOperation>("cluster-operations");
+  return (
+    <>
+      <Alert message={error} />
+      {(data ?? !error) && <Table noun="operations" rows={data} columns={COLUMNS} rowKey={({ id }) => id} descending />}
+    </>
+  );
+}
+
+export const Operations = ({ cluster, id }: PageProps) => (id ? <Details cluster={cluster} id={id} /> : <History />);

@@ -1,0 +1,51 @@
+# SPDX-License-Identifier: MIT
+"""The console in Chromium: machines, holds and operations."""
+import pytest
+
+from lib.browser import Page, chromium
+from lib.gateway import Api
+from lib.machines import THREE_SERVERS, new_disk, servers, start_like, wait_known, wait_state
+from lib.sealing import MakeCluster
+
+pytestmark = pytest.mark.full
+VIEWS = ((390, "dark"), (1280, "light"))
+
+
+def test_a_server_is_held_and_another_replaced(make_cluster: MakeCluster) -> None:
+    c = make_cluster(*THREE_SERVERS, "--gateway")
+    c.volume("v", "8MiB")
+    wait_known(c)
+    with chromium() as driver:
+        page = Page(driver)
+        page.sign_in(Api(c))
+        page.go("Servers")
+        page.do("Hold: host2", reason="new kernel")
+        page.shows("new kernel")
+        page.press("Hold: host3")
+        page.shows('"host3" cannot stop')
+        problems = page.inspect("machines-refused", VIEWS)
+        page.cancel()
+        page.go("Dashboard")
+        problems += page.inspect("machines-alert", VIEWS)
+        page.go("Servers")
+        page.do("Release: host2")
+        assert not servers(c)["host2"]["held"]
+
+        c.control("kill", "host3")
+        start_like(c, "host3", "host4")
+        page.shows("host4", 20)
+        problems += page.inspect("machines", VIEWS)
+        page.press("Replace: host3")
+        disk = {f"new{c.ashlar('device', 'show', 'sds3-d1')['id']}": f"{c.dir}/sds-host4/new.img"}
+        page.fill(server="host4", confirmation="host3", **disk)
+        problems += page.inspect("machines-replace", VIEWS)
+        page.confirm()
+        page.shows("No such file", 20)
+        problems += page.inspect("operation", VIEWS)
+        new_disk(c, "sds-host4/new.img")
+        page.do("Resume")
+        wait_state(c, 1, "succeeded")
+        page.go("Operations")
+        page.shows("Replacement of server host3")
+        assert problems + page.inspect("operations", VIEWS) == []
+        assert [entry for entry in driver.get_log("browser") if entry["source"] in ("javascript", "security")] == []

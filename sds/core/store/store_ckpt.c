@@ -8,6 +8,7 @@
  * Blocks are written in table order, neighbours in one request.
  */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
@@ -327,14 +328,16 @@ static struct table_range range_of_set(const struct sds_marks *m)
 /*
  * The first range that ends after @block; all zero if there is none. An open reads
  * SDS_TABLE_END_BYTES of unused entries. As much again allows for allocations until the next scrub.
+ * On a grown disk, the boundary marker is in the last block of the table.
  */
 static struct table_range range_from(const struct sds_store *s, uint32_t block)
 {
 	uint32_t used = blocks_in_use(s), ahead = 2 * SDS_TABLE_END_BYTES / ASH_BLOCK_BYTES;
+	const struct sds_geo *geo = &s->label.geo;
+	uint64_t before_marker = (sds_geo_marker_offset(geo) - geo->table_offset) / ASH_BLOCK_BYTES;
+	uint32_t end = sds_min(used + ahead, (uint32_t)MIN(geo->table_blocks, before_marker));
 	const struct table_range ranges[] = {
-		{0, used, sds_min(used + ahead, (uint32_t)s->label.geo.table_blocks)},
-		range_of_set(&s->marks),
-		range_of_set(&s->shard_tables)};
+		{0, used, MAX(used, end)}, range_of_set(&s->marks), range_of_set(&s->shard_tables)};
 
 	for (size_t i = 0; i < sizeof(ranges) / sizeof(ranges[0]); i++)
 		if (block < ranges[i].end && ranges[i].first < ranges[i].end)

@@ -483,6 +483,19 @@ static void stub_begin(struct sds_op *op)
 	}
 	leave_device(l, 0);
 	l->sub = LANE_STUB;
+	ask(l, overrules_witness(l, 0, ASH_CHUNK_BLOCKS) ? ASH_OP_HASH : ASH_OP_REPL_STUB);
+}
+
+/* A witness's stub may show a discard of the last second that the primary has lost. */
+static void took_stub_hash(struct sds_lane *l, const struct ash_msg *m)
+{
+	const struct sds_op *work = l->work;
+	struct ash_blockhash here = op_stub_hash(work->dev->store, work->h.node, work->chunk);
+	struct ash_wire_blockhash wire;
+
+	ash_blockhash_encode(&here, &wire);
+	if (m->data_bytes != sizeof(wire) || memcmp(m->data, &wire, sizeof(wire)) != 0)
+		differing_note(work->dev, work->h.node, work->chunk, 0, ASH_CHUNK_BLOCKS);
 	ask(l, ASH_OP_REPL_STUB);
 }
 
@@ -740,7 +753,7 @@ static void prepare(struct sds_preq *preq)
 	case ASH_OP_HASH:
 	case ASH_OP_READ_COPY:
 		m->h.offset += work->first * ASH_BLOCK_BYTES;
-		m->h.length = work->blocks * ASH_BLOCK_BYTES;
+		m->h.length = (l->sub == LANE_STUB ? 1 : work->blocks) * ASH_BLOCK_BYTES;
 		break;
 	case ASH_OP_XFER:
 		m->h.offset += (uint64_t)(work->first + l->run) * ASH_BLOCK_BYTES;
@@ -787,7 +800,10 @@ static void took(struct sds_lane *l, const struct ash_msg *m)
 	sds_throttle_update(&y->throttle, y->pg, &m->h);
 	switch (l->request) {
 	case ASH_OP_HASH:
-		took_hashes(l, m);
+		if (l->sub == LANE_STUB)
+			took_stub_hash(l, m);
+		else
+			took_hashes(l, m);
 		break;
 	case ASH_OP_READ_COPY:
 		took_copy(l, m);

@@ -125,6 +125,7 @@
 	X(WITNESS_AWAITED, "a read that needs a witness waits for one that starts late")           \
 	X(WITNESS_WARM, "a witness that lost its cache does not overrule a primary that kept it")  \
 	X(CSUM_VERIFY, "a read is checked against its stored checksum")                            \
+	X(CSUM_TAG, "a stored checksum tells apart blocks that have the same CRC32C")              \
 	X(CSUM_PERSIST, "checksums restored after a crash are written back")                       \
 	X(CSUM_COMPARE, "an unverified block is compared with its mirror before it is used")       \
 	X(CACHE_DATA_FIRST, "a cache line is durable before the table lists it")                   \

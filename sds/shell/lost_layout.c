@@ -10,7 +10,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "common/base/crc.h"
+#include "sds/core/store/checksum.h"
 
 #define ENTRIES_TRIED 8192U
 #define TABLE_END_ENTRIES ((16U << 20) / SDS_ENTRY_BYTES) /* an open stops after so many unused */
@@ -100,7 +100,7 @@ static enum proof proof_by(const struct disk *d, const struct sds_geo *geo, uint
 	       (sds_entry_state(entry, i) != ASH_BLK_DATA || page.crc[i] == of_zeros))
 		i++;
 	if (i < ASH_CHUNK_BLOCKS && read_block(d, data + (uint64_t)i * ASH_BLOCK_BYTES, block) &&
-	    ash_crc32c(block, sizeof(block)) == page.crc[i])
+	    sds_block_matches(page.crc[i], block))
 		return PROOF_DATA;
 	return PROOF_PAGE;
 }

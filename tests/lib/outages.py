@@ -6,6 +6,7 @@ import itertools
 import os
 import pathlib
 import random
+import re
 import signal
 import subprocess
 import time
@@ -15,7 +16,7 @@ import nbd
 
 from lib import sealing
 from lib.cluster import DevCluster
-from lib.crc import crc32c
+from lib.crc import tagged
 from lib.disk_image import BLOCK, MIB, DiskImage, SsdImage
 from lib.nbd_server import Server
 from lib.wait import wait_until
@@ -201,7 +202,7 @@ class History:
         with self.connected():
             self.write_recent(0)
             recent = {at: self.now.blocks["hot", at] for at in range(16 * MIB + 2 * BLOCK, 64 * MIB, MIB)}
-            checksums = [crc32c(data).to_bytes(4, "little") for data in recent.values()]
+            checksums = [tagged(data).to_bytes(4, "little") for data in recent.values()]
 
             def have_evidence() -> bool:
                 rings = b""
@@ -291,6 +292,13 @@ def read_head(client: nbd.NBD, chunk: int) -> dict[int, bytes | None]:
         with contextlib.suppress(nbd.Error):
             blocks[at] = bytes(client.pread(BLOCK, at))
     return blocks
+
+
+def is_reported(c: DevCluster, place: Place) -> bool:
+    events = [event["message"] for event in c.ashlar("event", "list", "--limit", 1000)["events"]
+              if event["code"] == "BLOCKS_DIFFERED"]
+    ranges = re.findall(rf'bytes (\d+) to (\d+) of volume "{place[0]}"', "\n".join(events))
+    return any(int(first) <= place[1] <= int(last) for first, last in ranges)
 
 
 def describe(data: bytes | None) -> str:

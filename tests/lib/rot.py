@@ -5,6 +5,8 @@ from collections.abc import Iterable
 
 MIB = 1 << 20
 CRC32C_POLYNOMIAL = 0x105EC76F1
+# The polynomial in the top bits of 33 words. It has an even number of terms, so it also keeps the sum of the words.
+FORGERY = b"".join(bytes((0, 0, 0, (CRC32C_POLYNOMIAL >> bit & 1) << 7)) for bit in range(33))
 
 
 def places(path: str, pattern: bytes) -> list[int]:
@@ -31,9 +33,9 @@ def rot(path: str, offsets: Iterable[int]) -> None:
 
 
 def forge(path: str, offsets: Iterable[int]) -> None:
-    """Changes five bytes in the block at each offset, so that it keeps its checksum."""
+    """XORs FORGERY into the block at each offset, so that it keeps its checksum."""
     with open(path, "r+b") as f:
         for at in offsets:
-            old = int.from_bytes(os.pread(f.fileno(), 5, at + 1000), "little")
-            os.pwrite(f.fileno(), (old ^ CRC32C_POLYNOMIAL).to_bytes(5, "little"), at + 1000)
+            old = os.pread(f.fileno(), len(FORGERY), at + 1000)
+            os.pwrite(f.fileno(), bytes(a ^ b for a, b in zip(old, FORGERY)), at + 1000)
         os.fsync(f.fileno())

@@ -57,9 +57,11 @@ static void map_moved(struct sds *s, const Pb__Map *update)
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		if (dev->state == DEV_OPEN)
-			sds_store_note_map(dev->store, ash_map_version(s->map),
-					   ash_map_mark(s->map), ash_map_lease_ms(s->map), false);
+		if (dev->state != DEV_OPEN)
+			continue;
+		sds_store_note_map(dev->store, ash_map_version(s->map), ash_map_mark(s->map),
+				   ash_map_lease_ms(s->map), false);
+		sds_store_note_incompat(dev->store, dev_gated_incompat(s));
 	}
 	if (update->n_sdss) {
 		port_probe_start(s);

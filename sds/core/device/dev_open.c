@@ -369,12 +369,18 @@ static void formatted(void *arg, int result)
 	}
 }
 
+uint64_t dev_gated_incompat(const struct sds *s)
+{
+	return ash_map_features(s->map) & ASH_GATE_TAGGED_CHECKSUMS ? SDS_INCOMPAT_TAGGED : 0;
+}
+
 static void format(struct sds_dev *dev, const struct ash_map_device *d)
 {
 	struct sds *s = dev->s;
 	struct sds_label label = {.device = d->id,
 				  .pool = d->pool,
 				  .dr_epoch = ash_map_dr_epoch(s->map),
+				  .incompat = dev_gated_incompat(s),
 				  .longest_lease_ms = ash_map_lease_ms(s->map)};
 
 	memcpy(label.system, ash_map_system_uuid(s->map), 16);

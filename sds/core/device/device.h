@@ -190,6 +190,8 @@ void dev_say(struct sds_dev *dev, int level, const char *event);
 void dev_let_go(struct sds_dev *dev);
 /* Of an admitted device that has data of @layer: a salvage has brought back a deleted layer. */
 bool dev_has_revived(const struct sds_dev *dev, uint64_t layer);
+/* The feature bits that every label gets once the cluster is upgraded. */
+uint64_t dev_gated_incompat(const struct sds *s);
 void stray_due(struct sds_dev *dev); /* schedules a scan for stray chunks */
 struct sds_dev *dev_by_id(const struct sds *s, uint64_t device); /* NULL unless open */
 /* Nothing of ours is in flight on it any more? Lets go of a failed one. */

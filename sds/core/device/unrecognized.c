@@ -160,7 +160,7 @@ static void order_relabel(const struct sds *s, const struct ash_map_device *d,
 				    .map_mark = ash_map_mark(s->map),
 				    .longest_lease_ms = ash_map_lease_ms(s->map),
 				    .incompat = SDS_INCOMPAT_SALVAGE | SDS_INCOMPAT_LAYERS |
-						SDS_INCOMPAT_MARKS |
+						SDS_INCOMPAT_MARKS | dev_gated_incompat(s) |
 						(seals ? SDS_INCOMPAT_SEALED : 0),
 				    .extents = d->capacity / ASH_CHUNK_BYTES};
 	memcpy(label->system, ash_map_system_uuid(s->map), 16);

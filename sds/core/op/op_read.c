@@ -14,6 +14,7 @@
 #include "common/base/check.h"
 #include "common/base/crc.h"
 #include "sds/core/op/op.h"
+#include "sds/core/store/checksum.h"
 #include "sds/core/store/evidence.h"
 
 /* ------------------------------------------------------------ repair */
@@ -52,6 +53,19 @@ static bool has_same_data(const struct sds_op *op, const struct ash_msg *m, unsi
 	return !memcmp(op->read.data + at, m->data + at, ASH_BLOCK_BYTES);
 }
 
+/* Whether block @i of @m, which has passed its CRC32C, has the @stored checksum. */
+static bool has_checksum(const struct ash_msg *m, unsigned i, uint32_t stored)
+{
+	return stored &&
+	       sds_checksum_matches(stored, m->crc[i], m->data + (size_t)i * ASH_BLOCK_BYTES,
+				    ASH_BLOCK_BYTES);
+}
+
+static uint64_t dissent_of(const struct ash_msg *m)
+{
+	return COPY_HAS_CHECKSUM | sds_checksum_tagged(m->crc[0], m->data, ASH_BLOCK_BYTES);
+}
+
 /* The local block is unverified, and the replica that sent @m has other data. */
 static bool is_contradicted(const struct sds_op *op, const struct ash_msg *m, unsigned i)
 {
@@ -65,10 +79,10 @@ static bool is_contradicted(const struct sds_op *op, const struct ash_msg *m, un
 static bool is_disputed(const struct sds_op *op, const struct ash_msg *m)
 {
 	for (unsigned i = 0; (m->h.flags & ASH_F_UNVERIFIED) && i < op->read.blocks; i++) {
-		bool has_checksum = op->state[i] == ASH_BLK_DATA && op->read.crc[i];
+		bool is_known = op->state[i] == ASH_BLK_DATA && op->read.crc[i];
 
 		if (op->state[i] == ASH_BLK_BAD ||
-		    (is_bad(op, i) ? has_checksum && op->read.crc[i] != m->crc[i]
+		    (is_bad(op, i) ? is_known && !has_checksum(m, i, op->read.crc[i])
 				   : is_contradicted(op, m, i)))
 			return true;
 	}
@@ -91,11 +105,10 @@ static bool is_undecided(const struct sds_op *op, unsigned i)
 /* The block is verified, another witness has the same, or it has the last local checksum. */
 static bool is_credible(const struct sds_op *op, const struct ash_msg *m, unsigned i)
 {
-	return !(m->h.flags & ASH_F_UNVERIFIED) ||
-	       op->read.dissent == (COPY_HAS_CHECKSUM | m->crc[0]) ||
-	       (m->crc[i] && m->crc[i] == sds_store_checksum_before_crash(
-						  op->dev->store, op_layer(op), op->chunk,
-						  op->read.first + i, UINT64_MAX));
+	return !(m->h.flags & ASH_F_UNVERIFIED) || op->read.dissent == dissent_of(m) ||
+	       has_checksum(m, i,
+			    sds_store_checksum_before_crash(op->dev->store, op_layer(op), op->chunk,
+							    op->read.first + i, UINT64_MAX));
 }
 
 static bool witness_supplies(const struct sds_op *op, const struct ash_msg *m, unsigned i)
@@ -106,7 +119,7 @@ static bool witness_supplies(const struct sds_op *op, const struct ash_msg *m, u
 		return is_credible(op, m, i) && is_undecided(op, i);
 	if (op->state[i] != ASH_BLK_DATA || !op->read.crc[i])
 		return is_undecided(op, i);
-	if (op->read.crc[i] == m->crc[i])
+	if (has_checksum(m, i, op->read.crc[i]))
 		return true;
 	/* The local checksum is outdated, or only the witness has a write that was in flight. */
 	return is_undecided(op, i) &&
@@ -188,7 +201,7 @@ static bool reply_is_disputed(const struct sds_op *op, const struct ash_msg *m)
 	if (op->read.stale && !op->read.status && !op->read.stale_crc)
 		return m->h.flags & (ASH_F_NO_EXTENT | ASH_F_UNVERIFIED);
 	if (op->read.stale)
-		return (m->h.flags & ASH_F_NO_EXTENT) || m->crc[0] != op->read.stale_crc;
+		return (m->h.flags & ASH_F_NO_EXTENT) || !has_checksum(m, 0, op->read.stale_crc);
 	return op->read.witness ? witness_is_disputed(op, m) : is_disputed(op, m);
 }
 
@@ -200,7 +213,9 @@ static void weigh_evidence(struct sds_op *op, uint64_t evidence)
 {
 	if (!evidence || op->read.status || op->read.witness || !ASH_RULE(BAD_EVIDENCE))
 		return;
-	if (evidence != (COPY_HAS_CHECKSUM | op->read.crc[0]))
+	if ((evidence & ~(uint64_t)UINT32_MAX) != COPY_HAS_CHECKSUM ||
+	    !sds_checksum_matches((uint32_t)evidence, op->read.crc[0], op->read.data,
+				  ASH_BLOCK_BYTES))
 		op->read.status = -EBADMSG;
 }
 
@@ -312,7 +327,7 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
 	unsigned n = 0;
 
 	ASH_ASSERT_SLOW(!op->read.stale || !op->read.status ||
-			(op->read.blocks == 1 && m->crc[0] == op->read.crc[0]));
+			(op->read.blocks == 1 && has_checksum(m, 0, op->read.crc[0])));
 	for (unsigned i = 0; i < op->read.blocks; i++) {
 		size_t at = (size_t)i * ASH_BLOCK_BYTES;
 
@@ -324,7 +339,7 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
 		}
 		if (op->read.witness && !has_same_data(op, m, i) &&
 		    (!is_bad(op, i) || (op->state[i] == ASH_BLK_DATA && op->read.crc[i] &&
-					op->read.crc[i] != m->crc[i])))
+					!has_checksum(m, i, op->read.crc[i]))))
 			differing_note(op->dev, op_layer(op), op->chunk, op->read.first + i, 1);
 		memcpy(op->read.data + at, m->data + at, ASH_BLOCK_BYTES);
 		op->read.crc[i] = m->crc[i];
@@ -442,7 +457,7 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 		if (op->read.witness && !op->read.stale && drop_unverified(op, m))
 			return;
 		if (op->read.witness && !(m->h.flags & ASH_F_NO_EXTENT))
-			op->read.dissent = COPY_HAS_CHECKSUM | m->crc[0];
+			op->read.dissent = dissent_of(m);
 		if (!op->read.status && !op->read.witness)
 			op->read.status = -EBADMSG;
 	}

@@ -16,6 +16,7 @@
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/repair/repair.h"
+#include "sds/core/store/checksum.h"
 #include "sds/core/store/regions.h"
 
 #define SAVES_MAX 3 /* how often a block is asked for that the target has read before */
@@ -368,7 +369,9 @@ static void took_copy(struct sds_lane *l, const struct ash_msg *m)
 		runner_ask_again(work, &l->preq);
 		return;
 	}
-	if (m->h.status == ASH_ST_OK && (m->crc[0] == work->crcs[0] || target_is_current(l, m))) {
+	if (m->h.status == ASH_ST_OK &&
+	    (sds_checksum_matches(work->crcs[0], m->crc[0], m->data, ASH_BLOCK_BYTES) ||
+	     target_is_current(l, m))) {
 		sds_trace(l->y->s, ASH_LOG_WARN,
 			  "event=block_saved node=%llu chunk=%llu block=%u device=%llu",
 			  (unsigned long long)work->h.node, (unsigned long long)work->chunk,

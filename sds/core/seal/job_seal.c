@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/gate.h"
 #include "sds/core/seal/seal_int.h"
 
 #define PUT_ROUNDS 3U
@@ -236,6 +237,7 @@ static void begin_encoding(struct seal_job *job, unsigned k)
 		.k = (uint8_t)k,
 		.m = job->sealing.parity_shards,
 		.compress = job->sealing.compression,
+		.tags = ash_map_features(job->task.s->map) & ASH_GATE_TAGGED_CHECKSUMS,
 		.area = seal_job_area(job),
 	};
 	memcpy(job->encoder.blocks, job->input.blocks, sizeof(job->encoder.blocks));

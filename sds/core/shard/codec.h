@@ -81,6 +81,7 @@ struct shard_encoder {
 	uint64_t seal;
 	uint8_t k, m;
 	bool compress;
+	bool tags; /* the frames get tagged checksums (store/checksum.h) */
 	uint8_t *area;
 	struct sds_stub stub;
 	unsigned step; /* 0 before the first */

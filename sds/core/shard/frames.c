@@ -8,8 +8,8 @@
 #include <zstd.h>
 
 #include "common/base/bitmap.h"
-#include "common/base/crc.h"
 #include "sds/core/shard/codec_int.h"
+#include "sds/core/store/checksum.h"
 
 #define LEVEL 1
 
@@ -149,14 +149,17 @@ static const uint8_t *frame_open(struct shard_codec *codec, const struct sds_stu
 }
 
 /* Return: block @i of an open frame; NULL if it is absent or does not match its checksum. */
-static const uint8_t *frame_block(const struct frame_header *h, const uint8_t *packed, unsigned i)
+static const uint8_t *frame_block(const struct frame_header *h, const uint8_t *packed, unsigned i,
+				  uint32_t *ret_crc)
 {
 	unsigned present = ash_get16(h->blocks);
 	const uint8_t *block = packed + bytes_of(present & ((1u << i) - 1));
 
-	if (!(present >> i & 1) || ash_crc32c(block, ASH_BLOCK_BYTES) != ash_get32(h->crc[i]))
+	if (!(present >> i & 1))
 		return NULL;
-	return block;
+	*ret_crc = ash_crc32c(block, ASH_BLOCK_BYTES);
+	return sds_checksum_matches(ash_get32(h->crc[i]), *ret_crc, block, ASH_BLOCK_BYTES) ? block
+											    : NULL;
 }
 
 void shard_unpack_intact(struct shard_codec *codec, const struct sds_stub *stub,
@@ -177,7 +180,8 @@ void shard_unpack_intact(struct shard_codec *codec, const struct sds_stub *stub,
 				    stream + (frame_offset(stub, number) - begin), &h);
 		for (; wanted; wanted &= wanted - 1) {
 			unsigned i = (unsigned)__builtin_ctz(wanted);
-			const uint8_t *block = packed ? frame_block(&h, packed, i) : NULL;
+			uint32_t found = 0;
+			const uint8_t *block = packed ? frame_block(&h, packed, i, &found) : NULL;
 			size_t to = number * SHARD_FRAME_BLOCKS + i - first;
 
 			if (!block)
@@ -186,7 +190,7 @@ void shard_unpack_intact(struct shard_codec *codec, const struct sds_stub *stub,
 			if (!data)
 				continue;
 			memcpy(data + to * ASH_BLOCK_BYTES, block, ASH_BLOCK_BYTES);
-			crc[to] = ash_get32(h.crc[i]);
+			crc[to] = found;
 		}
 	}
 }
@@ -218,10 +222,13 @@ static const uint8_t *pack(struct shard_codec *codec, const struct shard_encoder
 
 	for (; blocks; blocks &= blocks - 1, to += ASH_BLOCK_BYTES) {
 		size_t i = (size_t)__builtin_ctz(blocks);
+		const uint8_t *block = data + i * ASH_BLOCK_BYTES;
+		uint32_t crc = e->crc[first + i];
 
-		h->crc[i] = ash_put32(e->crc[first + i]);
+		h->crc[i] =
+			ash_put32(e->tags ? sds_checksum_tagged(crc, block, ASH_BLOCK_BYTES) : crc);
 		if (gaps)
-			memcpy(to, data + i * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES);
+			memcpy(to, block, ASH_BLOCK_BYTES);
 	}
 	return gaps ? codec->scratch : data;
 }
@@ -270,9 +277,10 @@ static bool frame_matches(struct shard_codec *codec, const struct shard_encoder 
 
 	for (unsigned left = shard_frame_blocks(e->blocks, number); left; left &= left - 1) {
 		unsigned i = (unsigned)__builtin_ctz(left);
+		uint32_t found = 0;
 
-		if (!packed || !frame_block(&h, packed, i) ||
-		    ash_get32(h.crc[i]) != e->crc[number * SHARD_FRAME_BLOCKS + i])
+		if (!packed || !frame_block(&h, packed, i, &found) ||
+		    found != e->crc[number * SHARD_FRAME_BLOCKS + i])
 			return false;
 	}
 	return true;

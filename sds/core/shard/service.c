@@ -11,6 +11,7 @@
 #include "common/base/clean.h"
 #include "common/base/crc.h"
 #include "sds/core/shard/shard_int.h"
+#include "sds/core/store/checksum.h"
 
 #define SERVICES_MAX 1024u	   /* of one device */
 #define PACED_MAX 4u		   /* at the disk under one policy, if that sets no limit */
@@ -449,6 +450,15 @@ static struct shard_service *service_for_put(struct shard_disk *disk, const stru
 	return NULL;
 }
 
+static uint32_t checksum_of(const struct sds_dev *dev, const struct shard_service *v)
+{
+	size_t bytes = (size_t)v->op.blocks * ASH_BLOCK_BYTES;
+	uint32_t crc = ash_crc32c(v->mem.base, bytes);
+
+	return sds_store_tags_checksums(dev->store) ? sds_checksum_tagged(crc, v->mem.base, bytes)
+						    : crc;
+}
+
 void service_begin(struct sds_dev *dev, const struct shard_asker *asker, const struct ash_msg *msg)
 {
 	const struct ash_hdr *h = &msg->h;
@@ -474,7 +484,7 @@ void service_begin(struct sds_dev *dev, const struct shard_asker *asker, const s
 	}
 	if (put) {
 		v->op.blocks = (uint16_t)((offset_in_shard(h) + h->length) / ASH_BLOCK_BYTES);
-		v->op.checksum = ash_crc32c(v->mem.base, (size_t)v->op.blocks * ASH_BLOCK_BYTES);
+		v->op.checksum = checksum_of(dev, v);
 		v->op.gen = h->gen;
 	}
 	set_asker(v, asker, h);

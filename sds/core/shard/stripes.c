@@ -11,7 +11,7 @@
 #include <sys/param.h>
 
 #include "common/base/bitmap.h"
-#include "common/base/crc.h"
+#include "common/base/hash.h"
 #include "sds/core/shard/shard_int.h"
 
 #define WORDS ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS)
@@ -80,7 +80,7 @@ static uint32_t decode_stripe(const struct shard_task *t, unsigned stripe, unsig
 		size_t position = (st->first + b) / shard_blocks(t);
 
 		memcpy(frame_block(t, b), scratch + position * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES);
-		sum = sum * 31 + ash_crc32c(frame_block(t, b), ASH_BLOCK_BYTES);
+		sum = sum * 31 + (uint32_t)ash_hash64(frame_block(t, b), ASH_BLOCK_BYTES);
 	}
 	return sum;
 }

@@ -66,7 +66,8 @@ struct sds_page *sds_cache_take(struct sds_store *s); /* an unused page, or NULL
 void sds_cache_balance(struct sds_store *s);
 void sds_cache_leave(struct sds_store *s);
 /* A block without a known checksum was read as @crc. Return: the stale page verifies it. */
-bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc);
+bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc,
+		      const uint8_t *data);
 /* Has a loaded page written in the background. */
 void sds_page_rewrite(struct sds_store *s, struct sds_page *page);
 /* Writes pages with restored checksums: @all, or those over the limit. */

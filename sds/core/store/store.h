@@ -26,6 +26,7 @@
 #define SDS_INCOMPAT_LAYERS (1ull << 1)	  /* holds snapshot layers */
 #define SDS_INCOMPAT_MARKS (1ull << 2)	  /* has mark tables */
 #define SDS_INCOMPAT_SEALED (1ull << 3)	  /* may hold stubs or shards; set by the store */
+#define SDS_INCOMPAT_TAGGED (1ull << 4)	  /* may have tagged checksums; see checksum.h */
 #define SDS_INCOMPAT_CACHED (1ull << 9)	  /* a write-back cache may hold newer blocks */
 #define SDS_INCOMPAT_SALVAGE (1ull << 10) /* sds_store_salvage() has not completed */
 
@@ -87,7 +88,8 @@ void sds_store_probe(struct ash_port *port, struct ash_disk *disk,
 
 /**
  * sds_store_format() - write labels, an empty journal and an empty extent table.
- * @label: system, device_uuid, device, pool, longest_lease_ms, dr_epoch are used; incarnation 0.
+ * @label: system, device_uuid, device, pool, longest_lease_ms, dr_epoch and SDS_INCOMPAT_TAGGED are
+ *         used; incarnation 0.
  * Foreign signatures are the shell's business (libblkid) before it comes here.
  * @done: 0; -EOVERFLOW smaller than SDS_DEVICE_MIN_BYTES; -errno.
  */
@@ -155,6 +157,8 @@ bool sds_store_closed_cleanly(const struct sds_store *store);
 /* Raises map_version (with its mark) and longest_lease_ms in the label: within seconds, or @now. */
 void sds_store_note_map(struct sds_store *store, uint64_t map_version, uint64_t map_mark,
 			uint32_t lease_ms, bool now);
+/* Whether the durable label allows tagged checksums. */
+bool sds_store_tags_checksums(const struct sds_store *store);
 /* Sets SDS_INCOMPAT_* @bits; starts a label write if any is new. */
 void sds_store_note_incompat(struct sds_store *store, uint64_t bits);
 /* A new binding is written at once, a new sequence number within seconds. */
@@ -216,8 +220,9 @@ enum sds_store_kind {
  * @defers_stamp: an existing extent keeps its stamp. A change then counts only after an EVIDENCE.
  * @data:   4 KiB aligned. READ: filled, blocks * 4096 (blocks not DATA are zeroed). WRITE:
  * borrowed.
- * @crc:    READ: filled, one per block (that of zeros for blocks not DATA). WRITE: given; the store
- *          trusts them (the caller has verified).
+ * @crc:    READ: filled, one per block (that of zeros for blocks not DATA). For a damaged block it
+ * is the stored checksum, which may be tagged (checksum.h). WRITE: given; the store trusts them
+ * (the caller has verified).
  * @state:  READ: filled, enum ash_block_state per block. May be NULL.
  * @sources: READ: NULL, or the node of each block, instead of @node. Then @state, @unverified and
  *          @bad_block are not filled, and an error may concern a block that is not returned.

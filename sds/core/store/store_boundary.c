@@ -134,12 +134,13 @@ static void find_mismatches(struct sds_store *s, bool by_cache,
 	const struct sds_entry *e = &s->ext[r->check.ext].e;
 
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS && !r->boundary.ended; b++) {
-		uint32_t crc = ash_crc32c(r->buf + (size_t)b * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES);
+		const uint8_t *data = r->buf + (size_t)b * ASH_BLOCK_BYTES;
 
 		if (sds_entry_state(e, b) != ASH_BLK_DATA ||
 		    !(r->check.crc[b] || r->check.journalled[b]))
 			continue;
-		if (crc != r->check.crc[b] && crc != r->check.journalled[b])
+		if (!sds_block_matches(r->check.crc[b], data) &&
+		    !sds_block_matches(r->check.journalled[b], data))
 			ash_bit_set(ret_blocks, b);
 		else if (!by_cache && !r->boundary.reads_zeros && !r->boundary.reached_data)
 			r->boundary.ended = true;
@@ -175,10 +176,8 @@ static void look_for_end(struct sds_store *s, bool by_cache)
 	const struct sds_entry *e = &s->ext[r->check.ext].e;
 
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
-		uint32_t crc = ash_crc32c(r->buf + (size_t)b * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES);
-
 		if (sds_entry_state(e, b) == ASH_BLK_DATA && r->check.crc[b] &&
-		    crc != r->check.crc[b]) {
+		    !sds_block_matches(r->check.crc[b], r->buf + (size_t)b * ASH_BLOCK_BYTES)) {
 			r->boundary.reached_data = true;
 			return;
 		}
@@ -239,8 +238,7 @@ static void probe_read(struct ash_disk_op *d, int result)
 	if (!s)
 		return;
 	r = s->recovery;
-	if (!result && !d->by_cache &&
-	    ash_crc32c(r->buf, ASH_BLOCK_BYTES) == r->check.crc[r->check.block]) {
+	if (!result && !d->by_cache && sds_block_matches(r->check.crc[r->check.block], r->buf)) {
 		r->check.done(s, 0);
 		return;
 	}

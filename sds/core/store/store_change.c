@@ -68,6 +68,11 @@ static void free_is_durable(struct sds_store *s, const struct sds_store_op *op, 
 		sds_retain(s, ext);
 }
 
+static uint32_t checksum_at(const struct sds_store *s, const struct sds_store_op *op, size_t i)
+{
+	return sds_stored_checksum(s, op->crc[i], op->data + i * ASH_BLOCK_BYTES);
+}
+
 static void finish(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_opx *x = sds_opx(op);
@@ -82,7 +87,7 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 		sds_journal_fw_done(s, x);
 	if (op->kind == SDS_STORE_WRITE && x->status == 0) {
 		for (unsigned i = 0; i < op->blocks; i++)
-			sds_page_set(x->page, op->first_block + i, op->crc[i]);
+			sds_page_set(x->page, op->first_block + i, checksum_at(s, op, i));
 		x->page->dirty = x->page->ext != SDS_NONE;
 		sds_sums_append(s, op, x->page);
 		if (s->label.label.lost.count)
@@ -191,10 +196,13 @@ static void record(struct sds_store *s, struct sds_store_op *op, unsigned flags,
 {
 	struct sds_opx *x = sds_opx(op);
 	bool whole = op->kind == SDS_STORE_DROP;
+	uint32_t checksums[ASH_CHUNK_BLOCKS];
 	uint64_t seq;
 
+	for (unsigned i = 0; (flags & SDS_JF_FIRST) && i < op->blocks; i++)
+		checksums[i] = checksum_at(s, op, i);
 	seq = sds_journal_entry(s, flags, x->ext, whole ? 0 : op->first_block,
-				whole ? ASH_CHUNK_BLOCKS : op->blocks, op->crc, before);
+				whole ? ASH_CHUNK_BLOCKS : op->blocks, checksums, before);
 	if (x->slot) {
 		sds_al_recorded(s, x->slot, seq, x->slot->open_seq == 0);
 		if (x->flags & SDS_X_STAMP)

@@ -32,7 +32,7 @@
 #define SDS_INCOMPAT_GROWN (1ull << 8) /* table and checksum pages follow the data */
 #define SDS_INCOMPAT_KNOWN                                                                         \
 	(SDS_INCOMPAT_LAYERS | SDS_INCOMPAT_MARKS | SDS_INCOMPAT_GROWN | SDS_INCOMPAT_CACHED |     \
-	 SDS_INCOMPAT_SALVAGE | SDS_INCOMPAT_SEALED)
+	 SDS_INCOMPAT_SALVAGE | SDS_INCOMPAT_SEALED | SDS_INCOMPAT_TAGGED)
 #define SDS_RO_COMPAT_KNOWN 0ull
 
 /* Where things are. Offsets in bytes, multiples of 4 KiB. */

@@ -36,6 +36,7 @@
 #include "common/base/list.h"
 #include "common/base/switches.h"
 #include "sds/core/store/barrier.h"
+#include "sds/core/store/checksum.h"
 #include "sds/core/store/evidence.h"
 #include "sds/core/store/pages_int.h"
 #include "sds/core/store/retain.h"
@@ -523,6 +524,13 @@ struct sds_opx {
 };
 _Static_assert(sizeof(struct sds_opx) <= sizeof(((struct sds_store_op *)0)->priv),
 	       "an operation has room for what the store keeps");
+
+/* What is stored for a block with the CRC32C @crc. */
+static inline uint32_t sds_stored_checksum(const struct sds_store *s, uint32_t crc,
+					   const uint8_t *block)
+{
+	return sds_store_tags_checksums(s) ? sds_checksum_tagged(crc, block, ASH_BLOCK_BYTES) : crc;
+}
 
 static inline struct sds_opx *sds_opx(struct sds_store_op *op)
 {

@@ -183,6 +183,7 @@ void sds_store_format_params(struct ash_port *port, struct ash_disk *disk,
 	l->longest_lease_ms = label->longest_lease_ms;
 	l->dr_epoch = label->dr_epoch;
 	l->map_version = label->map_version;
+	l->incompat = label->incompat & SDS_INCOMPAT_TAGGED;
 	l->disk_bytes = disk->bytes;
 	f->label.seq = 1;
 	f->result = sds_geo_compute(disk->bytes, params, &f->label.geo);
@@ -389,6 +390,11 @@ void sds_store_note_map(struct sds_store *s, uint64_t map_version, uint64_t map_
 		return;
 	ash_timer_cancel(s->port->timers, &s->label_timer);
 	sds_label_write(s);
+}
+
+bool sds_store_tags_checksums(const struct sds_store *s)
+{
+	return (s->durable_incompat & SDS_INCOMPAT_TAGGED) && ASH_RULE(CSUM_TAG);
 }
 
 void sds_store_note_incompat(struct sds_store *s, uint64_t bits)

@@ -126,14 +126,16 @@ static uint32_t verify(struct sds_store *s, struct sds_store_op *op, unsigned bl
 	if (!(page->known[block / 64] & bit)) {
 		bool loaded = page->state == SDS_PAGE_LOADED;
 
-		if (!loaded || !sds_page_recover(s, page, block, crc)) {
+		if (!loaded || !sds_page_recover(s, page, block, crc, data)) {
 			op->unknown = true;
 			ash_bit_set(op->unverified, block - op->first_block);
 		}
 		if (!loaded)
 			return crc;
 	}
-	if (page->crc[block] != crc && ASH_RULE(CSUM_VERIFY)) {
+	if (sds_checksum_matches(page->crc[block], crc, data, ASH_BLOCK_BYTES))
+		return crc;
+	if (ASH_RULE(CSUM_VERIFY)) {
 		note_damage(s, sds_opx(op), SDS_ILL_CHECKSUM, block);
 		if (s->disk->ops->forget)
 			s->disk->ops->forget(s->disk, sds_data_offset(s, sds_opx(op)->ext, block),

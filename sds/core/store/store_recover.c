@@ -9,7 +9,6 @@
 #include <stdlib.h>
 
 #include "common/base/bitmap.h"
-#include "common/base/crc.h"
 #include "common/base/log.h"
 #include "sds/core/store/probe.h"
 #include "sds/core/store/recovery_int.h"
@@ -497,8 +496,8 @@ static void verify_done(struct ash_disk_op *d, int result)
 	for (unsigned i = 0; i < r->count && !result; i++) {
 		unsigned block = r->first + i;
 
-		if (ash_bit_get(p->mask, block) && ash_crc32c(r->buf + (size_t)i * ASH_BLOCK_BYTES,
-							      ASH_BLOCK_BYTES) != p->crc[block])
+		if (ash_bit_get(p->mask, block) &&
+		    !sds_block_matches(p->crc[block], r->buf + (size_t)i * ASH_BLOCK_BYTES))
 			roll_back(s, p, block);
 	}
 	ash_bits_assign(p->mask, r->first, r->count, false);

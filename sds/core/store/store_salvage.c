@@ -256,14 +256,14 @@ static void read_data(struct sds_store *s)
 /* Return: a checksum confirms the block. One that only the journal has goes into the page. */
 static bool confirm(struct sds_recovery *r, const uint8_t *data)
 {
-	uint32_t crc = ash_crc32c(data, ASH_BLOCK_BYTES);
 	unsigned block = r->check.block;
+	uint32_t paged = r->check.page.crc[block], journalled = r->check.journalled[block];
 
-	if (!crc || crc == r->check.page.crc[block])
-		return crc != 0;
-	if (crc != r->check.journalled[block])
+	if (paged && sds_block_matches(paged, data))
+		return true;
+	if (!journalled || !sds_block_matches(journalled, data))
 		return false;
-	r->check.page.crc[block] = crc;
+	r->check.page.crc[block] = journalled;
 	ash_bit_clear(r->check.page.known, block);
 	r->check.page_changed = true;
 	return true;
@@ -363,7 +363,9 @@ static void run_read(struct ash_disk_op *d, int result)
 		size_t bytes = (size_t)shard->blocks * ASH_BLOCK_BYTES;
 
 		sds_shard_set_damaged(s, shard,
-				      result || ash_crc32c(r->buf, bytes) != shard->checksum);
+				      result || !sds_checksum_matches(shard->checksum,
+								      ash_crc32c(r->buf, bytes),
+								      r->buf, bytes));
 		r->check.shard++;
 		r->check.run = 0;
 	}

@@ -141,12 +141,13 @@ static void read_ended(struct sds_store *s, struct sds_shard_op *op, int result)
 	struct shard_opx *x = opx(op);
 	struct sds_shard *shard = shard_read(s, op);
 	struct sds_run at = result ? rest_of(op) : x->run[0];
+	size_t bytes = (size_t)op->blocks * ASH_BLOCK_BYTES;
 
 	ash_list_remove(&x->link);
 	if (result)
 		result = -EIO;
 	else if (x->whole && ASH_RULE(SHARD_VERIFY) &&
-		 ash_crc32c(op->data, (size_t)op->blocks * ASH_BLOCK_BYTES) != op->checksum)
+		 !sds_checksum_matches(op->checksum, ash_crc32c(op->data, bytes), op->data, bytes))
 		result = -EBADMSG;
 	if (result == -EBADMSG && s->disk->ops->forget)
 		forget_lines(s, op);

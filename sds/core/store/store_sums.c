@@ -32,7 +32,8 @@ void sds_sums_append(struct sds_store *s, struct sds_store_op *op, struct sds_pa
 		s->unflushed_ns = s->port->turn_ns;
 	/* A write that defers its stamp has waited for room, like one with a record. */
 	if ((sds_journal_is_crowded(s) && !op->defers_stamp) ||
-	    !sds_journal_sums(s, page->ext, op->first_block, op->blocks, op->crc)) {
+	    !sds_journal_sums(s, page->ext, op->first_block, op->blocks,
+			      page->crc + op->first_block)) {
 		slot->sums_seq = UINT64_MAX;
 		sds_barrier_note_unjournalled(s, page);
 		sds_page_rewrite(s, page);

@@ -32,16 +32,19 @@ static void trust(struct sds_store *s, struct sds_page *page, unsigned block)
 		sds_page_rewrite(s, page);
 }
 
-bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc)
+bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc,
+		      const uint8_t *data)
 {
 	if (ash_bit_get(page->provisional, block))
 		return false;
-	if (crc && page->crc[block] == crc) { /* 0 on disk: no checksum */
+	/* 0 on disk: no checksum */
+	if (page->crc[block] &&
+	    sds_checksum_matches(page->crc[block], crc, data, ASH_BLOCK_BYTES)) {
 		trust(s, page, block);
 		return true;
 	}
 	sds_evidence_note_mismatch(s, page->ext, block, page->crc[block]);
-	page->crc[block] = crc;
+	page->crc[block] = sds_stored_checksum(s, crc, data);
 	ash_bit_set(page->provisional, block);
 	return false;
 }

@@ -14,7 +14,7 @@ from lib import sealing
 from lib.cluster import DevCluster
 from lib.disk_image import BLOCK, MARK_TABLE, MIB, SHARD, SHARD_TABLE, SSD_HEADER, STUB, USED, DiskImage, Entry, Image
 from lib.labels import LABEL_OFFSETS
-from lib.outages import HEAD_BLOCKS, SERVERS, VICTIM, History, Outage, Place
+from lib.outages import HEAD_BLOCKS, SERVERS, VICTIM, History, Outage, Place, is_reported
 from lib.snapshots import refused
 from lib.wait import wait_until
 
@@ -214,13 +214,6 @@ def refusal(c: DevCluster) -> str:
     """What status says about a refused disk."""
     return next((reason["message"] for reason in c.status()["reason_details"]
                  if reason["code"] in ("DEVICE_FAILED", "CACHE_FAILED")), "")
-
-
-def is_reported(c: DevCluster, place: Place) -> bool:
-    events = [event["message"] for event in c.ashlar("event", "list", "--limit", 1000)["events"]
-              if event["code"] == "BLOCKS_DIFFERED"]
-    ranges = re.findall(rf'bytes (\d+) to (\d+) of volume "{place[0]}"', "\n".join(events))
-    return any(int(first) <= place[1] <= int(last) for first, last in ranges)
 
 
 def check_data(history: History, when: str) -> dict[Place, str]:

@@ -11,8 +11,9 @@ import nbd
 import pytest
 
 from lib import sealing
+from lib.crc import crc32c
 from lib.disk_image import BLOCK, MIB, DiskImage
-from lib.outages import describe
+from lib.outages import describe, is_reported
 from lib.snapshots import connect, wait_merged
 from lib.wait import wait_until
 
@@ -178,6 +179,76 @@ def test_a_flush_of_the_last_server_alone_survives_a_power_cut_of_both(make_clus
     for disk in (other, story.disk):
         disk.count_cache_loss()
     story.restart_and_check()
+
+
+def self_checksummed(text):
+    """Like ext4's metadata. All such blocks have the same CRC32C."""
+    body = text.encode().ljust(BLOCK - 4)
+    return body + (crc32c(body) ^ 0xffffffff).to_bytes(4, "little")
+
+
+@pytest.mark.parametrize("other_is_stale", (False, True))
+def test_a_lost_write_of_a_block_that_ends_in_its_own_crc(make_cluster, other_is_stale):
+    story = Story(make_cluster, 2, 8)
+    old, new = self_checksummed("old"), self_checksummed("new")
+    assert crc32c(old) == crc32c(new)
+    for block in (old, new):
+        if other_is_stale and block is new:
+            story.kill_other_servers()
+        for at in story.chunks:
+            story.blocks[at] = block
+            story.client.pwrite(block, at)
+        story.client.flush()
+    disk = story.disk
+    lost = [at for at in map(disk.data, range(16)) if disk.read(at) == new]
+    assert len(lost) == len(story.chunks)
+    for at in lost:
+        disk.write(at, old)
+    if other_is_stale:  # its version is no repair
+        story.c.control("start", "sds2")
+        story.c.wait_in_sync()
+        for at in story.chunks:
+            with pytest.raises(nbd.Error):
+                story.client.pread(BLOCK, at)
+        return
+    assert story.wrong_blocks() == {}
+    sealing.scrub(story.c)
+    story.c.control("kill", "sds2")
+    assert story.wrong_blocks() == {}
+
+
+def test_a_scrub_keeps_the_marker_of_a_grown_disk(make_cluster):
+    story = Story(make_cluster, 2, 8)
+    story.write(0, "old")
+    story.c.control("stop", VICTIM)
+    os.truncate(story.disk.path, 8192 * MIB)
+    assert story.c.run("--grow", story.disk.path, program="ashlar-sds").returncode == 0
+    story.c.control("start", VICTIM)
+    story.c.ashlar("wait", "healthy", "--timeout", 120, timeout=140)
+    marker = story.disk.read(story.disk.checksum_offset - BLOCK)
+    sealing.scrub(story.c)
+    assert any(marker) and story.disk.read(story.disk.checksum_offset - BLOCK) == marker
+
+
+def test_a_lost_discard_of_sealed_data_is_reported(make_cluster):
+    story = Story(make_cluster, 3, 32)
+    story.c.ashlar("pool", "set", "pool1", "--erasure-code", "2+1")
+    story.write(0, "old")
+    story.write(1, "old")
+    sealing.seal(story.c, "v")
+    story.wait_labelled()
+    pids, journal = story.c.pids(), story.journal()
+    for at in story.chunks:
+        story.client.aio_zero(BLOCK, at)
+    while story.client.aio_in_flight():
+        story.client.poll(-1)
+    story.client.flush()
+    story.crash(pids)
+    story.lose_journal_end(journal)
+    story.restart()
+    undone = [at for at in story.chunks if any(story.client.pread(BLOCK, at))]
+    for at in undone:  # none if a label was written just before the crash
+        wait_until(f"an event to name {at}", 10, lambda at=at: is_reported(story.c, ("v", at)))
 
 
 def test_a_split_keeps_the_witnesses(make_cluster):

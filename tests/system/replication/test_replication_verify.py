@@ -8,7 +8,7 @@ import pytest
 from lib.clock import DAY, restart_with_clock
 from lib.replication import (BLOCK, SMALL, damage, events, group, pair, reasons, restore, route, sync, verify,
                              wait_connected, wait_group, write)
-from lib.rot import forge, rot
+from lib.rot import FORGERY, forge, rot
 from lib.snapshots import KIB, MIB, assert_contents, attached, contents, delete_everything, refused
 from lib.wait import wait_until
 
@@ -66,7 +66,7 @@ def test_finds_and_repairs_one_block(make_cluster):
 def test_unreadable_blocks_holes_and_a_resize(make_cluster):
     main, dr = start(make_cluster)
     blocks = replicate(main, dr, 8 * MIB)
-    almost_zero = bytes(1000) + bytes.fromhex("f176ec0501") + bytes(BLOCK - 1005)  # forge() clears it
+    almost_zero = (bytes(1000) + FORGERY).ljust(BLOCK, b"\0")  # forge() clears it
     main.ashlar("volume", "resize", "v", "--size", "32MiB")
     main.ashlar("volume", "create", "w", "--size", "4MiB")
     main.ashlar("replication", "add-volume", "g", "w=w-copy")

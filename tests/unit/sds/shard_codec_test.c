@@ -223,6 +223,24 @@ static void no_flipped_bit_yields_wrong_data(void **state)
 	}
 }
 
+static void a_tagged_frame_refuses_another_block_with_the_same_crc(void **state)
+{
+	static const uint8_t polynomial[] = {0xf1, 0x76, 0xec, 0x05, 0x01};
+	const uint64_t first_block[4] = {1};
+
+	for (unsigned tags = 0; tags < 2; tags++) {
+		ash_auto_free struct sample *x = sample_new(SAMPLE_RANDOM, 1, 4, 2);
+
+		x->e.tags = tags;
+		assert_int_equal(sample_encode(x, codec), 0);
+		assert_int_equal(unpack(&x->e.stub, x->area, first_block, 0), 0);
+		assert_true(sample_matches(x, first_block, 0, out, out_crc));
+		for (size_t i = 0; i < sizeof(polynomial); i++)
+			x->area[1000 + i] ^= polynomial[i];
+		assert_int_equal(unpack(&x->e.stub, x->area, first_block, 0), tags ? -EBADMSG : 0);
+	}
+}
+
 static void frames_of_another_seal_or_place_are_refused(void **state)
 {
 	ash_auto_free struct sample *x = sample_new(SAMPLE_RANDOM, 1, 4, 2);
@@ -266,6 +284,7 @@ int main(void)
 		cmocka_unit_test(the_encoder_notices_corruption_between_its_steps),
 		cmocka_unit_test(the_encoder_refuses_data_that_its_checksums_do_not_match),
 		cmocka_unit_test(no_flipped_bit_yields_wrong_data),
+		cmocka_unit_test(a_tagged_frame_refuses_another_block_with_the_same_crc),
 		cmocka_unit_test(frames_of_another_seal_or_place_are_refused),
 		cmocka_unit_test(impossible_stubs_are_not_usable),
 	};

@@ -62,7 +62,7 @@ int wait_for(struct side *x)
 static void open_disk(struct side *x)
 {
 	static const uint8_t boot[16] = {1};
-	struct sds_label label = {.device = MINE, .pool = POOL};
+	struct sds_label label = {.device = MINE, .pool = POOL, .incompat = SDS_INCOMPAT_TAGGED};
 
 	simworld_init(&x->w, 42);
 	x->w.port.trace = say_nothing;

@@ -35,6 +35,68 @@ static void bitrot_is_noticed_and_healed(void **state)
 	rig_done(&r);
 }
 
+/* Like ext4's metadata, it ends in its own CRC32C, so its CRC32C does not depend on @version. */
+static uint32_t fill_self_checksummed(struct rig *r, uint8_t version)
+{
+	ash_le32 own;
+
+	memset(r->data, version, ASH_BLOCK_BYTES);
+	own = ash_put32(~ash_crc32c(r->data, ASH_BLOCK_BYTES - sizeof(own)));
+	memcpy(r->data + ASH_BLOCK_BYTES - sizeof(own), &own, sizeof(own));
+	return r->crc[0] = ash_crc32c(r->data, ASH_BLOCK_BYTES);
+}
+
+static void write_self_checksummed(struct rig *r, unsigned block, uint8_t version)
+{
+	fill_self_checksummed(r, version);
+	assert_int_equal(rig_op(r, SDS_STORE_WRITE, 1, 0, block, 1), 0);
+}
+
+static void a_lost_write_that_keeps_the_crc_is_noticed(void **state)
+{
+	uint64_t at;
+	struct rig r;
+
+	rig_init(&r, 42, SMALL, false);
+	r.plain_checksums = true;
+	assert_int_equal(rig_format(&r, &params), 0);
+	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(fill_self_checksummed(&r, 1), fill_self_checksummed(&r, 2));
+	write_self_checksummed(&r, 0, 1);
+	write_self_checksummed(&r, 1, 1);
+	sds_store_note_incompat(r.store, SDS_INCOMPAT_TAGGED);
+	assert_false(sds_store_tags_checksums(r.store));
+	while (simworld_step(&r.w))
+		;
+	write_self_checksummed(&r, 0, 2);
+	assert_int_equal(rig_close(&r), 0);
+	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 0, 2), 0); /* tagged, and plain */
+	assert_int_equal(ash_crc32c_check(r.data, 0, 2 * ASH_BLOCK_BYTES, r.crc), -1);
+	at = sds_data_offset(r.store, sds_index_find(r.store, 1, 0), 0);
+	fill_self_checksummed(&r, 1);
+	simdisk_poke(r.disk, at, r.data);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 0, 1), -EBADMSG);
+	rig_done(&r);
+}
+
+/* The record is durable, but the extent still has its former owner's block. */
+static void a_lost_first_write_that_keeps_the_crc_is_rolled_back(void **state)
+{
+	uint64_t at;
+	struct rig r;
+
+	begin(&r, true);
+	write_self_checksummed(&r, 0, 2);
+	at = sds_data_offset(r.store, sds_index_find(r.store, 1, 0), 0);
+	rig_kill(&r);
+	fill_self_checksummed(&r, 1);
+	simdisk_poke(r.disk, at, r.data);
+	assert_int_equal(rig_open(&r), 0);
+	expect(&r, 0, 0, 1, -1);
+	rig_done(&r);
+}
+
 static void finish_refresh(struct rig *r)
 {
 	while (sds_store_is_refreshing(r->store)) {
@@ -857,6 +919,8 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(bitrot_is_noticed_and_healed),
 		cmocka_unit_test(a_refresh_repairs_the_table_of_a_running_store),
+		cmocka_unit_test(a_lost_write_that_keeps_the_crc_is_noticed),
+		cmocka_unit_test(a_lost_first_write_that_keeps_the_crc_is_rolled_back),
 		cmocka_unit_test(a_refresh_repairs_unused_table_blocks),
 		cmocka_unit_test(damaged_checksum_page_is_unknown_not_bad),
 		cmocka_unit_test(checksums_from_before_formatting_are_not_believed),

@@ -22,12 +22,12 @@ static void start(bool write_back)
 	assert_int_equal(rig_open(&r), 0);
 }
 
-/* Return: its checksum. */
+/* Return: its stored checksum. */
 static uint32_t write_block(uint64_t node, unsigned block, uint8_t with)
 {
 	fill(&r, 1, with);
 	assert_int_equal(rig_op(&r, SDS_STORE_WRITE, node, 0, block, 1), 0);
-	return r.crc[0];
+	return sds_checksum_tagged(r.crc[0], r.data, ASH_BLOCK_BYTES);
 }
 
 static void journal_checksums(void)

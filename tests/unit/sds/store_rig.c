@@ -73,7 +73,10 @@ static int wait_for(struct rig *r)
 
 int rig_format(struct rig *r, const struct sds_format_params *params)
 {
-	struct sds_label label = {.device = 7, .pool = 3, .longest_lease_ms = 600};
+	struct sds_label label = {.device = 7,
+				  .pool = 3,
+				  .longest_lease_ms = 600,
+				  .incompat = r->plain_checksums ? 0 : SDS_INCOMPAT_TAGGED};
 
 	memset(label.system, 0x11, 16);
 	for (unsigned i = 0; i < 16; i++)

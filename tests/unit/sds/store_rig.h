@@ -27,11 +27,12 @@ struct rig {
 	struct sds_store_op op; /* of the last call */
 	uint64_t gen, shrunk_at;
 	bool defers_stamp;
-	bool accept_loss; /* of a damaged cache table, or a wide discard */
-	bool lacks_share; /* the map has given it to another device */
-	bool all;	  /* operations may take kept extents */
-	bool fua;	  /* they are forced to the medium */
-	bool regions;	  /* as in sds_store_op */
+	bool plain_checksums; /* formatted as before the upgrade */
+	bool accept_loss;     /* of a damaged cache table, or a wide discard */
+	bool lacks_share;     /* the map has given it to another device */
+	bool all;	      /* operations may take kept extents */
+	bool fua;	      /* they are forced to the medium */
+	bool regions;	      /* as in sds_store_op */
 	const uint64_t *sources;
 	struct sds_stub stub;
 };

@@ -109,7 +109,7 @@ static void bad_requests_are_refused(void **state)
 		op->key.position = i == 5 ? SDS_STUB_SHARDS : 0;
 		assert_int_equal(shard_run(&r), -EINVAL);
 	}
-	assert_false(sds_store_label(r.store)->incompat);
+	assert_int_equal(sds_store_label(r.store)->incompat, SDS_INCOMPAT_TAGGED);
 	assert_int_equal(shard_put(&r, 0, 4, 1), 0);
 	assert_int_equal(shard_get(&r, 0, 3, 2), -EINVAL);
 	assert_int_equal(shard_get(&r, 0, 0, 0), -EINVAL);

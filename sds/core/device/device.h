@@ -85,6 +85,10 @@ struct dev_space {
 	uint64_t unwritten_before; /* @unwritten_new at the previous look */
 	uint64_t early, early_ns; /* taken by new replicas without a limit per replica; when last */
 	uint64_t strays;	  /* estimate of what replicas that have left still occupy */
+	/* Extents of such replicas that must stay until their PGs are redundant: by the last sweep
+	 * and by the running one, and the device's parts when those began. */
+	uint64_t leftovers, counting;
+	uint32_t leftover_parts, counting_parts;
 	/* Extents that missing replicas of its PGs would have taken, since that version of the map.
 	 */
 	uint64_t deferred, deferred_version;
@@ -252,6 +256,8 @@ void space_replica_moved(struct sds_dev *dev);
 void space_build_abandoned(struct sds_dev *dev, uint64_t arrived);
 /* So many of those extents are free now. UINT64_MAX: no more are about to be freed. */
 void space_strays_freed(struct sds_dev *dev, uint64_t extents);
+/* A sweep has passed @extents strays that it may not free yet. @first: from the table's start. */
+void space_strays_kept(struct sds_dev *dev, uint64_t extents, bool first);
 /* Whether further shards would take the room that the ledger keeps for writes. */
 bool space_shards_at_limit(const struct sds_dev *dev);
 /* Says what @stats->used stands for. */

@@ -135,6 +135,12 @@ bool space_shards_at_limit(const struct sds_dev *dev)
 	       shard_extents(dev) * ASH_CHUNK_BYTES >= dev->space.shard_limit_bytes;
 }
 
+/* A replica that the device has got since the sweep may have taken them over. */
+static uint64_t leftovers(const struct sds_dev *dev)
+{
+	return dev->parts <= dev->space.leftover_parts ? dev->space.leftovers : 0;
+}
+
 /* What data and thick reservations may fill. */
 static uint64_t fill_limit(const struct sds_dev *dev, uint32_t spare_pct)
 {
@@ -148,7 +154,7 @@ static uint64_t fill_limit(const struct sds_dev *dev, uint32_t spare_pct)
 			space->unwritten_new;
 	else
 		limit = MAX(normal + space->early, replicas_limit(dev, replicas));
-	limit += space->strays;
+	limit += space->strays + leftovers(dev);
 	return MIN(limit, ASH_RULE(SPARE_ONCE) ? extents - space_spare(extents, 0) : normal);
 }
 
@@ -255,8 +261,24 @@ void space_build_abandoned(struct sds_dev *dev, uint64_t arrived)
 
 void space_strays_freed(struct sds_dev *dev, uint64_t extents)
 {
-	dev->space.strays -= MIN(dev->space.strays, extents);
-	dev->space.swept |= extents == UINT64_MAX;
+	struct dev_space *space = &dev->space;
+
+	space->strays -= MIN(space->strays, extents);
+	space->leftovers -= MIN(space->leftovers, extents);
+	if (extents != UINT64_MAX)
+		return;
+	space->swept = true;
+	space->leftovers = space->counting;
+	space->leftover_parts = space->counting_parts;
+}
+
+void space_strays_kept(struct sds_dev *dev, uint64_t extents, bool first)
+{
+	if (first) {
+		dev->space.counting = 0;
+		dev->space.counting_parts = dev->parts;
+	}
+	dev->space.counting += extents;
 }
 
 void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats)
@@ -269,10 +291,11 @@ void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats)
 	assert(dev->parts >= dev->table_parts + space->new_parts);
 	stats->pg_count = pool && dev_admitted(dev) ? pool->pg_count : 0;
 	stats->held_replicas = dev->parts - dev->table_parts - space->new_parts + space->idle_parts;
-	stats->arrived_bytes = arrived * ASH_CHUNK_BYTES;
+	/* Leftovers are in none of those replicas either, and nothing is about to free them. */
+	stats->arrived_bytes = (arrived + leftovers(dev)) * ASH_CHUNK_BYTES;
 	/* Its replicas may have been rebuilt elsewhere while it was away. */
 	expected = replicas_limit(dev, stats->held_replicas) + arrived;
-	if (!space->swept && dev->strays_due)
+	if (!space->swept && dev->strays_due && (space->replica_bytes || !stats->held_replicas))
 		strays = MAX(strays, used - MIN(used, expected));
 	stats->stray_bytes = strays * ASH_CHUNK_BYTES;
 }

@@ -82,7 +82,7 @@ static bool scan(struct sds *s, struct sds_dev *dev)
 	struct sds_chunk_info info[256];
 
 	for (unsigned round = 0; round < SCANS_AT_ONCE; round++) {
-		uint64_t next;
+		uint64_t next, kept = 0;
 		unsigned n = sds_store_scan(dev->store, dev->stray_cursor, info, 256, &next);
 
 		for (unsigned i = 0; i < n; i++)
@@ -92,10 +92,12 @@ static bool scan(struct sds *s, struct sds_dev *dev)
 				return true;
 			case LATER:
 				dev->strays_later = true;
+				kept += !sds_is_twin(info[i].node) && !info[i].no_extent;
 				break;
 			default:
 				break;
 			}
+		space_strays_kept(dev, kept, !dev->stray_cursor);
 		dev->stray_cursor = next;
 		if (!next)
 			return false;

@@ -143,6 +143,46 @@ static void the_extents_of_a_departed_replica_count_as_free_until_they_are(void 
 	side_free(x);
 }
 
+static Pb__DeviceStats report_of(struct side *x, uint64_t used_extents)
+{
+	Pb__DeviceStats stats = PB__DEVICE_STATS__INIT;
+
+	stats.used = used_extents * ASH_CHUNK_BYTES;
+	space_report(&x->dev, &stats);
+	return stats;
+}
+
+static void leftovers_that_must_stay_are_neither_data_nor_about_to_be_freed(void **state)
+{
+	struct side *x = side_with_spare();
+
+	hear_limit(x, 0, SEC);
+	space_strays_kept(&x->dev, 3, true);
+	space_strays_kept(&x->dev, 4, true); /* the sweep has begun again */
+	space_strays_kept(&x->dev, 6, false);
+	space_strays_freed(&x->dev, UINT64_MAX);
+	assert_int_equal(report_of(x, 40).arrived_bytes, 10 * ASH_CHUNK_BYTES);
+	assert_int_equal(report_of(x, 40).stray_bytes, 0);
+	assert_int_equal(kept(x), 50 - 10);
+	space_strays_freed(&x->dev, 1);
+	assert_int_equal(report_of(x, 39).arrived_bytes, 9 * ASH_CHUNK_BYTES);
+	x->dev.parts++;
+	assert_int_equal(report_of(x, 39).arrived_bytes, 0);
+	side_free(x);
+}
+
+static void a_restarted_device_does_not_take_its_replicas_for_strays(void **state)
+{
+	struct side *x = side_with_spare();
+
+	stray_due(&x->dev);
+	hear_limit(x, 0, SEC);
+	assert_int_equal(report_of(x, 40).stray_bytes, 0);
+	x->dev.parts = 0;
+	assert_int_equal(report_of(x, 40).stray_bytes, 40 * ASH_CHUNK_BYTES);
+	side_free(x);
+}
+
 static void a_rebuild_uses_the_spare_before_the_ledger_says_so(void **state)
 {
 	struct side *x = side_with_spare();
@@ -375,6 +415,8 @@ int main(void)
 		cmocka_unit_test(a_large_system_looks_once_a_second),
 		cmocka_unit_test(the_share_of_a_departed_replica_is_withheld_immediately),
 		cmocka_unit_test(the_extents_of_a_departed_replica_count_as_free_until_they_are),
+		cmocka_unit_test(leftovers_that_must_stay_are_neither_data_nor_about_to_be_freed),
+		cmocka_unit_test(a_restarted_device_does_not_take_its_replicas_for_strays),
 		cmocka_unit_test(a_rebuild_uses_the_spare_before_the_ledger_says_so),
 		cmocka_unit_test(a_new_replica_raises_the_limit_immediately),
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),

@@ -126,6 +126,10 @@ void ctl_leave(struct mdm_service *svc, uint64_t now);
 /* It is being removed; but something else was lost since that began, and now thick volumes were
  * promised more than the rest can hold. */
 bool leave_held_up(struct mdm_service *svc, const Pb__Device *dev);
+/* The balancer has found no room for a replica of this leaving device. */
+void leave_note_cramped(struct mdm_service *svc, uint64_t device, uint64_t now);
+/* Whether that has lasted for some seconds. */
+bool leave_lacks_room(struct mdm_service *svc, const Pb__Device *dev);
 void leave_tell(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* ctl_maintain.c */

@@ -300,6 +300,28 @@ static bool begin_by_another(struct repair *r, const struct mdm_rows *rows, uint
 	return true;
 }
 
+/* Tells the leaving devices of @row if @to is idle, and yet has no room for the replica. */
+static void note_lack_of_room(const struct repair *r, const struct mdm_row *row, uint64_t to)
+{
+	const struct svc_dev *d = plan_room_on(r, to, false, room_of_copy(r, row));
+	const struct svc_dev *target = ash_htab_get(&r->svc->devs, to);
+
+	if (!target || !target->usable || target->filling || r->now < target->readd_ns ||
+	    mdm_is_away(r->svc->st, to) || (d && has_room(r, row, d)))
+		return;
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (mdm_device(r->svc->st, row->replica[i].device)->leaving)
+			leave_note_cramped(r->svc, row->replica[i].device, r->now);
+}
+
+static bool is_on_leaving_device(const struct repair *r, const struct mdm_row *row)
+{
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (mdm_device(r->svc->st, row->replica[i].device)->leaving)
+			return true;
+	return false;
+}
+
 /* One copy at a time. The primary changes only if there is nothing that the present one can do. */
 static void move(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 		 const struct mdm_place_row *target)
@@ -314,6 +336,11 @@ static void move(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 	for (unsigned k = 0; k < r->replicas && !begun; k++)
 		if (mdm_row_find(row, target->device[k]) < 0)
 			begun = begin_by_another(r, rows, pg, target->device[k]);
+	if (begun || !is_on_leaving_device(r, row))
+		return;
+	for (unsigned k = 0; k < r->replicas; k++)
+		if (mdm_row_find(row, target->device[k]) < 0)
+			note_lack_of_room(r, row, target->device[k]);
 }
 
 /* ---------------------------------------------------------------- a group */
@@ -412,14 +439,6 @@ static bool held_for_maintenance(const struct repair *r, const struct mdm_row *r
 }
 
 /* ---------------------------------------------------------------- a migration */
-
-static bool is_on_leaving_device(const struct repair *r, const struct mdm_row *row)
-{
-	for (unsigned i = 0; i < row->replicas; i++)
-		if (mdm_device(r->svc->st, row->replica[i].device)->leaving)
-			return true;
-	return false;
-}
 
 /* Return: the PG is at work, and not just waiting for its turn. */
 static bool migrate_pg(struct repair *r, const struct mdm_rows *rows, uint32_t pg,

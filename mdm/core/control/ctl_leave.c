@@ -11,6 +11,9 @@
 #include "mdm/core/state/sideline.h"
 #include "mdm/core/state/tables.h"
 
+#define CRAMPED_MS 4000	    /* a shorter lack of room may be due to space that is being freed */
+#define CRAMPED_GAP_MS 2000 /* without a lack of room, after which it has ended */
+
 /* Who serves the group, or did so last and may just be restarting; 0 = nobody ever did. */
 static uint64_t server_of(const struct mdm_row *row)
 {
@@ -61,6 +64,23 @@ bool leave_held_up(struct mdm_service *svc, const Pb__Device *dev)
 {
 	return dev->leaving && mdm_device_usable(svc->st, dev) &&
 	       thick_exceeds_rest(svc, mdm_pool(svc->st, dev->pool));
+}
+
+void leave_note_cramped(struct mdm_service *svc, uint64_t device, uint64_t now)
+{
+	struct ledger_device *e = &svc_dev(svc, device)->ledger;
+
+	if (!e->cramped_ns || now > e->cramped_ns + CRAMPED_GAP_MS * SVC_MS)
+		e->cramped_since_ns = now;
+	e->cramped_ns = now;
+}
+
+bool leave_lacks_room(struct mdm_service *svc, const Pb__Device *dev)
+{
+	const struct ledger_device *e = dev->leaving ? &svc_dev(svc, dev->id)->ledger : NULL;
+
+	return e && e->cramped_ns >= e->cramped_since_ns + CRAMPED_MS * SVC_MS &&
+	       svc_now(svc) <= e->cramped_ns + CRAMPED_GAP_MS * SVC_MS;
 }
 
 static bool has_no_replicas(struct mdm_service *svc, const Pb__Device *dev)

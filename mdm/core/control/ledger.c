@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/sealing.h"
+#include "mdm/core/state/sites.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
@@ -44,6 +45,12 @@ static enum device_class class_of(const struct view *v, const Pb__Device *dev)
 	if ((d->usable || d->gone_ns) && rebuild_gone(&r, dev->id))
 		return DEVICE_LOST;
 	return maintain_protects(v->svc->st, dev->id) ? DEVICE_LOST : DEVICE_SERVING;
+}
+
+bool ledger_counts_on(struct mdm_service *svc, const Pb__Device *dev)
+{
+	return class_of(&(struct view){.svc = svc, .pool = mdm_pool(svc->st, dev->pool)}, dev) ==
+	       DEVICE_SERVING;
 }
 
 static uint64_t unit_in_view(void *arg, const Pb__Device *dev)
@@ -84,21 +91,61 @@ static bool is_complete(const Pb__Pool *pool, const struct mdm_capacity *cap)
 	return !mdm_capacity_shortfall(pool, cap, text);
 }
 
-/* The spare replaces lost devices: the pool keeps its capacity as long as the others hold it. */
+uint64_t ledger_data_before_loss(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+
+	return p->loss_layout == mdm_pool_rule_hash(pool) ? p->data_before_loss : 0;
+}
+
+void ledger_note_loss(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	uint64_t before = ledger_data_before_loss(svc, pool), all;
+	struct view v = {.svc = svc, .pool = pool};
+	struct mdm_capacity up;
+	bool down = false;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		down |= dev->pool == pool->id && dev->capacity && !dev->leaving &&
+			!mdm_device_usable(svc->st, dev);
+	p->data_before_loss = 0;
+	if (!down)
+		return;
+	all = capacity_up_to(&v, DEVICE_GONE).data;
+	mdm_capacity_up(svc->st, pool, &up);
+	p->data_before_loss = MIN(MAX(before ?: all, up.data), all);
+	p->loss_layout = mdm_pool_rule_hash(pool);
+}
+
+/*
+ * The spare replaces lost devices: the pool keeps its capacity as long as the others hold it.
+ * Devices that are added meanwhile pay the spare back before they add capacity.
+ */
 static void spend_spare(struct view *v, struct ledger_limits *l)
 {
 	const Pb__Pool *pool = v->pool;
 	struct mdm_capacity rest = capacity_up_to(v, DEVICE_SERVING);
-	uint64_t data = MAX(l->configured.data, pool->raw_before_loss / ash_pool_replicas(pool));
+	uint64_t before = ledger_data_before_loss(v->svc, pool);
+	uint64_t had = before ? MIN(before, l->configured.data) : l->configured.data;
+	uint64_t data = MAX(had, pool->raw_before_loss / ash_pool_replicas(pool));
 	uint64_t promised = data / 100 * (100 - ash_kept_pct(pool->spare_pct)), most, spare;
 
 	l->pg_bytes = promised / pool->pg_count;
 	if (!is_complete(pool, &rest))
 		rest = l->present; /* nothing can be rebuilt until a device returns */
+	if (rest.data >= data && had < l->configured.data) {
+		l->capacity = rest.writable;
+		l->pg_bytes = l->capacity / pool->pg_count;
+		l->spare = rest.spare;
+	}
 	if (!rest.data || rest.data >= data)
 		return;
 	most = rest.data / 100 * (100 - ash_kept_pct(0));
-	spare = MAX(l->configured.spare, pool->raw_before_loss / 100 * pool->spare_pct);
+	spare = l->configured.spare;
+	if (had < l->configured.data)
+		spare = (uint64_t)((double)spare * (double)had / (double)l->configured.data);
+	spare = MAX(spare, pool->raw_before_loss / 100 * pool->spare_pct);
 	l->capacity = MIN(promised, most);
 	l->pg_bytes = l->capacity / pool->pg_count;
 	l->spare = (uint64_t)((double)rest.raw * (double)(most - l->capacity) / (double)rest.data);

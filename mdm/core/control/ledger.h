@@ -56,6 +56,12 @@ struct ledger_account {
 /* @pool may be a modified copy, such as one with another layout. @change may be NULL. */
 struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool,
 				   const struct ledger_change *change);
+/* Remembers the pool's size while a device is down, so that its replacement does not add to it. */
+void ledger_note_loss(struct mdm_service *svc, const Pb__Pool *pool);
+/* That size, as mdm_capacity.data; 0 if there is none for the layout of @pool. */
+uint64_t ledger_data_before_loss(struct mdm_service *svc, const Pb__Pool *pool);
+/* Whether the device is up, or is expected back before its replicas are rebuilt. */
+bool ledger_counts_on(struct mdm_service *svc, const Pb__Device *dev);
 /* How far thin writes may fill a pool that holds @shards. It is never below the capacity. */
 uint64_t ledger_most(const struct ledger_limits *l, uint64_t shards);
 struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool);

@@ -429,6 +429,22 @@ static struct ledger_limits shrunk(struct mdm_service *svc, const Pb__Pool *pool
 	return ledger_limits(svc, &then, &(struct ledger_change){.kind = kind, .id = id});
 }
 
+/*
+ * A device takes a replica only as a whole, and beside the planner's margins. Return: what that
+ * costs the devices in @rest beyond the @spare_pct and the 2% that they keep anyway.
+ */
+static uint64_t unpackable(struct mdm_service *svc, const Pb__Pool *pool,
+			   const struct mdm_capacity *rest, uint32_t spare_pct, uint64_t taken)
+{
+	uint64_t replicas = ash_pool_replicas(pool), replica = taken / pool->pg_count;
+	uint64_t pgs = howmany(replicas * pool->pg_count, MAX(rest->devices, 1));
+	uint64_t margin = ledger_margin(svc, pool, (uint32_t)pgs, 0) * rest->devices / replicas;
+	uint64_t lost = (replica + replica / 4) * rest->devices / replicas;
+
+	lost += MAX(margin, rest->data / 100);
+	return lost - MIN(lost, rest->data / 100 * ash_kept_pct(spare_pct));
+}
+
 static struct ash_error admit_removal(struct mdm_service *svc, int kind, uint64_t id,
 				      const Pb__Pool *pool)
 {
@@ -442,6 +458,8 @@ static struct ash_error admit_removal(struct mdm_service *svc, int kind, uint64_
 	then = shrunk(svc, pool, kind, id);
 	if (then.present.raw == now.limits.present.raw)
 		return ash_error_ok();
+	then.capacity -= MIN(then.capacity,
+			     unpackable(svc, pool, &then.present, pool->spare_pct, now.taken));
 	/* Also for a device without replicas: others may be leaving that need it. */
 	err = mdm_check_rest(svc->st, pool, kind, id);
 	if (ash_failed(&err) || !now.known || now.taken <= then.capacity)
@@ -489,6 +507,7 @@ static struct ash_error admit_maintenance(struct mdm_service *svc, const Pb__Cmd
 {
 	int kind = (int)c->kind;
 	uint64_t taken, capacity;
+	struct mdm_capacity rest;
 	struct ledger_account a;
 
 	if (c->mode != PB__MAINTENANCE__MAINTENANCE_PROTECTED ||
@@ -497,6 +516,8 @@ static struct ash_error admit_maintenance(struct mdm_service *svc, const Pb__Cmd
 	a = ledger_account(svc, pool);
 	taken = a.taken;
 	capacity = capacity_without_spare(svc, pool, kind, c->id);
+	rest = shrunk(svc, pool, kind, c->id).present;
+	capacity -= MIN(capacity, unpackable(svc, pool, &rest, 0, taken));
 	capacity = MIN(capacity, shard_capacity_without(svc, pool, kind, c->id, a.shards));
 	if (taken <= capacity)
 		return ash_error_ok();
@@ -519,27 +540,24 @@ static bool is_loss(const struct mdm_state *st, const Pb__Pool *pool, int kind, 
 	return false;
 }
 
-/* Whether devices that were added after the loss make up for those that are being removed. */
+/*
+ * Whether devices that were added after the loss make up for those that are being removed. A
+ * removal can only preserve the sum of both, so a smaller replacement counts from half the size.
+ */
 static bool is_replaced(struct mdm_service *svc, const Pb__Pool *pool, int kind, uint64_t id)
 {
-	uint64_t lost_ns = 0, lost = 0, added = 0;
+	uint64_t before = ledger_data_before_loss(svc, pool), added, promised;
+	struct ledger_account now;
+	struct mdm_capacity then;
 
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		if (dev->pool != pool->id)
-			continue;
-		if (mdm_device_usable(svc->st, dev) && mdm_belongs(svc->st, dev, kind, id))
-			return false;
-		if (mdm_device_usable(svc->st, dev))
-			continue;
-		lost += dev->capacity;
-		lost_ns = MAX(lost_ns, svc_dev(svc, dev->id)->gone_ns);
-	}
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool->id && !dev->leaving && mdm_device_usable(svc->st, dev) &&
-		    svc_dev(svc, dev->id)->ledger.seen_ns > lost_ns)
-			added += dev->capacity;
-	return lost_ns && added >= lost && !pool->raw_before_loss &&
-	       ledger_account(svc, pool).taken <= shrunk(svc, pool, kind, id).capacity;
+	if (!before)
+		return false;
+	now = ledger_account(svc, pool);
+	then = shrunk(svc, pool, kind, id).configured;
+	added = now.limits.configured.data - MIN(now.limits.configured.data, before);
+	promised = MAX(before, pool->raw_before_loss / ash_pool_replicas(pool));
+	return added && then.data + added >= promised &&
+	       (then.data >= promised || now.taken <= then.usable);
 }
 
 /* A pool that would be below its first alert level shrinks instead, and has a full spare again. */

@@ -14,8 +14,9 @@
 #define LIMITS_MS 250
 #define CHARGES_MS 1000 /* they take a pass over the volumes */
 #define HOLD_MS 3000
-#define UNEVEN_PART 8 /* of a conversion, by which a device may exceed its share */
-#define EXCESS_PCT 1  /* of the capacity, by which the charges may exceed it */
+#define UNEVEN_PART 8	       /* of a conversion, by which a device may exceed its share */
+#define MIGRATION_MARGIN_PCT 3 /* of the capacity at most: it is withheld, but not charged */
+#define EXCESS_PCT 1	       /* of the capacity, by which the charges may exceed it */
 
 /* ---------------------------------------------------------------- migrations */
 
@@ -48,6 +49,7 @@ static void spread(struct mdm_service *svc, uint64_t pool, uint64_t table, uint6
 
 static void reserve_migrations(struct mdm_service *svc, const Pb__Pool *pool)
 {
+	uint64_t margin = svc_pool(svc, pool->id)->ledger.capacity / 100 * MIGRATION_MARGIN_PCT;
 	uint64_t queued = 0;
 
 	MDM_EACH_MIGRATION(svc->st, source, m) {
@@ -59,8 +61,8 @@ static void reserve_migrations(struct mdm_service *svc, const Pb__Pool *pool)
 		bytes = m->table ? svc_pool(svc, m->table)->ledger.table.bytes
 				 : ledger_allocated(svc, m->vtree, 0) +
 					   ledger_unwritten(svc, m->vtree);
-		if (is_goal)
-			bytes += bytes / 4; /* PGs differ in size; the balancer wants this margin */
+		if (is_goal) /* PGs differ in size; the balancer wants a margin */
+			bytes += MIN(bytes / 4, margin);
 		if (m->table)
 			spread(svc, pool->id, m->table, bytes);
 		else
@@ -70,9 +72,10 @@ static void reserve_migrations(struct mdm_service *svc, const Pb__Pool *pool)
 		spread(svc, pool->id, 0, queued);
 }
 
+/* The chunks of a device that is away wait for it, and take their space there. */
 static bool takes_conversions(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Device *dev)
 {
-	return dev->pool == pool->id && !dev->leaving && mdm_device_usable(svc->st, dev);
+	return dev->pool == pool->id && !dev->leaving && ledger_counts_on(svc, dev);
 }
 
 static bool is_cold_pool(const struct mdm_state *st, const Pb__Pool *pool)
@@ -328,7 +331,6 @@ static void limit_devices(struct mdm_service *svc, const Pb__Pool *pool)
 
 		if (dev->pool != pool->id)
 			continue;
-		e->seen_ns = e->seen_ns ?: svc_now(svc);
 		named += e->pgs[ASH_REPLICA_BUILDING] + e->pgs[ASH_REPLICA_ABSENT];
 		/* Rounding alone gives a device up to one replica more than its share. */
 		e->replica_bytes = unsettled || named * limits.pg_bytes > normal + limits.pg_bytes
@@ -381,8 +383,10 @@ void ledger_tick(struct mdm_service *svc, uint64_t now)
 	l->limits_ns = now + LIMITS_MS * SVC_MS;
 	groups_count(svc);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		if (!pool->table)
+		if (!pool->table) {
+			ledger_note_loss(svc, pool);
 			limit_devices(svc, pool);
+		}
 	irregular = count_irregular(svc);
 	l->stale |= irregular > l->irregular_devices;
 	l->irregular_devices = irregular;

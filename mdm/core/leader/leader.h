@@ -154,7 +154,7 @@ struct ledger_device {
 	uint64_t replica_shard_bytes, shard_limit_bytes; /* likewise */
 	uint64_t round;					 /* the last that it has answered */
 	uint64_t counted_used;				 /* its usage when the round began */
-	uint64_t seen_ns;				 /* when this leader first saw it */
+	uint64_t cramped_since_ns, cramped_ns; /* a replica could not leave it for lack of room */
 	uint64_t counted_shards; /* bytes that it held at the last current seal reports */
 	uint32_t reported_pgs;	 /* in sync at its last heartbeat */
 	bool strict;
@@ -194,9 +194,11 @@ struct ledger_pool {
 	uint64_t committed;  /* @unwritten and the data */
 	uint64_t hold_ns;    /* it does not fall before then: reports lag while replicas change */
 	uint64_t replicas;   /* that existed at the last update */
-	uint64_t missing_shards; /* bytes that no device held at the last current seal reports */
-	uint32_t short_pgs;	 /* with fewer replicas that hold data than the pool wants */
-	bool overdrawn;		 /* its devices might let thin volumes take more than @room */
+	uint64_t data_before_loss; /* see ledger_note_loss(); 0 while all devices are up */
+	uint64_t loss_layout;	   /* for which that holds; see mdm_pool_rule_hash() */
+	uint64_t missing_shards;   /* bytes that no device held at the last current seal reports */
+	uint32_t short_pgs;	   /* with fewer replicas that hold data than the pool wants */
+	bool overdrawn;		   /* its devices might let thin volumes take more than @room */
 	bool has_thick, overcommitted, spent_told;
 	bool skewed; /* a failure has left some devices more than their share of the shards */
 	bool shards_counted; /* this leader has had current seal reports */

@@ -338,7 +338,7 @@ static const char *device_code(struct mdm_service *svc, const Pb__Device *dev)
 {
 	const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
 
-	if (leave_held_up(svc, dev))
+	if (leave_held_up(svc, dev) || leave_lacks_room(svc, dev))
 		return "DEVICE_REMOVAL_BLOCKED";
 	if (*dev->out)
 		return "DEVICE_EVICTED";
@@ -349,17 +349,21 @@ static const char *device_code(struct mdm_service *svc, const Pb__Device *dev)
 	return d && d->stats.recent_errors ? "DEVICE_ERRORS" : "DEVICE_SLOW";
 }
 
-static void describe_held_removal(const struct mdm_state *st, const Pb__Device *dev, char *text,
+static void describe_held_removal(struct mdm_service *svc, const Pb__Device *dev, char *text,
 				  size_t room)
 {
-	const Pb__Sds *sds = mdm_sds(st, dev->sds);
+	const Pb__Sds *sds = mdm_sds(svc->st, dev->sds);
+	const char *why = leave_held_up(svc, dev)
+				  ? "thick volumes need its capacity"
+				  : "the other devices have no room for its replicas";
 
 	snprintf(text, room,
-		 sds->leaving ? "cannot leave: thick volumes need its capacity; add devices, "
-				"delete volumes, or run `ashlar sds remove %s --cancel`"
-			      : "cannot leave: thick volumes need its capacity; add devices, "
-				"delete volumes, or run `ashlar device remove %s --cancel`",
-		 sds->leaving ? sds->name : dev->name);
+		 sds->leaving
+			 ? "cannot leave: %s; add devices, delete volumes, or run `ashlar sds "
+			   "remove %s --cancel`"
+			 : "cannot leave: %s; add devices, delete volumes, or run `ashlar device "
+			   "remove %s --cancel`",
+		 why, sds->leaving ? sds->name : dev->name);
 }
 
 static void add_servers(struct report *r)
@@ -391,8 +395,8 @@ static void add_servers(struct report *r)
 		/* CACHE_FAILED names the cause instead. */
 		if (rollback_add_reason(r->svc, dev, r->q) || ash_device_lacks_cache(dev))
 			continue;
-		if (leave_held_up(r->svc, dev)) {
-			describe_held_removal(st, dev, health, sizeof(health));
+		if (leave_held_up(r->svc, dev) || leave_lacks_room(r->svc, dev)) {
+			describe_held_removal(r->svc, dev, health, sizeof(health));
 			what = health;
 		} else if (ash_device_is_damaged(dev) && dev->rollback_accepted) {
 			what = "has failed: " ASH_METADATA_DAMAGED ", and a salvage was ordered; "

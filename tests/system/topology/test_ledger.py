@@ -109,6 +109,22 @@ def test_a_disk_that_is_replaced_before_its_removal_leaves_the_capacity_as_it_wa
     assert (pool(c)["usable_bytes"], pool(c)["spare_spent_bytes"]) == (before["usable_bytes"], 0)
 
 
+@pytest.mark.full
+def test_leftovers_that_a_returned_server_must_keep_are_not_used_space(make_cluster) -> None:
+    c = make_cluster(*SMALL, "--sds", "4", "--pgs", "128", "--spare", "25")
+    chunks = fill_to(c, 80)
+    lose(c, "sds1")
+    wait_rebuilt(c)
+    c.ashlar("sds", "enter-maintenance", "sds2")
+    c.control("stop", "sds2")
+    c.wait_down("sds2")
+    c.control("start", "sds1")
+    wait_until("sds1 to report its leftovers", 30, lambda: any(
+        d["name"] == "sds1-d1" and d["state"] == "up" and d["used_bytes"] for d in c.ashlar("device", "list")["devices"]))
+    wait_until("the usage to be that of the data", 30, lambda: pool(c)["used_bytes"] < (chunks + 16) * MIB)
+    assert allocate(c, "filler", range(chunks, chunks + 16)) == 16
+
+
 def test_a_rebuild_leaves_a_thick_volume_its_space(make_cluster):
     c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "10", "--gateway")
     chunks = pool(c)["free_bytes"] // MIB

@@ -120,7 +120,8 @@ def test_leftovers_that_a_returned_server_must_keep_are_not_used_space(make_clus
     c.wait_down("sds2")
     c.control("start", "sds1")
     wait_until("sds1 to report its leftovers", 30, lambda: any(
-        d["name"] == "sds1-d1" and d["state"] == "up" and d["used_bytes"] for d in c.ashlar("device", "list")["devices"]))
+        d["name"] == "sds1-d1" and d["state"] == "up" and d["used_bytes"]
+        for d in c.ashlar("device", "list")["devices"]))
     wait_until("the usage to be that of the data", 30, lambda: pool(c)["used_bytes"] < (chunks + 16) * MIB)
     assert allocate(c, "filler", range(chunks, chunks + 16)) == 16
 

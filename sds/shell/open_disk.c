@@ -461,7 +461,7 @@ static int check_owner(struct opening *o)
 		return 0;
 	snprintf(o->message, sizeof(o->message),
 		 "the disk is another device of this system; first remove the one that `ashlar "
-		 "device list` shows at %s",
+		 "device list` shows at %s and that is not up",
 		 owner);
 	return -EEXIST;
 }

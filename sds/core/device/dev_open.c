@@ -422,8 +422,8 @@ static void is_another(struct sds_dev *dev, const struct ash_map_device *other)
 
 	snprintf(why, sizeof(why),
 		 "the disk is another device of this system; first remove the one that `ashlar "
-		 "device list` shows at %s",
-		 other->path);
+		 "device list` shows at %s%s",
+		 other->path, dev_is_closed(other) ? " and that is not up" : "");
 	order_failed(dev, -EEXIST, why);
 }
 

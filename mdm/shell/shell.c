@@ -125,6 +125,18 @@ static void note_log(struct mdm_shell *sh)
 		ash_log(ASH_LOG_WARN, "event=identity_not_saved why=\"%s\"", err.message);
 }
 
+/* A new member hears from the leader before the log has told it the leader's address. */
+static void note_leader_address(struct mdm_shell *sh)
+{
+	const char *address =
+		sh->svc && sh->leader_unnamed ? shell_member_address(sh, sh->leader) : "";
+
+	if (!*address)
+		return;
+	sh->leader_unnamed = false;
+	mdm_service_role(sh->svc, sh->leads, address);
+}
+
 static const char *on_apply(void *arg, const uint8_t *data, size_t bytes, uint64_t index)
 {
 	struct mdm_shell *sh = arg;
@@ -147,6 +159,7 @@ static const char *on_apply(void *arg, const uint8_t *data, size_t bytes, uint64
 	mdm_apply(sh->st, cmd, index, &sh->last);
 	shell_recovery_note(sh, false);
 	shell_note_removal(sh);
+	note_leader_address(sh);
 	if (sh->svc)
 		mdm_service_applied(sh->svc, cmd, &sh->last);
 	pb__command__free_unpacked(cmd, NULL);
@@ -175,6 +188,7 @@ static struct ash_error on_restore(void *arg, const uint8_t *data, size_t bytes)
 	sh->st = st;
 	shell_recovery_note(sh, true);
 	shell_note_removal(sh);
+	note_leader_address(sh);
 	return ash_error_ok();
 }
 
@@ -234,6 +248,7 @@ static void on_role(void *arg, bool leads, uint64_t leader)
 			(unsigned long long)leader);
 	sh->leads = leads;
 	sh->leader = leader;
+	sh->leader_unnamed = leader && !*shell_member_address(sh, leader);
 	mdm_service_role(sh->svc, leads, leader ? shell_member_address(sh, leader) : NULL);
 	shell_point_on(sh);
 	if (leads && !sh->st->system && sh->who.members && !sh->creating && !sh->tie_breaker)

@@ -51,6 +51,7 @@ struct mdm_shell {
 	bool tie_breaker;
 	bool listed; /* is, or was, among the members in the map */
 	uint64_t leader;
+	bool leader_unnamed;	   /* the service has not been given its address */
 	unsigned life;		   /* of the log: an MDM can join anew */
 	unsigned pointed;	   /* how often somebody was sent on, after we were removed */
 	unsigned told;		   /* how often one that was left behind was told */

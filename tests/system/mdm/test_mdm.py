@@ -390,6 +390,15 @@ class Pool:
         return sorted(m["name"] for m in self.c.ashlar("mdm", "list")["mdms"])
 
 
+def test_a_new_member_names_the_leader(make, tmp_path):
+    """It hears from the leader before its log has the leader's address."""
+    c = make(1)
+    p = Pool(c, tmp_path)
+    p.switch(3, come=("mdm2", "tb1"))
+    for name in ("mdm2", "tb1"):
+        c.ashlar("protection-domain", "create", "--name", f"through-{name}", mdms=p.by_name[name].address)
+
+
 def test_one_three_five_and_back(make, tmp_path):
     c = make(1)
     add_objects(c)

@@ -11,14 +11,17 @@ static void find_mdms(void)
 {
 	static const char *const directories[] = {"/etc/default", "/etc/sysconfig"};
 	const char *given = getenv("ASHLAR_MDM");
-	char *mdms = NULL;
+	char *mdms = NULL, *members;
 
 	if (given && *given)
 		return;
 	for (size_t i = 0; i < sizeof(directories) / sizeof(directories[0]) && !mdms; i++)
 		mdms = cli_host_mdms(directories[i]);
-	if (mdms)
-		setenv("ASHLAR_MDM", mdms, 1);
+	if (!mdms)
+		return;
+	members = cli_host_members(mdms, "/var/lib/ashlar/sds");
+	setenv("ASHLAR_MDM", members, 1);
+	free(members);
 	free(mdms);
 }
 

@@ -2,10 +2,9 @@
 # `cmake --install build [--prefix DIR]`: programs, library, units, completion and documents where
 # the Filesystem Hierarchy Standard has them. The target "programs" builds what is installed.
 include(GNUInstallDirs)
-set(ASHLAR_ENV_DIR /etc/default CACHE PATH "Where the units look for their settings (Red Hat: /etc/sysconfig)")
 
 add_custom_target(programs DEPENDS ashlar_program_cli ashlar-sdt ashlar-mdm ashlar-sds ashlar-sdc ashlar-gateway ashlar-sdr ashlar_shared
-  ashlar-snmp)
+  ashlar-snmp ashlar-agent ashlar-helper)
 add_dependencies(programs python-client)
 
 install(TARGETS ashlar_program_cli RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
@@ -52,10 +51,12 @@ install(CODE "
 install(CODE "
   set(BIN_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR})
   set(SBIN_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_SBINDIR})
+  set(LIBEXEC_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_LIBEXECDIR})
   set(DOC_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_DOCDIR}/docs)
   set(ENV_DIR ${ASHLAR_ENV_DIR})
   foreach(unit ashlar-mdm.service ashlar-sds.service ashlar-sdc.service ashlar-nbd@.service ashlar-vhost@.service
-      ashlar-sdt.service ashlar-gateway.service ashlar-sdr.service ashlar-snmp.service)
+      ashlar-sdt.service ashlar-gateway.service ashlar-sdr.service ashlar-snmp.service
+      ashlar-agent.service ashlar-helper.socket ashlar-helper@.service)
     configure_file(${CMAKE_SOURCE_DIR}/deploy/systemd/\${unit}.in ${CMAKE_BINARY_DIR}/systemd/\${unit} @ONLY)
     if(NOT SETTINGS_DIR STREQUAL ENV_DIR)
       file(READ ${CMAKE_BINARY_DIR}/systemd/\${unit} text)
@@ -68,7 +69,8 @@ install(CODE "
 
 # What an operator has written there is kept.
 install(CODE "
-  foreach(name ashlar-mdm ashlar-sds ashlar-sdc ashlar-nbd ashlar-vhost ashlar-sdt ashlar-gateway ashlar-sdr ashlar-snmp)
+  foreach(name ashlar-mdm ashlar-sds ashlar-sdc ashlar-nbd ashlar-vhost ashlar-sdt ashlar-gateway ashlar-sdr ashlar-snmp
+      ashlar-agent)
     if(EXISTS \"\$ENV{DESTDIR}\${SETTINGS_DIR}/\${name}\")
       message(STATUS \"Kept: \$ENV{DESTDIR}\${SETTINGS_DIR}/\${name}\")
     else()

@@ -7,6 +7,7 @@ option(ASHLAR_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
 # It recompiles the libraries for each program, and defeats the unit tests' --wrap.
 option(ASHLAR_LTO "Link-time optimization, for installations and benchmarks" OFF)
 set(ASHLAR_SANITIZE "" CACHE STRING "address (with undefined), thread, or empty")
+set(ASHLAR_ENV_DIR /etc/default CACHE PATH "Where the units look for their settings (Red Hat: /etc/sysconfig)")
 
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE RelWithDebInfo CACHE STRING "" FORCE)

@@ -214,6 +214,9 @@ static struct ash_error take_bare(struct cli_args *a, char *word)
 static struct ash_error check_required(const struct cli_args *a)
 {
 	for (const struct cli_opt *o = a->verb->opts; o && o->name; o++)
+		if (o->waives && cli_given(a, o->name))
+			return ash_error_ok();
+	for (const struct cli_opt *o = a->verb->opts; o && o->name; o++)
 		if (o->required && !cli_given(a, o->name))
 			return ash_error_make(ASH_E_USAGE, "--%s is missing; example: `%s`",
 					      o->name, a->verb->example);

@@ -65,6 +65,7 @@ struct cli_opt {
 	bool required, many;
 	bool bare;     /* its value may stand without its name: `drill run sds` */
 	bool implied;  /* --pool, --protection-domain: defaults to the only one; once per verb */
+	bool waives;   /* given it, no option is required */
 	bool relative; /* the value may start with + */
 	bool valued;   /* a flag that also takes on or off, like its counterpart in `set` */
 	bool settings; /* other options may follow the value: favor-app,concurrent=2 */

@@ -13,6 +13,7 @@
 #include "cli/replication/replication.h"
 #include "cli/security/access.h"
 #include "cli/security/security.h"
+#include "cli/server/agents.h"
 #include "cli/snapshot/snapshot.h"
 
 #define VERBS_COLUMN 20
@@ -37,9 +38,12 @@ const struct cli_verb *const cli_nouns[] = {
 	cli_vhost_verbs,
 	cli_target_verbs,
 	cli_host_group_verbs,
+	cli_init_verbs,
+	cli_join_verbs,
 	cli_domain_verbs,
 	cli_fault_set_verbs,
 	cli_server_verbs,
+	cli_disk_verbs,
 	cli_sds_verbs,
 	cli_pool_verbs,
 	cli_device_verbs,
@@ -76,7 +80,7 @@ const char *cli_group_title(const struct cli_verb *verbs)
 		const char *title;
 	} groups[] = {
 		{cli_status_verbs, "Monitoring"},	   {cli_volume_verbs, "Volumes and hosts"},
-		{cli_domain_verbs, "Storage and cluster"}, {cli_login_verbs, "Security"},
+		{cli_init_verbs, "Storage and cluster"},   {cli_login_verbs, "Security"},
 		{cli_bench_verbs, "Planning and testing"},
 	};
 
@@ -157,6 +161,8 @@ static bool shared_line(FILE *out, const char *noun)
 		 "status, top        Show health and capacity; the busiest volumes and slowest devices"},
 		{"nbd|vhost",
 		 "nbd, vhost         Serve volumes over NBD or as vhost-user-blk devices"},
+		{"init|join",
+		 "init, join         Create a cluster on this server; add this server to one"},
 		{"path|network", "path list, network test"},
 		{"login|logout|whoami", "login, logout, whoami"},
 		{"bench|simulate",

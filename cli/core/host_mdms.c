@@ -2,43 +2,24 @@
 #include "cli/core/host_mdms.h"
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/env_file.h"
+#include "common/io/host/state_file.h"
 
+#define MDM_PORT 6611
+#define LIST_BYTES 2048
 #define BLANKS " \t\r\n"
 
-/* The last assignment counts, as in systemd's EnvironmentFile. NULL if it is absent or empty. */
 static char *read_variable(const char *directory, const char *file, const char *name)
 {
-	ash_auto_free char *line = NULL;
-	char path[PATH_MAX], *found = NULL;
-	size_t room = 0, length = strlen(name);
-	FILE *f;
+	char path[PATH_MAX];
 
 	snprintf(path, sizeof(path), "%s/%s", directory, file);
-	f = fopen(path, "re");
-	if (!f)
-		return NULL;
-	while (getline(&line, &room, f) > 0) {
-		char *value = line + strspn(line, BLANKS);
-		bool quoted;
-
-		if (strncmp(value, name, length) != 0 || value[length] != '=')
-			continue;
-		value += length + 1;
-		quoted = *value == '"' || *value == '\'';
-		value += quoted;
-		value[strcspn(value, quoted ? "\"'\r\n" : "\r\n")] = '\0';
-		for (char *end = strchr(value, '\0'); end > value && strchr(BLANKS, end[-1]);)
-			*--end = '\0';
-		free(found);
-		found = *value ? ash_xstrdup(value) : NULL;
-	}
-	fclose(f);
-	return found;
+	return ash_env_file_get(path, name);
 }
 
 /* Any member redirects to the leader, so the local one is enough. */
@@ -55,12 +36,30 @@ static char *local_mdm(const char *directory)
 
 char *cli_host_mdms(const char *directory)
 {
-	static const char *const files[] = {"ashlar",	   "ashlar-sds", "ashlar-gateway",
-					    "ashlar-sdc",  "ashlar-sdt", "ashlar-sdr",
-					    "ashlar-snmp", "ashlar-nbd", "ashlar-vhost"};
+	static const char *const files[] = {
+		"ashlar",     "ashlar-sds",  "ashlar-gateway", "ashlar-sdc",   "ashlar-sdt",
+		"ashlar-sdr", "ashlar-snmp", "ashlar-nbd",     "ashlar-vhost", "ashlar-agent"};
 	char *mdms = NULL;
 
 	for (size_t i = 0; i < sizeof(files) / sizeof(files[0]) && !mdms; i++)
 		mdms = read_variable(directory, files[i], "ASHLAR_MDM");
 	return mdms ? mdms : local_mdm(directory);
+}
+
+/* The format is that of common/mgmt/mgmt_members.c. */
+char *cli_host_members(const char *mdms, const char *sds_dir)
+{
+	const struct ash_state_dir dir = {.path = sds_dir, .flag = ""};
+	char text[LIST_BYTES], list[2 * LIST_BYTES], *rest = text;
+	struct ash_endpoint at;
+	struct ash_error err;
+
+	if (ash_state_read(&dir, "mdms", text, sizeof(text)).code ||
+	    strcmp(strsep(&rest, "\n"), mdms) != 0)
+		return ash_xstrdup(mdms);
+	snprintf(list, sizeof(list), "%s", mdms);
+	for (const char *line; (line = strsep(&rest, "\n"));)
+		if (!strstr(mdms, line) && !ash_endpoint_parse_numeric(line, MDM_PORT, &at, &err))
+			snprintf(list + strlen(list), sizeof(list) - strlen(list), ",%s", line);
+	return ash_xstrdup(list);
 }

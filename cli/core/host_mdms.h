@@ -8,5 +8,10 @@
  * of the MDM there. NULL if none is readable; otherwise the caller frees it.
  */
 char *cli_host_mdms(const char *directory);
+/*
+ * @mdms, and the other members that the SDS with the state directory @sds_dir has learned since it
+ * was started with that list. The caller frees it.
+ */
+char *cli_host_members(const char *mdms, const char *sds_dir);
 
 #endif

@@ -16,18 +16,25 @@ static bool in_foreground(void)
 	return tcgetpgrp(STDIN_FILENO) == getpgrp();
 }
 
-bool cli_confirm(struct cli_args *a, const char *question)
+bool cli_ask_yes(const char *question)
 {
 	char answer[16];
+
+	fprintf(stderr, "%s [y/N] ", question);
+	return fgets(answer, sizeof(answer), stdin) &&
+	       cli_word_index("y|yes", answer, strcspn(answer, " \n")) >= 0;
+}
+
+bool cli_confirm(struct cli_args *a, const char *question)
+{
+	bool yes;
 
 	if (a->json || cli_given(a, "yes") || !in_foreground() || !isatty(fileno(a->out)) ||
 	    !isatty(STDERR_FILENO))
 		return true;
-	fprintf(stderr, "%s [y/N] ", question);
-	if (!fgets(answer, sizeof(answer), stdin))
-		return false;
+	yes = cli_ask_yes(question);
 	a->deadline_ms = cli_now_ms() + a->timeout_ms;
-	return cli_word_index("y|yes", answer, strcspn(answer, " \n")) >= 0;
+	return yes;
 }
 
 void cli_keys_end(void)

@@ -11,6 +11,9 @@
  */
 bool cli_confirm(struct cli_args *a, const char *question);
 
+/* Asks in any case. */
+bool cli_ask_yes(const char *question);
+
 /* Reads keys without Enter and echo, until cli_keys_end() or a signal that ends the process. */
 void cli_keys_begin(void);
 void cli_keys_end(void);

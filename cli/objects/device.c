@@ -4,6 +4,7 @@
 
 #include "cli/core/settings.h"
 #include "cli/objects/device_replace.h"
+#include "cli/server/agents.h"
 #include "common/map/media.h"
 
 static const struct cli_opt add_opts[] = {
@@ -15,6 +16,17 @@ static const struct cli_opt add_opts[] = {
 	{CLI_DOMAIN("domain of the pool")},
 	{.name = "no-wait", .type = CLI_FLAG, .help = "do not wait for the SDS to format it"},
 	{CLI_WAIT(CLI_GOAL_REBALANCED, "also wait for the rebalance")},
+	{.name = "all",
+	 .type = CLI_FLAG,
+	 .waives = true,
+	 .help = "every disk that `ashlar disk list` shows as free"},
+	{.name = "disk",
+	 .type = CLI_TEXT,
+	 .arg = "SERIAL",
+	 .many = true,
+	 .waives = true,
+	 .help = "the free disk with this serial number"},
+	{.name = "yes", .type = CLI_FLAG, .help = "with --all: do not ask"},
 	{0},
 };
 CLI_SETTINGS(add_settings, ash_device_table, ASH_FOR_CREATE, "device_add", add_opts);
@@ -47,7 +59,7 @@ static void find_name(const struct cli_args *a, const Pb__Reply *added, char *bu
 }
 
 /* The device is formatted by its SDS after the MDM has answered. */
-static int add(const struct cli_args *a)
+static int add_path(const struct cli_args *a)
 {
 	Pb__CmdDeviceAdd c = PB__CMD_DEVICE_ADD__INIT;
 	cli_auto_request Pb__Request *owner = NULL;
@@ -69,6 +81,11 @@ static int add(const struct cli_args *a)
 	if (reply)
 		pb__reply__free_unpacked(reply, NULL);
 	return code;
+}
+
+static int add(const struct cli_args *a)
+{
+	return cli_given(a, "all") || cli_given(a, "disk") ? cli_device_add_free(a) : add_path(a);
 }
 
 static const struct cli_opt remove_opts[] = {
@@ -253,7 +270,8 @@ static const struct cli_opt list_opts[] = {
 const struct cli_verb cli_device_verbs[] = {
 	{"device", "add", "Add a disk to a storage pool",
 	 "The disk is formatted and its contents are lost. A disk with a file system or another known\n"
-	 "signature is refused without --force.",
+	 "signature is refused without --force. On servers with agents, --all or --disk replaces --sds\n"
+	 "and --path; --sds and --media then narrow the choice.",
 	 "ashlar device add --sds sds1 --pool pool1 --path /dev/nvme0n1", add_settings.opts, add,
 	 NULL},
 	{"device", "list", "List devices with state and usage", NULL, "ashlar device list --json",

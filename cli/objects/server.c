@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cli/objects/operation.h"
+#include "cli/server/agents.h"
 #include "common/attr/field.h"
 #include "common/base/clean.h"
 #include "common/base/pb.h"
@@ -287,5 +288,6 @@ const struct cli_verb cli_server_verbs[] = {
 	 "the disks, replaces the old MDM, and removes the old SDS and target node.",
 	 "ashlar server replace host3 --with host4 --new-disk sds3-d1=/dev/nvme1n1 --wait",
 	 replace_opts, replace, NULL},
+	CLI_SERVER_AGENT_VERBS,
 	{0},
 };

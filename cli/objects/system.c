@@ -12,6 +12,7 @@
 #include "cli/core/settings.h"
 #include "cli/ops/upgrade.h"
 #include "cli/security/security.h"
+#include "cli/server/agents.h"
 #include "common/base/plural.h"
 #include "common/base/units.h"
 #include "common/base/uuid.h"
@@ -455,6 +456,9 @@ const struct cli_verb cli_system_verbs[] = {
 	 NULL, show, NULL},
 	{"system", "rename", "Rename the system", NULL, "ashlar system rename prod", rename_opts,
 	 cli_rename, NULL},
+	{"system", "set", "Set the size to which the quorum grows by itself",
+	 "It grows onto servers that joined with `ashlar join`, two members at a time.",
+	 "ashlar system set --mdm-count 3", cli_system_set_opts, cli_system_set, NULL},
 	{"system", "set-alerts", "Set the usage at which pools raise capacity alerts", NULL,
 	 "ashlar system set-alerts --high 70% --critical 85%", alert_settings.opts, set_alerts,
 	 NULL},

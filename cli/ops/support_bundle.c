@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "cli/bench/load.h"
+#include "cli/server/agents.h"
 
 #define DEFAULT_SINCE_S (3ull * 24 * 3600)
 #define WORDS_MAX 16
@@ -78,6 +79,14 @@ static void note_missing(struct bundle *b, const char *file)
 	fprintf(b->errors, "%s is missing or incomplete\n\n", file);
 	fflush(b->errors);
 	json_array_append_new(b->missing, cli_json_text(file));
+}
+
+static void note_missing_server(void *arg, const char *file, const char *why)
+{
+	struct bundle *b = arg;
+
+	fprintf(b->errors, "%s\n", why);
+	note_missing(b, file);
 }
 
 static int collect_command(struct bundle *b, const char *file, const char *const *argv)
@@ -220,6 +229,8 @@ static struct ash_error write_archive(struct bundle *b, int out_fd)
 				      strerror(errno));
 	collect_cluster(b);
 	collect_host(b);
+	if (cli_given(b->args, "all-hosts"))
+		cli_collect_bundles(b->args, b->dir_fd, note_missing_server, b);
 	fclose(b->errors);
 	close(b->dir_fd);
 	if (cli_stopped)
@@ -298,6 +309,9 @@ static const struct cli_opt opts[] = {
 	 .arg = "FILE",
 	 .many = true,
 	 .help = "add the last 64 MiB of a log file"},
+	{.name = "all-hosts",
+	 .type = CLI_FLAG,
+	 .help = "add the last 3 days of every server that has an agent"},
 	{0},
 };
 

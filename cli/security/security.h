@@ -7,15 +7,16 @@
 
 /* Choices in the order of enum ash_identity_kind, from ASH_ID_MDM. */
 #define CLI_KIND(text)                                                                             \
-	.name = "kind", .type = CLI_CHOICE, .choices = "mdm|sds|sdc|gateway|script|sdr",           \
+	.name = "kind", .type = CLI_CHOICE, .choices = "mdm|sds|sdc|gateway|script|sdr|server",    \
 	.help = (text)
 
-/* The value of a CLI_KIND option that was given. Logins are no choice. */
+/* The value of a CLI_KIND option that was given. Logins and API keys are no choice. */
 static inline enum ash_identity_kind cli_kind(const struct cli_args *a)
 {
 	uint64_t kind = ASH_ID_MDM + cli_number(a, "kind");
 
-	return kind < ASH_ID_USER ? kind : kind + 1;
+	kind += kind >= ASH_ID_USER;
+	return kind + (kind >= ASH_ID_API_KEY);
 }
 
 extern const struct cli_verb cli_security_verbs[], cli_token_verbs[];

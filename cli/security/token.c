@@ -148,6 +148,10 @@ static int install(const struct cli_args *a)
 			"expected the output of `ashlar token create` on standard input");
 		return cli_fail(a, &err);
 	}
+	if (token.kind == ASH_ID_SERVER) {
+		err = ash_error_make(ASH_E_USAGE, "a server enrols with `ashlar join TOKEN`");
+		return cli_fail(a, &err);
+	}
 	snprintf(path, sizeof(path), ASH_TOKEN_PATH_FORMAT, ash_identity_kind_name(token.kind));
 	err = ash_secret_file_write(path, text);
 	if (!ash_failed(&err) && account && token.kind != ASH_ID_SCRIPT &&
@@ -244,6 +248,8 @@ static struct ash_error prepare_join(const struct cli_args *a, struct ash_holder
 		return err;
 	if (!kind)
 		return ash_error_make(ASH_E_USAGE, "give --token-file or --kind");
+	if (kind == ASH_ID_SERVER)
+		return ash_error_make(ASH_E_USAGE, "a server enrols with `ashlar join TOKEN`");
 	if (kind == ASH_ID_MDM || kind == ASH_ID_SDS)
 		return ash_error_make(
 			ASH_E_USAGE,

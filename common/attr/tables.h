@@ -10,8 +10,9 @@
 /* A figure of the object's status. */
 #define ASH_FIGURE(name, what, path, help) name, ASH_ATTR_NUMBER, help, what, .reported = path
 
-#define ASH_ROLE_CHOICES "|" ASH_USER_ROLE_CHOICES		/* by enum ash_user_role */
-#define ASH_IDENTITY_CHOICES "|mdm|sds|sdc|gateway|script||sdr" /* by enum ash_identity_kind */
+#define ASH_ROLE_CHOICES "|" ASH_USER_ROLE_CHOICES /* by enum ash_user_role */
+#define ASH_IDENTITY_CHOICES                                                                       \
+	"|mdm|sds|sdc|gateway|script||sdr||server" /* by enum ash_identity_kind */
 
 #define ASH_TARGET_PROTOCOLS "|iscsi|nvme-tcp" /* by pb.TargetProtocol */
 

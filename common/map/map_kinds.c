@@ -236,6 +236,7 @@ static int device_fill(struct ash_map *map, void *obj, const void *p)
 	o->state = (uint8_t)pb->state;
 	o->write_back = pb->write_back;
 	o->force = pb->force;
+	o->blank = pb->blank;
 	o->rollback_accepted = pb->rollback_accepted;
 	o->damaged = ash_device_is_damaged(pb);
 	o->cold_incarnation = pb->cold_incarnation;

@@ -95,8 +95,8 @@ void ash_holder_init(struct ash_holder *h, const struct ash_mgmt_opts *opts)
 	}
 	if (h->identity.kind == ASH_ID_SDC)
 		choose_for_client(h);
-	else if (!kind || kind == ASH_ID_SDC)
-		try_administrator(h);
+	else if ((!kind || kind == ASH_ID_SDC) && !try_administrator(h) && !kind)
+		h->read_only = try_path(h, "/var/lib/ashlar/server/" ASH_CREDENTIALS_FILE);
 }
 
 struct ash_credentials *ash_holder_load(const struct ash_holder *h, struct ash_error *ret_err)
@@ -193,11 +193,11 @@ static struct ash_error renew(const struct ash_holder *h, const char *mdms,
 struct ash_error ash_holder_renew(const struct ash_holder *h)
 {
 	ash_auto_close int fd = -1;
-	struct ash_error err = lock(h, &fd);
+	struct ash_error err = h->read_only ? ash_error_ok() : lock(h, &fd);
 	struct ash_credentials *c = ash_failed(&err) ? NULL : ash_holder_load(h, &err);
 
 	/* An administrator who borrows an MDM's file leaves its upkeep to that MDM. */
-	if (c && !c->revision)
+	if (c && !c->revision && !h->read_only)
 		err = renew(h, h->mdms, c);
 	ash_credentials_free(c);
 	return err;

@@ -15,6 +15,7 @@
  * @path: the credentials file, existing or not; empty if there can be none.
  * @state_dir: may hold a join token; can be empty.
  * @borrowed: a client without credentials of its own uses an administrator's, if there are any.
+ * @read_only: the file belongs to the server's agent, so root must not write in its directory.
  * @mdms: addresses; if empty, enrolment uses those in the token.
  */
 struct ash_holder {
@@ -22,7 +23,7 @@ struct ash_holder {
 	char path[PATH_MAX], state_dir[PATH_MAX];
 	char mdms[2048];
 	uint32_t timeout_ms;
-	bool borrowed;
+	bool borrowed, read_only;
 };
 
 /* Chooses the file in the order given in docs/security.md. */

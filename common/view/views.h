@@ -18,6 +18,15 @@ extern struct ash_view ash_syslog_server_view, ash_audit_record_view;
 /* A pb.AuditRecord that may be a login or a denial. */
 extern const struct ash_attr ash_recent_audit_fields[];
 
+/* agent.c. The object of a disk is the status of its server, with only that disk. */
+extern struct ash_view ash_agent_view, ash_disk_view;
+struct ash_disk_row {
+	Pb__AgentStatus status;
+	Pb__Inventory inventory;
+};
+/* ret_row->status is that object. It borrows from @server. */
+void ash_disk_row(const Pb__AgentStatus *server, size_t index, struct ash_disk_row *ret_row);
+
 /* cache.c. The object of the RAM cache's view is its SDS. */
 extern struct ash_view ash_cache_view, ash_ram_cache_view;
 extern const struct ash_attr ash_cache_statistics[]; /* of pb.CacheStats */

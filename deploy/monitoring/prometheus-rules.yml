@@ -162,6 +162,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "Replication reports {{ $labels.code }}; see ashlar status"}
+      - alert: AshlarDiskFailing
+        expr: max without (instance) (ashlar_agent_failing_disks) > 0
+        labels: {severity: warning}
+        annotations: {summary: "A disk of server {{ $labels.server }} predicts its failure; see ashlar disk list"}
+      - alert: AshlarDiskWorn
+        expr: max without (instance) (ashlar_agent_disk_wear_percent) >= 90
+        labels: {severity: warning}
+        annotations: {summary: "A disk of server {{ $labels.server }} has used {{ $value }}% of its endurance"}
       - alert: AshlarPoolNearFull
         expr: max without (instance) (ashlar_pool_free_bytes / ashlar_pool_usable_bytes) < 0.2
         for: 5m

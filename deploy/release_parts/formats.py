@@ -26,6 +26,14 @@ def copy_tree(release: Release, name: str) -> pathlib.Path:
     return pathlib.Path(shutil.copytree(release.root, release.scratch / name, symlinks=True))
 
 
+def package_tree(release: Release, name: str) -> pathlib.Path:
+    """With the file that tells ashlar-helper what is installed."""
+    root = copy_tree(release, name)
+    (root / DIRECTORY / "release").write_text(f"{release.version}-{release.revision} {name}\n")
+    (root / DIRECTORY / "release").chmod(0o644)
+    return root
+
+
 def tarball(release: Release, output: pathlib.Path) -> pathlib.Path:
     name = f"ashlar-{release.version}-linux-{platform.machine()}"
     root = copy_tree(release, name)
@@ -47,7 +55,7 @@ def tarball(release: Release, output: pathlib.Path) -> pathlib.Path:
 
 
 def deb(release: Release, output: pathlib.Path) -> pathlib.Path:
-    root = copy_tree(release, "deb")
+    root = package_tree(release, "deb")
     files = [path for path in sorted(root.rglob("*")) if path.is_file() and not path.is_symlink()]
     native = (TOP / "debian/control").read_text()
     replaced = ", ".join(re.findall(r"^Package: ((?:lib)?ashlar\S+)", native, re.M))
@@ -57,7 +65,7 @@ def deb(release: Release, output: pathlib.Path) -> pathlib.Path:
               "Priority": "optional", "Installed-Size": sum(path.stat().st_size for path in files) >> 10,
               "Depends": f"libc6 (>= {GLIBC_VERSION}), systemd | systemd-sysusers | passwd",
               "Recommends": f"python3, tzdata, libgnutls30t64 | libgnutls30 (>= {GNUTLS_VERSION}), librdmacm1, "
-                            "ibverbs-providers, rdma-core",
+                            "ibverbs-providers, rdma-core, smartmontools",
               "Suggests": "dkms, snmpd, cryptsetup-bin", "Conflicts": replaced, "Replaces": replaced,
               "Description": "\n ".join([SUMMARY, *DESCRIPTION])}
     control = {
@@ -93,7 +101,7 @@ def rpm_files(root: pathlib.Path) -> str:
 
 
 def rpm(release: Release, output: pathlib.Path) -> pathlib.Path:
-    root, spec = copy_tree(release, "rpm"), release.scratch / "ashlar.spec"
+    root, spec = package_tree(release, "rpm"), release.scratch / "ashlar.spec"
     description = "\n".join(DESCRIPTION)
     # %posttrans, because an upgrade runs the old package's %preun after the new one's %post.
     # The file trigger, which matches only directories, builds the module when DKMS or kernel headers come later.
@@ -104,7 +112,7 @@ Summary: {SUMMARY}
 License: MIT AND GPL-2.0-only AND LicenseRef-bundled
 AutoReqProv: no
 Requires: glibc >= {GLIBC_VERSION}, (systemd or shadow-utils)
-Recommends: python3, tzdata, gnutls >= {GNUTLS_VERSION}, librdmacm, rdma-core
+Recommends: python3, tzdata, gnutls >= {GNUTLS_VERSION}, librdmacm, rdma-core, smartmontools
 Suggests: dkms, net-snmp, cryptsetup
 %description
 {description}

@@ -83,7 +83,8 @@ def normalize_modes(root: pathlib.Path) -> None:
             path.chmod(0o755 if path.is_dir() or os.access(path, os.X_OK) else 0o644)
 
 
-def stage(build: pathlib.Path, scratch: pathlib.Path, revision: int, console: bool) -> Release:
+def stage(build: pathlib.Path, scratch: pathlib.Path, revision: int, console: bool, key: str | None) -> Release:
+    """key: the public key, in PEM, with which later releases must be signed."""
     release = Release(settings_of(build)["CMAKE_PROJECT_VERSION"], revision, scratch / "root", scratch)
     root = release.root
     install(build, root)
@@ -98,6 +99,8 @@ def stage(build: pathlib.Path, scratch: pathlib.Path, revision: int, console: bo
     setup = root / libraries.DIRECTORY / "package-setup"
     setup.write_text((TOP / "deploy/release_parts/package-setup.in").read_text().replace("@VERSION@", release.version))
     setup.chmod(0o755)
+    if key:
+        (root / libraries.DIRECTORY / "release-key.pem").write_text(key)
     shutil.copytree(root / "usr/lib/systemd/system", root / libraries.DIRECTORY / "units")
     normalize_modes(root)
     return release

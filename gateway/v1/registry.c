@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Every resource and kind of operation, in the order of the reference. */
 #include "gateway/v1/resources/access.h"
+#include "gateway/v1/resources/agent.h"
 #include "gateway/v1/resources/drill.h"
 #include "gateway/v1/resources/inventory.h"
 #include "gateway/v1/resources/prediction.h"
@@ -32,6 +33,8 @@ const struct v1_resource *const v1_resources[] = {
 	&v1_domain,
 	&v1_fault_set,
 	&v1_server,
+	&v1_agent,
+	&v1_disk,
 	&v1_sds,
 	&v1_sds_address,
 	&v1_device,

@@ -30,16 +30,16 @@ static const struct {
 	{EVERYONE & ~ROLE(MONITOR), "*:alerts*"},
 	{FRONTEND | BACKEND, "post:drills/*/abort"},
 	{BACKEND, "post:mdms/*-leadership post:mdms/*-address"},
-	{ADMIN, "*:mdms* *:drills* *:drill-schedules*"},
+	{ADMIN, "*:mdms* *:drills* *:drill-schedules* post:agents/*/set-mdm-count"},
 	{ADMIN | SECURITY, "*:peers*"},
-	{SUPER, "*:clock* post:servers/*replace*"},
+	{SUPER, "*:clock* post:servers/*replace* post:agents/*/accept"},
 	{SECURITY, "*:security* *:encryption* *:credentials* *:join-tokens* *:exceptions* "
-		   "*:syslog-servers*"},
+		   "*:syslog-servers* *:agents*"},
 	{FRONTEND, "*:volumes* *:deleted-volumes* *:snapshot-policies* *:transfers* *:sdcs* "
 		   "*:mappings* *:targets* *:target-nodes* *:replication-groups* *:host-groups* "
 		   "*:floating-portals*"},
 	{BACKEND, "*:pools* *:protection-domains* *:fault-sets* *:sdss* *:sds-addresses* "
-		  "*:devices* *:caches* *:system* *:servers* *:cluster-operations*"},
+		  "*:devices* *:caches* *:system* *:servers* *:cluster-operations* *:disks*"},
 };
 
 static unsigned roles_of(const char *operation)

@@ -16,6 +16,7 @@
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/admin_cache.h"
 #include "mdm/core/request/admin_seal.h"
+#include "mdm/core/request/svc_agent.h"
 #include "mdm/core/request/svc_drill.h"
 #include "mdm/core/request/svc_operation.h"
 #include "mdm/core/request/svc_replication.h"
@@ -115,6 +116,7 @@ static const struct mdm_command *const commands[] = {
 	COMMAND(DEVICE_ADD, device_add, .rights = MDM_BACKEND,
 		.names = {NAME(DeviceAdd, sds, SDS), NAME(DeviceAdd, pool, POOL)},
 		.resolve = admin_device_add_resolve,
+		.prepare = admin_device_add_prepare,
 		.applied = admin_device_add_applied),
 	COMMAND(DEVICE_MOVE, device_move, .rights = MDM_BACKEND,
 		.feature = ASH_GATE_RELOCATION,
@@ -176,8 +178,11 @@ static const struct mdm_command *const commands[] = {
 		.check_leader = admin_drill_check),
 
 	/* Servers */
-	COMMAND(AGENT, agent, .internal = true,
-		.feature = ASH_GATE_AGENTS),
+	COMMAND(AGENT, agent, .rights_for = admin_agent_rights,
+		.feature = ASH_GATE_AGENTS,
+		.what = "a server agent",
+		.names = {NAME(Agent, domain, DOMAIN), NAME(Agent, fault_set, FAULT_SET)},
+		.resolve = admin_agent_resolve),
 	COMMAND(SERVER, server,
 		.rights_for = admin_server_rights,
 		.feature = ASH_GATE_SERVERS,

@@ -26,6 +26,7 @@
 #include "mdm/core/request/restore.h"
 #include "mdm/core/request/security.h"
 #include "mdm/core/request/svc_access.h"
+#include "mdm/core/request/svc_agent.h"
 #include "mdm/core/request/svc_drill.h"
 #include "mdm/core/request/svc_operation.h"
 #include "mdm/core/request/svc_receipt.h"
@@ -51,6 +52,7 @@ static void forget_all(struct mdm_service *svc)
 	drill_forget(svc);
 	servers_forget(svc);
 	operations_forget(svc);
+	agents_forget(svc);
 	svc->trust_epoch = 0;
 	svc->regroup = (struct svc_regroup){0};
 }
@@ -106,6 +108,8 @@ static void on_tick(struct ash_timer *timer)
 	outage_tick(svc, now);
 	device_identity_tick(svc, now);
 	ctl_security(svc, now);
+	ctl_agents(svc, now);
+	svc_agent_quorum(svc, now);
 }
 
 struct mdm_service *mdm_service_new(struct mdm_port *port, struct mdm_state *st, uint64_t own_id,
@@ -401,6 +405,9 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 		break;
 	case PB__REQUEST__R_RENEW:
 		svc_renew(s, req->id, req->renew);
+		break;
+	case PB__REQUEST__R_AGENT:
+		svc_agent(s, req->id, req->agent);
 		break;
 	case PB__REQUEST__R_UPGRADE:
 		svc_upgrade(s, req->id, req->upgrade);

@@ -18,6 +18,7 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/io/disk/disks.h"
+#include "common/io/host/blank.h"
 #include "common/io/reactor/aside.h"
 #include "sds/core/store/probe.h"
 #include "sds/shell/cache_ssd.h"
@@ -35,7 +36,7 @@ struct opening {
 	struct ash_aside aside;
 	struct sds_opener *opener;
 	char *path, *state_dir, *link;
-	bool force;
+	bool force, blank;
 	int result, remembered, fd;
 	struct sds_traces traces;
 	char message[ASH_ERROR_TEXT];
@@ -269,6 +270,22 @@ int sds_foreign_check(const char *path, bool force, int *ret_fd, char *message, 
 	return rv;
 }
 
+/* A label is left to the core: it may be from an attempt that was interrupted. */
+static int check_blank(const char *path, int fd, char *message, size_t room)
+{
+	struct sds_label_full label;
+	uint64_t offset;
+	int rv = 0;
+
+	if (sds_label_at(fd, SDS_LABEL_A_OFFSET, &label) &&
+	    sds_label_at(fd, SDS_LABEL_B_OFFSET, &label))
+		rv = ash_blank_check(fd, &offset);
+	if (rv)
+		say(message, room, path, rv,
+		    rv == -EEXIST ? "it is no longer blank" : strerror(-rv));
+	return rv;
+}
+
 /* ------------------------------------------------------------ our own */
 
 /* What cannot be read stays empty there. */
@@ -419,6 +436,8 @@ static void examine(struct ash_aside *a)
 	struct opening *o = ash_container_of(a, struct opening, aside);
 
 	o->result = sds_foreign_check(o->path, o->force, &o->fd, o->message, sizeof(o->message));
+	if (!o->result && o->blank)
+		o->result = check_blank(o->path, o->fd, o->message, sizeof(o->message));
 	/* Here, because it syncs: the reactor has leases to renew. A path that cannot be opened in
 	 * the end does no harm on the list, a disk is taken only by its label. */
 	if (!o->result) {
@@ -499,9 +518,10 @@ static void not_examined(struct ash_task *task)
 	examined(&ash_container_of(task, struct opening, aside.task)->aside);
 }
 
-void sds_open_disk(void *shell, const char *path, bool force,
-		   void (*done)(void *arg, int result, struct ash_disk *disk, const char *message),
-		   void *arg)
+static void start_opening(void *shell, const char *path, bool force, bool blank,
+			  void (*done)(void *arg, int result, struct ash_disk *disk,
+				       const char *message),
+			  void *arg)
 {
 	struct sds_opener *opener = shell;
 	struct ash_port *port = ash_reactor_port(opener->r);
@@ -513,6 +533,7 @@ void sds_open_disk(void *shell, const char *path, bool force,
 	o->path = ash_xstrdup(path);
 	o->state_dir = ash_xstrdup(opener->state_dir);
 	o->force = force;
+	o->blank = blank;
 	o->fd = -1;
 	o->done = done;
 	o->arg = arg;
@@ -524,6 +545,21 @@ void sds_open_disk(void *shell, const char *path, bool force,
 		o->aside.task.fn = not_examined;
 		port->post(port, &o->aside.task);
 	}
+}
+
+void sds_open_disk(void *shell, const char *path, bool force,
+		   void (*done)(void *arg, int result, struct ash_disk *disk, const char *message),
+		   void *arg)
+{
+	start_opening(shell, path, force, false, done, arg);
+}
+
+void sds_open_blank_disk(void *shell, const char *path,
+			 void (*done)(void *arg, int result, struct ash_disk *disk,
+				      const char *message),
+			 void *arg)
+{
+	start_opening(shell, path, false, true, done, arg);
 }
 
 /* ------------------------------------------------------------ clearing */

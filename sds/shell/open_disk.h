@@ -31,10 +31,14 @@ struct sds_opener {
 				     const struct sds_traces *traces);
 };
 
-/* sds_shell_ops.open_disk; @shell is a struct sds_opener. */
+/* sds_shell_ops.open_disk and .open_blank_disk; @shell is a struct sds_opener. */
 void sds_open_disk(void *shell, const char *path, bool force,
 		   void (*done)(void *arg, int result, struct ash_disk *disk, const char *message),
 		   void *arg);
+void sds_open_blank_disk(void *shell, const char *path,
+			 void (*done)(void *arg, int result, struct ash_disk *disk,
+				      const char *message),
+			 void *arg);
 /* sds_shell_ops.clear_disk, likewise. */
 void sds_clear_disk(void *shell, struct ash_disk *disk, const char *path, bool force,
 		    void (*done)(void *arg, int result, const char *message), void *arg);

@@ -208,6 +208,7 @@ static bool start_core(struct worker *w, struct ash_ctl *ctl, const struct sds_c
 
 	ops.open_disk = sds_open_disk;
 	ops.clear_disk = sds_clear_disk;
+	ops.open_blank_disk = sds_open_blank_disk;
 	ops.open_share = sds_open_share;
 	ops.is_encrypted = sds_is_encrypted;
 	ops.pass_disk = pass_disk;

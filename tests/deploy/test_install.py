@@ -19,7 +19,8 @@ from lib.ports import free_ports
 
 BUILD, CMAKE = os.environ["ASHLAR_BUILD"], os.environ["ASHLAR_CMAKE"]
 UNITS = ("ashlar-mdm.service", "ashlar-sds.service", "ashlar-sdc.service", "ashlar-nbd@.service", "ashlar-vhost@.service",
-         "ashlar-sdt.service", "ashlar-gateway.service", "ashlar-sdr.service", "ashlar-snmp.service")
+         "ashlar-sdt.service", "ashlar-gateway.service", "ashlar-sdr.service", "ashlar-snmp.service",
+         "ashlar-agent.service")
 NOBODY = 65534
 
 
@@ -141,6 +142,10 @@ class Units(unittest.TestCase):
     def test_units_hold(self):
         for unit in UNITS:
             self.assertEqual(self.complaints(unit.replace("@.", "@v1.")), "", unit)
+
+    def test_the_helpers_units_hold(self):
+        for unit in ("ashlar-helper.socket", "ashlar-helper@1.service"):
+            self.assertEqual(self.complaints(unit), "", unit)
 
     def test_units_that_may_use_rdma_hide_ibacm(self):
         for unit in UNITS:

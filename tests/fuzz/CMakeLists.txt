@@ -47,6 +47,7 @@ ashlar_fuzz_target(sdr FORMAT SOURCES ../unit/sdr/site.c ../unit/mdm/cmd.c
   LIBS ashlar_sdr_core ashlar_mdm_core cmocka)
 ashlar_fuzz_target(conf LIBS ashlar_base)
 ashlar_fuzz_target(credentials LIBS ashlar_ctl)
+ashlar_fuzz_target(helper SOURCES ../../server/helper/request.c LIBS ashlar_server_disks)
 ashlar_fuzz_target(vhost LIBS ashlar_vhost_device)
 ashlar_fuzz_target(iscsi LIBS ashlar_sdt_iscsi_host)
 ashlar_fuzz_target(nvme LIBS ashlar_sdt_nvme_host)

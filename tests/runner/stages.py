@@ -30,10 +30,11 @@ ARM64_GUEST = "tests/vm/test_arm64.py"
 FAULT_GUESTS = ("tests/vm/test_kmod.py::test_faults", "tests/vm/test_kmod_rdma.py::test_one_guest[OneLink]",
                 "tests/vm/test_rdma_user.py::test_libashlar[faults]",
                 "tests/vm/test_targets.py::test_ext4_while_the_owner_fails[iscsi]",
-                "tests/vm/test_targets.py::test_ext4_while_the_owner_fails[nvme]")
+                "tests/vm/test_targets.py::test_ext4_while_the_owner_fails[nvme]",
+                "tests/vm/test_disks_in_guest.py")
 OTHER_GUESTS = (*FULL, *(f"--deselect={test}" for test in FAULT_GUESTS))
 INSTALLED = ("ashlar_program_cli", "ashlar-mdm", "ashlar-sds", "ashlar-sdc", "ashlar-gateway", "ashlar_shared",
-             "ashlar-sdr", "ashlar-sdt", "ashlar-snmp", "python-client")
+             "ashlar-sdr", "ashlar-sdt", "ashlar-snmp", "ashlar-agent", "ashlar-helper", "python-client")
 
 
 @dataclasses.dataclass
@@ -127,7 +128,7 @@ def system_timing(steps):
 
 @stage("full", minutes=15, packages=("initiators",))
 def vm_faults(steps):
-    """Faults in guests: the kernel client, both clients over Soft-RoCE, and Linux's iSCSI and NVMe initiators"""
+    """Faults in guests: the kernel client, both clients over Soft-RoCE, iSCSI and NVMe initiators, failing disks"""
     steps.pytest(*FAULT_GUESTS, FULL_LIMIT)
 
 

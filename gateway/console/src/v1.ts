@@ -853,6 +853,35 @@ export interface ServerDaemon {
   state: "up" | "down" | "not-added";
 }
 
+export interface Agent {
+  id: string;
+  name: string;
+  address: string;
+  state: "pending" | "connected" | "disconnected";
+  fingerprint: string;
+  adopted: boolean;
+  roles: string[];
+  setting_up: boolean;
+  problem: string | null;
+  installed_version: string | null;
+  needs_restart: string[];
+}
+
+export interface Disk {
+  id: string;
+  server: string;
+  name: string;
+  serial: string | null;
+  size_bytes: number;
+  media: "ssd" | "hdd";
+  free: boolean;
+  reason: string | null;
+  use: string;
+  device_id: string | null;
+  health: "unknown" | "passed" | "failing";
+  wear_percent: number | null;
+}
+
 /** ServerCanStopResult */
 export interface StopCheck {
   reason: string | null;
@@ -901,7 +930,7 @@ export interface ApiKey {
 
 export interface JoinToken {
   id: string;
-  kind: "mdm" | "sds" | "sdc" | "gateway" | "script" | "sdr";
+  kind: "mdm" | "sds" | "sdc" | "gateway" | "script" | "sdr" | "server";
   name: string | null;
   role:
     "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser" | null;
@@ -912,7 +941,7 @@ export interface JoinToken {
 
 export interface Credential {
   id: string;
-  kind: "mdm" | "sds" | "sdc" | "gateway" | "script" | "sdr";
+  kind: "mdm" | "sds" | "sdc" | "gateway" | "script" | "sdr" | "server";
   name: string;
   role:
     "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser" | null;

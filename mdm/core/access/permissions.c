@@ -46,6 +46,10 @@ static const struct access_permission table[] = {
 	ALLOW("sdr_report", MDM_AS_SDR),
 	ALLOW("sdr.*", MDM_AS_SDR),
 	ALLOW("target_heartbeat", MDM_AS_SDC),
+	ALLOW("agent.poll", MDM_AS_AGENT),
+	CHANGE("agent.join", MDM_AS_AGENT),
+	CHANGE("agent.token", MDM_AS_AGENT),
+	CHANGE("agent.claim", MDM_AS_ASSIGNABLE),
 
 	ALLOW("query.map", MDM_READ | MDM_AS_SDC), /* an SDC gets its own part */
 	ALLOW("query.*", MDM_READ),
@@ -65,6 +69,13 @@ static const struct access_permission table[] = {
 	CHANGE("mdm_change.transfer", MDM_BACKEND),
 	CHANGE("mdm_change.add-address", MDM_BACKEND),
 	CHANGE("mdm_change.remove-address", MDM_BACKEND),
+
+	ALLOW("agent.relay.inspect", MDM_BACKEND),
+	OPERATION("agent.relay.restart", MDM_BACKEND),
+	ALLOW("agent.relay.stage", MDM_ADMINISTER),
+	OPERATION("agent.relay.install", MDM_ADMINISTER),
+	OPERATION("agent.relay.bundle", MDM_ADMINISTER),
+	ALLOW("agent.relay.fetch", MDM_ADMINISTER),
 
 	CHANGE("mdm_change.add", MDM_ADMINISTER),
 	CHANGE("mdm_change.remove", MDM_ADMINISTER),
@@ -101,7 +112,7 @@ static const struct access_permission table[] = {
 	CHANGE("security.revoke", MDM_SECURE),
 	CHANGE("security.rotate", MDM_SECURE),
 
-	LEADER_ONLY("agent.*"),
+	LEADER_ONLY("agent.relay.*"),
 	LEADER_ONLY("security.enrol"),
 	LEADER_ONLY("security.confirm"),
 	LEADER_ONLY("security.advance"),
@@ -198,7 +209,7 @@ static void qualify(char *action, const ProtobufCMessage *body)
 	if (body->descriptor == &pb__upgrade__descriptor && ((const Pb__Upgrade *)body)->dry_run)
 		append(action, "dry_run");
 	if (!f || (strcmp(f->name, "op") && strcmp(f->name, "kind") && strcmp(f->name, "list") &&
-		   strcmp(f->name, "what")))
+		   strcmp(f->name, "what") && strcmp(f->name, "verb")))
 		return;
 	value = (const char *)body + f->offset;
 	if (f->type == PROTOBUF_C_TYPE_STRING)
@@ -232,5 +243,8 @@ const ProtobufCMessage *access_action(const void *message, char ret_action[ACCES
 		m = choose(ret_action, m, ((const Pb__Command *)m)->c_case);
 	if (m)
 		qualify(ret_action, m);
+	if (m && m->descriptor == &pb__agent_request__descriptor &&
+	    ((const Pb__AgentRequest *)m)->order)
+		qualify(ret_action, &((const Pb__AgentRequest *)m)->order->base);
 	return m;
 }

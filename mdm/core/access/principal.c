@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "mdm/core/access/access.h"
+#include "mdm/core/state/agents.h"
 
 /* Little-endian. A login certificate has the first two in its UUID. */
 struct ticket {
@@ -167,6 +168,8 @@ static void identify_enrolled(const struct mdm_state *st, const struct ash_ident
 	const Pb__Credential *c;
 
 	p->rights |= MDM_AUTHENTICATED;
+	if (p->kind == ASH_ID_SDS || p->kind == ASH_ID_MDM || p->kind == ASH_ID_GATEWAY)
+		p->rights |= MDM_AS_ASSIGNABLE;
 	switch (p->kind) {
 	case ASH_ID_MDM:
 		p->role = ASH_USER_SUPERUSER;
@@ -184,6 +187,11 @@ static void identify_enrolled(const struct mdm_state *st, const struct ash_ident
 		break;
 	case ASH_ID_GATEWAY:
 		p->role = ASH_USER_MONITOR;
+		break;
+	case ASH_ID_SERVER:
+		p->rights |= MDM_AS_AGENT;
+		if (mdm_agent_is_active(st, mdm_agent_by_key(st, identity->key)))
+			p->role = ASH_USER_MONITOR;
 		break;
 	default:
 		c = mdm_credential_by_key(st, identity->key);

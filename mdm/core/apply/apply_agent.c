@@ -1,14 +1,277 @@
 // SPDX-License-Identifier: MIT
-/* The records of server agents. */
-#include "mdm/core/apply/apply.h"
+/* The records of server agents: joining, acceptance, and the daemons of each server. */
+#include <arpa/inet.h>
+
+#include "common/base/clean.h"
+#include "common/base/name.h"
+#include "mdm/core/apply/agents.h"
+#include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/security.h"
+
+#define AGENTS_MAX 2048
+#define EXCLUDED_MAX 256
+#define SERIAL_MAX_BYTES 63
+
+/* ---------------------------------------------------------------- checks */
+
+static struct ash_error malformed(void)
+{
+	return ash_error_make(ASH_E_INVALID, "the request about a server is malformed");
+}
+
+static Pb__Agent *subject(const struct mdm_state *st, const Pb__CmdAgent *c)
+{
+	if (c->op != MDM_AGENT_CHANGE(DAEMON))
+		return mdm_agent_named(st, c->name);
+	return c->key.len == ASH_KEY_BYTES ? mdm_agent_by_key(st, c->key.data) : NULL;
+}
+
+static struct ash_error check_join(const struct mdm_state *st, const Pb__CmdAgent *c)
+{
+	const Pb__Credential *holder = mdm_valid_credential(st, &c->key);
+	uint8_t ip[16];
+
+	if (!holder || holder->kind != ASH_ID_SERVER)
+		return ash_error_make(ASH_E_DENIED, "the server is not enrolled");
+	if (inet_pton(AF_INET, c->address, ip) != 1 && inet_pton(AF_INET6, c->address, ip) != 1)
+		return ash_error_invalid("address", "the server's address is no IP address");
+	if (mdm_agent_by_key(st, c->key.data))
+		return ash_error_make(ASH_E_EXISTS, "the server has already joined");
+	if (mdm_agents(st)->n_agents >= AGENTS_MAX && !mdm_agent_named(st, holder->name))
+		return ash_error_make(ASH_E_CAPACITY, "a cluster has at most %d servers",
+				      AGENTS_MAX);
+	return ash_error_ok();
+}
+
+static bool needs_sds(const Pb__Agent *agent)
+{
+	return !agent->adopted && !ash_agent_daemon(agent, ASH_AGENT_ROLE(SDS));
+}
+
+static struct ash_error check_accept(const struct mdm_state *st, const Pb__Agent *agent,
+				     const Pb__CmdAgent *c)
+{
+	const Pb__FaultSet *set = mdm_fault_set(st, c->fault_set);
+
+	if (!mdm_bytes_equal(&agent->key, &c->key) || !mdm_valid_credential(st, &c->key))
+		return ash_error_make(ASH_E_STALE,
+				      "server \"%s\" has another fingerprint; see `ashlar "
+				      "server agents`",
+				      agent->name);
+	if (agent->accepted)
+		return ash_error_make(ASH_E_EXISTS, "server \"%s\" is already accepted",
+				      agent->name);
+	if (!needs_sds(agent))
+		return ash_error_ok();
+	if (!mdm_domain(st, c->domain))
+		return ash_error_invalid("domain",
+					 "the SDS of server \"%s\" needs --protection-domain",
+					 agent->name);
+	if (c->fault_set && (!set || set->domain != c->domain))
+		return ash_error_invalid("fault_set",
+					 "the protection domain has no such fault set");
+	if (!mdm_daemon_name_is_free(st, ASH_AGENT_ROLE(SDS), agent->name))
+		return ash_error_make(
+			ASH_E_EXISTS,
+			"an SDS is already called \"%s\"; remove or rename it, or let "
+			"the server join under another --name",
+			agent->name);
+	return ash_error_ok();
+}
+
+static size_t excluded_at(const Pb__Agent *agent, const char *serial)
+{
+	size_t i = 0;
+
+	while (i < agent->n_excluded && strcmp(agent->excluded[i], serial) != 0)
+		i++;
+	return i;
+}
+
+static struct ash_error check_exclusion(const Pb__Agent *agent, const Pb__CmdAgent *c)
+{
+	bool listed = excluded_at(agent, c->serial) < agent->n_excluded;
+
+	if (!*c->serial || strlen(c->serial) > SERIAL_MAX_BYTES)
+		return ash_error_invalid("serial", "a serial number has 1 to %d characters",
+					 SERIAL_MAX_BYTES);
+	if (c->op == MDM_AGENT_CHANGE(INCLUDE) && !listed)
+		return ash_error_make(ASH_E_NOT_FOUND, "that disk of server \"%s\" is not excluded",
+				      agent->name);
+	if (!listed && agent->n_excluded >= EXCLUDED_MAX)
+		return ash_error_make(ASH_E_CAPACITY, "a server has at most %d excluded disks",
+				      EXCLUDED_MAX);
+	return ash_error_ok();
+}
+
+static struct ash_error check_daemon(const Pb__Agent *agent, const Pb__AgentDaemon *d)
+{
+	if (!d || !ash_agent_role_kind(d->role) || (d->key.len && d->key.len != ASH_KEY_BYTES))
+		return malformed();
+	/* Only pending daemons get tokens, and an MDM's token gives away the CA key. */
+	if (d->pending &&
+	    (!agent->accepted || (d->role == ASH_AGENT_ROLE(MDM) && !agent->mdm_eligible)))
+		return ash_error_make(ASH_E_DENIED, "server \"%s\" may not get that role",
+				      agent->name);
+	return ash_name_check("daemon", d->name);
+}
 
 static struct ash_error check(const struct mdm_state *st, const void *body)
 {
-	return ash_error_make(ASH_E_UNSUPPORTED, "this MDM does not manage server agents");
+	const Pb__CmdAgent *c = body;
+	const Pb__Agent *agent = subject(st, c);
+
+	if (c->op == MDM_AGENT_CHANGE(JOIN))
+		return check_join(st, c);
+	if (c->op == MDM_AGENT_CHANGE(MDM_COUNT))
+		return c->mdm_count == 1 || c->mdm_count == 3 || c->mdm_count == 5
+			       ? ash_error_ok()
+			       : ash_error_invalid("mdm_count", "a quorum has 1, 3 or 5 MDMs");
+	if (c->op == MDM_AGENT_CHANGE(REMOVE) && !agent) {
+		const Pb__Credential *holder = mdm_credential_named(st, ASH_ID_SERVER, c->name);
+
+		if (holder && !holder->revoked) /* its join was interrupted */
+			return ash_error_ok();
+	}
+	if (!agent)
+		return ash_error_make(ASH_E_NOT_FOUND, "no server \"%.63s\" has joined", c->name);
+	switch (c->op) {
+	case MDM_AGENT_CHANGE(ACCEPT):
+		return check_accept(st, agent, c);
+	case MDM_AGENT_CHANGE(REMOVE):
+		return ash_error_ok();
+	case MDM_AGENT_CHANGE(EXCLUDE):
+	case MDM_AGENT_CHANGE(INCLUDE):
+		return check_exclusion(agent, c);
+	case MDM_AGENT_CHANGE(DAEMON):
+		return check_daemon(agent, c->daemon);
+	default:
+		return malformed();
+	}
+}
+
+/* ---------------------------------------------------------------- changes */
+
+static Pb__Agents *records(struct mdm_state *st)
+{
+	if (!st->secrets->agents)
+		st->secrets->agents = ash_pb_clone(mdm_agents(st));
+	return st->secrets->agents;
+}
+
+static void put_daemon(struct mdm_state *st, Pb__Agent *agent, const Pb__AgentDaemon *d)
+{
+	Pb__AgentDaemon *old = ash_agent_daemon(agent, d->role), fresh = *d;
+
+	fresh.assigned_unix_ms = old ? old->assigned_unix_ms : st->unix_ms;
+	if (old)
+		MDM_LIST_DROP(agent, daemons, old);
+	MDM_LIST_ADD(agent, daemons, &fresh);
+}
+
+/* The same machine with a new key keeps its daemons, but must be accepted again. */
+static void join(struct mdm_state *st, const Pb__CmdAgent *c)
+{
+	const Pb__Credential *holder = mdm_valid_credential(st, &c->key);
+	Pb__Agent *old = mdm_agent_named(st, holder->name), fresh = PB__AGENT__INIT, *agent;
+	Pb__Agents *all = records(st);
+
+	if (old && mdm_bytes_equal(&old->uuid, &holder->uuid)) {
+		fresh.daemons = old->daemons;
+		fresh.n_daemons = old->n_daemons;
+		fresh.excluded = old->excluded;
+		fresh.n_excluded = old->n_excluded;
+	}
+	fresh.uuid = holder->uuid;
+	fresh.key = c->key;
+	fresh.name = holder->name;
+	fresh.address = c->address;
+	fresh.adopted = c->adopted;
+	fresh.joined_unix_ms = st->unix_ms;
+	agent = MDM_LIST_ADD(all, agents, &fresh);
+	if (old)
+		MDM_LIST_DROP(all, agents, old);
+	for (size_t i = agent->n_daemons; i-- > 0;)
+		if (agent->daemons[i]->pending)
+			MDM_LIST_DROP(agent, daemons, agent->daemons[i]);
+	mdm_event(st, PB__SEVERITY__SEV_INFO, "SERVER_JOINED", 0, st->system->name,
+		  "server \"%s\" at %s waits for `ashlar server accept`", agent->name,
+		  agent->address);
+}
+
+static void accept_server(struct mdm_state *st, Pb__Agent *agent, const Pb__CmdAgent *c)
+{
+	Pb__AgentDaemon sds = PB__AGENT_DAEMON__INIT;
+
+	agent->accepted = true;
+	agent->mdm_eligible = c->mdm_eligible && !agent->adopted;
+	agent->domain = c->domain;
+	agent->fault_set = c->fault_set;
+	sds.role = ASH_AGENT_ROLE(SDS);
+	sds.name = agent->name;
+	sds.pending = true;
+	if (needs_sds(agent))
+		put_daemon(st, agent, &sds);
+	mdm_event(st, PB__SEVERITY__SEV_INFO, "SERVER_ACCEPTED", 0, st->system->name,
+		  "server \"%s\" was accepted", agent->name);
+}
+
+static void revoke_named(struct mdm_state *st, enum ash_identity_kind kind, const char *name)
+{
+	Pb__Credential *c = mdm_credential_named(st, kind, name);
+
+	if (c && !mdm_credential_object(st, c))
+		mdm_credential_revoke(st, c);
+}
+
+/* Daemons that have not become part of the cluster go with their server. */
+static void remove_server(struct mdm_state *st, Pb__Agent *agent, const char *name)
+{
+	revoke_named(st, ASH_ID_SERVER, name);
+	if (!agent)
+		return;
+	for (size_t i = 0; i < agent->n_daemons; i++)
+		if (agent->daemons[i]->pending)
+			revoke_named(st, ash_agent_role_kind(agent->daemons[i]->role), name);
+	MDM_LIST_DROP(st->secrets->agents, agents, agent);
+}
+
+static void set_excluded(Pb__Agent *agent, const char *serial, bool excluded)
+{
+	size_t at = excluded_at(agent, serial);
+
+	if (!excluded) {
+		free(agent->excluded[at]);
+		agent->excluded[at] = agent->excluded[--agent->n_excluded];
+	} else if (at == agent->n_excluded) {
+		agent->excluded = mdm_list_grow(agent->excluded, agent->n_excluded);
+		agent->excluded[agent->n_excluded++] = ash_xstrdup(serial);
+	}
+}
+
+void mdm_agents_limit_quorum(struct mdm_state *st, size_t members)
+{
+	if (mdm_agents(st)->mdm_count > members)
+		st->secrets->agents->mdm_count = (uint32_t)members;
 }
 
 static void apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
+	const Pb__CmdAgent *c = body;
+	Pb__Agent *agent = subject(st, c);
+
+	if (c->op == MDM_AGENT_CHANGE(JOIN))
+		join(st, c);
+	else if (c->op == MDM_AGENT_CHANGE(MDM_COUNT))
+		records(st)->mdm_count = c->mdm_count;
+	else if (c->op == MDM_AGENT_CHANGE(ACCEPT))
+		accept_server(st, agent, c);
+	else if (c->op == MDM_AGENT_CHANGE(REMOVE))
+		remove_server(st, agent, c->name);
+	else if (c->op == MDM_AGENT_CHANGE(DAEMON))
+		put_daemon(st, agent, c->daemon);
+	else
+		set_excluded(agent, c->serial, c->op == MDM_AGENT_CHANGE(EXCLUDE));
 }
 
 const struct mdm_verb mdm_verb_agent = {check, apply};

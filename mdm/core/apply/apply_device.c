@@ -133,6 +133,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	dev->pool = c->pool;
 	dev->reactor = c->reactor;
 	dev->force = c->force;
+	dev->blank = c->blank;
 	dev->media = c->media;
 	dev->provisional = c->provisional;
 	dev->state = PB__DEVICE_STATE__DEVICE_ADDING;
@@ -325,7 +326,7 @@ static void opened_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	dev->size = c->size;
 	dev->write_back = c->write_back;
 	dev->reactor = c->reactor;
-	dev->force = dev->provisional = false;
+	dev->force = dev->blank = dev->provisional = false;
 	if (*c->path)
 		mdm_set_string(&dev->path, c->path);
 	if (dev->state != PB__DEVICE_STATE__DEVICE_REMOVING)

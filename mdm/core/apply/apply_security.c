@@ -290,7 +290,7 @@ static void request_further_rotation(struct mdm_state *st)
 
 /* ---------------------------------------------------------------- credentials */
 
-static void revoke_credential(struct mdm_state *st, Pb__Credential *c)
+void mdm_credential_revoke(struct mdm_state *st, Pb__Credential *c)
 {
 	Pb__Security *sec = st->secrets->security;
 	const char *name = mdm_credential_name(st, c);
@@ -300,8 +300,10 @@ static void revoke_credential(struct mdm_state *st, Pb__Credential *c)
 	c->revoked = true;
 	mdm_data_revoke(st, c);
 	touch(st);
+	/* A server's agent has the tokens of its daemons, which are named after it. */
 	for (size_t i = sec->n_tokens; i-- > 0;)
-		if (sec->tokens[i]->uses_left && sec->tokens[i]->kind == c->kind &&
+		if (sec->tokens[i]->uses_left &&
+		    (sec->tokens[i]->kind == c->kind || c->kind == ASH_ID_SERVER) &&
 		    !strcmp(sec->tokens[i]->name, name))
 			mdm_token_delete(st, sec->tokens[i]);
 	mdm_event(st, PB__SEVERITY__SEV_WARNING, "CREDENTIAL_REVOKED", 0, st->system->name,
@@ -320,7 +322,7 @@ static void enrol(struct mdm_state *st, const Pb__Credential *c)
 	if (token)
 		token->uses_left--;
 	if (previous)
-		revoke_credential(st, previous);
+		mdm_credential_revoke(st, previous);
 	add_credential(st, c);
 	mdm_data_readmit(st, c);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "CREDENTIAL_ENROLLED", 0, st->system->name,
@@ -370,7 +372,7 @@ static void security_apply(struct mdm_state *st, const void *body, struct mdm_re
 		enrol(st, c->credential);
 		break;
 	case OP(REVOKE):
-		revoke_credential(st, find_credential(st, c->credential));
+		mdm_credential_revoke(st, find_credential(st, c->credential));
 		break;
 	case OP(BACKED_UP):
 		mdm_set_bytes(&st->secrets->security->backup_ca,

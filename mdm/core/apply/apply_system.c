@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/agents.h"
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/serials.h"
@@ -269,6 +270,8 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	}
 	if (same)
 		return;
+	if (c->n_members < t->count)
+		mdm_agents_limit_quorum(st, c->n_members);
 	mdm_put_members(st, c->members, c->n_members);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "MDM_MEMBERS_CHANGED", 0, st->system->name,
 		  "the system has %zu MDMs now", c->n_members);

@@ -34,15 +34,18 @@ bool mdm_token_is_current(const Pb__JoinToken *token, uint64_t unix_ms)
 struct ash_error mdm_token_check_new(const struct mdm_state *st, const Pb__JoinToken *token)
 {
 	if (!token || token->hash.len != ASH_DIGEST_BYTES || !token->kind ||
-	    (token->kind > ASH_ID_SCRIPT && token->kind != ASH_ID_SDR) || !token->uses_left ||
-	    token->role >= ASH_USER_ROLES || mdm_token_find(st, &token->hash))
+	    (token->kind > ASH_ID_SCRIPT && token->kind != ASH_ID_SDR &&
+	     token->kind != ASH_ID_SERVER) ||
+	    !token->uses_left || token->role >= ASH_USER_ROLES || mdm_token_find(st, &token->hash))
 		return ash_error_make(ASH_E_INVALID, "the token is malformed");
 	if (token->kind == ASH_ID_SDR && !mdm_gate_enabled(st, ASH_GATE_REPLICATION))
 		return mdm_gate_require(st, ASH_GATE_REPLICATION, "a replication daemon");
+	if (token->kind == ASH_ID_SERVER && !mdm_gate_enabled(st, ASH_GATE_AGENTS))
+		return mdm_gate_require(st, ASH_GATE_AGENTS, "a server agent");
 	if ((token->kind == ASH_ID_SCRIPT) != (token->role != 0))
 		return ash_error_invalid("role",
 					 "a script token needs --role, and other kinds take none");
-	if (!*token->name && !has_uuid(token->kind))
+	if (!*token->name && !has_uuid(token->kind) && token->kind != ASH_ID_SERVER)
 		return ash_error_invalid("name", "a token of kind %s needs --name",
 					 ash_identity_kind_name(token->kind));
 	if (*token->name && (token->adopt || token->uses_left > 1))
@@ -111,6 +114,32 @@ static struct ash_error check_claim(const struct mdm_state *st, const Pb__JoinTo
 		kind, name, kind, name);
 }
 
+/* Servers are known by name. The UUID comes from the machine id, which a clone has too. */
+static struct ash_error check_server(const struct mdm_state *st, const Pb__JoinToken *token,
+				     const Pb__Credential *c)
+{
+	const Pb__Security *sec = mdm_security(st);
+
+	for (size_t i = 0; i < sec->n_credentials; i++) {
+		const Pb__Credential *other = sec->credentials[i];
+
+		if (other->kind != ASH_ID_SERVER || other->revoked ||
+		    !strcmp(other->name, token->name))
+			continue;
+		if (!strcmp(other->name, c->name))
+			return ash_error_make(ASH_E_DENIED,
+					      "a server \"%s\" has already joined; choose another "
+					      "--name, or first run `ashlar server forget %s`",
+					      other->name, other->name);
+		if (mdm_bytes_equal(&other->uuid, &c->uuid))
+			return ash_error_make(ASH_E_DENIED,
+					      "server \"%s\" has the same /etc/machine-id; give a "
+					      "cloned machine an id of its own",
+					      other->name);
+	}
+	return ash_error_ok();
+}
+
 struct ash_error mdm_token_admits(const struct mdm_state *st, const Pb__Credential *c)
 {
 	const Pb__JoinToken *token = mdm_token_find(st, &c->token_hash);
@@ -128,5 +157,5 @@ struct ash_error mdm_token_admits(const struct mdm_state *st, const Pb__Credenti
 			ASH_E_INVALID,
 			"the node's GUID is unknown; pass --guid, or run `ashlar sdc add NAME --guid GUID` first and "
 			"name that SDC in the token");
-	return check_claim(st, token, c);
+	return c->kind == ASH_ID_SERVER ? check_server(st, token, c) : check_claim(st, token, c);
 }

@@ -10,6 +10,7 @@
 #define MDM_TOKEN_ID_BYTES 4
 
 MDM_VERB(security);
+void mdm_credential_revoke(struct mdm_state *st, Pb__Credential *c);
 
 /* apply_token.c */
 /* @hash: a whole hash or an id. NULL if unknown. */

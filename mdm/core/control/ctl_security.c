@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/control/security.h"
+#include "mdm/core/state/agents.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/members.h"
 #include "mdm/core/state/reasons.h"
@@ -61,6 +62,11 @@ static bool is_awaited(struct mdm_service *svc, const Pb__Credential *c)
 	const void *obj;
 
 	if (c->revoked || c->epoch == sec->epoch)
+		return false;
+	/* A stolen token must not be able to hold a rotation up. */
+	if (c->kind == ASH_ID_SERVER &&
+	    !(c->key.len == ASH_KEY_BYTES &&
+	      mdm_agent_is_active(st, mdm_agent_by_key(st, c->key.data))))
 		return false;
 	obj = mdm_credential_object(st, c);
 	if (c->kind == ASH_ID_MDM && (obj || !mdm_security_mode(st)))

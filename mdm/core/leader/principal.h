@@ -20,6 +20,8 @@ enum mdm_right {
 	MDM_SECURE = 1 << 9,
 	MDM_SUPERUSER = 1 << 10,
 	MDM_DRILL = 1 << 11, /* built-in faults */
+	MDM_AS_AGENT = 1 << 12,
+	MDM_AS_ASSIGNABLE = 1 << 13, /* an SDS, MDM or gateway with its own credentials */
 	MDM_AS_SDR = 1 << 15,
 };
 

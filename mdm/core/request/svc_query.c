@@ -10,6 +10,7 @@
 #include "common/map/media.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/control/agentless.h"
+#include "mdm/core/control/agents.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/drills.h"
@@ -634,6 +635,7 @@ static void add_status(struct report *r)
 	stranded_health(r->svc, r->q);
 	servers_health(r->svc, r->q);
 	operations_health(r->svc, r->q);
+	agents_health(r->svc, r->q);
 	add_sdc_sessions(r);
 	add_mdms(r);
 	if (!r->svc->leader)
@@ -696,6 +698,8 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		servers_report(svc, r.q);
 	} else if (!strcmp(query->what, "operations")) {
 		operations_report(svc, true, r.q);
+	} else if (!strcmp(query->what, "agents")) {
+		agents_list(svc, r.q);
 	} else if (!strcmp(query->what, "system")) {
 		add_system(&r);
 	} else if (!strcmp(query->what, "mdm")) {

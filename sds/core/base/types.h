@@ -89,6 +89,7 @@ enum sds_step_event {
  * @open_disk: open @path (exclusive), answer with a disk or -errno: -EBUSY held by somebody,
  * -EEXIST foreign signature found and not @force (message says which), -ENOENT ... Exactly once.
  * It writes nothing.
+ * @open_blank_disk: may be NULL. The same, with -EEXIST for any data except an Ashlar label.
  * @clear_disk: may be NULL. Erases the former contents of such a disk, just before it is formatted.
  * @open_share: as @open_disk for a share, exclusive until it is closed. @order is not kept.
  * @is_encrypted: may be NULL. Whether the disk at @path lies on dm-crypt.
@@ -104,6 +105,10 @@ struct sds_shell_ops {
 			  void (*done)(void *arg, int result, struct ash_disk *disk,
 				       const char *message),
 			  void *arg);
+	void (*open_blank_disk)(void *shell, const char *path,
+				void (*done)(void *arg, int result, struct ash_disk *disk,
+					     const char *message),
+				void *arg);
 	void (*clear_disk)(void *shell, struct ash_disk *disk, const char *path, bool force,
 			   void (*done)(void *arg, int result, const char *message), void *arg);
 	void (*open_share)(void *shell, const struct sds_share_order *order,

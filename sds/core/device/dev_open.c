@@ -512,7 +512,10 @@ void dev_order_begin(struct sds_dev *dev)
 		order_failed(dev, -EPERM, why);
 		return;
 	}
-	s->shell.open_disk(s->shell.shell, dev->path, dev->force, order_opened, dev);
+	if (dev->blank && s->shell.open_blank_disk)
+		s->shell.open_blank_disk(s->shell.shell, dev->path, order_opened, dev);
+	else
+		s->shell.open_disk(s->shell.shell, dev->path, dev->force, order_opened, dev);
 }
 
 void dev_take_orders(struct sds *s)
@@ -536,6 +539,7 @@ void dev_take_orders(struct sds *s)
 		dev->id = d->id;
 		dev->adding = true;
 		dev->force = d->force;
+		dev->blank = d->blank;
 		dev->state = DEV_ASKED;
 		dev_order_begin(dev);
 	}

@@ -118,7 +118,7 @@ struct sds_dev {
 	 */
 	uint64_t equal_ns, equal_cursor;
 	bool equal_again; /* for groups that came when it had begun */
-	bool adding, force;
+	bool adding, force, blank;
 	/* How often it became a last replica; up to which a flush in flight, and the last complete
 	 * one, include the checksums of earlier writes. */
 	uint32_t alone, alone_flushing, alone_flushed;

@@ -20,6 +20,7 @@ import jsonschema
 import pytest
 
 from lib.access import PASSWORD, ROLES, create_user
+from lib.agents import Server
 from lib.api_examples import MISSING, Examples
 from lib.cluster import DevCluster
 from lib.env import LONG
@@ -38,19 +39,20 @@ CHANGERS = {
     "volumes deleted-volumes snapshot-policies transfers sdcs mappings targets target-nodes": FRONTEND,
     "replication-groups host-groups floating-portals": FRONTEND,
     "pools protection-domains fault-sets sdss sds-addresses devices caches system": BACKEND,
-    "servers cluster-operations": BACKEND,
+    "servers cluster-operations disks": BACKEND,
     "mdms drills drill-schedules": ADMIN,
     "peers": ADMIN | SECURITY,
     "alerts": EVERYONE - {"Monitor"},
     "clock": SUPER,
-    "security encryption credentials join-tokens exceptions syslog-servers": SECURITY,
+    "security encryption credentials join-tokens exceptions syslog-servers agents": SECURITY,
     "session": EVERYONE,
     "status events scrubs paths operations replication-daemons failure-scenarios migrations stranded-hosts": set(),
 }
 # Exceptions and other collections, by METHOD:PATH. The first match counts.
 ALLOWED = {
     "POST:/targets/actions/generate-secret": EVERYONE,
-    "POST:/servers/*replace*": SUPER,
+    "POST:/servers/*replace* POST:/agents/*/accept": SUPER,
+    "POST:/agents/*/set-mdm-count": ADMIN,
     "POST:/drills/*/abort": FRONTEND | BACKEND,
     "POST:/mdms/*-leadership POST:/mdms/*-address": BACKEND,
     "*:/users* *:/api-keys* *:/audit-records* GET:/exceptions*": ADMIN | SECURITY,
@@ -114,6 +116,16 @@ def make_examples(cluster, stack):
         cluster.ashlar("security", "issue", "--name", name, "--role", "Monitor", "--out", f"{cluster.logs}/{name}.pem")
         return api.named("/credentials", name)["id"]
 
+    def agent():
+        return api.named("/agents", Server(cluster, examples.name()).name)["id"]
+
+    def free_disk():
+        """Of a server whose SDS never starts."""
+        server = Server(cluster, examples.name())
+        server.accept("--protection-domain", "pd1")
+        server.report({"name": "sda", "serial": server.name, "path": disk()})
+        return api.get("/disks", serial=server.name)["items"][0]["id"]
+
     def syslog_server():
         return {"address": "127.0.0.1", "port": int(address().partition(":")[2]), "protocol": "tcp"}
 
@@ -149,6 +161,9 @@ def make_examples(cluster, stack):
     examples = Examples(api, inputs, {
         "deleted-volumes": deleted_volume,
         "credentials": credential,
+        "agents": agent,
+        "disks": free_disk,
+        "addDisk": free_disk,
         "testSdsNetwork": lambda: sds("sds1"),
         "getOperation": lambda: f"migration.{examples.subject('volumes')}.{pool}",
     })

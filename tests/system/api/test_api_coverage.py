@@ -32,6 +32,9 @@ OTHERS = {
     "createFloatingPortal": ["target add-portal"], "deleteFloatingPortal": ["target remove-portal"],
     "listFloatingPortals": ["target list-portals"],
     "scrubPool": ["scrub start"], "updateSds": ["sds set-fault-set"],
+    "acceptAgent acceptAgentWithoutMdm": ["server accept"], "listAgents": ["server agents"],
+    "forgetAgent": ["server forget"],
+    "setMdmCount": ["system set"],
     "checkServerStop holdServer": ["server can-stop"],
     "createDrill previewDrill": ["drill run"], "listDrills": ["drill history"],
     "getDrill getDrillDetails": ["drill show"], "createDrillSchedule updateDrillSchedule": ["drill schedule"],
@@ -58,7 +61,7 @@ WITHOUT = {
     "moves data through its host": ["nbd", "vhost", "bench", "volume copy", "snapshot diff", "snapshot export",
                                     "snapshot import"],
     "reads or writes its host's files": ["support-bundle", "security enable", "security join", "security issue",
-                                         "token install", "mdm backup", "version"],
+                                         "token install", "mdm backup", "version", "init", "join", "server install"],
     "runs commands and models on its host": ["host check", "drill list", "drill tune", "simulate"],
     "is for a cluster that is not running": ["system create", "mdm recover", "mdm restore"],
 }

@@ -53,6 +53,10 @@ ALLOWED = {
     "/server.hold /server.release": BACKEND,
     "/operation.replace_device /operation.pause /operation.resume /operation.cancel": BACKEND,
     "/operation.replace_server": SUPER,
+    "agent.claim": {"sds", "mdm", "gateway"},
+    "/agent.accept /agent.remove": SECURITY,
+    "/agent.exclude /agent.include": BACKEND,
+    "/agent.mdm_count": ADMIN,
     "/peer.*": ADMIN | SECURITY,
     "/replication.* /floating_portal": FRONTEND,
     "sdr_report sdr.*": {"sdr"},
@@ -210,7 +214,7 @@ def test_permissive_mode(cluster):
     admin("security", "relax")
     try:
         wrong = mistakes(connect(cluster, "anonymous"), {"Configure", "sds"})
-        assert [action for action, _ in wrong] == ["renew", "logout"]
+        assert [action for action, _ in wrong] == ["renew", "agent.claim", "logout"]
         assert denied(connect(cluster, "anonymous").call(sds_register={"uuid": cluster.map.sdss[0].uuid}))
         Shell(cluster, "none")("volume", "list")
         admin("security", "enforce", fails='"ashlar" at 127.0.0.1 sent anonymous requests')

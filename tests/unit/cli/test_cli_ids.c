@@ -168,7 +168,8 @@ static bool is_among(const char *words, const char *word)
 /* The options that choose a new name, or name something that has no id in this cluster. */
 static bool names_no_object(const struct cli_verb *v, const struct cli_opt *o)
 {
-	if (is_among("new-name|site|preferred-site|suffix|serial", o->name))
+	if (is_among("new-name|site|preferred-site|suffix|serial|server", o->name) ||
+	    is_among("init|join", v->noun))
 		return true;
 	if (!strcmp(o->name, "name"))
 		return is_among("create|add|rename|clone|copy|set|undelete|import|token|issue",

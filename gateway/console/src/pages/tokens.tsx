@@ -18,6 +18,11 @@ const KINDS = {
   gateway: "Gateway",
   script: "Script",
   sdr: "Replication daemon",
+  server: "Server",
+};
+const USES: Record<string, string> = {
+  script: "`ashlar security join --token-file -`",
+  server: "`ashlar join --token -`",
 };
 const ROLES = "Monitor FrontendConfig BackendConfig Configure Administrator Security SuperUser".split(" ");
 
@@ -31,9 +36,9 @@ export const grantable = (cluster: Cluster) =>
 const rightOverHolder = ({ kind, role }: { kind: string; role?: string | null }): Right =>
   kind === "mdm" || role === "SuperUser" ? "superuser" : "secure";
 
-async function mint(terms: Values): Promise<Outcome> {
+export async function mint(terms: Values): Promise<Outcome> {
   const minted = await create<{ token: string }>(JOIN_TOKEN, terms);
-  const use = terms.kind === "script" ? "`ashlar security join --token-file -`" : "`ashlar token install`";
+  const use = USES[terms.kind as string] ?? "`ashlar token install`";
   return {
     note: minted.note,
     result: (

@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: MIT
+/* ashlar server install: passes a signed release to the servers, whose helpers verify it. */
+#include <errno.h>
+#include <limits.h>
+#include <sys/param.h>
+
+#include "cli/server/agents.h"
+#include "common/base/clean.h"
+#include "common/io/host/file.h"
+#include "server/link/manifest.h"
+
+#define PART_S 180
+#define INSTALL_S 1900
+
+const struct cli_opt cli_server_install_opts[] = {
+	{.name = "release",
+	 .type = CLI_TEXT,
+	 .arg = "DIR",
+	 .required = true,
+	 .bare = true,
+	 .help = "the output of deploy/make-release --sign-key"},
+	{CLI_SERVERS("only on this server")},
+	{0},
+};
+
+static struct ash_error read_file(const struct cli_args *a, const char *name, size_t max_bytes,
+				  ProtobufCBinaryData *ret_data)
+{
+	char path[PATH_MAX];
+	int rv;
+
+	snprintf(path, sizeof(path), "%s/%s", cli_text(a, "release"), name);
+	rv = ash_file_read(path, max_bytes, &ret_data->data, &ret_data->len);
+	if (!rv)
+		return ash_error_ok();
+	return ash_error_make(ASH_E_INVALID, "cannot read %.200s: %s%s", path, strerror(-rv),
+			      rv == -ENOENT ? "; only signed releases can be installed" : "");
+}
+
+static struct ash_error upload(const struct cli_args *a, const char *server, Pb__StagedFile file,
+			       ProtobufCBinaryData data)
+{
+	Pb__AgentOrder order = PB__AGENT_ORDER__INIT;
+	struct ash_error err;
+
+	order.verb = PB__AGENT_VERB__VERB_STAGE;
+	order.file = file;
+	do {
+		struct cli_args step = cli_step(a, PART_S);
+
+		order.data.data = data.data + order.offset;
+		order.data.len = MIN(data.len - order.offset, ASH_AGENT_PART_BYTES);
+		ash_pb_free(cli_agent_order(&step, server, &order, &err));
+		order.offset += order.data.len;
+	} while (!ash_failed(&err) && order.offset < data.len);
+	return err;
+}
+
+static struct ash_error check_installable(const Pb__AgentStatus *s)
+{
+	if (!s->connected || !s->inventory || *s->inventory->error)
+		return ash_error_make(
+			ASH_E_STATE,
+			"the agent of server \"%s\" is not ready; name the others with "
+			"--server",
+			s->agent->name);
+	if (!*s->inventory->package_format)
+		return ash_error_make(
+			ASH_E_STATE,
+			"server \"%s\" does not run a signed release; install one there "
+			"by hand first",
+			s->agent->name);
+	return ash_error_ok();
+}
+
+static struct ash_error stage(const struct cli_args *a, const Pb__AgentStatus *s)
+{
+	ProtobufCBinaryData files[PB__STAGED_FILE__STAGED_PACKAGE + 1] = {0};
+	struct ash_error err = check_installable(s);
+	struct manifest m = {0};
+
+	if (!ash_failed(&err))
+		err = read_file(a, "MANIFEST", MANIFEST_MAX_BYTES, &files[0]);
+	if (!ash_failed(&err))
+		err = read_file(a, "MANIFEST.sig", MANIFEST_SIGNATURE_BYTES, &files[1]);
+	if (!ash_failed(&err))
+		err = manifest_parse(files[0].data, files[0].len, s->inventory->package_format, &m);
+	if (!ash_failed(&err))
+		err = read_file(a, m.file, MANIFEST_PACKAGE_MAX_BYTES, &files[2]);
+	for (unsigned i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+		if (!ash_failed(&err))
+			err = upload(a, s->agent->name, i, files[i]);
+		free(files[i].data);
+	}
+	return err;
+}
+
+static struct ash_error install(const struct cli_args *a, const Pb__AgentStatus *s)
+{
+	Pb__AgentOrder order = PB__AGENT_ORDER__INIT;
+	struct cli_args step = cli_step(a, INSTALL_S);
+	struct ash_error err;
+
+	order.verb = PB__AGENT_VERB__VERB_INSTALL;
+	ash_pb_free(cli_agent_order(&step, s->agent->name, &order, &err));
+	return err;
+}
+
+static struct ash_error for_each(const struct cli_args *a, const Pb__QueryReply *q,
+				 struct ash_error (*step)(const struct cli_args *a,
+							  const Pb__AgentStatus *s))
+{
+	struct ash_error err = ash_error_ok();
+
+	for (size_t i = 0; i < q->n_agents && !ash_failed(&err); i++)
+		if (cli_agent_is_selected(a, q->agents[i]) &&
+		    (q->agents[i]->agent->accepted || cli_given(a, "server")))
+			err = step(a, q->agents[i]);
+	return err;
+}
+
+int cli_server_install(const struct cli_args *a)
+{
+	struct ash_error err;
+	cli_auto_reply Pb__Reply *reply = cli_agents(a, false, &err);
+	struct cli_args step;
+
+	if (!reply)
+		return cli_fail(a, &err);
+	err = cli_agents_check_selection(a, reply->query);
+	if (!ash_failed(&err) && !reply->query->n_agents)
+		err = ash_error_make(ASH_E_STATE, "no server has an agent");
+	if (!ash_failed(&err))
+		err = for_each(a, reply->query, stage);
+	if (!ash_failed(&err))
+		err = for_each(a, reply->query, install);
+	step = cli_step(a, PART_S);
+	return ash_failed(&err) ? cli_fail(a, &err) : cli_server_agents(&step);
+}

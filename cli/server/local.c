@@ -1,0 +1,385 @@
+// SPDX-License-Identifier: MIT
+#include "cli/server/local.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <grp.h>
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <netdb.h>
+#include <pwd.h>
+
+#include "common/base/clean.h"
+#include "common/io/host/endpoint.h"
+#include "common/io/host/sock.h"
+#include "common/io/host/state_file.h"
+#include "common/mgmt/enrol.h"
+#include "server/link/run.h"
+
+#define MDM_PORT 6611
+#define WORDS_MAX 16
+#define MARKER "# Written by `ashlar %s`.\n"
+#define AGENT_CREDENTIALS SERVER_AGENT_DIR "/" ASH_CREDENTIALS_FILE
+
+static bool adopts(const struct local_server *s)
+{
+	return strstr(s->command, "--adopt");
+}
+
+struct ash_error local_run(const char *const *argv, json_t **ret_output)
+{
+	char *words[WORDS_MAX + 1] = {NULL};
+	ash_auto_free char *text = NULL;
+	size_t bytes = 0;
+	FILE *out = open_memstream(&text, &bytes);
+	int count, code;
+
+	for (count = 0; argv[count] && count < WORDS_MAX; count++)
+		words[count] = ash_xstrdup(argv[count]);
+	code = out ? cli_run(count, words, out) : ash_code_exit(ASH_E_INTERNAL);
+	if (out)
+		fclose(out);
+	while (count--)
+		free(words[count]);
+	if (ret_output)
+		*ret_output = text ? json_loads(text, 0, NULL) : NULL;
+	return code ? ash_error_make(ASH_E_STATE, "`ashlar %s %s` failed", argv[2], argv[3])
+		    : ash_error_ok();
+}
+
+/* ---------------------------------------------------------------- the host */
+
+static const char *text_of(const json_t *object, const char *key)
+{
+	const char *text = json_string_value(json_object_get(object, key));
+
+	return text ? text : "";
+}
+
+static struct ash_error check_host(void)
+{
+	json_auto_t *report = NULL;
+	const json_t *check;
+	struct ash_error err;
+	size_t i;
+
+	if (geteuid())
+		return ash_error_make(ASH_E_DENIED, "run this command as root");
+	if (access("/run/systemd/system", F_OK) || !getpwnam(SERVER_AGENT_ACCOUNT))
+		return ash_error_make(ASH_E_STATE, "this command needs systemd, and the package "
+						   "ashlar or ashlar-agent");
+	err = LOCAL_RUN(&report, "host", "check", "--role=sds", "--role=mdm", "--role=gateway");
+	json_array_foreach(json_object_get(report, "checks"), i, check)
+	{
+		if (strcmp(text_of(check, "state"), "ok") != 0)
+			fprintf(stderr, "ashlar: %s: %s; %s\n", text_of(check, "state"),
+				text_of(check, "detail"), text_of(check, "remedy"));
+	}
+	return err;
+}
+
+static struct ash_credentials *daemon_credentials(Pb__AgentRole role)
+{
+	struct ash_credentials *c;
+	struct ash_error err;
+	char path[96];
+
+	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s/" ASH_CREDENTIALS_FILE,
+		 ash_agent_role_name(role));
+	c = ash_credentials_load(path, &err);
+	if (c && c->epoch && c->identity.kind == ash_agent_role_kind(role))
+		return c;
+	ash_credentials_free(c);
+	return NULL;
+}
+
+static struct ash_error check_daemons(const struct local_server *s)
+{
+	for (unsigned role = ASH_AGENT_ROLE(SDS); ash_agent_role_kind(role); role++) {
+		struct ash_credentials *c = adopts(s) ? daemon_credentials(role) : NULL;
+		struct ash_error err = adopts(s) ? ash_error_ok() : server_check_unused(role);
+
+		ash_credentials_free(c);
+		if (c)
+			return err;
+		if (ash_failed(&err))
+			return ash_error_make(ASH_E_EXISTS,
+					      "%.300s; to add an agent to a server of an existing "
+					      "cluster, run `ashlar join --adopt TOKEN`",
+					      err.message);
+	}
+	if (!adopts(s))
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_NOT_FOUND,
+		"no SDS, MDM or gateway of a secure cluster has its credentials in %s",
+		SERVER_STATE_ROOT);
+}
+
+/* ---------------------------------------------------------------- name and address */
+
+static bool address_text(const struct sockaddr *address, char ip[SERVER_HOST_TEXT])
+{
+	socklen_t bytes = address->sa_family == AF_INET ? sizeof(struct sockaddr_in)
+							: sizeof(struct sockaddr_in6);
+
+	/* Link-local addresses have a scope. */
+	return (address->sa_family == AF_INET || address->sa_family == AF_INET6) &&
+	       !getnameinfo(address, bytes, ip, SERVER_HOST_TEXT, NULL, 0, NI_NUMERICHOST) &&
+	       !strchr(ip, '%');
+}
+
+/* IPv6 counts only on a host without IPv4. */
+static struct ash_error find_only_address(char ret_ip[SERVER_HOST_TEXT])
+{
+	char ip[SERVER_HOST_TEXT], all[300] = "";
+	struct ifaddrs *list = NULL;
+	unsigned count = 0;
+
+	getifaddrs(&list);
+	for (int pass = 0; pass < 2 && !count; pass++) {
+		for (const struct ifaddrs *i = list; i; i = i->ifa_next) {
+			if (!i->ifa_addr || i->ifa_addr->sa_family != (pass ? AF_INET6 : AF_INET) ||
+			    (i->ifa_flags & (IFF_UP | IFF_LOOPBACK)) != IFF_UP ||
+			    !address_text(i->ifa_addr, ip))
+				continue;
+			snprintf(all + strlen(all), sizeof(all) - strlen(all), " %s", ip);
+			memcpy(ret_ip, ip, sizeof(ip));
+			count++;
+		}
+	}
+	freeifaddrs(list);
+	if (count == 1)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_USAGE,
+		"give the address of the storage network as --address; this host has:%s",
+		count ? all : " none");
+}
+
+/* Connecting a UDP socket sends nothing. */
+static struct ash_error find_route(const char *mdms, char ret_ip[SERVER_HOST_TEXT])
+{
+	struct sockaddr_storage address = {0};
+	struct ash_error err = ash_error_ok();
+	ash_auto_close int fd = -1;
+	struct ash_endpoint at;
+	char first[256];
+	socklen_t bytes;
+
+	snprintf(first, sizeof(first), "%.*s", (int)strcspn(mdms, ","), mdms);
+	if (ash_endpoint_parse(first, MDM_PORT, &at, &err))
+		return err;
+	bytes = ash_sock_address(&at, &address);
+	fd = socket(address.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	if (fd < 0 || connect(fd, (struct sockaddr *)&address, bytes) ||
+	    getsockname(fd, (struct sockaddr *)&address, &bytes) ||
+	    !address_text((struct sockaddr *)&address, ret_ip))
+		return ash_error_make(ASH_E_UNREACHABLE, "this host has no route to %s", first);
+	return err;
+}
+
+static struct ash_error check_address(const char *ip)
+{
+	char host[SERVER_HOST_TEXT];
+	struct ash_endpoint at;
+	struct ash_error err;
+
+	if (!server_host_text(ip, host) || !ip[strspn(ip, "0.:")] ||
+	    ash_endpoint_parse_numeric(host, MDM_PORT, &at, &err) || ash_sock_check_local(&at))
+		return ash_error_make(ASH_E_USAGE, "--address %.60s is no IP address of this host",
+				      ip);
+	return ash_error_ok();
+}
+
+static struct ash_error describe_new(const struct cli_args *a, struct local_server *s,
+				     const char *name, const char *mdms)
+{
+	char host[HOST_NAME_MAX + 1] = "";
+	struct ash_error err;
+
+	gethostname(host, sizeof(host) - 1);
+	snprintf(s->name, sizeof(s->name), "%.63s", *name ? name : host);
+	snprintf(s->ip, sizeof(s->ip), "%s", cli_text(a, "address"));
+	if (*s->ip)
+		err = check_address(cli_text(a, "address"));
+	else
+		err = mdms ? find_route(mdms, s->ip) : find_only_address(s->ip);
+	if (ash_failed(&err))
+		return err;
+	if (mdms)
+		snprintf(s->mdms, sizeof(s->mdms), "%s", mdms);
+	else
+		snprintf(s->mdms, sizeof(s->mdms), "%s:%d", server_host_text(s->ip, host),
+			 MDM_PORT);
+	if (!server_is_address_list(s->mdms))
+		return ash_error_make(ASH_E_INVALID, "the addresses of the MDMs are malformed");
+	return ash_name_check("server", s->name);
+}
+
+struct ash_error local_prepare(const struct cli_args *a, struct local_server *s, const char *name,
+			       const char *mdms)
+{
+	struct ash_error err = check_host();
+	char marker[64];
+
+	if (ash_failed(&err))
+		return err;
+	s->resumes = server_setting_copy("agent", "ASHLAR_SERVER_NAME", s->name, sizeof(s->name));
+	if (!s->resumes) {
+		err = check_daemons(s);
+		return ash_failed(&err) ? err : describe_new(a, s, name, mdms);
+	}
+	snprintf(marker, sizeof(marker), MARKER, s->command);
+	if (!server_settings_have("agent", marker) && (!mdms || adopts(s)))
+		return ash_error_make(ASH_E_EXISTS, "this server has already joined a cluster");
+	if (!server_setting_copy("agent", "ASHLAR_SERVER_ADDRESS", s->ip, sizeof(s->ip)) ||
+	    !server_setting_copy("agent", "ASHLAR_MDM", s->mdms, sizeof(s->mdms)))
+		return ash_error_make(ASH_E_STATE, "the settings of ashlar-agent are incomplete");
+	if ((*name && strcmp(name, s->name) != 0) ||
+	    (cli_given(a, "address") && strcmp(cli_text(a, "address"), s->ip) != 0))
+		return ash_error_make(ASH_E_EXISTS, "this server is already set up as \"%s\" at %s",
+				      s->name, s->ip);
+	snprintf(marker, sizeof(marker), MARKER, "join --adopt");
+	if (server_settings_have("agent", marker))
+		s->command = "join --adopt";
+	return err;
+}
+
+struct ash_error local_configure(struct local_server *s)
+{
+	struct ash_error err = ash_error_ok();
+	char lines[1024];
+
+	snprintf(lines, sizeof(lines),
+		 MARKER "ASHLAR_SERVER_NAME=%s\nASHLAR_SERVER_ADDRESS=%s\nASHLAR_MDM=%s\n",
+		 s->command, s->name, s->ip, s->mdms);
+	if (!s->resumes)
+		err = server_settings_append("agent", lines);
+	s->resumes = true;
+	return ash_failed(&err) ? err : server_enable_unit("ashlar-helper.socket");
+}
+
+struct ash_error local_start_agent(void)
+{
+	return server_enable_unit("ashlar-agent.service");
+}
+
+/* ---------------------------------------------------------------- enrolling */
+
+/* A hash, because the machine id is confidential. */
+static struct ash_error machine_uuid(uint8_t ret_uuid[16])
+{
+	const struct ash_state_dir etc = {.path = "/etc", .flag = ""};
+	char text[96] = "ashlar-server ";
+	size_t prefix = strlen(text);
+	uint8_t digest[ASH_DIGEST_BYTES];
+
+	if (ash_state_read(&etc, "machine-id", text + prefix, sizeof(text) - prefix).code ||
+	    strspn(text + prefix, "0123456789abcdef") != 32)
+		return ash_error_make(ASH_E_STATE, "/etc/machine-id is missing or empty; run "
+						   "`systemd-machine-id-setup`");
+	ash_crypto_sha256(text, prefix + 32, digest);
+	memcpy(ret_uuid, digest, 16);
+	return ash_error_ok();
+}
+
+static struct ash_error send_as(const struct cli_args *a, const char *mdms,
+				const struct ash_credentials *as, Pb__AgentRequest *body)
+{
+	const struct ash_mgmt_opts opts = {
+		.mdms = mdms, .role = "cli", .name = "ashlar", .own = as};
+	struct ash_error err = ash_error_ok();
+	Pb__Request req = PB__REQUEST__INIT;
+
+	req.r_case = PB__REQUEST__R_AGENT;
+	req.agent = body;
+	ash_pb_free(cli_call(&opts, &req, false, a->timeout_ms, &err));
+	return err;
+}
+
+static struct ash_error announce(const struct cli_args *a, struct local_server *s,
+				 const struct ash_holder *h)
+{
+	Pb__AgentRequest body = PB__AGENT_REQUEST__INIT;
+	struct ash_error err;
+	struct ash_credentials *c = ash_holder_load(h, &err);
+
+	if (!c)
+		return err;
+	body.op = PB__AGENT_OP__AGENT_JOIN;
+	body.address = s->ip;
+	body.adopted = adopts(s);
+	memcpy(s->key, c->identity.key, sizeof(s->key));
+	if (memcmp(c->identity.uuid, h->identity.uuid, 16) != 0)
+		err = ash_error_make(ASH_E_EXISTS, "%s was copied from another machine; delete it",
+				     AGENT_CREDENTIALS);
+	else
+		err = send_as(a, h->mdms, c, &body);
+	/* A token may name the server. */
+	if (!ash_failed(&err) && !s->resumes)
+		memcpy(s->name, c->identity.name, sizeof(s->name));
+	ash_credentials_free(c);
+	return err;
+}
+
+static struct ash_error enrol(const struct cli_args *a, struct local_server *s,
+			      const struct ash_token *token)
+{
+	struct ash_holder h = {.identity.kind = ASH_ID_SERVER,
+			       .path = AGENT_CREDENTIALS,
+			       .timeout_ms = a->timeout_ms};
+	struct ash_error err = machine_uuid(h.identity.uuid);
+
+	if (ash_failed(&err))
+		return err;
+	memcpy(h.identity.name, s->name, sizeof(s->name));
+	snprintf(h.mdms, sizeof(h.mdms), "%s", a->mdms ? a->mdms : s->mdms);
+	err = announce(a, s, &h);
+	if (err.code != ASH_E_NOT_FOUND && err.code != ASH_E_DENIED)
+		return err;
+	err = ash_holder_enrol(&h, token);
+	return ash_failed(&err) ? err : announce(a, s, &h);
+}
+
+/* The agent owns its directory, so root's rights must not reach what its links point to. */
+static struct ash_error enrol_as_agent(const struct cli_args *a, struct local_server *s,
+				       const struct ash_token *token)
+{
+	struct ash_error err = server_make_state_dir("server", SERVER_AGENT_ACCOUNT);
+	const struct passwd *agent = getpwnam(SERVER_AGENT_ACCOUNT);
+	gid_t group = getegid();
+
+	if (ash_failed(&err))
+		return err;
+	if (!agent || setgroups(0, NULL) || setegid(agent->pw_gid) || seteuid(agent->pw_uid))
+		return ash_error_make(ASH_E_STATE, "cannot act as %s: %s", SERVER_AGENT_ACCOUNT,
+				      strerror(errno));
+	err = enrol(a, s, token);
+	if (seteuid(0) || setegid(group))
+		return ash_error_make(ASH_E_INTERNAL, "cannot become root again: %s",
+				      strerror(errno));
+	return err;
+}
+
+struct ash_error local_register(const struct cli_args *a, struct local_server *s,
+				const struct ash_token *token)
+{
+	struct ash_error err = enrol_as_agent(a, s, token);
+	Pb__AgentRequest claim = PB__AGENT_REQUEST__INIT;
+
+	claim.op = PB__AGENT_OP__AGENT_CLAIM;
+	claim.key = (ProtobufCBinaryData){sizeof(s->key), s->key};
+	for (unsigned role = ASH_AGENT_ROLE(SDS); ash_agent_role_kind(role) && !ash_failed(&err);
+	     role++) {
+		struct ash_credentials *c = daemon_credentials(role);
+
+		if (c)
+			err = send_as(a, a->mdms ? a->mdms : s->mdms, c, &claim);
+		if (ash_failed(&err))
+			ash_error_wrap(&err, "with the credentials of ashlar-%s: ",
+				       ash_agent_role_name(role));
+		ash_credentials_free(c);
+	}
+	return err;
+}

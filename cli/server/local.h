@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: MIT */
+/* What `ashlar init` and `ashlar join` do on the server itself, as root. Every step may be
+ * repeated. */
+#ifndef ASHLAR_CLI_SERVER_LOCAL_H
+#define ASHLAR_CLI_SERVER_LOCAL_H
+
+#include "cli/server/agents.h"
+#include "common/tls/token.h"
+#include "server/link/link.h"
+#include "server/link/settings.h"
+
+#define LOCAL_STEP_S 60
+#define LOCAL_ADDRESS_OPT(text) .name = "address", .type = CLI_TEXT, .arg = "IP", .help = text
+
+/**
+ * struct local_server
+ * @command: "init", "join" or "join --adopt".
+ * @resumes: that command has written the agent's settings, which the other fields come from.
+ * @key: of the agent, once it has enrolled.
+ */
+struct local_server {
+	const char *command;
+	bool resumes;
+	char name[ASH_NAME_MAX + 1], ip[SERVER_HOST_TEXT], mdms[512];
+	uint8_t key[ASH_KEY_BYTES];
+};
+
+/*
+ * Checks the host, and fills in @s, whose command is set. @name may be "". @mdms: the cluster's;
+ * NULL for a new one. Changes nothing.
+ */
+struct ash_error local_prepare(const struct cli_args *a, struct local_server *s, const char *name,
+			       const char *mdms);
+/* Writes the agent's settings, and starts the helper's socket. */
+struct ash_error local_configure(struct local_server *s);
+/* Enrols the agent unless it is, registers the server, and names its existing daemons. */
+struct ash_error local_register(const struct cli_args *a, struct local_server *s,
+				const struct ash_token *token);
+struct ash_error local_start_agent(void);
+
+/* Runs another command of this program. Its JSON output, if wanted, is the caller's. */
+struct ash_error local_run(const char *const *argv, json_t **ret_output);
+#define LOCAL_RUN(ret_output, ...)                                                                 \
+	local_run((const char *const[]){"ashlar", "--json", __VA_ARGS__, NULL}, ret_output)
+
+#endif

@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: MIT
+/* Server agents, and the disks that they report. */
+#include "common/map/agent_roles.h"
+#include "common/view/views.h"
+
+/* ---------------------------------------------------------------- agents */
+
+static const char *state_of(const Pb__AgentStatus *s)
+{
+	if (!s->agent->accepted)
+		return "pending";
+	return s->connected ? "connected" : "disconnected";
+}
+
+static json_t *fingerprint(const struct ash_subject *s)
+{
+	char text[ASH_AGENT_FINGERPRINT_TEXT];
+
+	return json_string(
+		ash_agent_fingerprint(&((const Pb__AgentStatus *)s->stored)->agent->key, text));
+}
+
+static json_t *roles(const struct ash_subject *s)
+{
+	const Pb__AgentStatus *status = s->stored;
+	json_t *list = json_array();
+
+	for (unsigned role = 0; role < ASH_AGENT_ROLES; role++) {
+		const Pb__AgentDaemon *d = ash_agent_daemon(status->agent, role);
+
+		if (d)
+			json_array_append_new(
+				list, json_string(d->tie_breaker ? "tie-breaker"
+								 : ash_agent_role_name(role)));
+	}
+	return list;
+}
+
+static json_t *needs_restart(const struct ash_subject *s)
+{
+	const Pb__AgentStatus *status = s->stored;
+	json_t *list = json_array();
+
+	for (unsigned role = 0; role < ASH_AGENT_ROLES; role++) {
+		const Pb__AgentService *service = ash_agent_service(status->inventory, role);
+
+		if (service && service->outdated)
+			json_array_append_new(list, json_string(ash_agent_role_name(role)));
+	}
+	return list;
+}
+
+static bool is_setting_up(const Pb__Agent *agent)
+{
+	for (size_t i = 0; i < agent->n_daemons; i++)
+		if (agent->daemons[i]->pending)
+			return true;
+	return false;
+}
+
+static size_t count_failing(const Pb__Inventory *inventory)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < inventory->n_disks; i++)
+		count += ash_disk_is_failing(inventory->disks[i]);
+	return count;
+}
+
+static json_t *highest_wear(const struct ash_subject *s)
+{
+	const Pb__Inventory *inventory = ((const Pb__AgentStatus *)s->stored)->inventory;
+	const Pb__DiskSmart *worst = NULL;
+
+	for (size_t i = 0; inventory && i < inventory->n_disks; i++) {
+		const Pb__DiskSmart *smart = inventory->disks[i]->smart;
+
+		if (smart && smart->wear_known && (!worst || smart->wear_pct > worst->wear_pct))
+			worst = smart;
+	}
+	return worst ? ash_json_number(worst->wear_pct) : json_null();
+}
+
+ASH_GET_TEXT(state, Pb__AgentStatus, state_of(o));
+ASH_GET(setting_up, Pb__AgentStatus, json_boolean(is_setting_up(o->agent)));
+ASH_GET(installed, Pb__AgentStatus, ash_json_nonempty(o->inventory ? o->inventory->version : ""));
+ASH_GET(problem, Pb__AgentStatus,
+	ash_json_nonempty(*o->problem || !o->inventory ? o->problem : o->inventory->error));
+ASH_GET_NUMBER(connected, Pb__AgentStatus, o->connected);
+ASH_GET(failing, Pb__AgentStatus,
+	o->inventory ? ash_json_number(count_failing(o->inventory)) : json_null());
+
+/* clang-format off */
+static const struct ash_attr agent[] = {
+	{"name", ASH_ATTR_TEXT, "Of its server", .flags = ASH_ATTR_FILTER, .stored = "agent.name"},
+	{"address", ASH_ATTR_TEXT, "The IP address for its daemons", .stored = "agent.address"},
+	{"state", ASH_ATTR_CHOICE, "pending: it has joined, and gets nothing until it is accepted",
+	 .flags = ASH_ATTR_FILTER, .choices = "pending|connected|disconnected", .get = state},
+	{"fingerprint", ASH_ATTR_TEXT, "Its public key, as `ashlar join` printed it", .get = fingerprint},
+	{"adopted", ASH_ATTR_BOOL, "Its daemons were set up by hand, and it is assigned none",
+	 .stored = "agent.adopted"},
+	{"mdm_eligible", ASH_ATTR_BOOL, "The quorum may grow onto it", .stored = "agent.mdm_eligible"},
+	{"roles", ASH_ATTR_TEXT, "Its daemons: sds, mdm, tie-breaker and gateway", .flags = ASH_ATTR_LIST,
+	 .get = roles},
+	{"setting_up", ASH_ATTR_BOOL, "One of them has not joined the cluster yet", .get = setting_up},
+	{"problem", ASH_ATTR_TEXT, "Why that daemon or an inspection fails", .flags = ASH_ATTR_NULLABLE,
+	 .get = problem},
+	{"installed_version", ASH_ATTR_TEXT, "Of the package", .flags = ASH_ATTR_NULLABLE, .get = installed},
+	{"agent_version", ASH_ATTR_TEXT, "Of the running agent", .flags = ASH_ATTR_NULLABLE,
+	 .stored = "version"},
+	{"needs_restart", ASH_ATTR_TEXT, "Daemons that run a program which has been replaced",
+	 .flags = ASH_ATTR_LIST, .get = needs_restart},
+	{ASH_GAUGE_ONLY("connected", "1 while the server's agent is connected"), .get = connected},
+	{ASH_GAUGE_ONLY("failing_disks", "Disks of the server that predict their failure"), .get = failing},
+	{ASH_GAUGE_ONLY("disk_wear_percent", "Of the server's most worn disk"), .get = highest_wear},
+	{0},
+};
+
+ASH_VIEW(ash_agent_view, agent, .list = ASH_LIST(status, agents), .metric = "agent",
+	 .labels = "server=$name",
+	 .table = {"agent", "agents", "The agent of a server that has joined",
+		   &pb__agent_status__descriptor});
+/* clang-format on */
+
+/* ---------------------------------------------------------------- disks */
+
+void ash_disk_row(const Pb__AgentStatus *server, size_t index, struct ash_disk_row *ret_row)
+{
+	ret_row->inventory = (Pb__Inventory)PB__INVENTORY__INIT;
+	ret_row->inventory.disks = &server->inventory->disks[index];
+	ret_row->inventory.n_disks = 1;
+	ret_row->status = *server;
+	ret_row->status.inventory = &ret_row->inventory;
+}
+
+static const Pb__Disk *disk_of(const Pb__AgentStatus *s)
+{
+	return s->inventory->disks[0];
+}
+
+static const Pb__DiskSmart *smart_of(const Pb__AgentStatus *s)
+{
+	static const Pb__DiskSmart none = PB__DISK_SMART__INIT;
+
+	return disk_of(s)->smart ? disk_of(s)->smart : &none;
+}
+
+static uint64_t uuid_key(const ProtobufCBinaryData *uuid)
+{
+	uint64_t key = 0;
+
+	if (uuid->len == 16)
+		memcpy(&key, uuid->data, sizeof(key));
+	return key;
+}
+
+ASH_RELATION(labelled, map, devices, uuid_key(&o->uuid));
+
+static const Pb__Device *device_of(const struct ash_subject *s)
+{
+	const ProtobufCBinaryData *uuid = &disk_of(s->stored)->device_uuid;
+
+	if (!uuid_key(uuid))
+		return NULL;
+	ASH_EACH(Pb__Device, device, ash_facts_related(s->facts, &labelled, uuid_key(uuid)))
+		if (!memcmp(device->uuid.data, uuid->data, 16))
+			return device;
+	return NULL;
+}
+
+static json_t *use(const struct ash_subject *s)
+{
+	const Pb__Device *device = device_of(s);
+	const Pb__Disk *disk = disk_of(s->stored);
+
+	if (device)
+		return json_sprintf("device %s", device->name);
+	return ash_json_text(*disk->reason ? disk->detail : "free");
+}
+
+static const char *health_of(const Pb__AgentStatus *s)
+{
+	if (ash_disk_is_failing(disk_of(s)))
+		return "failing";
+	return smart_of(s)->health == PB__SMART_HEALTH__SMART_PASSED ? "passed" : "unknown";
+}
+
+ASH_GET_TEXT(name, Pb__AgentStatus, disk_of(o)->name);
+ASH_GET_TEXT(path, Pb__AgentStatus, disk_of(o)->path);
+ASH_GET(serial, Pb__AgentStatus, ash_json_nonempty(disk_of(o)->serial));
+ASH_GET(model, Pb__AgentStatus, ash_json_nonempty(disk_of(o)->model));
+ASH_GET_TEXT(transport, Pb__AgentStatus, disk_of(o)->transport);
+ASH_GET_NUMBER(size, Pb__AgentStatus, disk_of(o)->size);
+ASH_GET_TEXT(media, Pb__AgentStatus, disk_of(o)->rotational ? "hdd" : "ssd");
+ASH_GET(is_free, Pb__AgentStatus, json_boolean(!*disk_of(o)->reason));
+ASH_GET(reason, Pb__AgentStatus, ash_json_nonempty(disk_of(o)->reason));
+ASH_GET(device, Pb__AgentStatus, ash_json_id(device_of(s) ? device_of(s)->id : 0));
+ASH_GET_TEXT(health, Pb__AgentStatus, health_of(o));
+ASH_GET(health_detail, Pb__AgentStatus, ash_json_nonempty(smart_of(o)->detail));
+ASH_GET(wear, Pb__AgentStatus,
+	smart_of(o)->wear_known ? ash_json_number(smart_of(o)->wear_pct) : json_null());
+ASH_GET(temperature, Pb__AgentStatus, ash_json_nonzero(smart_of(o)->temperature_c));
+ASH_GET(hours, Pb__AgentStatus, ash_json_nonzero(smart_of(o)->power_on_hours));
+
+/* clang-format off */
+static const struct ash_attr disk[] = {
+	{"server", ASH_ATTR_TEXT, "The server that has it", .flags = ASH_ATTR_FILTER, .stored = "agent.name"},
+	{"name", ASH_ATTR_TEXT, "The kernel's, which can change at a reboot", .get = name},
+	{"path", ASH_ATTR_TEXT, "Its stable name, if it has one", .get = path},
+	{"serial", ASH_ATTR_TEXT, "Its serial number", .flags = ASH_ATTR_NULLABLE | ASH_ATTR_FILTER,
+	 .get = serial},
+	{"model", ASH_ATTR_TEXT, "Its model", .flags = ASH_ATTR_NULLABLE, .get = model},
+	{"transport", ASH_ATTR_TEXT, "Such as nvme, sata or usb", .get = transport},
+	{"size_bytes", ASH_ATTR_NUMBER, "Its size", ASH_UNIT_BYTES, .get = size},
+	{"media", ASH_ATTR_CHOICE, "As the kernel sees it", .choices = "ssd|hdd", .get = media},
+	{"free", ASH_ATTR_BOOL, "It is blank and unused", .flags = ASH_ATTR_FILTER, .get = is_free},
+	{"reason", ASH_ATTR_TEXT, "Why it is not free, such as mounted", .flags = ASH_ATTR_NULLABLE,
+	 .get = reason},
+	{"use", ASH_ATTR_TEXT, "The same for people", .get = use},
+	{"device_id", ASH_ATTR_ID, "The device whose label it has", .flags = ASH_ATTR_NULLABLE,
+	 .refers = "device", .get = device, .cli = "device"},
+	{"health", ASH_ATTR_CHOICE, "By SMART", .choices = "unknown|passed|failing", .get = health},
+	{"health_detail", ASH_ATTR_TEXT, "Why it is failing or unknown", .flags = ASH_ATTR_NULLABLE,
+	 .get = health_detail},
+	{"wear_percent", ASH_ATTR_NUMBER, "Of its rated endurance; may exceed 100", ASH_UNIT_PERCENT,
+	 ASH_ATTR_NULLABLE, .get = wear},
+	{"temperature_celsius", ASH_ATTR_NUMBER, "By SMART", .flags = ASH_ATTR_NULLABLE, .get = temperature},
+	{"power_on_hours", ASH_ATTR_NUMBER, "By SMART", .flags = ASH_ATTR_NULLABLE, .get = hours},
+	{0},
+};
+
+ASH_VIEW(ash_disk_view, disk,
+	 .table = {"disk", "disks", "A disk of a server with an agent, as last reported",
+		   &pb__agent_status__descriptor});
+/* clang-format on */

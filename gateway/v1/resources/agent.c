@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: MIT
+#include "gateway/v1/resources/agent.h"
+
+#include <strings.h>
+
+#include "common/base/clean.h"
+#include "common/map/agent_roles.h"
+#include "gateway/v1/resources/access.h"
+#include "gateway/v1/resources/storage.h"
+
+/* An MDM without the feature may not know the query. */
+static bool load(struct v1_call *c, struct gw_table *table,
+		 void (*insert)(struct gw_table *table, const Pb__AgentStatus *s))
+{
+	bool asks = v1_features(c) & ASH_GATE_AGENTS;
+	Pb__Reply *reply = asks ? v1_query(c, "/query.what=agents") : NULL;
+
+	if (!reply)
+		return !asks;
+	for (size_t i = 0; i < reply->query->n_agents; i++)
+		insert(table, reply->query->agents[i]);
+	ash_pb_free(reply);
+	return true;
+}
+
+static const Pb__Agent *server_of(const struct v1_call *c)
+{
+	return ((const Pb__AgentStatus *)c->object->pb)->agent;
+}
+
+static void set_text(char **field, const char *text)
+{
+	if (*field != protobuf_c_empty_string)
+		free(*field);
+	*field = ash_xstrdup(text);
+}
+
+static bool name_server(struct v1_call *c, Pb__Request *req)
+{
+	set_text(&req->admin->command->agent->name, server_of(c)->name);
+	return true;
+}
+
+/* ---------------------------------------------------------------- agents */
+
+static void insert_agent(struct gw_table *table, const Pb__AgentStatus *s)
+{
+	v1_insert(table, v1_id_of(s->agent->key.data, s->agent->key.len), s);
+}
+
+static bool load_agents(struct v1_call *c, struct gw_table *table)
+{
+	return load(c, table, insert_agent);
+}
+
+/* The MDM refuses an empty key as another fingerprint. */
+static bool prepare_acceptance(struct v1_call *c, Pb__Request *req)
+{
+	const ProtobufCBinaryData *key = &server_of(c)->key;
+	char text[ASH_AGENT_FINGERPRINT_TEXT];
+
+	if (!strcasecmp(v1_text(c, "fingerprint"), ash_agent_fingerprint(key, text)))
+		v1_set_bytes(&req->admin->command->agent->key, key->data, key->len);
+	return name_server(c, req);
+}
+
+/* clang-format off */
+static const struct ash_attr acceptance[] = {
+	{"fingerprint", ASH_ATTR_TEXT, "As `ashlar join` printed it on the server",
+	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_BY_CODE, .min = 64, .max = 64},
+	{"protection_domain_id", ASH_ATTR_ID, "For its SDS; needed if there are several",
+	 .refers = "protection-domain", .input = "agent.domain"},
+	{"fault_set_id", ASH_ATTR_ID, "For its SDS", .refers = "fault-set", .input = "agent.fault_set"},
+	{0},
+};
+
+static const struct v1_action agent_actions[] = {
+	{"accept", "Admit a pending server. It gets an SDS, and perhaps an MDM and a gateway", acceptance,
+	 "agent.op=CHANGE_ACCEPT agent.mdm_eligible=1", ASH_GATE_AGENTS, .prepare = prepare_acceptance},
+	{"accept-without-mdm", "Admit a pending server that never gets an MDM", acceptance,
+	 "agent.op=CHANGE_ACCEPT", ASH_GATE_AGENTS, .prepare = prepare_acceptance,
+	 .id = "acceptAgentWithoutMdm"},
+	{"forget", "Reject a pending server, or revoke an agent; its daemons stay", NULL,
+	 "agent.op=CHANGE_REMOVE", ASH_GATE_AGENTS, .prepare = name_server},
+	{"set-mdm-count", "Set the size to which the quorum grows by itself",
+	 ASH_ATTRS({"mdm_count", ASH_ATTR_NUMBER, "1, 3 or 5", .flags = ASH_ATTR_REQUIRED, .min = 1,
+		    .max = 5, .input = "agent.mdm_count"}),
+	 "agent.op=CHANGE_MDM_COUNT", ASH_GATE_AGENTS, .collection = true, .id = "setMdmCount"},
+	{0},
+};
+
+const struct v1_resource v1_agent = {
+	V1_VIEW(ash_agent_view),
+	.load = load_agents,
+	.actions = agent_actions,
+};
+/* clang-format on */
+
+/* ---------------------------------------------------------------- disks */
+
+/* Another disk in the same place has another id. */
+static void insert_disks(struct gw_table *table, const Pb__AgentStatus *s)
+{
+	for (size_t i = 0; s->inventory && i < s->inventory->n_disks; i++) {
+		const Pb__Disk *disk = s->inventory->disks[i];
+		struct ash_disk_row row;
+		char identity[1024];
+
+		snprintf(identity, sizeof(identity), "%s/%s/%s", s->agent->name, disk->name,
+			 disk->serial);
+		ash_disk_row(s, i, &row);
+		if (!gw_table_find(table, v1_id_of(identity, strlen(identity))))
+			v1_insert(table, v1_id_of(identity, strlen(identity)), &row.status);
+	}
+}
+
+static bool load_disks(struct v1_call *c, struct gw_table *table)
+{
+	return load(c, table, insert_disks);
+}
+
+static const Pb__Disk *disk_of(const struct v1_call *c)
+{
+	return ((const Pb__AgentStatus *)c->object->pb)->inventory->disks[0];
+}
+
+static bool prepare_exclusion(struct v1_call *c, Pb__Request *req)
+{
+	set_text(&req->admin->command->agent->serial, disk_of(c)->serial);
+	return name_server(c, req);
+}
+
+static bool prepare_addition(struct v1_call *c, Pb__Request *req)
+{
+	const Pb__AgentDaemon *sds = ash_agent_daemon(server_of(c), ASH_AGENT_ROLE(SDS));
+
+	if (*disk_of(c)->reason)
+		return v1_fail(c, V1_IN_USE, NULL, "The disk is not free: %s", disk_of(c)->detail);
+	if (!sds)
+		return v1_fail(c, V1_WRONG_STATE, NULL, "Its server has no SDS");
+	set_text(&req->admin->sds, sds->name);
+	set_text(&req->admin->command->device_add->path, disk_of(c)->path);
+	return true;
+}
+
+static bool name_addition(struct v1_call *c)
+{
+	return v1_fail_if_refused(c, &v1_device, "DEVICE_NOT_ADDED") &&
+	       v1_started(c, &v1_device_addition, c->created, 0);
+}
+
+/* clang-format off */
+static const struct v1_action disk_actions[] = {
+	{"inspect", "Have every agent read its disks again, which wakes them", NULL,
+	 "/agent.op=AGENT_RELAY /agent.order.verb=VERB_INSPECT", ASH_GATE_AGENTS, .collection = true,
+	 .id = "inspectDisks"},
+	{"add", "Format a free disk as a device; refused unless it is still blank",
+	 ASH_ATTRS({"pool_id", ASH_ATTR_ID, "Where to add it", .flags = ASH_ATTR_REQUIRED,
+		    .refers = "pool", .input = "device_add.pool"}),
+	 "device_add.blank=1 device_add.provisional=1", ASH_GATE_AGENTS, .prepare = prepare_addition,
+	 .finish = name_addition, .returns = &v1_device},
+	{"exclude", "Never offer it as free, and raise no warning about it", NULL,
+	 "agent.op=CHANGE_EXCLUDE", ASH_GATE_AGENTS, .prepare = prepare_exclusion},
+	{"include", "End its exclusion", NULL, "agent.op=CHANGE_INCLUDE", ASH_GATE_AGENTS,
+	 .prepare = prepare_exclusion},
+	{0},
+};
+/* clang-format on */
+
+const struct v1_resource v1_disk = {
+	V1_VIEW(ash_disk_view),
+	.load = load_disks,
+	.actions = disk_actions,
+};

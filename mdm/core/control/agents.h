@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * What the leader knows of server agents, and the orders that wait for them. None of it is
+ * replicated: a new leader asks for the inventories again, and every order may be repeated.
+ */
+#ifndef ASHLAR_MDM_CORE_CONTROL_AGENTS_H
+#define ASHLAR_MDM_CORE_CONTROL_AGENTS_H
+
+#include "mdm/core/control/control.h"
+#include "mdm/core/state/agents.h"
+
+#define AGENT_VERB(name) PB__AGENT_VERB__VERB_##name
+#define AGENT_POLL_MS 5000 /* the leader holds a poll for so long */
+
+/**
+ * struct agent_link - one agent, by its key.
+ * @orders: oldest first. The agent works on the first one that has no result.
+ * @setup: the order that enables a daemon, or 0. @retry_ns: when the next one may be given.
+ * @problem: why an assigned daemon has not joined yet.
+ */
+struct agent_link {
+	struct ash_list node, orders;
+	uint8_t key[ASH_KEY_BYTES];
+	uint64_t heard_ns, inventory_ns;
+	char version[32];
+	Pb__Inventory *inventory;
+	uint64_t setup, retry_ns;
+	char problem[ASH_ERROR_TEXT];
+};
+
+/**
+ * struct svc_agents
+ * @since_ns: when this leader began to listen.
+ * @session: of the leader itself, for request/svc_agent_quorum.c; owned. NULL until needed.
+ * @switching: a change of the quorum is in flight.
+ */
+struct svc_agents {
+	struct ash_list links;
+	uint64_t since_ns, last_order, setup_ns, quorum_ns;
+	struct mdm_session *session;
+	bool switching;
+};
+
+/* ---------------------------------------------------------------- agents.c */
+
+struct svc_agents *agents_of(struct mdm_service *svc);
+void agents_forget(struct mdm_service *svc);
+/* Created when needed. It lives until its server is removed or the leadership ends. */
+struct agent_link *agent_link(struct mdm_service *svc, const Pb__Agent *agent);
+/* NULL until the agent has reported to this leader. */
+const Pb__Inventory *agent_inventory(struct mdm_service *svc, const Pb__Agent *agent);
+/* It has polled recently, or is working on an order. */
+bool agent_is_connected(struct mdm_service *svc, const Pb__Agent *agent);
+
+/* An id for agent_order(), which other leaders are unlikely to use. */
+uint64_t agent_order_id(struct mdm_service *svc);
+/* Queues a copy of @order, whose id is set. Its result is an error if the agent stays silent. */
+struct ash_error agent_order(struct mdm_service *svc, const Pb__Agent *agent,
+			     const Pb__AgentOrder *order);
+/* NULL until it has ended. Then the caller gets the result, once, and frees it. */
+Pb__AgentResult *agent_order_take(struct mdm_service *svc, const Pb__Agent *agent, uint64_t id);
+/* Whether any agent has yet to finish an order with @id. */
+bool agent_order_is_open(struct mdm_service *svc, uint64_t id);
+/* Drops the orders with @id, and their results. An agent may still carry one out. */
+void agent_order_cancel(struct mdm_service *svc, uint64_t id);
+
+/* Takes what an active agent has sent with a poll. */
+void agent_heard(struct mdm_service *svc, const Pb__Agent *agent, const Pb__AgentRequest *poll);
+/* The order to send to it now, or NULL; borrowed. */
+Pb__AgentOrder *agent_next_order(struct mdm_service *svc, const Pb__Agent *agent);
+/* Expires orders, and drops the links of removed servers. */
+void agents_sweep(struct mdm_service *svc, uint64_t now);
+
+/* ---------------------------------------------------------------- ctl_agents.c */
+
+/* Brings the assigned daemons into the cluster, and assigns gateways. */
+void ctl_agents(struct mdm_service *svc, uint64_t now);
+/* Proposes a pending daemon under the server's name. PROPOSER_AGENTS must be ready. */
+void agent_assign(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role,
+		  bool tie_breaker);
+/* The server has that program installed, and has no daemon of @role and no clash of names. */
+bool agent_can_take(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role);
+
+/* ---------------------------------------------------------------- agent_reports.c */
+
+/* The answer to the query "agents". */
+void agents_list(struct mdm_service *svc, Pb__QueryReply *q);
+/* For the status: warnings, and of each accepted server the name and the health of its disks. */
+void agents_health(struct mdm_service *svc, Pb__QueryReply *q);
+
+#endif

@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: MIT
+/*
+ * An assigned daemon is enabled by its agent, enrols, and is then added to the cluster. Each step
+ * follows from the replicated state, so a new leader continues where the last one stopped.
+ */
+#include <stdio.h>
+
+#include "mdm/core/control/agents.h"
+#include "mdm/core/state/security.h"
+
+#define LOOK_MS 250
+#define RETRY_MS 10000 /* also the time that an enabled daemon has to enrol with its token */
+#define SDS_PORT 7072
+
+static void propose_daemon(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentDaemon *d)
+{
+	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	c.op = MDM_AGENT_CHANGE(DAEMON);
+	c.key = agent->key;
+	c.daemon = d;
+	cmd.c_case = PB__COMMAND__C_AGENT;
+	cmd.agent = &c;
+	proposer_submit(svc, PROPOSER_AGENTS, &cmd, NULL, NULL);
+}
+
+void agent_assign(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role,
+		  bool tie_breaker)
+{
+	Pb__AgentDaemon d = PB__AGENT_DAEMON__INIT;
+
+	d.role = role;
+	d.name = agent->name;
+	d.tie_breaker = tie_breaker;
+	d.pending = true;
+	propose_daemon(svc, agent, &d);
+}
+
+bool agent_can_take(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role)
+{
+	const Pb__AgentService *service;
+
+	if (agent->adopted || ash_agent_daemon(agent, role))
+		return false;
+	service = ash_agent_service(agent_inventory(svc, agent), role);
+	return service && !service->enabled && !service->running &&
+	       mdm_agent_is_active(svc->st, agent) && agent_is_connected(svc, agent) &&
+	       mdm_daemon_name_is_free(svc->st, role, agent->name);
+}
+
+static void enable(struct mdm_service *svc, const Pb__Agent *agent, const Pb__AgentDaemon *d,
+		   uint64_t now)
+{
+	struct agent_link *link = agent_link(svc, agent);
+	Pb__AgentOrder order = PB__AGENT_ORDER__INIT;
+
+	if (link->setup || now < link->retry_ns || !agent_is_connected(svc, agent))
+		return;
+	order.id = agent_order_id(svc);
+	order.verb = AGENT_VERB(ENABLE);
+	order.role = d->role;
+	order.tie_breaker = d->tie_breaker;
+	if (link->retry_ns && !*link->problem)
+		snprintf(link->problem, sizeof(link->problem),
+			 "ashlar-%s has not enrolled; see its log", ash_agent_role_name(d->role));
+	if (!agent_order(svc, agent, &order).code)
+		link->setup = order.id;
+}
+
+static void collect_result(struct mdm_service *svc, const Pb__Agent *agent, uint64_t now)
+{
+	struct agent_link *link = agent_link(svc, agent);
+	Pb__AgentResult *result = link->setup ? agent_order_take(svc, agent, link->setup) : NULL;
+
+	if (!result)
+		return;
+	link->setup = 0;
+	link->retry_ns = now + RETRY_MS * SVC_MS;
+	if (result->code)
+		snprintf(link->problem, sizeof(link->problem), "%s", result->message);
+	ash_pb_free(result);
+}
+
+static void start_afresh(struct mdm_service *svc, struct agent_link *link)
+{
+	agent_order_cancel(svc, link->setup);
+	link->setup = link->retry_ns = 0;
+	*link->problem = '\0';
+}
+
+static bool add_sds(struct mdm_service *svc, const Pb__Agent *agent, const Pb__Credential *holder)
+{
+	Pb__CmdSdsAdd c = PB__CMD_SDS_ADD__INIT;
+	char address[MDM_AGENT_ADDRESS_TEXT];
+	Pb__Command cmd = PB__COMMAND__INIT;
+	struct ash_error err;
+
+	c.name = agent->name;
+	c.domain = agent->domain;
+	c.fault_set = agent->fault_set;
+	c.control_address = mdm_agent_address(agent, SDS_PORT, address);
+	c.uuid = holder->uuid;
+	cmd.c_case = PB__COMMAND__C_SDS_ADD;
+	cmd.sds_add = &c;
+	err = mdm_check(svc->st, &cmd);
+	if (ash_failed(&err))
+		memcpy(agent_link(svc, agent)->problem, err.message, sizeof(err.message));
+	else
+		proposer_submit(svc, PROPOSER_AGENTS, &cmd, NULL, NULL);
+	return !ash_failed(&err);
+}
+
+/* True if it proposed a change. MDMs are added by request/svc_agent_quorum.c. */
+static bool advance(struct mdm_service *svc, const Pb__Agent *agent, const Pb__AgentDaemon *d,
+		    uint64_t now)
+{
+	const Pb__Credential *holder =
+		d->key.len ? mdm_valid_credential(svc->st, &d->key)
+			   : mdm_credential_named(svc->st, ash_agent_role_kind(d->role), d->name);
+	Pb__AgentDaemon next = *d;
+
+	if (!d->key.len && (!holder || holder->revoked)) {
+		enable(svc, agent, d, now);
+		return false;
+	}
+	if (!d->key.len)
+		next.key = holder->key;
+	else if (!holder || d->role == ASH_AGENT_ROLE(GATEWAY) ||
+		 mdm_credential_object(svc->st, holder))
+		next.pending = false; /* a daemon that was revoked is not set up again */
+	else
+		return d->role == ASH_AGENT_ROLE(SDS) && add_sds(svc, agent, holder);
+	start_afresh(svc, agent_link(svc, agent));
+	propose_daemon(svc, agent, &next);
+	return true;
+}
+
+static bool set_up(struct mdm_service *svc, const Pb__Agent *agent, uint64_t now)
+{
+	const Pb__MdmMember *member;
+
+	for (size_t i = 0; i < agent->n_daemons; i++) {
+		if (!agent->daemons[i]->pending)
+			continue;
+		collect_result(svc, agent, now);
+		return mdm_agent_is_active(svc->st, agent) &&
+		       advance(svc, agent, agent->daemons[i], now);
+	}
+	if (ash_agent_daemon(agent, ASH_AGENT_ROLE(GATEWAY)))
+		return false;
+	member = mdm_agent_object(svc->st, agent, ASH_AGENT_ROLE(MDM));
+	if (!member || member->role != PB__MDM_ROLE__MDM_MANAGER ||
+	    !agent_can_take(svc, agent, ASH_AGENT_ROLE(GATEWAY)))
+		return false;
+	agent_assign(svc, agent, ASH_AGENT_ROLE(GATEWAY), false);
+	return true;
+}
+
+void ctl_agents(struct mdm_service *svc, uint64_t now)
+{
+	if (!mdm_agents(svc->st)->n_agents || now < agents_of(svc)->setup_ns)
+		return;
+	svc->agents->setup_ns = now + LOOK_MS * SVC_MS;
+	agents_sweep(svc, now);
+	if (!proposer_is_ready(svc, PROPOSER_AGENTS, now))
+		return;
+	MDM_EACH_AGENT(svc->st, agent) {
+		if (set_up(svc, agent, now)) {
+			svc->agents->setup_ns = now;
+			return;
+		}
+	}
+}

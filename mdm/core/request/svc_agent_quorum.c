@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Grows the quorum by a manager and a tie-breaker at a time, up to pb.Agents.mdm_count. The two are
+ * assigned to servers in unused fault units. Once both have enrolled, the leader asks itself for an
+ * ordinary `mdm switch`.
+ */
+#include <stdio.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/request/svc_agent.h"
+#include "mdm/core/state/members.h"
+#include "mdm/core/state/security.h"
+
+#define LOOK_MS 500
+#define RETRY_MS 5000
+#define CLIENT_PORT 6611
+#define RAFT_PORT 9011
+#define STEP 2
+
+static const Pb__AgentDaemon *pending_mdm(const struct mdm_state *st, const Pb__Agent *agent)
+{
+	const Pb__AgentDaemon *d = ash_agent_daemon(agent, ASH_AGENT_ROLE(MDM));
+
+	return d && d->pending && mdm_agent_is_active(st, agent) ? d : NULL;
+}
+
+static size_t find_joiners(const struct mdm_state *st, const Pb__Agent *joiners[STEP])
+{
+	size_t count = 0;
+
+	MDM_EACH_AGENT(st, agent)
+		if (count < STEP && pending_mdm(st, agent))
+			joiners[count++] = agent;
+	return count;
+}
+
+static uint64_t fault_set_of(const struct mdm_state *st, const Pb__Agent *agent)
+{
+	const Pb__Sds *sds = mdm_agent_object(st, agent, ASH_AGENT_ROLE(SDS));
+
+	return sds ? sds->fault_set : 0;
+}
+
+static bool share_fault_set(const struct mdm_state *st, const Pb__Agent *a, const Pb__Agent *b)
+{
+	return fault_set_of(st, a) && fault_set_of(st, a) == fault_set_of(st, b);
+}
+
+static bool is_candidate(struct mdm_service *svc, const Pb__Agent *agent)
+{
+	const struct mdm_state *st = svc->st;
+	const Pb__Sds *sds =
+		agent->mdm_eligible ? mdm_agent_object(st, agent, ASH_AGENT_ROLE(SDS)) : NULL;
+
+	if (!sds || !sds->up || sds->leaving || !agent_can_take(svc, agent, ASH_AGENT_ROLE(MDM)))
+		return false;
+	MDM_EACH_AGENT(st, other)
+		if ((pending_mdm(st, other) || mdm_agent_object(st, other, ASH_AGENT_ROLE(MDM))) &&
+		    share_fault_set(st, agent, other))
+			return false;
+	return true;
+}
+
+/* @joiner: the one that is already assigned, or NULL. Nobody is assigned without a partner. */
+static void assign(struct mdm_service *svc, const Pb__Agent *joiner)
+{
+	const Pb__Agent *first = NULL;
+
+	MDM_EACH_AGENT(svc->st, agent) {
+		if (!is_candidate(svc, agent))
+			continue;
+		if (joiner) {
+			agent_assign(svc, agent, ASH_AGENT_ROLE(MDM),
+				     !pending_mdm(svc->st, joiner)->tie_breaker);
+			return;
+		}
+		if (first && !share_fault_set(svc->st, first, agent)) {
+			agent_assign(svc, first, ASH_AGENT_ROLE(MDM), false);
+			return;
+		}
+		first = first ? first : agent;
+	}
+}
+
+static void on_switched(struct mdm_session *s, const Pb__Reply *reply)
+{
+	const Pb__Agent *joiners[STEP];
+	struct mdm_service *svc = s->svc;
+	size_t count = reply->error && reply->error->code ? find_joiners(svc->st, joiners) : 0;
+
+	svc->agents->switching = false;
+	if (!count)
+		return;
+	svc->agents->quorum_ns = svc_now(svc) + RETRY_MS * SVC_MS;
+	snprintf(agent_link(svc, joiners[0])->problem, ASH_ERROR_TEXT,
+		 "the quorum cannot grow: %.400s", reply->error->message);
+}
+
+static void switch_members(struct mdm_service *svc, const Pb__Agent *const joiners[STEP],
+			   uint32_t members)
+{
+	char client[STEP][MDM_AGENT_ADDRESS_TEXT], raft[STEP][MDM_AGENT_ADDRESS_TEXT];
+	Pb__MdmMember member[STEP] = {PB__MDM_MEMBER__INIT, PB__MDM_MEMBER__INIT};
+	Pb__MdmMember *list[STEP] = {&member[0], &member[1]};
+	Pb__MdmChange change = PB__MDM_CHANGE__INIT;
+	struct svc_agents *all = svc->agents;
+
+	for (size_t i = 0; i < STEP; i++) {
+		const Pb__AgentDaemon *d = pending_mdm(svc->st, joiners[i]);
+
+		if (!d->key.len || mdm_agent_object(svc->st, joiners[i], ASH_AGENT_ROLE(MDM)))
+			return;
+		member[i].name = d->name;
+		member[i].role =
+			d->tie_breaker ? PB__MDM_ROLE__MDM_TIE_BREAKER : PB__MDM_ROLE__MDM_MANAGER;
+		member[i].client_address = mdm_agent_address(joiners[i], CLIENT_PORT, client[i]);
+		member[i].raft_address = mdm_agent_address(joiners[i], RAFT_PORT, raft[i]);
+	}
+	if (!all->session) {
+		all->session = ash_xcalloc(1, sizeof(*all->session));
+		all->session->svc = svc;
+		all->session->deliver = on_switched;
+	}
+	change.op = (char *)"switch";
+	change.mode = members + STEP;
+	change.add = list;
+	change.n_add = STEP;
+	all->switching = true;
+	svc_mdm_change(all->session, 0, &change);
+}
+
+/* Where the members of a stretched cluster belong is for an administrator to decide. */
+static bool is_stretched(const struct mdm_state *st)
+{
+	MDM_EACH(st, PB__KIND__KIND_FAULT_SET, Pb__FaultSet, set)
+		if (*set->site)
+			return true;
+	return st->system->n_mdm_sites;
+}
+
+static bool is_settled(struct mdm_service *svc)
+{
+	struct mdm_peer peer[MEMBERS_PEERS_MAX];
+	size_t peers = svc->port->peers ? svc->port->peers(svc->port, peer, MEMBERS_PEERS_MAX) : 0;
+
+	return peers && !members_left(svc->st, peer, peers) &&
+	       mdm_security(svc->st)->phase == PB__TRUST_PHASE__TRUST_STABLE;
+}
+
+void svc_agent_quorum(struct mdm_service *svc, uint64_t now)
+{
+	uint32_t members = (uint32_t)svc->st->table[PB__KIND__KIND_MDM].count;
+	const Pb__Agent *joiners[STEP] = {NULL};
+
+	if (members % 2 == 0 || members + STEP > mdm_agents(svc->st)->mdm_count ||
+	    now < agents_of(svc)->quorum_ns || svc->agents->switching ||
+	    !proposer_is_ready(svc, PROPOSER_AGENTS, now))
+		return;
+	svc->agents->quorum_ns = now + LOOK_MS * SVC_MS;
+	if (is_stretched(svc->st) || !is_settled(svc))
+		return;
+	if (find_joiners(svc->st, joiners) == STEP)
+		switch_members(svc, joiners, members);
+	else
+		assign(svc, joiners[0]);
+}

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/state/agents.h"
+
+#include <stdio.h>
+
+#include "mdm/core/state/security.h"
+
+const Pb__Agents *mdm_agents(const struct mdm_state *st)
+{
+	static const Pb__Agents none = PB__AGENTS__INIT;
+
+	return st->secrets->agents ? st->secrets->agents : &none;
+}
+
+Pb__Agent *mdm_agent_named(const struct mdm_state *st, const char *name)
+{
+	MDM_EACH_AGENT(st, agent)
+		if (!strcmp(agent->name, name))
+			return agent;
+	return NULL;
+}
+
+Pb__Agent *mdm_agent_by_key(const struct mdm_state *st, const uint8_t key[ASH_KEY_BYTES])
+{
+	MDM_EACH_AGENT(st, agent)
+		if (agent->key.len == ASH_KEY_BYTES && !memcmp(agent->key.data, key, ASH_KEY_BYTES))
+			return agent;
+	return NULL;
+}
+
+/* Revoked or not: a daemon that has enrolled again still has the same name or UUID. */
+static const Pb__Credential *credential_of(const struct mdm_state *st, const Pb__AgentDaemon *d)
+{
+	return d && d->key.len == ASH_KEY_BYTES ? mdm_credential_by_key(st, d->key.data) : NULL;
+}
+
+static const char *present_name(const struct mdm_state *st, const Pb__AgentDaemon *d)
+{
+	const Pb__Credential *c = credential_of(st, d);
+
+	return c ? mdm_credential_name(st, c) : d->name;
+}
+
+Pb__Agent *mdm_agent_of_daemon(const struct mdm_state *st, Pb__AgentRole role, const char *name)
+{
+	MDM_EACH_AGENT(st, agent) {
+		const Pb__AgentDaemon *d = ash_agent_daemon(agent, role);
+
+		if (d && agent->accepted && !strcmp(present_name(st, d), name))
+			return agent;
+	}
+	return NULL;
+}
+
+const Pb__Credential *mdm_valid_credential(const struct mdm_state *st,
+					   const ProtobufCBinaryData *key)
+{
+	const Pb__Credential *c =
+		key->len == ASH_KEY_BYTES ? mdm_credential_by_key(st, key->data) : NULL;
+
+	return c && !c->revoked ? c : NULL;
+}
+
+bool mdm_agent_is_active(const struct mdm_state *st, const Pb__Agent *agent)
+{
+	return agent && agent->accepted && mdm_valid_credential(st, &agent->key);
+}
+
+const void *mdm_agent_object(const struct mdm_state *st, const Pb__Agent *agent, Pb__AgentRole role)
+{
+	const Pb__AgentDaemon *d = ash_agent_daemon(agent, role);
+
+	if (!d || !d->key.len || role == ASH_AGENT_ROLE(GATEWAY))
+		return NULL;
+	return mdm_find_name(st,
+			     role == ASH_AGENT_ROLE(SDS) ? PB__KIND__KIND_SDS : PB__KIND__KIND_MDM,
+			     present_name(st, d), 0, NULL);
+}
+
+bool mdm_daemon_name_is_free(const struct mdm_state *st, Pb__AgentRole role, const char *name)
+{
+	const Pb__Credential *c = mdm_credential_named(st, ash_agent_role_kind(role), name);
+
+	if (c && !c->revoked)
+		return false;
+	return role == ASH_AGENT_ROLE(GATEWAY) ||
+	       !mdm_find_name(st,
+			      role == ASH_AGENT_ROLE(SDS) ? PB__KIND__KIND_SDS : PB__KIND__KIND_MDM,
+			      name, 0, NULL);
+}
+
+bool mdm_agent_excludes(const Pb__Agent *agent, const Pb__Disk *disk)
+{
+	for (size_t i = 0; i < agent->n_excluded; i++)
+		if (!strcmp(agent->excluded[i], disk->serial))
+			return true;
+	return false;
+}
+
+char *mdm_agent_address(const Pb__Agent *agent, unsigned port, char text[MDM_AGENT_ADDRESS_TEXT])
+{
+	snprintf(text, MDM_AGENT_ADDRESS_TEXT, strchr(agent->address, ':') ? "[%s]:%u" : "%s:%u",
+		 agent->address, port);
+	return text;
+}

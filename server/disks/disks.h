@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/* Discovery of a server's disks. It never opens one for writing. Blocking; needs root. */
+#ifndef ASHLAR_SERVER_DISKS_DISKS_H
+#define ASHLAR_SERVER_DISKS_DISKS_H
+
+#include <stdbool.h>
+
+#include "proto/mgmt/agent.pb-c.h"
+
+/**
+ * struct disks_source
+ * @tree: "" for this machine. Otherwise a directory whose sys and dev replace the machine's. There,
+ *	regular files count as disks, and smart/NAME.json replaces the output of smartctl.
+ * @timeout_ms: for reading the disks, and again for SMART. Disks are examined in parallel.
+ * @contents: read the disks, which wakes sleeping ones. Without it, no disk is reported as free.
+ */
+struct disks_source {
+	const char *tree;
+	unsigned timeout_ms;
+	bool contents;
+};
+
+/*
+ * Adds the disks to @inventory, ordered by name; ash_pb_free() frees them with it. The thread of a
+ * disk that hangs is left behind.
+ */
+void disks_discover(const struct disks_source *source, Pb__Inventory *inventory);
+
+/* From the output of `smartctl --json`, which may be anything. Free it with ash_pb_free(). */
+Pb__DiskSmart *disks_smart_parse(const char *json, size_t bytes);
+
+#endif

@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: MIT
+/* Health and wear, from the JSON output of smartctl. */
+#include <errno.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "common/io/host/file.h"
+#include "server/disks/disks_int.h"
+#include "server/link/run.h"
+
+#define OUTPUT_MAX_BYTES (1U << 20)
+#define WEAR_MAX_PCT 255
+
+static Pb__DiskSmart *smart_new(void)
+{
+	Pb__DiskSmart *s = ash_xcalloc(1, sizeof(*s));
+
+	pb__disk_smart__init(s);
+	return s;
+}
+
+static Pb__DiskSmart *unknown(const char *why)
+{
+	Pb__DiskSmart *s = smart_new();
+
+	s->detail = server_text(why);
+	return s;
+}
+
+static const json_t *member(const json_t *root, const char *object, const char *key)
+{
+	return json_object_get(json_object_get(root, object), key);
+}
+
+/* -1 unless it is a count. */
+static json_int_t count_of(const json_t *value)
+{
+	return json_is_integer(value) && json_integer_value(value) >= 0 ? json_integer_value(value)
+									: -1;
+}
+
+static const char *text_of(const json_t *object, const char *key)
+{
+	const char *text = json_string_value(json_object_get(object, key));
+
+	return text ? text : "";
+}
+
+/* ATA has no standard attribute for wear. These start at 100 and fall to 0 or 1. */
+static json_int_t attribute_wear(const json_t *attributes)
+{
+	static const char *const names[] = {"Wear_Leveling_Count", "Media_Wearout_Indicator",
+					    "Percent_Lifetime_Remain", "SSD_Life_Left"};
+	const json_t *row;
+	size_t i;
+
+	json_array_foreach(attributes, i, row)
+	{
+		json_int_t left = count_of(json_object_get(row, "value"));
+
+		for (size_t k = 0; k < sizeof(names) / sizeof(names[0]); k++)
+			if (!strcmp(text_of(row, "name"), names[k]) && left >= 0 && left <= 100)
+				return 100 - left;
+	}
+	return -1;
+}
+
+static json_int_t wear_pct(const json_t *root)
+{
+	json_int_t used =
+		count_of(member(root, "nvme_smart_health_information_log", "percentage_used"));
+
+	if (used < 0)
+		used = count_of(member(root, "endurance_used", "current_percent"));
+	if (used < 0)
+		used = count_of(json_object_get(root, "scsi_percentage_used_endurance_indicator"));
+	if (used < 0 && count_of(json_object_get(root, "rotation_rate")) <= 0)
+		used = attribute_wear(member(root, "ata_smart_attributes", "table"));
+	return MIN(used, WEAR_MAX_PCT);
+}
+
+static const char *failure(const json_t *root)
+{
+	static const char *const warnings[] = {"spare blocks are running out",
+					       "the temperature is out of range",
+					       "reliability is degraded", "the medium is read-only",
+					       "its power backup has failed"};
+	json_int_t bits =
+		count_of(member(root, "nvme_smart_health_information_log", "critical_warning"));
+	const char *scsi = text_of(member(root, "smart_status", "scsi"), "ie_string");
+	const json_t *row;
+	size_t i;
+
+	for (i = 0; bits > 0 && i < sizeof(warnings) / sizeof(warnings[0]); i++)
+		if (bits >> i & 1)
+			return warnings[i];
+	json_array_foreach(member(root, "ata_smart_attributes", "table"), i, row)
+	{
+		if (!strcmp(text_of(row, "when_failed"), "now") && *text_of(row, "name"))
+			return text_of(row, "name");
+	}
+	return *scsi ? scsi : "the disk predicts its failure";
+}
+
+Pb__DiskSmart *disks_smart_parse(const char *json, size_t bytes)
+{
+	json_auto_t *root = json_loadb(json, bytes, 0, NULL);
+	const json_t *passed = member(root, "smart_status", "passed");
+	json_int_t celsius = count_of(member(root, "temperature", "current"));
+	json_int_t hours = count_of(member(root, "power_on_time", "hours")), wear = wear_pct(root);
+	const char *said =
+		text_of(json_array_get(member(root, "smartctl", "messages"), 0), "string");
+	Pb__DiskSmart *s;
+
+	if (!json_is_object(root))
+		return unknown("smartctl gave no JSON; version 7 or later is needed");
+	s = smart_new();
+	if (json_is_true(passed)) {
+		s->health = PB__SMART_HEALTH__SMART_PASSED;
+	} else if (json_is_false(passed)) {
+		s->health = PB__SMART_HEALTH__SMART_FAILING;
+		s->detail = server_text(failure(root));
+	} else {
+		s->detail = server_text(*said ? said : "the disk reports no health");
+	}
+	s->wear_known = wear >= 0;
+	s->wear_pct = (uint32_t)MAX(wear, 0);
+	s->temperature_c = celsius > 0 && celsius < 200 ? (uint32_t)celsius : 0;
+	s->power_on_hours = (uint64_t)MAX(hours, 0);
+	return s;
+}
+
+static Pb__DiskSmart *recorded(const struct found_disk *d)
+{
+	ash_auto_free uint8_t *data = NULL;
+	char path[PATH_MAX];
+	size_t bytes;
+
+	snprintf(path, sizeof(path), "%s/smart/%s.json", d->tree, d->name);
+	if (ash_file_read(path, OUTPUT_MAX_BYTES, &data, &bytes))
+		return unknown("the disk reports no health");
+	return disks_smart_parse((const char *)data, bytes);
+}
+
+void disk_read_smart(struct found_disk *d)
+{
+	const char *argv[] = {"smartctl", "--json",   "--nocheck=standby",
+			      "--info",	  "--health", "--attributes",
+			      d->node,	  NULL};
+	ash_auto_free char *output = NULL;
+	int status;
+
+	if (*d->tree) {
+		d->smart = recorded(d);
+		return;
+	}
+	/* Its exit status is a mask of findings, which the output has too. */
+	status = server_run(argv, d->timeout_ms * 9 / 10, &output);
+	if (status >= 0)
+		d->smart = disks_smart_parse(output, strlen(output));
+	else if (status == -ENOENT)
+		d->smart = unknown("smartctl is not installed");
+	else
+		d->smart = unknown(status == -ETIMEDOUT ? "smartctl timed out" : "smartctl failed");
+}

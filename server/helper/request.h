@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The requests of ashlar-helper. Their sender is not trusted. None has a path, a flag, a command or
+ * a unit name:
+ *
+ *   inspect services|health|disks
+ *   bundle
+ *   enable sds|mdm|tie-breaker|gateway [TOKEN]
+ *   restart ROLE INSTANCE
+ *   install MANIFEST_BYTES       followed by the manifest, its signature and the package
+ */
+#ifndef ASHLAR_SERVER_HELPER_REQUEST_H
+#define ASHLAR_SERVER_HELPER_REQUEST_H
+
+#include "common/map/agent_roles.h"
+#include "common/tls/token.h"
+
+#define HELPER_LINE_MAX_BYTES 1024
+#define HELPER_INSTANCE_DIGITS 32
+
+enum helper_verb { HELPER_INSPECT, HELPER_BUNDLE, HELPER_ENABLE, HELPER_RESTART, HELPER_INSTALL };
+
+/* Each part includes those before it. Only the last one reads the disks. */
+enum helper_part { HELPER_SERVICES, HELPER_HEALTH, HELPER_DISKS };
+
+/**
+ * struct helper_request
+ * @token: of the role's kind; its kind is 0 if there is none.
+ */
+struct helper_request {
+	enum helper_verb verb;
+	enum helper_part part;
+	Pb__AgentRole role;
+	bool tie_breaker;
+	struct ash_token token;
+	char instance[HELPER_INSTANCE_DIGITS + 1];
+	size_t manifest_bytes;
+};
+
+/* @line: any @bytes, without the line feed. Return: ok or ASH_E_INVALID. */
+struct ash_error helper_request_parse(const char *line, size_t bytes,
+				      struct helper_request *ret_request);
+
+#endif

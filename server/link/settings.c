@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: MIT
+#include "server/link/settings.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <limits.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/base/clean.h"
+#include "common/io/host/env_file.h"
+#include "common/io/host/file.h"
+#include "server/link/link.h"
+
+#define SETTINGS_MAX_BYTES (1U << 20)
+
+static struct ash_error failure(const char *what, const char *path, int err)
+{
+	return ash_error_make(ASH_E_STATE, "cannot %s %.200s: %s", what, path, strerror(err));
+}
+
+static const char *settings_path(const char *program, char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s/ashlar-%s", ASHLAR_ENV_DIR, program);
+	return path;
+}
+
+char *server_setting(const char *program, const char *variable)
+{
+	char path[PATH_MAX];
+
+	return ash_env_file_get(settings_path(program, path), variable);
+}
+
+bool server_setting_copy(const char *program, const char *variable, char *ret_value, size_t room)
+{
+	ash_auto_free char *value = server_setting(program, variable);
+
+	return value && (size_t)snprintf(ret_value, room, "%s", value) < room;
+}
+
+bool server_settings_have(const char *program, const char *text)
+{
+	ash_auto_free uint8_t *data = NULL;
+	char path[PATH_MAX];
+	size_t bytes;
+
+	return !ash_file_read(settings_path(program, path), SETTINGS_MAX_BYTES, &data, &bytes) &&
+	       memmem(data, bytes, text, strlen(text));
+}
+
+struct ash_error server_settings_append(const char *program, const char *lines)
+{
+	ash_auto_free uint8_t *old = NULL;
+	ash_auto_free char *text = NULL;
+	struct stat st = {.st_mode = 0644};
+	char path[PATH_MAX];
+	size_t bytes = 0;
+	int rv = ash_file_read(settings_path(program, path), SETTINGS_MAX_BYTES, &old, &bytes);
+
+	if (rv && rv != -ENOENT)
+		return failure("read", path, -rv);
+	if (!rv && stat(path, &st))
+		return failure("read", path, errno);
+	if (asprintf(&text, "%.*s%s%s", (int)bytes, old ? (char *)old : "",
+		     old && bytes && old[bytes - 1] != '\n' ? "\n" : "", lines) < 0)
+		return failure("write", path, ENOMEM);
+	return server_write_file(path, text, "root", st.st_mode & 0644);
+}
+
+const char *server_flags_variable(Pb__AgentRole role)
+{
+	if (role == ASH_AGENT_ROLE(SDS))
+		return "ASHLAR_SDS_FLAGS";
+	return role == ASH_AGENT_ROLE(MDM) ? "ASHLAR_MDM_FLAGS" : "ASHLAR_GATEWAY_FLAGS";
+}
+
+bool server_has_state(Pb__AgentRole role, const char *file)
+{
+	char path[PATH_MAX];
+	struct stat st;
+
+	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s/%s", ash_agent_role_name(role), file);
+	return !lstat(path, &st);
+}
+
+struct ash_error server_check_unused(Pb__AgentRole role)
+{
+	const char *name = ash_agent_role_name(role);
+	ash_auto_free char *flags = server_setting(name, server_flags_variable(role));
+	ash_auto_free char *mdms = server_setting(name, "ASHLAR_MDM");
+	char conf[PATH_MAX];
+
+	snprintf(conf, sizeof(conf), "/etc/ashlar/%s.conf", name);
+	if (flags || mdms || !access(conf, F_OK))
+		return ash_error_make(ASH_E_EXISTS,
+				      "ashlar-%s already has settings, which are never overwritten",
+				      name);
+	if (server_has_state(role, "credentials") || server_has_state(role, "uuid") ||
+	    server_has_state(role, "identity"))
+		return ash_error_make(ASH_E_EXISTS,
+				      SERVER_STATE_ROOT
+				      "/%s holds the state of an earlier ashlar-%s",
+				      name, name);
+	return ash_error_ok();
+}
+
+struct ash_error server_make_directory(const char *path, unsigned mode)
+{
+	ash_auto_free char *copy = ash_xstrdup(path);
+	mode_t mask = umask(0);
+	int err;
+
+	for (char *slash = copy; (slash = strchr(slash + 1, '/'));) {
+		*slash = '\0';
+		mkdir(copy, 0755);
+		*slash = '/';
+	}
+	err = mkdir(path, mode) ? errno : 0;
+	umask(mask);
+	return err && err != EEXIST ? failure("create", path, err) : ash_error_ok();
+}
+
+struct ash_error server_give(const char *path, const char *owner, const char *group, unsigned mode)
+{
+	ash_auto_close int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	int err = errno;
+	const struct passwd *user = getpwnam(owner);
+	const struct group *g = getgrnam(group);
+
+	if (!user || !g)
+		return ash_error_make(ASH_E_STATE,
+				      "the account %s does not exist; run `systemd-sysusers`",
+				      user ? group : owner);
+	if (fd < 0 || fchown(fd, user->pw_uid, g->gr_gid) || fchmod(fd, mode))
+		return failure("set the owner of", path, fd < 0 ? err : errno);
+	return ash_error_ok();
+}
+
+struct ash_error server_make_state_dir(const char *name, const char *account)
+{
+	struct ash_error err;
+	char path[PATH_MAX];
+	struct stat st;
+
+	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s", name);
+	if (!stat(path, &st) && st.st_uid)
+		return ash_error_ok();
+	err = server_make_directory(path, 0750);
+	return ash_failed(&err) ? err : server_give(path, account, account, 0750);
+}
+
+struct ash_error server_write_file(const char *path, const char *text, const char *group,
+				   unsigned mode)
+{
+	int rv = ash_file_replace(path, (const uint8_t *)text, strlen(text));
+
+	return rv ? failure("write", path, -rv) : server_give(path, "root", group, mode);
+}
+
+const char *server_host_text(const char *ip, char text[SERVER_HOST_TEXT])
+{
+	struct in6_addr binary;
+	bool v6 = inet_pton(AF_INET6, ip, &binary) == 1;
+
+	if (!v6 && inet_pton(AF_INET, ip, &binary) != 1)
+		return NULL;
+	snprintf(text, SERVER_HOST_TEXT, v6 ? "[%s]" : "%s", ip);
+	return text;
+}
+
+bool server_is_address_list(const char *list)
+{
+	return *list && !list[strspn(list, "0123456789.:,[]-_abcdefghijklmnopqrstuvwxyz"
+					   "ABCDEFGHIJKLMNOPQRSTUVWXYZ")];
+}

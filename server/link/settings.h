@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: MIT */
+/* The units' settings files and state directories, as root writes them. Blocking. */
+#ifndef ASHLAR_SERVER_LINK_SETTINGS_H
+#define ASHLAR_SERVER_LINK_SETTINGS_H
+
+#include "common/base/err.h"
+#include "common/map/agent_roles.h"
+
+#define SERVER_HOST_TEXT 48
+
+/* The value of @variable in the settings of ashlar-@program, or NULL. The caller frees it. */
+char *server_setting(const char *program, const char *variable);
+/* The same into a buffer. False if it is unset or too long. */
+bool server_setting_copy(const char *program, const char *variable, char *ret_value, size_t room);
+/* Whether those settings contain @text. */
+bool server_settings_have(const char *program, const char *text);
+/* Appends @lines to those settings, atomically. */
+struct ash_error server_settings_append(const char *program, const char *lines);
+
+/* For a role that can be assigned: the variable that has its daemon's flags. */
+const char *server_flags_variable(Pb__AgentRole role);
+bool server_has_state(Pb__AgentRole role, const char *file);
+/* ASH_E_EXISTS if that daemon has settings or state. */
+struct ash_error server_check_unused(Pb__AgentRole role);
+
+/* Creates a directory and its parents, with exactly @mode for itself, unless it exists. */
+struct ash_error server_make_directory(const char *path, unsigned mode);
+/* Gives @path, which must be no link, to @owner and @group. */
+struct ash_error server_give(const char *path, const char *owner, const char *group, unsigned mode);
+/* Creates SERVER_STATE_ROOT/@name for @account, unless it exists. */
+struct ash_error server_make_state_dir(const char *name, const char *account);
+/* Atomic and durable. Only root may be able to write to the directory. */
+struct ash_error server_write_file(const char *path, const char *text, const char *group,
+				   unsigned mode);
+
+/* The IP address @ip, in brackets if it is IPv6; NULL if it is none. */
+const char *server_host_text(const char *ip, char text[SERVER_HOST_TEXT]);
+/* Whether @list has only the characters of addresses, so that it is safe in a settings file. */
+bool server_is_address_list(const char *list);
+
+#endif

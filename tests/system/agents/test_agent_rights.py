@@ -1,0 +1,123 @@
+# SPDX-License-Identifier: MIT
+"""What the MDM gives to pending and accepted servers. The test takes the agent's part in the protocol."""
+import pathlib
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from lib.access import SECURE, Connection, Shell, audit, request
+from lib.agents import (BUNDLE, CLAIM, ENABLE, FETCH, GATEWAY, INSPECT, JOIN, MDM, POLL, RELAY, RESTART, SDS, STAGE,
+                        Server)
+from lib.cluster import DevCluster
+from lib.wait import wait_until
+
+
+@pytest.fixture(scope="module", name="secure")
+def fixture_secure(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DevCluster]:
+    cluster = DevCluster(tmp_path_factory.mktemp("agents") / "cluster", *SECURE, "--mdm", "1")
+    yield cluster
+    cluster.down()
+
+
+def script(cluster: DevCluster, role: str) -> Shell:
+    path = pathlib.Path(cluster.logs, f"{role}.pem")
+    if not path.exists():
+        cluster.ashlar("security", "issue", role, "--role", role, "--out", path)
+    return Shell(cluster, path)
+
+
+def test_a_pending_server_gets_nothing(secure: DevCluster) -> None:
+    server = Server(secure, "pending")
+    requests: list[dict[str, Any]] = [
+        {"get_map": {}}, {"query": {"what": "status"}}, {"query": {"what": "agents"}}, {"security_status": {}},
+        {"backup": {}},
+        {"sds_register": {"uuid": server.machine}}, {"agent": {"op": CLAIM, "key": server.key}},
+        {"agent": {"op": RELAY, "order": {"verb": INSPECT}}},
+        {"admin": {"command": {"agent": {"name": "pending", "key": server.key}}}}]
+    for fields in requests:
+        assert server.call(**fields).error.code == 10, fields
+    assert all("not assigned" in server.token(role) for role in (SDS, MDM, GATEWAY))
+    admin = Connection(secure, secure.env["ASHLAR_CREDENTIALS"])
+    reply = admin.call(agent={"op": RELAY, "server": "pending", "order": {"verb": BUNDLE}})
+    assert "not accepted" in reply.error.message
+    assert "reserved for another kind" in admin.call(agent={"op": JOIN, "address": "127.0.0.1"}).error.message
+    secure.ashlar("server", "forget", "pending")
+    holders = secure.ashlar("security", "status")["credentials"]
+    assert [row["state"] for row in holders if row["name"] == "pending"] == ["revoked"]
+
+
+def test_acceptance_is_bound_to_the_key_and_the_role(secure: DevCluster) -> None:
+    first = Server(secure, "bound")
+    assert "already joined" in Server(secure, "bound").refusal
+    assert "machine-id" in Server(secure, "clone", first.machine).refusal
+    Shell(secure)("server", "accept", "--all", fails="--fingerprint")
+    Shell(secure)("server", "accept", "bound", "--fingerprint", "0" * 64, fails="another fingerprint")
+    first.accept("--no-mdm", shell=script(secure, "Administrator"), fails="permission denied")
+    first.accept(shell=script(secure, "Security"), fails="SuperUser")
+    first.accept("--no-mdm", shell=script(secure, "Security"))
+    assert audit(secure, action="agent.accept", actor="script:Security", result="ok")
+    assert not first.call(query={"what": "status"}).error.code
+    assert not first.token(SDS) and first.token(MDM) and first.token(GATEWAY)
+
+    second = Server(secure, "bound", first.machine, "--name", "bound")
+    assert second.call(query={"what": "status"}).error.code and second.token(SDS)
+    assert not [token for token in secure.ashlar("token", "list")["tokens"] if token["name"] == "bound"]
+    first.accept(fails="another fingerprint")
+    Server(secure, "sds1").accept(fails="an SDS is already called")
+
+
+def test_orders_and_reports(secure: DevCluster) -> None:
+    server = Server(secure, "orders")
+    server.accept()
+    assert server.ask(op=POLL).agent.wants_inventory
+    disks = [{"name": "sda", "serial": "A\033[2J", "smart": {"health": 2, "detail": "bad"}},
+             {"name": "sdb", "serial": "B", "smart": {"health": 1, "wear_known": True, "wear_pct": 90}},
+             {"name": "sdc", "serial": "C", "smart": {"health": 1, "wear_known": True, "wear_pct": 89}}]
+    order = server.ask(op=POLL, inventory={"disks": disks}).agent.order
+    assert (order.verb, order.role) == (ENABLE, SDS)
+    assert server.ask(op=POLL, result={"id": order.id + 1}).agent.order == order
+
+    def warnings() -> set[tuple[str, str]]:
+        return {(r["code"], r["object"]) for r in secure.ashlar("status")["reason_details"]
+                if "orders" in (r["object"] or "")}
+
+    assert warnings() == {("DISK_FAILING", "disk:orders/A?[2J"), ("DISK_WORN", "disk:orders/B")}
+    secure.ashlar("disk", "exclude", "B")
+    assert [row["reason"] for row in secure.ashlar("disk", "list", "--cached")["disks"]] == \
+        ["failing", "excluded", None]
+
+    def relay(role: str, verb: int) -> Connection:
+        connection = Connection(secure, script(secure, role).credentials)
+        connection.send(request(id=1, agent={"op": RELAY, "server": "orders", "order": {"verb": verb}}))
+        return connection
+
+    for role, verb in (("Monitor", INSPECT), ("Monitor", RESTART),
+                       *(("BackendConfig", verb) for verb in range(STAGE, FETCH + 1)),
+                       ("SuperUser", ENABLE)):
+        assert relay(role, verb).receive().error.code, (role, verb)
+    waiting = relay("Administrator", BUNDLE)
+    order = server.ask(op=POLL, result={"id": order.id, "code": 6, "message": "no systemd"}).agent.order
+    assert order.verb == BUNDLE
+    Connection(secure, str(server.file)).send(
+        request(id=1, agent={"result": {"id": order.id, "code": 8, "message": "no"}}))
+    refusal = waiting.receive().error
+    assert (refusal.code, refusal.message) == (6, 'server "orders": no')
+    wait_until("the failed setup", 10, lambda: ("AGENT_FAILING", "server:orders") in warnings())
+    secure.ashlar("server", "forget", "orders")
+    assert not warnings()
+
+
+def test_the_sds_checks_blankness_under_its_lock(secure: DevCluster, tmp_path: pathlib.Path) -> None:
+    path = tmp_path / "disk"
+    with path.open("wb") as file:
+        file.truncate(256 << 20)
+        file.seek(3 << 20)
+        file.write(b"data")
+    before = path.stat()
+    reply = Connection(secure, secure.env["ASHLAR_CREDENTIALS"]).call(
+        admin={"sds": "sds1", "pool": "pool1",
+               "command": {"device_add": {"path": str(path), "blank": True, "provisional": True}}})
+    assert not reply.error.code
+    wait_until("the refusal", 10, lambda: "no longer blank" in str(secure.ashlar("event", "list")))
+    assert (path.stat().st_mtime_ns, path.stat().st_blocks) == (before.st_mtime_ns, before.st_blocks)

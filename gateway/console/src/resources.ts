@@ -209,7 +209,7 @@ export const JOIN_TOKEN = {
   noun: "JoinToken",
   plural: "join-tokens",
   styles: {
-    name: { label: "Name of the holder", none: "Any new SDS or client", hint: "" },
+    name: { label: "Name of the holder", none: "Any new SDS, client or server", hint: "" },
     uses_left: { label: "Uses" },
   },
   dialogs: {},

@@ -24,9 +24,10 @@ const TONES = Object.entries({
     succeeded done`,
   warn: `degraded warning maintenance draining resyncing removing adding joining paused waiting pending queued
     cancelling migrating initializing failover failback pairing moving opening fencing drained candidate aborting
-    aborted skipped suspended sidelined demoted plaintext stays-degraded without-redundancy held stopped`,
+    aborted skipped suspended sidelined demoted plaintext stays-degraded without-redundancy held stopped
+    disconnected`,
   bad: `failed down error critical denied evicted blocked unreachable stalled conflict late no-quorum cut-off
-    full pool-full damaged spare-too-small data-unavailable refused`,
+    full pool-full damaged spare-too-small data-unavailable refused failing`,
   info: "drill in-progress current new not-added",
 }).map(([tone, states]) => ({ tone, states: states.split(/\s+/) }));
 

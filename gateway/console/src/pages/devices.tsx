@@ -9,6 +9,7 @@ import { DEVICE } from "../resources";
 import { badge, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Back, Card, Facts, Usage } from "../widgets";
+import { Disks } from "./agents";
 import { recoveryActions } from "./cache-prompts";
 import { cacheSummary } from "./caches";
 import { cancelRemoval, drain, MEDIA, rename } from "./common-prompts";
@@ -137,5 +138,11 @@ function Details({ cluster, device }: { cluster: Cluster; device: v1.Device }) {
 
 export function Devices({ cluster, id }: PageProps) {
   const device = byId(cluster.devices, id);
-  return device ? <Details cluster={cluster} device={device} /> : <DeviceTable cluster={cluster} />;
+  if (device) return <Details cluster={cluster} device={device} />;
+  return (
+    <>
+      <DeviceTable cluster={cluster} />
+      <Disks cluster={cluster} />
+    </>
+  );
 }

@@ -16,7 +16,7 @@ const faultSets = (sets: v1.FaultSet[]): field.Option<Id>[] => [["", NONE], ...f
 const NO_FAULT_SET = "none";
 
 /** Where all others have a fault set, an SDS without one is rarely meant, so the operator must choose. */
-function faultSetChoice({ fault_sets, sdss }: Cluster): field.Field<unknown> {
+export function faultSetChoice({ fault_sets, sdss }: Cluster): field.Field<unknown> {
   const options: field.Option<Id>[] = [[NO_FAULT_SET, NONE], ...field.named(fault_sets)];
   const choice = field.pick("Fault set", options, {
     offered: (id, texts) =>

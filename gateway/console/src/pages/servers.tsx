@@ -8,6 +8,7 @@ import { DOMAIN, FAULT_SET, SDS } from "../resources";
 import { factsOf, ioColumns } from "../table";
 import type * as v1 from "../v1";
 import { Back, Badge, Card, Facts, Item, Link, Usage } from "../widgets";
+import { Agents } from "./agents";
 import { Caches } from "./caches";
 import { cancelRemoval, drain, remove, rename, setSite } from "./common-prompts";
 import { DeviceTable } from "./devices";
@@ -197,6 +198,7 @@ export function Servers({ cluster, id }: PageProps) {
     <>
       <Actions list={actions} />
       <Machines cluster={cluster} />
+      <Agents cluster={cluster} />
       <Mdms cluster={cluster} />
       <Sites cluster={cluster} />
       {cluster.protection_domains.map((domain) => (

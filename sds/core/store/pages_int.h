@@ -68,6 +68,8 @@ void sds_cache_leave(struct sds_store *s);
 /* A block without a known checksum was read as @crc. Return: the stale page verifies it. */
 bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc,
 		      const uint8_t *data);
+/* A scrub has verified @data by a plain checksum, which is now converted. */
+void sds_page_tag(struct sds_store *s, struct sds_page *page, unsigned block, const uint8_t *data);
 /* Has a loaded page written in the background. */
 void sds_page_rewrite(struct sds_store *s, struct sds_page *page);
 /* Writes pages with restored checksums: @all, or those over the limit. */

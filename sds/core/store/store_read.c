@@ -133,6 +133,8 @@ static uint32_t verify(struct sds_store *s, struct sds_store_op *op, unsigned bl
 		if (!loaded)
 			return crc;
 	}
+	if (op->uncached && page->crc[block] == crc)
+		sds_page_tag(s, page, block, data);
 	if (sds_checksum_matches(page->crc[block], crc, data, ASH_BLOCK_BYTES))
 		return crc;
 	if (ASH_RULE(CSUM_VERIFY)) {

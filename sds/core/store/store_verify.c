@@ -49,6 +49,17 @@ bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block
 	return false;
 }
 
+void sds_page_tag(struct sds_store *s, struct sds_page *page, unsigned block, const uint8_t *data)
+{
+	uint32_t tagged = sds_stored_checksum(s, page->crc[block], data);
+
+	if (tagged == page->crc[block] || page->state != SDS_PAGE_LOADED || page->ext == SDS_NONE ||
+	    !ash_bit_get(page->known, block))
+		return;
+	page->crc[block] = tagged;
+	sds_page_rewrite(s, page);
+}
+
 void sds_store_confirm(struct sds_store *s, uint64_t node, uint64_t chunk, unsigned first,
 		       unsigned count)
 {

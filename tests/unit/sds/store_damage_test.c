@@ -77,6 +77,16 @@ static void a_lost_write_that_keeps_the_crc_is_noticed(void **state)
 	fill_self_checksummed(&r, 1);
 	simdisk_poke(r.disk, at, r.data);
 	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 0, 1), -EBADMSG);
+
+	r.uncached = true; /* a scrub converts the plain checksum */
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 1, 1), 0);
+	r.uncached = false;
+	assert_int_equal(rig_close(&r), 0);
+	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 1, 1), 0);
+	fill_self_checksummed(&r, 3);
+	simdisk_poke(r.disk, at + ASH_BLOCK_BYTES, r.data);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 1, 1), -EBADMSG);
 	rig_done(&r);
 }
 

@@ -51,7 +51,8 @@ class Guest(guest.Guest):
 
 @pytest.mark.full
 def test_discovery(tmp_path: pathlib.Path) -> None:
-    vm = Guest(str(tmp_path), disks=[512 << 20] * len(DEVICES))
+    """The guest's clock counts instructions, because a busy host makes its disks miss the helper's deadline."""
+    vm = Guest(str(tmp_path), cpus=1, disks=[512 << 20] * len(DEVICES), counted=True)
     assert vm.run(["sh", "-exc", SCRIPT, BIN], 900) == 0 and not console.findings(vm.console())
     inventory = inventory_of(messages()["pb.AgentResult"].FromString((tmp_path / "reply").read_bytes()))
     disks: dict[str, Any] = {disk.serial if disk.reason != "transport" else disk.transport: disk

@@ -137,12 +137,27 @@ static void give_up(struct sds_dev *dev, const char *why, uint64_t now)
 	c->attached = false;
 }
 
+/* The cache was removed by force, so nothing can be abandoned: its damage counts as the disk's. */
+static bool is_forgotten(const struct sds_dev *dev)
+{
+	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
+
+	return d && !d->cache.order && dev->label.cache.binding;
+}
+
 /* The operator's consent ends when the MDM has admitted another opening. */
 static bool is_abandoned(const struct sds_dev *dev)
 {
 	const struct ash_map_device *d = ash_map_device(dev->s->map, dev->id);
 
+	if (is_forgotten(dev))
+		return d->rollback_accepted;
 	return d && d->cache.abandon && d->cache.abandon == d->incarnation;
+}
+
+static const char *damage_text(const struct sds_dev *dev)
+{
+	return is_forgotten(dev) ? dev_damage_advice : UNUSABLE ASH_CACHE_DAMAGED;
 }
 
 /* Openings that failed have raised the label's incarnation; the report is about the MDM's. */
@@ -166,7 +181,10 @@ static void end_wait(struct sds_dev *dev, const char *error)
 	dev->cache.request = NULL;
 	if (error)
 		note_lost(dev);
-	snprintf(why, sizeof(why), UNUSABLE "%.340s", error ? error : "");
+	if (is_forgotten(dev) && ash_cache_is_damaged(error))
+		snprintf(why, sizeof(why), "%s", dev_damage_advice);
+	else
+		snprintf(why, sizeof(why), UNUSABLE "%.340s", error ? error : "");
 	ready(dev, error ? why : NULL);
 }
 
@@ -399,7 +417,7 @@ const char *dev_cache_try_salvage(struct sds_dev *dev)
 		return NULL;
 	}
 	note_lost(dev);
-	return tried ? UNUSABLE "too much is lost for a salvage" : UNUSABLE ASH_CACHE_DAMAGED;
+	return tried ? UNUSABLE "too much is lost for a salvage" : damage_text(dev);
 }
 
 bool dev_cache_is_repairing(const struct sds_dev *dev)

@@ -85,4 +85,7 @@ void dev_cache_report(struct sds_dev *dev, Pb__DeviceStats *stats);
 /* Instead of dev_cache_release(): frees without I/O, as sds_store_forget() does. */
 void dev_cache_forget(struct sds_dev *dev);
 
+/* dev_open.c: the reason for a disk that only a salvage can open. */
+extern const char dev_damage_advice[];
+
 #endif

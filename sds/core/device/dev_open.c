@@ -34,7 +34,7 @@ static void order_failed(struct sds_dev *dev, int err, const char *why)
 	}
 }
 
-static const char damage_advice[] = ASH_METADATA_DAMAGED
+const char dev_damage_advice[] = ASH_METADATA_DAMAGED
 	" or unreadable; remove the device and add it again. If it has the last "
 	"current replica of any data, `ashlar status` tells when to activate stale "
 	"replicas and when to salvage it";
@@ -54,7 +54,7 @@ static void on_failed(void *owner, int err)
 		snprintf(dev->why, sizeof(dev->why),
 			 "the disk was rolled back while in use, or has lost a durable write");
 	else if (err == -EBADMSG)
-		snprintf(dev->why, sizeof(dev->why), "%s", damage_advice);
+		snprintf(dev->why, sizeof(dev->why), "%s", dev_damage_advice);
 	else
 		snprintf(dev->why, sizeof(dev->why), "disk error %d (%s)", -err, strerror(-err));
 	dev_cache_blame(dev, err);
@@ -79,7 +79,7 @@ static bool is_damaged(const struct sds_dev *dev, int result)
 static const char *why_not_opened(const struct sds_dev *dev, int result)
 {
 	if (is_damaged(dev, result) && !dev->adding && !dev->salvaged)
-		return damage_advice;
+		return dev_damage_advice;
 	if (result != -EBADMSG)
 		return strerror(-result);
 	if (dev->disk->bytes < dev->label.disk_bytes)

@@ -120,6 +120,28 @@ static void on_abandoned(void *arg, int code, uint64_t id)
 	((struct sim_world *)arg)->n.cache_abandoned += !code;
 }
 
+/* A damaged cache that was removed by force. The MDM refuses while that could lose data. */
+static void salvage_without_cache(struct caches *k, struct sim_sds *s)
+{
+	if (k->pulled != s || !s->c->w->n.ssd_meta_error)
+		return;
+	for (unsigned d = 0; d < s->c->shape.disks; d++) {
+		const Pb__Device *dev = mdm_device(sim_mdm_state(s->c->mdm), s->device[d]);
+		Pb__Command cmd = PB__COMMAND__INIT;
+		Pb__CmdAcceptRollback c = PB__CMD_ACCEPT_ROLLBACK__INIT;
+
+		if (!dev || dev->cache || !ash_device_is_damaged(dev))
+			continue;
+		c.device = dev->id;
+		cmd.c_case = PB__COMMAND__C_ACCEPT_ROLLBACK;
+		cmd.accept_rollback = &c;
+		shards_note_undone(s->c->shards, s, d);
+		if (!dev->rollback_accepted)
+			sim_admin_ask(s->c, &cmd, on_abandoned, s->c->w);
+		sim_sds_scan_disk(s, d);
+	}
+}
+
 void caches_abandon_damage(struct sim_sds *s)
 {
 	for (unsigned d = 0; d < s->c->shape.disks; d++) {
@@ -171,6 +193,8 @@ static void on_act(struct sim_event *event)
 
 		if (sds)
 			caches_abandon_damage(&c->sds[i]);
+		if (sds && k->calm)
+			salvage_without_cache(k, &c->sds[i]);
 		if (sds && !k->calm && i == chosen)
 			act(k, &c->sds[i], sds);
 		else if (sds && sds->n_caches &&

@@ -445,6 +445,25 @@ def test_a_damaged_table_is_abandoned_without_loss_while_another_replica_is_curr
     load.end()
 
 
+@pytest.mark.full
+def test_a_damaged_cache_that_was_removed_by_force_is_salvaged_like_a_disk(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "2")
+    path = ssd(c, "ssd")
+    cache = add_cache(c, path, "sds1-d1")
+    load = loaded(c, cache)
+    kill(c, "sds1")
+    overwrite(path, FIRST_TABLE, b"damaged!" * 512)
+    c.control("start", "sds1")
+    only_reason(c, "CACHE_FAILED", "is damaged")
+    c.ashlar("cache", "remove", "--sds", "sds1", "--id", cache, "--force")
+    only_reason(c, "DEVICE_FAILED", "its metadata is damaged")
+    c.ashlar("device", "accept-rollback", "sds1-d1")
+    c.ashlar("wait", "healthy", "--timeout", 120, timeout=140)
+    kill(c, "sds2")
+    load.progress("I/O on the salvaged device alone")
+    load.end()
+
+
 def test_a_damaged_table_with_the_only_current_replicas_needs_accepted_loss(make_cluster):
     c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
     path, data = ssd(c, "ssd"), os.urandom(4 * MIB)

@@ -146,13 +146,22 @@ static bool read_traces(const char *state_dir, const char *path, int fd, const c
 	return true;
 }
 
+/* A cache holds copies of its devices' journal blocks, at any offset. */
+static bool is_cache_ssd(int fd)
+{
+	struct sds_label_full device;
+	struct sds_ssd_label cache;
+
+	return !sds_ssd_read_label(fd, &cache) && sds_label_at(fd, SDS_LABEL_B_OFFSET, &device);
+}
+
 void sds_read_traces(const char *state_dir, const char *path, const char *foreign,
 		     struct sds_traces *ret_traces)
 {
 	ash_auto_close int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	*ret_traces = (struct sds_traces){0};
-	if (fd >= 0)
+	if (fd >= 0 && !is_cache_ssd(fd))
 		read_traces(state_dir, path, fd, foreign, ret_traces);
 }
 

@@ -2,6 +2,7 @@
 """Cache SSDs and disks that are renamed, moved, deleted, damaged or lost. Each test follows the cluster's advice."""
 import concurrent.futures
 import os
+import pathlib
 import re
 import shlex
 import shutil
@@ -9,10 +10,12 @@ import shutil
 import nbd
 import pytest
 
+from lib.disk_image import DiskImage
 from lib.gateway import Api, metric
 from lib.load import Load
 from lib.rot import places, rot
 from lib.snapshots import MIB, contents, refused
+from lib.topology import log
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.ci
@@ -442,6 +445,23 @@ def test_a_damaged_table_is_abandoned_without_loss_while_another_replica_is_curr
     assert len(events(c, "CACHE_ABANDONED")) == 2 and not events(c, "DATA_GIVEN_UP")
     kill(c, "sds2")
     load.progress("I/O on the salvaged device alone")
+    load.end()
+
+
+@pytest.mark.full
+def test_an_ssd_with_journal_blocks_is_not_taken_for_the_disk(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "2")
+    path = ssd(c, "ssd")
+    load = loaded(c, add_cache(c, path, "sds1-d1"))
+    disk = DiskImage(pathlib.Path(c.ashlar("device", "show", "sds1-d1")["path"]))
+    kill(c, "sds1")
+    overwrite(path, FIRST_TABLE, b"damaged!" * 512)
+    for at in disk.journal().values():
+        overwrite(path, at, disk.read(at))
+    c.control("start", "sds1")
+    command = advice(only_reason(c, "CACHE_FAILED", "is damaged"), "--abandon")
+    c.ashlar(*command, "--wait", "--timeout", "60")
+    assert "both labels" not in log(c, "sds1")
     load.end()
 
 

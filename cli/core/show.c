@@ -9,7 +9,7 @@
 #include "common/base/size.h"
 #include "common/base/uuid.h"
 
-#define CELL 512
+#define CELL 1024
 
 json_t *cli_json_text(const char *text)
 {

@@ -41,6 +41,8 @@ static void unsealed(struct sds_seal_task *task, int status)
 		seal_job_unseal(job);
 		return;
 	}
+	if (status == -ENOSPC && job->kind == SEAL_RECODE)
+		job->dev->seal->no_extent_ns = sds_now(task->s) + TIGHT_NS;
 	job->dev->seal->unsealed += !status;
 	seal_job_end(job, status);
 }
@@ -179,6 +181,13 @@ static void decline(struct seal_job *job)
 	}
 }
 
+/* The space that the ledger has reserved for a new code is open to shards, but not to mirrors. */
+static bool must_recode(const struct seal_job *job)
+{
+	return job->kind == SEAL_RECODE && sds_now(job->task.s) < job->dev->seal->no_extent_ns &&
+	       seal_is_outdated(&job->old, &job->sealing, job->encoder.k);
+}
+
 /*
  * Holders admit the shards of a repair beyond their memory limit and into their spare. A fold may
  * go there too, if it frees as much as it takes and no stale replica keeps the old shards.
@@ -220,7 +229,7 @@ void seal_job_encode(struct seal_job *job)
 	if (folds_like_repair(job))
 		job->request.work = ASH_SHARD_REPAIR;
 	/* A rescue or a fold must not fall back on unsealing, which cannot use the spare. */
-	if (job->rescue || job->kind == SEAL_FOLD ||
+	if (job->rescue || job->kind == SEAL_FOLD || must_recode(job) ||
 	    seal_gains(&job->stub, &job->sealing, job->replicas))
 		put(job, shard_all(&job->stub));
 	else

@@ -130,6 +130,7 @@ struct seal_device {
 	uint64_t floor_ns;	     /* from then on a seal is due by the minimum rate */
 	uint64_t shed_ns;  /* no shard leaves a device that is merely too full before then */
 	uint64_t tight_ns; /* holders have refused a fold, so folds use their spare until then */
+	uint64_t no_extent_ns; /* a recode found no extent, so recodes keep sealing until then */
 	uint64_t starved_ns, starved_since_ns, freed_ns;
 	uint64_t lost_pass;   /* the last that has found a lost chunk */
 	uint64_t met_version; /* at which the last complete pass began to note their incarnations */

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/crc.h"
 #include "common/base/gate.h"
 #include "sds/core/seal/seal_int.h"
 #include "tests/unit/rule_switch.h"
@@ -685,6 +686,49 @@ static void a_write_cancels_a_first_seal_but_not_a_recode(void **state)
 	assert_true(outlasts_write(r));
 }
 
+/* Encodes the chunk for a recode that gains nothing. Return: the phase that follows. */
+static enum seal_phase recode(struct rig *r)
+{
+	static uint32_t crc[ASH_CHUNK_BLOCKS];
+	struct seal_job *job = start_job(r);
+	enum seal_phase phase;
+
+	job->kind = SEAL_RECODE;
+	assert_true(sds_store_stub(r->x->dev.store, NODE, CHUNK, &job->old));
+	memset(job->input.data, 7, ASH_CHUNK_BYTES);
+	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
+		crc[i] = ash_crc32c(job->input.data, ASH_BLOCK_BYTES);
+	job->encoder = (struct shard_encoder){.data = job->input.data,
+					      .crc = crc,
+					      .k = 1,
+					      .m = 1,
+					      .seal = SEAL + 1,
+					      .area = seal_job_area(job)};
+	memset(job->encoder.blocks, 0xff, sizeof(job->encoder.blocks));
+	for (job->phase = JOB_ENCODE; job->phase == JOB_ENCODE;)
+		seal_job_encode(job);
+	phase = job->phase;
+	if (phase == JOB_SHARDS)
+		seal_job_end(job, -ESTALE);
+	while (seal_job_find(&r->x->s, NODE, CHUNK))
+		if (!ash_timers_run(r->x->s.port->timers, r->x->w.now_ns))
+			assert_true(simworld_step(&r->x->w));
+	return phase;
+}
+
+static void a_recode_that_finds_no_room_for_mirrors_takes_its_reserved_shards(void **state)
+{
+	struct rig *r = *state;
+
+	r->x->w.port.bufs = ash_bufs_new(32U << 20);
+	add_stub(r, CHUNK, 7);
+	r->sealing.erasure_code = "1+1";
+	publish(r);
+	floors_keep(r->x->dev.store, FLOOR_ALL);
+	assert_int_equal(recode(r), JOB_STEP);
+	assert_int_equal(recode(r), JOB_SHARDS);
+}
+
 static void a_report_is_void_while_a_pg_is_not_ready(void **state)
 {
 	struct rig *r = *state;
@@ -841,6 +885,7 @@ int main(int argc, char **argv)
 		TEST(a_repair_preempts_a_seal_that_waits),
 		TEST(shedding_is_paced_but_a_drain_is_not),
 		TEST(a_write_cancels_a_first_seal_but_not_a_recode),
+		TEST(a_recode_that_finds_no_room_for_mirrors_takes_its_reserved_shards),
 		TEST(a_report_is_void_while_a_pg_is_not_ready),
 		TEST(only_the_named_shard_is_live),
 		TEST(a_later_generation_is_not_judged),

@@ -117,6 +117,23 @@ int cli_operation_started(const struct cli_args *a, const Pb__Reply *reply, cons
 	return cli_written(a);
 }
 
+int cli_operation_show_plan(const struct cli_args *a, Pb__Reply *reply)
+{
+	json_t *steps = json_array();
+	char number[24], *line, *lines = reply->admin->note;
+
+	while ((line = strsep(&lines, "\n"))) {
+		json_array_append_new(steps, cli_json_text(line));
+		snprintf(number, sizeof(number), "%2zu  ", json_array_size(steps));
+		if (!a->json)
+			cli_line(a->out, number, line);
+	}
+	if (a->json)
+		return cli_show_json(a, json_pack("{s:o}", "steps", steps));
+	json_decref(steps);
+	return cli_written(a);
+}
+
 /* ---------------------------------------------------------------- verbs */
 
 static const struct cli_col cols[] = {
@@ -139,7 +156,7 @@ static int list(const struct cli_args *a)
 static const struct cli_col show_cols[] = {
 	{"Id", "id", CLI_COL_NUMBER},
 	{"Kind", "kind", CLI_COL_TEXT},
-	{"Replaces", "subject", CLI_COL_TEXT},
+	{"Subject", "subject", CLI_COL_TEXT},
 	{"With", "replacement", CLI_COL_TEXT},
 	{"State", "state", CLI_COL_TEXT},
 	{"Started by", "started_by", CLI_COL_TEXT},

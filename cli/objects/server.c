@@ -5,6 +5,7 @@
 
 #include "cli/objects/operation.h"
 #include "cli/server/agents.h"
+#include "cli/server/rolling.h"
 #include "common/attr/field.h"
 #include "common/base/clean.h"
 #include "common/base/pb.h"
@@ -230,23 +231,6 @@ static struct ash_error read_replacement(const struct cli_args *a, Pb__CmdOperat
 	return err;
 }
 
-static int show_plan(const struct cli_args *a, char *lines)
-{
-	json_t *steps = json_array();
-	char number[24], *line;
-
-	while ((line = strsep(&lines, "\n"))) {
-		json_array_append_new(steps, cli_json_text(line));
-		snprintf(number, sizeof(number), "%2zu  ", json_array_size(steps));
-		if (!a->json)
-			cli_line(a->out, number, line);
-	}
-	if (a->json)
-		return cli_show_json(a, json_pack("{s:o}", "steps", steps));
-	json_decref(steps);
-	return cli_written(a);
-}
-
 static int replace(const struct cli_args *a)
 {
 	Pb__CmdOperation *c = ash_message_new(&pb__cmd_operation__descriptor);
@@ -263,7 +247,7 @@ static int replace(const struct cli_args *a)
 		 "server \"%.100s\" is being replaced by \"%.100s\"; see `ashlar operation show "
 		 "%" PRIu64 "`",
 		 cli_text(a, "server"), cli_text(a, "with"), reply->admin->id);
-	code = cli_given(a, "dry-run") ? show_plan(a, reply->admin->note)
+	code = cli_given(a, "dry-run") ? cli_operation_show_plan(a, reply)
 				       : cli_operation_started(a, reply, text);
 	ash_pb_free(reply);
 	return code;
@@ -284,10 +268,14 @@ const struct cli_verb cli_server_verbs[] = {
 	{"server", "release", "End the hold on a server", NULL, "ashlar server release host2",
 	 release_opts, release, NULL},
 	{"server", "replace", "Put a new server in the place of another",
-	 "First start the same daemons on the new server. The MDM adds its SDS to the old fault set, adds\n"
-	 "the disks, replaces the old MDM, and removes the old SDS and target node.",
+	 "First accept the new server, or start the same daemons on it. The MDM adds its SDS to the old\n"
+	 "fault set, adds the disks, replaces the old MDM, and removes the old SDS and target node.",
 	 "ashlar server replace host3 --with host4 --new-disk sds3-d1=/dev/nvme1n1 --wait",
 	 replace_opts, replace, NULL},
+	{"server", "restart", "Restart the daemons of servers, one server at a time",
+	 "Each server is held, and its SDS put into maintenance. It needs their agents, and pauses at the\n"
+	 "first server that does not recover. Clients are not restarted.",
+	 "ashlar server restart --all --wait", cli_server_restart_opts, cli_server_restart, NULL},
 	CLI_SERVER_AGENT_VERBS,
 	{0},
 };

@@ -74,6 +74,12 @@ int cli_device_add_free(const struct cli_args *a);
 extern const struct cli_opt cli_server_install_opts[];
 int cli_server_install(const struct cli_args *a);
 
+#define CLI_RELEASE_TEXT 48
+/* Both are about --release and the servers that --server selects. @q: the query "agents". */
+struct ash_error cli_release_version(const struct cli_args *a, const Pb__QueryReply *q,
+				     char version[CLI_RELEASE_TEXT]);
+struct ash_error cli_release_stage(const struct cli_args *a, const Pb__QueryReply *q);
+
 /* ---------------------------------------------------------------- bundles.c */
 
 /* Writes SERVER.tar.gz for each server into @dir_fd. Calls @missing for those that fail. */

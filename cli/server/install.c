@@ -119,6 +119,34 @@ static struct ash_error for_each(const struct cli_args *a, const Pb__QueryReply 
 	return err;
 }
 
+struct ash_error cli_release_stage(const struct cli_args *a, const Pb__QueryReply *q)
+{
+	return for_each(a, q, stage);
+}
+
+struct ash_error cli_release_version(const struct cli_args *a, const Pb__QueryReply *q,
+				     char version[CLI_RELEASE_TEXT])
+{
+	ProtobufCBinaryData file = {0};
+	struct ash_error err = read_file(a, "MANIFEST", MANIFEST_MAX_BYTES, &file);
+	const char *format = NULL;
+	struct manifest m = {0};
+
+	for (size_t i = 0; i < q->n_agents && !format; i++)
+		if (cli_agent_is_selected(a, q->agents[i]) && q->agents[i]->inventory &&
+		    *q->agents[i]->inventory->package_format)
+			format = q->agents[i]->inventory->package_format;
+	if (!ash_failed(&err))
+		err = cli_agents_check_selection(a, q);
+	if (!ash_failed(&err))
+		err = format ? manifest_parse(file.data, file.len, format, &m)
+			     : ash_error_make(ASH_E_STATE, "no agent reports a signed release; see "
+							   "`ashlar server agents`");
+	snprintf(version, CLI_RELEASE_TEXT, "%s", m.version_text);
+	free(file.data);
+	return err;
+}
+
 int cli_server_install(const struct cli_args *a)
 {
 	struct ash_error err;
@@ -131,7 +159,7 @@ int cli_server_install(const struct cli_args *a)
 	if (!ash_failed(&err) && !reply->query->n_agents)
 		err = ash_error_make(ASH_E_STATE, "no server has an agent");
 	if (!ash_failed(&err))
-		err = for_each(a, reply->query, stage);
+		err = cli_release_stage(a, reply->query);
 	if (!ash_failed(&err))
 		err = for_each(a, reply->query, install);
 	step = cli_step(a, PART_S);

@@ -4,6 +4,7 @@
 #define ASHLAR_COMMON_MAP_OPERATION_H
 
 #include <stdbool.h>
+#include <stdio.h>
 
 #include "proto/mgmt/operation.pb-c.h"
 
@@ -15,6 +16,27 @@
 static inline bool ash_operation_has_ended(const Pb__Operation *op)
 {
 	return op->state > ASH_PROCEDURE_STATE(PAUSED);
+}
+
+static inline bool ash_operation_is_rolling(const Pb__Operation *op)
+{
+	return op->kind == ASH_PROCEDURE(RESTART) || op->kind == ASH_PROCEDURE(UPGRADE);
+}
+
+#define ASH_OPERATION_TITLE 140
+
+/* Such as: replace device "sds1-d1". Returns @text. */
+static inline char *ash_operation_title(const Pb__Operation *op, char text[ASH_OPERATION_TITLE])
+{
+	if (ash_operation_is_rolling(op))
+		snprintf(text, ASH_OPERATION_TITLE, "%s %.100s",
+			 op->kind == ASH_PROCEDURE(RESTART) ? "restart" : "upgrade",
+			 op->subject_name);
+	else
+		snprintf(text, ASH_OPERATION_TITLE, "replace %s \"%.100s\"",
+			 op->kind == ASH_PROCEDURE(DEVICE_REPLACEMENT) ? "device" : "server",
+			 op->subject_name);
+	return text;
 }
 
 /* The steps that are done or skipped, which is also the index of the current one. */

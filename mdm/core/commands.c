@@ -197,7 +197,8 @@ static const struct mdm_command *const commands[] = {
 		.what = "an operation that the MDM runs",
 		.names = {NAME(Operation, device, DEVICE)},
 		.resolve = admin_operation_resolve,
-		.prepare = admin_operation_prepare),
+		.prepare = admin_operation_prepare,
+		.applied = admin_operation_applied),
 
 	/* Media and caches */
 	COMMAND(DEVICE_MEDIA, device_media, .rights = MDM_BACKEND,

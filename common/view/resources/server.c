@@ -187,15 +187,15 @@ static const struct ash_attr step[] = {
 };
 
 static const struct ash_attr operation[] = {
-	{"kind", ASH_ATTR_CHOICE, "What it does", .choices = "device-replacement|server-replacement",
-	 .stored = "kind"},
+	{"kind", ASH_ATTR_CHOICE, "What it does",
+	 .choices = "device-replacement|server-replacement|restart|upgrade", .stored = "kind"},
 	{"state", ASH_ATTR_CHOICE, "The last three are final",
 	 .choices = "running|paused|succeeded|failed|cancelled", .stored = "state"},
-	{"subject_id", ASH_ATTR_ID, "The device or server that is replaced", .stored = "subject",
-	 .cli = "subject_id"},
-	{"subject", ASH_ATTR_TEXT, "Its name at the start", .stored = "subject_name"},
-	{"replacement", ASH_ATTR_TEXT, "The path of the new disk, or the name of the new server",
-	 .stored = "replacement"},
+	{"subject_id", ASH_ATTR_ID, "The device or server that is replaced", .flags = ASH_ATTR_NULLABLE,
+	 .stored = "subject", .cli = "subject_id"},
+	{"subject", ASH_ATTR_TEXT, "Its name at the start, or the servers that are restarted", .stored = "subject_name"},
+	{"replacement", ASH_ATTR_TEXT, "The path of the new disk, the new server, or the release",
+	 .flags = ASH_ATTR_NULLABLE, .stored = "replacement"},
 	{"new_device_id", ASH_ATTR_ID, "The device that a device replacement has added",
 	 .flags = ASH_ATTR_NULLABLE, .get = new_device, .cli = "new_device_id"},
 	{"steps_done", ASH_ATTR_NUMBER, "Steps that are done or skipped", .get = steps_done,

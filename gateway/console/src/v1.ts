@@ -890,10 +890,10 @@ export interface StopCheck {
 
 export interface ClusterOperation {
   id: string;
-  kind: "device-replacement" | "server-replacement";
+  kind: "device-replacement" | "server-replacement" | "restart" | "upgrade";
   state: "running" | "paused" | "succeeded" | "failed" | "cancelled";
   subject: string;
-  replacement: string;
+  replacement: string | null;
   steps_done: number;
   step_count: number;
   waiting: string | null;

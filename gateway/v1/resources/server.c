@@ -9,6 +9,7 @@
 
 #define HOLD_MAX_S (7 * 86400)
 #define DISKS_MAX 128
+#define NAMES_MAX 512
 
 /* ---------------------------------------------------------------- cluster operations */
 
@@ -168,6 +169,15 @@ static const struct ash_attr replace_params[] = {
 	{0},
 };
 
+static const struct ash_attr rolling_params[] = {
+	{"names", ASH_ATTR_TEXT, "Of agents; if absent, all", .flags = ASH_ATTR_LIST, .min = 1, .max = 63,
+	 .max_items = NAMES_MAX, .input = "operation.servers"},
+	{"settle_seconds", ASH_ATTR_NUMBER, "How long each server must stay healthy before the next",
+	 ASH_UNIT_S, .max = 86400, ASH_DEFAULT(60), .label = "Settling time",
+	 .input = "operation.settle_s"},
+	{0},
+};
+
 #define REPLACE "operation.op=OPERATION_REPLACE_SERVER operation.old_server=$id"
 
 static const struct v1_action server_actions[] = {
@@ -191,6 +201,12 @@ static const struct v1_action server_actions[] = {
 	 replace_params, REPLACE " operation.dry_run=1", ASH_GATE_SERVERS, .finish = show_plan,
 	 .result = ASH_ATTRS({"steps", ASH_ATTR_TEXT, "In order", .flags = ASH_ATTR_LIST}),
 	 .id = "planServerReplacement"},
+	{"restart", "Restart the daemons of the servers that have agents, one server at a time",
+	 rolling_params, "operation.op=OPERATION_RESTART", ASH_GATE_AGENTS, .collection = true,
+	 .finish = v1_name_cluster_operation, .returns = &v1_cluster_operation, .id = "restartServers"},
+	{"upgrade", "Restart the daemons whose programs have been replaced, one server at a time",
+	 rolling_params, "operation.op=OPERATION_UPGRADE", ASH_GATE_AGENTS, .collection = true,
+	 .finish = v1_name_cluster_operation, .returns = &v1_cluster_operation, .id = "upgradeServers"},
 	{0},
 };
 /* clang-format on */

@@ -14,13 +14,49 @@
 static void tell(struct mdm_state *st, Pb__Severity severity, const char *code,
 		 const Pb__Operation *op, const char *what, const char *detail)
 {
-	char object[40];
+	char object[40], title[ASH_OPERATION_TITLE];
 
-	mdm_event(st, severity, code, 0, "", "operation %" PRIu64 " (replace %s \"%s\") %s%s",
-		  op->id, op->kind == ASH_PROCEDURE(DEVICE_REPLACEMENT) ? "device" : "server",
-		  op->subject_name, what, detail);
+	mdm_event(st, severity, code, 0, "", "operation %" PRIu64 " (%s) %s%s", op->id,
+		  ash_operation_title(op, title), what, detail);
 	snprintf(object, sizeof(object), "operation:%" PRIu64, op->id);
 	mdm_set_string(&st->events[st->events_count - 1]->object, object);
+}
+
+/* On resuming, a server whose daemons have not all been restarted is held and prepared again. */
+static void rewind_turn(Pb__Operation *op)
+{
+	size_t at = ash_operation_steps_done(op);
+	const char *agent = op->steps[at]->agent;
+
+	if (op->steps[at]->kind == ASH_STEP(END_MAINTENANCE) ||
+	    op->steps[at]->kind > ASH_STEP(RESTART))
+		return;
+	for (size_t i = 0; i <= at; i++) {
+		Pb__OperationStep *step = op->steps[i];
+
+		if (step->kind == ASH_STEP(INSTALL) || strcmp(step->agent, agent) != 0)
+			continue;
+		step->state = ASH_STEP_STATE(PENDING);
+		step->result = step->ended_unix_ms = 0;
+	}
+}
+
+/* A restart that stops must not keep the cluster from repairing itself. */
+static void give_server_back(struct mdm_state *st, Pb__Operation *op)
+{
+	const Pb__Sds *sds = mdm_sds(st, mdm_operation_maintains(op, ash_operation_step(op)));
+	Pb__Hold *hold = mdm_operation_hold(st, op);
+	Pb__CmdMaintain c = PB__CMD_MAINTAIN__INIT;
+
+	if (sds && mdm_sds_is_away(sds)) {
+		c.kind = PB__KIND__KIND_SDS;
+		c.id = sds->id;
+		mdm_verb_maintain.apply(st, &c, &(struct mdm_result){0});
+	}
+	if (hold)
+		mdm_hold_end(st, hold, "ended because its operation has stopped");
+	if (!ash_operation_has_ended(op))
+		rewind_turn(op);
 }
 
 static void set_state(struct mdm_state *st, Pb__Operation *op, Pb__ProcedureState state,
@@ -39,6 +75,8 @@ static void set_state(struct mdm_state *st, Pb__Operation *op, Pb__ProcedureStat
 	else if (state == STATE(PAUSED))
 		tell(st, code ? SEVERITY(WARNING) : SEVERITY(INFO), "OPERATION_PAUSED", op,
 		     "is paused: ", reason);
+	if (state != STATE(RUNNING) && ash_operation_is_rolling(op) && ash_operation_step(op))
+		give_server_back(st, op);
 }
 
 /* ---------------------------------------------------------------- start */
@@ -50,6 +88,8 @@ static struct ash_error check_start(const struct mdm_state *st, const Pb__Operat
 	if (!plan || !plan->n_steps || plan->n_steps > MDM_OPERATION_STEPS_MAX)
 		return ash_error_make(ASH_E_INVALID, "an operation has 1 to %d steps",
 				      MDM_OPERATION_STEPS_MAX);
+	if (ash_operation_is_rolling(plan) && mdm_operation_rolling(st))
+		return mdm_check_no_rolling(st);
 	MDM_EACH_UNFINISHED(st, op) {
 		bool overlaps = op->kind == plan->kind && op->subject == plan->subject;
 
@@ -172,17 +212,17 @@ static void advance(struct mdm_state *st, Pb__Operation *op, const char *skipped
 		set_state(st, op, STATE(SUCCEEDED), "", 0);
 }
 
-/* A device replacement is simply repeated. A server's waits, and tries the step again on resume. */
+/* A device replacement is simply repeated. Any other waits, and tries the step again on resume. */
 static void refuse_step(struct mdm_state *st, Pb__Operation *op, struct ash_error err)
 {
 	Pb__OperationStep *step = ash_operation_step(op);
 
 	mdm_operation_explain(op, step, &err);
-	step->state = ASH_STEP_STATE(PENDING);
-	step->result = 0;
 	set_state(st, op,
 		  op->kind == ASH_PROCEDURE(DEVICE_REPLACEMENT) ? STATE(FAILED) : STATE(PAUSED),
 		  err.message, err.code);
+	step->state = ASH_STEP_STATE(PENDING);
+	step->result = 0;
 }
 
 static bool is_formatting(const Pb__OperationStep *step, const Pb__Device *dev)
@@ -256,6 +296,8 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 	switch (c->op) {
 	case OP(REPLACE_DEVICE):
 	case OP(REPLACE_SERVER):
+	case OP(RESTART):
+	case OP(UPGRADE):
 		return check_start(st, c->plan);
 	case OP(PAUSE):
 	case OP(RESUME):
@@ -279,7 +321,7 @@ static void apply(struct mdm_state *st, const void *body, struct mdm_result *res
 
 	snprintf(requested, sizeof(requested), "requested by %s", c->actor);
 	res->id = c->operation;
-	if (c->op == OP(REPLACE_DEVICE) || c->op == OP(REPLACE_SERVER)) {
+	if (c->op <= OP(REPLACE_SERVER) || c->op >= OP(RESTART)) {
 		res->id = start(st, c);
 	} else if (c->op == OP(PAUSE) && op->state == STATE(RUNNING)) {
 		set_state(st, op, STATE(PAUSED), requested, 0);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Keeps the replicated records of where daemons run, so that a dead server's are known. */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,6 +8,7 @@
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/control/servers.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/operations.h"
 #include "mdm/core/state/reasons.h"
 
 #define LOOK_MS 500
@@ -222,7 +224,16 @@ void servers_health(struct mdm_service *svc, Pb__QueryReply *q)
 
 	for (size_t i = 0; i < records->n_holds; i++) {
 		const Pb__Hold *hold = records->holds[i];
+		const Pb__Operation *op = mdm_operation_rolling(svc->st);
 
+		if (op && mdm_operation_hold(svc->st, op) == hold) {
+			mdm_reason_add(
+				q, MDM_WARNING, "SERVER_HELD", "server", hold->server_name,
+				"server \"%s\" is being restarted; see `ashlar operation show "
+				"%" PRIu64 "`",
+				hold->server_name, op->id);
+			continue;
+		}
 		mdm_reason_add(
 			q, MDM_WARNING, "SERVER_HELD", "server", hold->server_name,
 			"server \"%s\" is held by %s%s%s%s; when it is back, run `ashlar server "

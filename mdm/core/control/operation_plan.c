@@ -8,10 +8,11 @@
 #include "common/base/plural.h"
 #include "common/map/replacement.h"
 #include "mdm/core/apply/replication.h"
-#include "mdm/core/control/operations.h"
-#include "mdm/core/control/servers.h"
+#include "mdm/core/control/operation_int.h"
 
-static Pb__Operation *begin(Pb__CmdOperation *c, Pb__ProcedureKind kind)
+#define DISKS_MAX 256
+
+Pb__Operation *plan_begin(Pb__CmdOperation *c, Pb__ProcedureKind kind)
 {
 	c->plan = ash_pb_clone(&(Pb__Operation)PB__OPERATION__INIT);
 	c->plan->kind = kind;
@@ -24,8 +25,8 @@ static void claim(Pb__Operation *op, uint64_t id)
 	op->claims[op->n_claims++] = id;
 }
 
-static __attribute__((format(printf, 4, 5))) Pb__OperationStep *
-add_step(Pb__Operation *op, Pb__StepKind kind, uint64_t object, const char *fmt, ...)
+Pb__OperationStep *plan_step(Pb__Operation *op, Pb__StepKind kind, uint64_t object, const char *fmt,
+			     ...)
 {
 	Pb__OperationStep step = PB__OPERATION_STEP__INIT;
 	char text[400];
@@ -44,8 +45,8 @@ static Pb__OperationStep *add_disk(const struct mdm_state *st, const Pb__CmdOper
 				   const Pb__Device *old, const char *path)
 {
 	Pb__OperationStep *step =
-		add_step(c->plan, ASH_STEP(ADD_DEVICE), 0, "add %.255s to pool \"%s\"", path,
-			 mdm_name(st, PB__KIND__KIND_POOL, old->pool));
+		plan_step(c->plan, ASH_STEP(ADD_DEVICE), 0, "add %.255s to pool \"%s\"", path,
+			  mdm_name(st, PB__KIND__KIND_POOL, old->pool));
 
 	step->pool = old->pool;
 	step->media = old->media;
@@ -59,8 +60,8 @@ static Pb__OperationStep *add_disk(const struct mdm_state *st, const Pb__CmdOper
 static void rename_device(Pb__Operation *op, uint64_t id, const char *name)
 {
 	Pb__OperationStep *step =
-		add_step(op, ASH_STEP(RENAME_DEVICE), id, "rename the %s device to \"%s\"",
-			 id ? "old" : "new", name);
+		plan_step(op, ASH_STEP(RENAME_DEVICE), id, "rename the %s device to \"%s\"",
+			  id ? "old" : "new", name);
 
 	mdm_set_string(&step->name, name);
 }
@@ -68,7 +69,7 @@ static void rename_device(Pb__Operation *op, uint64_t id, const char *name)
 struct ash_error operation_plan_device(struct mdm_service *svc, Pb__CmdOperation *c)
 {
 	const Pb__Device *old = mdm_device(svc->st, c->device);
-	Pb__Operation *op = begin(c, ASH_PROCEDURE(DEVICE_REPLACEMENT));
+	Pb__Operation *op = plan_begin(c, ASH_PROCEDURE(DEVICE_REPLACEMENT));
 	bool same_path = old && !strcmp(old->path, c->path);
 	char name[32];
 
@@ -80,7 +81,7 @@ struct ash_error operation_plan_device(struct mdm_service *svc, Pb__CmdOperation
 	claim(op, old->id);
 	if (!same_path)
 		add_disk(svc->st, c, old, c->path)->sds = old->sds;
-	add_step(op, ASH_STEP(REMOVE_DEVICE), old->id, "remove device \"%s\"", old->name)->force =
+	plan_step(op, ASH_STEP(REMOVE_DEVICE), old->id, "remove device \"%s\"", old->name)->force =
 		same_path;
 	if (same_path)
 		add_disk(svc->st, c, old, c->path)->sds = old->sds;
@@ -91,7 +92,7 @@ struct ash_error operation_plan_device(struct mdm_service *svc, Pb__CmdOperation
 		rename_device(op, 0, old->name);
 	}
 	if (!same_path)
-		add_step(op, ASH_STEP(AWAIT_REMOVAL), old->id, "drain the old device");
+		plan_step(op, ASH_STEP(AWAIT_REMOVAL), old->id, "drain the old device");
 	return ash_replacement_check(old, c->path);
 }
 
@@ -100,6 +101,7 @@ struct ash_error operation_plan_device(struct mdm_service *svc, Pb__CmdOperation
 /* @model is the first SDS of @old. @heir is the SDS of @new, and @added its object, if it has one.
  */
 struct exchange {
+	struct mdm_service *svc;
 	const struct mdm_state *st;
 	Pb__CmdOperation *c;
 	const Pb__Server *old, *new;
@@ -166,13 +168,13 @@ static void plan_heir(const struct exchange *x)
 	if (x->added && (!x->model->fault_set || x->added->fault_set == x->model->fault_set))
 		return;
 	if (x->added)
-		step = add_step(x->c->plan, ASH_STEP(SET_FAULT_SET), 0,
-				"move SDS \"%s\" to fault set \"%s\"", name, set);
+		step = plan_step(x->c->plan, ASH_STEP(SET_FAULT_SET), 0,
+				 "move SDS \"%s\" to fault set \"%s\"", name, set);
 	else if (x->model->fault_set)
-		step = add_step(x->c->plan, ASH_STEP(ADD_SDS), 0,
-				"add SDS \"%s\" to fault set \"%s\"", name, set);
+		step = plan_step(x->c->plan, ASH_STEP(ADD_SDS), 0,
+				 "add SDS \"%s\" to fault set \"%s\"", name, set);
 	else
-		step = add_step(x->c->plan, ASH_STEP(ADD_SDS), 0, "add SDS \"%s\"", name);
+		step = plan_step(x->c->plan, ASH_STEP(ADD_SDS), 0, "add SDS \"%s\"", name);
 	on_heir(x, step);
 	step->domain = x->model->domain;
 	step->fault_set = x->model->fault_set;
@@ -222,9 +224,8 @@ static struct ash_error plan_disks(const struct exchange *x)
 {
 	Pb__CmdOperation *c = x->c;
 
-	if (c->n_moved_disks + c->n_new_disks > MDM_OPERATION_STEPS_MAX / 2)
-		return ash_error_invalid("new_disks", "at most %d disks can be given",
-					 MDM_OPERATION_STEPS_MAX / 2);
+	if (c->n_moved_disks + c->n_new_disks > DISKS_MAX)
+		return ash_error_invalid("new_disks", "at most %d disks can be given", DISKS_MAX);
 	for (size_t i = 0; i < c->n_moved_disks + c->n_new_disks; i++) {
 		bool moved = i < c->n_moved_disks;
 		Pb__DiskChoice *choice =
@@ -235,9 +236,9 @@ static struct ash_error plan_disks(const struct exchange *x)
 
 		if (ash_failed(&err))
 			return err;
-		step = moved ? add_step(c->plan, ASH_STEP(MOVE_DEVICE), dev->id,
-					"move device \"%s\" to server \"%s\"", dev->name,
-					x->new->name)
+		step = moved ? plan_step(c->plan, ASH_STEP(MOVE_DEVICE), dev->id,
+					 "move device \"%s\" to server \"%s\"", dev->name,
+					 x->new->name)
 			     : add_disk(x->st, c, dev, choice->path);
 		mdm_set_string(&step->path, choice->path);
 		on_heir(x, step);
@@ -316,9 +317,50 @@ static void move_address(char **address, const char *host)
 	mdm_set_string(address, moved);
 }
 
+static const Pb__Agent *agent_of(const struct exchange *x, const Pb__Server *server)
+{
+	MDM_EACH_AGENT(x->st, agent)
+		if (agent->accepted && agent_runs_on(x->st, agent, server))
+			return agent;
+	return NULL;
+}
+
+/* The new server's agent, if that is to start the MDM. An earlier attempt may have assigned it. */
+static const Pb__Agent *plan_mdm_start(const struct exchange *x, const Pb__MdmMember *old)
+{
+	const Pb__Agent *agent = x->c->mdm ? NULL : agent_of(x, x->new);
+	const Pb__AgentDaemon *d = agent ? ash_agent_daemon(agent, ASH_AGENT_ROLE(MDM)) : NULL;
+	bool tie_breaker = old->role == PB__MDM_ROLE__MDM_TIE_BREAKER;
+	Pb__OperationStep *step;
+
+	if (!agent || !agent->mdm_eligible ||
+	    !(d ? d->pending && d->tie_breaker == tie_breaker
+		: agent_can_take(x->svc, agent, ASH_AGENT_ROLE(MDM))))
+		return NULL;
+	step = plan_step(x->c->plan, ASH_STEP(START_MDM), 0, "start an MDM on server \"%s\"",
+			 x->new->name);
+	step->server = x->new->id;
+	step->tie_breaker = tie_breaker;
+	mdm_set_string(&step->agent, agent->name);
+	return agent;
+}
+
+static void place_mdm(Pb__OperationStep *step, const Pb__Agent *agent)
+{
+	char address[MDM_AGENT_ADDRESS_TEXT];
+
+	mdm_set_string(&step->agent, agent->name);
+	mdm_set_string(&step->mdm->name, agent->name);
+	mdm_set_string(&step->mdm->client_address,
+		       mdm_agent_address(agent, MDM_AGENT_CLIENT_PORT, address));
+	mdm_set_string(&step->mdm->raft_address,
+		       mdm_agent_address(agent, MDM_AGENT_RAFT_PORT, address));
+}
+
 static struct ash_error plan_mdm(const struct exchange *x)
 {
 	const Pb__MdmMember *old = NULL, *given = x->c->mdm;
+	const Pb__Agent *agent;
 	Pb__OperationStep *step;
 
 	SERVER_EACH(x->old, MDM, d) {
@@ -338,8 +380,9 @@ static struct ash_error plan_mdm(const struct exchange *x)
 			"server \"%s\" already runs MDM \"%s\"; first move MDM \"%s\" to "
 			"another server with `ashlar mdm replace`",
 			x->new->name, d->name, old->name);
-	step = add_step(x->c->plan, ASH_STEP(REPLACE_MDM), old->id, "replace MDM \"%s\"",
-			old->name);
+	agent = plan_mdm_start(x, old);
+	step = plan_step(x->c->plan, ASH_STEP(REPLACE_MDM), old->id, "replace MDM \"%s\"",
+			 old->name);
 	step->server = x->new->id;
 	step->mdm = ash_pb_clone(&(Pb__MdmMember)PB__MDM_MEMBER__INIT);
 	step->mdm->role = old->role;
@@ -347,7 +390,9 @@ static struct ash_error plan_mdm(const struct exchange *x)
 	mdm_set_string(&step->mdm->name, given ? given->name : "");
 	mdm_set_string(&step->mdm->client_address, (given ?: old)->client_address);
 	mdm_set_string(&step->mdm->raft_address, (given ?: old)->raft_address);
-	if (!given) {
+	if (agent) {
+		place_mdm(step, agent);
+	} else if (!given) {
 		move_address(&step->mdm->client_address, x->new->daemons[0]->address);
 		move_address(&step->mdm->raft_address, x->new->daemons[0]->address);
 	}
@@ -359,7 +404,7 @@ static struct ash_error plan_mdm(const struct exchange *x)
 #define OLD_STEP(x, kind, object, ...)                                                             \
 	({                                                                                         \
 		Pb__OperationStep *step_ =                                                         \
-			add_step((x)->c->plan, ASH_STEP(kind), object, __VA_ARGS__);               \
+			plan_step((x)->c->plan, ASH_STEP(kind), object, __VA_ARGS__);              \
 		step_->server = (x)->old->id;                                                      \
 		step_;                                                                             \
 	})
@@ -378,6 +423,21 @@ static void plan_revocation(const struct exchange *x, const Pb__Daemon *d)
 			d->name);
 	step->force = d->up;
 	mdm_set_bytes(&step->key, d->key.data, d->key.len);
+}
+
+/* That of a dead server goes before its MDM, like the other absent holders of credentials. */
+static void plan_agent_removal(const struct exchange *x, bool running)
+{
+	const Pb__Agent *agent = agent_of(x, x->old);
+	bool alive = false;
+
+	for (size_t i = 0; i < x->old->n_daemons; i++)
+		alive |= x->old->daemons[i]->up;
+	if (agent && alive == running)
+		mdm_set_string(&OLD_STEP(x, FORGET_AGENT, 0, "revoke the agent of server \"%s\"",
+					 agent->name)
+					->agent,
+			       agent->name);
 }
 
 /* The old SDS keeps its credentials until it is removed: it may yet be needed for its data. */
@@ -404,8 +464,8 @@ static void plan_retirement(const struct exchange *x)
 			OLD_STEP(x, AWAIT_REMOVAL, d->id, "move the replicas off SDS \"%s\"",
 				 d->name);
 	if (x->model)
-		on_heir(x, add_step(x->c->plan, ASH_STEP(AWAIT_REBUILD), 0,
-				    "restore full redundancy"));
+		on_heir(x, plan_step(x->c->plan, ASH_STEP(AWAIT_REBUILD), 0,
+				     "restore full redundancy"));
 }
 
 static struct ash_error check_pair(const struct exchange *x)
@@ -429,9 +489,9 @@ static struct ash_error check_pair(const struct exchange *x)
 
 struct ash_error operation_plan_server(struct mdm_service *svc, Pb__CmdOperation *c)
 {
-	Pb__Operation *op = begin(c, ASH_PROCEDURE(SERVER_REPLACEMENT));
+	Pb__Operation *op = plan_begin(c, ASH_PROCEDURE(SERVER_REPLACEMENT));
 	census_auto struct census census = census_take(svc);
-	struct exchange x = {.st = svc->st, .c = c};
+	struct exchange x = {.svc = svc, .st = svc->st, .c = c};
 	struct ash_error err = census_find(&census, c->old_server, c->old_name, &x.old);
 
 	if (!ash_failed(&err))
@@ -449,9 +509,11 @@ struct ash_error operation_plan_server(struct mdm_service *svc, Pb__CmdOperation
 	for (size_t i = 0; i < x.old->n_daemons; i++)
 		if (x.old->daemons[i]->kind > MDM_DAEMON(TARGET))
 			plan_revocation(&x, x.old->daemons[i]);
+	plan_agent_removal(&x, false);
 	if (!ash_failed(&err))
 		err = plan_mdm(&x);
 	if (!ash_failed(&err))
 		plan_retirement(&x);
+	plan_agent_removal(&x, true);
 	return err;
 }

@@ -6,29 +6,14 @@
 #include <stdio.h>
 
 #include "common/base/plural.h"
-#include "mdm/core/control/operations.h"
+#include "mdm/core/control/operation_int.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/state/redundancy.h"
 #include "mdm/core/state/security.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/targets.h"
 
-#define VERDICT(what, ...)                                                                         \
-	((struct step_verdict){.action = STEP_##what,                                              \
-			       .why = ash_error_make(ASH_E_STATE, __VA_ARGS__)})
-#define FINISHED ((struct step_verdict){.action = STEP_FINISH})
-
-/* @sds: the one that the step names, or NULL. @issued: its command has been applied. */
-struct context {
-	struct mdm_service *svc;
-	const struct mdm_state *st;
-	const Pb__Operation *op;
-	const Pb__OperationStep *step;
-	const Pb__Sds *sds;
-	bool issued;
-};
-
-static struct step_verdict issue_request(Pb__Request__RCase r_case, void *body)
+struct step_verdict step_request(Pb__Request__RCase r_case, void *body)
 {
 	Pb__Request req = PB__REQUEST__INIT;
 
@@ -37,7 +22,7 @@ static struct step_verdict issue_request(Pb__Request__RCase r_case, void *body)
 	return (struct step_verdict){.action = STEP_ISSUE, .request = ash_pb_clone(&req)};
 }
 
-static struct step_verdict issue(Pb__Command__CCase c_case, void *body)
+struct step_verdict step_command(Pb__Command__CCase c_case, void *body)
 {
 	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__Admin admin = PB__ADMIN__INIT;
@@ -45,7 +30,7 @@ static struct step_verdict issue(Pb__Command__CCase c_case, void *body)
 	cmd.c_case = c_case;
 	cmd.domain_add = body;
 	admin.command = &cmd;
-	return issue_request(PB__REQUEST__R_ADMIN, &admin);
+	return step_request(PB__REQUEST__R_ADMIN, &admin);
 }
 
 static struct step_verdict gone(const char *noun)
@@ -57,7 +42,7 @@ static struct step_verdict gone(const char *noun)
 
 /* ---------------------------------------------------------------- the new SDS and its devices */
 
-static struct step_verdict add_sds(const struct context *x)
+static struct step_verdict add_sds(const struct step_context *x)
 {
 	Pb__CmdSdsAdd c = PB__CMD_SDS_ADD__INIT;
 
@@ -71,10 +56,10 @@ static struct step_verdict add_sds(const struct context *x)
 	c.control_address = x->step->address;
 	c.domain = x->step->domain;
 	c.fault_set = x->step->fault_set;
-	return issue(PB__COMMAND__C_SDS_ADD, &c);
+	return step_command(PB__COMMAND__C_SDS_ADD, &c);
 }
 
-static struct step_verdict set_fault_set(const struct context *x)
+static struct step_verdict set_fault_set(const struct step_context *x)
 {
 	Pb__CmdSdsFaultSet c = PB__CMD_SDS_FAULT_SET__INIT;
 
@@ -82,10 +67,10 @@ static struct step_verdict set_fault_set(const struct context *x)
 	c.fault_set = x->step->fault_set;
 	if (x->issued || x->sds->fault_set == c.fault_set)
 		return FINISHED;
-	return issue(PB__COMMAND__C_SDS_FAULT_SET, &c);
+	return step_command(PB__COMMAND__C_SDS_FAULT_SET, &c);
 }
 
-static struct step_verdict move_device(const struct context *x)
+static struct step_verdict move_device(const struct step_context *x)
 {
 	const Pb__Device *dev = mdm_device(x->st, x->step->object);
 	Pb__CmdDeviceMove c = PB__CMD_DEVICE_MOVE__INIT;
@@ -105,11 +90,11 @@ static struct step_verdict move_device(const struct context *x)
 	c.device = dev->id;
 	c.sds = x->sds->id;
 	c.path = x->step->path;
-	return issue(PB__COMMAND__C_DEVICE_MOVE, &c);
+	return step_command(PB__COMMAND__C_DEVICE_MOVE, &c);
 }
 
 /* One that an earlier attempt at the server's replacement has added. */
-static const Pb__Device *added_before(const struct context *x)
+static const Pb__Device *added_before(const struct step_context *x)
 {
 	MDM_EACH(x->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (x->op->kind == ASH_PROCEDURE(SERVER_REPLACEMENT) && dev->sds == x->sds->id &&
@@ -119,7 +104,7 @@ static const Pb__Device *added_before(const struct context *x)
 	return NULL;
 }
 
-static struct step_verdict add_device(const struct context *x)
+static struct step_verdict add_device(const struct step_context *x)
 {
 	const Pb__Device *dev = x->issued ? mdm_device(x->st, x->step->result) : added_before(x);
 	Pb__CmdDeviceAdd c = PB__CMD_DEVICE_ADD__INIT;
@@ -140,10 +125,10 @@ static struct step_verdict add_device(const struct context *x)
 	c.media = x->step->media;
 	c.force = x->step->force;
 	c.provisional = true;
-	return issue(PB__COMMAND__C_DEVICE_ADD, &c);
+	return step_command(PB__COMMAND__C_DEVICE_ADD, &c);
 }
 
-static struct step_verdict rename_device(const struct context *x)
+static struct step_verdict rename_device(const struct step_context *x)
 {
 	Pb__CmdRename c = PB__CMD_RENAME__INIT;
 
@@ -154,20 +139,21 @@ static struct step_verdict rename_device(const struct context *x)
 		return FINISHED;
 	if (x->step->object && !mdm_device(x->st, c.id))
 		return VERDICT(SKIP, "it is already removed");
-	return issue(PB__COMMAND__C_RENAME, &c);
+	return step_command(PB__COMMAND__C_RENAME, &c);
 }
 
-static struct step_verdict await_rebuild(const struct context *x)
+struct step_verdict step_await_rebuild(const struct step_context *x)
 {
 	uint64_t chunks = 0;
 	uint32_t pgs = 0;
 
 	MDM_EACH(x->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		const struct mdm_rows *rows = mdm_rows(x->st, pool->id);
-		bool concerned = false;
+		bool concerned = !x->sds;
 
 		MDM_EACH(x->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-			concerned |= dev->sds == x->sds->id && mdm_table_spans(pool, dev->pool);
+			concerned = concerned ||
+				    (dev->sds == x->sds->id && mdm_table_spans(pool, dev->pool));
 		if (!concerned || !pool->had_volume)
 			continue;
 		for (uint32_t pg = 0; pg < rows->pg_count; pg++)
@@ -185,7 +171,7 @@ static struct step_verdict await_rebuild(const struct context *x)
 
 /* ---------------------------------------------------------------- the old SDS or device */
 
-static struct step_verdict end_maintenance(const struct context *x)
+static struct step_verdict end_maintenance(const struct step_context *x)
 {
 	const Pb__Sds *sds = mdm_sds(x->st, x->step->object);
 	Pb__CmdMaintain c = PB__CMD_MAINTAIN__INIT;
@@ -197,10 +183,10 @@ static struct step_verdict end_maintenance(const struct context *x)
 			       sds->name);
 	c.kind = PB__KIND__KIND_SDS;
 	c.id = sds->id;
-	return issue(PB__COMMAND__C_MAINTAIN, &c);
+	return step_command(PB__COMMAND__C_MAINTAIN, &c);
 }
 
-static struct step_verdict begin_removal(const struct context *x)
+static struct step_verdict begin_removal(const struct step_context *x)
 {
 	const Pb__Device *dev = mdm_device(x->st, x->step->object);
 	const Pb__Sds *sds = mdm_sds(x->st, x->step->object);
@@ -211,10 +197,10 @@ static struct step_verdict begin_removal(const struct context *x)
 	c.kind = dev ? PB__KIND__KIND_DEVICE : PB__KIND__KIND_SDS;
 	c.id = x->step->object;
 	c.force = x->step->force;
-	return issue(PB__COMMAND__C_REMOVE, &c);
+	return step_command(PB__COMMAND__C_REMOVE, &c);
 }
 
-static struct step_verdict await_removal(const struct context *x)
+static struct step_verdict await_removal(const struct step_context *x)
 {
 	const Pb__Device *old = mdm_device(x->st, x->step->object);
 	const Pb__Sds *sds = mdm_sds(x->st, x->step->object);
@@ -242,7 +228,36 @@ static struct step_verdict await_removal(const struct context *x)
 
 /* ---------------------------------------------------------------- other daemons */
 
-static struct step_verdict replace_mdm(const struct context *x)
+static struct step_verdict start_mdm(const struct step_context *x)
+{
+	const Pb__AgentDaemon *d =
+		x->agent ? ash_agent_daemon(x->agent, ASH_AGENT_ROLE(MDM)) : NULL;
+
+	if (!x->agent)
+		return gone("agent");
+	if (d && d->key.len)
+		return FINISHED;
+	if (!agent_is_connected(x->svc, x->agent) || !agent_inventory(x->svc, x->agent))
+		return VERDICT(WAIT, "its agent is not connected");
+	if (d)
+		return VERDICT(WAIT, "%s", agent_link(x->svc, x->agent)->problem);
+	if (!agent_can_take(x->svc, x->agent, ASH_AGENT_ROLE(MDM)))
+		return VERDICT(REFUSE, "it already runs an MDM, or another MDM has its name");
+	return (struct step_verdict){.action = STEP_ASSIGN, .agent = x->agent};
+}
+
+static struct step_verdict forget_agent(const struct step_context *x)
+{
+	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
+
+	if (x->issued || !mdm_agent_named(x->st, x->step->agent))
+		return FINISHED;
+	c.op = MDM_AGENT_CHANGE(REMOVE);
+	c.name = x->step->agent;
+	return step_command(PB__COMMAND__C_AGENT, &c);
+}
+
+static struct step_verdict replace_mdm(const struct step_context *x)
 {
 	const Pb__MdmMember *old = mdm_find(x->st, PB__KIND__KIND_MDM, x->step->object);
 	Pb__MdmMember *add = x->step->mdm;
@@ -261,10 +276,10 @@ static struct step_verdict replace_mdm(const struct context *x)
 	c.add = &add;
 	c.remove = (char **)&old->name;
 	c.n_add = c.n_remove = 1;
-	return issue_request(PB__REQUEST__R_MDM_CHANGE, &c);
+	return step_request(PB__REQUEST__R_MDM_CHANGE, &c);
 }
 
-static struct step_verdict change_target_node(const struct context *x)
+static struct step_verdict change_target_node(const struct step_context *x)
 {
 	const Pb__TargetNode *node = mdm_target_node(x->st, x->step->object);
 	bool drain = x->step->kind == ASH_STEP(DRAIN_TARGET_NODE), owns = false;
@@ -278,7 +293,7 @@ static struct step_verdict change_target_node(const struct context *x)
 		return VERDICT(WAIT, "it still owns targets; see `ashlar target list-nodes`");
 	c.op = drain ? PB__TARGET_NODE_OP__NODE_DRAIN : PB__TARGET_NODE_OP__NODE_REMOVE;
 	c.sdc = node->sdc;
-	return issue(PB__COMMAND__C_TARGET_NODE, &c);
+	return step_command(PB__COMMAND__C_TARGET_NODE, &c);
 }
 
 static bool is_connected(const struct mdm_service *svc, const Pb__Credential *c)
@@ -290,7 +305,7 @@ static bool is_connected(const struct mdm_service *svc, const Pb__Credential *c)
 	return false;
 }
 
-static struct step_verdict revoke(const struct context *x)
+static struct step_verdict revoke(const struct step_context *x)
 {
 	const Pb__Credential *holder = x->step->key.len == ASH_KEY_BYTES
 					       ? mdm_credential_by_key(x->st, x->step->key.data)
@@ -312,14 +327,14 @@ static struct step_verdict revoke(const struct context *x)
 	which.name = holder->name;
 	c.op = PB__SECURITY_OP__SECURITY_REVOKE;
 	c.credential = &which;
-	return issue_request(PB__REQUEST__R_SECURITY, &c);
+	return step_request(PB__REQUEST__R_SECURITY, &c);
 }
 
 struct step_verdict operation_judge(struct mdm_service *svc, const Pb__Operation *op,
-				    const Pb__OperationStep *step)
+				    const Pb__OperationStep *step, bool obeyed)
 {
 	static const struct {
-		struct step_verdict (*judge)(const struct context *x);
+		struct step_verdict (*judge)(const struct step_context *x);
 		bool needs_sds;
 	} kinds[] = {
 		[ASH_STEP(ADD_SDS)] = {add_sds, false},
@@ -334,20 +349,34 @@ struct step_verdict operation_judge(struct mdm_service *svc, const Pb__Operation
 		[ASH_STEP(REPLACE_MDM)] = {replace_mdm, false},
 		[ASH_STEP(REMOVE_TARGET_NODE)] = {change_target_node, false},
 		[ASH_STEP(REVOKE)] = {revoke, false},
-		[ASH_STEP(AWAIT_REBUILD)] = {await_rebuild, true},
+		[ASH_STEP(AWAIT_REBUILD)] = {step_await_rebuild, true},
 		[ASH_STEP(DRAIN_TARGET_NODE)] = {change_target_node, false},
+		[ASH_STEP(FORGET_AGENT)] = {forget_agent, false},
+		[ASH_STEP(START_MDM)] = {start_mdm, false},
+		[ASH_STEP(INSTALL)] = {rolling_install, false},
+		[ASH_STEP(HOLD)] = {rolling_hold, false},
+		[ASH_STEP(ENTER_MAINTENANCE)] = {rolling_enter_maintenance, false},
+		[ASH_STEP(RESTART)] = {rolling_restart, false},
+		[ASH_STEP(AWAIT_HEALTH)] = {rolling_await_health, false},
+		[ASH_STEP(RELEASE)] = {rolling_release, false},
 	};
-	struct context x = {.svc = svc,
-			    .st = svc->st,
-			    .op = op,
-			    .step = step,
-			    .sds = mdm_sds(svc->st, step->sds),
-			    .issued = step->state == ASH_STEP_STATE(ISSUED)};
+	struct step_context x = {.svc = svc,
+				 .st = svc->st,
+				 .op = op,
+				 .step = step,
+				 .sds = mdm_sds(svc->st, step->sds),
+				 .issued = step->state == ASH_STEP_STATE(ISSUED),
+				 .obeyed = obeyed};
+	const Pb__Agent *agent = mdm_agent_named(svc->st, step->agent);
 
+	x.agent = mdm_agent_is_active(svc->st, agent) ? agent : NULL;
 	if (!x.sds && mdm_is_uuid(&step->uuid))
 		x.sds = mdm_find_sds_uuid(svc->st, &step->uuid);
 	if ((size_t)step->kind >= sizeof(kinds) / sizeof(kinds[0]))
 		return VERDICT(WAIT, "a newer MDM has planned this step, and must lead to take it");
+	if (ash_operation_is_rolling(op) && !x.agent && step->kind != ASH_STEP(RELEASE) &&
+	    !(step->kind == ASH_STEP(END_MAINTENANCE) && mdm_operation_maintains(op, step)))
+		return VERDICT(SKIP, "the server no longer has an agent");
 	if (kinds[step->kind].needs_sds && !x.sds)
 		return gone("SDS");
 	return kinds[step->kind].judge(&x);

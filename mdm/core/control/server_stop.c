@@ -40,6 +40,12 @@ Pb__Hold *server_hold_for(const Pb__Server *server)
 	return hold;
 }
 
+void server_hold_for_restart(const struct mdm_state *st, Pb__Hold *hold)
+{
+	if (st->table[PB__KIND__KIND_MDM].count == 1)
+		hold->n_mdms = 0;
+}
+
 /* ---------------------------------------------------------------- data */
 
 /* The seal reports count shards by SDS and by fault set. */

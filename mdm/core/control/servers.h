@@ -55,6 +55,8 @@ void servers_health(struct mdm_service *svc, Pb__QueryReply *q);
 
 /* The hold that would cover @server, without its time and holder. Free it with ash_pb_free(). */
 Pb__Hold *server_hold_for(const Pb__Server *server);
+/* A cluster with one MDM cannot avoid the moment without it, in which I/O continues. */
+void server_hold_for_restart(const struct mdm_state *st, Pb__Hold *hold);
 /*
  * Whether data, quorum and targets stay available without the daemons of @hold and of all other
  * holds. The daemons that remain must be heard after @since_ns. Sets *@ret_wait if the answer may

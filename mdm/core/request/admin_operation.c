@@ -7,23 +7,32 @@
 #include "common/base/clean.h"
 #include "common/base/name.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/control/agents.h"
 #include "mdm/core/control/operations.h"
 #include "mdm/core/request/svc_operation.h"
 
 #define OP MDM_OPERATION_OP
+#define INSPECT_MS 8000
+
+static bool starts_rolling(const Pb__CmdOperation *c)
+{
+	return c->op == OP(RESTART) || c->op == OP(UPGRADE);
+}
 
 /* The replacement of a server may admit an MDM, which gets the CA's key. */
 unsigned admin_operation_rights(const Pb__Command *cmd)
 {
 	if (cmd->operation->op == OP(REPLACE_SERVER))
 		return MDM_SUPERUSER;
+	if (starts_rolling(cmd->operation))
+		return *cmd->operation->release ? MDM_ADMINISTER : MDM_BACKEND;
 	return (unsigned)cmd->operation->op <= OP(CANCEL) ? MDM_BACKEND : 0;
 }
 
 /* What the first command would be refused for leaves no record. */
 static struct ash_error check_first_step(struct mdm_service *svc, const Pb__Operation *plan)
 {
-	struct step_verdict v = operation_judge(svc, plan, plan->steps[0]);
+	struct step_verdict v = operation_judge(svc, plan, plan->steps[0], false);
 	struct ash_error err = ash_error_ok();
 
 	if (v.request && v.request->r_case == PB__REQUEST__R_ADMIN) {
@@ -45,6 +54,8 @@ struct ash_error admin_operation_resolve(struct mdm_service *svc, const Pb__Admi
 
 	if (!admin_operation_rights(cmd) || c->plan || *c->reason)
 		return ash_error_make(ASH_E_INVALID, "not an administrative command");
+	if (starts_rolling(c)) /* planned once the agents have answered */
+		return ash_error_ok();
 	if (c->op != OP(REPLACE_DEVICE) && c->op != OP(REPLACE_SERVER))
 		return c->dry_run ? ash_error_invalid("dry_run", "only a start has a dry run")
 				  : ash_error_ok();
@@ -80,10 +91,57 @@ static void start(struct svc_call *call)
 		svc_admin_propose(call);
 }
 
+static void start_rolling(struct svc_call *call)
+{
+	struct ash_error err = svc_serves(call->svc)
+				       ? operation_plan_rolling(call->svc, call->cmd->operation)
+				       : svc_not_leader(call->svc);
+
+	agent_order_cancel(call->svc, call->result_id);
+	call->result_id = 0;
+	call->poll = NULL;
+	call->give_up = svc_give_up;
+	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS;
+	if (ash_failed(&err))
+		svc_call_error(call, &err);
+	else
+		start(call);
+}
+
+static void await_inventories(struct svc_call *call)
+{
+	if (!agent_order_is_open(call->svc, call->result_id))
+		start_rolling(call);
+}
+
+/* An inventory may be a minute old, and miss a package or a restart since then. */
+static void inspect_servers(struct svc_call *call)
+{
+	Pb__AgentOrder order = PB__AGENT_ORDER__INIT;
+
+	order.id = call->result_id = agent_order_id(call->svc);
+	MDM_EACH_AGENT(call->svc->st, agent)
+		agent_order(call->svc, agent, &order);
+	call->deadline_ns = svc_now(call->svc) + INSPECT_MS * SVC_MS;
+	call->poll = await_inventories;
+	call->give_up = start_rolling;
+	await_inventories(call);
+}
+
+void admin_operation_applied(struct svc_call *call)
+{
+	char note[ASH_ERROR_TEXT] = "";
+
+	if (starts_rolling(call->cmd->operation))
+		operation_describe_rolling(call->svc, call->cmd->operation, note, sizeof(note));
+	svc_admin_answer(call, note);
+}
+
+/* The step with a new MDM that an administrator has started. */
 static Pb__OperationStep *mdm_step(const Pb__Operation *plan)
 {
 	for (size_t i = 0; plan && i < plan->n_steps; i++)
-		if (plan->steps[i]->mdm)
+		if (plan->steps[i]->mdm && !*plan->steps[i]->agent)
 			return plan->steps[i];
 	return NULL;
 }
@@ -161,6 +219,8 @@ void admin_operation_prepare(struct svc_call *call)
 
 		audit_local(call->svc, &call->principal, "operation", true, err.message);
 		svc_call_error(call, &err);
+	} else if (starts_rolling(c)) {
+		inspect_servers(call);
 	} else if (step && port->member_hello) {
 		call->flying++;
 		port->member_hello(port, step->mdm, on_new_mdm, call);

@@ -93,6 +93,8 @@ void admin_server_prepare(struct svc_call *call)
 	char actor[ACCESS_ACTOR_TEXT];
 
 	mdm_set_string(&c->hold->held_by, access_actor(&call->principal, actor));
+	if (call->cmd->step)
+		server_hold_for_restart(call->svc->st, c->hold);
 	if (c->op == OP(CAN_STOP))
 		answer_question(call);
 	else

@@ -13,8 +13,6 @@
 
 #define LOOK_MS 500
 #define RETRY_MS 5000
-#define CLIENT_PORT 6611
-#define RAFT_PORT 9011
 #define STEP 2
 
 static const Pb__AgentDaemon *pending_mdm(const struct mdm_state *st, const Pb__Agent *agent)
@@ -113,8 +111,10 @@ static void switch_members(struct mdm_service *svc, const Pb__Agent *const joine
 		member[i].name = d->name;
 		member[i].role =
 			d->tie_breaker ? PB__MDM_ROLE__MDM_TIE_BREAKER : PB__MDM_ROLE__MDM_MANAGER;
-		member[i].client_address = mdm_agent_address(joiners[i], CLIENT_PORT, client[i]);
-		member[i].raft_address = mdm_agent_address(joiners[i], RAFT_PORT, raft[i]);
+		member[i].client_address =
+			mdm_agent_address(joiners[i], MDM_AGENT_CLIENT_PORT, client[i]);
+		member[i].raft_address =
+			mdm_agent_address(joiners[i], MDM_AGENT_RAFT_PORT, raft[i]);
 	}
 	if (!all->session) {
 		all->session = ash_xcalloc(1, sizeof(*all->session));

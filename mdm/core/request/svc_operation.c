@@ -11,18 +11,24 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/apply/replication.h"
+#include "mdm/core/control/agents.h"
 #include "mdm/core/control/operations.h"
 #include "mdm/core/request/security.h"
 #include "mdm/core/state/reasons.h"
 
 #define WAIT_MS 200
 #define RETRY_MS 1000
+#define PATIENCE_MS 180000
 
 /* This leader's part of an operation's current step. */
 struct run {
 	size_t step;
 	uint64_t request; /* that is not answered yet; 0: none */
+	uint64_t order;	  /* likewise, to the step's agent */
+	bool obeyed;
 	uint64_t look_ns;
+	uint64_t trouble_ns,
+		good_ns;	  /* since the first STEP_TROUBLE, and STEP_FINISH in a row; or 0 */
 	struct ash_error refusal; /* of the last request; to be replicated */
 	char waiting[ASH_ERROR_TEXT];
 };
@@ -71,9 +77,20 @@ static struct run *run_of(struct mdm_service *svc, const Pb__Operation *op)
 	r = ash_htab_get(&svc->operations->runs, op->id);
 	if (!r && ash_htab_put(&svc->operations->runs, op->id, r = ash_xcalloc(1, sizeof(*r))))
 		abort();
-	if (r->step != ash_operation_steps_done(op))
+	if (r->step != ash_operation_steps_done(op)) {
+		agent_order_cancel(svc, r->order);
 		*r = (struct run){.step = ash_operation_steps_done(op)};
+	}
 	return r;
+}
+
+static void end_run(struct mdm_service *svc, const Pb__Operation *op)
+{
+	struct run *r = svc->operations ? ash_htab_remove(&svc->operations->runs, op->id) : NULL;
+
+	if (r)
+		agent_order_cancel(svc, r->order);
+	free(r);
 }
 
 void operations_forget(struct mdm_service *svc)
@@ -104,9 +121,10 @@ static void send_request(struct mdm_service *svc, const Pb__Operation *op, struc
 	claim.operation = op->id;
 	claim.step = (uint32_t)r->step;
 	terms.step = &claim;
-	s->terms = ash_pb_clone(&terms);
+	/* A transfer of leadership changes no state, and may have to be repeated. */
+	s->terms = ash_operation_step(op)->kind == ASH_STEP(RESTART) ? NULL : ash_pb_clone(&terms);
 	s->principal = (struct mdm_principal){.kind = ASH_ID_MDM, .audited = true};
-	snprintf(s->principal.name, sizeof(s->principal.name), "operation-%" PRIu64, op->id);
+	snprintf(s->principal.name, sizeof(s->principal.name), MDM_OPERATION_ACTOR, op->id);
 	r->request = ++svc->operations->last_request;
 	if (req->r_case == PB__REQUEST__R_ADMIN)
 		svc_admin(s, r->request, req->admin);
@@ -138,26 +156,79 @@ static void conclude(struct mdm_service *svc, const Pb__Operation *op, struct ru
 	proposer_submit(svc, PROPOSER_OPERATIONS, &cmd, NULL, NULL);
 }
 
+/* Return: whether the agent is still at work. */
+static bool collect_result(struct mdm_service *svc, const Pb__Operation *op, struct run *r)
+{
+	const Pb__Agent *agent = mdm_agent_named(svc->st, ash_operation_step(op)->agent);
+	Pb__AgentResult *result = agent ? agent_order_take(svc, agent, r->order) : NULL;
+
+	if (agent && !result)
+		return true;
+	r->order = 0;
+	r->obeyed = result && !result->code;
+	if (result && result->code)
+		r->refusal = ash_error_make(ASH_E_STATE, "%s", result->message);
+	ash_pb_free(result);
+	return false;
+}
+
+/* Applies what this leader has seen of the step: refusals, and the time that has passed. */
+static void weigh(struct mdm_service *svc, struct run *r, struct step_verdict *v, uint64_t now)
+{
+	bool repeats = v->action == STEP_ORDER && r->obeyed;
+
+	r->good_ns = v->action == STEP_FINISH ? r->good_ns ?: now : 0;
+	if (v->action == STEP_TROUBLE || repeats)
+		r->trouble_ns = r->trouble_ns ?: now;
+	if (ash_failed(&r->refusal) && v->action >= STEP_TROUBLE && v->action <= STEP_ORDER) {
+		v->action = STEP_REFUSE;
+		v->why = r->refusal;
+	} else if ((v->action == STEP_TROUBLE || repeats) &&
+		   now >= r->trouble_ns + PATIENCE_MS * SVC_MS) {
+		v->action = STEP_REFUSE;
+		if (repeats)
+			v->why = ash_error_make(ASH_E_STATE, "its agent's work has no effect");
+	} else if (v->action == STEP_ISSUE && !room_known(svc)) {
+		v->action = STEP_WAIT;
+		v->why =
+			ash_error_make(ASH_E_STATE, "not all SDSs have reported to the MDM leader");
+	} else if (r->good_ns && now < r->good_ns + v->settle_s * 1000ull * SVC_MS) {
+		v->action = STEP_WAIT;
+		v->why = ash_error_make(ASH_E_STATE, "it must stay healthy for %u s", v->settle_s);
+	}
+}
+
+static void act(struct mdm_service *svc, const Pb__Operation *op, struct run *r,
+		struct step_verdict *v, uint64_t now)
+{
+	if (v->action <= STEP_TROUBLE || v->action == STEP_ORDER) {
+		snprintf(r->waiting, sizeof(r->waiting), "%s", v->why.message);
+		r->refusal = ash_error_ok();
+		r->look_ns = now + (r->obeyed ? RETRY_MS : WAIT_MS) * SVC_MS;
+	}
+	if (v->action == STEP_ISSUE) {
+		send_request(svc, op, r, v->request);
+	} else if (v->action == STEP_ORDER) {
+		v->order.id = agent_order_id(svc);
+		r->refusal = agent_order(svc, v->agent, &v->order);
+		r->order = ash_failed(&r->refusal) ? 0 : v->order.id;
+	} else if (v->action == STEP_ASSIGN && proposer_is_ready(svc, PROPOSER_AGENTS, now)) {
+		agent_assign(svc, v->agent, ASH_AGENT_ROLE(MDM),
+			     ash_operation_step(op)->tie_breaker);
+	} else if (v->action >= STEP_FINISH) {
+		conclude(svc, op, r, v);
+	}
+}
+
 static void look(struct mdm_service *svc, const Pb__Operation *op, struct run *r, uint64_t now)
 {
-	struct step_verdict v = operation_judge(svc, op, ash_operation_step(op));
+	struct step_verdict v;
 
-	if (v.action == STEP_ISSUE && ash_failed(&r->refusal)) {
-		v.action = STEP_REFUSE;
-		v.why = r->refusal;
-	} else if (v.action == STEP_ISSUE && !room_known(svc)) {
-		v.action = STEP_WAIT;
-		v.why = ash_error_make(ASH_E_STATE, "not all SDSs have reported to the MDM leader");
-	}
-	if (v.action == STEP_WAIT) {
-		snprintf(r->waiting, sizeof(r->waiting), "%s", v.why.message);
-		r->refusal = ash_error_ok();
-		r->look_ns = now + WAIT_MS * SVC_MS;
-	} else if (v.action == STEP_ISSUE) {
-		send_request(svc, op, r, v.request);
-	} else {
-		conclude(svc, op, r, &v);
-	}
+	if (r->order && collect_result(svc, op, r))
+		return;
+	v = operation_judge(svc, op, ash_operation_step(op), r->obeyed);
+	weigh(svc, r, &v, now);
+	act(svc, op, r, &v, now);
 	ash_pb_free(v.request);
 }
 
@@ -170,8 +241,7 @@ void operations_tick(struct mdm_service *svc, uint64_t now)
 		struct run *r;
 
 		if (op->state != ASH_PROCEDURE_STATE(RUNNING) || !ash_operation_step(op)) {
-			if (svc->operations)
-				free(ash_htab_remove(&svc->operations->runs, op->id));
+			end_run(svc, op);
 			continue;
 		}
 		r = run_of(svc, op);
@@ -202,14 +272,13 @@ void operations_report(struct mdm_service *svc, bool all, Pb__QueryReply *q)
 void operations_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	MDM_EACH_UNFINISHED(svc->st, op) {
-		char id[24];
+		char id[24], title[ASH_OPERATION_TITLE];
 
 		snprintf(id, sizeof(id), "%" PRIu64, op->id);
 		if (op->state == ASH_PROCEDURE_STATE(PAUSED))
-			mdm_reason_add(
-				q, MDM_WARNING, "OPERATION_PAUSED", "operation", id,
-				"the replacement of \"%s\" is paused (%.330s); to continue, run "
-				"`ashlar operation resume %s`",
-				op->subject_name, op->reason, id);
+			mdm_reason_add(q, MDM_WARNING, "OPERATION_PAUSED", "operation", id,
+				       "operation %s (%s) is paused: %.300s; to continue, run "
+				       "`ashlar operation resume %s`",
+				       id, ash_operation_title(op, title), op->reason, id);
 	}
 }

@@ -19,6 +19,7 @@ unsigned admin_operation_rights(const Pb__Command *cmd);
 struct ash_error admin_operation_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					 Pb__Command *cmd);
 void admin_operation_prepare(struct svc_call *call);
+void admin_operation_applied(struct svc_call *call);
 
 /* admin_server.c */
 unsigned admin_server_rights(const Pb__Command *cmd);

@@ -8,6 +8,8 @@
 
 #define MDM_AGENT_CHANGE(op) PB__AGENT_CHANGE__CHANGE_##op
 #define MDM_AGENT_ADDRESS_TEXT 64
+#define MDM_AGENT_CLIENT_PORT 6611 /* of the MDMs that agents start */
+#define MDM_AGENT_RAFT_PORT 9011
 
 #define MDM_EACH_AGENT(st, agent)                                                                  \
 	for (Pb__Agent * (agent), **agent##_at = mdm_agents(st)->agents;                           \

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/state/operations.h"
 
+#include "mdm/core/state/servers.h"
+
 const Pb__Operations *mdm_operations(const struct mdm_state *st)
 {
 	static const Pb__Operations none = PB__OPERATIONS__INIT;
@@ -34,6 +36,57 @@ const Pb__Operation *mdm_operation_on_server(const struct mdm_state *st, uint64_
 			if (op->steps[i]->server == server)
 				return op;
 	return NULL;
+}
+
+const Pb__Operation *mdm_operation_rolling(const struct mdm_state *st)
+{
+	MDM_EACH_UNFINISHED(st, op)
+		if (ash_operation_is_rolling(op))
+			return op;
+	return NULL;
+}
+
+struct ash_error mdm_check_no_rolling(const struct mdm_state *st)
+{
+	const Pb__Operation *op = mdm_operation_rolling(st);
+	char title[ASH_OPERATION_TITLE];
+
+	if (!op)
+		return ash_error_ok();
+	return ash_error_make(ASH_E_IN_USE,
+			      "operation %" PRIu64
+			      " (%s) is unfinished; wait for it, or run `ashlar "
+			      "operation cancel %" PRIu64 "`",
+			      op->id, ash_operation_title(op, title), op->id);
+}
+
+Pb__Hold *mdm_operation_hold(const struct mdm_state *st, const Pb__Operation *op)
+{
+	const Pb__ServerRecords *all = mdm_server_records(st);
+	char actor[40];
+
+	snprintf(actor, sizeof(actor), "mdm:" MDM_OPERATION_ACTOR, op->id);
+	for (size_t i = 0; i < all->n_holds; i++)
+		if (!strcmp(all->holds[i]->held_by, actor))
+			return all->holds[i];
+	return NULL;
+}
+
+uint64_t mdm_operation_maintains(const Pb__Operation *op, const Pb__OperationStep *step)
+{
+	uint64_t sds = 0;
+
+	for (size_t i = 0; i < op->n_steps; i++) {
+		const Pb__OperationStep *s = op->steps[i];
+
+		if (s->state == ASH_STEP_STATE(PENDING) || strcmp(s->agent, step->agent) != 0)
+			continue;
+		if (s->kind == ASH_STEP(ENTER_MAINTENANCE))
+			sds = s->result;
+		else if (s->kind == ASH_STEP(END_MAINTENANCE))
+			sds = 0;
+	}
+	return sds;
 }
 
 /* Scripts know these texts from the releases in which the CLI took the steps itself. */

@@ -1,7 +1,13 @@
 # SPDX-License-Identifier: MIT
 """The console in Chromium: machines, holds and operations."""
+import contextlib
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
+from lib.access import SECURE, Connection
+from lib.agents import POLL, RESTART, Server
 from lib.browser import Page, chromium
 from lib.gateway import Api
 from lib.machines import THREE_SERVERS, new_disk, servers, start_like, wait_known, wait_state
@@ -49,3 +55,36 @@ def test_a_server_is_held_and_another_replaced(make_cluster: MakeCluster) -> Non
         page.shows("Replacement of server host3")
         assert problems + page.inspect("operations", VIEWS) == []
         assert [entry for entry in driver.get_log("browser") if entry["source"] in ("javascript", "security")] == []
+
+
+def play_agent(server: Server, stop: threading.Event) -> None:
+    """Of a server that runs only its agent, which starts with an outdated program."""
+    connection, restarts, result = Connection(server.cluster, str(server.file)), 0, None
+    while not stop.is_set():
+        service = {"role": "ROLE_AGENT", "running": True, "instance": str(restarts), "outdated": not restarts}
+        order = connection.call(agent={"op": POLL, "inventory": {"services": [service]}, "result": result}).agent.order
+        restarts += order.verb == RESTART
+        result = {"id": order.id}
+
+
+def test_servers_are_upgraded_and_restarted(make_cluster: MakeCluster) -> None:
+    c = make_cluster(*SECURE, "--mdm", "1", "--gateway")
+    server, stop = Server(c, "spare", adopted=True), threading.Event()
+    server.accept()
+    with chromium() as driver, ThreadPoolExecutor() as pool, contextlib.ExitStack() as stack:
+        pool.submit(play_agent, server, stop)
+        stack.callback(stop.set)
+        page = Page(driver)
+        page.sign_in(Api(c))
+        page.go("Operations")
+        page.do("Upgrade servers", settle_seconds="1s")
+        page.shows("Upgrade of all servers")
+        wait_state(c, 1, "succeeded")
+        page.go("Operations", "Restart servers")
+        problems = page.inspect("restart-dialog", VIEWS)
+        page.confirm()
+        page.shows("ust stay healthy for 60 s", 20)
+        problems += page.inspect("restart", VIEWS)
+        page.do("Cancel operation")
+        wait_state(c, 2, "cancelled")
+        assert problems == []

@@ -52,6 +52,7 @@ ALLOWED = {
     "/server.can_stop": READERS,
     "/server.hold /server.release": BACKEND,
     "/operation.replace_device /operation.pause /operation.resume /operation.cancel": BACKEND,
+    "/operation.restart /operation.upgrade": BACKEND,
     "/operation.replace_server": SUPER,
     "agent.claim": {"sds", "mdm", "gateway"},
     "/agent.accept /agent.remove": SECURITY,

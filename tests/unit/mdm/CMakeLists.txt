@@ -34,6 +34,7 @@ ashlar_unit_test(test_mdm_recover SOURCES test_recover.c desk.c cmd.c LIBS ashla
 ashlar_unit_test(test_mdm_drills SOURCES test_drills.c drill_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_drill_schedules SOURCES test_drill_schedules.c drill_desk.c moves.c desk.c cmd.c
   LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_rolling SOURCES test_rolling.c server_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_servers SOURCES test_servers.c server_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_operations SOURCES test_operations.c server_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_shutdown SOURCES test_shutdown.c desk.c cmd.c LIBS ashlar_mdm_core)

@@ -112,8 +112,8 @@ static void propose(struct mdm_port *port, const uint8_t *data, size_t bytes,
 		    void (*done)(void *arg, int result, const struct mdm_result *res), void *arg)
 {
 	Pb__Command *cmd = pb__command__unpack(NULL, bytes, data);
-	bool by_operation = cmd->step || (cmd->c_case == PB__COMMAND__C_OPERATION &&
-					  cmd->operation->op >= MDM_OPERATION_OP(ADVANCE));
+	bool by_operation =
+		cmd->step || (cmd->c_case == PB__COMMAND__C_OPERATION && !*cmd->operation->actor);
 
 	if (by_operation && ++rack.commands == rack.change_at && rack.change)
 		rack.d.hold = true;
@@ -138,6 +138,11 @@ void rack_report(struct desk_client *c, unsigned host)
 {
 	ash_pb_free(c->s->machine);
 	c->s->machine = census_clean_report(&machines[host]);
+}
+
+void rack_report_mdm(unsigned host)
+{
+	rack.d.port.machine = &machines[host];
 }
 
 static void open_disks(struct desk_server *s)
@@ -207,6 +212,8 @@ void rack_pass(unsigned ms)
 		for (unsigned i = 0; i < HOSTS && !rack.d.hold; i++)
 			serve(&desk_servers[i]);
 		build_replicas();
+		if (rack.each_step)
+			rack.each_step();
 	}
 }
 

@@ -28,6 +28,7 @@ struct rack {
 	const char *bad_path;
 	bool slow_disks;
 	int64_t wall_offset_ms;
+	void (*each_step)(void);
 };
 
 extern struct rack rack;
@@ -39,6 +40,8 @@ void rack_close(void);
 void rack_start_new_host(void);
 /* Sets what the session has reported; @host counts from 0. */
 void rack_report(struct desk_client *c, unsigned host);
+/* The leader becomes the MDM of @host, whose id it must already have. */
+void rack_report_mdm(unsigned host);
 void rack_kill(unsigned host);
 void rack_change_leader(void);
 /* SDSs format their new disks, and build replicas. */

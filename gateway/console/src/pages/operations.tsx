@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: MIT
 // The operations that the MDM runs.
 import { post } from "../api";
+import * as field from "../fields";
 import { capitalize, dateTime } from "../format";
-import { action, Actions } from "../forms";
-import { displayName, type Cluster, type Id, type PageProps } from "../model";
+import { action, Actions, prompt } from "../forms";
+import { displayName, hasFeature, type Cluster, type Id, type PageProps } from "../model";
 import { useAll, useGet } from "../query";
 import { badge, Table, text, type Column } from "../table";
 import type * as v1 from "../v1";
@@ -11,11 +12,33 @@ import { Alert, Back, Badge, Card, Facts, Item, Link, Message } from "../widgets
 import { confirm } from "./common-prompts";
 import { EventsOf } from "./events";
 
-const titleOf = ({ kind, subject }: v1.ClusterOperation) =>
-  `Replacement of ${kind === "device-replacement" ? "device" : "server"} ${displayName(subject)}`;
+const TITLES = {
+  "device-replacement": "Replacement of device",
+  "server-replacement": "Replacement of server",
+  restart: "Restart of",
+  upgrade: "Upgrade of",
+};
+const SETTLE_S = 60;
+
+const titleOf = ({ kind, subject }: v1.ClusterOperation) => `${TITLES[kind]} ${displayName(subject)}`;
+
+const roll = (kind: "restart" | "upgrade", what: string) =>
+  prompt({
+    title: `${capitalize(kind)} all servers?`,
+    verb: capitalize(kind),
+    text: `It restarts ${what}, one server at a time, and pauses at the first that does not recover. Servers without an
+      agent are left out. This page reconnects when its gateway has restarted.`,
+    fields: { settle_seconds: field.seconds("Healthy time after each server", { initial: SETTLE_S, max: 86400 }) },
+    submit: async (values) => {
+      const { id } = await post<v1.ClusterOperation>(`servers/actions/${kind}`, values);
+      location.hash = `operations/${id}`;
+    },
+  });
 
 function controlsOf({ id, kind, state }: v1.ClusterOperation) {
-  const right = kind === "device-replacement" ? "backend" : "superuser";
+  const right = kind === "server-replacement" ? "superuser" : "backend";
+  const rolling = kind === "restart" || kind === "upgrade";
+  const stops = rolling ? "The current server leaves maintenance, and is released." : undefined;
   const control = (label: string, verb: string, effect: string) =>
     action(label, right, () =>
       confirm(`${capitalize(verb)} operation ${id}?`, label, effect, () =>
@@ -23,10 +46,11 @@ function controlsOf({ id, kind, state }: v1.ClusterOperation) {
       ),
     );
   return [
-    state === "running" && control("Pause", "pause", "No further step starts. A drain that has begun continues."),
+    state === "running" &&
+      control("Pause", "pause", stops ?? "No further step starts. A drain that has begun continues."),
     state === "paused" && control("Resume", "resume", "A step that was refused is tried again."),
     (state === "running" || state === "paused") &&
-      control("Cancel operation", "cancel", "Its drain stops. Steps that are done are not undone."),
+      control("Cancel operation", "cancel", `${stops ?? "Its drain stops."} Steps that are done are not undone.`),
   ];
 }
 
@@ -42,7 +66,7 @@ function Details({ cluster, id }: { cluster: Cluster; id: Id }) {
         <Card title={titleOf(operation)} badge={operation.state} aside={<Actions list={controlsOf(operation)} />}>
           <Facts
             of={{
-              Replacement: operation.replacement,
+              [operation.kind === "upgrade" ? "Release" : "Replacement"]: operation.replacement,
               Started: dateTime(operation.started_unix_ms),
               By: operation.started_by,
               Ended: operation.ended_unix_ms && dateTime(operation.ended_unix_ms),
@@ -77,14 +101,23 @@ const COLUMNS: Column<v1.ClusterOperation>[] = [
   text("By", ({ started_by }) => started_by, "wrap"),
 ];
 
-function History() {
+function History({ cluster }: { cluster: Cluster }) {
   const { data, error } = useAll<v1.ClusterOperation>("cluster-operations");
   return (
     <>
+      {hasFeature(cluster, "agents") && (
+        <Actions
+          list={[
+            action("Restart servers", "backend", () => roll("restart", "every daemon")),
+            action("Upgrade servers", "backend", () => roll("upgrade", "the daemons whose programs were replaced")),
+          ]}
+        />
+      )}
       <Alert message={error} />
       {(data ?? !error) && <Table noun="operations" rows={data} columns={COLUMNS} rowKey={({ id }) => id} descending />}
     </>
   );
 }
 
-export const Operations = ({ cluster, id }: PageProps) => (id ? <Details cluster={cluster} id={id} /> : <History />);
+export const Operations = ({ cluster, id }: PageProps) =>
+  id ? <Details cluster={cluster} id={id} /> : <History cluster={cluster} />;

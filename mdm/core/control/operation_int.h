@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: MIT */
+/* Shared by the plans and the steps of operations. */
+#ifndef ASHLAR_MDM_CORE_CONTROL_OPERATION_INT_H
+#define ASHLAR_MDM_CORE_CONTROL_OPERATION_INT_H
+
+#include "mdm/core/control/agents.h"
+#include "mdm/core/control/operations.h"
+#include "mdm/core/control/servers.h"
+
+#define VERDICT(what, ...)                                                                         \
+	((struct step_verdict){.action = STEP_##what,                                              \
+			       .why = ash_error_make(ASH_E_STATE, __VA_ARGS__)})
+#define FINISHED ((struct step_verdict){.action = STEP_FINISH})
+
+/**
+ * struct step_context
+ * @sds, @agent: those that the step names, or NULL.
+ * @issued: its command has been applied.
+ * @obeyed: its agent has carried out this leader's order.
+ */
+struct step_context {
+	struct mdm_service *svc;
+	const struct mdm_state *st;
+	const Pb__Operation *op;
+	const Pb__OperationStep *step;
+	const Pb__Sds *sds;
+	const Pb__Agent *agent;
+	bool issued, obeyed;
+};
+
+/* operation_plan.c */
+Pb__Operation *plan_begin(Pb__CmdOperation *c, Pb__ProcedureKind kind);
+Pb__OperationStep *plan_step(Pb__Operation *op, Pb__StepKind kind, uint64_t object, const char *fmt,
+			     ...) __attribute__((format(printf, 4, 5)));
+
+/* operation_step.c */
+struct step_verdict step_request(Pb__Request__RCase r_case, void *body);
+struct step_verdict step_command(Pb__Command__CCase c_case, void *body);
+/* Of the pools that the step's SDS serves; without one, of all. */
+struct step_verdict step_await_rebuild(const struct step_context *x);
+
+/* rolling_plan.c */
+bool agent_runs_on(const struct mdm_state *st, const Pb__Agent *agent, const Pb__Server *server);
+uint32_t rolling_devices_up(const struct mdm_state *st, uint64_t sds);
+/* The first SDS, MDM or target node of @server that is down, or NULL. */
+const Pb__Daemon *rolling_daemon_down(const Pb__Server *server);
+const char *rolling_daemon_noun(const Pb__Daemon *d);
+
+/* rolling_step.c */
+struct step_verdict rolling_install(const struct step_context *x);
+struct step_verdict rolling_hold(const struct step_context *x);
+struct step_verdict rolling_enter_maintenance(const struct step_context *x);
+struct step_verdict rolling_restart(const struct step_context *x);
+struct step_verdict rolling_await_health(const struct step_context *x);
+struct step_verdict rolling_release(const struct step_context *x);
+
+#endif

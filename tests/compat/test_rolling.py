@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: MIT
+"""Rolling upgrades and restarts, and the replacement of a server, on containers with agents."""
+# pylint: disable=redefined-outer-name
+import contextlib
+from collections.abc import Iterator
+from typing import Any
+
+import test_agents
+from containers import Container
+from lib.inventory import IMAGES
+from lib.wait import wait_until
+from test_agents import FIO, Site, agents, ashlar, join, members, reasons, refusal, start_client
+
+pytestmark, releases, site = test_agents.pytestmark, test_agents.releases, test_agents.site
+BREAK_SDS = """mkdir -p /run/systemd/system/ashlar-sds.service.d
+printf '[Service]\\nExecStartPre=/bin/false\\n' >/run/systemd/system/ashlar-sds.service.d/fail.conf
+systemctl daemon-reload"""
+
+
+def form_cluster(hosts: list[Container]) -> str:
+    token: str = ashlar(hosts[0], "init")["token"]
+    for host in hosts[1:]:
+        join(hosts[0], host, token)
+    ashlar(hosts[0], "device add --all --yes")
+    ashlar(hosts[0], "wait healthy --timeout 5m")
+    start_client(hosts[0])
+    return token
+
+
+@contextlib.contextmanager
+def verified_io(host: Container) -> Iterator[None]:
+    host.run(f"""cat >/run/load <<'END'
+while [ ! -e /run/enough ]; do {FIO} --rate=4m || exit 1; done; touch /run/verified
+END
+        systemd-run --unit load sh /run/load""")
+    yield
+    host.run("touch /run/enough; while systemctl -q is-active load; do sleep 0.2; done; test -e /run/verified")
+
+
+def operation(host: Container, number: int) -> Any:
+    return ashlar(host, f"operation show {number} --timeout 60")
+
+
+def kill_leader(hosts: list[Container]) -> None:
+    """systemd starts it again."""
+    def states() -> dict[str, str]:
+        return {row["name"]: row["state"] for row in ashlar(hosts[0], "mdm list --timeout 60")["mdms"]}
+
+    def leader() -> list[Container]:
+        now = states()
+        whole = sorted(now.values()) == ["follower", "leader", "tie-breaker"]
+        return [host for host in hosts if whole and now[host.name] == "leader"]
+
+    wait_until("all MDMs", 60, leader)[0].run("systemctl kill --signal KILL ashlar-mdm")
+
+
+def test_a_broken_upgrade_stops_and_then_outlives_its_leaders(site: Site) -> None:
+    first, _, third = hosts = [site.add() for _ in range(3)]
+    form_cluster(hosts)
+    with verified_io(first):
+        third.run(BREAK_SDS)
+        stopped = refusal(first, "upgrade start --release /srv/2 --settle 2 --wait")
+        assert 'cannot restart ashlar-sds on server "host3"' in stopped and "1 client service" in stopped
+        assert [row["installed_version"][-2:] for row in agents(first).values()] == ["-1", "-1", "-2"]
+        assert "OPERATION_PAUSED" in reasons(first) and "SERVER_HELD" not in reasons(first)
+        assert "is unfinished" in refusal(first, "upgrade start --release /srv/2")
+
+        third.run("rm -r /run/systemd/system/ashlar-sds.service.d; systemctl daemon-reload")
+        wait_until("the SDS to start", 60, lambda: not third.run("systemctl start ashlar-sds", check=False))
+        ashlar(first, "operation resume 1")
+        killed_at = 0
+        while (shown := operation(first, 1))["state"] == "running":
+            if shown["steps_done"] >= killed_at + 4:
+                killed_at = shown["steps_done"]
+                kill_leader(hosts)
+        assert shown["state"] == "succeeded", shown
+    assert [(row["installed_version"][-2:], row["needs_restart"]) for row in agents(first).values()] == [("-2", [])] * 3
+    assert "already run" in refusal(first, "upgrade start")
+    ashlar(first, "wait healthy --timeout 1m")
+
+
+def test_all_servers_restart(site: Site) -> None:
+    first, *_ = hosts = [site.add() for _ in range(3)]
+    form_cluster(hosts)
+    with verified_io(first):
+        before = [host.run(test_agents.PIDS).split() for host in hosts]
+        ashlar(first, "server restart --all --settle 1 --wait")
+        after = [host.run(test_agents.PIDS).split() for host in hosts]
+        assert all(old != new or old == "0" for pair in zip(before, after) for old, new in zip(*pair))
+
+
+def test_a_dead_manager_is_replaced(site: Site) -> None:
+    first, second, _ = hosts = [site.add() for _ in range(3)]
+    token = form_cluster(hosts)
+    with verified_io(first):
+        second.power_off(hard=True)
+        fourth = site.add()
+        join(first, fourth, token)
+        assert "needed for the quorum" in refusal(first, "server restart --all")
+        old, = [row["name"] for row in ashlar(first, "device list")["devices"] if row["sds"] == "host2"]
+        ashlar(first, f"server replace host2 --with host4 --new-disk {old}={IMAGES}/sda --wait --timeout 5m")
+        ashlar(first, "wait healthy --timeout 5m")
+    assert members(first) == {"host1": "manager", "host3": "tie-breaker", "host4": "manager"}
+    wait_until("the gateway", 60, lambda: {name: row["roles"] for name, row in agents(first).items()} == {
+        "host1": ["sds", "mdm", "gateway"], "host3": ["sds", "tie-breaker"], "host4": ["sds", "mdm", "gateway"]})

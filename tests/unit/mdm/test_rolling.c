@@ -1,0 +1,409 @@
+// SPDX-License-Identifier: MIT
+/* Restarts and upgrades, and the replacement of a server, with agents that the test plays. */
+#include "mdm/core/apply/replication.h"
+#include "mdm/core/control/agents.h"
+#include "mdm/core/state/security.h"
+#include "server_desk.h"
+
+#define OP MDM_OPERATION_OP
+#define STATE ASH_PROCEDURE_STATE
+#define ROLE ASH_AGENT_ROLE
+#define ST rack.d.c.st
+#define STEP_MS 100
+#define SERVICES 3
+#define NEW "0.5.1-1"
+
+static const Pb__AgentRole roles[SERVICES] = {ROLE(SDS), ROLE(MDM), ROLE(AGENT)};
+
+/* @broken: its SDS does not start. @mute: its agent does not poll. */
+static struct host {
+	char name[8];
+	bool upgraded, broken, mute, outdated[SERVICES];
+	unsigned restarts[SERVICES];
+} hosts[HOSTS];
+
+static char history[200]; /* of restarts, such as "2s" for the SDS of host2 */
+
+/* ---------------------------------------------------------------- agents */
+
+static void enrol(uint8_t key[ASH_KEY_BYTES], enum ash_identity_kind kind, unsigned host,
+		  const char *name)
+{
+	Pb__Credential c = PB__CREDENTIAL__INIT;
+
+	memset(key, 0, ASH_KEY_BYTES);
+	key[0] = (uint8_t)kind;
+	key[1] = (uint8_t)host;
+	c.key = (ProtobufCBinaryData){ASH_KEY_BYTES, key};
+	c.kind = kind;
+	c.name = (char *)name;
+	if (!ST->secrets->security)
+		ST->secrets->security = ash_pb_clone(mdm_security(ST));
+	MDM_LIST_ADD(ST->secrets->security, credentials, &c);
+}
+
+static void add_agent(unsigned host)
+{
+	Pb__AgentDaemon sds = PB__AGENT_DAEMON__INIT;
+	Pb__Agent a = PB__AGENT__INIT, *agent;
+	uint8_t key[ASH_KEY_BYTES];
+	char name[8];
+
+	snprintf(hosts[host].name, sizeof(hosts[host].name), "host%u", host + 1);
+	enrol(key, ASH_ID_SERVER, host, hosts[host].name);
+	a.key = sds.key = (ProtobufCBinaryData){ASH_KEY_BYTES, key};
+	a.name = hosts[host].name;
+	a.address = (char *)"127.0.0.9";
+	a.accepted = true;
+	if (!ST->secrets->agents)
+		ST->secrets->agents = ash_pb_clone(mdm_agents(ST));
+	agent = MDM_LIST_ADD(ST->secrets->agents, agents, &a);
+	snprintf(name, sizeof(name), "sds%u", host + 1);
+	enrol(key, ASH_ID_SDS, host, name);
+	sds.role = ROLE(SDS);
+	sds.name = name;
+	MDM_LIST_ADD(agent, daemons, &sds);
+}
+
+static void report_to_leader(unsigned host, const Pb__Agent *agent, Pb__AgentResult *result)
+{
+	Pb__AgentService service[SERVICES], *list[SERVICES];
+	Pb__AgentRequest poll = PB__AGENT_REQUEST__INIT;
+	Pb__Inventory inventory = PB__INVENTORY__INIT;
+	const struct host *h = &hosts[host];
+	char instance[SERVICES][12];
+
+	for (unsigned i = 0; i < SERVICES; i++) {
+		pb__agent_service__init(list[i] = &service[i]);
+		snprintf(instance[i], sizeof(instance[i]), "%u", h->restarts[i]);
+		service[i].role = roles[i];
+		service[i].instance = instance[i];
+		service[i].outdated = h->outdated[i];
+		service[i].running = roles[i] == ROLE(SDS)   ? desk_servers[host].alive
+				     : roles[i] == ROLE(MDM) ? host < MDMS
+							     : true;
+	}
+	inventory.version = (char *)(h->upgraded ? NEW : "0.5.0-1");
+	inventory.package_format = (char *)"deb";
+	inventory.services = list;
+	inventory.n_services = SERVICES;
+	poll.inventory = &inventory;
+	poll.result = result;
+	agent_heard(rack.d.svc, agent, &poll);
+}
+
+static void check_is_prepared(unsigned host, Pb__AgentRole role)
+{
+	const Pb__ServerRecords *records = mdm_server_records(ST);
+
+	if (role == ROLE(AGENT))
+		return;
+	assert_int_equal(records->n_holds, 1);
+	assert_string_equal(records->holds[0]->server_name, hosts[host].name);
+	if (role != ROLE(SDS))
+		return;
+	assert_true(mdm_sds_is_away(mdm_sds(ST, rack.d.c.sds[host])));
+	assert_int_equal(maintain_left(rack.d.svc, PB__KIND__KIND_SDS, rack.d.c.sds[host]), 0);
+}
+
+static void obey(unsigned host, const Pb__AgentOrder *order, Pb__AgentResult *result)
+{
+	struct host *h = &hosts[host];
+
+	if (order->verb == AGENT_VERB(INSTALL) && !h->upgraded) {
+		h->upgraded = true;
+		memset(h->outdated, true, sizeof(h->outdated));
+	}
+	for (unsigned i = 0; i < SERVICES && order->verb == AGENT_VERB(RESTART); i++) {
+		if (roles[i] != order->role || strtoul(order->instance, NULL, 10) != h->restarts[i])
+			continue;
+		check_is_prepared(host, order->role);
+		h->restarts[i]++;
+		h->outdated[i] = false;
+		snprintf(history + strlen(history), 4, "%u%c ", (host + 1) % 10, "sma"[i]);
+		if (h->broken && order->role == ROLE(SDS)) {
+			desk_servers[host].alive = false;
+			result->code = ASH_E_STATE;
+			result->message = (char *)"systemctl failed";
+		}
+	}
+}
+
+static void play_agents(void)
+{
+	for (unsigned host = 0; host < HOSTS && !rack.d.hold; host++) {
+		const Pb__Agent *agent = mdm_agent_named(ST, hosts[host].name);
+		Pb__AgentResult result = PB__AGENT_RESULT__INIT;
+		const Pb__AgentOrder *order;
+
+		if (!agent || hosts[host].mute)
+			continue;
+		order = agent_next_order(rack.d.svc, agent);
+		if (order) {
+			result.id = order->id;
+			obey(host, order, &result);
+		}
+		report_to_leader(host, agent, order ? &result : NULL);
+	}
+	/* The desk has one MDM, so the same service goes on as the next manager. */
+	if (rack.d.transfers) {
+		rack.d.transfers = 0;
+		snprintf(history + strlen(history), 3, "> ");
+		rack.d.svc->own_id =
+			mdm_obj_id(mdm_find_name(ST, PB__KIND__KIND_MDM, "mdm2", 0, NULL));
+		rack_report_mdm(1);
+	}
+}
+
+static void open_hosts(unsigned count)
+{
+	rack_open(count);
+	memset(hosts, 0, sizeof(hosts));
+	*history = '\0';
+	for (unsigned i = 0; i < count; i++)
+		add_agent(i);
+	rack.each_step = play_agents;
+	rack_pass(STEP_MS);
+}
+
+/* ---------------------------------------------------------------- the administrator */
+
+static const Pb__Operation *newest(void)
+{
+	return mdm_operation(ST, mdm_operations(ST)->last_id);
+}
+
+static Pb__ProcedureState run_to_halt(void)
+{
+	for (unsigned ms = 0; ms < 300000 && newest()->state == STATE(RUNNING); ms += STEP_MS)
+		rack_pass(STEP_MS);
+	return newest()->state;
+}
+
+static void pass_until_step(Pb__StepKind kind)
+{
+	for (unsigned ms = 0; ash_operation_step(newest())->kind != kind; ms += 50) {
+		assert_true(ms < 20000);
+		rack_pass(50);
+	}
+}
+
+static int start(Pb__OperationOp op, const char *release, const char *only)
+{
+	Pb__CmdOperation c = PB__CMD_OPERATION__INIT;
+
+	c.op = op;
+	c.release = (char *)release;
+	c.settle_s = 1;
+	c.servers = (char **)&only;
+	c.n_servers = only != NULL;
+	return rack_ask(PB__COMMAND__C_OPERATION, &c);
+}
+
+static int control(Pb__OperationOp op, uint64_t id)
+{
+	Pb__CmdOperation c = PB__CMD_OPERATION__INIT;
+
+	c.op = op;
+	c.operation = id;
+	return rack_ask(PB__COMMAND__C_OPERATION, &c);
+}
+
+static void assert_nothing_is_away(void)
+{
+	assert_int_equal(mdm_server_records(ST)->n_holds, 0);
+	MDM_EACH(ST, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		assert_false(mdm_sds_is_away(sds));
+}
+
+static void assert_succeeds(const char *restarts)
+{
+	if (run_to_halt() != STATE(SUCCEEDED))
+		fail_msg("at \"%s\": %s", ash_operation_step(newest())->text, newest()->reason);
+	assert_string_equal(history, restarts);
+	assert_nothing_is_away();
+	assert_int_equal(in_state(&rack.d, 2), GROUPS);
+}
+
+/* ---------------------------------------------------------------- tests */
+
+#define ALL_THREE "2s 2m 2a 3s 3m 3a 1s > 1m 1a "
+
+static unsigned upgrade_with(enum leader_change change, unsigned at)
+{
+	unsigned commands;
+
+	open_hosts(3);
+	rack.change = change;
+	rack.change_at = at;
+	assert_int_equal(start(OP(UPGRADE), NEW, NULL), 0);
+	assert_succeeds(ALL_THREE);
+	assert_int_equal(rack.changes, change != NO_CHANGE);
+	assert_true(hosts[0].upgraded && hosts[1].upgraded && hosts[2].upgraded);
+	commands = rack.commands;
+	rack_close();
+	return commands;
+}
+
+static void the_leader_changes_at_every_command(void **state)
+{
+	unsigned commands = upgrade_with(NO_CHANGE, 0);
+
+	assert_true(commands >= 36);
+	for (unsigned at = 1; at <= commands; at++) {
+		upgrade_with(BEFORE_COMMIT, at);
+		upgrade_with(AFTER_COMMIT, at);
+	}
+}
+
+static void an_upgrade_without_a_release_restarts_what_is_outdated(void **state)
+{
+	open_hosts(4);
+	assert_int_equal(start(OP(UPGRADE), "", NULL), ASH_E_STATE);
+	hosts[1].outdated[2] = hosts[3].outdated[0] = true;
+	assert_int_equal(start(OP(UPGRADE), "", NULL), 0);
+	assert_succeeds("4s 2a ");
+	assert_int_equal(rack_events("SERVER_HELD"), 1);
+	rack_close();
+}
+
+static void a_broken_release_stops_at_one_server_and_resumes(void **state)
+{
+	open_hosts(3);
+	hosts[1].broken = true;
+	assert_int_equal(start(OP(UPGRADE), NEW, NULL), 0);
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_non_null(strstr(newest()->reason, "systemctl failed"));
+	assert_nothing_is_away();
+	assert_int_equal(start(OP(RESTART), "", "host3"), ASH_E_IN_USE);
+
+	assert_int_equal(control(OP(RESUME), 1), 0);
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_non_null(strstr(newest()->reason, "ashlar-sds is not running"));
+	assert_nothing_is_away();
+	assert_string_equal(history, "2s ");
+	assert_false(hosts[0].upgraded || hosts[2].upgraded);
+	rack_close();
+}
+
+static void a_server_that_fails_while_it_settles_is_the_last(void **state)
+{
+	open_hosts(3);
+	assert_int_equal(start(OP(RESTART), "", NULL), 0);
+	pass_until_step(ASH_STEP(AWAIT_HEALTH));
+	rack.mdm_down[1] = true;
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_non_null(strstr(newest()->reason, "MDM \"mdm2\" is down"));
+	assert_nothing_is_away();
+	rack.mdm_down[1] = false;
+	assert_int_equal(control(OP(RESUME), 1), 0);
+	assert_succeeds(ALL_THREE);
+	rack_close();
+}
+
+static void a_pause_at_any_step_gives_the_server_back(void **state)
+{
+	for (size_t done = 0; done < 8; done++) {
+		open_hosts(3);
+		assert_int_equal(start(OP(RESTART), "", NULL), 0);
+		while (ash_operation_steps_done(newest()) < done)
+			rack_pass(50);
+		assert_int_equal(control(OP(PAUSE), 1), 0);
+		assert_nothing_is_away();
+		rack_pass(done % 2 ? 3000 : 0);
+		assert_int_equal(control(OP(RESUME), 1), 0);
+		assert_succeeds(ALL_THREE);
+		rack_close();
+	}
+}
+
+static void a_cancellation_withdraws_the_order(void **state)
+{
+	open_hosts(3);
+	assert_int_equal(start(OP(RESTART), "", NULL), 0);
+	hosts[1].mute = true;
+	pass_until_step(ASH_STEP(RESTART));
+	rack_pass(1000);
+	assert_int_equal(control(OP(CANCEL), 1), 0);
+	rack_pass(STEP_MS);
+	hosts[1].mute = false;
+	rack_pass(3000);
+	assert_nothing_is_away();
+	assert_string_equal(history, "");
+	rack_close();
+}
+
+static void it_waits_for_another_hold(void **state)
+{
+	open_hosts(5);
+	assert_int_equal(rack_ask_server(MDM_SERVER_OP(HOLD), "host5", 3600), 0);
+	assert_int_equal(start(OP(RESTART), "", "host4"), 0);
+	rack_pass(10000);
+	assert_string_equal(history, "");
+	assert_int_equal(rack_ask_server(MDM_SERVER_OP(RELEASE), "host5", 0), 0);
+	assert_succeeds("4s 4a ");
+	rack_close();
+}
+
+static void what_cannot_end_well_does_not_start(void **state)
+{
+	open_hosts(4);
+	assert_int_equal(start(OP(RESTART), "", "host9"), ASH_E_NOT_FOUND);
+	assert_int_equal(start(OP(RESTART), NEW, NULL), ASH_E_INVALID);
+	assert_int_equal(start(OP(UPGRADE), "1 `x`", NULL), ASH_E_INVALID);
+	rack.mdm_down[2] = true;
+	assert_int_equal(start(OP(RESTART), "", "host3"), ASH_E_STATE);
+	assert_int_equal(start(OP(RESTART), "", "host2"), ASH_E_IN_USE);
+	assert_int_equal(mdm_operations(ST)->n_operations, 0);
+	assert_int_equal(start(OP(RESTART), "", "host4"), 0);
+	assert_succeeds("4s 4a ");
+	rack_close();
+}
+
+static void a_server_is_replaced_during_a_paused_upgrade(void **state)
+{
+	Pb__DiskChoice disk = PB__DISK_CHOICE__INIT, *disks = &disk;
+	Pb__CmdOperation c = PB__CMD_OPERATION__INIT;
+
+	open_hosts(4);
+	hosts[3].broken = true;
+	assert_int_equal(start(OP(UPGRADE), NEW, NULL), 0);
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	rack_kill(3);
+	hosts[3].mute = true;
+	rack_start_new_host();
+	rack_pass(3000);
+	disk.name = (char *)"sds4-d1";
+	disk.path = (char *)"/dev/new";
+	c.op = OP(REPLACE_SERVER);
+	c.old_name = (char *)"host4";
+	c.new_name = (char *)"host5";
+	c.new_disks = &disks;
+	c.n_new_disks = 1;
+	assert_int_equal(rack_ask(PB__COMMAND__C_OPERATION, &c), 0);
+	assert_succeeds("4s ");
+	assert_null(mdm_agent_named(ST, "host4"));
+
+	assert_int_equal(control(OP(RESUME), 1), 0);
+	rack_pass(30000);
+	assert_int_equal(mdm_operation(ST, 1)->state, STATE(SUCCEEDED));
+	assert_string_equal(history, "4s " ALL_THREE);
+	rack_close();
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(the_leader_changes_at_every_command),
+		cmocka_unit_test(an_upgrade_without_a_release_restarts_what_is_outdated),
+		cmocka_unit_test(a_broken_release_stops_at_one_server_and_resumes),
+		cmocka_unit_test(a_server_that_fails_while_it_settles_is_the_last),
+		cmocka_unit_test(a_pause_at_any_step_gives_the_server_back),
+		cmocka_unit_test(a_cancellation_withdraws_the_order),
+		cmocka_unit_test(it_waits_for_another_hold),
+		cmocka_unit_test(what_cannot_end_well_does_not_start),
+		cmocka_unit_test(a_server_is_replaced_during_a_paused_upgrade),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -131,6 +131,7 @@ struct sds_scrub {
 	bool there_unverified;
 	bool mending;	   /* the lowest of them */
 	bool over;	   /* the piece is worth nothing: again, later */
+	bool cancelled;	   /* its last step was */
 	bool kick;	   /* to be looked at in this turn */
 	struct sds_op *op; /* that holds the lock */
 	bool fetches;	   /* asks the other copy for a block that this one lacks, not for hashes */

@@ -50,6 +50,7 @@ static void step_done(struct sds_op *op, int status)
 	struct sds_scrub *x = op->owner.context;
 
 	x->over |= status && status != -ENOSPC && status != -ECOMM;
+	x->cancelled = status == -ESTALE;
 	x->kick = x->s->repair->scrub_kick = true;
 }
 
@@ -499,6 +500,14 @@ static unsigned piece_blocks(uint64_t node)
 	return sds_is_twin(node) ? ASH_CHUNK_BLOCKS : SYNC_STEP_BLOCKS;
 }
 
+/* A cancelled step says nothing about the piece, and is no reason to skip it. */
+static bool was_only_interrupted(const struct sds_scrub *x, const struct sds_dev *dev)
+{
+	const struct sds_pg *pg = pg_of(x->s, x->node, x->chunk);
+
+	return x->cancelled && pg_is_calm(pg) && pg->dev == dev;
+}
+
 static void piece_over(struct sds_scrub *x)
 {
 	struct sds_dev *dev = dev_by_id(x->s, x->device);
@@ -507,7 +516,7 @@ static void piece_over(struct sds_scrub *x)
 	if (!dev || !dev->scrub.busy || x->referred)
 		return;
 	dev->scrub.busy = false;
-	if (x->over && ++dev->scrub.tries < TRIES)
+	if (x->over && (was_only_interrupted(x, dev) || ++dev->scrub.tries < TRIES))
 		return;
 	dev->scrub.tries = 0;
 	dev->scrub.pos.done += (uint64_t)piece_blocks(x->node) * ASH_BLOCK_BYTES;

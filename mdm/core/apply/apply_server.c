@@ -142,11 +142,11 @@ static void apply(struct mdm_state *st, const void *body, struct mdm_result *res
 	Pb__Hold *hold = c->hold ? mdm_hold(st, c->hold->server) : NULL;
 
 	res->id = c->server;
-	if (c->op == OP(HOLD))
+	if (c->op == OP(HOLD) && c->hold)
 		take_hold(st, c);
 	else if (c->op == OP(RELEASE) && hold)
 		mdm_hold_end(st, hold, "was released");
-	else if (c->op == OP(EXPIRE))
+	else if (c->op == OP(EXPIRE) && hold)
 		expire(st, hold);
 	for (size_t i = 0; c->op == OP(RECORD) && i < c->n_daemons; i++)
 		record(st, c->daemons[i]);

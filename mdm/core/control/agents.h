@@ -9,6 +9,9 @@
 #include "mdm/core/control/control.h"
 #include "mdm/core/state/agents.h"
 
+/* After this timeout, the previous inventory of an agent is used. */
+#define AGENT_INSPECT_MS 8000
+
 #define AGENT_VERB(name) PB__AGENT_VERB__VERB_##name
 #define AGENT_POLL_MS 5000 /* the leader holds a poll for so long */
 

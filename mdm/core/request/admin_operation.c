@@ -12,7 +12,6 @@
 #include "mdm/core/request/svc_operation.h"
 
 #define OP MDM_OPERATION_OP
-#define INSPECT_MS 8000
 
 static bool starts_rolling(const Pb__CmdOperation *c)
 {
@@ -122,7 +121,7 @@ static void inspect_servers(struct svc_call *call)
 	order.id = call->result_id = agent_order_id(call->svc);
 	MDM_EACH_AGENT(call->svc->st, agent)
 		agent_order(call->svc, agent, &order);
-	call->deadline_ns = svc_now(call->svc) + INSPECT_MS * SVC_MS;
+	call->deadline_ns = svc_now(call->svc) + AGENT_INSPECT_MS * SVC_MS;
 	call->poll = await_inventories;
 	call->give_up = start_rolling;
 	await_inventories(call);

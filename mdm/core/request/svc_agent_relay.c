@@ -8,8 +8,6 @@
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/svc_agent.h"
 
-#define INSPECT_MS 8000 /* whoever takes longer is reported with its earlier inventory */
-
 static const Pb__Agent *server_of(const struct svc_call *call)
 {
 	MDM_EACH_AGENT(call->svc->st, agent)
@@ -82,7 +80,7 @@ static void inspect_all(struct svc_call *call, const Pb__AgentOrder *order)
 {
 	MDM_EACH_AGENT(call->svc->st, agent)
 		give_order(call, agent, *order); /* a pending or busy server is left out */
-	call->deadline_ns = svc_now(call->svc) + INSPECT_MS * SVC_MS;
+	call->deadline_ns = svc_now(call->svc) + AGENT_INSPECT_MS * SVC_MS;
 	call->poll = await_inspection;
 	call->give_up = end_inspection;
 }
@@ -178,7 +176,7 @@ void admin_device_add_prepare(struct svc_call *call)
 		svc_admin_propose(call);
 		return;
 	}
-	call->deadline_ns = svc_now(call->svc) + INSPECT_MS * SVC_MS;
+	call->deadline_ns = svc_now(call->svc) + AGENT_INSPECT_MS * SVC_MS;
 	call->poll = await_open_check;
 	call->give_up = add_unless_open;
 }

@@ -31,6 +31,7 @@ struct sds_recovery {
 	uint32_t first_entry;		 /* of the table being read */
 	uint64_t next_seq, fw_last, sealed;
 	uint32_t digest;	/* of the last block that was replayed */
+	uint64_t opening;	/* the incarnation that wrote it; 0 = the format */
 	uint64_t not_counted;	/* no block from there to next_seq did */
 	bool begun;		/* the journal has its first block */
 	uint64_t tail, durable; /* of the journal that was replayed */
@@ -58,7 +59,7 @@ struct sds_recovery {
 		uint64_t bad_blocks;
 		uint32_t shard, run; /* being read */
 		void (*done)(struct sds_store *s, int result);
-	} check; /* store_salvage.c, store_boundary.c */
+	} check; /* store_salvage.c, store_boundary.c, store_audit.c */
 	struct {
 		bool has_marker;
 		bool probed;
@@ -71,6 +72,8 @@ struct sds_recovery {
 	void (*go_on)(struct sds_store *s); /* in a turn of its own; NULL = waits for the disk */
 };
 
+/* Journal block @seq as it was read from the ring, or NULL if that does not have it. */
+const uint8_t *sds_ring_block(const struct sds_store *s, uint64_t seq, struct sds_jhdr *ret_hdr);
 /* Is the place of journal block @seq one of those? */
 bool sds_journal_lost(const struct sds_store *s, const struct sds_recovery *r, uint64_t seq);
 
@@ -86,6 +89,8 @@ int sds_entry_load(struct sds_store *s, uint32_t ext, const struct sds_entry *en
 void sds_digest_update_block(struct sds_store *s, uint32_t block);
 /* Whether the tables, after the replay, are those that the journal has recorded. */
 bool sds_digest_matches(struct sds_store *s, const struct sds_recovery *r);
+/* After that, if the journal has no digest. -EBADMSG: the tables provably lack a change. */
+void sds_audit_tables(struct sds_store *s, void (*done)(struct sds_store *s, int result));
 /* Before the shard @ext is indexed, as sds_salvage_entry(). */
 void sds_salvage_shard(struct sds_store *s, uint32_t ext);
 /* In the replay of a salvage, after each record of an extent. */

@@ -325,6 +325,7 @@ struct sds_tblock {
 	uint32_t damaged,
 		replayed; /* recovery: entries that cannot be read; that the journal has */
 	bool changed;	  /* recovery: to be written */
+	bool written;	  /* recovery: it is not all zeros on the disk */
 	bool writing;
 	bool worn; /* the disk did not take it: its entries are in the journal */
 	uint32_t hash[SDS_ENTRIES_PER_BLOCK]; /* each entry's term of the digest */

@@ -232,6 +232,7 @@ static int table_entry(struct sds_store *s, uint32_t ext, const uint8_t *raw)
 	if (raw && !memcmp(raw, unused, sizeof(unused)))
 		return 0;
 	sds_entry_cover(s, ext);
+	sds_tblock_of(s, ext)->written = true;
 	if ((sds_tblock_of(s, ext)->replayed & sds_entry_bit(ext)) &&
 	    !outlasts_journal(s, ext, raw))
 		return 0;
@@ -294,6 +295,20 @@ static void skip_lost_tables(struct sds_recovery *r, const struct sds_marks *m)
 		r->at += ASH_CHUNK_BYTES;
 }
 
+static void audited(struct sds_store *s, int result)
+{
+	struct sds_recovery *r = s->recovery;
+
+	if (result) {
+		finish(s, result);
+		return;
+	}
+	r->left = s->high + s->marks.high + s->shard_tables.high;
+	memset(r->buf, 0, ASH_BLOCK_BYTES);
+	r->at = 0;
+	mend_ring(s);
+}
+
 /* After the replay, because the journal may be all that names a mark table. */
 static void read_mark_tables(struct sds_store *s)
 {
@@ -319,10 +334,7 @@ static void read_mark_tables(struct sds_store *s)
 		finish(s, r->unreadable ? -EIO : -EBADMSG);
 		return;
 	}
-	r->left = s->high + s->marks.high + s->shard_tables.high;
-	memset(r->buf, 0, ASH_BLOCK_BYTES);
-	r->at = 0;
-	mend_ring(s);
+	sds_audit_tables(s, audited);
 }
 
 /*

@@ -34,6 +34,11 @@ static bool has_block(const struct sds_store *s, const struct sds_recovery *r, u
 	return block_at(s, r, seq % s->label.geo.journal_blocks, h) && h->seq == seq;
 }
 
+const uint8_t *sds_ring_block(const struct sds_store *s, uint64_t seq, struct sds_jhdr *ret_hdr)
+{
+	return has_block(s, s->recovery, seq, ret_hdr) ? ring_block(s, seq) : NULL;
+}
+
 bool sds_journal_lost(const struct sds_store *s, const struct sds_recovery *r, uint64_t seq)
 {
 	return ash_bit_get(r->lost, seq % s->label.geo.journal_blocks);
@@ -119,6 +124,7 @@ static int find_range(struct sds_store *s, struct sds_recovery *r, uint64_t *ret
 				(unsigned long long)seq, (unsigned long long)durable);
 		return -EBADMSG;
 	}
+	r->opening = opening;
 	r->tail = tail;
 	r->counted = seq - tail;
 	r->durable = durable;

@@ -4,6 +4,7 @@
 
 #include "common/base/bitmap.h"
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "sds/core/op/chain.h"
 #include "sds/core/seal/seal_int.h"
 
@@ -159,6 +160,14 @@ static bool has_arrived(const struct sds *s, const struct seal_node *node, uint6
 	return true;
 }
 
+/* Only a reseal replaces the plain checksums of a frame. It must not narrow the code. */
+static bool can_gain_tags(const struct sds_dev *dev, const struct sds_stub *stub, unsigned widest)
+{
+	return !(stub->flags & SHARD_STUB_TAGGED) && widest >= stub->k &&
+	       !dev->seal->pass.pressed &&
+	       (ash_map_features(dev->s->map) & ASH_GATE_TAGGED_CHECKSUMS);
+}
+
 enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node *node,
 				    uint64_t chunk, const struct seal_view *view, unsigned widest)
 {
@@ -181,6 +190,8 @@ enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node 
 	     stub->m < sealing->parity_shards || view->holders.foreign))
 		/* A chunk with a bad block cannot be sealed, and its old shards must not stay. */
 		return op_seal_survey(dev, node->id, chunk).bad ? RECODE_UNSEAL : RECODE_RESEAL;
+	if (can_gain_tags(dev, stub, widest) && !op_seal_survey(dev, node->id, chunk).bad)
+		return RECODE_RESEAL;
 	/* An extent is sealed when it is cold, and takes the stub's blocks along. */
 	if (sds_store_lookup(dev->store, node->id, chunk, &overlay) && !overlay.no_extent)
 		return RECODE_NONE;

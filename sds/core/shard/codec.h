@@ -66,6 +66,8 @@ struct shard_span shard_locate(const struct sds_stub *stub, const uint64_t *bloc
 
 /* ------------------------------------------------------------ encoding */
 
+#define SHARD_STUB_TAGGED 1U /* in sds_stub.flags: its frames have tagged checksums */
+
 /**
  * struct shard_encoder - one chunk being encoded. The caller fills in all but @stub and @step.
  * @data, @crc: of the whole chunk, with the clients' checksums. Unchanged until the last step.

@@ -303,8 +303,10 @@ static void skip_empty_steps(struct shard_encoder *e)
 static void encode_begin(struct shard_encoder *e)
 {
 	assert(e->k && e->m <= SHARD_PARITY_MAX && e->k + e->m <= SDS_STUB_SHARDS);
-	e->stub = (struct sds_stub){
-		.seal = e->seal, .m = e->m, .codec = e->compress ? SHARD_ZSTD : SHARD_RAW};
+	e->stub = (struct sds_stub){.seal = e->seal,
+				    .m = e->m,
+				    .codec = e->compress ? SHARD_ZSTD : SHARD_RAW,
+				    .flags = e->tags ? SHARD_STUB_TAGGED : 0};
 	memcpy(e->stub.visible, e->blocks, sizeof(e->blocks));
 	skip_empty_steps(e);
 	assert(e->step < STEP_PARITY);

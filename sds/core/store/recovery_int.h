@@ -69,6 +69,10 @@ struct sds_recovery {
 		bool accepted;			    /* what a discard may have hit is marked bad */
 		uint64_t unknown[SDS_BITMAP_WORDS]; /* blocks of check.ext without a checksum */
 	} boundary;
+	struct {
+		uint8_t *block;
+		void (*done)(struct sds_store *s);
+	} mend;
 	void (*go_on)(struct sds_store *s); /* in a turn of its own; NULL = waits for the disk */
 };
 
@@ -107,6 +111,9 @@ void sds_salvage_entry(struct sds_store *s, uint32_t ext);
 void sds_boundary_check(struct sds_store *s, void (*done)(struct sds_store *s, int result));
 /* Once the outcome of that check is durable. */
 void sds_boundary_mark(struct sds_store *s, void (*done)(struct sds_store *s, int result));
+/* Tries to rewrite @block, which a cache has supplied, if the disk cannot read it. */
+void sds_mend_behind_cache(struct sds_store *s, uint64_t offset, uint8_t *block,
+			   void (*done)(struct sds_store *s));
 /* store_replay.c: what the journal says about the table; pure but for tracing. */
 int sds_replay(struct sds_store *s, struct sds_recovery *r);
 /* Marks what was hot, builds index and free list, for the next r->slice of r->left extents. */

@@ -375,7 +375,7 @@ static void ring_done(struct ash_disk_op *d, int result)
 		finish(s, result);
 		return;
 	}
-	if (result && r->at >= r->singly) {
+	if ((result || d->by_cache) && r->at >= r->singly) {
 		r->singly = r->at + r->bytes;
 		read_ring(s);
 		return;
@@ -386,7 +386,10 @@ static void ring_done(struct ash_disk_op *d, int result)
 		r->any_lost = true;
 	}
 	r->at += r->bytes;
-	read_ring(s);
+	if (!result && d->by_cache)
+		sds_mend_behind_cache(s, d->offset, d->iov1.iov_base, read_ring);
+	else
+		read_ring(s);
 }
 
 static void replayed(struct sds_store *s, int result)

@@ -623,6 +623,61 @@ static void a_repeated_salvage_keeps_what_the_first_has_confirmed(void **state)
 	rig_done(&r);
 }
 
+static uint64_t journal_offset(uint64_t seq)
+{
+	return r.store->label.geo.journal_offset + seq % r.store->j.blocks * BLOCK;
+}
+
+static void read_done(struct ash_disk_op *op, int result)
+{
+	r.flag = true;
+	r.result = result;
+}
+
+static int read_through_cache(uint64_t offset)
+{
+	struct ash_disk_op op = {.kind = ASH_DISK_READ,
+				 .iovcnt = 1,
+				 .offset = offset,
+				 .bytes = BLOCK,
+				 .iov = &op.iov1,
+				 .iov1 = {r.data, BLOCK},
+				 .done = read_done};
+
+	r.flag = false;
+	ash_disk_submit(sds_dcache_disk(r.dcache), &op);
+	assert_true(simworld_until(&r.w, &r.flag, RIG_STEPS));
+	return r.result;
+}
+
+/* The power is cut when that block is the next to be written, so an open could not do without it.
+ */
+static void an_open_rewrites_an_unreadable_journal_block_that_a_kept_line_hides(void **state)
+{
+	for (unsigned mode = SDS_DCACHE_READ; mode <= SDS_DCACHE_WRITE_BACK; mode++) {
+		uint64_t next, bad;
+
+		begin(20, mode);
+		r.keeps = r.resumes = true;
+		assert_int_equal(put(1, 0, 0, 1, 'a'), 0);
+		pulse(400);
+		next = r.store->j.next_seq;
+		bad = journal_offset(next + 7);
+		assert_int_equal(read_through_cache(bad), 0);
+		pulse(1);
+		assert_int_equal(rig_close(&r), 0);
+		simdisk_medium_error(r.disk, bad);
+		assert_int_equal(rig_open(&r), 0);
+		assert_int_equal(stats().warm, SDS_WARM_KEPT);
+		for (unsigned block = 1; r.store->j.next_seq < next + 7; block++)
+			assert_int_equal(put(1, 0, block, 1, 'b'), 0);
+		assert_int_equal(journal_offset(r.store->j.submit_seq), bad);
+		reopen();
+		assert_int_equal(get(1, 0, 0), 'a');
+		rig_done(&r);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -645,6 +700,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_share_that_is_newer_than_its_disk_is_abandoned_whole),
 		cmocka_unit_test(a_repeated_salvage_keeps_what_the_first_has_confirmed),
 		cmocka_unit_test(an_abandoned_table_exposes_no_other_data),
+		cmocka_unit_test(
+			an_open_rewrites_an_unreadable_journal_block_that_a_kept_line_hides),
 	};
 
 	if (argc > 1 && !disable_rule(argv[1]))

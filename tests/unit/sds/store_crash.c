@@ -284,6 +284,7 @@ static bool run_seed(uint64_t seed, unsigned points, struct counts *n, bool verb
 		model_violation(&t->m, "cannot format and open: %d", t->r.result);
 	for (unsigned i = 0; i < points && !t->m.why[0]; i++)
 		one_point(t);
+	n->ops += t->ops;
 	n->lost_pages += simdisk_counts(t->r.disk)->lost_pages;
 	found = t->m.why[0] != 0;
 	if (found && verbose)

@@ -73,7 +73,8 @@ struct crash {
 	struct crash_stubs *stubs; /* these two with --seal */
 	struct crash_shards *shards;
 	bool sealing; /* their workloads have begun */
-	struct counts *n;
+	uint64_t ops;
+	struct counts *n; /* of all seeds, so no decision may depend on it */
 };
 
 static inline uint64_t below(struct crash *t, uint64_t n)

@@ -251,7 +251,7 @@ static struct shard *choose_shard(struct crash *t)
 	struct crash_shards *m = t->shards;
 	const struct shard_flight *f = &m->flight[below(t, FLIGHTS)];
 
-	for (unsigned i = 0; i < SHARDS && c->busy && t->n->ops % 4 == 0; i++)
+	for (unsigned i = 0; i < SHARDS && c->busy && t->ops % 4 == 0; i++)
 		if (m->shard[i].now.checksum == c->op.checksum)
 			return &m->shard[i];
 	return f->used ? f->shard : &m->shard[below(t, SHARDS)];

@@ -159,13 +159,13 @@ static void launch(struct crash *t, struct flight *f, unsigned kind)
 	if (t->masks && kind == SDS_STORE_DISCARD && below(t, 8) == 0)
 		op->kind = SDS_STORE_PRUNE;
 	op->rebuild = below(t, 8) == 0;
-	op->regions = t->n->ops % 16 != 0;
+	op->regions = t->ops % 16 != 0;
 	op->done = op_done;
 	f->begun = t->m.clock;
 	f->t = t;
 	f->used = true;
 	t->inflight++;
-	t->n->ops++;
+	t->ops++;
 	sds_store_submit(t->r.store, op);
 }
 

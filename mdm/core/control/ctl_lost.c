@@ -97,8 +97,8 @@ static void tell_range(struct mdm_service *svc, const Pb__Device *dev, const Pb_
 	ctl_pool_event(
 		svc, mdm_pool(svc->st, dev->pool), PB__SEVERITY__SEV_WARNING, "BLOCKS_DIFFERED",
 		"after an outage, the replicas differed in %" PRIu64 " block%s within %s, and "
-		"one version was kept. That is normal for writes that were in flight or not "
-		"flushed; otherwise a disk has lost or damaged a write of the last second",
+		"one version was kept. That is normal for unflushed writes, and for writes, merges "
+		"or recodes in flight; otherwise a disk has lost or damaged a write of the last second",
 		ASH_PLURAL(r->blocks), where);
 }
 

@@ -9,6 +9,7 @@
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/op/op.h"
+#include "sds/core/op/stub_detail.h"
 #include "sds/core/store/regions.h"
 
 static uint16_t status_of(int err)
@@ -299,14 +300,13 @@ static void hash_begin(struct sds_op *op)
 /* The HASH of a twin has one entry, for the whole stub. */
 static void stub_hash_begin(struct sds_op *op)
 {
-	struct ash_blockhash hash = op_stub_hash(op->dev->store, op->h.node, op->chunk);
-	struct ash_wire_blockhash wire;
+	struct stub_detail detail = stub_detail_of(op->dev->store, op->h.node, op->chunk);
+	uint32_t bytes = op->h.mark & STUB_DETAIL_WANTED ? sizeof(detail) : sizeof(detail.hash);
 
-	ash_blockhash_encode(&hash, &wire);
-	memcpy(op->buf->base, &wire, sizeof(wire));
+	memcpy(op->buf->base, &detail, bytes);
 	op->sop.unknown = false;
 	op->state[0] = ASH_BLK_INHERIT; /* for the throttle: nothing was read */
-	op_reply_data(op, op->buf->base, sizeof(wire), NULL, 0);
+	op_reply_data(op, op->buf->base, bytes, NULL, 0);
 	op_end(op);
 }
 

@@ -65,6 +65,7 @@ struct sds_lane {
 	uint32_t clean;	    /* its regions that are not compared */
 	bool lacking;	    /* the target did not list the chunk: perhaps nothing to compare */
 	bool suspect;	    /* only what the target cannot read is sent */
+	bool unsettled;	    /* the chunk was listed so; by the target if only that has it */
 	bool no_extent;	    /* the chunk has only zero marks here */
 	uint16_t step;	    /* blocks at a time */
 	uint16_t run, ends; /* XFER: blocks of the step being sent */

@@ -15,6 +15,8 @@
 #include "common/base/check.h"
 #include "common/base/crc.h"
 #include "common/base/hash.h"
+#include "sds/core/op/stub_detail.h"
+#include "sds/core/repair/overruled.h"
 #include "sds/core/repair/repair.h"
 #include "sds/core/store/checksum.h"
 #include "sds/core/store/regions.h"
@@ -122,42 +124,6 @@ static void compared(struct sds_lane *l)
 	step_over(l);
 }
 
-/* Whether the target is a witness, and the blocks have not changed here since the outage. */
-static bool overrules_witness(const struct sds_lane *l, unsigned first, unsigned count)
-{
-	struct sds_pg *pg = l->y->pg;
-	int target = pg_replica_of(&pg->row, l->y->device, l->y->incarnation);
-	struct sds_block_run run = {l->work->h.node, l->work->chunk, first, count};
-
-	return target >= 0 && witness_at(pg, (unsigned)target) &&
-	       !witness_noted(pg, WITNESS_BLOCK_CHANGED, run);
-}
-
-/* Nothing shows that the local version of block @i is the right one. */
-static bool is_overruled(const struct sds_lane *l, unsigned i)
-{
-	const struct sds_op *work = l->work;
-
-	if (l->there[i].state == ASH_BLK_BAD)
-		return false;
-	return overrules_witness(l, work->first + i, 1) ||
-	       (l->y->left_gen && pg_has_witnesses(l->y->pg) &&
-		ash_bit_get(work->sop.unverified, i));
-}
-
-static void note_overruled(const struct sds_lane *l)
-{
-	const struct sds_op *work = l->work;
-
-	for (unsigned i = l->run, end; i < l->ends; i = end + 1) {
-		for (end = i; end < l->ends && is_overruled(l, end);)
-			end++;
-		if (end > i)
-			differing_note(work->dev, work->h.node, work->chunk, work->first + i,
-				       end - i);
-	}
-}
-
 /* The next run of blocks of one state that differ. */
 static void xfer_next(struct sds_lane *l)
 {
@@ -175,7 +141,7 @@ static void xfer_next(struct sds_lane *l)
 	while (l->ends < work->blocks && work->state[l->ends] == work->state[l->run] &&
 	       differs(l, l->ends))
 		l->ends++;
-	note_overruled(l);
+	overruled_note_run(l);
 	l->sub = LANE_XFER;
 	ask(l, ASH_OP_XFER);
 }
@@ -486,20 +452,15 @@ static void stub_begin(struct sds_op *op)
 	}
 	leave_device(l, 0);
 	l->sub = LANE_STUB;
-	ask(l, overrules_witness(l, 0, ASH_CHUNK_BLOCKS) ? ASH_OP_HASH : ASH_OP_REPL_STUB);
+	ask(l, overruled_target_is_witness(l) ? ASH_OP_HASH : ASH_OP_REPL_STUB);
 }
 
-/* A witness's stub may show a discard of the last second that the primary has lost. */
 static void took_stub_hash(struct sds_lane *l, const struct ash_msg *m)
 {
-	const struct sds_op *work = l->work;
-	struct ash_blockhash here = op_stub_hash(work->dev->store, work->h.node, work->chunk);
-	struct ash_wire_blockhash wire;
+	bool kept = sds_store_stub(l->work->dev->store, l->node, l->chunk, NULL);
 
-	ash_blockhash_encode(&here, &wire);
-	if (m->data_bytes != sizeof(wire) || memcmp(m->data, &wire, sizeof(wire)) != 0)
-		differing_note(work->dev, work->h.node, work->chunk, 0, ASH_CHUNK_BLOCKS);
-	ask(l, ASH_OP_REPL_STUB);
+	overruled_note_stub(l, m);
+	ask(l, kept ? ASH_OP_REPL_STUB : ASH_OP_DROP_CHUNK);
 }
 
 static void drop_begin(struct sds_op *op)
@@ -510,8 +471,12 @@ static void drop_begin(struct sds_op *op)
 		step_over(l); /* written meanwhile: compare it after all */
 		return;
 	}
-	if (overrules_witness(l, 0, ASH_CHUNK_BLOCKS))
-		differing_note(op->dev, op->h.node, op->chunk, 0, ASH_CHUNK_BLOCKS);
+	if (sds_is_twin(l->node) && overruled_target_is_witness(l)) {
+		l->sub = LANE_STUB;
+		ask(l, ASH_OP_HASH);
+		return;
+	}
+	overruled_note_drop(l);
 	l->sub = LANE_DROP;
 	ask(l, ASH_OP_DROP_CHUNK);
 }
@@ -607,6 +572,7 @@ static bool take_piece(struct sds_lane *l)
 			continue;
 		l->lacking = e->lacking;
 		l->suspect = e->suspect;
+		l->unsettled = e->unsettled;
 		l->clean = e->clean == ASH_REGIONS_ALL ? 0 : e->clean;
 		l->mended = l->carried = false;
 		l->saves = 0;
@@ -757,6 +723,8 @@ static void prepare(struct sds_preq *preq)
 	case ASH_OP_READ_COPY:
 		m->h.offset += work->first * ASH_BLOCK_BYTES;
 		m->h.length = (l->sub == LANE_STUB ? 1 : work->blocks) * ASH_BLOCK_BYTES;
+		if (l->sub == LANE_STUB)
+			m->h.mark = STUB_DETAIL_WANTED;
 		break;
 	case ASH_OP_XFER:
 		m->h.offset += (uint64_t)(work->first + l->run) * ASH_BLOCK_BYTES;

@@ -34,6 +34,7 @@ endforeach()
 ashlar_unit_test(test_sds_referral SOURCES referral_test.c sealed_pair.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_witness SOURCES witness_test.c sealed_pair.c side.c store_tamper.c
   LIBS ashlar_sds_core ashlar_sds_simdisk)
+target_link_options(test_sds_witness PRIVATE -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint)
 ashlar_unit_test(test_sds_saved_map SOURCES saved_map_test.c LIBS ashlar_sds_shell)
 ashlar_unit_test(test_sds_seal SOURCES seal_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_seal_plan SOURCES seal_plan_test.c LIBS ashlar_sds_core)

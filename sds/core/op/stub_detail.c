@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: MIT
+#include "sds/core/op/stub_detail.h"
+
+#include <string.h>
+
+#include "common/base/bitmap.h"
+#include "sds/core/op/op.h"
+
+struct stub_detail stub_detail_of(const struct sds_store *store, uint64_t twin, uint64_t chunk)
+{
+	struct ash_blockhash hash = op_stub_hash(store, twin, chunk);
+	uint64_t overlay[STUB_DETAIL_WORDS] = {0};
+	uint8_t state[ASH_CHUNK_BLOCKS];
+	struct sds_stub stub = {0};
+	struct stub_detail detail;
+
+	sds_store_stub(store, twin, chunk, &stub);
+	if (sds_store_states(store, sds_twin_layer(twin), chunk, 0, ASH_CHUNK_BLOCKS, state))
+		for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
+			if (state[b] == ASH_BLK_DATA || state[b] == ASH_BLK_BAD)
+				ash_bit_set(overlay, b);
+	ash_blockhash_encode(&hash, &detail.hash);
+	detail.seal = ash_put64(stub.seal);
+	for (unsigned w = 0; w < STUB_DETAIL_WORDS; w++) {
+		detail.visible[w] = ash_put64(stub.visible[w]);
+		detail.overlay[w] = ash_put64(overlay[w]);
+	}
+	return detail;
+}
+
+/*
+ * A reseal changes only the blocks of the overlay, which stays until every replica has the new
+ * stub. Without that overlay, a recode looks like a write that was sealed and stripped on one side.
+ */
+static bool encode_same_data(const struct stub_detail *here, const struct stub_detail *there)
+{
+	uint64_t any = 0, stripped = 0;
+
+	for (unsigned w = 0; w < STUB_DETAIL_WORDS; w++) {
+		any |= ash_get64(here->overlay[w]);
+		stripped |= ash_get64(here->overlay[w]) & ~ash_get64(there->overlay[w]);
+	}
+	return ash_get64(here->seal) == ash_get64(there->seal) || (any && !stripped);
+}
+
+void stub_detail_compare(const struct stub_detail *here, const void *reply, size_t bytes,
+			 uint64_t ret_blocks[STUB_DETAIL_WORDS])
+{
+	struct stub_detail there;
+	bool same;
+
+	if (bytes != sizeof(there)) {
+		same = bytes == sizeof(here->hash) && !memcmp(reply, &here->hash, bytes);
+		memset(ret_blocks, same ? 0 : 0xff, ASH_CHUNK_BLOCKS / 8);
+		return;
+	}
+	memcpy(&there, reply, sizeof(there));
+	same = encode_same_data(here, &there);
+	for (unsigned w = 0; w < STUB_DETAIL_WORDS; w++) {
+		uint64_t mine = ash_get64(here->visible[w]), theirs = ash_get64(there.visible[w]);
+
+		ret_blocks[w] =
+			(same ? mine ^ theirs : mine | theirs) & ~ash_get64(there.overlay[w]);
+	}
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Decides which blocks a lane reports as differing (differing.h) before it replaces the target's
+ * version. Each function is called within the lane's step.
+ */
+#ifndef ASHLAR_SDS_CORE_REPAIR_OVERRULED_H
+#define ASHLAR_SDS_CORE_REPAIR_OVERRULED_H
+
+#include "sds/core/repair/repair.h"
+
+bool overruled_target_is_witness(const struct sds_lane *l);
+/* For the run of blocks that is about to be sent. */
+void overruled_note_run(const struct sds_lane *l);
+/* For a stub that is about to be sent or dropped. @reply: to its HASH. */
+void overruled_note_stub(const struct sds_lane *l, const struct ash_msg *reply);
+/* For a chunk that only the target has. */
+void overruled_note_drop(const struct sds_lane *l);
+
+#endif

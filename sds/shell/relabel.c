@@ -17,7 +17,7 @@
 #include "sds/shell/open_disk.h"
 
 #define HOLDS ": it holds "
-/* Of an extent table, on the recorded hardware and on any other. */
+/* Of an extent table, on what may be the recorded hardware and on any other. */
 #define OWN_SAMPLE_BYTES (16U << 20)
 #define SAMPLE_BYTES (1U << 20)
 
@@ -79,15 +79,16 @@ static void compare_record(void *arg, const struct sds_disk_record *record)
 {
 	const struct sds_label *label = &record->label.label;
 	const struct comparison *c = arg;
-	bool same = c->medium[0] && !strcmp(c->medium, record->medium) &&
-		    size_of(c->fd) >= label->disk_bytes;
+	bool fits = !strcmp(c->medium, record->medium) && size_of(c->fd) >= label->disk_bytes;
 	struct sds_table_survey table;
 
-	if (same)
+	if (fits && c->medium[0])
 		sds_owners_add(&c->traces->media, label->device_uuid, label->incarnation, 0);
 	if (!c->read_tables)
 		return;
-	table = sds_table_sample(c->fd, &record->label, same ? OWN_SAMPLE_BYTES : SAMPLE_BYTES);
+	if (fits && !c->medium[0])
+		sds_owners_add(&c->traces->anonymous, label->device_uuid, label->incarnation, 0);
+	table = sds_table_sample(c->fd, &record->label, fits ? OWN_SAMPLE_BYTES : SAMPLE_BYTES);
 	if (table.own && !table.foreign)
 		sds_owners_add(
 			&c->traces->tables, label->device_uuid,

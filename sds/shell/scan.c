@@ -20,6 +20,7 @@
 #define SEC_NS 1000000000ull
 #define WAIT_MIN_NS (2 * SEC_NS)
 #define WAIT_MAX_NS (60 * SEC_NS)
+#define RENAMED_NS SEC_NS /* a disk that has only changed its name is found by then */
 
 struct seen {
 	struct ash_list link;
@@ -29,6 +30,7 @@ struct seen {
 	bool literal; /* not only a match of a wildcard */
 	int relabel_error;
 	uint64_t next_ns, wait_ns;
+	uint64_t unrecognized_ns; /* since when it has been; 0: it is not */
 };
 
 /* One try, by a thread that knows neither the scan nor what was seen: it may outlive both. */
@@ -211,7 +213,11 @@ static void relabelled(struct ash_aside *a)
 /* Return: a thread has taken @l over, to rebuild the disk's label. */
 static bool judge(struct sds_scan *scan, struct look *l)
 {
-	if (!(l->traces.owners.count + l->traces.media.count + l->traces.tables.count) ||
+	const struct sds_traces *t = &l->traces;
+
+	if (l->now_ns < l->seen->unrecognized_ns + RENAMED_NS)
+		l->traces.anonymous.count = 0;
+	if (!(t->owners.count + t->media.count + t->tables.count + t->anonymous.count) ||
 	    !scan->judge->unrecognized(scan->arg, l->path, &l->traces, &l->relabel))
 		return false;
 	l->aside = (struct ash_aside){.work = relabel, .done = relabelled, .drop = drop};
@@ -238,6 +244,10 @@ static void looked(struct ash_aside *a)
 		tell(s, rv, l->message);
 	if (is_unrecognized(rv))
 		let_rest(s, now_ns);
+	if (!is_unrecognized(rv))
+		s->unrecognized_ns = 0;
+	else if (!s->unrecognized_ns)
+		s->unrecognized_ns = now_ns;
 	if (judge(scan, l))
 		return;
 	drop(a); /* the reactor takes the same lock in this very turn */

@@ -42,6 +42,13 @@ static bool has_journal_in_cache(const struct ash_map_device *d, const struct sd
 	return d->cache.order && sds_owners_find(&traces->owners, d->uuid);
 }
 
+/* Nothing can tell such a disk from the device's own, so the path has to decide. */
+static bool is_anonymous_at_home(const struct ash_map_device *d, const char *path,
+				 const struct sds_traces *traces)
+{
+	return !strcmp(d->path, path) && sds_owners_find(&traces->anonymous, d->uuid);
+}
+
 /*
  * The device's own disk may be elsewhere, and slow to appear. So unless the hardware is the same,
  * an image from before its last open does not count, nor does a larger disk with a signature, which
@@ -54,7 +61,7 @@ static const char *why_not_disk_of(const struct ash_map_device *d, const char *p
 {
 	bool at_home = !strcmp(d->path, path);
 
-	if (shows_last_open(&traces->media, d))
+	if (shows_last_open(&traces->media, d) || is_anonymous_at_home(d, path, traces))
 		return NULL;
 	if ((traces->first_label_valid || traces->signature[0]) && !at_home && !traces->fills_disk)
 		return "disk_may_hold_device";
@@ -92,6 +99,17 @@ static const struct ash_map_device *last_owner(const struct sds *s, const struct
 	return last || media != 1 ? last : by_medium;
 }
 
+static const struct ash_map_device *owner_by_path(const struct sds *s, const char *path,
+						  const struct sds_traces *traces)
+{
+	const struct ash_map_device *d = NULL;
+
+	while ((d = ash_map_next_device(s->map, d ? d->id : 0)))
+		if (is_missing(s, d) && is_anonymous_at_home(d, path, traces))
+			break;
+	return d;
+}
+
 const struct ash_map_device *dev_missing_owner(const struct sds *s, const struct sds_traces *traces)
 {
 	const struct ash_map_device *d = s->self ? last_owner(s, traces) : NULL;
@@ -120,7 +138,15 @@ static void report(struct sds *s, const struct ash_map_device *d, const char *pa
 	dev->label.incarnation = d->incarnation;
 	dev->state = DEV_FAILED;
 	dev->error = traces->signature[0] ? -EEXIST : -ENODATA;
-	if (!has_data_of(d, traces))
+	if (!has_data_of(d, traces) && !shows_last_open(&traces->media, d) &&
+	    is_anonymous_at_home(d, path, traces))
+		snprintf(
+			dev->why, sizeof(dev->why),
+			"the disk at %.150s has no label and no data of this device%s%.40s. It has "
+			"no serial number, so it may have been erased or be another disk. If the "
+			"device's disk exists, attach it; otherwise remove the device",
+			path, traces->signature[0] ? ", and holds " : "", traces->signature);
+	else if (!has_data_of(d, traces))
 		snprintf(
 			dev->why, sizeof(dev->why),
 			"its disk %.200s was erased%s%.40s: its labels, journal and extent table are "
@@ -179,6 +205,8 @@ bool dev_disk_unrecognized(struct sds *s, const char *path, const struct sds_tra
 	if (!s->self || s->stopping || dev_owners_pending(s))
 		return false;
 	d = last_owner(s, traces);
+	if (!d)
+		d = owner_by_path(s, path, traces);
 	if (!d || !is_missing(s, d))
 		return false;
 	verdict = why_not_disk_of(d, path, traces);

@@ -19,6 +19,9 @@ struct sds_traces {
 	 * table has changed since the recorded open.
 	 */
 	struct sds_owners media, tables;
+	/* Both labels are lost, and neither this disk nor these devices' have a hardware identity.
+	 */
+	struct sds_owners anonymous;
 	char signature[96]; /* what libblkid has found; empty if nothing */
 	bool nested_table;  /* a partition table in a partition or file: wipefs needs -f */
 	bool first_label_valid;

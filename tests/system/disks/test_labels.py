@@ -249,6 +249,65 @@ def test_an_erased_block_device_is_identified(make_cluster: MakeCluster, loop: C
     wait_until("the reason", 30, lambda: f"{path} was erased" in failure(c), pause=0.2)
 
 
+def add_disk_without_identity(c: DevCluster, loop: Callable[..., str], backing: pathlib.Path) -> Image:
+    """A loop device whose file is deleted has none. The path is a link, so that another disk can take it."""
+    path = backing.with_name("disk")
+    path.symlink_to(loop_without_identity(loop, backing))
+    c.ashlar("device", "add", "--sds", "sds1", "--path", path, "--name", "anonymous")
+    c.wait_balanced()
+    stop(c, "sds1")  # writes the extent table
+    c.control("start", "sds1")
+    wait_all_up(c)
+    c.wait_in_sync()
+    disk = Image(path)
+    wait_until("the record", 10, lambda: any(record.read_bytes()[UUIDS_AND_NONCE] == disk.read(0)[UUIDS_AND_NONCE] and
+                                             record.stat().st_size == BLOCK for record in records(c)))
+    return disk
+
+
+def loop_without_identity(loop: Callable[..., str], backing: pathlib.Path) -> str:
+    backing.touch()
+    os.truncate(backing, 256 * MIB)
+    device = loop(backing)
+    backing.unlink()
+    return device
+
+
+@pytest.mark.parametrize(("damage", "reason"), [(discard_journal, "both labels"), (erase, "has no label and no data")])
+def test_a_disk_without_a_serial_number_fails_at_once(make_cluster: MakeCluster, loop: Callable[..., str],
+                                                      tmp_path: pathlib.Path, damage: Callable[[Image], None],
+                                                      reason: str) -> None:
+    c = start(make_cluster, "--sds", 2)
+    disk = add_disk_without_identity(c, loop, tmp_path / "backing")
+    c.control("kill", "sds1")  # leaves the extent table as it was at the open
+    c.wait_down("sds1")
+    damage(disk)
+    os.sync()
+    before = digest(disk)
+    c.control("start", "sds1")
+    wait_until("the reason", 30, lambda: reason in failure(c), pause=0.2)
+    c.wait_in_sync(30)
+    assert digest(disk) == before
+    assert contents(c, "v") == DATA
+
+
+def test_a_late_disk_without_a_serial_number_returns_after_it_was_failed(
+        make_cluster: MakeCluster, loop: Callable[..., str], tmp_path: pathlib.Path) -> None:
+    c = start(make_cluster, "--sds", 2)
+    path = add_disk_without_identity(c, loop, tmp_path / "backing").path
+    stop(c, "sds2")
+    write(c, NEWER)
+    stop(c, "sds1")
+    away = path.rename(path.with_name("away"))
+    path.symlink_to(loop_without_identity(loop, tmp_path / "blank"))
+    c.control("start", "sds1", "sds2")
+    wait_until("the reason", 30, lambda: "If the device's disk exists, attach it" in failure(c), pause=0.2)
+    refused(c, "device", "accept-rollback", "anonymous", "--accept-data-loss")
+    away.rename(path)
+    wait_all_up(c)
+    assert contents(c, "v") == NEWER
+
+
 def test_a_blank_disk_under_the_old_name_does_not_fail_a_late_one(make_cluster: MakeCluster) -> None:
     """The sibling's failure shows that the SDS has judged its disks."""
     c = start(make_cluster, "--sds", 2, "--devices", 2)

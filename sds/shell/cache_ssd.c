@@ -12,6 +12,7 @@
 #include "common/base/uuid.h"
 #include "sds/core/store/store_format.h"
 #include "sds/shell/holders.h"
+#include "sds/shell/lost_layout.h"
 #include "sds/shell/open_disk.h"
 
 #define BACKUP_LABEL_OFFSET (SDS_SSD_MARGIN_BYTES / 2)
@@ -176,9 +177,19 @@ static bool has_device_label(int fd, uint64_t offset)
 	return read_block(fd, offset, block) && sds_label_decode(block, &label) != -ENODATA;
 }
 
+/* A former cache may hold copies of table blocks. */
+static bool has_device_table(int fd)
+{
+	struct sds_ssd_label label;
+
+	return label_at(fd, 0, &label) && label_at(fd, BACKUP_LABEL_OFFSET, &label) &&
+	       sds_table_of_another_format(fd, &(struct sds_owners){0});
+}
+
 static const char *why_precious(int fd)
 {
-	if (has_device_label(fd, SDS_LABEL_A_OFFSET) || has_device_label(fd, SDS_LABEL_B_OFFSET))
+	if (has_device_label(fd, SDS_LABEL_A_OFFSET) || has_device_label(fd, SDS_LABEL_B_OFFSET) ||
+	    has_device_table(fd))
 		return "it is or was an Ashlar device";
 	return sds_ssd_is_bound(fd) ? "it is a write-back cache that a device may still need"
 				    : NULL;

@@ -277,3 +277,57 @@ uint64_t sds_table_newest(int fd, const struct sds_label_full *saved)
 {
 	return survey(fd, saved, saved->geo.extents, true).newest;
 }
+
+/* ------------------------------------------------------------ with neither label nor journal */
+
+struct search {
+	struct disk disk;
+	const struct sds_owners *journals;
+	bool known, unknown; /* an entry of such a format was found */
+};
+
+static void search_block(struct search *s, uint64_t offset)
+{
+	uint8_t block[ASH_BLOCK_BYTES];
+	struct sds_entry entry;
+
+	if (!read_block(&s->disk, offset, block))
+		return;
+	for (size_t at = 0; at < sizeof(block); at += SDS_ENTRY_BYTES) {
+		bool known = false;
+
+		if (sds_entry_decode(block + at, &entry) || !entry.flags || entry.seq <= 1)
+			continue;
+		for (unsigned i = 0; i < s->journals->count; i++)
+			known |= is_of_this_format(
+				&(struct disk){.journal_seq = s->journals->owner[i].seq},
+				entry.seq);
+		s->known |= known;
+		s->unknown |= !known;
+	}
+}
+
+bool sds_table_of_another_format(int fd, const struct sds_owners *journals)
+{
+	off_t size = lseek(fd, 0, SEEK_END);
+	struct search s = {.disk = {.fd = fd}, .journals = journals};
+	struct sds_geo plain, old, grown;
+	uint64_t end, searched = 0;
+
+	if (size < 0 || sds_geo_compute((uint64_t)size, NULL, &plain))
+		return false;
+	/* A disk that was smaller when it was formatted has a shorter journal. */
+	end = MIN(plain.csum_offset, plain.table_offset + TABLE_END_ENTRIES * SDS_ENTRY_BYTES);
+	for (uint64_t at = SDS_JOURNAL_OFFSET; at < end && !s.known; at += ASH_BLOCK_BYTES)
+		search_block(&s, at);
+	old = plain;
+	for (old.data_offset = SDS_JOURNAL_OFFSET;
+	     old.data_offset <= plain.data_offset && !s.known &&
+	     !sds_geo_grow(&old, 0, (uint64_t)size, &grown);
+	     old.data_offset += ASH_CHUNK_BYTES) {
+		if (grown.table_offset != searched)
+			search_block(&s, grown.table_offset);
+		searched = grown.table_offset;
+	}
+	return s.unknown && !s.known; /* a format leaves an earlier grown table in place */
+}

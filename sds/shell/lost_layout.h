@@ -3,7 +3,7 @@
 #ifndef ASHLAR_SDS_SHELL_LOST_LAYOUT_H
 #define ASHLAR_SDS_SHELL_LOST_LAYOUT_H
 
-#include "sds/core/store/store_format.h"
+#include "sds/core/store/probe.h"
 
 /**
  * sds_find_layout() - set the geometry, the size and SDS_INCOMPAT_GROWN in @label.
@@ -24,5 +24,11 @@ struct sds_table_survey sds_table_sample(int fd, const struct sds_label_full *sa
 					 uint64_t bytes);
 /* Reads the table as far as an open does, and the checksum pages of its chunks. */
 uint64_t sds_table_newest(int fd, const struct sds_label_full *saved);
+
+/*
+ * Without a saved label: whether the places that a table can have on a disk of this size hold used
+ * entries, none of them of a format that has written one of @journals.
+ */
+bool sds_table_of_another_format(int fd, const struct sds_owners *journals);
 
 #endif

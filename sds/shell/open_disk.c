@@ -36,7 +36,7 @@ struct opening {
 	struct ash_aside aside;
 	struct sds_opener *opener;
 	char *path, *state_dir, *link;
-	bool force, blank;
+	bool force, blank, unclaimed;
 	int result, remembered, fd;
 	struct sds_traces traces;
 	char message[ASH_ERROR_TEXT];
@@ -441,8 +441,10 @@ static void examine(struct ash_aside *a)
 	/* Here, because it syncs: the reactor has leases to renew. A path that cannot be opened in
 	 * the end does no harm on the list, a disk is taken only by its label. */
 	if (!o->result) {
-		if (!o->force)
+		if (!o->force) {
 			sds_read_traces(o->state_dir, o->path, NULL, &o->traces);
+			o->unclaimed = sds_has_unclaimed_table(o->fd, &o->traces);
+		}
 		reserve(o->path, o->fd);
 		o->remembered = sds_paths_add(o->state_dir, o->path);
 		if (!o->remembered)
@@ -476,6 +478,12 @@ static int check_owner(struct opening *o)
 	const char *owner =
 		opener->missing_owner ? opener->missing_owner(opener, &o->traces) : NULL;
 
+	if (!owner && o->unclaimed)
+		return say(
+			o->message, sizeof(o->message), o->path, -EEXIST,
+			"it has lost its labels, but still holds an Ashlar extent table and may "
+			"have the last replica of some data. If `ashlar status` names the disk, "
+			"follow its advice. Otherwise, to overwrite it, add the device with --force");
 	if (!owner)
 		return 0;
 	snprintf(o->message, sizeof(o->message),

@@ -166,6 +166,16 @@ void sds_read_traces(const char *state_dir, const char *path, const char *foreig
 		read_traces(state_dir, path, fd, foreign, ret_traces);
 }
 
+bool sds_has_unclaimed_table(int fd, const struct sds_traces *traces)
+{
+	struct sds_label_full label;
+
+	if (!sds_label_is_lost(sds_label_at(fd, SDS_LABEL_A_OFFSET, &label)) ||
+	    !sds_label_is_lost(sds_label_at(fd, SDS_LABEL_B_OFFSET, &label)) || is_cache_ssd(fd))
+		return false;
+	return !traces->tables.count && sds_table_of_another_format(fd, &traces->owners);
+}
+
 /* ------------------------------------------------------------ the cache */
 
 /* The share's header has the binding too. Return: false if it is needed but unreadable. */

@@ -11,6 +11,9 @@
  */
 void sds_read_traces(const char *state_dir, const char *path, const char *foreign,
 		     struct sds_traces *ret_traces);
+/* Whether a disk without labels has an extent table that no record and no journal block explains.
+ */
+bool sds_has_unclaimed_table(int fd, const struct sds_traces *traces);
 /* Whether a device of this SDS was last opened on this hardware. Reads none of its blocks. */
 bool sds_is_recorded_medium(const char *state_dir, const char *path);
 /*

@@ -594,9 +594,23 @@ def test_a_refused_add_leaves_a_last_replica_unchanged(make_cluster: MakeCluster
     alias.symlink_to(disk.path)
     c.control("start", "sds1", "sds2")
     advised(c, "ashlar device accept-rollback")
-    for sds in ("sds1", "sds2") if damage is discard else ("sds1",):
-        assert "is another device of this system" in refused(c, "device", "add", "--sds", sds, "--path", alias)
+    for sds in "sds1", "sds2":
+        reason = "is another device of this system" if damage is discard or sds == "sds1" else "extent table"
+        assert reason in refused(c, "device", "add", "--sds", sds, "--path", alias)
     assert digest(disk) == before
+
+
+@pytest.mark.parametrize("grown", [False, True])
+def test_an_extent_table_of_an_unknown_device_needs_force(make_cluster: MakeCluster, grown: bool) -> None:
+    c = start_grown(make_cluster) if grown else start(make_cluster, "--sds", 2)
+    stop(c, "sds1")
+    disk = disk_of(c)
+    (erase if grown else discard_journal)(disk)  # a grown disk has its table at the end
+    add = ("device", "add", "--sds", "sds2", "--path", disk.path)
+    assert "still holds an Ashlar extent table" in refused(c, *add)
+    cache = ("cache", "add", "--sds", "sds2", "--path", disk.path, "--mode", "read", "--device", "sds2-d1")
+    assert "is or was an Ashlar device" in refused(c, *cache)
+    c.ashlar(*add, "--force")
 
 
 def kill_with_dirty_cache(c: DevCluster, ssd: SsdImage) -> None:

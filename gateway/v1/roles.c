@@ -31,6 +31,7 @@ static const struct {
 	{FRONTEND | BACKEND, "post:drills/*/abort"},
 	{BACKEND, "post:mdms/*-leadership post:mdms/*-address"},
 	{ADMIN, "*:mdms* *:drills* *:drill-schedules* post:agents/*/set-mdm-count"},
+	{ADMIN, "post:agents/*/upload-release"},
 	{ADMIN | SECURITY, "*:peers*"},
 	{SUPER, "*:clock* post:servers/*replace* post:agents/*/accept"},
 	{SECURITY, "*:security* *:encryption* *:credentials* *:join-tokens* *:exceptions* "

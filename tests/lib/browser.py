@@ -21,8 +21,7 @@ AXE = pathlib.Path(ROOT, "gateway/console/node_modules/axe-core/axe.min.js")
 ENTER, ESCAPE = "\ue007", "\ue00c"
 VIEWS = ((390, "light"), (390, "dark"), (1280, "dark"), (1280, "light"))
 CHROMIUM_FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-                  "--disable-component-update", "--disable-sync", "--no-proxy-server", "--hide-scrollbars",
-                  "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+                  "--disable-component-update", "--disable-sync", "--no-proxy-server", "--hide-scrollbars"]
 # Chromium fails the requests that are connecting when an address of the host changes, as in a concurrent network test.
 # It has no option against that, but watches nothing without netlink.
 NO_NETLINK = """
@@ -62,7 +61,8 @@ def foreign_requests(driver: Any) -> set[str]:
 
 
 @contextlib.contextmanager
-def chromium():
+def chromium(address="127.0.0.1"):
+    """It reaches only that address, and accepts its self-signed certificate."""
     # Imported here because the default suite collects the tests without Selenium installed.
     from selenium import webdriver
     from selenium.webdriver.chrome.service import Service
@@ -72,6 +72,8 @@ def chromium():
     options.ignore_local_proxy_environment_variables()
     options.set_capability("goog:loggingPrefs", {"performance": "ALL"})
     options.add_experimental_option("perfLoggingPrefs", {"enablePage": False})
+    options.accept_insecure_certs = True
+    options.add_argument(f"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE {address}")
     for flag in CHROMIUM_FLAGS + (["--no-sandbox"] if os.geteuid() == 0 else []):
         options.add_argument(flag)
     with tempfile.TemporaryDirectory() as directory:

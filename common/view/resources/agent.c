@@ -84,6 +84,8 @@ static json_t *highest_wear(const struct ash_subject *s)
 ASH_GET_TEXT(state, Pb__AgentStatus, state_of(o));
 ASH_GET(setting_up, Pb__AgentStatus, json_boolean(is_setting_up(o->agent)));
 ASH_GET(installed, Pb__AgentStatus, ash_json_nonempty(o->inventory ? o->inventory->version : ""));
+ASH_GET(format, Pb__AgentStatus,
+	ash_json_nonempty(o->inventory ? o->inventory->package_format : ""));
 ASH_GET(problem, Pb__AgentStatus,
 	ash_json_nonempty(*o->problem || !o->inventory ? o->problem : o->inventory->error));
 ASH_GET_NUMBER(connected, Pb__AgentStatus, o->connected);
@@ -106,6 +108,8 @@ static const struct ash_attr agent[] = {
 	{"problem", ASH_ATTR_TEXT, "Why that daemon or an inspection fails", .flags = ASH_ATTR_NULLABLE,
 	 .get = problem},
 	{"installed_version", ASH_ATTR_TEXT, "Of the package", .flags = ASH_ATTR_NULLABLE, .get = installed},
+	{"package_format", ASH_ATTR_TEXT, "deb or rpm, if it can install signed releases",
+	 .flags = ASH_ATTR_NULLABLE, .get = format},
 	{"agent_version", ASH_ATTR_TEXT, "Of the running agent", .flags = ASH_ATTR_NULLABLE,
 	 .stored = "version"},
 	{"needs_restart", ASH_ATTR_TEXT, "Daemons that run a program which has been replaced",
@@ -185,6 +189,14 @@ static const char *health_of(const Pb__AgentStatus *s)
 	return smart_of(s)->health == PB__SMART_HEALTH__SMART_PASSED ? "passed" : "unknown";
 }
 
+static json_t *sds_name(const struct ash_subject *s)
+{
+	const Pb__AgentDaemon *sds =
+		ash_agent_daemon(((const Pb__AgentStatus *)s->stored)->agent, ASH_AGENT_ROLE(SDS));
+
+	return ash_json_nonempty(sds ? sds->name : "");
+}
+
 ASH_GET_TEXT(name, Pb__AgentStatus, disk_of(o)->name);
 ASH_GET_TEXT(path, Pb__AgentStatus, disk_of(o)->path);
 ASH_GET(serial, Pb__AgentStatus, ash_json_nonempty(disk_of(o)->serial));
@@ -205,6 +217,7 @@ ASH_GET(hours, Pb__AgentStatus, ash_json_nonzero(smart_of(o)->power_on_hours));
 /* clang-format off */
 static const struct ash_attr disk[] = {
 	{"server", ASH_ATTR_TEXT, "The server that has it", .flags = ASH_ATTR_FILTER, .stored = "agent.name"},
+	{"sds_name", ASH_ATTR_TEXT, "Of that server's SDS", .flags = ASH_ATTR_NULLABLE, .get = sds_name},
 	{"name", ASH_ATTR_TEXT, "The kernel's, which can change at a reboot", .get = name},
 	{"path", ASH_ATTR_TEXT, "Its stable name, if it has one", .get = path},
 	{"serial", ASH_ATTR_TEXT, "Its serial number", .flags = ASH_ATTR_NULLABLE | ASH_ATTR_FILTER,

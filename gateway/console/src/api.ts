@@ -12,6 +12,7 @@ export class ApiError extends Error {
   constructor(
     readonly status: number,
     message: string,
+    readonly code?: string,
   ) {
     super(message);
   }
@@ -36,12 +37,15 @@ async function request<T>(method: string, path: string, query: Query, body?: obj
     body: JSON.stringify(body),
     signal: AbortSignal.timeout(change ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS),
   }).catch(unreachable);
-  const value = (await response.json().catch(unreachable)) as T & { detail: string };
-  if (!response.ok) throw new ApiError(response.status, value.detail);
+  const value = (await response.json().catch(unreachable)) as T & { detail: string; code: string };
+  if (!response.ok) throw new ApiError(response.status, value.detail, value.code);
   return value;
 }
 
 export const get = <T>(path: string, query: Query = {}) => request<T>("GET", path, query);
+
+/** A change that nothing on screen shows. */
+export const send = (path: string, body: object) => request<object>("POST", path, {}, body);
 
 /** All pages of a collection. */
 export async function getAll<T>(collection: string, query: Query = {}): Promise<T[]> {

@@ -15,7 +15,7 @@ export interface Parsed<T> {
 
 export interface Field<T> {
   label: string;
-  control: "text" | "password" | "area" | "checkbox" | "select" | "picker";
+  control: "text" | "password" | "area" | "checkbox" | "select" | "picker" | "files";
   initial: string;
   hint?: string;
   /** A hint that depends on the text. */
@@ -26,6 +26,8 @@ export interface Field<T> {
   options?: (texts: Texts) => Option<string>[];
   /** A picker's items. Its text is the chosen values, separated by commas. */
   items?: Option<string>[];
+  /** Takes the files that were chosen, and returns the text that stands for them. */
+  choose?: (files: File[]) => string;
   shown?: (texts: Texts) => boolean;
   /** Gets the text trimmed, except a password's. Throws an error for the operator. */
   parse: (text: string) => Parsed<T> | Promise<Parsed<T>>;
@@ -217,6 +219,19 @@ export const several = (label: string, choices: Option<Id>[]): Field<Id[]> => ({
       ? { value: chosen.split(",") }
       : fail(choices.length ? "Choose at least one" : "There is nothing to choose from"),
 });
+
+/** Files of the operator's computer. */
+export function files<T>(label: string, hint: string, read: (files: File[]) => Promise<Parsed<T>>): Field<T> {
+  let chosen: File[] = [];
+  return {
+    label,
+    hint,
+    control: "files",
+    initial: "",
+    choose: (now) => (chosen = now).map(({ name, lastModified }) => `${name} ${lastModified}`).join(),
+    parse: () => read(chosen),
+  };
+}
 
 export const named = (objects: Named[]) => objects.map((object): Option<Id> => [object.id, object.name]);
 

@@ -14,6 +14,13 @@ type Values<F extends Fields> = { [Key in keyof F]: F[Key] extends Field<infer T
 /** With a note or a result, the dialog stays open for the operator to read it. */
 export type Outcome = { note?: string; result?: ComponentChildren } | void;
 
+/** Of a submission that takes long. */
+export interface Progress {
+  text: string;
+  done: number;
+  total: number;
+}
+
 export interface GuideProps {
   texts: Texts;
   /** Undefined while a field is invalid or being edited. */
@@ -32,7 +39,7 @@ export interface Prompt<F extends Fields = Fields> {
   /** Edits settings: nothing is sent unless one of them has changed. */
   edits?: boolean;
   /** `changed` has only the values that differ from the field's present setting or initial text. */
-  submit(values: Values<F>, changed: Partial<Values<F>>): Promise<Outcome>;
+  submit(values: Values<F>, changed: Partial<Values<F>>, report: (progress: Progress) => void): Promise<Outcome>;
 }
 
 export const prompt = <F extends Fields>(definition: Prompt<F>) => definition as unknown as Prompt;
@@ -143,6 +150,15 @@ function Control(props: InputProps & { id: string }) {
         onChange={(event) => onText(event.currentTarget.checked ? "on" : "")}
       />
     );
+  if (field.choose)
+    return (
+      <input
+        {...common}
+        type="file"
+        multiple
+        onChange={(event) => onText(field.choose?.([...(event.currentTarget.files ?? [])]) ?? "")}
+      />
+    );
   if (field.control === "picker") return <Picker {...props} />;
   if (field.control === "area") return <textarea {...typed} rows={4} />;
   const autocomplete = AUTOCOMPLETE[name] ?? (field.control === "password" ? "new-password" : "off");
@@ -205,6 +221,7 @@ function Guide(props: { of: ComponentType<GuideProps>; inputs: ReturnType<typeof
 export function Form({ prompt, close }: { prompt: Prompt; close?: () => void }) {
   const [typed, setTyped] = useState<Texts>({});
   const [state, setState] = useState<{ busy?: boolean; error?: string; errors?: Texts; done?: Outcome }>({});
+  const [progress, setProgress] = useState<Progress>();
   const form = useRef<HTMLFormElement>(null);
   const inputs = visible(prompt.fields ?? {}, typed);
   // In a tall dialog the refusal would be out of sight.
@@ -218,7 +235,8 @@ export function Form({ prompt, close }: { prompt: Prompt; close?: () => void }) 
       form.current?.querySelector<HTMLElement>(`[name="${wrong}"]`)?.focus();
       return setState({ errors });
     }
-    const done = prompt.edits && !Object.keys(changed).length ? undefined : await prompt.submit(values, changed);
+    const unchanged = prompt.edits && !Object.keys(changed).length;
+    const done = unchanged ? undefined : await prompt.submit(values, changed, setProgress);
     if (close && !done?.note && !done?.result) close();
     else setState({ done: close && done });
   };
@@ -226,6 +244,7 @@ export function Form({ prompt, close }: { prompt: Prompt; close?: () => void }) 
     event.preventDefault();
     if (state.busy) return;
     setState({ busy: true });
+    setProgress(undefined);
     send().catch((error: Error) => setState({ error: error.message }));
   };
   const onText = (key: string) => (text: string) => {
@@ -268,6 +287,12 @@ export function Form({ prompt, close }: { prompt: Prompt; close?: () => void }) 
         </div>
       ) : (
         controls
+      )}
+      {state.busy && progress && (
+        <div class="field">
+          <progress value={progress.done} max={progress.total} aria-label="Progress" />
+          <small class="muted">{progress.text}</small>
+        </div>
       )}
       <Alert message={state.error} />
       <footer class="actions">

@@ -864,13 +864,16 @@ export interface Agent {
   setting_up: boolean;
   problem: string | null;
   installed_version: string | null;
+  package_format: string | null;
   needs_restart: string[];
 }
 
 export interface Disk {
   id: string;
   server: string;
+  sds_name: string | null;
   name: string;
+  path: string;
   serial: string | null;
   size_bytes: number;
   media: "ssd" | "hdd";
@@ -880,6 +883,11 @@ export interface Disk {
   device_id: string | null;
   health: "unknown" | "passed" | "failing";
   wear_percent: number | null;
+}
+
+/** SystemUpgradePlanResult */
+export interface UpgradePlan {
+  pending: string[];
 }
 
 /** ServerCanStopResult */

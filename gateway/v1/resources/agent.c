@@ -74,6 +74,18 @@ static const struct ash_attr acceptance[] = {
 	{0},
 };
 
+static const struct ash_attr release_part[] = {
+	{"file", ASH_ATTR_CHOICE, "MANIFEST, MANIFEST.sig, or the package of that format",
+	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_BY_CODE, .choices = "manifest|signature|deb|rpm"},
+	{"offset", ASH_ATTR_NUMBER, "Of the part in the file; 0 discards an earlier upload of the file",
+	 ASH_UNIT_BYTES, ASH_ATTR_REQUIRED | ASH_ATTR_BY_CODE, .max = 1 << 30},
+	{"data", ASH_ATTR_TEXT, "Up to 168 KiB, in Base64", .flags = ASH_ATTR_REQUIRED | ASH_ATTR_BY_CODE,
+	 .min = 4, .max = V1_RELEASE_PART_BYTES / 3 * 4},
+	{"names", ASH_ATTR_TEXT, "Of agents; if absent, all that are accepted",
+	 .flags = ASH_ATTR_LIST | ASH_ATTR_BY_CODE, .min = 1, .max = 63, .max_items = V1_RELEASE_NAMES_MAX},
+	{0},
+};
+
 static const struct v1_action agent_actions[] = {
 	{"accept", "Admit a pending server. It gets an SDS, and perhaps an MDM and a gateway", acceptance,
 	 "agent.op=CHANGE_ACCEPT agent.mdm_eligible=1", ASH_GATE_AGENTS, .prepare = prepare_acceptance},
@@ -86,6 +98,10 @@ static const struct v1_action agent_actions[] = {
 	 ASH_ATTRS({"mdm_count", ASH_ATTR_NUMBER, "1, 3 or 5", .flags = ASH_ATTR_REQUIRED, .min = 1,
 		    .max = 5, .input = "agent.mdm_count"}),
 	 "agent.op=CHANGE_MDM_COUNT", ASH_GATE_AGENTS, .collection = true, .id = "setMdmCount"},
+	{"upload-release", "Send one part of a signed release to the servers, for a later upgrade",
+	 release_part, .feature = ASH_GATE_AGENTS, .collection = true, .run = v1_upload_release,
+	 .result = ASH_ATTRS({"servers", ASH_ATTR_TEXT, "Those that have stored it", .flags = ASH_ATTR_LIST}),
+	 .id = "uploadRelease"},
 	{0},
 };
 

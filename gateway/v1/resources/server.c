@@ -169,12 +169,20 @@ static const struct ash_attr replace_params[] = {
 	{0},
 };
 
-static const struct ash_attr rolling_params[] = {
-	{"names", ASH_ATTR_TEXT, "Of agents; if absent, all", .flags = ASH_ATTR_LIST, .min = 1, .max = 63,
-	 .max_items = NAMES_MAX, .input = "operation.servers"},
-	{"settle_seconds", ASH_ATTR_NUMBER, "How long each server must stay healthy before the next",
-	 ASH_UNIT_S, .max = 86400, ASH_DEFAULT(60), .label = "Settling time",
-	 .input = "operation.settle_s"},
+#define ROLLING_PARAMS \
+	{"names", ASH_ATTR_TEXT, "Of agents; if absent, all", .flags = ASH_ATTR_LIST, .min = 1, .max = 63, \
+	 .max_items = NAMES_MAX, .input = "operation.servers"}, \
+	{"settle_seconds", ASH_ATTR_NUMBER, "How long each server must stay healthy before the next", \
+	 ASH_UNIT_S, .max = 86400, ASH_DEFAULT(60), .label = "Settling time", \
+	 .input = "operation.settle_s"}
+
+static const struct ash_attr restart_params[] = {ROLLING_PARAMS, {0}};
+
+static const struct ash_attr upgrade_params[] = {
+	ROLLING_PARAMS,
+	{"release", ASH_ATTR_TEXT, "The version in the uploaded manifest, such as 0.5.1-1. Each server "
+	 "first installs that release. It needs the role Administrator", .min = 1, .max = 47,
+	 .input = "operation.release"},
 	{0},
 };
 
@@ -202,10 +210,10 @@ static const struct v1_action server_actions[] = {
 	 .result = ASH_ATTRS({"steps", ASH_ATTR_TEXT, "In order", .flags = ASH_ATTR_LIST}),
 	 .id = "planServerReplacement"},
 	{"restart", "Restart the daemons of the servers that have agents, one server at a time",
-	 rolling_params, "operation.op=OPERATION_RESTART", ASH_GATE_AGENTS, .collection = true,
+	 restart_params, "operation.op=OPERATION_RESTART", ASH_GATE_AGENTS, .collection = true,
 	 .finish = v1_name_cluster_operation, .returns = &v1_cluster_operation, .id = "restartServers"},
-	{"upgrade", "Restart the daemons whose programs have been replaced, one server at a time",
-	 rolling_params, "operation.op=OPERATION_UPGRADE", ASH_GATE_AGENTS, .collection = true,
+	{"upgrade", "Install a release if one is given, and restart outdated daemons, server by server",
+	 upgrade_params, "operation.op=OPERATION_UPGRADE", ASH_GATE_AGENTS, .collection = true,
 	 .finish = v1_name_cluster_operation, .returns = &v1_cluster_operation, .id = "upgradeServers"},
 	{0},
 };

@@ -52,7 +52,7 @@ CHANGERS = {
 ALLOWED = {
     "POST:/targets/actions/generate-secret": EVERYONE,
     "POST:/servers/*replace* POST:/agents/*/accept": SUPER,
-    "POST:/agents/*/set-mdm-count": ADMIN,
+    "POST:/agents/*/set-mdm-count POST:/agents/*/upload-release": ADMIN,
     "POST:/drills/*/abort": FRONTEND | BACKEND,
     "POST:/mdms/*-leadership POST:/mdms/*-address": BACKEND,
     "*:/users* *:/api-keys* *:/audit-records* GET:/exceptions*": ADMIN | SECURITY,
@@ -154,6 +154,7 @@ def make_examples(cluster, stack):
         "createDrill": drill,
         "previewDrill": drill,
         "createDrillSchedule": lambda: {"zone": "UTC", "paused": True, "accept_no_redundancy": True},
+        "uploadRelease": lambda: {"data": "AAAA"},
         "parseValue": lambda: {"text": "5k"},
         "acceptClock": lambda: {"caller_unix_ms": 1},
         "createReplicationGroup": lambda: {"members": [{"volume_id": examples.make("volumes")}], "rpo_seconds": 3600},

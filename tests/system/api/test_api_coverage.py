@@ -34,7 +34,7 @@ OTHERS = {
     "scrubPool": ["scrub start"], "updateSds": ["sds set-fault-set"],
     "acceptAgent acceptAgentWithoutMdm": ["server accept"], "listAgents": ["server agents"],
     "forgetAgent": ["server forget"],
-    "restartServers": ["server restart"], "upgradeServers": ["upgrade start"],
+    "restartServers": ["server restart"], "uploadRelease upgradeServers": ["upgrade start"],
     "setMdmCount": ["system set"],
     "checkServerStop holdServer": ["server can-stop"],
     "createDrill previewDrill": ["drill run"], "listDrills": ["drill history"],

@@ -4,12 +4,13 @@ import { getAll, post } from "../api";
 import * as field from "../fields";
 import { bytes } from "../format";
 import { action, prompt } from "../forms";
-import { hasFeature, may, type Cluster } from "../model";
+import { byId, hasFeature, may, type Cluster } from "../model";
 import { useLeader } from "../query";
 import { badge, controls, figure, numeric, Table, text, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Badge, Copyable, Link, Message } from "../widgets";
 import { confirm, domainChoice, MEDIA, poolOptions } from "./common-prompts";
+import { replaceDevice } from "./device-prompts";
 import { faultSetChoice } from "./server-prompts";
 import { mint } from "./tokens";
 
@@ -88,7 +89,7 @@ export function Agents({ cluster }: { cluster: Cluster }) {
     text("Address", ({ address }) => address, "wrap"),
     text("Roles", ({ roles }) => roles.join(", "), "wrap"),
     text("Installed", (agent) => agent.installed_version ?? "–"),
-    text("Needs a restart", (agent) => agent.needs_restart.join(", "), "wrap"),
+    text("Needs a restart", (agent) => agent.needs_restart.join(", ") || "–", "wrap"),
     controls(
       ({ name }) => name,
       (agent) => [
@@ -135,6 +136,15 @@ const inspect = () =>
     post("disks/actions/inspect"),
   );
 
+function replacement(cluster: Cluster, { device_id, health }: v1.Disk) {
+  const device = byId(cluster.devices, device_id);
+  return (
+    health === "failing" &&
+    device &&
+    action("Replace", "backend", () => replaceDevice(cluster, device), { primary: true })
+  );
+}
+
 export function Disks({ cluster }: { cluster: Cluster }) {
   const disks = useReported<v1.Disk>(cluster, "disks");
   const columns: Column<v1.Disk>[] = [
@@ -155,6 +165,7 @@ export function Disks({ cluster }: { cluster: Cluster }) {
     },
     controls(nameOfDisk, (disk) => [
       disk.free && action("Add", "backend", () => format(cluster, disk)),
+      replacement(cluster, disk),
       disk.reason === "excluded"
         ? action("Include", "backend", () => include(disk))
         : !!disk.serial &&

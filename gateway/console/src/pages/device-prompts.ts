@@ -7,9 +7,11 @@ import { byId, hasFeature, nameOf, type Cluster, type Id } from "../model";
 import { DEVICE } from "../resources";
 import type * as v1 from "../v1";
 import { confirm, poolOptions } from "./common-prompts";
+import { checkStillFree, diskChoice, freeDisks, typesPath } from "./free-disks";
 
 const FORMAT_WAIT_MS = 45_000;
 const POLL_MS = 300;
+const isTyped = typesPath("disk");
 
 /** One that was never opened holds nothing, and would be in the way of the next attempt. */
 async function failIfUnused(id: Id) {
@@ -77,7 +79,14 @@ async function replaceAsOperation(old: v1.Device, body: Values) {
   return { note: `Its SDS has not formatted the disk yet. Operation ${id} continues.` };
 }
 
-export const replaceDevice = (cluster: Cluster, old: v1.Device) =>
+export const replaceDevice = async (cluster: Cluster, old: v1.Device) =>
+  replacement(
+    cluster,
+    old,
+    (await freeDisks(cluster)).filter(({ sds_name }) => sds_name === nameOf(cluster, old.sds_id)),
+  );
+
+const replacement = (cluster: Cluster, old: v1.Device, free: v1.Disk[]) =>
   prompt({
     title: `Replace ${old.name}`,
     verb: "Replace",
@@ -85,10 +94,16 @@ export const replaceDevice = (cluster: Cluster, old: v1.Device) =>
     text: `The disk is ${old.path} in ${nameOf(cluster, old.sds_id)}${old.serial ? `, serial ${old.serial}` : ""}.
       Insert the new one first. It is formatted and added to ${nameOf(cluster, old.pool_id)}; the old one is removed.`,
     fields: {
-      path: field.path("Path of the new disk", { hint: "Prefer a stable path under /dev/disk/by-id." }),
-      force: field.checkbox("Overwrite an existing file system or other signature"),
+      disk: field.onlyIf(free.length > 0, diskChoice("New disk", free)),
+      path: field.when(
+        isTyped,
+        field.path("Path of the new disk", { hint: "Prefer a stable path under /dev/disk/by-id." }),
+      ),
+      force: field.when(isTyped, field.checkbox("Overwrite an existing file system or other signature")),
     },
-    submit: async (values) => {
+    submit: async ({ disk, path, force }) => {
+      const [chosen] = await checkStillFree(free.filter(({ id }) => id === disk));
+      const values = { path: chosen?.path ?? path ?? "", force };
       if (hasFeature(cluster, "servers")) return await replaceAsOperation(old, values);
       const now = byId(await getAll<v1.Device>(DEVICE.plural, { sds_id: old.sds_id }), old.id);
       if (now?.path === values.path) {

@@ -4,11 +4,12 @@ import { get, post } from "../api";
 import * as field from "../fields";
 import { duration } from "../format";
 import { action, prompt, type Prompt } from "../forms";
-import { displayName, hasFeature, nameOf, type Cluster } from "../model";
+import { byId, displayName, hasFeature, nameOf, type Cluster } from "../model";
 import { controls, Listing, text, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Badge, Card, Link, Message } from "../widgets";
 import { confirm } from "./common-prompts";
+import { checkStillFree, diskChoice, freeDisks, typesPath } from "./free-disks";
 
 const HOLD_S = 1800;
 const HOLD_MAX_S = 7 * 86400;
@@ -43,7 +44,11 @@ async function hold(server: v1.Server): Promise<Prompt> {
 const release = (server: v1.Server) =>
   confirm(`Release ${server.name}?`, "Release", "The safety checks count on it again.", () => act(server, "release"));
 
-function diskFields(devices: v1.Device[]) {
+const sdssOf = (server?: v1.Server) => server?.daemons.filter(({ kind }) => kind === "sds") ?? [];
+
+function diskFields(cluster: Cluster, devices: v1.Device[], free: v1.Disk[]) {
+  const isOfServer = ({ sds_name }: v1.Disk, texts: field.Texts) =>
+    sdssOf(byId(cluster.servers, texts.server)).some(({ name }) => name === sds_name);
   const fields: Record<string, field.Field<string | undefined>> = {};
   for (const { name, path, id } of devices) {
     const is = (fate: string) => (texts: field.Texts) => texts[`fate${id}`] === fate;
@@ -52,14 +57,22 @@ function diskFields(devices: v1.Device[]) {
       ["moved", "It was moved, with its data"],
       ["none", "No disk takes its place"],
     ]);
-    fields[`new${id}`] = field.when(is("new"), field.path(`Path of the new disk for ${name}`, { initial: path }));
+    fields[`disk${id}`] = field.when(
+      (texts) => is("new")(texts) && free.some((disk) => isOfServer(disk, texts)),
+      diskChoice(`New disk for ${name}`, free, isOfServer),
+    );
+    fields[`new${id}`] = field.when(
+      (texts) => is("new")(texts) && typesPath(`disk${id}`)(texts),
+      field.path(`Path of the new disk for ${name}`, { initial: path }),
+    );
     fields[`moved${id}`] = field.when(is("moved"), field.path(`New path of ${name}`, { initial: path }));
   }
   return fields;
 }
 
-function replace(cluster: Cluster, old: v1.Server) {
-  const sdss = old.daemons.filter(({ kind }) => kind === "sds").map(({ object_id }) => object_id);
+async function replace(cluster: Cluster, old: v1.Server) {
+  const free = await freeDisks(cluster);
+  const sdss = sdssOf(old).map(({ object_id }) => object_id);
   const devices = cluster.devices.filter(({ sds_id }) => sdss.includes(sds_id));
   const hasMdm = (server: v1.Server) => server.daemons.some(({ kind }) => kind === "mdm");
   const offered = cluster.servers.filter((each) => each.id !== old.id && !(hasMdm(old) && hasMdm(each)));
@@ -67,19 +80,23 @@ function replace(cluster: Cluster, old: v1.Server) {
     title: `Replace ${old.name}`,
     verb: "Replace",
     danger: true,
-    text: `First start the same daemons on the new server${hasMdm(old) ? ", its MDM on the same ports" : ""}. The new
-      disks are formatted, and ${old.name} is removed from the cluster.`,
+    text: `First accept the new server, or start the same
+      daemons on it${hasMdm(old) ? ", its MDM on the same ports" : ""}. The new disks are
+      formatted, and ${old.name} is removed from the cluster.`,
     fields: {
       server: field.pick("New server", field.named(offered)),
-      ...diskFields(devices),
+      ...diskFields(cluster, devices, free),
       force: field.checkbox("Overwrite a file system or other signature on the new disks"),
       confirmation: field.confirmation("server", old.name),
     },
     submit: async (values) => {
+      const given = values as Record<string, unknown>;
+      const picked = devices.map(({ id }) => given[`disk${id}`]);
+      const chosen = await checkStillFree(free.filter(({ id }) => picked.includes(id)));
+      const pathOf = (fate: string, id: string) =>
+        given[fate + id] ?? (fate === "new" && chosen.find((disk) => disk.id === given[`disk${id}`])?.path);
       const disks = (fate: string) =>
-        devices
-          .map(({ id }) => ({ device_id: id, path: (values as Record<string, unknown>)[fate + id] }))
-          .filter(({ path }) => path);
+        devices.map(({ id }) => ({ device_id: id, path: pathOf(fate, id) })).filter(({ path }) => path);
       const { id } = await act<v1.ClusterOperation>(old, "replace", {
         new_server_id: values.server,
         new_disks: disks("new"),

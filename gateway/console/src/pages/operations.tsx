@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: MIT
 // The operations that the MDM runs.
 import { post } from "../api";
-import * as field from "../fields";
 import { capitalize, dateTime } from "../format";
-import { action, Actions, prompt } from "../forms";
+import { action, Actions } from "../forms";
 import { displayName, hasFeature, type Cluster, type Id, type PageProps } from "../model";
 import { useAll, useGet } from "../query";
 import { badge, Table, text, type Column } from "../table";
@@ -11,6 +10,7 @@ import type * as v1 from "../v1";
 import { Alert, Back, Badge, Card, Facts, Item, Link, Message } from "../widgets";
 import { confirm } from "./common-prompts";
 import { EventsOf } from "./events";
+import { enableFeatures, restart, upgrade } from "./rolling-prompts";
 
 const TITLES = {
   "device-replacement": "Replacement of device",
@@ -18,22 +18,8 @@ const TITLES = {
   restart: "Restart of",
   upgrade: "Upgrade of",
 };
-const SETTLE_S = 60;
 
 const titleOf = ({ kind, subject }: v1.ClusterOperation) => `${TITLES[kind]} ${displayName(subject)}`;
-
-const roll = (kind: "restart" | "upgrade", what: string) =>
-  prompt({
-    title: `${capitalize(kind)} all servers?`,
-    verb: capitalize(kind),
-    text: `It restarts ${what}, one server at a time, and pauses at the first that does not recover. Servers without an
-      agent are left out. This page reconnects when its gateway has restarted.`,
-    fields: { settle_seconds: field.seconds("Healthy time after each server", { initial: SETTLE_S, max: 86400 }) },
-    submit: async (values) => {
-      const { id } = await post<v1.ClusterOperation>(`servers/actions/${kind}`, values);
-      location.hash = `operations/${id}`;
-    },
-  });
 
 function controlsOf({ id, kind, state }: v1.ClusterOperation) {
   const right = kind === "server-replacement" ? "superuser" : "backend";
@@ -105,14 +91,13 @@ function History({ cluster }: { cluster: Cluster }) {
   const { data, error } = useAll<v1.ClusterOperation>("cluster-operations");
   return (
     <>
-      {hasFeature(cluster, "agents") && (
-        <Actions
-          list={[
-            action("Restart servers", "backend", () => roll("restart", "every daemon")),
-            action("Upgrade servers", "backend", () => roll("upgrade", "the daemons whose programs were replaced")),
-          ]}
-        />
-      )}
+      <Actions
+        list={[
+          hasFeature(cluster, "agents") && action("Restart servers", "backend", restart),
+          hasFeature(cluster, "agents") && action("Upgrade servers", "backend", () => upgrade(cluster)),
+          action("Enable new features", "backend", enableFeatures),
+        ]}
+      />
       <Alert message={error} />
       {(data ?? !error) && <Table noun="operations" rows={data} columns={COLUMNS} rowKey={({ id }) => id} descending />}
     </>

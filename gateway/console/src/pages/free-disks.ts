@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: MIT
+// Lets a dialog offer the disks that agents report as free, instead of a typed path.
+import { getAll, send } from "../api";
+import * as field from "../fields";
+import { bytes } from "../format";
+import { hasFeature, type Cluster } from "../model";
+import type * as v1 from "../v1";
+import { MEDIA } from "./common-prompts";
+
+const OTHER = "other";
+
+export const freeDisks = async (cluster: Cluster) =>
+  hasFeature(cluster, "agents") ? await getAll<v1.Disk>("disks", { free: true }) : [];
+
+const describe = ({ name, serial, size_bytes, media }: v1.Disk) =>
+  `${name}: ${serial}, ${bytes(size_bytes)} ${MEDIA[media]}`;
+
+/** Its value is the id of one of the disks, unless the operator wants to type a path. */
+export const diskChoice = (label: string, disks: v1.Disk[], offered?: (disk: v1.Disk, texts: field.Texts) => boolean) =>
+  field.pick<string>(
+    label,
+    [...disks.map((disk): field.Option<string> => [disk.id, describe(disk)]), [OTHER, "Another, by its path"]],
+    { offered: (id, texts) => disks.every((disk) => disk.id !== id || (offered?.(disk, texts) ?? true)) },
+  );
+
+/** Whether the `diskChoice` with this key is hidden, or leaves the disk to a path. */
+export const typesPath = (key: string) => (texts: field.Texts) => (texts[key] ?? OTHER) === OTHER;
+
+/** A report may be old, so the agents read their disks again. Returns `disks`. */
+export async function checkStillFree(disks: v1.Disk[]) {
+  if (!disks.length) return disks;
+  await send("disks/actions/inspect", {});
+  const now = await getAll<v1.Disk>("disks");
+  for (const { id, name } of disks) {
+    const disk = now.find((each) => each.id === id);
+    if (!disk?.free) throw new Error(`Disk ${name} is no longer free: ${disk?.use ?? "it was removed"}`);
+  }
+  return disks;
+}

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: MIT
+// Reads and uploads the output of deploy/make-release. The servers verify it; these checks only catch mistakes.
+import { ApiError, send } from "./api";
+import { fail } from "./fields";
+import { bytes } from "./format";
+import type { Progress } from "./forms";
+
+const PART_BYTES = 168 << 10;
+const MANIFEST_MAX_BYTES = 4096;
+const ATTEMPTS = 10;
+const PAUSE_MS = 1500;
+
+export interface Release {
+  version: string;
+  /** By the API's names for them. */
+  files: [kind: string, file: File][];
+}
+
+/** `formats` are the package formats that the servers use. */
+export async function readRelease(chosen: File[], formats: string[]): Promise<Release> {
+  const named = (name: string) => chosen.find((file) => file.name === name) ?? fail(`Also choose ${name}`);
+  const manifest = named("MANIFEST");
+  const text = await manifest.slice(0, MANIFEST_MAX_BYTES).text();
+  const version = /^version (\S+)$/m.exec(text)?.[1];
+  if (!text.startsWith("ashlar-release 1\n") || !version) fail("MANIFEST is not that of an Ashlar release");
+  const files: Release["files"] = [
+    ["manifest", manifest],
+    ["signature", named("MANIFEST.sig")],
+  ];
+  for (const format of formats) {
+    const [, size, name] = new RegExp(`^package ${format} (\\d+) \\S+ (.+)$`, "m").exec(text) ?? [];
+    const file = name ? named(name) : fail(`The release has no .${format} package, which a server needs`);
+    if (file.size !== Number(size)) fail(`${name} differs from the package that was signed`);
+    files.push([format, file]);
+  }
+  return { version, files };
+}
+
+const base64 = (part: Blob) =>
+  new Promise<string>((resolve, reject) => {
+    const reader = new FileReader();
+    reader.onload = () => resolve((reader.result as string).replace(/^.*,/, ""));
+    reader.onerror = () => reject(new Error("The file has changed, or cannot be read; choose it again"));
+    reader.readAsDataURL(part);
+  });
+
+/** After a change of MDM leader, the agents are not ready for a moment. */
+const mayPass = ({ status, code }: ApiError) => !status || code === "unavailable" || code === "wrong_state";
+
+/** Repeating a part is harmless. */
+async function sendPart(part: object) {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await send("agents/actions/upload-release", part);
+    } catch (error) {
+      if (attempt === ATTEMPTS || !(error instanceof ApiError && mayPass(error))) throw error;
+    }
+    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+  }
+}
+
+export async function upload({ files }: Release, report: (progress: Progress) => void) {
+  const total = files.reduce((sum, [, { size }]) => sum + size, 0);
+  let done = 0;
+  for (const [kind, file] of files)
+    for (let offset = 0; offset < file.size; offset += PART_BYTES) {
+      const part = file.slice(offset, offset + PART_BYTES);
+      report({ text: `Uploaded ${bytes(done)} of ${bytes(total)}`, done, total });
+      await sendPart({ file: kind, offset, data: await base64(part) });
+      done += part.size;
+    }
+}

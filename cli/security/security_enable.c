@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "cli/security/security.h"
+#include "common/base/clean.h"
 #include "common/tls/credentials.h"
 
 #define PINS_MAX (ASH_AUTHORITIES_MAX - 1)
@@ -72,6 +73,25 @@ static struct ash_error check_pin(const struct cli_args *a, const struct pin *pi
 			      pin->credential.name, text);
 }
 
+/* While a new system is open, anybody can add a member, which would then get the CA key. */
+static struct ash_error check_founders(const struct cli_args *a, const Pb__Map *map)
+{
+	for (size_t i = 0; i < map->n_mdms; i++) {
+		const char *address = map->mdms[i]->client_address;
+		ash_auto_free char *list = ash_xstrdup(a->mdms);
+		char *rest = list, *given;
+
+		while ((given = strsep(&rest, ",")) && strcmp(given, address) != 0)
+			;
+		if (!given)
+			return ash_error_make(ASH_E_DENIED,
+					      "the member \"%s\" at %s was added by somebody else; "
+					      "empty the state directories, and start again",
+					      map->mdms[i]->name, address);
+	}
+	return ash_error_ok();
+}
+
 static struct ash_error pin_members(const struct cli_args *a, const Pb__Map *map)
 {
 	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
@@ -108,7 +128,9 @@ struct ash_error cli_security_enable(const struct cli_args *a)
 	if (!reply)
 		return err;
 	is_open = !reply->query->map->system || !reply->query->map->system->security_mode;
-	if (is_open)
+	if (is_open && cli_has(a, "secure") && !reply->query->map->n_sdss)
+		err = check_founders(a, reply->query->map);
+	if (is_open && !ash_failed(&err))
 		err = pin_members(a, reply->query->map);
 	pb__reply__free_unpacked(reply, NULL);
 	return is_open && !ash_failed(&err)

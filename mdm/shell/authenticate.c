@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "common/io/host/endpoint.h"
 #include "common/tls/tls.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/leader/leader.h"
@@ -98,6 +99,24 @@ static struct ash_error check_enrolled(const struct mdm_shell *sh, const struct 
 			      kind, peer->name, c ? "revoked" : "unknown", kind, peer->name);
 }
 
+static bool is_on_this_host(const struct shell_peer *p)
+{
+	struct ash_endpoint from;
+	struct ash_error err;
+
+	return !ash_endpoint_parse_numeric(ash_ctl_peer_name(p->peer), 0, &from, &err) &&
+	       (ash_endpoint_is_loopback(&from) ||
+		!memcmp(from.ip, p->sh->opts.listen.ip, sizeof(from.ip)));
+}
+
+/* A cluster that is in service may be made permissive again. */
+static bool awaits_security(const struct mdm_shell *sh)
+{
+	return sh->opts.await_secure &&
+	       mdm_security_mode(sh->st) != PB__SECURITY_MODE__SECURITY_ENFORCED &&
+	       !(sh->security->own->epoch && sh->st->table[PB__KIND__KIND_SDS].count);
+}
+
 static struct ash_error check_peer(struct shell_peer *p)
 {
 	const struct mdm_shell *sh = p->sh;
@@ -113,6 +132,12 @@ static struct ash_error check_peer(struct shell_peer *p)
 			ASH_E_NOT_LEADER,
 			"MDM \"%s\" has not been in a quorum since it started, and until "
 			"then serves only root on an MDM host",
+			sh->name);
+	if (!p->identity.kind && awaits_security(sh) && !is_on_this_host(p))
+		return ash_error_make(
+			ASH_E_DENIED,
+			"MDM \"%s\" runs with --await-secure, and serves only its own "
+			"host until security is enforced or it has used a join token",
 			sh->name);
 	if (revision && p->checked_revision == revision)
 		return err;

@@ -28,6 +28,8 @@ static const struct ash_option options[] = {
 	{"state-dir", "DIR", .help = "Raft log and identity", .fallback = STATE_DIR},
 	{"run-dir", "DIR", .help = "pid file directory", .fallback = "/run/ashlar"},
 	{"tie-breaker", NULL, .help = "vote and store the log, but serve no clients"},
+	{"await-secure", NULL,
+	 .help = "serve only this host until security is enforced, or a join token has been used"},
 	{"import-backup", "FILE",
 	 .help = "prepare an empty MDM for `ashlar mdm restore`; - is standard input",
 	 .kind = ASH_OPTION_ACTION},
@@ -129,6 +131,8 @@ static int read_settings(const struct ash_conf *conf, struct mdm_shell_opts *opt
 		return usage("--state-dir is too long");
 	if (!ash_conf_switch(conf, "tie-breaker", &opts->tie_breaker))
 		return usage("tie-breaker must be yes or no");
+	if (!ash_conf_switch(conf, "await-secure", &opts->await_secure))
+		return usage("await-secure must be yes or no");
 	return -1;
 }
 

@@ -87,7 +87,8 @@ void shell_security_set_links(struct mdm_shell *sh)
 	struct mdm_raft_tls tls = {.own = own, .admit = shell_admit_member};
 
 	tls.dial = own->epoch && own->phase != PB__TRUST_PHASE__TRUST_PIN;
-	tls.require = tls.dial && own->phase != PB__TRUST_PHASE__TRUST_LINK;
+	tls.require =
+		sh->opts.await_secure || (tls.dial && own->phase != PB__TRUST_PHASE__TRUST_LINK);
 	if (sh->raft)
 		mdm_raft_set_tls(sh->raft, &tls);
 }
@@ -242,8 +243,8 @@ static void log_open(const struct mdm_shell *sh)
 
 	ash_log(ASH_LOG_NOTICE, "event=security_open fingerprint=%s",
 		ash_cert_fingerprint(cert->data, cert->bytes, text));
-	if (!ash_endpoint_is_loopback(&sh->opts.listen) ||
-	    !ash_endpoint_is_loopback(&sh->opts.raft))
+	if (!sh->opts.await_secure && (!ash_endpoint_is_loopback(&sh->opts.listen) ||
+				       !ash_endpoint_is_loopback(&sh->opts.raft)))
 		ash_log(ASH_LOG_WARN,
 			"event=no_authentication listen=%s raft=%s note=\"anyone who can "
 			"reach these addresses can manage the system until security is "

@@ -15,7 +15,7 @@ struct mdm_shell;
 struct mdm_shell_opts {
 	const char *name, *state_dir;
 	struct ash_endpoint listen, raft;
-	bool tie_breaker;
+	bool tie_breaker, await_secure;
 };
 
 /* Takes the state directory, listens, and opens the log if there is one; blocks meanwhile. NULL and

@@ -60,7 +60,8 @@ static void recall_fingerprint(struct session *s)
 	FILE *pin;
 
 	ash_holder_init(&holder, &(struct ash_mgmt_opts){.role = "cli"});
-	c = ash_holder_load(&holder, &err);
+	/* The agent can rewrite its file, so it must not choose who gets a password. */
+	c = holder.read_only ? NULL : ash_holder_load(&holder, &err);
 	pin = c ? NULL : fopen(s->pin_path, "re");
 	if (c)
 		ash_credentials_ca_fingerprints(c, s->fingerprint);

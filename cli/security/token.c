@@ -11,6 +11,7 @@
 #include "common/base/uuid.h"
 #include "common/io/host/state_file.h"
 #include "common/mgmt/enrol.h"
+#include "server/link/settings.h"
 
 #define ID_BYTES 4
 #define ROTATION_WAIT_MS 8000
@@ -134,7 +135,7 @@ static int delete_token(const struct cli_args *a)
 
 static int install(const struct cli_args *a)
 {
-	const struct passwd *account = getpwnam("ashlar");
+	const struct passwd *account;
 	const Pb__Reply done = PB__REPLY__INIT;
 	char text[ASH_TOKEN_TEXT], path[64];
 	struct ash_token token;
@@ -153,11 +154,13 @@ static int install(const struct cli_args *a)
 		return cli_fail(a, &err);
 	}
 	snprintf(path, sizeof(path), ASH_TOKEN_PATH_FORMAT, ash_identity_kind_name(token.kind));
+	account =
+		getpwnam(server_account(ash_agent_role_parse(ash_identity_kind_name(token.kind))));
 	err = ash_secret_file_write(path, text);
 	if (!ash_failed(&err) && account && token.kind != ASH_ID_SCRIPT &&
 	    lchown(path, account->pw_uid, account->pw_gid))
-		err = ash_error_make(ASH_E_STATE, "cannot give %s to the user ashlar: %s", path,
-				     strerror(errno));
+		err = ash_error_make(ASH_E_STATE, "cannot give %s to the user %s: %s", path,
+				     account->pw_name, strerror(errno));
 	snprintf(text, sizeof(text), "token stored in %s", path);
 	return ash_failed(&err) ? cli_fail(a, &err) : cli_show_change(a, &done, text);
 }
@@ -344,7 +347,7 @@ const struct cli_verb cli_token_verbs[] = {
 	 "The daemon enrols itself, without a restart.",
 	 "ashlar token create --kind sds --name sds5", create_settings.opts, create, NULL},
 	{"token", "install", "Store a join token for this host's daemon",
-	 "Reads it from standard input and writes /etc/ashlar/KIND.token for the user ashlar.",
+	 "Reads it from standard input and writes /etc/ashlar/KIND.token for the daemon's account.",
 	 "ashlar token install", NULL, install, NULL},
 	{"token", "list", "List usable join tokens", NULL, "ashlar token list", NULL, list, NULL},
 	{"token", "delete", "Invalidate a join token", NULL, "ashlar token delete --id 5f0c2a91",

@@ -4,6 +4,7 @@
 
 #include "cli/core/terminal.h"
 #include "cli/server/agents.h"
+#include "common/base/clean.h"
 
 #define SETUP_S 180
 
@@ -145,6 +146,20 @@ static struct ash_error accept_chosen(const struct cli_args *a, const Pb__QueryR
 	return err;
 }
 
+/* A repeat for a server that is already accepted waits for its daemons too. */
+static struct ash_error await_chosen(const struct cli_args *a, const struct cli_args *step,
+				     const Pb__QueryReply *q)
+{
+	ash_auto_free Pb__AgentStatus **list = ash_xcalloc(q->n_agents + 1, sizeof(void *));
+	Pb__QueryReply others = PB__QUERY_REPLY__INIT;
+
+	others.agents = list;
+	for (size_t i = 0; i < q->n_agents; i++)
+		if (!is_chosen(a, q->agents[i]))
+			list[others.n_agents++] = q->agents[i];
+	return cli_agents_wait(step, &others);
+}
+
 int cli_server_accept(const struct cli_args *a)
 {
 	struct ash_error err = ash_error_ok();
@@ -164,8 +179,8 @@ int cli_server_accept(const struct cli_args *a)
 	if (reply && !ash_failed(&err))
 		err = accept_chosen(a, reply->query);
 	step = cli_step(a, SETUP_S);
-	if (!ash_failed(&err) && !cli_given(a, "no-wait"))
-		err = cli_agents_wait(&step);
+	if (reply && !ash_failed(&err) && !cli_given(a, "no-wait"))
+		err = await_chosen(a, &step, reply->query);
 	step = cli_step(a, SETUP_S);
 	return ash_failed(&err) ? cli_fail(a, &err) : cli_server_agents(&step);
 }

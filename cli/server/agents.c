@@ -77,6 +77,11 @@ const Pb__AgentStatus *cli_agent_named(const Pb__QueryReply *q, const char *name
 	return NULL;
 }
 
+bool cli_agent_has_report(const Pb__AgentStatus *s)
+{
+	return s->connected && s->inventory && !*s->inventory->error;
+}
+
 bool cli_agent_is_selected(const struct cli_args *a, const Pb__AgentStatus *s)
 {
 	const struct cli_value *names = cli_value(a, "server");
@@ -108,26 +113,51 @@ struct ash_error cli_agent_change(const struct cli_args *a, Pb__CmdAgent *c)
 	return err;
 }
 
-static struct ash_error find_pending(const Pb__QueryReply *q)
+/* What was already stuck on another server is not this command's concern. */
+static bool is_awaited(const Pb__QueryReply *earlier, const Pb__AgentStatus *s,
+		       const Pb__AgentDaemon *d)
+{
+	const Pb__AgentStatus *old = earlier ? cli_agent_named(earlier, s->agent->name) : NULL;
+	const Pb__AgentDaemon *was = old ? ash_agent_daemon(old->agent, d->role) : NULL;
+
+	return d->pending && !(was && was->pending);
+}
+
+static struct ash_error not_ready(const Pb__AgentStatus *s, const Pb__AgentDaemon *d)
+{
+	return ash_error_make(ASH_E_UNREACHABLE, "ashlar-%s of server \"%s\" is not ready: %s",
+			      ash_agent_role_name(d->role), s->agent->name,
+			      *s->problem    ? s->problem
+			      : s->connected ? "it is being set up"
+					     : "its agent is not connected");
+}
+
+/* MDMs join in pairs, so one that has enrolled waits for the other. */
+static struct ash_error explain(const Pb__QueryReply *q, const Pb__AgentStatus *s,
+				const Pb__AgentDaemon *d)
+{
+	for (size_t i = 0; i < q->n_agents && d->role == ASH_AGENT_ROLE(MDM) && d->key.len; i++) {
+		const Pb__AgentDaemon *other = ash_agent_daemon(q->agents[i]->agent, d->role);
+
+		if (other && other->pending && !other->key.len)
+			return not_ready(q->agents[i], other);
+	}
+	return not_ready(s, d);
+}
+
+static struct ash_error find_pending(const Pb__QueryReply *q, const Pb__QueryReply *earlier)
 {
 	for (size_t i = 0; i < q->n_agents; i++) {
 		const Pb__AgentStatus *s = q->agents[i];
 
 		for (size_t k = 0; k < s->agent->n_daemons; k++)
-			if (s->agent->daemons[k]->pending)
-				return ash_error_make(
-					ASH_E_UNREACHABLE,
-					"ashlar-%s of server \"%s\" is not ready: %s",
-					ash_agent_role_name(s->agent->daemons[k]->role),
-					s->agent->name,
-					*s->problem    ? s->problem
-					: s->connected ? "it is being set up"
-						       : "its agent is not connected");
+			if (is_awaited(earlier, s, s->agent->daemons[k]))
+				return explain(q, s, s->agent->daemons[k]);
 	}
 	return ash_error_ok();
 }
 
-struct ash_error cli_agents_wait(const struct cli_args *a)
+struct ash_error cli_agents_wait(const struct cli_args *a, const Pb__QueryReply *earlier)
 {
 	uint64_t busy_ms = cli_now_ms();
 	struct ash_error err;
@@ -137,7 +167,7 @@ struct ash_error cli_agents_wait(const struct cli_args *a)
 
 		if (!reply)
 			return err;
-		err = find_pending(reply->query);
+		err = find_pending(reply->query, earlier);
 		if (ash_failed(&err))
 			busy_ms = cli_now_ms();
 	} while (cli_now_ms() < busy_ms + QUIET_MS && cli_pause(a));

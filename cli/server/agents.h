@@ -27,6 +27,8 @@ bool cli_is_interactive(const struct cli_args *a);
 Pb__Reply *cli_agents(const struct cli_args *a, bool inspect, struct ash_error *ret_err);
 const Pb__AgentStatus *cli_agent_named(const Pb__QueryReply *q, const char *name);
 /* Whether the verb's --server values, if any, include it. */
+/* It is connected, and its last inspection has succeeded. */
+bool cli_agent_has_report(const Pb__AgentStatus *s);
 bool cli_agent_is_selected(const struct cli_args *a, const Pb__AgentStatus *s);
 /* Fails if one of those values names no server. */
 struct ash_error cli_agents_check_selection(const struct cli_args *a, const Pb__QueryReply *q);
@@ -35,7 +37,8 @@ struct ash_error cli_agent_change(const struct cli_args *a, Pb__CmdAgent *c);
 Pb__Reply *cli_agent_order(const struct cli_args *a, const char *server, Pb__AgentOrder *order,
 			   struct ash_error *ret_err);
 /* Until no assigned daemon is pending, and none is about to be assigned. */
-struct ash_error cli_agents_wait(const struct cli_args *a);
+/* Leaves out the daemons that were already pending in @earlier, which may be NULL. */
+struct ash_error cli_agents_wait(const struct cli_args *a, const Pb__QueryReply *earlier);
 
 /* ---------------------------------------------------------------- accept.c */
 

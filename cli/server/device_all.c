@@ -81,6 +81,33 @@ static struct choices choose(const struct cli_args *a, const Pb__Map *map, const
 	return c;
 }
 
+/* A disk that a silent server also sees would look free, and its own would be left out. */
+static struct ash_error check_reports(const struct cli_args *a, const Pb__Map *map,
+				      const Pb__Pool *pool, const Pb__QueryReply *q)
+{
+	for (size_t i = 0; i < q->n_agents && cli_given(a, "all"); i++) {
+		const Pb__AgentStatus *s = q->agents[i];
+		const Pb__AgentDaemon *d = ash_agent_daemon(s->agent, ASH_AGENT_ROLE(SDS));
+		bool down = false;
+
+		for (size_t k = 0; d && k < map->n_sdss && !cli_given(a, "sds"); k++)
+			down |= !strcmp(map->sdss[k]->name, d->name) && !map->sdss[k]->up &&
+				map->sdss[k]->domain == pool->domain;
+		if (s->agent->accepted && !cli_agent_has_report(s))
+			return ash_error_make(ASH_E_STATE,
+					      "server \"%s\" does not report its disks; start its "
+					      "agent, or name each serial number with --disk",
+					      s->agent->name);
+		if (down)
+			return ash_error_make(
+				ASH_E_STATE,
+				"the SDS of server \"%s\" is down; start it, or choose "
+				"with --sds or --disk",
+				s->agent->name);
+	}
+	return ash_error_ok();
+}
+
 static struct ash_error check_choices(const struct cli_args *a, const struct choices *c)
 {
 	const struct cli_value *serials = cli_value(a, "disk");
@@ -100,8 +127,13 @@ static struct ash_error check_choices(const struct cli_args *a, const struct cho
 		const Pb__Disk *disk = c->list[i].disk;
 
 		if (*disk->reason)
-			return ash_error_make(ASH_E_IN_USE, "disk %.63s is not free: %.200s",
-					      disk->serial, disk->detail);
+			return ash_error_make(
+				ASH_E_IN_USE, "disk %.63s is not free: %.200s%s", disk->serial,
+				disk->detail,
+				strcmp(disk->reason, "ashlar")
+					? ""
+					: "; to reuse the disk of a removed device, add "
+					  "it with --path and --force");
 		if (!serials->count && disk->rotational != c->list[0].disk->rotational)
 			return ash_error_make(ASH_E_USAGE,
 					      "both SSDs and HDDs are free; choose with "
@@ -198,7 +230,9 @@ int cli_device_add_free(const struct cli_args *a)
 		return cli_fail(a, &err);
 	c = choose(a, map->query->map, pool, agents->query);
 	rows = rows_of(&c);
-	err = check_choices(a, &c);
+	err = check_reports(a, map->query->map, pool, agents->query);
+	if (!ash_failed(&err))
+		err = check_choices(a, &c);
 	if (!ash_failed(&err))
 		err = confirm(a, rows);
 	if (!ash_failed(&err))

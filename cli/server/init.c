@@ -164,7 +164,7 @@ static struct ash_error set_up(const struct cli_args *a, struct local_server *s)
 	if (!ash_failed(&err))
 		err = local_start_agent();
 	step = cli_step(a, SETUP_S);
-	return ash_failed(&err) ? err : cli_agents_wait(&step);
+	return ash_failed(&err) ? err : cli_agents_wait(&step, NULL);
 }
 
 static int show(const struct cli_args *a, const struct local_server *s, const struct outcome *o)
@@ -188,7 +188,9 @@ static int show(const struct cli_args *a, const struct local_server *s, const st
 	if (!code && !a->json)
 		fprintf(a->out,
 			"\nWithin a day, run this as root on each of the other servers:\n"
-			"  ashlar join '%s'\nThen, here:\n"
+			"  ashlar join '%s'\n"
+			"`ashlar join --token -` reads it from standard input, and keeps it out of the "
+			"shell's history.\nThen, here:\n"
 			"  ashlar server accept --all\n  ashlar device add --all\n",
 			o->token);
 	return code ? code : cli_written(a);

@@ -58,7 +58,7 @@ static struct ash_error upload(const struct cli_args *a, const char *server, Pb_
 
 static struct ash_error check_installable(const Pb__AgentStatus *s)
 {
-	if (!s->connected || !s->inventory || *s->inventory->error)
+	if (!cli_agent_has_report(s))
 		return ash_error_make(
 			ASH_E_STATE,
 			"the agent of server \"%s\" is not ready; name the others with "

@@ -38,6 +38,8 @@ static int join(const struct cli_args *a)
 	if (!ash_failed(&err))
 		err = local_configure(&s);
 	if (!ash_failed(&err))
+		err = local_record(&s, &token);
+	if (!ash_failed(&err))
 		err = local_start_agent();
 	if (ash_failed(&err))
 		return cli_fail(a, &err);

@@ -18,7 +18,7 @@
 
 #define MDM_PORT 6611
 #define WORDS_MAX 16
-#define MARKER "# Written by `ashlar %s`.\n"
+#define MDMS_TEXT 1040
 #define AGENT_CREDENTIALS SERVER_AGENT_DIR "/" ASH_CREDENTIALS_FILE
 
 static bool adopts(const struct local_server *s)
@@ -78,25 +78,10 @@ static struct ash_error check_host(void)
 	return err;
 }
 
-static struct ash_credentials *daemon_credentials(Pb__AgentRole role)
-{
-	struct ash_credentials *c;
-	struct ash_error err;
-	char path[96];
-
-	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s/" ASH_CREDENTIALS_FILE,
-		 ash_agent_role_name(role));
-	c = ash_credentials_load(path, &err);
-	if (c && c->epoch && c->identity.kind == ash_agent_role_kind(role))
-		return c;
-	ash_credentials_free(c);
-	return NULL;
-}
-
 static struct ash_error check_daemons(const struct local_server *s)
 {
 	for (unsigned role = ASH_AGENT_ROLE(SDS); ash_agent_role_kind(role); role++) {
-		struct ash_credentials *c = adopts(s) ? daemon_credentials(role) : NULL;
+		struct ash_credentials *c = adopts(s) ? server_daemon_credentials(role) : NULL;
 		struct ash_error err = adopts(s) ? ash_error_ok() : server_check_unused(role);
 
 		ash_credentials_free(c);
@@ -217,6 +202,43 @@ static struct ash_error describe_new(const struct cli_args *a, struct local_serv
 	return ash_name_check("server", s->name);
 }
 
+static bool is_listed(const char *list, const char *address)
+{
+	size_t length = strlen(address);
+
+	for (const char *at = list; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL)
+		if (!strncmp(at, address, length) && (!at[length] || at[length] == ','))
+			return true;
+	return false;
+}
+
+/* Appends what is new, as far as it fits. */
+static void add_mdms(struct local_server *s, const char *mdms)
+{
+	ash_auto_free char *copy = ash_xstrdup(mdms);
+	char *rest = server_is_address_list(mdms) ? copy : NULL, *address;
+
+	while ((address = strsep(&rest, ","))) {
+		size_t used = strlen(s->mdms);
+
+		if (!is_listed(s->mdms, address) && used + strlen(address) + 1 < sizeof(s->mdms))
+			snprintf(s->mdms + used, sizeof(s->mdms) - used, ",%s", address);
+	}
+}
+
+/* The server's address and the MDMs may have changed since the last `ashlar join`. */
+static struct ash_error rejoin(const struct cli_args *a, struct local_server *s, const char *mdms)
+{
+	if (!server_is_address_list(mdms))
+		return ash_error_make(ASH_E_INVALID, "the addresses of the MDMs are malformed");
+	memcpy(s->former_mdms, s->mdms, sizeof(s->mdms));
+	snprintf(s->mdms, sizeof(s->mdms), "%s", mdms);
+	if (!cli_given(a, "address"))
+		return ash_error_ok();
+	snprintf(s->ip, sizeof(s->ip), "%s", cli_text(a, "address"));
+	return check_address(cli_text(a, "address"));
+}
+
 struct ash_error local_prepare(const struct cli_args *a, struct local_server *s, const char *name,
 			       const char *mdms)
 {
@@ -230,20 +252,42 @@ struct ash_error local_prepare(const struct cli_args *a, struct local_server *s,
 		err = check_daemons(s);
 		return ash_failed(&err) ? err : describe_new(a, s, name, mdms);
 	}
-	snprintf(marker, sizeof(marker), MARKER, s->command);
+	snprintf(marker, sizeof(marker), SERVER_COMMAND_MARKER, s->command);
 	if (!server_settings_have("agent", marker) && (!mdms || adopts(s)))
 		return ash_error_make(ASH_E_EXISTS, "this server has already joined a cluster");
 	if (!server_setting_copy("agent", "ASHLAR_SERVER_ADDRESS", s->ip, sizeof(s->ip)) ||
 	    !server_setting_copy("agent", "ASHLAR_MDM", s->mdms, sizeof(s->mdms)))
 		return ash_error_make(ASH_E_STATE, "the settings of ashlar-agent are incomplete");
 	if ((*name && strcmp(name, s->name) != 0) ||
-	    (cli_given(a, "address") && strcmp(cli_text(a, "address"), s->ip) != 0))
+	    (!mdms && cli_given(a, "address") && strcmp(cli_text(a, "address"), s->ip) != 0))
 		return ash_error_make(ASH_E_EXISTS, "this server is already set up as \"%s\" at %s",
 				      s->name, s->ip);
-	snprintf(marker, sizeof(marker), MARKER, "join --adopt");
-	if (server_settings_have("agent", marker))
+	if (server_settings_have("agent", SERVER_ADOPTED_MARKER))
 		s->command = "join --adopt";
-	return err;
+	return mdms ? rejoin(a, s, mdms) : err;
+}
+
+struct ash_error local_record(const struct local_server *s, const struct ash_token *token)
+{
+	const char *const settings[][2] = {{"ASHLAR_MDM", s->mdms},
+					   {"ASHLAR_SERVER_ADDRESS", s->ip},
+					   {SERVER_CA_VARIABLE, token->ca_fingerprint}};
+	struct ash_error err;
+	char lines[1024] = "";
+
+	for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
+		ash_auto_free char *old = server_setting("agent", settings[i][0]);
+
+		if (!old || strcmp(old, settings[i][1]) != 0)
+			snprintf(lines + strlen(lines), sizeof(lines) - strlen(lines), "%s=%s\n",
+				 settings[i][0], settings[i][1]);
+	}
+	if (!*lines)
+		return ash_error_ok();
+	err = server_settings_append("agent", lines);
+	return ash_failed(&err) ? err
+				: SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "try-restart",
+					     "ashlar-agent.service");
 }
 
 struct ash_error local_configure(struct local_server *s)
@@ -252,7 +296,8 @@ struct ash_error local_configure(struct local_server *s)
 	char lines[1024];
 
 	snprintf(lines, sizeof(lines),
-		 MARKER "ASHLAR_SERVER_NAME=%s\nASHLAR_SERVER_ADDRESS=%s\nASHLAR_MDM=%s\n",
+		 SERVER_COMMAND_MARKER
+		 "ASHLAR_SERVER_NAME=%s\nASHLAR_SERVER_ADDRESS=%s\nASHLAR_MDM=%s\n",
 		 s->command, s->name, s->ip, s->mdms);
 	if (!s->resumes)
 		err = server_settings_append("agent", lines);
@@ -284,22 +329,71 @@ static struct ash_error machine_uuid(uint8_t ret_uuid[16])
 	return ash_error_ok();
 }
 
-static struct ash_error send_as(const struct cli_args *a, const char *mdms,
+static const char *all_mdms(const struct local_server *s, char text[MDMS_TEXT])
+{
+	snprintf(text, MDMS_TEXT, "%s%s%s", s->mdms, *s->former_mdms ? "," : "", s->former_mdms);
+	return text;
+}
+
+static Pb__Reply *call_as(const struct cli_args *a, const struct local_server *s,
+			  const struct ash_credentials *as, Pb__Request *req,
+			  struct ash_error *ret_err)
+{
+	char mdms[MDMS_TEXT];
+	const struct ash_mgmt_opts opts = {
+		.mdms = all_mdms(s, mdms), .role = "cli", .name = "ashlar", .own = as};
+
+	*ret_err = ash_error_ok();
+	return cli_call(&opts, req, false, a->timeout_ms, ret_err);
+}
+
+/* A token names the MDMs of its time, and the reply those of today. */
+static struct ash_error send_as(const struct cli_args *a, struct local_server *s,
 				const struct ash_credentials *as, Pb__AgentRequest *body)
 {
-	const struct ash_mgmt_opts opts = {
-		.mdms = mdms, .role = "cli", .name = "ashlar", .own = as};
-	struct ash_error err = ash_error_ok();
 	Pb__Request req = PB__REQUEST__INIT;
+	cli_auto_reply Pb__Reply *reply = NULL;
+	struct ash_error err;
 
 	req.r_case = PB__REQUEST__R_AGENT;
 	req.agent = body;
-	ash_pb_free(cli_call(&opts, &req, false, a->timeout_ms, &err));
+	reply = call_as(a, s, as, &req, &err);
+	if (reply && reply->r_case == PB__REPLY__R_AGENT)
+		for (size_t i = 0; i < reply->agent->n_mdm_addresses; i++)
+			add_mdms(s, reply->agent->mdm_addresses[i]);
 	return err;
 }
 
+/* A daemon of another cluster, or one that was removed from this one, could not be set up. */
+static struct ash_error check_enrolled(const struct cli_args *a, const struct local_server *s,
+				       const struct ash_token *token, Pb__AgentRole role)
+{
+	struct ash_credentials *c = server_daemon_credentials(role);
+	const char *name = ash_agent_role_name(role);
+	Pb__Request req = PB__REQUEST__INIT;
+	struct ash_error err = ash_error_ok();
+	Pb__WhoAmI body = PB__WHO_AM_I__INIT;
+
+	req.r_case = PB__REQUEST__R_WHO_AM_I;
+	req.who_am_i = &body;
+	if (c && token->kind && !server_credentials_trust(c, token->ca_fingerprint))
+		err = ash_error_make(ASH_E_DENIED,
+				     "the token is of another cluster or CA, so try a new one");
+	else if (c)
+		ash_pb_free(call_as(a, s, c, &req, &err));
+	ash_credentials_free(c);
+	if (err.code != ASH_E_DENIED)
+		return err;
+	return ash_error_make(
+		ASH_E_EXISTS,
+		"the credentials of this server's ashlar-%s do not fit: %.150s; if that daemon was "
+		"removed from its cluster, run `systemctl disable --now ashlar-%s`, delete the "
+		"contents of " SERVER_STATE_ROOT "/%s, and repeat the command",
+		name, err.message, name, name);
+}
+
 static struct ash_error announce(const struct cli_args *a, struct local_server *s,
-				 const struct ash_holder *h)
+				 const struct ash_holder *h, const struct ash_token *token)
 {
 	Pb__AgentRequest body = PB__AGENT_REQUEST__INIT;
 	struct ash_error err;
@@ -314,9 +408,13 @@ static struct ash_error announce(const struct cli_args *a, struct local_server *
 	if (memcmp(c->identity.uuid, h->identity.uuid, 16) != 0)
 		err = ash_error_make(ASH_E_EXISTS, "%s was copied from another machine; delete it",
 				     AGENT_CREDENTIALS);
+	else if (token->kind && !server_credentials_trust(c, token->ca_fingerprint))
+		err = ash_error_make(ASH_E_DENIED, "the MDM's CA is not that of the token");
 	else
-		err = send_as(a, h->mdms, c, &body);
-	/* A token may name the server. */
+		err = send_as(a, s, c, &body);
+	/* A token may name the server. The name goes into root's settings. */
+	if (!ash_failed(&err))
+		err = ash_name_check("server", c->identity.name);
 	if (!ash_failed(&err) && !s->resumes)
 		memcpy(s->name, c->identity.name, sizeof(s->name));
 	ash_credentials_free(c);
@@ -334,12 +432,14 @@ static struct ash_error enrol(const struct cli_args *a, struct local_server *s,
 	if (ash_failed(&err))
 		return err;
 	memcpy(h.identity.name, s->name, sizeof(s->name));
-	snprintf(h.mdms, sizeof(h.mdms), "%s", a->mdms ? a->mdms : s->mdms);
-	err = announce(a, s, &h);
+	all_mdms(s, h.mdms);
+	err = announce(a, s, &h, token);
 	if (err.code != ASH_E_NOT_FOUND && err.code != ASH_E_DENIED)
 		return err;
 	err = ash_holder_enrol(&h, token);
-	return ash_failed(&err) ? err : announce(a, s, &h);
+	if (!ash_failed(&err)) /* they may be another cluster's */
+		unlink(SERVER_AGENT_DIR "/" SERVER_MEMBERS_FILE);
+	return ash_failed(&err) ? err : announce(a, s, &h, token);
 }
 
 /* The agent owns its directory, so root's rights must not reach what its links point to. */
@@ -365,17 +465,22 @@ static struct ash_error enrol_as_agent(const struct cli_args *a, struct local_se
 struct ash_error local_register(const struct cli_args *a, struct local_server *s,
 				const struct ash_token *token)
 {
-	struct ash_error err = enrol_as_agent(a, s, token);
 	Pb__AgentRequest claim = PB__AGENT_REQUEST__INIT;
+	struct ash_error err = ash_error_ok();
 
+	for (unsigned role = ASH_AGENT_ROLE(SDS); ash_agent_role_kind(role) && !ash_failed(&err);
+	     role++)
+		err = check_enrolled(a, s, token, role);
+	if (!ash_failed(&err))
+		err = enrol_as_agent(a, s, token);
 	claim.op = PB__AGENT_OP__AGENT_CLAIM;
 	claim.key = (ProtobufCBinaryData){sizeof(s->key), s->key};
 	for (unsigned role = ASH_AGENT_ROLE(SDS); ash_agent_role_kind(role) && !ash_failed(&err);
 	     role++) {
-		struct ash_credentials *c = daemon_credentials(role);
+		struct ash_credentials *c = server_daemon_credentials(role);
 
 		if (c)
-			err = send_as(a, a->mdms ? a->mdms : s->mdms, c, &claim);
+			err = send_as(a, s, c, &claim);
 		if (ash_failed(&err))
 			ash_error_wrap(&err, "with the credentials of ashlar-%s: ",
 				       ash_agent_role_name(role));

@@ -16,12 +16,13 @@
  * struct local_server
  * @command: "init", "join" or "join --adopt".
  * @resumes: that command has written the agent's settings, which the other fields come from.
+ * @former_mdms: those in the settings, if a repeated `ashlar join` was given others.
  * @key: of the agent, once it has enrolled.
  */
 struct local_server {
 	const char *command;
 	bool resumes;
-	char name[ASH_NAME_MAX + 1], ip[SERVER_HOST_TEXT], mdms[512];
+	char name[ASH_NAME_MAX + 1], ip[SERVER_HOST_TEXT], mdms[512], former_mdms[512];
 	uint8_t key[ASH_KEY_BYTES];
 };
 
@@ -36,6 +37,8 @@ struct ash_error local_configure(struct local_server *s);
 /* Enrols the agent unless it is, registers the server, and names its existing daemons. */
 struct ash_error local_register(const struct cli_args *a, struct local_server *s,
 				const struct ash_token *token);
+/* After local_configure(): updates the addresses and the CA, which the helper gives to daemons. */
+struct ash_error local_record(const struct local_server *s, const struct ash_token *token);
 struct ash_error local_start_agent(void);
 
 /* Runs another command of this program. Its JSON output, if wanted, is the caller's. */

@@ -14,7 +14,6 @@
 
 #define CALL_MS 15000 /* the leader holds a poll for some seconds */
 #define RETRY_S 1
-#define MEMBERS_FILE "members"
 
 static const struct ash_option options[] = {
 	{"mdm", "LIST", "MDM addresses (default $ASHLAR_MDM)", NULL, ASH_OPTION_SETTING},
@@ -58,7 +57,7 @@ static void learn_members(struct agent *agent, const Pb__AgentReply *reply)
 		return;
 	memcpy(agent->members, list, sizeof(list));
 	use_members(agent);
-	err = ash_state_write(&dir, MEMBERS_FILE, list);
+	err = ash_state_write(&dir, SERVER_MEMBERS_FILE, list);
 	if (ash_failed(&err))
 		ash_log(ASH_LOG_WARN, "event=members_not_saved why=\"%s\"", err.message);
 }
@@ -156,7 +155,8 @@ static struct ash_error run(void)
 	err = ash_state_lock(&dir, "lock", 0, &lock);
 	if (ash_failed(&err))
 		return err;
-	if (ash_state_read(&dir, MEMBERS_FILE, l.agent.members, sizeof(l.agent.members)).code)
+	if (ash_state_read(&dir, SERVER_MEMBERS_FILE, l.agent.members, sizeof(l.agent.members))
+		    .code)
 		*l.agent.members = '\0';
 	use_members(&l.agent);
 	ash_daemon_block_signals();

@@ -3,13 +3,20 @@
 #include <blkid/blkid.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <grp.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
 
 #include "common/base/clean.h"
 #include "common/io/host/blank.h"
 #include "sds/core/cache/cache_format.h"
 #include "sds/core/store/store_format.h"
 #include "server/disks/disks_int.h"
+
+#define NOBODY 65534
 
 static void unreadable(struct found_disk *d, int err)
 {
@@ -41,38 +48,85 @@ static void check_label(struct found_disk *d, int fd, off_t offset)
 		disk_refuse(d, "ashlar", "is an Ashlar cache");
 }
 
-static void name_signature(struct found_disk *d, blkid_probe pr)
-{
-	const char *type;
+/* @found: as blkid_do_safeprobe() returns it. */
+struct signature {
+	int found;
+	char type[32], table[32];
+};
 
-	if (blkid_probe_lookup_value(pr, "TYPE", &type, NULL) == 0) {
-		if (!strcmp(type, "crypto_LUKS"))
-			disk_refuse(d, "luks", "encrypted with LUKS");
-		else if (!strcmp(type, "LVM2_member"))
-			disk_refuse(d, "lvm", "LVM physical volume");
-		disk_refuse(d, "signature", "holds %s", type);
-	} else if (blkid_probe_lookup_value(pr, "PTTYPE", &type, NULL) == 0) {
-		disk_refuse(d, "partitions", "has a partition table of type %s", type);
+enum { PROBE_FAILED = -1, PROBE_NONE = 1 };
+
+static bool drop_privileges(void)
+{
+	return !prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) &&
+	       (geteuid() || (!setgroups(0, NULL) && !setresgid(NOBODY, NOBODY, NOBODY) &&
+			      !setresuid(NOBODY, NOBODY, NOBODY)));
+}
+
+/* In a child, which keeps only the disk, as its standard input. */
+static void probe(int fd, struct signature *ret_signature)
+{
+	blkid_probe pr = NULL;
+	const char *value;
+	int found;
+
+	if (dup2(fd, STDIN_FILENO) >= 0 && !close_range(STDIN_FILENO + 1, ~0U, 0) &&
+	    drop_privileges())
+		pr = blkid_new_probe();
+	if (!pr || blkid_probe_set_device(pr, STDIN_FILENO, 0, 0))
+		return;
+	blkid_probe_enable_superblocks(pr, 1);
+	blkid_probe_set_superblocks_flags(pr, BLKID_SUBLKS_TYPE);
+	blkid_probe_enable_partitions(pr, 1);
+	found = blkid_do_safeprobe(pr);
+	if (!blkid_probe_lookup_value(pr, "TYPE", &value, NULL))
+		snprintf(ret_signature->type, sizeof(ret_signature->type), "%s", value);
+	if (!blkid_probe_lookup_value(pr, "PTTYPE", &value, NULL))
+		snprintf(ret_signature->table, sizeof(ret_signature->table), "%s", value);
+	ret_signature->found = found;
+}
+
+/* A guest or a previous owner may have written the disk, so root does not parse it. */
+static struct signature find_signature(int fd)
+{
+	struct signature s = {.found = PROBE_FAILED};
+	struct signature *shared =
+		mmap(NULL, sizeof(s), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	pid_t child;
+
+	if (shared == MAP_FAILED)
+		return s;
+	*shared = s;
+	child = fork();
+	if (!child) {
+		probe(fd, shared);
+		_exit(0);
 	}
-	disk_refuse(d, "signature", "holds several signatures");
+	if (child > 0 && waitpid(child, NULL, 0) == child)
+		s = *shared;
+	munmap(shared, sizeof(s));
+	s.type[sizeof(s.type) - 1] = s.table[sizeof(s.table) - 1] = '\0';
+	return s;
 }
 
 static void check_signatures(struct found_disk *d, int fd)
 {
-	blkid_probe pr = blkid_new_probe();
-	int rv = -1;
+	struct signature s = find_signature(fd);
 
-	if (pr && !blkid_probe_set_device(pr, fd, 0, 0)) {
-		blkid_probe_enable_superblocks(pr, 1);
-		blkid_probe_set_superblocks_flags(pr, BLKID_SUBLKS_TYPE);
-		blkid_probe_enable_partitions(pr, 1);
-		rv = blkid_do_safeprobe(pr); /* 1: none; 0: one; -2: several */
-	}
-	if (rv == -1)
+	if (s.found == PROBE_NONE)
+		return;
+	if (s.found == PROBE_FAILED)
 		unreadable(d, EIO);
-	else if (rv != 1)
-		name_signature(d, pr);
-	blkid_free_probe(pr);
+	else if (!strcmp(s.type, "crypto_LUKS"))
+		disk_refuse(d, "luks", "encrypted with LUKS");
+	else if (!strcmp(s.type, "LVM2_member"))
+		disk_refuse(d, "lvm", "LVM physical volume");
+	else if (*s.type)
+		disk_refuse(d, "signature", "holds %s", s.type);
+	else if (*s.table)
+		disk_refuse(d, "partitions", "has a partition table of type %s", s.table);
+	else
+		disk_refuse(d, "signature", "holds several signatures");
 }
 
 static void check_blank(struct found_disk *d, int fd)

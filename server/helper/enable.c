@@ -15,15 +15,14 @@
 #include "server/link/run.h"
 #include "server/link/settings.h"
 
-#define GATEWAY_ACCOUNT "ashlar-gateway"
-#define GATEWAY_DROP_INS "/etc/systemd/system/ashlar-gateway.service.d"
+#define PLAN_VARIABLE "ASHLAR_HELPER_PLAN" /* marks the settings that are ours */
 #define PATH_TEXT 96
 
 struct plan {
 	const struct helper_request *request;
-	const char *role, *variable, *account;
+	const char *role, *variable;
 	char name[ASH_NAME_MAX + 1], ip[SERVER_HOST_TEXT], host[SERVER_HOST_TEXT], mdms[512];
-	char marker[80];
+	char summary[640], unit[PATH_TEXT];
 };
 
 static struct ash_error make_plan(const struct helper_request *r, struct plan *p)
@@ -31,9 +30,7 @@ static struct ash_error make_plan(const struct helper_request *r, struct plan *p
 	p->request = r;
 	p->role = ash_agent_role_name(r->role);
 	p->variable = server_flags_variable(r->role);
-	p->account = r->role == ASH_AGENT_ROLE(GATEWAY) ? GATEWAY_ACCOUNT : "ashlar";
-	snprintf(p->marker, sizeof(p->marker), "# Written by ashlar-helper for the role %s.\n",
-		 r->tie_breaker ? "tie-breaker" : p->role);
+	snprintf(p->unit, sizeof(p->unit), "ashlar-%s.service", p->role);
 	if (!server_setting_copy("agent", "ASHLAR_SERVER_NAME", p->name, sizeof(p->name)) ||
 	    !server_setting_copy("agent", "ASHLAR_SERVER_ADDRESS", p->ip, sizeof(p->ip)) ||
 	    !server_setting_copy("agent", "ASHLAR_MDM", p->mdms, sizeof(p->mdms)) ||
@@ -41,43 +38,93 @@ static struct ash_error make_plan(const struct helper_request *r, struct plan *p
 	    !server_is_address_list(p->mdms))
 		return ash_error_make(ASH_E_STATE, "this server has no valid name and address; run "
 						   "`ashlar init` or `ashlar join TOKEN` on it");
+	snprintf(p->summary, sizeof(p->summary), "%s/%s/%s",
+		 r->tie_breaker ? "tie-breaker" : p->role, p->ip,
+		 r->role == ASH_AGENT_ROLE(MDM) ? "" : p->mdms);
+	return ash_error_ok();
+}
+
+/*
+ * The daemon obeys whoever has that CA's key. An enrolled SDS or MDM follows rotations, so it
+ * overrides the fingerprint that `ashlar join` has pinned.
+ */
+static bool is_trusted(const char *ca_fingerprint)
+{
+	ash_auto_free char *pinned = server_setting("agent", SERVER_CA_VARIABLE);
+	bool enrolled = false, trusted = false;
+
+	for (unsigned role = ASH_AGENT_ROLE(SDS); role <= ASH_AGENT_ROLE(MDM); role++) {
+		struct ash_credentials *c = server_daemon_credentials(role);
+
+		enrolled |= c != NULL;
+		trusted |= c && server_credentials_trust(c, ca_fingerprint);
+		ash_credentials_free(c);
+	}
+	return enrolled ? trusted : pinned && !strcasecmp(pinned, ca_fingerprint);
+}
+
+static struct ash_error check_request(const struct plan *p, bool from_root, bool fresh)
+{
+	const struct helper_request *r = p->request;
+
+	if (server_settings_have("agent", SERVER_ADOPTED_MARKER))
+		return ash_error_make(ASH_E_DENIED, "an adopted server is assigned no daemons");
+	if (!r->token.kind && !from_root)
+		return ash_error_make(ASH_E_DENIED, "only root may set up an MDM without a token");
+	if (r->token.kind && !is_trusted(r->token.ca_fingerprint))
+		return ash_error_make(
+			ASH_E_DENIED,
+			"this server does not trust the token's CA; after a rotation, "
+			"repeat `ashlar join TOKEN` on it with a new token");
+	if (fresh)
+		return server_check_unused(r->role);
+	if (!from_root && server_has_state(r->role, ASH_CREDENTIALS_FILE) &&
+	    SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "is-enabled", p->unit).code)
+		return ash_error_make(ASH_E_DENIED,
+				      "%s was disabled; only root may enable it again", p->unit);
 	return ash_error_ok();
 }
 
 static struct ash_error write_settings(const struct plan *p)
 {
 	const struct helper_request *r = p->request;
-	char lines[1024];
+	char lines[2048], marker[720], own[SERVER_HOST_TEXT + 8];
 
-	/* The SDS can write every disk, so the request has no say in which MDMs it obeys. */
+	snprintf(marker, sizeof(marker), "# Written by ashlar-helper.\n" PLAN_VARIABLE "=%s\n",
+		 p->summary);
+	snprintf(own, sizeof(own), ",%s:6611", p->host);
+	/* The request has no say in which MDMs they obey. A gateway always runs beside one. */
 	if (r->role == ASH_AGENT_ROLE(SDS))
 		snprintf(lines, sizeof(lines), "%sASHLAR_MDM=%s\n%s=\"--name %s --listen %s\"\n",
-			 p->marker, p->mdms, p->variable, p->name, p->host);
+			 marker, p->mdms, p->variable, p->name, p->host);
 	else if (r->role == ASH_AGENT_ROLE(MDM))
-		snprintf(lines, sizeof(lines), "%s%s=\"--name %s --listen %s --raft %s%s\"\n",
-			 p->marker, p->variable, p->name, p->host, p->host,
+		snprintf(lines, sizeof(lines),
+			 "%s%s=\"--name %s --listen %s --raft %s --await-secure%s\"\n", marker,
+			 p->variable, p->name, p->host, p->host,
 			 r->tie_breaker ? " --tie-breaker" : "");
 	else
 		snprintf(
 			lines, sizeof(lines),
-			"%sASHLAR_MDM=%s\n%s=\"--listen %s:443 --tls-cert %s --tls-key %s/key.pem\"\n",
-			p->marker, r->token.mdms, p->variable, p->host, SERVER_GATEWAY_CERTIFICATE,
-			SERVER_GATEWAY_TLS_DIR);
+			"%sASHLAR_MDM=%s%s\n%s=\"--listen %s:443 --tls-cert %s --tls-key %s/key.pem\"\n",
+			marker, p->mdms, strcmp(p->mdms, own + 1) ? own : "", p->variable, p->host,
+			SERVER_GATEWAY_CERTIFICATE, SERVER_GATEWAY_TLS_DIR);
 	return server_settings_append(p->role, lines);
 }
 
-/* A drop-in, so that the packaged unit keeps the account of existing installations. */
-static struct ash_error prepare_gateway(const struct plan *p)
+/* The MDM has the CA key, and a process of its account could read that in spite of any unit. */
+static struct ash_error prepare_account(const struct plan *p)
 {
-	struct ash_error err = server_make_directory(GATEWAY_DROP_INS, 0755);
+	Pb__AgentRole role = p->request->role;
+	struct ash_error err = server_select_own_account(role);
+	char path[PATH_TEXT];
 
+	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s", p->role);
 	if (!ash_failed(&err))
-		err = server_write_file(GATEWAY_DROP_INS "/account.conf",
-					"[Service]\nUser=" GATEWAY_ACCOUNT
-					"\nGroup=" GATEWAY_ACCOUNT "\n",
-					"root", 0644);
+		err = server_make_directory(path, 0750);
 	if (!ash_failed(&err))
-		err = helper_make_certificate(p->name, p->ip, GATEWAY_ACCOUNT);
+		err = server_give(path, server_account(role), server_account(role), 0750);
+	if (!ash_failed(&err) && role == ASH_AGENT_ROLE(GATEWAY))
+		err = helper_make_certificate(p->name, p->ip, server_account(role));
 	return ash_failed(&err) ? err
 				: SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "daemon-reload");
 }
@@ -113,29 +160,33 @@ static bool takes_token(const struct plan *p)
 					  !server_has_state(p->request->role, "credentials"));
 }
 
-struct ash_error helper_enable(const struct helper_request *r)
+struct ash_error helper_enable(const struct helper_request *r, bool from_root)
 {
 	struct plan p;
 	struct ash_error err = make_plan(r, &p);
-	bool fresh = !server_settings_have(p.role, p.marker);
-	char unit[PATH_TEXT];
+	ash_auto_free char *written = server_setting(p.role, PLAN_VARIABLE);
+	bool fresh = !written;
+	/* Until the daemon enrols, it follows a repeated `ashlar join`, or another assignment. */
+	bool outdated = !ash_failed(&err) && written && strcmp(written, p.summary) != 0 &&
+			!server_has_state(r->role, ASH_CREDENTIALS_FILE);
 
-	if (!ash_failed(&err) && fresh)
-		err = server_check_unused(r->role);
+	if (!ash_failed(&err))
+		err = check_request(&p, from_root, fresh);
+	if (!ash_failed(&err) && fresh && r->role != ASH_AGENT_ROLE(SDS))
+		err = prepare_account(&p);
 	/* Units hide the MDM's directory only if it exists when they start. */
 	if (!ash_failed(&err))
-		err = server_make_state_dir("mdm", "ashlar");
+		err = server_make_state_dir("mdm", server_account(ASH_AGENT_ROLE(MDM)));
 	if (!ash_failed(&err))
-		err = server_make_state_dir(p.role, p.account);
-	if (!ash_failed(&err) && fresh && r->role == ASH_AGENT_ROLE(GATEWAY))
-		err = prepare_gateway(&p);
-	if (!ash_failed(&err) && fresh)
+		err = server_make_state_dir(p.role, server_account(r->role));
+	if (!ash_failed(&err) && (fresh || outdated))
 		err = write_settings(&p);
 	if (!ash_failed(&err) && takes_token(&p))
 		err = write_token(&p);
+	if (!ash_failed(&err) && outdated)
+		err = SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "try-restart", p.unit);
 	if (ash_failed(&err))
 		return err;
-	snprintf(unit, sizeof(unit), "ashlar-%s.service", p.role);
-	ash_log(ASH_LOG_NOTICE, "event=enabling unit=%s", unit);
-	return server_enable_unit(unit);
+	ash_log(ASH_LOG_NOTICE, "event=enabling unit=%s", p.unit);
+	return server_enable_unit(p.unit);
 }

@@ -13,7 +13,7 @@ struct ash_error helper_list_services(Pb__Inventory *inventory);
 struct ash_error helper_restart(Pb__AgentRole role, const char *instance);
 
 /* enable.c */
-struct ash_error helper_enable(const struct helper_request *r);
+struct ash_error helper_enable(const struct helper_request *r, bool from_root);
 
 /* certificate.c: creates the gateway's key and self-signed certificate, unless they exist. */
 struct ash_error helper_make_certificate(const char *name, const char *ip, const char *group);

@@ -11,6 +11,7 @@
 #include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/utsname.h>
+#include <time.h>
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
@@ -25,6 +26,8 @@
 #define KEY_MAX_BYTES 4096
 #define UNFINISHED_FILE HELPER_STATE_DIR "/installing"
 #define PIECE_BYTES 65536
+#define LOCK_WAIT_S 120
+#define LOCK_PAUSE_S 2
 
 struct installed {
 	struct release_version version;
@@ -43,15 +46,29 @@ static bool read_installed(struct installed *i)
 	       (!strcmp(i->format, "deb") || !strcmp(i->format, "rpm"));
 }
 
+/* The package manager can fail after it has replaced RELEASE_FILE. */
+static bool is_incomplete(const struct installed *i)
+{
+	ash_auto_free uint8_t *version = NULL;
+	size_t bytes;
+
+	return !ash_file_read(UNFINISHED_FILE, sizeof(i->text), &version, &bytes) &&
+	       bytes == strlen(i->text) && !memcmp(version, i->text, bytes);
+}
+
 void helper_describe_release(Pb__Inventory *inventory)
 {
 	struct installed i;
 	bool packaged = read_installed(&i);
+	char version[sizeof(i.text) + 16];
 	struct utsname machine;
 
 	uname(&machine);
 	inventory->architecture = ash_xstrdup(machine.machine);
-	inventory->version = ash_xstrdup(packaged ? i.text : ASHLAR_VERSION);
+	/* With the suffix, an upgrade to this version installs it again. */
+	snprintf(version, sizeof(version), "%s%s", packaged ? i.text : ASHLAR_VERSION,
+		 packaged && is_incomplete(&i) ? "+incomplete" : "");
+	inventory->version = ash_xstrdup(version);
 	if (packaged && !access(KEY_FILE, F_OK))
 		inventory->package_format = ash_xstrdup(i.format);
 }
@@ -134,16 +151,29 @@ static struct ash_error receive_package(int fd, const struct manifest *m, const 
 	return ash_error_ok();
 }
 
-/* Without a timeout: a package manager that is killed leaves a broken installation. */
-static struct ash_error run_manager(const char *format, const char *path)
+static struct ash_error run_dpkg(const char *path)
 {
-	struct ash_error err = server_write_file(UNFINISHED_FILE, "", "root", 0600);
+	for (unsigned waited_s = 0;; waited_s += LOCK_PAUSE_S) {
+		struct ash_error err = SERVER_RUN(0, "dpkg", "--force-confold",
+						  "--refuse-downgrade", "--install", path);
+
+		/* Unlike rpm, it does not wait for another package manager. */
+		if (!ash_failed(&err) || !strstr(err.message, " lock file") ||
+		    waited_s >= LOCK_WAIT_S)
+			return err;
+		nanosleep(&(struct timespec){.tv_sec = LOCK_PAUSE_S}, NULL);
+	}
+}
+
+/* Without a timeout: a package manager that is killed leaves a broken installation. */
+static struct ash_error run_manager(const char *format, const char *path, const char *version)
+{
+	struct ash_error err = server_write_file(UNFINISHED_FILE, version, "root", 0600);
 
 	if (ash_failed(&err))
 		return err;
 	if (!strcmp(format, "deb"))
-		err = SERVER_RUN(0, "dpkg", "--force-confold", "--refuse-downgrade", "--install",
-				 path);
+		err = run_dpkg(path);
 	else
 		err = SERVER_RUN(0, "rpm", "--upgrade", "--replacepkgs", path);
 	if (!ash_failed(&err))
@@ -174,7 +204,7 @@ struct ash_error helper_install(int fd, size_t manifest_bytes)
 	if (!ash_failed(&err)) {
 		ash_log(ASH_LOG_NOTICE, "event=installing version=%s previous=%s", m.version_text,
 			i.text);
-		err = run_manager(i.format, path);
+		err = run_manager(i.format, path, m.version_text);
 	}
 	unlink(path);
 	return err;

@@ -28,7 +28,7 @@
 #define DISK_TIMEOUT_MS 20000
 #define BUNDLE_TIMEOUT_MS 600000
 
-static struct ash_error check_peer(int fd)
+static struct ash_error check_peer(int fd, bool *ret_root)
 {
 	const struct timeval timeout = {.tv_sec = SOCKET_TIMEOUT_S};
 	const struct passwd *agent = getpwnam(SERVER_AGENT_ACCOUNT);
@@ -42,6 +42,7 @@ static struct ash_error check_peer(int fd)
 	if (peer.uid && (!agent || peer.uid != agent->pw_uid))
 		return ash_error_make(ASH_E_DENIED, "only root and %s may use ashlar-helper",
 				      SERVER_AGENT_ACCOUNT);
+	*ret_root = !peer.uid;
 	return ash_error_ok();
 }
 
@@ -122,7 +123,8 @@ static struct ash_error bundle(ProtobufCBinaryData *ret_data)
 		  : err;
 }
 
-static struct ash_error serve(int fd, const struct helper_request *r, ProtobufCBinaryData *ret_data)
+static struct ash_error serve(int fd, const struct helper_request *r, bool from_root,
+			      ProtobufCBinaryData *ret_data)
 {
 	/* Concurrent inspections would take each other for users of the disks. */
 	static const char *const locks[] = {
@@ -144,7 +146,7 @@ static struct ash_error serve(int fd, const struct helper_request *r, ProtobufCB
 	case HELPER_BUNDLE:
 		return bundle(ret_data);
 	case HELPER_ENABLE:
-		return helper_enable(r);
+		return helper_enable(r, from_root);
 	case HELPER_RESTART:
 		return helper_restart(r->role, r->instance);
 	case HELPER_INSTALL:
@@ -156,7 +158,8 @@ static struct ash_error serve(int fd, const struct helper_request *r, ProtobufCB
 static struct ash_error run(void)
 {
 	Pb__AgentResult result = PB__AGENT_RESULT__INIT;
-	struct ash_error err = check_peer(STDIN_FILENO);
+	bool from_root = false;
+	struct ash_error err = check_peer(STDIN_FILENO, &from_root);
 	ash_auto_free uint8_t *packed = NULL;
 	struct helper_request request = {0};
 
@@ -167,7 +170,7 @@ static struct ash_error run(void)
 	if (!ash_failed(&err))
 		err = read_request(STDIN_FILENO, &request);
 	if (!ash_failed(&err))
-		err = serve(STDIN_FILENO, &request, &result.data);
+		err = serve(STDIN_FILENO, &request, from_root, &result.data);
 	if (ash_failed(&err))
 		ash_log(ASH_LOG_WARN, "event=request_refused why=\"%s\"", err.message);
 	result.code = err.code;

@@ -17,6 +17,8 @@
 #include "server/link/link.h"
 
 #define SETTINGS_MAX_BYTES (1U << 20)
+#define DROP_INS "/etc/systemd/system/ashlar-%s.service.d"
+#define ACCOUNT_FILE DROP_INS "/account.conf"
 
 static struct ash_error failure(const char *what, const char *path, int err)
 {
@@ -86,6 +88,57 @@ bool server_has_state(Pb__AgentRole role, const char *file)
 
 	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s/%s", ash_agent_role_name(role), file);
 	return !lstat(path, &st);
+}
+
+struct ash_credentials *server_daemon_credentials(Pb__AgentRole role)
+{
+	struct ash_credentials *c;
+	struct ash_error err;
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s/" ASH_CREDENTIALS_FILE,
+		 ash_agent_role_name(role));
+	c = ash_credentials_load(path, &err);
+	if (c && c->epoch && c->identity.kind == ash_agent_role_kind(role))
+		return c;
+	ash_credentials_free(c);
+	return NULL;
+}
+
+bool server_credentials_trust(const struct ash_credentials *c, const char *ca_fingerprint)
+{
+	char all[ASH_FINGERPRINTS_TEXT];
+
+	return strlen(ca_fingerprint) == ASH_FINGERPRINT_TEXT - 1 &&
+	       strcasestr(ash_credentials_ca_fingerprints(c, all), ca_fingerprint);
+}
+
+static const char *own_account(Pb__AgentRole role)
+{
+	if (role == ASH_AGENT_ROLE(MDM))
+		return "ashlar-mdm";
+	return role == ASH_AGENT_ROLE(GATEWAY) ? "ashlar-gateway" : NULL;
+}
+
+const char *server_account(Pb__AgentRole role)
+{
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), ACCOUNT_FILE, ash_agent_role_name(role));
+	return own_account(role) && !access(path, F_OK) ? own_account(role) : "ashlar";
+}
+
+struct ash_error server_select_own_account(Pb__AgentRole role)
+{
+	char path[PATH_MAX], text[128];
+	struct ash_error err;
+
+	snprintf(path, sizeof(path), DROP_INS, ash_agent_role_name(role));
+	err = server_make_directory(path, 0755);
+	snprintf(path, sizeof(path), ACCOUNT_FILE, ash_agent_role_name(role));
+	snprintf(text, sizeof(text), "[Service]\nUser=%s\nGroup=%s\n", own_account(role),
+		 own_account(role));
+	return ash_failed(&err) ? err : server_write_file(path, text, "root", 0644);
 }
 
 struct ash_error server_check_unused(Pb__AgentRole role)

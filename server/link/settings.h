@@ -5,8 +5,13 @@
 
 #include "common/base/err.h"
 #include "common/map/agent_roles.h"
+#include "common/tls/credentials.h"
 
 #define SERVER_HOST_TEXT 48
+/* In the agent's settings. */
+#define SERVER_COMMAND_MARKER "# Written by `ashlar %s`.\n"
+#define SERVER_ADOPTED_MARKER "# Written by `ashlar join --adopt`.\n"
+#define SERVER_CA_VARIABLE "ASHLAR_SERVER_CA" /* the fingerprint in the token of `ashlar join` */
 
 /* The value of @variable in the settings of ashlar-@program, or NULL. The caller frees it. */
 char *server_setting(const char *program, const char *variable);
@@ -20,6 +25,15 @@ struct ash_error server_settings_append(const char *program, const char *lines);
 /* For a role that can be assigned: the variable that has its daemon's flags. */
 const char *server_flags_variable(Pb__AgentRole role);
 bool server_has_state(Pb__AgentRole role, const char *file);
+/* The credentials of that daemon, or NULL unless it has enrolled. */
+struct ash_credentials *server_daemon_credentials(Pb__AgentRole role);
+bool server_credentials_trust(const struct ash_credentials *c, const char *ca_fingerprint);
+
+/* The daemon's own account if it has the drop-in that selects that, and otherwise "ashlar". */
+const char *server_account(Pb__AgentRole role);
+/* Writes that drop-in for an MDM or gateway. The packaged units keep the shared account. */
+struct ash_error server_select_own_account(Pb__AgentRole role);
+
 /* ASH_E_EXISTS if that daemon has settings or state. */
 struct ash_error server_check_unused(Pb__AgentRole role);
 

@@ -63,7 +63,7 @@ def releases(make_release: Callable[..., pathlib.Path], tmp_path_factory: pytest
     out = tmp_path_factory.mktemp("session-signed")
     sh(f"openssl genpkey -algorithm ed25519 -out {out}/key")
     for revision in "12":
-        make_release(out / revision, "--format=deb", "--no-console", "--revision", revision, "--sign-key", out / "key")
+        make_release(out / revision, "--format=deb", "--revision", revision, "--sign-key", out / "key")
     return out
 
 
@@ -133,8 +133,11 @@ def check_isolation(host: Container) -> None:
         pid = host.run(f"systemctl show --value --property MainPID {unit}").strip()
         return f"nsenter -m -t {pid} -S $(stat -c %u /proc/{pid}) -G 65534"
 
-    assert host.run("for u in agent gateway; do stat -c %U /proc/$(systemctl show --value -p MainPID ashlar-$u); done"
-                    ).split() == ["ashlar-agent", "ashlar-gateway"]
+    assert host.run("for u in agent gateway mdm; do stat -c %U /proc/$(systemctl show -P MainPID ashlar-$u); done"
+                    ).split() == ["ashlar-agent", "ashlar-gateway", "ashlar-mdm"]
+    view = "/proc/$(systemctl show -P MainPID ashlar-mdm)/root"
+    assert "Permission denied" in host.run(f"runuser -u ashlar -- cat {view}/var/lib/ashlar/mdm/credentials",
+                                           check=False)
     host.run("test -s /var/lib/ashlar/mdm/credentials")
     for unit in ("ashlar-sds", "ashlar-gateway", "ashlar-agent"):
         assert "Permission denied" in host.run(f"{enter(unit)} cat /var/lib/ashlar/mdm/credentials", check=False)
@@ -216,6 +219,12 @@ def test_five_commands_and_a_new_release(site: Site, tmp_path: pathlib.Path) -> 
     first.power_off(hard=True)
     wait_until("status without the first server", 60,
                lambda: "SDS_DOWN" in second.run("ashlar status --json", check=False))
+    # Its settings name only the first server, because it joined before the quorum grew.
+    token = ashlar(second, "token create --kind server")["token"]
+    assert ashlar(third, f"join {token}")["fingerprint"] == printed[1]
+    assert "10.0.0.2" in third.run("grep ^ASHLAR_MDM /etc/default/ashlar-agent | tail -1")
+    foreign = token.replace(token.split(".")[2], "a" * 64)
+    assert "is of another cluster" in refusal(third, f"join {foreign}")
 
 
 def test_only_free_disks_are_formatted(site: Site) -> None:
@@ -292,8 +301,10 @@ def test_interrupted_setup_and_quorum_growth(site: Site) -> None:
     join(first, hosts[3], token)
     assert list(members(first)) == ["host1", "host2", "host5"]
 
-    # Each step of the growth to five meets a new leader.
+    # Each step of the growth to five meets a new leader. One of the servers has joined under the previous CA.
     join(first, hosts[4], token)
+    ashlar(first, "security rotate --timeout 3m")
+    token = ashlar(first, "token create --kind server")["token"]
     join(first, hosts[5], token, "--no-wait")
     seen: list[Any] = []
 
@@ -314,6 +325,32 @@ def test_interrupted_setup_and_quorum_growth(site: Site) -> None:
     assert len(ashlar(hosts[2], "disk list")["disks"]) == 7
 
 
+def test_a_server_joins_the_wrong_cluster_and_is_removed_and_added_again(site: Site) -> None:
+    first, stranger, host = [site.add() for _ in range(3)]
+    tokens = [ashlar(each, "init")["token"] for each in (first, stranger)]
+    ashlar(host, f"join {tokens[1]}")
+    join(first, host, tokens[0])
+    assert "is of another cluster" in refusal(host, f"join {tokens[1]}")
+
+    host.run("systemctl stop ashlar-sds")
+    wait_until("the SDS to be down", 60, lambda: "SDS_DOWN" in first.run("ashlar status --json", check=False))
+    assert 'SDS of server "host3" is down' in refusal(first, "device add --all --yes")
+    host.run("systemctl stop ashlar-agent")
+    first.run("systemctl restart ashlar-mdm")
+    wait_until("the first server's report", 60, lambda: agents(first)["host1"]["installed_version"])
+    assert "does not report its disks" in refusal(first, "device add --all --yes --sds host1")
+
+    first.run("ashlar sds remove host3 --force --wait; ashlar server forget host3")
+    token = ashlar(first, "token create --kind server")["token"]
+    assert "delete the contents of /var/lib/ashlar/sds" in refusal(host, f"join {token}")
+    assert list(agents(first)) == ["host1"]
+    host.run("systemctl disable --now ashlar-sds; rm -r /var/lib/ashlar/sds/*")
+    sh(f"ip -n {host.netns} address add 10.0.0.33/24 dev eth0")
+    join(first, host, f"{token} --address 10.0.0.33")
+    assert "10.0.0.33" in first.run("ashlar sds show host3")
+    assert len(ashlar(first, "device add --all --yes")["disks"]) == 2
+
+
 def test_adoption_changes_no_process(site: Site) -> None:
     hosts = [site.add(disks=2) for _ in range(3)]
     first = hosts[0]
@@ -329,6 +366,14 @@ def test_adoption_changes_no_process(site: Site) -> None:
             systemctl enable --now ashlar-sds""")
         first.run(f"ashlar sds add --name sds{number} --address 10.0.0.{number}")
         first.run(f"ashlar device add --sds sds{number} --path {IMAGES}/sda")
+    first.run("""install -D -m 644 /usr/share/ashlar/gateway-account.conf \
+            /etc/systemd/system/ashlar-gateway.service.d/account.conf
+        systemctl daemon-reload
+        ashlar token create --kind gateway --name gateway1 | ashlar token install
+        echo ASHLAR_MDM=10.0.0.1 >/etc/default/ashlar-gateway
+        systemctl enable --now ashlar-gateway""")
+    wait_until("the gateway's enrolment", 60, lambda: first.run("stat -c %U /var/lib/ashlar/gateway/credentials",
+                                                                check=False) == "ashlar-gateway\n")
     state = f"{PIDS}; cat /etc/default/ashlar-{{mdm,sds,gateway}}; systemctl cat ashlar-gateway | grep ^User"
     before = [host.run(state) for host in hosts]
     token = ashlar(first, "token create --kind server --uses 3")["token"]
@@ -337,7 +382,7 @@ def test_adoption_changes_no_process(site: Site) -> None:
         join(first, host, f"--adopt {token}")
     ashlar(first, "sds rename sds3 renamed")
     assert [row["sds"] for row in ashlar(first, "device add --all --yes")["disks"]] == ["sds1", "sds2", "renamed"]
-    assert [row["roles"] for row in agents(first).values()] == [["sds", "mdm"], ["sds"], ["sds"]]
+    assert [row["roles"] for row in agents(first).values()] == [["sds", "mdm", "gateway"], ["sds"], ["sds"]]
     assert [host.run(state) for host in hosts] == before and list(members(first)) == ["mdm1"]
     ashlar(first, "server forget host3")
     assert list(agents(first)) == ["host1", "host2"] and "revoked" in refusal(hosts[2], "status")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """ashlar-helper in a throwaway copy of this system, which has no /sys, no disks and no network."""
+import os
 import pathlib
 import socket
 import subprocess
@@ -22,9 +23,14 @@ exec chroot . sh -c 'echo ready; exec cat'
 """
 
 
-def ask(argv: Sequence[str], request: bytes) -> Any:
-    """Starts the helper as systemd does, and returns its pb.AgentResult."""
-    ours, theirs = socket.socketpair()
+def ask(argv: Sequence[str], request: bytes, uid: int | None = None) -> Any:
+    """Starts the helper as systemd does, and returns its pb.AgentResult. The uid is that of the sender."""
+    own = os.geteuid()
+    os.seteuid(own if uid is None else uid)
+    try:
+        ours, theirs = socket.socketpair()
+    finally:
+        os.seteuid(own)
     with ours, subprocess.Popen(argv, stdin=theirs) as process:
         theirs.close()
         ours.settimeout(120)
@@ -64,8 +70,8 @@ class Sandbox:
         return subprocess.check_output([*self.enter, "sh", "-ec", script], text=True, stdin=subprocess.DEVNULL,
                                        timeout=120)
 
-    def ask(self, request: bytes) -> Any:
-        return ask([*self.enter, "/usr/libexec/ashlar/ashlar-helper"], request)
+    def ask(self, request: bytes, uid: int | None = None) -> Any:
+        return ask([*self.enter, "/usr/libexec/ashlar/ashlar-helper"], request, uid)
 
     def disks(self, part: str = "disks") -> dict[str, Any]:
         return {disk.name: disk for disk in inventory_of(self.ask(f"inspect {part}\n".encode())).disks}

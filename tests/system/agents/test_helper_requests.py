@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What ashlar-helper refuses, and signed releases, with the real dpkg and rpm and packages of one file."""
+import concurrent.futures
+import fcntl
 import pathlib
 import platform
 import subprocess
@@ -9,6 +11,7 @@ import pytest
 
 from lib.env import ROOT
 from lib.helper import Sandbox, inventory_of
+from lib.wait import wait_until
 
 INSTANCE = "0123456789abcdef" * 2
 TOKEN = f"ashlar1.sds.{'a' * 64}.{'b' * 32}@10.0.0.1:6611"
@@ -60,6 +63,11 @@ def pretend_installed(box: Sandbox, release: str, key: str | None) -> None:
         (box.root / "usr/lib/ashlar/release-key.pem").write_text(key)
 
 
+def pretend_joined(box: Sandbox) -> None:
+    (box.root / "etc/default/ashlar-agent").write_text(
+        f"ASHLAR_SERVER_NAME=a\nASHLAR_SERVER_ADDRESS=10.0.0.2\nASHLAR_MDM=10.0.0.1\nASHLAR_SERVER_CA={'a' * 64}\n")
+
+
 def version_in(box: Sandbox) -> str:
     return str(inventory_of(box.ask(b"inspect services\n")).version)
 
@@ -104,9 +112,24 @@ def test_a_repeat_completes_an_installation_that_failed_halfway(box: Sandbox, tm
     box.run("touch /broken")
     for _ in range(2):
         assert "dpkg exited with 1" in release.install(box)
+    assert version_in(box) == "0.6.0-1+incomplete"
     box.run("rm /broken")
-    assert not release.install(box)
+    assert not release.install(box) and version_in(box) == "0.6.0-1"
     assert box.run("dpkg-query -Wf '${Status}' ashlar") == "install ok installed"
+
+
+def test_an_installation_waits_for_another_package_manager(box: Sandbox, tmp_path: pathlib.Path) -> None:
+    release = Release(tmp_path, "0.6.0-1")
+    pretend_installed(box, "0.5.0-1 deb", release.public_key)
+    # The lock lasts until dpkg has failed once.
+    box.run("""printf '#!/bin/sh\\n/usr/bin/dpkg "$@" || { touch /failed; exit 2; }\\n' >/usr/sbin/dpkg
+        chmod +x /usr/sbin/dpkg""")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        with (box.root / "var/lib/dpkg/lock-frontend").open("w") as lock:
+            fcntl.lockf(lock, fcntl.LOCK_EX)
+            outcome = pool.submit(release.install, box)
+            wait_until("the first attempt", 60, (box.root / "failed").exists)
+        assert not outcome.result() and version_in(box) == "0.6.0-1"
 
 
 def test_requests_cannot_name_paths_flags_commands_or_units(box: Sandbox) -> None:
@@ -127,13 +150,38 @@ def test_requests_cannot_name_paths_flags_commands_or_units(box: Sandbox) -> Non
 def test_enable_never_overwrites(box: Sandbox) -> None:
     request = f"enable sds {TOKEN}\n".encode()
     assert "no valid name and address" in box.ask(request).message
-    box.run("printf 'ASHLAR_SERVER_NAME=a\\nASHLAR_SERVER_ADDRESS=10.0.0.2\\nASHLAR_MDM=10.0.0.1\\n' "
-            ">/etc/default/ashlar-agent")
+    pretend_joined(box)
     for setup, refusal in (("mkdir -p /var/lib/ashlar/sds; touch /var/lib/ashlar/sds/uuid", "state of an earlier"),
                            ("echo 'ASHLAR_SDS_FLAGS=\"--name mine\"' >/etc/default/ashlar-sds", "never overwritten")):
         box.run(setup)
         assert refusal in box.ask(request).message
     assert box.run("cat /etc/default/ashlar-sds; ls /var/lib/ashlar/sds") == 'ASHLAR_SDS_FLAGS="--name mine"\nuuid\n'
+
+
+def test_the_agent_chooses_neither_the_ca_nor_the_mdms(box: Sandbox) -> None:
+    def enable(request: str) -> str:
+        return str(box.ask(f"enable {request}\n".encode(), agent).message)
+
+    pretend_joined(box)
+    agent = int(box.run("for name in ashlar ashlar-agent ashlar-gateway ashlar-mdm; do id $name >/dev/null 2>&1 || "
+                        "useradd --system --user-group $name; done; id -u ashlar-agent"))
+    # There is no systemd here. Only `is-enabled` fails, as for a unit that root has disabled.
+    box.run("""printf '#!/bin/sh\\ntest "$1" != is-enabled\\n' >/usr/sbin/systemctl; chmod +x /usr/sbin/systemctl""")
+    assert "only root may set up an MDM without a token" in enable("mdm")
+    for role in ("sds", "mdm", "gateway"):
+        assert "does not trust the token's CA" in enable(f"{role} ashlar1.{role}.{'c' * 64}.{'b' * 32}@10.0.0.1")
+    assert not (box.root / "var/lib/ashlar").exists()
+
+    for role in ("gateway", "mdm"):
+        request = f"{role} ashlar1.{role}.{'a' * 64}.{'b' * 32}@10.0.0.66"
+        assert enable(request) == "done"
+        assert box.run(f"stat -c %U /var/lib/ashlar/{role}/join-token") == f"ashlar-{role}\n"
+    assert "\nASHLAR_MDM=10.0.0.1,10.0.0.2:6611\n" in box.run("cat /etc/default/ashlar-gateway")
+    assert "--await-secure" in box.run("cat /etc/default/ashlar-mdm")
+    box.run("touch /var/lib/ashlar/mdm/credentials")
+    assert "was disabled" in enable(request)
+    box.run("echo '# Written by `ashlar join --adopt`.' >>/etc/default/ashlar-agent")
+    assert "is assigned no daemons" in enable(f"sds {TOKEN}")
 
 
 def test_make_release_refuses_other_keys(tmp_path: pathlib.Path) -> None:

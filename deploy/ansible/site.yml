@@ -21,3 +21,6 @@
       when: "'snmp' in node.roles"
     - ansible.builtin.include_tasks: "tasks/{{ 'create' if new_cluster else 'upgrade' }}.yml"
     - ansible.builtin.import_tasks: tasks/expand.yml
+    - ansible.builtin.include_tasks: tasks/join.yml
+      vars: {wants_agent: "{{ node.agent }}", join_options: --adopt}
+      when: plan.agents

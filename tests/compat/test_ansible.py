@@ -86,6 +86,7 @@ def test_hosts_must_agree_on_the_encryption_policy():
     ("ashlar_encryption", {"force": True}, "must be off"), ("ashlar_floating_portals", ["10.0.0.9"], "must map"),
     ("ashlar_floating_portals", {"10.0.0.9": {"iscsi_port": 0}}, "must map"),
     ("ashlar_floating_portals", {"10.0.0.9": None}, "needs hosts in ashlar_targets"),
+    ("ashlar_agents", "yes please", "true or false"),
     ("ashlar_site", False, "put it in quotes"), ("ashlar_pools", {"pool1": {"sites": ["se", False]}}, "in quotes"),
     ("ashlar_pools", {"pool1": {"ramcache": False}}, "unknown option ramcache"),
     ("ashlar_pools", {"pool1": {"spare": False}}, "cannot be False"),
@@ -274,6 +275,7 @@ def test_the_release_replaces_the_packages_of_0_3_0(old_packages, portable, tmp_
             site.play()
         first.run(f"ashlar wait healthy --timeout 3m; systemctl restart ashlar-nbd@v1; {FIO} --verify_only")
         assert site.ashlar("security status")["encryption"]["policy"] == "preferred"
+        assert network.hosts[1].run("systemctl show -P User ashlar-gateway") == "ashlar\n"
         for host in network.hosts:
             host.run("systemctl is-enabled ashlar-sds; "
                      "grep /usr/lib/ashlar/liburing /proc/$(systemctl show -P MainPID ashlar-sds)/maps")

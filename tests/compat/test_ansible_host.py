@@ -21,8 +21,8 @@ FILES = ["/p/ashlar-sds_0.4.0_amd64.deb", "/p/ashlar_0.4.0-1_amd64.deb", "/p/ash
 
 @pytest.fixture
 def ask(tmp_path):
-    def run(stage, roles=("sds",), files=(), setup=":", prefix=(), cli=True):
-        node = {"roles": roles, "devices": [], "services": [], "packages": ["ashlar-sds"], "package_dir": "/p"}
+    def run(stage, roles=("sds",), files=(), setup=":", prefix=(), cli=True, services=()):
+        node = {"roles": roles, "devices": [], "services": services, "packages": ["ashlar-sds"], "package_dir": "/p"}
         (tmp_path / "args").write_text(json.dumps({"ANSIBLE_MODULE_ARGS": dict(node=node, stage=stage, files=files)}))
         script = f'mount -t tmpfs none /run; mkdir -p /run/systemd/system; {setup}; exec "$@"'
         done = subprocess.run(["unshare", "--map-root-user", "--mount", "sh", "-ec", script, "sh", *prefix,
@@ -37,6 +37,18 @@ def test_io_uring_is_checked_with_and_without_the_cli(ask):
     assert "seccomp profile" in ask("preflight", ["sdc"], prefix=denied())["problems"][0]
     assert "kernel.io_uring_disabled=0" in ask("preflight", ["sdc"], prefix=denied(), cli=False)["problems"][0]
     assert ask("preflight", ["mdm"], prefix=denied())["problems"] == []
+
+
+@pytest.mark.parametrize("files, flags, account", [
+    ("", "--tls-key /etc/ashlar/gateway-key.pem", "ashlar-gateway"), ("", "--tls-key /srv/key.pem", "ashlar"),
+    ("mkdir -p /var/lib/ashlar/gateway", "", "ashlar"), ("rm /usr/share/ashlar/*", "", "ashlar"),
+    ("mkdir -p /var/lib/ashlar/gateway $dropins; touch $dropins/account.conf", "", "ashlar-gateway")])
+def test_only_a_new_gateway_gets_its_own_account(ask, files, flags, account):
+    setup = ("for each in /var/lib /usr/share /etc/systemd; do mount -t tmpfs none $each; done; "
+             "dropins=/etc/systemd/system/ashlar-gateway.service.d; mkdir /usr/share/ashlar; "
+             f"touch /usr/share/ashlar/gateway-account.conf; {files or ':'}")
+    services = [{"role": "gateway", "settings": f'ASHLAR_GATEWAY_FLAGS="{flags}"'}]
+    assert ask("installed", ["gateway"], setup=setup, services=services)["gateway_account"] == account
 
 
 def test_missing_headers_count_only_after_the_installation(ask):

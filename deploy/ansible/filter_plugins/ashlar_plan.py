@@ -17,10 +17,12 @@ GROUPS = {"ashlar_managers": "mdm", "ashlar_tie_breakers": "mdm", "ashlar_sds": 
 STATE_DIRS = {"mdm": "mdm", "sds": "sds", "sdc": "agent", "nbd": "sdc", "gateway": "gateway", "sdr": "sdr",
               "snmp": "snmp", "sdt": "sdt"}
 CLIENTS = ("sdc", "nbd", "sdt")  # each is registered as an SDC
+ADOPTED = ("mdm", "sds", "gateway")  # `ashlar join --adopt` needs one, and ashlar-agent depends on all
 VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "protection_domain", "timeout", "adopt",
              "site", "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
              "snmpd_conf", "sdt_guid", "iscsi_portals", "nvme_tcp_portals", "caches", "luks_disks", "sealing",
              "host_groups", "nvme_tls_portals", "nvme_rdma_portals", "floating_portals", "encryption",
+             "agents", "settle_seconds",
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
 CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device", "cache", "sealing"]
 POOL = {"pg_count", "pgs", "spare", "replicas", "sites", "preferred_site", "media", "require_encryption", "ram_cache",
@@ -315,6 +317,12 @@ def floating_portals(hosts: list[Host], targets: list[Host]) -> list[Record]:
             for address, ports in portals.items()]
 
 
+def packages(host: Host, agent: bool) -> list[str]:
+    roles = {*host.roles, *(("agent", *ADOPTED) if agent else ())} - {"nbd"}
+    return ["ashlar-common", *(f"ashlar-{role}" for role in sorted(roles)),
+            *(["ashlar-sdc-dkms"] if "sdc" in roles else [])]
+
+
 def build(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Record:
     for group in groups:
         if group.startswith("ashlar_") and group not in GROUPS:
@@ -330,7 +338,12 @@ def build(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Recor
     for host in hosts:
         check_host_groups(host, having["sdt"])
     mdms = ",".join(host.endpoint(6611) for host in having["mdm"])
+    agents = cluster_setting(hosts, "agents") or False
+    if not isinstance(agents, bool):
+        raise ValueError("ashlar_agents must be true or false")
+    adopted = {host.name for role in ADOPTED for host in having[role] if agents}
     return {
+        "agents": agents,
         "members": members(having["mdm"]),
         "system": hosts[0].object_name("system"),
         "mdms": mdms,
@@ -344,8 +357,8 @@ def build(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Recor
             "services": [service(host, role, mdms) for role in host.roles],
             "devices": host.disks(),
             "package_dir": host.get("packages"),
-            "packages": ["ashlar-common", *(f"ashlar-{role}" for role in host.roles if role != "nbd"),
-                         *(["ashlar-sdc-dkms"] if "sdc" in host.roles else [])],
+            "agent": host.name in adopted,
+            "packages": packages(host, host.name in adopted),
         } for host in hosts},
     }
 

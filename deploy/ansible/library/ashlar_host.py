@@ -141,6 +141,27 @@ def is_outdated(pid: int, settings: str) -> bool:
         return False
 
 
+def gateway_account(services: list[dict[str, Any]]) -> str:
+    """A gateway that has run keeps its account. So does one whose files may have been prepared for `ashlar`."""
+    settings = next((service["settings"] for service in services if service["role"] == "gateway"), None)
+    if settings is None:
+        return "ashlar"
+    if os.path.exists("/etc/systemd/system/ashlar-gateway.service.d/account.conf"):
+        return "ashlar-gateway"
+    files = ("/var/lib/ashlar/gateway", "/etc/ashlar/gateway.json", "/etc/ashlar/gateway.conf")
+    keeps = any(map(os.path.exists, files)) or "/" in re.sub(r"/etc/ashlar/gateway-(cert|key)\.pem", "", settings)
+    return "ashlar" if keeps or not os.path.exists("/usr/share/ashlar/gateway-account.conf") else "ashlar-gateway"
+
+
+def agent_state() -> dict[str, Any]:
+    """`agent` is the name under which the host has joined, and `founding` means an interrupted `ashlar init`."""
+    settings = Path("/etc/default/ashlar-agent")
+    text = settings.read_text() if settings.exists() else ""
+    return {"agent": "".join(re.findall(r"^ASHLAR_SERVER_NAME=(\S+)", text, re.M)[-1:]),
+            "founding": "Written by `ashlar init`" in text and "`ashlar init` has finished" not in text,
+            "has_mdm": os.path.exists("/var/lib/ashlar/mdm/credentials")}
+
+
 def main() -> None:
     module = AnsibleModule({"node": {"type": "dict", "required": True}, "address": {"type": "str"},
                             "adopt": {"type": "bool", "default": False},
@@ -156,7 +177,7 @@ def main() -> None:
     if len(releases) > 1:
         problems.append(f"{node['package_dir']} must contain only one release for this host: {', '.join(releases)}")
     if stage == "installed":
-        module.exit_json(changed=False, problems=problems)
+        module.exit_json(changed=False, problems=problems, gateway_account=gateway_account(node["services"]))
     problems += [problem for path in node["devices"] for problem in device_problems(module, path)]
     states: dict[str, list[str]] = {"initialized": [], "enrolled": [], "outdated": []}
     for service in node["services"]:
@@ -177,7 +198,7 @@ def main() -> None:
                      replaces=bool(releases and set(installed) - {"ashlar"}),
                      headers=header_packages(form, platform.release()),
                      aliases={path: device_aliases(path) for path in node["devices"]},
-                     codename=os_release().get("VERSION_CODENAME"), **states)
+                     codename=os_release().get("VERSION_CODENAME"), **states, **agent_state())
 
 
 if __name__ == "__main__":

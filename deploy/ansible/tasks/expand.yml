@@ -26,8 +26,9 @@
       ansible.builtin.shell:
         cmd: |
           set -e
-          install -d -o ashlar -g ashlar -m 750 {{ item.item.state_dir }}
-          install -o ashlar -g ashlar -m 600 /dev/stdin {{ item.item.state_dir }}/join-token
+          account={{ capabilities.gateway_account if item.item.role == 'gateway' else 'ashlar' }}
+          install -d -o $account -g $account -m 750 {{ item.item.state_dir }}
+          install -o $account -g $account -m 600 /dev/stdin {{ item.item.state_dir }}/join-token
         stdin: "{{ item.stdout }}"
       loop: "{{ tokens.results | default([]) }}"
       no_log: true

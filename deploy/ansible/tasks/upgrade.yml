@@ -4,6 +4,9 @@
   ansible.builtin.systemd: {name: "ashlar-{{ item }}", state: started}
   loop: "{{ host_state.initialized | select('in', ['mdm', 'sds']) | list }}"
 
+- ansible.builtin.import_tasks: roll.yml
+  when: plan.agents
+
 - name: Find outdated daemons
   ashlar_host:
     node: "{{ node }}"

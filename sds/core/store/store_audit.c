@@ -4,8 +4,7 @@
  * whatever they lack, so they are first compared with the other traces that changes leave: journal
  * blocks before the tail, the order of allocation, and checksum pages.
  *
- * Only proof refuses a device. It must stem from the last incarnation, or concern a blank table
- * block, because a salvage or an earlier open may have dropped entries for good.
+ * Only proof refuses a device.
  */
 #include <sys/param.h>
 
@@ -24,6 +23,12 @@ static bool outdated(struct sds_store *s, const char *evidence, uint32_t number)
 	return true;
 }
 
+/* A salvage drops damaged entries for good, and the label counts it as a lost cache. */
+static bool may_predate_salvage(const struct sds_store *s, uint64_t incarnation)
+{
+	return s->label.cache_losses && incarnation != s->recovery->opening;
+}
+
 /* ------------------------------------------------------------ old journal blocks */
 
 /* @number: as in a journal record. Return: 0 if the tables do not have that entry. */
@@ -40,49 +45,68 @@ static uint64_t seq_in_table(const struct sds_store *s, uint32_t number)
 			      : sds_tblock_of(s, m->base + index)->seq;
 }
 
+static bool lacks_record_of(struct sds_store *s, const uint8_t *block, const struct sds_jhdr *h)
+{
+	struct sds_jrec rec;
+
+	for (size_t pos = 0; sds_jblock_next(block, h, &pos, &rec);)
+		if (rec.type == SDS_JREC_ENTRY && rec.entry.seq > seq_in_table(s, rec.ext))
+			return outdated(s, "journal", rec.ext);
+	return false;
+}
+
+/* An earlier incarnation's block may have been in flight, unless a later one says it was durable.
+ */
 static bool lacks_a_record(struct sds_store *s, const struct sds_recovery *r)
 {
+	uint64_t incarnation = r->opening, durable = r->tail;
+
 	for (uint64_t back = 1; back < MIN(r->tail, s->label.geo.journal_blocks); back++) {
 		struct sds_jhdr h;
 		const uint8_t *block = sds_ring_block(s, r->tail - back, &h);
-		struct sds_jrec rec;
-		size_t pos = 0;
 
-		while (block && h.incarnation == r->opening &&
-		       sds_jblock_next(block, &h, &pos, &rec))
-			if (rec.type == SDS_JREC_ENTRY && rec.entry.seq > seq_in_table(s, rec.ext))
-				return outdated(s, "journal", rec.ext);
+		if (!block || may_predate_salvage(s, h.incarnation))
+			continue;
+		durable = MAX(h.incarnation == incarnation ? durable : 0, h.durable);
+		incarnation = h.incarnation;
+		if (h.seq <= durable && lacks_record_of(s, block, &h))
+			return true;
 	}
 	return false;
 }
 
-/* ------------------------------------------------------------ mark tables */
+/* ------------------------------------------------------------ mark and shard tables */
 
 /* Their entries are first used in ascending order, and keep a sequence number when freed. */
-static bool has_a_gap(struct sds_store *s)
+static bool has_a_gap(struct sds_store *s, const struct sds_marks *m)
 {
 	bool later_in_use = false;
 
-	for (uint32_t ext = s->marks.base + s->marks.high; ext-- > s->marks.base;) {
-		if (s->ext[ext].e.seq)
+	for (uint32_t ext = m->base + m->high; ext-- > m->base;) {
+		uint32_t number = sds_jrec_number(s, ext);
+
+		if (seq_in_table(s, number))
 			later_in_use = true;
 		else if (later_in_use && !sds_tblock_of(s, ext)->written)
-			return outdated(s, "gap", sds_jrec_number(s, ext));
+			return outdated(s, "gap", number);
 	}
 	return false;
 }
 
 /* ------------------------------------------------------------ checksum pages */
 
-/* A page is never written before the record of its extent's allocation is durable. */
+/*
+ * A page is never written before the record of its extent's allocation is durable. One that is
+ * newer than the whole journal shows that the journal has lost its end.
+ */
 static bool lacks_allocation(struct sds_store *s, uint32_t ext, const struct sds_csum *page)
 {
-	const struct sds_recovery *r = s->recovery;
-	uint64_t end = r->tail + r->counted;
+	const struct sds_entry *e = &s->ext[ext].e;
+	uint64_t end = s->recovery->tail + s->label.geo.journal_blocks;
+	bool salvaged_away = !(e->flags & SDS_EXT_USED) && sds_tblock_of(s, ext)->written &&
+			     may_predate_salvage(s, page->incarnation);
 
-	return page->birth > s->ext[ext].e.seq && page->birth < end &&
-	       end - page->birth < OWN_HISTORY_BLOCKS &&
-	       (page->incarnation == r->opening || !sds_tblock_of(s, ext)->written) &&
+	return page->birth > e->seq && end - page->birth < OWN_HISTORY_BLOCKS && !salvaged_away &&
 	       outdated(s, "page", ext);
 }
 
@@ -162,7 +186,7 @@ void sds_audit_tables(struct sds_store *s, void (*done)(struct sds_store *s, int
 	}
 	sds_store_trace(s, ASH_LOG_NOTICE, "event=checking_old_tables read_bytes=%llu",
 			(unsigned long long)s->high * ASH_BLOCK_BYTES);
-	if (lacks_a_record(s, r) || has_a_gap(s)) {
+	if (lacks_a_record(s, r) || has_a_gap(s, &s->marks) || has_a_gap(s, &s->shard_tables)) {
 		done(s, -EBADMSG);
 		return;
 	}

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "tests/unit/sds/store_cases.h"
+#include "tests/unit/sds/store_shard_cases.h"
 
 #define MARKS 80U /* more than two table blocks */
 
@@ -79,6 +80,7 @@ static void the_journal_reveals_a_lost_discard(void **state)
 	assert_int_equal(put(&r, 0, 0, 2, 10), 0);
 	restart_and_save(geo.table_offset);
 	assert_int_equal(rig_op(&r, SDS_STORE_DISCARD, 1, 0, 0, 1), 0);
+	restart();
 	expect_refusal(geo.table_offset, saved);
 }
 
@@ -90,8 +92,7 @@ static void a_page_reveals_that_an_extent_has_a_new_owner(void **state)
 	restart_and_save(geo.table_offset);
 	assert_int_equal(rig_op(&r, SDS_STORE_DISCARD, 1, 0, 0, 2), 0);
 	assert_int_equal(put(&r, 1, 0, 2, 20), 0);
-	r.store->al.draining = true; /* writes the page */
-	wrap_journal();
+	restart();
 	wrap_journal();
 	expect_refusal(geo.table_offset, saved);
 }
@@ -103,6 +104,7 @@ static void pages_of_any_age_reveal_a_zeroed_block(void **state)
 	start();
 	assert_int_equal(put(&r, 0, 0, 2, 10), 0);
 	restart();
+	wrap_journal();
 	expect_refusal(geo.table_offset, zeros);
 }
 
@@ -114,7 +116,20 @@ static void later_marks_reveal_a_zeroed_block_of_a_mark_table(void **state)
 	for (unsigned chunk = 0; chunk < MARKS; chunk++)
 		assert_int_equal(rig_op(&r, SDS_STORE_MASK, 1, chunk, 0, 1), 0);
 	restart();
+	wrap_journal();
 	expect_refusal(sds_data_offset(r.store, r.store->marks.table[0], 1), zeros);
+}
+
+static void later_shards_reveal_a_zeroed_block_of_a_shard_table(void **state)
+{
+	static const uint8_t zeros[ASH_BLOCK_BYTES];
+
+	start();
+	for (unsigned shard = 0; shard < MARKS; shard++)
+		assert_int_equal(shard_put(&r, shard, 1, 0), 0);
+	restart();
+	wrap_journal();
+	expect_refusal(sds_data_offset(r.store, r.store->shard_tables.table[0], 1), zeros);
 }
 
 static void blocks_that_only_the_page_knows_become_dirty(void **state)
@@ -123,6 +138,7 @@ static void blocks_that_only_the_page_knows_become_dirty(void **state)
 	struct sds_chunk_info info;
 
 	start();
+	wrap_journal();
 	assert_int_equal(put(&r, 0, 0, 1, 10), 0);
 	assert_int_equal(put(&r, 1, 0, 1, 20), 0);
 	restart();
@@ -131,6 +147,7 @@ static void blocks_that_only_the_page_knows_become_dirty(void **state)
 	restart_and_save(geo.table_offset);
 	assert_int_equal(put(&r, 0, block, 1, 30), 0);
 	restart();
+	wrap_journal();
 	stop_as_old_release();
 	simdisk_poke(r.disk, geo.table_offset, saved);
 	assert_int_equal(rig_open(&r), 0);
@@ -162,6 +179,7 @@ int main(void)
 		cmocka_unit_test(a_page_reveals_that_an_extent_has_a_new_owner),
 		cmocka_unit_test(pages_of_any_age_reveal_a_zeroed_block),
 		cmocka_unit_test(later_marks_reveal_a_zeroed_block_of_a_mark_table),
+		cmocka_unit_test(later_shards_reveal_a_zeroed_block_of_a_shard_table),
 		cmocka_unit_test(blocks_that_only_the_page_knows_become_dirty),
 		cmocka_unit_test(pages_of_an_earlier_format_prove_nothing),
 	};

@@ -21,7 +21,8 @@ struct disk_csum {
 	ash_le32 crc; /* of the 4096 bytes with crc = 0 */
 	ash_le64 node, chunk, birth, seq, incarnation;
 	ash_le64 known[SDS_BITMAP_WORDS];
-	uint8_t reserved0[48];
+	ash_le64 follows;
+	uint8_t reserved0[40];
 	ash_le32 crcs[ASH_CHUNK_BLOCKS];
 	uint8_t reserved1[ASH_BLOCK_BYTES - 128 - 4 * ASH_CHUNK_BLOCKS];
 };
@@ -109,6 +110,7 @@ void sds_csum_encode(const struct sds_csum *page, uint8_t out[ASH_BLOCK_BYTES])
 	d->birth = ash_put64(page->birth);
 	d->seq = ash_put64(page->seq);
 	d->incarnation = ash_put64(page->incarnation);
+	d->follows = ash_put64(page->follows);
 	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
 		d->known[i] = ash_put64(page->known[i]);
 	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
@@ -131,6 +133,7 @@ int sds_csum_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_csum *ret_page
 	ret_page->birth = ash_get64(d.birth);
 	ret_page->seq = ash_get64(d.seq);
 	ret_page->incarnation = ash_get64(d.incarnation);
+	ret_page->follows = ash_get64(d.follows);
 	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
 		ret_page->known[i] = ash_get64(d.known[i]);
 	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)

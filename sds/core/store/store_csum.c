@@ -192,10 +192,16 @@ static uint32_t least_page_seq(const struct sds_store *s, uint32_t ext)
 /*
  * The disk has lost a later write of the page. Its checksums would make good data look corrupt, and
  * would verify data that was reverted with it.
+ *
+ * @least has only 32 bits, and a chunk can be idle for longer than they take to wrap. So their
+ * order decides only for a recent page. One of any age is current if it is the named one or
+ * succeeds it.
  */
-static bool is_outdated(uint32_t least, const struct sds_csum *c)
+static bool is_outdated(const struct sds_entry *e, uint32_t least, const struct sds_csum *c)
 {
-	return least && (int32_t)((uint32_t)c->seq - least) < 0;
+	if (!least || (uint32_t)c->seq == least || c->follows == least)
+		return false;
+	return (int32_t)((uint32_t)c->seq - least) < 0 || c->seq + INT32_MAX < e->seq;
 }
 
 /* The chunk was hot at the crash before this open, and recovery has yet to write its page. */
@@ -211,7 +217,7 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 	bool ours = result == 0 && sds_csum_decode(block, &c) == 0 && c.node == e->node &&
 		    c.chunk == e->chunk && c.birth == e->birth;
 	uint32_t least = least_page_seq(s, page->ext);
-	bool current = ours && !(is_outdated(least, &c) && ASH_RULE(CSUM_CURRENT));
+	bool current = ours && !(is_outdated(e, least, &c) && ASH_RULE(CSUM_CURRENT));
 	bool trusted = current && (c.incarnation >= e->distrust || !ASH_RULE(CSUM_DISTRUST));
 	uint64_t known[SDS_BITMAP_WORDS];
 
@@ -226,7 +232,7 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 			page->known[b / 64] |= c.known[b / 64] & bit;
 	}
 	sds_sums_merge(s, page, ours ? c.seq : 0);
-	ASH_ASSERT_SLOW((ours && !is_outdated(least, &c)) ||
+	ASH_ASSERT_SLOW((ours && !is_outdated(e, least, &c)) ||
 			!memcmp(known, page->known, sizeof(known)));
 	if (ours && !least)
 		sds_revert_adopt_page(s, page->ext, c.seq);
@@ -258,7 +264,8 @@ void sds_page_encode(const struct sds_store *s, const struct sds_page *page, uin
 			     .chunk = e->chunk,
 			     .birth = e->birth,
 			     .seq = s->j.next_seq,
-			     .incarnation = s->label.label.incarnation};
+			     .incarnation = s->label.label.incarnation,
+			     .follows = sds_entry_page_seq(e)};
 
 	assert(page->state == SDS_PAGE_LOADED);
 	memcpy(c.known, page->known, sizeof(c.known));

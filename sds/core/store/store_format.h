@@ -232,10 +232,11 @@ static inline bool sds_entry_empty(const struct sds_entry *e)
 /*
  * struct sds_csum - a checksum page.
  * @birth: of the entry it belongs to. @incarnation: in which it was written.
+ * @follows: sds_entry_page_seq() when it was written; releases before 0.5.0 write 0.
  * @known: bit set: crc[i] is that of the block's data; clear: nothing is known of block i.
  */
 struct sds_csum {
-	uint64_t node, chunk, birth, seq, incarnation;
+	uint64_t node, chunk, birth, seq, incarnation, follows;
 	uint64_t known[SDS_BITMAP_WORDS];
 	uint32_t crc[ASH_CHUNK_BLOCKS];
 };

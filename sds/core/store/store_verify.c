@@ -53,8 +53,7 @@ void sds_page_tag(struct sds_store *s, struct sds_page *page, unsigned block, co
 {
 	uint32_t tagged = sds_stored_checksum(s, page->crc[block], data);
 
-	if (tagged == page->crc[block] || page->state != SDS_PAGE_LOADED || page->ext == SDS_NONE ||
-	    !ash_bit_get(page->known, block))
+	if (tagged == page->crc[block] || page->ext == SDS_NONE || !ash_bit_get(page->known, block))
 		return;
 	page->crc[block] = tagged;
 	sds_page_rewrite(s, page);

@@ -20,6 +20,7 @@ ashlar_unit_test(test_sds_store_rollback SOURCES store_rollback_test.c LIBS ashl
 ashlar_unit_test(test_sds_store_shards SOURCES store_shards_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_stubs SOURCES store_stubs_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_sweep SOURCES store_sweep_test.c LIBS ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_store_age SOURCES store_age_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_audit SOURCES store_audit_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_boundary SOURCES store_boundary_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_evidence SOURCES store_evidence_test.c LIBS ashlar_sds_simdisk)

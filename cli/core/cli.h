@@ -67,6 +67,7 @@ struct cli_opt {
 	bool implied;  /* --pool, --protection-domain: defaults to the only one; once per verb */
 	bool waives;   /* given it, no option is required */
 	bool relative; /* the value may start with + */
+	bool or_auto;  /* a number, or "auto", which gives 0 */
 	bool valued;   /* a flag that also takes on or off, like its counterpart in `set` */
 	bool settings; /* other options may follow the value: favor-app,concurrent=2 */
 	bool ends;     /* CLI_TIME: a future time; a date means the end of that day */

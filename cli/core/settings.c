@@ -178,6 +178,7 @@ static void adjust(struct cli_opt *o, const struct cli_opt *own)
 	o->adapted |= own->adapted;
 	o->bare = own->bare;
 	o->relative = own->relative;
+	o->or_auto = own->or_auto;
 	o->valued = own->valued;
 	o->verbatim = own->verbatim;
 }

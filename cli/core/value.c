@@ -180,6 +180,10 @@ struct ash_error cli_value_parse(const struct cli_opt *o, const char *text, stru
 {
 	if (!*text)
 		return bad_value(o, text, "is empty");
+	if (o->or_auto && !strcmp(text, "auto")) {
+		v->number = 0;
+		return ash_error_ok();
+	}
 	switch (o->type) {
 	case CLI_NAME:
 		if ((strcmp(o->name, "user") ? ash_name_check(o->name, text)

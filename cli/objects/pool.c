@@ -10,10 +10,36 @@
 
 static struct cli_settings create_settings, set_settings, policy_settings;
 
+#define SPARE_OPT .name = "spare", .arg = "PERCENT|auto", .or_auto = true
+
+/* --spare auto stands for --auto-spare on. An older MDM would ignore the attribute. */
+static struct ash_error read_auto_spare(const struct cli_args *a, const Pb__Map *map,
+					json_t *values)
+{
+	if (cli_given(a, "spare") && !strcmp(cli_text(a, "spare"), "auto")) {
+		if (json_is_false(json_object_get(values, "auto_spare")))
+			return ash_error_make(ASH_E_USAGE,
+					      "--spare auto contradicts --auto-spare off");
+		json_object_del(values, "spare_percent");
+		json_object_set_new(values, "auto_spare", json_true());
+	}
+	if (json_is_true(json_object_get(values, "auto_spare")) && map->system &&
+	    !(map->system->features & ASH_GATE_SERVERS))
+		return ash_error_make(
+			ASH_E_UNSUPPORTED,
+			"an automatic spare requires the feature \"servers\", which is "
+			"not enabled; update every MDM, then run `ashlar system upgrade`");
+	return ash_error_ok();
+}
+
 static const struct cli_opt create_opts[] = {
-	{CLI_NEW_NAME("name of the new pool")},	    {CLI_DOMAIN("parent domain"), .implied = true},
-	{.name = "pg-count", .alias = "pgs"},	    {.name = "sites", .arg = "SITE,SITE"},
-	{.name = "zero-padding", .type = CLI_FLAG}, {0},
+	{CLI_NEW_NAME("name of the new pool")},
+	{CLI_DOMAIN("parent domain"), .implied = true},
+	{.name = "pg-count", .alias = "pgs"},
+	{SPARE_OPT},
+	{.name = "sites", .arg = "SITE,SITE"},
+	{.name = "zero-padding", .type = CLI_FLAG},
+	{0},
 };
 
 static int create(const struct cli_args *a)
@@ -27,7 +53,10 @@ static int create(const struct cli_args *a)
 	if (!reply)
 		return cli_fail(a, &err);
 	snprintf(text, sizeof(text), "storage pool \"%s\" created", cli_text(a, "name"));
-	code = cli_settings_send(a, &create_settings, reply->query->map, NULL, values, text);
+	err = read_auto_spare(a, reply->query->map, values);
+	code = ash_failed(&err) ? cli_fail(a, &err)
+				: cli_settings_send(a, &create_settings, reply->query->map, NULL,
+						    values, text);
 	ash_pb_free(reply);
 	return code;
 }
@@ -39,6 +68,7 @@ static const struct cli_opt set_opts[] = {
 	{CLI_DOMAIN_IF_SEVERAL},
 	{CLI_NAME_OPT("name", "new name")},
 	{.name = "pg-count", .alias = "pgs"},
+	{SPARE_OPT},
 	{.name = "sites", .arg = "SITE,SITE"},
 	{.name = "rebuild-grace", .arg = "SECONDS"},
 	{.name = "undelete-retention", .period = CLI_PERIOD_PROTECTION},
@@ -60,6 +90,8 @@ static int change(const struct cli_args *a, json_t *values, const char *text)
 			    cli_text(a, "protection-domain"), &pool);
 	if (!ash_failed(&err) && cli_has(a, "cold-pool"))
 		err = cli_cold_pool_read(a, reply->query->map, pool, values);
+	if (!ash_failed(&err) && cli_has(a, "spare"))
+		err = read_auto_spare(a, reply->query->map, values);
 	code = ash_failed(&err)
 		       ? cli_fail(a, &err)
 		       : cli_settings_send(a, &set_settings, reply->query->map, pool, values, text);
@@ -331,7 +363,8 @@ static const struct cli_opt list_opts[] = {
 const struct cli_verb cli_pool_verbs[] = {
 	{"pool", "create", "Create a storage pool",
 	 "A pool is divided into placement groups (PGs), each with two or three replicas in different\n"
-	 "fault sets. The spare should be at least the capacity share of the largest fault set.",
+	 "fault sets. The spare should be at least the capacity share of the largest fault set;\n"
+	 "--spare auto keeps it there as devices come and go.",
 	 "ashlar pool create pool1 --protection-domain pd1 --spare 25%", create_settings.opts,
 	 create, &object},
 	{"pool", "list", "List storage pools and their capacity", NULL, "ashlar pool list",

@@ -55,7 +55,7 @@ static struct ash_error create_pool(const struct cli_args *a)
 	if (reply && !reply->query->map->n_domains)
 		err = LOCAL_RUN(NULL, "protection-domain", "create", "--name=pd1");
 	if (reply && !reply->query->map->n_pools && !ash_failed(&err))
-		err = LOCAL_RUN(NULL, "pool", "create", "--name=pool1", "--spare=34%");
+		err = LOCAL_RUN(NULL, "pool", "create", "--name=pool1", "--spare=auto");
 	return err;
 }
 

@@ -85,6 +85,7 @@ static void on_tick(struct ash_timer *timer)
 	links_look(svc, now);
 	ctl_place(svc, now);
 	ledger_tick(svc, now);
+	ledger_follow_spares(svc, now);
 	ctl_repair(svc, now);
 	ctl_seal(svc, now);
 	ctl_regroup(svc, now);

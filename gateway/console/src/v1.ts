@@ -217,6 +217,7 @@ export interface Pool {
   pgs: number;
   auto_pgs: boolean;
   spare_percent: number;
+  auto_spare: boolean;
   replicas: number;
   sites: string[];
   preferred_site: string | null;

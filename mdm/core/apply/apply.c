@@ -128,6 +128,7 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 		mdm_drill_mark_events(st, first_event);
 		mdm_cuts_revalidate(st);
 		mdm_groups_settle(st, cmd);
+		mdm_replacements_settle(st, cmd);
 		if (cmd->audit)
 			mdm_audit_append(st, cmd->audit);
 		if (cmd->receipt && !ash_failed(&res.err))

@@ -133,6 +133,11 @@ struct ash_error mdm_check_rest(const struct mdm_state *st, const Pb__Pool *pool
  * wait for that; "" if it is not. */
 const char *mdm_or_force(const struct mdm_state *st, int kind, uint64_t id);
 void mdm_apply_leave(struct mdm_state *st, int kind, uint64_t id, bool leaves);
+
+/* apply_spare.c. Before a device of @pool gains capacity: it may replace one that is down. */
+void mdm_note_replacement(struct mdm_state *st, Pb__Pool *pool);
+/* After every command: keeps Pool.raw_before_replacement in line with the devices. */
+void mdm_replacements_settle(struct mdm_state *st, const Pb__Command *cmd);
 /* Before the object's devices go: @pools keep their capacity, and its other pools shrink. */
 void mdm_apply_spend_spare(struct mdm_state *st, int kind, uint64_t id, const uint64_t *pools,
 			   size_t count);

@@ -322,6 +322,8 @@ static void opened_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	dev->incarnation = c->incarnation;
 	mdm_set_bytes(&dev->nonce, c->nonce.data, c->nonce.len);
 	mdm_set_bytes(&dev->boot_id, c->boot_id.data, c->boot_id.len == 16 ? 16 : 0);
+	if (c->capacity > dev->capacity)
+		mdm_note_replacement(st, mdm_pool(st, dev->pool));
 	dev->capacity = c->capacity;
 	dev->size = c->size;
 	dev->write_back = c->write_back;

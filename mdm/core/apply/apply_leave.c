@@ -99,40 +99,6 @@ struct ash_error mdm_check_leave(const struct mdm_state *st, int kind, uint64_t 
 /* ---------------------------------------------------------------- leaving, and staying after all
  */
 
-static bool is_listed(uint64_t id, const uint64_t *list, size_t count)
-{
-	for (size_t i = 0; i < count; i++)
-		if (list[i] == id)
-			return true;
-	return false;
-}
-
-static uint64_t own_unit(void *st, const Pb__Device *dev)
-{
-	return mdm_unit_of(st, dev->id);
-}
-
-void mdm_apply_spend_spare(struct mdm_state *st, int kind, uint64_t id, const uint64_t *pools,
-			   size_t count)
-{
-	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		Pb__Pool *pool = mdm_pool(st, dev->pool);
-		struct mdm_capacity cap;
-		uint64_t raw = 0;
-
-		if (dev->leaving || !dev->capacity || !mdm_belongs(st, dev, kind, id))
-			continue;
-		if (is_listed(pool->id, pools, count)) {
-			mdm_capacity_of(st, pool, 0, own_unit, st, &cap);
-			raw = MAX(pool->raw_before_loss, cap.data * ash_pool_replicas(pool));
-		}
-		if (raw == pool->raw_before_loss)
-			continue;
-		pool->raw_before_loss = raw;
-		mdm_touch(st, PB__KIND__KIND_POOL, pool);
-	}
-}
-
 void mdm_apply_leave(struct mdm_state *st, int kind, uint64_t id, bool leaves)
 {
 	bool changed = false;

@@ -59,6 +59,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		err = mdm_check_pool_media(st, &empty, c->media);
 	if (!ash_failed(&err) && c->read_from)
 		err = mdm_check_read_from(st, c->read_from);
+	if (!ash_failed(&err) && c->auto_spare)
+		err = mdm_gate_require(st, ASH_GATE_SERVERS, "an automatic spare");
 	return ash_failed(&err) ? err : mdm_check_layout(st, &empty, c->layout);
 }
 
@@ -162,7 +164,12 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 
 	if (!pool)
 		return mdm_no_such(PB__KIND__KIND_POOL, c->pool);
-	if (c->has_spare)
+	if (c->auto_spare || c->advised)
+		err = mdm_gate_require(st, ASH_GATE_SERVERS, "an automatic spare");
+	if (!ash_failed(&err) && c->advised && !pool->auto_spare)
+		err = ash_error_make(ASH_E_STALE, "storage pool \"%s\" has a fixed spare",
+				     pool->name);
+	if (!ash_failed(&err) && c->has_spare)
 		err = check_spare_fits(st, pool, c->spare_pct);
 	if (!ash_failed(&err)) {
 		Pb__Pool spared = *pool;
@@ -215,6 +222,18 @@ static void log_policy(struct mdm_state *st, const Pb__Pool *pool, const char *w
 			  pool->name, what, (int)length, name);
 }
 
+/* Before the settings are stored, so that a command may keep the spare automatic. */
+static void note_spare(struct mdm_state *st, Pb__Pool *pool, const Pb__CmdPoolSet *c)
+{
+	pool->raw_before_loss = 0;
+	pool->auto_spare = c->advised;
+	if (c->advised && c->spare_pct != pool->spare_pct)
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "POOL_SPARE_ADJUSTED", PB__KIND__KIND_POOL,
+			  pool->name,
+			  "storage pool \"%s\": the automatic spare went from %u%% to %u%%",
+			  pool->name, pool->spare_pct, c->spare_pct);
+}
+
 static void set_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdPoolSet *c = body;
@@ -223,9 +242,9 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	res->id = pool->id;
 	if (!pool->budget) /* there is nothing to leave unchanged */
 		pool->budget = ash_pb_clone(c->budget);
-	ash_settings_store(&ash_pool_table, "pool_set", c, pool);
 	if (c->has_spare)
-		pool->raw_before_loss = 0;
+		note_spare(st, pool, c);
+	ash_settings_store(&ash_pool_table, "pool_set", c, pool);
 	if (c->pg_count)
 		pool->pg_goal = c->pg_count > pool->pg_count ? c->pg_count : 0;
 	mdm_apply_layout(st, pool, c->layout);

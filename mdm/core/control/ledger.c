@@ -12,7 +12,8 @@
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
-#define SEALING_PCT 3 /* that the SDSs keep for overwrites of sealed chunks */
+#define SEALING_PCT 3	   /* that the SDSs keep for overwrites of sealed chunks */
+#define LARGE_REPLICA 1.25 /* times an average one, as the planner assumes */
 
 /* ---------------------------------------------------------------- capacity */
 
@@ -91,33 +92,6 @@ static bool is_complete(const Pb__Pool *pool, const struct mdm_capacity *cap)
 	return !mdm_capacity_shortfall(pool, cap, text);
 }
 
-uint64_t ledger_data_before_loss(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
-
-	return p->loss_layout == mdm_pool_rule_hash(pool) ? p->data_before_loss : 0;
-}
-
-void ledger_note_loss(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
-	uint64_t before = ledger_data_before_loss(svc, pool), all;
-	struct view v = {.svc = svc, .pool = pool};
-	struct mdm_capacity up;
-	bool down = false;
-
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		down |= dev->pool == pool->id && dev->capacity && !dev->leaving &&
-			!mdm_device_usable(svc->st, dev);
-	p->data_before_loss = 0;
-	if (!down)
-		return;
-	all = capacity_up_to(&v, DEVICE_GONE).data;
-	mdm_capacity_up(svc->st, pool, &up);
-	p->data_before_loss = MIN(MAX(before ?: all, up.data), all);
-	p->loss_layout = mdm_pool_rule_hash(pool);
-}
-
 /*
  * The spare replaces lost devices: the pool keeps its capacity as long as the others hold it.
  * Devices that are added meanwhile pay the spare back before they add capacity.
@@ -126,7 +100,7 @@ static void spend_spare(struct view *v, struct ledger_limits *l)
 {
 	const Pb__Pool *pool = v->pool;
 	struct mdm_capacity rest = capacity_up_to(v, DEVICE_SERVING);
-	uint64_t before = ledger_data_before_loss(v->svc, pool);
+	uint64_t before = pool->raw_before_replacement / ash_pool_replicas(pool);
 	uint64_t had = before ? MIN(before, l->configured.data) : l->configured.data;
 	uint64_t data = MAX(had, pool->raw_before_loss / ash_pool_replicas(pool));
 	uint64_t promised = data / 100 * (100 - ash_kept_pct(pool->spare_pct)), most, spare;
@@ -150,6 +124,46 @@ static void spend_spare(struct view *v, struct ledger_limits *l)
 	l->pg_bytes = l->capacity / pool->pg_count;
 	l->spare = (uint64_t)((double)rest.raw * (double)(most - l->capacity) / (double)rest.data);
 	l->spare_spent = spare - MIN(spare, l->spare);
+}
+
+static bool is_draining(const struct view *v)
+{
+	const struct mdm_state *st = v->svc->st;
+
+	if (v->change)
+		return v->change->drains;
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == v->pool->id && (dev->leaving || maintain_protects(st, dev->id)) &&
+		    mdm_device_usable(st, dev) && groups_naming(v->svc, dev->id) &&
+		    svc_dev(v->svc, dev->id)->groups[ASH_REPLICA_IN_SYNC])
+			return true;
+	return false;
+}
+
+/*
+ * A device takes a replica only as a whole, and beside the planner's margins. Until a drain has
+ * ended, each remaining device therefore needs room for a large replica and the thick margin.
+ */
+static void leave_room_for_drain(struct view *v, struct ledger_limits *l)
+{
+	const Pb__Pool *pool = v->pool;
+	struct mdm_capacity rest = capacity_up_to(v, DEVICE_SERVING);
+	uint64_t replicas = (uint64_t)ash_pool_replicas(pool) * pool->pg_count;
+	uint32_t pgs = (uint32_t)howmany(replicas, MAX(rest.devices, 1));
+	uint64_t kept =
+		ledger_margin(v->svc, pool, pgs, 0) * rest.devices / ash_pool_replicas(pool);
+	uint64_t most;
+
+	if (!is_complete(pool, &rest))
+		return;
+	kept = MAX(kept, rest.data / 100) +
+	       (mdm_pool_seals(pool) ? rest.data / 100 * SEALING_PCT : 0);
+	most = (uint64_t)((double)(rest.data - MIN(rest.data, kept)) /
+			  (1 + LARGE_REPLICA * rest.devices / (double)replicas));
+	if (most >= l->capacity)
+		return;
+	l->pg_bytes -= MIN(l->pg_bytes, (l->capacity - most) / pool->pg_count);
+	l->capacity = most;
 }
 
 static struct ash_sealing sealing_in_view(const struct view *v, const Pb__Pool *user)
@@ -251,6 +265,8 @@ struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool
 	}
 	if (mdm_pool_seals(pool))
 		l.capacity -= MIN(l.capacity, l.present.data / 100 * SEALING_PCT);
+	if (is_draining(&v))
+		leave_room_for_drain(&v, &l);
 	limit_to_codes(&v, &l);
 	cover_narrowing(svc, pool, &l);
 	return l;
@@ -335,7 +351,9 @@ static void charge_migrations(struct mdm_service *svc, const Pb__Pool *pool,
 
 uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known)
 {
-	return ctl_pool_used(svc, pool->id, ret_known) +
+	uint64_t mirrors = ctl_pool_used(svc, pool->id, ret_known);
+
+	return mirrors - ledger_overscaled(svc, pool, mirrors) +
 	       ledger_shards(svc, pool) / ash_pool_replicas(pool);
 }
 

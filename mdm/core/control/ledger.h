@@ -18,6 +18,7 @@ struct ledger_change {
 	uint64_t id;
 	uint64_t unit;		 /* it moves to this fault unit */
 	bool lost;		 /* the spare stands in for it */
+	bool drains;		 /* its replicas move to the other devices first */
 	bool up_only;		 /* every device that is down counts as lost */
 	const Pb__Pool *recoded; /* these sealing settings replace those of the pool with its id */
 };
@@ -56,10 +57,6 @@ struct ledger_account {
 /* @pool may be a modified copy, such as one with another layout. @change may be NULL. */
 struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool,
 				   const struct ledger_change *change);
-/* Remembers the pool's size while a device is down, so that its replacement does not add to it. */
-void ledger_note_loss(struct mdm_service *svc, const Pb__Pool *pool);
-/* That size, as mdm_capacity.data; 0 if there is none for the layout of @pool. */
-uint64_t ledger_data_before_loss(struct mdm_service *svc, const Pb__Pool *pool);
 /* Whether the device is up, or is expected back before its replicas are rebuilt. */
 bool ledger_counts_on(struct mdm_service *svc, const Pb__Device *dev);
 /* How far thin writes may fill a pool that holds @shards. It is never below the capacity. */
@@ -90,6 +87,12 @@ struct ledger_flow {
 struct ledger_flow ledger_conversions(struct mdm_service *svc, const Pb__Pool *pool);
 /* The sealed chunks in @table's protection domain that no seal report shows yet. */
 uint64_t ledger_unreported_stubs(struct mdm_service *svc, const Pb__Pool *table);
+/*
+ * Only redundant PGs seal and unseal, whereas a scaled usage takes all PGs to be alike. These are
+ * the part of the mirrors' @used that is not there, and the most that it misses.
+ */
+uint64_t ledger_overscaled(struct mdm_service *svc, const Pb__Pool *pool, uint64_t used);
+uint64_t ledger_underscaled(struct mdm_service *svc, const Pb__Pool *pool);
 /* The pool or table whose sealed chunks @cmd unseals, recodes or migrates; NULL if none. */
 const Pb__Pool *ledger_converted_table(const struct mdm_state *st, const Pb__Command *cmd);
 /* Whether it turns sealed chunks into mirrors in @pool. */
@@ -201,6 +204,19 @@ void ledger_free_round(Pb__HeartbeatReply *reply);
 /* Adds a health reason if a full pool makes SDSs refuse writes to @volume. */
 void ledger_warn_growth(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Pool *source,
 			const Pb__Migration *m, const char *volume);
+
+/* ---------------------------------------------------------------- ledger_spare.c */
+
+/* The percentage with which the pool, when full, survives the loss of any one fault unit. */
+uint32_t ledger_advised_spare(struct mdm_service *svc, const Pb__Pool *pool,
+			      const struct ledger_limits *l);
+/* Whether a failure, a maintenance or a drain keeps the leader from changing the spare. */
+bool ledger_spare_is_frozen(struct mdm_service *svc, const Pb__Pool *pool);
+/* What must be freed before the leader gives the pool a whole spare of @spare_pct. */
+uint64_t ledger_spare_lacks(struct mdm_service *svc, const Pb__Pool *pool,
+			    const struct ledger_account *a, uint32_t spare_pct);
+/* Adjusts automatic spares, and restores those that replace removed devices. */
+void ledger_follow_spares(struct mdm_service *svc, uint64_t now);
 
 /* ---------------------------------------------------------------- ledger_report.c */
 

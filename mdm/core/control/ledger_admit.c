@@ -421,28 +421,13 @@ static struct ash_error admit_device_move(struct mdm_service *svc, const Pb__Cmd
 
 /* The pool as it is after a removal for which the spare does not stand in. */
 static struct ledger_limits shrunk(struct mdm_service *svc, const Pb__Pool *pool, int kind,
-				   uint64_t id)
+				   uint64_t id, bool drains)
 {
 	Pb__Pool then = *pool;
 
 	then.raw_before_loss = 0;
-	return ledger_limits(svc, &then, &(struct ledger_change){.kind = kind, .id = id});
-}
-
-/*
- * A device takes a replica only as a whole, and beside the planner's margins. Return: what that
- * costs the devices in @rest beyond the @spare_pct and the 2% that they keep anyway.
- */
-static uint64_t unpackable(struct mdm_service *svc, const Pb__Pool *pool,
-			   const struct mdm_capacity *rest, uint32_t spare_pct, uint64_t taken)
-{
-	uint64_t replicas = ash_pool_replicas(pool), replica = taken / pool->pg_count;
-	uint64_t pgs = howmany(replicas * pool->pg_count, MAX(rest->devices, 1));
-	uint64_t margin = ledger_margin(svc, pool, (uint32_t)pgs, 0) * rest->devices / replicas;
-	uint64_t lost = (replica + replica / 4) * rest->devices / replicas;
-
-	lost += MAX(margin, rest->data / 100);
-	return lost - MIN(lost, rest->data / 100 * ash_kept_pct(spare_pct));
+	return ledger_limits(svc, &then,
+			     &(struct ledger_change){.kind = kind, .id = id, .drains = drains});
 }
 
 static struct ash_error admit_removal(struct mdm_service *svc, int kind, uint64_t id,
@@ -455,11 +440,9 @@ static struct ash_error admit_removal(struct mdm_service *svc, int kind, uint64_
 	if (!is_affected(svc->st, pool, &(struct ledger_change){.kind = kind, .id = id}))
 		return ash_error_ok();
 	now = ledger_account(svc, pool);
-	then = shrunk(svc, pool, kind, id);
+	then = shrunk(svc, pool, kind, id, true);
 	if (then.present.raw == now.limits.present.raw)
 		return ash_error_ok();
-	then.capacity -= MIN(then.capacity,
-			     unpackable(svc, pool, &then.present, pool->spare_pct, now.taken));
 	/* Also for a device without replicas: others may be leaving that need it. */
 	err = mdm_check_rest(svc->st, pool, kind, id);
 	if (ash_failed(&err) || !now.known || now.taken <= then.capacity)
@@ -475,19 +458,20 @@ static struct ash_error admit_removal(struct mdm_service *svc, int kind, uint64_
 }
 
 static uint64_t capacity_without_spare(struct mdm_service *svc, const Pb__Pool *pool, int kind,
-				       uint64_t id)
+				       uint64_t id, bool drains)
 {
+	const struct ledger_change change = {
+		.kind = kind, .id = id, .lost = true, .drains = drains};
 	Pb__Pool then = *pool;
 
 	then.spare_pct = 0;
-	return ledger_limits(svc, &then,
-			     &(struct ledger_change){.kind = kind, .id = id, .lost = true})
-		.capacity;
+	return ledger_limits(svc, &then, &change).capacity;
 }
 
 bool ledger_fits_without(struct mdm_service *svc, const Pb__Pool *pool, int kind, uint64_t id)
 {
-	return ledger_account(svc, pool).taken <= capacity_without_spare(svc, pool, kind, id);
+	return ledger_account(svc, pool).taken <=
+	       capacity_without_spare(svc, pool, kind, id, false);
 }
 
 /* The shards move too, and the small servers among the others may be unable to take their part. */
@@ -498,7 +482,7 @@ static uint64_t shard_capacity_without(struct mdm_service *svc, const Pb__Pool *
 	struct ledger_limits l;
 
 	then.spare_pct = 0;
-	l = shrunk(svc, &then, kind, id);
+	l = shrunk(svc, &then, kind, id, false);
 	return l.beyond_shards ? ledger_most(&l, shards) : UINT64_MAX;
 }
 
@@ -507,7 +491,6 @@ static struct ash_error admit_maintenance(struct mdm_service *svc, const Pb__Cmd
 {
 	int kind = (int)c->kind;
 	uint64_t taken, capacity;
-	struct mdm_capacity rest;
 	struct ledger_account a;
 
 	if (c->mode != PB__MAINTENANCE__MAINTENANCE_PROTECTED ||
@@ -515,9 +498,7 @@ static struct ash_error admit_maintenance(struct mdm_service *svc, const Pb__Cmd
 		return ash_error_ok();
 	a = ledger_account(svc, pool);
 	taken = a.taken;
-	capacity = capacity_without_spare(svc, pool, kind, c->id);
-	rest = shrunk(svc, pool, kind, c->id).present;
-	capacity -= MIN(capacity, unpackable(svc, pool, &rest, 0, taken));
+	capacity = capacity_without_spare(svc, pool, kind, c->id, true);
 	capacity = MIN(capacity, shard_capacity_without(svc, pool, kind, c->id, a.shards));
 	if (taken <= capacity)
 		return ash_error_ok();
@@ -540,26 +521,6 @@ static bool is_loss(const struct mdm_state *st, const Pb__Pool *pool, int kind, 
 	return false;
 }
 
-/*
- * Whether devices that were added after the loss make up for those that are being removed. A
- * removal can only preserve the sum of both, so a smaller replacement counts from half the size.
- */
-static bool is_replaced(struct mdm_service *svc, const Pb__Pool *pool, int kind, uint64_t id)
-{
-	uint64_t before = ledger_data_before_loss(svc, pool), added, promised;
-	struct ledger_account now;
-	struct mdm_capacity then;
-
-	if (!before)
-		return false;
-	now = ledger_account(svc, pool);
-	then = shrunk(svc, pool, kind, id).configured;
-	added = now.limits.configured.data - MIN(now.limits.configured.data, before);
-	promised = MAX(before, pool->raw_before_loss / ash_pool_replicas(pool));
-	return added && then.data + added >= promised &&
-	       (then.data >= promised || now.taken <= then.usable);
-}
-
 /* A pool that would be below its first alert level shrinks instead, and has a full spare again. */
 static void list_spenders(struct mdm_service *svc, int kind, uint64_t id, bool force,
 			  uint64_t **pools, size_t *count)
@@ -570,10 +531,10 @@ static void list_spenders(struct mdm_service *svc, int kind, uint64_t id, bool f
 	if (!mdm_gate_enabled(svc->st, ASH_GATE_LEDGER))
 		return;
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		if (!is_loss(svc->st, pool, kind, id, force) || is_replaced(svc, pool, kind, id) ||
+		if (!is_loss(svc->st, pool, kind, id, force) ||
 		    (groups_told(svc, pool) &&
 		     ledger_account(svc, pool).taken <=
-			     shrunk(svc, pool, kind, id).capacity / 100 *
+			     shrunk(svc, pool, kind, id, false).capacity / 100 *
 				     ash_thresholds_of(svc->st->system, pool).high_pct))
 			continue;
 		*pools = ash_xrealloc(*pools, (*count + 1) * sizeof(**pools));

@@ -383,10 +383,8 @@ void ledger_tick(struct mdm_service *svc, uint64_t now)
 	l->limits_ns = now + LIMITS_MS * SVC_MS;
 	groups_count(svc);
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
-		if (!pool->table) {
-			ledger_note_loss(svc, pool);
+		if (!pool->table)
 			limit_devices(svc, pool);
-		}
 	irregular = count_irregular(svc);
 	l->stale |= irregular > l->irregular_devices;
 	l->irregular_devices = irregular;

@@ -424,6 +424,7 @@ static bool is_confirmed_in(struct mdm_service *svc, const Pb__Command *cmd, con
 	uint64_t unseen = thin_growth(svc, pool) + claim_error(svc, cmd, pool, asked_ns);
 
 	unseen += ledger_unknown_shards(svc, pool) / ash_pool_replicas(pool);
+	unseen += ledger_underscaled(svc, pool);
 	if (source)
 		unseen += is_counted(svc, source) ? thin_growth(svc, source) : UNBOUNDED;
 	if (ledger_fits(svc, cmd, pool, unseen))

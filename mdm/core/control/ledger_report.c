@@ -30,89 +30,127 @@ static const char *scope_of_loss(const Pb__Pool *pool, const struct mdm_capacity
 					   : "the largest fault unit";
 }
 
-#define FIRST_STEP_BYTES 60
+#define REMEDY_BYTES 250
 
-/* What must precede a spare of @pct, as the start of a clause; "" if it would be accepted now. */
-static const char *before_spare(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pct,
-				char text[FIRST_STEP_BYTES])
+/* How a fixed spare gets to @pct, as the end of a message. */
+static const char *fixed_remedy(struct mdm_service *svc, const Pb__Pool *pool, uint64_t taken,
+				uint32_t pct, char text[REMEDY_BYTES])
 {
-	uint64_t taken = ledger_account(svc, pool).taken, capacity;
+	char size[24], first[60] = "";
 	Pb__Pool then = *pool;
-	char size[24];
+	uint64_t capacity;
 
 	then.spare_pct = pct;
 	then.raw_before_loss = 0;
 	capacity = ledger_limits(svc, &then, NULL).capacity;
-	if (taken <= capacity)
-		return "";
-	snprintf(text, FIRST_STEP_BYTES, "free %s, then ",
-		 ash_size_format(taken - capacity, size, sizeof(size)));
+	if (taken > capacity)
+		snprintf(first, sizeof(first), "free %s, then ",
+			 ash_size_format(taken - capacity, size, sizeof(size)));
+	snprintf(text, REMEDY_BYTES,
+		 "%srun `ashlar pool set --pool %s --spare %u%% --protection-domain %s`", first,
+		 pool->name, pct, domain_of(svc, pool));
 	return text;
 }
 
-static void warn_spare(struct mdm_service *svc, const Pb__Pool *pool, const struct ledger_limits *l,
+/* The same for an automatic one; NULL if the leader is about to raise it. */
+static const char *automatic_remedy(struct mdm_service *svc, const Pb__Pool *pool,
+				    const struct ledger_account *a, char text[REMEDY_BYTES])
+{
+	uint32_t pct = ledger_advised_spare(svc, pool, &a->limits);
+	uint64_t lacks = ledger_spare_lacks(svc, pool, a, pct);
+	char size[24];
+
+	if (lacks)
+		snprintf(text, REMEDY_BYTES,
+			 "free %s, so that the automatic spare can grow to %u%%",
+			 ash_size_format(lacks, size, sizeof(size)), pct);
+	else if (ledger_spare_is_frozen(svc, pool) ||
+		 svc_now(svc) < svc_pool(svc, pool->id)->ledger.spare_rest_ns)
+		snprintf(
+			text, REMEDY_BYTES,
+			"wait for the automatic spare, which grows to %u%% once every device is in "
+			"service and has reported, and no drain or rebuild is left",
+			pct);
+	else
+		return NULL;
+	return text;
+}
+
+static void warn_spent(struct mdm_service *svc, const Pb__Pool *pool, const struct ledger_limits *l,
 		       Pb__QueryReply *q, Pb__PoolStatus *s)
 {
-	const struct mdm_capacity *cap = &l->configured;
-	struct ash_shard_spare shards = mdm_seal_spare_needed(svc->st, pool);
-	char spare[24], other[24], first[FIRST_STEP_BYTES];
+	char left[24], spent[24], remedy[REMEDY_BYTES] = "";
 
-	ash_size_format(l->spare, spare, sizeof(spare));
-	ash_size_format(l->spare_spent, other, sizeof(other));
-	if (l->spare_spent && pool->raw_before_loss / ash_pool_replicas(pool) > cap->data)
+	ash_size_format(l->spare, left, sizeof(left));
+	ash_size_format(l->spare_spent, spent, sizeof(spent));
+	if (!pool->auto_spare)
+		snprintf(remedy, sizeof(remedy),
+			 " and run `ashlar pool set --pool %s --spare %u%% --protection-domain %s`",
+			 pool->name, pool->spare_pct, domain_of(svc, pool));
+	if (pool->raw_before_loss / ash_pool_replicas(pool) > l->configured.data)
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_SPARE_SPENT", s,
 			"%s of the spare replace removed devices and %s are left, so another loss "
-			"may not be fully rebuilt; add devices, or free space and run `ashlar pool "
-			"set --pool %s --spare %u%% --protection-domain %s`",
-			other, spare, pool->name, pool->spare_pct, domain_of(svc, pool));
-	else if (l->spare_spent)
+			"may not be fully rebuilt; add devices, or free space%s",
+			spent, left, remedy);
+	else
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_SPARE_SPENT", s,
 			"%s of the spare replace devices that are out of service and %s are left, "
 			"so another loss may not be fully rebuilt; restore or replace them",
-			other, spare);
-	else if (shards.pct > MAX(pool->spare_pct, cap->spare_needed_pct))
+			spent, left);
+}
+
+static void warn_spare(struct mdm_service *svc, const Pb__Pool *pool,
+		       const struct ledger_account *a, Pb__QueryReply *q, Pb__PoolStatus *s)
+{
+	const struct mdm_capacity *cap = &a->limits.configured;
+	struct ash_shard_spare shards = mdm_seal_spare_needed(svc->st, pool);
+	uint32_t pct = MAX(shards.pct, cap->spare_needed_pct);
+	char spare[24], needed[24], remedy[REMEDY_BYTES];
+
+	if (pool->spare_pct >= pct ||
+	    !(pool->auto_spare ? automatic_remedy(svc, pool, a, remedy)
+			       : fixed_remedy(svc, pool, a->taken, pct, remedy)))
+		return;
+	ash_size_format(a->limits.spare, spare, sizeof(spare));
+	if (shards.pct > cap->spare_needed_pct)
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_SPARE_LOW", s,
-			"%s, which may not fit into the spare of %s; add a server, or %srun "
-			"`ashlar pool set --pool %s --spare %u%% --protection-domain %s`",
+			"%s, which may not fit into the spare of %s; add a server, or %s",
 			shards.narrows ? "the erasure code uses every server, so the repair of a "
 					 "lost one needs larger shards"
 				       : "after the loss of a fault unit, the smaller servers need "
 					 "more than their share of the shards",
-			spare, before_spare(svc, pool, shards.pct, first), pool->name, shards.pct,
-			domain_of(svc, pool));
-	else if (pool->spare_pct < cap->spare_needed_pct && cap->spare_for_site)
+			spare, remedy);
+	else if (cap->spare_for_site)
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_SPARE_LOW", s,
 			"if a site is lost, the other builds second replicas, which may not fit "
-			"into the spare of %s; %srun `ashlar pool set --pool %s --spare %u%% "
-			"--protection-domain %s`",
-			spare, before_spare(svc, pool, cap->spare_needed_pct, first), pool->name,
-			cap->spare_needed_pct, domain_of(svc, pool));
-	else if (pool->spare_pct < cap->spare_needed_pct)
+			"into the spare of %s; %s",
+			spare, remedy);
+	else
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_SPARE_LOW", s,
-			"spare of %s is below %s, %s, so its loss may "
-			"not be fully rebuilt; %srun `ashlar pool set --pool %s --spare %u%% --protection-domain %s`",
+			"spare of %s is below %s, %s, so its loss may not be fully rebuilt; %s",
 			spare, scope_of_loss(pool, cap),
-			ash_size_format(cap->spare_needed, other, sizeof(other)),
-			before_spare(svc, pool, cap->spare_needed_pct, first), pool->name,
-			cap->spare_needed_pct, domain_of(svc, pool));
+			ash_size_format(cap->spare_needed, needed, sizeof(needed)), remedy);
 }
 
 static void warn_devices(struct mdm_service *svc, const Pb__Pool *pool,
-			 const struct ledger_limits *l, Pb__QueryReply *q, Pb__PoolStatus *s)
+			 const struct ledger_account *a, Pb__QueryReply *q, Pb__PoolStatus *s)
 {
-	const struct mdm_capacity *cap = &l->present;
+	const struct mdm_capacity *cap = &a->limits.present;
 	uint32_t per_device = cap->devices ? ash_pool_replicas(pool) * s->pgs / cap->devices : 0;
 
 	if (cap->devices && cap->units == 1)
 		mdm_reason_add_pool(q, MDM_WARNING, "POOL_SINGLE_FAULT_UNIT", s,
 				    "all devices are in one fault unit; %s replicas need %s",
 				    mdm_replicas_word(pool), mdm_replicas_word(pool));
-	warn_spare(svc, pool, l, q, s);
+	if (a->limits.spare_spent)
+		warn_spent(svc, pool, &a->limits, q, s);
+	else
+		warn_spare(svc, pool, a, q, s);
 	if (cap->devices && per_device < MDM_REPLICAS_GOOD)
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_TOO_FEW_PGS", s,
@@ -193,7 +231,7 @@ void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply
 	c->free = a.free;
 	c->provisioned = volumes.thick + volumes.thin;
 	c->untold = !svc_serves(svc) || !is_usage_known(svc, pool, s);
-	warn_devices(svc, pool, &a.limits, q, s);
+	warn_devices(svc, pool, &a, q, s);
 	warn_fill(svc, pool, &a.limits, q, s);
 }
 
@@ -257,25 +295,6 @@ static void watch_spare(struct mdm_service *svc, const Pb__Pool *pool,
 		       ash_size_format(l->spare, left, sizeof(left)));
 }
 
-/* Once its devices have been replaced, a pool forgets the loss. Setting the spare does that. */
-static void forget_loss(struct mdm_service *svc, const Pb__Pool *pool,
-			const struct ledger_limits *l)
-{
-	Pb__CmdPoolSet set = PB__CMD_POOL_SET__INIT;
-	Pb__Command cmd = PB__COMMAND__INIT;
-
-	/* An operator's change of the spare may be in flight. */
-	if (!pool->raw_before_loss || svc->taking_room ||
-	    l->configured.data * ash_pool_replicas(pool) < pool->raw_before_loss)
-		return;
-	set.pool = pool->id;
-	set.has_spare = true;
-	set.spare_pct = pool->spare_pct;
-	cmd.c_case = PB__COMMAND__C_POOL_SET;
-	cmd.pool_set = &set;
-	proposer_submit(svc, PROPOSER_SPARE, &cmd, NULL, NULL);
-}
-
 void ledger_watch(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	struct ledger_account a;
@@ -287,5 +306,4 @@ void ledger_watch(struct mdm_service *svc, const Pb__Pool *pool)
 		return;
 	watch_fill(svc, pool, a.taken * 100 / a.limits.capacity);
 	watch_spare(svc, pool, &a.limits);
-	forget_loss(svc, pool, &a.limits);
 }

@@ -308,6 +308,51 @@ uint64_t ledger_unreported_stubs(struct mdm_service *svc, const Pb__Pool *table)
 	return (uint64_t)held - MIN((uint64_t)held, reported);
 }
 
+/* The seal reports' sums, if they are comparable with a usage that is scaled; else NULL. */
+static const struct seal_counts *counts_if_scaled(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	if (pool->table || !mdm_sealing_in_use(pool) || !node_use_is_scaled(svc, pool) ||
+	    !seal_is_current(seal_table(svc, pool->id)))
+		return NULL;
+	return &seal_table(svc, pool->id)->sum;
+}
+
+/*
+ * Mirrors and stubs together are even among the PGs, so the scaling adds as many mirrors as it
+ * misses stubs. A late seal report has the same effect, but only chunks that are to be unsealed
+ * count here, and those are charged in full already.
+ */
+uint64_t ledger_overscaled(struct mdm_service *svc, const Pb__Pool *pool, uint64_t used)
+{
+	const struct seal_counts *c = counts_if_scaled(svc, pool);
+	double weight = c ? node_use_replica_weight(svc, pool) : 1;
+	uint64_t held = 0, scaled, missed, unsealing, reported;
+
+	if (weight <= 1)
+		return 0;
+	unsealing = mdm_pool_seals(pool) ? c->to_unseal : c->stubs;
+	reported = c->stubs;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && groups_weight(svc, dev))
+			held += svc_dev(svc, dev->id)->stats.stubs;
+	scaled = (uint64_t)(weight * (double)held / ash_pool_replicas(pool));
+	missed = MIN(reported - MIN(reported, scaled), unsealing) * ASH_CHUNK_BYTES;
+	return MIN(missed, used - (uint64_t)((double)used / weight));
+}
+
+uint64_t ledger_underscaled(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct seal_counts *c = counts_if_scaled(svc, pool);
+	uint64_t hot = c ? c->hot_bytes : 0, used;
+	bool known;
+
+	if (!hot)
+		return 0;
+	used = ctl_pool_used(svc, pool->id, &known);
+	used -= ledger_overscaled(svc, pool, used);
+	return hot - MIN(hot, used);
+}
+
 static uint64_t migration_claim(struct mdm_service *svc, const Pb__CmdMigrate *c,
 				const Pb__Pool *pool)
 {

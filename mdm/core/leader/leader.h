@@ -194,11 +194,12 @@ struct ledger_pool {
 	uint64_t committed;  /* @unwritten and the data */
 	uint64_t hold_ns;    /* it does not fall before then: reports lag while replicas change */
 	uint64_t replicas;   /* that existed at the last update */
-	uint64_t data_before_loss; /* see ledger_note_loss(); 0 while all devices are up */
-	uint64_t loss_layout;	   /* for which that holds; see mdm_pool_rule_hash() */
-	uint64_t missing_shards;   /* bytes that no device held at the last current seal reports */
-	uint32_t short_pgs;	   /* with fewer replicas that hold data than the pool wants */
-	bool overdrawn;		   /* its devices might let thin volumes take more than @room */
+	uint64_t
+		spare_asked_ns; /* since when a change of the spare awaits confirmation; 0 = none */
+	uint64_t spare_rest_ns; /* before which none is tried again */
+	uint64_t missing_shards; /* bytes that no device held at the last current seal reports */
+	uint32_t short_pgs;	 /* with fewer replicas that hold data than the pool wants */
+	bool overdrawn;		 /* its devices might let thin volumes take more than @room */
 	bool has_thick, overcommitted, spent_told;
 	bool skewed; /* a failure has left some devices more than their share of the shards */
 	bool shards_counted; /* this leader has had current seal reports */
@@ -206,16 +207,17 @@ struct ledger_pool {
 };
 
 struct svc_ledger {
-	uint64_t round, answered_round; /* named by when they began; 0 = none */
-	uint64_t round_version;		/* of the map then, or when no round was needed */
-	bool hurry;			/* a command waits for the round */
-	uint64_t scarce_ns;		/* until when writes are taken to wait for it */
-	uint64_t limits_ns, charges_ns; /* next updates */
-	size_t migrations, silent_sdss; /* at the last one */
-	size_t irregular_devices;	/* likewise */
-	bool stale;			/* an admitted command was applied since */
-	bool known;			/* all SDSs have reported to this leader */
-	bool leaky;			/* more thin volumes would make a pool overdrawn */
+	uint64_t round, answered_round;	  /* named by when they began; 0 = none */
+	uint64_t round_version;		  /* of the map then, or when no round was needed */
+	bool hurry;			  /* a command waits for the round */
+	uint64_t scarce_ns;		  /* until when writes are taken to wait for it */
+	uint64_t limits_ns, charges_ns;	  /* next updates */
+	uint64_t spare_ns, spare_version; /* of the last look at the spares */
+	size_t migrations, silent_sdss;	  /* at the last one */
+	size_t irregular_devices;	  /* likewise */
+	bool stale;			  /* an admitted command was applied since */
+	bool known;			  /* all SDSs have reported to this leader */
+	bool leaky;			  /* more thin volumes would make a pool overdrawn */
 };
 
 struct svc_dev {

@@ -8,7 +8,9 @@
 
 bool admin_pool_set_takes_room(const Pb__Command *cmd)
 {
-	return cmd->pool_set->has_spare || cmd->pool_set->layout || cmd->pool_set->sealing;
+	const Pb__CmdPoolSet *c = cmd->pool_set;
+
+	return c->has_spare || c->auto_spare || c->layout || c->sealing;
 }
 
 /* ---------------------------------------------------------------- labels */

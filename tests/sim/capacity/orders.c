@@ -242,10 +242,24 @@ static void set_spare(struct capacity *k, uint64_t pool, uint32_t pct)
 		capacity_order(k, &cmd);
 }
 
+static void automate_spare(struct capacity *k, uint64_t pool)
+{
+	COMMAND(pool_set, CMD_POOL_SET, CmdPoolSet, POOL_SET);
+
+	pool_set.pool = pool;
+	pool_set.auto_spare = PB__TOGGLE__TOGGLE_ON;
+	sim_trace(k->w, "event=auto_spare pool=%llu", (unsigned long long)pool);
+	capacity_order(k, &cmd);
+}
+
 static void change_spare(struct capacity *k, unsigned slot)
 {
 	uint64_t pool = any_pool(k);
 
+	if (!k->lost && sim_chance(k->w, 250)) {
+		automate_spare(k, pool);
+		return;
+	}
 	set_spare(k, pool,
 		  sim_chance(k->w, 700) ? capacity_advised_spare(k, pool)
 					: (uint32_t)sim_between(k->w, 5, 60));
@@ -349,6 +363,7 @@ static void lose_or_restore(struct capacity *k, unsigned slot)
 	if (!is_redundant(k))
 		return;
 	sim_trace(k->w, "event=loss sdss=%#x covered=%d", sdss, k->covered);
+	capacity_trace_devices(k);
 	k->w->n.sds_lost++;
 	k->lost = sdss;
 	for (unsigned i = 0; i < shape->sdss; i++)
@@ -470,6 +485,8 @@ void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool 
 	}
 	if (sealing && !w->failed)
 		begin_sealed(&k);
+	if (sim_chance(w, 200) && !w->failed)
+		automate_spare(&k, any_pool(&k));
 	for (unsigned i = 0; i < STEPS && !w->failed; i++) {
 		if (media && sim_chance(w, 400))
 			media_damage(&k);

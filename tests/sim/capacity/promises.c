@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "mdm/core/state/sealing.h"
+#include "sds/core/store/store_seal.h"
 #include "tests/sim/capacity/capacity_int.h"
 
 #define COMPLETE_WITHIN_S 300
@@ -15,6 +16,8 @@
 #define BRIM_PCT 5
 #define BRIM_PGS 4
 #define BRIM_AFTER_S 30
+#define SPARE_MOST_PCT 90
+#define SPARE_GROWS_PCT 70 /* a pool below this stays under its first alert with 1% more spare */
 
 static unsigned long long mib(uint64_t bytes)
 {
@@ -95,18 +98,26 @@ void capacity_trace_devices(struct capacity *k)
 		const struct sim_sds *s = sim_sds_of_device(k->c, dev->id, NULL);
 		unsigned pgs[ASH_REPLICA_IN_SYNC + 1] = {0};
 		struct sds_store_stats stats = {0};
+		struct sds_seal_stats seal = {0};
+		unsigned long long floor = 0;
 
-		if (s->p && sim_store(s, dev->id))
+		if (s->p && sim_store(s, dev->id)) {
 			sds_store_stats(sim_store(s, dev->id), &stats);
+			sds_store_seal_stats(sim_store(s, dev->id), &seal);
+			floor = sds_store_floor(sim_store(s, dev->id), SDS_SPACE_THIN);
+		}
 		for (const struct mdm_row *row = rows->row; row < rows->row + rows->pg_count; row++)
 			if (mdm_row_find(row, dev->id) >= 0)
 				pgs[row->replica[mdm_row_find(row, dev->id)].state]++;
 		sim_trace(
 			k->w,
-			"event=dev name=%s used=%llu extents=%llu in_sync=%u building=%u absent=%u",
+			"event=dev name=%s used=%llu extents=%llu in_sync=%u building=%u absent=%u "
+			"shard_extents=%llu shards=%llu thin_floor=%llu sheds=%d",
 			dev->name, (unsigned long long)stats.used,
 			(unsigned long long)stats.extents, pgs[ASH_REPLICA_IN_SYNC],
-			pgs[ASH_REPLICA_BUILDING], pgs[ASH_REPLICA_ABSENT]);
+			pgs[ASH_REPLICA_BUILDING], pgs[ASH_REPLICA_ABSENT],
+			(unsigned long long)seal.shard_extents, (unsigned long long)seal.shards,
+			floor, dev->shed_shards);
 	}
 }
 
@@ -128,10 +139,28 @@ const Pb__PoolStatus *capacity_status(struct capacity *k, uint64_t pool)
 	return s;
 }
 
+/* What an automatic spare is to follow. */
+static uint32_t needed_spare(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	struct mdm_capacity cap;
+
+	mdm_capacity(st, pool, pool->spare_pct, &cap);
+	if (!cap.data)
+		return pool->spare_pct;
+	return MIN(MAX(cap.spare_needed_pct, mdm_seal_spare_needed(st, pool).pct), SPARE_MOST_PCT);
+}
+
 uint32_t capacity_advised_spare(struct capacity *k, uint64_t pool)
 {
 	const Pb__PoolStatus *s = capacity_status(k, pool);
+	const Pb__Pool *pb = mdm_pool(capacity_state(k), pool);
 
+	/* The status is silent about an automatic spare that is about to grow. */
+	if (pb->auto_spare) {
+		uint32_t needed = needed_spare(capacity_state(k), pb);
+
+		return needed > pb->spare_pct ? needed : 0;
+	}
 	for (size_t i = 0; i < s->n_warnings; i++)
 		if (strstr(s->warnings[i], "is below the largest ") ||
 		    strstr(s->warnings[i], "may not fit into the spare"))
@@ -267,6 +296,19 @@ static bool awaits_server(struct capacity *k, const Pb__Work *work)
 				  &(struct mdm_seal_change){.up_only = true}, missing);
 }
 
+static bool spare_lags(struct capacity *k, const Pb__PoolStatus *s)
+{
+	const Pb__Pool *pool = mdm_pool(capacity_state(k), s->pool);
+	const Pb__CapacityUse *c = s->capacity;
+	uint32_t needed = needed_spare(capacity_state(k), pool);
+
+	if (!pool->auto_spare || pool->raw_before_loss || k->lost)
+		return false;
+	return pool->spare_pct > needed ||
+	       (pool->spare_pct < needed &&
+		c->usable - c->free < c->usable / 100 * SPARE_GROWS_PCT);
+}
+
 /* What has yet to complete, or NULL. */
 static const char *pending(struct capacity *k)
 {
@@ -292,6 +334,9 @@ static const char *pending(struct capacity *k)
 	for (size_t i = 0; i < k->status->n_work; i++)
 		if (!awaits_server(k, k->status->work[i]))
 			return k->status->work[i]->kind;
+	for (size_t i = 0; i < k->status->n_pools; i++)
+		if (spare_lags(k, k->status->pools[i]))
+			return "the adjustment of an automatic spare";
 	/* A tombstone stays until every SDS has confirmed it. */
 	if (k->status->n_merges || (!k->lost && ash_map_next_tombstone(k->c->map, 0)))
 		return "a deletion";

@@ -126,6 +126,22 @@ def test_leftovers_that_a_returned_server_must_keep_are_not_used_space(make_clus
     assert allocate(c, "filler", range(chunks, chunks + 16)) == 16
 
 
+def test_an_automatic_spare_follows_the_servers(make_cluster) -> None:
+    def wait_spare(percent: int) -> None:
+        wait_until(f"a spare of {percent}%", 30, lambda: pool(c)["spare_percent"] == percent)
+
+    c = make_cluster(*SMALL, "--sds", "4", "--pgs", "64", "--spare", "auto")
+    wait_spare(25)
+    fill_to(c, 10)
+    c.ashlar("sds", "remove", "sds4", "--wait")
+    wait_spare(34)
+    assert "POOL_SPARE_LOW" not in reasons(c) and "POOL_SPARE_ADJUSTED" in events(c)
+    c.ashlar("pool", "set", "pool1", "--spare", "20%")
+    assert not pool(c)["auto_spare"]
+    c.ashlar("pool", "set", "pool1", "--spare", "auto")
+    wait_spare(34)
+
+
 def test_a_rebuild_leaves_a_thick_volume_its_space(make_cluster):
     c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "10", "--gateway")
     chunks = pool(c)["free_bytes"] // MIB

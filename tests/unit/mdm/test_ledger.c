@@ -76,6 +76,82 @@ static void a_replacement_pays_back_the_spare_and_adds_no_capacity(void **state)
 	}
 }
 
+static void change_leader(struct seal_desk *s)
+{
+	mdm_service_role(s->d.svc, false, "");
+	mdm_service_role(s->d.svc, true, "127.0.0.1:6611");
+	for (unsigned i = 1; i < s->d.c.sdss; i++)
+		assert_int_equal(desk_register(&s->d, &desk_servers[i]), 0);
+	seal_pass(s, 5000);
+}
+
+static uint64_t spent(struct seal_desk *s)
+{
+	return ledger_limits(s->d.svc, seal_pool(s), NULL).spare_spent;
+}
+
+static void a_new_leader_knows_the_replacement(void **state)
+{
+	struct seal_desk s;
+	uint64_t before = open_after_loss(&s);
+
+	add_replacement(&s, 1024);
+	change_leader(&s);
+	assert_in_range(usable(&s), before - MIB, before + MIB);
+	assert_int_equal(remove_device(&s, 0, true), 0);
+	seal_pass(&s, 3000);
+	assert_int_equal(usable(&s), before);
+	assert_int_equal(spent(&s), 0);
+	assert_int_equal(seal_pool(&s)->raw_before_loss | seal_pool(&s)->raw_before_replacement, 0);
+	desk_close(&s.d);
+}
+
+static void a_smaller_replacement_after_the_removal_makes_the_pool_whole(void **state)
+{
+	struct seal_desk s;
+	uint64_t own = open_after_loss(&s) / 4096 * (3072 + 1016);
+
+	assert_int_equal(remove_device(&s, 0, true), 0);
+	add_replacement(&s, 1016);
+	assert_in_range(usable(&s), own - MIB, own + MIB);
+	assert_int_equal(spent(&s), 0);
+	desk_close(&s.d);
+}
+
+static void the_spare_covers_a_small_replacement_only_while_the_data_needs_it(void **state)
+{
+	struct seal_desk s;
+	uint64_t before = open_after_loss(&s), own = before / 4096 * (3072 + 256);
+
+	add_replacement(&s, 256);
+	assert_int_equal(remove_device(&s, 0, true), 0);
+	seal_pass(&s, 5000);
+	assert_in_range(usable(&s), before - MIB, before + MIB);
+	assert_true(desk_status_says(&s.d, "of the spare replace removed devices"));
+	s.facts.used_bytes = 400 * MIB;
+	seal_pass(&s, 5000);
+	assert_in_range(usable(&s), own - MIB, own + MIB);
+	assert_int_equal(spent(&s), 0);
+	desk_close(&s.d);
+}
+
+static void a_device_that_returns_was_not_replaced(void **state)
+{
+	struct seal_desk s;
+	uint64_t before = open_after_loss(&s);
+
+	add_replacement(&s, 1024);
+	desk_servers[0].alive = true;
+	assert_int_equal(desk_register(&s.d, &desk_servers[0]), 0);
+	assert_int_equal(desk_open_device(&s.d, &desk_servers[0], s.d.c.dev[0], 1), 0);
+	seal_pass(&s, 30000);
+	assert_int_equal(seal_pool(&s)->raw_before_replacement, 0);
+	seal_kill(&s, 1);
+	seal_pass(&s, 10000);
+	assert_in_range(usable(&s), before / 4 * 5 - MIB, before / 4 * 5 + MIB);
+	desk_close(&s.d);
+}
+
 static void a_new_leader_does_not_take_the_survivors_for_replacements(void **state)
 {
 	struct seal_desk s;
@@ -87,14 +163,86 @@ static void a_new_leader_does_not_take_the_survivors_for_replacements(void **sta
 	seal_kill(&s, 0);
 	seal_pass(&s, 10000);
 	s.facts.used_bytes = 733 * MIB;
-	mdm_service_role(s.d.svc, false, "");
-	mdm_service_role(s.d.svc, true, "127.0.0.1:6611");
-	for (unsigned i = 1; i < 4; i++)
-		assert_int_equal(desk_register(&s.d, &desk_servers[i]), 0);
-	seal_pass(&s, 5000);
+	change_leader(&s);
 	assert_int_equal(remove_device(&s, 0, true), 0);
 	seal_pass(&s, 3000);
 	assert_in_range(usable(&s), before - MIB, before + MIB);
+	desk_close(&s.d);
+}
+
+/* ---------------------------------------------------------------- an automatic spare */
+
+static int set_spare(struct seal_desk *s, Pb__Toggle automatic, uint32_t pct, bool advised)
+{
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+
+	c.pool = s->d.c.pool;
+	c.auto_spare = automatic;
+	c.has_spare = pct;
+	c.spare_pct = pct;
+	c.advised = advised;
+	return seal_ask(s, &cmd);
+}
+
+static void open_automatic(struct seal_desk *s, uint64_t mib)
+{
+	open_filled(s, 10, mib);
+	assert_int_equal(set_spare(s, PB__TOGGLE__TOGGLE_ON, 0, false), 0);
+	seal_pass(s, 1000);
+}
+
+static void an_automatic_spare_follows_the_devices_until_a_percentage_is_set(void **state)
+{
+	struct seal_desk s;
+
+	open_automatic(&s, 100);
+	assert_int_equal(seal_pool(&s)->spare_pct, 25);
+	add_server(&s.d, 0);
+	seal_pass(&s, 30000);
+	assert_int_equal(seal_pool(&s)->spare_pct, 20);
+	assert_int_equal(remove_device(&s, 0, false), 0);
+	seal_pass(&s, 30000);
+	assert_int_equal(seal_pool(&s)->spare_pct, 25);
+	assert_false(desk_status_says(&s.d, "spare"));
+
+	assert_int_equal(set_spare(&s, 0, 15, false), 0);
+	assert_int_equal(set_spare(&s, 0, 25, true), ASH_E_STALE);
+	seal_pass(&s, 5000);
+	assert_int_equal(seal_pool(&s)->spare_pct, 15);
+	assert_false(seal_pool(&s)->auto_spare);
+	desk_close(&s.d);
+}
+
+/* 1,340 MiB are 80% of what is usable with a spare of 16%. */
+static void an_automatic_spare_grows_only_below_the_first_alert(void **state)
+{
+	struct seal_desk s;
+
+	open_automatic(&s, 670);
+	seal_pass(&s, 5000);
+	assert_int_equal(seal_pool(&s)->spare_pct, 16);
+	assert_true(desk_status_says(&s.d, "so that the automatic spare can grow to 25%"));
+	assert_false(desk_status_says(&s.d, "of the usable capacity is in use"));
+	s.facts.used_bytes = 590 * MIB;
+	seal_pass(&s, 5000);
+	assert_int_equal(seal_pool(&s)->spare_pct, 25);
+	desk_close(&s.d);
+}
+
+static void an_automatic_spare_is_frozen_while_a_device_is_lost(void **state)
+{
+	struct seal_desk s;
+
+	open_automatic(&s, 100);
+	seal_pool(&s)->rebuild_grace_ms = 1;
+	seal_kill(&s, 0);
+	add_server(&s.d, 0);
+	add_server(&s.d, 0);
+	seal_pass(&s, 30000);
+	assert_int_equal(seal_pool(&s)->spare_pct, 25);
+	assert_int_equal(remove_device(&s, 0, true), 0);
+	seal_pass(&s, 5000);
+	assert_int_equal(seal_pool(&s)->spare_pct, 20);
 	desk_close(&s.d);
 }
 
@@ -110,6 +258,23 @@ static void a_drain_needs_room_for_whole_replicas(void **state)
 	s.facts.used_bytes = 670 * MIB;
 	seal_pass(&s, 2000);
 	assert_int_equal(remove_device(&s, 0, false), 0);
+	desk_close(&s.d);
+}
+
+static void thin_writes_leave_a_drain_the_room_that_it_was_admitted_with(void **state)
+{
+	struct seal_desk s;
+
+	open_filled(&s, 0, 600);
+	assert_int_equal(remove_device(&s, 0, false), 0);
+	s.facts.used_bytes = 1000 * MIB; /* so that nothing moves */
+	seal_pass(&s, 2000);
+	assert_in_range(usable(&s) / MIB, 1340, 1400);
+	assert_in_range(svc_dev(s.d.svc, s.d.c.dev[1])->ledger.replica_bytes * GROUPS / MIB, 1340,
+			1400);
+	s.facts.used_bytes = 600 * MIB;
+	seal_pass(&s, 30000);
+	assert_int_equal(usable(&s) / MIB, 1505);
 	desk_close(&s.d);
 }
 
@@ -154,6 +319,29 @@ static void a_server_that_is_away_keeps_its_share_of_an_unsealing(void **state)
 	desk_close(&s.d);
 }
 
+/* Half of the PGs lack a replica. Of 600 chunks, the 300 of the others are mirrors again. */
+static void the_usage_is_right_while_only_redundant_pgs_have_unsealed(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	seal_pool(&s)->rebuild_grace_ms = 3600000;
+	s.facts.used_bytes = 200 * MIB;
+	s.facts.shard_bytes = s.facts.use.shard_bytes = 0;
+	s.facts.use.stubs = s.facts.by_margin[1] = 100;
+	for (unsigned i = 0; i < 4; i++) {
+		desk_servers[i].stats.pg_count = 128;
+		desk_servers[i].stats.held_replicas = 64;
+		desk_servers[i].stats.stubs = 100;
+	}
+	seal_pass(&s, 1000);
+	assert_int_equal(seal_set_code(&s, "off", false), 0);
+	seal_kill(&s, 0);
+	seal_pass(&s, 2000);
+	assert_in_range(ledger_account(s.d.svc, seal_pool(&s)).used / MIB, 299, 301);
+	desk_close(&s.d);
+}
+
 static void a_migration_leaves_thin_volumes_the_free_space_of_its_target(void **state)
 {
 	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
@@ -182,10 +370,19 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_replacement_pays_back_the_spare_and_adds_no_capacity),
+		cmocka_unit_test(a_new_leader_knows_the_replacement),
+		cmocka_unit_test(a_smaller_replacement_after_the_removal_makes_the_pool_whole),
+		cmocka_unit_test(the_spare_covers_a_small_replacement_only_while_the_data_needs_it),
+		cmocka_unit_test(a_device_that_returns_was_not_replaced),
 		cmocka_unit_test(a_new_leader_does_not_take_the_survivors_for_replacements),
+		cmocka_unit_test(an_automatic_spare_follows_the_devices_until_a_percentage_is_set),
+		cmocka_unit_test(an_automatic_spare_grows_only_below_the_first_alert),
+		cmocka_unit_test(an_automatic_spare_is_frozen_while_a_device_is_lost),
 		cmocka_unit_test(a_drain_needs_room_for_whole_replicas),
+		cmocka_unit_test(thin_writes_leave_a_drain_the_room_that_it_was_admitted_with),
 		cmocka_unit_test(a_drain_that_finds_no_room_says_so),
 		cmocka_unit_test(a_server_that_is_away_keeps_its_share_of_an_unsealing),
+		cmocka_unit_test(the_usage_is_right_while_only_redundant_pgs_have_unsealed),
 		cmocka_unit_test(a_migration_leaves_thin_volumes_the_free_space_of_its_target),
 	};
 

@@ -174,12 +174,30 @@ static void a_pool_that_is_whole_again_forgets_its_loss(void **state)
 	struct seal_desk s;
 
 	seal_open(&s, SERVERS);
+	seal_pool(&s)->spare_pct = 25;
+	s.facts.used_bytes = 700 * MIB;
+	pass(&s, 1000, 0);
 	seal_pool(&s)->raw_before_loss = 4096 * MIB;
 	pass(&s, 3000, 0);
 	assert_int_equal(seal_pool(&s)->raw_before_loss, 4096 * MIB);
 	seal_pool(&s)->raw_before_loss = 3072 * MIB;
 	pass(&s, 3000, 0);
 	assert_int_equal(seal_pool(&s)->raw_before_loss, 0);
+	desk_close(&s.d);
+}
+
+static void an_automatic_spare_waits_for_late_reports_before_it_grows(void **state)
+{
+	struct seal_desk s;
+
+	seal_open(&s, SERVERS);
+	seal_volume(&s)->size = 2048 * MIB;
+	seal_pool(&s)->auto_spare = true;
+	pass(&s, 15000, 1);
+	assert_int_equal(seal_pool(&s)->spare_pct, 0);
+	assert_true(desk_status_says(&s.d, "wait for the automatic spare"));
+	pass(&s, 62000, 0);
+	assert_int_equal(seal_pool(&s)->spare_pct, 34);
 	desk_close(&s.d);
 }
 
@@ -240,6 +258,32 @@ static void a_claim_leaves_the_error_of_a_scaled_usage(void **state)
 	free_mib = ledger_account(s.d.svc, seal_pool(&s)).free / MIB;
 	assert_int_equal(add_thick(&s, "all", free_mib - 8), ASH_E_CAPACITY);
 	assert_int_equal(add_thick(&s, "most", free_mib - 12), 0);
+	desk_close(&s.d);
+}
+
+/* Only redundant PGs seal. The others have 400 MiB of mirrors, which the scaling takes for 300. */
+static void a_claim_leaves_room_for_the_mirrors_of_pgs_that_cannot_seal(void **state)
+{
+	struct seal_desk s;
+	unsigned replies;
+	uint64_t free_mib;
+
+	seal_open_sealed(&s, SERVERS);
+	seal_pool(&s)->rebuild_grace_ms = 3600000;
+	s.facts.shard_bytes = 0;
+	s.facts.use.hot_bytes = 200 * MIB;
+	report_replicas(&s, 200, 84, 0);
+	desk_servers[2].alive = false;
+	pass(&s, 5000, 0);
+	free_mib = ledger_account(s.d.svc, seal_pool(&s)).free / MIB;
+	replies = s.cli->replies;
+	assert_int_equal(add_thick(&s, "all", free_mib - 70), -1);
+	pass(&s, 11000, 0);
+	assert_int_equal(answer(&s, replies), ASH_E_STATE);
+	replies = s.cli->replies;
+	add_thick(&s, "most", free_mib - 130);
+	pass(&s, 5000, 0);
+	assert_int_equal(answer(&s, replies), 0);
 	desk_close(&s.d);
 }
 
@@ -387,8 +431,10 @@ int main(void)
 		cmocka_unit_test(unsealing_waits_until_every_stub_is_counted),
 		cmocka_unit_test(unsealing_is_charged_before_the_primaries_report_it),
 		cmocka_unit_test(a_pool_that_is_whole_again_forgets_its_loss),
+		cmocka_unit_test(an_automatic_spare_waits_for_late_reports_before_it_grows),
 		cmocka_unit_test(a_rebuild_does_not_change_the_usage_however_late_the_reports),
 		cmocka_unit_test(a_claim_leaves_the_error_of_a_scaled_usage),
+		cmocka_unit_test(a_claim_leaves_room_for_the_mirrors_of_pgs_that_cannot_seal),
 		cmocka_unit_test(strays_delay_thin_writes_but_do_not_fail_them),
 		cmocka_unit_test(rounds_are_quick_only_while_allowances_run_out),
 		cmocka_unit_test(a_thin_volume_that_can_overdraw_its_pool_is_rationed_at_once),

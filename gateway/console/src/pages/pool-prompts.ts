@@ -32,11 +32,11 @@ function spareField(cluster: Cluster) {
   const figures = shares.length ? `: with two replicas, ${listed(shares)}` : "";
   const input = field.percent("Spare", {
     min: 0,
-    hint: `Kept free for rebuilds. Automatic covers the loss of the largest fault unit${figures}.`,
+    hint: `Kept free for rebuilds. Advised covers the loss of the largest fault unit${figures}.`,
   });
   return {
     ...input,
-    placeholder: "Automatic",
+    placeholder: "Advised",
     parse: (text: string) => (text ? input.parse(text) : { value: undefined }),
   };
 }

@@ -103,7 +103,7 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
         title="Settings"
         actions={[edit("Edit settings", prompts.settings), edit("Alerts", prompts.thresholds)]}
         of={{
-          Spare: `${pool.spare_percent}%`,
+          Spare: `${pool.spare_percent}%${pool.auto_spare ? ", automatic" : ""}`,
           "Read from": pool.read_from === "nearest" ? "Nearest replica" : "Primary",
           "Local reads": localReads(cluster, pool.id),
           "Rebuild grace period": exactDuration(pool.rebuild_grace_ms / 1000),

@@ -85,14 +85,16 @@ static int fill_pct(struct mdm_service *svc, const Pb__Device *dev)
 	return (int)(MIN(d->stats.used, dev->capacity) * 100 / dev->capacity);
 }
 
-/* Whether a shard can move to another server: some code leaves one without a shard. */
+/* Whether a shard can move to another server: every code leaves a working one without a shard. */
 static bool has_slack(const struct mdm_state *st, uint64_t holder)
 {
+	const struct mdm_seal_change up = {.up_only = true};
+
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		struct ash_sealing s = ash_pool_sealing(pool);
 
 		if (s.data_shards && s.shard_pool == holder &&
-		    mdm_seal_places(st, pool, NULL).shards <=
+		    mdm_seal_places(st, pool, &up).shards <=
 			    (unsigned)s.data_shards + s.parity_shards)
 			return false;
 	}

@@ -325,10 +325,10 @@ static const struct seal_counts *counts_if_scaled(struct mdm_service *svc, const
 uint64_t ledger_overscaled(struct mdm_service *svc, const Pb__Pool *pool, uint64_t used)
 {
 	const struct seal_counts *c = counts_if_scaled(svc, pool);
-	double weight = c ? node_use_replica_weight(svc, pool) : 1;
+	double weight = node_use_replica_weight(svc, pool);
 	uint64_t held = 0, scaled, missed, unsealing, reported;
 
-	if (weight <= 1)
+	if (!c || weight <= 1)
 		return 0;
 	unsealing = mdm_pool_seals(pool) ? c->to_unseal : c->stubs;
 	reported = c->stubs;

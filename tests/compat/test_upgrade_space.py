@@ -71,7 +71,8 @@ def test_upgrade_during_a_migration_and_an_unsealing(cluster_of: Callable[[str],
         c.ashlar("pool", "set", "pool1", "--erasure-code", "off", "--compression", "off", "--force")
         for name in ("sds1", "mdm1"):
             c.restart(name, NEW)
-        assert sealed_bytes() and migrations()[0]["state"] == "paused"
+        wait_until("the new leader to learn that chunks are still sealed", 30, sealed_bytes)
+        assert migrations()[0]["state"] == "paused"
         for name in ("sds2", "sds3"):
             c.restart(name, NEW)
         c.upgrade()

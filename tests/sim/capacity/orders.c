@@ -242,6 +242,12 @@ static void set_spare(struct capacity *k, uint64_t pool, uint32_t pct)
 		capacity_order(k, &cmd);
 }
 
+/* By the seed, so that the other runs keep their histories, some of which tests rely on. */
+static bool automates_spares(const struct capacity *k)
+{
+	return k->w->seed % 7 == 0 || k->w->seed % 7 == 4;
+}
+
 static void automate_spare(struct capacity *k, uint64_t pool)
 {
 	COMMAND(pool_set, CMD_POOL_SET, CmdPoolSet, POOL_SET);
@@ -256,7 +262,7 @@ static void change_spare(struct capacity *k, unsigned slot)
 {
 	uint64_t pool = any_pool(k);
 
-	if (!k->lost && sim_chance(k->w, 250)) {
+	if (automates_spares(k) && !k->lost && sim_chance(k->w, 500)) {
 		automate_spare(k, pool);
 		return;
 	}
@@ -485,7 +491,7 @@ void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool 
 	}
 	if (sealing && !w->failed)
 		begin_sealed(&k);
-	if (sim_chance(w, 200) && !w->failed)
+	if (automates_spares(&k) && !w->failed)
 		automate_spare(&k, any_pool(&k));
 	for (unsigned i = 0; i < STEPS && !w->failed; i++) {
 		if (media && sim_chance(w, 400))

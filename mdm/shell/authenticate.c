@@ -8,6 +8,7 @@
 #include "mdm/core/access/access.h"
 #include "mdm/core/leader/leader.h"
 #include "mdm/core/request/restore.h"
+#include "mdm/core/state/agents.h"
 #include "mdm/shell/security.h"
 
 #define VERIFICATIONS_PER_TICK 64
@@ -182,8 +183,11 @@ static void set_limits(struct shell_peer *p)
 {
 	const struct mdm_shell *sh = p->sh;
 	bool enforced = mdm_security_mode(sh->st) == PB__SECURITY_MODE__SECURITY_ENFORCED;
+	bool pending = p->identity.kind == ASH_ID_SERVER &&
+		       !mdm_agent_is_active(sh->st, mdm_agent_by_key(sh->st, p->identity.key));
 
-	ash_ctl_peer_restrict(p->peer, enforced && !p->identity.kind && !has_exception(p));
+	ash_ctl_peer_restrict(p->peer,
+			      pending || (enforced && !p->identity.kind && !has_exception(p)));
 }
 
 static void close_peer(struct shell_peer *p)

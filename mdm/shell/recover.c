@@ -54,7 +54,7 @@ void shell_place_log(struct mdm_shell *sh)
 static int copy_file(int from_dir, int to_dir, const char *name)
 {
 	ash_auto_close int from = openat(from_dir, name, O_RDONLY | O_CLOEXEC);
-	ash_auto_close int to = openat(to_dir, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0640);
+	ash_auto_close int to = openat(to_dir, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	ash_auto_free char *buf = ash_xcalloc(1, 1u << 20);
 	ssize_t n;
 
@@ -75,7 +75,7 @@ static int copy_all(DIR *dir, const char *to)
 	struct dirent *d;
 	int rv = 0;
 
-	if (mkdir(to, 0750))
+	if (mkdir(to, 0700))
 		return -errno;
 	fd = open(to, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)

@@ -350,9 +350,10 @@ struct ash_error shell_start_log(struct mdm_shell *sh)
 	 * with that alone nobody would ever be elected. */
 	if (!sh->who.has_log && sh->who.members && !mdm_log_is_there(sh->log_dir))
 		mdm_log_remove(sh->log_dir);
-	if (mkdir(sh->log_dir, 0750) && errno != EEXIST)
+	if (mkdir(sh->log_dir, 0700) && errno != EEXIST)
 		return ash_error_make(ASH_E_STATE, "cannot create %s: %s", sh->log_dir,
 				      strerror(errno));
+	chmod(sh->log_dir, 0700); /* it has the CA key, and older releases let the group in */
 	err = check_disk(sh);
 	if (ash_failed(&err))
 		return err;

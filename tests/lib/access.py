@@ -63,7 +63,7 @@ def request(**fields):
 class Connection:
     """To the leader. Credentials are a file, "" for anonymous TLS, or None for plaintext."""
 
-    def __init__(self, cluster, credentials, role="cli", uuid=b"", source="127.0.0.1"):
+    def __init__(self, cluster, credentials, role="cli", uuid=b"", source="127.0.0.1", **hello):
         node = cluster.data()["nodes"][cluster.leader()]
         self.socket = socket.create_connection((node["ip"], node["port"]), 60, (source, 0))
         if credentials is not None:
@@ -74,7 +74,8 @@ class Connection:
                 context.load_cert_chain(credentials)
             self.socket = context.wrap_socket(self.socket)
         self.reader = self.socket.makefile("rb")
-        self.hello = {"version_min": 1, "version_max": 1, "features": (1 << 64) - 1, "role": role, "uuid": uuid}
+        self.hello = {"version_min": 1, "version_max": 1, "features": (1 << 64) - 1, "role": role, "uuid": uuid,
+                      **hello}
         assert not self.call(hello=self.hello).error.code
 
     def send(self, message):

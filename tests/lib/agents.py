@@ -4,6 +4,8 @@ import os
 import pathlib
 import ssl
 import subprocess
+import threading
+from collections.abc import Callable
 from typing import Any
 
 from lib.access import Connection, Shell, request
@@ -12,7 +14,13 @@ from lib.cluster import DevCluster
 POLL, JOIN, CLAIM, TOKEN, RELAY = range(5)
 SDS, MDM, GATEWAY = 1, 2, 3
 INSPECT, ENABLE, RESTART, STAGE, INSTALL, BUNDLE, FETCH = range(7)
-SERVER_KIND = 9
+SDS_KIND, SERVER_KIND = 2, 9
+
+
+def new_key(file: pathlib.Path) -> bytes:
+    """Writes the private key, and returns the public one."""
+    subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", file], check=True)
+    return subprocess.check_output(["openssl", "pkey", "-in", file, "-pubout", "-outform", "DER"])[-32:]
 
 
 class Server:
@@ -20,8 +28,7 @@ class Server:
                  adopted: bool = False) -> None:
         self.cluster, self.name, self.machine = cluster, name, machine or os.urandom(16)
         self.file = pathlib.Path(cluster.logs, f"{name}-{os.urandom(4).hex()}.pem")
-        subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", self.file], check=True)
-        self.key = subprocess.check_output(["openssl", "pkey", "-in", self.file, "-pubout", "-outform", "DER"])[-32:]
+        self.key = new_key(self.file)
         self.fingerprint = self.key.hex()
         token = cluster.ashlar("token", "create", "--kind", "server", *token_options)["token"]
         reply = Connection(cluster, "").call(enrol={"secret": bytes.fromhex(token.split(".")[3][:32]), "key": self.key,
@@ -50,3 +57,44 @@ class Server:
         connection = Connection(self.cluster, str(self.file))
         connection.send(request(id=2, agent={"op": POLL, "inventory": {"disks": disks}}))
         connection.call(ping={})
+
+
+class StandIn(Server):
+    """Adopts a server of a dev cluster, which has no systemd for the real agent. `restart(node)` runs in its thread.
+
+    It does not renew its credentials, so a CA rotation waits for close().
+    """
+
+    def __init__(self, cluster: DevCluster, name: str, restart: Callable[[str], None]) -> None:
+        super().__init__(cluster, name, adopted=True)
+        self.nodes = {f"ROLE_{node['kind'].upper()}": daemon for daemon, node in cluster.data()["nodes"].items()
+                      if node["machine"] == name}
+        self.restart, self.restarts, self.stop = restart, dict.fromkeys(self.nodes, 0), threading.Event()
+        sds = f"{cluster.dir}/{self.nodes['ROLE_SDS']}/state/credentials"
+        assert not Connection(cluster, sds).call(agent={"op": CLAIM, "key": self.key}).error.code
+        self.accept()
+        threading.Thread(target=self.serve, daemon=True).start()
+
+    def obey(self, order: Any) -> None:
+        role = order.DESCRIPTOR.fields_by_name["role"].enum_type.values_by_number[order.role].name
+        if order.verb == RESTART and order.instance == str(self.restarts[role]):
+            self.restart(self.nodes[role])
+            self.restarts[role] += 1
+
+    def serve(self) -> None:
+        result = None
+        while not self.stop.is_set():
+            services = [{"role": role, "running": True, "instance": str(count)} for role, count in self.restarts.items()]
+            try:
+                reply = self.ask(op=POLL, inventory={"services": services}, result=result)
+            except (OSError, LookupError, AssertionError, AttributeError):  # the leader is changing
+                reply = None
+            if not reply or reply.error.code:
+                self.stop.wait(0.2)
+            elif reply.agent.HasField("order"):
+                self.obey(reply.agent.order)
+                result = {"id": reply.agent.order.id}
+
+    def close(self) -> None:
+        self.stop.set()
+        self.cluster.ashlar("server", "forget", self.name)

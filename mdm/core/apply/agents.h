@@ -8,5 +8,7 @@
 
 /* The MDMs were reduced to @members on purpose, so the quorum must not grow back by itself. */
 void mdm_agents_limit_quorum(struct mdm_state *st, size_t members);
+/* The holder of a server's @key may have enrolled its pending daemons, so they go with that key. */
+void mdm_agent_revoke_pending(struct mdm_state *st, const ProtobufCBinaryData *key);
 
 #endif

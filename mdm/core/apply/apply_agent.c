@@ -224,16 +224,20 @@ static void revoke_named(struct mdm_state *st, enum ash_identity_kind kind, cons
 		mdm_credential_revoke(st, c);
 }
 
-/* Daemons that have not become part of the cluster go with their server. */
+void mdm_agent_revoke_pending(struct mdm_state *st, const ProtobufCBinaryData *key)
+{
+	const Pb__Agent *agent = key->len == ASH_KEY_BYTES ? mdm_agent_by_key(st, key->data) : NULL;
+
+	for (size_t i = 0; agent && i < agent->n_daemons; i++)
+		if (agent->daemons[i]->pending)
+			revoke_named(st, ash_agent_role_kind(agent->daemons[i]->role), agent->name);
+}
+
 static void remove_server(struct mdm_state *st, Pb__Agent *agent, const char *name)
 {
 	revoke_named(st, ASH_ID_SERVER, name);
-	if (!agent)
-		return;
-	for (size_t i = 0; i < agent->n_daemons; i++)
-		if (agent->daemons[i]->pending)
-			revoke_named(st, ash_agent_role_kind(agent->daemons[i]->role), name);
-	MDM_LIST_DROP(st->secrets->agents, agents, agent);
+	if (agent)
+		MDM_LIST_DROP(st->secrets->agents, agents, agent);
 }
 
 static void set_excluded(Pb__Agent *agent, const char *serial, bool excluded)

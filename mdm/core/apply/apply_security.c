@@ -2,6 +2,7 @@
 /* The security mode, the CA's trust phases, enrolment and revocation. */
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/agents.h"
 #include "mdm/core/apply/security.h"
 #include "mdm/core/state/data_keys.h"
 #include "mdm/core/state/gate.h"
@@ -312,6 +313,8 @@ void mdm_credential_revoke(struct mdm_state *st, Pb__Credential *c)
 	/* Clients trust any MDM certificate, and a former member knows every secret. */
 	if (c->kind == ASH_ID_MDM)
 		request_further_rotation(st);
+	if (c->kind == ASH_ID_SERVER)
+		mdm_agent_revoke_pending(st, &c->key);
 }
 
 static void enrol(struct mdm_state *st, const Pb__Credential *c)
@@ -319,8 +322,10 @@ static void enrol(struct mdm_state *st, const Pb__Credential *c)
 	Pb__JoinToken *token = mdm_token_find(st, &c->token_hash);
 	Pb__Credential *previous = mdm_credential_previous(st, c);
 
-	if (token)
+	if (token) {
 		token->uses_left--;
+		mdm_token_limit_agent(st, token, 0);
+	}
 	if (previous)
 		mdm_credential_revoke(st, previous);
 	add_credential(st, c);

@@ -4,10 +4,12 @@
 #include "common/base/role.h"
 #include "common/base/uuid.h"
 #include "mdm/core/apply/security.h"
+#include "mdm/core/state/agents.h"
 #include "mdm/core/state/clock.h"
 #include "mdm/core/state/gate.h"
 
 #define TOKENS_MAX 10000
+#define AGENT_TOKENS_MAX 4 /* per daemon: a slow one may yet use that of an earlier order */
 
 static bool has_uuid(unsigned kind)
 {
@@ -54,6 +56,13 @@ struct ash_error mdm_token_check_new(const struct mdm_state *st, const Pb__JoinT
 	if (token->adopt && mdm_security_mode(st) != PB__SECURITY_MODE__SECURITY_PERMISSIVE)
 		return ash_error_make(ASH_E_STATE,
 				      "--adopt works in permissive mode only; use --name");
+	/* SDSs are told apart by their UUID, so a second enrolment would not revoke the first. */
+	if (token->kind == ASH_ID_SDS && mdm_agent_awaits(st, token->kind, token->name) &&
+	    !mdm_daemon_name_is_free(st, ASH_AGENT_ROLE(SDS), token->name))
+		return ash_error_make(ASH_E_EXISTS,
+				      "the SDS of server \"%s\" has enrolled, and is being added; "
+				      "see `ashlar server agents`",
+				      token->name);
 	return *token->name ? ash_name_check("holder", token->name) : ash_error_ok();
 }
 
@@ -69,10 +78,25 @@ void mdm_token_delete(struct mdm_state *st, Pb__JoinToken *token)
 	ash_pb_free(token);
 }
 
+void mdm_token_limit_agent(struct mdm_state *st, const Pb__JoinToken *like, unsigned kept)
+{
+	Pb__Security *sec = st->secrets->security;
+	unsigned seen = 0;
+
+	if (!mdm_agent_awaits(st, like->kind, like->name))
+		return;
+	for (size_t i = sec->n_tokens; i-- > 0;)
+		if (sec->tokens[i] != like && sec->tokens[i]->uses_left &&
+		    sec->tokens[i]->kind == like->kind &&
+		    !strcmp(sec->tokens[i]->name, like->name) && ++seen > kept)
+			mdm_token_delete(st, sec->tokens[i]);
+}
+
 void mdm_token_add(struct mdm_state *st, const Pb__JoinToken *token)
 {
 	Pb__Security *sec = st->secrets->security;
 
+	mdm_token_limit_agent(st, token, AGENT_TOKENS_MAX - 1);
 	for (size_t i = sec->n_tokens; i-- > 0;)
 		if (sec->tokens[i]->expires_unix_ms <= st->unix_ms ||
 		    (!i && sec->n_tokens >= TOKENS_MAX))

@@ -19,6 +19,8 @@ struct ash_error mdm_token_check_new(const struct mdm_state *st, const Pb__JoinT
 /* May the token of @c enrol it? Expiry is for the leader to check. */
 struct ash_error mdm_token_admits(const struct mdm_state *st, const Pb__Credential *c);
 void mdm_token_add(struct mdm_state *st, const Pb__JoinToken *token);
+/* If @like is for an agent's pending daemon, keeps only its @kept newest unused tokens. */
+void mdm_token_limit_agent(struct mdm_state *st, const Pb__JoinToken *like, unsigned kept);
 void mdm_token_delete(struct mdm_state *st, Pb__JoinToken *token);
 /* The last credential of the same holder, or NULL. */
 Pb__Credential *mdm_credential_previous(const struct mdm_state *st, const Pb__Credential *c);

@@ -10,6 +10,7 @@
 
 #define LOOK_MS 250
 #define RETRY_MS 10000 /* also the time that an enabled daemon has to enrol with its token */
+#define PENDING_MAX_MS (7 * 86400000ull)
 #define SDS_PORT 7072
 
 static void propose_daemon(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentDaemon *d)
@@ -157,6 +158,22 @@ static bool set_up(struct mdm_service *svc, const Pb__Agent *agent, uint64_t now
 	return true;
 }
 
+/* True if it proposed to forget a server that nobody has accepted. */
+static bool expire(struct mdm_service *svc, const Pb__Agent *agent)
+{
+	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	if (agent->accepted || svc_unix_ms(svc) < agent->joined_unix_ms + PENDING_MAX_MS)
+		return false;
+	c.op = MDM_AGENT_CHANGE(REMOVE);
+	c.name = agent->name;
+	cmd.c_case = PB__COMMAND__C_AGENT;
+	cmd.agent = &c;
+	proposer_submit(svc, PROPOSER_AGENTS, &cmd, NULL, NULL);
+	return true;
+}
+
 void ctl_agents(struct mdm_service *svc, uint64_t now)
 {
 	if (!mdm_agents(svc->st)->n_agents || now < agents_of(svc)->setup_ns)
@@ -166,7 +183,7 @@ void ctl_agents(struct mdm_service *svc, uint64_t now)
 	if (!proposer_is_ready(svc, PROPOSER_AGENTS, now))
 		return;
 	MDM_EACH_AGENT(svc->st, agent) {
-		if (set_up(svc, agent, now)) {
+		if (expire(svc, agent) || set_up(svc, agent, now)) {
 			svc->agents->setup_ns = now;
 			return;
 		}

@@ -148,6 +148,7 @@ static void claim(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
 	Pb__AgentDaemon d = PB__AGENT_DAEMON__INIT;
 	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
 	const Pb__Credential *holder;
+	const Pb__AgentDaemon *rival;
 	const Pb__Agent *owner;
 
 	d.role = ash_agent_role_parse(ash_identity_kind_name(s->identity.kind));
@@ -159,6 +160,7 @@ static void claim(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
 	}
 	d.name = (char *)mdm_credential_name(st, holder);
 	owner = mdm_agent_of_daemon(st, d.role, d.name);
+	rival = ash_agent_daemon(agent, d.role);
 	c.op = MDM_AGENT_CHANGE(DAEMON);
 	c.key = agent->key;
 	c.daemon = &d;
@@ -168,6 +170,10 @@ static void claim(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
 		refuse(s, id,
 		       "the server is already accepted, or the daemon belongs to another one; first "
 		       "run `ashlar server forget SERVER`");
+	else if (rival && mdm_valid_credential(st, &rival->key))
+		refuse(s, id,
+		       "another daemon of this kind has claimed the server; if that is wrong, run "
+		       "`ashlar server forget SERVER`");
 	else
 		propose(s, id, &c);
 }

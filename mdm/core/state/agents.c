@@ -52,6 +52,17 @@ Pb__Agent *mdm_agent_of_daemon(const struct mdm_state *st, Pb__AgentRole role, c
 	return NULL;
 }
 
+bool mdm_agent_awaits(const struct mdm_state *st, unsigned kind, const char *name)
+{
+	const Pb__Agent *agent = mdm_agent_named(st, name);
+
+	for (size_t i = 0; agent && i < agent->n_daemons; i++)
+		if (agent->daemons[i]->pending &&
+		    ash_agent_role_kind(agent->daemons[i]->role) == kind)
+			return true;
+	return false;
+}
+
 const Pb__Credential *mdm_valid_credential(const struct mdm_state *st,
 					   const ProtobufCBinaryData *key)
 {

@@ -32,6 +32,8 @@ bool mdm_agent_is_active(const struct mdm_state *st, const Pb__Agent *agent);
 /* Its pb.Sds or pb.MdmMember. */
 const void *mdm_agent_object(const struct mdm_state *st, const Pb__Agent *agent,
 			     Pb__AgentRole role);
+/* Server @name has a pending daemon of the identity @kind, so its agent can create tokens. */
+bool mdm_agent_awaits(const struct mdm_state *st, unsigned kind, const char *name);
 /* Whether a daemon of @role could enrol as @name without displacing another. */
 bool mdm_daemon_name_is_free(const struct mdm_state *st, Pb__AgentRole role, const char *name);
 bool mdm_agent_excludes(const Pb__Agent *agent, const Pb__Disk *disk);

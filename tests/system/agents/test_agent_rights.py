@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What the MDM gives to pending and accepted servers. The test takes the agent's part in the protocol."""
+import hashlib
+import os
 import pathlib
 from collections.abc import Iterator
 from typing import Any
@@ -7,8 +9,8 @@ from typing import Any
 import pytest
 
 from lib.access import SECURE, Connection, Shell, audit, request
-from lib.agents import (BUNDLE, CLAIM, ENABLE, FETCH, GATEWAY, INSPECT, JOIN, MDM, POLL, RELAY, RESTART, SDS, STAGE,
-                        Server)
+from lib.agents import (BUNDLE, CLAIM, ENABLE, FETCH, GATEWAY, INSPECT, JOIN, MDM, POLL, RELAY, RESTART, SDS, SDS_KIND,
+                        STAGE, TOKEN, Server, new_key)
 from lib.cluster import DevCluster
 from lib.wait import wait_until
 
@@ -67,6 +69,41 @@ def test_acceptance_is_bound_to_the_key_and_the_role(secure: DevCluster) -> None
     Server(secure, "sds1").accept(fails="an SDS is already called")
 
 
+def credentials(cluster: DevCluster, name: str) -> list[tuple[str, bool]]:
+    return sorted((row["kind"], row["state"] == "revoked") for row in cluster.ashlar("security", "status")["credentials"]
+                  if row["name"] == name)
+
+
+def test_an_agent_enrols_one_sds_which_goes_with_its_key(secure: DevCluster) -> None:
+    server = Server(secure, "thief")
+    secure.ashlar("protection-domain", "create", "gone")
+    server.accept("--protection-domain", "gone")
+    secure.ashlar("protection-domain", "remove", "gone")  # so the SDS stays pending
+    secrets = [os.urandom(16) for _ in range(6)]
+    for secret in secrets:
+        assert not server.ask(op=TOKEN, role=SDS, token_hash=hashlib.sha256(secret).digest()).error.code
+
+    def enrols(secret: bytes) -> bool:
+        return not Connection(secure, "").call(enrol={
+            "secret": secret, "key": new_key(pathlib.Path(secure.logs, "sds.pem")), "kind": SDS_KIND,
+            "uuid": os.urandom(16)}).error.code
+
+    assert [enrols(secret) for secret in secrets] == [False, False, True, False, False, False]
+    assert credentials(secure, "thief") == [("sds", False), ("server", False)]
+    secure.ashlar("security", "revoke", "--kind", "server", "--name", "thief")
+    assert credentials(secure, "thief") == [("sds", True), ("server", True)]
+
+
+def test_a_pending_server_is_claimed_once_and_invents_no_server(secure: DevCluster) -> None:
+    server = Server(secure, "claimed", adopted=True)
+    claims = [Connection(secure, f"{secure.dir}/{name}/state/credentials").call(agent={"op": CLAIM, "key": server.key})
+              for name in ("sds1", "sds2")]
+    assert not claims[0].error.code and "has claimed the server" in claims[1].error.message
+    with Connection(secure, str(server.file), name="ashlar-gateway", machine={"id": 7, "hostname": "invented"}).socket:
+        assert "invented" not in str(secure.ashlar("server", "list"))
+    secure.ashlar("server", "forget", "claimed")
+
+
 def test_orders_and_reports(secure: DevCluster) -> None:
     server = Server(secure, "orders")
     server.accept()
@@ -92,7 +129,7 @@ def test_orders_and_reports(secure: DevCluster) -> None:
         connection.send(request(id=1, agent={"op": RELAY, "server": "orders", "order": {"verb": verb}}))
         return connection
 
-    for role, verb in (("Monitor", INSPECT), ("Monitor", RESTART),
+    for role, verb in (("Monitor", INSPECT), ("SuperUser", RESTART),
                        *(("BackendConfig", verb) for verb in range(STAGE, FETCH + 1)),
                        ("SuperUser", ENABLE)):
         assert relay(role, verb).receive().error.code, (role, verb)

@@ -96,6 +96,23 @@ static struct ash_error follow(const struct cli_args *a, uint64_t id)
 			      progress.pending);
 }
 
+static void print_manual_steps(const struct cli_args *a, uint64_t id)
+{
+	struct cli_args query = *a;
+	struct ash_error err;
+	Pb__Operation *op;
+
+	query.deadline_ms = cli_now_ms() + QUERY_MS;
+	op = cli_operation_get(&query, id, &err);
+	for (size_t i = 0; op && i < op->n_steps; i++) {
+		if (op->steps[i]->state != ASH_STEP_STATE(MANUAL))
+			continue;
+		cli_line(a->json ? stderr : a->out, "manual: ", op->steps[i]->text);
+		cli_line(a->json ? stderr : a->out, "        ", op->steps[i]->note);
+	}
+	ash_pb_free(op);
+}
+
 int cli_operation_started(const struct cli_args *a, const Pb__Reply *reply, const char *text)
 {
 	int code = cli_show_change(a, reply, text);
@@ -114,6 +131,7 @@ int cli_operation_started(const struct cli_args *a, const Pb__Reply *reply, cons
 	}
 	if (!a->json)
 		cli_line(a->out, "", "succeeded");
+	print_manual_steps(a, reply->admin->id);
 	return cli_written(a);
 }
 

@@ -180,42 +180,74 @@ static const struct cli_opt replace_opts[] = {
 	 .type = CLI_TEXT,
 	 .arg = CLI_MEMBER_ARG,
 	 .help = "new MDM (default: the old one's ports on the new server)"},
-	{CLI_FORCE("overwrite a file system or other signature on the new disks")},
+	{.name = "new-cache",
+	 .type = CLI_TEXT,
+	 .arg = "CACHE=PATH",
+	 .help = "empty SSD of the new server, for the cache with that ID or path",
+	 .many = true},
+	{.name = "moved-cache",
+	 .type = CLI_TEXT,
+	 .arg = "CACHE[=PATH]",
+	 .help = "SSD that was moved with its disks",
+	 .many = true},
+	{.name = "new-address",
+	 .type = CLI_TEXT,
+	 .arg = "OLD=NEW",
+	 .help = "IP address in place of an extra one of the SDS or MDM",
+	 .many = true},
+	{.name = "new-target-node",
+	 .type = CLI_TEXT,
+	 .arg = "SDC",
+	 .help = "SDC of the new server's ashlar-sdt"},
+	{CLI_FORCE("overwrite a file system or other signature on the new disks and SSDs")},
 	{.name = "dry-run", .type = CLI_FLAG, .help = "only check, and list the steps"},
 	{CLI_WAIT_OPERATION},
 	{0},
 };
 
-static struct ash_error add_disks(const struct cli_args *a, const char *option, const char *field,
+/* The options that take OLD=NEW. Of those for moved hardware, NEW is optional. */
+static const struct pair_option {
+	const char *option, *list, *old, *new, *example;
+} pair_options[] = {
+	{"new-disk", "new_disks", "name", "path",
+	 "DEVICE=PATH as in sds3-d1=/dev/disk/by-id/nvme-A"},
+	{"moved-disk", "moved_disks", "name", "path",
+	 "DEVICE=PATH as in sds3-d1=/dev/disk/by-id/nvme-A"},
+	{"new-cache", "new_caches", "name", "path", "CACHE=PATH as in 17=/dev/disk/by-id/nvme-X"},
+	{"moved-cache", "moved_caches", "name", "path",
+	 "CACHE=PATH as in 17=/dev/disk/by-id/nvme-X"},
+	{"new-address", "new_addresses", "old_ip", "new_ip", "OLD=NEW as in 10.0.1.3=10.0.1.4"},
+};
+
+static struct ash_error add_pairs(const struct cli_args *a, const struct pair_option *o,
 				  Pb__CmdOperation *c)
 {
-	const struct cli_value *given = cli_value(a, option);
+	const struct cli_value *given = cli_value(a, o->option);
 
 	for (size_t i = 0; i < given->count; i++) {
-		ash_auto_free char *name = ash_xstrdup(given->list[i]);
-		char *path = name;
-		Pb__DiskChoice *choice;
+		ash_auto_free char *old = ash_xstrdup(given->list[i]);
+		char *new = old;
+		void *choice;
 
-		strsep(&path, "=");
-		if (!*name || (path ? !*path : !strcmp(option, "new-disk")))
-			return ash_error_make(ASH_E_USAGE,
-					      "--%s %.200s: give DEVICE=PATH as in "
-					      "sds3-d1=/dev/disk/by-id/nvme-A",
-					      option, given->list[i]);
-		choice = ash_field_add_message(ash_field_make(c, field));
-		ash_field_add_text(ash_field_make(choice, "name"), name);
-		ash_field_add_text(ash_field_make(choice, "path"), path ?: "");
+		strsep(&new, "=");
+		if (!*old || (new ? !*new : !strncmp(o->option, "new-", 4)))
+			return ash_error_make(ASH_E_USAGE, "--%s %.200s: give %s", o->option,
+					      given->list[i], o->example);
+		choice = ash_field_add_message(ash_field_make(c, o->list));
+		ash_field_add_text(ash_field_make(choice, o->old), old);
+		ash_field_add_text(ash_field_make(choice, o->new), new ?: "");
 	}
 	return ash_error_ok();
 }
 
 static struct ash_error read_replacement(const struct cli_args *a, Pb__CmdOperation *c)
 {
-	struct ash_error err = add_disks(a, "new-disk", "new_disks", c);
+	struct ash_error err = ash_error_ok();
 	struct cli_member mdm;
 
-	if (!ash_failed(&err))
-		err = add_disks(a, "moved-disk", "moved_disks", c);
+	for (size_t i = 0; i < sizeof(pair_options) / sizeof(*pair_options) && !ash_failed(&err);
+	     i++)
+		err = add_pairs(a, &pair_options[i], c);
 	if (!ash_failed(&err) && cli_given(a, "new-mdm")) {
 		err = cli_member_read(&mdm, "new-mdm", PB__MDM_ROLE__MDM_MANAGER,
 				      cli_text(a, "new-mdm"));
@@ -226,6 +258,7 @@ static struct ash_error read_replacement(const struct cli_args *a, Pb__CmdOperat
 	c->dry_run = cli_given(a, "dry-run");
 	ash_field_add_text(ash_field_make(c, "old_name"), cli_text(a, "server"));
 	ash_field_add_text(ash_field_make(c, "new_name"), cli_text(a, "with"));
+	ash_field_add_text(ash_field_make(c, "new_target_name"), cli_text(a, "new-target-node"));
 	if (!ash_failed(&err) && c->dry_run && cli_given(a, "wait"))
 		err = ash_error_make(ASH_E_USAGE, "--wait and --dry-run are mutually exclusive");
 	return err;
@@ -269,7 +302,8 @@ const struct cli_verb cli_server_verbs[] = {
 	 release_opts, release, NULL},
 	{"server", "replace", "Put a new server in the place of another",
 	 "First accept the new server, or start the same daemons on it. The MDM adds its SDS to the old\n"
-	 "fault set, adds the disks, replaces the old MDM, and removes the old SDS and target node.",
+	 "fault set, adds the disks, replaces the old MDM, and removes the old SDS and target node.\n"
+	 "For a cache, address or target node without a successor, it gives the command to run later.",
 	 "ashlar server replace host3 --with host4 --new-disk sds3-d1=/dev/nvme1n1 --wait",
 	 replace_opts, replace, NULL},
 	{"server", "restart", "Restart the daemons of servers, one server at a time",

@@ -2,6 +2,7 @@
 """Dev clusters whose daemons are spread over servers, and new servers for them."""
 import json
 import pathlib
+import uuid
 from typing import Any
 
 from lib.cluster import DevCluster
@@ -30,19 +31,25 @@ def new_disk(cluster: DevCluster, name: str, size: int = DISK_BYTES) -> str:
     return str(path)
 
 
-def start_like(cluster: DevCluster, old: str, new: str) -> None:
-    """Starts the server `new`, with the SDS and MDM of `old` on the same ports of another address."""
+def give_token(cluster: DevCluster, kind: str, name: str) -> None:
+    token = pathlib.Path(cluster.dir, name, "state", "join-token")
+    token.touch(mode=0o600)
+    token.write_text(cluster.ashlar("token", "create", "--kind", "sdc" if kind == "sdt" else kind, "--name", name)["token"])
+
+
+def start_like(cluster: DevCluster, old: str, new: str, kinds: tuple[str, ...] = ("sds", "mdm")) -> None:
+    """Starts the server `new`, with those daemons of `old` on the same ports of another address."""
     plan = cluster.data()
-    for node in [node for node in plan["nodes"].values() if node["machine"] == old and node["kind"] in ("sds", "mdm")]:
+    for node in [node for node in plan["nodes"].values() if node["machine"] == old and node["kind"] in kinds]:
         name = f"{node['kind']}-{new}"
         home = pathlib.Path(cluster.dir, name)
         (home / "state").mkdir(parents=True)
         plan["nodes"][name] = {key: value for key, value in node.items() if key != "reporter"} | {
             "machine": new, "ip": NEW_ADDRESS, "dir": str(home), "log": f"{home}/log", "pid": 0}
+        if node["kind"] == "sdt":
+            plan["nodes"][name]["guid"] = str(uuid.uuid4())
         if plan["secure"]:
-            token = home / "state" / "join-token"
-            token.touch(mode=0o600)
-            token.write_text(cluster.ashlar("token", "create", "--kind", node["kind"], "--name", name)["token"])
+            give_token(cluster, node["kind"], name)
     pathlib.Path(cluster.dir, "cluster.json").write_text(json.dumps(plan))
     cluster.control("start", new)
     wait_until(f"{new} to connect", 20, lambda: new in servers(cluster))

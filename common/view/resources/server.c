@@ -152,6 +152,8 @@ ASH_VIEW(ash_server_view, server, .list = ASH_LIST(status, servers), .id = "id",
 
 static const char *step_state_of(const Pb__Operation *op, const Pb__OperationStep *step)
 {
+	if (step->state == ASH_STEP_STATE(MANUAL))
+		return "manual";
 	if (step->state >= ASH_STEP_STATE(DONE))
 		return step->state == ASH_STEP_STATE(DONE) ? "done" : "skipped";
 	if (step != ash_operation_step(op))
@@ -176,9 +178,11 @@ ASH_GET(progress, Pb__Operation, json_sprintf("%zu/%zu", ash_operation_steps_don
 /* clang-format off */
 static const struct ash_attr step[] = {
 	{"description", ASH_ATTR_TEXT, "For people", .stored = "text"},
-	{"state", ASH_ATTR_CHOICE, "stopped: the operation was paused or cancelled here",
-	 .choices = "pending|running|done|skipped|refused|stopped", .get = step_state},
-	{"note", ASH_ATTR_TEXT, "Why it was skipped", .flags = ASH_ATTR_NULLABLE, .stored = "note"},
+	{"state", ASH_ATTR_CHOICE,
+	 "stopped: the operation was paused or cancelled here. manual: left to the administrator",
+	 .choices = "pending|running|done|skipped|refused|stopped|manual", .get = step_state},
+	{"note", ASH_ATTR_TEXT, "Why it was skipped, or how to take it manually",
+	 .flags = ASH_ATTR_NULLABLE, .stored = "note"},
 	{"server_id", ASH_ATTR_ID, "The server that it acts on", .flags = ASH_ATTR_NULLABLE,
 	 .stored = "server", .cli = "server_id"},
 	{"ended_unix_ms", ASH_ATTR_NUMBER, "When it was done", ASH_UNIT_UNIX_MS, ASH_ATTR_NULLABLE,

@@ -9,6 +9,7 @@
 
 #define HOLD_MAX_S (7 * 86400)
 #define DISKS_MAX 128
+#define ADDRESSES_MAX 16
 #define NAMES_MAX 512
 
 /* ---------------------------------------------------------------- cluster operations */
@@ -147,6 +148,30 @@ static const struct ash_attr moved_disk[] = {
 	{0},
 };
 
+#define CACHE_OF_OLD \
+	{"cache_id", ASH_ATTR_ID, "A cache of the old server", .flags = ASH_ATTR_REQUIRED, \
+	 .refers = "cache", .stored = "cache"}
+
+static const struct ash_attr new_cache[] = {
+	CACHE_OF_OLD,
+	{"path", ASH_ATTR_TEXT, "Of an empty SSD in the new server", .flags = ASH_ATTR_REQUIRED,
+	 .min = 1, .max = 255, .stored = "path"},
+	{0},
+};
+
+static const struct ash_attr moved_cache[] = {
+	CACHE_OF_OLD,
+	{"path", ASH_ATTR_TEXT, "Its path in the new server; unchanged if absent", .min = 1, .max = 255,
+	 .stored = "path"},
+	{0},
+};
+
+static const struct ash_attr new_address[] = {
+	ADDRESS("old_ip", "An extra IP address of the old server's SDS or MDM"),
+	ADDRESS("new_ip", "That of the new server on the same network"),
+	{0},
+};
+
 static const struct ash_attr new_mdm[] = {
 	ADDRESS("client_address", "IP:PORT of its --listen"),
 	ADDRESS("raft_address", "IP:PORT of its --raft"),
@@ -164,7 +189,18 @@ static const struct ash_attr replace_params[] = {
 	 .input = "operation.moved_disks"},
 	{"new_mdm", ASH_ATTR_OBJECT, "The new MDM; if absent, the old one's ports on the new server",
 	 .members = new_mdm, .input = "operation.mdm"},
-	{"force", ASH_ATTR_BOOL, "Overwrite a file system or other signature on the new disks",
+	{"new_caches", ASH_ATTR_OBJECT, "Each is formatted, and serves the successors of its cache's devices",
+	 .flags = ASH_ATTR_LIST, .max_items = DISKS_MAX, .members = new_cache,
+	 .input = "operation.new_caches"},
+	{"moved_caches", ASH_ATTR_OBJECT, "SSDs that were moved with their disks",
+	 .flags = ASH_ATTR_LIST, .max_items = DISKS_MAX, .members = moved_cache,
+	 .input = "operation.moved_caches"},
+	{"new_addresses", ASH_ATTR_OBJECT, "The extra addresses of the new SDS and MDM",
+	 .flags = ASH_ATTR_LIST, .max_items = ADDRESSES_MAX, .members = new_address,
+	 .input = "operation.new_addresses"},
+	{"new_target_node_id", ASH_ATTR_ID, "The SDC of the new server's ashlar-sdt", .refers = "sdc",
+	 .input = "operation.new_target_node"},
+	{"force", ASH_ATTR_BOOL, "Overwrite a file system or other signature on the new disks and SSDs",
 	 ASH_DEFAULT(false), .input = "operation.force"},
 	{0},
 };

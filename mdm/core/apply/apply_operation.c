@@ -59,6 +59,14 @@ static void give_server_back(struct mdm_state *st, Pb__Operation *op)
 		rewind_turn(op);
 }
 
+static bool leaves_work(const Pb__Operation *op)
+{
+	for (size_t i = 0; i < op->n_steps; i++)
+		if (op->steps[i]->state == ASH_STEP_STATE(MANUAL))
+			return true;
+	return false;
+}
+
 static void set_state(struct mdm_state *st, Pb__Operation *op, Pb__ProcedureState state,
 		      const char *reason, int code)
 {
@@ -67,7 +75,8 @@ static void set_state(struct mdm_state *st, Pb__Operation *op, Pb__ProcedureStat
 	op->ended_unix_ms = ash_operation_has_ended(op) ? st->unix_ms : 0;
 	mdm_set_string(&op->reason, reason);
 	if (state == STATE(SUCCEEDED))
-		tell(st, SEVERITY(INFO), "OPERATION_SUCCEEDED", op, "has succeeded", "");
+		tell(st, SEVERITY(INFO), "OPERATION_SUCCEEDED", op, "has succeeded",
+		     leaves_work(op) ? ", but leaves steps to the administrator" : "");
 	else if (state == STATE(FAILED))
 		tell(st, SEVERITY(WARNING), "OPERATION_FAILED", op, "has failed: ", reason);
 	else if (state == STATE(CANCELLED))
@@ -201,13 +210,15 @@ void mdm_step_issued(struct mdm_state *st, const Pb__StepClaim *claim, uint64_t 
 		skip_drain(op, step->object);
 }
 
-static void advance(struct mdm_state *st, Pb__Operation *op, const char *skipped)
+static void advance(struct mdm_state *st, Pb__Operation *op, const Pb__CmdOperation *c)
 {
 	Pb__OperationStep *step = ash_operation_step(op);
 
-	step->state = *skipped ? ASH_STEP_STATE(SKIPPED) : ASH_STEP_STATE(DONE);
+	step->state = c->manual	   ? ASH_STEP_STATE(MANUAL)
+		      : *c->reason ? ASH_STEP_STATE(SKIPPED)
+				   : ASH_STEP_STATE(DONE);
 	step->ended_unix_ms = st->unix_ms;
-	mdm_set_string(&step->note, skipped);
+	mdm_set_string(&step->note, c->reason);
 	if (!ash_operation_step(op))
 		set_state(st, op, STATE(SUCCEEDED), "", 0);
 }
@@ -331,7 +342,7 @@ static void apply(struct mdm_state *st, const void *body, struct mdm_result *res
 	} else if (c->op == OP(CANCEL)) {
 		cancel(st, op, requested);
 	} else if (c->op == OP(ADVANCE)) {
-		advance(st, op, c->reason);
+		advance(st, op, c);
 	} else if (c->op == OP(HALT) && c->state == STATE(CANCELLED)) {
 		cancel(st, op, c->reason);
 	} else if (c->op == OP(HALT)) {

@@ -59,8 +59,7 @@ Pb__Machine *census_clean_report(const Pb__Machine *report)
 
 /* ---------------------------------------------------------------- the daemons */
 
-/* "10.0.0.1" of "10.0.0.1:7072", and "fd00::1" of "[fd00::1]:7072". */
-static char *host_of(const char *address, char buf[ASH_ADDRESS_TEXT])
+char *census_host_of(const char *address, char buf[ASH_ADDRESS_TEXT])
 {
 	bool bracketed = *address == '[';
 
@@ -133,7 +132,7 @@ static void add_sdss(struct survey *v)
 		Pb__Daemon d = daemon_of(MDM_DAEMON(SDS), sds->id, sds->name, sds->up);
 		char endpoint[ASH_ADDRESS_TEXT], host[ASH_ADDRESS_TEXT];
 
-		d.address = host_of(
+		d.address = census_host_of(
 			sds->n_endpoints ? ash_address_text(sds->endpoints[0]->ip.data, 0, endpoint)
 					 : sds->control_address,
 			host);
@@ -165,7 +164,7 @@ static void add_mdms(struct survey *v)
 		const Pb__Machine *report;
 		char host[ASH_ADDRESS_TEXT];
 
-		d.address = host_of(m->client_address, host);
+		d.address = census_host_of(m->client_address, host);
 		if (!servers_mdm_report(v->svc, m->id, &report)) {
 			add(v, d, NULL);
 			continue;
@@ -202,22 +201,23 @@ static void add_new_sds(struct survey *v, const struct mdm_session *s)
 			    HOSTNAME_MAX, name);
 	d.new_uuid = (ProtobufCBinaryData){16, (uint8_t *)s->uuid};
 	d.new_address = (char *)s->sds_address;
-	d.address = host_of(s->sds_address, host);
+	d.address = census_host_of(s->sds_address, host);
 	if (!mdm_find_sds_uuid(v->svc->st, &d.new_uuid))
 		add(v, d, s);
 }
 
-/* A gateway or replication daemon. Once security is enforced, a name alone proves nothing. */
+/* A gateway, SNMP agent or replication daemon. Once security is enforced, a name alone proves
+ * nothing. */
 static void add_companion(struct survey *v, const struct mdm_session *s, Pb__DaemonKind kind,
 			  enum ash_identity_kind identity)
 {
-	Pb__Daemon d = daemon_of(kind, 0, ash_identity_kind_name(identity), true);
+	Pb__Daemon d = daemon_of(kind, 0, s->name + strlen("ashlar-"), true);
 
 	d.key = key_of(s, identity);
 	if (d.key.len) {
 		d.name = (char *)s->identity.name;
 		d.id = ash_hash64(d.key.data, d.key.len);
-	} else if (!s->identity.kind &&
+	} else if (s->identity.kind != ASH_ID_MDM &&
 		   mdm_security_mode(v->svc->st) == PB__SECURITY_MODE__SECURITY_ENFORCED) {
 		return;
 	} else {
@@ -238,7 +238,8 @@ static void add_other_sessions(struct survey *v)
 
 		if (*s->sds_address && !mdm_sds(v->svc->st, s->sds))
 			add_new_sds(v, s);
-		else if (s->role == SVC_CLI && !strcmp(s->name, "ashlar-gateway"))
+		else if (s->role == SVC_CLI &&
+			 (!strcmp(s->name, "ashlar-gateway") || !strcmp(s->name, "ashlar-snmp")))
 			add_companion(v, s, MDM_DAEMON(GATEWAY), ASH_ID_GATEWAY);
 		else if (s->role == SVC_CLI && !strcmp(s->name, "ashlar-sdr"))
 			add_companion(v, s, MDM_DAEMON(SDR), ASH_ID_SDR);

@@ -28,10 +28,53 @@ struct step_context {
 	bool issued, obeyed;
 };
 
+/**
+ * struct exchange - a server replacement that is being planned.
+ * @model: the first SDS of @old. @old_mdm: its MDM. Either may be NULL.
+ * @heir: the SDS of @new, if @model exists. @added: its object, if it has one.
+ * @new_node: the target node of @new, or the client that is to become it; or NULL.
+ */
+struct exchange {
+	struct mdm_service *svc;
+	const struct mdm_state *st;
+	Pb__CmdOperation *c;
+	const Pb__Server *old, *new;
+	const Pb__Sds *model, *added;
+	const Pb__MdmMember *old_mdm;
+	const Pb__Daemon *heir, *new_node;
+};
+
 /* operation_plan.c */
 Pb__Operation *plan_begin(Pb__CmdOperation *c, Pb__ProcedureKind kind);
 Pb__OperationStep *plan_step(Pb__Operation *op, Pb__StepKind kind, uint64_t object, const char *fmt,
 			     ...) __attribute__((format(printf, 4, 5)));
+/* Makes the new server's SDS the subject of @step. */
+void plan_on_heir(const struct exchange *x, Pb__OperationStep *step);
+const char *plan_heir_name(const struct exchange *x);
+bool plan_moves_disk(const Pb__CmdOperation *c, uint64_t device);
+
+/* inherit_plan.c, in the order of the calls. The check resolves the request's names. */
+struct ash_error inherit_check(struct exchange *x);
+void inherit_plan_before_disks(const struct exchange *x);
+/* Adds their SSDs to the planned moves of disks. */
+struct ash_error inherit_plan_moves(const struct exchange *x);
+void inherit_plan_new_node(const struct exchange *x);
+/* Host groups that list @old get the new node before its drain, and lose @old after it. */
+void inherit_plan_groups(const struct exchange *x, const Pb__Daemon *old, bool drained);
+void inherit_plan_during_drain(const struct exchange *x);
+void inherit_plan_after_drain(const struct exchange *x);
+
+/* inherit_step.c */
+/* The cache of @sds on that SSD, or NULL. @sds may be NULL. */
+const Pb__Cache *inherit_cache_at(const Pb__Sds *sds, const ProtobufCBinaryData *uuid);
+struct step_verdict inherit_advise(const struct step_context *x);
+struct step_verdict inherit_sds_address(const struct step_context *x);
+struct step_verdict inherit_primary_role(const struct step_context *x);
+struct step_verdict inherit_mdm_address(const struct step_context *x);
+struct step_verdict inherit_cache(const struct step_context *x);
+struct step_verdict inherit_ram_cache(const struct step_context *x);
+struct step_verdict inherit_target_node(const struct step_context *x);
+struct step_verdict inherit_group_node(const struct step_context *x);
 
 /* operation_step.c */
 struct step_verdict step_request(Pb__Request__RCase r_case, void *body);

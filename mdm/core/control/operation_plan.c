@@ -45,7 +45,7 @@ static Pb__OperationStep *add_disk(const struct mdm_state *st, const Pb__CmdOper
 				   const Pb__Device *old, const char *path)
 {
 	Pb__OperationStep *step =
-		plan_step(c->plan, ASH_STEP(ADD_DEVICE), 0, "add %.255s to pool \"%s\"", path,
+		plan_step(c->plan, ASH_STEP(ADD_DEVICE), old->id, "add %.255s to pool \"%s\"", path,
 			  mdm_name(st, PB__KIND__KIND_POOL, old->pool));
 
 	step->pool = old->pool;
@@ -98,17 +98,6 @@ struct ash_error operation_plan_device(struct mdm_service *svc, Pb__CmdOperation
 
 /* ---------------------------------------------------------------- a server's SDS */
 
-/* @model is the first SDS of @old. @heir is the SDS of @new, and @added its object, if it has one.
- */
-struct exchange {
-	struct mdm_service *svc;
-	const struct mdm_state *st;
-	Pb__CmdOperation *c;
-	const Pb__Server *old, *new;
-	const Pb__Sds *model, *added;
-	const Pb__Daemon *heir;
-};
-
 static bool runs_sds(const Pb__Server *server, uint64_t sds)
 {
 	SERVER_EACH(server, SDS, d)
@@ -152,17 +141,22 @@ static struct ash_error find_sdss(struct exchange *x)
 	return ash_error_ok();
 }
 
-static void on_heir(const struct exchange *x, Pb__OperationStep *step)
+void plan_on_heir(const struct exchange *x, Pb__OperationStep *step)
 {
 	step->server = x->new->id;
 	step->sds = x->heir->id;
 	mdm_set_bytes(&step->uuid, x->heir->new_uuid.data, x->heir->new_uuid.len);
 }
 
+const char *plan_heir_name(const struct exchange *x)
+{
+	return *x->heir->name ? x->heir->name : x->new->name;
+}
+
 static void plan_heir(const struct exchange *x)
 {
 	const char *set = mdm_name(x->st, PB__KIND__KIND_FAULT_SET, x->model->fault_set);
-	const char *name = *x->heir->name ? x->heir->name : x->new->name;
+	const char *name = plan_heir_name(x);
 	Pb__OperationStep *step;
 
 	if (x->added && (!x->model->fault_set || x->added->fault_set == x->model->fault_set))
@@ -175,7 +169,7 @@ static void plan_heir(const struct exchange *x)
 				 "add SDS \"%s\" to fault set \"%s\"", name, set);
 	else
 		step = plan_step(x->c->plan, ASH_STEP(ADD_SDS), 0, "add SDS \"%s\"", name);
-	on_heir(x, step);
+	plan_on_heir(x, step);
 	step->domain = x->model->domain;
 	step->fault_set = x->model->fault_set;
 	mdm_set_string(&step->name, name);
@@ -212,7 +206,7 @@ static struct ash_error find_device(const struct exchange *x, Pb__DiskChoice *ch
 	return ash_error_ok();
 }
 
-static bool is_moved(const Pb__CmdOperation *c, uint64_t device)
+bool plan_moves_disk(const Pb__CmdOperation *c, uint64_t device)
 {
 	for (size_t i = 0; i < c->n_moved_disks; i++)
 		if (c->moved_disks[i]->device == device)
@@ -220,30 +214,41 @@ static bool is_moved(const Pb__CmdOperation *c, uint64_t device)
 	return false;
 }
 
-static struct ash_error plan_disks(const struct exchange *x)
+static struct ash_error find_devices(const struct exchange *x)
+{
+	Pb__CmdOperation *c = x->c;
+	struct ash_error err = ash_error_ok();
+
+	if (!x->model && c->n_new_disks + c->n_moved_disks)
+		return ash_error_invalid("new_disks|moved_disks", "server \"%s\" has no SDS",
+					 x->old->name);
+	if (c->n_moved_disks + c->n_new_disks > DISKS_MAX)
+		return ash_error_invalid("new_disks", "at most %d disks can be given", DISKS_MAX);
+	for (size_t i = 0; i < c->n_moved_disks && !ash_failed(&err); i++)
+		err = find_device(x, c->moved_disks[i], true);
+	for (size_t i = 0; i < c->n_new_disks && !ash_failed(&err); i++)
+		err = find_device(x, c->new_disks[i], false);
+	return err;
+}
+
+static void plan_disks(const struct exchange *x)
 {
 	Pb__CmdOperation *c = x->c;
 
-	if (c->n_moved_disks + c->n_new_disks > DISKS_MAX)
-		return ash_error_invalid("new_disks", "at most %d disks can be given", DISKS_MAX);
 	for (size_t i = 0; i < c->n_moved_disks + c->n_new_disks; i++) {
 		bool moved = i < c->n_moved_disks;
 		Pb__DiskChoice *choice =
 			moved ? c->moved_disks[i] : c->new_disks[i - c->n_moved_disks];
-		struct ash_error err = find_device(x, choice, moved);
 		const Pb__Device *dev = mdm_device(x->st, choice->device);
 		Pb__OperationStep *step;
 
-		if (ash_failed(&err))
-			return err;
 		step = moved ? plan_step(c->plan, ASH_STEP(MOVE_DEVICE), dev->id,
 					 "move device \"%s\" to server \"%s\"", dev->name,
 					 x->new->name)
 			     : add_disk(x->st, c, dev, choice->path);
 		mdm_set_string(&step->path, choice->path);
-		on_heir(x, step);
+		plan_on_heir(x, step);
 	}
-	return ash_error_ok();
 }
 
 static bool heir_serves_pool(const struct exchange *x, uint64_t pool)
@@ -266,7 +271,7 @@ static struct ash_error check_old_device(const struct exchange *x, const Pb__Dev
 {
 	uint32_t needed = mdm_device_usable(x->st, dev) ? 0 : mdm_device_needed(x->st, dev);
 
-	if (needed && !is_moved(x->c, dev->id))
+	if (needed && !plan_moves_disk(x->c, dev->id))
 		return ash_error_make(
 			ASH_E_IN_USE,
 			"device \"%s\" holds the only current replica of %u PG%s; bring "
@@ -284,17 +289,14 @@ static struct ash_error check_old_device(const struct exchange *x, const Pb__Dev
 	return ash_error_ok();
 }
 
-static struct ash_error plan_storage(struct exchange *x)
+static struct ash_error plan_storage(const struct exchange *x)
 {
-	struct ash_error err = find_sdss(x);
+	struct ash_error err;
 
-	if (!ash_failed(&err) && !x->model && x->c->n_new_disks + x->c->n_moved_disks)
-		return ash_error_invalid("new_disks|moved_disks", "server \"%s\" has no SDS",
-					 x->old->name);
-	if (ash_failed(&err) || !x->model)
-		return err;
 	plan_heir(x);
-	err = plan_disks(x);
+	inherit_plan_before_disks(x);
+	plan_disks(x);
+	err = inherit_plan_moves(x);
 	MDM_EACH(x->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		if (ash_failed(&err) || !runs_sds(x->old, dev->sds))
 			continue;
@@ -357,20 +359,25 @@ static void place_mdm(Pb__OperationStep *step, const Pb__Agent *agent)
 		       mdm_agent_address(agent, MDM_AGENT_RAFT_PORT, address));
 }
 
-static struct ash_error plan_mdm(const struct exchange *x)
+static struct ash_error find_mdm(struct exchange *x)
 {
-	const Pb__MdmMember *old = NULL, *given = x->c->mdm;
-	const Pb__Agent *agent;
-	Pb__OperationStep *step;
-
 	SERVER_EACH(x->old, MDM, d) {
-		if (old)
+		if (x->old_mdm)
 			return ash_error_make(ASH_E_STATE,
 					      "server \"%s\" runs several MDMs; first replace them "
 					      "with `ashlar mdm replace`",
 					      x->old->name);
-		old = mdm_find(x->st, PB__KIND__KIND_MDM, d->id);
+		x->old_mdm = mdm_find(x->st, PB__KIND__KIND_MDM, d->id);
 	}
+	return ash_error_ok();
+}
+
+static struct ash_error plan_mdm(const struct exchange *x)
+{
+	const Pb__MdmMember *old = x->old_mdm, *given = x->c->mdm;
+	const Pb__Agent *agent;
+	Pb__OperationStep *step;
+
 	if (!old)
 		return given ? ash_error_invalid("mdm", "server \"%s\" has no MDM", x->old->name)
 			     : ash_error_ok();
@@ -454,18 +461,23 @@ static void plan_retirement(const struct exchange *x)
 				 sds->name);
 		OLD_STEP(x, REMOVE_SDS, sds->id, "remove SDS \"%s\"", sds->name);
 	}
+	inherit_plan_new_node(x);
 	SERVER_EACH(x->old, TARGET, d) {
+		inherit_plan_groups(x, d, false);
 		OLD_STEP(x, DRAIN_TARGET_NODE, d->id, "drain target node \"%s\"", d->name);
+		inherit_plan_groups(x, d, true);
 		OLD_STEP(x, REMOVE_TARGET_NODE, d->id, "remove target node \"%s\"", d->name);
 		plan_revocation(x, d);
 	}
+	inherit_plan_during_drain(x);
 	SERVER_EACH(x->old, SDS, d)
 		if (daemon_is_member(d))
 			OLD_STEP(x, AWAIT_REMOVAL, d->id, "move the replicas off SDS \"%s\"",
 				 d->name);
+	inherit_plan_after_drain(x);
 	if (x->model)
-		on_heir(x, plan_step(x->c->plan, ASH_STEP(AWAIT_REBUILD), 0,
-				     "restore full redundancy"));
+		plan_on_heir(x, plan_step(x->c->plan, ASH_STEP(AWAIT_REBUILD), 0,
+					  "restore full redundancy"));
 }
 
 static struct ash_error check_pair(const struct exchange *x)
@@ -487,6 +499,19 @@ static struct ash_error check_pair(const struct exchange *x)
 	return ash_error_ok();
 }
 
+static struct ash_error resolve_request(struct exchange *x)
+{
+	struct ash_error err = check_pair(x);
+
+	if (!ash_failed(&err))
+		err = find_sdss(x);
+	if (!ash_failed(&err))
+		err = find_devices(x);
+	if (!ash_failed(&err))
+		err = find_mdm(x);
+	return ash_failed(&err) ? err : inherit_check(x);
+}
+
 struct ash_error operation_plan_server(struct mdm_service *svc, Pb__CmdOperation *c)
 {
 	Pb__Operation *op = plan_begin(c, ASH_PROCEDURE(SERVER_REPLACEMENT));
@@ -502,8 +527,8 @@ struct ash_error operation_plan_server(struct mdm_service *svc, Pb__CmdOperation
 	op->subject = x.old->id;
 	mdm_set_string(&op->subject_name, x.old->name);
 	mdm_set_string(&op->replacement, x.new->name);
-	err = check_pair(&x);
-	if (!ash_failed(&err))
+	err = resolve_request(&x);
+	if (!ash_failed(&err) && x.model)
 		err = plan_storage(&x);
 	/* The MDM's removal starts a CA rotation, which would wait for absent holders. */
 	for (size_t i = 0; i < x.old->n_daemons; i++)

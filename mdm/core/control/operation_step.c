@@ -90,6 +90,7 @@ static struct step_verdict move_device(const struct step_context *x)
 	c.device = dev->id;
 	c.sds = x->sds->id;
 	c.path = x->step->path;
+	c.cache_path = x->step->cache_path;
 	return step_command(PB__COMMAND__C_DEVICE_MOVE, &c);
 }
 
@@ -318,7 +319,7 @@ static struct step_verdict revoke(const struct step_context *x)
 	/* A holder that ran when the operation began may merely be looking for a new leader. */
 	if (x->step->force || is_connected(x->svc, holder))
 		return VERDICT(
-			SKIP,
+			MANUAL,
 			"it is still running; after stopping it, run `ashlar security revoke "
 			"--kind %s --name %s`",
 			ash_identity_kind_name(holder->kind), mdm_credential_name(x->st, holder));
@@ -359,6 +360,14 @@ struct step_verdict operation_judge(struct mdm_service *svc, const Pb__Operation
 		[ASH_STEP(RESTART)] = {rolling_restart, false},
 		[ASH_STEP(AWAIT_HEALTH)] = {rolling_await_health, false},
 		[ASH_STEP(RELEASE)] = {rolling_release, false},
+		[ASH_STEP(ADD_CACHE)] = {inherit_cache, true},
+		[ASH_STEP(SET_RAM_CACHE)] = {inherit_ram_cache, true},
+		[ASH_STEP(ADD_SDS_ADDRESS)] = {inherit_sds_address, true},
+		[ASH_STEP(SET_SDS_ADDRESS)] = {inherit_primary_role, true},
+		[ASH_STEP(ADD_MDM_ADDRESS)] = {inherit_mdm_address, false},
+		[ASH_STEP(ADD_TARGET_NODE)] = {inherit_target_node, false},
+		[ASH_STEP(SWAP_GROUP_NODE)] = {inherit_group_node, false},
+		[ASH_STEP(ADVISE)] = {inherit_advise, false},
 	};
 	struct step_context x = {.svc = svc,
 				 .st = svc->st,

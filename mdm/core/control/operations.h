@@ -12,6 +12,11 @@
 struct ash_error operation_plan_device(struct mdm_service *svc, Pb__CmdOperation *c);
 struct ash_error operation_plan_server(struct mdm_service *svc, Pb__CmdOperation *c);
 
+/* ---------------------------------------------------------------- inherit_step.c */
+
+/* The steps for which the request has named no successor. */
+size_t operation_planned_manual(const Pb__Operation *plan);
+
 /* ---------------------------------------------------------------- rolling_plan.c */
 
 /* A restart or upgrade, from the agents' present inventories. It sets @c->plan likewise. */
@@ -30,6 +35,7 @@ enum step_action {
 	STEP_ASSIGN, /* an MDM to the agent */
 	STEP_FINISH,
 	STEP_SKIP,
+	STEP_MANUAL, /* it is left to the administrator, and the operation continues */
 	STEP_REFUSE,
 	STEP_CANCEL, /* an administrator has undone it */
 };

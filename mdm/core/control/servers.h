@@ -4,6 +4,7 @@
 #ifndef ASHLAR_MDM_CORE_CONTROL_SERVERS_H
 #define ASHLAR_MDM_CORE_CONTROL_SERVERS_H
 
+#include "common/base/address.h"
 #include "mdm/core/control/control.h"
 #include "mdm/core/state/servers.h"
 
@@ -37,6 +38,8 @@ struct ash_error census_find(const struct census *c, uint64_t id, const char *na
 bool census_has_members(const Pb__Server *server);
 /* A copy of a process's report with bounded, printable texts. NULL for NULL. */
 Pb__Machine *census_clean_report(const Pb__Machine *report);
+/* "10.0.0.1" of "10.0.0.1:7072", and "fd00::1" of "[fd00::1]:7072". Returns @buf. */
+char *census_host_of(const char *address, char buf[ASH_ADDRESS_TEXT]);
 /* Whether the MDM is a voter that the leader hears. */
 bool census_mdm_is_up(struct mdm_service *svc, const Pb__MdmMember *m);
 

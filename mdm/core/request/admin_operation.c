@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "common/base/plural.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/control/agents.h"
 #include "mdm/core/control/operations.h"
@@ -129,10 +130,15 @@ static void inspect_servers(struct svc_call *call)
 
 void admin_operation_applied(struct svc_call *call)
 {
+	const Pb__CmdOperation *c = call->cmd->operation;
+	size_t manual = c->plan ? operation_planned_manual(c->plan) : 0;
 	char note[ASH_ERROR_TEXT] = "";
 
-	if (starts_rolling(call->cmd->operation))
-		operation_describe_rolling(call->svc, call->cmd->operation, note, sizeof(note));
+	if (starts_rolling(c))
+		operation_describe_rolling(call->svc, c, note, sizeof(note));
+	else if (manual)
+		snprintf(note, sizeof(note), "it leaves %zu step%s to the administrator",
+			 ASH_PLURAL(manual));
 	svc_admin_answer(call, note);
 }
 

@@ -147,6 +147,7 @@ static void conclude(struct mdm_service *svc, const Pb__Operation *op, struct ru
 	c.operation = op->id;
 	c.step = (uint32_t)r->step;
 	c.reason = v->why.message;
+	c.manual = v->action == STEP_MANUAL;
 	c.error_code = v->action == STEP_REFUSE ? v->why.code : 0;
 	if (v->action == STEP_CANCEL)
 		c.state = ASH_PROCEDURE_STATE(CANCELLED);

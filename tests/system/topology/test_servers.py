@@ -10,17 +10,20 @@ from collections.abc import Callable
 
 import pytest
 
+from lib import nvme_tcp as nvme, sealing
 from lib.access import audit, new_session
+from lib.agents import StandIn
 from lib.clock import DAY, restart_with_clock
 from lib.cluster import DevCluster
 from lib.gateway import Api
 from lib.load import Load
 from lib.machines import THREE_SERVERS, new_disk, operation, servers, start_like, wait_known, wait_state
 from lib.native_api import Native, problem
-from lib.snapshots import refused
+from lib.snapshots import MIB, attached, refused
 from lib.wait import wait_until
 
 Make = Callable[..., DevCluster]
+NQN = "nqn.2026-01.com.example:host"
 
 
 def follow_advice(cluster: DevCluster, message: str) -> None:
@@ -103,7 +106,9 @@ def test_a_dead_server_is_replaced_in_a_secure_cluster(make_cluster: Make) -> No
     backend("operation", "cancel", 1, fails="permission denied")
     new_disk(c, "sds-host4/new.img")
     follow_advice(c, reasons(c)["OPERATION_PAUSED"])
-    assert {step["state"] for step in wait_state(c, 1, "succeeded")["steps"]} == {"done"}
+    left = [step for step in wait_state(c, 1, "succeeded")["steps"] if step["state"] != "done"]
+    assert [(step["state"], step["description"].split('"')[1]) for step in left] == \
+        [("manual", "sdt1"), ("manual", "gateway")]
 
     wait_until("the rotation to end", 60, lambda: "CA_ROTATION_PENDING" not in reasons(c))
     c.ashlar("wait", "healthy", "--timeout", "50")
@@ -158,6 +163,140 @@ def test_the_disks_of_a_dead_server_move_with_their_last_replicas(make_cluster: 
     c.ashlar(*replace, "--moved-disk", f"sds3-d1={moved}", "--wait", "--timeout", "55")
     c.ashlar("wait", "healthy", "--timeout", "50")
     Load(c, "v", 2).end()
+
+
+def equip_host2(c: DevCluster) -> None:
+    """With caches, a second network, and the target node of a host group."""
+    c.ashlar("pool", "set", "pool1", "--media", "hdd")
+    c.ashlar("cache", "add", "--sds", "sds2", "--path", new_disk(c, "sds2/ssd.img", 64 * MIB), "--mode", "write-back",
+             "--shares", 2)
+    c.ashlar("cache", "set", "--sds", "sds2", "--ram", "16MiB")
+    c.ashlar("mdm", "add-address", "--name", "mdm2", "--address", "127.0.1.2")
+    c.ashlar("sds-address", "add", "--sds", "sds2", "--address", "127.0.1.2", "--role", "sds")
+    wait_until("the listener", 20, lambda: not c.run(
+        "sds-address", "set", "--sds", "sds2", "--address", "127.0.0.1", "--role", "sdc").returncode)
+    c.ashlar("host-group", "create", "esx", "--protocol", "nvme-tcp", "--node", "sdt1", "--node", "sdt2")
+    c.ashlar("host-group", "add-host", "esx", "--initiator", NQN, "--insecure")
+    c.ashlar("volume", "create", "lun", "--size", "8MiB")
+    c.ashlar("target", "publish", "lun", "--host-group", "esx")
+    c.ashlar("host-group", "move", "esx", "--node", "sdt2")
+    wait_known(c)
+
+
+def check_equipped(c: DevCluster, ssd: str) -> None:
+    c.ashlar("wait", "healthy", "--timeout", "50")
+    wait_until("the caches", 20, lambda: sorted(
+        (row["sds"], row["kind"], row["state"]) for row in c.ashlar("cache", "list")["caches"]) == [
+            ("sds-host4", "ram", "active"), ("sds-host4", "ssd", "active")])
+    cache, = (row for row in c.ashlar("cache", "list")["caches"] if row["kind"] == "ssd")
+    assert (cache["path"], cache["mode"], cache["shares"]) == (ssd, "write-back", 2)
+    assert [(row["address"].split(":")[0], row["role"]) for row in c.ashlar("sds-address", "list")["addresses"]
+            if row["sds"] == "sds-host4"] == [("127.0.0.2", "sdc"), ("127.0.1.4", "sds")]
+    assert "127.0.1.4" in str([row for row in c.ashlar("mdm", "list")["mdms"] if row["name"] == "mdm-host4"])
+    assert [node["name"] for node in c.ashlar("target", "list-nodes")["nodes"]] == ["sdt1", "sdt-host4"]
+
+
+@pytest.mark.full
+def test_a_new_server_inherits_caches_addresses_and_targets(make_cluster: Make) -> None:
+    """The old one dies with dirty data in its SSD, which moves with the disk."""
+    c = make_cluster(*THREE_SERVERS, "--targets", "2", "--secure")
+    equip_host2(c)
+    c.volume("v", "16MiB")
+    load = Load(c, "v", 1, qd="2")
+    with nvme.Multipath(c.ashlar("target", "show", "lun")["urls"], NQN) as host:
+        host.write(0, data := sealing.noise(1))
+    c.control("kill", "host2")
+    c.wait_down("sds2")
+    start_like(c, "host2", "host4", ("sds", "mdm", "sdt"))
+    c.ashlar("sdc", "add", "sdt-host4", "--guid", c.data()["nodes"]["sdt-host4"]["guid"])
+    wait_until("the target daemon", 20, lambda: "sdt-host4" in servers(c)["host4"]["others"])
+    for name in ("dev1.img", "ssd.img"):
+        os.rename(f"{c.dir}/sds2/{name}", ssd := f"{c.dir}/sds-host4/{name}")
+    replace = ("server", "replace", "host2", "--with", "host4", "--moved-disk", f"sds2-d1={c.dir}/sds-host4/dev1.img",
+               "--new-address", "127.0.1.2=127.0.1.4", "--new-target-node", "sdt-host4")
+    replace += tuple(re.findall(r"add (--moved-cache \S+)", refused(c, *replace))[0].replace("PATH", ssd).split())
+    wait_until("the new MDM", 20, lambda: not c.run(*replace, "--dry-run").returncode)
+    done = c.run(*replace, "--wait", "--timeout", "55")
+    assert not done.returncode and "manual" not in done.stdout, done
+    check_equipped(c, ssd)
+    c.control("kill", "sdt1")
+    wait_until("the takeover", 20, lambda: c.ashlar("target", "show", "lun")["owner"] == "sdt-host4")
+    with nvme.Multipath(c.ashlar("target", "show", "lun")["urls"], NQN) as host:
+        assert host.read(0, MIB) == data
+    load.end()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("new_cache", (False, True))
+def test_a_replacement_says_how_to_add_what_it_leaves(make_cluster: Make, new_cache: bool) -> None:
+    c = make_cluster(*THREE_SERVERS, "--targets", "2")
+    equip_host2(c)
+    start_like(c, "host2", "host4", ("sds", "mdm", "sdt"))
+    ssd = new_disk(c, "sds-host4/ssd.img", 64 * MIB)
+    done = c.run("server", "replace", "host2", "--with", "host4", "--wait", "--timeout", "55",
+                 "--new-disk", f"sds2-d1={new_disk(c, 'sds-host4/new.img')}",
+                 *(["--new-cache", f"{c.dir}/sds2/ssd.img={ssd}"] if new_cache else []))
+    assert not done.returncode and f"leaves {5 - new_cache} steps" in done.stdout + done.stderr, done
+    values = {"IP": "127.0.1.4", "PATH": ssd, "NAME": "sdt-host4", "GUID": c.data()["nodes"]["sdt-host4"]["guid"]}
+    for command in re.findall(r"run `ashlar ([^`]+)`", done.stdout):
+        c.ashlar(*(values.get(word, word) for word in shlex.split(command)))
+    c.control("stop", "host2")
+    check_equipped(c, ssd)
+
+
+def sealed_servers(make_cluster: Make, *shape: str) -> tuple[DevCluster, bytes]:
+    """Three replicas would allow two holds, but the code 2+1 allows one."""
+    c = sealing.start(make_cluster, "--servers", *shape, code=("--erasure-code", "2+1", "--force"), sds=4)
+    data = sealing.sealed(c, "cold", sealing.noise(16))
+    sealing.wait_protected(c)
+    wait_known(c)
+    return c, data
+
+
+def check_sealed(c: DevCluster, data: bytes) -> None:
+    with attached(c, "cold") as disk:
+        assert disk.pread(len(data), 0) == data
+
+
+@pytest.mark.full
+def test_holds_count_the_shards_of_sealed_data(make_cluster: Make) -> None:
+    c, data = sealed_servers(make_cluster)
+    c.ashlar("server", "can-stop", "host2", "--hold", "10m")
+    assert '"host2" is held' in refused(c, "server", "can-stop", "host3", "--hold", "10m")
+    assert '"host2" is held' in refused(c, "sds", "enter-maintenance", "sds3")
+    c.ashlar("sds", "enter-maintenance", "sds2", "--wait")
+    c.control("stop", "host2")
+    c.wait_down("sds2")
+    check_sealed(c, data)
+    c.ashlar("server", "can-stop", "host2", "--hold", "10m")
+    c.ashlar("server", "release", "host2")
+    assert "would be unreadable" in refused(c, "server", "can-stop", "host3")
+    c.control("start", "host2")
+    c.ashlar("sds", "exit-maintenance", "sds2", "--wait")
+    sealing.wait_protected(c)
+    c.ashlar("server", "can-stop", "host3", "--hold", "10m")
+
+
+@pytest.mark.full
+def test_servers_restart_with_sealed_data_and_one_mdm(make_cluster: Make) -> None:
+    c, data = sealed_servers(make_cluster, "--secure")
+    c.volume("v", "16MiB")
+    load = Load(c, "v", 1, qd="2")
+    order = []
+
+    def restart(name: str) -> None:
+        c.control("stop", name)
+        if name.startswith("sds"):
+            check_sealed(c, data)
+        c.control("start", name)
+        order.append(name)
+    agents = [StandIn(c, f"host{number}", restart) for number in range(1, 5)]
+    c.ashlar("server", "restart", "--all", "--settle", "1", "--wait", "--timeout", "200", timeout=220)
+    for agent in agents:
+        agent.close()
+    assert order == ["sds2", "sds3", "sds4", "sds1", "mdm1"]
+    check_sealed(c, data)
+    load.end()
 
 
 @pytest.mark.full

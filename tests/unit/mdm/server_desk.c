@@ -49,6 +49,12 @@ static void greet(struct mdm_port *port, const Pb__MdmMember *m, bool only_ask, 
 	done(arg, rack.mdm_down[host_of(m)] ? &err : &(struct ash_error){0});
 }
 
+static void check_address(struct mdm_port *port, const Pb__MdmMember *m,
+			  const Pb__CmdMdmAddress *cmd, mdm_port_done done, void *arg)
+{
+	greet(port, m, true, done, arg);
+}
+
 static void member_hello(struct mdm_port *port, const Pb__MdmMember *m,
 			 void (*done)(void *arg, const Pb__HelloReply *hello), void *arg)
 {
@@ -132,6 +138,45 @@ void rack_change_leader(void)
 	rack.changes++;
 }
 
+/* ---------------------------------------------------------------- target nodes */
+
+uint64_t rack_start_target(unsigned host)
+{
+	Pb__SdcRegister reg = PB__SDC_REGISTER__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	uint8_t guid[16];
+	char name[16];
+
+	snprintf(name, sizeof(name), "sdt%u", host + 1);
+	assert_int_equal(add_sdc(&rack.d.c, name, 80 + host), 0);
+	rack.targets[host] = desk_client(&rack.d, "sdc", 80 + host, 80 + host);
+	rack_report(rack.targets[host], host);
+	uuid_of(80 + host, guid);
+	reg.guid = (ProtobufCBinaryData){sizeof(guid), guid};
+	req.r_case = PB__REQUEST__R_SDC_REGISTER;
+	req.sdc_register = &reg;
+	assert_int_equal(desk_ask(rack.targets[host], &req), 0);
+	return rack.targets[host]->s->sdc;
+}
+
+static void send_target_heartbeats(void)
+{
+	Pb__TargetHeartbeat beat = PB__TARGET_HEARTBEAT__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Portal portal = PB__PORTAL__INIT;
+
+	portal.protocol = PB__TARGET_PROTOCOL__TARGET_ISCSI;
+	portal.host = (char *)"192.0.2.1";
+	portal.port = 3260;
+	beat.portals = (Pb__Portal *[]){&portal};
+	beat.n_portals = 1;
+	req.r_case = PB__REQUEST__R_TARGET_HEARTBEAT;
+	req.target_heartbeat = &beat;
+	for (unsigned i = 0; i < HOSTS && !rack.d.hold; i++)
+		if (rack.targets[i])
+			desk_ask(rack.targets[i], &req);
+}
+
 /* ---------------------------------------------------------------- the SDSs */
 
 void rack_report(struct desk_client *c, unsigned host)
@@ -212,6 +257,7 @@ void rack_pass(unsigned ms)
 		for (unsigned i = 0; i < HOSTS && !rack.d.hold; i++)
 			serve(&desk_servers[i]);
 		build_replicas();
+		send_target_heartbeats();
 		if (rack.each_step)
 			rack.each_step();
 	}
@@ -235,6 +281,9 @@ void rack_kill(unsigned host)
 	desk_hang_up(desk_servers[host].c);
 	desk_servers[host].c = NULL;
 	rack.mdm_down[host] = true;
+	if (rack.targets[host])
+		desk_hang_up(rack.targets[host]);
+	rack.targets[host] = NULL;
 }
 
 void rack_open(unsigned hosts)
@@ -258,6 +307,7 @@ void rack_open(unsigned hosts)
 	d->port.propose = propose;
 	d->port.peers = peers;
 	d->port.greet = greet;
+	d->port.check_address = check_address;
 	d->port.member_status = member_status;
 	d->port.member_hello = member_hello;
 	add_mdms();

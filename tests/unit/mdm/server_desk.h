@@ -20,7 +20,7 @@ enum leader_change { NO_CHANGE, BEFORE_COMMIT, AFTER_COMMIT };
  */
 struct rack {
 	struct desk d;
-	struct desk_client *cli;
+	struct desk_client *cli, *targets[HOSTS];
 	uint64_t set[HOSTS];
 	bool mdm_down[HOSTS];
 	enum leader_change change;
@@ -38,6 +38,8 @@ void rack_open(unsigned hosts);
 void rack_close(void);
 /* Starts the SDS of the next host, which has not been added. */
 void rack_start_new_host(void);
+/* Starts sdtN on @host. Return: its SDC, which is not a target node yet. */
+uint64_t rack_start_target(unsigned host);
 /* Sets what the session has reported; @host counts from 0. */
 void rack_report(struct desk_client *c, unsigned host);
 /* The leader becomes the MDM of @host, whose id it must already have. */

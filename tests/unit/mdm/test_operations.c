@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: MIT
 /* Replacing devices and servers: each step, a leader change at each command, and interruptions. */
+#include "mdm/core/apply/caches.h"
+#include "mdm/core/state/addresses.h"
 #include "mdm/core/state/sites.h"
+#include "mdm/core/state/targets.h"
 #include "server_desk.h"
 
 #define OP MDM_OPERATION_OP
@@ -71,13 +74,17 @@ static int replace_device(unsigned host, const char *path)
 	return start_operation(&c);
 }
 
+/* The other options of the next replace_host3(). */
+static Pb__CmdOperation extras = PB__CMD_OPERATION__INIT;
+
 /* With host4. @path: of a new disk; "" for the old one, moved; NULL for no disk. */
 static int replace_host3(const char *path)
 {
 	Pb__DiskChoice disk = PB__DISK_CHOICE__INIT, *disks = &disk;
-	Pb__CmdOperation c = PB__CMD_OPERATION__INIT;
 	Pb__MdmMember mdm = PB__MDM_MEMBER__INIT;
+	Pb__CmdOperation c = extras;
 
+	pb__cmd_operation__init(&extras);
 	disk.name = (char *)"sds3-d1";
 	disk.path = (char *)(path ?: "");
 	mdm.client_address = (char *)"127.0.0.1:6614";
@@ -209,6 +216,248 @@ static void check_server_replaced(void)
 	assert_int_equal(mdm_server_records(ST)->n_holds, 0);
 }
 
+/* ---------------------------------------------------------------- caches, addresses and targets */
+
+#define RAM_BYTES (64ull << 20)
+#define IP(last)                                                                                   \
+	{                                                                                          \
+		[10] = 0xff, 0xff, 10, 0, 1, (last)                                                \
+	}
+
+static const Pb__Sds *new_sds(void)
+{
+	return mdm_sds(ST, desk_servers[3].id);
+}
+
+static void report_media(const Pb__Device *dev)
+{
+	Pb__MediaReport r = PB__MEDIA_REPORT__INIT;
+	Pb__Command cmd = PB__COMMAND__INIT;
+	bool bad = dev->cache && rack.bad_path && !strcmp(dev->cache->path, rack.bad_path);
+
+	cmd.c_case = PB__COMMAND__C_MEDIA_REPORT;
+	cmd.media_report = &r;
+	r.device = dev->id;
+	r.detected = PB__MEDIA__MEDIA_HDD;
+	r.order = dev->cache ? dev->cache->order : 0;
+	r.state = bad ? PB__CACHE_STATE__CACHE_FAILED : PB__CACHE_STATE__CACHE_ACTIVE;
+	r.error = (char *)(bad ? "it has a file system" : "");
+	r.share_bytes = bad ? 0 : 1 << 30;
+	if (dev->cache && !dev->cache->mode)
+		r.state = PB__CACHE_STATE__CACHE_RELEASED;
+	if (mdm_media_report_is_news(dev, &r))
+		must(&rack.d.c, &cmd);
+}
+
+static void change_address(uint64_t sds, Pb__AddressAction action, Pb__SdsAddress address)
+{
+	COMMAND(cmd, c, SdsAddress, SDS_ADDRESS, CMD_SDS_ADDRESS, sds_address);
+
+	c.sds = sds;
+	c.action = action;
+	c.address = &address;
+	must(&rack.d.c, &cmd);
+}
+
+/* The SDSs have hard disks, format their SSDs, and listen on their extra addresses. */
+static void play_sdss(void)
+{
+	MDM_EACH(ST, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->state == PB__DEVICE_STATE__DEVICE_UP && !rack.d.hold)
+			report_media(dev);
+	MDM_EACH(ST, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		Pb__SdsAddress extra;
+
+		if (!sds->n_extra_addresses || sds->extra_addresses[0]->transports || rack.d.hold)
+			continue;
+		extra = *sds->extra_addresses[0];
+		extra.transports = ASH_TRANSPORT_TCP;
+		change_address(sds->id, PB__ADDRESS_ACTION__ADDRESS_SET_TRANSPORTS, extra);
+	}
+}
+
+static void give_host3_addresses(void)
+{
+	COMMAND(cmd, c, MdmAddress, MDM_ADDRESS, CMD_MDM_ADDRESS, mdm_address);
+	Pb__SdsAddress address = PB__SDS_ADDRESS__INIT;
+
+	c.mdm = mdm_obj_id(mdm_find_name(ST, PB__KIND__KIND_MDM, "mdm3", 0, NULL));
+	c.client_address = (char *)"10.0.1.3:6613";
+	c.raft_address = (char *)"10.0.1.3:9999";
+	must(&rack.d.c, &cmd);
+	address.ip = (ProtobufCBinaryData){16, (uint8_t[16])IP(3)};
+	address.role = (Pb__AddressRole)ASH_ROLE_SDS;
+	change_address(rack.d.c.sds[2], PB__ADDRESS_ACTION__ADDRESS_ADD, address);
+	rack_pass(100);
+	address = ash_sds_address_at(mdm_sds(ST, rack.d.c.sds[2]), 0);
+	address.role = (Pb__AddressRole)ASH_ROLE_SDC;
+	change_address(rack.d.c.sds[2], PB__ADDRESS_ACTION__ADDRESS_SET_ROLE, address);
+}
+
+static void give_host3_caches(void)
+{
+	Pb__CmdCacheAdd add = PB__CMD_CACHE_ADD__INIT;
+	Pb__CmdCacheSet set = PB__CMD_CACHE_SET__INIT;
+
+	add.sds = set.sds = rack.d.c.sds[2];
+	add.path = (char *)"/dev/ssd";
+	add.mode = PB__CACHE_MODE__CACHE_WRITE_BACK;
+	add.shares = 4;
+	assert_int_equal(rack_ask(PB__COMMAND__C_CACHE_ADD, &add), 0);
+	set.has_ram = true;
+	set.ram_bytes = RAM_BYTES;
+	assert_int_equal(rack_ask(PB__COMMAND__C_CACHE_SET, &set), 0);
+}
+
+/* A host group may use only that node. */
+static void give_host3_target_node(void)
+{
+	Pb__CmdTargetNode node = PB__CMD_TARGET_NODE__INIT;
+	Pb__CmdHostGroup group = PB__CMD_HOST_GROUP__INIT;
+
+	node.sdc = rack_start_target(2);
+	assert_int_equal(rack_ask(PB__COMMAND__C_TARGET_NODE, &node), 0);
+	rack_pass(500);
+	group.name = (char *)"esx";
+	group.protocol = PB__TARGET_PROTOCOL__TARGET_ISCSI;
+	group.nodes = &node.sdc;
+	group.n_nodes = 1;
+	assert_int_equal(rack_ask(PB__COMMAND__C_HOST_GROUP, &group), 0);
+	rack_start_target(3);
+}
+
+static void open_with_everything(bool dead)
+{
+	open_with_new_host();
+	rack.each_step = play_sdss;
+	give_host3_addresses();
+	give_host3_caches();
+	give_host3_target_node();
+	rack_pass(1000);
+	if (dead)
+		rack_kill(2);
+	rack_pass(3000);
+}
+
+/* @ssd: the path of a new SSD, "" for the old one, moved. */
+static void name_successors(const char *ssd, const char *ip)
+{
+	static Pb__AddressChoice address, *addresses = &address;
+	static Pb__CacheChoice cache, *caches = &cache;
+
+	pb__address_choice__init(&address);
+	address.old_ip = (char *)"10.0.1.3";
+	address.new_ip = (char *)ip;
+	pb__cache_choice__init(&cache);
+	cache.name = (char *)"/dev/ssd";
+	cache.path = (char *)ssd;
+	extras.new_addresses = &addresses;
+	extras.n_new_addresses = 1;
+	extras.new_caches = extras.moved_caches = &caches;
+	*(*ssd ? &extras.n_new_caches : &extras.n_moved_caches) = 1;
+	extras.new_target_name = (char *)"sdt4";
+}
+
+static void start_with_new_ssd_and_address(void)
+{
+	open_with_everything(false);
+	name_successors("/dev/ssd2", "10.0.1.4");
+	assert_int_equal(replace_host3(NEW_PATH), 0);
+}
+
+static void start_with_moved_ssd_and_old_address(void)
+{
+	open_with_everything(true);
+	name_successors("", "10.0.1.3");
+	assert_int_equal(replace_host3(""), 0);
+}
+
+static void check_inherited(void)
+{
+	const Pb__MdmMember *mdm = mdm_find_name(ST, PB__KIND__KIND_MDM, "mdm4", 0, NULL);
+	const Pb__Targets *targets = mdm_targets(ST);
+	const Pb__Sds *sds = new_sds();
+	bool moved = device_named("sds3-d1");
+
+	assert_int_equal(in_state(&rack.d, 2), GROUPS);
+	assert_int_equal(sds->n_caches, 1);
+	assert_string_equal(sds->caches[0]->path, moved ? "/dev/ssd" : "/dev/ssd2");
+	assert_int_equal(sds->caches[0]->mode, PB__CACHE_MODE__CACHE_WRITE_BACK);
+	assert_int_equal(sds->caches[0]->shares, 4);
+	assert_int_equal(sds->caches[0]->automatic, !moved);
+	assert_int_equal(mdm_cache_users(ST, sds->caches[0]), 1);
+	assert_int_equal(sds->ram_cache_bytes, RAM_BYTES);
+
+	assert_int_equal(sds->n_extra_addresses, 1);
+	assert_memory_equal(sds->extra_addresses[0]->ip.data, (uint8_t[16])IP(moved ? 3 : 4), 16);
+	assert_int_equal(sds->extra_addresses[0]->role, ASH_ROLE_SDS);
+	assert_int_equal(sds->primary_role, ASH_ROLE_SDC);
+	assert_int_equal(mdm->n_extra_client_addresses, 1);
+	assert_string_equal(mdm->extra_client_addresses[0],
+			    moved ? "10.0.1.3:6614" : "10.0.1.4:6614");
+	assert_string_equal(mdm->extra_raft_addresses[0],
+			    moved ? "10.0.1.3:9999" : "10.0.1.4:9999");
+
+	assert_int_equal(targets->n_nodes, 1);
+	assert_int_equal(targets->nodes[0]->sdc, rack.targets[3]->s->sdc);
+	assert_int_equal(targets->groups[0]->n_nodes, 1);
+	assert_int_equal(targets->groups[0]->nodes[0], targets->nodes[0]->sdc);
+	assert_int_equal(targets->groups[0]->target->owner, targets->nodes[0]->sdc);
+}
+
+static bool leaves(const char *advice)
+{
+	for (size_t i = 0; i < newest()->n_steps; i++)
+		if (newest()->steps[i]->state == ASH_STEP_STATE(MANUAL) &&
+		    strstr(newest()->steps[i]->note, advice))
+			return true;
+	return false;
+}
+
+static void what_has_no_successor_is_left_with_its_command(void **state)
+{
+	open_with_everything(true);
+	assert_int_equal(replace_host3(""), ASH_E_IN_USE);
+	SAYS(rack.cli, "only target node \"sdt3\"");
+	extras.new_target_name = (char *)"sdt3";
+	assert_int_equal(replace_host3(""), ASH_E_NOT_FOUND);
+	extras.new_target_name = (char *)"sdt4";
+	assert_int_equal(replace_host3(""), ASH_E_IN_USE);
+	SAYS(rack.cli, "add --moved-cache");
+	name_successors("", "10.0.1.4");
+	assert_int_equal(replace_host3(NEW_PATH), ASH_E_INVALID);
+	SAYS(rack.cli, "only with one of its disks");
+	name_successors("/dev/ssd2", "10.0.1.4:7072");
+	assert_int_equal(replace_host3(NEW_PATH), ASH_E_INVALID);
+
+	extras.new_target_name = (char *)"sdt4";
+	assert_int_equal(replace_host3(NEW_PATH), 0);
+	assert_string_equal(rack.cli->reply->admin->note, "it leaves 4 steps to the administrator");
+	assert_succeeds();
+	assert_true(leaves("--address IP --role sds`") && leaves("--role sdc`"));
+	assert_true(leaves("add-address --name mdm4 --address IP`"));
+	assert_true(leaves("--path PATH --mode write-back --shares 4`"));
+	assert_int_equal(new_sds()->n_caches + new_sds()->primary_role, 0);
+	rack_close();
+}
+
+static void a_refused_ssd_pauses_the_replacement(void **state)
+{
+	open_with_everything(true);
+	rack.bad_path = "/dev/ssd2";
+	name_successors(rack.bad_path, "10.0.1.4");
+	assert_int_equal(replace_host3(NEW_PATH), 0);
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_non_null(strstr(newest()->reason, "it has a file system"));
+	rack.bad_path = NULL;
+	assert_int_equal(control(OP(RESUME)), 0);
+	assert_succeeds();
+	check_inherited();
+	rack_close();
+}
+
+/* ---------------------------------------------------------------- changes of leader */
+
 static const struct scenario {
 	void (*start)(void), (*check)(void);
 } scenarios[] = {
@@ -218,6 +467,8 @@ static const struct scenario {
 	{start_with_moved_disk, check_server_replaced},
 	{start_with_running_server, check_server_replaced},
 	{start_with_server_that_died_in_maintenance, check_server_replaced},
+	{start_with_new_ssd_and_address, check_inherited},
+	{start_with_moved_ssd_and_old_address, check_inherited},
 };
 
 /* Return: the commands that the operation has proposed. */
@@ -449,6 +700,8 @@ int main(void)
 		cmocka_unit_test(a_refused_disk_fails_a_device_replacement_and_leaves_no_device),
 		cmocka_unit_test(a_refused_step_pauses_a_server_replacement_until_it_is_resumed),
 		cmocka_unit_test(a_replacement_that_cannot_end_well_does_not_start),
+		cmocka_unit_test(what_has_no_successor_is_left_with_its_command),
+		cmocka_unit_test(a_refused_ssd_pauses_the_replacement),
 		cmocka_unit_test(two_operations_never_share_a_device),
 		cmocka_unit_test(an_administrator_cannot_forge_a_plan_or_a_step),
 		cmocka_unit_test(a_command_in_flight_does_not_outlast_a_pause),

@@ -2,6 +2,10 @@
 """Rolling upgrades and restarts, and the replacement of a server, on containers with agents."""
 # pylint: disable=redefined-outer-name
 import contextlib
+import pathlib
+import subprocess
+import sys
+import uuid
 from collections.abc import Iterator
 from typing import Any
 
@@ -15,10 +19,24 @@ pytestmark, releases, site = test_agents.pytestmark, test_agents.releases, test_
 BREAK_SDS = """mkdir -p /run/systemd/system/ashlar-sds.service.d
 printf '[Service]\\nExecStartPre=/bin/false\\n' >/run/systemd/system/ashlar-sds.service.d/fail.conf
 systemctl daemon-reload"""
+NQN = "nqn.2026-01.com.example:host"
+# Writes and reads over NVMe/TCP until its input ends: NQN URL...
+NVME_HOST = """
+import os, select, sys
+from lib.nvme_tcp import Multipath
+with Multipath(sys.argv[2:], sys.argv[1], 60) as host:
+    host.write(0, data := os.urandom(4096))
+    while not select.select([sys.stdin], [], [], 0.05)[0]:
+        assert host.read(0, 4096) == data
+        host.write(0, data := os.urandom(4096))
+    assert host.retries
+"""
+UNITS = " ".join(f"ashlar-{role}" for role in ("sds", "mdm", "gateway", "sdt", "sdr", "snmp", "agent"))
 
 
-def form_cluster(hosts: list[Container]) -> str:
+def form_cluster(hosts: list[Container], mdms: int = 5) -> str:
     token: str = ashlar(hosts[0], "init")["token"]
+    ashlar(hosts[0], f"system set --mdm-count {mdms}")
     for host in hosts[1:]:
         join(hosts[0], host, token)
     ashlar(hosts[0], "device add --all --yes")
@@ -87,6 +105,44 @@ def test_all_servers_restart(site: Site) -> None:
         ashlar(first, "server restart --all --settle 1 --wait")
         after = [host.run(test_agents.PIDS).split() for host in hosts]
         assert all(old != new or old == "0" for pair in zip(before, after) for old, new in zip(*pair))
+
+
+def start_daemon(first: Container, host: Container, role: str, kind: str, flags: str) -> str:
+    name = f"{host.name}-{role}"
+    token = ashlar(first, f"token create --kind {kind} --name {name}")["token"]
+    host.run(f"""install -d -o ashlar -g ashlar -m 750 /var/lib/ashlar/{role}
+        echo {token} | install -o ashlar -m 600 /dev/stdin /var/lib/ashlar/{role}/join-token
+        printf '%s\\n' ASHLAR_MDM=10.0.0.1 'ASHLAR_{role.upper()}_FLAGS="{flags}"' >/etc/default/ashlar-{role}
+        systemctl enable --now ashlar-{role}""")
+    return name
+
+
+def test_every_kind_of_daemon_is_upgraded_around_one_mdm(site: Site) -> None:
+    first, second, third = hosts = [site.add() for _ in range(3)]
+    form_cluster(hosts, mdms=1)
+    for number, host in enumerate((first, second), 1):
+        ashlar(first, f"sdc add {host.name}-sdt --guid {(guid := uuid.uuid4())}")
+        node = start_daemon(first, host, "sdt", "sdc", f"--guid {guid} --nvme-tcp 10.0.0.{number}")
+        ashlar(first, f"target add-node {node}")
+    start_daemon(first, third, "sdr", "sdr", "--listen 10.0.0.3")
+    start_daemon(first, second, "snmp", "gateway", "")
+    ashlar(first, "volume create lun --size 8MiB")
+    ashlar(first, "wait healthy --timeout 1m")
+    urls = ashlar(first, f"target publish lun --protocol nvme-tcp --initiator {NQN} --insecure")["urls"]
+    assert list(members(first)) == ["host1"] and "host2-snmp" in ashlar(first, "server show host2")["others"]
+
+    def instances() -> list[str]:
+        return [each for host in hosts for each in host.run(f"systemctl show --value -p InvocationID {UNITS}").split()]
+
+    before = instances()
+    with verified_io(first), subprocess.Popen(
+            ["ip", "netns", "exec", third.netns, sys.executable, "-Bc", NVME_HOST, NQN, *urls],
+            cwd=pathlib.Path(__file__).parent, stdin=subprocess.PIPE) as initiator:
+        ashlar(first, "upgrade start --release /srv/2 --settle 2 --wait")
+    assert initiator.returncode == 0
+    assert len(before) == len(instances()) == 12 and not set(before) & set(instances())
+    assert [(row["installed_version"][-2:], row["needs_restart"]) for row in agents(first).values()] == [("-2", [])] * 3
+    ashlar(first, "wait healthy --timeout 1m")
 
 
 def test_a_dead_manager_is_replaced(site: Site) -> None:

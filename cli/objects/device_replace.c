@@ -7,17 +7,23 @@
 #include <string.h>
 
 #include "cli/objects/operation.h"
+#include "cli/server/agents.h"
 #include "common/base/gate.h"
 #include "common/base/pb.h"
 #include "common/map/replacement.h"
+
+#define PATH_TEXT 256
 
 const struct cli_opt cli_device_replace_opts[] = {
 	{CLI_SUBJECT("device", "device to replace")},
 	{.name = "path",
 	 .type = CLI_TEXT,
 	 .arg = "PATH",
-	 .help = "the new disk, in the same server",
-	 .required = true},
+	 .help = "the new disk, in the same server"},
+	{.name = "disk",
+	 .type = CLI_TEXT,
+	 .arg = "SERIAL",
+	 .help = "a free disk from `ashlar disk list`, instead of --path"},
 	{CLI_FORCE("overwrite an existing file system or other signature")},
 	{CLI_WAIT(CLI_GOAL_REMOVED, "wait until the old device is drained and removed")},
 	{0},
@@ -171,7 +177,7 @@ static struct ash_error await_decision(const struct cli_args *a, uint64_t id, ui
 	return err;
 }
 
-static struct ash_error run_operation(const struct cli_args *a, const Pb__Device *old,
+static struct ash_error run_operation(const struct cli_args *a, const Pb__Device *old, char *path,
 				      uint64_t *ret_id, bool *ret_draining)
 {
 	Pb__CmdOperation c = PB__CMD_OPERATION__INIT;
@@ -180,7 +186,7 @@ static struct ash_error run_operation(const struct cli_args *a, const Pb__Device
 
 	c.op = PB__OPERATION_OP__OPERATION_REPLACE_DEVICE;
 	c.device = old->id;
-	c.path = cli_text(a, "path");
+	c.path = path;
 	c.force = cli_given(a, "force");
 	reply = cli_change(a, PB__COMMAND__C_OPERATION, &c, &err);
 	if (reply)
@@ -189,11 +195,59 @@ static struct ash_error run_operation(const struct cli_args *a, const Pb__Device
 	return err;
 }
 
+static struct ash_error find_disk(const struct cli_args *a, const char *sds, char path[PATH_TEXT])
+{
+	const char *serial = cli_text(a, "disk");
+	struct ash_error err;
+	cli_auto_reply Pb__Reply *reply = cli_agents(a, true, &err);
+
+	for (size_t i = 0; reply && i < reply->query->n_agents; i++) {
+		const Pb__AgentStatus *s = reply->query->agents[i];
+		const Pb__AgentDaemon *d = ash_agent_daemon(s->agent, ASH_AGENT_ROLE(SDS));
+
+		if (!d || strcmp(d->name, sds) != 0 || !s->connected || !s->inventory)
+			continue;
+		for (size_t k = 0; k < s->inventory->n_disks; k++) {
+			const Pb__Disk *disk = s->inventory->disks[k];
+
+			if (strcmp(disk->serial, serial) != 0)
+				continue;
+			snprintf(path, PATH_TEXT, "%s", disk->path);
+			return ash_error_make(*disk->reason ? ASH_E_IN_USE : ASH_OK,
+					      "disk %.63s is not free: %.200s", serial,
+					      disk->detail);
+		}
+	}
+	if (!reply)
+		return err;
+	return ash_error_make(
+		ASH_E_NOT_FOUND,
+		"no agent reports the disk %.63s for SDS \"%s\"; see `ashlar disk list`", serial,
+		sds);
+}
+
+static struct ash_error start(const struct cli_args *a, const Pb__Map *map, const Pb__Device *old,
+			      uint64_t *ret_id, bool *ret_draining)
+{
+	struct ash_error err = ash_error_ok();
+	char path[PATH_TEXT];
+
+	if (cli_given(a, "disk"))
+		err = find_disk(a, cli_sds_name(map, old->sds), path);
+	if (ash_failed(&err))
+		return err;
+	if (!(map->system->features & ASH_GATE_SERVERS))
+		return take_steps(a, map, old, ret_id, ret_draining);
+	return run_operation(a, old, cli_given(a, "disk") ? path : cli_text(a, "path"), ret_id,
+			     ret_draining);
+}
+
 int cli_device_replace(const struct cli_args *a)
 {
 	const char *name = cli_text(a, "device");
-	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	struct ash_error err = ash_error_make(ASH_E_USAGE, "give either --path or --disk");
+	Pb__Reply *reply =
+		cli_given(a, "path") == cli_given(a, "disk") ? NULL : cli_query(a, "map", &err);
 	Pb__AdminReply added = PB__ADMIN_REPLY__INIT;
 	Pb__Reply outcome = {.r_case = PB__REPLY__R_ADMIN, .admin = &added};
 	const Pb__Device *old = NULL;
@@ -203,10 +257,8 @@ int cli_device_replace(const struct cli_args *a)
 	for (size_t i = 0; reply && i < reply->query->map->n_devices; i++)
 		if (!strcmp(reply->query->map->devices[i]->name, name))
 			old = reply->query->map->devices[i];
-	if (old && reply->query->map->system->features & ASH_GATE_SERVERS)
-		err = run_operation(a, old, &added.id, &draining);
-	else if (old)
-		err = take_steps(a, reply->query->map, old, &added.id, &draining);
+	if (old)
+		err = start(a, reply->query->map, old, &added.id, &draining);
 	else if (reply)
 		err = ash_error_make(ASH_E_NOT_FOUND,
 				     "there is no device \"%s\"; see `ashlar device list`", name);
@@ -217,6 +269,7 @@ int cli_device_replace(const struct cli_args *a)
 		added.note =
 			(char *)"keep the old disk until `ashlar device list` no longer shows it";
 	snprintf(text, sizeof(text), "device \"%s\" %s replaced by %s", name,
-		 draining ? "is being" : "was", cli_text(a, "path"));
+		 draining ? "is being" : "was",
+		 cli_text(a, cli_given(a, "disk") ? "disk" : "path"));
 	return cli_show_change(a, &outcome, text);
 }

@@ -159,3 +159,38 @@ def test_a_dead_manager_is_replaced(site: Site) -> None:
     assert members(first) == {"host1": "manager", "host3": "tie-breaker", "host4": "manager"}
     wait_until("the gateway", 60, lambda: {name: row["roles"] for name, row in agents(first).items()} == {
         "host1": ["sds", "mdm", "gateway"], "host3": ["sds", "tie-breaker"], "host4": ["sds", "mdm", "gateway"]})
+
+
+def test_a_running_server_of_four_is_replaced(site: Site) -> None:
+    first, *_ = hosts = [site.add(disks=1) for _ in range(4)]
+    token = form_cluster(hosts)
+    join(first, site.add(disks=2), token)
+    wait_until("five MDMs", 60, lambda: len(members(first)) == 5)
+    old, = [row["name"] for row in ashlar(first, "device list")["devices"] if row["sds"] == "host3"]
+    ashlar(first, f"server replace host3 --with host5 --new-disk {old}={IMAGES}/sda --wait --timeout 5m")
+    assert sorted(members(first).values()) == ["manager", "manager", "tie-breaker"] and "host3" not in members(first)
+    ashlar(first, "device replace host5-d1 --disk host5b --wait --timeout 5m")
+    ashlar(first, "wait healthy --timeout 5m")
+
+
+def test_a_reinstalled_server_keeps_its_disk(site: Site) -> None:
+    first, _, third = hosts = [site.add() for _ in range(3)]
+    form_cluster(hosts)
+    with verified_io(first):
+        devices = [row["id"] for row in ashlar(first, "device list")["devices"]]
+        third.run("""systemctl disable --now ashlar-agent ashlar-sds ashlar-mdm; dpkg --purge ashlar
+            rm -rf /var/lib/ashlar /etc/default/ashlar*; tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
+            dpkg -i /srv/1/*.deb""")
+        ashlar(first, "server forget host3")
+        token = ashlar(first, "token create --kind server")["token"]
+        accept = f"server accept --fingerprint {ashlar(third, f'join {token}')['fingerprint']}"
+        assert "run `ashlar sds reinstall host3`" in refusal(first, accept)
+        ashlar(first, "sds reinstall host3")
+        ashlar(first, accept)
+        old, = [row["name"] for row in ashlar(first, "server list")["servers"] if row["name"].startswith("host3-")]
+        assert "run `ashlar mdm rename host3 host3-old`" in refusal(first, f"server replace {old} --with host3")
+        ashlar(first, "mdm rename host3 host3-old")
+        ashlar(first, f"server replace {old} --with host3 --wait --timeout 5m")
+        ashlar(first, "wait healthy --timeout 5m")
+    assert [row["id"] for row in ashlar(first, "device list")["devices"]] == devices
+    assert members(first) == {"host1": "manager", "host2": "manager", "host3": "tie-breaker"}

@@ -158,7 +158,8 @@ static const char *step_state_of(const Pb__Operation *op, const Pb__OperationSte
 		return step->state == ASH_STEP_STATE(DONE) ? "done" : "skipped";
 	if (step != ash_operation_step(op))
 		return "pending";
-	if (op->error_code)
+	/* A rolling operation returns to the start of the server's turn. */
+	if (op->error_code && (!ash_operation_is_rolling(op) || strstr(op->reason, step->text)))
 		return "refused";
 	return op->state == ASH_PROCEDURE_STATE(RUNNING) ? "running" : "stopped";
 }

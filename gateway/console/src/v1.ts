@@ -915,7 +915,7 @@ export interface ClusterOperation {
 
 export interface OperationStep {
   description: string;
-  state: "pending" | "running" | "done" | "skipped" | "refused" | "stopped";
+  state: "pending" | "running" | "done" | "skipped" | "refused" | "stopped" | "manual";
   note: string | null;
 }
 

@@ -25,7 +25,7 @@ const TONES = Object.entries({
   warn: `degraded warning maintenance draining resyncing removing adding joining paused waiting pending queued
     cancelling migrating initializing failover failback pairing moving opening fencing drained candidate aborting
     aborted skipped suspended sidelined demoted plaintext stays-degraded without-redundancy held stopped
-    disconnected`,
+    disconnected manual`,
   bad: `failed down error critical denied evicted blocked unreachable stalled conflict late no-quorum cut-off
     full pool-full damaged spare-too-small data-unavailable refused failing`,
   info: "drill in-progress current new not-added",

@@ -29,13 +29,15 @@ static Pb__Agent *subject(const struct mdm_state *st, const Pb__CmdAgent *c)
 static struct ash_error check_join(const struct mdm_state *st, const Pb__CmdAgent *c)
 {
 	const Pb__Credential *holder = mdm_valid_credential(st, &c->key);
+	const Pb__Agent *known;
 	uint8_t ip[16];
 
 	if (!holder || holder->kind != ASH_ID_SERVER)
 		return ash_error_make(ASH_E_DENIED, "the server is not enrolled");
 	if (inet_pton(AF_INET, c->address, ip) != 1 && inet_pton(AF_INET6, c->address, ip) != 1)
 		return ash_error_invalid("address", "the server's address is no IP address");
-	if (mdm_agent_by_key(st, c->key.data))
+	known = mdm_agent_by_key(st, c->key.data);
+	if (known && !strcmp(known->address, c->address))
 		return ash_error_make(ASH_E_EXISTS, "the server has already joined");
 	if (mdm_agents(st)->n_agents >= AGENTS_MAX && !mdm_agent_named(st, holder->name))
 		return ash_error_make(ASH_E_CAPACITY, "a cluster has at most %d servers",
@@ -73,9 +75,10 @@ static struct ash_error check_accept(const struct mdm_state *st, const Pb__Agent
 	if (!mdm_daemon_name_is_free(st, ASH_AGENT_ROLE(SDS), agent->name))
 		return ash_error_make(
 			ASH_E_EXISTS,
-			"an SDS is already called \"%s\"; remove or rename it, or let "
-			"the server join under another --name",
-			agent->name);
+			"an SDS is already called \"%s\"; if this is its reinstalled server, first "
+			"run `ashlar sds reinstall %s`. Otherwise rename that SDS, or let the "
+			"server join under another --name",
+			agent->name, agent->name);
 	return ash_error_ok();
 }
 
@@ -88,17 +91,18 @@ static size_t excluded_at(const Pb__Agent *agent, const char *serial)
 	return i;
 }
 
-static struct ash_error check_exclusion(const Pb__Agent *agent, const Pb__CmdAgent *c)
+static struct ash_error check_exclusion(const struct mdm_state *st, const Pb__Agent *agent,
+					const Pb__CmdAgent *c)
 {
 	bool listed = excluded_at(agent, c->serial) < agent->n_excluded;
 
 	if (!*c->serial || strlen(c->serial) > SERIAL_MAX_BYTES)
 		return ash_error_invalid("serial", "a serial number has 1 to %d characters",
 					 SERIAL_MAX_BYTES);
-	if (c->op == MDM_AGENT_CHANGE(INCLUDE) && !listed)
+	if (c->op == MDM_AGENT_CHANGE(INCLUDE) && !mdm_serial_is_excluded(st, c->serial))
 		return ash_error_make(ASH_E_NOT_FOUND, "that disk of server \"%s\" is not excluded",
 				      agent->name);
-	if (!listed && agent->n_excluded >= EXCLUDED_MAX)
+	if (c->op == MDM_AGENT_CHANGE(EXCLUDE) && !listed && agent->n_excluded >= EXCLUDED_MAX)
 		return ash_error_make(ASH_E_CAPACITY, "a server has at most %d excluded disks",
 				      EXCLUDED_MAX);
 	return ash_error_ok();
@@ -142,7 +146,7 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 		return ash_error_ok();
 	case MDM_AGENT_CHANGE(EXCLUDE):
 	case MDM_AGENT_CHANGE(INCLUDE):
-		return check_exclusion(agent, c);
+		return check_exclusion(st, agent, c);
 	case MDM_AGENT_CHANGE(DAEMON):
 		return check_daemon(agent, c->daemon);
 	default:
@@ -159,23 +163,88 @@ static Pb__Agents *records(struct mdm_state *st)
 	return st->secrets->agents;
 }
 
+static void exclude(Pb__Agent *agent, const char *serial)
+{
+	if (excluded_at(agent, serial) < agent->n_excluded)
+		return;
+	agent->excluded = mdm_list_grow(agent->excluded, agent->n_excluded);
+	agent->excluded[agent->n_excluded++] = ash_xstrdup(serial);
+}
+
+static void include(struct mdm_state *st, const char *serial)
+{
+	MDM_EACH_AGENT(st, agent) {
+		size_t at = excluded_at(agent, serial);
+
+		if (at == agent->n_excluded)
+			continue;
+		free(agent->excluded[at]);
+		agent->excluded[at] = agent->excluded[--agent->n_excluded];
+	}
+}
+
+/* Its excluded disks must not become free when it joins again. */
+static void drop_record(struct mdm_state *st, Pb__Agent *gone)
+{
+	Pb__Agent *keeper = NULL;
+
+	MDM_EACH_AGENT(st, agent)
+		if (!agent->key.len)
+			keeper = agent;
+	if (!keeper && gone->n_excluded)
+		keeper = MDM_LIST_ADD(records(st), agents, &(Pb__Agent)PB__AGENT__INIT);
+	for (size_t i = 0; keeper && i < gone->n_excluded; i++)
+		exclude(keeper, gone->excluded[i]);
+	MDM_LIST_DROP(records(st), agents, gone);
+}
+
+static void revoke_named(struct mdm_state *st, enum ash_identity_kind kind, const char *name)
+{
+	Pb__Credential *c =
+		kind == ASH_ID_SDS
+			? (Pb__Credential *)mdm_daemon_enrolled_as(st, ASH_AGENT_ROLE(SDS), name)
+			: mdm_credential_named(st, kind, name);
+
+	if (c && !mdm_credential_object(st, c))
+		mdm_credential_revoke(st, c);
+}
+
+void mdm_agent_revoke_pending(struct mdm_state *st, const ProtobufCBinaryData *key)
+{
+	const Pb__Agent *agent = key->len == ASH_KEY_BYTES ? mdm_agent_by_key(st, key->data) : NULL;
+
+	for (size_t i = 0; agent && i < agent->n_daemons; i++)
+		if (agent->daemons[i]->pending)
+			revoke_named(st, ash_agent_role_kind(agent->daemons[i]->role), agent->name);
+}
+
+/* One that is neither pending nor enrolled is withdrawn. */
 static void put_daemon(struct mdm_state *st, Pb__Agent *agent, const Pb__AgentDaemon *d)
 {
 	Pb__AgentDaemon *old = ash_agent_daemon(agent, d->role), fresh = *d;
 
 	fresh.assigned_unix_ms = old ? old->assigned_unix_ms : st->unix_ms;
+	if (old && old->pending && !d->pending && !d->key.len) {
+		mdm_token_limit_agent(
+			st,
+			&(Pb__JoinToken){.kind = ash_agent_role_kind(d->role), .name = agent->name},
+			0);
+		revoke_named(st, ash_agent_role_kind(d->role), agent->name);
+	}
 	if (old)
 		MDM_LIST_DROP(agent, daemons, old);
-	MDM_LIST_ADD(agent, daemons, &fresh);
+	if (d->pending || d->key.len)
+		MDM_LIST_ADD(agent, daemons, &fresh);
 }
 
-/* The same machine with a new key keeps its daemons, but must be accepted again. */
+/* The same machine with a new key or address keeps its daemons, but must be accepted again. */
 static void join(struct mdm_state *st, const Pb__CmdAgent *c)
 {
 	const Pb__Credential *holder = mdm_valid_credential(st, &c->key);
 	Pb__Agent *old = mdm_agent_named(st, holder->name), fresh = PB__AGENT__INIT, *agent;
 	Pb__Agents *all = records(st);
 
+	mdm_agent_revoke_pending(st, &c->key);
 	if (old && mdm_bytes_equal(&old->uuid, &holder->uuid)) {
 		fresh.daemons = old->daemons;
 		fresh.n_daemons = old->n_daemons;
@@ -190,7 +259,7 @@ static void join(struct mdm_state *st, const Pb__CmdAgent *c)
 	fresh.joined_unix_ms = st->unix_ms;
 	agent = MDM_LIST_ADD(all, agents, &fresh);
 	if (old)
-		MDM_LIST_DROP(all, agents, old);
+		drop_record(st, old);
 	for (size_t i = agent->n_daemons; i-- > 0;)
 		if (agent->daemons[i]->pending)
 			MDM_LIST_DROP(agent, daemons, agent->daemons[i]);
@@ -216,41 +285,11 @@ static void accept_server(struct mdm_state *st, Pb__Agent *agent, const Pb__CmdA
 		  "server \"%s\" was accepted", agent->name);
 }
 
-static void revoke_named(struct mdm_state *st, enum ash_identity_kind kind, const char *name)
-{
-	Pb__Credential *c = mdm_credential_named(st, kind, name);
-
-	if (c && !mdm_credential_object(st, c))
-		mdm_credential_revoke(st, c);
-}
-
-void mdm_agent_revoke_pending(struct mdm_state *st, const ProtobufCBinaryData *key)
-{
-	const Pb__Agent *agent = key->len == ASH_KEY_BYTES ? mdm_agent_by_key(st, key->data) : NULL;
-
-	for (size_t i = 0; agent && i < agent->n_daemons; i++)
-		if (agent->daemons[i]->pending)
-			revoke_named(st, ash_agent_role_kind(agent->daemons[i]->role), agent->name);
-}
-
 static void remove_server(struct mdm_state *st, Pb__Agent *agent, const char *name)
 {
 	revoke_named(st, ASH_ID_SERVER, name);
 	if (agent)
-		MDM_LIST_DROP(st->secrets->agents, agents, agent);
-}
-
-static void set_excluded(Pb__Agent *agent, const char *serial, bool excluded)
-{
-	size_t at = excluded_at(agent, serial);
-
-	if (!excluded) {
-		free(agent->excluded[at]);
-		agent->excluded[at] = agent->excluded[--agent->n_excluded];
-	} else if (at == agent->n_excluded) {
-		agent->excluded = mdm_list_grow(agent->excluded, agent->n_excluded);
-		agent->excluded[agent->n_excluded++] = ash_xstrdup(serial);
-	}
+		drop_record(st, agent);
 }
 
 void mdm_agents_limit_quorum(struct mdm_state *st, size_t members)
@@ -274,8 +313,10 @@ static void apply(struct mdm_state *st, const void *body, struct mdm_result *res
 		remove_server(st, agent, c->name);
 	else if (c->op == MDM_AGENT_CHANGE(DAEMON))
 		put_daemon(st, agent, c->daemon);
+	else if (c->op == MDM_AGENT_CHANGE(EXCLUDE))
+		exclude(agent, c->serial);
 	else
-		set_excluded(agent, c->serial, c->op == MDM_AGENT_CHANGE(EXCLUDE));
+		include(st, c->serial);
 }
 
 const struct mdm_verb mdm_verb_agent = {check, apply};

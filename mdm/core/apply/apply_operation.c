@@ -131,7 +131,6 @@ static void forget_oldest(Pb__Operations *all)
 
 static uint64_t start(struct mdm_state *st, const Pb__CmdOperation *c)
 {
-	Pb__Hold *hold = c->op == OP(REPLACE_SERVER) ? mdm_hold(st, c->plan->subject) : NULL;
 	Pb__Operation *op;
 
 	if (!st->secrets->operations)
@@ -143,8 +142,6 @@ static uint64_t start(struct mdm_state *st, const Pb__CmdOperation *c)
 	op->started_unix_ms = st->unix_ms;
 	mdm_set_string(&op->started_by, c->actor);
 	tell(st, SEVERITY(INFO), "OPERATION_STARTED", op, "was started by ", c->actor);
-	if (hold)
-		mdm_hold_end(st, hold, "ended because the server is being replaced");
 	return op->id;
 }
 
@@ -219,8 +216,12 @@ static void advance(struct mdm_state *st, Pb__Operation *op, const Pb__CmdOperat
 				   : ASH_STEP_STATE(DONE);
 	step->ended_unix_ms = st->unix_ms;
 	mdm_set_string(&step->note, c->reason);
-	if (!ash_operation_step(op))
-		set_state(st, op, STATE(SUCCEEDED), "", 0);
+	if (ash_operation_step(op))
+		return;
+	set_state(st, op, STATE(SUCCEEDED), "", 0);
+	if (op->kind == ASH_PROCEDURE(SERVER_REPLACEMENT) && mdm_hold(st, op->subject))
+		mdm_hold_end(st, mdm_hold(st, op->subject),
+			     "ended because the server was replaced");
 }
 
 /* A device replacement is simply repeated. Any other waits, and tries the step again on resume. */

@@ -57,12 +57,16 @@ static void take_hold(struct mdm_state *st, const Pb__CmdServer *c)
 {
 	Pb__ServerRecords *all = records(st);
 	Pb__Hold *hold = mdm_hold(st, c->hold->server);
+	int64_t until_ms = mdm_hold_time(st, st->unix_ms + c->hold_s * 1000ull);
 	char text[500], length[ASH_QUANTITY_TEXT];
 
+	/* Two scripts may act under one name. */
+	if (hold && hold->until_ms > until_ms)
+		return;
 	if (hold)
 		MDM_LIST_DROP(all, holds, hold);
 	hold = MDM_LIST_ADD(all, holds, c->hold);
-	hold->until_ms = mdm_hold_time(st, st->unix_ms + c->hold_s * 1000ull);
+	hold->until_ms = until_ms;
 	snprintf(text, sizeof(text), "server \"%s\" is held for %s by %s%s%s", hold->server_name,
 		 ash_duration_format(c->hold_s, length), hold->held_by, *hold->reason ? ": " : "",
 		 hold->reason);
@@ -119,7 +123,10 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdServer *c = body;
 	const Pb__Hold *hold = c->hold ? mdm_hold(st, c->hold->server) : NULL;
+	bool foreign = hold && strcmp(hold->held_by, c->hold->held_by) != 0;
 
+	if (foreign && (c->op == OP(HOLD) || (c->op == OP(RELEASE) && mdm_hold_operation(hold))))
+		return mdm_hold_refusal(hold);
 	switch (c->op) {
 	case OP(CAN_STOP):
 	case OP(HOLD):

@@ -4,10 +4,12 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/agents.h"
+#include "mdm/core/control/servers.h"
+#include "mdm/core/state/operations.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/security.h"
 
-#define DOWN_MS 90000 /* longer than an inspection with a disk that hangs */
+#define STOPPED_MS 30000 /* the agent may start before the other services */
 #define WORN_PCT 90
 
 static void refuse(Pb__Disk *disk, const char *reason, const char *detail)
@@ -44,7 +46,7 @@ static void judge_disks(const struct mdm_state *st, const Pb__AgentStatus *s)
 	for (size_t i = 0; s->inventory && i < s->inventory->n_disks; i++) {
 		Pb__Disk *disk = s->inventory->disks[i];
 
-		if (mdm_agent_excludes(s->agent, disk))
+		if (!*disk->reason && mdm_serial_is_excluded(st, disk->serial))
 			refuse(disk, "excluded", "excluded by an administrator");
 		if (ash_disk_is_failing(disk))
 			refuse(disk, "failing", "predicts its failure");
@@ -129,6 +131,86 @@ static void warn_of_disk(Pb__QueryReply *q, const Pb__Agent *agent, const Pb__Di
 			       disk->name, agent->name, disk->serial, disk->smart->wear_pct);
 }
 
+static void warn_of_path(const struct mdm_state *st, Pb__QueryReply *q, const Pb__Sds *sds,
+			 const Pb__Inventory *inventory)
+{
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const Pb__Disk *found = NULL;
+		unsigned labels = 0;
+
+		if (dev->sds != sds->id || dev->state != PB__DEVICE_STATE__DEVICE_DOWN)
+			continue;
+		for (size_t i = 0; i < inventory->n_disks; i++)
+			if (mdm_bytes_equal(&inventory->disks[i]->device_uuid, &dev->uuid) &&
+			    !labels++)
+				found = inventory->disks[i];
+		if (labels == 1 && strcmp(found->path, dev->path) != 0)
+			mdm_reason_add(q, MDM_WARNING, "DISK_PATH_CHANGED", "device", dev->name,
+				       "the disk of device \"%s\" is at another path; run `ashlar "
+				       "device move %s --sds %s --path %.255s`",
+				       dev->name, dev->name, sds->name, found->path);
+	}
+}
+
+static bool has_partner(const struct mdm_state *st, const Pb__Agent *joiner)
+{
+	MDM_EACH_AGENT(st, agent)
+		if (agent != joiner && mdm_agent_awaits(st, ASH_ID_MDM, agent->name))
+			return true;
+	MDM_EACH_UNFINISHED(st, op)
+		if (op->kind == ASH_PROCEDURE(SERVER_REPLACEMENT))
+			return true;
+	return false;
+}
+
+static bool has_member_at(const struct mdm_state *st, const char *ip)
+{
+	char host[ASH_ADDRESS_TEXT];
+
+	MDM_EACH(st, PB__KIND__KIND_MDM, Pb__MdmMember, m)
+		if (!strcmp(census_host_of(m->client_address, host), ip))
+			return true;
+	return false;
+}
+
+/* An MDM that a cancelled replacement or a withdrawn assignment has left behind. */
+static struct ash_error check_stray_mdm(const struct mdm_state *st, const Pb__Agent *agent,
+					const Pb__Inventory *inventory)
+{
+	const Pb__AgentDaemon *d = ash_agent_daemon(agent, ASH_AGENT_ROLE(MDM));
+	const Pb__AgentService *s = ash_agent_service(inventory, ASH_AGENT_ROLE(MDM));
+
+	if (d && d->pending && d->key.len && !has_partner(st, agent) &&
+	    !mdm_agent_object(st, agent, ASH_AGENT_ROLE(MDM)))
+		return ash_error_make(
+			ASH_E_STATE,
+			"its MDM has enrolled, but is no member; it joins with the "
+			"next server that is accepted, or in a replacement by this one");
+	if (!d && s && s->running && !agent->adopted && agent->mdm_eligible &&
+	    !has_member_at(st, agent->address))
+		return ash_error_make(ASH_E_STATE,
+				      "its ashlar-mdm is no member; stop and disable it");
+	return ash_error_ok();
+}
+
+static struct ash_error find_problem(struct mdm_service *svc, const Pb__Agent *agent)
+{
+	const struct agent_link *link = agent_link(svc, agent);
+	struct ash_error err;
+
+	if (*link->problem || (link->inventory && *link->inventory->error))
+		return ash_error_make(ASH_E_STATE, "%s",
+				      *link->problem ? link->problem : link->inventory->error);
+	for (unsigned role = 0; role < ASH_AGENT_ROLES; role++)
+		if (link->stopped_ns[role] &&
+		    link->inventory_ns >= link->stopped_ns[role] + STOPPED_MS * SVC_MS)
+			return ash_error_make(ASH_E_STATE,
+					      "ashlar-%s is enabled, but not running; see its log",
+					      ash_agent_role_name(role));
+	err = agent_check_address(svc->st, agent);
+	return ash_failed(&err) ? err : check_stray_mdm(svc->st, agent, link->inventory);
+}
+
 /* What the gauges need. */
 static void add_summary(Pb__QueryReply *q, const Pb__Agent *agent, const Pb__Inventory *inventory,
 			bool connected)
@@ -159,26 +241,34 @@ static void add_summary(Pb__QueryReply *q, const Pb__Agent *agent, const Pb__Inv
 
 void agents_health(struct mdm_service *svc, Pb__QueryReply *q)
 {
+	bool has_device_down = false;
+
 	if (!svc_serves(svc))
 		return;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		has_device_down |= dev->state == PB__DEVICE_STATE__DEVICE_DOWN;
 	MDM_EACH_AGENT(svc->st, agent) {
-		const struct agent_link *link = agent_link(svc, agent);
-		uint64_t last_ns = link->heard_ns ? link->heard_ns : svc->agents->since_ns;
-		const Pb__Inventory *inventory = link->inventory;
+		const Pb__Inventory *inventory;
+		struct ash_error problem;
+		const Pb__Sds *sds;
 
 		if (!mdm_agent_is_active(svc->st, agent))
 			continue;
-		if (svc_now(svc) >= last_ns + DOWN_MS * SVC_MS && !agent_is_connected(svc, agent))
+		inventory = agent_inventory(svc, agent);
+		sds = mdm_agent_object(svc->st, agent, ASH_AGENT_ROLE(SDS));
+		problem = find_problem(svc, agent);
+		if (agent_is_down(svc, agent))
 			mdm_reason_add(
 				q, MDM_WARNING, "AGENT_DOWN", "server", agent->name,
 				"the agent of server \"%s\" is not connected, which does not "
 				"affect I/O; start ashlar-agent there, or run `ashlar server "
 				"forget %s`",
 				agent->name, agent->name);
-		else if (*link->problem || (inventory && *inventory->error))
+		else if (ash_failed(&problem))
 			mdm_reason_add(q, MDM_WARNING, "AGENT_FAILING", "server", agent->name,
-				       "server \"%s\": %.400s", agent->name,
-				       *link->problem ? link->problem : inventory->error);
+				       "server \"%s\": %.400s", agent->name, problem.message);
+		if (inventory && sds && sds->up && has_device_down)
+			warn_of_path(svc->st, q, sds, inventory);
 		for (size_t i = 0; inventory && i < inventory->n_disks; i++)
 			warn_of_disk(q, agent, inventory->disks[i]);
 		add_summary(q, agent, inventory, agent_is_connected(svc, agent));

@@ -6,6 +6,8 @@
 #include "common/base/clean.h"
 
 #define ABSENT_MS (4 * AGENT_POLL_MS)
+#define DOWN_MS 90000 /* longer than an inspection with a disk that hangs */
+#define LONG_ORDER_MS 1800000
 #define ORDERS_MAX 16
 #define RESULT_KEPT_MS 60000
 #define INVENTORY_MAX_BYTES (1U << 20)
@@ -112,6 +114,13 @@ bool agent_is_connected(struct mdm_service *svc, const Pb__Agent *agent)
 	return is_connected(agent_link(svc, agent), svc_now(svc));
 }
 
+bool agent_is_down(struct mdm_service *svc, const Pb__Agent *agent)
+{
+	uint64_t last_ns = agent_link(svc, agent)->heard_ns ?: svc->agents->since_ns;
+
+	return svc_now(svc) >= last_ns + DOWN_MS * SVC_MS && !agent_is_connected(svc, agent);
+}
+
 /* ---------------------------------------------------------------- orders */
 
 uint64_t agent_order_id(struct mdm_service *svc)
@@ -190,7 +199,7 @@ void agent_order_cancel(struct mdm_service *svc, uint64_t id)
 static uint64_t limit_ms(Pb__AgentVerb verb)
 {
 	if (verb == AGENT_VERB(INSTALL) || verb == AGENT_VERB(BUNDLE))
-		return 1800000;
+		return LONG_ORDER_MS;
 	return verb == AGENT_VERB(ENABLE) || verb == AGENT_VERB(RESTART) ? 240000 : 120000;
 }
 
@@ -209,10 +218,24 @@ static void finish(struct order *o, Pb__AgentResult *result, uint64_t now)
 	o->deadline_ns = now + RESULT_KEPT_MS * SVC_MS;
 }
 
+/* An agent does not poll while it works, so only its SDS shows that the server has died. */
+static bool died_at_work(struct mdm_service *svc, const struct agent_link *link, uint64_t now)
+{
+	const struct order *o = current(link);
+	const Pb__Sds *sds;
+
+	if (!o || limit_ms(o->pb->verb) != LONG_ORDER_MS || now < link->heard_ns + DOWN_MS * SVC_MS)
+		return false;
+	sds = mdm_agent_object(svc->st, mdm_agent_by_key(svc->st, link->key), ASH_AGENT_ROLE(SDS));
+	return sds && !sds->up;
+}
+
 static void expire_orders(struct mdm_service *svc, struct agent_link *link, uint64_t now)
 {
 	bool silent = !is_connected(link, now) && now >= svc->agents->since_ns + ABSENT_MS * SVC_MS;
 
+	if (died_at_work(svc, link, now))
+		finish(current(link), failure("its agent is silent, and its SDS is down"), now);
 	ash_list_each_safe(it, &link->orders) {
 		struct order *o = ORDER(it);
 		bool late = o->deadline_ns && now >= o->deadline_ns;
@@ -279,6 +302,18 @@ static void *clean_copy(const void *message)
 	return copy;
 }
 
+static void note_stopped(struct agent_link *link)
+{
+	for (unsigned role = 0; role < ASH_AGENT_ROLES; role++) {
+		const Pb__AgentService *s = ash_agent_service(link->inventory, role);
+
+		if (!s || !agent_service_has_stopped(s))
+			link->stopped_ns[role] = 0;
+		else if (!link->stopped_ns[role])
+			link->stopped_ns[role] = link->inventory_ns;
+	}
+}
+
 void agent_heard(struct mdm_service *svc, const Pb__Agent *agent, const Pb__AgentRequest *poll)
 {
 	struct agent_link *link = agent_link(svc, agent);
@@ -295,6 +330,7 @@ void agent_heard(struct mdm_service *svc, const Pb__Agent *agent, const Pb__Agen
 		ash_pb_free(link->inventory);
 		link->inventory = clean_copy(fits ? poll->inventory : &too_large);
 		link->inventory_ns = link->heard_ns;
+		note_stopped(link);
 	}
 	if (o && poll->result && poll->result->id == o->pb->id)
 		finish(o, clean_copy(poll->result), link->heard_ns);

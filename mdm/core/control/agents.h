@@ -19,12 +19,13 @@
  * struct agent_link - one agent, by its key.
  * @orders: oldest first. The agent works on the first one that has no result.
  * @setup: the order that enables a daemon, or 0. @retry_ns: when the next one may be given.
+ * @stopped_ns: by role, when an inventory first showed that service as stopped; or 0.
  * @problem: why an assigned daemon has not joined yet.
  */
 struct agent_link {
 	struct ash_list node, orders;
 	uint8_t key[ASH_KEY_BYTES];
-	uint64_t heard_ns, inventory_ns;
+	uint64_t heard_ns, inventory_ns, stopped_ns[ASH_AGENT_ROLES];
 	char version[32];
 	Pb__Inventory *inventory;
 	uint64_t setup, retry_ns;
@@ -54,6 +55,16 @@ struct agent_link *agent_link(struct mdm_service *svc, const Pb__Agent *agent);
 const Pb__Inventory *agent_inventory(struct mdm_service *svc, const Pb__Agent *agent);
 /* It has polled recently, or is working on an order. */
 bool agent_is_connected(struct mdm_service *svc, const Pb__Agent *agent);
+/* It has been silent for longer than any inspection takes. */
+bool agent_is_down(struct mdm_service *svc, const Pb__Agent *agent);
+
+/* The cluster notices the loss of the other daemons by itself. */
+static inline bool agent_service_has_stopped(const Pb__AgentService *s)
+{
+	return s->enabled && !s->running &&
+	       (s->role == ASH_AGENT_ROLE(GATEWAY) || s->role == ASH_AGENT_ROLE(SDR) ||
+		s->role == ASH_AGENT_ROLE(SNMP));
+}
 
 /* An id for agent_order(), which other leaders are unlikely to use. */
 uint64_t agent_order_id(struct mdm_service *svc);
@@ -81,6 +92,10 @@ void ctl_agents(struct mdm_service *svc, uint64_t now);
 /* Proposes a pending daemon under the server's name. PROPOSER_AGENTS must be ready. */
 void agent_assign(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role,
 		  bool tie_breaker);
+/* Proposes to drop a pending daemon. */
+void agent_withdraw(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role);
+/* Fails if its SDS has moved to another address, where a new daemon would listen too. */
+struct ash_error agent_check_address(const struct mdm_state *st, const Pb__Agent *agent);
 /* The server has that program installed, and has no daemon of @role and no clash of names. */
 bool agent_can_take(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role);
 

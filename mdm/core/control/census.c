@@ -10,6 +10,7 @@
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/control/servers.h"
 #include "mdm/core/control/targets.h"
+#include "mdm/core/state/agents.h"
 #include "mdm/core/state/operations.h"
 #include "mdm/core/state/security.h"
 
@@ -67,6 +68,12 @@ char *census_host_of(const char *address, char buf[ASH_ADDRESS_TEXT])
 	snprintf(buf, ASH_ADDRESS_TEXT, "%.*s", (int)strcspn(address, bracketed ? "]" : ":"),
 		 address);
 	return buf;
+}
+
+bool census_parse_ip(const char *text, uint8_t ret_ip[16])
+{
+	memcpy(ret_ip, (uint8_t[16]){[10] = 0xff, [11] = 0xff}, 16);
+	return inet_pton(AF_INET, text, ret_ip + 12) == 1 || inet_pton(AF_INET6, text, ret_ip) == 1;
 }
 
 /* @d borrows. With a session its report counts, otherwise the replicated one. */
@@ -372,6 +379,29 @@ bool census_has_members(const Pb__Server *server)
 	return false;
 }
 
+/* A server with an agent has the agent's name, so that all commands take the same one. */
+static void name_after_agents(struct survey *v)
+{
+	const struct mdm_state *st = v->svc->st;
+	struct ash_htab by_sds = {0};
+
+	for (size_t i = 0; i < v->result.count && mdm_agents(st)->n_agents; i++)
+		SERVER_EACH(v->result.servers[i], SDS, d)
+			if (daemon_is_member(d))
+				put(&by_sds, d->id, v->result.servers[i]);
+	MDM_EACH_AGENT(st, agent) {
+		const Pb__Sds *sds =
+			agent->accepted ? mdm_agent_object(st, agent, ASH_AGENT_ROLE(SDS)) : NULL;
+		Pb__Server *server = sds ? ash_htab_get(&by_sds, sds->id) : NULL;
+
+		if (!server || *server->name)
+			continue;
+		mdm_set_string(&server->name, agent->name);
+		put(&v->by_name, ash_server_id("name", agent->name), server);
+	}
+	ash_htab_done(&by_sds);
+}
+
 /* A running daemon knows of a renamed host. Of two namesakes, the older keeps the plain name. */
 static void choose_name(struct survey *v, Pb__Server *server)
 {
@@ -403,7 +433,8 @@ static void complete(struct survey *v, Pb__Server *server)
 	const Pb__Hold *hold = mdm_hold(st, server->id);
 	uint64_t boot = 0;
 
-	choose_name(v, server);
+	if (!*server->name)
+		choose_name(v, server);
 	for (size_t i = 0; i < server->n_daemons; i++) {
 		const Pb__Daemon *d = server->daemons[i];
 		uint64_t its = d->up && machine_of(d) && d->kind <= MDM_DAEMON(TARGET)
@@ -442,6 +473,7 @@ struct census census_take(struct mdm_service *svc)
 	group(&v);
 	add_clients(&v);
 	add_absent_holders(&v);
+	name_after_agents(&v);
 	for (size_t i = 0; i < v.result.count; i++)
 		complete(&v, v.result.servers[i]);
 	if (v.result.count)

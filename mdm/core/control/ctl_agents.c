@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "mdm/core/control/agents.h"
+#include "mdm/core/control/servers.h"
 #include "mdm/core/state/security.h"
 
 #define LOOK_MS 250
@@ -38,6 +39,41 @@ void agent_assign(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole
 	propose_daemon(svc, agent, &d);
 }
 
+static void start_afresh(struct mdm_service *svc, struct agent_link *link)
+{
+	agent_order_cancel(svc, link->setup);
+	link->setup = link->retry_ns = 0;
+	*link->problem = '\0';
+}
+
+void agent_withdraw(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role)
+{
+	Pb__AgentDaemon d = PB__AGENT_DAEMON__INIT;
+
+	d.role = role;
+	d.name = agent->name;
+	start_afresh(svc, agent_link(svc, agent));
+	propose_daemon(svc, agent, &d);
+}
+
+struct ash_error agent_check_address(const struct mdm_state *st, const Pb__Agent *agent)
+{
+	const Pb__Sds *sds =
+		agent->adopted ? NULL : mdm_agent_object(st, agent, ASH_AGENT_ROLE(SDS));
+	char address[ASH_ADDRESS_TEXT], host[ASH_ADDRESS_TEXT];
+	uint8_t ip[16];
+
+	if (!sds || !sds->n_endpoints || !census_parse_ip(agent->address, ip) ||
+	    !memcmp(ip, sds->endpoints[0]->ip.data, sizeof(ip)))
+		return ash_error_ok();
+	census_host_of(ash_address_text(sds->endpoints[0]->ip.data, 0, address), host);
+	return ash_error_make(
+		ASH_E_STATE,
+		"it joined with the address %s, but its SDS is at %s; on that server, "
+		"run `ashlar join TOKEN --address %s`, and accept it again",
+		agent->address, host, host);
+}
+
 bool agent_can_take(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role)
 {
 	const Pb__AgentService *service;
@@ -47,7 +83,8 @@ bool agent_can_take(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRo
 	service = ash_agent_service(agent_inventory(svc, agent), role);
 	return service && !service->enabled && !service->running &&
 	       mdm_agent_is_active(svc->st, agent) && agent_is_connected(svc, agent) &&
-	       mdm_daemon_name_is_free(svc->st, role, agent->name);
+	       mdm_daemon_name_is_free(svc->st, role, agent->name) &&
+	       !agent_check_address(svc->st, agent).code;
 }
 
 static void enable(struct mdm_service *svc, const Pb__Agent *agent, const Pb__AgentDaemon *d,
@@ -83,13 +120,6 @@ static void collect_result(struct mdm_service *svc, const Pb__Agent *agent, uint
 	ash_pb_free(result);
 }
 
-static void start_afresh(struct mdm_service *svc, struct agent_link *link)
-{
-	agent_order_cancel(svc, link->setup);
-	link->setup = link->retry_ns = 0;
-	*link->problem = '\0';
-}
-
 static bool add_sds(struct mdm_service *svc, const Pb__Agent *agent, const Pb__Credential *holder)
 {
 	Pb__CmdSdsAdd c = PB__CMD_SDS_ADD__INIT;
@@ -116,12 +146,12 @@ static bool add_sds(struct mdm_service *svc, const Pb__Agent *agent, const Pb__C
 static bool advance(struct mdm_service *svc, const Pb__Agent *agent, const Pb__AgentDaemon *d,
 		    uint64_t now)
 {
-	const Pb__Credential *holder =
-		d->key.len ? mdm_valid_credential(svc->st, &d->key)
-			   : mdm_credential_named(svc->st, ash_agent_role_kind(d->role), d->name);
+	const Pb__Credential *holder = d->key.len
+					       ? mdm_valid_credential(svc->st, &d->key)
+					       : mdm_daemon_enrolled_as(svc->st, d->role, d->name);
 	Pb__AgentDaemon next = *d;
 
-	if (!d->key.len && (!holder || holder->revoked)) {
+	if (!d->key.len && !holder) {
 		enable(svc, agent, d, now);
 		return false;
 	}
@@ -164,7 +194,8 @@ static bool expire(struct mdm_service *svc, const Pb__Agent *agent)
 	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
 
-	if (agent->accepted || svc_unix_ms(svc) < agent->joined_unix_ms + PENDING_MAX_MS)
+	if (agent->accepted || !agent->key.len ||
+	    svc_unix_ms(svc) < agent->joined_unix_ms + PENDING_MAX_MS)
 		return false;
 	c.op = MDM_AGENT_CHANGE(REMOVE);
 	c.name = agent->name;

@@ -41,19 +41,13 @@ __attribute__((format(printf, 2, 3))) static void advise(Pb__OperationStep *step
 
 /* ---------------------------------------------------------------- addresses */
 
-static bool parse_ip(const char *text, uint8_t ret_ip[16])
-{
-	memcpy(ret_ip, (uint8_t[16]){[10] = 0xff, [11] = 0xff}, 16);
-	return inet_pton(AF_INET, text, ret_ip + 12) == 1 || inet_pton(AF_INET6, text, ret_ip) == 1;
-}
-
 /* Of IP:PORT or [IP]:PORT. */
 static bool is_at(const char *address, const uint8_t ip[16])
 {
 	char host[ASH_ADDRESS_TEXT];
 	uint8_t its[16];
 
-	return parse_ip(census_host_of(address, host), its) && !memcmp(its, ip, sizeof(its));
+	return census_parse_ip(census_host_of(address, host), its) && !memcmp(its, ip, sizeof(its));
 }
 
 /* The new server's IP address on the network of the old one's @address, or NULL. */
@@ -62,7 +56,7 @@ static const char *successor_of(const struct exchange *x, const char *address)
 	uint8_t ip[16];
 
 	for (size_t i = 0; i < x->c->n_new_addresses; i++)
-		if (parse_ip(x->c->new_addresses[i]->old_ip, ip) && is_at(address, ip))
+		if (census_parse_ip(x->c->new_addresses[i]->old_ip, ip) && is_at(address, ip))
 			return x->c->new_addresses[i]->new_ip;
 	return NULL;
 }
@@ -93,7 +87,7 @@ static struct ash_error check_addresses(const struct exchange *x)
 		const Pb__AddressChoice *choice = x->c->new_addresses[i];
 		uint8_t old[16], new[16];
 
-		if (!parse_ip(choice->old_ip, old) || !parse_ip(choice->new_ip, new))
+		if (!census_parse_ip(choice->old_ip, old) || !census_parse_ip(choice->new_ip, new))
 			return ash_error_invalid("new_addresses",
 						 "give both as IP addresses without a port");
 		if (!has_extra_ip(x, old))
@@ -114,7 +108,7 @@ static bool reuses_address(const struct exchange *x)
 	for (size_t i = 0; i < x->model->n_extra_addresses; i++) {
 		const char *new = successor_of(x, extra_text(x->model, i, text));
 
-		if (new &&parse_ip(new, ip) && is_at(text, ip))
+		if (new &&census_parse_ip(new, ip) && is_at(text, ip))
 			return true;
 	}
 	return false;
@@ -129,7 +123,7 @@ static bool plan_sds_address(const struct exchange *x, size_t index)
 	Pb__OperationStep *step;
 	uint8_t ip[16];
 
-	if (!new || !parse_ip(new, ip)) {
+	if (!new || !census_parse_ip(new, ip)) {
 		advise(NEW_STEP(x, ADVISE, 0, LEFT "SDS address %s, unless --new-address %s=IP",
 				old, census_host_of(old, host)),
 		       "with the new server's address on that network, run `ashlar sds-address add "
@@ -162,7 +156,7 @@ static void plan_sds_addresses(const struct exchange *x)
 		return;
 	if (!complete) {
 		advise(NEW_STEP(x, ADVISE, 0, LEFT "the role %s of the primary SDS address", role),
-		       "after adding the others, run `ashlar sds-address set --sds %s --address %s "
+		       "once it listens on the others, run `ashlar sds-address set --sds %s --address %s "
 		       "--role %s`",
 		       plan_heir_name(x), x->heir->address, role);
 		return;
@@ -580,7 +574,8 @@ struct ash_error inherit_plan_moves(const struct exchange *x)
 
 void inherit_plan_during_drain(const struct exchange *x)
 {
-	plan_mdm_addresses(x);
+	if (!first_of(x->new, MDM_DAEMON(MDM)))
+		plan_mdm_addresses(x);
 	plan_caches(x, false);
 	plan_ram_cache(x);
 	plan_companions(x, MDM_DAEMON(SDR));

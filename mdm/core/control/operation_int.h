@@ -90,6 +90,8 @@ const Pb__Daemon *rolling_daemon_down(const Pb__Server *server);
 const char *rolling_daemon_noun(const Pb__Daemon *d);
 
 /* rolling_step.c */
+/* For a step whose server has no active agent. */
+struct step_verdict rolling_without_agent(const struct step_context *x);
 struct step_verdict rolling_install(const struct step_context *x);
 struct step_verdict rolling_hold(const struct step_context *x);
 struct step_verdict rolling_enter_maintenance(const struct step_context *x);

@@ -134,6 +134,13 @@ static struct ash_error find_sdss(struct exchange *x)
 				     "see `ashlar server show %s`",
 				     x->new->name, x->model->name, x->new->name);
 	x->added = mdm_sds(x->st, x->heir->id);
+	if (!x->added && !strcmp(x->heir->new_address, x->model->control_address))
+		return ash_error_for(
+			"new_server", ASH_E_EXISTS,
+			"server \"%s\" has the address of SDS \"%s\"; to let it become "
+			"that SDS, run `ashlar sds reinstall %s`. Then replace the "
+			"devices whose disks are gone, and repeat this for an MDM",
+			x->new->name, x->model->name, x->model->name);
 	if (x->added && x->added->domain != x->model->domain)
 		return ash_error_invalid("new_server",
 					 "SDS \"%s\" is not in the protection domain of SDS \"%s\"",
@@ -372,21 +379,80 @@ static struct ash_error find_mdm(struct exchange *x)
 	return ash_error_ok();
 }
 
+/* The member that leaves with the old MDM, so that two managers and a tie-breaker remain. */
+static const Pb__MdmMember *find_partner(const struct exchange *x)
+{
+	const Pb__MdmMember *partner = NULL;
+	size_t agents = 0;
+
+	MDM_EACH_AGENT(x->st, agent)
+		agents += mdm_agent_is_active(x->st, agent);
+	if (x->st->table[PB__KIND__KIND_MDM].count != 5 || agents > 5 || !agent_of(x, x->new) ||
+	    x->c->mdm)
+		return NULL;
+	MDM_EACH(x->st, PB__KIND__KIND_MDM, Pb__MdmMember, m)
+		if (m->role != x->old_mdm->role && m->id != x->svc->own_id &&
+		    (!partner || census_mdm_is_up(x->svc, partner)))
+			partner = m;
+	return partner;
+}
+
+/* Accepting a fifth server grows the quorum onto it, and four servers cannot keep five MDMs. */
+static struct ash_error plan_shrinking(const struct exchange *x, const Pb__Daemon *present)
+{
+	const Pb__MdmMember *partner = find_partner(x);
+	Pb__OperationStep *step;
+
+	if (!partner)
+		return ash_error_for(
+			"new_server", ASH_E_STATE,
+			"server \"%s\" already runs MDM \"%s\"; first move MDM \"%s\" to "
+			"another server with `ashlar mdm replace`",
+			x->new->name, present->name, x->old_mdm->name);
+	step = plan_step(x->c->plan, ASH_STEP(REPLACE_MDM), x->old_mdm->id,
+			 "remove MDMs \"%s\" and \"%s\", which leaves three", x->old_mdm->name,
+			 partner->name);
+	step->old_node = partner->id;
+	step = plan_step(x->c->plan, ASH_STEP(ADVISE), 0,
+			 "leave to the administrator: the removed MDM \"%s\"", partner->name);
+	mdm_set_string(&step->advice, "stop and disable ashlar-mdm on its server");
+	return ash_error_ok();
+}
+
+/* Why the new server's agent cannot start the MDM, if it is meant to. */
+static struct ash_error check_mdm_start(const struct exchange *x)
+{
+	const Pb__Agent *agent = x->c->mdm ? NULL : agent_of(x, x->new);
+	struct ash_error err;
+
+	if (!agent || !agent->mdm_eligible)
+		return ash_error_ok();
+	err = agent_check_address(x->st, agent);
+	if (ash_failed(&err))
+		ash_error_wrap(&err, "server \"%s\": ", agent->name);
+	else if (!strcmp(agent->name, x->old_mdm->name))
+		err = ash_error_make(ASH_E_EXISTS,
+				     "the new MDM needs the name of the old one; first run `ashlar "
+				     "mdm rename %s %.50s-old`",
+				     agent->name, agent->name);
+	return ash_error_in("new_server", err);
+}
+
 static struct ash_error plan_mdm(const struct exchange *x)
 {
 	const Pb__MdmMember *old = x->old_mdm, *given = x->c->mdm;
 	const Pb__Agent *agent;
 	Pb__OperationStep *step;
+	struct ash_error err;
 
 	if (!old)
 		return given ? ash_error_invalid("mdm", "server \"%s\" has no MDM", x->old->name)
 			     : ash_error_ok();
 	SERVER_EACH(x->new, MDM, d)
-		return ash_error_for(
-			"new_server", ASH_E_STATE,
-			"server \"%s\" already runs MDM \"%s\"; first move MDM \"%s\" to "
-			"another server with `ashlar mdm replace`",
-			x->new->name, d->name, old->name);
+		return plan_shrinking(x, d);
+	err = check_mdm_start(x);
+	if (ash_failed(&err))
+		return err;
 	agent = plan_mdm_start(x, old);
 	step = plan_step(x->c->plan, ASH_STEP(REPLACE_MDM), old->id, "replace MDM \"%s\"",
 			 old->name);
@@ -428,7 +494,9 @@ static void plan_revocation(const struct exchange *x, const Pb__Daemon *d)
 		return;
 	step = OLD_STEP(x, REVOKE, 0, "revoke the credentials of %s \"%s\"", nouns[d->kind],
 			d->name);
-	step->force = d->up;
+	/* A target node counts as up for a while after its death, and is removed before this step.
+	 */
+	step->force = d->up && d->kind != MDM_DAEMON(TARGET);
 	mdm_set_bytes(&step->key, d->key.data, d->key.len);
 }
 

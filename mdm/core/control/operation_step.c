@@ -179,7 +179,9 @@ static struct step_verdict end_maintenance(const struct step_context *x)
 
 	if (!sds || !sds->maintenance)
 		return FINISHED;
-	if (x->issued || sds->maintenance_ends)
+	/* A dead SDS that is being replaced need not be awaited for the grace period. */
+	c.over = !sds->up && !ash_operation_is_rolling(x->op);
+	if (x->issued || (sds->maintenance_ends && !c.over))
 		return VERDICT(WAIT, "SDS \"%s\" is leaving maintenance; see `ashlar rebuild list`",
 			       sds->name);
 	c.kind = PB__KIND__KIND_SDS;
@@ -261,6 +263,7 @@ static struct step_verdict forget_agent(const struct step_context *x)
 static struct step_verdict replace_mdm(const struct step_context *x)
 {
 	const Pb__MdmMember *old = mdm_find(x->st, PB__KIND__KIND_MDM, x->step->object);
+	const Pb__MdmMember *partner = mdm_find(x->st, PB__KIND__KIND_MDM, x->step->old_node);
 	Pb__MdmMember *add = x->step->mdm;
 	const Pb__MdmMember *new =
 		add ? mdm_find_name(x->st, PB__KIND__KIND_MDM, add->name, 0, NULL) : NULL;
@@ -271,12 +274,13 @@ static struct step_verdict replace_mdm(const struct step_context *x)
 
 		return VERDICT(WAIT, "the MDM membership is changing%s%s", *why ? ": " : "", why);
 	}
-	if (!old || !add)
+	if (!old)
 		return FINISHED;
 	c.op = (char *)"switch";
 	c.add = &add;
-	c.remove = (char **)&old->name;
-	c.n_add = c.n_remove = 1;
+	c.n_add = add != NULL;
+	c.remove = (char *[]){old->name, partner ? partner->name : NULL};
+	c.n_remove = 1 + (partner != NULL);
 	return step_request(PB__REQUEST__R_MDM_CHANGE, &c);
 }
 
@@ -385,7 +389,7 @@ struct step_verdict operation_judge(struct mdm_service *svc, const Pb__Operation
 		return VERDICT(WAIT, "a newer MDM has planned this step, and must lead to take it");
 	if (ash_operation_is_rolling(op) && !x.agent && step->kind != ASH_STEP(RELEASE) &&
 	    !(step->kind == ASH_STEP(END_MAINTENANCE) && mdm_operation_maintains(op, step)))
-		return VERDICT(SKIP, "the server no longer has an agent");
+		return rolling_without_agent(&x);
 	if (kinds[step->kind].needs_sds && !x.sds)
 		return gone("SDS");
 	return kinds[step->kind].judge(&x);

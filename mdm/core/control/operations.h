@@ -45,7 +45,8 @@ enum step_action {
  * @why: the text for all but STEP_ISSUE and STEP_FINISH, and the code for STEP_REFUSE.
  * @request: for STEP_ISSUE, an admin, mdm_change or security request. The caller frees it.
  * @agent: for STEP_ORDER and STEP_ASSIGN. It and @order borrow.
- * @settle_s: STEP_FINISH counts once it has been the verdict for this long.
+ * @settle_s: with @agent, STEP_FINISH counts once it has been the verdict for this long with the
+ *	same @instances, and still is after the agent has inspected its server again.
  */
 struct step_verdict {
 	enum step_action action;
@@ -54,6 +55,7 @@ struct step_verdict {
 	const Pb__Agent *agent;
 	Pb__AgentOrder order;
 	uint32_t settle_s;
+	uint64_t instances;
 };
 
 /*

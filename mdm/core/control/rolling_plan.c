@@ -29,10 +29,13 @@ bool agent_runs_on(const struct mdm_state *st, const Pb__Agent *agent, const Pb_
 {
 	const Pb__Sds *sds = mdm_agent_object(st, agent, ROLE(SDS));
 	const Pb__MdmMember *mdm = mdm_agent_object(st, agent, ROLE(MDM));
+	bool is_new = !sds && !mdm && mdm_agent_awaits(st, ASH_ID_SDS, agent->name);
 
 	for (size_t i = 0; i < server->n_daemons; i++) {
 		const Pb__Daemon *d = server->daemons[i];
 
+		if (is_new && !d->up) /* it may have the name or the address of a dead server */
+			continue;
 		if (sds	  ? d->kind == MDM_DAEMON(SDS) && d->id == sds->id
 		    : mdm ? d->kind == MDM_DAEMON(MDM) && d->id == mdm->id
 			  : !strcmp(d->address, agent->address) ||
@@ -78,6 +81,7 @@ static struct turn turn_of(struct mdm_service *svc, const struct census *census,
 			t.server = census->servers[i];
 	if (!t.server)
 		return t;
+	t.sds = mdm_agent_object(svc->st, agent, ROLE(SDS));
 	SERVER_EACH(t.server, SDS, d)
 		t.sds = t.sds ?: mdm_sds(svc->st, d->id);
 	SERVER_EACH(t.server, MDM, d)
@@ -119,6 +123,11 @@ static struct ash_error check_ready(struct mdm_service *svc, const Pb__CmdOperat
 	if (down)
 		return ash_error_make(ASH_E_STATE, "its %s \"%s\" is down",
 				      rolling_daemon_noun(down), down->name);
+	for (size_t i = 0; i < t->inventory->n_services; i++)
+		if (agent_service_has_stopped(t->inventory->services[i]))
+			return ash_error_make(ASH_E_STATE,
+					      "its ashlar-%s is enabled, but not running",
+					      ash_agent_role_name(t->inventory->services[i]->role));
 	if (t->sds && (t->sds->maintenance || t->sds->leaving))
 		return ash_error_make(ASH_E_STATE, "its SDS is %s",
 				      t->sds->leaving ? "being removed" : "in maintenance");

@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/plural.h"
+#include "common/map/replicas.h"
 #include "mdm/core/control/absence_check.h"
 #include "mdm/core/control/servers.h"
 #include "mdm/core/control/targets.h"
@@ -64,6 +65,37 @@ static void name_scope(const struct mdm_state *st, struct absence *a)
 		a->kind = PB__KIND__KIND_FAULT_SET;
 		a->id = first->fault_set;
 	}
+}
+
+static bool is_held(const struct stop *s, const Pb__Sds *sds)
+{
+	return mdm_hold_covers(s->hold, MDM_DAEMON(SDS), sds->id) ||
+	       mdm_hold_covering(s->svc->st, MDM_DAEMON(SDS), sds->id);
+}
+
+/* Placement ignores holds, so the held fault units must be too few for all replicas of any PG. */
+static struct ash_error check_units(const struct stop *s, const Pb__Pool *pool)
+{
+	const struct mdm_state *st = s->svc->st;
+	uint64_t own = 0, others[2] = {0};
+	const Pb__Hold *other = NULL;
+	unsigned units = 1;
+
+	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+		if (sds->domain == pool->domain &&
+		    mdm_hold_covers(s->hold, MDM_DAEMON(SDS), sds->id))
+			own = mdm_unit_of_sds(sds);
+	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		uint64_t unit = mdm_unit_of_sds(sds);
+
+		if (!own || sds->domain != pool->domain || !is_held(s, sds) || unit == own ||
+		    unit == others[0] || units > 2)
+			continue;
+		others[units++ - 1] = unit;
+		if (!mdm_hold_covers(s->hold, MDM_DAEMON(SDS), sds->id))
+			other = mdm_hold_covering(st, MDM_DAEMON(SDS), sds->id);
+	}
+	return other && units >= ash_pool_replicas(pool) ? mdm_hold_refusal(other) : ash_error_ok();
 }
 
 static struct ash_error check_data(struct stop *s)
@@ -211,6 +243,9 @@ struct ash_error server_check_stop(struct mdm_service *svc, const Pb__Hold *hold
 	struct stop s = {.svc = svc, .hold = hold, .since_ns = since_ns};
 	struct ash_error err = check_data(&s);
 
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if (!ash_failed(&err) && mdm_server_records(svc->st)->n_holds)
+			err = check_units(&s, pool);
 	if (!ash_failed(&err))
 		err = check_quorum(&s);
 	if (!ash_failed(&err))

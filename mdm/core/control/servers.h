@@ -40,6 +40,8 @@ bool census_has_members(const Pb__Server *server);
 Pb__Machine *census_clean_report(const Pb__Machine *report);
 /* "10.0.0.1" of "10.0.0.1:7072", and "fd00::1" of "[fd00::1]:7072". Returns @buf. */
 char *census_host_of(const char *address, char buf[ASH_ADDRESS_TEXT]);
+/* IPv4 becomes v4-mapped. */
+bool census_parse_ip(const char *text, uint8_t ret_ip[16]);
 /* Whether the MDM is a voter that the leader hears. */
 bool census_mdm_is_up(struct mdm_service *svc, const Pb__MdmMember *m);
 

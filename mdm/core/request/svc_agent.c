@@ -130,9 +130,9 @@ static void join(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
 	c.key = (ProtobufCBinaryData){ASH_KEY_BYTES, s->identity.key};
 	c.address = r->address;
 	c.adopted = r->adopted;
-	if (!known)
+	if (!known || (known->adopted == r->adopted && strcmp(known->address, r->address) != 0))
 		propose(s, id, &c);
-	else if (known->adopted == r->adopted && !strcmp(known->address, r->address))
+	else if (known->adopted == r->adopted)
 		reply_plain(svc_call_new(s, id));
 	else
 		refuse(s, id,

@@ -7,8 +7,10 @@
 #include <stdio.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/control/servers.h"
 #include "mdm/core/request/svc_agent.h"
 #include "mdm/core/state/members.h"
+#include "mdm/core/state/operations.h"
 #include "mdm/core/state/security.h"
 
 #define LOOK_MS 500
@@ -147,19 +149,48 @@ static bool is_settled(struct mdm_service *svc)
 	       mdm_security(svc->st)->phase == PB__TRUST_PHASE__TRUST_STABLE;
 }
 
+/* A new server may be meant to replace one that is down, and a held one may stop at any moment. */
+static bool servers_are_changing(struct mdm_service *svc)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_MDM, Pb__MdmMember, m)
+		if (!census_mdm_is_up(svc, m))
+			return true;
+	MDM_EACH_UNFINISHED(svc->st, op)
+		if (op->kind != ASH_PROCEDURE(DEVICE_REPLACEMENT))
+			return true;
+	return mdm_server_records(svc->st)->n_holds;
+}
+
+/* True if it proposed that @joiner, which is down and has not enrolled, makes way for another. */
+static bool withdraw(struct mdm_service *svc, const Pb__Agent *joiner)
+{
+	if (!joiner || pending_mdm(svc->st, joiner)->key.len || !agent_is_down(svc, joiner))
+		return false;
+	MDM_EACH_AGENT(svc->st, agent)
+		if (is_candidate(svc, agent)) {
+			agent_withdraw(svc, joiner, ASH_AGENT_ROLE(MDM));
+			return true;
+		}
+	return false;
+}
+
 void svc_agent_quorum(struct mdm_service *svc, uint64_t now)
 {
 	uint32_t members = (uint32_t)svc->st->table[PB__KIND__KIND_MDM].count;
 	const Pb__Agent *joiners[STEP] = {NULL};
+	size_t count;
 
 	if (members % 2 == 0 || members + STEP > mdm_agents(svc->st)->mdm_count ||
 	    now < agents_of(svc)->quorum_ns || svc->agents->switching ||
 	    !proposer_is_ready(svc, PROPOSER_AGENTS, now))
 		return;
 	svc->agents->quorum_ns = now + LOOK_MS * SVC_MS;
-	if (is_stretched(svc->st) || !is_settled(svc))
+	if (is_stretched(svc->st) || !is_settled(svc) || servers_are_changing(svc))
 		return;
-	if (find_joiners(svc->st, joiners) == STEP)
+	count = find_joiners(svc->st, joiners);
+	if (withdraw(svc, joiners[0]) || withdraw(svc, joiners[1]))
+		return;
+	if (count == STEP)
 		switch_members(svc, joiners, members);
 	else
 		assign(svc, joiners[0]);

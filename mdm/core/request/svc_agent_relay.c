@@ -7,6 +7,7 @@
 
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/svc_agent.h"
+#include "mdm/core/state/operations.h"
 
 static const Pb__Agent *server_of(const struct svc_call *call)
 {
@@ -88,6 +89,7 @@ static void inspect_all(struct svc_call *call, const Pb__AgentOrder *order)
 void svc_agent_relay(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
 {
 	const Pb__Agent *agent = mdm_agent_named(s->svc->st, r->server);
+	const Pb__Operation *rolling = mdm_operation_rolling(s->svc->st);
 	struct svc_call *call = svc_call_new(s, id);
 	struct ash_error err;
 
@@ -100,6 +102,8 @@ void svc_agent_relay(struct mdm_session *s, uint64_t id, const Pb__AgentRequest 
 		err = ash_error_make(ASH_E_INVALID, "the order is malformed");
 	else if (!agent)
 		err = ash_error_make(ASH_E_NOT_FOUND, "no server \"%.63s\" has joined", r->server);
+	else if (r->order->verb == AGENT_VERB(STAGE) && rolling && *rolling->replacement)
+		err = mdm_check_no_rolling(s->svc->st); /* it would overwrite that upload */
 	else
 		err = give_order(call, agent, *r->order);
 	if (ash_failed(&err))
@@ -116,8 +120,21 @@ static bool is_disk_at(const Pb__Disk *disk, const char *path)
 	       (!strncmp(path, "/dev/", 5) && !strcmp(path + 5, disk->name));
 }
 
+static bool is_seen_elsewhere(struct mdm_service *svc, const Pb__Inventory *own,
+			      const Pb__Disk *disk)
+{
+	MDM_EACH_AGENT(svc->st, agent) {
+		const Pb__Inventory *other = agent->accepted ? agent_inventory(svc, agent) : NULL;
+
+		for (size_t i = 0; other && other != own && i < other->n_disks; i++)
+			if (!strcmp(other->disks[i]->serial, disk->serial))
+				return true;
+	}
+	return false;
+}
+
 /* A disk that was chosen as free must still be. Any other must only not be open. */
-static struct ash_error check_disk(const Pb__Agent *agent, const Pb__Inventory *inventory,
+static struct ash_error check_disk(struct mdm_service *svc, const Pb__Inventory *inventory,
 				   const Pb__CmdDeviceAdd *c)
 {
 	for (size_t i = 0; i < inventory->n_disks; i++) {
@@ -129,8 +146,14 @@ static struct ash_error check_disk(const Pb__Agent *agent, const Pb__Inventory *
 			return ash_error_for("path", ASH_E_IN_USE,
 					     "%.200s is no longer free: %.160s", c->path,
 					     disk->detail);
-		if (c->blank && mdm_agent_excludes(agent, disk))
+		if (c->blank && mdm_serial_is_excluded(svc->st, disk->serial))
 			return ash_error_for("path", ASH_E_IN_USE, "%.200s is excluded", c->path);
+		if (c->blank && is_seen_elsewhere(svc, inventory, disk))
+			return ash_error_for(
+				"path", ASH_E_IN_USE,
+				"%.200s is no longer free: another server has a disk with "
+				"its serial number",
+				c->path);
 		if (!strcmp(disk->reason, "open"))
 			return ash_error_for(
 				"path", ASH_E_IN_USE,
@@ -146,8 +169,8 @@ static void add_unless_open(struct svc_call *call)
 	const Pb__Agent *agent = server_of(call);
 	bool fresh = agent && !agent_order_is_open(call->svc, call->result_id);
 	const Pb__Inventory *inventory = fresh ? agent_inventory(call->svc, agent) : NULL;
-	struct ash_error err =
-		inventory ? check_disk(agent, inventory, call->cmd->device_add) : ash_error_ok();
+	struct ash_error err = inventory ? check_disk(call->svc, inventory, call->cmd->device_add)
+					 : ash_error_ok();
 
 	agent_order_cancel(call->svc, call->result_id);
 	call->result_id = 0;

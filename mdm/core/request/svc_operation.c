@@ -29,6 +29,7 @@ struct run {
 	uint64_t look_ns;
 	uint64_t trouble_ns,
 		good_ns;	  /* since the first STEP_TROUBLE, and STEP_FINISH in a row; or 0 */
+	uint64_t instances;	  /* of those verdicts */
 	struct ash_error refusal; /* of the last request; to be replicated */
 	char waiting[ASH_ERROR_TEXT];
 };
@@ -173,12 +174,39 @@ static bool collect_result(struct mdm_service *svc, const Pb__Operation *op, str
 	return false;
 }
 
+/* The agent reports its services only once a minute, so it must inspect them at the end. */
+static void settle(struct run *r, struct step_verdict *v, uint64_t now)
+{
+	bool restarted = r->good_ns && v->instances != r->instances;
+
+	r->instances = v->instances;
+	if (restarted) {
+		v->action = STEP_TROUBLE;
+		v->why = ash_error_make(ASH_E_STATE, "its daemons keep restarting; see their logs");
+		r->good_ns = 0;
+		return;
+	}
+	r->obeyed &= r->good_ns != 0;
+	r->good_ns = r->good_ns ?: now;
+	if (now < r->good_ns + v->settle_s * 1000ull * SVC_MS) {
+		v->action = STEP_WAIT;
+		v->why = ash_error_make(ASH_E_STATE, "it must stay healthy for %u s", v->settle_s);
+	} else if (!r->obeyed) {
+		v->action = STEP_ORDER;
+		v->why = ash_error_make(ASH_E_STATE, "its agent is inspecting it");
+		pb__agent_order__init(&v->order);
+	}
+}
+
 /* Applies what this leader has seen of the step: refusals, and the time that has passed. */
 static void weigh(struct mdm_service *svc, struct run *r, struct step_verdict *v, uint64_t now)
 {
 	bool repeats = v->action == STEP_ORDER && r->obeyed;
 
-	r->good_ns = v->action == STEP_FINISH ? r->good_ns ?: now : 0;
+	if (v->action == STEP_FINISH && v->agent)
+		settle(r, v, now);
+	else
+		r->good_ns = 0;
 	if (v->action == STEP_TROUBLE || repeats)
 		r->trouble_ns = r->trouble_ns ?: now;
 	if (ash_failed(&r->refusal) && v->action >= STEP_TROUBLE && v->action <= STEP_ORDER) {
@@ -193,9 +221,6 @@ static void weigh(struct mdm_service *svc, struct run *r, struct step_verdict *v
 		v->action = STEP_WAIT;
 		v->why =
 			ash_error_make(ASH_E_STATE, "not all SDSs have reported to the MDM leader");
-	} else if (r->good_ns && now < r->good_ns + v->settle_s * 1000ull * SVC_MS) {
-		v->action = STEP_WAIT;
-		v->why = ash_error_make(ASH_E_STATE, "it must stay healthy for %u s", v->settle_s);
 	}
 }
 

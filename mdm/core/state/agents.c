@@ -15,7 +15,7 @@ const Pb__Agents *mdm_agents(const struct mdm_state *st)
 Pb__Agent *mdm_agent_named(const struct mdm_state *st, const char *name)
 {
 	MDM_EACH_AGENT(st, agent)
-		if (!strcmp(agent->name, name))
+		if (agent->key.len && !strcmp(agent->name, name))
 			return agent;
 	return NULL;
 }
@@ -88,16 +88,45 @@ const void *mdm_agent_object(const struct mdm_state *st, const Pb__Agent *agent,
 			     present_name(st, d), 0, NULL);
 }
 
-bool mdm_daemon_name_is_free(const struct mdm_state *st, Pb__AgentRole role, const char *name)
+static bool awaits_reinstallation(const struct mdm_state *st, Pb__AgentRole role, const char *name)
 {
+	const Pb__Sds *sds = mdm_find_name(st, PB__KIND__KIND_SDS, name, 0, NULL);
+
+	return role == ASH_AGENT_ROLE(SDS) && sds && sds->reinstalling;
+}
+
+const Pb__Credential *mdm_daemon_enrolled_as(const struct mdm_state *st, Pb__AgentRole role,
+					     const char *name)
+{
+	const Pb__Security *sec = mdm_security(st);
 	const Pb__Credential *c = mdm_credential_named(st, ash_agent_role_kind(role), name);
 
-	if (c && !c->revoked)
+	if (!awaits_reinstallation(st, role, name))
+		return c && !c->revoked ? c : NULL;
+	for (size_t i = sec->n_credentials; i-- > 0 && sec->credentials[i] != c;)
+		if (sec->credentials[i]->kind == ASH_ID_SDS && !sec->credentials[i]->revoked &&
+		    !strcmp(mdm_credential_name(st, sec->credentials[i]), name))
+			return sec->credentials[i];
+	return NULL;
+}
+
+bool mdm_daemon_name_is_free(const struct mdm_state *st, Pb__AgentRole role, const char *name)
+{
+	if (mdm_daemon_enrolled_as(st, role, name))
 		return false;
-	return role == ASH_AGENT_ROLE(GATEWAY) ||
+	return role == ASH_AGENT_ROLE(GATEWAY) || awaits_reinstallation(st, role, name) ||
 	       !mdm_find_name(st,
 			      role == ASH_AGENT_ROLE(SDS) ? PB__KIND__KIND_SDS : PB__KIND__KIND_MDM,
 			      name, 0, NULL);
+}
+
+bool mdm_serial_is_excluded(const struct mdm_state *st, const char *serial)
+{
+	MDM_EACH_AGENT(st, agent)
+		for (size_t i = 0; i < agent->n_excluded; i++)
+			if (!strcmp(agent->excluded[i], serial))
+				return true;
+	return false;
 }
 
 bool mdm_agent_excludes(const Pb__Agent *agent, const Pb__Disk *disk)

@@ -17,7 +17,7 @@
 	     ((agent) = *agent##_at);                                                              \
 	     agent##_at++)
 
-/* Never NULL. */
+/* Never NULL. One record may have no key; it keeps the exclusions of forgotten servers. */
 const Pb__Agents *mdm_agents(const struct mdm_state *st);
 Pb__Agent *mdm_agent_named(const struct mdm_state *st, const char *name);
 Pb__Agent *mdm_agent_by_key(const struct mdm_state *st, const uint8_t key[ASH_KEY_BYTES]);
@@ -34,8 +34,13 @@ const void *mdm_agent_object(const struct mdm_state *st, const Pb__Agent *agent,
 			     Pb__AgentRole role);
 /* Server @name has a pending daemon of the identity @kind, so its agent can create tokens. */
 bool mdm_agent_awaits(const struct mdm_state *st, unsigned kind, const char *name);
+/* The valid credential of that name, except the former one of an SDS that is being reinstalled. */
+const Pb__Credential *mdm_daemon_enrolled_as(const struct mdm_state *st, Pb__AgentRole role,
+					     const char *name);
 /* Whether a daemon of @role could enrol as @name without displacing another. */
 bool mdm_daemon_name_is_free(const struct mdm_state *st, Pb__AgentRole role, const char *name);
+/* On any server, also a forgotten one: it may join again, and disks may move. */
+bool mdm_serial_is_excluded(const struct mdm_state *st, const char *serial);
 bool mdm_agent_excludes(const Pb__Agent *agent, const Pb__Disk *disk);
 /* "IP:PORT" or "[IP]:PORT". Returns @text. */
 char *mdm_agent_address(const Pb__Agent *agent, unsigned port, char text[MDM_AGENT_ADDRESS_TEXT]);

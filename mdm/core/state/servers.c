@@ -78,8 +78,21 @@ int64_t mdm_hold_time(const struct mdm_state *st, uint64_t unix_ms)
 	return (int64_t)(unix_ms - (uint64_t)mdm_clock(st)->shift_ms);
 }
 
+const char *mdm_hold_operation(const Pb__Hold *hold)
+{
+	static const char actor[] = "mdm:operation-";
+
+	return strncmp(hold->held_by, actor, strlen(actor)) ? NULL : hold->held_by + strlen(actor);
+}
+
 struct ash_error mdm_hold_refusal(const Pb__Hold *hold)
 {
+	if (mdm_hold_operation(hold))
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"server \"%s\" is held by an operation that restarts it; wait "
+			"for that, or run `ashlar operation pause %s`",
+			hold->server_name, mdm_hold_operation(hold));
 	return ash_error_make(ASH_E_IN_USE,
 			      "server \"%s\" is held by %s and may stop at any moment; wait for "
 			      "its release, or run `ashlar server release %s`",

@@ -24,5 +24,7 @@ Pb__Hold *mdm_hold(const struct mdm_state *st, uint64_t server);
 int64_t mdm_hold_time(const struct mdm_state *st, uint64_t unix_ms);
 /* ASH_E_IN_USE, with the advice to wait for @hold or release it. */
 struct ash_error mdm_hold_refusal(const Pb__Hold *hold);
+/* The number of the operation that has taken @hold, as text; NULL for an administrator's. */
+const char *mdm_hold_operation(const Pb__Hold *hold);
 
 #endif

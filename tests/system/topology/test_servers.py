@@ -130,16 +130,22 @@ def test_a_running_server_that_leads_is_replaced_through_the_api(make_cluster: M
     load = Load(c, "v", 1, qd="2")
     wait_known(c)
     c.ashlar("mdm", "transfer", "--to", "mdm2")
+    c.ashlar("cache", "add", "--sds", "sds2", "--path", new_disk(c, "sds2/ssd.img", 64 * MIB), "--mode", "read",
+             "--device", "sds2-d1")
+    c.ashlar("sds-address", "add", "--sds", "sds2", "--address", "127.0.1.2")
     start_like(c, "host2", "host4")
+    ssd = {"cache_id": api.all("/caches")[0]["id"], "path": new_disk(c, "sds-host4/ssd.img", 64 * MIB)}
     old = api.named("/servers", "host2")["id"]
     disk = {"device_id": api.named("/devices", "sds2-d1")["id"], "path": new_disk(c, "sds-host4/new.img")}
     body = {"new_server_id": wait_until("host4", 20, lambda: api.all("/servers", name="host4"))[0]["id"],
-            "new_disks": [disk]}
+            "new_disks": [disk], "new_caches": [ssd], "new_addresses": [{"old_ip": "127.0.1.2", "new_ip": "127.0.1.4"}]}
     planned = api.post(f"/servers/{old}/actions/plan-replacement", **body)["steps"]
     started = api.post(f"/servers/{old}/actions/replace", **body)
     assert [step["description"] for step in started["steps"]] == planned
     wait_state(c, 1, "succeeded")
     api.wait(started)
+    assert [(row["path"], row["mode"], row["automatic"]) for row in api.all("/caches")] == [(ssd["path"], "read", False)]
+    assert "127.0.1.4" in str(c.ashlar("sds-address", "list"))
     assert [mdm["name"] for mdm in c.ashlar("mdm", "list")["mdms"]] == ["mdm1", "tb1", "mdm-host4"]
     c.ashlar("wait", "healthy", "--timeout", "50")
     load.end()
@@ -185,13 +191,14 @@ def equip_host2(c: DevCluster) -> None:
 
 def check_equipped(c: DevCluster, ssd: str) -> None:
     c.ashlar("wait", "healthy", "--timeout", "50")
+    sds, = servers(c)["host4"]["sds"]
     wait_until("the caches", 20, lambda: sorted(
         (row["sds"], row["kind"], row["state"]) for row in c.ashlar("cache", "list")["caches"]) == [
-            ("sds-host4", "ram", "active"), ("sds-host4", "ssd", "active")])
+            (sds, "ram", "active"), (sds, "ssd", "active")])
     cache, = (row for row in c.ashlar("cache", "list")["caches"] if row["kind"] == "ssd")
     assert (cache["path"], cache["mode"], cache["shares"]) == (ssd, "write-back", 2)
     assert [(row["address"].split(":")[0], row["role"]) for row in c.ashlar("sds-address", "list")["addresses"]
-            if row["sds"] == "sds-host4"] == [("127.0.0.2", "sdc"), ("127.0.1.4", "sds")]
+            if row["sds"] == sds] == [("127.0.0.2", "sdc"), ("127.0.1.4", "sds")]
     assert "127.0.1.4" in str([row for row in c.ashlar("mdm", "list")["mdms"] if row["name"] == "mdm-host4"])
     assert [node["name"] for node in c.ashlar("target", "list-nodes")["nodes"]] == ["sdt1", "sdt-host4"]
 
@@ -239,6 +246,9 @@ def test_a_replacement_says_how_to_add_what_it_leaves(make_cluster: Make, new_ca
     assert not done.returncode and f"leaves {5 - new_cache} steps" in done.stdout + done.stderr, done
     values = {"IP": "127.0.1.4", "PATH": ssd, "NAME": "sdt-host4", "GUID": c.data()["nodes"]["sdt-host4"]["guid"]}
     for command in re.findall(r"run `ashlar ([^`]+)`", done.stdout):
+        if command.startswith("sds-address set"):
+            wait_until("the listener", 20, lambda: all(
+                row["transports"] for row in c.ashlar("sds-address", "list")["addresses"]))
         c.ashlar(*(values.get(word, word) for word in shlex.split(command)))
     c.control("stop", "host2")
     check_equipped(c, ssd)

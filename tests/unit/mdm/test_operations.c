@@ -192,6 +192,7 @@ static void start_with_server_that_died_in_maintenance(void)
 	c.mode = PB__MAINTENANCE__MAINTENANCE_INSTANT;
 	assert_int_equal(rack_ask_server(MDM_SERVER_OP(HOLD), "host3", 3600), 0);
 	assert_int_equal(rack_ask(PB__COMMAND__C_MAINTAIN, &c), 0);
+	mdm_pool(ST, rack.d.c.pool)->rebuild_grace_ms = 86400000;
 	rack_kill(2);
 	rack_pass(3000);
 	assert_int_equal(replace_host3(NEW_PATH), 0);
@@ -557,6 +558,21 @@ static void a_replacement_that_cannot_end_well_does_not_start(void **state)
 	rack_close();
 }
 
+static void a_held_server_stays_held_until_it_is_replaced(void **state)
+{
+	open_with_new_host();
+	rack.bad_path = NEW_PATH;
+	assert_int_equal(rack_ask_server(MDM_SERVER_OP(HOLD), "host3", 3600), 0);
+	assert_int_equal(replace_host3(NEW_PATH), 0);
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_int_equal(rack_ask_server(MDM_SERVER_OP(CAN_STOP), "host2", 0), ASH_E_IN_USE);
+	rack.bad_path = NULL;
+	assert_int_equal(control(OP(RESUME)), 0);
+	assert_succeeds();
+	check_server_replaced();
+	rack_close();
+}
+
 static void two_operations_never_share_a_device(void **state)
 {
 	lose_host3();
@@ -702,6 +718,7 @@ int main(void)
 		cmocka_unit_test(a_replacement_that_cannot_end_well_does_not_start),
 		cmocka_unit_test(what_has_no_successor_is_left_with_its_command),
 		cmocka_unit_test(a_refused_ssd_pauses_the_replacement),
+		cmocka_unit_test(a_held_server_stays_held_until_it_is_replaced),
 		cmocka_unit_test(two_operations_never_share_a_device),
 		cmocka_unit_test(an_administrator_cannot_forge_a_plan_or_a_step),
 		cmocka_unit_test(a_command_in_flight_does_not_outlast_a_pause),

@@ -10,15 +10,20 @@
 #define ROLE ASH_AGENT_ROLE
 #define ST rack.d.c.st
 #define STEP_MS 100
-#define SERVICES 3
+#define SERVICES 4
 #define NEW "0.5.1-1"
 
-static const Pb__AgentRole roles[SERVICES] = {ROLE(SDS), ROLE(MDM), ROLE(AGENT)};
+static const Pb__AgentRole roles[SERVICES] = {ROLE(SDS), ROLE(MDM), ROLE(AGENT), ROLE(SDR)};
 
-/* @broken: its SDS does not start. @mute: its agent does not poll. */
+/**
+ * struct host
+ * @broken: its SDS does not start. @mute: its agent does not poll.
+ * @lazy: its agent reports its services only with a result.
+ * @has_sdr, @sdr_down: of its replication daemon.
+ */
 static struct host {
 	char name[8];
-	bool upgraded, broken, mute, outdated[SERVICES];
+	bool upgraded, broken, mute, lazy, has_sdr, sdr_down, outdated[SERVICES];
 	unsigned restarts[SERVICES];
 } hosts[HOSTS];
 
@@ -54,7 +59,7 @@ static void add_agent(unsigned host)
 	a.key = sds.key = (ProtobufCBinaryData){ASH_KEY_BYTES, key};
 	a.name = hosts[host].name;
 	a.address = (char *)"127.0.0.9";
-	a.accepted = true;
+	a.accepted = a.adopted = true;
 	if (!ST->secrets->agents)
 		ST->secrets->agents = ash_pb_clone(mdm_agents(ST));
 	agent = MDM_LIST_ADD(ST->secrets->agents, agents, &a);
@@ -81,13 +86,15 @@ static void report_to_leader(unsigned host, const Pb__Agent *agent, Pb__AgentRes
 		service[i].outdated = h->outdated[i];
 		service[i].running = roles[i] == ROLE(SDS)   ? desk_servers[host].alive
 				     : roles[i] == ROLE(MDM) ? host < MDMS
+				     : roles[i] == ROLE(SDR) ? !h->sdr_down
 							     : true;
+		service[i].enabled = true;
 	}
 	inventory.version = (char *)(h->upgraded ? NEW : "0.5.0-1");
 	inventory.package_format = (char *)"deb";
 	inventory.services = list;
-	inventory.n_services = SERVICES;
-	poll.inventory = &inventory;
+	inventory.n_services = SERVICES - !h->has_sdr;
+	poll.inventory = h->lazy && !result ? NULL : &inventory;
 	poll.result = result;
 	agent_heard(rack.d.svc, agent, &poll);
 }
@@ -96,7 +103,7 @@ static void check_is_prepared(unsigned host, Pb__AgentRole role)
 {
 	const Pb__ServerRecords *records = mdm_server_records(ST);
 
-	if (role == ROLE(AGENT))
+	if (role == ROLE(AGENT) || role == ROLE(SDR))
 		return;
 	assert_int_equal(records->n_holds, 1);
 	assert_string_equal(records->holds[0]->server_name, hosts[host].name);
@@ -120,7 +127,7 @@ static void obey(unsigned host, const Pb__AgentOrder *order, Pb__AgentResult *re
 		check_is_prepared(host, order->role);
 		h->restarts[i]++;
 		h->outdated[i] = false;
-		snprintf(history + strlen(history), 4, "%u%c ", (host + 1) % 10, "sma"[i]);
+		snprintf(history + strlen(history), 4, "%u%c ", (host + 1) % 10, "smar"[i]);
 		if (h->broken && order->role == ROLE(SDS)) {
 			desk_servers[host].alive = false;
 			result->code = ASH_E_STATE;
@@ -277,9 +284,11 @@ static void a_broken_release_stops_at_one_server_and_resumes(void **state)
 	assert_nothing_is_away();
 	assert_int_equal(start(OP(RESTART), "", "host3"), ASH_E_IN_USE);
 
+	rack_pass(3000);
 	assert_int_equal(control(OP(RESUME), 1), 0);
 	assert_int_equal(run_to_halt(), STATE(PAUSED));
-	assert_non_null(strstr(newest()->reason, "ashlar-sds is not running"));
+	assert_non_null(strstr(newest()->reason, "SDS \"sds2\" is down"));
+	assert_int_equal(rack_events("MAINTENANCE_BEGUN"), 1);
 	assert_nothing_is_away();
 	assert_string_equal(history, "2s ");
 	assert_false(hosts[0].upgraded || hosts[2].upgraded);
@@ -298,6 +307,157 @@ static void a_server_that_fails_while_it_settles_is_the_last(void **state)
 	rack.mdm_down[1] = false;
 	assert_int_equal(control(OP(RESUME), 1), 0);
 	assert_succeeds(ALL_THREE);
+	rack_close();
+}
+
+static void an_mdm_that_has_become_necessary_is_not_restarted(void **state)
+{
+	open_hosts(3);
+	assert_int_equal(start(OP(RESTART), "", NULL), 0);
+	pass_until_step(ASH_STEP(ENTER_MAINTENANCE));
+	rack.mdm_down[2] = true;
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_non_null(strstr(newest()->reason, "needed for the quorum"));
+	assert_string_equal(history, "2s ");
+	rack.mdm_down[2] = false;
+	assert_int_equal(control(OP(RESUME), 1), 0);
+	assert_succeeds(ALL_THREE);
+	rack_close();
+}
+
+static void only_the_operation_ends_its_hold(void **state)
+{
+	open_hosts(3);
+	assert_int_equal(start(OP(RESTART), "", NULL), 0);
+	pass_until_step(ASH_STEP(ENTER_MAINTENANCE));
+	assert_int_equal(rack_ask_server(MDM_SERVER_OP(RELEASE), "host2", 0), ASH_E_IN_USE);
+	SAYS(rack.cli, "run `ashlar operation pause 1`");
+	assert_int_equal(rack_ask_server(MDM_SERVER_OP(HOLD), "host2", 1), ASH_E_IN_USE);
+	assert_succeeds(ALL_THREE);
+	rack_close();
+}
+
+/* Their repair may need an eviction, which is refused during a hold. */
+static void it_does_not_hold_a_server_for_the_replicas_of_others(void **state)
+{
+	open_hosts(3);
+	assert_int_equal(start(OP(RESTART), "", NULL), 0);
+	pass_until_step(ASH_STEP(AWAIT_HEALTH));
+	mdm_pool(ST, rack.d.c.pool)->rebuild_grace_ms = 3600000;
+	rack_kill(2);
+	rack.mdm_down[2] = false;
+	rack_pass(10000);
+	assert_true(in_state(&rack.d, 2) < GROUPS);
+	assert_string_equal(ash_operation_step(newest())->text, "hold server \"host3\"");
+	assert_nothing_is_away();
+	rack_close();
+}
+
+static void start_with_sdr(void)
+{
+	open_hosts(3);
+	hosts[1].has_sdr = true;
+	assert_int_equal(start(OP(RESTART), "", NULL), 0);
+	pass_until_step(ASH_STEP(AWAIT_HEALTH));
+	hosts[1].lazy = true;
+}
+
+static void a_daemon_that_dies_unreported_stops_the_operation(void **state)
+{
+	start_with_sdr();
+	hosts[1].sdr_down = true;
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_non_null(strstr(newest()->reason, "ashlar-sdr is not running"));
+	assert_int_equal(control(OP(CANCEL), 1), 0);
+	assert_int_equal(start(OP(RESTART), "", NULL), ASH_E_STATE);
+	SAYS(rack.cli, "ashlar-sdr is enabled, but not running");
+	assert_true(desk_status_says(&rack.d, "ashlar-sdr is enabled, but not running"));
+	rack_close();
+}
+
+static void crash_sdr(void)
+{
+	hosts[1].restarts[3]++;
+	play_agents();
+}
+
+static void a_daemon_that_keeps_crashing_stops_the_operation(void **state)
+{
+	start_with_sdr();
+	rack.each_step = crash_sdr;
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_non_null(strstr(newest()->reason, "keep restarting"));
+	assert_string_equal(history, "2s 2m 2r 2a ");
+	rack_close();
+}
+
+static void a_server_that_dies_during_the_installation_stops_it(void **state)
+{
+	open_hosts(3);
+	hosts[1].mute = true;
+	assert_int_equal(start(OP(UPGRADE), NEW, NULL), 0);
+	rack_pass(1000);
+	assert_int_equal(agent_next_order(rack.d.svc, mdm_agent_named(ST, "host2"))->verb,
+			 AGENT_VERB(INSTALL));
+	rack_kill(1);
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_true(desk_status_says(&rack.d, "agent of server \"host2\" is not connected"));
+	rack_close();
+}
+
+static int change_agent(Pb__AgentChange op, const char *name, const char *serial)
+{
+	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
+
+	c.op = op;
+	c.name = (char *)name;
+	c.serial = (char *)serial;
+	return rack_ask(PB__COMMAND__C_AGENT, &c);
+}
+
+static void a_server_that_loses_its_agent_is_not_left_out(void **state)
+{
+	open_hosts(3);
+	assert_int_equal(start(OP(UPGRADE), NEW, NULL), 0);
+	assert_int_equal(change_agent(MDM_AGENT_CHANGE(REMOVE), "host3", ""), 0);
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_non_null(strstr(newest()->reason, "the server has no agent"));
+	assert_false(hosts[0].upgraded);
+	rack_close();
+}
+
+static void exclusions_outlast_their_server(void **state)
+{
+	open_hosts(3);
+	assert_int_equal(change_agent(MDM_AGENT_CHANGE(EXCLUDE), "host3", "VM"), 0);
+	assert_int_equal(change_agent(MDM_AGENT_CHANGE(REMOVE), "host3", ""), 0);
+	assert_int_equal(change_agent(MDM_AGENT_CHANGE(REMOVE), "", ""), ASH_E_NOT_FOUND);
+	rack_pass(1000);
+	assert_true(mdm_serial_is_excluded(ST, "VM"));
+	assert_int_equal(change_agent(MDM_AGENT_CHANGE(INCLUDE), "host2", "VM"), 0);
+	assert_false(mdm_serial_is_excluded(ST, "VM"));
+	rack_close();
+}
+
+static void a_server_has_the_name_of_its_agent(void **state)
+{
+	open_hosts(3);
+	mdm_set_string(&mdm_agent_named(ST, "host2")->name, "store2");
+	assert_null(rack_server("host2"));
+	assert_int_equal(rack_ask_server(MDM_SERVER_OP(CAN_STOP), "store2", 0), 0);
+	rack_close();
+}
+
+static void a_pending_server_expires(void **state)
+{
+	open_hosts(3);
+	mdm_agent_named(ST, "host3")->accepted = false;
+	mdm_agent_named(ST, "host3")->joined_unix_ms =
+		svc_unix_ms(rack.d.svc) - 7 * 86400000ull + 2000;
+	rack_pass(1000);
+	assert_non_null(mdm_agent_named(ST, "host3"));
+	rack_pass(2000);
+	assert_null(mdm_agent_named(ST, "host3"));
 	rack_close();
 }
 
@@ -398,6 +558,16 @@ int main(void)
 		cmocka_unit_test(an_upgrade_without_a_release_restarts_what_is_outdated),
 		cmocka_unit_test(a_broken_release_stops_at_one_server_and_resumes),
 		cmocka_unit_test(a_server_that_fails_while_it_settles_is_the_last),
+		cmocka_unit_test(an_mdm_that_has_become_necessary_is_not_restarted),
+		cmocka_unit_test(only_the_operation_ends_its_hold),
+		cmocka_unit_test(it_does_not_hold_a_server_for_the_replicas_of_others),
+		cmocka_unit_test(a_daemon_that_dies_unreported_stops_the_operation),
+		cmocka_unit_test(a_daemon_that_keeps_crashing_stops_the_operation),
+		cmocka_unit_test(a_server_that_dies_during_the_installation_stops_it),
+		cmocka_unit_test(a_server_that_loses_its_agent_is_not_left_out),
+		cmocka_unit_test(exclusions_outlast_their_server),
+		cmocka_unit_test(a_server_has_the_name_of_its_agent),
+		cmocka_unit_test(a_pending_server_expires),
 		cmocka_unit_test(a_pause_at_any_step_gives_the_server_back),
 		cmocka_unit_test(a_cancellation_withdraws_the_order),
 		cmocka_unit_test(it_waits_for_another_hold),

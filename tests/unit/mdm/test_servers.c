@@ -200,6 +200,30 @@ static void holds_that_do_not_conflict_coexist(void **state)
 	assert_int_equal(holds(), 2);
 }
 
+static void a_rebalance_cannot_make_two_held_servers_necessary(void **state)
+{
+	rack_open(3);
+	rack_start_new_host();
+	add_sds(&rack.d.c, "empty", rack.d.c.domain, 0, 103);
+	rack_pass(1000);
+	assert_int_equal(hold("host4", 600), 0);
+	assert_int_equal(hold("host3", 600), ASH_E_IN_USE);
+	SAYS(rack.cli, "server \"host4\" is held");
+}
+
+static void a_hold_is_neither_shortened_nor_taken_over(void **state)
+{
+	rack_open(3);
+	assert_int_equal(hold("host1", 600), 0);
+	assert_int_equal(hold("host1", 2), 0);
+	rack_pass(4000);
+	assert_int_equal(holds(), 1);
+	mdm_set_string(&mdm_server_records(rack.d.c.st)->holds[0]->held_by, "user:alice");
+	assert_int_equal(hold("host1", 6000), ASH_E_IN_USE);
+	assert_int_equal(rack_ask_server(OP(RELEASE), "host1", 0), 0);
+	assert_int_equal(holds(), 0);
+}
+
 static int maintain(unsigned host)
 {
 	Pb__CmdMaintain c = PB__CMD_MAINTAIN__INIT;
@@ -326,6 +350,8 @@ int main(void)
 		TEST(the_quorum_must_remain),
 		TEST(of_two_simultaneous_holds_one_wins),
 		TEST(holds_that_do_not_conflict_coexist),
+		TEST(a_rebalance_cannot_make_two_held_servers_necessary),
+		TEST(a_hold_is_neither_shortened_nor_taken_over),
 		TEST(a_hold_counts_as_an_absence),
 		TEST(a_hold_protects_the_quorum_from_a_membership_change),
 		TEST(maintenance_and_drills_exclude_a_hold),

@@ -10,6 +10,7 @@ import type * as v1 from "../v1";
 import { Badge, Card, Link, Message } from "../widgets";
 import { confirm } from "./common-prompts";
 import { checkStillFree, diskChoice, freeDisks, typesPath } from "./free-disks";
+import { successorFields, successors } from "./successors";
 
 const HOLD_S = 1800;
 const HOLD_MAX_S = 7 * 86400;
@@ -86,6 +87,7 @@ async function replace(cluster: Cluster, old: v1.Server) {
     fields: {
       server: field.pick("New server", field.named(offered)),
       ...diskFields(cluster, devices, free),
+      ...successorFields(cluster, old),
       force: field.checkbox("Overwrite a file system or other signature on the new disks"),
       confirmation: field.confirmation("server", old.name),
     },
@@ -101,6 +103,7 @@ async function replace(cluster: Cluster, old: v1.Server) {
         new_server_id: values.server,
         new_disks: disks("new"),
         moved_disks: disks("moved"),
+        ...successors(cluster, old, values),
         force: values.force,
       });
       location.hash = `operations/${id}`;

@@ -84,7 +84,8 @@ class StandIn(Server):
     def serve(self) -> None:
         result = None
         while not self.stop.is_set():
-            services = [{"role": role, "running": True, "instance": str(count)} for role, count in self.restarts.items()]
+            services = [{"role": role, "running": True, "instance": str(count)}
+                        for role, count in self.restarts.items()]
             try:
                 reply = self.ask(op=POLL, inventory={"services": services}, result=result)
             except (OSError, LookupError, AssertionError, AttributeError):  # the leader is changing

@@ -26,6 +26,10 @@ def newest(soak: Soak) -> dict:
     return soak.query("operation", "list")["operations"][-1]
 
 
+def is_calm(soak: Soak) -> bool:
+    return soak.faults.keys() <= {"clock", "path"} and bool(soak.model.volumes)
+
+
 def begin_outage(soak: Soak, finish: Callable[[], None], steps: tuple[int, int], reported: tuple[str, ...]) -> None:
     """A whole server is the faults "sds", "mdm" and "sdt" at once. The end of one restores all its daemons."""
     pending = [finish]
@@ -42,7 +46,7 @@ def begin_outage(soak: Soak, finish: Callable[[], None], steps: tuple[int, int],
         soak.begin(name, end, steps, reported)
 
 
-@action(0.5, when=lambda soak: not soak.faults and soak.model.volumes, fault=True)
+@action(0.5, when=is_calm, fault=True)
 def reboot_held_server(soak: Soak) -> None:
     """Follows the manual."""
     soak.wait_in_sync()
@@ -79,7 +83,7 @@ def obey_agents(soak: Soak) -> None:
         done.set()
 
 
-@action(0.4, when=lambda soak: not soak.faults and soak.model.volumes, fault=True)
+@action(0.4, when=is_calm, fault=True)
 def restart_servers(soak: Soak) -> None:
     soak.wait_in_sync()
     soak.wait_equal("the rotation", lambda: soak.query("security", "status")["pending"] or None, None, "hang")
@@ -128,7 +132,7 @@ def exchange_machine(soak: Soak, name: str) -> tuple[str, str]:
     return old, node["machine"]
 
 
-@action(0.4, when=lambda soak: not soak.faults, fault=True)
+@action(0.4, when=is_calm, fault=True)
 def replace_dead_server(soak: Soak) -> None:
     """The one without an MDM. Its successor gets the name and the paths by which other actions know it."""
     soak.wait_in_sync()
@@ -140,9 +144,11 @@ def replace_dead_server(soak: Soak) -> None:
     soak.cluster.control("kill", "sds4")
     soak.cluster.wait_down("sds4")
     soak.ashlar("sds", "rename", "sds4", "retired")
+    for path in [] if moved else [device["path"], *([cache["path"]] if cache else [])]:
+        new_disk(soak.cluster, path, os.path.getsize(path))
     old, new = exchange_machine(soak, "sds4")
     how = "--moved" if moved else "--new"
-    options = [f"{how}-disk", f"{device['name']}={device['path']}", "--force"]
+    options = [f"{how}-disk", f"{device['name']}={device['path']}"]
     if cache and cache["state"] == "active":
         options += [f"{how}-cache", f"{cache['id']}={cache['path']}"]
     soak.state["backup is usable"] = False

@@ -70,8 +70,8 @@ def test_acceptance_is_bound_to_the_key_and_the_role(secure: DevCluster) -> None
 
 
 def credentials(cluster: DevCluster, name: str) -> list[tuple[str, bool]]:
-    return sorted((row["kind"], row["state"] == "revoked") for row in cluster.ashlar("security", "status")["credentials"]
-                  if row["name"] == name)
+    rows = cluster.ashlar("security", "status")["credentials"]
+    return sorted((row["kind"], row["state"] == "revoked") for row in rows if row["name"] == name)
 
 
 def test_an_agent_enrols_one_sds_which_goes_with_its_key(secure: DevCluster) -> None:

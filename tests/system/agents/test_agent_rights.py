@@ -104,6 +104,18 @@ def test_a_pending_server_is_claimed_once_and_invents_no_server(secure: DevClust
     secure.ashlar("server", "forget", "claimed")
 
 
+def test_a_new_address_needs_a_new_acceptance(secure: DevCluster) -> None:
+    server = Server(secure, "moved", adopted=True)
+    server.accept()
+    assert server.ask(op=JOIN, address="127.0.0.99", adopted=True).agent.accepted
+    reply = server.ask(op=JOIN, address="127.0.0.98", adopted=True)
+    assert not reply.error.code and not reply.agent.accepted
+    server.accept()
+    rows = secure.ashlar("server", "agents")["agents"]
+    assert [row["address"] for row in rows if row["name"] == "moved"] == ["127.0.0.98"]
+    secure.ashlar("server", "forget", "moved")
+
+
 def test_orders_and_reports(secure: DevCluster) -> None:
     server = Server(secure, "orders")
     server.accept()

@@ -25,6 +25,7 @@ static struct host {
 	char name[8];
 	bool upgraded, broken, mute, lazy, has_sdr, sdr_down, outdated[SERVICES];
 	unsigned restarts[SERVICES];
+	Pb__Disk *disk;
 } hosts[HOSTS];
 
 static char history[200]; /* of restarts, such as "2s" for the SDS of host2 */
@@ -88,13 +89,15 @@ static void report_to_leader(unsigned host, const Pb__Agent *agent, Pb__AgentRes
 				     : roles[i] == ROLE(MDM) ? host < MDMS
 				     : roles[i] == ROLE(SDR) ? !h->sdr_down
 							     : true;
-		service[i].enabled = true;
+		service[i].enabled = roles[i] != ROLE(MDM) || host < MDMS;
 	}
 	inventory.version = (char *)(h->upgraded ? NEW : "0.5.0-1");
 	inventory.package_format = (char *)"deb";
 	inventory.services = list;
 	inventory.n_services = SERVICES - !h->has_sdr;
 	poll.inventory = h->lazy && !result ? NULL : &inventory;
+	inventory.disks = (Pb__Disk **)&h->disk;
+	inventory.n_disks = h->disk != NULL;
 	poll.result = result;
 	agent_heard(rack.d.svc, agent, &poll);
 }
@@ -448,6 +451,63 @@ static void a_server_has_the_name_of_its_agent(void **state)
 	rack_close();
 }
 
+static void make_eligible(const char *name)
+{
+	Pb__Agent *agent = mdm_agent_named(ST, name);
+	const Pb__Sds *sds = mdm_agent_object(ST, agent, ROLE(SDS));
+	char address[ASH_ADDRESS_TEXT], host[ASH_ADDRESS_TEXT];
+
+	agent->adopted = false;
+	agent->mdm_eligible = true;
+	assert_true(desk_status_says(&rack.d, "it joined with the address 127.0.0.9"));
+	ash_address_text(sds->endpoints[0]->ip.data, 0, address);
+	mdm_set_string(&agent->address, census_host_of(address, host));
+}
+
+static bool awaits_mdm(const char *name)
+{
+	return mdm_agent_awaits(ST, ASH_ID_MDM, name);
+}
+
+static void the_quorum_grows_only_when_whole_and_without_a_dead_joiner(void **state)
+{
+	open_hosts(6);
+	ST->secrets->agents->mdm_count = 5;
+	ST->secrets->security->phase = PB__TRUST_PHASE__TRUST_STABLE;
+	rack.mdm_down[2] = true;
+	make_eligible("host4");
+	make_eligible("host5");
+	make_eligible("host6");
+	rack_pass(3000);
+	assert_false(awaits_mdm("host4"));
+	rack.mdm_down[2] = false;
+	rack_pass(3000);
+	assert_true(awaits_mdm("host4") && awaits_mdm("host5") && !awaits_mdm("host6"));
+	hosts[3].mute = true;
+	rack_pass(95000);
+	assert_true(!awaits_mdm("host4") && awaits_mdm("host5") && awaits_mdm("host6"));
+	assert_false(ash_agent_daemon(mdm_agent_named(ST, "host6"), ROLE(MDM))->tie_breaker);
+	rack_close();
+}
+
+static void status_names_the_new_path_of_a_disk(void **state)
+{
+	Pb__Disk disk = PB__DISK__INIT;
+	Pb__Device *dev;
+
+	open_hosts(3);
+	dev = mdm_device(ST, rack.d.c.dev[1]);
+	disk.device_uuid = dev->uuid;
+	disk.path = (char *)"/dev/other";
+	hosts[1].disk = &disk;
+	rack_pass(STEP_MS);
+	assert_false(desk_status_says(&rack.d, "/dev/other"));
+	dev->state = PB__DEVICE_STATE__DEVICE_DOWN;
+	assert_true(desk_status_says(&rack.d, "device move sds2-d1 --sds sds2 --path /dev/other`"));
+	dev->state = PB__DEVICE_STATE__DEVICE_UP;
+	rack_close();
+}
+
 static void a_pending_server_expires(void **state)
 {
 	open_hosts(3);
@@ -567,6 +627,8 @@ int main(void)
 		cmocka_unit_test(a_server_that_loses_its_agent_is_not_left_out),
 		cmocka_unit_test(exclusions_outlast_their_server),
 		cmocka_unit_test(a_server_has_the_name_of_its_agent),
+		cmocka_unit_test(the_quorum_grows_only_when_whole_and_without_a_dead_joiner),
+		cmocka_unit_test(status_names_the_new_path_of_a_disk),
 		cmocka_unit_test(a_pending_server_expires),
 		cmocka_unit_test(a_pause_at_any_step_gives_the_server_back),
 		cmocka_unit_test(a_cancellation_withdraws_the_order),

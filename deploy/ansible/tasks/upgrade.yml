@@ -4,7 +4,7 @@
   ansible.builtin.systemd: {name: "ashlar-{{ item }}", state: started}
   loop: "{{ host_state.initialized | select('in', ['mdm', 'sds']) | list }}"
 
-- ansible.builtin.import_tasks: roll.yml
+- ansible.builtin.include_tasks: roll.yml
   when: plan.agents
 
 - name: Find outdated daemons

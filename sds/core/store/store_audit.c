@@ -93,7 +93,33 @@ static bool has_a_gap(struct sds_store *s, const struct sds_marks *m)
 	return false;
 }
 
+/*
+ * Nothing else on the disk describes a stub or a zero mark, so the next resync replaces them all.
+ * A primary with an outdated stub would have the chunk's current shards freed.
+ */
+static void dirty_mark_tables(struct sds_store *s)
+{
+	for (uint32_t ext = s->marks.base; ext < s->marks.base + s->marks.high; ext++) {
+		struct sds_entry *e = &s->ext[ext].e;
+
+		if (!(e->flags & SDS_EXT_USED))
+			continue;
+		e->flags |= SDS_EXT_UNSETTLED;
+		e->clean = 0;
+		sds_tblock_of(s, ext)->changed = true;
+	}
+}
+
 /* ------------------------------------------------------------ checksum pages */
+
+static bool has_data(const struct sds_entry *e)
+{
+	uint64_t any = 0;
+
+	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
+		any |= e->lo[i] & ~e->hi[i];
+	return (e->flags & SDS_EXT_USED) && any;
+}
 
 /*
  * A page is never written before the record of its extent's allocation is durable. One that is
@@ -103,7 +129,7 @@ static bool lacks_allocation(struct sds_store *s, uint32_t ext, const struct sds
 {
 	const struct sds_entry *e = &s->ext[ext].e;
 	uint64_t end = s->recovery->tail + s->label.geo.journal_blocks;
-	bool salvaged_away = !(e->flags & SDS_EXT_USED) && sds_tblock_of(s, ext)->written &&
+	bool salvaged_away = !has_data(e) && sds_tblock_of(s, ext)->written &&
 			     may_predate_salvage(s, page->incarnation);
 
 	return page->birth > e->seq && end - page->birth < OWN_HISTORY_BLOCKS && !salvaged_away &&
@@ -131,6 +157,17 @@ static void dirty_unexplained_blocks(struct sds_store *s, uint32_t ext, const st
 	sds_tblock_of(s, ext)->changed = true;
 }
 
+/* After a downgrade, the other release may have rewritten the page that the entry names. */
+static void forget_page_number(struct sds_store *s, uint32_t ext)
+{
+	struct sds_entry *e = &s->ext[ext].e;
+
+	if (!sds_entry_page_seq(e))
+		return;
+	e->intact = 0;
+	sds_tblock_of(s, ext)->changed = true;
+}
+
 static void read_pages(struct sds_store *s);
 
 /* Unreadable pages prove nothing, and reads will deal with them. */
@@ -150,8 +187,9 @@ static void pages_read(struct ash_disk_op *d, int result)
 			continue;
 		if (lacks_allocation(s, ext, &r->check.page))
 			result = -EBADMSG;
-		else
-			dirty_unexplained_blocks(s, ext, &r->check.page);
+		dirty_unexplained_blocks(s, ext, &r->check.page);
+		if (!r->check.page.follows)
+			forget_page_number(s, ext);
 	}
 	r->check.ext += r->check.count;
 	if (result && result != -EIO)
@@ -190,6 +228,7 @@ void sds_audit_tables(struct sds_store *s, void (*done)(struct sds_store *s, int
 		done(s, -EBADMSG);
 		return;
 	}
+	dirty_mark_tables(s);
 	r->check.ext = 0;
 	r->check.done = done;
 	read_pages(s);

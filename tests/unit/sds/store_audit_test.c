@@ -158,6 +158,29 @@ static void blocks_that_only_the_page_knows_become_dirty(void **state)
 	rig_done(&r);
 }
 
+static void stubs_and_zero_marks_become_dirty(void **state)
+{
+	const uint64_t nodes[] = {1, sds_twin(1)};
+	struct sds_chunk_info info;
+
+	start();
+	r.stub = (struct sds_stub){.visible = {3}, .seal = 7, .k = 2, .m = 1};
+	assert_int_equal(rig_op(&r, SDS_STORE_STUB, nodes[1], 0, 0, 0), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_MASK, nodes[0], 0, 0, 1), 0);
+	sds_store_mark(r.store, 2);
+	for (unsigned i = 0; i < 2; i++)
+		assert_true(sds_store_equal(r.store, nodes[i], 0, 2));
+	restart();
+	for (unsigned i = 0; i < 2; i++)
+		assert_true(sds_store_lookup(r.store, nodes[i], 0, &info) && !info.unsettled);
+	stop_as_old_release();
+	assert_int_equal(rig_open(&r), 0);
+	reopen(&r);
+	for (unsigned i = 0; i < 2; i++)
+		assert_true(sds_store_lookup(r.store, nodes[i], 0, &info) && info.unsettled);
+	rig_done(&r);
+}
+
 static void pages_of_an_earlier_format_prove_nothing(void **state)
 {
 	start();
@@ -181,6 +204,7 @@ int main(void)
 		cmocka_unit_test(later_marks_reveal_a_zeroed_block_of_a_mark_table),
 		cmocka_unit_test(later_shards_reveal_a_zeroed_block_of_a_shard_table),
 		cmocka_unit_test(blocks_that_only_the_page_knows_become_dirty),
+		cmocka_unit_test(stubs_and_zero_marks_become_dirty),
 		cmocka_unit_test(pages_of_an_earlier_format_prove_nothing),
 	};
 

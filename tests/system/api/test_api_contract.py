@@ -202,11 +202,12 @@ VALUES_BY_NAME = {
     "every_seconds": (3600, 7200),
 }
 RESTORED = {"name", "policy", "trust_rdma", "site", "accept_no_redundancy"}  # later tests depend on them
-# These need other objects or devices, can change only once, or would start drills.
+# These need other objects or devices, can change only once, would start drills, or replace another
+# attribute, as auto_spare does spare_percent.
 LEFT_OUT = {
     "caches": "path", "drill-schedules": "paused protection_domain_id", "host-groups": "node_ids", "mappings": "shared",
     "peers": "addresses", "replication-groups": "peer_pool_name", "sdss": "fault_set_id", "volumes": "locked",
-    "pools": "cold_pool_id compression erasure_code preferred_site shards_per_fault_set sites",
+    "pools": "auto_spare cold_pool_id compression erasure_code preferred_site shards_per_fault_set sites",
 }
 
 

@@ -68,6 +68,15 @@ def test_a_patch_changes_only_what_it_names(cluster, api, pool):
     api.post(f"{path}/actions/scrub")
 
 
+def test_a_percentage_ends_an_automatic_spare(api, pool) -> None:
+    path = f"/pools/{pool['id']}"
+    before = api.get(path)
+    shown = api.patch(path, auto_spare=True)
+    assert shown["auto_spare"] and not before["auto_spare"] and shown["etag"] != before["etag"]
+    shown = api.patch(path, spare_percent=before["spare_percent"])
+    assert (shown["auto_spare"], shown["spare_percent"]) == (False, before["spare_percent"])
+
+
 def test_simultaneous_patches_of_the_error_budget_both_apply(cluster, api, pool):
     made = api.post("/pools", name="raced", protection_domain_id=pool["protection_domain_id"], pgs=16)
     path, other = f"/pools/{made['id']}", Native(cluster)

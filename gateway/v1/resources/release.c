@@ -3,13 +3,11 @@
  * Uploads a release. Each request has one part of one file, which goes straight to the agents, so
  * the gateway keeps nothing and any gateway can take the next part. The servers verify the release.
  */
-#include <inttypes.h>
 #include <sodium.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "common/base/clean.h"
-#include "common/map/operation.h"
 #include "gateway/v1/resources/agent.h"
 
 #define SENDERS 16 /* the leader relays a part on its tick, so one sender would mostly wait */
@@ -139,19 +137,6 @@ static bool choose_servers(struct v1_call *c, const struct gw_table *agents, str
 	return any || v1_fail(c, V1_WRONG_STATE, NULL, "No server has an agent");
 }
 
-static bool check_no_upgrade(struct v1_call *c)
-{
-	const Pb__QueryReply *status = c->r->sample->status;
-
-	for (size_t i = 0; i < status->n_operations; i++)
-		if (status->operations[i]->kind == ASH_PROCEDURE(UPGRADE))
-			return v1_fail(c, V1_IN_USE, NULL,
-				       "Upgrade %" PRIu64 " is unfinished, and needs the previous "
-				       "upload; let it finish, or cancel it",
-				       status->operations[i]->id);
-	return true;
-}
-
 static Pb__StagedFile staged_file(const char *name)
 {
 	if (!strcmp(name, "manifest"))
@@ -177,7 +162,7 @@ bool v1_upload_release(struct v1_call *c)
 			      &u.order.data.len, NULL, sodium_base64_VARIANT_ORIGINAL))
 		return v1_fail(c, V1_INVALID, "data", "data must be Base64, with padding");
 	agents = v1_objects(c, &v1_agent);
-	if (!agents || !check_no_upgrade(c))
+	if (!agents)
 		return false;
 	u.order.verb = PB__AGENT_VERB__VERB_STAGE;
 	u.order.file = staged_file(v1_text(c, "file"));

@@ -10,7 +10,8 @@ from collections.abc import Iterator
 from typing import Any
 
 import test_agents
-from containers import Container
+from containers import Container, sh
+from lib.env import BIN
 from lib.inventory import IMAGES
 from lib.wait import wait_until
 from test_agents import FIO, Site, agents, ashlar, join, members, reasons, refusal, start_client
@@ -125,6 +126,8 @@ def test_every_kind_of_daemon_is_upgraded_around_one_mdm(site: Site) -> None:
         node = start_daemon(first, host, "sdt", "sdc", f"--guid {guid} --nvme-tcp 10.0.0.{number}")
         ashlar(first, f"target add-node {node}")
     start_daemon(first, third, "sdr", "sdr", "--listen 10.0.0.3")
+    # The package only recommends net-snmp, and the container has no network.
+    sh(f"ldd {BIN}/ashlar-snmp | grep -o '/lib/[^ ]*' | xargs -I@ cp -Ln @ {second.directory}/root@")
     start_daemon(first, second, "snmp", "gateway", "")
     ashlar(first, "volume create lun --size 8MiB")
     ashlar(first, "wait healthy --timeout 1m")
@@ -178,7 +181,8 @@ def test_a_reinstalled_server_keeps_its_disk(site: Site) -> None:
     form_cluster(hosts)
     with verified_io(first):
         devices = [row["id"] for row in ashlar(first, "device list")["devices"]]
-        third.run("""systemctl disable --now ashlar-agent ashlar-sds ashlar-mdm; dpkg --purge ashlar
+        third.run("""systemctl disable --now ashlar-agent ashlar-helper.socket ashlar-sds ashlar-mdm
+            dpkg --purge ashlar
             rm -rf /var/lib/ashlar /etc/default/ashlar*; tr -d - </proc/sys/kernel/random/uuid >/etc/machine-id
             dpkg -i /srv/1/*.deb""")
         ashlar(first, "server forget host3")

@@ -260,6 +260,7 @@ static struct step_verdict forget_agent(const struct step_context *x)
 	return step_command(PB__COMMAND__C_AGENT, &c);
 }
 
+/* A step without a new member removes a second one, `old_node`, so that the count stays odd. */
 static struct step_verdict replace_mdm(const struct step_context *x)
 {
 	const Pb__MdmMember *old = mdm_find(x->st, PB__KIND__KIND_MDM, x->step->object);

@@ -25,7 +25,7 @@ struct run {
 	size_t step;
 	uint64_t request; /* that is not answered yet; 0: none */
 	uint64_t order;	  /* likewise, to the step's agent */
-	bool obeyed;
+	bool obeyed, rolling;
 	uint64_t look_ns;
 	uint64_t trouble_ns,
 		good_ns;	  /* since the first STEP_TROUBLE, and STEP_FINISH in a row; or 0 */
@@ -47,6 +47,15 @@ static bool is_transient(int code)
 	       code == ASH_E_CHANGED;
 }
 
+/* What refuses a hold or a maintenance often passes by itself, as when an MDM restarts. */
+static bool has_patience(struct run *r, int code, uint64_t now)
+{
+	if (!r->rolling || code != ASH_E_IN_USE)
+		return false;
+	r->trouble_ns = r->trouble_ns ?: now;
+	return now < r->trouble_ns + PATIENCE_MS * SVC_MS;
+}
+
 static void on_reply(struct mdm_session *s, const Pb__Reply *reply)
 {
 	int code = reply->error ? reply->error->code : 0;
@@ -57,7 +66,7 @@ static void on_reply(struct mdm_session *s, const Pb__Reply *reply)
 		if (r->request != reply->id)
 			continue;
 		r->request = r->look_ns = 0;
-		if (is_transient(code)) {
+		if (is_transient(code) || has_patience(r, code, svc_now(s->svc))) {
 			snprintf(r->waiting, sizeof(r->waiting), "%s", reply->error->message);
 			r->look_ns = svc_now(s->svc) + RETRY_MS * SVC_MS;
 		} else if (code) {
@@ -127,6 +136,7 @@ static void send_request(struct mdm_service *svc, const Pb__Operation *op, struc
 	s->principal = (struct mdm_principal){.kind = ASH_ID_MDM, .audited = true};
 	snprintf(s->principal.name, sizeof(s->principal.name), MDM_OPERATION_ACTOR, op->id);
 	r->request = ++svc->operations->last_request;
+	r->rolling = ash_operation_is_rolling(op);
 	if (req->r_case == PB__REQUEST__R_ADMIN)
 		svc_admin(s, r->request, req->admin);
 	else if (req->r_case == PB__REQUEST__R_MDM_CHANGE)
@@ -155,6 +165,7 @@ static void conclude(struct mdm_service *svc, const Pb__Operation *op, struct ru
 	cmd.c_case = PB__COMMAND__C_OPERATION;
 	cmd.operation = &c;
 	r->refusal = ash_error_ok();
+	r->trouble_ns = 0; /* it may be resumed before the next tick */
 	proposer_submit(svc, PROPOSER_OPERATIONS, &cmd, NULL, NULL);
 }
 

@@ -328,6 +328,22 @@ static void an_mdm_that_has_become_necessary_is_not_restarted(void **state)
 	rack_close();
 }
 
+static void a_refused_hold_is_tried_for_three_minutes(void **state)
+{
+	open_hosts(3);
+	assert_int_equal(start(OP(UPGRADE), NEW, NULL), 0);
+	rack.mdm_down[2] = true;
+	rack_pass(170000);
+	assert_int_equal(newest()->state, STATE(RUNNING));
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_non_null(strstr(newest()->reason, "cannot hold server \"host2\""));
+	assert_int_equal(control(OP(RESUME), 1), 0);
+	rack_pass(5000);
+	rack.mdm_down[2] = false;
+	assert_succeeds(ALL_THREE);
+	rack_close();
+}
+
 static void only_the_operation_ends_its_hold(void **state)
 {
 	open_hosts(3);
@@ -619,6 +635,7 @@ int main(void)
 		cmocka_unit_test(a_broken_release_stops_at_one_server_and_resumes),
 		cmocka_unit_test(a_server_that_fails_while_it_settles_is_the_last),
 		cmocka_unit_test(an_mdm_that_has_become_necessary_is_not_restarted),
+		cmocka_unit_test(a_refused_hold_is_tried_for_three_minutes),
 		cmocka_unit_test(only_the_operation_ends_its_hold),
 		cmocka_unit_test(it_does_not_hold_a_server_for_the_replicas_of_others),
 		cmocka_unit_test(a_daemon_that_dies_unreported_stops_the_operation),

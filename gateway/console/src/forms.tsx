@@ -301,7 +301,12 @@ export function Form({ prompt, close }: { prompt: Prompt; close?: () => void }) 
             Cancel
           </button>
         )}
-        <button type="submit" class={prompt.danger ? "danger" : "primary"} aria-busy={state.busy}>
+        <button
+          type="submit"
+          class={prompt.danger ? "danger" : "primary"}
+          aria-busy={state.busy}
+          aria-disabled={state.busy}
+        >
           {prompt.verb}
         </button>
       </footer>

@@ -4,6 +4,7 @@
  * may name such a shard, now or later, so the primary's stub must be final and equal everywhere.
  */
 #include "sds/core/seal/seal_int.h"
+#include "sds/core/store/retain.h"
 
 static bool is_final(const struct sds_pg *pg, const struct shard_claim *claim)
 {
@@ -25,6 +26,7 @@ static bool names(const struct sds_stub *stub, const struct shard_claim *claim)
  * A stale replica is activated if all others are lost, and then needs the shards that it names.
  * They are kept for it unless space is short on either device, or writes would fail for as long as
  * a server is away. A drain waits only while the PG has a single replica in sync.
+ * The primary can become such a replica itself while its label is too late to cover the stub.
  */
 static bool may_serve_stale_replica(const struct sds_pg *pg, const struct shard_claim *claim)
 {
@@ -34,7 +36,8 @@ static bool may_serve_stale_replica(const struct sds_pg *pg, const struct shard_
 
 	if (seal_is_pressed(pg->dev, sds_now(pg->s)) || shard_holder_is_pressed(pg->s, holder))
 		return false;
-	if (!pg_is_redundant(&pg->row))
+	if (!pg_is_redundant(&pg->row) ||
+	    sds_store_label_lag_ns(pg->dev->store) >= SHARD_CONFIRM_NS)
 		return true;
 	for (unsigned i = 0; i < pg->row.replicas; i++)
 		if (pg->row.replica[i].state != ASH_REPLICA_IN_SYNC &&

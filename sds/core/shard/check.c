@@ -24,7 +24,6 @@
 #define PAUSE_PER_SHARD_NS 4000u
 #define BACKOFF_MAX 4u /* doublings of the pause while primaries are unsure */
 #define DAMAGE_AGAIN_NS (30 * SEC)
-#define CONFIRM_NS (1500 * MS) /* between the verdicts; a label takes up to a second */
 
 enum note { NOTE_UNKNOWN, NOTE_LIVE, NOTE_DEAD };
 enum batch_state { BATCH_FILLING, BATCH_FULL, BATCH_ASKED, BATCH_ANSWERED, BATCH_FAILED };
@@ -195,7 +194,7 @@ static void apply_verdicts(struct batch *b, struct sds_dev *dev)
 		}
 		if (verdict == ASH_SHARD_DEAD) {
 			note = NOTE_DEAD;
-			c->confirm_ns = sds_now(dev->s) + CONFIRM_NS;
+			c->confirm_ns = sds_now(dev->s) + SHARD_CONFIRM_NS;
 		} else if (verdict == ASH_SHARD_LIVE) {
 			note = NOTE_LIVE;
 		} else {

@@ -12,6 +12,8 @@
 #include "sds/core/pg/pg.h"
 #include "sds/core/shard/codec.h"
 
+#define SHARD_CONFIRM_NS (1500 * MS) /* between two dead verdicts; a label takes up to a second */
+
 /* A shard as a holder names it to the primary. */
 struct shard_claim {
 	uint64_t layer, chunk, seal, gen;

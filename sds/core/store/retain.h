@@ -26,6 +26,8 @@ static inline bool sds_retain_is_idle(const struct sds_retained *r, uint64_t lab
 
 /* Whether an open would notice the loss of any record that has emptied a node. */
 bool sds_store_emptied_for_good(const struct sds_store *store);
+/* The age of the oldest completed change that no durable label covers; 0 if there is none. */
+uint64_t sds_store_label_lag_ns(const struct sds_store *store);
 
 /* Within the store: the free record of @ext is durable, and its operation still pins it. */
 void sds_retain(struct sds_store *s, uint32_t ext);

@@ -12,6 +12,8 @@ void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status)
 
 	assert(ash_list_empty(&x->io.link));
 	x->status = status;
+	if (!s->changed)
+		s->changed_since_ns = s->port->turn_ns;
 	s->changed |= op->kind != SDS_STORE_READ && op->kind != SDS_STORE_FLUSH &&
 		      op->kind != SDS_STORE_EVIDENCE;
 	ash_list_remove(&x->fw);

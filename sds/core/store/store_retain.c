@@ -61,6 +61,13 @@ bool sds_store_emptied_for_good(const struct sds_store *s)
 	return s->retained.emptied_seq <= s->retained.labelled_seq;
 }
 
+uint64_t sds_store_label_lag_ns(const struct sds_store *s)
+{
+	if (s->label_step && s->label_has_changes)
+		return s->port->turn_ns - s->label_since_ns;
+	return s->changed ? s->port->turn_ns - s->changed_since_ns : 0;
+}
+
 void sds_await_label(struct sds_store *s, struct sds_store_op *op)
 {
 	sds_opx(op)->ticket = s->j.next_seq - !(s->j.records || s->j.sums_bytes);

@@ -192,6 +192,22 @@ static int end_rig(void **state)
 	return 0;
 }
 
+static void the_label_lags_by_the_oldest_change_that_it_lacks(void **state)
+{
+	const uint64_t late_ns = 2000000000;
+
+	start_device();
+	assert_int_equal(sds_store_label_lag_ns(r.store), 0);
+	write_chunk(OTHER, 1);
+	r.w.port.turn_ns = r.w.now_ns += late_ns;
+	write_chunk(OTHER, 2);
+	assert_true(sds_store_label_lag_ns(r.store) >= late_ns);
+	sds_store_pulse(r.store); /* the label is in flight */
+	assert_true(sds_store_label_lag_ns(r.store) >= late_ns);
+	idle(1);
+	assert_int_equal(sds_store_label_lag_ns(r.store), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -202,6 +218,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_lost_discard_of_a_merge_leaves_the_data, end_rig),
 		cmocka_unit_test_teardown(a_lost_discard_of_a_client_leaves_the_data, end_rig),
 		cmocka_unit_test_teardown(a_layer_is_empty_for_good_once_the_label_says_so,
+					  end_rig),
+		cmocka_unit_test_teardown(the_label_lags_by_the_oldest_change_that_it_lacks,
 					  end_rig),
 		cmocka_unit_test_teardown(the_next_label_releases_the_extent, end_rig),
 		cmocka_unit_test_teardown(

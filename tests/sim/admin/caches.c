@@ -19,6 +19,7 @@ struct caches {
 	struct sim_event act, plug;
 	struct kept_lines kept;
 	struct sim_sds *pulled;
+	bool uncached[SIM_DISKS_MAX]; /* its disks that have been open without that SSD */
 	bool calm, finishing;
 };
 
@@ -129,8 +130,12 @@ static void salvage_without_cache(struct caches *k, struct sim_sds *s)
 		const Pb__Device *dev = mdm_device(sim_mdm_state(s->c->mdm), s->device[d]);
 		Pb__Command cmd = PB__COMMAND__INIT;
 		Pb__CmdAcceptRollback c = PB__CMD_ACCEPT_ROLLBACK__INIT;
+		const struct sds_store *store = sim_store(s, s->device[d]);
 
-		if (!dev || dev->cache || !ash_device_is_damaged(dev))
+		/* Later damage is not the cache's, and is left to the fault that causes it. */
+		k->uncached[d] |=
+			dev && !dev->cache && store && !sds_store_label(store)->cache.binding;
+		if (!dev || dev->cache || k->uncached[d] || !ash_device_is_damaged(dev))
 			continue;
 		c.device = dev->id;
 		cmd.c_case = PB__COMMAND__C_ACCEPT_ROLLBACK;

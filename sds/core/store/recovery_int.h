@@ -72,7 +72,7 @@ struct sds_recovery {
 	struct {
 		uint8_t *block;
 		void (*done)(struct sds_store *s);
-	} mend;
+	} hidden;			    /* store_hidden.c */
 	void (*go_on)(struct sds_store *s); /* in a turn of its own; NULL = waits for the disk */
 };
 
@@ -112,8 +112,8 @@ void sds_boundary_check(struct sds_store *s, void (*done)(struct sds_store *s, i
 /* Once the outcome of that check is durable. */
 void sds_boundary_mark(struct sds_store *s, void (*done)(struct sds_store *s, int result));
 /* Tries to rewrite @block, which a cache has supplied, if the disk cannot read it. */
-void sds_mend_behind_cache(struct sds_store *s, uint64_t offset, uint8_t *block,
-			   void (*done)(struct sds_store *s));
+void sds_repair_behind_cache(struct sds_store *s, uint64_t offset, uint8_t *block,
+			     void (*done)(struct sds_store *s));
 /* store_replay.c: what the journal says about the table; pure but for tracing. */
 int sds_replay(struct sds_store *s, struct sds_recovery *r);
 /* Marks what was hot, builds index and free list, for the next r->slice of r->left extents. */

@@ -387,7 +387,7 @@ static void ring_done(struct ash_disk_op *d, int result)
 	}
 	r->at += r->bytes;
 	if (!result && d->by_cache)
-		sds_mend_behind_cache(s, d->offset, d->iov1.iov_base, read_ring);
+		sds_repair_behind_cache(s, d->offset, d->iov1.iov_base, read_ring);
 	else
 		read_ring(s);
 }

@@ -7,7 +7,7 @@ static void rewritten(struct ash_disk_op *d, int result)
 	struct sds_store *s = d->owner;
 
 	if (!sds_io_end(s, sds_io_of(d)))
-		s->recovery->mend.done(s);
+		s->recovery->hidden.done(s);
 }
 
 static void probed(struct ash_disk_op *d, int result)
@@ -18,19 +18,19 @@ static void probed(struct ash_disk_op *d, int result)
 		return;
 	d->uncached = false;
 	if (result == -EIO)
-		sds_io_submit(s, sds_io_of(d), ASH_DISK_WRITE, d->offset, s->recovery->mend.block,
+		sds_io_submit(s, sds_io_of(d), ASH_DISK_WRITE, d->offset, s->recovery->hidden.block,
 			      ASH_BLOCK_BYTES, s->disk->write_back, rewritten);
 	else
-		s->recovery->mend.done(s);
+		s->recovery->hidden.done(s);
 }
 
-void sds_mend_behind_cache(struct sds_store *s, uint64_t offset, uint8_t *block,
-			   void (*done)(struct sds_store *s))
+void sds_repair_behind_cache(struct sds_store *s, uint64_t offset, uint8_t *block,
+			     void (*done)(struct sds_store *s))
 {
 	struct sds_recovery *r = s->recovery;
 
-	r->mend.block = block;
-	r->mend.done = done;
+	r->hidden.block = block;
+	r->hidden.done = done;
 	r->io.d.buf_index = -1;
 	r->io.d.uncached = true;
 	sds_io_submit(s, &r->io, ASH_DISK_READ, offset, r->buf, ASH_BLOCK_BYTES, false, probed);

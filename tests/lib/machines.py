@@ -34,7 +34,8 @@ def new_disk(cluster: DevCluster, name: str, size: int = DISK_BYTES) -> str:
 def give_token(cluster: DevCluster, kind: str, name: str) -> None:
     token = pathlib.Path(cluster.dir, name, "state", "join-token")
     token.touch(mode=0o600)
-    token.write_text(cluster.ashlar("token", "create", "--kind", "sdc" if kind == "sdt" else kind, "--name", name)["token"])
+    created = cluster.ashlar("token", "create", "--kind", "sdc" if kind == "sdt" else kind, "--name", name)
+    token.write_text(created["token"])
 
 
 def start_like(cluster: DevCluster, old: str, new: str, kinds: tuple[str, ...] = ("sds", "mdm")) -> None:

@@ -144,7 +144,8 @@ def test_a_running_server_that_leads_is_replaced_through_the_api(make_cluster: M
     assert [step["description"] for step in started["steps"]] == planned
     wait_state(c, 1, "succeeded")
     api.wait(started)
-    assert [(row["path"], row["mode"], row["automatic"]) for row in api.all("/caches")] == [(ssd["path"], "read", False)]
+    caches = [(row["path"], row["mode"], row["automatic"]) for row in api.all("/caches")]
+    assert caches == [(ssd["path"], "read", False)]
     assert "127.0.1.4" in str(c.ashlar("sds-address", "list"))
     assert [mdm["name"] for mdm in c.ashlar("mdm", "list")["mdms"]] == ["mdm1", "tb1", "mdm-host4"]
     c.ashlar("wait", "healthy", "--timeout", "50")

@@ -84,10 +84,11 @@ static struct ash_error check_founders(const struct cli_args *a, const Pb__Map *
 		while ((given = strsep(&rest, ",")) && strcmp(given, address) != 0)
 			;
 		if (!given)
-			return ash_error_make(ASH_E_DENIED,
-					      "the member \"%s\" at %s was added by somebody else; "
-					      "empty the state directories, and start again",
-					      map->mdms[i]->name, address);
+			return ash_error_make(
+				ASH_E_DENIED,
+				"the member \"%s\" at %s was added by another client; "
+				"empty the state directories, and start again",
+				map->mdms[i]->name, address);
 	}
 	return ash_error_ok();
 }

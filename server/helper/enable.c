@@ -45,7 +45,7 @@ static struct ash_error make_plan(const struct helper_request *r, struct plan *p
 }
 
 /*
- * The daemon obeys whoever has that CA's key. An enrolled SDS or MDM follows rotations, so it
+ * The daemon trusts any holder of that CA's key. An enrolled SDS or MDM follows rotations, so it
  * overrides the fingerprint that `ashlar join` has pinned.
  */
 static bool is_trusted(const char *ca_fingerprint)

@@ -48,4 +48,4 @@ def test_a_member_that_somebody_else_added_gets_no_key(tmp_path: pathlib.Path) -
         ashlar mdm add --name other --address 10.9.0.2:6611 --raft 10.9.0.2:9011 --timeout 30
         if ASHLAR_CREDENTIALS=m/credentials $create --secure; then exit 1; fi
         test ! -e other/credentials""")
-    assert '"other" at 10.9.0.2:6611 was added by somebody else' in output
+    assert '"other" at 10.9.0.2:6611 was added by another client' in output

@@ -58,10 +58,7 @@ def test_a_lost_table_write_is_not_adopted(cluster_of, journal):
         c.launch("sds1", NEW)
         wait_until("the refusal", 30, lambda: "metadata" in c.attempt("status", build=NEW).stdout)
     else:
-        blocks = disk.journal()
-        tail = struct.unpack_from("<Q", disk.read(blocks[max(blocks)]), 32)[0]
-        for sequence in (each for each in blocks if each < tail):
-            disk.write(blocks[sequence], bytes(BLOCK))
+        overwrite_old_journal(disk)
         c.start("sds1", NEW)
         c.control("kill", "sds2")
     with c.opened("v", NEW) as volume:
@@ -72,6 +69,38 @@ def stub_flags(c, sds):
     disk = image(c, sds)
     return {disk.read(entry.block + entry.number * ENTRY_BYTES % BLOCK + STUB_FLAGS_OFFSET, 1)[0]
             for entry in disk.entries(STUB, MARK_TABLE)}
+
+
+def overwrite_old_journal(disk):
+    """As a lap of the journal would, this removes the audit's evidence."""
+    blocks = disk.journal()
+    tail = struct.unpack_from("<Q", disk.read(blocks[max(blocks)]), 32)[0]
+    for sequence in (each for each in blocks if each < tail):
+        disk.write(blocks[sequence], bytes(BLOCK))
+
+
+def test_a_zeroed_stub_block_survives_an_upgrade_of_the_stopped_cluster(cluster_of):
+    c = cluster_of("0.4.0")
+    c.up(mdms=1, sdss=3)
+    c.ashlar("pool", "set", "pool1", "--erasure-code", "2+1", "--rebuild-grace", 3600)
+    c.volume("v")
+    data, names = noise(CHUNKS), ("mdm1", "sds1", "sds2", "sds3")
+    with c.opened("v") as volume:
+        volume.pwrite(data, 0)
+    c.ashlar("volume", "seal", "v", "--wait")
+    for name in names:
+        c.control("stop", name)
+    disk = image(c, "sds1")
+    disk.write(disk.entries(STUB, MARK_TABLE)[-1].block, bytes(BLOCK))
+    overwrite_old_journal(disk)
+
+    for name in names:
+        c.launch(name, NEW)
+    c.ashlar("wait", "healthy", "--timeout", 60, build=NEW)
+    assert "event=stub_restored" in pathlib.Path(c.dev.dir, "sds1", "log").read_text()
+    c.control("kill", "sds2")
+    with c.opened("v", NEW) as volume:
+        assert volume.pread(len(data), 0) == data
 
 
 def test_sealed_data_gains_tagged_checksums(cluster_of):

@@ -54,6 +54,7 @@ struct sds_share {
 enum sds_step_kind {
 	STEP_RESYNC,
 	STEP_RESYNC_MEND,
+	STEP_RESYNC_CHECK,
 	STEP_RESYNC_FLUSH,
 	STEP_SCRUB,
 	STEP_SCRUB_MEND,

@@ -183,6 +183,8 @@ struct sds_seal_events {
 	int (*fold)(struct sds_dev *dev, uint64_t layer, uint64_t top, uint64_t chunk);
 	/* The outcome of the last attempt to merge a sealed chunk of @source, for the MDM. */
 	void (*merge_waits)(struct sds_dev *dev, uint64_t source, enum sds_merge_wait why);
+	/* Whether a pass has noted the shards of the PG's dirty stubs since it got this primary. */
+	bool (*has_scanned)(const struct sds_pg *pg);
 };
 
 #endif

@@ -9,14 +9,17 @@
 /* In the mark of a twin's HASH. Releases before 0.5.0 ignore it, and send only the hash. */
 #define STUB_DETAIL_WANTED (1ULL << 63)
 
-/* The reply to that request. @seal is 0 without a stub. @overlay: its data and bad blocks. */
+/* The reply to that request. @overlay: the layer's data and bad blocks. @zeros: its zero marks. */
 struct stub_detail {
 	struct ash_wire_blockhash hash;
-	ash_le64 seal, visible[STUB_DETAIL_WORDS], overlay[STUB_DETAIL_WORDS];
+	uint8_t stub[SDS_STUB_BYTES]; /* encoded; zeros if there is none */
+	ash_le64 overlay[STUB_DETAIL_WORDS], zeros[STUB_DETAIL_WORDS];
 };
-_Static_assert(sizeof(struct stub_detail) == 88, "the size is part of the protocol");
+_Static_assert(sizeof(struct stub_detail) == 168, "the size is part of the protocol");
 
 struct stub_detail stub_detail_of(const struct sds_store *store, uint64_t twin, uint64_t chunk);
+/* Return: all zeros if there is none. */
+struct sds_stub stub_detail_stub(const struct stub_detail *detail);
 /*
  * Finds the blocks that the other replica's stub may supply or lack differently, by its @reply.
  * The blocks of its overlay are left to the comparison of the overlays.

@@ -161,6 +161,12 @@ static bool reopened_since_outage(const struct sds_pg *pg)
 	return false;
 }
 
+bool witness_may_know_better(const struct sds_pg *pg)
+{
+	return pg_has_witnesses(pg) && pg->dev->state == DEV_OPEN &&
+	       sds_store_was_audited(pg->dev->store) && reopened_since_outage(pg);
+}
+
 static bool stale_may_replace(const struct sds_pg *pg, unsigned replica, struct sds_block_run block)
 {
 	return pg_has_witnesses(pg) && left_last(pg, replica) && pg->dev->state == DEV_OPEN &&
@@ -235,13 +241,19 @@ void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t since_ns)
 
 struct sds_dev *witness_device(const struct sds_pg *pg, uint64_t incarnation)
 {
+	struct sds_dev *found = NULL;
+	uint64_t left_gen = 0;
+
 	for (unsigned i = 0; i < pg->row.replicas; i++) {
 		struct sds_dev *dev = dev_by_id(pg->s, pg->row.replica[i].device);
 
-		if (dev && has_left(&pg->row, i) && dev->label.incarnation == incarnation)
-			return dev;
+		if (dev && has_left(&pg->row, i) && dev->label.incarnation == incarnation &&
+		    pg->row.replica[i].left_gen > left_gen) {
+			found = dev;
+			left_gen = pg->row.replica[i].left_gen;
+		}
 	}
-	return NULL;
+	return found;
 }
 
 /* ------------------------------------------------------------ the history of blocks */

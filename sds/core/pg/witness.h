@@ -58,6 +58,8 @@ struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica);
 bool witness_is_awaited(struct sds_pg *pg);
 /* Whether a witness, or the stale replica that left last, may still be starting or is resynced. */
 bool witness_is_returning(const struct sds_pg *pg);
+/* Whether the primary has restarted from tables without a digest, which a witness must confirm. */
+bool witness_may_know_better(const struct sds_pg *pg);
 /*
  * The checksum with which the replica at that index may replace an unverified block; 0 = none.
  * That needs a replica which left last before the outage, and a block that nobody has seen since.
@@ -78,7 +80,7 @@ void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t since_ns)
 void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
 /* Whether that has been noted of any block of @run. */
 bool witness_noted(const struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
-/* At the witness or stale replica: its open device of that incarnation, or NULL. */
+/* At the witness or stale replica: its open device of that incarnation that left last, or NULL. */
 struct sds_dev *witness_device(const struct sds_pg *pg, uint64_t incarnation);
 
 #endif

@@ -75,15 +75,15 @@ static void release_held(struct sds *s, uint64_t now)
 	}
 }
 
-/* Any primary verifies the shards of a dirty stub when their holder returns (seal/recheck.c). */
-static bool awaits_holder(const struct sds_dev *dev, const struct sds_chunk_info *info)
+bool equal_keeps_dirty(const struct sds_pg *pg, uint64_t node, uint64_t chunk)
 {
-	const struct ash_map *map = dev->s->map;
+	const struct ash_map *map = pg->s->map;
 	struct sds_stub stub;
 
-	if (!sds_is_twin(info->node) ||
-	    !sds_store_stub(dev->store, sds_twin_layer(info->node), info->chunk, &stub))
+	if (!sds_is_twin(node) || !sds_store_stub(pg->dev->store, node, chunk, &stub))
 		return false;
+	if (pg->role == ROLE_PRIMARY && !pg->s->seal_events->has_scanned(pg))
+		return true;
 	for (unsigned i = 0; i < stub.k + stub.m; i++)
 		if (ash_map_shard_state(map, ash_map_device_by_number(map, stub.device[i])) ==
 		    ASH_SHARDS_AWAY)
@@ -101,7 +101,7 @@ static void go_through(struct sds *s, struct sds_dev *dev, unsigned *look)
 
 		if (!pg || pg->dev != dev || !pg->equal)
 			continue;
-		if (awaits_holder(dev, &info))
+		if (equal_keeps_dirty(pg, info.node, info.chunk))
 			dev->equal_again = true;
 		else
 			cleared += sds_store_equal(dev->store, info.node, info.chunk, pg->equal);

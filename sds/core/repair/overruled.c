@@ -21,7 +21,7 @@ static bool overrules_witness(const struct sds_lane *l, uint64_t node, unsigned 
 	       !witness_noted(l->y->pg, WITNESS_BLOCK_CHANGED, run);
 }
 
-static void note_blocks(const struct sds_lane *l, const uint64_t blocks[STUB_DETAIL_WORDS])
+void overruled_note_blocks(const struct sds_lane *l, const uint64_t *blocks)
 {
 	for (unsigned first = 0, end; first < ASH_CHUNK_BLOCKS; first = end + 1) {
 		for (end = first; end < ASH_CHUNK_BLOCKS && ash_bit_get(blocks, end);)
@@ -68,7 +68,7 @@ void overruled_note_run(const struct sds_lane *l)
 	for (unsigned i = l->run; i < l->ends; i++)
 		if (is_overruled(l, i))
 			ash_bit_set(blocks, l->work->first + i);
-	note_blocks(l, blocks);
+	overruled_note_blocks(l, blocks);
 }
 
 /* A witness's stub may show a discard of the last second that the primary has lost. */
@@ -83,7 +83,7 @@ void overruled_note_stub(const struct sds_lane *l, const struct ash_msg *reply)
 		    !(overrules_witness(l, l->node, b, 1) &&
 		      overrules_witness(l, sds_twin_layer(l->node), b, 1)))
 			ash_bit_clear(blocks, b);
-	note_blocks(l, blocks);
+	overruled_note_blocks(l, blocks);
 }
 
 /*

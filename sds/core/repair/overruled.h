@@ -15,5 +15,7 @@ void overruled_note_run(const struct sds_lane *l);
 void overruled_note_stub(const struct sds_lane *l, const struct ash_msg *reply);
 /* For a chunk that only the target has. */
 void overruled_note_drop(const struct sds_lane *l);
+/* Reports a bitmap of the chunk's blocks. */
+void overruled_note_blocks(const struct sds_lane *l, const uint64_t *blocks);
 
 #endif

@@ -11,6 +11,7 @@
 #include "sds/core/op/throttle.h"
 #include "sds/core/repair/merge.h"
 #include "sds/core/repair/reconcile.h"
+#include "sds/core/repair/unproven.h"
 
 #define SCRUBS_MAX 16u /* pieces being scrubbed at a time, each of another device */
 
@@ -49,6 +50,7 @@ enum lane_sub {
 	LANE_SAVE, /* asks the target for a block that we cannot read */
 	LANE_XFER,
 	LANE_STUB,
+	LANE_CHECK, /* see unproven.c */
 	LANE_DROP,
 	LANE_SETTLE,
 };
@@ -84,6 +86,7 @@ struct sds_lane {
 	uint8_t saves; /* LANE_SAVE: in a row for one block */
 	struct sds_preq preq;
 	uint8_t request; /* op of preq */
+	struct unproven_check check;
 };
 
 /* The primary's side: one copy of one PG being brought up to date. */
@@ -258,6 +261,11 @@ struct sds_pg *sync_request_pg(struct sds_session *ses, struct ash_msg *msg);
 /* equal.c: while all is well, marks of chunks that may differ go again */
 void equal_init(struct sds *s);
 void equal_tick(struct sds *s, uint64_t now);
+/*
+ * Whether the chunk is a stub whose shards are still to be verified (seal/recheck.c): its primary
+ * is new, or a holder is away. Only its dirty flag records that.
+ */
+bool equal_keeps_dirty(const struct sds_pg *pg, uint64_t node, uint64_t chunk);
 /* A peer that leads groups asks for a mark; or says that the copies of one are equal. */
 void equal_message(struct sds_session *ses, const struct ash_msg *msg);
 

@@ -463,6 +463,16 @@ static void took_stub_hash(struct sds_lane *l, const struct ash_msg *m)
 	ask(l, kept ? ASH_OP_REPL_STUB : ASH_OP_DROP_CHUNK);
 }
 
+static void check_begin(struct sds_op *op)
+{
+	struct sds_lane *l = op->owner.context;
+
+	leave_device(l, 0);
+	l->check.begun = true;
+	l->sub = LANE_CHECK;
+	ask(l, ASH_OP_HASH);
+}
+
 static void drop_begin(struct sds_op *op)
 {
 	struct sds_lane *l = op->owner.context;
@@ -497,7 +507,7 @@ static void settle_begin(struct sds_op *op)
 		piece_over(l);
 		return;
 	}
-	if (!others_behind(l->y))
+	if (!others_behind(l->y) && !equal_keeps_dirty(op->pg, op->h.node, op->chunk))
 		sds_store_settle(op->dev->store, op->h.node, op->chunk);
 	leave_device(l, 0);
 	l->sub = LANE_SETTLE;
@@ -574,7 +584,7 @@ static bool take_piece(struct sds_lane *l)
 		l->suspect = e->suspect;
 		l->unsettled = e->unsettled;
 		l->clean = e->clean == ASH_REGIONS_ALL ? 0 : e->clean;
-		l->mended = l->carried = false;
+		l->mended = l->carried = l->check.begun = false;
 		l->saves = 0;
 		l->at = y->block;
 		l->end = ASH_CHUNK_BLOCKS;
@@ -633,6 +643,16 @@ static const struct sds_step_type lane_step = {.kind = STEP_RESYNC,
 					       .reply = answered,
 					       .done = step_done};
 
+static const struct sds_step_type check_step = {.kind = STEP_RESYNC_CHECK,
+						.to_begin = PG_TO_RESYNC,
+						.to_continue = PG_TO_RESYNC,
+						.pacing = STEP_PACED_AS_COPY,
+						.any_generation = true,
+						.replicates = true,
+						.begin = check_begin,
+						.reply = answered,
+						.done = step_done};
+
 /* NULL while the target holds the session back. */
 static const struct ash_policy *policy_of(const struct sds_sync *y)
 {
@@ -653,6 +673,7 @@ static const struct ash_policy *policy_of(const struct sds_sync *y)
  */
 static bool step(struct sds_lane *l)
 {
+	const struct sds_step_type *type = &lane_step;
 	struct sds_sync *y = l->y;
 	struct sds_step_order order = {.context = l,
 				       .handle = &l->work,
@@ -669,6 +690,9 @@ static bool step(struct sds_lane *l)
 
 	if (y->stage == SYNC_SETTLE) {
 		l->begin = settle_begin;
+	} else if (unproven_needs_check(l)) {
+		type = &check_step;
+		order.node = sds_twin(l->node);
 	} else if (!look_up(l)) {
 		l->begin = drop_begin;
 	} else if (sds_is_twin(l->node)) {
@@ -683,7 +707,7 @@ static bool step(struct sds_lane *l)
 	l->why = order.why = pg_pace(y->pg);
 	l->urgent = order.urgent = pg_is_urgent(y->pg);
 	l->sub = LANE_LOCK;
-	err = runner_start(y->s, &lane_step, &order);
+	err = runner_start(y->s, type, &order);
 	if (err)
 		l->sub = LANE_READY;
 	return err != -EBUSY;
@@ -722,8 +746,8 @@ static void prepare(struct sds_preq *preq)
 	case ASH_OP_HASH:
 	case ASH_OP_READ_COPY:
 		m->h.offset += work->first * ASH_BLOCK_BYTES;
-		m->h.length = (l->sub == LANE_STUB ? 1 : work->blocks) * ASH_BLOCK_BYTES;
-		if (l->sub == LANE_STUB)
+		m->h.length = (sds_is_twin(m->h.node) ? 1 : work->blocks) * ASH_BLOCK_BYTES;
+		if (sds_is_twin(m->h.node))
 			m->h.mark = STUB_DETAIL_WANTED;
 		break;
 	case ASH_OP_XFER:
@@ -773,6 +797,8 @@ static void took(struct sds_lane *l, const struct ash_msg *m)
 	case ASH_OP_HASH:
 		if (l->sub == LANE_STUB)
 			took_stub_hash(l, m);
+		else if (l->sub == LANE_CHECK)
+			unproven_took_detail(l, m);
 		else
 			took_hashes(l, m);
 		break;

@@ -91,6 +91,11 @@ static void merge_waits(struct sds_dev *dev, uint64_t source, enum sds_merge_wai
 	node->merge_wait_ns = dev->s->port->turn_ns;
 }
 
+static bool has_scanned(const struct sds_pg *pg)
+{
+	return pg->dev->seal && pg->led_since <= pg->dev->seal->met_version;
+}
+
 const struct sds_seal_events seal_op_events = {
 	.read = sealed_read,
 	.starved = starved,
@@ -98,6 +103,7 @@ const struct sds_seal_events seal_op_events = {
 	.seals_layer = seals_layer,
 	.fold = seal_start_fold,
 	.merge_waits = merge_waits,
+	.has_scanned = has_scanned,
 };
 
 const struct sds_shard_events seal_shard_events = {.damaged = damaged, .judge = seal_judge};

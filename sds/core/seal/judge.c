@@ -8,6 +8,8 @@
 
 static bool is_final(const struct sds_pg *pg, const struct shard_claim *claim)
 {
+	if (witness_may_know_better(pg) && witness_is_returning(pg))
+		return false;
 	/* A later primary has put the shard, so this one may be deposed. */
 	if (ASH_RULE(CHECK_GEN) && pg->row.gen < claim->gen)
 		return false;

@@ -30,6 +30,9 @@ void sds_store_note_checksummed(struct sds_store *store, uint64_t map_version);
 uint32_t sds_store_checksum_before_crash(const struct sds_store *store, uint64_t node,
 					 uint64_t chunk, unsigned block, uint64_t left_gen);
 
+/* Whether this open found no table digest, so that its stubs and zero marks are unproven. */
+bool sds_store_was_audited(const struct sds_store *store);
+
 /* Within the store. */
 void sds_evidence_note_hot(struct sds_store *s, uint32_t ext); /* before it is distrusted */
 void sds_evidence_note_mismatch(struct sds_store *s, uint32_t ext, unsigned block, uint32_t crc);

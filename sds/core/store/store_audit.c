@@ -10,6 +10,7 @@
 
 #include "common/base/bitmap.h"
 #include "common/base/log.h"
+#include "sds/core/store/evidence.h"
 #include "sds/core/store/recovery_int.h"
 
 /* Pages survive formatting, but each format starts its journal at a random number below 2^60. */
@@ -214,6 +215,11 @@ static void read_pages(struct sds_store *s)
 		      (uint64_t)r->check.count * ASH_BLOCK_BYTES, false, pages_read);
 }
 
+bool sds_store_was_audited(const struct sds_store *store)
+{
+	return store->audited;
+}
+
 void sds_audit_tables(struct sds_store *s, void (*done)(struct sds_store *s, int result))
 {
 	struct sds_recovery *r = s->recovery;
@@ -228,6 +234,7 @@ void sds_audit_tables(struct sds_store *s, void (*done)(struct sds_store *s, int
 		done(s, -EBADMSG);
 		return;
 	}
+	s->audited = true;
 	dirty_mark_tables(s);
 	r->check.ext = 0;
 	r->check.done = done;

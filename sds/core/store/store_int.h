@@ -665,6 +665,7 @@ struct sds_store {
 	struct sds_pages pages;
 	struct sds_ckpt ck;
 	uint32_t digest; /* of the entries as journalled */
+	bool audited;	 /* the open found none */
 	struct sds_recovered_sums recovered;
 	struct ash_htab evidence; /* see store_evidence.c */
 	struct sds_discard discard;

@@ -16,6 +16,8 @@ static const struct {
 } kinds[STEP_KINDS] = {
 	[STEP_RESYNC] = {"resync", GRANT | IO | REPLY, 0},
 	[STEP_RESYNC_MEND] = {"resync_mend", GRANT | IO, 0},
+	[STEP_RESYNC_CHECK] = {"resync_check", GRANT | IO | REPLY | CHANGE,
+			       GRANT | IO | REPLY | CHANGE},
 	[STEP_RESYNC_FLUSH] = {"resync_flush", GRANT, 0},
 	[STEP_SCRUB] = {"scrub", GRANT | IO | REPLY, 0},
 	[STEP_SCRUB_MEND] = {"scrub_mend", GRANT | IO | REPLY | EXTENT, EXTENT},

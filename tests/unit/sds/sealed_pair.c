@@ -65,7 +65,11 @@ void __wrap_shard_verify(struct sds *s, struct shard_request *request, const str
 	current->reading = request;
 	current->verified |= positions;
 	current->read_status = 0;
-	request->destroyed = current->destroyed;
+	request->destroyed = current->destroyed | current->freed[stub->seal];
+	for (unsigned i = 0; i < stub->k + stub->m; i++)
+		request->destroyed |= (unsigned)(stub->device[i] == current->emptied) << i;
+	request->destroyed &= ~current->away;
+	request->failed = current->away;
 	memset(request->unreadable, current->lost ? 0 : 0xff, sizeof(request->unreadable));
 	request->unreadable[0] |= current->lost;
 }
@@ -102,6 +106,11 @@ static int fold(struct sds_dev *dev, uint64_t layer, uint64_t top, uint64_t chun
 static void merge_waits(struct sds_dev *dev, uint64_t source, enum sds_merge_wait why)
 {
 	current->merge_wait = why;
+}
+
+static bool has_scanned(const struct sds_pg *pg)
+{
+	return !current->unscanned;
 }
 
 static void step_done(struct sds_seal_task *task, int status)
@@ -315,7 +324,8 @@ static struct side *start_side(struct wire *wire, uint8_t primary)
 						      .under_pressure = under_pressure,
 						      .seals_layer = seals_layer,
 						      .fold = fold,
-						      .merge_waits = merge_waits};
+						      .merge_waits = merge_waits,
+						      .has_scanned = has_scanned};
 	struct side *x = side_new(primary);
 
 	client_init(wire, x);

@@ -32,13 +32,15 @@ struct pair {
 	int read_status;
 	struct shard_request *reading;
 	unsigned verified, destroyed;		 /* positions */
+	unsigned freed[SEALS_MAX], away;	 /* positions, for a verification */
+	uint16_t emptied;			 /* a device that no longer has its shard */
 	unsigned shard_reads, hinted[SEALS_MAX]; /* the latter: positions */
 	/* The jobs. */
 	struct sds_seal_task task;
 	struct sds_seal_input input;
 	struct sds_stub stub;
 	int step_status;
-	bool can_free, pressure;
+	bool can_free, pressure, unscanned;
 	unsigned heat;
 	bool folds;	   /* merges into the root keep chunks sealed */
 	int fold_refusal;  /* what starting a fold returns */

@@ -12,61 +12,10 @@
 #include "sds/core/op/stub_detail.h"
 #include "sds/core/store/evidence.h"
 #include "tests/unit/rule_switch.h"
-#include "tests/unit/sds/sealed_pair.h"
+#include "tests/unit/sds/outage.h"
 #include "tests/unit/sds/store_tamper.h"
 
-#define RESYNC_TICKS 20
 #define GRACE_MS 30000
-
-static void set_witness_device(struct pair *p, Pb__DeviceState state, uint64_t cold_incarnation)
-{
-	Pb__Device device = PB__DEVICE__INIT, *devices = &device;
-	Pb__Map pb = PB__MAP__INIT;
-
-	device.id = OTHER;
-	device.sds = 2;
-	device.incarnation = 1;
-	device.cold_incarnation = cold_incarnation;
-	device.state = state;
-	device.write_back = true;
-	device.version = ash_map_version(p->x->s.map) + 1;
-	pb.devices = &devices;
-	pb.n_devices = 1;
-	pair_apply(p, &pb);
-}
-
-static void next_row(struct pair *p)
-{
-	uint64_t gen = p->x->row.gen + 1;
-
-	while (ash_map_version(p->x->s.map) < gen)
-		pair_apply(p, &(Pb__Map)PB__MAP__INIT);
-	new_row(p->x, gen);
-	new_row(p->y, gen);
-}
-
-/* Each side's row lists its own replica first. */
-static void outage(struct pair *p, bool primary_is_cold)
-{
-	struct ash_row *rows[] = {&p->x->row, &p->y->row};
-	uint64_t gen = p->x->row.gen + 1;
-
-	for (unsigned i = 0; i < 2; i++) {
-		rows[i]->primary = ASH_NO_PRIMARY;
-		rows[i]->shrunk_at = rows[i]->replica[0].left_gen = rows[i]->replica[1].left_gen =
-			gen;
-		rows[i]->replica[0].state = rows[i]->replica[1].state = ASH_REPLICA_ABSENT;
-	}
-	next_row(p);
-	for (unsigned i = 0; i < 2; i++) {
-		rows[i]->primary = (uint8_t)i;
-		rows[i]->replica[i].state = ASH_REPLICA_IN_SYNC;
-		rows[i]->replica[i].left_gen = 0;
-		rows[i]->cold_at = primary_is_cold ? gen + 1 : 0;
-	}
-	next_row(p);
-	end_startup(p->x);
-}
 
 static int setup(void **state)
 {
@@ -106,26 +55,6 @@ static void make_unverified(struct side *x, unsigned block, uint8_t with)
 static int read_status(struct pair *p, unsigned block)
 {
 	return pair_request(p, ASH_OP_READ, block * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES, 0);
-}
-
-static void resync(struct pair *p)
-{
-	pair_set_other(p, ASH_REPLICA_BUILDING);
-	assert_true(sync_start(&p->x->s, &p->x->pg, &p->x->pg.row.replica[1]));
-	pair_pass(p, RESYNC_TICKS);
-	assert_int_equal(p->x->pg.sync->stage, SYNC_JOIN);
-	pair_set_other(p, ASH_REPLICA_IN_SYNC);
-	pair_pass(p, 1);
-	assert_int_equal(p->x->s.witness_bitmaps, 0);
-}
-
-static void expect_reported(const struct pair *p, unsigned first, unsigned blocks)
-{
-	const struct sds_differing_range *range = &p->x->dev.differing.range[0];
-
-	assert_int_equal(range->blocks, blocks);
-	if (blocks)
-		assert_int_equal(range->first_block, CHUNK * ASH_CHUNK_BLOCKS + first);
 }
 
 static void a_read_takes_a_corrupt_block_from_the_witness(void **state)
@@ -629,26 +558,22 @@ static void a_silent_witness_delays_reads_for_a_bounded_time(void **state)
 	resync(p);
 }
 
+static void of_two_disks_of_a_server_the_one_that_left_last_answers(void **state)
+{
+	struct side *y = ((struct pair *)*state)->y;
+	struct sds_dev older = {.id = THIRD, .state = DEV_OPEN, .label.incarnation = 1};
+	struct sds_pg pg = {.s = &y->s, .row.replicas = 2};
+
+	ash_list_push_back(&y->s.devs, &older.link);
+	pg.row.replica[0] =
+		(struct ash_replica){.device = THIRD, .state = ASH_REPLICA_ABSENT, .left_gen = 5};
+	pg.row.replica[1] =
+		(struct ash_replica){.device = MINE, .state = ASH_REPLICA_ABSENT, .left_gen = 9};
+	assert_ptr_equal(witness_device(&pg, 1), &y->dev);
+	ash_list_remove(&older.link);
+}
+
 /* ------------------------------------------------------------ sealed chunks */
-
-static void set_stub(struct side *x, struct sds_stub *stub)
-{
-	side_store(x, (struct sds_store_op){
-			      .kind = SDS_STORE_STUB, .node = sds_twin(NODE), .stub = stub});
-}
-
-static void strip(struct side *x, struct sds_stub *stub)
-{
-	side_store(x, (struct sds_store_op){.kind = SDS_STORE_STRIP, .node = NODE, .stub = stub});
-}
-
-static void discard_sealed(struct side *x, unsigned first, unsigned blocks)
-{
-	side_store(x, (struct sds_store_op){.kind = SDS_STORE_DISCARD,
-					    .node = sds_twin(NODE),
-					    .first_block = (uint16_t)first,
-					    .blocks = (uint16_t)blocks});
-}
 
 static void write_alone(struct side *x, unsigned block, uint8_t with)
 {
@@ -878,6 +803,7 @@ int main(int argc, char **argv)
 		TEST(after_an_outage_it_stamps_at_once),
 		TEST(a_witness_of_an_earlier_release_delays_nothing),
 		TEST(a_silent_witness_delays_reads_for_a_bounded_time),
+		TEST(of_two_disks_of_a_server_the_one_that_left_last_answers),
 		TEST(a_seal_in_flight_is_no_difference),
 		TEST(a_strip_in_flight_is_no_difference),
 		TEST(a_reseal_in_flight_is_no_difference),

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: MIT */
+/* An outage of both replicas of a pair, and the resync after it. */
+#ifndef ASHLAR_TESTS_UNIT_SDS_OUTAGE_H
+#define ASHLAR_TESTS_UNIT_SDS_OUTAGE_H
+
+#include "tests/unit/sds/sealed_pair.h"
+
+#define RESYNC_TICKS 20
+
+void set_witness_device(struct pair *p, Pb__DeviceState state, uint64_t cold_incarnation);
+void next_row(struct pair *p);
+void outage(struct pair *p, bool primary_is_cold);
+void resync(struct pair *p);
+void expect_reported(const struct pair *p, unsigned first, unsigned blocks);
+
+/* These change one store behind its SDS's back. */
+void set_stub(struct side *x, struct sds_stub *stub);
+void strip(struct side *x, struct sds_stub *stub);
+void discard_sealed(struct side *x, unsigned first, unsigned blocks);
+
+#endif

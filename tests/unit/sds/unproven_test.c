@@ -1,0 +1,301 @@
+// SPDX-License-Identifier: MIT
+/* Both replicas were stopped for the upgrade, and one has an outdated or zeroed mark table. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "sds/core/seal/seal_int.h"
+#include "tests/unit/sds/outage.h"
+#include "tests/unit/sds/store_tamper.h"
+
+#define BOTH_SHARDS 3U
+
+static int setup(void **state)
+{
+	struct pair *p;
+
+	pair_setup(state);
+	p = *state;
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
+	pair_write(p, 0, 3, 'a');
+	pair_seal(p, NODE);
+	return 0;
+}
+
+static void restart_upgraded(struct pair *p)
+{
+	outage(p, false);
+	p->x->dev.label.incarnation++;
+	p->x->pg.row.replica[0].incarnation = p->x->row.replica[0].incarnation =
+		p->x->dev.label.incarnation;
+	tamper_set_audited(p->x->dev.store);
+}
+
+static void expect_after_resync(struct pair *p, const char *contents)
+{
+	resync(p);
+	pair_expect(p, contents);
+	pair_expect_equal(p, NODE);
+}
+
+static void upgrade_and_expect(struct pair *p, const char *contents)
+{
+	restart_upgraded(p);
+	expect_after_resync(p, contents);
+}
+
+/* The entry of @damaged has its content from before a reseal, whose old shards are gone. */
+static void lose_reseal(struct pair *p, struct side *damaged)
+{
+	struct sds_stub old = p->stub;
+
+	pair_write(p, 2, 2, 'b');
+	pair_seal(p, NODE);
+	p->freed[old.seal] = BOTH_SHARDS;
+	set_stub(damaged, &old);
+}
+
+static void mark_zeros(struct side *x, unsigned first, unsigned blocks)
+{
+	side_store(x, (struct sds_store_op){.kind = SDS_STORE_MASK,
+					    .node = NODE,
+					    .first_block = (uint16_t)first,
+					    .blocks = (uint16_t)blocks});
+}
+
+static uint8_t state_of(const struct side *x, unsigned block)
+{
+	uint8_t state = ASH_BLK_INHERIT;
+
+	sds_store_states(x->dev.store, NODE, CHUNK, block, 1, &state);
+	return state;
+}
+
+static void equal_stubs_cost_no_shard_reads(void **state)
+{
+	struct pair *p = *state;
+
+	upgrade_and_expect(p, "aaa.");
+	assert_int_equal(p->verified, 0);
+	expect_reported(p, 0, 0);
+}
+
+static void the_primary_takes_a_stub_that_it_has_lost(void **state)
+{
+	struct pair *p = *state;
+
+	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
+	upgrade_and_expect(p, "aaa.");
+	expect_reported(p, 0, 3);
+}
+
+static void the_witness_gets_a_stub_that_it_has_lost(void **state)
+{
+	struct pair *p = *state;
+
+	discard_sealed(p->y, 0, ASH_CHUNK_BLOCKS);
+	upgrade_and_expect(p, "aaa.");
+}
+
+static void the_primary_takes_a_reseal_that_it_has_lost(void **state)
+{
+	struct pair *p = *state;
+
+	lose_reseal(p, p->x);
+	upgrade_and_expect(p, "aabb.");
+}
+
+static void the_witness_gets_a_reseal_that_it_has_lost(void **state)
+{
+	struct pair *p = *state;
+
+	lose_reseal(p, p->y);
+	upgrade_and_expect(p, "aabb.");
+}
+
+static void a_stub_of_freed_shards_goes_from_the_primary(void **state)
+{
+	struct pair *p = *state;
+
+	p->freed[p->stub.seal] = BOTH_SHARDS;
+	discard_sealed(p->y, 0, ASH_CHUNK_BLOCKS);
+	upgrade_and_expect(p, "....");
+}
+
+static void a_stub_of_freed_shards_goes_from_the_witness(void **state)
+{
+	struct pair *p = *state;
+
+	p->freed[p->stub.seal] = BOTH_SHARDS;
+	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
+	upgrade_and_expect(p, "....");
+}
+
+static void a_lost_chunk_stays_lost(void **state)
+{
+	struct pair *p = *state;
+
+	p->freed[p->stub.seal] = BOTH_SHARDS;
+	restart_upgraded(p);
+	resync(p);
+	assert_true(side_has(p->x, sds_twin(NODE)));
+}
+
+static void the_primary_takes_a_discard_that_it_has_lost(void **state)
+{
+	struct pair *p = *state;
+
+	discard_sealed(p->y, 1, 1);
+	upgrade_and_expect(p, "a.a.");
+}
+
+static void the_holder_that_has_the_shard_is_kept(void **state)
+{
+	for (unsigned primary_is_outdated = 0; primary_is_outdated < 2; primary_is_outdated++) {
+		struct pair *p = *state;
+		struct sds_stub stub;
+
+		p->emptied = p->stub.device[0];
+		p->stub.device[0] += 20;
+		set_stub(primary_is_outdated ? p->y : p->x, &p->stub);
+		upgrade_and_expect(p, "aaa.");
+		assert_true(sds_store_stub(p->x->dev.store, NODE, CHUNK, &stub));
+		assert_int_equal(stub.device[0], p->stub.device[0]);
+		pair_teardown(state);
+		setup(state);
+	}
+}
+
+static void changes_since_the_restart_stay(void **state)
+{
+	struct pair *p = *state;
+
+	lose_reseal(p, p->x);
+	restart_upgraded(p);
+	pair_write(p, 0, 1, 'c');
+	pair_discard(p, 1, 1);
+	expect_after_resync(p, "c.bb.");
+}
+
+static void a_discard_where_the_stub_was_lost_stays(void **state)
+{
+	struct pair *p = *state;
+
+	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
+	restart_upgraded(p);
+	pair_discard(p, 1, 1);
+	expect_after_resync(p, "a.a.");
+}
+
+static void the_resync_waits_for_holders_that_must_decide(void **state)
+{
+	struct pair *p = *state;
+	struct sds_stub stub;
+
+	lose_reseal(p, p->x);
+	restart_upgraded(p);
+	p->away = BOTH_SHARDS;
+	pair_set_other(p, ASH_REPLICA_BUILDING);
+	assert_true(sync_start(&p->x->s, &p->x->pg, &p->x->pg.row.replica[1]));
+	pair_pass(p, RESYNC_TICKS);
+	assert_null(p->x->pg.sync);
+	assert_true(sds_store_stub(p->y->dev.store, NODE, CHUNK, &stub));
+	assert_int_equal(stub.seal, p->stub.seal);
+	p->away = 0;
+	expect_after_resync(p, "aabb.");
+}
+
+static void the_primary_takes_zero_marks_that_hide_no_data(void **state)
+{
+	struct pair *p = *state;
+
+	mark_zeros(p->y, 2, 3);
+	mark_zeros(p->y, 9, 1);
+	upgrade_and_expect(p, "aaa..");
+	assert_int_equal(state_of(p->x, 2), ASH_BLK_INHERIT);
+	assert_int_equal(state_of(p->x, 4), ASH_BLK_ZERO);
+	assert_int_equal(state_of(p->x, 9), ASH_BLK_ZERO);
+}
+
+static void a_cancelled_check_destroys_nothing(void **state)
+{
+	const enum sds_step_event events[] = {STEP_GRANT, STEP_REPLY, STEP_IO, STEP_CHANGE};
+
+	for (unsigned i = 0; i < sizeof(events) / sizeof(*events); i++) {
+		struct pair *p = *state;
+
+		discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
+		mark_zeros(p->y, 9, 1);
+		restart_upgraded(p);
+		pair_cancel_once(p, STEP_RESYNC_CHECK, events[i]);
+		pair_set_other(p, ASH_REPLICA_BUILDING);
+		assert_true(sync_start(&p->x->s, &p->x->pg, &p->x->pg.row.replica[1]));
+		pair_pass(p, RESYNC_TICKS);
+		assert_false(p->cancel_due);
+		expect_after_resync(p, "aaa.");
+		assert_int_equal(state_of(p->x, 9), ASH_BLK_ZERO);
+		pair_teardown(state);
+		setup(state);
+	}
+}
+
+static void no_shard_is_freed_before_the_check(void **state)
+{
+	struct pair *p = *state;
+	static struct seal_device device;
+	static struct sds_seal seal;
+	struct shard_claim claim = {
+		.layer = NODE, .chunk = CHUNK, .seal = p->stub.seal, .holder = p->stub.device[0]};
+
+	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
+	restart_upgraded(p);
+	pair_set_other(p, ASH_REPLICA_BUILDING);
+	p->x->s.seal = &seal;
+	p->x->dev.seal = &device;
+	device.starved_ns = sds_now(&p->x->s);
+	assert_true(seal_is_pressed(&p->x->dev, sds_now(&p->x->s)));
+	assert_int_equal(seal_judge(&p->x->s, &claim), ASH_SHARD_UNSURE);
+	p->x->dev.label.incarnation--; /* as if this open had not preceded the outage */
+	assert_int_equal(seal_judge(&p->x->s, &claim), ASH_SHARD_DEAD);
+	p->x->s.seal = NULL;
+	p->x->dev.seal = NULL;
+}
+
+static void a_stub_stays_dirty_until_a_pass_has_noted_its_shards(void **state)
+{
+	struct pair *p = *state;
+
+	assert_false(equal_keeps_dirty(&p->x->pg, sds_twin(NODE), CHUNK));
+	p->unscanned = true;
+	assert_true(equal_keeps_dirty(&p->x->pg, sds_twin(NODE), CHUNK));
+	assert_false(equal_keeps_dirty(&p->y->pg, sds_twin(NODE), CHUNK));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, pair_teardown)
+	const struct CMUnitTest tests[] = {
+		TEST(equal_stubs_cost_no_shard_reads),
+		TEST(the_primary_takes_a_stub_that_it_has_lost),
+		TEST(the_witness_gets_a_stub_that_it_has_lost),
+		TEST(the_primary_takes_a_reseal_that_it_has_lost),
+		TEST(the_witness_gets_a_reseal_that_it_has_lost),
+		TEST(a_stub_of_freed_shards_goes_from_the_primary),
+		TEST(a_stub_of_freed_shards_goes_from_the_witness),
+		TEST(a_lost_chunk_stays_lost),
+		TEST(the_primary_takes_a_discard_that_it_has_lost),
+		TEST(the_holder_that_has_the_shard_is_kept),
+		TEST(changes_since_the_restart_stay),
+		TEST(a_discard_where_the_stub_was_lost_stays),
+		TEST(the_resync_waits_for_holders_that_must_decide),
+		TEST(the_primary_takes_zero_marks_that_hide_no_data),
+		TEST(a_cancelled_check_destroys_nothing),
+		TEST(no_shard_is_freed_before_the_check),
+		TEST(a_stub_stays_dirty_until_a_pass_has_noted_its_shards),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

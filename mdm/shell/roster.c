@@ -106,12 +106,6 @@ static bool follow(struct mdm_roster *roster, const struct mdm_state *st)
 	return memcmp(old.entry, roster->entry, sizeof(old.entry)) != 0;
 }
 
-static void on_proposed(struct mdm_service *svc, void *arg, int result,
-			const struct mdm_result *res)
-{
-	((struct mdm_roster *)arg)->proposing = false;
-}
-
 static void propose_pending(struct mdm_shell *sh)
 {
 	Pb__MdmMember members[MDM_FIRST_MEMBERS], *list[MDM_FIRST_MEMBERS];
@@ -140,8 +134,7 @@ static void propose_pending(struct mdm_shell *sh)
 	cmd.mdm_set = &set;
 	if (!pending || mdm_check(sh->st, &cmd).code)
 		return;
-	sh->roster.proposing = true;
-	svc_propose(sh->svc, &cmd, on_proposed, &sh->roster);
+	proposer_submit(sh->svc, PROPOSER_SERVERS, &cmd, NULL, NULL);
 }
 
 void shell_roster_update(struct mdm_shell *sh)
@@ -156,7 +149,7 @@ void shell_roster_update(struct mdm_shell *sh)
 		if (ash_failed(&err))
 			ash_log(ASH_LOG_WARN, "event=addresses_not_saved why=\"%s\"", err.message);
 	}
-	if (sh->leads && !sh->roster.proposing)
+	if (sh->leads && !proposer_in_flight(sh->svc, PROPOSER_SERVERS))
 		propose_pending(sh);
 }
 

@@ -27,7 +27,6 @@ struct mdm_roster {
 	uint64_t version; /* of the map; the roster holds until the replay has passed it */
 	struct roster_entry entry[MDM_RAFT_PATHS_MAX];
 	size_t count;
-	bool proposing;
 };
 
 /* Empty if the file is missing or belongs to another @owner. */

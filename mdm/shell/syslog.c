@@ -234,11 +234,6 @@ static void skip_sent(struct link *l, const Pb__SyslogTarget *t)
 	l->error = 0;
 }
 
-static void on_committed(struct mdm_service *svc, void *arg, int result,
-			 const struct mdm_result *res)
-{
-}
-
 static void commit(struct mdm_service *svc, const struct link *l, const Pb__SyslogTarget *t)
 {
 	Pb__AccessChange change = PB__ACCESS_CHANGE__INIT;
@@ -253,7 +248,7 @@ static void commit(struct mdm_service *svc, const struct link *l, const Pb__Sysl
 	change.syslog = &sent;
 	cmd.c_case = PB__COMMAND__C_ACCESS;
 	cmd.access = &change;
-	svc_propose(svc, &cmd, on_committed, NULL);
+	proposer_submit(svc, PROPOSER_EVENT, &cmd, NULL, NULL);
 }
 
 static void forward(struct shell_syslog *s, bool may_commit)

@@ -123,8 +123,11 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 		mdm_command_of(cmd)->verb->apply(st, cmd->domain_add, &res);
 		if (cmd->parts)
 			apply_parts(st, cmd->parts);
-		if (cmd->step && !ash_failed(&res.err))
+		if (cmd->step && !ash_failed(&res.err)) {
 			mdm_step_issued(st, cmd->step, res.id);
+			/* A step takes effect once. */
+			assert(mdm_check_step(st, cmd->step).code);
+		}
 		mdm_drill_mark_events(st, first_event);
 		mdm_cuts_revalidate(st);
 		mdm_groups_settle(st, cmd);

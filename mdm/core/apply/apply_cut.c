@@ -4,6 +4,7 @@
  *
  * ASH_E_STATE from the checks of CmdSnapshot and CmdRevert means that waiting may help.
  */
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "common/shared/chunk_pg.h"
@@ -398,4 +399,5 @@ void mdm_volume_make_writable(struct mdm_state *st, Pb__Volume *vol)
 	for (size_t i = 0; cut && i < cut->n_members; i++)
 		if (cut->members[i]->volume == vol->id)
 			cut->members[i]->idle = false;
+	ASH_ASSERT_SLOW(!mdm_volume_frozen(st, vol));
 }

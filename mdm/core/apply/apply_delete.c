@@ -2,6 +2,7 @@
 /* Deleting volumes anywhere in a vtree, undelete, and expiry. */
 #include <stdio.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/derived_name.h"
@@ -125,6 +126,7 @@ static void remove_volume(struct mdm_state *st, struct batch *batch, Pb__Volume 
 	if (ash_htab_get(&batch->parents, vol->id))
 		reparent_children(st, vol, retained);
 	mdm_count(&batch->vtrees, vol->vtree);
+	ASH_ASSERT_SLOW(!mdm_volume_mapping(st, vol->id, false));
 	mdm_remove(st, PB__KIND__KIND_VOLUME, vol->id);
 }
 

@@ -7,6 +7,7 @@
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/targets.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,6 +20,7 @@ void mdm_migration_remove(struct mdm_state *st, Pb__Pool *source, Pb__Migration 
 	for (size_t i = 0; i < source->n_migrations; i++)
 		if (source->migrations[i] != m)
 			source->migrations[kept++] = source->migrations[i];
+	assert(kept + 1 == source->n_migrations);
 	source->n_migrations = kept;
 	ash_pb_free(m);
 	mdm_touch(st, PB__KIND__KIND_POOL, source);

@@ -12,6 +12,7 @@
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/clean.h"
@@ -447,6 +448,57 @@ static void assert_admission(const struct change *x, const struct mdm_row *old,
 		ASH_ASSERT_RULE(LAST_SET, in_last_set(old, r->device));
 }
 
+/* A replica that has left the in-sync set. */
+static void assert_departure(const struct change *x, const struct mdm_row *old, uint64_t device)
+{
+	const struct mdm_row *row = x->row;
+	int at = mdm_row_find(row, device);
+
+	/* Only a surplus or replaced one is forgotten. */
+	if (at < 0) {
+		assert(mdm_row_in_sync(row) >=
+		       MIN(mdm_row_in_sync(old), ash_pool_replicas(x->pool)));
+		return;
+	}
+	/* Its resync covers the writes since left_gen, which the SDSs stamp because of shrunk_at.
+	 */
+	assert(row->replica[at].state == ASH_REPLICA_ABSENT &&
+	       row->replica[at].left_gen == x->st->making);
+	assert(row->shrunk_at == x->st->making);
+}
+
+/* A replica whose build has begun. */
+static void assert_build(const struct change *x, const struct mdm_row *old,
+			 const struct mdm_replica *r)
+{
+	int was = mdm_row_find(old, r->device);
+
+	assert(old->primary && r->device == x->c->device && r->incarnation == x->dev->incarnation);
+	/* A stale replica keeps the start of its absence, and a new one is copied in full. */
+	assert(r->left_gen == (was < 0 ? 0 : old->replica[was].left_gen));
+}
+
+static void assert_members(const struct change *x, const struct mdm_row *old)
+{
+	const struct mdm_row *row = x->row;
+
+	for (const struct mdm_replica *r = row->replica; r < row->replica + row->replicas; r++) {
+		if (had_state(old, r->device, r->state))
+			continue;
+		if (r->state == ASH_REPLICA_IN_SYNC)
+			assert_admission(x, old, r);
+		else if (r->state == ASH_REPLICA_BUILDING)
+			assert_build(x, old, r);
+	}
+	for (const struct mdm_replica *r = old->replica; r < old->replica + old->replicas; r++) {
+		if (r->state == ASH_REPLICA_IN_SYNC && !had_state(row, r->device, r->state))
+			assert_departure(x, old, r->device);
+		/* An unavailable PG keeps every replica that may have its newest data. */
+		assert(row->primary || !in_last_set(old, r->device) ||
+		       mdm_row_find(row, r->device) >= 0);
+	}
+}
+
 /* What every accepted change of a sound row guarantees, whichever command asked for it. */
 static void assert_transition(const struct change *x, const struct mdm_row *old)
 {
@@ -462,10 +514,9 @@ static void assert_transition(const struct change *x, const struct mdm_row *old)
 		assert(row->shrunk_at == x->st->making ||
 		       (old->handover &&
 			primary_of(row) == old->replica[old->handover - 1].device));
-	for (const struct mdm_replica *r = row->replica; r < row->replica + row->replicas; r++)
-		if (r->state == ASH_REPLICA_IN_SYNC &&
-		    !had_state(old, r->device, ASH_REPLICA_IN_SYNC))
-			assert_admission(x, old, r);
+	/* Only an outage of all replicas can lose unflushed writes. */
+	assert(row->cold_at == old->cold_at || !old->primary);
+	assert_members(x, old);
 }
 
 static Pb__PgAnswer *answer(struct mdm_state *st, const Pb__PgChange *c)

@@ -13,6 +13,7 @@
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
 
+#include <assert.h>
 #include <stdio.h>
 
 /* ---------------------------------------------------------------- the requested PG count */
@@ -64,6 +65,7 @@ static void relayout(struct mdm_state *st, Pb__Pool *pool)
 {
 	struct mdm_rows *rows = mdm_rows(st, pool->id);
 
+	assert(rows->pg_count == pool->pg_count && rows->layout == pool->layout);
 	rows->layout = ++pool->layout;
 	pool->layout_version = st->making;
 	mdm_touch(st, PB__KIND__KIND_POOL, pool);
@@ -79,6 +81,8 @@ static void relayout(struct mdm_state *st, Pb__Pool *pool)
 static void copy_rows(struct mdm_rows *to, uint32_t first, const struct mdm_rows *from,
 		      uint32_t from_count)
 {
+	/* Each new PG takes the chunks of exactly one old PG. */
+	assert(from_count <= from->pg_count && to->pg_count % from_count == 0);
 	for (uint32_t pg = first; pg < to->pg_count; pg++) {
 		to->row[pg] = from->row[pg & (from_count - 1)];
 		to->row[pg].gen = 0;

@@ -7,6 +7,7 @@
  * brought to its end whatever happens elsewhere; something new begins only while nothing is being
  * rebuilt in the pool, on devices that have been steady for a while, and a few groups at a time.
  */
+#include "common/base/check.h"
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/repair_int.h"
@@ -47,6 +48,7 @@ static unsigned missing(const struct repair *r, const struct mdm_row *row,
 
 static uint64_t primary_of(const struct mdm_row *row)
 {
+	ASH_ASSERT_SLOW(row->primary);
 	return row->replica[row->primary - 1].device;
 }
 
@@ -91,6 +93,7 @@ static unsigned at_a_time(const struct repair *r, unsigned limit)
 
 static void hand_to(struct repair *r, const struct mdm_rows *rows, uint32_t pg, uint64_t device)
 {
+	assert(in_sync(&rows->row[pg], device) && device != primary_of(&rows->row[pg]));
 	/* A new primary would abandon a snapshot in progress. */
 	if (rows->row[pg].handover ||
 	    r->handing >= at_a_time(r, r->pool->table ? MIGRATION_HANDING_MAX : HANDING_MAX) ||
@@ -193,6 +196,7 @@ static void drop_one(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 	/* The others do not hear each other: with one of them less the primary can go. */
 	if (primary_of(row) == goes)
 		goes = all_told(r, row) ? superfluous(r, row, target, goes) : 0;
+	assert(!goes || (goes != primary_of(row) && !wanted(target, goes)));
 	if (goes && !remaining_is_silent(r, row, goes))
 		repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, goes);
 }
@@ -279,6 +283,9 @@ static bool begin_copy(struct repair *r, const struct mdm_rows *rows, uint32_t p
 
 	if (!d || !from || !primary_can_build(r, row, to) || !repair_reaches(r, row, to))
 		return false;
+	/* A move adds a replica before it drops one. */
+	ASH_ASSERT_SLOW(mdm_row_is_protected(r->pool, row) &&
+			mdm_row_in_sync(row) == row->replicas);
 	d->copies++;
 	d->filling++;
 	from->feeding++;
@@ -499,6 +506,7 @@ void balance_pool(struct repair *r, const struct mdm_rows *rows)
 	r->roles_moved = r->began = false;
 	if (!plan_make(r, rows))
 		return;
+	assert(p->pgs == rows->pg_count);
 	if (r->pool->table) {
 		migrate(r, rows, p);
 		return;

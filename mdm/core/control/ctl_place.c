@@ -4,6 +4,7 @@
  * there now want them, as often as devices come and go; those of large pools, whose rows fill the
  * log, seldom until the first volume is made.
  */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -74,6 +75,7 @@ static bool propose_batch(struct mdm_service *svc, struct svc_pool *p, const Pb_
 	Pb__CmdPgBatch batch = PB__CMD_PG_BATCH__INIT;
 	size_t n = 0;
 
+	assert(p->planned && p->pgs == rows->pg_count && !p->flying);
 	for (uint32_t pg = 0; pg < rows->pg_count && n < BATCH_MAX; pg++) {
 		if (as_planned(&rows->row[pg], &p->target[pg], ash_pool_replicas(pool)))
 			continue;

@@ -3,6 +3,7 @@
  * How far rebuild and rebalance are: groups by the rows, bytes by what the servers report. A piece
  * of work begins when something is to be done, and ends when nothing is left.
  */
+#include <assert.h>
 #include <string.h>
 
 #include "common/base/clean.h"
@@ -40,6 +41,7 @@ void progress_moved(struct mdm_service *svc, struct svc_work *w, uint64_t bytes)
 		w->samples = 1;
 	}
 	w->bytes += bytes;
+	assert(w->samples >= 1 && w->samples <= SVC_SAMPLES);
 	if (now - w->sample[w->samples - 1].ns < SAMPLE_MS * SVC_MS)
 		return;
 	if (w->samples == SVC_SAMPLES) {

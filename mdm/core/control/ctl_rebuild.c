@@ -127,6 +127,7 @@ static struct svc_dev *choose(struct repair *r, const struct mdm_rows *rows, uin
 	plan_make(r, rows);
 	plan_count(r, rows);
 	p = svc_pool(r->svc, r->pool->id);
+	assert(!p->planned || pg < p->pgs);
 	for (unsigned i = 0; i < r->replicas && p->planned && !d; i++)
 		d = plan_taker(r, &rows->row[pg], p->target[pg].device[i], false);
 	if (!d)

@@ -60,6 +60,13 @@ void repair_add(struct repair *r, const struct mdm_rows *rows, uint32_t pg, Pb__
 	const Pb__Device *dev = mdm_device(r->svc->st, device);
 
 	assert(r->n < REPAIR_BATCH_MAX && pg < rows->pg_count);
+	/* Only a replacement names a device that the PG lacks; a backup's last set may name any. */
+	ASH_ASSERT_SLOW(action == PB__PG_ACTION__PG_ACTIVATE ||
+			(mdm_row_find(&rows->row[pg], device) < 0) ==
+				(action == PB__PG_ACTION__PG_REPLACE));
+	/* Builds and handovers need a primary, and only a PG without one is activated. */
+	ASH_ASSERT_SLOW(action == PB__PG_ACTION__PG_FORGET || action == PB__PG_ACTION__PG_DROP ||
+			!rows->row[pg].primary == (action == PB__PG_ACTION__PG_ACTIVATE));
 	pb__pg_change__init(c);
 	c->action = action;
 	c->pool = rows->pool;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/sealing.h"
@@ -268,6 +269,9 @@ struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool
 	if (is_draining(&v))
 		leave_room_for_drain(&v, &l);
 	limit_to_codes(&v, &l);
+	/* Whichever devices the spare stands in for, those that are present can hold the capacity.
+	 */
+	ASH_ASSERT_SLOW(l.capacity + l.beyond_shards <= l.present.data);
 	cover_narrowing(svc, pool, &l);
 	return l;
 }

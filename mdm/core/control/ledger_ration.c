@@ -143,6 +143,9 @@ static void grant(struct mdm_service *svc, const Pb__Pool *pool, bool answered, 
 	assert(!r->full || !r->extents);
 	assert(r->extents * spenders * ASH_CHUNK_BYTES <= room);
 	r->granted[0] += r->extents * spenders * ASH_CHUNK_BYTES;
+	/* It all fits, even if the reports show none of the allowances of three rounds. */
+	assert(!r->extents || r->granted[0] + r->granted[1] + r->granted[2] <= room);
+	assert(!r->capped || r->extents * spenders * ASH_CHUNK_BYTES <= r->most);
 	svc_trace(svc, ASH_LOG_DEBUG, "event=allowance pool=%s extents=%llu room=%llu full=%d",
 		  pool->name, (unsigned long long)r->extents, (unsigned long long)room, r->full);
 }
@@ -315,6 +318,7 @@ void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heart
 	}
 	if (!reply->n_allowances)
 		return;
+	assert(l->known);
 	reply->round = l->round;
 	reply->list_nodes |= l->hurry || is_quick(svc, svc_now(svc));
 }

@@ -4,6 +4,7 @@
  * whose spare stands in for removed devices gets it back. Either can lower the usable capacity, so
  * it is admitted and confirmed like an administrator's command.
  */
+#include <assert.h>
 #include <sys/param.h>
 
 #include "common/attr/settings.h"
@@ -126,6 +127,7 @@ static bool set_spare(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pc
 		return false;
 	if (ledger_confirm(svc, &cmd, asked_ns).code)
 		return true;
+	assert(!svc->taking_room);
 	svc->taking_room = true;
 	proposer_submit(svc, PROPOSER_SPARE, &cmd, on_set,
 			(void *)(uintptr_t)(pool->raw_before_loss ? pool->id : 0));

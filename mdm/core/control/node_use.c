@@ -197,6 +197,31 @@ static void recount_tables(struct mdm_service *svc)
 	ash_htab_done(&tables);
 }
 
+static bool is_sum(const struct use_basis *sum, const struct use_basis *b)
+{
+	return sum->share == b->share && sum->bytes == b->bytes && sum->arrived == b->arrived;
+}
+
+/* The sums that each report adjusts equal a count from scratch, whatever the reports have said. */
+static bool sums_are_exact(struct mdm_service *svc, const struct svc_pool *p)
+{
+	struct use_basis total = {0}, list = {0};
+	const struct svc_dev *d;
+	uint64_t extents = 0;
+	void *count;
+
+	for (size_t at = 0; (d = ash_htab_next(&svc->devs, &at, NULL));) {
+		if (d->summed_in != p->id)
+			continue;
+		add_basis(&total, &d->total_basis);
+		add_basis(&list, &d->list_basis);
+		extents += d->listed_extents;
+	}
+	for (size_t at = 0; (count = ash_htab_next(&p->extents, &at, NULL));)
+		extents -= (uintptr_t)count;
+	return !extents && is_sum(&total, &p->total_basis) && is_sum(&list, &p->list_basis);
+}
+
 void node_use_recount(struct mdm_service *svc)
 {
 	struct svc_dev *d;
@@ -215,6 +240,8 @@ void node_use_recount(struct mdm_service *svc)
 			d->total_basis.share = d->list_basis.share = d->mapped_share;
 		enter_bases(svc, d, add_basis);
 	}
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		ASH_ASSERT_SLOW(sums_are_exact(svc, svc_pool(svc, pool->id)));
 }
 
 static uint64_t whole_share(const Pb__Pool *pool)

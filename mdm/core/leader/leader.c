@@ -62,7 +62,7 @@ static bool made_progress(int result, const struct mdm_result *res)
 
 static void proposer_finish(struct mdm_service *svc, struct proposer *p, bool progress)
 {
-	assert(p->in_flight);
+	assert(p->in_flight && p->in_flight <= svc->flying + 1);
 	p->in_flight--;
 	if (progress)
 		p->backoff = (struct svc_backoff){0};
@@ -77,6 +77,7 @@ static void on_proposed(void *arg, int result, const struct mdm_result *res)
 	assert(p->svc->flying > 0);
 	ash_list_remove(&p->node);
 	p->svc->flying--;
+	assert(!p->svc->flying == ash_list_empty(&p->svc->proposals));
 	if (p->proposer)
 		proposer_finish(p->svc, p->proposer, made_progress(result, res));
 	if (p->done)

@@ -197,6 +197,20 @@ static bool is_separated(const struct plan *p)
 	return true;
 }
 
+/* Each device's count matches its places, and a leaving device has none. */
+static bool is_counted(const struct plan *p)
+{
+	uint32_t *places = ash_xcalloc(p->devs, sizeof(*places));
+	bool exact = true;
+
+	for (uint32_t i = 0; i < p->replicas * p->pgs; i++)
+		places[p->at[i]]++;
+	for (uint32_t d = 0; d < p->devs; d++)
+		exact &= places[d] == p->dev[d].have && (p->dev[d].weight || !places[d]);
+	free(places);
+	return exact;
+}
+
 int64_t mdm_placement_plan(struct mdm_place_rule rule, const struct mdm_place_device *devices,
 			   size_t count, struct mdm_place_row *rows, uint32_t pgs, uint64_t seed)
 {
@@ -215,6 +229,7 @@ int64_t mdm_placement_plan(struct mdm_place_rule rule, const struct mdm_place_de
 	load_rows(&p, rows);
 	moves = rule.replicas == 2 && !rule.sites ? plan_pairs(&p) : plan_general(&p);
 	ASH_ASSERT_SLOW(is_separated(&p));
+	ASH_ASSERT_SLOW(is_counted(&p));
 	memset(rows, 0, pgs * sizeof(*rows));
 	for (uint32_t i = 0; i < p.replicas * pgs; i++)
 		rows[i / p.replicas].device[i % p.replicas] = p.dev[p.at[i]].id;
@@ -273,6 +288,7 @@ static void add_row(struct line *l, struct mdm_place_row row)
 	if (is_last(l, row.device[0]))
 		put_held(l);
 	if (is_last(l, row.device[0])) {
+		assert(!l->helds || l->held[0].device[0] == row.device[0]);
 		l->held[l->helds++] = row;
 		return;
 	}

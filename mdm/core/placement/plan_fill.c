@@ -57,6 +57,7 @@ static void shed(struct plan *p)
 				p->at[list[i]] = PLAN_NONE;
 				dev->have--;
 			}
+		assert(dev->have == dev->quota);
 	}
 }
 
@@ -170,8 +171,10 @@ void plan_fill(struct plan *p)
 	f.bad = ash_xcalloc(2 * (size_t)p->pgs, sizeof(*f.bad));
 	deal(&f);
 	mend_pairs(&f);
-	for (uint32_t i = 0; i < f.bads; i++)
+	for (uint32_t i = 0; i < f.bads; i++) {
 		mend(&f, f.bad[i]);
+		assert(!is_bad(p, f.bad[i]));
+	}
 	free(f.hole);
 	free(f.bad);
 }

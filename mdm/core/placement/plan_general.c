@@ -173,6 +173,7 @@ void plan_general_fill(struct plan *p)
 			x.deck[x.cards++] = d;
 	plan_shuffle(p, x.deck, x.cards);
 	deal(&x);
+	assert(x.cards <= x.holes);
 	exchange_rest(&x);
 	for (uint32_t i = 0; i < x.holes; i++)
 		fill_anyhow(p, x.hole[i]);

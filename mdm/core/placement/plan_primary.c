@@ -144,6 +144,8 @@ void plan_primaries(struct plan *p)
 	balance(&r);
 	r.low = true;
 	balance(&r);
+	for (uint32_t d = 0; d < p->devs; d++)
+		assert(r.out[d] >= p->dev[d].have / 2 && r.out[d] <= (p->dev[d].have + 1) / 2);
 	free(r.out);
 	free(r.level);
 	free(r.arc);

@@ -95,5 +95,7 @@ void plan_quotas(struct plan *p)
 		}
 	}
 	assert(sum == want);
+	for (uint32_t u = 0; u < p->units; u++)
+		assert(p->unit[u].quota <= p->pgs);
 	free(order);
 }

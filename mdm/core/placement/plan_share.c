@@ -3,6 +3,7 @@
  * Quotas for any replica count, with or without sites. Devices fill evenly until their fault unit
  * has one replica of every PG, or their site has its limit.
  */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "common/base/clean.h"
@@ -112,5 +113,6 @@ void plan_general_quotas(struct plan *p)
 			if (d->quota < d->hi && (pass || d->have >= d->hi) && !exceeds(p, &t, d, 1))
 				adjust(p, &t, d, 1);
 		}
+	assert(t.pool <= (int64_t)p->replicas * p->pgs);
 	free(order);
 }

@@ -106,6 +106,7 @@ void svc_call_propose(struct svc_call *call, Pb__Command *cmd, svc_done done)
 		whole.parts = call->terms->parts;
 		whole.step = call->terms->step;
 	}
+	ASH_ASSERT_SLOW(!call->answered);
 	call->flying++;
 	audit_propose(call->svc, &call->principal, &whole, done, call);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* What a pool can hold, from the capacities of its devices and the sizes of its volumes. */
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -182,6 +183,7 @@ void mdm_capacity_of(const struct mdm_state *st, const Pb__Pool *pool, uint32_t 
 		if (i == count) {
 			int site = mdm_pool_site(pool, mdm_site_of_unit(st, unit));
 
+			assert(count <= st->table[PB__KIND__KIND_SDS].count);
 			units[count++] =
 				(struct unit){.id = unit, .site = site < 0 ? 0 : (unsigned)site};
 			cap.site_units[units[i].site]++;

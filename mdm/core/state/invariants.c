@@ -2,7 +2,9 @@
 #include "mdm/core/state/invariants.h"
 
 #include "common/base/check.h"
+#include "mdm/core/state/operations.h"
 #include "mdm/core/state/row_sound.h"
+#include "mdm/core/state/servers.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
@@ -117,12 +119,27 @@ static void check_chain(struct scan *s, const struct mdm_rows *rows)
 	INVARIANT(s, !unchained);
 }
 
+static void check_migration(struct scan *s, const Pb__Pool *source, const Pb__Migration *m)
+{
+	const Pb__Pool *target = mdm_pool(s->st, m->target), *table = mdm_pool(s->st, m->table);
+
+	INVARIANT(s, mdm_migration(source, m->vtree) == m);
+	INVARIANT(s, target && target != source && target->domain == source->domain);
+	/* A queued migration has nothing to move back. */
+	INVARIANT(s, table || !m->cancelled);
+	/* A fold merges PGs, into either pool. */
+	INVARIANT(s, !table || (table->pg_count >= source->pg_count &&
+				table->pg_count >= target->pg_count));
+}
+
 static void check_pool(struct scan *s, const Pb__Pool *pool)
 {
 	const struct mdm_rows *rows = mdm_rows(s->st, pool->id);
 
 	INVARIANT(s, rows && rows->pg_count == pool->pg_count && rows->layout == pool->layout);
 	check_chain(s, rows);
+	for (size_t i = 0; i < pool->n_migrations; i++)
+		check_migration(s, pool, pool->migrations[i]);
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
 		/* Equal generations imply equal layouts. */
 		INVARIANT(s, !rows->row[pg].gen || rows->row[pg].gen >= pool->layout_version);
@@ -194,10 +211,13 @@ static void check_volume(struct scan *s, const Pb__Volume *vol)
 {
 	const struct mdm_state *st = s->st;
 	const Pb__Layer *head = mdm_layer(st, vol->layer), *next = mdm_layer(st, vol->next_layer);
+	const Pb__Migration *m = mdm_migration(mdm_pool(st, vol->pool), vol->vtree);
 
 	INVARIANT(s, mdm_find_name(st, PB__KIND__KIND_VOLUME, vol->name, 0, NULL) == vol);
 	/* Otherwise its devices and rows could go without a thought for the data. */
 	INVARIANT(s, mdm_pool(st, vol->pool)->had_volume);
+	/* A vtree migrates as a whole. */
+	INVARIANT(s, MDM_PLACED_BY(vol) == (m && m->table ? m->table : vol->pool));
 	INVARIANT(s, !vol->unaware_sdc || mdm_find_mapping(st, vol->id, vol->unaware_sdc));
 	if (!head) {
 		INVARIANT(s, !mdm_tombstone(st, vol->node));
@@ -254,6 +274,50 @@ static void check_tombstone(struct scan *s, const Pb__Tombstone *stone)
 		INVARIANT(s, mdm_device(s->st, stone->pending_devices[i]));
 }
 
+/* ---------------------------------------------------------------- servers and operations */
+
+static void check_servers(struct scan *s)
+{
+	const Pb__ServerRecords *all = mdm_server_records(s->st);
+
+	/* A binary search finds them. */
+	for (size_t i = 0; i < all->n_daemons; i++) {
+		const Pb__Daemon *d = all->daemons[i];
+
+		INVARIANT(s, mdm_daemon_record(s->st, d->kind, d->id) == d);
+	}
+	/* A release would leave the second one. */
+	for (size_t i = 0; i < all->n_holds; i++)
+		INVARIANT(s, mdm_hold(s->st, all->holds[i]->server) == all->holds[i]);
+}
+
+static void check_operation(struct scan *s, const Pb__Operation *op)
+{
+	const struct mdm_state *st = s->st;
+
+	INVARIANT(s, op->id <= mdm_operations(st)->last_id && mdm_operation(st, op->id) == op);
+	if (ash_operation_has_ended(op))
+		return;
+	/* Two would stop two servers at once. */
+	INVARIANT(s, !ash_operation_is_rolling(op) || mdm_operation_rolling(st) == op);
+	for (size_t i = 0; i < op->n_claims; i++)
+		INVARIANT(s, mdm_operation_claiming(st, op->claims[i]) == op);
+}
+
+/* The weights decide which receipts are dropped, and the index finds the others. */
+static void check_receipts(struct scan *s)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < s->st->secrets->n_receipts; i++) {
+		const Pb__ReceiptBook *book = s->st->secrets->receipts[i];
+
+		INVARIANT(s, book->n_receipts && book->weight >= book->n_receipts);
+		count += book->n_receipts;
+	}
+	INVARIANT(s, count == s->st->receipts.count);
+}
+
 /* ---------------------------------------------------------------- the whole state */
 
 static void check_object(struct scan *s, int kind, void *obj)
@@ -287,6 +351,10 @@ static void check_state(struct scan *s)
 	INVARIANT(s, !mdm_links_verify(st));
 	INVARIANT(s, st->rows_count == st->table[PB__KIND__KIND_POOL].count);
 	check_history(s);
+	check_receipts(s);
+	check_servers(s);
+	for (size_t i = 0; i < mdm_operations(st)->n_operations; i++)
+		check_operation(s, mdm_operations(st)->operations[i]);
 	for (int kind = 1; kind < MDM_KINDS; kind++)
 		for (size_t i = 0; i < st->table[kind].count && !s->broken; i++)
 			check_object(s, kind, st->table[kind].obj[i]);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* What each receiver gets of the map: its part of it, and of that what it has not. */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -233,8 +234,10 @@ static void put_rows(struct cut *cut)
 			have = needed == NEED_ALL ? 0 : have;
 		}
 		for (uint32_t pg = rows->newest; pg != MDM_NO_ROW && rows->row[pg].gen > have;
-		     pg = rows->row[pg].older)
+		     pg = rows->row[pg].older) {
+			assert(cut->map->n_rows < n); /* the chain has no cycle */
 			cut->map->rows[cut->map->n_rows++] = mdm_row_pb(rows, pg);
+		}
 	}
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/identity.h"
 #include "mdm/core/state/clock.h"
 #include "mdm/core/state/gate.h"
@@ -86,6 +87,7 @@ static void drop(struct mdm_state *st, size_t index, size_t count)
 	Pb__ReceiptBook *book = s->receipts[index];
 
 	for (size_t i = 0; i < count; i++) {
+		ASH_ASSERT_SLOW(mdm_receipt(st, book->receipts[i]->id) == book->receipts[i]);
 		book->weight -= receipt_weight(book->receipts[i]);
 		ash_htab_remove(&st->receipts, book->receipts[i]->id);
 		ash_pb_free(book->receipts[i]);

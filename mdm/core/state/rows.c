@@ -69,6 +69,9 @@ void mdm_row_touch(struct mdm_state *st, struct mdm_rows *rows, uint32_t pg)
 
 	assert(row->gen <= st->making);
 	if (row->gen) {
+		assert(pg ==
+		       (row->newer == MDM_NO_ROW ? rows->newest : rows->row[row->newer].older));
+		assert(row->older == MDM_NO_ROW || rows->row[row->older].newer == pg);
 		if (row->newer != MDM_NO_ROW)
 			rows->row[row->newer].older = row->older;
 		else
@@ -343,6 +346,9 @@ static bool row_lose(const struct mdm_state *st, const Pb__Pool *pool, struct md
 	if (changed)
 		mdm_row_part_from_primary(st, row);
 	assert(!was_sound || mdm_row_is_sound(row));
+	assert(mdm_row_in_sync(row) <= in_sync - leaving);
+	/* Any member of the last in-sync set may have the newest data. */
+	assert(!was_sound || !in_sync || row->primary || row->last_count == in_sync);
 	return changed;
 }
 

@@ -3,6 +3,7 @@
 #include "cmd.h"
 #include "common/base/check.h"
 #include "mdm/core/state/invariants.h"
+#include "mdm/core/state/operations.h"
 
 static struct cluster c;
 static Pb__Volume *vol;
@@ -60,6 +61,48 @@ static void each_kind_of_damage_is_named(void **state)
 	assert_null(mdm_broken_invariant(c.st));
 }
 
+static void damaged_server_records_are_named(void **state)
+{
+	Pb__Hold hold[2] = {PB__HOLD__INIT, PB__HOLD__INIT}, *holds[] = {hold, hold + 1};
+	Pb__Daemon daemon[2] = {PB__DAEMON__INIT, PB__DAEMON__INIT},
+		   *daemons[] = {daemon, daemon + 1};
+	Pb__ServerRecords all = PB__SERVER_RECORDS__INIT;
+
+	for (unsigned i = 0; i < 2; i++)
+		hold[i].server = daemon[i].id = i + 1;
+	all.holds = holds;
+	all.daemons = daemons;
+	all.n_holds = all.n_daemons = 2;
+	c.st->secrets->servers = ash_pb_clone(&all);
+	assert_null(mdm_broken_invariant(c.st));
+	ASSERT_BREAKS(c.st->secrets->servers->holds[1]->server, 1, "mdm_hold");
+	ASSERT_BREAKS(c.st->secrets->servers->daemons[0]->id, 3, "mdm_daemon_record");
+}
+
+static void conflicting_operations_are_named(void **state)
+{
+	Pb__Operation op[2] = {PB__OPERATION__INIT, PB__OPERATION__INIT}, *list[] = {op, op + 1},
+		      *second;
+	Pb__Operations all = PB__OPERATIONS__INIT;
+	uint64_t claims[] = {7, 8};
+
+	for (unsigned i = 0; i < 2; i++) {
+		op[i].id = ++all.last_id;
+		op[i].kind = i ? ASH_PROCEDURE(DEVICE_REPLACEMENT) : ASH_PROCEDURE(RESTART);
+		op[i].state = ASH_PROCEDURE_STATE(RUNNING);
+		op[i].claims = &claims[i];
+		op[i].n_claims = 1;
+	}
+	all.operations = list;
+	all.n_operations = 2;
+	c.st->secrets->operations = ash_pb_clone(&all);
+	second = c.st->secrets->operations->operations[1];
+	assert_null(mdm_broken_invariant(c.st));
+	ASSERT_BREAKS(second->id, 3, "last_id");
+	ASSERT_BREAKS(second->kind, ASH_PROCEDURE(UPGRADE), "mdm_operation_rolling");
+	ASSERT_BREAKS(second->claims[0], claims[0], "mdm_operation_claiming");
+}
+
 static void an_unsound_state_still_applies_commands(void **state)
 {
 	mapping->shared = false;
@@ -73,6 +116,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(each_kind_of_damage_is_named),
+		TEST(damaged_server_records_are_named),
+		TEST(conflicting_operations_are_named),
 		TEST(an_unsound_state_still_applies_commands),
 	};
 

@@ -84,9 +84,8 @@ static bool beats_isal(void)
 }
 #endif
 
-uint32_t ash_crc32c(const void *data, size_t bytes)
+__attribute__((noinline)) static uint32_t crc_of_blocks(const uint8_t *p, size_t bytes)
 {
-	const uint8_t *p = data;
 	uint32_t crc = UINT32_MAX;
 
 #ifdef __x86_64__
@@ -102,6 +101,14 @@ uint32_t ash_crc32c(const void *data, size_t bytes)
 		bytes -= step;
 	}
 	return ~crc;
+}
+
+/* Most calls are for message headers. */
+uint32_t ash_crc32c(const void *data, size_t bytes)
+{
+	if (!bytes || bytes >= BLOCK_BYTES)
+		return crc_of_blocks(data, bytes);
+	return ~crc32_iscsi((unsigned char *)(uintptr_t)data, (int)bytes, UINT32_MAX);
 }
 
 /* Weak, because the model of a cluster replaces it and keeps ash_crc32c(). */

@@ -57,7 +57,7 @@ void ash_htab_done(struct ash_htab *t)
 }
 
 /* Slot of the key, or room when it is not there. */
-static size_t find(const struct ash_htab *t, uint64_t key)
+static inline size_t find(const struct ash_htab *t, uint64_t key)
 {
 	if (t->room == 0)
 		return 0;

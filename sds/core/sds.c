@@ -180,7 +180,7 @@ void sds_turn(struct sds *s)
 	s->control->last_turn_ns = now;
 	/* What one part does may be news for another; bounded, the rest comes in the next turn. */
 	do {
-		more = sds_locks_run(&s->locks);
+		more = !ash_list_empty(&s->locks.ready) && sds_locks_run(&s->locks);
 		cut_turn(s);
 		pg_turn(s);
 		more |= shard_turn(s);

@@ -150,7 +150,7 @@ static void fill(const struct sds_pg *pg, Pb__PgChange *c)
 		c->bytes = pg->want.chunks * ASH_CHUNK_BYTES;
 }
 
-void mdm_report(struct sds *s)
+__attribute__((noinline)) static void send_report(struct sds *s)
 {
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__PgReport report = PB__PG_REPORT__INIT;
@@ -158,9 +158,6 @@ void mdm_report(struct sds *s)
 	struct report *r;
 	unsigned n = 0;
 
-	if (s->control->reporting || !s->registered || ash_list_empty(&s->wants) ||
-	    sds_now(s) < s->control->report_ns)
-		return;
 	r = ash_xcalloc(1, sizeof(*r) + REPORT_MAX * sizeof(r->asked[0]));
 	change = ash_xcalloc(REPORT_MAX, sizeof(*change));
 	list = ash_xcalloc(REPORT_MAX, sizeof(*list));
@@ -198,4 +195,11 @@ void mdm_report(struct sds *s)
 	}
 	free(change);
 	free(list);
+}
+
+void mdm_report(struct sds *s)
+{
+	if (!ash_list_empty(&s->wants) && !s->control->reporting && s->registered &&
+	    sds_now(s) >= s->control->report_ns)
+		send_report(s);
 }

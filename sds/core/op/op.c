@@ -403,28 +403,28 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 	bool stamps = row && (kind != SDS_STORE_READ || (!op->of_peer && pg_is_last_replica(row)));
 
 	assert(!op->local_busy && !op->left && op->dev && op->dev->store);
-	op->sop = (struct sds_store_op){
-		.kind = (uint8_t)kind,
-		.fua = (op->h.flags & ASH_F_FUA) && kind != SDS_STORE_READ,
-		.uncached = op->uncached && kind == SDS_STORE_READ && ASH_RULE(SCRUB_MEDIUM),
-		.regions = kind != SDS_STORE_READ &&
-			   (ash_map_features(op->s->map) & ASH_GATE_DIRTY_REGIONS),
-		.node = op_layer(op),
-		.chunk = op->chunk,
-		.first_block = first,
-		.blocks = blocks,
-		.gen = row ? row->gen : 0,
-		.shrunk_at = stamps ? row->shrunk_at : 0,
-		.defers_stamp = stamps && op_defers_stamp(op),
-		.data = data,
-		.crc = crc,
-		.state = kind == SDS_STORE_READ ? op->state : NULL,
-		.sources = op->gathers ? op->sources : NULL,
-		.stub = &op->sealed.stub,
-		.buf_index = registered(op, data),
-		.done = store_done,
-		.owner = op,
-	};
+	/* The store clears its own part, which is most of it. */
+	memset(&op->sop, 0, offsetof(struct sds_store_op, priv));
+	op->sop.kind = (uint8_t)kind;
+	op->sop.fua = (op->h.flags & ASH_F_FUA) && kind != SDS_STORE_READ;
+	op->sop.uncached = op->uncached && kind == SDS_STORE_READ && ASH_RULE(SCRUB_MEDIUM);
+	op->sop.regions =
+		kind != SDS_STORE_READ && (ash_map_features(op->s->map) & ASH_GATE_DIRTY_REGIONS);
+	op->sop.node = op_layer(op);
+	op->sop.chunk = op->chunk;
+	op->sop.first_block = first;
+	op->sop.blocks = blocks;
+	op->sop.gen = row ? row->gen : 0;
+	op->sop.shrunk_at = stamps ? row->shrunk_at : 0;
+	op->sop.defers_stamp = stamps && op_defers_stamp(op);
+	op->sop.data = data;
+	op->sop.crc = crc;
+	op->sop.state = kind == SDS_STORE_READ ? op->state : NULL;
+	op->sop.sources = op->gathers ? op->sources : NULL;
+	op->sop.stub = &op->sealed.stub;
+	op->sop.buf_index = registered(op, data);
+	op->sop.done = store_done;
+	op->sop.owner = op;
 	op->gathers = false;
 	/* Also changes of applications, on a copy that is being built. */
 	op->sop.all = op->all || (op->of_peer && (op->h.flags & (ASH_F_BUILD | ASH_F_MERGE)));

@@ -5,23 +5,38 @@
 #include <endian.h>
 #include <string.h>
 
-#define LANES 32U /* four independent vectors of AVX2 */
+/* One vector of AVX2, or two of SSE2 or NEON. */
+typedef uint32_t words __attribute__((vector_size(32)));
+
+#define LANES (sizeof(words) / sizeof(uint32_t))
+#define SUMS 4U /* independent, so that no addition waits for the last */
+#define STRIDE_BYTES 1024U
+
+static inline __attribute__((always_inline)) void add_words(words *sum, const uint8_t *data)
+{
+	words next;
+
+	memcpy(&next, data, sizeof(next));
+#if __BYTE_ORDER != __LITTLE_ENDIAN
+	for (size_t i = 0; i < LANES; i++)
+		next[i] = le32toh(next[i]);
+#endif
+	*sum += next;
+}
 
 static inline __attribute__((always_inline)) uint32_t sum_words(const uint8_t *data, size_t bytes)
 {
-	uint32_t lane[LANES] = {0}, sum = 0;
+	words sums[SUMS] = {0}, all;
+	uint32_t sum = 0;
 
-	for (size_t at = 0; at < bytes; at += sizeof(lane)) {
+	for (const uint8_t *at = data; at < data + bytes; at += STRIDE_BYTES) {
 #pragma GCC unroll 32
-		for (size_t i = 0; i < LANES; i++) {
-			uint32_t word;
-
-			memcpy(&word, data + at + i * sizeof(word), sizeof(word));
-			lane[i] += le32toh(word);
-		}
+		for (size_t i = 0; i < STRIDE_BYTES / sizeof(words); i++)
+			add_words(&sums[i % SUMS], at + i * sizeof(words));
 	}
+	all = sums[0] + sums[1] + sums[2] + sums[3];
 	for (size_t i = 0; i < LANES; i++)
-		sum += lane[i];
+		sum += all[i];
 	return sum;
 }
 

@@ -5,6 +5,8 @@
  * share a seek with the previous block. Blocks count as durable in order only, because replay stops
  * at the first one that is missing.
  */
+#include <assert.h>
+
 #include "sds/core/store/recovery_int.h"
 
 #define HOLD_COMPLETIONS 16u
@@ -349,7 +351,13 @@ static bool partial_block_due(const struct sds_store *s)
 	       j->inflight < SDS_JFLY && j->overtaken && s->inflight_count < HDD_QUEUE_DEPTH;
 }
 
-void sds_journal_run(struct sds_store *s)
+static bool is_idle(const struct sds_journal *j)
+{
+	return !j->records && !j->force && j->submit_seq == j->next_seq &&
+	       j->seal_want <= j->sealed_submitted && ash_list_empty(&j->waits);
+}
+
+__attribute__((noinline)) static void run(struct sds_store *s)
 {
 	struct sds_journal *j = &s->j;
 
@@ -368,4 +376,10 @@ void sds_journal_run(struct sds_store *s)
 		j->submit_seq++;
 		sds_fail(s, -EIO, "journal"); /* as the disk would do, without leaving any doubt */
 	}
+}
+
+void sds_journal_run(struct sds_store *s)
+{
+	if (!is_idle(&s->j))
+		run(s);
 }

@@ -539,7 +539,14 @@ void sds_ckpt_start_all(struct sds_store *s)
 	sds_kick(s);
 }
 
-void sds_ckpt_run(struct sds_store *s)
+static bool ring_is_half_full(const struct sds_journal *j)
+{
+	return j->next_seq - j->durable_tail > j->blocks / 2;
+}
+
+static void move_tail(struct sds_store *s) __attribute__((noinline));
+
+static void move_tail(struct sds_store *s)
 {
 	struct sds_ckpt *ck = &s->ck;
 	struct sds_journal *j = &s->j;
@@ -552,7 +559,7 @@ void sds_ckpt_run(struct sds_store *s)
 		s->wake_journal = s->again = true;
 	}
 	if (!ck->target) {
-		if (j->next_seq - j->durable_tail <= j->blocks / 2)
+		if (!ring_is_half_full(j))
 			return;
 		sds_ckpt_start(s, j->durable_tail + j->blocks / 4);
 	}
@@ -572,4 +579,10 @@ void sds_ckpt_run(struct sds_store *s)
 		j->force = true;
 		ck->moved = true;
 	}
+}
+
+void sds_ckpt_run(struct sds_store *s)
+{
+	if (s->ck.target || s->ck.refused || ring_is_half_full(&s->j))
+		move_tail(s);
 }

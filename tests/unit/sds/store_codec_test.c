@@ -10,6 +10,7 @@
 
 #include "common/base/crc.h"
 #include "common/base/prng.h"
+#include "sds/core/store/checksum.h"
 #include "sds/core/store/store_format.h"
 
 static _Alignas(4096) uint8_t block[ASH_BLOCK_BYTES];
@@ -234,6 +235,23 @@ static void journal_block_malformed_is_refused(void **state)
 	assert_true(accepted < 10000);
 }
 
+/* The tag is stored, so the vector code must give exactly this on every CPU. */
+static void the_tag_is_the_sum_of_the_little_endian_words(void **state)
+{
+	static uint8_t data[3 * ASH_BLOCK_BYTES + 1];
+	const uint8_t *unaligned = data + 1;
+	struct ash_prng rng;
+	uint32_t sum = 0;
+
+	ash_prng_seed(&rng, 1);
+	fill(&rng, data, sizeof(data));
+	for (size_t bytes = 1; bytes < sizeof(data); bytes++) {
+		sum += (uint32_t)unaligned[bytes - 1] << (bytes - 1) % 4 * 8;
+		if (bytes % ASH_BLOCK_BYTES == 0)
+			assert_int_equal(sds_checksum_tagged(7, unaligned, bytes), 7 ^ sum);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -242,6 +260,7 @@ int main(void)
 		cmocka_unit_test(entry_comes_back),
 		cmocka_unit_test(entry_keeps_four_states_apart),
 		cmocka_unit_test(checksum_page_comes_back),
+		cmocka_unit_test(the_tag_is_the_sum_of_the_little_endian_words),
 		cmocka_unit_test(journal_block_comes_back),
 		cmocka_unit_test(journal_block_malformed_is_refused),
 	};

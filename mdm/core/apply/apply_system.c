@@ -222,6 +222,10 @@ static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_res
 	if (added & ASH_GATE_SERIALS)
 		mdm_serials_enable(st);
 	mdm_devices_number(st);
+	/* Under the releases without this feature, a disk can lose shards unnoticed. */
+	if (added & ASH_GATE_TAGGED_CHECKSUMS)
+		MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+			mdm_device_recheck(st, dev);
 	if (added & ASH_GATE_LAYER_RECLAIM)
 		mdm_vtrees_settle_all(st); /* marks the forks */
 	if ((added & ASH_GATE_VERIFICATION) && ((const Pb__CmdUpgrade *)body)->after_loss)

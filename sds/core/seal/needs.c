@@ -160,11 +160,14 @@ static bool has_arrived(const struct sds *s, const struct seal_node *node, uint6
 	return true;
 }
 
-/* Only a reseal replaces the plain checksums of a frame. It must not narrow the code. */
+/*
+ * Only a reseal replaces the plain checksums of a frame. It must not narrow the code. A recheck
+ * goes first, since it starts over after meeting a chunk that has a job.
+ */
 static bool can_gain_tags(const struct sds_dev *dev, const struct sds_stub *stub, unsigned widest)
 {
 	return !(stub->flags & SHARD_STUB_TAGGED) && widest >= stub->k &&
-	       !dev->seal->pass.pressed &&
+	       !dev->seal->pass.pressed && !dev->seal->recheck.running &&
 	       (ash_map_features(dev->s->map) & ASH_GATE_TAGGED_CHECKSUMS);
 }
 

@@ -5,15 +5,44 @@
  *
  * A rollback or a lost journal block of the last seconds cannot be told from a crash. So whenever a
  * holder restarts, its shards of stubs that are still dirty are verified too.
+ *
+ * Releases before 0.5.0 do not notice the loss of a shard's table entry. The MDM raises every
+ * Device.recheck when the cluster leaves them, but cannot while it may have members of those
+ * releases. Until then, a primary rechecks a holder that it sees restart, and keeps that in memory.
  */
 #include <sys/param.h>
 
+#include "common/base/gate.h"
 #include "sds/core/seal/seal_int.h"
 
 #define LOOK_ENTRIES 1024U /* per tick */
 #define BATCH 32U
 #define RETRY_NS (2 * SEC)
 #define BACKLOG_MAX 1024U /* of repairs; beyond it the recheck waits for them */
+
+static void note_reopening(struct sds_dev *dev, const struct ash_map_device *d)
+{
+	struct seal_named *named = ash_htab_get(&dev->seal->named, d->number);
+	const struct ash_map *map = dev->s->map;
+
+	if (!named)
+		return;
+	if (named->reopened <= dev->seal->recheck.done)
+		named->reopened = 0;
+	if (named->counted && named->incarnation != d->incarnation &&
+	    !(ash_map_features(map) & ASH_GATE_TAGGED_CHECKSUMS))
+		named->reopened = ash_map_version(map);
+	named->incarnation = d->incarnation;
+	dev->seal->pass.reopened |= named->reopened != 0;
+}
+
+/* The map version since which the holder may lack shards; 0 = none. */
+static uint64_t unverified_since(const struct seal_device *sd, const struct ash_map_device *d)
+{
+	const struct seal_named *named = ash_htab_get(&sd->named, d->number);
+
+	return MAX(d->recheck, named ? named->reopened : 0);
+}
 
 void seal_recheck_look(struct sds_dev *dev, uint64_t led)
 {
@@ -22,12 +51,16 @@ void seal_recheck_look(struct sds_dev *dev, uint64_t led)
 	uint64_t target = 0;
 	bool waits = false;
 
+	while ((d = ash_map_next_device(dev->s->map, d ? d->id : 0)))
+		note_reopening(dev, d);
 	/* A PG may have come from a primary that had not finished. */
 	if (led != r->led || !dev->seal->pass.complete)
 		*r = (struct seal_recheck){.led = led};
 	while ((d = ash_map_next_device(dev->s->map, d ? d->id : 0))) {
-		target = MAX(target, d->recheck);
-		waits |= d->recheck > r->done &&
+		uint64_t since = unverified_since(dev->seal, d);
+
+		target = MAX(target, since);
+		waits |= since > r->done &&
 			 ash_map_shard_state(dev->s->map, d) == ASH_SHARDS_AWAY &&
 			 ash_htab_get(&dev->seal->named, d->number);
 	}
@@ -45,7 +78,20 @@ unsigned seal_recheck_positions(const struct sds_dev *dev, const struct sds_stub
 	for (unsigned i = 0; i < stub->k + stub->m; i++) {
 		const struct ash_map_device *d = ash_map_device_by_number(map, stub->device[i]);
 
-		if (d && d->recheck > dev->seal->recheck.done)
+		if (d && unverified_since(dev->seal, d) > dev->seal->recheck.done)
+			positions |= 1U << i;
+	}
+	return positions;
+}
+
+unsigned seal_reopened_positions(const struct seal_device *sd, const struct sds_stub *stub)
+{
+	unsigned positions = 0;
+
+	for (unsigned i = 0; sd->pass.reopened && i < stub->k + stub->m; i++) {
+		const struct seal_named *named = ash_htab_get(&sd->named, stub->device[i]);
+
+		if (named && named->reopened)
 			positions |= 1U << i;
 	}
 	return positions;

@@ -10,17 +10,18 @@
 #define NS_PER_ENTRY (SEC / 10000) /* between two reports of a device; bounds the MDM's work */
 #define HEARTBEAT_ENTRIES 50000U   /* further devices wait for the next heartbeat */
 
-void seal_count_protection(const struct sds *s, struct seal_node *node,
+void seal_count_protection(const struct sds_dev *dev, struct seal_node *node,
 			   const struct seal_view *view)
 {
 	struct seal_counts *c = &node->counting;
+	unsigned missing = view->health.missing | seal_reopened_positions(dev->seal, &view->stub);
 	struct ash_survival placed, now;
 
 	c->narrowed_bytes += seal_narrowed_bytes(&view->stub, &node->goal.sealing);
 	if (view->health.lost)
 		return;
-	placed = shard_survival(s, &view->stub, 0);
-	now = view->health.missing ? shard_survival(s, &view->stub, view->health.missing) : placed;
+	placed = shard_survival(dev->s, &view->stub, 0);
+	now = missing ? shard_survival(dev->s, &view->stub, missing) : placed;
 	c->underprotected += ash_survival_below(placed, ash_sealing_survival(&node->goal.sealing));
 	c->servers_short = MAX(c->servers_short, ASH_SURVIVAL_MAX - now.servers);
 	c->units_short = MAX(c->units_short, ASH_SURVIVAL_MAX - now.units);

@@ -90,6 +90,7 @@ static void count_named(struct seal_device *sd, uint16_t number, const struct as
 
 	if (!named) {
 		named = ash_xcalloc(1, sizeof(*named));
+		named->incarnation = d ? d->incarnation : 0;
 		if (ash_htab_put(&sd->named, number, named))
 			abort();
 	}
@@ -215,7 +216,7 @@ static void visit_stub(struct sds_dev *dev, struct seal_node *node,
 	if (view.health.lost)
 		sd->lost_pass = sd->pass.number;
 	count_stub(node, &view);
-	seal_count_protection(dev->s, node, &view);
+	seal_count_protection(dev, node, &view);
 	count_holders(dev, &view);
 	if (view.holders.damaged)
 		keep_damage(dev, node->id, chunk, &view, now);

@@ -53,6 +53,8 @@ struct seal_node {
 struct seal_named {
 	uint64_t counting, counted;
 	uint64_t meeting, met; /* its incarnation in the running pass; in the last complete one */
+	uint64_t incarnation;  /* when the last pass began */
+	uint64_t reopened;     /* like Device.recheck, but raised by this primary: see recheck.c */
 };
 
 struct seal_summary {
@@ -68,6 +70,7 @@ struct seal_pass {
 	bool complete; /* every PG that the device should lead was ready when it began */
 	bool settled;  /* no merge or resync was adding extents then */
 	bool damage_left;
+	bool reopened; /* a holder has a seal_named.reopened */
 	bool pressed;
 	uint64_t number, cursor;
 	uint64_t version; /* of the map when it began */
@@ -259,6 +262,8 @@ void seal_recheck_look(struct sds_dev *dev, uint64_t led);
 void seal_recheck_advance(struct sds_dev *dev, uint64_t now);
 /* The shards of @stub whose holders still have to be rechecked. */
 unsigned seal_recheck_positions(const struct sds_dev *dev, const struct sds_stub *stub);
+/* Those of them that the MDM does not know to be unverified. */
+unsigned seal_reopened_positions(const struct seal_device *sd, const struct sds_stub *stub);
 /* For assertions: a dirty stub's shards on absent or restarted holders are doubted. */
 bool seal_doubts_are_noted(const struct sds_dev *dev, const struct sds_chunk_info *info,
 			   const struct seal_view *view);
@@ -268,7 +273,7 @@ bool seal_doubt_recent(struct sds_dev *dev, const struct sds_chunk_info *info,
 
 /* report.c */
 /* Counts what the chunk survives, and what a narrower code costs. */
-void seal_count_protection(const struct sds *s, struct seal_node *node,
+void seal_count_protection(const struct sds_dev *dev, struct seal_node *node,
 			   const struct seal_view *view);
 
 /* judge.c */

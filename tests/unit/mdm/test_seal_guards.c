@@ -519,6 +519,26 @@ static void an_accepted_rollback_is_verified(void **state)
 	desk_close(&s.d);
 }
 
+static void the_shards_of_an_older_release_are_verified(void **state)
+{
+	COMMAND(cmd, c, Upgrade, UPGRADE, CMD_UPGRADE, upgrade);
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 5);
+	c.features = ASH_GATE_TAGGED_CHECKSUMS;
+	s.d.c.st->system->features &= ~c.features;
+	must(&s.d.c, &cmd);
+	seal_pass(&s, 1000);
+	for (unsigned i = 0; i < 5; i++)
+		assert_int_not_equal(device(&s, i)->recheck, 0);
+	assert_true(desk_status_says(&s.d, "sealed chunks may lack shards"));
+	assert_string_equal(survives(&s), "no further server");
+	s.facts.rechecked = s.d.c.st->version;
+	seal_pass(&s, 1000);
+	assert_string_equal(survives(&s), "one server or fault set");
+	desk_close(&s.d);
+}
+
 /* Its three devices are in a pool without volumes, which no row names. */
 static uint64_t open_with_cold_pool(struct seal_desk *s)
 {
@@ -659,6 +679,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(the_dead_shards_of_a_returned_server_do_not_end_the_skew),
 		cmocka_unit_test(a_lost_servers_shards_count_until_the_new_primaries_report),
 		cmocka_unit_test(an_accepted_rollback_is_verified),
+		cmocka_unit_test(the_shards_of_an_older_release_are_verified),
 		cmocka_unit_test(a_cold_pool_keeps_its_devices),
 		cmocka_unit_test(a_cold_pool_is_as_large_as_its_shards_can_use),
 		cmocka_unit_test(tombstones_reach_the_cold_pool),

@@ -495,11 +495,57 @@ static void a_recheck_is_not_done_before_the_shards_are_verified(void **state)
 	assert_int_equal(report(r)->rechecked, r->version);
 }
 
+/* Plays the jobs of a recheck. Return: how many stubs they have verified. */
+static unsigned finish_recheck(struct rig *r)
+{
+	struct seal_queue *queue = &r->x->dev.seal->work[SEAL_VERIFY].queue;
+	unsigned verified = 0;
+
+	seal_recheck_advance(&r->x->dev, r->x->w.now_ns);
+	for (; queue->count; verified++)
+		seal_queue_pop(queue);
+	seal_recheck_advance(&r->x->dev, r->x->w.now_ns);
+	return verified;
+}
+
+static void a_restarted_holder_is_rechecked_until_the_cluster_is_upgraded(void **state)
+{
+	struct rig *r = *state;
+
+	add_stub(r, 1, 7);
+	add_stub(r, 2, 6);
+	sds_store_mark(r->x->dev.store, 2);
+	assert_true(sds_store_equal(r->x->dev.store, sds_twin(NODE), 2, 2));
+	assert_int_equal(use(r)->survival->servers, 2);
+	for (unsigned upgraded = 0; upgraded < 2; upgraded++) {
+		r->system.features |= upgraded ? ASH_GATE_TAGGED_CHECKSUMS : 0;
+		r->device[6].incarnation++;
+		publish(r);
+		assert_int_equal(use(r)->survival->servers, upgraded ? 2 : 1);
+		assert_int_equal(finish_recheck(r), !upgraded);
+		assert_int_equal(use(r)->survival->servers, 2);
+	}
+}
+
+static void the_reseal_for_tags_waits_for_a_recheck(void **state)
+{
+	struct rig *r = *state;
+
+	add_stub(r, CHUNK, 7);
+	r->system.features |= ASH_GATE_TAGGED_CHECKSUMS;
+	r->device[1].recheck = r->version + 1;
+	publish(r);
+	assert_int_equal(use(r)->due, 0);
+	assert_int_equal(finish_recheck(r), 1);
+	assert_int_equal(use(r)->due, 1);
+}
+
 static void recent_shards_are_verified_when_their_holder_returns(void **state)
 {
 	struct rig *r = *state;
 	const struct seal_queue *queue;
 
+	r->system.features |= ASH_GATE_TAGGED_CHECKSUMS; /* or all shards are rechecked */
 	add_stub(r, 1, 7);
 	add_stub(r, 2, 6);
 	report(r);
@@ -878,6 +924,8 @@ int main(int argc, char **argv)
 		TEST(a_chunk_with_damaged_shards_is_lost_only_after_a_salvage),
 		TEST(shards_leave_a_draining_device_and_a_crowded_fault_set),
 		TEST(a_recheck_is_not_done_before_the_shards_are_verified),
+		TEST(a_restarted_holder_is_rechecked_until_the_cluster_is_upgraded),
+		TEST(the_reseal_for_tags_waits_for_a_recheck),
 		TEST(recent_shards_are_verified_when_their_holder_returns),
 		TEST(a_stub_stays_dirty_while_a_holder_is_away),
 		TEST(a_report_waits_for_the_commits_of_older_maps),

@@ -11,6 +11,7 @@
 #include "common/base/crc.h"
 #include "common/base/gate.h"
 #include "sds/core/seal/seal_int.h"
+#include "sds/core/store/retain.h"
 #include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/floors.h"
 #include "tests/unit/sds/side.h"
@@ -809,6 +810,26 @@ static void only_the_named_shard_is_live(void **state)
 	assert_int_equal(ask_about_orphan(r), ASH_SHARD_DEAD);
 }
 
+/* A holder frees a shard at the second of two dead verdicts that are SHARD_CONFIRM_NS apart. */
+static void no_second_verdict_comes_before_the_label(void **state)
+{
+	struct rig *r = *state;
+
+	add_stub(r, CHUNK, 7);
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_DEAD);
+	r->x->s.port->turn_ns = r->x->w.now_ns += SHARD_CONFIRM_NS;
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE);
+	assert_int_equal(ask(r, SEAL, 1, EPOCH), ASH_SHARD_LIVE);
+	for (unsigned steps = 0; sds_store_label_lag_ns(r->x->dev.store); steps++) {
+		assert_true(steps < 1000);
+		sds_store_pulse(r->x->dev.store);
+		assert_int_equal(ask_about_orphan(r), ASH_SHARD_UNSURE); /* also during the write */
+		if (!simworld_step(&r->x->w))
+			r->x->s.port->turn_ns = r->x->w.now_ns += 100 * MS;
+	}
+	assert_int_equal(ask_about_orphan(r), ASH_SHARD_DEAD);
+}
+
 static void a_later_generation_is_not_judged(void **state)
 {
 	assert_int_equal(ask(*state, SEAL, 1, EPOCH + 1), ASH_SHARD_UNSURE);
@@ -934,8 +955,10 @@ int main(int argc, char **argv)
 		TEST(shedding_is_paced_but_a_drain_is_not),
 		TEST(a_write_cancels_a_first_seal_but_not_a_recode),
 		TEST(a_recode_that_finds_no_room_for_mirrors_takes_its_reserved_shards),
+		TEST(a_last_replica_unseals_nothing_while_the_other_is_back),
 		TEST(a_report_is_void_while_a_pg_is_not_ready),
 		TEST(only_the_named_shard_is_live),
+		TEST(no_second_verdict_comes_before_the_label),
 		TEST(a_later_generation_is_not_judged),
 		TEST(a_chunk_with_a_job_is_not_judged),
 		TEST(a_chunk_with_a_change_in_flight_is_not_judged),

@@ -33,6 +33,10 @@ uint64_t sds_store_label_lag_ns(const struct sds_store *store);
 void sds_retain(struct sds_store *s, uint32_t ext);
 /* Ends @op once a label covers all records and checksums so far. */
 void sds_await_label(struct sds_store *s, struct sds_store_op *op);
+/* Whether an open would notice the loss of the journal block @seq. */
+bool sds_label_covers(const struct sds_store *s, uint64_t seq);
+/* Whether space that waits for the label is needed now. */
+bool sds_space_is_short(const struct sds_store *s);
 void sds_retain_run(struct sds_store *s);
 
 #endif

@@ -3,6 +3,10 @@
  * The compactor turns holes in packs into free extents. A pass goes through the shard tables, makes
  * the emptiest packs that it meets its victims, and moves their shards one at a time: it reads and
  * verifies each, and puts it again. Victims take no new shards.
+ *
+ * A move's record can be lost until a label covers it, and the entry then names the old place
+ * again. No stub is dirty for a move, so nothing would verify the shard: the old place must stay
+ * intact.
  */
 #include <stdlib.h>
 #include <sys/param.h>
@@ -61,6 +65,7 @@ static void pass_end(struct sds_store *s)
 	struct sds_shards *sh = &s->shards;
 	struct sds_compactor *c = &sh->compactor;
 
+	assert(!c->vacated_count);
 	while (sh->list[SDS_PACK_VICTIMS] != SDS_NONE)
 		sds_pack_set_victim(s, sh->list[SDS_PACK_VICTIMS], false);
 	if (c->most && c->gain <= 0)
@@ -143,11 +148,39 @@ static void move_begin(struct sds_store *s, uint32_t ext)
 	sds_store_shard_submit(s, &c->op);
 }
 
+void sds_compact_vacate(struct sds_store *s, const struct sds_run run[2])
+{
+	struct sds_compactor *c = &s->shards.compactor;
+
+	assert(c->vacated_count < SDS_VACATED_MAX);
+	memcpy(c->vacated[c->vacated_count++], run, sizeof(c->vacated[0]));
+	c->vacated_seq = s->j.durable;
+}
+
+/* Moves take space before they give any, so a device that is short of it does not batch them. */
+static bool must_await_label(const struct sds_store *s)
+{
+	const struct sds_compactor *c = &s->shards.compactor;
+
+	return c->vacated_count == SDS_VACATED_MAX ||
+	       (c->vacated_count && (c->cursor >= s->shard_tables.high || sds_store_pressed(s) ||
+				     sds_space_is_short(s)));
+}
+
 void sds_compact_run(struct sds_store *s)
 {
 	struct sds_compactor *c = &s->shards.compactor;
 
-	if (c->busy || s->closing || s->port->turn_ns < c->next_ns)
+	if (c->busy || s->closing)
+		return;
+	while (c->vacated_count && sds_label_covers(s, c->vacated_seq))
+		c->gain += sds_pack_give(s, c->vacated[--c->vacated_count]);
+	if (must_await_label(s)) {
+		if (!s->label_step)
+			sds_label_write(s);
+		return;
+	}
+	if (s->port->turn_ns < c->next_ns)
 		return;
 	for (unsigned look = SHARDS_PER_TURN; c->cursor < s->shard_tables.high; look--) {
 		uint32_t ext = SDS_JREC_SHARD + c->cursor;
@@ -162,7 +195,10 @@ void sds_compact_run(struct sds_store *s)
 			return;
 		}
 	}
-	pass_end(s);
+	if (c->vacated_count)
+		sds_kick(s);
+	else
+		pass_end(s);
 }
 
 void sds_compact_pulse(struct sds_store *s)

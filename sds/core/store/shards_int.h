@@ -29,6 +29,7 @@ _Static_assert(sizeof(struct sds_pack) <= offsetof(struct sds_entry, stamp), "it
 
 #define SDS_PACK_VICTIMS ASH_CHUNK_BLOCKS /* the list of those being emptied */
 #define SDS_SHARD_MOVE 4U		  /* the compactor's kind of put */
+#define SDS_VACATED_MAX 16U		  /* moves that share a label write */
 
 struct sds_compactor {
 	struct sds_shard_op op;
@@ -44,6 +45,10 @@ struct sds_compactor {
 	uint64_t await_freed; /* sds_shards.freed at which another pass may gain something */
 	uint64_t begun_ns, next_ns, ops;
 	uint64_t moved_blocks;
+	/* The old places of moved shards. They stay taken until a label covers @vacated_seq. */
+	struct sds_run vacated[SDS_VACATED_MAX][2];
+	unsigned vacated_count;
+	uint64_t vacated_seq;
 };
 
 struct sds_shards {
@@ -100,6 +105,8 @@ void sds_shard_begin(struct sds_store *s, struct sds_store_op *base);
 /* shard_compact.c */
 void sds_compact_pulse(struct sds_store *s);
 void sds_compact_run(struct sds_store *s);
+/* The record of a move is durable, and nothing reads the shard's old place any more. */
+void sds_compact_vacate(struct sds_store *s, const struct sds_run run[2]);
 /* Has the shard that owns the block moved, or else marked as damaged. */
 void sds_compact_rescue(struct sds_store *s, uint32_t ext, unsigned block);
 

@@ -15,7 +15,7 @@
 
 #define SHORT_EXTENTS 16u /* for the reservations between two turns */
 
-static bool is_short(const struct sds_store *s)
+bool sds_space_is_short(const struct sds_store *s)
 {
 	if (s->q_space.head)
 		return true;
@@ -51,7 +51,7 @@ void sds_retain(struct sds_store *s, uint32_t ext)
 	s->ext[ext].io++;
 }
 
-static bool label_covers(const struct sds_store *s, uint64_t seq)
+bool sds_label_covers(const struct sds_store *s, uint64_t seq)
 {
 	return !s->label_step && seq <= s->label.journal_durable;
 }
@@ -81,7 +81,7 @@ static void run_flushes(struct sds_store *s)
 	struct sds_store_op *op;
 	uint64_t seq;
 
-	while ((op = q->head) && label_covers(s, sds_opx(op)->ticket)) {
+	while ((op = q->head) && sds_label_covers(s, sds_opx(op)->ticket)) {
 		q->head = op->next;
 		q->tail = q->head ? q->tail : NULL;
 		sds_op_done(s, op, 0);
@@ -100,10 +100,10 @@ void sds_retain_run(struct sds_store *s)
 
 	if (!s->label_step)
 		r->labelled_seq = s->label.journal_durable;
-	while (r->count && label_covers(s, s->ext[r->first].e.seq))
+	while (r->count && sds_label_covers(s, s->ext[r->first].e.seq))
 		release_oldest(s);
 	run_flushes(s); /* first, or they would never see the label at rest */
-	if (!s->label_step &&
-	    ((r->count && is_short(s)) || (!s->closing && !sds_store_emptied_for_good(s))))
+	if (!s->label_step && ((r->count && sds_space_is_short(s)) ||
+			       (!s->closing && !sds_store_emptied_for_good(s))))
 		sds_label_write(s);
 }

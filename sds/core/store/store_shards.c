@@ -4,7 +4,7 @@
  *
  * A put never overwrites: it forces its data into free blocks, and then journals the entry. The
  * blocks that an entry gives up, by a put, a move or a free, are reused only after its record is
- * durable and the reads that began before it have ended.
+ * durable and the reads that began before it have ended. Those of a move also wait for the label.
  */
 #include "common/base/check.h"
 #include "common/base/crc.h"
@@ -215,7 +215,10 @@ static void release(struct sds_store *s, struct sds_shard_op *op)
 		sds_queue_add(&s->q_readers, &op->base);
 		return;
 	}
-	give_back(s, op);
+	if (op->kind == SDS_SHARD_MOVE)
+		sds_compact_vacate(s, opx(op)->run);
+	else
+		give_back(s, op);
 	end(s, op, 0);
 }
 

@@ -359,6 +359,38 @@ static void the_compactor_leaves_damaged_shards_and_comes_to_rest(void **state)
 	rig_done(&r);
 }
 
+static void a_moved_shard_survives_the_loss_of_unlabelled_records(void **state)
+{
+	static const uint8_t zeros[ASH_BLOCK_BYTES];
+
+	for (unsigned moves = 1; moves <= 4; moves++) {
+		struct sds_label_full label;
+		uint64_t end;
+
+		begin_large(5, 64);
+		for (unsigned i = 0; i < 16; i++)
+			assert_int_equal(shard_put(&r, i, 128, (uint8_t)i), 0);
+		drop_layer(10);
+		reopen(&r);
+		sds_store_pulse(r.store);
+		while (seal_stats(&r).compacted_bytes < moves * 128ULL * ASH_BLOCK_BYTES)
+			assert_true(simworld_step(&r.w));
+		assert_int_equal(shard_put(&r, 16, 256, 99), 0);
+		label = r.store->label;
+		end = r.store->j.next_seq;
+		rig_kill(&r);
+		for (uint64_t seq = label.journal_durable + 1; seq < end; seq++)
+			simdisk_poke(r.disk,
+				     label.geo.journal_offset +
+					     seq % label.geo.journal_blocks * ASH_BLOCK_BYTES,
+				     zeros);
+		assert_int_equal(rig_open(&r), 0);
+		for (unsigned i = 1; i < 16; i += 2)
+			assert_int_equal(shard_get(&r, i, 0, 128), i);
+		rig_done(&r);
+	}
+}
+
 static void the_compactor_keeps_doubts(void **state)
 {
 	begin_large(4, 16);
@@ -452,6 +484,7 @@ int main(void)
 		cmocka_unit_test(a_deleted_layer_becomes_free_extents),
 		cmocka_unit_test(a_drop_waits_for_the_frees_of_others),
 		cmocka_unit_test(the_compactor_leaves_damaged_shards_and_comes_to_rest),
+		cmocka_unit_test(a_moved_shard_survives_the_loss_of_unlabelled_records),
 		cmocka_unit_test(the_compactor_keeps_doubts),
 		cmocka_unit_test(conflicting_entries_fail_an_opening_but_not_a_salvage),
 	};

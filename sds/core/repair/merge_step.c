@@ -136,6 +136,54 @@ static void clear_next(struct sds_op *op)
 	       clear_next);
 }
 
+/* A connection that is closing may still be sending from it. */
+static bool buffer_in_use(const struct sds_op *op)
+{
+	for (unsigned i = 0; i < op->change.slots; i++)
+		if (op->change.slot[i].state != SLOT_ACKED && preq_out(&op->change.slot[i].preq))
+			return true;
+	return false;
+}
+
+/* The sources keep the last piece, and so hide its copy until a later step writes it again. */
+static void disregard_copy(struct sds_op *op)
+{
+	struct sds_merge_state *m = state_of(op);
+
+	m->copied = (uint16_t)(m->copied - m->blocks);
+	m->copies--;
+	clear_next(op);
+}
+
+static void copy_read_back(struct sds_op *op, int status)
+{
+	op->uncached = false;
+	if (!status && !op->sop.unknown) {
+		copy_next(op);
+		return;
+	}
+	sds_trace(op->s, ASH_LOG_WARN, "event=merge_copy_damaged device=%llu node=%llu chunk=%llu",
+		  (unsigned long long)op->dev->id, (unsigned long long)op->target,
+		  (unsigned long long)op->chunk);
+	disregard_copy(op);
+}
+
+/* A stale replica has the data only in the source's layer, and so could not repair the copy. */
+static void copy_written(struct sds_op *op)
+{
+	const struct sds_merge_state *m = state_of(op);
+
+	if (!pg_is_last_replica(&op->pg->row)) {
+		copy_next(op);
+	} else if (buffer_in_use(op)) {
+		disregard_copy(op);
+	} else {
+		op->uncached = true;
+		op_store(op, SDS_STORE_READ, (uint16_t)(m->copied - m->blocks), m->blocks,
+			 op->buf->base, op->crcs, runner_then(op, copy_read_back));
+	}
+}
+
 static void copy(struct sds_op *op, uint8_t kind)
 {
 	struct sds_merge_state *m = state_of(op);
@@ -148,7 +196,9 @@ static void copy(struct sds_op *op, uint8_t kind)
 	m->copied = (uint16_t)(m->copied + m->blocks);
 	m->copies++;
 	m->failures = m->failures > 0; /* stay with single blocks */
-	if (kind == SDS_STORE_WRITE || ASH_RULE(MERGE_ZEROS))
+	if (kind == SDS_STORE_WRITE)
+		change(op, op->target, step, copy_written);
+	else if (ASH_RULE(MERGE_ZEROS))
 		change(op, op->target, step, copy_next);
 	else
 		clear_next(op);
@@ -192,15 +242,6 @@ static void piece_read(struct sds_op *op, int status)
 		copy_next(op);
 	else
 		block_lost(op, status);
-}
-
-/* A connection that is closing may still be sending from it. */
-static bool buffer_in_use(const struct sds_op *op)
-{
-	for (unsigned i = 0; i < op->change.slots; i++)
-		if (op->change.slot[i].state != SLOT_ACKED && preq_out(&op->change.slot[i].preq))
-			return true;
-	return false;
 }
 
 static bool awaits_replica(struct sds_op *op)

@@ -47,8 +47,29 @@ static void unsealed(struct sds_seal_task *task, int status)
 	seal_job_end(job, status);
 }
 
+/*
+ * A stale replica has the blocks only as shards, and so could not repair the copy. Unlike a merge,
+ * an unsealing is not what makes room for its resync.
+ */
+static bool awaits_resync(const struct seal_job *job)
+{
+	const struct sds_pg *pg = pg_of(job->task.s, job->task.layer, job->task.chunk);
+	bool returns;
+
+	if (!pg || !pg_is_last_replica(&pg->row))
+		return false;
+	returns = pg->peer_lacks_room;
+	for (unsigned i = 0; i < pg->row.replicas; i++)
+		returns |= witness_is_stale_source(pg, i);
+	return returns && op_seal_survey(job->dev, job->task.layer, job->task.chunk).sealed;
+}
+
 void seal_job_unseal(struct seal_job *job)
 {
+	if (awaits_resync(job)) {
+		seal_job_end(job, -EBUSY);
+		return;
+	}
 	job->task.done = unsealed;
 	seal_job_step(job, op_seal_unseal(&job->task), seal_job_unseal);
 }

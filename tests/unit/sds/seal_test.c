@@ -776,6 +776,26 @@ static void a_recode_that_finds_no_room_for_mirrors_takes_its_reserved_shards(vo
 	assert_int_equal(recode(r), JOB_SHARDS);
 }
 
+static void a_last_replica_unseals_nothing_while_the_other_is_back(void **state)
+{
+	struct rig *r = *state;
+
+	r->x->w.port.bufs = ash_bufs_new(32U << 20);
+	add_stub(r, CHUNK, 7);
+	floors_keep(r->x->dev.store, FLOOR_ALL); /* ends the job that begins */
+	other_leaves(r->x, EPOCH + 1);
+	for (unsigned down = 0; down < 2; down++) {
+		r->device[1].state =
+			down ? PB__DEVICE_STATE__DEVICE_DOWN : PB__DEVICE_STATE__DEVICE_UP;
+		publish(r);
+		seal_job_unseal(start_job(r));
+		assert_int_equal(r->x->s.seal->jobs, down);
+	}
+	while (r->x->s.seal->jobs)
+		if (!ash_timers_run(r->x->s.port->timers, r->x->w.now_ns))
+			assert_true(simworld_step(&r->x->w));
+}
+
 static void a_report_is_void_while_a_pg_is_not_ready(void **state)
 {
 	struct rig *r = *state;

@@ -71,6 +71,45 @@ static void a_merge_clears_a_stub_before_its_overlay(void **state)
 	pair_expect(p, "acba");
 }
 
+/* Damages the first write of two blocks of 'b', before the next read. */
+struct bad_write {
+	struct simdisk *disk;
+	uint64_t offset;
+	bool done;
+};
+
+static int damage_copy(void *arg, const struct ash_disk_op *op)
+{
+	struct bad_write *w = arg;
+
+	if (!w->offset && op->kind == ASH_DISK_WRITE && op->bytes == 2 * ASH_BLOCK_BYTES &&
+	    *(const uint8_t *)op->iov[0].iov_base == 'b') {
+		w->offset = op->offset;
+	} else if (w->offset && !w->done && op->kind == ASH_DISK_READ) {
+		simdisk_rot(w->disk, w->offset, 0);
+		w->done = true;
+	}
+	return 0;
+}
+
+static void a_last_replica_reads_its_copy_back_before_it_frees_the_source(void **state)
+{
+	struct pair *p = *state;
+	struct bad_write w = {.disk = p->x->disk};
+
+	pair_write(p, 0, 4, 'a');
+	pair_set_layers(p, false);
+	pair_write(p, 1, 2, 'b');
+	pair_set_other(p, ASH_REPLICA_ABSENT);
+	simdisk_set_fault(w.disk, damage_copy, &w);
+	pair_set_layers(p, true);
+	pair_pass(p, TICKS);
+	assert_false(side_has(p->x, HEAD));
+	pair_expect(p, "abba");
+	assert_true(w.done);
+	simdisk_set_fault(w.disk, NULL, NULL);
+}
+
 static void a_write_stays_above_a_merging_stub(void **state)
 {
 	struct pair *p = *state;
@@ -769,6 +808,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		TEST(a_layer_is_merged_only_when_its_stub_is_gone),
 		TEST(a_merge_clears_a_stub_before_its_overlay),
+		TEST(a_last_replica_reads_its_copy_back_before_it_frees_the_source),
 		TEST(a_write_stays_above_a_merging_stub),
 		TEST(merged_zeros_hide_the_stub_of_the_target),
 		TEST(a_merge_waits_for_unavailable_shards),

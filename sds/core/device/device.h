@@ -40,6 +40,7 @@ struct sds_scrub_state {
 	uint64_t known_ns;
 	bool busy;	      /* a piece is being looked at */
 	bool skipped;	      /* in this round: chunks of groups that were not whole */
+	bool incomplete;      /* in this round: a piece was given up, so the round will not count */
 	uint64_t node, chunk; /* being looked at; node 0 = none */
 	uint16_t at;	      /* the next block of it */
 	unsigned tries;	      /* of that piece */

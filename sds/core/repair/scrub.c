@@ -15,10 +15,14 @@
  *
  * A stub is one piece, which is compared and repaired like a single block. Then its holders verify
  * their shards, without the lock; the shard layer passes damage on to the repair jobs.
+ *
+ * The round waits for a holder that is away. It goes on without one that is lost, and without a
+ * piece that keeps failing, but then it does not count and is repeated.
  */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/bitmap.h"
 #include "common/base/crc.h"
@@ -29,6 +33,7 @@
 #define KEEP_MS 60000u	  /* between two notes on the disk of how far it is */
 #define WAIT_MS 10000u	  /* when nothing can be looked at */
 #define SETTLE_MS 5000u	  /* by then a device has its part in groups */
+#define HOLDER_MS 1000u	  /* before a holder that has not answered is asked again */
 #define TRIES 8u	  /* of one piece */
 
 /* ------------------------------------------------------------ steps */
@@ -453,11 +458,15 @@ static const struct sds_step_type mend_step = {.kind = STEP_SCRUB_MEND,
 static void round_over(struct sds *s, struct sds_dev *dev)
 {
 	struct sds_scrub_pos *pos = &dev->scrub.pos;
-	bool nothing = !pos->done, skipped = dev->scrub.skipped;
+	bool nothing = !pos->done, skipped = dev->scrub.skipped, incomplete = dev->scrub.incomplete;
 
-	if (nothing)
+	if (nothing || incomplete)
 		dev->scrub.plan.free_ns = sds_now(s) + WAIT_MS * MS;
-	dev->scrub.skipped = false;
+	dev->scrub.skipped = dev->scrub.incomplete = false;
+	if (incomplete) {
+		pos->done = 0;
+		return;
+	}
 	if (nothing && skipped)
 		return; /* no group is whole: what was asked for is still to be done */
 	if (nothing && pos->ended == pos->run)
@@ -500,12 +509,32 @@ static unsigned piece_blocks(uint64_t node)
 	return sds_is_twin(node) ? ASH_CHUNK_BLOCKS : SYNC_STEP_BLOCKS;
 }
 
-/* A cancelled step says nothing about the piece, and is no reason to skip it. */
-static bool was_only_interrupted(const struct sds_scrub *x, const struct sds_dev *dev)
+static bool leads_piece(const struct sds_scrub *x, const struct sds_dev *dev)
 {
 	const struct sds_pg *pg = pg_of(x->s, x->node, x->chunk);
 
-	return x->cancelled && pg_is_calm(pg) && pg->dev == dev;
+	return pg_is_calm(pg) && pg->dev == dev;
+}
+
+/* A cancelled step says nothing about the piece, and is no reason to skip it. */
+static bool was_only_interrupted(const struct sds_scrub *x, const struct sds_dev *dev)
+{
+	return x->cancelled && leads_piece(x, dev);
+}
+
+/* The label gets the start of the round, which a restart must not complete either. */
+static void void_round(const struct sds_scrub *x, struct sds_dev *dev)
+{
+	struct sds_scrub_pos start = dev->scrub.pos;
+
+	if (dev->scrub.incomplete)
+		return;
+	dev->scrub.incomplete = true;
+	start.cursor = start.done = 0;
+	sds_store_note_scrub(dev->store, &start, true);
+	sds_trace(x->s, ASH_LOG_WARN, "event=scrub_incomplete device=%llu node=%llu chunk=%llu",
+		  (unsigned long long)dev->id, (unsigned long long)sds_twin_layer(x->node),
+		  (unsigned long long)x->chunk);
 }
 
 static void piece_over(struct sds_scrub *x)
@@ -518,6 +547,8 @@ static void piece_over(struct sds_scrub *x)
 	dev->scrub.busy = false;
 	if (x->over && (was_only_interrupted(x, dev) || ++dev->scrub.tries < TRIES))
 		return;
+	if (x->over && leads_piece(x, dev))
+		void_round(x, dev);
 	dev->scrub.tries = 0;
 	dev->scrub.pos.done += (uint64_t)piece_blocks(x->node) * ASH_BLOCK_BYTES;
 	dev->scrub.at = (uint16_t)((dev->scrub.at + piece_blocks(x->node)) % ASH_CHUNK_BLOCKS);
@@ -542,6 +573,28 @@ static void note_lost_stub(const struct sds_scrub *x, struct sds_dev *dev)
 	}
 }
 
+/* Has the piece repeated, or else voids the round. */
+static void holders_failed(struct sds_scrub *x, struct sds_dev *dev)
+{
+	const struct ash_map *map = x->s->map;
+	bool away = false, lost = false;
+
+	for (unsigned left = x->shards.failed; left; left &= left - 1) {
+		enum ash_shard_state state = ash_map_shard_state(
+			map, ash_map_device_by_number(map, x->stub.device[__builtin_ctz(left)]));
+
+		away |= state == ASH_SHARDS_AWAY;
+		lost |= state == ASH_SHARDS_LOST;
+	}
+	if (lost)
+		void_round(x, dev);
+	if (dev->scrub.incomplete)
+		return;
+	x->over = true;
+	x->cancelled = away;
+	dev->scrub.plan.free_ns = MAX(dev->scrub.plan.free_ns, sds_now(x->s) + HOLDER_MS * MS);
+}
+
 static void shards_verified(struct shard_request *request, int status)
 {
 	struct sds_scrub *x = request->owner;
@@ -555,6 +608,8 @@ static void shards_verified(struct shard_request *request, int status)
 	    sds_store_stub(dev->store, x->node, x->chunk, &stub) &&
 	    !memcmp(&stub, &x->stub, sizeof(stub)))
 		note_lost_stub(x, dev);
+	if (dev && request->failed && !x->referred)
+		holders_failed(x, dev);
 	x->verifying = false;
 	x->s->repair->scrub_kick = true;
 	piece_over(x);
@@ -700,6 +755,7 @@ static void take_order(struct sds_dev *dev, const struct ash_map_pool *pool, uin
 		return;
 	pos->run = pool->scrub.run;
 	pos->cursor = pos->done = 0;
+	dev->scrub.incomplete = false;
 	dev->scrub.at = 0;
 	dev->scrub.node = 0;
 	scrub_inventory_order(dev);
@@ -741,7 +797,7 @@ static void look_at(struct sds *s, struct sds_dev *dev, uint64_t now)
 	sc->busy = start(dev, (struct sds_block_id){sc->node, sc->chunk, sc->at}, false);
 	if (sc->busy)
 		charge(dev, pool, now);
-	if (now >= sc->kept_ns + KEEP_MS * MS) {
+	if (now >= sc->kept_ns + KEEP_MS * MS && !sc->incomplete) {
 		sc->kept_ns = now;
 		sds_store_note_scrub(dev->store, &sc->pos, sc->pos.done > 0);
 	}

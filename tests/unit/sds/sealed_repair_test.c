@@ -725,19 +725,67 @@ static void surplus_chunks_go_oldest_first(void **state)
 
 /* ------------------------------------------------------------ scrub */
 
-static void scrub(struct pair *p)
+/* Return: a round was completed within @ticks. */
+static bool try_scrub(struct pair *p, unsigned ticks)
 {
 	struct sds_scrub_state *state = &p->x->dev.scrub;
 	uint64_t rounds = state->pos.rounds;
 
 	p->x->s.registered = true;
 	p->sent_count = 0;
-	for (unsigned i = 0; i < 1000 && state->pos.rounds == rounds; i++) {
+	for (unsigned i = 0; i < ticks && state->pos.rounds == rounds; i++) {
 		state->plan = (struct sds_scrub_plan){0};
 		pair_pass(p, 1);
 	}
 	p->x->s.registered = false;
-	assert_int_equal(state->pos.rounds, rounds + 1);
+	return state->pos.rounds == rounds + 1;
+}
+
+static void scrub(struct pair *p)
+{
+	assert_true(try_scrub(p, 1000));
+}
+
+static void set_holder(struct pair *p, bool up, bool lost)
+{
+	Pb__Device device = PB__DEVICE__INIT, *devices = &device;
+	Pb__Sds sds = PB__SDS__INIT, *sdss = &sds;
+	Pb__Map map = PB__MAP__INIT;
+
+	device.id = THIRD;
+	device.sds = sds.id = 9;
+	device.pool = POOL;
+	device.number = p->stub.device[0];
+	device.state = PB__DEVICE_STATE__DEVICE_UP;
+	device.shards_lost = lost;
+	sds.up = up;
+	device.version = sds.version = ash_map_version(p->x->s.map) + 1;
+	map.devices = &devices;
+	map.sdss = &sdss;
+	map.n_devices = map.n_sdss = 1;
+	pair_apply(p, &map);
+}
+
+static void a_round_does_not_count_without_the_answer_of_a_holder(void **state)
+{
+	struct pair *p = *state;
+	const struct sds_scrub_state *scrubbing = &p->x->dev.scrub;
+
+	pair_write(p, 0, 2, 'a');
+	pair_seal(p, NODE);
+	p->away = 1;
+	set_holder(p, false, false);
+	assert_false(try_scrub(p, 100));
+	assert_true(scrubbing->node == TWIN && !scrubbing->incomplete); /* it waits there */
+	for (unsigned lost = 0; lost < 2; lost++) {
+		set_holder(p, !lost, lost);
+		while (!scrubbing->incomplete)
+			assert_false(try_scrub(p, 1));
+		assert_int_equal(sds_store_label(p->x->dev.store)->scrub.cursor, 0);
+		assert_false(try_scrub(p, 100));
+	}
+	p->away = 0;
+	scrub(p);
 }
 
 static void a_scrub_repairs_stubs_and_the_marks_that_hide_them(void **state)
@@ -837,6 +885,7 @@ int main(int argc, char **argv)
 		TEST(surplus_chunks_go_oldest_first),
 		TEST(a_scrub_repairs_stubs_and_the_marks_that_hide_them),
 		TEST(a_scrub_reports_a_stub_with_too_few_shards),
+		TEST(a_round_does_not_count_without_the_answer_of_a_holder),
 		TEST(a_scrub_does_not_wait_for_a_replica_that_has_left),
 	};
 

@@ -81,6 +81,8 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_test(sim_disk_is_pulled_during_an_inventory unit 600 --seed 98)
   sim_test(sim_pool_fills_as_replicas_leave unit 600 --seed 376 --caches)
   sim_test(sim_mirrors_fill_more_than_the_code_can unit 600 --seed 3200124 --drills --sealing --capacity-only)
+  sim_test(sim_narrow_chunks_in_a_pool_without_a_site slow 3600 --seed 948 --sealing --capacity-only)
+  sim_test(sim_narrow_chunks_on_unequal_fault_sets slow 3600 --seed 953 --sealing --capacity-only)
   sim_test(sim_sideline_and_migration_disagree_on_a_primary slow 3600 --seed 5100825
     --caches --sealing --nearest --sideline --encryption)
   sim_test(sim_deterministic unit 600 --runs 6 --jobs 2 --twice)

@@ -238,13 +238,19 @@ uint64_t ledger_most(const struct ledger_limits *l, uint64_t shards)
 	return l->capacity + MIN((uint64_t)beyond, l->beyond_shards);
 }
 
-/* The spare also pays for the larger shards of a narrower code, so the free space stays. */
+/*
+ * The spare also pays for the larger shards of a narrower code, so the free space stays. So does
+ * the space that only the wide code could not use. A pool without capacity is not rationed, and
+ * must not get any.
+ */
 static void cover_narrowing(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_limits *l)
 {
-	uint64_t raw = MIN(ledger_narrowed_shards(svc, pool), l->spare);
+	uint64_t narrowed = ledger_narrowed_shards(svc, pool), raw = MIN(narrowed, l->spare);
+	uint64_t beyond = MIN((narrowed - raw) / ash_pool_replicas(pool), l->beyond_shards);
 
 	l->spare -= raw;
-	l->capacity += raw / ash_pool_replicas(pool);
+	l->beyond_shards -= beyond;
+	l->capacity += l->present.data ? raw / ash_pool_replicas(pool) + beyond : 0;
 	l->pg_bytes += raw / ash_pool_replicas(pool) / pool->pg_count;
 }
 

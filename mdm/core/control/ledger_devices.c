@@ -88,8 +88,8 @@ static bool is_cold_pool(const struct mdm_state *st, const Pb__Pool *pool)
 
 /*
  * The part of the smallest servers that shards will fill after @flow, if conversions need more
- * there than a share by capacity; else 0. A pool's own chunks are rationed, but nothing else stops
- * the seals of other pools from taking that space.
+ * there than a share by capacity; else 0. The rationing bounds only the pool's total, and
+ * would let the seals of other pools take that space.
  */
 static double final_shard_fill(struct mdm_service *svc, const Pb__Pool *pool,
 			       const struct ledger_account *a, const struct ledger_flow *flow)
@@ -199,7 +199,8 @@ static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool,
 {
 	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
 	struct mdm_capacity volumes = {0};
-	bool uneven = p->has_thick || ledger_is_code_limited(limits), raised = false;
+	bool uneven = p->has_thick || ledger_is_code_limited(limits);
+	bool cold = is_cold_pool(svc->st, pool), raised = cold && p->skewed;
 	uint64_t open = 0;
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
@@ -220,6 +221,8 @@ static bool is_overdrawn(struct mdm_service *svc, const Pb__Pool *pool,
 	}
 	if (!p->capacity || !(raised || (uneven && open > p->room * ash_pool_replicas(pool))))
 		return false;
+	if (cold)
+		return true;
 	mdm_capacity_add_volumes(svc->st, pool, &volumes);
 	svc->ledger.leaky |= volumes.thin <= p->room;
 	return volumes.thin > p->room;

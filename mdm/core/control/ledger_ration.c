@@ -68,6 +68,10 @@ static bool is_wanted(struct mdm_service *svc, const Pb__Pool *pool, uint64_t no
 /* Whether the devices of @other can allocate at the expense of @pool. */
 static bool is_linked(const struct mdm_state *st, uint64_t pool, uint64_t other)
 {
+	const Pb__Pool *user = mdm_pool(st, other);
+
+	if (user->sealing && user->sealing->cold_pool == pool)
+		return true;
 	MDM_EACH_MIGRATION(st, source, m)
 		if (is_charged(source, m, pool) && (source->id == other || m->target == other))
 			return true;

@@ -117,14 +117,27 @@ void allowance_update(struct sds *s, const Pb__HeartbeatReply *reply)
 	s->allowances->heard_ns = s->port->turn_ns;
 }
 
+static struct allowance *allowance_in(const struct sds *s, uint64_t pool)
+{
+	for (size_t i = 0; s->allowances && i < s->allowances->count; i++)
+		if (s->allowances->pool[i].pool == pool)
+			return &s->allowances->pool[i];
+	return NULL;
+}
+
 static const struct allowance *own_allowance(const struct sds_dev *dev)
 {
-	const struct sds_allowances *all = dev->s->allowances;
+	return allowance_in(dev->s, dev->label.pool);
+}
 
-	for (size_t i = 0; all && i < all->count; i++)
-		if (all->pool[i].pool == dev->label.pool)
-			return &all->pool[i];
-	return NULL;
+static bool have_lapsed(const struct sds *s)
+{
+	return !s->allowances || s->port->turn_ns >= s->allowances->heard_ns + LEADERLESS_MS * MS;
+}
+
+static bool has_left(const struct allowance *a, const struct sds_dev *dev)
+{
+	return (uintptr_t)ash_htab_get(&a->left, dev->id) > 1;
 }
 
 /*
@@ -170,7 +183,7 @@ uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req
 {
 	struct sds_allowances *all = dev->s->allowances;
 
-	if (!all || dev->s->port->turn_ns >= all->heard_ns + LEADERLESS_MS * MS)
+	if (have_lapsed(dev->s))
 		return ASH_ST_OK;
 	if (dev->s->port->turn_ns < all->uninformed_ns)
 		return ASH_ST_RETRY;
@@ -181,7 +194,7 @@ uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req
 	if (all->last.layer == req->layer && all->last.chunk == req->chunk)
 		return ASH_ST_OK; /* concurrent writes to a new chunk share its extent */
 	for (struct allowance *a = all->pool; a < all->pool + all->count; a++)
-		if (is_charged(a, dev, req) && (uintptr_t)ash_htab_get(&a->left, dev->id) <= 1)
+		if (is_charged(a, dev, req) && !has_left(a, dev))
 			return refuse(all, a);
 	adjust(dev, req, -1);
 	all->last_device = dev->id;
@@ -198,6 +211,23 @@ void allowance_return(struct sds_dev *dev, uint64_t layer, uint64_t chunk)
 		return;
 	adjust(dev, &all->last, 1);
 	all->last = (struct allowance_request){0};
+}
+
+uint16_t allowance_for_seal(struct sds_dev *dev, uint64_t pool)
+{
+	const struct allowance *a = allowance_in(dev->s, pool);
+
+	if (!a || have_lapsed(dev->s) || has_left(a, dev))
+		return ASH_ST_OK;
+	return a->full ? ASH_ST_NOSPACE : ASH_ST_RETRY;
+}
+
+void allowance_count_seal(struct sds_dev *dev, uint64_t pool)
+{
+	struct allowance *a = allowance_in(dev->s, pool);
+
+	if (a && has_left(a, dev))
+		put(&a->left, dev->id, (uintptr_t)ash_htab_get(&a->left, dev->id) - 1);
 }
 
 bool allowance_is_full(const struct sds_dev *dev)

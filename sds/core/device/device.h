@@ -285,6 +285,10 @@ void allowance_update(struct sds *s, const Pb__HeartbeatReply *reply);
 uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req);
 /* Another replica has refused the chunk. Only the last one that was counted is refunded. */
 void allowance_return(struct sds_dev *dev, uint64_t layer, uint64_t chunk);
+/* Whether a chunk may be sealed into the cold @pool now. Return: as allowance_take(). */
+uint16_t allowance_for_seal(struct sds_dev *dev, uint64_t pool);
+/* Counts that seal as an extent. */
+void allowance_count_seal(struct sds_dev *dev, uint64_t pool);
 /* Whether the device's own pool has no allowance because it is full. */
 bool allowance_is_full(const struct sds_dev *dev);
 /* The round that a list of nodes would answer now, unless it has been answered; else 0. */

@@ -167,6 +167,25 @@ static bool entry_is_unchanged(const struct start *st)
 	       cursor == st->candidate.entry + 1ULL;
 }
 
+/* A cold pool's own writes are rationed when its devices' limits do not bound it. So are seals. */
+static enum outcome start_cold_seal(struct start *st)
+{
+	uint64_t pool = st->node->goal.sealing.shard_pool;
+	uint16_t status = allowance_for_seal(st->dev, pool);
+	enum outcome outcome;
+
+	if (status == ASH_ST_RETRY)
+		return WAIT;
+	if (status != ASH_ST_OK) {
+		st->dev->seal->work[st->kind].no_holder = true;
+		return BLOCKED;
+	}
+	outcome = start_seal(st);
+	if (outcome == DONE)
+		allowance_count_seal(st->dev, pool);
+	return outcome;
+}
+
 static enum outcome start_overlay(struct start *st)
 {
 	struct seal_age age;
@@ -177,6 +196,9 @@ static enum outcome start_overlay(struct start *st)
 	if (!seal_overlay_is_due(st->dev, st->node, st->candidate.chunk, &age, st->now))
 		return DONE;
 	st->rescue = seal_overlay_needs_rescue(st->dev, st->node, &st->view);
+	/* The ledger has reserved the space of a conversion. */
+	if (st->node->goal.sealing.cold && !st->view.outdated && !st->view.holders.foreign)
+		return start_cold_seal(st);
 	return start_seal(st);
 }
 
@@ -218,9 +240,9 @@ static bool preempt(const struct start *st)
 
 /*
  * The MDM ends the shedding of a device by reports that are seconds old. Unlimited moves would fill
- * their target meanwhile, until it refused writes, and then move back. Return: the move may start.
+ * their target meanwhile, until it refused writes, and then move back.
  */
-static bool pace_shedding(const struct start *st, unsigned positions)
+static void pace_shedding(const struct start *st, unsigned positions)
 {
 	const struct ash_map *map = st->dev->s->map;
 	const struct sds_stub *stub = &st->view.stub;
@@ -231,13 +253,10 @@ static bool pace_shedding(const struct start *st, unsigned positions)
 	uint64_t bytes = (uint64_t)shard_bytes(stub) * (unsigned)__builtin_popcount(positions);
 	uint64_t bytes_per_ms = from->capacity / 100 * SHED_PCT_PER_S / 1000, primaries = 0;
 
-	if (st->now < sd->shed_ns)
-		return false;
 	while ((d = ash_map_next_device(map, d ? d->id : 0)))
 		primaries += d->pool == st->dev->label.pool;
 	sd->shed_ns = MAX(sd->shed_ns, st->now - MIN(st->now, SHED_CREDIT_NS)) +
 		      (bytes_per_ms ? bytes * primaries * MS / bytes_per_ms : 0);
-	return true;
 }
 
 static enum outcome start_replace(const struct start *st)
@@ -249,8 +268,14 @@ static enum outcome start_replace(const struct start *st)
 
 	if (!positions || !preempt(st))
 		return DONE;
-	if (st->kind == SEAL_MOVE && !(positions & unfit) && !pace_shedding(st, positions))
-		return WAIT;
+	if (st->kind == SEAL_MOVE && !(positions & unfit)) {
+		if (st->now < st->dev->seal->shed_ns)
+			return WAIT;
+		/* Often there is one free server, and the fullest device may be refusing writes. */
+		positions = shard_fullest(st->dev->s, &st->node->goal.sealing, &st->view.stub,
+					  positions);
+		pace_shedding(st, positions);
+	}
 	job = new_job(st);
 	if (!job)
 		return BLOCKED;

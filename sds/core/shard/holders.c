@@ -254,6 +254,37 @@ unsigned shard_choose(struct sds *s, const struct ash_sealing *sealing, struct s
 	return positions;
 }
 
+/* Of its capacity. */
+static double free_share(struct sds *s, uint16_t number)
+{
+	const struct ash_map_device *d = ash_map_device_by_number(s->map, number);
+	const struct shard_holder *holder = d ? holder_of(shards_of(s), d->id) : NULL;
+
+	return holder && holder->free_known && d->capacity
+		       ? (double)holder->free_bytes / (double)d->capacity
+		       : 1;
+}
+
+unsigned shard_fullest(struct sds *s, const struct ash_sealing *sealing,
+		       const struct sds_stub *stub, unsigned positions)
+{
+	unsigned fullest = 0;
+	double least = 0;
+
+	if (!(positions & (positions - 1)))
+		return positions;
+	each_position(i, positions) {
+		double share = free_share(s, stub->device[i]);
+		struct sds_stub trial = *stub;
+
+		if ((!fullest || share < least) && !shard_choose(s, sealing, &trial, 1U << i)) {
+			fullest = 1U << i;
+			least = share;
+		}
+	}
+	return fullest ?: positions;
+}
+
 bool shard_may_move(const struct sds *s, const struct ash_sealing *sealing,
 		    const struct sds_stub *stub, unsigned position, uint16_t to)
 {

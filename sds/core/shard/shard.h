@@ -118,6 +118,9 @@ unsigned shard_widest(struct sds *s, const struct ash_sealing *sealing);
  */
 unsigned shard_choose(struct sds *s, const struct ash_sealing *sealing, struct sds_stub *stub,
 		      unsigned positions);
+/* Of @positions, the one on the fullest device that can move. All of them if none can. */
+unsigned shard_fullest(struct sds *s, const struct ash_sealing *sealing,
+		       const struct sds_stub *stub, unsigned positions);
 /* Whether device number @to respects the limits as the holder of @position, beside all others. */
 bool shard_may_move(const struct sds *s, const struct ash_sealing *sealing,
 		    const struct sds_stub *stub, unsigned position, uint16_t to);

@@ -447,6 +447,7 @@ static void a_replacement_respects_the_holders_that_stay(void **state)
 
 static void holders_are_drawn_by_free_space(void **state)
 {
+	const struct sds_stub on_both = {.k = 1, .m = 1, .device = {2, 3}};
 	const struct ash_sealing sealing = code(1, 0, 1, 0);
 	uint32_t numbers[NODES + 1] = {1, 2, 3, 4, 5, 6, 7, 8, 1 << 16 | 1};
 	uint64_t free_bytes[NODES + 1] = {[1] = 30 << 20, [2] = 10 << 20, [NODES] = 90 << 20};
@@ -465,6 +466,8 @@ static void holders_are_drawn_by_free_space(void **state)
 	}
 	assert_in_range(drawn[2], 2850, 3150);
 	assert_in_range(drawn[3], 850, 1150);
+	/* Of two holders that shed, the one with less free space goes first. */
+	assert_int_equal(shard_fullest(primary(), &sealing, &on_both, 3), 2);
 }
 
 static void a_holder_that_failed_is_avoided_for_a_while(void **state)

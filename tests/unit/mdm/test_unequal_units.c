@@ -199,6 +199,24 @@ static void a_cold_pool_withholds_its_small_servers_space_for_a_wider_code(void 
 	desk_close(&s.d);
 }
 
+/* The cold pool has no volume of its own, but the seals of the other pool can outgrow it. */
+static void a_cold_pool_is_rationed_after_a_failure(void **state)
+{
+	struct seal_desk s;
+	uint64_t cold;
+
+	seal_open(&s, 2);
+	cold = add_other_pool(&s, "cold", 4);
+	assert_int_equal(seal_set_cold_pool(&s, cold), 0);
+	assert_int_equal(seal_set_code(&s, "2+1", false), 0);
+	fill(&s, 2, 300, 0);
+	assert_false(svc_pool(s.d.svc, cold)->ledger.overdrawn);
+	seal_kill(&s, 5);
+	seal_pass(&s, 2000);
+	assert_true(svc_pool(s.d.svc, cold)->ledger.overdrawn);
+	desk_close(&s.d);
+}
+
 static void sealed_data_does_not_migrate_to_a_pool_that_cannot_place_it(void **state)
 {
 	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
@@ -314,6 +332,7 @@ int main(void)
 		cmocka_unit_test(protected_maintenance_needs_room_for_the_shards),
 		cmocka_unit_test(unsealing_must_fit_with_the_other_changes_of_its_command),
 		cmocka_unit_test(a_cold_pool_withholds_its_small_servers_space_for_a_wider_code),
+		cmocka_unit_test(a_cold_pool_is_rationed_after_a_failure),
 		cmocka_unit_test(sealed_data_does_not_migrate_to_a_pool_that_cannot_place_it),
 		cmocka_unit_test(the_advised_spare_covers_the_shards_of_the_small_servers),
 		cmocka_unit_test(shards_that_fit_nowhere_after_a_loss_are_warned_of),

@@ -293,6 +293,25 @@ static void only_a_new_round_or_the_loss_of_the_leader_ends_an_allowance(void **
 	side_free(x);
 }
 
+static void seals_spend_the_allowance_of_their_cold_pool(void **state)
+{
+	struct side *x = side_new(0);
+
+	x->s.port->turn_ns = SEC;
+	x->dev.label.pool = POOL + 1;
+	assert_int_equal(allowance_for_seal(&x->dev, POOL), ASH_ST_OK);
+	hear_round(x, 10, 0, 1);
+	hear_round(x, 11, 0, 1);
+	assert_int_equal(allowance_for_seal(&x->dev, POOL), ASH_ST_OK);
+	allowance_count_seal(&x->dev, POOL);
+	assert_int_equal(allowance_for_seal(&x->dev, POOL), ASH_ST_RETRY);
+	assert_int_equal(take(x, 0), ASH_ST_OK); /* its own pool is not rationed */
+	hear_round(x, 12, 0, 1);
+	assert_int_equal(allowance_for_seal(&x->dev, POOL), ASH_ST_OK);
+	allowance_free(&x->s);
+	side_free(x);
+}
+
 static void hear_new_leader(struct side *x, bool known)
 {
 	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
@@ -421,6 +440,7 @@ int main(void)
 		cmocka_unit_test(a_new_replica_raises_the_limit_immediately),
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
 		cmocka_unit_test(only_a_pool_that_seals_has_a_margin),
+		cmocka_unit_test(seals_spend_the_allowance_of_their_cold_pool),
 		cmocka_unit_test(only_a_new_round_or_the_loss_of_the_leader_ends_an_allowance),
 		cmocka_unit_test(a_new_process_waits_for_the_limits_of_a_new_leader),
 		cmocka_unit_test(growth_since_the_counted_report_is_already_spent),

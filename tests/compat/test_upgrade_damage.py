@@ -88,7 +88,7 @@ def test_a_zeroed_stub_block_survives_an_upgrade_of_the_stopped_cluster(cluster_
     with c.opened("v") as volume:
         volume.pwrite(data, 0)
     c.ashlar("volume", "seal", "v", "--wait")
-    for name in names:
+    for name in names:  # without the MDM, every replica stays a witness
         c.control("stop", name)
     disk = image(c, "sds1")
     disk.write(disk.entries(STUB, MARK_TABLE)[-1].block, bytes(BLOCK))

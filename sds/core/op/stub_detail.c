@@ -5,6 +5,7 @@
 
 #include "common/base/bitmap.h"
 #include "sds/core/op/op.h"
+#include "sds/core/store/evidence.h"
 
 struct stub_detail stub_detail_of(const struct sds_store *store, uint64_t twin, uint64_t chunk)
 {
@@ -20,6 +21,7 @@ struct stub_detail stub_detail_of(const struct sds_store *store, uint64_t twin, 
 		for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
 			if (state[b] != ASH_BLK_INHERIT)
 				ash_bit_set(state[b] == ASH_BLK_ZERO ? zeros : overlay, b);
+	detail.was_clean = ash_put64(sds_store_was_clean(store));
 	ash_blockhash_encode(&hash, &detail.hash);
 	for (unsigned w = 0; w < STUB_DETAIL_WORDS; w++) {
 		detail.overlay[w] = ash_put64(overlay[w]);

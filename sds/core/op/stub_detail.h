@@ -14,8 +14,9 @@ struct stub_detail {
 	struct ash_wire_blockhash hash;
 	uint8_t stub[SDS_STUB_BYTES]; /* encoded; zeros if there is none */
 	ash_le64 overlay[STUB_DETAIL_WORDS], zeros[STUB_DETAIL_WORDS];
+	ash_le64 was_clean; /* 1: the device was opened after a clean stop */
 };
-_Static_assert(sizeof(struct stub_detail) == 168, "the size is part of the protocol");
+_Static_assert(sizeof(struct stub_detail) == 176, "the size is part of the protocol");
 
 struct stub_detail stub_detail_of(const struct sds_store *store, uint64_t twin, uint64_t chunk);
 /* Return: all zeros if there is none. */

@@ -3,6 +3,7 @@
 
 #include <sys/param.h>
 
+#include "common/base/gate.h"
 #include "common/base/hash.h"
 #include "sds/core/pg/pg.h"
 #include "sds/core/store/evidence.h"
@@ -161,10 +162,26 @@ static bool reopened_since_outage(const struct sds_pg *pg)
 	return false;
 }
 
+bool witness_restarted_once(const struct sds_pg *pg, uint64_t device, uint64_t incarnation)
+{
+	for (unsigned i = 0; i < ASH_ROW_REPLICAS_MAX; i++)
+		if (pg->witnesses.of[i].device == device)
+			return pg->witnesses.of[i].incarnation + 1 == incarnation;
+	return false;
+}
+
+/* Releases before 0.4.0 cannot be asked about stubs, and that feature rules them out. */
 bool witness_may_know_better(const struct sds_pg *pg)
 {
 	return pg_has_witnesses(pg) && pg->dev->state == DEV_OPEN &&
-	       sds_store_was_audited(pg->dev->store) && reopened_since_outage(pg);
+	       sds_store_was_audited(pg->dev->store) && sds_store_was_clean(pg->dev->store) &&
+	       witness_restarted_once(pg, pg->dev->id, pg->dev->label.incarnation) &&
+	       (ash_map_features(pg->s->map) & ASH_GATE_SEALING);
+}
+
+bool witness_check_is_pending(const struct sds_pg *pg)
+{
+	return witness_may_know_better(pg) && witness_is_returning(pg);
 }
 
 static bool stale_may_replace(const struct sds_pg *pg, unsigned replica, struct sds_block_run block)

@@ -58,8 +58,12 @@ struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica);
 bool witness_is_awaited(struct sds_pg *pg);
 /* Whether a witness, or the stale replica that left last, may still be starting or is resynced. */
 bool witness_is_returning(const struct sds_pg *pg);
-/* Whether the primary has restarted from tables without a digest, which a witness must confirm. */
+/* Whether @incarnation is the device's first since the outage. */
+bool witness_restarted_once(const struct sds_pg *pg, uint64_t device, uint64_t incarnation);
+/* Whether the primary was stopped cleanly and found no table digest; see unproven.c. */
 bool witness_may_know_better(const struct sds_pg *pg);
+/* Then a stub that it lacks may still come back, and must not be replaced or freed. */
+bool witness_check_is_pending(const struct sds_pg *pg);
 /*
  * The checksum with which the replica at that index may replace an unverified block; 0 = none.
  * That needs a replica which left last before the outage, and a block that nobody has seen since.

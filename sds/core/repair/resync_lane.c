@@ -621,6 +621,8 @@ static void step_done(struct sds_op *op, int status)
 		return;
 	if (status == -ETIMEDOUT)
 		sync_fail(l->y, "the replica gives no usable reply", 1000);
+	else if (status == -ENOSPC && l->sub == LANE_CHECK)
+		sync_fail(l->y, "no room for a stub or zero mark of the witness", 1000);
 	else if (status == -ENODEV)
 		sync_fail(l->y, "the local device failed", 1000);
 	else

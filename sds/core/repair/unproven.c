@@ -5,6 +5,8 @@
  * replica that has lost a table block. Before it overwrites a witness, it takes the zero marks that
  * it lacks, and the shards decide between differing stubs: those of an outdated one have been
  * freed.
+ *
+ * That needs a clean stop of both replicas. After a crash, differences are normal.
  */
 #include "sds/core/repair/unproven.h"
 
@@ -17,12 +19,11 @@
 
 bool unproven_needs_check(const struct sds_lane *l)
 {
-	struct sds_chunk_info info;
+	const struct sds_sync *y = l->y;
 
-	if (l->check.begun || !witness_may_know_better(l->y->pg) || !overruled_target_is_witness(l))
-		return false;
-	return sds_is_twin(l->node) ||
-	       !sds_store_lookup(l->y->dev->store, l->node, l->chunk, &info) || info.no_extent;
+	return !l->check.begun && witness_may_know_better(y->pg) &&
+	       overruled_target_is_witness(l) &&
+	       witness_restarted_once(y->pg, y->device, y->incarnation);
 }
 
 /* ------------------------------------------------------------ the decision */
@@ -44,8 +45,10 @@ static bool was_freed(const struct unproven_stub *u)
 
 static bool depends_on_absent_holders(const struct unproven_check *c)
 {
-	return c->here.stub.seal != c->there.stub.seal && is_readable(&c->here) &&
-	       exceeds_parity(&c->here.stub, c->here.destroyed | c->here.failed);
+	const struct unproven_stub *first = is_readable(&c->here) ? &c->here : &c->there;
+
+	return c->here.stub.seal != c->there.stub.seal && is_readable(first) &&
+	       exceeds_parity(&first->stub, first->destroyed | first->failed);
 }
 
 static bool changed_since_outage(const struct sds_lane *l, uint64_t node, unsigned block)
@@ -54,10 +57,23 @@ static bool changed_since_outage(const struct sds_lane *l, uint64_t node, unsign
 			     (struct sds_block_run){node, l->chunk, block, 1});
 }
 
+/* During a merge, a write goes to the oldest layer of the run that no other hides. */
+static bool changed_below(const struct sds_lane *l, unsigned block)
+{
+	const struct ash_map_layer *layer = ash_map_layer(l->y->s->map, sds_twin_layer(l->node));
+	uint64_t oldest = layer ? layer->merge_into : 0;
+
+	while (oldest && (layer = layer->parent) && layer->id >= oldest)
+		if (changed_since_outage(l, layer->id, block) ||
+		    changed_since_outage(l, sds_twin(layer->id), block))
+			return true;
+	return false;
+}
+
 /* Whether the block has been discarded or merged away since the outage. */
 static bool was_cleared(const struct sds_lane *l, const uint8_t *state, unsigned block)
 {
-	return changed_since_outage(l, sds_twin(l->node), block) ||
+	return changed_since_outage(l, sds_twin(l->node), block) || changed_below(l, block) ||
 	       (state[block] == ASH_BLK_INHERIT &&
 		changed_since_outage(l, sds_twin_layer(l->node), block));
 }
@@ -106,6 +122,19 @@ static void choose_zeros(struct sds_lane *l, const uint8_t *state)
 			ash_bit_clear(c->zeros, b);
 }
 
+/* A discard also clears the stub's block. So a mark above it predates the data that was sealed. */
+static void choose_outdated(struct sds_lane *l, const uint8_t *state)
+{
+	struct unproven_check *c = &l->check;
+
+	memset(c->outdated, 0, sizeof(c->outdated));
+	for (unsigned b = 0; c->chosen.seal == c->there.stub.seal && b < ASH_CHUNK_BLOCKS; b++)
+		if (state[b] == ASH_BLK_ZERO && ash_bit_get(c->chosen.visible, b) &&
+		    !ash_bit_get(c->zeros, b) && !ash_bit_get(c->overlay, b) &&
+		    !changed_since_outage(l, sds_twin_layer(l->node), b))
+			ash_bit_set(c->outdated, b);
+}
+
 /* ------------------------------------------------------------ the repair */
 
 /* Clients may have read those blocks before the resync came to them. */
@@ -118,6 +147,30 @@ static void report(const struct sds_lane *l, const char *event, const uint64_t *
 	overruled_note_blocks(l, blocks);
 }
 
+/* Applies @kind to the first run of @blocks, and removes that run. Return: there was one. */
+static bool change_run(struct sds_op *op, uint64_t *blocks, uint8_t kind, sds_step_fn then)
+{
+	struct sds_step step = {.kind = kind, .node = sds_twin_layer(op->h.node)};
+
+	while (step.first < ASH_CHUNK_BLOCKS && !ash_bit_get(blocks, step.first))
+		step.first++;
+	for (unsigned b = step.first; b < ASH_CHUNK_BLOCKS && ash_bit_get(blocks, b); b++) {
+		ash_bit_clear(blocks, b);
+		step.blocks++;
+	}
+	if (step.blocks)
+		runner_change(op, &step, then);
+	return step.blocks;
+}
+
+static void drop_outdated(struct sds_op *op)
+{
+	struct sds_lane *l = op->owner.context;
+
+	if (!change_run(op, l->check.outdated, SDS_STORE_DISCARD, drop_outdated))
+		runner_end(op, 0);
+}
+
 static void restore_stub(struct sds_op *op)
 {
 	const struct sds_lane *l = op->owner.context;
@@ -127,7 +180,7 @@ static void restore_stub(struct sds_op *op)
 	uint64_t blocks[STUB_DETAIL_WORDS];
 
 	if (!memcmp(old, stub, sizeof(*stub)) || (!old->seal && !sds_stub_valid(stub))) {
-		runner_end(op, 0);
+		drop_outdated(op);
 		return;
 	}
 	for (unsigned w = 0; w < STUB_DETAIL_WORDS; w++)
@@ -138,25 +191,15 @@ static void restore_stub(struct sds_op *op)
 		op_set_stub(op, stub);
 		step.kind = SDS_STORE_STUB;
 	}
-	runner_change(op, &step, NULL);
+	runner_change(op, &step, drop_outdated);
 }
 
 /* The marks come first, because they may hide blocks of the stub. */
 static void restore_zeros(struct sds_op *op)
 {
 	struct sds_lane *l = op->owner.context;
-	struct sds_step step = {.kind = chain_marks_kind(op->s), .node = sds_twin_layer(l->node)};
-	uint64_t *zeros = l->check.zeros;
 
-	while (step.first < ASH_CHUNK_BLOCKS && !ash_bit_get(zeros, step.first))
-		step.first++;
-	for (unsigned b = step.first; b < ASH_CHUNK_BLOCKS && ash_bit_get(zeros, b); b++) {
-		ash_bit_clear(zeros, b);
-		step.blocks++;
-	}
-	if (step.blocks)
-		runner_change(op, &step, restore_zeros);
-	else
+	if (!change_run(op, l->check.zeros, chain_marks_kind(op->s), restore_zeros))
 		restore_stub(op);
 }
 
@@ -175,9 +218,12 @@ static void decide(struct sds_lane *l)
 			      ASH_CHUNK_BLOCKS, state))
 		memset(state, ASH_BLK_INHERIT, sizeof(state));
 	c->chosen = choose_stub(l, state);
+	choose_outdated(l, state);
 	choose_zeros(l, state);
 	if (memcmp(c->zeros, none, sizeof(none)) != 0)
 		report(l, "zero_marks_restored", c->zeros);
+	if (memcmp(c->outdated, none, sizeof(none)) != 0)
+		report(l, "zero_marks_dropped", c->outdated);
 	op->all = true;
 	restore_zeros(op);
 }
@@ -231,13 +277,14 @@ static void witness_shards_verified(struct sds_op *op, int status)
 void unproven_took_detail(struct sds_lane *l, const struct ash_msg *reply)
 {
 	struct unproven_check *c = &l->check;
-	struct stub_detail detail;
+	struct stub_detail detail = {0};
 
-	if (reply->data_bytes != sizeof(detail)) { /* an earlier release sends only a hash */
+	if (reply->data_bytes == sizeof(detail)) /* an earlier release sends only a hash */
+		memcpy(&detail, reply->data, sizeof(detail));
+	if (!ash_get64(detail.was_clean)) {
 		runner_end(l->work, 0);
 		return;
 	}
-	memcpy(&detail, reply->data, sizeof(detail));
 	c->there = (struct unproven_stub){.stub = stub_detail_stub(&detail)};
 	c->here = (struct unproven_stub){0};
 	sds_store_stub(l->work->dev->store, l->node, l->chunk, &c->here.stub);

@@ -18,6 +18,7 @@ struct unproven_check {
 	bool begun; /* for the lane's current piece */
 	struct unproven_stub here, there;
 	uint64_t overlay[STUB_DETAIL_WORDS], zeros[STUB_DETAIL_WORDS]; /* the witness's */
+	uint64_t outdated[STUB_DETAIL_WORDS]; /* the primary's zero marks that are to go */
 	struct sds_stub chosen;
 };
 

@@ -32,6 +32,8 @@ uint32_t sds_store_checksum_before_crash(const struct sds_store *store, uint64_t
 
 /* Whether this open found no table digest, so that its stubs and zero marks are unproven. */
 bool sds_store_was_audited(const struct sds_store *store);
+/* Whether this open followed a clean stop. */
+bool sds_store_was_clean(const struct sds_store *store);
 
 /* Within the store. */
 void sds_evidence_note_hot(struct sds_store *s, uint32_t ext); /* before it is distrusted */

@@ -220,6 +220,11 @@ bool sds_store_was_audited(const struct sds_store *store)
 	return store->audited;
 }
 
+bool sds_store_was_clean(const struct sds_store *store)
+{
+	return store->was_clean;
+}
+
 void sds_audit_tables(struct sds_store *s, void (*done)(struct sds_store *s, int result))
 {
 	struct sds_recovery *r = s->recovery;

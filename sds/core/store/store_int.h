@@ -666,6 +666,7 @@ struct sds_store {
 	struct sds_ckpt ck;
 	uint32_t digest; /* of the entries as journalled */
 	bool audited;	 /* the open found none */
+	bool was_clean;	 /* the last close had completed */
 	struct sds_recovered_sums recovered;
 	struct ash_htab evidence; /* see store_evidence.c */
 	struct sds_discard discard;

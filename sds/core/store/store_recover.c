@@ -132,6 +132,7 @@ static void label_known(struct sds_store *s)
 		return;
 	}
 	l->incarnation++;
+	s->was_clean = l->clean;
 	l->clean = false;
 	s->recovery->salvage |= (l->incompat & SDS_INCOMPAT_SALVAGE) != 0;
 	if (s->recovery->salvage) {

@@ -39,7 +39,8 @@ void tamper_change_checksum(struct sds_store *store, struct sds_block_id id)
 	page_of(store, id)->crc[id.block] ^= 1;
 }
 
-void tamper_set_audited(struct sds_store *store)
+void tamper_set_audited(struct sds_store *store, bool was_clean)
 {
 	store->audited = true;
+	store->was_clean = was_clean;
 }

@@ -11,7 +11,7 @@ uint64_t tamper_checksummed_version(const struct sds_store *store);
 void tamper_lose_checksum(struct sds_store *store, struct sds_block_id id);
 /* As after a crash: the checksum is the newest that is known, but not trusted. */
 void tamper_distrust_checksum(struct sds_store *store, struct sds_block_id id);
-void tamper_set_audited(struct sds_store *store);
+void tamper_set_audited(struct sds_store *store, bool was_clean);
 void tamper_change_checksum(struct sds_store *store, struct sds_block_id id);
 
 #endif

@@ -31,7 +31,11 @@ static void restart_upgraded(struct pair *p)
 	p->x->dev.label.incarnation++;
 	p->x->pg.row.replica[0].incarnation = p->x->row.replica[0].incarnation =
 		p->x->dev.label.incarnation;
-	tamper_set_audited(p->x->dev.store);
+	p->y->dev.label.incarnation++;
+	p->x->row.replica[1].incarnation = p->y->row.replica[0].incarnation =
+		p->y->dev.label.incarnation;
+	tamper_set_audited(p->x->dev.store, true);
+	tamper_set_audited(p->y->dev.store, true);
 }
 
 static void expect_after_resync(struct pair *p, const char *contents)
@@ -220,6 +224,80 @@ static void the_primary_takes_zero_marks_that_hide_no_data(void **state)
 	assert_int_equal(state_of(p->x, 9), ASH_BLK_ZERO);
 }
 
+static void outdated_zero_marks_do_not_hide_the_stub(void **state)
+{
+	struct pair *p = *state;
+
+	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
+	mark_zeros(p->x, 1, 4);
+	upgrade_and_expect(p, "aaa..");
+}
+
+static void after_a_crash_of_either_replica_the_primary_decides(void **state)
+{
+	for (unsigned i = 0; i < 2; i++) {
+		struct pair *p = *state;
+
+		discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
+		restart_upgraded(p);
+		tamper_set_audited((i ? p->x : p->y)->dev.store, false);
+		expect_after_resync(p, "....");
+		pair_teardown(state);
+		setup(state);
+	}
+}
+
+/* The merge had cleared the head's mark on the primary only, so the write goes to the root. */
+static void a_mark_of_a_merging_layer_does_not_hide_a_later_write(void **state)
+{
+	struct pair *p = *state;
+
+	pair_set_layers(p, true);
+	side_store(p->y,
+		   (struct sds_store_op){
+			   .kind = SDS_STORE_MASK, .node = HEAD, .first_block = 4, .blocks = 1});
+	restart_upgraded(p);
+	pair_write(p, 4, 1, 'b');
+	assert_false(side_has(p->x, HEAD));
+	expect_after_resync(p, "aaa.b");
+}
+
+static void a_discard_above_a_lost_stub_stays(void **state)
+{
+	struct pair *p = *state;
+
+	pair_set_layers(p, false);
+	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
+	restart_upgraded(p);
+	pair_discard(p, 1, 1);
+	expect_after_resync(p, "a.a.");
+}
+
+static void a_write_does_not_keep_the_primary_from_taking_zero_marks(void **state)
+{
+	struct pair *p = *state;
+
+	mark_zeros(p->y, 9, 1);
+	restart_upgraded(p);
+	pair_write(p, 4, 1, 'b');
+	expect_after_resync(p, "aaa.b");
+	assert_int_equal(state_of(p->x, 9), ASH_BLK_ZERO);
+}
+
+static void a_witness_stub_is_not_taken_while_its_holders_are_away(void **state)
+{
+	struct pair *p = *state;
+
+	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
+	restart_upgraded(p);
+	p->away = BOTH_SHARDS;
+	pair_set_other(p, ASH_REPLICA_BUILDING);
+	assert_true(sync_start(&p->x->s, &p->x->pg, &p->x->pg.row.replica[1]));
+	pair_pass(p, RESYNC_TICKS);
+	assert_false(side_has(p->x, sds_twin(NODE)));
+	assert_true(side_has(p->y, sds_twin(NODE)));
+}
+
 static void a_cancelled_check_destroys_nothing(void **state)
 {
 	const enum sds_step_event events[] = {STEP_GRANT, STEP_REPLY, STEP_IO, STEP_CHANGE};
@@ -292,6 +370,12 @@ int main(void)
 		TEST(a_discard_where_the_stub_was_lost_stays),
 		TEST(the_resync_waits_for_holders_that_must_decide),
 		TEST(the_primary_takes_zero_marks_that_hide_no_data),
+		TEST(outdated_zero_marks_do_not_hide_the_stub),
+		TEST(after_a_crash_of_either_replica_the_primary_decides),
+		TEST(a_mark_of_a_merging_layer_does_not_hide_a_later_write),
+		TEST(a_discard_above_a_lost_stub_stays),
+		TEST(a_write_does_not_keep_the_primary_from_taking_zero_marks),
+		TEST(a_witness_stub_is_not_taken_while_its_holders_are_away),
 		TEST(a_cancelled_check_destroys_nothing),
 		TEST(no_shard_is_freed_before_the_check),
 		TEST(a_stub_stays_dirty_until_a_pass_has_noted_its_shards),

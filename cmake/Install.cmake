@@ -28,6 +28,7 @@ install(FILES README.md CONTRIBUTING.md SECURITY.md LICENSE DESTINATION ${CMAKE_
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs FILES_MATCHING PATTERN "*.md" PATTERN "*.ini" PATTERN "*.xml" PATTERN "*.svg" PATTERN "*.png")
 install(FILES deploy/multipath/ashlar.conf DESTINATION ${CMAKE_INSTALL_DOCDIR}/multipath)
 install(FILES deploy/systemd/ashlar-sysusers.conf DESTINATION lib/sysusers.d RENAME ashlar.conf)
+install(PROGRAMS deploy/systemd/select-account DESTINATION ${CMAKE_INSTALL_LIBEXECDIR}/ashlar)
 
 # The kernel client as DKMS wants it: sources under src/, laid out as here. `dkms install ashlar-sdc/VERSION` builds it.
 set(MODULE_SOURCE src/ashlar-sdc-${PROJECT_VERSION})
@@ -77,4 +78,12 @@ install(CODE "
       file(INSTALL ${CMAKE_SOURCE_DIR}/deploy/systemd/\${name}.env DESTINATION \${SETTINGS_DIR} RENAME \${name})
     endif()
   endforeach()
+")
+
+# The units need the accounts, also after an upgrade. Packages do this in their scripts.
+install(CODE "
+  if(\"\$ENV{DESTDIR}\" STREQUAL \"\" AND CMAKE_INSTALL_PREFIX MATCHES \"^(/usr|/usr/local)?/?$\")
+    execute_process(COMMAND systemd-sysusers ashlar.conf)
+    execute_process(COMMAND ${CMAKE_SOURCE_DIR}/deploy/systemd/select-account mdm gateway)
+  endif()
 ")

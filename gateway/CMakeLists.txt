@@ -34,7 +34,6 @@ set(data ${CMAKE_INSTALL_DATADIR}/ashlar)
 install(DIRECTORY ${CMAKE_BINARY_DIR}/share/ashlar/console DESTINATION ${data} OPTIONAL)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/deploy/monitoring scli DESTINATION ${data} USE_SOURCE_PERMISSIONS
   PATTERN __pycache__ EXCLUDE)
-install(FILES ${CMAKE_SOURCE_DIR}/deploy/systemd/gateway-account.conf DESTINATION ${data})
 
 file(MAKE_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 file(CREATE_LINK ${CMAKE_CURRENT_SOURCE_DIR}/scli/scli ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/scli SYMBOLIC)

@@ -41,6 +41,7 @@ def test_a_cluster_of_the_playbook_is_adopted_and_upgraded(site: Site, releases:
     site.inventory["children"]["ashlar_targets"]["hosts"] = {}
     site.play()
     assert hosts[1].run("stat -c %U /proc/$(systemctl show -P MainPID ashlar-gateway)") == "ashlar-gateway\n"
+    assert hosts[1].run("stat -c %U /proc/$(systemctl show -P MainPID ashlar-mdm)") == "ashlar-mdm\n"
     hosts[1].run("""python3 -c 'import ssl, urllib.request as u
 u.urlopen("https://host2/healthz", context=ssl.create_default_context(cafile="/srv/cert"))'""")
 

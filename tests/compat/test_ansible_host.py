@@ -39,16 +39,16 @@ def test_io_uring_is_checked_with_and_without_the_cli(ask):
     assert ask("preflight", ["mdm"], prefix=denied())["problems"] == []
 
 
-@pytest.mark.parametrize("files, flags, account", [
-    ("", "--tls-key /etc/ashlar/gateway-key.pem", "ashlar-gateway"), ("", "--tls-key /srv/key.pem", "ashlar"),
-    ("mkdir -p /var/lib/ashlar/gateway", "", "ashlar"), ("rm /usr/share/ashlar/*", "", "ashlar"),
-    ("mkdir -p /var/lib/ashlar/gateway $dropins; touch $dropins/account.conf", "", "ashlar-gateway")])
-def test_only_a_new_gateway_gets_its_own_account(ask, files, flags, account):
-    setup = ("for each in /var/lib /usr/share /etc/systemd; do mount -t tmpfs none $each; done; "
-             "dropins=/etc/systemd/system/ashlar-gateway.service.d; mkdir /usr/share/ashlar; "
-             f"touch /usr/share/ashlar/gateway-account.conf; {files or ':'}")
+@pytest.mark.parametrize("before, after, flags, account", [
+    (":", ":", "--tls-key /etc/ashlar/gateway-key.pem", "ashlar-gateway"),
+    (":", ":", "--tls-key /srv/key.pem", "ashlar"),
+    ("mkdir -p /var/lib/ashlar/gateway", ":", "", "ashlar"),
+    (":", "mkdir -p /var/lib/ashlar/gateway", "--tls-key /srv/key.pem", "ashlar-gateway")])
+def test_only_a_new_gateway_gets_its_own_account(ask, before, after, flags, account):
+    setup = ("for each in /var/lib /etc/default /etc/systemd; do mount -t tmpfs none $each; done; "
+             f"{before}; {ROOT}/deploy/systemd/select-account gateway; {after}")
     services = [{"role": "gateway", "settings": f'ASHLAR_GATEWAY_FLAGS="{flags}"'}]
-    assert ask("installed", ["gateway"], setup=setup, services=services)["gateway_account"] == account
+    assert ask("installed", ["gateway"], setup=setup, services=services)["accounts"] == {"gateway": account}
 
 
 def test_missing_headers_count_only_after_the_installation(ask):

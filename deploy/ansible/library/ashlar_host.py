@@ -141,16 +141,15 @@ def is_outdated(pid: int, settings: str) -> bool:
         return False
 
 
-def gateway_account(services: list[dict[str, Any]]) -> str:
-    """A gateway that has run keeps its account. So does one whose files may have been prepared for `ashlar`."""
-    settings = next((service["settings"] for service in services if service["role"] == "gateway"), None)
-    if settings is None:
+def account(role: str, settings: str) -> str:
+    """The package gives a new MDM or gateway its own, which does not fit files that were prepared for `ashlar`."""
+    drop_in = Path(f"/etc/systemd/system/ashlar-{role}.service.d/account.conf")
+    if role not in ("mdm", "gateway") or not drop_in.exists():
         return "ashlar"
-    if os.path.exists("/etc/systemd/system/ashlar-gateway.service.d/account.conf"):
-        return "ashlar-gateway"
-    files = ("/var/lib/ashlar/gateway", "/etc/ashlar/gateway.json", "/etc/ashlar/gateway.conf")
-    keeps = any(map(os.path.exists, files)) or "/" in re.sub(r"/etc/ashlar/gateway-(cert|key)\.pem", "", settings)
-    return "ashlar" if keeps or not os.path.exists("/usr/share/ashlar/gateway-account.conf") else "ashlar-gateway"
+    is_new = "Written by select-account" in drop_in.read_text() and not os.path.exists(f"/var/lib/ashlar/{role}")
+    has_files = (any(os.path.exists(f"/etc/ashlar/{role}.{suffix}") for suffix in ("json", "conf"))
+                 or "/" in re.sub(r"/etc/ashlar/gateway-(cert|key)\.pem", "", settings))
+    return "ashlar" if is_new and has_files else f"ashlar-{role}"
 
 
 def agent_state() -> dict[str, Any]:
@@ -177,7 +176,8 @@ def main() -> None:
     if len(releases) > 1:
         problems.append(f"{node['package_dir']} must contain only one release for this host: {', '.join(releases)}")
     if stage == "installed":
-        module.exit_json(changed=False, problems=problems, gateway_account=gateway_account(node["services"]))
+        module.exit_json(changed=False, problems=problems,
+                         accounts={each["role"]: account(each["role"], each["settings"]) for each in node["services"]})
     problems += [problem for path in node["devices"] for problem in device_problems(module, path)]
     states: dict[str, list[str]] = {"initialized": [], "enrolled": [], "outdated": []}
     for service in node["services"]:

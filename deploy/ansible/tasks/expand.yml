@@ -26,7 +26,7 @@
       ansible.builtin.shell:
         cmd: |
           set -e
-          account={{ capabilities.gateway_account if item.item.role == 'gateway' else 'ashlar' }}
+          account={{ capabilities.accounts[item.item.role] }}
           install -d -o $account -g $account -m 750 {{ item.item.state_dir }}
           install -o $account -g $account -m 600 /dev/stdin {{ item.item.state_dir }}/join-token
         stdin: "{{ item.stdout }}"

@@ -18,22 +18,15 @@
   register: capabilities
   failed_when: capabilities.problems is undefined or capabilities.problems | length > 0
 
-- name: Give a new gateway its own account
-  when: capabilities.gateway_account == 'ashlar-gateway'
-  block:
-    - name: Create the directory of the drop-in
-      ansible.builtin.file: {path: /etc/systemd/system/ashlar-gateway.service.d, state: directory, mode: "0755"}
+- name: Keep the shared account for a daemon whose files were prepared for it
+  ansible.builtin.file: {path: "/etc/systemd/system/ashlar-{{ item }}.service.d/account.conf", state: absent}
+  loop: [mdm, gateway]
+  when: capabilities.accounts[item] | default('') == 'ashlar'
+  register: drop_ins
 
-    - name: Copy the drop-in
-      ansible.builtin.copy:
-        src: /usr/share/ashlar/gateway-account.conf
-        remote_src: true
-        dest: /etc/systemd/system/ashlar-gateway.service.d/account.conf
-        force: false
-        mode: "0644"
-
-    - name: Reload systemd
-      ansible.builtin.systemd: {daemon_reload: true}
+- name: Reload systemd
+  ansible.builtin.systemd: {daemon_reload: true}
+  when: drop_ins is changed
 
 - name: Write the settings
   ansible.builtin.copy:
@@ -66,7 +59,7 @@
       ansible.builtin.copy:
         src: "{{ lookup('vars', 'ashlar_gateway_' ~ item) }}"
         dest: /etc/ashlar/gateway-{{ item }}.pem
-        owner: "{{ capabilities.gateway_account }}"
+        owner: "{{ capabilities.accounts.gateway }}"
         mode: "0600"
       loop: [cert, key]
       diff: false

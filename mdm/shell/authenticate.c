@@ -110,6 +110,18 @@ static bool is_on_this_host(const struct shell_peer *p)
 		!memcmp(from.ip, p->sh->opts.listen.ip, sizeof(from.ip)));
 }
 
+/* Either can read the state directory anyway. */
+static bool is_root_or_own_user(struct shell_peer *p)
+{
+	int64_t uid;
+
+	if (p->privileged || !is_on_this_host(p))
+		return p->privileged;
+	uid = ash_ctl_peer_uid(p->peer);
+	p->privileged = uid == 0 || uid == geteuid();
+	return p->privileged;
+}
+
 /* A cluster that is in service may be made permissive again. */
 static bool awaits_security(const struct mdm_shell *sh)
 {
@@ -134,10 +146,10 @@ static struct ash_error check_peer(struct shell_peer *p)
 			"MDM \"%s\" has not been in a quorum since it started, and until "
 			"then serves only root on an MDM host",
 			sh->name);
-	if (!p->identity.kind && awaits_security(sh) && !is_on_this_host(p))
+	if (!p->identity.kind && awaits_security(sh) && !is_root_or_own_user(p))
 		return ash_error_make(
 			ASH_E_DENIED,
-			"MDM \"%s\" runs with --await-secure, and serves only its own "
+			"MDM \"%s\" runs with --await-secure, and serves only root on its own "
 			"host until security is enforced or it has used a join token",
 			sh->name);
 	if (revision && p->checked_revision == revision)

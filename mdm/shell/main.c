@@ -29,7 +29,7 @@ static const struct ash_option options[] = {
 	{"run-dir", "DIR", .help = "pid file directory", .fallback = "/run/ashlar"},
 	{"tie-breaker", NULL, .help = "vote and store the log, but serve no clients"},
 	{"await-secure", NULL,
-	 .help = "serve only this host until security is enforced, or a join token has been used"},
+	 .help = "serve only root on this host until security is enforced, or a join token is used"},
 	{"import-backup", "FILE",
 	 .help = "prepare an empty MDM for `ashlar mdm restore`; - is standard input",
 	 .kind = ASH_OPTION_ACTION},

@@ -23,7 +23,7 @@ struct shell_peer {
 	bool closing;
 	/* authenticate.c */
 	struct ash_identity identity;
-	bool verified, untrusted;
+	bool verified, untrusted, privileged;
 	uint64_t verified_epoch, checked_revision;
 };
 

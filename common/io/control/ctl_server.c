@@ -15,6 +15,7 @@
 #include "common/io/control/ctl_stream.h"
 #include "common/io/host/acceptor.h"
 #include "common/io/host/endpoint.h"
+#include "common/io/host/local_sock.h"
 #include "common/io/host/sock.h"
 #include "common/tls/credentials.h"
 
@@ -269,6 +270,11 @@ void *ash_ctl_peer_owner(struct ash_ctl_peer *peer)
 const char *ash_ctl_peer_name(const struct ash_ctl_peer *peer)
 {
 	return peer->name;
+}
+
+int64_t ash_ctl_peer_uid(const struct ash_ctl_peer *peer)
+{
+	return ash_local_peer_uid(peer->stream.fd);
 }
 
 void ash_ctl_peer_reply(struct ash_ctl_peer *peer, const Pb__Reply *reply)

@@ -5,6 +5,7 @@
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
 #include <linux/sock_diag.h>
+#include <netinet/tcp.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
@@ -66,9 +67,10 @@ static bool is_local(const struct ash_endpoint *to, const struct sockaddr_storag
 	       (addr->ss_family == AF_INET && to->ip[12] == IN_LOOPBACKNET);
 }
 
-/* The kernel looks up the listener as it would for a connection, wildcard addresses included. */
-static bool find_listener(const struct ash_endpoint *to, uint8_t family,
-			  struct inet_diag_msg *ret_listener)
+/* The socket that would get a packet @from @to: a connection's, or else a listener, even a
+ * wildcard. */
+static bool find_socket(const struct ash_endpoint *from, const struct ash_endpoint *to,
+			uint8_t family, struct inet_diag_msg *ret_socket)
 {
 	ash_auto_close int fd = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
 	struct {
@@ -80,20 +82,22 @@ static bool find_listener(const struct ash_endpoint *to, uint8_t family,
 			  .sdiag_protocol = IPPROTO_TCP,
 			  .idiag_states = UINT32_MAX,
 			  .id = {.idiag_sport = htons(to->port),
+				 .idiag_dport = htons(from->port),
 				 .idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}}},
 	};
 	struct {
 		struct nlmsghdr h;
-		struct inet_diag_msg listener;
+		struct inet_diag_msg found;
 	} reply;
 	size_t skip = family == AF_INET ? 12 : 0;
 
 	memcpy(request.query.id.idiag_src, to->ip + skip, sizeof(to->ip) - skip);
+	memcpy(request.query.id.idiag_dst, from->ip + skip, sizeof(from->ip) - skip);
 	if (fd < 0 || send(fd, &request, sizeof(request), MSG_DONTWAIT) < 0 ||
 	    recv(fd, &reply, sizeof(reply), MSG_DONTWAIT) != (ssize_t)sizeof(reply) ||
 	    reply.h.nlmsg_type != SOCK_DIAG_BY_FAMILY)
 		return false;
-	*ret_listener = reply.listener;
+	*ret_socket = reply.found;
 	return true;
 }
 
@@ -115,13 +119,33 @@ int ash_local_connect(const struct ash_endpoint *to)
 	socklen_t bytes = ash_sock_address(to, &tcp);
 	int fd;
 
-	if (!is_local(to, &tcp, bytes) || !find_listener(to, (uint8_t)tcp.ss_family, &listener))
+	if (!is_local(to, &tcp, bytes) ||
+	    !find_socket(&(struct ash_endpoint){0}, to, (uint8_t)tcp.ss_family, &listener))
 		return -1;
 	bytes = name_of(listener.idiag_inode, &addr);
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	return close_unless(fd >= 0 && !connect(fd, (struct sockaddr *)&addr, bytes) &&
 				    is_owned_by(fd, listener.idiag_uid) && !fcntl(fd, F_SETFL, 0),
 			    fd);
+}
+
+int64_t ash_local_peer_uid(int tcp_fd)
+{
+	struct sockaddr_storage own = {0}, peer = {0};
+	struct ash_endpoint here, there;
+	struct inet_diag_msg other;
+
+	if (getsockname(tcp_fd, (struct sockaddr *)&own, &(socklen_t){sizeof(own)}) ||
+	    getpeername(tcp_fd, (struct sockaddr *)&peer, &(socklen_t){sizeof(peer)}))
+		return -1;
+	ash_sock_endpoint(&own, &here);
+	ash_sock_endpoint(&peer, &there);
+	ash_sock_address(&there, &peer); /* for the family of an IPv4-mapped address */
+	/* A socket that was closed is listed as root's. */
+	if (!find_socket(&here, &there, (uint8_t)peer.ss_family, &other) ||
+	    other.idiag_state != TCP_ESTABLISHED || !other.idiag_inode)
+		return -1;
+	return other.idiag_uid;
 }
 
 void ash_local_tune(int fd)

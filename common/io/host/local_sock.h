@@ -15,6 +15,9 @@ int ash_local_listen(int tcp_listener);
  * listener on this host whose user also owns the Unix socket.
  */
 int ash_local_connect(const struct ash_endpoint *to);
+/* The user that owns the other end of a TCP connection; -1 unless that is open, and on this host.
+ */
+int64_t ash_local_peer_uid(int tcp_fd);
 /* For both ends of a connection. */
 void ash_local_tune(int fd);
 

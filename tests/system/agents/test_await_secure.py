@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The MDM that `ashlar init` starts is closed to other hosts until it is secure."""
+import os
 import pathlib
 import subprocess
 
@@ -38,7 +39,22 @@ def test_other_hosts_are_refused_until_security_is_enforced(tmp_path: pathlib.Pa
         token=$(ASHLAR_CREDENTIALS=m/credentials ashlar token create --kind script --name s --role Monitor)
         come_from 10.9.0.2; echo $token | ashlar security join --token-file - --out s.pem
         ASHLAR_CREDENTIALS=s.pem ashlar mdm list""")
-    assert output.count("serves only its own host") == 2
+    assert output.count("serves only root on its own host") == 2
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="it needs a second user")
+@pytest.mark.parametrize("address", ["10.9.0.1", "[::1]"])
+def test_local_users_are_refused(tmp_path: pathlib.Path, address: str) -> None:
+    output = run(tmp_path, f"""
+        set -f; start m {address} --await-secure
+        export ASHLAR_MDM='{address}:6611'
+        create="system create --name c --timeout 30 --mdm m={address}:6611/{address}:9011"
+        as_user() {{ setpriv --reuid 1234 --regid 1234 --clear-groups /proc/self/fd/3 "$@" 3<$(command -v ashlar); }}
+        if as_user $create; then exit 1; fi
+        ashlar $create
+        if as_user protection-domain create pd --timeout 2; then exit 1; fi
+        ashlar protection-domain create pd""")
+    assert output.count("serves only root on its own host") == 2, output
 
 
 def test_a_member_that_somebody_else_added_gets_no_key(tmp_path: pathlib.Path) -> None:

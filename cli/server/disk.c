@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* ashlar disk */
 #include "cli/server/agents.h"
+#include "common/base/disk_serial.h"
 
 static json_t *row_of(struct ash_facts *facts, const Pb__AgentStatus *s, size_t index)
 {
@@ -63,7 +64,7 @@ static int list(const struct cli_args *a)
 static bool has_serial(const Pb__AgentStatus *s, const char *serial)
 {
 	for (size_t i = 0; s->inventory && i < s->inventory->n_disks; i++)
-		if (!strcmp(s->inventory->disks[i]->serial, serial))
+		if (ash_disk_serial_may_match(s->inventory->disks[i]->serial, serial))
 			return true;
 	for (size_t i = 0; i < s->agent->n_excluded; i++)
 		if (!strcmp(s->agent->excluded[i], serial))

@@ -16,6 +16,11 @@ def public_key(key: pathlib.Path) -> str:
     return run("openssl", "pkey", "-in", key, "-pubout")
 
 
+def trusted_keys(key: pathlib.Path, successor: pathlib.Path | None) -> str:
+    """A release trusts its own key too, so that a server can repeat its installation."""
+    return "".join(public_key(each) for each in (key, successor) if each)
+
+
 def sign(key: pathlib.Path, version: str, architecture: str, files: list[pathlib.Path], output: pathlib.Path) -> None:
     """Writes the manifest of the packages among the files, and its signature. The version includes the revision."""
     lines = ["ashlar-release 1", f"version {version}", f"architecture {architecture}"]

@@ -84,7 +84,7 @@ def normalize_modes(root: pathlib.Path) -> None:
 
 
 def stage(build: pathlib.Path, scratch: pathlib.Path, revision: int, console: bool, key: str | None) -> Release:
-    """key: the public key, in PEM, with which later releases must be signed."""
+    """key: the public keys, in PEM, with one of which later releases must be signed."""
     release = Release(settings_of(build)["CMAKE_PROJECT_VERSION"], revision, scratch / "root", scratch)
     root = release.root
     install(build, root)

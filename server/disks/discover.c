@@ -76,6 +76,32 @@ static bool has_smart(const struct found_disk *d)
 	return d->local && d->st.st_mode;
 }
 
+/* Paths to one disk have the same WWID. One without a WWID may be a path to any of the others. */
+static bool has_siblings(const struct found_disk *d, const struct found_disk *disks, size_t count)
+{
+	bool found = false;
+
+	for (size_t i = 0; *d->serial && i < count; i++) {
+		if (strcmp(disks[i].serial, d->serial) != 0)
+			continue;
+		if (!*disks[i].wwid)
+			return false;
+		found |= strcmp(disks[i].wwid, d->wwid) != 0;
+	}
+	return found;
+}
+
+static void tell_siblings_apart(struct found_disk *disks, size_t count)
+{
+	bool sibling[DISKS_MAX];
+
+	for (size_t i = 0; i < count; i++)
+		sibling[i] = has_siblings(&disks[i], disks, count);
+	for (size_t i = 0; i < count; i++)
+		if (sibling[i])
+			disk_name_by_wwid(&disks[i]);
+}
+
 /* A disk is confirmed and formatted by its serial number and stable name. */
 static void check_identity(struct found_disk *d, const struct found_disk *disks, size_t count)
 {
@@ -148,6 +174,7 @@ void disks_discover(const struct disks_source *source, Pb__Inventory *inventory)
 	ash_auto_free struct found_disk *disks = NULL;
 	size_t count = list_disks(source, &disks);
 
+	tell_siblings_apart(disks, count);
 	disks_find_users(disks, count);
 	for (size_t i = 0; i < count && !source->contents; i++)
 		disk_refuse(&disks[i], "unreadable", "was not read");

@@ -21,6 +21,7 @@ struct found_disk {
 	unsigned timeout_ms;
 	char name[NAME_MAX + 1], sysfs[PATH_MAX], node[PATH_MAX], link[PATH_MAX];
 	char serial[ASH_DISK_IDENTITY_BYTES], model[ASH_DISK_IDENTITY_BYTES], transport[24];
+	char wwid[256];
 	uint64_t bytes;
 	bool rotational, local, labelled;
 	struct stat st;
@@ -40,6 +41,8 @@ const char *disk_attribute(const char *dir, const char *name, char *text, size_t
 
 /* sysfs.c. Fills in @d, whose tree and name are set. False if it is no disk. */
 bool disk_describe(struct found_disk *d);
+/* For one of several disks with its serial number; see common/base/disk_serial.h. */
+void disk_name_by_wwid(struct found_disk *d);
 /* users.c: mounts, holders, partitions, loop devices and open descriptors. */
 void disks_find_users(struct found_disk *disks, size_t count);
 /* contents.c: labels, signatures, the opener, exclusive claims and blankness. */

@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/base/disk_serial.h"
+#include "common/base/hash.h"
 #include "common/io/disk/identity.h"
 #include "sds/core/store/store.h"
 #include "server/disks/disks_int.h"
@@ -126,8 +128,8 @@ static void find_transport(struct found_disk *d)
 		find_nvme_transport(d);
 }
 
-/* Prefers a name with the serial number, which is what is printed on the disk. */
-static void find_link(struct found_disk *d)
+/* Prefers a name with @text. Return: whether it found one. */
+static bool find_link(struct found_disk *d, const char *text)
 {
 	char pattern[PATH_MAX];
 	struct stat st;
@@ -135,16 +137,42 @@ static void find_link(struct found_disk *d)
 
 	snprintf(pattern, sizeof(pattern), "%s/dev/disk/by-id/*", d->tree);
 	if (glob(pattern, 0, NULL, &found))
-		return;
+		return false;
 	for (size_t i = 0; i < found.gl_pathc; i++) {
 		const char *link = found.gl_pathv[i];
 
 		if (stat(link, &st) || !disk_is(d, &st))
 			continue;
-		if (!*d->link || (!strstr(d->link, d->serial) && strstr(link, d->serial)))
+		if (!*d->link || (!strstr(d->link, text) && strstr(link, text)))
 			snprintf(d->link, sizeof(d->link), "%s", link);
 	}
 	globfree(&found);
+	return strstr(d->link, text);
+}
+
+/* udev's names have it without its type, as in "naa." or "eui.". */
+static void read_wwid(struct found_disk *d)
+{
+	char text[sizeof(d->wwid)];
+	const char *dot;
+
+	if (!*disk_attribute(d->sysfs, "wwid", text, sizeof(text)))
+		disk_attribute(d->sysfs, "device/wwid", text, sizeof(text));
+	dot = strchr(text, '.');
+	snprintf(d->wwid, sizeof(d->wwid), "%s", dot ? dot + 1 : "");
+}
+
+void disk_name_by_wwid(struct found_disk *d)
+{
+	size_t length = strlen(d->serial);
+
+	if (length + ASH_SIBLING_BYTES >= sizeof(d->serial))
+		return;
+	snprintf(d->serial + length, sizeof(d->serial) - length, ASH_SIBLING_FORMAT,
+		 (uint32_t)ash_hash64(d->wwid, strlen(d->wwid)));
+	/* A name with the serial number may lead to a sibling after a reboot. */
+	if (*d->link && !find_link(d, d->wwid))
+		*d->link = '\0';
 }
 
 /* Devices that are built on disks appear as the holders of those. */
@@ -187,6 +215,7 @@ bool disk_describe(struct found_disk *d)
 	ash_disk_read_identity(d->sysfs, &identity);
 	memcpy(d->serial, identity.serial, sizeof(d->serial));
 	memcpy(d->model, identity.model, sizeof(d->model));
+	read_wwid(d);
 	find_transport(d);
 	check_usable(d);
 	if (stat(d->node, &d->st) ||
@@ -194,7 +223,7 @@ bool disk_describe(struct found_disk *d)
 		d->st.st_mode = 0;
 		disk_refuse(d, "unreadable", "has no device file");
 	} else if (d->local) {
-		find_link(d);
+		find_link(d, d->serial); /* which is printed on the disk */
 	}
 	return true;
 }

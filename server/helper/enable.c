@@ -45,15 +45,16 @@ static struct ash_error make_plan(const struct helper_request *r, struct plan *p
 }
 
 /*
- * The daemon trusts any holder of that CA's key. An enrolled SDS or MDM follows rotations, so it
- * overrides the fingerprint that `ashlar join` has pinned.
+ * The daemon trusts any holder of that CA's key. An enrolled SDS, or else MDM, follows rotations,
+ * so it overrides the fingerprint that `ashlar join` has pinned.
  */
 static bool is_trusted(const char *ca_fingerprint)
 {
 	ash_auto_free char *pinned = server_setting("agent", SERVER_CA_VARIABLE);
 	bool enrolled = false, trusted = false;
 
-	for (unsigned role = ASH_AGENT_ROLE(SDS); role <= ASH_AGENT_ROLE(MDM); role++) {
+	for (unsigned role = ASH_AGENT_ROLE(SDS); role <= ASH_AGENT_ROLE(MDM) && !enrolled;
+	     role++) {
 		struct ash_credentials *c = server_daemon_credentials(role);
 
 		enrolled |= c != NULL;

@@ -24,6 +24,7 @@
 #define RELEASE_FILE "/usr/lib/ashlar/release" /* "VERSION-REVISION FORMAT" */
 #define KEY_FILE "/usr/lib/ashlar/release-key.pem"
 #define KEY_MAX_BYTES 4096
+#define KEY_BEGIN "-----BEGIN PUBLIC KEY-----"
 #define UNFINISHED_FILE HELPER_STATE_DIR "/installing"
 #define PIECE_BYTES 65536
 #define LOCK_WAIT_S 120
@@ -83,22 +84,34 @@ static bool receive(int fd, void *data, size_t bytes)
 	return recv(fd, data, bytes, MSG_WAITALL) == (ssize_t)bytes;
 }
 
+/* @pem: text that begins with a public key. */
+static bool is_signed_by(const gnutls_datum_t *pem, const gnutls_datum_t *manifest,
+			 const gnutls_datum_t *signature)
+{
+	gnutls_pubkey_t key = NULL;
+	bool valid = !gnutls_pubkey_init(&key) &&
+		     !gnutls_pubkey_import(key, pem, GNUTLS_X509_FMT_PEM) &&
+		     gnutls_pubkey_verify_data2(key, GNUTLS_SIGN_EDDSA_ED25519, 0, manifest,
+						signature) >= 0;
+
+	gnutls_pubkey_deinit(key);
+	return valid;
+}
+
+/* A release that introduces a new key has several. */
 static struct ash_error verify(const gnutls_datum_t *manifest, const gnutls_datum_t *signature)
 {
-	struct ash_error err = ash_error_ok();
 	ash_auto_free uint8_t *pem = NULL;
-	gnutls_pubkey_t key = NULL;
 	size_t bytes;
 
-	if (ash_file_read(KEY_FILE, KEY_MAX_BYTES, &pem, &bytes) || gnutls_pubkey_init(&key) ||
-	    gnutls_pubkey_import(key, &(gnutls_datum_t){pem, (unsigned)bytes}, GNUTLS_X509_FMT_PEM))
-		err = refuse("the installed release has no signing key, so releases can only be "
-			     "installed by hand");
-	else if (gnutls_pubkey_verify_data2(key, GNUTLS_SIGN_EDDSA_ED25519, 0, manifest,
-					    signature) < 0)
-		err = refuse("the release is not signed with the key of the installed one");
-	gnutls_pubkey_deinit(key);
-	return err;
+	if (ash_file_read(KEY_FILE, KEY_MAX_BYTES, &pem, &bytes))
+		return refuse("the installed release has no signing key, so releases can only be "
+			      "installed by hand");
+	for (uint8_t *at = pem, *end = pem + bytes;
+	     (at = memmem(at, (size_t)(end - at), KEY_BEGIN, strlen(KEY_BEGIN))); at++)
+		if (is_signed_by(&(gnutls_datum_t){at, (unsigned)(end - at)}, manifest, signature))
+			return ash_error_ok();
+	return refuse("the release is not signed with the key of the installed one");
 }
 
 static struct ash_error receive_manifest(int fd, size_t bytes, const struct installed *i,
@@ -181,6 +194,18 @@ static struct ash_error run_manager(const char *format, const char *path, const 
 	return err;
 }
 
+/* Whoever can write to it or its parent could swap the package after its verification. */
+static struct ash_error prepare_directory(void)
+{
+	struct ash_error err = server_make_directory(HELPER_STATE_DIR, 0700);
+
+	if (!ash_failed(&err) && !(server_is_roots_alone(SERVER_STATE_ROOT "/.") &&
+				   server_is_roots_alone(HELPER_STATE_DIR)))
+		return refuse(HELPER_STATE_DIR
+			      " and its parent must be directories that only root can write to");
+	return err;
+}
+
 struct ash_error helper_install(int fd, size_t manifest_bytes)
 {
 	struct manifest m = {0};
@@ -198,9 +223,10 @@ struct ash_error helper_install(int fd, size_t manifest_bytes)
 	if (!release_version_compare(&m.version, &i.version) && access(UNFINISHED_FILE, F_OK))
 		return err;
 	snprintf(path, sizeof(path), HELPER_STATE_DIR "/release.%s", i.format);
-	err = server_make_directory(HELPER_STATE_DIR, 0700);
-	if (!ash_failed(&err))
-		err = receive_package(fd, &m, path);
+	err = prepare_directory();
+	if (ash_failed(&err))
+		return err;
+	err = receive_package(fd, &m, path);
 	if (!ash_failed(&err)) {
 		ash_log(ASH_LOG_NOTICE, "event=installing version=%s previous=%s", m.version_text,
 			i.text);

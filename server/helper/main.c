@@ -57,20 +57,13 @@ static struct ash_error read_request(int fd, struct helper_request *ret_request)
 	return ash_error_make(ASH_E_INVALID, "the request is incomplete or too long");
 }
 
-static bool is_roots_alone(const char *path)
-{
-	struct stat st;
-
-	return !lstat(path, &st) && S_ISDIR(st.st_mode) && !st.st_uid && !(st.st_mode & 0022);
-}
-
 static struct ash_error find_disks(bool contents, Pb__Inventory *inventory)
 {
 	struct disks_source source = {"", DISK_TIMEOUT_MS, contents};
 	struct stat st;
 
 	if (!lstat(TEST_INVENTORY, &st)) {
-		if (!is_roots_alone("/etc/ashlar") || !is_roots_alone(TEST_INVENTORY))
+		if (!server_is_roots_alone("/etc/ashlar") || !server_is_roots_alone(TEST_INVENTORY))
 			return ash_error_make(
 				ASH_E_DENIED,
 				"%s and its parent must be directories that only root "

@@ -178,6 +178,13 @@ struct ash_error server_make_directory(const char *path, unsigned mode)
 	return err && err != EEXIST ? failure("create", path, err) : ash_error_ok();
 }
 
+bool server_is_roots_alone(const char *path)
+{
+	struct stat st;
+
+	return !lstat(path, &st) && S_ISDIR(st.st_mode) && !st.st_uid && !(st.st_mode & 0022);
+}
+
 struct ash_error server_give(const char *path, const char *owner, const char *group, unsigned mode)
 {
 	ash_auto_close int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);

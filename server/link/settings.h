@@ -39,6 +39,8 @@ struct ash_error server_check_unused(Pb__AgentRole role);
 
 /* Creates a directory and its parents, with exactly @mode for itself, unless it exists. */
 struct ash_error server_make_directory(const char *path, unsigned mode);
+/* Whether @path is a directory, and no link, that only root can write to. */
+bool server_is_roots_alone(const char *path);
 /* Gives @path, which must be no link, to @owner and @group. */
 struct ash_error server_give(const char *path, const char *owner, const char *group, unsigned mode);
 /* Creates SERVER_STATE_ROOT/@name for @account, unless it exists. */

@@ -57,13 +57,14 @@ sys.exit(reply.error.message or 0)
 
 @pytest.fixture(scope="module")
 def releases(make_release: Callable[..., pathlib.Path], tmp_path_factory: pytest.TempPathFactory) -> pathlib.Path:
-    """Revisions 1 and 2 of this build, signed; ASHLAR_TEST_SIGNED names a directory of them to reuse."""
+    """Revisions 1 and 2 of this build, signed with two keys in turn. ASHLAR_TEST_SIGNED names a pair to reuse."""
     if "ASHLAR_TEST_SIGNED" in os.environ:
         return pathlib.Path(os.environ["ASHLAR_TEST_SIGNED"])
     out = tmp_path_factory.mktemp("session-signed")
     sh(f"openssl genpkey -algorithm ed25519 -out {out}/key")
-    for revision in "12":
-        make_release(out / revision, "--format=deb", "--revision", revision, "--sign-key", out / "key")
+    sh(f"openssl genpkey -algorithm ed25519 -out {out}/next")
+    make_release(out / "1", "--format=deb", "--sign-key", out / "key", "--next-key", out / "next")
+    make_release(out / "2", "--format=deb", "--revision", "2", "--sign-key", out / "next", "--next-key", out / "key")
     return out
 
 
@@ -127,6 +128,14 @@ def start_client(host: Container) -> None:
         systemctl start ashlar-nbd@v1""")
 
 
+def check_shared_account(host: Container) -> None:
+    """A target node, an export or the SNMP agent can open neither the files nor the memory of an MDM or SDS."""
+    for unit in ("ashlar-mdm", "ashlar-sds"):
+        process = f"/proc/{host.run(f'systemctl show -P MainPID {unit}').strip()}"
+        for part in ("root/etc/hostname", "mem"):
+            assert "Permission denied" in host.run(f"runuser -u ashlar -- head -c0 {process}/{part}", check=False)
+
+
 def check_isolation(host: Container) -> None:
     """Each account reaches only what it needs."""
     def enter(unit: str) -> str:
@@ -135,9 +144,7 @@ def check_isolation(host: Container) -> None:
 
     assert host.run("for u in agent gateway mdm; do stat -c %U /proc/$(systemctl show -P MainPID ashlar-$u); done"
                     ).split() == ["ashlar-agent", "ashlar-gateway", "ashlar-mdm"]
-    view = "/proc/$(systemctl show -P MainPID ashlar-mdm)/root"
-    assert "Permission denied" in host.run(f"runuser -u ashlar -- cat {view}/var/lib/ashlar/mdm/credentials",
-                                           check=False)
+    check_shared_account(host)
     host.run("test -s /var/lib/ashlar/mdm/credentials")
     for unit in ("ashlar-sds", "ashlar-gateway", "ashlar-agent"):
         assert "Permission denied" in host.run(f"{enter(unit)} cat /var/lib/ashlar/mdm/credentials", check=False)
@@ -271,6 +278,10 @@ def test_only_free_disks_are_formatted(site: Site) -> None:
     assert host.run(untouched) == before
     used = {(row["server"], row["name"]) for row in ashlar(other, "disk list")["disks"] if row["reason"] == "ashlar"}
     assert used == {("host1", "sda"), ("host1", "worn"), ("host2", "sda")}
+    for name in ("61", "62"):
+        disks.add(f"ns{name}", "NAMESPACES", wwid=f"eui.{name}")
+        (disks.tree / f"dev/disk/by-id/nvme-eui.{name}").symlink_to(f"../../ns{name}")
+    assert len(ashlar(host, "device add --all --media ssd --yes")["disks"]) == 2
     ashlar(host, "disk include EXCLUDED")
     assert [row["serial"] for row in ashlar(host, "device add --disk EXCLUDED")["disks"]] == ["EXCLUDED"]
 
@@ -356,6 +367,8 @@ def test_a_server_joins_the_wrong_cluster_and_is_removed_and_added_again(site: S
 def test_adoption_changes_no_process(site: Site) -> None:
     hosts = [site.add(disks=2) for _ in range(3)]
     first = hosts[0]
+    # The MDM has the shared account, as after an upgrade. The gateway is new, and set up as older manuals say.
+    first.run("rm -r /etc/systemd/system/ashlar-mdm.service.d; systemctl daemon-reload")
     first.run("""echo 'ASHLAR_MDM_FLAGS="--name mdm1 --listen 10.0.0.1 --raft 10.0.0.1"' >/etc/default/ashlar-mdm
         systemctl enable --now ashlar-mdm
         ashlar system create --secure --name old --mdm mdm1=10.0.0.1:6611/10.0.0.1:9011
@@ -368,14 +381,14 @@ def test_adoption_changes_no_process(site: Site) -> None:
             systemctl enable --now ashlar-sds""")
         first.run(f"ashlar sds add --name sds{number} --address 10.0.0.{number}")
         first.run(f"ashlar device add --sds sds{number} --path {IMAGES}/sda")
-    first.run("""install -D -m 644 /usr/share/ashlar/gateway-account.conf \
-            /etc/systemd/system/ashlar-gateway.service.d/account.conf
-        systemctl daemon-reload
-        ashlar token create --kind gateway --name gateway1 | ashlar token install
+    first.run("""ashlar token create --kind gateway --name gateway1 >/run/gateway.token
+        install -o ashlar -m 600 /run/gateway.token /etc/ashlar/
         echo ASHLAR_MDM=10.0.0.1 >/etc/default/ashlar-gateway
         systemctl enable --now ashlar-gateway""")
     wait_until("the gateway's enrolment", 60, lambda: first.run("stat -c %U /var/lib/ashlar/gateway/credentials",
                                                                 check=False) == "ashlar-gateway\n")
+    assert first.run("stat -c %U /var/lib/ashlar/mdm/credentials") == "ashlar\n"
+    check_shared_account(first)
     state = f"{PIDS}; cat /etc/default/ashlar-{{mdm,sds,gateway}}; systemctl cat ashlar-gateway | grep ^User"
     before = [host.run(state) for host in hosts]
     token = ashlar(first, "token create --kind server --uses 3")["token"]

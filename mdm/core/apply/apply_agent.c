@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 
 #include "common/base/clean.h"
+#include "common/base/disk_serial.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/agents.h"
 #include "mdm/core/apply/replication.h"
@@ -91,6 +92,25 @@ static size_t excluded_at(const Pb__Agent *agent, const char *serial)
 	return i;
 }
 
+/* An exclusion that only resembles @serial may be meant for a sibling of that disk. */
+static struct ash_error check_inclusion(const struct mdm_state *st, const Pb__Agent *owner,
+					const char *serial)
+{
+	struct ash_error err = ash_error_make(
+		ASH_E_NOT_FOUND, "that disk of server \"%s\" is not excluded", owner->name);
+
+	MDM_EACH_AGENT(st, agent) {
+		if (excluded_at(agent, serial) < agent->n_excluded)
+			return ash_error_ok();
+		for (size_t i = 0; i < agent->n_excluded; i++)
+			if (ash_disk_serial_may_match(agent->excluded[i], serial))
+				err = ash_error_make(ASH_E_NOT_FOUND,
+						     "that disk is covered by the exclusion of %s",
+						     agent->excluded[i]);
+	}
+	return err;
+}
+
 static struct ash_error check_exclusion(const struct mdm_state *st, const Pb__Agent *agent,
 					const Pb__CmdAgent *c)
 {
@@ -99,10 +119,9 @@ static struct ash_error check_exclusion(const struct mdm_state *st, const Pb__Ag
 	if (!*c->serial || strlen(c->serial) > SERIAL_MAX_BYTES)
 		return ash_error_invalid("serial", "a serial number has 1 to %d characters",
 					 SERIAL_MAX_BYTES);
-	if (c->op == MDM_AGENT_CHANGE(INCLUDE) && !mdm_serial_is_excluded(st, c->serial))
-		return ash_error_make(ASH_E_NOT_FOUND, "that disk of server \"%s\" is not excluded",
-				      agent->name);
-	if (c->op == MDM_AGENT_CHANGE(EXCLUDE) && !listed && agent->n_excluded >= EXCLUDED_MAX)
+	if (c->op == MDM_AGENT_CHANGE(INCLUDE))
+		return check_inclusion(st, agent, c->serial);
+	if (!listed && agent->n_excluded >= EXCLUDED_MAX)
 		return ash_error_make(ASH_E_CAPACITY, "a server has at most %d excluded disks",
 				      EXCLUDED_MAX);
 	return ash_error_ok();
@@ -209,13 +228,21 @@ static void revoke_named(struct mdm_state *st, enum ash_identity_kind kind, cons
 		mdm_credential_revoke(st, c);
 }
 
+static void revoke_assignment(struct mdm_state *st, const Pb__Agent *agent, Pb__AgentRole role)
+{
+	const Pb__JoinToken like = {.kind = ash_agent_role_kind(role), .name = agent->name};
+
+	mdm_token_limit_agent(st, &like, 0);
+	revoke_named(st, like.kind, agent->name);
+}
+
 void mdm_agent_revoke_pending(struct mdm_state *st, const ProtobufCBinaryData *key)
 {
 	const Pb__Agent *agent = key->len == ASH_KEY_BYTES ? mdm_agent_by_key(st, key->data) : NULL;
 
 	for (size_t i = 0; agent && i < agent->n_daemons; i++)
 		if (agent->daemons[i]->pending)
-			revoke_named(st, ash_agent_role_kind(agent->daemons[i]->role), agent->name);
+			revoke_assignment(st, agent, agent->daemons[i]->role);
 }
 
 /* One that is neither pending nor enrolled is withdrawn. */
@@ -224,20 +251,18 @@ static void put_daemon(struct mdm_state *st, Pb__Agent *agent, const Pb__AgentDa
 	Pb__AgentDaemon *old = ash_agent_daemon(agent, d->role), fresh = *d;
 
 	fresh.assigned_unix_ms = old ? old->assigned_unix_ms : st->unix_ms;
-	if (old && old->pending && !d->pending && !d->key.len) {
-		mdm_token_limit_agent(
-			st,
-			&(Pb__JoinToken){.kind = ash_agent_role_kind(d->role), .name = agent->name},
-			0);
-		revoke_named(st, ash_agent_role_kind(d->role), agent->name);
-	}
+	if (old && old->pending && !d->pending && !d->key.len)
+		revoke_assignment(st, agent, d->role);
 	if (old)
 		MDM_LIST_DROP(agent, daemons, old);
 	if (d->pending || d->key.len)
 		MDM_LIST_ADD(agent, daemons, &fresh);
 }
 
-/* The same machine with a new key or address keeps its daemons, but must be accepted again. */
+/*
+ * The same machine with a new key or address must be accepted again. It keeps its daemons and its
+ * `--no-mdm`: a new server starts out eligible, and an acceptance can only take that away.
+ */
 static void join(struct mdm_state *st, const Pb__CmdAgent *c)
 {
 	const Pb__Credential *holder = mdm_valid_credential(st, &c->key);
@@ -245,7 +270,9 @@ static void join(struct mdm_state *st, const Pb__CmdAgent *c)
 	Pb__Agents *all = records(st);
 
 	mdm_agent_revoke_pending(st, &c->key);
+	fresh.mdm_eligible = !c->adopted;
 	if (old && mdm_bytes_equal(&old->uuid, &holder->uuid)) {
+		fresh.mdm_eligible &= old->mdm_eligible;
 		fresh.daemons = old->daemons;
 		fresh.n_daemons = old->n_daemons;
 		fresh.excluded = old->excluded;
@@ -257,6 +284,8 @@ static void join(struct mdm_state *st, const Pb__CmdAgent *c)
 	fresh.address = c->address;
 	fresh.adopted = c->adopted;
 	fresh.joined_unix_ms = st->unix_ms;
+	if (old && !old->accepted && mdm_bytes_equal(&old->key, &c->key))
+		fresh.joined_unix_ms = old->joined_unix_ms; /* it must not put off its expiry */
 	agent = MDM_LIST_ADD(all, agents, &fresh);
 	if (old)
 		drop_record(st, old);
@@ -273,7 +302,7 @@ static void accept_server(struct mdm_state *st, Pb__Agent *agent, const Pb__CmdA
 	Pb__AgentDaemon sds = PB__AGENT_DAEMON__INIT;
 
 	agent->accepted = true;
-	agent->mdm_eligible = c->mdm_eligible && !agent->adopted;
+	agent->mdm_eligible = agent->mdm_eligible && c->mdm_eligible;
 	agent->domain = c->domain;
 	agent->fault_set = c->fault_set;
 	sds.role = ASH_AGENT_ROLE(SDS);

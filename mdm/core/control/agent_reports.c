@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "common/base/clean.h"
+#include "common/base/disk_serial.h"
 #include "mdm/core/control/agents.h"
 #include "mdm/core/control/servers.h"
 #include "mdm/core/state/operations.h"
@@ -55,32 +56,46 @@ static void judge_disks(const struct mdm_state *st, const Pb__AgentStatus *s)
 	}
 }
 
+struct sighting {
+	Pb__Disk *disk;
+	size_t server;
+};
+
 static int by_serial(const void *a, const void *b)
 {
-	return strcmp((*(Pb__Disk *const *)a)->serial, (*(Pb__Disk *const *)b)->serial);
+	return ash_disk_serial_compare(((const struct sighting *)a)->disk->serial,
+				       ((const struct sighting *)b)->disk->serial);
 }
 
-/* A disk that two servers see is shared, and may be in use by a third. */
+/*
+ * A disk that two servers see is shared, and may be in use by a third. Within one server, its
+ * agent tells siblings from several paths to one disk.
+ */
 static void refuse_duplicates(const Pb__QueryReply *q)
 {
-	ash_auto_free Pb__Disk **all = NULL;
+	ash_auto_free struct sighting *all = NULL;
 	size_t count = 0;
 
 	for (size_t i = 0; i < q->n_agents; i++) {
 		const Pb__Inventory *inventory = q->agents[i]->inventory;
 
-		for (size_t k = 0; inventory && k < inventory->n_disks; k++) {
-			all = mdm_list_grow(all, count);
-			all[count++] = inventory->disks[k];
-		}
+		if (!inventory)
+			continue;
+		all = ash_xrealloc(all, (count + inventory->n_disks + 1) * sizeof(*all));
+		for (size_t k = 0; k < inventory->n_disks; k++)
+			all[count++] = (struct sighting){inventory->disks[k], i};
 	}
 	if (count)
-		qsort(all, count, sizeof(void *), by_serial);
-	for (size_t i = 0; i < count; i++)
-		if ((i && !by_serial(&all[i - 1], &all[i])) ||
-		    (i + 1 < count && !by_serial(&all[i], &all[i + 1])))
-			refuse(all[i], "duplicate-serial",
+		qsort(all, count, sizeof(*all), by_serial);
+	for (size_t first = 0, end = 0; first < count; first = end) {
+		bool shared = false;
+
+		for (; end < count && !by_serial(&all[first], &all[end]); end++)
+			shared |= all[end].server != all[first].server;
+		for (size_t i = first; shared && i < end; i++)
+			refuse(all[i].disk, "duplicate-serial",
 			       "another disk in the cluster has its serial number");
+	}
 }
 
 void agents_list(struct mdm_service *svc, Pb__QueryReply *q)
@@ -185,7 +200,9 @@ static struct ash_error check_stray_mdm(const struct mdm_state *st, const Pb__Ag
 		return ash_error_make(
 			ASH_E_STATE,
 			"its MDM has enrolled, but is no member; it joins with the "
-			"next server that is accepted, or in a replacement by this one");
+			"next server that is accepted, or in a replacement by this one. To drop it, "
+			"disable ashlar-mdm there, and run `ashlar security revoke --kind mdm --name %s`",
+			d->name);
 	if (!d && s && s->running && !agent->adopted && agent->mdm_eligible &&
 	    !has_member_at(st, agent->address))
 		return ash_error_make(ASH_E_STATE,

@@ -198,7 +198,7 @@ static void on_new_mdm(void *arg, const Pb__HelloReply *hello)
 	start(call);
 }
 
-/* Controlling an operation takes the rights that starting it does. */
+/* The replacement of a server can admit an MDM, so only those who may start it control it. */
 static bool may_control(const struct svc_call *call)
 {
 	const Pb__CmdOperation *c = call->cmd->operation;

@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "common/base/disk_serial.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/svc_agent.h"
 #include "mdm/core/state/operations.h"
@@ -127,7 +128,7 @@ static bool is_seen_elsewhere(struct mdm_service *svc, const Pb__Inventory *own,
 		const Pb__Inventory *other = agent->accepted ? agent_inventory(svc, agent) : NULL;
 
 		for (size_t i = 0; other && other != own && i < other->n_disks; i++)
-			if (!strcmp(other->disks[i]->serial, disk->serial))
+			if (!ash_disk_serial_compare(other->disks[i]->serial, disk->serial))
 				return true;
 	}
 	return false;

@@ -264,6 +264,9 @@ static void look(struct mdm_service *svc, const Pb__Operation *op, struct run *r
 	if (r->order && collect_result(svc, op, r))
 		return;
 	v = operation_judge(svc, op, ash_operation_step(op), r->obeyed);
+	/* Nothing is held yet, so trouble before a long rebuild need not count after it. */
+	if (v.action == STEP_WAIT && ash_operation_step(op)->kind == ASH_STEP(HOLD))
+		r->trouble_ns = 0;
 	weigh(svc, r, &v, now);
 	act(svc, op, r, &v, now);
 	ash_pb_free(v.request);

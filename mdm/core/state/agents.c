@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/base/disk_serial.h"
 #include "mdm/core/state/security.h"
 
 const Pb__Agents *mdm_agents(const struct mdm_state *st)
@@ -124,7 +125,7 @@ bool mdm_serial_is_excluded(const struct mdm_state *st, const char *serial)
 {
 	MDM_EACH_AGENT(st, agent)
 		for (size_t i = 0; i < agent->n_excluded; i++)
-			if (!strcmp(agent->excluded[i], serial))
+			if (ash_disk_serial_may_match(agent->excluded[i], serial))
 				return true;
 	return false;
 }

@@ -1,17 +1,22 @@
 # SPDX-License-Identifier: MIT
 """What the MDM gives to pending and accepted servers. The test takes the agent's part in the protocol."""
+import contextlib
 import hashlib
 import os
 import pathlib
+import shutil
+import subprocess
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
-from lib.access import SECURE, Connection, Shell, audit, request
+from lib.access import PASSWORD, SECURE, Connection, Shell, audit, create_user, request
 from lib.agents import (BUNDLE, CLAIM, ENABLE, FETCH, GATEWAY, INSPECT, JOIN, MDM, POLL, RELAY, RESTART, SDS, SDS_KIND,
                         STAGE, TOKEN, Server, new_key)
 from lib.cluster import DevCluster
+from lib.env import BIN
+from lib.helper import Sandbox
 from lib.wait import wait_until
 
 
@@ -114,6 +119,73 @@ def test_a_new_address_needs_a_new_acceptance(secure: DevCluster) -> None:
     rows = secure.ashlar("server", "agents")["agents"]
     assert [row["address"] for row in rows if row["name"] == "moved"] == ["127.0.0.98"]
     secure.ashlar("server", "forget", "moved")
+
+
+def test_a_new_address_keeps_no_mdm_and_ends_the_tokens(secure: DevCluster) -> None:
+    server = Server(secure, "sly")
+    server.accept("--no-mdm")
+    assert not server.token(SDS)
+    assert not server.ask(op=JOIN, address="127.0.0.98").error.code
+    assert not [token for token in secure.ashlar("token", "list")["tokens"] if token["name"] == "sly"]
+    server.accept()
+    rows = secure.ashlar("server", "agents")["agents"]
+    assert [row["mdm_eligible"] for row in rows if row["name"] == "sly"] == [False]
+    secure.ashlar("server", "forget", "sly")
+
+
+def test_a_pending_server_has_the_limits_of_a_stranger(secure: DevCluster) -> None:
+    server, large = Server(secure, "loud", adopted=True), {"what": "x" * 100000}
+    connection = Connection(secure, str(server.file))
+    with contextlib.suppress(OSError):
+        connection.send(request(id=1, query=large))
+        assert not connection.reader.read(1)
+    server.accept()
+    assert server.call(query=large).error.code
+    secure.ashlar("server", "forget", "loud")
+
+
+def test_the_agents_credentials_do_not_decide_who_gets_a_password(secure: DevCluster, box: Sandbox) -> None:
+    create_user(secure, "alice", "Monitor")
+    shutil.copy(f"{BIN}/ashlar", box.root)
+    (box.root / "var/lib/ashlar").mkdir()
+
+    def login_with(owner: str) -> subprocess.CompletedProcess[str]:
+        box.run(f"rm -rf /var/lib/ashlar/* /tmp/home; mkdir /var/lib/ashlar/{owner} /tmp/home")
+        shutil.copy(secure.env["ASHLAR_CREDENTIALS"], box.root / f"var/lib/ashlar/{owner}/credentials")
+        return subprocess.run([*(word for word in box.enter if word != "--net"), "/ashlar", "login", "alice"],
+                              env={"PATH": "/usr/bin", "HOME": "/tmp/home", "ASHLAR_MDM": secure.env["ASHLAR_MDM"]},
+                              input=PASSWORD, capture_output=True, text=True, check=False)
+
+    assert not login_with("mdm").returncode
+    assert "--ca-fingerprint" in login_with("server").stderr
+
+
+def test_siblings_are_free_only_within_one_server(secure: DevCluster) -> None:
+    def report(server: Server, *serials: str) -> None:
+        server.report(*({"name": serial, "serial": serial} for serial in serials))
+
+    def reasons() -> dict[str, str]:
+        return {row["serial"]: row["reason"] for row in secure.ashlar("disk", "list", "--cached")["disks"]}
+
+    near, far = (Server(secure, name, adopted=True) for name in ("near", "far"))
+    near.accept()
+    far.accept()
+    report(near, "OLD", "SAN~00000001")
+    secure.ashlar("disk", "exclude", "OLD")
+    report(near, "OLD~00000001", "OLD~00000002", "NS~00000001", "NS~00000002", "SAN~00000001", "SAN~00000002")
+    report(far, "SAN", "NS1")
+    secure.ashlar("disk", "exclude", "NS~00000002")
+    assert reasons() == {"NS~00000001": None, "NS1": None,
+                         **dict.fromkeys(("OLD~00000001", "OLD~00000002", "NS~00000002"), "excluded"),
+                         **dict.fromkeys(("SAN~00000001", "SAN~00000002", "SAN"), "duplicate-serial")}
+    Shell(secure)("disk", "include", "OLD~00000001", fails="the exclusion of OLD")
+    report(near, "NS")
+    assert reasons()["NS"] == "excluded"
+    for serial in ("OLD", "NS~00000002"):
+        secure.ashlar("disk", "include", serial)
+    assert reasons()["NS"] is None
+    for name in ("near", "far"):
+        secure.ashlar("server", "forget", name)
 
 
 def test_orders_and_reports(secure: DevCluster) -> None:

@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: MIT
 """Why disks are not free, by the real ashlar-helper on files, loop devices and a made-up sysfs."""
+import json
 import os
 import pathlib
+import re
+import shutil
+import struct
 import subprocess
 import uuid
 from collections.abc import Callable
@@ -76,6 +80,29 @@ def test_what_sysfs_rules_out(box: Sandbox) -> None:
     assert reasons(box) == {name: reason for name, (reason, _) in cases.items()} | {
         "sdi": "no-serial", "sdj": "duplicate-serial", "sdk": "duplicate-serial", "sdl": "no-stable-name",
         "sdm": "unreadable", "sdn": "held"}
+
+
+def test_disks_that_share_a_serial_number_are_told_apart_by_wwid(box: Sandbox) -> None:
+    def add(name: str, serial: str, wwid: str, link: bool = True) -> None:
+        box.inventory.add(name, serial, device__wwid=wwid and f"naa.{wwid}")
+        if link and wwid:
+            (box.inventory.tree / f"dev/disk/by-id/wwn-0x{wwid}").symlink_to(f"../../{name}")
+
+    add("sda", "RAID", "61")
+    add("sdb", "RAID", "62")
+    add("sdc", "RAID", "63", link=False)
+    add("sdd", "RAID", "64")
+    add("sde", "RAID", "64", link=False)
+    add("sdf", "PATHS", "65")
+    add("sdg", "PATHS", "65", link=False)
+    for name, wwid in (("sdh", "66"), ("sdi", "67"), ("sdj", "")):
+        add(name, "VAGUE", wwid)
+    add("sdk", "ALONE", "68")
+    disks = box.disks()
+    assert {name: disk.reason for name, disk in disks.items() if disk.reason != "duplicate-serial"} == \
+        {"sda": "", "sdb": "", "sdc": "no-stable-name", "sdk": ""}
+    assert disks["sda"].serial != disks["sdb"].serial and re.fullmatch("RAID~[0-9a-f]{8}", disks["sda"].serial)
+    assert disks["sda"].path.endswith("/wwn-0x61") and disks["sdk"].serial == "ALONE"
 
 
 def test_contents_are_recognized_and_left_alone(box: Sandbox) -> None:
@@ -163,6 +190,44 @@ def test_health_and_wear(box: Sandbox) -> None:
         [expected for _, expected in cases]
     assert (disks[0].smart.temperature_c, disks[0].smart.power_on_hours) == (41, 1234)
     assert all(disk.reason for disk in disks), "a disk that was not read must not be free"
+
+
+def smartctl_output(model: str, *attributes: tuple[int, int, int]) -> dict[str, Any]:
+    """The real smartctl's view of an ATA SSD with these (ID, value, threshold), from a transcript of commands."""
+    def command(name: str, sector: bytes = b"", status: int = 0) -> str:
+        head = f"REPORT-IOCTL: Device=/dev/sda Command={name}"
+        text = f"{head}\n{head} returned {status:d}\n"
+        if sector:
+            sector = sector.ljust(511, b"\0")
+            sector += bytes([-sum(sector) % 256])
+            rows = "".join(f"{at:03}-{at + 15:03}: {sector[at:at + 16].hex(' ')}\n" for at in range(0, 512, 16))
+            text += f"\n===== [{name}] DATA START (BASE-16) =====\n{rows}===== [{name}] DATA END (512 Bytes) =====\n"
+        return text
+
+    words = [0] * 256
+    words[27:47] = struct.unpack(">20H", model.ljust(40).encode())
+    words[82:88], words[217] = (1, 0x4000, 0x4000, 1, 0, 0x4000), 1  # SMART is enabled; it does not rotate
+    values = b"".join(struct.pack("<BHBB7x", number, 0x33, value, value) for number, value, _ in attributes)
+    limits = b"".join(struct.pack("<BB10x", number, limit) for number, _, limit in attributes)
+    transcript = (command("IDENTIFY DEVICE", struct.pack("<256H", *words)[:511])
+                  + command("SMART READ ATTRIBUTE VALUES", b"\1\0" + values)
+                  + command("SMART READ ATTRIBUTE THRESHOLDS", b"\1\0" + limits)
+                  + command("SMART STATUS CHECK", status=any(value <= limit for _, value, limit in attributes)))
+    return dict(json.loads(subprocess.run(["smartctl", "--json", "--info", "--health", "--attributes", "-"], text=True,
+                                          input=transcript, stdout=subprocess.PIPE, check=False).stdout))
+
+
+@pytest.mark.skipif(not shutil.which("smartctl"), reason="it needs smartmontools")
+def test_wear_in_the_output_of_smartctl(box: Sandbox) -> None:
+    """Its drive database names the attributes, and so decides which one is the wear."""
+    cases = [(smartctl_output("Samsung SSD 860 EVO 1TB", (5, 100, 10), (177, 7, 0)), (1, 93, "")),
+             (smartctl_output("INTEL SSDSC2KB960G8", (233, 88, 0)), (1, 12, "")),
+             (smartctl_output("CT1000MX500SSD1", (202, 1, 1)), (2, 99, "Percent_Lifetime_Remain"))]
+    for number, (output, _) in enumerate(cases):
+        box.inventory.add(f"sd{number}", str(number))
+        box.inventory.set_health(f"sd{number}", output)
+    assert [(d.smart.health, d.smart.wear_pct, d.smart.detail) for d in box.disks("health").values()] == \
+        [expected for _, expected in cases], cases
 
 
 @pytest.mark.full

@@ -4,6 +4,7 @@ import concurrent.futures
 import fcntl
 import pathlib
 import platform
+import shutil
 import subprocess
 import sys
 
@@ -106,6 +107,26 @@ def test_unsigned_altered_older_and_foreign_releases_are_refused(box: Sandbox, t
     assert not good.install(box) and version_in(box) == "0.5.0-3"
 
 
+def test_a_release_hands_over_to_the_next_key(box: Sandbox, tmp_path: pathlib.Path) -> None:
+    handover, following = Release(tmp_path, "0.6.0-1"), Release(tmp_path, "0.7.0-1", key="next")
+    pretend_installed(box, "0.5.0-1 deb", handover.public_key)
+    assert "is not signed with the key" in following.install(box)
+    both = subprocess.check_output([sys.executable, "-Bc", "import sys; from release_parts import signing; "
+                                    "print(signing.trusted_keys(*sys.argv[1:]))", tmp_path / "key", tmp_path / "next"],
+                                   cwd=f"{ROOT}/deploy", text=True)
+    pretend_installed(box, "0.5.0-1 deb", both)
+    assert "is not signed with the key" in Release(tmp_path, "0.7.0-1", key="other").install(box)
+    assert not handover.install(box) and not following.install(box) and version_in(box) == "0.7.0-1"
+
+
+def test_no_release_is_staged_where_another_account_could_swap_it(box: Sandbox, tmp_path: pathlib.Path) -> None:
+    release = Release(tmp_path, "0.6.0-1")
+    pretend_installed(box, "0.5.0-1 deb", release.public_key)
+    for directory in ("/var/lib/ashlar", "/var/lib/ashlar/helper"):
+        box.run(f"mkdir -p {directory}; chown -R 0 /var/lib/ashlar; chown 1234 {directory}")
+        assert "only root can write to" in release.install(box)
+
+
 def test_a_repeat_completes_an_installation_that_failed_halfway(box: Sandbox, tmp_path: pathlib.Path) -> None:
     release = Release(tmp_path, "0.6.0-1")
     pretend_installed(box, "0.5.0-1 deb", release.public_key)
@@ -182,6 +203,18 @@ def test_the_agent_chooses_neither_the_ca_nor_the_mdms(box: Sandbox) -> None:
     assert "was disabled" in enable(request)
     box.run("echo '# Written by `ashlar join --adopt`.' >>/etc/default/ashlar-agent")
     assert "is assigned no daemons" in enable(f"sds {TOKEN}")
+
+
+@pytest.mark.parametrize("setup, own", [
+    ("echo '#ASHLAR_MDM=10.0.0.1' >/etc/default/ashlar-gateway", ["gateway", "mdm"]),
+    ("echo ASHLAR_MDM=10.0.0.1 >/etc/default/ashlar-gateway", ["mdm"]),
+    ("mkdir -p /var/lib/ashlar/mdm; touch /etc/ashlar/gateway.json", []),
+    ("mkdir -p /etc/systemd/system/ashlar-mdm.service.d", ["gateway"])])
+def test_only_daemons_that_were_never_set_up_get_their_own_accounts(box: Sandbox, setup: str, own: list[str]) -> None:
+    shutil.copy(f"{ROOT}/deploy/systemd/select-account", box.root)
+    found = box.run(f"rm -rf /etc/default/ashlar-* /etc/systemd/system/ashlar-*; {setup}; /select-account mdm gateway; "
+                    "grep -hs ^User= /etc/systemd/system/ashlar-*/account.conf || true")
+    assert found.split() == [f"User=ashlar-{role}" for role in own]
 
 
 def test_make_release_refuses_other_keys(tmp_path: pathlib.Path) -> None:

@@ -344,6 +344,32 @@ static void a_refused_hold_is_tried_for_three_minutes(void **state)
 	rack_close();
 }
 
+static void a_long_wait_does_not_use_up_those_minutes(void **state)
+{
+	open_hosts(5);
+	assert_int_equal(start(OP(UPGRADE), NEW, "host2"), 0);
+	rack.mdm_down[2] = true;
+	rack_pass(3000);
+	assert_int_equal(ash_operation_step(newest())->kind, ASH_STEP(HOLD));
+	assert_int_equal(rack_ask_server(MDM_SERVER_OP(HOLD), "host5", 200), 0);
+	rack_pass(210000);
+	assert_int_equal(mdm_server_records(ST)->n_holds, 0);
+	rack.mdm_down[2] = false;
+	assert_succeeds("2s 2m 2a ");
+	rack_close();
+}
+
+static void a_reinstalled_server_is_not_waited_for_in_silence(void **state)
+{
+	open_hosts(3);
+	assert_int_equal(start(OP(UPGRADE), NEW, NULL), 0);
+	for (size_t i = 0; i < newest()->n_steps; i++)
+		newest()->steps[i]->server = 0xdead;
+	assert_int_equal(run_to_halt(), STATE(PAUSED));
+	assert_non_null(strstr(newest()->reason, "was reinstalled"));
+	rack_close();
+}
+
 static void only_the_operation_ends_its_hold(void **state)
 {
 	open_hosts(3);
@@ -506,6 +532,27 @@ static void the_quorum_grows_only_when_whole_and_without_a_dead_joiner(void **st
 	rack_close();
 }
 
+static void status_says_how_to_drop_an_mdm_that_is_no_member(void **state)
+{
+	Pb__AgentDaemon mdm = PB__AGENT_DAEMON__INIT;
+	uint8_t key[ASH_KEY_BYTES];
+
+	open_hosts(4);
+	make_eligible("host4");
+	enrol(key, ASH_ID_MDM, 3, "host4");
+	mdm.role = ROLE(MDM);
+	mdm.name = (char *)"host4";
+	mdm.key = (ProtobufCBinaryData){sizeof(key), key};
+	mdm.pending = true;
+	MDM_LIST_ADD(mdm_agent_named(ST, "host4"), daemons, &mdm);
+	rack_pass(1000);
+	assert_true(desk_status_says(&rack.d, "`ashlar security revoke --kind mdm --name host4`"));
+	mdm_credential_named(ST, ASH_ID_MDM, "host4")->revoked = true;
+	rack_pass(1000);
+	assert_false(awaits_mdm("host4") || desk_status_says(&rack.d, "is no member"));
+	rack_close();
+}
+
 static void status_names_the_new_path_of_a_disk(void **state)
 {
 	Pb__Disk disk = PB__DISK__INIT;
@@ -636,6 +683,8 @@ int main(void)
 		cmocka_unit_test(a_server_that_fails_while_it_settles_is_the_last),
 		cmocka_unit_test(an_mdm_that_has_become_necessary_is_not_restarted),
 		cmocka_unit_test(a_refused_hold_is_tried_for_three_minutes),
+		cmocka_unit_test(a_long_wait_does_not_use_up_those_minutes),
+		cmocka_unit_test(a_reinstalled_server_is_not_waited_for_in_silence),
 		cmocka_unit_test(only_the_operation_ends_its_hold),
 		cmocka_unit_test(it_does_not_hold_a_server_for_the_replicas_of_others),
 		cmocka_unit_test(a_daemon_that_dies_unreported_stops_the_operation),
@@ -645,6 +694,7 @@ int main(void)
 		cmocka_unit_test(exclusions_outlast_their_server),
 		cmocka_unit_test(a_server_has_the_name_of_its_agent),
 		cmocka_unit_test(the_quorum_grows_only_when_whole_and_without_a_dead_joiner),
+		cmocka_unit_test(status_says_how_to_drop_an_mdm_that_is_no_member),
 		cmocka_unit_test(status_names_the_new_path_of_a_disk),
 		cmocka_unit_test(a_pending_server_expires),
 		cmocka_unit_test(a_pause_at_any_step_gives_the_server_back),

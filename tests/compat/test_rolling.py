@@ -89,7 +89,7 @@ def test_a_broken_upgrade_stops_and_then_outlives_its_leaders(site: Site) -> Non
         ashlar(first, "operation resume 1")
         killed_at = 0
         while (shown := operation(first, 1))["state"] == "running":
-            if shown["steps_done"] >= killed_at + 4:
+            if shown["steps_done"] > killed_at:
                 killed_at = shown["steps_done"]
                 kill_leader(hosts)
         assert shown["state"] == "succeeded", shown

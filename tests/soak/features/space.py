@@ -11,6 +11,7 @@ from model import MIB, Volume
 
 FILLER_MIB = 640  # more than the pool holds
 NEARLY_FULL = 0.85  # of what the fullest device holds besides its spare
+ADVISED_SPARE = 25  # percent, for four equal SDSs
 SEALING_PERCENT = 5  # of a device, which a pool that seals keeps for overwrites
 
 
@@ -83,3 +84,21 @@ def nearly_fill_pool(soak):
     disk.detach()
     soak.state["nearly full"] = True
     soak.begin("drain", end, steps=(30, 60))
+
+
+@action(0.4, when=lambda soak: not {"full", "drain"} & soak.faults.keys(), fault=True)
+def automatic_spare(soak):
+    """Counts as the fault "drain", because the actions that change the capacity expect a fixed spare."""
+    def spare():
+        pool = soak.query("pool", "show", "pool1")
+        return pool["auto_spare"], pool["spare_percent"]
+
+    def end():
+        soak.end("sds", "mdm", "full")
+        soak.wait_in_sync()
+        soak.wait_equal("the automatic spare", spare, (True, ADVISED_SPARE), "state")
+        soak.ashlar("pool", "set", "pool1", "--spare", f"{fixed}%")
+    _, fixed = spare()
+    soak.ashlar("pool", "set", "pool1", "--spare", f"{fixed + 2}%")
+    soak.ashlar("pool", "set", "pool1", "--spare", "auto")
+    soak.begin("drain", end, steps=(10, 40))

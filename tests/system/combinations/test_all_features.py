@@ -21,6 +21,7 @@ import pytest
 from lib import drills, iscsi, links, nvme_tcp, offload, sealing, vhost
 from lib.clock import DAY, restart_with_clock
 from lib.csi.driver import Controller, retried
+from lib.machines import new_disk, wait_state
 from lib.migration import POOLS, add_pool, migrations, reading, set_pace, speed_up
 from lib.nbd_server import Server
 from lib.nvme_tls import Psk, new_key
@@ -423,6 +424,20 @@ def test_all_services_survive(make_cluster, fault, seals):
 
 def test_all_services_survive_a_drill(make_cluster):
     test_all_services_survive(make_cluster, an_sds_is_drilled, seals=True)
+
+
+def test_all_services_survive_an_operation(make_cluster):
+    """It replaces a disk behind a write-back cache, and outlives a crash of all servers."""
+    stack = Stack(make_cluster, seals=True)
+    c = stack.c
+    stack.work()
+    stack.start_migrations()
+    old, = c.ashlar("device", "list", "--sds", "sds2", "--pool", "pool2")["devices"]
+    c.ashlar("device", "replace", old["name"], "--path", new_disk(c, "spare.img", 512 * MIB))
+    with servers_crash_together(stack):
+        stack.work()
+    stack.finish()
+    wait_state(c, 1, "succeeded")
 
 
 @pytest.mark.long_only

@@ -277,6 +277,8 @@ def test_replacement_cold_start_and_recovery(mdms, tmp_path):
     c.ashlar(*recover)
     wait_until("the CA to rotate", 30, lambda: rotated(ca))
     assert c.ashlar("status")["security"] == "enforced"
+    logs = [path for path in (tmp_path / "mdm1").iterdir() if path.is_dir() and list(path.glob("metadata*"))]
+    assert logs and not [path for path in logs if path.stat().st_mode & 0o077], "the Raft log has the CA key"
 
 
 @pytest.mark.full

@@ -147,6 +147,22 @@ static void a_server_that_has_just_died_is_not_counted_on(void **state)
 	assert_int_equal(can_stop("host4"), 0);
 }
 
+static void a_server_with_the_only_undamaged_replica_cannot_stop(void **state)
+{
+	static uint32_t pgs[GROUPS];
+
+	rack_open(3);
+	for (uint32_t pg = 0; pg < GROUPS; pg++)
+		pgs[pg] = pg;
+	desk_servers[0].stats.device = rack.d.c.dev[0];
+	desk_servers[0].stats.damaged = pgs;
+	desk_servers[0].stats.n_damaged = GROUPS;
+	rack_pass(1000);
+	assert_int_equal(can_stop("host2"), ASH_E_IN_USE);
+	SAYS(rack.cli, "have damaged blocks");
+	assert_int_equal(can_stop("host1"), 0);
+}
+
 static void the_quorum_must_remain(void **state)
 {
 	rack_open(4);
@@ -347,6 +363,7 @@ int main(void)
 		TEST(namesakes_clones_and_strange_names),
 		TEST(each_server_of_a_healthy_cluster_can_stop),
 		TEST(a_server_that_has_just_died_is_not_counted_on),
+		TEST(a_server_with_the_only_undamaged_replica_cannot_stop),
 		TEST(the_quorum_must_remain),
 		TEST(of_two_simultaneous_holds_one_wins),
 		TEST(holds_that_do_not_conflict_coexist),

@@ -184,7 +184,10 @@ enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node 
 		return RECODE_NONE;
 	if (!live_blocks(dev, node->id, chunk, stub, live))
 		return RECODE_UNSEAL;
-	if (view->health.margin < 0 || node->goal.paused)
+	if (view->health.margin < 0)
+		return RECODE_NONE;
+	/* A pause stops no repair or drain, and the target may have no place for the old code. */
+	if (node->goal.paused && !view->holders.draining && !view->health.repair)
 		return RECODE_NONE;
 	if (!sealing->data_shards)
 		return has_arrived(dev->s, node, chunk) ? RECODE_UNSEAL : RECODE_NONE;

@@ -10,183 +10,10 @@
 
 #include "common/base/crc.h"
 #include "common/base/gate.h"
-#include "sds/core/seal/seal_int.h"
 #include "sds/core/store/retain.h"
 #include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/floors.h"
-#include "tests/unit/sds/side.h"
-
-#define SERVERS 7U /* SDS and device number i + 1 is device MINE + i */
-#define SEAL 77U
-#define AFTER_S 60U
-
-struct rig {
-	struct side *x;
-	Pb__System system;
-	Pb__Pool pool;
-	Pb__Sealing sealing;
-	Pb__Volume volume;
-	Pb__Sds sds[SERVERS];
-	Pb__Device device[SERVERS];
-	uint64_t version, holders;
-	uint8_t uuid[16];
-	Pb__DeviceStats stats;
-};
-
-static void publish(struct rig *r)
-{
-	Pb__Device *devices[SERVERS];
-	Pb__Volume *volume = &r->volume;
-	Pb__Pool *pool = &r->pool;
-	Pb__Map map = PB__MAP__INIT;
-	Pb__Sds *sdss[SERVERS];
-
-	map.version = r->system.version = pool->version = volume->version = ++r->version;
-	map.system = &r->system;
-	map.pools = &pool;
-	map.volumes = &volume;
-	map.n_pools = map.n_volumes = 1;
-	map.sdss = sdss;
-	map.devices = devices;
-	for (unsigned i = 0; i < SERVERS; i++) {
-		r->sds[i].version = r->device[i].version = r->version;
-		sdss[map.n_sdss++] = &r->sds[i];
-		if (r->device[i].id)
-			devices[map.n_devices++] = &r->device[i];
-	}
-	assert_int_equal(ash_map_apply(r->x->s.map, &map, NULL), 0);
-}
-
-static void run(struct rig *r, unsigned seconds)
-{
-	struct sds *s = &r->x->s;
-
-	for (unsigned i = 0; i < seconds * 10; i++) {
-		s->port->turn_ns = r->x->w.now_ns += 100 * MS;
-		ash_timers_run(s->port->timers, r->x->w.now_ns);
-		s->ticked = true;
-		seal_tick(s, r->x->w.now_ns);
-		seal_scan_turn(s, r->x->w.now_ns);
-	}
-}
-
-static const Pb__SealReport *report(struct rig *r)
-{
-	run(r, 2);
-	seal_report_end(&r->x->s, &r->stats);
-	seal_report_begin(&r->x->dev, &r->stats, true);
-	return r->stats.seal;
-}
-
-static const Pb__SealUse *use(struct rig *r)
-{
-	assert_int_equal(report(r)->n_uses, 1);
-	return r->stats.seal->uses[0];
-}
-
-static void describe_servers(struct rig *r)
-{
-	for (unsigned i = 0; i < SERVERS; i++) {
-		pb__sds__init(&r->sds[i]);
-		pb__device__init(&r->device[i]);
-		r->sds[i].id = r->device[i].sds = r->device[i].number = i + 1;
-		r->sds[i].up = true;
-		r->device[i].id = MINE + i;
-		r->device[i].pool = POOL;
-		r->device[i].incarnation = 1;
-		r->device[i].state = PB__DEVICE_STATE__DEVICE_UP;
-	}
-}
-
-static int set_up(void **state)
-{
-	struct rig *r = *state = test_calloc(1, sizeof(*r));
-
-	r->x = side_new(0);
-	r->uuid[0] = 1;
-	r->holders = POOL;
-	pb__system__init(&r->system);
-	pb__pool__init(&r->pool);
-	pb__sealing__init(&r->sealing);
-	pb__volume__init(&r->volume);
-	r->system.uuid = (ProtobufCBinaryData){sizeof(r->uuid), r->uuid};
-	r->system.features = ASH_GATE_SEALING;
-	r->sealing.erasure_code = "4+2";
-	r->sealing.after_s = AFTER_S;
-	r->sealing.holders = &r->holders;
-	r->sealing.n_holders = r->pool.pg_count = 1;
-	r->pool.id = r->volume.pool = POOL;
-	r->pool.sealing = &r->sealing;
-	r->volume.id = r->volume.node = NODE;
-	r->volume.size = 1ULL << 30;
-	r->volume.thin = true;
-	describe_servers(r);
-	r->x->dev.label.extents = sds_store_label(r->x->dev.store)->extents;
-	r->version = EPOCH;
-	publish(r);
-	new_row(r->x, EPOCH);
-	run(r, 5);
-	assert_int_equal(r->x->pg.phase, PG_SERVING);
-	return 0;
-}
-
-static int tear_down(void **state)
-{
-	struct rig *r = *state;
-
-	seal_report_end(&r->x->s, &r->stats);
-	seal_free_all(&r->x->s);
-	shard_free_all(&r->x->s);
-	side_free(r->x);
-	test_free(r);
-	return 0;
-}
-
-static void stored(struct sds_store_op *op, int status)
-{
-	on_end(op->owner, status);
-}
-
-static void submit(struct rig *r, struct sds_store_op op)
-{
-	op.buf_index = -1;
-	op.done = stored;
-	op.owner = r->x;
-	sds_store_submit(r->x->dev.store, &op);
-	assert_int_equal(wait_for(r->x), 0);
-}
-
-static void write_chunk(struct rig *r, uint64_t chunk)
-{
-	fill(r->x, 1);
-	submit(r, (struct sds_store_op){.kind = SDS_STORE_WRITE,
-					.node = NODE,
-					.chunk = chunk,
-					.blocks = BLOCKS,
-					.data = r->x->data,
-					.crc = r->x->crc});
-}
-
-/* A full 4+2 chunk on all servers but the one numbered @without. */
-static void add_stub(struct rig *r, uint64_t chunk, unsigned without)
-{
-	struct sds_stub stub = {.seal = SEAL, .k = 4, .m = 2};
-
-	memset(stub.visible, 0xff, sizeof(stub.visible));
-	memset(stub.frame_sectors, 64, sizeof(stub.frame_sectors));
-	for (uint16_t number = 1, at = 0; number <= SERVERS; number++)
-		if (number != without)
-			stub.device[at++] = number;
-	submit(r, (struct sds_store_op){.kind = SDS_STORE_STUB,
-					.node = sds_twin(NODE),
-					.chunk = chunk,
-					.stub = &stub});
-}
-
-static const struct seal_candidate *next(struct rig *r, enum seal_kind kind)
-{
-	return seal_queue_head(&r->x->dev.seal->work[kind].queue);
-}
+#include "tests/unit/sds/seal_rig.h"
 
 /* ------------------------------------------------------------ candidates */
 
@@ -270,6 +97,30 @@ static void a_migration_unseals_only_in_the_target(void **state)
 		assert_null(next(r, SEAL_RECODE));
 		r->device[arrived].pool = table.target;
 	}
+	publish(r);
+	run(r, 2);
+	assert_non_null(next(r, SEAL_RECODE));
+}
+
+/* The target's code may leave no place for one shard of the old code. */
+static void a_paused_migration_recodes_only_for_a_drain(void **state)
+{
+	Pb__MigrationTable table = PB__MIGRATION_TABLE__INIT;
+	Pb__Migration migration = PB__MIGRATION__INIT, *migrations = &migration;
+	struct rig *r = *state;
+
+	add_stub(r, CHUNK, 7);
+	table.vtree = migration.vtree = NODE;
+	table.source = table.target = migration.table = r->sealing.own_pool = POOL;
+	migration.paused = true;
+	r->pool.table = &table;
+	r->pool.migrations = &migrations;
+	r->pool.n_migrations = 1;
+	r->sealing.erasure_code = "2+2";
+	publish(r);
+	assert_int_equal(use(r)->misplaced, 1);
+	assert_null(next(r, SEAL_RECODE));
+	r->device[5].leaving = true;
 	publish(r);
 	run(r, 2);
 	assert_non_null(next(r, SEAL_RECODE));
@@ -953,6 +804,7 @@ int main(int argc, char **argv)
 		TEST(a_request_covers_only_earlier_writes),
 		TEST(a_thick_or_opted_out_volume_is_unsealed),
 		TEST(a_migration_unseals_only_in_the_target),
+		TEST(a_paused_migration_recodes_only_for_a_drain),
 		TEST(a_wider_code_waits_for_enough_holders),
 		TEST(a_chunk_is_not_read_for_a_code_too_narrow_to_gain),
 		TEST(a_new_code_unseals_a_chunk_with_a_bad_block),

@@ -159,23 +159,45 @@ static struct seal_counts part_of(const struct seal_counts *c, uint64_t stubs)
 				    .shard_bytes = share(c->shard_bytes, stubs, c->stubs)};
 }
 
-/* A migration that has not begun. */
-static void add_queued(struct mdm_service *svc, struct ledger_flow *flow, uint64_t vtree,
-		       const Pb__Pool *source, const Pb__Pool *target, const Pb__Pool *pool)
+/* The sealed chunks of a migration, less the @reported ones that its table is charged for. */
+static void add_vtree(struct mdm_service *svc, struct ledger_flow *flow, uint64_t vtree,
+		      uint64_t reported, const Pb__Pool *source, const Pb__Pool *target,
+		      const Pb__Pool *pool)
 {
 	struct conversion v = {.from = ash_pool_sealing(source),
 			       .to = ash_pool_sealing(target),
 			       .mirrors = target->id};
 	struct seal_counts sums[2] = {0};
+	uint64_t all, rest;
 
 	if (!mdm_sealing_in_use(source))
 		return;
 	seal_counts_add_vtree(svc, sums, vtree);
-	v.counts = sums[false];
+	all = sums[false].stubs + sums[true].stubs;
+	rest = all - MIN(all, reported);
+	v.counts = part_of(&sums[false], share(sums[false].stubs, rest, all));
 	add_flow(flow, &v, pool);
-	v.counts = sums[true];
+	v.counts = part_of(&sums[true], share(sums[true].stubs, rest, all));
 	v.to.data_shards = 0;
 	add_flow(flow, &v, pool);
+}
+
+/* A migration that has not begun. */
+static void add_queued(struct mdm_service *svc, struct ledger_flow *flow, uint64_t vtree,
+		       const Pb__Pool *source, const Pb__Pool *target, const Pb__Pool *pool)
+{
+	add_vtree(svc, flow, vtree, 0, source, target, pool);
+}
+
+/* After its start, the primaries' last reports still list the chunks under the source. */
+static void add_unreported(struct mdm_service *svc, struct ledger_flow *flow,
+			   const Pb__Pool *source, const Pb__Migration *m, const Pb__Pool *pool)
+{
+	const struct seal_table *t = seal_table(svc, m->table);
+
+	if (t && !seal_is_current(t))
+		add_vtree(svc, flow, m->vtree, t->sum.stubs, source, mdm_pool(svc->st, m->target),
+			  pool);
 }
 
 /* The sealed chunks that have arrived at a migration's goal return to @other. */
@@ -233,11 +255,13 @@ struct ledger_flow ledger_conversions(struct mdm_service *svc, const Pb__Pool *p
 		if (mdm_sealing_in_use(table))
 			add_table(svc, &flow, table, pool);
 	MDM_EACH_MIGRATION(svc->st, source, m) {
-		if (!m->table)
+		if (!m->table) {
 			add_queued(svc, &flow, m->vtree, source, mdm_pool(svc->st, m->target),
 				   pool);
-		else if (!m->cancelled)
+		} else if (!m->cancelled) {
+			add_unreported(svc, &flow, source, m, pool);
 			add_reversal(svc, &flow, mdm_pool(svc->st, m->table), source, pool);
+		}
 	}
 	return flow;
 }
@@ -368,6 +392,34 @@ static uint64_t migration_claim(struct mdm_service *svc, const Pb__CmdMigrate *c
 	return flow.growth;
 }
 
+/* A migration's sealed chunks take the settings of the pool in which it ends. */
+static uint64_t migrating_growth(struct mdm_service *svc, const Pb__CmdPoolSet *c,
+				 const Pb__Pool *pool)
+{
+	const Pb__Pool *end = mdm_pool(svc->st, c->pool);
+	struct mdm_pool_preview then;
+	uint64_t growth = 0;
+
+	if (!end || !c->sealing)
+		return 0;
+	mdm_pool_preview(end, c, &then);
+	MDM_EACH_MIGRATION(svc->st, source, m) {
+		const Pb__Pool *from =
+			mdm_sealing_in_use(source) ? source : mdm_pool(svc->st, m->target);
+		struct ledger_flow old = {0}, new = {0};
+		uint64_t before, after;
+
+		if (source == end ? !m->table : m->target != end->id || m->cancelled)
+			continue;
+		add_queued(svc, &old, m->vtree, from, end, pool);
+		add_queued(svc, &new, m->vtree, from, &then.pool, pool);
+		before = old.growth + old.replaced;
+		after = new.growth + new.replaced;
+		growth += after - MIN(after, before);
+	}
+	return growth;
+}
+
 struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Command *cmd,
 				       const Pb__Pool *pool)
 {
@@ -377,6 +429,8 @@ struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Comman
 	struct seal_counts c;
 	struct conversion v;
 
+	if (cmd->c_case == PB__COMMAND__C_POOL_SET)
+		flow.growth = migrating_growth(svc, cmd->pool_set, pool);
 	if (!table)
 		return flow;
 	c = seal_table(svc, table->id)->sum;

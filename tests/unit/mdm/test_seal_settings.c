@@ -477,6 +477,39 @@ static void a_migration_takes_the_targets_settings_and_waits_for_the_shards(void
 	desk_close(&s.d);
 }
 
+/* 900 chunks of 2+1 take 675 MiB of a target that holds less than their 900 MiB as mirrors. */
+static void a_migrations_sealed_chunks_stay_charged_to_its_target(void **state)
+{
+	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
+	struct seal_desk s;
+	uint64_t source, charged;
+
+	seal_open_sealed(&s, 3);
+	source = s.d.c.pool;
+	c.volume = seal_volume(&s)->id;
+	c.pool = s.d.c.pool = add_pool(&s.d.c, "pool2", s.d.c.domain, GROUPS);
+	for (unsigned i = 0; i < 3; i++)
+		add_server(&s.d, 0);
+	for (unsigned i = 3; i < 6; i++)
+		mdm_device(s.d.c.st, s.d.c.dev[i])->capacity = 640 << 20;
+	assert_int_equal(seal_set_code(&s, "2+1", false), 0);
+	s.d.c.pool = source;
+	s.facts.use.stubs = s.facts.by_margin[1] = 300;
+	s.facts.use.sealed_bytes = 300 << 20;
+	s.facts.use.shard_bytes = 450 << 20;
+	seal_pass(&s, 1000);
+	assert_int_equal(seal_ask(&s, &cmd), 0);
+	for (unsigned ms = 0; !mdm_pool(s.d.c.st, source)->migrations[0]->table; ms++) {
+		assert_true(ms < 5000);
+		desk_pass(&s.d, 1);
+	}
+	charged = ledger_conversions(s.d.svc, mdm_pool(s.d.c.st, c.pool)).growth;
+	assert_int_equal(charged >> 20, 675);
+	s.d.c.pool = c.pool;
+	assert_int_equal(seal_set_code(&s, "off", false), ASH_E_CAPACITY);
+	desk_close(&s.d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -496,6 +529,7 @@ int main(void)
 		cmocka_unit_test(a_snapshot_is_not_blamed_for_the_writes_before_it),
 		cmocka_unit_test(waiting_writes_and_merges_name_the_full_cold_pool),
 		cmocka_unit_test(overlays_that_come_and_go_raise_one_alert),
+		cmocka_unit_test(a_migrations_sealed_chunks_stay_charged_to_its_target),
 		cmocka_unit_test(a_migration_takes_the_targets_settings_and_waits_for_the_shards),
 	};
 

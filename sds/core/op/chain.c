@@ -291,7 +291,7 @@ bool chain_needs_zero_marks(const struct sds_op *op, unsigned first, unsigned bl
 
 	if (!target || !ASH_RULE(LAYER_DISCARD))
 		return false;
-	if (target->parent && pg_has_witnesses(op->pg) && witness_may_know_better(op->pg))
+	if (target->parent && pg_has_witnesses(op->pg) && witness_check_is_pending(op->pg))
 		return true;
 	chain_resolve(&span, target->parent, 0, states);
 	for (unsigned i = 0; i < blocks; i++)

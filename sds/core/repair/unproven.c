@@ -17,11 +17,19 @@
 
 #define HOLDER_WAIT_MS 1000U
 
+/* What a merge has cleared there must stay cleared: later writes have gone to an older layer. */
+static bool is_merge_source(const struct sds_lane *l)
+{
+	const struct ash_map_layer *layer = ash_map_layer(l->y->s->map, sds_twin_layer(l->node));
+
+	return layer && layer->merge_into;
+}
+
 bool unproven_needs_check(const struct sds_lane *l)
 {
 	const struct sds_sync *y = l->y;
 
-	return !l->check.begun && witness_may_know_better(y->pg) &&
+	return !l->check.begun && witness_may_know_better(y->pg) && !is_merge_source(l) &&
 	       overruled_target_is_witness(l) &&
 	       witness_restarted_once(y->pg, y->device, y->incarnation);
 }
@@ -57,23 +65,10 @@ static bool changed_since_outage(const struct sds_lane *l, uint64_t node, unsign
 			     (struct sds_block_run){node, l->chunk, block, 1});
 }
 
-/* During a merge, a write goes to the oldest layer of the run that no other hides. */
-static bool changed_below(const struct sds_lane *l, unsigned block)
-{
-	const struct ash_map_layer *layer = ash_map_layer(l->y->s->map, sds_twin_layer(l->node));
-	uint64_t oldest = layer ? layer->merge_into : 0;
-
-	while (oldest && (layer = layer->parent) && layer->id >= oldest)
-		if (changed_since_outage(l, layer->id, block) ||
-		    changed_since_outage(l, sds_twin(layer->id), block))
-			return true;
-	return false;
-}
-
 /* Whether the block has been discarded or merged away since the outage. */
 static bool was_cleared(const struct sds_lane *l, const uint8_t *state, unsigned block)
 {
-	return changed_since_outage(l, sds_twin(l->node), block) || changed_below(l, block) ||
+	return changed_since_outage(l, sds_twin(l->node), block) ||
 	       (state[block] == ASH_BLK_INHERIT &&
 		changed_since_outage(l, sds_twin_layer(l->node), block));
 }
@@ -122,13 +117,13 @@ static void choose_zeros(struct sds_lane *l, const uint8_t *state)
 			ash_bit_clear(c->zeros, b);
 }
 
-/* A discard also clears the stub's block. So a mark above it predates the data that was sealed. */
+/* Only the shards can prove that the primary is the outdated replica. Then so are its marks. */
 static void choose_outdated(struct sds_lane *l, const uint8_t *state)
 {
 	struct unproven_check *c = &l->check;
 
 	memset(c->outdated, 0, sizeof(c->outdated));
-	for (unsigned b = 0; c->chosen.seal == c->there.stub.seal && b < ASH_CHUNK_BLOCKS; b++)
+	for (unsigned b = 0; c->chosen.seal != c->here.stub.seal && b < ASH_CHUNK_BLOCKS; b++)
 		if (state[b] == ASH_BLK_ZERO && ash_bit_get(c->chosen.visible, b) &&
 		    !ash_bit_get(c->zeros, b) && !ash_bit_get(c->overlay, b) &&
 		    !changed_since_outage(l, sds_twin_layer(l->node), b))

@@ -111,8 +111,6 @@ bool seal_job_may_seal(struct seal_job *job)
 	const struct sds_seal_task *task = &job->task;
 	const struct seal_node *node = seal_node_of(job->dev, task->layer);
 
-	if (witness_check_is_pending(task->pg))
-		return false;
 	if (ASH_RULE(COMMIT_GOAL) && (!node || !has_same_code(&node->goal.sealing, &job->sealing) ||
 				      shard_misplaced(task->s, &node->goal.sealing, &job->stub)))
 		return false;

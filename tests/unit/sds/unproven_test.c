@@ -233,6 +233,16 @@ static void outdated_zero_marks_do_not_hide_the_stub(void **state)
 	upgrade_and_expect(p, "aaa..");
 }
 
+/* A merge leaves marks above the visible blocks of a stub. */
+static void a_damaged_witness_does_not_cost_the_primary_its_marks(void **state)
+{
+	struct pair *p = *state;
+
+	mark_zeros(p->x, 1, 1);
+	discard_sealed(p->y, 0, ASH_CHUNK_BLOCKS);
+	upgrade_and_expect(p, "a.a.");
+}
+
 static void after_a_crash_of_either_replica_the_primary_decides(void **state)
 {
 	for (unsigned i = 0; i < 2; i++) {
@@ -269,6 +279,7 @@ static void a_discard_above_a_lost_stub_stays(void **state)
 	pair_set_layers(p, false);
 	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
 	restart_upgraded(p);
+	pair_set_other(p, ASH_REPLICA_BUILDING);
 	pair_discard(p, 1, 1);
 	expect_after_resync(p, "a.a.");
 }
@@ -371,6 +382,7 @@ int main(void)
 		TEST(the_resync_waits_for_holders_that_must_decide),
 		TEST(the_primary_takes_zero_marks_that_hide_no_data),
 		TEST(outdated_zero_marks_do_not_hide_the_stub),
+		TEST(a_damaged_witness_does_not_cost_the_primary_its_marks),
 		TEST(after_a_crash_of_either_replica_the_primary_decides),
 		TEST(a_mark_of_a_merging_layer_does_not_hide_a_later_write),
 		TEST(a_discard_above_a_lost_stub_stays),

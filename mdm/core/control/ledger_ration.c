@@ -379,6 +379,22 @@ static const Pb__Pool *other_source(const struct mdm_state *st, const Pb__Comman
 	return vol && vol->pool != pool->id ? mdm_pool(st, vol->pool) : NULL;
 }
 
+/*
+ * The seal reports lack a primary's chunks after its failure or a handover, and a vtree's at the
+ * end of its migration. The charges for their conversion are missing with them.
+ */
+static uint64_t unreported_conversions(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	bool current = ledger_seals_are_current(svc, pool->id);
+
+	/* A queued vtree's mirrors are released before the seal reports show its new stubs. */
+	MDM_EACH_MIGRATION(svc->st, source, m)
+		if (is_charged(source, m, pool->id) &&
+		    mdm_sealing_in_use(m->table ? mdm_pool(svc->st, m->table) : source))
+			current &= m->table && seal_is_current(seal_table(svc, m->table));
+	return current ? 0 : ledger_unreported_stubs(svc, pool) * ASH_CHUNK_BYTES;
+}
+
 /* By how much @cmd's claim can exceed the reported one, for other reasons than thin writes. */
 static uint64_t claim_error(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
 			    uint64_t asked_ns)
@@ -433,6 +449,8 @@ static bool is_confirmed_in(struct mdm_service *svc, const Pb__Command *cmd, con
 
 	unseen += ledger_unknown_shards(svc, pool) / ash_pool_replicas(pool);
 	unseen += ledger_underscaled(svc, pool);
+	if (!ledger_converted_table(svc->st, cmd))
+		unseen += unreported_conversions(svc, pool);
 	if (source)
 		unseen += is_counted(svc, source) ? thin_growth(svc, source) : UNBOUNDED;
 	if (ledger_fits(svc, cmd, pool, unseen))
@@ -457,10 +475,15 @@ static void hold(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool
 		for (unsigned i = 0; i < 2; i++)
 			r->granted[i] += ration_of(svc, source->id)->granted[i];
 	/* The map shows a migration and the end of sealing; only reports show other conversions. */
-	if (cmd->c_case == PB__COMMAND__C_POOL_SET && ledger_unseals_into(svc->st, cmd, pool))
+	if (cmd->c_case == PB__COMMAND__C_POOL_SET && ledger_unseals_into(svc->st, cmd, pool)) {
 		r->converting += ledger_unreported_stubs(svc, converted) * ASH_CHUNK_BYTES;
-	else if (converted && cmd->c_case != PB__COMMAND__C_MIGRATE)
+		/* Old reports would credit the pool with the shards in its cold pool. */
+		if (ash_pool_sealing(pool).cold && mdm_pool_has_holder(pool, pool->id))
+			r->converting += ledger_conversion_claim(svc, cmd, pool);
+	} else if (cmd->c_case == PB__COMMAND__C_POOL_SET ||
+		   (converted && cmd->c_case != PB__COMMAND__C_MIGRATE)) {
 		r->converting += ledger_conversion_claim(svc, cmd, pool);
+	}
 }
 
 struct ash_error ledger_confirm(struct mdm_service *svc, const Pb__Command *cmd, uint64_t asked_ns)

@@ -7,6 +7,7 @@
 
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/ledger_course.h"
 #include "mdm/core/control/node_use.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/state/tables.h"
@@ -25,6 +26,38 @@ bool ledger_seals_are_current(struct mdm_service *svc, uint64_t pool)
 		    !seal_is_current(seal_table(svc, table->id)))
 			return false;
 	return true;
+}
+
+/* The seal reports on a pool or table. They count against the settings of @goal. */
+struct reported {
+	const Pb__Pool *table, *goal;
+	struct seal_counts counts;
+};
+
+/*
+ * After a cancellation or its reversal, old and new reports mean opposite things by a foreign
+ * chunk. The sums from before therefore stand until all primaries have reported again.
+ */
+static struct reported reported_on(struct mdm_service *svc, const Pb__Pool *table)
+{
+	const struct seal_table *t = seal_table(svc, table->id);
+	struct ledger_course *c;
+	uint64_t goal;
+
+	if (!table->table)
+		return (struct reported){table, table, t->sum};
+	goal = mdm_table_goal(svc->st, table)->id;
+	c = ledger_course(svc, table->table->vtree);
+	if (c->table != table->id)
+		*c = (struct ledger_course){.table = table->id, .goal = goal};
+	if (c->goal != goal)
+		c->turned = table->version;
+	c->goal = goal;
+	if (t->assessed >= c->turned) {
+		c->counts = t->sum;
+		c->counted_for = goal;
+	}
+	return (struct reported){table, mdm_pool(svc->st, c->counted_for), c->counts};
 }
 
 static uint64_t held_by(struct mdm_service *svc, const Pb__Device *dev)
@@ -69,14 +102,15 @@ uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool)
 		held += missing_since_reports(svc, pool);
 	/* This includes the shards that are missing, and will be rebuilt. */
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
-		const struct seal_counts *c;
+		struct reported r;
 
-		if (!mdm_sealing_in_use(table) || ash_pool_sealing(table).shard_pool != pool->id ||
-		    !mdm_pool_has_holder(table, pool->id))
+		if (!mdm_pool_has_holder(table, pool->id))
 			continue;
-		c = &seal_table(svc, table->id)->sum;
-		if (mdm_pool_seals(table) || table->sealing->n_holders == 1)
-			named += share(c->shard_bytes, c->stubs - c->foreign, c->stubs);
+		r = reported_on(svc, table);
+		if (ash_pool_sealing(r.goal).shard_pool == pool->id &&
+		    (mdm_pool_seals(r.goal) || table->sealing->n_holders == 1))
+			named += share(r.counts.shard_bytes, r.counts.stubs - r.counts.foreign,
+				       r.counts.stubs);
 	}
 	return MAX(held, named);
 }
@@ -130,6 +164,11 @@ static uint64_t raw_after(const struct conversion *v)
 	if (from->data_shards && (to->compression || !from->compression))
 		payload = share(v->counts.shard_bytes, from->data_shards,
 				from->data_shards + from->parity_shards);
+	/* The chunks may still have an earlier, wider code than @from. */
+	if (!to->compression)
+		payload = MAX(payload, v->counts.sealed_bytes);
+	else if (!from->data_shards)
+		payload = MIN(payload, v->counts.shard_bytes);
 	return payload / to->data_shards * (to->data_shards + to->parity_shards);
 }
 
@@ -196,25 +235,67 @@ static void add_unreported(struct mdm_service *svc, struct ledger_flow *flow,
 	const struct seal_table *t = seal_table(svc, m->table);
 
 	if (t && !seal_is_current(t))
-		add_vtree(svc, flow, m->vtree, t->sum.stubs, source, mdm_pool(svc->st, m->target),
-			  pool);
+		add_vtree(svc, flow, m->vtree,
+			  reported_on(svc, mdm_pool(svc->st, m->table)).counts.stubs, source,
+			  mdm_pool(svc->st, m->target), pool);
 }
 
-/* The sealed chunks that have arrived at a migration's goal return to @other. */
-static void add_reversal(struct mdm_service *svc, struct ledger_flow *flow, const Pb__Pool *table,
-			 const Pb__Pool *other, const Pb__Pool *pool)
+/* As add_flow(), but the part of the chunks that @vtree exempts from sealing is unsealed. */
+static void add_flow_of(struct mdm_service *svc, struct ledger_flow *flow, uint64_t vtree,
+			struct conversion v, const Pb__Pool *pool)
 {
-	struct conversion v = {.from = ash_pool_sealing(table),
+	struct seal_counts sums[2] = {0}, all = v.counts;
+	uint64_t exempt;
+
+	seal_counts_add_vtree(svc, sums, vtree);
+	exempt = share(all.stubs, sums[true].stubs, sums[false].stubs + sums[true].stubs);
+	v.counts = part_of(&all, all.stubs - exempt);
+	add_flow(flow, &v, pool);
+	v.counts = part_of(&all, exempt);
+	v.to.data_shards = 0;
+	add_flow(flow, &v, pool);
+}
+
+/* The chunks that have yet to move. The others have the goal's code, which may be smaller. */
+static struct seal_counts not_moved(const struct reported *r)
+{
+	struct seal_counts c = part_of(&r->counts, r->counts.foreign);
+	struct ash_sealing code = ash_pool_sealing(r->goal);
+	uint64_t moved = r->counts.sealed_bytes - c.sealed_bytes;
+
+	c.foreign = 0;
+	if (!code.data_shards || code.compression)
+		return c;
+	moved = moved / code.data_shards * (code.data_shards + code.parity_shards);
+	c.shard_bytes =
+		MAX(c.shard_bytes, r->counts.shard_bytes - MIN(r->counts.shard_bytes, moved));
+	return c;
+}
+
+/*
+ * The migration ends in @other instead. The chunks that have arrived return, and the rest grow
+ * where they are if the settings of @other have changed since they were sealed.
+ */
+static void add_reversal(struct mdm_service *svc, struct ledger_flow *flow,
+			 const struct reported *r, const Pb__Pool *other, const Pb__Pool *pool)
+{
+	struct conversion v = {.counts = part_of(&r->counts, r->counts.stubs - r->counts.foreign),
+			       .from = ash_pool_sealing(r->goal),
 			       .to = ash_pool_sealing(other),
 			       .mirrors = other->id};
-	const struct seal_counts *c;
+	struct ledger_flow in_place = {0};
 
-	if (!mdm_sealing_in_use(table))
-		return;
-	c = &seal_table(svc, table->id)->sum;
-	v.counts = part_of(c, c->stubs - MAX(c->foreign, c->to_unseal));
+	/* A goal that does not seal holds shards only as a cold pool, with its user's code. */
+	if (!v.from.data_shards && v.from.shard_pool == v.to.shard_pool)
+		v.from = v.to;
 	v.counts.foreign = 0;
-	add_flow(flow, &v, pool);
+	add_flow_of(svc, flow, r->table->table->vtree, v, pool);
+	v.counts = not_moved(r);
+	v.from = v.to;
+	if (!mdm_pool_has_holder(r->table, v.from.shard_pool))
+		v.from.shard_pool = 0;
+	add_flow_of(svc, &in_place, r->table->table->vtree, v, pool);
+	flow->growth += in_place.growth;
 }
 
 static uint64_t mirrors_of(const Pb__Pool *table)
@@ -223,45 +304,64 @@ static uint64_t mirrors_of(const Pb__Pool *table)
 }
 
 /* Chunks that are to be unsealed or resealed, or to move to another pool's devices. */
-static void add_table(struct mdm_service *svc, struct ledger_flow *flow, const Pb__Pool *table,
-		      const Pb__Pool *pool)
+static void add_reported(struct mdm_service *svc, struct ledger_flow *flow,
+			 const struct reported *r, const Pb__Pool *pool)
 {
-	const struct seal_counts *c = &seal_table(svc, table->id)->sum;
+	const struct seal_counts *c = &r->counts;
 	const struct mdm_seal_change up = {.up_only = true};
 	char missing[MDM_SEAL_TEXT_BYTES];
 	/* The reports may predate the end of sealing. */
-	struct conversion v = {.counts =
-				       part_of(c, mdm_pool_seals(table) ? c->to_unseal : c->stubs),
-			       .from = ash_pool_sealing(table),
-			       .mirrors = mirrors_of(table)};
+	struct conversion v = {
+		.counts = part_of(c, mdm_pool_seals(r->goal) ? c->to_unseal : c->stubs),
+		.from = ash_pool_sealing(r->goal),
+		.mirrors = r->goal->id};
 
-	if (!mdm_pool_has_holder(table, pool->id))
+	if (!mdm_pool_has_holder(r->table, pool->id))
 		v.from.shard_pool = 0;
 	add_flow(flow, &v, pool);
-	if (!mdm_pool_seals(table) || v.from.shard_pool != pool->id)
+	if (!mdm_pool_seals(r->goal) || v.from.shard_pool != pool->id)
 		return;
 	flow->growth += c->growth_bytes / ash_pool_replicas(pool);
-	if (!c->misplaced || mdm_seal_shortfall(svc->st, table, &up, missing))
+	if (!c->misplaced || mdm_seal_shortfall(svc->st, r->goal, &up, missing))
 		return;
 	flow->saved += c->narrowed_bytes / ash_pool_replicas(pool);
 	flow->recodes = true;
+}
+
+/* What it takes for the sealed chunks of @table to get the settings of pool @end. */
+static void add_table(struct mdm_service *svc, struct ledger_flow *flow, const Pb__Pool *table,
+		      const Pb__Pool *end, const Pb__Pool *pool)
+{
+	struct reported r;
+
+	if (!mdm_sealing_in_use(table))
+		return;
+	r = reported_on(svc, table);
+	if (r.goal == end)
+		add_reported(svc, flow, &r, pool);
+	else
+		add_reversal(svc, flow, &r, end, pool);
 }
 
 struct ledger_flow ledger_conversions(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	struct ledger_flow flow = {0};
 
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table)
-		if (mdm_sealing_in_use(table))
-			add_table(svc, &flow, table, pool);
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, user)
+		if (!user->table)
+			add_table(svc, &flow, user, user, pool);
 	MDM_EACH_MIGRATION(svc->st, source, m) {
+		const Pb__Pool *target = mdm_pool(svc->st, m->target);
+
 		if (!m->table) {
-			add_queued(svc, &flow, m->vtree, source, mdm_pool(svc->st, m->target),
-				   pool);
-		} else if (!m->cancelled) {
-			add_unreported(svc, &flow, source, m, pool);
-			add_reversal(svc, &flow, mdm_pool(svc->st, m->table), source, pool);
+			add_queued(svc, &flow, m->vtree, source, target, pool);
+			continue;
 		}
+		add_table(svc, &flow, mdm_pool(svc->st, m->table), source, pool);
+		if (m->cancelled)
+			continue;
+		add_table(svc, &flow, mdm_pool(svc->st, m->table), target, pool);
+		add_unreported(svc, &flow, source, m, pool);
 	}
 	return flow;
 }
@@ -287,7 +387,10 @@ const Pb__Pool *ledger_converted_table(const struct mdm_state *st, const Pb__Com
 		mdm_pool_preview(pool, cmd->pool_set, &then);
 		from = ash_pool_sealing(pool);
 		to = ash_pool_sealing(&then.pool);
-		return from.data_shards && pool->had_volume && converts(&from, &to) ? pool : NULL;
+		/* A cold pool also gets the chunks that an unsealing has not reached yet. */
+		if (!from.data_shards && !(to.cold && mdm_sealing_in_use(pool)))
+			return NULL;
+		return pool->had_volume && converts(&from, &to) ? pool : NULL;
 	}
 	if (cmd->c_case == PB__COMMAND__C_VOLUME_SET &&
 	    cmd->volume_set->seal == PB__TOGGLE__TOGGLE_OFF)
@@ -388,7 +491,7 @@ static uint64_t migration_claim(struct mdm_service *svc, const Pb__CmdMigrate *c
 	if (!m)
 		add_queued(svc, &flow, vol->vtree, source, target, pool);
 	else if (m->cancelled && m->table && target)
-		add_reversal(svc, &flow, mdm_pool(svc->st, m->table), target, pool);
+		add_table(svc, &flow, mdm_pool(svc->st, m->table), target, pool);
 	return flow.growth;
 }
 
@@ -400,7 +503,7 @@ static uint64_t migrating_growth(struct mdm_service *svc, const Pb__CmdPoolSet *
 	struct mdm_pool_preview then;
 	uint64_t growth = 0;
 
-	if (!end || !c->sealing)
+	if (!end)
 		return 0;
 	mdm_pool_preview(end, c, &then);
 	MDM_EACH_MIGRATION(svc->st, source, m) {
@@ -418,6 +521,35 @@ static uint64_t migrating_growth(struct mdm_service *svc, const Pb__CmdPoolSet *
 		growth += after - MIN(after, before);
 	}
 	return growth;
+}
+
+/* An exempted volume is unsealed in its migration's other pool, should the migration end there. */
+static uint64_t exempted_growth(struct mdm_service *svc, const Pb__Volume *vol,
+				const Pb__Pool *pool)
+{
+	const Pb__Pool *source = mdm_pool(svc->st, vol->pool);
+	const Pb__Migration *m = mdm_migration(source, vol->vtree);
+	struct conversion v = {.from = ash_pool_sealing(source),
+			       .to = ash_pool_sealing(pool),
+			       .mirrors = pool->id};
+	struct ledger_flow old = {0};
+	uint64_t after;
+
+	if (!m || m->cancelled || vol->no_seal || pool->id != (m->table ? source->id : m->target))
+		return 0;
+	v.counts = seal_counts_of(svc, vol);
+	add_flow(&old, &v, pool);
+	after = v.counts.stubs * ASH_CHUNK_BYTES;
+	return after - MIN(after, old.growth + old.replaced);
+}
+
+/* The chunks that a command converts: not those that are charged as mirrors already and stay so. */
+static uint64_t converted_stubs(const struct conversion *v, const Pb__Pool *table,
+				const struct seal_counts *c)
+{
+	if (v->from.data_shards || !v->to.cold)
+		return c->stubs - c->to_unseal;
+	return c->stubs - (mdm_pool_has_holder(table, v->to.shard_pool) ? c->foreign : 0);
 }
 
 struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Command *cmd,
@@ -439,9 +571,12 @@ struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Comman
 		mdm_pool_preview(table, cmd->pool_set, &then);
 		v.to = ash_pool_sealing(&then.pool);
 	} else {
-		c = seal_counts_of(svc, mdm_volume(svc->st, cmd->volume_set->volume));
+		const Pb__Volume *vol = mdm_volume(svc->st, cmd->volume_set->volume);
+
+		c = seal_counts_of(svc, vol);
+		flow.growth = exempted_growth(svc, vol, pool);
 	}
-	v.counts = part_of(&c, c.stubs - c.to_unseal);
+	v.counts = part_of(&c, converted_stubs(&v, table, &c));
 	/* What narrow chunks have borrowed from the spare returns there, not to their mirrors. */
 	if (!v.to.data_shards && ledger_narrowed_shards(svc, pool))
 		v.counts.shard_bytes -= MIN(v.counts.shard_bytes, c.narrowed_bytes);

@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/ledger_course.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
@@ -13,6 +14,7 @@
 struct vtree_nodes {
 	struct ash_htab all, thick_heads; /* for room_allocated(), into @bytes */
 	uint64_t bytes, thick_size, thin_size;
+	struct ledger_course course;
 };
 
 static void put(struct ash_htab *t, uint64_t key, void *value)
@@ -21,22 +23,34 @@ static void put(struct ash_htab *t, uint64_t key, void *value)
 		abort();
 }
 
-void ledger_forget(struct mdm_service *svc)
+static void free_vtrees(struct ash_htab *vtrees)
 {
 	struct vtree_nodes *t;
 
-	for (size_t at = 0; (t = ash_htab_next(&svc->vtrees, &at, NULL));) {
+	for (size_t at = 0; (t = ash_htab_next(vtrees, &at, NULL));) {
 		ash_htab_done(&t->all);
 		ash_htab_done(&t->thick_heads);
 		free(t);
 	}
-	ash_htab_done(&svc->vtrees);
+	ash_htab_done(vtrees);
 }
 
-static void add_vtree(struct mdm_service *svc, uint64_t vtree)
+void ledger_forget(struct mdm_service *svc)
 {
-	if (!ash_htab_get(&svc->vtrees, vtree))
-		put(&svc->vtrees, vtree, ash_xcalloc(1, sizeof(struct vtree_nodes)));
+	free_vtrees(&svc->vtrees);
+}
+
+static void add_vtree(struct mdm_service *svc, const struct ash_htab *before, uint64_t vtree)
+{
+	const struct vtree_nodes *old = ash_htab_get(before, vtree);
+	struct vtree_nodes *t;
+
+	if (ash_htab_get(&svc->vtrees, vtree))
+		return;
+	t = ash_xcalloc(1, sizeof(*t));
+	if (old)
+		t->course = old->course;
+	put(&svc->vtrees, vtree, t);
 }
 
 static void add_volume(struct mdm_service *svc, const Pb__Volume *vol, bool deleted)
@@ -59,11 +73,14 @@ static void add_volume(struct mdm_service *svc, const Pb__Volume *vol, bool dele
 /* Hundreds of migrations may be queued: one pass over the map serves them all until it changes. */
 static void list_vtrees(struct mdm_service *svc, uint64_t also)
 {
-	ledger_forget(svc);
+	struct ash_htab before = svc->vtrees;
+
+	svc->vtrees = (struct ash_htab){0};
 	svc->vtrees_version = svc->st->version;
-	add_vtree(svc, also);
+	add_vtree(svc, &before, also);
 	MDM_EACH_MIGRATION(svc->st, source, m)
-		add_vtree(svc, m->vtree);
+		add_vtree(svc, &before, m->vtree);
+	free_vtrees(&before);
 	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
 		add_volume(svc, vol, false);
 	MDM_EACH(svc->st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
@@ -106,6 +123,11 @@ uint64_t ledger_unwritten(struct mdm_service *svc, uint64_t vtree)
 uint64_t ledger_thin_size(struct mdm_service *svc, uint64_t vtree)
 {
 	return nodes_of(svc, vtree)->thin_size;
+}
+
+struct ledger_course *ledger_course(struct mdm_service *svc, uint64_t vtree)
+{
+	return &nodes_of(svc, vtree)->course;
 }
 
 /*

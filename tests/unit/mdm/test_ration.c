@@ -152,6 +152,33 @@ static void unsealing_waits_until_every_stub_is_counted(void **state)
 	desk_close(&s.d);
 }
 
+/* A failed primary's report goes with it, and with that a third of the unsealing's charge. */
+static void a_thick_volume_waits_for_the_seal_reports_of_new_primaries(void **state)
+{
+	struct seal_desk s;
+	unsigned replies;
+	uint64_t free_mib;
+
+	seal_open_sealed(&s, SERVERS);
+	s.facts.use.stubs = s.facts.use.to_unseal = 200;
+	for (unsigned i = 0; i < SERVERS; i++)
+		desk_servers[i].stats.stubs = 400;
+	pass(&s, 1000, 0);
+	s.facts.stale = 3;
+	desk_servers[2].alive = false;
+	pass(&s, 3000, 4);
+	free_mib = ledger_account(s.d.svc, seal_pool(&s)).free / MIB;
+	replies = s.cli->replies;
+	assert_int_equal(add_thick(&s, "t1", free_mib - 100), -1);
+	pass(&s, 5000, 4);
+	assert_int_equal(answer(&s, replies), -1);
+	s.facts.stale = 0;
+	s.facts.use.stubs = s.facts.use.to_unseal = 300;
+	pass(&s, 1000, 4);
+	assert_int_equal(answer(&s, replies), ASH_E_CAPACITY);
+	desk_close(&s.d);
+}
+
 static void unsealing_is_charged_before_the_primaries_report_it(void **state)
 {
 	struct seal_desk s;
@@ -429,6 +456,7 @@ int main(void)
 		cmocka_unit_test(a_command_that_has_given_up_holds_no_writes_back),
 		cmocka_unit_test(all_free_space_can_be_claimed_and_the_rationing_ends),
 		cmocka_unit_test(unsealing_waits_until_every_stub_is_counted),
+		cmocka_unit_test(a_thick_volume_waits_for_the_seal_reports_of_new_primaries),
 		cmocka_unit_test(unsealing_is_charged_before_the_primaries_report_it),
 		cmocka_unit_test(a_pool_that_is_whole_again_forgets_its_loss),
 		cmocka_unit_test(an_automatic_spare_waits_for_late_reports_before_it_grows),

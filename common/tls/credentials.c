@@ -201,9 +201,19 @@ char *ash_credentials_format(const struct ash_credentials *c)
 
 /* ------------------------------------------------------------ files */
 
+/* A daemon could link a file in its directory to another's secret, and root would save a copy
+ * there. */
+static int link_flag(const char *path)
+{
+	ash_auto_free char *copy = ash_xstrdup(path);
+	struct stat dir;
+
+	return geteuid() || (!stat(dirname(copy), &dir) && !dir.st_uid) ? 0 : O_NOFOLLOW;
+}
+
 struct ash_error ash_secret_file_read(const char *path, char *ret_text, size_t room)
 {
-	ash_auto_close int fd = open(path, O_RDONLY | O_CLOEXEC);
+	ash_auto_close int fd = open(path, O_RDONLY | O_CLOEXEC | link_flag(path));
 	ssize_t n = fd < 0 ? -1 : 1;
 	size_t bytes = 0;
 	struct stat st;
@@ -215,8 +225,10 @@ struct ash_error ash_secret_file_read(const char *path, char *ret_text, size_t r
 		/* It may have appeared since open(). One in a closed directory is missing. */
 		bool missing = fd < 0 && (why == ENOENT || access(path, F_OK));
 
-		return ash_error_make(missing ? ASH_E_NOT_FOUND : ASH_E_DENIED,
-				      "cannot read %.300s: %s", path, strerror(why));
+		return ash_error_make(
+			missing ? ASH_E_NOT_FOUND : ASH_E_DENIED, "cannot read %.300s: %s", path,
+			why == ELOOP ? "it is a link in another user's directory, or a loop"
+				     : strerror(why));
 	}
 	if (bytes == room)
 		return ash_error_make(ASH_E_INVALID, "%.300s is longer than %zu bytes", path,

@@ -148,6 +148,8 @@ def check_isolation(host: Container) -> None:
     host.run("test -s /var/lib/ashlar/mdm/credentials")
     for unit in ("ashlar-sds", "ashlar-gateway", "ashlar-agent"):
         assert "Permission denied" in host.run(f"{enter(unit)} cat /var/lib/ashlar/mdm/credentials", check=False)
+    for unit in ("ashlar-gateway", "ashlar-agent"):
+        assert "Permission denied" in host.run(f"{enter(unit)} stat /run/dbus/system_bus_socket", check=False)
     connect = "python3 -c 'import socket; socket.socket(socket.AF_UNIX).connect(\"/run/ashlar/helper.sock\")'"
     for account in ("ashlar", "ashlar-gateway"):
         assert "Permission denied" in host.run(f"runuser -u {account} -- {connect}", check=False)

@@ -28,7 +28,9 @@
           set -e
           account={{ capabilities.accounts[item.item.role] }}
           install -d -o $account -g $account -m 750 {{ item.item.state_dir }}
-          install -o $account -g $account -m 600 /dev/stdin {{ item.item.state_dir }}/join-token
+          # The daemon controls that directory, so root must not follow a link in it.
+          cd {{ item.item.state_dir }}
+          PATH=$PATH:/usr/sbin:/sbin runuser -u $account -- sh -ec 'umask 077; rm -f join-token; cat >join-token'
         stdin: "{{ item.stdout }}"
       loop: "{{ tokens.results | default([]) }}"
       no_log: true

@@ -188,13 +188,13 @@ static bool set_up(struct mdm_service *svc, const Pb__Agent *agent, uint64_t now
 	return true;
 }
 
-/* True if it proposed to forget a server that nobody has accepted. */
+/* True if it proposed to forget a server that nobody has accepted. A `--no-mdm` never expires. */
 static bool expire(struct mdm_service *svc, const Pb__Agent *agent)
 {
 	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
 
-	if (agent->accepted || !agent->key.len ||
+	if (agent->accepted || !agent->key.len || !(agent->mdm_eligible || agent->adopted) ||
 	    svc_unix_ms(svc) < agent->joined_unix_ms + PENDING_MAX_MS)
 		return false;
 	c.op = MDM_AGENT_CHANGE(REMOVE);

@@ -436,8 +436,8 @@ def test_all_services_survive_an_operation(make_cluster):
     c.ashlar("device", "replace", old["name"], "--path", new_disk(c, "spare.img", 512 * MIB))
     with servers_crash_together(stack):
         stack.work()
+    wait_state(c, 1, "succeeded")  # although the migrations are paused
     stack.finish()
-    wait_state(c, 1, "succeeded")
 
 
 @pytest.mark.long_only

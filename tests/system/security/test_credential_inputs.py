@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Password files, logins during a rotation, and credentials copied to a cloned host."""
+import os
 import pathlib
 import shutil
 import subprocess
@@ -31,6 +32,24 @@ def install_token(cluster, directory, *options):
 
 def holders(cluster):
     return {c["uuid"]: c["state"] for c in cluster.ashlar("security", "status")["credentials"]}
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="it needs a second user")
+def test_root_follows_no_link_in_another_users_directory(cluster, tmp_path):
+    """A daemon could otherwise have root save a copy of an MDM's or a script's key in its directory."""
+    state, secret = tmp_path / "sdc", tmp_path / "script.pem"
+    state.mkdir()
+    install_token(cluster, tmp_path, "--kind", "script", "--name", "victim", "--role", "Monitor")
+    cluster.ashlar("security", "join", "--token-file", tmp_path / "join-token", "--out", secret)
+    for name, target in (("join-token", tmp_path / "join-token"), ("credentials.pending", secret)):
+        (state / name).symlink_to(target)
+    Shell(cluster, state / "credentials.pending")("status")
+    os.chown(state, 1234, 1234)
+    refusal = "a link in another user's directory"
+    Shell(cluster)("security", "join", "--kind", "sdc", "--state-dir", state, fails=refusal)
+    Shell(cluster, state / "credentials.pending")("status", fails=refusal)
+    assert not (state / "credentials").exists()
+    cluster.ashlar("security", "revoke", "--kind", "script", "--name", "victim")
 
 
 def test_password_files(cluster, tmp_path):

@@ -577,10 +577,14 @@ static void a_pending_server_expires(void **state)
 	mdm_agent_named(ST, "host3")->accepted = false;
 	mdm_agent_named(ST, "host3")->joined_unix_ms =
 		svc_unix_ms(rack.d.svc) - 7 * 86400000ull + 2000;
+	/* It was accepted with --no-mdm, and has joined again. */
+	mdm_agent_named(ST, "host2")->accepted = mdm_agent_named(ST, "host2")->adopted = false;
+	mdm_agent_named(ST, "host2")->joined_unix_ms = mdm_agent_named(ST, "host3")->joined_unix_ms;
 	rack_pass(1000);
 	assert_non_null(mdm_agent_named(ST, "host3"));
 	rack_pass(2000);
 	assert_null(mdm_agent_named(ST, "host3"));
+	assert_non_null(mdm_agent_named(ST, "host2"));
 	rack_close();
 }
 

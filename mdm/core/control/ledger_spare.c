@@ -26,12 +26,15 @@ uint32_t ledger_advised_spare(struct mdm_service *svc, const Pb__Pool *pool,
 	return (uint32_t)MIN(pct, ash_setting_row(&ash_pool_table, "spare_percent")->max);
 }
 
+/* A device that has just returned still counts as lost, so that the capacity seems small already.
+ */
 bool ledger_spare_is_frozen(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool->id && dev->capacity &&
 		    (dev->leaving || !mdm_device_usable(svc->st, dev) ||
-		     mdm_is_away(svc->st, dev->id) || svc_is_silent(svc, dev->sds)))
+		     !ledger_counts_on(svc, dev) || mdm_is_away(svc->st, dev->id) ||
+		     svc_is_silent(svc, dev->sds)))
 			return true;
 	groups_count(svc);
 	return pool->had_volume && svc_pool(svc, pool->id)->ledger.short_pgs;

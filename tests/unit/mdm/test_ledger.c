@@ -106,6 +106,23 @@ static void a_new_leader_knows_the_replacement(void **state)
 	desk_close(&s.d);
 }
 
+static void a_server_that_returns_does_not_end_the_loan_for_a_removed_one(void **state)
+{
+	struct seal_desk s;
+	uint64_t before = open_after_loss(&s);
+
+	assert_int_equal(remove_device(&s, 0, true), 0);
+	seal_kill(&s, 1);
+	seal_pass(&s, 70000);
+	assert_true(usable(&s) < before);
+	assert_int_equal(desk_register(&s.d, &desk_servers[1]), 0);
+	assert_int_equal(desk_open_device(&s.d, &desk_servers[1], s.d.c.dev[1], 2), 0);
+	assert_true(ledger_spare_is_frozen(s.d.svc, seal_pool(&s)));
+	seal_pass(&s, 5000);
+	assert_int_equal(usable(&s), before);
+	desk_close(&s.d);
+}
+
 static void a_smaller_replacement_after_the_removal_makes_the_pool_whole(void **state)
 {
 	struct seal_desk s;
@@ -388,6 +405,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_replacement_pays_back_the_spare_and_adds_no_capacity),
 		cmocka_unit_test(a_new_leader_knows_the_replacement),
+		cmocka_unit_test(a_server_that_returns_does_not_end_the_loan_for_a_removed_one),
 		cmocka_unit_test(a_smaller_replacement_after_the_removal_makes_the_pool_whole),
 		cmocka_unit_test(the_spare_covers_a_small_replacement_only_while_the_data_needs_it),
 		cmocka_unit_test(a_device_that_returns_was_not_replaced),

@@ -5,7 +5,7 @@
  * counted apart, because overlays may take space that is refused to new chunks.
  *
  * The PG's clock bounds the wait of each write. The pool's clock keeps a client from waiting that
- * long again in every PG.
+ * long again in every PG. Only that clock shows whether other primaries still make room.
  */
 #include "sds/core/op/op.h"
 
@@ -42,7 +42,7 @@ uint16_t starve_refuse(struct sds_op *op)
 	if (!patience_ms)
 		return ASH_ST_NOSPACE;
 	kind = is_above_stub(op);
-	in_pg = note_refusal(&op->pg->starved[kind], now, patience_ms);
+	in_pg = note_refusal(&op->pg->starved[kind], now, PATIENCE_MS);
 	in_pool = note_refusal(&op->pg->pool->starved[kind], now, patience_ms);
 	return in_pg || in_pool ? ASH_ST_NOSPACE : ASH_ST_RETRY;
 }

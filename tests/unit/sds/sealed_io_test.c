@@ -237,6 +237,21 @@ static void a_full_replica_means_retry_until_sealing_stalls(void **state)
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'c'), ASH_ST_RETRY);
 }
 
+static void a_write_outlasts_5_s_while_other_pgs_find_room(void **state)
+{
+	struct pair *p = *state;
+
+	write_and_seal(p, 2);
+	floors_keep(p->y->dev.store, FLOOR_ALL);
+	p->pressure = true;
+	assert_int_equal(pair_write_bytes(p, 0, 4096, 'b'), ASH_ST_RETRY);
+	wait_seconds(p, 5);
+	p->x->pool.starved[true].since_ns = 0; /* as starve_admit() does in another PG */
+	assert_int_equal(pair_write_bytes(p, 0, 4096, 'b'), ASH_ST_RETRY);
+	wait_seconds(p, 5);
+	assert_int_equal(pair_write_bytes(p, 0, 4096, 'b'), ASH_ST_NOSPACE);
+}
+
 /* The MDM raises POOL_FULL when this count grows. */
 static void a_write_that_is_retried_does_not_count_as_refused(void **state)
 {
@@ -650,6 +665,7 @@ int main(int argc, char **argv)
 		TEST(unavailable_shards_delay_reads_but_not_whole_writes),
 		TEST(destroyed_shards_are_an_error_only_under_a_new_lease),
 		TEST(a_full_replica_means_retry_until_sealing_stalls),
+		TEST(a_write_outlasts_5_s_while_other_pgs_find_room),
 		TEST(a_write_that_is_retried_does_not_count_as_refused),
 		TEST(a_write_fails_only_if_a_later_round_finds_the_other_pool_full),
 		TEST(a_write_over_marks_and_sealed_blocks_can_be_refused),

@@ -28,9 +28,12 @@
           set -e
           account={{ capabilities.accounts[item.item.role] }}
           install -d -o $account -g $account -m 750 {{ item.item.state_dir }}
-          # The daemon controls that directory, so root must not follow a link in it.
-          cd {{ item.item.state_dir }}
-          PATH=$PATH:/usr/sbin:/sbin runuser -u $account -- sh -ec 'umask 077; rm -f join-token; cat >join-token'
+          # The daemon controls that directory, and a rename follows no link in it. A process of its
+          # account would show other daemons the directories that their units hide.
+          fresh=$(mktemp {{ item.item.state_dir | dirname }}/.join-token.XXXXXX)
+          cat >"$fresh"
+          chown "$account:$account" "$fresh"
+          mv -fT "$fresh" {{ item.item.state_dir }}/join-token
         stdin: "{{ item.stdout }}"
       loop: "{{ tokens.results | default([]) }}"
       no_log: true

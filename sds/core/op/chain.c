@@ -291,8 +291,6 @@ bool chain_needs_zero_marks(const struct sds_op *op, unsigned first, unsigned bl
 
 	if (!target || !ASH_RULE(LAYER_DISCARD))
 		return false;
-	if (target->parent && pg_has_witnesses(op->pg) && witness_check_is_pending(op->pg))
-		return true;
 	chain_resolve(&span, target->parent, 0, states);
 	for (unsigned i = 0; i < blocks; i++)
 		if (!reads_as_zeros(states[i]))

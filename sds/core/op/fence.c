@@ -133,6 +133,7 @@ uint16_t fence_client(struct sds_op *op)
 	if (pg->role == ROLE_PRIMARY && !pg_knows_copies(pg))
 		return behind(s);
 	op->dev = pg->dev;
+	pg->witnesses.used_by_clients = true;
 	op->confirm |= may_be_paused_together(op);
 	/* That client's flushes may not cover other clients' changes yet. */
 	if (vol->unaware_sdc && vol->unaware_sdc != op->sender->id && op_is_change(op))

@@ -173,15 +173,11 @@ bool witness_restarted_once(const struct sds_pg *pg, uint64_t device, uint64_t i
 /* Releases before 0.4.0 cannot be asked about stubs, and that feature rules them out. */
 bool witness_may_know_better(const struct sds_pg *pg)
 {
-	return pg_has_witnesses(pg) && pg->dev->state == DEV_OPEN &&
-	       sds_store_was_audited(pg->dev->store) && sds_store_was_clean(pg->dev->store) &&
+	return pg_has_witnesses(pg) && !pg->witnesses.used_by_clients &&
+	       pg->dev->state == DEV_OPEN && sds_store_was_audited(pg->dev->store) &&
+	       sds_store_was_clean(pg->dev->store) &&
 	       witness_restarted_once(pg, pg->dev->id, pg->dev->label.incarnation) &&
 	       (ash_map_features(pg->s->map) & ASH_GATE_SEALING);
-}
-
-bool witness_check_is_pending(const struct sds_pg *pg)
-{
-	return witness_may_know_better(pg) && witness_is_returning(pg);
 }
 
 static bool stale_may_replace(const struct sds_pg *pg, unsigned replica, struct sds_block_run block)
@@ -347,6 +343,7 @@ void witness_merge(struct sds_pg *to, const struct sds_pg *from)
 
 	for (unsigned i = 0; i < ASH_ROW_REPLICAS_MAX; i++)
 		same &= !ours->of[i].device || has_witness(theirs, &ours->of[i]);
+	to->witnesses.used_by_clients |= theirs->used_by_clients;
 	if (same)
 		add_history(to, from);
 	else

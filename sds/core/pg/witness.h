@@ -30,6 +30,7 @@ struct sds_witnesses {
 	uint64_t last_left_gen; /* of the stale replicas that left last; 0: the outage took several
 				 */
 	uint64_t restarted_ns;	/* when the PG got its primary */
+	bool used_by_clients;	/* since the outage */
 	struct sds_witness of[ASH_ROW_REPLICAS_MAX];
 	struct ash_htab blocks; /* bitmaps of 64 blocks */
 };
@@ -60,10 +61,8 @@ bool witness_is_awaited(struct sds_pg *pg);
 bool witness_is_returning(const struct sds_pg *pg);
 /* Whether @incarnation is the device's first since the outage. */
 bool witness_restarted_once(const struct sds_pg *pg, uint64_t device, uint64_t incarnation);
-/* Whether the primary was stopped cleanly and found no table digest; see unproven.c. */
+/* Whether the primary stopped cleanly, found no table digest and has served nothing: unproven.c. */
 bool witness_may_know_better(const struct sds_pg *pg);
-/* Then a stub that it lacks may still come back, and must not be replaced or freed. */
-bool witness_check_is_pending(const struct sds_pg *pg);
 /*
  * The checksum with which the replica at that index may replace an unverified block; 0 = none.
  * That needs a replica which left last before the outage, and a block that nobody has seen since.

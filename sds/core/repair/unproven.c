@@ -6,7 +6,8 @@
  * it lacks, and the shards decide between differing stubs: those of an outdated one have been
  * freed.
  *
- * That needs a clean stop of both replicas. After a crash, differences are normal.
+ * That needs a clean stop of both replicas, and a PG that no client has used since. A change that
+ * was in flight at the stop looks like damage, and may go either way only while nobody has seen it.
  */
 #include "sds/core/repair/unproven.h"
 
@@ -43,12 +44,16 @@ static bool exceeds_parity(const struct sds_stub *stub, unsigned positions)
 
 static bool is_readable(const struct unproven_stub *u)
 {
-	return u->stub.seal && !exceeds_parity(&u->stub, u->destroyed);
+	bool none_confirmed = (u->destroyed | u->failed) == shard_all(&u->stub);
+
+	return u->stub.seal && !exceeds_parity(&u->stub, u->destroyed) &&
+	       !(u->destroyed && none_confirmed);
 }
 
 static bool was_freed(const struct unproven_stub *u)
 {
-	return !is_readable(u) && (u->destroyed | u->failed) == shard_all(&u->stub);
+	return exceeds_parity(&u->stub, u->destroyed) &&
+	       (u->destroyed | u->failed) == shard_all(&u->stub);
 }
 
 static bool depends_on_absent_holders(const struct unproven_check *c)
@@ -56,7 +61,7 @@ static bool depends_on_absent_holders(const struct unproven_check *c)
 	const struct unproven_stub *first = is_readable(&c->here) ? &c->here : &c->there;
 
 	return c->here.stub.seal != c->there.stub.seal && is_readable(first) &&
-	       exceeds_parity(&first->stub, first->destroyed | first->failed);
+	       first->failed == shard_all(&first->stub);
 }
 
 static bool changed_since_outage(const struct sds_lane *l, uint64_t node, unsigned block)
@@ -65,7 +70,7 @@ static bool changed_since_outage(const struct sds_lane *l, uint64_t node, unsign
 			     (struct sds_block_run){node, l->chunk, block, 1});
 }
 
-/* Whether the block has been discarded or merged away since the outage. */
+/* Whether the block has been pruned or merged away since the outage. */
 static bool was_cleared(const struct sds_lane *l, const uint8_t *state, unsigned block)
 {
 	return changed_since_outage(l, sds_twin(l->node), block) ||
@@ -132,7 +137,6 @@ static void choose_outdated(struct sds_lane *l, const uint8_t *state)
 
 /* ------------------------------------------------------------ the repair */
 
-/* Clients may have read those blocks before the resync came to them. */
 static void report(const struct sds_lane *l, const char *event, const uint64_t *blocks)
 {
 	sds_trace(l->y->s, ASH_LOG_WARN, "event=%s device=%llu node=%llu chunk=%llu witness=%llu",
@@ -205,8 +209,12 @@ static void decide(struct sds_lane *l)
 	struct sds_op *op = l->work;
 	uint8_t state[ASH_CHUNK_BLOCKS];
 
+	if (!witness_may_know_better(l->y->pg)) {
+		runner_end(op, 0);
+		return;
+	}
 	if (depends_on_absent_holders(c)) {
-		sync_fail(l->y, "stubs differ and too few shard holders answer", HOLDER_WAIT_MS);
+		sync_fail(l->y, "stubs differ and no shard holder answers", HOLDER_WAIT_MS);
 		return;
 	}
 	if (!sds_store_states(op->dev->store, sds_twin_layer(l->node), l->chunk, 0,

@@ -109,13 +109,9 @@ static bool begin_step(struct start *st)
 static enum outcome start_paced(struct start *st, void (*first_step)(struct seal_job *job))
 {
 	struct seal_device *sd = st->dev->seal;
-	const struct sds_pg *pg = pg_of(st->dev->s, st->candidate.layer, st->candidate.chunk);
+	bool paced = begin_step(st);
 	struct seal_job *job;
-	bool paced;
 
-	if (pg && witness_check_is_pending(pg))
-		return BLOCKED;
-	paced = begin_step(st);
 	if (!paced && !st->unpaced && (st->kind != SEAL_OVERLAY || st->now < sd->floor_ns))
 		return WAIT;
 	if (st->kind == SEAL_OVERLAY)

@@ -8,8 +8,6 @@
 
 static bool is_final(const struct sds_pg *pg, const struct shard_claim *claim)
 {
-	if (witness_check_is_pending(pg))
-		return false;
 	/* A later primary has put the shard, so this one may be deposed. */
 	if (ASH_RULE(CHECK_GEN) && pg->row.gen < claim->gen)
 		return false;

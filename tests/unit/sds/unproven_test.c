@@ -7,7 +7,6 @@
 
 #include <cmocka.h>
 
-#include "sds/core/seal/seal_int.h"
 #include "tests/unit/sds/outage.h"
 #include "tests/unit/sds/store_tamper.h"
 
@@ -173,27 +172,6 @@ static void the_holder_that_has_the_shard_is_kept(void **state)
 	}
 }
 
-static void changes_since_the_restart_stay(void **state)
-{
-	struct pair *p = *state;
-
-	lose_reseal(p, p->x);
-	restart_upgraded(p);
-	pair_write(p, 0, 1, 'c');
-	pair_discard(p, 1, 1);
-	expect_after_resync(p, "c.bb.");
-}
-
-static void a_discard_where_the_stub_was_lost_stays(void **state)
-{
-	struct pair *p = *state;
-
-	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
-	restart_upgraded(p);
-	pair_discard(p, 1, 1);
-	expect_after_resync(p, "a.a.");
-}
-
 static void the_resync_waits_for_holders_that_must_decide(void **state)
 {
 	struct pair *p = *state;
@@ -257,42 +235,18 @@ static void after_a_crash_of_either_replica_the_primary_decides(void **state)
 	}
 }
 
-/* The merge had cleared the head's mark on the primary only, so the write goes to the root. */
+/* The merge had cleared the head's mark before the write, but the witness has lost that. */
 static void a_mark_of_a_merging_layer_does_not_hide_a_later_write(void **state)
 {
 	struct pair *p = *state;
 
 	pair_set_layers(p, true);
+	pair_write(p, 4, 1, 'b');
+	assert_false(side_has(p->x, HEAD));
 	side_store(p->y,
 		   (struct sds_store_op){
 			   .kind = SDS_STORE_MASK, .node = HEAD, .first_block = 4, .blocks = 1});
-	restart_upgraded(p);
-	pair_write(p, 4, 1, 'b');
-	assert_false(side_has(p->x, HEAD));
-	expect_after_resync(p, "aaa.b");
-}
-
-static void a_discard_above_a_lost_stub_stays(void **state)
-{
-	struct pair *p = *state;
-
-	pair_set_layers(p, false);
-	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
-	restart_upgraded(p);
-	pair_set_other(p, ASH_REPLICA_BUILDING);
-	pair_discard(p, 1, 1);
-	expect_after_resync(p, "a.a.");
-}
-
-static void a_write_does_not_keep_the_primary_from_taking_zero_marks(void **state)
-{
-	struct pair *p = *state;
-
-	mark_zeros(p->y, 9, 1);
-	restart_upgraded(p);
-	pair_write(p, 4, 1, 'b');
-	expect_after_resync(p, "aaa.b");
-	assert_int_equal(state_of(p->x, 9), ASH_BLK_ZERO);
+	upgrade_and_expect(p, "aaa.b");
 }
 
 static void a_witness_stub_is_not_taken_while_its_holders_are_away(void **state)
@@ -307,6 +261,27 @@ static void a_witness_stub_is_not_taken_while_its_holders_are_away(void **state)
 	pair_pass(p, RESYNC_TICKS);
 	assert_false(side_has(p->x, sds_twin(NODE)));
 	assert_true(side_has(p->y, sds_twin(NODE)));
+}
+
+/* The stop has interrupted a discard, which only the primary has applied. */
+static void what_a_client_has_read_stays(void **state)
+{
+	struct pair *p = *state;
+
+	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
+	restart_upgraded(p);
+	pair_expect(p, "....");
+	expect_after_resync(p, "....");
+}
+
+static void a_missing_shard_and_a_silent_holder_do_not_delay_the_resync(void **state)
+{
+	struct pair *p = *state;
+
+	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
+	p->freed[p->stub.seal] = BOTH_SHARDS;
+	p->away = 1;
+	upgrade_and_expect(p, "....");
 }
 
 static void a_cancelled_check_destroys_nothing(void **state)
@@ -329,28 +304,6 @@ static void a_cancelled_check_destroys_nothing(void **state)
 		pair_teardown(state);
 		setup(state);
 	}
-}
-
-static void no_shard_is_freed_before_the_check(void **state)
-{
-	struct pair *p = *state;
-	static struct seal_device device;
-	static struct sds_seal seal;
-	struct shard_claim claim = {
-		.layer = NODE, .chunk = CHUNK, .seal = p->stub.seal, .holder = p->stub.device[0]};
-
-	discard_sealed(p->x, 0, ASH_CHUNK_BLOCKS);
-	restart_upgraded(p);
-	pair_set_other(p, ASH_REPLICA_BUILDING);
-	p->x->s.seal = &seal;
-	p->x->dev.seal = &device;
-	device.starved_ns = sds_now(&p->x->s);
-	assert_true(seal_is_pressed(&p->x->dev, sds_now(&p->x->s)));
-	assert_int_equal(seal_judge(&p->x->s, &claim), ASH_SHARD_UNSURE);
-	p->x->dev.label.incarnation--; /* as if this open had not preceded the outage */
-	assert_int_equal(seal_judge(&p->x->s, &claim), ASH_SHARD_DEAD);
-	p->x->s.seal = NULL;
-	p->x->dev.seal = NULL;
 }
 
 static void a_stub_stays_dirty_until_a_pass_has_noted_its_shards(void **state)
@@ -377,19 +330,16 @@ int main(void)
 		TEST(a_lost_chunk_stays_lost),
 		TEST(the_primary_takes_a_discard_that_it_has_lost),
 		TEST(the_holder_that_has_the_shard_is_kept),
-		TEST(changes_since_the_restart_stay),
-		TEST(a_discard_where_the_stub_was_lost_stays),
 		TEST(the_resync_waits_for_holders_that_must_decide),
 		TEST(the_primary_takes_zero_marks_that_hide_no_data),
 		TEST(outdated_zero_marks_do_not_hide_the_stub),
 		TEST(a_damaged_witness_does_not_cost_the_primary_its_marks),
 		TEST(after_a_crash_of_either_replica_the_primary_decides),
 		TEST(a_mark_of_a_merging_layer_does_not_hide_a_later_write),
-		TEST(a_discard_above_a_lost_stub_stays),
-		TEST(a_write_does_not_keep_the_primary_from_taking_zero_marks),
 		TEST(a_witness_stub_is_not_taken_while_its_holders_are_away),
+		TEST(what_a_client_has_read_stays),
+		TEST(a_missing_shard_and_a_silent_holder_do_not_delay_the_resync),
 		TEST(a_cancelled_check_destroys_nothing),
-		TEST(no_shard_is_freed_before_the_check),
 		TEST(a_stub_stays_dirty_until_a_pass_has_noted_its_shards),
 	};
 

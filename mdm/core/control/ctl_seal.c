@@ -123,9 +123,14 @@ static int excess_pct(struct mdm_service *svc, const Pb__Device *dev)
 	return own - (has_slack(svc->st, dev->pool) ? in_pool : in_server);
 }
 
+/* With a large spare, a device refuses writes long before it is that much fuller than the others.
+ */
 static bool must_shed(struct mdm_service *svc, const Pb__Device *dev)
 {
-	return !dev->shed_shards && excess_pct(svc, dev) >= SHED_BEGIN_PCT;
+	const Pb__DeviceStats *stats = &svc_dev(svc, dev->id)->stats;
+	int least = stats->free <= stats->kept ? SHED_END_PCT + 1 : SHED_BEGIN_PCT;
+
+	return !dev->shed_shards && excess_pct(svc, dev) >= least;
 }
 
 static bool may_keep(struct mdm_service *svc, const Pb__Device *dev)

@@ -337,6 +337,22 @@ static void a_server_that_is_away_keeps_its_share_of_an_unsealing(void **state)
 }
 
 /* A device that sheds gets no new shards, so its siblings would have to take its share too. */
+static void a_device_that_refuses_writes_sheds_at_a_smaller_difference(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	s.facts.used_bytes = s.facts.shard_bytes = 500 * MIB;
+	for (unsigned i = 1; i < 4; i++)
+		s.facts.fewer_bytes[i] = 100 * MIB;
+	seal_pass(&s, 4000);
+	assert_false(mdm_device(s.d.c.st, s.d.c.dev[0])->shed_shards);
+	s.facts.device_bytes = 500 * MIB;
+	seal_pass(&s, 4000);
+	assert_true(mdm_device(s.d.c.st, s.d.c.dev[0])->shed_shards);
+	desk_close(&s.d);
+}
+
 static void a_device_sheds_no_shards_to_servers_that_all_have_one(void **state)
 {
 	struct seal_desk s;
@@ -417,6 +433,7 @@ int main(void)
 		cmocka_unit_test(thin_writes_leave_a_drain_the_room_that_it_was_admitted_with),
 		cmocka_unit_test(a_drain_that_finds_no_room_says_so),
 		cmocka_unit_test(a_server_that_is_away_keeps_its_share_of_an_unsealing),
+		cmocka_unit_test(a_device_that_refuses_writes_sheds_at_a_smaller_difference),
 		cmocka_unit_test(a_device_sheds_no_shards_to_servers_that_all_have_one),
 		cmocka_unit_test(the_usage_is_right_while_only_redundant_pgs_have_unsealed),
 		cmocka_unit_test(a_migration_leaves_thin_volumes_the_free_space_of_its_target),

@@ -30,10 +30,12 @@
           install -d -o $account -g $account -m 750 {{ item.item.state_dir }}
           # The daemon controls that directory, and a rename follows no link in it. A process of its
           # account would show other daemons the directories that their units hide.
-          fresh=$(mktemp {{ item.item.state_dir | dirname }}/.join-token.XXXXXX)
-          cat >"$fresh"
-          chown "$account:$account" "$fresh"
-          mv -fT "$fresh" {{ item.item.state_dir }}/join-token
+          umask 077
+          stage=$(mktemp -d {{ item.item.state_dir | dirname }}/.join.XXXXXX)
+          cat >"$stage/token"
+          chown "$account:$account" "$stage/token"
+          mv -fT "$stage/token" {{ item.item.state_dir }}/join-token
+          rmdir "$stage"
         stdin: "{{ item.stdout }}"
       loop: "{{ tokens.results | default([]) }}"
       no_log: true

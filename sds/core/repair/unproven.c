@@ -60,6 +60,8 @@ static bool depends_on_absent_holders(const struct unproven_check *c)
 {
 	const struct unproven_stub *first = is_readable(&c->here) ? &c->here : &c->there;
 
+	if (c->here.stub.seal && !c->there.stub.seal && !is_readable(&c->here))
+		return c->here.failed && !exceeds_parity(&c->here.stub, c->here.destroyed);
 	return c->here.stub.seal != c->there.stub.seal && is_readable(first) &&
 	       first->failed == shard_all(&first->stub);
 }
@@ -214,7 +216,8 @@ static void decide(struct sds_lane *l)
 		return;
 	}
 	if (depends_on_absent_holders(c)) {
-		sync_fail(l->y, "stubs differ and no shard holder answers", HOLDER_WAIT_MS);
+		sync_fail(l->y, "stubs differ and their shard holders do not answer",
+			  HOLDER_WAIT_MS);
 		return;
 	}
 	if (!sds_store_states(op->dev->store, sds_twin_layer(l->node), l->chunk, 0,

@@ -284,6 +284,22 @@ static void a_missing_shard_and_a_silent_holder_do_not_delay_the_resync(void **s
 	upgrade_and_expect(p, "....");
 }
 
+static void a_stub_that_may_be_freed_is_not_sent(void **state)
+{
+	struct pair *p = *state;
+
+	discard_sealed(p->y, 0, ASH_CHUNK_BLOCKS);
+	p->freed[p->stub.seal] = BOTH_SHARDS;
+	p->away = 1;
+	restart_upgraded(p);
+	pair_set_other(p, ASH_REPLICA_BUILDING);
+	assert_true(sync_start(&p->x->s, &p->x->pg, &p->x->pg.row.replica[1]));
+	pair_pass(p, RESYNC_TICKS);
+	assert_false(side_has(p->y, sds_twin(NODE)));
+	p->away = 0;
+	expect_after_resync(p, "....");
+}
+
 static void a_cancelled_check_destroys_nothing(void **state)
 {
 	const enum sds_step_event events[] = {STEP_GRANT, STEP_REPLY, STEP_IO, STEP_CHANGE};
@@ -339,6 +355,7 @@ int main(void)
 		TEST(a_witness_stub_is_not_taken_while_its_holders_are_away),
 		TEST(what_a_client_has_read_stays),
 		TEST(a_missing_shard_and_a_silent_holder_do_not_delay_the_resync),
+		TEST(a_stub_that_may_be_freed_is_not_sent),
 		TEST(a_cancelled_check_destroys_nothing),
 		TEST(a_stub_stays_dirty_until_a_pass_has_noted_its_shards),
 	};

@@ -390,6 +390,22 @@ static void format(struct sds_dev *dev, const struct ash_map_device *d)
 	sds_store_format(s->port, dev->disk, &label, formatted, dev);
 }
 
+/* A format detects only a rival that is still running, and one may have finished meanwhile. */
+static void probed_again(void *arg, const struct sds_probed *found)
+{
+	struct sds_dev *dev = arg;
+	const struct ash_map_device *d = dev_order(dev);
+	const struct ash_map *map = dev->s->map;
+
+	if (!d)
+		dev_let_disk_go(dev);
+	else if (!found->result && ash_uuid_equal(found->label.system, ash_map_system_uuid(map)) &&
+		 found->label.device != d->id && ash_map_device(map, found->label.device))
+		order_failed(dev, -EEXIST, why_not_formatted(-EEXIST));
+	else
+		format(dev, d);
+}
+
 static void cleared(void *arg, int result, const char *message)
 {
 	struct sds_dev *dev = arg;
@@ -400,10 +416,11 @@ static void cleared(void *arg, int result, const char *message)
 	else if (result)
 		order_failed(dev, result, message);
 	else
-		format(dev, d);
+		sds_probe(dev->disk, ash_map_system_uuid(dev->s->map), false, probed_again, dev);
 }
 
-/* Nothing has been written yet, and no refusal may follow. A format rejects a small disk first. */
+/* Nothing has been written yet, and only a rival add may still refuse. A format rejects a small
+ * disk first. */
 static void take_over(struct sds_dev *dev, const struct ash_map_device *d)
 {
 	const struct sds_shell_ops *shell = &dev->s->shell;

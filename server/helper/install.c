@@ -194,7 +194,7 @@ static struct ash_error run_manager(const char *format, const char *path, const 
 	return err;
 }
 
-/* Whoever can write to it or its parent could swap the package after its verification. */
+/* An account with write access to it or its parent could swap the verified package. */
 static struct ash_error prepare_directory(void)
 {
 	struct ash_error err = server_make_directory(HELPER_STATE_DIR, 0700);

@@ -33,7 +33,8 @@ static struct ash_error check_capacity(const struct mdm_state *st, int kind, uin
 					? "fewer fault units than replicas"
 					: "too little mirrored capacity for its thick volumes");
 	}
-	return mdm_check_seal_change(st, (struct mdm_seal_change){kind, id, sds, unit, false});
+	return mdm_check_seal_change(
+		st, (struct mdm_seal_change){.kind = kind, .id = id, .sds = sds, .unit = unit});
 }
 
 /* ---------------------------------------------------------------- reinstall */

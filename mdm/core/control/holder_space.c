@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/state/sealing.h"
 
 #define INTERVAL_NS 2000000000ull
 
@@ -20,6 +21,22 @@ static bool is_closed(const Pb__Device *device, const struct svc_dev *d)
 {
 	return d->ledger.shard_limit_bytes &&
 	       d->stats.shard_bytes + device->capacity / 100 >= d->ledger.shard_limit_bytes;
+}
+
+static bool is_closed_in(void *svc, const Pb__Device *device)
+{
+	return is_closed(device, svc_dev(svc, device->id));
+}
+
+const Pb__Device *holder_space_limiting(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct mdm_seal_change open = {.is_excluded = is_closed_in, .arg = svc};
+	char missing[MDM_SEAL_TEXT_BYTES];
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, device)
+		if (device->pool == ash_pool_sealing(pool).shard_pool && is_closed_in(svc, device))
+			return mdm_seal_shortfall(svc->st, pool, &open, missing) ? device : NULL;
+	return NULL;
 }
 
 void holder_space_tell(struct mdm_service *svc, const Pb__Sds *sds, Pb__HeartbeatReply *reply)

@@ -7,5 +7,8 @@
 
 /* Fills in holder_numbers and holder_free_bytes every few seconds. The caller frees both. */
 void holder_space_tell(struct mdm_service *svc, const Pb__Sds *sds, Pb__HeartbeatReply *reply);
+/* A device that is closed to new shards, if such devices leave too few places for the pool's code.
+ */
+const Pb__Device *holder_space_limiting(struct mdm_service *svc, const Pb__Pool *pool);
 
 #endif

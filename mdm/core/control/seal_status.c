@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/apply/sealing.h"
+#include "mdm/core/control/holder_space.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
@@ -268,6 +269,7 @@ static void add_reasons(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Po
 			Pb__PoolStatus *s, const struct seal_counts *c)
 {
 	const Pb__Device *unverified = c->stubs ? unverified_holder(svc, pool) : NULL;
+	const Pb__Device *full = c->narrowed_bytes ? holder_space_limiting(svc, pool) : NULL;
 	const Pb__SealStatus *seal = s->sealing;
 	char missing[MDM_SEAL_TEXT_BYTES], promised[MDM_SEAL_TEXT_BYTES];
 	size_t first = q->n_reasons;
@@ -307,6 +309,12 @@ static void add_reasons(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Po
 				    "%s; chunks take more space or stay mirrored until you add "
 				    "devices or choose a smaller --erasure-code",
 				    missing);
+	else if (full)
+		mdm_reason_add_pool(q, MDM_WARNING, "SEAL_BEHIND", s,
+				    "SDS \"%s\" has no room for more shards, so chunks keep a "
+				    "narrower code, which takes more space; add a device to it, or "
+				    "add a server",
+				    mdm_name(svc->st, PB__KIND__KIND_SDS, full->sds));
 	mdm_reasons_qualify_pool(svc->st, q, first, pool);
 }
 

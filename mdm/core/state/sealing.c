@@ -57,6 +57,8 @@ static bool place_of(const struct mdm_state *st, const Pb__Device *dev,
 		return false;
 	if (change && change->up_only && mdm_shard_state(st, dev) != ASH_SHARDS_OK)
 		return false;
+	if (change && change->is_excluded && change->is_excluded(change->arg, dev))
+		return false;
 	*ret_place = (struct ash_shard_place){.sds = changes ? change->sds : dev->sds,
 					      .fault_set = unit,
 					      .site = ash_site_hash(mdm_site_of_unit(st, unit))};

@@ -32,6 +32,8 @@ struct mdm_seal_change {
 	int kind;
 	uint64_t id, sds, unit;
 	bool up_only; /* devices that are down or in maintenance go away too */
+	bool (*is_excluded)(void *arg, const Pb__Device *dev); /* and these; may be NULL */
+	void *arg;
 };
 
 /* The most shards of one chunk that the devices can take. Only @servers can exceed a code's width.

@@ -121,15 +121,21 @@ void capacity_trace_devices(struct capacity *k)
 	}
 }
 
+static const Pb__PoolStatus *last_status(const struct capacity *k, uint64_t pool)
+{
+	size_t i = 0;
+
+	while (k->status->pools[i]->pool != pool)
+		i++;
+	return k->status->pools[i];
+}
+
 const Pb__PoolStatus *capacity_status(struct capacity *k, uint64_t pool)
 {
 	const Pb__PoolStatus *s;
-	size_t i = 0;
 
 	ask_status(k);
-	while (k->status->pools[i]->pool != pool)
-		i++;
-	s = k->status->pools[i];
+	s = last_status(k, pool);
 	sim_trace(k->w,
 		  "event=ledger pool=%s usable=%llu used=%llu thick=%llu migration=%llu free=%llu "
 		  "spent=%llu",
@@ -285,15 +291,49 @@ static bool only_remnants_left(struct capacity *k)
 	return false;
 }
 
+/*
+ * Whether the spare stands in for lost devices, and this one needs the rest of its space for its
+ * PGs' share of what the pool may hold as mirrors. The MDM's own verdict is not consulted.
+ */
+static bool is_full_of_shards(void *arg, const Pb__Device *dev)
+{
+	struct capacity *k = arg;
+	const struct mdm_state *st = capacity_state(k);
+	const struct mdm_rows *rows = mdm_rows(st, dev->pool);
+	const struct sim_sds *s = sim_sds_of_device(k->c, dev->id, NULL);
+	const Pb__CapacityUse *c = last_status(k, dev->pool)->capacity;
+	uint64_t shards = c->shards / ash_pool_replicas(mdm_pool(st, dev->pool)), mirrors = 0;
+	struct sds_seal_stats seal;
+
+	if (!c->spare_spent || !s->p || !sim_store(s, dev->id))
+		return false;
+	sds_store_seal_stats(sim_store(s, dev->id), &seal);
+	for (const struct mdm_row *row = rows->row; row < rows->row + rows->pg_count; row++)
+		if (mdm_row_find(row, dev->id) >= 0)
+			mirrors += (c->usable - MIN(c->usable, shards)) / rows->pg_count;
+	return seal.shard_extents * ASH_CHUNK_BYTES + mirrors >=
+	       dev->capacity / 100 * (100 - BRIM_PCT);
+}
+
+static bool status_says(const struct capacity *k, const char *text)
+{
+	for (size_t i = 0; i < k->status->n_reasons; i++)
+		if (strstr(k->status->reasons[i], text))
+			return true;
+	return false;
+}
+
 /* Chunks that a repair has narrowed get their pool's code only when it fits again. */
 static bool awaits_server(struct capacity *k, const Pb__Work *work)
 {
 	const struct mdm_state *st = capacity_state(k);
+	struct mdm_seal_change places = {.up_only = true, .arg = k};
 	char missing[MDM_SEAL_TEXT_BYTES];
 
+	if (status_says(k, "chunks keep a narrower code"))
+		places.is_excluded = is_full_of_shards;
 	return !strcmp(work->kind, "shard-move") &&
-	       mdm_seal_shortfall(st, mdm_pool(st, work->pool),
-				  &(struct mdm_seal_change){.up_only = true}, missing);
+	       mdm_seal_shortfall(st, mdm_pool(st, work->pool), &places, missing);
 }
 
 static bool spare_lags(struct capacity *k, const Pb__PoolStatus *s)

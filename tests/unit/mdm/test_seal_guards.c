@@ -454,6 +454,24 @@ static void the_dead_shards_of_a_returned_server_do_not_end_the_skew(void **stat
 	desk_close(&s.d);
 }
 
+static void status_names_the_server_that_keeps_chunks_narrow(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 3);
+	mdm_device(s.d.c.st, s.d.c.dev[0])->capacity = 512 << 20;
+	seal_pool(&s)->raw_before_loss = 3ULL << 30;
+	s.facts.use.narrowed_bytes = 4 << 20;
+	s.facts.used_bytes = s.facts.shard_bytes = 100 << 20;
+	s.facts.fewer_bytes[0] = 60 << 20;
+	seal_pass(&s, 2000);
+	assert_false(desk_status_says(&s.d, "has no room for more shards"));
+	s.facts.used_bytes = s.facts.shard_bytes = 550 << 20;
+	seal_pass(&s, 2000);
+	assert_true(desk_status_says(&s.d, "SDS \"sds1\" has no room for more shards"));
+	desk_close(&s.d);
+}
+
 static uint64_t shard_mib(struct seal_desk *s)
 {
 	return ledger_shards(s->d.svc, seal_pool(s)) >> 20;
@@ -677,6 +695,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_new_leader_lets_the_spare_pay_for_narrow_chunks),
 		cmocka_unit_test(the_skew_lasts_until_the_replicas_have_moved_back),
 		cmocka_unit_test(the_dead_shards_of_a_returned_server_do_not_end_the_skew),
+		cmocka_unit_test(status_names_the_server_that_keeps_chunks_narrow),
 		cmocka_unit_test(a_lost_servers_shards_count_until_the_new_primaries_report),
 		cmocka_unit_test(an_accepted_rollback_is_verified),
 		cmocka_unit_test(the_shards_of_an_older_release_are_verified),

@@ -11,6 +11,7 @@
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/repair_int.h"
+#include "mdm/core/control/sealing.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
@@ -465,6 +466,20 @@ static bool migrate_pg(struct repair *r, const struct mdm_rows *rows, uint32_t p
 	return built || row->handover || r->n > proposed;
 }
 
+/*
+ * The goal's rebalance and drains wait only for a migration that is about to end. Sealed chunks may
+ * take hours longer than the replicas, and may need the space that the rebalance frees.
+ */
+static bool is_about_to_end(const struct repair *r, const struct svc_pool *p, uint32_t left,
+			    uint32_t goal_pgs)
+{
+	uint32_t pgs = r->pool->pg_count;
+
+	return r->now - p->moved_ns < HOLD_IDLE_MS * SVC_MS &&
+	       left <= pgs / 8 + FILLING_MAX * (pgs / goal_pgs) &&
+	       !seal_chunks_to_migrate(r->svc, r->pool);
+}
+
 /* The rows of a table follow those of its goal. Near the end the goal stands still for them. */
 static void migrate(struct repair *r, const struct mdm_rows *rows, struct svc_pool *p)
 {
@@ -486,10 +501,11 @@ static void migrate(struct repair *r, const struct mdm_rows *rows, struct svc_po
 		left++;
 		active |= r->n >= REPAIR_BATCH_MAX || migrate_pg(r, rows, pg, ready, paused);
 	}
+	if (active || paused || !p->moved_ns)
+		p->moved_ns = r->now;
 	if (active || paused || !left || !p->active_ns)
 		p->active_ns = r->now;
-	if (!paused && r->now - p->active_ns < HOLD_IDLE_MS * SVC_MS &&
-	    left <= rows->pg_count / 8 + FILLING_MAX * (rows->pg_count / to->pg_count))
+	if (!paused && is_about_to_end(r, p, left, to->pg_count))
 		svc_pool(r->svc, goal->id)->hold_ns = r->now + HOLD_MS * SVC_MS;
 	r->off = left;
 	r->waiting |= !paused || active;

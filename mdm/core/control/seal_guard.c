@@ -178,18 +178,25 @@ uint64_t seal_shards_to_protect(struct mdm_service *svc, int kind, uint64_t id)
 	return left;
 }
 
+uint64_t seal_chunks_to_migrate(struct mdm_service *svc, const Pb__Pool *table)
+{
+	const struct seal_counts *c;
+
+	if (!mdm_sealing_in_use(table))
+		return 0;
+	c = &seal_table(svc, table->id)->sum;
+	/* Pools that share a cold pool may differ in their codes. */
+	return MAX(MAX(c->foreign, c->to_unseal), ASH_RULE(SHARDS_PENDING) ? c->underprotected : 0);
+}
+
 struct ash_error seal_check_arrived(struct mdm_service *svc, const Pb__Pool *table)
 {
+	uint64_t left = seal_chunks_to_migrate(svc, table);
 	const struct seal_table *t;
-	uint64_t left;
 
 	if (!mdm_sealing_in_use(table))
 		return ash_error_ok();
 	t = seal_table(svc, table->id);
-	left = MAX(t->sum.foreign, t->sum.to_unseal);
-	/* Pools that share a cold pool may differ in their codes. */
-	if (ASH_RULE(SHARDS_PENDING))
-		left = MAX(left, t->sum.underprotected);
 	if (left && t->sum.lost)
 		return ash_error_make(ASH_E_STATE,
 				      "%" PRIu64

@@ -111,6 +111,8 @@ uint64_t seal_shards_left(struct mdm_service *svc, const Pb__Device *dev);
 bool seal_is_stranded(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Device *dev);
 /* The same for the devices of an SDS or fault set that are entering protected maintenance. */
 uint64_t seal_shards_to_protect(struct mdm_service *svc, int kind, uint64_t id);
+/* The sealed chunks of a migration that are not yet where its goal keeps them, as last reported. */
+uint64_t seal_chunks_to_migrate(struct mdm_service *svc, const Pb__Pool *table);
 /* Fails while the sealed chunks of a migration are not where its goal keeps them. */
 struct ash_error seal_check_arrived(struct mdm_service *svc, const Pb__Pool *table);
 

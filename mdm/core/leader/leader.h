@@ -334,7 +334,8 @@ struct svc_pool {
 	bool leave_blocked;
 	uint32_t auto_pgs;    /* ctl_regroup.c: the count that its devices call for; 0 = none */
 	uint64_t auto_pgs_ns; /* when it grows to that */
-	uint64_t active_ns;   /* of a migration table: when a replica was last on the move */
+	uint64_t moved_ns;    /* of a migration table: when a replica was last on the move */
+	uint64_t active_ns;   /* the same, or now if all have arrived */
 	uint64_t hold_ns;     /* no rebalance begins before, so that a migration into it can end */
 };
 

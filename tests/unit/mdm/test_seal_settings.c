@@ -150,8 +150,10 @@ static void fault_sets_and_sites_limit_the_code(void **state)
 	assert_string_equal(mdm_survival_text(mdm_pool_survival(&pool), text),
 			    "two servers, or one fault set");
 	assert_true(mdm_seal_shortfall(d.c.st, &pool,
-				       &(struct mdm_seal_change){PB__KIND__KIND_SDS, d.c.sds[0],
-								 d.c.sds[0], sets[1], false},
+				       &(struct mdm_seal_change){.kind = PB__KIND__KIND_SDS,
+								 .id = d.c.sds[0],
+								 .sds = d.c.sds[0],
+								 .unit = sets[1]},
 				       text));
 	for (unsigned i = 0; i < 3; i++)
 		mdm_set_string(&mdm_fault_set(d.c.st, sets[i])->site, sites[i % 2]);
@@ -477,6 +479,28 @@ static void a_migration_takes_the_targets_settings_and_waits_for_the_shards(void
 	desk_close(&s.d);
 }
 
+static void a_target_rebalances_while_sealed_chunks_have_yet_to_move(void **state)
+{
+	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
+	struct seal_desk s;
+	uint64_t source;
+
+	seal_open_sealed(&s, 3);
+	source = s.d.c.pool;
+	c.volume = seal_volume(&s)->id;
+	c.pool = s.d.c.pool = add_pool(&s.d.c, "pool2", s.d.c.domain, GROUPS);
+	add_server(&s.d, 0);
+	add_server(&s.d, 0);
+	s.facts.use.to_unseal = 10;
+	assert_int_equal(seal_ask(&s, &cmd), 0);
+	seal_pass(&s, 10000);
+	add_server(&s.d, 0);
+	seal_pass(&s, 9000);
+	assert_int_equal(mdm_pool(s.d.c.st, source)->n_migrations, 1);
+	assert_in_range(copies_on(&s.d, s.d.c.dev[5], false), 10, 11);
+	desk_close(&s.d);
+}
+
 /* 900 chunks of 2+1 take 675 MiB of a target that holds less than their 900 MiB as mirrors. */
 static void a_migrations_sealed_chunks_stay_charged_to_its_target(void **state)
 {
@@ -529,6 +553,7 @@ int main(void)
 		cmocka_unit_test(a_snapshot_is_not_blamed_for_the_writes_before_it),
 		cmocka_unit_test(waiting_writes_and_merges_name_the_full_cold_pool),
 		cmocka_unit_test(overlays_that_come_and_go_raise_one_alert),
+		cmocka_unit_test(a_target_rebalances_while_sealed_chunks_have_yet_to_move),
 		cmocka_unit_test(a_migrations_sealed_chunks_stay_charged_to_its_target),
 		cmocka_unit_test(a_migration_takes_the_targets_settings_and_waits_for_the_shards),
 	};

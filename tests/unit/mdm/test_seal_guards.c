@@ -466,7 +466,7 @@ static void status_names_the_server_that_keeps_chunks_narrow(void **state)
 	s.facts.fewer_bytes[0] = 60 << 20;
 	seal_pass(&s, 2000);
 	assert_false(desk_status_says(&s.d, "has no room for more shards"));
-	s.facts.used_bytes = s.facts.shard_bytes = 550 << 20;
+	s.facts.used_bytes = s.facts.shard_bytes = 560 << 20;
 	seal_pass(&s, 2000);
 	assert_true(desk_status_says(&s.d, "SDS \"sds1\" has no room for more shards"));
 	desk_close(&s.d);

@@ -25,6 +25,7 @@ struct capacity {
 	bool covered;			   /* the advised spare was there when they were lost */
 	uint64_t usable[SIM_POOLS_MAX];	   /* at that time; 0 = the operator has changed it since */
 	double shard_share[SIM_POOLS_MAX]; /* of @usable, that the pool's codes could use */
+	uint64_t narrowed;	   /* the sum of the pools' narrowed_shards, when last checked */
 	unsigned faulty, refusals; /* the SDS whose disks are damaged; writes yet to fail there */
 	bool damaged;
 	uint64_t late_until; /* usage reports */

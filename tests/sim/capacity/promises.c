@@ -138,10 +138,11 @@ const Pb__PoolStatus *capacity_status(struct capacity *k, uint64_t pool)
 	s = last_status(k, pool);
 	sim_trace(k->w,
 		  "event=ledger pool=%s usable=%llu used=%llu thick=%llu migration=%llu free=%llu "
-		  "spent=%llu",
+		  "spent=%llu shards=%llu narrowed=%llu",
 		  s->name, mib(s->capacity->usable), mib(s->capacity->used),
 		  mib(s->capacity->reserved_thick), mib(s->capacity->reserved_migration),
-		  mib(s->capacity->free), mib(s->capacity->spare_spent));
+		  mib(s->capacity->free), mib(s->capacity->spare_spent), mib(s->capacity->shards),
+		  mib(s->capacity->narrowed_shards));
 	return s;
 }
 
@@ -336,6 +337,17 @@ static bool awaits_server(struct capacity *k, const Pb__Work *work)
 	       mdm_seal_shortfall(st, mdm_pool(st, work->pool), &places, missing);
 }
 
+/* Narrow chunks that cannot get their pool's code may still be getting a wider one. */
+static bool is_widening(struct capacity *k)
+{
+	uint64_t before = k->narrowed;
+
+	k->narrowed = 0;
+	for (size_t i = 0; i < k->status->n_pools; i++)
+		k->narrowed += k->status->pools[i]->capacity->narrowed_shards;
+	return k->narrowed && k->narrowed != before;
+}
+
 static bool spare_lags(struct capacity *k, const Pb__PoolStatus *s)
 {
 	const Pb__Pool *pool = mdm_pool(capacity_state(k), s->pool);
@@ -374,6 +386,8 @@ static const char *pending(struct capacity *k)
 	for (size_t i = 0; i < k->status->n_work; i++)
 		if (!awaits_server(k, k->status->work[i]))
 			return k->status->work[i]->kind;
+	if (is_widening(k))
+		return "the widening of narrow chunks";
 	for (size_t i = 0; i < k->status->n_pools; i++)
 		if (spare_lags(k, k->status->pools[i]))
 			return "the adjustment of an automatic spare";

@@ -106,7 +106,7 @@ static struct ledger_claim of_migration(struct mdm_service *svc, const Pb__Comma
 
 	if (c->action != PB__MIGRATE_ACTION__MIGRATE_START || (m && !m->cancelled))
 		return nothing;
-	if (c->pool != pool->id) /* it may be the target's cold pool */
+	if (c->pool != pool->id) /* it may be the source, or the target's cold pool */
 		return sealed ? (struct ledger_claim){vol->name, sealed} : nothing;
 	return (struct ledger_claim){vol->name,
 				     sealed + ledger_allocated(svc, vol->vtree, vol->pool) +

@@ -215,7 +215,11 @@ static void add_vtree(struct mdm_service *svc, struct ledger_flow *flow, uint64_
 	all = sums[false].stubs + sums[true].stubs;
 	rest = all - MIN(all, reported);
 	v.counts = part_of(&sums[false], share(sums[false].stubs, rest, all));
+	/* A cancellation returns as mirrors what the target has unsealed. */
+	if (pool->id == source->id && mdm_pool_seals(source))
+		v.mirrors = source->id;
 	add_flow(flow, &v, pool);
+	v.mirrors = target->id;
 	v.counts = part_of(&sums[true], share(sums[true].stubs, rest, all));
 	v.to.data_shards = 0;
 	add_flow(flow, &v, pool);
@@ -274,7 +278,8 @@ static struct seal_counts not_moved(const struct reported *r)
 
 /*
  * The migration ends in @other instead. The chunks that have arrived return, and the rest grow
- * where they are if the settings of @other have changed since they were sealed.
+ * where they are if the settings of @other have changed since they were sealed. A target that does
+ * not seal can unseal all of them before a cancellation.
  */
 static void add_reversal(struct mdm_service *svc, struct ledger_flow *flow,
 			 const struct reported *r, const Pb__Pool *other, const Pb__Pool *pool)
@@ -288,6 +293,8 @@ static void add_reversal(struct mdm_service *svc, struct ledger_flow *flow,
 	/* A goal that does not seal holds shards only as a cold pool, with its user's code. */
 	if (!v.from.data_shards && v.from.shard_pool == v.to.shard_pool)
 		v.from = v.to;
+	if (other->id == r->table->table->source && !mdm_pool_seals(r->goal))
+		v.to.data_shards = 0;
 	v.counts.foreign = 0;
 	add_flow_of(svc, flow, r->table->table->vtree, v, pool);
 	v.counts = not_moved(r);
@@ -489,6 +496,8 @@ static uint64_t migration_claim(struct mdm_service *svc, const Pb__CmdMigrate *c
 	struct ledger_flow flow = {0};
 
 	if (!m)
+		add_queued(svc, &flow, vol->vtree, source, target, pool);
+	else if (m->cancelled && m->table && target && pool == source && !mdm_pool_seals(target))
 		add_queued(svc, &flow, vol->vtree, source, target, pool);
 	else if (m->cancelled && m->table && target)
 		add_table(svc, &flow, mdm_pool(svc->st, m->table), target, pool);

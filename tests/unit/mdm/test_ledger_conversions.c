@@ -139,6 +139,28 @@ static void the_source_is_charged_for_chunks_that_would_grow_in_place(void **sta
 	desk_close(&p.s.d);
 }
 
+/* The 600 chunks would return as mirrors, which need 150 MiB more than their shards. */
+static void the_source_must_hold_what_the_target_unseals(void **state)
+{
+	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
+	struct two_pools p;
+
+	open_pools(&p);
+	assert_int_equal(set_code(&p, p.target, "off"), 0);
+	c.volume = seal_volume(&p.s)->id;
+	c.pool = p.target;
+	for (unsigned i = 0; i < 3; i++)
+		mdm_device(p.s.d.c.st, p.s.d.c.dev[i])->capacity = 400 * MIB;
+	assert_int_equal(seal_ask(&p.s, &cmd), ASH_E_CAPACITY);
+	SAYS(p.s.cli, "a cancellation needs 150");
+	assert_int_equal(set_code(&p, p.target, "2+1"), 0);
+	assert_int_equal(ledger_admit(p.s.d.svc, &cmd).code, 0);
+	assert_int_equal(set_code(&p, p.target, "off"), 0);
+	begin_migration(&p, 200);
+	assert_int_equal(growth_mib(&p, p.source), 150);
+	desk_close(&p.s.d);
+}
+
 static void resuming_claims_the_chunks_that_the_source_has_not_unsealed(void **state)
 {
 	struct two_pools p;
@@ -201,6 +223,7 @@ int main(void)
 		cmocka_unit_test(a_cancellation_keeps_the_sources_charge_until_the_reports_follow),
 		cmocka_unit_test(a_resumed_migration_is_charged_for_what_is_in_the_source),
 		cmocka_unit_test(the_source_is_charged_for_chunks_that_would_grow_in_place),
+		cmocka_unit_test(the_source_must_hold_what_the_target_unseals),
 		cmocka_unit_test(resuming_claims_the_chunks_that_the_source_has_not_unsealed),
 		cmocka_unit_test(a_pending_recode_does_not_shrink_a_migrations_claim),
 		cmocka_unit_test(a_cold_pool_must_hold_what_an_unsealing_has_left),

@@ -69,6 +69,8 @@ uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_kn
 
 /* Raw bytes of the shards that the devices of @pool hold, or must hold after a repair. */
 uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool);
+/* The part that stubs name: with missing shards, which will be rebuilt, and without dead ones. */
+uint64_t ledger_named_shards(struct mdm_service *svc, const Pb__Pool *pool);
 /* Whether the seal reports of @pool, and of all whose shards it holds, are current. */
 bool ledger_seals_are_current(struct mdm_service *svc, uint64_t pool);
 /* Remembers where the shards are while that is so, for the time after a failure. */

@@ -89,18 +89,12 @@ static uint64_t missing_since_reports(struct mdm_service *svc, const Pb__Pool *p
 	return missing - MIN(missing, returned) + lost;
 }
 
-uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool)
+uint64_t ledger_named_shards(struct mdm_service *svc, const Pb__Pool *pool)
 {
-	uint64_t held = 0, named = 0;
+	uint64_t named = 0;
 
 	if (!seal_refresh(svc))
 		return 0;
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool->id)
-			held += held_by(svc, dev);
-	if (!ledger_seals_are_current(svc, pool->id))
-		held += missing_since_reports(svc, pool);
-	/* This includes the shards that are missing, and will be rebuilt. */
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
 		struct reported r;
 
@@ -112,6 +106,20 @@ uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool)
 			named += share(r.counts.shard_bytes, r.counts.stubs - r.counts.foreign,
 				       r.counts.stubs);
 	}
+	return named;
+}
+
+uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	uint64_t held = 0, named = ledger_named_shards(svc, pool);
+
+	if (!seal_refresh(svc))
+		return 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id)
+			held += held_by(svc, dev);
+	if (!ledger_seals_are_current(svc, pool->id))
+		held += missing_since_reports(svc, pool);
 	return MAX(held, named);
 }
 

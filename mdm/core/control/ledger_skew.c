@@ -160,12 +160,17 @@ static double mean_fill(struct mdm_service *svc, const Pb__Pool *pool, uint64_t 
 	return (double)shards / capacity;
 }
 
-/* Only an outlier stops early, so a repair that fills all devices alike is never held back. */
-static uint64_t shard_limit(const Pb__Device *dev, const struct svc_dev *d, double mean)
+/*
+ * Only an outlier stops early, so a repair that fills all devices alike is never held back.
+ * @named: a replica's share of the live shards. The space of dead ones is about to take writes
+ * again.
+ */
+static uint64_t shard_limit(const Pb__Device *dev, const struct svc_dev *d, uint64_t named,
+			    double mean)
 {
 	uint64_t most = dev->capacity / 100 * (100 - ash_kept_pct(0));
 	uint64_t writes =
-		replicas_on(d) * (d->ledger.replica_bytes - d->ledger.replica_shard_bytes);
+		replicas_on(d) * (d->ledger.replica_bytes - MIN(d->ledger.replica_bytes, named));
 
 	return MAX(most - MIN(most, writes),
 		   (uint64_t)(mean * (double)dev->capacity * (100 + OUTLIER_PCT) / 100));
@@ -177,7 +182,7 @@ void ledger_limit_shards(struct mdm_service *svc, const Pb__Pool *pool,
 	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
 	uint64_t shards = ledger_shards(svc, pool);
 	uint64_t per_replica = share_per_replica(pool, limits, shards);
-	uint64_t small = 0;
+	uint64_t small = 0, named = 0;
 	double mean = 0;
 
 	p->skewed = shards && limits->pg_bytes && is_skewed(svc, pool, limits);
@@ -186,6 +191,7 @@ void ledger_limit_shards(struct mdm_service *svc, const Pb__Pool *pool,
 	if (p->skewed && can_narrow(svc->st, pool)) {
 		small = smallest_unit(svc->st, pool);
 		mean = mean_fill(svc, pool, shards);
+		named = share_per_replica(pool, limits, ledger_named_shards(svc, pool));
 	}
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		struct svc_dev *d = svc_dev(svc, dev->id);
@@ -198,6 +204,6 @@ void ledger_limit_shards(struct mdm_service *svc, const Pb__Pool *pool,
 		d->ledger.replica_bytes = limits->pg_bytes;
 		d->ledger.replica_shard_bytes = MIN(MAX(per_replica, 1), limits->pg_bytes);
 		if (small && mdm_unit_of(svc->st, dev->id) == small)
-			d->ledger.shard_limit_bytes = shard_limit(dev, d, mean);
+			d->ledger.shard_limit_bytes = shard_limit(dev, d, named, mean);
 	}
 }

@@ -472,6 +472,29 @@ static void status_names_the_server_that_keeps_chunks_narrow(void **state)
 	desk_close(&s.d);
 }
 
+static void dead_shards_do_not_raise_a_small_servers_limit(void **state)
+{
+	const struct svc_dev *small;
+	struct seal_desk s;
+	uint64_t limit;
+
+	seal_open_sealed(&s, 3);
+	small = svc_dev(s.d.svc, s.d.c.dev[0]);
+	mdm_device(s.d.c.st, small->id)->capacity = 900 << 20;
+	s.facts.use.narrowed_bytes = 4 << 20;
+	s.facts.used_bytes = s.facts.shard_bytes = s.facts.use.shard_bytes = 450 << 20;
+	seal_pool(&s)->spare_pct = 34;
+	seal_pass(&s, 1000);
+	svc_pool(s.d.svc, s.d.c.pool)->ledger.skewed = true;
+	seal_pass(&s, 1000);
+	limit = small->ledger.shard_limit_bytes;
+	assert_int_not_equal(limit, 0);
+	s.facts.used_bytes = s.facts.shard_bytes = 500 << 20;
+	seal_pass(&s, 2000);
+	assert_int_equal(small->ledger.shard_limit_bytes, limit);
+	desk_close(&s.d);
+}
+
 static uint64_t shard_mib(struct seal_desk *s)
 {
 	return ledger_shards(s->d.svc, seal_pool(s)) >> 20;
@@ -696,6 +719,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(the_skew_lasts_until_the_replicas_have_moved_back),
 		cmocka_unit_test(the_dead_shards_of_a_returned_server_do_not_end_the_skew),
 		cmocka_unit_test(status_names_the_server_that_keeps_chunks_narrow),
+		cmocka_unit_test(dead_shards_do_not_raise_a_small_servers_limit),
 		cmocka_unit_test(a_lost_servers_shards_count_until_the_new_primaries_report),
 		cmocka_unit_test(an_accepted_rollback_is_verified),
 		cmocka_unit_test(the_shards_of_an_older_release_are_verified),

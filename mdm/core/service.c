@@ -128,6 +128,7 @@ struct mdm_service *mdm_service_new(struct mdm_port *port, struct mdm_state *st,
 	svc_access_init(svc);
 	svc_clock_load(svc);
 	outage_init(svc);
+	svc_push_init(svc);
 	svc->push_timer.fn = on_push_timer;
 	svc->tick_timer.fn = on_tick;
 	return svc;
@@ -145,6 +146,7 @@ void mdm_service_free(struct mdm_service *svc)
 	svc_cancel_proposals(svc);
 	svc_access_done(svc);
 	outage_done(svc);
+	svc_push_done(svc);
 	while (!ash_list_empty(&svc->calls))
 		call_free(ash_list_first(&svc->calls, struct svc_call, node));
 	while ((node = ash_list_pop(&svc->sessions)))
@@ -158,7 +160,7 @@ void mdm_service_set_state(struct mdm_service *svc, struct mdm_state *st)
 {
 	svc->st = st;
 	svc_clock_load(svc);
-	svc_push_soon(svc);
+	svc_push_new_state(svc);
 }
 
 /* Who waits for a change learns that it has to ask elsewhere; not who would ask again for what is
@@ -231,6 +233,7 @@ struct mdm_session *mdm_session_new(struct mdm_service *svc, void *shell)
 
 	s->svc = svc;
 	s->shell = shell;
+	ash_list_init(&s->push_node);
 	ash_list_push_back(&svc->sessions, &s->node);
 	return s;
 }
@@ -265,6 +268,7 @@ void mdm_session_free(struct mdm_session *s)
 		return;
 	if (s->svc) {
 		ash_list_remove(&s->node);
+		ash_list_remove(&s->push_node);
 		ash_list_each(it, &s->svc->calls) {
 			struct svc_call *call = ash_container_of(it, struct svc_call, node);
 

@@ -182,8 +182,9 @@ static struct ash_error check_depth(const struct mdm_state *st, const Pb__Volume
 	return ash_error_ok();
 }
 
+/* @checked: the tables whose PGs are known to be available. */
 static struct ash_error check_member(const struct mdm_state *st, const Pb__Volume *vol,
-				     bool temporary)
+				     bool temporary, struct ash_htab *checked)
 {
 	struct ash_error err;
 
@@ -194,7 +195,9 @@ static struct ash_error check_member(const struct mdm_state *st, const Pb__Volum
 	if (mdm_volume_frozen(st, vol))
 		return ash_error_ok();
 	err = check_depth(st, vol, temporary);
-	return ash_failed(&err) ? err : check_available(st, MDM_PLACED_BY(vol));
+	if (ash_failed(&err) || mdm_count(checked, MDM_PLACED_BY(vol)) > 1)
+		return err;
+	return check_available(st, MDM_PLACED_BY(vol));
 }
 
 static Pb__Cut *new_cut(struct mdm_state *st)
@@ -245,9 +248,11 @@ static struct ash_error snapshot_check(const struct mdm_state *st, const void *b
 {
 	const Pb__CmdSnapshot *c = body;
 	struct ash_error err = mdm_check_snapshot(st, c);
+	struct ash_htab checked = {0};
 
 	for (size_t i = 0; i < c->n_defs && !ash_failed(&err); i++)
-		err = check_member(st, mdm_volume(st, c->defs[i]->volume), c->owner != 0);
+		err = check_member(st, mdm_volume(st, c->defs[i]->volume), c->owner != 0, &checked);
+	ash_htab_done(&checked);
 	return err;
 }
 
@@ -268,8 +273,12 @@ static struct ash_error revert_check(const struct mdm_state *st, const void *bod
 {
 	const Pb__CmdRevert *c = body;
 	struct ash_error err = mdm_check_revert(st, c);
+	struct ash_htab checked = {0};
 
-	return ash_failed(&err) ? err : check_member(st, mdm_volume(st, c->source), false);
+	if (!ash_failed(&err))
+		err = check_member(st, mdm_volume(st, c->source), false, &checked);
+	ash_htab_done(&checked);
+	return err;
 }
 
 static void revert_apply(struct mdm_state *st, const void *body, struct mdm_result *res)

@@ -10,6 +10,7 @@
 #include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/index.h"
 
 struct ash_error mdm_check_delete(const struct mdm_state *st, const Pb__Volume *vol, bool force)
 {
@@ -104,16 +105,11 @@ static void reparent_children(struct mdm_state *st, const Pb__Volume *vol, Pb__V
 
 static void remove_volume(struct mdm_state *st, struct batch *batch, Pb__Volume *vol, bool purge)
 {
-	const struct mdm_table *mappings = &st->table[PB__KIND__KIND_MAPPING];
 	Pb__Volume *retained = NULL;
 
-	for (size_t i = mappings->count; i-- > 0;) {
-		Pb__Mapping *m = mappings->obj[i];
-
-		/* Not forced: a pending fence costs nothing here. */
-		if (m->volume == vol->id)
-			mdm_apply_unmap(st, m, false);
-	}
+	/* Not forced: a pending fence costs nothing here. */
+	for (size_t i = mdm_index_count(st, MDM_MAPPINGS_BY_VOLUME, vol->id); i-- > 0;)
+		mdm_apply_unmap(st, mdm_index_at(st, MDM_MAPPINGS_BY_VOLUME, vol->id, i), false);
 	mdm_cut_abandon_for(st, vol->id, "a member was deleted");
 	if (vol->source_policy)
 		mdm_policy_remove_source(st, vol, false);

@@ -8,6 +8,7 @@
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/index.h"
 
 static struct ash_error domain_check(const struct mdm_state *st, const void *body)
 {
@@ -349,8 +350,7 @@ static void rename_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	obj = mdm_find(st, (int)c->kind, c->id);
 	if (!strcmp(mdm_obj_name((int)c->kind, obj), c->name))
 		return;
-	mdm_set_string((char **)(void *)((char *)obj + mdm_kind_info((int)c->kind)->name_at),
-		       c->name);
+	mdm_rename(st, (int)c->kind, obj, c->name);
 	mdm_touch(st, (int)c->kind, obj);
 }
 

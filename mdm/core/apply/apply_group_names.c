@@ -9,6 +9,7 @@
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/group_recovery.h"
+#include "mdm/core/state/index.h"
 
 #define ANNOUNCEMENT_BYTES (250U << 10) /* it must fit into one frame of the link */
 #define MEMBER_BYTES 48			/* in an announcement, without its strings */
@@ -254,7 +255,7 @@ static bool rename_displaced(struct mdm_state *st, const Pb__ReplicationGroup *g
 		MDM_GROUP_EVENT(st, INFO, "REPLICATION_VOLUME_RENAMED", g,
 				"volume \"%s\" of replication group \"%s\" is now named \"%s\"",
 				vol->name, g->name, m->remote_name);
-		mdm_set_string(&vol->name, m->remote_name);
+		mdm_rename(st, PB__KIND__KIND_VOLUME, vol, m->remote_name);
 		mdm_set_string(&m->name, m->remote_name);
 		mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 		m->displaced = false;

@@ -3,6 +3,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/tables.h"
 
 static bool reclaims(const struct mdm_state *st)
@@ -89,9 +90,9 @@ static void add_sealing(struct node *n, bool no_seal, uint64_t request)
 		n->seal_request = request;
 }
 
-static void find_references(const struct mdm_state *st, struct tree *t)
+static void find_volumes(const struct mdm_state *st, struct tree *t, uint64_t vtree)
 {
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, vtree, Pb__Volume, vol) {
 		struct node *n = find_node(t, vol->layer);
 
 		if (!n)
@@ -105,8 +106,17 @@ static void find_references(const struct mdm_state *st, struct tree *t)
 		if (vol->size > n->root->size)
 			n->root->size = vol->size;
 	}
-	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+	MDM_EACH_BY(st, MDM_DELETED_BY_VTREE, vtree, Pb__Volume, vol)
 		reference(t, vol->layer);
+}
+
+static void find_references(const struct mdm_state *st, struct tree *t,
+			    const struct ash_htab *vtrees)
+{
+	uint64_t vtree;
+
+	for (size_t at = 0; ash_htab_next(vtrees, &at, &vtree);)
+		find_volumes(st, t, vtree);
 	MDM_EACH(st, PB__KIND__KIND_CUT, Pb__Cut, cut)
 		for (size_t i = 0; i < cut->n_members; i++)
 			reference(t, cut->members[i]->layer);
@@ -190,17 +200,31 @@ static void thaw_thick(struct mdm_state *st, struct tree *t, struct node *n)
 	n->children = 1;
 }
 
+/* In id order, whatever the order of the set. */
+static struct mdm_objects layers_of(const struct mdm_state *st, const struct ash_htab *vtrees)
+{
+	struct mdm_objects layers = {0};
+	uint64_t vtree;
+
+	for (size_t at = 0; ash_htab_next(vtrees, &at, &vtree);)
+		MDM_EACH_BY(st, MDM_LAYERS_BY_VTREE, vtree, Pb__Layer, layer)
+			mdm_objects_add(&layers, layer);
+	mdm_objects_sort(&layers);
+	return layers;
+}
+
 void mdm_vtrees_settle(struct mdm_state *st, struct ash_htab *vtrees)
 {
+	struct mdm_objects layers = layers_of(st, vtrees);
 	/* A vtree has at most one thick volume to thaw. */
-	size_t room = st->table[PB__KIND__KIND_LAYER].count + vtrees->count + 1;
+	size_t room = layers.count + vtrees->count + 1;
 	struct tree t = {.node = ash_xrealloc(NULL, room * sizeof(*t.node))};
 
-	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
-		if (ash_htab_get(vtrees, layer->vtree))
-			add_node(&t, layer);
+	for (size_t i = 0; i < layers.count; i++)
+		add_node(&t, layers.obj[i]);
+	free(layers.obj);
 	if (t.count)
-		find_references(st, &t);
+		find_references(st, &t, vtrees);
 	for (size_t i = t.count; i-- > 0;) {
 		const Pb__Layer *layer = mdm_layer(st, t.node[i].id);
 		struct node *parent = find_node(&t, layer->parent);
@@ -267,12 +291,13 @@ static struct ash_error retire_check(const struct mdm_state *st, const void *bod
 	return ash_error_ok();
 }
 
-static void repoint_volumes(struct mdm_state *st, int kind, uint64_t from, uint64_t to)
+static void repoint_volumes(struct mdm_state *st, int kind, enum mdm_index by_vtree,
+			    const Pb__Layer *from)
 {
-	MDM_EACH(st, kind, Pb__Volume, vol) {
-		if (vol->layer != from)
+	MDM_EACH_BY(st, by_vtree, from->vtree, Pb__Volume, vol) {
+		if (vol->layer != from->id)
 			continue;
-		vol->layer = to;
+		vol->layer = from->merge_into;
 		mdm_touch(st, kind, vol);
 	}
 }
@@ -285,9 +310,9 @@ static void retire_apply(struct mdm_state *st, const void *body, struct mdm_resu
 
 	oldest->frozen = newest->frozen;
 	mdm_touch(st, PB__KIND__KIND_LAYER, oldest);
-	repoint_volumes(st, PB__KIND__KIND_VOLUME, newest->id, oldest->id);
-	repoint_volumes(st, PB__KIND__KIND_DELETED_VOLUME, newest->id, oldest->id);
-	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, child) {
+	repoint_volumes(st, PB__KIND__KIND_VOLUME, MDM_VOLUMES_BY_VTREE, newest);
+	repoint_volumes(st, PB__KIND__KIND_DELETED_VOLUME, MDM_DELETED_BY_VTREE, newest);
+	MDM_EACH_BY(st, MDM_LAYERS_BY_VTREE, newest->vtree, Pb__Layer, child) {
 		if (child->parent != newest->id)
 			continue;
 		child->parent = oldest->id;

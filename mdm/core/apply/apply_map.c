@@ -16,6 +16,7 @@
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/mapping_probe.h"
 
 #define VOLUME_NAME(st, id) mdm_name(st, PB__KIND__KIND_VOLUME, id)
@@ -160,8 +161,8 @@ static struct ash_error map_check(const struct mdm_state *st, const void *body)
 				     "volume \"%s\" is already mapped to SDC \"%s\"; to change "
 				     "the mapping, see `ashlar mapping set --help`",
 				     vol->name, SDC_NAME(st, c->sdc));
-	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
-		if (m->volume == c->volume && !c->shared)
+	MDM_EACH_BY(st, MDM_MAPPINGS_BY_VOLUME, c->volume, Pb__Mapping, m)
+		if (!c->shared)
 			return ash_error_make(
 				ASH_E_IN_USE,
 				"volume \"%s\" is mapped to SDC \"%s\"; a second mapping "
@@ -195,8 +196,8 @@ static void clear_unaware(struct mdm_state *st, const Pb__Mapping *m)
  */
 static void share_others(struct mdm_state *st, uint64_t volume)
 {
-	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m) {
-		if (m->volume != volume || m->shared || !ASH_RULE(SHARE_TOLD))
+	MDM_EACH_BY(st, MDM_MAPPINGS_BY_VOLUME, volume, Pb__Mapping, m) {
+		if (m->shared || !ASH_RULE(SHARE_TOLD))
 			continue;
 		m->shared = true;
 		mdm_touch(st, PB__KIND__KIND_MAPPING, m);

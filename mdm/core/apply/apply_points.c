@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/group_recovery.h"
+#include "mdm/core/state/index.h"
 
 /* ---------------------------------------------------------------- expiry */
 
@@ -192,7 +193,7 @@ static Pb__Volume *add_snapshot(struct mdm_state *st, const Pb__Cut *cut, size_t
 {
 	Pb__Volume *snapshot = mdm_volume_derive(st, parent, cut->members[at]->layer);
 
-	mdm_volume_hide_name(snapshot);
+	mdm_volume_hide_name(st, snapshot);
 	snapshot->group = cut->id;
 	snapshot->request = cut->snapshot->request;
 	snapshot->read_only = true;
@@ -213,7 +214,7 @@ static void name_snapshot(struct mdm_state *st, Pb__Volume *snapshot, const char
 		do
 			snprintf(name, sizeof(name), "%.28s-%.13s-%llu", volume, label, number++);
 		while (mdm_find_name(st, PB__KIND__KIND_VOLUME, name, 0, NULL));
-	mdm_set_string(&snapshot->name, name);
+	mdm_rename(st, PB__KIND__KIND_VOLUME, snapshot, name);
 }
 
 static void name_point(struct mdm_state *st, const Pb__ReplicationGroup *g,
@@ -301,7 +302,7 @@ static Pb__Volume *receiving_member(struct mdm_state *st, Pb__ReplicationGroup *
 	if (m)
 		mdm_remove(st, PB__KIND__KIND_MAPPING, m->id);
 	vol->owner = 0;
-	mdm_set_string(&vol->name, mdm_group_copy_name(st, g, v, name));
+	mdm_rename(st, PB__KIND__KIND_VOLUME, vol, mdm_group_copy_name(st, g, v, name));
 	member.displaced = strcmp(vol->name, v->name) != 0;
 	member.key = v->key;
 	member.volume = vol->id;

@@ -5,6 +5,7 @@
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/tables.h"
 
 /* Only MDMs use these numbers, so the map keeps its version and nothing is pushed. */
@@ -19,6 +20,7 @@ static void seqs_apply(struct mdm_state *st, const void *body, struct mdm_result
 		if (dev && dev->incarnation == label->incarnation && label->seq > dev->label_seq)
 			dev->label_seq = label->seq;
 	}
+	mdm_note_silent_device_change(st);
 }
 
 const struct mdm_verb mdm_verb_label_seqs = {NULL, seqs_apply};

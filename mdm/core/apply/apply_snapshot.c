@@ -3,12 +3,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/base/crc.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/index.h"
 
 #define ORIGIN_MAX 255
 
@@ -27,22 +27,19 @@ static struct ash_error check_request(const struct mdm_state *st, uint64_t reque
 	return ash_error_ok();
 }
 
-static struct ash_error check_vtree_count(const Pb__Volume *vol, size_t count)
+struct ash_error mdm_check_vtree_room(const struct mdm_state *st, const Pb__Volume *vol,
+				      size_t more)
 {
+	size_t count = more;
+
+	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, vol->vtree, Pb__Volume, other)
+		count += !other->owner;
 	if (count <= MDM_VTREE_VOLUMES_MAX)
 		return ash_error_ok();
 	return ash_error_make(ASH_E_CAPACITY,
 			      "volume \"%s\" has reached the snapshot limit of %d volumes in one "
 			      "vtree; delete some, or start a new vtree with `ashlar volume copy`",
 			      vol->name, MDM_VTREE_VOLUMES_MAX);
-}
-
-struct ash_error mdm_check_vtree_room(const struct mdm_state *st, const Pb__Volume *vol,
-				      size_t more)
-{
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, other)
-		more += other->vtree == vol->vtree && !other->owner;
-	return check_vtree_count(vol, more);
 }
 
 static struct ash_error check_labels(const struct mdm_state *st, const char *name,
@@ -118,7 +115,7 @@ static struct ash_error check_def(const struct mdm_state *st, const Pb__CmdSnaps
 		err = check_source(st, c, def, vol);
 	if (ash_failed(&err) || c->owner)
 		return err;
-	return check_vtree_count(vol, mdm_count(by_vtree, vol->vtree));
+	return mdm_check_vtree_room(st, vol, mdm_count(by_vtree, vol->vtree));
 }
 
 struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSnapshot *c)
@@ -140,19 +137,10 @@ struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSna
 		err = mdm_check_owner(st, c->owner);
 	if (!ash_failed(&err) && c->owner && c->secure_s)
 		err = ash_error_make(ASH_E_INVALID, "a temporary snapshot cannot be secure");
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (!vol->owner)
-			mdm_count(&by_vtree, vol->vtree);
 	for (size_t i = 0; i < c->n_defs && !ash_failed(&err); i++)
 		err = check_def(st, c, i, &by_vtree);
 	ash_htab_done(&by_vtree);
 	return err;
-}
-
-/* Adds @name to a set of hashes. Return: it may have been there before. */
-static bool note_name(struct ash_htab *names, const char *name)
-{
-	return mdm_count(names, ash_crc32c(name, strlen(name))) > 1;
 }
 
 static bool name_is_taken(const struct mdm_state *st, const Pb__CmdSnapshot *c, const char *name)
@@ -163,8 +151,7 @@ static bool name_is_taken(const struct mdm_state *st, const Pb__CmdSnapshot *c, 
 	return mdm_find_name(st, PB__KIND__KIND_VOLUME, name, 0, NULL);
 }
 
-static void generate_name(const struct mdm_state *st, const Pb__Cut *cut, Pb__Volume *snap,
-			  struct ash_htab *names)
+static void generate_name(const struct mdm_state *st, const Pb__Cut *cut, Pb__Volume *snap)
 {
 	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, cut->snapshot->policy);
 	unsigned long long number = policy ? policy->published + 1 : cut->id;
@@ -178,7 +165,7 @@ static void generate_name(const struct mdm_state *st, const Pb__Cut *cut, Pb__Vo
 		snprintf(suffix, sizeof(suffix), "-%llu", number++);
 		if (!mdm_name_derive(st, source, label, suffix, name))
 			snprintf(name, sizeof(name), "%.28s-%.13s%s", source, label, suffix);
-	} while (note_name(names, name) && name_is_taken(st, cut->snapshot, name));
+	} while (name_is_taken(st, cut->snapshot, name));
 	mdm_set_string(&snap->name, name);
 }
 
@@ -187,7 +174,7 @@ static void publish_source(struct mdm_state *st, const Pb__SnapshotDef *def)
 	Pb__Volume *vol = mdm_volume(st, def->volume);
 
 	vol->owner = 0;
-	mdm_set_string(&vol->name, def->publish_as);
+	mdm_rename(st, PB__KIND__KIND_VOLUME, vol, def->publish_as);
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 }
 
@@ -195,19 +182,14 @@ void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 {
 	const Pb__CmdSnapshot *c = cut->snapshot;
 	Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, c->policy);
-	struct ash_htab names = {0};
 
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		note_name(&names, vol->name);
-	for (size_t i = 0; i < c->n_defs; i++)
-		note_name(&names, c->defs[i]->name);
 	for (size_t i = 0; i < c->n_defs; i++) {
 		Pb__Volume *snap = mdm_volume_derive(st, mdm_volume(st, c->defs[i]->volume),
 						     cut->members[i]->layer);
 
 		mdm_set_string(&snap->name, c->defs[i]->name);
 		if (!*snap->name)
-			generate_name(st, cut, snap, &names);
+			generate_name(st, cut, snap);
 		mdm_set_string(&snap->origin, c->defs[i]->origin);
 		mdm_labels_set(snap, c->defs[i]->labels, c->defs[i]->n_labels);
 		if (c->clone)
@@ -223,7 +205,6 @@ void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 		snap->policy_seq = policy ? policy->published : 0;
 		mdm_add(st, PB__KIND__KIND_VOLUME, snap);
 	}
-	ash_htab_done(&names);
 	if (!policy)
 		return;
 	policy->published++;
@@ -301,7 +282,7 @@ struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRever
 /* An import onto such a volume replaces nothing that undelete retention would have to keep. */
 static bool equals_a_snapshot(const struct mdm_state *st, const Pb__Volume *vol)
 {
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, other)
+	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, vol->vtree, Pb__Volume, other)
 		if (other != vol && !other->owner && other->layer == vol->layer)
 			return true;
 	return false;

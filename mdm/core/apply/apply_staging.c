@@ -9,13 +9,14 @@
 #include "common/base/name.h"
 #include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/apply/verification.h"
+#include "mdm/core/state/index.h"
 
-void mdm_volume_hide_name(Pb__Volume *vol)
+void mdm_volume_hide_name(struct mdm_state *st, Pb__Volume *vol)
 {
 	char name[ASH_NAME_MAX + 1];
 
 	snprintf(name, sizeof(name), ASH_REPLICATION_VOLUME_FORMAT, (unsigned long long)vol->id);
-	mdm_set_string(&vol->name, name);
+	mdm_rename(st, PB__KIND__KIND_VOLUME, vol, name);
 }
 
 static Pb__Volume *hidden_volume(const struct mdm_state *st, const Pb__ReplicationGroup *g,
@@ -81,7 +82,7 @@ static Pb__Volume *add_hidden_copy(struct mdm_state *st, const Pb__ReplicationGr
 {
 	Pb__Volume *vol = mdm_volume_derive(st, source, source->layer);
 
-	mdm_volume_hide_name(vol);
+	mdm_volume_hide_name(st, vol);
 	vol->owner = g->id;
 	vol->size = MAX(size, source->size);
 	mdm_add(st, PB__KIND__KIND_VOLUME, vol);
@@ -371,7 +372,7 @@ static uint64_t add_staging(struct mdm_state *st, const Pb__ReplicationGroup *g,
 	add = new_member(pool_for_new(st, g, c->settings->remote_pool), v, v->name);
 	add.owner = g->id;
 	mdm_verb_volume_add.apply(st, &add, &res);
-	mdm_volume_hide_name(mdm_volume(st, res.id));
+	mdm_volume_hide_name(st, mdm_volume(st, res.id));
 	return res.id;
 }
 

@@ -13,6 +13,7 @@
 #include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/tables.h"
 
 static struct ash_error check_size(const char *name, uint64_t size)
@@ -208,7 +209,7 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 
 	res->id = vol->id;
 	if (*c->name)
-		mdm_set_string(&vol->name, c->name);
+		mdm_rename(st, PB__KIND__KIND_VOLUME, vol, c->name);
 	if (*c->serial)
 		mdm_set_string(&vol->serial, c->serial);
 	if (c->publish)

@@ -110,7 +110,7 @@ void mdm_transfer_end(struct mdm_state *st, Pb__ReplicationGroup *g);
 void mdm_seeds_drop(Pb__ReplicationGroup *g);
 /* Takes one volume out of the transfer and the seeds. The others keep their progress. */
 void mdm_transfer_drop_volume(struct mdm_state *st, Pb__ReplicationGroup *g, uint64_t key);
-void mdm_volume_hide_name(Pb__Volume *vol);
+void mdm_volume_hide_name(struct mdm_state *st, Pb__Volume *vol);
 /* Maps a hidden, read-only copy of a point's snapshot to the daemon, and returns its id. */
 uint64_t mdm_reader_add(struct mdm_state *st, const Pb__ReplicationGroup *g, uint64_t point,
 			uint64_t key);

@@ -10,6 +10,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/apply/locality.h"
 #include "mdm/core/control/locate.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/sites.h"
 
@@ -109,8 +110,8 @@ static void update(struct mdm_service *svc, const struct mdm_session *s)
 	struct locate_result found;
 	bool outdated = false;
 
-	MDM_EACH(svc->st, PB__KIND__KIND_MAPPING, Pb__Mapping, m) {
-		if (m->sdc != s->sdc || m->epoch == m->created) /* its first open will tell */
+	MDM_EACH_BY(svc->st, MDM_MAPPINGS_BY_SDC, s->sdc, Pb__Mapping, m) {
+		if (m->epoch == m->created) /* its first open will tell */
 			continue;
 		if (!body.location)
 			locate_client(s, m->location, &found);

@@ -39,7 +39,8 @@ enum svc_role { SVC_NOBODY = 0, SVC_SDS, SVC_SDC, SVC_CLI };
 
 struct mdm_session {
 	struct ash_list node;
-	struct mdm_service *svc; /* NULL: the service is gone */
+	struct ash_list push_node; /* in one of the service's push queues, or in none */
+	struct mdm_service *svc;   /* NULL: the service is gone */
 	void *shell;
 	enum svc_role role; /* SVC_NOBODY before HELLO */
 	uint8_t uuid[16], process[16];
@@ -52,8 +53,7 @@ struct mdm_session {
 	uint64_t whole_ns;     /* when a whole map was pushed to it */
 	uint64_t told_ns;      /* when any was */
 	uint64_t sent_place;   /* place_version of that */
-	uint64_t seen_version; /* SDC: there is nothing for it up to this one, */
-	bool number_due;       /* but a new place_version */
+	uint64_t seen_version; /* SDC: it lacks no change of servers or pools up to this one */
 	Pb__PathReport *paths; /* the latest, or NULL */
 	uint64_t paths_ns;
 	struct ash_identity identity; /* from its certificate */
@@ -408,6 +408,14 @@ struct svc_locate {
 	uint64_t last_sdc, look_ns;
 };
 
+/* push.c: sessions that wait for a map, the most urgent first. */
+enum { SVC_PUSH_SDS, SVC_PUSH_SDC, SVC_PUSH_SDS_WHOLE, SVC_PUSH_SDC_WHOLE, SVC_PUSH_QUEUES };
+
+struct svc_push_queue {
+	struct ash_list sessions;
+	uint64_t since_ns; /* it was last served, or began to wait */
+};
+
 struct mdm_service {
 	struct mdm_port *port;
 	struct mdm_state *st;
@@ -421,7 +429,9 @@ struct mdm_service {
 	uint32_t flying; /* proposals */
 	struct proposer proposer[PROPOSERS];
 	struct ash_timer push_timer, tick_timer;
-	uint64_t exited_ns; /* of the latest exit report; 0 = none */
+	struct svc_push_queue push_queue[SVC_PUSH_QUEUES];
+	struct mdm_map_packer *packer; /* state/packed_map.h */
+	uint64_t exited_ns;	       /* of the latest exit report; 0 = none */
 	uint64_t search_ns; /* ctl_detect.c: SDSs may be looking for the leader until then */
 	uint64_t maps_ns;   /* that registrations have spent on maps since the last pushes */
 	struct ash_htab sdss, devs, pools;

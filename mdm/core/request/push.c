@@ -1,8 +1,47 @@
 // SPDX-License-Identifier: MIT
-/* Pushes map deltas and leader changes to sessions. */
+/*
+ * Pushes maps and leader changes to sessions.
+ *
+ * Every SDS gets every version. An SDC gets those that concern it, and its next delta covers the
+ * others. A turn queues the sessions that are due, and serves the queues in order of urgency until
+ * its time is up.
+ */
 #include "common/base/check.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/state/packed_map.h"
+
+/* A queue that more urgent ones have kept waiting for so long goes first for one turn. */
+#define STARVED_MS 200
+/* An SDC that lacks more removals gets a delta, long before it would need a whole map. */
+#define REMOVALS_LAG_MAX (MDM_REMOVED_MAX / 8)
+
+/* What a turn compares each SDC with. */
+struct turn {
+	struct mdm_service *svc;
+	uint64_t now, common_version, place_version;
+	uint64_t lag_version; /* an SDC with an older map lacks too many removals */
+	bool number_pending;  /* some SDC is to get the place version later */
+};
+
+void svc_push_init(struct mdm_service *svc)
+{
+	for (int i = 0; i < SVC_PUSH_QUEUES; i++)
+		ash_list_init(&svc->push_queue[i].sessions);
+	svc->packer = mdm_map_packer_new(svc->st);
+}
+
+void svc_push_done(struct mdm_service *svc)
+{
+	mdm_map_packer_free(svc->packer);
+}
+
+void svc_push_new_state(struct mdm_service *svc)
+{
+	mdm_map_packer_free(svc->packer);
+	svc->packer = mdm_map_packer_new(svc->st);
+	svc_push_soon(svc);
+}
 
 void svc_push_soon(struct mdm_service *svc)
 {
@@ -15,16 +54,62 @@ void svc_push_soon(struct mdm_service *svc)
 void svc_follow(struct mdm_session *s, uint64_t version)
 {
 	s->follows = true;
-	s->sent_version = version;
-	s->seen_version = 0;
+	s->sent_version = s->seen_version = version;
+	ash_list_remove(&s->push_node);
 	svc_push_soon(s->svc);
 }
 
-/* The last delta made for an SDS; the others of its domain mostly need the same. */
-struct delta {
-	uint64_t domain, have;
-	Pb__Map *map;
-};
+/* ---------------------------------------------------------------- who is due */
+
+static bool needs_whole_map(const struct mdm_session *s)
+{
+	return !s->sent_version || s->sent_version < s->svc->st->removed_floor;
+}
+
+/*
+ * Flushes wait for the place version when an SDS has a newer one, and there may be no MDM to ask
+ * then. So an SDC also learns that of other pools, at a limited rate.
+ */
+static bool number_is_due(struct turn *t, const struct mdm_session *s)
+{
+	if (t->place_version <= s->sent_place)
+		return false;
+	if (t->now >= s->told_ns + SVC_NUMBER_MS * SVC_MS)
+		return true;
+	t->number_pending = true;
+	return false;
+}
+
+/* Whatever its delta contains. */
+static bool sdc_is_due(struct turn *t, const struct mdm_session *s)
+{
+	return needs_whole_map(s) || s->sent_version < t->lag_version ||
+	       mdm_sdc_last_change(t->svc->st, s->sdc) > s->sent_version || number_is_due(t, s);
+}
+
+static bool is_behind(const struct mdm_session *s)
+{
+	return s->follows && s->sent_version < s->svc->st->version;
+}
+
+static void enqueue(struct turn *t, struct mdm_session *s)
+{
+	struct svc_push_queue *q = t->svc->push_queue;
+
+	if (s->role == SVC_SDS) {
+		q += needs_whole_map(s) ? SVC_PUSH_SDS_WHOLE : SVC_PUSH_SDS;
+	} else if (t->common_version > s->seen_version || sdc_is_due(t, s)) {
+		q += needs_whole_map(s) ? SVC_PUSH_SDC_WHOLE : SVC_PUSH_SDC;
+	} else {
+		ASH_ASSERT_SLOW(mdm_sdc_is_current(t->svc->st, s->sdc, s->sent_version));
+		return;
+	}
+	if (ash_list_empty(&q->sessions))
+		q->since_ns = t->now;
+	ash_list_push_back(&q->sessions, &s->push_node);
+}
+
+/* ---------------------------------------------------------------- pushing */
 
 static void push_map(struct mdm_session *s, Pb__Map *map)
 {
@@ -42,83 +127,86 @@ static void push_map(struct mdm_session *s, Pb__Map *map)
 	s->svc->port->push(s->svc->port, s, &push);
 }
 
-static void push_sds(struct mdm_session *s, struct delta *last)
+static void serve_sdc(struct turn *t, struct mdm_session *s)
 {
-	const Pb__Sds *sds = mdm_sds(s->svc->st, s->sds);
-	uint64_t domain = sds ? sds->domain : 0;
+	Pb__Map *map = mdm_map_pack(t->svc->packer, MDM_FOR_SDC, s->sdc, s->sent_version);
 
-	if (!last->map || last->domain != domain || last->have != s->sent_version) {
-		if (last->map)
-			pb__map__free_unpacked(last->map, NULL);
-		last->map = mdm_map_for(s->svc->st, MDM_FOR_SDS, s->sds, s->sent_version);
-		last->domain = domain;
-		last->have = s->sent_version;
-	}
-	push_map(s, last->map);
-}
-
-static bool is_news(const Pb__Map *map)
-{
-	return !map->base_version || map->system || map->n_sdss || map->n_devices || map->n_pools ||
-	       map->n_rows || map->n_volumes || map->n_sdcs || map->n_mappings || map->n_mdms ||
-	       map->n_removed;
-}
-
-/*
- * An SDC is seldom told of versions that change nothing for it: its next delta covers them. But its
- * flushes wait for the number when a server has a newer one, and there may be no MDM to ask then.
- * Return: it is to be told later.
- */
-static bool push_sdc(struct mdm_session *s)
-{
-	bool due = svc_now(s->svc) >= s->told_ns + SVC_NUMBER_MS * SVC_MS;
-	Pb__Map *map;
-
-	/* Looking takes its time, and nothing has changed since. */
-	if (s->seen_version == s->svc->st->version && !(s->number_due && due))
-		return s->number_due;
-	map = mdm_map_for(s->svc->st, MDM_FOR_SDC, s->sdc, s->sent_version);
-	if (is_news(map) || (map->place_version > s->sent_place && due))
-		push_map(s, map);
 	s->seen_version = map->version;
-	s->number_due = map->place_version > s->sent_place;
-	pb__map__free_unpacked(map, NULL);
-	return s->number_due;
+	if (mdm_map_has_common_news(map) || sdc_is_due(t, s))
+		push_map(s, map);
+	else
+		ASH_ASSERT_SLOW(mdm_sdc_is_current(t->svc->st, s->sdc, s->sent_version));
+}
+
+/* Return: false if the time is up. */
+static bool serve(struct turn *t, struct svc_push_queue *q)
+{
+	struct ash_list *node;
+
+	while ((node = ash_list_pop(&q->sessions))) {
+		struct mdm_session *s = ash_container_of(node, struct mdm_session, push_node);
+
+		if (!is_behind(s))
+			continue;
+		if (s->role == SVC_SDS)
+			push_map(s, mdm_map_pack(t->svc->packer, MDM_FOR_SDS, s->sds,
+						 s->sent_version));
+		else
+			serve_sdc(t, s);
+		q->since_ns = svc_now(t->svc);
+		if (q->since_ns >= t->now + SVC_MAPS_MS * SVC_MS)
+			return false;
+	}
+	return true;
+}
+
+static struct svc_push_queue *starved_queue(const struct turn *t)
+{
+	struct svc_push_queue *oldest = NULL, *all = t->svc->push_queue;
+
+	for (struct svc_push_queue *q = all; q < all + SVC_PUSH_QUEUES; q++)
+		if (!ash_list_empty(&q->sessions) && t->now >= q->since_ns + STARVED_MS * SVC_MS &&
+		    (!oldest || q->since_ns < oldest->since_ns))
+			oldest = q;
+	return oldest;
+}
+
+static bool serve_all(struct turn *t)
+{
+	struct svc_push_queue *starved = starved_queue(t);
+
+	if (starved && !serve(t, starved))
+		return false;
+	for (int i = 0; i < SVC_PUSH_QUEUES; i++)
+		if (!serve(t, &t->svc->push_queue[i]))
+			return false;
+	return true;
 }
 
 void on_push_timer(struct ash_timer *timer)
 {
 	struct mdm_service *svc = ash_container_of(timer, struct mdm_service, push_timer);
-	uint64_t until = svc_now(svc) + SVC_MAPS_MS * SVC_MS;
-	struct delta last = {0};
-	bool later = false;
+	const struct mdm_state *st = svc->st;
+	struct turn t = {.svc = svc,
+			 .now = svc_now(svc),
+			 .common_version = mdm_common_last_change(st),
+			 .place_version = mdm_place_version(st, 0)};
 
+	if (st->removed_count > REMOVALS_LAG_MAX)
+		t.lag_version = st->removed[st->removed_count - REMOVALS_LAG_MAX - 1]->version;
 	svc->maps_ns = 0;
 	data_keys_push_changes(svc);
-	ash_list_each_safe(it, &svc->sessions) {
+	ash_list_each(it, &svc->sessions) {
 		struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
 
-		if (!s->follows || s->sent_version >= svc->st->version)
-			continue;
-		if (s->role == SVC_SDS)
-			push_sds(s, &last);
-		else
-			later |= push_sdc(s);
-		if (svc_now(svc) < until)
-			continue;
-		/* The next one is the first then: while the map changes, the same would get all. */
-		if (it_next != &svc->sessions) {
-			ash_list_remove(&svc->sessions);
-			ash_list_push_back(it_next, &svc->sessions);
-		}
-		svc_push_soon(svc);
-		break;
+		if (is_behind(s) && ash_list_empty(&s->push_node))
+			enqueue(&t, s);
 	}
-	if (later && !ash_timer_is_set(&svc->push_timer))
+	if (!serve_all(&t))
+		svc_push_soon(svc);
+	else if (t.number_pending && !ash_timer_is_set(&svc->push_timer))
 		ash_timer_set(svc->port->timers, &svc->push_timer,
 			      svc_now(svc) + SVC_NUMBER_MS * SVC_MS);
-	if (last.map)
-		pb__map__free_unpacked(last.map, NULL);
 }
 
 void push_leader(struct mdm_service *svc)

@@ -10,6 +10,10 @@
 
 #include "mdm/core/control/control.h"
 
+void svc_push_init(struct mdm_service *svc);
+void svc_push_done(struct mdm_service *svc);
+/* svc->st has been replaced. */
+void svc_push_new_state(struct mdm_service *svc);
 /* A push with the next turn. */
 void svc_push_soon(struct mdm_service *svc);
 void on_push_timer(struct ash_timer *timer);

@@ -11,6 +11,7 @@
 #include "mdm/core/request/request.h"
 #include "mdm/core/request/svc_targets.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/packed_map.h"
 #include "mdm/core/state/security.h"
 #include "mdm/core/state/tables.h"
 
@@ -130,7 +131,7 @@ static bool is_coming(const struct mdm_session *s, uint64_t have)
 
 void svc_get_map(struct mdm_session *s, uint64_t id, const Pb__GetMap *r)
 {
-	const struct mdm_state *st = s->svc->st;
+	struct mdm_map_packer *packer = s->svc->packer;
 	Pb__Reply reply = PB__REPLY__INIT;
 	struct ash_error err;
 
@@ -139,11 +140,11 @@ void svc_get_map(struct mdm_session *s, uint64_t id, const Pb__GetMap *r)
 		return;
 	}
 	if (s->role == SVC_SDS && sds_of(s))
-		reply.map = mdm_map_for(st, MDM_FOR_SDS, sds_of(s)->id, r->have_version);
+		reply.map = mdm_map_pack(packer, MDM_FOR_SDS, sds_of(s)->id, r->have_version);
 	else if (s->role == SVC_SDC && sdc_of(s))
-		reply.map = mdm_map_for(st, MDM_FOR_SDC, sdc_of(s)->id, r->have_version);
+		reply.map = mdm_map_pack(packer, MDM_FOR_SDC, sdc_of(s)->id, r->have_version);
 	else if (s->role == SVC_CLI)
-		reply.map = mdm_map_for(st, MDM_FOR_ADMIN, 0, r->have_version);
+		reply.map = mdm_map_pack(packer, MDM_FOR_ADMIN, 0, r->have_version);
 	if (!reply.map) {
 		err = ash_error_make(
 			ASH_E_DENIED,
@@ -151,11 +152,8 @@ void svc_get_map(struct mdm_session *s, uint64_t id, const Pb__GetMap *r)
 		svc_reply_error(s, id, &err);
 		return;
 	}
-	if (s->role == SVC_CLI)
-		mdm_tables_hide(reply.map);
 	reply.r_case = PB__REPLY__R_MAP;
 	svc_reply(s, id, &reply);
-	pb__map__free_unpacked(reply.map, NULL);
 }
 
 /* ---------------------------------------------------------------- open */

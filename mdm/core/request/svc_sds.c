@@ -13,6 +13,7 @@
 #include "mdm/core/control/servers.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/state/packed_map.h"
 #include "mdm/core/state/security.h"
 
 #define PROTOCOL_VERSION 1
@@ -127,10 +128,10 @@ static void answer_register(struct mdm_session *s, uint64_t id, const Pb__SdsReg
 		return;
 	}
 	reply.r_case = PB__REPLY__R_MAP;
-	reply.map = mdm_map_for(svc->st, MDM_FOR_SDS, s->sds, map_at_hand(svc->st, r->map_version));
+	reply.map = mdm_map_pack(svc->packer, MDM_FOR_SDS, s->sds,
+				 map_at_hand(svc->st, r->map_version));
 	svc_reply(s, id, &reply);
-	svc_follow(s, reply.map->version);
-	pb__map__free_unpacked(reply.map, NULL);
+	svc_follow(s, svc->st->version);
 	svc->maps_ns += svc_now(svc) - began;
 }
 

@@ -2,6 +2,7 @@
 #include "mdm/core/state/invariants.h"
 
 #include "common/base/check.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/operations.h"
 #include "mdm/core/state/row_sound.h"
 #include "mdm/core/state/servers.h"
@@ -358,6 +359,7 @@ static void check_state(struct scan *s)
 	for (int kind = 1; kind < MDM_KINDS; kind++)
 		for (size_t i = 0; i < st->table[kind].count && !s->broken; i++)
 			check_object(s, kind, st->table[kind].obj[i]);
+	INVARIANT(s, mdm_index_is_exact(st));
 }
 
 const char *mdm_broken_invariant(const struct mdm_state *st)

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-/* What each receiver gets of the map: its part of it, and of that what it has not. */
+/*
+ * Defines what each receiver gets of the map, by scanning the whole state. The maps that sessions
+ * get come from packed_map.c, and slow assertions compare them with these.
+ */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

@@ -7,6 +7,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/targets.h"
 
 /* Frees @map. The secrets pass through it as an unknown field. */
@@ -132,16 +133,15 @@ static void rename_duplicates(struct mdm_state *st, int kind)
 	const struct mdm_table *table = &st->table[kind];
 
 	for (size_t i = 0; i < table->count; i++) {
-		char **name = (void *)((char *)table->obj[i] + mdm_kind_info(kind)->name_at);
+		const char *name = mdm_obj_name(kind, table->obj[i]);
 		char unique[64];
 		bool many;
 
-		mdm_find_name(st, kind, *name, 0, &many);
+		mdm_find_name(st, kind, name, 0, &many);
 		if (!many)
 			continue;
-		snprintf(unique, sizeof(unique), "%.40s-%" PRIu64, *name,
-			 mdm_obj_id(table->obj[i]));
-		mdm_set_string(name, unique);
+		snprintf(unique, sizeof(unique), "%.40s-%" PRIu64, name, mdm_obj_id(table->obj[i]));
+		mdm_rename(st, kind, table->obj[i], unique);
 	}
 }
 

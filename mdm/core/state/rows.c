@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/row_sound.h"
 #include "mdm/core/state/sites.h"
 #include "mdm/core/state/tables.h"
@@ -82,6 +83,7 @@ void mdm_row_touch(struct mdm_state *st, struct mdm_rows *rows, uint32_t pg)
 	row->gen = st->making;
 	chain_first(rows, pg);
 	st->changed = true;
+	mdm_changes_note(st, MDM_KIND_ROWS, NULL);
 }
 
 static const struct mdm_row *sort_rows; /* qsort has no argument; one thread */

@@ -9,6 +9,7 @@
 #include "mdm/core/state/addresses.h"
 #include "mdm/core/state/data_keys.h"
 #include "mdm/core/state/drills.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/invariants.h"
 #include "mdm/core/state/receipts.h"
 #include "mdm/core/state/state.h"
@@ -127,6 +128,11 @@ static const char *take_objects(struct mdm_state *st, Pb__Map *map)
 		t->count = t->room = *l.count;
 		*l.items = NULL;
 		*l.count = 0;
+		for (size_t i = 0; i < t->count; i++) {
+			if (ash_htab_put(&t->by_id, mdm_obj_id(t->obj[i]), t->obj[i]))
+				abort();
+			mdm_index_add(st, kind, t->obj[i]);
+		}
 	}
 	return NULL;
 }
@@ -217,6 +223,8 @@ static const char *take_all(struct mdm_state *st, Pb__Map *map)
 
 	st->version = map->version;
 	st->mark = map->mark;
+	mdm_changes_done(st);
+	mdm_changes_init(st);
 	st->system = map->system;
 	map->system = NULL;
 	if (!why)

@@ -9,6 +9,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/state/data_keys.h"
+#include "mdm/core/state/index.h"
 
 struct mdm_state *mdm_state_new(void)
 {
@@ -18,6 +19,8 @@ struct mdm_state *mdm_state_new(void)
 	st->next_event = 1;
 	st->secrets = ash_xcalloc(1, sizeof(*st->secrets));
 	pb__secrets__init(st->secrets);
+	mdm_index_init(st);
+	mdm_changes_init(st);
 	return st;
 }
 
@@ -29,7 +32,10 @@ void mdm_state_free(struct mdm_state *st)
 		for (size_t i = 0; i < st->table[kind].count; i++)
 			ash_pb_free(st->table[kind].obj[i]);
 		free(st->table[kind].obj);
+		ash_htab_done(&st->table[kind].by_id);
 	}
+	mdm_index_done(st);
+	mdm_changes_done(st);
 	for (size_t i = 0; i < st->rows_count; i++)
 		mdm_rows_free(st->rows[i]);
 	free(st->rows);
@@ -77,28 +83,31 @@ void *mdm_find_name(const struct mdm_state *st, int kind, const char *name, uint
 		    bool *ret_many)
 {
 	const struct mdm_table *t = &st->table[kind];
+	bool indexed = kind == PB__KIND__KIND_VOLUME;
+	uint64_t key = indexed ? mdm_name_key(name) : 0;
+	size_t count = indexed ? mdm_index_count(st, MDM_VOLUMES_BY_NAME, key) : t->count;
 	void *found = NULL;
 
 	if (ret_many)
 		*ret_many = false;
-	for (size_t i = 0; i < t->count; i++) {
-		uint64_t scope = name_scope(kind, t->obj[i]);
+	for (size_t i = 0; i < count; i++) {
+		void *obj = indexed ? mdm_index_at(st, MDM_VOLUMES_BY_NAME, key, i) : t->obj[i];
+		uint64_t scope = name_scope(kind, obj);
 
-		if ((domain && scope && scope != domain) ||
-		    strcmp(mdm_obj_name(kind, t->obj[i]), name))
+		if ((domain && scope && scope != domain) || strcmp(mdm_obj_name(kind, obj), name))
 			continue;
 		if (found && ret_many)
 			*ret_many = true;
 		if (!found)
-			found = t->obj[i];
+			found = obj;
 	}
 	return found;
 }
 
 Pb__Mapping *mdm_find_mapping(const struct mdm_state *st, uint64_t volume, uint64_t sdc)
 {
-	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
-		if (m->volume == volume && m->sdc == sdc)
+	MDM_EACH_BY(st, MDM_MAPPINGS_BY_VOLUME, volume, Pb__Mapping, m)
+		if (m->sdc == sdc)
 			return m;
 	return NULL;
 }
@@ -158,12 +167,14 @@ void mdm_touch(struct mdm_state *st, int kind, void *obj)
 {
 	*mdm_obj_version(kind, obj) = st->making;
 	st->changed = true;
+	mdm_changes_note(st, kind, obj);
 }
 
 void mdm_add(struct mdm_state *st, int kind, void *obj)
 {
 	mdm_touch(st, kind, obj);
 	mdm_table_put(&st->table[kind], obj);
+	mdm_index_add(st, kind, obj);
 }
 
 static void record_removal(struct mdm_state *st, int kind, uint64_t id)
@@ -200,6 +211,10 @@ void mdm_remove(struct mdm_state *st, int kind, uint64_t id)
 	void *obj = mdm_table_take(&st->table[kind], id);
 
 	assert(obj);
+	mdm_changes_note(st, kind, obj);
+	mdm_index_remove(st, kind, obj);
+	if (kind == PB__KIND__KIND_SDC)
+		mdm_changes_forget_sdc(st, id);
 	mdm_data_forget(st, kind, obj);
 	ash_pb_free(obj);
 	record_removal(st, kind, id);

@@ -29,6 +29,7 @@
 struct mdm_table {
 	void **obj;
 	size_t count, room;
+	struct ash_htab by_id;
 };
 
 struct mdm_replica {
@@ -74,6 +75,8 @@ struct mdm_state {
 	uint64_t removed_floor;
 	Pb__Secrets *secrets;	  /* never NULL */
 	struct ash_htab receipts; /* index of secrets->receipts, by id */
+	struct ash_htab *index;	  /* index.h */
+	struct mdm_changes *changes;
 };
 
 /* ---------------------------------------------------------------- table.c: objects of any kind */

@@ -94,9 +94,7 @@ static size_t lower_bound(const struct mdm_table *t, uint64_t id)
 
 void *mdm_table_find(const struct mdm_table *t, uint64_t id)
 {
-	size_t at = lower_bound(t, id);
-
-	return at < t->count && mdm_obj_id(t->obj[at]) == id ? t->obj[at] : NULL;
+	return ash_htab_get(&t->by_id, id);
 }
 
 void mdm_table_put(struct mdm_table *t, void *obj)
@@ -111,6 +109,8 @@ void mdm_table_put(struct mdm_table *t, void *obj)
 	memmove(t->obj + at + 1, t->obj + at, (t->count - at) * sizeof(*t->obj));
 	t->obj[at] = obj;
 	t->count++;
+	if (ash_htab_put(&t->by_id, mdm_obj_id(obj), obj))
+		abort();
 }
 
 void *mdm_table_take(struct mdm_table *t, uint64_t id)
@@ -120,7 +120,7 @@ void *mdm_table_take(struct mdm_table *t, uint64_t id)
 
 	if (at == t->count || mdm_obj_id(t->obj[at]) != id)
 		return NULL;
-	obj = t->obj[at];
+	obj = ash_htab_remove(&t->by_id, id);
 	t->count--;
 	memmove(t->obj + at, t->obj + at + 1, (t->count - at) * sizeof(*t->obj));
 	return obj;

@@ -2,6 +2,7 @@
 #include "mdm/core/state/tables.h"
 
 #include "common/map/replicas.h"
+#include "mdm/core/state/index.h"
 
 Pb__Migration *mdm_migration(const Pb__Pool *source, uint64_t vtree)
 {
@@ -43,13 +44,8 @@ bool mdm_volume_counts_in(const struct mdm_state *st, const Pb__Volume *vol, uin
 
 const Pb__Volume *mdm_vtree_volume(const struct mdm_state *st, uint64_t vtree)
 {
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (vol->vtree == vtree)
-			return vol;
-	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
-		if (vol->vtree == vtree)
-			return vol;
-	return NULL;
+	return mdm_index_at(st, MDM_VOLUMES_BY_VTREE, vtree, 0)
+		       ?: mdm_index_at(st, MDM_DELETED_BY_VTREE, vtree, 0);
 }
 
 const char *mdm_vtree_name(const struct mdm_state *st, uint64_t vtree)

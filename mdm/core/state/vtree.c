@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/targets.h"
 
@@ -16,8 +17,8 @@ bool mdm_volume_frozen(const struct mdm_state *st, const Pb__Volume *vol)
 
 const Pb__Mapping *mdm_volume_mapping(const struct mdm_state *st, uint64_t volume, bool writable)
 {
-	MDM_EACH(st, PB__KIND__KIND_MAPPING, Pb__Mapping, m)
-		if (m->volume == volume && !(writable && m->read_only))
+	MDM_EACH_BY(st, MDM_MAPPINGS_BY_VOLUME, volume, Pb__Mapping, m)
+		if (!(writable && m->read_only))
 			return m;
 	return NULL;
 }

@@ -13,7 +13,7 @@ ashlar_unit_test(test_mdm_invariants SOURCES test_invariants.c cmd.c LIBS ashlar
 ashlar_unit_test(test_mdm_loss SOURCES test_loss.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_vtree SOURCES test_vtree.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_cut SOURCES test_cut.c desk.c cmd.c LIBS ashlar_mdm_core)
-ashlar_unit_test(test_mdm_maps SOURCES test_maps.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_maps SOURCES test_maps.c random.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_memory SOURCES test_memory.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_questions SOURCES test_questions.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_parted SOURCES test_parted.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /* Maps for many at once: the log needs its turn meanwhile, or somebody else is elected. */
+#include "common/base/check.h"
 #include "desk.h"
+#include "mdm/core/request/request.h"
+#include "mdm/core/state/packed_map.h"
 #include "proto/mgmt/ashlar.pb-c.h"
+#include "random.h"
 
 static int ask_map(struct desk_client *c)
 {
@@ -128,14 +132,222 @@ static void clients_know_the_number_of_what_does_not_concern_them(void **state)
 	desk_close(&d);
 }
 
+/* ---------------------------------------------------------------- who gets what */
+
+static struct desk_client *follow(struct desk *d, uint64_t guid, uint64_t version)
+{
+	struct desk_client *c = desk_client(d, "sdc", guid, guid + 1);
+	Pb__SdcRegister reg = PB__SDC_REGISTER__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	uint8_t bytes[16];
+
+	uuid_of(guid, bytes);
+	reg.guid = (ProtobufCBinaryData){sizeof(bytes), bytes};
+	reg.map_version = version;
+	req.r_case = PB__REQUEST__R_SDC_REGISTER;
+	req.sdc_register = &reg;
+	assert_int_equal(desk_ask(c, &req), 0);
+	return c;
+}
+
+/* Two hosts with one volume each. */
+struct tenants {
+	struct desk d;
+	uint64_t sdc[2], volume[2];
+	struct desk_client *host[2];
+};
+
+static void push_changes(struct desk *d)
+{
+	mdm_service_applied(d->svc, &(Pb__Command)PB__COMMAND__INIT, &d->c.res);
+	desk_run(d);
+}
+
+static void open_tenants(struct tenants *t)
+{
+	struct cluster *c = &t->d.c;
+
+	desk_cluster(&t->d, 3);
+	for (unsigned i = 0; i < 2; i++) {
+		assert_int_equal(add_volume(c, i ? "b" : "a", c->pool, 1 << 20, true), 0);
+		t->volume[i] = c->res.id;
+		assert_int_equal(add_sdc(c, i ? "b" : "a", 70 + 10 * i), 0);
+		t->sdc[i] = c->res.id;
+		assert_int_equal(map_volume(c, t->volume[i], t->sdc[i], false), 0);
+	}
+	for (unsigned i = 0; i < 2; i++) {
+		t->host[i] = follow(&t->d, 70 + 10 * i, 0);
+		assert_int_equal(t->host[i]->map->n_volumes, 1);
+		assert_int_equal(t->host[i]->map->volumes[0]->id, t->volume[i]);
+		assert_int_equal(t->host[i]->map->n_rows, 16);
+		t->host[i]->pushes = 0;
+	}
+}
+
+static bool removes(const Pb__Map *map, Pb__Kind kind)
+{
+	for (size_t i = 0; i < map->n_removed; i++)
+		if (map->removed[i]->kind == kind)
+			return true;
+	return false;
+}
+
+static void changes_reach_only_the_host_concerned(void **state)
+{
+	struct tenants t;
+	struct cluster *c = &t.d.c;
+
+	open_tenants(&t);
+	assert_int_equal(add_volume(c, "other", c->pool, 1 << 20, true), 0);
+	push_changes(&t.d);
+	assert_int_equal(t.host[0]->pushes, 0);
+	assert_int_equal(open_volume(c, t.volume[0], t.sdc[0]), 0);
+	push_changes(&t.d);
+	assert_int_equal(t.host[0]->map->mappings[0]->epoch, c->st->version);
+	assert_int_equal(unmap_volume(c, t.volume[0], t.sdc[0], true), 0);
+	push_changes(&t.d);
+	assert_true(removes(t.host[0]->map, PB__KIND__KIND_MAPPING));
+	assert_int_equal(remove_object(c, PB__KIND__KIND_SDC, t.sdc[0], false), 0);
+	push_changes(&t.d);
+	assert_true(removes(t.host[0]->map, PB__KIND__KIND_SDC));
+	assert_int_equal(t.host[0]->pushes, 3);
+	assert_int_equal(t.host[1]->pushes, 0);
+	assert_int_equal(desk_servers[0].c->map->version, c->st->version);
+	desk_close(&t.d);
+}
+
+/* A restored state has no change log, and a removed mapping does not name its SDC. */
+static void an_unmap_reaches_a_host_through_a_restarted_mdm(void **state)
+{
+	struct ash_error err;
+	struct mdm_state *old;
+	uint64_t version;
+	struct tenants t;
+	uint8_t *data;
+	size_t bytes;
+
+	open_tenants(&t);
+	old = t.d.c.st;
+	version = t.host[0]->map->version;
+	desk_hang_up(t.host[0]);
+	assert_int_equal(unmap_volume(&t.d.c, t.volume[0], t.sdc[0], true), 0);
+	data = mdm_snapshot(old, &bytes);
+	t.d.c.st = mdm_restore(data, bytes, &err);
+	mdm_service_set_state(t.d.svc, t.d.c.st);
+	mdm_state_free(old);
+	free(data);
+	t.host[0] = follow(&t.d, 70, version);
+	assert_int_equal(t.host[0]->map->base_version, version);
+	assert_true(removes(t.host[0]->map, PB__KIND__KIND_MAPPING));
+	desk_close(&t.d);
+}
+
+/* Otherwise every host would need a whole map at the next failover. */
+static void idle_hosts_stay_within_reach_of_deltas(void **state)
+{
+	struct tenants t;
+	struct cluster *c = &t.d.c;
+
+	open_tenants(&t);
+	for (unsigned i = 0; i < MDM_REMOVED_MAX + 100; i++) {
+		assert_int_equal(map_volume(c, t.volume[0], t.sdc[1], true), 0);
+		assert_int_equal(unmap_volume(c, t.volume[0], t.sdc[1], true), 0);
+		if (i % 64 == 0)
+			push_changes(&t.d);
+	}
+	assert_true(c->st->removed_floor > 0);
+	assert_true(t.host[0]->map->version >= c->st->removed_floor);
+	assert_true(t.host[0]->map->base_version > 0);
+	assert_in_range(t.host[0]->pushes, 2, 10);
+	desk_close(&t.d);
+}
+
+/* Each map takes a whole turn here. */
+static void servers_and_deltas_go_first_but_nobody_starves(void **state)
+{
+	struct desk_client *late;
+	struct tenants t;
+	char name[16];
+
+	open_tenants(&t);
+	assert_int_equal(add_sdc(&t.d.c, "late", 90), 0);
+	t.d.map_ns = 30 * DESK_MS;
+	ash_timer_cancel(&t.d.timers, &t.d.svc->tick_timer);
+	late = desk_client(&t.d, "sdc", 90, 91);
+	late->s->sdc = t.d.c.res.id;
+	svc_follow(late->s, 0);
+	assert_int_equal(sds_down(&t.d.c, t.d.c.sds[2], desk_servers[2].process), 0);
+	for (unsigned turn = 0; turn < 6; turn++) {
+		assert_int_equal(t.host[0]->pushes + t.host[1]->pushes, turn < 3 ? 0 : turn - 3);
+		assert_int_equal(late->pushes, 0);
+		ash_timers_run(&t.d.timers, t.d.now);
+	}
+	assert_int_equal(late->pushes, 1);
+	assert_int_equal(open_volume(&t.d.c, t.volume[0], t.sdc[0]), 0);
+	for (unsigned turn = 0; turn < 10; turn++) {
+		snprintf(name, sizeof(name), "v%u", turn);
+		assert_int_equal(add_sdc(&t.d.c, name, 1000 + turn), 0);
+		svc_push_soon(t.d.svc);
+		ash_timers_run(&t.d.timers, t.d.now);
+	}
+	assert_int_equal(t.host[0]->pushes, 2);
+	desk_close(&t.d);
+}
+
+/* ---------------------------------------------------------------- contents */
+
+static void compare_receivers(struct random_run *r, struct mdm_map_packer *packer, int kind)
+{
+	enum mdm_audience audience = kind == PB__KIND__KIND_SDS	  ? MDM_FOR_SDS
+				     : kind == PB__KIND__KIND_SDC ? MDM_FOR_SDC
+								  : MDM_FOR_ADMIN;
+	const struct mdm_state *st = r->c.st;
+
+	for (size_t i = 0; i < st->table[kind].count && i < 3; i++) {
+		uint64_t id = mdm_obj_id(st->table[kind].obj[i]);
+		uint64_t back = ash_prng_below(&r->rng, 1ull << ash_prng_below(&r->rng, 11));
+		uint64_t have = st->version > back ? st->version - back : 0;
+
+		assert_true(mdm_map_is_exact(st, audience, id, have,
+					     mdm_map_pack(packer, audience, id, have)));
+	}
+}
+
+static void packed_maps_equal_a_scan_of_the_state(void **state)
+{
+	ash_slow_asserts = false; /* they would repeat the comparison */
+	for (uint64_t seed = 1; seed <= 4; seed++) {
+		struct mdm_map_packer *packer;
+		struct random_run r;
+
+		random_start(&r, seed + 700);
+		packer = mdm_map_packer_new(r.c.st);
+		for (unsigned i = 0; i < 1000; i++) {
+			random_step(&r);
+			compare_receivers(&r, packer, PB__KIND__KIND_SDS);
+			compare_receivers(&r, packer, PB__KIND__KIND_SDC);
+			compare_receivers(&r, packer, PB__KIND__KIND_MDM);
+		}
+		assert_true(mdm_index_is_exact(r.c.st));
+		mdm_map_packer_free(packer);
+		free_cluster(&r.c);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(changes_reach_only_the_host_concerned),
+		cmocka_unit_test(an_unmap_reaches_a_host_through_a_restarted_mdm),
+		cmocka_unit_test(idle_hosts_stay_within_reach_of_deltas),
+		cmocka_unit_test(servers_and_deltas_go_first_but_nobody_starves),
 		cmocka_unit_test(all_servers_come_back_at_once),
 		cmocka_unit_test(clients_know_the_number_of_what_does_not_concern_them),
 		cmocka_unit_test(the_last_one_may_take_long),
 		cmocka_unit_test(pushes_leave_the_log_its_turn),
+		cmocka_unit_test(packed_maps_equal_a_scan_of_the_state),
 	};
 
+	ash_slow_asserts = true;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

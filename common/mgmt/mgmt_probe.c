@@ -84,7 +84,8 @@ static void on_up(struct ash_ctl_stream *s)
 
 	if (!mgmt_auth_verify(a))
 		return;
-	hello.version_min = hello.version_max = 1;
+	hello.version_min = 1;
+	hello.version_max = ASH_CTL_VERSION_PARTS;
 	hello.features = ASH_GATE_SUPPORTED & ~m->missing_features;
 	hello.unix_ms = (uint64_t)(ev_time() * 1000);
 	hello.machine = (Pb__Machine *)ash_machine();

@@ -47,7 +47,7 @@ struct ash_ctl_peer {
 	struct ash_ctl_server *srv;
 	void *owner;
 	uint64_t since_ns;
-	bool spoke;
+	bool spoke, takes_parts;
 	struct ash_endpoint from;
 	char name[64];
 };
@@ -63,6 +63,7 @@ static void lift_restriction(struct ash_ctl_peer *peer)
 	ash_list_remove(&peer->restricted);
 	peer->stream.rx_max = ASH_FRAME_REQUEST_MAX_BYTES;
 	peer->stream.queue_max = ASH_CTL_QUEUE_BYTES;
+	peer->stream.sends_parts = peer->takes_parts;
 }
 
 void ash_ctl_peer_restrict(struct ash_ctl_peer *peer, bool restricted)
@@ -74,6 +75,7 @@ void ash_ctl_peer_restrict(struct ash_ctl_peer *peer, bool restricted)
 	if (!restricted || !ash_list_empty(&peer->restricted))
 		return;
 	peer->stream.queue_max = peer->stream.rx_max = FIRST_MAX;
+	peer->stream.sends_parts = false;
 	ash_list_push_back(&srv->restricted, &peer->restricted);
 	if (++srv->restricted_count <= RESTRICTED_PEERS_MAX || !srv->own || !srv->own->authorities)
 		return;
@@ -113,7 +115,7 @@ static void on_end(struct ash_ctl_stream *s)
 static void on_frame(struct ash_ctl_stream *s, int type, const uint8_t *body, size_t bytes)
 {
 	struct ash_ctl_peer *peer = peer_of(s);
-	ProtobufCMessage *msg;
+	Pb__Request *req;
 
 	if (!peer->spoke)
 		lift_restriction(peer);
@@ -123,14 +125,18 @@ static void on_frame(struct ash_ctl_stream *s, int type, const uint8_t *body, si
 		ash_ctl_stream_end(s, -EBADMSG, "it sends something other than requests");
 		return;
 	}
-	msg = ash_ctl_unpack(&pb__request__descriptor, body, bytes);
-	if (!msg) {
+	req = (Pb__Request *)ash_ctl_unpack(&pb__request__descriptor, body, bytes);
+	if (!req) {
 		s->bad = true;
 		ash_ctl_stream_end(s, -EBADMSG, "a request cannot be decoded");
 		return;
 	}
-	peer->srv->events->on_request(peer->srv->arg, peer, (const Pb__Request *)msg);
-	protobuf_c_message_free_unpacked(msg, NULL);
+	if (req->r_case == PB__REQUEST__R_HELLO) {
+		peer->takes_parts = req->hello->version_max >= ASH_CTL_VERSION_PARTS;
+		s->sends_parts = peer->takes_parts && ash_list_empty(&peer->restricted);
+	}
+	peer->srv->events->on_request(peer->srv->arg, peer, req);
+	pb__request__free_unpacked(req, NULL);
 }
 
 /* Each may have a large request under way, but all together must not take the host's memory: those
@@ -285,7 +291,8 @@ void ash_ctl_peer_reply(struct ash_ctl_peer *peer, const Pb__Reply *reply)
 	if (ash_ctl_stream_send(&peer->stream, ASH_FRAME_REPLY, &reply->base) != -EMSGSIZE)
 		return;
 	error.code = ASH_E_INTERNAL;
-	error.message = "the answer is larger than 64 MiB; ask for less at a time";
+	error.message =
+		"the answer is larger than 64 MiB; ask for less at a time, or update the client";
 	instead.id = reply->id;
 	instead.error = &error;
 	ash_ctl_stream_send(&peer->stream, ASH_FRAME_REPLY, &instead.base);
@@ -295,7 +302,8 @@ void ash_ctl_peer_push(struct ash_ctl_peer *peer, const Pb__Push *push)
 {
 	/* Without this push it would go on with old knowledge: it has to connect and ask anew. */
 	if (ash_ctl_stream_send(&peer->stream, ASH_FRAME_PUSH, &push->base) == -EMSGSIZE)
-		ash_ctl_stream_end(&peer->stream, -ENOBUFS, "a push is larger than 64 MiB");
+		ash_ctl_stream_end(&peer->stream, -ENOBUFS,
+				   "a push is larger than 64 MiB; update the client");
 }
 
 void ash_ctl_peer_close(struct ash_ctl_peer *peer)

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -17,6 +18,7 @@
 
 #define RX_FIRST 4096u
 #define READ_MAX 262144u
+#define PART_BYTES ((size_t)16 << 20)
 #define TX_VECS 32
 #define USER_TIMEOUT_MS 10000
 #define PATIENCE_S 10.
@@ -46,7 +48,7 @@ void ash_ctl_stream_init(struct ash_ctl_stream *s, struct ev_loop *loop, int fd,
 	s->events = events;
 	s->loop = loop;
 	s->fd = fd;
-	s->connecting = connecting;
+	s->connecting = s->takes_parts = connecting;
 	s->rx_max = ASH_FRAME_MAX_BYTES;
 	s->queue_max = ASH_CTL_QUEUE_BYTES;
 	s->tx_end = &s->tx;
@@ -122,6 +124,8 @@ void ash_ctl_stream_done(struct ash_ctl_stream *s)
 	s->fd = -1;
 	free(s->rx);
 	s->rx = NULL;
+	free(s->parts);
+	s->parts = NULL;
 	while ((c = s->tx)) {
 		s->tx = c->next;
 		free(c);
@@ -136,6 +140,8 @@ static void tx_advance(struct ash_ctl_stream *s, size_t n)
 	struct ash_ctl_chunk *c;
 
 	s->queued -= n;
+	if (!s->queued)
+		s->oversize = 0;
 	while (n > 0) {
 		size_t left;
 
@@ -195,7 +201,7 @@ static struct ash_ctl_chunk *chunk_new(struct ash_ctl_stream *s, size_t body, in
 	*ret_err = s->ending ? -ESHUTDOWN : body > ASH_FRAME_MAX_BYTES ? -EMSGSIZE : 0;
 	if (*ret_err)
 		return NULL;
-	if (s->queued + body > s->queue_max) {
+	if (s->queued + body > s->queue_max + s->oversize) {
 		ash_ctl_stream_end(s, -ENOBUFS, "it does not read what it is sent");
 		*ret_err = -ESHUTDOWN;
 		return NULL;
@@ -223,11 +229,29 @@ static void chunk_queue(struct ash_ctl_stream *s, struct ash_ctl_chunk *c, int t
 		tx_write(s);
 }
 
+static int send_parts(struct ash_ctl_stream *s, int type, const ProtobufCMessage *msg, size_t bytes)
+{
+	ash_auto_free uint8_t *body = ash_xrealloc(NULL, bytes);
+	int err = 0;
+
+	protobuf_c_message_pack(msg, body);
+	for (size_t at = 0; at < bytes && !err; at += PART_BYTES) {
+		s->oversize = bytes; /* the queue may have drained meanwhile */
+		err = ash_ctl_stream_send_packed(s, bytes - at > PART_BYTES ? ASH_FRAME_PART : type,
+						 body + at, MIN(bytes - at, PART_BYTES));
+	}
+	return err;
+}
+
 int ash_ctl_stream_send(struct ash_ctl_stream *s, int type, const ProtobufCMessage *msg)
 {
+	size_t bytes = protobuf_c_message_get_packed_size(msg);
+	struct ash_ctl_chunk *c;
 	int err;
-	struct ash_ctl_chunk *c = chunk_new(s, protobuf_c_message_get_packed_size(msg), &err);
 
+	if (s->sends_parts && bytes > ASH_FRAME_MAX_BYTES && bytes <= ASH_MESSAGE_MAX_BYTES)
+		return send_parts(s, type, msg, bytes);
+	c = chunk_new(s, bytes, &err);
 	if (!c)
 		return err;
 	protobuf_c_message_pack(msg, c->data + sizeof(struct ash_frame));
@@ -325,6 +349,27 @@ static int64_t frame_bytes(struct ash_ctl_stream *s, size_t at, struct ash_frame
 	return -1;
 }
 
+static void take_frame(struct ash_ctl_stream *s, int type, const uint8_t *body, size_t bytes)
+{
+	if (!s->takes_parts || (type != ASH_FRAME_PART && !s->parts)) {
+		s->events->on_frame(s, type, body, bytes);
+		return;
+	}
+	if (bytes > ASH_MESSAGE_MAX_BYTES - s->parts_bytes) {
+		end_bad(s, "a message is too large");
+		return;
+	}
+	s->parts = ash_xrealloc(s->parts, s->parts_bytes + bytes + 1);
+	memcpy(s->parts + s->parts_bytes, body, bytes);
+	s->parts_bytes += bytes;
+	if (type == ASH_FRAME_PART)
+		return;
+	s->events->on_frame(s, type, s->parts, s->parts_bytes);
+	free(s->parts);
+	s->parts = NULL;
+	s->parts_bytes = 0;
+}
+
 /* Delivers whole frames. Returns how much room the frame that is not complete needs. */
 static size_t deliver(struct ash_ctl_stream *s)
 {
@@ -341,7 +386,7 @@ static size_t deliver(struct ash_ctl_stream *s)
 			return 0;
 		}
 		at += (size_t)n;
-		s->events->on_frame(s, ash_get16(f.type), body, bytes);
+		take_frame(s, ash_get16(f.type), body, bytes);
 		if (s->ending)
 			return 0;
 	}
@@ -449,6 +494,6 @@ static void on_readable(struct ev_loop *loop, ev_io *io, int events)
 	/* Who says nothing more must not keep the room of a large message. */
 	if (!s->rx_bytes)
 		rx_make_room(s);
-	s->stopped.repeat = s->rx_bytes ? s->patience : 0.;
+	s->stopped.repeat = s->rx_bytes || s->parts ? s->patience : 0.;
 	ev_timer_again(loop, &s->stopped);
 }

@@ -39,6 +39,7 @@ struct ash_ctl_stream_events {
  * struct ash_ctl_stream - one end.
  * @rx_max:    largest message accepted; 64 MiB unless the owner lowers it.
  * @queue_max: bytes that may wait for a peer that does not read.
+ * @sends_parts, @takes_parts: messages above 64 MiB travel in parts. A connecting end takes them.
  * @patience:  seconds that a peer may stop in the middle of a message; 10 unless changed.
  * @offer_tls: an accepting end answers a TLS handshake with these; NULL after the first byte.
  * @tls:       NULL for plaintext. The owner must verify the peer.
@@ -51,13 +52,17 @@ struct ash_ctl_stream {
 	ev_timer end, stopped;
 	int fd;
 	bool connecting, handshaking, ending, bad;
+	bool sends_parts, takes_parts;
 	const struct ash_credentials *offer_tls;
 	struct ash_tls *tls;
 	uint32_t rx_max;
 	uint8_t *rx;
 	size_t rx_bytes, rx_room, rx_need;
+	uint8_t *parts; /* received so far */
+	size_t parts_bytes;
 	struct ash_ctl_chunk *tx, **tx_end;
 	size_t queued, queue_max;
+	size_t oversize; /* of the last message in parts, which may wait beyond @queue_max */
 	ev_tstamp patience;
 	int reason; /* -errno */
 	char why[256];

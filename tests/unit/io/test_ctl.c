@@ -365,6 +365,72 @@ static void test_push_that_is_too_large(void **state)
 	world_done(&w);
 }
 
+static void say_hello(struct world *w, struct client *c, uint32_t version_max)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Hello hello = PB__HELLO__INIT;
+	unsigned frames = c->frames;
+
+	hello.version_min = 1;
+	hello.version_max = version_max;
+	req.r_case = PB__REQUEST__R_HELLO;
+	req.hello = &hello;
+	assert_int_equal(ash_ctl_stream_send(&c->s, ASH_FRAME_REQUEST, &req.base), 0);
+	while (c->frames == frames)
+		ev_run(w->loop, EVRUN_ONCE);
+}
+
+static void test_answer_in_parts(void **state)
+{
+	size_t bytes = ASH_FRAME_MAX_BYTES + 12345;
+	struct world w;
+	struct client c;
+
+	world_init(&w);
+	client_open(&w, &c);
+	w.note = malloc(bytes + 1);
+	memset(w.note, 'n', bytes);
+	w.note[bytes] = '\0';
+	say_hello(&w, &c, 1);
+	client_ask(&c, 7, 0);
+	while (c.frames < 2)
+		ev_run(w.loop, EVRUN_ONCE);
+	assert_int_equal(c.error, ASH_E_INTERNAL);
+	say_hello(&w, &c, ASH_CTL_VERSION_PARTS);
+	client_ask(&c, 8, 0);
+	while (c.frames < 4)
+		ev_run(w.loop, EVRUN_ONCE);
+	assert_int_equal(c.last_id, 8);
+	assert_int_equal(c.note_bytes, bytes);
+	free(w.note);
+	w.note = NULL;
+	client_ask(&c, 9, 5);
+	while (c.frames < 5)
+		ev_run(w.loop, EVRUN_ONCE);
+	assert_int_equal(c.note_bytes, 5);
+	ash_ctl_stream_done(&c.s);
+	while (w.closed == 0)
+		ev_run(w.loop, EVRUN_ONCE);
+	world_done(&w);
+}
+
+/* Otherwise a request could be of any size. */
+static void test_requests_have_no_parts(void **state)
+{
+	struct world w;
+	struct client c;
+
+	world_init(&w);
+	client_open(&w, &c);
+	say_hello(&w, &c, ASH_CTL_VERSION_PARTS);
+	assert_int_equal(ash_ctl_stream_send_packed(&c.s, ASH_FRAME_PART, "x", 1), 0);
+	while (!c.ended)
+		ev_run(w.loop, EVRUN_ONCE);
+	assert_int_equal(w.requests, 1);
+	ash_ctl_stream_done(&c.s);
+	world_done(&w);
+}
+
 /* ------------------------------------------------------------ half a message */
 
 static void test_a_message_that_stops(void **state)
@@ -560,6 +626,8 @@ int main(void)
 		cmocka_unit_test(test_peer_that_does_not_read),
 		cmocka_unit_test(test_answer_that_is_too_large),
 		cmocka_unit_test(test_push_that_is_too_large),
+		cmocka_unit_test(test_answer_in_parts),
+		cmocka_unit_test(test_requests_have_no_parts),
 		cmocka_unit_test(test_a_message_that_stops),
 		cmocka_unit_test(test_the_room_of_a_large_message_is_given_back),
 		cmocka_unit_test(test_many_that_stop_in_a_large_request),

@@ -16,6 +16,15 @@ if(TARGET ashlar_sds_core)
   endforeach()
 endif()
 
+# The MDM alone at production size, with modelled SDSs and hosts.
+if(TARGET ashlar_mdm_core)
+  ashlar_library(ashlar_simlarge large/mdm.c large/peers.c large/phases.c ../unit/mdm/cmd.c)
+  target_link_libraries(ashlar_simlarge PUBLIC ashlar_mdm_core cmocka)
+  ashlar_program(ashlar-large-model large/main.c)
+  target_link_libraries(ashlar-large-model PRIVATE ashlar_simlarge)
+  ashlar_unit_test(test_sim_large SOURCES large/test_large.c LIBS ashlar_simlarge)
+endif()
+
 # The whole system needs all cores.
 if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   ashlar_folder_sources(sources cluster load admin faults checks capacity)

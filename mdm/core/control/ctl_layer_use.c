@@ -201,10 +201,34 @@ static bool waits_for_maintenance(const struct ash_htab *maintained, const Pb__L
 	return sds;
 }
 
+static void free_values(struct ash_htab *table)
+{
+	void *value;
+
+	for (size_t at = 0; (value = ash_htab_next(table, &at, NULL));)
+		free(value);
+	ash_htab_done(table);
+}
+
+/* @by_table keeps the facts of each table for its other runs. */
+static bool run_waits(const struct mdm_state *st, struct ash_htab *by_table,
+		      const Pb__Layer *newest)
+{
+	struct mdm_pool_facts *facts = ash_htab_get(by_table, MDM_PLACED_BY(newest));
+
+	if (!facts) {
+		facts = ash_xcalloc(1, sizeof(*facts));
+		*facts = mdm_pool_facts(st, MDM_PLACED_BY(newest));
+		if (ash_htab_put(by_table, MDM_PLACED_BY(newest), facts))
+			abort();
+	}
+	return mdm_run_waits_in(st, facts, newest);
+}
+
 static void report_merges(const struct tally *t)
 {
 	struct ash_htab *totals = &snapshots_of(t->svc)->merge_bytes, before = *totals;
-	struct ash_htab maintained = find_maintained(t->svc->st);
+	struct ash_htab maintained = find_maintained(t->svc->st), facts = {0};
 	uint64_t *total;
 
 	*totals = (struct ash_htab){0};
@@ -227,7 +251,7 @@ static void report_merges(const struct tally *t)
 		m.layers = u->merge_layers;
 		m.bytes_left = u->merge_left;
 		m.bytes_total = *total;
-		m.waiting = !m.bytes_left && mdm_run_waits(t->svc->st, u->layer);
+		m.waiting = !m.bytes_left && run_waits(t->svc->st, &facts, u->layer);
 		if (m.bytes_left &&
 		    (waits_for_seal(t->svc, u->layer, reason, sizeof(reason)) ||
 		     waits_for_maintenance(&maintained, u->layer, reason, sizeof(reason)))) {
@@ -237,9 +261,8 @@ static void report_merges(const struct tally *t)
 		t->q->merges = mdm_list_grow(t->q->merges, t->q->n_merges);
 		t->q->merges[t->q->n_merges++] = ash_pb_clone(&m);
 	}
-	for (size_t at = 0; (total = ash_htab_next(&before, &at, NULL));)
-		free(total);
-	ash_htab_done(&before);
+	free_values(&before);
+	free_values(&facts);
 	ash_htab_done(&maintained);
 }
 

@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: MIT
-/* SDS reports about cuts and merges, and the periodic work: schedules, expiry, retiring layers. */
+/* SDS reports about cuts and merges, and the periodic work: schedules and expiry. */
+#include <sys/param.h>
+
 #include "common/base/clean.h"
-#include "common/base/switches.h"
 #include "common/map/schedule.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/gate.h"
-#include "mdm/core/state/tables.h"
 
 #define EXPIRE_MS 500
 #define RETRY_MIN_S 2 /* between attempts at a missed slot */
 #define RETRY_MAX_S 300
-#define RETIRES_MAX 32 /* in flight */
 
 struct svc_snapshots *snapshots_of(struct mdm_service *svc)
 {
@@ -37,8 +36,8 @@ static void free_report(void *value)
 	if (!report)
 		return;
 	clear_table(&report->cuts, ash_pb_free);
-	clear_table(&report->merges, ash_pb_free);
 	clear_table(&report->drains, ash_pb_free);
+	free(report->merges);
 	free(report->lost);
 	free(report);
 }
@@ -53,6 +52,8 @@ void snapshots_forget(struct mdm_service *svc)
 	clear_table(&s->merge_bytes, free);
 	clear_table(&s->unattended, free);
 	ash_htab_done(&s->retry_ms);
+	ash_htab_done(&s->agenda.policies);
+	merges_forget(&s->merges);
 	free(s);
 	svc->snapshots = NULL;
 }
@@ -104,14 +105,14 @@ void snapshots_heartbeat(struct mdm_service *svc, uint64_t sds, const Pb__Heartb
 	free_report(ash_htab_remove(&s->reports, sds));
 	for (size_t i = 0; i < hb->n_devices; i++)
 		take_lost(report, hb->devices[i]);
-	if (!hb->n_cuts && !hb->n_merges && !report->lost) {
+	if (!hb->n_cuts && !hb->n_merges && !hb->n_drains && !report->lost) {
 		free_report(report);
 		return;
 	}
 	for (size_t i = 0; i < hb->n_cuts; i++)
 		put_copy(&report->cuts, hb->cuts[i]->cut, hb->cuts[i]);
-	for (size_t i = 0; i < hb->n_merges; i++)
-		put_copy(&report->merges, hb->merges[i]->layer, hb->merges[i]);
+	report->merges = merges_of_heartbeat(hb);
+	report->merge_count = hb->n_merges;
 	for (size_t i = 0; i < hb->n_drains; i++)
 		put_copy(&report->drains, hb->drains[i]->pool, hb->drains[i]);
 	if (ash_htab_put(&s->reports, sds, report))
@@ -125,40 +126,40 @@ void snapshots_heartbeat(struct mdm_service *svc, uint64_t sds, const Pb__Heartb
 	}
 }
 
-/* ---------------------------------------------------------------- merges */
+/* ---------------------------------------------------------------- the agenda */
 
-/* The oldest map version as of which an SDS has finished the run; 0 if one has not. */
-static uint64_t merged_as_of(struct mdm_service *svc, const Pb__Layer *newest)
+/* A deadline that has passed is part of @expiry_due already. */
+static void note_deadline(struct snapshot_agenda *a, uint64_t deadline_unix_s)
 {
-	uint64_t as_of = svc->st->version;
-
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		const Pb__MergeReport *report;
-
-		if (!MDM_STORED_IN(svc->st, newest, dev->pool) || !mdm_sds(svc->st, dev->sds)->up)
-			continue;
-		report = ash_htab_get(&snapshots_report(svc, dev->sds)->merges, newest->id);
-		if (!report)
-			return 0;
-		if (report->done_as_of < as_of && ASH_RULE(RETIRE_DRAINED))
-			as_of = report->done_as_of;
-	}
-	return as_of;
+	if (deadline_unix_s >= a->since_unix_s)
+		a->until_unix_s = MIN(a->until_unix_s, deadline_unix_s);
 }
 
-static void retire_merged(struct mdm_service *svc)
+static const struct snapshot_agenda *agenda_at(struct mdm_service *svc, uint64_t unix_s)
 {
-	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer) {
-		Pb__CmdLayerRetire c = PB__CMD_LAYER_RETIRE__INIT;
+	struct snapshot_agenda *a = &snapshots_of(svc)->agenda;
+	const struct mdm_state *st = svc->st;
 
-		if (!layer->merge_since ||
-		    proposer_in_flight(svc, PROPOSER_SNAPSHOTS) >= RETIRES_MAX)
-			continue;
-		c.layer = layer->id;
-		c.as_of = merged_as_of(svc, layer);
-		if (c.as_of)
-			snapshots_propose(svc, PB__COMMAND__C_LAYER_RETIRE, &c);
+	if (a->known && a->applied == st->applied && a->version == st->version &&
+	    unix_s >= a->since_unix_s && unix_s <= a->until_unix_s)
+		return a;
+	ash_htab_done(&a->policies);
+	*a = (struct snapshot_agenda){.known = true,
+				      .expiry_due = mdm_expiry_due(st, unix_s),
+				      .applied = st->applied,
+				      .version = st->version,
+				      .since_unix_s = unix_s,
+				      .until_unix_s = UINT64_MAX,
+				      .passes = a->passes + 1};
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		if (vol->secure_until_unix_s)
+			note_deadline(a, vol->secure_until_unix_s);
+		if (vol->source_policy)
+			mdm_count(&a->policies, vol->source_policy);
 	}
+	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
+		note_deadline(a, vol->purge_unix_s);
+	return a;
 }
 
 /* ---------------------------------------------------------------- schedules */
@@ -222,8 +223,6 @@ static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy
 		c.defs = mdm_list_grow(c.defs, c.n_defs);
 		c.defs[c.n_defs++] = ash_pb_clone(&def);
 	}
-	if (!c.n_defs)
-		return;
 	c.policy = policy->id;
 	c.read_only = policy->read_only;
 	c.secure_s = policy->secure ? secure_seconds(policy) : 0;
@@ -256,6 +255,7 @@ void snapshots_tick(struct mdm_service *svc, uint64_t now)
 {
 	struct svc_snapshots *s = snapshots_of(svc);
 	Pb__CmdExpire expire = PB__CMD_EXPIRE__INIT;
+	const struct snapshot_agenda *agenda;
 	uint64_t unix_s;
 
 	ash_list_each_safe(it, &s->jobs) {
@@ -271,14 +271,15 @@ void snapshots_tick(struct mdm_service *svc, uint64_t now)
 	    !mdm_gate_enabled(svc->st, ASH_GATE_SNAPSHOTS))
 		return;
 	cut_abandon_orphans(svc);
-	retire_merged(svc);
-	splice_drained(svc);
+	merges_tick(svc);
 	if (now < s->expire_ns)
 		return;
 	s->expire_ns = now + EXPIRE_MS * SVC_MS;
 	unix_s = svc_unix_ms(svc) / 1000;
-	if (mdm_expiry_due(svc->st, unix_s))
+	agenda = agenda_at(svc, unix_s);
+	if (agenda->expiry_due)
 		snapshots_propose(svc, PB__COMMAND__C_EXPIRE, &expire);
 	MDM_EACH(svc->st, PB__KIND__KIND_SNAPSHOT_POLICY, Pb__SnapshotPolicy, policy)
-		run_policy(svc, policy, unix_s);
+		if (ash_htab_get(&agenda->policies, policy->id))
+			run_policy(svc, policy, unix_s);
 }

@@ -4,7 +4,7 @@
 #define ASHLAR_MDM_CORE_CONTROL_SNAPSHOTS_H
 
 #include "mdm/core/apply/vtree.h"
-#include "mdm/core/control/control.h"
+#include "mdm/core/control/merges.h"
 
 /* A CmdSnapshot or CmdRevert, attempted until it is published or its deadline passes. */
 struct cut_job {
@@ -29,16 +29,27 @@ struct lost_block {
 /* What an SDS reported in its last heartbeat. */
 struct snapshot_report {
 	struct ash_htab cuts;	/* Pb__CutReport by cut */
-	struct ash_htab merges; /* Pb__MergeReport by layer */
 	struct ash_htab drains; /* Pb__DrainReport by pool */
+	struct merge_done *merges;
+	size_t merge_count;
 	struct lost_block *lost;
 	size_t lost_count;
+};
+
+/* What one pass over the volumes has found. It holds until the log advances or @until_unix_s. */
+struct snapshot_agenda {
+	bool known, expiry_due;
+	uint64_t applied, version, since_unix_s, until_unix_s;
+	struct ash_htab policies; /* that have source volumes */
+	uint64_t passes;	  /* tests assert that an idle leader makes none */
 };
 
 struct svc_snapshots {
 	struct ash_list jobs;
 	struct ash_htab reports;     /* struct snapshot_report by SDS */
 	struct ash_htab merge_bytes; /* uint64_t by the newest layer of a run: the most seen left */
+	struct svc_merges merges;
+	struct snapshot_agenda agenda;
 	uint64_t expire_ns;
 	struct ash_htab unattended; /* uint64_t by temporary SDC: since when it has no session */
 	uint64_t sweep_ns;
@@ -71,11 +82,6 @@ void lost_describe(struct mdm_service *svc, const Pb__Device *dev, char *text, s
 /* Raises BLOCKS_DIFFERED for each range of the heartbeat that this leader has not named yet. */
 void lost_tell_differing(struct mdm_service *svc, const Pb__Device *dev,
 			 const Pb__DeviceStats *stats);
-
-/* ---------------------------------------------------------------- ctl_splice.c */
-
-/* Proposes to remove the inner layers of runs that every SDS has reported empty. */
-void splice_drained(struct mdm_service *svc);
 
 /* ---------------------------------------------------------------- ctl_cut.c */
 

@@ -145,6 +145,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 		ledger_tell_sds(svc, r, &hb);
 		ledger_tell_round(svc, sds->domain, r, &hb);
 		holder_space_tell(svc, sds, &hb);
+		merges_tell_sds(svc, &hb);
 	}
 	reply.r_case = PB__REPLY__R_HEARTBEAT;
 	reply.heartbeat = &hb;

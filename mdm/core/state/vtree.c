@@ -137,16 +137,29 @@ bool mdm_layer_pinned(const Pb__Layer *layer, uint64_t stale_since)
 	return stale_since && layer->created <= stale_since && ASH_RULE(RETIRE_IN_SYNC);
 }
 
-bool mdm_run_waits(const struct mdm_state *st, const Pb__Layer *newest)
+struct mdm_pool_facts mdm_pool_facts(const struct mdm_state *st, uint64_t pool)
+{
+	return (struct mdm_pool_facts){mdm_pool_in_sync(st, pool), mdm_pool_available(st, pool),
+				       mdm_pool_stale_since(st, pool)};
+}
+
+bool mdm_run_waits_in(const struct mdm_state *st, const struct mdm_pool_facts *facts,
+		      const Pb__Layer *newest)
 {
 	const Pb__Layer *first = newest;
 
 	if (!mdm_gate_enabled(st, ASH_GATE_LAYER_RECLAIM))
-		return ASH_RULE(RETIRE_IN_SYNC) && !mdm_pool_in_sync(st, MDM_PLACED_BY(newest));
+		return ASH_RULE(RETIRE_IN_SYNC) && !facts->in_sync;
 	while (first->parent > newest->merge_into)
 		first = mdm_layer(st, first->parent);
-	return !mdm_pool_available(st, MDM_PLACED_BY(newest)) ||
-	       mdm_layer_pinned(first, mdm_pool_stale_since(st, MDM_PLACED_BY(newest)));
+	return !facts->available || mdm_layer_pinned(first, facts->stale_since);
+}
+
+bool mdm_run_waits(const struct mdm_state *st, const Pb__Layer *newest)
+{
+	struct mdm_pool_facts facts = mdm_pool_facts(st, MDM_PLACED_BY(newest));
+
+	return mdm_run_waits_in(st, &facts, newest);
 }
 
 static bool in_vtree(const struct mdm_state *st, uint64_t id, uint64_t vtree)

@@ -78,8 +78,17 @@ uint64_t mdm_pool_stale_since(const struct mdm_state *st, uint64_t pool);
  * if it is ever activated. @stale_since: from mdm_pool_stale_since().
  */
 bool mdm_layer_pinned(const Pb__Layer *layer, uint64_t stale_since);
+/* The three answers above, which each take a pass over the PGs, for use with many layers. */
+struct mdm_pool_facts {
+	bool in_sync, available;
+	uint64_t stale_since;
+};
+struct mdm_pool_facts mdm_pool_facts(const struct mdm_state *st, uint64_t pool);
 /* Whether a replica that is not in sync keeps the run of @newest from being retired. */
 bool mdm_run_waits(const struct mdm_state *st, const Pb__Layer *newest);
+/* The same, given the facts of the pool or table that places the run. */
+bool mdm_run_waits_in(const struct mdm_state *st, const struct mdm_pool_facts *facts,
+		      const Pb__Layer *newest);
 /* In the middle of a run: it has no reference, and one child. */
 static inline bool mdm_layer_is_inner(const Pb__Layer *layer)
 {

@@ -112,7 +112,7 @@ static struct ash_error check_room(const struct cli_args *a, const struct cli_sc
 {
 	struct cli_args fresh = cli_afresh(a);
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(&fresh, "status", &err);
+	Pb__Reply *reply = cli_query_layout(&fresh, "status", &err);
 	char size[24], left[24];
 
 	for (size_t i = 0; reply && i < reply->query->n_pools; i++) {

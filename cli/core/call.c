@@ -8,6 +8,7 @@
 
 #include "cli/core/cli.h"
 #include "common/base/uuid.h"
+#include "common/map/pages.h"
 
 /* A new leader is there within seconds, or not at all. */
 #define LEADER_MS 5000
@@ -102,15 +103,30 @@ Pb__Reply *cli_ask(const struct cli_args *a, const char *mdms, Pb__Request *req,
 	return NULL;
 }
 
-static Pb__Reply *query(const struct cli_args *a, const char *what, bool any,
+struct asker {
+	const struct cli_args *args;
+	bool any;
+};
+
+static Pb__Reply *ask_for_page(void *arg, Pb__Request *req, struct ash_error *ret_err)
+{
+	const struct asker *asker = arg;
+
+	return cli_ask(asker->args, NULL, req, asker->any, ret_err);
+}
+
+static Pb__Reply *query(const struct cli_args *a, const char *what, Pb__Selection select, bool any,
 			struct ash_error *ret_err)
 {
 	Pb__Query q = PB__QUERY__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
-	bool map = !strcmp(what, "map"), events = !strcmp(what, "events");
+	bool events = !strcmp(what, "events");
 	Pb__Reply *reply;
 
 	q.what = (char *)what;
+	q.select = &select;
+	if (!strcmp(what, "map"))
+		return ash_query_pages(ask_for_page, &(struct asker){a, any}, &q, ret_err);
 	if (events && cli_has(a, "after"))
 		q.after = cli_number(a, "after");
 	if (events && cli_has(a, "limit"))
@@ -118,9 +134,7 @@ static Pb__Reply *query(const struct cli_args *a, const char *what, bool any,
 	req.r_case = PB__REQUEST__R_QUERY;
 	req.query = &q;
 	reply = cli_ask(a, NULL, &req, any, ret_err);
-	if (!reply)
-		return NULL;
-	if (reply->r_case == PB__REPLY__R_QUERY && (!map || reply->query->map))
+	if (!reply || reply->r_case == PB__REPLY__R_QUERY)
 		return reply;
 	*ret_err = ash_error_make(ASH_E_INTERNAL,
 				  "incomplete reply to the query \"%s\"; check that the "
@@ -130,9 +144,41 @@ static Pb__Reply *query(const struct cli_args *a, const char *what, bool any,
 	return NULL;
 }
 
+static Pb__Selection layout_only(void)
+{
+	Pb__Selection select = PB__SELECTION__INIT;
+
+	select.no_volumes = true;
+	return select;
+}
+
 Pb__Reply *cli_query(const struct cli_args *a, const char *what, struct ash_error *ret_err)
 {
-	return query(a, what, false, ret_err);
+	Pb__Selection select = PB__SELECTION__INIT;
+
+	select.rows = true;
+	return query(a, what, select, false, ret_err);
+}
+
+Pb__Reply *cli_query_selected(const struct cli_args *a, const char *what,
+			      const Pb__Selection *select, struct ash_error *ret_err)
+{
+	return query(a, what, *select, false, ret_err);
+}
+
+Pb__Reply *cli_query_layout(const struct cli_args *a, const char *what, struct ash_error *ret_err)
+{
+	return query(a, what, layout_only(), false, ret_err);
+}
+
+Pb__Reply *cli_query_volume(const struct cli_args *a, const char *what, const char *name,
+			    struct ash_error *ret_err)
+{
+	Pb__Selection select = PB__SELECTION__INIT;
+
+	select.volumes = (char **)&name;
+	select.n_volumes = 1;
+	return query(a, what, select, false, ret_err);
 }
 
 Pb__Reply *cli_query_any(const struct cli_args *a, const char *what,
@@ -140,7 +186,7 @@ Pb__Reply *cli_query_any(const struct cli_args *a, const char *what,
 {
 	uint32_t half = cli_left_ms(a) / 2;
 	struct cli_args first = cli_within(a, half < LEADER_MS ? half : LEADER_MS);
-	Pb__Reply *reply = query(&first, what, false, ret_err);
+	Pb__Reply *reply = query(&first, what, layout_only(), false, ret_err);
 	struct cli_args second = cli_within(a, LEADER_MS);
 
 	*ret_no_leader = ash_error_ok();
@@ -148,7 +194,7 @@ Pb__Reply *cli_query_any(const struct cli_args *a, const char *what,
 	if (reply || ret_err->code != ASH_E_UNREACHABLE || cli_left_ms(&first))
 		return reply;
 	*ret_no_leader = *ret_err;
-	reply = query(&second, what, true, ret_err);
+	reply = query(&second, what, layout_only(), true, ret_err);
 	if (reply)
 		return reply;
 	/* What an MDM has against answering tells more than that none leads. */

@@ -283,12 +283,21 @@ Pb__Reply *cli_ask(const struct cli_args *a, const char *mdms, Pb__Request *req,
 		   struct ash_error *ret_err);
 /*
  * reply->query is there; with what "map" also reply->query->map. With "events" the verb's options
- * --after and --limit count, where it has them.
+ * --after and --limit count, where it has them. "map" and "status" describe every volume, so prefer
+ * the next three.
  */
 Pb__Reply *cli_query(const struct cli_args *a, const char *what, struct ash_error *ret_err);
+/* The reply has at least what is selected. */
+Pb__Reply *cli_query_selected(const struct cli_args *a, const char *what,
+			      const Pb__Selection *select, struct ash_error *ret_err);
+/* Without volumes, mappings and PG rows. */
+Pb__Reply *cli_query_layout(const struct cli_args *a, const char *what, struct ash_error *ret_err);
+/* That, and the vtrees of the volume and the deleted volumes of this name. */
+Pb__Reply *cli_query_volume(const struct cli_args *a, const char *what, const char *name,
+			    struct ash_error *ret_err);
 /*
- * As cli_query. When no leader answers in time, any MDM may: then *ret_no_leader says why no leader
- * did; else its code is 0.
+ * As cli_query_layout. When no leader answers in time, any MDM may: then *ret_no_leader says why no
+ * leader did; else its code is 0.
  */
 Pb__Reply *cli_query_any(const struct cli_args *a, const char *what,
 			 struct ash_error *ret_no_leader, struct ash_error *ret_err);
@@ -410,6 +419,11 @@ struct cli_object {
 	const struct cli_col *cols;	      /* of the list */
 	const struct cli_col *field_cols;     /* of one; may be NULL */
 	bool (*includes)(const void *object); /* NULL: all of view->list */
+	/*
+	 * NULL if the rows read no volumes or mappings. Else the options that narrow them to some
+	 * vtrees, of "volume|snapshot|sdc|pool"; may be empty.
+	 */
+	const char *volumes_by;
 };
 
 /* The objects of @view in the answer to a query, as a JSON array. */

@@ -66,7 +66,9 @@ static bool exists(const Pb__Map *map, const char *noun, const char *name)
 static struct ash_error check_exists(const struct cli_args *a, const char *noun)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	Pb__Reply *reply = strcmp(noun, "volume") != 0
+				   ? cli_query_layout(a, "map", &err)
+				   : cli_query_volume(a, "map", cli_text(a, noun), &err);
 
 	if (!reply)
 		return err;
@@ -92,8 +94,9 @@ static bool spans_domains(const json_t *rows)
 static void warn_of_namesakes(const struct cli_args *a, const char *option, Pb__Kind kind)
 {
 	struct ash_error err;
-	Pb__Reply *reply =
-		cli_has(a, option) && cli_given(a, option) ? cli_query(a, "map", &err) : NULL;
+	Pb__Reply *reply = cli_has(a, option) && cli_given(a, option)
+				   ? cli_query_layout(a, "map", &err)
+				   : NULL;
 
 	if (reply && cli_is_ambiguous(reply->query->map, kind, cli_text(a, option)))
 		cli_line(stderr, "ashlar: warning: ",

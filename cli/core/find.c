@@ -37,8 +37,13 @@ static int by_id(const void *a, const void *b)
 
 static void sort(void *list, size_t count)
 {
-	if (count)
-		qsort(list, count, sizeof(void *), by_id);
+	void **items = list;
+
+	for (size_t i = 1; i < count; i++)
+		if (id_of(items[i - 1]) > id_of(items[i])) {
+			qsort(list, count, sizeof(void *), by_id);
+			return;
+		}
 }
 
 void cli_order(Pb__QueryReply *q)

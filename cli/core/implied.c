@@ -36,7 +36,7 @@ struct ash_error cli_imply(struct cli_args *a)
 		o++;
 	if (!o || !o->name || cli_given(a, o->name))
 		return err;
-	reply = cli_query(a, "map", &err);
+	reply = cli_query_layout(a, "map", &err);
 	if (!reply)
 		return err;
 	count = candidates(a, reply->query->map, o->name, &name);

@@ -64,12 +64,38 @@ static json_t *make_rows(const struct cli_args *a, struct ash_facts *facts, cons
 	return rows;
 }
 
+/* The value of an option that narrows the verb's volumes, or NULL. */
+static char *narrowing(const struct cli_args *a, const char *option)
+{
+	return cli_word_index(a->verb->object->volumes_by, option, strlen(option)) >= 0 &&
+			       cli_has(a, option) && cli_given(a, option)
+		       ? cli_text(a, option)
+		       : NULL;
+}
+
+/* The result points to *@volume, which it sets. */
+static Pb__Selection selection_of(const struct cli_args *a, char **volume)
+{
+	Pb__Selection select = PB__SELECTION__INIT;
+
+	*volume = narrowing(a, "volume") ?: narrowing(a, "snapshot");
+	select.no_volumes = !a->verb->object->volumes_by;
+	select.volumes = volume;
+	select.n_volumes = *volume != NULL;
+	select.sdc = narrowing(a, "sdc") ?: select.sdc;
+	select.pool = narrowing(a, "pool") ?: select.pool;
+	return select;
+}
+
 /* With @name, only the objects that have it. */
 static json_t *rows_named(const struct cli_args *a, const char *name, struct ash_error *ret_err)
 {
 	const struct cli_object *o = a->verb->object;
-	Pb__Reply *reply = cli_query(a, o->from ?: "map", ret_err);
-	Pb__Reply *status = reply && o->with_status ? cli_query(a, "status", ret_err) : NULL;
+	char *volume;
+	Pb__Selection select = selection_of(a, &volume);
+	Pb__Reply *reply = cli_query_selected(a, o->from ?: "map", &select, ret_err);
+	Pb__Reply *status =
+		reply && o->with_status ? cli_query_selected(a, "status", &select, ret_err) : NULL;
 	cli_auto_states struct cli_states states = {0};
 	json_t *rows = NULL;
 
@@ -144,7 +170,7 @@ static bool is_meant(const struct cli_args *a, const json_t *row)
 static struct ash_error ambiguous(const struct cli_args *a, const char *name)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	Pb__Reply *reply = cli_query_layout(a, "map", &err);
 
 	if (reply)
 		err = cli_ambiguous(reply->query->map, a->verb->object->kind, name);

@@ -14,9 +14,15 @@ static Pb__Reply *ask_any(void *args, Pb__Request *req, struct ash_error *ret_er
 	return cli_ask(args, NULL, req, true, ret_err);
 }
 
-Pb__Reply *cli_query_tables(const struct cli_args *a, bool any, struct ash_error *ret_err)
+Pb__Reply *cli_query_tables(const struct cli_args *a, struct ash_error *ret_err)
 {
-	return ash_query_full_map(any ? ask_any : ask_leader, (void *)a, ret_err);
+	return ash_query_full_map(ask_leader, (void *)a, ret_err);
+}
+
+Pb__Reply *cli_query_for_alerts(const struct cli_args *a, const Pb__QueryReply *status, bool any,
+				struct ash_error *ret_err)
+{
+	return ash_query_map_for_alerts(any ? ask_any : ask_leader, (void *)a, status, ret_err);
 }
 
 struct ash_error cli_states_load(const struct cli_args *a, const Pb__QueryReply *status,
@@ -24,7 +30,7 @@ struct ash_error cli_states_load(const struct cli_args *a, const Pb__QueryReply 
 {
 	struct ash_error err = ash_error_ok();
 
-	*ret = (struct cli_states){.status = status ? NULL : cli_query(a, "status", &err)};
+	*ret = (struct cli_states){.status = status ? NULL : cli_query_layout(a, "status", &err)};
 	if (!status && !ret->status)
 		return err;
 	ret->index = ash_states_load(ask_leader, (void *)a, status ? status : ret->status->query,

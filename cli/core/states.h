@@ -19,7 +19,10 @@ struct ash_error cli_states_load(const struct cli_args *a, const Pb__QueryReply 
 /* Accepts a zeroed one. */
 void cli_states_done(struct cli_states *s);
 
-/* The map with the tables of migrations; with @any, also from an MDM that does not lead. */
-Pb__Reply *cli_query_tables(const struct cli_args *a, bool any, struct ash_error *ret_err);
+/* The map with the tables of migrations. */
+Pb__Reply *cli_query_tables(const struct cli_args *a, struct ash_error *ret_err);
+/* As much of it as the alerts of @status need; with @any, also from an MDM that does not lead. */
+Pb__Reply *cli_query_for_alerts(const struct cli_args *a, const Pb__QueryReply *status, bool any,
+				struct ash_error *ret_err);
 
 #endif

@@ -69,7 +69,7 @@ void drill_fit_deadline(const struct cli_args *a, Pb__DrillSpec *spec)
 
 	if (!spec->builtin || spec->outage_s || spec->deadline_s)
 		return;
-	map = cli_query_tables(&fresh, false, &err);
+	map = cli_query_tables(&fresh, &err);
 	status = map ? cli_query(&fresh, "status", &err) : NULL;
 	rates = status ? cli_query(&fresh, "io-rates", &err) : NULL;
 	if (rates) {

@@ -140,7 +140,7 @@ int drill_schedules(const struct cli_args *a)
 	};
 	struct ash_error err;
 	Pb__Reply *reply = drill_stored_query(a, "drills", 0, &err);
-	Pb__Reply *map = reply ? cli_query(a, "map", &err) : NULL;
+	Pb__Reply *map = reply ? cli_query_layout(a, "map", &err) : NULL;
 	json_t *rows = NULL;
 
 	if (map) {

@@ -42,7 +42,7 @@ static struct ash_error read_devices(const struct cli_args *a, const char *optio
 	if (names->count > DEVICES_MAX)
 		return ash_error_make(ASH_E_USAGE, "--%s is given more than %d times", option,
 				      DEVICES_MAX);
-	reply = names->count ? cli_query(a, "map", &err) : NULL;
+	reply = names->count ? cli_query_layout(a, "map", &err) : NULL;
 	if (!reply)
 		return err;
 	err = ash_error_ok();

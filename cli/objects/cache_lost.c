@@ -175,7 +175,7 @@ static int remove_lost(const struct cli_args *a, const Pb__Map *map)
 int cli_cache_remove_lost(const struct cli_args *a)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	Pb__Reply *reply = cli_query_layout(a, "map", &err);
 	int code;
 
 	if (!reply)

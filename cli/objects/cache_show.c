@@ -64,8 +64,8 @@ static json_t *rows_of(const Pb__Map *map, const Pb__QueryReply *status)
 static json_t *filtered_rows(const struct cli_args *a, struct ash_error *ret_err)
 {
 	struct ash_error err;
-	Pb__Reply *map = cli_query(a, "map", &err);
-	Pb__Reply *status = map ? cli_query(a, "status", &err) : NULL;
+	Pb__Reply *map = cli_query_layout(a, "map", &err);
+	Pb__Reply *status = map ? cli_query_layout(a, "status", &err) : NULL;
 	json_t *rows = NULL;
 
 	if (status) {

@@ -62,8 +62,8 @@ static struct ash_error poll_once(const struct cli_args *a, struct wait *w)
 {
 	struct cli_args step = cli_within(a, QUERY_MS);
 	struct ash_error err;
-	Pb__Reply *map = cli_query(&step, "map", &err);
-	Pb__Reply *status = map ? cli_query(&step, "status", &err) : NULL;
+	Pb__Reply *map = cli_query_layout(&step, "map", &err);
+	Pb__Reply *status = map ? cli_query_layout(&step, "status", &err) : NULL;
 
 	if (status) {
 		follow_path(a, w, map->query->map);

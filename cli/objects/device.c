@@ -49,7 +49,7 @@ static void find_name(const struct cli_args *a, const Pb__Reply *added, char *bu
 	snprintf(buf, room, "%s", "");
 	if (a->json || added->r_case != PB__REPLY__R_ADMIN)
 		return;
-	reply = cli_query(a, "map", &err);
+	reply = cli_query_layout(a, "map", &err);
 	if (!reply)
 		return;
 	for (size_t i = 0; i < reply->query->map->n_devices; i++)

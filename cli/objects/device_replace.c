@@ -246,8 +246,9 @@ int cli_device_replace(const struct cli_args *a)
 {
 	const char *name = cli_text(a, "device");
 	struct ash_error err = ash_error_make(ASH_E_USAGE, "give either --path or --disk");
-	Pb__Reply *reply =
-		cli_given(a, "path") == cli_given(a, "disk") ? NULL : cli_query(a, "map", &err);
+	Pb__Reply *reply = cli_given(a, "path") == cli_given(a, "disk")
+				   ? NULL
+				   : cli_query_layout(a, "map", &err);
 	Pb__AdminReply added = PB__ADMIN_REPLY__INIT;
 	Pb__Reply outcome = {.r_case = PB__REPLY__R_ADMIN, .admin = &added};
 	const Pb__Device *old = NULL;

@@ -83,7 +83,7 @@ struct ash_error cli_device_wait(const struct cli_args *a, uint64_t id)
 	bool done;
 
 	do {
-		Pb__Reply *reply = cli_query(a, "map", &err);
+		Pb__Reply *reply = cli_query_layout(a, "map", &err);
 
 		if (!reply)
 			return err;

@@ -53,7 +53,7 @@ static struct ash_error find_nodes(const struct cli_args *a, uint64_t *ret_ids)
 {
 	const struct cli_value *names = cli_value(a, "node");
 	struct ash_error err = ash_error_ok();
-	Pb__Reply *reply = names->count ? cli_query(a, "map", &err) : NULL;
+	Pb__Reply *reply = names->count ? cli_query_layout(a, "map", &err) : NULL;
 
 	for (size_t i = 0; reply && i < names->count; i++) {
 		const Pb__Map *map = reply->query->map;

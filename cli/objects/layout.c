@@ -36,7 +36,7 @@ int cli_sdc_set_site(const struct cli_args *a)
 static void warn_about_quorum(const struct cli_args *a)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "status", &err);
+	Pb__Reply *reply = cli_query_layout(a, "status", &err);
 
 	for (size_t i = 0; reply && i < reply->query->n_reason_details; i++)
 		if (!strcmp(reply->query->reason_details[i]->code, "SITE_QUORUM_AT_RISK"))

@@ -39,7 +39,8 @@ static const struct cli_object object = {.view = &ash_mapping_view,
 					 .noun = "mapping",
 					 .key = "mappings",
 					 .cols = cols,
-					 .field_cols = show_cols};
+					 .field_cols = show_cols,
+					 .volumes_by = "volume|sdc"};
 
 static bool matches(const struct cli_args *a, const json_t *row, const char *key)
 {

@@ -46,7 +46,7 @@ static int create(const struct cli_args *a)
 {
 	json_auto_t *values = json_object();
 	struct ash_error err = cli_settings_read(a, &create_settings, values);
-	Pb__Reply *reply = ash_failed(&err) ? NULL : cli_query(a, "map", &err);
+	Pb__Reply *reply = ash_failed(&err) ? NULL : cli_query_layout(a, "map", &err);
 	char text[200];
 	int code;
 
@@ -80,7 +80,7 @@ static const struct cli_opt set_opts[] = {
 static int change(const struct cli_args *a, json_t *values, const char *text)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	Pb__Reply *reply = cli_query_layout(a, "map", &err);
 	const Pb__Pool *pool;
 	int code;
 

@@ -55,6 +55,7 @@ static const struct cli_opt show_opts[] = {
 
 static const struct cli_object object = {
 	.view = &ash_sdc_view,
+	.volumes_by = "sdc",
 	.noun = "SDC",
 	.option = "sdc",
 	.kind = PB__KIND__KIND_SDC,

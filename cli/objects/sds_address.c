@@ -91,7 +91,7 @@ static bool matches(const struct cli_args *a, const char *option, const char *na
 /* Fails if --sds or --sdc names nothing in the map. */
 static Pb__Reply *query_map(const struct cli_args *a, struct ash_error *ret_err)
 {
-	Pb__Reply *reply = cli_query(a, "map", ret_err);
+	Pb__Reply *reply = cli_query_layout(a, "map", ret_err);
 	bool sds_ok = matches(a, "sds", "");
 	bool sdc_ok = matches(a, "sdc", "");
 

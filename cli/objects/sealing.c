@@ -10,7 +10,7 @@
 struct ash_error cli_sealing_require(const struct cli_args *a)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	Pb__Reply *reply = cli_query_layout(a, "map", &err);
 	const Pb__System *system = reply ? reply->query->map->system : NULL;
 
 	if (system && !(system->features & ASH_GATE_SEALING))

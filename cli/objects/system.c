@@ -365,7 +365,7 @@ static void warn_of_stale_replicas(const struct cli_args *a)
 {
 	struct cli_args step = cli_within(a, SHUTDOWN_STATUS_MS);
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(&step, "status", &err);
+	Pb__Reply *reply = cli_query_layout(&step, "status", &err);
 	const Pb__QueryReply *q = reply ? reply->query : NULL;
 	uint32_t pgs = q ? ash_pgs_lacking_replica(q) + q->failed_pgs : 0;
 

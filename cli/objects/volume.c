@@ -74,7 +74,7 @@ static struct ash_error add_current_size(const struct cli_args *a, Pb__CmdVolume
 {
 	const char *name = cli_text(a, "volume");
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	Pb__Reply *reply = cli_query_volume(a, "map", name, &err);
 	const Pb__Volume *v = reply ? cli_volume_named(reply->query->map, name) : NULL;
 
 	if (v) {
@@ -278,6 +278,7 @@ static const struct cli_object object = {
 	.with_status = true,
 	.cols = cols,
 	.field_cols = show_cols,
+	.volumes_by = "volume|sdc|pool",
 };
 
 static const struct cli_opt list_opts[] = {

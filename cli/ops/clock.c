@@ -17,7 +17,7 @@ static int show(const struct cli_args *a)
 		{0},
 	};
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "status", &err);
+	Pb__Reply *reply = cli_query_layout(a, "status", &err);
 	json_t *json = reply && reply->query->clock
 			       ? ash_view_one(&ash_clock_view, NULL, ASH_CLI, reply->query->clock)
 			       : NULL;

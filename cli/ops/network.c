@@ -149,7 +149,7 @@ static void test_all_pairs(struct survey *survey, const Pb__Map *map)
 static int network_test(const struct cli_args *a)
 {
 	struct survey survey = {.a = a, .rows = json_array()};
-	Pb__Reply *reply = cli_query(a, "map", &survey.err);
+	Pb__Reply *reply = cli_query_layout(a, "map", &survey.err);
 	size_t count;
 	int code;
 

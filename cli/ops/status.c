@@ -86,7 +86,7 @@ static void add_states(const struct cli_args *a, json_t *status, const Pb__Query
 {
 	struct cli_args step = leader ? *a : cli_within(a, MAP_MS);
 	struct ash_error err;
-	Pb__Reply *reply = q->n_reasons ? cli_query_tables(&step, !leader, &err) : NULL;
+	Pb__Reply *reply = q->n_reasons ? cli_query_for_alerts(&step, q, !leader, &err) : NULL;
 	const Pb__Map *map = reply ? reply->query->map : NULL;
 	struct ash_states *states = ash_states_new(q, map, NULL);
 	Pb__Alerts *alerts = ash_alerts_new(q, map, states, leader);

@@ -52,11 +52,19 @@ static uint64_t sds_or_fault_set(const struct cli_args *a, const Pb__Map *map)
 	return 0;
 }
 
+static Pb__Reply *query_for(const struct wait *w, const struct cli_args *a, const char *what,
+			    struct ash_error *ret_err)
+{
+	if (w->goal == CLI_GOAL_MIGRATED || w->goal == CLI_GOAL_SEALED)
+		return cli_query(a, what, ret_err);
+	return cli_query_layout(a, what, ret_err);
+}
+
 /* Before the command: a name may be gone, or another object's, by the end of the wait. */
 static struct ash_error find_subject(const struct cli_args *a, struct wait *w)
 {
 	struct ash_error err = ash_error_ok();
-	Pb__Reply *reply = is_of_system(w->goal) ? NULL : cli_query(a, "map", &err);
+	Pb__Reply *reply = is_of_system(w->goal) ? NULL : query_for(w, a, "map", &err);
 	const Pb__Map *map = reply ? reply->query->map : NULL;
 
 	if (!map)
@@ -145,12 +153,12 @@ static struct ash_error poll_once(struct wait *w)
 	bool of_system = is_of_system(w->goal);
 	struct cli_args step = cli_within(w->args, QUERY_MS);
 	struct ash_error err;
-	Pb__Reply *status = cli_query(&step, "status", &err), *map = NULL;
+	Pb__Reply *status = query_for(w, &step, "status", &err), *map = NULL;
 
 	if (!status)
 		return err;
 	if (!of_system || !w->settle_ms) {
-		map = cli_query(&step, "map", &err);
+		map = query_for(w, &step, "map", &err);
 		if (!map) {
 			pb__reply__free_unpacked(status, NULL);
 			return err;

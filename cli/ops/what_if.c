@@ -102,7 +102,7 @@ static struct ash_error read_cluster(struct inquiry *in)
 	do {
 		ash_pb_free(in->map);
 		ash_pb_free(in->status);
-		in->map = cli_query_tables(in->a, false, &err);
+		in->map = cli_query_tables(in->a, &err);
 		in->status = in->map ? cli_query(in->a, "status", &err) : NULL;
 	} while (in->status && !is_told(in->map->query->map, in->status->query) &&
 		 cli_pause(in->a));

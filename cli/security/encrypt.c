@@ -69,7 +69,7 @@ static struct ash_error send_change(const struct cli_args *a, Pb__CmdEncryption 
 	ash_auto_free uint64_t *ids = ash_xcalloc(add->count + remove->count + 1, sizeof(*ids));
 	Pb__CmdEncryption command = *change;
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	Pb__Reply *reply = cli_query_layout(a, "map", &err);
 
 	if (!reply)
 		return err;

@@ -97,7 +97,7 @@ struct ash_error cli_security_bootstrap(const struct cli_args *a, const char *md
 
 	at.mdms = mdms;
 	err = cli_security_enable(&at);
-	reply = ash_failed(&err) ? NULL : cli_query(&at, "map", &err);
+	reply = ash_failed(&err) ? NULL : cli_query_layout(&at, "map", &err);
 	/* Repeated on a cluster in service, it must not lock anybody out. */
 	if (reply)
 		err = set_mode(&at, PB__SECURITY_MODE__SECURITY_ENFORCED,

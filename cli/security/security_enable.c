@@ -123,7 +123,7 @@ static struct ash_error pin_members(const struct cli_args *a, const Pb__Map *map
 struct ash_error cli_security_enable(const struct cli_args *a)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	Pb__Reply *reply = cli_query_layout(a, "map", &err);
 	bool is_open;
 
 	if (!reply)

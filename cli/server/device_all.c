@@ -217,7 +217,7 @@ int cli_device_add_free(const struct cli_args *a)
 {
 	struct ash_error err = check_options(a);
 	cli_auto_reply Pb__Reply *agents = ash_failed(&err) ? NULL : cli_agents(a, true, &err);
-	cli_auto_reply Pb__Reply *map = agents ? cli_query(a, "map", &err) : NULL;
+	cli_auto_reply Pb__Reply *map = agents ? cli_query_layout(a, "map", &err) : NULL;
 	const Pb__Pool *pool = NULL;
 	json_auto_t *rows = NULL;
 	struct choices c;

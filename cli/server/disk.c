@@ -39,7 +39,7 @@ static int list(const struct cli_args *a)
 	};
 	struct ash_error err;
 	cli_auto_reply Pb__Reply *agents = cli_agents(a, !cli_given(a, "cached"), &err);
-	cli_auto_reply Pb__Reply *map = agents ? cli_query(a, "map", &err) : NULL;
+	cli_auto_reply Pb__Reply *map = agents ? cli_query_layout(a, "map", &err) : NULL;
 	ash_auto_facts struct ash_facts facts = {.map = map ? map->query->map : NULL};
 	json_t *rows;
 

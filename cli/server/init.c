@@ -34,7 +34,7 @@ static struct ash_error create_system(const struct cli_args *a, const struct loc
 	enforced = c && c->epoch;
 	ash_credentials_free(c);
 	if (enforced) {
-		cli_auto_reply Pb__Reply *reply = cli_query(&step, "map", &err);
+		cli_auto_reply Pb__Reply *reply = cli_query_layout(&step, "map", &err);
 		const Pb__System *system = reply ? reply->query->map->system : NULL;
 
 		if (system && system->security_mode == PB__SECURITY_MODE__SECURITY_ENFORCED)
@@ -50,7 +50,7 @@ static struct ash_error create_pool(const struct cli_args *a)
 {
 	struct cli_args step = cli_step(a, LOCAL_STEP_S);
 	struct ash_error err;
-	cli_auto_reply Pb__Reply *reply = cli_query(&step, "map", &err);
+	cli_auto_reply Pb__Reply *reply = cli_query_layout(&step, "map", &err);
 
 	if (reply && !reply->query->map->n_domains)
 		err = LOCAL_RUN(NULL, "protection-domain", "create", "--name=pd1");

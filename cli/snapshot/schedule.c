@@ -24,7 +24,7 @@ static bool read_at(const char *text, Pb__Schedule *s)
 static struct ash_error fit_to_cluster(const struct cli_args *a, char *rule)
 {
 	struct ash_error err = ash_error_ok();
-	Pb__Reply *reply = ash_zone_lists_changes(rule) ? cli_query(a, "map", &err) : NULL;
+	Pb__Reply *reply = ash_zone_lists_changes(rule) ? cli_query_layout(a, "map", &err) : NULL;
 	const Pb__System *system = reply ? reply->query->map->system : NULL;
 
 	if (system && !(system->features & ASH_GATE_ZONE_CHANGES)) {

@@ -94,7 +94,7 @@ static struct ash_error read_secure_period(const struct cli_args *a, uint64_t *r
 	if (*ret_s)
 		return ash_error_make(ASH_E_USAGE, "give either --secure-for or --secure-until");
 	/* The period is irrevocable, so it must not depend on this host's clock. */
-	status = cli_query(a, "status", &err);
+	status = cli_query_layout(a, "status", &err);
 	if (!status)
 		return err;
 	now = status->query->clock ? status->query->clock->unix_ms / 1000 : (uint64_t)time(NULL);
@@ -110,7 +110,7 @@ static struct ash_error read_secure_period(const struct cli_args *a, uint64_t *r
 static json_t *secure_until(const struct cli_args *a, const char *name)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	Pb__Reply *reply = cli_query_volume(a, "map", name, &err);
 	uint64_t until = 0;
 
 	if (!reply)
@@ -265,7 +265,7 @@ int cli_volume_clone(const struct cli_args *a)
 static struct ash_error find_snapshot(const struct cli_args *a, const char *name, uint64_t *ret_id)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	Pb__Reply *reply = cli_query_volume(a, "map", name, &err);
 
 	if (!reply)
 		return err;
@@ -385,10 +385,11 @@ static const struct cli_opt delete_opts[] = {
 };
 
 /* The deletion has succeeded, so a failed query is not reported. */
-static void note_retention(const struct cli_args *a, uint64_t id, bool is_group)
+static void note_retention(const struct cli_args *a, const char *name, uint64_t id, bool is_group)
 {
 	struct ash_error err;
-	Pb__Reply *reply = cli_query(a, "map", &err);
+	Pb__Reply *reply =
+		is_group ? cli_query(a, "map", &err) : cli_query_volume(a, "map", name, &err);
 
 	for (size_t i = 0; reply && i < reply->query->map->n_deleted_volumes; i++) {
 		const Pb__Volume *v = reply->query->map->deleted_volumes[i];
@@ -420,7 +421,7 @@ static int send_delete(const struct cli_args *a, Pb__Command__CCase c_case, void
 				    scopes[cli_number(a, "mode")]);
 
 	if (id && !a->json && !cli_given(a, "purge"))
-		note_retention(a, id, is_group);
+		note_retention(a, name, id, is_group);
 	return code;
 }
 

@@ -299,6 +299,7 @@ static const struct cli_col show_cols[] = {
 
 static const struct cli_object object = {
 	.view = &ash_snapshot_policy_view,
+	.volumes_by = "",
 	.noun = "snapshot policy",
 	.option = "snapshot-policy",
 	.key = "snapshot_policies",

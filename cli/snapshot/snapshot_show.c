@@ -54,6 +54,7 @@ const struct cli_object cli_snapshot_object = {
 	.cols = cols,
 	.field_cols = show_cols,
 	.includes = is_snapshot,
+	.volumes_by = "volume|snapshot|pool",
 };
 
 /* ---------------------------------------------------------------- merges */

@@ -50,6 +50,7 @@ static const struct cli_col cols[] = {
 };
 
 const struct cli_object cli_deleted_object = {.view = &ash_deleted_volume_view,
+					      .volumes_by = "",
 					      .noun = "deleted volume",
 					      .key = "deleted_volumes",
 					      .cols = cols};

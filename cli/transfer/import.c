@@ -40,7 +40,7 @@ const struct cli_opt cli_copy_opts[] = {
 static struct ash_error find_pool(const struct cli_args *a, uint64_t *ret_pool)
 {
 	struct ash_error err = ash_error_ok();
-	Pb__Reply *reply = cli_given(a, "pool") ? cli_query(a, "map", &err) : NULL;
+	Pb__Reply *reply = cli_given(a, "pool") ? cli_query_layout(a, "map", &err) : NULL;
 	const Pb__Pool *pool;
 
 	if (!reply)

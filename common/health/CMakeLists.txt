@@ -12,4 +12,4 @@ target_link_libraries(ashlar_alert_proto PUBLIC ashlar_proto)
 set_target_properties(ashlar_alert_proto PROPERTIES POSITION_INDEPENDENT_CODE ON)
 
 ashlar_library(ashlar_health advice.c alerts.c hardware.c load.c objects.c states.c)
-target_link_libraries(ashlar_health PUBLIC ashlar_alert_proto ashlar_base)
+target_link_libraries(ashlar_health PUBLIC ashlar_alert_proto ashlar_base ashlar_map)

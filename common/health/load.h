@@ -3,15 +3,14 @@
 #ifndef ASHLAR_COMMON_HEALTH_LOAD_H
 #define ASHLAR_COMMON_HEALTH_LOAD_H
 
-#include "common/base/err.h"
 #include "common/health/states.h"
-#include "proto/mgmt/ashlar.pb-c.h"
-
-/* Returns the MDM's reply, or NULL and *ret_err. */
-typedef Pb__Reply *ash_ask_fn(void *arg, Pb__Request *req, struct ash_error *ret_err);
+#include "common/map/pages.h"
 
 /* The map with its rows and the tables of migrations, in ->query->map. Or NULL and *ret_err. */
 Pb__Reply *ash_query_full_map(ash_ask_fn *ask, void *arg, struct ash_error *ret_err);
+/* As much of that as the states and alerts of @status need. */
+Pb__Reply *ash_query_map_for_alerts(ash_ask_fn *ask, void *arg, const Pb__QueryReply *status,
+				    struct ash_error *ret_err);
 
 /**
  * ash_states_load() - index @status, which must outlive the index.

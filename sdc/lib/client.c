@@ -42,9 +42,12 @@ static struct ash_error parse_guid(const char *text, const char *from, uint8_t g
 static Pb__Reply *ask_map(const struct ash_mgmt_opts *opts, bool any, struct ash_error *ret_err)
 {
 	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Selection select = PB__SELECTION__INIT;
 	Pb__Query query = PB__QUERY__INIT;
 
+	select.no_volumes = true; /* so there is one page */
 	query.what = (char *)"map";
+	query.select = &select;
 	req.r_case = PB__REQUEST__R_QUERY;
 	req.query = &query;
 	return ash_mgmt_call_sync(opts, &req, any, LOOKUP_MS, ret_err);

@@ -168,14 +168,26 @@ static void tell_lost(const struct mdm_state *st, Pb__QueryReply *q, const Pb__V
 		vol->name, chunks, vol->name);
 }
 
+bool seal_has_unreadable(struct mdm_service *svc)
+{
+	const struct svc_seal *seal = seal_refresh(svc);
+	const struct seal_table *t;
+
+	for (size_t at = 0; seal && (t = ash_htab_next(&seal->tables, &at, NULL));)
+		if (t->sum.unavailable)
+			return true;
+	return false;
+}
+
 static void add_volumes(struct mdm_service *svc, Pb__QueryReply *q)
 {
+	const Pb__Pool *asked = NULL; /* the pool that @why is about */
+	char why[ASH_ERROR_TEXT] = "";
 	unsigned lost = 0;
 
 	for (size_t i = 0; i < q->n_volumes; i++) {
 		const Pb__Volume *vol = mdm_volume(svc->st, q->volumes[i]->volume);
 		const Pb__Pool *pool = mdm_pool(svc->st, MDM_PLACED_BY(vol));
-		char why[ASH_ERROR_TEXT];
 		struct seal_counts c;
 
 		if (!mdm_sealing_in_use(pool))
@@ -183,7 +195,12 @@ static void add_volumes(struct mdm_service *svc, Pb__QueryReply *q)
 		c = seal_counts_of(svc, vol);
 		q->volumes[i]->sealing = status_of(&c, seal_is_current(seal_table(svc, pool->id)),
 						   state_of(svc->st, vol, c.stubs));
-		if (vol->seal_request && seal_is_behind(svc, pool, why, sizeof(why)))
+		if (vol->seal_request && pool != asked) {
+			asked = pool;
+			if (!seal_is_behind(svc, pool, why, sizeof(why)))
+				*why = '\0';
+		}
+		if (vol->seal_request)
 			mdm_set_string(&q->volumes[i]->sealing->waiting, why);
 		if (c.lost > c.hides_lost && !vol->owner && lost++ < LOST_VOLUMES_MAX)
 			tell_lost(svc->st, q, vol, c.lost - c.hides_lost);

@@ -129,6 +129,8 @@ struct ash_survival seal_pool_survival(struct mdm_service *svc, const Pb__Pool *
 /* Why merges in @pool with these counts wait, likewise. */
 bool seal_merge_waits(struct mdm_service *svc, const Pb__Pool *pool, const struct seal_counts *c,
 		      char *text, size_t room);
+/* Whether the reports name chunks that are unavailable or lost. */
+bool seal_has_unreadable(struct mdm_service *svc);
 /* Adds the figures, work and health reasons to a status that has its pools and volumes. */
 void seal_status(struct mdm_service *svc, Pb__QueryReply *q);
 

@@ -30,6 +30,7 @@
 #include "mdm/core/control/sideline.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/acknowledge.h"
+#include "mdm/core/request/query_select.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/request/svc_access.h"
 #include "mdm/core/request/svc_drill.h"
@@ -44,6 +45,7 @@
 struct report {
 	struct mdm_service *svc;
 	Pb__QueryReply *q;
+	const Pb__Selection *select; /* may be NULL */
 };
 
 /* ---------------------------------------------------------------- pools */
@@ -244,22 +246,33 @@ static void add_capacity(Pb__CapacityUse *sum, const Pb__CapacityUse *c)
 	sum->untold |= c->untold;
 }
 
+/* Unreadable sealed chunks give health reasons and states to volumes that were not selected. */
 static void add_volume_use(struct report *r)
 {
+	const struct mdm_state *st = r->svc->st;
+	struct query_vtrees vtrees = query_find_vtrees(
+		st, svc_serves(r->svc) && seal_has_unreadable(r->svc) ? NULL : r->select);
 	struct ash_htab by_node = {0};
 
-	MDM_EACH(r->svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
-		Pb__VolumeUse *use = ash_xcalloc(1, sizeof(*use));
+	if (!vtrees.all && !vtrees.ids.count)
+		return;
+	r->q->volumes = (Pb__VolumeUse **)ash_xcalloc(st->table[PB__KIND__KIND_VOLUME].count + 1,
+						      sizeof(*r->q->volumes));
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		Pb__VolumeUse *use;
 
+		if (!query_has_vtree(&vtrees, vol->vtree))
+			continue;
+		use = ash_xcalloc(1, sizeof(*use));
 		pb__volume_use__init(use);
 		use->volume = vol->id;
-		r->q->volumes = mdm_list_grow(r->q->volumes, r->q->n_volumes);
 		r->q->volumes[r->q->n_volumes++] = use;
 		if (ash_htab_put(&by_node, vol->node, &use->allocated))
 			abort();
 	}
 	room_allocated(r->svc, 0, &by_node);
 	ash_htab_done(&by_node);
+	ash_htab_done(&vtrees.ids);
 }
 
 /* raw and spare count every byte of the devices; the rest counts one copy of the data. Free is what
@@ -288,37 +301,46 @@ static void add_pool(struct report *r, const Pb__Pool *pool)
 
 /* ---------------------------------------------------------------- servers, devices, volumes */
 
-/* Nobody knows volumes by their nodes. One that was deleted has none left. */
-static const char *volume_of(const struct mdm_state *st, uint64_t node)
+/* The names of the volumes by the nodes of the fences. A deleted volume has none left. */
+static struct ash_htab name_fenced(const struct mdm_state *st)
 {
+	struct ash_htab names = {0};
+
+	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
+		if (ash_htab_put(&names, f->node, (char *)"(deleted)"))
+			abort();
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (vol->node == node)
-			return vol->name;
-	return "(deleted)";
+		if (ash_htab_get(&names, vol->node) && ash_htab_put(&names, vol->node, vol->name))
+			abort();
+	return names;
 }
 
 static void tell_fences(struct report *r)
 {
 	const struct mdm_state *st = r->svc->st;
+	struct ash_htab names;
 	size_t count = 0;
 
 	/* The others need no operator: see ctl_temporary.c. */
 	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
 		count += !mdm_fence_is_orphan(st, f);
-	if (count > NAMED_FENCES) {
+	if (count > NAMED_FENCES)
 		mdm_reason_add(r->q, MDM_WARNING, "UNMAP_PENDING", NULL, NULL,
 			       "%zu unmaps are not confirmed by all SDSs yet", count);
+	if (!count || count > NAMED_FENCES)
 		return;
-	}
-	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
+	names = name_fenced(st);
+	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f) {
+		const char *volume = ash_htab_get(&names, f->node);
+
 		if (!mdm_fence_is_orphan(st, f))
 			mdm_reason_add(
-				r->q, MDM_WARNING, "UNMAP_PENDING", "volume",
-				volume_of(st, f->node),
+				r->q, MDM_WARNING, "UNMAP_PENDING", "volume", volume,
 				"the unmap of volume \"%s\" from SDC \"%s\" is not confirmed by %zu "
 				"SDSs yet",
-				volume_of(st, f->node), mdm_name(st, PB__KIND__KIND_SDC, f->sdc),
-				f->n_pending_sds);
+				volume, mdm_name(st, PB__KIND__KIND_SDC, f->sdc), f->n_pending_sds);
+	}
+	ash_htab_done(&names);
 }
 
 /* It was never opened, so the pool has lost nothing. */
@@ -661,10 +683,15 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 {
 	struct mdm_service *svc = s->svc;
 	Pb__Reply reply = PB__REPLY__INIT;
-	struct report r = {.svc = svc, .q = ash_xcalloc(1, sizeof(*r.q))};
+	struct report r = {.svc = svc, .select = query->select};
 	struct ash_error err = ash_error_ok();
 
 	svc_drill_attended(svc, query->attends);
+	if (query->select && !strcmp(query->what, "map")) {
+		query_reply_page(s, id, query);
+		return;
+	}
+	r.q = ash_xcalloc(1, sizeof(*r.q));
 	pb__query_reply__init(r.q);
 	mdm_set_string(&r.q->leader, svc->leader_address);
 	if (!strcmp(query->what, "status") || !*query->what) {

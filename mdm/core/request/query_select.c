@@ -1,0 +1,308 @@
+// SPDX-License-Identifier: MIT
+/* A page borrows the objects of the state, which is unchanged until the reply has been encoded. */
+#include "mdm/core/request/query_select.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/apply/vtree.h"
+
+#define KIND(name) PB__KIND__KIND_##name
+
+/* ---------------------------------------------------------------- filters */
+
+static bool has_name(const Pb__Selection *select, const char *name)
+{
+	for (size_t i = 0; i < select->n_volumes; i++)
+		if (!strcmp(select->volumes[i], name))
+			return true;
+	return false;
+}
+
+/* Adds the vtree of @vol if that is in the pool, and mapped to @sdc unless that is NULL. */
+static void consider(const struct mdm_state *st, const Pb__Selection *select, const Pb__Sdc *sdc,
+		     const Pb__Volume *vol, struct ash_htab *vtrees)
+{
+	if (!vol ||
+	    (*select->pool && strcmp(select->pool, mdm_name(st, KIND(POOL), vol->pool)) != 0))
+		return;
+	if (!sdc || mdm_find_mapping(st, vol->id, sdc->id))
+		mdm_count(vtrees, vol->vtree);
+}
+
+struct query_vtrees query_find_vtrees(const struct mdm_state *st, const Pb__Selection *select)
+{
+	struct query_vtrees found = {0};
+	const Pb__Sdc *sdc;
+
+	if (select && select->no_volumes)
+		return found;
+	/* A superset is a valid answer, and bounds the work. */
+	if (!select || (!select->n_volumes && !*select->pool && !*select->sdc) ||
+	    select->n_volumes > MDM_GROUP_MAX)
+		return (struct query_vtrees){.all = true};
+	sdc = *select->sdc ? mdm_find_name(st, KIND(SDC), select->sdc, 0, NULL) : NULL;
+	if (*select->sdc && !sdc)
+		return found;
+	if (select->n_volumes) {
+		for (size_t i = 0; i < select->n_volumes; i++)
+			consider(st, select, sdc,
+				 mdm_find_name(st, KIND(VOLUME), select->volumes[i], 0, NULL),
+				 &found.ids);
+	} else if (sdc) {
+		MDM_EACH(st, KIND(MAPPING), Pb__Mapping, m)
+			if (m->sdc == sdc->id)
+				consider(st, select, NULL, mdm_volume(st, m->volume), &found.ids);
+	} else {
+		MDM_EACH(st, KIND(VOLUME), Pb__Volume, vol)
+			consider(st, select, NULL, vol, &found.ids);
+	}
+	MDM_EACH(st, KIND(DELETED_VOLUME), Pb__Volume, vol)
+		if (!sdc && (!select->n_volumes || has_name(select, vol->name)))
+			consider(st, select, NULL, vol, &found.ids);
+	return found;
+}
+
+/* ---------------------------------------------------------------- pages */
+
+enum { VOLUMES, DELETED, MAPPINGS, PAGED };
+static const int paged_kind[PAGED] = {KIND(VOLUME), KIND(DELETED_VOLUME), KIND(MAPPING)};
+
+struct list {
+	void **items;
+	size_t count, room;
+};
+
+struct page {
+	const struct mdm_state *st;
+	const Pb__Query *query;
+	struct query_vtrees vtrees;
+	struct list paged[PAGED];
+	struct list pools, sdcs, fences;
+	struct list rows, removed; /* these two own their items */
+};
+
+static void append(struct list *list, void *item)
+{
+	if (list->count == list->room) {
+		list->room = 2 * list->room + 16;
+		list->items = (void **)ash_xrealloc((void *)list->items, list->room * sizeof(item));
+	}
+	list->items[list->count++] = item;
+}
+
+static bool shows_volume(const struct page *p, const Pb__Volume *vol)
+{
+	return query_has_vtree(&p->vtrees, vol->vtree) && (p->query->temporary || !vol->owner);
+}
+
+static bool shows_sdc(const struct page *p, uint64_t sdc)
+{
+	return p->query->temporary || !mdm_sdc_is_temporary(p->st, sdc);
+}
+
+static bool shows(const struct page *p, int which, const void *object)
+{
+	const Pb__Mapping *m = object;
+
+	if (which != MAPPINGS)
+		return shows_volume(p, object);
+	return shows_volume(p, mdm_volume(p->st, m->volume)) && shows_sdc(p, m->sdc);
+}
+
+static size_t first_above(const struct mdm_table *t, uint64_t id)
+{
+	size_t from = 0, to = t->count;
+
+	while (from < to) {
+		size_t middle = from + (to - from) / 2;
+
+		if (mdm_obj_id(t->obj[middle]) <= id)
+			from = middle + 1;
+		else
+			to = middle;
+	}
+	return from;
+}
+
+/* The three kinds together, in the order of their ids. Return: QueryReply.next. */
+static uint64_t add_objects(struct page *p)
+{
+	const Pb__Selection *select = p->query->select;
+	size_t left = MIN(select->page_objects ?: UINT32_MAX, QUERY_PAGE_OBJECTS_MAX), at[PAGED];
+	uint64_t last = 0;
+
+	for (int k = 0; k < PAGED; k++)
+		at[k] = first_above(&p->st->table[paged_kind[k]], select->after);
+	for (;;) {
+		void *object = NULL;
+		int which = 0;
+
+		for (int k = 0; k < PAGED; k++) {
+			const struct mdm_table *t = &p->st->table[paged_kind[k]];
+
+			if (at[k] < t->count &&
+			    (!object || mdm_obj_id(t->obj[at[k]]) < mdm_obj_id(object))) {
+				object = t->obj[at[k]];
+				which = k;
+			}
+		}
+		if (!object)
+			return 0;
+		at[which]++;
+		if (!shows(p, which, object))
+			continue;
+		if (!left--)
+			return last;
+		append(&p->paged[which], object);
+		last = mdm_obj_id(object);
+	}
+}
+
+static void add_removal(struct page *p, int kind, uint64_t id)
+{
+	Pb__Removed *removed = ash_xcalloc(1, sizeof(*removed));
+
+	pb__removed__init(removed);
+	removed->kind = (Pb__Kind)kind;
+	removed->id = id;
+	append(&p->removed, removed);
+}
+
+/* What has happened to the objects of the earlier pages since the first one. */
+static void add_changes(struct page *p)
+{
+	const Pb__Selection *select = p->query->select;
+	const struct mdm_state *st = p->st;
+
+	for (int k = 0; k < PAGED && select->since < st->version; k++) {
+		const struct mdm_table *t = &st->table[paged_kind[k]];
+
+		for (size_t i = 0, end = first_above(t, select->after); i < end; i++) {
+			if (*mdm_obj_version(paged_kind[k], t->obj[i]) <= select->since)
+				continue;
+			if (shows(p, k, t->obj[i]))
+				append(&p->paged[k], t->obj[i]);
+			else
+				add_removal(p, paged_kind[k], mdm_obj_id(t->obj[i]));
+		}
+		for (size_t i = st->removed_count;
+		     i-- > 0 && st->removed[i]->version > select->since;)
+			if ((int)st->removed[i]->kind == paged_kind[k])
+				add_removal(p, paged_kind[k], st->removed[i]->id);
+	}
+}
+
+static void add_fences(struct page *p)
+{
+	struct ash_htab nodes = {0};
+
+	if (p->st->table[KIND(FENCE)].count && p->vtrees.ids.count)
+		MDM_EACH(p->st, KIND(VOLUME), Pb__Volume, vol)
+			if (query_has_vtree(&p->vtrees, vol->vtree))
+				mdm_count(&nodes, vol->node);
+	MDM_EACH(p->st, KIND(FENCE), Pb__Fence, fence)
+		if ((p->vtrees.all || ash_htab_get(&nodes, fence->node)) &&
+		    shows_sdc(p, fence->sdc))
+			append(&p->fences, fence);
+	ash_htab_done(&nodes);
+}
+
+static void add_pool(struct page *p, Pb__Pool *pool)
+{
+	const struct mdm_rows *rows = mdm_rows(p->st, pool->id);
+
+	append(&p->pools, pool);
+	for (uint32_t pg = rows->newest; p->query->select->rows && pg != MDM_NO_ROW;
+	     pg = rows->row[pg].older)
+		append(&p->rows, mdm_row_pb(rows, pg));
+}
+
+#define LEND(map, field, array, length)                                                            \
+	((map)->field = (__typeof__((map)->field))(array), (map)->n_##field = (length))
+#define LEND_LIST(map, field, list) LEND(map, field, (list).items, (list).count)
+#define LEND_TABLE(map, field, st, kind)                                                           \
+	LEND(map, field, (st)->table[KIND(kind)].obj, (st)->table[KIND(kind)].count)
+
+/* All that is not paged. */
+static void add_rest(struct page *p, Pb__Map *map)
+{
+	const struct mdm_state *st = p->st;
+
+	MDM_EACH(st, KIND(POOL), Pb__Pool, pool)
+		if (p->query->tables || !pool->table)
+			add_pool(p, pool);
+	MDM_EACH(st, KIND(SDC), Pb__Sdc, sdc)
+		if (p->query->temporary || !sdc->temporary)
+			append(&p->sdcs, sdc);
+	add_fences(p);
+	map->system = st->system;
+	map->mark = st->mark;
+	map->place_version = mdm_place_version(st, 0);
+	LEND_TABLE(map, mdms, st, MDM);
+	LEND_TABLE(map, domains, st, DOMAIN);
+	LEND_TABLE(map, fault_sets, st, FAULT_SET);
+	LEND_TABLE(map, sdss, st, SDS);
+	LEND_TABLE(map, devices, st, DEVICE);
+	LEND_TABLE(map, snapshot_policies, st, SNAPSHOT_POLICY);
+	LEND_LIST(map, pools, p->pools);
+	LEND_LIST(map, rows, p->rows);
+	LEND_LIST(map, sdcs, p->sdcs);
+	LEND_LIST(map, fences, p->fences);
+}
+
+static void page_done(struct page *p)
+{
+	struct list *owning[] = {&p->rows, &p->removed};
+
+	for (size_t k = 0; k < sizeof(owning) / sizeof(owning[0]); k++) {
+		for (size_t i = 0; i < owning[k]->count; i++)
+			ash_pb_free(owning[k]->items[i]);
+		free((void *)owning[k]->items);
+	}
+	for (int k = 0; k < PAGED; k++)
+		free((void *)p->paged[k].items);
+	free((void *)p->pools.items);
+	free((void *)p->sdcs.items);
+	free((void *)p->fences.items);
+	ash_htab_done(&p->vtrees.ids);
+}
+
+void query_reply_page(struct mdm_session *s, uint64_t id, const Pb__Query *query)
+{
+	const Pb__Selection *select = query->select;
+	const struct mdm_state *st = s->svc->st;
+	struct page p = {.st = st, .query = query};
+	Pb__QueryReply q = PB__QUERY_REPLY__INIT;
+	Pb__Reply reply = PB__REPLY__INIT;
+	Pb__Map map = PB__MAP__INIT;
+
+	if (select->after &&
+	    (!select->since || select->since < st->removed_floor || select->since > st->version)) {
+		struct ash_error err = ash_error_make(
+			ASH_E_STALE, "this MDM cannot continue the list; ask for its first page");
+
+		svc_reply_error(s, id, &err);
+		return;
+	}
+	p.vtrees = query_find_vtrees(st, select);
+	if (p.vtrees.all || p.vtrees.ids.count)
+		q.next = add_objects(&p);
+	if (!q.next && select->after)
+		add_changes(&p);
+	if (!q.next)
+		add_rest(&p, &map);
+	map.version = st->version;
+	map.base_version = select->after ? select->since : 0;
+	LEND_LIST(&map, volumes, p.paged[VOLUMES]);
+	LEND_LIST(&map, deleted_volumes, p.paged[DELETED]);
+	LEND_LIST(&map, mappings, p.paged[MAPPINGS]);
+	LEND_LIST(&map, removed, p.removed);
+	q.leader = s->svc->leader_address;
+	q.map = &map;
+	reply.r_case = PB__REPLY__R_QUERY;
+	reply.query = &q;
+	svc_reply(s, id, &reply);
+	page_done(&p);
+}

@@ -104,6 +104,18 @@ struct ash_facts gw_facts(const struct gw_request *r)
 				  .reports = &r->sample->by_id};
 }
 
+struct ash_objects gw_related(struct gw_request *r, const struct ash_relation *relation,
+			      uint64_t key)
+{
+	if (r->indexed_view != r->view) {
+		ash_facts_done(&r->relations);
+		gw_view_unref(r->indexed_view);
+		r->indexed_view = gw_view_ref(r->view);
+		r->relations.map = &r->view->map;
+	}
+	return ash_facts_related(&r->relations, relation, key);
+}
+
 /* While another request is refreshing the sample, the cache hands out the previous one. */
 bool gw_load_current_sample(struct gw_request *r)
 {

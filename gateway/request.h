@@ -118,6 +118,8 @@ struct gw_request {
 	/* Built on first use. */
 	struct gw_table users, vtrees, derived[GW_DERIVED];
 	const Pb__Volume **volumes_by_vtree;
+	struct gw_view *indexed_view; /* of @relations */
+	struct ash_facts relations;
 	/* Output. */
 	FILE *out;
 	unsigned status;
@@ -140,6 +142,9 @@ bool gw_send(struct gw_request *r, json_t *value);
 bool gw_load_cluster(struct gw_request *r);
 /* What views read of r->view and r->sample. Needs ash_facts_done(). */
 struct ash_facts gw_facts(const struct gw_request *r);
+/* As ash_facts_related(), for a list of r->view. Valid until that is replaced. */
+struct ash_objects gw_related(struct gw_request *r, const struct ash_relation *relation,
+			      uint64_t key);
 /* Replaces a sample that is older than the view, and would lack new objects and new work. */
 bool gw_load_current_sample(struct gw_request *r);
 /* gw_link_call() with the rights of r->user, who appears in the audit log. With r->idempotency, a

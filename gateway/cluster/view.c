@@ -76,13 +76,12 @@ struct gw_table gw_table_new(size_t room)
 
 void gw_table_insert(struct gw_table *t, struct gw_object *o)
 {
-	size_t at = t->count++;
+	size_t at = gw_table_seek_above(t, o->id);
 
-	t->objects = ash_xrealloc(t->objects, (t->count + 1) * sizeof(*t->objects));
-	t->objects[t->count] = NULL;
-	for (; at && t->objects[at - 1]->id > o->id; at--)
-		t->objects[at] = t->objects[at - 1];
+	t->objects = ash_xrealloc(t->objects, (t->count + 2) * sizeof(*t->objects));
+	memmove(t->objects + at + 1, t->objects + at, (t->count - at) * sizeof(*t->objects));
 	t->objects[at] = o;
+	t->objects[++t->count] = NULL;
 }
 
 const struct gw_object *gw_table_find(const struct gw_table *t, uint64_t id)
@@ -91,6 +90,21 @@ const struct gw_object *gw_table_find(const struct gw_table *t, uint64_t id)
 	struct gw_object **found = bsearch(&key, t->objects, t->count, sizeof(*t->objects), by_id);
 
 	return found ? *found : NULL;
+}
+
+size_t gw_table_seek_above(const struct gw_table *t, uint64_t id)
+{
+	size_t first = 0, end = t->count;
+
+	while (first < end) {
+		size_t middle = (first + end) / 2;
+
+		if (t->objects[middle]->id <= id)
+			first = middle + 1;
+		else
+			end = middle;
+	}
+	return first;
 }
 
 size_t gw_table_seek_name(const struct gw_table *t, size_t from, const char *name)

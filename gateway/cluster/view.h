@@ -49,6 +49,8 @@ struct gw_object *gw_object_with_id(const void *pb, uint64_t id);
 struct gw_table gw_table_new(size_t room);
 /* Takes over @o. */
 void gw_table_insert(struct gw_table *t, struct gw_object *o);
+/* The index of the first object whose id is above @id, or else t->count. */
+size_t gw_table_seek_above(const struct gw_table *t, uint64_t id);
 const struct gw_object *gw_table_find(const struct gw_table *t, uint64_t id);
 /* The index of the first object from @from on that has @name, or else t->count. */
 size_t gw_table_seek_name(const struct gw_table *t, size_t from, const char *name);

@@ -2,6 +2,7 @@
 #include "gateway/console_api/map_text.h"
 
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdatomic.h>
 #include <string.h>
 
@@ -19,6 +20,7 @@ struct section {
 struct gw_map_text {
 	atomic_uint refs;
 	Pb__Reply *reply;
+	pthread_mutex_t encoding; /* the sections are immutable once they exist */
 	size_t count;
 	struct section section[];
 };
@@ -49,12 +51,10 @@ static void add_section(struct gw_map_text *text, const Pb__Map *map,
 	snprintf(s->hash, sizeof(s->hash), "%016" PRIx64, ash_hash64(s->text, s->bytes));
 }
 
-struct gw_map_text *gw_map_text_new(Pb__Reply *reply)
+static void encode(struct gw_map_text *text)
 {
-	const Pb__Map *map = reply->query->map;
+	const Pb__Map *map = gw_map_text_map(text);
 	const ProtobufCMessageDescriptor *type = map->base.descriptor;
-	struct gw_map_text *text =
-		ash_xcalloc(1, sizeof(*text) + type->n_fields * sizeof(struct section));
 	ash_auto_free Pb__Pool **pools = (Pb__Pool **)ash_xcalloc(map->n_pools + 1, sizeof(*pools));
 	Pb__Map shown = *map;
 
@@ -63,11 +63,19 @@ struct gw_map_text *gw_map_text_new(Pb__Reply *reply)
 	for (size_t i = 0; i < map->n_pools; i++)
 		if (!map->pools[i]->table)
 			pools[shown.n_pools++] = map->pools[i];
-	text->refs = 1;
-	text->reply = reply;
 	for (unsigned i = 0; i < type->n_fields; i++)
 		if (!is_internal(type->fields[i].name))
 			add_section(text, &shown, &type->fields[i]);
+}
+
+struct gw_map_text *gw_map_text_new(Pb__Reply *reply)
+{
+	struct gw_map_text *text = ash_xcalloc(1, sizeof(*text) + pb__map__descriptor.n_fields *
+									  sizeof(struct section));
+
+	text->refs = 1;
+	text->reply = reply;
+	pthread_mutex_init(&text->encoding, NULL);
 	return text;
 }
 
@@ -84,6 +92,7 @@ void gw_map_text_unref(struct gw_map_text *text)
 		return;
 	for (size_t i = 0; i < text->count; i++)
 		free(text->section[i].text);
+	pthread_mutex_destroy(&text->encoding);
 	ash_pb_free(text->reply);
 	free(text);
 }
@@ -98,10 +107,14 @@ const Pb__Map *gw_map_text_map(const struct gw_map_text *text)
 	return text->reply->query->map;
 }
 
-void gw_map_text_write(const struct gw_map_text *text, const json_t *have, FILE *out)
+void gw_map_text_write(struct gw_map_text *text, const json_t *have, FILE *out)
 {
 	size_t sent = 0;
 
+	pthread_mutex_lock(&text->encoding);
+	if (!text->count)
+		encode(text);
+	pthread_mutex_unlock(&text->encoding);
 	fputs("\"hashes\":{", out);
 	for (size_t i = 0; i < text->count; i++)
 		fprintf(out, "%s\"%s\":\"%s\"", i ? "," : "", text->section[i].name,

@@ -36,9 +36,8 @@ static void write_rates(FILE *out, const struct ash_iostat *rates)
 }
 
 /* Takes over @outage. */
-static void write_state(struct gw_request *r, const struct gw_map_text *map,
-			const Pb__QueryReply *status, const struct ash_states *states,
-			json_t *outage)
+static void write_state(struct gw_request *r, struct gw_map_text *map, const Pb__QueryReply *status,
+			const struct ash_states *states, json_t *outage)
 {
 	static const struct ash_iostat unknown;
 	Pb__QueryReply shown = *status;

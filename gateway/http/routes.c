@@ -173,6 +173,8 @@ void gw_route(struct gw_request *r)
 	gw_table_done(&r->users);
 	gw_table_done(&r->vtrees);
 	free(r->volumes_by_vtree);
+	ash_facts_done(&r->relations);
+	gw_view_unref(r->indexed_view);
 	gw_sample_unref(r->sample);
 	gw_view_unref(r->view);
 }

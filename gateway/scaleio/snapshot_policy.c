@@ -10,19 +10,17 @@
 #define LEVELS "numOfRetainedSnapshotsPerLevel"
 #define ACTION(name) PB__SNAPSHOT_POLICY_ACTION__SNAPSHOT_POLICY_##name
 
+ASH_RELATION(sources, map, volumes, o->source_policy);
+ASH_RELATION(snapshots, map, volumes, o->policy);
+
 static void describe_members(struct gw_request *r, uint64_t policy, json_t *json)
 {
-	size_t sources = 0, snapshots = 0, locked = 0;
+	size_t locked = 0;
 
-	GW_EACH(r->view, GW_KIND(VOLUME), o) {
-		const Pb__Volume *v = o->pb;
-
-		sources += v->source_policy == policy;
-		snapshots += v->policy == policy;
-		locked += v->policy == policy && v->locked;
-	}
-	gw_set_number(json, "numOfSourceVolumes", sources);
-	gw_set_number(json, "numOfAutoSnapshots", snapshots);
+	ASH_EACH(Pb__Volume, v, gw_related(r, &snapshots, policy))
+		locked += v->locked != 0;
+	gw_set_number(json, "numOfSourceVolumes", gw_related(r, &sources, policy).count);
+	gw_set_number(json, "numOfAutoSnapshots", gw_related(r, &snapshots, policy).count);
 	gw_set_number(json, "numOfLockedSnapshots", locked);
 }
 

@@ -2,10 +2,17 @@
 /* ScaleIO statistics. Capacities count all replicas unless their name starts with "net". */
 #include <string.h>
 
+#include "common/base/clean.h"
 #include "common/map/replicas.h"
 #include "gateway/scaleio/scaleio_int.h"
 
 #define PROPERTY_NAME_MAX 80
+
+ASH_RELATION(devices_by_id, map, devices, o->id);
+ASH_RELATION(devices_by_sds, map, devices, o->sds);
+ASH_RELATION(mappings_by_sdc, map, mappings, o->sdc);
+ASH_RELATION(policy_sources, map, volumes, o->source_policy);
+ASH_RELATION(policy_snapshots, map, volumes, o->policy);
 
 struct stats {
 	struct gw_request *r;
@@ -118,17 +125,32 @@ static void add_caches(struct stats *s, const Pb__DeviceStats *d)
 	add_kib(s, "rmcacheSizeInUseInKb", ram->used_bytes);
 }
 
+/* Those that the owner may have. One request can ask about every device or SDS. */
+static struct ash_objects candidate_devices(struct stats *s)
+{
+	const Pb__Map *map = &s->r->view->map;
+
+	if (gw_view_find(s->r->view, GW_KIND(DEVICE), s->owner->id))
+		return gw_related(s->r, &devices_by_id, s->owner->id);
+	if (gw_view_find(s->r->view, GW_KIND(SDS), s->owner->id))
+		return gw_related(s->r, &devices_by_sds, s->owner->id);
+	return (struct ash_objects){(void *const *)map->devices, map->n_devices};
+}
+
 /* Without @capacities, the caller adds those of whole pools. */
 static void add_devices(struct stats *s, bool capacities)
 {
+	json_t *ids = json_array();
+
 	set_all(s, "deviceSums", json_integer(0));
-	GW_EACH(s->r->view, GW_KIND(DEVICE), o) {
+	ASH_EACH(Pb__Device, device, candidate_devices(s)) {
+		const struct gw_object *o = gw_view_find(s->r->view, GW_KIND(DEVICE), device->id);
 		const Pb__DeviceStats *d = gw_sample_device(s->r->sample, o->id);
-		const Pb__Device *device = o->pb;
 		bool up = device->state == PB__DEVICE_STATE__DEVICE_UP;
 
 		if (!owns(s, GW_KIND(DEVICE), o))
 			continue;
+		json_array_append_new(ids, gw_json_id(o->id));
 		add_io(s, o->id);
 		if (capacities)
 			add_capacity(s, api_device_capacity(s->r, device));
@@ -140,7 +162,7 @@ static void add_devices(struct stats *s, bool capacities)
 		add(s, "BackgroundScannedInMB", d->scrub_done >> 20);
 		add(s, "backgroundScanCompareErrorCount", d->scrub_differing);
 	}
-	set_members(s, &api_device, "numOfDevices", "deviceIds");
+	set_ids(s, "numOfDevices", "deviceIds", ids);
 	set_io(s, PB__IO_OP__IO_READ, "primaryReadBwc", "targetReadLatency");
 	set_io(s, PB__IO_OP__IO_WRITE, "primaryWriteBwc", "targetWriteLatency");
 	set_io(s, PB__IO_OP__IO_DEVICE_READ, "totalReadBwc", NULL);
@@ -228,20 +250,21 @@ static void set_descendants(struct stats *s, const Pb__Volume *volume)
 	set_ids(s, "numOfDescendantVolumes", "descendantVolumeIds", descendants);
 }
 
+static json_t *ids_of(struct ash_objects volumes)
+{
+	json_t *ids = json_array();
+
+	ASH_EACH(Pb__Volume, v, volumes)
+		json_array_append_new(ids, gw_json_id(v->id));
+	return ids;
+}
+
 static void set_policy_members(struct stats *s)
 {
-	json_t *sources = json_array(), *snapshots = json_array();
-
-	GW_EACH(s->r->view, GW_KIND(VOLUME), o) {
-		const Pb__Volume *v = o->pb;
-
-		if (v->source_policy == s->owner->id)
-			json_array_append_new(sources, gw_json_id(v->id));
-		if (v->policy == s->owner->id)
-			json_array_append_new(snapshots, gw_json_id(v->id));
-	}
-	set_ids(s, "numOfSrcVols", "srcVolIds", sources);
-	set_ids(s, "numOfAutoSnapshots", "autoSnapshotVolIds", snapshots);
+	set_ids(s, "numOfSrcVols", "srcVolIds",
+		ids_of(gw_related(s->r, &policy_sources, s->owner->id)));
+	set_ids(s, "numOfAutoSnapshots", "autoSnapshotVolIds",
+		ids_of(gw_related(s->r, &policy_snapshots, s->owner->id)));
 }
 
 /* The capacity in each protection state is estimated from its share of the PGs. */
@@ -345,6 +368,29 @@ static void set_mapped_sdcs(struct stats *s)
 	set_ids(s, "numOfMappedSdcs", "mappedSdcIds", ids);
 }
 
+static int by_number(const void *a, const void *b)
+{
+	uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+	return (x > y) - (x < y);
+}
+
+/* In the order of the volumes, like all lists of ids. */
+static void set_mapped_volumes(struct stats *s)
+{
+	struct ash_objects mappings = gw_related(s->r, &mappings_by_sdc, s->owner->id);
+	ash_auto_free uint64_t *volumes = ash_xcalloc(mappings.count + 1, sizeof(*volumes));
+	json_t *ids = json_array();
+	size_t count = 0;
+
+	ASH_EACH(Pb__Mapping, m, mappings)
+		volumes[count++] = m->volume;
+	qsort(volumes, count, sizeof(*volumes), by_number);
+	for (size_t i = 0; i < count; i++)
+		json_array_append_new(ids, gw_json_id(volumes[i]));
+	set_ids(s, "numOfMappedVolumes", "volumeIds", ids);
+}
+
 void api_no_statistics(struct gw_request *r, const struct gw_object *o, json_t *json)
 {
 }
@@ -370,7 +416,7 @@ static void collect(struct stats *s, const struct api_type *type)
 		set_mapped_sdcs(s);
 		set_descendants(s, s->owner->pb);
 	} else if (type == &api_sdc) {
-		set_members(s, &api_volume, "numOfMappedVolumes", "volumeIds");
+		set_mapped_volumes(s);
 	} else if (type == &api_pool) {
 		add_pools(s);
 	} else if (type == &api_system || type == &api_domain) {

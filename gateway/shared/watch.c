@@ -22,7 +22,7 @@ struct gw_watch {
 	pthread_t thread;
 	sem_t stop;
 	uint64_t sample_due_ns, map_due_ns;
-	pthread_mutex_t fetching; /* one request encodes a new map; the others wait for it */
+	pthread_mutex_t fetching; /* one request loads a new map; the others wait for it */
 	pthread_mutex_t lock;	  /* protects the rest; only the thread changes those after @map */
 	unsigned map_session;
 	struct gw_map_text *map;

@@ -310,7 +310,7 @@ bool v1_answer(struct v1_call *c, uint64_t subject)
 	if (patch)
 		return answer_with(c, c->resource, subject);
 	if (!made)
-		return gw_send(c->r, json_incref(c->result));
+		return c->sent || gw_send(c->r, json_incref(c->result));
 	c->r->status = 201;
 	return answer_with(c, made, c->created);
 }

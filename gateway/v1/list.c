@@ -156,10 +156,10 @@ bool v1_list(struct v1_call *c)
 	limit = v1_given(c, "limit") ? v1_number(c, "limit") : V1_PAGE_DEFAULT;
 	after = v1_id(c, "after");
 	name = wanted_name(c, filters);
-	for (size_t i = seek(table, 0, name); i < table->count && !next;
-	     i = seek(table, i + 1, name)) {
+	for (size_t i = seek(table, gw_table_seek_above(table, after), name);
+	     i < table->count && !next; i = seek(table, i + 1, name)) {
 		const struct gw_object *o = table->objects[i];
-		json_auto_t *json = o->id > after ? filter(c, o, filters) : NULL;
+		json_auto_t *json = filter(c, o, filters);
 
 		if (!json)
 			continue;

@@ -64,6 +64,7 @@ struct v1_call {
 	Pb__Request *terms;
 	uint64_t created;
 	bool is_repeat, from_sample;
+	bool sent; /* the action has written its response itself */
 	Pb__Reply *targets;
 	const Pb__SecurityStatus *security;
 	struct ash_facts facts;

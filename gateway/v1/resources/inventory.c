@@ -105,40 +105,45 @@ static json_t *describe_alerts(struct v1_call *c)
 	return list;
 }
 
-/* NULL if they cannot be loaded. */
-static json_t *describe_all(struct v1_call *c, const struct v1_resource *resource)
+/* Writes the objects one by one: as a tree, their JSON takes ten times the memory of its text. */
+static bool send_objects(struct v1_call *c, const struct ash_attr *row)
 {
+	const struct v1_resource *resource = resource_named(row->refers);
+	bool is_list = row->flags & ASH_ATTR_LIST;
 	const struct gw_table *table;
-	json_t *list;
 
-	if (resource == &v1_alert)
-		return describe_alerts(c);
+	if (resource == &v1_alert) {
+		json_t *alerts = describe_alerts(c);
+
+		return alerts && gw_send(c->r, alerts);
+	}
 	table = v1_objects(c, resource);
 	if (!table)
-		return NULL;
-	list = json_array();
-	for (size_t i = 0; i < table->count; i++)
-		json_array_append_new(list, v1_describe(c, resource, table->objects[i]));
+		return false;
+	fputs(is_list ? "[" : table->count ? "" : "null", c->r->out);
+	for (size_t i = 0; i < table->count && (is_list || !i); i++) {
+		fputs(i ? "," : "", c->r->out);
+		gw_send(c->r, v1_describe(c, resource, table->objects[i]));
+	}
+	fputs(is_list ? "]" : "", c->r->out);
 	v1_unload(c); /* there are more resources than V1_LOADED_MAX */
-	return list;
+	return true;
 }
 
-static bool add_objects(struct v1_call *c, bool known)
+/* The rows without a resource are in c->result. */
+static bool send_inventory(struct v1_call *c, bool known)
 {
+	c->sent = true;
 	for (const struct ash_attr *row = v1_inventory_result; row->name; row++) {
-		json_auto_t *list = NULL;
-
+		fprintf(c->r->out, "%c\"%s\":", row == v1_inventory_result ? '{' : ',', row->name);
 		if (!row->refers)
-			continue;
-		if (known && row->flags & ASH_ATTR_NULLABLE)
-			list = json_null();
-		else
-			list = describe_all(c, resource_named(row->refers));
-		if (!list)
+			gw_send(c->r, json_incref(json_object_get(c->result, row->name)));
+		else if (known && row->flags & ASH_ATTR_NULLABLE)
+			fputs("null", c->r->out);
+		else if (!send_objects(c, row))
 			return false;
-		json_object_set(c->result, row->name,
-				row->flags & ASH_ATTR_LIST ? list : json_array_get(list, 0));
 	}
+	fputc('}', c->r->out);
 	return true;
 }
 
@@ -195,5 +200,5 @@ bool v1_read_inventory(struct v1_call *c)
 	gw_set(c->result, "work", ash_view_list(&ash_work_view, v1_facts(c), ASH_API));
 	gw_set(c->result, "io_rates", v1_all_io_rates(c));
 	gw_set(c->result, "forecasts", v1_forecasts(c));
-	return add_objects(c, v1_number(c, "known_version") == r->view->version);
+	return send_inventory(c, v1_number(c, "known_version") == r->view->version);
 }

@@ -2,6 +2,9 @@
 /* Clients, their mappings, and the fencing that follows the end of a mapping. */
 #include "gateway/v1/v1.h"
 
+ASH_RELATION(volumes_by_node, map, volumes, o->node);
+ASH_RELATION(fences_by_node, map, fences, o->node);
+
 /* ---------------------------------------------------------------- fencing */
 
 /* The subject is the volume, and the goal the client that must lose access to it. */
@@ -15,11 +18,11 @@ static bool poll_fence(struct v1_call *c, uint64_t id, uint64_t sdc, struct v1_p
 		snprintf(p->detail, sizeof(p->detail), "the volume is mapped to that client again");
 		return true;
 	}
-	GW_EACH(c->r->view, GW_KIND(FENCE), o) {
-		const Pb__Fence *fence = o->pb;
-
-		if (!volume || fence->node != ((Pb__Volume *)volume->pb)->node ||
-		    fence->sdc != sdc || !fence->n_pending_sds)
+	if (!volume)
+		return true;
+	ASH_EACH(Pb__Fence, fence,
+		 gw_related(c->r, &fences_by_node, ((Pb__Volume *)volume->pb)->node)) {
+		if (fence->sdc != sdc || !fence->n_pending_sds)
 			continue;
 		p->state = V1_RUNNING;
 		snprintf(p->detail, sizeof(p->detail), "SDS \"%s\" has not confirmed the fence",
@@ -33,9 +36,8 @@ static bool list_fences(struct v1_call *c)
 	GW_EACH(c->r->view, GW_KIND(FENCE), o) {
 		const Pb__Fence *fence = o->pb;
 
-		GW_EACH(c->r->view, GW_KIND(VOLUME), volume)
-			if (((Pb__Volume *)volume->pb)->node == fence->node &&
-			    !v1_list_operation(c, &v1_fence, volume->id, fence->sdc))
+		ASH_EACH(Pb__Volume, volume, gw_related(c->r, &volumes_by_node, fence->node))
+			if (!v1_list_operation(c, &v1_fence, volume->id, fence->sdc))
 				return false;
 	}
 	return true;

@@ -99,19 +99,20 @@ static bool poll_migration(struct v1_call *c, uint64_t id, uint64_t pool, struct
 
 extern const struct v1_operation v1_migration;
 
+ASH_RELATION(by_vtree, map, volumes, o->vtree);
+
 /* A migration is listed under the oldest volume of its vtree. */
 static bool list_migrations(struct v1_call *c)
 {
 	const Pb__QueryReply *status = c->r->sample->status;
 
 	for (size_t i = 0; i < status->n_migrations; i++) {
-		GW_EACH(c->r->view, GW_KIND(VOLUME), o) {
-			if (((Pb__Volume *)o->pb)->vtree != status->migrations[i]->vtree)
-				continue;
-			if (!v1_list_operation(c, &v1_migration, o->id, goal_of(c, o->pb)))
-				return false;
-			break;
-		}
+		struct ash_objects members =
+			gw_related(c->r, &by_vtree, status->migrations[i]->vtree);
+		const Pb__Volume *oldest = members.count ? members.items[0] : NULL;
+
+		if (oldest && !v1_list_operation(c, &v1_migration, oldest->id, goal_of(c, oldest)))
+			return false;
 	}
 	return true;
 }

@@ -26,7 +26,7 @@ static void *read_text(const ProtobufCMessageDescriptor *type, const char *text,
 	return gw_pb_read(type, json, ret_err);
 }
 
-static json_t *written(const void *message, const struct gw_map_text *map, const json_t *have)
+static json_t *written(const void *message, struct gw_map_text *map, const json_t *have)
 {
 	char *text = NULL;
 	size_t bytes = 0;

@@ -345,6 +345,8 @@ static json_t *read_value(const struct ash_attr *attr, const struct cli_opt *o,
 	case ASH_ATTR_BOOL:
 		return json_boolean(o->type == CLI_FLAG || v->number);
 	case ASH_ATTR_NUMBER:
+		if (o->or_auto && !v->number && attr->null_number)
+			return json_null();
 		return cli_json_number(v->number * factor(attr, o));
 	case ASH_ATTR_CHOICE:
 		choice = ash_choice_at(o->choices, v->number, &length);

@@ -73,6 +73,7 @@ static const struct cli_opt set_opts[] = {
 	{.name = "rebuild-grace", .arg = "SECONDS"},
 	{.name = "undelete-retention", .period = CLI_PERIOD_PROTECTION},
 	{.name = "erasure-code", .arg = "K+M|off"},
+	{.name = "seal-memory", .arg = "SIZE|auto", .or_auto = true, .min = 1 << 20},
 	{.name = "force", .type = CLI_FLAG},
 	{0},
 };

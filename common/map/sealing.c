@@ -5,6 +5,7 @@
 
 #include "common/map/map_int.h"
 #include "common/map/replicas.h"
+#include "common/map/seal_memory.h"
 #include "common/shared/chunk_pg.h"
 
 #define NUMBER_DIGITS_MAX 3
@@ -61,7 +62,7 @@ struct ash_sealing ash_pool_sealing(const Pb__Pool *pool)
 		.in_use = pb->n_holders != 0,
 		.shard_pool = pb->own_pool ? pb->own_pool : pool->id,
 		.after_ns = (pb->after_s ? pb->after_s : ASH_SEAL_AFTER_DEFAULT_S) * 1000000000ull,
-		.memory_bytes = pb->memory_bytes ? pb->memory_bytes : ASH_SEAL_MEMORY_DEFAULT_BYTES,
+		.memory_bytes = pb->memory_bytes == ASH_SEAL_MEMORY_AUTO ? 0 : pb->memory_bytes,
 	};
 
 	if (coded || s.compression || s.cold)

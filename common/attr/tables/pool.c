@@ -2,7 +2,7 @@
 #include "common/attr/settings.h"
 #include "common/map/replicas.h"
 #include "common/map/scrub.h"
-#include "common/map/sealing.h"
+#include "common/map/seal_memory.h"
 
 #define KIB 1024
 #define RATE_MAX (UINT32_MAX * 1024ull)
@@ -167,8 +167,11 @@ static const struct ash_attr attrs[] = {
 	 ASH_UNIT_S, .min = 1, .max = 366 * DAY_S, ASH_DEFAULT(ASH_SEAL_AFTER_DEFAULT_S),
 	 .feature = ASH_GATE_SEALING, .option = "seal-after", .stored = "sealing.after_s",
 	 .patch = "pool_set.sealing.after_s", .label = "Seal after"},
-	{"seal_memory_bytes", ASH_ATTR_NUMBER, "Memory per SDS above which no more data is sealed",
-	 ASH_UNIT_BYTES, .min = 1 << 20, .max = 1ull << 40, ASH_DEFAULT(ASH_SEAL_MEMORY_DEFAULT_BYTES),
+	{"seal_memory_bytes", ASH_ATTR_NUMBER,
+	 "Memory per SDS above which no more data is sealed; initially a quarter of each server's. "
+	 "Null stands for that",
+	 ASH_UNIT_BYTES, ASH_ATTR_NULLABLE, .min = 1 << 20, .max = 1ull << 40,
+	 .null_number = ASH_SEAL_MEMORY_AUTO,
 	 .feature = ASH_GATE_SEALING, .option = "seal-memory", .stored = "sealing.memory_bytes",
 	 .patch = "pool_set.sealing.memory_bytes", .label = "Sealing memory"},
 	{"force", ASH_ATTR_BOOL, "Accept an erasure code that survives fewer failures than now",

@@ -83,6 +83,7 @@ export const POOL = {
     app_iops: { none: "Any" },
     app_bandwidth_bytes: { none: "Any" },
     compression: { choices: { zstd: "zstd" } },
+    seal_memory_bytes: { none: "A quarter of each server" },
     erasure_code: { none: "Off", hint: "K data and M parity shards, such as 4+2. M = 2 needs three replicas." },
   },
   later: ["sites", "preferred_site", "media", "require_encryption", "ram_cache", "read_from", "zero_padding"],

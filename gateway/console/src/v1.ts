@@ -239,7 +239,7 @@ export interface Pool {
   shards_per_fault_set: number;
   cold_pool_id: string | null;
   seal_after_seconds: number;
-  seal_memory_bytes: number;
+  seal_memory_bytes: number | null;
   rebuild: Policy;
   rebalance: Policy;
   scrub_interval_seconds: number;

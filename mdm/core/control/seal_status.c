@@ -18,6 +18,7 @@
 
 #define DELAYED_MS 60000    /* without a delayed write: sealing has caught up */
 #define LOST_VOLUMES_MAX 20 /* in one status */
+#define MEMORY_LOW_PCT 80   /* of the limit */
 
 /* ---------------------------------------------------------------- why work waits */
 
@@ -463,6 +464,39 @@ static bool add_pool(struct mdm_service *svc, Pb__QueryReply *q, Pb__PoolStatus 
 	return current;
 }
 
+/* One reason for all SDSs, since they fill at about the same rate. */
+static void warn_of_memory(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	const Pb__Sds *fullest = NULL;
+	struct ash_htab low = {0};
+	char others[64] = "";
+	uint32_t most = 0;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
+
+		if (!d || !d->reported || d->stats.seal_memory_percent < MEMORY_LOW_PCT ||
+		    !mdm_device_usable(svc->st, dev))
+			continue;
+		if (ash_htab_put(&low, dev->sds, dev))
+			abort();
+		if (d->stats.seal_memory_percent > most) {
+			most = d->stats.seal_memory_percent;
+			fullest = mdm_sds(svc->st, dev->sds);
+		}
+	}
+	if (low.count > 1)
+		snprintf(others, sizeof(others), ", and %zu more SDSs use over %d%%", low.count - 1,
+			 MEMORY_LOW_PCT);
+	if (fullest)
+		mdm_reason_add(
+			q, MDM_WARNING, "SEAL_MEMORY_LOW", NULL, NULL,
+			"SDS \"%s\" uses %u%% of its memory for sealed data%s; sealing stops "
+			"at 100%%. Add servers or memory, or see `ashlar pool set --seal-memory`",
+			fullest->name, most, others);
+	ash_htab_done(&low);
+}
+
 void seal_status(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	bool current = true, any = false;
@@ -477,4 +511,5 @@ void seal_status(struct mdm_service *svc, Pb__QueryReply *q)
 	if (any)
 		q->sealing = status_of(&total, current, "on");
 	add_volumes(svc, q);
+	warn_of_memory(svc, q);
 }

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: MIT
 /* What a chunk needs. The scan asks, and a job asks again when it starts. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/bitmap.h"
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "sds/core/op/chain.h"
 #include "sds/core/seal/seal_int.h"
+#include "sds/core/shard/memory_limit.h"
 
 #define STARVED_NS (30 * SEC) /* a refused write counts as pressure for so long */
 #define WORDS ASH_BITMAP_WORDS(ASH_CHUNK_BLOCKS)
@@ -51,9 +53,8 @@ bool seal_is_pressed(const struct sds_dev *dev, uint64_t now)
 }
 
 /* The reactors of an SDS share no counters, so each gets an equal part. */
-bool seal_has_memory(const struct sds_dev *dev, const struct ash_sealing *sealing)
+static uint64_t memory_used(const struct sds *s)
 {
-	const struct sds *s = dev->s;
 	bool shared = s->cfg.reactors > 1 && dev_owners_differ(s);
 	uint64_t bytes = 0;
 
@@ -66,7 +67,27 @@ bool seal_has_memory(const struct sds_dev *dev, const struct ash_sealing *sealin
 		sds_store_seal_stats(other->store, &stats);
 		bytes += stats.entry_bytes;
 	}
-	return bytes < sealing->memory_bytes / (shared ? s->cfg.reactors : 1);
+	return bytes * (shared ? s->cfg.reactors : 1);
+}
+
+bool seal_has_memory(const struct sds_dev *dev, const struct ash_sealing *sealing)
+{
+	return memory_used(dev->s) < shard_memory_limit(dev->s, sealing);
+}
+
+uint32_t seal_memory_percent(const struct sds_dev *dev)
+{
+	const struct ash_map_pool *pool = NULL;
+	const struct sds *s = dev->s;
+	uint64_t limit = UINT64_MAX;
+
+	while ((pool = ash_map_next_pool(s->map, pool ? pool->id : 0)))
+		if (pool->sealing.data_shards && (ash_map_pool_spans(pool, dev->label.pool) ||
+						  pool->sealing.shard_pool == dev->label.pool))
+			limit = MIN(limit, shard_memory_limit(s, &pool->sealing));
+	if (limit == UINT64_MAX)
+		return 0;
+	return (uint32_t)MIN(MAX(memory_used(s), shard_memory_held(dev)) * 100 / limit, 100);
 }
 
 /* ------------------------------------------------------------ stubs */

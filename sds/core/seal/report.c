@@ -128,6 +128,7 @@ void seal_report_begin(struct sds_dev *dev, Pb__DeviceStats *stats, bool slow)
 	stats->shards = held.shards + shard_puts_running(dev);
 	stats->shard_bytes = held.shard_extents * ASH_CHUNK_BYTES;
 	stats->stubs = held.stubs;
+	stats->seal_memory_percent = seal_memory_percent(dev);
 	if (!sd)
 		return;
 	stats->sealed_total = sd->sealed;

@@ -238,6 +238,8 @@ struct seal_node *seal_node_of(struct sds_dev *dev, uint64_t layer);
 bool seal_is_pressed(const struct sds_dev *dev, uint64_t now);
 /* Whether the SDS has room in memory for more stubs on this device. */
 bool seal_has_memory(const struct sds_dev *dev, const struct ash_sealing *sealing);
+/* pb.DeviceStats.seal_memory_percent */
+uint32_t seal_memory_percent(const struct sds_dev *dev);
 /* Fills in all but view->stub. */
 void seal_view_fill(struct sds_dev *dev, const struct seal_node *node, uint64_t chunk,
 		    struct seal_view *view);

@@ -10,6 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/crc.h"
+#include "sds/core/shard/memory_limit.h"
 #include "sds/core/shard/shard_int.h"
 #include "sds/core/store/checksum.h"
 
@@ -347,7 +348,7 @@ static uint16_t admit_put(struct shard_service *v, struct sds_dev *dev)
 	if (ash_map_shard_state(s->map, ash_map_device(s->map, dev->id)) != ASH_SHARDS_OK &&
 	    ASH_RULE(SHARD_LEAVING))
 		return ASH_ST_NOSPACE;
-	if (seals && exceeds_memory(v->disk, dev, goal.sealing.memory_bytes))
+	if (seals && exceeds_memory(v->disk, dev, shard_memory_limit(s, &goal.sealing)))
 		return ASH_ST_NOSPACE;
 	if (exceeds_shard_limit(dev, &v->op))
 		return ASH_ST_NOSPACE;

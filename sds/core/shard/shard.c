@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "sds/core/shard/memory_limit.h"
 #include "sds/core/shard/shard_int.h"
 
 #define MIB ((size_t)1 << 20)
@@ -116,6 +117,15 @@ static void disk_free(struct shard_disk *disk)
 	checker_free(disk->checker);
 	ash_list_remove(&disk->link);
 	free(disk);
+}
+
+uint64_t shard_memory_held(const struct sds_dev *dev)
+{
+	const struct shard_disk *disk = disk_find(dev->s->shards, dev);
+	struct sds_seal_stats stats;
+
+	sds_store_seal_stats(dev->store, &stats);
+	return stats.entry_bytes * (disk && disk->siblings ? disk->siblings : 1);
 }
 
 unsigned shard_puts_running(const struct sds_dev *dev)

@@ -36,6 +36,10 @@ def test_settings_and_their_refusals(make_cluster: MakeCluster) -> None:
     c.ashlar("volume", "create", "thin", "--size", "4MiB")
     c.ashlar("volume", "create", "thick", "--size", "4MiB", "--thick")
     assert (sealing.shown(c)["sealing"], sealing.shown(c)["seal_after_seconds"]) == ("off", 86400)
+    assert sealing.shown(c)["seal_memory_bytes"] is None
+    for size, shown in (("8GiB", 8 << 30), ("auto", None)):
+        c.ashlar("pool", "set", "pool1", "--seal-memory", size)
+        assert sealing.shown(c)["seal_memory_bytes"] == shown
     assert "sealing" not in c.status()
     assert "does not seal" in refusal(c, "volume", "seal", "thin")
     for options, message in ((("--erasure-code", "raid6"), "not a supported erasure code"),

@@ -84,6 +84,7 @@ def reach_memory_limit(c: DevCluster) -> None:
         disk.pwrite(b"x" * BLOCK, 8000 * MIB)
     c.ashlar("volume", "seal", "sparse")
     wait_until("the memory limit", 30, lambda: "memory limit" in said(c, "SEAL_BEHIND"))
+    assert "100% of its memory" in said(c, "SEAL_MEMORY_LOW")
 
 
 @pytest.mark.parametrize("limited", [pytest.param(False, marks=pytest.mark.ci),

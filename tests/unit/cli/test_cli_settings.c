@@ -185,6 +185,8 @@ static const char *sample_text(const struct cli_opt *o, bool other)
 		return "sdc1";
 	if (!strcmp(o->name, "cold-pool"))
 		return "pool1";
+	if (o->type == CLI_SIZE && o->or_auto)
+		return other ? "3GiB" : "auto";
 	for (size_t i = 0; i < sizeof(samples) / sizeof(samples[0]); i++)
 		if (cli_word_index(samples[i].arg, o->arg, strlen(o->arg)) >= 0)
 			return samples[i].text[other];

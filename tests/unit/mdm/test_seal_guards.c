@@ -698,6 +698,23 @@ static void a_blocked_repair_of_shards_fails_a_drill_with_an_outage(void **state
 	}
 }
 
+static void status_warns_before_the_memory_limit(void **state)
+{
+	struct seal_desk s;
+
+	seal_open_sealed(&s, 4);
+	desk_servers[1].stats.seal_memory_percent = 79;
+	seal_pass(&s, 400);
+	assert_false(desk_status_says(&s.d, "memory"));
+	desk_servers[1].stats.seal_memory_percent = 80;
+	desk_servers[2].stats.seal_memory_percent = 93;
+	seal_pass(&s, 400);
+	assert_true(desk_status_says(&s.d,
+				     "SDS \"sds3\" uses 93% of its memory for sealed data, and 1"));
+	assert_int_equal(seal_status_of(&s)->health, PB__HEALTH__HEALTH_OK);
+	desk_close(&s.d);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -712,6 +729,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(shards_are_lost_after_the_grace_period),
 		cmocka_unit_test(a_forced_removal_loses_no_chunk_unless_told_to),
 		cmocka_unit_test(a_code_that_no_longer_fits_is_reported),
+		cmocka_unit_test(status_warns_before_the_memory_limit),
 		cmocka_unit_test(status_follows_the_shards_and_not_the_settings),
 		cmocka_unit_test(the_spare_pays_for_narrowing_only_after_a_failure),
 		cmocka_unit_test(unsealing_may_not_keep_the_spare_that_narrow_chunks_have_borrowed),

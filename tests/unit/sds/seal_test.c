@@ -218,6 +218,32 @@ static void the_memory_limit_stops_only_new_stubs(void **state)
 	assert_int_equal(next(r, SEAL_OVERLAY)->chunk, 2);
 }
 
+static void the_default_memory_limit_is_a_quarter_of_the_servers(void **state)
+{
+	struct rig *r = *state;
+	struct sds_seal_stats held;
+
+	add_stub(r, 2, 7);
+	sds_store_seal_stats(r->x->dev.store, &held);
+	assert_false(report(r)->memory_limited);
+	assert_int_equal(r->stats.seal_memory_percent, 0);
+
+	r->x->s.cfg.memory_bytes = 4 * 2 * held.entry_bytes;
+	publish(r);
+	assert_false(report(r)->memory_limited);
+	assert_int_equal(r->stats.seal_memory_percent, 50);
+
+	r->x->s.cfg.memory_bytes = 4 * held.entry_bytes;
+	publish(r);
+	assert_true(report(r)->memory_limited);
+	assert_int_equal(r->stats.seal_memory_percent, 100);
+
+	r->sealing.memory_bytes = 10 * held.entry_bytes;
+	publish(r);
+	assert_false(report(r)->memory_limited);
+	assert_int_equal(r->stats.seal_memory_percent, 10);
+}
+
 /* ------------------------------------------------------------ missing shards */
 
 static void the_most_exposed_chunk_is_repaired_first(void **state)
@@ -811,6 +837,7 @@ int main(int argc, char **argv)
 		TEST(a_refused_write_makes_young_chunks_due),
 		TEST(writes_do_not_wait_long_if_nothing_can_be_sealed),
 		TEST(the_memory_limit_stops_only_new_stubs),
+		TEST(the_default_memory_limit_is_a_quarter_of_the_servers),
 		TEST(the_most_exposed_chunk_is_repaired_first),
 		TEST(damage_is_remembered_for_as_long_as_its_stub),
 		TEST(a_report_says_what_the_chunks_survive),

@@ -3,10 +3,12 @@
  * Retires merged runs, and shortens those that cannot be retired as a whole, because they keep
  * growing or a stale replica needs their older layers.
  */
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/tables.h"
 
 #define RETIRES_MAX 32 /* in flight */
@@ -33,6 +35,7 @@ void merges_forget(struct svc_merges *m)
 		free(t);
 	}
 	ash_htab_done(&m->tables);
+	free(m->layers.id);
 	free(m->ready.id);
 	free(m->laggard);
 	*m = (struct svc_merges){.steps = m->steps};
@@ -73,6 +76,7 @@ static void classify(const struct mdm_state *st, struct svc_merges *m, const Pb_
 {
 	struct merge_table *t = table_of(st, m, MDM_PLACED_BY(layer));
 
+	append(&m->layers, layer->id);
 	if (mdm_layer_is_inner(layer)) {
 		if (t->facts.available && !mdm_layer_pinned(layer, t->facts.stale_since))
 			append(&t->inner, layer->id);
@@ -83,17 +87,49 @@ static void classify(const struct mdm_state *st, struct svc_merges *m, const Pb_
 	}
 }
 
+/* The layers that may be merging: those that were, and those that have changed since. */
+static struct mdm_objects find_candidates(const struct mdm_state *st, const struct svc_merges *m)
+{
+	struct mdm_objects layers = {0};
+
+	if (!m->version || m->version > st->version) {
+		MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
+			mdm_objects_add(&layers, layer);
+		return layers;
+	}
+	layers = mdm_changed_since(st, PB__KIND__KIND_LAYER, m->version);
+	for (size_t i = 0; i < m->layers.count; i++)
+		if (mdm_layer(st, m->layers.id[i]))
+			mdm_objects_add(&layers, mdm_layer(st, m->layers.id[i]));
+	mdm_objects_sort(&layers);
+	return layers;
+}
+
+static bool knows_all_merging(const struct mdm_state *st, const struct svc_merges *m)
+{
+	size_t count = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
+		count += layer->merge_into != 0;
+	return count == m->layers.count;
+}
+
 static void follow_map(const struct mdm_state *st, struct svc_merges *m)
 {
+	struct mdm_objects layers;
+
 	if (m->version == st->version)
 		return;
+	layers = find_candidates(st, m);
 	merges_forget(m);
 	m->version = st->version;
-	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
-		if (layer->merge_into)
-			classify(st, m, layer);
-	m->steps += st->table[PB__KIND__KIND_LAYER].count;
+	for (size_t i = 0; i < layers.count; i++)
+		if (((const Pb__Layer *)layers.obj[i])->merge_into)
+			classify(st, m, layers.obj[i]);
+	m->steps += layers.count;
 	m->laggard = ash_xcalloc(m->ready.count + 1, sizeof(*m->laggard));
+	free((void *)layers.obj);
+	ASH_ASSERT_SLOW(knows_all_merging(st, m));
 }
 
 /* ---------------------------------------------------------------- heartbeats */

@@ -27,11 +27,12 @@ struct merge_table {
 };
 
 struct svc_merges {
-	uint64_t version;	/* of the map that the rest describes */
-	struct ash_htab tables; /* struct merge_table */
-	struct merge_ids ready; /* the newest layers of the runs that need not wait, ascending */
-	size_t *laggard;	/* for each: the index of the SDS that was last found not done */
-	size_t waiting;		/* the other runs */
+	uint64_t version;	 /* of the map that the rest describes */
+	struct merge_ids layers; /* all that merge into another, ascending */
+	struct ash_htab tables;	 /* struct merge_table */
+	struct merge_ids ready;	 /* the newest layers of the runs that need not wait, ascending */
+	size_t *laggard;	 /* for each: the index of the SDS that was last found not done */
+	size_t waiting;		 /* the other runs */
 	uint64_t steps; /* layers, PGs and reports examined; tests assert that it stays flat */
 };
 

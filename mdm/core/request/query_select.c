@@ -9,6 +9,7 @@
 #include "mdm/core/apply/vtree.h"
 
 #define KIND(name) PB__KIND__KIND_##name
+#define FEW_VTREES 256
 
 /* ---------------------------------------------------------------- filters */
 
@@ -51,9 +52,8 @@ struct query_vtrees query_find_vtrees(const struct mdm_state *st, const Pb__Sele
 				 mdm_find_name(st, KIND(VOLUME), select->volumes[i], 0, NULL),
 				 &found.ids);
 	} else if (sdc) {
-		MDM_EACH(st, KIND(MAPPING), Pb__Mapping, m)
-			if (m->sdc == sdc->id)
-				consider(st, select, NULL, mdm_volume(st, m->volume), &found.ids);
+		MDM_EACH_BY(st, MDM_MAPPINGS_BY_SDC, sdc->id, Pb__Mapping, m)
+			consider(st, select, NULL, mdm_volume(st, m->volume), &found.ids);
 	} else {
 		MDM_EACH(st, KIND(VOLUME), Pb__Volume, vol)
 			consider(st, select, NULL, vol, &found.ids);
@@ -64,37 +64,59 @@ struct query_vtrees query_find_vtrees(const struct mdm_state *st, const Pb__Sele
 	return found;
 }
 
+static bool has_vtree(const struct query_vtrees *vtrees, uint64_t vtree)
+{
+	return vtrees->all || ash_htab_get(&vtrees->ids, vtree);
+}
+
+static void add_vtree(const struct mdm_state *st, uint64_t vtree, int kind,
+		      struct mdm_objects *list)
+{
+	enum mdm_index index =
+		kind == KIND(DELETED_VOLUME) ? MDM_DELETED_BY_VTREE : MDM_VOLUMES_BY_VTREE;
+
+	MDM_EACH_BY(st, index, vtree, Pb__Volume, vol) {
+		if (kind != KIND(MAPPING))
+			mdm_objects_add(list, vol);
+		else
+			MDM_EACH_BY(st, MDM_MAPPINGS_BY_VOLUME, vol->id, Pb__Mapping, m)
+				mdm_objects_add(list, m);
+	}
+}
+
+struct mdm_objects query_objects(const struct mdm_state *st, const struct query_vtrees *vtrees,
+				 int kind)
+{
+	struct mdm_objects list = {0};
+	uint64_t vtree;
+
+	for (size_t i = 0; vtrees->all && i < st->table[kind].count; i++)
+		mdm_objects_add(&list, st->table[kind].obj[i]);
+	for (size_t at = 0; ash_htab_next(&vtrees->ids, &at, &vtree);)
+		add_vtree(st, vtree, kind, &list);
+	if (!vtrees->all)
+		mdm_objects_sort(&list);
+	return list;
+}
+
 /* ---------------------------------------------------------------- pages */
 
 enum { VOLUMES, DELETED, MAPPINGS, PAGED };
 static const int paged_kind[PAGED] = {KIND(VOLUME), KIND(DELETED_VOLUME), KIND(MAPPING)};
 
-struct list {
-	void **items;
-	size_t count, room;
-};
-
 struct page {
 	const struct mdm_state *st;
 	const Pb__Query *query;
 	struct query_vtrees vtrees;
-	struct list paged[PAGED];
-	struct list pools, sdcs, fences;
-	struct list rows, removed; /* these two own their items */
+	struct mdm_objects narrowed[PAGED]; /* the candidates, if few vtrees are selected */
+	struct mdm_objects paged[PAGED];
+	struct mdm_objects pools, sdcs, fences;
+	struct mdm_objects rows, removed; /* these two own their items */
 };
-
-static void append(struct list *list, void *item)
-{
-	if (list->count == list->room) {
-		list->room = 2 * list->room + 16;
-		list->items = (void **)ash_xrealloc((void *)list->items, list->room * sizeof(item));
-	}
-	list->items[list->count++] = item;
-}
 
 static bool shows_volume(const struct page *p, const Pb__Volume *vol)
 {
-	return query_has_vtree(&p->vtrees, vol->vtree) && (p->query->temporary || !vol->owner);
+	return has_vtree(&p->vtrees, vol->vtree) && (p->query->temporary || !vol->owner);
 }
 
 static bool shows_sdc(const struct page *p, uint64_t sdc)
@@ -111,7 +133,19 @@ static bool shows(const struct page *p, int which, const void *object)
 	return shows_volume(p, mdm_volume(p->st, m->volume)) && shows_sdc(p, m->sdc);
 }
 
-static size_t first_above(const struct mdm_table *t, uint64_t id)
+/* Many vtrees take several pages, and sorting their objects for each would cost more than a pass.
+ */
+static struct mdm_objects candidates(struct page *p, int which)
+{
+	const struct mdm_table *t = &p->st->table[paged_kind[which]];
+
+	if (p->vtrees.all || p->vtrees.ids.count > FEW_VTREES)
+		return (struct mdm_objects){t->obj, t->count, t->room};
+	p->narrowed[which] = query_objects(p->st, &p->vtrees, paged_kind[which]);
+	return p->narrowed[which];
+}
+
+static size_t first_above(const struct mdm_objects *t, uint64_t id)
 {
 	size_t from = 0, to = t->count;
 
@@ -131,16 +165,19 @@ static uint64_t add_objects(struct page *p)
 {
 	const Pb__Selection *select = p->query->select;
 	size_t left = MIN(select->page_objects ?: UINT32_MAX, QUERY_PAGE_OBJECTS_MAX), at[PAGED];
+	struct mdm_objects from[PAGED];
 	uint64_t last = 0;
 
-	for (int k = 0; k < PAGED; k++)
-		at[k] = first_above(&p->st->table[paged_kind[k]], select->after);
+	for (int k = 0; k < PAGED; k++) {
+		from[k] = candidates(p, k);
+		at[k] = first_above(&from[k], select->after);
+	}
 	for (;;) {
 		void *object = NULL;
 		int which = 0;
 
 		for (int k = 0; k < PAGED; k++) {
-			const struct mdm_table *t = &p->st->table[paged_kind[k]];
+			const struct mdm_objects *t = &from[k];
 
 			if (at[k] < t->count &&
 			    (!object || mdm_obj_id(t->obj[at[k]]) < mdm_obj_id(object))) {
@@ -155,7 +192,7 @@ static uint64_t add_objects(struct page *p)
 			continue;
 		if (!left--)
 			return last;
-		append(&p->paged[which], object);
+		mdm_objects_add(&p->paged[which], object);
 		last = mdm_obj_id(object);
 	}
 }
@@ -167,7 +204,7 @@ static void add_removal(struct page *p, int kind, uint64_t id)
 	pb__removed__init(removed);
 	removed->kind = (Pb__Kind)kind;
 	removed->id = id;
-	append(&p->removed, removed);
+	mdm_objects_add(&p->removed, removed);
 }
 
 /* What has happened to the objects of the earlier pages since the first one. */
@@ -177,16 +214,15 @@ static void add_changes(struct page *p)
 	const struct mdm_state *st = p->st;
 
 	for (int k = 0; k < PAGED && select->since < st->version; k++) {
-		const struct mdm_table *t = &st->table[paged_kind[k]];
+		struct mdm_objects changed = mdm_changed_since(st, paged_kind[k], select->since);
 
-		for (size_t i = 0, end = first_above(t, select->after); i < end; i++) {
-			if (*mdm_obj_version(paged_kind[k], t->obj[i]) <= select->since)
-				continue;
-			if (shows(p, k, t->obj[i]))
-				append(&p->paged[k], t->obj[i]);
+		for (size_t i = 0, end = first_above(&changed, select->after); i < end; i++) {
+			if (shows(p, k, changed.obj[i]))
+				mdm_objects_add(&p->paged[k], changed.obj[i]);
 			else
-				add_removal(p, paged_kind[k], mdm_obj_id(t->obj[i]));
+				add_removal(p, paged_kind[k], mdm_obj_id(changed.obj[i]));
 		}
+		free((void *)changed.obj);
 		for (size_t i = st->removed_count;
 		     i-- > 0 && st->removed[i]->version > select->since;)
 			if ((int)st->removed[i]->kind == paged_kind[k])
@@ -197,15 +233,16 @@ static void add_changes(struct page *p)
 static void add_fences(struct page *p)
 {
 	struct ash_htab nodes = {0};
+	uint64_t vtree;
 
-	if (p->st->table[KIND(FENCE)].count && p->vtrees.ids.count)
-		MDM_EACH(p->st, KIND(VOLUME), Pb__Volume, vol)
-			if (query_has_vtree(&p->vtrees, vol->vtree))
-				mdm_count(&nodes, vol->node);
+	for (size_t at = 0;
+	     p->st->table[KIND(FENCE)].count && ash_htab_next(&p->vtrees.ids, &at, &vtree);)
+		MDM_EACH_BY(p->st, MDM_VOLUMES_BY_VTREE, vtree, Pb__Volume, vol)
+			mdm_count(&nodes, vol->node);
 	MDM_EACH(p->st, KIND(FENCE), Pb__Fence, fence)
 		if ((p->vtrees.all || ash_htab_get(&nodes, fence->node)) &&
 		    shows_sdc(p, fence->sdc))
-			append(&p->fences, fence);
+			mdm_objects_add(&p->fences, fence);
 	ash_htab_done(&nodes);
 }
 
@@ -213,15 +250,15 @@ static void add_pool(struct page *p, Pb__Pool *pool)
 {
 	const struct mdm_rows *rows = mdm_rows(p->st, pool->id);
 
-	append(&p->pools, pool);
+	mdm_objects_add(&p->pools, pool);
 	for (uint32_t pg = rows->newest; p->query->select->rows && pg != MDM_NO_ROW;
 	     pg = rows->row[pg].older)
-		append(&p->rows, mdm_row_pb(rows, pg));
+		mdm_objects_add(&p->rows, mdm_row_pb(rows, pg));
 }
 
 #define LEND(map, field, array, length)                                                            \
 	((map)->field = (__typeof__((map)->field))(array), (map)->n_##field = (length))
-#define LEND_LIST(map, field, list) LEND(map, field, (list).items, (list).count)
+#define LEND_LIST(map, field, list) LEND(map, field, (list).obj, (list).count)
 #define LEND_TABLE(map, field, st, kind)                                                           \
 	LEND(map, field, (st)->table[KIND(kind)].obj, (st)->table[KIND(kind)].count)
 
@@ -235,7 +272,7 @@ static void add_rest(struct page *p, Pb__Map *map)
 			add_pool(p, pool);
 	MDM_EACH(st, KIND(SDC), Pb__Sdc, sdc)
 		if (p->query->temporary || !sdc->temporary)
-			append(&p->sdcs, sdc);
+			mdm_objects_add(&p->sdcs, sdc);
 	add_fences(p);
 	map->system = st->system;
 	map->mark = st->mark;
@@ -254,18 +291,20 @@ static void add_rest(struct page *p, Pb__Map *map)
 
 static void page_done(struct page *p)
 {
-	struct list *owning[] = {&p->rows, &p->removed};
+	struct mdm_objects *owning[] = {&p->rows, &p->removed};
 
 	for (size_t k = 0; k < sizeof(owning) / sizeof(owning[0]); k++) {
 		for (size_t i = 0; i < owning[k]->count; i++)
-			ash_pb_free(owning[k]->items[i]);
-		free((void *)owning[k]->items);
+			ash_pb_free(owning[k]->obj[i]);
+		free((void *)owning[k]->obj);
 	}
-	for (int k = 0; k < PAGED; k++)
-		free((void *)p->paged[k].items);
-	free((void *)p->pools.items);
-	free((void *)p->sdcs.items);
-	free((void *)p->fences.items);
+	for (int k = 0; k < PAGED; k++) {
+		free((void *)p->narrowed[k].obj);
+		free((void *)p->paged[k].obj);
+	}
+	free((void *)p->pools.obj);
+	free((void *)p->sdcs.obj);
+	free((void *)p->fences.obj);
 	ash_htab_done(&p->vtrees.ids);
 }
 
@@ -287,8 +326,7 @@ void query_reply_page(struct mdm_session *s, uint64_t id, const Pb__Query *query
 		return;
 	}
 	p.vtrees = query_find_vtrees(st, select);
-	if (p.vtrees.all || p.vtrees.ids.count)
-		q.next = add_objects(&p);
+	q.next = add_objects(&p);
 	if (!q.next && select->after)
 		add_changes(&p);
 	if (!q.next)

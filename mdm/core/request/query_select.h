@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_REQUEST_QUERY_SELECT_H
 
 #include "mdm/core/request/request.h"
+#include "mdm/core/state/index.h"
 
 /* Volumes, deleted volumes and mappings in one page. A volume with all its labels takes 7 KiB. */
 #define QUERY_PAGE_OBJECTS_MAX 8192U
@@ -17,10 +18,9 @@ struct query_vtrees {
 /* @select may be NULL, for all. Free the result's @ids. */
 struct query_vtrees query_find_vtrees(const struct mdm_state *st, const Pb__Selection *select);
 
-static inline bool query_has_vtree(const struct query_vtrees *v, uint64_t vtree)
-{
-	return v->all || ash_htab_get(&v->ids, vtree);
-}
+/* Their volumes, deleted volumes or mappings, by id. Free the result's @obj. */
+struct mdm_objects query_objects(const struct mdm_state *st, const struct query_vtrees *vtrees,
+				 int kind);
 
 /* Answers the query "map" of a sender that has set query->select. */
 void query_reply_page(struct mdm_session *s, uint64_t id, const Pb__Query *query);

@@ -252,25 +252,23 @@ static void add_volume_use(struct report *r)
 	const struct mdm_state *st = r->svc->st;
 	struct query_vtrees vtrees = query_find_vtrees(
 		st, svc_serves(r->svc) && seal_has_unreadable(r->svc) ? NULL : r->select);
+	struct mdm_objects volumes = query_objects(st, &vtrees, PB__KIND__KIND_VOLUME);
 	struct ash_htab by_node = {0};
 
-	if (!vtrees.all && !vtrees.ids.count)
-		return;
-	r->q->volumes = (Pb__VolumeUse **)ash_xcalloc(st->table[PB__KIND__KIND_VOLUME].count + 1,
-						      sizeof(*r->q->volumes));
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
-		Pb__VolumeUse *use;
+	r->q->volumes = (Pb__VolumeUse **)ash_xcalloc(volumes.count + 1, sizeof(*r->q->volumes));
+	for (size_t i = 0; i < volumes.count; i++) {
+		const Pb__Volume *vol = volumes.obj[i];
+		Pb__VolumeUse *use = ash_xcalloc(1, sizeof(*use));
 
-		if (!query_has_vtree(&vtrees, vol->vtree))
-			continue;
-		use = ash_xcalloc(1, sizeof(*use));
 		pb__volume_use__init(use);
 		use->volume = vol->id;
 		r->q->volumes[r->q->n_volumes++] = use;
 		if (ash_htab_put(&by_node, vol->node, &use->allocated))
 			abort();
 	}
-	room_allocated(r->svc, 0, &by_node);
+	if (volumes.count)
+		room_allocated(r->svc, 0, &by_node);
+	free((void *)volumes.obj);
 	ash_htab_done(&by_node);
 	ash_htab_done(&vtrees.ids);
 }

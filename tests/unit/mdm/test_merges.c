@@ -204,6 +204,22 @@ static void an_unfinished_run_costs_one_report_per_tick(void **state)
 	desk_close(&d);
 }
 
+static void a_map_change_examines_no_settled_layer(void **state)
+{
+	uint64_t steps;
+	struct desk d;
+
+	open_desk(&d);
+	for (size_t i = 0; i < 50; i++)
+		add_snapshot(&d, 0);
+	pass(&d, 400, 0);
+	steps = snapshots_of(d.svc)->merges.steps;
+	add_snapshot(&d, 0);
+	pass(&d, 400, 0);
+	assert_int_equal(snapshots_of(d.svc)->merges.steps - steps, 2);
+	desk_close(&d);
+}
+
 static void a_deadline_passes_without_any_command(void **state)
 {
 	uint64_t snapshot, passes;
@@ -228,6 +244,7 @@ int main(void)
 		cmocka_unit_test(a_newer_run_passes_those_that_wait),
 		cmocka_unit_test(waiting_runs_end_with_the_stale_replicas),
 		cmocka_unit_test(an_unfinished_run_costs_one_report_per_tick),
+		cmocka_unit_test(a_map_change_examines_no_settled_layer),
 		cmocka_unit_test(a_deadline_passes_without_any_command),
 	};
 

@@ -18,7 +18,7 @@ export interface Cluster extends v1.Inventory {
   volumes: v1.Volume[];
   deleted_volumes: v1.DeletedVolume[];
   mappings: v1.Mapping[];
-  /** When those three were loaded, by `performance.now()`. */
+  /** When those three were loaded in full, by `performance.now()`. */
   volumesLoadedMs: number;
   name: string;
   names: Map<Id, string>;
@@ -60,15 +60,25 @@ export function groupBy<T, Key>(items: T[], key: (item: T) => Key) {
   return groups;
 }
 
-/** While the map is unchanged, a long list of volumes is not loaded every time. */
+/** A long list: the last one if the inventory has none, or what it has, plus what it calls unchanged. */
+function updated<T extends { id: Id }>(last: T[] = [], loaded: T[] | null, unchanged: Set<Id> | null) {
+  if (!loaded || !unchanged) return loaded ?? last;
+  return [...last.filter(({ id }) => unchanged.has(id)), ...loaded].sort((a, b) => Number(a.id) - Number(b.id));
+}
+
+/** A long list of volumes is not loaded every time, but only what has changed in it. */
 export async function loadCluster(last?: Cluster): Promise<Cluster> {
   const now = performance.now();
   const recent = last && now - last.volumesLoadedMs < last.volumes.length * USAGE_MS_PER_VOLUME;
-  const inventory = await get<v1.Inventory>("system/inventory", { known_version: recent ? last.version : undefined });
+  const inventory = await get<v1.Inventory>(
+    "system/inventory",
+    recent ? { known_version: last.version, changes_after: last.cursor } : {},
+  );
+  const unchanged = inventory.unchanged_ids && new Set(inventory.unchanged_ids);
   const { protection_domains, fault_sets, sdss, devices, pools, sdcs, snapshot_policies } = inventory;
-  const volumes = inventory.volumes ?? last?.volumes ?? [];
-  const deleted_volumes = inventory.deleted_volumes ?? last?.deleted_volumes ?? [];
-  const mappings = inventory.mappings ?? last?.mappings ?? [];
+  const volumes = updated(last?.volumes, inventory.volumes, unchanged);
+  const deleted_volumes = updated(last?.deleted_volumes, inventory.deleted_volumes, unchanged);
+  const mappings = updated(last?.mappings, inventory.mappings, unchanged);
   const short: Named[] = [protection_domains, fault_sets, sdss, devices, pools, sdcs, snapshot_policies].flat();
   for (const object of [short, inventory.volumes ?? [], inventory.deleted_volumes ?? []].flat())
     object.name = displayName(object.name);
@@ -77,7 +87,8 @@ export async function loadCluster(last?: Cluster): Promise<Cluster> {
     volumes,
     deleted_volumes,
     mappings,
-    volumesLoadedMs: last && !inventory.volumes ? last.volumesLoadedMs : now,
+    cursor: last && !inventory.volumes ? last.cursor : inventory.cursor,
+    volumesLoadedMs: last && (!inventory.volumes || unchanged) ? last.volumesLoadedMs : now,
     name: displayName(inventory.system.name),
     names: new Map([...short, ...volumes].map(({ id, name }) => [id, name])),
     io: new Map(inventory.io_rates.map((rates) => [rates.id, rates])),

@@ -5,6 +5,8 @@
 /** SystemInventoryResult */
 export interface Inventory {
   version: number;
+  cursor: string;
+  unchanged_ids: string[] | null;
   outage: Outage | null;
   cluster_unix_ms: number | null;
   security_mode: "open" | "permissive" | "enforced";

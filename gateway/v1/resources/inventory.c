@@ -2,9 +2,13 @@
 /* The objects of the cluster in one response, for user interfaces that poll. */
 #include "gateway/v1/resources/inventory.h"
 
+#include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/hash.h"
+#include "common/shared/chunk_pg.h"
 #include "gateway/shared/health.h"
 #include "gateway/shared/watch.h"
 #include "gateway/v1/resources/access.h"
@@ -12,10 +16,15 @@
 #include "gateway/v1/resources/replication.h"
 #include "gateway/v1/resources/storage.h"
 
+#define CURSOR_BYTES 40
+
 /* clang-format off */
 const struct ash_attr v1_inventory_params[] = {
 	{"known_version", ASH_ATTR_NUMBER,
 	 "The version of an earlier response. While it is current, the three long lists are null"},
+	{"changes_after", ASH_ATTR_TEXT,
+	 "The cursor of an earlier response. The long lists may then omit what is in unchanged_ids",
+	 .max = CURSOR_BYTES},
 	{0},
 };
 
@@ -42,6 +51,7 @@ static const struct ash_attr outage[] = {
 
 const struct ash_attr v1_inventory_result[] = {
 	{"version", ASH_ATTR_NUMBER, "For known_version"},
+	{"cursor", ASH_ATTR_TEXT, "For changes_after"},
 	{"outage", ASH_ATTR_OBJECT, "Set while no MDM leads; the rest is then the last known state",
 	 .flags = ASH_ATTR_NULLABLE, .members = outage},
 	{"cluster_unix_ms", ASH_ATTR_NUMBER, "Cluster time; null if the cluster keeps none",
@@ -72,6 +82,9 @@ const struct ash_attr v1_inventory_result[] = {
 	LONG_LIST("volumes", "volume"),
 	LONG_LIST("deleted_volumes", "deleted-volume"),
 	LONG_LIST("mappings", "mapping"),
+	{"unchanged_ids", ASH_ATTR_ID,
+	 "The objects that the long lists omit; only their usage may have changed. Null if they omit none",
+	 .flags = ASH_ATTR_LIST | ASH_ATTR_NULLABLE},
 	{"work", ASH_ATTR_OBJECT, "As in /system/work", .flags = ASH_ATTR_LIST, .members = ash_work_fields},
 	{"io_rates", ASH_ATTR_OBJECT, "Of the pools, SDSs, devices, volumes and SDCs that are not idle",
 	 .flags = ASH_ATTR_LIST, .members = v1_io_rate_attrs},
@@ -105,10 +118,73 @@ static json_t *describe_alerts(struct v1_call *c)
 	return list;
 }
 
+/* ---------------------------------------------------------------- changes */
+
+static uint64_t mix_text(uint64_t hash, const char *text)
+{
+	return ash_mix64(hash ^ ash_hash64(text, strlen(text)));
+}
+
+/* Of what a volume shows besides its usage and its own message. */
+static uint64_t hash_context(const struct gw_request *r, uint64_t version)
+{
+	uint64_t hash = 1;
+
+	GW_EACH(r->view, GW_KIND(VOLUME), o) {
+		const Pb__Volume *v = o->pb;
+		struct ash_relations rel = ash_volume_relations(r->sample->states, v);
+		const char *state = ash_volume_state(r->sample->states, v);
+
+		/* A newer volume is sent anyway. */
+		if (v->version > version ||
+		    (!rel.publication && !rel.group && !strcmp(state, "available")))
+			continue;
+		hash = mix_text(hash ^ v->id, state);
+		if (rel.publication)
+			hash = mix_text(hash, rel.publication->target_name);
+		if (rel.group)
+			hash = mix_text(hash ^ rel.group->id, rel.role);
+	}
+	return hash;
+}
+
+static void write_cursor(const struct gw_request *r, uint64_t version, char cursor[CURSOR_BYTES])
+{
+	snprintf(cursor, CURSOR_BYTES, "%" PRIu64 "-%" PRIx64, version, hash_context(r, version));
+}
+
+/* The version up to which the caller's long lists are still right, or 0. */
+static uint64_t version_of_cursor(const struct v1_call *c)
+{
+	const char *given = json_string_value(json_object_get(c->args, "changes_after")) ?: "";
+	uint64_t version = strtoull(given, NULL, 10);
+	char cursor[CURSOR_BYTES];
+
+	if (version < c->r->view->layout_version || version > c->r->view->version)
+		return 0;
+	write_cursor(c->r, version, cursor);
+	return strcmp(cursor, given) != 0 ? 0 : version;
+}
+
+/* A mapping's effective limits follow the size of its volume. */
+static bool is_unchanged(const struct gw_view *view, Pb__Kind kind, const void *pb, uint64_t since)
+{
+	const Pb__Mapping *m = pb;
+
+	if (kind != GW_KIND(MAPPING))
+		return ((const Pb__Volume *)pb)->version <= since;
+	pb = gw_view_find(view, GW_KIND(VOLUME), m->volume)->pb;
+	return m->version <= since && ((const Pb__Volume *)pb)->version <= since;
+}
+
+/* ---------------------------------------------------------------- the response */
+
 /* Writes the objects one by one: as a tree, their JSON takes ten times the memory of its text. */
-static bool send_objects(struct v1_call *c, const struct ash_attr *row)
+static bool send_objects(struct v1_call *c, const struct ash_attr *row, uint64_t since)
 {
 	const struct v1_resource *resource = resource_named(row->refers);
+	json_t *unchanged = json_object_get(c->result, "unchanged_ids");
+	size_t sent = 0;
 	bool is_list = row->flags & ASH_ATTR_LIST;
 	const struct gw_table *table;
 
@@ -122,7 +198,12 @@ static bool send_objects(struct v1_call *c, const struct ash_attr *row)
 		return false;
 	fputs(is_list ? "[" : table->count ? "" : "null", c->r->out);
 	for (size_t i = 0; i < table->count && (is_list || !i); i++) {
-		fputs(i ? "," : "", c->r->out);
+		if (since &&
+		    is_unchanged(c->r->view, resource->kind, table->objects[i]->pb, since)) {
+			json_array_append_new(unchanged, ash_json_id(table->objects[i]->id));
+			continue;
+		}
+		fputs(sent++ ? "," : "", c->r->out);
 		gw_send(c->r, v1_describe(c, resource, table->objects[i]));
 	}
 	fputs(is_list ? "]" : "", c->r->out);
@@ -133,6 +214,9 @@ static bool send_objects(struct v1_call *c, const struct ash_attr *row)
 /* The rows without a resource are in c->result. */
 static bool send_inventory(struct v1_call *c, bool known)
 {
+	uint64_t since = known ? 0 : version_of_cursor(c);
+
+	gw_set(c->result, "unchanged_ids", since ? json_array() : json_null());
 	c->sent = true;
 	for (const struct ash_attr *row = v1_inventory_result; row->name; row++) {
 		fprintf(c->r->out, "%c\"%s\":", row == v1_inventory_result ? '{' : ',', row->name);
@@ -140,7 +224,7 @@ static bool send_inventory(struct v1_call *c, bool known)
 			gw_send(c->r, json_incref(json_object_get(c->result, row->name)));
 		else if (known && row->flags & ASH_ATTR_NULLABLE)
 			fputs("null", c->r->out);
-		else if (!send_objects(c, row))
+		else if (!send_objects(c, row, row->flags & ASH_ATTR_NULLABLE ? since : 0))
 			return false;
 	}
 	fputc('}', c->r->out);
@@ -188,11 +272,15 @@ bool v1_read_inventory(struct v1_call *c)
 {
 	const struct gw_request *r = c->r;
 	const Pb__QueryReply *status = r->sample->status;
+	uint64_t version = MIN(r->view->version, r->sample->map_version);
+	char cursor[CURSOR_BYTES];
 
 	c->from_sample = true;
 	/* A volume's state comes from the sample, so the caller asks again until that is current.
 	 */
-	gw_set_number(c->result, "version", MIN(r->view->version, r->sample->map_version));
+	gw_set_number(c->result, "version", version);
+	write_cursor(r, version, cursor);
+	gw_set_text(c->result, "cursor", cursor);
 	gw_set(c->result, "outage", describe_outage(r));
 	gw_set(c->result, "cluster_unix_ms",
 	       status->clock ? json_integer((json_int_t)status->clock->unix_ms) : json_null());

@@ -36,6 +36,29 @@ class Browser:
         return self.send("GET", "/system/inventory").json()
 
 
+def check_changes(cluster: DevCluster, api: Native) -> None:
+    """The volumes are db, which is mapped, and log."""
+    def settled() -> Any:
+        cursor = api.get("/system/inventory")["cursor"]
+        return api.get("/system/inventory", changes_after=cursor)["volumes"] == [] and cursor
+
+    def changes(*command: str) -> Any:
+        cursor = wait_until("a settled map", 30, settled)
+        cluster.ashlar(*command)
+        return api.get("/system/inventory", changes_after=cursor)
+
+    db, log = (volume["id"] for volume in api.all("/volumes"))
+    mapping, = api.all("/mappings")
+    found = changes("volume", "resize", "db", "--size", "64MiB")
+    assert [each["id"] for each in found["volumes"] + found["mappings"]] == [db, mapping["id"]]
+    assert found["unchanged_ids"] == [log]
+    found = changes("volume", "delete", "log")
+    assert found["volumes"] + found["mappings"] == [] and found["unchanged_ids"] == [db, mapping["id"]]
+    for found in (changes("pool", "set", "pool1", "--slow-times", "4"),
+                  api.get("/system/inventory", changes_after=found["cursor"] + "0")):
+        assert found["unchanged_ids"] is None and len(found["volumes"]) == len(found["mappings"]) == 1
+
+
 def test_the_inventory_has_the_objects_of_the_collections(make_cluster: Maker) -> None:
     cluster = make_cluster(*SMALL, "--mdm", "1", "--gateway")
     cluster.volume("db", "64MiB")
@@ -60,6 +83,7 @@ def test_the_inventory_has_the_objects_of_the_collections(make_cluster: Maker) -
     cluster.ashlar("volume", "create", "log", "--size", "4MiB")
     assert [each["name"] for each in api.get("/system/inventory", known_version=short["version"])["volumes"]] == [
         "db", "log"]
+    check_changes(cluster, api)
 
     pool = inventory["pools"][0]["id"]
     point = wait_until("a point of history", 30, lambda: [

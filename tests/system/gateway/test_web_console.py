@@ -811,3 +811,8 @@ def test_ten_thousand_volumes(make_cluster, page):
     page.shows("v50")
     page.find("//input[@type='search']").send_keys("v9999")
     page.shows("1 of 10,000 volumes")
+    cluster.ashlar("volume", "clone", "v0", "v9999-clone")
+    page.shows("2 of 10,001 volumes", 15)
+    cluster.ashlar("volume", "delete", "v9999")
+    page.shows("1 of 10,000 volumes", 15)
+    page.shows("v9999-clone")

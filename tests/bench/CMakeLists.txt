@@ -15,6 +15,8 @@ ashlar_program(ashlar-bench-cluster ${sources})
 target_link_libraries(ashlar-bench-cluster PRIVATE ashlar_simcluster ashlar_simulate ashlar_sds_diskmodel)
 ashlar_program(ashlar-wide-load wide_load.c)
 target_link_libraries(ashlar-wide-load PRIVATE ashlar)
+ashlar_program(ashlar-many-hosts many_hosts.c)
+target_link_libraries(ashlar-many-hosts PRIVATE ashlar_mgmt)
 ashlar_program(ashlar-many-volumes many_volumes.c)
 target_link_libraries(ashlar-many-volumes PRIVATE ashlar_mgmt)
 

@@ -6,6 +6,7 @@ import time
 
 from compare_parts.place import Refused, say, run
 
+from . import acceptance, objects
 from .cluster import Cluster
 
 GROUP = "/sys/fs/cgroup/blkio"
@@ -161,4 +162,5 @@ def idle(place, args):
     return {"seconds": seconds, "daemons": found, "cpu_percent": sum(d["cpu_percent"] for d in found.values())}
 
 
-PARTS = {"sds": servers, "volumes": volumes, "pgs": groups, "devices": devices, "memory": memory, "idle": idle}
+PARTS = {"sds": servers, "volumes": volumes, "pgs": groups, "devices": devices, "memory": memory, "idle": idle,
+         "merges": objects.merges, "lists": objects.lists, "acceptance": acceptance.acceptance}

@@ -2,6 +2,8 @@
 """What was found, for people."""
 from compare_parts.report import number
 
+from . import acceptance, objects
+
 MIB = 1 << 20
 
 
@@ -57,7 +59,8 @@ def idle(part):
 
 
 PARTS = {"sds": servers, "volumes": volumes, "pgs": lambda part: costs("Placement groups of the pool: what an I/O costs", part),
-         "devices": devices, "memory": memory, "idle": idle}
+         "devices": devices, "memory": memory, "idle": idle, "merges": objects.report_merges, "lists": objects.report_lists,
+         "acceptance": acceptance.report_acceptance}
 
 
 def table(found):

@@ -218,16 +218,22 @@ static bool step_holders(struct mdm_service *svc, const Pb__Pool *pool)
 static bool step_requests(struct mdm_service *svc)
 {
 	struct step s = {.c = PB__CMD_SEAL_STEP__INIT};
+	bool any = false;
 
+	if (svc->seal->idle_version == svc->st->version)
+		return false;
 	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
 		const Pb__Pool *pool =
 			vol->seal_request ? mdm_pool(svc->st, MDM_PLACED_BY(vol)) : NULL;
 
+		any |= vol->seal_request != 0;
 		if (pool && (!mdm_pool_seals(pool) ||
 			     (seal_table(svc, pool->id)->as_of >= vol->seal_request &&
 			      !seal_counts_of(svc, vol).requested)))
 			add_id(&s, vol->id);
 	}
+	if (!any)
+		svc->seal->idle_version = svc->st->version;
 	return s.c.n_ids && propose(svc, PB__SEAL_STEP__SEAL_STEP_REQUESTS_DONE, &s);
 }
 

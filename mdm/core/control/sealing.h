@@ -60,6 +60,7 @@ struct svc_seal {
 	struct ash_htab nodes;	 /* struct seal_counts */
 	struct ash_htab named;	 /* by device number: the shards that stubs name there */
 	uint64_t version;	 /* of the map that @tables follow */
+	uint64_t idle_version;	 /* of a map in which no volume has a seal_request */
 	uint64_t tally_ns, step_ns, balance_ns;
 	bool changed;
 };

@@ -6,11 +6,14 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/htab.h"
 #include "common/map/map.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/sites.h"
+#include "mdm/core/state/sums.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
@@ -166,11 +169,10 @@ void mdm_capacity_of(const struct mdm_state *st, const Pb__Pool *pool, uint32_t 
 	struct mdm_capacity cap = {0};
 	struct unit *units = ash_xcalloc(st->table[PB__KIND__KIND_SDS].count + 1, sizeof(*units));
 	struct ash_htab sds_bytes = {0};
-	size_t count = 0;
+	size_t count = 0, i = 0;
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		uint64_t unit;
-		size_t i;
 
 		if (dev->pool != pool->id || dev->state == PB__DEVICE_STATE__DEVICE_ADDING ||
 		    dev->leaving)
@@ -178,8 +180,10 @@ void mdm_capacity_of(const struct mdm_state *st, const Pb__Pool *pool, uint32_t 
 		unit = unit_of(arg, dev);
 		if (!unit)
 			continue;
-		for (i = 0; i < count && units[i].id != unit; i++)
-			;
+		/* The devices of a server mostly follow each other. */
+		if (i >= count || units[i].id != unit)
+			for (i = 0; i < count && units[i].id != unit; i++)
+				;
 		if (i == count) {
 			int site = mdm_pool_site(pool, mdm_site_of_unit(st, unit));
 
@@ -204,17 +208,46 @@ void mdm_capacity_of(const struct mdm_state *st, const Pb__Pool *pool, uint32_t 
 	*ret_cap = cap;
 }
 
+static void add_volume(const Pb__Volume *vol, struct mdm_capacity *cap)
+{
+	if (mdm_volume_provisioned(vol))
+		*(vol->thin ? &cap->thin : &cap->thick) += vol->size;
+}
+
+static struct mdm_capacity count_volumes(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	struct mdm_capacity cap = {0};
+
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (mdm_volume_counts_in(st, vol, pool->id))
+			add_volume(vol, &cap);
+	return cap;
+}
+
+static void add_arriving(const struct mdm_state *st, const Pb__Pool *source, uint64_t vtree,
+			 struct mdm_capacity *cap)
+{
+	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, vtree, Pb__Volume, vol)
+		if (vol->pool == source->id)
+			add_volume(vol, cap);
+}
+
 void mdm_capacity_add_volumes(const struct mdm_state *st, const Pb__Pool *pool,
 			      struct mdm_capacity *cap)
 {
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
-		if (!mdm_volume_counts_in(st, vol, pool->id) || !mdm_volume_provisioned(vol))
-			continue;
-		if (vol->thin)
-			cap->thin += vol->size;
-		else
-			cap->thick += vol->size;
+	struct mdm_capacity sum = {0};
+
+	if (mdm_sums_add_volumes(st, pool->id, &sum)) {
+		MDM_EACH_MIGRATION(st, source, m)
+			if (m->target == pool->id && source->id != pool->id)
+				add_arriving(st, source, m->vtree, &sum);
+		ASH_ASSERT_SLOW(sum.thin == count_volumes(st, pool).thin &&
+				sum.thick == count_volumes(st, pool).thick);
+	} else {
+		sum = count_volumes(st, pool);
 	}
+	cap->thin += sum.thin;
+	cap->thick += sum.thick;
 }
 
 /* The object's devices count in fault unit @to, or not at all if that is 0. */
@@ -241,12 +274,6 @@ static uint64_t unit_if_up(void *arg, const Pb__Device *dev)
 	return mdm_device_usable(o->st, dev) ? mdm_unit_of(o->st, dev->id) : 0;
 }
 
-void mdm_capacity(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
-		  struct mdm_capacity *ret_cap)
-{
-	mdm_capacity_without(st, pool, spare_pct, PB__KIND__KIND_NONE, 0, ret_cap);
-}
-
 static uint64_t unit_even_if_failed(void *arg, const Pb__Device *dev)
 {
 	const struct object *o = arg;
@@ -254,17 +281,56 @@ static uint64_t unit_even_if_failed(void *arg, const Pb__Device *dev)
 	return mdm_unit_of(o->st, dev->id);
 }
 
+static struct mdm_capacity count_devices(const struct mdm_state *st, const Pb__Pool *pool,
+					 uint32_t spare_pct, bool failed_too)
+{
+	struct mdm_capacity cap;
+
+	mdm_capacity_of(st, pool, spare_pct, failed_too ? unit_even_if_failed : unit_unless_failed,
+			&(struct object){.st = st}, &cap);
+	return cap;
+}
+
+static bool is_same(const struct mdm_capacity *a, struct mdm_capacity b)
+{
+	return a->raw == b.raw && a->data == b.data && a->usable == b.usable &&
+	       a->spare_needed == b.spare_needed && a->units == b.units &&
+	       !memcmp(a->site_units, b.site_units, sizeof(b.site_units));
+}
+
+/* Every volume creation asks for this several times. */
+static struct mdm_capacity sum_devices(const struct mdm_state *st, const Pb__Pool *pool,
+				       uint32_t spare_pct, bool failed_too)
+{
+	struct mdm_device_sums *sums = mdm_sums_of_devices(st, pool);
+
+	if (!sums || spare_pct != pool->spare_pct)
+		return count_devices(st, pool, spare_pct, failed_too);
+	if (!sums->counted[failed_too])
+		sums->capacity[failed_too] = count_devices(st, pool, spare_pct, failed_too);
+	sums->counted[failed_too] = true;
+	ASH_ASSERT_SLOW(is_same(&sums->capacity[failed_too],
+				count_devices(st, pool, spare_pct, failed_too)));
+	return sums->capacity[failed_too];
+}
+
+void mdm_capacity(const struct mdm_state *st, const Pb__Pool *pool, uint32_t spare_pct,
+		  struct mdm_capacity *ret_cap)
+{
+	*ret_cap = sum_devices(st, pool, spare_pct, false);
+	mdm_capacity_add_volumes(st, pool, ret_cap);
+}
+
 void mdm_capacity_promised(const struct mdm_state *st, const Pb__Pool *pool,
 			   struct mdm_capacity *ret_cap)
 {
-	struct mdm_capacity all;
 	uint64_t data;
 
 	mdm_capacity(st, pool, pool->spare_pct, ret_cap);
 	if (!pool->had_volume || !mdm_gate_enabled(st, ASH_GATE_LEDGER))
 		return;
-	mdm_capacity_of(st, pool, 0, unit_even_if_failed, &(struct object){.st = st}, &all);
-	data = MAX(all.data, pool->raw_before_loss / ash_pool_replicas(pool));
+	data = sum_devices(st, pool, pool->spare_pct, true).data;
+	data = MAX(data, pool->raw_before_loss / ash_pool_replicas(pool));
 	ret_cap->usable = least(data / 100 * (100 - pool->spare_pct), ret_cap->data);
 }
 

@@ -12,6 +12,7 @@
 #include "common/base/check.h"
 #include "common/base/clean.h"
 #include "mdm/core/state/index.h"
+#include "mdm/core/state/sums.h"
 
 #define KEPT_MIN 256
 #define OBJECTS_PER_ENTRY 8
@@ -31,12 +32,14 @@ struct mdm_changes {
 	uint64_t began;	      /* the version at which the state was made or restored */
 	struct ash_htab sdcs; /* mdm_sdc_last_change(), if later; the number itself is the value */
 	uint64_t silent_device_changes;
+	struct mdm_sums *sums;
 };
 
 void mdm_changes_init(struct mdm_state *st)
 {
 	st->changes = ash_xcalloc(1, sizeof(*st->changes));
 	st->changes->began = st->version;
+	st->changes->sums = mdm_sums_new();
 	for (int kind = 0; kind < MDM_KINDS; kind++)
 		st->changes->log[kind].floor = st->version;
 }
@@ -46,7 +49,13 @@ void mdm_changes_done(struct mdm_state *st)
 	for (int kind = 0; kind < MDM_KINDS; kind++)
 		free(st->changes->log[kind].entry);
 	ash_htab_done(&st->changes->sdcs);
+	mdm_sums_free(st->changes->sums);
 	free(st->changes);
+}
+
+struct mdm_sums *mdm_sums_of(const struct mdm_state *st)
+{
+	return st->changes->sums;
 }
 
 static void make_room(struct log *log, size_t objects)

@@ -2,6 +2,7 @@
 #include "desk.h"
 
 #include "common/base/list.h"
+#include "mdm/core/state/sums.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
 struct desk_server desk_servers[8];
@@ -145,10 +146,17 @@ static void commit_first(struct desk *d)
 	free(e.data);
 }
 
+/* Tests set the sizes of devices and volumes directly, which the change log does not see. */
+static void allow_edits(struct desk *d)
+{
+	mdm_sums_forget(mdm_sums_of(d->c.st));
+}
+
 void desk_run(struct desk *d)
 {
 	unsigned ran = 1;
 
+	allow_edits(d);
 	while (ran) {
 		uint64_t began = d->now;
 
@@ -158,6 +166,7 @@ void desk_run(struct desk *d)
 		if (d->now - began > d->worst_ns)
 			d->worst_ns = d->now - began;
 	}
+	allow_edits(d);
 }
 
 static void heartbeat(struct desk *d, struct desk_server *s)
@@ -266,6 +275,7 @@ int desk_ask(struct desk_client *c, Pb__Request *req)
 	static uint64_t next = 1;
 	unsigned before = c->replies;
 
+	allow_edits(c->desk);
 	req->id = next++;
 	if (desk_asked_count < desk_asked_room) {
 		struct desk_entry *e = &desk_asked[desk_asked_count++];

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "seal_desk.h"
+#include "mdm/core/state/sums.h"
 
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
@@ -11,6 +12,7 @@ Pb__Pool *seal_pool(struct seal_desk *s)
 
 Pb__Volume *seal_volume(struct seal_desk *s)
 {
+	mdm_sums_forget(mdm_sums_of(s->d.c.st)); /* the caller may edit it */
 	return s->d.c.st->table[PB__KIND__KIND_VOLUME].obj[0];
 }
 

@@ -124,7 +124,8 @@ struct mdm_session;
  *           what apply said; -ENOTSUP not the leader; -EIO unknown whether it will be applied.
  *           Applied commands reach mdm_service_applied() on every member, before done on the
  *           leader. Never called from inside propose, nor after mdm_service_free().
- * @reply, push: to one session; borrowed, packed at once.
+ * @reply, push: to one session; borrowed, packed at once. Only the scalar fields of a map in them
+ *           can be read without packing it: see state/packed_map.h.
  */
 struct mdm_port {
 	struct ash_timers *timers;
@@ -143,6 +144,8 @@ struct mdm_port {
 	void (*reply)(struct mdm_port *port, struct mdm_session *s, const Pb__Reply *reply);
 	void (*push)(struct mdm_port *port, struct mdm_session *s, const Pb__Push *push);
 	void (*close)(struct mdm_port *port, struct mdm_session *s);
+	/* Bytes that wait to be sent, on all connections together. May be NULL. */
+	size_t (*backlog)(struct mdm_port *port);
 	/* Where a session comes from, for people; borrowed. May be NULL. */
 	const char *(*from)(struct mdm_port *port, struct mdm_session *s);
 	/* Members of the log, on the leader: who takes part and how. NULL where they are fixed

@@ -70,6 +70,16 @@ static void push(struct mdm_port *port, struct mdm_session *s, const Pb__Push *p
 	ash_ctl_peer_push(peer_of(s)->peer, p);
 }
 
+static size_t backlog(struct mdm_port *port)
+{
+	struct mdm_shell *sh = port->shell;
+	size_t bytes = 0;
+
+	ash_list_each(it, &sh->peers)
+		bytes += ash_ctl_peer_backlog(ash_container_of(it, struct shell_peer, node)->peer);
+	return bytes;
+}
+
 static const char *from(struct mdm_port *port, struct mdm_session *s)
 {
 	return ash_ctl_peer_name(peer_of(s)->peer);
@@ -534,6 +544,7 @@ static void init(struct mdm_shell *sh, struct ev_loop *loop, const struct mdm_sh
 				     .reply = reply,
 				     .push = push,
 				     .close = close_session,
+				     .backlog = backlog,
 				     .from = from,
 				     .peers = shell_peers,
 				     .greet = shell_greet,

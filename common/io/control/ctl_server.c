@@ -283,6 +283,11 @@ int64_t ash_ctl_peer_uid(const struct ash_ctl_peer *peer)
 	return ash_local_peer_uid(peer->stream.fd);
 }
 
+size_t ash_ctl_peer_backlog(const struct ash_ctl_peer *peer)
+{
+	return peer->stream.queued;
+}
+
 void ash_ctl_peer_reply(struct ash_ctl_peer *peer, const Pb__Reply *reply)
 {
 	Pb__Error error = PB__ERROR__INIT;

@@ -44,6 +44,8 @@ void *ash_ctl_peer_owner(struct ash_ctl_peer *peer);
 const char *ash_ctl_peer_name(const struct ash_ctl_peer *peer); /* "127.0.0.1:41234" */
 /* See ash_local_peer_uid(). */
 int64_t ash_ctl_peer_uid(const struct ash_ctl_peer *peer);
+/* Bytes that wait for the peer to read them. */
+size_t ash_ctl_peer_backlog(const struct ash_ctl_peer *peer);
 /* Packed at once. A peer that does not read gets at most 256 MiB queued, then it is closed. */
 void ash_ctl_peer_reply(struct ash_ctl_peer *peer, const Pb__Reply *reply);
 void ash_ctl_peer_push(struct ash_ctl_peer *peer, const Pb__Push *push);

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "mdm/core/control/node_use.h"
+#include "mdm/core/state/packed_map.h"
 #include "mdm/core/state/sites.h"
 
 /* It was in sync, and is to be again. One that is new on the device comes from elsewhere. */
@@ -70,13 +71,10 @@ static void note_leaving(struct svc_dev *d, bool leaving)
 	d->had_bytes = leaving && d->had_bytes > bytes ? d->had_bytes : bytes;
 }
 
-void groups_count(struct mdm_service *svc)
+static void count_rows(struct mdm_service *svc)
 {
 	struct ash_htab site_bits = {0};
 
-	if (svc->groups_version == svc->st->version)
-		return;
-	svc->groups_version = svc->st->version;
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		struct svc_dev *d = svc_dev(svc, dev->id);
 		int site = mdm_pool_site_of(svc->st, mdm_pool(svc->st, dev->pool), dev->id);
@@ -100,6 +98,18 @@ void groups_count(struct mdm_service *svc)
 			count_row(svc, pool, &rows->row[pg], &site_bits, p);
 	}
 	ash_htab_done(&site_bits);
+}
+
+void groups_count(struct mdm_service *svc)
+{
+	uint64_t counted = svc->groups_version;
+
+	if (counted == svc->st->version)
+		return;
+	svc->groups_version = svc->st->version;
+	/* Volumes, snapshots and mappings change no row. */
+	if (counted > svc->st->version || mdm_common_last_change(svc->st) > counted)
+		count_rows(svc);
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		struct svc_dev *d = svc_dev(svc, dev->id);
 

@@ -430,6 +430,7 @@ struct mdm_service {
 	struct proposer proposer[PROPOSERS];
 	struct ash_timer push_timer, tick_timer;
 	struct svc_push_queue push_queue[SVC_PUSH_QUEUES];
+	uint64_t whole_ns;	       /* when a whole map was last pushed */
 	struct mdm_map_packer *packer; /* state/packed_map.h */
 	uint64_t exited_ns;	       /* of the latest exit report; 0 = none */
 	uint64_t search_ns; /* ctl_detect.c: SDSs may be looking for the leader until then */

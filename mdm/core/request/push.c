@@ -6,6 +6,8 @@
  * others. A turn queues the sessions that are due, and serves the queues in order of urgency until
  * its time is up.
  */
+#include <sys/param.h>
+
 #include "common/base/check.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/request/request.h"
@@ -13,15 +15,26 @@
 
 /* A queue that more urgent ones have kept waiting for so long goes first for one turn. */
 #define STARVED_MS 200
+/*
+ * In a large cluster, a tick or the encoding of a section takes longer than SVC_MAPS_MS. A turn is
+ * extended by as much, up to this limit, or it would send one map for each of those.
+ */
+#define EXTENSION_MAX_MS 80
 /* An SDC that lacks more removals gets a delta, long before it would need a whole map. */
 #define REMOVALS_LAG_MAX (MDM_REMOVED_MAX / 8)
+/* Whole maps wait while more than this is unsent, but not for a peer that does not read. */
+#define BACKLOG_BYTES (256u << 20)
+#define BACKLOG_WAIT_MS 1000
+#define BACKLOG_POLL_MS 10
 
 /* What a turn compares each SDC with. */
 struct turn {
 	struct mdm_service *svc;
 	uint64_t now, common_version, place_version;
 	uint64_t lag_version; /* an SDC with an older map lacks too many removals */
-	bool number_pending;  /* some SDC is to get the place version later */
+	uint64_t extension_ns;
+	bool number_pending; /* some SDC is to get the place version later */
+	bool backlogged;     /* whole maps wait for the network */
 };
 
 void svc_push_init(struct mdm_service *svc)
@@ -55,6 +68,7 @@ void svc_follow(struct mdm_session *s, uint64_t version)
 {
 	s->follows = true;
 	s->sent_version = s->seen_version = version;
+	s->sent_place = version; /* a map has the place version of its time */
 	ash_list_remove(&s->push_node);
 	svc_push_soon(s->svc);
 }
@@ -64,6 +78,11 @@ void svc_follow(struct mdm_session *s, uint64_t version)
 static bool needs_whole_map(const struct mdm_session *s)
 {
 	return !s->sent_version || s->sent_version < s->svc->st->removed_floor;
+}
+
+bool svc_whole_map_is_queued(const struct mdm_session *s)
+{
+	return s->follows && !ash_list_empty(&s->push_node) && needs_whole_map(s);
 }
 
 /*
@@ -111,6 +130,11 @@ static void enqueue(struct turn *t, struct mdm_session *s)
 
 /* ---------------------------------------------------------------- pushing */
 
+bool svc_may_send_whole_map(struct mdm_service *svc)
+{
+	return !svc->port->backlog || svc->port->backlog(svc->port) <= BACKLOG_BYTES;
+}
+
 static void push_map(struct mdm_session *s, Pb__Map *map)
 {
 	Pb__Push push = PB__PUSH__INIT;
@@ -123,13 +147,28 @@ static void push_map(struct mdm_session *s, Pb__Map *map)
 	s->sent_place = map->place_version;
 	s->told_ns = svc_now(s->svc);
 	if (!map->base_version)
-		s->whole_ns = svc_now(s->svc);
+		s->svc->whole_ns = s->whole_ns = s->told_ns;
 	s->svc->port->push(s->svc->port, s, &push);
+}
+
+static Pb__Map *pack(struct turn *t, enum mdm_audience audience, uint64_t id, uint64_t have)
+{
+	uint64_t began = svc_now(t->svc);
+	Pb__Map *map = mdm_map_pack(t->svc->packer, audience, id, have);
+
+	t->extension_ns += 2 * (svc_now(t->svc) - began); /* to encode, and to send */
+	return map;
+}
+
+static bool time_is_up(const struct turn *t, uint64_t now)
+{
+	return now >=
+	       t->now + SVC_MAPS_MS * SVC_MS + MIN(t->extension_ns, EXTENSION_MAX_MS * SVC_MS);
 }
 
 static void serve_sdc(struct turn *t, struct mdm_session *s)
 {
-	Pb__Map *map = mdm_map_pack(t->svc->packer, MDM_FOR_SDC, s->sdc, s->sent_version);
+	Pb__Map *map = pack(t, MDM_FOR_SDC, s->sdc, s->sent_version);
 
 	s->seen_version = map->version;
 	if (mdm_map_has_common_news(map) || sdc_is_due(t, s))
@@ -148,13 +187,20 @@ static bool serve(struct turn *t, struct svc_push_queue *q)
 
 		if (!is_behind(s))
 			continue;
+		if (needs_whole_map(s) && t->now < t->svc->whole_ns + BACKLOG_WAIT_MS * SVC_MS &&
+		    !svc_may_send_whole_map(t->svc)) {
+			t->backlogged = true;
+			if (q < &t->svc->push_queue[SVC_PUSH_SDS_WHOLE]) /* queued for a delta */
+				continue;
+			ash_list_push_front(&q->sessions, node);
+			break;
+		}
 		if (s->role == SVC_SDS)
-			push_map(s, mdm_map_pack(t->svc->packer, MDM_FOR_SDS, s->sds,
-						 s->sent_version));
+			push_map(s, pack(t, MDM_FOR_SDS, s->sds, s->sent_version));
 		else
 			serve_sdc(t, s);
 		q->since_ns = svc_now(t->svc);
-		if (q->since_ns >= t->now + SVC_MAPS_MS * SVC_MS)
+		if (time_is_up(t, q->since_ns))
 			return false;
 	}
 	return true;
@@ -194,6 +240,8 @@ void on_push_timer(struct ash_timer *timer)
 
 	if (st->removed_count > REMOVALS_LAG_MAX)
 		t.lag_version = st->removed[st->removed_count - REMOVALS_LAG_MAX - 1]->version;
+	/* Other work has taken the time since the timer was due. */
+	t.extension_ns = t.now - MIN(t.now, timer->deadline_ns);
 	svc->maps_ns = 0;
 	data_keys_push_changes(svc);
 	ash_list_each(it, &svc->sessions) {
@@ -204,9 +252,10 @@ void on_push_timer(struct ash_timer *timer)
 	}
 	if (!serve_all(&t))
 		svc_push_soon(svc);
-	else if (t.number_pending && !ash_timer_is_set(&svc->push_timer))
+	else if ((t.backlogged || t.number_pending) && !ash_timer_is_set(&svc->push_timer))
 		ash_timer_set(svc->port->timers, &svc->push_timer,
-			      svc_now(svc) + SVC_NUMBER_MS * SVC_MS);
+			      svc_now(svc) +
+				      (t.backlogged ? BACKLOG_POLL_MS : SVC_NUMBER_MS) * SVC_MS);
 }
 
 void push_leader(struct mdm_service *svc)

@@ -19,6 +19,9 @@ void svc_push_soon(struct mdm_service *svc);
 void on_push_timer(struct ash_timer *timer);
 /* Tells every SDS and SDC the new leader's address. */
 void push_leader(struct mdm_service *svc);
+/* False while the network is still busy with earlier maps. */
+bool svc_may_send_whole_map(struct mdm_service *svc);
+bool svc_whole_map_is_queued(const struct mdm_session *s);
 /* Starts pushing to the session: it has @version. */
 void svc_follow(struct mdm_session *s, uint64_t version);
 

@@ -117,12 +117,14 @@ static const Pb__Sds *sds_of(const struct mdm_session *s)
 	return s->sds ? mdm_sds(s->svc->st, s->sds) : mdm_find_sds_uuid(s->svc->st, &uuid);
 }
 
-/* A data server that has no map yet asks again and again, while its own waits for its turn or is on
+/* An SDS or SDC that has no map yet asks again and again, while its own waits for its turn or is on
  * its way. Made once more for each question, all maps would come later still. Nor does it get what
  * is new to an old map that it has, when it is to have the whole: that would look like a
  * repetition. */
 static bool is_coming(const struct mdm_session *s, uint64_t have)
 {
+	if (s->role == SVC_SDC)
+		return svc_whole_map_is_queued(s);
 	if (s->role != SVC_SDS || !s->follows)
 		return false;
 	return !s->sent_version ||

@@ -122,7 +122,8 @@ static void answer_register(struct mdm_session *s, uint64_t id, const Pb__SdsReg
 	uint64_t began = svc_now(svc);
 	Pb__Reply reply = PB__REPLY__INIT;
 
-	if (!r->map_version && svc->maps_ns >= SVC_MAPS_MS * SVC_MS) {
+	if (!r->map_version &&
+	    (svc->maps_ns >= SVC_MAPS_MS * SVC_MS || !svc_may_send_whole_map(svc))) {
 		svc_reply_ok(s, id);
 		svc_follow(s, 0);
 		return;

@@ -42,12 +42,21 @@ struct section_key {
 	uint64_t since; /* it has what is newer than this version */
 };
 
+/* An encoded object or row. */
+struct item {
+	uint64_t id; /* of a row: its pool's */
+	uint32_t pg, bytes;
+	size_t at; /* of its length prefix */
+};
+
 struct section {
 	struct ash_list node; /* the most recently used first */
 	struct section_key key;
 	uint64_t version, applied, silent_changes; /* of the state when it was made */
 	uint8_t *data; /* without the first tag, as an unknown field has it */
 	size_t bytes, room;
+	struct item *item; /* only in a section of a whole map */
+	size_t items, item_room;
 	struct mdm_objects sdss; /* instead of @data, for the SDSs of an SDC's pool */
 };
 
@@ -75,20 +84,68 @@ static void put_varint(struct section *s, uint64_t value)
 	s->data[s->bytes++] = (uint8_t)value;
 }
 
-static void encode(struct mdm_map_packer *p, struct section *s, const void *message)
+/* Makes a section, copying what is still valid from its outdated predecessor. */
+struct writer {
+	struct mdm_map_packer *packer;
+	struct section *section;
+	const struct section *old; /* may be NULL */
+	size_t next;		   /* of its items; those that stay keep their order */
+};
+
+/* Return: where the item begins. */
+static size_t begin_item(struct writer *w, size_t bytes)
 {
-	size_t bytes = protobuf_c_message_get_packed_size(message);
+	struct section *s = w->section;
 	size_t needed = s->bytes + bytes + 2 * VARINT_MAX_BYTES;
+	uint32_t field = w->packer->field[s->key.kind];
 
 	if (needed > s->room) {
-		s->room = needed + needed / 2;
+		s->room = MAX(needed + needed / 2, w->old ? w->old->bytes + w->old->bytes / 8 : 0);
 		s->data = ash_xrealloc(s->data, s->room);
 	}
 	if (s->bytes)
-		put_varint(s, p->field[s->key.kind] << 3 | PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED);
+		put_varint(s, field << 3 | PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED);
+	return s->bytes;
+}
+
+static void end_item(struct section *s, uint64_t id, uint32_t pg, size_t at)
+{
+	if (s->key.since)
+		return;
+	if (s->items == s->item_room) {
+		s->item_room += s->item_room / 2 + 16;
+		s->item = ash_xrealloc(s->item, s->item_room * sizeof(*s->item));
+	}
+	s->item[s->items++] = (struct item){id, pg, (uint32_t)(s->bytes - at), at};
+}
+
+static void encode(struct writer *w, uint64_t id, uint32_t pg, const void *message)
+{
+	size_t bytes = protobuf_c_message_get_packed_size(message), at = begin_item(w, bytes);
+	struct section *s = w->section;
+
 	put_varint(s, bytes);
 	s->bytes += protobuf_c_message_pack(message, s->data + s->bytes);
-	p->counts.encoded++;
+	end_item(s, id, pg, at);
+	w->packer->counts.encoded++;
+}
+
+/* Return: false if it has to be encoded. */
+static bool reuse(struct writer *w, uint64_t id, uint32_t pg, uint64_t version)
+{
+	while (w->old && version <= w->old->version && w->next < w->old->items) {
+		const struct item *item = &w->old->item[w->next++];
+		size_t at;
+
+		if (item->id != id || item->pg != pg)
+			continue;
+		at = begin_item(w, item->bytes);
+		memcpy(w->section->data + at, w->old->data + item->at, item->bytes);
+		w->section->bytes += item->bytes;
+		end_item(w->section, id, pg, at);
+		return true;
+	}
+	return false;
 }
 
 /* ---------------------------------------------------------------- what a section contains */
@@ -149,31 +206,33 @@ static bool has_object(const struct mdm_state *st, const struct section_key *key
 	}
 }
 
-static void fill_objects(struct mdm_map_packer *p, struct section *s)
+static void fill_objects(const struct mdm_state *st, struct writer *w)
 {
-	struct mdm_objects changed = mdm_changed_since(p->st, s->key.kind, s->key.since);
+	const struct section_key *key = &w->section->key;
+	struct mdm_objects changed = mdm_changed_since(st, key->kind, key->since);
 
-	for (size_t i = 0; i < changed.count; i++)
-		if (has_object(p->st, &s->key, changed.obj[i]))
-			encode(p, s, changed.obj[i]);
+	for (size_t i = 0; i < changed.count; i++) {
+		void *obj = changed.obj[i];
+
+		if (has_object(st, key, obj) &&
+		    !reuse(w, mdm_obj_id(obj), 0, *mdm_obj_version(key->kind, obj)))
+			encode(w, mdm_obj_id(obj), 0, obj);
+	}
 	free(changed.obj);
 }
 
-static void fill_rows(struct mdm_map_packer *p, struct section *s)
+static void fill_rows(struct writer *w, const struct mdm_rows *rows)
 {
-	for (size_t i = 0; i < p->st->rows_count; i++) {
-		const struct mdm_rows *rows = p->st->rows[i];
+	for (uint32_t pg = rows->newest;
+	     pg != MDM_NO_ROW && rows->row[pg].gen > w->section->key.since;
+	     pg = rows->row[pg].older) {
+		Pb__Row *row;
 
-		if (!has_table(p->st, &s->key, rows->pool))
+		if (reuse(w, rows->pool, pg, rows->row[pg].gen))
 			continue;
-		for (uint32_t pg = rows->newest;
-		     pg != MDM_NO_ROW && rows->row[pg].gen > s->key.since;
-		     pg = rows->row[pg].older) {
-			Pb__Row *row = mdm_row_pb(rows, pg);
-
-			encode(p, s, row);
-			ash_pb_free(row);
-		}
+		row = mdm_row_pb(rows, pg);
+		encode(w, rows->pool, pg, row);
+		ash_pb_free(row);
 	}
 }
 
@@ -211,24 +270,40 @@ static uint64_t last_change(const struct mdm_state *st, const struct section_key
 	return last;
 }
 
-/* The large sections outlive changes of other kinds. No object ever moves to another domain. */
-static bool is_current(const struct mdm_state *st, const struct section *s)
+/*
+ * Whether the objects of a section are unchanged if their versions are. That is relied on only for
+ * the large kinds. No object ever moves to another domain.
+ */
+static bool versions_tell(const struct mdm_state *st, const struct section *s)
 {
 	switch (s->key.kind) {
 	case MDM_KIND_ROWS:
-		return MAX(mdm_last_change(st, MDM_KIND_ROWS, st->version),
-			   mdm_last_change(st, PB__KIND__KIND_POOL, st->version)) <= s->version;
+		return mdm_last_change(st, PB__KIND__KIND_POOL, st->version) <= s->version;
 	case PB__KIND__KIND_DEVICE:
-		return mdm_last_change(st, s->key.kind, st->version) <= s->version &&
-		       mdm_silent_device_changes(st) == s->silent_changes;
+		return mdm_silent_device_changes(st) == s->silent_changes;
 	case PB__KIND__KIND_VOLUME:
 	case PB__KIND__KIND_MAPPING:
 	case PB__KIND__KIND_LAYER:
 	case PB__KIND__KIND_DELETED_VOLUME:
-		return mdm_last_change(st, s->key.kind, st->version) <= s->version;
+		return true;
 	default:
-		return s->version == st->version && s->applied == st->applied;
+		return false;
 	}
+}
+
+static bool is_current(const struct mdm_state *st, const struct section *s)
+{
+	if (versions_tell(st, s))
+		return mdm_last_change(st, s->key.kind, st->version) <= s->version;
+	return s->version == st->version && s->applied == st->applied;
+}
+
+static bool is_reusable(const struct mdm_state *st, const struct section *s)
+{
+	uint64_t scope = s->key.scope;
+
+	return !s->key.since && versions_tell(st, s) &&
+	       (!scope || mdm_pool(st, scope) || mdm_domain(st, scope));
 }
 
 static void section_free(struct mdm_map_packer *p, struct section *s)
@@ -237,6 +312,7 @@ static void section_free(struct mdm_map_packer *p, struct section *s)
 	p->delta_bytes -= s->key.since ? s->room : 0;
 	ash_list_remove(&s->node);
 	free(s->data);
+	free(s->item);
 	free(s->sdss.obj);
 	free(s);
 }
@@ -256,25 +332,32 @@ static void sweep(struct mdm_map_packer *p)
 		bool full = p->section_count > SECTIONS_MAX || p->delta_bytes > DELTA_BYTES_MAX;
 
 		newer = node->prev;
-		if (!is_current(p->st, s) || (full && s->key.since))
+		if (!(is_current(p->st, s) || is_reusable(p->st, s)) || (full && s->key.since))
 			section_free(p, s);
 	}
 }
 
-static struct section *section_new(struct mdm_map_packer *p, const struct section_key *key)
+static struct section *section_new(struct mdm_map_packer *p, const struct section_key *key,
+				   struct section *old)
 {
 	struct section *s = ash_xcalloc(1, sizeof(*s));
+	struct writer w = {.packer = p, .section = s, .old = old};
 
 	s->key = *key;
 	s->version = p->st->version;
 	s->applied = p->st->applied;
 	s->silent_changes = mdm_silent_device_changes(p->st);
-	if (key->kind == MDM_KIND_ROWS)
-		fill_rows(p, s);
-	else if (lists_pool_sdss(key))
+	if (lists_pool_sdss(key)) {
 		fill_pool_sdss(p->st, s);
-	else
-		fill_objects(p, s);
+	} else if (key->kind != MDM_KIND_ROWS) {
+		fill_objects(p->st, &w);
+	} else {
+		for (size_t i = 0; i < p->st->rows_count; i++)
+			if (has_table(p->st, key, p->st->rows[i]->pool))
+				fill_rows(&w, p->st->rows[i]);
+	}
+	if (old)
+		section_free(p, old);
 	ash_list_push_front(&p->sections, &s->node);
 	p->section_count++;
 	p->delta_bytes += key->since ? s->room : 0;
@@ -294,11 +377,13 @@ static const struct section *section_get(struct mdm_map_packer *p, struct sectio
 		if (s->key.kind != key.kind || s->key.since != key.since ||
 		    s->key.scope != key.scope || s->key.audience != key.audience)
 			continue;
+		if (!is_current(p->st, s))
+			return section_new(p, &key, s);
 		ash_list_remove(&s->node);
 		ash_list_push_front(&p->sections, &s->node);
 		return s;
 	}
-	return section_new(p, &key);
+	return section_new(p, &key, NULL);
 }
 
 /* ---------------------------------------------------------------- assembling */

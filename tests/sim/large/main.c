@@ -7,7 +7,7 @@
 #include "mdm/core/state/vtree.h"
 #include "tests/sim/large/model.h"
 
-#define IDLE_MS 3000
+#define IDLE_MS 4000
 #define PIPELINED 256
 
 static struct large_size size = {.servers = 512,
@@ -68,12 +68,8 @@ static void report(const struct large *l, const char *phase)
 static void run_phases(struct large *l)
 {
 	report(l, "placement");
-	large_cold_start(l);
-	report(l, "cold start");
-	large_recover(l);
-	report(l, "resync");
+	large_warm_start(l);
 	large_idle(l, IDLE_MS);
-	report(l, "settling");
 	large_idle(l, IDLE_MS);
 	report(l, "idle");
 	large_create_volumes(l, 1);
@@ -86,6 +82,10 @@ static void run_phases(struct large *l)
 	report(l, "delete 1");
 	large_change_leader(l);
 	report(l, "leader change");
+	large_cold_start(l);
+	report(l, "cold start");
+	large_recover(l);
+	report(l, "resync");
 	large_lose_fault_set(l);
 	report(l, "fault set lost");
 	large_recover(l);

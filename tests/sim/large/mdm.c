@@ -4,12 +4,14 @@
 #include <time.h>
 
 #include "common/base/clean.h"
+#include "common/base/clock.h"
 #include "common/base/crc.h"
 #include "mdm/core/leader/leader.h"
 #include "mdm/core/state/packed_map.h"
 #include "tests/sim/large/model.h"
 
-#define STEP_MS 2 /* an entry commits in the next round */
+#define STEP_MS 2      /* an entry commits in the next round */
+#define LOOK_NS 200000 /* reading the CPU clock takes a system call */
 /* As in mdm/shell/raft/open.c. */
 #define INFLIGHT_ENTRIES 256
 #define SNAPSHOT_ENTRIES 8192
@@ -65,6 +67,7 @@ static void follow_cpu(struct large *l)
 static void turn_begin(struct large *l)
 {
 	l->turn_cpu_ns = l->cpu_ns = cpu_ns(l);
+	l->look_ns = l->size.timed ? ash_clock_ns() + LOOK_NS : 0;
 	if (l->svc)
 		l->costs.encoded -= mdm_map_packer_counts(l->svc->packer).encoded;
 }
@@ -72,6 +75,7 @@ static void turn_begin(struct large *l)
 static void turn_end(struct large *l, const char *what)
 {
 	follow_cpu(l);
+	l->look_ns = 0;
 	if (l->svc)
 		l->costs.encoded += mdm_map_packer_counts(l->svc->packer).encoded;
 	l->costs.cpu_ns += l->cpu_ns - l->turn_cpu_ns;
@@ -95,7 +99,13 @@ static struct large *of(struct mdm_port *port)
 
 static uint64_t port_now(struct mdm_port *port)
 {
-	return of(port)->now;
+	struct large *l = of(port);
+
+	if (l->look_ns && ash_clock_ns() >= l->look_ns) {
+		follow_cpu(l);
+		l->look_ns = ash_clock_ns() + LOOK_NS;
+	}
+	return l->now;
 }
 
 static uint64_t port_unix_ms(struct mdm_port *port)
@@ -139,7 +149,6 @@ static void transmit(struct large *l, struct large_peer *p, const void *message,
 	l->costs.host_maps += p->role == LARGE_HOST;
 	l->costs.whole_maps += !map->base_version;
 	l->costs.map_bytes += bytes;
-	follow_cpu(l); /* the core limits the time that it spends on maps */
 }
 
 static void port_reply(struct mdm_port *port, struct mdm_session *s, const Pb__Reply *reply)

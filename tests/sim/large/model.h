@@ -29,7 +29,6 @@ struct large_costs {
 	uint64_t entries;    /* of the log */
 	uint64_t encoded;    /* objects and rows, for maps */
 	uint64_t sds_maps, host_maps, whole_maps, map_bytes;
-	unsigned refusals;
 };
 
 enum large_role { LARGE_SERVER, LARGE_HOST, LARGE_CLI };
@@ -66,6 +65,7 @@ struct large {
 	struct large_costs costs;
 	uint64_t now, random, work_ns;
 	uint64_t turn_cpu_ns, cpu_ns; /* readings of the CPU clock: the turn's first and last */
+	uint64_t look_ns; /* by the wall clock: when to read it again; 0 = not in a turn */
 	uint64_t snapshot_index;
 	uint64_t *volume;
 	uint8_t *wire;
@@ -96,6 +96,8 @@ void large_admin(struct large *l, Pb__Command *cmd);
 /* phases.c. Each phase resets l->costs, and fails the test unless the cluster comes through it. */
 struct large *large_new(const struct large_size *size);
 void large_free(struct large *l);
+/* Only the MDM starts: everybody has its current map, and the volumes are open. */
+void large_warm_start(struct large *l);
 /* Until all PGs are available and all hosts have opened their volumes. */
 void large_cold_start(struct large *l);
 /* Until all PGs have all their replicas. */

@@ -45,8 +45,11 @@ void large_peer_reply(struct large *l, struct large_peer *p, const Pb__Reply *re
 		p->registered = !failed;
 	if (!failed)
 		return;
-	if (!l->costs.refusals++)
-		fprintf(stderr, "refused: %s\n", reply->error->message);
+	if (p->role == LARGE_CLI)
+		fail_msg("refused: %s", reply->error->message);
+	/* The others ask again. A full log queue refuses them, for example. */
+	if (reply->id == PB__REQUEST__R_CONFIRM)
+		p->seen_version = 0;
 	if (reply->id == PB__REQUEST__R_DEVICE_OPENED || reply->id == PB__REQUEST__R_OPEN_VOLUME)
 		p->opened = false;
 }

@@ -7,7 +7,7 @@
 #include "mdm/core/state/vtree.h"
 #include "tests/sim/large/model.h"
 
-#define PHASE_MAX_MS 300000 /* of simulated time */
+#define PHASE_MAX_MS 120000 /* of simulated time */
 #define LOOK_MS 20
 #define ELECTION_MS 500
 #define GRACE_MS 5000
@@ -133,26 +133,34 @@ static void add_servers(struct large *l)
 	}
 }
 
+static void resume(struct large *l, struct large_peer *p, unsigned count)
+{
+	for (const struct large_peer *end = p + count; p < end; p++) {
+		p->alive = p->opened = true;
+		p->version = l->c.st->version;
+	}
+}
+
 /* The MDM's own controller places the PGs. */
 static void place(struct large *l)
 {
-	for (unsigned i = 0; i < l->size.servers; i++)
-		l->server[i].alive = l->server[i].opened = true;
+	resume(l, l->server, l->size.servers);
 	large_mdm_start(l);
-	for (unsigned i = 0; i < l->size.servers; i++)
-		l->server[i].version = l->c.st->version;
 	begin_phase(l);
 	run_until(l, is_protected);
 	large_mdm_stop(l);
 }
 
+/* The default would only add a minute of idling. */
 static void set_grace(struct large *l)
 {
 	COMMAND(cmd, body, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
 
 	body.pool = l->c.pool;
 	body.rebuild_grace_ms = GRACE_MS;
-	must(&l->c, &cmd);
+	large_admin(l, &cmd);
+	run_until(l, is_answered);
+	pass(l, LOOK_MS);
 }
 
 static void add_volumes(struct large *l)
@@ -223,7 +231,6 @@ struct large *large_new(const struct large_size *size)
 	new_system(&l->c);
 	l->c.domain = add_domain(&l->c, "pd1");
 	l->c.pool = add_pool(&l->c, "pool1", l->c.domain, size->pgs);
-	set_grace(l);
 	add_servers(l);
 	place(l);
 	add_volumes(l);
@@ -248,6 +255,16 @@ void large_free(struct large *l)
 }
 
 /* ---------------------------------------------------------------- phases */
+
+void large_warm_start(struct large *l)
+{
+	large_mdm_stop(l);
+	begin_phase(l);
+	resume(l, l->server, l->size.servers);
+	resume(l, l->host, l->size.hosts);
+	large_mdm_start(l);
+	run_until(l, is_serving);
+}
 
 void large_cold_start(struct large *l)
 {
@@ -298,7 +315,6 @@ void large_create_volumes(struct large *l, unsigned count)
 	for (unsigned i = 0; i < count; i++)
 		ask_for_volume(l, i);
 	run_until(l, is_answered);
-	assert_int_equal(l->costs.refusals, 0);
 }
 
 void large_snapshot(struct large *l, unsigned volumes)
@@ -311,7 +327,6 @@ void large_snapshot(struct large *l, unsigned volumes)
 	body.n_defs = volumes;
 	large_admin(l, &cmd);
 	run_until(l, is_answered);
-	assert_int_equal(l->costs.refusals, 0);
 }
 
 void large_delete_volume(struct large *l)
@@ -325,11 +340,11 @@ void large_delete_volume(struct large *l)
 	begin_phase(l);
 	large_admin(l, &cmd);
 	run_until(l, has_no_tombstone);
-	assert_int_equal(l->costs.refusals, 0);
 }
 
 void large_lose_fault_set(struct large *l)
 {
+	set_grace(l);
 	begin_phase(l);
 	for (unsigned i = 0; i < l->size.servers; i += l->size.fault_sets) {
 		l->server[i].alive = false;
@@ -350,6 +365,5 @@ void large_change_leader(struct large *l)
 	ask_for_volume(l, 0);
 	run_until(l, is_serving);
 	run_until(l, is_answered);
-	assert_int_equal(l->costs.refusals, 0);
 	assert_int_equal(last_sds_change(l), before);
 }

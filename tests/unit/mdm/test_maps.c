@@ -4,6 +4,8 @@
 #include "desk.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/packed_map.h"
+#include "mdm/core/state/tables.h"
+#include "mdm/core/state/vtree.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 #include "random.h"
 
@@ -294,6 +296,44 @@ static void servers_and_deltas_go_first_but_nobody_starves(void **state)
 	desk_close(&t.d);
 }
 
+static size_t unsent_bytes;
+
+static size_t backlog(struct mdm_port *port)
+{
+	return unsent_bytes;
+}
+
+/* Hundreds of them would otherwise pile up in the MDM's memory on a slow network. */
+static void whole_maps_wait_for_the_network(void **state)
+{
+	struct desk_client *late[3];
+	struct tenants t;
+	char name[16];
+
+	open_tenants(&t);
+	t.d.port.backlog = backlog;
+	unsent_bytes = 1 << 30;
+	for (unsigned i = 0; i < 3; i++) {
+		snprintf(name, sizeof(name), "late%u", i);
+		assert_int_equal(add_sdc(&t.d.c, name, 1000 + 10 * i), 0);
+		late[i] = follow(&t.d, 1000 + 10 * i, 0);
+		assert_int_equal(ask_map(late[i]), PB__REPLY__R__NOT_SET);
+	}
+	assert_int_equal(open_volume(&t.d.c, t.volume[0], t.sdc[0]), 0);
+	push_changes(&t.d);
+	assert_int_equal(t.host[0]->pushes, 1);
+	assert_int_equal(late[0]->pushes, 0);
+	desk_pass(&t.d, 1100); /* the backlog may be that of a peer that hangs */
+	assert_int_equal(late[0]->pushes, 1);
+	assert_int_equal(late[1]->pushes + late[2]->pushes, 0);
+	desk_hang_up(late[1]);
+	unsent_bytes = 0;
+	desk_pass(&t.d, 30);
+	assert_int_equal(late[2]->pushes, 1);
+	assert_int_equal(ask_map(late[2]), PB__REPLY__R_MAP);
+	desk_close(&t.d);
+}
+
 /* ---------------------------------------------------------------- contents */
 
 static void compare_receivers(struct random_run *r, struct mdm_map_packer *packer, int kind)
@@ -334,6 +374,38 @@ static void packed_maps_equal_a_scan_of_the_state(void **state)
 	}
 }
 
+static void compare_capacity(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	struct mdm_capacity summed, counted;
+	uint64_t bytes[2] = {0};
+
+	mdm_capacity(st, pool, pool->spare_pct, &summed);
+	mdm_capacity_without(st, pool, pool->spare_pct, PB__KIND__KIND_NONE, 0, &counted);
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (mdm_volume_counts_in(st, vol, pool->id) && mdm_volume_provisioned(vol))
+			bytes[vol->thin != 0] += vol->size;
+	assert_int_equal(summed.usable, counted.usable);
+	assert_int_equal(summed.units, counted.units);
+	assert_int_equal(summed.thick, bytes[0]);
+	assert_int_equal(summed.thin, bytes[1]);
+}
+
+static void capacity_sums_equal_a_count(void **state)
+{
+	ash_slow_asserts = false;
+	for (uint64_t seed = 1; seed <= 4; seed++) {
+		struct random_run r;
+
+		random_start(&r, seed + 800);
+		for (unsigned i = 0; i < 2000; i++) {
+			random_step(&r);
+			MDM_EACH(r.c.st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+				compare_capacity(r.c.st, pool);
+		}
+		free_cluster(&r.c);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -341,11 +413,13 @@ int main(void)
 		cmocka_unit_test(an_unmap_reaches_a_host_through_a_restarted_mdm),
 		cmocka_unit_test(idle_hosts_stay_within_reach_of_deltas),
 		cmocka_unit_test(servers_and_deltas_go_first_but_nobody_starves),
+		cmocka_unit_test(whole_maps_wait_for_the_network),
 		cmocka_unit_test(all_servers_come_back_at_once),
 		cmocka_unit_test(clients_know_the_number_of_what_does_not_concern_them),
 		cmocka_unit_test(the_last_one_may_take_long),
 		cmocka_unit_test(pushes_leave_the_log_its_turn),
 		cmocka_unit_test(packed_maps_equal_a_scan_of_the_state),
+		cmocka_unit_test(capacity_sums_equal_a_count),
 	};
 
 	ash_slow_asserts = true;

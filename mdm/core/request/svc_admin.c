@@ -82,7 +82,15 @@ static void ration_at_once(struct mdm_service *svc)
 	if (!(svc->ledger.leaky || svc->ledger.stale) || !svc_serves(svc) || svc->closing)
 		return;
 	svc->ledger.stale = true;
-	ledger_tick(svc, svc_now(svc));
+	/* More may be applied in this turn: see svc_ration_new_volumes(). */
+	if (!svc->ledger.leaky || !svc->flying)
+		ledger_tick(svc, svc_now(svc));
+}
+
+void svc_ration_new_volumes(struct mdm_service *svc)
+{
+	if (svc->ledger.leaky && svc->ledger.stale && svc_serves(svc) && !svc->recovery)
+		ledger_tick(svc, svc_now(svc));
 }
 
 static void room_is_taken(struct mdm_service *svc)

@@ -405,6 +405,35 @@ static void a_thin_volume_that_can_overdraw_its_pool_is_rationed_at_once(void **
 	desk_close(&s.d);
 }
 
+/* The ledger is then updated once, before the maps are pushed. */
+static void a_thin_volume_among_other_commands_is_rationed_without_a_tick(void **state)
+{
+	COMMAND(cmd, c, VolumeAdd, VOLUME_ADD, CMD_VOLUME_ADD, volume_add);
+	COMMAND(other, domain, DomainAdd, DOMAIN_ADD, CMD_DOMAIN_ADD, domain_add);
+	struct seal_desk s;
+
+	seal_open(&s, SERVERS);
+	seal_volume(&s)->size = MIB;
+	pass(&s, 1000, 0);
+	assert_int_equal(add_thick(&s, "thick", 600), 0);
+	for (unsigned i = 0; i < SERVERS; i++)
+		desk_servers[i].stats.kept = 0;
+	pass(&s, 3000, 0);
+	assert_true(s.d.svc->ledger.leaky);
+	c.name = domain.name = (char *)"new";
+	c.pool = s.d.c.pool;
+	c.size = 2048 * MIB;
+	c.thin = true;
+	s.d.hold = true;
+	assert_int_equal(ask(&s, &cmd), -1);
+	assert_int_equal(ask(&s, &other), -1);
+	assert_false(svc_pool(s.d.svc, s.d.c.pool)->ledger.ration.on);
+	s.d.hold = false;
+	desk_run(&s.d);
+	assert_true(svc_pool(s.d.svc, s.d.c.pool)->ledger.ration.on);
+	desk_close(&s.d);
+}
+
 static void a_late_round_does_not_delay_the_rationing_of_another_pool(void **state)
 {
 	struct seal_desk s;
@@ -466,6 +495,7 @@ int main(void)
 		cmocka_unit_test(strays_delay_thin_writes_but_do_not_fail_them),
 		cmocka_unit_test(rounds_are_quick_only_while_allowances_run_out),
 		cmocka_unit_test(a_thin_volume_that_can_overdraw_its_pool_is_rationed_at_once),
+		cmocka_unit_test(a_thin_volume_among_other_commands_is_rationed_without_a_tick),
 		cmocka_unit_test(a_late_round_does_not_delay_the_rationing_of_another_pool),
 		cmocka_unit_test(a_pool_is_rationed_while_a_working_device_has_an_absent_replica),
 	};

@@ -207,11 +207,37 @@ static void add_removal(struct page *p, int kind, uint64_t id)
 	mdm_objects_add(&p->removed, removed);
 }
 
+/* Such a change may have selected the vtree after the earlier pages had skipped its objects. */
+static void note_vtree(const struct page *p, int which, const void *object, struct ash_htab *vtrees)
+{
+	const Pb__Volume *vol = which == MAPPINGS
+					? mdm_volume(p->st, ((const Pb__Mapping *)object)->volume)
+					: object;
+
+	if (!p->vtrees.all && has_vtree(&p->vtrees, vol->vtree))
+		mdm_count(vtrees, vol->vtree);
+}
+
+/* Adds the objects of @vtrees that belong to the earlier pages. */
+static void add_again(struct page *p, const struct query_vtrees *vtrees)
+{
+	for (int k = 0; k < PAGED; k++) {
+		struct mdm_objects all = query_objects(p->st, vtrees, paged_kind[k]);
+
+		for (size_t i = 0, end = first_above(&all, p->query->select->after); i < end; i++)
+			if (shows(p, k, all.obj[i]))
+				mdm_objects_add(&p->paged[k], all.obj[i]);
+		free((void *)all.obj);
+		mdm_objects_sort(&p->paged[k]); /* also drops duplicates */
+	}
+}
+
 /* What has happened to the objects of the earlier pages since the first one. */
 static void add_changes(struct page *p)
 {
 	const Pb__Selection *select = p->query->select;
 	const struct mdm_state *st = p->st;
+	struct query_vtrees touched = {0};
 
 	for (int k = 0; k < PAGED && select->since < st->version; k++) {
 		struct mdm_objects changed = mdm_changed_since(st, paged_kind[k], select->since);
@@ -222,12 +248,16 @@ static void add_changes(struct page *p)
 			else
 				add_removal(p, paged_kind[k], mdm_obj_id(changed.obj[i]));
 		}
+		for (size_t i = 0; i < changed.count; i++)
+			note_vtree(p, k, changed.obj[i], &touched.ids);
 		free((void *)changed.obj);
 		for (size_t i = st->removed_count;
 		     i-- > 0 && st->removed[i]->version > select->since;)
 			if ((int)st->removed[i]->kind == paged_kind[k])
 				add_removal(p, paged_kind[k], st->removed[i]->id);
 	}
+	add_again(p, &touched);
+	ash_htab_done(&touched.ids);
 }
 
 static void add_fences(struct page *p)

@@ -273,6 +273,23 @@ static void filters_select_whole_vtrees(void **state)
 	expect(r, select, "", 0);
 }
 
+static void map_the_first_volume(struct rig *r, Pb__Query *query)
+{
+	if (r->asked == 3)
+		assert_int_equal(map_volume(&r->d.c, r->volume[0], r->sdc[1], true), 0);
+}
+
+static void a_vtree_that_is_selected_between_pages_is_complete(void **state)
+{
+	Pb__Selection select = PB__SELECTION__INIT;
+	struct rig *r = *state;
+
+	select.sdc = (char *)"odd";
+	select.page_objects = 4;
+	r->between = map_the_first_volume;
+	expect(r, select, "v0 s0 v1 s1 v3 s3 v5 s5 v7 s7 v9 s9", 7);
+}
+
 static void temporary_objects_stay_hidden(void **state)
 {
 	Pb__Selection select = pages_of(7);
@@ -307,6 +324,7 @@ int main(void)
 		TEST(a_list_that_cannot_be_continued_comes_in_one_piece),
 		TEST(an_older_mdm_may_take_over),
 		TEST(filters_select_whole_vtrees),
+		TEST(a_vtree_that_is_selected_between_pages_is_complete),
 		TEST(temporary_objects_stay_hidden),
 		cmocka_unit_test(the_largest_page_fits_a_frame),
 	};

@@ -222,6 +222,7 @@ static void write_help(const struct cli_settings *s, const struct ash_attr *attr
 	const char *more = strstr(attr->help, ". ");
 
 	range &= !zero_is_none(attr, o);
+	fallback &= !(s->use == ASH_FOR_PATCH && o->or_auto); /* such a setting begins as auto */
 	append(help, "%.*s%s", more ? (int)(more - attr->help) : CLI_HELP_BYTES, attr->help,
 	       takes_none(attr, o) ? ", or " NONE : "");
 	if (!isupper((unsigned char)help[1]))
@@ -345,8 +346,6 @@ static json_t *read_value(const struct ash_attr *attr, const struct cli_opt *o,
 	case ASH_ATTR_BOOL:
 		return json_boolean(o->type == CLI_FLAG || v->number);
 	case ASH_ATTR_NUMBER:
-		if (o->or_auto && !v->number && attr->null_number)
-			return json_null();
 		return cli_json_number(v->number * factor(attr, o));
 	case ASH_ATTR_CHOICE:
 		choice = ash_choice_at(o->choices, v->number, &length);

@@ -7,6 +7,7 @@
 #include "cli/objects/sealing.h"
 #include "common/base/gate.h"
 #include "common/base/pb.h"
+#include "common/map/seal_memory.h"
 
 static struct cli_settings create_settings, set_settings, policy_settings;
 
@@ -78,6 +79,26 @@ static const struct cli_opt set_opts[] = {
 	{0},
 };
 
+/* --seal-memory auto stands for --auto-seal-memory on. Both options set one field. */
+static struct ash_error read_seal_memory(const struct cli_args *a, const Pb__Pool *pool,
+					 json_t *values)
+{
+	const json_t *automatic = json_object_get(values, "auto_seal_memory");
+	uint64_t size = (uint64_t)json_integer_value(json_object_get(values, "seal_memory_bytes"));
+	bool word = cli_given(a, "seal-memory") && !size;
+
+	if (automatic && cli_given(a, "seal-memory") && word != json_is_true(automatic))
+		return ash_error_make(ASH_E_USAGE,
+				      "--seal-memory %s contradicts --auto-seal-memory %s",
+				      cli_text(a, "seal-memory"), cli_text(a, "auto-seal-memory"));
+	if (!automatic && !word)
+		return ash_error_ok();
+	size = ash_seal_memory_request(pool, word || json_is_true(automatic), size);
+	json_object_set_new(values, "seal_memory_bytes", cli_json_number(size));
+	json_object_del(values, "auto_seal_memory");
+	return ash_error_ok();
+}
+
 static int change(const struct cli_args *a, json_t *values, const char *text)
 {
 	struct ash_error err;
@@ -91,6 +112,8 @@ static int change(const struct cli_args *a, json_t *values, const char *text)
 			    cli_text(a, "protection-domain"), &pool);
 	if (!ash_failed(&err) && cli_has(a, "cold-pool"))
 		err = cli_cold_pool_read(a, reply->query->map, pool, values);
+	if (!ash_failed(&err) && cli_has(a, "seal-memory"))
+		err = read_seal_memory(a, pool, values);
 	if (!ash_failed(&err) && cli_has(a, "spare"))
 		err = read_auto_spare(a, reply->query->map, values);
 	code = ash_failed(&err)
@@ -258,7 +281,7 @@ static const struct cli_col show_cols[] = {
 	{"  shards per fault set", "shards_per_fault_set", CLI_COL_NUMBER},
 	{"  cold pool", "cold_pool", CLI_COL_TEXT},
 	{"  after (s)", "seal_after_seconds", CLI_COL_NUMBER},
-	{"  memory per SDS", "seal_memory_bytes", CLI_COL_SIZE},
+	{"  memory per SDS", "seal_memory", CLI_COL_TEXT},
 	{"Placement groups", "pgs", CLI_COL_NUMBER},
 	{"  automatic growth", "auto_pgs", CLI_COL_FLAG},
 	{"  growing to", "pg_goal", CLI_COL_NUMBER},
@@ -298,7 +321,7 @@ __attribute__((constructor)) static void read_table(void)
 	cli_settings_init(&set_settings, attrs, ASH_FOR_PATCH, "pool_set", set_opts);
 	cli_settings_init(&policy_settings, ash_attr_find(attrs, "rebuild")->members,
 			  ASH_FOR_ACTION, NULL, policy_opts);
-	cli_settings_fields_init(&fields, attrs, show_cols, "rebuild_grace_ms");
+	cli_settings_fields_init(&fields, attrs, show_cols, "rebuild_grace_ms|seal_memory_bytes");
 }
 
 static const struct cli_object object = {

@@ -79,8 +79,6 @@ static json_t *read_number(const struct ash_attr *attr, struct ash_field field, 
 
 	if (!number && (ash_attr_zero_is_default(attr) || (toggle && attr->has_default)))
 		return ash_attr_default(attr);
-	if (number && number == attr->null_number)
-		return json_null();
 	if (attr->type == ASH_ATTR_BOOL)
 		return json_boolean((toggle ? number == PB__TOGGLE__TOGGLE_ON : number != 0) !=
 				    negated);

@@ -2,7 +2,7 @@
 #include "common/attr/settings.h"
 #include "common/map/replicas.h"
 #include "common/map/scrub.h"
-#include "common/map/seal_memory.h"
+#include "common/map/sealing.h"
 
 #define KIB 1024
 #define RATE_MAX (UINT32_MAX * 1024ull)
@@ -168,12 +168,17 @@ static const struct ash_attr attrs[] = {
 	 .feature = ASH_GATE_SEALING, .option = "seal-after", .stored = "sealing.after_s",
 	 .patch = "pool_set.sealing.after_s", .label = "Seal after"},
 	{"seal_memory_bytes", ASH_ATTR_NUMBER,
-	 "Memory per SDS above which no more data is sealed; initially a quarter of each server's. "
-	 "Null stands for that",
-	 ASH_UNIT_BYTES, ASH_ATTR_NULLABLE, .min = 1 << 20, .max = 1ull << 40,
-	 .null_number = ASH_SEAL_MEMORY_AUTO,
+	 "Memory per SDS above which no more data is sealed. "
+	 "With auto_seal_memory it reads 8 GiB, which applies only to SDSs of earlier releases",
+	 ASH_UNIT_BYTES, .min = 1 << 20, .max = 1ull << 40, ASH_DEFAULT(ASH_SEAL_MEMORY_DEFAULT_BYTES),
 	 .feature = ASH_GATE_SEALING, .option = "seal-memory", .stored = "sealing.memory_bytes",
 	 .patch = "pool_set.sealing.memory_bytes", .label = "Sealing memory"},
+	/* It shares the size's field, which senders set with ash_seal_memory_request(). */
+	{"auto_seal_memory", ASH_ATTR_BOOL,
+	 "Limit sealing to a quarter of each server's memory, as a new pool does. "
+	 "Setting seal_memory_bytes alone turns this off",
+	 .feature = ASH_GATE_SEALING, .option = "auto-seal-memory",
+	 .patch = "pool_set.sealing.memory_bytes", .label = "Automatic sealing memory"},
 	{"force", ASH_ATTR_BOOL, "Accept an erasure code that survives fewer failures than now",
 	 .flags = ASH_ATTR_WRITE_ONLY, .feature = ASH_GATE_SEALING, .option = "force",
 	 .patch = "pool_set.force", .label = "Accept weaker protection"},

@@ -3,8 +3,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/base/size.h"
 #include "common/map/media.h"
 #include "common/map/scrub.h"
+#include "common/map/seal_memory.h"
 #include "common/map/thresholds.h"
 #include "common/view/views.h"
 
@@ -51,6 +53,15 @@ static uint64_t bytes_left(const struct ash_subject *s, const char *kind)
 	return 0;
 }
 
+static json_t *seal_memory_text(const struct ash_subject *s)
+{
+	char size[24];
+
+	if (ash_seal_memory_is_auto(s->object))
+		return json_string("auto");
+	return json_string(ash_size_format(ash_seal_memory_shown(s->object), size, sizeof(size)));
+}
+
 #define STATUS ((const Pb__PoolStatus *)s->reported)
 
 ASH_FUNCTION(const void *, report, Pb__Pool, ash_facts_pool(s->facts, o->id));
@@ -63,6 +74,8 @@ ASH_GET_TEXT(state, Pb__Pool, ash_pool_state(ash_facts_states(s->facts), o->id))
 ASH_GET_NUMBER(high, Pb__Pool, ash_thresholds_of(s->facts->map->system, o).high_pct);
 ASH_GET_NUMBER(critical, Pb__Pool, ash_thresholds_of(s->facts->map->system, o).critical_pct);
 ASH_GET_NUMBER(grace_s, Pb__Pool, (o->rebuild_grace_ms + 999ull) / 1000);
+ASH_GET_NUMBER(seal_memory, Pb__Pool, ash_seal_memory_shown(o));
+ASH_GET(auto_seal_memory, Pb__Pool, json_boolean(ash_seal_memory_is_auto(o)));
 ASH_GET(rebuild, Pb__Pool, ash_json_policy(o->rebuild));
 ASH_GET(rebalance, Pb__Pool, ash_json_policy(o->rebalance));
 ASH_GET_NUMBER(one_copy_pgs, Pb__Pool, STATUS->degraded_pgs + STATUS->maintenance_pgs);
@@ -85,6 +98,8 @@ static const struct ash_attr fields[] = {
 	{ASH_AMEND("replicas"), ASH_GAUGE("replicas", NULL)},
 	{ASH_AMEND("preferred_site"), .empty = ASH_CLI},
 	{ASH_AMEND("cold_pool_id"), .cli = "cold_pool"},
+	{ASH_AMEND("seal_memory_bytes"), .get = seal_memory},
+	{ASH_AMEND("auto_seal_memory"), .get = auto_seal_memory},
 	{ASH_AMEND("alert_high_percent"), .when = has_system, .get = high},
 	{ASH_AMEND("alert_critical_percent"), .when = has_system, .get = critical},
 	{"state", ASH_ATTR_CHOICE, "The first that applies", .choices = ASH_POOL_STATES,
@@ -156,6 +171,7 @@ static const struct ash_attr fields[] = {
 	{"survives", ASH_ATTR_TEXT, "The failures that a pool with sealed data survives",
 	 .flags = ASH_ATTR_NULLABLE, .reported = "sealing.survives"},
 	{ASH_CLI_ONLY("survives", TEXT), .reported = "sealing.survives"},
+	{ASH_CLI_ONLY("seal_memory", TEXT), .get = seal_memory_text},
 	{ASH_CLI_ONLY("media", TEXT), .get = media},
 	{ASH_CLI_ONLY("media_override", CHOICE), .choices = "|ssd|hdd", .stored = "media"},
 	{ASH_CLI_ONLY("rebuild_grace_seconds", NUMBER), .get = grace_s},

@@ -241,7 +241,8 @@ export interface Pool {
   shards_per_fault_set: number;
   cold_pool_id: string | null;
   seal_after_seconds: number;
-  seal_memory_bytes: number | null;
+  seal_memory_bytes: number;
+  auto_seal_memory: boolean;
   rebuild: Policy;
   rebalance: Policy;
   scrub_interval_seconds: number;

@@ -207,7 +207,8 @@ RESTORED = {"name", "policy", "trust_rdma", "site", "accept_no_redundancy"}  # l
 LEFT_OUT = {
     "caches": "path", "drill-schedules": "paused protection_domain_id", "host-groups": "node_ids", "mappings": "shared",
     "peers": "addresses", "replication-groups": "peer_pool_name", "sdss": "fault_set_id", "volumes": "locked",
-    "pools": "auto_spare cold_pool_id compression erasure_code preferred_site shards_per_fault_set sites",
+    "pools": "auto_seal_memory auto_spare cold_pool_id compression erasure_code preferred_site shards_per_fault_set "
+             "sites",
 }
 
 

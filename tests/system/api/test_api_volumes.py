@@ -77,6 +77,22 @@ def test_a_percentage_ends_an_automatic_spare(api, pool) -> None:
     assert (shown["auto_spare"], shown["spare_percent"]) == (False, before["spare_percent"])
 
 
+def test_a_size_ends_the_automatic_sealing_memory(api, pool) -> None:
+    size, auto, gib = "seal_memory_bytes", "auto_seal_memory", 1 << 30
+    made = api.post("/pools", name="sealing-memory", protection_domain_id=pool["protection_domain_id"], pgs=16)
+    assert (made[size], made[auto]) == (8 * gib, True)
+    for body, expected in (({"seal_after_seconds": 60}, (8 * gib, True)),
+                           ({size: 8 * gib, auto: True}, (8 * gib, True)),
+                           ({size: 8 * gib}, (8 * gib, False)),
+                           ({size: 3 * gib, auto: False}, (3 * gib, False)),
+                           ({auto: False}, (3 * gib, False)),
+                           ({auto: True, "scrub_paused": True}, (8 * gib, True)),
+                           ({auto: False}, (8 * gib, False))):
+        shown = api.patch(f"/pools/{made['id']}", **body)
+        assert (shown[size], shown[auto]) == expected, body
+    api.delete(f"/pools/{made['id']}")
+
+
 def test_simultaneous_patches_of_the_error_budget_both_apply(cluster, api, pool):
     made = api.post("/pools", name="raced", protection_domain_id=pool["protection_domain_id"], pgs=16)
     path, other = f"/pools/{made['id']}", Native(cluster)

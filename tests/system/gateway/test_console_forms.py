@@ -56,6 +56,7 @@ NO_FIELD = {
     ("Drill", "Create", "site"): "it is a choice of the target",
     ("JoinToken", "Create", "role"): "it appears for a script; see test_users_and_roles",
     ("Encryption", "Update", "force"): "it appears for the policy required",
+    ("Pool", "Update", "seal_memory_bytes"): "it appears for a fixed limit; see test_forms_send_their_attributes",
     ("Pool", "Create", "zero_padding"): "it has no effect",
     ("Pool", "Update", "zero_padding"): "it has no effect",
 }
@@ -173,4 +174,11 @@ def test_forms_send_their_attributes(make_cluster, page):
     page.confirm("Close")
     pool = cluster.ashlar("pool", "show", "pool1")
     assert (pool["compression"], pool["seal_after_seconds"]) == ("zstd", 7200)
+    assert pool["auto_seal_memory"]
     page.shows("Sealed data")
+
+    page.press("Sealing")
+    page.find("//*[@name='auto_seal_memory']")
+    assert not page.all("//*[@name='seal_memory_bytes']")
+    page.fill(auto_seal_memory=False, seal_memory_bytes="3GiB" + ENTER)
+    page.wait("the fixed limit", lambda: cluster.ashlar("pool", "show", "pool1")["seal_memory_bytes"] == 3 << 30)

@@ -36,10 +36,17 @@ def test_settings_and_their_refusals(make_cluster: MakeCluster) -> None:
     c.ashlar("volume", "create", "thin", "--size", "4MiB")
     c.ashlar("volume", "create", "thick", "--size", "4MiB", "--thick")
     assert (sealing.shown(c)["sealing"], sealing.shown(c)["seal_after_seconds"]) == ("off", 86400)
-    assert sealing.shown(c)["seal_memory_bytes"] is None
-    for size, shown in (("8GiB", 8 << 30), ("auto", None)):
-        c.ashlar("pool", "set", "pool1", "--seal-memory", size)
-        assert sealing.shown(c)["seal_memory_bytes"] == shown
+    for options, size, automatic, text in ((("--overprovision", "9"), 8 << 30, True, "auto"),
+                                           (("--seal-memory", "8GiB"), 8 << 30, False, "8 GiB"),
+                                           (("--seal-memory", "3GiB"), 3 << 30, False, "3 GiB"),
+                                           (("--seal-memory", "auto"), 8 << 30, True, "auto"),
+                                           (("--auto-seal-memory", "off"), 8 << 30, False, "8 GiB"),
+                                           (("--auto-seal-memory", "on"), 8 << 30, True, "auto")):
+        c.ashlar("pool", "set", "pool1", *options)
+        shown = sealing.shown(c)
+        assert (shown["seal_memory_bytes"], shown["auto_seal_memory"]) == (size, automatic)
+        lines = [line.split() for line in c.run("pool", "show", "pool1").stdout.splitlines() if "memory" in line]
+        assert lines == [f"memory per SDS {text}".split()]
     assert "sealing" not in c.status()
     assert "does not seal" in refusal(c, "volume", "seal", "thin")
     for options, message in ((("--erasure-code", "raid6"), "not a supported erasure code"),

@@ -253,6 +253,7 @@ void sds_free(struct sds *s)
 	network_test_free(s);
 	peer_free_all(s);
 	pending_destroy(s);
+	snapshots_destroy(s);
 	pg_free_all(s);
 	dev_free_all(s);
 	sds_cache_put(s->cache);

@@ -31,6 +31,8 @@ struct sds_control {
 	struct ash_htab pending_by_key;
 	unsigned confirms; /* of them, under way to the MDM */
 	bool pending_due;  /* look at fences and tombstones */
+	bool merges_wait;  /* the MDM wants reports only of the runs in @merges_wanted */
+	struct ash_htab merges_wanted;
 	struct sds_fault fault;
 };
 
@@ -48,6 +50,8 @@ void snapshots_label(struct sds *s); /* also for devices opened since */
 /* Adds the cut and merge reports to a heartbeat; frees them. */
 void snapshots_report_begin(struct sds *s, Pb__Heartbeat *hb);
 void snapshots_report_end(Pb__Heartbeat *hb);
+void snapshots_heartbeat_reply(struct sds *s, const Pb__HeartbeatReply *reply);
+void snapshots_destroy(struct sds *s);
 /* mdm_report.c */
 void mdm_report(struct sds *s);
 /* mdm_pending.c: fences and tombstones that wait for us */

@@ -359,6 +359,7 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	space_set_incoming(s, reply->heartbeat);
 	allowance_update(s, reply->heartbeat);
 	shard_heartbeat_reply(s, reply->heartbeat);
+	snapshots_heartbeat_reply(s, reply->heartbeat);
 	ask_clients(s, reply->heartbeat->count_clients);
 	if (reply->heartbeat->count_clients)
 		idle_survey(s);

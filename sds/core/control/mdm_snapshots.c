@@ -61,6 +61,23 @@ static void report_cuts(const struct sds *s, Pb__Heartbeat *hb)
 	}
 }
 
+/* Every reply replaces the list, so a run that may proceed is reported one heartbeat later. */
+void snapshots_heartbeat_reply(struct sds *s, const Pb__HeartbeatReply *reply)
+{
+	struct sds_control *c = s->control;
+
+	ash_htab_done(&c->merges_wanted);
+	c->merges_wait = reply->merges_wait;
+	for (size_t i = 0; i < reply->n_merges_wanted; i++)
+		if (ash_htab_put(&c->merges_wanted, reply->merges_wanted[i], c))
+			c->merges_wait = false;
+}
+
+void snapshots_destroy(struct sds *s)
+{
+	ash_htab_done(&s->control->merges_wanted);
+}
+
 static void report_merges(const struct sds *s, Pb__Heartbeat *hb)
 {
 	const struct sds_merges *m = &s->repair->merges;
@@ -68,9 +85,13 @@ static void report_merges(const struct sds *s, Pb__Heartbeat *hb)
 	if (m->runs)
 		hb->merges = ash_xcalloc(m->runs, sizeof(Pb__MergeReport *));
 	for (size_t i = 0; i < m->runs; i++) {
-		const struct ash_map_layer *newest = ash_map_layer(s->map, m->run[i]);
-		Pb__MergeReport *r = ash_xcalloc(1, sizeof(*r));
+		const struct ash_map_layer *newest;
+		Pb__MergeReport *r;
 
+		if (s->control->merges_wait && !ash_htab_get(&s->control->merges_wanted, m->run[i]))
+			continue;
+		newest = ash_map_layer(s->map, m->run[i]);
+		r = ash_xcalloc(1, sizeof(*r));
 		pb__merge_report__init(r);
 		r->layer = m->run[i];
 		r->done_as_of = newest && merge_is_done(s, newest) ? ash_map_version(s->map) : 0;

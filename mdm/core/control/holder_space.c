@@ -30,7 +30,8 @@ static bool is_closed_in(void *svc, const Pb__Device *device)
 
 const Pb__Device *holder_space_limiting(struct mdm_service *svc, const Pb__Pool *pool)
 {
-	const struct mdm_seal_change open = {.is_excluded = is_closed_in, .arg = svc};
+	const struct mdm_seal_change open = {
+		.up_only = true, .is_excluded = is_closed_in, .arg = svc};
 	char missing[MDM_SEAL_TEXT_BYTES];
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, device)

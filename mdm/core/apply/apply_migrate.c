@@ -5,6 +5,7 @@
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/targets.h"
 
 #include <assert.h>
@@ -38,13 +39,21 @@ static void copy_sites(Pb__Pool *table, const Pb__Pool *goal)
 	mdm_set_string(&table->preferred_site, goal->preferred_site);
 }
 
+/* The goal may rebalance while sealed chunks move, so that the table has to arrive again. */
+static bool has_shrunk(const struct mdm_state *st, const Pb__Pool *table, const Pb__Pool *source)
+{
+	return mdm_gate_enabled(st, ASH_GATE_SERVERS) &&
+	       ash_pool_replicas(table) == ash_pool_replicas(mdm_table_goal(st, table)) &&
+	       table->replicas_since > source->replicas_since;
+}
+
 /* A move to fewer replicas keeps the source's count until all data has arrived. */
 static const Pb__Pool *sets_replica_count(const struct mdm_state *st, const Pb__Pool *table)
 {
 	const Pb__Pool *source = mdm_pool(st, table->table->source);
 	const Pb__Pool *goal = mdm_table_goal(st, table);
 
-	if (ash_pool_replicas(source) > ash_pool_replicas(goal) &&
+	if (ash_pool_replicas(source) > ash_pool_replicas(goal) && !has_shrunk(st, table, source) &&
 	    !mdm_table_has_arrived(st, table))
 		return source;
 	return goal;

@@ -479,6 +479,20 @@ static void a_migration_takes_the_targets_settings_and_waits_for_the_shards(void
 	desk_close(&s.d);
 }
 
+/* As seal_pass(), but the replicas of the migrating volume move too. */
+static void pass_migrating(struct seal_desk *s, unsigned ms)
+{
+	uint64_t pool = s->d.c.pool;
+	unsigned built = 0;
+
+	for (unsigned t = 0; t < ms; t += 100) {
+		seal_pass(s, 100);
+		s->d.c.pool = MDM_PLACED_BY(seal_volume(s));
+		primaries_work(&s->d, &built);
+		s->d.c.pool = pool;
+	}
+}
+
 static void a_target_rebalances_while_sealed_chunks_have_yet_to_move(void **state)
 {
 	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
@@ -493,11 +507,45 @@ static void a_target_rebalances_while_sealed_chunks_have_yet_to_move(void **stat
 	add_server(&s.d, 0);
 	s.facts.use.to_unseal = 10;
 	assert_int_equal(seal_ask(&s, &cmd), 0);
-	seal_pass(&s, 10000);
+	pass_migrating(&s, 10000);
+	assert_int_equal(seal_status_of(&s)->migrations[0]->pgs_left, 0);
 	add_server(&s.d, 0);
-	seal_pass(&s, 9000);
+	pass_migrating(&s, 9000);
 	assert_int_equal(mdm_pool(s.d.c.st, source)->n_migrations, 1);
 	assert_in_range(copies_on(&s.d, s.d.c.dev[5], false), 10, 11);
+	desk_close(&s.d);
+}
+
+static void a_rebalance_of_the_target_does_not_restore_the_third_replica(void **state)
+{
+	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
+	COMMAND(set_cmd, set, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	Pb__PoolLayout layout = PB__POOL_LAYOUT__INIT;
+	struct seal_desk s;
+	uint64_t table;
+
+	seal_open_sealed(&s, 4);
+	set.pool = s.d.c.pool;
+	set.layout = &layout;
+	layout.replicas = 3;
+	assert_int_equal(seal_ask(&s, &set_cmd), 0);
+	seal_pass(&s, 10000);
+	c.volume = seal_volume(&s)->id;
+	c.pool = s.d.c.pool = add_pool(&s.d.c, "pool2", s.d.c.domain, GROUPS);
+	add_server(&s.d, 0);
+	add_server(&s.d, 0);
+	s.facts.use.to_unseal = 10;
+	assert_int_equal(seal_ask(&s, &cmd), 0);
+	pass_migrating(&s, 10000);
+	table = MDM_PLACED_BY(seal_volume(&s));
+	add_server(&s.d, 0);
+	set.layout = NULL;
+	for (set.rebuild_grace_ms = 60000; set.rebuild_grace_ms < 60060; set.rebuild_grace_ms++) {
+		assert_int_equal(seal_ask(&s, &set_cmd), 0);
+		assert_int_equal(ash_pool_replicas(mdm_pool(s.d.c.st, table)), 2);
+		pass_migrating(&s, 100);
+	}
+	assert_int_not_equal(copies_on(&s.d, s.d.c.dev[6], false), 0);
 	desk_close(&s.d);
 }
 
@@ -554,6 +602,7 @@ int main(void)
 		cmocka_unit_test(waiting_writes_and_merges_name_the_full_cold_pool),
 		cmocka_unit_test(overlays_that_come_and_go_raise_one_alert),
 		cmocka_unit_test(a_target_rebalances_while_sealed_chunks_have_yet_to_move),
+		cmocka_unit_test(a_rebalance_of_the_target_does_not_restore_the_third_replica),
 		cmocka_unit_test(a_migrations_sealed_chunks_stay_charged_to_its_target),
 		cmocka_unit_test(a_migration_takes_the_targets_settings_and_waits_for_the_shards),
 	};

@@ -453,12 +453,30 @@ static bool is_confirmed_in(struct mdm_service *svc, const Pb__Command *cmd, con
 		unseen += unreported_conversions(svc, pool);
 	if (source)
 		unseen += is_counted(svc, source) ? thin_growth(svc, source) : UNBOUNDED;
-	if (ledger_fits(svc, cmd, pool, unseen))
-		return true;
-	demand(svc, cmd, pool, tolerated(svc, cmd, pool));
-	if (source)
-		demand(svc, cmd, source, ration_of(svc, pool->id)->most);
-	return false;
+	return ledger_fits(svc, cmd, pool, unseen);
+}
+
+/*
+ * The command must fit in all of its pools in the same round, and a migration's source bears on the
+ * others. They therefore share the smallest cap, and keep it while any of them is unconfirmed.
+ */
+static void demand_in_all(struct mdm_service *svc, const Pb__Command *cmd)
+{
+	uint64_t most = UINT64_MAX;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		uint64_t own =
+			needs_confirmation(svc, cmd, pool) ? tolerated(svc, cmd, pool) : most;
+
+		most = MIN(most, own);
+	}
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		if (!needs_confirmation(svc, cmd, pool))
+			continue;
+		demand(svc, cmd, pool, most);
+		if (other_source(svc->st, cmd, pool))
+			demand(svc, cmd, other_source(svc->st, cmd, pool), most);
+	}
 }
 
 /* The rationing lasts until the devices withhold what the command takes. */
@@ -494,11 +512,13 @@ struct ash_error ledger_confirm(struct mdm_service *svc, const Pb__Command *cmd,
 		if (needs_confirmation(svc, cmd, pool) &&
 		    !is_confirmed_in(svc, cmd, pool, asked_ns))
 			waits = pool;
-	if (waits)
+	if (waits) {
+		demand_in_all(svc, cmd);
 		return ash_error_make(ASH_E_STATE,
 				      "the free space of storage pool \"%s\" is not confirmed: not "
 				      "all SDSs have reported their current usage; try again",
 				      waits->name);
+	}
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		if (ration_of(svc, pool->id)->on && needs_confirmation(svc, cmd, pool))
 			hold(svc, cmd, pool);

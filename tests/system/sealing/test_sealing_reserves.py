@@ -70,6 +70,15 @@ def test_a_migration_can_end_in_either_pool(make_cluster: MakeCluster, end: str,
     assert contents(c, "v") == data
 
 
+def test_a_migration_is_confirmed_in_both_pools(make_cluster: MakeCluster) -> None:
+    """The source has little more room than a cancellation needs, and the target much more."""
+    c = start(make_cluster, "--device-size", "256MiB", "--pgs", 64, sds=3, replicas=2, code=CODE)
+    data = sealed(c, "v", b"a" * (240 * MIB))
+    migration.add_pool(c, "--pgs", "64", device_mib=512)
+    migration.migrate(c, "v", "pool2")
+    assert contents(c, "v") == data
+
+
 def test_the_advised_spare_repairs_a_code_that_uses_every_server(make_cluster: MakeCluster) -> None:
     c = small_cluster(make_cluster)
     advice, = (r["message"] for r in c.status()["reason_details"] if r["code"] == "POOL_SPARE_LOW")

@@ -105,6 +105,8 @@ struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Comman
 /* What that, or a migration, adds to the use of @pool. */
 uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd,
 				 const Pb__Pool *pool);
+/* Whether the target of a migration unseals or decompresses chunks, which then return larger. */
+bool ledger_cancellation_grows(const Pb__Pool *source, const Pb__Pool *target);
 
 /* ---------------------------------------------------------------- ledger_skew.c */
 

@@ -29,13 +29,13 @@ static struct ash_error refuse_claim(struct mdm_service *svc, const Pb__Command 
 
 	switch (cmd->c_case) {
 	case PB__COMMAND__C_MIGRATE:
-		if (mdm_volume(svc->st, cmd->migrate->volume)->pool == pool->id &&
-		    !mdm_pool_seals(mdm_pool(svc->st, cmd->migrate->pool)))
+		if (pool->id != cmd->migrate->pool &&
+		    pool->id != ash_pool_sealing(mdm_pool(svc->st, cmd->migrate->pool)).shard_pool)
 			return ash_error_make(
 				ASH_E_CAPACITY,
-				"volume \"%s\" would be unsealed, so a cancellation needs %s more in "
-				"storage pool \"%s\", which has %s free; set an --erasure-code on the "
-				"target until the migration ends, or %s",
+				"volume \"%s\" would grow in the target, so a cancellation needs %s more in "
+				"storage pool \"%s\", which has %s free; give the target an --erasure-code "
+				"and the source's --compression until the migration ends, or %s",
 				claim.volume, rounded(claim.bytes).text, pool->name,
 				rounded(a->free).text, advice);
 		return ash_error_make(

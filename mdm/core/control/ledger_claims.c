@@ -106,6 +106,10 @@ static struct ledger_claim of_migration(struct mdm_service *svc, const Pb__Comma
 
 	if (c->action != PB__MIGRATE_ACTION__MIGRATE_START || (m && !m->cancelled))
 		return nothing;
+	/* The claim may be empty for lack of seal reports, and must be confirmed. */
+	if (vol->pool == pool->id && !ledger_seals_are_current(svc, pool->id) &&
+	    ledger_cancellation_grows(pool, mdm_pool(svc->st, c->pool)))
+		return (struct ledger_claim){vol->name, sealed};
 	if (c->pool != pool->id) /* it may be the source, or the target's cold pool */
 		return sealed ? (struct ledger_claim){vol->name, sealed} : nothing;
 	return (struct ledger_claim){vol->name,

@@ -206,6 +206,43 @@ static struct seal_counts part_of(const struct seal_counts *c, uint64_t stubs)
 				    .shard_bytes = share(c->shard_bytes, stubs, c->stubs)};
 }
 
+/* The settings of @source, without the savings that its chunks lose in @target. */
+static struct ash_sealing after_round_trip(const Pb__Pool *source, const Pb__Pool *target)
+{
+	struct ash_sealing s = ash_pool_sealing(source), there = ash_pool_sealing(target);
+
+	if (!there.data_shards)
+		s.data_shards = 0;
+	if (!there.compression)
+		s.compression = there.compression;
+	return s;
+}
+
+bool ledger_cancellation_grows(const Pb__Pool *source, const Pb__Pool *target)
+{
+	struct ash_sealing before = ash_pool_sealing(source),
+			   after = after_round_trip(source, target);
+
+	return before.data_shards &&
+	       (!after.data_shards || after.compression != before.compression);
+}
+
+/* What a cancellation adds to @pool if the target has unsealed or decompressed all of the chunks.
+ */
+static uint64_t round_trip_growth(struct seal_counts counts, const Pb__Pool *source,
+				  const Pb__Pool *target, const Pb__Pool *pool)
+{
+	const struct conversion v = {.counts = counts,
+				     .from = ash_pool_sealing(source),
+				     .to = after_round_trip(source, target),
+				     .mirrors = source->id};
+	struct ledger_flow flow = {0};
+
+	if (ledger_cancellation_grows(source, target))
+		add_flow(&flow, &v, pool);
+	return flow.growth;
+}
+
 /* The sealed chunks of a migration, less the @reported ones that its table is charged for. */
 static void add_vtree(struct mdm_service *svc, struct ledger_flow *flow, uint64_t vtree,
 		      uint64_t reported, const Pb__Pool *source, const Pb__Pool *target,
@@ -223,11 +260,8 @@ static void add_vtree(struct mdm_service *svc, struct ledger_flow *flow, uint64_
 	all = sums[false].stubs + sums[true].stubs;
 	rest = all - MIN(all, reported);
 	v.counts = part_of(&sums[false], share(sums[false].stubs, rest, all));
-	/* A cancellation returns as mirrors what the target has unsealed. */
-	if (pool->id == source->id && mdm_pool_seals(source))
-		v.mirrors = source->id;
 	add_flow(flow, &v, pool);
-	v.mirrors = target->id;
+	flow->growth += round_trip_growth(v.counts, source, target, pool);
 	v.counts = part_of(&sums[true], share(sums[true].stubs, rest, all));
 	v.to.data_shards = 0;
 	add_flow(flow, &v, pool);
@@ -286,8 +320,8 @@ static struct seal_counts not_moved(const struct reported *r)
 
 /*
  * The migration ends in @other instead. The chunks that have arrived return, and the rest grow
- * where they are if the settings of @other have changed since they were sealed. A target that does
- * not seal can unseal all of them before a cancellation.
+ * where they are if the settings of @other have changed since they were sealed. The target may
+ * unseal or decompress all of them before a cancellation.
  */
 static void add_reversal(struct mdm_service *svc, struct ledger_flow *flow,
 			 const struct reported *r, const Pb__Pool *other, const Pb__Pool *pool)
@@ -301,8 +335,8 @@ static void add_reversal(struct mdm_service *svc, struct ledger_flow *flow,
 	/* A goal that does not seal holds shards only as a cold pool, with its user's code. */
 	if (!v.from.data_shards && v.from.shard_pool == v.to.shard_pool)
 		v.from = v.to;
-	if (other->id == r->table->table->source && !mdm_pool_seals(r->goal))
-		v.to.data_shards = 0;
+	if (other->id == r->table->table->source)
+		v.to = after_round_trip(other, r->goal);
 	v.counts.foreign = 0;
 	add_flow_of(svc, flow, r->table->table->vtree, v, pool);
 	v.counts = not_moved(r);
@@ -503,12 +537,17 @@ static uint64_t migration_claim(struct mdm_service *svc, const Pb__CmdMigrate *c
 	const Pb__Migration *m = mdm_migration(source, vol->vtree);
 	struct ledger_flow flow = {0};
 
-	if (!m)
+	if (!m) {
 		add_queued(svc, &flow, vol->vtree, source, target, pool);
-	else if (m->cancelled && m->table && target && pool == source && !mdm_pool_seals(target))
-		add_queued(svc, &flow, vol->vtree, source, target, pool);
-	else if (m->cancelled && m->table && target)
+	} else if (m->cancelled && m->table && target) {
+		struct seal_counts sums[2] = {0};
+
 		add_table(svc, &flow, mdm_pool(svc->st, m->table), target, pool);
+		seal_counts_add_vtree(svc, sums, vol->vtree);
+		sums[false] = part_of(&sums[false], sums[false].stubs - sums[false].foreign);
+		sums[false].foreign = 0;
+		flow.growth += round_trip_growth(sums[false], source, target, pool);
+	}
 	return flow.growth;
 }
 

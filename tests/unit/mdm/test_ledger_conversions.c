@@ -64,13 +64,18 @@ static void report_foreign(struct two_pools *p, uint64_t chunks)
 	seal_pass(&p->s, 1000);
 }
 
-static void begin_migration(struct two_pools *p, uint64_t foreign)
+static void await_table(struct two_pools *p)
 {
-	steer(p, PB__MIGRATE_ACTION__MIGRATE_START);
 	for (unsigned ms = 0; !seal_pool(&p->s)->migrations[0]->table; ms++) {
 		assert_true(ms < 5000);
 		desk_pass(&p->s.d, 1);
 	}
+}
+
+static void begin_migration(struct two_pools *p, uint64_t foreign)
+{
+	steer(p, PB__MIGRATE_ACTION__MIGRATE_START);
+	await_table(p);
 	report_foreign(p, foreign);
 }
 
@@ -161,6 +166,23 @@ static void the_source_must_hold_what_the_target_unseals(void **state)
 	desk_close(&p.s.d);
 }
 
+/* Compressed, the chunks are charged as 45 MiB. They would return as 450. */
+static void the_source_must_hold_what_the_target_decompresses(void **state)
+{
+	struct two_pools p;
+
+	open_pools(&p);
+	seal_pool(&p.s)->sealing->compression = PB__COMPRESSION__COMPRESSION_ZSTD;
+	p.s.facts.use.shard_bytes = 30 * MIB;
+	seal_pass(&p.s, 1000);
+	steer(&p, PB__MIGRATE_ACTION__MIGRATE_START);
+	assert_int_equal(growth_mib(&p, p.source), 405);
+	await_table(&p);
+	report_foreign(&p, 200);
+	assert_int_equal(growth_mib(&p, p.source), 405);
+	desk_close(&p.s.d);
+}
+
 static void resuming_claims_the_chunks_that_the_source_has_not_unsealed(void **state)
 {
 	struct two_pools p;
@@ -224,6 +246,7 @@ int main(void)
 		cmocka_unit_test(a_resumed_migration_is_charged_for_what_is_in_the_source),
 		cmocka_unit_test(the_source_is_charged_for_chunks_that_would_grow_in_place),
 		cmocka_unit_test(the_source_must_hold_what_the_target_unseals),
+		cmocka_unit_test(the_source_must_hold_what_the_target_decompresses),
 		cmocka_unit_test(resuming_claims_the_chunks_that_the_source_has_not_unsealed),
 		cmocka_unit_test(a_pending_recode_does_not_shrink_a_migrations_claim),
 		cmocka_unit_test(a_cold_pool_must_hold_what_an_unsealing_has_left),

@@ -165,6 +165,7 @@ struct ash_map_volume {
 	bool thin;
 	bool damaged;  /* see pb.Volume.damaged_version */
 	bool receives; /* a replication target: each point changes it, without a write */
+	bool snapshot; /* one that has never been writable */
 	/* Use ash_map_seal_goal(). */
 	bool no_seal;
 	uint64_t seal_request;

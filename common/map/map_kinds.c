@@ -414,6 +414,7 @@ static int volume_fill(struct ash_map *map, void *obj, const void *p)
 	o->unaware_sdc = pb->unaware_sdc;
 	o->damaged = pb->damaged_version != 0;
 	o->receives = is_replication_target(pb);
+	o->snapshot = pb->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT && !pb->modified;
 	o->no_seal = pb->no_seal;
 	o->seal_request = pb->seal_request;
 	take_text(o->name, sizeof(o->name), pb->name);

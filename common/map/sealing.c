@@ -57,6 +57,7 @@ struct ash_sealing ash_pool_sealing(const Pb__Pool *pool)
 		.parity_shards = (uint8_t)parity,
 		.shards_per_fault_set = 1,
 		.shards_per_site = pool->n_sites ? (uint8_t)parity : 0,
+		.compression_level = ASH_COMPRESSION_LEVEL_DEFAULT,
 		.compression = pb->compression == PB__COMPRESSION__COMPRESSION_ZSTD,
 		.cold = pb->cold_pool != 0,
 		.in_use = pb->n_holders != 0,
@@ -69,6 +70,8 @@ struct ash_sealing ash_pool_sealing(const Pb__Pool *pool)
 		s.data_shards = (uint8_t)data;
 	if (coded && pb->shards_per_fault_set && pb->shards_per_fault_set <= parity)
 		s.shards_per_fault_set = (uint8_t)pb->shards_per_fault_set;
+	if (pb->compression_level && pb->compression_level <= ASH_COMPRESSION_LEVEL_MAX)
+		s.compression_level = (uint8_t)pb->compression_level;
 	if (s.cold)
 		s.shard_pool = pb->cold_pool;
 	return s;

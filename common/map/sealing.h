@@ -12,6 +12,8 @@
 #define ASH_DEVICE_NUMBER_MAX 65535U
 #define ASH_SEAL_AFTER_DEFAULT_S 86400U
 #define ASH_SEAL_MEMORY_DEFAULT_BYTES (8ull << 30)
+#define ASH_COMPRESSION_LEVEL_DEFAULT 1U
+#define ASH_COMPRESSION_LEVEL_MAX 9U
 
 /**
  * struct ash_sealing - how the chunks that a pool or migration table places are to be sealed.
@@ -19,6 +21,7 @@
  * @parity_shards: m. Without an erasure code, k is 1 and there are as many shards as replicas.
  * @shards_per_fault_set: the most of one chunk. A server holds at most one.
  * @shards_per_site: the most of one chunk; 0 = no limit.
+ * @compression_level: zstd's, for new seals.
  * @cold: @shard_pool is a cold pool.
  * @in_use: sealed chunks may exist, and the MDM needs a pb.SealReport from every primary.
  * @shard_pool: whose devices are to hold the shards.
@@ -27,6 +30,7 @@
 struct ash_sealing {
 	uint8_t data_shards, parity_shards;
 	uint8_t shards_per_fault_set, shards_per_site;
+	uint8_t compression_level;
 	bool compression, cold, in_use;
 	uint64_t shard_pool;
 	uint64_t after_ns;

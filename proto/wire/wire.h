@@ -45,6 +45,15 @@ enum ash_op {
 	/* Addressed like DIFF, with a base of 0 for none. Reply: struct ash_wire_listing, about the
 	 * chunks from the request's on. Needs the feature "replication". */
 	ASH_OP_LIST = 8,
+	/*
+	 * For a range discard, with ASH_FEATURE_LIST_USED. place_version is the first chunk beyond
+	 * the range. A chunk that the reply shows to be unused reads as zeros, durably and on every
+	 * in-sync replica, and has no space to free. Reply: struct ash_wire_listing of the others.
+	 */
+	ASH_OP_LIST_USED = 9,
+	/* The same as a bitmap of up to ASH_UNUSED_CHUNKS_MAX bits, from the request's chunk on.
+	 * Bit i % 8 of byte i / 8 is set if the device serves that chunk, and it is unused. */
+	ASH_OP_LIST_UNUSED = 10,
 
 	ASH_OP_REPL_WRITE = 16,	  /* whole blocks, data */
 	ASH_OP_REPL_DISCARD = 17, /* whole blocks */
@@ -174,10 +183,12 @@ enum ash_sender_kind {
 #define ASH_HELLO_MAGIC 0x31726c6873410a0dull /* "\r\nAshlr1" */
 
 /* Feature bits of HELLO: both sides use the intersection. */
-#define ASH_FEATURE_EQUAL 1ull	 /* an SDS knows MARK and EQUAL */
-#define ASH_FEATURE_SUSPECT 2ull /* an SDS that builds a copy knows ASH_INV_SUSPECT */
+#define ASH_FEATURE_EQUAL 1ull	   /* an SDS knows MARK and EQUAL */
+#define ASH_FEATURE_SUSPECT 2ull   /* an SDS that builds a copy knows ASH_INV_SUSPECT */
+#define ASH_FEATURE_LIST_USED 4ull /* an SDS knows LIST_USED and LIST_UNUSED */
 #define ASH_FEATURES_KNOWN                                                                         \
-	(ASH_FEATURE_EQUAL | ASH_FEATURE_SUSPECT | ASH_FEATURE_PROBE | ASH_FEATURE_SMALL_PROBE)
+	(ASH_FEATURE_EQUAL | ASH_FEATURE_SUSPECT | ASH_FEATURE_PROBE | ASH_FEATURE_SMALL_PROBE |   \
+	 ASH_FEATURE_LIST_USED)
 
 struct ash_wire_hello {
 	ash_le64 magic;
@@ -293,6 +304,7 @@ struct ash_wire_listing {
 };
 #define ASH_LISTING_PGS_MAX 8192u
 #define ASH_LISTING_CHUNKS_MAX 2048u
+#define ASH_UNUSED_CHUNKS_MAX 4096u
 
 /*
  * The status field of a REPL_STUB request; `offset` is the start of the chunk. The stub travels as

@@ -98,6 +98,16 @@
 	X(DOUBT_RESET, "a put clears the doubt about its shard")                                   \
 	X(DOUBT_PUT, "a shard is not doubted while it is being put")                               \
 	X(COMPACT_CANCEL, "the compactor gives up a shard that was freed or replaced meanwhile")   \
+	X(CELL_ROLLBACK, "recovery rolls back unsealed writes to cells whose data is missing")     \
+	X(CELL_DIRTY, "a small chunk that recovery rolls back becomes dirty")                      \
+	X(CELL_REUSE, "a cell is reused only after the write that replaced it is sealed")          \
+	X(CELL_RETAIN, "a cell is reused only after a label covers the record that freed it")      \
+	X(CELL_VERIFY, "a cell that fails the checksum in its entry is never returned")            \
+	X(CELL_LABEL, "the label's feature bit is durable before the first small chunk")           \
+	X(MOVE_FLUSH, "a relocated chunk's data is durable before its new entry")                  \
+	X(MOVE_PAUSE, "no operation on a chunk runs during its relocation")                        \
+	X(MOVE_STATE, "a relocation keeps the chunk's stamp and dirty flag")                       \
+	X(MOVE_VERIFIED, "a relocation never gives an unverified block a trusted checksum")        \
 	X(SEAL, "a first-written block is overwritten only after its seal is durable")             \
 	X(ROLLBACK, "recovery rolls back unsealed first writes whose data is missing")             \
 	X(REUSE, "a freed extent is reused only after its free record is durable")                 \

@@ -50,7 +50,7 @@ const ProtobufCFieldDescriptor *ash_map_pb_field(Pb__Kind kind)
 							       field_names[kind]);
 }
 
-static uint64_t id_of(const void *object)
+uint64_t ash_map_pb_id(const void *object)
 {
 	uint64_t id;
 
@@ -58,9 +58,9 @@ static uint64_t id_of(const void *object)
 	return id;
 }
 
-static int by_id(const void *a, const void *b)
+int ash_map_pb_compare(const void *a, const void *b)
 {
-	uint64_t x = id_of(*(void *const *)a), y = id_of(*(void *const *)b);
+	uint64_t x = ash_map_pb_id(*(void *const *)a), y = ash_map_pb_id(*(void *const *)b);
 
 	return (x > y) - (x < y);
 }
@@ -69,7 +69,7 @@ static int by_pool_and_pg(const void *a, const void *b)
 {
 	const Pb__Row *x = *(void *const *)a, *y = *(void *const *)b;
 
-	return x->pool != y->pool ? by_id(a, b) : (x->pg > y->pg) - (x->pg < y->pg);
+	return x->pool != y->pool ? ash_map_pb_compare(a, b) : (x->pg > y->pg) - (x->pg < y->pg);
 }
 
 static struct list objects_of(const Pb__Map *map, Pb__Kind kind)
@@ -78,7 +78,7 @@ static struct list objects_of(const Pb__Map *map, Pb__Kind kind)
 	char *base = (char *)map;
 
 	return (struct list){(void *)(base + field->offset),
-			     (void *)(base + field->quantifier_offset), by_id};
+			     (void *)(base + field->quantifier_offset), ash_map_pb_compare};
 }
 
 static struct list rows_of(Pb__Map *map)
@@ -182,7 +182,7 @@ void ash_map_pb_subtract(Pb__Map *map, const Pb__Map *listed)
 		struct list list = objects_of(listed, kind);
 
 		for (size_t i = *list.count; i-- > 0;)
-			ash_map_pb_remove(map, kind, id_of((*list.items)[i]));
+			ash_map_pb_remove(map, kind, ash_map_pb_id((*list.items)[i]));
 	}
 }
 

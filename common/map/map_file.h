@@ -33,6 +33,10 @@ void ash_map_file_append(struct ash_map_file *file, const uint8_t *data, size_t 
  */
 Pb__Map *ash_map_file_replay(const struct ash_map_file *file, size_t *ret_used);
 
+/* The id of an object of any kind, and the order by it for qsort() on pointers to objects. */
+uint64_t ash_map_pb_id(const void *object);
+int ash_map_pb_compare(const void *a, const void *b);
+
 /* The functions below take maps that own their memory. @map must be sorted by id and stays so. */
 
 /* Moves the objects and rows of @from into @map, replacing those with the same id. */

@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/htab.h"
 #include "common/base/pb.h"
+#include "common/map/map_file.h"
 
 #define ATTEMPTS 3 /* then the map is asked for in one piece */
 
@@ -17,23 +18,6 @@ struct list {
 };
 
 #define LIST(map, field) ((struct list){(void ***)&(map)->field, &(map)->n_##field})
-
-_Static_assert(offsetof(Pb__Volume, id) == offsetof(Pb__Mapping, id), "the id comes first");
-
-static uint64_t id_of(const void *object)
-{
-	uint64_t id;
-
-	memcpy(&id, (const char *)object + offsetof(Pb__Volume, id), sizeof(id));
-	return id;
-}
-
-static int by_id(const void *a, const void *b)
-{
-	uint64_t x = id_of(*(void *const *)a), y = id_of(*(void *const *)b);
-
-	return (x > y) - (x < y);
-}
 
 static void move_all(struct list to, struct list from)
 {
@@ -70,11 +54,11 @@ static void join(const Pb__Map *last, Pb__Kind kind, struct list list, struct li
 		if (last->removed[i]->kind == kind)
 			note(&outdated, last->removed[i]->id);
 	for (size_t i = 0; i < *list.count; i++)
-		note(&outdated, id_of((*list.items)[i]));
+		note(&outdated, ash_map_pb_id((*list.items)[i]));
 	for (size_t i = 0; i < *earlier.count; i++) {
 		void *object = (*earlier.items)[i];
 
-		if (ash_htab_get(&outdated, id_of(object)))
+		if (ash_htab_get(&outdated, ash_map_pb_id(object)))
 			ash_pb_free(object);
 		else
 			(*earlier.items)[kept++] = object;
@@ -83,7 +67,7 @@ static void join(const Pb__Map *last, Pb__Kind kind, struct list list, struct li
 	*earlier.count = kept;
 	move_all(list, earlier);
 	if (*list.count)
-		qsort((void *)*list.items, *list.count, sizeof(void *), by_id);
+		qsort((void *)*list.items, *list.count, sizeof(void *), ash_map_pb_compare);
 }
 
 static void finish(Pb__Map *last, Pb__Map *earlier)

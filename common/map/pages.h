@@ -4,8 +4,7 @@
  *
  * Volumes, deleted volumes and mappings are paged together, in the order of their ids. The last
  * page also has all other objects, and what has changed in the earlier pages since the first, so
- * the result is the map of one version. Only a selection that changes meanwhile, as by a rename,
- * can leave a vtree incomplete.
+ * the result is the map of one version.
  */
 #ifndef ASHLAR_COMMON_MAP_PAGES_H
 #define ASHLAR_COMMON_MAP_PAGES_H

@@ -370,6 +370,7 @@ static const struct mdm_command *const commands[] = {
 	COMMAND(OPEN, open, .internal = true),
 	COMMAND(FENCE_DONE, fence_done, .internal = true),
 	COMMAND(TOMBSTONE_DONE, tombstone_done, .internal = true),
+	COMMAND(CONFIRMATIONS, confirmations, .internal = true, .feature = ASH_GATE_LARGE_CLUSTERS),
 	COMMAND(PG_BATCH, pg_batch, .internal = true),
 	COMMAND(MDM_SET, mdm_set, .internal = true),
 	COMMAND(EVENT, event, .internal = true),

@@ -7,6 +7,7 @@
 #include "common/attr/settings.h"
 #include "common/base/clean.h"
 #include "mdm/core/control/clock.h"
+#include "mdm/core/control/confirmations.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/device_identity.h"
 #include "mdm/core/control/drills.h"
@@ -40,6 +41,7 @@
 static void forget_all(struct mdm_service *svc)
 {
 	acknowledge_forget(svc);
+	confirmations_forget(svc);
 	svc_forget_records(svc);
 	health_forget(svc);
 	slow_devices_forget(svc);
@@ -62,7 +64,7 @@ static void on_tick(struct ash_timer *timer)
 	struct mdm_service *svc = ash_container_of(timer, struct mdm_service, tick_timer);
 	uint64_t now = svc_now(svc);
 
-	if (!svc->leader)
+	if (!svc->leader || svc_timer_yields(svc, timer))
 		return;
 	ash_timer_set(svc->port->timers, &svc->tick_timer, now + SVC_TICK_MS * SVC_MS);
 	if (svc->tie_breaker) {

@@ -58,6 +58,7 @@ MDM_VERB(unmap);
 MDM_VERB(open);
 MDM_VERB(fence_done);
 MDM_VERB(tombstone_done);
+MDM_VERB(confirmations);
 MDM_VERB(remove);
 MDM_VERB(rename);
 MDM_VERB(pg_batch);

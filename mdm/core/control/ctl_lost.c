@@ -8,6 +8,7 @@
 #include "mdm/core/control/control.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/reasons.h"
 
 #define VOLUMES_MAX 20 /* in one status */
@@ -15,10 +16,14 @@
 /* The volume with the fewest layers above @node: the least likely to have overwritten the block. */
 static const Pb__Volume *nearest_reader(const struct mdm_state *st, uint64_t node)
 {
-	const Pb__Volume *nearest = NULL;
+	const Pb__Volume *nearest = NULL, *named = mdm_index_at(st, MDM_VOLUMES_BY_NODE, node, 0);
+	const Pb__Layer *layer = mdm_layer(st, node);
 	unsigned fewest = 0;
 
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+	if (!layer && !named)
+		return NULL;
+	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, layer ? layer->vtree : named->vtree, Pb__Volume,
+		    vol) {
 		uint64_t id = mdm_volume_layer(vol);
 		unsigned above = 0;
 

@@ -564,6 +564,7 @@ static bool fences_publication(const struct mdm_state *st, const Pb__Fence *fenc
 static void release_fences(struct mdm_service *svc)
 {
 	Pb__CmdFenceDone c = PB__CMD_FENCE_DONE__INIT;
+	struct ash_htab known = {0};
 
 	if (proposer_in_flight(svc, PROPOSER_SNAPSHOTS))
 		return;
@@ -576,10 +577,11 @@ static void release_fences(struct mdm_service *svc)
 			if (sds && !sds->up &&
 			    proposer_in_flight(svc, PROPOSER_SNAPSHOTS) < FENCE_PROPOSALS_MAX &&
 			    fences_publication(svc->st, fence) &&
-			    fence_sds_is_superseded(svc->st, fence, c.sds))
+			    fence_sds_is_superseded(svc->st, &known, fence, c.sds))
 				snapshots_propose(svc, PB__COMMAND__C_FENCE_DONE, &c);
 		}
 	}
+	ash_htab_done(&known);
 }
 
 /* ---------------------------------------------------------------- the tick */

@@ -182,7 +182,7 @@ uint64_t ledger_freed(struct mdm_service *svc, const Pb__Pool *pool)
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = svc_dev(svc, dev->id);
-		uint64_t listed = d->listed_extents * ASH_CHUNK_BYTES;
+		uint64_t listed = d->uses.extents * ASH_CHUNK_BYTES;
 		uint64_t used = svc_mirrored_bytes(&d->stats);
 
 		if (dev->pool == pool->id && listed > used)

@@ -362,7 +362,7 @@ static bool all_reported(struct mdm_service *svc)
 		const struct svc_dev *d = svc_dev(svc, dev->id);
 
 		if (mdm_device_usable(svc->st, dev) && svc_mirrored_bytes(&d->stats) &&
-		    !d->node_count)
+		    !d->uses.count)
 			return false;
 	}
 	return room_known(svc);

@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/ledger_course.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
@@ -40,6 +41,21 @@ void ledger_forget(struct mdm_service *svc)
 	free_vtrees(&svc->vtrees);
 }
 
+static void add_volume(struct mdm_service *svc, struct vtree_nodes *t, const Pb__Volume *vol,
+		       bool deleted)
+{
+	bool reserves = !vol->thin && !deleted;
+
+	if (!vol->layer)
+		put(&t->all, vol->node, &t->bytes);
+	if (reserves)
+		t->thick_size += vol->size;
+	if (vol->thin && !deleted)
+		t->thin_size += vol->size;
+	if (reserves && !mdm_volume_frozen(svc->st, vol))
+		put(&t->thick_heads, mdm_volume_layer(vol), &t->bytes);
+}
+
 static void add_vtree(struct mdm_service *svc, const struct ash_htab *before, uint64_t vtree)
 {
 	const struct vtree_nodes *old = ash_htab_get(before, vtree);
@@ -51,26 +67,15 @@ static void add_vtree(struct mdm_service *svc, const struct ash_htab *before, ui
 	if (old)
 		t->course = old->course;
 	put(&svc->vtrees, vtree, t);
+	MDM_EACH_BY(svc->st, MDM_VOLUMES_BY_VTREE, vtree, Pb__Volume, vol)
+		add_volume(svc, t, vol, false);
+	MDM_EACH_BY(svc->st, MDM_DELETED_BY_VTREE, vtree, Pb__Volume, vol)
+		add_volume(svc, t, vol, true);
+	MDM_EACH_BY(svc->st, MDM_LAYERS_BY_VTREE, vtree, Pb__Layer, layer)
+		put(&t->all, layer->id, &t->bytes);
 }
 
-static void add_volume(struct mdm_service *svc, const Pb__Volume *vol, bool deleted)
-{
-	bool reserves = !vol->thin && !deleted;
-	struct vtree_nodes *t = ash_htab_get(&svc->vtrees, vol->vtree);
-
-	if (!t)
-		return;
-	if (!vol->layer)
-		put(&t->all, vol->node, &t->bytes);
-	if (reserves)
-		t->thick_size += vol->size;
-	if (vol->thin && !deleted)
-		t->thin_size += vol->size;
-	if (reserves && !mdm_volume_frozen(svc->st, vol))
-		put(&t->thick_heads, mdm_volume_layer(vol), &t->bytes);
-}
-
-/* Hundreds of migrations may be queued: one pass over the map serves them all until it changes. */
+/* The lists of all migrations stay valid until the map changes. */
 static void list_vtrees(struct mdm_service *svc, uint64_t also)
 {
 	struct ash_htab before = svc->vtrees;
@@ -81,16 +86,6 @@ static void list_vtrees(struct mdm_service *svc, uint64_t also)
 	MDM_EACH_MIGRATION(svc->st, source, m)
 		add_vtree(svc, &before, m->vtree);
 	free_vtrees(&before);
-	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		add_volume(svc, vol, false);
-	MDM_EACH(svc->st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
-		add_volume(svc, vol, true);
-	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer) {
-		struct vtree_nodes *t = ash_htab_get(&svc->vtrees, layer->vtree);
-
-		if (t)
-			put(&t->all, layer->id, &t->bytes);
-	}
 }
 
 static struct vtree_nodes *nodes_of(struct mdm_service *svc, uint64_t vtree)

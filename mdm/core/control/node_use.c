@@ -12,6 +12,7 @@
 #include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/map/map.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/tables.h"
 
 static void replace(struct ash_htab *sums, uint64_t node, uint64_t old, uint64_t extents)
@@ -36,17 +37,20 @@ static uint64_t count_at(const struct ash_htab *counts, uint64_t key)
 static void follow_report(struct ash_htab *sums, const struct svc_dev *d,
 			  const Pb__DeviceStats *from)
 {
-	for (size_t i = 0; i < MAX(d->node_count, from->n_nodes); i++) {
-		const Pb__NodeUse *use = i < from->n_nodes ? from->nodes[i] : NULL;
+	struct use_reader old = use_list_read(&d->uses);
 
-		if (use && i < d->node_count && use->node == d->nodes[i]) {
-			replace(sums, use->node, d->extents[i], use->extents);
+	for (size_t i = 0; i < MAX(d->uses.count, from->n_nodes); i++) {
+		const Pb__NodeUse *use = i < from->n_nodes ? from->nodes[i] : NULL;
+		bool had = use_list_next(&old);
+
+		if (use && had && use->node == old.node) {
+			replace(sums, use->node, old.extents, use->extents);
 			continue;
 		}
 		if (use)
 			replace(sums, use->node, 0, use->extents);
-		if (i < d->node_count)
-			replace(sums, d->nodes[i], d->extents[i], 0);
+		if (had)
+			replace(sums, old.node, old.extents, 0);
 	}
 }
 
@@ -100,12 +104,10 @@ void node_use_add_replica(struct svc_pool *table, const struct svc_dev *d)
 
 static void take_table_bases(struct mdm_service *svc, const struct svc_dev *d)
 {
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
+	MDM_EACH_BY(svc->st, MDM_POOLS_BY_IS_TABLE, true, Pb__Pool, table) {
 		struct table_basis *b;
 		uint64_t was, is;
 
-		if (!table->table)
-			continue;
 		groups_count(svc);
 		b = &svc_pool(svc, table->id)->table_basis;
 		was = count_at(&b->listed, d->id);
@@ -126,17 +128,7 @@ void node_use_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceS
 	take_table_bases(svc, d);
 	if (d->summed_in)
 		follow_report(&svc_pool(svc, d->summed_in)->extents, d, from);
-	free(d->nodes);
-	free(d->extents);
-	d->node_count = from->n_nodes;
-	d->listed_extents = 0;
-	d->nodes = ash_xcalloc(from->n_nodes, sizeof(*d->nodes));
-	d->extents = ash_xcalloc(from->n_nodes, sizeof(*d->extents));
-	for (size_t i = 0; i < from->n_nodes; i++) {
-		d->nodes[i] = from->nodes[i]->node;
-		d->extents[i] = from->nodes[i]->extents;
-		d->listed_extents += d->extents[i];
-	}
+	use_list_set(&d->uses, from->nodes, from->n_nodes);
 }
 
 static void sum_in(struct mdm_service *svc, struct svc_dev *d, uint64_t pool)
@@ -145,11 +137,11 @@ static void sum_in(struct mdm_service *svc, struct svc_dev *d, uint64_t pool)
 	struct ash_htab *to = pool ? &svc_pool(svc, pool)->extents : NULL;
 
 	d->summed_in = pool;
-	for (size_t i = 0; i < d->node_count; i++) {
+	for (struct use_reader use = use_list_read(&d->uses); use_list_next(&use);) {
 		if (from)
-			replace(from, d->nodes[i], d->extents[i], 0);
+			replace(from, use.node, use.extents, 0);
 		if (to)
-			replace(to, d->nodes[i], 0, d->extents[i]);
+			replace(to, use.node, 0, use.extents);
 	}
 }
 
@@ -168,33 +160,28 @@ static void recount_table(struct mdm_service *svc, struct table_basis *b)
 			b->replicas += (uintptr_t)count;
 }
 
-static void add_unlayered(struct mdm_service *svc, const struct ash_htab *tables, int kind)
+static void add_moving(struct mdm_service *svc, uint64_t node, const Pb__Pool *table)
 {
-	MDM_EACH(svc->st, kind, Pb__Volume, vol)
+	replace(&svc->moving_nodes, node, count_at(&svc->moving_nodes, node), table->id);
+}
+
+static void add_unlayered(struct mdm_service *svc, enum mdm_index index, const Pb__Pool *table)
+{
+	MDM_EACH_BY(svc->st, index, table->table->vtree, Pb__Volume, vol)
 		if (!vol->layer)
-			replace(&svc->moving_nodes, vol->node,
-				count_at(&svc->moving_nodes, vol->node),
-				count_at(tables, vol->vtree));
+			add_moving(svc, vol->node, table);
 }
 
 static void recount_tables(struct mdm_service *svc)
 {
-	struct ash_htab tables = {0}; /* by vtree */
-
 	ash_htab_done(&svc->moving_nodes);
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, table) {
-		if (!table->table)
-			continue;
+	MDM_EACH_BY(svc->st, MDM_POOLS_BY_IS_TABLE, true, Pb__Pool, table) {
 		recount_table(svc, &svc_pool(svc, table->id)->table_basis);
-		replace(&tables, table->table->vtree, 0, table->id);
+		MDM_EACH_BY(svc->st, MDM_LAYERS_BY_VTREE, table->table->vtree, Pb__Layer, layer)
+			add_moving(svc, layer->id, table);
+		add_unlayered(svc, MDM_VOLUMES_BY_VTREE, table);
+		add_unlayered(svc, MDM_DELETED_BY_VTREE, table);
 	}
-	if (!tables.count)
-		return;
-	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
-		replace(&svc->moving_nodes, layer->id, 0, count_at(&tables, layer->vtree));
-	add_unlayered(svc, &tables, PB__KIND__KIND_VOLUME);
-	add_unlayered(svc, &tables, PB__KIND__KIND_DELETED_VOLUME);
-	ash_htab_done(&tables);
 }
 
 static bool is_sum(const struct use_basis *sum, const struct use_basis *b)
@@ -215,7 +202,7 @@ static bool sums_are_exact(struct mdm_service *svc, const struct svc_pool *p)
 			continue;
 		add_basis(&total, &d->total_basis);
 		add_basis(&list, &d->list_basis);
-		extents += d->listed_extents;
+		extents += d->uses.extents;
 	}
 	for (size_t at = 0; (count = ash_htab_next(&p->extents, &at, NULL));)
 		extents -= (uintptr_t)count;

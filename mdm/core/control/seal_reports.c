@@ -8,6 +8,7 @@
 #include "common/base/switches.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/control/sealing.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
@@ -393,9 +394,8 @@ void seal_counts_add_vtree(struct mdm_service *svc, struct seal_counts sums[2], 
 		return;
 	if (!vol->layer)
 		seal_counts_add_node(svc, &sums[!!vol->no_seal], vol->node);
-	MDM_EACH(svc->st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
-		if (layer->vtree == vtree)
-			seal_counts_add_node(svc, &sums[!!layer->no_seal], layer->id);
+	MDM_EACH_BY(svc->st, MDM_LAYERS_BY_VTREE, vtree, Pb__Layer, layer)
+		seal_counts_add_node(svc, &sums[!!layer->no_seal], layer->id);
 }
 
 struct seal_counts seal_counts_of(struct mdm_service *svc, const Pb__Volume *vol)

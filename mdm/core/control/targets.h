@@ -59,7 +59,11 @@ void targets_health(struct mdm_service *svc, Pb__QueryReply *q);
 /* target_space.c: lends the usage of the pools to @answer, until the next call. */
 void targets_tell_spaces(struct mdm_service *svc, Pb__Targets *answer);
 
-/* ctl_temporary.c: the SDS is down, and its writes can no longer reach an in-sync replica. */
-bool fence_sds_is_superseded(const struct mdm_state *st, const Pb__Fence *fence, uint64_t id);
+/*
+ * ctl_temporary.c: the SDS is down, and its writes can no longer reach an in-sync replica.
+ * @known starts empty, and keeps partial answers for further calls on the same state.
+ */
+bool fence_sds_is_superseded(const struct mdm_state *st, struct ash_htab *known,
+			     const Pb__Fence *fence, uint64_t id);
 
 #endif

@@ -23,6 +23,16 @@ void svc_trace(struct mdm_service *svc, int level, const char *fmt, ...)
 	svc->port->trace(svc->port, level, line);
 }
 
+bool svc_timer_yields(struct mdm_service *svc, struct ash_timer *timer)
+{
+	uint64_t began = svc->port->timers->running_ns;
+
+	if (!began || svc_now(svc) < began + SVC_MAPS_MS * SVC_MS)
+		return false;
+	ash_timer_set(svc->port->timers, timer, timer->deadline_ns);
+	return true;
+}
+
 void svc_outdated(struct mdm_service *svc, const char *why)
 {
 	if (!svc->outdated)

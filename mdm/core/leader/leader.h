@@ -19,6 +19,7 @@
 #include "mdm/core/leader/principal.h"
 #include "mdm/core/leader/proposer.h"
 #include "mdm/core/leader/slow_sds.h"
+#include "mdm/core/leader/use_list.h"
 #include "mdm/core/placement/placement.h"
 
 #define SVC_MS 1000000ull
@@ -254,11 +255,9 @@ struct svc_dev {
 	uint64_t media_ns;		     /* its next proposal waits until then */
 	uint64_t cache_located;		     /* the incarnation that confirmed its SSD's path */
 	bool disk_deleted, ssd_deleted, ssd_errors; /* media_health.c: the event was raised */
-	uint64_t *nodes, *extents;		    /* node_use.c */
-	size_t node_count;
-	uint64_t listed_extents;		  /* their sum */
-	uint64_t summed_in;			  /* the pool whose sums include them; 0 = none */
-	struct use_basis total_basis, list_basis; /* of @stats and of @nodes; in the same sums */
+	struct use_list uses;			    /* node_use.c */
+	uint64_t summed_in;			    /* the pool whose sums include them; 0 = none */
+	struct use_basis total_basis, list_basis;   /* of @stats and of @uses; in the same sums */
 	uint32_t held;	       /* ctl_groups.c: its pool's replicas with data here, by the map */
 	uint64_t mapped_share; /* the same as a share */
 	bool basis_reported;   /* otherwise the bases have that share */
@@ -447,7 +446,8 @@ struct mdm_service {
 	struct svc_operations *operations;   /* request/svc_operation.c; NULL until needed */
 	struct svc_agents *agents;	     /* NULL until needed */
 	struct mdm_iostat iostat;
-	struct ash_htab acknowledged; /* request/acknowledge.c */
+	struct ash_htab acknowledged;				/* request/acknowledge.c */
+	struct ash_htab confirmed_fences, confirmed_tombstones; /* control/confirmations.c */
 	uint64_t data_keys_step_ns;
 	struct svc_access *access;
 	struct svc_outage *outage; /* control/outage.c */
@@ -495,6 +495,11 @@ static inline bool svc_serves(const struct mdm_service *svc)
 {
 	return svc->leader && !svc->tie_breaker && !svc->outdated;
 }
+/*
+ * For the callbacks of the tick and the pushes, which may each take a tenth of a second. If this
+ * turn is already long, sets @timer again so that Raft runs first. Return: it has done so.
+ */
+bool svc_timer_yields(struct mdm_service *svc, struct ash_timer *timer);
 void svc_trace(struct mdm_service *svc, int level, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 

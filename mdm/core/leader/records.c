@@ -58,8 +58,7 @@ void svc_forget_records(struct mdm_service *svc)
 		free(sds);
 	}
 	for (at = 0; (dev = ash_htab_next(&svc->devs, &at, NULL));) {
-		free(dev->nodes);
-		free(dev->extents);
+		use_list_set(&dev->uses, NULL, 0);
 		free(dev->damaged);
 		free(dev->worn);
 		free(dev);

@@ -195,6 +195,11 @@ static bool serve(struct turn *t, struct svc_push_queue *q)
 			ash_list_push_front(&q->sessions, node);
 			break;
 		}
+		if (q == &t->svc->push_queue[SVC_PUSH_SDS_WHOLE] &&
+		    mdm_map_prepare(t->svc->packer, s->sds)) {
+			ash_list_push_front(&q->sessions, node);
+			return false;
+		}
 		if (s->role == SVC_SDS)
 			push_map(s, pack(t, MDM_FOR_SDS, s->sds, s->sent_version));
 		else
@@ -238,6 +243,8 @@ void on_push_timer(struct ash_timer *timer)
 			 .common_version = mdm_common_last_change(st),
 			 .place_version = mdm_place_version(st, 0)};
 
+	if (svc_timer_yields(svc, timer))
+		return;
 	if (st->removed_count > REMOVALS_LAG_MAX)
 		t.lag_version = st->removed[st->removed_count - REMOVALS_LAG_MAX - 1]->version;
 	/* Other work has taken the time since the timer was due. */

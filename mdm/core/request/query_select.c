@@ -13,19 +13,35 @@
 
 /* ---------------------------------------------------------------- filters */
 
-static bool has_name(const Pb__Selection *select, const char *name)
+static bool names_volumes(const Pb__Selection *select)
+{
+	return select->n_volumes || select->n_volume_ids;
+}
+
+static bool is_named(const Pb__Selection *select, const Pb__Volume *vol)
 {
 	for (size_t i = 0; i < select->n_volumes; i++)
-		if (!strcmp(select->volumes[i], name))
+		if (!strcmp(select->volumes[i], vol->name))
+			return true;
+	for (size_t i = 0; i < select->n_volume_ids; i++)
+		if (select->volume_ids[i] == vol->id)
 			return true;
 	return false;
+}
+
+static bool is_in_transfer(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	MDM_EACH_BY(st, MDM_MAPPINGS_BY_VOLUME, vol->id, Pb__Mapping, m)
+		if (mdm_sdc_is_temporary(st, m->sdc))
+			return true;
+	return vol->owner;
 }
 
 /* Adds the vtree of @vol if that is in the pool, and mapped to @sdc unless that is NULL. */
 static void consider(const struct mdm_state *st, const Pb__Selection *select, const Pb__Sdc *sdc,
 		     const Pb__Volume *vol, struct ash_htab *vtrees)
 {
-	if (!vol ||
+	if (!vol || (select->transfers && !is_in_transfer(st, vol)) ||
 	    (*select->pool && strcmp(select->pool, mdm_name(st, KIND(POOL), vol->pool)) != 0))
 		return;
 	if (!sdc || mdm_find_mapping(st, vol->id, sdc->id))
@@ -40,13 +56,17 @@ struct query_vtrees query_find_vtrees(const struct mdm_state *st, const Pb__Sele
 	if (select && select->no_volumes)
 		return found;
 	/* A superset is a valid answer, and bounds the work. */
-	if (!select || (!select->n_volumes && !*select->pool && !*select->sdc) ||
-	    select->n_volumes > MDM_GROUP_MAX)
+	if (!select ||
+	    (!names_volumes(select) && !*select->pool && !*select->sdc && !select->transfers) ||
+	    select->n_volumes + select->n_volume_ids > MDM_GROUP_MAX)
 		return (struct query_vtrees){.all = true};
 	sdc = *select->sdc ? mdm_find_name(st, KIND(SDC), select->sdc, 0, NULL) : NULL;
 	if (*select->sdc && !sdc)
 		return found;
-	if (select->n_volumes) {
+	if (names_volumes(select)) {
+		for (size_t i = 0; i < select->n_volume_ids; i++)
+			consider(st, select, sdc, mdm_volume(st, select->volume_ids[i]),
+				 &found.ids);
 		for (size_t i = 0; i < select->n_volumes; i++)
 			consider(st, select, sdc,
 				 mdm_find_name(st, KIND(VOLUME), select->volumes[i], 0, NULL),
@@ -59,7 +79,7 @@ struct query_vtrees query_find_vtrees(const struct mdm_state *st, const Pb__Sele
 			consider(st, select, NULL, vol, &found.ids);
 	}
 	MDM_EACH(st, KIND(DELETED_VOLUME), Pb__Volume, vol)
-		if (!sdc && (!select->n_volumes || has_name(select, vol->name)))
+		if (!sdc && (!names_volumes(select) || is_named(select, vol)))
 			consider(st, select, NULL, vol, &found.ids);
 	return found;
 }
@@ -338,6 +358,15 @@ static void page_done(struct page *p)
 	ash_htab_done(&p->vtrees.ids);
 }
 
+/* After a rename, the earlier pages may have been selected by another pool or SDC. */
+static bool can_continue(const struct mdm_state *st, const Pb__Selection *select)
+{
+	if ((*select->pool && mdm_last_rename(st, KIND(POOL)) > select->since) ||
+	    (*select->sdc && mdm_last_rename(st, KIND(SDC)) > select->since))
+		return false;
+	return select->since && select->since >= st->removed_floor && select->since <= st->version;
+}
+
 void query_reply_page(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 {
 	const Pb__Selection *select = query->select;
@@ -347,8 +376,7 @@ void query_reply_page(struct mdm_session *s, uint64_t id, const Pb__Query *query
 	Pb__Reply reply = PB__REPLY__INIT;
 	Pb__Map map = PB__MAP__INIT;
 
-	if (select->after &&
-	    (!select->since || select->since < st->removed_floor || select->since > st->version)) {
+	if (select->after && !can_continue(st, select)) {
 		struct ash_error err = ash_error_make(
 			ASH_E_STALE, "this MDM cannot continue the list; ask for its first page");
 

@@ -119,7 +119,7 @@ static bool lacks_nodes(const struct mdm_service *svc, const Pb__Heartbeat *r)
 	for (size_t i = 0; i < r->n_devices; i++) {
 		const struct svc_dev *dev = ash_htab_get(&svc->devs, r->devices[i]->device);
 
-		if (dev && svc_mirrored_bytes(&dev->stats) && !dev->node_count)
+		if (dev && svc_mirrored_bytes(&dev->stats) && !dev->uses.count)
 			return true;
 	}
 	return false;

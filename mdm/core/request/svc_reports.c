@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/control/confirmations.h"
 #include "mdm/core/control/device_identity.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/shutdown.h"
@@ -390,6 +391,11 @@ void svc_confirm(struct mdm_session *s, uint64_t id, const Pb__Confirm *r)
 
 	if (!is_registered(s, id))
 		return;
+	if (mdm_gate_enabled(s->svc->st, ASH_GATE_LARGE_CLUSTERS)) {
+		confirmations_take(s->svc, s->sds, r);
+		svc_reply_error(s, id, &ok);
+		return;
+	}
 	call = svc_call_new(s, id);
 	call->flying++; /* not answered before all are proposed */
 	if (waits_for_sds(s->svc->st, r->fence, s->sds)) {

@@ -123,7 +123,9 @@ static void answer_register(struct mdm_session *s, uint64_t id, const Pb__SdsReg
 	Pb__Reply reply = PB__REPLY__INIT;
 
 	if (!r->map_version &&
-	    (svc->maps_ns >= SVC_MAPS_MS * SVC_MS || !svc_may_send_whole_map(svc))) {
+	    (svc->maps_ns >= SVC_MAPS_MS * SVC_MS || !svc_may_send_whole_map(svc) ||
+	     mdm_map_prepare(svc->packer, s->sds))) {
+		svc->maps_ns += svc_now(svc) - began;
 		svc_reply_ok(s, id);
 		svc_follow(s, 0);
 		return;

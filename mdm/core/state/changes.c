@@ -25,6 +25,7 @@ struct log {
 	struct entry *entry;
 	size_t count, room;
 	uint64_t floor; /* every change above this version is listed */
+	uint64_t renamed;
 };
 
 struct mdm_changes {
@@ -102,6 +103,16 @@ void mdm_changes_note(struct mdm_state *st, int kind, const void *obj)
 	else if (kind == PB__KIND__KIND_VOLUME)
 		MDM_EACH_BY(st, MDM_MAPPINGS_BY_VOLUME, id, const Pb__Mapping, m)
 			note_sdc(st, m->sdc);
+}
+
+void mdm_changes_note_rename(struct mdm_state *st, int kind)
+{
+	st->changes->log[kind].renamed = st->making;
+}
+
+uint64_t mdm_last_rename(const struct mdm_state *st, int kind)
+{
+	return MAX(st->changes->log[kind].renamed, st->changes->began);
 }
 
 void mdm_changes_forget_sdc(struct mdm_state *st, uint64_t sdc)

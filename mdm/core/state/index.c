@@ -11,14 +11,16 @@
 
 static const struct {
 	int kind;
-	size_t key_at; /* 0: the key is that of the name */
+	size_t key_at; /* 0: key_of() computes the key */
 } defs[MDM_INDEXES] = {
 	[MDM_MAPPINGS_BY_VOLUME] = {PB__KIND__KIND_MAPPING, offsetof(Pb__Mapping, volume)},
 	[MDM_MAPPINGS_BY_SDC] = {PB__KIND__KIND_MAPPING, offsetof(Pb__Mapping, sdc)},
 	[MDM_VOLUMES_BY_NAME] = {PB__KIND__KIND_VOLUME, 0},
 	[MDM_VOLUMES_BY_VTREE] = {PB__KIND__KIND_VOLUME, offsetof(Pb__Volume, vtree)},
+	[MDM_VOLUMES_BY_NODE] = {PB__KIND__KIND_VOLUME, offsetof(Pb__Volume, node)},
 	[MDM_DELETED_BY_VTREE] = {PB__KIND__KIND_DELETED_VOLUME, offsetof(Pb__Volume, vtree)},
 	[MDM_LAYERS_BY_VTREE] = {PB__KIND__KIND_LAYER, offsetof(Pb__Layer, vtree)},
+	[MDM_POOLS_BY_IS_TABLE] = {PB__KIND__KIND_POOL, 0},
 };
 
 /* The objects with one key, in id order. Never empty. */
@@ -36,7 +38,9 @@ static uint64_t key_of(enum mdm_index index, const void *obj)
 {
 	uint64_t key;
 
-	if (!defs[index].key_at)
+	if (index == MDM_POOLS_BY_IS_TABLE)
+		return ((const Pb__Pool *)obj)->table != NULL;
+	if (index == MDM_VOLUMES_BY_NAME)
 		return mdm_name_key(mdm_obj_name(defs[index].kind, obj));
 	memcpy(&key, (const char *)obj + defs[index].key_at, sizeof(key));
 	return key;
@@ -144,6 +148,7 @@ void mdm_rename(struct mdm_state *st, int kind, void *obj, const char *name)
 	bool indexed = kind == PB__KIND__KIND_VOLUME && mdm_volume(st, mdm_obj_id(obj)) == obj;
 
 	assert(mdm_kind_info(kind)->name_at);
+	mdm_changes_note_rename(st, kind);
 	if (indexed)
 		erase(st, MDM_VOLUMES_BY_NAME, obj);
 	mdm_set_string((char **)(void *)((char *)obj + mdm_kind_info(kind)->name_at), name);

@@ -18,8 +18,10 @@ enum mdm_index {
 	MDM_MAPPINGS_BY_SDC,
 	MDM_VOLUMES_BY_NAME, /* by mdm_name_key() */
 	MDM_VOLUMES_BY_VTREE,
+	MDM_VOLUMES_BY_NODE,
 	MDM_DELETED_BY_VTREE,
 	MDM_LAYERS_BY_VTREE,
+	MDM_POOLS_BY_IS_TABLE, /* 1 for the tables of migrations, else 0 */
 	MDM_INDEXES
 };
 
@@ -65,6 +67,8 @@ struct mdm_objects mdm_changed_since(const struct mdm_state *st, int kind, uint6
 uint64_t mdm_last_change(const struct mdm_state *st, int kind, uint64_t version);
 /* After this version, nothing has happened to the SDC, its mappings or their volumes. */
 uint64_t mdm_sdc_last_change(const struct mdm_state *st, uint64_t sdc);
+/* After this version, no object of that kind was renamed. */
+uint64_t mdm_last_rename(const struct mdm_state *st, int kind);
 /* For apply: a device has changed, but keeps its version. Only later whole maps show it. */
 void mdm_note_silent_device_change(struct mdm_state *st);
 uint64_t mdm_silent_device_changes(const struct mdm_state *st);
@@ -81,6 +85,7 @@ void mdm_changes_init(struct mdm_state *st);
 void mdm_changes_done(struct mdm_state *st);
 /* The running command adds, changes or removes @obj, which is NULL for MDM_KIND_ROWS. */
 void mdm_changes_note(struct mdm_state *st, int kind, const void *obj);
+void mdm_changes_note_rename(struct mdm_state *st, int kind);
 void mdm_changes_forget_sdc(struct mdm_state *st, uint64_t sdc);
 
 #endif

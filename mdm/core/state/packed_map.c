@@ -14,6 +14,7 @@
 #define SECTIONS_MAX 256
 #define DELTA_BYTES_MAX (64u << 20) /* of all cached sections that belong to no whole map */
 #define VARINT_MAX_BYTES 10
+#define PREPARED_OBJECTS_MIN 16384 /* fewer take under 10 ms */
 #define NO_DOMAIN UINT64_MAX
 
 static const char *const field_names[MDM_KINDS] = {
@@ -364,26 +365,49 @@ static struct section *section_new(struct mdm_map_packer *p, const struct sectio
 	return s;
 }
 
+static struct section *section_find(struct mdm_map_packer *p, const struct section_key *key)
+{
+	ash_list_each(it, &p->sections) {
+		struct section *s = ash_container_of(it, struct section, node);
+
+		if (s->key.kind == key->kind && s->key.since == key->since &&
+		    s->key.scope == key->scope && s->key.audience == key->audience)
+			return s;
+	}
+	return NULL;
+}
+
 /* NULL if nothing of that kind has changed. */
 static const struct section *section_get(struct mdm_map_packer *p, struct section_key key)
 {
+	struct section *s;
+
 	if (last_change(p->st, &key, p->st->version) <= key.since)
 		return NULL;
 	/* Receivers with different versions share it if they have missed the same changes. */
 	key.since = last_change(p->st, &key, key.since);
-	ash_list_each(it, &p->sections) {
-		struct section *s = ash_container_of(it, struct section, node);
+	s = section_find(p, &key);
+	if (!s || !is_current(p->st, s))
+		return section_new(p, &key, s);
+	ash_list_remove(&s->node);
+	ash_list_push_front(&p->sections, &s->node);
+	return s;
+}
 
-		if (s->key.kind != key.kind || s->key.since != key.since ||
-		    s->key.scope != key.scope || s->key.audience != key.audience)
+/* These sections are kept for as long as their domain exists. */
+bool mdm_map_prepare(struct mdm_map_packer *p, uint64_t sds)
+{
+	static const int kinds[] = {PB__KIND__KIND_VOLUME, PB__KIND__KIND_LAYER};
+
+	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]) && mdm_sds(p->st, sds); i++) {
+		struct section_key key = {MDM_FOR_SDS, kinds[i], mdm_sds(p->st, sds)->domain, 0};
+
+		if (p->st->table[key.kind].count < PREPARED_OBJECTS_MIN || section_find(p, &key))
 			continue;
-		if (!is_current(p->st, s))
-			return section_new(p, &key, s);
-		ash_list_remove(&s->node);
-		ash_list_push_front(&p->sections, &s->node);
-		return s;
+		section_new(p, &key, NULL);
+		return true;
 	}
-	return section_new(p, &key, NULL);
+	return false;
 }
 
 /* ---------------------------------------------------------------- assembling */

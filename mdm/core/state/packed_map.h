@@ -32,6 +32,12 @@ struct mdm_packer_counts mdm_map_packer_counts(const struct mdm_map_packer *pack
 Pb__Map *mdm_map_pack(struct mdm_map_packer *packer, enum mdm_audience audience, uint64_t id,
 		      uint64_t have);
 
+/*
+ * Encodes one of the largest sections of the SDS's whole map, if that has never been done, so that
+ * the first such map takes several short turns. Return: it has, and should be called again.
+ */
+bool mdm_map_prepare(struct mdm_map_packer *packer, uint64_t sds);
+
 /* After this version, nothing has happened to what SDCs have in common: servers, pools and rows. */
 uint64_t mdm_common_last_change(const struct mdm_state *st);
 /* Whether an SDC needs its map at once, although none of its own objects has changed. */

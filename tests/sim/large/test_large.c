@@ -46,6 +46,8 @@ static void changes_cost_the_same_with_any_number_of_hosts(void **state)
 		assert_in_range(l->costs.host_maps, 1, 3);
 		assert_in_range(l->costs.encoded, 3, 16);
 		large_delete_volume(l);
+		/* The deletion, the first confirmation, and all the others. */
+		assert_int_equal(l->costs.entries, 3);
 		assert_int_equal(l->costs.host_maps, 0);
 		large_free(l);
 	}

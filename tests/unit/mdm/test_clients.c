@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Clients at the MDM: opening, maps that are pushed to them, unmapping under them. */
+#include <errno.h>
+
 #include "desk.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
@@ -163,8 +165,8 @@ static void unmap_says_who_is_pending(void **state)
 
 	c = unmap_under_client(&d);
 	assert_int_equal(confirm_fence(&d, 0), 0);
-	assert_int_equal(confirm_fence(&d, 0), 0);		   /* repeats do no harm, */
-	assert_int_equal(d.of_case[PB__COMMAND__C_FENCE_DONE], 1); /* and cost no entry */
+	assert_int_equal(confirm_fence(&d, 0), 0);		      /* repeats do no harm, */
+	assert_int_equal(d.of_case[PB__COMMAND__C_CONFIRMATIONS], 1); /* and cost no entry */
 	desk_pass(&d, 1200);
 	assert_int_equal(c->reply->r_case, PB__REPLY__R_ADMIN);
 	assert_string_equal(c->reply->admin->note, "pending: sds2");
@@ -175,7 +177,7 @@ static void unmap_says_who_is_pending(void **state)
 }
 
 /* Thousands of volumes may be deleted at a time, and each server repeats itself. */
-static void a_deletion_is_confirmed_once(void **state)
+static void confirm_a_deletion(uint64_t without_features, Pb__Command__CCase command)
 {
 	struct desk d;
 	Pb__Request req = PB__REQUEST__INIT;
@@ -183,6 +185,8 @@ static void a_deletion_is_confirmed_once(void **state)
 	uint64_t vol;
 
 	desk_cluster(&d, 2);
+	d.c.st->system->features &= ~without_features;
+	d.c.st->system->created_features &= ~without_features;
 	assert_int_equal(add_volume(&d.c, "v1", d.c.pool, 8 << 20, true), 0);
 	vol = d.c.res.id;
 	confirm.node = mdm_volume(d.c.st, vol)->node;
@@ -195,9 +199,58 @@ static void a_deletion_is_confirmed_once(void **state)
 		confirm.devices = &d.c.dev[i];
 		for (unsigned k = 0; k < 3; k++)
 			assert_int_equal(desk_ask(desk_servers[i].c, &req), 0);
-		assert_int_equal(d.of_case[PB__COMMAND__C_TOMBSTONE_DONE], i + 1);
+		assert_int_equal(d.of_case[command], i + 1);
 	}
 	assert_null(mdm_tombstone(d.c.st, confirm.node));
+	desk_close(&d);
+}
+
+static void a_deletion_is_confirmed_once(void **state)
+{
+	confirm_a_deletion(0, PB__COMMAND__C_CONFIRMATIONS);
+	confirm_a_deletion(ASH_GATE_LARGE_CLUSTERS, PB__COMMAND__C_TOMBSTONE_DONE);
+}
+
+static void confirm_node(struct desk *d, unsigned server, uint64_t node, uint64_t device)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Confirm confirm = PB__CONFIRM__INIT;
+
+	confirm.node = node;
+	confirm.devices = &device;
+	confirm.n_devices = 1;
+	req.r_case = PB__REQUEST__R_CONFIRM;
+	req.confirm = &confirm;
+	assert_int_equal(desk_ask(desk_servers[server].c, &req), 0);
+}
+
+static void confirmations_share_an_entry(void **state)
+{
+	uint64_t node[20];
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	for (unsigned i = 0; i < 20; i++) {
+		assert_int_equal(add_volume(&d.c, "v1", d.c.pool, 8 << 20, true), 0);
+		node[i] = mdm_volume(d.c.st, d.c.res.id)->node;
+		assert_int_equal(remove_object(&d.c, PB__KIND__KIND_VOLUME, d.c.res.id, false), 0);
+	}
+	d.hold = true;
+	/* With repetitions. The last deletion is never confirmed by the first device's own SDS. */
+	for (unsigned i = 0; i < 20 * 3 * 10; i++)
+		confirm_node(&d, i % 20 == 19 && i % 3 == 0 ? 1 : i % 3, node[i % 20],
+			     d.c.dev[i % 3]);
+	d.hold = false;
+	desk_run(&d);
+	assert_int_equal(d.of_case[PB__COMMAND__C_CONFIRMATIONS], 2);
+	assert_int_equal(d.c.st->table[PB__KIND__KIND_TOMBSTONE].count, 1);
+	assert_int_equal(mdm_tombstone(d.c.st, node[19])->n_pending_devices, 1);
+	d.fail_with = -EIO;
+	confirm_node(&d, 0, node[19], d.c.dev[0]);
+	assert_non_null(mdm_tombstone(d.c.st, node[19]));
+	d.fail_with = 0;
+	confirm_node(&d, 0, node[19], d.c.dev[0]);
+	assert_null(mdm_tombstone(d.c.st, node[19]));
 	desk_close(&d);
 }
 
@@ -236,6 +289,7 @@ int main(void)
 		cmocka_unit_test(pushes_come_once_per_turn),
 		cmocka_unit_test(unmap_says_who_is_pending),
 		cmocka_unit_test(a_deletion_is_confirmed_once),
+		cmocka_unit_test(confirmations_share_an_entry),
 		cmocka_unit_test(unmap_is_told_when_its_leader_goes),
 		cmocka_unit_test(nobody_is_pending_when_the_fence_is_over),
 	};

@@ -67,10 +67,11 @@ static void expect_sums(struct desk *d)
 		MDM_EACH(d->c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 			const struct svc_dev *known = svc_dev(d->svc, dev->id);
 
-			for (size_t i = 0; i < known->node_count; i++)
-				if (known->nodes[i] == node)
+			for (struct use_reader use = use_list_read(&known->uses);
+			     use_list_next(&use);)
+				if (use.node == node)
 					expected += groups_weight(d->svc, dev) *
-						    (double)(known->extents[i] * MIB) / 2;
+						    (double)(use.extents * MIB) / 2;
 		}
 		assert_int_equal(ash_htab_put(&by_node, node, &bytes), 0);
 		room_allocated(d->svc, 0, &by_node);

@@ -290,6 +290,72 @@ static void a_vtree_that_is_selected_between_pages_is_complete(void **state)
 	expect(r, select, "v0 s0 v1 s1 v3 s3 v5 s5 v7 s7 v9 s9", 7);
 }
 
+static void volumes_are_selected_by_id(void **state)
+{
+	struct rig *r = *state;
+	uint64_t ids[] = {r->volume[2], r->volume[VOLUMES - 1], UINT64_MAX};
+	Pb__Selection select = PB__SELECTION__INIT;
+	char *name = (char *)"s4";
+
+	select.volume_ids = ids;
+	select.n_volume_ids = 3;
+	expect(r, select, "v2 s2 s11 v11", 1);
+	select.volumes = &name;
+	select.n_volumes = 1;
+	expect(r, select, "v2 s2 v4 s4 s11 v11", 2);
+}
+
+static void transfers_select_their_vtrees(void **state)
+{
+	Pb__Selection select = PB__SELECTION__INIT;
+	struct rig *r = *state;
+
+	select.transfers = true;
+	expect(r, select, "", 0);
+	mdm_volume(r->d.c.st, r->volume[2])->owner = r->sdc[1];
+	expect(r, select, "s2", 0);
+}
+
+static void rename_object(struct rig *r, Pb__Kind kind, uint64_t id, const char *name)
+{
+	COMMAND(cmd, body, Rename, RENAME, CMD_RENAME, rename);
+
+	body.kind = kind;
+	body.id = id;
+	body.name = (char *)name;
+	must(&r->d.c, &cmd);
+}
+
+static void swap_the_sdc_names(struct rig *r, Pb__Query *query)
+{
+	if (r->asked != 2)
+		return;
+	rename_object(r, PB__KIND__KIND_SDC, r->sdc[1], "former");
+	rename_object(r, PB__KIND__KIND_SDC, r->sdc[0], "odd");
+}
+
+static void rename_the_pool_and_back(struct rig *r, Pb__Query *query)
+{
+	if (r->asked == 2)
+		rename_object(r, PB__KIND__KIND_POOL, r->d.c.pool, "other");
+	if (r->asked == 3)
+		rename_object(r, PB__KIND__KIND_POOL, r->d.c.pool, "pool1");
+}
+
+static void a_rename_between_pages_restarts_a_filtered_list(void **state)
+{
+	Pb__Selection select = PB__SELECTION__INIT;
+	struct rig *r = *state;
+
+	select.sdc = (char *)"odd";
+	select.page_objects = 4;
+	r->between = swap_the_sdc_names;
+	expect(r, select, "v0 s0 v2 s2 v4 s4 v6 s6 v8 s8 v10 s10", 6);
+	select.pool = (char *)"pool1";
+	r->between = rename_the_pool_and_back;
+	expect(r, select, "v0 s0 v2 s2 v4 s4 v6 s6 v8 s8 v10 s10", 6);
+}
+
 static void temporary_objects_stay_hidden(void **state)
 {
 	Pb__Selection select = pages_of(7);
@@ -325,6 +391,9 @@ int main(void)
 		TEST(an_older_mdm_may_take_over),
 		TEST(filters_select_whole_vtrees),
 		TEST(a_vtree_that_is_selected_between_pages_is_complete),
+		TEST(volumes_are_selected_by_id),
+		TEST(transfers_select_their_vtrees),
+		TEST(a_rename_between_pages_restarts_a_filtered_list),
 		TEST(temporary_objects_stay_hidden),
 		cmocka_unit_test(the_largest_page_fits_a_frame),
 	};

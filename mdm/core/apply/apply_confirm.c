@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: MIT
+/* The confirmations of many fences and tombstones, in one log entry. */
+#include "mdm/core/apply/apply.h"
+#include "mdm/core/state/id_list.h"
+
+static bool all_ascend(Pb__Confirmation *const *list, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		for (size_t k = 1; k < list[i]->n_by; k++)
+			if (list[i]->by[k - 1] >= list[i]->by[k])
+				return false;
+	return true;
+}
+
+static struct ash_error confirmations_check(const struct mdm_state *st, const void *body)
+{
+	const Pb__CmdConfirmations *c = body;
+
+	if (!all_ascend(c->fences, c->n_fences) || !all_ascend(c->tombstones, c->n_tombstones))
+		return ash_error_make(ASH_E_INVALID, "the ids of a confirmation are not ascending");
+	return ash_error_ok();
+}
+
+static void strike(struct mdm_state *st, int kind, const Pb__Confirmation *c, uint64_t *pending,
+		   size_t *count)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < *count; i++)
+		if (!mdm_ids_have(c->by, c->n_by, pending[i]))
+			pending[kept++] = pending[i];
+	if (kept == *count)
+		return;
+	*count = kept;
+	if (kept)
+		mdm_touch(st, kind, mdm_find(st, kind, c->id));
+	else
+		mdm_remove(st, kind, c->id);
+}
+
+static void confirmations_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+{
+	const Pb__CmdConfirmations *c = body;
+
+	for (size_t i = 0; i < c->n_fences; i++) {
+		Pb__Fence *f = mdm_fence(st, c->fences[i]->id);
+
+		if (f)
+			strike(st, PB__KIND__KIND_FENCE, c->fences[i], f->pending_sds,
+			       &f->n_pending_sds);
+	}
+	for (size_t i = 0; i < c->n_tombstones; i++) {
+		Pb__Tombstone *t = mdm_tombstone(st, c->tombstones[i]->id);
+
+		if (t)
+			strike(st, PB__KIND__KIND_TOMBSTONE, c->tombstones[i], t->pending_devices,
+			       &t->n_pending_devices);
+	}
+}
+
+const struct mdm_verb mdm_verb_confirmations = {confirmations_check, confirmations_apply};

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "cli/core/cli.h"
+#include "common/base/clean.h"
 
 /* The number that comes first in every message that is looked for. */
 static uint64_t id_of(const void *message)
@@ -106,9 +107,15 @@ const Pb__Volume *cli_volume_named(const Pb__Map *map, const char *name)
 /* The MDM repeats this with a change, so that no rename can come between. */
 struct ash_error cli_check_expected(const struct cli_args *a)
 {
+	ash_auto_free uint64_t *ids = ash_xcalloc(a->expected_count + 1, sizeof(*ids));
+	Pb__Selection select = PB__SELECTION__INIT;
 	struct ash_error err = ash_error_ok();
-	Pb__Reply *reply = a->expected_count ? cli_query(a, "map", &err) : NULL;
+	Pb__Reply *reply;
 
+	select.volume_ids = ids;
+	for (size_t i = 0; i < a->expected_count; i++)
+		ids[select.n_volume_ids++] = a->expected[i]->id;
+	reply = a->expected_count ? cli_query_selected(a, "map", &select, &err) : NULL;
 	for (size_t i = 0; reply && i < a->expected_count && !ash_failed(&err); i++) {
 		const Pb__Map *map = reply->query->map;
 		const Pb__NamedVolume *v = a->expected[i];

@@ -7,6 +7,7 @@
 #include "cli/replication/replication.h"
 #include "cli/security/access.h"
 #include "common/base/clean.h"
+#include "common/base/pb.h"
 #include "common/base/real_name.h"
 
 #define ID_PREFIX "id:"
@@ -174,6 +175,56 @@ static struct cli_value *value_of(struct cli_args *a, const char *option)
 
 /* ---------------------------------------------------------------- objects */
 
+static void select_word(Pb__Selection *select, const char *word)
+{
+	struct ash_name stored;
+	uint64_t id;
+
+	if (read_id(word, &id)) {
+		select->volume_ids =
+			ash_xrealloc(select->volume_ids, (select->n_volume_ids + 1) * sizeof(id));
+		select->volume_ids[select->n_volume_ids++] = id;
+	} else if (is_real_name(word, &stored)) {
+		select->volumes = (char **)ash_xrealloc((void *)select->volumes,
+							(select->n_volumes + 1) * sizeof(char *));
+		select->volumes[select->n_volumes++] = ash_xstrdup(stored.text);
+	}
+}
+
+/* The text may be a member, VOLUME=NAME. */
+static void select_text(Pb__Selection *select, const char *text)
+{
+	ash_auto_free char *volume = ash_xstrdup(text);
+	char *rest = strrchr(volume, '=');
+
+	select_word(select, text);
+	if (!rest)
+		return;
+	*rest = '\0';
+	select_word(select, volume);
+}
+
+/* The layout, and every volume that some option may stand for. */
+static Pb__Reply *ask_for_map(const struct cli_args *a, struct ash_error *ret_err)
+{
+	Pb__Selection *select = ash_pb_clone(&(Pb__Selection)PB__SELECTION__INIT);
+	Pb__Reply *reply;
+
+	for (const struct cli_opt *o = a->verb->opts; o->name; o++) {
+		const struct cli_value *v = cli_value(a, o->name);
+
+		if (!v->text || !cli_referent(a->verb, o))
+			continue;
+		for (size_t i = 0; i < (v->count ?: 1); i++)
+			if (!v->count || v->list[i])
+				select_text(select, v->count ? v->list[i] : v->text);
+	}
+	select->no_volumes = !select->n_volumes && !select->n_volume_ids;
+	reply = cli_query_selected(a, "map", select, ret_err);
+	ash_pb_free(select);
+	return reply;
+}
+
 static Pb__Reply *ask(const struct cli_args *a, const struct kind *kind, struct ash_error *ret_err)
 {
 	Pb__AccessQuery query = PB__ACCESS_QUERY__INIT;
@@ -188,7 +239,7 @@ static Pb__Reply *ask(const struct cli_args *a, const struct kind *kind, struct 
 	if (!strcmp(a->verb->noun, "mdm") && is_one_of("recover|restore", a->verb->verb))
 		return cli_query_any(a, "map", &no_leader, ret_err);
 	if (kind->source == IN_MAP)
-		return cli_query(a, "map", ret_err);
+		return ask_for_map(a, ret_err);
 	query.list = kind->list;
 	req.r_case = PB__REQUEST__R_ACCESS_QUERY;
 	req.access_query = &query;

@@ -66,14 +66,20 @@ function updated<T extends { id: Id }>(last: T[] = [], loaded: T[] | null, uncha
   return [...last.filter(({ id }) => unchanged.has(id)), ...loaded].sort((a, b) => Number(a.id) - Number(b.id));
 }
 
+/** Gives each object of a compact list the members that it shares with the one before. */
+function expand<T>(list: T[] | null) {
+  for (let i = 1; list && i < list.length; i++) list[i] = { ...list[i - 1], ...list[i] } as T;
+}
+
 /** A long list of volumes is not loaded every time, but only what has changed in it. */
 export async function loadCluster(last?: Cluster): Promise<Cluster> {
   const now = performance.now();
   const recent = last && now - last.volumesLoadedMs < last.volumes.length * USAGE_MS_PER_VOLUME;
-  const inventory = await get<v1.Inventory>(
-    "system/inventory",
-    recent ? { known_version: last.version, changes_after: last.cursor } : {},
-  );
+  const inventory = await get<v1.Inventory>("system/inventory", {
+    compact: true,
+    ...(recent && { known_version: last.version, changes_after: last.cursor }),
+  });
+  for (const list of [inventory.volumes, inventory.deleted_volumes, inventory.mappings]) expand<object>(list);
   const unchanged = inventory.unchanged_ids && new Set(inventory.unchanged_ids);
   const { protection_domains, fault_sets, sdss, devices, pools, sdcs, snapshot_policies } = inventory;
   const volumes = updated(last?.volumes, inventory.volumes, unchanged);

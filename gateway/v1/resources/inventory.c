@@ -25,6 +25,8 @@ const struct ash_attr v1_inventory_params[] = {
 	{"changes_after", ASH_ATTR_TEXT,
 	 "The cursor of an earlier response. The long lists may then omit what is in unchanged_ids",
 	 .max = CURSOR_BYTES},
+	{"compact", ASH_ATTR_BOOL,
+	 "An object of the long lists omits the members that are the same in the object before it"},
 	{0},
 };
 
@@ -179,13 +181,29 @@ static bool is_unchanged(const struct gw_view *view, Pb__Kind kind, const void *
 
 /* ---------------------------------------------------------------- the response */
 
+/* Takes @object, which becomes *@previous. All objects of a list have the same members. */
+static json_t *without_repeats(json_t *object, json_t **previous)
+{
+	json_t *rest = json_object(), *value;
+	const char *name;
+
+	json_object_foreach(object, name, value)
+		if (!json_equal(value, json_object_get(*previous, name)))
+			json_object_set_nocheck(rest, name, value);
+	json_decref(*previous);
+	*previous = object;
+	return rest;
+}
+
 /* Writes the objects one by one: as a tree, their JSON takes ten times the memory of its text. */
 static bool send_objects(struct v1_call *c, const struct ash_attr *row, uint64_t since)
 {
 	const struct v1_resource *resource = resource_named(row->refers);
 	json_t *unchanged = json_object_get(c->result, "unchanged_ids");
+	json_t *object, *previous = NULL;
 	size_t sent = 0;
 	bool is_list = row->flags & ASH_ATTR_LIST;
+	bool compact = row->flags & ASH_ATTR_NULLABLE && v1_flag(c, "compact");
 	const struct gw_table *table;
 
 	if (resource == &v1_alert) {
@@ -204,8 +222,10 @@ static bool send_objects(struct v1_call *c, const struct ash_attr *row, uint64_t
 			continue;
 		}
 		fputs(sent++ ? "," : "", c->r->out);
-		gw_send(c->r, v1_describe(c, resource, table->objects[i]));
+		object = v1_describe(c, resource, table->objects[i]);
+		gw_send(c->r, compact && object ? without_repeats(object, &previous) : object);
 	}
+	json_decref(previous);
 	fputs(is_list ? "]" : "", c->r->out);
 	v1_unload(c); /* there are more resources than V1_LOADED_MAX */
 	return true;

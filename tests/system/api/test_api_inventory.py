@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: MIT
 """What the native API has for user interfaces: the inventory, history, typed values and session cookies."""
+import itertools
+import json
 from typing import Any, Callable
 
 import pytest
 import requests
 
+from lib import listings
 from lib.cluster import DevCluster
 from lib.gateway import SMALL, Api, add_pool
 from lib.native_api import PREFIX, Native, problem
@@ -57,6 +60,25 @@ def check_changes(cluster: DevCluster, api: Native) -> None:
     for found in (changes("pool", "set", "pool1", "--slow-times", "4"),
                   api.get("/system/inventory", changes_after=found["cursor"] + "0")):
         assert found["unchanged_ids"] is None and len(found["volumes"]) == len(found["mappings"]) == 1
+
+
+def test_the_compact_inventory_omits_only_repetitions(make_cluster: Maker) -> None:
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--gateway")
+    cluster.ashlar("pool", "set", "pool1", "--overprovision", "1000")
+    listings.add_volumes(cluster, 0, 20)
+    cluster.ashlar("volume", "label", "many3", "--set", "team=db")
+    for i in range(4):
+        listings.add_snapshots(cluster, 0, 20, f"s{i}")
+    api = Native(cluster)
+
+    def agree() -> Any:
+        whole = api.get("/system/inventory")
+        compact = api.session.get(f"{api.url}{PREFIX}/system/inventory?compact=true", timeout=60,
+                                  headers={"Authorization": f"Bearer {api.token}"}).json()
+        filled = {name: list(itertools.accumulate(compact[name], lambda a, b: a | b)) for name in LONG_LISTS}
+        return all(filled[name] == whole[name] for name in LONG_LISTS) and (whole["volumes"], compact["volumes"])
+    whole, compact = wait_until("equal inventories", 30, agree)
+    assert len(whole) == 100 and len(json.dumps(compact)) * 5 < len(json.dumps(whole))
 
 
 def test_the_inventory_has_the_objects_of_the_collections(make_cluster: Maker) -> None:

@@ -59,11 +59,18 @@ def host_sessions(cluster: Cluster, first: int, end: int) -> Iterator[None]:
             hosts.kill()
 
 
+def has_failed_over(cluster: LoadedCluster, victim: str) -> bool:
+    """Only a leader answers these."""
+    if victim.startswith("sds"):
+        return bool(cluster.ashlar("sds", "show", victim)["state"] == "down")
+    return not cluster.run("sds", "list").returncode and cluster.leader() != victim
+
+
 def stall_ms(cluster: LoadedCluster, victim: str) -> float:
     """The longest I/O from before the kill until the daemon is back and the cluster is healthy."""
     load = Load(cluster, "load", seed=1, qd="4")
     cluster.control("kill", victim)
-    time.sleep(3)  # beyond the failover
+    wait_for("the failover", 60, lambda: has_failed_over(cluster, victim))
     load.progress("I/O after the kill")
     cluster.control("start", victim)
     cluster.ashlar("wait", "healthy", "--timeout", "600", timeout=660)

@@ -39,7 +39,6 @@ def merges(place: Place, args: argparse.Namespace) -> dict[str, Any]:
         for count, group in zip(counts, groups):
             c.ashlar("snapshot", "delete", "--group", group)
             wait_for(f"{count} waiting merges", 60, lambda: all_wait(c, count))
-            time.sleep(2)  # the SDSs write their labels and report
             pids = {name: pid for name, pid in c.pids().items() if name in ("mdm1", "sds1")}
             before, begin = {name: cpu_ms(pid) for name, pid in pids.items()}, time.monotonic()
             time.sleep(seconds)

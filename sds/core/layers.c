@@ -28,6 +28,7 @@ static const struct sds_dev_events dev_events = {
 	.changed = pg_device_changed,
 	.space_freed = op_space_again,
 	.disk_closed = op_left_back,
+	.small_policy = overlay_policy,
 	.freeing = device_freeing,
 };
 

@@ -474,6 +474,9 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->device = dev->id;
 		d->used = st.used * ASH_CHUNK_BYTES;
 		d->free = (st.extents - st.used - st.retired - st.mark_tables) * ASH_CHUNK_BYTES;
+		d->shared_extents = st.shared_extents;
+		d->used_cells = st.cells;
+		d->small_chunks = st.small_chunks;
 		d->kept = sds_store_floor(dev->store, SDS_SPACE_THIN) * ASH_CHUNK_BYTES;
 		space_report(dev, d);
 		d->refused = dev->refused;

@@ -161,6 +161,7 @@ static void opened(void *arg, int result, struct sds_store *store)
 	use_cache(s, store);
 	sds_store_set_events(store, &events);
 	sds_store_set_floor(store, space_floor, dev);
+	sds_store_set_policy(store, s->dev_events->small_policy, dev);
 	dev_cache_set_store(dev, store);
 	dev_say(dev, ASH_LOG_NOTICE, "device_open");
 	if (dev->disk->bytes > dev->label.disk_bytes + dev->label.disk_bytes / 50)

@@ -93,7 +93,11 @@ struct dev_space {
 	/* Extents that missing replicas of its PGs would have taken, since that version of the map.
 	 */
 	uint64_t deferred, deferred_version;
-	bool swept; /* it was searched for strays since it was opened */
+	/* Blocks of small chunks that do not amount to an extent yet: that have arrived, that
+	 * strays have freed, and that are left of the last extent of an allowance. */
+	uint32_t arrived_blocks, freed_blocks, allowed_blocks;
+	uint64_t entry_bytes; /* space_entry_bytes() at the last look */
+	bool swept;	      /* it was searched for strays since it was opened */
 };
 
 struct sds_dev {
@@ -175,6 +179,7 @@ struct sds_dev_events {
 	void (*space_freed)(struct sds_dev *dev);
 	/* The disk no longer uses the memory of abandoned operations (sds_dev.left). */
 	void (*disk_closed)(struct sds_dev *dev);
+	sds_store_policy_fn *small_policy; /* its argument is the device */
 	/* @dev is about to be freed. */
 	void (*freeing)(struct sds_dev *dev);
 };
@@ -250,6 +255,10 @@ uint64_t space_floor(void *arg, enum sds_space_class class);
 bool space_admits(const struct sds_dev *dev, enum sds_space_class class);
 /* Renews the stores' promises to thick volumes, as often as their number allows. */
 void space_follow_map(struct sds *s, uint64_t now);
+/* The memory that the entries of stubs, shards and small chunks take on this SDS. */
+uint64_t space_entry_bytes(const struct sds *s);
+/* Adds @blocks to *@carry, and takes the whole extents out of it. Return: how many. */
+unsigned space_whole_extents(uint32_t *carry, unsigned blocks);
 /* One of the device's new parts has taken an extent. */
 void space_arrived(struct sds_dev *dev);
 /* A replica has left its row, or a new one has with @arrived extents. Its extents count as free. */

@@ -228,6 +228,14 @@ static void spend_spare_early(struct sds_dev *dev, uint64_t extents)
 	dev->space.early_ns = dev->s->port->turn_ns;
 }
 
+unsigned space_whole_extents(uint32_t *carry, unsigned blocks)
+{
+	unsigned extents = (*carry + blocks) / ASH_CHUNK_BLOCKS;
+
+	*carry = (*carry + blocks) % ASH_CHUNK_BLOCKS;
+	return extents;
+}
+
 void space_arrived(struct sds_dev *dev)
 {
 	dev->space.arrived++;
@@ -300,21 +308,41 @@ void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats)
 	stats->stray_bytes = strays * ASH_CHUNK_BYTES;
 }
 
+/* The reactors of an SDS share no counters, so each gets an equal part. */
+uint64_t space_entry_bytes(const struct sds *s)
+{
+	bool shared = s->cfg.reactors > 1 && dev_owners_differ(s);
+	uint64_t bytes = 0;
+
+	ash_list_each(l, &s->devs) {
+		const struct sds_dev *other = ash_container_of(l, struct sds_dev, link);
+		struct sds_seal_stats stats;
+
+		if (other->state != DEV_OPEN)
+			continue;
+		sds_store_seal_stats(other->store, &stats);
+		bytes += stats.entry_bytes;
+	}
+	return bytes * (shared ? s->cfg.reactors : 1);
+}
+
 void space_follow_map(struct sds *s, uint64_t now)
 {
 	const struct ash_map_volume *vol = NULL;
 	uint64_t version = ash_map_version(s->map);
 	uint64_t gap_ns = MIN(s->space_cost_ns * GAP_FACTOR, LOOK_MS * MS);
-	uint64_t early_ns = s->space_version != version ? LOOK_MS * MS - gap_ns : 0;
+	uint64_t early_ns = s->space_version != version ? LOOK_MS * MS - gap_ns : 0, entry_bytes;
 
 	if (now + early_ns < s->space_ns)
 		return;
 	s->space_ns = now + LOOK_MS * MS;
 	s->space_version = version;
 	s->space_cost_ns = 0;
+	entry_bytes = space_entry_bytes(s);
 	ash_list_each(l, &s->devs) {
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
+		dev->space.entry_bytes = entry_bytes;
 		dev->space.unwritten_before = dev->space.unwritten_new;
 		dev->space.unwritten_new = dev->space.remainders = 0;
 		if (dev->state == DEV_OPEN)

@@ -261,11 +261,11 @@ static uint64_t target_in_run(const struct sds_op *op, const struct ash_map_laye
 			continue;
 		if (chain_node_has(&span, l->id) && ASH_RULE(MERGE_SHADOW))
 			return l->id;
-		if (!info.no_extent)
+		if (info.bytes == ASH_CHUNK_BYTES)
 			allocated = l->id;
 	}
-	if (allocated &&
-	    (!sds_store_lookup(span.store, head->merge_into, span.chunk, &info) || info.no_extent))
+	if (allocated && (!sds_store_lookup(span.store, head->merge_into, span.chunk, &info) ||
+			  info.bytes < ASH_CHUNK_BYTES))
 		return allocated;
 	return head->merge_into;
 }

@@ -410,6 +410,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 	op->sop.uncached = op->uncached && kind == SDS_STORE_READ && ASH_RULE(SCRUB_MEDIUM);
 	op->sop.regions =
 		kind != SDS_STORE_READ && (ash_map_features(op->s->map) & ASH_GATE_DIRTY_REGIONS);
+	op->sop.form = overlay_form(op);
 	op->sop.node = op_layer(op);
 	op->sop.chunk = op->chunk;
 	op->sop.first_block = first;

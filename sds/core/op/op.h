@@ -88,7 +88,7 @@ struct sds_op_change {
 	bool running;  /* the steps are complete and running */
 	bool reserved, local_ok, undone;
 	bool delayed;	 /* by replica_delays_ack() */
-	bool allocates;	 /* op_reserve() has found that the chunk needs an extent */
+	bool allocates;	 /* op_reserve() has found that the change needs space */
 	bool over_marks; /* the step has replaced zero marks, which an undo restores */
 	int local_status;
 	uint16_t failed;	       /* status to answer when all has ended, 0 = OK */
@@ -378,6 +378,9 @@ void op_read_failed(struct sds_op *op, int status);
 void op_lease_again(struct sds *s); /* held reads */
 void op_tick_read(struct sds_op *op);
 void op_tick_held(struct sds_op *op, uint64_t now); /* waits for leases */
+/* The store's sds_store_policy_fn, and the enum sds_form of the operation's writes. */
+enum sds_small_policy overlay_policy(void *arg, uint64_t node, uint64_t chunk);
+uint8_t overlay_form(const struct sds_op *op);
 /* Makes sure of an extent for the chunk, then calls @then; else waits, or answers NOSPACE. */
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op));
 /* The operation's volume was promised its room. */

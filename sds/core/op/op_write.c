@@ -502,7 +502,7 @@ static bool is_receiving(const struct sds_op *op)
 			       strlen(ASH_REPLICATION_VOLUME_PREFIX));
 }
 
-static uint16_t take_allowance(const struct sds_op *op)
+static uint16_t take_extent_allowance(const struct sds_op *op)
 {
 	const struct ash_map_volume *vol =
 		op->ses ? ash_map_volume_by_node(op->s->map, op->h.node) : NULL;
@@ -520,8 +520,28 @@ static uint16_t take_allowance(const struct sds_op *op)
 	return allowance_take(op->dev, &req);
 }
 
+/* Writes to small chunks share one extent of the allowance. */
+static uint16_t take_allowance(const struct sds_op *op, enum sds_write_needs needs)
+{
+	uint32_t *allowed = &op->dev->space.allowed_blocks;
+	bool covered = needs == SDS_NEEDS_CELLS && *allowed >= op->blocks;
+	uint16_t status = covered ? ASH_ST_OK : take_extent_allowance(op);
+
+	if (needs == SDS_NEEDS_CELLS && status == ASH_ST_OK)
+		*allowed = *allowed + (covered ? 0 : ASH_CHUNK_BLOCKS) - op->blocks;
+	return status;
+}
+
+static enum sds_write_needs needs_of(const struct sds_op *op)
+{
+	if (op->h.op != ASH_OP_WRITE)
+		return SDS_NEEDS_EXTENT;
+	return sds_store_write_needs(op->dev->store, op_layer(op), op->chunk, op->first,
+				     op->blocks);
+}
+
 /* The device has an extent for the operation. Return: whether it may take it, as a status. */
-static uint16_t admit_extent(struct sds_op *op)
+static uint16_t admit_extent(struct sds_op *op, enum sds_write_needs needs)
 {
 	uint16_t status;
 
@@ -529,7 +549,7 @@ static uint16_t admit_extent(struct sds_op *op)
 		return ASH_ST_OK;
 	if (is_receiving(op) && !space_admits(op->dev, SDS_SPACE_RECEIVING))
 		return starve_refuse(op);
-	status = take_allowance(op);
+	status = take_allowance(op, needs);
 	if (status != ASH_ST_NOSPACE)
 		return status;
 	status = starve_refuse(op);
@@ -539,6 +559,7 @@ static uint16_t admit_extent(struct sds_op *op)
 
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 {
+	enum sds_write_needs needs;
 	uint16_t status;
 	int r;
 
@@ -547,7 +568,12 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 		return;
 	}
 	r = sds_store_reserve(op->dev->store, op_layer(op), op->chunk, false);
-	status = r == 0 ? admit_extent(op) : ASH_ST_OK;
+	needs = r == 1 ? SDS_NEEDS_NOTHING : needs_of(op);
+	if (r == 0 && needs == SDS_NEEDS_NOTHING) /* an overwrite in a small chunk */
+		sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);
+	if (needs == SDS_NEEDS_NOTHING)
+		r = 1;
+	status = r == 0 ? admit_extent(op, needs) : ASH_ST_OK;
 	if (status != ASH_ST_OK) {
 		sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);
 		op_finish(op, status);
@@ -603,31 +629,44 @@ static uint32_t tail_bytes(const struct sds_op *op)
 }
 
 /*
- * A write over both zero marks and inherited blocks cannot be undone, so a secondary would give it
- * reserved space, and be dropped without any. The extent is therefore taken first, by rewriting one
- * of the marks.
+ * A write over blocks of different states cannot be undone, so a secondary would give it reserved
+ * space, and be dropped without any. A step that every replica can refuse therefore goes first: it
+ * takes the extent by rewriting a zero mark, or writes one new block of a small chunk.
  */
-static void allocate_over_marks(struct sds_op *op)
+static void admit_on_all_replicas(struct sds_op *op)
 {
+	const struct sds_store *store = op->dev->store;
 	uint8_t states[ASH_CHUNK_BLOCKS];
-	const uint8_t *mark;
+	const uint8_t *mark, *inherited;
+	struct sds_step step = {.kind = SDS_STORE_ZERO, .blocks = 1};
+	struct sds_chunk_info info;
+	size_t at;
 
-	if (!sds_store_states(op->dev->store, op_layer(op), op->chunk, op->first, op->blocks,
-			      states))
+	if (!sds_store_states(store, op_layer(op), op->chunk, op->first, op->blocks, states) ||
+	    !memcmp(states, states + 1, op->blocks - 1U))
 		return;
 	mark = memchr(states, ASH_BLK_ZERO, op->blocks);
-	if (mark && memchr(states, ASH_BLK_INHERIT, op->blocks))
-		op->change.step[op->change.steps++] =
-			(struct sds_step){.kind = SDS_STORE_ZERO,
-					  .first = (uint16_t)(op->first + (mark - states)),
-					  .blocks = 1};
+	inherited = memchr(states, ASH_BLK_INHERIT, op->blocks);
+	sds_store_lookup(store, op_layer(op), op->chunk, &info);
+	if (!mark && !inherited)
+		return;
+	at = (size_t)((mark ?: inherited) - states);
+	step.first = (uint16_t)(op->first + at);
+	if (info.small || needs_of(op) == SDS_NEEDS_CELLS) {
+		step.kind = SDS_STORE_WRITE;
+		step.data = op->data + at * ASH_BLOCK_BYTES;
+		step.crc = op->crc + at;
+	} else if (!mark || !info.no_extent || !sds_store_has_stubs(store)) {
+		return;
+	}
+	op->change.step[op->change.steps++] = step;
 }
 
 static void write_ready(struct sds_op *op)
 {
 	op->change.steps = 0;
-	if (op->change.allocates && op_leads(op) && sds_store_has_stubs(op->dev->store))
-		allocate_over_marks(op);
+	if (op->change.allocates && op->blocks > 1 && op_leads(op))
+		admit_on_all_replicas(op);
 	op->change.step[op->change.steps++] = (struct sds_step){.kind = SDS_STORE_WRITE,
 								.first = op->first,
 								.blocks = op->blocks,

@@ -104,6 +104,14 @@ static bool may_be_retried(const struct sds_op *op)
 	return pool && pool->sealing.data_shards;
 }
 
+static bool completes_an_extent(struct sds_op *op)
+{
+	if (!op->sop.small)
+		return op->sop.kind == SDS_STORE_WRITE && !op->sop.existed;
+	return op->sop.added_blocks > 0 &&
+	       space_whole_extents(&op->dev->space.arrived_blocks, (unsigned)op->sop.added_blocks);
+}
+
 static void count_arrival(struct sds_op *op)
 {
 	/* The device's limit already includes what a thick volume was promised. */
@@ -131,8 +139,7 @@ static void changed(struct sds_op *op, int err)
 	if (op->pg->log.active && is_logged(op))
 		log_change(op, err);
 	op->dev->refused += err == -ENOSPC && !may_be_retried(op);
-	if (!err && op->dev == op->pg->built && op->pg->built_new &&
-	    op->sop.kind == SDS_STORE_WRITE && !op->sop.existed)
+	if (!err && op->dev == op->pg->built && op->pg->built_new && completes_an_extent(op))
 		count_arrival(op);
 	/* The primary says so, too, if it can: should it be lost now, we would lead with that. */
 	if (err == -EIO && op->pg->role == ROLE_SECONDARY && op->dev == op->pg->dev)

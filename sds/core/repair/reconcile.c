@@ -147,7 +147,8 @@ static uint8_t kind_of_first(const struct sds_op *op)
 	struct sds_chunk_info info;
 
 	if (op->state[0] == ASH_BLK_ZERO &&
-	    sds_store_lookup(op->dev->store, op_layer(op), op->chunk, &info) && info.no_extent)
+	    sds_store_lookup(op->dev->store, op_layer(op), op->chunk, &info) &&
+	    (info.no_extent || info.small))
 		return SDS_STORE_MASK;
 	return kinds[op->state[0]];
 }

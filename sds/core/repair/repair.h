@@ -68,7 +68,7 @@ struct sds_lane {
 	bool lacking;	    /* the target did not list the chunk: perhaps nothing to compare */
 	bool suspect;	    /* only what the target cannot read is sent */
 	bool unsettled;	    /* the chunk was listed so; by the target if only that has it */
-	bool no_extent;	    /* the chunk has only zero marks here */
+	bool no_extent;	    /* the chunk is small here, or has only zero marks */
 	uint16_t step;	    /* blocks at a time */
 	uint16_t run, ends; /* XFER: blocks of the step being sent */
 	uint64_t stamp;

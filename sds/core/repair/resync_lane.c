@@ -75,7 +75,7 @@ static bool look_up(struct sds_lane *l)
 	bool found = sds_store_lookup(y->dev->store, l->node, l->chunk, &info);
 
 	l->stamp = found ? info.stamp : 0;
-	l->no_extent = found && info.no_extent;
+	l->no_extent = found && (info.no_extent || info.small);
 	if (found && info.unsettled && others_behind(y) && ASH_RULE(STAMP))
 		l->stamp = y->pg->row.gen;
 	return found;

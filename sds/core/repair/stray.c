@@ -53,7 +53,11 @@ static void step_done(struct sds_op *op, int status)
 {
 	if (!status)
 		op->s->stats.strays_freed++;
-	if (!status && !sds_is_twin(op->h.node))
+	if (!status && op->sop.small)
+		space_strays_freed(op->run.dev,
+				   space_whole_extents(&op->run.dev->space.freed_blocks,
+						       (unsigned)-op->sop.added_blocks));
+	else if (!status && !sds_is_twin(op->h.node))
 		space_strays_freed(op->run.dev, 1);
 	op->s->repair->stray.due_ns = 0; /* go on in this turn */
 }
@@ -92,12 +96,12 @@ static bool scan(struct sds *s, struct sds_dev *dev)
 				return true;
 			case LATER:
 				dev->strays_later = true;
-				kept += !sds_is_twin(info[i].node) && !info[i].no_extent;
+				kept += info[i].bytes;
 				break;
 			default:
 				break;
 			}
-		space_strays_kept(dev, kept, !dev->stray_cursor);
+		space_strays_kept(dev, kept / ASH_CHUNK_BYTES, !dev->stray_cursor);
 		dev->stray_cursor = next;
 		if (!next)
 			return false;

@@ -52,27 +52,9 @@ bool seal_is_pressed(const struct sds_dev *dev, uint64_t now)
 	       (sd && sd->starved_ns && now < sd->starved_ns + STARVED_NS);
 }
 
-/* The reactors of an SDS share no counters, so each gets an equal part. */
-static uint64_t memory_used(const struct sds *s)
-{
-	bool shared = s->cfg.reactors > 1 && dev_owners_differ(s);
-	uint64_t bytes = 0;
-
-	ash_list_each(l, &s->devs) {
-		const struct sds_dev *other = ash_container_of(l, struct sds_dev, link);
-		struct sds_seal_stats stats;
-
-		if (other->state != DEV_OPEN)
-			continue;
-		sds_store_seal_stats(other->store, &stats);
-		bytes += stats.entry_bytes;
-	}
-	return bytes * (shared ? s->cfg.reactors : 1);
-}
-
 bool seal_has_memory(const struct sds_dev *dev, const struct ash_sealing *sealing)
 {
-	return memory_used(dev->s) < shard_memory_limit(dev->s, sealing);
+	return space_entry_bytes(dev->s) < shard_memory_limit(dev->s, sealing);
 }
 
 uint32_t seal_memory_percent(const struct sds_dev *dev)
@@ -87,7 +69,7 @@ uint32_t seal_memory_percent(const struct sds_dev *dev)
 			limit = MIN(limit, shard_memory_limit(s, &pool->sealing));
 	if (limit == UINT64_MAX)
 		return 0;
-	return (uint32_t)MIN(MAX(memory_used(s), shard_memory_held(dev)) * 100 / limit, 100);
+	return (uint32_t)MIN(MAX(space_entry_bytes(s), shard_memory_held(dev)) * 100 / limit, 100);
 }
 
 /* ------------------------------------------------------------ stubs */

@@ -148,7 +148,7 @@ uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, un
 		sds_tblock_of(s, ext)->seq = s->j.next_seq;
 	} else {
 		s->ext[ext].e.seq = s->j.next_seq;
-		if (s->ext[ext].e.birth == 0)
+		if (s->ext[ext].e.birth == 0 && !(s->ext[ext].e.flags & SDS_EXT_CELLS))
 			s->ext[ext].e.birth = s->j.next_seq;
 	}
 	image = sds_entry_image(s, ext, &scratch);
@@ -161,6 +161,14 @@ uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, un
 	sds_table_dirty(s, ext);
 	s->j.entry_seq = s->j.next_seq;
 	return s->j.next_seq;
+}
+
+void sds_journal_cells(struct sds_store *s, uint32_t head, unsigned first, unsigned count,
+		       const struct sds_cell_write *blocks)
+{
+	sds_jrec_put_cells(append_at(s, sds_jrec_cells_bytes(count)), sds_jrec_number(s, head),
+			   &s->ext[head].e, first, count, blocks);
+	s->j.fw_last++;
 }
 
 uint64_t sds_journal_leave(struct sds_store *s, uint32_t ext)

@@ -40,6 +40,20 @@ struct disk_jrec_hot {
 };
 _Static_assert(sizeof(struct disk_jrec_hot) == SDS_JREC_HOT_BYTES, "hot record size is format");
 
+struct disk_jrec_cells {
+	struct disk_jrec r;
+	ash_le64 node;
+	ash_le32 chunk;
+	ash_le16 first, count; /* followed by @count struct disk_cell_write */
+};
+
+struct disk_cell_write {
+	ash_le32 ext, ext_before, crc_before;
+	uint8_t at, at_before, state_before, reserved;
+};
+_Static_assert(sizeof(struct disk_jrec_cells) == 24 && sizeof(struct disk_cell_write) == 16,
+	       "cells record size is format");
+
 struct disk_jsums {
 	ash_le32 ext;
 	ash_le16 first, count; /* followed by @count checksums */
@@ -83,6 +97,61 @@ size_t sds_jrec_put_hot(uint8_t *at, uint32_t ext, uint64_t node, uint64_t chunk
 
 	memcpy(at, &d, sizeof(d));
 	return sizeof(d);
+}
+
+void sds_jrec_put_cells(uint8_t *at, uint32_t ext, const struct sds_entry *head, unsigned first,
+			unsigned count, const struct sds_cell_write *blocks)
+{
+	struct disk_jrec_cells d = {
+		.r = {.type = SDS_JREC_CELLS,
+		      .bytes = ash_put16((uint16_t)sds_jrec_cells_bytes(count)),
+		      .ext = ash_put32(ext)},
+		.node = ash_put64(head->node),
+		.chunk = ash_put32((uint32_t)head->chunk),
+		.first = ash_put16((uint16_t)first),
+		.count = ash_put16((uint16_t)count),
+	};
+
+	memcpy(at, &d, sizeof(d));
+	for (size_t i = 0; i < count; i++) {
+		struct disk_cell_write w = {.ext = ash_put32(blocks[i].after.ext),
+					    .ext_before = ash_put32(blocks[i].before.ext),
+					    .crc_before = ash_put32(blocks[i].before.crc),
+					    .at = blocks[i].after.at,
+					    .at_before = blocks[i].before.at,
+					    .state_before = blocks[i].state_before};
+
+		memcpy(at + sizeof(d) + i * sizeof(w), &w, sizeof(w));
+	}
+}
+
+struct sds_cell_write sds_jrec_cell_write(const struct sds_jrec *rec, unsigned i)
+{
+	uint8_t block = (uint8_t)(rec->first + i);
+	struct disk_cell_write w;
+
+	memcpy(&w, rec->list + (size_t)i * sizeof(w), sizeof(w));
+	return (struct sds_cell_write){
+		.before = {ash_get32(w.ext_before), ash_get32(w.crc_before), w.at_before, block},
+		.after = {.ext = ash_get32(w.ext), .at = w.at, .block = block},
+		.state_before = w.state_before & 3};
+}
+
+static bool cells_decode(const uint8_t *at, size_t bytes, struct sds_jrec *ret_rec)
+{
+	struct disk_jrec_cells d;
+
+	if (bytes < sizeof(d))
+		return false;
+	memcpy(&d, at, sizeof(d));
+	ret_rec->entry = (struct sds_entry){.node = ash_get64(d.node), .chunk = ash_get32(d.chunk)};
+	ret_rec->uncovered = 0;
+	ret_rec->first = ash_get16(d.first);
+	ret_rec->count = ash_get16(d.count);
+	ret_rec->list = at + sizeof(d);
+	return !ret_rec->flags && (ret_rec->ext & SDS_JREC_SHARD) == SDS_JREC_MARK &&
+	       ret_rec->count && ret_rec->first + ret_rec->count <= (int)ASH_CHUNK_BLOCKS &&
+	       bytes == sds_jrec_cells_bytes(ret_rec->count);
 }
 
 void sds_jrec_set_uncovered(uint8_t *at, uint32_t regions)
@@ -160,7 +229,7 @@ static size_t record_decode(const uint8_t *at, size_t room, struct sds_jrec *ret
 			return 0;
 		return bytes;
 	}
-	return 0;
+	return r.type == SDS_JREC_CELLS && cells_decode(at, bytes, ret_rec) ? bytes : 0;
 }
 
 int sds_jblock_decode(const uint8_t block[ASH_BLOCK_BYTES], struct sds_jhdr *hdr)

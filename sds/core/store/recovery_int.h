@@ -14,6 +14,15 @@ struct sds_pend {
 	uint8_t before[ASH_CHUNK_BLOCKS];
 };
 
+/* See small_recover.c. */
+struct sds_small_recovery {
+	struct sds_cell_pend *pends; /* oldest first */
+	struct sds_claimant *heads;  /* that have yet to claim their cells */
+	size_t pend_count, head_count, head_room;
+	uint64_t parts;
+	bool sorted;
+};
+
 struct sds_recovery {
 	struct sds_store *store;
 	uint8_t boot_id[16];
@@ -72,7 +81,8 @@ struct sds_recovery {
 	struct {
 		uint8_t *block;
 		void (*done)(struct sds_store *s);
-	} hidden;			    /* store_hidden.c */
+	} hidden; /* store_hidden.c */
+	struct sds_small_recovery small;
 	void (*go_on)(struct sds_store *s); /* in a turn of its own; NULL = waits for the disk */
 };
 
@@ -114,6 +124,16 @@ void sds_boundary_mark(struct sds_store *s, void (*done)(struct sds_store *s, in
 /* Tries to rewrite @block, which a cache has supplied, if the disk cannot read it. */
 void sds_repair_behind_cache(struct sds_store *s, uint64_t offset, uint8_t *block,
 			     void (*done)(struct sds_store *s));
+/* Before indexing: store_rollback.c, and then sds_small_verify(). */
+void sds_rollback(struct sds_store *s, void (*done)(struct sds_store *s, int result));
+/* In the replay: an unsealed SDS_JREC_CELLS. */
+int sds_small_replay(struct sds_store *s, const struct sds_jrec *rec);
+/* Before indexing: rolls back those whose data is missing. */
+void sds_small_verify(struct sds_store *s, void (*done)(struct sds_store *s, int result));
+/* While indexing: the head or a part of a small chunk. Return: 0 or -ENOMEM. */
+int sds_small_note_entry(struct sds_store *s, uint32_t ext);
+/* After indexing: claims the cells of the next r->slice chunks. -EAGAIN: more are left. */
+int sds_small_index(struct sds_store *s);
 /* store_replay.c: what the journal says about the table; pure but for tracing. */
 int sds_replay(struct sds_store *s, struct sds_recovery *r);
 /* Marks what was hot, builds index and free list, for the next r->slice of r->left extents. */

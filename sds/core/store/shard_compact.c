@@ -21,14 +21,6 @@
 #define BUSY_FACTOR 4U /* a device that serves others is compacted for a quarter of the time */
 #define CREDIT_NS 100000000ULL
 
-static bool is_dropping(const struct sds_store *s)
-{
-	for (const struct sds_job *job = s->jobs; job; job = job->next)
-		if (job->drop)
-			return true;
-	return false;
-}
-
 /* How many extents the holes amount to, if that is worth a pass; else 0. */
 static uint32_t extents_to_gain(const struct sds_store *s)
 {
@@ -37,7 +29,7 @@ static uint32_t extents_to_gain(const struct sds_store *s)
 
 	if (waste < (uint64_t)WASTE_MIN_EXTENTS * ASH_CHUNK_BLOCKS ||
 	    waste * (sds_store_pressed(s) ? WASTE_PART_PRESSED : WASTE_PART) <= sh->taken ||
-	    sh->freed < sh->compactor.await_freed || is_dropping(s))
+	    sh->freed < sh->compactor.await_freed || sds_jobs_are_dropping(s))
 		return 0;
 	return (uint32_t)(waste / ASH_CHUNK_BLOCKS);
 }

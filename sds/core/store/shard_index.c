@@ -249,8 +249,9 @@ void sds_store_seal_stats(const struct sds_store *s, struct sds_seal_stats *ret_
 		.shard_bytes = sh->blocks * ASH_BLOCK_BYTES,
 		.shard_extents = sh->extents,
 		.damaged = sh->damaged,
-		.entry_bytes = s->stubs * (sizeof(struct sds_ext) + indexed) +
-			       sh->count * (sizeof(struct sds_shard) + indexed),
+		.entry_bytes =
+			(s->stubs + sds_small_entries(s)) * (sizeof(struct sds_ext) + indexed) +
+			sh->count * (sizeof(struct sds_shard) + indexed),
 		.compacted_bytes = sh->compactor.moved_blocks * ASH_BLOCK_BYTES,
 	};
 }

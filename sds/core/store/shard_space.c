@@ -40,8 +40,7 @@ static unsigned next_block(const struct sds_entry *e, unsigned at, bool taken)
 	return ASH_CHUNK_BLOCKS;
 }
 
-/* Steps from *@hole, zeroed at first, to the next one. */
-static bool next_hole(const struct sds_entry *e, struct sds_run *hole)
+bool sds_pack_next_hole(const struct sds_entry *e, struct sds_run *hole)
 {
 	hole->first = (uint16_t)next_block(e, hole->first + hole->blocks, false);
 	hole->blocks = (uint16_t)(next_block(e, hole->first, true) - hole->first);
@@ -50,17 +49,22 @@ static bool next_hole(const struct sds_entry *e, struct sds_run *hole)
 
 /* ------------------------------------------------------------ lists */
 
-static void link_into(struct sds_store *s, uint32_t ext, unsigned list)
+void sds_pack_list_add(struct sds_store *s, uint32_t *lists, uint32_t ext, unsigned list)
 {
 	struct sds_pack *pack = &s->ext[ext].pack;
 
 	pack->list = (uint16_t)list;
 	pack->prev = SDS_NONE;
-	pack->next = s->shards.list[list];
+	pack->next = lists[list];
 	if (pack->next != SDS_NONE)
 		s->ext[pack->next].pack.prev = ext;
-	s->shards.list[list] = ext;
-	s->shards.filled[pack->taken]++;
+	lists[list] = ext;
+}
+
+static void link_into(struct sds_store *s, uint32_t ext, unsigned list)
+{
+	sds_pack_list_add(s, s->shards.list, ext, list);
+	s->shards.filled[s->ext[ext].pack.taken]++;
 }
 
 void sds_pack_link(struct sds_store *s, uint32_t ext)
@@ -69,24 +73,29 @@ void sds_pack_link(struct sds_store *s, uint32_t ext)
 	struct sds_run hole = {0};
 	unsigned longest = 0;
 
-	while (!(e->flags & SDS_EXT_RETIRED) && next_hole(e, &hole))
+	while (!(e->flags & SDS_EXT_RETIRED) && sds_pack_next_hole(e, &hole))
 		if (hole.blocks > longest)
 			longest = hole.blocks;
 	link_into(s, ext, longest);
 }
 
-static void unlink_pack(struct sds_store *s, uint32_t ext)
+void sds_pack_list_remove(struct sds_store *s, uint32_t *lists, uint32_t ext)
 {
 	const struct sds_pack *pack = &s->ext[ext].pack;
 
-	assert(pack->prev != SDS_NONE || s->shards.list[pack->list] == ext);
+	assert(pack->prev != SDS_NONE || lists[pack->list] == ext);
 	if (pack->prev == SDS_NONE)
-		s->shards.list[pack->list] = pack->next;
+		lists[pack->list] = pack->next;
 	else
 		s->ext[pack->prev].pack.next = pack->next;
 	if (pack->next != SDS_NONE)
 		s->ext[pack->next].pack.prev = pack->prev;
-	s->shards.filled[pack->taken]--;
+}
+
+static void unlink_pack(struct sds_store *s, uint32_t ext)
+{
+	sds_pack_list_remove(s, s->shards.list, ext);
+	s->shards.filled[s->ext[ext].pack.taken]--;
 }
 
 void sds_pack_set_victim(struct sds_store *s, uint32_t ext, bool victim)
@@ -108,13 +117,17 @@ void sds_pack_retire(struct sds_store *s, uint32_t ext, unsigned block)
 
 /* ------------------------------------------------------------ taking */
 
-/* @seq: a durable journal block. An entry that was never written would end the extent table. */
-static void make_pack(struct sds_store *s, uint32_t ext, uint64_t seq)
+void sds_pack_init(struct sds_store *s, uint32_t ext, uint64_t seq)
 {
 	struct sds_entry *e = &s->ext[ext].e;
 
 	*e = (struct sds_entry){
 		.seq = seq, .birth = seq, .flags = SDS_EXT_PACK | (e->flags & SDS_EXT_RETIRED)};
+}
+
+static void make_pack(struct sds_store *s, uint32_t ext, uint64_t seq)
+{
+	sds_pack_init(s, ext, seq);
 	s->shards.extents++;
 }
 
@@ -172,7 +185,7 @@ static void place_run(struct sds_store *s, struct sds_run *run)
 	} else {
 		unlink_pack(s, run->ext);
 	}
-	while (next_hole(&s->ext[run->ext].e, &hole)) {
+	while (sds_pack_next_hole(&s->ext[run->ext].e, &hole)) {
 		if (hole.blocks >= run->blocks && hole.blocks < best) {
 			best = hole.blocks;
 			run->first = hole.first;
@@ -205,14 +218,12 @@ int sds_pack_take(struct sds_store *s, unsigned blocks, bool all, struct sds_run
 
 /* ------------------------------------------------------------ giving back */
 
-static void free_pack(struct sds_store *s, uint32_t ext)
+void sds_pack_release(struct sds_store *s, uint32_t ext)
 {
 	struct sds_entry *e = &s->ext[ext].e;
 
-	assert(s->shards.extents > 0);
 	*e = (struct sds_entry){
 		.seq = e->seq, .birth = e->birth, .flags = e->flags & SDS_EXT_RETIRED};
-	s->shards.extents--;
 	if (e->flags) {
 		s->retired++;
 		return;
@@ -220,6 +231,13 @@ static void free_pack(struct sds_store *s, uint32_t ext)
 	s->free[s->free_count++] = ext;
 	s->wake_space = true;
 	sds_kick(s);
+}
+
+static void free_pack(struct sds_store *s, uint32_t ext)
+{
+	assert(s->shards.extents > 0);
+	s->shards.extents--;
+	sds_pack_release(s, ext);
 }
 
 unsigned sds_pack_give(struct sds_store *s, const struct sds_run run[2])

@@ -14,7 +14,8 @@
 #include "sds/core/store/store_format.h"
 #include "sds/core/store/store_seal.h"
 
-#define SDS_EXT_PACK (1U << 31) /* in memory only */
+#define SDS_EXT_PACK (1U << 31)	  /* in memory only */
+#define SDS_EXT_SHARED (1U << 30) /* likewise, with that flag: it holds cells, not shards */
 
 /*
  * Lies over the node and chunk of a pack's entry. The entry's `lo` has the blocks that are taken,
@@ -84,7 +85,16 @@ void sds_shard_index_add(struct sds_store *s, uint32_t ext);
 void sds_shard_index_remove(struct sds_store *s, uint32_t ext);
 void sds_shard_set_damaged(struct sds_store *s, struct sds_shard *shard, bool damaged);
 
-/* shard_space.c */
+/* shard_space.c: first what the shared extents of small chunks use too */
+/* @seq: a durable journal block. An entry that was never written would end the extent table. */
+void sds_pack_init(struct sds_store *s, uint32_t ext, uint64_t seq);
+/* Makes an extent that no entry names a free or retired one. */
+void sds_pack_release(struct sds_store *s, uint32_t ext);
+/* @lists: the first extent of each list, or SDS_NONE. */
+void sds_pack_list_add(struct sds_store *s, uint32_t *lists, uint32_t ext, unsigned list);
+void sds_pack_list_remove(struct sds_store *s, uint32_t *lists, uint32_t ext);
+/* Steps from *@hole, which has no blocks at first, to the next one. */
+bool sds_pack_next_hole(const struct sds_entry *e, struct sds_run *hole);
 /* Takes @blocks blocks. Return: 0; -EAGAIN frees are pending; -EBUSY a discard is; -ENOSPC. */
 int sds_pack_take(struct sds_store *s, unsigned blocks, bool all, struct sds_run ret_run[2]);
 /* Makes the blocks reusable. Return: how many packs became free extents. */

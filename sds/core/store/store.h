@@ -27,6 +27,7 @@
 #define SDS_INCOMPAT_MARKS (1ull << 2)	  /* has mark tables */
 #define SDS_INCOMPAT_SEALED (1ull << 3)	  /* may hold stubs or shards; set by the store */
 #define SDS_INCOMPAT_TAGGED (1ull << 4)	  /* may have tagged checksums; see checksum.h */
+#define SDS_INCOMPAT_SMALL (1ull << 5)	  /* may have small chunks */
 #define SDS_INCOMPAT_CACHED (1ull << 9)	  /* a write-back cache may hold newer blocks */
 #define SDS_INCOMPAT_SALVAGE (1ull << 10) /* sds_store_salvage() has not completed */
 
@@ -88,8 +89,8 @@ void sds_store_probe(struct ash_port *port, struct ash_disk *disk,
 
 /**
  * sds_store_format() - write labels, an empty journal and an empty extent table.
- * @label: system, device_uuid, device, pool, longest_lease_ms, dr_epoch and SDS_INCOMPAT_TAGGED are
- *         used; incarnation 0.
+ * @label: system, device_uuid, device, pool, longest_lease_ms, dr_epoch, SDS_INCOMPAT_TAGGED and
+ *         SDS_INCOMPAT_SMALL are used; incarnation 0.
  * Foreign signatures are the shell's business (libblkid) before it comes here.
  * @done: 0; -EOVERFLOW smaller than SDS_DEVICE_MIN_BYTES; -errno.
  */
@@ -211,6 +212,14 @@ enum sds_store_kind {
 	SDS_STORE_EVIDENCE = 13,
 };
 
+/* Whether a chunk without an extent stays small when it is written; see sds_store_set_policy(). */
+enum sds_form {
+	SDS_FORM_AUTO,	 /* as the policy and the pattern of writes say */
+	SDS_FORM_SPARSE, /* the same, but also under SDS_SMALL_COPIES: a merge's copy */
+	SDS_FORM_SMALL,	 /* if it fits: the copy of a small chunk */
+	SDS_FORM_EXTENT, /* not, if there is room: the copy of a chunk with an extent */
+};
+
 /**
  * struct sds_store_op - one operation; the caller's memory, held until done.
  * @node, chunk, first_block, blocks: where; first_block + blocks <= 256.
@@ -244,6 +253,7 @@ enum sds_store_kind {
  */
 struct sds_store_op {
 	uint8_t kind;
+	uint8_t form; /* WRITE: enum sds_form */
 	bool fua;
 	bool uncached;
 	bool rebuild;
@@ -253,9 +263,11 @@ struct sds_store_op {
 	bool regions;
 	bool building; /* STRIP: see store_seal.h; FLUSH: see store_retain.c */
 	bool unknown;
-	bool existed;	 /* out: the chunk had an extent before this operation */
-	bool first_only; /* out: WRITE/ZERO: all blocks were INHERIT before */
-	bool zero_only;	 /* out: WRITE/ZERO: all blocks were ZERO before */
+	bool existed;	      /* out: the chunk had an extent before this operation */
+	bool first_only;      /* out: WRITE/ZERO: all blocks were INHERIT before */
+	bool zero_only;	      /* out: WRITE/ZERO: all blocks were ZERO before */
+	bool small;	      /* out: it has changed a small chunk, or given one an extent, */
+	int16_t added_blocks; /* and the chunk takes so much more space */
 	uint64_t node, chunk;
 	uint16_t first_block, blocks;
 	uint16_t bad_block;
@@ -291,6 +303,33 @@ void sds_store_confirm(struct sds_store *store, uint64_t node, uint64_t chunk, u
  */
 int sds_store_reserve(struct sds_store *store, uint64_t node, uint64_t chunk, bool all);
 void sds_store_unreserve(struct sds_store *store, uint64_t node, uint64_t chunk);
+
+/*
+ * A small chunk has up to SDS_SMALL_BLOCKS_MAX data and bad blocks, in extents that it shares with
+ * others. It answers every operation like a chunk with an extent, but new blocks need space, and
+ * sds_store_reserve() reserves an extent for them. Small chunks need SDS_INCOMPAT_SMALL.
+ */
+#define SDS_SMALL_BLOCKS_MAX 64U
+
+enum sds_small_policy {
+	SDS_SMALL_NEVER,  /* a write gives the chunk an extent */
+	SDS_SMALL_COPIES, /* a chunk stays small, but begins so only by sds_store_op.form */
+	SDS_SMALL_NEW,	  /* it begins small, and its extent is given up while it is sparse */
+};
+
+typedef enum sds_small_policy sds_store_policy_fn(void *arg, uint64_t node, uint64_t chunk);
+
+/* The store calls @fn for chunks that have no extent, or a sparse one, and caches nothing. */
+void sds_store_set_policy(struct sds_store *store, sds_store_policy_fn *fn, void *arg);
+
+enum sds_write_needs { SDS_NEEDS_NOTHING, SDS_NEEDS_CELLS, SDS_NEEDS_EXTENT };
+
+/* The further space that a WRITE of SDS_FORM_AUTO would take now. */
+enum sds_write_needs sds_store_write_needs(const struct sds_store *store, uint64_t node,
+					   uint64_t chunk, unsigned first, unsigned blocks);
+/* Where a block is on the disk at present. Return: false if it has no place. */
+bool sds_store_block_offset(const struct sds_store *store, uint64_t node, uint64_t chunk,
+			    unsigned block, uint64_t *ret_offset_bytes);
 
 /* Who takes an extent. Each class must leave a number of free extents: its floor. */
 enum sds_space_class {
@@ -338,6 +377,8 @@ struct sds_chunk_info {
 	uint32_t clean; /* of an unsettled chunk: the regions that do not differ */
 	bool unsettled; /* may differ from a peer: U mark, or hot in the activity log */
 	bool no_extent; /* has only zero marks, in a mark table */
+	bool small;	/* has its data in shared extents; @no_extent is false */
+	uint32_t bytes; /* that its data takes on the device */
 	/* In inventories and what sync_set() makes of them only. */
 	bool lacking; /* the copy being built did not list it */
 	bool suspect; /* unchanged, but may be damaged there: ASH_INV_SUSPECT */
@@ -347,8 +388,8 @@ struct sds_chunk_info {
  * @cursor: 0 first; @ret_cursor is where to go on, 0 = the end.
  * Looks at a bounded number of extents, used or not, at a time.
  * Return: number of entries filled (<= room; there may be more even if it is 0). Chunks that come
- * or go meanwhile may be missed or seen; the caller covers that by its own rules (writes during a
- * resync go to both sides).
+ * or go or change their form meanwhile may be missed or seen; the caller covers that by its own
+ * rules (writes during a resync go to both sides).
  */
 unsigned sds_store_scan(const struct sds_store *store, uint64_t cursor, struct sds_chunk_info *out,
 			unsigned room, uint64_t *ret_cursor);
@@ -393,7 +434,9 @@ void sds_store_drop_node(struct sds_store *store, uint64_t node,
 
 struct sds_store_stats {
 	uint64_t extents, used, pending_free, retired;
-	uint64_t mark_tables; /* extents, which are neither used nor free */
+	uint64_t mark_tables;			      /* extents, which are neither used nor free */
+	uint64_t small_chunks, cells, shared_extents; /* `used` includes the latter */
+	uint64_t grown, shrunk, moved_cells;	      /* relocations since it was opened */
 	uint64_t reads, writes, read_bytes, write_bytes;
 	uint64_t csum_page_reads;
 	uint64_t changed_seq;	/* of the newest durable label that followed a change of data */
@@ -446,8 +489,9 @@ bool sds_store_next(const struct sds_store *store, uint64_t *cursor, unsigned *l
 /* The same for unsettled chunks only; skips settled regions cheaply. */
 bool sds_store_next_unsettled(struct sds_store *store, uint64_t *cursor, unsigned *look,
 			      struct sds_chunk_info *ret_info);
-/* Per node extents: calls fn for each node with extents on this device, in no order. Costs as much
- * as there are nodes, however large the device is. */
+/* Per node extents: calls fn for each node with extents on this device, in no order. The cells of
+ * small chunks are included, rounded up. Costs as much as there are nodes, however large the device
+ * is. */
 void sds_store_node_use(const struct sds_store *store,
 			void (*fn)(void *arg, uint64_t node, uint64_t extents), void *arg);
 

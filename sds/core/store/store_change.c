@@ -53,7 +53,7 @@ static void healed(struct sds_store *s, const struct sds_store_op *op)
 	bool whole = op->kind == SDS_STORE_DROP;
 	const struct sds_opx *x = (const struct sds_opx *)(const void *)op->priv;
 
-	if (sds_health_written(&s->health, x->ext, whole ? 0 : op->first_block,
+	if (sds_health_written(&s->health, sds_jrec_number(s, x->ext), whole ? 0 : op->first_block,
 			       whole ? ASH_CHUNK_BLOCKS : op->blocks))
 		sds_label_soon(s);
 }
@@ -85,20 +85,19 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 	 * that what it covers was written. */
 	else if ((x->flags & SDS_X_FIRST) && (x->flags & SDS_X_FAILED))
 		sds_journal_fw_done(s, x);
-	if (op->kind == SDS_STORE_WRITE && x->status == 0) {
+	if (x->page && x->status == 0) {
 		for (unsigned i = 0; i < op->blocks; i++)
 			sds_page_set(x->page, op->first_block + i, checksum_at(s, op, i));
 		x->page->dirty = x->page->ext != SDS_NONE;
 		sds_sums_append(s, op, x->page);
-		if (s->label.label.lost.count)
-			sds_lost_clear(s, op);
 	}
+	if (op->kind == SDS_STORE_WRITE && x->status == 0 && s->label.label.lost.count)
+		sds_lost_clear(s, op);
 	for (unsigned i = 0; op->kind == SDS_STORE_BAD && x->status == 0 && i < op->blocks; i++)
 		sds_store_note_lost(s, op->node, op->chunk, op->first_block + i);
 	if (x->flags & SDS_X_FREE)
 		free_is_durable(s, op, x->ext);
-	if (x->status == 0 && s->health.places && op->kind != SDS_STORE_BAD &&
-	    !sds_is_mark(s, x->ext))
+	if (x->status == 0 && s->health.places && op->kind != SDS_STORE_BAD)
 		healed(s, op);
 	unpin_all(s, x);
 	sds_op_done(s, op, x->status);
@@ -127,6 +126,24 @@ static void record_durable(struct sds_store *s, struct sds_jwait *wait)
 
 /* ------------------------------------------------------------ data */
 
+void sds_change_written(struct sds_store *s, struct sds_store_op *op, int result)
+{
+	struct sds_opx *x = sds_opx(op);
+
+	x->flags &= ~SDS_X_DATA;
+	if (result && result != -ENODEV) {
+		x->status = result == -ENOSPC ? -ENOSPC : -EIO;
+		x->flags |= SDS_X_FAILED;
+		op->bad_block = op->first_block;
+	} else if (!result && (x->flags & SDS_X_FIRST)) {
+		sds_journal_fw_done(s, x);
+	}
+	if ((x->flags & SDS_X_FAILED) && !s->failed && !(x->flags & SDS_X_JOURNAL))
+		sds_change_undo(s, op);
+	else
+		finish(s, op);
+}
+
 static void data_done(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = d->owner;
@@ -139,20 +156,9 @@ static void data_done(struct ash_disk_op *d, int result)
 	/* That ends operations that only wait for a record. This one must not be among them. */
 	if (result == -ENODEV)
 		sds_fail(s, -ENODEV, "data");
-	x->flags &= ~SDS_X_DATA;
-	if (result && result != -ENODEV) {
-		if (result != -ENOSPC)
-			sds_ill(s, SDS_ILL_WRITE, x->ext, op->first_block);
-		x->status = result == -ENOSPC ? -ENOSPC : -EIO;
-		x->flags |= SDS_X_FAILED;
-		op->bad_block = op->first_block;
-	} else if (!result && (x->flags & SDS_X_FIRST)) {
-		sds_journal_fw_done(s, x);
-	}
-	if ((x->flags & SDS_X_FAILED) && !s->failed && !(x->flags & SDS_X_JOURNAL))
-		sds_change_undo(s, op);
-	else
-		finish(s, op);
+	else if (result && result != -ENOSPC)
+		sds_ill(s, SDS_ILL_WRITE, x->ext, op->first_block);
+	sds_change_written(s, op, result);
 	sds_store_turn(s);
 }
 
@@ -170,7 +176,7 @@ static void data_start(struct sds_store *s, struct sds_store_op *op)
 
 /* ------------------------------------------------------------ records */
 
-static void drop_memory(struct sds_store *s, uint32_t ext)
+void sds_change_forget(struct sds_store *s, uint32_t ext)
 {
 	struct sds_ext *e = &s->ext[ext];
 
@@ -218,21 +224,18 @@ static void free_extent(struct sds_store *s, struct sds_store_op *op)
 	struct sds_opx *x = sds_opx(op);
 
 	x->flags |= SDS_X_FREE;
-	drop_memory(s, x->ext);
+	sds_change_forget(s, x->ext);
 	record(s, op, SDS_JF_FREE, NULL);
 }
 
 /* A write failed: the first-written blocks become what they were, the extent is not used again. */
-void sds_change_undo(struct sds_store *s, struct sds_store_op *op)
+static bool undo_in_extent(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_opx *x = sds_opx(op);
 	struct sds_entry *e = &s->ext[x->ext].e;
 
-	assert((x->flags & SDS_X_FAILED) && !(x->flags & (SDS_X_DATA | SDS_X_JOURNAL)));
-	if (!sds_journal_room(s, SDS_J_INTERNAL, sds_jrec_entry_bytes(0))) {
-		sds_queue_add(&s->q_journal[1], op);
-		return;
-	}
+	if (!sds_journal_room(s, SDS_J_INTERNAL, sds_jrec_entry_bytes(0)))
+		return false;
 	if (x->flags & SDS_X_FIRST)
 		for (unsigned b = op->first_block; b < (unsigned)op->first_block + op->blocks; b++)
 			sds_entry_set_state(
@@ -241,14 +244,27 @@ void sds_change_undo(struct sds_store *s, struct sds_store_op *op)
 					   (x->before_hi[b / 64] >> (b % 64) & 1) << 1));
 	if (x->status != -ENOSPC)
 		e->flags |= SDS_EXT_RETIRED;
+	return true;
+}
+
+void sds_change_undo(struct sds_store *s, struct sds_store_op *op)
+{
+	struct sds_opx *x = sds_opx(op);
+	bool small = sds_is_mark(s, x->ext);
+
+	assert((x->flags & SDS_X_FAILED) && !(x->flags & (SDS_X_DATA | SDS_X_JOURNAL)));
+	if (!(small ? sds_small_undo(s, op) : undo_in_extent(s, op))) {
+		sds_queue_add(&s->q_journal[1], op);
+		return;
+	}
 	x->flags |= SDS_X_SINGLE; /* taken back: the record's end is the operation's */
-	if (sds_entry_empty(e)) {
+	if (!sds_is_small(s, x->ext) && sds_entry_empty(&s->ext[x->ext].e)) {
 		if (x->slot)
 			sds_al_unpin(s, x->slot);
 		x->slot = NULL;
 		free_extent(s, op);
 	} else {
-		record(s, op, SDS_JF_OPEN, NULL);
+		record(s, op, small ? 0 : SDS_JF_OPEN, NULL);
 	}
 }
 
@@ -281,8 +297,7 @@ static void use_reservation(struct sds_store *s, const struct sds_store_op *op)
 		sds_space_used(s, op->node, op->chunk);
 }
 
-/* False if the operation ended or waits. */
-static bool can_allocate(struct sds_store *s, struct sds_store_op *op)
+bool sds_change_can_allocate(struct sds_store *s, struct sds_store_op *op)
 {
 	int err = sds_space_check(s, op);
 
@@ -297,21 +312,21 @@ static bool can_allocate(struct sds_store *s, struct sds_store_op *op)
 		sds_op_done(s, op, err);
 		return false;
 	}
-	if (s->discard.inflight && s->discard.done == s->free_count) {
+	if (sds_discard_has_next_extent(s)) {
 		sds_queue_add(&s->q_discard, op); /* the next extent is being discarded */
 		return false;
 	}
 	return true;
 }
 
-/* For an entry outside the activity log. */
-static void set_unsettled(struct sds_store *s, uint32_t ext)
+void sds_change_set_unsettled(struct sds_store *s, uint32_t ext)
 {
 	s->stats.unsettled += !(s->ext[ext].e.flags & SDS_EXT_UNSETTLED);
 	s->ext[ext].e.flags |= SDS_EXT_UNSETTLED;
 	s->ext[ext].e.clean = 0;
 	s->ext[ext].changed = s->mark;
 	s->ext[ext].touched = true;
+	s->ext[ext].aged = false;
 	ash_bit_set(s->unsettled, ext / SDS_ENTRIES_PER_BLOCK);
 }
 
@@ -337,14 +352,14 @@ static uint32_t move_entry(struct sds_store *s, struct sds_store_op *op, uint32_
 
 	sds_journal_together(s, MOVE_BYTES);
 	s->ext[from].io++;
-	drop_memory(s, from);
+	sds_change_forget(s, from);
 	sds_journal_entry(s, SDS_JF_FREE, from, 0, ASH_CHUNK_BLOCKS, NULL, NULL);
 	to = sds_is_mark(s, from) ? sds_space_take(s, op) : sds_marks_take(s, op->node, op->chunk);
 	e = &s->ext[to].e;
 	e->stamp = before.stamp;
 	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
 		e->hi[i] = before.hi[i] & ~before.lo[i];
-	set_unsettled(s, to);
+	sds_change_set_unsettled(s, to);
 	return to;
 }
 
@@ -360,7 +375,7 @@ static bool give_extent(struct sds_store *s, struct sds_store_op *op, uint32_t m
 	op->zero_only = p.zero == op->blocks;
 	op->existed = !p.all_inherit && !op->zero_only;
 	op->all |= op->existed;
-	if (!can_allocate(s, op) || !sds_change_room(s, op, MOVE_BYTES))
+	if (!sds_change_can_allocate(s, op) || !sds_change_room(s, op, MOVE_BYTES))
 		return false;
 	sds_journal_entry(s, 0, move_entry(s, op, mark), 0, 0, NULL, NULL);
 	s->ext[mark].free_durable = true; /* it holds no data, and a reuse is journalled later */
@@ -373,6 +388,8 @@ static bool plan(struct sds_store *s, struct sds_store_op *op, struct plan *p)
 {
 	memset(p, 0, sizeof(*p));
 	p->ext = sds_index_find(s, op->node, op->chunk);
+	if (p->ext >= s->marks.base && sds_small_change(s, op, p->ext)) /* also SDS_NONE */
+		return false;
 	if (sds_is_mark(s, p->ext)) {
 		if (!give_extent(s, op, p->ext))
 			return false;
@@ -380,7 +397,7 @@ static bool plan(struct sds_store *s, struct sds_store_op *op, struct plan *p)
 	}
 	op->existed = p->ext != SDS_NONE;
 	if (p->ext == SDS_NONE) {
-		if (!can_allocate(s, op))
+		if (!sds_change_can_allocate(s, op))
 			return false;
 		p->fresh = op->blocks;
 		p->open = p->all_inherit = true;
@@ -415,6 +432,7 @@ static void hold(struct sds_store *s, struct sds_store_op *op, const struct plan
 		sds_regions_change(s, x->ext, op);
 	s->ext[x->ext].changed = s->mark;
 	s->ext[x->ext].touched = true;
+	s->ext[x->ext].aged = false;
 	x->slot = sds_al_get(s, x->ext, &open);
 	if (open || !sds_regions_covered(x->slot, op)) {
 		sds_regions_cover(s, x->slot, op);
@@ -554,7 +572,7 @@ void sds_change_record_mark(struct sds_store *s, struct sds_store_op *op, uint32
 	sds_opx(op)->ext = ext;
 	s->ext[ext].io++;
 	if (!sds_is_twin(e->node) || ASH_RULE(STUB_DIRTY))
-		set_unsettled(s, ext);
+		sds_change_set_unsettled(s, ext);
 	if (stamp_wanted(e, op))
 		e->stamp = op->gen;
 	record(s, op, 0, NULL);
@@ -672,15 +690,6 @@ static void clear_begin(struct sds_store *s, struct sds_store_op *op)
 	record(s, op, SDS_JF_OPEN, NULL);
 }
 
-static bool has_zero_marks(const struct sds_entry *e)
-{
-	uint64_t any = 0;
-
-	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
-		any |= e->hi[i] & ~e->lo[i];
-	return any != 0;
-}
-
 /* No mark table can be added: the zero marks keep the extent. */
 static void strip_in_place(struct sds_store *s, struct sds_store_op *op)
 {
@@ -711,7 +720,7 @@ static void strip_begin(struct sds_store *s, struct sds_store_op *op)
 		sds_op_done(s, op, op->existed ? -ESTALE : 0);
 		return;
 	}
-	if (!has_zero_marks(&s->ext[ext].e)) {
+	if (!sds_entry_has_zeros(&s->ext[ext].e)) {
 		if (sds_change_room(s, op, sds_jrec_entry_bytes(0)))
 			sds_change_free(s, op, ext);
 		return;
@@ -730,10 +739,13 @@ static void strip_begin(struct sds_store *s, struct sds_store_op *op)
 
 void sds_change_begin(struct sds_store *s, struct sds_store_op *op)
 {
-	switch (op->kind) {
-	case SDS_STORE_WRITE:
+	if (op->kind == SDS_STORE_WRITE) {
 		write_begin(s, op);
-		break;
+		return;
+	}
+	if (sds_small_change(s, op, sds_index_find(s, op->node, op->chunk)))
+		return;
+	switch (op->kind) {
 	case SDS_STORE_ZERO:
 		set_begin(s, op, ASH_BLK_ZERO);
 		break;

@@ -64,8 +64,11 @@ static bool flags_valid(uint32_t flags)
 {
 	if (flags & SDS_EXT_STUB)
 		return (flags & ~SDS_EXT_UNSETTLED) == (SDS_EXT_STUB | SDS_EXT_USED);
-	return flags == SDS_EXT_MARK_TABLE || flags == SDS_EXT_SHARD_TABLE ||
-	       flags == SDS_EXT_SHARD ||
+	if (flags & SDS_EXT_SMALL)
+		return (flags & ~(SDS_EXT_UNSETTLED | SDS_EXT_CELLS)) ==
+		       (SDS_EXT_SMALL | SDS_EXT_USED);
+	return flags == SDS_EXT_CELLS || flags == SDS_EXT_MARK_TABLE ||
+	       flags == SDS_EXT_SHARD_TABLE || flags == SDS_EXT_SHARD ||
 	       !(flags & ~(SDS_EXT_USED | SDS_EXT_UNSETTLED | SDS_EXT_RETIRED));
 }
 
@@ -96,6 +99,10 @@ int sds_entry_decode(const uint8_t in[SDS_ENTRY_BYTES], struct sds_entry *e)
 		e->lo[i] = ash_get64(d.lo[i]);
 		e->hi[i] = ash_get64(d.hi[i]);
 	}
+	if (e->flags & SDS_EXT_CELLS ? !e->intact || e->intact > SDS_ENTRY_CELLS
+				     : (e->flags & SDS_EXT_SMALL) &&
+					       sds_entry_stored_blocks(e) > SDS_SMALL_BLOCKS_MAX)
+		return -EBADMSG;
 	return flags_valid(e->flags) ? 0 : -EBADMSG;
 }
 

@@ -14,12 +14,14 @@
 #include "sds/core/store/recovery_int.h"
 
 #define KIND_FLAGS                                                                                 \
-	(SDS_EXT_USED | SDS_EXT_STUB | SDS_EXT_SHARD | SDS_EXT_MARK_TABLE | SDS_EXT_SHARD_TABLE)
+	(SDS_EXT_USED | SDS_EXT_STUB | SDS_EXT_SHARD | SDS_EXT_MARK_TABLE | SDS_EXT_SHARD_TABLE |  \
+	 SDS_EXT_SMALL | SDS_EXT_CELLS)
 
-/* Stubs and shards keep their payload in fields that other entries change without a record. */
+/* Stubs, shards and cells keep their payload in fields that other entries change without a record.
+ */
 static uint64_t payload_of(const struct sds_entry *e)
 {
-	if (e->flags & SDS_EXT_STUB)
+	if (e->flags & (SDS_EXT_STUB | SDS_EXT_SMALL | SDS_EXT_CELLS))
 		return e->distrust;
 	return e->flags & SDS_EXT_SHARD ? e->clean : 0;
 }
@@ -38,7 +40,7 @@ static uint32_t entry_hash(uint32_t number, const struct sds_entry *e)
 	words[3] = ash_put64(e->stamp);
 	words[4] = ash_put64(e->birth);
 	words[5] = ash_put64(payload_of(e));
-	words[6] = ash_put64(kind & (SDS_EXT_STUB | SDS_EXT_SHARD) ? e->intact : 0);
+	words[6] = ash_put64(kind & (SDS_EXT_STUB | SDS_EXT_SHARD | SDS_EXT_CELLS) ? e->intact : 0);
 	words[7] = ash_put64(kind == SDS_EXT_USED ? e->seq : 0);
 	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++) {
 		words[8 + 2 * i] = ash_put64(e->lo[i]);

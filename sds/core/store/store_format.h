@@ -32,7 +32,7 @@
 #define SDS_INCOMPAT_GROWN (1ull << 8) /* table and checksum pages follow the data */
 #define SDS_INCOMPAT_KNOWN                                                                         \
 	(SDS_INCOMPAT_LAYERS | SDS_INCOMPAT_MARKS | SDS_INCOMPAT_GROWN | SDS_INCOMPAT_CACHED |     \
-	 SDS_INCOMPAT_SALVAGE | SDS_INCOMPAT_SEALED | SDS_INCOMPAT_TAGGED)
+	 SDS_INCOMPAT_SALVAGE | SDS_INCOMPAT_SEALED | SDS_INCOMPAT_TAGGED | SDS_INCOMPAT_SMALL)
 #define SDS_RO_COMPAT_KNOWN 0ull
 
 /* Where things are. Offsets in bytes, multiples of 4 KiB. */
@@ -112,6 +112,8 @@ int sds_label_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_label_full *r
 #define SDS_EXT_STUB 16u	/* in a mark table: see sds_stub_to_entry() */
 #define SDS_EXT_SHARD 32u	/* in a shard table: see sds_shard_to_entry(); no other flag */
 #define SDS_EXT_SHARD_TABLE 64u /* as SDS_EXT_MARK_TABLE */
+#define SDS_EXT_SMALL 128u	/* in a mark table: the head entry of a small chunk */
+#define SDS_EXT_CELLS 256u	/* see sds_cells_to_entry(); alone, a part of a small chunk */
 
 /*
  * A mark table is an extent full of entries for stubs, and for chunks that have only zero marks.
@@ -191,7 +193,35 @@ void sds_shard_to_entry(const struct sds_shard *shard, struct sds_entry *ret_ent
 /* Return: 0, or -EBADMSG if the entry is neither free nor a valid shard. */
 int sds_shard_from_entry(const struct sds_entry *entry, struct sds_shard *ret_shard);
 
-/* Not for stubs, here and below. */
+#define SDS_ENTRY_CELLS 8U
+#define SDS_CELL_BAD UINT32_MAX /* in sds_cell.ext: a bad block, which has no place */
+
+/* The @block of a small chunk is the block @at of the extent @ext, and has the checksum @crc. */
+struct sds_cell {
+	uint32_t ext, crc;
+	uint8_t at, block;
+};
+
+/* The cells replace both bitmaps, @birth and @distrust. @intact has their number. */
+void sds_cells_to_entry(const struct sds_cell *cells, unsigned count, struct sds_entry *entry);
+struct sds_cell sds_entry_cell(const struct sds_entry *entry, unsigned i);
+/* Fills the bitmaps of @scratch from the cells of @entry, and returns it. */
+const struct sds_entry *sds_cell_states(const struct sds_entry *entry, struct sds_entry *scratch);
+
+/* An entry with the chunk's bitmaps: @entry itself, or @scratch. */
+static inline const struct sds_entry *sds_entry_states(const struct sds_entry *entry,
+						       struct sds_entry *scratch)
+{
+	return entry->flags & SDS_EXT_CELLS ? sds_cell_states(entry, scratch) : entry;
+}
+
+/* Frees an entry whose fields may hold cells. */
+static inline void sds_entry_forget(struct sds_entry *entry)
+{
+	*entry = (struct sds_entry){.seq = entry->seq, .birth = entry->seq};
+}
+
+/* Not for stubs or entries with cells, here and below. */
 static inline unsigned sds_entry_state(const struct sds_entry *e, unsigned block)
 {
 	return (unsigned)((e->lo[block / 64] >> (block % 64) & 1) |
@@ -220,6 +250,30 @@ static inline bool sds_entry_needs_extent(const struct sds_entry *e)
 	return any != 0;
 }
 _Static_assert((ASH_BLK_DATA & ASH_BLK_BAD & 1) && !(ASH_BLK_ZERO & 1), "states are format");
+static inline unsigned sds_entry_stored_blocks(const struct sds_entry *e) /* data or bad */
+{
+	unsigned blocks = 0;
+
+	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
+		blocks += (unsigned)__builtin_popcountll(e->lo[i]);
+	return blocks;
+}
+static inline unsigned sds_entry_data_blocks(const struct sds_entry *e)
+{
+	unsigned blocks = 0;
+
+	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
+		blocks += (unsigned)__builtin_popcountll(e->lo[i] & ~e->hi[i]);
+	return blocks;
+}
+static inline bool sds_entry_has_zeros(const struct sds_entry *e)
+{
+	uint64_t any = 0;
+
+	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
+		any |= e->hi[i] & ~e->lo[i];
+	return any != 0;
+}
 static inline bool sds_entry_empty(const struct sds_entry *e)
 {
 	uint64_t any = 0;
@@ -270,6 +324,7 @@ enum sds_jrec_type {
 	SDS_JREC_HOT = 2,   /* a chunk enters, or still is in, the activity log */
 	SDS_JREC_DATA = 3,  /* reserved: data in the journal */
 	SDS_JREC_BITS = 4,  /* reserved: bitmap of changed blocks */
+	SDS_JREC_CELLS = 5, /* a write to a small chunk; it counts as a first write */
 };
 #define SDS_JF_OPEN 1u	/* ENTRY: the chunk is in the activity log from here on */
 #define SDS_JF_LEAVE 2u /* ENTRY: ... no longer */
@@ -287,7 +342,7 @@ struct sds_jrec {
 	uint8_t type, flags;
 	uint32_t ext, uncovered;
 	uint16_t first, count;
-	struct sds_entry entry; /* HOT: only node and chunk */
+	struct sds_entry entry; /* HOT and CELLS: only node and chunk */
 	const uint8_t *list;
 };
 
@@ -316,6 +371,20 @@ size_t sds_jrec_put_entry(uint8_t *at, unsigned flags, uint32_t ext, unsigned fi
 			  const struct sds_entry *entry, const uint32_t *crc,
 			  const struct sds_entry *before);
 size_t sds_jrec_put_hot(uint8_t *at, uint32_t ext, uint64_t node, uint64_t chunk);
+/* One block of a CELLS record. @before is zero unless it had data; @after has no checksum. */
+struct sds_cell_write {
+	struct sds_cell before, after;
+	uint8_t state_before;
+};
+
+static inline size_t sds_jrec_cells_bytes(unsigned count)
+{
+	return 24 + (size_t)count * 16;
+}
+/* @ext and @head: the chunk's head entry. */
+void sds_jrec_put_cells(uint8_t *at, uint32_t ext, const struct sds_entry *head, unsigned first,
+			unsigned count, const struct sds_cell_write *blocks);
+struct sds_cell_write sds_jrec_cell_write(const struct sds_jrec *rec, unsigned i);
 /* Of the record just written at @at, which otherwise covers the whole chunk. */
 void sds_jrec_set_uncovered(uint8_t *at, uint32_t regions);
 

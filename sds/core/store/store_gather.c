@@ -16,16 +16,6 @@ void sds_gather_init(struct sds_store *s)
 		sds_queue_add(&s->gather.free, &s->gather.reads[i].op);
 }
 
-static struct sds_store_op *pop(struct sds_queue *q)
-{
-	struct sds_store_op *op = q->head;
-
-	q->head = op->next;
-	if (!q->head)
-		q->tail = NULL;
-	return op;
-}
-
 static void run_done(struct sds_store_op *run, int status)
 {
 	struct sds_store *s = run->owner;
@@ -51,7 +41,7 @@ static void run_done(struct sds_store_op *run, int status)
 
 static void start_run(struct sds_store *s, struct sds_store_op *op, unsigned at, unsigned end)
 {
-	struct sds_store_op *run = pop(&s->gather.free);
+	struct sds_store_op *run = sds_queue_pop(&s->gather.free);
 
 	assert(at < end && end <= op->blocks);
 	ash_container_of(run, struct sds_gather_read, op)->parent = op;
@@ -104,7 +94,7 @@ static void advance(struct sds_store *s)
 
 	while (g->waiting.head && g->free.head)
 		if (start_next(s, g->waiting.head))
-			sds_opx(pop(&g->waiting))->flags &= ~SDS_X_QUEUED;
+			sds_opx(sds_queue_pop(&g->waiting))->flags &= ~SDS_X_QUEUED;
 }
 
 /* Sets [lo, hi) to the span of the node that supplies more than half of the blocks, if any. */

@@ -464,18 +464,28 @@ uint32_t sds_space_pop(struct sds_store *s)
 	return s->free[s->free_count];
 }
 
-uint32_t sds_space_take(struct sds_store *s, struct sds_store_op *op)
+bool sds_space_is_above_floor(const struct sds_store *s, uint64_t node, uint64_t chunk)
 {
-	struct sds_resv *r = resv_place(s, op->node, op->chunk);
-	uint32_t i = sds_space_pop(s);
-	struct sds_ext *ext;
+	return !one_more(s, left_by(s, node, chunk, false));
+}
+
+uint32_t sds_space_pop_reserved(struct sds_store *s, uint64_t node, uint64_t chunk)
+{
+	struct sds_resv *r = resv_place(s, node, chunk);
 
 	if (r->count && r->held) {
 		r->held = false;
 		assert(s->held > 0);
 		s->held--;
 	}
-	ext = &s->ext[i];
+	return sds_space_pop(s);
+}
+
+uint32_t sds_space_take(struct sds_store *s, struct sds_store_op *op)
+{
+	uint32_t i = sds_space_pop_reserved(s, op->node, op->chunk);
+	struct sds_ext *ext = &s->ext[i];
+
 	assert(ext->slot == SDS_NONE && ext->page == SDS_NONE);
 	ASH_ASSERT_RULE(REUSE, !ext->io && !ext->freeing);
 	ASH_ASSERT_SLOW(sds_index_find(s, op->node, op->chunk) == SDS_NONE);

@@ -15,9 +15,10 @@
  *   store_marks.c   mark tables: entries for chunks without an extent
  *   store_stubs.c   stubs; seal_codec.c their entries and those of shards
  *   store_shards.c  shard operations; shard_index.c, shard_space.c and shard_compact.c
+ *   small_*.c       chunks whose data is in shared extents; see small_int.h
  *   store_ops.c     operations from submit to done; store_change.c, store_read.c the kinds
  *   store_gather.c  reads from several nodes
- *   store_open.c    label, format, open, close; store_recover.c replay
+ *   store_open.c    label, format, open, close; store_recover.c replay; store_rollback.c
  *   store_stranded.c blocks that a cache has lost; store_salvage.c after losing its table
  *   store_jobs.c    stamps, drops, lists, counters
  *
@@ -38,10 +39,12 @@
 #include "sds/core/store/barrier.h"
 #include "sds/core/store/checksum.h"
 #include "sds/core/store/evidence.h"
+#include "sds/core/store/ops_int.h"
 #include "sds/core/store/pages_int.h"
 #include "sds/core/store/retain.h"
 #include "sds/core/store/revert.h"
 #include "sds/core/store/shards_int.h"
+#include "sds/core/store/smalls.h"
 #include "sds/core/store/store_format.h"
 #include "sds/core/store/sums_int.h"
 
@@ -70,21 +73,6 @@ static inline uint32_t sds_min(uint32_t a, uint32_t b)
 	return a < b ? a : b;
 }
 
-/* A disk operation, on the list of those in flight. d.owner is the store. */
-struct sds_io {
-	struct ash_disk_op d;
-	struct ash_list link;
-	bool again; /* a write that failed when it was forced to the medium, without force */
-	bool held;  /* not passed to the disk yet; see sds_store_hold() */
-};
-
-/* Wants to know when journal block @seq is durable. */
-struct sds_jwait {
-	struct ash_list link;
-	uint64_t seq;
-	void (*fn)(struct sds_store *s, struct sds_jwait *wait);
-};
-
 struct sds_ext {
 	union {
 		struct sds_entry e;
@@ -100,6 +88,8 @@ struct sds_ext {
 	bool free_durable : 1;
 	bool page_busy : 1; /* I/O to its checksum page is in flight */
 	bool touched : 1;   /* see sds_store_take_touched() */
+	bool aged : 1;	    /* unchanged since small_tidy.c last looked at it */
+	uint8_t overwrites; /* of a small chunk */
 };
 
 /* ------------------------------------------------------------ journal */
@@ -156,6 +146,9 @@ uint64_t sds_journal_entry(struct sds_store *s, unsigned flags, uint32_t ext, un
 			   unsigned count, const uint32_t *crc, const struct sds_entry *before);
 /* The leave record of an entry that has not changed: the table needs no write. */
 uint64_t sds_journal_leave(struct sds_store *s, uint32_t ext);
+/* Counts as a first write. The records of the chunk's entries follow in the same block. */
+void sds_journal_cells(struct sds_store *s, uint32_t head, unsigned first, unsigned count,
+		       const struct sds_cell_write *blocks);
 uint64_t sds_journal_hot(struct sds_store *s, uint32_t ext);
 /* Whether the record in block @seq is durable, and found by a replay. */
 static inline bool sds_journal_durable(const struct sds_journal *j, uint64_t seq)
@@ -169,7 +162,6 @@ void sds_journal_wait(struct sds_store *s, struct sds_jwait *wait, uint64_t seq)
 bool sds_journal_over(struct sds_store *s);
 void sds_journal_run(struct sds_store *s);
 /* First-write data of an operation has been written. */
-struct sds_opx;
 void sds_journal_fw_done(struct sds_store *s, struct sds_opx *x);
 /* The first writes that the next block seals. */
 uint64_t sds_journal_sealable(const struct sds_store *s);
@@ -433,6 +425,10 @@ uint64_t sds_space_left_by_shards(const struct sds_store *s, bool all);
 /* Whether an extent can be taken now, from the reserve if need be; sds_space_pop() then does. */
 bool sds_space_has_any(const struct sds_store *s);
 uint32_t sds_space_pop(struct sds_store *s);
+/* The same for a chunk, whose reservation it uses up. */
+uint32_t sds_space_pop_reserved(struct sds_store *s, uint64_t node, uint64_t chunk);
+/* Whether the chunk could take an extent now, without a reservation and without the reserve. */
+bool sds_space_is_above_floor(const struct sds_store *s, uint64_t node, uint64_t chunk);
 uint32_t sds_space_take(struct sds_store *s, struct sds_store_op *op);
 void sds_space_used(struct sds_store *s, uint64_t node, uint64_t chunk); /* a reservation */
 /* Counts the entry @ext as in use by its node, or no longer. */
@@ -470,6 +466,7 @@ int sds_marks_init(struct sds_store *s);
 void sds_marks_done(struct sds_store *s);
 /* 0: an entry can be taken; -EAGAIN a table is being added; -ENOSPC. */
 int sds_marks_check(struct sds_store *s, struct sds_marks *m);
+int sds_marks_check_many(struct sds_store *s, unsigned entries); /* of the mark tables */
 uint32_t sds_marks_pop(struct sds_store *s, struct sds_marks *m);
 uint32_t sds_marks_take(struct sds_store *s, uint64_t node, uint64_t chunk);
 /* Memory for the table of that number. Return: 0; -EBADMSG there cannot be so many; -ENOMEM. */
@@ -487,110 +484,6 @@ bool sds_marks_complete(const struct sds_store *s, const struct sds_marks *m);
 /* Where a table block is on the disk, and the end of the blocks that follow it there. */
 uint64_t sds_table_offset(const struct sds_store *s, uint32_t block);
 uint32_t sds_table_run_end(const struct sds_store *s, uint32_t block);
-
-/* ------------------------------------------------------------ operations */
-
-#define SDS_X_DATA 1u	     /* data in flight */
-#define SDS_X_JOURNAL 2u     /* record in flight */
-#define SDS_X_DEFERRED 4u    /* data starts when the record is durable */
-#define SDS_X_FAILED 8u	     /* data could not be written: take the change back */
-#define SDS_X_PAGE 16u	     /* checksum page on its way */
-#define SDS_X_FREE 32u	     /* frees its extent */
-#define SDS_X_FIRST 64u	     /* has a first-write record */
-#define SDS_X_STAMP 256u     /* raised the chunk's stamp */
-#define SDS_X_FLUSHED 512U   /* PRUNE: has waited for its flush */
-#define SDS_X_SINGLE 128u    /* read block by block after an error */
-#define SDS_X_QUEUED 1024U   /* gather: waits to start further reads */
-#define SDS_X_BASE 2048U     /* gather: the read of [lo, hi) comes first */
-#define SDS_X_BARRIER 8192U  /* @ticket and @fw_no say what it waits for */
-#define SDS_X_SHARD 4096U    /* the base of a struct sds_shard_op */
-#define SDS_X_EVIDENT 16384U /* has waited for the evidence of its chunk */
-
-/* What an operation keeps in its priv[]. */
-struct sds_opx {
-	struct sds_io io;
-	struct sds_jwait wait;
-	struct ash_list fw;
-	uint64_t fw_no, ticket;
-	struct sds_slot *slot;
-	struct sds_page *page;
-	uint32_t ext;
-	uint32_t moved; /* MASK: the extent that it frees; pinned */
-	int32_t status;
-	uint32_t flags;
-	uint16_t lo, hi; /* READ: blocks read from the disk */
-	uint16_t at;	 /* READ: block of a single read */
-	uint16_t runs;	 /* gather: reads in flight */
-	uint64_t before_lo[SDS_BITMAP_WORDS], before_hi[SDS_BITMAP_WORDS];
-};
-_Static_assert(sizeof(struct sds_opx) <= sizeof(((struct sds_store_op *)0)->priv),
-	       "an operation has room for what the store keeps");
-
-/* What is stored for a block with the CRC32C @crc. */
-static inline uint32_t sds_stored_checksum(const struct sds_store *s, uint32_t crc,
-					   const uint8_t *block)
-{
-	return sds_store_tags_checksums(s) ? sds_checksum_tagged(crc, block, ASH_BLOCK_BYTES) : crc;
-}
-
-static inline struct sds_opx *sds_opx(struct sds_store_op *op)
-{
-	return (struct sds_opx *)(void *)op->priv;
-}
-static inline struct sds_store_op *sds_op_of(struct sds_opx *x)
-{
-	return ash_container_of(x, struct sds_store_op, priv);
-}
-
-struct sds_queue {
-	struct sds_store_op *head, *tail;
-};
-static inline void sds_queue_add(struct sds_queue *q, struct sds_store_op *op)
-{
-	op->next = NULL;
-	if (q->tail)
-		q->tail->next = op;
-	else
-		q->head = op;
-	q->tail = op;
-}
-
-void sds_op_start(struct sds_store *s, struct sds_store_op *op, uint32_t flags);
-void sds_op_begin(struct sds_store *s, struct sds_store_op *op);
-void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status);
-void sds_queues_run(struct sds_store *s);
-void sds_ops_fail(struct sds_store *s);
-#define SDS_GATHER_READS 64U
-
-struct sds_gather_read {
-	struct sds_store_op op;
-	struct sds_store_op *parent;
-};
-
-struct sds_gather {
-	struct sds_queue waiting, free;
-	struct sds_gather_read reads[SDS_GATHER_READS];
-};
-
-void sds_gather_init(struct sds_store *s);
-void sds_gather_begin(struct sds_store *s, struct sds_store_op *op);
-void sds_read_begin(struct sds_store *s, struct sds_store_op *op);
-void sds_read_page_ready(struct sds_store *s, struct sds_store_op *op);
-void sds_change_begin(struct sds_store *s, struct sds_store_op *op);
-void sds_change_undo(struct sds_store *s, struct sds_store_op *op);
-/* Return: the journal has room for the operation; otherwise it is queued. */
-bool sds_change_room(struct sds_store *s, struct sds_store_op *op, size_t bytes);
-/* Record a changed entry of a mark table, or free any entry. Both end the operation. */
-void sds_change_record_mark(struct sds_store *s, struct sds_store_op *op, uint32_t ext);
-void sds_change_free(struct sds_store *s, struct sds_store_op *op, uint32_t ext);
-void sds_stub_begin(struct sds_store *s, struct sds_store_op *op); /* any operation on a twin */
-/* Whether the stub that the STRIP @op names shows all data and bad blocks of @entry. */
-bool sds_stub_covers(const struct sds_store *s, const struct sds_store_op *op,
-		     const struct sds_entry *entry);
-/* Adds the visible blocks of a stub to the statistics (@sign 1), or takes them out (-1). */
-void sds_stub_count(struct sds_store *s, const struct sds_entry *entry, int sign);
-/* Return: the label allows stubs and shards, durably; otherwise the operation is queued. */
-bool sds_sealing_labelled(struct sds_store *s, struct sds_store_op *op);
 
 /* ------------------------------------------------------------ jobs */
 
@@ -612,6 +505,9 @@ struct sds_job {
 };
 void sds_jobs_run(struct sds_store *s);
 void sds_jobs_fail(struct sds_store *s);
+bool sds_jobs_are_dropping(const struct sds_store *s);
+/* For sds_store_take_stranded(). */
+void sds_stranded_note_chunk(struct sds_store *s, uint64_t node, uint64_t chunk);
 
 /* ------------------------------------------------------------ recovery */
 
@@ -677,6 +573,9 @@ struct sds_store {
 	sds_store_floor_fn *floor;
 	void *floor_arg;
 	struct sds_shards shards;
+	struct sds_smalls *smalls;
+	uint8_t moves; /* relocations that are running */
+	bool vacating; /* cells wait for their reuse */
 	struct sds_gather gather;
 	uint64_t idle_ns, idle_ops; /* last background pass; reads and writes until then */
 	uint64_t idle_writes;
@@ -695,8 +594,9 @@ struct sds_store {
 	uint64_t io_ns;		  /* when the newest began */
 	uint32_t inflight_count, ops;
 	struct sds_queue q_journal[2], q_al, q_page, q_space, q_seal, q_flush, q_discard, q_marks,
-		q_shard_tables, q_label, q_covered, q_readers, q_done;
-	bool wake_journal, wake_al, wake_page, wake_space, wake_seal, wake_flush;
+		q_shard_tables, q_label, q_covered, q_readers, q_cells, q_moves, q_done;
+	bool wake_journal, wake_al, wake_page, wake_space, wake_seal, wake_flush, wake_cells,
+		wake_moves;
 	bool retrying;
 	struct sds_job *jobs, **jobs_end;
 
@@ -746,6 +646,17 @@ static inline void sds_ext_unpin(struct sds_store *s, uint32_t ext)
 static inline bool sds_is_mark(const struct sds_store *s, uint32_t ext)
 {
 	return ext != SDS_NONE && ext >= s->marks.base;
+}
+
+static inline bool sds_is_small(const struct sds_store *s, uint32_t ext)
+{
+	return ext != SDS_NONE && (s->ext[ext].e.flags & SDS_EXT_SMALL);
+}
+
+/* An allocation has to wait for that discard. */
+static inline bool sds_discard_has_next_extent(const struct sds_store *s)
+{
+	return s->discard.inflight && s->discard.done == s->free_count;
 }
 
 static inline bool sds_is_shard(uint32_t ext)

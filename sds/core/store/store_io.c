@@ -245,6 +245,8 @@ static void tell_events(struct sds_store *s)
 static void work(struct sds_store *s)
 {
 	if (s->failed) {
+		if (s->moves)
+			sds_moves_run(s);
 		sds_jobs_run(s);
 		return;
 	}
@@ -254,6 +256,10 @@ static void work(struct sds_store *s)
 		sds_retain_run(s);
 	if (s->marks.adding != SDS_NONE || s->shard_tables.adding != SDS_NONE)
 		sds_marks_run(s);
+	if (s->vacating)
+		sds_cells_run(s);
+	if (s->moves)
+		sds_moves_run(s);
 	sds_queues_run(s);
 	sds_pages_run(s);
 	sds_al_run(s);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Work over many chunks: stamps, dropping a node, settling; and lists and counters for others. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/bitmap.h"
 #include "common/base/clean.h"
@@ -249,6 +250,14 @@ void sds_jobs_run(struct sds_store *s)
 	}
 }
 
+bool sds_jobs_are_dropping(const struct sds_store *s)
+{
+	for (const struct sds_job *job = s->jobs; job; job = job->next)
+		if (job->drop)
+			return true;
+	return false;
+}
+
 void sds_jobs_fail(struct sds_store *s)
 {
 	for (struct sds_job *job = s->jobs; job; job = job->next) {
@@ -298,8 +307,14 @@ bool sds_store_equal(struct sds_store *s, uint64_t node, uint64_t chunk, uint32_
 static void info_of(const struct sds_store *s, uint64_t i, struct sds_chunk_info *info)
 {
 	const struct sds_ext *ext = &s->ext[i];
+	struct sds_entry scratch;
 
-	info->no_extent = sds_is_mark(s, (uint32_t)i);
+	info->small = ext->e.flags & SDS_EXT_SMALL;
+	info->no_extent = sds_is_mark(s, (uint32_t)i) && !info->small;
+	info->bytes = info->no_extent ? 0 : ASH_CHUNK_BYTES;
+	if (info->small)
+		info->bytes = sds_entry_data_blocks(sds_entry_states(&ext->e, &scratch)) *
+			      ASH_BLOCK_BYTES;
 	info->node = ext->e.node;
 	info->chunk = ext->e.chunk;
 	info->stamp = ext->e.stamp;
@@ -340,11 +355,14 @@ bool sds_store_states(const struct sds_store *s, uint64_t node, uint64_t chunk, 
 {
 	uint32_t ext = sds_index_find(s, node, chunk);
 	uint8_t mask = sds_is_twin(node) ? ASH_BLK_DATA : UINT8_MAX; /* a stub has no high bits */
+	const struct sds_entry *e;
+	struct sds_entry scratch;
 
 	if (ext == SDS_NONE)
 		return false;
+	e = sds_entry_states(&s->ext[ext].e, &scratch);
 	for (unsigned i = 0; i < count; i++)
-		ret_states[i] = (uint8_t)sds_entry_state(&s->ext[ext].e, first + i) & mask;
+		ret_states[i] = (uint8_t)sds_entry_state(e, first + i) & mask;
 	return true;
 }
 
@@ -352,10 +370,15 @@ bool sds_store_present(const struct sds_store *s, uint64_t node, uint64_t chunk,
 		       uint64_t ret_blocks[ASH_CHUNK_BLOCKS / 64])
 {
 	uint32_t ext = sds_index_find(s, node, chunk);
+	const struct sds_entry *e;
+	struct sds_entry scratch;
 
-	for (unsigned i = 0; ext != SDS_NONE && i < SDS_BITMAP_WORDS; i++)
-		ret_blocks[i] = s->ext[ext].e.lo[i] | (sds_is_twin(node) ? 0 : s->ext[ext].e.hi[i]);
-	return ext != SDS_NONE;
+	if (ext == SDS_NONE)
+		return false;
+	e = sds_entry_states(&s->ext[ext].e, &scratch);
+	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
+		ret_blocks[i] = e->lo[i] | (sds_is_twin(node) ? 0 : e->hi[i]);
+	return true;
 }
 
 /* A slow discard is no sign of a hung disk, unless an allocation waits for it. 0 = none. */
@@ -375,6 +398,7 @@ void sds_store_stats(const struct sds_store *s, struct sds_store_stats *ret_stat
 	*ret_stats = s->stats;
 	ret_stats->extents = s->extents;
 	ret_stats->used = s->used + s->shards.extents;
+	sds_small_stats(s, ret_stats);
 	ret_stats->pending_free = s->pending_free;
 	ret_stats->retired = s->retired;
 	ret_stats->mark_tables = s->marks.tables + s->shard_tables.tables;
@@ -404,18 +428,22 @@ bool sds_store_hangs(struct sds_store *s)
 uint64_t sds_store_bad_blocks(const struct sds_store *s, uint64_t *cursor, unsigned look,
 			      void (*found)(void *arg, uint64_t node, uint64_t chunk), void *arg)
 {
-	uint64_t n = 0;
+	uint64_t n = 0, end = sds_small_entries(s) ? sds_entries_end(s) : s->high;
 
-	for (; *cursor < s->high && look; ++*cursor, look--) {
-		const struct sds_entry *e = &s->ext[*cursor].e;
+	for (; (*cursor = sds_entry_from(s, *cursor)) < end && look; ++*cursor, look--) {
+		const struct sds_entry *e = &s->ext[*cursor].e, *states;
+		struct sds_entry scratch;
 		uint64_t before = n;
 
-		for (unsigned w = 0; w < SDS_BITMAP_WORDS && e->flags & SDS_EXT_USED; w++)
-			n += (unsigned)__builtin_popcountll(e->lo[w] & e->hi[w]);
+		if (!(e->flags & SDS_EXT_USED) || (e->flags & SDS_EXT_STUB))
+			continue;
+		states = sds_entry_states(e, &scratch);
+		for (unsigned w = 0; w < SDS_BITMAP_WORDS; w++)
+			n += (unsigned)__builtin_popcountll(states->lo[w] & states->hi[w]);
 		if (n > before && found)
 			found(arg, e->node, e->chunk);
 	}
-	if (*cursor >= s->high)
+	if (*cursor >= end)
 		*cursor = 0;
 	return n;
 }
@@ -424,11 +452,14 @@ bool sds_store_next_ill(const struct sds_store *s, uint32_t *cursor, struct sds_
 {
 	while (*cursor < SDS_HEALTH_PLACES && s->health.places) {
 		uint64_t place = s->health.place[(*cursor)++];
+		uint64_t ext = (place - 1) / ASH_CHUNK_BLOCKS; /* numbered as in a journal record */
 		const struct sds_entry *e;
 
-		if (!place || (place - 1) / ASH_CHUNK_BLOCKS >= s->extents)
+		if (place && ext - SDS_JREC_MARK < s->marks.high)
+			ext = ext - SDS_JREC_MARK + s->marks.base;
+		else if (!place || ext >= s->extents)
 			continue;
-		e = &s->ext[(place - 1) / ASH_CHUNK_BLOCKS].e;
+		e = &s->ext[ext].e;
 		if (!(e->flags & SDS_EXT_USED))
 			continue;
 		*ret = (struct sds_block_id){e->node, e->chunk, (place - 1) % ASH_CHUNK_BLOCKS};
@@ -529,7 +560,8 @@ void sds_store_node_use(const struct sds_store *s,
 	uint64_t node;
 
 	while (ash_htab_next(&s->nodes, &cursor, &node)) {
-		uint64_t extents = sds_store_extents_of(s, node);
+		uint64_t extents = sds_store_extents_of(s, node) +
+				   howmany(sds_small_cells_of(s, node), ASH_CHUNK_BLOCKS);
 
 		if (extents)
 			fn(arg, node, extents);

@@ -3,7 +3,6 @@
  */
 #include <string.h>
 
-#include "common/base/bitmap.h"
 #include "sds/core/store/store_int.h"
 
 static void remove_entry(struct sds_store *s, unsigned i)
@@ -75,26 +74,21 @@ void sds_store_note_intact(struct sds_store *s, uint64_t node, uint64_t chunk, u
 							 .blocks = 1});
 }
 
-static bool is_hidden(const struct sds_store *s, const struct sds_lost_block *lost)
+static uint8_t state_in(const struct sds_store *s, uint64_t node, uint64_t block)
 {
-	uint32_t ext =
-		sds_index_find(s, sds_twin_layer(lost->node), lost->block / ASH_CHUNK_BLOCKS);
+	uint8_t state = ASH_BLK_INHERIT;
 
-	return ext != SDS_NONE &&
-	       sds_entry_state(&s->ext[ext].e, lost->block % ASH_CHUNK_BLOCKS) != ASH_BLK_INHERIT;
+	sds_store_states(s, node, block / ASH_CHUNK_BLOCKS, block % ASH_CHUNK_BLOCKS, 1, &state);
+	return state;
 }
 
 static bool is_stored(const struct sds_store *s, const struct sds_lost_block *lost)
 {
-	uint32_t ext = sds_index_find(s, lost->node, lost->block / ASH_CHUNK_BLOCKS);
-	unsigned state;
+	uint8_t state = state_in(s, lost->node, lost->block);
 
-	if (ext == SDS_NONE)
-		return false;
-	if (sds_is_twin(lost->node))
-		return ash_bit_get(s->ext[ext].e.lo, lost->block % ASH_CHUNK_BLOCKS) &&
-		       !is_hidden(s, lost);
-	state = sds_entry_state(&s->ext[ext].e, lost->block % ASH_CHUNK_BLOCKS);
+	if (sds_is_twin(lost->node) &&
+	    state_in(s, sds_twin_layer(lost->node), lost->block) != ASH_BLK_INHERIT)
+		return false; /* the overlay hides it */
 	return state == ASH_BLK_DATA || state == ASH_BLK_BAD;
 }
 

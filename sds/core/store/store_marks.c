@@ -188,6 +188,7 @@ uint32_t sds_marks_take(struct sds_store *s, uint64_t node, uint64_t chunk)
 
 	ASH_ASSERT_SLOW(sds_index_find(s, node, chunk) == SDS_NONE);
 	s->ext[ext].e = (struct sds_entry){.node = node, .chunk = chunk, .flags = SDS_EXT_USED};
+	s->ext[ext].overwrites = 0;
 	sds_node_took(s, ext);
 	sds_index_add(s, ext);
 	return ext;
@@ -236,13 +237,14 @@ static void zeroed(struct ash_disk_op *d, int result)
 static int add_table(struct sds_store *s, struct sds_marks *m)
 {
 	/* Releases without sealing have no memory for more tables. */
-	if (m->tables >= tables_unsealed(s) && !(s->durable_incompat & SDS_INCOMPAT_SEALED))
+	if (m->tables >= tables_unsealed(s) &&
+	    !(s->durable_incompat & (SDS_INCOMPAT_SEALED | SDS_INCOMPAT_SMALL)))
 		return -ENOSPC;
 	if (s->port->turn_ns < m->retry_ns || !sds_space_has_any(s) ||
 	    sds_marks_reserve(s, m, m->tables))
 		return -ENOSPC;
-	if (s->discard.inflight && s->discard.done == s->free_count)
-		return -EAGAIN; /* the next extent is being discarded */
+	if (sds_discard_has_next_extent(s))
+		return -EAGAIN;
 	if (ASH_RULE(MARK_TABLE_ZERO)) {
 		m->zeros = sds_aligned(ASH_CHUNK_BYTES);
 		if (!m->zeros)
@@ -261,11 +263,21 @@ static int add_table(struct sds_store *s, struct sds_marks *m)
 	return -EAGAIN;
 }
 
-int sds_marks_check(struct sds_store *s, struct sds_marks *m)
+static int check(struct sds_store *s, struct sds_marks *m, unsigned entries)
 {
-	if (m->free_count || m->high < m->tables * SDS_MARK_TABLE_ENTRIES)
+	if (m->free_count + m->tables * SDS_MARK_TABLE_ENTRIES - m->high >= entries)
 		return 0;
 	return m->adding == SDS_NONE ? add_table(s, m) : -EAGAIN;
+}
+
+int sds_marks_check(struct sds_store *s, struct sds_marks *m)
+{
+	return check(s, m, 1);
+}
+
+int sds_marks_check_many(struct sds_store *s, unsigned entries)
+{
+	return check(s, &s->marks, entries);
 }
 
 /* The records of the table's entries follow this one, so none of them counts without it. */

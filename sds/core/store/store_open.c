@@ -183,7 +183,7 @@ void sds_store_format_params(struct ash_port *port, struct ash_disk *disk,
 	l->longest_lease_ms = label->longest_lease_ms;
 	l->dr_epoch = label->dr_epoch;
 	l->map_version = label->map_version;
-	l->incompat = label->incompat & SDS_INCOMPAT_TAGGED;
+	l->incompat = label->incompat & (SDS_INCOMPAT_TAGGED | SDS_INCOMPAT_SMALL);
 	l->disk_bytes = disk->bytes;
 	f->label.seq = 1;
 	f->result = sds_geo_compute(disk->bytes, params, &f->label.geo);
@@ -365,6 +365,7 @@ void sds_store_pulse(struct sds_store *s)
 	sds_sums_pulse(s);
 	sds_idle_run(s);
 	sds_compact_pulse(s);
+	sds_tidy_pulse(s);
 	if (!s->label_step &&
 	    s->port->turn_ns >= s->label_ns + (s->changed ? SDS_CHANGED_LABEL_NS : SDS_PULSE_NS))
 		sds_label_write(s);
@@ -563,6 +564,7 @@ void sds_store_free(struct sds_store *s)
 	sds_index_done(s);
 	sds_marks_done(s);
 	sds_shards_done(s);
+	sds_smalls_done(s);
 	for (unsigned i = 0; i < SDS_JBUFS; i++)
 		free(s->j.b[i].buf);
 	free(s->j.fw_end);

@@ -6,16 +6,22 @@
  */
 #include "sds/core/store/store_int.h"
 
+void sds_note_changed(struct sds_store *s)
+{
+	if (!s->changed)
+		s->changed_since_ns = s->port->turn_ns;
+	s->changed = true;
+}
+
 void sds_op_done(struct sds_store *s, struct sds_store_op *op, int status)
 {
 	struct sds_opx *x = sds_opx(op);
 
 	assert(ash_list_empty(&x->io.link));
 	x->status = status;
-	if (!s->changed)
-		s->changed_since_ns = s->port->turn_ns;
-	s->changed |= op->kind != SDS_STORE_READ && op->kind != SDS_STORE_FLUSH &&
-		      op->kind != SDS_STORE_EVIDENCE;
+	if (op->kind != SDS_STORE_READ && op->kind != SDS_STORE_FLUSH &&
+	    op->kind != SDS_STORE_EVIDENCE)
+		sds_note_changed(s);
 	ash_list_remove(&x->fw);
 	ash_list_remove(&x->wait.link);
 	sds_queue_add(&s->q_done, op);
@@ -60,6 +66,15 @@ static bool barrier_has_passed(struct sds_store *s, struct sds_store_op *op)
 	return false;
 }
 
+/* Return: a relocation has dealt with the operation. */
+static bool is_relocation_step_or_paused(struct sds_store *s, struct sds_store_op *op)
+{
+	if (op->kind != SDS_STORE_WRITE || !(sds_opx(op)->flags & SDS_X_MOVE))
+		return op->kind != SDS_STORE_FLUSH && sds_move_pauses(s, op);
+	sds_cells_transfer(s, op);
+	return true;
+}
+
 void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_opx *x = sds_opx(op);
@@ -76,6 +91,8 @@ void sds_op_begin(struct sds_store *s, struct sds_store_op *op)
 		sds_evidence_begin(s, op);
 	else if (op->kind == SDS_STORE_READ && op->sources)
 		sds_gather_begin(s, op);
+	else if (s->moves && is_relocation_step_or_paused(s, op))
+		return;
 	else if (op->kind == SDS_STORE_READ && !sds_is_twin(op->node))
 		sds_read_begin(s, op);
 	else if (op->kind == SDS_STORE_FLUSH && !op->building)
@@ -112,13 +129,14 @@ void sds_op_start(struct sds_store *s, struct sds_store_op *op, uint32_t flags)
 	ash_list_init(&x->fw);
 	x->ext = SDS_NONE;
 	x->io.d.buf_index = op->buf_index;
-	op->unknown = op->existed = op->first_only = op->zero_only = false;
+	op->unknown = op->existed = op->first_only = op->zero_only = op->small = false;
+	op->added_blocks = 0;
 	op->bad_block = 0;
 	op->sums_seq = 0;
 	memset(op->unverified, 0, sizeof(op->unverified));
 	s->ops++;
 	s->in_use_ns = s->port->turn_ns + SDS_IN_USE_NS;
-	if (s->closing)
+	if (s->closing && !(flags & SDS_X_MOVE))
 		sds_op_done(s, op, -ENODEV);
 	else
 		sds_op_begin(s, op);
@@ -197,6 +215,10 @@ void sds_queues_run(struct sds_store *s)
 		retry(s, &s->q_label, true);
 	if (s->q_readers.head)
 		retry(s, &s->q_readers, true);
+	if (take(&s->wake_cells, &s->q_cells))
+		retry(s, &s->q_cells, true);
+	if (take(&s->wake_moves, &s->q_moves))
+		retry(s, &s->q_moves, true);
 	if (take(&s->wake_space, &s->q_space))
 		retry(s, &s->q_space, true); /* some may take what others may not */
 	else if (s->q_space.head && !s->pending_free)
@@ -232,6 +254,8 @@ void sds_ops_fail(struct sds_store *s)
 	fail_queue(s, &s->q_label, -ENODEV);
 	fail_queue(s, &s->q_covered, -ENODEV);
 	fail_queue(s, &s->q_readers, -ENODEV);
+	fail_queue(s, &s->q_cells, -ENODEV);
+	fail_queue(s, &s->q_moves, -ENODEV);
 	fail_queue(s, &s->q_seal, -ENODEV);
 	fail_queue(s, &s->q_flush, -EIO);
 	sds_revert_fail(s);

@@ -25,14 +25,13 @@ static void read_data(struct sds_store *s, struct sds_store_op *op, unsigned blo
 		      (uint64_t)count * ASH_BLOCK_BYTES, false, done);
 }
 
-/* A cache's error needs the same repair, but does not count against the disk. */
-static void note_damage(struct sds_store *s, const struct sds_opx *x, enum sds_ill ill,
-			unsigned block)
+void sds_read_note_damage(struct sds_store *s, const struct sds_opx *x, enum sds_ill ill,
+			  unsigned block)
 {
 	if (x->io.d.by_cache)
-		sds_health_damaged(&s->health, x->ext, block);
+		sds_health_damaged(&s->health, sds_jrec_number(s, x->ext), block);
 	else
-		sds_ill(s, ill, x->ext, block);
+		sds_ill(s, ill, sds_jrec_number(s, x->ext), block);
 }
 
 static void single_read(struct sds_store *s, struct sds_store_op *op);
@@ -51,7 +50,7 @@ static void single_done(struct ash_disk_op *d, int result)
 	if (result && x->status == 0) {
 		x->status = result == -ENODEV ? -ENODEV : -EIO;
 		op->bad_block = x->at;
-		note_damage(s, x, SDS_ILL_READ, x->at);
+		sds_read_note_damage(s, x, SDS_ILL_READ, x->at);
 	}
 	x->at++;
 	single_read(s, op);
@@ -90,7 +89,7 @@ static void data_done(struct ash_disk_op *d, int result)
 		if (result) {
 			x->status = result == -ENODEV ? -ENODEV : -EIO;
 			op->bad_block = x->lo;
-			note_damage(s, x, SDS_ILL_READ, x->lo);
+			sds_read_note_damage(s, x, SDS_ILL_READ, x->lo);
 		}
 		x->flags &= ~SDS_X_DATA;
 		finish(s, op);
@@ -138,7 +137,7 @@ static uint32_t verify(struct sds_store *s, struct sds_store_op *op, unsigned bl
 	if (sds_checksum_matches(page->crc[block], crc, data, ASH_BLOCK_BYTES))
 		return crc;
 	if (ASH_RULE(CSUM_VERIFY)) {
-		note_damage(s, sds_opx(op), SDS_ILL_CHECKSUM, block);
+		sds_read_note_damage(s, sds_opx(op), SDS_ILL_CHECKSUM, block);
 		if (s->disk->ops->forget)
 			s->disk->ops->forget(s->disk, sds_data_offset(s, sds_opx(op)->ext, block),
 					     crc);
@@ -194,10 +193,18 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 		x->status = -ENODEV;
 	else
 		check_blocks(s, op);
+	sds_read_end(s, op);
+}
+
+void sds_read_end(struct sds_store *s, struct sds_store_op *op)
+{
+	struct sds_opx *x = sds_opx(op);
+
 	/* An error that passed. Nobody writes there, so that nothing else would end it. */
-	if (!x->status && !op->unknown && x->ext < s->extents && s->health.places &&
+	if (!x->status && !op->unknown && x->ext != SDS_NONE && s->health.places &&
 	    !x->io.d.by_cache)
-		sds_health_reads(&s->health, x->ext, op->first_block, op->blocks);
+		sds_health_reads(&s->health, sds_jrec_number(s, x->ext), op->first_block,
+				 op->blocks);
 	if (!x->status && !op->unknown && s->label.label.lost.count)
 		sds_lost_clear(s, op);
 	if (x->page)
@@ -228,6 +235,10 @@ void sds_read_begin(struct sds_store *s, struct sds_store_op *op)
 	struct sds_ext *e;
 
 	op->existed = ext != SDS_NONE;
+	if (sds_is_small(s, ext)) {
+		sds_small_read(s, op, ext);
+		return;
+	}
 	if (ext == SDS_NONE || !data_span(&s->ext[ext].e, op, x)) {
 		s->stats.reads++;
 		x->ext = ext;

@@ -163,10 +163,25 @@ static int pend_add(struct sds_recovery *r, const struct sds_jrec *rec)
 	return 0;
 }
 
+static bool cover_cells(struct sds_store *s, const struct sds_entry *entry)
+{
+	for (unsigned i = 0; (entry->flags & SDS_EXT_CELLS) && i < entry->intact; i++) {
+		uint32_t ext = sds_entry_cell(entry, i).ext;
+
+		if (ext < s->extents)
+			sds_space_cover(s, ext);
+		else if (ext != SDS_CELL_BAD)
+			return false;
+	}
+	return true;
+}
+
 int sds_entry_load(struct sds_store *s, uint32_t ext, const struct sds_entry *entry)
 {
 	struct sds_shard shard;
 
+	if (!cover_cells(s, entry))
+		return -EBADMSG;
 	if (!sds_is_shard(ext)) {
 		s->ext[ext].e = *entry;
 		sds_digest_update(s, ext, entry);
@@ -212,6 +227,8 @@ static int apply(struct sds_store *s, struct sds_recovery *r, const struct sds_j
 {
 	int err;
 
+	if (rec->type == SDS_JREC_CELLS)
+		return fw_no > r->sealed && !r->journal_incomplete ? sds_small_replay(s, rec) : 0;
 	if (rec->ext & SDS_JREC_MARK)
 		return apply_mark(s, rec);
 	if (rec->ext >= s->extents)
@@ -277,6 +294,7 @@ int sds_replay(struct sds_store *s, struct sds_recovery *r)
 				sds_sums_replay_first(s, block, &rec);
 				fw_no++;
 			}
+			fw_no += rec.type == SDS_JREC_CELLS;
 		}
 		if (fw_no > r->fw_last)
 			r->fw_last = fw_no;
@@ -323,6 +341,8 @@ static bool fits_its_table(const struct sds_store *s, uint32_t i)
 
 	if (e->flags & SDS_EXT_PACK)
 		return true;
+	if (e->flags & (SDS_EXT_SMALL | SDS_EXT_CELLS))
+		return sds_is_mark(s, i) && !sds_is_twin(e->node);
 	if (sds_is_twin(e->node))
 		return sds_is_mark(s, i) && (!e->flags || stub_fits(e));
 	if (e->birth > e->seq || (e->flags & (SDS_EXT_STUB | SDS_EXT_SHARD)))
@@ -373,6 +393,10 @@ static int index_one(struct sds_store *s, struct sds_recovery *r, uint32_t i)
 		return r->unreadable ? -EIO : -EBADMSG;
 	}
 	mark_hot(s, r, i);
+	if ((e->flags & (SDS_EXT_SMALL | SDS_EXT_CELLS)) && sds_small_note_entry(s, i))
+		return -ENOMEM;
+	if (e->flags == SDS_EXT_CELLS)
+		return 0;
 	if (e->flags & SDS_EXT_USED) {
 		sds_node_took(s, i);
 		if (e->flags & SDS_EXT_UNSETTLED)

@@ -56,12 +56,19 @@ static void take_journalled(struct sds_store *s, uint32_t ext)
 
 /* ------------------------------------------------------------ entries */
 
+static void set_free(struct sds_entry *e)
+{
+	if (e->flags & SDS_EXT_SMALL)
+		sds_entry_forget(e);
+	e->flags = 0;
+}
+
 static void unindex(struct sds_store *s, uint32_t ext)
 {
 	sds_index_remove(s, ext);
 	sds_node_gave(s, ext);
 	s->stats.unsettled--;
-	s->ext[ext].e.flags = 0;
+	set_free(&s->ext[ext].e);
 	if (sds_is_mark(s, ext))
 		s->marks.free[s->marks.free_count++] = ext;
 	else
@@ -113,11 +120,9 @@ void sds_salvage_shard(struct sds_store *s, uint32_t ext)
 static unsigned data_blocks(const struct sds_store *s, uint32_t ext)
 {
 	const struct sds_entry *e = &s->ext[ext].e;
-	unsigned blocks = 0;
+	struct sds_entry scratch;
 
-	for (unsigned i = 0; (e->flags & SDS_EXT_USED) && i < ASH_CHUNK_BLOCKS; i++)
-		blocks += sds_entry_state(e, i) == ASH_BLK_DATA;
-	return blocks;
+	return e->flags & SDS_EXT_USED ? sds_entry_data_blocks(sds_entry_states(e, &scratch)) : 0;
 }
 
 /*
@@ -148,7 +153,7 @@ void sds_salvage_entry(struct sds_store *s, uint32_t ext)
 	e->clean = 0;
 	other = sds_index_find(s, e->node, e->chunk);
 	if (other != SDS_NONE && supersedes(s, other, ext))
-		e->flags = 0;
+		set_free(e);
 	else if (other != SDS_NONE)
 		unindex(s, other);
 }
@@ -396,7 +401,8 @@ static void next_extent(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
 
-	while (r->check.ext < s->high && !(s->ext[r->check.ext].e.flags & SDS_EXT_USED))
+	while (r->check.ext < s->high &&
+	       (s->ext[r->check.ext].e.flags & (SDS_EXT_USED | SDS_EXT_SMALL)) != SDS_EXT_USED)
 		r->check.ext++;
 	if (r->check.ext < s->high) {
 		submit(s, sds_csum_offset(s, r->check.ext), 1, page_read);

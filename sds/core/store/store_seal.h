@@ -221,7 +221,7 @@ struct sds_seal_stats {
 	uint64_t stubs, sealed_bytes; /* the latter of their visible blocks */
 	uint64_t shards, shard_bytes, shard_extents;
 	uint64_t damaged;	  /* shards */
-	uint64_t entry_bytes;	  /* memory of the stubs and shards in use, with their indexes */
+	uint64_t entry_bytes;	  /* memory of stubs, shards and small chunks, with indexes */
 	uint64_t compacted_bytes; /* since it was opened */
 };
 

@@ -43,7 +43,7 @@ static bool page_stranded(struct sds_store *s, uint32_t ext)
 	return false;
 }
 
-static void note_chunk(struct sds_store *s, uint64_t node, uint64_t chunk)
+void sds_stranded_note_chunk(struct sds_store *s, uint64_t node, uint64_t chunk)
 {
 	for (unsigned i = 0; i < s->stranded_count; i++)
 		if (s->stranded[i].node == node && s->stranded[i].chunk == chunk)
@@ -59,9 +59,15 @@ static bool holds_table(const struct sds_store *s, uint32_t ext)
 	return s->ext[ext].e.flags & (SDS_EXT_MARK_TABLE | SDS_EXT_SHARD_TABLE);
 }
 
+static bool holds_cell(const struct sds_store *s, uint32_t ext, unsigned block)
+{
+	return (s->ext[ext].e.flags & SDS_EXT_SHARED) && ash_bit_get(s->ext[ext].e.lo, block);
+}
+
 static bool holds_shard(const struct sds_store *s, uint32_t ext, unsigned block)
 {
-	return (s->ext[ext].e.flags & SDS_EXT_PACK) && ash_bit_get(s->ext[ext].e.lo, block);
+	return (s->ext[ext].e.flags & (SDS_EXT_PACK | SDS_EXT_SHARED)) == SDS_EXT_PACK &&
+	       ash_bit_get(s->ext[ext].e.lo, block);
 }
 
 static bool data_stranded(struct sds_store *s, uint32_t ext, unsigned block)
@@ -76,13 +82,17 @@ static bool data_stranded(struct sds_store *s, uint32_t ext, unsigned block)
 		return table_stranded(s, (uint32_t)(base / SDS_ENTRIES_PER_BLOCK +
 						    e->e.chunk * SDS_MARK_TABLE_BLOCKS + block));
 	}
+	if (holds_cell(s, ext, block)) {
+		sds_tidy_rescue(s, ext, block, false);
+		return false;
+	}
 	if (holds_shard(s, ext, block)) {
 		sds_compact_rescue(s, ext, block);
 		return false;
 	}
 	if ((e->e.flags & SDS_EXT_USED) && sds_entry_state(&e->e, block) == ASH_BLK_DATA) {
 		sds_health_damaged(&s->health, ext, block);
-		note_chunk(s, e->e.node, e->e.chunk);
+		sds_stranded_note_chunk(s, e->e.node, e->e.chunk);
 		return false;
 	}
 	/* Until the change is durable, a recovery could find the block in use. */
@@ -118,6 +128,8 @@ enum sds_refused sds_store_refused(struct sds_store *s, uint64_t offset)
 
 	if (s->failed || s->closing || sds_store_is_metadata(s, offset) || holds_table(s, ext))
 		return SDS_REFUSED_STAYS;
+	if (holds_cell(s, ext, data % ASH_CHUNK_BLOCKS))
+		sds_tidy_rescue(s, ext, data % ASH_CHUNK_BLOCKS, true);
 	if (holds_shard(s, ext, data % ASH_CHUNK_BLOCKS))
 		sds_pack_retire(s, ext, data % ASH_CHUNK_BLOCKS);
 	if (ext < s->high && (s->ext[ext].e.flags & SDS_EXT_USED) &&

@@ -36,9 +36,10 @@ static void count_device(struct capacity *k, uint64_t device, struct ash_htab *b
 		unsigned n = sds_store_scan(store, cursor, info, SCAN, &cursor);
 
 		for (const struct sds_chunk_info *c = info; c < info + n; c++)
-			if (!sds_is_twin(c->node) && !c->no_extent && is_led_by(k, device, c) &&
-			    ash_htab_put(by_node, c->node,
-					 (void *)((uintptr_t)ash_htab_get(by_node, c->node) + 1)))
+			if (c->bytes && is_led_by(k, device, c) &&
+			    ash_htab_put(
+				    by_node, c->node,
+				    (void *)((uintptr_t)ash_htab_get(by_node, c->node) + c->bytes)))
 				abort();
 		if (!cursor)
 			break;
@@ -57,7 +58,7 @@ static bool needs_pool(const struct mdm_state *st, uint64_t vtree, uint64_t pool
 static uint64_t charged_chunks(const struct mdm_state *st, uint64_t pool,
 			       const struct ash_htab *by_node)
 {
-	uint64_t sum = 0;
+	uint64_t sum = 0; /* bytes, as in @by_node */
 
 	/* During a merge, the two layers hold the same chunks. */
 	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
@@ -71,9 +72,9 @@ static uint64_t charged_chunks(const struct mdm_state *st, uint64_t pool,
 			continue;
 		sum += layer ? 0 : head;
 		if (!vol->thin && !(layer && layer->merge_into))
-			sum += vol->size / ASH_CHUNK_BYTES - MIN(head, vol->size / ASH_CHUNK_BYTES);
+			sum += vol->size - MIN(head, vol->size);
 	}
-	return sum;
+	return sum / ASH_CHUNK_BYTES;
 }
 
 void charges_check(struct capacity *k)

@@ -18,6 +18,7 @@ ashlar_unit_test(test_sds_store_probe SOURCES store_probe_test.c LIBS ashlar_sds
 ashlar_unit_test(test_sds_store_regions SOURCES store_regions_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_rollback SOURCES store_rollback_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_shards SOURCES store_shards_test.c LIBS ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_store_small SOURCES store_small_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_stubs SOURCES store_stubs_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_sweep SOURCES store_sweep_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_age SOURCES store_age_test.c LIBS ashlar_sds_simdisk)
@@ -52,9 +53,13 @@ add_test(NAME sds_cache_crash_long COMMAND ashlar-crashtest --cache --points ${p
 add_test(NAME sds_seal_crash COMMAND ashlar-crashtest --seal --points 2000)
 add_test(NAME sds_seal_crash_long COMMAND ashlar-crashtest --seal --points ${points})
 add_test(NAME sds_seal_cache_crash_long COMMAND ashlar-crashtest --seal --cache --points ${points})
+add_test(NAME sds_small_crash COMMAND ashlar-crashtest --small --points 3000)
+add_test(NAME sds_small_crash_long COMMAND ashlar-crashtest --small --seal --points ${points})
+add_test(NAME sds_small_cache_crash_long COMMAND ashlar-crashtest --small --cache --points ${points})
 set_tests_properties(sds_cache_crash_long sds_seal_crash_long sds_seal_cache_crash_long
-  PROPERTIES TIMEOUT 1800 LABELS "unit;slow")
-set_tests_properties(sds_store_crash sds_cache_crash sds_seal_crash PROPERTIES TIMEOUT 1800 LABELS unit)
+  sds_small_crash_long sds_small_cache_crash_long PROPERTIES TIMEOUT 1800 LABELS "unit;slow")
+set_tests_properties(sds_store_crash sds_cache_crash sds_seal_crash sds_small_crash
+  PROPERTIES TIMEOUT 1800 LABELS unit)
 if(ASHLAR_TEST_SWITCHES)
   # Every rule of the store, left out, must be noticed.
   add_test(NAME sds_store_rules COMMAND ashlar-crashtest --all-rules --points 60000)

@@ -3,7 +3,8 @@
  * Crash points: a random workload against a model, the power cut at a random moment, the store
  * opened again and compared, over and over on one disk.
  *
- *   ashlar-crashtest [--points N] [--seed S] [--cache] [--seal] [--leave-out RULE] [--all-rules]
+ *   ashlar-crashtest [--points N] [--seed S] [--cache] [--seal] [--small] [--leave-out RULE]
+ *                    [--all-rules]
  *
  * One seed runs a number of points on a disk with a write-through cache, the next on one with a
  * volatile cache. Prints the seed and the place of the first violation and exits 1. With
@@ -36,6 +37,9 @@ static void crash_now(struct crash *t)
 {
 	crash_cache_note_cut(t);
 	t->n->cuts_compacting += t->r.store && t->r.store->shards.compactor.busy;
+	for (unsigned p = 0; p < MODEL_PLACES && t->n->with_small && t->inflight && t->r.store; p++)
+		crash_promised(t, p);
+	t->n->cuts_moving += t->r.store && t->r.store->moves;
 	if (below(t, 5)) {
 		uint64_t at = below(t, 4) ? 0 : unused_journal_block(t);
 
@@ -114,10 +118,12 @@ static bool reopen(struct crash *t)
 	}
 	t->n->carried += r->store->ck.worn != 0;
 	if (t->small_blocks) /* so that several are in flight at once */
-		r->store->j.room = 600;
+		r->store->j.room = t->n->with_small ? 1000 : 600;
 	if (t->small_cache)
 		shrink_cache(t);
 	scatter(t);
+	if (t->n->with_small)
+		sds_store_set_policy(r->store, crash_small_policy, t);
 	return true;
 }
 
@@ -140,6 +146,9 @@ static void note_stats(struct crash *t)
 	sds_store_stats(t->r.store, &st);
 	t->n->checkpoints += st.checkpoints;
 	t->n->evictions += st.al_evictions;
+	t->n->grown += st.grown;
+	t->n->shrunk += st.shrunk;
+	t->n->moved_cells += st.moved_cells;
 	t->n->compacted += t->r.store->shards.compactor.moved_blocks;
 }
 
@@ -197,6 +206,11 @@ static void one_point(struct crash *t)
 	if (t->r.ssd) {
 		t->fault = FAULT_NONE; /* those aim at places of the disk, which the cache hides */
 		crash_cache_plan(t);
+	}
+	if (t->n->with_small) { /* in the first cycles, extents come into being that shrink later */
+		t->policy = below(t, 4) ? SDS_SMALL_NEW : (uint8_t)below(t, SDS_SMALL_NEW);
+		if (below(t, 4) == 0)
+			sds_store_note_incompat(t->r.store, SDS_INCOMPAT_SMALL);
 	}
 	t->places = 1 + (unsigned)below(t, MODEL_PLACES);
 	t->weight_write = 30 + (unsigned)below(t, 50);
@@ -352,6 +366,10 @@ static const char *const seal_rules[] = {"SEAL_LABEL",	 "STUB_DIRTY",	   "STRIP_
 					 "SHARD_FUA",	 "SHARD_REUSE",	   "SHARD_READERS",
 					 "SHARD_VERIFY", "SHARD_GEN_KEPT", "DOUBT_RESET",
 					 "DOUBT_PUT",	 "COMPACT_CANCEL"};
+static const char *const small_rules[] = {"CELL_ROLLBACK", "CELL_DIRTY", "CELL_REUSE",
+					  "CELL_VERIFY",   "MOVE_FLUSH", "MOVE_PAUSE",
+					  "MOVE_STATE"};
+#define SMALL_RULES (sizeof(small_rules) / sizeof(small_rules[0]))
 #define RULES (sizeof(rules) / sizeof(rules[0]))
 #define SEAL_RULES (sizeof(seal_rules) / sizeof(seal_rules[0]))
 
@@ -368,13 +386,25 @@ static bool is_cache_rule(const char *name)
 	return !strncmp(name, "CACHE_", 6);
 }
 
+static bool is_small_rule(const char *name)
+{
+	return !strncmp(name, "CELL_", 5) || !strncmp(name, "MOVE_", 5);
+}
+
+static const char *rule_at(size_t i)
+{
+	if (i < RULES)
+		return rules[i];
+	return i < RULES + SEAL_RULES ? seal_rules[i - RULES] : small_rules[i - RULES - SEAL_RULES];
+}
+
 /* Each rule in a process of its own. Return: rules whose absence went unnoticed. */
 static int all_rules(uint64_t seed, uint64_t points)
 {
 	int missed = 0;
 
-	for (size_t i = 0; i < RULES + SEAL_RULES; i++) {
-		const char *rule = i < RULES ? rules[i] : seal_rules[i - RULES];
+	for (size_t i = 0; i < RULES + SEAL_RULES + SMALL_RULES; i++) {
+		const char *rule = rule_at(i);
 		int status;
 		pid_t pid;
 
@@ -382,7 +412,8 @@ static int all_rules(uint64_t seed, uint64_t points)
 		pid = fork();
 		if (pid == 0) {
 			struct counts n = {.with_cache = is_cache_rule(rule),
-					   .with_seal = i >= RULES};
+					   .with_seal = is_seal_rule(rule),
+					   .with_small = is_small_rule(rule)};
 			bool found = disable_rule(rule);
 
 			if (found) {
@@ -428,6 +459,13 @@ static void print_counts(const struct counts *n, double seconds)
 		       (unsigned long long)n->shard_puts, (unsigned long long)n->shard_frees,
 		       (unsigned long long)n->shard_drops, (unsigned long long)n->split_shards,
 		       (unsigned long long)n->compacted, (unsigned long long)n->cuts_compacting);
+	if (n->with_small)
+		printf("small_writes=%llu small_overwrites=%llu wide_entries=%llu grown=%llu shrunk=%llu "
+		       "moved_cells=%llu cuts_while_relocating=%llu\n",
+		       (unsigned long long)n->small_writes, (unsigned long long)n->small_overwrites,
+		       (unsigned long long)n->wide, (unsigned long long)n->grown,
+		       (unsigned long long)n->shrunk, (unsigned long long)n->moved_cells,
+		       (unsigned long long)n->cuts_moving);
 	if (n->with_cache)
 		printf("cuts_with_dirty_lines=%llu cuts_during_removal=%llu cuts_while_binding=%llu "
 		       "cache_hits=%llu ssd_faults=%llu cuts_while_saving=%llu kept_lines=%llu "
@@ -446,6 +484,9 @@ static bool met_everything(const struct counts *n)
 	if (n->with_seal &&
 	    !(n->stubs && n->strips && n->shard_puts && n->shard_frees && n->shard_drops &&
 	      n->split_shards && n->compacted && n->cuts_compacting))
+		return false;
+	if (n->with_small && !(n->small_writes && n->small_overwrites && n->wide && n->grown &&
+			       n->shrunk && n->moved_cells && n->cuts_moving))
 		return false;
 	if (n->with_cache)
 		return n->cuts_dirty && n->cuts_removing && n->cuts_binding && n->cache_hits &&
@@ -469,7 +510,7 @@ static double now_seconds(void)
 static int usage(const char *me)
 {
 	fprintf(stderr,
-		"usage: %s [--points N] [--seed S] [--cache] [--seal] [--leave-out RULE] [--all-rules]\n"
+		"usage: %s [--points N] [--seed S] [--cache] [--seal] [--small] [--leave-out RULE] [--all-rules]\n"
 		"--leave-out and --all-rules need a build of the preset \"switches\".\n",
 		me);
 	return 2;
@@ -495,6 +536,8 @@ int main(int argc, char **argv)
 			n.with_cache = true;
 		else if (!strcmp(argv[i], "--seal"))
 			n.with_seal = true;
+		else if (!strcmp(argv[i], "--small"))
+			n.with_small = true;
 		else if (!strcmp(argv[i], "--all-rules"))
 			every_rule = true;
 		else
@@ -506,6 +549,7 @@ int main(int argc, char **argv)
 		return usage(argv[0]);
 	n.with_cache |= rule && is_cache_rule(rule);
 	n.with_seal |= rule && is_seal_rule(rule);
+	n.with_small |= rule && is_small_rule(rule);
 	found = run(seed, points, &n, true);
 	print_counts(&n, now_seconds() - start);
 	if (rule) {

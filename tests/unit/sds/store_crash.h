@@ -35,7 +35,8 @@ struct counts {
 		second, closes, rots, nospace;
 	uint64_t unknown, checkpoints, evictions, lost_pages, unreadable, worn, open_failed,
 		unverified, carried, equal, masks;
-	bool with_cache, with_seal;
+	bool with_cache, with_seal, with_small;
+	uint64_t small_writes, small_overwrites, wide, grown, shrunk, moved_cells, cuts_moving;
 	uint64_t stubs, strips, shard_puts, shard_frees, shard_drops, split_shards, compacted,
 		cuts_compacting;
 	uint64_t cuts_dirty, cuts_removing, cuts_binding, cache_hits, ssd_faults;
@@ -57,6 +58,7 @@ struct crash {
 	bool worn_blind; /* nor can it be read */
 	uint64_t blind;	 /* not readable while the store was opened; 0 = all is */
 	unsigned weight_write, weight_clear; /* of this cycle */
+	uint8_t policy;			     /* enum sds_small_policy, of this cycle */
 	bool stamping, small_blocks, small_cache, masks;
 	struct sds_chunk_info stamp_list[4];
 	unsigned stamp_count;
@@ -112,6 +114,11 @@ void crash_warm_init(struct crash *t);
 void crash_warm_reach_saving(struct crash *t);
 /* Before an opening. @closed: the store was closed, and not cut off. */
 void crash_warm_between(struct crash *t, bool closed);
+
+/* With --small. The policy of the store, whose argument is the test. */
+enum sds_small_policy crash_small_policy(void *arg, uint64_t node, uint64_t chunk);
+/* Whether the block has data, and where. */
+bool crash_data_offset(const struct crash *t, unsigned place, unsigned i, uint64_t *ret_offset);
 
 /* With --seal. Their layers come after those of the model. Each check follows an opening. */
 #define CRASH_SEAL_LAYER 1000U

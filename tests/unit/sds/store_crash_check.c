@@ -1,15 +1,24 @@
 // SPDX-License-Identifier: MIT
 /* What must hold after a crash. */
 #include "common/base/crc.h"
+#include "sds/core/store/small_int.h"
 #include "tests/unit/sds/store_crash.h"
 
 /* The one block that could not be read while the store was opened. */
 static bool was_blind(const struct crash *t, unsigned place, unsigned i)
 {
-	uint32_t ext = sds_index_find(t->r.store, model_node(place), model_chunk_of(place));
+	uint64_t offset;
 
-	return t->blind && ext != SDS_NONE &&
-	       sds_data_offset(t->r.store, ext, model_block_no(i)) == t->blind;
+	return t->blind &&
+	       sds_store_block_offset(t->r.store, model_node(place), model_chunk_of(place),
+				      model_block_no(i), &offset) &&
+	       offset == t->blind;
+}
+
+static bool is_small(const struct crash *t, unsigned place)
+{
+	return sds_is_small(t->r.store,
+			    sds_index_find(t->r.store, model_node(place), model_chunk_of(place)));
 }
 
 static void observe(struct crash *t, unsigned place, unsigned i, const uint8_t *data, int status,
@@ -21,6 +30,11 @@ static void observe(struct crash *t, unsigned place, unsigned i, const uint8_t *
 	uint32_t got[8];
 	bool changed;
 
+	/* An extent's block is marked bad then. A cell keeps the checksum of the write. */
+	if (status == -EBADMSG && first && was_blind(t, place, i) && is_small(t, place)) {
+		b->hurt = true;
+		t->n->unverified++;
+	}
 	if (status == -EBADMSG && b->hurt)
 		return; /* until it is written again */
 	if (status == -ENODATA) {
@@ -105,23 +119,30 @@ static void check_space(struct crash *t)
 	struct sds_store_stats st;
 	uint64_t cursor;
 	unsigned n = sds_store_scan(s, 0, list, EXTENTS_MANY + 1, &cursor);
-	unsigned marks = 0;
+	uint64_t marks = 0, cells = 0, small = 0;
 
 	sds_store_stats(s, &st);
-	for (unsigned i = 0; i < n; i++)
+	for (unsigned i = 0; i < n; i++) {
 		marks += list[i].no_extent;
-	if (marks + s->marks.free_count != s->marks.high)
-		model_violation(&t->m, "space: %u marks, %u of %u free", marks, s->marks.free_count,
-				s->marks.high);
-	if (n - marks + s->shards.extents != st.used ||
+		small += list[i].small;
+		cells += list[i].small ? list[i].bytes / ASH_BLOCK_BYTES : 0;
+	}
+	if (marks + sds_small_entries(s) + s->marks.free_count != s->marks.high)
+		model_violation(&t->m, "space: %u marks, %u of %u free", (unsigned)marks,
+				s->marks.free_count, s->marks.high);
+	if (small != st.small_chunks || cells != st.cells || cells != s->smalls->taken)
+		model_violation(&t->m, "space: %u cells listed, %u counted, %u taken",
+				(unsigned)cells, (unsigned)st.cells, (unsigned)s->smalls->taken);
+	if (n - marks - small + s->shards.extents + st.shared_extents != st.used ||
 	    s->free_count + st.used + st.retired + st.pending_free + st.mark_tables != s->extents)
 		model_violation(&t->m, "space: %u listed, %llu used, %u free, %llu pending", n,
 				(unsigned long long)st.used, s->free_count,
 				(unsigned long long)st.pending_free);
 	for (unsigned i = 0; i < n; i++) {
 		uint32_t ext = sds_index_find(s, list[i].node, list[i].chunk);
+		struct sds_entry scratch;
 
-		if (ext == SDS_NONE || sds_entry_empty(&s->ext[ext].e))
+		if (ext == SDS_NONE || sds_entry_empty(sds_entry_states(&s->ext[ext].e, &scratch)))
 			model_violation(&t->m, "space: an extent with nothing in it");
 	}
 }
@@ -142,18 +163,17 @@ void crash_rot_one(struct crash *t)
 {
 	unsigned place = (unsigned)below(t, MODEL_PLACES), i = (unsigned)below(t, MODEL_BLOCKS);
 	uint64_t node = model_node(place), chunk = model_chunk_of(place);
-	uint32_t ext = sds_index_find(t->r.store, node, chunk), ver = ++t->m.version;
+	uint32_t ver = ++t->m.version;
+	uint64_t offset;
 	struct model_block *b = &t->m.c[place].b[i];
 	struct rig *r = &t->r;
 	int status;
 
-	if (ext == SDS_NONE || b->hurt ||
-	    sds_entry_state(&r->store->ext[ext].e, model_block_no(i)) != ASH_BLK_DATA)
+	if (b->hurt || !crash_data_offset(t, place, i, &offset))
 		return;
 	if (rig_op(r, SDS_STORE_READ, node, chunk, model_block_no(i), 1))
 		model_violation(&t->m, "place %u block %u: unreadable before it rots", place, i);
-	simdisk_rot(r->disk, sds_data_offset(r->store, ext, model_block_no(i)),
-		    (unsigned)below(t, 32768));
+	simdisk_rot(r->disk, offset, (unsigned)below(t, 32768));
 	status = rig_op(r, SDS_STORE_READ, node, chunk, model_block_no(i), 1);
 	if (status != -EBADMSG && !r->op.unknown)
 		model_violation(&t->m, "place %u block %u: bit rot read as good (%d)", place, i,

@@ -48,6 +48,44 @@ static bool had_data(const struct model_block *b)
 	return now[0] != 0;
 }
 
+enum sds_small_policy crash_small_policy(void *arg, uint64_t node, uint64_t chunk)
+{
+	const struct crash *t = arg;
+
+	return node == MODEL_NODES ? SDS_SMALL_COPIES : t->policy;
+}
+
+bool crash_data_offset(const struct crash *t, unsigned place, unsigned i, uint64_t *ret_offset)
+{
+	uint64_t node = model_node(place), chunk = model_chunk_of(place);
+	uint8_t state = ASH_BLK_INHERIT;
+
+	sds_store_states(t->r.store, node, chunk, model_block_no(i), 1, &state);
+	return state == ASH_BLK_DATA &&
+	       sds_store_block_offset(t->r.store, node, chunk, model_block_no(i), ret_offset);
+}
+
+/* A relocation changes the entry but keeps all promises, so only a free ends them. */
+static struct model_chunk *promised_until_freed(struct crash *t, unsigned place)
+{
+	bool there =
+		sds_index_find(t->r.store, model_node(place), model_chunk_of(place)) != SDS_NONE;
+	struct model_chunk *c = &t->m.c[place];
+	bool freeing = false;
+
+	for (struct flight *f = t->f; f < t->f + INFLIGHT; f++)
+		freeing |= f->used && f->place == place && (sds_opx(&f->op)->flags & SDS_X_FREE);
+	if (freeing || !there) {
+		c->touched = 0;
+		c->need_stamp = 0;
+		c->frees++;
+	}
+	if (!freeing && !there) /* otherwise a crash may undo the free */
+		c->equal = 0;
+	c->birth = there ? 1 + c->frees : 0;
+	return c;
+}
+
 /* What was promised for a chunk holds for the extent it had then. */
 struct model_chunk *crash_promised(struct crash *t, unsigned place)
 {
@@ -55,6 +93,8 @@ struct model_chunk *crash_promised(struct crash *t, unsigned place)
 	uint32_t ext = sds_index_find(t->r.store, model_node(place), model_chunk_of(place));
 	uint64_t birth = ext == SDS_NONE ? 0 : t->r.store->ext[ext].e.birth * EXTENTS_MANY + ext;
 
+	if (t->n->with_small)
+		return promised_until_freed(t, place);
 	if (birth != c->birth) {
 		if (c->equal) {
 			c->freed_birth = c->birth;
@@ -91,7 +131,12 @@ static void op_done(struct sds_store_op *op, int status)
 	struct flight *f = (struct flight *)(void *)op;
 	struct crash *t = f->t;
 	bool durable = op->kind != SDS_STORE_WRITE || op->fua;
+	bool in_extent = sds_opx(op)->ext < t->r.store->extents;
 
+	if (t->n->with_small && (sds_opx(op)->flags & SDS_X_FREE) && status != -ENODEV)
+		crash_promised(t, f->place)->equal = 0;
+	else if (t->n->with_small)
+		crash_promised(t, f->place);
 	f->used = false;
 	t->inflight--;
 	if (op->kind == SDS_STORE_FLUSH) {
@@ -115,7 +160,7 @@ static void op_done(struct sds_store_op *op, int status)
 			b->busy = false;
 		else if (status == -ENODEV)
 			model_unknown(b, false);
-		else if (status == -EIO && (f->was_data >> i & 1))
+		else if (status == -EIO && in_extent && (f->was_data >> i & 1))
 			model_unknown(b, true);
 		else if (status)
 			model_fail(b);
@@ -124,6 +169,11 @@ static void op_done(struct sds_store_op *op, int status)
 	}
 	if (op->kind == SDS_STORE_PRUNE && !status)
 		model_flushed(&t->m, f->begun);
+	if (op->kind == SDS_STORE_WRITE && !status && sds_is_small(t->r.store, sds_opx(op)->ext)) {
+		t->n->small_writes++;
+		t->n->small_overwrites += f->was_data != 0;
+		t->n->wide += !(t->r.store->ext[sds_opx(op)->ext].e.flags & SDS_EXT_CELLS);
+	}
 	t->n->masks += op->kind == SDS_STORE_MASK && sds_is_mark(t->r.store, sds_opx(op)->ext);
 	if (op->kind != SDS_STORE_READ && !status && f->mark)
 		chunk_changed(t, f);
@@ -160,6 +210,8 @@ static void launch(struct crash *t, struct flight *f, unsigned kind)
 		op->kind = SDS_STORE_PRUNE;
 	op->rebuild = below(t, 8) == 0;
 	op->regions = t->ops % 16 != 0;
+	if (t->n->with_small && below(t, 4) == 0)
+		op->form = (uint8_t)below(t, SDS_FORM_EXTENT + 1);
 	op->done = op_done;
 	f->begun = t->m.clock;
 	f->t = t;
@@ -191,7 +243,7 @@ static unsigned choose_kind(struct crash *t)
 		       : below(t, 3) == 0 ? SDS_STORE_UNDO
 					  : SDS_STORE_DISCARD;
 	v = below(t, 10);
-	if (t->masks && below(t, 2))
+	if ((t->masks && below(t, 2)) || (t->n->with_small && v >= 6 && below(t, 2)))
 		return SDS_STORE_MASK;
 	return v < 6 ? SDS_STORE_READ : v < 9 ? SDS_STORE_ZERO : SDS_STORE_BAD;
 }
@@ -208,12 +260,11 @@ static void widen(struct crash *t, struct flight *f, unsigned kind)
 
 static uint32_t data_mask(struct crash *t, const struct flight *f)
 {
-	uint32_t ext = sds_index_find(t->r.store, model_node(f->place), model_chunk_of(f->place));
 	uint32_t mask = 0;
+	uint64_t offset;
 
-	for (unsigned i = 0; i < f->count && ext != SDS_NONE; i++)
-		if (sds_entry_state(&t->r.store->ext[ext].e, model_block_no(f->first + i)) ==
-		    ASH_BLK_DATA)
+	for (unsigned i = 0; i < f->count; i++)
+		if (crash_data_offset(t, f->place, f->first + i, &offset))
 			mask |= 1u << i;
 	return mask;
 }
@@ -513,7 +564,7 @@ void crash_workload_step(struct crash *t)
 		equal_one(t);
 	else if (v < 274)
 		t->first_place = (unsigned)below(t, MODEL_PLACES);
-	else if (v < 277)
+	else if (v < (t->n->with_small ? 282U : 277U))
 		pass_time(t);
 	simworld_step(&t->r.w);
 }

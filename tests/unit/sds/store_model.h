@@ -44,6 +44,7 @@ struct model_chunk {
 	/* Of the last extent that was found equal and then freed. A crash may undo the free. */
 	uint64_t freed_birth;
 	uint32_t freed_equal;
+	uint64_t frees; /* with small chunks, it rises whenever the chunk may have been freed */
 };
 
 struct model {

@@ -270,6 +270,7 @@ int rig_op(struct rig *r, unsigned kind, uint64_t node, uint64_t chunk, unsigned
 	op->all = r->all;
 	op->fua = r->fua;
 	op->regions = r->regions;
+	op->form = r->form;
 	op->sources = r->sources;
 	op->stub = &r->stub;
 	op->data = r->data;
@@ -281,6 +282,17 @@ int rig_op(struct rig *r, unsigned kind, uint64_t node, uint64_t chunk, unsigned
 	r->flag = false;
 	sds_store_submit(r->store, op);
 	return wait_for(r);
+}
+
+void rig_idle(struct rig *r, unsigned tenths)
+{
+	while (tenths--) {
+		r->w.now_ns += 100000000ULL;
+		r->w.port.turn_ns = r->w.now_ns;
+		sds_store_pulse(r->store);
+		while (simworld_step(&r->w))
+			;
+	}
 }
 
 int rig_flush(struct rig *r)

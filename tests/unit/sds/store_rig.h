@@ -33,6 +33,7 @@ struct rig {
 	bool all;	      /* operations may take kept extents */
 	bool fua;	      /* they are forced to the medium */
 	bool regions;	      /* as in sds_store_op */
+	uint8_t form;	      /* likewise */
 	const uint64_t *sources;
 	struct sds_stub stub;
 };
@@ -63,5 +64,7 @@ int rig_probe(struct rig *r);
 int rig_op(struct rig *r, unsigned kind, uint64_t node, uint64_t chunk, unsigned first,
 	   unsigned blocks);
 int rig_flush(struct rig *r);
+/* Lets so many tenths of a second pass, with a pulse in each. */
+void rig_idle(struct rig *r, unsigned tenths);
 
 #endif

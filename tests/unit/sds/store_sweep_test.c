@@ -35,19 +35,8 @@ static struct sweep {
 		uint8_t state, seed;
 		bool stub;
 	} model[NODES][CHUNKS];
-	unsigned refused, opened;
+	unsigned refused, opened, doubted;
 } t;
-
-static void idle(unsigned tenths)
-{
-	while (tenths--) {
-		t.r.w.now_ns += 100000000ULL;
-		t.r.w.port.turn_ns = t.r.w.now_ns;
-		sds_store_pulse(t.r.store);
-		while (simworld_step(&t.r.w))
-			;
-	}
-}
 
 /* The seeds of the two nodes differ in their top bit. */
 static void write_chunk(unsigned node, unsigned chunk, uint8_t seed)
@@ -120,7 +109,7 @@ static void use_device(bool crash)
 	for (unsigned shard = 1; shard < SHARDS; shard++)
 		assert_int_equal(shard_put(&t.r, shard, 1, (uint8_t)shard), 0);
 	clear_chunk(0, 2, SDS_STORE_MASK);
-	idle(12);
+	rig_idle(&t.r, 12);
 	if (crash)
 		rig_kill(&t.r);
 	else
@@ -391,7 +380,7 @@ static void recovered_checksums_survive_another_crash(void **state)
 {
 	use_device(true);
 	assert_int_equal(rig_open(&t.r), 0);
-	idle(12);
+	rig_idle(&t.r, 12);
 	assert_null(t.r.store->recovered.ring);
 	reopen(&t.r);
 	assert_int_equal(check_contents(), 0);
@@ -435,7 +424,7 @@ static void lose_a_page_write(bool crash)
 	assert_int_equal(rig_open(&t.r), 0);
 	if (crash) {
 		assert_int_equal(put(&t.r, 1, other_region, 1, 6), 0);
-		idle(12);
+		rig_idle(&t.r, 12);
 		reopen(&t.r);
 	}
 	expect(&t.r, 1, 0, 1, 9);
@@ -470,7 +459,7 @@ static void revert_data_page_and_entry(bool hot)
 	t.r.store->label.label.cache.binding = 1;
 	write_chunk(0, 0, 60);
 	if (!hot)
-		idle(100);
+		rig_idle(&t.r, 100);
 	tail = t.r.store->j.next_seq + 1;
 	while (t.r.store->j.durable_tail < tail)
 		clear_chunk(0, 8, t.model[0][8].state ? SDS_STORE_DISCARD : SDS_STORE_MASK);
@@ -546,11 +535,165 @@ static void the_first_open_protects_a_device_of_an_earlier_release(void **state)
 	end_sweep();
 }
 
+/* ------------------------------------------------------------ small chunks */
+
+#define SMALL_CHUNKS 12U /* with their parts they fill more than one table block */
+#define SMALL_BLOCKS 24U
+
+static uint8_t versions[NODES][SMALL_CHUNKS][SMALL_BLOCKS]; /* 0: no data */
+
+static enum sds_small_policy always_small(void *arg, uint64_t node, uint64_t chunk)
+{
+	return SDS_SMALL_NEW;
+}
+
+/* Each block names its owner, its place and its version. */
+static void write_cells(unsigned node, unsigned chunk, unsigned first, unsigned end)
+{
+	for (unsigned block = first; block < end; block++) {
+		const uint8_t name[] = {node, chunk, block, ++versions[node][chunk][block]};
+
+		memset(t.r.data, 0, ASH_BLOCK_BYTES);
+		memcpy(t.r.data, name, sizeof(name));
+		t.r.crc[0] = ash_crc32c(t.r.data, ASH_BLOCK_BYTES);
+		assert_int_equal(rig_op(&t.r, SDS_STORE_WRITE, 1 + node, chunk, 1 + block, 1), 0);
+	}
+}
+
+static void drop_cells(unsigned node, unsigned chunk)
+{
+	assert_int_equal(rig_op(&t.r, SDS_STORE_DROP, 1 + node, chunk, 0, 0), 0);
+	memset(versions[node][chunk], 0, sizeof(versions[node][chunk]));
+}
+
+/* The second period overwrites, grows and shrinks chunks, and gives cells to the other node. */
+static void use_small_chunks(bool crash)
+{
+	struct sds_store_stats st;
+
+	memset(&t, 0, sizeof(t));
+	memset(versions, 0, sizeof(versions));
+	rig_init(&t.r, 42, DISK_BYTES, false);
+	assert_int_equal(rig_format(&t.r, &geometry), 0);
+	assert_int_equal(rig_open(&t.r), 0);
+	write_cells(0, 0, 0, 3);
+	sds_store_note_incompat(t.r.store, SDS_INCOMPAT_SMALL);
+	rig_idle(&t.r, 1);
+	sds_store_set_policy(t.r.store, always_small, NULL);
+	for (unsigned chunk = 1; chunk < SMALL_CHUNKS; chunk++)
+		write_cells(0, chunk, 0, chunk < 4 ? 2 : 9 + chunk);
+	assert_int_equal(rig_close(&t.r), 0);
+	t.older = take_image();
+
+	assert_int_equal(rig_open(&t.r), 0);
+	sds_store_set_policy(t.r.store, always_small, NULL);
+	drop_cells(0, 1);
+	drop_cells(0, 5);
+	drop_cells(0, 11);
+	rig_idle(&t.r, 450);
+	write_cells(1, 1, 0, 2);
+	write_cells(1, 5, 0, 12);
+	write_cells(0, 2, 1, 3);
+	write_cells(0, 10, 5, 24);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_MASK, 1, 3, 100, 4), 0);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_ZERO, 1, 4, 100, 4), 0);
+	rig_idle(&t.r, 12);
+	sds_store_stats(t.r.store, &st);
+	assert_true(st.grown == 1 && st.shrunk == 1);
+	if (crash)
+		rig_kill(&t.r);
+	else
+		assert_int_equal(rig_close(&t.r), 0);
+	t.image = take_image();
+}
+
+/* @salvaged: a block may be older or missing, but is never another's. Return: those in doubt. */
+static unsigned check_cells(unsigned node, unsigned chunk, bool salvaged)
+{
+	struct sds_chunk_info info = {0};
+	unsigned doubted = 0;
+
+	if (!sds_store_lookup(t.r.store, 1 + node, chunk, &info) && !versions[node][chunk][0])
+		return 0;
+	for (unsigned block = 0; block < SMALL_BLOCKS; block++) {
+		const uint8_t name[] = {node, chunk, block, versions[node][chunk][block]};
+
+		if (!read_block(node, chunk, 1 + block)) {
+			assert_false(info.small && t.r.op.unknown);
+			doubted++;
+		} else if (t.r.state[0] == ASH_BLK_DATA) {
+			assert_memory_equal(t.r.data, name, sizeof(name) - salvaged);
+		} else {
+			assert_true(salvaged || !name[3]);
+		}
+	}
+	return doubted;
+}
+
+static unsigned check_small_chunks(bool salvaged)
+{
+	unsigned doubted = 0;
+
+	for (unsigned node = 0; node < NODES; node++)
+		for (unsigned chunk = 0; chunk < SMALL_CHUNKS; chunk++)
+			doubted += check_cells(node, chunk, salvaged);
+	return doubted;
+}
+
+/* Only a salvage opens a refused device, and it leaves one that opens. */
+static void try_damage_to_cells(uint64_t block, enum fault fault)
+{
+	int result;
+
+	restore_image();
+	damage(block, fault);
+	result = rig_open(&t.r);
+	if (result) {
+		assert_int_equal(result, -EBADMSG);
+		salvage();
+		check_small_chunks(true);
+		reopen(&t.r);
+	}
+	t.doubted += check_small_chunks(result != 0);
+	t.refused += result != 0;
+	t.opened += !result;
+	rig_kill(&t.r);
+}
+
+static void sweep_small_chunks(bool crash)
+{
+	uint64_t tables;
+
+	use_small_chunks(crash);
+	salvage();
+	assert_int_equal(check_small_chunks(false), 0);
+	tables = sds_data_offset(t.r.store, t.r.store->marks.table[0], 0) / ASH_BLOCK_BYTES;
+	rig_kill(&t.r);
+	for (uint64_t block = 0; block < DISK_BLOCKS; block++)
+		for (enum fault fault = 0;
+		     fault < FAULTS && (is_worth_trying(block) || block - tables < 4); fault++)
+			try_damage_to_cells(block, fault);
+	assert_true(t.refused >= 10 && t.opened >= 10 && t.doubted >= 10);
+	end_sweep();
+}
+
+static void no_damage_to_small_chunks_goes_unnoticed_after_a_clean_stop(void **state)
+{
+	sweep_small_chunks(false);
+}
+
+static void no_damage_to_small_chunks_goes_unnoticed_after_a_crash(void **state)
+{
+	sweep_small_chunks(true);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_damage_goes_unnoticed_after_a_clean_stop),
 		cmocka_unit_test(no_damage_goes_unnoticed_after_a_crash),
+		cmocka_unit_test(no_damage_to_small_chunks_goes_unnoticed_after_a_clean_stop),
+		cmocka_unit_test(no_damage_to_small_chunks_goes_unnoticed_after_a_crash),
 		cmocka_unit_test(a_salvage_takes_the_checksums_around_a_gap_in_the_journal),
 		cmocka_unit_test(a_salvage_keeps_tables_that_are_newer_than_the_journal),
 		cmocka_unit_test(a_salvage_tells_a_table_block_from_its_copy),

@@ -14,7 +14,11 @@ static struct sds_page *page_of(const struct sds_store *store, struct sds_block_
 
 uint64_t tamper_offset(const struct sds_store *store, struct sds_block_id id)
 {
-	return sds_data_offset(store, sds_index_find(store, id.node, id.chunk), id.block);
+	uint64_t offset = 0;
+	bool found = sds_store_block_offset(store, id.node, id.chunk, id.block, &offset);
+
+	assert(found);
+	return offset;
 }
 
 uint64_t tamper_checksummed_version(const struct sds_store *store)

@@ -1,0 +1,463 @@
+// SPDX-License-Identifier: MIT
+/* Small chunks: their space, their requests, their relocations, and what damage does to them. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "sds/core/store/small_int.h"
+#include "tests/unit/rule_switch.h"
+#include "tests/unit/sds/store_cases.h"
+
+#define EXTENTS 40U
+
+static struct {
+	struct rig r;
+	enum sds_small_policy policy;
+	uint64_t floor;
+	unsigned reads, data_writes, journal_writes;
+	uint64_t unwritable; /* the next write of data there fails */
+} t;
+
+static enum sds_small_policy policy(void *arg, uint64_t node, uint64_t chunk)
+{
+	return t.policy;
+}
+
+static uint64_t floor_of(void *arg, enum sds_space_class class)
+{
+	return class == SDS_SPACE_PRESSURE ? 0 : t.floor;
+}
+
+static int watch(void *arg, const struct ash_disk_op *op)
+{
+	const struct sds_geo *geo = &t.r.store->label.geo;
+	bool write = op->kind == ASH_DISK_WRITE;
+
+	t.reads += op->kind == ASH_DISK_READ && op->offset >= geo->journal_offset;
+	t.data_writes += write && op->offset >= geo->data_offset;
+	t.journal_writes +=
+		write && op->offset >= geo->journal_offset && op->offset < geo->table_offset;
+	if (!write || !t.unwritable || op->offset < t.unwritable)
+		return 0;
+	t.unwritable = 0;
+	return -EIO;
+}
+
+static void configure(void)
+{
+	sds_store_set_policy(t.r.store, policy, NULL);
+	sds_store_set_floor(t.r.store, floor_of, NULL);
+	simdisk_set_fault(t.r.disk, watch, NULL);
+}
+
+static void cut(void)
+{
+	simdisk_set_fault(t.r.disk, NULL, NULL);
+	reopen(&t.r);
+	configure();
+}
+
+static void start(bool write_back, bool upgraded)
+{
+	const struct sds_format_params geometry = {.journal_blocks = 256, .extents = EXTENTS};
+
+	memset(&t, 0, sizeof(t));
+	t.policy = SDS_SMALL_NEW;
+	rig_init(&t.r, 42, (EXTENTS + 6ULL) << 20, write_back);
+	assert_int_equal(rig_format(&t.r, &geometry), 0);
+	assert_int_equal(rig_open(&t.r), 0);
+	configure();
+	if (upgraded)
+		sds_store_note_incompat(t.r.store, SDS_INCOMPAT_SMALL);
+	rig_idle(&t.r, 1);
+}
+
+static int finish(void **state)
+{
+	rig_done(&t.r);
+	return 0;
+}
+
+static struct sds_store_stats stats(void)
+{
+	struct sds_store_stats st;
+
+	sds_store_stats(t.r.store, &st);
+	return st;
+}
+
+static struct sds_chunk_info info_of(uint64_t chunk)
+{
+	struct sds_chunk_info info;
+
+	assert_true(sds_store_lookup(t.r.store, 1, chunk, &info));
+	return info;
+}
+
+static uint64_t offset_of(uint64_t chunk, unsigned block)
+{
+	uint64_t offset;
+
+	assert_true(sds_store_block_offset(t.r.store, 1, chunk, block, &offset));
+	return offset;
+}
+
+/* Round by round, so that no two cells of a chunk are adjacent. */
+static void scatter(unsigned chunks, unsigned blocks)
+{
+	for (unsigned i = 0; i < blocks; i++)
+		for (unsigned chunk = 0; chunk < chunks; chunk++)
+			assert_int_equal(put(&t.r, chunk, 1 + 3 * i, 1, (uint8_t)(chunk + i)), 0);
+}
+
+static void expect_scattered(unsigned chunk, unsigned blocks)
+{
+	for (unsigned i = 0; i < blocks; i++) {
+		expect(&t.r, chunk, 3 * i, 1, -1);
+		expect(&t.r, chunk, 1 + 3 * i, 1, (uint8_t)(chunk + i));
+	}
+}
+
+static void note_use(void *arg, uint64_t node, uint64_t extents)
+{
+	*(uint64_t *)arg += extents;
+}
+
+static void scattered_writes_cost_their_own_size(void **state)
+{
+	uint64_t extents = 0;
+
+	start(true, true);
+	scatter(200, 10);
+	assert_int_equal(rig_flush(&t.r), 0);
+	for (unsigned round = 0; round < 2; round++, cut()) {
+		assert_int_equal(stats().cells, 2000);
+		assert_int_equal(stats().small_chunks, 200);
+		assert_in_range(stats().used, 8, 9);
+		assert_int_equal(info_of(7).bytes, 10 * ASH_BLOCK_BYTES);
+		for (unsigned chunk = 0; chunk < 200; chunk += 33)
+			expect_scattered(chunk, 10);
+	}
+	sds_store_node_use(t.r.store, note_use, &extents);
+	assert_int_equal(extents, 8);
+}
+
+static void a_write_takes_one_data_and_one_journal_request(void **state)
+{
+	start(false, true);
+	scatter(1, 12);
+	for (unsigned round = 0; round < 2; round++) { /* a first write, then an overwrite */
+		rig_idle(&t.r, 1);
+		t.reads = t.data_writes = t.journal_writes = 0;
+		assert_int_equal(put(&t.r, 0, 99, 1, 9), 0);
+		assert_int_equal(t.reads, 0);
+		assert_int_equal(t.data_writes, 1);
+		assert_int_equal(t.journal_writes, 1);
+	}
+}
+
+static void no_chunk_is_small_before_the_label_says_so(void **state)
+{
+	start(false, false);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_MASK, 1, 9, 0, 1), 0); /* adds a mark table */
+	rig_idle(&t.r, 1);
+	sds_store_note_incompat(t.r.store, SDS_INCOMPAT_SMALL);
+	assert_int_equal(put(&t.r, 0, 5, 1, 1), 0);
+	assert_false(info_of(0).small);
+	rig_idle(&t.r, 1);
+	assert_int_equal(put(&t.r, 1, 5, 1, 1), 0);
+	assert_true(info_of(1).small);
+}
+
+static void the_policy_and_the_form_choose(void **state)
+{
+	static const bool small[][4] = {[SDS_SMALL_NEVER] = {false, false, true, false},
+					[SDS_SMALL_COPIES] = {false, true, true, false},
+					[SDS_SMALL_NEW] = {true, true, true, false}};
+	uint64_t chunk = 0;
+
+	start(false, true);
+	for (t.policy = SDS_SMALL_NEVER; t.policy <= SDS_SMALL_NEW; t.policy++)
+		for (t.r.form = SDS_FORM_AUTO; t.r.form <= SDS_FORM_EXTENT; t.r.form++, chunk++) {
+			assert_int_equal(put(&t.r, chunk, 5, 1, 1), 0);
+			assert_int_equal(info_of(chunk).small, small[t.policy][t.r.form]);
+		}
+}
+
+static void dense_hot_and_sequential_chunks_grow(void **state)
+{
+	start(true, true);
+	scatter(2, 24);
+	assert_true(info_of(0).small);
+	assert_int_equal(put(&t.r, 0, 200, 1, 1), 0);
+	assert_false(info_of(0).small);
+
+	assert_int_equal(put(&t.r, 2, 10, SDS_SMALL_BLOCKS_MAX, 2), 0);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_MASK, 1, 2, 100, 5), 0);
+	assert_true(info_of(2).small);
+	assert_int_equal(put(&t.r, 2, 200, 1, 1), 0);
+	assert_false(info_of(2).small);
+
+	for (unsigned i = 0; i <= 33; i++) {
+		assert_true(!i || info_of(3).small);
+		assert_int_equal(put(&t.r, 3, 9, 1, (uint8_t)i), 0);
+	}
+	assert_false(info_of(3).small);
+
+	for (unsigned block = 0; block < 4; block++)
+		assert_int_equal(put(&t.r, 4, block, 1, (uint8_t)(50 + block)), 0);
+	assert_false(info_of(4).small);
+
+	assert_int_equal(rig_close(&t.r), 0);
+	cut();
+	expect_scattered(0, 24);
+	expect(&t.r, 2, 10, SDS_SMALL_BLOCKS_MAX, 2);
+	assert_false(t.r.op.unknown);
+	expect(&t.r, 2, 100, 1, -1);
+	assert_int_equal(t.r.state[0], ASH_BLK_ZERO);
+	expect(&t.r, 3, 9, 1, 33);
+	expect(&t.r, 4, 0, 4, 50);
+	assert_int_equal(stats().cells, 24);
+}
+
+static void sparse_extents_shrink_after_the_upgrade(void **state)
+{
+	start(true, false);
+	t.r.gen = t.r.shrunk_at = 7;
+	scatter(30, 5);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_MASK, 1, 3, 100, 5), 0);
+	assert_int_equal(put(&t.r, 30, 0, 49, 3), 0);
+	rig_idle(&t.r, 600);
+	assert_int_equal(stats().used, 31);
+
+	sds_store_note_incompat(t.r.store, SDS_INCOMPAT_SMALL);
+	rig_idle(&t.r, 600);
+	cut();
+	assert_int_equal(stats().used, 2);
+	assert_false(info_of(30).small);
+	assert_true(info_of(3).small && info_of(3).unsettled && info_of(3).stamp == 7);
+	for (unsigned chunk = 0; chunk < 30; chunk++)
+		expect_scattered(chunk, 5);
+	expect(&t.r, 3, 104, 1, -1);
+	assert_int_equal(t.r.state[0], ASH_BLK_ZERO);
+}
+
+static void an_unverified_block_keeps_its_extent(void **state)
+{
+	uint64_t page;
+
+	start(false, false);
+	scatter(1, 2);
+	page = sds_csum_offset(t.r.store, sds_index_find(t.r.store, 1, 0));
+	assert_int_equal(rig_close(&t.r), 0);
+	simdisk_rot(t.r.disk, page, 9000);
+	cut();
+	sds_store_note_incompat(t.r.store, SDS_INCOMPAT_SMALL);
+	rig_idle(&t.r, 600);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_READ, 1, 0, 1, 1), 0);
+	assert_true(t.r.op.unknown);
+}
+
+static void holes_are_given_back(void **state)
+{
+	start(false, true);
+	scatter(320, 8);
+	for (unsigned chunk = 0; chunk < 320; chunk++)
+		if (chunk % 10)
+			assert_int_equal(rig_op(&t.r, SDS_STORE_DROP, 1, chunk, 0, 0), 0);
+	assert_in_range(stats().used, 10, 11);
+	rig_idle(&t.r, 200);
+	assert_in_range(stats().used, 1, 3);
+	cut();
+	for (unsigned chunk = 0; chunk < 320; chunk += 10)
+		expect_scattered(chunk, 8);
+}
+
+static void a_hard_disk_gathers_the_cells_of_idle_chunks(void **state)
+{
+	uint64_t moved;
+
+	start(false, true);
+	simdisk_handle(t.r.disk)->rotational = true;
+	scatter(100, 6);
+	rig_idle(&t.r, 600);
+	for (unsigned chunk = 0; chunk < 100; chunk++) {
+		assert_int_equal(offset_of(chunk, 16) - offset_of(chunk, 1), 5 * ASH_BLOCK_BYTES);
+		expect_scattered(chunk, 6);
+	}
+	moved = stats().moved_cells;
+	rig_idle(&t.r, 600);
+	assert_int_equal(stats().moved_cells, moved);
+	assert_in_range(stats().used, 3, 4);
+}
+
+static void a_full_device_refuses_new_blocks_but_no_overwrite(void **state)
+{
+	start(true, true);
+	scatter(30, 6);
+	t.floor = EXTENTS;
+	assert_int_equal(sds_store_write_needs(t.r.store, 1, 0, 2, 1), SDS_NEEDS_CELLS);
+	assert_int_equal(put(&t.r, 0, 2, 1, 1), -ENOSPC);
+	assert_true(t.r.op.first_only);
+	assert_int_equal(sds_store_write_needs(t.r.store, 1, 0, 1, 1), SDS_NEEDS_NOTHING);
+	for (unsigned round = 0; round < 8; round++)
+		scatter(30, 6);
+	assert_int_equal(stats().used, 1);
+	expect_scattered(0, 6);
+}
+
+static void a_failed_overwrite_keeps_the_old_block(void **state)
+{
+	start(false, true);
+	scatter(1, 9);
+	t.unwritable = offset_of(0, 1);
+	assert_int_equal(put(&t.r, 0, 1, 4, 77), -EIO);
+	expect_scattered(0, 9);
+	assert_int_equal(put(&t.r, 0, 100, 1, 77), 0);
+	assert_true(offset_of(0, 100) - offset_of(0, 1) >= ASH_CHUNK_BYTES);
+	cut();
+	expect_scattered(0, 9);
+}
+
+static void a_damaged_cell_is_named_and_survives_growth_as_damaged(void **state)
+{
+	struct sds_block_id ill;
+	uint32_t cursor = 0, crc;
+
+	start(false, true);
+	scatter(1, 3);
+	simdisk_rot(t.r.disk, offset_of(0, 4), 5);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_READ, 1, 0, 0, 8), -EBADMSG);
+	assert_int_equal(t.r.op.bad_block, 4);
+	crc = t.r.crc[4];
+	for (unsigned round = 0; round < 2; round++, cursor = 0) {
+		assert_true(sds_store_next_ill(t.r.store, &cursor, &ill));
+		assert_true(ill.node == 1 && ill.chunk == 0 && ill.block == 4);
+		assert_false(sds_store_next_ill(t.r.store, &cursor, &ill));
+		assert_int_equal(put(&t.r, 0, 100, 100, 1), 0);
+		assert_false(info_of(0).small);
+	}
+	assert_int_equal(rig_op(&t.r, SDS_STORE_READ, 1, 0, 4, 1), -EBADMSG);
+	assert_int_equal(t.r.crc[0], crc);
+	expect(&t.r, 0, 7, 1, 2);
+	assert_int_equal(put(&t.r, 0, 4, 1, 1), 0);
+	assert_false(sds_store_next_ill(t.r.store, &cursor, &ill));
+}
+
+/* The cell still holds what another node wrote, and no crash makes that pass. */
+static void a_lost_write_never_exposes_the_former_owner(void **state)
+{
+	uint8_t former[ASH_BLOCK_BYTES];
+	uint64_t offset, reused;
+
+	start(false, true);
+	scatter(1, 2);
+	offset = offset_of(0, 1);
+	simdisk_peek(t.r.disk, offset, former);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_DISCARD, 1, 0, 1, 1), 0);
+	rig_idle(&t.r, 20);
+	fill(&t.r, 1, 99);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_WRITE, 2, 0, 1, 1), 0);
+	assert_true(sds_store_block_offset(t.r.store, 2, 0, 1, &reused));
+	assert_int_equal(reused, offset);
+	rig_idle(&t.r, 1);
+	simdisk_poke(t.r.disk, offset, former);
+	for (unsigned round = 0; round < 2; round++, cut())
+		assert_int_equal(rig_op(&t.r, SDS_STORE_READ, 2, 0, 1, 1), -EBADMSG);
+}
+
+static void a_lost_journal_end_brings_back_an_intact_cell(void **state)
+{
+	static const uint8_t zeros[ASH_BLOCK_BYTES];
+	uint64_t first, end;
+
+	start(false, true);
+	scatter(1, 2);
+	rig_idle(&t.r, 20);
+	first = t.r.store->j.next_seq;
+	assert_int_equal(rig_op(&t.r, SDS_STORE_DISCARD, 1, 0, 1, 1), 0);
+	assert_int_equal(put(&t.r, 1, 1, 1, 99), 0);
+	for (end = t.r.store->j.next_seq; first < end; first++)
+		simdisk_poke(t.r.disk, journal_place(&t.r, first), zeros);
+	cut();
+	expect_scattered(0, 2);
+}
+
+static void a_cell_that_the_disk_refuses_to_a_cache_moves(void **state)
+{
+	uint64_t offset;
+
+	start(false, true);
+	scatter(2, 3);
+	offset = offset_of(1, 4);
+	assert_int_equal(sds_store_refused(t.r.store, offset), SDS_REFUSED_MOVES);
+	rig_idle(&t.r, 30);
+	assert_true(offset_of(1, 4) - offset >= ASH_CHUNK_BYTES / 2);
+	assert_int_equal(sds_store_refused(t.r.store, offset), SDS_REFUSED_UNUSED);
+	expect_scattered(1, 3);
+}
+
+static void a_cell_that_a_cache_has_lost_names_its_chunk(void **state)
+{
+	uint64_t node, chunk;
+
+	start(false, true);
+	scatter(2, 3);
+	simdisk_medium_error(t.r.disk, offset_of(1, 4));
+	assert_false(sds_store_stranded(t.r.store, offset_of(1, 4)));
+	rig_idle(&t.r, 3);
+	assert_true(sds_store_take_stranded(t.r.store, &node, &chunk));
+	assert_true(node == 1 && chunk == 1);
+}
+
+static void dropped(void *arg, int status)
+{
+	assert_int_equal(status, 0);
+	t.r.flag = true;
+}
+
+/* More cells than can wait for a label at once. */
+static void dropping_a_node_frees_every_cell(void **state)
+{
+	start(false, true);
+	for (unsigned chunk = 0; chunk < 140; chunk++)
+		assert_int_equal(put(&t.r, chunk, 1, SDS_SMALL_BLOCKS_MAX, 1), 0);
+	assert_true(stats().cells > SDS_VACATED_CELLS);
+	t.r.flag = false;
+	sds_store_drop_node(t.r.store, 1, dropped, NULL);
+	assert_true(simworld_until(&t.r.w, &t.r.flag, RIG_STEPS));
+	rig_idle(&t.r, 20);
+	assert_int_equal(stats().used + stats().cells + sds_small_entries(t.r.store), 0);
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, finish)
+
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(scattered_writes_cost_their_own_size),
+		TEST(a_write_takes_one_data_and_one_journal_request),
+		TEST(no_chunk_is_small_before_the_label_says_so),
+		TEST(the_policy_and_the_form_choose),
+		TEST(dense_hot_and_sequential_chunks_grow),
+		TEST(sparse_extents_shrink_after_the_upgrade),
+		TEST(an_unverified_block_keeps_its_extent),
+		TEST(holes_are_given_back),
+		TEST(a_hard_disk_gathers_the_cells_of_idle_chunks),
+		TEST(a_full_device_refuses_new_blocks_but_no_overwrite),
+		TEST(a_failed_overwrite_keeps_the_old_block),
+		TEST(a_damaged_cell_is_named_and_survives_growth_as_damaged),
+		TEST(a_lost_write_never_exposes_the_former_owner),
+		TEST(a_lost_journal_end_brings_back_an_intact_cell),
+		TEST(a_cell_that_the_disk_refuses_to_a_cache_moves),
+		TEST(a_cell_that_a_cache_has_lost_names_its_chunk),
+		TEST(dropping_a_node_frees_every_cell),
+	};
+
+	if (argc > 1 && !disable_rule(argv[1]))
+		return 2;
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -42,7 +42,7 @@ static const struct {
 	 "Overwrite it, or restore the volume from a backup."},
 	{"SEAL_BEHIND", "Sealing is behind",
 	 "Remove the cause named here; it continues by itself."},
-	{"SEAL_MEMORY_LOW", "Memory for sealed data is running out",
+	{"SEAL_MEMORY_LOW", "Memory for sealed data and small overlays is running out",
 	 "Add servers or memory, or raise the pool's sealing memory."},
 	{"SNAPSHOT_POLICY_FAILING", "Scheduled snapshots fail",
 	 "Remove the cause named here; the next slot is tried anyway."},

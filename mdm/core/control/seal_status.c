@@ -491,7 +491,8 @@ static void warn_of_memory(struct mdm_service *svc, Pb__QueryReply *q)
 	if (fullest)
 		mdm_reason_add(
 			q, MDM_WARNING, "SEAL_MEMORY_LOW", NULL, NULL,
-			"SDS \"%s\" uses %u%% of its memory for sealed data%s; sealing stops "
+			"SDS \"%s\" uses %u%% of its memory for sealed data and small overlays%s; "
+			"scattered writes take whole extents from 95%%, and sealing stops "
 			"at 100%%. Add servers or memory, or see `ashlar pool set --seal-memory`",
 			fullest->name, most, others);
 	ash_htab_done(&low);
@@ -502,6 +503,7 @@ void seal_status(struct mdm_service *svc, Pb__QueryReply *q)
 	bool current = true, any = false;
 	struct seal_counts total = {0};
 
+	warn_of_memory(svc, q);
 	if (!seal_refresh(svc))
 		return;
 	for (size_t i = 0; i < q->n_pools; i++) {
@@ -511,5 +513,4 @@ void seal_status(struct mdm_service *svc, Pb__QueryReply *q)
 	if (any)
 		q->sealing = status_of(&total, current, "on");
 	add_volumes(svc, q);
-	warn_of_memory(svc, q);
 }

@@ -372,7 +372,10 @@ static void formatted(void *arg, int result)
 
 uint64_t dev_gated_incompat(const struct sds *s)
 {
-	return ash_map_features(s->map) & ASH_GATE_TAGGED_CHECKSUMS ? SDS_INCOMPAT_TAGGED : 0;
+	uint64_t features = ash_map_features(s->map);
+
+	return (features & ASH_GATE_TAGGED_CHECKSUMS ? SDS_INCOMPAT_TAGGED : 0) |
+	       (features & ASH_GATE_SMALL_OVERLAYS ? SDS_INCOMPAT_SMALL : 0);
 }
 
 static void format(struct sds_dev *dev, const struct ash_map_device *d)

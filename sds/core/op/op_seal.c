@@ -112,6 +112,7 @@ struct sds_seal_survey op_seal_survey(const struct sds_dev *dev, uint64_t layer,
 	    !sds_store_states(dev->store, layer, chunk, 0, ASH_CHUNK_BLOCKS, states))
 		return survey;
 	survey.has_extent = !info.no_extent;
+	survey.small = info.small;
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
 		survey.data += states[b] == ASH_BLK_DATA;
 		survey.zero += states[b] == ASH_BLK_ZERO;

@@ -69,6 +69,7 @@ struct sds_seal_survey {
 	uint16_t data, zero, bad; /* blocks of the overlay */
 	uint16_t sealed;	  /* visible blocks of the stub that the overlay does not hide */
 	bool has_extent, has_stub;
+	bool small;   /* the overlay has cells instead, which count as @has_extent */
 	bool merging; /* the layer is being merged into another */
 	bool thick;   /* its vtree has a thick volume */
 };

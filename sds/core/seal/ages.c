@@ -4,12 +4,28 @@
  * by at most one pass. Secondaries keep ages too, and a failover therefore loses none. They are not
  * stored: after a restart, every extent counts as just written.
  */
+#include <string.h>
+
 #include "common/base/clean.h"
 #include "sds/core/seal/seal_int.h"
 
 #define UNIT_NS (SEC / 8)
 #define TIME_BITS 30 /* four years; the verdict has the rest */
 #define TIME_MASK ((1U << TIME_BITS) - 1)
+#define GROWTH_DIVISOR 8U
+
+/* The entries of small overlays follow those of the extents, in tables that come and go. */
+static void make_room(struct sds_dev *dev, uint32_t entry)
+{
+	struct seal_device *sd = dev->seal;
+	uint64_t entries = dev->label.extents;
+
+	if (entry >= entries)
+		entries = entry + 1ULL + entry / GROWTH_DIVISOR;
+	sd->written = ash_xrealloc(sd->written, entries * sizeof(*sd->written));
+	memset(sd->written + sd->entries, 0, (entries - sd->entries) * sizeof(*sd->written));
+	sd->entries = entries;
+}
 
 struct seal_age seal_age_of(struct sds_dev *dev, uint32_t entry, uint64_t now)
 {
@@ -18,8 +34,8 @@ struct seal_age seal_age_of(struct sds_dev *dev, uint32_t entry, uint64_t now)
 	struct seal_age age;
 	uint32_t elapsed;
 
-	if (!sd->written)
-		sd->written = ash_xcalloc(dev->label.extents, sizeof(*sd->written));
+	if (entry >= sd->entries)
+		make_room(dev, entry);
 	if (sds_store_take_touched(dev->store, entry))
 		sd->written[entry] = (uint32_t)units & TIME_MASK;
 	elapsed = ((uint32_t)units - sd->written[entry]) & TIME_MASK;
@@ -27,6 +43,11 @@ struct seal_age seal_age_of(struct sds_dev *dev, uint32_t entry, uint64_t now)
 	age.verdict = sd->written[entry] >> TIME_BITS;
 	age.rank = (age.verdict == SEAL_FAILED ? 2 * TIME_MASK : TIME_MASK) - elapsed;
 	return age;
+}
+
+uint32_t seal_small_rank(const struct seal_age *age, unsigned blocks)
+{
+	return age->verdict == SEAL_FAILED ? age->rank : TIME_MASK + 1 + ASH_CHUNK_BLOCKS - blocks;
 }
 
 void seal_age_judge(struct sds_dev *dev, uint32_t entry, enum seal_verdict verdict)
@@ -39,6 +60,6 @@ void seal_age_judge(struct sds_dev *dev, uint32_t entry, enum seal_verdict verdi
 
 void seal_ages_forget_verdicts(struct sds_dev *dev)
 {
-	for (uint32_t i = 0; dev->seal->written && i < dev->label.extents; i++)
+	for (uint32_t i = 0; i < dev->seal->entries; i++)
 		seal_age_judge(dev, i, SEAL_UNTRIED);
 }

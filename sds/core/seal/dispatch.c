@@ -13,7 +13,7 @@
 #define OTHER_JOBS 10U		       /* the remaining slots are for repairs */
 #define MIN_BYTES_PER_S (512ULL << 10) /* per device, whatever the policy */
 #define SHED_PCT_PER_S 2U	       /* of a device, by all primaries together */
-#define SHED_CREDIT_NS (100 * MS)
+#define CREDIT_NS (100 * MS)	       /* of a limited rate, for the time between ticks */
 
 static const struct {
 	unsigned per_device;
@@ -55,9 +55,8 @@ static uint64_t run_bytes(const struct seal_job *job)
 	     l && l->id >= job->task.layer; l = l->parent) {
 		if (sds_store_stub(store, l->id, job->task.chunk, &stub))
 			bytes += seal_raw_bytes(&stub);
-		if (!job->sealing.cold && sds_store_lookup(store, l->id, job->task.chunk, &info) &&
-		    !info.no_extent)
-			bytes += (uint64_t)job->replicas * ASH_CHUNK_BYTES;
+		if (!job->sealing.cold && sds_store_lookup(store, l->id, job->task.chunk, &info))
+			bytes += (uint64_t)job->replicas * info.bytes;
 	}
 	return bytes;
 }
@@ -186,6 +185,25 @@ static enum outcome start_cold_seal(struct start *st)
 	return outcome;
 }
 
+static enum outcome start_small_reseal(struct start *st)
+{
+	const struct sds_pg *pg =
+		op_background_pg(st->dev, st->candidate.layer, st->candidate.chunk);
+	struct seal_device *sd = st->dev->seal;
+	struct sds_seal_stats stats;
+	enum outcome outcome;
+
+	if (st->now < sd->small_ns)
+		return WAIT;
+	outcome = start_seal(st);
+	if (outcome != DONE)
+		return outcome;
+	sds_store_seal_stats(st->dev->store, &stats);
+	sd->small_ns = MAX(sd->small_ns, st->now - MIN(st->now, CREDIT_NS)) +
+		       seal_small_pause_ns(stats.stubs / pg_replicas(pg));
+	return DONE;
+}
+
 static enum outcome start_overlay(struct start *st)
 {
 	struct seal_age age;
@@ -199,6 +217,10 @@ static enum outcome start_overlay(struct start *st)
 	/* The ledger has reserved the space of a conversion. */
 	if (st->node->goal.sealing.cold && !st->view.outdated && !st->view.holders.foreign)
 		return start_cold_seal(st);
+	if (st->view.stub.seal && !st->dev->seal->pass.pressed && !st->node->request &&
+	    !st->view.outdated &&
+	    op_seal_survey(st->dev, st->candidate.layer, st->candidate.chunk).small)
+		return start_small_reseal(st);
 	return start_seal(st);
 }
 
@@ -255,7 +277,7 @@ static void pace_shedding(const struct start *st, unsigned positions)
 
 	while ((d = ash_map_next_device(map, d ? d->id : 0)))
 		primaries += d->pool == st->dev->label.pool;
-	sd->shed_ns = MAX(sd->shed_ns, st->now - MIN(st->now, SHED_CREDIT_NS)) +
+	sd->shed_ns = MAX(sd->shed_ns, st->now - MIN(st->now, CREDIT_NS)) +
 		      (bytes_per_ms ? bytes * primaries * MS / bytes_per_ms : 0);
 }
 

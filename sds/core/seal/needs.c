@@ -20,6 +20,7 @@ static void refresh(const struct sds *s, struct seal_node *node)
 	node->version = ash_map_version(s->map);
 	node->known = !ash_map_seal_goal(s->map, node->id, &node->goal);
 	node->frozen = layer && layer->frozen;
+	node->has_parent = layer && layer->parent_id;
 	node->merging = layer && layer->merge_into;
 	if (layer && chain_is_thick(s, layer))
 		node->goal.sealing.data_shards = node->goal.request = 0;
@@ -61,11 +62,13 @@ uint32_t seal_memory_percent(const struct sds_dev *dev)
 {
 	const struct ash_map_pool *pool = NULL;
 	const struct sds *s = dev->s;
+	bool small = ash_map_features(s->map) & ASH_GATE_SMALL_OVERLAYS;
 	uint64_t limit = UINT64_MAX;
 
 	while ((pool = ash_map_next_pool(s->map, pool ? pool->id : 0)))
-		if (pool->sealing.data_shards && (ash_map_pool_spans(pool, dev->label.pool) ||
-						  pool->sealing.shard_pool == dev->label.pool))
+		if ((small && pool->id == dev->label.pool) ||
+		    (pool->sealing.data_shards && (ash_map_pool_spans(pool, dev->label.pool) ||
+						   pool->sealing.shard_pool == dev->label.pool)))
 			limit = MIN(limit, shard_memory_limit(s, &pool->sealing));
 	if (limit == UINT64_MAX)
 		return 0;
@@ -146,6 +149,21 @@ static bool live_blocks(const struct sds_dev *dev, uint64_t layer, uint64_t chun
 	return any;
 }
 
+/* A reseal takes the data of a small overlay along. Return: false if a bad block prevents one. */
+static bool add_cells(const struct sds_dev *dev, uint64_t layer, uint64_t chunk, uint64_t *blocks)
+{
+	uint8_t states[ASH_CHUNK_BLOCKS];
+
+	sds_store_states(dev->store, layer, chunk, 0, ASH_CHUNK_BLOCKS, states);
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
+		if (states[b] == ASH_BLK_BAD)
+			return false;
+		if (states[b] == ASH_BLK_DATA)
+			ash_bit_set(blocks, b);
+	}
+	return true;
+}
+
 /* Unsealing for a migration takes its extents in the target, not in the pool that is being left. */
 static bool has_arrived(const struct sds *s, const struct seal_node *node, uint64_t chunk)
 {
@@ -202,7 +220,8 @@ enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node 
 	if (can_gain_tags(dev, stub, widest) && !op_seal_survey(dev, node->id, chunk).bad)
 		return RECODE_RESEAL;
 	/* An extent is sealed when it is cold, and takes the stub's blocks along. */
-	if (sds_store_lookup(dev->store, node->id, chunk, &overlay) && !overlay.no_extent)
+	if (sds_store_lookup(dev->store, node->id, chunk, &overlay) && !overlay.no_extent &&
+	    (!overlay.small || !add_cells(dev, node->id, chunk, live)))
 		return RECODE_NONE;
 	return seal_is_wasteful(stub, live, pressed || node->request) ? RECODE_RESEAL : RECODE_NONE;
 }
@@ -218,18 +237,28 @@ bool seal_overlay_is_due(const struct sds_dev *dev, const struct seal_node *node
 			 const struct seal_age *age, uint64_t now)
 {
 	const struct ash_sealing *sealing = &node->goal.sealing;
-	bool forced = dev->seal->pass.pressed || seal_is_requested(node, age);
-	uint64_t age_ns = now - age->written_ns;
+	bool pressed = dev->seal->pass.pressed, requested = seal_is_requested(node, age);
+	uint64_t age_ns = now - age->written_ns, after_ns;
 	struct sds_seal_survey survey;
+	struct seal_overlay overlay;
 
 	if (!sealing->data_shards || node->merging || age->verdict == SEAL_DECLINED)
 		return false;
-	if (!forced && age_ns < seal_after_ns(sealing, node->frozen, 0))
+	if (!pressed && !requested && age_ns < seal_earliest_ns(sealing))
 		return false;
 	survey = op_seal_survey(dev, node->id, chunk);
 	if (!survey.has_extent || survey.bad || survey.thick || !(survey.data + survey.sealed))
 		return false;
-	return forced || age_ns >= seal_after_ns(sealing, node->frozen, survey.data);
+	overlay = (struct seal_overlay){
+		.blocks = survey.data,
+		.small = survey.small,
+		.frozen = node->frozen,
+		.restarts_small = (survey.has_stub || node->has_parent) &&
+				  (ash_map_features(dev->s->map) & ASH_GATE_SMALL_OVERLAYS)};
+	after_ns = seal_after_ns(sealing, &overlay);
+	/* Without a stub to join, a few blocks take more space as shards than as cells. */
+	return requested || age_ns >= after_ns ||
+	       (pressed && (after_ns != SEAL_NEVER || survey.has_stub));
 }
 
 /* While holders are missing, a narrow seal is the only way to free an overlay or its old shards. */

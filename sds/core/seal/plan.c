@@ -6,6 +6,9 @@
 #define FRAMES_PER_WORD (64 / SHARD_FRAME_BLOCKS)
 #define FRAME_MASK ((1ULL << SHARD_FRAME_BLOCKS) - 1)
 #define GAIN_MIN_DIVISOR 16U /* a smaller saving is not worth slower reads and overwrites */
+#define EARLY_DIVISOR 288U   /* five minutes of a day */
+#define SMALL_ROUND_NS 60000000000ULL /* the least time in which all chunks are resealed */
+#define SMALL_PAUSE_MAX_NS 1000000000ULL
 
 struct seal_health seal_health_of(const struct sds_stub *stub, const struct seal_holders *holders)
 {
@@ -19,11 +22,39 @@ struct seal_health seal_health_of(const struct sds_stub *stub, const struct seal
 }
 
 /* With a cold pool, an early seal would move recent data to the slow devices. */
-uint64_t seal_after_ns(const struct ash_sealing *sealing, bool frozen, unsigned blocks)
+uint64_t seal_earliest_ns(const struct ash_sealing *sealing)
 {
-	if (frozen && blocks < SEAL_SPARSE_BLOCKS && !sealing->cold)
-		return MIN(sealing->after_ns, SEAL_SPARSE_AFTER_NS);
-	return sealing->after_ns;
+	if (sealing->cold)
+		return sealing->after_ns;
+	return MIN(sealing->after_ns / EARLY_DIVISOR, SEAL_SPARSE_AFTER_NS);
+}
+
+/*
+ * Scattered writes come back to a chunk before it is cold, so an overlay that has collected enough
+ * of them waits only for a pause. That spares the chunks that are being filled or rewritten.
+ */
+uint64_t seal_after_ns(const struct ash_sealing *sealing, const struct seal_overlay *overlay)
+{
+	bool enough = overlay->blocks >= SEAL_SMALL_BLOCKS;
+
+	if (sealing->cold)
+		return sealing->after_ns;
+	if (overlay->small)
+		return enough ? seal_earliest_ns(sealing) : SEAL_NEVER;
+	if (overlay->blocks >= SEAL_SPARSE_BLOCKS)
+		return sealing->after_ns;
+	if (overlay->restarts_small && enough)
+		return seal_earliest_ns(sealing);
+	return overlay->frozen ? MIN(sealing->after_ns, SEAL_SPARSE_AFTER_NS) : sealing->after_ns;
+}
+
+/*
+ * Such a reseal frees a few cells, but its old shards stay for seconds. Under uniform writes many
+ * chunks are due at once, and without a limit their shards would take twice the space.
+ */
+uint64_t seal_small_pause_ns(uint64_t stubs)
+{
+	return MIN(SMALL_ROUND_NS / MAX(stubs, 1), SMALL_PAUSE_MAX_NS);
 }
 
 bool seal_is_outdated(const struct sds_stub *stub, const struct ash_sealing *sealing,

@@ -8,6 +8,15 @@
 
 #define SEAL_SPARSE_BLOCKS (ASH_CHUNK_BLOCKS / 4)
 #define SEAL_SPARSE_AFTER_NS 300000000000ULL
+#define SEAL_SMALL_BLOCKS 16U /* fewer cells are not worth encoding their chunk again */
+#define SEAL_NEVER UINT64_MAX
+
+struct seal_overlay {
+	unsigned blocks; /* of data */
+	bool small;	 /* they are in cells */
+	bool frozen;
+	bool restarts_small; /* after a seal, the next writes would take cells and no extent */
+};
 
 /* The shards of one stub, by the state of their holders. */
 struct seal_holders {
@@ -27,8 +36,12 @@ struct seal_health {
 
 struct seal_health seal_health_of(const struct sds_stub *stub, const struct seal_holders *holders);
 
-/* The age at which an overlay with @blocks of data is sealed. */
-uint64_t seal_after_ns(const struct ash_sealing *sealing, bool frozen, unsigned blocks);
+/* The age at which the overlay is sealed, or SEAL_NEVER. */
+uint64_t seal_after_ns(const struct ash_sealing *sealing, const struct seal_overlay *overlay);
+/* No overlay is sealed at a lower age. */
+uint64_t seal_earliest_ns(const struct ash_sealing *sealing);
+/* The pause between two reseals of small overlays by a primary that leads @stubs. */
+uint64_t seal_small_pause_ns(uint64_t stubs);
 /* Whether a new seal with at most @widest data shards would have another code or compression. */
 bool seal_is_outdated(const struct sds_stub *stub, const struct ash_sealing *sealing,
 		      unsigned widest);

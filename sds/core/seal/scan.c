@@ -64,14 +64,18 @@ static unsigned widest_for(struct sds_dev *dev, const struct seal_node *node)
 
 /* ------------------------------------------------------------ one chunk */
 
-static void visit_overlay(struct sds_dev *dev, struct seal_node *node, uint64_t chunk,
-			  uint32_t entry, const struct seal_age *age, uint64_t now)
+static void visit_overlay(struct sds_dev *dev, struct seal_node *node,
+			  const struct sds_chunk_info *info, uint32_t entry,
+			  const struct seal_age *age, uint64_t now)
 {
+	uint64_t chunk = info->chunk;
 	struct seal_candidate candidate = {node->id, chunk, age->rank, entry};
 	struct seal_counts *counts = &node->counting;
 	struct seal_device *sd = dev->seal;
 
-	counts->hot_bytes += ASH_CHUNK_BYTES;
+	if (info->small)
+		candidate.rank = seal_small_rank(age, info->bytes / ASH_BLOCK_BYTES);
+	counts->hot_bytes += info->bytes;
 	counts->requested += node->merging && node->request;
 	if (!seal_overlay_is_due(dev, node, chunk, age, now))
 		return;
@@ -298,8 +302,8 @@ static unsigned visit(struct sds_dev *dev, const struct sds_chunk_info *info, ui
 	if (is_stub)
 		visit_stub(dev, node, info, now);
 	else if (node->goal.sealing.in_use)
-		visit_overlay(dev, node, info->chunk, (uint32_t)entry, &age, now);
-	return is_stub ? STUB_COST : OVERLAY_COST;
+		visit_overlay(dev, node, info, (uint32_t)entry, &age, now);
+	return is_stub || info->small ? STUB_COST : OVERLAY_COST;
 }
 
 /* ------------------------------------------------------------ the start of a pass */

@@ -38,9 +38,9 @@ static inline bool seal_counts_matter(const struct seal_counts *c)
 
 struct seal_node {
 	uint64_t id;
-	uint64_t version; /* of the map that the next four come from */
+	uint64_t version; /* of the map that the next five come from */
 	struct ash_seal_goal goal;
-	bool known, frozen, merging;
+	bool known, frozen, merging, has_parent;
 	uint64_t request; /* the last that was seen */
 	uint64_t
 		cover_ns; /* it covers what was written until then; ASH_TIME_NEVER: not fixed yet */
@@ -116,7 +116,8 @@ struct seal_damage {
 
 struct seal_device {
 	uint64_t epoch_ns;
-	uint32_t *written;  /* per extent; see ages.c */
+	uint32_t *written;  /* per table entry; see ages.c */
+	uint64_t entries;   /* of @written */
 	uint64_t settings;  /* a hash of all pools' */
 	uint64_t rows_seen; /* when @assigned was counted */
 	uint32_t assigned;
@@ -131,6 +132,7 @@ struct seal_device {
 	bool news;		     /* its results have not been sent */
 	uint64_t report_ns;	     /* news wait until then */
 	uint64_t floor_ns;	     /* from then on a seal is due by the minimum rate */
+	uint64_t small_ns; /* no small overlay is resealed before then, unless that is urgent */
 	uint64_t shed_ns;  /* no shard leaves a device that is merely too full before then */
 	uint64_t tight_ns; /* holders have refused a fold, so folds use their spare until then */
 	uint64_t no_extent_ns; /* a recode found no extent, so recodes keep sealing until then */
@@ -197,7 +199,7 @@ static inline uint8_t *seal_job_area(const struct seal_job *job)
 struct seal_device *seal_device_of(struct sds_dev *dev);
 void seal_wake(struct sds *s, uint64_t at_ns);
 
-/* ages.c: when each extent was last written */
+/* ages.c: when each extent or small overlay was last written */
 enum seal_verdict {
 	SEAL_UNTRIED,
 	SEAL_FAILED,   /* the last attempt did */
@@ -211,6 +213,8 @@ struct seal_age {
 };
 
 struct seal_age seal_age_of(struct sds_dev *dev, uint32_t entry, uint64_t now);
+/* The rank of a small overlay: after the extents, which free more, and the fullest first. */
+uint32_t seal_small_rank(const struct seal_age *age, unsigned blocks);
 /* Holds until the extent is written again. SEAL_NO_ENTRY is ignored. */
 void seal_age_judge(struct sds_dev *dev, uint32_t entry, enum seal_verdict verdict);
 void seal_ages_forget_verdicts(struct sds_dev *dev);

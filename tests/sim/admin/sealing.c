@@ -216,6 +216,19 @@ static bool damage_stripes(struct sealing *x)
 	return false;
 }
 
+static void count_commit(struct sim_world *w, const struct sds_op *op)
+{
+	ash_list_each(l, &op->s->seal_tasks) {
+		const struct sds_seal_task *task = ash_container_of(l, struct sds_seal_task, link);
+
+		if (task->op != op || op->run.type->kind != STEP_SEAL_COMMIT)
+			continue;
+		w->n.sealed_merges += task->top != task->layer;
+		w->n.seals_under_writes += task->changed;
+		w->n.small_seals += op_seal_survey(op->dev, task->layer, task->chunk).small;
+	}
+}
+
 /* A commit takes less than a millisecond, so faults are aimed at its primary. */
 static void after_turn(void *arg, const struct sim_reactor *reactor)
 {
@@ -229,8 +242,8 @@ static void after_turn(void *arg, const struct sim_reactor *reactor)
 		if (op->stage != OP_BEGUN || !op->change.running ||
 		    op->change.step_ns != core->port->turn_ns)
 			continue;
-		x->c->w->n.sealed_merges += kind == SDS_STORE_STUB && (op->h.flags & ASH_F_FUA) &&
-					    !op->change.step[op->change.at].others_only;
+		if (kind == SDS_STORE_STUB && !op->change.step[op->change.at].others_only)
+			count_commit(x->c->w, op);
 		if (x->calm || x->aimed == AIMED_MAX)
 			continue;
 		if ((kind != SDS_STORE_STUB && kind != SDS_STORE_STRIP &&

@@ -156,6 +156,8 @@ struct sim_slot {
 	X(wide_seals)                                                                              \
 	X(degraded_reads)                                                                          \
 	X(shard_repairs)                                                                           \
+	X(seals_under_writes)                                                                      \
+	X(small_seals)                                                                             \
 	X(sealed_merges)                                                                           \
 	X(stripe_damage)                                                                           \
 	X(shard_frees)                                                                             \

@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import errno
+import random
 import threading
 from collections.abc import Iterator
 
@@ -32,6 +33,35 @@ def overwrite(c: DevCluster, data: bytes, new: bytes, bytes_per_chunk: int) -> b
             result[at:at + bytes_per_chunk] = new[at:at + bytes_per_chunk]
         disk.flush()
     return bytes(result)
+
+
+def scatter(c: DevCluster, data: bytes, chunks: range, blocks: range) -> bytes:
+    result = bytearray(data)
+    with attached(c, "v") as disk:
+        for at in (chunk * MIB + block * BLOCK for chunk in chunks for block in blocks):
+            result[at:at + BLOCK] = random.Random(at).randbytes(BLOCK)
+            disk.pwrite(result[at:at + BLOCK], at)
+        disk.flush()
+    return bytes(result)
+
+
+def test_a_small_overlay_is_sealed_when_a_write_or_a_merge_gives_it_16_blocks(make_cluster: MakeCluster) -> None:
+    def wait_hot(blocks: int) -> None:
+        wait_shown(c, f"{blocks} mirrored blocks", lambda s: s["hot_bytes"] == blocks * BLOCK)
+    c = start(make_cluster, sds=3, replicas=2, code=(*PARITY, "--seal-after", "1s"))
+    data = scatter(c, sealed(c, "v", noise(3)), range(3), range(3, 48, 3))
+    wait_hot(3 * 15)
+    data = scatter(c, data, range(1), range(100, 101))
+    wait_hot(2 * 15)
+    c.ashlar("snapshot", "create", "s1", "--volume", "v")
+    data = scatter(c, data, range(2), range(200, 201))
+    c.ashlar("snapshot", "create", "s2", "--volume", "v")
+    wait_hot(2 * 15 + 2)
+    c.ashlar("snapshot", "delete", "s1")
+    wait_hot(15 + 1)
+    assert contents(c, "v") == contents(c, "s2") == data
+    assert sealing.seal(c, "v")["sealed_bytes"] == len(data)
+    assert contents(c, "v") == data
 
 
 @contextlib.contextmanager

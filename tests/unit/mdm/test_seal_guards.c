@@ -709,8 +709,9 @@ static void status_warns_before_the_memory_limit(void **state)
 	desk_servers[1].stats.seal_memory_percent = 80;
 	desk_servers[2].stats.seal_memory_percent = 93;
 	seal_pass(&s, 400);
-	assert_true(desk_status_says(&s.d,
-				     "SDS \"sds3\" uses 93% of its memory for sealed data, and 1"));
+	assert_true(desk_status_says(
+		&s.d,
+		"SDS \"sds3\" uses 93% of its memory for sealed data and small overlays, and 1"));
 	assert_int_equal(seal_status_of(&s)->health, PB__HEALTH__HEALTH_OK);
 	desk_close(&s.d);
 }

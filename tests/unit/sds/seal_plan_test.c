@@ -57,17 +57,45 @@ static void a_chunk_is_lost_only_if_no_device_can_bring_it_back(void **state)
 	assert_true(health((struct seal_holders){.gone = 1, .damaged = 6}).lost);
 }
 
+#define AFTER(sealing, ...) seal_after_ns(sealing, &(struct seal_overlay){__VA_ARGS__})
+
 static void sparse_frozen_chunks_are_sealed_early(void **state)
 {
 	struct ash_sealing s = four_two;
 
-	assert_int_equal(seal_after_ns(&s, true, SEAL_SPARSE_BLOCKS - 1), SEAL_SPARSE_AFTER_NS);
-	assert_int_equal(seal_after_ns(&s, true, SEAL_SPARSE_BLOCKS), DAY_NS);
-	assert_int_equal(seal_after_ns(&s, false, 1), DAY_NS);
+	assert_int_equal(AFTER(&s, SEAL_SPARSE_BLOCKS - 1, .frozen = true), SEAL_SPARSE_AFTER_NS);
+	assert_int_equal(AFTER(&s, SEAL_SPARSE_BLOCKS, .frozen = true), DAY_NS);
+	assert_int_equal(AFTER(&s, 1, .frozen = false), DAY_NS);
 	s.cold = true;
-	assert_int_equal(seal_after_ns(&s, true, 1), DAY_NS);
+	assert_int_equal(AFTER(&s, 1, .frozen = true), DAY_NS);
 	s = (struct ash_sealing){.after_ns = 5};
-	assert_int_equal(seal_after_ns(&s, true, 1), 5);
+	assert_int_equal(AFTER(&s, 1, .frozen = true), 5);
+}
+
+static void scattered_writes_are_sealed_for_their_number(void **state)
+{
+	struct ash_sealing s = four_two;
+
+	assert_true(AFTER(&s, 15, .small = true, .frozen = true) == SEAL_NEVER);
+	assert_int_equal(AFTER(&s, 16, .small = true), SEAL_SPARSE_AFTER_NS);
+	assert_int_equal(AFTER(&s, 15, .restarts_small = true), DAY_NS);
+	assert_int_equal(AFTER(&s, 16, .restarts_small = true), SEAL_SPARSE_AFTER_NS);
+	assert_int_equal(AFTER(&s, 16, .restarts_small = false), DAY_NS);
+	assert_int_equal(AFTER(&s, SEAL_SPARSE_BLOCKS, .restarts_small = true), DAY_NS);
+	s.after_ns = DAY_NS / 10;
+	assert_int_equal(AFTER(&s, 16, .small = true), SEAL_SPARSE_AFTER_NS / 10);
+	s.after_ns = DAY_NS * 10;
+	assert_int_equal(AFTER(&s, 16, .small = true), SEAL_SPARSE_AFTER_NS);
+}
+
+static void a_cold_pool_gets_small_overlays_at_the_usual_age(void **state)
+{
+	struct ash_sealing s = four_two;
+
+	s.cold = true;
+	assert_int_equal(AFTER(&s, 1, .small = true), DAY_NS);
+	assert_int_equal(AFTER(&s, 16, .small = true), DAY_NS);
+	assert_int_equal(AFTER(&s, 16, .restarts_small = true), DAY_NS);
 }
 
 static void a_narrow_stub_is_outdated_only_if_it_can_be_widened(void **state)
@@ -178,6 +206,8 @@ int main(void)
 		cmocka_unit_test(shards_that_are_away_count_as_missing_but_are_not_repaired),
 		cmocka_unit_test(a_chunk_is_lost_only_if_no_device_can_bring_it_back),
 		cmocka_unit_test(sparse_frozen_chunks_are_sealed_early),
+		cmocka_unit_test(scattered_writes_are_sealed_for_their_number),
+		cmocka_unit_test(a_cold_pool_gets_small_overlays_at_the_usual_age),
 		cmocka_unit_test(a_narrow_stub_is_outdated_only_if_it_can_be_widened),
 		cmocka_unit_test(other_settings_outdate_a_stub),
 		cmocka_unit_test(a_mostly_hidden_stub_is_wasteful),

@@ -4,6 +4,7 @@
 
 #include "cli/core/settings.h"
 #include "cli/objects/policy.h"
+#include "cli/objects/pool_estimate.h"
 #include "cli/objects/sealing.h"
 #include "common/base/gate.h"
 #include "common/base/pb.h"
@@ -274,9 +275,14 @@ static const struct cli_col show_cols[] = {
 	{"  reserved, migration", "reserved_migration_bytes", CLI_COL_SIZE},
 	{"  free", "free_bytes", CLI_COL_SIZE},
 	{"  provisioned", "provisioned_bytes", CLI_COL_SIZE},
+	{"Used by data", "data_bytes", CLI_COL_SIZE},
+	{"  by snapshots", "snapshot_bytes", CLI_COL_SIZE},
+	{"  until it is sealed", "sealable_bytes", CLI_COL_SIZE},
+	{"  by dead shards", "dead_shard_bytes", CLI_COL_SIZE},
 	CLI_SEALING_COLS,
 	{"  survives", "survives", CLI_COL_TEXT},
 	{"  compression", "compression", CLI_COL_TEXT},
+	{"  compression level", "compression_level", CLI_COL_NUMBER},
 	{"  erasure code", "erasure_code", CLI_COL_TEXT},
 	{"  shards per fault set", "shards_per_fault_set", CLI_COL_NUMBER},
 	{"  cold pool", "cold_pool", CLI_COL_TEXT},
@@ -401,6 +407,11 @@ const struct cli_verb cli_pool_verbs[] = {
 	 "With --compression, --erasure-code or --cold-pool, cold chunks of thin volumes are sealed in the\n"
 	 "background. With all three off, they are mirrored again; `ashlar wait rebalanced` waits for that.",
 	 "ashlar pool set pool1 --spare 20% --rebuild-grace 120", set_settings.opts, set, &object},
+	{"pool", "estimate", "Predict a pool's raw space under other sealing settings",
+	 "The SDSs count the pool's chunks. For compression they also read a sample, under the rebalance\n"
+	 "policy, until the sampling error is about 4%. Nothing is changed, and no data leaves them.",
+	 "ashlar pool estimate pool1 --erasure-code 4+2 --compression zstd", cli_pool_estimate_opts,
+	 cli_pool_estimate, &object},
 	{"pool", "set-rebuild-policy", "Set the rebuild throttling policy", rebuild_more,
 	 "ashlar pool set-rebuild-policy pool1 --policy unlimited", policy_settings.opts,
 	 set_policy, &object},

@@ -48,6 +48,7 @@ bool ash_mgmt_is_repeatable(const Pb__Request *req)
 	case PB__REQUEST__R_RENEW:
 	case PB__REQUEST__R_LOGOUT:
 	case PB__REQUEST__R_ACKNOWLEDGE:
+	case PB__REQUEST__R_ESTIMATE:
 		return true;
 	case PB__REQUEST__R_LOGIN:
 		return !req->login->new_password.len;

@@ -14,6 +14,7 @@
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/locate.h"
 #include "mdm/core/control/outage.h"
+#include "mdm/core/control/planning.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/sealing.h"
@@ -29,6 +30,7 @@
 #include "mdm/core/request/svc_access.h"
 #include "mdm/core/request/svc_agent.h"
 #include "mdm/core/request/svc_drill.h"
+#include "mdm/core/request/svc_estimate.h"
 #include "mdm/core/request/svc_operation.h"
 #include "mdm/core/request/svc_receipt.h"
 #include "mdm/core/request/svc_replication.h"
@@ -48,6 +50,8 @@ static void forget_all(struct mdm_service *svc)
 	sideline_forget(svc);
 	ledger_forget(svc);
 	seal_forget(svc);
+	space_parts_forget(svc);
+	estimate_forget(svc);
 	snapshots_forget(svc);
 	replication_forget(svc);
 	targets_forget(svc);
@@ -382,6 +386,9 @@ static void dispatch(struct mdm_session *s, const Pb__Request *req)
 		break;
 	case PB__REQUEST__R_NETWORK_RESULT:
 		svc_network_result(s, req->id, req->network_result);
+		break;
+	case PB__REQUEST__R_ESTIMATE:
+		svc_estimate(s, req->id, req->estimate);
 		break;
 	case PB__REQUEST__R_GET_MAP:
 		svc_get_map(s, req->id, req->get_map);

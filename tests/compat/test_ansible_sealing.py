@@ -32,7 +32,8 @@ def test_sealing_is_applied_once(cluster, tmp_path):
             env=env, stdin=subprocess.DEVNULL, text=True)
         return json.loads(out[out.index("{"):])["changed"]
 
-    on = {"compression": "zstd", "erasure_code": "2+1", "seal_after_seconds": 600, "shards_per_fault_set": 1}
+    on = {"compression": "zstd", "erasure_code": "2+1", "seal_after_seconds": 600, "shards_per_fault_set": 1,
+          "compression_level": 6}
     assert changes(**on) and not changes(**on)
     assert on.items() <= cluster.ashlar("pool", "show", "pool1").items()
     off = {"compression": False, "erasure_code": False}  # how YAML reads `off`

@@ -17,6 +17,7 @@ RAW_FRAME = 16 * BLOCK + 512  # with its header and padding
 CODE = ("--erasure-code", "4+2", "--compression", "zstd")
 OFF = ("--erasure-code", "off", "--compression", "off", "--force")
 AT_RISK = ("degraded_chunks", "unavailable_chunks", "misplaced_chunks", "unseal_chunks")
+PARTS = ("data_bytes", "snapshot_bytes", "sealable_bytes", "dead_shard_bytes")
 
 Json = dict[str, Any]
 MakeCluster = Callable[..., DevCluster]
@@ -32,6 +33,13 @@ def mixed(mib: int, seed: int = 1) -> bytes:
     rng = random.Random(seed)
     return b"".join(rng.choice((rng.randbytes(16384), rng.randbytes(8192) + bytes(8192), rng.randbytes(8) * 2048))
                     for _ in range(mib * 64))
+
+
+def text(mib: int, seed: int = 1) -> bytes:
+    """Words with Zipf's frequencies, on which higher compression levels gain."""
+    rng = random.Random(seed)
+    words = [bytes(rng.choices(b"etaoinshrdlucmfw", k=rng.randint(2, 10))) for _ in range(3000)]
+    return b" ".join(rng.choices(words, [1 / n for n in range(1, 3001)], k=mib * MIB // 5))[:mib * MIB]
 
 
 def unpace(c: DevCluster, pool: str = "pool1") -> None:

@@ -67,6 +67,7 @@ static json_t *seal_memory_text(const struct ash_subject *s)
 ASH_FUNCTION(const void *, report, Pb__Pool, ash_facts_pool(s->facts, o->id));
 ASH_WHEN(is_reported, Pb__Pool, STATUS);
 ASH_WHEN(known, Pb__Pool, ash_usage_is_known(s, o->id));
+ASH_WHEN(divided, Pb__Pool, STATUS && STATUS->capacity && STATUS->capacity->divided);
 ASH_WHEN(is_full, Pb__Pool, ash_pool_is_full(ash_facts_states(s->facts), o->id));
 ASH_WHEN(has_system, Pb__Pool, s->facts->map->system);
 ASH_GET(full, Pb__Pool, is_full(s) || known(s) ? json_boolean(is_full(s)) : json_null());
@@ -120,6 +121,18 @@ static const struct ash_attr fields[] = {
 	 CAPACITY("provisioned_bytes", "Sum of the volume sizes")},
 	{ASH_FIGURE("used_bytes", ASH_UNIT_BYTES, "capacity.used", "Volume data"), .when = known,
 	 ASH_GAUGE("used_bytes", "Allocated space, counting one replica")},
+	{ASH_FIGURE("data_bytes", ASH_UNIT_BYTES, "capacity.data",
+		    "The part of used_bytes that volumes and clones need"), .when = divided,
+	 ASH_GAUGE("used_part_bytes{part=data}", "The used space by what holds it")},
+	{ASH_FIGURE("snapshot_bytes", ASH_UNIT_BYTES, "capacity.snapshots",
+		    "The part that deleting all snapshots would free"), .when = divided,
+	 .gauge = "used_part_bytes{part=snapshots}"},
+	{ASH_FIGURE("sealable_bytes", ASH_UNIT_BYTES, "capacity.sealable",
+		    "The further part that sealing will reclaim"), .when = divided,
+	 .gauge = "used_part_bytes{part=sealable}"},
+	{ASH_FIGURE("dead_shard_bytes", ASH_UNIT_BYTES, "capacity.dead_shards",
+		    "The part in superseded shards and in holes between shards"), .when = divided,
+	 .gauge = "used_part_bytes{part=dead_shards}"},
 	{ASH_FIGURE("exclusive_bytes", ASH_UNIT_BYTES, "capacity.exclusive", "Data of a single volume"),
 	 .when = known},
 	{ASH_FIGURE("shared_bytes", ASH_UNIT_BYTES, "capacity.shared", "Data that volumes share"),

@@ -26,9 +26,10 @@ VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
 CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device", "cache", "sealing"]
 POOL = {"pg_count", "pgs", "spare", "replicas", "sites", "preferred_site", "media", "require_encryption", "ram_cache",
-        "read_from", "zero_padding", "auto_spare"}
+        "read_from", "zero_padding", "auto_spare", "compression_level"}
 POOL_TOGGLES = {"require_encryption", "ram_cache", "zero_padding", "auto_spare"}
-SEALING = {"compression", "erasure_code", "shards_per_fault_set", "cold_pool", "seal_after_seconds", "force"}
+SEALING = {"compression", "compression_level", "erasure_code", "shards_per_fault_set", "cold_pool",
+           "seal_after_seconds", "force"}
 HOST_GROUP = {"protocol", "networks", "nodes", "hosts"}
 INITIATOR = {"secret", "target_secret", "chap_user", "target_chap_user", "insecure"}
 PORTAL_PORTS = {"iscsi_port", "nvme_tcp_port", "nvme_tls_port"}

@@ -86,7 +86,16 @@ export const POOL = {
     seal_memory_bytes: { wrap: (input) => field.when((texts) => !texts.auto_seal_memory, input) },
     erasure_code: { none: "Off", hint: "K data and M parity shards, such as 4+2. M = 2 needs three replicas." },
   },
-  later: ["sites", "preferred_site", "media", "require_encryption", "ram_cache", "read_from", "zero_padding"],
+  later: [
+    "sites",
+    "preferred_site",
+    "media",
+    "require_encryption",
+    "ram_cache",
+    "read_from",
+    "zero_padding",
+    "compression_level",
+  ],
   dialogs: {
     rename,
     thresholds: ["alert_high_percent", "alert_critical_percent"],
@@ -99,6 +108,7 @@ export const POOL = {
     rebalance: ["rebalance"],
     sealing: [
       "compression",
+      "compression_level",
       "erasure_code",
       "shards_per_fault_set",
       "cold_pool_id",

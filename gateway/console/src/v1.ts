@@ -165,6 +165,8 @@ export interface Device {
   protection_domain_id: string;
   state: "adding" | "up" | "down" | "failed" | "removing";
   eviction: string | null;
+  small_overlays: number | null;
+  shared_extents: number | null;
   sideline: "active" | "trial" | "probation" | null;
   sideline_cause: "device" | "cache" | "sds" | null;
   sideline_times: number | null;
@@ -237,6 +239,7 @@ export interface Pool {
   undelete_retention_seconds: number;
   overprovision: number;
   compression: "off" | "zstd";
+  compression_level: number;
   erasure_code: string | null;
   shards_per_fault_set: number;
   cold_pool_id: string | null;
@@ -256,6 +259,10 @@ export interface Pool {
   usable_bytes: number | null;
   provisioned_bytes: number | null;
   used_bytes: number | null;
+  data_bytes: number | null;
+  snapshot_bytes: number | null;
+  sealable_bytes: number | null;
+  dead_shard_bytes: number | null;
   reclaimable_bytes: number | null;
   reserved_thick_bytes: number | null;
   reserved_migration_bytes: number | null;
@@ -279,6 +286,23 @@ export interface Pool {
   unavailable_chunks: number | null;
   lost_chunks: number | null;
   survives: string | null;
+}
+
+/** PoolEstimateResult */
+export interface Estimate {
+  estimate: number;
+  done: boolean;
+  waiting: string | null;
+  written_bytes: number;
+  current_bytes: number;
+  predicted_bytes: number;
+  margin_bytes: number;
+  shard_bytes: number;
+  mirrored_bytes: number;
+  exempt_bytes: number;
+  chunks: number;
+  sampled_chunks: number;
+  notes: string[];
 }
 
 export interface Policy {

@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: MIT
+#include <string.h>
+
+#include "common/attr/tables/estimate.h"
 #include "common/map/seal_memory.h"
 #include "gateway/v1/resources/prediction.h"
 #include "gateway/v1/resources/storage.h"
@@ -16,9 +19,57 @@ static bool resolve_seal_memory(struct v1_call *c, Pb__Request *req)
 	return true;
 }
 
+#define ESTIMATE_ROUNDS 5 /* the MDM answers each within a second */
+
+/* clang-format off */
+static const struct ash_attr estimate_params[] = {
+	{"erasure_code", ASH_ATTR_TEXT, "Such as 4+2, or off; if absent, the pool's", .flags = ASH_ATTR_NULLABLE},
+	{"compression", ASH_ATTR_CHOICE, "If absent, the pool's", .choices = "off|zstd"},
+	{"compression_level", ASH_ATTR_NUMBER, "If absent, the pool's", .min = 1, .max = ASH_COMPRESSION_LEVEL_MAX},
+	{"estimate", ASH_ATTR_NUMBER, "From the last response, if that was not done"},
+	{0},
+};
+/* clang-format on */
+
+static bool estimate(struct v1_call *c)
+{
+	Pb__EstimateRequest r = PB__ESTIMATE_REQUEST__INIT;
+	Pb__PoolSealing sealing = PB__POOL_SEALING__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+
+	sealing.has_erasure_code = v1_given(c, "erasure_code");
+	sealing.erasure_code = (char *)v1_text(c, "erasure_code");
+	sealing.has_compression = v1_given(c, "compression");
+	if (!strcmp(v1_text(c, "compression"), "zstd"))
+		sealing.compression = PB__COMPRESSION__COMPRESSION_ZSTD;
+	sealing.compression_level = (uint32_t)v1_number(c, "compression_level");
+	r.pool_id = c->object->id;
+	r.sealing = &sealing;
+	r.id = v1_number(c, "estimate");
+	req.r_case = PB__REQUEST__R_ESTIMATE;
+	req.estimate = &r;
+	for (unsigned round = 0; round < ESTIMATE_ROUNDS; round++) {
+		if (!v1_send(c, &req))
+			return false;
+		if (c->reply->r_case != PB__REPLY__R_ESTIMATE)
+			return v1_fail(c, V1_INTERNAL, NULL, "The MDM's reply has no estimate");
+		if (c->reply->estimate->done)
+			break;
+		r.id = c->reply->estimate->id;
+	}
+	json_object_update_new(c->result,
+			       ash_attrs_read(ash_estimate_attrs, c->reply->estimate, NULL));
+	return true;
+}
+
 static const struct v1_action actions[] = {
 	{"scrub", "Scrub all its data now", .request = "scrub.pool=$id scrub.start=1",
 	 .finish = v1_name_scrub},
+	{"estimate",
+	 "Predict its raw space under other sealing settings. Nothing is changed. Until the "
+	 "response is done, repeat the request within 2 seconds, with its estimate",
+	 estimate_params, .feature = ASH_GATE_COMPRESSION_LEVELS, .run = estimate,
+	 .result = ash_estimate_attrs},
 	{"rebuild-prediction",
 	 "Predict the rest of its rebuild, or without one the loss of its largest fault unit",
 	 v1_prediction_params, .reads = true, .run = v1_predict_rebuild,

@@ -65,6 +65,7 @@ static const struct access_permission table[] = {
 
 	CHANGE("upgrade", MDM_BACKEND),
 	ALLOW("network_test", MDM_BACKEND),
+	ALLOW("estimate", MDM_BACKEND),
 	OPERATION("acknowledge", MDM_FRONTEND | MDM_BACKEND | MDM_SECURE),
 	CHANGE("mdm_change.transfer", MDM_BACKEND),
 	CHANGE("mdm_change.add-address", MDM_BACKEND),

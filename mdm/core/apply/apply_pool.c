@@ -61,6 +61,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		err = mdm_check_read_from(st, c->read_from);
 	if (!ash_failed(&err) && c->auto_spare)
 		err = mdm_gate_require(st, ASH_GATE_SERVERS, "an automatic spare");
+	if (!ash_failed(&err))
+		err = mdm_check_compression_level(st, c->compression_level);
 	return ash_failed(&err) ? err : mdm_check_layout(st, &empty, c->layout);
 }
 

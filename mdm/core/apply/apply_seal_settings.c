@@ -28,6 +28,8 @@ void mdm_pool_preview(const Pb__Pool *pool, const Pb__CmdPoolSet *c, struct mdm_
 	ret->pool.sealing = s;
 	if (given->has_compression)
 		s->compression = given->compression;
+	if (given->compression_level)
+		s->compression_level = given->compression_level;
 	if (given->has_erasure_code)
 		s->erasure_code = strcmp(given->erasure_code, "off") ? given->erasure_code : "";
 	if (given->shards_per_fault_set)
@@ -38,7 +40,17 @@ void mdm_pool_preview(const Pb__Pool *pool, const Pb__CmdPoolSet *c, struct mdm_
 		s->cold_pool = given->cold_pool;
 }
 
-static struct ash_error check_code(const Pb__Pool *then)
+struct ash_error mdm_check_compression_level(const struct mdm_state *st, uint32_t level)
+{
+	if (level > ASH_COMPRESSION_LEVEL_MAX)
+		return ash_error_invalid("compression_level",
+					 "compression level %u is outside 1..%u", level,
+					 ASH_COMPRESSION_LEVEL_MAX);
+	return level ? mdm_gate_require(st, ASH_GATE_COMPRESSION_LEVELS, "a compression level")
+		     : ash_error_ok();
+}
+
+struct ash_error mdm_check_code(const Pb__Pool *then)
 {
 	const Pb__Sealing *s = then->sealing;
 	unsigned data = 1, parity = 1;
@@ -160,13 +172,15 @@ struct ash_error mdm_check_pool_sealing(const struct mdm_state *st, const Pb__Cm
 
 	if (c->sealing || c->force)
 		err = mdm_gate_require(st, ASH_GATE_SEALING, "sealing");
+	if (!ash_failed(&err) && c->sealing)
+		err = mdm_check_compression_level(st, c->sealing->compression_level);
 	if (ash_failed(&err))
 		return err;
 	if (c->sealing && pool->table)
 		return mdm_no_such(PB__KIND__KIND_POOL, c->pool);
 	mdm_pool_preview(pool, c, &then);
 	if (then.pool.sealing)
-		err = check_code(&then.pool);
+		err = mdm_check_code(&then.pool);
 	if (!ash_failed(&err))
 		err = check_tiers(st, &then.pool);
 	if (!ash_failed(&err))
@@ -205,19 +219,21 @@ void mdm_pool_inherit_holders(Pb__Pool *pool, const Pb__Pool *from)
 static void announce(struct mdm_state *st, const Pb__Pool *pool)
 {
 	struct ash_sealing s = ash_pool_sealing(pool);
-	char survives[MDM_SEAL_TEXT_BYTES];
+	char survives[MDM_SEAL_TEXT_BYTES], level[24] = "";
 
 	if (!s.data_shards) {
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "POOL_SEALING_SET", PB__KIND__KIND_POOL,
 			  pool->name, "storage pool \"%s\" does not seal", pool->name);
 		return;
 	}
+	if (s.compression && pool->sealing->compression_level)
+		snprintf(level, sizeof(level), " at level %u", s.compression_level);
 	mdm_event(
 		st, PB__SEVERITY__SEV_INFO, "POOL_SEALING_SET", PB__KIND__KIND_POOL, pool->name,
-		"storage pool \"%s\" seals cold chunks as %s %u+%u shards in \"%s\", and survives "
+		"storage pool \"%s\" seals cold chunks as %s %u+%u shards%s in \"%s\", and survives "
 		"the loss of %s",
 		pool->name, s.compression ? "compressed" : "uncompressed", s.data_shards,
-		s.parity_shards, mdm_name(st, PB__KIND__KIND_POOL, s.shard_pool),
+		s.parity_shards, level, mdm_name(st, PB__KIND__KIND_POOL, s.shard_pool),
 		mdm_survival_text(mdm_pool_survival(pool), survives));
 }
 

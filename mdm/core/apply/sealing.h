@@ -30,6 +30,10 @@ struct mdm_pool_preview {
 };
 
 void mdm_pool_preview(const Pb__Pool *pool, const Pb__CmdPoolSet *c, struct mdm_pool_preview *ret);
+/* 0 stands for no change, and needs no feature. */
+struct ash_error mdm_check_compression_level(const struct mdm_state *st, uint32_t level);
+/* Whether the erasure code is supported, and suits the replicas. @then has sealing settings. */
+struct ash_error mdm_check_code(const Pb__Pool *then);
 struct ash_error mdm_check_pool_sealing(const struct mdm_state *st, const Pb__CmdPoolSet *c);
 /* Completes ash_settings_store(). Like the next three, it leaves mdm_touch() to the caller. */
 void mdm_apply_pool_sealing(struct mdm_state *st, Pb__Pool *pool, const Pb__CmdPoolSet *c);

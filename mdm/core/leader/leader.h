@@ -435,6 +435,8 @@ struct mdm_service {
 	uint64_t search_ns; /* ctl_detect.c: SDSs may be looking for the leader until then */
 	uint64_t maps_ns;   /* that registrations have spent on maps since the last pushes */
 	struct ash_htab sdss, devs, pools;
+	struct ash_htab space_reports;	     /* control/space_parts.c */
+	struct svc_estimates *estimates;     /* control/estimates.c; NULL until needed */
 	struct svc_snapshots *snapshots;     /* control/snapshots.h; NULL until needed */
 	struct svc_targets *targets;	     /* control/targets.h; NULL until needed */
 	struct svc_replication *replication; /* control/replication.h; NULL until needed */

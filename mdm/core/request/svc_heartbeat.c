@@ -12,6 +12,7 @@
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/media_reports.h"
 #include "mdm/core/control/node_use.h"
+#include "mdm/core/control/planning.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/control/snapshots.h"
@@ -67,6 +68,8 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		take_damaged(svc, d, from);
 		lost_tell_differing(svc, dev, from);
 		seal_take(svc, dev, from);
+		space_parts_take(svc, dev, from);
+		estimate_take(svc, dev, from);
 		if (d->reported) {
 			take_moved(svc, dev->pool, &d->stats, from);
 			drill_take_stats(svc, &d->stats, from);
@@ -86,6 +89,8 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		d->stats.n_differing = 0;
 		d->stats.differing = NULL;
 		d->stats.seal = NULL;
+		d->stats.space = NULL;
+		d->stats.sample = NULL;
 		d->stats.rtt_us = known->slow.rtt_us;
 		media_reports_take(svc, dev, from);
 		latency_reports_take(svc, dev);
@@ -146,6 +151,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 		ledger_tell_round(svc, sds->domain, r, &hb);
 		holder_space_tell(svc, sds, &hb);
 		merges_tell_sds(svc, &hb);
+		estimate_tell_sds(svc, sds, &hb);
 	}
 	reply.r_case = PB__REPLY__R_HEARTBEAT;
 	reply.heartbeat = &hb;

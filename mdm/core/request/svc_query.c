@@ -20,6 +20,7 @@
 #include "mdm/core/control/locate.h"
 #include "mdm/core/control/loss_health.h"
 #include "mdm/core/control/media_health.h"
+#include "mdm/core/control/planning.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/replication.h"
 #include "mdm/core/control/rollback.h"
@@ -625,6 +626,7 @@ static void add_status(struct report *r)
 	MDM_EACH(r->svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
 		add_pool(r, pool);
 	layer_use_report(r->svc, r->q);
+	space_parts_report(r->svc, r->q);
 	regroup_report(r->svc, r->q);
 	lost_report(r->svc, r->q);
 	if (svc_serves(r->svc))

@@ -10,6 +10,7 @@
 #include "sds/core/control/control.h"
 #include "sds/core/control/network_test.h"
 #include "sds/core/device/dev_cache.h"
+#include "sds/core/seal/survey.h"
 #include "sds/core/shard/shard.h"
 #include "sds/core/store/store_seal.h"
 
@@ -359,6 +360,7 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	space_set_incoming(s, reply->heartbeat);
 	allowance_update(s, reply->heartbeat);
 	shard_heartbeat_reply(s, reply->heartbeat);
+	sample_heartbeat_reply(s, reply->heartbeat);
 	snapshots_heartbeat_reply(s, reply->heartbeat);
 	ask_clients(s, reply->heartbeat->count_clients);
 	if (reply->heartbeat->count_clients)

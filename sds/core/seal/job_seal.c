@@ -267,6 +267,7 @@ static void begin_encoding(struct seal_job *job, unsigned k)
 		.k = (uint8_t)k,
 		.m = job->sealing.parity_shards,
 		.compress = job->sealing.compression,
+		.level = job->sealing.compression_level,
 		.tags = ash_map_features(job->task.s->map) & ASH_GATE_TAGGED_CHECKSUMS,
 		.area = seal_job_area(job),
 	};

@@ -74,7 +74,7 @@ static uint32_t uncompressed_bytes(const struct sds_stub *stub)
 	return bytes;
 }
 
-static uint64_t coded_bytes(uint32_t stream_bytes, const struct ash_sealing *sealing)
+uint64_t seal_coded_bytes(uint32_t stream_bytes, const struct ash_sealing *sealing)
 {
 	unsigned k = shard_data_count(stream_bytes, sealing->data_shards);
 
@@ -88,7 +88,7 @@ uint64_t seal_narrowed_bytes(const struct sds_stub *stub, const struct ash_seali
 
 	if (stub->k >= sealing->data_shards || stub->m != sealing->parity_shards)
 		return 0;
-	return raw - MIN(raw, coded_bytes(shard_stream_bytes(stub), sealing));
+	return raw - MIN(raw, seal_coded_bytes(shard_stream_bytes(stub), sealing));
 }
 
 uint64_t seal_growth_bytes(const struct sds_stub *stub, const struct ash_sealing *sealing,
@@ -101,7 +101,7 @@ uint64_t seal_growth_bytes(const struct sds_stub *stub, const struct ash_sealing
 		uint32_t stream = stub->codec && !sealing->compression ? uncompressed_bytes(stub)
 								       : shard_stream_bytes(stub);
 
-		after = coded_bytes(stream, sealing);
+		after = seal_coded_bytes(stream, sealing);
 	}
 	return after - MIN(after, held);
 }
@@ -128,7 +128,7 @@ uint64_t seal_raw_bytes(const struct sds_stub *stub)
 	return (uint64_t)(stub->k + stub->m) * shard_bytes(stub);
 }
 
-static bool beats_mirrors(uint64_t raw_bytes, const struct ash_sealing *sealing, unsigned replicas)
+bool seal_beats_mirrors(uint64_t raw_bytes, const struct ash_sealing *sealing, unsigned replicas)
 {
 	uint64_t mirrored = (uint64_t)replicas * ASH_CHUNK_BYTES;
 
@@ -137,7 +137,7 @@ static bool beats_mirrors(uint64_t raw_bytes, const struct ash_sealing *sealing,
 
 bool seal_gains(const struct sds_stub *stub, const struct ash_sealing *sealing, unsigned replicas)
 {
-	return beats_mirrors(seal_raw_bytes(stub), sealing, replicas);
+	return seal_beats_mirrors(seal_raw_bytes(stub), sealing, replicas);
 }
 
 bool seal_may_gain(unsigned blocks, unsigned k, const struct ash_sealing *sealing,
@@ -145,5 +145,5 @@ bool seal_may_gain(unsigned blocks, unsigned k, const struct ash_sealing *sealin
 {
 	uint64_t least = (uint64_t)blocks * ASH_BLOCK_BYTES * (k + sealing->parity_shards) / k;
 
-	return sealing->compression || beats_mirrors(least, sealing, replicas);
+	return sealing->compression || seal_beats_mirrors(least, sealing, replicas);
 }

@@ -60,6 +60,9 @@ bool seal_is_wasteful(const struct sds_stub *stub, const uint64_t *live, bool ea
 uint64_t seal_narrowed_bytes(const struct sds_stub *stub, const struct ash_sealing *sealing);
 /* The bytes of all its shards. */
 uint64_t seal_raw_bytes(const struct sds_stub *stub);
+/* The same for a new seal of such a stream. */
+uint64_t seal_coded_bytes(uint32_t stream_bytes, const struct ash_sealing *sealing);
+bool seal_beats_mirrors(uint64_t raw_bytes, const struct ash_sealing *sealing, unsigned replicas);
 /* Whether the stub is better than an extent on each of @replicas devices. */
 bool seal_gains(const struct sds_stub *stub, const struct ash_sealing *sealing, unsigned replicas);
 /* The same before the chunk is read: false only if @blocks in @k data shards cannot be better. */

@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "sds/core/seal/seal_int.h"
+#include "sds/core/seal/survey.h"
 
 #define NS_PER_ENTRY (SEC / 10000) /* between two reports of a device; bounds the MDM's work */
 #define HEARTBEAT_ENTRIES 50000U   /* further devices wait for the next heartbeat */
@@ -122,6 +123,8 @@ void seal_report_begin(struct sds_dev *dev, Pb__DeviceStats *stats, bool slow)
 	uint64_t now = dev->s->port->turn_ns;
 	struct sds_seal_stats held;
 
+	stats->space = census_report(dev, slow);
+	stats->sample = sample_report(dev);
 	if (!(ash_map_features(dev->s->map) & ASH_GATE_SEALING))
 		return;
 	sds_store_seal_stats(dev->store, &held);

@@ -362,7 +362,8 @@ static void follow_settings(struct sds_dev *dev)
 
 		if (!ash_map_pool_spans(pool, dev->label.pool) || !sealing->data_shards)
 			continue;
-		hash = ash_mix64(hash + sealing->shard_pool);
+		hash = ash_mix64(ash_mix64(hash + sealing->shard_pool) +
+				 sealing->compression_level);
 		hash = ash_mix64(hash +
 				 (pool->replicas << 24 | (unsigned)sealing->data_shards << 16 |
 				  (unsigned)sealing->parity_shards << 8 | sealing->compression));

@@ -5,6 +5,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "sds/core/seal/seal_int.h"
+#include "sds/core/seal/survey.h"
 
 #define REVIEW_NS (200 * MS) /* of which devices need state */
 
@@ -68,6 +69,7 @@ static bool is_finished(const struct sds_dev *dev)
 
 void seal_tick(struct sds *s, uint64_t now)
 {
+	census_tick(s, now);
 	if (!(ash_map_features(s->map) & ASH_GATE_SEALING) || now < s->seal->review_ns)
 		return;
 	s->seal->review_ns = now + REVIEW_NS;
@@ -101,6 +103,8 @@ void seal_turn(struct sds *s)
 {
 	struct sds_seal *seal = s->seal;
 
+	if (seal->sampler)
+		sample_turn(s);
 	if (!seal->devices && !seal->idle)
 		return;
 	seal_jobs_turn(s);
@@ -118,7 +122,7 @@ bool seal_rests(const struct sds *s)
 {
 	uint64_t now = s->port->turn_ns;
 
-	if (s->seal->jobs)
+	if (s->seal->jobs || !census_rests(s) || !sample_rests(s))
 		return false;
 	ash_list_each(l, &s->devs) {
 		const struct seal_device *sd = ash_container_of(l, struct sds_dev, link)->seal;
@@ -136,6 +140,8 @@ void seal_free_all(struct sds *s)
 {
 	ash_timer_cancel(s->port->timers, &s->seal->wake);
 	seal_jobs_free(s);
+	census_free(s);
+	sample_free(s);
 	ash_list_each(l, &s->devs)
 		seal_device_free(ash_container_of(l, struct sds_dev, link));
 }

@@ -25,7 +25,9 @@ struct sds_seal {
 	uint64_t dispatches;
 	size_t reported; /* layers in the heartbeat that is being built */
 	struct ash_timer wake;
-	bool dispatch; /* a job may be able to start */
+	bool dispatch;		 /* a job may be able to start */
+	struct census *census;	 /* survey.h; NULL unless needed */
+	struct sampler *sampler; /* likewise */
 };
 
 extern const struct sds_seal_events seal_op_events;

@@ -7,8 +7,8 @@
  * An area holds all shards of one chunk: see shard_offset(). Its data shards are the stream.
  * Masks of shards have bit i for position i; bitmaps of blocks cover a whole chunk.
  *
- * Pure, and allocates only in shard_codec_new(). Stubs must have passed shard_stub_usable();
- * nothing in a shard is trusted.
+ * Pure. Apart from shard_codec_new(), only zstd allocates, when the compression level changes.
+ * Stubs must have passed shard_stub_usable(); nothing in a shard is trusted.
  */
 #ifndef ASHLAR_SDS_CORE_SHARD_CODEC_H
 #define ASHLAR_SDS_CORE_SHARD_CODEC_H
@@ -20,6 +20,9 @@
 #define SHARD_FRAME_MAX_BYTES (SHARD_FRAME_BLOCKS * ASH_BLOCK_BYTES + ASH_SECTOR_BYTES)
 #define SHARD_MIN_BYTES (16u * 1024u) /* k is lowered until a shard has so much */
 #define SHARD_PARITY_MAX 3u
+/* From this level on, a step compresses so much of a frame. It then takes about as long as at 1. */
+#define SHARD_SLOW_LEVEL 5u
+#define SHARD_PIECE_BYTES (16u * 1024u)
 /* Enough for every code: 2+3 needs the most. */
 #define SHARD_AREA_BYTES ((2 + SHARD_PARITY_MAX) * (SHARD_FRAMES / 2 * SHARD_FRAME_MAX_BYTES))
 
@@ -69,10 +72,11 @@ struct shard_span shard_locate(const struct sds_stub *stub, const uint64_t *bloc
 #define SHARD_STUB_TAGGED 1U /* in sds_stub.flags: its frames have tagged checksums */
 
 /**
- * struct shard_encoder - one chunk being encoded. The caller fills in all but @stub and @step.
+ * struct shard_encoder - one chunk being encoded. The caller zeroes all from @stub on.
  * @data, @crc: of the whole chunk, with the clients' checksums. Unchanged until the last step.
  * @blocks: those to seal; not empty.
  * @k: the most data shards; @m <= SHARD_PARITY_MAX.
+ * @level: of zstd; 0 means 1.
  * @area: SHARD_AREA_BYTES; receives the shards.
  * @stub: the result, without holders.
  */
@@ -81,21 +85,29 @@ struct shard_encoder {
 	const uint32_t *crc;
 	uint64_t blocks[ASH_CHUNK_BLOCKS / 64];
 	uint64_t seal;
-	uint8_t k, m;
+	uint8_t k, m, level;
 	bool compress;
 	bool tags; /* the frames get tagged checksums (store/checksum.h) */
 	uint8_t *area;
 	struct sds_stub stub;
-	unsigned step; /* 0 before the first */
+	unsigned step;		     /* 0 before the first */
+	uint32_t consumed, produced; /* of a frame that is compressed in pieces */
+	uint64_t stream;	     /* its number in the codec */
 };
 
 /**
  * shard_encode_step() - does about one frame's work. Encoders may share a codec between steps.
  *
+ * One that is interrupted within a frame compresses that frame again, in a single step.
  * The last steps recover data shards from parity, decode every frame, and compare checksums.
  * Return: -EINPROGRESS; 0, complete and verified; -EBADMSG, the result does not match @crc.
  */
 int shard_encode_step(struct shard_codec *codec, struct shard_encoder *encoder);
+/*
+ * The same steps, but only until the stub has the length of each frame. @area needs room for just
+ * the frames. Return: more steps are needed.
+ */
+bool shard_measure_step(struct shard_codec *codec, struct shard_encoder *encoder);
 
 /* ------------------------------------------------------------ decoding */
 

@@ -11,8 +11,6 @@
 #include "sds/core/shard/codec_int.h"
 #include "sds/core/store/checksum.h"
 
-#define LEVEL 1
-
 /* The encoder's steps. */
 #define STEP_PARITY SHARD_FRAMES
 #define STEP_VERIFY_PARITY (STEP_PARITY + 1)
@@ -22,6 +20,7 @@
 struct shard_codec {
 	ZSTD_CCtx *compressor;
 	ZSTD_DCtx *decompressor;
+	uint64_t streams; /* frames that the compressor has begun */
 	uint8_t scratch[FRAME_DATA_BYTES];
 };
 
@@ -31,7 +30,7 @@ static bool warm_up(struct shard_codec *codec)
 	uint8_t out[ASH_SECTOR_BYTES];
 
 	return !ZSTD_isError(ZSTD_compressCCtx(codec->compressor, out, sizeof(out), codec->scratch,
-					       sizeof(codec->scratch), LEVEL));
+					       sizeof(codec->scratch), 1));
 }
 
 struct shard_codec *shard_codec_new(void)
@@ -233,7 +232,48 @@ static const uint8_t *pack(struct shard_codec *codec, const struct shard_encoder
 	return gaps ? codec->scratch : data;
 }
 
-static void encode_frame(struct shard_codec *codec, struct shard_encoder *e, unsigned number)
+/* Return: as compress_frame(). Each piece ends a zstd block, but may refer to the earlier ones. */
+static int compress_piece(struct shard_codec *codec, struct shard_encoder *e, ZSTD_outBuffer out,
+			  ZSTD_inBuffer in)
+{
+	ZSTD_CCtx *c = codec->compressor;
+	bool last = in.size - e->consumed <= SHARD_PIECE_BYTES;
+	size_t left;
+
+	if (!e->consumed) {
+		e->stream = ++codec->streams;
+		ZSTD_CCtx_reset(c, ZSTD_reset_session_only);
+		ZSTD_CCtx_setParameter(c, ZSTD_c_compressionLevel, e->level);
+		ZSTD_CCtx_setPledgedSrcSize(c, in.size);
+	}
+	in.pos = e->consumed;
+	in.size = last ? in.size : in.pos + SHARD_PIECE_BYTES;
+	out.pos = e->produced;
+	left = ZSTD_compressStream2(c, &out, &in, last ? ZSTD_e_end : ZSTD_e_flush);
+	e->consumed = (uint32_t)in.pos;
+	e->produced = (uint32_t)out.pos;
+	if (left)
+		return 0;
+	return last ? (int)out.pos : -EINPROGRESS;
+}
+
+/* Return: the compressed size; 0 if it does not fit; -EINPROGRESS. */
+static int compress_frame(struct shard_codec *codec, struct shard_encoder *e, ZSTD_outBuffer out,
+			  ZSTD_inBuffer in)
+{
+	size_t bytes;
+
+	if (e->level >= SHARD_SLOW_LEVEL && in.size > SHARD_PIECE_BYTES &&
+	    (!e->consumed || e->stream == codec->streams))
+		return compress_piece(codec, e, out, in);
+	codec->streams++;
+	bytes = ZSTD_compressCCtx(codec->compressor, out.dst, out.size, in.src, in.size,
+				  MAX(e->level, 1));
+	return ZSTD_isError(bytes) ? 0 : (int)bytes;
+}
+
+/* Return: the frame is complete. */
+static bool encode_frame(struct shard_codec *codec, struct shard_encoder *e, unsigned number)
 {
 	unsigned blocks = shard_frame_blocks(e->blocks, number);
 	struct frame_header h = {.seal = ash_put64(e->seal),
@@ -243,13 +283,16 @@ static void encode_frame(struct shard_codec *codec, struct shard_encoder *e, uns
 	const uint8_t *packed = pack(codec, e, &h);
 	size_t bytes = bytes_of(blocks), padded;
 	/* A result that saves no sector does not fit. */
-	size_t compressed = e->compress ? ZSTD_compressCCtx(codec->compressor, payload,
-							    bytes - sizeof(h), packed, bytes, LEVEL)
-					: 0;
+	ZSTD_outBuffer out = {payload, bytes - sizeof(h), 0};
+	int compressed =
+		e->compress ? compress_frame(codec, e, out, (ZSTD_inBuffer){packed, bytes, 0}) : 0;
 
-	if (compressed && !ZSTD_isError(compressed)) {
+	if (compressed == -EINPROGRESS)
+		return false;
+	e->consumed = e->produced = 0;
+	if (compressed) {
 		h.compression = SHARD_ZSTD;
-		bytes = compressed;
+		bytes = (size_t)compressed;
 	} else {
 		memcpy(payload, packed, bytes);
 	}
@@ -258,6 +301,7 @@ static void encode_frame(struct shard_codec *codec, struct shard_encoder *e, uns
 	padded = roundup(sizeof(h) + bytes, ASH_SECTOR_BYTES);
 	memset(payload + bytes, 0, padded - sizeof(h) - bytes);
 	e->stub.frame_sectors[number] = (uint8_t)(padded / ASH_SECTOR_BYTES);
+	return true;
 }
 
 static void cut_into_shards(struct shard_encoder *e)
@@ -312,16 +356,28 @@ static void encode_begin(struct shard_encoder *e)
 	assert(e->step < STEP_PARITY);
 }
 
+bool shard_measure_step(struct shard_codec *codec, struct shard_encoder *e)
+{
+	assert(e->step < STEP_PARITY);
+	if (!e->step)
+		encode_begin(e);
+	if (encode_frame(codec, e, e->step)) {
+		e->step++;
+		skip_empty_steps(e);
+	}
+	return e->step < STEP_PARITY;
+}
+
 int shard_encode_step(struct shard_codec *codec, struct shard_encoder *e)
 {
 	bool good = true;
 
 	assert(e->step < STEP_END);
-	if (!e->step)
-		encode_begin(e);
-	if (e->step < STEP_PARITY)
-		encode_frame(codec, e, e->step);
-	else if (e->step == STEP_PARITY)
+	if (e->step < STEP_PARITY) {
+		shard_measure_step(codec, e);
+		return -EINPROGRESS;
+	}
+	if (e->step == STEP_PARITY)
 		cut_into_shards(e);
 	else if (e->step == STEP_VERIFY_PARITY)
 		good = parity_verify(&e->stub, e->area, codec->scratch);

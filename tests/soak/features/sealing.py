@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Turns sealing on and off and changes the code. Chunks are then sealed a second after their last write."""
 from engine import Soak, action, check
-from lib.sealing import AT_RISK, OFF
+from lib.sealing import AT_RISK, OFF, PARTS
 
 CODES = ("off", "1+1", "2+1", "2+1")
 
@@ -32,7 +32,7 @@ def configure(soak: Soak) -> None:
     code = soak.rng.choice(CODES)
     compression = "zstd" if code == "off" else soak.rng.choice(("zstd", "zstd", "off"))
     soak.ashlar("pool", "set", "pool1", "--erasure-code", code, "--compression", compression, "--seal-after", "1s",
-                "--force")
+                "--compression-level", soak.rng.randint(1, 9), "--force")
     soak.state["sealing"] = True
 
 
@@ -47,6 +47,22 @@ def set_volume(soak: Soak) -> None:
     name = soak.rng.choice(soak.model.volumes).name
     soak.ashlar("volume", "set", name, "--seal", soak.rng.choice(("on", "on", "off")),
                 refusals={"full": "mirror", "drain": "mirror"})
+
+
+@action(1)
+def estimate(soak: Soak) -> None:
+    said = soak.ashlar("pool", "estimate", "pool1", "--erasure-code", soak.rng.choice(CODES), "--compression",
+                       soak.rng.choice(("zstd", "off")), "--compression-level", soak.rng.randint(1, 9))
+    soak.expect(said["predicted_bytes"] == said["shard_bytes"] + said["mirrored_bytes"] and
+                said["exempt_bytes"] <= said["mirrored_bytes"], "state", f"the estimate contradicts itself: {said}")
+
+
+@check
+def the_used_space_is_divided(soak: Soak) -> None:
+    def remainder() -> int | None:
+        pool = status(soak)
+        return None if pool["data_bytes"] is None else pool["used_bytes"] - sum(pool[part] for part in PARTS)
+    soak.wait_equal("the used space beyond its parts", remainder, 0, "state")
 
 
 @check

@@ -168,14 +168,21 @@ def test_forms_send_their_attributes(make_cluster, page):
     page.press("Sealing")
     page.fill(erasure_code="4+2" + ENTER)
     page.find("//dialog//*[@role='alert']")
-    page.fill(erasure_code="", compression="zstd", seal_after_seconds="2h")
+    page.fill(erasure_code="", compression="zstd", compression_level="4", seal_after_seconds="2h")
     page.find("//dialog//button[@type='submit']").send_keys(ENTER)
     page.shows("survives the loss of one server")
     page.confirm("Close")
     pool = cluster.ashlar("pool", "show", "pool1")
-    assert (pool["compression"], pool["seal_after_seconds"]) == ("zstd", 7200)
+    assert (pool["compression"], pool["compression_level"], pool["seal_after_seconds"]) == ("zstd", 4, 7200)
     assert pool["auto_seal_memory"]
     page.shows("Sealed data")
+    page.shows("Used by dead shards")
+
+    page.press("Estimate")
+    page.fill(erasure_code="4+2" + ENTER)
+    page.shows("Raw space once cold")
+    page.shows("needs three replicas")
+    page.confirm("Close")
 
     page.press("Sealing")
     page.find("//*[@name='auto_seal_memory']")

@@ -55,6 +55,7 @@ ashlar_unit_test(test_mdm_ration SOURCES test_ration.c seal_desk.c moves.c desk.
 ashlar_unit_test(test_mdm_unequal_units SOURCES test_unequal_units.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_ledger SOURCES test_ledger.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_ledger_conversions SOURCES test_ledger_conversions.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_estimates SOURCES test_estimates.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_seal_guards SOURCES test_seal_guards.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_seal_settings SOURCES test_seal_settings.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_sideline SOURCES test_sideline.c sideline_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)

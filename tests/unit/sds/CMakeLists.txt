@@ -41,4 +41,5 @@ ashlar_unit_test(test_sds_saved_map SOURCES saved_map_test.c LIBS ashlar_sds_she
 ashlar_unit_test(test_sds_seal SOURCES seal_test.c seal_rig.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_seal_plan SOURCES seal_plan_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_seal_small SOURCES seal_small_test.c seal_rig.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
+ashlar_unit_test(test_sds_draw SOURCES draw_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_group_tally SOURCES group_tally_test.c LIBS ashlar_sds_core)

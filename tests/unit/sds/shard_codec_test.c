@@ -12,6 +12,7 @@
 #include "common/base/bitmap.h"
 #include "common/base/clean.h"
 #include "common/base/prng.h"
+#include "common/map/sealing.h"
 #include "sds/core/shard/codec_int.h"
 #include "tests/unit/sds/shard_sample.h"
 
@@ -52,6 +53,7 @@ static void any_blocks_of_any_chunk_read_back(void **state)
 				x->e.blocks[i] &= ash_prng_next(&rng);
 		ash_bit_set(x->e.blocks, first);
 		x->e.compress = round % 7 != 0;
+		x->e.level = (uint8_t)(round % 11 % 10);
 		assert_int_equal(sample_encode(x, codec), 0);
 		assert_true(shard_stub_usable(&x->e.stub));
 		assert_memory_equal(x->e.stub.visible, x->e.blocks, sizeof(wanted));
@@ -64,6 +66,43 @@ static void any_blocks_of_any_chunk_read_back(void **state)
 		assert_int_equal(unpack(&x->e.stub, x->area, wanted, first), 0);
 		assert_true(sample_matches(x, wanted, first, out, out_crc));
 		assert_int_equal(out[ASH_BLOCK_BYTES], 0xee);
+	}
+}
+
+static void every_level_reads_back_and_slow_ones_take_small_steps(void **state)
+{
+	for (uint8_t level = 1; level <= ASH_COMPRESSION_LEVEL_MAX; level++) {
+		ash_auto_free struct sample *x = sample_new(SAMPLE_TEXT, 1, 4, 2);
+		unsigned steps = 1;
+
+		x->e.level = level;
+		while (shard_measure_step(codec, &x->e))
+			steps++;
+		assert_int_equal(steps, level < SHARD_SLOW_LEVEL
+						? SHARD_FRAMES
+						: ASH_CHUNK_BYTES / SHARD_PIECE_BYTES);
+		assert_int_equal(sample_encode(x, codec), 0);
+		assert_in_range(shard_stream_bytes(&x->e.stub), 1, ASH_CHUNK_BYTES / 4 * 3);
+		assert_int_equal(unpack(&x->e.stub, x->area, x->e.blocks, 0), 0);
+		assert_true(sample_matches(x, x->e.blocks, 0, out, out_crc));
+	}
+}
+
+static void encoders_that_interrupt_each_other_finish(void **state)
+{
+	for (unsigned kind = 0; kind < SAMPLE_KINDS; kind++) {
+		ash_auto_free struct sample *a = sample_new(kind, 1, 4, 2);
+		ash_auto_free struct sample *b = sample_new(SAMPLE_TEXT, 2, 4, 2);
+		int left_a = -EINPROGRESS, left_b = -EINPROGRESS;
+
+		a->e.level = 9;
+		b->e.level = kind % 2 ? 9 : 1;
+		for (unsigned step = 0; left_a || left_b; step++) {
+			assert_in_range(step, 0, 100);
+			left_a = left_a ? shard_encode_step(codec, &a->e) : 0;
+			left_b = left_b ? shard_encode_step(codec, &b->e) : 0;
+			assert_true(left_a != -EBADMSG && left_b != -EBADMSG);
+		}
 	}
 }
 
@@ -276,6 +315,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(any_blocks_of_any_chunk_read_back),
+		cmocka_unit_test(every_level_reads_back_and_slow_ones_take_small_steps),
+		cmocka_unit_test(encoders_that_interrupt_each_other_finish),
 		cmocka_unit_test(any_k_shards_rebuild_the_others),
 		cmocka_unit_test(the_format_is_as_documented),
 		cmocka_unit_test(small_streams_get_fewer_data_shards),

@@ -122,6 +122,9 @@ function Details({ cluster, device }: { cluster: Cluster; device: v1.Device }) {
             Encrypted: device.encrypted === null ? "–" : yesNo(device.encrypted),
             "Volatile write cache": yesNo(device.write_back),
             Replicas: device.pgs !== null && `${count(device.pgs)}, ${count(device.primaries ?? 0)} primary`,
+            "Small overlays":
+              !!device.small_overlays &&
+              `${count(device.small_overlays)}, in ${count(device.shared_extents ?? 0)} shared extents`,
             "SSD cache": !!device.cache_id && cacheSummary(device.cache_statistics),
             "RAM cache": !!device.ram_cache_statistics && cacheSummary(device.ram_cache_statistics),
             Sidelined: isSidelined(device) && describeSideline(device),

@@ -14,6 +14,7 @@ import { Back, Card, Facts, Link, Usage } from "../widgets";
 import { confirm, MEDIA, remove, rename } from "./common-prompts";
 import { DataMovement } from "./movement";
 import { describePolicy, policyAction } from "./policies";
+import { estimate } from "./pool-estimate";
 import * as prompts from "./pool-prompts";
 import { sealingFacts } from "./sealing";
 
@@ -129,9 +130,9 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
       />
       <Group
         title="Erasure coding and compression"
-        actions={[edit("Sealing", () => prompts.sealing(cluster, pool))]}
+        actions={[edit("Sealing", () => prompts.sealing(cluster, pool)), edit("Estimate", estimate)]}
         of={{
-          Compression: pool.compression === "zstd" ? "zstd" : "Off",
+          Compression: pool.compression === "zstd" ? `zstd, level ${pool.compression_level}` : "Off",
           "Erasure code": pool.erasure_code ?? "Off",
           "Cold pool": pool.cold_pool_id && <Link to="pools" id={pool.cold_pool_id} />,
           ...sealingFacts(pool),
@@ -172,6 +173,10 @@ function Details({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
           of={{
             Raw: amount(pool.raw_bytes),
             Used: amount(pool.used_bytes),
+            "Used by data": amount(pool.data_bytes),
+            "Used by snapshots": amount(pool.snapshot_bytes),
+            "Used until it is sealed": amount(pool.sealable_bytes),
+            "Used by dead shards": amount(pool.dead_shard_bytes),
             "Reserved for thick volumes": !!pool.reserved_thick_bytes && bytes(pool.reserved_thick_bytes),
             "Reserved for migrations": !!pool.reserved_migration_bytes && bytes(pool.reserved_migration_bytes),
             Spare: amount(pool.spare_bytes),

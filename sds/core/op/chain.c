@@ -123,6 +123,20 @@ static bool reads_as_zeros(uint8_t state)
 	return state == ASH_BLK_INHERIT || state == ASH_BLK_ZERO;
 }
 
+uint32_t chain_read_bytes(const struct chain_span *span, uint64_t node)
+{
+	uint8_t states[ASH_CHUNK_BLOCKS];
+	struct sds_chunk_info info;
+	uint32_t blocks = 0;
+
+	if (!sds_store_lookup(span->store, node, span->chunk, &info) || !info.small)
+		return span->blocks * ASH_BLOCK_BYTES;
+	sds_store_states(span->store, node, span->chunk, span->first, span->blocks, states);
+	for (unsigned i = 0; i < span->blocks; i++)
+		blocks += states[i] == ASH_BLK_DATA;
+	return blocks * ASH_BLOCK_BYTES;
+}
+
 bool chain_node_has(const struct chain_span *span, uint64_t node)
 {
 	uint64_t present[WORDS];

@@ -39,6 +39,8 @@ bool chain_may_merge(const struct sds_dev *dev, uint64_t merge_since);
 bool chain_layer_has(const struct chain_span *span, uint64_t layer);
 /* The same for a single node: the layer's overlay, or its twin. */
 bool chain_node_has(const struct chain_span *span, uint64_t node);
+/* What reading the blocks of a node costs. A small chunk reads only its cells. */
+uint32_t chain_read_bytes(const struct chain_span *span, uint64_t node);
 /* The blocks of the layer's stub that its overlay does not hide. Return: there are any. */
 bool chain_stub_shows(const struct sds_store *store, uint64_t layer, uint64_t chunk,
 		      uint64_t ret_blocks[ASH_CHUNK_BLOCKS / 64]);

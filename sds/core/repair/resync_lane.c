@@ -564,13 +564,32 @@ static bool a_stub_is_in_flight(const struct sds_sync *y)
 	return false;
 }
 
+/*
+ * Of a chunk that the target did not list, it has only what was replicated since. So the pieces in
+ * which a small chunk has no blocks need no comparison, and count as clean.
+ */
+static uint32_t empty_regions(const struct sds_lane *l)
+{
+	const struct sds_store *store = l->y->dev->store;
+	struct sds_chunk_info info;
+	uint32_t regions = 0;
+
+	if (!sds_store_lookup(store, l->node, l->chunk, &info) || !info.small)
+		return 0;
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b += SYNC_STEP_BLOCKS)
+		if (!chain_node_has(&(struct chain_span){store, l->chunk, b, SYNC_STEP_BLOCKS},
+				    l->node))
+			regions |= ash_regions_of(b, SYNC_STEP_BLOCKS);
+	return regions;
+}
+
 /* The next piece of the session's set; false: none can be taken now. */
 static bool take_piece(struct sds_lane *l)
 {
 	struct sds_sync *y = l->y;
 
 	for (; y->at < y->set.count; y->at++, y->block = 0) {
-		const struct sds_chunk_info *e = &y->set.entry[y->at];
+		struct sds_chunk_info *e = &y->set.entry[y->at];
 
 		if (waits_for_phase(l))
 			return false;
@@ -580,6 +599,8 @@ static bool take_piece(struct sds_lane *l)
 		l->chunk = e->chunk;
 		if (!still_ours(l))
 			continue;
+		if (e->lacking && y->stage == SYNC_CHUNKS && !y->block)
+			e->clean = empty_regions(l);
 		l->lacking = e->lacking;
 		l->suspect = e->suspect;
 		l->unsettled = e->unsettled;
@@ -669,6 +690,12 @@ static const struct ash_policy *policy_of(const struct sds_sync *y)
 	return sds_throttle_allows(&y->throttle, y->pg, in_flight) ? policy : NULL;
 }
 
+static uint32_t piece_bytes(const struct sds_lane *l, unsigned blocks)
+{
+	return chain_read_bytes(&(struct chain_span){l->y->dev->store, l->chunk, l->at, blocks},
+				l->node);
+}
+
 /*
  * The first lane of each session may use buffers that clients cannot, so that they cannot stop a
  * resync. Return: false if the policy does not let the step begin.
@@ -704,7 +731,7 @@ static bool step(struct sds_lane *l)
 		order.first = l->at;
 		order.blocks = (uint16_t)MIN(l->end - l->at, l->step);
 		order.buffer_blocks = SYNC_STEP_BLOCKS;
-		order.bytes = order.blocks * ASH_BLOCK_BYTES;
+		order.bytes = MAX(piece_bytes(l, order.blocks), SYNC_SMALL_BYTES);
 	}
 	l->why = order.why = pg_pace(y->pg);
 	l->urgent = order.urgent = pg_is_urgent(y->pg);

@@ -730,7 +730,8 @@ static uint64_t total(const struct sds_dev *dev)
 
 	sds_store_stats(dev->store, &st);
 	sds_store_seal_stats(dev->store, &sealed);
-	chunks = st.used - sealed.shard_extents + sealed.stubs;
+	chunks =
+		st.used - sealed.shard_extents - st.shared_extents + sealed.stubs + st.small_chunks;
 	return dev->parts ? chunks * dev->leads / dev->parts * ASH_CHUNK_BYTES : 0;
 }
 
@@ -762,19 +763,24 @@ static void take_order(struct sds_dev *dev, const struct ash_map_pool *pool, uin
 	sds_store_note_scrub(dev->store, pos, true);
 }
 
-/* A stub counts as a chunk in the schedule, but its holders pay for the bandwidth. */
+/*
+ * A stub or a small chunk counts as a chunk in the schedule. The stub's holders pay for the
+ * bandwidth, and the small chunk pays for its cells.
+ */
 static void charge(struct sds_dev *dev, const struct ash_map_pool *pool, uint64_t now)
 {
-	struct sds_scrub_plan *plan = &dev->scrub.plan, stub = *plan;
+	struct sds_scrub_plan *plan = &dev->scrub.plan, paid = *plan;
 	bool active = sds_pace_active(&dev->pace, now);
-	uint64_t bytes = total(dev);
+	const struct sds_scrub_state *sc = &dev->scrub;
+	struct chain_span span = {dev->store, sc->chunk, sc->at, piece_blocks(sc->node)};
+	uint64_t bytes = total(dev), piece = (uint64_t)span.blocks * ASH_BLOCK_BYTES;
+	uint64_t read = sds_is_twin(sc->node) ? 0 : chain_read_bytes(&span, sc->node);
 
-	sds_scrub_took(plan, &pool->scrub, now,
-		       (uint64_t)piece_blocks(dev->scrub.node) * ASH_BLOCK_BYTES, bytes, active);
-	if (!sds_is_twin(dev->scrub.node))
+	sds_scrub_took(plan, &pool->scrub, now, piece, bytes, active);
+	if (read == piece)
 		return;
-	sds_scrub_took(&stub, &pool->scrub, now, SYNC_SMALL_BYTES, bytes, active);
-	plan->free_ns = stub.free_ns;
+	sds_scrub_took(&paid, &pool->scrub, now, MAX(read, SYNC_SMALL_BYTES), bytes, active);
+	plan->free_ns = paid.free_ns;
 }
 
 static void look_at(struct sds *s, struct sds_dev *dev, uint64_t now)

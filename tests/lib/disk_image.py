@@ -11,7 +11,7 @@ from lib.labels import LABEL_OFFSETS, SEQUENCE_OFFSET
 BLOCK = 4096
 MIB = 1 << 20
 ENTRY_BYTES = 128
-USED, MARK_TABLE, STUB, SHARD, SHARD_TABLE = 1, 8, 16, 32, 64
+USED, MARK_TABLE, STUB, SHARD, SHARD_TABLE, SMALL, CELLS = 1, 8, 16, 32, 64, 128, 256
 GEOMETRY_OFFSET = 160
 CHECKSUM_OFFSET = 12
 CACHE_LOSSES_OFFSET = 304
@@ -32,6 +32,7 @@ class Entry:
     chunk: int
     flags: int
     first_run: tuple[int, int]  # of a shard: the extent and the first block
+    first_cell: tuple[int, int]  # likewise, of an entry with cells
 
 
 class Image:
@@ -94,11 +95,11 @@ class DiskImage(Image):
             spans = [(self.data(entry.number), MIB) for entry in self.entries(table)]
         found = []
         for offset, length in spans:
-            rows = struct.iter_unpack("<QQ32xI12xIH58x", self.read(offset, length))
-            for number, (node, chunk, flags, extent, first) in enumerate(rows):
+            rows = struct.iter_unpack("<QQ16xB15xI12xIH58x", self.read(offset, length))
+            for number, (node, chunk, cell, flags, extent, first) in enumerate(rows):
                 if flags & flag:
                     block = offset + number * ENTRY_BYTES // BLOCK * BLOCK
-                    found.append(Entry(number, block, node, chunk, flags, (extent, first)))
+                    found.append(Entry(number, block, node, chunk, flags, (extent, first), (extent, cell)))
         return found
 
 

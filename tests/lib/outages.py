@@ -34,7 +34,7 @@ PREVIOUS = {
 }
 HEAD_BLOCKS = 8  # only the start of each chunk is written and checked, which keeps the I/O small
 HEAD = HEAD_BLOCKS * BLOCK
-CHUNKS = {"hot": 80, "marked": 48, "sealed": 64, "freed": 24, "reusing": 24}
+CHUNKS = {"hot": 80, "marked": 48, "sealed": 64, "freed": 24, "reusing": 24, "scattered": 32}
 
 Place = tuple[str, int]  # a volume and an offset
 
@@ -165,6 +165,9 @@ class History:
             self.now.blocks |= {("snapshot", at): data for (volume, at), data in self.now.blocks.items()
                                 if volume == "marked"}
             self.discard("marked", range(16))
+            self.write("scattered", range(32))
+            c.ashlar("snapshot", "create", "--volume", "scattered", "--name", "base")
+            self.write("scattered", range(32), first=1, count=2)
         self.seal()
         c.ashlar("volume", "map", "snapshot", "sdc1", "--read-only")
         self.volumes.append("snapshot")
@@ -178,13 +181,16 @@ class History:
             self.discard("marked", range(16, 40))
             self.discard("sealed", range(8))
             self.write("sealed", range(24, 64), first=2)
+            self.discard("scattered", range(24, 32))
             self.seal()
+            self.write("scattered", range(24), first=1, count=3)
             self.write("hot", range(72), first=1, count=6)
         self.shut_down()
 
     def lead_to_staggered(self) -> None:
         with self.connected():
             self.discard("marked", range(40, 44))
+            self.write("scattered", range(16), first=3, count=2)
             self.write("hot", range(80), first=4, count=4)
         for server in reversed(SERVERS):
             self.c.control("stop", server)
@@ -195,6 +201,7 @@ class History:
         self.discard("marked", range(40 + first, 48, 2))
         self.discard("hot", range(first, 16, 2))
         self.write("hot", range(72 + first, 80, 2))
+        self.write("scattered", range(first, 32, 2), first=3, count=2)
         self.write("sealed", range(8 + first, 24, 2), first=3, count=1)
         self.write("hot", range(16, 64), first=2 + first, count=1)
 

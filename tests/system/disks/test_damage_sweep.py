@@ -12,7 +12,8 @@ import pytest
 
 from lib import sealing
 from lib.cluster import DevCluster
-from lib.disk_image import BLOCK, MARK_TABLE, MIB, SHARD, SHARD_TABLE, SSD_HEADER, STUB, USED, DiskImage, Entry, Image
+from lib.disk_image import (BLOCK, CELLS, MARK_TABLE, MIB, SHARD, SHARD_TABLE, SMALL, SSD_HEADER, STUB, USED, DiskImage,
+                            Entry, Image)
 from lib.labels import LABEL_OFFSETS
 from lib.outages import HEAD_BLOCKS, SERVERS, VICTIM, History, Outage, Place, is_reported
 from lib.snapshots import refused
@@ -42,7 +43,8 @@ def reused_extent(now: Outage, old: Outage) -> list[int]:
 
 
 def marks(now: Outage, old: Outage) -> list[int]:
-    return table_block(now, old, [entry for entry in now.disk.entries(USED, MARK_TABLE) if not entry.flags & STUB])
+    entries = now.disk.entries(USED, MARK_TABLE)
+    return table_block(now, old, [entry for entry in entries if not entry.flags & (STUB | SMALL)])
 
 
 def spread(offsets: list[int]) -> list[int]:
@@ -54,6 +56,7 @@ def data(now: Outage, old: Outage) -> list[int]:
     disk = now.disk
     others = {entry.number for entry in disk.entries(MARK_TABLE | SHARD_TABLE)}
     others |= {entry.first_run[0] for entry in disk.entries(SHARD, SHARD_TABLE)}
+    others |= {entry.first_cell[0] for entry in disk.entries(CELLS, MARK_TABLE)}
     heads = ([disk.data(extent, block) for block in range(HEAD_BLOCKS)] for extent in set(range(disk.extents)) - others)
     return spread([at for head in heads for at in changed(now, old, head)[:1]])
 
@@ -71,6 +74,11 @@ def checksums(now: Outage, old: Outage) -> list[int]:
 def shards(now: Outage, old: Outage) -> list[int]:
     disk = now.disk
     return spread(changed(now, old, [disk.data(*entry.first_run) for entry in disk.entries(SHARD, SHARD_TABLE)]))
+
+
+def cells(now: Outage, _: Outage) -> list[int]:
+    disk = now.disk
+    return spread([disk.data(*entry.first_cell) for entry in disk.entries(CELLS, MARK_TABLE)])
 
 
 def dirty_lines(now: Outage, with_data: bool) -> list[int]:
@@ -100,6 +108,8 @@ STRUCTURES: dict[str, Callable[[Outage, Outage], list[int]]] = {
     "data": data,
     "old_data": old_data,
     "shards": shards,
+    "small_chunks": lambda now, old: table_block(now, old, now.disk.entries(SMALL, MARK_TABLE)),
+    "cells": cells,
     "ssd_label": lambda now, old: [0],
     "ssd_header": lambda now, old: [SSD_HEADER],
     "ssd_table": lambda now, old: [now.ssd.table_block(min(now.ssd.dirty(), default=0))],
@@ -131,6 +141,9 @@ def cases(outage: str, structures: str, faults: tuple[str, ...] = FAULTS) -> lis
 NOT_OLDER = tuple(fault for fault in FAULTS if fault != "older")
 DISK_CASES = [
     *cases("clean", "label journal_end extents table_descriptor marks stubs shard_table checksums data shards"),
+    *cases("clean", "small_chunks cells"),
+    *cases("crash", "small_chunks cells", ("garbage", "older")),
+    *cases("staggered", "cells", ("garbage", "older")),
     *cases("clean", "reused_extents second_label", ("older",)),
     *cases("clean", "extents", ("misdirected",)),
     *cases("clean", "marker", ("zeros", "garbage", "discard", "wide")),
@@ -149,11 +162,11 @@ SSD_CASES = [
     *cases("crash", "ssd_header ssd_table ssd_data ssd_metadata"),
     *cases("abrupt", "ssd_table ssd_data", ("older",)),
 ]
-SALVAGE_CASES = cases("staggered", "journal_end table_descriptor extents marks stubs shard_table")
+SALVAGE_CASES = cases("staggered", "journal_end table_descriptor extents marks stubs shard_table small_chunks")
 QUICK = (2, False, Case("clean", "reused_extents", "older"))
 STATE_CASES = [case for outage in ("clean", "crash") for case in (
     *cases(outage, "map devices", FAULTS[:-1]), *cases(outage, "mdms uuid", NOT_OLDER[:-1]))]  # a discard leaves zeros
-LATENT = ("checksums", "data", "old_data", "shards", "ssd_data")  # an open does not read them
+LATENT = ("checksums", "data", "old_data", "shards", "cells", "ssd_data")  # an open does not read them
 
 
 def same_worker(replicas: int, cached: bool = False) -> pytest.MarkDecorator:

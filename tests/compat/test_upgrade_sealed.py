@@ -79,6 +79,32 @@ def test_rolling_upgrade_with_sealed_data(cluster_of: Callable[[str], MixedClust
     assert not any(device["checksum_errors"] for device in c.ashlar("device", "list", build=NEW)["devices"])
 
 
+def test_sparse_extents_shrink_after_the_upgrade(cluster_of: Callable[[str], MixedCluster]) -> None:
+    c = cluster_of("0.4.0")
+    c.up(mdms=1, sdss=3)
+    volume = Sealed(c)
+
+    def scatter(block: int) -> None:
+        for at in range(block * 4096, SIZE, MIB):
+            volume.data[at:at + 4096] = data = mixed(1, seed=at)[:4096]
+            volume.disk.pwrite(data, at)
+        volume.disk.flush()
+
+    def small_chunks() -> int:
+        return sum(device["small_overlays"] or 0 for device in c.ashlar("device", "list", build=NEW)["devices"])
+    scatter(7)
+    for name in c.nodes:
+        c.restart(name, NEW)
+    scatter(9)
+    assert small_chunks() == 0
+    c.upgrade()
+    wait_until("the extents to shrink", 90, lambda: small_chunks() == 2 * SIZE // MIB)
+    scatter(11)
+    volume.check_without("sds2", returns_as=NEW)
+    with c.opened("first", NEW) as snapshot:
+        assert snapshot.pread(SIZE, 0) == volume.first
+
+
 def test_the_disks_of_a_crashed_cluster_open_whole(cluster_of: Callable[[str], MixedCluster]) -> None:
     c = cluster_of("0.4.0")
     c.up(mdms=1, sdss=3)

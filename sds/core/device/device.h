@@ -54,6 +54,7 @@ struct sds_merge_state {
 	uint64_t cursor, next_ns;  /* of the table scan */
 	uint64_t layer, chunk;	   /* being merged; layer 0 = none */
 	bool busy, advanced;	   /* a step is in flight; it has merged something */
+	uint8_t result;		   /* of the step's chunk: enum merge_result in merge_step.c */
 	uint16_t copied, blocks;   /* the step's prefix so far, and the piece after it */
 	uint16_t copies, failures; /* its changes so far; failed reads of that piece */
 	uint64_t fold_ns;	   /* folds wait for room until then */
@@ -94,8 +95,8 @@ struct dev_space {
 	 */
 	uint64_t deferred, deferred_version;
 	/* Blocks of small chunks that do not amount to an extent yet: that have arrived, that
-	 * strays have freed, and that are left of the last extent of an allowance. */
-	uint32_t arrived_blocks, freed_blocks, allowed_blocks;
+	 * strays have freed or keep, and that are left of the last extent of an allowance. */
+	uint32_t arrived_blocks, freed_blocks, kept_blocks, allowed_blocks;
 	uint64_t entry_bytes; /* space_entry_bytes() at the last look */
 	bool swept;	      /* it was searched for strays since it was opened */
 };

@@ -381,6 +381,13 @@ void op_tick_held(struct sds_op *op, uint64_t now); /* waits for leases */
 /* The store's sds_store_policy_fn, and the enum sds_form of the operation's writes. */
 enum sds_small_policy overlay_policy(void *arg, uint64_t node, uint64_t chunk);
 uint8_t overlay_form(const struct sds_op *op);
+/* Whether any replica may hold the operation's chunk as a small one. */
+bool overlay_may_be_small(struct sds_op *op);
+/* Whether a block of that state counts towards SDS_SMALL_BLOCKS_MAX. */
+static inline bool overlay_is_stored(uint8_t state)
+{
+	return state == ASH_BLK_DATA || state == ASH_BLK_BAD;
+}
 /* Makes sure of an extent for the chunk, then calls @then; else waits, or answers NOSPACE. */
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op));
 /* The operation's volume was promised its room. */

@@ -228,6 +228,7 @@ static void undo(struct sds_op *op)
 
 static void refuse(struct sds_op *op)
 {
+	op->dev->space.allowed_blocks = 0; /* they may be of the extent that is returned */
 	allowance_return(op->dev, op_layer(op), op->chunk);
 	uint16_t status = starve_refuse(op);
 
@@ -534,7 +535,10 @@ static uint16_t take_allowance(const struct sds_op *op, enum sds_write_needs nee
 
 static enum sds_write_needs needs_of(const struct sds_op *op)
 {
-	if (op->h.op != ASH_OP_WRITE)
+	/* Zeroing a part of one block writes that block. */
+	if (!op->ses ||
+	    (op->h.op != ASH_OP_WRITE &&
+	     (op->blocks > 1 || (op->h.flags & ASH_F_NO_UNMAP) || op->h.length == ASH_BLOCK_BYTES)))
 		return SDS_NEEDS_EXTENT;
 	return sds_store_write_needs(op->dev->store, op_layer(op), op->chunk, op->first,
 				     op->blocks);
@@ -652,7 +656,7 @@ static void admit_on_all_replicas(struct sds_op *op)
 		return;
 	at = (size_t)((mark ?: inherited) - states);
 	step.first = (uint16_t)(op->first + at);
-	if (info.small || needs_of(op) == SDS_NEEDS_CELLS) {
+	if (overlay_may_be_small(op) || needs_of(op) == SDS_NEEDS_CELLS) {
 		step.kind = SDS_STORE_WRITE;
 		step.data = op->data + at * ASH_BLOCK_BYTES;
 		step.crc = op->crc + at;
@@ -665,7 +669,7 @@ static void admit_on_all_replicas(struct sds_op *op)
 static void write_ready(struct sds_op *op)
 {
 	op->change.steps = 0;
-	if (op->change.allocates && op->blocks > 1 && op_leads(op))
+	if (op->blocks > 1 && op_leads(op))
 		admit_on_all_replicas(op);
 	op->change.step[op->change.steps++] = (struct sds_step){.kind = SDS_STORE_WRITE,
 								.first = op->first,

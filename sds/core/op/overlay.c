@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Which chunks the store may keep small. See docs/internals/formats.md. */
+#include "common/base/gate.h"
 #include "sds/core/op/op.h"
 #include "sds/core/shard/memory_limit.h"
 
@@ -21,16 +22,31 @@ enum sds_small_policy overlay_policy(void *arg, uint64_t node, uint64_t chunk)
 	const struct ash_map_volume *vol = layer ? NULL : ash_map_volume_by_node(dev->s->map, node);
 	bool overlay;
 
-	if (layer ? layer->thick : !vol || !vol->thin)
+	if (!(ash_map_features(dev->s->map) & ASH_GATE_SMALL_OVERLAYS) ||
+	    (layer ? layer->thick : !vol || !vol->thin))
 		return SDS_SMALL_NEVER;
 	overlay = (layer && layer->parent_id) || sds_store_stub(dev->store, node, chunk, NULL);
 	return overlay && has_memory(dev) ? SDS_SMALL_NEW : SDS_SMALL_COPIES;
 }
 
+bool overlay_may_be_small(struct sds_op *op)
+{
+	uint8_t states[ASH_CHUNK_BLOCKS];
+	unsigned stored = 0;
+
+	if (!sds_store_states(op->dev->store, op_layer(op), op->chunk, 0, ASH_CHUNK_BLOCKS, states))
+		return false;
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
+		stored += overlay_is_stored(states[b]);
+	return stored && stored <= SDS_SMALL_BLOCKS_MAX &&
+	       overlay_policy(op->dev, op_layer(op), op->chunk) != SDS_SMALL_NEVER;
+}
+
 uint8_t overlay_form(const struct sds_op *op)
 {
-	if (op->of_peer && op_is_transfer(op))
-		return op->h.flags & ASH_F_NO_EXTENT ? SDS_FORM_SMALL : SDS_FORM_EXTENT;
-	return (op->h.flags & ASH_F_MERGE) && (op->of_peer || !op->ses) ? SDS_FORM_SPARSE
-									: SDS_FORM_AUTO;
+	bool merges = (op->h.flags & ASH_F_MERGE) && (op->of_peer || !op->ses);
+
+	if (!merges && !(op->of_peer && op_is_transfer(op)))
+		return SDS_FORM_AUTO;
+	return op->h.flags & ASH_F_NO_EXTENT ? SDS_FORM_SMALL : SDS_FORM_EXTENT;
 }

@@ -50,6 +50,7 @@ static void slot_prepare(struct sds_preq *preq)
 		m->h.op = ASH_OP_REPL_UNDO;
 	} else if (kind == SDS_STORE_WRITE) {
 		m->h.op = ASH_OP_REPL_WRITE;
+		m->h.flags |= op->ses ? 0 : op->h.flags & ASH_F_NO_EXTENT;
 		m->data = step->data;
 		m->data_bytes = m->h.length;
 		m->crc = step->crc;
@@ -69,6 +70,7 @@ static void slot_prepare(struct sds_preq *preq)
 	} else if (kind == SDS_STORE_BAD) {
 		m->h.op = ASH_OP_REPL_ZEROES;
 		m->h.status = ASH_BLK_BAD;
+		m->h.flags |= op->ses ? 0 : op->h.flags & ASH_F_NO_EXTENT;
 	} else {
 		m->h.op = ASH_OP_REPL_DISCARD;
 		m->h.flags |= kind == SDS_STORE_PRUNE ? ASH_F_FLUSH_FIRST : 0;

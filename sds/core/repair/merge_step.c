@@ -23,6 +23,13 @@ struct piece {
 	bool zero;
 };
 
+/* What the merge of a chunk does to the space that it takes. */
+enum merge_result {
+	TAKES_EXTENT, /* the target has an extent or gets one, and a source gives one back */
+	STAYS_SMALL,
+	GROWS, /* small chunks become an extent, which is more than they free */
+};
+
 static void copy_next(struct sds_op *op);
 
 static struct sds_merge_state *state_of(const struct sds_op *op)
@@ -107,9 +114,15 @@ static const struct ash_map_layer *source_of(const struct sds_op *op)
 	return ash_map_layer(op->s->map, op->h.node);
 }
 
+/* Only what gives its space back may borrow from the reserve. */
 static void change(struct sds_op *op, uint64_t layer, struct sds_step step,
 		   void (*then)(struct sds_op *op))
 {
+	enum merge_result result = state_of(op)->result;
+
+	op->all = step.kind != SDS_STORE_WRITE || result != GROWS;
+	op->h.flags = (op->h.flags & ASH_F_FUA) | (op->all ? ASH_F_MERGE : 0) |
+		      (result == STAYS_SMALL ? ASH_F_NO_EXTENT : 0);
 	op->layer = layer;
 	runner_change(op, &step, then);
 }
@@ -257,6 +270,19 @@ static bool awaits_replica(struct sds_op *op)
 	return true;
 }
 
+/* A copy that a replica may refuse must be one that can be undone, or one that needs no space. */
+static uint16_t blocks_of_one_state(const struct sds_op *op, struct piece p)
+{
+	uint8_t states[MERGE_COPY_BLOCKS];
+	uint16_t blocks = 1;
+
+	if (!sds_store_states(op->dev->store, op->target, op->chunk, p.first, p.blocks, states))
+		return p.blocks;
+	while (blocks < p.blocks && states[blocks] == states[0])
+		blocks++;
+	return blocks;
+}
+
 static void copy_next(struct sds_op *op)
 {
 	const struct ash_map_layer *layer = source_of(op);
@@ -266,6 +292,8 @@ static void copy_next(struct sds_op *op)
 
 	chain_resolve(&span, layer, op->target, op->state);
 	p = next_piece(op->state, m->copied);
+	if (m->result == GROWS && p.blocks && !p.zero)
+		p.blocks = blocks_of_one_state(op, p);
 	m->copied = p.first;
 	m->blocks = m->failures && !p.zero ? 1 : p.blocks;
 	if (!p.blocks || m->copies == MERGE_COPIES || pg_is_handing_over(op->pg) ||
@@ -293,8 +321,35 @@ static bool copies_unseal(struct sds_op *op, const struct ash_map_layer *source)
 	return false;
 }
 
+/* The target is judged by its blocks, because another replica may hold it in the other form. */
+static enum merge_result result_of(struct sds_op *op, const struct ash_map_layer *source)
+{
+	struct chain_span span = chain_span_of(op, 0, ASH_CHUNK_BLOCKS);
+	uint8_t target[ASH_CHUNK_BLOCKS] = {0};
+	unsigned before = 0, after = 0;
+	struct sds_chunk_info info;
+
+	if (overlay_policy(op->dev, op->target, op->chunk) == SDS_SMALL_NEVER)
+		return TAKES_EXTENT;
+	sds_store_states(span.store, op->target, op->chunk, 0, ASH_CHUNK_BLOCKS, target);
+	chain_resolve(&span, source, op->target, op->state);
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
+		before += overlay_is_stored(target[b]);
+		after += overlay_is_stored(target[b]) || overlay_is_stored(op->state[b]);
+	}
+	if (after <= SDS_SMALL_BLOCKS_MAX)
+		return STAYS_SMALL;
+	for (const struct ash_map_layer *l = source; l && l->id > op->target; l = l->parent)
+		if (sds_store_stub(span.store, l->id, op->chunk, NULL) ||
+		    (sds_store_lookup(span.store, l->id, op->chunk, &info) &&
+		     info.bytes == ASH_CHUNK_BYTES))
+			return TAKES_EXTENT;
+	return before <= SDS_SMALL_BLOCKS_MAX ? GROWS : TAKES_EXTENT;
+}
+
 static void copy_first(struct sds_op *op)
 {
+	state_of(op)->result = result_of(op, source_of(op));
 	ASH_ASSERT_SLOW(!find_hidden_stub(op->dev, source_of(op), op->chunk));
 	ASH_ASSERT_SLOW(!copies_unseal(op, source_of(op)));
 	copy_next(op);
@@ -344,6 +399,8 @@ static void step_done(struct sds_op *op, int status)
 {
 	struct sds_merge_state *m = state_of(op);
 
+	if (m->result == GROWS && status == -ENOSPC)
+		op->s->seal_events->merge_waits(op->run.dev, m->layer, MERGE_LACKS_ROOM);
 	/* The copies may have borrowed an extent, so the next step stays with the chunk. */
 	m->advanced |= status == -ESTALE && m->copies > 0;
 	merge_attempt_ended(op->run.dev);
@@ -372,5 +429,6 @@ int merge_step_start(struct sds_dev *dev, const struct ash_map_layer *layer,
 
 	m->copied = m->copies = m->failures = 0;
 	m->advanced = false;
+	m->result = TAKES_EXTENT;
 	return runner_start(dev->s, &merge_step, &order);
 }

@@ -157,6 +157,7 @@ static uint8_t kind_of_first(const struct sds_op *op)
 static void range_read(struct sds_op *op, int status)
 {
 	struct sds_reconcile *job = op->owner.context;
+	struct sds_chunk_info info;
 
 	/*
 	 * Damaged blocks must not win, and a secondary that may differ cannot repair them. A bad
@@ -167,6 +168,8 @@ static void range_read(struct sds_op *op, int status)
 		runner_end(op, -EBADMSG);
 		return;
 	}
+	if (sds_store_lookup(op->dev->store, op_layer(op), op->chunk, &info) && info.small)
+		op->h.flags |= ASH_F_NO_EXTENT;
 	job->blocks = 1;
 	while (job->blocks < op->blocks && op->state[job->blocks] == op->state[0])
 		job->blocks++;

@@ -106,7 +106,7 @@ struct sds_sync {
 	uint64_t cursor;     /* in the target's */
 	struct sync_list mine, theirs, set;
 	struct sync_phases phases; /* of @set */
-	uint32_t chunks;	   /* that we have of the group; 0 = not counted yet */
+	uint32_t chunks;	   /* what we have of the group, in MiB; 0 = not counted yet */
 	uint32_t at;		   /* in set: the next piece, */
 	uint16_t block;		   /* in its chunk */
 	struct sds_lane lane[SYNC_LANES];

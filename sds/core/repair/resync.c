@@ -10,6 +10,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "sds/core/repair/repair.h"
 
@@ -165,7 +166,7 @@ static void took_inventory(struct sds_sync *y, const struct ash_msg *m)
 {
 	struct ash_wire_inv wire;
 	struct ash_inv e;
-	uint64_t since;
+	uint64_t since, bytes = 0;
 
 	for (uint32_t at = 0; at + sizeof(wire) <= m->data_bytes; at += sizeof(wire)) {
 		struct sds_chunk_info info;
@@ -197,9 +198,9 @@ static void took_inventory(struct sds_sync *y, const struct ash_msg *m)
 		  "compare=%u",
 		  (unsigned long long)y->pg->pool->id, y->pg->pg, (unsigned long long)y->device,
 		  (unsigned long long)since, y->mine.count, y->theirs.count, y->set.count);
-	y->chunks = 0;
 	for (uint32_t i = 0; i < y->mine.count; i++)
-		y->chunks += !sds_is_twin(y->mine.entry[i].node);
+		bytes += y->mine.entry[i].bytes;
+	y->chunks = howmany(bytes, ASH_CHUNK_BYTES);
 	sync_list_done(&y->mine);
 	sync_list_done(&y->theirs);
 	y->at = 0;

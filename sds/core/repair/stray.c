@@ -96,12 +96,13 @@ static bool scan(struct sds *s, struct sds_dev *dev)
 				return true;
 			case LATER:
 				dev->strays_later = true;
-				kept += info[i].bytes;
+				kept += space_whole_extents(&dev->space.kept_blocks,
+							    info[i].bytes / ASH_BLOCK_BYTES);
 				break;
 			default:
 				break;
 			}
-		space_strays_kept(dev, kept / ASH_CHUNK_BYTES, !dev->stray_cursor);
+		space_strays_kept(dev, kept, !dev->stray_cursor);
 		dev->stray_cursor = next;
 		if (!next)
 			return false;

@@ -33,7 +33,7 @@ struct seal_counts {
 
 static inline bool seal_counts_matter(const struct seal_counts *c)
 {
-	return c->hot_bytes || c->stubs || c->hides_lost;
+	return c->hot_bytes || c->stubs || c->hides_lost || c->merge_wait;
 }
 
 struct seal_node {

@@ -20,6 +20,8 @@ struct sds_small_recovery {
 	struct sds_claimant *heads;  /* that have yet to claim their cells */
 	size_t pend_count, head_count, head_room;
 	uint64_t parts;
+	uint32_t buffered; /* 1 + the extent that is in sds_recovery.buf; 0 = none */
+	uint8_t tries;	   /* failed reads for the newest of @pends */
 	bool sorted;
 };
 
@@ -117,6 +119,8 @@ void sds_salvage_extents(struct sds_store *s, void (*done)(struct sds_store *s, 
 void sds_salvage_shards(struct sds_store *s, void (*done)(struct sds_store *s, int result));
 /* Before the entry @ext is indexed: resolves its conflicts with a journal that has gaps. */
 void sds_salvage_entry(struct sds_store *s, uint32_t ext);
+/* After indexing: frees the extent if its chunk is older than an entry of @seq that names it. */
+void sds_salvage_yield(struct sds_store *s, uint32_t ext, uint64_t seq);
 /* After indexing. -EBADMSG: one discard has destroyed checksum pages and data. */
 void sds_boundary_check(struct sds_store *s, void (*done)(struct sds_store *s, int result));
 /* Once the outcome of that check is durable. */

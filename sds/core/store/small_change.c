@@ -124,9 +124,10 @@ static enum fit fit_of(const struct sds_store *s, struct change *c)
 	bool small = sds_is_small(s, c->head);
 	enum sds_small_policy policy;
 
-	if (op->kind == SDS_STORE_ZERO ||
-	    sds_entry_stored_blocks(&c->small.states) > SDS_SMALL_BLOCKS_MAX)
+	if (sds_entry_stored_blocks(&c->small.states) > SDS_SMALL_BLOCKS_MAX)
 		return NEEDS_EXTENT;
+	if (op->kind == SDS_STORE_ZERO) /* one that cannot be undone is not worth the reserve */
+		return op->first_only || op->zero_only ? NEEDS_EXTENT : PREFERS_EXTENT;
 	if (op->kind != SDS_STORE_WRITE || op->form == SDS_FORM_SMALL)
 		return FITS_CELLS;
 	policy = op->form == SDS_FORM_EXTENT ? SDS_SMALL_NEVER
@@ -135,7 +136,7 @@ static enum fit fit_of(const struct sds_store *s, struct change *c)
 		return PREFERS_EXTENT;
 	if (small)
 		return is_worn_out(s, c) ? PREFERS_EXTENT : FITS_CELLS;
-	return policy == SDS_SMALL_NEW || op->form == SDS_FORM_SPARSE ? FITS_CELLS : PREFERS_EXTENT;
+	return policy == SDS_SMALL_NEW ? FITS_CELLS : PREFERS_EXTENT;
 }
 
 enum sds_write_needs sds_store_write_needs(const struct sds_store *s, uint64_t node, uint64_t chunk,
@@ -177,8 +178,8 @@ static bool can_take_extent(const struct sds_store *s, const struct sds_store_op
 
 static bool tries_growth(struct sds_store *s, const struct change *c)
 {
-	return !(sds_opx(c->op)->flags & SDS_X_GROWN) && can_take_extent(s, c->op) &&
-	       sds_move_grow(s, c->op, c->head, false);
+	return !(sds_opx(c->op)->flags & SDS_X_GROWN) && !s->ext[c->head].stays &&
+	       can_take_extent(s, c->op) && sds_move_grow(s, c->op, c->head, false);
 }
 
 /*
@@ -192,7 +193,7 @@ static bool is_admitted(struct sds_store *s, const struct change *c)
 	if (op->kind != SDS_STORE_WRITE || c->replaced == op->blocks)
 		return true;
 	op->all |= op->existed;
-	return ((op->all || op->rebuild) && s->smalls->free >= op->blocks) ||
+	return ((op->all || op->rebuild) && s->smalls->free >= op->blocks + SDS_SPARE_CELLS) ||
 	       sds_change_can_allocate(s, op);
 }
 
@@ -208,19 +209,20 @@ static bool has_cells(struct sds_store *s, const struct change *c)
 {
 	struct sds_store_op *op = c->op;
 	bool overwrites = c->replaced == op->blocks;
+	unsigned spare = overwrites ? 0 : SDS_SPARE_CELLS;
 	bool admitted = !overwrites && !sds_space_check(s, op) && !sds_discard_has_next_extent(s);
 
-	if (sds_cells_want_extent(s, op->blocks, overwrites ? 0 : SDS_SMALL_BLOCKS_MAX) &&
-	    (admitted || can_take_extent(s, op)))
+	if (sds_cells_want_extent(s, op->blocks, spare) && (admitted || can_take_extent(s, op)))
 		sds_cells_add_extent(s);
-	if (s->smalls->free >= op->blocks)
+	if (s->smalls->free >= op->blocks + spare)
 		return true;
 	if (s->vacating) {
 		wait_for_cells(s, op);
 		return false;
 	}
 	op->all |= overwrites;
-	if (!sds_change_can_allocate(s, op))
+	if (!(overwrites && sds_space_free(s) > s->held && !sds_discard_has_next_extent(s)) &&
+	    !sds_change_can_allocate(s, op))
 		return false;
 	sds_cells_add_extent(s);
 	return true;
@@ -280,9 +282,6 @@ static void write_begin(struct sds_store *s, struct change *c)
 	struct sds_store_op *op = c->op;
 	struct sds_opx *x = sds_opx(op);
 
-	if (c->head == SDS_NONE)
-		c->head = sds_marks_take(s, op->node, op->chunk);
-	sds_space_used(s, op->node, op->chunk);
 	memcpy(x->before_lo, c->before.lo, sizeof(x->before_lo));
 	memcpy(x->before_hi, c->before.hi, sizeof(x->before_hi));
 	journal_write(s, c);
@@ -306,6 +305,11 @@ static void apply(struct sds_store *s, struct change *c)
 
 	sds_journal_together(s, record_bytes(c));
 	seq = s->j.next_seq;
+	if (c->head == SDS_NONE)
+		c->head = sds_marks_take(s, op->node, op->chunk);
+	if (op->kind == SDS_STORE_WRITE || op->kind == SDS_STORE_ZERO)
+		sds_space_used(s, op->node, op->chunk);
+	s->ext[c->head].gathered = false;
 	op->small = true;
 	op->added_blocks = (int16_t)(sds_entry_data_blocks(&c->small.states) - c->small.counted);
 	if (op->kind == SDS_STORE_WRITE) {
@@ -347,6 +351,13 @@ static int check_entries(struct sds_store *s, const struct change *c)
 				    parts - sds_min(parts, c->small.parts) + (c->head == SDS_NONE));
 }
 
+static bool may_begin_small(const struct sds_store *s, const struct sds_store_op *op)
+{
+	return (op->kind == SDS_STORE_WRITE ||
+		(op->kind == SDS_STORE_BAD && op->form == SDS_FORM_SMALL)) &&
+	       is_enabled(s);
+}
+
 bool sds_small_change(struct sds_store *s, struct sds_store_op *op, uint32_t ext)
 {
 	bool small = sds_is_small(s, ext);
@@ -354,7 +365,7 @@ bool sds_small_change(struct sds_store *s, struct sds_store_op *op, uint32_t ext
 	enum fit fit;
 	int err;
 
-	if (!small && (op->kind != SDS_STORE_WRITE || !is_enabled(s)))
+	if (ext < s->marks.base || (!small && !may_begin_small(s, op)))
 		return false;
 	plan_change(s, op, ext, &c);
 	fit = fit_of(s, &c);

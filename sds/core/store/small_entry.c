@@ -89,6 +89,7 @@ bool sds_small_load(const struct sds_store *s, uint32_t head, struct sds_small *
 	const struct sds_entry *e = head == SDS_NONE ? &(struct sds_entry){0} : &s->ext[head].e;
 	bool whole = true;
 
+	assert(head >= s->marks.base);
 	small->parts = 0;
 	small->wide = head != SDS_NONE && !(e->flags & SDS_EXT_CELLS);
 	if (e->flags & SDS_EXT_CELLS) {

@@ -21,9 +21,11 @@
 #include "sds/core/store/store_int.h"
 
 #define SDS_SMALL_PARTS (SDS_SMALL_BLOCKS_MAX / SDS_ENTRY_CELLS)
+#define SDS_SPARE_CELLS SDS_SMALL_BLOCKS_MAX /* that only overwrites may take */
 #define SDS_CELL_IOS 256U
 #define SDS_VACATED_CELLS 8192U
 #define SDS_MOVES 4U
+#define SDS_UNREADABLE 16U
 #define SDS_SHARED_VICTIMS (ASH_CHUNK_BLOCKS + 1) /* the list of those being emptied */
 
 /*
@@ -86,6 +88,11 @@ struct sds_tidy {
 	uint64_t begun_ns, next_ns, ops; /* pacing, as in struct sds_compactor */
 };
 
+/* A chunk whose growth has met read errors, first and last at these times. */
+struct sds_unreadable {
+	uint64_t node, chunk, since_ns, last_ns;
+};
+
 struct sds_smalls {
 	sds_store_policy_fn *policy;
 	void *policy_arg;
@@ -103,6 +110,7 @@ struct sds_smalls {
 	struct sds_queue transfers; /* operations that wait for one of those */
 
 	struct sds_move move[SDS_MOVES];
+	struct sds_unreadable unreadable[SDS_UNREADABLE];
 	struct sds_tidy tidy;
 };
 

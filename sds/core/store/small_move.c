@@ -11,7 +11,8 @@
 #include "common/base/check.h"
 #include "sds/core/store/small_int.h"
 
-#define READS_MAX 3U /* before a required growth gives a block up */
+#define READS_MAX 3U		   /* by one required growth */
+#define PATIENCE_NS 50000000000ULL /* with read errors, which may pass */
 
 enum step {
 	IDLE,
@@ -60,6 +61,8 @@ static void end(struct sds_store *s, struct sds_move *m, int status)
 	s->moves--;
 	s->ops--;
 	s->wake_moves = s->again = true;
+	s->ext[m->from].stays |= op && status;
+	s->ext[m->from].gathered |= m->contiguous && !status;
 	sds_ext_unpin(s, m->from);
 	if (!op) {
 		sds_tidy_move_ended(s);
@@ -75,7 +78,7 @@ static void end(struct sds_store *s, struct sds_move *m, int status)
 	if (op->kind == SDS_STORE_WRITE || op->kind == SDS_STORE_ZERO)
 		sds_space_used(s, op->node, op->chunk);
 	op->bad_block = op->first_block;
-	sds_op_done(s, op, status);
+	sds_op_done(s, op, status == -EBADMSG ? -EIO : status);
 }
 
 static void cancel(struct sds_store *s, struct sds_move *m, int status)
@@ -296,13 +299,13 @@ static void written(struct sds_store_op *op, int status)
 static bool take_cells(struct sds_store *s, struct sds_move *m)
 {
 	unsigned count = sds_entry_data_blocks(&m->to.states);
-	bool lacking = s->smalls->free < count, wanted = lacking;
+	bool lacking = s->smalls->free < count + SDS_SPARE_CELLS, wanted = lacking;
 	bool allowed = sds_space_is_above_floor(s, m->op.node, m->op.chunk);
 
 	if (m->contiguous)
-		wanted = !sds_cells_are_contiguous(s, count);
+		wanted |= !sds_cells_are_contiguous(s, count);
 	else if (m->kind == SDS_MOVE_SHRINK)
-		wanted = sds_cells_want_extent(s, count, 0);
+		wanted |= sds_cells_want_extent(s, count, 0);
 	if (lacking && (m->kind == SDS_MOVE_SHRINK || m->rescue))
 		allowed = sds_space_has_any(s);
 	if (wanted && allowed && !sds_discard_has_next_extent(s))
@@ -345,6 +348,54 @@ static bool is_verified(struct sds_store *s, struct sds_move *m, int status)
 	return true;
 }
 
+static bool replaces_the_damage(const struct sds_move *m)
+{
+	uint64_t others[SDS_BITMAP_WORDS], any = 0;
+
+	memcpy(others, m->damaged, sizeof(others));
+	ash_bits_assign(others, m->trigger->first_block, m->trigger->blocks, false);
+	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
+		any |= others[i];
+	return !any;
+}
+
+/* Notes a failed attempt. Return: the errors have lasted so long that the blocks are given up. */
+static bool errors_persist(struct sds_store *s, const struct sds_move *m)
+{
+	struct sds_unreadable *all = s->smalls->unreadable, *u = all;
+	uint64_t now = s->port->turn_ns;
+
+	for (unsigned i = 0; i < SDS_UNREADABLE; i++) {
+		if (all[i].node == m->op.node && all[i].chunk == m->op.chunk) {
+			u = &all[i];
+			break;
+		}
+		u = all[i].last_ns < u->last_ns ? &all[i] : u;
+	}
+	if (u->node != m->op.node || u->chunk != m->op.chunk || now > u->last_ns + PATIENCE_NS)
+		*u = (struct sds_unreadable){m->op.node, m->op.chunk, now, now};
+	u->last_ns = now;
+	return now >= u->since_ns + PATIENCE_NS;
+}
+
+static void was_read(struct sds_store_op *op, int status);
+
+/* Return: the relocation goes on, without the damaged blocks. */
+static bool bears_damage(struct sds_store *s, struct sds_move *m, int status)
+{
+	if (m->rescue)
+		sds_stranded_note_chunk(s, m->op.node, m->op.chunk);
+	if (!m->required)
+		cancel(s, m, -EBADMSG);
+	else if (++m->reads < READS_MAX)
+		submit(s, m, SDS_STORE_READ, was_read);
+	else if (status == -EIO && !replaces_the_damage(m) && !errors_persist(s, m))
+		cancel(s, m, -EBADMSG);
+	else
+		return true;
+	return false;
+}
+
 static void was_read(struct sds_store_op *op, int status)
 {
 	struct sds_move *m = ash_container_of(op, struct sds_move, op);
@@ -354,15 +405,8 @@ static void was_read(struct sds_store_op *op, int status)
 		cancel(s, m, -ENODEV);
 		return;
 	}
-	if (!is_verified(s, m, status) && (!m->required || ++m->reads < READS_MAX)) {
-		if (m->rescue)
-			sds_stranded_note_chunk(s, op->node, op->chunk);
-		if (m->required)
-			submit(s, m, SDS_STORE_READ, was_read);
-		else
-			cancel(s, m, -EBADMSG);
+	if (!is_verified(s, m, status) && !bears_damage(s, m, status))
 		return;
-	}
 	ASH_ASSERT_RULE(MOVE_VERIFIED, !op->unknown);
 	if (m->kind == SDS_MOVE_GROW) {
 		sds_each_data(block, &m->to.states) {

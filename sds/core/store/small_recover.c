@@ -13,6 +13,8 @@
 #include "sds/core/store/recovery_int.h"
 #include "sds/core/store/small_int.h"
 
+#define TRIES 3U /* one read of the extent, and two of the cell */
+
 /* One block of an unsealed write. */
 struct sds_cell_pend {
 	uint64_t node, chunk;
@@ -85,38 +87,45 @@ static void roll_back(struct sds_store *s, const struct sds_cell_pend *p, struct
 
 static void verify_next(struct sds_store *s);
 
+static void judge(struct sds_store *s, const struct sds_cell_pend *p, const uint8_t *data)
+{
+	struct sds_small small;
+
+	if (is_current(s, p, &small) &&
+	    !sds_block_matches(small.cell[p->write.after.block].crc, data))
+		roll_back(s, p, &small);
+}
+
 /* An unreadable block may have been acknowledged. It keeps its cell, and its checksum guards it. */
-static void cell_read(struct ash_disk_op *d, int result)
+static void cells_read(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = d->owner;
 	const struct sds_cell_pend *p;
-	struct sds_recovery *r;
-	struct sds_small small;
+	struct sds_small_recovery *r;
 
 	if (sds_io_end(s, sds_io_of(d)))
 		return;
-	r = s->recovery;
+	r = &s->recovery->small;
+	p = &r->pends[r->pend_count - 1];
 	if (result == -ENODEV) {
-		r->check.done(s, result);
+		s->recovery->check.done(s, result);
 		return;
 	}
-	if (result && !r->single) {
-		r->single = true;
-		verify_next(s);
-		return;
-	}
-	r->single = false;
-	p = &r->small.pends[--r->small.pend_count];
-	if (result) {
-		set_dirty(s, p->head);
-		r->unverified++;
-	} else if (is_current(s, p, &small) &&
-		   !sds_block_matches(small.cell[p->write.after.block].crc, r->buf)) {
-		roll_back(s, p, &small);
+	if (!result && !r->tries) {
+		r->buffered = p->write.after.ext + 1;
+	} else if (!result || ++r->tries == TRIES) {
+		if (result)
+			set_dirty(s, p->head);
+		else
+			judge(s, p, s->recovery->buf);
+		s->recovery->unverified += result != 0;
+		r->tries = 0;
+		r->pend_count--;
 	}
 	verify_next(s);
 }
 
+/* Recent cells are adjacent, so their extent is read as a whole, unless that has failed. */
 static void verify_next(struct sds_store *s)
 {
 	struct sds_recovery *r = s->recovery;
@@ -124,14 +133,19 @@ static void verify_next(struct sds_store *s)
 
 	for (; r->small.pend_count && ASH_RULE(CELL_ROLLBACK); r->small.pend_count--) {
 		const struct sds_cell_pend *p = &r->small.pends[r->small.pend_count - 1];
+		const struct sds_cell *cell = &p->write.after;
 
-		if (!is_current(s, p, &small))
-			continue;
-		r->io.d.buf_index = -1;
-		sds_io_submit(s, &r->io, ASH_DISK_READ,
-			      sds_data_offset(s, p->write.after.ext, p->write.after.at), r->buf,
-			      ASH_BLOCK_BYTES, false, cell_read);
-		return;
+		if (r->small.buffered && r->small.buffered - 1 == cell->ext) {
+			judge(s, p, r->buf + (size_t)cell->at * ASH_BLOCK_BYTES);
+		} else if (is_current(s, p, &small)) {
+			r->small.buffered = 0;
+			r->io.d.buf_index = -1;
+			sds_io_submit(s, &r->io, ASH_DISK_READ,
+				      sds_data_offset(s, cell->ext, r->small.tries ? cell->at : 0),
+				      r->buf, r->small.tries ? ASH_BLOCK_BYTES : ASH_CHUNK_BYTES,
+				      false, cells_read);
+			return;
+		}
 	}
 	r->check.done(s, 0);
 }
@@ -139,7 +153,6 @@ static void verify_next(struct sds_store *s)
 void sds_small_verify(struct sds_store *s, void (*done)(struct sds_store *s, int result))
 {
 	s->recovery->check.done = done;
-	s->recovery->single = false;
 	verify_next(s);
 }
 
@@ -178,6 +191,8 @@ static bool claim_cells(struct sds_store *s, uint32_t head)
 	bool whole = sds_small_load(s, head, &small);
 
 	sds_each_data(block, &small.states) {
+		if (r->salvage)
+			sds_salvage_yield(s, small.cell[block].ext, s->ext[head].e.seq);
 		if (sds_cell_claim(s, &small.cell[block], s->ext[head].e.seq))
 			continue;
 		sds_entry_set_state(&small.states, block, ASH_BLK_BAD);

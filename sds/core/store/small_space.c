@@ -85,6 +85,11 @@ static struct sds_run find_hole(const struct sds_store *s, unsigned count)
 	return hole.blocks ? hole : hole_in(s, emptiest(s), count);
 }
 
+bool sds_cells_are_short(const struct sds_store *s)
+{
+	return s->smalls->chunks && s->smalls->free < SDS_SPARE_CELLS;
+}
+
 bool sds_cells_are_contiguous(const struct sds_store *s, unsigned count)
 {
 	return find_hole(s, count).blocks != 0;

@@ -83,11 +83,12 @@ static bool moves_cells(struct sds_store *s, uint32_t head)
 	bool rescue, gathers;
 	struct sds_move *m;
 
+	s->ext[head].stays &= !s->smalls->tidy.ages;
 	sds_small_load(s, head, &small);
 	rescue = select_cells(s, &small, &blocks);
 	gathers = sds_entry_empty(&blocks);
-	if (gathers && !(s->smalls->tidy.ages && s->disk->rotational && is_scattered(&small) &&
-			 is_idle(s, head)))
+	if (gathers && !(s->smalls->tidy.ages && s->disk->rotational && !s->ext[head].gathered &&
+			 is_scattered(&small) && is_idle(s, head)))
 		return false;
 	if (s->ext[head].io)
 		return false;

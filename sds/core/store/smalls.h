@@ -21,11 +21,13 @@ bool sds_move_pauses(struct sds_store *s, struct sds_store_op *op);
 /* Transfers the data blocks in the range of @op, whose chunk is pinned. */
 void sds_cells_transfer(struct sds_store *s, struct sds_store_op *op);
 void sds_small_read(struct sds_store *s, struct sds_store_op *op, uint32_t head);
-/* For a change of a chunk that has no extent. Return: false if the chunk is not to be small. */
+/* For any change of the chunk @ext. Return: false if the chunk is not to be small. */
 bool sds_small_change(struct sds_store *s, struct sds_store_op *op, uint32_t ext);
 /* Takes a failed write back, except for the head's record. Return: false without journal room. */
 bool sds_small_undo(struct sds_store *s, struct sds_store_op *op);
 
+/* Overwrites of small chunks may need a further shared extent, so one is kept free for them. */
+bool sds_cells_are_short(const struct sds_store *s);
 /* Cells in use by one node; shared extents; entries of small chunks. */
 uint64_t sds_small_cells_of(const struct sds_store *s, uint64_t node);
 void sds_small_stats(const struct sds_store *s, struct sds_store_stats *stats);

@@ -215,7 +215,6 @@ enum sds_store_kind {
 /* Whether a chunk without an extent stays small when it is written; see sds_store_set_policy(). */
 enum sds_form {
 	SDS_FORM_AUTO,	 /* as the policy and the pattern of writes say */
-	SDS_FORM_SPARSE, /* the same, but also under SDS_SMALL_COPIES: a merge's copy */
 	SDS_FORM_SMALL,	 /* if it fits: the copy of a small chunk */
 	SDS_FORM_EXTENT, /* not, if there is room: the copy of a chunk with an extent */
 };

@@ -600,6 +600,8 @@ static void set_begin(struct sds_store *s, struct sds_store_op *op, unsigned sta
 		return;
 	hold(s, op, &p);
 	set_states(&s->ext[x->ext].e, op, state);
+	if (op->kind == SDS_STORE_ZERO && (s->durable_incompat & SDS_INCOMPAT_SMALL))
+		s->ext[x->ext].e.flags |= SDS_EXT_KEPT;
 	record(s, op, SDS_JF_OPEN, NULL);
 }
 

@@ -69,7 +69,7 @@ static bool flags_valid(uint32_t flags)
 		       (SDS_EXT_SMALL | SDS_EXT_USED);
 	return flags == SDS_EXT_CELLS || flags == SDS_EXT_MARK_TABLE ||
 	       flags == SDS_EXT_SHARD_TABLE || flags == SDS_EXT_SHARD ||
-	       !(flags & ~(SDS_EXT_USED | SDS_EXT_UNSETTLED | SDS_EXT_RETIRED));
+	       !(flags & ~(SDS_EXT_USED | SDS_EXT_UNSETTLED | SDS_EXT_RETIRED | SDS_EXT_KEPT));
 }
 
 int sds_entry_decode(const uint8_t in[SDS_ENTRY_BYTES], struct sds_entry *e)

@@ -113,6 +113,7 @@ int sds_label_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_label_full *r
 #define SDS_EXT_SHARD 32u	/* in a shard table: see sds_shard_to_entry(); no other flag */
 #define SDS_EXT_SHARD_TABLE 64u /* as SDS_EXT_MARK_TABLE */
 #define SDS_EXT_SMALL 128u	/* in a mark table: the head entry of a small chunk */
+#define SDS_EXT_KEPT 512u	/* zeroed without unmapping, so the extent never shrinks */
 #define SDS_EXT_CELLS 256u	/* see sds_cells_to_entry(); alone, a part of a small chunk */
 
 /*

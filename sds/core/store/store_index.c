@@ -221,7 +221,7 @@ static void resv_remove(struct sds_store *s, struct sds_resv *r)
  * -EAGAIN: there will be; -ENOSPC. */
 static int one_more(const struct sds_store *s, uint64_t left)
 {
-	uint64_t not_ours = s->held + left;
+	uint64_t not_ours = s->held + left + sds_cells_are_short(s);
 
 	if (sds_space_free(s) > not_ours)
 		return 0;

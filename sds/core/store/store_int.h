@@ -89,6 +89,8 @@ struct sds_ext {
 	bool page_busy : 1; /* I/O to its checksum page is in flight */
 	bool touched : 1;   /* see sds_store_take_touched() */
 	bool aged : 1;	    /* unchanged since small_tidy.c last looked at it */
+	bool gathered : 1;  /* a small chunk that it has made contiguous, unchanged since */
+	bool stays : 1;	    /* a small chunk whose growth has failed since it last looked */
 	uint8_t overwrites; /* of a small chunk */
 };
 
@@ -493,8 +495,9 @@ struct sds_job {
 	const struct sds_chunk_info *list; /* stamp */
 	unsigned count;
 	uint64_t at, node, gen, last_seq;
-	uint64_t end;  /* of a drop: @at is a chunk's number if the node does not go far, */
-	bool by_chunk; /* else a place in the table */
+	uint64_t grown; /* sds_store_stats.grown at the start of a drop's pass */
+	uint64_t end;	/* of a drop: @at is a chunk's number if the node does not go far, */
+	bool by_chunk;	/* else a place in the table */
 	bool drop, waiting;
 	uint8_t pass;		    /* of a drop: the layer, its twin, its shards, the journal */
 	struct sds_shard_op *frees; /* for the last pass; NULL before */

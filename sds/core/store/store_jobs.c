@@ -51,6 +51,7 @@ static void drop_from_start(const struct sds_store *s, struct sds_job *job, uint
 {
 	job->node = node;
 	job->at = 0;
+	job->grown = s->stats.grown;
 	job->by_chunk = sds_store_chunks_end(s, node) <= s->high;
 	job->end = job->by_chunk ? sds_store_chunks_end(s, node) : sds_entries_end(s);
 }
@@ -196,10 +197,13 @@ static bool drop_shards(struct sds_store *s, struct sds_job *job)
 
 static bool drop_all(struct sds_store *s, struct sds_job *job)
 {
-	for (; job->pass < 2; job->pass++) {
+	while (job->pass < 2) {
 		if (!drop_some(s, job))
 			return false;
-		drop_from_start(s, job, sds_twin(job->node));
+		/* A chunk that grows gets an entry that the pass may have passed. */
+		job->pass += job->grown == s->stats.grown || !sds_store_chunks_of(s, job->node) ||
+			     job->status;
+		drop_from_start(s, job, job->pass ? sds_twin(job->node) : job->node);
 	}
 	if (job->pass == 2 && !drop_shards(s, job))
 		return false;

@@ -75,6 +75,14 @@ static void unindex(struct sds_store *s, uint32_t ext)
 		s->free[s->free_count++] = ext;
 }
 
+void sds_salvage_yield(struct sds_store *s, uint32_t ext, uint64_t seq)
+{
+	if (!(s->ext[ext].e.flags & SDS_EXT_USED) || s->ext[ext].e.seq >= seq)
+		return;
+	sds_sums_forget(s, ext);
+	unindex(s, ext);
+}
+
 static bool take_damaged(struct sds_store *s, uint32_t ext)
 {
 	struct sds_tblock *block = sds_tblock_of(s, ext);

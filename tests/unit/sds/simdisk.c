@@ -286,6 +286,9 @@ static void complete_one(struct simdisk *d, unsigned i)
 	if (op->kind == ASH_DISK_READ) {
 		int r = do_read(d, op);
 
+		for (unsigned v = 0; result && v < op->iovcnt;
+		     v++) /* a failed read delivers nothing */
+			memset(op->iov[v].iov_base, 0xbb, op->iov[v].iov_len);
 		result = result ? result : r;
 	} else if (op->kind == ASH_DISK_WRITE) {
 		do_write(d, op, result != 0);

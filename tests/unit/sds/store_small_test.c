@@ -18,6 +18,7 @@ static struct {
 	enum sds_small_policy policy;
 	uint64_t floor;
 	unsigned reads, data_writes, journal_writes;
+	bool unreadable;     /* all reads of data fail */
 	uint64_t unwritable; /* the next write of data there fails */
 } t;
 
@@ -40,6 +41,8 @@ static int watch(void *arg, const struct ash_disk_op *op)
 	t.data_writes += write && op->offset >= geo->data_offset;
 	t.journal_writes +=
 		write && op->offset >= geo->journal_offset && op->offset < geo->table_offset;
+	if (t.unreadable && op->kind == ASH_DISK_READ && op->offset >= geo->data_offset)
+		return -EIO;
 	if (!write || !t.unwritable || op->offset < t.unwritable)
 		return 0;
 	t.unwritable = 0;
@@ -174,9 +177,9 @@ static void no_chunk_is_small_before_the_label_says_so(void **state)
 
 static void the_policy_and_the_form_choose(void **state)
 {
-	static const bool small[][4] = {[SDS_SMALL_NEVER] = {false, false, true, false},
-					[SDS_SMALL_COPIES] = {false, true, true, false},
-					[SDS_SMALL_NEW] = {true, true, true, false}};
+	static const bool small[][3] = {[SDS_SMALL_NEVER] = {false, true, false},
+					[SDS_SMALL_COPIES] = {false, true, false},
+					[SDS_SMALL_NEW] = {true, true, false}};
 	uint64_t chunk = 0;
 
 	start(false, true);
@@ -413,6 +416,89 @@ static void a_cell_that_a_cache_has_lost_names_its_chunk(void **state)
 	assert_true(node == 1 && chunk == 1);
 }
 
+static void read_errors_that_pass_cost_no_block(void **state)
+{
+	start(false, true);
+	scatter(1, 20);
+	t.unreadable = true;
+	assert_int_equal(put(&t.r, 0, 100, 100, 1), -EIO);
+	rig_idle(&t.r, 400);
+	assert_int_equal(put(&t.r, 0, 100, 100, 1), -EIO);
+	t.unreadable = false;
+	assert_int_equal(put(&t.r, 0, 100, 100, 1), 0);
+	expect_scattered(0, 20);
+}
+
+static void a_bad_sector_does_not_keep_its_chunk_from_growing(void **state)
+{
+	start(false, true);
+	scatter(2, 3);
+	simdisk_medium_error(t.r.disk, offset_of(0, 4));
+	simdisk_medium_error(t.r.disk, offset_of(1, 4));
+	assert_int_equal(put(&t.r, 0, 3, 100, 1), 0); /* replaces it */
+	for (unsigned attempt = 0; attempt < 2; attempt++, rig_idle(&t.r, 260))
+		assert_int_equal(put(&t.r, 1, 100, 100, 1), -EIO);
+	assert_int_equal(put(&t.r, 1, 100, 100, 1), 0);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_READ, 1, 1, 4, 1), -EBADMSG);
+	expect(&t.r, 1, 7, 1, 3);
+}
+
+static void the_reserve_does_not_include_the_cells_for_overwrites(void **state)
+{
+	uint64_t chunk = 1;
+
+	start(false, true);
+	assert_int_equal(put(&t.r, 0, 1, SDS_SMALL_BLOCKS_MAX, 1), 0);
+	t.r.all = true;
+	while (!put(&t.r, chunk, 1, 7, 1))
+		chunk++;
+	assert_true(chunk > (EXTENTS - 2) * ASH_CHUNK_BLOCKS / 7 - 20);
+	for (unsigned round = 0; round < 6; round++) {
+		assert_int_equal(put(&t.r, chunk, 0, 100, 1), -ENOSPC);
+		assert_int_equal(put(&t.r, 0, 1, SDS_SMALL_BLOCKS_MAX, (uint8_t)round), 0);
+		if (round % 2)
+			cut();
+	}
+	expect(&t.r, 0, 1, SDS_SMALL_BLOCKS_MAX, 5);
+}
+
+static void gathering_and_compaction_come_to_rest(void **state)
+{
+	uint64_t moved;
+
+	start(false, true);
+	simdisk_handle(t.r.disk)->rotational = true;
+	for (unsigned first = 1; first < 53; first += 13)
+		for (unsigned chunk = 0; chunk < 110; chunk++)
+			assert_int_equal(put(&t.r, chunk, first, 13, 1), 0);
+	rig_idle(&t.r, 1200);
+	moved = stats().moved_cells;
+	rig_idle(&t.r, 1200);
+	assert_true(moved >= 110 * 52);
+	assert_int_equal(stats().moved_cells, moved);
+}
+
+static void zeroing_without_unmapping_keeps_its_extent(void **state)
+{
+	start(false, true);
+	scatter(1, 2);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_ZERO, 1, 0, 100, 50), 0);
+	cut();
+	assert_int_equal(put(&t.r, 0, 200, 1, 1), 0);
+	rig_idle(&t.r, 600);
+	assert_false(info_of(0).small);
+}
+
+static void the_copy_of_a_bad_block_is_small_too(void **state)
+{
+	start(false, true);
+	t.r.form = SDS_FORM_SMALL;
+	assert_int_equal(rig_op(&t.r, SDS_STORE_BAD, 1, 0, 3, 1), 0);
+	cut();
+	assert_true(info_of(0).small);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_READ, 1, 0, 3, 1), -ENODATA);
+}
+
 static void dropped(void *arg, int status)
 {
 	assert_int_equal(status, 0);
@@ -454,6 +540,12 @@ int main(int argc, char **argv)
 		TEST(a_lost_journal_end_brings_back_an_intact_cell),
 		TEST(a_cell_that_the_disk_refuses_to_a_cache_moves),
 		TEST(a_cell_that_a_cache_has_lost_names_its_chunk),
+		TEST(read_errors_that_pass_cost_no_block),
+		TEST(a_bad_sector_does_not_keep_its_chunk_from_growing),
+		TEST(the_reserve_does_not_include_the_cells_for_overwrites),
+		TEST(gathering_and_compaction_come_to_rest),
+		TEST(zeroing_without_unmapping_keeps_its_extent),
+		TEST(the_copy_of_a_bad_block_is_small_too),
 		TEST(dropping_a_node_frees_every_cell),
 	};
 

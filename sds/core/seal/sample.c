@@ -21,6 +21,7 @@
 #define CHUNK_COST 24U
 #define SLICE_PAUSE_NS (4 * MS)
 #define SAMPLES_MAX 4096U
+#define HOLES_PART 24U /* half of what the compactor leaves at most */
 #define FLOOR_NS                                                                                   \
 	(2 * SEC)	    /* a read starts this often, even if other work takes the whole budget \
 			     */
@@ -46,6 +47,7 @@ struct device_sample {
 	Pb__SampleReport pb;
 	uint64_t mirrored_bytes, shard_bytes; /* of the chunks that need no sample */
 	uint64_t plain_bytes;		      /* of the others */
+	uint64_t replaced_bytes;	      /* the present shards of those */
 	struct seal_queue queue;	      /* a candidate's entry is its weight */
 	struct draw_item *items;
 	/* The chunk that is being read. */
@@ -148,6 +150,7 @@ static void visit(struct device_sample *d, const struct sds_dev *dev, uint64_t l
 		     (seal_is_outdated(&part.stub, &d->sealing, d->sealing.data_shards) ||
 		      seal_is_wasteful(&part.stub, blocks, false))))) {
 		add_sealable(d, layer, chunk, blocks);
+		d->replaced_bytes += stub_bytes;
 	} else {
 		d->mirrored_bytes += (uint64_t)part.overlay_bytes * d->replicas;
 		d->shard_bytes += stub_bytes;
@@ -284,6 +287,7 @@ static void conclude(struct device_sample *d)
 
 	d->pb.mirrored_bytes = d->mirrored_bytes + r.mirrored_bytes;
 	d->pb.shard_bytes = d->shard_bytes + r.shard_bytes;
+	d->pb.shard_bytes += MIN(d->replaced_bytes / 2, d->pb.shard_bytes / HOLES_PART);
 	d->pb.error_bytes = r.error_bytes;
 	d->pb.samples = d->wanted;
 }

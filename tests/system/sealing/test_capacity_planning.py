@@ -212,9 +212,12 @@ def assert_predicts(c: DevCluster, *settings: object) -> Json:
     assert shown(c)["erasure_code"] == code and raw_bytes(c) == before
     c.ashlar("pool", "set", "pool1", *settings, "--seal-after", "1s", "--force")
     sealing.wait_protected(c)
-    sealing.wait_shown(c, "all to be sealed", lambda s: s["sealed_chunks"] and not s["due_chunks"] and
-                       s["data_bytes"] and s["sealable_bytes"] < MIB and 3 * s["dead_shard_bytes"] < 7 * MIB,
-                       seconds=90)
+
+    def settled(s: Json) -> bool:
+        """After a recode, the compactor leaves holes of two extents per device, or a twelfth of the shards."""
+        return bool(s["sealed_chunks"] and not s["due_chunks"] and s["data_bytes"] and s["sealable_bytes"] < MIB and
+                    3 * s["dead_shard_bytes"] < (max(2 * 7 * MIB, s["shard_bytes"] / 12) if code else 7 * MIB))
+    sealing.wait_shown(c, "all to be sealed", settled)
     actual = raw_bytes(c)
     print(f"{settings}: predicted {predicted['predicted_bytes'] / MIB:.1f} ± {predicted['margin_bytes'] / MIB:.1f} MiB "
           f"from {predicted['sampled_chunks']} of {predicted['chunks']} chunks, actual {actual / MIB:.1f} MiB")

@@ -127,7 +127,10 @@ def test_incompressible_overwrites_fill_the_pool_and_discards_recover_it(make_cl
 
 
 @pytest.mark.full
-def test_random_overwrites_of_a_nearly_full_sealed_pool_succeed(make_cluster: MakeCluster) -> None:
+@pytest.mark.parametrize("size, alignment", [pytest.param(BLOCK, BLOCK, id="cells"),
+                                             pytest.param(4 * BLOCK, MIB, id="extents")])
+def test_random_overwrites_of_a_nearly_full_sealed_pool_succeed(make_cluster: MakeCluster, size: int,
+                                                                alignment: int) -> None:
     c, rng = start(make_cluster, "--device-size", "256MiB", **PAIRS), random.Random(1)
     capacity = sum(device["capacity_bytes"] for device in c.ashlar("device", "list")["devices"])
     data = [bytearray(sealed(c, f"v{n}", noise(int(0.8 * 0.9 * capacity / 1.55 / 8 / MIB), n))) for n in range(8)]
@@ -135,8 +138,8 @@ def test_random_overwrites_of_a_nearly_full_sealed_pool_succeed(make_cluster: Ma
     for n, image in enumerate(data):
         with attached(c, f"v{n}") as disk:
             for _ in range(150):
-                at = BLOCK * rng.randrange(len(image) // BLOCK)
-                image[at:at + BLOCK] = block = rng.randbytes(BLOCK)
+                at = alignment * rng.randrange(len(image) // alignment)
+                image[at:at + size] = block = rng.randbytes(size)
                 disk.pwrite(block, at)
     assert_no_replica_dropped(c, before)
     assert all(contents(c, f"v{n}") == image for n, image in enumerate(data))

@@ -167,11 +167,27 @@ def test_space_is_exclusive_shared_or_reclaimable(c):
         fill(disk, b"a", 8)
         c.ashlar("snapshot", "create", "s", "--volume", "v")
         for chunk in range(3):
-            disk.pwrite(b"b" * 4096, chunk * MIB)
+            disk.pwrite(b"b" * 16384, chunk * MIB)  # begins a sequential write, so it takes an extent
     wait_space(c, "pool", "pool1", used=11, exclusive=3, shared=8, reclaimable=0, provisioned=16)
     wait_space(c, "snapshot", "s", exclusive=0, shared=8, reclaimable=3)
     c.ashlar("snapshot", "delete", "s")
     wait_space(c, "pool", "pool1", used=8, exclusive=8, shared=0, reclaimable=0)
+
+
+def test_scattered_writes_under_a_snapshot_take_their_own_size(c: DevCluster) -> None:
+    """The 256 blocks make 1 MiB. Each device rounds its share up."""
+    c.ashlar("volume", "create", "v", "--size", "32MiB")
+    with attached(c, "v") as disk:
+        fill(disk, b"a", 32)
+        c.ashlar("snapshot", "create", "s", "--volume", "v")
+        for at in range(4096, 32 * MIB, MIB // 8):
+            disk.pwrite(b"b" * 4096, at)
+    wait_until("the cells", 30, lambda: 33 * MIB <= c.ashlar("pool", "show", "pool1")["used_bytes"] <= 36 * MIB)
+    expected = (b"a" * 4096 + b"b" * 4096).ljust(MIB // 8, b"a") * 256
+    assert_contents(c, {"v": expected, "s": b"a" * 32 * MIB})
+    c.ashlar("snapshot", "delete", "s")
+    wait_space(c, "pool", "pool1", used=32)
+    assert_contents(c, {"v": expected})
 
 
 @pytest.mark.full

@@ -147,6 +147,8 @@ static void create_system(struct model_cluster *c)
 	create.uuid = (ProtobufCBinaryData){sizeof(uuid), uuid};
 	create.name = (char[]){"model"};
 	create.features = ASH_GATE_SUPPORTED;
+	if (c->shape.whole_extents)
+		create.features &= ~(uint64_t)ASH_GATE_SMALL_OVERLAYS;
 	create.n_mdms = 1;
 	create.mdms = &members;
 	ADMIN(c, system_create, SYSTEM_CREATE, &create);
@@ -249,7 +251,7 @@ static void add_volume(struct model_cluster *c, unsigned index)
 	add.name = name;
 	add.pool = c->pool;
 	add.size = c->shape.volume_bytes;
-	add.thin = c->shape.data_shards;
+	add.thin = model_is_thin(&c->shape);
 	volume->client = &c->client[index % MODEL_CLIENTS];
 	limits.iops = c->shape.iops_limit;
 	limits.bytes_per_s = c->shape.bytes_per_s_limit;
@@ -338,6 +340,23 @@ static void seal_volumes(struct model_cluster *c)
 	}
 }
 
+void model_snapshot(struct model_cluster *c, unsigned number)
+{
+	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT, *defs = &def;
+	Pb__CmdSnapshot snapshot = PB__CMD_SNAPSHOT__INIT;
+	char name[32];
+
+	snapshot.defs = &defs;
+	snapshot.n_defs = 1;
+	def.name = name;
+	for (unsigned v = 0; v < c->shape.volumes; v++) {
+		snprintf(name, sizeof(name), "vol%u-%u", v + 1, number);
+		def.volume = ash_map_volume_by_node(c->sim.map, c->volume[v].node)->id;
+		snapshot.request = sim_rand(c->sim.w) | 1;
+		ADMIN(c, snapshot, SNAPSHOT, &snapshot);
+	}
+}
+
 static void on_opened(void *arg, int result, struct sdc_vol *vol, const char *message)
 {
 	struct model_volume *volume = arg;
@@ -379,7 +398,7 @@ static void make_hosts(struct model_cluster *c)
 					    c->shape.disk_bytes))
 				sim_fail(w, "setup", "the disks are too small");
 		for (unsigned d = 0; d < c->shape.disks; d++)
-			s->disk[d].exact = c->shape.data_shards;
+			s->disk[d].exact = model_is_thin(&c->shape);
 	}
 	for (unsigned i = 0; i < MODEL_CLIENTS; i++) {
 		struct model_client *client = &c->client[i];
@@ -421,7 +440,7 @@ struct model_cluster *model_cluster_new(struct sim_world *w, const struct model_
 	fabric->latency_ns = LINK_LATENCY_NS;
 	fabric->bytes_per_s = shape->link_bytes_per_s;
 	fabric->place_chance = 1000;
-	fabric->sampled = !shape->data_shards;
+	fabric->sampled = !model_is_thin(shape);
 	c->sim.mdm = sim_mdm_new(w, fabric, 1);
 	sim_mdm_watch(c->sim.mdm, follow_map, &c->sim);
 	sim_operator_start(&c->sim);

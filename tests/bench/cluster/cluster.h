@@ -10,6 +10,7 @@
 #define MODEL_DISKS_MAX 16U
 #define MODEL_CLIENTS 4U
 #define MODEL_VOLUMES_MAX 256U
+#define MODEL_SNAPSHOTS_MAX 200U
 
 struct model_shape {
 	uint64_t servers, disks, fault_sets; /* servers join the fault sets round-robin */
@@ -18,8 +19,16 @@ struct model_shape {
 	uint64_t replicas, data_shards; /* 0: the volumes are not sealed */
 	uint64_t pgs, spare_percent, grace_s;
 	uint64_t volumes, volume_bytes, iops_limit, bytes_per_s_limit;
-	Pb__Policy policy; /* for rebuilds */
+	uint64_t snapshots, change_percent; /* of each volume; what is overwritten after each */
+	bool whole_extents;		    /* the cluster lacks the feature small-overlays */
+	Pb__Policy policy;		    /* for rebuilds */
 };
+
+/* Thin volumes need disks that keep whole blocks, because tables are stored in extents. */
+static inline bool model_is_thin(const struct model_shape *shape)
+{
+	return shape->data_shards || shape->snapshots;
+}
 
 struct model_server {
 	struct model_cluster *cluster;
@@ -69,6 +78,8 @@ struct model_cluster *model_cluster_new(struct sim_world *w, const struct model_
 void model_cluster_free(struct model_cluster *c);
 /* Runs the world for @ns, or until it fails. */
 void model_run(struct model_cluster *c, uint64_t ns);
+/* Takes snapshot @number of every volume. */
+void model_snapshot(struct model_cluster *c, unsigned number);
 /* The PG map entry of a chunk. */
 const struct ash_row *model_row(const struct model_cluster *c, uint64_t node, uint64_t chunk);
 struct model_disk *model_disk_of(struct model_cluster *c, uint64_t device);

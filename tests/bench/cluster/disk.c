@@ -98,7 +98,11 @@ static void transfer_pages(struct model_disk *d, const struct ash_disk_op *op)
 	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
 		page.crc[i] = crc;
 	for (uint64_t at = 0; at < op->bytes; at += ASH_BLOCK_BYTES, h++) {
-		if (op->kind == ASH_DISK_READ) {
+		uint64_t block = (op->offset + at) / ASH_BLOCK_BYTES;
+
+		if (d->exact && (op->kind == ASH_DISK_WRITE || ash_htab_get(&d->pages, block))) {
+			transfer_block(d, block, data + at, op->kind == ASH_DISK_READ);
+		} else if (op->kind == ASH_DISK_READ) {
 			page.node = h->node;
 			page.chunk = h->chunk;
 			page.birth = h->birth;

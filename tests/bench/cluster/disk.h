@@ -36,7 +36,7 @@ struct model_disk {
 	uint8_t *metadata;
 	struct page_header *headers;
 	uint64_t *blocks;
-	bool exact;	       /* stores whole data blocks, as shards need */
+	bool exact;	       /* stores data blocks and checksum pages as written */
 	struct ash_htab pages; /* those that are not zeros, by number */
 	uint64_t filled;       /* extents, from the first */
 	struct ash_disk_op **queue, *active;

@@ -26,7 +26,7 @@ struct model_load {
 	struct sim_world *w;
 	struct model_load_spec spec;
 	struct ash_prng rng; /* its own, so that every policy gets the same requests */
-	uint64_t begun_ns;
+	uint64_t begun_ns, started;
 	unsigned active, in_flight;
 	bool draining;
 	struct sim_event arrival;
@@ -114,7 +114,7 @@ static void end(struct request *r, int status)
 	r->next_free = l->free;
 	l->free = r;
 	l->in_flight--;
-	if (!l->spec.iops && !l->draining)
+	if (!l->spec.iops && !l->draining && !model_load_is_spent(l))
 		begin(l, r->volume);
 }
 
@@ -201,6 +201,7 @@ static void begin(struct model_load *l, unsigned volume)
 		.done = on_io,
 		.owner = r};
 	l->in_flight++;
+	l->started++;
 	if (l->spec.bare) {
 		submit_bare(&r->limited);
 		return;
@@ -231,7 +232,7 @@ struct model_load *model_load_new(struct model_cluster *c, const struct model_lo
 	l->spec = *spec;
 	l->begun_ns = l->w->now;
 	l->arrival.fn = on_arrival;
-	ash_prng_seed(&l->rng, ~l->w->seed);
+	ash_prng_seed(&l->rng, ~l->w->seed + spec->stream);
 	for (unsigned v = 0; v < c->shape.volumes; v++)
 		ash_limiter_set(&l->limiter[v], c->shape.iops_limit, c->shape.bytes_per_s_limit);
 	return l;
@@ -263,6 +264,11 @@ void model_load_activate(struct model_load *l, unsigned volumes)
 void model_load_change_data(struct model_load *l)
 {
 	memset(l->write_data, 1, sizeof(l->write_data));
+}
+
+bool model_load_is_spent(const struct model_load *l)
+{
+	return l->spec.total && l->started >= l->spec.total;
 }
 
 void model_load_drain(struct model_load *l)

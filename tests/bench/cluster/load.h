@@ -7,8 +7,10 @@
 
 struct model_load_spec {
 	uint64_t read_percent, read_bytes, write_bytes;
+	uint64_t stream; /* selects another sequence of requests */
 	/* Closed loop: each active volume keeps @depth I/Os in flight. */
 	uint64_t depth;
+	uint64_t total; /* it starts no more than these; 0: no limit */
 	/* Open loop, if @iops is set: Poisson arrivals at each of the two rates for @phase_s. */
 	uint64_t iops, light_iops, phase_s;
 	/* Bypasses the cores: the same limits, and the same places on the same disks. */
@@ -30,6 +32,8 @@ void model_load_free(struct model_load *l);
 void model_load_activate(struct model_load *l, unsigned volumes);
 /* Later writes have other contents than all before, so that a resync has to send them. */
 void model_load_change_data(struct model_load *l);
+/* Whether all of spec->total has been started. */
+bool model_load_is_spent(const struct model_load *l);
 /* Starts no more I/O, and runs the world until all has completed. */
 void model_load_drain(struct model_load *l);
 

@@ -23,6 +23,8 @@
 	X("pgs", shape.pgs, COUNT, 16, 65536, "4096", "PGs of the pool")                           \
 	X("replicas", shape.replicas, COUNT, 2, 3, "2", "of the pool")                             \
 	X("data-shards", shape.data_shards, COUNT, 0, 8, "0", "seal the volumes first; 0: do not") \
+	X("snapshots", shape.snapshots, COUNT, 0, MODEL_SNAPSHOTS_MAX, "0", "of each volume")      \
+	X("change", shape.change_percent, PERCENT, 1, 100, "2", "overwritten after each snapshot") \
 	X("spare", shape.spare_percent, PERCENT, 0, 90, "25", "spare capacity")                    \
 	X("grace", shape.grace_s, SECONDS, 1, DAY_S, "60", "before a server is rebuilt")           \
 	X("volumes", shape.volumes, COUNT, 1, MODEL_VOLUMES_MAX, "30", "fully written volumes")    \
@@ -58,6 +60,7 @@ static const struct ash_option options[] = {
 	 ASH_OPTION_SETTING},
 	{"rebuild", "POLICY", "as for `ashlar simulate`", "limit-concurrent", ASH_OPTION_SETTING},
 	{"bare", NULL, "send the load straight to the disks", NULL, ASH_OPTION_FLAG},
+	{"whole-extents", NULL, "run without small overlays", NULL, ASH_OPTION_FLAG},
 	{"trace", NULL, "print logs, I/Os and disk requests", NULL, ASH_OPTION_FLAG},
 	NUMBERS(OPTION){0},
 };
@@ -114,9 +117,10 @@ static struct ash_error check_plan(const struct model_plan *plan)
 		return ash_error_make(ASH_E_USAGE, "--volume-size must be a multiple of 1 MiB");
 	if (MIB % load->read_bytes || MIB % load->write_bytes)
 		return ash_error_make(ASH_E_USAGE, "I/O sizes must be powers of two");
-	if (plan->shape.data_shards && (load->bare || load->read_percent < 100))
-		return ash_error_make(ASH_E_USAGE,
-				      "--data-shards needs --reads 100, without --bare");
+	if (model_is_thin(&plan->shape) && (load->bare || load->read_percent < 100))
+		return ash_error_make(
+			ASH_E_USAGE,
+			"--data-shards and --snapshots need --reads 100, without --bare");
 	if (load->bare && plan->fault != MODEL_NO_FAULT)
 		return ash_error_make(ASH_E_USAGE, "--bare cannot survive an --event");
 	if (plan->outage_s && (plan->outage_s < 2 || plan->fault < MODEL_LOSE_SDS))
@@ -136,6 +140,7 @@ static struct ash_error read_plan(const struct ash_conf *conf, struct model_plan
 		return err;
 	plan->shape.disk_type = model_disk_type(ash_conf_get(conf, "disk", ""));
 	ash_conf_switch(conf, "bare", &plan->load.bare);
+	ash_conf_switch(conf, "whole-extents", &plan->shape.whole_extents);
 	ash_conf_switch(conf, "trace", &plan->trace);
 	if (plan->active > plan->shape.volumes)
 		plan->active = plan->shape.volumes;

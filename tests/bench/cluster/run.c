@@ -8,6 +8,7 @@
 #define MIB (1024.0 * 1024.0)
 #define FAILOVER_S 2U /* after a fault; reported separately */
 #define LOOKS_PER_SECOND 10U
+#define LAYER_DEPTH 4U
 
 struct totals {
 	unsigned second;
@@ -203,15 +204,43 @@ static void run_plan(struct run *r)
 	model_load_drain(r->load);
 }
 
+/* Takes a snapshot, then overwrites random blocks. Return: that load, which has drained. */
+static struct model_load *add_layer(struct model_cluster *c, unsigned number)
+{
+	const struct model_shape *shape = &c->shape;
+	uint64_t blocks = shape->volumes * shape->volume_bytes / ASH_BLOCK_BYTES;
+	struct model_load_spec spec = {.write_bytes = ASH_BLOCK_BYTES,
+				       .stream = number,
+				       .depth = LAYER_DEPTH,
+				       .total = blocks * shape->change_percent / 100};
+	struct model_load *load;
+	uint64_t begun_ns;
+
+	model_snapshot(c, number);
+	begun_ns = c->sim.w->now;
+	load = model_load_new(c, &spec);
+	model_load_activate(load, (unsigned)shape->volumes);
+	while (!model_load_is_spent(load) && sim_step(c->sim.w))
+		;
+	model_load_drain(load);
+	printf("result=layer number=%u iops=%.0f\n", number,
+	       (double)spec.total * SIM_S / (double)(c->sim.w->now - begun_ns));
+	return load;
+}
+
 bool model_execute(const struct model_plan *plan)
 {
+	struct model_load *layer[MODEL_SNAPSHOTS_MAX];
 	struct run r = {.plan = plan};
+	unsigned layers = 0;
 	struct sim_world w;
 	bool failed;
 
 	sim_world_init(&w, plan->seed);
 	w.tracing = plan->trace;
 	r.c = model_cluster_new(&w, &plan->shape);
+	for (; layers < plan->shape.snapshots && !w.failed; layers++)
+		layer[layers] = add_layer(r.c, layers + 1);
 	r.load = model_load_new(r.c, &plan->load);
 	if (!w.failed)
 		run_plan(&r);
@@ -220,6 +249,8 @@ bool model_execute(const struct model_plan *plan)
 		fprintf(stderr, "ashlar-bench-cluster: %s: %s\n", w.check, w.verdict);
 	model_cluster_free(r.c);
 	model_load_free(r.load);
+	while (layers)
+		model_load_free(layer[--layers]);
 	sim_world_done(&w);
 	return !failed;
 }

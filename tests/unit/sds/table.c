@@ -16,7 +16,7 @@ struct sds_store *table_new(uint32_t extents)
 	ash_list_init(&s->inflight);
 	s->extents = s->marks.base = extents; /* it has no mark tables */
 	s->ext = ash_xcalloc(extents, sizeof(*s->ext));
-	if (sds_index_init(s))
+	if (sds_index_init(s) || sds_smalls_init(s))
 		abort();
 	s->jobs_end = &s->jobs;
 	s->in_turn = true; /* of those who use it: nothing is posted */
@@ -32,6 +32,7 @@ struct sds_store *table_new(uint32_t extents)
 void table_free(struct sds_store *s)
 {
 	sds_index_done(s);
+	sds_smalls_done(s);
 	free(s->ext);
 	free(s);
 }

@@ -13,7 +13,8 @@
 
 #include "proto/mgmt/objects.pb-c.h"
 
-#define ASH_MAP_FILE_MAX_BYTES ((size_t)256 << 20)
+/* The largest map, of 2 GiB, and the deltas that may follow it until an SDS compacts the file. */
+#define ASH_MAP_FILE_MAX_BYTES ((size_t)5 << 30)
 
 /* Zero-initialise; free @data. */
 struct ash_map_file {

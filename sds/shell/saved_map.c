@@ -16,6 +16,7 @@
 #include "common/map/map_file.h"
 
 #define COMPACT_SLACK_BYTES ((size_t)1 << 20)
+#define BACKLOG_MAX_BYTES ((size_t)128 << 20)
 #define PART_BYTES ((size_t)4 << 20) /* fits into a request */
 
 struct sds_saved_map {
@@ -25,9 +26,10 @@ struct sds_saved_map {
 	uint8_t system[16];
 	char displaced[ASH_UUID_TEXT]; /* the file is of this other system; empty if not */
 	uint64_t version;
-	size_t base_bytes; /* of the image's first record */
-	size_t submitted;  /* prefix of the image given to the writer; 0 after a new full map */
-	bool follows;	   /* the image ends with the previous map of this process */
+	size_t base_bytes;    /* of the image's first record */
+	size_t submitted;     /* prefix of the image given to the writer; 0 after a new full map */
+	size_t backlog_bytes; /* of the deltas since the writer was last given anything */
+	bool follows;	      /* the image ends with the previous map of this process */
 	bool writing, failed;
 	void (*drained)(void *arg);
 	void *drained_arg;
@@ -136,6 +138,7 @@ static void submit(struct sds_saved_map *saved)
 	from = w->rewrite ? 0 : saved->submitted;
 	ash_map_file_append(&w->records, saved->image.data + from, saved->image.bytes - from);
 	saved->submitted = saved->image.bytes;
+	saved->backlog_bytes = 0;
 	err = ash_aside_start(saved->reactor, &w->aside);
 	saved->writing = !err;
 	if (err) {
@@ -146,6 +149,7 @@ static void submit(struct sds_saved_map *saved)
 
 void sds_saved_map_add(struct sds_saved_map *saved, const Pb__Map *map)
 {
+	size_t had_bytes = saved->image.bytes;
 	bool full = !map->base_version;
 
 	if (full && (!map->system || map->system->uuid.len != 16))
@@ -158,9 +162,9 @@ void sds_saved_map_add(struct sds_saved_map *saved, const Pb__Map *map)
 		if (saved->version && !ash_uuid_equal(saved->system, map->system->uuid.data))
 			ash_uuid_format(saved->system, saved->displaced);
 		memcpy(saved->system, map->system->uuid.data, 16);
-		saved->image.bytes = saved->submitted = 0;
+		saved->image.bytes = saved->submitted = saved->backlog_bytes = 0;
 		saved->follows = true;
-	} else if (saved->image.bytes > ASH_MAP_FILE_MAX_BYTES / 2) {
+	} else if (saved->backlog_bytes > BACKLOG_MAX_BYTES) {
 		note_result(saved, -ETIMEDOUT); /* the writer hangs */
 		saved->follows = false;
 	}
@@ -168,6 +172,7 @@ void sds_saved_map_add(struct sds_saved_map *saved, const Pb__Map *map)
 		return;
 	saved->version = map->version;
 	ash_map_file_add(&saved->image, map);
+	saved->backlog_bytes += full ? 0 : saved->image.bytes - had_bytes;
 	submit(saved);
 }
 

@@ -114,10 +114,41 @@ static void survives_compaction_write_errors_and_an_older_map(void **state)
 	assert_int_equal(unlink(path) || rmdir(dir), 0);
 }
 
+static void deltas_follow_a_large_map(void **state)
+{
+	const size_t bytes = (size_t)130 << 20;
+	char large_dir[] = "/tmp/ashlar-saved-map-XXXXXX";
+	Pb__System system = PB__SYSTEM__INIT;
+	Pb__Map whole = PB__MAP__INIT, *read;
+	struct ash_error err;
+
+	reactor = ash_reactor_new(&(struct ash_reactor_opts){.buffer_bytes = 4u << 20}, &err);
+	assert_non_null(reactor);
+	snprintf(path, sizeof(path), "%s/map", mkdtemp(large_dir));
+	saved = sds_saved_map_new(reactor, large_dir);
+	system.uuid = (ProtobufCBinaryData){sizeof(uuid), uuid};
+	system.name = memset(calloc(1, bytes + 1), 'n', bytes);
+	whole.system = &system;
+	whole.version = version = 1;
+	sds_saved_map_add(saved, &whole);
+	free(system.name);
+	add_versions(2);
+	drain();
+	sds_saved_map_free(saved);
+	ash_reactor_free(reactor);
+
+	read = sds_saved_map_read(large_dir);
+	assert_int_equal(unlink(path) || rmdir(large_dir), 0);
+	assert_non_null(read);
+	assert_int_equal(read->version, version);
+	pb__map__free_unpacked(read, NULL);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(survives_compaction_write_errors_and_an_older_map),
+		cmocka_unit_test(deltas_follow_a_large_map),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

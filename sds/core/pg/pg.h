@@ -15,17 +15,11 @@
 #include "sds/core/pg/phase.h"
 #include "sds/core/pg/recent_join.h"
 #include "sds/core/pg/witness.h"
+#include "sds/core/store/store_groups.h"
 #include "sds/core/store/store_seal.h"
 
 #define ACCUSE_MS 200u	    /* so long an accusation holds after the last time that it was made */
 #define BUMP_AFTER_MS 1000u /* a promise without a newer generation */
-
-/* In the chunks that a device has of a group; 0: the start, and the end (resync_list.c). */
-struct sync_pos {
-	uint64_t volume, chunk;
-	bool in_layers; /* after the volumes: @volume is a layer */
-	bool in_stubs;	/* after its own chunks */
-};
 
 enum sds_role { ROLE_NONE, ROLE_PRIMARY, ROLE_SECONDARY, ROLE_BUILDING };
 
@@ -117,7 +111,7 @@ struct sds_pg {
 	uint64_t sync_ns;	 /* no new session before */
 	/* @built: the session it accepts changes from; 0 = none. */
 	uint64_t sync_from, sync_session;
-	struct sync_pos listed; /* in its inventory for that session, so many pages of it */
+	struct sds_group_pos listed; /* in its inventory for that session, so many pages of it */
 	uint64_t pages;
 	struct ash_list hand;	   /* s->handing: in either phase of a handover */
 	uint64_t hand_ns;	   /* when that phase began */

@@ -97,13 +97,14 @@ struct sds_sync {
 	struct sds_peer *peer;
 	uint64_t device, incarnation, left_gen;
 	enum sync_stage stage;
-	bool kick;	     /* to be looked at in this turn */
-	bool open;	     /* the target takes part in new changes */
-	bool failed;	     /* over; begun anew later */
-	uint64_t barrier;    /* changes up to this one began without the target */
-	uint64_t promise;    /* changes up to this one have to end before the join */
-	struct sync_pos pos; /* in the own inventory */
-	uint64_t cursor;     /* in the target's */
+	bool kick;		  /* to be looked at in this turn */
+	bool open;		  /* the target takes part in new changes */
+	bool failed;		  /* over; begun anew later */
+	uint64_t barrier;	  /* changes up to this one began without the target */
+	uint64_t promise;	  /* changes up to this one have to end before the join */
+	struct sds_group_pos pos; /* in the own inventory */
+	struct ash_timer slice;	  /* for the next part of it */
+	uint64_t cursor;	  /* in the target's */
 	struct sync_list mine, theirs, set;
 	struct sync_phases phases; /* of @set */
 	uint32_t chunks;	   /* what we have of the group, in MiB; 0 = not counted yet */
@@ -245,12 +246,10 @@ void sync_list_done(struct sync_list *list);
 void sync_list_widen(struct sync_list *mine, uint64_t left_gen, uint64_t settled_stamp);
 /* resync_list.c */
 /**
- * sync_next() - the next chunk of the group on a device, by volume and chunk.
- * @pos:  0 first; moves behind the chunk, 0 = the end.
- * @look: at how many places one may be looked for; counts down.
+ * sync_next() - the next chunk of the PG on a device; see sds_store_next_in_group().
  * Return: found one. Chunks that come meanwhile may be missed, and all others are found.
  */
-bool sync_next(const struct sds_pg *pg, const struct sds_store *store, struct sync_pos *pos,
+bool sync_next(const struct sds_pg *pg, struct sds_store *store, struct sds_group_pos *pos,
 	       unsigned *look, struct sds_chunk_info *ret_info);
 #define SYNC_LOOKS 4096u /* in one turn */
 /* resync_in.c: the target's side */

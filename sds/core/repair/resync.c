@@ -149,6 +149,13 @@ static void answered(struct sds_preq *preq, struct ash_msg *m)
 
 /* ------------------------------------------------------------ inventories */
 
+#define SLICE_PAUSE_NS (MS / 2) /* for clients; about as long as a slice takes */
+
+static void on_slice(struct ash_timer *timer)
+{
+	ash_container_of(timer, struct sds_sync, slice)->kick = true;
+}
+
 static void list_mine(struct sds_sync *y)
 {
 	struct sds_chunk_info info;
@@ -156,8 +163,10 @@ static void list_mine(struct sds_sync *y)
 
 	while (sync_next(y->pg, y->pg->dev->store, &y->pos, &look, &info))
 		sync_list_add(&y->mine, &info);
-	if (y->pos.volume)
-		return; /* the rest in another turn */
+	if (y->pos.build) {
+		ash_timer_set(y->s->port->timers, &y->slice, sds_now(y->s) + SLICE_PAUSE_NS);
+		return;
+	}
 	y->stage = SYNC_THEIRS;
 	ask(y, ASH_OP_INVENTORY);
 }
@@ -300,6 +309,7 @@ void sync_init(struct sds *s)
 
 		y->s = s;
 		preq_init(s, &y->preq, y);
+		y->slice.fn = on_slice;
 		y->preq.once = true;
 		y->preq.prepare = prepare;
 		y->preq.answered = answered;
@@ -400,7 +410,7 @@ bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r)
 	y->incarnation = r->incarnation;
 	y->left_gen = r->left_gen;
 	y->open = y->failed = false;
-	y->pos = (struct sync_pos){0};
+	y->pos = (struct sds_group_pos){0};
 	y->cursor = 0;
 	y->at = 0;
 	y->block = 0;
@@ -565,7 +575,7 @@ void sync_tick(struct sds *s, uint64_t now)
 	for (unsigned i = 0; s->repair->syncs && i < SYNCS_MAX; i++) {
 		struct sds_sync *y = &s->repair->sync[i];
 
-		/* Barriers, slices of a scan, memory that comes back, policies. */
+		/* Barriers, memory that comes back, policies. */
 		if (y->pg)
 			kick_lanes(y);
 	}
@@ -576,6 +586,7 @@ void sync_free_all(struct sds *s)
 {
 	for (unsigned i = 0; i < SYNCS_MAX; i++) {
 		ash_timer_cancel(s->port->timers, &s->repair->sync[i].preq.timer);
+		ash_timer_cancel(s->port->timers, &s->repair->sync[i].slice);
 		for (unsigned k = 0; k < SYNC_LANES; k++)
 			ash_timer_cancel(s->port->timers, &s->repair->sync[i].lane[k].preq.timer);
 		sync_list_done(&s->repair->sync[i].mine);

@@ -105,11 +105,11 @@ static void inventory(struct sds_session *ses, struct ash_msg *msg, struct sds_p
 		return;
 	}
 	if (!msg->h.offset) {
-		pg->listed = (struct sync_pos){0};
+		pg->listed = (struct sds_group_pos){0};
 		pg->pages = 0;
 	}
 	bytes = list_page(pg, is_suspect(pg) && (ses->features & ASH_FEATURE_SUSPECT), buf->base);
-	more = pg->listed.volume;
+	more = pg->listed.build;
 	pg->pages++;
 	session_answer(ses, &msg->h, ASH_ST_OK, more ? ASH_F_MORE : 0, more ? pg->pages : 0, buf,
 		       bytes);

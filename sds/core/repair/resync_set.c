@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Which chunks of a PG a returning copy has to be compared in. Pure. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/clean.h"
@@ -43,10 +44,27 @@ static int compare(const void *a, const void *b)
 	return order(a, b);
 }
 
+/* A chunk that was listed twice counts as changed wherever either entry says so. */
 static void sort(struct sync_list *list)
 {
-	if (list->count)
-		qsort(list->entry, list->count, sizeof(*list->entry), compare);
+	uint32_t kept = 1;
+
+	if (!list->count)
+		return;
+	qsort(list->entry, list->count, sizeof(*list->entry), compare);
+	for (uint32_t i = 1; i < list->count; i++) {
+		struct sds_chunk_info *last = &list->entry[kept - 1], *e = &list->entry[i];
+
+		if (order(last, e)) {
+			list->entry[kept++] = *e;
+			continue;
+		}
+		last->stamp = MAX(last->stamp, e->stamp);
+		last->unsettled |= e->unsettled;
+		last->suspect |= e->suspect;
+		last->clean &= e->clean;
+	}
+	list->count = kept;
 }
 
 static void want(struct sync_list *set, const struct sds_chunk_info *info, bool lacking,

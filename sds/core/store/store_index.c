@@ -37,6 +37,7 @@ int sds_index_init(struct sds_store *s)
 
 void sds_index_done(struct sds_store *s)
 {
+	sds_groups_drop(s);
 	free(s->buckets);
 	free(s->chain);
 	free(s->free);
@@ -166,6 +167,8 @@ bool sds_index_add(struct sds_store *s, uint32_t ext)
 		return false;
 	*link = ext;
 	s->chain[ext] = SDS_NONE;
+	if (s->groups)
+		sds_groups_note(s, ext);
 	reach(s, &s->ext[ext].e);
 	for (size_t i = 0; i < REGION_SIZES; i++)
 		count_up(&s->regions, region_key(s->ext[ext].e.node, s->ext[ext].e.chunk, i));

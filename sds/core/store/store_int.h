@@ -419,6 +419,9 @@ uint32_t sds_index_find(const struct sds_store *s, uint64_t node, uint64_t chunk
 /* Its node took it before. Return: false if the chunk is there already. */
 bool sds_index_add(struct sds_store *s, uint32_t ext);
 void sds_index_remove(struct sds_store *s, uint32_t ext);
+/* store_groups.c. The first needs s->groups. */
+void sds_groups_note(struct sds_store *s, uint32_t entry);
+void sds_groups_drop(struct sds_store *s);
 /* 0: sds_space_take() will succeed; -EAGAIN frees are pending; -ENOSPC. */
 int sds_space_check(const struct sds_store *s, const struct sds_store_op *op);
 /* The same for so many extents that belong to no chunk; sds_space_pop() takes each. */
@@ -554,9 +557,11 @@ struct sds_store {
 	uint32_t bucket_mask; /* that rounded up to a power of two, minus one */
 	struct sds_resv *resv;
 	uint32_t resv_count;
-	uint32_t mark;		  /* see sds_store_mark(); never 0 */
-	struct ash_htab nodes;	  /* sds_use_*() of each node: the number itself is the value */
-	struct ash_htab regions;  /* chunks by node and region, likewise; for sds_store_skip() */
+	uint32_t mark;		   /* see sds_store_mark(); never 0 */
+	struct ash_htab nodes;	   /* sds_use_*() of each node: the number itself is the value */
+	struct ash_htab regions;   /* chunks by node and region, likewise; for sds_store_skip() */
+	struct sds_groups *groups; /* store_groups.c; NULL until a PG is listed */
+	uint32_t group_builds;
 	struct ash_htab promises; /* extents by node, likewise */
 	uint64_t owed;		  /* what those nodes lack of them */
 	struct sds_journal j;

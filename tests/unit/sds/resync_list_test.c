@@ -92,11 +92,11 @@ static void end(struct world *w)
 	free(w);
 }
 
-/* In small slices, as if each were a turn. Return: how many chunks; *looks: places looked at. */
+/* In small slices, as if each were a turn. Return: how many chunks; *looks: entries examined. */
 static unsigned list(const struct sds_pg *pg, uint64_t *looks)
 {
-	struct sync_pos pos = {0};
-	struct sds_chunk_info info, last = {0};
+	struct sds_group_pos pos = {0};
+	struct sds_chunk_info info;
 	unsigned n = 0;
 
 	do {
@@ -104,13 +104,10 @@ static unsigned list(const struct sds_pg *pg, uint64_t *looks)
 
 		while (sync_next(pg, pg->built->store, &pos, &look, &info)) {
 			assert_ptr_equal(pg_of(pg->s, info.node, info.chunk), pg);
-			assert_true(info.node > last.node ||
-				    (info.node == last.node && info.chunk > last.chunk) || !n);
-			last = info;
 			n++;
 		}
 		*looks += 7 - look;
-	} while (pos.volume);
+	} while (pos.build);
 	return n;
 }
 
@@ -136,10 +133,104 @@ static void each_group_is_listed_in_full(void **state)
 		for (uint32_t i = 0; i < w->pool.pgs; i++)
 			found += list(&w->pool.pg[i], &looks);
 		assert_int_equal(found, used);
-		/* All groups together: once through the volumes, not once per group. */
+		/* All groups together: once through the table, not once per group. */
 		assert_in_range(looks, used, 2 * EXTENTS);
 		end(w);
 	}
+}
+
+static void a_listing_costs_what_its_pg_holds(void **state)
+{
+	struct world *w = begin(64, 6);
+	const uint64_t far = 100ull << 20; /* at 100 TiB */
+	struct sds_pg *pg = pg_of(&w->s, node_of(0), far);
+	uint64_t looks = 0;
+
+	for (uint64_t chunk = 0; chunk < 6400; chunk++)
+		table_put(w->dev.store, node_of(1), chunk);
+	assert_int_equal(list(pg, &looks), 100);
+	table_put(w->dev.store, node_of(0), far);
+	looks = 0;
+	assert_int_equal(list(pg, &looks), 101);
+	assert_int_equal(looks, 102); /* the new chunk is also filed */
+	end(w);
+}
+
+static void a_node_is_listed_once_the_map_has_it(void **state)
+{
+	Pb__Volume vol = PB__VOLUME__INIT, *vols = &vol;
+	struct world *w = begin(1, 0);
+	Pb__Map pb = PB__MAP__INIT;
+	uint64_t looks = 0;
+
+	table_put(w->dev.store, node_of(VOLUMES), 5);
+	assert_int_equal(list(w->pool.pg, &looks), 0);
+	vol.id = 99;
+	vol.node = node_of(VOLUMES);
+	vol.pool = POOL;
+	pb.base_version = 1;
+	pb.version = vol.version = 2;
+	pb.volumes = &vols;
+	pb.n_volumes = 1;
+	assert_int_equal(ash_map_apply(w->s.map, &pb, NULL), 0);
+	assert_int_equal(list(w->pool.pg, &looks), 1);
+	end(w);
+}
+
+/* Between the slices, chunks trade their entries. The index is dropped and built again on the way.
+ */
+static void no_chunk_is_missed_when_it_moves(void **state)
+{
+	enum { CHUNKS = 600 };
+	struct world *w = begin(4, 2);
+	struct sds_store *store = w->dev.store;
+	struct ash_prng rng;
+
+	ash_prng_seed(&rng, 5);
+	for (uint64_t chunk = 0; chunk < CHUNKS; chunk++)
+		table_put(store, node_of(0), chunk);
+	for (unsigned round = 0; round < 400; round++) {
+		const struct sds_pg *pg = &w->pool.pg[round % 4];
+		struct sds_group_pos pos = {0};
+		bool seen[CHUNKS] = {0};
+
+		do {
+			uint64_t a = ash_prng_below(&rng, CHUNKS), b = (a + 1 + round) % CHUNKS;
+			struct sds_chunk_info info;
+			unsigned look = 40;
+
+			while (sync_next(pg, store, &pos, &look, &info))
+				seen[info.chunk] = true;
+			table_drop(store, node_of(0), a);
+			table_drop(store, node_of(0), b);
+			table_put(store, node_of(0), a);
+			table_put(store, node_of(0), b);
+		} while (pos.build);
+		for (uint64_t chunk = 0; chunk < CHUNKS; chunk++)
+			assert_int_equal(seen[chunk], pg_of(&w->s, node_of(0), chunk) == pg);
+	}
+	end(w);
+}
+
+static void a_chunk_that_is_listed_twice_is_compared_once(void **state)
+{
+	const struct sds_chunk_info settled = {.node = 1, .chunk = 2, .stamp = 3, .clean = ~0U};
+	struct sync_list mine = {0}, theirs = {0}, set = {0};
+
+	for (unsigned changed = 0; changed < 2; changed++) {
+		struct sds_chunk_info again = settled;
+
+		again.unsettled = changed;
+		sync_list_add(&mine, &settled);
+		sync_list_add(&mine, &settled);
+		sync_list_add(&theirs, &settled);
+		sync_list_add(&theirs, &again);
+		sync_set(&mine, &theirs, 9, &set);
+		assert_int_equal(set.count, changed);
+	}
+	sync_list_done(&mine);
+	sync_list_done(&theirs);
+	sync_list_done(&set);
 }
 
 /* ------------------------------------------------------------ what the target answers */
@@ -232,6 +323,7 @@ static void an_inventory_has_pages(void **state)
 	assert_int_equal(answer.h.status, ASH_ST_RETRY); /* no session */
 	ask(w, ASH_OP_SYNC_BEGIN, 0);
 	assert_int_equal(answer.h.status, ASH_ST_OK);
+	assert_int_equal(read_inventory(w, false, &pages, &marked), 5000); /* builds the index */
 	assert_int_equal(read_inventory(w, true, &pages, &marked), 5000);
 	assert_int_equal(pages, 3);
 	assert_int_equal(read_inventory(w, false, &pages, &marked), 4999);
@@ -286,6 +378,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_group_is_listed_in_full),
+		cmocka_unit_test(a_listing_costs_what_its_pg_holds),
+		cmocka_unit_test(a_node_is_listed_once_the_map_has_it),
+		cmocka_unit_test(no_chunk_is_missed_when_it_moves),
+		cmocka_unit_test(a_chunk_that_is_listed_twice_is_compared_once),
 		cmocka_unit_test(an_inventory_has_pages),
 		cmocka_unit_test(what_refused_a_write_is_suspect_in_full),
 		cmocka_unit_test(a_scan_has_steps),

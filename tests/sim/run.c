@@ -327,7 +327,9 @@ static bool prepare_outage(struct run *r)
 {
 	bool worn = has_worn_disks(r) && sim_chance(&r->w, 500);
 
-	if (!worn)
+	if (worn)
+		faults_keep_wear(r->faults);
+	else
 		faults_end_wear(r->faults);
 	even_out(r);
 	return worn;

@@ -122,6 +122,13 @@ static bool refuses(void *arg, const struct sim_disk *disk, const struct ash_dis
 	return true;
 }
 
+void faults_keep_wear(struct faults *f)
+{
+	for (unsigned i = 0; i < f->c->shape.sdss; i++)
+		for (unsigned d = 0; d < f->c->shape.disks; d++)
+			sim_disk_watch_worn(f->c->sds[i].disk[d], expect_refusals, f);
+}
+
 void fault_write_error(struct faults *f, struct sim_disk *disk)
 {
 	struct sim_world *w = f->c->w;

@@ -96,6 +96,8 @@ void faults_aim(struct faults *f, struct sim_sds *s, uint64_t ns);
 void faults_heal(struct faults *f);
 /* Also ends the latent disk errors, which faults_heal() leaves to drop a replica at any time. */
 void faults_end_wear(struct faults *f);
+/* Instead: a write may fail if any worn place refuses it, even one from the scrub test. */
+void faults_keep_wear(struct faults *f);
 
 /* "sds_crash" and so on; -1 unknown. */
 int fault_find(const char *name);

@@ -23,7 +23,7 @@ static bool all_zero(const uint8_t *bytes, size_t count)
 
 static bool op_known(uint8_t op)
 {
-	return (op >= ASH_OP_READ && op <= ASH_OP_LIST) ||
+	return (op >= ASH_OP_READ && op <= ASH_OP_LIST_UNUSED) ||
 	       (op >= ASH_OP_REPL_WRITE && op <= ASH_OP_SCRUB);
 }
 
@@ -133,6 +133,8 @@ static bool op_has_range(uint8_t op)
 	case ASH_OP_STATUS:
 	case ASH_OP_DIFF:
 	case ASH_OP_LIST:
+	case ASH_OP_LIST_USED:
+	case ASH_OP_LIST_UNUSED:
 	case ASH_OP_REPL_WRITE:
 	case ASH_OP_REPL_DISCARD:
 	case ASH_OP_REPL_ZEROES:
@@ -227,6 +229,8 @@ const char *ash_op_text(uint8_t op)
 		[ASH_OP_STATUS] = "STATUS",
 		[ASH_OP_DIFF] = "DIFF",
 		[ASH_OP_LIST] = "LIST",
+		[ASH_OP_LIST_USED] = "LIST_USED",
+		[ASH_OP_LIST_UNUSED] = "LIST_UNUSED",
 		[ASH_OP_REPL_WRITE] = "REPL_WRITE",
 		[ASH_OP_REPL_DISCARD] = "REPL_DISCARD",
 		[ASH_OP_REPL_ZEROES] = "REPL_ZEROES",

@@ -80,6 +80,8 @@ void sdc_io_complete(struct sdc_io *io, int status)
 		ash_cache_loss_split_done(&p->vol->flush.loss, p->loss_reports);
 	if (p->vol->sdc->watched_until_ns)
 		sdc_io_report_count(io, status);
+	if (p->sparse)
+		sdc_sparse_end(io);
 	p->cursor = io->bytes;
 	has_moved(io);
 	ash_list_remove(&p->all);
@@ -132,7 +134,7 @@ static uint8_t op_of(const struct sdc_io *io)
 	case SDC_WRITE_ZEROES:
 		return ASH_OP_WRITE_ZEROES;
 	case LIST_INTERNAL:
-		return ASH_OP_LIST;
+		return sdc_listing_op(io);
 	default:
 		return sdc_status_base(io) ? ASH_OP_DIFF : ASH_OP_STATUS;
 	}
@@ -218,6 +220,11 @@ void sdc_io_look_again(struct sdc *sdc)
 	}
 }
 
+static bool needs_listing(struct sdc_io *io)
+{
+	return io_priv(io)->sparse && !io_priv(io)->status && !sdc_sparse_skip(io);
+}
+
 /* A few pieces of the volume's first I/O. */
 static void split_some(struct sdc_vol *vol, struct sdc_io *io)
 {
@@ -225,10 +232,20 @@ static void split_some(struct sdc_vol *vol, struct sdc_io *io)
 	struct io_priv *p = io_priv(io);
 	uint32_t n = 0;
 
-	while (n < QUANTUM && p->cursor < io->bytes && !p->status && p->pieces < io_share(sdc) &&
-	       may_take(vol)) {
-		struct sdc_req *req = sdc_req_new(vol, op_of(io), false);
+	for (;;) {
+		struct sdc_req *req;
 
+		if (needs_listing(io)) {
+			queue_pop(&vol->queue);
+			p->queued = false;
+			out_of_turn(io);
+			sdc_sparse_list(io);
+			return;
+		}
+		if (n == QUANTUM || p->cursor >= io->bytes || p->status ||
+		    p->pieces >= io_share(sdc) || !may_take(vol))
+			break;
+		req = sdc_req_new(vol, op_of(io), false);
 		if (!req)
 			return; /* it stays first */
 		next_piece(vol, io, req);
@@ -434,18 +451,31 @@ void sdc_io_admit(struct sdc_vol *vol, struct sdc_io *io)
 	p->loss_reports = vol->flush.loss.reports;
 	if (changes(io))
 		p->durable = sdc_flush_before(vol, io);
+	if (io->kind == SDC_DISCARD || io->kind == SDC_WRITE_ZEROES)
+		sdc_sparse_begin(io);
 	enqueue(vol, io);
+}
+
+static void take_over(struct sdc_vol *vol, struct sdc_io *io)
+{
+	*io_priv(io) = (struct io_priv){.vol = vol};
+	ash_list_init(&io_priv(io)->all);
+	vol->outstanding++;
+}
+
+void sdc_io_submit_own(struct sdc_vol *vol, struct sdc_io *io)
+{
+	take_over(vol, io);
+	sdc_io_admit(vol, io);
+	sdc_kick(vol->sdc);
 }
 
 void sdc_submit(struct sdc_vol *vol, struct sdc_io *io)
 {
 	struct sdc *sdc = vol->sdc;
-	struct io_priv *p = io_priv(io);
 	int err = check(vol, io);
 
-	*p = (struct io_priv){.vol = vol};
-	ash_list_init(&p->all);
-	vol->outstanding++;
+	take_over(vol, io);
 	if (err) {
 		sdc_io_complete(io, err);
 		return;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /*
- * Finds the chunks that may have changed with one LIST request per primary device.
+ * Finds the chunks that may have changed, or are in use, with one request per primary device.
  *
  * Each reply names the PGs that it speaks for, so a PG that changes its primary meanwhile is simply
  * asked for again in the next round. The first round sets the end: the lowest that a device
@@ -31,6 +31,7 @@ struct listing {
 	uint64_t *chunks;
 	size_t count;
 	unsigned in_flight;
+	uint8_t op;
 	bool end_is_set;
 	int status;
 	sdc_chunks_fn *done;
@@ -53,11 +54,19 @@ static uint64_t first_chunk_of(const struct listing *l, uint32_t pg, uint64_t fr
 			    l->layout.pg_count);
 }
 
-uint64_t sdc_listing_base(const struct sdc_io *io)
+uint8_t sdc_listing_op(const struct sdc_io *io)
 {
-	const struct sdc_vol *base = listing_of(io)->base;
+	return listing_of(io)->op;
+}
 
-	return base ? base->node : 0;
+uint64_t sdc_listing_argument(const struct sdc_io *io)
+{
+	const struct listing *l = listing_of(io);
+
+	/* Other replies may have lowered the end since the request was made. */
+	if (l->op == ASH_OP_LIST_USED)
+		return MAX(l->end, io->offset / ASH_CHUNK_BYTES + 1);
+	return l->base ? l->base->node : 0;
 }
 
 static uint32_t entry(const uint8_t *entries, size_t i)
@@ -172,7 +181,10 @@ static void ask(struct listing *l, uint64_t chunk)
 				   .bytes = ASH_BLOCK_BYTES,
 				   .done = call_done};
 	l->in_flight++;
-	sdc_submit(l->vol, &call->io);
+	if (l->op == ASH_OP_LIST_USED)
+		sdc_io_submit_own(l->vol, &call->io);
+	else
+		sdc_submit(l->vol, &call->io);
 }
 
 /* Asks each device from the lowest chunk that it owes, so that its reply covers all its PGs. */
@@ -212,7 +224,39 @@ void sdc_changed_chunks(struct sdc_vol *vol, const struct sdc_vol *base, uint64_
 {
 	struct listing *l = ash_xcalloc(1, sizeof(*l));
 
-	*l = (struct listing){
-		.vol = vol, .base = base, .first = first, .end = end, .done = done, .arg = arg};
+	*l = (struct listing){.vol = vol,
+			      .base = base,
+			      .first = first,
+			      .end = end,
+			      .op = ASH_OP_LIST,
+			      .done = done,
+			      .arg = arg};
+	run_round(l);
+}
+
+/* The SDSs may not have seen these changes yet. */
+static void add_changes_in_flight(struct listing *l)
+{
+	const struct sdc *sdc = l->vol->sdc;
+
+	l->chunks = ash_xrealloc(NULL, (l->vol->reqs + 1) * sizeof(*l->chunks));
+	for (const struct sdc_req *r = sdc->req; r < sdc->req + sdc->reqs; r++)
+		if (r->state != REQ_FREE && r->vol == l->vol && r->write_like &&
+		    r->offset / ASH_CHUNK_BYTES >= l->first)
+			l->chunks[l->count++] = r->offset / ASH_CHUNK_BYTES;
+}
+
+void sdc_used_chunks(struct sdc_vol *vol, uint64_t first, uint64_t end, sdc_chunks_fn *done,
+		     void *arg)
+{
+	struct listing *l = ash_xcalloc(1, sizeof(*l));
+
+	*l = (struct listing){.vol = vol,
+			      .first = first,
+			      .end = end,
+			      .op = ASH_OP_LIST_USED,
+			      .done = done,
+			      .arg = arg};
+	add_changes_in_flight(l);
 	run_round(l);
 }

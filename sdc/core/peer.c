@@ -337,8 +337,8 @@ static void send_req(struct sdc_peer *peer, struct sdc_req *req)
 	}
 	if (req->op == ASH_OP_DIFF)
 		m->h.place_version = sdc_status_base(req->io)->node;
-	if (req->op == ASH_OP_LIST)
-		m->h.place_version = sdc_listing_base(req->io);
+	if (req->op == ASH_OP_LIST || req->op == ASH_OP_LIST_USED)
+		m->h.place_version = sdc_listing_argument(req->io);
 	if (req->op == ASH_OP_WRITE_ZEROES && req->io->no_unmap)
 		m->h.flags |= ASH_F_NO_UNMAP;
 	if (data) {

@@ -81,7 +81,7 @@ static int succeeded(struct sdc_req *req, const struct ash_msg *msg)
 {
 	if (req->op == ASH_OP_READ)
 		return got_data(req, msg);
-	if (req->op == ASH_OP_LIST)
+	if (req->op == ASH_OP_LIST || req->op == ASH_OP_LIST_USED)
 		return sdc_listing_reply(req, msg->data, msg->data_bytes);
 	if (req->op == ASH_OP_STATUS || req->op == ASH_OP_DIFF) {
 		uint32_t blocks = ash_pieces(req->offset, req->length);

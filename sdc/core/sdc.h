@@ -32,8 +32,9 @@ struct sdc_cfg {
 	uint16_t paths_used;	  /* of each server from the start: for the simulator */
 	uint32_t kernel_tag;	  /* proto/wire/kernel_tag.h */
 	enum ash_transport_mode transport;
-	bool needs_serials;   /* an open fixes the volume's serial number */
-	bool random_replicas; /* instead of the nearest: for the simulator */
+	bool needs_serials;	   /* an open fixes the volume's serial number */
+	bool random_replicas;	   /* instead of the nearest: for the simulator */
+	bool lists_short_discards; /* from one chunk on, as range discards: for the simulator */
 };
 
 struct sdc *sdc_new(struct ash_port *port, struct ash_ctl *ctl, const struct sdc_cfg *cfg);
@@ -214,6 +215,7 @@ struct sdc_stats {
 	uint64_t reads, writes, read_bytes, write_bytes, flushes, discards;
 	uint64_t retries, stale, reconnects, checksum_errors, held_overlaps, queued;
 	uint64_t secondary_reads;
+	uint64_t skipped_chunks; /* by range discards */
 };
 void sdc_stats(const struct sdc *sdc, struct sdc_stats *ret_stats);
 

@@ -36,7 +36,7 @@
 #define QUANTUM 8u	  /* pieces of one I/O before the next volume has its turn */
 #define RETURN_MS 100u	  /* a message that is to go elsewhere must come back by then */
 #define STATUS_INTERNAL 6 /* sdc_io.kind of block status, beside enum sdc_io_kind */
-#define LIST_INTERNAL 7	  /* and of a LIST request */
+#define LIST_INTERNAL 7	  /* and of a LIST or LIST_USED request */
 
 enum req_state {
 	REQ_FREE,
@@ -54,6 +54,7 @@ enum { REQ_AGAIN = ASH_RETRY_NOW, REQ_LATER = ASH_RETRY_LATER };
 
 struct sdc_peer;
 struct sdc_source;
+struct sdc_sparse;
 
 struct sdc_req {
 	struct ash_msg msg;
@@ -88,6 +89,7 @@ struct io_priv {
 	struct sdc_vol *vol;
 	uint64_t cursor; /* bytes split off so far */
 	uint64_t admitted_ns;
+	struct sdc_sparse *sparse; /* of a range discard; else NULL */
 	size_t iov_skip;
 	unsigned iov_at;
 	uint32_t pieces; /* in flight */
@@ -338,6 +340,8 @@ void sdc_vol_reap(struct sdc *sdc);
 /* io.c */
 void sdc_io_init_vol(struct sdc_vol *vol);
 void sdc_io_admit(struct sdc_vol *vol, struct sdc_io *io);
+/* A valid I/O of the client itself, even while the volume closes. It is split in a later step. */
+void sdc_io_submit_own(struct sdc_vol *vol, struct sdc_io *io);
 void sdc_io_complete(struct sdc_io *io, int status);
 void sdc_io_piece_done(struct sdc_io *io, int status);
 void sdc_io_pump(struct sdc *sdc);
@@ -470,9 +474,21 @@ const struct sdc_vol *sdc_status_base(const struct sdc_io *io);
 void sdc_status_reply(struct sdc_req *req, const uint8_t *states, uint32_t blocks);
 
 /* listing.c, for a LIST_INTERNAL I/O */
-uint64_t sdc_listing_base(const struct sdc_io *io); /* its node, or 0 */
+uint8_t sdc_listing_op(const struct sdc_io *io);
+uint64_t sdc_listing_argument(const struct sdc_io *io); /* the request's place_version */
 bool sdc_listing_base_is_dead(const struct sdc_io *io);
 int sdc_listing_reply(struct sdc_req *req, const uint8_t *data, uint32_t bytes); /* 0, -EPROTO */
+/* As sdc_changed_chunks(), for the chunks that a discard must be sent to. */
+void sdc_used_chunks(struct sdc_vol *vol, uint64_t first, uint64_t end, sdc_chunks_fn *done,
+		     void *arg);
+
+/* sparse.c. All but the first need io_priv.sparse. */
+void sdc_sparse_begin(struct sdc_io *io); /* sets that if this discard or write-zeroes gains */
+void sdc_sparse_end(struct sdc_io *io);
+/* Moves the cursor over unused chunks. Return: false if it needs the next listing to go on. */
+bool sdc_sparse_skip(struct sdc_io *io);
+/* Starts that listing as a piece of the I/O, unless it is running. The I/O is in no queue. */
+void sdc_sparse_list(struct sdc_io *io);
 
 /* keys.c */
 void sdc_keys_update(struct sdc *sdc, const Pb__DataKeys *keys);

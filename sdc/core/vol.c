@@ -149,7 +149,8 @@ static const char *why_waiting(const struct sdc_vol *vol, const struct sdc_io *i
 	for (uint32_t i = 0; i < sdc->reqs; i++) {
 		const struct sdc_req *r = &sdc->req[i];
 
-		if (r->state == REQ_FREE || r->vol != vol || (r->io && r->io != io))
+		if (r->state == REQ_FREE || r->vol != vol ||
+		    (r->io && r->io != io && r->op != ASH_OP_LIST_USED))
 			continue;
 		*ret_sds = r->peer ? r->peer->sds : 0;
 		switch (r->state) {

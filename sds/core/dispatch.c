@@ -22,6 +22,8 @@ static void of_client(struct sds_session *ses, struct ash_msg *msg, struct sds_s
 	case ASH_OP_STATUS:
 	case ASH_OP_DIFF:
 	case ASH_OP_LIST:
+	case ASH_OP_LIST_USED:
+	case ASH_OP_LIST_UNUSED:
 		op_status(op);
 		break;
 	case ASH_OP_WRITE:

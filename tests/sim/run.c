@@ -585,6 +585,7 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 		share_volumes(&shape);
 	/* Hosts have no addresses here, so the real choice leaves only slow primaries. */
 	shape.random_replicas = opts->nearest && opts->seed % 8 != 5;
+	shape.range_discards = opts->seed % 4 == 3;
 	shape.tls = opts->encryption;
 	shape.released_sdc = opts->encryption && opts->seed % 2 ? shape.sdcs - 1 : 0;
 	load.depth = (unsigned)sim_between(w, 1, shape.style == STYLE_PINNED ? 10 : 6);

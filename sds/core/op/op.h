@@ -140,6 +140,13 @@ struct sds_op_flush {
 	bool repeated; /* the round of the own devices */
 };
 
+/* The reply to a LIST_USED or LIST_UNUSED, while it waits for its flush. */
+struct sds_op_listing {
+	uint8_t *data;
+	uint32_t bytes;
+	uint64_t device, rows; /* a hash of the rows of the PGs that it leads */
+};
+
 /* The background job that runs an operation without a session: a resync, scrub, merge or cut. */
 struct sds_op_owner {
 	void *context;
@@ -203,6 +210,7 @@ struct sds_op {
 	uint32_t *crc;
 	/* by kind */
 	struct sds_op_flush flush;
+	struct sds_op_listing listing;
 	struct sds_op_read read;
 	struct sds_op_change change;
 	struct sds_preq copy; /* a read's request to another replica, or a relayed request */
@@ -228,6 +236,16 @@ static inline bool op_is_transfer(const struct sds_op *op)
 {
 	return op->h.op == ASH_OP_XFER ||
 	       (op->h.op == ASH_OP_REPL_STUB && op->h.status == ASH_STUB_XFER);
+}
+
+static inline bool op_is_for_discard(const struct ash_hdr *h)
+{
+	return h->op == ASH_OP_LIST_USED || h->op == ASH_OP_LIST_UNUSED;
+}
+
+static inline bool op_is_listing(const struct ash_hdr *h)
+{
+	return h->op == ASH_OP_LIST || op_is_for_discard(h);
 }
 
 /* A READ_COPY for a witness carries the incarnation of its device. */
@@ -352,8 +370,11 @@ void op_tick(struct sds *s, uint64_t now);
 /* op_read.c, op_write.c, op_discard.c, op_flush.c */
 void op_read(struct sds_op *op);
 void op_status(struct sds_op *op);
-/* op_list.c: answers a LIST that has passed the lease check, from op->buf. */
+/* op_list.c. Asks for the leases of all PGs that the listing may speak for. */
+void op_list_confirm(const struct sds_op *op);
+/* Answers a listing that has passed the lease check, and ends it: now, or after a flush. */
 void op_list_reply(struct sds_op *op);
+void op_list_flushed(struct sds_op *op);
 void op_write(struct sds_op *op);
 void op_discard(struct sds_op *op);
 void op_flush(struct sds_op *op);

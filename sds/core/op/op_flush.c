@@ -88,7 +88,10 @@ static void flush_op_over(struct sds_op *op)
 	/* Opened anew meanwhile: what the old open wrote may be gone with it. */
 	status = op->ses ? fence_open(op) : 0;
 	op->flush.failed |= any_untold(op->s, op->h.node) || lacks_checksums(op->s, op->h.node);
-	op_finish(op, status ? status : op->flush.failed ? ASH_ST_RETRY : ASH_ST_OK);
+	if (!status && !op->flush.failed && op_is_for_discard(&op->h))
+		op_list_flushed(op);
+	else
+		op_finish(op, status ? status : op->flush.failed ? ASH_ST_RETRY : ASH_ST_OK);
 }
 
 static void part_over(struct sds_op *op, bool failed)

@@ -135,7 +135,7 @@ void op_free_all(struct sds *s)
 /* What the answer to it takes; 0 = no buffer of ours. */
 static uint32_t answer_bytes(const struct ash_hdr *h)
 {
-	if (h->op == ASH_OP_LIST)
+	if (op_is_listing(h))
 		return ASH_AUX_MAX_BYTES;
 	return h->op == ASH_OP_READ ? h->length : 0;
 }

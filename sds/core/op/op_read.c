@@ -691,12 +691,14 @@ static void answer(struct sds_op *op)
 		ash_list_push_back(&s->lease_wait, &op->link);
 		return;
 	}
+	if (op_is_listing(&op->h)) {
+		op_list_reply(op);
+		return;
+	}
 	if (op->read.error)
 		send_error(op);
 	else if (op->h.op == ASH_OP_READ)
 		send_data(op);
-	else if (op->h.op == ASH_OP_LIST)
-		op_list_reply(op);
 	else
 		op_reply_data(op, op->state, op->blocks, NULL, 0);
 	op_end(op);
@@ -846,9 +848,13 @@ void op_read(struct sds_op *op)
 
 static void status_begin(struct sds_op *op)
 {
-	uint16_t status = op->h.op == ASH_OP_LIST ? 0 : chain_status(op);
+	uint16_t status = op_is_listing(&op->h) ? 0 : chain_status(op);
 
+	/* It stands in for changes, which no lease from before them would do for. */
+	op->confirm |= op_is_for_discard(&op->h);
 	note_begin(op);
+	if (op_is_for_discard(&op->h))
+		op_list_confirm(op);
 	if (status)
 		op_finish(op, status);
 	else
@@ -864,7 +870,7 @@ void op_status(struct sds_op *op)
 		return;
 	}
 	op->fenced = !status;
-	if (op->h.op == ASH_OP_LIST && !op->buf &&
+	if (op_is_listing(&op->h) && !op->buf &&
 	    !op_buffer(op, &op->buf, ASH_AUX_MAX_BYTES, op_status))
 		return;
 	op->begin = status_begin;

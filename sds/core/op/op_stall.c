@@ -55,7 +55,7 @@ static bool is_stuck(const struct sds_op *op, uint64_t now)
 {
 	if (op->stage != OP_BEGUN)
 		return false;
-	if (op->h.op == ASH_OP_FLUSH)
+	if (op->h.op == ASH_OP_FLUSH || op_is_for_discard(&op->h))
 		return now > op->arrived_ns + dev_deadline_ns(op->s);
 	return op->change.running && pg_is_stalled(op->pg);
 }

@@ -207,6 +207,7 @@ void sim_sdc_start(struct sim_sdc *s)
 		cfg.io_timeout_ms = (uint32_t)sim_between(w, 500, 8000);
 	cfg.session = sim_rand(w);
 	cfg.random_replicas = s->c->shape.random_replicas;
+	cfg.lists_short_discards = s->c->shape.range_discards;
 	/* Of two with one GUID only the newer may go on when they are. */
 	cfg.paths_used = draw_paths(w, s->c->shape.twin ? 800 : 150);
 	memcpy(id.uuid, s->guid, 16);

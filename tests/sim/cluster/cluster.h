@@ -57,6 +57,7 @@ struct sim_shape {
 	bool tls;	       /* all hosts can encrypt, */
 	unsigned released_sdc; /* except this client, unless it is 0 */
 	bool random_replicas;  /* see struct sdc_cfg */
+	bool range_discards;   /* some discards take many chunks, and skip the unused ones */
 	bool shards_rot; /* then no device is removed by force: together they could exceed m */
 };
 

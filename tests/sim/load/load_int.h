@@ -21,6 +21,8 @@ struct slot {
 	struct sim_item item; /* after think: in a turn of the client */
 	bool queued;
 	struct hist_op *op;
+	uint64_t skipped_before; /* sdc_stats.skipped_chunks when it began */
+	bool discards_again;
 	uint64_t began_ns;
 	uint8_t *data;
 	struct iovec iov[3];

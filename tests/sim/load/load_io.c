@@ -144,6 +144,31 @@ static bool is_cold(const struct handle *h, uint64_t lba)
 	return c->shape.sealing && season % 3 && !h->load->opts.lie && sim_chance(c->w, 985);
 }
 
+/* Half of them follow another at once, so they find unused chunks and race with first writes. */
+static bool draw_range_discard(struct slot *s, enum hist_kind *kind, uint64_t *ret_lba,
+			       uint32_t *ret_sectors)
+{
+	struct sim_world *w = s->handle->load->c->w;
+	uint64_t total = known_sectors(s->handle), end;
+	bool again = s->discards_again;
+
+	s->discards_again = false;
+	if (!s->handle->load->c->shape.range_discards || s->handle->mood == MOOD_FLUSHES ||
+	    (!again && (*kind != HIST_ZERO || !sim_chance(w, 50))))
+		return false;
+	if (again) {
+		memset(&s->io, 0, sizeof(s->io));
+		*kind = set_kind(s, DISCARDS_FROM +
+					    (unsigned)sim_below(w, FLUSHES_FROM - DISCARDS_FROM));
+	}
+	s->discards_again = !again;
+	s->io.fua = sim_chance(w, 300);
+	*ret_lba = sim_chance(w, 600) ? 0 : sim_below(w, total - 2048);
+	end = sim_chance(w, 600) ? total : sim_between(w, *ret_lba + 2048, total);
+	*ret_sectors = (uint32_t)(end - *ret_lba);
+	return true;
+}
+
 static void draw_io(struct slot *s)
 {
 	struct load *load = s->handle->load;
@@ -159,14 +184,17 @@ static void draw_io(struct slot *s)
 		hk = set_fill(s, &lba, &n);
 	} else {
 		hk = set_kind(s, draw_kind(s->handle));
-		if (hk == HIST_ZERO && sim_chance(w, 150))
-			draw_range(s->handle, (uint32_t)known_sectors(s->handle) / 2, &lba, &n);
-		else if (hk != HIST_FLUSH)
-			draw_range(s->handle, SLOT_SECTORS, &lba, &n);
+		if (!draw_range_discard(s, &hk, &lba, &n) && hk != HIST_FLUSH)
+			draw_range(s->handle,
+				   hk == HIST_ZERO && sim_chance(w, 150)
+					   ? (uint32_t)known_sectors(s->handle) / 2
+					   : SLOT_SECTORS,
+				   &lba, &n);
 		if ((hk == HIST_WRITE || hk == HIST_ZERO) &&
 		    (is_cold(s->handle, lba) || is_cold(s->handle, lba + n - 1))) {
 			memset(&s->io, 0, sizeof(s->io));
 			hk = set_kind(s, READS_FROM);
+			n = n < SLOT_SECTORS ? n : SLOT_SECTORS;
 		}
 	}
 	s->op = hist_begin(load->c->history, hk, hv, client, lba, n, s->io.fua);
@@ -228,6 +256,14 @@ static bool error_is_right(struct slot *s, int status)
 	return load_errors_expected(load, s->handle->volume, s->op->lba, s->op->sectors);
 }
 
+static uint64_t skipped_chunks(const struct handle *h)
+{
+	struct sdc_stats stats;
+
+	sdc_stats(h->sdc->core, &stats);
+	return stats.skipped_chunks;
+}
+
 static void io_done(struct sdc_io *io, int status)
 {
 	struct slot *s = sim_container(io, struct slot, io);
@@ -257,6 +293,8 @@ static void io_done(struct sdc_io *io, int status)
 	    (s->op->kind == HIST_WRITE || s->op->kind == HIST_ZERO))
 		sim_fail(w, "errors", "%s: #%llu changed volume %u through a read-only mapping",
 			 h->sdc->host.name, (unsigned long long)s->op->id, h->volume);
+	if (!status && s->op->kind == HIST_ZERO)
+		w->n.discards_skipping += skipped_chunks(h) > s->skipped_before;
 	if (!status && h->rival)
 		load_served(s);
 	hist_end(load->c->history, s->op, status, s->data, status == -ESHUTDOWN || late);
@@ -283,6 +321,7 @@ static void submit(struct slot *s)
 	s->busy = true;
 	s->began_ns = load->c->w->now;
 	s->io.done = io_done;
+	s->skipped_before = skipped_chunks(h);
 	load->begun += !load->c->shape.sparse[h->volume];
 	sim_trace(load->c->w,
 		  "event=io sdc=%s op=%llu kind=%u volume=%u lba=%llu sectors=%u fua=%d",

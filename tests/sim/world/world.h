@@ -42,6 +42,7 @@ struct sim_slot {
 	X(reads)                                                                                   \
 	X(writes)                                                                                  \
 	X(discards)                                                                                \
+	X(discards_skipping)                                                                       \
 	X(zeroes)                                                                                  \
 	X(flushes)                                                                                 \
 	X(sds_crash)                                                                               \

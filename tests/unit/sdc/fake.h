@@ -68,10 +68,11 @@ struct fake {
 	struct fake_sds sds[FAKE_SDSS];
 	/* what is true */
 	uint64_t version, epoch, size;
-	uint64_t created; /* of the mapping */
-	uint64_t renewed; /* the epoch before, of the same open */
-	bool removed;	  /* the SDC that it was at first */
-	bool renamed;	  /* the volume, since the last map */
+	uint64_t features; /* of the system; set them before the client starts */
+	uint64_t created;  /* of the mapping */
+	uint64_t renewed;  /* the epoch before, of the same open */
+	bool removed;	   /* the SDC that it was at first */
+	bool renamed;	   /* the volume, since the last map */
 	struct fake_row row[FAKE_PGS];
 	uint64_t cold_at[FAKE_PGS]; /* of the row; 0 = never */
 	uint64_t domain[FAKE_SDSS];
@@ -94,6 +95,7 @@ struct fake {
 	uint8_t *flushed; /* per block: a bit per SDS whose copy is durable */
 	/* knobs */
 	uint64_t latency_ns;
+	uint64_t listed_chunks_max; /* that one LIST_USED covers; 0 = all */
 	enum fake_act (*hook)(struct fake *f, int sds, const struct ash_hdr *h);
 	void (*on_transmit)(struct fake *f); /* just before bytes are read */
 	unsigned place_chance;		     /* of 100 */

@@ -22,6 +22,7 @@ static void build_map(struct fake *f, struct one_map *m)
 {
 	one_map_init(m, system_uuid, f->version);
 	m->map.place_version = f->version;
+	m->system.features = f->features;
 	for (int i = 0; i < FAKE_SDSS; i++) {
 		uint8_t ip[16] = {[15] = (uint8_t)i};
 

@@ -145,6 +145,32 @@ static bool begin(struct fake *f, struct fake_conn *c, struct fake_event *e)
 	return true;
 }
 
+static void list_used(struct fake *f, const struct fake_event *e)
+{
+	uint64_t chunk = e->h.offset / ASH_CHUNK_BYTES, end = e->h.place_version;
+	struct {
+		struct ash_wire_listing head;
+		ash_le32 entry[FAKE_PGS + FAKE_BYTES / ASH_CHUNK_BYTES];
+	} out;
+	uint16_t pgs = 0, chunks = 0;
+
+	assert(chunk < end && end <= FAKE_BYTES / ASH_CHUNK_BYTES);
+	if (f->listed_chunks_max && end > chunk + f->listed_chunks_max)
+		end = chunk + f->listed_chunks_max;
+	for (uint32_t pg = 0; pg < FAKE_PGS; pg++)
+		if (f->row[pg].primary == e->sds)
+			out.entry[pgs++] = ash_put32(pg);
+	for (; chunk < end; chunk++)
+		if (f->row[ash_chunk_pg(0, chunk, 4, FAKE_PGS)].primary == e->sds &&
+		    memchr(f->states + chunk * ASH_CHUNK_BLOCKS, ASH_BLK_DATA, ASH_CHUNK_BLOCKS))
+			out.entry[pgs + chunks++] = ash_put32((uint32_t)chunk);
+	out.head =
+		(struct ash_wire_listing){ash_put64(ONE_POOL), ash_put64(end), ash_put32(FAKE_PGS),
+					  ash_put16(pgs), ash_put16(chunks)};
+	reply(f, e->conn, &e->h, ASH_ST_OK, &out,
+	      (uint32_t)(sizeof(out.head) + (size_t)(pgs + chunks) * sizeof(ash_le32)));
+}
+
 static void serve(struct fake *f, struct fake_event *e, enum fake_act act)
 {
 	const struct ash_hdr *h = &e->h;
@@ -165,6 +191,10 @@ static void serve(struct fake *f, struct fake_event *e, enum fake_act act)
 		return;
 	if (h->op == ASH_OP_FLUSH)
 		flush(f, e->sds);
+	if (h->op == ASH_OP_LIST_USED) {
+		list_used(f, e);
+		return;
+	}
 	data = one_answer_data(f->store, f->states, h, &bytes);
 	reply(f, c, h, ASH_ST_OK, data, bytes);
 }

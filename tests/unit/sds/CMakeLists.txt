@@ -43,3 +43,5 @@ ashlar_unit_test(test_sds_seal_plan SOURCES seal_plan_test.c LIBS ashlar_sds_cor
 ashlar_unit_test(test_sds_seal_small SOURCES seal_small_test.c seal_rig.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_draw SOURCES draw_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_group_tally SOURCES group_tally_test.c LIBS ashlar_sds_core)
+ashlar_unit_test(test_sds_list_used SOURCES list_used_test.c sealed_pair.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
+target_link_options(test_sds_list_used PRIVATE -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint)

@@ -126,7 +126,7 @@ static bool is_storing(const struct sds *s)
 		if ((i < s->clients_made ? s->client_ops[i] : s->peer_ops[i - s->clients_made])
 			    ->local_busy)
 			return true;
-	return s->flush_busy || s->pflush_busy;
+	return s->flush_busy;
 }
 
 static void settle(struct side *x)

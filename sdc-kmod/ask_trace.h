@@ -16,7 +16,7 @@
 #define ASK_SHOW_OP(op)                                                                            \
 	__print_symbolic(op, {ASH_OP_READ, "READ"}, {ASH_OP_WRITE, "WRITE"},                       \
 			 {ASH_OP_FLUSH, "FLUSH"}, {ASH_OP_DISCARD, "DISCARD"},                     \
-			 {ASH_OP_WRITE_ZEROES, "WRITE_ZEROES"})
+			 {ASH_OP_WRITE_ZEROES, "WRITE_ZEROES"}, {ASH_OP_LIST_UNUSED, "LIST_UNUSED"})
 
 TRACE_EVENT(io_issue,
 	TP_PROTO(const struct ask_dev *dev, const struct ask_req *req),

@@ -21,7 +21,7 @@ static u64 chunk_hash(const struct ask_dev *dev, u64 offset)
 	return ash_mix64((dev->node << 32) + offset / ASH_CHUNK_BYTES);
 }
 
-static struct ask_lane *lane_of(struct ask_dev *dev, u64 offset)
+struct ask_lane *ask_lane_of(struct ask_dev *dev, u64 offset)
 {
 	return &dev->lane[(chunk_hash(dev, offset) >> 32) * ask_worker_count() >> 32];
 }
@@ -92,20 +92,28 @@ static void release_held(struct ask_req *done)
 
 /* ------------------------------------------------------------ the life of a request */
 
-static void leave_lane(struct ask_req *req)
+void ask_req_leave_lane(struct ask_req *req)
 {
 	req->state = ASK_FREE;
 	list_del(&req->active);
 	req->lane->count.outstanding--;
 }
 
-void ask_req_end(struct ask_req *req, int status)
+void ask_req_complete(struct ask_req *req, int status)
 {
-	leave_lane(req);
-	ask_nearest_release(req);
-	list_del_init(&req->hold);
 	trace_io_done(req->lane->dev, req, status);
 	blk_mq_end_request(ask_rq(req), errno_to_blk_status(status));
+}
+
+void ask_req_end(struct ask_req *req, int status)
+{
+	ask_req_leave_lane(req);
+	ask_nearest_release(req);
+	list_del_init(&req->hold);
+	if (req->range)
+		ask_range_piece_ended(req, status);
+	else
+		ask_req_complete(req, status);
 }
 
 void ask_req_later(struct ask_req *req, u32 ms)
@@ -151,11 +159,13 @@ void ask_req_dispatch(struct ask_req *req)
 
 void ask_req_start(struct ask_req *req)
 {
-	struct ask_lane *lane = lane_of(req->lane->dev, req->offset);
+	struct ask_lane *lane = ask_lane_of(req->lane->dev, req->offset);
 	u64 room = ASH_CHUNK_BYTES - req->offset % ASH_CHUNK_BYTES;
 
+	if (req->end - req->offset > room && ask_range_begin(req))
+		return;
 	if (lane != req->lane) {
-		leave_lane(req);
+		ask_req_leave_lane(req);
 		req->lane = lane;
 		ask_worker_submit(req);
 		return;
@@ -322,7 +332,7 @@ void ask_req_submit(struct ask_dev *dev, struct ask_req *req, bool may_send)
 	if (limited || req_op(rq) == REQ_OP_FLUSH)
 		req->lane = dev->home;
 	else
-		req->lane = lane_of(dev, blk_rq_pos(rq) << SECTOR_SHIFT);
+		req->lane = ask_lane_of(dev, blk_rq_pos(rq) << SECTOR_SHIFT);
 	if (!may_send || !suits_caller(req) || !ask_worker_try_submit(req))
 		ask_worker_submit(req);
 }

@@ -234,6 +234,8 @@ static int send_request(struct ask_conn *c, struct ask_req *req)
 		h.flags |= ASH_F_REPLICA;
 		h.place_version = req->permit;
 	}
+	if (req->op == ASH_OP_LIST_UNUSED)
+		h.place_version = ask_range_end_chunk(req);
 	if (to->detour.raise && !ask_conn_raise_path(to))
 		return -EAGAIN;
 	h.path = to->path;
@@ -266,6 +268,13 @@ static bool may_send(const struct ask_conn *c, const struct ask_req *req)
 	       (c->load.bytes < EXHAUSTED_WINDOW_BYTES || !ask_memory_exhausted());
 }
 
+/* An older SDS would close the connection. The features of a relay's target may be unknown. */
+static bool is_unknown_there(const struct ask_conn *c, const struct ask_req *req)
+{
+	return req->op == ASH_OP_LIST_UNUSED &&
+	       (req->target || !(c->features & ASH_FEATURE_LIST_USED));
+}
+
 int ask_flows_send(struct ask_conn *c)
 {
 	LIST_HEAD(skipped);
@@ -278,6 +287,11 @@ int ask_flows_send(struct ask_conn *c)
 
 		if (!may_send(c, req)) {
 			list_move_tail(&flow->link, &skipped);
+			continue;
+		}
+		if (is_unknown_there(c, req)) {
+			dequeue(req);
+			ask_req_settle(req, 0); /* as if all chunks were in use */
 			continue;
 		}
 		err = send_request(c, req);

@@ -134,10 +134,11 @@ enum ask_state {
 	ASK_REVOKING, /* the attempt is abandoned, but the transport still holds the pages */
 };
 
-/* The private part of a blk-mq request, or a FLUSH that a round sends to one SDS. */
+/* The private part of a blk-mq request, a piece of one, or a FLUSH that a round sends to one SDS.
+ */
 struct ask_req {
 	struct llist_node submit;
-	struct list_head active; /* lane->active; block requests only */
+	struct list_head active; /* lane->active; not a round's FLUSH */
 	struct list_head link;	 /* the list of its state */
 	struct list_head hold;	 /* bucket of its chunk: changes, and reads at a secondary */
 	struct list_head by_tag; /* while ASK_SENT */
@@ -146,6 +147,7 @@ struct ask_req {
 	struct ask_conn *target; /* to whose SDS that of @conn passes it on; NULL: it is for that */
 	struct ask_link *holder; /* while ASK_SENT or ASK_REVOKING */
 	struct ask_source *source; /* of a read that nearest.c has routed, at @routed_ns */
+	struct ask_range *range;   /* of which it is a piece; NULL: it is none */
 	struct ask_xfer xfer;
 	u64 routed_ns;
 	u64 permit;	 /* a read at a secondary: the mapping's version; else 0 */
@@ -167,6 +169,7 @@ static inline void ask_req_init(struct ask_req *req)
 	req->io = 0;
 	req->xfer.bounce = NULL;
 	req->source = NULL;
+	req->range = NULL;
 	req->permit = 0;
 	req->wants_permit = req->primary_only = false;
 }
@@ -422,9 +425,22 @@ void ask_req_later(struct ask_req *req, u32 ms);
 /* Ends, repeats or delays a request that is on no list. @decision: see verdict.h. */
 void ask_req_settle(struct ask_req *req, int decision);
 void ask_req_end(struct ask_req *req, int status);
+/* Its two steps, for a block request. The second may run on any worker. */
+void ask_req_leave_lane(struct ask_req *req);
+void ask_req_complete(struct ask_req *req, int status);
+struct ask_lane *ask_lane_of(struct ask_dev *dev, u64 offset);
 bool ask_req_overlaps_write(const struct ask_req *req);
 /* An overlapping write that starts from now on sets the read's primary_only. */
 void ask_req_watch_writes(struct ask_req *req);
+
+/* range.c; the request's worker */
+/* Takes over a discard or write-zeroes, unless it is short or memory is. Return: it has. */
+bool ask_range_begin(struct ask_req *whole);
+u64 ask_range_end_chunk(const struct ask_req *piece);
+/* Takes the successful reply to a LIST_UNUSED. Return: 0 or -EPROTO. */
+int ask_range_listed(struct ask_req *piece, const struct ask_reply *reply);
+/* @piece is on no list. It may be reused or freed at once. */
+void ask_range_piece_ended(struct ask_req *piece, int status);
 
 /* nearest.c; with the ctl's lock. See struct ash_ctl_nearest. Return: 0; -ENOMEM, and it is off. */
 int ask_nearest_set(struct ask_dev *dev, u64 mapping_version);

@@ -26,7 +26,7 @@ static int succeeded(struct ask_req *req, const struct ask_reply *reply)
 	if (req->write_like)
 		ask_flush_wrote(req->lane->dev, req);
 	if (req->op != ASH_OP_READ)
-		return 0;
+		return req->op == ASH_OP_LIST_UNUSED ? ask_range_listed(req, reply) : 0;
 	ask_paths_count(req->conn, 0, req->length);
 	if (!ask_crc_match(ask_rq(req), req->xfer.bounce, req->offset, req->length, reply->body))
 		return bad_sum(req);

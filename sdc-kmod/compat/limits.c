@@ -7,11 +7,8 @@
 #include "compat/found.h"
 
 #define CHUNK_SECTORS (ASH_CHUNK_BYTES >> SECTOR_SHIFT)
-/*
- * A discard, too, is for one chunk: of a longer one the rest would come after what was written
- * meanwhile, and wipe it.
- */
-#define ZERO_SECTORS CHUNK_SECTORS
+/* LVM's largest thin block. With a lower limit, such a pool passes no discard down. */
+#define ZERO_SECTORS (1024 * CHUNK_SECTORS)
 /*
  * FLUSH and FUA are always wanted: a disk with a volatile cache may be added to the pool at any
  * time, and what lies on top of ours (LVM, RAID) asks only once whether there is one.

@@ -14,7 +14,8 @@ add_library(ashlar_kmod_engine STATIC
   ${kmod}/engine.c ${kmod}/conn.c ${kmod}/detour.c ${kmod}/flush.c ${kmod}/limit.c ${kmod}/tcp.c ${kmod}/reply.c
   ${kmod}/map.c ${kmod}/data.c ${kmod}/address.c ${kmod}/flow.c ${kmod}/link.c ${kmod}/paths.c ${kmod}/volume.c
   ${kmod}/worker.c ${kmod}/keys.c ${kmod}/nearest.c ${kmod}/encrypt.c ${kmod}/tls.c ${kmod}/tls_agent.c
-  ${kmod}/renew.c)
+  ${kmod}/renew.c ${kmod}/range.c)
+target_compile_definitions(ashlar_kmod_engine PRIVATE ASK_LIST_MIN_CHUNKS=4) # the volumes are small
 target_include_directories(ashlar_kmod_engine BEFORE PUBLIC ${headers} PUBLIC ${kmod})
 target_link_libraries(ashlar_kmod_engine PUBLIC ashlar_flags)
 
@@ -39,6 +40,7 @@ kmod_test(kmod_sim_stuck --runs 10 --scenario stuck)
 kmod_test(kmod_sim_nearest --runs 10 --scenario nearest --all-hit)
 kmod_test(kmod_sim_locality --runs 5 --scenario locality)
 kmod_test(kmod_sim_encrypted --runs 30 --scenario encrypted --all-hit)
+kmod_test(kmod_sim_ranges --runs 8 --scenario ranges --all-hit)
 kmod_test(kmod_sim_bad_link --seed 8 --runs 3 --scenario bad_link)
 kmod_test(kmod_sim_long --seed 1000 --runs 400)
 kmod_test(kmod_sim_flush_long --seed 1000 --runs 100 --scenario flush)

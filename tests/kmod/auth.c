@@ -57,6 +57,8 @@ uint32_t km_auth_challenge(struct km_end *end, const uint8_t *request, uint32_t 
 	}
 	hello.sender_kind = ASH_SENDER_SDS;
 	hello.sender = end->sds;
+	if (end->sds == KM_OLDER_SDS)
+		hello.features &= ~ASH_FEATURE_LIST_USED;
 	bytes = ash_auth_hello_encode(hello, &selected, nonce, ret_reply);
 	key_of(end->sds, selected.generation[0], key);
 	if (selected.generation[0])

@@ -90,11 +90,18 @@ enum { KM_SDC = 7, KM_POOL = 1, KM_VOLUME = 9, KM_NODE = 10, KM_FIRST_PG = 3 };
 	X(tls_cancelled)                                                                           \
 	X(tls_agent_ended)
 
+/* And for "ranges". */
+#define KM_RANGE_COUNTERS(X)                                                                       \
+	X(range_discards)                                                                          \
+	X(unused_chunks)                                                                           \
+	X(used_chunks)
+
 struct km_counters {
 #define KM_COUNTER_FIELD(name) uint64_t name;
 	KM_COUNTERS(KM_COUNTER_FIELD)
 	KM_NEAREST_COUNTERS(KM_COUNTER_FIELD)
 	KM_TLS_COUNTERS(KM_COUNTER_FIELD)
+	KM_RANGE_COUNTERS(KM_COUNTER_FIELD)
 #undef KM_COUNTER_FIELD
 };
 
@@ -134,6 +141,7 @@ struct km_plan {
 	bool nearest;	    /* reads from secondaries */
 	bool far_primaries; /* every secondary is nearer */
 	bool encrypted;	    /* mostly; the policy changes whenever the agent returns */
+	bool ranges;	    /* some discards take many chunks */
 	bool locality;	    /* only reads, which locality.c watches */
 };
 
@@ -202,6 +210,9 @@ static inline uint64_t km_next_sector(uint64_t sector)
 	return sector + 1 + (ends ? KM_CHUNK_SECTORS - 2 * KM_USED_SECTORS : 0);
 }
 
+/* Whether the chunk has only zeros. If so, they become durable. */
+bool km_store_is_unused(unsigned volume, uint64_t chunk);
+#define KM_OLDER_SDS 2u /* does not know LIST_UNUSED */
 void km_store_read(unsigned volume, uint64_t sector, uint32_t sectors, uint8_t *to);
 /* @from NULL: zeros. @durable: not only in the caches. */
 void km_store_write(unsigned volume, uint64_t sector, uint32_t sectors, const uint8_t *from,
@@ -362,6 +373,7 @@ enum km_scenario {
 	KM_LOCALITY,  /* reads go to the nearest replica that is not slow */
 	KM_ENCRYPTED, /* all faults, with encryption */
 	KM_BAD_LINK,  /* a lossy and a slow network under a heavy load */
+	KM_RANGES,    /* all faults, with long discards */
 };
 
 struct km_outcome {

@@ -4,7 +4,6 @@
 
 #define IO_SECTORS 64u /* at most */
 #define IO_PAGES (IO_SECTORS * ASH_SECTOR_BYTES / PAGE_SIZE + 1)
-#define PARTS 2	   /* of a change, at most: each in a chunk */
 #define PLACES 12u /* sectors in which most I/Os of a chunk begin */
 
 /* What the driver has for itself follows the request at once. */
@@ -98,7 +97,8 @@ void blk_mq_end_request(struct request *rq, int err)
 	if (across && rq->op == REQ_OP_READ)
 		err = -EAGAIN;
 	if (across && rq->op != REQ_OP_READ && rq->op != REQ_OP_FLUSH)
-		v->late_parts += PARTS;
+		v->late_parts +=
+			rq->bytes > ASH_CHUNK_BYTES ? KM_CHUNKS : 2; /* one in each chunk */
 	/* Of a volume that is dead something may still be on its way. */
 	hist_end(km_history, io->op, err, io->data, true);
 	if (!err)
@@ -138,6 +138,18 @@ static enum hist_kind kind_of(enum req_op op)
 	}
 }
 
+/* It begins and ends among the sectors that are watched. */
+static void draw_range(u64 chunks, struct request *rq)
+{
+	u64 first = km_below(chunks / 2), last = chunks - 1 - km_below(chunks / 2);
+
+	rq->sector = first * KM_CHUNK_SECTORS + km_below(2) * km_below(PLACES);
+	rq->bytes =
+		(u32)((last + 1) * KM_CHUNK_SECTORS - km_below(2) * km_below(PLACES) - rq->sector) *
+		ASH_SECTOR_BYTES;
+	km_count.range_discards++;
+}
+
 /* Reads and writes come cut at the borders of chunks, others do not. */
 static void draw_place(const struct ask_dev *dev, struct request *rq)
 {
@@ -146,6 +158,10 @@ static void draw_place(const struct ask_dev *dev, struct request *rq)
 	u32 sectors = 1 + (u32)km_below(km_chance(50) ? IO_SECTORS : 8);
 	u64 at = km_below(PLACES);
 
+	if (km_plan.ranges && rq->op > REQ_OP_FLUSH && chunks > 2 && km_chance(100)) {
+		draw_range(chunks, rq);
+		return;
+	}
 	if (km_chance(50))
 		at = KM_CHUNK_SECTORS - sectors;
 	if (rq->op > REQ_OP_FLUSH && chunk + 1 < chunks && km_chance(200))

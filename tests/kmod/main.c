@@ -33,7 +33,7 @@ static const char *const canaries[] = {"none",	 "path",    "flush",	"cold",
 				       "queue",	 "release", "permit",	"mapping",
 				       "newest", "overlap", "overtaken"};
 static const char *const scenarios[] = {"all",	   "flush",    "rack",	    "failover", "stuck",
-					"nearest", "locality", "encrypted", "bad_link"};
+					"nearest", "locality", "encrypted", "bad_link", "ranges"};
 
 #define COUNT(names) (sizeof(names) / sizeof((names)[0]))
 
@@ -51,7 +51,8 @@ static void usage(FILE *to)
 		"                   secondaries while they are dropped and volumes are shared;\n"
 		"                   locality: reads go to the nearest replica that is not slow;\n"
 		"                   encrypted: all faults, while the encryption policy changes;\n"
-		"                   bad_link: a lossy and a slow network under a heavy load\n"
+		"                   bad_link: a lossy and a slow network under a heavy load;\n"
+		"                   ranges: all faults, with discards of many chunks\n"
 		"  --trace          print what happens\n"
 		"  --all-hit        fail if something that should happen never did\n"
 		"  --keep-going     do not stop at the first seed that fails\n"
@@ -119,6 +120,7 @@ static void add(struct totals *t, const struct km_outcome *out)
 	KM_COUNTERS(ADD)
 	KM_NEAREST_COUNTERS(ADD)
 	KM_TLS_COUNTERS(ADD)
+	KM_RANGE_COUNTERS(ADD)
 #undef ADD
 }
 
@@ -142,6 +144,10 @@ static unsigned print_totals(const struct totals *t, enum km_scenario scenario, 
 	if (scenario == KM_ENCRYPTED) {
 		zero = 0;
 		KM_TLS_COUNTERS(PRINT)
+	}
+	if (scenario == KM_RANGES) {
+		zero = 0;
+		KM_RANGE_COUNTERS(PRINT)
 	}
 #undef PRINT
 	printf("\n");

@@ -256,7 +256,7 @@ void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, boo
 	sim_world_init(&km_world, seed);
 	km_world.tracing = trace;
 	km_history = hist_new(&km_world);
-	if (scenario == KM_ALL || scenario == KM_ENCRYPTED)
+	if (scenario == KM_ALL || scenario == KM_ENCRYPTED || scenario == KM_RANGES)
 		draw();
 	else if (scenario == KM_NEAREST)
 		draw_nearest();
@@ -266,6 +266,7 @@ void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, boo
 	if (!km_plan.chunks) /* few: not every server leads a part of it */
 		km_plan.chunks = km_chance(300) ? 1 + (unsigned)km_below(4) : KM_CHUNKS;
 	km_plan.canary = canary;
+	km_plan.ranges = scenario == KM_RANGES;
 	km_plan.encrypted = scenario == KM_ENCRYPTED;
 	for (unsigned i = 0; i < km_plan.volumes; i++)
 		hist_add_volume(km_history, "volume", KM_SECTORS, km_plan.write_back,

@@ -182,6 +182,37 @@ static void flush(struct op *op)
 	answer_status(op, ASH_ST_OK);
 }
 
+/* It speaks for the groups that it leads, and for which it has a lease. */
+static void list_unused(struct op *op)
+{
+	uint64_t first = op->h.offset / ASH_CHUNK_BYTES, end = op->h.place_version;
+	struct ash_hdr h = answer_head(op, ASH_ST_OK, op->sds);
+	uint8_t bits[(KM_CHUNKS + 7) / 8] = {0};
+
+	if (op->sds == KM_OLDER_SDS || op->by == KM_OLDER_SDS || end <= first || end > KM_CHUNKS) {
+		sim_fail(&km_world, "protocol", "server %u cannot list up to chunk %llu", op->sds,
+			 (unsigned long long)end);
+		return;
+	}
+	for (uint64_t i = 0; first + i < end; i++) {
+		unsigned group = km_group((first + i) * ASH_CHUNK_BYTES);
+		const struct km_row *row = &km_sds[op->sds].knows.row[group];
+
+		if (row->primary != op->sds || row->gen != km_map.row[group].gen)
+			continue;
+		if (!km_store_is_unused(op->volume, first + i)) {
+			km_count.used_chunks++;
+			continue;
+		}
+		bits[i / 8] |= (uint8_t)(1u << i % 8);
+		km_count.unused_chunks++;
+	}
+	h.flags |= ASH_F_SUM;
+	h.length = (uint32_t)(end - first + 7) / 8;
+	h.mark = ash_crc32c(bits, h.length);
+	send_answer(op, &h, bits, h.length);
+}
+
 static void execute(struct op *op)
 {
 	uint64_t sector = op->h.offset / ASH_SECTOR_BYTES;
@@ -206,6 +237,9 @@ static void execute(struct op *op)
 	case ASH_OP_WRITE_ZEROES:
 		km_store_write(op->volume, sector, sectors, NULL, durable);
 		break;
+	case ASH_OP_LIST_UNUSED:
+		list_unused(op);
+		return;
 	default:
 		sim_fail(&km_world, "protocol", "op %u is none of a client", op->h.op);
 		return;

@@ -81,6 +81,21 @@ void km_store_write(unsigned volume, uint64_t sector, uint32_t sectors, const ui
 	}
 }
 
+bool km_store_is_unused(unsigned volume, uint64_t chunk)
+{
+	static const uint8_t zeros[ASH_SECTOR_BYTES];
+	uint64_t first = volume * KM_SECTORS + chunk * KM_CHUNK_SECTORS;
+
+	for (uint64_t i = first; i < first + KM_CHUNK_SECTORS; i = km_next_sector(i))
+		if (memcmp(now[i], zeros, sizeof(zeros)) != 0)
+			return false;
+	for (uint64_t i = first; i < first + KM_CHUNK_SECTORS; i = km_next_sector(i)) {
+		make_safe(i, 3);
+		sectors_of[i].lost = false;
+	}
+	return true;
+}
+
 void km_store_replace(unsigned volume, uint64_t sector, uint32_t sectors, const uint8_t *from)
 {
 	memcpy(now[volume * KM_SECTORS + sector], from, (size_t)sectors * ASH_SECTOR_BYTES);

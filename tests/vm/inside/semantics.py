@@ -76,6 +76,7 @@ class Semantics(limits.Limits, client.Case):
                                           "optimal_io_size", "discard_granularity", "write_cache", "fua", "rotational",
                                           "stable_writes")],
                          ["512", "4096", "4096", str(MIB), str(MIB), "write back", "1", "0", "1"])
+        self.assertEqual([of("discard_max_bytes"), of("write_zeroes_max_bytes")], [str(1024 * MIB)] * 2)
         shown = client.ashlar_json("volume", "show", "--volume", "id")
         self.assertEqual(client.attr(dev, "volume"), str(int(shown["id"])))
         self.assertEqual((client.attr(dev, "state"), client.attr(dev, "name")), ("up", "id"))

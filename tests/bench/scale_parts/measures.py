@@ -6,7 +6,7 @@ import time
 
 from compare_parts.place import Refused, say, run
 
-from . import acceptance, hosts, objects
+from . import acceptance, hosts, objects, space
 from .cluster import Cluster
 
 GROUP = "/sys/fs/cgroup/blkio"
@@ -163,4 +163,5 @@ def idle(place, args):
 
 
 PARTS = {"sds": servers, "volumes": volumes, "pgs": groups, "devices": devices, "memory": memory, "idle": idle,
-         "merges": objects.merges, "lists": objects.lists, "hosts": hosts.hosts, "acceptance": acceptance.acceptance}
+         "merges": objects.merges, "lists": objects.lists, "hosts": hosts.hosts, "resyncs": space.resyncs,
+         "discards": space.discards, "acceptance": acceptance.acceptance}

@@ -2,7 +2,7 @@
 """What was found, for people."""
 from compare_parts.report import number
 
-from . import acceptance, hosts, objects
+from . import acceptance, hosts, objects, space
 
 MIB = 1 << 20
 
@@ -60,7 +60,8 @@ def idle(part):
 
 PARTS = {"sds": servers, "volumes": volumes, "pgs": lambda part: costs("Placement groups of the pool: what an I/O costs", part),
          "devices": devices, "memory": memory, "idle": idle, "merges": objects.report_merges, "lists": objects.report_lists,
-         "hosts": hosts.report_hosts, "acceptance": acceptance.report_acceptance}
+         "hosts": hosts.report_hosts, "resyncs": space.report_resyncs, "discards": space.report_discards,
+         "acceptance": acceptance.report_acceptance}
 
 
 def table(found):

@@ -112,7 +112,7 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_AGENTS, "agents", "server agents and disk discovery", ASH_GATE_MDM | ASH_GATE_SDS,
 	 0},
 	{ASH_GATE_SMALL_OVERLAYS, "small-overlays",
-	 "scattered writes above snapshots and sealed data take 16 KiB, not 1 MiB",
+	 "scattered writes above snapshots and sealed data take their own size",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_COMPRESSION_LEVELS, "compression-levels", "a compression level for each pool",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},

@@ -9,6 +9,7 @@
 
 #include "common/base/bitmap.h"
 #include "common/base/check.h"
+#include "common/base/log.h"
 #include "sds/core/store/small_int.h"
 
 #define READS_MAX 3U		   /* by one required growth */
@@ -189,6 +190,9 @@ static void swap_cells(struct sds_store *s, struct sds_move *m, struct sds_small
 
 static void swap(struct sds_store *s, struct sds_move *m)
 {
+	static const char *const events[] = {[SDS_MOVE_GROW] = "chunk_grown",
+					     [SDS_MOVE_SHRINK] = "chunk_shrunk",
+					     [SDS_MOVE_CELLS] = "cells_moved"};
 	bool shrinks = m->kind == SDS_MOVE_SHRINK;
 	struct sds_small small;
 	size_t bytes;
@@ -206,6 +210,8 @@ static void swap(struct sds_store *s, struct sds_move *m)
 	    !sds_journal_room(s, SDS_J_PEER, bytes))
 		return;
 	ASH_ASSERT_RULE(MOVE_PAUSE, s->ext[m->from].slot == SDS_NONE);
+	sds_store_trace(s, ASH_LOG_DEBUG, "event=%s node=%llu chunk=%llu", events[m->kind],
+			(unsigned long long)m->op.node, (unsigned long long)m->op.chunk);
 	sds_journal_together(s, bytes);
 	if (m->kind == SDS_MOVE_GROW) {
 		swap_to_extent(s, m, &small);

@@ -83,6 +83,9 @@ static void port_trace(struct ash_port *port, int level, const char *line)
 	struct sim_proc *p = sim_container(port, struct sim_proc, port);
 
 	p->w->n.demoted_paths += strstr(line, "event=path_demoted") != NULL;
+	p->w->n.chunks_grown += strstr(line, "event=chunk_grown") != NULL;
+	p->w->n.chunks_shrunk += strstr(line, "event=chunk_shrunk") != NULL;
+	p->w->n.cell_moves += strstr(line, "event=cells_moved") != NULL;
 	sim_trace(p->w, "%s: %s", p->name, line);
 }
 

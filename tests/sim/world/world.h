@@ -158,6 +158,9 @@ struct sim_slot {
 	X(degraded_reads)                                                                          \
 	X(shard_repairs)                                                                           \
 	X(seals_under_writes)                                                                      \
+	X(chunks_grown)                                                                            \
+	X(chunks_shrunk)                                                                           \
+	X(cell_moves)                                                                              \
 	X(small_seals)                                                                             \
 	X(sealed_merges)                                                                           \
 	X(stripe_damage)                                                                           \

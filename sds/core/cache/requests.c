@@ -468,6 +468,12 @@ static bool is_metadata(const struct dc_request *r)
 	return !store || sds_store_is_metadata(store, r->op->offset);
 }
 
+/* Cells are allocated in sequence, however scattered their writes are. */
+static bool is_in_cells(const struct dc_request *r)
+{
+	return sds_store_is_shared(r->tier->cache->store, r->op->offset);
+}
+
 /* A fault that hit dirty data and its checksums together would leave nothing to reveal it. */
 static bool must_write_through(const struct dc_request *r)
 {
@@ -617,7 +623,7 @@ static void begin(struct dc_request *r)
 		return;
 	}
 	metadata = is_metadata(r);
-	random = (metadata || !join_stream(t, r)) && small && t->ready;
+	random = (metadata || is_in_cells(r) || !join_stream(t, r)) && small && t->ready;
 	if (r->op->kind == ASH_DISK_READ)
 		begin_read(r, small, random);
 	else

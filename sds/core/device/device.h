@@ -58,6 +58,7 @@ struct sds_merge_state {
 	uint16_t copied, blocks;   /* the step's prefix so far, and the piece after it */
 	uint16_t copies, failures; /* its changes so far; failed reads of that piece */
 	uint64_t fold_ns;	   /* folds wait for room until then */
+	uint64_t grow_ns;	   /* and so do chunks whose merge takes more than it frees */
 	uint64_t waited_gen;	   /* of the newest row for whose replicas a copy has waited */
 };
 

@@ -411,6 +411,8 @@ static inline bool overlay_is_stored(uint8_t state)
 }
 /* Makes sure of an extent for the chunk, then calls @then; else waits, or answers NOSPACE. */
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op));
+/* The further space that a DISCARD or WRITE_ZEROES takes in a chunk without an extent. */
+enum sds_write_needs op_discard_needs(const struct sds_op *op);
 /* The operation's volume was promised its room. */
 bool space_takes_all(const struct sds_op *op);
 /* The same, or it unseals a chunk for which the device has space reserved. */

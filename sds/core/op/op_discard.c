@@ -45,12 +45,36 @@ static bool copies_block(const struct sds_op *op, unsigned block)
 	return needs_marks(op, block, 1) || chain_target_is_sealed(op, block, 1);
 }
 
-static bool needs_extent(const struct sds_op *op)
+static bool marks_need_extent(const struct sds_op *op)
 {
-	if (marks_kind(op) == SDS_STORE_ZERO && needs_marks(op, op->first, op->blocks))
-		return true;
-	return (has_head(op) && copies_block(op, op->first)) ||
+	return marks_kind(op) == SDS_STORE_ZERO && needs_marks(op, op->first, op->blocks);
+}
+
+static bool may_need_space(const struct sds_op *op)
+{
+	return marks_need_extent(op) || (has_head(op) && copies_block(op, op->first)) ||
 	       (has_tail(op) && copies_block(op, op->first + op->blocks - 1U));
+}
+
+static enum sds_write_needs partial_block_needs(const struct sds_op *op, unsigned block)
+{
+	if (!copies_block(op, block))
+		return SDS_NEEDS_NOTHING;
+	return sds_store_write_needs(op->dev->store, op_layer(op), op->chunk, block, 1);
+}
+
+enum sds_write_needs op_discard_needs(const struct sds_op *op)
+{
+	enum sds_write_needs head = SDS_NEEDS_NOTHING, tail = SDS_NEEDS_NOTHING;
+
+	if (marks_need_extent(op))
+		return SDS_NEEDS_EXTENT;
+	if (has_head(op))
+		head = partial_block_needs(op, op->first);
+	if (has_tail(op))
+		tail = partial_block_needs(op, op->first + op->blocks - 1U);
+	/* Two new cells may not fit where each of them would. */
+	return head && tail ? SDS_NEEDS_EXTENT : head ?: tail;
 }
 
 /* The block just read is a zero mark of the target itself, and not of an ancestor. */
@@ -163,7 +187,7 @@ static void discard_begin(struct sds_op *op)
 	op_mark_begun(op);
 	if (op->layered)
 		chain_choose_target(op);
-	if (needs_extent(op))
+	if (may_need_space(op))
 		op_reserve(op, discard_go);
 	else
 		discard_go(op);

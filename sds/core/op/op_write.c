@@ -535,11 +535,10 @@ static uint16_t take_allowance(const struct sds_op *op, enum sds_write_needs nee
 
 static enum sds_write_needs needs_of(const struct sds_op *op)
 {
-	/* Zeroing a part of one block writes that block. */
-	if (!op->ses ||
-	    (op->h.op != ASH_OP_WRITE &&
-	     (op->blocks > 1 || (op->h.flags & ASH_F_NO_UNMAP) || op->h.length == ASH_BLOCK_BYTES)))
+	if (!op->ses)
 		return SDS_NEEDS_EXTENT;
+	if (op->h.op != ASH_OP_WRITE)
+		return op_discard_needs(op);
 	return sds_store_write_needs(op->dev->store, op_layer(op), op->chunk, op->first,
 				     op->blocks);
 }

@@ -118,6 +118,9 @@ static const struct ash_map_layer *mergeable(struct sds_dev *dev, const struct s
 		return NULL;
 	if (dev->s->port->turn_ns < dev->merge.fold_ns && merge_needs_fold(dev, layer, info->chunk))
 		return NULL;
+	if (dev->s->port->turn_ns < dev->merge.grow_ns &&
+	    merge_takes_space(dev, layer, info->chunk))
+		return NULL;
 	return layer;
 }
 
@@ -151,6 +154,12 @@ void merge_attempt_ended(struct sds_dev *dev)
 	}
 	dev->merge.busy = false;
 	dev->s->repair->merges.step_ended = dev->s->repair->step_ended = true;
+}
+
+void merge_growth_refused(struct sds_dev *dev)
+{
+	dev->s->seal_events->merge_waits(dev, dev->merge.layer, MERGE_LACKS_ROOM);
+	dev->merge.grow_ns = sds_now(dev->s) + NO_ROOM_PAUSE_MS * MS;
 }
 
 /* Copies would take an extent for a sealed chunk, which a pool under pressure cannot afford. */

@@ -51,6 +51,8 @@ uint64_t merge_newest(const struct sds *s, const struct ash_map_layer *layer);
 void merge_fold_ended(struct sds_dev *dev, int status);
 /* A step or fold is over. It has set dev->merge.advanced if it has merged something. */
 void merge_attempt_ended(struct sds_dev *dev);
+/* Such chunks are skipped for a while, so that the merge reaches those that free space. */
+void merge_growth_refused(struct sds_dev *dev);
 
 /* prune.c: frees the chunks of forks that no volume reads any more, and hidden stubs */
 void prune_layers_changed(struct sds *s);
@@ -59,6 +61,8 @@ void prune_turn(struct sds_dev *dev);
 /* merge_step.c: one step on the chunk in dev->merge, under one lock */
 /* Whether the chunk of the source @layer needs a fold next, and not a step. */
 bool merge_needs_fold(struct sds_dev *dev, const struct ash_map_layer *layer, uint64_t chunk);
+/* Whether its small chunks become an extent, which is more than they free. */
+bool merge_takes_space(struct sds_dev *dev, const struct ash_map_layer *layer, uint64_t chunk);
 /* Return: as runner_start(). */
 int merge_step_start(struct sds_dev *dev, const struct ash_map_layer *layer,
 		     const struct ash_policy *policy);

@@ -322,34 +322,40 @@ static bool copies_unseal(struct sds_op *op, const struct ash_map_layer *source)
 }
 
 /* The target is judged by its blocks, because another replica may hold it in the other form. */
-static enum merge_result result_of(struct sds_op *op, const struct ash_map_layer *source)
+static enum merge_result result_of(struct sds_dev *dev, const struct ash_map_layer *source,
+				   uint64_t chunk)
 {
-	struct chain_span span = chain_span_of(op, 0, ASH_CHUNK_BLOCKS);
-	uint8_t target[ASH_CHUNK_BLOCKS] = {0};
+	struct chain_span span = {dev->store, chunk, 0, ASH_CHUNK_BLOCKS};
+	uint8_t target[ASH_CHUNK_BLOCKS] = {0}, merged[ASH_CHUNK_BLOCKS];
 	unsigned before = 0, after = 0;
 	struct sds_chunk_info info;
 
-	if (overlay_policy(op->dev, op->target, op->chunk) == SDS_SMALL_NEVER)
+	if (overlay_policy(dev, source->merge_into, chunk) == SDS_SMALL_NEVER)
 		return TAKES_EXTENT;
-	sds_store_states(span.store, op->target, op->chunk, 0, ASH_CHUNK_BLOCKS, target);
-	chain_resolve(&span, source, op->target, op->state);
+	sds_store_states(span.store, source->merge_into, chunk, 0, ASH_CHUNK_BLOCKS, target);
+	chain_resolve(&span, source, source->merge_into, merged);
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
 		before += overlay_is_stored(target[b]);
-		after += overlay_is_stored(target[b]) || overlay_is_stored(op->state[b]);
+		after += overlay_is_stored(target[b]) || overlay_is_stored(merged[b]);
 	}
 	if (after <= SDS_SMALL_BLOCKS_MAX)
 		return STAYS_SMALL;
-	for (const struct ash_map_layer *l = source; l && l->id > op->target; l = l->parent)
-		if (sds_store_stub(span.store, l->id, op->chunk, NULL) ||
-		    (sds_store_lookup(span.store, l->id, op->chunk, &info) &&
+	for (const struct ash_map_layer *l = source; l && l->id > source->merge_into; l = l->parent)
+		if (sds_store_stub(span.store, l->id, chunk, NULL) ||
+		    (sds_store_lookup(span.store, l->id, chunk, &info) &&
 		     info.bytes == ASH_CHUNK_BYTES))
 			return TAKES_EXTENT;
 	return before <= SDS_SMALL_BLOCKS_MAX ? GROWS : TAKES_EXTENT;
 }
 
+bool merge_takes_space(struct sds_dev *dev, const struct ash_map_layer *layer, uint64_t chunk)
+{
+	return result_of(dev, layer, chunk) == GROWS;
+}
+
 static void copy_first(struct sds_op *op)
 {
-	state_of(op)->result = result_of(op, source_of(op));
+	state_of(op)->result = result_of(op->dev, source_of(op), op->chunk);
 	ASH_ASSERT_SLOW(!find_hidden_stub(op->dev, source_of(op), op->chunk));
 	ASH_ASSERT_SLOW(!copies_unseal(op, source_of(op)));
 	copy_next(op);
@@ -400,7 +406,7 @@ static void step_done(struct sds_op *op, int status)
 	struct sds_merge_state *m = state_of(op);
 
 	if (m->result == GROWS && status == -ENOSPC)
-		op->s->seal_events->merge_waits(op->run.dev, m->layer, MERGE_LACKS_ROOM);
+		merge_growth_refused(op->run.dev);
 	/* The copies may have borrowed an extent, so the next step stays with the chunk. */
 	m->advanced |= status == -ESTALE && m->copies > 0;
 	merge_attempt_ended(op->run.dev);

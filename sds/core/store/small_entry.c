@@ -33,6 +33,7 @@ void sds_smalls_done(struct sds_store *s)
 	for (unsigned i = 0; i < SDS_MOVES; i++)
 		free(s->smalls->move[i].data);
 	ash_htab_done(&s->smalls->node_cells);
+	ash_htab_done(&s->smalls->unreadable);
 	free(s->smalls);
 }
 

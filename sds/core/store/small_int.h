@@ -25,7 +25,6 @@
 #define SDS_CELL_IOS 256U
 #define SDS_VACATED_CELLS 8192U
 #define SDS_MOVES 4U
-#define SDS_UNREADABLE 16U
 #define SDS_SHARED_VICTIMS (ASH_CHUNK_BLOCKS + 1) /* the list of those being emptied */
 
 /*
@@ -88,11 +87,6 @@ struct sds_tidy {
 	uint64_t begun_ns, next_ns, ops; /* pacing, as in struct sds_compactor */
 };
 
-/* A chunk whose growth has met read errors, first and last at these times. */
-struct sds_unreadable {
-	uint64_t node, chunk, since_ns, last_ns;
-};
-
 struct sds_smalls {
 	sds_store_policy_fn *policy;
 	void *policy_arg;
@@ -110,9 +104,21 @@ struct sds_smalls {
 	struct sds_queue transfers; /* operations that wait for one of those */
 
 	struct sds_move move[SDS_MOVES];
-	struct sds_unreadable unreadable[SDS_UNREADABLE];
+	struct ash_htab unreadable; /* cells that a growth could not read: 1 + since when, in ns */
 	struct sds_tidy tidy;
 };
+
+static inline uint64_t sds_cell_key(const struct sds_cell *cell)
+{
+	return (uint64_t)cell->ext * ASH_CHUNK_BLOCKS + cell->at;
+}
+
+/* The cell has been read, or freed. */
+static inline void sds_cell_forget_errors(struct sds_smalls *all, const struct sds_cell *cell)
+{
+	if (all->unreadable.count)
+		ash_htab_remove(&all->unreadable, sds_cell_key(cell));
+}
 
 static inline bool sds_is_data(const struct sds_small *small, unsigned block)
 {

@@ -27,8 +27,10 @@ static uint32_t verify(struct sds_store *s, struct sds_store_op *op, const struc
 {
 	uint32_t crc = ash_crc32c(data, ASH_BLOCK_BYTES);
 
-	if (sds_checksum_matches(cell->crc, crc, data, ASH_BLOCK_BYTES) || !ASH_RULE(CELL_VERIFY))
+	if (sds_checksum_matches(cell->crc, crc, data, ASH_BLOCK_BYTES) || !ASH_RULE(CELL_VERIFY)) {
+		sds_cell_forget_errors(s->smalls, cell);
 		return crc;
+	}
 	sds_read_note_damage(s, sds_opx(op), SDS_ILL_CHECKSUM, cell->block);
 	if (s->disk->ops->forget)
 		s->disk->ops->forget(s->disk, sds_data_offset(s, cell->ext, cell->at), crc);

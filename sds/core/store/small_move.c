@@ -368,20 +368,21 @@ static bool replaces_the_damage(const struct sds_move *m)
 /* Notes a failed attempt. Return: the errors have lasted so long that the blocks are given up. */
 static bool errors_persist(struct sds_store *s, const struct sds_move *m)
 {
-	struct sds_unreadable *all = s->smalls->unreadable, *u = all;
-	uint64_t now = s->port->turn_ns;
+	struct ash_htab *unreadable = &s->smalls->unreadable;
+	uint64_t now = s->port->turn_ns + 1;
+	bool all = true;
 
-	for (unsigned i = 0; i < SDS_UNREADABLE; i++) {
-		if (all[i].node == m->op.node && all[i].chunk == m->op.chunk) {
-			u = &all[i];
-			break;
-		}
-		u = all[i].last_ns < u->last_ns ? &all[i] : u;
+	sds_each_data(block, &m->to.states) {
+		uint64_t key = sds_cell_key(&m->to.cell[block]);
+		uint64_t since = (uintptr_t)ash_htab_get(unreadable, key);
+
+		if (!ash_bit_get(m->damaged, block))
+			continue;
+		if (!since)
+			ash_htab_put(unreadable, key, (void *)(uintptr_t)now);
+		all &= since && now >= since + PATIENCE_NS;
 	}
-	if (u->node != m->op.node || u->chunk != m->op.chunk || now > u->last_ns + PATIENCE_NS)
-		*u = (struct sds_unreadable){m->op.node, m->op.chunk, now, now};
-	u->last_ns = now;
-	return now >= u->since_ns + PATIENCE_NS;
+	return all;
 }
 
 static void was_read(struct sds_store_op *op, int status);

@@ -184,7 +184,22 @@ static int oldest_first(const void *a, const void *b)
 	return (x->head > y->head) - (x->head < y->head);
 }
 
-static bool claim_cells(struct sds_store *s, uint32_t head)
+/* A part may come from a stale table block, so a chunk's claims are as old as its oldest entry. */
+static void date_claimants(struct sds_store *s, struct sds_small_recovery *r)
+{
+	for (struct sds_claimant *c = r->heads; c < r->heads + r->head_count; c++) {
+		struct sds_small small;
+
+		if (!sds_is_small(s, c->head))
+			continue;
+		sds_small_load(s, c->head, &small);
+		for (unsigned i = 0; i < small.parts; i++)
+			if (s->ext[small.part[i]].e.seq < c->seq)
+				c->seq = s->ext[small.part[i]].e.seq;
+	}
+}
+
+static bool claim_cells(struct sds_store *s, uint32_t head, uint64_t seq)
 {
 	struct sds_recovery *r = s->recovery;
 	struct sds_small small;
@@ -192,7 +207,7 @@ static bool claim_cells(struct sds_store *s, uint32_t head)
 
 	sds_each_data(block, &small.states) {
 		if (r->salvage)
-			sds_salvage_yield(s, small.cell[block].ext, s->ext[head].e.seq);
+			sds_salvage_yield(s, small.cell[block].ext, seq);
 		if (sds_cell_claim(s, &small.cell[block], s->ext[head].e.seq))
 			continue;
 		sds_entry_set_state(&small.states, block, ASH_BLK_BAD);
@@ -245,8 +260,10 @@ int sds_small_index(struct sds_store *s)
 	struct sds_small_recovery *r = &s->recovery->small;
 	bool salvage = s->recovery->salvage;
 
-	if (salvage && !r->sorted && r->head_count)
+	if (salvage && !r->sorted && r->head_count) {
+		date_claimants(s, r);
 		qsort(r->heads, r->head_count, sizeof(*r->heads), oldest_first);
+	}
 	r->sorted = true;
 	for (uint32_t n = s->recovery->slice; r->head_count; n--) {
 		uint32_t head = r->heads[r->head_count - 1].head;
@@ -254,7 +271,7 @@ int sds_small_index(struct sds_store *s)
 		if (!n)
 			return -EAGAIN;
 		r->head_count--;
-		if (sds_is_small(s, head) && !claim_cells(s, head))
+		if (sds_is_small(s, head) && !claim_cells(s, head, r->heads[r->head_count].seq))
 			return contradicts(s, head);
 	}
 	if (salvage)

@@ -191,6 +191,7 @@ void sds_cell_give(struct sds_store *s, const struct sds_cell *cell)
 	assert(ash_bit_get(shared->e.lo, cell->at));
 	ash_bit_clear(shared->e.lo, cell->at);
 	ash_bit_clear(shared->e.hi, cell->at);
+	sds_cell_forget_errors(all, cell);
 	all->taken--;
 	s->wake_cells = true;
 	if (--shared->pack.taken) {

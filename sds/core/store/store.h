@@ -166,6 +166,8 @@ void sds_store_note_incompat(struct sds_store *store, uint64_t bits);
 void sds_store_note_cache(struct sds_store *store, const struct sds_cache_link *link);
 /* Whether that byte of the disk lies outside the data extents. */
 bool sds_store_is_metadata(const struct sds_store *store, uint64_t offset);
+/* Whether that byte of the data extents lies in one that small chunks share. */
+bool sds_store_is_shared(const struct sds_store *store, uint64_t offset);
 /* Where the checksum pages begin. Each extent has one block there. */
 uint64_t sds_store_pages_offset(const struct sds_store *store);
 /**
@@ -489,8 +491,8 @@ bool sds_store_next(const struct sds_store *store, uint64_t *cursor, unsigned *l
 bool sds_store_next_unsettled(struct sds_store *store, uint64_t *cursor, unsigned *look,
 			      struct sds_chunk_info *ret_info);
 /* Per node extents: calls fn for each node with extents on this device, in no order. The cells of
- * small chunks are included, rounded up. Costs as much as there are nodes, however large the device
- * is. */
+ * small chunks are included. Their remainders carry over from node to node, so the sum never
+ * exceeds the used extents. Costs as much as there are nodes, however large the device is. */
 void sds_store_node_use(const struct sds_store *store,
 			void (*fn)(void *arg, uint64_t node, uint64_t extents), void *arg);
 

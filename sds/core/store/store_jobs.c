@@ -561,12 +561,14 @@ void sds_store_node_use(const struct sds_store *s,
 			void (*fn)(void *arg, uint64_t node, uint64_t extents), void *arg)
 {
 	size_t cursor = 0;
-	uint64_t node;
+	uint64_t node, cells = ASH_CHUNK_BLOCKS - 1;
 
 	while (ash_htab_next(&s->nodes, &cursor, &node)) {
-		uint64_t extents = sds_store_extents_of(s, node) +
-				   howmany(sds_small_cells_of(s, node), ASH_CHUNK_BLOCKS);
+		uint64_t extents;
 
+		cells += sds_small_cells_of(s, node);
+		extents = sds_store_extents_of(s, node) + cells / ASH_CHUNK_BLOCKS;
+		cells %= ASH_CHUNK_BLOCKS;
 		if (extents)
 			fn(arg, node, extents);
 	}

@@ -431,6 +431,13 @@ bool sds_store_is_metadata(const struct sds_store *s, uint64_t offset)
 	return offset < g->data_offset || offset >= g->data_offset + g->extents * ASH_CHUNK_BYTES;
 }
 
+bool sds_store_is_shared(const struct sds_store *s, uint64_t offset)
+{
+	uint64_t ext = (offset - s->label.geo.data_offset) / ASH_CHUNK_BYTES;
+
+	return ext < s->high && (s->ext[ext].e.flags & SDS_EXT_SHARED);
+}
+
 uint64_t sds_store_pages_offset(const struct sds_store *s)
 {
 	return sds_csum_offset(s, 0);

@@ -163,6 +163,9 @@ def test_a_full_pool_overwrites_cells_and_keeps_its_spare_through_a_merge(make_c
             volume.write(disk, chunk + 100 * BLOCK, 35)
             with pytest.raises(nbd.Error, match="No space"):
                 volume.write(disk, chunk + 90 * BLOCK, 100)
+        for clear, at in ((disk.trim, 110 * BLOCK + 512), (disk.zero, 104 * BLOCK + 512)):  # parts of two cells each
+            clear(2 * BLOCK, at)
+            volume.expected["v"][at:at + 2 * BLOCK] = bytes(2 * BLOCK)
     volume.delete("second")  # each chunk would take an extent, and free 70 cells
     wait_until("the reason why the merge waits", 30,
                lambda: "merge of deleted snapshots waits" in c.run("snapshot", "merges").stdout, pause=0.2)

@@ -148,6 +148,20 @@ static void scattered_writes_cost_their_own_size(void **state)
 	assert_int_equal(extents, 8);
 }
 
+static void the_use_of_many_layers_is_no_more_than_the_total(void **state)
+{
+	uint64_t extents = 0;
+
+	start(true, true);
+	for (uint64_t node = 1; node <= 30; node++) {
+		fill(&t.r, 10, 1);
+		assert_int_equal(rig_op(&t.r, SDS_STORE_WRITE, node, 0, 1, 10), 0);
+	}
+	assert_int_equal(stats().cells, 300);
+	sds_store_node_use(t.r.store, note_use, &extents);
+	assert_int_equal(extents, 2);
+}
+
 static void a_write_takes_one_data_and_one_journal_request(void **state)
 {
 	start(false, true);
@@ -443,6 +457,130 @@ static void a_bad_sector_does_not_keep_its_chunk_from_growing(void **state)
 	expect(&t.r, 1, 7, 1, 3);
 }
 
+static void rare_writes_to_many_bad_chunks_succeed_in_the_end(void **state)
+{
+	start(false, true);
+	scatter(17, 3);
+	for (unsigned chunk = 0; chunk < 17; chunk++)
+		simdisk_medium_error(t.r.disk, offset_of(chunk, 4));
+	for (unsigned minute = 0; minute < 2; minute++, rig_idle(&t.r, 600))
+		for (unsigned chunk = 0; chunk < 17; chunk++)
+			assert_int_equal(put(&t.r, chunk, 100, 100, 1), minute ? 0 : -EIO);
+}
+
+static void a_successful_read_renews_the_patience(void **state)
+{
+	start(false, true);
+	scatter(1, 3);
+	for (unsigned minute = 0; minute < 2; minute++, rig_idle(&t.r, 600)) {
+		t.unreadable = true;
+		assert_int_equal(put(&t.r, 0, 100, 100, 1), -EIO);
+		t.unreadable = false;
+		expect_scattered(0, 3);
+	}
+}
+
+static void a_cache_takes_scattered_writes_to_adjacent_cells(void **state)
+{
+	struct sds_dcache_stats before, after;
+
+	memset(&t, 0, sizeof(t));
+	t.policy = SDS_SMALL_NEW;
+	rig_init(&t.r, 1, 64 << 20, true);
+	t.r.ssd = simdisk_new_second(&t.r.w, 32 << 20, true);
+	assert_int_equal(rig_format(&t.r, &(struct sds_format_params){.extents = 50}), 0);
+	assert_int_equal(rig_open(&t.r), 0);
+	assert_int_equal(rig_attach_cache(&t.r), 0);
+	sds_dcache_set_mode(t.r.dcache, SDS_DCACHE_WRITE_BACK);
+	configure();
+	sds_store_note_incompat(t.r.store, SDS_INCOMPAT_SMALL);
+	for (unsigned i = 0; i < 20; i++, rig_idle(&t.r, 1))
+		sds_dcache_pulse(t.r.dcache);
+	sds_dcache_stats(t.r.dcache, &before);
+	scatter(40, 20);
+	sds_dcache_stats(t.r.dcache, &after);
+	assert_int_equal(stats().cells, 800);
+	assert_in_range(after.write_misses - before.write_misses, 0, 8); /* the new mark table */
+}
+
+static void close_store(void)
+{
+	simdisk_set_fault(t.r.disk, NULL, NULL);
+	assert_int_equal(rig_close(&t.r), 0);
+}
+
+static void restart(void)
+{
+	close_store();
+	assert_int_equal(rig_open(&t.r), 0);
+	configure();
+}
+
+static void salvaged(void *arg, int result, struct sds_store *store)
+{
+	t.r.flag = true;
+	t.r.result = result;
+}
+
+static void salvage(void)
+{
+	static const uint8_t boot[16] = {9};
+
+	t.r.flag = false;
+	t.r.store = sds_store_open(&t.r.w.port, simdisk_handle(t.r.disk), boot, salvaged, NULL);
+	sds_store_salvage(t.r.store);
+	for (unsigned i = 0; i < RIG_STEPS && !t.r.flag; i++)
+		rig_close_step(&t.r);
+	assert_true(t.r.flag && !t.r.result);
+}
+
+/* Return: the chunk of node 2 that has received extent @ext. */
+static uint64_t fill_until(uint32_t ext)
+{
+	for (uint64_t chunk = 0;; chunk++) {
+		fill(&t.r, ASH_CHUNK_BLOCKS, 77);
+		assert_int_equal(rig_op(&t.r, SDS_STORE_WRITE, 2, chunk, 0, ASH_CHUNK_BLOCKS), 0);
+		if (sds_index_find(t.r.store, 2, chunk) == ext)
+			return chunk;
+	}
+}
+
+static void a_stale_part_does_not_take_another_volumes_extent(void **state)
+{
+	static uint8_t stale[ASH_BLOCK_BYTES];
+	struct sds_small small;
+	uint64_t offset, other;
+
+	start(false, true);
+	scatter(70, 1); /* so that the head and its parts lie in different table blocks */
+	assert_int_equal(put(&t.r, 0, 10, 12, 5), 0);
+	for (unsigned chunk = 70; chunk < 76; chunk++)
+		assert_int_equal(put(&t.r, chunk, 10, 30, 5), 0);
+	restart();
+	sds_small_load(t.r.store, sds_index_find(t.r.store, 1, 0), &small);
+	offset = sds_table_offset(t.r.store, small.part[0] / SDS_ENTRIES_PER_BLOCK);
+	simdisk_peek(t.r.disk, offset, stale);
+
+	for (unsigned chunk = 76; chunk < 90; chunk++)
+		assert_int_equal(put(&t.r, chunk, 10, 30, 5), 0);
+	assert_int_equal(put(&t.r, 0, 10, 12, 6), 0);
+	assert_int_equal(put(&t.r, 0, 1, 1, 6), 0);
+	for (unsigned chunk = 1; chunk < 90; chunk++)
+		assert_int_equal(rig_op(&t.r, SDS_STORE_DISCARD, 1, chunk, 0, ASH_CHUNK_BLOCKS), 0);
+	rig_idle(&t.r, 900);
+	restart();
+	other = fill_until(small.cell[10].ext);
+	rig_idle(&t.r, 200);
+	assert_int_equal(put(&t.r, 0, 1, 1, 7), 0);
+
+	close_store();
+	simdisk_poke(t.r.disk, offset, stale);
+	salvage();
+	assert_int_equal(rig_op(&t.r, SDS_STORE_READ, 2, other, 0, 1), 0);
+	assert_int_equal(t.r.data[0], 77);
+	assert_int_not_equal(rig_op(&t.r, SDS_STORE_READ, 1, 0, 10, 1), 0);
+}
+
 static void the_reserve_does_not_include_the_cells_for_overwrites(void **state)
 {
 	uint64_t chunk = 1;
@@ -525,6 +663,7 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(scattered_writes_cost_their_own_size),
+		TEST(the_use_of_many_layers_is_no_more_than_the_total),
 		TEST(a_write_takes_one_data_and_one_journal_request),
 		TEST(no_chunk_is_small_before_the_label_says_so),
 		TEST(the_policy_and_the_form_choose),
@@ -542,6 +681,10 @@ int main(int argc, char **argv)
 		TEST(a_cell_that_a_cache_has_lost_names_its_chunk),
 		TEST(read_errors_that_pass_cost_no_block),
 		TEST(a_bad_sector_does_not_keep_its_chunk_from_growing),
+		TEST(rare_writes_to_many_bad_chunks_succeed_in_the_end),
+		TEST(a_successful_read_renews_the_patience),
+		TEST(a_cache_takes_scattered_writes_to_adjacent_cells),
+		TEST(a_stale_part_does_not_take_another_volumes_extent),
 		TEST(the_reserve_does_not_include_the_cells_for_overwrites),
 		TEST(gathering_and_compaction_come_to_rest),
 		TEST(zeroing_without_unmapping_keeps_its_extent),

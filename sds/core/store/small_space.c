@@ -249,8 +249,8 @@ void sds_cells_run(struct sds_store *s)
 				sds_label_write(s);
 			return;
 		}
-		ASH_ASSERT_RULE(CELL_REUSE,
-				oldest->seq <= s->label.journal_durable || !ASH_RULE(CELL_RETAIN));
+		ASH_ASSERT_RULE(CELL_RETAIN,
+				oldest->seq <= s->label.journal_durable || !ASH_RULE(CELL_REUSE));
 		if (oldest->cell.ext != SDS_NONE)
 			sds_cell_give(s, &oldest->cell);
 		s->wake_cells = true;

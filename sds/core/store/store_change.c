@@ -571,7 +571,8 @@ void sds_change_record_mark(struct sds_store *s, struct sds_store_op *op, uint32
 
 	sds_opx(op)->ext = ext;
 	s->ext[ext].io++;
-	if (!sds_is_twin(e->node) || ASH_RULE(STUB_DIRTY))
+	if ((!sds_is_twin(e->node) || ASH_RULE(STUB_DIRTY)) &&
+	    (!sds_is_small(s, ext) || ASH_RULE(CELL_DIRTY)))
 		sds_change_set_unsettled(s, ext);
 	if (stamp_wanted(e, op))
 		e->stamp = op->gen;

@@ -135,13 +135,14 @@ struct sds_cfg {
 	bool auto_reactors;	      /* the administrator has not chosen the count */
 	bool ports_proven;	      /* the reactors' ports have been in use before */
 	uint64_t cache_bytes;	      /* for checksums, of the whole SDS */
-	uint64_t memory_bytes; /* of the host, of which RAM caches get at most half; 0 = any */
-	bool no_discard;       /* freed extents are not passed down to the disks */
-	uint32_t heartbeat_ms; /* 200 */
-	uint32_t equal_ms;     /* between two rounds with a peer (equal.c); 0 = 20 s */
-	uint32_t idle_probes;  /* dormant peers probed per period (idle.c); 0 = 4 */
-	uint16_t paths_used;   /* of each peer from the start: for the simulator */
-	uint32_t link_mbit;    /* of the interface of @endpoint; 0 = not known */
+	uint64_t memory_bytes;	/* of the host, of which RAM caches get at most half; 0 = any */
+	bool no_discard;	/* freed extents are not passed down to the disks */
+	uint32_t heartbeat_ms;	/* 200 */
+	uint32_t equal_ms;	/* between two rounds with a peer (equal.c); 0 = 20 s */
+	uint32_t idle_chunk_ms; /* see sds_store_set_idle_ms() */
+	uint32_t idle_probes;	/* dormant peers probed per period (idle.c); 0 = 4 */
+	uint16_t paths_used;	/* of each peer from the start: for the simulator */
+	uint32_t link_mbit;	/* of the interface of @endpoint; 0 = not known */
 	enum sds_read_confirm read_confirm;
 	bool in_vm;	     /* SDS_CONFIRM_SHARED then also covers the clients on this host */
 	uint32_t kernel_tag; /* proto/wire/kernel_tag.h */

@@ -80,9 +80,10 @@ struct sds_tidy {
 	uint64_t vacated_end; /* once the cursor is at the end: the pass waits for those cells */
 	unsigned looks;	      /* left until the next pulse */
 	bool running, busy;
-	bool ages;    /* this pass looks for idle chunks */
-	bool waiting; /* the last such pass has met chunks that were not idle yet */
-	bool rescue;  /* a cache needs cells moved */
+	bool ages;	  /* this pass looks for idle chunks */
+	bool waiting;	  /* the last such pass has met chunks that were not idle yet */
+	bool rescue;	  /* a cache needs cells moved */
+	uint64_t idle_ns; /* see sds_store_set_idle_ms() */
 	uint64_t aged_ns, aged_seq, compact_ns;
 	uint64_t begun_ns, next_ns, ops; /* pacing, as in struct sds_compactor */
 };

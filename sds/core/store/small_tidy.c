@@ -14,7 +14,7 @@
 
 #define SHRINK_BLOCKS 48U /* below the most, so that the next writes do not grow it again */
 #define LOOKS_PER_PULSE 4096U
-#define AGE_NS 20000000000ULL
+#define IDLE_NS 20000000000ULL
 #define QUIET_NS 600000000000ULL /* between passes without changes; the policy may have changed */
 #define COMPACT_NS 5000000000ULL
 #define HOLES_PART 8U /* holes beyond this part of the taken cells start a compaction, */
@@ -170,12 +170,18 @@ static bool choose_victims(struct sds_store *s)
 	return all->list[SDS_SHARED_VICTIMS] != SDS_NONE;
 }
 
+void sds_store_set_idle_ms(struct sds_store *s, uint32_t ms)
+{
+	s->smalls->tidy.idle_ns = ms * 1000000ULL;
+}
+
 static bool aging_is_due(const struct sds_store *s)
 {
 	const struct sds_tidy *t = &s->smalls->tidy;
 	bool changes = t->waiting || t->aged_seq != s->j.entry_seq;
 
-	return !t->aged_ns || s->port->turn_ns >= t->aged_ns + (changes ? AGE_NS : QUIET_NS);
+	return !t->aged_ns ||
+	       s->port->turn_ns >= t->aged_ns + (changes ? t->idle_ns ?: IDLE_NS : QUIET_NS);
 }
 
 static void pass_begin(struct sds_store *s)

@@ -322,6 +322,8 @@ typedef enum sds_small_policy sds_store_policy_fn(void *arg, uint64_t node, uint
 
 /* The store calls @fn for chunks that have no extent, or a sparse one, and caches nothing. */
 void sds_store_set_policy(struct sds_store *store, sds_store_policy_fn *fn, void *arg);
+/* How long a chunk stays unchanged before it shrinks, or its cells are gathered. 0 = 20 s. */
+void sds_store_set_idle_ms(struct sds_store *store, uint32_t ms);
 
 enum sds_write_needs { SDS_NEEDS_NOTHING, SDS_NEEDS_CELLS, SDS_NEEDS_EXTENT };
 

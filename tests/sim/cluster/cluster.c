@@ -133,6 +133,7 @@ void sim_sds_start(struct sim_sds *s)
 {
 	struct sim_world *w = s->c->w;
 	static const uint32_t equal_ms[] = {50, 300, 2000, 60000};
+	static const uint32_t idle_chunk_ms[] = {0, 100, 500, 3000};
 	struct sds_cfg cfg = {.heartbeat_ms = 200,
 			      .read_confirm = s->c->shape.confirm_all ? SDS_CONFIRM_ALL
 								      : SDS_CONFIRM_SHARED};
@@ -151,6 +152,7 @@ void sim_sds_start(struct sim_sds *s)
 	cfg.paths_used = draw_paths(w, 150);
 	cfg.equal_ms = equal_ms[sim_below(w, 4)];
 	cfg.idle_probes = cfg.session[0] % 2; /* so that peers become dormant in a small cluster */
+	cfg.idle_chunk_ms = idle_chunk_ms[cfg.session[1] % 4]; /* so that replicas differ in form */
 	cfg.endpoint = sim_endpoint(&s->host);
 	memcpy(id.uuid, s->uuid, 16);
 	memcpy(id.session, cfg.session, 16);

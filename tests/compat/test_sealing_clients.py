@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The clients of 0.3.0 use a volume while it is sealed and unsealed."""
+"""Released clients use a volume while it is sealed and unsealed. Their writes to sealed chunks are small overlays."""
 import shutil
 import tempfile
 from collections.abc import Callable
@@ -10,16 +10,17 @@ from sealed_volume import cycle, upgraded
 
 from lib.sealing import mixed
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])]
 
 
-def test_released_library(cluster_of: Callable[[str], MixedCluster]) -> None:
-    c, data = cluster_of("0.3.0"), bytearray(mixed(16))
+def test_released_library(cluster_of: Callable[[str], MixedCluster], version: str) -> None:
+    c, data = cluster_of(version), bytearray(mixed(16))
     c.up(mdms=1, sdss=3)
     c.volume("v")
     disk = c.connect("v")
     disk.pwrite(bytes(data), 0)
-    assert c.attempt("pool", "set", "pool1", "--compression", "zstd", build=NEW).returncode
+    if version == "0.3.0":
+        assert c.attempt("pool", "set", "pool1", "--compression", "zstd", build=NEW).returncode
     upgraded(c)
     for turn, _ in enumerate(cycle(c, "v")):
         assert disk.pread(len(data), 0) == data
@@ -29,8 +30,8 @@ def test_released_library(cluster_of: Callable[[str], MixedCluster]) -> None:
     assert disk.pread(len(data), 0) == data
 
 
-def test_released_module(cluster_of: Callable[[str], MixedCluster]) -> None:
-    release = cluster_of("0.3.0").release
+def test_released_module(cluster_of: Callable[[str], MixedCluster], version: str) -> None:
+    release = cluster_of(version).release
     module = run("/usr/bin/python3", "-c", "from lib.vm import kmod; print(kmod.module())", cwd=release / "tests",
                  timeout=1800).strip()
     with tempfile.TemporaryDirectory(dir=TOP / "build") as copy:  # the guest may not see the cache directory

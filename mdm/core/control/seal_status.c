@@ -56,7 +56,8 @@ bool seal_merge_waits(struct mdm_service *svc, const Pb__Pool *pool, const struc
 		snprintf(
 			text, room,
 			"the merge of deleted snapshots waits, because too few devices of \"%s\" are "
-			"up and have room for its result; restore or add devices, or delete volumes",
+			"up and have room for its shards or extents; restore or add devices, or delete "
+			"volumes",
 			mdm_name(svc->st, PB__KIND__KIND_POOL,
 				 ash_pool_sealing(pool).shard_pool ?: pool->id));
 	else if (c->merge_lacks_shards)

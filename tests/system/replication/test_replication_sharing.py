@@ -56,7 +56,7 @@ def test_a_fast_transfer_stops_at_95_percent(make_cluster):
     pair(main, dr)
     usable = dr.ashlar("pool", "show", "pool1")["usable_bytes"]
     replicate(main, "g", size=usable // MIB * MIB + 64 * MIB)
-    write(main, "g", *[(at, b"x" * BLOCK) for at in range(0, usable + 32 * MIB, MIB)])
+    write(main, "g", *[(at, b"x" * 4 * BLOCK) for at in range(0, usable + 32 * MIB, MIB)])  # an extent each
     main.ashlar("replication", "sync", "g")
     wait_group(main, seconds=60, state="stalled", error="pool is full")
     assert 0.94 * usable < dr.ashlar("pool", "show", "pool1")["used_bytes"] <= 0.95 * usable + 2 * MIB

@@ -139,7 +139,7 @@ static inline unsigned sds_next_data(const struct sds_entry *e, unsigned block)
 }
 
 #define sds_each_data(block, states)                                                               \
-	for (unsigned block = sds_next_data(states, 0); (block) < ASH_CHUNK_BLOCKS;                \
+	for (unsigned(block) = sds_next_data(states, 0); (block) < ASH_CHUNK_BLOCKS;               \
 	     (block) = sds_next_data(states, (block) + 1))
 
 static inline bool sds_cell_follows(const struct sds_cell *cell, const struct sds_cell *earlier)

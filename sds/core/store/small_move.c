@@ -392,11 +392,10 @@ static bool bears_damage(struct sds_store *s, struct sds_move *m, int status)
 {
 	if (m->rescue)
 		sds_stranded_note_chunk(s, m->op.node, m->op.chunk);
-	if (!m->required)
-		cancel(s, m, -EBADMSG);
-	else if (++m->reads < READS_MAX)
+	if (m->required && ++m->reads < READS_MAX)
 		submit(s, m, SDS_STORE_READ, was_read);
-	else if (status == -EIO && !replaces_the_damage(m) && !errors_persist(s, m))
+	else if (!m->required ||
+		 (status == -EIO && !replaces_the_damage(m) && !errors_persist(s, m)))
 		cancel(s, m, -EBADMSG);
 	else
 		return true;

@@ -234,6 +234,11 @@ static bool cells_are_needed(const struct sds_store *s)
 	       sds_space_is_short(s);
 }
 
+static bool awaits_label(const struct sds_store *s, const struct sds_vacated_cell *vacated)
+{
+	return vacated->seq > s->retained.labelled_seq && ASH_RULE(CELL_RETAIN);
+}
+
 void sds_cells_run(struct sds_store *s)
 {
 	struct sds_smalls *all = s->smalls;
@@ -243,8 +248,7 @@ void sds_cells_run(struct sds_store *s)
 
 		if (!is_superseded(s, oldest))
 			return;
-		if (oldest->seq > s->retained.labelled_seq && ASH_RULE(CELL_RETAIN) &&
-		    ASH_RULE(CELL_REUSE)) {
+		if (ASH_RULE(CELL_REUSE) && awaits_label(s, oldest)) {
 			if (!s->label_step && cells_are_needed(s))
 				sds_label_write(s);
 			return;

@@ -92,7 +92,10 @@ void drill_look(struct mdm_service *svc, const Pb__Drill *d, struct drill_view *
 	look_at_shards(svc, v);
 }
 
-/* PGs with a replica on the targets, and those of them that keep only one elsewhere. */
+/*
+ * PGs with a replica on the targets, and those of them that keep only one elsewhere. The surplus
+ * replica at the end of a move does not count, because it is about to be dropped.
+ */
 struct exposure {
 	uint32_t hit, last_copy;
 };
@@ -102,17 +105,22 @@ static struct exposure expose(struct mdm_service *svc, const Pb__Drill *d)
 	struct ash_htab hit = hit_devices(svc->st, d);
 	struct exposure e = {0};
 
-	for (size_t i = 0; i < svc->st->rows_count; i++)
-		for (uint32_t pg = 0; pg < svc->st->rows[i]->pg_count; pg++) {
-			const struct mdm_row *row = &svc->st->rows[i]->row[pg];
-			unsigned inside = 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
+		const struct mdm_rows *rows = mdm_rows(svc->st, pool->id);
+		unsigned kept = ash_pool_replicas(pool);
+
+		for (uint32_t pg = 0; rows && pg < rows->pg_count; pg++) {
+			const struct mdm_row *row = &rows->row[pg];
+			unsigned in_sync = mdm_row_in_sync(row), inside = 0;
 
 			for (unsigned k = 0; k < row->replicas; k++)
 				inside += row->replica[k].state == ASH_REPLICA_IN_SYNC &&
 					  ash_htab_get(&hit, row->replica[k].device);
 			e.hit += inside > 0;
-			e.last_copy += inside && mdm_row_in_sync(row) == inside + 1;
+			e.last_copy +=
+				inside && in_sync > inside && MIN(in_sync, kept) <= inside + 1;
 		}
+	}
 	ash_htab_done(&hit);
 	return e;
 }

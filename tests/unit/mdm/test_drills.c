@@ -2,6 +2,24 @@
 /* Built-in drills and their reports. */
 #include "drill_desk.h"
 
+static void a_surplus_replica_is_no_redundancy(void **state)
+{
+	struct mdm_rows *rows = mdm_rows(w.d.c.st, w.d.c.pool);
+	Pb__DrillSpec spec = fault_set_spec();
+	Pb__Drill plan;
+
+	spec.before_s = 120;
+	assert_int_equal(start(spec), 0);
+	plan = *newest();
+	plan.last_copy = false;
+	for (struct mdm_row *row = rows->row; row < rows->row + rows->pg_count; row++)
+		row->replica[row->replicas++] =
+			(struct mdm_replica){.device = UINT32_MAX, .state = ASH_REPLICA_IN_SYNC};
+	assert_says(drill_check_plan(w.d.svc, &plan).message, "would now have no redundancy");
+	for (struct mdm_row *row = rows->row; row < rows->row + rows->pg_count; row++)
+		row->replica[--row->replicas] = (struct mdm_replica){0};
+}
+
 static void a_drill_rebuilds_and_reports_across_a_leader_change(void **state)
 {
 	const Pb__Drill *d;
@@ -484,6 +502,7 @@ static void a_recovery_of_the_mdm_ends_the_fault(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		TEST(a_surplus_replica_is_no_redundancy),
 		TEST(a_drill_rebuilds_and_reports_across_a_leader_change),
 		TEST(the_cache_of_a_target_cannot_be_given_up),
 		TEST(a_rebalance_is_not_taken_for_the_rebuild),

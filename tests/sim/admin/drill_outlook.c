@@ -6,12 +6,14 @@
 #include "common/base/pb.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/control/drill_predict.h"
+#include "mdm/core/control/drills.h"
 #include "mdm/core/state/drills.h"
 #include "mdm/core/state/sideline.h"
 #include "simulate/predict.h"
 #include "tests/sim/admin/drills.h"
 #include "tests/sim/checks/claims.h"
 #include "tests/sim/checks/exposure.h"
+#include "tests/sim/cluster/mdm_int.h"
 
 #define OUTCOME(name) PB__FAILURE_OUTCOME__OUTCOME_##name
 
@@ -101,9 +103,18 @@ static bool lacks_only(const struct mdm_state *st, const Pb__Drill *d)
 	return true;
 }
 
-static const char *compare_predictions(const struct outlook_watch *o, const Pb__Drill *d)
+/* A rebalance may have given the target replicas since the plan. The MDM then injects no fault. */
+static bool would_proceed(struct sim_cluster *c, const Pb__Drill *d)
 {
-	if (o->what_if_last_replica && !d->last_copy)
+	struct ash_error err = drill_check_plan(c->mdm->member[c->mdm->leader].svc, d);
+
+	return !ash_failed(&err);
+}
+
+static const char *compare_predictions(struct sim_cluster *c, const struct outlook_watch *o,
+				       const Pb__Drill *d)
+{
+	if (o->what_if_last_replica && !d->last_copy && would_proceed(c, d))
 		return "its plan promises redundancy, and what-if does not";
 	if (o->what_if != OUTCOME(REBUILDS) && d->rebuildable)
 		return "its plan promises a rebuild, and what-if does not";
@@ -152,7 +163,7 @@ void outlook_watch(struct sim_cluster *c, struct outlook_watch *o)
 		if (d->state == MDM_DRILL_STATE(BASELINE) && lacks_only(st, NULL))
 			predict_loss(c, d, o);
 		if (o->predicted)
-			fail_if(c, d, compare_predictions(o, d));
+			fail_if(c, d, compare_predictions(c, o, d));
 	}
 	if (d->state > MDM_DRILL_STATE(OUTAGE))
 		return;

@@ -224,7 +224,7 @@ static bool claim_cells(struct sds_store *s, uint32_t head, uint64_t seq)
 	return true;
 }
 
-/* Parts that no chunk links to are freed, and so the free entries are listed anew. */
+/* Frees the parts that no chunk links to, and rebuilds the free list. */
 static void free_orphans(struct sds_store *s)
 {
 	s->marks.free_count = 0;

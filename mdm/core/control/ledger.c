@@ -14,6 +14,7 @@
 #include "mdm/core/state/vtree.h"
 
 #define SEALING_PCT 3	   /* that the SDSs keep for overwrites of sealed chunks */
+#define UNUSED_CELLS 320   /* that the shared extents of a full device can keep after compaction */
 #define LARGE_REPLICA 1.25 /* times an average one, as the planner assumes */
 
 /* ---------------------------------------------------------------- capacity */
@@ -359,6 +360,28 @@ static void charge_migrations(struct mdm_service *svc, const Pb__Pool *pool,
 	}
 }
 
+static bool has_shared_extents(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && svc_dev(svc, dev->id)->stats.shared_extents)
+			return true;
+	return false;
+}
+
+uint64_t ledger_rounding(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Pool *sender)
+{
+	bool shared = has_shared_extents(svc, pool) || (sender && has_shared_extents(svc, sender));
+	uint64_t devices = 0;
+
+	MDM_EACH_MIGRATION(svc->st, source, m)
+		shared = shared || (m->target == pool->id && has_shared_extents(svc, source));
+	if (!shared)
+		return 0;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		devices += dev->pool == pool->id;
+	return devices * UNUSED_CELLS * ASH_BLOCK_BYTES / ash_pool_replicas(pool);
+}
+
 uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known)
 {
 	uint64_t mirrors = ctl_pool_used(svc, pool->id, ret_known);
@@ -384,6 +407,7 @@ struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *po
 	a.migrations = departed(svc, pool, pending) + growth;
 	charge_migrations(svc, pool, &a);
 	a.taken = a.used + a.thick + a.migrations + svc_pool(svc, pool->id)->ledger.assumed;
+	a.taken += ledger_rounding(svc, pool, NULL);
 	a.shards = ledger_shards(svc, pool) / ash_pool_replicas(pool) + growth;
 	a.most = ledger_most(&a.limits, a.shards);
 	a.limits.capacity += taken_beyond_shards(&a.limits, a.taken);

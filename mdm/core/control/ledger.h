@@ -62,6 +62,11 @@ bool ledger_counts_on(struct mdm_service *svc, const Pb__Device *dev);
 /* How far thin writes may fill a pool that holds @shards. It is never below the capacity. */
 uint64_t ledger_most(const struct ledger_limits *l, uint64_t shards);
 struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool);
+/*
+ * Small overlays share extents, so moving replicas changes how much of them is unused. This is the
+ * most by which that can raise the usage of a full pool. @sender: of a new migration, or NULL.
+ */
+uint64_t ledger_rounding(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Pool *sender);
 /* The same as the account's @used. */
 uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known);
 

@@ -100,7 +100,7 @@ static struct ledger_claim of_migration(struct mdm_service *svc, const Pb__Comma
 					const Pb__Pool *pool)
 {
 	const Pb__CmdMigrate *c = cmd->migrate;
-	uint64_t sealed = ledger_conversion_claim(svc, cmd, pool);
+	uint64_t sealed = ledger_conversion_claim(svc, cmd, pool), rounding;
 	const Pb__Volume *vol = mdm_volume(svc->st, c->volume);
 	const Pb__Migration *m = mdm_migration(mdm_pool(svc->st, vol->pool), vol->vtree);
 
@@ -112,9 +112,11 @@ static struct ledger_claim of_migration(struct mdm_service *svc, const Pb__Comma
 		return (struct ledger_claim){vol->name, sealed};
 	if (c->pool != pool->id) /* it may be the source, or the target's cold pool */
 		return sealed ? (struct ledger_claim){vol->name, sealed} : nothing;
-	return (struct ledger_claim){vol->name,
-				     sealed + ledger_allocated(svc, vol->vtree, vol->pool) +
-					     (m ? 0 : ledger_unwritten(svc, vol->vtree))};
+	rounding = ledger_rounding(svc, pool, mdm_pool(svc->st, vol->pool)) -
+		   ledger_rounding(svc, pool, NULL);
+	return (struct ledger_claim){
+		vol->name, sealed + rounding + ledger_allocated(svc, vol->vtree, vol->pool) +
+				   (m ? 0 : ledger_unwritten(svc, vol->vtree))};
 }
 
 /* A thick member of a replication target grows with its source when the transfer is committed. */

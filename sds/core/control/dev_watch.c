@@ -109,6 +109,8 @@ void dev_tick(struct sds *s, uint64_t now)
 		if (dev->state == DEV_OPEN) {
 			watch_application(dev, now);
 			damage_tick(dev, now);
+			sds_store_set_full(dev->store, allowance_is_full(dev) ||
+							       !space_admits(dev, SDS_SPACE_THIN));
 			sds_store_pulse(dev->store);
 			if (!ash_list_empty(&dev->space_wait))
 				op_space_again(dev);

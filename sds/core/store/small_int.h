@@ -83,8 +83,9 @@ struct sds_tidy {
 	bool ages;	  /* this pass looks for idle chunks */
 	bool waiting;	  /* the last such pass has met chunks that were not idle yet */
 	bool rescue;	  /* a cache needs cells moved */
+	bool full;	  /* see sds_store_set_full() */
 	uint64_t idle_ns; /* see sds_store_set_idle_ms() */
-	uint64_t aged_ns, aged_seq, compact_ns;
+	uint64_t aged_ns, aged_seq, ended_ns;
 	uint64_t begun_ns, next_ns, ops; /* pacing, as in struct sds_compactor */
 };
 

@@ -4,7 +4,8 @@
  *
  * - shrink a sparse extent that has been idle since the previous pass;
  * - on a hard disk, gather the cells of an idle chunk, so that reading it takes one seek;
- * - empty the sparsest shared extents, once their holes amount to enough space;
+ * - empty the sparsest shared extents, once their holes amount to enough space, or to an extent in
+ *   a full pool;
  * - move cells that a cache cannot write back.
  */
 #include <sys/param.h>
@@ -16,7 +17,8 @@
 #define LOOKS_PER_PULSE 4096U
 #define IDLE_NS 20000000000ULL
 #define QUIET_NS 600000000000ULL /* between passes without changes; the policy may have changed */
-#define COMPACT_NS 5000000000ULL
+#define COMPACT_NS 5000000000ULL /* between compactions, */
+#define COMPACT_FULL_NS 500000000ULL /* and in a full pool */
 #define HOLES_PART 8U /* holes beyond this part of the taken cells start a compaction, */
 #define KEPT_PART 16U /* which leaves this part */
 #define VICTIMS_MAX 4096U
@@ -109,7 +111,7 @@ static void pass_end(struct sds_store *s)
 	while (all->list[SDS_SHARED_VICTIMS] != SDS_NONE)
 		sds_shared_set_victim(s, all->list[SDS_SHARED_VICTIMS], false);
 	all->tidy.running = false;
-	all->tidy.compact_ns = s->port->turn_ns + COMPACT_NS;
+	all->tidy.ended_ns = s->port->turn_ns;
 	sds_kick(s);
 }
 
@@ -158,10 +160,14 @@ void sds_tidy_move_ended(struct sds_store *s)
 static bool choose_victims(struct sds_store *s)
 {
 	struct sds_smalls *all = s->smalls;
-	uint64_t kept = all->taken / KEPT_PART + ASH_CHUNK_BLOCKS, victims;
+	const struct sds_tidy *t = &all->tidy;
+	uint64_t kept = t->full ? SDS_SPARE_CELLS : all->taken / KEPT_PART + ASH_CHUNK_BLOCKS;
+	uint64_t tolerated = t->full ? kept + ASH_CHUNK_BLOCKS - 1
+				     : all->taken / HOLES_PART + 2ULL * ASH_CHUNK_BLOCKS;
+	uint64_t due_ns = t->ended_ns ? t->ended_ns + (t->full ? COMPACT_FULL_NS : COMPACT_NS) : 0;
+	uint64_t victims;
 
-	if (s->port->turn_ns < all->tidy.compact_ns ||
-	    all->free <= all->taken / HOLES_PART + 2ULL * ASH_CHUNK_BLOCKS)
+	if (s->port->turn_ns < due_ns || all->free <= tolerated)
 		return false;
 	victims = MIN((all->free - kept) / ASH_CHUNK_BLOCKS, VICTIMS_MAX);
 	for (unsigned free = ASH_CHUNK_BLOCKS - 1; free >= VICTIM_FREE_CELLS; free--)
@@ -173,6 +179,11 @@ static bool choose_victims(struct sds_store *s)
 void sds_store_set_idle_ms(struct sds_store *s, uint32_t ms)
 {
 	s->smalls->tidy.idle_ns = ms * 1000000ULL;
+}
+
+void sds_store_set_full(struct sds_store *s, bool full)
+{
+	s->smalls->tidy.full = full;
 }
 
 static bool aging_is_due(const struct sds_store *s)

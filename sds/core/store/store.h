@@ -338,6 +338,8 @@ typedef bool sds_store_charge_fn(void *arg, uint64_t node);
 void sds_store_set_charge(struct sds_store *store, sds_store_charge_fn *fn);
 /* How long a chunk stays unchanged before it shrinks, or its cells are gathered. 0 = 20 s. */
 void sds_store_set_idle_ms(struct sds_store *store, uint32_t ms);
+/* While thin writes are refused, the store reclaims every extent that it can from unused cells. */
+void sds_store_set_full(struct sds_store *store, bool full);
 
 enum sds_write_needs { SDS_NEEDS_NOTHING, SDS_NEEDS_CELLS, SDS_NEEDS_EXTENT };
 

@@ -37,6 +37,7 @@ static void fill_report(struct seal_desk *s, unsigned i)
 	stats->used = s->facts.used_bytes - s->facts.fewer_bytes[i];
 	stats->free = (s->facts.device_bytes ?: 1ull << 30) - stats->used;
 	stats->shard_bytes = s->facts.shard_bytes - s->facts.fewer_bytes[i];
+	stats->shared_extents = s->facts.shared_extents;
 	stats->shards = s->facts.held[i];
 	stats->seal = r;
 }

@@ -15,7 +15,8 @@ struct seal_facts {
 	uint64_t named[SEAL_SERVERS + 1];   /* by device number */
 	uint64_t held[SEAL_SERVERS];	    /* shards, by server */
 	uint64_t used_bytes, shard_bytes;   /* of every device */
-	uint64_t fewer_bytes[SEAL_SERVERS]; /* of both, by server */
+	uint64_t shared_extents;	    /* likewise */
+	uint64_t fewer_bytes[SEAL_SERVERS]; /* of both sizes, by server */
 	uint64_t device_bytes;		    /* used and free together; 0 = 1 GiB */
 	unsigned per_server, per_unit;
 	uint64_t rechecked;

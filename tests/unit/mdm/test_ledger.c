@@ -416,6 +416,19 @@ static void a_migration_leaves_thin_volumes_the_free_space_of_its_target(void **
 	desk_close(&s.d);
 }
 
+static void small_overlays_are_charged_for_rounding_on_every_device(void **state)
+{
+	struct seal_desk s;
+	uint64_t before;
+
+	open_filled(&s, 25, 100);
+	before = ledger_account(s.d.svc, seal_pool(&s)).free;
+	s.facts.shared_extents = 9;
+	seal_pass(&s, 2000);
+	assert_int_equal(ledger_account(s.d.svc, seal_pool(&s)).free, before - 5 * MIB / 2);
+	desk_close(&s.d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -437,6 +450,7 @@ int main(void)
 		cmocka_unit_test(a_device_sheds_no_shards_to_servers_that_all_have_one),
 		cmocka_unit_test(the_usage_is_right_while_only_redundant_pgs_have_unsealed),
 		cmocka_unit_test(a_migration_leaves_thin_volumes_the_free_space_of_its_target),
+		cmocka_unit_test(small_overlays_are_charged_for_rounding_on_every_device),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -635,6 +635,28 @@ static void gathering_and_compaction_come_to_rest(void **state)
 	assert_int_equal(stats().moved_cells, moved);
 }
 
+/* As after a rebalance: a quarter of the chunks has left, evenly from all shared extents. */
+static void a_full_pool_gets_back_every_extent_of_unused_cells(void **state)
+{
+	start(false, true);
+	for (unsigned chunk = 0; chunk < 272; chunk++)
+		assert_int_equal(put(&t.r, chunk, 1, 8, (uint8_t)(1 + chunk % 200)), 0);
+	for (unsigned chunk = 0; chunk < 272; chunk += 4)
+		assert_int_equal(rig_op(&t.r, SDS_STORE_DISCARD, 1, chunk, 0, ASH_CHUNK_BLOCKS), 0);
+	rig_idle(&t.r, 300);
+	assert_int_equal(stats().shared_extents, 9);
+
+	sds_store_set_full(t.r.store, true);
+	rig_idle(&t.r, 20);
+	assert_int_equal(stats().cells, 204 * 8);
+	assert_int_equal(stats().shared_extents, 7);
+	assert_false(sds_cells_are_short(t.r.store));
+	cut();
+	for (unsigned chunk = 0; chunk < 272; chunk++)
+		if (chunk % 4)
+			expect(&t.r, chunk, 1, 8, (uint8_t)(1 + chunk % 200));
+}
+
 static void zeroing_without_unmapping_keeps_its_extent(void **state)
 {
 	start(false, true);
@@ -707,6 +729,7 @@ int main(int argc, char **argv)
 		TEST(a_stale_part_does_not_take_another_volumes_extent),
 		TEST(the_reserve_does_not_include_the_cells_for_overwrites),
 		TEST(gathering_and_compaction_come_to_rest),
+		TEST(a_full_pool_gets_back_every_extent_of_unused_cells),
 		TEST(zeroing_without_unmapping_keeps_its_extent),
 		TEST(the_copy_of_a_bad_block_is_small_too),
 		TEST(dropping_a_node_frees_every_cell),

@@ -227,26 +227,34 @@ static void add_removal(struct page *p, int kind, uint64_t id)
 	mdm_objects_add(&p->removed, removed);
 }
 
-/* Such a change may have selected the vtree after the earlier pages had skipped its objects. */
+/* Such a change may have selected or deselected the vtree since the earlier pages. */
 static void note_vtree(const struct page *p, int which, const void *object, struct ash_htab *vtrees)
 {
 	const Pb__Volume *vol = which == MAPPINGS
 					? mdm_volume(p->st, ((const Pb__Mapping *)object)->volume)
 					: object;
 
-	if (!p->vtrees.all && has_vtree(&p->vtrees, vol->vtree))
+	if (!p->vtrees.all)
 		mdm_count(vtrees, vol->vtree);
 }
 
-/* Adds the objects of @vtrees that belong to the earlier pages. */
-static void add_again(struct page *p, const struct query_vtrees *vtrees)
+/* Replaces or removes those of @objects that belong to the earlier pages. */
+static void correct(struct page *p, int which, const struct mdm_objects *objects)
+{
+	for (size_t i = 0, end = first_above(objects, p->query->select->after); i < end; i++) {
+		if (shows(p, which, objects->obj[i]))
+			mdm_objects_add(&p->paged[which], objects->obj[i]);
+		else
+			add_removal(p, paged_kind[which], mdm_obj_id(objects->obj[i]));
+	}
+}
+
+static void correct_vtrees(struct page *p, const struct query_vtrees *vtrees)
 {
 	for (int k = 0; k < PAGED; k++) {
 		struct mdm_objects all = query_objects(p->st, vtrees, paged_kind[k]);
 
-		for (size_t i = 0, end = first_above(&all, p->query->select->after); i < end; i++)
-			if (shows(p, k, all.obj[i]))
-				mdm_objects_add(&p->paged[k], all.obj[i]);
+		correct(p, k, &all);
 		free((void *)all.obj);
 		mdm_objects_sort(&p->paged[k]); /* also drops duplicates */
 	}
@@ -262,12 +270,7 @@ static void add_changes(struct page *p)
 	for (int k = 0; k < PAGED && select->since < st->version; k++) {
 		struct mdm_objects changed = mdm_changed_since(st, paged_kind[k], select->since);
 
-		for (size_t i = 0, end = first_above(&changed, select->after); i < end; i++) {
-			if (shows(p, k, changed.obj[i]))
-				mdm_objects_add(&p->paged[k], changed.obj[i]);
-			else
-				add_removal(p, paged_kind[k], mdm_obj_id(changed.obj[i]));
-		}
+		correct(p, k, &changed);
 		for (size_t i = 0; i < changed.count; i++)
 			note_vtree(p, k, changed.obj[i], &touched.ids);
 		free((void *)changed.obj);
@@ -276,7 +279,7 @@ static void add_changes(struct page *p)
 			if ((int)st->removed[i]->kind == paged_kind[k])
 				add_removal(p, paged_kind[k], st->removed[i]->id);
 	}
-	add_again(p, &touched);
+	correct_vtrees(p, &touched);
 	ash_htab_done(&touched.ids);
 }
 

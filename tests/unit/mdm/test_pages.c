@@ -290,6 +290,29 @@ static void a_vtree_that_is_selected_between_pages_is_complete(void **state)
 	expect(r, select, "v0 s0 v1 s1 v3 s3 v5 s5 v7 s7 v9 s9", 7);
 }
 
+static void rename_the_first_volume(struct rig *r, Pb__Query *query)
+{
+	COMMAND(cmd, body, VolumeSet, VOLUME_SET, CMD_VOLUME_SET, volume_set);
+
+	body.volume = r->volume[0];
+	body.name = (char *)"renamed";
+	if (r->asked == 2)
+		must(&r->d.c, &cmd);
+}
+
+static void a_vtree_that_is_deselected_between_pages_leaves_nothing(void **state)
+{
+	char *names[] = {(char *)"v0", (char *)"v4"};
+	Pb__Selection select = PB__SELECTION__INIT;
+	struct rig *r = *state;
+
+	select.volumes = names;
+	select.n_volumes = 2;
+	select.page_objects = 3;
+	r->between = rename_the_first_volume;
+	expect(r, select, "v4 s4", 1);
+}
+
 static void volumes_are_selected_by_id(void **state)
 {
 	struct rig *r = *state;
@@ -391,6 +414,7 @@ int main(void)
 		TEST(an_older_mdm_may_take_over),
 		TEST(filters_select_whole_vtrees),
 		TEST(a_vtree_that_is_selected_between_pages_is_complete),
+		TEST(a_vtree_that_is_deselected_between_pages_leaves_nothing),
 		TEST(volumes_are_selected_by_id),
 		TEST(transfers_select_their_vtrees),
 		TEST(a_rename_between_pages_restarts_a_filtered_list),

@@ -89,9 +89,14 @@ def of_case(case, pressure):
     return results
 
 
+def named_cases(path):
+    """An interrupted pytest leaves a case without a name for each test that was running."""
+    return [case for case in ElementTree.parse(path).iter("testcase") if case.get("name")]
+
+
 def cases(path):
     try:
-        return list(ElementTree.parse(path).iter("testcase"))
+        return named_cases(path)
     except (OSError, ElementTree.ParseError):
         return []  # of_report() counts that as a failure
 
@@ -105,7 +110,7 @@ def of_report(name, path, status, pressure, may_be_empty=False):
     """The units by name. A runner that fails without naming a test, or runs none, is one failure."""
     units = collections.defaultdict(Unit)
     try:
-        for case in ElementTree.parse(path).iter("testcase"):
+        for case in named_cases(path):
             unit = units[unit_of(case)]
             unit.results.add(of_case(case, pressure))
             unit.reads = sorted({*unit.reads, *properties(case, "reads")})

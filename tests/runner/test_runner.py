@@ -93,6 +93,12 @@ def test_pytest(steps, tmp_path):
     assert len(times) == 4 and "test_x::test_good" in [name for _, name in times]
 
 
+def test_an_interrupted_pytest_fails(steps, tmp_path):
+    (tmp_path / "test_x.py").write_text("def test_good(): pass\ndef test_cut(): raise KeyboardInterrupt\n")
+    steps.pytest("test_x.py")
+    assert str(steps.results) == "1 passed, 1 failed, 0 skipped"
+
+
 def test_running_nothing_fails(steps, tmp_path):
     (tmp_path / "build").mkdir()
     steps.ctest("release")

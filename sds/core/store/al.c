@@ -42,6 +42,22 @@ static uint32_t capacity_of(const struct sds_store *s)
 	return slots > g->al_capacity ? sds_min((uint32_t)slots, s->extents) : g->al_capacity;
 }
 
+/*
+ * With a write-back cache, a checkpoint must name the pages of all hot chunks, and the ring holds
+ * no more of those records than the label's capacity.
+ */
+static uint32_t usable_slots(const struct sds_store *s)
+{
+	return s->label.label.cache.binding ? (uint32_t)s->label.geo.al_capacity : s->al.capacity;
+}
+
+/* Evictions alone would not bound the log: the cache takes writes much faster. */
+void sds_al_follow_cache(struct sds_store *s)
+{
+	s->al.withheld = sds_min(s->al.capacity - usable_slots(s), s->al.free_count);
+	s->wake_al = true;
+}
+
 int sds_al_init(struct sds_store *s)
 {
 	struct sds_al *al = &s->al;
@@ -58,6 +74,7 @@ int sds_al_init(struct sds_store *s)
 	for (uint32_t i = 0; i < al->capacity; i++)
 		al->free[i] = al->capacity - 1 - i;
 	al->free_count = al->capacity;
+	sds_al_follow_cache(s);
 	return 0;
 }
 
@@ -100,6 +117,11 @@ static void slot_free(struct sds_store *s, struct sds_slot *slot)
 	ash_list_remove(&slot->wait.link);
 	slot->state = SDS_SLOT_FREE;
 	al->free[al->free_count++] = (uint32_t)(slot - al->slots);
+	/* A log that has outgrown a new cache shrinks by every other slot, so writes go on. */
+	if (al->capacity - al->free_count > usable_slots(s))
+		al->withheld += s->stats.al_evictions % 2;
+	else
+		sds_al_follow_cache(s);
 	s->wake_al = s->again = true;
 }
 
@@ -109,7 +131,7 @@ bool sds_al_can_get(struct sds_store *s, uint32_t ext)
 {
 	if (ext != SDS_NONE && s->ext[ext].slot != SDS_NONE)
 		return true;
-	return s->al.free_count > 0 && (!s->q_al.head || s->retrying);
+	return s->al.free_count > s->al.withheld && (!s->q_al.head || s->retrying);
 }
 
 struct sds_slot *sds_al_get(struct sds_store *s, uint32_t ext, bool *ret_open)
@@ -326,11 +348,8 @@ static bool try_leaving(struct sds_store *s, struct sds_slot *slot)
 /* How many chunks may stay hot. Each holds a dirty page, and reads need pages too. */
 static uint32_t hot_limit(const struct sds_store *s)
 {
-	uint32_t limit = s->al.capacity, pages = sds_cache_size(s);
+	uint32_t limit = usable_slots(s), pages = sds_cache_size(s);
 
-	/* A checkpoint must name all their pages, and the ring holds no more of those records. */
-	if (s->label.label.cache.binding)
-		limit = sds_min(limit, (uint32_t)s->label.geo.al_capacity);
 	if (limit < s->extents)
 		limit -= sds_min(limit,
 				 sds_min(limit / 16, SPARE_SLOTS_MAX) + 1 + (s->q_al.head != NULL));

@@ -221,6 +221,7 @@ struct sds_slot {
 struct sds_al {
 	struct sds_slot *slots;
 	uint32_t capacity, free_count, evicting;
+	uint32_t withheld; /* free slots that must stay so: see sds_al_follow_cache() */
 	uint32_t *free;
 	struct ash_list lru, age;
 	struct ash_list leaving; /* in SDS_SLOT_FLUSH or SDS_SLOT_READY */
@@ -238,6 +239,8 @@ struct sds_al {
 
 int sds_al_init(struct sds_store *s);
 void sds_al_done(struct sds_store *s);
+/* The label has gained or lost its binding to a write-back cache. */
+void sds_al_follow_cache(struct sds_store *s);
 /* The slot of an extent, as hot as it can be had; NULL when none is free. *ret_open: a record must
  * open it (in the same breath, with sds_al_recorded). */
 struct sds_slot *sds_al_get(struct sds_store *s, uint32_t ext, bool *ret_open);

@@ -424,10 +424,12 @@ void sds_store_note_cache(struct sds_store *s, const struct sds_cache_link *link
 	l->cache = *link;
 	l->incompat =
 		(l->incompat & ~SDS_INCOMPAT_CACHED) | (link->binding ? SDS_INCOMPAT_CACHED : 0);
-	if (rebound)
-		sds_label_write(s);
-	else
+	if (!rebound) {
 		sds_label_soon(s);
+		return;
+	}
+	sds_al_follow_cache(s);
+	sds_label_write(s);
 }
 
 bool sds_store_is_metadata(const struct sds_store *s, uint64_t offset)

@@ -4,12 +4,15 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
 #include "tests/unit/sds/cache_loads.h"
 
 #define DISK_BYTES (8ULL << 30)
+#define LARGE_DISK_BYTES (160ULL << 30)
+#define LARGE_SSD_BYTES (4ULL << 30)
 #define WINDOW_S 30U
 
 static struct diskmodel m;
@@ -78,12 +81,58 @@ static void a_busy_disk_drains_without_starving_its_reads(void **state)
 	diskmodel_done(&m);
 }
 
+static uint32_t used_slots(void)
+{
+	return m.store->al.capacity - m.store->al.free_count;
+}
+
+/* Return: the most slots that the activity log has used. */
+static uint32_t write_widely(uint64_t writes)
+{
+	const struct diskmodel_load load = {.depth = 32, .write_blocks = 1};
+	uint64_t end = m.store->stats.writes + writes;
+	uint32_t most = 0;
+
+	while (m.store->stats.writes < end) {
+		assert_true(cache_loads_run(&m, load, 1).p99_ms < 1000);
+		most = MAX(most, used_slots());
+	}
+	return most;
+}
+
+/* The cache takes scattered writes much faster than their chunks can leave the log. */
+static void a_write_back_cache_bounds_the_activity_log(void **state)
+{
+	cache_loads_open(&m, &(struct cache_setup){LARGE_DISK_BYTES, LARGE_SSD_BYTES,
+						   SDS_DCACHE_WRITE_BACK});
+	assert_true(m.store->al.capacity > 2 * SDS_AL_MAX);
+	assert_in_range(write_widely(100000), SDS_AL_MAX / 16 * 15, SDS_AL_MAX);
+	diskmodel_done(&m);
+}
+
+static void a_large_activity_log_shrinks_to_fit_a_new_cache(void **state)
+{
+	const struct diskmodel_load in_order = {
+		.ios = 80000, .depth = 32, .write_blocks = 1, .stride = 1};
+
+	cache_loads_open(&m,
+			 &(struct cache_setup){LARGE_DISK_BYTES, LARGE_SSD_BYTES, SDS_DCACHE_READ});
+	diskmodel_run(&m, &in_order);
+	assert_int_equal(used_slots(), in_order.ios);
+	sds_dcache_set_mode(m.dcache, SDS_DCACHE_WRITE_BACK);
+	assert_in_range(write_widely(40000), SDS_AL_MAX, in_order.ios);
+	assert_true(used_slots() <= SDS_AL_MAX);
+	diskmodel_done(&m);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_hot_set_is_five_times_faster),
 		cmocka_unit_test(a_stream_of_writes_starves_none_of_them),
 		cmocka_unit_test(a_busy_disk_drains_without_starving_its_reads),
+		cmocka_unit_test(a_write_back_cache_bounds_the_activity_log),
+		cmocka_unit_test(a_large_activity_log_shrinks_to_fit_a_new_cache),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

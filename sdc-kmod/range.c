@@ -4,7 +4,8 @@
  * of our own take its chunks in parallel, each on the chunk's worker.
  *
  * A long one also asks primaries which chunks are unused, and skips those. An answer shows what is
- * durable, so they need no flush. Where answers spare nothing, it asks less and less often.
+ * durable, so they need no flush. Where answers spare nothing, it asks less and less often. After
+ * an error it stops asking: the chunks' own requests decide the outcome.
  */
 #include "kmod_int.h"
 
@@ -140,9 +141,13 @@ int ask_range_listed(struct ask_req *piece, const struct ask_reply *reply)
 	return 0;
 }
 
-static void question_ended(struct ask_range *r)
+static void question_ended(struct ask_range *r, int status)
 {
 	r->asking = false;
+	if (status) {
+		r->unasked = chunks_in(r->next, r->whole->end);
+		return;
+	}
 	r->pause = r->found > 1 ? 0 : 2 * r->pause + 2;
 	r->unasked = r->pause ? r->pause : !next_is_unused(r);
 }
@@ -154,9 +159,10 @@ void ask_range_piece_ended(struct ask_req *piece, int status)
 
 	spin_lock(&r->lock);
 	r->idle[r->idle_count++] = piece;
-	r->status = r->status ? r->status : status;
 	if (piece->op == ASH_OP_LIST_UNUSED)
-		question_ended(r);
+		question_ended(r, status);
+	else if (!r->status)
+		r->status = status;
 	start_pieces(r);
 	over = r->idle_count == r->pieces;
 	spin_unlock(&r->lock);

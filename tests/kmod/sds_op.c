@@ -194,6 +194,11 @@ static void list_unused(struct op *op)
 			 (unsigned long long)end);
 		return;
 	}
+	if (km_plan.fault_ms && km_chance(100)) {
+		km_count.listings_failed++;
+		answer_status(op, ASH_ST_MEDIUM);
+		return;
+	}
 	for (uint64_t i = 0; first + i < end; i++) {
 		unsigned group = km_group((first + i) * ASH_CHUNK_BYTES);
 		const struct km_row *row = &km_sds[op->sds].knows.row[group];

@@ -217,6 +217,19 @@ static int do_nearest(const void __user *arg)
 	return err;
 }
 
+static int do_exclusive(const void __user *arg)
+{
+	struct ash_ctl_exclusive in;
+	int err;
+
+	if (copy_from_user(&in, arg, sizeof(in)))
+		return -EFAULT;
+	lock_ctl();
+	err = ask_disk_exclusive(&in);
+	unlock_ctl();
+	return err;
+}
+
 static int do_devices(const void __user *arg)
 {
 	struct ash_ctl_devices in;
@@ -278,7 +291,7 @@ static int do_commit(const void __user *arg)
 	if (!agent_sent_addresses)
 		ask_addresses_clear();
 	if (!agent_committed)
-		ask_disks_end_nearest();
+		ask_disks_end_exclusive();
 	agent_committed = true;
 	ask_workers_notify(ASK_EV_MAP);
 	unlock_ctl();
@@ -449,6 +462,8 @@ static long agent_command(unsigned int cmd, void __user *arg)
 		return do_replicas(arg);
 	case ASH_CTL_NEAREST:
 		return do_nearest(arg);
+	case ASH_CTL_EXCLUSIVE:
+		return do_exclusive(arg);
 	case ASH_CTL_DEVICES:
 		return do_devices(arg);
 	case ASH_CTL_ADDRESSES:

@@ -320,12 +320,24 @@ int ask_disk_nearest(const struct ash_ctl_nearest *in)
 	return dev ? ask_nearest_set(dev, in->mapping_version) : -ENOENT;
 }
 
-void ask_disks_end_nearest(void)
+int ask_disk_exclusive(const struct ash_ctl_exclusive *in)
+{
+	struct ask_dev *dev = find(in->volume);
+
+	if (!dev)
+		return -ENOENT;
+	ask_flush_set_exclusive(dev, in->mapping_version);
+	return 0;
+}
+
+void ask_disks_end_exclusive(void)
 {
 	struct ask_dev *dev;
 
-	list_for_each_entry(dev, &devs, link)
+	list_for_each_entry(dev, &devs, link) {
 		ask_nearest_set(dev, 0);
+		ask_flush_set_exclusive(dev, 0);
+	}
 }
 
 /* ------------------------------------------------------------ removing */

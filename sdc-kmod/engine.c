@@ -188,6 +188,8 @@ void ask_req_start(struct ask_req *req)
 
 static void finish(struct ask_req *req, int status)
 {
+	if (req->write_like && status)
+		ask_flush_write_failed(req->lane->dev, req);
 	if (req->write_like)
 		release_held(req);
 	req->offset += req->length;
@@ -282,6 +284,8 @@ static void begin(struct ask_req *req)
 		ask_req_end(req, op < 0 ? op : -EIO);
 		return;
 	}
+	if (req->write_like)
+		ask_flush_before(dev, req);
 	count(req);
 	if (op == ASH_OP_FLUSH) {
 		ask_flush_submit(dev, req);

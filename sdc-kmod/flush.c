@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * FLUSH in rounds, one at a time: a round asks every SDS that is primary of a placement group with
- * a part of the volume and a copy on a write-back device, whoever wrote there: another host may
- * have, before the volume came here. Flushes submitted meanwhile share the next one. The rules
- * for completion are in common/shared/client/flush_round.h.
+ * FLUSH in rounds, one at a time; flushes submitted meanwhile share the next one. A round asks the
+ * primaries of the volume's PGs that have a replica on a write-back device: all of them, or with an
+ * exclusive mapping only those of the changed PGs. The rules for that choice, for completion and
+ * for the FUA shortcut are in common/shared/client/flush_round.h.
  *
  * The block layer does not say whose flush it sends, nor which requests belong to one write. So
  * after a loss of caches every flush fails until all users have closed the device.
@@ -69,6 +69,37 @@ void ask_flush_set(struct ask_dev *dev, const struct ash_ctl_volume *v)
 	}
 }
 
+/* ------------------------------------------------------------ exclusive mappings */
+
+static void reach_all(struct ask_flush *f)
+{
+	ash_flush_reach_reset(&f->reach);
+	WRITE_ONCE(f->shortcut, false);
+}
+
+void ask_flush_set_exclusive(struct ask_dev *dev, u64 mapping_version)
+{
+	struct ask_flush *f = &dev->flush;
+
+	mutex_lock(&dev->home->worker->lock);
+	if (f->exclusive != mapping_version)
+		reach_all(f);
+	f->exclusive = mapping_version;
+	mutex_unlock(&dev->home->worker->lock);
+}
+
+void ask_flush_before(struct ask_dev *dev, struct ask_req *req)
+{
+	struct ask_flush *f = &dev->flush;
+	u8 before = READ_ONCE(f->commits), now = ash_commits_after_change(before);
+
+	if (now == before)
+		return; /* a stream of writes leaves the cache line shared */
+	WRITE_ONCE(f->commits, now);
+	if (req->op == ASH_OP_WRITE && ash_commits_predict_flush(now) && READ_ONCE(f->shortcut))
+		req->fua = true;
+}
+
 /* ------------------------------------------------------------ what may be lost */
 
 /* Have groups that we have written to lost their caches since we last looked? */
@@ -96,8 +127,8 @@ void ask_flush_wrote(struct ask_dev *dev, struct ask_req *req)
 	u32 pg = ask_group(dev, req->offset);
 	struct ask_route r;
 
-	if (req->fua)
-		return; /* durable already */
+	if (req->fua && req->op == ASH_OP_WRITE)
+		return; /* durable already; the protocol promises that for no other change */
 	/* No lock if nothing changes: the round that clears the bit starts after this reply. */
 	ask_route_get(dev->pool, pg, &r);
 	if (likely(test_bit(pg, f->dirty) && req->gen >= max(r.cold_at, dev->cold_at)))
@@ -108,6 +139,16 @@ void ask_flush_wrote(struct ask_dev *dev, struct ask_req *req)
 	ask_route_get(dev->pool, pg, &r);
 	/* The news of the loss came before the reply. */
 	f->lost |= req->gen < max(r.cold_at, dev->cold_at);
+	mutex_unlock(&f->lock);
+}
+
+void ask_flush_write_failed(struct ask_dev *dev, struct ask_req *req)
+{
+	struct ask_flush *f = &dev->flush;
+
+	mutex_lock(&f->lock);
+	look_for_loss(dev);
+	set_bit(ask_group(dev, req->offset), f->dirty);
 	mutex_unlock(&f->lock);
 }
 
@@ -177,6 +218,8 @@ void ask_flush_regroup(struct ask_dev *dev, u32 old_count, bool moved)
 	f->chunks = 0;
 	ask_flush_set(dev, &dev->told);
 	f->served = false;
+	reach_all(f);
+	f->reach.whole = true; /* the round in flight, too */
 	if (!moved)
 		return;
 	look_for_loss_elsewhere(dev);
@@ -260,6 +303,12 @@ static void round_end(struct ask_dev *dev, int status)
 		bitmap_or(f->dirty, f->dirty, f->flushing, dev->pool->pg_count);
 	bitmap_zero(f->flushing, dev->pool->pg_count);
 	mutex_unlock(&f->lock);
+	if (status || loss) {
+		reach_all(f);
+	} else {
+		ash_flush_reach_succeeded(&f->reach);
+		WRITE_ONCE(f->shortcut, f->needed && f->exclusive && f->reach.covered);
+	}
 	end_all(&f->now, status ? status : loss);
 	/* Those that came while it was found out have not heard of it either. */
 	if (loss)
@@ -273,11 +322,12 @@ static bool may_owe(const struct ask_dev *dev, const struct ask_route *r)
 	return r->flags & ASH_CTL_ROW_WRITE_BACK || (!r->sds && dev->flush.needed);
 }
 
-/* Marks who is needed; rows seldom move, so mostly that is known. */
+/* Marks who is needed. Between whole rounds that seldom changes, so mostly it is known. */
 static void mark_needed(struct ask_dev *dev)
 {
 	struct ask_flush *f = &dev->flush;
 	u32 moved = READ_ONCE(dev->pool->moved), seen = f->moved, pg;
+	const unsigned long *pgs = f->reach.whole ? f->ours : f->flushing;
 	struct ask_flush_slot *slot;
 	struct ask_route r;
 
@@ -287,9 +337,9 @@ static void mark_needed(struct ask_dev *dev)
 	f->served = true;
 	list_for_each_entry(slot, &f->slots, link)
 		slot->target.needed = false;
-	for (pg = 0; pg < dev->pool->pg_count; pg++) {
+	for_each_set_bit(pg, pgs, dev->pool->pg_count) {
 		ask_route_get(dev->pool, pg, &r);
-		if (!r.gen || !test_bit(pg, f->ours))
+		if (!r.gen)
 			continue; /* nothing can have been written */
 		if (!may_owe(dev, &r))
 			continue;
@@ -308,6 +358,7 @@ static void ask(struct ask_flush_slot *slot)
 	if (req->state != ASK_FREE)
 		return; /* the transport still holds a cancelled one */
 	ash_flush_sent(&slot->target);
+	req->lane->count.flush_requests++;
 	req->tries = 0;
 	req->begun_at = jiffies;
 	ask_flush_retry(req);
@@ -343,8 +394,12 @@ static bool round_advance(struct ask_dev *dev)
 static void round_begin(struct ask_dev *dev)
 {
 	struct ask_flush *f = &dev->flush;
+	bool was_whole = f->reach.whole;
 
 	list_splice_tail_init(&f->next, &f->now);
+	ash_flush_reach_begin(&f->reach, !f->exclusive);
+	if (!was_whole || !f->reach.whole)
+		f->served = false; /* other PGs than last time */
 	mutex_lock(&f->lock);
 	bitmap_or(f->flushing, f->flushing, f->dirty, dev->pool->pg_count);
 	bitmap_zero(f->dirty, dev->pool->pg_count);
@@ -377,6 +432,7 @@ void ask_flush_schedule(struct ask_dev *dev)
 
 void ask_flush_submit(struct ask_dev *dev, struct ask_req *req)
 {
+	WRITE_ONCE(dev->flush.commits, ash_commits_after_flush(READ_ONCE(dev->flush.commits)));
 	req->state = ASK_HELD;
 	list_add_tail(&req->link, &dev->flush.next);
 	ask_flush_schedule(dev);

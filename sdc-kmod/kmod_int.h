@@ -307,8 +307,13 @@ struct ask_flush {
 	u64 need_version;
 	unsigned long *ours; /* groups with chunks of the volume, at the largest it has been */
 	u32 ours_count;
-	u64 chunks;   /* looked at for that */
-	bool failing; /* a loss was reported, and the device has been open since */
+	u64 chunks;    /* looked at for that */
+	bool failing;  /* a loss was reported, and the device has been open since */
+	u64 exclusive; /* the mapping's version; 0: other hosts may write */
+	struct ash_flush_reach reach;
+	/* The FUA shortcut. All lanes use these without a lock: a race costs only time. */
+	bool shortcut; /* a flush without changes needs no request */
+	u8 commits;    /* see ash_commits_predict_flush() */
 
 	struct mutex lock; /* the rest, which all lanes update */
 	bool lost;	   /* unflushed writes may be gone, and no flush has failed for it */
@@ -325,7 +330,8 @@ struct ask_counters {
 	u64 reads, writes, fua_writes, flushes, discards, read_bytes, write_bytes;
 	u64 retries, stale, reconnects, checksum_errors, held_overlaps;
 	u64 secondary_reads;
-	u64 limited; /* had to wait for a limit */
+	u64 flush_requests; /* to SDSs, without retries */
+	u64 limited;	    /* had to wait for a limit */
 	u64 outstanding;
 };
 
@@ -575,18 +581,22 @@ void ask_detour_unknown(struct ask_conn *conn);
 /* No answer came by way of another. @passed_on: it may still arrive. */
 void ask_detour_failed(struct ask_req *req, bool passed_on);
 
-/* flush.c; the home lane's worker, except for init, exit, last_close and ask_flush_wrote() */
+/* flush.c; process context outside the workers */
 int ask_flush_init(struct ask_dev *dev);
 void ask_flush_exit(struct ask_dev *dev);
 void ask_flush_last_close(struct ask_dev *dev);
-/* How large the volume is now, and whether it needs flushes. */
+void ask_flush_set_exclusive(struct ask_dev *dev, u64 mapping_version);
+/* flush.c; the request's worker. A change begins, and may get FUA. */
+void ask_flush_before(struct ask_dev *dev, struct ask_req *req);
+/* A change has been acknowledged, or has failed and may have happened in part. */
+void ask_flush_wrote(struct ask_dev *dev, struct ask_req *req);
+void ask_flush_write_failed(struct ask_dev *dev, struct ask_req *req);
+/* flush.c; the home lane's worker. How large the volume is now, and whether it needs flushes. */
 void ask_flush_set(struct ask_dev *dev, const struct ash_ctl_volume *v);
 /* The workers are paused, and dev->pool has replaced one of @old_count PGs, or was split. */
 void ask_flush_regroup(struct ask_dev *dev, u32 old_count, bool moved);
 /* Before that: takes note of the losses that the old rows show. */
 void ask_flush_settle(struct ask_dev *dev);
-/* A change has been acknowledged. */
-void ask_flush_wrote(struct ask_dev *dev, struct ask_req *req);
 void ask_flush_submit(struct ask_dev *dev, struct ask_req *req);
 /* Has ask_flush_eval() called before the worker sleeps, outside any upcall. */
 void ask_flush_schedule(struct ask_dev *dev);
@@ -602,7 +612,9 @@ bool ask_disk_any(void);
 int ask_disk_update(const struct ash_ctl_volume *v);
 int ask_disk_move(const struct ash_ctl_move *m);
 int ask_disk_nearest(const struct ash_ctl_nearest *in);
-void ask_disks_end_nearest(void);
+int ask_disk_exclusive(const struct ash_ctl_exclusive *in);
+/* Ends all that relies on exclusive mappings: nearest reads, and flushes of changed PGs only. */
+void ask_disks_end_exclusive(void);
 /* The workers are paused, and @pool has been split from @old_count PGs. */
 void ask_disks_split(const struct ask_pool *pool, u32 old_count);
 /* Return: 0, and *ret_dev is to be removed once the lock is free; -ENOENT; -EBUSY. */

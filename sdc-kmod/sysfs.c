@@ -62,6 +62,7 @@ ASK_COUNTER(secondary_reads);
 ASK_COUNTER(writes);
 ASK_COUNTER(fua_writes);
 ASK_COUNTER(flushes);
+ASK_COUNTER(flush_requests);
 ASK_COUNTER(discards);
 ASK_COUNTER(read_bytes);
 ASK_COUNTER(write_bytes);
@@ -87,6 +88,7 @@ static struct attribute *attrs[] = {
 	&dev_attr_writes.attr,
 	&dev_attr_fua_writes.attr,
 	&dev_attr_flushes.attr,
+	&dev_attr_flush_requests.attr,
 	&dev_attr_discards.attr,
 	&dev_attr_read_bytes.attr,
 	&dev_attr_write_bytes.attr,

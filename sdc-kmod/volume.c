@@ -17,6 +17,7 @@ struct ask_counters ask_volume_counters(const struct ask_dev *dev)
 		sum.writes += READ_ONCE(n->writes);
 		sum.fua_writes += READ_ONCE(n->fua_writes);
 		sum.flushes += READ_ONCE(n->flushes);
+		sum.flush_requests += READ_ONCE(n->flush_requests);
 		sum.discards += READ_ONCE(n->discards);
 		sum.read_bytes += READ_ONCE(n->read_bytes);
 		sum.write_bytes += READ_ONCE(n->write_bytes);

@@ -291,6 +291,18 @@ struct ash_ctl_nearest {
 	__u64 mapping_version; /* of its exclusive mapping; 0: read from primaries only */
 };
 
+/*
+ * Lets a device flush only the PGs that it has changed (common/shared/client/flush_round.h):
+ * -ENOENT no such device. Each new version first costs one flush of all PGs. The first commit of
+ * another agent resets it to 0. Send 0 before confirming to the MDM that the volume is shared.
+ *
+ * ASH_CTL_VERSION does not reveal this command: a module without it returns -ENOTTY.
+ */
+struct ash_ctl_exclusive {
+	__u64 volume;
+	__u64 mapping_version; /* of its exclusive mapping; 0: flush all PGs */
+};
+
 #define ASH_CTL_TLS_SLOTS 64u
 #define ASH_CTL_TLS_DATA_BYTES 1024u
 
@@ -353,5 +365,6 @@ struct ash_ctl_tls {
 #define ASH_CTL_TLS_START _IO(0xA5, 18)
 #define ASH_CTL_TLS_NEXT _IOR(0xA5, 19, struct ash_ctl_tls)
 #define ASH_CTL_TLS_ANSWER _IOW(0xA5, 20, struct ash_ctl_tls)
+#define ASH_CTL_EXCLUSIVE _IOW(0xA5, 21, struct ash_ctl_exclusive)
 
 #endif

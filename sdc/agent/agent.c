@@ -42,6 +42,7 @@ struct volume {
 	bool again;		    /* once gone it is opened anew */
 	struct ash_ctl_volume told; /* what the module has; volume 0: nothing */
 	uint64_t nearest_told;	    /* the map of the last ASH_CTL_NEAREST */
+	uint64_t exclusive_told;    /* the version in the last ASH_CTL_EXCLUSIVE */
 };
 
 struct rows { /* what the module has of a pool */
@@ -61,6 +62,7 @@ struct agent {
 	bool multipath; /* the module takes addresses */
 	bool tables;	/* and follows splits and migrations */
 	bool nearest;	/* and reads from secondaries */
+	bool exclusive; /* and flushes only the PGs that it has changed */
 	bool reported_nearest;
 	bool regrouped; /* a pool is new or has another layout: devices may have to move */
 	bool ready;
@@ -409,6 +411,24 @@ static void tell_nearest(struct volume *v, const struct sdc_vol_info *info)
 		v->nearest_told = a->version;
 }
 
+static bool exclusive_supported(int ctl)
+{
+	struct ash_ctl_exclusive none = {0};
+
+	return ioctl(ctl, ASH_CTL_EXCLUSIVE, &none) == 0 || errno != ENOTTY;
+}
+
+static void tell_exclusive(struct volume *v, const struct sdc_vol_info *info)
+{
+	struct ash_ctl_exclusive in = {.volume = v->id, .mapping_version = info->exclusive_version};
+
+	if (!v->a->exclusive || !v->told.volume || v->exclusive_told == in.mapping_version ||
+	    told(v->a, ASH_CTL_EXCLUSIVE, &in, "exclusive"))
+		return;
+	v->exclusive_told = in.mapping_version;
+	sdc_vol_hold_sharing(v->vol, v->exclusive_told != 0);
+}
+
 static void refresh(struct volume *v)
 {
 	struct sdc_vol_info info;
@@ -428,6 +448,7 @@ static void refresh(struct volume *v)
 	else if (memcmp(&c, &v->told, sizeof(c)) && !told(v->a, ASH_CTL_UPDATE, &c, "update"))
 		v->told = c;
 	tell_nearest(v, &info);
+	tell_exclusive(v, &info);
 }
 
 static void opened(void *arg, int result, struct sdc_vol *vol, const char *message)
@@ -690,6 +711,7 @@ struct agent *agent_new(int ctl, struct sdc *sdc, uint32_t io_timeout_ms,
 	a->multipath = paths_supported(ctl);
 	a->tables = tables_supported(ctl);
 	a->nearest = nearest_supported(ctl);
+	a->exclusive = exclusive_supported(ctl);
 	if (!a->multipath)
 		ash_log(ASH_LOG_WARN,
 			"event=module_outdated note=\"the loaded module uses TCP and one address per SDS, "

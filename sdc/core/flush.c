@@ -4,11 +4,8 @@
  * copy on a write-back device (or of those written since the last round, if nobody else can have
  * written); flushes submitted meanwhile share the next round.
  *
- * An SDS flushes all its devices and those of its secondaries, in whatever role they are. The
- * rules for completion and for lost caches are in common/shared/client/flush_round.h.
- *
- * Who flushes after each single write waits for two journeys to the servers and on to their second
- * copies. Such a write goes out as one with FUA: then there is nothing left for the flush to do.
+ * The rules for the PGs of a round, its completion, the FUA shortcut and lost caches are in
+ * common/shared/client/flush_round.h.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -19,9 +16,6 @@
 #include "common/base/log.h"
 #include "common/base/switches.h"
 #include "sdc/core/sdc_int.h"
-
-/* After so many writes with a flush behind each, the next one is taken for another of that kind. */
-#define SINGLE_MIN 3
 
 bool sdc_flush_needed(const struct sdc *sdc, const struct ash_map_pool *pool)
 {
@@ -91,8 +85,7 @@ void sdc_flush_follow(struct sdc_vol *vol, const struct ash_map_volume *v)
 /* The volume may have been shared meanwhile, even if no map that arrived here said so. */
 void sdc_flush_mapping_changed(struct sdc_vol *vol)
 {
-	vol->flush.complete_once = false;
-	vol->flush.mapping_changed = true;
+	ash_flush_reach_reset(&vol->flush.reach);
 }
 
 void sdc_flush_done_vol(struct sdc_vol *vol)
@@ -106,15 +99,12 @@ void sdc_flush_done_vol(struct sdc_vol *vol)
 bool sdc_flush_before(struct sdc_vol *vol, const struct sdc_io *io)
 {
 	struct flush *f = &vol->flush;
-	bool first = !f->changed;
 
-	f->changed = true;
-	if (!first)
-		f->single = 0;
+	f->commits = ash_commits_after_change(f->commits);
 	/* Where a flush asks everybody anyway there is nothing to gain. */
-	return io->fua ||
-	       (f->single >= SINGLE_MIN && io->kind == SDC_WRITE && io->bytes <= ASH_CHUNK_BYTES &&
-		vol->needs_flush && f->complete_once && !vol->shared);
+	return io->fua || (ash_commits_predict_flush(f->commits) && io->kind == SDC_WRITE &&
+			   io->bytes <= ASH_CHUNK_BYTES && vol->needs_flush && f->reach.covered &&
+			   !vol->shared);
 }
 
 void sdc_flush_wrote(struct sdc_req *req, int status)
@@ -130,7 +120,7 @@ void sdc_flush_wrote(struct sdc_req *req, int status)
 		/* Even one that failed may have changed something. */
 		ash_bit_set(f->dirty, pg);
 	else
-		f->complete_once = false; /* not to be noted: the next asks everybody */
+		ash_flush_reach_reset(&f->reach); /* not to be noted: the next asks everybody */
 	if (!status && row && (req->gen < row->cold_at || req->gen < f->cold_at))
 		f->loss.found = true; /* the acknowledge came later than the news of the loss */
 }
@@ -233,7 +223,7 @@ static bool mark_needed(struct sdc_vol *vol)
 		const struct ash_row *row = &vol->pool->rows[pg];
 		struct sdc_peer *peer;
 
-		if (!f->whole && !ash_bit_get(f->flushing, pg)) {
+		if (!f->reach.whole && !ash_bit_get(f->flushing, pg)) {
 			if (pg % 64 == 0 && !f->flushing[pg / 64])
 				pg += 63;
 			continue;
@@ -293,8 +283,8 @@ static void round_end(struct sdc_vol *vol, int status)
 		f->dirty[i] |= status ? f->flushing[i] : 0;
 		f->flushing[i] = 0;
 	}
-	if (!status && f->whole && !f->mapping_changed)
-		f->complete_once = true;
+	if (!status)
+		ash_flush_reach_succeeded(&f->reach);
 	f->active = f->starved = false;
 	while ((io = queue_pop(&f->now)))
 		sdc_io_complete(io, status);
@@ -360,8 +350,7 @@ static void round_begin(struct sdc_vol *vol)
 	f->active = true;
 	f->slots = 0;
 	f->need_version = 0;
-	f->mapping_changed = false;
-	f->whole = (vol->shared && ASH_RULE(FLUSH_WHOLE)) || !f->complete_once;
+	ash_flush_reach_begin(&f->reach, vol->shared && ASH_RULE(FLUSH_WHOLE));
 	for (uint32_t i = 0; i < ASH_BITMAP_WORDS(f->pgs); i++) {
 		f->flushing[i] |= f->dirty[i];
 		f->dirty[i] = 0;
@@ -374,9 +363,7 @@ void sdc_flush_submit(struct sdc_vol *vol, struct sdc_io *io)
 {
 	struct flush *f = &vol->flush;
 
-	if (f->changed && f->single < SINGLE_MIN)
-		f->single++;
-	f->changed = false;
+	f->commits = ash_commits_after_flush(f->commits);
 	if (!vol->needs_flush) {
 		sdc_io_complete(io, take_loss(vol));
 		return;

@@ -62,6 +62,9 @@ struct sdc_vol_info {
 	uint64_t mapping; /* the one it was opened under; 0: no map has told yet */
 	uint64_t iops_limit, bytes_per_s_limit; /* 0 = none */
 	uint64_t permit_version; /* of the mapping, if secondaries may be read; else 0 */
+	/* Of the mapping, if other clients' changes get FUA until this one confirms them; else 0.
+	 */
+	uint64_t exclusive_version;
 };
 
 /**
@@ -85,6 +88,11 @@ void sdc_open_id(struct sdc *sdc, uint64_t volume, const char *name, bool read_o
  * is dead. The map at hand has to know the volume. NULL: out of memory.
  */
 struct sdc_vol *sdc_resume(struct sdc *sdc, uint64_t volume, uint64_t epoch);
+/*
+ * For the same agent: while @hold, the MDM gets no confirmation that the volume has become shared.
+ * Hold it for as long as the module flushes only its own changes.
+ */
+void sdc_vol_hold_sharing(struct sdc_vol *vol, bool hold);
 /* Limits do not count any more: whoever uses the volume is about to end, and waits for its I/O. */
 void sdc_end_limits(struct sdc_vol *vol);
 /* Ends the open: its I/O completes with -ESHUTDOWN, even where no server answers. */

@@ -166,13 +166,10 @@ struct flush {
 	struct flush_slot *slot;
 	unsigned slots, room;
 	bool active, starved; /* starved: no request was left for a slot */
-	bool whole;	      /* every PG counts, not only `flushing` */
-	bool complete_once;   /* one whole round has succeeded since the mapping last changed */
-	bool mapping_changed; /* since this round began */
+	struct ash_flush_reach reach;
 	struct ash_cache_loss loss;
 	uint64_t need_version;
-	bool changed;		    /* something was begun since the last flush was submitted */
-	uint8_t single;		    /* flushes in a row that had one change before them */
+	uint8_t commits;	    /* see ash_commits_predict_flush() */
 	uint64_t *dirty, *flushing; /* PGs: written since; written before this round */
 	uint64_t *taken;	    /* PGs that got another primary, and nobody has looked yet */
 	uint32_t pgs;
@@ -202,6 +199,7 @@ struct sdc_vol {
 	uint64_t volume, node, size, epoch, mapping;
 	char name[64], serial[24];
 	bool read_only, asked_read_only, mapped_read_only, shared, needs_flush;
+	bool sharing_held; /* see sdc_vol_hold_sharing() */
 	uint64_t mapping_version;
 	uint64_t write_back_at;	   /* older maps cannot tell that no flush is needed */
 	struct ash_map_pool *pool; /* stable; NULL when the map has lost it */
@@ -275,6 +273,7 @@ struct sdc {
 /* Confirms each volume of which the map calls this client unaware, until it no longer does. */
 void sdc_confirm_sharing(struct sdc *sdc);
 void sdc_sharing_tick(struct ash_timer *timer);
+uint64_t sdc_exclusive_version(const struct sdc_vol *vol); /* as in struct sdc_vol_info */
 
 /* sdc.c */
 /* At most once a second for what *told_ns stands for. */

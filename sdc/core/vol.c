@@ -230,6 +230,7 @@ void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info)
 		.iops_limit = vol->limit.ios.per_s,
 		.bytes_per_s_limit = vol->limit.bytes.per_s,
 		.permit_version = vol->permits.gen ? vol->permits.mapping_version : 0,
+		.exclusive_version = sdc_exclusive_version(vol),
 	};
 	memcpy(ret_info->name, vol->name, sizeof(vol->name));
 	memcpy(ret_info->serial, vol->serial, sizeof(vol->serial));

@@ -20,7 +20,7 @@ target_include_directories(ashlar_kmod_engine BEFORE PUBLIC ${headers} PUBLIC ${
 target_link_libraries(ashlar_kmod_engine PUBLIC ashlar_flags)
 
 ashlar_program(ashlar-kmodsim main.c run.c map.c store.c net.c sds.c sds_op.c kernel.c socket.c agent.c load.c
-  faults.c rdma.c auth.c replica.c locality.c tls.c bad_link.c)
+  faults.c rdma.c auth.c replica.c locality.c tls.c bad_link.c commits.c)
 target_link_libraries(ashlar-kmodsim PRIVATE ashlar_kmod_engine ashlar_simworld ashlar_map ashlar_base)
 
 # kmod_test(NAME arguments...)
@@ -34,6 +34,7 @@ function(kmod_test name)
 endfunction()
 kmod_test(kmod_sim --runs 60 --all-hit)
 kmod_test(kmod_sim_flush --runs 25 --scenario flush)
+kmod_test(kmod_sim_commits --runs 5 --scenario commits)
 kmod_test(kmod_sim_rack --runs 10 --scenario rack)
 kmod_test(kmod_sim_failover --runs 10 --scenario failover)
 kmod_test(kmod_sim_stuck --runs 10 --scenario stuck)

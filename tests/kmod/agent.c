@@ -64,12 +64,23 @@ static void tell_nearest(void)
 		sim_fail(&km_world, "agent", "the module refuses the replicas");
 }
 
+static void tell_exclusive(void)
+{
+	for (unsigned i = 0; i < km_plan.volumes; i++) {
+		const struct km_mapping *m = &km_map.mapping[i];
+
+		ask_flush_set_exclusive(km_dev[i],
+					km_plan.exclusive && !m->shared ? m->version : 0);
+	}
+}
+
 static void tell(struct sim_event *event)
 {
 	if (away)
 		return; /* it looks at everything when it returns */
 	told_at = km_world.now;
 	tell_rows();
+	tell_exclusive();
 	if (km_plan.nearest)
 		tell_nearest();
 	ask_workers_notify(ASK_EV_MAP);
@@ -241,6 +252,7 @@ void km_agent_start(void)
 		if (ask_volume_start(km_dev[i]))
 			sim_fail(&km_world, "agent", "a volume does not start");
 	}
+	tell_exclusive();
 	if (km_plan.nearest)
 		tell_nearest();
 }

@@ -138,6 +138,8 @@ struct km_plan {
 	bool rdma;
 	bool stuck; /* servers do not answer for the first volume */
 	bool write_back;
+	bool exclusive;	    /* the agent reports exclusive mappings */
+	uint8_t refused_op; /* servers fail it; 0: none */
 	bool only_flush;    /* many of them, and only faults that concern them */
 	bool nearest;	    /* reads from secondaries */
 	bool far_primaries; /* every secondary is nearer */
@@ -245,6 +247,9 @@ void km_replica_free(void);
 void km_locality_start(void);
 uint64_t km_locality_read(unsigned sds, unsigned group); /* Return: how long it takes */
 
+/* commits.c */
+void km_commits_start(void);
+
 /* bad_link.c; without effect in other scenarios */
 void km_bad_link_start(void);
 bool km_bad_link_loses(unsigned route); /* one segment */
@@ -311,6 +316,7 @@ struct km_sds {
 	uint64_t busy_until;	       /* it stands still */
 	unsigned spared;	       /* routes that the cut leaves working */
 	unsigned used;		       /* routes that carried requests */
+	unsigned flushes;	       /* that it was asked for */
 	uint8_t distance;	       /* from the client */
 	bool mtu_mismatch;	       /* the cut lets small segments through */
 	bool down;
@@ -375,6 +381,7 @@ enum km_scenario {
 	KM_ENCRYPTED, /* all faults, with encryption */
 	KM_BAD_LINK,  /* a lossy and a slow network under a heavy load */
 	KM_RANGES,    /* all faults, with long discards */
+	KM_COMMITS,   /* the requests that each commit causes */
 };
 
 struct km_outcome {

@@ -53,6 +53,8 @@ static void check_error(const struct io *io, int err)
 		km_count.timed_out++;
 		return;
 	}
+	if (io->rq.op == REQ_OP_WRITE && km_plan.refused_op == ASH_OP_WRITE && err == -EIO)
+		return;
 	if (io->rq.op == REQ_OP_FLUSH && err == -EIO) {
 		km_count.flushes_failed++;
 		if (!v->closing) {
@@ -195,7 +197,7 @@ static void give_data(struct io *io)
 	io->bio[1].bi_io_vec = io->vec + first;
 }
 
-static void submit(unsigned volume, bool last)
+static struct io *new_io(unsigned volume)
 {
 	struct io *io = malloc(sizeof(*io));
 
@@ -206,24 +208,46 @@ static void submit(unsigned volume, bool last)
 	io->volume = volume;
 	io->stuck = km_plan.stuck && volume == 0;
 	volumes[volume].in_flight++;
-	/* Writes to the same few places would only wait for each other. */
-	io->rq.op = io->stuck ? REQ_OP_READ : draw_op();
-	if (io->rq.op == REQ_OP_FLUSH)
-		km_count.flushes++;
-	else
-		draw_place(km_dev[volume], &io->rq);
-	if (io->rq.op == REQ_OP_WRITE && km_chance(200))
-		io->rq.cmd_flags |= REQ_FUA;
+	return io;
+}
+
+static void start(struct io *io, bool last)
+{
+	unsigned volume = io->volume;
+
+	km_count.flushes += io->rq.op == REQ_OP_FLUSH;
 	if (io->rq.op <= REQ_OP_WRITE)
 		give_data(io);
 	io->op = hist_begin(km_history, kind_of(io->rq.op), volume, 0, io->rq.sector,
-			    io->rq.bytes / ASH_SECTOR_BYTES, io->rq.cmd_flags & REQ_FUA);
+			    io->rq.bytes / ASH_SECTOR_BYTES,
+			    io->rq.op == REQ_OP_WRITE && io->rq.cmd_flags & REQ_FUA);
 	if (io->rq.op == REQ_OP_WRITE)
 		hist_fill(km_history, io->op, io->data);
 	io->losses = km_count.caches_lost;
 	io->begun_at = km_world.now;
 	km_count.requests++;
 	ask_req_submit(km_dev[volume], &io->req, last);
+}
+
+static void submit(unsigned volume, bool last)
+{
+	struct io *io = new_io(volume);
+
+	/* Writes to the same few places would only wait for each other. */
+	io->rq.op = io->stuck ? REQ_OP_READ : draw_op();
+	if (io->rq.op != REQ_OP_FLUSH)
+		draw_place(km_dev[volume], &io->rq);
+	if (io->rq.op == REQ_OP_WRITE && km_chance(200))
+		io->rq.cmd_flags |= REQ_FUA;
+	start(io, last);
+}
+
+void km_load_submit(unsigned volume, const struct request *like)
+{
+	struct io *io = new_io(volume);
+
+	io->rq = *like;
+	start(io, true);
 }
 
 /* Only here have all users of the volume heard of a failed flush. */

@@ -32,8 +32,9 @@ struct totals {
 static const char *const canaries[] = {"none",	 "path",    "flush",	"cold",
 				       "queue",	 "release", "permit",	"mapping",
 				       "newest", "overlap", "overtaken"};
-static const char *const scenarios[] = {"all",	   "flush",    "rack",	    "failover", "stuck",
-					"nearest", "locality", "encrypted", "bad_link", "ranges"};
+static const char *const scenarios[] = {"all",	    "flush",   "rack",	   "failover",
+					"stuck",    "nearest", "locality", "encrypted",
+					"bad_link", "ranges",  "commits"};
 
 #define COUNT(names) (sizeof(names) / sizeof((names)[0]))
 
@@ -52,7 +53,8 @@ static void usage(FILE *to)
 		"                   locality: reads go to the nearest replica that is not slow;\n"
 		"                   encrypted: all faults, while the encryption policy changes;\n"
 		"                   bad_link: a lossy and a slow network under a heavy load;\n"
-		"                   ranges: all faults, with discards of many chunks\n"
+		"                   ranges: all faults, with discards of many chunks;\n"
+		"                   commits: counts the flush requests of each commit\n"
 		"  --trace          print what happens\n"
 		"  --all-hit        fail if something that should happen never did\n"
 		"  --keep-going     do not stop at the first seed that fails\n"

@@ -15,6 +15,9 @@ extern struct ask_dev *km_dev[KM_VOLUMES];
 struct km_link *km_connect(struct ask_link *link, const void *address, bool rdma,
 			   void (*on_news)(void *owner, enum km_news news), void *owner);
 
+/* load.c: submits a request with the operation, place and flags of @like. */
+void km_load_submit(unsigned volume, const struct request *like);
+
 /* rdma.c */
 extern const struct ask_transport km_rdma;
 void km_rdma_check_released(const struct request *rq);

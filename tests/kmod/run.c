@@ -158,6 +158,11 @@ static const struct km_plan bad_link = {
 	.latency_ms = 10000,
 };
 
+static const struct km_plan commits = {
+	.chunks = KM_CHUNKS,
+	.write_back = true,
+};
+
 static void draw_nearest(void)
 {
 	draw();
@@ -249,8 +254,9 @@ void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, boo
 	    struct km_outcome *ret_outcome)
 {
 	static const struct km_plan *const plans[] = {
-		[KM_FLUSH] = &flush, [KM_RACK] = &rack,		[KM_FAILOVER] = &failover,
-		[KM_STUCK] = &stuck, [KM_LOCALITY] = &locality, [KM_BAD_LINK] = &bad_link};
+		[KM_FLUSH] = &flush,	[KM_RACK] = &rack,	   [KM_FAILOVER] = &failover,
+		[KM_STUCK] = &stuck,	[KM_LOCALITY] = &locality, [KM_BAD_LINK] = &bad_link,
+		[KM_COMMITS] = &commits};
 	static struct sim_event cuts = {.fn = cut_next};
 
 	sim_world_init(&km_world, seed);
@@ -266,6 +272,7 @@ void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, boo
 	if (!km_plan.chunks) /* few: not every server leads a part of it */
 		km_plan.chunks = km_chance(300) ? 1 + (unsigned)km_below(4) : KM_CHUNKS;
 	km_plan.canary = canary;
+	km_plan.exclusive = scenario == KM_COMMITS || seed % 4;
 	km_plan.ranges = scenario == KM_RANGES;
 	km_plan.encrypted = scenario == KM_ENCRYPTED;
 	for (unsigned i = 0; i < km_plan.volumes; i++)
@@ -276,7 +283,8 @@ void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, boo
 	for (unsigned i = 1; km_plan.locality && i <= KM_SERVERS; i++)
 		km_sds[i].distance = (uint8_t)(i < 3 ? i - 1 : 2);
 	km_agent_start();
-	km_load_start();
+	if (km_plan.requests)
+		km_load_start();
 	if (scenario == KM_RACK)
 		begin_beside_rack();
 	else if (scenario == KM_FAILOVER)
@@ -285,6 +293,8 @@ void km_run(uint64_t seed, enum km_scenario scenario, enum km_canary canary, boo
 		km_locality_start();
 	else if (scenario == KM_BAD_LINK)
 		km_bad_link_start();
+	else if (scenario == KM_COMMITS)
+		km_commits_start();
 	else
 		begin_all();
 	km_kernel_run();

@@ -167,7 +167,8 @@ static void flush(struct op *op)
 	const struct km_map *knows = &km_sds[op->sds].knows;
 	unsigned copies[KM_GROUPS];
 
-	if (km_plan.fault_ms && km_chance(10)) {
+	km_sds[op->sds].flushes++;
+	if (km_plan.refused_op == ASH_OP_FLUSH || (km_plan.fault_ms && km_chance(10))) {
 		km_count.flushes_refused++;
 		answer_status(op, ASH_ST_MEDIUM);
 		return;
@@ -222,8 +223,12 @@ static void execute(struct op *op)
 {
 	uint64_t sector = op->h.offset / ASH_SECTOR_BYTES;
 	uint32_t sectors = op->h.length / ASH_SECTOR_BYTES;
-	bool durable = !km_plan.write_back || op->h.flags & ASH_F_FUA;
+	bool durable = !km_plan.write_back || (op->h.op == ASH_OP_WRITE && op->h.flags & ASH_F_FUA);
 
+	if (op->h.op == km_plan.refused_op) {
+		answer_status(op, ASH_ST_MEDIUM);
+		return;
+	}
 	if (km_plan.nearest && op->h.op != ASH_OP_READ && !op->replicated) {
 		op->replicated = true;
 		sim_in(&km_world, &op->goes_on,

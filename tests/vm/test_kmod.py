@@ -29,7 +29,7 @@ def test_the_module_alone():
 @pytest.mark.full
 @pytest.mark.long
 def test_volumes():
-    run(("data.py", kmod.module()), ("semantics.py", kmod.module()))
+    run(("data.py", kmod.module()), ("semantics.py", kmod.module()), ("commits.py", kmod.module()))
 
 
 @pytest.mark.full

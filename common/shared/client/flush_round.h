@@ -76,6 +76,61 @@ static inline enum ash_flush_step ash_flush_next(struct ash_flush_target *t, uin
 }
 
 /*
+ * Which PGs are relevant. A *whole* round takes all of the volume's, whoever wrote there. After one
+ * has succeeded, a client with an exclusive mapping needs only those that it has changed since.
+ */
+struct ash_flush_reach {
+	bool whole;   /* the current round is */
+	bool covered; /* a whole round has succeeded since the last reset */
+	bool reset;   /* since the current round began */
+};
+
+/* There may be unflushed changes that the client has not recorded. */
+static inline void ash_flush_reach_reset(struct ash_flush_reach *r)
+{
+	r->covered = false;
+	r->reset = true;
+}
+
+static inline void ash_flush_reach_begin(struct ash_flush_reach *r, bool shared)
+{
+	r->whole = shared || !r->covered;
+	r->reset = false;
+}
+
+static inline void ash_flush_reach_succeeded(struct ash_flush_reach *r)
+{
+	r->covered |= r->whole && !r->reset;
+}
+
+/*
+ * A flush after each single write costs a second round trip. After a few such commits the write is
+ * sent with FUA, which leaves the flush no PG. A wrong prediction costs only time.
+ *
+ * The history is one byte, initially 0: a count of commits, and a flag for a change since the last.
+ */
+#define ASH_COMMITS_MIN 3u
+#define ASH_COMMIT_CHANGED 0x80u
+
+static inline uint8_t ash_commits_after_change(uint8_t history)
+{
+	return history & ASH_COMMIT_CHANGED ? ASH_COMMIT_CHANGED : history | ASH_COMMIT_CHANGED;
+}
+
+static inline uint8_t ash_commits_after_flush(uint8_t history)
+{
+	uint8_t count = history & ~ASH_COMMIT_CHANGED;
+
+	return count + (history & ASH_COMMIT_CHANGED && count < ASH_COMMITS_MIN);
+}
+
+/* Is the change that @history has just recorded likely to be followed by a flush? */
+static inline bool ash_commits_predict_flush(uint8_t history)
+{
+	return history == (ASH_COMMIT_CHANGED | ASH_COMMITS_MIN);
+}
+
+/*
  * When all replicas of a PG lose their volatile caches (the row's cold_at), unflushed writes may be
  * gone and the next flush fails. This is libashlar's rule; the module's is in sdc-kmod/flush.c.
  *

@@ -33,6 +33,10 @@ static inline bool __test_and_set_bit(u32 bit, unsigned long *map)
 	return was;
 }
 
+#define for_each_set_bit(bit, map, bits)                                                           \
+	for ((bit) = 0; (bit) < (bits); (bit)++)                                                   \
+		if (test_bit(bit, map))
+
 static inline void bitmap_or(unsigned long *to, const unsigned long *a, const unsigned long *b,
 			     u32 bits)
 {

@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/gate.h"
 #include "common/io/host/kernel_tag.h"
 #include "proto/uapi/ashlar_ctl.h"
 #include "sdc/agent/agent.h"
@@ -28,6 +29,8 @@ static uint32_t tag_told;
 static uint64_t sdc_told;		   /* to it */
 static bool multipath;			   /* the module knows the address commands */
 static struct ash_ctl_addresses addresses; /* the last that it got */
+static uint64_t exclusive_told;
+static int exclusive_error; /* errno of ASH_CTL_EXCLUSIVE */
 
 static int fails(int code)
 {
@@ -126,6 +129,11 @@ int __wrap_ioctl(int fd, unsigned long cmd, ...)
 	case ASH_CTL_ADDRESSES:
 		addresses = *(struct ash_ctl_addresses *)arg;
 		return multipath ? 0 : fails(ENOTTY);
+	case ASH_CTL_EXCLUSIVE:
+		if (exclusive_error)
+			return fails(exclusive_error);
+		exclusive_told = ((struct ash_ctl_exclusive *)arg)->mapping_version;
+		return 0;
 	default:
 		return 0; /* pools, rows */
 	}
@@ -135,6 +143,9 @@ int __wrap_ioctl(int fd, unsigned long cmd, ...)
 static int setup(void **state)
 {
 	fake_init(&f, 1);
+	f.features |= *state ? *(const uint64_t *)*state : 0;
+	exclusive_told = 0;
+	exclusive_error = 0;
 	fake_sdc(&f, NULL);
 	fake_run(&f, FAKE_SEC, NULL);
 	f.epoch = f.version;
@@ -304,9 +315,52 @@ static void test_a_module_without_multipath(void **state)
 	assert_int_equal(addresses.count, 0);
 }
 
+static void share(void)
+{
+	f.unaware = f.shared = true;
+	fake_commit(&f, true);
+	run(3 * FAKE_SEC);
+}
+
+static void test_sharing_is_confirmed_only_when_the_module_knows(void **state)
+{
+	test_a_device_goes_on_under_a_new_agent(state);
+	assert_int_not_equal(exclusive_told, 0);
+	exclusive_error = ENOENT;
+	share();
+	assert_true(f.unaware);
+	exclusive_error = 0;
+	run(3 * FAKE_SEC);
+	assert_int_equal(exclusive_told, 0);
+	assert_false(f.unaware);
+}
+
+static void test_sharing_is_confirmed_for_a_module_that_flushes_all_pgs(void **state)
+{
+	exclusive_error = ENOTTY;
+	test_a_device_goes_on_under_a_new_agent(state);
+	share();
+	assert_false(f.unaware);
+}
+
+static void test_no_mapping_is_exclusive_before_the_upgrade(void **state)
+{
+	test_a_device_goes_on_under_a_new_agent(state);
+	assert_int_equal(exclusive_told, 0);
+}
+
 int main(void)
 {
+	uint64_t upgraded = ASH_GATE_CONFIRMED_SHARING;
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_prestate_setup_teardown(
+			test_sharing_is_confirmed_only_when_the_module_knows, setup, teardown,
+			&upgraded),
+		cmocka_unit_test_prestate_setup_teardown(
+			test_sharing_is_confirmed_for_a_module_that_flushes_all_pgs, setup,
+			teardown, &upgraded),
+		cmocka_unit_test_setup_teardown(test_no_mapping_is_exclusive_before_the_upgrade,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(test_the_module_gets_addresses_and_transport, setup,
 						teardown),
 		cmocka_unit_test(test_a_client_in_a_vm_sends_only_a_configured_tag),

@@ -140,6 +140,8 @@ class Semantics(limits.Limits, client.Case):
             with Direct(dev, os.O_RDWR | os.O_DSYNC) as s:
                 s.write(0, bytes(4096))
             self.assertEqual(client.number(dev, "fua_writes"), fua + 1)
+            d.write(0, bytes(4096))
+            d.write(0, bytes(4096))  # of two writes, one has no FUA
             self.cluster.control("pause", "sds")
             waits = threading.Thread(target=os.fsync, args=(d.fd,))
             waits.start()

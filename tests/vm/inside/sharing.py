@@ -15,7 +15,7 @@ sys.dont_write_bytecode = True
 
 import ctl  # noqa: E402
 import wire  # noqa: E402
-from server import BLOCK, CHUNK, OP_WRITE, Server  # noqa: E402
+from server import BLOCK, CHUNK, OP_FLUSH, OP_WRITE, Server  # noqa: E402
 from wire import read, wait_until, write  # noqa: E402
 
 WORKERS = 3
@@ -170,6 +170,23 @@ class Sharing(wire.Module):
         split.result(150)
         self.assertRaises(OSError, os.fsync, fd)
         os.fsync(self.reopen())
+
+    def test_an_exclusive_mapping_flushes_only_after_writes_until_the_agent_changes(self):
+        def requests_of_flush():
+            before = sum(r.op == OP_FLUSH for r in self.server.requests)
+            os.fsync(fd)
+            return sum(r.op == OP_FLUSH for r in self.server.requests) > before
+        self.map()
+        fd = self.open(os.O_RDWR)
+        self.assertRaises(FileNotFoundError, ctl.tell, self.ctl, ctl.EXCLUSIVE, ctl.EXCLUSIVE_F, 2, 1)
+        ctl.tell(self.ctl, ctl.EXCLUSIVE, ctl.EXCLUSIVE_F, 1, 1)
+        self.assertEqual([requests_of_flush(), requests_of_flush()], [True, False])
+        write(fd, 0, bytes(BLOCK))
+        self.assertEqual([requests_of_flush(), requests_of_flush()], [True, False])
+        self.ctl.close()
+        self.ctl = open(ctl.CTL, "r+b", buffering=0)
+        ctl.commit(self.ctl, 10)
+        self.assertEqual([requests_of_flush(), requests_of_flush()], [True, True])
 
     def test_partitions_are_scanned_only_with_probing(self):
         self.server.data[:512] = bytes(446) + struct.pack("<4xB3xII", 0x83, 2048, 2048) + bytes(48) + b"\x55\xaa"

@@ -18,6 +18,9 @@ CACHE_LOSSES_OFFSET = 304
 JOURNAL_DURABLE_OFFSET = 496
 CHECKSUMMED_VERSION_OFFSET = 504
 JOURNAL_MAGIC = b"AJB1"
+JOURNAL_HEADER = struct.Struct("<32xQ32xH6x")  # the tail, and the bytes of the records
+RECORD_HEADER = struct.Struct("<BBHII")  # type, flags, bytes, extent, and the length of a zone
+ZONE_RECORD, RECORD_OPENS = 6, 1
 SSD_HEADER = MIB
 SSD_SECTOR_BYTES = 512
 SSD_SECTOR_LINES = 63
@@ -87,6 +90,20 @@ class DiskImage(Image):
     def unlabelled_journal(self) -> list[int]:
         """The offsets of the blocks that are newer than the label, so that an open cannot miss them."""
         return [at for sequence, at in self.journal().items() if sequence > self.journal_durable]
+
+    def zoned_extents(self) -> set[int]:
+        """Those in the zones that an open would find open."""
+        blocks = {sequence: self.read(at) for sequence, at in self.journal().items()}
+        tail = JOURNAL_HEADER.unpack_from(blocks[max(blocks)])[0]
+        zoned: set[int] = set()
+        for block in (block for sequence, block in blocks.items() if sequence >= tail):
+            at = JOURNAL_HEADER.size
+            while at < JOURNAL_HEADER.size + JOURNAL_HEADER.unpack_from(block)[1]:
+                kind, flags, length, first, count = RECORD_HEADER.unpack_from(block, at)
+                if kind == ZONE_RECORD:
+                    (zoned.update if flags == RECORD_OPENS else zoned.difference_update)(range(first, first + count))
+                at += length
+        return zoned
 
     def entries(self, flag: int, table: int = 0) -> list[Entry]:
         """Those with the flag, in the extent table or else in all tables of the kind MARK_TABLE or SHARD_TABLE."""

@@ -31,6 +31,9 @@ PREVIOUS = {
     "crash": "clean",  # kill -9, once the last writes have evidence on every disk
     "abrupt": "crash",  # kill -9 right after a flush
     "sealing": "clean",  # kill -9 within a second of seals and reseals, and long after the last write
+    "hard_disks": "clean",  # `ashlar system shutdown`; from the next start on, every disk counts as a hard disk
+    "zones": "hard_disks",  # like "crash", with open zones
+    "zones_abrupt": "hard_disks",  # kill -9 right after overwrites that only their zones cover
 }
 HEAD_BLOCKS = 8  # only the start of each chunk is written and checked, which keeps the I/O small
 HEAD = HEAD_BLOCKS * BLOCK
@@ -205,8 +208,10 @@ class History:
         self.write("sealed", range(8 + first, 24, 2), first=3, count=1)
         self.write("hot", range(16, 64), first=2 + first, count=1)
 
-    def lead_to_crash(self) -> None:
+    def lead_to_crash(self, zones: bool = False) -> None:
         with self.connected():
+            if zones:
+                self.open_zones()
             self.write_recent(0)
             recent = {at: self.now.blocks["hot", at] for at in range(16 * MIB + 2 * BLOCK, 64 * MIB, MIB)}
             checksums = [tagged(data).to_bytes(4, "little") for data in recent.values()]
@@ -231,6 +236,33 @@ class History:
             self.write("hot", range(16, 64), first=3, count=1)  # needs no record, so its checksums wait
             self.now.last_second = {place for place, _ in old.items() ^ self.now.blocks.items()}
             self.crash({at: self.now.blocks["hot", at] for at in range(16 * MIB + 3 * BLOCK, 64 * MIB, MIB)})
+
+    def lead_to_hard_disks(self) -> None:
+        self.c.ashlar("pool", "set", "pool1", "--media", "hdd")
+        self.wait_recovered()
+        self.shut_down()
+
+    def open_zones(self) -> None:
+        """By a burst of overwrites of cold chunks, which change no data."""
+        for volume, chunks in ("hot", range(40, 72)), ("reusing", range(24)):
+            client = self.clients[volume]
+            for at in (chunk * MIB + BLOCK for chunk in chunks):
+                client.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(self.now.blocks[volume, at])), at)
+            while client.aio_in_flight():
+                client.poll(-1)
+
+    def lead_to_zones(self) -> None:
+        self.lead_to_crash(zones=True)
+        assert self.now.disk.zoned_extents()
+
+    def lead_to_zones_abrupt(self) -> None:
+        with self.connected():
+            old = dict(self.now.blocks)
+            self.open_zones()
+            self.write("hot", range(40), first=3, count=1)
+            self.now.last_second = {place for place, _ in old.items() ^ self.now.blocks.items()}
+            self.crash({})
+        assert self.now.disk.zoned_extents()
 
     def lead_to_sealing(self) -> None:
         compressions = itertools.cycle(("zstd", "off"))

@@ -71,6 +71,18 @@ def checksums(now: Outage, old: Outage) -> list[int]:
     return [disk.checksum_page((at - disk.data_offset) // MIB) for at in data(now, old)]
 
 
+def zone_data(now: Outage, old: Outage) -> list[int]:
+    """Blocks of the chunks in open zones that were not written since the previous outage."""
+    disk, blocks = now.disk, set(now.blocks.values())
+    heads = ([disk.data(extent, block) for block in range(HEAD_BLOCKS)] for extent in sorted(disk.zoned_extents()))
+    return spread([head[2] for head in heads if disk.read(head[0]) in blocks and not changed(now, old, head)])
+
+
+def zone_checksums(now: Outage, old: Outage) -> list[int]:
+    disk = now.disk
+    return [disk.checksum_page((at - disk.data_offset) // MIB) for at in zone_data(now, old)]
+
+
 def shards(now: Outage, old: Outage) -> list[int]:
     disk = now.disk
     return spread(changed(now, old, [disk.data(*entry.first_run) for entry in disk.entries(SHARD, SHARD_TABLE)]))
@@ -107,6 +119,8 @@ STRUCTURES: dict[str, Callable[[Outage, Outage], list[int]]] = {
     "marker": lambda now, old: [now.disk.data_offset - BLOCK],
     "data": data,
     "old_data": old_data,
+    "zone_data": zone_data,
+    "zone_checksums": zone_checksums,
     "shards": shards,
     "small_chunks": lambda now, old: table_block(now, old, now.disk.entries(SMALL, MARK_TABLE)),
     "cells": cells,
@@ -155,6 +169,10 @@ DISK_CASES = [
     *cases("crash", "stubs shard_table", ("zeros", "older")),
     *cases("abrupt", "journal_end data", ("garbage", "older", "discard")),
     *cases("sealing", "journal_end last_second", ("older",)),
+    *cases("zones", "label journal_end journal extents checksums data", ("garbage", "older")),
+    *cases("zones", "old_data zone_data zone_checksums", ("zeros", "garbage", "discard")),
+    *cases("zones_abrupt", "journal_end data", ("garbage", "older")),
+    *cases("zones_abrupt", "zone_data", ("garbage",)),
 ]
 SSD_CASES = [
     *cases("clean", "ssd_header ssd_clean_data", ("zeros", "garbage", "older")),
@@ -166,7 +184,8 @@ SALVAGE_CASES = cases("staggered", "journal_end table_descriptor extents marks s
 QUICK = (2, False, Case("clean", "reused_extents", "older"))
 STATE_CASES = [case for outage in ("clean", "crash") for case in (
     *cases(outage, "map devices", FAULTS[:-1]), *cases(outage, "mdms uuid", NOT_OLDER[:-1]))]  # a discard leaves zeros
-LATENT = ("checksums", "data", "old_data", "shards", "cells", "ssd_data")  # an open does not read them
+# An open does not read these.
+LATENT = ("checksums", "data", "old_data", "zone_data", "zone_checksums", "shards", "cells", "ssd_data")
 
 
 def same_worker(replicas: int, cached: bool = False) -> pytest.MarkDecorator:

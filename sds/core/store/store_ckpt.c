@@ -532,7 +532,7 @@ void sds_ckpt_start(struct sds_store *s, uint64_t target)
 	ck->target = target;
 	ck->moved = ck->flushing = ck->keep_block = false;
 	ck->carry_seq = 0;
-	ck->cursor = ck->page_cursor = ck->slot_cursor = 0;
+	ck->cursor = ck->page_cursor = ck->page_batch = ck->slot_cursor = 0;
 }
 
 void sds_ckpt_start_all(struct sds_store *s)

@@ -88,17 +88,19 @@ static struct sds_page *oldest_due(const struct sds_store *s)
 /* Queues due pages in extent order, so that their writes merge. Return: the pass is complete. */
 static bool queue_due(struct sds_store *s)
 {
-	uint32_t *cursor = &s->ck.page_cursor;
-	const struct sds_page *last =
-		*cursor && *cursor < s->high ? sds_page_of(s, *cursor - 1) : NULL;
-	unsigned queued = 0;
+	uint32_t *cursor = &s->ck.page_cursor, *queued = &s->ck.page_batch;
 
-	if (last && !ash_list_empty(&last->write_queue))
-		return false; /* evictions do not wait behind more than one batch */
+	if (*queued == QUEUE_BATCH && *cursor < s->high) {
+		const struct sds_page *last = sds_page_of(s, *cursor - 1);
+
+		if (last && !ash_list_empty(&last->write_queue))
+			return false; /* evictions do not wait behind more than one batch */
+		*queued = 0;
+	}
 	for (unsigned looks = 0; *cursor < s->high; looks++) {
 		struct sds_page *page;
 
-		if (looks == LOOKS_PER_TURN || queued == QUEUE_BATCH) {
+		if (looks == LOOKS_PER_TURN || *queued == QUEUE_BATCH) {
 			sds_post(s);
 			return false;
 		}
@@ -108,8 +110,8 @@ static bool queue_due(struct sds_store *s)
 		}
 		page = sds_page_of(s, (*cursor)++);
 		if (page && !ash_list_empty(&page->unsaved) && is_due(s, page->sums_seq)) {
+			*queued += !page->writing && ash_list_empty(&page->write_queue);
 			sds_page_write(s, page);
-			queued++;
 		}
 	}
 	return true;

@@ -100,13 +100,16 @@ static uint32_t write_widely(uint64_t writes)
 	return most;
 }
 
-/* The cache takes scattered writes much faster than their chunks can leave the log. */
+/*
+ * The cache takes scattered writes much faster than their chunks can leave the log. The second
+ * checkpoint has thousands of pages far apart, and evictions must not wait for them all.
+ */
 static void a_write_back_cache_bounds_the_activity_log(void **state)
 {
-	cache_loads_open(&m, &(struct cache_setup){LARGE_DISK_BYTES, LARGE_SSD_BYTES,
-						   SDS_DCACHE_WRITE_BACK});
+	cache_loads_open(
+		&m, &(struct cache_setup){256ULL << 30, LARGE_SSD_BYTES, SDS_DCACHE_WRITE_BACK});
 	assert_true(m.store->al.capacity > 2 * SDS_AL_MAX);
-	assert_in_range(write_widely(100000), SDS_AL_MAX / 16 * 15, SDS_AL_MAX);
+	assert_in_range(write_widely(180000), SDS_AL_MAX / 16 * 15, SDS_AL_MAX);
 	diskmodel_done(&m);
 }
 

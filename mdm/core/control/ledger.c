@@ -14,8 +14,10 @@
 #include "mdm/core/state/vtree.h"
 
 #define SEALING_PCT 3	   /* that the SDSs keep for overwrites of sealed chunks */
-#define UNUSED_CELLS 320   /* that the shared extents of a full device can keep after compaction */
 #define LARGE_REPLICA 1.25 /* times an average one, as the planner assumes */
+/* What compaction leaves unused in a full pool: of each device, and of each shared extent. */
+#define DEVICE_UNUSED_CELLS 320
+#define EXTENT_UNUSED_CELLS 16
 
 /* ---------------------------------------------------------------- capacity */
 
@@ -371,15 +373,17 @@ static bool has_shared_extents(struct mdm_service *svc, const Pb__Pool *pool)
 uint64_t ledger_rounding(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Pool *sender)
 {
 	bool shared = has_shared_extents(svc, pool) || (sender && has_shared_extents(svc, sender));
-	uint64_t devices = 0;
+	uint64_t cells = 0;
 
 	MDM_EACH_MIGRATION(svc->st, source, m)
 		shared = shared || (m->target == pool->id && has_shared_extents(svc, source));
 	if (!shared)
 		return 0;
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		devices += dev->pool == pool->id;
-	return devices * UNUSED_CELLS * ASH_BLOCK_BYTES / ash_pool_replicas(pool);
+		if (dev->pool == pool->id)
+			cells += DEVICE_UNUSED_CELLS +
+				 EXTENT_UNUSED_CELLS * svc_dev(svc, dev->id)->stats.shared_extents;
+	return cells * ASH_BLOCK_BYTES / ash_pool_replicas(pool);
 }
 
 uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known)

@@ -84,6 +84,7 @@ struct sds_tidy {
 	bool waiting;	  /* the last such pass has met chunks that were not idle yet */
 	bool rescue;	  /* a cache needs cells moved */
 	bool full;	  /* see sds_store_set_full() */
+	bool failed;	  /* the last pass could not empty one of its victims */
 	uint64_t idle_ns; /* see sds_store_set_idle_ms() */
 	uint64_t aged_ns, aged_seq, ended_ns;
 	uint64_t begun_ns, next_ns, ops; /* pacing, as in struct sds_compactor */

@@ -231,7 +231,7 @@ static bool is_superseded(const struct sds_store *s, const struct sds_vacated_ce
 static bool cells_are_needed(const struct sds_store *s)
 {
 	return s->q_cells.head || !sds_cells_can_vacate(s, SDS_VACATED_CELLS / 2) ||
-	       sds_space_is_short(s) || s->smalls->tidy.full;
+	       sds_space_is_short(s) || (s->smalls->tidy.full && s->smalls->tidy.running);
 }
 
 static bool awaits_label(const struct sds_store *s, const struct sds_vacated_cell *vacated)

@@ -108,6 +108,7 @@ static void pass_end(struct sds_store *s)
 {
 	struct sds_smalls *all = s->smalls;
 
+	all->tidy.failed = all->list[SDS_SHARED_VICTIMS] != SDS_NONE;
 	while (all->list[SDS_SHARED_VICTIMS] != SDS_NONE)
 		sds_shared_set_victim(s, all->list[SDS_SHARED_VICTIMS], false);
 	all->tidy.running = false;
@@ -164,8 +165,8 @@ static bool choose_victims(struct sds_store *s)
 	uint64_t kept = t->full ? SDS_SPARE_CELLS : all->taken / KEPT_PART + ASH_CHUNK_BLOCKS;
 	uint64_t tolerated = t->full ? kept + ASH_CHUNK_BLOCKS - 1
 				     : all->taken / HOLES_PART + 2ULL * ASH_CHUNK_BLOCKS;
-	uint64_t due_ns = t->ended_ns ? t->ended_ns + (t->full ? COMPACT_FULL_NS : COMPACT_NS) : 0;
-	uint64_t victims;
+	uint64_t pause_ns = t->full && !t->failed ? COMPACT_FULL_NS : COMPACT_NS;
+	uint64_t due_ns = t->ended_ns ? t->ended_ns + pause_ns : 0, victims;
 
 	if (s->port->turn_ns < due_ns || all->free <= tolerated)
 		return false;

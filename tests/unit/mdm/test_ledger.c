@@ -423,9 +423,9 @@ static void small_overlays_are_charged_for_rounding_on_every_device(void **state
 
 	open_filled(&s, 25, 100);
 	before = ledger_account(s.d.svc, seal_pool(&s)).free;
-	s.facts.shared_extents = 9;
+	s.facts.shared_extents = 16;
 	seal_pass(&s, 2000);
-	assert_int_equal(ledger_account(s.d.svc, seal_pool(&s)).free, before - 5 * MIB / 2);
+	assert_int_equal(ledger_account(s.d.svc, seal_pool(&s)).free, before - 9 * MIB / 2);
 	desk_close(&s.d);
 }
 

@@ -195,7 +195,12 @@ static pid_t start_server(const char *path, int fd[FLOOR_LINKS], int *ret_client
 {
 	pid_t pid;
 
-	disk = open(path, O_RDWR | O_DIRECT | O_EXCL);
+	/* A ring outlives its process for a moment, so keeping the claim would fail the next run.
+	 */
+	disk = open(path, O_RDONLY | O_EXCL);
+	floor_check(disk >= 0, path, errno);
+	close(disk);
+	disk = open(path, O_RDWR | O_DIRECT);
 	floor_check(disk >= 0, path, errno);
 	connect_pair(ret_client_fd, &fd[TO_CLIENT]);
 	pid = fork();

@@ -358,8 +358,8 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	/* Any other lost list went with its session: the next one begins with another. */
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
-	space_set_incoming(s, reply->heartbeat);
 	allowance_update(s, reply->heartbeat);
+	space_set_incoming(s, reply->heartbeat);
 	shard_heartbeat_reply(s, reply->heartbeat);
 	sample_heartbeat_reply(s, reply->heartbeat);
 	snapshots_heartbeat_reply(s, reply->heartbeat);

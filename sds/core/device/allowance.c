@@ -19,6 +19,7 @@ struct allowance {
 	struct ash_htab left;	/* device: extents + 1; none for one that was opened since */
 	struct ash_htab vtrees; /* a set */
 	bool full;
+	bool provisional;    /* it rests on reports from before the rationing */
 	uint64_t refused_at; /* rounds at the first refusal since the pool is full; 0 = none */
 };
 
@@ -67,7 +68,7 @@ static uint64_t uncounted(const struct sds_dev *dev, const Pb__Allowance *pb)
 static struct allowance allowance_of(const struct sds *s, const Pb__Allowance *pb)
 {
 	const struct sds_allowances *all = s->allowances;
-	struct allowance a = {.pool = pb->pool, .full = pb->full};
+	struct allowance a = {.pool = pb->pool, .full = pb->full, .provisional = pb->n_counted > 0};
 
 	for (size_t i = 0; i < all->count && a.full; i++)
 		if (all->pool[i].pool == a.pool)
@@ -145,13 +146,14 @@ static bool has_left(const struct allowance *a, const struct sds_dev *dev)
 
 /*
  * The devices' limits bound a pool's data only while each chunk takes all its replicas. The ledger
- * rations a pool that lacks some, but may not have noticed yet.
+ * rations a pool that lacks some, but may not have noticed yet, or may not know how full it is.
  */
 static bool escapes_limits(const struct sds_dev *dev, const struct allowance_request *req)
 {
 	const struct sds_allowances *all = dev->s->allowances;
+	const struct allowance *a = own_allowance(dev);
 
-	return req->missing && all->assessed && req->gen > all->assessed && !own_allowance(dev);
+	return req->missing && (a ? a->provisional : all->assessed && req->gen > all->assessed);
 }
 
 static bool is_charged(const struct allowance *a, const struct sds_dev *dev,
@@ -264,6 +266,13 @@ bool allowance_is_full(const struct sds_dev *dev)
 	const struct allowance *a = own_allowance(dev);
 
 	return a && a->full;
+}
+
+bool allowance_is_provisional(const struct sds_dev *dev)
+{
+	const struct allowance *a = own_allowance(dev);
+
+	return a && a->provisional;
 }
 
 /* An answer also says that the stores withhold what the round's map has promised. */

@@ -307,6 +307,8 @@ uint16_t allowance_for_seal(struct sds_dev *dev, uint64_t pool);
 void allowance_count_seal(struct sds_dev *dev, uint64_t pool);
 /* Whether the device's own pool has no allowance because it is full. */
 bool allowance_is_full(const struct sds_dev *dev);
+/* Whether the leader has granted it before the devices had confirmed their usage. */
+bool allowance_is_provisional(const struct sds_dev *dev);
 /* The round that a list of nodes would answer now, unless it has been answered; else 0. */
 uint64_t allowance_open_round(const struct sds *s);
 /* For a list of nodes that is being sent. Return: DeviceStats.listed_round. */

@@ -106,7 +106,8 @@ void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply)
 		space->shard_limit_bytes = entry->shard_limit_bytes;
 		space->strict = entry->strict;
 		space->absent = entry->absent_replicas;
-		if (!reply->round_version || reply->round_version >= space->deferred_version)
+		if ((!reply->round_version || reply->round_version >= space->deferred_version) &&
+		    !allowance_is_provisional(dev))
 			space->deferred = 0;
 	}
 }

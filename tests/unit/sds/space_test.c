@@ -404,8 +404,8 @@ static void hear_assessment(struct side *x, uint64_t version)
 
 	reply.registered = true;
 	reply.round_version = version;
-	space_set_incoming(&x->s, &reply);
 	allowance_update(&x->s, &reply);
+	space_set_incoming(&x->s, &reply);
 }
 
 static void a_missing_replica_is_charged_to_the_primary_until_the_ledger_knows(void **state)
@@ -433,6 +433,48 @@ static void a_missing_replica_is_charged_to_the_primary_until_the_ledger_knows(v
 	hear_assessment(x, 7);
 	assert_int_equal(allowance_take(&x->dev, &req), ASH_ST_OK);
 	assert_int_equal(sds_store_floor(x->dev.store, SDS_SPACE_THIN), floor);
+	allowance_free(&x->s);
+	side_free(x);
+}
+
+static void hear_ample_round(struct side *x, uint64_t round, bool provisional)
+{
+	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
+	Pb__CountedUse counted = PB__COUNTED_USE__INIT, *list = &counted;
+	Pb__Allowance allowance = PB__ALLOWANCE__INIT, *allowances = &allowance;
+
+	counted.device = MINE;
+	allowance.pool = POOL;
+	allowance.extents = x->dev.label.extents;
+	allowance.counted = &list;
+	allowance.n_counted = provisional;
+	reply.registered = true;
+	reply.round = round;
+	reply.round_version = 7;
+	reply.allowances = &allowances;
+	reply.n_allowances = 1;
+	allowance_update(&x->s, &reply);
+	space_set_incoming(&x->s, &reply);
+}
+
+static void a_missing_replica_is_charged_to_the_primary_in_the_first_rounds(void **state)
+{
+	struct allowance_request req = {.layer = NODE, .missing = 1, .gen = 7};
+	struct side *x = side_new(0);
+	struct sds_store_stats st;
+
+	sds_store_stats(x->dev.store, &st);
+	x->dev.label.extents = st.extents;
+	map_pool(x);
+	hear_assessment(x, 6);
+	hear_ample_round(x, 10, true);
+	while (allowance_take(&x->dev, &req) == ASH_ST_OK)
+		req.chunk++;
+	assert_in_range(req.chunk, 1, x->dev.label.extents / 8);
+	hear_ample_round(x, 11, true);
+	assert_int_equal(allowance_take(&x->dev, &req), ASH_ST_RETRY);
+	hear_ample_round(x, 12, false);
+	assert_int_equal(allowance_take(&x->dev, &req), ASH_ST_OK);
 	allowance_free(&x->s);
 	side_free(x);
 }
@@ -472,6 +514,7 @@ int main(void)
 		cmocka_unit_test(growth_since_the_counted_report_is_already_spent),
 		cmocka_unit_test(
 			a_missing_replica_is_charged_to_the_primary_until_the_ledger_knows),
+		cmocka_unit_test(a_missing_replica_is_charged_to_the_primary_in_the_first_rounds),
 		cmocka_unit_test(a_round_is_answered_once_its_map_is_enforced),
 	};
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """SDSs with several reactor threads, under verified load."""
 import json
+import contextlib
 import os
 import pathlib
 import re
@@ -60,7 +61,10 @@ def test_pinning_and_port_conflict(tmp_path):
     held, base = claim_base()
     with held, subprocess.Popen([*sds_command(tmp_path / "a", base + 473), "--cpus", ",".join(map(str, cpus))]) as sds:
         def pinned():
-            masks = [os.sched_getaffinity(int(task)) for task in os.listdir(f"/proc/{sds.pid}/task")]
+            masks = []
+            for task in os.listdir(f"/proc/{sds.pid}/task"):
+                with contextlib.suppress(ProcessLookupError):  # a short-lived thread
+                    masks.append(os.sched_getaffinity(int(task)))
             return all({cpu} in masks for cpu in cpus)
         try:
             wait_until("the reactors to be pinned", 10, pinned)

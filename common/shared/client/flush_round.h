@@ -76,7 +76,7 @@ static inline enum ash_flush_step ash_flush_next(struct ash_flush_target *t, uin
 }
 
 /*
- * Which PGs are relevant. A *whole* round takes all of the volume's, whoever wrote there. After one
+ * Which PGs are relevant. A *whole* round covers all PGs of the volume, for any writer. After one
  * has succeeded, a client with an exclusive mapping needs only those that it has changed since.
  */
 struct ash_flush_reach {

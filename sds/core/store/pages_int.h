@@ -33,6 +33,7 @@ struct sds_page {
 	struct ash_list unjournalled; /* has checksums that are only in memory */
 	uint64_t unjournalled_no;
 	uint64_t label_check;		/* reads wait for this one; see store_revert.c */
+	uint32_t *corrupt;		/* as in struct sds_csum; NULL = none */
 	uint32_t crc[ASH_CHUNK_BLOCKS]; /* last: all before it lies close together */
 };
 
@@ -75,9 +76,14 @@ struct sds_page *sds_cache_take(struct sds_store *s); /* an unused page, or NULL
 /* Updates the store's quota and returns clean pages beyond it. */
 void sds_cache_balance(struct sds_store *s);
 void sds_cache_leave(struct sds_store *s);
-/* A block without a known checksum was read as @crc. Return: the stale page verifies it. */
+/* A block without a known checksum was read as @crc. Return: the stale page decides about it. */
 bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc,
 		      const uint8_t *data);
+/* A block that was read as @crc has failed its known checksum. */
+void sds_page_note_corrupt(struct sds_store *s, struct sds_page *page, unsigned block,
+			   uint32_t crc);
+void sds_page_merge_corrupt(struct sds_page *page, const struct sds_csum *stored);
+void sds_page_forget_corrupt(struct sds_page *page);
 /* A scrub has verified @data by a plain checksum, which is now converted. */
 void sds_page_tag(struct sds_store *s, struct sds_page *page, unsigned block, const uint8_t *data);
 /* Has a loaded page written in the background. */

@@ -102,6 +102,7 @@ static void give_back(struct sds_pages *p, struct sds_page *page)
 {
 	assert(p->borrowed > 0 && p->cache->lent > 0);
 	page->borrower = NULL;
+	sds_page_forget_corrupt(page);
 	ash_list_push_back(&p->cache->returned, &page->lru);
 	p->cache->lent--;
 	p->borrowed--;

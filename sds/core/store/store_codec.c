@@ -24,7 +24,8 @@ struct disk_csum {
 	ash_le64 follows;
 	uint8_t reserved0[40];
 	ash_le32 crcs[ASH_CHUNK_BLOCKS];
-	uint8_t reserved1[ASH_BLOCK_BYTES - 128 - 4 * ASH_CHUNK_BLOCKS];
+	ash_le32 corrupt[ASH_CHUNK_BLOCKS];
+	uint8_t reserved1[ASH_BLOCK_BYTES - 128 - 8 * ASH_CHUNK_BLOCKS];
 };
 _Static_assert(sizeof(struct disk_csum) == ASH_BLOCK_BYTES, "a checksum page is one block");
 _Static_assert(offsetof(struct disk_csum, crcs) == 128, "checksum page header size is format");
@@ -120,8 +121,10 @@ void sds_csum_encode(const struct sds_csum *page, uint8_t out[ASH_BLOCK_BYTES])
 	d->follows = ash_put64(page->follows);
 	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
 		d->known[i] = ash_put64(page->known[i]);
-	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
+	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++) {
 		d->crcs[i] = ash_put32(page->crc[i]);
+		d->corrupt[i] = ash_put32(page->corrupt[i]);
+	}
 	d->crc = ash_put32(ash_crc32c(out, ASH_BLOCK_BYTES));
 }
 
@@ -143,8 +146,10 @@ int sds_csum_decode(const uint8_t in[ASH_BLOCK_BYTES], struct sds_csum *ret_page
 	ret_page->follows = ash_get64(d.follows);
 	for (unsigned i = 0; i < SDS_BITMAP_WORDS; i++)
 		ret_page->known[i] = ash_get64(d.known[i]);
-	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
+	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++) {
 		ret_page->crc[i] = ash_get32(d.crcs[i]);
+		ret_page->corrupt[i] = ash_get32(d.corrupt[i]);
+	}
 	return 0;
 }
 

@@ -290,11 +290,13 @@ static inline bool sds_entry_empty(const struct sds_entry *e)
  * @birth: of the entry it belongs to. @incarnation: in which it was written.
  * @follows: sds_entry_page_seq() when it was written; releases before 0.5.0 write 0.
  * @known: bit set: crc[i] is that of the block's data; clear: nothing is known of block i.
+ * @corrupt: the CRC32C of contents with which the block has failed its checksum; 0 = none.
  */
 struct sds_csum {
 	uint64_t node, chunk, birth, seq, incarnation, follows;
 	uint64_t known[SDS_BITMAP_WORDS];
 	uint32_t crc[ASH_CHUNK_BLOCKS];
+	uint32_t corrupt[ASH_CHUNK_BLOCKS];
 };
 
 void sds_csum_encode(const struct sds_csum *page, uint8_t out[ASH_BLOCK_BYTES]);

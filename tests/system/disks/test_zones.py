@@ -3,10 +3,11 @@
 import os
 import signal
 
+import nbd
 import pytest
 
 from lib import sealing
-from lib.disk_image import MIB
+from lib.disk_image import BLOCK, MIB
 from lib.replicas import compare_copies
 from lib.rot import rot
 from lib.snapshots import connect
@@ -73,6 +74,33 @@ def test_a_crash_loses_no_overwrite_and_damage_in_a_zone_is_repaired(make_cluste
     for number, name in enumerate(victims):
         rig.damage(name, UNTOUCHED[number::2])
     rig.start(*victims)
+    rig.check(tmp_path)
+
+
+@pytest.mark.full
+def test_a_lost_block_stays_lost_after_a_crash(make_cluster, tmp_path):
+    rig = Rig(make_cluster)
+    lost = UNTOUCHED[0]
+    data = rig.expected.pop(lost)
+    pages = {}
+    for disk in (image(rig.c.dir, name) for name in BOTH):
+        extent, = (extent for extent in range(disk.extents) if disk.read(disk.data(extent)) == data)
+        rot(disk.path, [disk.data(extent)])
+        pages[disk] = extent, disk.read(disk.checksum_page(extent))
+
+    def expect_error():
+        with pytest.raises(nbd.Error, match="EIO"):
+            rig.disk.pread(BLOCK, lost * MIB)
+    expect_error()
+    wait_until("the corruption to be recorded", 10, lambda: all(
+        disk.read(disk.checksum_page(extent)) != page for disk, (extent, page) in pages.items()))
+    rig.crash(*BOTH)
+    assert all(extent in disk.zoned_extents() for disk, (extent, _) in pages.items())
+    rig.c.control("start", *BOTH)
+    expect_error()
+    rig.c.wait_in_sync()
+    expect_error()
+    rig.write(rig.disk, [lost])
     rig.check(tmp_path)
 
 

@@ -102,6 +102,39 @@ static void keep_writing(uint64_t chunk, unsigned seconds)
 	}
 }
 
+/* Chunk 0 is hot, and chunk 3 is in its zone. */
+static void a_block_that_was_found_corrupt_stays_corrupt(void **state)
+{
+	start();
+	for (unsigned chunk = 0; chunk < ZONE_CHUNKS; chunk += 3) {
+		simdisk_rot(r.disk, sds_data_offset(r.store, chunk, 1), 5);
+		assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, chunk, 1, 1), -EBADMSG);
+	}
+	for (unsigned crash = 0; crash < 2; crash++) {
+		keep_writing(0, 2);
+		reopen(&r);
+		sds_store_set_eager_zones(r.store, ZONE_CHUNKS);
+	}
+	assert_int_equal(dirty_chunks(), 0x0f);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 1, 1), -EBADMSG);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 3, 1, 1), -EBADMSG);
+	assert_false(r.op.unknown);
+	rig_done(&r);
+}
+
+static void an_overwrite_of_a_corrupt_block_survives_a_crash(void **state)
+{
+	start();
+	simdisk_rot(r.disk, sds_data_offset(r.store, 0, 1), 5);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 1, 1), -EBADMSG);
+	keep_writing(0, 2);
+	assert_int_equal(put(&r, 0, 1, 1, 60), 0);
+	reopen(&r);
+	expect(&r, 0, 1, 1, 60);
+	assert_true(r.op.unknown);
+	rig_done(&r);
+}
+
 static void a_zone_closes_and_its_hot_chunks_stay(void **state)
 {
 	start();
@@ -254,6 +287,8 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_write_in_an_open_zone_needs_no_journal_write),
 		cmocka_unit_test(damage_in_an_open_zone_is_unverified_after_a_crash),
+		cmocka_unit_test(a_block_that_was_found_corrupt_stays_corrupt),
+		cmocka_unit_test(an_overwrite_of_a_corrupt_block_survives_a_crash),
 		cmocka_unit_test(a_zone_closes_and_its_hot_chunks_stay),
 		cmocka_unit_test(an_idle_or_stopped_device_has_no_open_zone),
 		cmocka_unit_test(a_checkpoint_keeps_what_a_zone_has_covered),

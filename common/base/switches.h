@@ -129,6 +129,7 @@
 	X(CSUM_DISTRUST, "after a crash the stored checksums of hot chunks may be out of date")    \
 	X(CSUM_CURRENT, "a checksum page is not trusted if the disk has lost a later write of it") \
 	X(CSUM_CORRUPT, "a block that was found corrupt stays corrupt after a crash")              \
+	X(CSUM_REWRITE, "a write of contents that were corrupt waits for its checksums")           \
 	X(BAD_EVIDENCE,                                                                            \
 	  "an unverified block is not served against another replica's bad mark or checksum")      \
 	X(STALE_SOURCE, "a stale replica supplies blocks that match the primary's checksums")      \

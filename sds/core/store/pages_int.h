@@ -33,7 +33,7 @@ struct sds_page {
 	struct ash_list unjournalled; /* has checksums that are only in memory */
 	uint64_t unjournalled_no;
 	uint64_t label_check;		/* reads wait for this one; see store_revert.c */
-	uint32_t *corrupt;		/* as in struct sds_csum; NULL = none */
+	struct sds_corrupt *corrupt;	/* NULL: no block was found corrupt */
 	uint32_t crc[ASH_CHUNK_BLOCKS]; /* last: all before it lies close together */
 };
 
@@ -62,7 +62,7 @@ void sds_page_drop(struct sds_store *s, uint32_t ext);
 void sds_pages_run(struct sds_store *s);
 /* Merges the page as it was read from the disk, and resumes its readers. */
 void sds_page_loaded(struct sds_store *s, struct sds_page *page, const uint8_t *block, int result);
-void sds_page_encode(const struct sds_store *s, const struct sds_page *page, uint8_t *block);
+void sds_page_encode(const struct sds_store *s, struct sds_page *page, uint8_t *block);
 /* Return: @wanted is being loaded, along with its neighbours. */
 bool sds_span_read_ahead(struct sds_store *s, const struct sds_page *wanted);
 /* A hard disk reads the pages of all its chunks, in the background, if the cache can hold them. */
@@ -79,11 +79,6 @@ void sds_cache_leave(struct sds_store *s);
 /* A block without a known checksum was read as @crc. Return: the stale page decides about it. */
 bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc,
 		      const uint8_t *data);
-/* A block that was read as @crc has failed its known checksum. */
-void sds_page_note_corrupt(struct sds_store *s, struct sds_page *page, unsigned block,
-			   uint32_t crc);
-void sds_page_merge_corrupt(struct sds_page *page, const struct sds_csum *stored);
-void sds_page_forget_corrupt(struct sds_page *page);
 /* A scrub has verified @data by a plain checksum, which is now converted. */
 void sds_page_tag(struct sds_store *s, struct sds_page *page, unsigned block, const uint8_t *data);
 /* Has a loaded page written in the background. */

@@ -10,6 +10,7 @@
 #include "common/base/bitmap.h"
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "sds/core/store/corrupt.h"
 #include "sds/core/store/small_int.h"
 
 #define READS_MAX 3U		   /* by one required growth */
@@ -279,6 +280,8 @@ static void write_page(struct sds_store *s, struct sds_move *m)
 	sds_each_data(block, &m->to.states) {
 		ash_bit_set(page.known, block);
 		page.crc[block] = m->to.cell[block].crc;
+		if (ash_bit_get(m->damaged, block)) /* see find_damage() */
+			page.corrupt[block] = sds_corrupt_field(ash_crc32c_zero_block());
 	}
 	sds_csum_encode(&page, block_of(m, ASH_CHUNK_BLOCKS));
 	m->birth = page.birth;

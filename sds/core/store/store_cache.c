@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 
+#include "sds/core/store/corrupt.h"
 #include "sds/core/store/store_int.h"
 
 #define CACHE_PAGES_MAX (1u << 31)
@@ -102,7 +103,7 @@ static void give_back(struct sds_pages *p, struct sds_page *page)
 {
 	assert(p->borrowed > 0 && p->cache->lent > 0);
 	page->borrower = NULL;
-	sds_page_forget_corrupt(page);
+	sds_corrupt_forget(page);
 	ash_list_push_back(&p->cache->returned, &page->lru);
 	p->cache->lent--;
 	p->borrowed--;

@@ -11,6 +11,7 @@
 
 #include "common/base/bitmap.h"
 #include "common/base/check.h"
+#include "sds/core/store/corrupt.h"
 #include "sds/core/store/store_int.h"
 
 static void data_start(struct sds_store *s, struct sds_store_op *op);
@@ -78,6 +79,7 @@ static uint32_t checksum_at(const struct sds_store *s, const struct sds_store_op
 static void finish(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_opx *x = sds_opx(op);
+	bool awaits_checksums = false;
 
 	if (x->flags & (SDS_X_DATA | SDS_X_JOURNAL))
 		return;
@@ -92,6 +94,7 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 			sds_page_set(x->page, op->first_block + i, checksum_at(s, op, i));
 		x->page->dirty = x->page->ext != SDS_NONE;
 		sds_sums_append(s, op, x->page);
+		awaits_checksums = x->page->corrupt && sds_corrupt_overwrite(x->page, op);
 	}
 	if (op->kind == SDS_STORE_WRITE && x->status == 0 && s->label.label.lost.count)
 		sds_lost_clear(s, op);
@@ -102,7 +105,10 @@ static void finish(struct sds_store *s, struct sds_store_op *op)
 	if (x->status == 0 && s->health.places && op->kind != SDS_STORE_BAD)
 		healed(s, op);
 	unpin_all(s, x);
-	sds_op_done(s, op, x->status);
+	if (awaits_checksums)
+		sds_corrupt_await_checksums(s, op);
+	else
+		sds_op_done(s, op, x->status);
 }
 
 static void record_durable(struct sds_store *s, struct sds_jwait *wait)

@@ -9,6 +9,7 @@
 
 #include "common/base/bitmap.h"
 #include "common/base/check.h"
+#include "sds/core/store/corrupt.h"
 #include "sds/core/store/store_int.h"
 
 #define HDD_BUSY_REQUESTS 16u
@@ -55,7 +56,7 @@ void sds_pages_done(struct sds_store *s)
 {
 	sds_cache_leave(s);
 	for (uint32_t i = 0; i < s->pages.used; i++)
-		sds_page_forget_corrupt(&s->pages.pages[i]);
+		sds_corrupt_forget(&s->pages.pages[i]);
 	free(s->pages.spans[0].buf);
 	for (unsigned i = 0; i < SDS_PBUFS; i++)
 		free(s->pages.bufs[i].buf);
@@ -119,7 +120,7 @@ struct sds_page *sds_page_get(struct sds_store *s, uint32_t ext, bool fresh)
 	memset(page->known, 0, sizeof(page->known));
 	memset(page->have, 0, sizeof(page->have));
 	memset(page->provisional, 0, sizeof(page->provisional));
-	sds_page_forget_corrupt(page);
+	sds_corrupt_forget(page);
 	s->ext[ext].page = page->index;
 	return page;
 }
@@ -173,8 +174,6 @@ bool sds_page_covers(const struct sds_page *page, const struct sds_entry *e, uns
 void sds_page_set(struct sds_page *page, unsigned block, uint32_t crc)
 {
 	page->crc[block] = crc;
-	if (page->corrupt)
-		page->corrupt[block] = 0;
 	ash_bit_clear(page->provisional, block);
 	page->known[block / 64] |= 1ull << (block % 64);
 	page->have[block / 64] |= 1ull << (block % 64);
@@ -237,7 +236,7 @@ static void merge(struct sds_store *s, struct sds_page *page, const uint8_t *blo
 			page->known[b / 64] |= c.known[b / 64] & bit;
 	}
 	if (current)
-		sds_page_merge_corrupt(page, &c);
+		sds_corrupt_merge(page, &c);
 	sds_sums_merge(s, page, ours ? c.seq : 0);
 	ASH_ASSERT_SLOW((ours && !is_outdated(e, least, &c)) ||
 			!memcmp(known, page->known, sizeof(known)));
@@ -264,7 +263,7 @@ void sds_page_loaded(struct sds_store *s, struct sds_page *page, const uint8_t *
 	}
 }
 
-void sds_page_encode(const struct sds_store *s, const struct sds_page *page, uint8_t *block)
+void sds_page_encode(const struct sds_store *s, struct sds_page *page, uint8_t *block)
 {
 	const struct sds_entry *e = &s->ext[page->ext].e;
 	struct sds_csum c = {.node = e->node,
@@ -279,8 +278,7 @@ void sds_page_encode(const struct sds_store *s, const struct sds_page *page, uin
 	/* On disk a provisional checksum would verify the data that it was taken from. */
 	for (unsigned i = 0; i < ASH_CHUNK_BLOCKS; i++)
 		c.crc[i] = ash_bit_get(page->provisional, i) ? 0 : page->crc[i];
-	if (page->corrupt)
-		memcpy(c.corrupt, page->corrupt, sizeof(c.corrupt));
+	sds_corrupt_encode(page, &c);
 	sds_csum_encode(&c, block);
 }
 

@@ -9,6 +9,7 @@
  */
 #include <sys/param.h>
 
+#include "sds/core/store/corrupt.h"
 #include "sds/core/store/store_int.h"
 
 #define SSD_GAP_PAGES 3u /* more would trade requests for wear */
@@ -228,12 +229,15 @@ static void retry_singly(struct sds_store *s, const struct sds_span *span)
 /* An unwritable page does not fail the replica: the chunk's leave record distrusts the page. */
 static void page_refused(struct sds_store *s, uint32_t ext, int result)
 {
+	if (result != -ENOSPC)
+		sds_ill(s, SDS_ILL_WRITE, ext, 0);
+	/* The old page of a chunk that is cold, and was so at the last crash, is still right. */
+	if (s->ext[ext].slot == SDS_NONE && s->ext[ext].e.distrust < s->label.label.incarnation)
+		return;
 	s->ext[ext].e.distrust = s->label.label.incarnation + 1;
 	s->ext[ext].e.intact = 0;
 	sds_evidence_forget(s, ext);
 	sds_table_dirty(s, ext);
-	if (result != -ENOSPC)
-		sds_ill(s, SDS_ILL_WRITE, ext, 0);
 }
 
 static bool is_hot(const struct sds_store *s, uint32_t ext)
@@ -250,8 +254,8 @@ static void page_written(struct sds_store *s, struct sds_page *page, uint64_t se
 		page_refused(s, page->ext, result);
 	sds_al_page_written(s, page, seq);
 	/* A request to write it was ignored meanwhile, or a barrier may be waiting for it. */
-	if (!ash_list_empty(&page->unjournalled) &&
-	    (ash_list_empty(&page->restored) || s->q_seal.head))
+	if (sds_corrupt_is_unsaved(page) || (!ash_list_empty(&page->unjournalled) &&
+					     (ash_list_empty(&page->restored) || s->q_seal.head)))
 		sds_page_write(s, page);
 	if (is_hot(s, page->ext))
 		return;

@@ -6,14 +6,9 @@
  * which detects later corruption but says nothing about earlier corruption, and so stays in memory.
  * The checksum becomes trusted, and is written back, when the data matches the stale page on disk
  * or when the caller has found the block equal on another replica.
- *
- * A block that fails its checksum would be unverified too after a crash, and pass for a recent
- * write. So the page records the CRC32C of the corrupt contents, which stay corrupt.
  */
-#include <stdlib.h>
-
 #include "common/base/bitmap.h"
-#include "common/base/clean.h"
+#include "sds/core/store/corrupt.h"
 #include "sds/core/store/store_int.h"
 
 /* Pages wait so that one write covers all the pieces in which a chunk is compared. */
@@ -38,46 +33,6 @@ static void trust(struct sds_store *s, struct sds_page *page, unsigned block)
 		sds_page_rewrite(s, page);
 }
 
-/* 0 means none. */
-static uint32_t fingerprint(uint32_t crc)
-{
-	return crc ? crc : 1;
-}
-
-static bool is_known_corrupt(const struct sds_page *page, unsigned block, uint32_t crc)
-{
-	return page->corrupt && page->corrupt[block] == fingerprint(crc);
-}
-
-static void set_corrupt(struct sds_page *page, unsigned block, uint32_t crc)
-{
-	if (!page->corrupt)
-		page->corrupt = ash_xcalloc(ASH_CHUNK_BLOCKS, sizeof(*page->corrupt));
-	page->corrupt[block] = fingerprint(crc);
-}
-
-void sds_page_note_corrupt(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc)
-{
-	if (page->ext == SDS_NONE || !ash_bit_get(page->known, block) ||
-	    is_known_corrupt(page, block, crc))
-		return;
-	set_corrupt(page, block, crc);
-	sds_page_rewrite(s, page);
-}
-
-void sds_page_merge_corrupt(struct sds_page *page, const struct sds_csum *stored)
-{
-	for (unsigned block = 0; block < ASH_CHUNK_BLOCKS; block++)
-		if (stored->corrupt[block] && !ash_bit_get(page->have, block))
-			set_corrupt(page, block, stored->corrupt[block]);
-}
-
-void sds_page_forget_corrupt(struct sds_page *page)
-{
-	free(page->corrupt);
-	page->corrupt = NULL;
-}
-
 bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc,
 		      const uint8_t *data)
 {
@@ -86,7 +41,7 @@ bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block
 	/* 0 on disk: no checksum */
 	if (page->crc[block] &&
 	    (sds_checksum_matches(page->crc[block], crc, data, ASH_BLOCK_BYTES) ||
-	     (is_known_corrupt(page, block, crc) && ASH_RULE(CSUM_CORRUPT)))) {
+	     (sds_corrupt_is_known(page, block, crc) && ASH_RULE(CSUM_CORRUPT)))) {
 		trust(s, page, block);
 		return true;
 	}

@@ -383,6 +383,17 @@ static void a_damaged_cell_is_named_and_survives_growth_as_damaged(void **state)
 	assert_false(sds_store_next_ill(t.r.store, &cursor, &ill));
 }
 
+static void a_damaged_cell_stays_damaged_after_growth_and_a_crash(void **state)
+{
+	start(false, true);
+	scatter(1, 3);
+	simdisk_rot(t.r.disk, offset_of(0, 4), 5);
+	assert_int_equal(put(&t.r, 0, 100, 100, 1), 0);
+	assert_false(info_of(0).small);
+	reopen(&t.r);
+	assert_int_equal(rig_op(&t.r, SDS_STORE_READ, 1, 0, 4, 1), -EBADMSG);
+}
+
 /* The cell still holds what another node wrote, and no crash makes that pass. */
 static void a_lost_write_never_exposes_the_former_owner(void **state)
 {
@@ -717,6 +728,7 @@ int main(int argc, char **argv)
 		TEST(a_full_device_refuses_new_blocks_but_no_overwrite),
 		TEST(a_failed_overwrite_keeps_the_old_block),
 		TEST(a_damaged_cell_is_named_and_survives_growth_as_damaged),
+		TEST(a_damaged_cell_stays_damaged_after_growth_and_a_crash),
 		TEST(a_lost_write_never_exposes_the_former_owner),
 		TEST(a_lost_journal_end_brings_back_an_intact_cell),
 		TEST(a_cell_that_the_disk_refuses_to_a_cache_moves),

@@ -110,11 +110,11 @@ static void a_block_that_was_found_corrupt_stays_corrupt(void **state)
 		simdisk_rot(r.disk, sds_data_offset(r.store, chunk, 1), 5);
 		assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, chunk, 1, 1), -EBADMSG);
 	}
-	for (unsigned crash = 0; crash < 2; crash++) {
-		keep_writing(0, 2);
-		reopen(&r);
-		sds_store_set_eager_zones(r.store, ZONE_CHUNKS);
-	}
+	settle();
+	reopen(&r);
+	sds_store_set_eager_zones(r.store, ZONE_CHUNKS);
+	keep_writing(0, 2);
+	reopen(&r);
 	assert_int_equal(dirty_chunks(), 0x0f);
 	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 1, 1), -EBADMSG);
 	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 3, 1, 1), -EBADMSG);
@@ -132,6 +132,50 @@ static void an_overwrite_of_a_corrupt_block_survives_a_crash(void **state)
 	reopen(&r);
 	expect(&r, 0, 1, 1, 60);
 	assert_true(r.op.unknown);
+	rig_done(&r);
+}
+
+/* As after a lost write. Another write in between does not make the page on disk current. */
+static void a_write_of_the_corrupt_contents_survives_a_crash(void **state)
+{
+	for (unsigned between = 0; between < 2; between++) {
+		start();
+		fill(&r, 1, 60);
+		simdisk_poke(r.disk, sds_data_offset(r.store, 0, 1), r.data);
+		assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 1, 1), -EBADMSG);
+		settle();
+		if (between)
+			assert_int_equal(put(&r, 0, 1, 1, 70), 0);
+		assert_int_equal(put(&r, 0, 1, 1, 60), 0);
+		reopen(&r);
+		expect(&r, 0, 1, 1, 60);
+		assert_false(r.op.unknown);
+		rig_done(&r);
+	}
+}
+
+static int refuses_page(void *offset, const struct ash_disk_op *op)
+{
+	return op->kind == ASH_DISK_WRITE && op->offset == *(uint64_t *)offset ? -EIO : 0;
+}
+
+static void a_refused_record_of_corruption_costs_no_checksum(void **state)
+{
+	uint8_t before[ASH_BLOCK_BYTES];
+	uint64_t page;
+
+	start();
+	page = sds_csum_offset(r.store, 4);
+	simdisk_peek(r.disk, page, before);
+	simdisk_rot(r.disk, sds_data_offset(r.store, 4, 1), 5);
+	simdisk_set_fault(r.disk, refuses_page, &page);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 4, 1, 1), -EBADMSG);
+	settle();
+	assert_int_equal(r.store->health.tally.ill[SDS_ILL_WRITE], 1);
+	simdisk_poke(r.disk, page, before); /* the model tears a failed write */
+	assert_int_equal(rig_close(&r), 0);
+	assert_int_equal(rig_open(&r), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 4, 1, 1), -EBADMSG);
 	rig_done(&r);
 }
 
@@ -289,6 +333,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test(damage_in_an_open_zone_is_unverified_after_a_crash),
 		cmocka_unit_test(a_block_that_was_found_corrupt_stays_corrupt),
 		cmocka_unit_test(an_overwrite_of_a_corrupt_block_survives_a_crash),
+		cmocka_unit_test(a_write_of_the_corrupt_contents_survives_a_crash),
+		cmocka_unit_test(a_refused_record_of_corruption_costs_no_checksum),
 		cmocka_unit_test(a_zone_closes_and_its_hot_chunks_stay),
 		cmocka_unit_test(an_idle_or_stopped_device_has_no_open_zone),
 		cmocka_unit_test(a_checkpoint_keeps_what_a_zone_has_covered),

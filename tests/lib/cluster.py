@@ -34,6 +34,10 @@ class DevCluster(Cluster):
         lead = [m["name"] for m in json.loads(p.stdout)["mdms"] if m["state"] == "leader"] if p.returncode == 0 else []
         return lead[0] if lead else None
 
+    def messages(self, *codes: str) -> list[str]:
+        """Of the events with these codes."""
+        return [e["message"] for e in self.ashlar("event", "list", "--limit", 1000)["events"] if e["code"] in codes]
+
     def allocated(self, name):
         for v in self.ashlar("volume", "list")["volumes"]:
             if v["name"] == name:

@@ -2,6 +2,7 @@
 """Installs what the tests need, builds, and runs the tests. build/test-logs has each stage's output and times."""
 import argparse
 import concurrent.futures
+import os
 import pathlib
 import sys
 import time
@@ -97,6 +98,7 @@ class Run:
 
     def foreground(self, name, function):
         self.announce(name)
+        os.sync()  # or the kernel writes back a build's gigabytes under a later test, whose disks then hang
         self.perform(name, function, self.steps(name))
         return not self.finished[name][0].failed
 

@@ -34,5 +34,5 @@ def test_a_secondary_is_repaired_in_place(make_cluster: Callable[..., DevCluster
         assert disk.pread(len(BLOCK), 0) == BLOCK
         return bool(places(path, BLOCK))
     wait_until("the repair", 10, is_repaired, pause=0.5)
-    assert "COPIES_DROPPED" not in {event["code"] for event in c.ashlar("event", "list")["events"]}
+    assert not c.messages("COPIES_DROPPED")
     assert c.status()["health"] == "ok"

@@ -53,7 +53,7 @@ def test_the_count_goes_up_and_down_under_load(make_cluster):
     load.progress("writes to two replicas")
     load.end()
     assert pool(c)["usable_bytes"] == usable
-    assert "COPIES_DROPPED" not in {e["code"] for e in c.ashlar("event", "list")["events"]}
+    assert not c.messages("COPIES_DROPPED")
 
 
 @pytest.mark.full

@@ -63,7 +63,7 @@ def test_a_server_is_emptied_before_it_goes(make_cluster, tmp_path):
     assert not going()
     c.wait_balanced()
     load.end()
-    assert "COPIES_DROPPED" not in [e["code"] for e in c.ashlar("event", "list")["events"]]
+    assert not c.messages("COPIES_DROPPED")
     # Down to two fault sets; a third removal would leave one.
     c.ashlar("sds", "remove", "--sds", "sds3")
     wait_until("the next to be gone", 120, lambda: len(c.ashlar("sds", "list")["sds"]) == 2)

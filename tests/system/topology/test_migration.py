@@ -31,7 +31,7 @@ def test_sixteen_pgs_grow_to_256_under_load(make_cluster):
     c.wait_balanced(60)
     assert "can only grow" in c.run("pool", "set", "pool1", "--pgs", "128").stderr
     print("longest I/O:", load.end()["max_ms"], "ms")
-    assert "COPIES_DROPPED" not in {e["code"] for e in c.ashlar("event", "list")["events"]}
+    assert not c.messages("COPIES_DROPPED")
 
 
 @pytest.mark.full
@@ -58,7 +58,7 @@ def test_a_volume_moves_to_three_replicas_and_back(make_cluster):
         wait_moved(c, "v", target, source)
         load.progress(f"I/O in {target}")
     print("longest I/O:", load.end()["max_ms"], "ms")
-    assert "COPIES_DROPPED" not in {e["code"] for e in c.ashlar("event", "list")["events"]}
+    assert not c.messages("COPIES_DROPPED")
 
 
 @pytest.mark.full

@@ -11,7 +11,7 @@ import durations
 from passes import Passes
 from results import Results, total
 from stages import STAGES, SUITES
-from steps import Abort, Steps
+from steps import PYTHON, Abort, Steps
 
 LOGS = pathlib.Path("build/test-logs")
 PACKAGES = ("build", "run", "test", "vm")
@@ -155,6 +155,7 @@ def main():
     def prepare(steps):
         lists = dict.fromkeys([*PACKAGES, *(name for stage in stages for name in stage.packages)])
         steps.require("deploy/packages/install", *lists)
+        steps.require(PYTHON, "-m", "compileall", "-q", "deploy/devcluster_parts")  # it starts thousands of times
         if any(stage.release_build for stage in stages):
             steps.build("release")
     if run.foreground("build", prepare):

@@ -22,6 +22,7 @@ ISOLATED = {"ASHLAR_TEST_ISOLATE": "1"}
 # Per test, so that a hang is reported with its stack and the stage continues.
 LIMIT, GUEST_LIMIT, FULL_LIMIT = "--timeout=600", "--timeout=1800", "--timeout=7200"
 SYSTEM = ("tests/soak", "tests/system")
+SWEEPS = ("tests/system/disks/test_damage_sweep.py", "tests/system/mdm/test_damaged_files.py")
 DATA_PATH = tuple(f"tests/system/{folder}" for folder in ("disks", "faults", "replication", "targets"))
 GUESTS = ("tests/vm", "--ignore", "tests/vm/test_console.py", "--ignore", "tests/vm/test_kmod_build.py")  # ctest's
 KMOD_GUESTS = ("tests/vm/test_kmod.py", "tests/vm/test_kmod_kernels.py")
@@ -114,10 +115,18 @@ def unit_slow(steps):
     steps.ctest("release", "-L", "slow")
 
 
-@stage("full", minutes=22, packages=("integration",))
+@stage("full", minutes=8)
+def sweeps(steps):
+    """Damages each structure of a disk, a cache and an MDM in turn"""
+    # A case mostly waits for elections and leases, and keeps a quarter of a core busy.
+    steps.pytest(*SWEEPS, *FULL, "-n", "7", "--dist", "loadgroup", FULL_LIMIT, env=ISOLATED)
+
+
+@stage("full", minutes=14, packages=("integration",))
 def system_full(steps):
     """The fault matrix, runbooks, third-party clients, the console, planted soak faults"""
-    steps.pytest(*SYSTEM, "-m", f"full and not timing and {SHORT}", *PARALLEL, FULL_LIMIT, env=ISOLATED)
+    steps.pytest(*SYSTEM, *(f"--ignore={path}" for path in SWEEPS), "-m", f"full and not timing and {SHORT}", *PARALLEL,
+                 FULL_LIMIT, env=ISOLATED)
 
 
 @stage("full", minutes=8)

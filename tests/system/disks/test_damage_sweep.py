@@ -188,13 +188,15 @@ STATE_CASES = [case for outage in ("clean", "crash") for case in (
 LATENT = ("checksums", "data", "old_data", "zone_data", "zone_checksums", "shards", "cells", "ssd_data")
 
 
-def same_worker(replicas: int, cached: bool = False) -> pytest.MarkDecorator:
-    return pytest.mark.xdist_group(f"damage-sweep-{replicas}-{cached}")
+def same_worker(replicas: int, outage: str, cached: bool = False) -> pytest.MarkDecorator:
+    """Each group builds its own history, so it needs enough cases to pay for that."""
+    part = "cached" if cached else outage if outage in ("clean", "crash") else "other"
+    return pytest.mark.xdist_group(f"damage-sweep-{replicas}-{part}")
 
 
 def parameters(disk_cases: list[Case], ssd_cases: list[Case], quick: tuple[object, ...] = ()) -> list[object]:
     return [pytest.param(replicas, cached, case, id=f"{replicas}-{case}",
-                         marks=[same_worker(replicas, cached),
+                         marks=[same_worker(replicas, case.outage, cached),
                                 pytest.mark.ci if (replicas, cached, case) == quick else pytest.mark.full])
             for replicas in (2, 3) for cached in (False, True) for case in (ssd_cases if cached else disk_cases)]
 
@@ -349,8 +351,9 @@ def assert_none_refused(history: History) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("case", STATE_CASES, ids=str)
-@pytest.mark.parametrize("replicas", [pytest.param(count, marks=same_worker(count)) for count in (2, 3)])
+@pytest.mark.parametrize(("replicas", "case"), [
+    pytest.param(count, case, id=f"{count}-{case}", marks=same_worker(count, case.outage))
+    for count in (2, 3) for case in STATE_CASES])
 def test_a_damaged_state_file_costs_no_data(history_of: Callable[[int, bool], History], replicas: int,
                                             case: Case) -> None:
     history = history_of(replicas, False)
@@ -373,7 +376,7 @@ def test_a_damaged_state_file_costs_no_data(history_of: Callable[[int, bool], Hi
 
 
 @pytest.mark.full
-@same_worker(2)
+@same_worker(2, "crash")
 def test_no_undamaged_disk_is_refused(history_of: Callable[[int, bool], History]) -> None:
     """After crashes in a row, also during the open, after growth, and after a format over the old tables."""
     history = history_of(2, False)
@@ -407,7 +410,7 @@ def test_no_undamaged_disk_is_refused(history_of: Callable[[int, bool], History]
 
 
 @pytest.mark.full
-@same_worker(2)
+@same_worker(2, "staggered")
 @pytest.mark.parametrize("case", SALVAGE_CASES, ids=str)
 def test_a_salvage_loses_only_what_was_damaged(history_of: Callable[[int, bool], History], case: Case,
                                                record_property: Callable[[str, object], None]) -> None:

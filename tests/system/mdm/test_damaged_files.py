@@ -160,7 +160,8 @@ class History:
         return bool(m.running())
 
 
-@pytest.fixture(scope="module", name="history", params=[1, 3])
+@pytest.fixture(scope="module", name="history", params=[
+    pytest.param(count, marks=pytest.mark.xdist_group(f"damaged-files-{count}")) for count in (1, 3)])
 def fixture_history(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[History]:
     history = History(tmp_path_factory.mktemp("files"), request.param)
     try:

@@ -359,12 +359,32 @@ static void round_begin(struct sdc_vol *vol)
 	sdc_flush_eval(vol);
 }
 
+/*
+ * Without volatile caches, what has been written is durable, and no later loss concerns it. A PG
+ * without a primary may yet return from a disk that had one.
+ */
+static void flush_locally(struct sdc_vol *vol)
+{
+	struct flush *f = &vol->flush;
+
+	for (uint32_t i = 0; i < ASH_BITMAP_WORDS(f->pgs); i++) {
+		for (uint64_t left = f->dirty[i]; left; left &= left - 1) {
+			uint32_t pg = i * 64 + (uint32_t)__builtin_ctzll(left);
+
+			if (primary_of(&vol->pool->rows[pg]))
+				ash_bit_clear(f->dirty, pg);
+		}
+	}
+	ash_flush_reach_reset(&f->reach);
+}
+
 void sdc_flush_submit(struct sdc_vol *vol, struct sdc_io *io)
 {
 	struct flush *f = &vol->flush;
 
 	f->commits = ash_commits_after_flush(f->commits);
 	if (!vol->needs_flush) {
+		flush_locally(vol);
 		sdc_io_complete(io, take_loss(vol));
 		return;
 	}

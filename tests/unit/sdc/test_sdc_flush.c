@@ -266,6 +266,15 @@ static void test_a_flush_tells_of_lost_caches_once(void **state)
 	assert_int_equal(flush_all(), 0);
 }
 
+static void test_a_loss_spares_what_was_flushed_on_write_through_devices(void **state)
+{
+	assert_int_equal(wr(0, a, 4096), 0);
+	assert_int_equal(flush_all(), 0);
+	make_write_back(false);
+	go_cold(0, true);
+	assert_int_equal(flush_all(), 0);
+}
+
 static enum fake_act delay_second_chunk(struct fake *fake, int sds, const struct ash_hdr *h)
 {
 	return h->offset == ASH_CHUNK_BYTES ? FAKE_STATUS + ASH_ST_RETRY : FAKE_SERVE;
@@ -473,6 +482,7 @@ int main(void)
 		RIG_TEST(test_flush_waits_for_a_dead_primary_until_it_is_replaced),
 		RIG_TEST(test_a_failed_flush_is_told_and_not_forgotten),
 		RIG_TEST(test_a_flush_tells_of_lost_caches_once),
+		RIG_TEST(test_a_loss_spares_what_was_flushed_on_write_through_devices),
 		RIG_TEST(test_sharing_is_confirmed_once_an_mdm_is_reachable),
 		RIG_TEST(test_lost_caches_without_unflushed_writes_are_no_error),
 		RIG_TEST(test_a_flush_fails_after_a_split_write_lost_its_first_part),

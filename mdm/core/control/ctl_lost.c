@@ -103,7 +103,7 @@ static void tell_range(struct mdm_service *svc, const Pb__Device *dev, const Pb_
 		svc, mdm_pool(svc->st, dev->pool), PB__SEVERITY__SEV_WARNING, "BLOCKS_DIFFERED",
 		"after an outage, the replicas differed in %" PRIu64 " block%s within %s, and "
 		"one version was kept. That is normal for unflushed writes, and for writes, merges "
-		"or recodes in flight; otherwise a disk has lost or damaged a write of the last second",
+		"or recodes in flight; otherwise a disk has lost or damaged a block",
 		ASH_PLURAL(r->blocks), where);
 }
 

@@ -165,6 +165,21 @@ static bool is_charged(const struct allowance *a, const struct sds_dev *dev,
 	return a->vtrees.count && ash_htab_get(&a->vtrees, req->vtree);
 }
 
+uint64_t allowance_source(const struct sds *s, uint64_t table)
+{
+	const struct ash_map_pool *pool = ash_map_pool(s->map, table);
+
+	return pool && pool->vtree ? pool->source : 0;
+}
+
+/* The round is older than the migration, so the source has not counted on the target's devices. */
+static bool awaits_source(const struct sds_dev *dev, const struct allowance_request *req)
+{
+	const struct allowance *a = allowance_in(dev->s, req->source);
+
+	return a && a->pool != dev->label.pool && !is_charged(a, dev, req);
+}
+
 static uint16_t refuse(struct sds_allowances *all, struct allowance *a)
 {
 	all->awaited = true;
@@ -205,6 +220,10 @@ uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req
 	if (!req->cells && !all->last.cells && all->last.layer == req->layer &&
 	    all->last.chunk == req->chunk)
 		return ASH_ST_OK; /* concurrent writes to a new chunk share its extent */
+	if (awaits_source(dev, req)) {
+		all->awaited = true;
+		return ASH_ST_RETRY;
+	}
 	for (struct allowance *a = all->pool; a < all->pool + all->count; a++)
 		if (is_charged(a, dev, req) && !has_left(a, dev))
 			return refuse(all, a);
@@ -231,11 +250,16 @@ bool allowance_take_optional(void *arg, uint64_t layer)
 	const struct sds_allowances *all = dev->s->allowances;
 	const struct ash_map_layer *l = ash_map_layer(dev->s->map, layer);
 	const struct ash_map_volume *vol = l ? NULL : ash_map_volume_by_node(dev->s->map, layer);
-	struct allowance_request req = {.vtree = l ? l->vtree : vol ? vol->vtree : 0};
+	struct allowance_request req = {.vtree = l     ? l->vtree
+						 : vol ? vol->vtree
+						       : 0,
+					.source = allowance_source(dev->s, l	 ? l->pool
+									   : vol ? vol->pool
+										 : 0)};
 
 	if (have_lapsed(dev->s))
 		return true;
-	if (dev->s->port->turn_ns < all->uninformed_ns)
+	if (dev->s->port->turn_ns < all->uninformed_ns || awaits_source(dev, &req))
 		return false;
 	for (const struct allowance *a = all->pool; a < all->pool + all->count; a++)
 		if (is_charged(a, dev, &req) && !has_left(a, dev))

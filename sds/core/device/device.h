@@ -85,6 +85,8 @@ struct dev_space {
 	uint64_t unwritten_new;	   /* promised to thick volumes in @new_parts */
 	uint64_t remainders;	   /* of their sizes, for ash_thick_margin() */
 	uint64_t thick_margin;	   /* its result */
+	uint32_t promised_parts;   /* replicas of its pool at the last look */
+	bool has_thick;		   /* the pool had a thick volume then */
 	uint64_t unwritten_before; /* @unwritten_new at the previous look */
 	uint64_t early, early_ns; /* taken by new replicas without a limit per replica; when last */
 	uint64_t strays;	  /* estimate of what replicas that have left still occupy */
@@ -255,6 +257,11 @@ void dev_find_missing(struct sds *s); /* the map has them as up, and they are no
 uint64_t space_floor(void *arg, enum sds_space_class class);
 /* Whether more is free than the class must leave. Extents that are being freed count as free. */
 bool space_admits(const struct sds_dev *dev, enum sds_space_class class);
+/*
+ * Whether a new replica leaves the device what thick volumes were promised, in that PG too.
+ * Return: ASH_ST_OK; ASH_ST_NOSPACE; ASH_ST_RETRY until the promises include the replica.
+ */
+uint16_t space_admits_replica(struct sds_dev *dev);
 /* Renews the stores' promises to thick volumes, as often as their number allows. */
 void space_follow_map(struct sds *s, uint64_t now);
 /* The memory that the entries of stubs, shards and small chunks take on this SDS. */
@@ -286,6 +293,7 @@ bool space_defer(struct sds_dev *dev, unsigned extents, uint64_t version);
 /* allowance.c: what primaries may allocate for thin volumes in a pool that the MDM rations */
 struct allowance_request {
 	uint64_t vtree, layer, chunk;
+	uint64_t source; /* the pool that the vtree is migrating from, or 0 */
 	bool above_stub;
 	bool cells;	  /* for a shared extent, not the chunk's own */
 	unsigned missing; /* replicas of the chunk's PG that are not in sync */
@@ -295,6 +303,8 @@ struct allowance_request {
 void allowance_update(struct sds *s, const Pb__HeartbeatReply *reply);
 /* A full pool may have room again, so writes wait for a newer verdict. */
 void allowance_devices_changed(struct sds *s);
+/* For allowance_request.source, from the pool or migration table that a volume names. */
+uint64_t allowance_source(const struct sds *s, uint64_t table);
 /* Counts a new extent. Return: ASH_ST_OK; ASH_ST_RETRY until a later round; ASH_ST_NOSPACE. */
 uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req);
 /* Another replica has refused the chunk. Only the last one that was counted is refunded. */

@@ -78,8 +78,10 @@ static void promise_to(struct sds *s, const struct ash_map_volume *vol)
 			continue;
 		sds_store_promise(dev->store, head, chunks * parts_in(dev, pool) / pool->pg_count);
 		dev->space.remainders += ash_thick_remainder(chunks, pool->pg_count);
-		if (!pool->vtree)
-			dev->space.unwritten_new += chunks * dev->space.new_parts / pool->pg_count;
+		if (pool->vtree)
+			continue;
+		dev->space.unwritten_new += chunks * dev->space.new_parts / pool->pg_count;
+		dev->space.has_thick = true;
 	}
 }
 
@@ -193,14 +195,19 @@ uint64_t space_floor(void *arg, enum sds_space_class class)
 	return 0;
 }
 
-static uint64_t room_for(const struct sds_dev *dev, enum sds_space_class class)
+static uint64_t free_extents(const struct sds_dev *dev)
 {
 	struct sds_store_stats st;
-	uint64_t taken;
 
 	sds_store_stats(dev->store, &st);
-	taken = st.used + st.retired + st.mark_tables + sds_store_floor(dev->store, class);
-	return st.extents - MIN(st.extents, taken);
+	return st.extents - MIN(st.extents, st.used + st.retired + st.mark_tables);
+}
+
+static uint64_t room_for(const struct sds_dev *dev, enum sds_space_class class)
+{
+	uint64_t free = free_extents(dev), floor = sds_store_floor(dev->store, class);
+
+	return free - MIN(free, floor);
 }
 
 bool space_admits(const struct sds_dev *dev, enum sds_space_class class)
@@ -327,12 +334,12 @@ uint64_t space_entry_bytes(const struct sds *s)
 	return bytes * (shared ? s->cfg.reactors : 1);
 }
 
-void space_follow_map(struct sds *s, uint64_t now)
+static void renew_promises(struct sds *s, uint64_t now, bool outdated)
 {
 	const struct ash_map_volume *vol = NULL;
 	uint64_t version = ash_map_version(s->map);
 	uint64_t gap_ns = MIN(s->space_cost_ns * GAP_FACTOR, LOOK_MS * MS);
-	uint64_t early_ns = s->space_version != version ? LOOK_MS * MS - gap_ns : 0, entry_bytes;
+	uint64_t early_ns = outdated ? LOOK_MS * MS - gap_ns : 0, entry_bytes;
 
 	if (now + early_ns < s->space_ns)
 		return;
@@ -346,6 +353,8 @@ void space_follow_map(struct sds *s, uint64_t now)
 		dev->space.entry_bytes = entry_bytes;
 		dev->space.unwritten_before = dev->space.unwritten_new;
 		dev->space.unwritten_new = dev->space.remainders = 0;
+		dev->space.promised_parts = dev->parts - dev->table_parts;
+		dev->space.has_thick = false;
 		if (dev->state == DEV_OPEN)
 			sds_store_forget_promises(dev->store);
 	}
@@ -366,4 +375,27 @@ void space_follow_map(struct sds *s, uint64_t now)
 						pool->pg_count)
 			     : 0;
 	}
+}
+
+void space_follow_map(struct sds *s, uint64_t now)
+{
+	renew_promises(s, now, s->space_version != ash_map_version(s->map));
+}
+
+static bool promises_are_outdated(const struct sds_dev *dev)
+{
+	return dev->space.has_thick && dev->parts - dev->table_parts > dev->space.promised_parts;
+}
+
+/* The planner has relied on a report, and shards may have taken the space since. */
+uint16_t space_admits_replica(struct sds_dev *dev)
+{
+	if (promises_are_outdated(dev))
+		renew_promises(dev->s, dev->s->port->turn_ns, true);
+	if (promises_are_outdated(dev))
+		return ASH_ST_RETRY;
+	if (dev->space.unwritten_new &&
+	    free_extents(dev) < sds_store_owed(dev->store) + dev->space.thick_margin)
+		return ASH_ST_NOSPACE;
+	return ASH_ST_OK;
 }

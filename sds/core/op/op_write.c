@@ -517,6 +517,7 @@ static uint16_t take_extent_allowance(const struct sds_op *op, bool cells)
 	req.missing = replicas - MIN(replicas, pg_in_sync(&op->pg->row));
 	req.gen = op->pg->row.gen;
 	req.vtree = vol->vtree;
+	req.source = allowance_source(op->s, vol->pool);
 	req.above_stub = sds_store_has_stubs(op->dev->store) &&
 			 sds_store_stub(op->dev->store, req.layer, req.chunk, NULL);
 	return allowance_take(op->dev, &req);

@@ -119,6 +119,7 @@ void sync_message(struct sds_session *ses, struct ash_msg *msg)
 {
 	struct sds_pg *pg = built_by(ses, msg);
 	uint64_t throttle;
+	uint16_t status;
 
 	if (!pg)
 		return;
@@ -136,6 +137,11 @@ void sync_message(struct sds_session *ses, struct ash_msg *msg)
 	 * inventory, and what it leaves would never be compared. */
 	if (op_store_busy(pg, pg->built)) {
 		session_answer(ses, &msg->h, ASH_ST_RETRY, 0, 0, NULL, 0);
+		return;
+	}
+	status = pg->built_new ? space_admits_replica(pg->built) : ASH_ST_OK;
+	if (status != ASH_ST_OK) {
+		session_answer(ses, &msg->h, status, 0, 0, NULL, 0);
 		return;
 	}
 	pg->sync_from = ses->sender->id;

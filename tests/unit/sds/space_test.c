@@ -11,11 +11,19 @@
 #include "sds/core/store/store_seal.h"
 #include "tests/unit/sds/side.h"
 
-static void add_thick_volumes(struct side *x, size_t count)
+#define PGS 4
+
+static void add_thick_volumes(struct side *x, size_t count, uint64_t chunks)
 {
 	Pb__Volume *volumes = ash_xcalloc(count, sizeof(*volumes));
+	Pb__Pool pool = PB__POOL__INIT, *list = &pool;
 	Pb__Map pb = PB__MAP__INIT;
 
+	pool.id = POOL;
+	pool.pg_count = PGS;
+	pool.version = 1;
+	pb.pools = &list;
+	pb.n_pools = 1;
 	pb.volumes = ash_xcalloc(count, sizeof(*pb.volumes));
 	pb.n_volumes = count;
 	pb.version = 1;
@@ -23,7 +31,7 @@ static void add_thick_volumes(struct side *x, size_t count)
 		pb__volume__init(&volumes[i]);
 		volumes[i].id = volumes[i].node = 100 + i;
 		volumes[i].pool = POOL;
-		volumes[i].size = ASH_CHUNK_BYTES;
+		volumes[i].size = chunks * ASH_CHUNK_BYTES;
 		volumes[i].version = 1;
 		pb.volumes[i] = &volumes[i];
 	}
@@ -38,7 +46,7 @@ static unsigned looks_in_ten_seconds(size_t volumes)
 	struct side *x = side_new(0);
 	unsigned looks = 0;
 
-	add_thick_volumes(x, volumes);
+	add_thick_volumes(x, volumes, 1);
 	for (uint64_t now = SEC; now < 11 * SEC; now += 50 * MS) {
 		x->s.space_version = 0;
 		space_follow_map(&x->s, now);
@@ -58,8 +66,6 @@ static void a_large_system_looks_once_a_second(void **state)
 {
 	assert_int_equal(looks_in_ten_seconds(30000), 10);
 }
-
-#define PGS 4
 
 static void map_pool(struct side *x)
 {
@@ -233,6 +239,33 @@ static void the_thick_margin_outlasts_the_average_share(void **state)
 	side_free(x);
 }
 
+static void a_new_replica_must_fit_with_its_share_of_the_thick_volumes(void **state)
+{
+	struct side *x = side_new(0);
+	struct sds_store_stats st;
+	uint64_t share;
+
+	sds_store_stats(x->dev.store, &st);
+	share = (st.extents - st.used - st.mark_tables) / 2;
+	add_thick_volumes(x, 1, PGS * share);
+	x->dev.parts = 1;
+	space_follow_map(&x->s, SEC);
+
+	x->dev.parts++;
+	x->dev.space.new_parts++;
+	x->s.port->turn_ns = SEC;
+	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_RETRY);
+	x->s.port->turn_ns += MS;
+	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_OK);
+	assert_int_equal(sds_store_owed(x->dev.store), 2 * share);
+
+	x->dev.parts++;
+	x->dev.space.new_parts++;
+	x->s.port->turn_ns += MS;
+	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_NOSPACE);
+	side_free(x);
+}
+
 static void only_a_pool_that_seals_has_a_margin(void **state)
 {
 	struct side *x = side_new(0);
@@ -289,6 +322,38 @@ static void only_a_new_round_or_the_loss_of_the_leader_ends_an_allowance(void **
 	}
 	x->s.port->turn_ns += 5 * SEC;
 	assert_int_equal(take(x, 2), ASH_ST_OK);
+	allowance_free(&x->s);
+	side_free(x);
+}
+
+static void a_migrating_volume_waits_for_a_round_in_which_its_source_knows_it(void **state)
+{
+	uint64_t vtree = 7;
+	struct allowance_request req = {.vtree = vtree, .layer = NODE, .source = POOL + 1};
+	Pb__Allowance source = PB__ALLOWANCE__INIT, *list = &source;
+	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
+	struct side *x = side_new(0);
+
+	x->s.port->turn_ns = SEC;
+	hear_round(x, 10, 0, 2);
+	source.pool = req.source;
+	source.extents = 1;
+	source.vtrees = &vtree;
+	reply.registered = true;
+	reply.round = 11;
+	reply.allowances = &list;
+	reply.n_allowances = 1;
+	allowance_update(&x->s, &reply);
+	assert_int_equal(take(x, 5), ASH_ST_OK);
+	assert_int_equal(allowance_take(&x->dev, &req), ASH_ST_RETRY);
+	assert_true(allowance_is_awaited(&x->s));
+
+	source.n_vtrees = 1;
+	reply.round++;
+	allowance_update(&x->s, &reply);
+	assert_int_equal(allowance_take(&x->dev, &req), ASH_ST_OK);
+	req.chunk++;
+	assert_int_equal(allowance_take(&x->dev, &req), ASH_ST_RETRY);
 	allowance_free(&x->s);
 	side_free(x);
 }
@@ -506,6 +571,8 @@ int main(void)
 		cmocka_unit_test(a_rebuild_uses_the_spare_before_the_ledger_says_so),
 		cmocka_unit_test(a_new_replica_raises_the_limit_immediately),
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
+		cmocka_unit_test(a_new_replica_must_fit_with_its_share_of_the_thick_volumes),
+		cmocka_unit_test(a_migrating_volume_waits_for_a_round_in_which_its_source_knows_it),
 		cmocka_unit_test(only_a_pool_that_seals_has_a_margin),
 		cmocka_unit_test(optional_extents_and_cells_stay_within_their_round),
 		cmocka_unit_test(seals_spend_the_allowance_of_their_cold_pool),

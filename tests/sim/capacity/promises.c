@@ -16,6 +16,8 @@
 #define BRIM_PCT 5
 #define BRIM_PGS 4
 #define BRIM_AFTER_S 30
+#define NO_SEALS_MS 500
+#define NO_DEAD_SHARDS_MS 4000 /* a holder frees one after two verdicts, 1.5 s apart */
 #define SPARE_MOST_PCT 90
 #define SPARE_GROWS_PCT 70 /* a pool below this stays under its first alert with 1% more spare */
 
@@ -416,7 +418,7 @@ static uint64_t stored(struct capacity *k, uint64_t pool)
 
 /* Chunks are sealed by age, which is no pending work. Returns a status that the stores are no newer
  * than. */
-static const Pb__PoolStatus *status_at_rest(struct capacity *k, uint64_t pool)
+static const Pb__PoolStatus *status_at_rest(struct capacity *k, uint64_t pool, unsigned quiet_ms)
 {
 	for (unsigned tries = 0;; tries++) {
 		uint64_t before = stored(k, pool);
@@ -424,7 +426,8 @@ static const Pb__PoolStatus *status_at_rest(struct capacity *k, uint64_t pool)
 		const Pb__PoolStatus *s;
 
 		for (unsigned i = 0;
-		     i < 10 && mdm_sealing_in_use(mdm_pool(capacity_state(k), pool)); i++) {
+		     i < quiet_ms / 50 && mdm_sealing_in_use(mdm_pool(capacity_state(k), pool));
+		     i++) {
 			capacity_pass(k, 50 * SIM_MS);
 			changed |= stored(k, pool) != before;
 		}
@@ -436,19 +439,31 @@ static const Pb__PoolStatus *status_at_rest(struct capacity *k, uint64_t pool)
 	}
 }
 
+static bool exceeds_usable(struct capacity *k, const Pb__PoolStatus *s)
+{
+	const Pb__Pool *pb = mdm_pool(capacity_state(k), s->pool);
+	uint64_t limit = s->capacity->usable;
+
+	if (mdm_pool_seals(pb))
+		limit += s->capacity->raw / ash_pool_replicas(pb) * OVERWRITES_PCT / 100;
+	/* The ledger rounds down by some bytes. */
+	return stored(k, s->pool) + s->capacity->reserved_thick > roundup(limit, ASH_BLOCK_BYTES);
+}
+
 static void check_account(struct capacity *k, unsigned pool)
 {
-	const Pb__PoolStatus *s = status_at_rest(k, k->c->pool[pool]);
-	const Pb__CapacityUse *c = s->capacity;
-	const Pb__Pool *pb = mdm_pool(capacity_state(k), s->pool);
-	uint64_t data = stored(k, s->pool), limit = c->usable;
+	const Pb__PoolStatus *s = status_at_rest(k, k->c->pool[pool], NO_SEALS_MS);
+	const Pb__CapacityUse *c;
+	uint64_t data;
 
+	/* Under pressure a reseal may borrow from the spare, until its old shards are freed. */
+	if (!k->w->failed && exceeds_usable(k, s))
+		s = status_at_rest(k, k->c->pool[pool], NO_DEAD_SHARDS_MS);
 	if (k->w->failed)
 		return;
-	if (mdm_pool_seals(pb))
-		limit += c->raw / ash_pool_replicas(pb) * OVERWRITES_PCT / 100;
-	/* The ledger rounds down by some bytes. */
-	if (data + c->reserved_thick > roundup(limit, ASH_BLOCK_BYTES))
+	c = s->capacity;
+	data = stored(k, s->pool);
+	if (exceeds_usable(k, s))
 		sim_fail(k->w, "ledger", "%s holds %llu MiB and reserves %llu, but %llu are usable",
 			 s->name, mib(data), mib(c->reserved_thick), mib(c->usable));
 	else if (c->used + ASH_BLOCK_BYTES < data)

@@ -311,6 +311,16 @@ void ledger_skip_round(struct mdm_service *svc, uint64_t now)
 	svc->ledger.round_version = svc->st->version;
 }
 
+/* The source's allowance does not provide for a migration that has begun during the round. */
+static bool is_listed(const struct mdm_service *svc, const Pb__Pool *source, const Pb__Migration *m,
+		      uint64_t pool)
+{
+	const Pb__Pool *table = source->id == pool ? mdm_pool(svc->st, m->table) : NULL;
+
+	return is_charged(source, m, pool) &&
+	       (!table || table->version <= svc->ledger.round_version);
+}
+
 static Pb__Allowance *new_allowance(struct mdm_service *svc, uint64_t pool)
 {
 	const struct ledger_ration *r = ration_of(svc, pool);
@@ -326,7 +336,7 @@ static Pb__Allowance *new_allowance(struct mdm_service *svc, uint64_t pool)
 	a->full = r->full;
 	a->vtrees = (uint64_t *)(a + 1);
 	MDM_EACH_MIGRATION(svc->st, source, m)
-		if (is_charged(source, m, pool))
+		if (is_listed(svc, source, m, pool))
 			a->vtrees[a->n_vtrees++] = m->vtree;
 	return a;
 }

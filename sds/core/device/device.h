@@ -87,6 +87,8 @@ struct dev_space {
 	uint64_t thick_margin;	   /* its result */
 	uint32_t promised_parts;   /* replicas of its pool at the last look */
 	bool has_thick;		   /* the pool had a thick volume then */
+	uint64_t shards_seen;	   /* its shard extents when they were last compared */
+	uint64_t unplanned_ns;	   /* until then the planner may not know of their growth */
 	uint64_t unwritten_before; /* @unwritten_new at the previous look */
 	uint64_t early, early_ns; /* taken by new replicas without a limit per replica; when last */
 	uint64_t strays;	  /* estimate of what replicas that have left still occupy */

@@ -23,6 +23,7 @@
 #define GAP_FACTOR 200 /* early looks are this many times their cost apart */
 
 #define LEDGER_LAG_MS 2000 /* until the ledger's limits reflect a rebuild */
+#define PLAN_LAG_MS 90000  /* the oldest report that the planner is assumed to rely on */
 #define DEFERRED_PART 8	   /* of a device's room for thin writes that space_defer() may withhold */
 
 /* In a pool that seals, of each device and beyond what is kept: */
@@ -334,6 +335,15 @@ uint64_t space_entry_bytes(const struct sds *s)
 	return bytes * (shared ? s->cfg.reactors : 1);
 }
 
+static void watch_shards(struct sds_dev *dev, uint64_t now)
+{
+	uint64_t extents = shard_extents(dev);
+
+	if (extents > dev->space.shards_seen)
+		dev->space.unplanned_ns = now + PLAN_LAG_MS * MS;
+	dev->space.shards_seen = extents;
+}
+
 static void renew_promises(struct sds *s, uint64_t now, bool outdated)
 {
 	const struct ash_map_volume *vol = NULL;
@@ -355,8 +365,10 @@ static void renew_promises(struct sds *s, uint64_t now, bool outdated)
 		dev->space.unwritten_new = dev->space.remainders = 0;
 		dev->space.promised_parts = dev->parts - dev->table_parts;
 		dev->space.has_thick = false;
-		if (dev->state == DEV_OPEN)
-			sds_store_forget_promises(dev->store);
+		if (dev->state != DEV_OPEN)
+			continue;
+		sds_store_forget_promises(dev->store);
+		watch_shards(dev, now);
 	}
 	while ((vol = ash_map_next_volume(s->map, vol ? vol->id : 0))) {
 		s->space_cost_ns += STEP_NS;
@@ -387,14 +399,18 @@ static bool promises_are_outdated(const struct sds_dev *dev)
 	return dev->space.has_thick && dev->parts - dev->table_parts > dev->space.promised_parts;
 }
 
-/* The planner has relied on a report, and shards may have taken the space since. */
+/*
+ * The planner has relied on a report, and shards may have taken the space since. Otherwise its
+ * verdict stands: it knows how much of the thick volumes is unwritten, and the device does not.
+ */
 uint16_t space_admits_replica(struct sds_dev *dev)
 {
 	if (promises_are_outdated(dev))
 		renew_promises(dev->s, dev->s->port->turn_ns, true);
 	if (promises_are_outdated(dev))
 		return ASH_ST_RETRY;
-	if (dev->space.unwritten_new &&
+	watch_shards(dev, dev->s->port->turn_ns);
+	if (dev->s->port->turn_ns < dev->space.unplanned_ns && dev->space.unwritten_new &&
 	    free_extents(dev) < sds_store_owed(dev->store) + dev->space.thick_margin)
 		return ASH_ST_NOSPACE;
 	return ASH_ST_OK;

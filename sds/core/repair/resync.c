@@ -118,6 +118,8 @@ bool sync_refused(struct sds_sync *y, const struct ash_msg *m)
 		sync_fail(y, "a node was deleted meanwhile", 100);
 		break;
 	case ASH_ST_NOSPACE:
+		if (m->h.op == ASH_OP_SYNC_BEGIN)
+			y->chunks = 1; /* the MDM would take a PG of unknown size for a large one */
 		sync_no_room(y->pg, y->device);
 		break;
 	default:

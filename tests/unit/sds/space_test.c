@@ -239,6 +239,29 @@ static void the_thick_margin_outlasts_the_average_share(void **state)
 	side_free(x);
 }
 
+static void shard_done(struct sds_shard_op *op, int status)
+{
+	on_end(op->owner, status);
+}
+
+static void put_shard(struct side *x)
+{
+	struct sds_shard_op op = {.kind = SDS_SHARD_PUT,
+				  .all = true,
+				  .blocks = 1,
+				  .key = {.layer = NODE, .seal = 1},
+				  .gen = 1,
+				  .buf_index = -1,
+				  .data = x->data,
+				  .done = shard_done,
+				  .owner = x};
+
+	fill(x, 's');
+	op.checksum = x->crc[0];
+	sds_store_shard_submit(x->dev.store, &op);
+	assert_int_equal(wait_for(x), 0);
+}
+
 static void a_new_replica_must_fit_with_its_share_of_the_thick_volumes(void **state)
 {
 	struct side *x = side_new(0);
@@ -259,10 +282,13 @@ static void a_new_replica_must_fit_with_its_share_of_the_thick_volumes(void **st
 	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_OK);
 	assert_int_equal(sds_store_owed(x->dev.store), 2 * share);
 
-	x->dev.parts++;
-	x->dev.space.new_parts++;
-	x->s.port->turn_ns += MS;
+	sds_store_forget_promises(x->dev.store);
+	put_shard(x);
+	x->s.port->turn_ns = 3 * SEC;
+	space_follow_map(&x->s, 3 * SEC);
 	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_NOSPACE);
+	x->s.port->turn_ns += 100 * SEC;
+	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_OK);
 	side_free(x);
 }
 

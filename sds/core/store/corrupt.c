@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /*
  * After a crash, a block that misses its checksum can pass for a recent write. So the checksum page
- * records the CRC32C of contents that have failed before, and they stay corrupt.
+ * records the checksum of contents that have failed before, and they stay corrupt.
  *
  * An overwrite does not wait for the page, because other contents are not affected. A write of the
  * same contents waits for its checksums to be journalled, which then verify it.
@@ -12,13 +12,19 @@
 
 #include "common/base/bitmap.h"
 #include "common/base/clean.h"
+#include "sds/core/store/checksum.h"
 #include "sds/core/store/store_int.h"
 
 struct sds_corrupt {
 	uint32_t field[ASH_CHUNK_BLOCKS];
 	uint64_t overwritten[SDS_BITMAP_WORDS]; /* the page on disk may still have their fields */
-	bool unsaved;
+	bool unsaved, refused;
 };
+
+uint32_t sds_corrupt_field(const uint8_t *data)
+{
+	return sds_checksum_tagged(ash_crc32c(data, ASH_BLOCK_BYTES), data, ASH_BLOCK_BYTES) ?: 1;
+}
 
 static struct sds_corrupt *corrupt_of(struct sds_page *page)
 {
@@ -27,21 +33,28 @@ static struct sds_corrupt *corrupt_of(struct sds_page *page)
 	return page->corrupt;
 }
 
-bool sds_corrupt_is_known(const struct sds_page *page, unsigned block, uint32_t crc)
+static bool has_field_of(const struct sds_corrupt *corrupt, unsigned block, const uint8_t *data)
 {
-	return page->corrupt && page->corrupt->field[block] == sds_corrupt_field(crc) &&
-	       !ash_bit_get(page->corrupt->overwritten, block);
+	return corrupt->field[block] && corrupt->field[block] == sds_corrupt_field(data);
 }
 
-void sds_corrupt_note(struct sds_store *s, struct sds_page *page, unsigned block, uint32_t crc)
+bool sds_corrupt_is_known(const struct sds_page *page, unsigned block, const uint8_t *data)
+{
+	return page->corrupt && !ash_bit_get(page->corrupt->overwritten, block) &&
+	       has_field_of(page->corrupt, block, data);
+}
+
+void sds_corrupt_note(struct sds_store *s, struct sds_page *page, unsigned block,
+		      const uint8_t *data)
 {
 	struct sds_corrupt *corrupt;
 
 	if (page->ext == SDS_NONE || !ash_bit_get(page->known, block) ||
-	    sds_corrupt_is_known(page, block, crc))
+	    (sds_corrupt_is_known(page, block, data) && !page->corrupt->refused))
 		return;
 	corrupt = corrupt_of(page);
-	corrupt->field[block] = sds_corrupt_field(crc);
+	corrupt->field[block] = sds_corrupt_field(data);
+	corrupt->refused = false;
 	ash_bit_clear(corrupt->overwritten, block);
 	corrupt->unsaved = page->dirty = true;
 	sds_page_write(s, page);
@@ -54,7 +67,8 @@ bool sds_corrupt_overwrite(struct sds_page *page, const struct sds_store_op *wri
 	for (unsigned i = 0; i < write->blocks; i++) {
 		unsigned block = write->first_block + i;
 
-		repeats |= page->corrupt->field[block] == sds_corrupt_field(write->crc[i]);
+		repeats |= has_field_of(page->corrupt, block,
+					write->data + (size_t)i * ASH_BLOCK_BYTES);
 		ash_bit_set(page->corrupt->overwritten, block);
 	}
 	return repeats && ASH_RULE(CSUM_REWRITE);
@@ -95,6 +109,12 @@ void sds_corrupt_encode(struct sds_page *page, struct sds_csum *out)
 		if (!ash_bit_get(page->corrupt->overwritten, block))
 			out->corrupt[block] = page->corrupt->field[block];
 	page->corrupt->unsaved = false;
+}
+
+void sds_corrupt_note_refusal(struct sds_page *page)
+{
+	if (page->corrupt)
+		page->corrupt->refused = true;
 }
 
 bool sds_corrupt_is_unsaved(const struct sds_page *page)

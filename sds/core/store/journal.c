@@ -298,6 +298,12 @@ static void write_done(struct ash_disk_op *d, int result)
 	sds_store_turn(s);
 }
 
+static bool open_block_is_awaited(const struct sds_journal *j)
+{
+	return !ash_list_empty(&j->waits) &&
+	       ash_container_of(j->waits.prev, struct sds_jwait, link)->seq == j->next_seq;
+}
+
 static void submit_block(struct sds_store *s)
 {
 	struct sds_journal *j = &s->j;
@@ -313,7 +319,7 @@ static void submit_block(struct sds_store *s)
 	b->done = false;
 	sds_jblock_encode(&b->h, b->buf);
 	b->io.d.buf_index = -1;
-	j->force = false; /* seal and tail ride in any block */
+	j->force &= open_block_is_awaited(j); /* seal and tail ride in any block */
 	j->submit_seq++;
 	j->inflight++;
 	sds_io_submit(s, &b->io, ASH_DISK_WRITE,

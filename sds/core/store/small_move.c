@@ -281,7 +281,7 @@ static void write_page(struct sds_store *s, struct sds_move *m)
 		ash_bit_set(page.known, block);
 		page.crc[block] = m->to.cell[block].crc;
 		if (ash_bit_get(m->damaged, block)) /* see find_damage() */
-			page.corrupt[block] = sds_corrupt_field(ash_crc32c_zero_block());
+			page.corrupt[block] = sds_corrupt_field(block_of(m, block));
 	}
 	sds_csum_encode(&page, block_of(m, ASH_CHUNK_BLOCKS));
 	m->birth = page.birth;

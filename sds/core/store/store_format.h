@@ -290,7 +290,7 @@ static inline bool sds_entry_empty(const struct sds_entry *e)
  * @birth: of the entry it belongs to. @incarnation: in which it was written.
  * @follows: sds_entry_page_seq() when it was written; releases before 0.5.0 write 0.
  * @known: bit set: crc[i] is that of the block's data; clear: nothing is known of block i.
- * @corrupt: the CRC32C of contents with which the block has failed its checksum; 0 = none.
+ * @corrupt: the checksum of contents with which the block has failed its checksum; 0 = none.
  */
 struct sds_csum {
 	uint64_t node, chunk, birth, seq, incarnation, follows;

@@ -139,7 +139,7 @@ static uint32_t verify(struct sds_store *s, struct sds_store_op *op, unsigned bl
 		return crc;
 	if (ASH_RULE(CSUM_VERIFY)) {
 		sds_read_note_damage(s, sds_opx(op), SDS_ILL_CHECKSUM, block);
-		sds_corrupt_note(s, page, block, crc);
+		sds_corrupt_note(s, page, block, data);
 		if (s->disk->ops->forget)
 			s->disk->ops->forget(s->disk, sds_data_offset(s, sds_opx(op)->ext, block),
 					     crc);

@@ -250,8 +250,10 @@ static void page_written(struct sds_store *s, struct sds_page *page, uint64_t se
 	assert(page->writing);
 	page->writing = false;
 	page->single = result != 0;
-	if (result)
+	if (result) {
 		page_refused(s, page->ext, result);
+		sds_corrupt_note_refusal(page);
+	}
 	sds_al_page_written(s, page, seq);
 	/* A request to write it was ignored meanwhile, or a barrier may be waiting for it. */
 	if (sds_corrupt_is_unsaved(page) || (!ash_list_empty(&page->unjournalled) &&

@@ -41,7 +41,7 @@ bool sds_page_recover(struct sds_store *s, struct sds_page *page, unsigned block
 	/* 0 on disk: no checksum */
 	if (page->crc[block] &&
 	    (sds_checksum_matches(page->crc[block], crc, data, ASH_BLOCK_BYTES) ||
-	     (sds_corrupt_is_known(page, block, crc) && ASH_RULE(CSUM_CORRUPT)))) {
+	     (sds_corrupt_is_known(page, block, data) && ASH_RULE(CSUM_CORRUPT)))) {
 		trust(s, page, block);
 		return true;
 	}

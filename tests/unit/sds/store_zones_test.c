@@ -179,6 +179,39 @@ static void a_refused_record_of_corruption_costs_no_checksum(void **state)
 	rig_done(&r);
 }
 
+static void the_next_read_repeats_a_refused_record_of_corruption(void **state)
+{
+	uint64_t page;
+
+	start();
+	page = sds_csum_offset(r.store, 3);
+	simdisk_rot(r.disk, sds_data_offset(r.store, 3, 1), 5);
+	for (unsigned refused = 2; refused-- > 0;) {
+		simdisk_set_fault(r.disk, refused ? refuses_page : NULL, &page);
+		assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 3, 1, 1), -EBADMSG);
+		settle();
+	}
+	reopen(&r);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 3, 1, 1), -EBADMSG);
+	rig_done(&r);
+}
+
+/* The checksums of earlier writes fill the journal block at different points. */
+static void a_wait_for_checksums_needs_no_timer(void **state)
+{
+	start();
+	fill(&r, 1, 60);
+	simdisk_poke(r.disk, sds_data_offset(r.store, 0, 1), r.data);
+	assert_int_equal(rig_op(&r, SDS_STORE_READ, 1, 0, 1, 1), -EBADMSG);
+	for (unsigned earlier = 320; earlier < 350; earlier++) {
+		for (unsigned i = 0; i < earlier; i++)
+			assert_int_equal(put(&r, 0, 0, 1, 50), 0);
+		assert_int_equal(put(&r, 0, 1, 1, 60), 0);
+		assert_true(sds_journal_durable(&r.store->j, r.op.sums_seq));
+	}
+	rig_done(&r);
+}
+
 static void a_zone_closes_and_its_hot_chunks_stay(void **state)
 {
 	start();
@@ -335,6 +368,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test(an_overwrite_of_a_corrupt_block_survives_a_crash),
 		cmocka_unit_test(a_write_of_the_corrupt_contents_survives_a_crash),
 		cmocka_unit_test(a_refused_record_of_corruption_costs_no_checksum),
+		cmocka_unit_test(the_next_read_repeats_a_refused_record_of_corruption),
+		cmocka_unit_test(a_wait_for_checksums_needs_no_timer),
 		cmocka_unit_test(a_zone_closes_and_its_hot_chunks_stay),
 		cmocka_unit_test(an_idle_or_stopped_device_has_no_open_zone),
 		cmocka_unit_test(a_checkpoint_keeps_what_a_zone_has_covered),

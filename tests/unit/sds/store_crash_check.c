@@ -35,6 +35,8 @@ static void observe(struct crash *t, unsigned place, unsigned i, const uint8_t *
 		b->hurt = true;
 		t->n->unverified++;
 	}
+	if (status == -EBADMSG && first && b->healed)
+		model_hurt_again(b);
 	if (status == -EBADMSG && b->hurt)
 		return; /* until it is written again */
 	if (status == -ENODATA) {

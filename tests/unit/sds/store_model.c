@@ -98,6 +98,14 @@ void model_unknown(struct model_block *b, bool hurt)
 	b->hurt |= hurt;
 }
 
+void model_hurt_again(struct model_block *b)
+{
+	b->hurt = true;
+	b->healed = 0;
+	for (unsigned k = 0; k < b->cands; k++)
+		b->cand[k].ack = 0;
+}
+
 void model_unverified(struct model_block *b)
 {
 	b->cands -= b->cands == MODEL_CANDS;
@@ -108,14 +116,18 @@ static void certain(struct model_block *b, unsigned upto)
 {
 	for (unsigned s = 0; s < 8; s++)
 		b->base[s] = b->cand[upto].ver;
+	if (b->cand[upto].ack >= b->healed)
+		b->healed = 0;
 	b->cands -= (uint8_t)(upto + 1);
 	memmove(&b->cand[0], &b->cand[upto + 1], b->cands * sizeof(b->cand[0]));
 }
 
 void model_ack(struct model *m, struct model_block *b, bool durable)
 {
-	b->busy = b->hurt = false;
 	b->cand[b->cands - 1].ack = ++m->clock;
+	if (b->hurt)
+		b->healed = m->clock;
+	b->busy = b->hurt = false;
 	if (durable || !m->write_back)
 		certain(b, b->cands - 1u);
 }
@@ -178,6 +190,7 @@ bool model_settle_crash(struct model *m, unsigned place, unsigned i, const uint3
 		model_violation(m, "place %u block %u: data mixed with zeros", place, i);
 	memcpy(b->base, ver, sizeof(b->base));
 	b->cands = 0;
+	b->healed = 0;
 	b->busy = b->hurt = false;
 	return differs;
 }

@@ -32,6 +32,7 @@ struct model_block {
 	bool busy;
 	uint32_t equal[8]; /* when its chunk was */
 	bool hurt;	   /* an overwrite failed: any of the candidates, or a checksum error */
+	uint64_t healed; /* the acknowledgement that has ended @hurt, until that write is durable */
 };
 
 struct model_chunk {
@@ -92,6 +93,8 @@ void model_ack(struct model *m, struct model_block *b, bool durable);
 void model_flushed(struct model *m, uint64_t mark);
 /* What a read without anything in flight must return, sector by sector. */
 void model_now(const struct model_block *b, uint32_t ret_ver[8]);
+/* A power cut has undone the unflushed write that had healed the block. */
+void model_hurt_again(struct model_block *b);
 /* Whether a block that is hurt may hold this. */
 bool model_may_be(const struct model_block *b, const uint32_t ver[8]);
 /* Contents found after a crash: allowed? Then they are certain from now on. Returns whether they

@@ -48,6 +48,11 @@ bool rebuild_lost(const struct repair *r, uint64_t device)
 
 /* ---------------------------------------------------------------- where */
 
+static bool is_slow(const struct repair *r, const struct svc_dev *d)
+{
+	return r->sidelined && mdm_is_sidelined(mdm_device(r->svc->st, d->id));
+}
+
 static struct svc_dev *emptiest(const struct repair *r, const struct mdm_row *row, bool leaving)
 {
 	struct svc_dev *best = NULL;
@@ -59,7 +64,11 @@ static struct svc_dev *emptiest(const struct repair *r, const struct mdm_row *ro
 					    : NULL;
 		uint64_t mib = (dev->capacity >> 20) + 1;
 
-		if (!d || (best && d->copies * best_capacity >= best->copies * mib))
+		if (!d)
+			continue;
+		if (best && (is_slow(r, d) != is_slow(r, best)
+				     ? is_slow(r, d)
+				     : d->copies * best_capacity >= best->copies * mib))
 			continue;
 		best = d;
 		best_capacity = mib;
@@ -119,10 +128,11 @@ static struct svc_dev *any_taker(struct repair *r, const struct mdm_row *row, bo
 	return d;
 }
 
+/* A sidelined device comes last, because a replica there is given up for any faster target. */
 static struct svc_dev *choose(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 {
 	const struct svc_pool *p;
-	struct svc_dev *d = NULL;
+	struct svc_dev *d = NULL, *other;
 
 	plan_make(r, rows);
 	plan_count(r, rows);
@@ -130,8 +140,9 @@ static struct svc_dev *choose(struct repair *r, const struct mdm_rows *rows, uin
 	assert(!p->planned || pg < p->pgs);
 	for (unsigned i = 0; i < r->replicas && p->planned && !d; i++)
 		d = plan_taker(r, &rows->row[pg], p->target[pg].device[i], false);
-	if (!d)
-		d = any_taker(r, &rows->row[pg], false);
+	other = !d || is_slow(r, d) ? any_taker(r, &rows->row[pg], false) : NULL;
+	if (other && (!d || !is_slow(r, other)))
+		d = other;
 	/* Two copies are worth more than a removal that ends soon. */
 	return d || mdm_row_is_protected(r->pool, &rows->row[pg])
 		       ? d

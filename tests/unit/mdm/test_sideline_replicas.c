@@ -95,6 +95,25 @@ static void a_lost_server_is_not_rebuilt_on_a_sidelined_device(void **state)
 	assert_int_equal(in_state(&d, 3), GROUPS);
 }
 
+/* With two replicas the sidelined device is needed, unless another can take the replica. */
+static void a_rebuild_does_not_alternate_between_a_slow_and_a_fast_target(void **state)
+{
+	uint64_t version;
+
+	open_pool(4, 2);
+	mdm_pool(d.c.st, d.c.pool)->rebuild_grace_ms = 1000;
+	sideline(SLOW);
+	copying = false;
+	desk_servers[1].alive = false;
+	pass(8);
+	version = d.c.st->version;
+	pass(2);
+	assert_int_equal(d.c.st->version, version);
+	copying = true;
+	pass(5);
+	assert_int_equal(in_state(&d, 2), GROUPS);
+}
+
 static void bad_blocks_elsewhere_keep_the_replica(void **state)
 {
 	static uint32_t damaged[] = {3, 7};
@@ -267,6 +286,7 @@ int main(int argc, char **argv)
 		TEST(a_stale_replica_serves_only_after_the_loss_is_accepted),
 		TEST(its_resync_holds_up_no_faster_one),
 		TEST(a_pg_that_lacks_a_replica_keeps_the_slow_one),
+		TEST(a_rebuild_does_not_alternate_between_a_slow_and_a_fast_target),
 		TEST(a_lost_server_is_not_rebuilt_on_a_sidelined_device),
 		TEST(bad_blocks_elsewhere_keep_the_replica),
 		TEST(no_replica_is_dropped_in_trust_of_a_silent_server),

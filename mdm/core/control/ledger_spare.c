@@ -69,6 +69,18 @@ uint64_t ledger_spare_lacks(struct mdm_service *svc, const Pb__Pool *pool,
 	return a->taken - MIN(a->taken, most);
 }
 
+/* A replica that has returned makes the pool seem emptier until it has caught up and reported. */
+static bool usage_is_outdated(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id && svc_dev(svc, dev->id)->unsettled)
+			return true;
+	return pool->raw_before_loss &&
+	       (p->ration.on ? svc->ledger.answered_round : svc_now(svc)) < p->hold_ns;
+}
+
 /* Return: whether the spare is to be set to *@ret_pct, which also forgets removed devices. */
 static bool next_spare(struct mdm_service *svc, const Pb__Pool *pool, uint32_t *ret_pct)
 {
@@ -83,7 +95,7 @@ static bool next_spare(struct mdm_service *svc, const Pb__Pool *pool, uint32_t *
 	if (pool->raw_before_loss &&
 	    pool->raw_before_loss <= l.configured.data * ash_pool_replicas(pool))
 		return true;
-	if (!svc->ledger.known || ledger_spare_is_frozen(svc, pool))
+	if (!svc->ledger.known || ledger_spare_is_frozen(svc, pool) || usage_is_outdated(svc, pool))
 		return false;
 	a = ledger_account(svc, pool);
 	if (ledger_spare_lacks(svc, pool, &a, low))

@@ -88,7 +88,8 @@ struct dev_space {
 	uint32_t promised_parts;   /* replicas of its pool at the last look */
 	bool has_thick;		   /* the pool had a thick volume then */
 	uint64_t shards_seen;	   /* its shard extents when they were last compared */
-	uint64_t unplanned_ns;	   /* until then the planner may not know of their growth */
+	uint64_t abandoned_thick;  /* what abandoned replicas hold of thick volumes */
+	uint64_t unplanned_ns;	   /* until then the planner may not know that either has grown */
 	uint64_t unwritten_before; /* @unwritten_new at the previous look */
 	uint64_t early, early_ns; /* taken by new replicas without a limit per replica; when last */
 	uint64_t strays;	  /* estimate of what replicas that have left still occupy */
@@ -274,7 +275,7 @@ unsigned space_whole_extents(uint32_t *carry, unsigned blocks);
 void space_arrived(struct sds_dev *dev);
 /* A replica has left its row, or a new one has with @arrived extents. Its extents count as free. */
 void space_replica_moved(struct sds_dev *dev);
-void space_build_abandoned(struct sds_dev *dev, uint64_t arrived);
+void space_build_abandoned(struct sds_dev *dev, uint64_t arrived, uint64_t arrived_thick);
 /* So many of those extents are free now. UINT64_MAX: no more are about to be freed. */
 void space_strays_freed(struct sds_dev *dev, uint64_t extents);
 /* A sweep has passed @extents strays that it may not free yet. @first: from the table's start. */

@@ -270,8 +270,11 @@ void space_replica_moved(struct sds_dev *dev)
 		dev->space.strays += average_replica(dev);
 }
 
-void space_build_abandoned(struct sds_dev *dev, uint64_t arrived)
+void space_build_abandoned(struct sds_dev *dev, uint64_t arrived, uint64_t arrived_thick)
 {
+	dev->space.abandoned_thick += arrived_thick;
+	if (arrived_thick)
+		dev->space.unplanned_ns = dev->s->port->turn_ns + PLAN_LAG_MS * MS;
 	if (dev->space.replica_bytes)
 		dev->space.strays += arrived;
 }
@@ -287,6 +290,7 @@ void space_strays_freed(struct sds_dev *dev, uint64_t extents)
 	space->swept = true;
 	space->leftovers = space->counting;
 	space->leftover_parts = space->counting_parts;
+	space->abandoned_thick = MIN(space->abandoned_thick, space->leftovers);
 }
 
 void space_strays_kept(struct sds_dev *dev, uint64_t extents, bool first)
@@ -400,18 +404,24 @@ static bool promises_are_outdated(const struct sds_dev *dev)
 }
 
 /*
- * The planner has relied on a report, and shards may have taken the space since. Otherwise its
- * verdict stands: it knows how much of the thick volumes is unwritten, and the device does not.
+ * The planner has relied on a report, and shards or abandoned replicas may have taken the space
+ * since. Otherwise its verdict stands: it knows how much of the thick volumes is unwritten, and the
+ * device does not.
  */
 uint16_t space_admits_replica(struct sds_dev *dev)
 {
+	const struct dev_space *space = &dev->space;
+	uint64_t needed;
+
 	if (promises_are_outdated(dev))
 		renew_promises(dev->s, dev->s->port->turn_ns, true);
 	if (promises_are_outdated(dev))
 		return ASH_ST_RETRY;
 	watch_shards(dev, dev->s->port->turn_ns);
-	if (dev->s->port->turn_ns < dev->space.unplanned_ns && dev->space.unwritten_new &&
-	    free_extents(dev) < sds_store_owed(dev->store) + dev->space.thick_margin)
+	/* The store counts the extents of abandoned replicas towards its promises. */
+	needed = sds_store_owed(dev->store) + space->abandoned_thick + space->thick_margin;
+	if (dev->s->port->turn_ns < space->unplanned_ns && space->unwritten_new &&
+	    free_extents(dev) < needed)
 		return ASH_ST_NOSPACE;
 	return ASH_ST_OK;
 }

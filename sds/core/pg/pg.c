@@ -532,6 +532,7 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	/* We had told that we have stopped: another may have led since, unheard by us. */
 	bool anew = was != ROLE_PRIMARY || (pg->phase == PG_HANDED && pg->row.gen != old->gen);
 	uint64_t arrived = pg->built_new ? pg->arrived : 0;
+	uint64_t arrived_thick = pg->built_new ? pg->arrived_thick : 0;
 
 	pg_count_parts(pg, -1);
 	find_role(pg);
@@ -539,7 +540,7 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	if (old_dev && !pg->pool->vtree && !row_names(&pg->row, old_dev->id))
 		space_replica_moved(old_dev);
 	if (old_built && !row_names(&pg->row, old_built->id))
-		space_build_abandoned(old_built, arrived);
+		space_build_abandoned(old_built, arrived, arrived_thick);
 	if (pg->role != ROLE_NONE)
 		pg_locate(pg);
 	follow_log(pg, old);

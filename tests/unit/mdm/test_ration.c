@@ -196,6 +196,34 @@ static void unsealing_is_charged_before_the_primaries_report_it(void **state)
 	desk_close(&s.d);
 }
 
+/* A replica that is being resynchronized counts as whole, so the pool may be fuller than it seems.
+ */
+static void a_loss_is_not_forgotten_during_a_resync(void **state)
+{
+	for (unsigned resyncs = 0; resyncs < 2; resyncs++) {
+		struct seal_desk s;
+
+		seal_open(&s, SERVERS);
+		s.facts.used_bytes = 100 * MIB;
+		seal_pass(&s, 1000);
+		if (resyncs) {
+			seal_kill(&s, 0);
+			desk_servers[0].alive = true;
+			assert_int_equal(desk_register(&s.d, &desk_servers[0]), 0);
+			assert_int_equal(desk_open_device(&s.d, &desk_servers[0], s.d.c.dev[0], 2),
+					 0);
+			desk_pass(&s.d, 5000); /* the primaries complete nothing */
+			assert_true(
+				mdm_device_usable(s.d.c.st, mdm_device(s.d.c.st, s.d.c.dev[0])));
+			assert_true(svc_dev(s.d.svc, s.d.c.dev[0])->unsettled);
+		}
+		seal_pool(&s)->raw_before_loss = 4096 * MIB;
+		desk_pass(&s.d, 8000);
+		assert_int_equal(seal_pool(&s)->raw_before_loss != 0, resyncs);
+		desk_close(&s.d);
+	}
+}
+
 static void a_pool_that_is_whole_again_forgets_its_loss(void **state)
 {
 	struct seal_desk s;
@@ -517,6 +545,7 @@ int main(void)
 		cmocka_unit_test(a_thick_volume_waits_for_the_seal_reports_of_new_primaries),
 		cmocka_unit_test(unsealing_is_charged_before_the_primaries_report_it),
 		cmocka_unit_test(a_pool_that_is_whole_again_forgets_its_loss),
+		cmocka_unit_test(a_loss_is_not_forgotten_during_a_resync),
 		cmocka_unit_test(an_automatic_spare_waits_for_late_reports_before_it_grows),
 		cmocka_unit_test(a_rebuild_does_not_change_the_usage_however_late_the_reports),
 		cmocka_unit_test(a_claim_leaves_the_error_of_a_scaled_usage),

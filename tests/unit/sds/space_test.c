@@ -138,7 +138,7 @@ static void the_extents_of_a_departed_replica_count_as_free_until_they_are(void 
 
 	hear_limit(x, 20, SEC);
 	x->dev.parts--;
-	space_build_abandoned(&x->dev, 15);
+	space_build_abandoned(&x->dev, 15, 0);
 	assert_int_equal(kept(x), 25);
 	space_strays_freed(&x->dev, 1);
 	assert_int_equal(kept(x), 26);
@@ -288,6 +288,27 @@ static void a_new_replica_must_fit_with_its_share_of_the_thick_volumes(void **st
 	space_follow_map(&x->s, 3 * SEC);
 	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_NOSPACE);
 	x->s.port->turn_ns += 100 * SEC;
+	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_OK);
+	side_free(x);
+}
+
+static void abandoned_replicas_of_thick_volumes_count_against_a_new_one(void **state)
+{
+	struct side *x = side_new(0);
+	struct sds_store_stats st;
+	uint64_t room;
+
+	sds_store_stats(x->dev.store, &st);
+	room = st.extents - st.used - st.mark_tables;
+	add_thick_volumes(x, 1, PGS);
+	x->dev.parts = x->dev.space.new_parts = 1;
+	x->s.port->turn_ns = SEC;
+	space_follow_map(&x->s, SEC);
+	space_build_abandoned(&x->dev, 0, room - 1);
+	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_OK);
+	space_build_abandoned(&x->dev, 0, 1);
+	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_NOSPACE);
+	space_strays_freed(&x->dev, UINT64_MAX);
 	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_OK);
 	side_free(x);
 }
@@ -599,6 +620,7 @@ int main(void)
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
 		cmocka_unit_test(a_new_replica_must_fit_with_its_share_of_the_thick_volumes),
 		cmocka_unit_test(a_migrating_volume_waits_for_a_round_in_which_its_source_knows_it),
+		cmocka_unit_test(abandoned_replicas_of_thick_volumes_count_against_a_new_one),
 		cmocka_unit_test(only_a_pool_that_seals_has_a_margin),
 		cmocka_unit_test(optional_extents_and_cells_stay_within_their_round),
 		cmocka_unit_test(seals_spend_the_allowance_of_their_cold_pool),

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/bitmap.h"
+
 #define NEVER UINT64_MAX
 #define WORDS (SIM_SECTOR / 8)
 #define OPS_PER_SLAB 512
@@ -36,6 +38,8 @@ struct volume {
 	uint64_t losses;	     /* of caches */
 	uint64_t born[HIST_CLIENTS]; /* when the client's present open began, or its life */
 	struct value **sector;
+	uint64_t *
+		in_doubt; /* bitmap of the sectors that may have a value for a flush to vouch for */
 };
 
 struct value_slab {
@@ -129,8 +133,10 @@ void hist_free(struct history *h)
 {
 	struct value_slab *slab;
 
-	for (unsigned i = 0; i < h->volumes; i++)
+	for (unsigned i = 0; i < h->volumes; i++) {
 		free(h->volume[i].sector);
+		free(h->volume[i].in_doubt);
+	}
 	while ((slab = h->value_slabs)) {
 		h->value_slabs = slab->next;
 		free(slab);
@@ -157,7 +163,8 @@ unsigned hist_add_volume(struct history *h, const char *name, uint64_t sectors, 
 	vol->write_back = write_back;
 	vol->shared = shared;
 	vol->sector = calloc(sectors, sizeof(*vol->sector));
-	if (!vol->sector)
+	vol->in_doubt = calloc(ASH_BITMAP_WORDS(sectors), sizeof(*vol->in_doubt));
+	if (!vol->sector || !vol->in_doubt)
 		abort();
 	return h->volumes++;
 }
@@ -452,6 +459,7 @@ static void end_write(struct history *h, struct hist_op *op, bool later)
 		end = op->end < v->deadline ? op->end : v->deadline;
 		if (v->across && !v->fua && v->seen == NEVER) {
 			end_across(v, end);
+			ash_bit_set(vol->in_doubt, k);
 			continue;
 		}
 		if (end < v->f)
@@ -581,6 +589,30 @@ static void end_read(struct history *h, struct hist_op *op, const uint8_t *data)
 	}
 }
 
+/* Return: a value of the sector remains in doubt. */
+static bool vouch(struct history *h, struct volume *vol, uint64_t lba, const struct hist_op *flush)
+{
+	bool doubt = false;
+
+	for (struct value *v = vol->sector[lba]; v; v = v->next) {
+		const struct hist_op *by;
+
+		if (!v->was || v->vouched || !(by = op_by_id(h, v->id)))
+			continue;
+		if (v->was_f >= flush->start || by->status || by->in_flight ||
+		    by->client != flush->client ||
+		    by->start < vol->born[flush->client % HIST_CLIENTS]) {
+			doubt = true;
+			continue;
+		}
+		v->vouched = true;
+		v->f = v->was_f < v->f ? v->was_f : v->f;
+		v->s = v->was_s > v->s ? v->was_s : v->s;
+		check_value(h, vol, lba, v, flush);
+	}
+	return doubt;
+}
+
 /* The client is told that what it wrote is durable, so no loss of caches since has undone it. */
 static void end_flush(struct history *h, const struct hist_op *op)
 {
@@ -588,18 +620,12 @@ static void end_flush(struct history *h, const struct hist_op *op)
 
 	if (op->start > vol->flushed)
 		vol->flushed = op->start;
-	for (uint64_t k = 0; k < vol->sectors && vol->losses; k++)
-		for (struct value *v = vol->sector[k]; v; v = v->next) {
-			const struct hist_op *by = op_by_id(h, v->id);
+	for (uint64_t w = 0; w < ASH_BITMAP_WORDS(vol->sectors) && vol->losses; w++)
+		for (uint64_t bits = vol->in_doubt[w]; bits; bits &= bits - 1) {
+			uint64_t lba = 64 * w + (unsigned)__builtin_ctzll(bits);
 
-			if (!v->was || v->vouched || v->was_f >= op->start || !by || by->status ||
-			    by->in_flight || by->client != op->client ||
-			    by->start < vol->born[op->client % HIST_CLIENTS])
-				continue;
-			v->vouched = true;
-			v->f = v->was_f < v->f ? v->was_f : v->f;
-			v->s = v->was_s > v->s ? v->was_s : v->s;
-			check_value(h, vol, k, v, op);
+			if (!vouch(h, vol, lba, op))
+				ash_bit_clear(vol->in_doubt, lba);
 		}
 }
 
@@ -744,6 +770,7 @@ void hist_lose_caches(struct history *h, unsigned volume, uint64_t lba, uint64_t
 		prune(h, vol, k);
 		if (!vol->sector[k] || !vol->sector[k]->next)
 			continue;
+		ash_bit_set(vol->in_doubt, k);
 		for (v = vol->sector[k]; v; v = v->next) {
 			const struct hist_op *op = op_by_id(h, v->id);
 			bool open = op && (op->in_flight || op->uncertain);

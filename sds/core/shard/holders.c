@@ -150,12 +150,15 @@ static struct ash_shard_layout layout_for(const struct ash_sealing *sealing, uns
 					 .per_site = MIN(sealing->shards_per_site, most)};
 }
 
-/* Full and slow devices remain the last resort: repairs may use their spare. */
+/*
+ * Full and slow devices remain the last resort: repairs may use their spare. A device that sheds
+ * keeps its weight. Reseals would otherwise empty it into its sibling before the MDM can react.
+ */
 static uint64_t weight_of(const struct shard_holder *holder, const struct ash_map_device *device)
 {
 	uint64_t bytes = holder->free_known ? holder->free_bytes : device->capacity;
 
-	if (device->shed_shards || device->sidelined)
+	if (device->sidelined)
 		return 1;
 	return 1 + MIN(bytes, device->capacity) / ASH_BLOCK_BYTES;
 }

@@ -458,6 +458,8 @@ static void holders_are_drawn_by_free_space(void **state)
 	reply.holder_free_bytes = free_bytes;
 	reply.n_holder_numbers = reply.n_holder_free_bytes = NODES + 1;
 	shard_heartbeat_reply(primary(), &reply);
+	rig->device[2].shed_shards = true; /* it keeps its share of new seals */
+	rig_publish();
 	for (unsigned i = 0; i < 4000; i++) {
 		struct sds_stub stub = {.k = 1};
 

@@ -371,7 +371,7 @@ def test_a_thick_volume_keeps_what_it_discards(make_cluster):
 
 @pytest.mark.full
 def test_thin_writes_continue_while_a_nearly_full_pool_rebuilds(make_cluster):
-    """The reported usage then includes the replicas being built twice, and exceeds the capacity."""
+    """The usage would exceed the capacity if the replicas being built counted twice."""
     c = make_cluster(*SMALL, "--sds", "3", "--pgs", "16", "--spare", "34")
     filled = pool(c)["usable_bytes"] // MIB * 89 // 100
     c.ashlar("volume", "create", "v", "--size", "1GiB")
@@ -381,6 +381,11 @@ def test_thin_writes_continue_while_a_nearly_full_pool_rebuilds(make_cluster):
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1")
     with attached(c, "v") as disk, attached(c, "old", "--read-only") as old, reading(old):
         c.control("kill", "sds3")
-        wait_until("the overestimate", 60, lambda: pool(c)["free_bytes"] == 0)
+        degraded = wait_until("degraded PGs", 20, lambda: c.status()["degraded_pgs"])
+
+        def pgs_left():
+            assert pool(c)["free_bytes"] > 0
+            return c.status()["degraded_pgs"]
         for chunk in range(8):
+            wait_until("the rebuild to advance", 60, lambda eighths=8 - chunk: pgs_left() * 8 < degraded * eighths)
             disk.pwrite(b"b" * 4096, chunk * MIB)

@@ -220,6 +220,7 @@ bool rebuild_has_fast_target(struct repair *r, const struct mdm_rows *rows, uint
 {
 	const struct mdm_row *row = &rows->row[pg];
 	const struct svc_dev *target = NULL;
+	const Pb__Device *dev;
 
 	for (unsigned i = 0; i < row->replicas && row->replicas < ASH_ROW_REPLICAS_MAX; i++) {
 		uint64_t device = row->replica[i].device,
@@ -231,7 +232,9 @@ bool rebuild_has_fast_target(struct repair *r, const struct mdm_rows *rows, uint
 			break;
 		}
 	}
-	return target && !mdm_is_sidelined(mdm_device(r->svc->st, target->id));
+	/* choose() would prefer the sidelined device to one that is being drained. */
+	dev = target ? mdm_device(r->svc->st, target->id) : NULL;
+	return dev && !mdm_is_sidelined(dev) && !dev->leaving;
 }
 
 /* By the last heartbeat of the primary. */

@@ -96,7 +96,7 @@ static void a_lost_server_is_not_rebuilt_on_a_sidelined_device(void **state)
 }
 
 /* With two replicas the sidelined device is needed, unless another can take the replica. */
-static void a_rebuild_does_not_alternate_between_a_slow_and_a_fast_target(void **state)
+static void rebuild_beside_a_slow_device(bool drain)
 {
 	uint64_t version;
 
@@ -104,6 +104,8 @@ static void a_rebuild_does_not_alternate_between_a_slow_and_a_fast_target(void *
 	mdm_pool(d.c.st, d.c.pool)->rebuild_grace_ms = 1000;
 	sideline(SLOW);
 	copying = false;
+	if (drain)
+		assert_int_equal(remove_object(&d.c, PB__KIND__KIND_DEVICE, d.c.dev[3], false), 0);
 	desk_servers[1].alive = false;
 	pass(8);
 	version = d.c.st->version;
@@ -112,6 +114,16 @@ static void a_rebuild_does_not_alternate_between_a_slow_and_a_fast_target(void *
 	copying = true;
 	pass(5);
 	assert_int_equal(in_state(&d, 2), GROUPS);
+}
+
+static void a_rebuild_does_not_alternate_between_a_slow_and_a_fast_target(void **state)
+{
+	rebuild_beside_a_slow_device(false);
+}
+
+static void a_device_that_is_drained_is_no_fast_target(void **state)
+{
+	rebuild_beside_a_slow_device(true);
 }
 
 static void bad_blocks_elsewhere_keep_the_replica(void **state)
@@ -287,6 +299,7 @@ int main(int argc, char **argv)
 		TEST(its_resync_holds_up_no_faster_one),
 		TEST(a_pg_that_lacks_a_replica_keeps_the_slow_one),
 		TEST(a_rebuild_does_not_alternate_between_a_slow_and_a_fast_target),
+		TEST(a_device_that_is_drained_is_no_fast_target),
 		TEST(a_lost_server_is_not_rebuilt_on_a_sidelined_device),
 		TEST(bad_blocks_elsewhere_keep_the_replica),
 		TEST(no_replica_is_dropped_in_trust_of_a_silent_server),

@@ -6,6 +6,7 @@
  */
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/map/map.h"
@@ -30,6 +31,8 @@ void room_refused(struct mdm_service *svc, const Pb__PgChange *c)
 	uint64_t bytes =
 		c->bytes ? c->bytes : 2 * ctl_pool_used(svc, c->pool, &known) / rows->pg_count + 1;
 
+	/* A refusal at the start of a resync names only one chunk. */
+	bytes = MAX(bytes, (uintptr_t)ash_htab_get(&p->sizes, c->pg + 1));
 	p->sizes_ns = svc_now(svc);
 	if (ash_htab_put(&p->sizes, c->pg + 1, (void *)(uintptr_t)bytes))
 		abort();

@@ -7,11 +7,11 @@ import time
 def poll(seconds, test, pause=0.02):
     """Returns the first true result of test(), or its last one after `seconds`.
 
-    Most tests start a process, so a long wait polls less often, down to ten times per second.
+    Most tests start a process, so a long wait polls less often, down to four times per second.
     """
     began = time.monotonic()
     while not (last := test()) and (waited := time.monotonic() - began) < seconds:
-        time.sleep(max(pause, min(waited / 30, 0.1)))
+        time.sleep(max(pause, min(waited / 12, 0.25)))
     return last
 
 

@@ -23,6 +23,11 @@ static bool has_data(const struct mdm_replica *r)
 	return r->state == ASH_REPLICA_IN_SYNC || r->left_gen != 0;
 }
 
+static bool is_stale(const struct mdm_replica *r)
+{
+	return r->state != ASH_REPLICA_IN_SYNC && r->left_gen != 0;
+}
+
 /* @site_bits: by device. */
 static bool lacks_site(const Pb__Pool *pool, const struct mdm_row *row,
 		       const struct ash_htab *site_bits)
@@ -49,6 +54,7 @@ static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struc
 		d->ledger.pgs[row->replica[i].state] += !pool->table;
 		with_data += has_data(&row->replica[i]);
 		d->held += !pool->table && has_data(&row->replica[i]);
+		d->stale += !pool->table && is_stale(&row->replica[i]);
 		if (pool->table && has_data(&row->replica[i]))
 			node_use_add_replica(p, d);
 		p->copies_there += d->counts && has_data(&row->replica[i]);
@@ -83,7 +89,7 @@ static void count_rows(struct mdm_service *svc)
 			abort();
 		memset(d->groups, 0, sizeof(d->groups));
 		memset(d->ledger.pgs, 0, sizeof(d->ledger.pgs));
-		d->held = 0;
+		d->held = d->stale = 0;
 		d->unsettled = false;
 		d->counts = mdm_device_usable(svc->st, dev);
 	}

@@ -7,6 +7,7 @@
 #include "mdm/core/control/node_use.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
@@ -59,6 +60,9 @@ static void add_basis(struct use_basis *sum, const struct use_basis *b)
 	sum->share += b->share;
 	sum->bytes += b->bytes;
 	sum->arrived += b->arrived;
+	sum->stale += b->stale;
+	sum->current_share += b->stale ? 0 : b->share;
+	sum->current_bytes += b->stale ? 0 : b->bytes - b->arrived;
 }
 
 static void subtract_basis(struct use_basis *sum, const struct use_basis *b)
@@ -67,6 +71,9 @@ static void subtract_basis(struct use_basis *sum, const struct use_basis *b)
 	sum->share -= b->share;
 	sum->bytes -= b->bytes;
 	sum->arrived -= b->arrived;
+	sum->stale -= b->stale;
+	sum->current_share -= b->stale ? 0 : b->share;
+	sum->current_bytes -= b->stale ? 0 : b->bytes - b->arrived;
 }
 
 static void enter_bases(struct mdm_service *svc, const struct svc_dev *d,
@@ -91,9 +98,13 @@ static void take_basis(struct mdm_service *svc, struct svc_dev *d, const Pb__Dev
 		from->pg_count ? share_of(from->held_replicas, from->pg_count) : d->mapped_share;
 	d->total_basis.bytes = svc_mirrored_bytes(from);
 	d->total_basis.arrived = MIN(from->arrived_bytes, d->total_basis.bytes);
+	d->total_basis.stale = d->stale_share;
 	d->basis_reported = from->pg_count;
+	/* It is unknown which nodes lack data. A thick volume must not seem fuller than it is. */
 	if (listed)
-		d->list_basis = d->total_basis;
+		d->list_basis = (struct use_basis){.share = d->total_basis.share,
+						   .bytes = d->total_basis.bytes,
+						   .arrived = d->total_basis.arrived};
 	enter_bases(svc, d, add_basis);
 }
 
@@ -186,7 +197,7 @@ static void recount_tables(struct mdm_service *svc)
 
 static bool is_sum(const struct use_basis *sum, const struct use_basis *b)
 {
-	return sum->share == b->share && sum->bytes == b->bytes && sum->arrived == b->arrived;
+	return !memcmp(sum, b, sizeof(*b));
 }
 
 /* The sums that each report adjusts equal a count from scratch, whatever the reports have said. */
@@ -217,12 +228,15 @@ void node_use_recount(struct mdm_service *svc)
 	for (size_t at = 0; (d = ash_htab_next(&svc->devs, &at, NULL));) {
 		const Pb__Device *dev = mdm_device(svc->st, d->id);
 		uint64_t pool = dev && d->counts ? dev->pool : 0;
+		uint32_t pg_count = dev ? mdm_rows(svc->st, dev->pool)->pg_count : 1;
 
 		enter_bases(svc, d, subtract_basis);
 		if (pool != d->summed_in)
 			sum_in(svc, d, pool);
-		d->mapped_share =
-			dev ? share_of(d->held, mdm_rows(svc->st, dev->pool)->pg_count) : 0;
+		d->mapped_share = dev ? share_of(d->held, pg_count) : 0;
+		d->stale_share = dev ? share_of(d->stale, pg_count) : 0;
+		/* The last report does not show what a resync has copied since. */
+		d->total_basis.stale = MAX(d->total_basis.stale, d->stale_share);
 		if (!d->basis_reported)
 			d->total_basis.share = d->list_basis.share = d->mapped_share;
 		enter_bases(svc, d, add_basis);
@@ -241,9 +255,26 @@ static double replica_weight(const Pb__Pool *pool, const struct use_basis *sum)
 	return sum->share ? (double)whole_share(pool) / (double)sum->share : 1;
 }
 
+/*
+ * The factor by which the usage will grow when the stale replicas have caught up. The devices
+ * without any show the size of a replica. The stale ones are at worst empty, which bounds the
+ * sampling error.
+ */
+static double catch_up(const struct use_basis *sum)
+{
+	double share = (double)sum->share, full;
+
+	if (!sum->stale || !sum->current_bytes)
+		return 1;
+	full = (double)sum->current_share * (double)(sum->bytes - sum->arrived) /
+	       (double)sum->current_bytes;
+	full = MAX(full, share - (double)sum->stale);
+	return full > 0 && full < share ? share / full : 1;
+}
+
 static double weight_of(const Pb__Pool *pool, const struct use_basis *sum)
 {
-	double weight = replica_weight(pool, sum);
+	double weight = replica_weight(pool, sum) * catch_up(sum);
 
 	if (sum->arrived >= sum->bytes)
 		return weight;
@@ -298,7 +329,7 @@ bool node_use_is_scaled(struct mdm_service *svc, const Pb__Pool *pool)
 		    table_replicas(svc, table) != ash_pool_replicas(table))
 			return true;
 	}
-	return sum->arrived || (sum->share && sum->share != whole_share(pool));
+	return sum->arrived || catch_up(sum) > 1 || (sum->share && sum->share != whole_share(pool));
 }
 
 /* @whole: a migrating node's share of its own size, not of the pool's usage. */

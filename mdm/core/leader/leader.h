@@ -146,6 +146,8 @@ struct svc_sds {
 struct use_basis {
 	uint64_t share;		 /* replicas with data, in units of 1/MDM_PG_MAX of the pool */
 	uint64_t bytes, arrived; /* mirrored; their part in other replicas */
+	uint64_t stale;		 /* the part of @share that has missed writes */
+	uint64_t current_share, current_bytes; /* in a sum: of the devices without such a part */
 };
 
 /* The capacity ledger's entries; see control/ledger_devices.c. */
@@ -258,10 +260,11 @@ struct svc_dev {
 	struct use_list uses;			    /* node_use.c */
 	uint64_t summed_in;			    /* the pool whose sums include them; 0 = none */
 	struct use_basis total_basis, list_basis;   /* of @stats and of @uses; in the same sums */
-	uint32_t held;	       /* ctl_groups.c: its pool's replicas with data here, by the map */
-	uint64_t mapped_share; /* the same as a share */
-	bool basis_reported;   /* otherwise the bases have that share */
-	uint32_t *damaged;     /* groups with blocks there that are known not to be good */
+	uint32_t held;	/* ctl_groups.c: its pool's replicas with data here, by the map */
+	uint32_t stale; /* those of them that are not in sync */
+	uint64_t mapped_share, stale_share; /* both as shares */
+	bool basis_reported;		    /* otherwise the bases have that share */
+	uint32_t *damaged; /* groups with blocks there that are known not to be good */
 	size_t damaged_count;
 	uint32_t
 		*worn; /* groups whose copy there has blocks that can neither be read nor written */

@@ -389,3 +389,22 @@ def test_thin_writes_continue_while_a_nearly_full_pool_rebuilds(make_cluster):
         for chunk in range(8):
             wait_until("the rebuild to advance", 60, lambda eighths=8 - chunk: pgs_left() * 8 < degraded * eighths)
             disk.pwrite(b"b" * 4096, chunk * MIB)
+
+
+def test_a_resync_does_not_make_the_pool_seem_emptier(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "34")
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", "600")
+    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
+    c.ashlar("volume", "create", "v", "--size", "1GiB")
+    allocate(c, "v", [0])
+    c.control("kill", "sds2")
+    c.wait_down("sds2")
+    usable = pool(c)["usable_bytes"] // MIB
+    filled = usable * 80 // 100
+    write(c, "v", (0, b"v" * (filled * MIB)))
+    with attached(c, "v", "--read-only") as old, reading(old):
+        c.control("start", "sds2")
+        degraded = pool(c)["degraded_pgs"]
+        wait_until("a part of the resync", 60, lambda: degraded // 2 < pool(c)["degraded_pgs"] < degraded - 2)
+        assert pool(c)["used_bytes"] > filled * MIB * 9 // 10
+        assert "do not fit" in refused(c, "volume", "create", "t", "--size", (usable - filled + 16) * MIB, "--thick")

@@ -3,6 +3,7 @@
 #include "common/shared/chunk_pg.h"
 #include "desk.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/node_use.h"
 #include "mdm/core/state/tables.h"
 
 #define MIB (1ull << 20)
@@ -64,14 +65,16 @@ static void expect_sums(struct desk *d)
 		uint64_t bytes = 0;
 		double expected = 0;
 
+		groups_count(d->svc);
 		MDM_EACH(d->c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 			const struct svc_dev *known = svc_dev(d->svc, dev->id);
+			double weight =
+				node_use_replica_weight(d->svc, mdm_pool(d->c.st, dev->pool));
 
 			for (struct use_reader use = use_list_read(&known->uses);
 			     use_list_next(&use);)
-				if (use.node == node)
-					expected += groups_weight(d->svc, dev) *
-						    (double)(use.extents * MIB) / 2;
+				if (use.node == node && groups_weight(d->svc, dev))
+					expected += weight * (double)(use.extents * MIB) / 2;
 		}
 		assert_int_equal(ash_htab_put(&by_node, node, &bytes), 0);
 		room_allocated(d->svc, 0, &by_node);

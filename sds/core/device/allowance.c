@@ -244,18 +244,25 @@ void allowance_return(struct sds_dev *dev, uint64_t layer, uint64_t chunk)
 	all->last = (struct allowance_request){0};
 }
 
+static struct allowance_request request_for_node(const struct sds *s, uint64_t node)
+{
+	const struct ash_map_layer *layer = ash_map_layer(s->map, node);
+	const struct ash_map_volume *vol = layer ? NULL : ash_map_volume_by_node(s->map, node);
+
+	if (layer)
+		return (struct allowance_request){.vtree = layer->vtree,
+						  .source = allowance_source(s, layer->pool)};
+	if (vol)
+		return (struct allowance_request){.vtree = vol->vtree,
+						  .source = allowance_source(s, vol->pool)};
+	return (struct allowance_request){0};
+}
+
 bool allowance_take_optional(void *arg, uint64_t layer)
 {
 	struct sds_dev *dev = arg;
 	const struct sds_allowances *all = dev->s->allowances;
-	const struct ash_map_layer *l = ash_map_layer(dev->s->map, layer);
-	const struct ash_map_volume *vol = l ? NULL : ash_map_volume_by_node(dev->s->map, layer);
-	struct allowance_request req = {.vtree = l     ? l->vtree
-						 : vol ? vol->vtree
-						       : 0,
-					.source = allowance_source(dev->s, l	 ? l->pool
-									   : vol ? vol->pool
-										 : 0)};
+	struct allowance_request req = request_for_node(dev->s, layer);
 
 	if (have_lapsed(dev->s))
 		return true;

@@ -96,8 +96,9 @@ static struct ash_error check_reports(const struct cli_args *a, const Pb__Map *m
 		if (s->agent->accepted && !cli_agent_has_report(s))
 			return ash_error_make(ASH_E_STATE,
 					      "server \"%s\" does not report its disks; start its "
-					      "agent, or name each serial number with --disk",
-					      s->agent->name);
+					      "agent, run `ashlar server forget %s` if it is lost, "
+					      "or name each serial number with --disk",
+					      s->agent->name, s->agent->name);
 		if (down)
 			return ash_error_make(
 				ASH_E_STATE,

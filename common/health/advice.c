@@ -75,7 +75,8 @@ static const struct {
 	{"SDC_AGENT_MISSING", "A kernel client waits for its agent",
 	 "Restart `ashlar-sdc` on that host."},
 	{"MDM_UNREACHABLE", "An MDM is down",
-	 "Another MDM failure can end the quorum. Start `ashlar-mdm` on that host."},
+	 "Another MDM failure can end the quorum. Start `ashlar-mdm` on that host. If the host is "
+	 "lost, replace its server or its MDM."},
 	{"MDM_JOINING", "An MDM is joining",
 	 "Wait, start `ashlar-mdm` on that host, or remove it."},
 	{"MDM_EVEN_COUNT", "The number of MDMs is even", "Add or remove one."},

@@ -338,7 +338,9 @@ static char *next_step(const struct incident *in)
 		 "Check the SDS's server and `systemctl status ashlar-sds`. If it is lost for "
 		 "good, remove it."},
 		{"SDS_PARTITIONED", "Check the network between the SDSs."},
-		{"DEVICE_DOWN", "Check that the device's disk is still at its path."},
+		{"DEVICE_DOWN",
+		 "Check that the device's disk is still at its path. If another disk is "
+		 "there, remove the device and add that disk."},
 		{"DEVICE_FAILED", "Replace the failed device."},
 		{"DEVICE_EVICTED",
 		 "Replace the evicted device, or fix its cable or controller and readmit it."},

@@ -129,11 +129,16 @@ static bool witness_is_disputed(const struct sds_op *op, const struct ash_msg *m
 	return false;
 }
 
+static bool fails_its_checksum(const struct sds_op *op, unsigned i)
+{
+	return op->read.status && op->read.status != -ENODATA && op->state[i] == ASH_BLK_DATA &&
+	       op->read.crc[i] && is_bad(op, i);
+}
+
 /* A stale replica is asked for one block at a time, which fails the checksum that is kept here. */
 static bool stale_may_supply(const struct sds_op *op)
 {
-	return op->read.status && op->read.status != -ENODATA && !op->sop.unknown &&
-	       op->state[0] == ASH_BLK_DATA && op->read.crc[0] && is_bad(op, 0);
+	return !op->sop.unknown && fails_its_checksum(op, 0);
 }
 
 /* The checksum with which that stale replica may replace the first unverified block that it may. */
@@ -182,10 +187,18 @@ bool read_has_unasked_stale(const struct sds_op *op, unsigned refusals)
 	return false;
 }
 
+static bool stale_may_help(const struct sds_op *op, unsigned replica)
+{
+	for (unsigned i = 0; i < op->read.blocks; i++)
+		if (fails_its_checksum(op, i))
+			return true;
+	return stale_may_verify(op, replica);
+}
+
 static bool awaits_replica(const struct sds_op *op)
 {
 	for (unsigned i = 0; i < op->pg->row.replicas; i++)
-		if (witness_stale_is_awaited(op->pg, i) && stale_may_verify(op, i))
+		if (witness_stale_is_awaited(op->pg, i) && stale_may_help(op, i))
 			return true;
 	return witness_is_awaited(op->pg);
 }

@@ -103,13 +103,15 @@ class Story:
 
 
 @pytest.mark.parametrize("replicas", (2, 3))
-@pytest.mark.parametrize("others_late", (False, True))
-def test_the_last_server_to_crash_has_damaged_blocks(make_cluster, replicas, others_late):
+@pytest.mark.parametrize("others_late, idle", [(False, False), (True, False), (True, True)])
+def test_the_last_server_to_crash_has_damaged_blocks(make_cluster, replicas, others_late, idle):
     story = Story(make_cluster, replicas, 16, replicas)
     story.write(0, "old")
     story.wait_labelled()
     story.write(100, "hot")
     story.kill_other_servers()
+    if idle:
+        time.sleep(8)  # after 5 s the chunks are no longer hot, so the damage is a plain checksum error
     story.crash()
     story.damage_first_blocks()
     if others_late:
@@ -122,7 +124,8 @@ def test_the_last_server_to_crash_has_damaged_blocks(make_cluster, replicas, oth
         others.join()
         story.server.proc.kill()
     story.restart_and_check()
-    story.wait_reported()
+    if not idle:
+        story.wait_reported()
 
 
 def test_a_server_that_lost_its_cache_earlier_repairs_the_last_one_to_crash(make_cluster):

@@ -187,6 +187,23 @@ static void a_stale_replica_supplies_only_blocks_that_match_the_checksum(void **
 	assert_int_equal(read_status(p, 2), ASH_ST_MEDIUM);
 }
 
+static void a_corrupt_block_waits_for_a_stale_replica_that_starts_late(void **state)
+{
+	struct pair *p = *state;
+
+	leave_before_the_primary(p);
+	restart_last_replica(p);
+	put_block(p->x, 1, 'x');
+	put_block(p->x, 2, 'x');
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_DOWN, 0);
+	assert_int_equal(read_status(p, 0), ASH_ST_OK);
+	assert_int_equal(read_status(p, 1), ASH_ST_STALE);
+	p->x->pg.witnesses.restarted_ns -= GRACE_MS * MS;
+	assert_int_equal(read_status(p, 2), ASH_ST_MEDIUM);
+	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
+	pair_expect(p, "aaa.");
+}
+
 static void an_unverified_block_is_not_served_against_a_bad_mark(void **state)
 {
 	struct pair *p = *state;
@@ -797,6 +814,7 @@ int main(int argc, char **argv)
 		TEST(an_unchanged_block_survives_the_loss_of_its_data_and_checksum),
 		TEST(a_write_that_the_only_replica_lost_is_an_error_after_the_resync),
 		TEST(a_stale_replica_supplies_only_blocks_that_match_the_checksum),
+		TEST(a_corrupt_block_waits_for_a_stale_replica_that_starts_late),
 		TEST(an_unverified_block_is_not_served_against_a_bad_mark),
 		TEST(the_checksum_of_a_corrupt_replica_decides_about_an_unverified_block),
 		TEST(a_lost_block_stays_lost_without_its_checksum),

@@ -20,6 +20,8 @@ BUILD = pathlib.Path(BIN).parent
 AXE = pathlib.Path(ROOT, "gateway/console/node_modules/axe-core/axe.min.js")
 ENTER, ESCAPE = "\ue007", "\ue00c"
 VIEWS = ((390, "light"), (390, "dark"), (1280, "dark"), (1280, "light"))
+# The same engine, without 8 CPU seconds for the browser's own interface. Its script in /usr/bin would leave it running.
+HEADLESS_SHELL = "/usr/lib/chromium/chromium-headless-shell"
 CHROMIUM_FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
                   "--disable-component-update", "--disable-sync", "--no-proxy-server", "--hide-scrollbars"]
 # Chromium fails the requests that are connecting when an address of the host changes, as in a concurrent network test.
@@ -68,7 +70,7 @@ def chromium(address="127.0.0.1"):
     from selenium.webdriver.chrome.service import Service
     build_console()
     options = webdriver.ChromeOptions()
-    options.binary_location = shutil.which("chromium")
+    options.binary_location = shutil.which(HEADLESS_SHELL) or shutil.which("chromium")
     options.ignore_local_proxy_environment_variables()
     options.set_capability("goog:loggingPrefs", {"performance": "ALL"})
     options.add_experimental_option("perfLoggingPrefs", {"enablePage": False})

@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from lib.env import ROOT
+from lib.namespace import host_network
 from lib.snapshots import MIB, contents, delete_everything, exported
 
 INITRD_INIT = """#!/busybox sh
@@ -38,8 +39,9 @@ def write_script(path, text):
 
 def build_image(root, image):
     mirror = run(f"{ROOT}/deploy/packages/mirror").strip()
-    run("mmdebstrap", "--quiet", "--variant=extract", "--include=base-files,dash,coreutils,busybox-static", "bookworm",
-        root, f"deb {mirror} bookworm main")
+    with host_network():
+        run("mmdebstrap", "--quiet", "--variant=extract", "--include=base-files,dash,coreutils,busybox-static",
+            "bookworm", root, f"deb {mirror} bookworm main")
     write_script(root / "boot.sh", BOOT)
     run("mkfs.ext4", "-q", "-b", "4096", "-d", root, image, "96M")
 

@@ -54,6 +54,9 @@ def watch(page: Page) -> list[str]:
     page.shows("Phase: Rebuild", 30)
     problems = inspect(page, "drill-running")
     page.go("Dashboard")
+    page.press("Watch the drill")
+    page.shows("Phase: Rebuild")
+    page.go("Dashboard")
     page.shows("Drill of fault set fs1, started by admin")
     page.shows("fault set fs1 is down")
     assert "remove it" not in page.text()
@@ -94,7 +97,7 @@ def test_predict_drill_tune_and_read_the_report(make_cluster: MakeCluster, page:
     problems += inspect(page, "drill-start")
     page.confirm()
     problems += watch(page) + speed_up(page)
-    page.press("Watch the drill")
+    page.go("Drills", "Drill 1")  # the banner ends with the drill, which may be over by now
     page.wait("the verdict", lambda: page.all("//h2/span[.='Passed']"), 120)
     cluster.ashlar("mapping", "set", "--volume", "db", "--sdc", "sdc1", "--iops-limit", "0")
     load.end()

@@ -272,6 +272,10 @@ void sdc_vol_reap(struct sdc *sdc)
 
 		if (!vol->closing || vol->outstanding || vol->reqs || vol->renewing)
 			continue;
+		/* An application may close at its first error, and a drill must still hear of that.
+		 */
+		if (vol->seen.errors && sdc_now(sdc) < sdc->watched_until_ns)
+			sdc_io_report_send(sdc);
 		sdc_vol_free(vol);
 		if (closed)
 			closed(arg);

@@ -88,7 +88,7 @@ struct fake {
 	bool refuse_register, ctl_up;
 	bool overtaken;	  /* who opens the volume loses it before it has the answer */
 	bool nothing_new; /* for this client: who registers gets no map */
-	uint64_t opens, ctl_calls;
+	uint64_t opens, ctl_calls, reported_errors;
 	bool unaware;	  /* until the client confirms that the volume is shared */
 	uint8_t *store;	  /* FAKE_BYTES */
 	uint8_t *states;  /* per block, enum ash_block_state */

@@ -121,6 +121,9 @@ static void answer(struct fake *f, const Pb__Request *req, struct one_reply *r, 
 			one_reply_registered(r);
 	} else if (req->r_case == PB__REQUEST__R_OPEN_VOLUME) {
 		answer_open(f, req->open_volume, r);
+	} else if (req->r_case == PB__REQUEST__R_CLIENT_IO) {
+		f->reported_errors += req->client_io->volumes[0]->errors;
+		pb__reply__init(&r->reply);
 	} else {
 		assert(req->r_case == PB__REQUEST__R_GET_MAP);
 		build_map(f, m);

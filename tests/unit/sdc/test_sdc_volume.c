@@ -222,6 +222,20 @@ static void test_block_status_merges_over_chunks(void **state)
 	assert_int_equal(s.status, -EINVAL);
 }
 
+static void test_a_drill_hears_of_an_error_just_before_a_close(void **state)
+{
+	Pb__Push push = PB__PUSH__INIT;
+
+	push.p_case = PB__PUSH__P_REPORT_IO;
+	f.ctl.events->on_push(f.ctl.owner, &push);
+	set_hook(1, ASH_OP_WRITE, FAKE_STATUS + ASH_ST_NOSPACE);
+	assert_int_equal(wr(0, a, 4096), -ENOSPC);
+	fake_close(&f, vol);
+	vol = NULL;
+	fake_run(&f, FAKE_SEC, NULL);
+	assert_int_equal(f.reported_errors, 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -233,6 +247,7 @@ int main(void)
 		RIG_TEST(test_the_end_does_not_wait_for_limits),
 		RIG_TEST(test_a_limit_is_no_reason_for_a_time_out),
 		RIG_TEST(test_block_status_merges_over_chunks),
+		RIG_TEST(test_a_drill_hears_of_an_error_just_before_a_close),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

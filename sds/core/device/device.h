@@ -82,6 +82,7 @@ struct dev_space {
 	uint64_t arrived;	   /* what those have received */
 	uint64_t arrived_thick;	   /* and what they have received of @unwritten_new */
 	uint32_t idle_parts;	   /* replicas of its pool that have data but no role */
+	uint32_t unswept_parts;	   /* those that have left their PGs since the last sweep */
 	uint64_t unwritten_new;	   /* promised to thick volumes in @new_parts */
 	uint64_t remainders;	   /* of their sizes, for ash_thick_margin() */
 	uint64_t thick_margin;	   /* its result */

@@ -288,6 +288,7 @@ void space_strays_freed(struct sds_dev *dev, uint64_t extents)
 	if (extents != UINT64_MAX)
 		return;
 	space->swept = true;
+	space->unswept_parts = 0;
 	space->leftovers = space->counting;
 	space->leftover_parts = space->counting_parts;
 	space->abandoned_thick = MIN(space->abandoned_thick, space->leftovers);
@@ -318,6 +319,13 @@ void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats)
 	expected = replicas_limit(dev, stats->held_replicas) + arrived;
 	if (!space->swept && dev->strays_due && (space->replica_bytes || !stats->held_replicas))
 		strays = MAX(strays, used - MIN(used, expected));
+	/* A device that hangs frees nothing, so its usage still stands for the replaced replicas.
+	 */
+	if (!dev_answers(dev))
+		stats->held_replicas += space->unswept_parts;
+	else if (space->unswept_parts)
+		strays = MAX(strays, (used - MIN(used, shard_extents(dev))) * space->unswept_parts /
+					     (stats->held_replicas + space->unswept_parts));
 	stats->stray_bytes = strays * ASH_CHUNK_BYTES;
 }
 

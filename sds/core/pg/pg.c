@@ -527,7 +527,7 @@ bool pg_may_copy_old_data(const struct sds_pg *pg)
 static void set_role(struct sds_pg *pg, const struct ash_row *old)
 {
 	struct sds *s = pg->s;
-	struct sds_dev *old_dev = pg->dev, *old_built = pg->built, *dev;
+	struct sds_dev *old_dev = pg->dev, *old_built = pg->built, *old_idle = pg->idle, *dev;
 	enum sds_role was = pg->role;
 	/* We had told that we have stopped: another may have led since, unheard by us. */
 	bool anew = was != ROLE_PRIMARY || (pg->phase == PG_HANDED && pg->row.gen != old->gen);
@@ -539,6 +539,8 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 	pg_count_parts(pg, 1);
 	if (old_dev && !pg->pool->vtree && !row_names(&pg->row, old_dev->id))
 		space_replica_moved(old_dev);
+	if (old_idle && !pg->pool->vtree && !row_names(&pg->row, old_idle->id))
+		old_idle->space.unswept_parts++;
 	if (old_built && !row_names(&pg->row, old_built->id))
 		space_build_abandoned(old_built, arrived, arrived_thick);
 	if (pg->role != ROLE_NONE)

@@ -60,6 +60,7 @@ struct written {
 	uint64_t chunks; /* tried */
 	unsigned refused;
 	uint64_t refused_chunk; /* the first */
+	bool timed_out;		/* a write outlasted the client's io_timeout, and got EIO */
 };
 
 /* Writes a block to @count chunks from @first on, wrapping around; gives up after some ENOSPC. */

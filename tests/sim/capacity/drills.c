@@ -17,6 +17,7 @@ struct filling {
 	struct capacity *k;
 	uint64_t pool, written; /* chunks of the thin volume */
 	struct outlook_watch outlook;
+	bool timed_out; /* a write during the last drill */
 };
 
 static const char thin[] = "thin";
@@ -166,14 +167,17 @@ static uint64_t write_during_drill(struct filling *f, uint64_t usable, uint64_t 
 	char name[32];
 
 	outlook_watch(k->c, &f->outlook);
+	f->timed_out = false;
 	while (mdm_drill_running(capacity_state(k)) && !k->w->failed) {
 		uint64_t count = refused ? 0 : MIN(chunks, usable / MIB / 400 + 1);
 		struct written result = writer_write(k, thin, f->written, count);
 
 		f->written += count;
 		chunks -= count;
+		f->timed_out |= result.timed_out;
 		if (!refused && !result.refused) /* it may be sealed */
 			result = writer_write(k, thin, sim_below(k->w, MIN(f->written, 64)), 1);
+		f->timed_out |= result.timed_out;
 		if (result.refused)
 			refused = result.refused_chunk + 1;
 		if (!refused && thick_bytes >= MIB && k->w->now >= thick_ns) {
@@ -199,9 +203,9 @@ static void check_outcome(struct filling *f, uint64_t refused)
 	outlook_compare(k->c, &f->outlook, d);
 	k->w->n.drills_when_full++;
 	k->w->n.drills_out_of_room += d->state == MDM_DRILL_STATE(ABORTED);
-	if (refused && d->state == MDM_DRILL_STATE(PASSED))
+	if ((refused || f->timed_out) && d->state == MDM_DRILL_STATE(PASSED))
 		sim_fail(k->w, "drill", "a drill has passed although a write failed");
-	else if (!refused && d->state != MDM_DRILL_STATE(PASSED) &&
+	else if (!refused && !f->timed_out && d->state != MDM_DRILL_STATE(PASSED) &&
 		 (d->n_problems || !strstr(d->abort_reason, "storage pool")))
 		sim_fail(k->w, "drill", "an undisturbed drill has %s: %s",
 			 ash_drill_state_name(d->state),

@@ -20,7 +20,7 @@ struct job {
 	struct sdc_vol *vol;
 	struct sdc_io io[DEPTH];
 	unsigned in_flight;
-	bool timed_out, over;
+	bool over;
 	struct written result;
 	uint8_t *block;
 };
@@ -36,7 +36,8 @@ static void submit_next(struct job *j, struct sdc_io *io)
 {
 	uint64_t chunk = (j->first + j->result.chunks) % j->size;
 
-	if (j->result.chunks == j->count || j->result.refused >= REFUSALS_MAX || j->timed_out)
+	if (j->result.chunks == j->count || j->result.refused >= REFUSALS_MAX ||
+	    j->result.timed_out)
 		return;
 	j->result.chunks++;
 	j->in_flight++;
@@ -59,10 +60,10 @@ static void on_done(struct sdc_io *io, int status)
 	struct sdc_vol_info info;
 
 	sdc_vol_info(j->vol, &info);
-	j->timed_out |= info.timed_out;
+	j->result.timed_out |= info.timed_out;
 	if (status == -ENOSPC && !j->result.refused++)
 		j->result.refused_chunk = io->offset / ASH_CHUNK_BYTES;
-	if (status && status != -ENOSPC && !j->timed_out)
+	if (status && status != -ENOSPC && !j->result.timed_out)
 		sim_fail(j->k->w, "errors", "%s: error %d at byte %llu", j->name, status,
 			 (unsigned long long)io->offset);
 	submit_next(j, io);

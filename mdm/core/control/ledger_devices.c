@@ -14,6 +14,7 @@
 #define LIMITS_MS 250
 #define CHARGES_MS 1000 /* they take a pass over the volumes */
 #define HOLD_MS 3000
+#define DOUBT_MS 20000
 #define UNEVEN_PART 8	       /* of a conversion, by which a device may exceed its share */
 #define MIGRATION_MARGIN_PCT 3 /* of the capacity at most: it is withheld, but not charged */
 #define EXCESS_PCT 1	       /* of the capacity, by which the charges may exceed it */
@@ -178,14 +179,31 @@ static uint64_t stray_bytes(struct mdm_service *svc, const Pb__Pool *pool)
 	return (uint64_t)bytes / ash_pool_replicas(pool);
 }
 
-static void find_room(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_account a)
+/*
+ * The usage that a resync may yet disprove. The standard error of a sample of n chunks is about
+ * 1 / sqrt(n). A resync can be slow or paused, so writes wait for it only for DOUBT_MS.
+ */
+static uint64_t doubtful_bytes(struct mdm_service *svc, const Pb__Pool *pool, uint64_t now)
 {
 	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
-	uint64_t error = a.used / LEDGER_ESTIMATE_PART, strays = stray_bytes(svc, pool);
+	uint64_t chunks = (uint64_t)LEDGER_ESTIMATE_PART * LEDGER_ESTIMATE_PART;
+	uint64_t bytes = node_use_doubtful(svc, pool, chunks * ASH_CHUNK_BYTES);
+
+	if (!bytes || !p->ration.on || p->ration.extents)
+		p->doubt_ns = now + DOUBT_MS * SVC_MS;
+	return now < p->doubt_ns ? bytes : 0;
+}
+
+static void find_room(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_account a,
+		      uint64_t now)
+{
+	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	uint64_t error = a.used / LEDGER_ESTIMATE_PART;
+	uint64_t passing = stray_bytes(svc, pool) + doubtful_bytes(svc, pool, now);
 
 	ledger_charge_unreported(svc, pool, &a);
 	p->room = a.most - MIN(a.most, a.taken);
-	p->freeing = strays > error && a.taken + error < a.most + strays;
+	p->freeing = passing > error && a.taken + error < a.most + passing;
 }
 
 /*
@@ -249,7 +267,7 @@ static void update_charges(struct mdm_service *svc, uint64_t now)
 		p->unwritten = a.unwritten;
 		note_committed(svc_pool(svc, pool->id), a.used + a.unwritten, now);
 		p->overcommitted = a.taken > a.limits.capacity / 100 * (100 + EXCESS_PCT);
-		find_room(svc, pool, a);
+		find_room(svc, pool, a, now);
 		p->overdrawn = is_overdrawn(svc, pool, &a.limits);
 		reserve_migrations(svc, pool);
 		reserve_conversions(svc, pool, &a);

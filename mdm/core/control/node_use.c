@@ -286,6 +286,16 @@ double node_use_weight(struct mdm_service *svc, uint64_t pool)
 	return weight_of(mdm_pool(svc->st, pool), &svc_pool(svc, pool)->total_basis);
 }
 
+uint64_t node_use_doubtful(struct mdm_service *svc, const Pb__Pool *pool, uint64_t least_sample)
+{
+	const struct use_basis *sum = &svc_pool(svc, pool->id)->total_basis;
+	double raw = replica_weight(pool, sum) * (double)(sum->bytes - sum->arrived);
+
+	if (sum->current_bytes >= least_sample)
+		return 0;
+	return (uint64_t)(raw * (catch_up(sum) - 1)) / ash_pool_replicas(pool);
+}
+
 double node_use_replica_weight(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	return replica_weight(pool, &svc_pool(svc, pool->id)->total_basis);

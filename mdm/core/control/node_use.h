@@ -19,7 +19,13 @@ void node_use_recount(struct mdm_service *svc);
 double node_use_weight(struct mdm_service *svc, uint64_t pool);
 /* The same without deducting what new replicas have received: an upper bound for other counts. */
 double node_use_replica_weight(struct mdm_service *svc, const Pb__Pool *pool);
-/* What that factor adds to the raw bytes of migrating vtrees, to which it does not apply. */
+/*
+ * The bytes that the usage includes for what stale replicas have missed, if that is extrapolated
+ * from less than @least_sample bytes; else 0.
+ */
+uint64_t node_use_doubtful(struct mdm_service *svc, const Pb__Pool *pool, uint64_t least_sample);
+/* What node_use_replica_weight() adds to the raw bytes of migrating vtrees, to which it does not
+ * apply. */
 int64_t node_use_moving_excess(struct mdm_service *svc, const Pb__Pool *pool);
 /* Whether they show missing, surplus or partial replicas, so that the usage is an estimate. */
 bool node_use_is_scaled(struct mdm_service *svc, const Pb__Pool *pool);

@@ -188,7 +188,8 @@ struct ledger_ration {
 struct ledger_pool {
 	struct ledger_ration ration;
 	uint64_t room;		   /* what mirrors can still take */
-	bool freeing;		   /* @room is about to grow, because strays are being freed */
+	bool freeing;		   /* @room may grow soon: strays are freed, or a resync ends */
+	uint64_t doubt_ns;	   /* until then, writes may wait for that resync */
 	uint64_t assumed;	   /* charged in addition, during ledger_fits() */
 	struct ledger_table table; /* if it is one */
 	uint64_t capacity, reserved, taken;

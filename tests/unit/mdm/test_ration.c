@@ -196,8 +196,7 @@ static void unsealing_is_charged_before_the_primaries_report_it(void **state)
 	desk_close(&s.d);
 }
 
-/* A replica that is being resynchronized counts as whole, so the pool may be fuller than it seems.
- */
+/* During a resync the usage is an estimate, so the pool may be fuller than it seems. */
 static void a_loss_is_not_forgotten_during_a_resync(void **state)
 {
 	for (unsigned resyncs = 0; resyncs < 2; resyncs++) {
@@ -359,6 +358,41 @@ static void strays_delay_thin_writes_but_do_not_fail_them(void **state)
 		desk_servers[i].stats.stray_bytes = 0;
 	pass(&s, 3000, 0);
 	assert_true(told(0)->allowances[0]->full);
+	desk_close(&s.d);
+}
+
+/* The primaries complete nothing. */
+static void pass_without_resync(struct seal_desk *s, unsigned ms)
+{
+	for (unsigned t = 0; t < ms; t += 100) {
+		for (unsigned i = 0; i < SERVERS; i++)
+			desk_servers[i].stats.listed_round = told(i) ? told(i)->round ?: 1 : 1;
+		desk_pass(&s->d, 100);
+	}
+}
+
+static void a_small_sample_delays_thin_writes_for_a_limited_time(void **state)
+{
+	struct seal_desk s;
+
+	seal_open(&s, SERVERS);
+	seal_pool(&s)->spare_pct = 34;
+	report_replicas(&s, 100, 84, 0);
+	seal_kill(&s, 0);
+	desk_servers[0].alive = true;
+	assert_int_equal(desk_register(&s.d, &desk_servers[0]), 0);
+	assert_int_equal(desk_open_device(&s.d, &desk_servers[0], s.d.c.dev[0], 2), 0);
+	svc_pool(s.d.svc, s.d.c.pool)->ledger.ration.until_ns = UINT64_MAX;
+	pass_without_resync(&s, 2000);
+	for (unsigned i = 1; i < SERVERS; i++) {
+		desk_servers[i].stats.used += 600 * MIB;
+		desk_servers[i].stats.free -= 600 * MIB;
+	}
+	pass_without_resync(&s, 15000);
+	assert_int_equal(told(1)->allowances[0]->extents, 0);
+	assert_false(told(1)->allowances[0]->full);
+	pass_without_resync(&s, 10000);
+	assert_true(told(1)->allowances[0]->full);
 	desk_close(&s.d);
 }
 
@@ -551,6 +585,7 @@ int main(void)
 		cmocka_unit_test(a_claim_leaves_the_error_of_a_scaled_usage),
 		cmocka_unit_test(a_claim_leaves_room_for_the_mirrors_of_pgs_that_cannot_seal),
 		cmocka_unit_test(strays_delay_thin_writes_but_do_not_fail_them),
+		cmocka_unit_test(a_small_sample_delays_thin_writes_for_a_limited_time),
 		cmocka_unit_test(rounds_are_quick_only_while_allowances_run_out),
 		cmocka_unit_test(a_thin_volume_that_can_overdraw_its_pool_is_rationed_at_once),
 		cmocka_unit_test(a_thin_volume_among_other_commands_is_rationed_without_a_tick),

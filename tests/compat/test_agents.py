@@ -287,6 +287,19 @@ def test_only_free_disks_are_formatted(site: Site) -> None:
     ashlar(host, "disk include EXCLUDED")
     assert [row["serial"] for row in ashlar(host, "device add --disk EXCLUDED")["disks"]] == ["EXCLUDED"]
 
+    def device_at(serial: str) -> dict[str, Any]:
+        return next(row for row in ashlar(host, "device list")["devices"] if row["path"].endswith(serial))
+
+    disks.add("new", "NEW")
+    ashlar(host, f"device replace {device_at('WORN')['name']} --disk NEW --wait")
+    host.run(f"systemctl stop ashlar-sds; cd {IMAGES}; fallocate -p -l $(stat -c %s new) new; "
+             "systemctl start ashlar-sds")
+    wait_until("the erased disk to fail", 120, lambda: device_at("NEW")["state"] == "failed")
+    erased = device_at("NEW")
+    assert "replace --path" in refusal(host, f"device replace {erased['name']} --disk NEW")
+    ashlar(host, f"device replace {erased['name']} --path {erased['path']} --wait")
+    assert device_at("NEW")["state"] == "up"
+
 
 def test_interrupted_setup_and_quorum_growth(site: Site) -> None:
     first = site.add()

@@ -26,7 +26,11 @@ static void refuse_devices(const struct mdm_state *st, const Pb__Sds *sds, Pb__D
 {
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->sds == sds->id && !strcmp(dev->path, disk->path))
-			refuse(disk, "ashlar", "is a device");
+			refuse(disk, "ashlar",
+			       dev->state == PB__DEVICE_STATE__DEVICE_FAILED
+				       ? "has the path of a failed device; give that path to "
+					 "`ashlar device replace --path`"
+				       : "is a device");
 }
 
 /* Daemons may have been renamed since they were recorded. */

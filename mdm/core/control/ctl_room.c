@@ -15,7 +15,7 @@
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/repair_int.h"
 
-#define SIZES_MS 60000	 /* sizes are forgotten so long after the last one was told */
+#define SIZES_MS 60000	 /* sizes are forgotten so long after the last one has grown */
 #define FULL_MS 30000	 /* until a copy that returned is tried again where it had no room */
 #define REFUSED_MS 60000 /* without a refusal: there is room again */
 #define STUCK_MS 4000	 /* without a place for a copy: worth an event */
@@ -31,14 +31,16 @@ void room_refused(struct mdm_service *svc, const Pb__PgChange *c)
 	uint64_t bytes =
 		c->bytes ? c->bytes : 2 * ctl_pool_used(svc, c->pool, &known) / rows->pg_count + 1;
 
-	/* A refusal at the start of a resync names only one chunk. */
-	bytes = MAX(bytes, (uintptr_t)ash_htab_get(&p->sizes, c->pg + 1));
-	p->sizes_ns = svc_now(svc);
-	if (ash_htab_put(&p->sizes, c->pg + 1, (void *)(uintptr_t)bytes))
-		abort();
+	/* A refusal at the start of a resync names only one chunk, and must not keep old sizes
+	 * alive. */
+	if (bytes > (uintptr_t)ash_htab_get(&p->sizes, c->pg + 1)) {
+		p->sizes_ns = svc_now(svc);
+		if (ash_htab_put(&p->sizes, c->pg + 1, (void *)(uintptr_t)bytes))
+			abort();
+	}
 	dev->stats.free = 0; /* until the next heartbeat */
 	if (mdm_row_find(&rows->row[c->pg], c->device) >= 0)
-		dev->full_ns = p->sizes_ns + FULL_MS * SVC_MS;
+		dev->full_ns = svc_now(svc) + FULL_MS * SVC_MS;
 	svc_trace(svc, ASH_LOG_WARN, "event=no_room device=%s pg=%u bytes=%llu",
 		  mdm_name(svc->st, PB__KIND__KIND_DEVICE, c->device), c->pg,
 		  (unsigned long long)bytes);

@@ -175,6 +175,7 @@ static void grant(struct mdm_service *svc, const Pb__Pool *pool, bool answered, 
 	uint64_t spenders = count_spenders(svc->st, pool->id), room;
 	uint64_t available = p->room - MIN(p->room, rounding_of(svc->st, pool));
 	uint64_t withheld = r->converting + doubted_room(svc, pool);
+	bool exhausted;
 
 	if (r->on && !r->full && is_spent(svc, pool->id, r->extents))
 		svc->ledger.scarce_ns = now + SCARCE_MS * SVC_MS;
@@ -192,7 +193,9 @@ static void grant(struct mdm_service *svc, const Pb__Pool *pool, bool answered, 
 	r->on = true;
 	r->capped = now < r->awaited_ns;
 	/* What is withheld and the strays may delay writes, but must not fail them. */
-	r->full = p->capacity && !p->freeing && available < spenders * ASH_CHUNK_BYTES;
+	exhausted = p->capacity && available < spenders * ASH_CHUNK_BYTES;
+	r->full = exhausted && !p->freeing;
+	r->freeing = exhausted && p->freeing;
 	r->extents = share_of(r, room, spenders);
 	/* The allowances of the previous leader are not known. */
 	if (r->rounds < COUNTED && has_migration(svc->st, pool->id))
@@ -334,6 +337,7 @@ static Pb__Allowance *new_allowance(struct mdm_service *svc, uint64_t pool)
 	a->pool = pool;
 	a->extents = r->extents;
 	a->full = r->full;
+	a->freeing = r->freeing;
 	a->vtrees = (uint64_t *)(a + 1);
 	MDM_EACH_MIGRATION(svc->st, source, m)
 		if (is_listed(svc, source, m, pool))

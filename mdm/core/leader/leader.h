@@ -173,7 +173,7 @@ struct ledger_table {
 
 /* See ledger_ration.c. */
 struct ledger_ration {
-	bool on, full;		       /* in this round; see pb.Allowance */
+	bool on, full, freeing;	       /* in this round; see pb.Allowance */
 	bool capped;		       /* by @most */
 	uint64_t extents;	       /* for each device in this round */
 	uint64_t most;		       /* the allowance that a waiting command tolerates */

@@ -18,7 +18,7 @@ struct allowance {
 	uint64_t pool;
 	struct ash_htab left;	/* device: extents + 1; none for one that was opened since */
 	struct ash_htab vtrees; /* a set */
-	bool full;
+	bool full, freeing;
 	bool provisional;    /* it rests on reports from before the rationing */
 	uint64_t refused_at; /* rounds at the first refusal since the pool is full; 0 = none */
 };
@@ -68,7 +68,10 @@ static uint64_t uncounted(const struct sds_dev *dev, const Pb__Allowance *pb)
 static struct allowance allowance_of(const struct sds *s, const Pb__Allowance *pb)
 {
 	const struct sds_allowances *all = s->allowances;
-	struct allowance a = {.pool = pb->pool, .full = pb->full, .provisional = pb->n_counted > 0};
+	struct allowance a = {.pool = pb->pool,
+			      .full = pb->full,
+			      .freeing = pb->freeing,
+			      .provisional = pb->n_counted > 0};
 
 	for (size_t i = 0; i < all->count && a.full; i++)
 		if (all->pool[i].pool == a.pool)
@@ -161,7 +164,7 @@ static bool is_charged(const struct allowance *a, const struct sds_dev *dev,
 {
 	/* A pool that seals keeps space beyond its capacity for overwrites. */
 	if (a->pool == dev->label.pool)
-		return !a->full || !req->above_stub;
+		return !req->above_stub || !(a->full || a->freeing);
 	return a->vtrees.count && ash_htab_get(&a->vtrees, req->vtree);
 }
 

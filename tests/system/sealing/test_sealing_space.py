@@ -10,9 +10,11 @@ import pytest
 
 from lib import sealing
 from lib.cluster import DevCluster
-from lib.replication import events
+from lib.migration import reading
+from lib.replication import events, write
 from lib.sealing import BLOCK, MakeCluster, noise, raw_bytes, seal, sealed, start, wait_raw
 from lib.snapshots import MIB, attached, contents, refused
+from lib.wait import wait_until
 
 GIB = 1 << 30
 PAIRS = {"sds": 3, "replicas": 2, "code": ("--erasure-code", "2+1", "--compression", "zstd")}
@@ -100,6 +102,33 @@ def fill_compressible(c: DevCluster, mib: int) -> None:
             for chunk in range(first, first + 128):
                 disk.pwrite(chunk.to_bytes(8, "little") * (MIB // 8), chunk * MIB)
             seal(c, "v")
+
+
+@pytest.mark.full
+def test_sealed_data_is_overwritten_while_new_chunks_wait_for_a_resync(make_cluster: MakeCluster) -> None:
+    c = make_cluster("--mdm", "1", "--device-size", "256MiB", "--sds", "4", "--pgs", "32")
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", "600", "--erasure-code", "2+1")
+    sealed(c, "s", noise(16))
+    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
+    c.ashlar("volume", "create", "v", "--size", "1GiB")
+    c.ashlar("volume", "set", "v", "--seal", "off")
+    c.ashlar("volume", "create", "r", "--size", "32MiB")
+    write(c, "r", (0, noise(32)))
+    c.control("kill", "sds2")
+    c.wait_down("sds2")
+    with attached(c, "s") as cold, attached(c, "v") as filler:
+        with pytest.raises(nbd.Error):
+            for chunk in range(768):
+                filler.pwrite(b"v" * MIB, chunk * MIB)
+        wait_until("a full pool", 30, lambda: "POOL_FULL" in sealing.reasons(c))
+        with attached(c, "r") as other, reading(other):
+            c.control("start", "sds2")
+            wait_until("the usage to be in doubt", 30, lambda: "POOL_FULL" not in sealing.reasons(c))
+            new = filler.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(b"v" * MIB)), 1000 * MIB)
+            for chunk in range(3):
+                cold.pwrite(b"s" * BLOCK, chunk * MIB)
+                while filler.poll(2000):
+                    assert not filler.aio_command_completed(new)
 
 
 @pytest.mark.full

@@ -501,17 +501,21 @@ static const struct seal_counts *counts_if_scaled(struct mdm_service *svc, const
 uint64_t ledger_overscaled(struct mdm_service *svc, const Pb__Pool *pool, uint64_t used)
 {
 	const struct seal_counts *c = counts_if_scaled(svc, pool);
-	double weight = node_use_replica_weight(svc, pool);
-	uint64_t held = 0, scaled, missed, unsealing, reported;
+	double weight = MAX(node_use_replica_weight(svc, pool), node_use_weight(svc, pool->id));
+	uint64_t scaled, missed, unsealing, reported;
+	double held = 0;
 
 	if (!c || weight <= 1)
 		return 0;
 	unsealing = mdm_pool_seals(pool) ? c->to_unseal : c->stubs;
 	reported = c->stubs;
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *d = svc_dev(svc, dev->id);
+
 		if (dev->pool == pool->id && groups_weight(svc, dev))
-			held += svc_dev(svc, dev->id)->stats.stubs;
-	scaled = (uint64_t)(weight * (double)held / ash_pool_replicas(pool));
+			held += node_use_sample_weight(svc, pool, d) * (double)d->stats.stubs;
+	}
+	scaled = (uint64_t)(held / ash_pool_replicas(pool));
 	missed = MIN(reported - MIN(reported, scaled), unsealing) * ASH_CHUNK_BYTES;
 	return MIN(missed, used - (uint64_t)((double)used / weight));
 }

@@ -55,6 +55,18 @@ static void follow_report(struct ash_htab *sums, const struct svc_dev *d,
 	}
 }
 
+/* Adds the device's list to the sums of stale devices, or removes it, if it belongs there. */
+static void enter_stale(struct mdm_service *svc, const struct svc_dev *d, bool add)
+{
+	struct ash_htab *sums;
+
+	if (!d->summed_in || !d->list_basis.stale)
+		return;
+	sums = &svc_pool(svc, d->summed_in)->stale_extents;
+	for (struct use_reader use = use_list_read(&d->uses); use_list_next(&use);)
+		replace(sums, use.node, add ? 0 : use.extents, add ? use.extents : 0);
+}
+
 static void add_basis(struct use_basis *sum, const struct use_basis *b)
 {
 	sum->share += b->share;
@@ -100,11 +112,8 @@ static void take_basis(struct mdm_service *svc, struct svc_dev *d, const Pb__Dev
 	d->total_basis.arrived = MIN(from->arrived_bytes, d->total_basis.bytes);
 	d->total_basis.stale = d->stale_share;
 	d->basis_reported = from->pg_count;
-	/* It is unknown which nodes lack data. A thick volume must not seem fuller than it is. */
 	if (listed)
-		d->list_basis = (struct use_basis){.share = d->total_basis.share,
-						   .bytes = d->total_basis.bytes,
-						   .arrived = d->total_basis.arrived};
+		d->list_basis = d->total_basis;
 	enter_bases(svc, d, add_basis);
 }
 
@@ -133,6 +142,8 @@ void node_use_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceS
 	/* The slow report has all nodes; without any a device in use sent the short one. */
 	bool listed = from->n_nodes || !svc_mirrored_bytes(from);
 
+	if (listed)
+		enter_stale(svc, d, false);
 	take_basis(svc, d, from, listed);
 	if (!listed)
 		return;
@@ -140,6 +151,7 @@ void node_use_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceS
 	if (d->summed_in)
 		follow_report(&svc_pool(svc, d->summed_in)->extents, d, from);
 	use_list_set(&d->uses, from->nodes, from->n_nodes);
+	enter_stale(svc, d, true);
 }
 
 static void sum_in(struct mdm_service *svc, struct svc_dev *d, uint64_t pool)
@@ -147,13 +159,26 @@ static void sum_in(struct mdm_service *svc, struct svc_dev *d, uint64_t pool)
 	struct ash_htab *from = d->summed_in ? &svc_pool(svc, d->summed_in)->extents : NULL;
 	struct ash_htab *to = pool ? &svc_pool(svc, pool)->extents : NULL;
 
+	enter_stale(svc, d, false);
 	d->summed_in = pool;
+	enter_stale(svc, d, true);
 	for (struct use_reader use = use_list_read(&d->uses); use_list_next(&use);) {
 		if (from)
 			replace(from, use.node, use.extents, 0);
 		if (to)
 			replace(to, use.node, 0, use.extents);
 	}
+}
+
+/* The last report does not show what a resync has copied since. */
+static void raise_stale(struct mdm_service *svc, struct svc_dev *d)
+{
+	bool was_stale = d->list_basis.stale;
+
+	d->total_basis.stale = MAX(d->total_basis.stale, d->stale_share);
+	d->list_basis.stale = MAX(d->list_basis.stale, d->stale_share);
+	if (!was_stale)
+		enter_stale(svc, d, true);
 }
 
 static void recount_table(struct mdm_service *svc, struct table_basis *b)
@@ -205,7 +230,7 @@ static bool sums_are_exact(struct mdm_service *svc, const struct svc_pool *p)
 {
 	struct use_basis total = {0}, list = {0};
 	const struct svc_dev *d;
-	uint64_t extents = 0;
+	uint64_t extents = 0, stale = 0;
 	void *count;
 
 	for (size_t at = 0; (d = ash_htab_next(&svc->devs, &at, NULL));) {
@@ -214,10 +239,14 @@ static bool sums_are_exact(struct mdm_service *svc, const struct svc_pool *p)
 		add_basis(&total, &d->total_basis);
 		add_basis(&list, &d->list_basis);
 		extents += d->uses.extents;
+		stale += d->list_basis.stale ? d->uses.extents : 0;
 	}
 	for (size_t at = 0; (count = ash_htab_next(&p->extents, &at, NULL));)
 		extents -= (uintptr_t)count;
-	return !extents && is_sum(&total, &p->total_basis) && is_sum(&list, &p->list_basis);
+	for (size_t at = 0; (count = ash_htab_next(&p->stale_extents, &at, NULL));)
+		stale -= (uintptr_t)count;
+	return !extents && !stale && is_sum(&total, &p->total_basis) &&
+	       is_sum(&list, &p->list_basis);
 }
 
 void node_use_recount(struct mdm_service *svc)
@@ -235,8 +264,7 @@ void node_use_recount(struct mdm_service *svc)
 			sum_in(svc, d, pool);
 		d->mapped_share = dev ? share_of(d->held, pg_count) : 0;
 		d->stale_share = dev ? share_of(d->stale, pg_count) : 0;
-		/* The last report does not show what a resync has copied since. */
-		d->total_basis.stale = MAX(d->total_basis.stale, d->stale_share);
+		raise_stale(svc, d);
 		if (!d->basis_reported)
 			d->total_basis.share = d->list_basis.share = d->mapped_share;
 		enter_bases(svc, d, add_basis);
@@ -272,9 +300,28 @@ static double catch_up(const struct use_basis *sum)
 	return full > 0 && full < share ? share / full : 1;
 }
 
+/*
+ * The same for one node, since only those that were written lack data. What new replicas have
+ * received may all be in the sample: a thick volume must not seem fuller than it is.
+ */
+static double node_catch_up(const struct svc_pool *p, uint64_t node)
+{
+	struct use_basis own = p->list_basis;
+	double bytes = (double)(count_at(&p->extents, node) * ASH_CHUNK_BYTES), current;
+
+	if (!own.stale || !own.current_bytes)
+		return 1;
+	current = bytes - (double)(count_at(&p->stale_extents, node) * ASH_CHUNK_BYTES);
+	own.current_bytes = (uint64_t)(current * (double)own.current_bytes /
+				       (double)(own.current_bytes + own.arrived));
+	own.arrived = (uint64_t)(bytes * (double)own.arrived / (double)own.bytes);
+	own.bytes = (uint64_t)bytes;
+	return catch_up(&own);
+}
+
 static double weight_of(const Pb__Pool *pool, const struct use_basis *sum)
 {
-	double weight = replica_weight(pool, sum) * catch_up(sum);
+	double weight = replica_weight(pool, sum);
 
 	if (sum->arrived >= sum->bytes)
 		return weight;
@@ -283,7 +330,19 @@ static double weight_of(const Pb__Pool *pool, const struct use_basis *sum)
 
 double node_use_weight(struct mdm_service *svc, uint64_t pool)
 {
-	return weight_of(mdm_pool(svc->st, pool), &svc_pool(svc, pool)->total_basis);
+	const struct use_basis *sum = &svc_pool(svc, pool)->total_basis;
+
+	return weight_of(mdm_pool(svc->st, pool), sum) * catch_up(sum);
+}
+
+double node_use_sample_weight(struct mdm_service *svc, const Pb__Pool *pool,
+			      const struct svc_dev *d)
+{
+	const struct use_basis *sum = &svc_pool(svc, pool->id)->total_basis;
+
+	if (catch_up(sum) == 1 || !sum->current_share)
+		return replica_weight(pool, sum);
+	return d->total_basis.stale ? 0 : (double)whole_share(pool) / (double)sum->current_share;
 }
 
 uint64_t node_use_doubtful(struct mdm_service *svc, const Pb__Pool *pool, uint64_t least_sample)
@@ -346,14 +405,15 @@ bool node_use_is_scaled(struct mdm_service *svc, const Pb__Pool *pool)
 static void add_pool(struct mdm_service *svc, const Pb__Pool *pool, bool whole,
 		     const struct ash_htab *by_node)
 {
-	const struct ash_htab *sums = &svc_pool(svc, pool->id)->extents;
+	const struct svc_pool *p = svc_pool(svc, pool->id);
+	const struct ash_htab *sums = &p->extents;
 	double unscaled = (double)ASH_CHUNK_BYTES / ash_pool_replicas(pool);
-	double scaled = weight_of(pool, &svc_pool(svc, pool->id)->list_basis) * unscaled;
+	double scaled = weight_of(pool, &p->list_basis) * unscaled;
 	uint64_t *bytes, node;
 
 	for (size_t at = 0; sums->count && (bytes = ash_htab_next(by_node, &at, &node));) {
 		uint64_t table = count_at(&svc->moving_nodes, node);
-		double share = table ? unscaled : scaled;
+		double share = table ? unscaled : scaled * node_catch_up(p, node);
 
 		if (table && whole)
 			share = ASH_CHUNK_BYTES / table_replicas(svc, mdm_pool(svc->st, table));

@@ -19,6 +19,9 @@ void node_use_recount(struct mdm_service *svc);
 double node_use_weight(struct mdm_service *svc, uint64_t pool);
 /* The same without deducting what new replicas have received: an upper bound for other counts. */
 double node_use_replica_weight(struct mdm_service *svc, const Pb__Pool *pool);
+/* The same for one device's part of such a count; 0 if the usage is estimated without it. */
+double node_use_sample_weight(struct mdm_service *svc, const Pb__Pool *pool,
+			      const struct svc_dev *d);
 /*
  * The bytes that the usage includes for what stale replicas have missed, if that is extrapolated
  * from less than @least_sample bytes; else 0.

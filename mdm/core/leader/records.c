@@ -67,6 +67,7 @@ void svc_forget_records(struct mdm_service *svc)
 		free(pool->target);
 		ash_htab_done(&pool->sizes);
 		ash_htab_done(&pool->extents);
+		ash_htab_done(&pool->stale_extents);
 		ash_htab_done(&pool->table_basis.mapped);
 		ash_htab_done(&pool->table_basis.listed);
 		free(pool);

@@ -391,6 +391,25 @@ def test_thin_writes_continue_while_a_nearly_full_pool_rebuilds(make_cluster):
             disk.pwrite(b"b" * 4096, chunk * MIB)
 
 
+def test_a_resync_does_not_charge_a_thick_volume_twice(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "2", "--pgs", "64")
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", "600")
+    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
+    c.ashlar("volume", "create", "t", "--size", "176MiB", "--thick")
+    c.ashlar("volume", "create", "v", "--size", "1GiB")
+    free = pool(c)["free_bytes"]
+    c.control("kill", "sds2")
+    c.wait_down("sds2")
+    write(c, "t", (0, b"t" * (176 * MIB)))
+    with attached(c, "t", "--read-only") as old, reading(old):
+        c.control("start", "sds2")
+        degraded = pool(c)["degraded_pgs"]
+        wait_until("a part of the resync", 60, lambda: degraded // 2 < pool(c)["degraded_pgs"] < degraded - 2)
+        assert abs(pool(c)["free_bytes"] - free) <= 2 * MIB
+        assert c.ashlar("volume", "show", "t")["allocated_bytes"] >= 174 * MIB
+        write(c, "v", (0, b"v" * (8 * MIB)))
+
+
 def test_a_resync_does_not_make_the_pool_seem_emptier(make_cluster):
     c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "34")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "600")

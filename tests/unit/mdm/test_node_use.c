@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The sums of the SDSs' reports by node, and what the ledger derives from them. */
+#include <sys/param.h>
+
 #include "common/shared/chunk_pg.h"
 #include "desk.h"
 #include "mdm/core/control/ledger.h"
@@ -58,24 +60,37 @@ static void report_at_random(struct desk *d, unsigned server, uint64_t *seed)
 	report_use(d, server, d->c.dev[server], uses, count);
 }
 
+/* The devices without stale replicas set the size, but a stale replica is at worst empty. */
+static double expected_size(struct desk *d, uint64_t node)
+{
+	double all = 0, share = 0, current = 0, current_share = 0, stale = 0, size;
+
+	groups_count(d->svc);
+	MDM_EACH(d->c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct svc_dev *known = svc_dev(d->svc, dev->id);
+		double bytes = 0;
+
+		if (!groups_weight(d->svc, dev))
+			continue;
+		for (struct use_reader use = use_list_read(&known->uses); use_list_next(&use);)
+			bytes += use.node == node ? (double)(use.extents * MIB) : 0;
+		all += bytes;
+		share += (double)known->mapped_share;
+		stale += (double)known->stale_share;
+		current += known->stale_share ? 0 : bytes;
+		current_share += known->stale_share ? 0 : (double)known->mapped_share;
+	}
+	size = MIN(current / current_share, all / (share - stale));
+	return MAX(size, all / share) * MDM_PG_MAX;
+}
+
 static void expect_sums(struct desk *d)
 {
 	for (uint64_t node = 1000; node < 1000 + NODES; node++) {
 		struct ash_htab by_node = {0};
+		double expected = expected_size(d, node);
 		uint64_t bytes = 0;
-		double expected = 0;
 
-		groups_count(d->svc);
-		MDM_EACH(d->c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-			const struct svc_dev *known = svc_dev(d->svc, dev->id);
-			double weight =
-				node_use_replica_weight(d->svc, mdm_pool(d->c.st, dev->pool));
-
-			for (struct use_reader use = use_list_read(&known->uses);
-			     use_list_next(&use);)
-				if (use.node == node && groups_weight(d->svc, dev))
-					expected += weight * (double)(use.extents * MIB) / 2;
-		}
 		assert_int_equal(ash_htab_put(&by_node, node, &bytes), 0);
 		room_allocated(d->svc, 0, &by_node);
 		ash_htab_done(&by_node);

@@ -308,7 +308,7 @@ void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats)
 	const struct ash_map_pool *pool = ash_map_pool(dev->s->map, dev->label.pool);
 	const struct dev_space *space = &dev->space;
 	uint64_t used = stats->used / ASH_CHUNK_BYTES, strays = space->strays, expected;
-	uint64_t arrived = space->arrived + space->arrived_thick;
+	uint64_t arrived = space->arrived + space->arrived_thick, unswept = 0;
 
 	assert(dev->parts >= dev->table_parts + space->new_parts);
 	stats->pg_count = pool && dev_admitted(dev) ? pool->pg_count : 0;
@@ -319,13 +319,14 @@ void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats)
 	expected = replicas_limit(dev, stats->held_replicas) + arrived;
 	if (!space->swept && dev->strays_due && (space->replica_bytes || !stats->held_replicas))
 		strays = MAX(strays, used - MIN(used, expected));
-	/* A device that hangs frees nothing, so its usage still stands for the replaced replicas.
-	 */
-	if (!dev_answers(dev))
-		stats->held_replicas += space->unswept_parts;
-	else if (space->unswept_parts)
-		strays = MAX(strays, (used - MIN(used, shard_extents(dev))) * space->unswept_parts /
-					     (stats->held_replicas + space->unswept_parts));
+	if (space->unswept_parts)
+		unswept = (used - MIN(used, shard_extents(dev))) * space->unswept_parts /
+			  (stats->held_replicas + space->unswept_parts);
+	/* A device that hangs frees nothing, so its replaced replicas are like leftovers. */
+	if (dev_answers(dev))
+		strays = MAX(strays, unswept);
+	else
+		stats->arrived_bytes += unswept * ASH_CHUNK_BYTES;
 	stats->stray_bytes = strays * ASH_CHUNK_BYTES;
 }
 

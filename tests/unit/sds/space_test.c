@@ -189,17 +189,18 @@ static void a_restarted_device_does_not_take_its_replicas_for_strays(void **stat
 	side_free(x);
 }
 
-static void a_hung_device_still_holds_the_replicas_that_were_replaced(void **state)
+static void the_replaced_replicas_of_a_hung_device_are_not_data(void **state)
 {
 	struct side *x = side_with_spare();
 
 	x->dev.parts = 1;
 	x->dev.space.unswept_parts = 3;
 	x->dev.hangs = true;
-	assert_int_equal(report_of(x, 40).held_replicas, 4);
+	assert_int_equal(report_of(x, 40).held_replicas, 1);
+	assert_int_equal(report_of(x, 40).arrived_bytes, 30 * ASH_CHUNK_BYTES);
 	assert_int_equal(report_of(x, 40).stray_bytes, 0);
 	x->dev.hangs = false;
-	assert_int_equal(report_of(x, 40).held_replicas, 1);
+	assert_int_equal(report_of(x, 40).arrived_bytes, 0);
 	assert_int_equal(report_of(x, 40).stray_bytes, 30 * ASH_CHUNK_BYTES);
 	space_strays_freed(&x->dev, UINT64_MAX);
 	assert_int_equal(report_of(x, 10).stray_bytes, 0);
@@ -632,7 +633,7 @@ int main(void)
 		cmocka_unit_test(the_extents_of_a_departed_replica_count_as_free_until_they_are),
 		cmocka_unit_test(leftovers_that_must_stay_are_neither_data_nor_about_to_be_freed),
 		cmocka_unit_test(a_restarted_device_does_not_take_its_replicas_for_strays),
-		cmocka_unit_test(a_hung_device_still_holds_the_replicas_that_were_replaced),
+		cmocka_unit_test(the_replaced_replicas_of_a_hung_device_are_not_data),
 		cmocka_unit_test(a_rebuild_uses_the_spare_before_the_ledger_says_so),
 		cmocka_unit_test(a_new_replica_raises_the_limit_immediately),
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),

@@ -147,11 +147,11 @@ void node_use_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceS
 	take_basis(svc, d, from, listed);
 	if (!listed)
 		return;
-	take_table_bases(svc, d);
 	if (d->summed_in)
 		follow_report(&svc_pool(svc, d->summed_in)->extents, d, from);
 	use_list_set(&d->uses, from->nodes, from->n_nodes);
 	enter_stale(svc, d, true);
+	take_table_bases(svc, d); /* last, because it may recount */
 }
 
 static void sum_in(struct mdm_service *svc, struct svc_dev *d, uint64_t pool)

@@ -141,16 +141,20 @@ void node_use_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceS
 {
 	/* The slow report has all nodes; without any a device in use sent the short one. */
 	bool listed = from->n_nodes || !svc_mirrored_bytes(from);
+	bool stays_stale = d->list_basis.stale && d->stale_share;
 
-	if (listed)
+	if (listed && !d->stale_share)
 		enter_stale(svc, d, false);
 	take_basis(svc, d, from, listed);
 	if (!listed)
 		return;
 	if (d->summed_in)
 		follow_report(&svc_pool(svc, d->summed_in)->extents, d, from);
+	if (d->summed_in && stays_stale)
+		follow_report(&svc_pool(svc, d->summed_in)->stale_extents, d, from);
 	use_list_set(&d->uses, from->nodes, from->n_nodes);
-	enter_stale(svc, d, true);
+	if (!stays_stale)
+		enter_stale(svc, d, true);
 	take_table_bases(svc, d); /* last, because it may recount */
 }
 

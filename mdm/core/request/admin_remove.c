@@ -180,14 +180,24 @@ bool admin_remove_takes_room(const Pb__Command *cmd)
 	return !cmd->remove->force && holds_replicas(cmd->remove);
 }
 
+static bool is_down(const struct mdm_state *st, const Pb__CmdRemove *c)
+{
+	if (c->kind == PB__KIND__KIND_SDS)
+		return !mdm_sds(st, c->id)->up;
+	return !mdm_device_usable(st, mdm_device(st, c->id));
+}
+
 void admin_remove_applied(struct svc_call *call)
 {
 	const Pb__CmdRemove *c = call->cmd->remove;
-	const char *note = "";
+	const struct mdm_state *st = call->svc->st;
+	char note[200] = "";
 
-	if (holds_replicas(c) && mdm_find(call->svc->st, (int)c->kind, c->id))
-		note = "draining its replicas first; see `ashlar rebuild list` for "
-		       "progress, or stop with --cancel";
+	if (holds_replicas(c) && mdm_find(st, (int)c->kind, c->id))
+		snprintf(note, sizeof(note),
+			 "%s; see `ashlar rebuild list` for progress, or stop with --cancel",
+			 is_down(st, c) ? "it is down, so its replicas are first rebuilt elsewhere"
+					: "draining its replicas first");
 	svc_admin_answer(call, note);
 }
 

@@ -96,6 +96,7 @@ static void a_removal_that_was_taken_back_does_not_end_late(void **state)
 /* Nobody waits for one that is down: its copies are made anew at once. */
 static void a_dead_server_goes_without_grace(void **state)
 {
+	struct desk_client *cli;
 	struct desk d;
 	unsigned built = 0;
 
@@ -103,7 +104,9 @@ static void a_dead_server_goes_without_grace(void **state)
 	desk_volume(&d, NULL);
 	desk_servers[3].alive = false;
 	desk_pass(&d, 3000);
-	assert_int_equal(remove_object(&d.c, PB__KIND__KIND_SDS, d.c.sds[3], false), 0);
+	cli = desk_client(&d, "cli", 55, 56);
+	assert_int_equal(remove_by_hand(&d, cli, PB__KIND__KIND_SDS, d.c.sds[3]), 0);
+	assert_non_null(strstr(cli->reply->admin->note, "it is down, so its replicas are first"));
 	for (unsigned i = 0; i < 100; i++) {
 		desk_pass(&d, 100);
 		primaries_work(&d, &built);

@@ -372,7 +372,9 @@ static void a_device_sheds_no_shards_to_servers_that_all_have_one(void **state)
 /* Half of the PGs lack a replica. Of 600 chunks, the 300 of the others are mirrors again. */
 static void the_usage_is_right_while_only_redundant_pgs_have_unsealed(void **state)
 {
+	struct desk_server *back = &desk_servers[0];
 	struct seal_desk s;
+	bool known;
 
 	seal_open_sealed(&s, 4);
 	seal_pool(&s)->rebuild_grace_ms = 3600000;
@@ -388,6 +390,22 @@ static void the_usage_is_right_while_only_redundant_pgs_have_unsealed(void **sta
 	assert_int_equal(seal_set_code(&s, "off", false), 0);
 	seal_kill(&s, 0);
 	seal_pass(&s, 2000);
+	assert_in_range(ledger_account(s.d.svc, seal_pool(&s)).used / MIB, 299, 301);
+
+	/* The server returns with stubs alone, and is no primary during its resync. */
+	back->process = 900;
+	back->stats.used = 0;
+	back->stats.stubs = 300;
+	back->stats.incarnation = 2;
+	s.report[0].n_uses = 0;
+	assert_int_equal(desk_register(&s.d, back), 0);
+	assert_int_equal(desk_open_device(&s.d, back, s.d.c.dev[0], 2), 0);
+	for (unsigned t = 0; t < 20; t++) {
+		for (unsigned i = 0; i < 4; i++)
+			s.report[i].as_of = s.d.c.st->version;
+		desk_pass(&s.d, 100);
+	}
+	assert_true(ctl_pool_used(s.d.svc, s.d.c.pool, &known) > 320 * MIB);
 	assert_in_range(ledger_account(s.d.svc, seal_pool(&s)).used / MIB, 299, 301);
 	desk_close(&s.d);
 }

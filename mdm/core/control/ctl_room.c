@@ -15,12 +15,19 @@
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/repair_int.h"
 
-#define SIZES_MS 60000	 /* sizes are forgotten so long after the last one has grown */
+#define SIZES_MS 60000	 /* a size is forgotten so long after it has last grown */
 #define FULL_MS 30000	 /* until a copy that returned is tried again where it had no room */
 #define REFUSED_MS 60000 /* without a refusal: there is room again */
 #define STUCK_MS 4000	 /* without a place for a copy: worth an event */
 
 /* ---------------------------------------------------------------- for copies */
+
+static uint64_t recorded_size(const struct svc_pool *p, uint64_t pg, uint64_t now)
+{
+	if (now >= (uintptr_t)ash_htab_get(&p->size_deadlines, pg + 1))
+		return 0;
+	return (uintptr_t)ash_htab_get(&p->sizes, pg + 1);
+}
 
 void room_refused(struct mdm_service *svc, const Pb__PgChange *c)
 {
@@ -33,9 +40,10 @@ void room_refused(struct mdm_service *svc, const Pb__PgChange *c)
 
 	/* A refusal at the start of a resync names only one chunk, and must not keep old sizes
 	 * alive. */
-	if (bytes > (uintptr_t)ash_htab_get(&p->sizes, c->pg + 1)) {
-		p->sizes_ns = svc_now(svc);
-		if (ash_htab_put(&p->sizes, c->pg + 1, (void *)(uintptr_t)bytes))
+	if (bytes > recorded_size(p, c->pg, svc_now(svc))) {
+		p->sizes_ns = svc_now(svc) + SIZES_MS * SVC_MS;
+		if (ash_htab_put(&p->sizes, c->pg + 1, (void *)(uintptr_t)bytes) ||
+		    ash_htab_put(&p->size_deadlines, c->pg + 1, (void *)(uintptr_t)p->sizes_ns))
 			abort();
 	}
 	dev->stats.free = 0; /* until the next heartbeat */
@@ -48,15 +56,17 @@ void room_refused(struct mdm_service *svc, const Pb__PgChange *c)
 
 void room_forget(struct svc_pool *p, uint64_t now)
 {
-	if (p->sizes.count && now - p->sizes_ns >= SIZES_MS * SVC_MS)
-		ash_htab_done(&p->sizes);
+	if (!p->sizes.count || now < p->sizes_ns)
+		return;
+	ash_htab_done(&p->sizes);
+	ash_htab_done(&p->size_deadlines);
 }
 
 uint64_t room_of_copy(const struct repair *r, const struct mdm_row *row)
 {
 	const struct svc_pool *p = svc_pool(r->svc, r->pool->id);
 	uint64_t pg = (uint64_t)(row - mdm_rows(r->svc->st, r->pool->id)->row);
-	uint64_t told = (uintptr_t)ash_htab_get(&p->sizes, pg + 1);
+	uint64_t told = recorded_size(p, pg, r->now);
 
 	return told > r->copy_bytes ? told : r->copy_bytes;
 }

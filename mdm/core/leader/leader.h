@@ -316,8 +316,8 @@ struct svc_pool {
 	bool full_told;
 	uint64_t latency_event_ns; /* latency_reports.c: its next event waits until then */
 	/* Groups for which some device had no room lately: bytes of a copy, by number + 1. */
-	struct ash_htab sizes;
-	uint64_t sizes_ns;
+	struct ash_htab sizes, size_deadlines;
+	uint64_t sizes_ns; /* the latest of those deadlines */
 	uint64_t stuck_ns; /* since when there is no place for some copies; 0 = there is */
 	bool stuck_told;
 	uint32_t stuck;	    /* groups with one copy and no device that can take another */

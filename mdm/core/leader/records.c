@@ -66,6 +66,7 @@ void svc_forget_records(struct mdm_service *svc)
 	for (at = 0; (pool = ash_htab_next(&svc->pools, &at, NULL));) {
 		free(pool->target);
 		ash_htab_done(&pool->sizes);
+		ash_htab_done(&pool->size_deadlines);
 		ash_htab_done(&pool->extents);
 		ash_htab_done(&pool->stale_extents);
 		ash_htab_done(&pool->table_basis.mapped);

@@ -339,7 +339,7 @@ static void the_size_of_a_refused_replica_expires_despite_other_refusals(void **
 		other++;
 	assert_true(says_no_room(&d, pg, 950ull << 20));
 	for (unsigned i = 0; i < 3; i++) {
-		assert_true(says_no_room(&d, other, 1 << 20));
+		assert_true(says_no_room(&d, other, (i + 1) << 20));
 		desk_pass(&d, 19000);
 		assert_int_equal(builds(row(&d, pg)), 0);
 	}

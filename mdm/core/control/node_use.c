@@ -112,8 +112,13 @@ static void take_basis(struct mdm_service *svc, struct svc_dev *d, const Pb__Dev
 	d->total_basis.arrived = MIN(from->arrived_bytes, d->total_basis.bytes);
 	d->total_basis.stale = d->stale_share;
 	d->basis_reported = from->pg_count;
-	if (listed)
+	if (listed) {
+		uint64_t unlisted = MIN(from->unlisted_bytes, d->total_basis.arrived);
+
 		d->list_basis = d->total_basis;
+		d->list_basis.bytes -= unlisted;
+		d->list_basis.arrived -= unlisted;
+	}
 	enter_bases(svc, d, add_basis);
 }
 

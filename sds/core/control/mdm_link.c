@@ -452,6 +452,21 @@ static void put_speeds(const struct sds_dev *dev, Pb__DeviceStats *d)
 	d->link_mbit = dev->s->cfg.link_mbit;
 }
 
+static void put_nodes(struct sds_dev *dev, struct beat *b, Pb__DeviceStats *d,
+		      const struct sds_store_stats *st, bool slow)
+{
+	size_t first = b->n_nodes;
+
+	if (slow) {
+		sds_store_node_use(dev->store, put_node, b);
+		dev->listed = st->used;
+	} else if (used_moved(dev, st)) {
+		list_soon(dev->s);
+	}
+	space_omit_replaced(dev, d, b->n_nodes > first ? &b->node[first] : NULL,
+			    b->n_nodes - first);
+}
+
 static void put_devices(struct sds *s, struct beat *b, bool slow)
 {
 	size_t count = 0;
@@ -524,12 +539,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->rebalance_bytes = dev->moved_blocks[SDS_PACE_REBALANCE] * ASH_BLOCK_BYTES;
 		b->devs[b->n_devs] = d;
 		b->first_node[b->n_devs++] = b->n_nodes;
-		if (slow) {
-			sds_store_node_use(dev->store, put_node, b);
-			dev->listed = st.used;
-		} else if (used_moved(dev, &st)) {
-			list_soon(s);
-		}
+		put_nodes(dev, b, d, &st, slow);
 	}
 	b->first_node[b->n_devs] = b->n_nodes;
 	if (b->n_devs)

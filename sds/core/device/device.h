@@ -285,6 +285,9 @@ void space_strays_kept(struct sds_dev *dev, uint64_t extents, bool first);
 bool space_shards_at_limit(const struct sds_dev *dev);
 /* Says what @stats->used stands for. */
 void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats);
+/* Removes the replaced replicas of a hung device from the stubs of that report, and from @nodes. */
+void space_omit_replaced(const struct sds_dev *dev, Pb__DeviceStats *stats, Pb__NodeUse *nodes,
+			 size_t count);
 void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply);
 /* Pure. Extents of a device that are the pool's spare. */
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct);

@@ -326,8 +326,22 @@ void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats)
 	if (dev_answers(dev))
 		strays = MAX(strays, unswept);
 	else
-		stats->arrived_bytes += unswept * ASH_CHUNK_BYTES;
+		stats->unlisted_bytes = unswept * ASH_CHUNK_BYTES;
+	stats->arrived_bytes += stats->unlisted_bytes;
 	stats->stray_bytes = strays * ASH_CHUNK_BYTES;
+}
+
+void space_omit_replaced(const struct sds_dev *dev, Pb__DeviceStats *stats, Pb__NodeUse *nodes,
+			 size_t count)
+{
+	uint64_t held = stats->held_replicas, all = held + dev->space.unswept_parts;
+
+	if (dev_answers(dev) || held == all)
+		return;
+	stats->stubs = stats->stubs * held / all;
+	/* The leader takes a report without nodes for a short one. */
+	for (size_t i = 0; i < count; i++)
+		nodes[i].extents = MAX(nodes[i].extents * held / all, 1U);
 }
 
 /* The reactors of an SDS share no counters, so each gets an equal part. */

@@ -12,12 +12,12 @@
 #define SDSS 5
 #define NODES 12
 
-static void report_use(struct desk *d, unsigned server, uint64_t device, Pb__NodeUse *uses,
-		       size_t count)
+static void report_with(struct desk *d, unsigned server, Pb__DeviceStats stats, Pb__NodeUse *uses,
+			size_t count)
 {
 	Pb__Request req = PB__REQUEST__INIT;
 	Pb__Heartbeat hb = PB__HEARTBEAT__INIT;
-	Pb__DeviceStats stats = PB__DEVICE_STATS__INIT, *devices = &stats;
+	Pb__DeviceStats *devices = &stats;
 	Pb__NodeUse *list[NODES];
 	uint8_t process[16];
 
@@ -25,7 +25,6 @@ static void report_use(struct desk *d, unsigned server, uint64_t device, Pb__Nod
 		list[i] = &uses[i];
 		stats.used += uses[i].extents * MIB;
 	}
-	stats.device = device;
 	stats.free = 1024 * MIB - stats.used;
 	stats.nodes = list;
 	stats.n_nodes = count;
@@ -36,6 +35,15 @@ static void report_use(struct desk *d, unsigned server, uint64_t device, Pb__Nod
 	req.r_case = PB__REQUEST__R_HEARTBEAT;
 	req.heartbeat = &hb;
 	assert_int_equal(desk_ask(desk_servers[server].c, &req), 0);
+}
+
+static void report_use(struct desk *d, unsigned server, uint64_t device, Pb__NodeUse *uses,
+		       size_t count)
+{
+	Pb__DeviceStats stats = PB__DEVICE_STATS__INIT;
+
+	stats.device = device;
+	report_with(d, server, stats, uses, count);
 }
 
 static unsigned below(uint64_t *seed, unsigned limit)
@@ -84,17 +92,23 @@ static double expected_size(struct desk *d, uint64_t node)
 	return MAX(size, all / share) * MDM_PG_MAX;
 }
 
+static uint64_t allocated(struct desk *d, uint64_t node)
+{
+	struct ash_htab by_node = {0};
+	uint64_t bytes = 0;
+
+	assert_int_equal(ash_htab_put(&by_node, node, &bytes), 0);
+	room_allocated(d->svc, 0, &by_node);
+	ash_htab_done(&by_node);
+	return bytes;
+}
+
 static void expect_sums(struct desk *d)
 {
 	for (uint64_t node = 1000; node < 1000 + NODES; node++) {
-		struct ash_htab by_node = {0};
-		double expected = expected_size(d, node);
-		uint64_t bytes = 0;
+		uint64_t expected = (uint64_t)expected_size(d, node);
 
-		assert_int_equal(ash_htab_put(&by_node, node, &bytes), 0);
-		room_allocated(d->svc, 0, &by_node);
-		ash_htab_done(&by_node);
-		assert_in_range(bytes + SDSS, (uint64_t)expected, (uint64_t)expected + 2ull * SDSS);
+		assert_in_range(allocated(d, node) + SDSS, expected, expected + 2ull * SDSS);
 	}
 }
 
@@ -135,6 +149,33 @@ static void sums_follow_reports_and_devices(void **state)
 	assert_int_equal(remove_object(&d.c, PB__KIND__KIND_DEVICE, d.c.dev[1], true), 0);
 	assert_null(mdm_device(d.c.st, d.c.dev[1]));
 	churn(&d, &seed);
+	desk_close(&d);
+}
+
+/* Two layers of 300 MiB. The third disk hung before the second was written, and was replaced. */
+static void a_hung_device_does_not_shrink_the_layers_that_it_lacks(void **state)
+{
+	Pb__NodeUse uses[2] = {PB__NODE_USE__INIT, PB__NODE_USE__INIT};
+	Pb__DeviceStats stats = PB__DEVICE_STATS__INIT;
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	uses[0].node = 1000;
+	uses[1].node = 1001;
+	uses[0].extents = uses[1].extents = 300;
+	stats.pg_count = stats.held_replicas = 128;
+	for (unsigned i = 0; i < 2; i++) {
+		stats.device = d.c.dev[i];
+		report_with(&d, i, stats, uses, 2);
+	}
+	stats.device = d.c.dev[2];
+	stats.held_replicas = 0;
+	stats.used = stats.arrived_bytes = stats.unlisted_bytes = 199 * MIB;
+	uses[0].extents = 1;
+	report_with(&d, 2, stats, uses, 1);
+	assert_int_equal(allocated(&d, 1000) / MIB, 300);
+	assert_int_equal(allocated(&d, 1001) / MIB, 300);
 	desk_close(&d);
 }
 
@@ -364,6 +405,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(sums_follow_reports_and_devices),
+		cmocka_unit_test(a_hung_device_does_not_shrink_the_layers_that_it_lacks),
 		cmocka_unit_test(a_vtree_is_charged_for_its_current_size),
 		cmocka_unit_test(reversing_a_cancellation_needs_space),
 		cmocka_unit_test(the_source_stays_charged_while_reports_lag),

@@ -189,6 +189,28 @@ static void a_restarted_device_does_not_take_its_replicas_for_strays(void **stat
 	side_free(x);
 }
 
+static void a_hung_device_lists_only_the_replicas_that_it_still_holds(void **state)
+{
+	struct side *x = side_with_spare();
+
+	x->dev.parts = 1;
+	x->dev.space.unswept_parts = 3;
+	for (unsigned hangs = 0; hangs < 2; hangs++) {
+		Pb__NodeUse nodes[2] = {{.extents = 38}, {.extents = 2}};
+		Pb__DeviceStats stats;
+
+		x->dev.hangs = hangs;
+		stats = report_of(x, 40);
+		stats.stubs = 100;
+		space_omit_replaced(&x->dev, &stats, nodes, 2);
+		assert_int_equal(stats.unlisted_bytes, hangs ? 30 * ASH_CHUNK_BYTES : 0);
+		assert_int_equal(stats.stubs, hangs ? 25 : 100);
+		assert_int_equal(nodes[0].extents, hangs ? 9 : 38);
+		assert_int_equal(nodes[1].extents, hangs ? 1 : 2);
+	}
+	side_free(x);
+}
+
 static void the_replaced_replicas_of_a_hung_device_are_not_data(void **state)
 {
 	struct side *x = side_with_spare();
@@ -633,6 +655,7 @@ int main(void)
 		cmocka_unit_test(the_extents_of_a_departed_replica_count_as_free_until_they_are),
 		cmocka_unit_test(leftovers_that_must_stay_are_neither_data_nor_about_to_be_freed),
 		cmocka_unit_test(a_restarted_device_does_not_take_its_replicas_for_strays),
+		cmocka_unit_test(a_hung_device_lists_only_the_replicas_that_it_still_holds),
 		cmocka_unit_test(the_replaced_replicas_of_a_hung_device_are_not_data),
 		cmocka_unit_test(a_rebuild_uses_the_spare_before_the_ledger_says_so),
 		cmocka_unit_test(a_new_replica_raises_the_limit_immediately),

@@ -156,8 +156,10 @@ def test_the_formats_agree_and_describe_their_libraries(portable, tmp_path):
     assert sh("sha256sum --check SHA256SUMS", cwd=portable).count(": OK") == len(list(portable.iterdir())) - 1 >= 4
     sh(f"""mkdir tar deb rpm; tar -xf {portable}/*.tar.gz -C tar --strip-components=1; dpkg-deb -x {portable}/*.deb deb
         rpm2cpio {portable}/*.rpm | cpio -idm --quiet -D rpm
-        for other in deb rpm; do for top in usr etc; do diff -r --no-dereference tar/$top $other/$top; done; done""",
-       cwd=tmp_path)
+        for other in deb rpm; do
+            grep -x "[0-9.]*-1 $other" $other/usr/lib/ashlar/release; rm $other/usr/lib/ashlar/release
+            for top in usr etc; do diff -r --no-dereference tar/$top $other/$top; done
+        done""", cwd=tmp_path)
     with tarfile.open(next(portable.glob("*.tar.gz"))) as archive:
         assert {(member.uid, member.mode) for member in archive if not member.issym()} == {(0, 0o644), (0, 0o755)}
     usr = tmp_path / "tar/usr"

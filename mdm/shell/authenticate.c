@@ -80,6 +80,12 @@ static struct ash_error verify_certificate(struct shell_peer *p)
 	return ash_error_ok();
 }
 
+/* The leader revokes a removed SDS or SDC only on its next pass. */
+static bool is_removed(const struct mdm_state *st, const Pb__Credential *c)
+{
+	return c->attached && mdm_security_mode(st) && !mdm_credential_object(st, c);
+}
+
 static struct ash_error check_enrolled(const struct mdm_shell *sh, const struct ash_identity *peer)
 {
 	const Pb__Credential *c = mdm_credential_by_key(sh->st, peer->key);
@@ -91,8 +97,9 @@ static struct ash_error check_enrolled(const struct mdm_shell *sh, const struct 
 	if (!c && sh->svc && sh->svc->restoration &&
 	    (peer->kind == ASH_ID_SDS || peer->kind == ASH_ID_SDC))
 		return ash_error_ok();
-	if (peer->kind == ASH_ID_MDM ? shell_admit_member((void *)sh, peer, 0)
-				     : c && !c->revoked && c->kind == peer->kind)
+	if (peer->kind == ASH_ID_MDM
+		    ? shell_admit_member((void *)sh, peer, 0)
+		    : c && !c->revoked && c->kind == peer->kind && !is_removed(sh->st, c))
 		return ash_error_ok();
 	return ash_error_make(ASH_E_DENIED,
 			      "the credentials of %s \"%s\" are %s; enrol again with a token from"

@@ -198,6 +198,7 @@ def test_clients_move_to_their_own_credentials(secure, tmp_path):
         secret_file(homes[0] / "join-token", token(c, "sdc", "--name", "host"))
         wait_until("both to switch", 20, lambda: logged("reconnecting with new credentials"))
     c.ashlar("sdc", "remove", "--sdc", "host")
+    refused(run_as(c, homes[0] / "credentials", "status"), "are revoked")
     wait_until("the revocation", 20, lambda: states(c, "host") == ["revoked"])
 
 

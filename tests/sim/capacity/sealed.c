@@ -150,7 +150,8 @@ static bool fits_without_unit_of(struct capacity *k, const struct sim_sds *s)
 	unsigned sdss = 0;
 
 	for (unsigned i = 0; i < shape->sdss; i++)
-		sdss |= (unsigned)(shape->fault_set_of[i] == shape->fault_set_of[s->index]) << i;
+		if (shape->fault_set_of[i] == shape->fault_set_of[s->index])
+			sdss |= 1U << i;
 	return capacity_fits_without(k, 0, sdss);
 }
 

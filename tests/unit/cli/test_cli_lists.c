@@ -17,28 +17,30 @@
 
 #define VOLUMES 30000u
 #define CLIENTS 100u
-#define SPENT_MAX 15 /* seconds of CPU; one row through all others takes minutes */
+#define GROWTH_MAX 30 /* of the CPU time, for ten times the volumes; quadratic would be 100 */
+
+static unsigned volumes;
 
 /* In no order: numbers of volumes go round by steps that have no factor in common with their count.
  */
 static uint64_t shuffled(size_t i)
 {
-	return i * 7919 % VOLUMES;
+	return i * 7919 % volumes;
 }
 
 static void fill_map(Pb__Map *map)
 {
-	Pb__Volume *volume = ash_xcalloc(VOLUMES, sizeof(*volume));
+	Pb__Volume *volume = ash_xcalloc(volumes, sizeof(*volume));
 	Pb__Sdc *sdc = ash_xcalloc(CLIENTS, sizeof(*sdc));
-	Pb__Mapping *mapping = ash_xcalloc(VOLUMES, sizeof(*mapping));
+	Pb__Mapping *mapping = ash_xcalloc(volumes, sizeof(*mapping));
 	static Pb__Limits limits = PB__LIMITS__INIT;
 
 	limits.iops = 500;
 	pb__map__init(map);
-	map->volumes = ash_xcalloc(VOLUMES, sizeof(*map->volumes));
-	map->mappings = ash_xcalloc(VOLUMES, sizeof(*map->mappings));
+	map->volumes = ash_xcalloc(volumes, sizeof(*map->volumes));
+	map->mappings = ash_xcalloc(volumes, sizeof(*map->mappings));
 	map->sdcs = ash_xcalloc(CLIENTS, sizeof(*map->sdcs));
-	for (size_t i = 0; i < VOLUMES; i++) {
+	for (size_t i = 0; i < volumes; i++) {
 		uint64_t n = shuffled(i);
 
 		pb__volume__init(map->volumes[map->n_volumes++] = &volume[i]);
@@ -62,7 +64,7 @@ static void fill_map(Pb__Map *map)
 
 static void drop_map(Pb__Map *map)
 {
-	for (size_t i = 0; i < VOLUMES; i++)
+	for (size_t i = 0; i < volumes; i++)
 		free(map->volumes[i]->name);
 	for (size_t i = 0; i < CLIENTS; i++)
 		free(map->sdcs[i]->name);
@@ -76,10 +78,10 @@ static void drop_map(Pb__Map *map)
 
 static void fill_status(Pb__QueryReply *q)
 {
-	Pb__VolumeUse *use = ash_xcalloc(VOLUMES, sizeof(*use));
+	Pb__VolumeUse *use = ash_xcalloc(volumes, sizeof(*use));
 
-	q->volumes = ash_xcalloc(VOLUMES, sizeof(*q->volumes));
-	for (size_t i = 0; i < VOLUMES; i++) {
+	q->volumes = ash_xcalloc(volumes, sizeof(*q->volumes));
+	for (size_t i = 0; i < volumes; i++) {
 		pb__volume_use__init(q->volumes[q->n_volumes++] = &use[i]);
 		use[i].volume = 1000 + shuffled(i);
 		use[i].allocated = shuffled(i) << 20;
@@ -115,7 +117,7 @@ static Pb__Reply *call(const struct ash_mgmt_opts *opts, Pb__Request *req, bool 
 	return copy;
 }
 
-static json_t *list(const char *noun, const char *key)
+static json_t *list_of(unsigned count, const char *noun, const char *key, clock_t *ret_spent)
 {
 	char *argv[] = {(char *)"ashlar", (char *)noun, (char *)"list", (char *)"--json", NULL};
 	size_t size = 0;
@@ -124,14 +126,26 @@ static json_t *list(const char *noun, const char *key)
 	json_t *all, *rows;
 	clock_t begun = clock();
 
+	volumes = count;
 	cli_call = call;
 	assert_int_equal(cli_run(4, argv, out), 0);
-	assert_true((clock() - begun) / CLOCKS_PER_SEC < SPENT_MAX);
+	*ret_spent = clock() - begun;
 	fclose(out);
 	all = json_loads(text, 0, NULL);
 	free(text);
 	rows = json_incref(json_object_get(all, key));
 	json_decref(all);
+	return rows;
+}
+
+static json_t *list(const char *noun, const char *key)
+{
+	clock_t small, large;
+	json_t *rows;
+
+	json_decref(list_of(VOLUMES / 10, noun, key, &small));
+	rows = list_of(VOLUMES, noun, key, &large);
+	assert_in_range(large, 0, small * GROWTH_MAX);
 	return rows;
 }
 

@@ -9,7 +9,9 @@
 
 static const Pb__HeartbeatReply *told(unsigned server)
 {
-	return desk_servers[server].c->reply->heartbeat;
+	const Pb__Reply *last = desk_servers[server].c->reply;
+
+	return last->r_case == PB__REPLY__R_HEARTBEAT ? last->heartbeat : NULL;
 }
 
 /* The SDSs in @late, a bit each, answer no round. */

@@ -726,6 +726,12 @@ static void asker_init(struct asker *a, struct sds *s)
 	ash_list_init(&s->devs);
 }
 
+static void asker_done(struct sds *s)
+{
+	allowance_free(s);
+	ash_map_free(s->map);
+}
+
 /* Return: the clients were counted. @turn_ms: the last turn took so long, @worst_ms: one before. */
 static bool next_beat(struct asker *a, struct sds *s, uint32_t turn_ms, uint32_t worst_ms)
 {
@@ -752,7 +758,7 @@ static void test_long_turns_are_not_the_clients(void **state)
 	/* Who is always busy counts all the same. */
 	for (unsigned i = 0; i < 10; i++)
 		assert_true(next_beat(&a, s, 1, 80));
-	ash_map_free(s->map);
+	asker_done(s);
 	free(s);
 }
 
@@ -771,8 +777,7 @@ static void test_an_awaited_round_is_answered_at_once(void **state)
 	assert_true(s->report_due);
 	next_beat(&a, s, 1, 1);
 	assert_false(s->report_due);
-	allowance_free(s);
-	ash_map_free(s->map);
+	asker_done(s);
 	free(s);
 }
 
@@ -802,7 +807,7 @@ static void test_many_clients_are_asked_often_at_first(void **state)
 	for (unsigned i = 0; i < 150; i++)
 		next_beat(&a, s, 1, 1);
 	assert_in_range(a.counts, 9, 10); /* in 30 s */
-	ash_map_free(s->map);
+	asker_done(s);
 	free(ses);
 	free(s);
 }
@@ -847,7 +852,7 @@ static void test_long_lists_of_volumes_are_told_seldom(void **state)
 		;
 	a.deaf = true; /* it may only be late, and all would make it later still */
 	assert_int_equal(lists_in(&a, s, 4), 0);
-	ash_map_free(s->map);
+	asker_done(s);
 	table_free(dev.store);
 	free(s);
 }

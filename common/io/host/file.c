@@ -19,12 +19,15 @@ int ash_file_read(const char *path, size_t max_bytes, uint8_t **ret_data, size_t
 	ash_auto_close int fd = strcmp(path, "-") ? open(path, O_RDONLY | O_CLOEXEC)
 						  : fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0);
 	uint8_t *data = NULL;
-	size_t bytes = 0;
+	size_t bytes = 0, room = 0;
 
 	if (fd < 0)
 		return -errno;
 	for (ssize_t n = 1; n; bytes += (size_t)n) {
-		data = ash_xrealloc(data, bytes + READ_BYTES);
+		if (room < bytes + READ_BYTES) {
+			room = 2 * bytes + READ_BYTES;
+			data = ash_xrealloc(data, room);
+		}
 		n = read(fd, data + bytes, READ_BYTES);
 		if (n < 0 || bytes + (size_t)n > max_bytes) {
 			int err = n < 0 ? -errno : -EFBIG;

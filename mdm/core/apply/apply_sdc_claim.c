@@ -4,6 +4,7 @@
 
 #include "common/base/uuid.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/state/index.h"
 
 static struct ash_error claim_check(const struct mdm_state *st, const void *body)
 {
@@ -32,7 +33,7 @@ static void claim_apply(struct mdm_state *st, const void *body, struct mdm_resul
 	if (!sdc->unclaimed) /* several processes share a GUID */
 		return;
 	sdc->unclaimed = false;
-	mdm_set_bytes(&sdc->guid, c->guid.data, c->guid.len);
+	mdm_set_uuid(st, PB__KIND__KIND_SDC, sdc, &c->guid);
 	mdm_touch(st, PB__KIND__KIND_SDC, sdc);
 	ash_uuid_format(c->guid.data, guid);
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "SDC_CLAIMED", PB__KIND__KIND_SDC, sdc->name,

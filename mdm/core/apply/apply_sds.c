@@ -11,6 +11,7 @@
 #include "mdm/core/apply/drills.h"
 #include "mdm/core/state/addresses.h"
 #include "mdm/core/state/data_keys.h"
+#include "mdm/core/state/index.h"
 
 #define SDS_PORT_DEFAULT 7072
 
@@ -285,7 +286,7 @@ static void register_apply(struct mdm_state *st, const void *body, struct mdm_re
 		mdm_fences_forget_sds(st, sds->id);
 		if (sds->reinstalling && !mdm_bytes_equal(&sds->uuid, &c->uuid))
 			change_identity(st, sds);
-		mdm_set_bytes(&sds->uuid, c->uuid.data, c->uuid.len);
+		mdm_set_uuid(st, PB__KIND__KIND_SDS, sds, &c->uuid);
 		mdm_set_bytes(&sds->session, c->session.data, c->session.len);
 	}
 	follow(st, sds, c);

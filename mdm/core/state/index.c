@@ -21,6 +21,8 @@ static const struct {
 	[MDM_DELETED_BY_VTREE] = {PB__KIND__KIND_DELETED_VOLUME, offsetof(Pb__Volume, vtree)},
 	[MDM_LAYERS_BY_VTREE] = {PB__KIND__KIND_LAYER, offsetof(Pb__Layer, vtree)},
 	[MDM_POOLS_BY_IS_TABLE] = {PB__KIND__KIND_POOL, 0},
+	[MDM_SDSS_BY_UUID] = {PB__KIND__KIND_SDS, 0},
+	[MDM_SDCS_BY_GUID] = {PB__KIND__KIND_SDC, 0},
 };
 
 /* The objects with one key, in id order. Never empty. */
@@ -34,6 +36,11 @@ uint64_t mdm_name_key(const char *name)
 	return ash_hash64(name, strlen(name));
 }
 
+uint64_t mdm_uuid_key(const ProtobufCBinaryData *uuid)
+{
+	return uuid->len ? ash_hash64(uuid->data, uuid->len) : 0;
+}
+
 static uint64_t key_of(enum mdm_index index, const void *obj)
 {
 	uint64_t key;
@@ -42,6 +49,10 @@ static uint64_t key_of(enum mdm_index index, const void *obj)
 		return ((const Pb__Pool *)obj)->table != NULL;
 	if (index == MDM_VOLUMES_BY_NAME)
 		return mdm_name_key(mdm_obj_name(defs[index].kind, obj));
+	if (index == MDM_SDSS_BY_UUID)
+		return mdm_uuid_key(&((const Pb__Sds *)obj)->uuid);
+	if (index == MDM_SDCS_BY_GUID)
+		return mdm_uuid_key(&((const Pb__Sdc *)obj)->guid);
 	memcpy(&key, (const char *)obj + defs[index].key_at, sizeof(key));
 	return key;
 }
@@ -154,6 +165,17 @@ void mdm_rename(struct mdm_state *st, int kind, void *obj, const char *name)
 	mdm_set_string((char **)(void *)((char *)obj + mdm_kind_info(kind)->name_at), name);
 	if (indexed)
 		insert(st, MDM_VOLUMES_BY_NAME, obj);
+}
+
+void mdm_set_uuid(struct mdm_state *st, int kind, void *obj, const ProtobufCBinaryData *uuid)
+{
+	bool sds = kind == PB__KIND__KIND_SDS;
+
+	assert(sds || kind == PB__KIND__KIND_SDC);
+	mdm_index_remove(st, kind, obj);
+	mdm_set_bytes(sds ? &((Pb__Sds *)obj)->uuid : &((Pb__Sdc *)obj)->guid, uuid->data,
+		      uuid->len);
+	mdm_index_add(st, kind, obj);
 }
 
 static bool is_exact(const struct mdm_state *st, enum mdm_index index)

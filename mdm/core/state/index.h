@@ -2,9 +2,9 @@
 /*
  * Indexes of the replicated state, and the log of what changed at which version.
  *
- * Both are derived: they are not part of a snapshot, and mdm_add(), mdm_touch(), mdm_rename() and
- * mdm_remove() maintain them. An indexed field other than the name never changes while its object
- * is in the state.
+ * Both are derived: they are not part of a snapshot, and mdm_add(), mdm_touch(), mdm_rename(),
+ * mdm_set_uuid() and mdm_remove() maintain them. No other indexed field changes while its object is
+ * in the state.
  */
 #ifndef ASHLAR_MDM_CORE_STATE_INDEX_H
 #define ASHLAR_MDM_CORE_STATE_INDEX_H
@@ -22,11 +22,14 @@ enum mdm_index {
 	MDM_DELETED_BY_VTREE,
 	MDM_LAYERS_BY_VTREE,
 	MDM_POOLS_BY_IS_TABLE, /* 1 for the tables of migrations, else 0 */
+	MDM_SDSS_BY_UUID,      /* by mdm_uuid_key() */
+	MDM_SDCS_BY_GUID,      /* likewise */
 	MDM_INDEXES
 };
 
-/* Different names can have the same key. */
+/* Different names or UUIDs can have the same key. */
 uint64_t mdm_name_key(const char *name);
+uint64_t mdm_uuid_key(const ProtobufCBinaryData *uuid);
 size_t mdm_index_count(const struct mdm_state *st, enum mdm_index index, uint64_t key);
 /* The objects with that key, in id order; NULL past the last. */
 void *mdm_index_at(const struct mdm_state *st, enum mdm_index index, uint64_t key, size_t at);
@@ -42,6 +45,9 @@ void *mdm_index_at(const struct mdm_state *st, enum mdm_index index, uint64_t ke
 
 /* Sets the name of an object, which need not be in the state yet. The caller touches it. */
 void mdm_rename(struct mdm_state *st, int kind, void *obj, const char *name);
+/* Changes the UUID of an SDS, or the GUID of an SDC, that is in the state. The caller touches it.
+ */
+void mdm_set_uuid(struct mdm_state *st, int kind, void *obj, const ProtobufCBinaryData *uuid);
 /* Whether the indexes list exactly the objects of the tables. */
 bool mdm_index_is_exact(const struct mdm_state *st);
 

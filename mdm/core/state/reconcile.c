@@ -155,7 +155,8 @@ static void resolve_duplicates(struct mdm_state *st)
 		Pb__Sds *first = mdm_find_sds_uuid(st, &sds->uuid);
 
 		if (first && first != sds)
-			mdm_set_bytes(&first->uuid, NULL, 0);
+			mdm_set_uuid(st, PB__KIND__KIND_SDS, first,
+				     &(ProtobufCBinaryData){0, NULL});
 	}
 }
 

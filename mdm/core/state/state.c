@@ -114,7 +114,9 @@ Pb__Mapping *mdm_find_mapping(const struct mdm_state *st, uint64_t volume, uint6
 
 Pb__Sdc *mdm_find_sdc_guid(const struct mdm_state *st, const ProtobufCBinaryData *guid)
 {
-	MDM_EACH(st, PB__KIND__KIND_SDC, Pb__Sdc, sdc)
+	uint64_t key = mdm_uuid_key(guid);
+
+	MDM_EACH_BY(st, MDM_SDCS_BY_GUID, key, Pb__Sdc, sdc)
 		if (guid->len && mdm_bytes_equal(&sdc->guid, guid))
 			return sdc;
 	return NULL;
@@ -122,7 +124,9 @@ Pb__Sdc *mdm_find_sdc_guid(const struct mdm_state *st, const ProtobufCBinaryData
 
 Pb__Sds *mdm_find_sds_uuid(const struct mdm_state *st, const ProtobufCBinaryData *uuid)
 {
-	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds)
+	uint64_t key = mdm_uuid_key(uuid);
+
+	MDM_EACH_BY(st, MDM_SDSS_BY_UUID, key, Pb__Sds, sds)
 		if (uuid->len && mdm_bytes_equal(&sds->uuid, uuid))
 			return sds;
 	return NULL;

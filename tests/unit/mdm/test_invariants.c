@@ -2,6 +2,7 @@
 /* The scan of the state's invariants finds damage, and an unsound state does not abort the MDM. */
 #include "cmd.h"
 #include "common/base/check.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/invariants.h"
 #include "mdm/core/state/operations.h"
 
@@ -110,6 +111,31 @@ static void an_unsound_state_still_applies_commands(void **state)
 	assert_broken("shared");
 }
 
+static void lookups_follow_a_changed_uuid(void **state)
+{
+	Pb__Sdc *sdc = mdm_sdc(c.st, mapping->sdc);
+	Pb__Sds *sds = mdm_sds(c.st, c.sds[0]);
+	uint8_t old_sds[16], old_sdc[16], changed[16];
+	COMMAND(cmd, claim, SdcClaim, SDC_CLAIM, CMD_SDC_CLAIM, sdc_claim);
+
+	uuid_of(100, old_sds);
+	uuid_of(2, old_sdc);
+	uuid_of(77, changed);
+	claim.guid = (ProtobufCBinaryData){16, changed};
+	assert_ptr_equal(mdm_find_sds_uuid(c.st, &(ProtobufCBinaryData){16, old_sds}), sds);
+	assert_ptr_equal(mdm_find_sdc_guid(c.st, &(ProtobufCBinaryData){16, old_sdc}), sdc);
+	mdm_set_uuid(c.st, PB__KIND__KIND_SDS, sds, &claim.guid);
+	sdc->unclaimed = true;
+	claim.sdc = sdc->id;
+	must(&c, &cmd);
+	assert_ptr_equal(mdm_find_sds_uuid(c.st, &claim.guid), sds);
+	assert_ptr_equal(mdm_find_sdc_guid(c.st, &claim.guid), sdc);
+	assert_null(mdm_find_sds_uuid(c.st, &(ProtobufCBinaryData){16, old_sds}));
+	assert_null(mdm_find_sdc_guid(c.st, &(ProtobufCBinaryData){16, old_sdc}));
+	sdc->guid.data[0]++;
+	assert_broken("mdm_index_is_exact");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -118,6 +144,7 @@ int main(void)
 		TEST(each_kind_of_damage_is_named),
 		TEST(damaged_server_records_are_named),
 		TEST(conflicting_operations_are_named),
+		TEST(lookups_follow_a_changed_uuid),
 		TEST(an_unsound_state_still_applies_commands),
 	};
 

@@ -462,10 +462,32 @@ static struct ash_error enrol_as_agent(const struct cli_args *a, struct local_se
 	return err;
 }
 
+static struct ash_error claim_server(const struct cli_args *a, struct local_server *s,
+				     const struct ash_token *token, Pb__AgentRole role,
+				     const struct ash_credentials *c)
+{
+	Pb__AgentRequest claim = PB__AGENT_REQUEST__INIT;
+	struct ash_error err;
+
+	claim.op = PB__AGENT_OP__AGENT_CLAIM;
+	claim.key = (ProtobufCBinaryData){sizeof(s->key), s->key};
+	err = send_as(a, s, c, &claim);
+	/* A removed MDM is revoked only after it has left Raft, perhaps since the first check. */
+	if (err.code == ASH_E_DENIED) {
+		struct ash_error unfit = check_enrolled(a, s, token, role);
+
+		if (unfit.code == ASH_E_EXISTS)
+			return unfit;
+	}
+	if (ash_failed(&err))
+		ash_error_wrap(&err,
+			       "with the credentials of ashlar-%s: ", ash_agent_role_name(role));
+	return err;
+}
+
 struct ash_error local_register(const struct cli_args *a, struct local_server *s,
 				const struct ash_token *token)
 {
-	Pb__AgentRequest claim = PB__AGENT_REQUEST__INIT;
 	struct ash_error err = ash_error_ok();
 
 	for (unsigned role = ASH_AGENT_ROLE(SDS); ash_agent_role_kind(role) && !ash_failed(&err);
@@ -473,17 +495,12 @@ struct ash_error local_register(const struct cli_args *a, struct local_server *s
 		err = check_enrolled(a, s, token, role);
 	if (!ash_failed(&err))
 		err = enrol_as_agent(a, s, token);
-	claim.op = PB__AGENT_OP__AGENT_CLAIM;
-	claim.key = (ProtobufCBinaryData){sizeof(s->key), s->key};
 	for (unsigned role = ASH_AGENT_ROLE(SDS); ash_agent_role_kind(role) && !ash_failed(&err);
 	     role++) {
 		struct ash_credentials *c = server_daemon_credentials(role);
 
 		if (c)
-			err = send_as(a, s, c, &claim);
-		if (ash_failed(&err))
-			ash_error_wrap(&err, "with the credentials of ashlar-%s: ",
-				       ash_agent_role_name(role));
+			err = claim_server(a, s, token, role, c);
 		ash_credentials_free(c);
 	}
 	return err;

@@ -160,7 +160,8 @@ struct going {
 static void add_device(struct mdm_service *svc, const Pb__Device *dev, struct going *g)
 {
 	const struct svc_dev *d = svc_dev(svc, dev->id);
-	const struct svc_pool *p = svc_pool(svc, dev->pool);
+	unsigned kind = mdm_device_usable(svc->st, dev) ? SVC_REBALANCE : SVC_REBUILD;
+	const struct svc_work *work = &svc_pool(svc, dev->pool)->work[kind];
 	uint32_t copies = groups_naming(svc, dev->id);
 	uint64_t bytes = d->had_groups ? d->had_bytes / d->had_groups * copies : 0;
 
@@ -169,8 +170,8 @@ static void add_device(struct mdm_service *svc, const Pb__Device *dev, struct go
 	g->gone += d->had_groups - copies;
 	g->bytes += bytes;
 	g->gone_bytes += d->had_bytes - bytes;
-	if (p->work[SVC_REBALANCE].left)
-		g->rate = progress_rate(&p->work[SVC_REBALANCE]);
+	if (work->left)
+		g->rate = progress_rate(work);
 }
 
 static void tell(Pb__QueryReply *q, const char *what, const char *name, const struct going *g)

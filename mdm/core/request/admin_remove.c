@@ -5,6 +5,7 @@
 
 #include "common/base/plural.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/apply/apply.h"
 #include "mdm/core/control/absence_check.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/sealing.h"
@@ -187,6 +188,17 @@ static bool is_down(const struct mdm_state *st, const Pb__CmdRemove *c)
 	return !mdm_device_usable(st, mdm_device(st, c->id));
 }
 
+static const char *removal_method(const struct mdm_state *st, const Pb__CmdRemove *c)
+{
+	if (!is_down(st, c))
+		return "draining its replicas first";
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (mdm_belongs(st, dev, (int)c->kind, c->id) && mdm_device_needed(st, dev))
+			return "it is down, and some of its PGs have no current replica online: keep "
+			       "its data and follow `ashlar status`";
+	return "it is down, so its replicas are first rebuilt elsewhere";
+}
+
 void admin_remove_applied(struct svc_call *call)
 {
 	const Pb__CmdRemove *c = call->cmd->remove;
@@ -196,8 +208,7 @@ void admin_remove_applied(struct svc_call *call)
 	if (holds_replicas(c) && mdm_find(st, (int)c->kind, c->id))
 		snprintf(note, sizeof(note),
 			 "%s; see `ashlar rebuild list` for progress, or stop with --cancel",
-			 is_down(st, c) ? "it is down, so its replicas are first rebuilt elsewhere"
-					: "draining its replicas first");
+			 removal_method(st, c));
 	svc_admin_answer(call, note);
 }
 

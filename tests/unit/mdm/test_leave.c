@@ -117,6 +117,44 @@ static void a_dead_server_goes_without_grace(void **state)
 	desk_close(&d);
 }
 
+static void the_removal_of_a_dead_server_has_the_rate_of_the_rebuild(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 5);
+	desk_volume(&d, NULL);
+	desk_servers[0].stats.device = d.c.dev[0];
+	desk_servers[0].stats.free = 1ULL << 30;
+	desk_servers[3].alive = false;
+	desk_pass(&d, 3000);
+	assert_int_equal(remove_object(&d.c, PB__KIND__KIND_SDS, d.c.sds[3], false), 0);
+	for (unsigned i = 0; i < 5; i++) {
+		desk_servers[0].stats.rebuild_bytes += 10 << 20;
+		desk_pass(&d, 1000);
+	}
+	assert_in_range(ask_work(&d, "removal").bytes_per_s, 9 << 20, 11 << 20);
+	desk_close(&d);
+}
+
+static void no_rebuild_is_promised_for_unavailable_pgs(void **state)
+{
+	unsigned first, second;
+	struct desk_client *cli;
+	struct desk d;
+
+	desk_cluster(&d, 5);
+	desk_volume(&d, NULL);
+	first = server_of(&d, row(&d, 0)->replica[0].device);
+	second = server_of(&d, row(&d, 0)->replica[1].device);
+	desk_servers[first].alive = desk_servers[second].alive = false;
+	desk_pass(&d, 10000);
+	cli = desk_client(&d, "cli", 55, 56);
+	assert_int_equal(remove_by_hand(&d, cli, PB__KIND__KIND_SDS, d.c.sds[first]), 0);
+	assert_non_null(strstr(cli->reply->admin->note, "keep its data"));
+	assert_non_null(strstr(cli->reply->admin->note, "--cancel"));
+	desk_close(&d);
+}
+
 static void a_fault_set_is_cleared(void **state)
 {
 	struct desk d;
@@ -414,6 +452,8 @@ int main(void)
 		cmocka_unit_test(who_stays_after_all_keeps_what_it_has),
 		cmocka_unit_test(a_removal_that_was_taken_back_does_not_end_late),
 		cmocka_unit_test(a_dead_server_goes_without_grace),
+		cmocka_unit_test(the_removal_of_a_dead_server_has_the_rate_of_the_rebuild),
+		cmocka_unit_test(no_rebuild_is_promised_for_unavailable_pgs),
 		cmocka_unit_test(a_fault_set_is_cleared),
 		cmocka_unit_test(a_disk_goes_when_its_neighbour_has_all),
 		cmocka_unit_test(a_disk_that_failed_goes_at_once),

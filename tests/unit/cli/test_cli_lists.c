@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-/* Lists of a large system: each row finds what belongs to it, and does not look through all others
- * for that. */
+/* Lists of a large system: each row finds what belongs to it. The argument is the number of
+ * volumes, for test_list_growth.py. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,18 +8,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include <cmocka.h>
 
 #include "cli/core/cli.h"
 #include "common/base/clean.h"
 
-#define VOLUMES 30000u
 #define CLIENTS 100u
-#define GROWTH_MAX 30 /* of the CPU time, for ten times the volumes; quadratic would be 100 */
 
-static unsigned volumes;
+static unsigned volumes = 30000; /* a multiple of CLIENTS */
 
 /* In no order: numbers of volumes go round by steps that have no factor in common with their count.
  */
@@ -117,35 +114,21 @@ static Pb__Reply *call(const struct ash_mgmt_opts *opts, Pb__Request *req, bool 
 	return copy;
 }
 
-static json_t *list_of(unsigned count, const char *noun, const char *key, clock_t *ret_spent)
+static json_t *list(const char *noun, const char *key)
 {
 	char *argv[] = {(char *)"ashlar", (char *)noun, (char *)"list", (char *)"--json", NULL};
 	size_t size = 0;
 	char *text = NULL;
 	FILE *out = open_memstream(&text, &size);
 	json_t *all, *rows;
-	clock_t begun = clock();
 
-	volumes = count;
 	cli_call = call;
 	assert_int_equal(cli_run(4, argv, out), 0);
-	*ret_spent = clock() - begun;
 	fclose(out);
 	all = json_loads(text, 0, NULL);
 	free(text);
 	rows = json_incref(json_object_get(all, key));
 	json_decref(all);
-	return rows;
-}
-
-static json_t *list(const char *noun, const char *key)
-{
-	clock_t small, large;
-	json_t *rows;
-
-	json_decref(list_of(VOLUMES / 10, noun, key, &small));
-	rows = list_of(VOLUMES, noun, key, &large);
-	assert_in_range(large, 0, small * GROWTH_MAX);
 	return rows;
 }
 
@@ -158,8 +141,8 @@ static void test_volumes(void **state)
 {
 	json_t *rows = list("volume", "volumes");
 
-	assert_int_equal(json_array_size(rows), VOLUMES);
-	for (size_t i = 0; i < VOLUMES; i++) {
+	assert_int_equal(json_array_size(rows), volumes);
+	for (size_t i = 0; i < volumes; i++) {
 		const json_t *row = json_array_get(rows, i);
 		char name[16], sdc[16];
 
@@ -184,7 +167,7 @@ static void test_clients(void **state)
 		const json_t *row = json_array_get(rows, i);
 
 		assert_int_equal(json_array_size(json_object_get(row, "volumes")),
-				 VOLUMES / CLIENTS);
+				 volumes / CLIENTS);
 		assert_int_equal((strtoull(text_in(row, "volumes", 0) + 1, NULL, 10)) % CLIENTS, i);
 		assert_int_equal(json_array_size(json_object_get(row, "limits")), i == 77);
 	}
@@ -196,11 +179,11 @@ static void test_mappings(void **state)
 {
 	json_t *rows = list("mapping", "mappings");
 
-	assert_int_equal(json_array_size(rows), VOLUMES);
+	assert_int_equal(json_array_size(rows), volumes);
 	json_decref(rows);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_volumes),
@@ -208,5 +191,7 @@ int main(void)
 		cmocka_unit_test(test_mappings),
 	};
 
+	if (argc > 1)
+		volumes = (unsigned)strtoul(argv[1], NULL, 10);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

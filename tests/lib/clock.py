@@ -1,13 +1,35 @@
 # SPDX-License-Identifier: MIT
 """Wrong wall clocks for daemons, through libfaketime. The host's clock is never set."""
 import contextlib
+import functools
 import glob
 import os
 import pathlib
+import subprocess
 from unittest import mock
 
 DAY = 86400
 YEAR = 365 * DAY
+
+
+def library():
+    path, = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    return path
+
+
+@functools.cache
+def shared_memory():
+    """The names of libfaketime's shared memory, and the process that keeps it until this one exits.
+
+    Otherwise the first process with the library owns it, and removes it on exit. A daemon that starts
+    just as that launcher exits then maps an empty file, and dies of SIGBUS.
+    """
+    # A killed process with the same pid may have left its files.
+    script = 'rm -f /dev/shm/{sem.faketime_sem,faketime_shm}_$$; LD_PRELOAD=$0 exec bash -c "$1"'
+    keeper = subprocess.Popen(["bash", "-c", script, library(), 'echo "$FAKETIME_SHARED"; read -r'],
+                              env={"PATH": os.environ["PATH"]}, text=True,
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    return keeper.stdout.readline().strip(), keeper
 
 
 class FakeClock:
@@ -25,10 +47,9 @@ class FakeClock:
     @contextlib.contextmanager
     def active(self, monotonic=False):
         """With `monotonic`, a step also moves the monotonic clock, and takes effect at once."""
-        library, = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-        env = {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library}".strip(),
+        env = {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library()}".strip(),
                "FAKETIME_TIMESTAMP_FILE": str(self.path), "FAKETIME_CACHE_DURATION": "1",
-               "FAKETIME_DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1", "FAKETIME_DISABLE_SHM": "1",
+               "FAKETIME_DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1", "FAKETIME_SHARED": shared_memory()[0],
                "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
         if monotonic:
             env |= {"FAKETIME_DONT_FAKE_MONOTONIC": "0", "FAKETIME_NO_CACHE": "1"}

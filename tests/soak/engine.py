@@ -163,14 +163,20 @@ class Soak:
         """
         self.log(f"  ashlar {' '.join(map(str, args))}")
         done = self.attempt(*args, **how)
-        if done.returncode == 3 and "mdm" in self.faults and re.search(UNKNOWN_OUTCOME, done.stderr):
-            self.log(f"  outcome unknown: {done.stderr.strip()}")
+        if self.outcome_is_unknown(done):
             if took_effect and took_effect():
                 return {}
             done = self.attempt(*args, **how)
             if done.returncode == 1 and re.search(ALREADY_DONE, done.stderr):
                 return {}
         return self.result(done, refusals)
+
+    def outcome_is_unknown(self, done):
+        """Only an MDM fault justifies that answer."""
+        unknown = done.returncode == 3 and "mdm" in self.faults and re.search(UNKNOWN_OUTCOME, done.stderr)
+        if unknown:
+            self.log(f"  outcome unknown: {done.stderr.strip()}")
+        return bool(unknown)
 
     def result(self, done, refusals=None):
         if done.returncode == 0:
@@ -184,6 +190,8 @@ class Soak:
     def must_refuse(self, pattern, *args, **how):
         self.log(f"  ashlar {' '.join(map(str, args))}  # must be refused")
         done = self.attempt(*args, **how)
+        if self.outcome_is_unknown(done):  # had it taken effect, the repeat would get another answer
+            done = self.attempt(*args, **how)
         self.expect(done.returncode == 1 and re.search(pattern, done.stderr), "refusal",
                     f"expected /{pattern}/ from {done.args[1:]}, got exit code {done.returncode}: {done.stderr}")
 

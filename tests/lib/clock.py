@@ -29,7 +29,9 @@ def shared_memory():
     keeper = subprocess.Popen(["bash", "-c", script, library(), 'echo "$FAKETIME_SHARED"; read -r'],
                               env={"PATH": os.environ["PATH"]}, text=True,
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    return keeper.stdout.readline().strip(), keeper
+    names = keeper.stdout.readline().strip()
+    assert names, "libfaketime has created no shared memory"
+    return names, keeper
 
 
 class FakeClock:

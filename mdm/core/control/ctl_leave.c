@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "mdm/core/control/ledger.h"
@@ -171,7 +172,7 @@ static void add_device(struct mdm_service *svc, const Pb__Device *dev, struct go
 	g->bytes += bytes;
 	g->gone_bytes += d->had_bytes - bytes;
 	if (work->left)
-		g->rate = progress_rate(work);
+		g->rate = MAX(g->rate, progress_rate(work));
 }
 
 static void tell(Pb__QueryReply *q, const char *what, const char *name, const struct going *g)

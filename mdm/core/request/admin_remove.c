@@ -190,13 +190,14 @@ static bool is_down(const struct mdm_state *st, const Pb__CmdRemove *c)
 
 static const char *removal_method(const struct mdm_state *st, const Pb__CmdRemove *c)
 {
-	if (!is_down(st, c))
-		return "draining its replicas first";
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (mdm_belongs(st, dev, (int)c->kind, c->id) && mdm_device_needed(st, dev))
-			return "it is down, and some of its PGs have no current replica online: keep "
-			       "its data and follow `ashlar status`";
-	return "it is down, so its replicas are first rebuilt elsewhere";
+		if (mdm_belongs(st, dev, (int)c->kind, c->id) && !mdm_device_usable(st, dev) &&
+		    mdm_device_needed(st, dev))
+			return "some of its PGs have no current replica online: keep its data and "
+			       "follow `ashlar status`";
+	return is_down(st, c) ? "it is down, so its replicas are first rebuilt elsewhere; keep its "
+				"data until the removal ends"
+			      : "draining its replicas first";
 }
 
 void admin_remove_applied(struct svc_call *call)

@@ -45,8 +45,7 @@ void *mdm_index_at(const struct mdm_state *st, enum mdm_index index, uint64_t ke
 
 /* Sets the name of an object, which need not be in the state yet. The caller touches it. */
 void mdm_rename(struct mdm_state *st, int kind, void *obj, const char *name);
-/* Changes the UUID of an SDS, or the GUID of an SDC, that is in the state. The caller touches it.
- */
+/* Changes the UUID of an SDS or SDC that is in the state. The caller touches it. */
 void mdm_set_uuid(struct mdm_state *st, int kind, void *obj, const ProtobufCBinaryData *uuid);
 /* Whether the indexes list exactly the objects of the tables. */
 bool mdm_index_is_exact(const struct mdm_state *st);

@@ -150,8 +150,27 @@ static void no_rebuild_is_promised_for_unavailable_pgs(void **state)
 	desk_pass(&d, 10000);
 	cli = desk_client(&d, "cli", 55, 56);
 	assert_int_equal(remove_by_hand(&d, cli, PB__KIND__KIND_SDS, d.c.sds[first]), 0);
-	assert_non_null(strstr(cli->reply->admin->note, "keep its data"));
+	assert_non_null(strstr(cli->reply->admin->note, "no current replica online"));
 	assert_non_null(strstr(cli->reply->admin->note, "--cancel"));
+	desk_close(&d);
+}
+
+static void no_drain_is_promised_for_the_failed_disk_of_a_running_server(void **state)
+{
+	struct desk_client *cli;
+	unsigned first;
+	struct desk d;
+
+	desk_cluster(&d, 5);
+	desk_volume(&d, NULL);
+	first = server_of(&d, row(&d, 0)->replica[0].device);
+	desk_servers[server_of(&d, row(&d, 0)->replica[1].device)].alive = false;
+	desk_pass(&d, 3000);
+	assert_int_equal(fail_device(&d.c, d.c.dev[first], 1), 0);
+	cli = desk_client(&d, "cli", 55, 56);
+	assert_int_equal(remove_by_hand(&d, cli, PB__KIND__KIND_SDS, d.c.sds[first]), 0);
+	assert_true(mdm_sds(d.c.st, d.c.sds[first])->up);
+	assert_non_null(strstr(cli->reply->admin->note, "no current replica online"));
 	desk_close(&d);
 }
 
@@ -454,6 +473,7 @@ int main(void)
 		cmocka_unit_test(a_dead_server_goes_without_grace),
 		cmocka_unit_test(the_removal_of_a_dead_server_has_the_rate_of_the_rebuild),
 		cmocka_unit_test(no_rebuild_is_promised_for_unavailable_pgs),
+		cmocka_unit_test(no_drain_is_promised_for_the_failed_disk_of_a_running_server),
 		cmocka_unit_test(a_fault_set_is_cleared),
 		cmocka_unit_test(a_disk_goes_when_its_neighbour_has_all),
 		cmocka_unit_test(a_disk_that_failed_goes_at_once),

@@ -125,6 +125,10 @@ class MixedCluster:
         self.plan.write_text(json.dumps({**json.loads(self.plan.read_text()), "bin": str(build)}))
         self.control("start", name)
 
+    def listens(self, name):
+        with socket.socket() as probe:
+            return probe.connect_ex((self.nodes[name]["ip"], self.nodes[name]["port"])) == 0
+
     def start(self, name, build=None):
         """Returns when an MDM or SDS has rejoined and caught up."""
         if self.nodes[name]["kind"] not in ("mdm", "sds"):
@@ -133,6 +137,7 @@ class MixedCluster:
         seen = self.ashlar("event", "list", "--limit", "1")["events"][-1]["seq"] if name.startswith("sds") else None
         self.launch(name, build or self.build[name])
         if seen is None:
+            wait_until(f"{name} to listen", 30, lambda: self.listens(name))  # it may be the only MDM
             index = self.mdms()[self.leader()]["applied"]
             self.ashlar("pool", "set-rebuild-policy", "--pool", "pool1", "--policy", "unlimited")
             wait_until(f"{name} to catch up", 30, lambda: self.mdms()[name]["applied"] > index)

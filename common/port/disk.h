@@ -62,6 +62,7 @@ struct ash_disk_ops {
  * @write_back: volatile cache: only FLUSH or FUA make a write durable.
  * @rotational: a hard disk: seeks are expensive.
  * @discards:   PUNCH and ZERO are worth trying.
+ * @punch_locks: a PUNCH blocks all other I/O until the file system has freed every fragment.
  * @deleted:    a file that was unlinked: its contents are lost when it is closed.
  * @appearance: another number whenever the host sees the disk anew since its last boot, as when it
  *              was pulled out and plugged in again: its cache has lost power then. 0: a file.
@@ -72,7 +73,7 @@ struct ash_disk_ops {
 struct ash_disk {
 	const struct ash_disk_ops *ops;
 	uint64_t bytes;
-	bool write_back, rotational, discards, deleted;
+	bool write_back, rotational, discards, punch_locks, deleted;
 	uint64_t appearance;
 	uint32_t inflight;
 	uint64_t completed;

@@ -116,6 +116,7 @@ static void detect_medium(struct disk *k, const struct stat *st)
 	k->d.rotational = queue_has(dev, "rotational") && !discards;
 	/* A preallocated file keeps its reservation. */
 	k->d.discards = k->block ? discards : st->st_blocks * 512 < st->st_size;
+	k->d.punch_locks = !k->block;
 }
 
 enum disk_cache disk_cache_of(dev_t dev)

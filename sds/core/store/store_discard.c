@@ -5,6 +5,10 @@
  * An extent is on the free stack only once its free record is durable. Allocation takes from the
  * top of the stack and discarding works up from the bottom, so the two meet only at the last
  * request, which an allocation then waits for. Progress is not recorded: every open starts over.
+ *
+ * A punch locks a file, and a file system may send its disk a synchronous discard per fragment:
+ * thousands for a merged range of random writes. A file therefore gets one extent per request, so
+ * that other I/O runs in between, and is judged slow by the time of the period's requests together.
  */
 #include <stdlib.h>
 
@@ -26,15 +30,16 @@ static void discard_done(struct ash_disk_op *d, int result)
 {
 	struct sds_store *s = d->owner;
 	struct sds_discard *dc = &s->discard;
-	uint64_t now = s->port->turn_ns;
+	uint64_t now = s->port->turn_ns, since;
 
 	if (sds_io_end(s, &dc->io))
 		return;
 	dc->inflight = false;
 	if (result == -ENODEV) /* any other error only loses a hint */
 		sds_fail(s, result, "discard");
-	if (now > d->submitted_ns + SLOW_NS) /* such a disk may stall other I/O meanwhile */
-		dc->next_ns = now + SLOW_PAUSE_FACTOR * (now - d->submitted_ns);
+	since = s->disk->punch_locks ? dc->period_ns : d->submitted_ns;
+	if (now > since + SLOW_NS) /* such a disk may stall other I/O meanwhile */
+		dc->next_ns = now + SLOW_PAUSE_FACTOR * (now - since);
 	else if (!s->q_discard.head)
 		submit_next(s);
 	sds_store_turn(s);
@@ -43,14 +48,14 @@ static void discard_done(struct ash_disk_op *d, int result)
 static void submit_next(struct sds_store *s)
 {
 	struct sds_discard *dc = &s->discard;
-	uint32_t count = 1, last, most;
+	uint32_t count = 1, last, most = s->disk->punch_locks ? 1 : REQUEST_EXTENTS;
 
 	assert(!dc->inflight && dc->done <= s->free_count);
 	if (s->failed || s->closing || !dc->requests_left)
 		return;
 	while (dc->done < s->free_count && !s->ext[s->free[dc->done]].e.birth)
 		dc->done++; /* never allocated */
-	most = sds_min(sds_min(REQUEST_EXTENTS, dc->extents_left), s->free_count - dc->done);
+	most = sds_min(sds_min(most, dc->extents_left), s->free_count - dc->done);
 	if (!most)
 		return;
 	last = s->free[dc->done];
@@ -84,10 +89,11 @@ void sds_discard_run(struct sds_store *s)
 		dc->next_ns = now + DELAY_NS;
 	if (now < dc->next_ns)
 		return;
+	dc->period_ns = now;
 	dc->next_ns = now + PERIOD_NS;
 	dc->ops = ops;
-	dc->requests_left = PERIOD_REQUESTS / divisor;
 	dc->extents_left = PERIOD_EXTENTS / divisor;
+	dc->requests_left = s->disk->punch_locks ? dc->extents_left : PERIOD_REQUESTS / divisor;
 	qsort(s->free + dc->done, sds_min(SORT_EXTENTS, s->free_count - dc->done), sizeof(*s->free),
 	      descending);
 	submit_next(s);

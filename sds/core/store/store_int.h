@@ -412,7 +412,7 @@ struct sds_discard {
 	struct sds_io io;
 	uint32_t done; /* entries at the bottom of the free stack, including those in flight */
 	uint32_t requests_left, extents_left; /* in this period */
-	uint64_t next_ns, ops;
+	uint64_t period_ns, next_ns, ops;
 	bool inflight;
 };
 

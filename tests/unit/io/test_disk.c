@@ -225,6 +225,7 @@ static void test_model_file(void **state)
 	world_init(&w, "/tmp");
 	model_check(&w, w.path, 3000);
 	assert_true(w.disk->write_back);
+	assert_true(w.disk->punch_locks);
 	world_done(&w);
 }
 

@@ -27,6 +27,8 @@ static void start_next(struct diskmodel *m)
 	m->active = op;
 	m->active_end_ns = now + (m->disk.rotational ? spindle_serve(&m->spindle, op, now)
 						     : SSD_REQUEST_NS + bytes / 2);
+	if (op->kind == ASH_DISK_PUNCH)
+		m->active_end_ns += m->punch_ns * (op->bytes >> 20);
 }
 
 /* ------------------------------------------------------------ contents */

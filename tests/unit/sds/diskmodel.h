@@ -34,7 +34,8 @@ struct diskmodel {
 	struct sds_dcache *dcache; /* if set, the store is opened on it */
 	struct ssdmodel ssd;
 	struct ash_list retired;
-	uint64_t p99_ns; /* of the last run */
+	uint64_t p99_ns;   /* of the last run */
+	uint64_t punch_ns; /* added per discarded MiB */
 	uint8_t *metadata;
 	/* If set, it fills reads of the data extents. */
 	void (*synthesise)(const struct diskmodel *m, const struct ash_disk_op *op);

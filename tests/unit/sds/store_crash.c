@@ -311,6 +311,7 @@ static bool run_seed(uint64_t seed, unsigned points, struct counts *n, bool verb
 	t->small_cache = seed % 11 < 5;
 	simdisk_handle(t->r.disk)->rotational = seed % 13 < 4;
 	simdisk_handle(t->r.disk)->discards = seed % 13 > 5;
+	simdisk_handle(t->r.disk)->punch_locks = seed % 13 > 9;
 	t->small_blocks = seed % 7 < 3;
 	for (unsigned i = 0; i < INFLIGHT; i++) {
 		t->f[i].data = sds_aligned(32 * ASH_BLOCK_BYTES);

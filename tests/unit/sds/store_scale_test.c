@@ -115,6 +115,58 @@ static void freed_extents_are_discarded_and_do_not_end_the_table(void **state)
 	diskmodel_done(&m);
 }
 
+/* Frees @extents neighbours in a file whose file system takes @punch_ns for each. */
+static void free_in_a_file(struct diskmodel *m, uint64_t extents, uint64_t punch_ns)
+{
+	const struct diskmodel_load drop = {
+		.ios = extents, .depth = 32, .write_blocks = 1, .stride = 1, .drop = true};
+
+	diskmodel_init(m, 16 * GIB, false, extents);
+	m->disk.punch_locks = true;
+	m->punch_ns = punch_ns;
+	diskmodel_open(m, NULL);
+	diskmodel_run(m, &drop);
+}
+
+/* A merged punch of these extents would outlast the I/O deadline, and the disk would be dropped. */
+static void a_slow_punch_delays_io_by_one_extent(void **state)
+{
+	const uint64_t punch_ns = DISKMODEL_SECOND / 10;
+	const struct diskmodel_load one_write = {
+		.ios = 1, .chunks = 1, .depth = 1, .write_blocks = 1};
+	uint64_t start_ns;
+	struct diskmodel m;
+
+	free_in_a_file(&m, 64, punch_ns);
+	while (!m.store->discard.inflight)
+		diskmodel_step(&m);
+	start_ns = m.world.now_ns;
+	diskmodel_run(&m, &one_write);
+	assert_in_range(m.world.now_ns - start_ns, punch_ns, punch_ns * 11 / 10);
+	diskmodel_done(&m);
+}
+
+static void slow_punches_lock_a_file_for_a_twentieth_of_the_time(void **state)
+{
+	const uint64_t punch_ns = DISKMODEL_SECOND / 100;
+	struct diskmodel m;
+
+	free_in_a_file(&m, 1000, punch_ns);
+	diskmodel_idle(&m, 100);
+	assert_in_range(m.counts.discards * punch_ns, 4 * DISKMODEL_SECOND, 5 * DISKMODEL_SECOND);
+	diskmodel_done(&m);
+}
+
+static void fast_punches_keep_the_full_rate(void **state)
+{
+	struct diskmodel m;
+
+	free_in_a_file(&m, 10000, DISKMODEL_SECOND / 10000);
+	diskmodel_idle(&m, 12);
+	assert_int_equal(m.counts.discard_bytes, 10000 * MIB);
+	diskmodel_done(&m);
+}
+
 static void a_cached_working_set_costs_one_request(void **state)
 {
 	struct diskmodel m;
@@ -374,6 +426,9 @@ int main(void)
 		cmocka_unit_test(every_extent_can_be_allocated),
 		cmocka_unit_test(the_index_grows_with_allocation),
 		cmocka_unit_test(freed_extents_are_discarded_and_do_not_end_the_table),
+		cmocka_unit_test(a_slow_punch_delays_io_by_one_extent),
+		cmocka_unit_test(slow_punches_lock_a_file_for_a_twentieth_of_the_time),
+		cmocka_unit_test(fast_punches_keep_the_full_rate),
 		cmocka_unit_test(a_cached_working_set_costs_one_request),
 		cmocka_unit_test(a_crash_under_wide_load_compares_what_was_written),
 		cmocka_unit_test(a_small_cache_merges_write_back),

@@ -402,16 +402,14 @@ static bool earlier_ops_completed(const struct dc_tier *t)
 	return !stats.oldest_op_ns || stats.oldest_op_ns > t->attached_ns;
 }
 
-/* Twice in a row, because after a pause of this process the completion may be waiting. */
 static bool ssd_hangs(struct dc_tier *t)
 {
-	uint64_t oldest = dc_ssd_oldest_ns(t), before = t->late_ns;
+	uint64_t oldest = dc_ssd_oldest_ns(t);
 	uint64_t limit_ns = t->opening || dc_is_saving(t) ? LIST_TIMEOUT_NS : SSD_TIMEOUT_NS;
 
 	if (oldest && oldest < t->warm.progress_ns)
 		oldest = t->warm.progress_ns;
-	t->late_ns = oldest && t->port->turn_ns >= oldest + limit_ns ? oldest : 0;
-	return t->late_ns && t->late_ns == before;
+	return sds_hang_check(&t->hang_watch, t->port->turn_ns, oldest, limit_ns) != 0;
 }
 
 void sds_dcache_pulse(struct sds_dcache *c)

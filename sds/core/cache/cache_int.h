@@ -26,6 +26,7 @@
 #include "common/base/switches.h"
 #include "sds/core/cache/cache.h"
 #include "sds/core/cache/cache_format.h"
+#include "sds/core/store/health.h"
 
 #define DC_MS 1000000ULL
 #define DC_NONE UINT32_MAX
@@ -121,7 +122,8 @@ struct dc_tier {
 	bool ready;   /* operations from before the attachment have completed */
 	bool opening; /* the store is opened when sds_dcache.recovered has been called */
 	bool stopped, reaping, in_ram;
-	uint64_t attached_ns, late_ns;
+	uint64_t attached_ns;
+	struct sds_hang_watch hang_watch;
 	unsigned disk_ops, ssd_ops;
 	struct dc_lines lines;
 	struct sds_dcache_stats stats;

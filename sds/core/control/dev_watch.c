@@ -67,10 +67,8 @@ static void check_hang(struct sds_dev *dev, uint64_t now)
 	uint64_t late, limit = dev_deadline_ns(dev->s);
 
 	sds_store_stats(dev->store, &stats);
-	late = stats.oldest_op_ns && now > stats.oldest_op_ns ? now - stats.oldest_op_ns : 0;
-	/* After a moment in which we did not run ourselves the answer may be here, unread. */
-	dev->hangs = late >= limit && dev->late_ns == stats.oldest_op_ns;
-	dev->late_ns = late >= limit ? stats.oldest_op_ns : 0;
+	late = sds_hang_check(&dev->hang_watch, now, stats.oldest_op_ns, limit);
+	dev->hangs = late != 0;
 	if (!dev->hangs)
 		return;
 	dev_look_at_copies(dev);

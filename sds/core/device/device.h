@@ -167,9 +167,9 @@ struct sds_dev {
 	struct sds_prune_state prune;
 	struct seal_device *seal; /* NULL until its pool seals */
 	uint64_t layers_version;  /* the last layer change passed to its label */
-	uint64_t late_ns;	  /* submit time of an operation that was late at the last tick */
-	bool hangs;		  /* that one is late still */
-	bool held;		  /* a drill makes it hang; see control/fault.h */
+	struct sds_hang_watch hang_watch;
+	bool hangs; /* an operation has outlasted the deadline */
+	bool held;  /* a drill makes it hang; see control/fault.h */
 	/* As of the last tick that it hung, or round of flushes without it: it has a copy that
 	 * counts; one beside another. */
 	bool current, shared;

@@ -210,6 +210,25 @@ static void a_corrupt_read_cache_costs_nothing(void **state)
 	rig_done(&r);
 }
 
+static void a_pause_of_the_process_does_not_stop_a_read_cache(void **state)
+{
+	struct io hit;
+
+	begin(SDS_DCACHE_READ, true);
+	assert_int_equal(io(ASH_DISK_WRITE, 5, 1), 0);
+	assert_int_equal(io(ASH_DISK_READ, 5, 1), 0);
+	pulse(1);
+	r.w.second_hangs = true;
+	io_start(&hit, ASH_DISK_READ, 5, 1);
+	r.w.now_ns += 60 * SECOND;
+	pulse(10);
+	assert_true(!hit.done);
+	r.w.second_hangs = false;
+	assert_int_equal(io_end(&hit), 0);
+	assert_int_equal(stats().error, 0);
+	rig_done(&r);
+}
+
 static void a_hung_read_cache_is_abandoned(void **state)
 {
 	struct io hit;
@@ -617,6 +636,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(contents_are_current_in_every_mode),
 		cmocka_unit_test(an_idle_disk_drains_and_hits_stay_off_it),
 		cmocka_unit_test(a_corrupt_read_cache_costs_nothing),
+		cmocka_unit_test(a_pause_of_the_process_does_not_stop_a_read_cache),
 		cmocka_unit_test(a_hung_read_cache_is_abandoned),
 		cmocka_unit_test(a_lost_write_back_cache_fails_the_store),
 		cmocka_unit_test(an_older_image_of_either_disk_is_refused),

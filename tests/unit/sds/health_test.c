@@ -71,6 +71,52 @@ static void a_hang_counts_once_for_each_operation(void **state)
 	assert_int_equal(sds_health_recent(&h, 2 * HOUR), 2 * SDS_HEALTH_TIMEOUT_ERRORS);
 }
 
+#define MS 1000000ull
+#define LIMIT (2000 * MS)
+
+/* Checks every @step_ns from @now on. Return: the time until the operation counts as hung. */
+static uint64_t time_to_hang(struct sds_hang_watch *w, uint64_t now, uint64_t oldest_ns,
+			     uint64_t step_ns)
+{
+	uint64_t took = 0;
+
+	for (; !sds_hang_check(w, now + took, oldest_ns, LIMIT); took += step_ns)
+		assert_true(took < HOUR);
+	return took;
+}
+
+static void an_operation_hangs_one_check_after_the_limit(void **state)
+{
+	struct sds_hang_watch w = {0};
+
+	assert_int_equal(sds_hang_check(&w, HOUR, 0, LIMIT), 0);
+	assert_int_equal(time_to_hang(&w, HOUR, HOUR, 20 * MS), LIMIT + 20 * MS);
+	assert_int_equal(sds_hang_check(&w, HOUR + 2500 * MS, HOUR, LIMIT), 2500 * MS);
+	assert_int_equal(sds_hang_check(&w, HOUR + 2520 * MS, HOUR + 1, LIMIT), 0);
+}
+
+static void a_pause_of_the_process_counts_for_half_the_limit(void **state)
+{
+	const uint64_t pauses[] = {1000 * MS, 1950 * MS, 2000 * MS, 60000 * MS};
+
+	for (unsigned i = 0; i < sizeof(pauses) / sizeof(*pauses); i++) {
+		struct sds_hang_watch w = {0};
+		uint64_t resumed = HOUR + pauses[i], later = resumed + 1100 * MS;
+
+		assert_int_equal(sds_hang_check(&w, HOUR, HOUR, LIMIT), 0);
+		assert_int_equal(time_to_hang(&w, resumed, HOUR, 20 * MS), LIMIT / 2 + 20 * MS);
+		assert_int_equal(sds_hang_check(&w, later, HOUR, LIMIT), LIMIT / 2 + 1100 * MS);
+		assert_int_equal(time_to_hang(&w, later, later, 20 * MS), LIMIT + 20 * MS);
+	}
+}
+
+static void repeated_pauses_do_not_hide_a_hang(void **state)
+{
+	struct sds_hang_watch w = {0};
+
+	assert_int_equal(time_to_hang(&w, HOUR, HOUR, 5000 * MS), 3 * (5000 * MS));
+}
+
 static struct sds_tally tally_of(struct rig *r)
 {
 	struct sds_store_stats stats;
@@ -151,6 +197,9 @@ int main(void)
 		cmocka_unit_test(more_errors_than_are_remembered),
 		cmocka_unit_test(an_hour_is_forgotten_piece_by_piece),
 		cmocka_unit_test(a_hang_counts_once_for_each_operation),
+		cmocka_unit_test(an_operation_hangs_one_check_after_the_limit),
+		cmocka_unit_test(a_pause_of_the_process_counts_for_half_the_limit),
+		cmocka_unit_test(repeated_pauses_do_not_hide_a_hang),
 		cmocka_unit_test(a_device_keeps_its_counts),
 	};
 

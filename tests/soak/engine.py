@@ -203,6 +203,8 @@ class Soak:
     def wait(self, what, test, check="hang", extra_s=0):
         """`extra_s` is the time that the work takes by design."""
         last = poll(self.hang_s + extra_s, test, pause=0.05)
+        if not last:
+            self.check_daemons()  # the likelier cause
         self.expect(last, check, f"waited {self.hang_s + extra_s} s for {what}")
         return last
 

@@ -61,10 +61,16 @@ def dead_daemon(soak):
     soak.cluster.control("kill", "tb1")
 
 
+def dead_daemon_in_a_wait(soak):
+    soak.cluster.control("kill", "sds1")
+    soak.cluster.wait_down("sds1")
+    soak.wait_sdss_up()
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("plant, check", [
     (stale_sector, "data"), (leaked_chunk, "space"), (leftover_client, "state"), (frozen_client, "hang"),
-    (spurious_refusal, "refusal"), (dead_daemon, "crash")])
+    (spurious_refusal, "refusal"), (dead_daemon, "crash"), (dead_daemon_in_a_wait, "crash")])
 def test_a_planted_fault_is_detected(tmp_path, plant, check):
     with contextlib.closing(Soak(tmp_path, SEED, without=set(feature_names()) - {"volumes"}, hang_s=20)) as soak:
         soak.call_hooks("setup")

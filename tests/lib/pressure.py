@@ -1,13 +1,19 @@
 # SPDX-License-Identifier: MIT
-"""CPU pressure, which tells a starved test from a broken one."""
+"""CPU and I/O pressure, which tell a starved test from a broken one."""
 import pathlib
 import re
 
 
-def cpu_pressure() -> str:
-    """The share of the time in which a runnable task waited for a CPU. Empty if the kernel does not report it."""
+def pressure_of(resource: str) -> str:
     try:
-        found = re.match(r"some avg10=(\d+)\S* avg60=(\d+)", pathlib.Path("/proc/pressure/cpu").read_text())
+        text = pathlib.Path("/proc/pressure", resource).read_text()
     except OSError:
         return ""
-    return f"CPU pressure {found[1]}% over 10 s, {found[2]}% over 60 s" if found else ""
+    found = re.match(r"some avg10=(\d+)\S* avg60=(\d+)", text)
+    return f"{found[1]}% over 10 s, {found[2]}% over 60 s" if found else ""
+
+
+def machine_pressure() -> str:
+    """The shares of the time in which a task waited for a CPU or for I/O. Empty if the kernel does not report them."""
+    cpu = pressure_of("cpu")
+    return f"CPU pressure {cpu}; I/O pressure {pressure_of('io')}" if cpu else ""

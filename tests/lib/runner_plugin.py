@@ -11,7 +11,7 @@ import pytest
 
 from lib import namespace
 from lib.measured import FILE, read_durations
-from lib.pressure import cpu_pressure
+from lib.pressure import machine_pressure
 
 
 class RunnerPlugin:
@@ -68,7 +68,7 @@ class RunnerPlugin:
         """The JUnit report takes its properties from the teardown."""
         report = (yield).get_result()
         properties: list[tuple[str, object]] = []
-        if report.failed and (pressure := cpu_pressure()):
+        if report.failed and (pressure := machine_pressure()):
             report.sections.append(("load", pressure))
             properties.append(("pressure", pressure))
         if call.when == "teardown":

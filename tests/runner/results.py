@@ -70,7 +70,7 @@ def properties(case, name):
 
 
 def of_case(case, pressure):
-    """`pressure` has the CPU pressure at the failure of ctest programs. pytest puts it in the report."""
+    """`pressure` has the pressure at the failure of ctest programs. pytest puts it in the report."""
     name = name_of(case)
     results = Results(skipped=skips_within(name, case.findtext("system-out") or ""))
     problem = next((child for child in case if child.tag in ("failure", "error", "skipped")), None)

@@ -12,7 +12,7 @@ import sys
 import tempfile
 
 import results
-from lib.pressure import cpu_pressure
+from lib.pressure import machine_pressure
 from passes import TEST_FILE
 
 PYTHON = "/usr/bin/python3"
@@ -69,7 +69,7 @@ class Steps:
             for line in self.process.stdout:
                 log.write(line)
                 if failure := CTEST_FAILURE.search(line):
-                    self.pressure[failure[1]] = cpu_pressure()
+                    self.pressure[failure[1]] = machine_pressure()
                 if not self.background and not NOISE.match(line):
                     print(line, end="", flush=True)
         return self.process.returncode
@@ -94,7 +94,7 @@ class Steps:
         """Counts as one test."""
         if not self.partial or reads_tests and self.changed_tests:
             name, status = " ".join(argv), self.execute(argv)
-            self.ran[name].results.add(results.of_status(name, status, cpu_pressure()))
+            self.ran[name].results.add(results.of_status(name, status, machine_pressure()))
 
     def with_report(self, name, argv, option, env=None):
         """Keeps the JUnit report as STAGE.N.xml, and the stage's tests by duration as STAGE.times."""

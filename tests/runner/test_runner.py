@@ -10,7 +10,7 @@ import pytest
 import durations
 import main
 from lib import namespace
-from lib.pressure import cpu_pressure
+from lib.pressure import machine_pressure
 from stages import ISOLATED, STAGES, SUITES, Stage
 from steps import Steps
 
@@ -219,11 +219,11 @@ def test_resume_repeats_only_the_readers_of_a_page(project):
     assert after() == ("links lint new", 8, 0)
 
 
-def test_a_failure_records_the_cpu_pressure(project):
+def test_a_failure_records_the_pressure(project):
     project.add("bad", "False")
     project.write("build/CTestTestfile.cmake", "add_test(bad false)")
     _, results = project.resume(lambda steps: (steps.pytest(), steps.ctest("release"), steps.command("false")))
-    assert ["% over 60 s)" in failure for failure in results.failed] == [bool(cpu_pressure())] * 3
+    assert ["% over 60 s)" in failure for failure in results.failed] == [bool(machine_pressure())] * 3
 
 
 def test_recorded_durations_put_the_longest_first(project):

@@ -5,7 +5,6 @@ import json
 import os
 import pathlib
 import re
-import socket
 import subprocess
 import sys
 
@@ -14,7 +13,7 @@ import nbd
 from lib.devcluster import Cluster
 from lib.env import BIN, ROOT
 from lib.mdm_log import commit_entries
-from lib.ports import claim_base
+from lib.ports import claim_base, listens, listens_at
 from lib.wait import goes_on, wait_until  # noqa: F401
 
 TOP = pathlib.Path(ROOT)
@@ -87,11 +86,7 @@ class MixedCluster:
         path = self.dir / f"nbd{len(self.clients)}.sock"
         self.spawn("nbd", (build or self.old) / "ashlar", "nbd", "--volume", name, "--socket", path,
                    "--state-dir", self.dir)
-
-        def listens():
-            with socket.socket(socket.AF_UNIX) as probe:
-                return probe.connect_ex(str(path)) == 0
-        wait_until("the NBD server", 30, listens)
+        wait_until("the NBD server", 30, lambda: listens_at(path))
         disk = nbd.NBD()
         disk.connect_uri(f"nbd+unix:///{name}?socket={path}")
         return disk
@@ -125,10 +120,6 @@ class MixedCluster:
         self.plan.write_text(json.dumps({**json.loads(self.plan.read_text()), "bin": str(build)}))
         self.control("start", name)
 
-    def listens(self, name):
-        with socket.socket() as probe:
-            return probe.connect_ex((self.nodes[name]["ip"], self.nodes[name]["port"])) == 0
-
     def start(self, name, build=None):
         """Returns when an MDM or SDS has rejoined and caught up."""
         if self.nodes[name]["kind"] not in ("mdm", "sds"):
@@ -137,7 +128,8 @@ class MixedCluster:
         seen = self.ashlar("event", "list", "--limit", "1")["events"][-1]["seq"] if name.startswith("sds") else None
         self.launch(name, build or self.build[name])
         if seen is None:
-            wait_until(f"{name} to listen", 30, lambda: self.listens(name))  # it may be the only MDM
+            node = self.nodes[name]
+            wait_until(f"{name} to listen", 30, lambda: listens(node["port"], node["ip"]))  # it may be the only MDM
             index = self.mdms()[self.leader()]["applied"]
             self.ashlar("pool", "set-rebuild-policy", "--pool", "pool1", "--policy", "unlimited")
             wait_until(f"{name} to catch up", 30, lambda: self.mdms()[name]["applied"] > index)

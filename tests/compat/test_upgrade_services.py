@@ -3,13 +3,13 @@
 import contextlib
 import os
 import random
-import socket
 
 import pytest
 from mixed import NEW, json_paths, run, wait_until
 
 from lib import iscsi, migration, replication
 from lib.gateway import Session
+from lib.ports import listens
 
 MIB = 1 << 20
 SIZE = 16 * MIB
@@ -29,11 +29,6 @@ def write(c, name, build):
 def read(c, name, build):
     with c.opened(name, build) as disk:
         return disk.pread(SIZE, 0)
-
-
-def listens(port):
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 def has_dirty_lines(ssd):

@@ -2,13 +2,12 @@
 """A REST client for tests, and helper processes that end with their cluster."""
 import pathlib
 import re
-import socket
 import subprocess
 import types
 
 import requests
 
-from lib.ports import free_ports
+from lib.ports import free_ports, listens
 from lib.wait import wait_until
 
 SMALL = ("--sds", "3", "--pgs", "64", "--device-size", "64GiB")
@@ -148,12 +147,11 @@ def spawn(cluster, argv, port=None):
         proc = subprocess.Popen(argv, env=cluster.env, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
     cluster.servers.append(types.SimpleNamespace(proc=proc))
 
-    def listens():
+    def is_ready():
         assert proc.poll() is None, log.read_text()
-        with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", port)) == 0
+        return listens(port)
     if port:
-        wait_until(f"{argv[0]} to listen", 30, listens)
+        wait_until(f"{argv[0]} to listen", 30, is_ready)
     return proc
 
 

@@ -3,11 +3,10 @@
 import json
 import os
 import signal
-import socket
 import subprocess
 
 from lib.env import BIN
-from lib.ports import free_ports
+from lib.ports import free_ports, listens
 from lib.wait import wait_until
 
 
@@ -39,8 +38,7 @@ class Mdm:
 
     def listens(self):
         assert self.proc.poll() is None, f"{self.name} ended with {self.proc.returncode}: {self.log()}"
-        with socket.socket() as s:
-            return s.connect_ex(("127.0.0.1", self.port)) == 0
+        return listens(self.port)
 
     def log(self):
         with open(self.log_path, encoding="utf-8", errors="replace") as f:

@@ -2,12 +2,12 @@
 """`ashlar nbd` as a child process."""
 import os
 import signal
-import socket
 import subprocess
 
 import nbd
 
 from lib.env import BIN
+from lib.ports import listens_at
 from lib.wait import wait_until
 
 
@@ -24,8 +24,7 @@ class Nbd:
 
     def ready(self):
         assert self.proc.poll() is None, f"ashlar nbd ended with {self.proc.returncode}; log: {self.log.name}"
-        with socket.socket(socket.AF_UNIX) as s:
-            return s.connect_ex(self.socket) == 0
+        return listens_at(self.socket)
 
     @property
     def uri(self):

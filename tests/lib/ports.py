@@ -40,6 +40,17 @@ def is_free(port):
             return False
 
 
+def listens(port, ip="127.0.0.1"):
+    with socket.socket() as probe:
+        return probe.connect_ex((ip, port)) == 0
+
+
+def listens_at(path):
+    """For a Unix socket."""
+    with socket.socket(socket.AF_UNIX) as probe:
+        return probe.connect_ex(str(path)) == 0
+
+
 class Single:
     def __init__(self):
         self.held = claim(SINGLE)

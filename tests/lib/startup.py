@@ -2,11 +2,10 @@
 """For tests of daemon startup: a lone SDS, and the check of a refusal."""
 import os
 import signal
-import socket
 import subprocess
 
 from lib.env import BIN
-from lib.ports import free_ports
+from lib.ports import free_ports, listens
 from lib.wait import wait_until
 
 
@@ -34,8 +33,7 @@ class Sds:
 
     def listens(self):
         assert self.proc.poll() is None
-        with socket.socket() as s:
-            return s.connect_ex(("127.0.0.1", self.port)) == 0
+        return listens(self.port)
 
     def with_(self, option, value):
         """Its command line with another value of one option."""

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Every verb that lists or shows costs what it returns, or one linear pass. The verbs come from the CLI's help."""
-import pathlib
 import re
-import subprocess
 import uuid
 from collections.abc import Callable
 
@@ -10,6 +8,7 @@ import pytest
 
 from lib import listings
 from lib.cluster import DevCluster
+from lib.instructions import count_instructions
 from lib.mdm_relay import Relay, relayed
 from lib.wait import wait_until
 
@@ -82,24 +81,21 @@ def test_replies_grow_only_with_what_is_listed(make_cluster: MakeCluster) -> Non
                 assert c.ashlar(*command.split(), "--mdm", relay.address) == c.ashlar(*command.split()), command
 
 
-def instructions(cluster: DevCluster, command: str, scratch: pathlib.Path) -> int:
-    done = subprocess.run(["valgrind", "--tool=cachegrind", "--cache-sim=no", f"--cachegrind-out-file={scratch}",
-                           f"{cluster.bin}/ashlar", *command.split(), "--json", "--timeout", "120"], env=cluster.env,
-                          stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, timeout=180, check=False)
-    assert done.returncode in (0, 1), f"{command}: {done.stderr}"
-    return int(re.findall(r"^summary: (\d+)", scratch.read_text(), re.M)[0])
+def instructions(cluster: DevCluster, command: str) -> int:
+    return count_instructions([f"{cluster.bin}/ashlar", *command.split(), "--json", "--timeout", "120"],
+                              exit_codes=(0, 1), env=cluster.env, timeout=180)
 
 
 @pytest.mark.full
-def test_the_cli_does_linear_work(make_cluster: MakeCluster, tmp_path: pathlib.Path) -> None:
+def test_the_cli_does_linear_work(make_cluster: MakeCluster) -> None:
     """At the larger size the map has two pages. The instructions of a start, which hide growth, are subtracted."""
     c = start(make_cluster)
     grow(c, 0, 2)
-    base = {command: instructions(c, command, tmp_path / "counts") for command in [*LINEAR, "volume show many0"]}
+    base = {command: instructions(c, command) for command in [*LINEAR, "volume show many0"]}
     grow(c, 2, 300)
-    small = {command: instructions(c, command, tmp_path / "counts") - base[command] for command in base}
+    small = {command: instructions(c, command) - base[command] for command in base}
     grow(c, 300, 3000)
-    large = {command: instructions(c, command, tmp_path / "counts") - base[command] for command in base}
+    large = {command: instructions(c, command) - base[command] for command in base}
     assert not [command for command in LINEAR if large[command] > 12 * small[command]], (small, large)
     assert large["volume show many0"] < base["volume show many0"] / 100
     names = c.ashlar("volume", "list", "--names")["volumes"]

@@ -6,15 +6,11 @@ import socket
 
 import pytest
 from lib.load import Load
+from lib.ports import listens
 from lib.servers import sh
 from lib.wait import wait_until
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")
-
-
-def listens(ip, port):
-    with socket.socket() as s:
-        return s.connect_ex((ip, port)) == 0
 
 
 def test_addresses_are_checked_added_and_removed(make):
@@ -33,13 +29,13 @@ def test_addresses_are_checked_added_and_removed(make):
     assert "maximum" in c.run("mdm", "add-address", "--name", "mdm1", "--address", "127.0.0.5").stderr
     c.ashlar("mdm", "remove-address", "--name", "mdm1", "--address", "127.0.0.3", mdms=f"127.0.0.3:{m.port}")
     wait_until("the listeners to close", 10,
-               lambda: not listens("127.0.0.3", m.port) and not listens("127.0.0.3", m.raft_port))
+               lambda: not listens(m.port, "127.0.0.3") and not listens(m.raft_port, "127.0.0.3"))
     for cache in (None, b"1 2\n\xff\xfe x"):
         assert m.stop() == 0
         if cache:
             pathlib.Path(m.state_dir, "addresses").write_bytes(cache)
         m.start()
-        wait_until("the extra Raft listener", 10, lambda: listens("127.0.0.2", m.raft_port))
+        wait_until("the extra Raft listener", 10, lambda: listens(m.raft_port, "127.0.0.2"))
         row = c.ashlar("mdm", "list", mdms=second)["mdms"][0]
         assert row["extra_client_addresses"] == [second, f"127.0.0.4:{m.port}"]
 

@@ -61,13 +61,14 @@ static void drop_copies(struct sds_dev *dev)
  * more nobody waits for it, and if it goes on like that it has failed. One that has the only
  * current copy of something is waited for: nothing else can help.
  */
-static void check_hang(struct sds_dev *dev, uint64_t now)
+static void check_hang(struct sds_dev *dev)
 {
 	struct sds_store_stats stats;
 	uint64_t late, limit = dev_deadline_ns(dev->s);
 
 	sds_store_stats(dev->store, &stats);
-	late = sds_hang_check(&dev->hang_watch, now, stats.oldest_op_ns, limit);
+	/* By the turn's time, like the operations' stamps: a pause can leave it far behind. */
+	late = sds_hang_check(&dev->hang_watch, dev->s->port->turn_ns, stats.oldest_op_ns, limit);
 	dev->hangs = late != 0;
 	if (!dev->hangs)
 		return;
@@ -101,7 +102,7 @@ void dev_tick(struct sds *s, uint64_t now)
 		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
 		if (dev->store && dev->state >= DEV_OPEN)
-			check_hang(dev, now);
+			check_hang(dev);
 		dev_cache_tick(dev, now);
 		sds_throttle_run(dev);
 		if (dev->state == DEV_OPEN) {

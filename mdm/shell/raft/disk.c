@@ -6,6 +6,7 @@
 #include <lz4frame.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/base/list.h"
@@ -13,6 +14,7 @@
 
 #define LEADER_HANG_NS 10000000000ull /* when another member can take over */
 #define HANG_NS 60000000000ull
+#define PAUSE_NS 2000000000ull
 #define FOREIGN_SNAPSHOT "the snapshot's files have the contents of another snapshot"
 
 /* @mine is what libraft's I/O knows; @theirs and @cb belong to who asked for it. */
@@ -46,12 +48,22 @@ static void refused(struct mdm_raft *r, const char *what, int rv)
 	raft_die(r, what, *r->io.errmsg ? r->io.errmsg : raft_strerror(rv));
 }
 
+/* A pause of this process or its VM may hold up the disk too, so it counts for PAUSE_NS at most. */
+static uint64_t running_ns(struct mdm_raft *r)
+{
+	uint64_t now = uv_hrtime();
+
+	r->running_ns += MIN(now - r->clock_ns, PAUSE_NS);
+	r->clock_ns = now;
+	return r->running_ns;
+}
+
 /* A failed append only leaves its error message. A segment or snapshot that cannot be created
  * leaves nothing, and looks like a hung disk. */
 void raft_look_at_disk(struct mdm_raft *r)
 {
 	bool replaceable = raft_state(&r->raft) == RAFT_LEADER && r->raft.configuration.n > 1;
-	uint64_t now = uv_hrtime(), waited;
+	uint64_t now = running_ns(r), waited;
 
 	if (r->snapshot_since_ns && now - r->snapshot_since_ns > HANG_NS)
 		raft_die(r, "the disk does not answer", "a snapshot was not written within 60 s");
@@ -121,7 +133,7 @@ static int append(struct raft_io *io, struct raft_io_append *req, const struct r
 	if (r->dead)
 		return 0;
 	a = ash_xcalloc(1, sizeof(*a));
-	*a = (struct append){.since_ns = uv_hrtime(), .theirs = req, .cb = cb, .r = r};
+	*a = (struct append){.since_ns = running_ns(r), .theirs = req, .cb = cb, .r = r};
 	a->last = raft_last_index(&r->raft); /* libraft counts the entries before it writes them */
 	if (ash_list_empty(&r->appends))
 		io->errmsg[0] = '\0';
@@ -175,7 +187,7 @@ static int put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_pu
 
 	*p = (struct put){.theirs = req, .cb = cb, .r = r, .snapshot = *snapshot};
 	p->snapshot.bufs = &p->frame;
-	r->snapshot_since_ns = uv_hrtime();
+	r->snapshot_since_ns = running_ns(r);
 	raft_pause_note_snapshot(r, snapshot);
 	rv = compress(snapshot, &p->frame);
 	if (!rv)

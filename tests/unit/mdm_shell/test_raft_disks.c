@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -28,6 +29,8 @@
 /* ------------------------------------------------------------ disks that refuse */
 
 #define NODES 3
+#define SECOND 1000000000ull
+#define PAUSE_NS (100 * SECOND)
 
 /* Whose files take no write. libraft has its entries written by the kernel; what begins behind the
  * end of the largest file fails. */
@@ -126,6 +129,68 @@ static void a_refused_write_ends_the_log(void **state)
 		remove_tree(dir);
 		memset(dir + sizeof(dir) - 7, 'X', 6);
 	}
+}
+
+static _Atomic uint64_t paused_ns;
+
+uint64_t uv_hrtime(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_MONOTONIC, &now);
+	return (uint64_t)now.tv_sec * SECOND + (uint64_t)now.tv_nsec + paused_ns;
+}
+
+/* Exits with the number of pauses. */
+static void on_hung(void *arg, const char *why)
+{
+	_exit(strstr(why, "the disk does not answer") ? (int)(paused_ns / PAUSE_NS) : 0);
+}
+
+static _Noreturn void pause_during_a_write(const char *dir)
+{
+	struct node *n = ash_xcalloc(1, sizeof(*n));
+	struct mdm_raft_events lenient = events;
+	struct ash_error err;
+	char address[32];
+	struct mdm_raft_member self = {.id = 1, .address = address};
+
+	lenient.fatal = on_hung;
+	n->loop = ev_loop_new(0);
+	snprintf(address, sizeof(address), "127.0.0.1:%u", free_port());
+	n->raft = mdm_raft_new(n->loop, dir, a_system, 1, address, &self, 1, &lenient, n, &err);
+	run(n);
+	snprintf(sick, sizeof(sick), "%s", dir);
+	hangs = true;
+	mdm_raft_propose(n->raft, a_system, sizeof(a_system), on_one_done, n);
+	while (ash_list_empty(&n->raft->appends))
+		ev_run(n->loop, EVRUN_NOWAIT);
+	for (unsigned i = 0; i < 100; i++) {
+		paused_ns += PAUSE_NS;
+		ev_run(n->loop, EVRUN_NOWAIT);
+	}
+	_exit(0);
+}
+
+/* Each pause counts for 2 s of the 60, and the test's own time for the rest. */
+static void a_pause_is_no_hung_disk_and_hides_none(void **state)
+{
+	char dir[] = PLACE;
+	int status = -1;
+	pid_t pid;
+
+#ifdef __SANITIZE_THREAD__
+	skip(); /* it allows no threads after a fork of a program that had some */
+#endif
+	assert_non_null(mkdtemp(dir));
+	fflush(NULL);
+	pid = fork();
+	if (pid == 0)
+		pause_during_a_write(dir);
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_true(WIFEXITED(status));
+	assert_in_range(WEXITSTATUS(status), 2, 30);
+	remove_tree(dir);
 }
 
 /* ------------------------------------------------------------ slow disks */
@@ -294,6 +359,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_refused_write_ends_the_log),
+		cmocka_unit_test(a_pause_is_no_hung_disk_and_hides_none),
 		cmocka_unit_test(the_commit_mark_is_made_durable),
 		cmocka_unit_test(a_sole_voter_applies_only_what_its_mark_covers),
 		cmocka_unit_test(a_sole_voter_stops_while_entries_wait_for_its_mark),

@@ -7,13 +7,15 @@ import subprocess
 import pytest
 
 from lib.env import BIN, ROOT, preload
+from lib.namespace import host_network
 from lib.wait import wait_until
 
 
 @pytest.fixture(name="fio", scope="module")
 def fio_fixture():
-    p = subprocess.run([os.path.join(ROOT, "tests", "bench", "fio", "build"), os.path.dirname(BIN)], capture_output=True, text=True,
-                       timeout=900, check=False)
+    with host_network():  # for fio's source package
+        p = subprocess.run([os.path.join(ROOT, "tests", "bench", "fio", "build"), os.path.dirname(BIN)],
+                           capture_output=True, text=True, timeout=900, check=False)
     assert p.returncode == 0, p.stderr
     # fio is not sanitized, and does not free everything.
     return ["env", f"LD_PRELOAD={preload()}", "LSAN_OPTIONS=detect_leaks=0",

@@ -13,7 +13,7 @@ import nbd
 from lib.devcluster import Cluster
 from lib.env import BIN, ROOT
 from lib.mdm_log import commit_entries
-from lib.ports import claim_base, listens, listens_at
+from lib.ports import claim_base, listens_at
 from lib.wait import goes_on, wait_until  # noqa: F401
 
 TOP = pathlib.Path(ROOT)
@@ -124,12 +124,13 @@ class MixedCluster:
         """Returns when an MDM or SDS has rejoined and caught up."""
         if self.nodes[name]["kind"] not in ("mdm", "sds"):
             self.launch(name, build or self.build[name])
+            if self.nodes[name]["kind"] == "gateway":
+                self.dev.wait_listening(name)
             return
         seen = self.ashlar("event", "list", "--limit", "1")["events"][-1]["seq"] if name.startswith("sds") else None
         self.launch(name, build or self.build[name])
         if seen is None:
-            node = self.nodes[name]
-            wait_until(f"{name} to listen", 30, lambda: listens(node["port"], node["ip"]))  # it may be the only MDM
+            self.dev.wait_listening(name)  # it may be the only MDM
             index = self.mdms()[self.leader()]["applied"]
             self.ashlar("pool", "set-rebuild-policy", "--pool", "pool1", "--policy", "unlimited")
             wait_until(f"{name} to catch up", 30, lambda: self.mdms()[name]["applied"] > index)

@@ -9,7 +9,6 @@ from mixed import NEW, json_paths, run, wait_until
 
 from lib import iscsi, migration, replication
 from lib.gateway import Session
-from lib.ports import listens
 
 MIB = 1 << 20
 SIZE = 16 * MIB
@@ -235,7 +234,6 @@ def test_chart_history(cluster_of):
     before = wait_until("a complete point with writes", 60, lambda: written()[:-1], 0.5)[0]
     load.terminate()
     c.restart("gateway", NEW)
-    wait_until("the gateway", 30, lambda: listens(c.nodes["gateway"]["port"]))
     after = written()[0]
     del before["age"]  # grows while the gateway restarts
     assert before.items() <= after.items() and after["degraded"] is None

@@ -6,6 +6,8 @@ import re
 import subprocess
 
 from lib.env import BIN, DEVCLUSTER
+from lib.ports import listens
+from lib.wait import wait_until
 
 
 class Cluster:
@@ -50,6 +52,11 @@ class Cluster:
 
     def pids(self):
         return {name: node["pid"] for name, node in self.data()["nodes"].items()}
+
+    def wait_listening(self, name):
+        """`devcluster start` returns before that."""
+        node = self.data()["nodes"][name]
+        wait_until(f"{name} to listen", 30, lambda: listens(node["port"], node["ip"]))
 
     def down(self):
         self.control("down")

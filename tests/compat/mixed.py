@@ -124,8 +124,6 @@ class MixedCluster:
         """Returns when an MDM or SDS has rejoined and caught up."""
         if self.nodes[name]["kind"] not in ("mdm", "sds"):
             self.launch(name, build or self.build[name])
-            if self.nodes[name]["kind"] == "gateway":
-                self.dev.wait_listening(name)
             return
         seen = self.ashlar("event", "list", "--limit", "1")["events"][-1]["seq"] if name.startswith("sds") else None
         self.launch(name, build or self.build[name])

@@ -28,10 +28,6 @@ class DevCluster(Cluster):
         with open(os.path.join(self.dir, "cluster.json"), "w", encoding="utf-8") as file:
             json.dump(plan, file)
 
-    def start_gateway(self) -> None:
-        self.control("start", "gateway")
-        self.wait_listening("gateway")
-
     def leader(self):
         """Name of the leading MDM; None while there is none."""
         p = self.run("mdm", "list", "--json", "--timeout", "3")

@@ -27,6 +27,9 @@ class Cluster:
         argv = list(map(str, (*self.script, verb, "--dir", self.dir, *args)))
         p = subprocess.run(argv, capture_output=True, text=True, timeout=self.seconds)
         assert p.returncode == 0, f"{' '.join(argv)}: {p.stderr}"
+        # Ashlar's clients wait for a daemon that is starting, but HTTP clients do not.
+        if verb == "start" and {"gateway", "all"} & {*args} and "gateway" in self.data()["nodes"]:
+            self.wait_listening("gateway")
         return p.stdout
 
     def run(self, *args, timeout=60, program="ashlar"):
@@ -54,7 +57,6 @@ class Cluster:
         return {name: node["pid"] for name, node in self.data()["nodes"].items()}
 
     def wait_listening(self, name):
-        """`devcluster start` returns before that."""
         node = self.data()["nodes"][name]
         wait_until(f"{name} to listen", 30, lambda: listens(node["port"], node["ip"]))
 

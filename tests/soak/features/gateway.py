@@ -27,7 +27,6 @@ def restart(soak):
     """Sessions are the cluster's, so they outlast the gateway."""
     soak.cluster.control("kill", "gateway")
     soak.start("gateway")
-    soak.cluster.wait_listening("gateway")
 
 
 def send(soak, path, body):

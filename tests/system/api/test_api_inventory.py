@@ -155,7 +155,7 @@ def test_a_browser_session_outlasts_the_quorum(make_cluster: Maker) -> None:
     assert [mdm["state"] == "down" for mdm in outage["mdms"]] == [True, True, False]
     assert browser.send("GET", "/system/history").ok
     cluster.control("stop", "gateway")
-    cluster.start_gateway()
+    cluster.control("start", "gateway")
     wait_until("a restarted gateway to ask the tie-breaker", 40, lambda: browser.inventory().get("outage"))
     cookies = browser.api.session.cookies.copy()
     assert "only on this gateway" in browser.send("POST", "/session/actions/logout").json()["note"]

@@ -74,7 +74,7 @@ def test_a_short_history_gives_a_short_forecast(make_cluster: Callable[..., DevC
     for series in saved["series"]:
         series["tiers"][0] = [[age, *[0] * 8, 0, 1 << 30, 0, 0] for age in range(720, 0, -5)]
     path.write_text(json.dumps(saved))
-    cluster.start_gateway()
+    cluster.control("start", "gateway")
     page.sign_in(Api(cluster))
     page.shows("Not full within")
     forecast, = re.findall(r"within ([\d.]+) h, at the trend over the last ([\d.]+) min", page.text())

@@ -131,7 +131,7 @@ def test_state_without_a_quorum(make_cluster, options):
     outage = wait_until("the outage", 40, session.outage)
     assert [mdm["state"] == "down" for mdm in outage["mdms"]] == [True, True, False]
     cluster.control("stop", "gateway")
-    cluster.start_gateway()
+    cluster.control("start", "gateway")
     wait_until("a restarted gateway to ask the tie-breaker", 40, session.outage)
     session.post("logout")
     assert refusal(session.post, "state")[0] == 401
@@ -163,13 +163,13 @@ def test_history_survives_restarts(make_cluster):
     assert any(150 < point["writeIops"] < 250 and point["writeP99Us"] >= point["writeMeanUs"] > 0 for point in before)
     cluster.control("kill", cluster.leader())
     cluster.control("stop", "gateway")
-    cluster.start_gateway()
+    cluster.control("start", "gateway")
     wait_until("the new leader", 30, lambda: session.outage() is None)
     assert len(before) <= len(written()) <= len(before) + 1
     cluster.control("stop", "gateway")
     path = pathlib.Path(cluster.dir, "gateway/state/history")
     assert json.loads(path.read_text())["format"] == 1
     path.write_text(path.read_text()[:100])
-    cluster.start_gateway()
+    cluster.control("start", "gateway")
     wait_until("new samples", 30, points)
     assert not written()

@@ -723,7 +723,7 @@ def seed_history(cluster):
         series["tiers"][1] = [[age, *[700, 700 << 12, 300, 2048] * 2, GIB - GIB * age // DAY, 80 * GIB, 0, 0]
                               for age in range(DAY, 0, -120)]
     path.write_text(json.dumps(saved))
-    cluster.start_gateway()
+    cluster.control("start", "gateway")
 
 
 @pytest.fixture(name="busy")

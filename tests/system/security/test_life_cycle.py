@@ -121,7 +121,7 @@ def test_forced_rotation_drops_only_absent_holders(make_cluster):
     c.control("stop", "gateway")
     c.ashlar("security", "rotate", "--force", "--timeout", "55")
     assert 'gateway "gateway" missed a forced CA rotation' in c.run("status").stdout
-    c.start_gateway()
+    c.control("start", "gateway")
     reply = api.raw("GET", "/api/login", auth=api.login)
     assert reply.status_code == 503 and "credentials are not accepted" in reply.text
     token = pathlib.Path(c.dir, "gateway/state/join-token")

@@ -186,7 +186,7 @@ def bring_up(cluster, say):
     secure = cluster.data.get("secure")
     mdms = {n: v for n, v in cluster.nodes.items() if v["kind"] == "mdm"}
     sdss = {n: v for n, v in cluster.nodes.items() if v["kind"] == "sds"}
-    others = [name for name in cluster.nodes if name not in mdms and name not in targets.names(cluster)]
+    others = [name for name in cluster.nodes if name not in (*mdms, *targets.names(cluster), gateway.NAME)]
     start_and_wait(cluster, [*mdms] if secure else [*mdms, *others])
     say(f"started {len(mdms)} MDM and {len(sdss)} SDS daemons in {cluster.dir}")
     members = []
@@ -239,3 +239,5 @@ def bring_up(cluster, say):
         wait_for("the target nodes", 60, lambda: targets.all_up(cluster, ashlar), cluster)
     if any(n["kind"] == replication.KIND for n in cluster.nodes.values()):
         wait_for("an active replication daemon", 60, lambda: replication.has_active_daemon(cluster), cluster)
+    if gateway.NAME in cluster.nodes:  # last, so that its cached status and its history begin with the complete cluster
+        start_and_wait(cluster, [gateway.NAME])

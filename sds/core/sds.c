@@ -22,6 +22,7 @@ static void on_tick(struct ash_timer *timer)
 
 	ash_timer_set(s->port->timers, &s->tick, now + TICK_MS * MS);
 	s->ticked = true;
+	pause_check(s, s->control->last_turn_ns, now);
 	sds_fault_tick(s, now);
 	mdm_tick(s, now);
 	dev_tick(s, now);
@@ -177,6 +178,7 @@ void sds_turn(struct sds *s)
 
 	if (!s->resting && (now - s->control->last_turn_ns) / MS > s->control->worst_turn_ms)
 		s->control->worst_turn_ms = (uint32_t)((now - s->control->last_turn_ns) / MS);
+	pause_check(s, s->control->last_turn_ns, now);
 	s->control->last_turn_ns = now;
 	/* What one part does may be news for another; bounded, the rest comes in the next turn. */
 	do {

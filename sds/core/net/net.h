@@ -265,6 +265,11 @@ void idle_wake(struct sds_peer *peer, uint64_t since);
 /* Probes all peers soon. */
 void idle_survey(struct sds *s);
 
+/* pause.c */
+/* Call it before anything in a turn judges a peer. */
+void pause_check(struct sds *s, uint64_t last_turn_ns, uint64_t now);
+bool pause_excuses_peers(const struct sds *s, uint64_t now);
+
 /* lease.c */
 void lease_tick(struct sds *s, uint64_t now);
 bool lease_is_old(const struct sds_peer *peer); /* less than half of it is left */

@@ -527,6 +527,7 @@ void peer_tick(struct sds *s, uint64_t now)
 		paths_check_stall(p, now);
 		encryption_tick(&p->relay, now);
 		if (link->state == LINK_UP && !ash_list_empty(&link->inflight) &&
+		    !pause_excuses_peers(s, now) &&
 		    now > ash_list_first(&link->inflight, struct sds_preq, link)->sent_ns + limit +
 				    SEC)
 			link_close(link);

@@ -6,6 +6,7 @@ import pathlib
 import re
 import shlex
 import shutil
+import time
 
 import nbd
 import pytest
@@ -283,6 +284,25 @@ def test_a_hanging_ssd_with_the_last_replicas_is_named_and_awaited(make_cluster)
         c.control("disk", "well", path)
     wait_until("the alert to end", 20, lambda: not reasons(c, "CACHE_FAILED"))
     assert device(c, "sds1-d1")["errors"] == 0
+    load.end()
+
+
+@pytest.mark.full
+def test_a_pause_does_not_use_up_the_wait_for_a_late_ssd(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
+    path = ssd(c, "A")
+    load = loaded(c, add_cache(c, path, "sds1-d1"))
+    kill(c, "sds1")
+    os.rename(path, f"{c.logs}/away")
+    c.control("start", "sds1")
+    time.sleep(2)  # of the 10 s for which the SDS waits
+    c.control("pause", "sds1")
+    time.sleep(12)
+    c.control("resume", "sds1")
+    time.sleep(1)
+    os.rename(f"{c.logs}/away", path)
+    wait_state(c, "up", "sds1-d1")
+    assert "write-back cache is unusable" not in log(c, "sds1")
     load.end()
 
 

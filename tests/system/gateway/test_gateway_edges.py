@@ -51,6 +51,19 @@ def test_trusted_proxy(cluster):
         assert f"peer={source} " in log.read_text().splitlines()[-1]
 
 
+def test_a_gateway_may_start_before_its_system_exists(cluster, make):
+    later = make(1, create=False)
+    _, url = second_gateway(cluster, "--mdm", later.mdms[0].address)
+    other = Api(cluster)
+
+    def log_in():
+        return other.session.get(f"{url}/api/login", auth=other.login, timeout=60).status_code
+    assert log_in() == 503
+    later.create()
+    wait_until("a login", 20, lambda: log_in() == 200)
+    assert [system["name"] for system in Api(cluster, url).all("System")] == ["sys1"]
+
+
 def test_headers_around_the_limit_are_answered(cluster):
     api = Api(cluster)
     statuses = [api.raw("GET", "/healthz", headers={"X-Pad": "x" * size}).status_code

@@ -27,7 +27,7 @@ class Cluster:
         argv = list(map(str, (*self.script, verb, "--dir", self.dir, *args)))
         p = subprocess.run(argv, capture_output=True, text=True, timeout=self.seconds)
         assert p.returncode == 0, f"{' '.join(argv)}: {p.stderr}"
-        # Ashlar's clients wait for a daemon that is starting, but HTTP clients do not.
+        # HTTP clients do not wait for a daemon that is starting.
         if verb == "start" and {"gateway", "all"} & {*args} and "gateway" in self.data()["nodes"]:
             self.wait_listening("gateway")
         return p.stdout

@@ -9,6 +9,7 @@ import pytest
 
 from lib.cluster import DevCluster
 from lib.load import Load
+from lib.ports import listens
 from lib.wait import goes_on, wait_until
 
 SMALL = ("--device-size", "1GiB", "--pgs", "64")
@@ -183,10 +184,6 @@ def test_addresses_change_online(make_cluster):
             (p["from"], p["address"], p["active"]) for p in paths(cluster) if p["to"] == "sds1"})
         load.progress("I/O on the new paths")
 
-    def is_closed():
-        with socket.socket() as s:
-            return s.connect_ex(("127.0.0.2", port)) != 0
-
     cluster.volume("v", "64MiB")
     since = last_event(cluster)
     load = Load(cluster, "v", 1)
@@ -211,7 +208,7 @@ def test_addresses_change_online(make_cluster):
     change("set", "127.0.0.1", "--role", "both")
     change("remove", "127.0.0.2")
     wait_routes(client="127.0.0.1", peer="127.0.0.1")
-    wait_until("the listener to close", 20, is_closed)
+    wait_until("the listener to close", 20, lambda: not listens(port, "127.0.0.2"))
     load.end()
     assert_no_replica_lost(cluster, since)
 

@@ -18,6 +18,7 @@
  */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/gate.h"
@@ -151,7 +152,8 @@ static void ask_answered(struct sds_preq *preq, struct ash_msg *reply)
 	    grant.ask_id != peer->ask_id)
 		return;
 	peer->heard_ns = sds_now(s);
-	peer->way_ns = peer->heard_ns - preq->sent_ns;
+	/* A longer round trip was our own pause, and would delay noticing the peer's silence. */
+	peer->way_ns = MIN(peer->heard_ns - preq->sent_ns, dev_deadline_ns(s));
 	peer->owed_ns = 0;
 	version = reply->h.place_version;
 	/* With the granter's newer rows here the grant counts at once. The next one needs its own:

@@ -26,7 +26,7 @@ struct sds_network {
 	uint64_t version; /* of this SDS in the map, when the listeners were updated */
 	uint64_t next_listen_ns, surveyed_ns, next_report_ns, reported_ns;
 	uint64_t reconnected_ns; /* see lease_note_connection() */
-	uint64_t holdoff_end_ns; /* pause.c */
+	uint64_t resumed_ns;	 /* end of the pause that began the last hold-off; see pause.c */
 	/* idle.c */
 	uint64_t next_probe_ns; /* 0 unless peers are dormant */
 	uint64_t survey_end_ns, next_round_ns;

@@ -92,6 +92,19 @@ static void repeated_pauses_hide_no_fault(void **state)
 	assert_true(peer_silent(&r->live, r->port.turn_ns));
 }
 
+/* In a starved SDS, every round trip spans a pause, so silence takes longer than one turn. */
+static void repeated_pauses_restart_a_silence_once(void **state)
+{
+	struct rig *r = *state;
+
+	r->live.way_ns = 1500 * MS;
+	turn(r, 1500);
+	turn(r, 1500);
+	turn(r, 1500);
+	assert_true(turn(r, 1500));
+	assert_true(peer_silent(&r->live, r->port.turn_ns));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -101,6 +114,7 @@ int main(void)
 		TEST(only_silence_before_the_pause_counts),
 		TEST(a_slow_turn_is_no_pause),
 		TEST(repeated_pauses_hide_no_fault),
+		TEST(repeated_pauses_restart_a_silence_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

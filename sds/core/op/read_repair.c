@@ -6,6 +6,7 @@
  */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/bitmap.h"
 #include "common/base/check.h"
@@ -433,12 +434,15 @@ static void pass_over_copy(struct sds_op *op, const struct sds_peer *peer)
 /* The replica keeps refusing or corrupting its reply, while we hold the range lock. */
 static void skip_copy(struct sds_op *op, uint16_t status)
 {
+	uint64_t waited_ns = sds_now(op->s) - op->read.asked_ns, limit_ns = dev_deadline_ns(op->s);
+
 	sds_trace(op->s, ASH_LOG_WARN,
 		  "event=repair_source_skipped peer=%llu node=%llu chunk=%llu why=\"%s\"",
 		  (unsigned long long)op->copy.on->peer->sds, (unsigned long long)op_layer(op),
 		  (unsigned long long)op->chunk, ash_status_text(status ? status : ASH_ST_BADSUM));
 	op->read.skipped |= !op->read.stale;
-	witness_note_silence(op->pg, op->read.witness, op->read.asked_ns);
+	/* One timeout counts as one deadline, even if this process was paused for longer. */
+	witness_note_silence(op->pg, op->read.witness, sds_now(op->s) - MIN(waited_ns, limit_ns));
 	pass_over_copy(op, op->copy.on->peer);
 }
 

@@ -575,6 +575,24 @@ static void a_silent_witness_delays_reads_for_a_bounded_time(void **state)
 	resync(p);
 }
 
+static void a_pause_of_the_primary_gives_no_witness_up(void **state)
+{
+	const unsigned deadlines[] = {2 * DEV_GIVE_UP, 1};
+	struct pair *p = *state;
+
+	outage(p, false);
+	lose_checksum(p->x, 1);
+	p->deliveries = 0;
+	for (unsigned i = 0; i < 2; i++) {
+		assert_int_equal(read_status(p, 1), PENDING);
+		p->x->w.port.turn_ns = p->x->w.now_ns += deadlines[i] * dev_deadline_ns(&p->x->s);
+		op_tick(&p->x->s, p->x->w.now_ns);
+		assert_int_equal(pair_answer(p), ASH_ST_STALE);
+	}
+	p->deliveries = -1;
+	resync(p);
+}
+
 static void an_unreachable_stale_replica_delays_only_the_first_read(void **state)
 {
 	struct pair *p = *state;
@@ -841,6 +859,7 @@ int main(int argc, char **argv)
 		TEST(after_an_outage_it_stamps_at_once),
 		TEST(a_witness_of_an_earlier_release_delays_nothing),
 		TEST(a_silent_witness_delays_reads_for_a_bounded_time),
+		TEST(a_pause_of_the_primary_gives_no_witness_up),
 		TEST(an_unreachable_stale_replica_delays_only_the_first_read),
 		TEST(of_two_disks_of_a_server_the_one_that_left_last_answers),
 		TEST(a_seal_in_flight_is_no_difference),

@@ -136,7 +136,12 @@ static struct gw_sample *take_sample(struct gw_link *link, struct ash_error *ret
 	return NULL;
 }
 
-/* One request refreshes an expired sample; the others use it for a little longer. */
+static bool has_valid_sample(const struct gw_cache *cache)
+{
+	return cache->sample && cache->sample->asked_ns > cache->expired_ns;
+}
+
+/* One request refreshes an old sample; the others use it for a little longer. */
 struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *view,
 				  struct ash_error *ret_err)
 {
@@ -144,7 +149,7 @@ struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *
 	uint64_t now = ash_clock_ns();
 
 	pthread_mutex_lock(&cache->lock);
-	if (cache->sample && now < cache->sample_due_ns &&
+	if (has_valid_sample(cache) && now < cache->sample_due_ns &&
 	    now < cache->sample->taken_ns + 2 * SAMPLE_NS) {
 		sample = cache->sample;
 		sample->refs++;
@@ -176,7 +181,7 @@ struct gw_sample *gw_cache_routine_sample(struct gw_cache *cache, const struct g
 	struct gw_sample *sample;
 
 	pthread_mutex_lock(&cache->lock);
-	sample = cache->sample_due_ns ? cache->sample : NULL;
+	sample = has_valid_sample(cache) ? cache->sample : NULL;
 	if (sample && sample->map_version >= view->layout_version &&
 	    ash_clock_ns() < sample->taken_ns + ROUTINE_NS)
 		sample->refs++;
@@ -189,7 +194,7 @@ struct gw_sample *gw_cache_routine_sample(struct gw_cache *cache, const struct g
 void gw_cache_expire_sample(struct gw_cache *cache)
 {
 	pthread_mutex_lock(&cache->lock);
-	cache->sample_due_ns = 0;
+	cache->expired_ns = ash_clock_ns();
 	pthread_mutex_unlock(&cache->lock);
 }
 

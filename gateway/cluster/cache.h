@@ -31,6 +31,7 @@ struct gw_cache {
 	unsigned view_session;
 	struct gw_sample *sample;
 	uint64_t sample_due_ns;
+	uint64_t expired_ns; /* samples that were requested until then are invalid */
 };
 
 /* The MDM's current map. Confirm that it leads, and changes through any gateway show at once. */
@@ -44,7 +45,7 @@ struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *
  */
 struct gw_sample *gw_cache_routine_sample(struct gw_cache *cache, const struct gw_view *view,
 					  struct ash_error *ret_err);
-/* Makes the next gw_cache_sample() ask the MDM. */
+/* Later calls get only samples that were requested after this one. */
 void gw_cache_expire_sample(struct gw_cache *cache);
 /* The map with its rows and the tables of migrations, in ->query->map. Never cached. */
 Pb__Reply *gw_cache_full_map(struct gw_link *link, struct ash_error *ret_err);

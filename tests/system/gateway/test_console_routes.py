@@ -10,6 +10,7 @@ import pytest
 from lib.access import SECURE
 from lib.clock import YEAR, restart_with_clock
 from lib.gateway import SMALL, Api, Session, fio_argv, refusal
+from lib.load import Threads
 from lib.wait import wait_until
 
 
@@ -103,6 +104,24 @@ def test_relay_and_roles(make_cluster):
     wait_until("the alert to end", 30, lambda: not sds_down())
     cluster.control("kill", "sds1")
     assert wait_until("a new alert", 30, sds_down)["acknowledged_by"] == ""
+
+
+class Pollers(Threads):
+    def work(self, session):
+        while not self.stop.is_set():
+            session.post("state")
+
+
+def test_the_status_shows_a_change_at_once_while_others_poll(make_cluster):
+    cluster = make_cluster(*SMALL, "--mdm", "1", "--gateway")
+    admin, pollers = Session(cluster), Pollers([Session(cluster), Session(cluster)])
+    domain = admin.id_of("ProtectionDomain", "pd1")
+    try:
+        for count in range(2, 30):
+            admin.create("StoragePool", name=f"pool{count}", protectionDomainId=domain, pgCount=16)
+            assert len(admin.post("state")["status"]["pools"]) == count
+    finally:
+        pollers.finish()
 
 
 @pytest.mark.full

@@ -6,11 +6,15 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "common/base/clean.h"
 #include "common/base/uuid.h"
 #include "sds/core/store/store_format.h"
 #include "sds/shell/open_disk.h"
+
+#define LOCK_WAIT_MS 2000U
+#define LOCK_RETRY_MS 50U
 
 static _Alignas(ASH_BLOCK_BYTES) uint8_t buffer[ASH_CHUNK_BYTES];
 
@@ -129,12 +133,24 @@ static struct ash_error grow(int fd)
 			      geo.extents);
 }
 
+/* The I/O that a killed SDS had in flight keeps the disk locked until it completes. */
+static int lock(const char *path, int *ret_fd, char *message, size_t room)
+{
+	for (unsigned waited_ms = 0;; waited_ms += LOCK_RETRY_MS) {
+		int rv = sds_lock_ours(path, false, ret_fd, message, room);
+
+		if (rv != -EBUSY || waited_ms >= LOCK_WAIT_MS)
+			return rv;
+		nanosleep(&(struct timespec){.tv_nsec = LOCK_RETRY_MS * 1000000L}, NULL);
+	}
+}
+
 struct ash_error sds_grow(const char *path)
 {
 	ash_auto_close int fd = -1;
 	struct ash_error err;
 	char why[400] = "";
-	int rv = sds_lock_ours(path, false, &fd, why, sizeof(why));
+	int rv = lock(path, &fd, why, sizeof(why));
 
 	if (rv == -EBUSY)
 		return ash_error_make(

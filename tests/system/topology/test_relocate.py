@@ -77,7 +77,9 @@ def test_grown_disks_keep_their_data_and_take_more(make_cluster):
     s.refused("label", "--grow", s.dir / "cluster.json", program="ashlar-sds")
     s.stop("sds1", "sds2")
     for disk in map(s.disk, ("sds1", "sds2")):
-        assert "already fills" in s.succeeds("ashlar-sds", "--grow", disk)
+        with subprocess.Popen(["flock", disk, "-c", "echo; sleep 0.3"], stdout=subprocess.PIPE) as last_io:
+            last_io.stdout.readline()  # as the I/O of a killed SDS holds the lock
+            assert "already fills" in s.succeeds("ashlar-sds", "--grow", disk)
         os.truncate(disk, 513 * MIB)
         s.refused("at least 522 MiB", "--grow", disk, program="ashlar-sds")
         with open(disk, "ab") as f:

@@ -58,7 +58,7 @@ def test_a_server_is_emptied_before_it_goes(make_cluster, tmp_path):
         return [w for w in c.ashlar("rebuild", "list")["work"] if w["kind"] == "removal"]
 
     assert "draining its replicas first" in c.ashlar("sds", "remove", "--sds", "sds2")["note"]
-    assert not going() or going()[0]["object"] == "sds:sds2"
+    assert all(work["object"] == "sds:sds2" for work in going())
     wait_until("the server to be gone", 120, lambda: "sds2" not in [s["name"] for s in c.ashlar("sds", "list")["sds"]])
     assert not going()
     c.wait_balanced()

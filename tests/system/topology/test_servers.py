@@ -50,6 +50,7 @@ def test_servers_and_holds(make_cluster: Make) -> None:
     c.ashlar("volume", "create", "lun", "--size", "8MiB")
     c.ashlar("target", "publish", "lun", "--protocol", "iscsi", "--initiator", "iqn.2026-01.org.example:host")
     wait_known(c)
+    wait_until("the gateway", 20, lambda: "gateway" in servers(c)["host1"]["others"])
     release = c.ashlar("version")["version"]
     assert {name: (each["state"], each["sds"], each["mdm"], each["others"], each["releases"])
             for name, each in servers(c).items()} == {

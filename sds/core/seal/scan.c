@@ -435,6 +435,12 @@ static bool work_has_ended(const struct sds_dev *dev)
 	return false;
 }
 
+/* The MDM learns of a short repair only from the counts of the pass that found it. */
+static bool repair_is_unreported(const struct seal_device *sd)
+{
+	return sd->news && sd->work[SEAL_REPAIR].succeeded;
+}
+
 static bool pass_is_due(struct sds_dev *dev, uint64_t now)
 {
 	enum seal_basis_state basis = dev->seal->basis.state;
@@ -445,8 +451,8 @@ static bool pass_is_due(struct sds_dev *dev, uint64_t now)
 		return true;
 	if (rested_ns < EARLY_PAUSE_NS + (basis == BASIS_VOID ? 0 : pass->took_ns / 2))
 		return false;
-	pass->wanted |= work_has_ended(dev) || pass->pressed != seal_is_pressed(dev, now) ||
-			!pass->complete;
+	pass->wanted |= (work_has_ended(dev) && !repair_is_unreported(dev->seal)) ||
+			pass->pressed != seal_is_pressed(dev, now) || !pass->complete;
 	return pass->wanted || basis != BASIS_HOLDS;
 }
 

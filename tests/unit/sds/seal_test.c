@@ -266,6 +266,35 @@ static void the_most_exposed_chunk_is_repaired_first(void **state)
 	assert_int_equal(report(r)->as_of, r->version);
 }
 
+/* Return: whether a pass has begun within 0.3 s. */
+static bool counts_again_soon(struct rig *r)
+{
+	struct seal_device *sd = r->x->dev.seal;
+	uint64_t number = sd->pass.number;
+
+	r->x->s.port->turn_ns = r->x->w.now_ns += 300 * MS;
+	r->x->s.ticked = true;
+	seal_tick(&r->x->s, r->x->w.now_ns);
+	seal_scan_turn(&r->x->s, r->x->w.now_ns);
+	return sd->pass.number != number;
+}
+
+static void a_short_repair_is_reported_before_the_next_count(void **state)
+{
+	struct rig *r = *state;
+	struct seal_device *sd;
+
+	add_stub(r, CHUNK, 7);
+	report(r);
+	sd = r->x->dev.seal;
+	sd->pass.ended_ns = r->x->w.now_ns;
+	sd->news = sd->work[SEAL_REPAIR].succeeded = true;
+	assert_false(counts_again_soon(r));
+	seal_report_end(&r->x->s, &r->stats);
+	seal_report_begin(&r->x->dev, &r->stats, false);
+	assert_true(counts_again_soon(r));
+}
+
 static void damage_is_remembered_for_as_long_as_its_stub(void **state)
 {
 	struct rig *r = *state;
@@ -839,6 +868,7 @@ int main(int argc, char **argv)
 		TEST(the_memory_limit_stops_only_new_stubs),
 		TEST(the_default_memory_limit_is_a_quarter_of_the_servers),
 		TEST(the_most_exposed_chunk_is_repaired_first),
+		TEST(a_short_repair_is_reported_before_the_next_count),
 		TEST(damage_is_remembered_for_as_long_as_its_stub),
 		TEST(a_report_says_what_the_chunks_survive),
 		TEST(a_chunk_with_damaged_shards_is_lost_only_after_a_salvage),

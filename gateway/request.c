@@ -116,20 +116,18 @@ struct ash_objects gw_related(struct gw_request *r, const struct ash_relation *r
 	return ash_facts_related(&r->relations, relation, key);
 }
 
-/* While another request is refreshing the sample, the cache hands out the previous one. */
 bool gw_load_current_sample(struct gw_request *r)
 {
 	struct gw_sample *sample;
 	struct ash_error err;
 
-	while (r->sample->map_version < r->view->version) {
-		gw_cache_expire_sample(&r->gw->cache);
-		sample = gw_cache_sample(&r->gw->cache, r->view, &err);
-		if (!sample)
-			return gw_fail_mdm(r, &err);
-		gw_sample_unref(r->sample);
-		r->sample = sample;
-	}
+	if (r->sample->map_version >= r->view->version)
+		return true;
+	sample = gw_cache_current_sample(&r->gw->cache, r->view, &err);
+	if (!sample)
+		return gw_fail_mdm(r, &err);
+	gw_sample_unref(r->sample);
+	r->sample = sample;
 	return true;
 }
 

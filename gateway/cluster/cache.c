@@ -142,15 +142,15 @@ static bool has_valid_sample(const struct gw_cache *cache)
 }
 
 /* One request refreshes an old sample; the others use it for a little longer. */
-struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *view,
-				  struct ash_error *ret_err)
+static struct gw_sample *sample_since(struct gw_cache *cache, const struct gw_view *view,
+				      uint64_t map_version, struct ash_error *ret_err)
 {
 	struct gw_sample *sample = NULL;
 	uint64_t now = ash_clock_ns();
 
 	pthread_mutex_lock(&cache->lock);
-	if (has_valid_sample(cache) && now < cache->sample_due_ns &&
-	    now < cache->sample->taken_ns + 2 * SAMPLE_NS) {
+	if (has_valid_sample(cache) && cache->sample->map_version >= map_version &&
+	    now < cache->sample_due_ns && now < cache->sample->taken_ns + 2 * SAMPLE_NS) {
 		sample = cache->sample;
 		sample->refs++;
 	} else {
@@ -173,6 +173,18 @@ struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *
 	}
 	pthread_mutex_unlock(&cache->lock);
 	return sample;
+}
+
+struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *view,
+				  struct ash_error *ret_err)
+{
+	return sample_since(cache, view, 0, ret_err);
+}
+
+struct gw_sample *gw_cache_current_sample(struct gw_cache *cache, const struct gw_view *view,
+					  struct ash_error *ret_err)
+{
+	return sample_since(cache, view, view->version, ret_err);
 }
 
 struct gw_sample *gw_cache_routine_sample(struct gw_cache *cache, const struct gw_view *view,

@@ -39,6 +39,9 @@ struct gw_view *gw_cache_view(struct gw_cache *cache, struct ash_error *ret_err)
 /* About one second old at most. */
 struct gw_sample *gw_cache_sample(struct gw_cache *cache, const struct gw_view *view,
 				  struct ash_error *ret_err);
+/* Likewise, and at least as new as @view. */
+struct gw_sample *gw_cache_current_sample(struct gw_cache *cache, const struct gw_view *view,
+					  struct ash_error *ret_err);
 /*
  * Up to seven seconds old, if only volumes and mappings have changed since. A new sample lists
  * every volume, which is too much for a request about one.

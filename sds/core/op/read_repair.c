@@ -6,7 +6,6 @@
  */
 #include <errno.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "common/base/bitmap.h"
 #include "common/base/check.h"
@@ -431,18 +430,23 @@ static void pass_over_copy(struct sds_op *op, const struct sds_peer *peer)
 	op->read.asked_ns = sds_now(op->s);
 }
 
+static bool copy_is_overdue(const struct sds_op *op)
+{
+	uint64_t now = sds_now(op->s);
+
+	return now >= op->read.asked_ns + dev_deadline_ns(op->s) &&
+	       !pause_excuses_peers(op->s, now);
+}
+
 /* The replica keeps refusing or corrupting its reply, while we hold the range lock. */
 static void skip_copy(struct sds_op *op, uint16_t status)
 {
-	uint64_t waited_ns = sds_now(op->s) - op->read.asked_ns, limit_ns = dev_deadline_ns(op->s);
-
 	sds_trace(op->s, ASH_LOG_WARN,
 		  "event=repair_source_skipped peer=%llu node=%llu chunk=%llu why=\"%s\"",
 		  (unsigned long long)op->copy.on->peer->sds, (unsigned long long)op_layer(op),
 		  (unsigned long long)op->chunk, ash_status_text(status ? status : ASH_ST_BADSUM));
 	op->read.skipped |= !op->read.stale;
-	/* One timeout counts as one deadline, even if this process was paused for longer. */
-	witness_note_silence(op->pg, op->read.witness, sds_now(op->s) - MIN(waited_ns, limit_ns));
+	witness_note_silence(op->pg, op->read.witness, op->read.asked_ns);
 	pass_over_copy(op, op->copy.on->peer);
 }
 
@@ -459,7 +463,7 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 	}
 	if (m->h.status == ASH_ST_OK && m->data_bytes == op->read.blocks * ASH_BLOCK_BYTES &&
 	    m->crcs == op->read.blocks && ash_crc32c_check(m->data, 0, m->data_bytes, m->crc) < 0) {
-		witness_note_silence(op->pg, op->read.witness, 0);
+		witness_note_answer(op->pg, op->read.witness);
 		disputed = reply_is_disputed(op, m);
 		if (!disputed) {
 			take_copy(op, m);
@@ -500,7 +504,7 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 		memcpy(&row, m->data, sizeof(row));
 		mdm_take_row(op->s, &row);
 	}
-	if (sds_now(op->s) >= op->read.asked_ns + dev_deadline_ns(op->s))
+	if (copy_is_overdue(op))
 		skip_copy(op, m->h.status);
 	ask_copy(op);
 }
@@ -555,7 +559,7 @@ static void copy_tick(struct sds_op *op)
 	int i;
 
 	/* Nobody reports a witness, so no new row ends the wait for one. */
-	if ((op->read.witness && sds_now(op->s) >= op->read.asked_ns + dev_deadline_ns(op->s)) ||
+	if ((op->read.witness && copy_is_overdue(op)) ||
 	    stale_is_unreachable(op, op->copy.on->peer))
 		skip_copy(op, ASH_ST_RETRY);
 	i = copy_to_ask(op);

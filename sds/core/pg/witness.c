@@ -99,7 +99,7 @@ struct sds_witness *witness_to_ask(struct sds_pg *pg, unsigned replica)
 
 	if (!d || d->state != PB__DEVICE_STATE__DEVICE_UP)
 		return NULL;
-	if (w->silent_ns && sds_now(pg->s) >= w->silent_ns + DEV_GIVE_UP * dev_deadline_ns(pg->s))
+	if (w->silent_ns >= DEV_GIVE_UP * dev_deadline_ns(pg->s))
 		return NULL;
 	return w;
 }
@@ -243,13 +243,26 @@ bool witness_may_lack_writes(const struct sds_pg *pg, uint64_t device)
 	return true;
 }
 
-void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t since_ns)
+void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t asked_ns)
+{
+	struct sds_witness *all = pg->witnesses.of;
+	uint64_t now = sds_now(pg->s);
+
+	for (struct sds_witness *w = all; w < all + ASH_ROW_REPLICAS_MAX; w++) {
+		if (w->device != device)
+			continue;
+		w->silent_ns += MIN(now - MAX(asked_ns, w->counted_ns), dev_deadline_ns(pg->s));
+		w->counted_ns = now;
+	}
+}
+
+void witness_note_answer(struct sds_pg *pg, uint64_t device)
 {
 	struct sds_witness *all = pg->witnesses.of;
 
 	for (struct sds_witness *w = all; w < all + ASH_ROW_REPLICAS_MAX; w++)
-		if (w->device == device && !(w->silent_ns && since_ns))
-			w->silent_ns = since_ns;
+		if (w->device == device)
+			w->silent_ns = 0;
 }
 
 struct sds_dev *witness_device(const struct sds_pg *pg, uint64_t incarnation)

@@ -22,7 +22,8 @@ struct sds_pg;
 struct sds_witness {
 	uint64_t device;
 	uint64_t incarnation; /* in which it was in sync */
-	uint64_t silent_ns;   /* since when it has left requests unanswered; 0 = it has not */
+	uint64_t silent_ns;   /* how long requests have waited in vain since its last answer */
+	uint64_t counted_ns;  /* until when that is counted; requests overlap */
 };
 
 struct sds_witnesses {
@@ -78,8 +79,10 @@ bool witness_stale_is_awaited(const struct sds_pg *pg, unsigned replica);
 bool witness_is_stale_source(const struct sds_pg *pg, unsigned replica);
 /* Then it can only supply blocks that match the primary's checksums. */
 bool witness_may_lack_writes(const struct sds_pg *pg, uint64_t device);
-/* Since @since_ns the device has not answered, unless that began earlier. 0: it has answered. */
-void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t since_ns);
+/* A request has timed out. It counts for one deadline at most: this process may have been paused.
+ */
+void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t asked_ns);
+void witness_note_answer(struct sds_pg *pg, uint64_t device);
 void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);
 /* Whether that has been noted of any block of @run. */
 bool witness_noted(const struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);

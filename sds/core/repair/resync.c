@@ -57,7 +57,7 @@ static void took(struct sds_sync *y, const struct ash_msg *m)
 	switch (y->request) {
 	case ASH_OP_SYNC_BEGIN:
 		sds_throttle_update(&y->throttle, y->pg, &m->h);
-		witness_note_silence(y->pg, y->device, 0);
+		witness_note_answer(y->pg, y->device);
 		y->open = true;
 		y->barrier = s->seq;
 		y->stage = SYNC_BARRIER;

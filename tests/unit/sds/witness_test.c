@@ -575,22 +575,49 @@ static void a_silent_witness_delays_reads_for_a_bounded_time(void **state)
 	resync(p);
 }
 
-static void a_pause_of_the_primary_gives_no_witness_up(void **state)
+static void tick_after(struct pair *p, unsigned deadlines)
 {
-	const unsigned deadlines[] = {2 * DEV_GIVE_UP, 1};
+	p->x->w.port.turn_ns = p->x->w.now_ns += deadlines * dev_deadline_ns(&p->x->s);
+	op_tick(&p->x->s, p->x->w.now_ns);
+}
+
+static void a_timeout_counts_one_deadline_against_a_witness(void **state)
+{
 	struct pair *p = *state;
 
 	outage(p, false);
 	lose_checksum(p->x, 1);
 	p->deliveries = 0;
-	for (unsigned i = 0; i < 2; i++) {
+	for (unsigned i = 0; i < DEV_GIVE_UP; i++) {
 		assert_int_equal(read_status(p, 1), PENDING);
-		p->x->w.port.turn_ns = p->x->w.now_ns += deadlines[i] * dev_deadline_ns(&p->x->s);
-		op_tick(&p->x->s, p->x->w.now_ns);
+		tick_after(p, 2 * DEV_GIVE_UP);
 		assert_int_equal(pair_answer(p), ASH_ST_STALE);
+		tick_after(p, DEV_GIVE_UP); /* nobody asks */
 	}
+	assert_int_equal(read_status(p, 1), ASH_ST_OK);
 	p->deliveries = -1;
 	resync(p);
+}
+
+static void a_read_waits_for_a_stale_replica_after_a_pause(void **state)
+{
+	struct pair *p = *state;
+	struct sds *s = &p->x->s;
+	uint64_t began_ns;
+
+	leave_before_the_primary(p);
+	put_block(p->x, 1, 'x');
+	p->deliveries = 0;
+	assert_int_equal(read_status(p, 1), PENDING);
+	began_ns = p->x->w.now_ns;
+	p->x->w.now_ns += 60 * SEC;
+	pause_check(s, began_ns, p->x->w.now_ns);
+	tick_after(p, 0);
+	assert_int_equal(pair_answer(p), PENDING);
+	tick_after(p, 1);
+	assert_int_equal(pair_answer(p), ASH_ST_MEDIUM);
+	p->deliveries = -1;
+	pair_expect(p, "aaa.");
 }
 
 static void an_unreachable_stale_replica_delays_only_the_first_read(void **state)
@@ -859,7 +886,8 @@ int main(int argc, char **argv)
 		TEST(after_an_outage_it_stamps_at_once),
 		TEST(a_witness_of_an_earlier_release_delays_nothing),
 		TEST(a_silent_witness_delays_reads_for_a_bounded_time),
-		TEST(a_pause_of_the_primary_gives_no_witness_up),
+		TEST(a_timeout_counts_one_deadline_against_a_witness),
+		TEST(a_read_waits_for_a_stale_replica_after_a_pause),
 		TEST(an_unreachable_stale_replica_delays_only_the_first_read),
 		TEST(of_two_disks_of_a_server_the_one_that_left_last_answers),
 		TEST(a_seal_in_flight_is_no_difference),

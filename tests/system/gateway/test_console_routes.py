@@ -114,8 +114,9 @@ class Pollers(Threads):
 
 def test_the_status_shows_a_change_at_once_while_others_poll(make_cluster):
     cluster = make_cluster(*SMALL, "--mdm", "1", "--gateway")
-    admin, pollers = Session(cluster), Pollers([Session(cluster), Session(cluster)])
+    admin = Session(cluster)
     domain = admin.id_of("ProtectionDomain", "pd1")
+    pollers = Pollers([Session(cluster), Session(cluster)])
     try:
         for count in range(2, 30):
             admin.create("StoragePool", name=f"pool{count}", protectionDomainId=domain, pgCount=16)

@@ -463,6 +463,7 @@ static void hello(struct simu_manager *m)
 	h.version_min = h.version_max = 1;
 	h.role = (char *)"sds";
 	h.features = ASH_GATE_SUPPORTED;
+	h.level = ASH_GATE_SUPPORTED_LEVEL;
 	req.r_case = PB__REQUEST__R_HELLO;
 	req.hello = &h;
 	mdm_service_request(m->svc, m->session, &req);

@@ -55,6 +55,7 @@ struct creation {
 	Pb__MdmMember *list[MEMBERS_MAX];
 	size_t count;
 	uint64_t features; /* of the first member */
+	uint32_t level;
 	uint8_t uuid[16];
 	bool known;	   /* uuid is that of a system begun before */
 	const char *fresh; /* name of one that belongs to no system */
@@ -143,13 +144,16 @@ static struct ash_error look_at(struct creation *c, size_t i, const Pb__Reply *r
 	if (!h)
 		return ash_error_make(ASH_E_INTERNAL, "MDM \"%s\" sent an invalid HELLO reply",
 				      c->member[i].name);
-	if (i && h->features != c->features && strstr(h->state, "uninitialised"))
+	if (i && (h->features != c->features || h->level != c->level) &&
+	    strstr(h->state, "uninitialised"))
 		return ash_error_make(ASH_E_UNSUPPORTED,
 				      "MDMs \"%s\" and \"%s\" run different releases; a new system "
 				      "needs the same release on every MDM",
 				      c->member[0].name, c->member[i].name);
-	if (!i)
+	if (!i) {
 		c->features = h->features;
+		c->level = h->level;
+	}
 	if (h->system.len != 16 || ash_uuid_is_zero(h->system.data)) {
 		if (strstr(h->state, "uninitialised"))
 			c->fresh = c->member[i].name;
@@ -295,6 +299,7 @@ static const struct cli_col cols[] = {
 	{"SDCs", "sdcs", CLI_COL_NUMBER},
 	{"Capacity warning at (%)", "alert_high_percent", CLI_COL_NUMBER},
 	{"  critical at (%)", "alert_critical_percent", CLI_COL_NUMBER},
+	{"Cluster level", "level", CLI_COL_NUMBER},
 	{"Features", "features", CLI_COL_LIST},
 	{"Map version", "map_version", CLI_COL_NUMBER},
 	{0},

@@ -23,23 +23,24 @@ static const struct cli_col cols[] = {
 
 static int show(const struct cli_args *a, const Pb__UpgradeReply *r, bool ready)
 {
-	uint64_t pending = r->supported & ~r->enabled;
+	struct ash_gate_list added = ash_upgrade_added(r), pending = ash_upgrade_pending(r);
 	char names[ASH_GATE_NAMES_BYTES];
 
 	if (a->json)
 		return cli_show_json(a, json_pack("{s:b, s:o, s:o, s:o, s:o}", "ready", ready,
-						  "features", ash_json_features(r->enabled),
-						  "added", ash_json_features(r->added), "pending",
+						  "features",
+						  ash_json_features(ash_upgrade_enabled(r)),
+						  "added", ash_json_features(added), "pending",
 						  ash_json_features(pending), "components",
 						  ash_json_components(r, ASH_CLI)));
-	if (r->added)
-		cli_line(a->out, "enabled: ", ash_gate_names(r->added, names));
-	else if (pending)
+	if (ash_gate_count(added))
+		cli_line(a->out, "enabled: ", ash_gate_list_names(added, names));
+	else if (ash_gate_count(pending))
 		cli_line(a->out, ready ? "ready to enable: " : "not ready to enable: ",
-			 ash_gate_names(pending, names));
+			 ash_gate_list_names(pending, names));
 	else
 		cli_line(a->out, "", "all features are already enabled");
-	if ((r->added | pending) & ASH_GATE_REACTORS)
+	if ((added.bits | pending.bits) & ASH_GATE_REACTORS)
 		cli_line(a->out, "note: ", ASH_UPGRADE_REACTORS_NOTE);
 	if (cli_given(a, "dry-run"))
 		return cli_show_list(a, "components", ash_json_components(r, ASH_CLI), cols);

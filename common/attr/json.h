@@ -7,6 +7,7 @@
 
 #include "common/attr/attr.h"
 #include "common/attr/field.h"
+#include "common/base/gate.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
 /* @field is like "rebuild.policy" or "sites[1]". The message of @error continues it. */
@@ -21,7 +22,7 @@ struct ash_attr_refusal {
  * @exists: may be NULL. Whether an id denotes an object of that table; else ASH_E_NOT_FOUND.
  */
 struct ash_attr_context {
-	uint64_t features;
+	struct ash_gate_set features;
 	bool (*exists)(void *arg, const char *table, uint64_t id);
 	void *arg;
 };

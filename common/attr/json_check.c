@@ -183,7 +183,7 @@ static bool check_list(const struct checker *c, const struct ash_attr *attr, jso
 
 static bool check_given(const struct checker *c, const struct ash_attr *attr, json_t *value)
 {
-	uint64_t missing = attr->feature & ~c->context->features;
+	uint64_t missing = ash_gate_lacking(c->context->features, attr->feature);
 	char names[ASH_GATE_NAMES_BYTES];
 
 	if (!ash_attr_accepts(attr, c->use))

@@ -149,24 +149,24 @@ static struct ash_error check_number(const struct ash_attr *attr, uint64_t numbe
 	return ash_attr_check_number(&range, number);
 }
 
-static struct ash_error check_feature(const struct ash_attr *attr, uint64_t features)
+static struct ash_error check_feature(const struct ash_attr *attr, struct ash_gate_set features)
 {
 	char names[ASH_GATE_NAMES_BYTES];
 
-	if (!(attr->feature & ~features))
+	if (ash_gate_has(features, attr->feature))
 		return ash_error_ok();
 	return ash_error_make(ASH_E_UNSUPPORTED,
 			      "requires the feature \"%s\", which is not enabled; update every MDM "
 			      "and SDS, then run `ashlar system upgrade`",
-			      ash_gate_names(attr->feature & ~features, names));
+			      ash_gate_names(ash_gate_lacking(features, attr->feature), names));
 }
 
 /* NOLINTBEGIN(misc-no-recursion): as deep as the tables */
 static struct ash_error check_value(const struct ash_attr *attr, const struct value *v,
-				    uint64_t features);
+				    struct ash_gate_set features);
 
 static struct ash_error check_members(const struct ash_attr *members, const void *message,
-				      uint64_t features)
+				      struct ash_gate_set features)
 {
 	struct ash_error err = ash_error_ok();
 
@@ -179,7 +179,7 @@ static struct ash_error check_members(const struct ash_attr *members, const void
 
 /* The message starts with the attribute's name. */
 static struct ash_error check_value(const struct ash_attr *attr, const struct value *v,
-				    uint64_t features)
+				    struct ash_gate_set features)
 {
 	size_t count = is_zero(v->field) ? 0 : ash_field_count(v->field);
 	/* An older MDM cannot read the field even if a flag says that it is not given. */
@@ -204,7 +204,7 @@ static struct ash_error check_value(const struct ash_attr *attr, const struct va
 /* NOLINTEND(misc-no-recursion) */
 
 /* @root is the first name of the paths that lead into @body. */
-static struct ash_error check_body(const char *root, const void *body, uint64_t features)
+static struct ash_error check_body(const char *root, const void *body, struct ash_gate_set features)
 {
 	struct ash_error err;
 	struct value v;
@@ -222,12 +222,12 @@ static struct ash_error check_body(const char *root, const void *body, uint64_t 
 	return ash_error_ok();
 }
 
-struct ash_error ash_settings_check(const Pb__Command *cmd, uint64_t features)
+struct ash_error ash_settings_check(const Pb__Command *cmd, struct ash_gate_set features)
 {
 	return check_body(name_of_command(cmd), cmd->domain_add, features);
 }
 
-struct ash_error ash_settings_check_request(const Pb__Request *req, uint64_t features)
+struct ash_error ash_settings_check_request(const Pb__Request *req, struct ash_gate_set features)
 {
 	const ProtobufCFieldDescriptor *member =
 		protobuf_c_message_descriptor_get_field(&pb__request__descriptor, req->r_case);

@@ -8,6 +8,7 @@
 
 #include "common/attr/field.h"
 #include "common/attr/tables.h"
+#include "common/base/gate.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
 /* In the order of pb.PolicyKind. */
@@ -20,9 +21,9 @@ extern const struct ash_attr_table *const ash_enforced_tables[];
  * Checks the numbers, choices and feature gates of every row that leads into @cmd. A 0 is left to
  * the command's own check. For the leader only: the result may differ between releases.
  */
-struct ash_error ash_settings_check(const Pb__Command *cmd, uint64_t features);
+struct ash_error ash_settings_check(const Pb__Command *cmd, struct ash_gate_set features);
 /* The same for the rows whose path begins with a slash. */
-struct ash_error ash_settings_check_request(const Pb__Request *req, uint64_t features);
+struct ash_error ash_settings_check_request(const Pb__Request *req, struct ash_gate_set features);
 /* Fails if a row of @table leads into a request, but the MDM does not enforce the table. */
 struct ash_error ash_settings_verify(const struct ash_attr_table *table);
 /* Sets the named ASH_ATTR_ALWAYS_SENT values of @cmd to their defaults. Ignores other names. */

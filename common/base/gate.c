@@ -121,45 +121,92 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_LARGE_CLUSTERS, "large-clusters",
 	 "deletions, resyncs and discards cost what they change", ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_CLUSTER_LEVEL, "cluster-level", "a numeric level that gates later features",
+	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{0},
 };
 
-uint64_t ash_gate_required(enum ash_gate_role role)
+/* The terminating row if this build does not know @id. */
+static const struct ash_gate_feature *find(uint64_t id)
 {
-	uint64_t bits = 0;
+	const struct ash_gate_feature *f = ash_gate_features;
 
-	for (const struct ash_gate_feature *f = ash_gate_features; f->bit; f++)
-		if (f->required_by & role)
-			bits |= f->bit;
-	return bits;
+	while (f->id && f->id != id)
+		f++;
+	return f;
 }
 
-uint64_t ash_gate_relevant(enum ash_gate_role role)
+uint64_t ash_gate_take(struct ash_gate_list *list)
 {
-	uint64_t bits = 0;
+	uint64_t bit = list->bits & -list->bits;
+	uint32_t above = list->above ?: 1; /* level 1 is listed as its bit */
 
-	for (const struct ash_gate_feature *f = ash_gate_features; f->bit; f++)
-		if ((f->required_by | f->optional_for) & role)
-			bits |= f->bit;
-	return bits;
+	list->bits &= ~bit;
+	if (bit || above >= list->up_to)
+		return bit;
+	list->above = above < ASH_GATE_SUPPORTED_LEVEL ? above + 1 : list->up_to;
+	return ASH_GATE_AT_LEVEL(list->above);
 }
 
-const char *ash_gate_names(uint64_t features, char buf[ASH_GATE_NAMES_BYTES])
+unsigned ash_gate_count(struct ash_gate_list list)
+{
+	unsigned count = 0;
+
+	while (ash_gate_take(&list))
+		count++;
+	return count;
+}
+
+static struct ash_gate_set of_role(enum ash_gate_role role, struct ash_gate_list list,
+				   bool optional)
+{
+	struct ash_gate_set set = {0};
+
+	for (uint64_t id; (id = ash_gate_take(&list));) {
+		const struct ash_gate_feature *f = find(id);
+
+		if (!((f->required_by | (optional ? f->optional_for : 0)) & role))
+			continue;
+		if (ash_gate_level_of(id))
+			set.level = ash_gate_level_of(id);
+		else
+			set.bits |= id;
+	}
+	return set;
+}
+
+struct ash_gate_set ash_gate_required(enum ash_gate_role role, struct ash_gate_list features)
+{
+	return of_role(role, features, false);
+}
+
+struct ash_gate_set ash_gate_relevant(enum ash_gate_role role)
+{
+	return of_role(role, ash_gate_all(ASH_GATE_BUILD), true);
+}
+
+const char *ash_gate_list_names(struct ash_gate_list list, char buf[ASH_GATE_NAMES_BYTES])
 {
 	buf[0] = '\0';
-	for (unsigned i = 0; i < 64; i++) {
-		const struct ash_gate_feature *f = ash_gate_features;
-		size_t at = strlen(buf);
-		const char *comma = at ? ", " : "";
+	for (uint64_t id; (id = ash_gate_take(&list));) {
+		size_t at = strlen(buf), room = ASH_GATE_NAMES_BYTES - at;
+		const char *comma = at ? ", " : "", *name = find(id)->name;
 
-		if (!(features >> i & 1))
-			continue;
-		while (f->bit && f->bit != 1ull << i)
-			f++;
-		if (f->bit)
-			snprintf(buf + at, ASH_GATE_NAMES_BYTES - at, "%s%s", comma, f->name);
+		if (name)
+			snprintf(buf + at, room, "%s%s", comma, name);
+		else if (ash_gate_level_of(id))
+			snprintf(buf + at, room, "%slevel-%u", comma, ash_gate_level_of(id));
 		else
-			snprintf(buf + at, ASH_GATE_NAMES_BYTES - at, "%sfeature-%u", comma, i);
+			snprintf(buf + at, room, "%sfeature-%d", comma, __builtin_ctzll(id));
 	}
 	return buf;
+}
+
+const char *ash_gate_names(uint64_t feature, char buf[ASH_GATE_NAMES_BYTES])
+{
+	uint32_t level = ash_gate_level_of(feature);
+
+	if (level)
+		return ash_gate_list_names((struct ash_gate_list){0, level - 1, level}, buf);
+	return ash_gate_list_names((struct ash_gate_list){.bits = feature}, buf);
 }

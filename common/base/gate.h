@@ -2,14 +2,20 @@
 /*
  * The feature gate: formats and commands that an older release cannot handle.
  *
- * Every process announces ASH_GATE_SUPPORTED in its HELLO to the MDM. A feature may be used only
- * once its bit is set in pb.System.features: at creation in a new cluster, otherwise by
- * `ashlar system upgrade`. Bits are never cleared or reused. Test them with mdm_gate_enabled() in
- * the MDM and ash_map_features() elsewhere.
+ * Every process announces ASH_GATE_BUILD in its HELLO to the MDM. A feature may be used only once
+ * pb.System enables it: at creation in a new cluster, otherwise by `ashlar system upgrade`.
+ *
+ * The features up to 0.5.0 are bits, which are never cleared or reused. Each later one takes the
+ * next cluster level, which only rises. The unused bits are for capabilities that a client can
+ * lack whatever its release, such as those of its kernel module.
+ *
+ * Test a feature with mdm_gate_enabled(), ash_map_has_feature() or ash_gate_has(). A level is not
+ * a mask: tidy.py refuses it as an operand of &, | and ~.
  */
 #ifndef ASHLAR_COMMON_BASE_GATE_H
 #define ASHLAR_COMMON_BASE_GATE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -66,6 +72,8 @@
 #define ASH_GATE_COMPRESSION_LEVELS (1ull << 49)
 #define ASH_GATE_LARGE_CLUSTERS (1ull << 51)
 #define ASH_GATE_ACTIVITY_ZONES (1ull << 52)
+#define ASH_GATE_CLUSTER_LEVEL                                                                     \
+	(1ull << 4) /* comes with level 1, for releases that know only bits */
 #define ASH_GATE_SUPPORTED                                                                         \
 	(ASH_GATE_HOST_GROUPS | ASH_GATE_NVME_RDMA | ASH_GATE_NAMES | ASH_GATE_TARGET_OPTIONS |    \
 	 ASH_GATE_REPLICATION | ASH_GATE_REPLICATION_RECOVERY | ASH_GATE_TARGETS |                 \
@@ -82,31 +90,96 @@
 	 ASH_GATE_CONDITIONAL_CHANGES | ASH_GATE_CACHE_VERSIONS | ASH_GATE_CONFIRMED_SHARING |     \
 	 ASH_GATE_LABEL_WITNESSES | ASH_GATE_SERVERS | ASH_GATE_AGENTS |                           \
 	 ASH_GATE_TAGGED_CHECKSUMS | ASH_GATE_SMALL_OVERLAYS | ASH_GATE_COMPRESSION_LEVELS |       \
-	 ASH_GATE_LARGE_CLUSTERS)
+	 ASH_GATE_LARGE_CLUSTERS | ASH_GATE_CLUSTER_LEVEL)
 
-#define ASH_GATE_NAMES_BYTES 800
+/* The feature that @level, 2 or higher, adds. Bit 63 is never sent or stored. */
+#define ASH_GATE_AT_LEVEL(level) (1ull << 63 | (level))
+
+#define ASH_GATE_SUPPORTED_LEVEL 1
+
+#define ASH_GATE_NAMES_BYTES 1280
+
+/* What a process supports, or a cluster has enabled. */
+struct ash_gate_set {
+	uint64_t bits;
+	uint32_t level;
+};
+
+#define ASH_GATE_BUILD ((struct ash_gate_set){ASH_GATE_SUPPORTED, ASH_GATE_SUPPORTED_LEVEL})
+#define ASH_GATE_NONE ((struct ash_gate_set){0, 0})
+/* Of anything with the members features and level, such as pb.System and pb.Hello. */
+#define ASH_GATE_OF(object) ((struct ash_gate_set){(object)->features, (object)->level})
+
+/* @bits, and the features of the levels in (@above, @up_to]. */
+struct ash_gate_list {
+	uint64_t bits;
+	uint32_t above, up_to;
+};
 
 enum ash_gate_role { ASH_GATE_MDM = 1 << 0, ASH_GATE_SDS = 1 << 1, ASH_GATE_SDC = 1 << 2 };
 
 /**
  * struct ash_gate_feature
+ * @id: a bit, or ASH_GATE_AT_LEVEL().
  * @required_by: roles that must support it before it is enabled, and are refused without it after.
  * @optional_for: roles that benefit from it but keep working without it.
  */
 struct ash_gate_feature {
-	uint64_t bit;
+	uint64_t id;
 	const char *name, *description;
 	unsigned required_by, optional_for;
 };
 
-/* Ends with a bit of 0. */
+/* Ends with an id of 0. */
 extern const struct ash_gate_feature ash_gate_features[];
 
-/* The features that @role must support once they are enabled. */
-uint64_t ash_gate_required(enum ash_gate_role role);
+/* 0 if @feature consists of bits. */
+static inline uint32_t ash_gate_level_of(uint64_t feature)
+{
+	return feature & ASH_GATE_AT_LEVEL(0) ? (uint32_t)feature : 0;
+}
+
+/* The part of @feature, any bits or one level, that @set lacks. */
+static inline uint64_t ash_gate_lacking(struct ash_gate_set set, uint64_t feature)
+{
+	if (ash_gate_level_of(feature))
+		return set.level < ash_gate_level_of(feature) ? feature : 0;
+	return feature & ~set.bits;
+}
+
+static inline bool ash_gate_has(struct ash_gate_set set, uint64_t feature)
+{
+	return !ash_gate_lacking(set, feature);
+}
+
+static inline bool ash_gate_covers(struct ash_gate_set set, struct ash_gate_set part)
+{
+	return !(part.bits & ~set.bits) && part.level <= set.level;
+}
+
+/* The features that @set has and @other lacks. */
+static inline struct ash_gate_list ash_gate_minus(struct ash_gate_set set,
+						  struct ash_gate_set other)
+{
+	return (struct ash_gate_list){set.bits & ~other.bits, other.level, set.level};
+}
+
+static inline struct ash_gate_list ash_gate_all(struct ash_gate_set set)
+{
+	return ash_gate_minus(set, ASH_GATE_NONE);
+}
+
+/* Removes and returns the first feature, or 0. The levels above this build's count as one. */
+uint64_t ash_gate_take(struct ash_gate_list *list);
+unsigned ash_gate_count(struct ash_gate_list list);
+
+/* What @role must support once @features are enabled. */
+struct ash_gate_set ash_gate_required(enum ash_gate_role role, struct ash_gate_list features);
 /* The features that are required by or optional for @role. */
-uint64_t ash_gate_relevant(enum ash_gate_role role);
-/* Writes "multipath, mapping-probe"; an unknown bit appears as "feature-N". Returns @buf. */
-const char *ash_gate_names(uint64_t features, char buf[ASH_GATE_NAMES_BYTES]);
+struct ash_gate_set ash_gate_relevant(enum ash_gate_role role);
+
+/* Write "multipath, mapping-probe", with "feature-N" or "level-N" if unknown. Return @buf. */
+const char *ash_gate_names(uint64_t feature, char buf[ASH_GATE_NAMES_BYTES]);
+const char *ash_gate_list_names(struct ash_gate_list list, char buf[ASH_GATE_NAMES_BYTES]);
 
 #endif

@@ -275,6 +275,8 @@ uint32_t ash_map_lease_ms(const struct ash_map *map);
 uint32_t ash_map_op_deadline_ms(const struct ash_map *map);
 /* Bits of common/base/gate.h: the enabled features. */
 uint64_t ash_map_features(const struct ash_map *map);
+/* Also for the features of a cluster level. */
+bool ash_map_has_feature(const struct ash_map *map, uint64_t feature);
 /* Whether clients may read, or may have read, from secondaries. */
 bool ash_map_replica_reads(const struct ash_map *map);
 

@@ -200,12 +200,14 @@ static void apply_system(struct ash_map *map, const Pb__System *s)
 	if (!s || (s->version <= map->system_version && map->system_version))
 		return;
 	map->system_version = s->version;
-	map->sealing_dirty |= map->features != s->features || map->dr_epoch != s->dr_epoch;
+	map->sealing_dirty |= map->features != s->features || map->level != s->level ||
+			      map->dr_epoch != s->dr_epoch;
 	if (s->uuid.len == 16)
 		memcpy(map->system_uuid, s->uuid.data, 16);
 	map->dr_epoch = s->dr_epoch;
 	map->lease_ms = s->lease_ms;
 	map->features = s->features;
+	map->level = s->level;
 	map->replica_reads = s->replica_reads;
 	map->op_deadline_ms = s->op_deadline_ms;
 }

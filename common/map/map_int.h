@@ -35,6 +35,7 @@ struct ash_map {
 	uint8_t system_uuid[16];
 	uint32_t dr_epoch, lease_ms, op_deadline_ms;
 	uint64_t features;
+	uint32_t level;
 	bool replica_reads;
 	uint64_t system_version;
 	uint64_t sealing_version;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include <string.h>
 
+#include "common/base/gate.h"
 #include "common/map/map_int.h"
 
 uint64_t ash_map_version(const struct ash_map *map)
@@ -26,6 +27,11 @@ uint32_t ash_map_dr_epoch(const struct ash_map *map)
 uint64_t ash_map_features(const struct ash_map *map)
 {
 	return map->features;
+}
+
+bool ash_map_has_feature(const struct ash_map *map, uint64_t feature)
+{
+	return ash_gate_has(ASH_GATE_OF(map), feature);
 }
 
 bool ash_map_replica_reads(const struct ash_map *map)

@@ -17,7 +17,7 @@ const char *ash_component_state(const Pb__Component *c)
 {
 	if (!c->connected)
 		return "offline";
-	return c->missing ? "outdated" : "current";
+	return ash_gate_count(ash_component_missing(c)) ? "outdated" : "current";
 }
 
 struct ash_error ash_upgrade_check(const Pb__UpgradeReply *r)

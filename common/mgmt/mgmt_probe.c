@@ -87,6 +87,7 @@ static void on_up(struct ash_ctl_stream *s)
 	hello.version_min = 1;
 	hello.version_max = ASH_CTL_VERSION_PARTS;
 	hello.features = ASH_GATE_SUPPORTED & ~m->missing_features;
+	hello.level = ASH_GATE_SUPPORTED_LEVEL;
 	hello.unix_ms = (uint64_t)(ev_time() * 1000);
 	hello.machine = (Pb__Machine *)ash_machine();
 	hello.role = m->role;

@@ -45,7 +45,7 @@ extern const struct ash_attr ash_event_item[];
 /* Of a pb.Component in the report of an upgrade. */
 extern const struct ash_attr ash_component_fields[];
 json_t *ash_json_components(const Pb__UpgradeReply *report, enum ash_audience audience);
-json_t *ash_json_features(uint64_t features);
+json_t *ash_json_features(struct ash_gate_list features);
 
 /* device.c */
 extern struct ash_view ash_device_view;

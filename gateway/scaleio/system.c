@@ -92,8 +92,9 @@ static void describe(struct gw_request *r, const void *pb, json_t *json)
 	gw_set_number(json, "capacityAlertHighThresholdPercent", thresholds.high_pct);
 	gw_set_number(json, "capacityAlertCriticalThresholdPercent", thresholds.critical_pct);
 	gw_set_text(json, "upgradeState",
-		    ASH_GATE_SUPPORTED & ~((const Pb__System *)pb)->features ? "MdmUpgrading"
-									     : "NoUpgrade");
+		    !ash_gate_covers(ASH_GATE_OF((const Pb__System *)pb), ASH_GATE_BUILD)
+			    ? "MdmUpgrading"
+			    : "NoUpgrade");
 	gw_set(json, "mdmCluster", cluster);
 	gw_set_bool(json, "managementClientSecureCommunicationEnabled", enforced);
 	gw_set_text(json, "mdmSecurityPolicy", enforced ? "Authentication" : "None");

@@ -58,7 +58,7 @@ const struct ash_attr *v1_input_of(const struct v1_resource *resource,
 
 bool v1_check_input(struct v1_call *c, const struct ash_attr *attrs, enum ash_attr_use use)
 {
-	struct ash_attr_context context = {v1_features(c), exists, c};
+	struct ash_attr_context context = {v1_gate(c), exists, c};
 	struct ash_attr_refusal refusal;
 
 	return ash_attrs_check(attrs, use, c->args, &context, &refusal) ||
@@ -67,7 +67,7 @@ bool v1_check_input(struct v1_call *c, const struct ash_attr *attrs, enum ash_at
 
 bool v1_require_feature(struct v1_call *c, uint64_t feature, const char *field)
 {
-	uint64_t missing = feature & ~v1_features(c);
+	uint64_t missing = ash_gate_lacking(v1_gate(c), feature);
 	char names[ASH_GATE_NAMES_BYTES];
 
 	return !missing || v1_fail(c, V1_UNSUPPORTED, field,

@@ -135,7 +135,14 @@ bool v1_send_object(struct v1_call *c, const struct v1_resource *resource,
 	return gw_send(c->r, json);
 }
 
+struct ash_gate_set v1_gate(const struct v1_call *c)
+{
+	const Pb__System *system = gw_view_system(c->r->view)->pb;
+
+	return ASH_GATE_OF(system);
+}
+
 uint64_t v1_features(const struct v1_call *c)
 {
-	return ((const Pb__System *)gw_view_system(c->r->view)->pb)->features;
+	return v1_gate(c).bits;
 }

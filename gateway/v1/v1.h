@@ -200,6 +200,7 @@ struct ash_subject v1_subject(struct v1_call *c, const struct v1_resource *resou
 json_t *v1_show(const struct ash_attr *rows, const void *message);
 json_t *v1_describe(struct v1_call *c, const struct v1_resource *resource,
 		    const struct gw_object *o);
+struct ash_gate_set v1_gate(const struct v1_call *c);
 uint64_t v1_features(const struct v1_call *c);
 /* Sends the object, with its ETag. */
 bool v1_send_object(struct v1_call *c, const struct v1_resource *resource,

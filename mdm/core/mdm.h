@@ -161,10 +161,10 @@ struct mdm_port {
 	 * the one heard lately whose log is most complete (asked for by a tie-breaker that leads).
 	 */
 	void (*transfer)(struct mdm_port *port, uint64_t to, mdm_port_done done, void *arg);
-	/* Asks a member which features it supports; *@ret_features is set just before @done. NULL
-	 * where all members run this build (simulator). */
+	/* Asks a member which features it supports; @ret_member gets its features and level just
+	 * before @done. NULL where all members run this build (simulator). */
 	void (*member_features)(struct mdm_port *port, const Pb__MdmMember *m,
-				uint64_t *ret_features, mdm_port_done done, void *arg);
+				Pb__Component *ret_member, mdm_port_done done, void *arg);
 	/* The HELLO reply of an MDM, which need not be a member. @done runs later, with NULL if
 	 * there is none. NULL if @peers is. */
 	void (*member_hello)(struct mdm_port *port, const Pb__MdmMember *m,

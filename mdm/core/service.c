@@ -450,7 +450,7 @@ static struct ash_error check_change(const struct mdm_service *svc, const Pb__Re
 		return ash_error_make(ASH_E_UNSUPPORTED,
 				      "this MDM is older than the client and does not support "
 				      "the request; update the MDMs first");
-	return ash_settings_check_request(req, mdm_gate_features(svc->st));
+	return ash_settings_check_request(req, mdm_gate(svc->st));
 }
 
 void mdm_service_request(struct mdm_service *svc, struct mdm_session *s, const Pb__Request *req)

@@ -26,7 +26,8 @@ struct greeting {
 	char name[64], address[64];
 	Pb__MdmMember *joiner; /* owned; asked to enter once its features are checked */
 	bool only_ask;
-	uint64_t features, *ret_features;
+	struct ash_gate_set features;
+	Pb__Component *ret_member;
 	void (*got_hello)(void *arg, const Pb__HelloReply *hello); /* instead of @done */
 	Pb__HelloReply *hello;					   /* for that; owned */
 };
@@ -51,8 +52,10 @@ static void on_over(struct ash_timer *timer)
 
 	if (awaited && g->got_hello)
 		g->got_hello(arg, g->hello);
-	if (done && g->ret_features && !ash_failed(&err))
-		*g->ret_features = g->features;
+	if (done && g->ret_member && !ash_failed(&err)) {
+		g->ret_member->features = g->features.bits;
+		g->ret_member->level = g->features.level;
+	}
 	free_greeting(g);
 	if (done)
 		done(arg, &err);
@@ -165,7 +168,7 @@ static void on_features(void *arg, int result, const Pb__Reply *reply)
 		on_answer(g, result, reply);
 		return;
 	}
-	g->features = reply->hello->features;
+	g->features = ASH_GATE_OF(reply->hello);
 	if (g->got_hello)
 		g->hello = ash_pb_try_clone(reply->hello);
 	if (g->joiner)
@@ -209,10 +212,10 @@ void shell_greet(struct mdm_port *port, const Pb__MdmMember *m, bool only_ask, m
 	g->only_ask = only_ask;
 }
 
-void shell_member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64_t *ret_features,
+void shell_member_features(struct mdm_port *port, const Pb__MdmMember *m, Pb__Component *ret_member,
 			   mdm_port_done done, void *arg)
 {
-	query_features(port->shell, m, done, arg)->ret_features = ret_features;
+	query_features(port->shell, m, done, arg)->ret_member = ret_member;
 }
 
 void shell_member_hello(struct mdm_port *port, const Pb__MdmMember *m,

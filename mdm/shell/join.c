@@ -54,6 +54,7 @@ static void reply_hello(struct mdm_shell *sh, struct shell_peer *p, uint64_t id)
 
 	hello.version = 1;
 	hello.features = ASH_GATE_SUPPORTED;
+	hello.level = ASH_GATE_SUPPORTED_LEVEL;
 	hello.mdm_name = sh->name;
 	hello.state =
 		(char *)(sh->opts.tie_breaker ? "uninitialised tie-breaker" : "uninitialised");

@@ -224,6 +224,7 @@ static void create_system(struct mdm_shell *sh)
 	c.name = sh->who.system_name;
 	c.lease_ms = sh->who.lease_ms;
 	c.features = ASH_GATE_SUPPORTED;
+	c.level = ASH_GATE_SUPPORTED_LEVEL;
 	c.n_mdms = sh->who.members;
 	c.mdms = list;
 	for (size_t i = 0; i < c.n_mdms; i++) {

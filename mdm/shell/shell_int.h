@@ -86,7 +86,7 @@ void shell_greet(struct mdm_port *port, const Pb__MdmMember *m, bool only_ask, m
 		 void *arg);
 void shell_member_hello(struct mdm_port *port, const Pb__MdmMember *m,
 			void (*done)(void *arg, const Pb__HelloReply *hello), void *arg);
-void shell_member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64_t *ret_features,
+void shell_member_features(struct mdm_port *port, const Pb__MdmMember *m, Pb__Component *ret_member,
 			   mdm_port_done done, void *arg);
 void shell_check_address(struct mdm_port *port, const Pb__MdmMember *m,
 			 const Pb__CmdMdmAddress *cmd, mdm_port_done done, void *arg);

@@ -191,6 +191,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	ash_timers_init(&timers);
 	w = (struct world){.st = mdm_state_new()};
 	sys.features = ASH_GATE_SUPPORTED;
+	sys.level = ASH_GATE_SUPPORTED_LEVEL;
 	sys.security_mode = PB__SECURITY_MODE__SECURITY_ENFORCED;
 	w.st->system = ash_pb_clone(&sys);
 	svc = mdm_service_new(&port, w.st, 1, false);

@@ -75,7 +75,7 @@ class Connection:
             self.socket = context.wrap_socket(self.socket)
         self.reader = self.socket.makefile("rb")
         self.hello = {"version_min": 1, "version_max": 1, "features": (1 << 64) - 1, "role": role, "uuid": uuid,
-                      **hello}
+                      "level": (1 << 32) - 1, **hello}
         assert not self.call(hello=self.hello).error.code
 
     def send(self, message):

@@ -12,6 +12,8 @@ MIT_C = "// SPDX-License-Identifier: MIT\n"
 MIT_H = "/* SPDX-License-Identifier: MIT */\n#ifndef ASHLAR_X_H\n#define ASHLAR_X_H\n%s#endif\n"
 EVENTS = "| event | what to do |\n| --- | --- |\n| %s | `NOTHING_MORE` |\n"
 CLEAN = {
+    "common/base/gate.h": MIT_H % "#define ASH_GATE_NEW ASH_GATE_AT_LEVEL(2)\n",
+    "cli/gated.c": MIT_C + "int x = y && ash_gate_has(s, ASH_GATE_NEW) && z & ASH_GATE_OLD;\n",
     "common/base/err.h": MIT_H % "",
     "common/shared/crc.h": MIT_H.replace("MIT", "GPL-2.0-only OR MIT") % "",
     "proto/wire/wire.h": MIT_H.replace("MIT", "GPL-2.0-only OR MIT") % "",
@@ -56,6 +58,8 @@ CASES = [
     ("tests/unit/b.c", MIT_C + "void x(void)\n{\n\tusleep (1);\n}\n", "usleep"),
     ("mdm/core/control/a.c", MIT_C + "void y(void)\n{\n\tsvc_propose(s);\n}\n", "use proposer_submit"),
     ("sds/core/repair/a.c", MIT_C + "void y(void)\n{\n\top_get(s);\n}\n", "use runner_start"),
+    ("cli/a.c", MIT_C + "int x = s->features & ASH_GATE_NEW;\n", "not a mask"),
+    ("cli/a.c", MIT_C + "int x = ASH_GATE_NEW | ASH_GATE_OLD;\n", "not a mask"),
     # licences
     ("cli/a.c", "int x;\n", "no SPDX"),
     ("sdc-kmod/a.c", MIT_C, "must be GPL-2.0-only"),

@@ -7,6 +7,7 @@ licences, lengths, white space, format. Prints one line per finding and exits 1 
 """
 
 import argparse
+import functools
 import os
 import re
 import shutil
@@ -61,6 +62,7 @@ ROOMS = [
     ("gateway/", ["proto/", "simulate/predict.h"] + COMMON),
     ("tests/", [""]),
 ]
+GATES = "common/base/gate.h"
 SWITCHES = "common/base/switches.h"
 GENERATED = {"compat/found.h"}
 
@@ -289,6 +291,7 @@ class Tidy:
         self.check_includes(path, strip_c(text, keep_strings=True))
         self.check_calls(path, code)
         self.check_functions(path, code)
+        self.check_levels(path, code)
         if path.endswith(".h") and not re.search(r"^#ifndef ASHLAR_\w+_H$", code, re.M):
             self.say(path, 1, "no include guard ASHLAR_..._H")
 
@@ -331,6 +334,15 @@ class Tidy:
                 self.say(path, line, f"{name}() in a pure room: use common/port")
             elif name in bypasses:
                 self.say(path, line, f"{name}() bypasses the rule's owner: use {bypasses[name]}()")
+
+    @functools.cached_property
+    def level_features(self):
+        return re.findall(r"^#define (\w+) ASH_GATE_AT_LEVEL\(", self.read(GATES), re.M) if self.exists(GATES) else []
+
+    def check_levels(self, path, code):
+        for name in (name for name in self.level_features if name in code):
+            for match in re.finditer(rf"(?<![&|])[&|~]=?[\s(]*{name}\b|\b{name}\s*[&|](?![&|])", code):
+                self.say(path, line_of(code, match.start()), f"{name} is a level, not a mask: use ash_gate_has()")
 
     def check_functions(self, path, code):
         start = None

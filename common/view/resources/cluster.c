@@ -7,14 +7,13 @@
 #include "common/map/upgrade.h"
 #include "common/view/views.h"
 
-json_t *ash_json_features(uint64_t features)
+json_t *ash_json_features(struct ash_gate_list features)
 {
 	json_t *list = json_array();
 	char name[ASH_GATE_NAMES_BYTES];
 
-	for (uint64_t bit = 1; bit; bit <<= 1)
-		if (features & bit)
-			json_array_append_new(list, json_string(ash_gate_names(bit, name)));
+	for (uint64_t id; (id = ash_gate_take(&features));)
+		json_array_append_new(list, json_string(ash_gate_names(id, name)));
 	return list;
 }
 
@@ -31,8 +30,9 @@ static json_t *mdm_names(const struct ash_subject *s)
 
 ASH_GET_NUMBER(high, Pb__System, ash_thresholds_of(o, NULL).high_pct);
 ASH_GET_NUMBER(critical, Pb__System, ash_thresholds_of(o, NULL).critical_pct);
-ASH_GET(features, Pb__System, ash_json_features(o->features));
-ASH_GET(created_features, Pb__System, ash_json_features(o->created_features));
+ASH_GET(features, Pb__System, ash_json_features(ash_gate_all(ASH_GATE_OF(o))));
+ASH_GET(created_features, Pb__System,
+	ash_json_features((struct ash_gate_list){o->created_features, 0, o->created_level}));
 ASH_GET_NUMBER(version, Pb__System, MAP->version);
 ASH_GET_NUMBER(mdms, Pb__System, MAP->n_mdms);
 ASH_GET_NUMBER(domains, Pb__System, MAP->n_domains);
@@ -50,6 +50,7 @@ static const struct ash_attr system_fields[] = {
 	{"lease_ms", ASH_ATTR_NUMBER, "Duration of read leases", ASH_UNIT_MS, .stored = "lease_ms"},
 	{"fail_after_ms", ASH_ATTR_NUMBER, "Silence after which an SDS is down", ASH_UNIT_MS,
 	 .stored = "fail_after_ms"},
+	{"level", ASH_ATTR_NUMBER, "The cluster level; 0 until the upgrade to 0.6.0", .stored = "level"},
 	{"features", ASH_ATTR_TEXT, "The enabled features", .flags = ASH_ATTR_LIST, .get = features},
 	{"created_features", ASH_ATTR_TEXT, "Those that it had from the start", .flags = ASH_ATTR_LIST,
 	 .get = created_features},
@@ -76,7 +77,7 @@ ASH_VIEW(ash_system_view, system_fields, &ash_system_table);
 
 ASH_GET_TEXT(component_type, Pb__Component, ash_component_type(o));
 ASH_GET_TEXT(component_state, Pb__Component, ash_component_state(o));
-ASH_GET(missing, Pb__Component, ash_json_features(o->missing));
+ASH_GET(missing, Pb__Component, ash_json_features(ash_component_missing(o)));
 
 /* clang-format off */
 const struct ash_attr ash_component_fields[] = {

@@ -34,9 +34,9 @@ bool v1_show_upgrade(struct v1_call *c)
 	if (ash_failed(&err) && !c->action->reads)
 		return gw_fail_mdm(c->r, &err);
 	gw_set_bool(c->result, "ready", !ash_failed(&err));
-	gw_set(c->result, "features", ash_json_features(report->enabled));
-	gw_set(c->result, "added", ash_json_features(report->added));
-	gw_set(c->result, "pending", ash_json_features(report->supported & ~report->enabled));
+	gw_set(c->result, "features", ash_json_features(ash_upgrade_enabled(report)));
+	gw_set(c->result, "added", ash_json_features(ash_upgrade_added(report)));
+	gw_set(c->result, "pending", ash_json_features(ash_upgrade_pending(report)));
 	gw_set(c->result, "components", ash_json_components(report, ASH_API));
 	if (report->added & ASH_GATE_REACTORS)
 		gw_set_text(c->result, "note", ASH_UPGRADE_REACTORS_NOTE);

@@ -162,6 +162,8 @@ static void create_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	sys->fail_after_ms = FAIL_AFTER_MS;
 	sys->op_deadline_ms = OP_DEADLINE_MS;
 	sys->features = sys->created_features = c->features & ASH_GATE_SUPPORTED;
+	sys->level = sys->created_level =
+		c->level < ASH_GATE_SUPPORTED_LEVEL ? c->level : ASH_GATE_SUPPORTED_LEVEL;
 	sys->version = st->making;
 	st->system = sys;
 	st->changed = true;
@@ -177,12 +179,13 @@ const struct mdm_verb mdm_verb_system_create = {create_check, create_apply};
 
 static struct ash_error upgrade_check(const struct mdm_state *st, const void *body)
 {
-	uint64_t unknown = ((const Pb__CmdUpgrade *)body)->features & ~ASH_GATE_SUPPORTED;
+	const Pb__CmdUpgrade *c = body;
+	struct ash_gate_list unknown = ash_gate_minus(ASH_GATE_OF(c), ASH_GATE_BUILD);
 	char names[ASH_GATE_NAMES_BYTES];
 
-	if (unknown)
+	if (ash_gate_count(unknown))
 		return ash_error_make(ASH_E_UNSUPPORTED, "this MDM does not support %s",
-				      ash_gate_names(unknown, names));
+				      ash_gate_list_names(unknown, names));
 	return ash_error_ok();
 }
 
@@ -195,25 +198,29 @@ static void note_earlier_loss(struct mdm_state *st)
 }
 
 /* The names that any release before 0.5.0 can enable fit, so its entries replay unchanged. */
-static void announce_upgrade(struct mdm_state *st, uint64_t added)
+static void announce_upgrade(struct mdm_state *st, struct ash_gate_list added)
 {
 	char names[ASH_GATE_NAMES_BYTES];
 	char text[512]; /* mdm_event() cuts a longer one */
 
-	if (snprintf(text, sizeof(text), "features enabled: %s", ash_gate_names(added, names)) >=
-	    (int)sizeof(text))
-		snprintf(text, sizeof(text), "%d features enabled; `ashlar system show` lists them",
-			 __builtin_popcountll(added));
+	if (snprintf(text, sizeof(text), "features enabled: %s",
+		     ash_gate_list_names(added, names)) >= (int)sizeof(text))
+		snprintf(text, sizeof(text), "%u features enabled; `ashlar system show` lists them",
+			 ash_gate_count(added));
 	mdm_event(st, PB__SEVERITY__SEV_INFO, "SYSTEM_UPGRADED", 0, st->system->name, "%s", text);
 }
 
 static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
-	uint64_t added = ((const Pb__CmdUpgrade *)body)->features & ~st->system->features;
+	const Pb__CmdUpgrade *c = body;
+	struct ash_gate_list features = ash_gate_minus(ASH_GATE_OF(c), mdm_gate(st));
+	uint64_t added = features.bits;
 
-	if (!added)
+	if (ash_gate_covers(mdm_gate(st), ASH_GATE_OF(c)))
 		return;
 	st->system->features |= added;
+	if (c->level > st->system->level)
+		st->system->level = c->level;
 	if (added & ASH_GATE_REACTORS)
 		mdm_reactors_enable(st, body);
 	if (added & ASH_GATE_LAYOUT)
@@ -231,11 +238,11 @@ static void upgrade_apply(struct mdm_state *st, const void *body, struct mdm_res
 			mdm_device_recheck(st, dev);
 	if (added & ASH_GATE_LAYER_RECLAIM)
 		mdm_vtrees_settle_all(st); /* marks the forks */
-	if ((added & ASH_GATE_VERIFICATION) && ((const Pb__CmdUpgrade *)body)->after_loss)
+	if ((added & ASH_GATE_VERIFICATION) && c->after_loss)
 		note_earlier_loss(st);
 	st->system->version = st->making;
 	st->changed = true;
-	announce_upgrade(st, added);
+	announce_upgrade(st, features);
 }
 
 const struct mdm_verb mdm_verb_upgrade = {upgrade_check, upgrade_apply};

@@ -46,7 +46,8 @@ struct mdm_session {
 	enum svc_role role; /* SVC_NOBODY before HELLO */
 	uint8_t uuid[16], process[16];
 	char name[64];
-	uint64_t features;     /* that the process supports */
+	uint64_t features; /* that the process supports */
+	uint32_t level;
 	uint64_t sds, sdc;     /* once registered */
 	bool follows;	       /* gets the map pushed */
 	uint64_t sent_version; /* of the map that it has or will have */

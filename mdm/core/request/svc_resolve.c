@@ -187,7 +187,7 @@ static struct ash_error check_expected(const struct mdm_state *st, const Pb__Adm
 
 static struct ash_error check_settings(const struct mdm_state *st, const Pb__Command *cmd)
 {
-	struct ash_error err = ash_settings_check(cmd, mdm_gate_features(st)), own;
+	struct ash_error err = ash_settings_check(cmd, mdm_gate(st)), own;
 
 	if (!ash_failed(&err) || mdm_command_of(cmd)->start)
 		return err;

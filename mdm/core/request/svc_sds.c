@@ -70,6 +70,7 @@ void svc_hello(struct mdm_session *s, uint64_t id, const Pb__Hello *r)
 		memcpy(s->process, r->session.data, 16);
 	snprintf(s->name, sizeof(s->name), "%s", r->name);
 	s->features = r->features;
+	s->level = r->level;
 	ash_pb_free(s->machine);
 	s->machine = census_clean_report(r->machine);
 	if (s->identity.kind == ASH_ID_MDM ||
@@ -77,6 +78,7 @@ void svc_hello(struct mdm_session *s, uint64_t id, const Pb__Hello *r)
 		hello.machine = (Pb__Machine *)svc->port->machine;
 	hello.version = PROTOCOL_VERSION;
 	hello.features = ASH_GATE_SUPPORTED;
+	hello.level = ASH_GATE_SUPPORTED_LEVEL;
 	if (svc->st->system)
 		hello.system = svc->st->system->uuid;
 	else if (svc->port->system)

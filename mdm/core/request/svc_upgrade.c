@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/map/upgrade.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/gate.h"
@@ -31,7 +32,8 @@ struct ash_error svc_admit(const struct mdm_session *s, const Pb__Request *req)
 	if (!sds && !sdc)
 		return ash_error_ok();
 	return mdm_gate_admit(s->svc->st, sds ? ASH_GATE_SDS : ASH_GATE_SDC,
-			      hello ? hello->name : s->name, hello ? hello->features : s->features);
+			      hello ? hello->name : s->name,
+			      hello ? ASH_GATE_OF(hello) : ASH_GATE_OF(s));
 }
 
 static Pb__Component *add_component(Pb__UpgradeReply *report, Pb__Kind kind, const void *object)
@@ -59,6 +61,7 @@ static void read_sessions(const struct mdm_service *svc, Pb__Component *c)
 		if (!current && s->sdc != c->id)
 			continue;
 		c->features = c->connected ? c->features & s->features : s->features;
+		c->level = c->connected && c->level < s->level ? c->level : s->level;
 		c->connected = true;
 	}
 }
@@ -73,16 +76,20 @@ static enum ash_gate_role role_of(const Pb__Component *c)
 /* Return: whether any component blocks the upgrade. */
 static bool find_blockers(struct upgrade *u)
 {
-	uint64_t pending = ASH_GATE_SUPPORTED & ~u->report->enabled;
+	struct ash_gate_list pending = ash_upgrade_pending(u->report);
 	bool blocked = false;
 
 	for (size_t i = 0; i < u->report->n_components; i++) {
 		Pb__Component *c = u->report->components[i];
 		enum ash_gate_role role = role_of(c);
 		bool skipped = u->force && !c->connected && role != ASH_GATE_MDM;
+		struct ash_gate_set relevant =
+			c->connected ? ash_gate_relevant(role) : ASH_GATE_NONE;
 
-		c->missing = c->connected ? ash_gate_relevant(role) & ~c->features : 0;
-		c->blocks = !skipped && (pending & ash_gate_required(role) & ~c->features);
+		c->missing = relevant.bits & ~c->features;
+		c->relevant_level = relevant.level;
+		c->blocks = !skipped &&
+			    !ash_gate_covers(ASH_GATE_OF(c), ash_gate_required(role, pending));
 		blocked |= c->blocks;
 	}
 	return blocked;
@@ -114,6 +121,7 @@ static void on_applied(struct mdm_service *svc, void *arg, int result, const str
 	}
 	u->report->added = mdm_gate_features(svc->st) & ~u->report->enabled;
 	u->report->enabled = mdm_gate_features(svc->st);
+	u->report->level = mdm_gate(svc->st).level;
 	answer(u);
 }
 
@@ -172,7 +180,9 @@ static void decide(struct upgrade *u)
 		read_sessions(svc, add_component(u->report, PB__KIND__KIND_SDC, sdc));
 	u->report->supported = ASH_GATE_SUPPORTED;
 	u->report->enabled = mdm_gate_features(svc->st);
-	if (find_blockers(u) || u->dry_run || mdm_gate_enabled(svc->st, ASH_GATE_SUPPORTED)) {
+	u->report->supported_level = ASH_GATE_SUPPORTED_LEVEL;
+	u->report->level = u->report->previous_level = mdm_gate(svc->st).level;
+	if (find_blockers(u) || u->dry_run || ash_gate_covers(mdm_gate(svc->st), ASH_GATE_BUILD)) {
 		answer(u);
 		return;
 	}
@@ -186,6 +196,7 @@ static void decide(struct upgrade *u)
 		return;
 	}
 	body.features = ASH_GATE_SUPPORTED;
+	body.level = ASH_GATE_SUPPORTED_LEVEL;
 	body.after_loss = has_unflagged_loss(svc->st);
 	body.reactor_sdcs = list_sdcs_with(u->report, ASH_GATE_REACTORS, &body.n_reactor_sdcs);
 	body.layout_sdcs = list_sdcs_with(u->report, ASH_GATE_LAYOUT, &body.n_layout_sdcs);
@@ -222,9 +233,10 @@ static void query_next_mdm(struct upgrade *u)
 		if (c->id == svc->own_id || !svc->port->member_features) {
 			c->connected = true;
 			c->features = ASH_GATE_SUPPORTED;
+			c->level = ASH_GATE_SUPPORTED_LEVEL;
 		} else if (m) {
 			u->call->flying++;
-			svc->port->member_features(svc->port, m, &c->features, on_queried, u);
+			svc->port->member_features(svc->port, m, c, on_queried, u);
 			return;
 		}
 	}

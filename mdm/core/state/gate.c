@@ -14,25 +14,30 @@ struct ash_error mdm_gate_require(const struct mdm_state *st, uint64_t feature, 
 }
 
 struct ash_error mdm_gate_admit(const struct mdm_state *st, enum ash_gate_role role,
-				const char *name, uint64_t supported)
+				const char *name, struct ash_gate_set supported)
 {
 	static const char *const nouns[] = {
 		[ASH_GATE_MDM] = "MDM", [ASH_GATE_SDS] = "SDS", [ASH_GATE_SDC] = "SDC"};
-	uint64_t missing = mdm_gate_features(st) & ash_gate_required(role) & ~supported;
+	struct ash_gate_set required;
 	char names[ASH_GATE_NAMES_BYTES];
 
-	if (!missing)
+	/* Every request passes here; only an older process needs the table. */
+	if (ash_gate_covers(supported, mdm_gate(st)))
+		return ash_error_ok();
+	required = ash_gate_required(role, ash_gate_minus(mdm_gate(st), supported));
+	if (ash_gate_covers(supported, required))
 		return ash_error_ok();
 	return ash_error_make(ASH_E_UNSUPPORTED,
 			      "%s \"%.63s\" is too old for this cluster: it lacks %s; update it",
-			      nouns[role], name, ash_gate_names(missing, names));
+			      nouns[role], name,
+			      ash_gate_list_names(ash_gate_minus(required, supported), names));
 }
 
 bool mdm_gate_can_apply(const Pb__Command *cmd)
 {
 	if (cmd->c_case == PB__COMMAND__C_SYSTEM_CREATE)
-		return !(cmd->system_create->features & ~ASH_GATE_SUPPORTED);
+		return ash_gate_covers(ASH_GATE_BUILD, ASH_GATE_OF(cmd->system_create));
 	if (cmd->c_case == PB__COMMAND__C_UPGRADE)
-		return !(cmd->upgrade->features & ~ASH_GATE_SUPPORTED);
+		return ash_gate_covers(ASH_GATE_BUILD, ASH_GATE_OF(cmd->upgrade));
 	return true;
 }

@@ -17,15 +17,23 @@ static inline uint64_t mdm_gate_features(const struct mdm_state *st)
 	return st->system ? st->system->features : 0;
 }
 
+static inline struct ash_gate_set mdm_gate(const struct mdm_state *st)
+{
+	return st->system ? ASH_GATE_OF(st->system) : ASH_GATE_NONE;
+}
+
 static inline bool mdm_gate_enabled(const struct mdm_state *st, uint64_t feature)
 {
-	return (mdm_gate_features(st) & feature) == feature;
+	return ash_gate_has(mdm_gate(st), feature);
 }
 
 /* True if the cluster was created with @feature; false in one that predates it. */
 static inline bool mdm_gate_since_creation(const struct mdm_state *st, uint64_t feature)
 {
-	return st->system && (st->system->created_features & feature) == feature;
+	const Pb__System *s = st->system;
+
+	return s &&
+	       ash_gate_has((struct ash_gate_set){s->created_features, s->created_level}, feature);
 }
 
 /* ASH_E_UNSUPPORTED unless @feature is enabled. @what starts the message: "adding an address". */
@@ -33,7 +41,7 @@ struct ash_error mdm_gate_require(const struct mdm_state *st, uint64_t feature, 
 
 /* ASH_E_UNSUPPORTED if a process that announces @supported lacks an enabled feature it needs. */
 struct ash_error mdm_gate_admit(const struct mdm_state *st, enum ash_gate_role role,
-				const char *name, uint64_t supported);
+				const char *name, struct ash_gate_set supported);
 
 /* False if @cmd enables a feature that this build lacks; the MDM must stop instead of applying. */
 bool mdm_gate_can_apply(const Pb__Command *cmd);

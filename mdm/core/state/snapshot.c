@@ -286,7 +286,7 @@ struct mdm_state *mdm_restore(const uint8_t *data, size_t bytes, struct ash_erro
 	st = mdm_state_new();
 	take_secrets(st, map);
 	if (!mdm_pb_is_known(map) || !mdm_pb_is_known(st->secrets) ||
-	    (map->system && map->system->features & ~ASH_GATE_SUPPORTED)) {
+	    (map->system && !ash_gate_covers(ASH_GATE_BUILD, ASH_GATE_OF(map->system)))) {
 		*ret_err = ash_error_make(ASH_E_UNSUPPORTED,
 					  "a newer version of ashlar-mdm made it; update this one");
 		pb__map__free_unpacked(map, NULL);

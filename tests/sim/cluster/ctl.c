@@ -536,6 +536,7 @@ static void send_hello(struct sim_ctl *ctl)
 
 	hello.version_min = hello.version_max = 1;
 	hello.features = ASH_GATE_SUPPORTED;
+	hello.level = ASH_GATE_SUPPORTED_LEVEL;
 	hello.role = ctl->role;
 	hello.name = ctl->name;
 	hello.uuid.data = ctl->uuid;

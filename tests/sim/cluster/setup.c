@@ -137,6 +137,7 @@ static uint64_t create_system(struct sim_cluster *c)
 	system_create.uuid.len = 16;
 	system_create.name = system;
 	system_create.features = ASH_GATE_SUPPORTED;
+	system_create.level = ASH_GATE_SUPPORTED_LEVEL;
 	system_create.lease_ms = c->shape.lease_ms;
 	system_create.n_mdms = c->shape.mdms;
 	system_create.mdms = list;

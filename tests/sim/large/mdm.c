@@ -193,6 +193,7 @@ void large_connect(struct large *l, struct large_peer *p)
 	uuid_of(p->process, process);
 	hello.version_min = hello.version_max = 1;
 	hello.features = ASH_GATE_SUPPORTED;
+	hello.level = ASH_GATE_SUPPORTED_LEVEL;
 	hello.role = (char *)roles[p->role];
 	hello.uuid = (ProtobufCBinaryData){sizeof(uuid), uuid};
 	hello.session = (ProtobufCBinaryData){sizeof(process), process};

@@ -14,6 +14,13 @@
 
 #define POOL ash_pool_table.attrs
 
+static struct ash_gate_set without(uint64_t feature)
+{
+	if (ash_gate_level_of(feature))
+		return (struct ash_gate_set){ASH_GATE_SUPPORTED, ash_gate_level_of(feature) - 1};
+	return (struct ash_gate_set){~feature, ASH_GATE_SUPPORTED_LEVEL};
+}
+
 static json_t *parse(const char *text)
 {
 	json_t *json = json_loads(text, JSON_DECODE_ANY, NULL);
@@ -108,9 +115,8 @@ static void change_and_compare(Pb__Pool *pool, const struct ash_attr *attr, bool
 	struct ash_attr_refusal refusal;
 
 	assert_true(ash_attrs_write(POOL, ASH_FOR_PATCH, complete, NULL, req, &refusal));
-	assert_string_equal(ash_settings_check(req->admin->command, ASH_GATE_SUPPORTED).message,
-			    "");
-	assert_int_equal(ash_settings_check(req->admin->command, ~attr->feature).code,
+	assert_string_equal(ash_settings_check(req->admin->command, ASH_GATE_BUILD).message, "");
+	assert_int_equal(ash_settings_check(req->admin->command, without(attr->feature)).code,
 			 attr->feature ? ASH_E_UNSUPPORTED : 0);
 	store(pool, req);
 	json_object_update(expected, given);
@@ -150,7 +156,7 @@ static void the_leader_refuses_what_a_row_excludes(void **state)
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		Pb__Request *req = request_of(ASH_FOR_PATCH, cases[i][0], 0);
-		struct ash_error err = ash_settings_check(req->admin->command, ASH_GATE_SUPPORTED);
+		struct ash_error err = ash_settings_check(req->admin->command, ASH_GATE_BUILD);
 
 		assert_int_equal(err.code, ASH_E_INVALID);
 		if (!strstr(err.message, cases[i][1]))
@@ -164,12 +170,13 @@ static void the_leader_refuses_an_unknown_choice(void **state)
 	Pb__Request *req = request_of(ASH_FOR_PATCH, "{\"media\": \"hdd\"}", 0);
 
 	req->admin->command->pool_set->media->media++;
-	assert_string_equal(ash_settings_check(req->admin->command, ASH_GATE_SUPPORTED).message,
+	assert_string_equal(ash_settings_check(req->admin->command, ASH_GATE_BUILD).message,
 			    "the pool's media must be one of auto|ssd|hdd");
 	ash_pb_free(req);
 }
 
-static struct ash_error check_number_at(const char *path, uint64_t number, uint64_t features)
+static struct ash_error check_number_at(const char *path, uint64_t number,
+					struct ash_gate_set features)
 {
 	Pb__Request *req = ash_message_new(&pb__request__descriptor);
 	struct ash_error err = ash_error_make(ASH_E_INVALID, "too large for the field");
@@ -188,16 +195,16 @@ static bool check_range_at(const struct ash_attr *attr, const char *path)
 
 	if (!path || attr->type != ASH_ATTR_NUMBER || (least < 2 && !most))
 		return false;
-	assert_string_equal(check_number_at(path, least, ASH_GATE_SUPPORTED).message, "");
-	assert_string_equal(check_number_at(path, most, ASH_GATE_SUPPORTED).message, "");
+	assert_string_equal(check_number_at(path, least, ASH_GATE_BUILD).message, "");
+	assert_string_equal(check_number_at(path, most, ASH_GATE_BUILD).message, "");
 	if (least > 1)
-		assert_string_equal(check_number_at(path, least - 1, ASH_GATE_SUPPORTED).field,
+		assert_string_equal(check_number_at(path, least - 1, ASH_GATE_BUILD).field,
 				    attr->name);
 	if (most)
-		assert_int_equal(check_number_at(path, most + 1, ASH_GATE_SUPPORTED).code,
+		assert_int_equal(check_number_at(path, most + 1, ASH_GATE_BUILD).code,
 				 ASH_E_INVALID);
 	if (attr->feature)
-		assert_int_equal(check_number_at(path, most ?: least, ~attr->feature).code,
+		assert_int_equal(check_number_at(path, most ?: least, without(attr->feature)).code,
 				 ASH_E_UNSUPPORTED);
 	return true;
 }
@@ -222,9 +229,10 @@ static void the_leader_accepts_the_number_for_null(void **state)
 
 	assert_true(ash_attrs_write(attrs, ASH_FOR_PATCH, values, NULL, req, &refusal));
 	assert_int_equal(req->admin->command->replication->verify_interval_s, UINT32_MAX);
-	assert_int_equal(ash_settings_check(req->admin->command, ASH_GATE_SUPPORTED).code, ASH_OK);
-	assert_int_equal(ash_settings_check(req->admin->command, ~ASH_GATE_VERIFICATION).code,
-			 ASH_E_UNSUPPORTED);
+	assert_int_equal(ash_settings_check(req->admin->command, ASH_GATE_BUILD).code, ASH_OK);
+	assert_int_equal(
+		ash_settings_check(req->admin->command, without(ASH_GATE_VERIFICATION)).code,
+		ASH_E_UNSUPPORTED);
 	ash_pb_free(req);
 }
 
@@ -251,7 +259,7 @@ static void input_is_refused_with_its_field(void **state)
 		{"{\"rebuild\": {\"policy\": \"unlimited\", \"quiet_ms\": 1}}", "rebuild.quiet_ms"},
 		{"{\"rebuild\": {\"policy\": \"latency-target\"}}", "rebuild.max_p99_us"},
 	};
-	struct ash_attr_context context = {.features = ASH_GATE_SUPPORTED};
+	struct ash_attr_context context = {.features = ASH_GATE_BUILD};
 	struct ash_attr_refusal refusal;
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {

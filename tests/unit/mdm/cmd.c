@@ -42,6 +42,7 @@ void new_system(struct cluster *c)
 	COMMAND(cmd, b, SystemCreate, SYSTEM_CREATE, CMD_SYSTEM_CREATE, system_create);
 
 	b.features = ASH_GATE_SUPPORTED;
+	b.level = ASH_GATE_SUPPORTED_LEVEL;
 	memset(c, 0, sizeof(*c));
 	c->st = mdm_state_new();
 	m.id = 1;

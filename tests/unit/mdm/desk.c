@@ -249,6 +249,7 @@ struct desk_client *desk_client(struct desk *d, const char *role, uint64_t uuid,
 	uuid_of(process, p);
 	hello.version_min = hello.version_max = 1;
 	hello.features = ASH_GATE_SUPPORTED;
+	hello.level = ASH_GATE_SUPPORTED_LEVEL;
 	hello.role = (char *)role;
 	hello.uuid.data = u;
 	hello.uuid.len = 16;

@@ -208,6 +208,7 @@ static void an_old_client_stays_shared(void **state)
 	hello.version_min = hello.version_max = 1;
 	hello.role = (char *)"sdc";
 	hello.features = ASH_GATE_SUPPORTED & ~ASH_GATE_ATTACHMENTS;
+	hello.level = ASH_GATE_SUPPORTED_LEVEL;
 	req.r_case = PB__REQUEST__R_HELLO;
 	req.hello = &hello;
 	assert_int_equal(desk_ask(holder, &req), 0);

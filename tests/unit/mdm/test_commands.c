@@ -41,7 +41,7 @@ static void check_complete(struct desk_client *c, Pb__Command *cmd)
 
 	assert_non_null(command->verb->apply);
 	assert_int_equal(command->internal + !!command->rights + !!command->rights_for, 1);
-	assert_int_equal(command->feature & ~ASH_GATE_SUPPORTED, 0);
+	assert_true(ash_gate_has(ASH_GATE_BUILD, command->feature));
 }
 
 static void every_command_has_a_descriptor(void **state)
@@ -72,6 +72,7 @@ static void internal_and_gated_commands_are_not_proposed(void **state)
 
 	desk_open(&d);
 	d.c.st->system->features = d.c.st->system->created_features = 0;
+	d.c.st->system->level = d.c.st->system->created_level = 0;
 	proposed = d.proposed;
 	each_command(desk_client(&d, "cli", 0, 0), check_refused);
 	assert_int_equal(d.proposed, proposed);

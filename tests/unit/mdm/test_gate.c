@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: MIT
 /* The feature gate: what blocks `system upgrade`, and who is refused after it. */
+#include "common/map/upgrade.h"
 #include "desk.h"
 #include "mdm/core/state/vtree.h"
 
-static uint64_t peer_features;
+static struct ash_gate_set peer_features;
 static bool peer_reachable;
 
 static int hello(struct desk_client *c, const char *role, uint64_t features)
@@ -14,6 +15,7 @@ static int hello(struct desk_client *c, const char *role, uint64_t features)
 	body.version_min = body.version_max = 1;
 	body.role = (char *)role;
 	body.features = features;
+	body.level = features & ASH_GATE_CLUSTER_LEVEL ? ASH_GATE_SUPPORTED_LEVEL : 0;
 	req.r_case = PB__REQUEST__R_HELLO;
 	req.hello = &body;
 	return desk_ask(c, &req);
@@ -24,6 +26,7 @@ static struct desk_client *open_legacy(struct desk *d)
 {
 	desk_cluster(d, 3);
 	d->c.st->system->features = d->c.st->system->created_features = 0;
+	d->c.st->system->level = d->c.st->system->created_level = 0;
 	return desk_client(d, "cli", 0, 0);
 }
 
@@ -56,7 +59,7 @@ static void new_cluster_has_every_feature(void **state)
 
 	desk_open(&d);
 	assert_true(mdm_gate_since_creation(d.c.st, ASH_GATE_SUPPORTED));
-	assert_int_equal(ash_gate_required(ASH_GATE_MDM), ASH_GATE_SUPPORTED);
+	assert_int_equal(d.c.st->system->created_level, ASH_GATE_SUPPORTED_LEVEL);
 	assert_int_equal(upgrade(desk_client(&d, "cli", 0, 0), false, false)->added, 0);
 	assert_int_equal(d.of_case[PB__COMMAND__C_UPGRADE], 0);
 	desk_close(&d);
@@ -79,6 +82,7 @@ static void old_sds_blocks_and_old_client_does_not(void **state)
 	assert_int_equal(mdm_gate_require(d.c.st, ASH_GATE_MULTIPATH, "x").code, 0);
 	assert_false(mdm_gate_since_creation(d.c.st, ASH_GATE_MAPPING_PROBE));
 	assert_int_equal(sdc->map->system->features, ASH_GATE_SUPPORTED);
+	assert_int_equal(sdc->map->system->level, ASH_GATE_SUPPORTED_LEVEL);
 	assert_int_equal(hello(sdc, "sdc", 0), 0);
 	assert_int_equal(hello(desk_servers[1].c, "sds", 0), ASH_E_UNSUPPORTED);
 	SAYS(desk_servers[1].c, "lacks multipath, rollback-detection");
@@ -143,12 +147,13 @@ static void upgrade_flags_the_snapshots_of_an_earlier_loss(void **state)
 	}
 }
 
-static void member_features(struct mdm_port *port, const Pb__MdmMember *m, uint64_t *ret_features,
-			    mdm_port_done done, void *arg)
+static void member_features(struct mdm_port *port, const Pb__MdmMember *m,
+			    Pb__Component *ret_member, mdm_port_done done, void *arg)
 {
 	struct ash_error err = {.code = peer_reachable ? 0 : ASH_E_UNREACHABLE};
 
-	*ret_features = peer_features;
+	ret_member->features = peer_features.bits;
+	ret_member->level = peer_features.level;
 	done(arg, &err);
 }
 
@@ -165,7 +170,10 @@ static void old_or_offline_mdm_blocks(void **state)
 	assert_blocked_by(cli, true, peer->id);
 	peer_reachable = true;
 	assert_blocked_by(cli, true, peer->id);
-	peer_features = ASH_GATE_SUPPORTED;
+	peer_features = ASH_GATE_BUILD;
+	for (peer_features.level = 1; peer_features.level < ASH_GATE_SUPPORTED_LEVEL;
+	     peer_features.level++)
+		assert_blocked_by(cli, true, peer->id);
 	assert_int_equal(upgrade(cli, false, false)->added, ASH_GATE_SUPPORTED);
 	desk_close(&d);
 }
@@ -180,9 +188,11 @@ static void the_upgrade_event_is_never_cut(void **state)
 		if (all)
 			snprintf(text, sizeof(text),
 				 "%d features enabled; `ashlar system show` lists them",
-				 __builtin_popcountll(ASH_GATE_SUPPORTED));
+				 __builtin_popcountll(ASH_GATE_SUPPORTED) +
+					 ASH_GATE_SUPPORTED_LEVEL - 1);
 		else
 			d.c.st->system->features = ASH_GATE_SUPPORTED & ~ASH_GATE_LABEL_WITNESSES;
+		d.c.st->system->level = all ? 0 : ASH_GATE_SUPPORTED_LEVEL;
 		upgrade(cli, false, false);
 		assert_string_equal(d.c.st->events[d.c.st->events_count - 1]->message, text);
 		desk_close(&d);
@@ -208,6 +218,88 @@ static void future_features_stop_this_mdm(void **state)
 	desk_close(&d);
 }
 
+static void a_future_level_stops_this_mdm(void **state)
+{
+	struct desk d;
+	struct ash_error err;
+	uint8_t *snapshot;
+	size_t bytes;
+	COMMAND(cmd, body, Upgrade, UPGRADE, CMD_UPGRADE, upgrade);
+
+	body.level = ASH_GATE_SUPPORTED_LEVEL;
+	assert_true(mdm_gate_can_apply(&cmd));
+	body.level++;
+	assert_false(mdm_gate_can_apply(&cmd));
+	desk_open(&d);
+	d.c.st->system->level = body.level;
+	snapshot = mdm_snapshot(d.c.st, &bytes);
+	assert_null(mdm_restore(snapshot, bytes, &err));
+	assert_int_equal(err.code, ASH_E_UNSUPPORTED);
+	free(snapshot);
+	desk_close(&d);
+}
+
+static void the_level_rises_without_a_new_bit_and_never_falls(void **state)
+{
+	const uint64_t newest = ASH_GATE_AT_LEVEL(ASH_GATE_SUPPORTED_LEVEL);
+	struct desk d;
+	const Pb__UpgradeReply *r;
+	COMMAND(cmd, body, Upgrade, UPGRADE, CMD_UPGRADE, upgrade);
+
+	desk_cluster(&d, 3);
+	d.c.st->system->level = d.c.st->system->created_level = ASH_GATE_SUPPORTED_LEVEL - 1;
+	assert_int_equal(mdm_gate_require(d.c.st, newest, "x").code, ASH_E_UNSUPPORTED);
+	r = upgrade(desk_client(&d, "cli", 0, 0), false, false);
+	assert_int_equal(r->added, 0);
+	assert_int_equal(r->level, r->previous_level + 1);
+	assert_int_equal(ash_gate_count(ash_upgrade_pending(r)), 0);
+	assert_false(mdm_gate_since_creation(d.c.st, newest));
+
+	d.c.st->system->features &= ~ASH_GATE_NAMES;
+	body.features = ASH_GATE_NAMES;
+	must(&d.c, &cmd);
+	assert_true(mdm_gate_enabled(d.c.st, newest));
+	desk_close(&d);
+}
+
+static void each_feature_has_a_row_and_refuses_the_roles_that_need_it(void **state)
+{
+	unsigned rows = 0;
+	uint32_t level = 1;
+	struct desk d;
+
+	desk_open(&d);
+	for (const struct ash_gate_feature *f = ash_gate_features; f->id; f++, rows++) {
+		struct ash_gate_set older = {ASH_GATE_SUPPORTED, level};
+
+		if (ash_gate_level_of(f->id))
+			assert_int_equal(ash_gate_level_of(f->id), ++level);
+		else
+			older.bits &= ~f->id;
+		d.c.st->system->level = level;
+		assert_true(f->required_by & ASH_GATE_MDM);
+		for (unsigned role = ASH_GATE_MDM; role <= ASH_GATE_SDC; role *= 2) {
+			struct ash_error err = mdm_gate_admit(d.c.st, role, "x", older);
+
+			assert_int_equal(err.code, f->required_by & role ? ASH_E_UNSUPPORTED : 0);
+			assert_true(!err.code || strstr(err.message, f->name));
+		}
+	}
+	assert_int_equal(level, ASH_GATE_SUPPORTED_LEVEL);
+	assert_int_equal(rows, ash_gate_count(ash_gate_all(ASH_GATE_BUILD)));
+	desk_close(&d);
+}
+
+static void names_fit_and_cover_later_releases(void **state)
+{
+	struct ash_gate_set later = {ASH_GATE_SUPPORTED | 1ull << 56, UINT32_MAX};
+	char names[ASH_GATE_NAMES_BYTES];
+
+	assert_string_equal(ash_gate_list_names(ash_gate_minus(later, ASH_GATE_BUILD), names),
+			    "feature-56, level-4294967295");
+	assert_non_null(strstr(ash_gate_list_names(ash_gate_all(later), names), "4294967295"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -218,6 +310,10 @@ int main(void)
 		cmocka_unit_test(old_or_offline_mdm_blocks),
 		cmocka_unit_test(the_upgrade_event_is_never_cut),
 		cmocka_unit_test(future_features_stop_this_mdm),
+		cmocka_unit_test(a_future_level_stops_this_mdm),
+		cmocka_unit_test(the_level_rises_without_a_new_bit_and_never_falls),
+		cmocka_unit_test(each_feature_has_a_row_and_refuses_the_roles_that_need_it),
+		cmocka_unit_test(names_fit_and_cover_later_releases),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -61,6 +61,7 @@ static void upgrade(struct site *s)
 	COMMAND(cmd, body, Upgrade, UPGRADE, CMD_UPGRADE, upgrade);
 
 	body.features = ASH_GATE_SUPPORTED;
+	body.level = ASH_GATE_SUPPORTED_LEVEL;
 	assert_int_equal(site_run(s, &cmd), 0);
 }
 

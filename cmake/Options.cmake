@@ -6,6 +6,7 @@ option(ASHLAR_TEST_SWITCHES "Test build: rules of the protocol can be left out a
 option(ASHLAR_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
 # It recompiles the libraries for each program, and defeats the unit tests' --wrap.
 option(ASHLAR_LTO "Link-time optimization, for installations and benchmarks" OFF)
+option(ASHLAR_FULL_DEBUG "RelWithDebInfo describes types and variables too, for packages and debuggers" OFF)
 set(ASHLAR_SANITIZE "" CACHE STRING "address (with undefined), thread, or empty")
 set(ASHLAR_ENV_DIR /etc/default CACHE PATH "Where the units look for their settings (Red Hat: /etc/sysconfig)")
 
@@ -22,6 +23,9 @@ set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 # Assertions that guard data stay on in every build: NDEBUG is never defined.
 string(REPLACE "-DNDEBUG" "" CMAKE_C_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
 string(REPLACE "-DNDEBUG" "" CMAKE_C_FLAGS_RELWITHDEBINFO "${CMAKE_C_FLAGS_RELWITHDEBINFO}")
+if(NOT ASHLAR_FULL_DEBUG) # functions and line numbers suffice for backtraces and profiles
+  string(APPEND CMAKE_C_FLAGS_RELWITHDEBINFO " -g1")
+endif()
 
 add_library(ashlar_flags INTERFACE)
 target_compile_options(ashlar_flags INTERFACE

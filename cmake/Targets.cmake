@@ -20,11 +20,40 @@ function(ashlar_program name)
   target_link_libraries(${name} PRIVATE ashlar_flags)
 endfunction()
 
+# ashlar_objects_of(VARIABLE OWNER names...): the objects that the target OWNER compiles from NAME.c, for use as sources.
+function(ashlar_objects_of variable owner)
+  list(JOIN ARGN | names)
+  set(${variable} "$<FILTER:$<TARGET_OBJECTS:${owner}>,INCLUDE,/(${names})[.]c[.]o$>" PARENT_SCOPE)
+endfunction()
+
+# ashlar_test_support(TARGET sources...): adds files that several test programs share. Each is compiled once, with the
+# include paths of the first target that names it, so call this after target_link_libraries().
+function(ashlar_test_support target)
+  get_target_property(libraries ${target} LINK_LIBRARIES)
+  foreach(source ${ARGN})
+    if(source MATCHES "[.]c$")
+      cmake_path(ABSOLUTE_PATH source NORMALIZE)
+      cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${PROJECT_SOURCE_DIR} OUTPUT_VARIABLE object)
+      string(MAKE_C_IDENTIFIER ${object} object)
+      if(NOT TARGET ${object})
+        add_library(${object} OBJECT ${source})
+        target_link_libraries(${object} PRIVATE ${libraries})
+      endif()
+      set(source $<TARGET_OBJECTS:${object}>)
+    endif()
+    target_sources(${target} PRIVATE ${source})
+  endforeach()
+endfunction()
+
 # ashlar_unit_test(NAME SOURCES a.c b.c LIBS x y): cmocka test program, run by ctest.
+# The first source has the cases. It takes longer to optimize than to run.
 function(ashlar_unit_test name)
   cmake_parse_arguments(T "" "TIMEOUT" "SOURCES;LIBS" ${ARGN})
-  add_executable(${name} ${T_SOURCES})
+  list(POP_FRONT T_SOURCES cases)
+  add_executable(${name} ${cases})
+  target_compile_options(${name} PRIVATE ${ASHLAR_TEST_CASE_FLAGS})
   target_link_libraries(${name} PRIVATE ashlar_flags ${T_LIBS} cmocka)
+  ashlar_test_support(${name} ${T_SOURCES})
   add_test(NAME ${name} COMMAND ${name})
   if(NOT T_TIMEOUT)
     set(T_TIMEOUT 600) # a minute at most on a machine of its own; this is for what hangs

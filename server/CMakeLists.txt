@@ -10,8 +10,10 @@ target_compile_definitions(ashlar_server_link PRIVATE ASHLAR_ENV_DIR="${ASHLAR_E
 
 # Of the SDS and the reactor, the root program gets only these decoders.
 ashlar_folder_sources(disks disks)
-ashlar_library(ashlar_server_disks ${disks} ../common/io/disk/identity.c ../sds/core/store/label.c
-  ../sds/core/cache/cache_format.c)
+ashlar_objects_of(identity ashlar_io disk/identity)
+ashlar_objects_of(label ashlar_sds_store label)
+ashlar_objects_of(cache_format ashlar_sds_cache cache_format)
+ashlar_library(ashlar_server_disks ${disks} ${identity} ${label} ${cache_format})
 target_link_libraries(ashlar_server_disks PUBLIC ashlar_server_link PkgConfig::BLKID PkgConfig::JANSSON
   Threads::Threads)
 

@@ -1,4 +1,13 @@
 # SPDX-License-Identifier: MIT
+# At -Og, gcc lacks the analysis that these two warnings need.
+set(ASHLAR_TEST_CASE_FLAGS -Og $<$<C_COMPILER_ID:GNU>:-Wno-format-truncation> $<$<C_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+
+# lld links the hundreds of test programs much faster. It cannot run gcc's link-time optimizer.
+find_program(ASHLAR_LLD ld.lld)
+if(ASHLAR_LLD AND NOT ASHLAR_LTO AND NOT CMAKE_CROSSCOMPILING)
+  add_link_options(-fuse-ld=lld)
+endif()
+
 add_subdirectory(unit)
 add_subdirectory(sim)
 add_subdirectory(kmod)

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
 # The NBD checker judges any server; ashlar-load is the load generator with all its knobs, for tests.
-ashlar_program(ashlar-nbd-check ../system/nbd_check.c ../system/nbd_check_model.c)
+ashlar_program(ashlar-nbd-check ../system/nbd_check.c)
 target_link_libraries(ashlar-nbd-check PRIVATE ashlar_base nbd)
+ashlar_test_support(ashlar-nbd-check ../system/nbd_check_model.c)
 ashlar_program(ashlar-load load_main.c load_report.c)
 target_link_libraries(ashlar-load PRIVATE ashlar_load)
 ashlar_program(ashlar-bench-reactor bench_reactor.c)

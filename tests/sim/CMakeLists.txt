@@ -18,8 +18,9 @@ endif()
 
 # The MDM alone at production size, with modelled SDSs and hosts.
 if(TARGET ashlar_mdm_core)
-  ashlar_library(ashlar_simlarge large/mdm.c large/peers.c large/phases.c ../unit/mdm/cmd.c)
+  ashlar_library(ashlar_simlarge large/mdm.c large/peers.c large/phases.c)
   target_link_libraries(ashlar_simlarge PUBLIC ashlar_mdm_core cmocka)
+  ashlar_test_support(ashlar_simlarge ../unit/mdm/cmd.c)
   ashlar_program(ashlar-large-model large/main.c)
   target_link_libraries(ashlar-large-model PRIVATE ashlar_simlarge)
   ashlar_unit_test(test_sim_large SOURCES large/test_large.c LIBS ashlar_simlarge)

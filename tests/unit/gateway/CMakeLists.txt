@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: MIT
-set(console_api ${CMAKE_SOURCE_DIR}/gateway/console_api)
+foreach(name history copies pb_json map_text)
+  ashlar_objects_of(${name} ashlar-gateway console_api/${name})
+endforeach()
 ashlar_dependency(SODIUM libsodium)
-ashlar_unit_test(test_history SOURCES test_history.c ${console_api}/history.c LIBS ashlar_map PkgConfig::JANSSON m)
-ashlar_unit_test(test_copies SOURCES test_copies.c ${console_api}/copies.c LIBS ashlar_map)
-ashlar_unit_test(test_pb_json SOURCES test_pb_json.c ${console_api}/pb_json.c ${console_api}/map_text.c
+ashlar_unit_test(test_history SOURCES test_history.c ${history} LIBS ashlar_map PkgConfig::JANSSON m)
+ashlar_unit_test(test_copies SOURCES test_copies.c ${copies} LIBS ashlar_map)
+ashlar_unit_test(test_pb_json SOURCES test_pb_json.c ${pb_json} ${map_text}
   LIBS ashlar_map PkgConfig::JANSSON PkgConfig::SODIUM)
-ashlar_unit_test(test_health SOURCES test_health.c ${console_api}/pb_json.c
+ashlar_unit_test(test_health SOURCES test_health.c ${pb_json}
   LIBS ashlar_health PkgConfig::JANSSON PkgConfig::SODIUM)

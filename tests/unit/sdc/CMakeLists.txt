@@ -12,11 +12,8 @@ foreach(theme detour io retries open flush volume storm agent nearest sparse)
 endforeach()
 
 # The agent itself, with a kernel module that is the test's.
-ashlar_unit_test(test_agent SOURCES test_agent.c ${PROJECT_SOURCE_DIR}/sdc/agent/agent.c
-  ${PROJECT_SOURCE_DIR}/sdc/agent/devices.c ${PROJECT_SOURCE_DIR}/sdc/agent/paths.c
-  ${PROJECT_SOURCE_DIR}/sdc/agent/keys.c ${PROJECT_SOURCE_DIR}/sdc/agent/tables.c
-  ${PROJECT_SOURCE_DIR}/sdc/agent/nearest.c ${PROJECT_SOURCE_DIR}/sdc/agent/tls.c
-  LIBS ashlar_sdc_fake ashlar_io ashlar_tls)
+ashlar_objects_of(agent ashlar-sdc agent devices paths keys tables nearest tls)
+ashlar_unit_test(test_agent SOURCES test_agent.c ${agent} LIBS ashlar_sdc_fake ashlar_io ashlar_tls)
 target_link_options(test_agent PRIVATE -Wl,--wrap=ioctl)
 
 foreach(theme server abuse)

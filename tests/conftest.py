@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The markers by which the stages of ./run-tests select tests (see setup.cfg), failure reports, temporary files."""
+import os
 import shutil
 
 import pytest
@@ -12,6 +13,7 @@ kept = set()  # directories that existed when a test failed
 
 
 def pytest_configure(config):
+    os.environ.setdefault("ASHLAR_SLOW_ASSERTS", "1")
     config.pluginmanager.register(RunnerPlugin(config))
 
 

@@ -18,7 +18,7 @@ extern bool ash_guards_kept;
 #define ASH_ASSERT_RULE(rule, condition) assert((condition) || !(ASH_RULE(rule) || ash_guards_kept))
 
 /* True in sanitizer and switch builds. The simulator and the crash test link the same objects as
- * the servers, and so set it when they start. Process-wide. */
+ * the servers, and so set it when they start; daemons follow $ASHLAR_SLOW_ASSERTS. Process-wide. */
 extern bool ash_slow_asserts;
 
 bool ash_rule_any_left_out(void);

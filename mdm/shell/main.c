@@ -11,6 +11,7 @@
 #include "common/base/name.h"
 #include "common/base/options.h"
 #include "common/io/host/endpoint.h"
+#include "common/io/host/daemon.h"
 #include "common/io/host/memory.h"
 #include "common/io/host/notify.h"
 #include "common/io/host/state_file.h"
@@ -164,6 +165,7 @@ static int run(const struct ash_conf *conf, const struct mdm_shell_opts *opts)
 	char name[96];
 	int fd; /* the lock lives as long as the process */
 
+	ash_daemon_choose_asserts();
 	ash_memory_secure(ASH_OOM_DAEMON);
 	sh = mdm_shell_new(loop, opts, &err);
 	snprintf(name, sizeof(name), "ashlar-mdm-%s.pid", opts->name);

@@ -14,6 +14,7 @@
 #include "common/io/host/endpoint.h"
 #include "common/io/host/hypervisor.h"
 #include "common/io/host/kernel_tag.h"
+#include "common/io/host/daemon.h"
 #include "common/io/host/memory.h"
 #include "common/io/host/notify.h"
 #include "common/io/host/state_file.h"
@@ -241,6 +242,7 @@ static int run(struct shell *sh)
 					    .witness_labels = witness_labels};
 	struct ash_error err;
 
+	ash_daemon_choose_asserts();
 	ash_memory_secure(ASH_OOM_SDS);
 	err = prepare(sh);
 	if (ash_failed(&err) || open_outside(sh, &err))

@@ -3,9 +3,12 @@
 
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/units.h"
 #include "common/io/host/memory.h"
@@ -75,6 +78,14 @@ void ash_daemon_serve(unsigned pause_s, void (*turn)(void *arg), void *arg)
 	while (sigtimedwait(&stop_signals, NULL, &(struct timespec){.tv_sec = pause_s}) < 0)
 		turn(arg);
 	ash_notify("STOPPING=1");
+}
+
+void ash_daemon_choose_asserts(void)
+{
+	if (strcmp(getenv("ASHLAR_SLOW_ASSERTS") ?: "", "1") != 0)
+		return;
+	ash_slow_asserts = true;
+	ash_log(ASH_LOG_NOTICE, "event=slow_asserts_enabled");
 }
 
 void ash_daemon_prepare_io(void)

@@ -39,6 +39,8 @@ struct ash_daemon_signals {
 
 /* For a daemon that serves volumes: ignores SIGPIPE, locks its memory, raises its file limit. */
 void ash_daemon_prepare_io(void);
+/* Enables ASH_ASSERT_SLOW() if $ASHLAR_SLOW_ASSERTS is 1. Call it before any thread starts. */
+void ash_daemon_choose_asserts(void);
 /* Calls @stop for each SIGTERM and SIGINT, with @data in the watcher. */
 void ash_daemon_watch_signals(struct ash_daemon_signals *signals, struct ev_loop *loop,
 			      void (*stop)(struct ev_loop *loop, ev_signal *w, int revents),

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """From empty directories to a healthy pool."""
+import contextlib
 import errno
 import glob
 import json
@@ -11,7 +12,7 @@ import socket
 import subprocess
 import time
 
-from . import disks, gateway, netns, process, replication, security, targets
+from . import disks, gateway, netns, process, readiness, replication, security, targets
 from .state import Cluster, Refused
 
 
@@ -86,13 +87,13 @@ def stop_reporter(node):
         process.wait_gone(node["reporter"], 10)
 
 
-def start_node(cluster, name):
+def start_node(cluster, name, notify):
     node = cluster.node(name)
     stop_reporter(node)
     argv, prefix = command_of(cluster, name), netns.prefix(cluster, name)
     if "machine" in node:
         prefix = (*prefix, "env", f"ASHLAR_MACHINE={node['machine']}")
-    process.launch(node, argv, prefix)
+    process.launch(node, argv, prefix, NOTIFY_SOCKET=notify.getsockname())
     if node["kind"] == "mdm":
         process.prioritize(node, -10)
     if node["kind"] == "sds":  # what ExecStopPost does under systemd
@@ -134,14 +135,6 @@ def wait_for(what, seconds, test, cluster):
     raise Refused(f"gave up waiting {seconds} s for {what}" + (f"; last answer: {last}" if last else ""))
 
 
-def listening(node):
-    try:
-        with socket.create_connection((node["ip"], node["port"]), timeout=1):
-            return True
-    except OSError:
-        return False
-
-
 def make_files(cluster):
     security.admin_file(cluster).unlink(missing_ok=True)
     for node in cluster.nodes.values():
@@ -163,10 +156,19 @@ def make_files(cluster):
                 cluster.save()
 
 
+def start_nodes(cluster: Cluster, names: list[str]) -> list[str]:
+    """Starts them together, and returns once each serves or has exited, with a message for each that has exited."""
+    with contextlib.ExitStack() as stack:
+        sockets = {name: stack.enter_context(readiness.listener()) for name in names}
+        for name, notify in sockets.items():
+            start_node(cluster, name, notify)
+        return [f"{name} ended while starting; its log ends with:\n{process.last_lines(cluster.node(name)['log'])}"
+                for name, notify in sockets.items() if not readiness.wait(name, cluster.node(name), notify)]
+
+
 def start_and_wait(cluster, names):
-    for name in names:
-        start_node(cluster, name)
-    wait_for("the daemons to listen", 120, lambda: all(listening(cluster.node(n)) for n in names), cluster)
+    if exited := start_nodes(cluster, names):
+        raise Refused(exited[0])
 
 
 def set_layout(cluster: Cluster) -> list[str]:

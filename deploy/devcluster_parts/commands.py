@@ -208,11 +208,14 @@ def kill(args):
 
 def start(args):
     with Cluster(args.dir).changing() as cluster:
+        stopped = []
         for name in names(cluster, args.names):
             if process.state_of(cluster.node(name)) == "down":
-                bringup.start_node(cluster, name)
+                stopped.append(name)
             else:
                 say(f"{name} runs already")
+        for message in bringup.start_nodes(cluster, stopped):
+            say(f"warning: {message}")
 
 
 def signal_all(sig):
@@ -334,7 +337,7 @@ def parser():
     verb("kill", kill, "SIGKILL", True).add_argument("--host", action="store_true",
                                                      help="as if its host failed: nobody reports the exit of an SDS")
     verb("stop", stop, "stop cleanly (SIGTERM)", True)
-    verb("start", start, "restart stopped daemons", True)
+    verb("start", start, "restart stopped daemons, and wait until each serves or has exited", True)
     verb("pause", signal_all(signal.SIGSTOP), "SIGSTOP", True)
     verb("resume", signal_all(signal.SIGCONT), "SIGCONT", True)
     i = verb("isolate", isolate, "partition a daemon (clusters started with --netns)", True)

@@ -37,11 +37,12 @@ def state_of(node):
     return "paused" if state == "T" else "up"
 
 
-def launch(node, argv, prefix=()):
+def launch(node, argv, prefix=(), **env):
     """Starts the daemon detached from this terminal; its log is appended to."""
     os.makedirs(node["dir"], exist_ok=True)
     with open(node["log"], "ab") as log, open(os.devnull, "rb") as null:
-        p = subprocess.Popen([*prefix, *argv], stdin=null, stdout=log, stderr=log, start_new_session=True)
+        p = subprocess.Popen([*prefix, *argv], stdin=null, stdout=log, stderr=log, start_new_session=True,
+                             env=os.environ | env)
     node["pid"] = p.pid
     node["started"] = look(p.pid)[1]
     return p

@@ -13,7 +13,7 @@ import nbd
 from lib.devcluster import Cluster
 from lib.env import BIN, ROOT
 from lib.mdm_log import commit_entries
-from lib.ports import claim_base, listens_at
+from lib.ports import claim_base, listens, listens_at
 from lib.wait import goes_on, wait_until  # noqa: F401
 
 TOP = pathlib.Path(ROOT)
@@ -119,6 +119,12 @@ class MixedCluster:
         self.build[name] = build
         self.plan.write_text(json.dumps({**json.loads(self.plan.read_text()), "bin": str(build)}))
         self.control("start", name)
+        if name == "gateway":
+            self.wait_listening(name)
+
+    def wait_listening(self, name):
+        """The scripts of releases up to 0.5.0 return before their daemon serves."""
+        wait_until(f"{name} to listen", 30, lambda: listens(self.nodes[name]["port"], self.nodes[name]["ip"]))
 
     def start(self, name, build=None):
         """Returns when an MDM or SDS has rejoined and caught up."""
@@ -128,7 +134,7 @@ class MixedCluster:
         seen = self.ashlar("event", "list", "--limit", "1")["events"][-1]["seq"] if name.startswith("sds") else None
         self.launch(name, build or self.build[name])
         if seen is None:
-            self.dev.wait_listening(name)  # it may be the only MDM
+            self.wait_listening(name)  # it may be the only MDM
             index = self.mdms()[self.leader()]["applied"]
             self.ashlar("pool", "set-rebuild-policy", "--pool", "pool1", "--policy", "unlimited")
             wait_until(f"{name} to catch up", 30, lambda: self.mdms()[name]["applied"] > index)

@@ -6,8 +6,6 @@ import re
 import subprocess
 
 from lib.env import BIN, DEVCLUSTER
-from lib.ports import listens
-from lib.wait import wait_until
 
 
 class Cluster:
@@ -27,9 +25,6 @@ class Cluster:
         argv = list(map(str, (*self.script, verb, "--dir", self.dir, *args)))
         p = subprocess.run(argv, capture_output=True, text=True, timeout=self.seconds)
         assert p.returncode == 0, f"{' '.join(argv)}: {p.stderr}"
-        # HTTP clients do not wait for a daemon that is starting.
-        if verb == "start" and {"gateway", "all"} & {*args} and "gateway" in self.data()["nodes"]:
-            self.wait_listening("gateway")
         return p.stdout
 
     def run(self, *args, timeout=60, program="ashlar"):
@@ -55,10 +50,6 @@ class Cluster:
 
     def pids(self):
         return {name: node["pid"] for name, node in self.data()["nodes"].items()}
-
-    def wait_listening(self, name):
-        node = self.data()["nodes"][name]
-        wait_until(f"{name} to listen", 30, lambda: listens(node["port"], node["ip"]))
 
     def down(self):
         self.control("down")

@@ -658,6 +658,7 @@ static void beat(struct sds *s, uint64_t now)
 	for (size_t i = 0; i < b.n_devs; i++) {
 		b.dev[i].nodes = nodes + b.first_node[i];
 		b.dev[i].n_nodes = b.first_node[i + 1] - b.first_node[i];
+		b.dev[i].sampled_ns = now;
 	}
 	if (slow)
 		listed(s, now, b.n_nodes);

@@ -104,8 +104,8 @@ def test_the_preferred_site_survives_every_link_cut(make_cluster):
         for _ in range(10 if LONG else 3):
             wait_until("the leader to be at west", 35, lambda: c.leader() == "mdm2", pause=0.5)
             wan.cut("east", "west")
-            # Before that, a site can count 0 only because the new leader has no reports from it yet.
             wait_until("every PG to lose a replica", 20, lambda: pool(c)["degraded_pgs"] == 32)
+            c.wait_fresh_reports()
             held = wait_until("one site to hold all in-sync replicas", 20,
                               lambda: (n := per_site(c, "copies")) and 0 in n.values() and n)
             assert held == {"east": 0, "west": 32}

@@ -134,7 +134,8 @@ def test_a_scrub_repairs_a_cell_on_a_device_that_has_grown(make_cluster):
     c.control("start", "sds1")
     c.wait_in_sync()
     sealing.scrub(c)
-    assert wait_until("the report of sds1", 20, lambda: total(c, "checksum_errors")) == 1
+    c.wait_fresh_reports()
+    assert total(c, "checksum_errors") == 1
     with sealing.without(c, "sds2"):
         volume.check()
 

@@ -178,6 +178,14 @@ void mdm_set_uuid(struct mdm_state *st, int kind, void *obj, const ProtobufCBina
 	mdm_index_add(st, kind, obj);
 }
 
+void mdm_set_vtree(struct mdm_state *st, Pb__Volume *vol, uint64_t vtree, uint64_t node)
+{
+	mdm_index_remove(st, PB__KIND__KIND_VOLUME, vol);
+	vol->vtree = vtree;
+	vol->node = node;
+	mdm_index_add(st, PB__KIND__KIND_VOLUME, vol);
+}
+
 static bool is_exact(const struct mdm_state *st, enum mdm_index index)
 {
 	const struct mdm_table *t = &st->table[defs[index].kind];

@@ -3,8 +3,8 @@
  * Indexes of the replicated state, and the log of what changed at which version.
  *
  * Both are derived: they are not part of a snapshot, and mdm_add(), mdm_touch(), mdm_rename(),
- * mdm_set_uuid() and mdm_remove() maintain them. No other indexed field changes while its object is
- * in the state.
+ * mdm_set_uuid(), mdm_set_vtree() and mdm_remove() maintain them. No other indexed field changes
+ * while its object is in the state.
  */
 #ifndef ASHLAR_MDM_CORE_STATE_INDEX_H
 #define ASHLAR_MDM_CORE_STATE_INDEX_H
@@ -47,6 +47,8 @@ void *mdm_index_at(const struct mdm_state *st, enum mdm_index index, uint64_t ke
 void mdm_rename(struct mdm_state *st, int kind, void *obj, const char *name);
 /* Changes the UUID of an SDS or SDC that is in the state. The caller touches it. */
 void mdm_set_uuid(struct mdm_state *st, int kind, void *obj, const ProtobufCBinaryData *uuid);
+/* Changes the vtree and handle of a volume that is in the state. The caller touches it. */
+void mdm_set_vtree(struct mdm_state *st, Pb__Volume *vol, uint64_t vtree, uint64_t node);
 /* Whether the indexes list exactly the objects of the tables. */
 bool mdm_index_is_exact(const struct mdm_state *st);
 

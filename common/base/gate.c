@@ -123,6 +123,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 "deletions, resyncs and discards cost what they change", ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_CLUSTER_LEVEL, "cluster-level", "a numeric level that gates later features",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_IMPORTS, "imports", "replacing a volume's contents; flags for incomplete copies",
+	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{0},
 };
 

@@ -95,7 +95,8 @@
 /* The feature that @level, 2 or higher, adds. Bit 63 is never sent or stored. */
 #define ASH_GATE_AT_LEVEL(level) (1ull << 63 | (level))
 
-#define ASH_GATE_SUPPORTED_LEVEL 1
+#define ASH_GATE_IMPORTS ASH_GATE_AT_LEVEL(2)
+#define ASH_GATE_SUPPORTED_LEVEL 2
 
 #define ASH_GATE_NAMES_BYTES 1280
 

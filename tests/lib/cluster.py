@@ -65,7 +65,7 @@ class DevCluster(Cluster):
         began = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
         def are_fresh():
-            up = {int(each["id"], 16) for each in self.ashlar("device", "list")["devices"] if each["state"] == "up"}
+            up = {each["id"] for each in self.ashlar("device", "list")["devices"] if each["state"] == "up"}
             leader = Connection(self, self.exports.get("ASHLAR_CREDENTIALS"), source="")
             reports = leader.call(query={"what": "status"}).query.devices
             return up <= {each.device for each in reports if each.sampled_ns > began}

@@ -4,6 +4,8 @@ import pathlib
 import socket
 import subprocess
 
+import nbd
+
 from lib.env import DEVCLUSTER, compile_shim, preload
 from lib.ports import listens
 
@@ -36,8 +38,9 @@ def test_start_waits_for_slow_daemons_and_names_those_that_exit(make_cluster, tm
 def test_fresh_reports_include_the_last_write(make_cluster):
     c = make_cluster(*SMALL, "--secure")
     c.volume("v", "16MiB")
+    disk = nbd.NBD()
+    disk.connect_uri(c.nbd("v").uri)
     for mib in range(1, 6):
-        assert c.run("--volume", "v", "--state-dir", c.logs, "--rw", "write", "--bs", "1MiB", "--size", f"{mib}MiB",
-                     program="ashlar-load").returncode == 0
+        disk.pwrite(b"x" * (1 << 20), mib << 20)
         c.wait_fresh_reports()
         assert [device["used_bytes"] for device in c.ashlar("device", "list")["devices"]] == [mib << 20] * 2

@@ -72,9 +72,9 @@ class Site:
     def __init__(self, network: containers.Network) -> None:
         self.network, self.disks = network, dict[str, Inventory]()
 
-    def add(self, disks: int = 1) -> Container:
+    def add(self, disks: int = 1, release: str = "1") -> Container:
         host: Container = self.network.add()
-        host.run("dpkg -i /srv/1/*.deb")
+        host.run(f"dpkg -i /srv/{release}/*.deb")
         self.disks[host.name] = Inventory(host.directory / "root")
         for letter in "ab"[:disks]:
             self.disks[host.name].add(f"sd{letter}", f"{host.name}{letter}")

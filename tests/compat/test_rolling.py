@@ -11,7 +11,7 @@ from typing import Any
 
 import test_agents
 from containers import Container, sh
-from lib.env import BIN
+from lib.env import BIN, ROOT
 from lib.inventory import IMAGES
 from lib.wait import wait_until
 from test_agents import FIO, Site, agents, ashlar, join, members, reasons, refusal, start_client
@@ -95,6 +95,21 @@ def test_a_broken_upgrade_stops_and_then_outlives_its_leaders(site: Site) -> Non
         assert shown["state"] == "succeeded", shown
     assert [(row["installed_version"][-2:], row["needs_restart"]) for row in agents(first).values()] == [("-2", [])] * 3
     assert "already run" in refusal(first, "upgrade start")
+    ashlar(first, "wait healthy --timeout 1m")
+
+
+def test_the_agents_of_a_release_upgrade_their_servers(site: Site, releases: pathlib.Path) -> None:
+    old = sh(f"{ROOT}/tests/compat/build-release 0.5.0").strip()
+    sh(f"{old}/deploy/make-release --build {old}/build --output {site.network.directory}/shared/old --format=deb "
+       f"--no-console --sign-key {releases}/key")
+    first, *_ = hosts = [site.add(release="old") for _ in range(3)]
+    form_cluster(hosts)
+    assert {row["installed_version"] for row in agents(first).values()} == {"0.5.0-1"}
+    with verified_io(first):
+        ashlar(first, "upgrade start --release /srv/1 --settle 2 --wait")
+        assert "cluster-level" in ashlar(first, "system upgrade")["added"]
+    new = sh(f"dpkg-deb --field {releases}/1/*.deb Version").strip()
+    assert [(row["installed_version"], row["needs_restart"]) for row in agents(first).values()] == [(new, [])] * 3
     ashlar(first, "wait healthy --timeout 1m")
 
 

@@ -9,7 +9,7 @@ import uuid
 import pytest
 from mixed import NEW, json_paths, run, wait_until
 
-VERSIONS = (*(pytest.param(version, marks=pytest.mark.full) for version in ("0.2.0", "0.3.0")), "0.4.0")
+VERSIONS = (*(pytest.param(version, marks=pytest.mark.full) for version in ("0.2.0", "0.3.0")), "0.4.0", "0.5.0")
 MIB = 1 << 20
 SIZE = 16 * MIB
 # Standard input of `user create` and `login`. The odd ones were stored as they came.

@@ -13,6 +13,10 @@ RELEASED = ("ansible", "cli", "drills", "gateway", "install", "kernel-client", "
             "proxmox", "rebuild-planning", "replication", "simulate", "snmp", "targets", "tutorial", "vhost")
 # Those that only comments in C sources name.
 IN_COMMENTS = ("backup", "commands", "monitoring", "nvme-rdma", "security")
+# The pages that the sources of 0.5.0 name, apart from the internals.
+NAMED = {"attaching": "clients kernel-client kubernetes proxmox targets vhost", "failures": "drills",
+         "daily-work": "backup mdms replication servers snmp", "reference": "codes commands",
+         "installing": "agent ansible gateway install networking security tutorial", "tuning": "rebuild-planning"}
 POINTERS = {ROOT / "docs" / f"{name}.md" for name in RELEASED + IN_COMMENTS}
 
 
@@ -56,6 +60,10 @@ class Links(unittest.TestCase):
             return {target for _, target, _ in links(page)
                     if target.parent.parent == ROOT / "docs" and target.parent.name != "internals"}
         self.assertEqual(chapters(ROOT / "README.md"), chapters(ROOT / "docs" / "README.md"))
+
+    def test_pages_that_a_release_names_exist(self):
+        pages = [ROOT / "docs" / folder / f"{name}.md" for folder, names in NAMED.items() for name in names.split()]
+        self.assertEqual([page for page in pages if not page.exists()], [])
 
     def test_old_paths_point_to_pages(self):
         for page in POINTERS:

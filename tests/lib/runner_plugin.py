@@ -17,8 +17,8 @@ from lib.pressure import machine_pressure
 class RunnerPlugin:
     def __init__(self, config: pytest.Config) -> None:
         self.root = config.rootpath
-        self.only = json.loads(os.environ.get("ASHLAR_TEST_FILES", "null"))
-        self.reads: dict[str, set[str]] = collections.defaultdict(set)  # pages, by test file
+        self.passed = set(json.loads(os.environ.get("ASHLAR_TEST_PASSED", "[]")))
+        self.reads: dict[str, set[str]] = collections.defaultdict(set)  # pages and C sources, by test file
         self.file = ""
         sys.addaudithook(self.note_open)
         if os.environ.get("ASHLAR_TEST_ISOLATE") and hasattr(config, "workerinput") and namespace.is_possible():
@@ -30,7 +30,7 @@ class RunnerPlugin:
     def note_open(self, event: str, arguments: tuple[Any, ...]) -> None:
         if event == "open" and isinstance(arguments[0], (str, os.PathLike)):
             path = os.fsdecode(arguments[0])
-            if path.endswith(".md") or "docs/" in path:
+            if path.endswith((".md", ".c")) or "docs/" in path:
                 self.reads[self.file].add(self.relative(path))
 
     def pytest_collectstart(self, collector: pytest.Collector) -> None:
@@ -39,8 +39,7 @@ class RunnerPlugin:
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
-        if self.only is not None:
-            items[:] = [item for item in items if self.relative(item.path) in self.only]
+        items[:] = [item for item in items if self.relative(item.path) not in self.passed]
         if seconds := read_durations(self.root / FILE):
             self.put_longest_first(items, seconds)
 
@@ -58,7 +57,7 @@ class RunnerPlugin:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
-        for name in ("ASHLAR_TEST_FILES", "ASHLAR_TEST_ISOLATE"):  # a test may start pytest itself
+        for name in ("ASHLAR_TEST_PASSED", "ASHLAR_TEST_ISOLATE"):  # a test may start pytest itself
             os.environ.pop(name, None)
         self.file = self.relative(item.path)
         self.reads[self.file].update(page for marker in item.iter_markers("reads") for page in marker.args)

@@ -8,8 +8,7 @@ import sys
 import time
 
 import durations
-from passes import Passes
-from results import Results, total
+from results import Results
 from stages import STAGES, SUITES
 from steps import PYTHON, Abort, Steps
 
@@ -28,7 +27,7 @@ def parse(argv=None):
     which.add_argument("--stage", action="append", choices=STAGES, metavar="NAME", help="only this stage; repeatable")
     parser.add_argument("--list", action="store_true", help="list the stages")
     parser.add_argument("--no-skips", action="store_true", help="count a skipped test as a failure")
-    parser.add_argument("--resume", action="store_true", help="repeat only what has not passed on its present inputs")
+    parser.add_argument("--resume", action="store_true", help="skip what has passed with the same programs and scripts")
     parser.add_argument("--record-durations", action="store_true",
                         help=f"run nothing, and update {durations.FILE} from the reports in {LOGS}")
     parser.add_argument("--san", action="store_true", help="add the stages asan and tsan")
@@ -52,49 +51,27 @@ def over(seconds, minutes):
 
 
 class Run:
-    def __init__(self, logs, no_skips=False):
-        self.logs, self.no_skips, self.began = logs, no_skips, time.monotonic()
+    def __init__(self, logs, no_skips=False, resume=False):
+        self.logs, self.no_skips, self.resume, self.began = logs, no_skips, resume, time.monotonic()
         self.finished = {}  # by stage: its results and seconds
         logs.mkdir(parents=True, exist_ok=True)
-        self.partial = {}  # by stage: its earlier pass, if only leaves have changed since
-        self.passes = Passes(logs / "passed.json")
 
     def announce(self, text):
         print(f"\n== {text} (at {clock(time.monotonic() - self.began)})", flush=True)
 
     def steps(self, name, background=False):
-        earlier = self.partial.get(name)
-        changes = (earlier.units, self.passes.changed_since(earlier)) if earlier else ()
-        return Steps(self.logs / f"{name}.log", background, *changes)
+        return Steps(self.logs / f"{name}.log", background, self.resume, self.no_skips)
 
     def perform(self, name, function, steps):
         began = time.monotonic()
-        if name not in self.partial:
-            self.passes.forget(name)
         try:
             function(steps)
         except (Abort, OSError) as error:
             steps.fail(str(error))
         results, seconds = steps.results, time.monotonic() - began
-        if not results.failed:
-            self.passes.add(name, steps.units, self.partial[name].seconds if name in self.partial else seconds)
         if self.no_skips:
             results = Results(results.passed, results.failed + [f"skipped: {text}" for text in results.skipped])
         self.finished[name] = results, seconds
-
-    def resume(self, stages):
-        """Counts the stages that have passed on their present inputs, and returns the others."""
-        for stage in stages:
-            earlier = self.passes.find(stage.name)
-            if not earlier or self.no_skips and total(earlier.units).skipped:
-                continue
-            if self.passes.changed_since(earlier):
-                print(f"{stage.name} has passed on these sources; repeating what reads an edited page or test file")
-                self.partial[stage.name] = earlier
-            else:
-                print(f"{stage.name} has passed on these sources")
-                self.finished[stage.name] = total(earlier.units), earlier.seconds
-        return [stage for stage in stages if stage.name not in self.finished]
 
     def foreground(self, name, function):
         self.announce(name)
@@ -149,15 +126,15 @@ def main():
     if options.record_durations:
         print(f"{durations.FILE} has {durations.record(LOGS, durations.FILE)} tests")
         return 0
-    run = Run(LOGS, options.no_skips or options.suite == "ci")
-    stages = run.resume(select(options)) if options.resume else select(options)
+    run = Run(LOGS, options.no_skips or options.suite == "ci", options.resume)
+    stages = select(options)
 
     def prepare(steps):
         lists = dict.fromkeys([*PACKAGES, *(name for stage in stages for name in stage.packages)])
         steps.require("deploy/packages/install", *lists)
         steps.require(PYTHON, "-m", "compileall", "-q", "deploy/devcluster_parts")  # it starts thousands of times
         if any(stage.release_build for stage in stages):
-            steps.build("release")
+            steps.build("release", strict=any(stage.suite not in ("quick", "default") for stage in stages))
     if run.foreground("build", prepare):
         run.stages(stages)
     return run.report(None if options.stage else SUITES[options.suite or "default"])

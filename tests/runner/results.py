@@ -29,7 +29,8 @@ class Results:
 class Unit:
     """What --resume repeats as a whole: a pytest file, a ctest program or a command."""
     results: Results = dataclasses.field(default_factory=Results)
-    reads: list[str] = dataclasses.field(default_factory=list)  # pages
+    reads: list[str] = dataclasses.field(default_factory=list)  # files and folders of the checkout
+    inputs: str = ""  # their digest, if it has passed as a whole
 
 
 def total(units):

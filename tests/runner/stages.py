@@ -7,7 +7,7 @@ import re
 import subprocess
 
 # Each includes the previous ones. The minutes are the goal on two cores, after the build; they never fail a run.
-SUITES = {"quick": None, "default": 10, "ci": 30, "full": 120, "deep": None}
+SUITES = {"quick": None, "default": 10, "ci": 45, "full": None, "deep": None}
 STAGES = {}
 
 # Other stages run the tests that need ASHLAR_TEST_LONG or the KASAN kernel.
@@ -70,23 +70,29 @@ def system(steps):
     steps.pytest(*SYSTEM, *DEFAULT, *PARALLEL, LIMIT, env=ISOLATED)
 
 
+@stage("ci", minutes=6)
+def unit_ci(steps):
+    """The slower unit tests, more seeds and crash points, and the regression scenarios"""
+    steps.ctest("release", "-L", "unit", "-L", "ci")
+
+
 @stage("ci", beside="system")
 def kmod_build(steps):
     """Builds the kernel client strictly, and checks its style"""
-    steps.ctest("release", "-L", "ci")
+    steps.ctest("release", "-L", "ci", "-LE", "unit")
 
 
 @stage("ci", beside="system-ci", release_build=False)
 def releases(steps):
     """Builds the earlier releases that the stage compat needs (cached)"""
-    for version in ("0.1.0", "0.3.0", "0.4.0"):
+    for version in ("0.1.0", "0.3.0", "0.4.0", "0.5.0"):
         steps.require("tests/compat/build-release", version)
 
 
 @stage("ci", beside="system-ci")
 def lint(steps):
     """Linters, and the tests of the linter and of this runner"""
-    steps.command("tests/lint/run", reads_tests=True)
+    steps.command("tests/lint/run", reads=("tests",))
     steps.command("gateway/console/run", "lint")
     steps.pytest("tests/lint", "tests/runner")
 

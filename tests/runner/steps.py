@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """What a stage can do: build, and run ctest, pytest or a command."""
-import collections
 import contextlib
 import json
 import os
@@ -11,11 +10,13 @@ import subprocess
 import sys
 import tempfile
 
+import passes
 import results
+from inputs import Inputs
 from lib.pressure import machine_pressure
-from passes import TEST_FILE
 
 PYTHON = "/usr/bin/python3"
+MAX_FAILURES = 20
 # Left to the log: ninja's progress except every hundredth step, and ctest's announcements.
 NOISE = re.compile(r"\[(?!\d+00/)\d+/\d+\] | *Start +\d+: ")
 CTEST_FAILURE = re.compile(r"Test +#\d+: (\S+) \.*(?! +Passed)[* ]")
@@ -32,31 +33,48 @@ def build_directory(preset):
 class Steps:
     """Runs one stage's commands. In the background they have the lowest priority and print only to the log.
 
-    With `earlier`, the units of a pass on the same sources, only the tests that read the leaves in `changed` run.
+    Passes are stored beside the log. With `resume`, a unit that has passed on its present inputs is only counted.
     """
 
-    def __init__(self, log, background=False, earlier=None, changed=()):
-        self.log, self.background, self.partial = log, background, earlier is not None
-        self.changed_tests = set(filter(TEST_FILE.fullmatch, changed))
-        self.files = self.changed_tests | {name for name, unit in (earlier or {}).items() if {*unit.reads} & {*changed}}
-        self.kept = {name: unit for name, unit in (earlier or {}).items() if name not in self.files}
-        self.ran = collections.defaultdict(results.Unit)
+    def __init__(self, log, background=False, resume=False, no_skips=False):
+        self.log, self.background, self.no_skips = log, background, no_skips
+        self.passes = passes.load(log.with_suffix(".passes")) if resume else {}
+        self.results = results.Results()
+        self.programs = "build"  # the directory that was built last
+        self.is_provisional = False
         self.pressure = {}  # by failed ctest program
         self.reports = []
         self.process = None
         self.cancelled = False
         log.write_text("")
 
-    @property
-    def units(self):
-        return {**self.kept, **self.ran}
-
-    @property
-    def results(self):
-        return results.total(self.units)
-
     def fail(self, text):
-        self.ran[text].results.failed.append(text)
+        self.results.failed.append(text)
+
+    def store_passes(self):
+        if not self.is_provisional:
+            passes.store(self.log.with_suffix(".passes"), self.passes)
+
+    def resumable(self, step, digest, run):
+        """run(kept) runs the units whose names are not in `kept`. It returns them, and whether none was cut short.
+
+        digest(inputs, name, unit) describes a unit's inputs. If they change during the run, its pass is not stored.
+        """
+        before = Inputs(self.programs)
+        self.passes[step] = kept = {
+            name: unit for name, unit in self.passes.get(step, {}).items()
+            if unit.inputs == digest(before, name, unit) and not (self.no_skips and unit.results.skipped)}
+        passes.store(self.log.with_suffix(".passes"), self.passes)
+        if kept:
+            print(f"{self.log.stem}: {results.total(kept).passed} tests have passed on their present inputs", flush=True)
+        units, are_whole = run(sorted(kept))
+        self.results.add(results.total(kept | units))
+        after = Inputs(self.programs)
+        for name, unit in units.items():
+            unit.inputs = digest(before, name, unit)
+            if are_whole and before.is_known and not unit.results.failed and unit.inputs == digest(after, name, unit):
+                kept[name] = unit
+        self.store_passes()
 
     def execute(self, argv, env=None):
         if self.cancelled:
@@ -86,43 +104,62 @@ class Steps:
         if status := self.execute(argv):
             raise Abort(f"{' '.join(argv[:4])}: exit status {status}")
 
-    def build(self, preset, *targets):
-        self.require("cmake", "--preset", preset, "-DASHLAR_WERROR=ON", "--log-level=WARNING")
-        self.require("cmake", "--build", build_directory(preset), *(["--target", *targets] if targets else []))
+    def build(self, preset, *targets, strict=True):
+        """Without `strict`, it keeps the directory's flags, and so reuses what ./quickstart has compiled."""
+        self.programs = build_directory(preset)
+        self.require("cmake", "--preset", preset, *["-DASHLAR_WERROR=ON"] * strict, "--log-level=WARNING")
+        self.require("cmake", "--build", self.programs, *(["--target", *targets] if targets else []))
 
-    def command(self, *argv, reads_tests=False):
+    def command(self, *argv, reads=()):
         """Counts as one test."""
-        if not self.partial or reads_tests and self.changed_tests:
-            name, status = " ".join(argv), self.execute(argv)
-            self.ran[name].results.add(results.of_status(name, status, machine_pressure()))
+        name = " ".join(argv)
 
-    def with_report(self, name, argv, option, env=None):
-        """Keeps the JUnit report as STAGE.N.xml, and the stage's tests by duration as STAGE.times."""
-        self.reports.append(self.log.absolute().with_suffix(f".{'again' * self.partial}{len(self.reports) + 1}.xml"))
+        def run(kept):
+            if kept:
+                return {}, True
+            return {name: results.Unit(results.of_status(name, self.execute(argv), machine_pressure()))}, True
+        self.resumable(name, lambda inputs, *_: inputs.of_script(argv[0], reads), run)
+
+    def with_report(self, name, argv, option, is_partial, env=None):
+        """Keeps the JUnit report as STAGE.N.xml, and the tests by duration as STAGE.times. Returns units and status."""
+        self.reports.append(self.log.absolute().with_suffix(f".{'again' * is_partial}{len(self.reports) + 1}.xml"))
         self.reports[-1].unlink(missing_ok=True)
         status = self.execute([*argv, option, str(self.reports[-1])], env)
-        for key, unit in results.of_report(name, self.reports[-1], status, self.pressure, self.partial).items():
-            self.ran[key].results.add(unit.results)
-            self.ran[key].reads += unit.reads
         times = sorted((row for report in self.reports for row in results.durations(report)), reverse=True)
-        if not self.partial:
+        if not is_partial:
             self.log.with_suffix(".times").write_text("".join(f"{seconds:8.2f}  {test}\n" for seconds, test in times))
+        return results.of_report(name, self.reports[-1], status, self.pressure, is_partial), status
 
     def ctest(self, preset, *selection):
+        ctest = ("ctest", "--test-dir", build_directory(preset))
         whole_output = ("--test-output-size-passed", str(1 << 24), "--test-output-size-failed", str(1 << 24))
-        argv = ["ctest", "--test-dir", build_directory(preset), "--output-on-failure", *whole_output,
-                "-j", str(len(os.sched_getaffinity(0))), *selection, *(["-L", "reads-tree"] * self.partial)]
-        self.with_report("ctest", argv, "--output-junit")
+
+        def listing(*options):
+            text = subprocess.run([*ctest, "--show-only=json-v1", *options], capture_output=True).stdout
+            return {test["name"]: test for test in json.loads(text or "{}").get("tests", ())}
+        tests = listing(*selection)
+
+        def run(kept):
+            left = [str(number) for number, name in enumerate(listing(), 1) if name in tests and name not in kept]
+            if kept and not left:
+                return {}, True
+            argv = [*ctest, "--output-on-failure", *whole_output, "-j", str(len(os.sched_getaffinity(0))),
+                    *(("-I", f"0,0,0,{','.join(left)}") if kept else selection)]
+            return self.with_report("ctest", argv, "--output-junit", bool(kept))[0], True
+        self.resumable(" ".join((*ctest, *selection)),
+                       lambda inputs, name, _: name in tests and inputs.of_ctest(tests[name]), run)
 
     def pytest(self, *selection, env=None, program=(PYTHON, "-u", "-m", "pytest")):
-        if self.partial:
-            paths = tuple(word for word in selection if word.startswith("tests/"))
-            if not any(not paths or file.startswith(paths) or f"{file}::" in " ".join(paths) for file in self.files):
-                return
-            env = {**(env or {}), "ASHLAR_TEST_FILES": json.dumps(sorted(self.files))}
-        argv = [*program, *selection, "-q", "-rfEs", "--tb=short", "--durations=5", "--maxfail=20",
+        argv = [*program, *selection, "-q", "-rfEs", "--tb=short", "--durations=5", f"--maxfail={MAX_FAILURES}",
                 "-o", "junit_logging=system-out", "-o", "console_output_style=count"]
-        self.with_report("pytest", argv, "--junitxml", env)
+        settings = sorted(item for item in os.environ.items() if item[0].startswith(("ASHLAR_", "PYTEST_ADDOPTS")))
+
+        def run(kept):
+            units, status = self.with_report("pytest", argv, "--junitxml", bool(kept),
+                                             {**(env or {}), "ASHLAR_TEST_PASSED": json.dumps(kept)})
+            return units, status in (0, 1) and len(results.total(units).failed) < MAX_FAILURES
+        self.resumable(" ".join((*program, *selection)),
+                       lambda inputs, name, unit: inputs.of_script(name, unit.reads, settings), run)
 
     @contextlib.contextmanager
     def sanitizer_reports(self):
@@ -131,7 +168,9 @@ class Steps:
             os.chmod(directory, 0o1777)  # some daemons run as nobody
             # gcc's UBSan writes only to stderr. It aborts, like a failed assertion, and ASan reports the abort.
             to_file = f"log_path={directory}/report:log_exe_name=1"
+            self.is_provisional = True  # a report does not name its test, so it voids all new passes
             yield {"ASAN_OPTIONS": f"{to_file}:handle_abort=1", "UBSAN_OPTIONS": f"{to_file}:abort_on_error=1"}
+            failures = len(self.results.failed)
             for report in sorted(pathlib.Path(directory).iterdir()):
                 text = report.read_text(errors="replace")
                 with self.log.open("a") as log:
@@ -139,3 +178,5 @@ class Steps:
                         print(f"-- {report.name}\n{text}", file=out)
                 if found := re.search(r"SUMMARY: .*", text):
                     self.fail(f"{report.name}: {found[0]}")
+            self.is_provisional = len(self.results.failed) > failures
+            self.store_passes()

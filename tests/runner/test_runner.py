@@ -134,23 +134,6 @@ def test_a_skip_can_be_a_failure(tmp_path, monkeypatch):
         assert run.report() == no_skips
 
 
-def test_resume_repeats_what_failed_or_changed(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    subprocess.run("git init -q && echo logs >.gitignore && echo 1 >source && git add . && "
-                   "git -c user.name=test -c user.email=test@example.com commit -qm first", shell=True, check=True)
-    stages = [Stage(name, lambda steps, name=name: steps.command(name), "") for name in ("true", "false")]
-
-    def repeated():
-        run = main.Run(tmp_path / "logs")
-        run.stages(left := run.resume(stages))
-        assert str(run.finished["true"][0]) == "1 passed, 0 failed, 0 skipped"
-        return [stage.name for stage in left]
-    assert (repeated(), repeated()) == (["true", "false"], ["false"])
-    for path, text in (("source", "2"), ("untracked", "1"), ("untracked", "2")):
-        (tmp_path / path).write_text(text)
-        assert (repeated(), repeated()) == (["true", "false"], ["false"])
-
-
 class Project:
     """A git checkout whose tests use the runner's pytest plugin."""
 
@@ -169,11 +152,11 @@ class Project:
     def add(self, name, check="True", prelude=""):
         self.write(f"tests/system/test_{name}.py", LOGGING.format(name=name, check=check, prelude=prelude))
 
-    def resume(self, function):
+    def resume(self, function, no_skips=False):
         """The tests that ran, in order, and the stage's results."""
         self.write("logs/ran", "")
-        run = main.Run(self.logs)
-        run.stages(run.resume([Stage("a", function, "")]))
+        run = main.Run(self.logs, no_skips, resume=True)
+        run.stages([Stage("a", function, "")])
         return (self.logs / "ran").read_text().split(), run.finished["a"][0]
 
 
@@ -181,6 +164,61 @@ class Project:
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     return Project(tmp_path)
+
+
+def test_resume_repeats_what_failed_or_changed(project):
+    project.write("source", "1")
+    subprocess.run("git add . && git -c user.name=test -c user.email=test@example.com commit -qm first", shell=True,
+                   check=True)
+
+    def repeated():
+        ran, results = project.resume(lambda steps: [
+            steps.command("sh", "-c", f"echo {name} >>logs/ran; {name}") for name in ("true", "false")])
+        assert str(results) == "1 passed, 1 failed, 0 skipped"
+        return ran
+    assert (repeated(), repeated()) == (["true", "false"], ["false"])
+    for path, text in (("source", "2"), ("untracked", "1"), ("untracked", "2")):
+        project.write(path, text)
+        assert (repeated(), repeated()) == (["true", "false"], ["false"])
+
+
+def test_a_pass_lasts_while_its_programs_and_scripts_are_unchanged(project):
+    def program(name, version):
+        project.write(f"build/bin/{name}", f"#!/bin/sh\necho {name} >>../logs/ran # {version}")
+        os.chmod(f"build/bin/{name}", 0o755)
+
+    def configure(seed):
+        project.write("build/CTestTestfile.cmake", f"""
+            add_test(unselected false)
+            add_test(seeds {os.getcwd()}/build/bin/ashlar-sim --seed {seed})
+            add_test(fuzz {os.getcwd()}/build/bin/fuzz_x {os.getcwd()}/tests/fuzz/corpus)""")
+
+    def after(change, *arguments):
+        change(*arguments)
+        ran, results = project.resume(lambda steps: (steps.ctest("release", "-E", "unselected"), steps.pytest()))
+        assert str(results) == "3 passed, 0 failed, 0 skipped"
+        return sorted(ran)
+    for name in ("ashlar-sim", "fuzz_x", "ashlar-sds"):
+        program(name, 1)
+    project.add("daemons")
+    assert after(configure, 1) == ["ashlar-sim", "daemons", "fuzz_x"]
+    assert after(project.write, "sds/core/sds.c", "/* the programs stay the same */") == []
+    assert after(configure, 2) == after(program, "ashlar-sim", 2) == ["ashlar-sim"]
+    assert after(project.write, "tests/fuzz/corpus/new", "") == ["fuzz_x"]
+    assert after(program, "ashlar-sds", 2) == after(project.write, "deploy/devcluster", "") == ["daemons"]
+
+
+@pytest.mark.parametrize("rest", ["raise KeyboardInterrupt", "pytest.skip()", "open('script', 'a').write('edit')",
+                                  "open(os.environ['ASAN_OPTIONS'][9:].split(':')[0], 'w').write('SUMMARY: leak')"])
+def test_a_doubtful_pass_is_repeated(project, rest):
+    project.write("tests/system/test_x.py", LOGGING.format(name="first", check=1, prelude="") + f"def test_2(): {rest}")
+
+    def stage(steps):
+        with steps.sanitizer_reports() as env:
+            steps.pytest(env=env)
+    for _ in range(2):
+        project.write("script", "")
+        assert project.resume(stage, no_skips=True)[0] == ["first"]
 
 
 def test_resume_repeats_only_the_readers_of_a_page(project):
@@ -198,7 +236,7 @@ def test_resume_repeats_only_the_readers_of_a_page(project):
 
     def stage(steps):
         steps.ctest("release", "-L", "unit")
-        steps.command("sh", "-c", "echo lint >>logs/ran", reads_tests=True)
+        steps.command("sh", "-c", "echo lint >>logs/ran", reads=("tests",))
         steps.command("sh", "-c", "echo soak >>logs/ran")
         steps.pytest("tests/system")
 
@@ -211,7 +249,8 @@ def test_resume_repeats_only_the_readers_of_a_page(project):
     assert after() == ("", 8, 0)
     assert after("docs/c.md") == ("links", 8, 0)
     assert after("docs/b.md") == ("declares imports links", 8, 0)
-    assert after("docs/a.md", "bad") == after() == ("links opens", 7, 1)
+    assert after("docs/a.md", "bad") == ("links opens", 7, 1)
+    assert after() == ("opens", 7, 1)
     assert after("docs/a.md") == ("links opens", 8, 0)
     os.remove("tests/system/test_other.py")
     assert after() == ("links lint", 7, 0)
@@ -238,6 +277,7 @@ def test_recorded_durations_put_the_longest_first(project):
     project.write(durations.FILE, "9.0 tests/system/test_deleted.py::test_deleted\n")
     durations.record(project.logs, durations.FILE)
     assert "deleted" not in durations.FILE.read_text()
+    (project.logs / "a.passes").unlink()
     assert project.resume(lambda steps: steps.pytest())[0] == ["slow", "fast"]
 
 

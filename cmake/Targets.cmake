@@ -27,7 +27,7 @@ function(ashlar_objects_of variable owner)
 endfunction()
 
 # ashlar_test_support(TARGET sources...): adds files that several test programs share. Each is compiled once, with the
-# include paths of the first target that names it, so call this after target_link_libraries().
+# options and include paths of the first target that names it, so call this after target_link_libraries().
 function(ashlar_test_support target)
   get_target_property(libraries ${target} LINK_LIBRARIES)
   foreach(source ${ARGN})
@@ -38,6 +38,7 @@ function(ashlar_test_support target)
       if(NOT TARGET ${object})
         add_library(${object} OBJECT ${source})
         target_link_libraries(${object} PRIVATE ${libraries})
+        target_compile_options(${object} PRIVATE $<TARGET_PROPERTY:${target},COMPILE_OPTIONS>)
       endif()
       set(source $<TARGET_OBJECTS:${object}>)
     endif()
@@ -62,4 +63,9 @@ function(ashlar_unit_test name)
     math(EXPR T_TIMEOUT "${T_TIMEOUT} * 6")
   endif()
   set_tests_properties(${name} PROPERTIES TIMEOUT ${T_TIMEOUT} LABELS unit)
+endfunction()
+
+# ashlar_ci_tests(names...): these tests of the current folder run from `./run-tests --ci` on.
+function(ashlar_ci_tests)
+  set_property(TEST ${ARGN} APPEND PROPERTY LABELS ci)
 endfunction()

@@ -5,7 +5,7 @@ set(ASHLAR_TEST_CASE_FLAGS -Og $<$<C_COMPILER_ID:GNU>:-Wno-format-truncation> $<
 # lld links the hundreds of test programs much faster. It cannot run gcc's link-time optimizer.
 find_program(ASHLAR_LLD ld.lld)
 if(ASHLAR_LLD AND NOT ASHLAR_LTO AND NOT CMAKE_CROSSCOMPILING)
-  add_link_options(-fuse-ld=lld)
+  add_link_options(-fuse-ld=lld LINKER:--threads=1) # ninja keeps the CPUs busy
 endif()
 
 add_subdirectory(unit)

@@ -62,3 +62,5 @@ foreach(rule permit mapping newest overlap overtaken)
 endforeach()
 kmod_test(kmod_sim_canary_release --runs 100 --canary release)
 set_tests_properties(kmod_sim_canary_release PROPERTIES PASS_REGULAR_EXPRESSION "event=violation seed=[0-9]+ check=dma")
+
+ashlar_ci_tests(kmod_sim_bad_link)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * A capacity run: a cluster of its own, whose pools a random operator keeps nearly full. The
- * operator gives any command that takes or frees space, whether it fits or not, and checks what the
- * ledger promises for those that were admitted.
+ * operator gives any command that takes or frees space, whether it fits or not, and checks the five
+ * promises of docs/internals/capacity.md.
  */
 #ifndef ASHLAR_TESTS_SIM_CAPACITY_H
 #define ASHLAR_TESTS_SIM_CAPACITY_H

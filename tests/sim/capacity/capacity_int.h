@@ -10,6 +10,13 @@
 #define CAPACITY_VOLUMES 6
 #define CAPACITY_FILL 0xa5 /* every byte that the client writes */
 
+/* The names of the checks: the promises of docs/internals/capacity.md. */
+#define PROMISE_THICK "promise-1-thick"
+#define PROMISE_FREE "promise-2-free"
+#define PROMISE_REBUILD "promise-3-rebuild"
+#define PROMISE_FIT "promise-4-fit"
+#define PROMISE_WAY_OUT "promise-5-way-out"
+
 #define COMMAND(which, WHICH, Type, CASE)                                                          \
 	Pb__Command cmd = PB__COMMAND__INIT;                                                       \
 	Pb__##Type which = PB__##WHICH##__INIT;                                                    \
@@ -33,12 +40,23 @@ struct capacity {
 
 /* ---------------------------------------------------------------- charges.c */
 
-/* Fails the run if a pool has taken or promised more than its capacity. */
+/* @usable bytes, plus the excess that may come out of the pool's rebalance reserve and spare. */
+uint64_t charges_limit(const Pb__Pool *pool, uint64_t usable);
+/* Fails the run if a pool's mirrors and thick volumes exceed that limit. */
 void charges_check(struct capacity *k);
+/* The same without any excess, for a pool that has just admitted a thick claim. */
+void charges_check_claim(struct capacity *k, uint64_t pool);
+/* The raw bytes of the shards on the pool's devices that a stub names. */
+uint64_t charges_live_shards(struct capacity *k, uint64_t pool);
 
 /* ---------------------------------------------------------------- drills.c */
 
 void capacity_drills(struct capacity *k, bool sealing);
+
+/* ---------------------------------------------------------------- full_pool.c */
+
+/* Builds a cluster of its own, fills a pool, and takes each way out. */
+void full_pool_run(struct sim_world *w, unsigned replicas, bool sealed);
 
 /* ---------------------------------------------------------------- media.c */
 
@@ -86,7 +104,16 @@ bool capacity_fits_without(struct capacity *k, unsigned pool, unsigned sdss);
 /* To be called before the SDSs in @sdss, a bit each, are killed. */
 void promise_before_loss(struct capacity *k, unsigned sdss);
 void capacity_restore_lost(struct capacity *k);
-/* Lifts the throttles. Everything that was admitted must complete, and must have fitted. */
+/* Apart from the unevenness of its PGs. Asks for a new status. */
+bool capacity_is_full(struct capacity *k, uint64_t pool);
+/* Whether the latest status shows work that waits for a pool that is over 95% full. */
+bool capacity_work_awaits_space(struct capacity *k);
+/* Discards all thin volumes and deletes all snapshots. */
+void capacity_free_space(struct capacity *k);
+/*
+ * Lifts the throttles. All work must complete, or report a lack of space and complete once it gets
+ * some. Then checks the pools' accounts.
+ */
 void promise_completion(struct capacity *k);
 /* Writes as writer_write(). Only a thin volume in a full pool may be refused. */
 struct written promise_write(struct capacity *k, const Pb__Volume *vol, uint64_t first,

@@ -1,17 +1,22 @@
 // SPDX-License-Identifier: MIT
 /*
- * A pool's data, thick volumes and migrations fit into its capacity. This counts the chunks in the
- * primaries' stores, so it depends on no report and holds while replicas move.
+ * The ledger limits a pool's data and thick volumes. This counts the chunks in the primaries'
+ * stores, so it depends on no report and holds while replicas move.
  */
+#include <limits.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/base/htab.h"
 #include "mdm/core/state/vtree.h"
+#include "sds/core/shard/codec.h"
 #include "sds/core/store/store_seal.h"
 #include "tests/sim/capacity/capacity_int.h"
 
 #define SCAN 256
+#define EXCESS_PCT                                                                                 \
+	8 /* of the usable capacity; these PGs hold a few chunks each, and are uneven              \
+	   */
 
 static bool is_led_by(struct capacity *k, uint64_t device, const struct sds_chunk_info *info)
 {
@@ -77,26 +82,83 @@ static uint64_t charged_chunks(const struct mdm_state *st, uint64_t pool,
 	return sum / ASH_CHUNK_BYTES;
 }
 
-void charges_check(struct capacity *k)
+/* Half the spare stays out of it, so that a ledger that lets the devices fill up is noticed. */
+uint64_t charges_limit(const Pb__Pool *pool, uint64_t usable)
+{
+	uint64_t kept = usable * ash_kept_pct(pool->spare_pct / 2) /
+			MAX(100 - ash_kept_pct(pool->spare_pct), 1U);
+
+	return usable + MIN(usable * EXCESS_PCT / 100, kept);
+}
+
+/* A migrating thin volume counts with the chunks that are in the pool, a thick one in full. */
+static void check_pool(struct capacity *k, uint64_t id, bool claimed)
 {
 	const struct mdm_state *st = capacity_state(k);
 	struct ash_htab by_node = {0};
+	struct mdm_capacity cap;
+	uint64_t chunks, usable;
+	const Pb__Pool *pool;
 
 	if (k->w->failed)
 		return;
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		count_device(k, dev->id, &by_node);
-	for (unsigned i = 0; i < k->c->shape.pools && !k->w->failed; i++) {
-		const Pb__Pool *pool = mdm_pool(st, k->c->pool[i]);
-		uint64_t chunks = charged_chunks(st, pool->id, &by_node), most;
-		struct mdm_capacity cap;
-
-		mdm_capacity(st, pool, pool->spare_pct, &cap);
-		most = MAX(cap.data, pool->raw_before_loss / ash_pool_replicas(pool)) *
-		       (100 - ash_kept_pct(pool->spare_pct)) / 100 / ASH_CHUNK_BYTES;
-		if (chunks > most)
-			sim_fail(k->w, "ledger", "%s has taken or promised %llu of its %llu MiB",
-				 pool->name, (unsigned long long)chunks, (unsigned long long)most);
-	}
+		if (dev->pool == id)
+			count_device(k, dev->id, &by_node);
+	chunks = charged_chunks(st, id, &by_node);
 	ash_htab_done(&by_node);
+	pool = mdm_pool(st, id);
+	mdm_capacity(st, pool, pool->spare_pct, &cap);
+	usable = MAX(cap.data, pool->raw_before_loss / ash_pool_replicas(pool)) *
+		 (100 - ash_kept_pct(pool->spare_pct)) / 100;
+	if (chunks * ASH_CHUNK_BYTES > (claimed ? usable : charges_limit(pool, usable)))
+		sim_fail(k->w, claimed ? PROMISE_FIT : PROMISE_REBUILD,
+			 "%s has taken or reserved %llu MiB, but %llu are usable", pool->name,
+			 (unsigned long long)chunks,
+			 (unsigned long long)(usable / ASH_CHUNK_BYTES));
+}
+
+void charges_check(struct capacity *k)
+{
+	for (unsigned i = 0; i < k->c->shape.pools; i++)
+		check_pool(k, k->c->pool[i], false);
+}
+
+void charges_check_claim(struct capacity *k, uint64_t pool)
+{
+	check_pool(k, pool, true);
+}
+
+static unsigned shards_in(struct capacity *k, const struct sds_stub *stub, uint64_t pool)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < stub->k + stub->m; i++) {
+		const struct ash_map_device *d =
+			ash_map_device_by_number(k->c->map, stub->device[i]);
+
+		count += d && d->pool == pool;
+	}
+	return count;
+}
+
+uint64_t charges_live_shards(struct capacity *k, uint64_t pool)
+{
+	uint64_t bytes = 0;
+
+	MDM_EACH(capacity_state(k), PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		const struct sim_sds *s = sim_sds_of_device(k->c, dev->id, NULL);
+		const struct sds_store *store = s->p ? sim_store(s, dev->id) : NULL;
+		struct sds_chunk_info info;
+		unsigned look = UINT_MAX;
+		struct sds_stub stub;
+		uint64_t cursor = 0;
+
+		while (store && sds_store_next_stub(store, &cursor, &look, &info, &stub)) {
+			info.node &= ~SDS_TWIN_BIT;
+			if (is_led_by(k, dev->id, &info))
+				bytes += (uint64_t)shard_bytes(&stub) * shards_in(k, &stub, pool);
+		}
+	}
+	return bytes;
 }

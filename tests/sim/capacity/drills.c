@@ -214,7 +214,7 @@ static void check_outcome(struct filling *f, uint64_t refused)
 		return;
 	settle(f);
 	if (!writer_write(k, thin, refused - 1, 1).refused)
-		sim_fail(k->w, "drill", "chunk %llu got ENOSPC only during a drill",
+		sim_fail(k->w, PROMISE_FREE, "chunk %llu got ENOSPC only during a drill",
 			 (unsigned long long)refused - 1);
 }
 

@@ -84,7 +84,8 @@ static void create_in(struct capacity *k, unsigned slot, uint64_t pool, bool thi
 		volume_add.thin ? k->c->shape.sdss * k->c->shape.disks * k->c->shape.disk_bytes / 2
 				: draw_bytes(k, volume_add.pool);
 	k->cursor[slot] = 0;
-	capacity_order(k, &cmd);
+	if (capacity_order(k, &cmd) && !thin)
+		charges_check_claim(k, pool);
 }
 
 static void create(struct capacity *k, unsigned slot)
@@ -107,12 +108,15 @@ static void destroy(struct capacity *k, unsigned slot)
 static void resize(struct capacity *k, unsigned slot)
 {
 	const Pb__Volume *vol = find(k, 'v', slot);
+	uint64_t pool = vol->pool;
+	bool thin = vol->thin;
 	COMMAND(volume_set, CMD_VOLUME_SET, CmdVolumeSet, VOLUME_SET);
 
 	volume_set.volume = vol->id;
 	volume_set.size = vol->size;
-	volume_set.size += draw_bytes(k, vol->pool);
-	capacity_order(k, &cmd);
+	volume_set.size += draw_bytes(k, pool);
+	if (capacity_order(k, &cmd) && !thin)
+		charges_check_claim(k, pool);
 }
 
 static void toggle_snapshot(struct capacity *k, unsigned slot)
@@ -473,6 +477,10 @@ void capacity_run(struct sim_world *w, enum sim_layout layout, bool media, bool 
 	struct protection *protection;
 	struct sim_shape shape;
 
+	if (w->seed % 10 == 9 && layout != LAYOUT_SITES && !media) {
+		full_pool_run(w, layout == LAYOUT_PAIRS ? 2 : 3, sealing);
+		return;
+	}
 	draw_shape(w, &shape, layout, sealing);
 	sim_trace(w, "event=capacity_run sdss=%u disks=%u sets=%u pools=%u replicas=%u sites=%u",
 		  shape.sdss, shape.disks, shape.fault_sets, shape.pools, shape.replicas,
@@ -523,8 +531,9 @@ static void write_up_to(struct capacity *k, unsigned pct, const char *when)
 
 	k->cursor[0] = goal;
 	if (result.refused)
-		sim_fail(k->w, "ledger", "%s, chunk %llu gets ENOSPC below %u%% of the capacity",
-			 when, (unsigned long long)result.refused_chunk, pct);
+		sim_fail(k->w, PROMISE_FREE,
+			 "%s, chunk %llu gets ENOSPC below %u%% of the capacity", when,
+			 (unsigned long long)result.refused_chunk, pct);
 	capacity_pass(k, REPORTS_NS);
 }
 
@@ -557,7 +566,7 @@ static void lose_site(struct capacity *k)
 	}
 	for (unsigned s = 0; !k->w->failed && !has_second_replicas(k); s++) {
 		if (s == SITE_REBUILT_WITHIN_S)
-			sim_fail(k->w, "ledger", "the surviving site lacks second replicas");
+			sim_fail(k->w, PROMISE_REBUILD, "the surviving site lacks second replicas");
 		capacity_pass(k, SIM_S);
 	}
 }

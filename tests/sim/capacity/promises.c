@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: MIT
-/* The ledger's invariants, as an operator sees them: through the status, and through ENOSPC. */
+/* The capacity promises, as an operator sees them: through the status, and through ENOSPC. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/shared/chunk_pg.h"
 #include "mdm/core/state/sealing.h"
 #include "sds/core/store/store_seal.h"
 #include "tests/sim/capacity/capacity_int.h"
@@ -12,12 +13,9 @@
 /* Of the usable capacity. Devices hold whole PGs and PGs whole chunks, so one fills up first. */
 #define UNEVEN_PCT 12
 #define OVERWRITES_PCT 3 /* that a pool which seals has beyond its usable capacity */
-/* A replica of a PG is about 4% of one of these devices, and so more than the rebalance reserve. */
-#define BRIM_PCT 5
-#define BRIM_PGS 4
+#define BRIM_PCT 5 /* with less free, a rebuild is not promised, and work may run out of space */
 #define BRIM_AFTER_S 30
 #define NO_SEALS_MS 500
-#define NO_DEAD_SHARDS_MS 4000 /* a holder frees one after two verdicts, 1.5 s apart */
 #define SPARE_MOST_PCT 90
 #define SPARE_GROWS_PCT 70 /* a pool below this stays under its first alert with 1% more spare */
 
@@ -272,26 +270,92 @@ void capacity_restore_lost(struct capacity *k)
 	k->lost = 0;
 }
 
-/* ---------------------------------------------------------------- what was admitted completes */
+/* ---------------------------------------------------------------- work completes or waits */
 
 static bool is_brimful(const Pb__PoolStatus *s)
 {
 	return s->capacity->free <= s->capacity->usable / 100 * BRIM_PCT;
 }
 
-/* In a pool that is full to the brim, the last few replicas may not fit in one piece. */
-static bool only_remnants_left(struct capacity *k)
+/* Whether the latest status has a reason with this code, which names the pool @s if given. */
+static bool has_reason(const struct capacity *k, const char *code, const Pb__PoolStatus *s)
+{
+	for (size_t i = 0; i < k->status->n_reasons; i++)
+		if (!strcmp(k->status->reason_details[i]->code, code) &&
+		    (!s || strstr(k->status->reasons[i], s->name)))
+			return true;
+	return false;
+}
+
+/* Only a pool over 95% full may stay degraded, and it must report that its rebuild is blocked. */
+static bool owes_rebuild(const struct capacity *k)
 {
 	for (size_t i = 0; i < k->status->n_pools; i++) {
 		const Pb__PoolStatus *s = k->status->pools[i];
 
-		if (s->degraded_pgs > (is_brimful(s) ? BRIM_PGS : 0))
-			return false;
+		if (s->degraded_pgs && !(is_brimful(s) && has_reason(k, "REBUILD_BLOCKED", s)))
+			return true;
 	}
-	for (size_t i = 0; i < k->status->n_pools; i++)
-		if (is_brimful(k->status->pools[i]) && k->status->pools[i]->capacity->spare_spent)
+	return false;
+}
+
+static bool may_await_lost_devices(const struct capacity *k)
+{
+	bool any = false;
+
+	for (size_t i = 0; i < k->status->n_pools; i++) {
+		const Pb__PoolStatus *s = k->status->pools[i];
+
+		any |= is_brimful(s) && s->capacity->spare_spent;
+	}
+	return any && !owes_rebuild(k);
+}
+
+static bool is_draining(struct capacity *k, uint64_t pool)
+{
+	MDM_EACH(capacity_state(k), PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool && dev->leaving)
 			return true;
 	return false;
+}
+
+bool capacity_work_awaits_space(struct capacity *k)
+{
+	bool any = false;
+
+	for (size_t i = 0; i < k->status->n_pools; i++) {
+		const Pb__PoolStatus *s = k->status->pools[i];
+
+		any |= is_brimful(s) &&
+		       (s->degraded_pgs || has_reason(k, "MIGRATION_WAITING", s) ||
+			has_reason(k, "SEAL_BEHIND", s) ||
+			(is_draining(k, s->pool) && has_reason(k, "DEVICE_REMOVAL_BLOCKED", NULL)));
+	}
+	return any && !owes_rebuild(k);
+}
+
+static const Pb__Volume *volume_after(struct capacity *k, uint64_t id)
+{
+	const struct mdm_state *st = capacity_state(k);
+	const struct ash_map_volume *next = ash_map_next_volume(k->c->map, id);
+
+	return next && !k->w->failed ? mdm_volume(st, next->id) : NULL;
+}
+
+void capacity_free_space(struct capacity *k)
+{
+	const Pb__Volume *vol;
+	COMMAND(remove, CMD_REMOVE, CmdRemove, REMOVE);
+
+	sim_trace(k->w, "event=free_space");
+	remove.kind = PB__KIND__KIND_VOLUME;
+	while ((vol = volume_after(k, remove.id))) {
+		remove.id = vol->id;
+		if (vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT)
+			capacity_order(k, &cmd);
+		else if (vol->thin && mdm_find_mapping(capacity_state(k), vol->id, k->c->sdc[0].id))
+			writer_discard(k, vol->name, 0, vol->size / ASH_CHUNK_BYTES);
+	}
 }
 
 /*
@@ -399,102 +463,136 @@ static const char *pending(struct capacity *k)
 	return NULL;
 }
 
-/* What the pool's stores hold, in bytes of one replica. */
-static uint64_t stored(struct capacity *k, uint64_t pool)
+/* The extents of a pool's open stores, in bytes of one replica. @used includes @shards. */
+struct stored {
+	uint64_t used, shards, free;
+	uint64_t digest; /* of each device's usage: a shard move changes it, but not the sum */
+};
+
+static struct stored stored(struct capacity *k, uint64_t pool)
 {
-	uint64_t extents = 0;
+	uint64_t used = 0, shards = 0, all = 0, digest = 0, replicas;
 
 	MDM_EACH(capacity_state(k), PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct sim_sds *s = sim_sds_of_device(k->c, dev->id, NULL);
 		struct sds_store_stats stats;
+		struct sds_seal_stats seal;
 
 		if (dev->pool != pool || !s->p || !sim_store(s, dev->id))
 			continue;
 		sds_store_stats(sim_store(s, dev->id), &stats);
-		extents += stats.used;
+		sds_store_seal_stats(sim_store(s, dev->id), &seal);
+		used += stats.used;
+		digest = ash_mix64(digest + stats.used);
+		shards += seal.shard_extents;
+		all += stats.extents - stats.retired - stats.mark_tables;
 	}
-	return extents * ASH_CHUNK_BYTES / ash_map_pool(k->c->map, pool)->replicas;
+	replicas = ash_map_pool(k->c->map, pool)->replicas;
+	return (struct stored){.used = used * ASH_CHUNK_BYTES / replicas,
+			       .shards = shards * ASH_CHUNK_BYTES / replicas,
+			       .free = (all - MIN(all, used)) * ASH_CHUNK_BYTES / replicas,
+			       .digest = digest};
 }
 
 /* Chunks are sealed by age, which is no pending work. Returns a status that the stores are no newer
  * than. */
-static const Pb__PoolStatus *status_at_rest(struct capacity *k, uint64_t pool, unsigned quiet_ms)
+static const Pb__PoolStatus *status_at_rest(struct capacity *k, uint64_t pool)
 {
 	for (unsigned tries = 0;; tries++) {
-		uint64_t before = stored(k, pool);
+		uint64_t before = stored(k, pool).digest;
 		bool changed = false;
 		const Pb__PoolStatus *s;
 
 		for (unsigned i = 0;
-		     i < quiet_ms / 50 && mdm_sealing_in_use(mdm_pool(capacity_state(k), pool));
+		     i < NO_SEALS_MS / 50 && mdm_sealing_in_use(mdm_pool(capacity_state(k), pool));
 		     i++) {
 			capacity_pass(k, 50 * SIM_MS);
-			changed |= stored(k, pool) != before;
+			changed |= stored(k, pool).digest != before;
 		}
 		s = capacity_status(k, pool);
 		if (tries == COMPLETE_WITHIN_S)
 			sim_fail(k->w, "liveness", "the stores do not come to rest");
-		if (k->w->failed || (!changed && stored(k, pool) == before))
+		if (k->w->failed || (!changed && stored(k, pool).digest == before))
 			return s;
 	}
 }
 
-static bool exceeds_usable(struct capacity *k, const Pb__PoolStatus *s)
+/* Dead shards do not count: they may lie in the spare until their holders free them. */
+static void check_limit(struct capacity *k, const Pb__PoolStatus *s, const struct stored *held)
 {
 	const Pb__Pool *pb = mdm_pool(capacity_state(k), s->pool);
-	uint64_t limit = s->capacity->usable;
+	const Pb__CapacityUse *c = s->capacity;
+	uint64_t limit = charges_limit(pb, c->usable), replicas = ash_pool_replicas(pb);
+	uint64_t live = held->used - held->shards + charges_live_shards(k, s->pool) / replicas;
 
 	if (mdm_pool_seals(pb))
-		limit += s->capacity->raw / ash_pool_replicas(pb) * OVERWRITES_PCT / 100;
-	/* The ledger rounds down by some bytes. */
-	return stored(k, s->pool) + s->capacity->reserved_thick > roundup(limit, ASH_BLOCK_BYTES);
+		limit = MAX(limit, c->usable + c->raw / replicas * OVERWRITES_PCT / 100);
+	if (live + c->reserved_thick > limit)
+		sim_fail(k->w, PROMISE_REBUILD,
+			 "%s holds %llu MiB and reserves %llu, but %llu are usable", s->name,
+			 mib(live), mib(c->reserved_thick), mib(c->usable));
 }
 
 static void check_account(struct capacity *k, unsigned pool)
 {
-	const Pb__PoolStatus *s = status_at_rest(k, k->c->pool[pool], NO_SEALS_MS);
-	const Pb__CapacityUse *c;
-	uint64_t data;
+	const Pb__PoolStatus *s = status_at_rest(k, k->c->pool[pool]);
+	const Pb__CapacityUse *c = s->capacity;
+	struct stored held;
 
-	/* Under pressure a reseal may borrow from the spare, until its old shards are freed. */
-	if (!k->w->failed && exceeds_usable(k, s))
-		s = status_at_rest(k, k->c->pool[pool], NO_DEAD_SHARDS_MS);
 	if (k->w->failed)
 		return;
-	c = s->capacity;
-	data = stored(k, s->pool);
-	if (exceeds_usable(k, s))
-		sim_fail(k->w, "ledger", "%s holds %llu MiB and reserves %llu, but %llu are usable",
-			 s->name, mib(data), mib(c->reserved_thick), mib(c->usable));
-	else if (c->used + ASH_BLOCK_BYTES < data)
-		sim_fail(k->w, "ledger", "%s holds %llu MiB, but the ledger counts %llu", s->name,
-			 mib(data), mib(c->used));
+	held = stored(k, s->pool);
+	if (held.free < c->reserved_thick)
+		sim_fail(k->w, PROMISE_THICK,
+			 "%s reserves %llu MiB, but its devices have %llu free", s->name,
+			 mib(c->reserved_thick), mib(held.free));
+	else if (c->used + ASH_BLOCK_BYTES < held.used)
+		sim_fail(k->w, PROMISE_FREE, "%s holds %llu MiB, but the ledger counts %llu",
+			 s->name, mib(held.used), mib(c->used));
 	else if (k->lost && c->usable < usable_before_loss(k, pool))
-		sim_fail(k->w, "ledger",
+		sim_fail(k->w, PROMISE_FREE,
 			 "with the advised spare, a loss has cut %s from %llu to %llu MiB", s->name,
 			 mib(usable_before_loss(k, pool)), mib(c->usable));
+	else
+		check_limit(k, s, &held);
+}
+
+/* Returns what has not completed in time, or NULL. */
+static const char *await_work(struct capacity *k)
+{
+	for (unsigned s = 0, calm = 0; calm < REPORTS_NS / SIM_S && !k->w->failed; s++) {
+		const char *what;
+
+		capacity_pass(k, SIM_S);
+		what = pending(k);
+		calm = what ? 0 : calm + 1;
+		if (what && s >= BRIM_AFTER_S && may_await_lost_devices(k))
+			capacity_restore_lost(k);
+		if (what && s >= COMPLETE_WITHIN_S)
+			return what;
+	}
+	return NULL;
 }
 
 void promise_completion(struct capacity *k)
 {
-	const char *what = NULL;
+	const char *what;
 
 	reports_release(k);
 	if (!k->covered)
 		capacity_restore_lost(k);
 	for (unsigned i = 0; i < k->c->shape.pools; i++)
 		orders_set_pace(k, k->c->pool[i], false);
-	for (unsigned s = 0, calm = 0; calm < REPORTS_NS / SIM_S && !k->w->failed; s++) {
-		capacity_pass(k, SIM_S);
-		what = pending(k);
-		calm = what ? 0 : calm + 1;
-		if (what && s == BRIM_AFTER_S && only_remnants_left(k))
-			capacity_restore_lost(k);
-		if (!what || s < COMPLETE_WITHIN_S)
-			continue;
+	what = await_work(k);
+	if (what && !k->w->failed && capacity_work_awaits_space(k)) {
+		capacity_free_space(k);
+		what = await_work(k);
+	}
+	if (what) {
 		for (size_t i = 0; i < k->status->n_reasons; i++)
 			sim_trace(k->w, "event=reason text=\"%s\"", k->status->reasons[i]);
-		sim_fail(k->w, "ledger", "%s does not complete within %u s", what, s);
+		sim_fail(k->w, k->lost && owes_rebuild(k) ? PROMISE_REBUILD : PROMISE_FIT,
+			 "%s does not complete within %u s", what, COMPLETE_WITHIN_S);
 	}
 	for (unsigned i = 0; i < k->c->shape.pools && !k->w->failed; i++)
 		check_account(k, i);
@@ -502,7 +600,7 @@ void promise_completion(struct capacity *k)
 
 /* ---------------------------------------------------------------- ENOSPC */
 
-static bool is_full(struct capacity *k, uint64_t pool)
+bool capacity_is_full(struct capacity *k, uint64_t pool)
 {
 	const Pb__CapacityUse *c = capacity_status(k, pool)->capacity;
 
@@ -520,7 +618,7 @@ static void check_refusal(struct capacity *k, const char *name, uint64_t pool, u
 	if (reports_are_late(k))
 		return;
 	capacity_pass(k, REPORTS_NS);
-	if (is_full(k, pool))
+	if (capacity_is_full(k, pool))
 		return;
 	promise_completion(k);
 	if (k->w->failed)
@@ -528,11 +626,11 @@ static void check_refusal(struct capacity *k, const char *name, uint64_t pool, u
 	/* A migration may have ended meanwhile. */
 	vol = mdm_find_name(capacity_state(k), PB__KIND__KIND_VOLUME, name, 0, NULL);
 	pool = vol->pool;
-	if (!writer_write(k, name, chunk, 1).refused || is_full(k, pool))
+	if (!writer_write(k, name, chunk, 1).refused || capacity_is_full(k, pool))
 		return;
 	s = capacity_status(k, pool);
-	sim_fail(k->w, "ledger", "%s gets ENOSPC while %llu of the %llu MiB of %s are free", name,
-		 mib(s->capacity->free), mib(s->capacity->usable), s->name);
+	sim_fail(k->w, PROMISE_FREE, "%s gets ENOSPC while %llu of the %llu MiB of %s are free",
+		 name, mib(s->capacity->free), mib(s->capacity->usable), s->name);
 }
 
 struct written promise_write(struct capacity *k, const Pb__Volume *vol, uint64_t first,
@@ -551,7 +649,7 @@ struct written promise_write(struct capacity *k, const Pb__Volume *vol, uint64_t
 	if (thin)
 		check_refusal(k, name, pool, result.refused_chunk);
 	else
-		sim_fail(k->w, "ledger", "thick volume %s gets ENOSPC in chunk %llu", name,
+		sim_fail(k->w, PROMISE_THICK, "thick volume %s gets ENOSPC in chunk %llu", name,
 			 (unsigned long long)result.refused_chunk);
 	return result;
 }

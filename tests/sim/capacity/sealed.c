@@ -84,7 +84,7 @@ static void expect_room(struct capacity *k, struct written result, const char *e
 		return;
 	capacity_trace_devices(k);
 	capacity_status(k, k->c->pool[0]);
-	sim_fail(k->w, "ledger", "%s, chunk %llu gets ENOSPC below the first alert threshold",
+	sim_fail(k->w, PROMISE_FREE, "%s, chunk %llu gets ENOSPC below the first alert threshold",
 		 event, (unsigned long long)result.refused_chunk);
 }
 
@@ -166,7 +166,7 @@ static void await_repair(struct capacity *k, enum routine event)
 			return;
 		if (s == REPAIRED_WITHIN_S) {
 			capacity_trace_devices(k);
-			sim_fail(k->w, "ledger", "%s, %u PGs and %llu chunks stay degraded",
+			sim_fail(k->w, PROMISE_REBUILD, "%s, %u PGs and %llu chunks stay degraded",
 				 routine_text[event], pool->degraded_pgs,
 				 (unsigned long long)pool->sealing->degraded_chunks);
 		}
@@ -180,7 +180,7 @@ static void begin_routine(struct capacity *k, enum routine event, struct sim_sds
 	if (event == REBOOT)
 		set_long_grace(k);
 	if (event == MAINTENANCE && !maintain(k, s, PB__MAINTENANCE__MAINTENANCE_INSTANT))
-		sim_fail(k->w, "ledger", "the maintenance of a healthy pool is refused");
+		sim_fail(k->w, PROMISE_FIT, "the maintenance of a healthy pool is refused");
 	if (event == PROTECTED_MAINTENANCE) /* refused without a further server */
 		maintain(k, s, PB__MAINTENANCE__MAINTENANCE_PROTECTED);
 	else if (event == DEAD_DISK)
@@ -227,7 +227,8 @@ void sealed_routine(struct capacity *k, const char *name)
 	fill(k, name, threshold - (unsigned)sim_between(k->w, 1, 15));
 	added = chunks_until(k, threshold - 1);
 	if (warns_of(k, "the others lack"))
-		sim_fail(k->w, "ledger", "with the advised spare, status predicts a lack of space");
+		sim_fail(k->w, PROMISE_REBUILD,
+			 "with the advised spare, status predicts a lack of space");
 	/* The warning may be about a fault unit at another site. */
 	repairs &= !warns_of(k, "stays degraded") || fits_without_unit_of(k, s);
 	if (k->w->failed)

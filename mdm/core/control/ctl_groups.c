@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/coverage.h"
 #include "mdm/core/control/node_use.h"
 #include "mdm/core/state/packed_map.h"
 #include "mdm/core/state/sites.h"
@@ -59,6 +60,9 @@ static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struc
 			node_use_add_replica(p, d);
 		p->copies_there += d->counts && has_data(&row->replica[i]);
 	}
+	ASH_COVER_IF("pg_lacks_site_without_plan", with_data >= replicas &&
+							   lacks_site(pool, row, site_bits) &&
+							   !p->work[SVC_REBALANCE].left);
 	p->ledger.short_pgs += with_data < replicas || lacks_site(pool, row, site_bits);
 }
 

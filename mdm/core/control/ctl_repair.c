@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/clean.h"
+#include "common/base/coverage.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/outage_set.h"
@@ -395,6 +396,7 @@ static bool forget_stale_at_full_site(struct repair *r, const struct mdm_rows *r
 		if (c->state != ASH_REPLICA_ABSENT || !repair_usable(r, c->device) || site < 0 ||
 		    !plan_site_full(r, row, site, 0) || comes_back(r, row, c))
 			continue;
+		ASH_COVER("stale_replica_at_full_site");
 		repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, c->device);
 		return true;
 	}

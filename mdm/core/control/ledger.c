@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/clean.h"
+#include "common/base/coverage.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/sealing.h"
 #include "mdm/core/state/sites.h"
@@ -251,6 +252,8 @@ static void cover_narrowing(struct mdm_service *svc, const Pb__Pool *pool, struc
 	uint64_t narrowed = ledger_narrowed_shards(svc, pool), raw = MIN(narrowed, l->spare);
 	uint64_t beyond = MIN((narrowed - raw) / ash_pool_replicas(pool), l->beyond_shards);
 
+	ASH_COVER_IF("narrow_chunks_exceed_spare", beyond);
+	ASH_COVER_IF("narrow_chunks_without_capacity", raw && !l->present.data);
 	l->spare -= raw;
 	l->beyond_shards -= beyond;
 	l->capacity += l->present.data ? raw / ash_pool_replicas(pool) + beyond : 0;
@@ -397,6 +400,7 @@ uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_kn
 /* Mirrors can fill the space that the codes cannot use. What they have taken of it is usable. */
 static uint64_t taken_beyond_shards(const struct ledger_limits *l, uint64_t taken)
 {
+	ASH_COVER_IF("mirrors_exceed_code_capacity", l->beyond_shards && taken > l->capacity);
 	return MIN(l->beyond_shards, taken - MIN(taken, l->capacity));
 }
 

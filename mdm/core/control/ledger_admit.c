@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/clean.h"
+#include "common/base/coverage.h"
 #include "common/map/thresholds.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/control/ledger_admit_int.h"
@@ -126,6 +127,7 @@ static bool overfills_first_placement(struct mdm_service *svc, const Pb__Pool *p
 		return false;
 	then.spare_pct = 0;
 	capacity = ledger_limits(svc, &then, &(struct ledger_change){.up_only = true}).capacity;
+	ASH_COVER_IF("first_volume_overfills_running_devices", capacity && bytes > capacity);
 	return capacity && bytes > capacity;
 }
 

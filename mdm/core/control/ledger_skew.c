@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/coverage.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/sealing.h"
 
@@ -187,11 +188,15 @@ void ledger_limit_shards(struct mdm_service *svc, const Pb__Pool *pool,
 
 	p->skewed = shards && limits->pg_bytes && is_skewed(svc, pool, limits);
 	p->skew_known = p->skew_known || shards_are_reported(svc, pool);
+	ASH_COVER_IF("shards_are_skewed", p->skewed);
 	/* With the devices of several units closed, no code might fit at all. */
 	if (p->skewed && can_narrow(svc->st, pool)) {
 		small = smallest_unit(svc->st, pool);
 		mean = mean_fill(svc, pool, shards);
 		named = share_per_replica(pool, limits, ledger_named_shards(svc, pool));
+		ASH_COVER_IF("smallest_unit_gets_shard_limit", small);
+		ASH_COVER_IF("equal_units_stay_open_for_widening",
+			     !small && ledger_narrowed_shards(svc, pool));
 	}
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		struct svc_dev *d = svc_dev(svc, dev->id);

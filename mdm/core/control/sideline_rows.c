@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* What each PG does about a sidelined device. tests/model/sideline.pml models the conditions. */
 #include "common/base/check.h"
+#include "common/base/coverage.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/sideline.h"
@@ -141,8 +142,10 @@ static bool hand_over(struct repair *r, const struct mdm_rows *rows, uint32_t pg
 	if (row->handover || leads_goal(r, pg, from) || mdm_pool_has_cut(r->svc->st, rows->pool))
 		return false;
 	to = successor(r, row, pg);
-	if (!to || balance_would_hand_back(r, rows, pg, to))
+	if (!to || balance_would_hand_back(r, rows, pg, to)) {
+		ASH_COVER_IF("move_needs_sidelined_primary", to);
 		return false;
+	}
 	repair_add(r, rows, pg, PB__PG_ACTION__PG_HANDOVER, to);
 	return true;
 }

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/clean.h"
+#include "common/base/coverage.h"
 #include "common/base/htab.h"
 #include "common/map/map.h"
 #include "mdm/core/state/gate.h"
@@ -144,6 +145,7 @@ static void find_spare_needed(const Pb__Pool *pool, struct unit *units, struct m
 		cap->spare_for_site |= alone + ASH_CHUNK_BYTES < rest;
 		rest = least(rest, alone);
 	}
+	ASH_COVER_IF("spare_is_sized_for_site", cap->spare_for_site);
 	lost_mib = (cap->data - rest) >> 20;
 	if (!lost_mib)
 		return;

@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
+#include "common/base/coverage.h"
 #include "sds/core/device/device.h"
 
 #define LEADERLESS_MS 5000  /* without a heartbeat reply; then the allowances lapse */
@@ -228,8 +229,10 @@ uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req
 		return ASH_ST_RETRY;
 	}
 	for (struct allowance *a = all->pool; a < all->pool + all->count; a++)
-		if (is_charged(a, dev, req) && !has_left(a, dev))
+		if (is_charged(a, dev, req) && !has_left(a, dev)) {
+			ASH_COVER_IF("other_pool_limits_growth", a->pool != dev->label.pool);
 			return refuse(all, a);
+		}
 	adjust(dev, req, -1);
 	all->last_device = dev->id;
 	all->last = *req;

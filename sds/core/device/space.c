@@ -12,6 +12,7 @@
 #include <assert.h>
 #include <sys/param.h>
 
+#include "common/base/coverage.h"
 #include "common/base/switches.h"
 #include "common/map/replication.h"
 #include "common/map/thick.h"
@@ -266,6 +267,8 @@ static uint64_t average_replica(const struct sds_dev *dev)
 
 void space_replica_moved(struct sds_dev *dev)
 {
+	ASH_COVER_IF("replica_leaves_limited_device",
+		     dev->space.replica_bytes && !dev->space.strict);
 	if (dev->state == DEV_OPEN)
 		dev->space.strays += average_replica(dev);
 }

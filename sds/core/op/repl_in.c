@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/base/coverage.h"
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/op/op.h"
@@ -116,6 +117,7 @@ static void count_arrival(struct sds_op *op)
 {
 	/* The device's limit already includes what a thick volume was promised. */
 	if (sds_store_owed_to(op->dev->store, op_layer(op))) {
+		ASH_COVER_IF("thick_data_arrives_under_strict_limit", op->dev->space.strict);
 		op->pg->arrived_thick++;
 		op->dev->space.arrived_thick++;
 		return;
@@ -200,6 +202,7 @@ static void change_begin(struct sds_op *op)
 	bool data = kind == SDS_STORE_WRITE;
 
 	if (resync_would_keep_bad_extent(op, kind)) {
+		ASH_COVER("resync_moves_unwritable_chunk");
 		op->pg->unwritable_layer = 0;
 		give_place_up(op);
 		return;

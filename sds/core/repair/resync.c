@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/coverage.h"
 #include "sds/core/repair/repair.h"
 
 #define BADSUMS_MAX 8 /* mismatches in flight, in one session */
@@ -141,6 +142,9 @@ static void answered(struct sds_preq *preq, struct ash_msg *m)
 {
 	struct sds_sync *y = preq->owner;
 
+	ASH_COVER_IF("inventory_arrives_without_device", m && m->h.status == ASH_ST_OK &&
+								 y->stage == SYNC_THEIRS && y->pg &&
+								 !y->pg->dev);
 	if (!sync_is_active(y))
 		return;
 	if (m && m->h.status == ASH_ST_OK)
@@ -170,6 +174,7 @@ static void list_mine(struct sds_sync *y)
 		return;
 	}
 	y->stage = SYNC_THEIRS;
+	ASH_COVER("resync_requests_inventory");
 	ask(y, ASH_OP_INVENTORY);
 }
 

@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/clean.h"
+#include "common/base/coverage.h"
 #include "sds/core/repair/repair.h"
 #include "sds/core/store/regions.h"
 
@@ -118,6 +119,7 @@ static void free_first(struct sync_list *set, const struct sync_list *mine)
 			freed += !has(mine, &set->entry[end]);
 			taken += set->entry[end].lacking;
 		}
+		ASH_COVER_IF("resync_replaces_merged_chunk", taken && freed >= taken);
 		for (; at < end; at++)
 			if (freed && freed >= taken)
 				set->entry[first++] = set->entry[at];

@@ -8,6 +8,7 @@
 #include <assert.h>
 
 #include "common/base/check.h"
+#include "common/base/coverage.h"
 #include "sds/core/store/recovery_int.h"
 
 #define HOLD_COMPLETIONS 16u
@@ -374,6 +375,7 @@ __attribute__((noinline)) static void run(struct sds_store *s)
 			submit_block(s);
 			continue;
 		}
+		ASH_COVER("journal_reaches_worn_block");
 		j->submit_seq++;
 		sds_fail(s, -EIO, "journal"); /* as the disk would do, without leaving any doubt */
 	}

@@ -1,0 +1,4 @@
+// SPDX-License-Identifier: MIT
+#include "common/base/coverage.h"
+
+void (*ash_cover_hook)(const char *mark);

@@ -6,14 +6,12 @@
 #include "common/base/pb.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/control/drill_predict.h"
-#include "mdm/core/control/drills.h"
 #include "mdm/core/state/drills.h"
 #include "mdm/core/state/sideline.h"
 #include "simulate/predict.h"
 #include "tests/sim/admin/drills.h"
 #include "tests/sim/checks/claims.h"
 #include "tests/sim/checks/exposure.h"
-#include "tests/sim/cluster/mdm_int.h"
 
 #define OUTCOME(name) PB__FAILURE_OUTCOME__OUTCOME_##name
 
@@ -103,18 +101,41 @@ static bool lacks_only(const struct mdm_state *st, const Pb__Drill *d)
 	return true;
 }
 
-/* A rebalance may have given the target replicas since the plan. The MDM then injects no fault. */
-static bool would_proceed(struct sim_cluster *c, const Pb__Drill *d)
+static bool is_target(const struct sim_sds *s, unsigned disk, const Pb__Drill *d)
 {
-	struct ash_error err = drill_check_plan(c->mdm->member[c->mdm->leader].svc, d);
+	for (size_t i = 0; i < d->n_targets; i++)
+		if (d->targets[i]->sds == s->id &&
+		    (!d->targets[i]->device || d->targets[i]->device == s->device[disk]))
+			return true;
+	return false;
+}
 
-	return !ash_failed(&err);
+/* The oldest generation of the PGs that the drill would reduce to one replica, or UINT64_MAX. */
+static uint64_t exposed_since(struct sim_cluster *c, const Pb__Drill *d)
+{
+	uint64_t oldest = UINT64_MAX;
+
+	SIM_EACH_GROUP(c, g) {
+		struct pieces p = pieces_of_row(c, sim_row(c, g));
+		unsigned left = 0;
+
+		for (unsigned i = 0; i < p.count; i++)
+			left += !is_target(&c->sds[p.at[i].sds], p.at[i].disk, d);
+		if (left == 1 && p.count > 1)
+			oldest = MIN(oldest, sim_row(c, g)->gen);
+	}
+	return oldest;
 }
 
 static const char *compare_predictions(struct sim_cluster *c, const struct outlook_watch *o,
 				       const Pb__Drill *d)
 {
-	if (o->what_if_last_replica && !d->last_copy && would_proceed(c, d))
+	uint64_t since = exposed_since(c, d);
+
+	/* A newer row may be a move since the plan; compare_with_run() then objects to a fault. */
+	if (!d->last_copy && since <= o->before_plan)
+		return "its plan promises redundancy, but a PG would have one replica";
+	if (!d->last_copy && o->what_if_last_replica && since == UINT64_MAX)
 		return "its plan promises redundancy, and what-if does not";
 	if (o->what_if != OUTCOME(REBUILDS) && d->rebuildable)
 		return "its plan promises a rebuild, and what-if does not";
@@ -159,12 +180,14 @@ void outlook_watch(struct sim_cluster *c, struct outlook_watch *o)
 	if (!d)
 		return;
 	if (d->id != o->drill) {
-		*o = (struct outlook_watch){.drill = d->id, .layout = hash_layout(st)};
+		*o = (struct outlook_watch){
+			.drill = d->id, .layout = hash_layout(st), .before_plan = o->before_plan};
 		if (d->state == MDM_DRILL_STATE(BASELINE) && lacks_only(st, NULL))
 			predict_loss(c, d, o);
 		if (o->predicted)
 			fail_if(c, d, compare_predictions(c, o, d));
 	}
+	o->before_plan = mdm_state_version(st); /* no drill is admitted while one runs */
 	if (d->state > MDM_DRILL_STATE(OUTAGE))
 		return;
 	o->changed |= o->layout != hash_layout(st);

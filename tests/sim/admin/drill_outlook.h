@@ -8,8 +8,9 @@
 
 struct outlook_watch {
 	uint64_t drill;
-	uint64_t layout;  /* a hash of what the prediction assumed */
-	uint64_t version; /* of the map that @what_if_last_replica describes */
+	uint64_t layout;      /* a hash of what the prediction assumed */
+	uint64_t version;     /* of the map that @what_if_last_replica describes */
+	uint64_t before_plan; /* a map version that the next drill's plan has seen */
 	bool predicted, changed, exposed;
 	Pb__FailureOutcome what_if; /* the worst of the pools, during the baseline */
 	bool what_if_last_replica, seals;

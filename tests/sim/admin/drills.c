@@ -328,6 +328,7 @@ struct drills *drills_new(struct sim_cluster *c, struct checks *checks, uint64_t
 	if (!x)
 		abort();
 	*x = (struct drills){.c = c, .checks = checks, .next.fn = on_next, .look.fn = on_look};
+	x->outlook.before_plan = ash_map_version(c->map);
 	current = x;
 	for (unsigned i = 0; i < c->shape.pools; i++)
 		shorten_grace(c, c->pool[i]);

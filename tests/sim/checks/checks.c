@@ -5,12 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/coverage.h"
 #include "common/base/hash.h"
 #include "mdm/core/state/state.h"
 #include "sds/core/store/store_seal.h"
 #include "tests/sim/admin/policy.h"
 #include "tests/sim/checks/protection.h"
 #include "tests/sim/checks/step_locks.h"
+#include "tests/sim/checks/takeover.h"
 #include "tests/sim/cluster/layout.h"
 
 #define LOOK_EVERY (5 * SIM_MS)
@@ -29,6 +31,7 @@ struct pg_track {
 	uint64_t device[ASH_ROW_REPLICAS_MAX];
 	enum member_fate fate[ASH_ROW_REPLICAS_MAX];
 	unsigned count;
+	struct takeover takeover; /* of an only member */
 };
 
 /* What became of a disk's last opening that ended without being closed. */
@@ -36,6 +39,7 @@ struct ended {
 	enum member_fate fate;
 	uint64_t incarnation;
 	uint64_t lost_incarnation; /* the latest that ended with FATE_LOST */
+	uint64_t label_version;	   /* see takeover_on_medium() */
 };
 
 struct checks {
@@ -149,31 +153,51 @@ static void note_worn_journal(const struct checks *k, struct pg_track *t)
 	for (unsigned m = 0; k->c->w->journal_worn && m < t->count; m++) {
 		const struct ash_map_device *dev = ash_map_device(k->c->map, t->device[m]);
 
-		if (dev && dev->state == PB__DEVICE_STATE__DEVICE_FAILED && dev->write_back)
+		if (dev && dev->state == PB__DEVICE_STATE__DEVICE_FAILED && dev->write_back) {
+			ASH_COVER_IF("last_replica_fails_without_disk_error",
+				     t->count == 1 && t->fate[m] == FATE_OK);
 			t->fate[m] = FATE_LOST;
+		}
 	}
 }
 
 /*
- * The only member has no volatile cache, and went down before its label recorded that a replica
- * had left. That replica has lost its cache, so all replicas went down in one outage after all.
+ * The only member has no volatile cache, and went down before it had taken over from a replica
+ * that left. That replica has lost its cache, so all replicas went down in one outage after all.
  */
 static bool fell_before_barrier(const struct checks *k, const struct pg_track *t,
 				const struct ash_row *old)
 {
-	const Pb__Device *last = mdm_device(sim_mdm_state(k->c->mdm), t->device[0]);
+	unsigned disk;
+	const struct sim_sds *last = sim_sds_of_device(k->c, t->device[0], &disk);
 
-	if (t->count != 1 || t->fate[0] == FATE_OK || !last || last->write_back)
+	if (t->count != 1 || t->fate[0] == FATE_OK || !last ||
+	    k->c->shape.write_back[last->index][disk])
 		return false;
 	for (const struct ash_replica *r = old->replica; r < old->replica + old->replicas; r++) {
 		unsigned d;
 		const struct sim_sds *s = sim_sds_of_device(k->c, r->device, &d);
 
-		if (s && r->device != last->id && r->left_gen > last->checksummed_version &&
-		    k->ended[s->index][d].lost_incarnation >= r->incarnation)
+		if (s && r->device != t->device[0] && r->left_gen > t->takeover.gen &&
+		    r->left_gen > k->ended[last->index][disk].label_version &&
+		    k->ended[s->index][d].lost_incarnation >= r->incarnation) {
+			ASH_COVER("survivor_fell_before_barrier");
 			return true;
+		}
 	}
 	return false;
+}
+
+static void track_takeovers(struct checks *k)
+{
+	if (!k->c->shape.any_write_back)
+		return;
+	SIM_EACH_GROUP(k->c, g) {
+		struct pg_track *t = &k->pg[g];
+
+		if (t->count == 1 && t->fate[0] == FATE_OK)
+			takeover_observe(&t->takeover, k->c, sim_row(k->c, g));
+	}
 }
 
 static void track_row(struct checks *k, uint32_t pg, const struct ash_row *row,
@@ -306,6 +330,7 @@ static void note_end(struct checks *k, const struct sim_sds *s, unsigned disk, b
 		return;
 	e->fate = power && k->c->shape.write_back[s->index][disk] ? FATE_LOST : FATE_GONE;
 	e->incarnation = dev->incarnation;
+	e->label_version = takeover_on_medium(s->disk[disk]);
 	if (e->fate == FATE_LOST)
 		e->lost_incarnation = e->incarnation;
 }
@@ -428,6 +453,7 @@ static void on_look(struct sim_event *event)
 	struct checks *k = sim_container(event, struct checks, look);
 
 	check_servers(k);
+	track_takeovers(k);
 	load_look_at_room(k->load);
 	policy_look(k->c, &k->policies);
 	step_locks_look(k->c, &k->step_locks);

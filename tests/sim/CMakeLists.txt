@@ -28,7 +28,7 @@ endif()
 
 # The whole system needs all cores.
 if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
-  ashlar_folder_sources(sources cluster load admin faults checks capacity)
+  ashlar_folder_sources(sources cluster load admin faults checks capacity regressions)
   list(FILTER sources EXCLUDE REGEX /checks/history.c$)
   ashlar_library(ashlar_simcluster ${sources})
   target_link_libraries(ashlar_simcluster PUBLIC
@@ -45,60 +45,97 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
     if(ASHLAR_SANITIZE)
       math(EXPR seconds "${seconds} * 6")
     endif()
-    set_tests_properties(${name} PROPERTIES LABELS ${label} TIMEOUT ${seconds})
+    set_tests_properties(${name} PROPERTIES LABELS "${label}" TIMEOUT ${seconds})
   endfunction()
-  sim_test(sim_short unit 600 --runs 50 --jobs 2)
-  sim_test(sim_mdm_loss unit 600 --runs 8 --jobs 2 --scenario mdm_loss)
+  # The default suite runs the seeds from `first` to `last_default`, and --ci those up to `last`.
+  function(sim_batch name first last_default last)
+    math(EXPR runs "${last_default} - ${first} + 1")
+    sim_test(${name} unit 600 --seed ${first} --runs ${runs} ${ARGN})
+    math(EXPR next "${last_default} + 1")
+    math(EXPR runs "${last} - ${last_default}")
+    sim_test(${name}_ci "unit;ci" 600 --seed ${next} --runs ${runs} --jobs 2 ${ARGN})
+  endfunction()
+  function(sim_seed seed)
+    sim_test(sim_seed_${seed} "unit;ci" 600 --seed ${seed} ${ARGN})
+  endfunction()
+  sim_batch(sim_short 1 3 50)
+  sim_batch(sim_mdm_loss 1 1 8 --scenario mdm_loss)
   # Among them two pools on the same servers, one of them without a volume.
-  sim_test(sim_cut_off unit 600 --runs 15 --jobs 2 --scenario cut_off)
-  sim_test(sim_mtu unit 600 --seed 11 --runs 16 --jobs 2 --scenario mtu)
-  sim_test(sim_link_cut unit 600 --runs 6 --jobs 2 --scenario link_cut)
+  sim_batch(sim_cut_off 1 1 15 --scenario cut_off)
+  sim_batch(sim_mtu 11 11 26 --scenario mtu)
+  sim_batch(sim_link_cut 1 1 6 --scenario link_cut)
   # Clocks of data servers stand still: in each seed, with two clients at least that share volumes.
-  sim_test(sim_vm_pause unit 600 --runs 30 --jobs 2 --scenario vm_pause)
-  sim_test(sim_snapshots unit 600 --runs 8 --jobs 2 --scenario snapshots,mdm_loss,all_power,sds_crash)
-  sim_test(sim_reactors unit 600 --runs 8 --jobs 2 --reactors --scenario pause,sds_crash,cut_off,snapshots)
-  sim_test(sim_caches unit 600 --runs 12 --jobs 2 --caches)
+  sim_batch(sim_vm_pause 1 2 30 --scenario vm_pause)
+  sim_batch(sim_snapshots 1 1 8 --scenario snapshots,mdm_loss,all_power,sds_crash)
+  sim_batch(sim_reactors 1 1 8 --reactors --scenario pause,sds_crash,cut_off,snapshots)
+  sim_batch(sim_caches 1 1 12 --caches)
   sim_test(sim_caches_long slow 3600 --runs 400 --jobs 2 --caches)
-  sim_test(sim_layouts unit 600 --runs 12 --jobs 2 --layout mixed)
+  sim_batch(sim_layouts 1 2 12 --layout mixed)
   sim_test(sim_layouts_long slow 3600 --runs 600 --jobs 2 --layout mixed)
-  sim_test(sim_sealing unit 600 --runs 7 --jobs 2 --sealing)
+  sim_batch(sim_sealing 1 1 7 --sealing)
   sim_test(sim_sealing_long slow 3600 --runs 200 --jobs 2 --sealing --all-hit)
-  sim_test(sim_drills unit 600 --runs 7 --jobs 2 --drills)
+  sim_batch(sim_drills 1 1 7 --drills)
   sim_test(sim_drills_long slow 3600 --runs 200 --jobs 2 --drills --all-hit)
+  sim_test(sim_bad_links "unit;ci" 600 --bad-links)
   sim_test(sim_bad_links_long slow 3600 --runs 100 --jobs 2 --bad-links)
-  sim_test(sim_nearest unit 600 --runs 7 --jobs 2 --nearest)
+  sim_batch(sim_nearest 1 1 7 --nearest)
   sim_test(sim_nearest_long slow 3600 --runs 300 --jobs 2 --nearest)
-  sim_test(sim_sideline unit 600 --runs 4 --jobs 2 --sideline)
+  sim_batch(sim_sideline 1 1 4 --sideline)
   sim_test(sim_sideline_long slow 3600 --runs 100 --jobs 2 --sideline --all-hit)
-  sim_test(sim_encryption unit 600 --runs 6 --jobs 2 --encryption)
+  sim_batch(sim_encryption 1 1 6 --encryption)
   sim_test(sim_encryption_long slow 3600 --runs 200 --jobs 2 --encryption)
   set(cancel --cancel-steps --sealing --nearest --scenario snapshots,bitrot,medium_error,sds_crash,grow,shrink)
-  sim_test(sim_cancel_steps unit 600 --runs 3 --jobs 2 ${cancel})
+  sim_batch(sim_cancel_steps 1 1 3 ${cancel})
   sim_test(sim_cancel_steps_long slow 3600 --runs 60 --jobs 2 ${cancel} --all-hit)
-  sim_test(sim_capacity unit 600 --runs 20 --jobs 2 --capacity-only)
-  sim_test(sim_stretched_pool_loses_a_site unit 600 --seed 1 --layout sites --capacity-only)
-  sim_test(sim_sealed_pool_during_a_reboot unit 600 --seed 2 --sealing --capacity-only)
-  sim_test(sim_sealed_pool_loses_a_disk slow 3600 --seed 37 --sealing --capacity-only)
-  sim_test(sim_sealed_pool_loses_servers slow 3600 --seed 8 --sealing --capacity-only)
-  # Rare histories that once failed.
-  sim_test(sim_fewer_replicas_as_a_site_fails unit 600 --seed 344 --layout mixed)
-  sim_test(sim_journal_wears_out_in_an_outage unit 600 --seed 92 --layout three --scenario outage,meta_error)
-  sim_test(sim_thick_data_arrives_once unit 600 --seed 832 --caches --capacity)
-  sim_test(sim_first_volume_with_an_sds_down unit 600 --seed 2273 --caches --capacity)
-  sim_test(sim_full_replica_returns_after_a_merge unit 600 --seed 1220 --caches --capacity-only)
-  sim_test(sim_pgs_lack_a_site_without_a_plan unit 600 --seed 1584 --caches --capacity-only)
-  sim_test(sim_migrating_volume_grows_in_a_small_pool unit 600 --seed 140 --caches)
-  sim_test(sim_migrating_volume_grows_after_a_split unit 600 --seed 1113 --caches)
-  sim_test(sim_block_unwritable_on_all_replicas unit 600 --seed 1237 --caches)
-  sim_test(sim_disk_is_pulled_during_an_inventory unit 600 --seed 98)
-  sim_test(sim_pool_fills_as_replicas_leave unit 600 --seed 376 --caches)
-  sim_test(sim_mirrors_fill_more_than_the_code_can unit 600 --seed 3200124 --drills --sealing --capacity-only)
-  sim_test(sim_narrow_chunks_in_a_pool_without_a_site slow 3600 --seed 948 --sealing --capacity-only)
-  sim_test(sim_narrow_chunks_on_unequal_fault_sets slow 3600 --seed 953 --sealing --capacity-only)
-  sim_test(sim_sideline_and_migration_disagree_on_a_primary slow 3600 --seed 5100825
-    --caches --sealing --nearest --sideline --encryption)
-  sim_test(sim_deterministic unit 600 --runs 6 --jobs 2 --twice)
+  sim_batch(sim_capacity 1 2 20 --capacity-only)
+  # Further combinations of options. Any change of behaviour gives these seeds new histories.
+  sim_seed(1 --layout sites --capacity-only)
+  sim_seed(2 --sealing --capacity-only)
+  sim_seed(344 --layout mixed)
+  sim_seed(92 --layout three --scenario outage,meta_error)
+  sim_seed(832 --caches --capacity)
+  sim_seed(2273 --caches --capacity)
+  sim_seed(1220 --caches --capacity-only)
+  sim_seed(1584 --caches --capacity-only)
+  sim_seed(140 --caches)
+  sim_seed(1113 --caches)
+  sim_seed(1237 --caches)
+  sim_seed(98)
+  sim_seed(376 --caches)
+  sim_seed(3200124 --drills --sealing --capacity-only)
+  sim_test(sim_deterministic "unit;ci" 600 --runs 6 --jobs 2 --twice)
   sim_test(sim_long slow 3600 --runs 1000 --jobs 2 --all-hit)
+  sim_test(sim_many_faults "unit;ci" 600 --long --runs 3 --jobs 2)
+  sim_test(sim_many_faults_long slow 3600 --long --seed 4 --runs 40 --jobs 2)
+  # Each scenario must reach its subject, and must fail without the steps that lead there.
+  foreach(name
+      stretched_pool_loses_a_site
+      sealed_pool_during_a_reboot
+      sealed_pool_loses_a_disk
+      sealed_pool_loses_servers
+      fewer_replicas_as_a_site_fails
+      journal_wears_out_in_an_outage
+      thick_data_arrives_once
+      first_volume_with_an_sds_down
+      full_replica_returns_after_a_merge
+      pgs_lack_a_site_without_a_plan
+      migrating_volume_grows_in_a_small_pool
+      migrating_volume_grows_after_a_split
+      block_unwritable_on_all_replicas
+      disk_is_pulled_during_an_inventory
+      pool_fills_as_replicas_leave
+      mirrors_fill_more_than_the_code_can
+      narrow_chunks_in_a_pool_without_a_site
+      narrow_chunks_on_unequal_fault_sets
+      sideline_and_migration_disagree_on_a_primary
+      last_replica_fails_before_its_takeover)
+    sim_test(sim_${name} "unit;ci" 600 --regression ${name} --runs 10)
+    sim_test(sim_canary_${name} "unit;ci" 600 --regression ${name} --canary idle)
+    set_tests_properties(sim_canary_${name} PROPERTIES PASS_REGULAR_EXPRESSION "event=violation check=reach")
+  endforeach()
+  # ctest ignores the exit status of a test with an expression.
+  sim_test(sim_canary_idle unit 600 --regression first_volume_with_an_sds_down --canary idle)
+  set_tests_properties(sim_canary_idle PROPERTIES WILL_FAIL TRUE)
   # What is planted must be found, and by the right check.
   sim_test(sim_canary_queue unit 600 --runs 30 --scenario link_cut --canary queue)
   set_tests_properties(sim_canary_queue PROPERTIES

@@ -38,7 +38,9 @@ struct opts {
 
 struct totals {
 	uint64_t seeds, failed, events, sim_ns;
-	uint64_t hash; /* of all traces; the same whoever ran them, in whatever order */
+	uint64_t hash;	       /* of all traces; the same whoever ran them, in whatever order */
+	uint64_t reached;      /* seeds that hit all marks of their regression scenario */
+	char missing_mark[64]; /* of the last that did not */
 	uint64_t recovered, refused; /* MDMs that went on alone, or could not */
 	struct sim_counters n;
 };
@@ -99,18 +101,22 @@ static void usage(FILE *to)
 	fprintf(to,
 		"usage: ashlar-sim [--seed N] [--runs M] [--ops N] [--jobs J] [--scenario NAME]\n"
 		"                  [--leave-out RULE] [--trace] [--twice] [--all-hit] [--keep-going]\n"
-		"                  [--canary lie|repl|queue] [--reactors] [--caches] [--layout NAME]\n"
+		"                  [--canary lie|repl|queue|idle] [--reactors] [--caches] [--layout NAME]\n"
 		"                  [--capacity | --capacity-only] [--sealing] [--drills] [--nearest]\n"
 		"                  [--sideline] [--encryption] [--bad-links] [--cancel-steps]\n"
+		"                  [--long] [--regression NAME]\n"
 		"  --seed N         first seed (1)\n"
 		"  --runs M         how many seeds (1)\n"
 		"  --ops N          client operations per seed (2000)\n"
+		"  --long           eight times the faults and operations per seed\n"
+		"  --regression NAME  a directed scenario; stops at the first seed that reaches its\n"
+		"                   subject, and fails if none does\n"
 		"  --jobs J         worker processes (1)\n"
 		"  --leave-out RULE a rule of the protocol that the cores shall break (test builds)\n"
 		"  --trace          print every event; runs in this process\n"
 		"  --twice          run each seed twice and compare the traces' hashes\n"
 		"  --all-hit        fail if a kind of fault never happened\n"
-		"  --keep-going     do not stop at the first seed that fails\n"
+		"  --keep-going     do not stop at the first seed that fails, or reaches the subject\n"
 		"  --reactors       only clusters whose SDSs have two reactors and two disks\n"
 		"  --caches         every seed has SSD and RAM caches\n"
 		"  --sealing        pools compress and erasure-code cold chunks; with all layouts by default\n"
@@ -130,7 +136,9 @@ static void usage(FILE *to)
 	fprintf(to, "faults:");
 	for (int i = 0; i < FAULT_KINDS; i++)
 		fprintf(to, " %s", fault_name((enum fault_kind)i));
-	fprintf(to, "\n");
+	fprintf(to, "\nregression scenarios:\n");
+	for (unsigned i = 0; regression_at(i); i++)
+		fprintf(to, "  %s\n", regression_at(i)->name);
 }
 
 /* ------------------------------------------------------------ results */
@@ -146,6 +154,9 @@ static void add(struct totals *t, const struct sim_outcome *o)
 {
 	t->seeds++;
 	t->failed += o->failed;
+	t->reached += !o->failed && !o->missing_mark[0];
+	if (o->missing_mark[0])
+		memcpy(t->missing_mark, o->missing_mark, sizeof(t->missing_mark));
 	t->events += o->events;
 	t->sim_ns += o->sim_ns;
 	t->hash += o->hash;
@@ -205,7 +216,22 @@ static unsigned print_totals(const struct totals *t, const struct sim_run_opts *
 	return zero;
 }
 
+static bool print_reach(const struct totals *t, const struct regression *r)
+{
+	printf("event=regression name=%s seeds=%llu reached=%llu\n", r->name,
+	       (unsigned long long)t->seeds, (unsigned long long)t->reached);
+	if (!t->reached && !t->failed)
+		printf("event=violation check=reach text=\"no seed reached the subject; the last missed the mark %s\"\n",
+		       t->missing_mark);
+	return t->reached > 0;
+}
+
 /* ------------------------------------------------------------ one seed */
+
+static bool ends_search(const struct opts *o, const struct sim_outcome *out)
+{
+	return o->run.regression && !o->keep_going && !out->missing_mark[0];
+}
 
 static bool run_seed(const struct opts *o, uint64_t seed, struct sim_outcome *out)
 {
@@ -270,6 +296,8 @@ static void work(const struct opts *o, struct shared *shared, uint64_t *seed, ui
 			_exit(2);
 		if (!ok)
 			_exit(1);
+		if (ends_search(o, &out))
+			shared->next = end;
 	}
 	_exit(0);
 }
@@ -395,6 +423,8 @@ static void run_here(const struct opts *o, struct totals *t)
 			print_failure(&out);
 			return;
 		}
+		if (ends_search(o, &out))
+			return;
 	}
 }
 
@@ -438,6 +468,8 @@ static const struct option longs[] = {
 	{"encryption", no_argument, NULL, 'E'},
 	{"bad-links", no_argument, NULL, 'B'},
 	{"cancel-steps", no_argument, NULL, 'X'},
+	{"long", no_argument, NULL, 'L'},
+	{"regression", required_argument, NULL, 'G'},
 	{"help", no_argument, NULL, 'h'},
 	{0},
 };
@@ -452,8 +484,20 @@ static void set_layout(struct sim_run_opts *run, const char *name)
 	run->any_layout = false;
 }
 
+static void set_regression(struct sim_run_opts *run, const char *name)
+{
+	run->regression = regression_find(name);
+	if (!run->regression) {
+		fprintf(stderr, "ashlar-sim: unknown regression scenario \"%s\"; see --help\n",
+			name);
+		exit(2);
+	}
+}
+
 static enum sim_canary canary_named(const char *name)
 {
+	if (!strcmp(name, "idle"))
+		return SIM_CANARY_IDLE;
 	if (!strcmp(name, "queue"))
 		return SIM_CANARY_QUEUE;
 	return !strcmp(name, "repl") ? SIM_CANARY_REPL : SIM_CANARY_LIE;
@@ -467,7 +511,8 @@ static bool enable_feature(struct sim_run_opts *run, int option)
 		bool *enabled;
 	} features[] = {{'S', &run->sealing},	 {'D', &run->drills},	 {'N', &run->nearest},
 			{'I', &run->sideline},	 {'R', &run->reactors},	 {'C', &run->caches},
-			{'E', &run->encryption}, {'B', &run->bad_links}, {'X', &run->cancel_steps}};
+			{'E', &run->encryption}, {'B', &run->bad_links}, {'X', &run->cancel_steps},
+			{'L', &run->long_seeds}};
 
 	for (size_t i = 0; i < sizeof(features) / sizeof(features[0]); i++) {
 		if (features[i].option != option)
@@ -522,6 +567,9 @@ static int parse(int argc, char **argv, struct opts *o)
 			break;
 		case 'Y':
 			set_layout(&o->run, optarg);
+			break;
+		case 'G':
+			set_regression(&o->run, optarg);
 			break;
 		case 'P':
 			o->run.capacity = SIM_CAPACITY_ALL;
@@ -592,6 +640,8 @@ int main(int argc, char **argv)
 	zero = print_totals(&t, &o.run,
 			    (double)(end.tv_sec - begin.tv_sec) +
 				    (double)(end.tv_nsec - begin.tv_nsec) / 1e9);
+	if (o.run.regression && !print_reach(&t, o.run.regression))
+		return 1;
 	if (o.all_hit && zero) {
 		printf("event=violation check=all_hit text=\"%u counters are zero\"\n", zero);
 		return 1;

@@ -25,6 +25,7 @@
 #include "tests/sim/faults/scrub.h"
 
 #define DRAINS_MAX 3
+#define LONG_FACTOR 8
 #define AT_REST_WITHIN (120 * SIM_S)
 #define BALANCED_WITHIN (300 * SIM_S) /* devices that were accused often wait longest */
 
@@ -562,12 +563,9 @@ static uint64_t draw_gap_ns(struct sim_world *w, const struct sim_shape *shape,
 	return gap_ns;
 }
 
-static void begin(struct run *r, const struct sim_run_opts *opts)
+static struct sim_shape draw_shape(struct sim_world *w, const struct sim_run_opts *opts)
 {
-	struct sim_world *w = &r->w;
 	struct sim_shape shape;
-	struct load_opts load = {.ops = opts->ops};
-	struct fault_opts faults;
 	bool migrates = opts->kinds & 1ull << FAULT_MIGRATE && !opts->canary &&
 			(few_kinds(opts->kinds) || opts->seed % 5 < 1);
 
@@ -588,9 +586,25 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	shape.range_discards = opts->seed % 4 == 3;
 	shape.tls = opts->encryption;
 	shape.released_sdc = opts->encryption && opts->seed % 2 ? shape.sdcs - 1 : 0;
+	return shape;
+}
+
+static unsigned length_of(const struct sim_run_opts *opts)
+{
+	return opts->long_seeds ? LONG_FACTOR : 1;
+}
+
+static void begin(struct run *r, const struct sim_run_opts *opts)
+{
+	struct sim_world *w = &r->w;
+	struct sim_shape shape =
+		opts->regression ? regression_shape(opts->regression) : draw_shape(w, opts);
+	struct load_opts load = {.ops = r->ops};
+	struct fault_opts faults;
+
 	load.depth = (unsigned)sim_between(w, 1, shape.style == STYLE_PINNED ? 10 : 6);
 	load.lie = opts->canary == SIM_CANARY_LIE;
-	faults.count = (unsigned)sim_between(w, 3, 8);
+	faults.count = (unsigned)sim_between(w, 3, 8) * length_of(opts);
 	faults.gap_ns = draw_gap_ns(w, &shape, opts);
 	faults.kinds = draw_kinds(w, opts->kinds);
 	r->c = sim_cluster_new(w, &shape);
@@ -602,7 +616,9 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 				(few_kinds(opts->kinds) || sim_chance(w, 350))))
 		multipath_set_up(r->c);
 	/* About as long as the faults last. */
-	load.think_ns = faults.count * faults.gap_ns * load.depth * shape.volumes / (opts->ops + 1);
+	load.think_ns = faults.count * faults.gap_ns * load.depth * shape.volumes / (r->ops + 1);
+	if (opts->regression)
+		faults.count = 0;
 	r->load = load_new(r->c, &load);
 	r->checks = checks_new(r->c, r->load);
 	for (unsigned i = 0; i < shape.sdcs; i++)
@@ -643,6 +659,14 @@ static void begin(struct run *r, const struct sim_run_opts *opts)
 	r->c->fabric.canary_repl = opts->canary == SIM_CANARY_REPL;
 	r->c->fabric.canary_queue = opts->canary == SIM_CANARY_QUEUE;
 	secure(r, opts);
+}
+
+static void inject_regression(struct run *r, const struct sim_run_opts *opts)
+{
+	if (!opts->regression || opts->canary == SIM_CANARY_IDLE || r->w.failed)
+		return;
+	opts->regression->inject(&(struct loaded_cluster){r->c, r->load, r->checks, r->faults});
+	r->ops = 0; /* the scenario has driven the load */
 }
 
 static void work(struct run *r)
@@ -775,9 +799,10 @@ static bool run_faults(const struct sim_run_opts *opts, struct sim_outcome *outc
 	sim_world_init(&r->w, opts->seed);
 	r->w.tracing = opts->trace;
 	r->w.cancels_steps = opts->cancel_steps;
-	r->ops = opts->ops;
+	r->ops = opts->ops * length_of(opts);
 	r->kinds = opts->kinds;
 	begin(r, opts);
+	inject_regression(r, opts);
 	work(r);
 	if (!r->snapshots)
 		with_lost_chunk(r);
@@ -833,7 +858,9 @@ static bool run_capacity(const struct sim_run_opts *opts, struct sim_outcome *ou
 		abort();
 	sim_world_init(w, opts->seed);
 	w->tracing = opts->trace;
-	if (opts->drills)
+	if (opts->regression)
+		regression_run_capacity(w, opts->regression, opts->canary != SIM_CANARY_IDLE);
+	else if (opts->drills)
 		capacity_run_drills(w, layout_of(opts), opts->sealing);
 	else if (opts->layout == LAYOUT_SITES && !opts->sealing && opts->seed % 4 == 1)
 		capacity_run_site_loss(w);
@@ -858,9 +885,29 @@ static bool has_capacity_run(const struct sim_run_opts *opts)
 	       !opts->encryption && !few_kinds(opts->kinds) && opts->seed % 8 == 0;
 }
 
+static bool run_regression(const struct sim_run_opts *opts, struct sim_outcome *outcome)
+{
+	/* No fault is drawn, but with this kind the SDSs scan for disks that have returned. */
+	const struct sim_run_opts own = {.seed = opts->seed,
+					 .ops = opts->ops,
+					 .trace = opts->trace,
+					 .canary = opts->canary,
+					 .regression = opts->regression,
+					 .kinds = 1ULL << FAULT_PULL_DISK};
+	bool passed;
+
+	regression_begin(own.regression);
+	passed = own.regression->inject ? run_faults(&own, outcome) : run_capacity(&own, outcome);
+	snprintf(outcome->missing_mark, sizeof(outcome->missing_mark), "%s",
+		 regression_missing_mark() ?: "");
+	return passed;
+}
+
 bool sim_run(const struct sim_run_opts *opts, struct sim_outcome *ret_outcome)
 {
 	*ret_outcome = (struct sim_outcome){.seed = opts->seed};
+	if (opts->regression)
+		return run_regression(opts, ret_outcome);
 	if (opts->capacity != SIM_CAPACITY_ONLY && !run_faults(opts, ret_outcome))
 		return false;
 	return !has_capacity_run(opts) || run_capacity(opts, ret_outcome);

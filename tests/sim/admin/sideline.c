@@ -65,7 +65,13 @@ static void give_verdict(struct sim_cluster *c, const Pb__Device *slow, bool by_
 	sim_mdm_propose(c->mdm, &cmd);
 }
 
-static void readmit(struct sim_cluster *c, uint64_t device)
+void sideline_hold(struct sim_cluster *c, uint64_t device)
+{
+	set_pools(c, PB__SIDELINE_MODE__SIDELINE_REPLICAS, HOLD_S);
+	give_verdict(c, mdm_device(sim_mdm_state(c->mdm), device), false);
+}
+
+void sideline_readmit(struct sim_cluster *c, uint64_t device)
 {
 	Pb__CmdDeviceReadmit body = PB__CMD_DEVICE_READMIT__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -144,7 +150,7 @@ static void inject(struct sideline *x)
 	else if (choice < 4)
 		set_pools(c, PB__SIDELINE_MODE__SIDELINE_REPLICAS, RETRY_S);
 	else if (mdm_is_sidelined(dev) && (choice < 10 || dev->sideline->strikes >= STRIKES_MAX))
-		readmit(c, dev->id);
+		sideline_readmit(c, dev->id);
 	else if (!dev->sideline || dev->sideline->strikes < STRIKES_MAX)
 		give_verdict(c, dev, choice > 15);
 }
@@ -185,7 +191,7 @@ void sideline_calm(struct sideline *x)
 		return;
 	MDM_EACH(sim_mdm_state(x->c->mdm), PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (mdm_is_sidelined(dev))
-			readmit(x->c, dev->id);
+			sideline_readmit(x->c, dev->id);
 }
 
 /* ------------------------------------------------------------ a slow disk */
@@ -314,7 +320,7 @@ void sideline_slow_disk(struct sideline *x)
 	load_pause(checks_load(x->checks), true);
 	if (c->w->failed)
 		return;
-	readmit(c, subject.device);
+	sideline_readmit(c, subject.device);
 	set_pools(c, PB__SIDELINE_MODE__SIDELINE_REPLICAS, RETRY_S);
 	expect(c, none_sidelined, "a sideline does not end by hand");
 }

@@ -22,4 +22,8 @@ void sideline_calm(struct sideline *x);
 /* At rest: all disks are slow, then one is, and another SDS fails meanwhile. */
 void sideline_slow_disk(struct sideline *x);
 
+/* Proposes a sideline that lasts until the device is readmitted. */
+void sideline_hold(struct sim_cluster *c, uint64_t device);
+void sideline_readmit(struct sim_cluster *c, uint64_t device);
+
 #endif

@@ -123,8 +123,12 @@ struct written promise_write(struct capacity *k, const Pb__Volume *vol, uint64_t
 
 void orders_set_pace(struct capacity *k, uint64_t pool, bool slow);
 void orders_steer(struct capacity *k, const Pb__Volume *vol, Pb__MigrateAction action);
+/* The steps of capacity_run_site_loss(), in an empty pool. */
+void orders_survive_site_loss(struct capacity *k);
 
 /* ---------------------------------------------------------------- sealed.c */
+
+enum routine { REBOOT, MAINTENANCE, PROTECTED_MAINTENANCE, DEAD_DISK, DEAD_SERVER, ROUTINES };
 
 /* Gives the first pool a wide code. */
 void sealed_begin(struct capacity *k);
@@ -136,5 +140,8 @@ void sealed_request(struct capacity *k, const Pb__Volume *vol);
  * the thin volume of slot 0. No write may then get ENOSPC while a server or disk is away.
  */
 void sealed_routine(struct capacity *k, const char *name);
+/* The same with a given event. */
+void sealed_survive(struct capacity *k, const char *name, struct sim_sds *s, enum routine event);
+void sealed_seal_all(struct capacity *k, const char *name);
 
 #endif

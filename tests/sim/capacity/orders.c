@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/coverage.h"
 #include "tests/sim/admin/caches.h"
 #include "tests/sim/capacity/capacity_int.h"
 #include "tests/sim/checks/protection.h"
@@ -571,6 +572,18 @@ static void lose_site(struct capacity *k)
 	}
 }
 
+void orders_survive_site_loss(struct capacity *k)
+{
+	orders_set_pace(k, k->c->pool[0], false);
+	set_spare(k, k->c->pool[0], capacity_advised_spare(k, k->c->pool[0]));
+	create_in(k, 0, k->c->pool[0], true);
+	map_volume(k, 0);
+	write_up_to(k, (unsigned)sim_between(k->w, 30, SITE_FULL_PCT), "with both sites up");
+	lose_site(k);
+	write_up_to(k, SITE_FULL_PCT, "after the loss of a site");
+	ASH_COVER_IF("surviving_site_takes_writes", k->lost && has_second_replicas(k));
+}
+
 void capacity_run_site_loss(struct sim_world *w)
 {
 	struct capacity k = {.w = w};
@@ -583,13 +596,7 @@ void capacity_run_site_loss(struct sim_world *w)
 	k.c = sim_cluster_new(w, &shape);
 	if (w->failed)
 		return;
-	orders_set_pace(&k, k.c->pool[0], false);
-	set_spare(&k, k.c->pool[0], capacity_advised_spare(&k, k.c->pool[0]));
-	create_in(&k, 0, k.c->pool[0], true);
-	map_volume(&k, 0);
-	write_up_to(&k, (unsigned)sim_between(w, 30, SITE_FULL_PCT), "with both sites up");
-	lose_site(&k);
-	write_up_to(&k, SITE_FULL_PCT, "after the loss of a site");
+	orders_survive_site_loss(&k);
 	charges_check(&k);
 	if (!w->failed)
 		promise_completion(&k);

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/coverage.h"
 #include "common/map/thresholds.h"
 #include "tests/sim/capacity/capacity_int.h"
 
@@ -58,7 +59,7 @@ static const Pb__Volume *volume_of(struct capacity *k, const char *name)
 	return mdm_find_name(capacity_state(k), PB__KIND__KIND_VOLUME, name, 0, NULL);
 }
 
-static void seal_all(struct capacity *k, const char *name)
+void sealed_seal_all(struct capacity *k, const char *name)
 {
 	sealed_request(k, volume_of(k, name));
 	for (unsigned s = 0; !k->w->failed && volume_of(k, name)->seal_request; s++) {
@@ -95,13 +96,11 @@ static void fill(struct capacity *k, const char *name, unsigned pct)
 
 		expect_room(k, result, "with all devices up");
 		k->cursor[0] += result.chunks;
-		seal_all(k, name);
+		sealed_seal_all(k, name);
 	}
 }
 
 /* ---------------------------------------------------------------- routine events */
-
-enum routine { REBOOT, MAINTENANCE, PROTECTED_MAINTENANCE, DEAD_DISK, DEAD_SERVER, ROUTINES };
 
 static const char *const routine_text[ROUTINES] = {
 	"during a reboot", "during maintenance", "during protected maintenance",
@@ -214,11 +213,16 @@ void sealed_begin(struct capacity *k)
 
 void sealed_routine(struct capacity *k, const char *name)
 {
+	struct sim_sds *s = &k->c->sds[sim_below(k->w, k->c->shape.sdss)];
+
+	sealed_survive(k, name, s, draw_routine(k));
+}
+
+void sealed_survive(struct capacity *k, const char *name, struct sim_sds *s, enum routine event)
+{
 	unsigned threshold = ash_thresholds_of(capacity_state(k)->system,
 					       mdm_pool(capacity_state(k), k->c->pool[0]))
 				     .high_pct;
-	struct sim_sds *s = &k->c->sds[sim_below(k->w, k->c->shape.sdss)];
-	enum routine event = draw_routine(k);
 	bool repairs = event >= DEAD_DISK;
 	uint64_t added;
 
@@ -238,6 +242,7 @@ void sealed_routine(struct capacity *k, const char *name)
 		await_repair(k, event);
 	expect_room(k, writer_write(k, name, 0, k->cursor[0]), routine_text[event]);
 	expect_room(k, writer_fill(k, name, k->cursor[0], added), routine_text[event]);
+	ASH_COVER_IF("sealed_data_is_overwritten_without_server", k->cursor[0] && !s->p);
 	k->cursor[0] += added;
 	if (repairs)
 		await_repair(k, event);

@@ -59,6 +59,13 @@ static bool decide(struct meta_fault *m, unsigned kind, uint64_t offset, uint64_
 	struct sim_world *w = m->s->c->w;
 	bool flush = kind == ASH_DISK_FLUSH;
 
+	if (m->wears_journal && kind == ASH_DISK_WRITE && offset >= m->geo.journal_offset &&
+	    offset < m->geo.table_offset) {
+		m->wears_journal = false;
+		m->writing = true;
+		w->n.meta_error++;
+		mark_place(m, offset);
+	}
 	if (!flush && m->place >= offset && m->place < offset + bytes && w->now < m->until) {
 		if (kind == ASH_DISK_READ)
 			look_at_label(m);
@@ -109,6 +116,16 @@ void fault_meta_error(struct faults *f, struct sim_sds *s)
 		sim_disk_fail(s->disk[m->disk], fails, m);
 	}
 	m->left += (unsigned)sim_between(w, 1, 3);
+}
+
+void faults_wear_journal(struct faults *f, struct sim_sds *s)
+{
+	struct meta_fault *m = &f->meta;
+
+	m->s = s;
+	m->wears_journal = true;
+	if (!sds_geo_compute(f->c->shape.disk_bytes, NULL, &m->geo))
+		sim_disk_fail(s->disk[0], fails, m);
 }
 
 void fault_meta_init(struct faults *f)

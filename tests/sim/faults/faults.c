@@ -563,6 +563,7 @@ static void on_second(struct sim_event *event)
 	struct faults *f = sim_container(event, struct faults, second_event);
 	struct sim_world *w = f->c->w;
 
+	w->n.faults++;
 	w->n.second_faults++;
 	happen(f, f->second, &f->subject, sim_chance(w, 700));
 }
@@ -591,6 +592,7 @@ static void on_next(struct sim_event *event)
 		x = (struct subject){.p = f->aim, .o = x.o == f->aim ? x.p : x.o};
 	f->aim = NULL;
 	f->left--;
+	f->c->w->n.faults++;
 	happen(f, draw_kind(f, false), &x, false);
 	expect_second(f);
 	if (f->left)

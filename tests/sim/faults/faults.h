@@ -92,6 +92,8 @@ bool faults_over(const struct faults *f); /* the last one was started */
 void faults_hasten(struct faults *f, uint64_t ns);
 /* The same, and it strikes @s if it has one victim. */
 void faults_aim(struct faults *f, struct sim_sds *s, uint64_t ns);
+/* The next journal block that @s writes to its first disk fails until faults_heal(). */
+void faults_wear_journal(struct faults *f, struct sim_sds *s);
 /* Ends what still lasts: everything but a lost SDS is started, healed, fast again. */
 void faults_heal(struct faults *f);
 /* Also ends the latent disk errors, which faults_heal() leaves to drop a replica at any time. */

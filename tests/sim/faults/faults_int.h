@@ -56,6 +56,7 @@ struct meta_fault {
 	struct sds_geo geo;
 	uint64_t place, until; /* fails so long; UINT64_MAX: there is none */
 	bool writing;	       /* it was found by a write */
+	bool wears_journal;    /* the next journal write finds the place */
 	bool label_late;       /* it may not have been written, or not be read */
 	struct sim_event death;
 };

@@ -45,6 +45,7 @@ struct sim_slot {
 	X(discards_skipping)                                                                       \
 	X(zeroes)                                                                                  \
 	X(flushes)                                                                                 \
+	X(faults)                                                                                  \
 	X(sds_crash)                                                                               \
 	X(sds_lost)                                                                                \
 	X(disk_lost)                                                                               \

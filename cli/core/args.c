@@ -236,7 +236,7 @@ struct ash_error cli_parse(const struct cli_verb *verb, int argc, char **argv,
 	for (int at = 1; at < argc && !ash_failed(&err); at++) {
 		if (options && !strcmp(argv[at], "--"))
 			options = false;
-		else if (options && argv[at][0] == '-')
+		else if (options && argv[at][0] == '-' && argv[at][1])
 			err = take_option(ret_args, argc, argv, &at);
 		else
 			err = take_bare(ret_args, argv[at]);

@@ -143,6 +143,26 @@ static int set(const struct cli_args *a)
 	return change(a, &c, cli_number(a, "seal") ? "may be sealed" : "will be kept mirrored");
 }
 
+static const struct cli_opt accept_opts[] = {{VOLUME("incomplete volume")}, {0}};
+
+static int accept_incomplete(const struct cli_args *a)
+{
+	const char *name = cli_text(a, "volume");
+	Pb__CmdVolumeSet c = PB__CMD_VOLUME_SET__INIT;
+	struct ash_error err;
+	Pb__Reply *reply = cli_query_volume(a, "map", name, &err);
+	const Pb__Volume *v = reply ? cli_volume_named(reply->query->map, name) : NULL;
+
+	if (!reply)
+		return cli_fail(a, &err);
+	if (v && v->incomplete) /* so the MDM knows the field */
+		c.incomplete = PB__TOGGLE__TOGGLE_OFF;
+	pb__reply__free_unpacked(reply, NULL);
+	return change(a, &c,
+		      c.incomplete ? "is no longer flagged as incomplete"
+				   : "was not flagged as incomplete");
+}
+
 /* ---------------------------------------------------------------- serial number */
 
 static const struct cli_opt serial_opts[] = {
@@ -249,6 +269,7 @@ static const struct cli_col show_cols[] = {
 	{"  shared", "shared_bytes", CLI_COL_SIZE},
 	CLI_SEALING_COLS,
 	{"Type", "type", CLI_COL_TEXT},
+	{"Flags", "flags", CLI_COL_LIST},
 	{"Parent", "parent", CLI_COL_TEXT},
 	{"Mapped to", "mapped_to", CLI_COL_LIST},
 	{"Unmap pending", "unmap_pending", CLI_COL_LIST},
@@ -341,6 +362,18 @@ const struct cli_verb cli_volume_verbs[] = {
 	{"volume", "copy", "Make an independent thin copy, in any pool",
 	 "A volume in use is copied from a temporary snapshot. The data passes through this host.",
 	 "ashlar volume copy v1 v2 --pool pool2", cli_copy_opts, cli_volume_copy, NULL},
+	{"volume", "import", "Create a thin volume from a disk image, a device or a pipe",
+	 "Formats other than raw, and RBD, need QEMU's tools. The size is rounded up to whole MiB.\n"
+	 "A failure leaves nothing behind. The data passes through this host.",
+	 "ashlar volume import v1 disk.qcow2", cli_image_import_opts, cli_volume_import, NULL},
+	{"volume", "export", "Write a volume or snapshot as a raw or qcow2 image",
+	 "A volume in use is read from a temporary snapshot. For incremental backups, use\n"
+	 "`ashlar snapshot export`.",
+	 "ashlar volume export v1 disk.qcow2", cli_image_export_opts, cli_volume_export, NULL},
+	{"volume", "accept", "Clear the flag of an incomplete copy, once its data is checked",
+	 "A copy or restore is incomplete if zeros replaced unreadable blocks, or if its source was\n"
+	 "damaged. Its existing snapshots keep the flag.",
+	 "ashlar volume accept v1", accept_opts, accept_incomplete, NULL},
 	{"volume", "migrate", "Move a volume to another pool, online",
 	 "All snapshots and clones that share data with the volume move with it. The copying follows\n"
 	 "the rebalance policy of the pool that is read from.",

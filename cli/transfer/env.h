@@ -9,6 +9,9 @@
 #define CLI_SKIP_UNREADABLE                                                                        \
 	.name = "skip-unreadable", .type = CLI_FLAG,                                               \
 	.help = "list blocks that no replica has, and continue with zeros in their place"
+#define CLI_REPLACE                                                                                \
+	.name = "replace", .type = CLI_FLAG,                                                       \
+	.help = "overwrite the contents of an unmapped volume, which keeps its identity"
 
 struct cli_transfer {
 	struct ash_transfer_env env;
@@ -20,7 +23,14 @@ struct cli_transfer {
 void cli_transfer_init(struct cli_transfer *t, const struct cli_args *a);
 /* Erases the progress bar. Returns 0, or prints @err and returns its exit code. */
 int cli_transfer_end(const struct cli_transfer *t, const struct ash_error *err);
-/* Writes ", 4 KiB unreadable and replaced by zeros" or "". Returns @text. */
-const char *cli_transfer_losses(const struct ash_transfer_result *result, char *text, size_t room);
+/* For ash_transfer_env.unreadable. */
+void cli_transfer_list_unreadable(void *arg, uint64_t offset, uint64_t bytes);
+/* Applies --pool, --replace and --skip-unreadable to @target. */
+struct ash_error cli_transfer_target(const struct cli_args *a, struct ash_transfer_target *target);
+/* Prints the result of an import or copy. @done: such as "copied to". Returns the exit code. */
+int cli_transfer_report(const struct cli_args *a, const struct ash_transfer_result *result,
+			const char *from, const char *done, const char *volume);
+/* Prints to standard error, since standard output may have the data. */
+void cli_transfer_report_export(const struct ash_transfer_result *result, const char *source);
 
 #endif

@@ -137,7 +137,6 @@ int cli_snapshot_export(const struct cli_args *a)
 	struct ash_transfer_result result = {0};
 	struct cli_transfer t;
 	struct ash_error err;
-	char size[24], losses[80];
 	int status;
 
 	cli_transfer_init(&t, a);
@@ -150,8 +149,6 @@ int cli_snapshot_export(const struct cli_args *a)
 		err = export_to(&t, fileno(a->out), &result);
 	status = cli_transfer_end(&t, &err);
 	if (!status)
-		fprintf(stderr, "\"%s\" exported, %s of data%s\n", cli_text(a, "snapshot"),
-			ash_size_format(result.progress.data_bytes, size, sizeof(size)),
-			cli_transfer_losses(&result, losses, sizeof(losses)));
+		cli_transfer_report_export(&result, cli_text(a, "snapshot"));
 	return status;
 }

@@ -7,9 +7,6 @@
 
 #include "cli/transfer/env.h"
 #include "cli/transfer/verbs.h"
-#include "common/base/clean.h"
-#include "common/base/real_name.h"
-#include "common/base/size.h"
 #include "sdc/transfer/stream_fd.h"
 
 const struct cli_opt cli_import_opts[] = {
@@ -24,6 +21,10 @@ const struct cli_opt cli_import_opts[] = {
 	{CLI_NAME_OPT("pool", "storage pool of a new volume (default: the only one)")},
 	{CLI_DOMAIN("domain of the pool")},
 	{CLI_FORCE("discard changes to the volume that are in no snapshot")},
+	{CLI_REPLACE},
+	{.name = "skip-unreadable",
+	 .type = CLI_FLAG,
+	 .help = "accept an incomplete base, or an incomplete stream for --replace"},
 	{0},
 };
 
@@ -33,45 +34,9 @@ const struct cli_opt cli_copy_opts[] = {
 	{CLI_NAME_OPT("pool", "storage pool of the copy (default: that of the source)")},
 	{CLI_DOMAIN("domain of the pool")},
 	{CLI_SKIP_UNREADABLE},
+	{CLI_REPLACE},
 	{0},
 };
-
-/* Leaves *@ret_pool alone without --pool. */
-static struct ash_error find_pool(const struct cli_args *a, uint64_t *ret_pool)
-{
-	struct ash_error err = ash_error_ok();
-	Pb__Reply *reply = cli_given(a, "pool") ? cli_query_layout(a, "map", &err) : NULL;
-	const Pb__Pool *pool;
-
-	if (!reply)
-		return err;
-	err = cli_find_pool(reply->query->map, cli_text(a, "pool"),
-			    cli_text(a, "protection-domain"), &pool);
-	if (!ash_failed(&err))
-		*ret_pool = pool->id;
-	pb__reply__free_unpacked(reply, NULL);
-	return err;
-}
-
-static int report(const struct cli_args *a, const struct ash_transfer_result *result,
-		  const char *from, const char *done, const char *volume)
-{
-	ash_auto_free char *shown = NULL;
-	char size[24], losses[80];
-
-	if (a->json)
-		return cli_show_json(
-			a, json_pack("{s:s, s:s, s:o, s:o}", "volume", volume, "source", from,
-				     "data_bytes", cli_json_number(result->progress.data_bytes),
-				     "unreadable_bytes",
-				     cli_json_number(result->progress.unreadable_bytes)));
-	shown = ash_names_display(ash_xstrdup(from));
-	fprintf(a->out, "\"%s\" %s volume \"%s\", %s of data%s\n", shown, done,
-		ash_name_display(volume).text,
-		ash_size_format(result->progress.data_bytes, size, sizeof(size)),
-		cli_transfer_losses(result, losses, sizeof(losses)));
-	return cli_written(a);
-}
 
 static struct ash_error import_from(struct cli_transfer *t, int fd,
 				    struct ash_transfer_result *ret_result)
@@ -86,7 +51,7 @@ static struct ash_error import_from(struct cli_transfer *t, int fd,
 
 	if (isatty(fd))
 		return ash_error_make(ASH_E_USAGE, "pipe a stream in, or use --input FILE");
-	err = find_pool(a, &target.pool);
+	err = cli_transfer_target(a, &target);
 	if (ash_failed(&err))
 		return err;
 	ash_stream_fd_init(&in, fd, &t->env);
@@ -111,26 +76,28 @@ int cli_snapshot_import(const struct cli_args *a)
 		return cli_fail(a, &err);
 	}
 	cli_transfer_init(&t, a);
+	t.env.unreadable = cli_transfer_list_unreadable;
 	err = import_from(&t, fd, &result);
 	if (from_file)
 		close(fd);
 	status = cli_transfer_end(&t, &err);
 	return status ? status
-		      : report(a, &result, result.snapshot, "imported into", cli_text(a, "volume"));
+		      : cli_transfer_report(a, &result, result.snapshot, "imported into",
+					    cli_text(a, "volume"));
 }
 
 int cli_volume_copy(const struct cli_args *a)
 {
 	const char *source = cli_text(a, "volume"), *name = cli_text(a, "name");
 	struct ash_transfer_result result = {0};
-	uint64_t pool = 0;
-	struct ash_error err = find_pool(a, &pool);
+	struct ash_transfer_target target = {.volume = name};
+	struct ash_error err = cli_transfer_target(a, &target);
 	struct cli_transfer t;
 	int status;
 
 	cli_transfer_init(&t, a);
 	if (!ash_failed(&err))
-		err = ash_transfer_copy(&t.env, source, name, pool, &result);
+		err = ash_transfer_copy(&t.env, source, &target, &result);
 	status = cli_transfer_end(&t, &err);
-	return status ? status : report(a, &result, source, "copied to", name);
+	return status ? status : cli_transfer_report(a, &result, source, "copied to", name);
 }

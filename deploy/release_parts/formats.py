@@ -65,7 +65,7 @@ def deb(release: Release, output: pathlib.Path) -> pathlib.Path:
               "Priority": "optional", "Installed-Size": sum(path.stat().st_size for path in files) >> 10,
               "Depends": f"libc6 (>= {GLIBC_VERSION}), systemd | systemd-sysusers | passwd",
               "Recommends": f"python3, tzdata, libgnutls30t64 | libgnutls30 (>= {GNUTLS_VERSION}), librdmacm1, "
-                            "ibverbs-providers, rdma-core, smartmontools",
+                            "ibverbs-providers, rdma-core, smartmontools, libnbd0, qemu-utils",
               "Suggests": "dkms, snmpd, cryptsetup-bin", "Conflicts": replaced, "Replaces": replaced,
               "Description": "\n ".join([SUMMARY, *DESCRIPTION])}
     control = {
@@ -112,7 +112,7 @@ Summary: {SUMMARY}
 License: MIT AND GPL-2.0-only AND LicenseRef-bundled
 AutoReqProv: no
 Requires: glibc >= {GLIBC_VERSION}, (systemd or shadow-utils)
-Recommends: python3, tzdata, gnutls >= {GNUTLS_VERSION}, librdmacm, rdma-core, smartmontools
+Recommends: python3, tzdata, gnutls >= {GNUTLS_VERSION}, librdmacm, rdma-core, smartmontools, libnbd, qemu-img
 Suggests: dkms, net-snmp, cryptsetup
 %description
 {description}

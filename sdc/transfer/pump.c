@@ -81,12 +81,21 @@ static void on_done(struct ash_aio *aio, int status)
 	sem_post(&slot->done);
 }
 
-static void skip_unreadable(struct ash_pump *p, uint64_t offset, uint64_t bytes)
+struct ash_error ash_meter_skip(void *arg, const struct ash_stream_extent *extent)
 {
-	if (!bytes)
-		return;
-	p->meter->progress.unreadable_bytes += bytes;
-	p->env->unreadable(p->env->arg, offset, bytes);
+	struct ash_meter *m = arg;
+
+	m->progress.unreadable_bytes += extent->bytes;
+	if (m->env->unreadable)
+		m->env->unreadable(m->env->arg, extent->offset, extent->bytes);
+	return m->record ? ash_stream_write_skipped(m->record, extent) : ash_error_ok();
+}
+
+static struct ash_error skip_unreadable(struct ash_pump *p, uint64_t offset, uint64_t bytes)
+{
+	const struct ash_stream_extent range = {offset, bytes, NULL};
+
+	return bytes ? ash_meter_skip(p->meter, &range) : ash_error_ok();
 }
 
 /* Reads the extent again block by block, to find what is lost and keep the rest. */
@@ -99,10 +108,11 @@ static struct ash_error salvage(struct ash_pump *p, struct slot *slot)
 		int status = ash_pread(p->volume, slot->buffer + at, BLOCK_BYTES, e->offset + at);
 		struct ash_error err = ash_io_status(p->env, "read", status == -EIO ? 0 : status);
 
+		if (!ash_failed(&err) && !status)
+			err = skip_unreadable(p, e->offset + at - lost, lost);
 		if (ash_failed(&err))
 			return err;
 		if (!status) {
-			skip_unreadable(p, e->offset + at - lost, lost);
 			lost = 0;
 			continue;
 		}
@@ -110,14 +120,14 @@ static struct ash_error salvage(struct ash_pump *p, struct slot *slot)
 			return ash_error_make(
 				ASH_E_STATE,
 				"no replica can read the 4 KiB block at offset %" PRIu64
-				"; overwrite it in the volume, or continue with "
-				"--skip-unreadable",
+				"; if an SDS or device is down, bring it back first, since it may "
+				"have the block. Otherwise overwrite the block in the volume, or "
+				"continue with --skip-unreadable",
 				e->offset + at);
 		memset(slot->buffer + at, 0, BLOCK_BYTES);
 		lost += BLOCK_BYTES;
 	}
-	skip_unreadable(p, e->offset + e->bytes - lost, lost);
-	return ash_error_ok();
+	return skip_unreadable(p, e->offset + e->bytes - lost, lost);
 }
 
 static void retire_oldest(struct ash_pump *p)

@@ -14,10 +14,13 @@ struct ash_delta {
 struct ash_meter {
 	const struct ash_transfer_env *env;
 	struct ash_transfer_progress progress;
+	struct ash_stream *record; /* gets the skipped ranges; may be NULL */
 };
 
 struct ash_pump;
-typedef struct ash_error ash_sink_fn(void *arg, const struct ash_stream_extent *extent);
+/* Passes the extents of @source to @sink in ascending order, and counts them in @meter. */
+typedef struct ash_error ash_source_fn(void *source, struct ash_meter *meter, ash_sink_fn *sink,
+				       void *arg);
 
 /* Visits all ranges in order, unchanged ones included, and reads no data. */
 struct ash_error ash_delta_walk(const struct ash_delta *delta, const struct ash_transfer_env *env,
@@ -36,6 +39,8 @@ struct ash_error ash_pump_finish(struct ash_pump *pump, const struct ash_error *
 
 /* Counts the extent and reports the progress. */
 void ash_meter_advance(struct ash_meter *meter, const struct ash_stream_extent *extent);
+/* Counts and reports a range that is replaced by zeros; the first argument is the meter. */
+ash_sink_fn ash_meter_skip;
 /* @status: 0 or -errno. A cancelled transfer fails whatever it is. */
 struct ash_error ash_io_status(const struct ash_transfer_env *env, const char *operation,
 			       int status);

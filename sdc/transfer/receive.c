@@ -8,51 +8,54 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "sdc/transfer/session.h"
+#include "common/base/hash.h"
+#include "sdc/transfer/target.h"
 
-static uint64_t only_pool(struct ash_session *s)
+static struct ash_error read_stream(void *source, struct ash_meter *meter, ash_sink_fn *sink,
+				    void *arg)
 {
-	if (ash_session_ok(s) && s->map->n_pools != 1)
-		s->err = ash_error_make(ASH_E_USAGE,
-					"there are %zu storage pools; name one with --pool",
-					s->map->n_pools);
-	return ash_session_ok(s) ? s->map->pools[0]->id : 0;
+	ash_auto_free void *buffer = ash_xcalloc(1, ASH_STREAM_DATA_MAX);
+	struct ash_stream_extent extent = {0};
+	struct ash_stream *stream = source;
+	struct ash_error err;
+
+	stream->skipped = ash_meter_skip;
+	stream->skipped_arg = meter;
+	do {
+		err = ash_stream_read(stream, buffer, &extent);
+		if (ash_failed(&err) || !extent.bytes)
+			break;
+		err = sink(arg, &extent);
+		ash_meter_advance(meter, &extent);
+	} while (!ash_failed(&err));
+	return err;
 }
 
-static void receive(struct ash_session *s, struct ash_stream *stream)
+/*
+ * The stream's id is that of the exported snapshot. The result gets another if the stream has
+ * skipped ranges, or if @base_id, to which it is applied, is not exactly the stream's base.
+ */
+static void receive(struct ash_session *s, struct ash_stream *stream, const char *base_id)
 {
-	struct ash_stream_extent extent = {0};
-	struct ash_pump *pump;
-	void *buffer;
+	bool other_base = strcmp(base_id, stream->names.base_id) != 0;
 
-	if (!ash_session_ok(s))
-		return;
-	buffer = ash_xcalloc(1, ASH_STREAM_DATA_MAX);
-	pump = ash_pump_new(s->side[ASH_SIDE_TARGET].open, s->env);
-	while (ash_session_ok(s)) {
-		s->err = ash_stream_read(stream, buffer, &extent);
-		if (!ash_session_ok(s) || !extent.bytes)
-			break;
-		s->err = ash_pump_write(pump, &extent);
-		ash_meter_advance(&s->meter, &extent);
-	}
-	s->err = ash_pump_finish(pump, &s->err);
-	free(buffer);
-	ash_session_close_target(s);
+	s->incomplete |= other_base;
+	ash_target_fill(s, read_stream, stream);
+	if (other_base || s->meter.progress.unreadable_bytes)
+		ash_content_mark_incomplete(
+			stream->names.id, stream->checksum ^ ash_hash64(base_id, strlen(base_id)));
 }
 
 static void import_full(struct ash_session *s, struct ash_stream *stream,
 			const struct ash_transfer_target *target)
 {
-	ash_session_require_free(s, target->volume, "a full stream creates a new volume");
-	if (ash_session_ok(s) && !strcmp(target->volume, stream->names.name))
+	if (!strcmp(target->volume, stream->names.name))
 		s->err = ash_error_make(ASH_E_EXISTS,
 					"the snapshot is also called \"%s\"; rename it with --name",
 					target->volume);
-	ash_session_open_target(s, target->pool ? target->pool : only_pool(s), 0,
-				stream->size_bytes);
-	receive(s, stream);
-	ash_session_publish(s, target->volume, &stream->names);
+	ash_target_open(s, target, stream->size_bytes);
+	receive(s, stream, "");
+	ash_target_publish(s, target, stream);
 }
 
 static bool is_mapped(const Pb__Map *map, uint64_t volume)
@@ -63,54 +66,89 @@ static bool is_mapped(const Pb__Map *map, uint64_t volume)
 	return false;
 }
 
-/* Checks that the increment applies to @volume and loses nothing. Returns the base's id. */
-static uint64_t check_increment(struct ash_session *s, const struct ash_stream *stream,
-				const Pb__Volume *volume, bool force)
-{
-	char id[ASH_STREAM_ID_BYTES];
-	bool preserved = force, damaged = false;
-	uint64_t base = 0;
+/* What a volume's tree offers to an increment. */
+struct footing {
+	uint64_t base; /* a copy of the stream's base; 0: none */
+	char base_id[ASH_STREAM_ID_BYTES];
+	bool exact;	 /* and not merely one of the same original */
+	uint64_t keeper; /* a snapshot with the volume's present contents; 0: none */
+	bool damaged;	 /* one of the snapshots is */
+};
 
-	if (!volume)
-		return 0;
-	for (size_t i = 0; i < s->map->n_volumes; i++) {
-		const Pb__Volume *v = s->map->volumes[i];
+static struct footing find_footing(const Pb__Map *map, const struct ash_stream *stream,
+				   const Pb__Volume *volume)
+{
+	struct footing f = {0};
+
+	for (size_t i = 0; i < map->n_volumes; i++) {
+		const Pb__Volume *v = map->volumes[i];
+		char id[ASH_STREAM_ID_BYTES] = "";
 
 		if (v == volume || v->vtree != volume->vtree || !ash_is_pristine(v))
 			continue;
-		ash_content_id(s->map, v, id);
-		if (!strcmp(id, stream->names.base_id) && v->size <= stream->size_bytes)
-			base = v->id;
-		damaged |= v->damaged_version != 0;
-		preserved |= v->layer == volume->layer;
+		f.damaged |= v->damaged_version != 0;
+		if (v->layer == volume->layer)
+			f.keeper = v->id;
+		ash_content_id(map, v, id);
+		if (f.exact || v->size > stream->size_bytes ||
+		    !ash_content_same_original(id, stream->names.base_id))
+			continue;
+		f.base = v->id;
+		f.exact = !strcmp(id, stream->names.base_id);
+		memcpy(f.base_id, id, sizeof(id));
 	}
-	if (!base && damaged)
+	return f;
+}
+
+static bool may_discard(const struct ash_transfer_target *target)
+{
+	return target->force || target->replace;
+}
+
+/* Checks that the increment applies to @volume and loses nothing. */
+static struct footing check_increment(struct ash_session *s, const struct ash_stream *stream,
+				      const Pb__Volume *volume,
+				      const struct ash_transfer_target *target)
+{
+	struct footing f = {0};
+
+	if (!volume)
+		return f;
+	f = find_footing(s->map, stream, volume);
+	if (!f.base && f.damaged)
 		s->err = ash_error_make(ASH_E_STATE,
 					"the stream has the changes since \"%s\", but a data loss "
 					"may have changed the snapshots of \"%s\"; import a full "
 					"stream as a new volume",
 					stream->names.base_name, volume->name);
-	else if (!base)
+	else if (!f.base)
 		s->err = ash_error_make(ASH_E_STATE,
 					"wrong base: the stream has the changes since \"%s\", and "
 					"\"%s\" has no unmodified import of that snapshot",
 					stream->names.base_name, volume->name);
+	else if (!f.exact && !target->allow_incomplete)
+		s->err = ash_error_make(
+			ASH_E_STATE,
+			"the stream has the changes since \"%s\", but a copy of that "
+			"snapshot is incomplete, so \"%s\" would be too; import a new "
+			"full stream, or continue with --skip-unreadable",
+			stream->names.base_name, volume->name);
 	else if (is_mapped(s->map, volume->id))
 		s->err = ash_error_make(ASH_E_IN_USE, "volume \"%s\" is mapped; unmap it first",
 					volume->name);
-	else if (!preserved)
+	else if (!f.keeper && !may_discard(target))
 		s->err = ash_error_make(ASH_E_STATE,
 					"volume \"%s\" may have changes that are in no snapshot; "
 					"snapshot it first, or discard them with --force",
 					volume->name);
-	return base;
+	return f;
 }
 
 static void import_increment(struct ash_session *s, struct ash_stream *stream,
 			     const struct ash_transfer_target *target)
 {
 	const Pb__Volume *volume = ash_session_find(s, target->volume);
-	uint64_t base = check_increment(s, stream, volume, target->force);
+	struct footing f = check_increment(s, stream, volume, target);
 	uint64_t id = volume ? volume->id : 0;
 
 	if (!volume)
@@ -118,8 +156,10 @@ static void import_increment(struct ash_session *s, struct ash_stream *stream,
 					"volume \"%s\" not found, and the stream has only the "
 					"changes since \"%s\"; import the full stream first",
 					target->volume, stream->names.base_name);
-	ash_session_open_target(s, 0, base, stream->size_bytes);
-	receive(s, stream);
+	else if (target->replace)
+		ash_session_hold_replaced(s, volume);
+	ash_session_open_target(s, 0, f.base, stream->size_bytes);
+	receive(s, stream, f.base_id);
 	ash_session_refresh(s); /* hours may have passed */
 	volume = ash_session_find(s, target->volume);
 	if (volume && volume->id != id) {
@@ -130,8 +170,11 @@ static void import_increment(struct ash_session *s, struct ash_stream *stream,
 				       target->volume);
 		return;
 	}
-	check_increment(s, stream, volume, target->force);
-	ash_session_publish_onto(s, volume ? volume->id : 0, &stream->names);
+	f = check_increment(s, stream, volume, target);
+	if (target->replace)
+		ash_target_publish(s, target, stream);
+	else
+		ash_session_publish_onto(s, id, target->force ? 0 : f.keeper, stream);
 }
 
 struct ash_error ash_transfer_import(const struct ash_transfer_env *env, struct ash_stream_io *in,
@@ -145,43 +188,45 @@ struct ash_error ash_transfer_import(const struct ash_transfer_env *env, struct 
 	if (ash_failed(&err))
 		return err;
 	ash_session_begin(&s, env, "import");
+	s.incomplete = ash_content_is_incomplete(stream.names.id);
 	if (target->snapshot)
 		snprintf(stream.names.name, sizeof(stream.names.name), "%s", target->snapshot);
 	ash_session_require_free(&s, stream.names.name, "choose another snapshot name with --name");
 	if (ash_session_ok(&s))
 		(*stream.names.base_id ? import_increment : import_full)(&s, &stream, target);
-	if (ash_session_ok(&s)) {
-		ret_result->progress = s.meter.progress;
-		memcpy(ret_result->snapshot, stream.names.name, sizeof(ret_result->snapshot));
-	}
+	if (ash_session_ok(&s))
+		*ret_result = ash_session_result(&s, stream.names.name);
 	return ash_session_end(&s);
 }
 
+static struct ash_error read_delta(void *delta, struct ash_meter *meter, ash_sink_fn *sink,
+				   void *arg)
+{
+	return ash_delta_read(delta, meter, sink, arg);
+}
+
 struct ash_error ash_transfer_copy(const struct ash_transfer_env *env, const char *source,
-				   const char *name, uint64_t pool,
+				   const struct ash_transfer_target *target,
 				   struct ash_transfer_result *ret_result)
 {
+	struct ash_transfer_target placed = *target;
 	const Pb__Volume *volume;
 	struct ash_session s;
 	struct ash_delta delta;
 
+	if (target->replace && !strcmp(source, target->volume))
+		return ash_error_make(ASH_E_USAGE, "volume \"%s\" cannot replace itself", source);
 	ash_session_begin(&s, env, "copy");
-	ash_session_require_free(&s, name, "choose another name for the copy");
+	ash_target_check_name(&s, target);
 	volume = ash_session_find(&s, source);
-	if (volume && !pool)
-		pool = volume->pool;
+	if (volume && !placed.pool && !placed.replace)
+		placed.pool = volume->pool;
 	ash_session_open_source(&s, ASH_SIDE_SOURCE, source);
 	delta = ash_session_delta(&s);
-	ash_session_open_target(&s, pool, 0, delta.size_bytes);
-	if (ash_session_ok(&s)) {
-		struct ash_pump *pump = ash_pump_new(s.side[ASH_SIDE_TARGET].open, env);
-
-		s.err = ash_delta_read(&delta, &s.meter, ash_pump_write, pump);
-		s.err = ash_pump_finish(pump, &s.err);
-	}
-	ash_session_close_target(&s);
-	ash_session_publish(&s, name, NULL);
+	ash_target_open(&s, &placed, delta.size_bytes);
+	ash_target_fill(&s, read_delta, &delta);
+	ash_target_publish(&s, &placed, NULL);
 	if (ash_session_ok(&s))
-		*ret_result = (struct ash_transfer_result){.progress = s.meter.progress};
+		*ret_result = ash_session_result(&s, "");
 	return ash_session_end(&s);
 }

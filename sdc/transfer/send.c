@@ -81,11 +81,13 @@ static void write_stream(struct ash_session *s, struct ash_stream_io *out)
 	memcpy(stream.names.name, source->content_name, sizeof(stream.names.name));
 	memcpy(stream.names.base_id, base->content_id, sizeof(stream.names.base_id));
 	memcpy(stream.names.base_name, base->content_name, sizeof(stream.names.base_name));
+	s->meter.record = &stream;
 	s->err = ash_stream_write_begin(&stream);
 	if (ash_session_ok(s))
 		s->err = ash_delta_read(&delta, &s->meter, write_extent, &stream);
 	if (ash_session_ok(s))
 		s->err = ash_stream_write_end(&stream);
+	s->meter.record = NULL;
 }
 
 struct ash_error ash_transfer_export(const struct ash_transfer_env *env,
@@ -103,10 +105,7 @@ struct ash_error ash_transfer_export(const struct ash_transfer_env *env,
 		check_base(&s, source);
 	if (ash_session_ok(&s))
 		write_stream(&s, out);
-	if (ash_session_ok(&s)) {
-		ret_result->progress = s.meter.progress;
-		memcpy(ret_result->snapshot, s.side[ASH_SIDE_SOURCE].content_name,
-		       sizeof(ret_result->snapshot));
-	}
+	if (ash_session_ok(&s))
+		*ret_result = ash_session_result(&s, s.side[ASH_SIDE_SOURCE].content_name);
 	return ash_session_end(&s);
 }

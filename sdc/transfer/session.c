@@ -49,6 +49,7 @@ static int code_of_repetition(Pb__Command__CCase c_case)
 	case PB__COMMAND__C_MAP:
 		return ASH_E_EXISTS;
 	case PB__COMMAND__C_UNMAP:
+	case PB__COMMAND__C_VOLUME_DELETE:
 		return ASH_E_NOT_FOUND;
 	default: /* idempotent, or has a request number */
 		return ASH_OK;
@@ -133,6 +134,8 @@ void ash_session_begin(struct ash_session *s, const struct ash_transfer_env *env
 		return;
 	features = s->map->system ? s->map->system->features : 0;
 	s->leased = (features & ASH_GATE_TRANSFERS) != 0;
+	s->has_imports =
+		s->map->system && ash_gate_has(ASH_GATE_OF(s->map->system), ASH_GATE_IMPORTS);
 	if (!(features & ASH_GATE_SNAPSHOTS))
 		s->err = ash_error_make(ASH_E_UNSUPPORTED,
 					"snapshots are not enabled; run `ashlar system upgrade`");
@@ -168,25 +171,13 @@ void ash_session_require_free(struct ash_session *s, const char *name, const cha
 			 : ash_name_check("volume", name);
 }
 
-bool ash_is_pristine(const Pb__Volume *v)
+struct ash_transfer_result ash_session_result(const struct ash_session *s, const char *snapshot)
 {
-	return v->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT && !v->modified && !v->owner;
-}
+	struct ash_transfer_result result = {.progress = s->meter.progress};
 
-void ash_content_id(const Pb__Map *map, const Pb__Volume *v, char ret_id[ASH_STREAM_ID_BYTES])
-{
-	char system[ASH_UUID_TEXT] = "";
-
-	if (map->system && map->system->uuid.len == 16)
-		ash_uuid_format(map->system->uuid.data, system);
-	if (v->damaged_version) /* its contents may no longer be those of its copies */
-		snprintf(ret_id, ASH_STREAM_ID_BYTES, "%s/%" PRIu64 "/damaged-%" PRIu64, system,
-			 v->id, v->damaged_version);
-	else if (*v->origin)
-		snprintf(ret_id, ASH_STREAM_ID_BYTES, "%s", v->origin);
-	else
-		snprintf(ret_id, ASH_STREAM_ID_BYTES, "%s/%" PRIu64 "/%" PRIu64, system, v->id,
-			 v->created_unix_s);
+	result.incomplete = s->incomplete || result.progress.unreadable_bytes;
+	snprintf(result.snapshot, sizeof(result.snapshot), "%s", snapshot);
+	return result;
 }
 
 /* ---------------------------------------------------------------- the client */
@@ -272,7 +263,7 @@ static uint64_t owner(const struct ash_session *s)
 /* Named before it is created, because a creation that times out may still take effect. */
 static char *name_temporary(struct ash_session *s, enum ash_side side)
 {
-	static const char *const suffixes[ASH_SIDES] = {"source", "base", "target"};
+	static const char *const suffixes[ASH_SIDES] = {"source", "base", "target", "replaced"};
 	struct ash_session_volume *v = &s->side[side];
 
 	if (ash_session_ok(s))
@@ -298,7 +289,9 @@ static void snapshot_temporarily(struct ash_session *s, enum ash_side side, uint
 	def.name = name_temporary(s, side);
 	c.owner = owner(s);
 	c.clone = side == ASH_SIDE_TARGET;
-	c.read_only = !c.clone;
+	/* The MDM tells the snapshot of a replaced volume from a source's by this. */
+	c.read_only = side == ASH_SIDE_SOURCE || side == ASH_SIDE_BASE;
+	c.before_replacement = side == ASH_SIDE_REPLACED;
 	take_snapshot(s, side, &def, c);
 }
 
@@ -316,6 +309,7 @@ static const Pb__Volume *map_and_open(struct ash_session *s, enum ash_side side)
 	if (!found)
 		return NULL;
 	v->size_bytes = found->size;
+	v->incomplete = found->incomplete;
 	c.volume = v->id = found->id;
 	c.read_only = side != ASH_SIDE_TARGET;
 	command(s, side, PB__COMMAND__C_MAP, &c);
@@ -342,7 +336,7 @@ static void name_contents(struct ash_session_volume *v, const char *volume,
 		 (unsigned)snapshot->id);
 }
 
-void ash_session_open_source(struct ash_session *s, enum ash_side side, const char *name)
+static void open_source(struct ash_session *s, enum ash_side side, const char *name)
 {
 	struct ash_session_volume *v = &s->side[side];
 	const Pb__Volume *source, *snapshot;
@@ -377,10 +371,55 @@ void ash_session_open_source(struct ash_session *s, enum ash_side side, const ch
 	snprintf(v->content_name, sizeof(v->content_name), "%s", name);
 }
 
+void ash_session_open_source(struct ash_session *s, enum ash_side side, const char *name)
+{
+	open_source(s, side, name);
+	if (side == ASH_SIDE_SOURCE)
+		s->incomplete = ash_content_is_incomplete(s->side[side].content_id);
+}
+
 struct ash_delta ash_session_delta(const struct ash_session *s)
 {
 	return (struct ash_delta){s->side[ASH_SIDE_SOURCE].open, s->side[ASH_SIDE_BASE].open,
 				  s->side[ASH_SIDE_SOURCE].size_bytes, 0};
+}
+
+static bool shares_layer(const Pb__Map *map, uint64_t volume, const Pb__Volume *snapshot)
+{
+	for (size_t i = 0; i < map->n_volumes; i++)
+		if (map->volumes[i]->id == volume)
+			return map->volumes[i]->layer == snapshot->layer;
+	return false;
+}
+
+void ash_session_hold_replaced(struct ash_session *s, const Pb__Volume *volume)
+{
+	struct ash_session_volume *held = &s->side[ASH_SIDE_REPLACED];
+	Pb__CmdVolumeDelete drop = PB__CMD_VOLUME_DELETE__INIT;
+
+	s->replaced.id = volume->id;
+	s->replaced.no_seal = volume->no_seal;
+	if (ash_session_ok(s) && !s->has_imports)
+		s->err = ash_error_make(
+			ASH_E_UNSUPPORTED,
+			"--replace needs the feature \"imports\"; update every MDM and "
+			"SDS, then run `ashlar system upgrade`");
+	connect_client(s);
+	while (ash_session_ok(s)) {
+		const Pb__Volume *snapshot;
+
+		snapshot_temporarily(s, ASH_SIDE_REPLACED, s->replaced.id);
+		ash_session_refresh(s);
+		snapshot = ash_session_find(s, held->name);
+		if (!snapshot)
+			return;
+		drop.volume = held->id = snapshot->id;
+		held->size_bytes = snapshot->size;
+		if (shares_layer(s->map, s->replaced.id, snapshot))
+			return;
+		/* A cut that follows an abandoned one leaves even an unmapped volume a new head. */
+		command(s, ASH_SIDE_REPLACED, PB__COMMAND__C_VOLUME_DELETE, &drop);
+	}
 }
 
 void ash_session_open_target(struct ash_session *s, uint64_t pool, uint64_t base,
@@ -392,8 +431,6 @@ void ash_session_open_target(struct ash_session *s, uint64_t pool, uint64_t base
 	connect_client(s);
 	if (base) {
 		snapshot_temporarily(s, ASH_SIDE_TARGET, base);
-		resize.size = size_bytes;
-		command(s, ASH_SIDE_TARGET, PB__COMMAND__C_VOLUME_SET, &resize);
 	} else {
 		add.name = name_temporary(s, ASH_SIDE_TARGET);
 		add.owner = owner(s);
@@ -402,18 +439,27 @@ void ash_session_open_target(struct ash_session *s, uint64_t pool, uint64_t base
 		add.thin = true;
 		command(s, ASH_SIDE_TARGET, PB__COMMAND__C_VOLUME_ADD, &add);
 	}
+	resize.size = size_bytes;
+	if (s->replaced.no_seal)
+		resize.seal = PB__TOGGLE__TOGGLE_OFF;
+	if (base || resize.seal)
+		command(s, ASH_SIDE_TARGET, PB__COMMAND__C_VOLUME_SET, &resize);
 	map_and_open(s, ASH_SIDE_TARGET);
 }
 
 void ash_session_close_target(struct ash_session *s)
 {
 	Pb__CmdUnmap c = PB__CMD_UNMAP__INIT;
+	Pb__CmdVolumeSet flag = PB__CMD_VOLUME_SET__INIT;
 
 	if (!ash_session_ok(s))
 		return;
 	s->err = ash_io_status(s->env, "flush", ash_flush(s->side[ASH_SIDE_TARGET].open));
 	ash_close(swap_open(s, ASH_SIDE_TARGET, NULL));
 	command(s, ASH_SIDE_TARGET, PB__COMMAND__C_UNMAP, &c);
+	flag.incomplete = s->incomplete ? PB__TOGGLE__TOGGLE_ON : PB__TOGGLE__TOGGLE_OFF;
+	if (s->has_imports && s->incomplete != s->side[ASH_SIDE_TARGET].incomplete)
+		command(s, ASH_SIDE_TARGET, PB__COMMAND__C_VOLUME_SET, &flag);
 }
 
 void ash_session_publish(struct ash_session *s, const char *name,
@@ -439,17 +485,23 @@ void ash_session_publish(struct ash_session *s, const char *name,
 	command(s, ASH_SIDE_TARGET, PB__COMMAND__C_VOLUME_SET, &rename);
 }
 
-void ash_session_publish_onto(struct ash_session *s, uint64_t volume,
-			      const struct ash_stream_names *snapshot)
+void ash_session_publish_onto(struct ash_session *s, uint64_t volume, uint64_t unchanged_since,
+			      const struct ash_stream *snapshot)
 {
 	Pb__CmdRevert c = PB__CMD_REVERT__INIT;
 
 	c.volume = volume;
 	c.source = s->side[ASH_SIDE_TARGET].id;
 	c.request = random_number(s) | 1;
-	c.snapshot_name = (char *)snapshot->name;
-	c.snapshot_origin = (char *)snapshot->id;
-	c.snapshot_read_only = c.delete_source = true;
+	c.delete_source = true;
+	c.replace = s->replaced.id != 0;
+	c.unchanged_since = s->has_imports ? unchanged_since : 0;
+	if (snapshot) {
+		c.snapshot_name = (char *)snapshot->names.name;
+		c.snapshot_origin = (char *)snapshot->names.id;
+		c.snapshot_size = c.replace ? snapshot->size_bytes : 0;
+		c.snapshot_read_only = true;
+	}
 	command(s, ASH_SIDE_TARGET, PB__COMMAND__C_REVERT, &c);
 }
 

@@ -14,13 +14,15 @@
 #include <pthread.h>
 #include <semaphore.h>
 
+#include "sdc/transfer/content_id.h"
 #include "sdc/transfer/pump.h"
 
-enum ash_side { ASH_SIDE_SOURCE, ASH_SIDE_BASE, ASH_SIDE_TARGET, ASH_SIDES };
+enum ash_side { ASH_SIDE_SOURCE, ASH_SIDE_BASE, ASH_SIDE_TARGET, ASH_SIDE_REPLACED, ASH_SIDES };
 
 struct ash_session_volume {
 	char name[ASH_NAME_MAX + 1]; /* of the temporary volume; "" if there is none */
 	uint64_t id, size_bytes;
+	bool incomplete; /* its flag when it was opened */
 	struct ash_volume *open;
 	/* Of a source or base: what a stream calls its contents. */
 	char content_id[ASH_STREAM_ID_BYTES], content_name[ASH_NAME_MAX + 1];
@@ -33,6 +35,12 @@ struct ash_session {
 	Pb__Reply *reply;
 	const Pb__Map *map; /* any step but ash_session_find() may replace it */
 	bool leased;	    /* the MDM owns the temporary objects */
+	bool has_imports;   /* the feature "imports" is enabled */
+	bool incomplete;    /* the transferred contents lack data of their original */
+	struct {
+		uint64_t id; /* 0: none */
+		bool no_seal;
+	} replaced; /* the user's volume of which side[ASH_SIDE_REPLACED] is a snapshot */
 	char sdc[ASH_NAME_MAX + 1];
 	uint64_t sdc_id;
 	struct ash_cluster *cluster;
@@ -62,25 +70,27 @@ const Pb__Volume *ash_session_find(struct ash_session *s, const char *name);
 /* Fails unless @name is valid and unused. */
 void ash_session_require_free(struct ash_session *s, const char *name, const char *advice);
 
-/* Whether it is a user's snapshot that still has the contents it was created with. */
-bool ash_is_pristine(const Pb__Volume *v);
-/* The id of a snapshot's contents. */
-void ash_content_id(const Pb__Map *map, const Pb__Volume *v, char ret_id[ASH_STREAM_ID_BYTES]);
+struct ash_transfer_result ash_session_result(const struct ash_session *s, const char *snapshot);
 
 /* Opens a temporary snapshot of the volume or snapshot @name, read-only. */
 void ash_session_open_source(struct ash_session *s, enum ash_side side, const char *name);
 struct ash_delta ash_session_delta(const struct ash_session *s);
 
+/* Snapshots the volume that is to be replaced, so that the MDM can tell if it has changed. */
+void ash_session_hold_replaced(struct ash_session *s, const Pb__Volume *volume);
 /* Opens a temporary target: empty in @pool, or a clone of the volume with the id @base. */
 void ash_session_open_target(struct ash_session *s, uint64_t pool, uint64_t base,
 			     uint64_t size_bytes);
-/* Flushes, closes and unmaps the target. One of the following then makes it visible. */
+/* Flushes, closes, unmaps and flags the target. One of the following then makes it visible. */
 void ash_session_close_target(struct ash_session *s);
 /* As the new volume @name; with @snapshot (else NULL), together with that read-only snapshot. */
 void ash_session_publish(struct ash_session *s, const char *name,
 			 const struct ash_stream_names *snapshot);
-/* As the new contents of the volume with the id @volume, and its read-only @snapshot. */
-void ash_session_publish_onto(struct ash_session *s, uint64_t volume,
-			      const struct ash_stream_names *snapshot);
+/*
+ * As the new contents of the volume with the id @volume, provided that it still equals the snapshot
+ * with the id @unchanged_since (0: in any case). @snapshot: as for ash_target_publish().
+ */
+void ash_session_publish_onto(struct ash_session *s, uint64_t volume, uint64_t unchanged_since,
+			      const struct ash_stream *snapshot);
 
 #endif

@@ -8,11 +8,13 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "sdc/transfer/signature.h"
+
 #define MAGIC "ASHSNAP1" /* the last character is the version */
 #define MAGIC_BYTES 8
 #define BLOCK_BYTES 4096
 
-enum record_type { RECORD_BEGIN = 1, RECORD_DATA, RECORD_ZERO, RECORD_END };
+enum record_type { RECORD_BEGIN = 1, RECORD_DATA, RECORD_ZERO, RECORD_END, RECORD_SKIPPED };
 
 struct record {
 	uint32_t type, payload_bytes;
@@ -36,16 +38,39 @@ static struct ash_error io_failed(const char *verb, ssize_t status)
 			      strerror((int)-status));
 }
 
-static struct ash_error write_all(struct ash_stream *s, const void *data, size_t bytes)
+ssize_t ash_stream_io_fill(struct ash_stream_io *io, void *buffer, size_t bytes)
+{
+	size_t done = 0;
+
+	while (done < bytes) {
+		ssize_t got = io->read(io, (char *)buffer + done, bytes - done);
+
+		if (got < 0)
+			return got;
+		if (!got)
+			break;
+		done += (size_t)got;
+	}
+	return (ssize_t)done;
+}
+
+int ash_stream_io_put(struct ash_stream_io *io, const void *data, size_t bytes)
 {
 	for (size_t done = 0; done < bytes;) {
-		ssize_t put = s->io->write(s->io, (const char *)data + done, bytes - done);
+		ssize_t put = io->write(io, (const char *)data + done, bytes - done);
 
 		if (put <= 0)
-			return io_failed("write", put ? put : -EIO);
+			return put ? (int)put : -EIO;
 		done += (size_t)put;
 	}
-	return ash_error_ok();
+	return 0;
+}
+
+static struct ash_error write_all(struct ash_stream *s, const void *data, size_t bytes)
+{
+	int status = ash_stream_io_put(s->io, data, bytes);
+
+	return status ? io_failed("write", status) : ash_error_ok();
 }
 
 static struct ash_error write_record(struct ash_stream *s, enum record_type type,
@@ -77,6 +102,12 @@ struct ash_error ash_stream_write(struct ash_stream *s, const struct ash_stream_
 			    : write_record(s, RECORD_ZERO, extent, 0);
 }
 
+struct ash_error ash_stream_write_skipped(struct ash_stream *s,
+					  const struct ash_stream_extent *range)
+{
+	return write_record(s, RECORD_SKIPPED, range, 0);
+}
+
 struct ash_error ash_stream_write_end(struct ash_stream *s)
 {
 	return write_record(s, RECORD_END, &(struct ash_stream_extent){.offset = s->size_bytes}, 0);
@@ -90,18 +121,15 @@ static struct ash_error damaged(const struct ash_stream *s, const char *reason)
 
 static struct ash_error read_exactly(struct ash_stream *s, void *buffer, size_t bytes)
 {
-	for (size_t done = 0; done < bytes;) {
-		ssize_t got = s->io->read(s->io, (char *)buffer + done, bytes - done);
+	ssize_t got = ash_stream_io_fill(s->io, buffer, bytes);
 
-		if (got < 0)
-			return io_failed("read", got);
-		if (!got)
-			return ash_error_make(ASH_E_STATE,
-					      "the stream is truncated after %" PRIu64 " bytes",
-					      s->position);
-		done += (size_t)got;
-		s->position += (size_t)got;
-	}
+	if (got < 0)
+		return io_failed("read", got);
+	s->position += (size_t)got;
+	if ((size_t)got < bytes)
+		return ash_error_make(ASH_E_STATE,
+				      "the stream is truncated after %" PRIu64 " bytes",
+				      s->position);
 	return ash_error_ok();
 }
 
@@ -153,6 +181,28 @@ static bool is_text(const char *text, size_t room)
 	return false;
 }
 
+static struct ash_error refuse_foreign(struct ash_stream *s, const char magic[MAGIC_BYTES])
+{
+	static const char refusal[] = "the input is not a stream of `ashlar snapshot export`";
+	char head[ASH_SIGNATURE_BYTES] = "";
+	struct ash_signature found;
+
+	memcpy(head, magic, MAGIC_BYTES);
+	ash_stream_io_fill(s->io, head + MAGIC_BYTES, sizeof(head) - MAGIC_BYTES);
+	found = ash_signature_of(head, sizeof(head));
+	if (found.advice)
+		return ash_error_make(ASH_E_STATE, "%s, but %s; %s", refusal, found.what,
+				      found.advice);
+	if (found.format)
+		return ash_error_make(
+			ASH_E_STATE,
+			"%s, but %s; use `ashlar volume import VOLUME FILE --format %s`", refusal,
+			found.what, found.format);
+	return ash_error_make(ASH_E_STATE,
+			      "%s; for a disk image, use `ashlar volume import VOLUME FILE`",
+			      refusal);
+}
+
 struct ash_error ash_stream_read_begin(struct ash_stream *s)
 {
 	struct ash_stream_names *n = &s->names;
@@ -163,9 +213,7 @@ struct ash_error ash_stream_read_begin(struct ash_stream *s)
 	if (ash_failed(&err))
 		return err;
 	if (memcmp(magic, MAGIC, MAGIC_BYTES - 1) != 0)
-		return ash_error_make(ASH_E_STATE,
-				      "the input is not a stream of `ashlar snapshot export`; "
-				      "decompress it first, or copy a disk image with nbdcopy");
+		return refuse_foreign(s, magic);
 	if (memcmp(magic, MAGIC, MAGIC_BYTES) != 0)
 		return ash_error_make(ASH_E_UNSUPPORTED,
 				      "the stream's format version is unknown to this release");
@@ -181,21 +229,45 @@ struct ash_error ash_stream_read_begin(struct ash_stream *s)
 	return err;
 }
 
+static struct ash_error read_range(struct ash_stream *s, void *buffer, struct record *r)
+{
+	struct ash_error err = read_record(s, buffer, ASH_STREAM_DATA_MAX, r);
+
+	if (ash_failed(&err))
+		return err;
+	if (r->type < RECORD_DATA || r->type > RECORD_SKIPPED ||
+	    (r->type == RECORD_END) != !r->bytes ||
+	    r->payload_bytes != (r->type == RECORD_DATA ? r->bytes : 0))
+		return damaged(s, "invalid record");
+	if ((r->offset | r->bytes) % BLOCK_BYTES || r->offset < s->next_offset ||
+	    r->offset > s->size_bytes || r->bytes > s->size_bytes - r->offset)
+		return damaged(s, "invalid range");
+	return err;
+}
+
+static struct ash_error report_skipped(struct ash_stream *s, const struct record *r)
+{
+	if (r->offset < s->skipped_end)
+		return damaged(s, "invalid range");
+	if (!s->skipped)
+		return ash_error_make(ASH_E_STATE, "the stream lacks the data at offset %" PRIu64,
+				      r->offset);
+	s->skipped_end = r->offset + r->bytes;
+	return s->skipped(s->skipped_arg, &(struct ash_stream_extent){r->offset, r->bytes, NULL});
+}
+
 struct ash_error ash_stream_read(struct ash_stream *s, void *buffer,
 				 struct ash_stream_extent *ret_extent)
 {
 	struct record r = {0};
-	struct ash_error err = read_record(s, buffer, ASH_STREAM_DATA_MAX, &r);
+	struct ash_error err;
 
-	if (ash_failed(&err))
-		return err;
-	if (r.type < RECORD_DATA || r.type > RECORD_END || (r.type == RECORD_END) != !r.bytes ||
-	    r.payload_bytes != (r.type == RECORD_DATA ? r.bytes : 0))
-		return damaged(s, "invalid record");
-	if ((r.offset | r.bytes) % BLOCK_BYTES || r.offset < s->next_offset ||
-	    r.offset > s->size_bytes || r.bytes > s->size_bytes - r.offset)
-		return damaged(s, "invalid range");
-	if (r.type == RECORD_END)
+	do {
+		err = read_range(s, buffer, &r);
+		if (!ash_failed(&err) && r.type == RECORD_SKIPPED)
+			err = report_skipped(s, &r);
+	} while (!ash_failed(&err) && r.type == RECORD_SKIPPED);
+	if (!ash_failed(&err) && r.type == RECORD_END)
 		err = expect_end(s);
 	if (ash_failed(&err))
 		return err;

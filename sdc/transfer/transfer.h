@@ -32,7 +32,8 @@ struct ash_transfer_progress {
  *	I/O, removes its temporary objects and fails.
  * @progress: called after each extent.
  * @unreadable: called for each range that no replica can supply, which is then transferred as
- *	zeros. Without it such a range fails the transfer.
+ *	zeros. Without it such a range fails the transfer. An import calls it for the ranges
+ *	that the stream's export skipped.
  * @leftover: a temporary object could not be removed, and the MDM will not remove it either.
  *	@kind is PB__KIND__KIND_VOLUME or PB__KIND__KIND_SDC.
  */
@@ -53,21 +54,40 @@ struct ash_transfer_source {
 };
 
 /**
- * struct ash_transfer_target - where an import goes.
- * @volume: created by a full stream, updated by an increment.
+ * struct ash_transfer_target - where an import or a copy goes.
+ * @volume: a new volume, except for an increment or with @replace.
  * @snapshot: name of the imported snapshot; NULL for the exported name.
  * @pool: id of a new volume's pool; 0 if the cluster has only one.
  * @force: an increment may discard changes to @volume that are in no snapshot.
+ * @replace: @volume exists and keeps its identity. It must stay unmapped throughout.
+ * @allow_incomplete: accept an incomplete source for @replace, or such a base for an increment.
  */
 struct ash_transfer_target {
 	const char *volume, *snapshot;
 	uint64_t pool;
-	bool force;
+	bool force, replace, allow_incomplete;
+};
+
+/**
+ * struct ash_transfer_image - a disk outside the cluster.
+ * @fd: the open file, device or pipe; -1 for an RBD image.
+ * @name: its path, or "rbd:POOL/IMAGE"; NULL for standard input or output.
+ * @format: as --format. NULL lets an import choose by @name.
+ * @size_bytes: for an import, the disk's exact length; 0 if unknown. A pipe needs it.
+ * @follow_files: an import may read the files that the image names.
+ */
+struct ash_transfer_image {
+	int fd;
+	const char *name, *format;
+	uint64_t size_bytes;
+	bool follow_files;
 };
 
 struct ash_transfer_result {
 	struct ash_transfer_progress progress;
 	char snapshot[ASH_NAME_MAX + 1]; /* of an import or export: the snapshot's name */
+	uint64_t padding_bytes;		 /* by which the volume exceeds an imported image */
+	bool incomplete;		 /* this transfer or an earlier one has lost data */
 };
 
 /* An error ends the transfer. */
@@ -85,9 +105,17 @@ struct ash_error ash_transfer_export(const struct ash_transfer_env *env,
 struct ash_error ash_transfer_import(const struct ash_transfer_env *env, struct ash_stream_io *in,
 				     const struct ash_transfer_target *target,
 				     struct ash_transfer_result *ret_result);
-/* Creates the volume @name in the pool with the id @pool; 0 is the source's pool. */
+/* The default pool is the source's. */
 struct ash_error ash_transfer_copy(const struct ash_transfer_env *env, const char *source,
-				   const char *name, uint64_t pool,
+				   const struct ash_transfer_target *target,
 				   struct ash_transfer_result *ret_result);
+struct ash_error ash_transfer_import_image(const struct ash_transfer_env *env,
+					   const struct ash_transfer_image *image,
+					   const struct ash_transfer_target *target,
+					   struct ash_transfer_result *ret_result);
+/* An @image with a name must be an empty file; one without must be raw. The caller syncs it. */
+struct ash_error ash_transfer_export_image(const struct ash_transfer_env *env, const char *source,
+					   const struct ash_transfer_image *image,
+					   struct ash_transfer_result *ret_result);
 
 #endif

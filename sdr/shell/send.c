@@ -53,6 +53,7 @@ static void on_unreadable(void *arg, uint64_t offset, uint64_t bytes)
 		s->unreadable = ash_error_make(
 			ASH_E_STATE,
 			"no replica can read %" PRIu64 " bytes at offset %" PRIu64 " of %s \"%s\"; "
+			"bring back any SDS or device that is down, or else "
 			"overwrite or discard them, and run `ashlar replication sync %s --restart`",
 			bytes, offset, named ? "volume" : "the source of the peer's volume",
 			named ? m->name

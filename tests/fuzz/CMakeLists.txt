@@ -46,7 +46,8 @@ ashlar_fuzz_target(snapshot FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashla
 ashlar_objects_of(reactor_plan ashlar_sds_shell reactor_plan)
 ashlar_fuzz_target(saved_map FORMAT SOURCES mapcheck.c ${reactor_plan} LIBS ashlar_io ashlar_map)
 ashlar_fuzz_target(backup FORMAT SOURCES mapcheck.c LIBS ashlar_mdm_core ashlar_map)
-ashlar_fuzz_target(stream LIBS PkgConfig::XXHASH)
+ashlar_fuzz_target(signature SOURCES ../../sdc/transfer/signature.c)
+ashlar_fuzz_target(stream SOURCES ../../sdc/transfer/signature.c LIBS PkgConfig::XXHASH)
 target_sources(fuzz_stream PRIVATE ../../sdc/transfer/stream.c)
 target_compile_definitions(fuzz_stream PRIVATE FUZZING_BUILD_MODE_UNSAFE_FOR_PRODUCTION)
 ashlar_fuzz_target(sdr FORMAT SOURCES ../unit/sdr/site.c ../unit/mdm/cmd.c

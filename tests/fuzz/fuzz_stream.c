@@ -51,6 +51,15 @@ static void check_names(const struct ash_stream_names *n)
 	FUZZ_CHECK(memchr(n->base_name, 0, sizeof(n->base_name)));
 }
 
+static struct ash_error rewrite_skipped(void *arg, const struct ash_stream_extent *range)
+{
+	struct ash_stream *out = arg;
+
+	FUZZ_CHECK(!range->data && range->bytes && range->offset < out->size_bytes &&
+		   range->bytes <= out->size_bytes - range->offset);
+	return ash_stream_write_skipped(out, range);
+}
+
 /* Return: @from was a whole stream. */
 static bool rewrite(struct memory *from, struct memory *to)
 {
@@ -62,6 +71,8 @@ static bool rewrite(struct memory *from, struct memory *to)
 	if (!succeeded(ash_stream_read_begin(&in)))
 		return false;
 	check_names(&in.names);
+	in.skipped = rewrite_skipped;
+	in.skipped_arg = &out;
 	out.names = in.names;
 	out.size_bytes = in.size_bytes;
 	FUZZ_CHECK(succeeded(ash_stream_write_begin(&out)));

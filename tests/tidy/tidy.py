@@ -57,7 +57,7 @@ ROOMS = [
                  "proto/"] + COMMON),
     ("simulate/", ["mdm/core/", "sds/core/base/pace.h"] + CORE),
     ("cli/", ["proto/", "server/link/", "sdc/lib/ashlar.h", "sdc/export/options.h", "sdc/load/load.h",
-              "sdc/transfer/transfer.h", "sdc/transfer/stream_fd.h",
+              "sdc/transfer/transfer.h", "sdc/transfer/stream_fd.h", "sdc/transfer/signature.h",
               "simulate/simulate.h", "simulate/predict.h"] + [f"sdc/{name}/{name}.h" for name in FRONT_ENDS] + COMMON),
     ("gateway/", ["proto/", "simulate/predict.h"] + COMMON),
     ("tests/", [""]),

@@ -39,10 +39,11 @@ static json_t *domain(const struct ash_subject *s)
 
 static json_t *flags(const struct ash_subject *s)
 {
-	static const char *const names[] = {"read-only", "secure", "locked", "modified", "damaged"};
+	static const char *const names[] = {"read-only", "secure",  "locked",
+					    "modified",	 "damaged", "incomplete"};
 	const Pb__Volume *v = s->object;
-	const bool set[] = {v->read_only, v->secure_until_unix_s, v->locked, v->modified,
-			    v->damaged_version};
+	const bool set[] = {v->read_only, v->secure_until_unix_s, v->locked,
+			    v->modified,  v->damaged_version,	  v->incomplete};
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < sizeof(set) / sizeof(set[0]); i++)

@@ -21,9 +21,12 @@ def group_handle(session: Session, member: models.Volume) -> Handle:
 
 
 def source_of(session: Session, snapshot: models.Volume) -> str:
-    """A snapshot that was taken outside Kubernetes has no label."""
-    parent = snapshot["parent_id"]
-    return str(snapshot["labels"].get(labels.SOURCE) or (Handle(session.system, parent) if parent else ""))
+    """A snapshot that was taken outside Kubernetes has no label, and loses its parent when that is deleted.
+
+    CSI requires a source even then. The ID of the vtree is stable, and names no volume.
+    """
+    source = snapshot["parent_id"] or snapshot["vtree_id"]
+    return str(snapshot["labels"].get(labels.SOURCE) or Handle(session.system, source))
 
 
 def describe(session: Session, snapshot: models.Volume) -> pb.Snapshot:

@@ -247,7 +247,7 @@ static void restore_ancestry(struct mdm_state *st, Pb__Volume *vol)
 	for (size_t i = 0; i < vol->n_former_children; i++) {
 		Pb__Volume *child = mdm_volume(st, vol->former_children[i]);
 
-		if (!child || child->parent > vol->id)
+		if (!child || child->parent > vol->id || child->vtree != vol->vtree)
 			continue;
 		child->parent = vol->id;
 		mdm_touch(st, PB__KIND__KIND_VOLUME, child);

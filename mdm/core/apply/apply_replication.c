@@ -82,6 +82,12 @@ static struct ash_error check_new_member(const struct mdm_state *st, const Pb__C
 			"\"%s\" is a secure snapshot or one that expires; replicate its volume "
 			"or a clone, or use `ashlar snapshot export`",
 			vol->name);
+	if (vol->incomplete)
+		return ash_error_invalid(
+			"members",
+			"volume \"%s\" is incomplete, which the peer would not show; check its "
+			"data, then run `ashlar volume accept %s`",
+			vol->name, vol->name);
 	if (strlen(m->label) > ASH_NAME_MAX)
 		return ash_error_invalid("members", "the name of the pair is too long");
 	for (size_t i = 0; i < at; i++)

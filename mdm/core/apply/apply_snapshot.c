@@ -5,6 +5,7 @@
 
 #include "common/base/name.h"
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/contents.h"
 #include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/vtree.h"
@@ -51,6 +52,14 @@ static struct ash_error check_labels(const struct mdm_state *st, const char *nam
 	return *name ? mdm_check_name(st, PB__KIND__KIND_VOLUME, name, 0, 0) : ash_error_ok();
 }
 
+static struct ash_error check_fenced(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
+		if (f->node == vol->node)
+			return mdm_fence_unconfirmed(st, vol, f);
+	return ash_error_ok();
+}
+
 Pb__Volume *mdm_volume_derive(struct mdm_state *st, const Pb__Volume *source, uint64_t layer)
 {
 	Pb__Volume vol = PB__VOLUME__INIT;
@@ -67,6 +76,7 @@ Pb__Volume *mdm_volume_derive(struct mdm_state *st, const Pb__Volume *source, ui
 	vol.layer = layer;
 	vol.type = PB__VOLUME_TYPE__VOLUME_SNAPSHOT;
 	vol.parent = source->id;
+	vol.incomplete = source->incomplete;
 	return ash_pb_clone(&vol);
 }
 
@@ -113,6 +123,10 @@ static struct ash_error check_def(const struct mdm_state *st, const Pb__CmdSnaps
 	err = check_labels(st, def->name, def->origin);
 	if (!ash_failed(&err))
 		err = check_source(st, c, def, vol);
+	if (!ash_failed(&err) && c->before_replacement)
+		err = mdm_check_replaceable(st, vol);
+	if (!ash_failed(&err) && c->before_replacement)
+		err = check_fenced(st, vol);
 	if (ash_failed(&err) || c->owner)
 		return err;
 	return mdm_check_vtree_room(st, vol, mdm_count(by_vtree, vol->vtree));
@@ -176,6 +190,7 @@ static void publish_source(struct mdm_state *st, const Pb__SnapshotDef *def)
 	vol->owner = 0;
 	mdm_rename(st, PB__KIND__KIND_VOLUME, vol, def->publish_as);
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+	mdm_report_if_incomplete(st, vol);
 }
 
 void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
@@ -236,35 +251,36 @@ struct ash_error mdm_fence_unconfirmed(const struct mdm_state *st, const Pb__Vol
 static struct ash_error check_detached(const struct mdm_state *st, const Pb__Volume *vol)
 {
 	const Pb__Mapping *m = mdm_volume_mapping(st, vol->id, false);
+	struct ash_error err = check_fenced(st, vol);
 
 	if (m)
 		return ash_error_make(
 			ASH_E_IN_USE,
 			"volume \"%s\" is mapped to SDC \"%s\"; unmap it before reverting it",
 			vol->name, mdm_name(st, PB__KIND__KIND_SDC, m->sdc));
-	MDM_EACH(st, PB__KIND__KIND_FENCE, Pb__Fence, f)
-		if (f->node == vol->node)
-			return mdm_fence_unconfirmed(st, vol, f);
-	if (mdm_cut_of(st, vol->id))
+	if (!ash_failed(&err) && mdm_cut_of(st, vol->id))
 		return ash_error_make(ASH_E_STATE,
 				      "a snapshot of volume \"%s\" is in progress; try again",
 				      vol->name);
-	return ash_error_ok();
+	return err;
 }
 
 struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRevert *c)
 {
 	const Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
 	struct ash_error err = check_request(st, c->request);
+	size_t snapshots = *c->snapshot_name != '\0';
 
 	if (!vol || !source)
 		return mdm_no_such(PB__KIND__KIND_VOLUME, source ? c->volume : c->source);
-	if (vol == source || vol->vtree != source->vtree)
+	if (vol == source || (vol->vtree != source->vtree && !c->replace))
 		return ash_error_invalid(
 			"source",
 			"volume \"%s\" cannot be reverted to \"%s\": the source must "
 			"be another volume of its vtree; see `ashlar snapshot list`",
 			vol->name, source->name);
+	if (!ash_failed(&err))
+		err = mdm_check_new_contents(st, c);
 	if (!ash_failed(&err))
 		err = mdm_check_writable(st, vol);
 	if (!ash_failed(&err) && source->size > vol->size)
@@ -275,7 +291,8 @@ struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRever
 	if (!ash_failed(&err) && c->delete_source)
 		err = mdm_check_delete(st, source, false);
 	if (!ash_failed(&err) && (!c->delete_source || source->owner))
-		err = mdm_check_vtree_room(st, vol, *c->snapshot_name != '\0');
+		err = vol->vtree == source->vtree ? mdm_check_vtree_room(st, vol, snapshots)
+						  : mdm_check_vtree_room(st, source, snapshots + 1);
 	return ash_failed(&err) ? err : check_detached(st, vol);
 }
 
@@ -299,18 +316,28 @@ void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut)
 	vol->next_layer = 0;
 	vol->modified = vol->type != PB__VOLUME_TYPE__VOLUME_BASE;
 	vol->revert_request = c->request;
+	vol->incomplete = source->incomplete;
+	if (c->replace)
+		vol->never_mapped = false;
 	if (source->size > vol->size)
 		vol->size = source->size;
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
-	mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_REVERTED", PB__KIND__KIND_VOLUME, vol->name,
-		  "volume \"%s\" was reverted to \"%s\"", vol->name,
-		  source->owner ? c->snapshot_name : source->name);
+	if (vol->vtree != source->vtree)
+		mdm_volume_join_vtree(st, vol, source);
+	if (c->replace)
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_REPLACED", PB__KIND__KIND_VOLUME,
+			  vol->name, "the contents of volume \"%s\" were replaced", vol->name);
+	else
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_REVERTED", PB__KIND__KIND_VOLUME,
+			  vol->name, "volume \"%s\" was reverted to \"%s\"", vol->name,
+			  source->owner ? c->snapshot_name : source->name);
+	mdm_report_if_incomplete(st, vol);
 	if (*c->snapshot_name) {
 		Pb__Volume *snap = mdm_volume_derive(st, vol, vol->layer);
 
 		mdm_set_string(&snap->name, c->snapshot_name);
 		mdm_set_string(&snap->origin, c->snapshot_origin);
-		snap->size = source->size;
+		snap->size = c->snapshot_size ?: source->size;
 		snap->read_only = c->snapshot_read_only;
 		snap->group = cut->id;
 		snap->request = c->request;

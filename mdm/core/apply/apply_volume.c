@@ -8,6 +8,7 @@
 #include "common/base/size.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/contents.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/serials.h"
@@ -116,6 +117,7 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdVolumeAdd *c = body;
 	const Pb__Pool *pool = mdm_pool(st, c->pool);
+	uint64_t provisioned = mdm_replaced_bytes(st, c->owner, c->pool);
 	struct ash_error err;
 
 	if (!pool)
@@ -129,8 +131,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		err = ash_error_make(ASH_E_INVALID, "a temporary volume must be thin");
 	if (!ash_failed(&err))
 		err = mdm_check_pool_ready(st, pool, c->name);
-	if (!ash_failed(&err))
-		err = mdm_check_room(st, pool, c->name, c->thin, c->size);
+	if (!ash_failed(&err) && c->size > provisioned)
+		err = mdm_check_room(st, pool, c->name, c->thin, c->size - provisioned);
 	return err;
 }
 
@@ -182,6 +184,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		err = mdm_serial_check(st, c->serial);
 	if (!ash_failed(&err))
 		err = mdm_check_volume_sealing(st, c);
+	if (!ash_failed(&err))
+		err = mdm_check_set_incomplete(st, vol, c->incomplete);
 	if (ash_failed(&err) || !c->size || c->size == vol->size)
 		return err;
 	err = check_size(vol->name, c->size);
@@ -212,6 +216,9 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 		mdm_rename(st, PB__KIND__KIND_VOLUME, vol, c->name);
 	if (*c->serial)
 		mdm_set_string(&vol->serial, c->serial);
+	mdm_toggle(&vol->incomplete, c->incomplete);
+	if (c->publish && vol->owner)
+		mdm_report_if_incomplete(st, vol);
 	if (c->publish)
 		vol->owner = 0;
 	if (c->size)

@@ -56,10 +56,10 @@ def clone(soak):
     soak.model.volumes.append(source.derive(name, "clone"))
 
 
-def replace_contents(soak, volume, data, *args, refusals, imported=None):
+def replace_contents(soak, volume, data, *args, refusals, imported=None, transfer=False):
     """Runs a command that reverts the volume. If it waits for a dead SDS to confirm an unmap, follows its advice.
 
-    An import names its new snapshot as `imported`. It need not retain contents that a snapshot has.
+    An import names its new snapshot as `imported`. A `transfer` need not retain contents that a snapshot has.
     """
     former = volume.derive(f"{volume.name}-before-revert", "snapshot")
     for namesake in [v for v in soak.model.retained if v.name == former.name]:
@@ -78,7 +78,7 @@ def replace_contents(soak, volume, data, *args, refusals, imported=None):
         soak.ashlar(*advice[1].split())
         soak.ashlar(*args, refusals=refusals, took_effect=took_effect)
     volume.replace_contents(data)
-    if imported and not is_retained():
+    if (imported or transfer) and not is_retained():
         soak.expect(any(v is not volume and v.vtree is volume.vtree and v.data == former.data[:len(v.data)]
                         for v in soak.model.volumes), "data", f"the import lost the contents of {volume.name}")
         return

@@ -64,6 +64,40 @@ def copy(soak):
     soak.model.volumes.append(target)
 
 
+def export_image(soak, volume):
+    """Returns the arguments that import it."""
+    path, kind = soak.dir / "image", soak.rng.choice(["raw", "qcow2"])
+    path.unlink(missing_ok=True)
+    soak.ashlar("volume", "export", volume.name, path, "--format", kind, refusals=POOL_FULL)
+    return path, "--format", kind
+
+
+@action(when=lambda soak: soak.model.volumes and soak.model.has_room())
+def import_image(soak):
+    source = soak.rng.choice(soak.model.volumes)
+    target = Volume(soak.model.new_name("image"), source.data)
+    soak.ashlar("volume", "import", target.name, *export_image(soak, source), "--pool", "pool1", refusals=NO_SPACE)
+    soak.model.volumes.append(target)
+    disk.verify(soak, target)
+
+
+def replaceable(soak):
+    return [v for v in soak.model.select(mapped=False, read_only=False) if v.kind != "snapshot" and len(v.name) < 18]
+
+
+@action(2, when=replaceable)
+def replace_with_image(soak):
+    target, source = soak.rng.choice(replaceable(soak)), soak.rng.choice(soak.model.volumes)
+    before = soak.query("volume", "show", target.name)
+    replace_contents(soak, target, source.data, "volume", "import", target.name, *export_image(soak, source),
+                     "--replace", refusals=NO_SPACE, transfer=True)
+    after = soak.query("volume", "show", target.name)
+    soak.expect(after["id"] == before["id"], "data", f"{target.name} has another ID after the replacement")
+    if after["vtree"] != before["vtree"]:
+        target.vtree = object()
+    disk.verify(soak, target)
+
+
 def snapshot_pairs(soak):
     snapshots = soak.model.select(read_only=True)
     return [(a, b) for a in snapshots for b in snapshots

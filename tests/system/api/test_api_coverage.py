@@ -60,7 +60,8 @@ OTHERS = {
 }
 WITHOUT = {
     "moves data through its host": ["nbd", "vhost", "bench", "volume copy", "snapshot diff", "snapshot export",
-                                    "snapshot import"],
+                                    "snapshot import", "volume import", "volume export"],
+    "concludes a transfer that skipped blocks": ["volume accept"],
     "reads or writes its host's files": ["support-bundle", "security enable", "security join", "security issue",
                                          "token install", "mdm backup", "version", "init", "join", "server install"],
     "runs commands and models on its host": ["host check", "drill list", "drill tune", "simulate"],

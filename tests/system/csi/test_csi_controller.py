@@ -53,6 +53,18 @@ def test_calls_are_idempotent_and_leave_nothing(csi, nodes):
     assert SECRETS["nvme-key"] not in csi.log.read_text()
 
 
+def test_a_foreign_snapshot_has_a_source_after_its_volume_is_deleted(csi):
+    volume = csi.create(name="outlived")
+    snapshot = csi.api.snapshot_volume(volume_id(volume), name="foreign")
+    handle = f"{volume.volume_id.split('/')[0]}/{snapshot['id']}"
+    csi.delete(volume)
+    entry, = csi.ListSnapshots(snapshot_id=handle).entries
+    source = entry.snapshot.source_volume_id
+    assert source and list(csi.ListSnapshots(snapshot_id=handle, source_volume_id=source).entries) == [entry]
+    refused("NOT_FOUND", "", csi.ControllerGetVolume, volume_id=source)
+    csi.DeleteSnapshot(snapshot_id=handle)
+
+
 def test_sizes_never_round_down_and_long_names_stay_distinct(csi):
     assert csi.create(100_000_000).capacity_bytes == 96 * MIB
     assert [csi.create(1, capability(kind)).capacity_bytes // MIB for kind in ("block", "", "xfs")] == [1, 16, 300]

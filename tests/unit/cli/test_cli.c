@@ -168,7 +168,7 @@ static void test_help_shows_the_general_options_that_are_taken(void **state)
 			refusing += !strstr(help, "--json");
 			free(help);
 		}
-	assert_int_equal(refusing, 3); /* nbd, vhost, snapshot export */
+	assert_int_equal(refusing, 4); /* nbd, vhost, snapshot export, volume export */
 	free(run("--json nbd --volume v1 --socket /x", 2));
 }
 

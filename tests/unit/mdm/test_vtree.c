@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "cmd.h"
+#include "common/base/gate.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/vtree.h"
 #include "tests/unit/rule_switch.h"
@@ -411,6 +412,87 @@ static void secure_and_retained_volumes_last_their_time(void **state)
 	assert_non_null(mdm_tombstone(c.st, root));
 }
 
+/* ---------------------------------------------------------------- replacing contents */
+
+static uint64_t add_temporary_volume(void)
+{
+	COMMAND(cmd, body, VolumeAdd, VOLUME_ADD, CMD_VOLUME_ADD, volume_add);
+
+	assert_int_equal(add_sdc(&c, "import", 2), 0);
+	mdm_sdc(c.st, c.res.id)->temporary = true;
+	body.owner = c.res.id;
+	body.name = (char *)"target";
+	body.pool = c.pool;
+	body.size = MIB;
+	body.thin = true;
+	must(&c, &cmd);
+	return c.res.id;
+}
+
+static int replace(uint64_t volume, uint64_t source, uint64_t unchanged_since)
+{
+	COMMAND(cmd, body, Revert, REVERT, CMD_REVERT, revert);
+
+	body.volume = volume;
+	body.source = source;
+	body.unchanged_since = unchanged_since;
+	body.replace = body.delete_source = true;
+	return run(&c, &cmd);
+}
+
+static void a_writer_in_any_phase_prevents_a_replacement(void **state)
+{
+	uint64_t target = add_temporary_volume(), vtree = mdm_volume(c.st, base)->vtree;
+
+	for (Pb__CutPhase when = PHASE(SWITCH); when <= PHASE(PUBLISH); when++) {
+		uint64_t held = snapshot(base), cut;
+
+		assert_int_equal(replace(base, target, held), 0);
+		cut = c.res.id;
+		for (Pb__CutPhase phase = PHASE(SWITCH); phase <= PHASE(PUBLISH); phase++) {
+			if (phase == when) {
+				assert_int_equal(map_volume(&c, base, sdc, false), 0);
+				assert_int_equal(unmap_volume(&c, base, sdc, true), 0);
+			}
+			assert_int_equal(step(cut, phase),
+					 phase == PHASE(PUBLISH) ? ASH_E_IN_USE : 0);
+		}
+		assert_int_equal(step(cut, PHASE(ABANDON)), 0);
+		/* The merge gives the volume the id of the held layer again. */
+		assert_int_equal(delete_volume(held, PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+		assert_int_equal(retire(mdm_volume(c.st, base)->layer, c.st->version), 0);
+		assert_int_equal(replace(base, target, held), ASH_E_IN_USE);
+	}
+	assert_int_equal(mdm_volume(c.st, base)->vtree, vtree);
+}
+
+static void a_replaced_volume_leaves_its_vtree(void **state)
+{
+	uint64_t target = add_temporary_volume(), held = snapshot(base);
+	uint64_t vtree = mdm_volume(c.st, target)->vtree, root = mdm_volume(c.st, base)->node;
+	uint64_t thick;
+
+	assert_int_equal(add_volume(&c, "thick", c.pool, MIB, false), 0);
+	thick = c.res.id;
+	assert_int_equal(replace(thick, target, snapshot(thick)), ASH_E_IN_USE);
+	assert_int_equal(replace(base, thick, held), ASH_E_INVALID);
+	assert_int_equal(replace(base, target, 0), ASH_E_INVALID);
+	c.st->system->level = ash_gate_level_of(ASH_GATE_IMPORTS) - 1;
+	assert_int_equal(replace(base, target, held), ASH_E_UNSUPPORTED);
+	c.st->system->level = ASH_GATE_SUPPORTED_LEVEL;
+	assert_int_equal(replace(base, target, held), 0);
+	for (const Pb__Cut *cut; (cut = mdm_cut_of(c.st, target));)
+		assert_int_equal(step(cut->id, cut->phase + 1), 0);
+	assert_int_equal(mdm_volume(c.st, base)->vtree, vtree);
+	assert_int_equal(mdm_volume(c.st, base)->size, 8 * MIB);
+	assert_false(mdm_volume(c.st, base)->never_mapped);
+	assert_int_equal(mdm_volume(c.st, held)->parent, 0);
+	assert_int_equal(delete_volume(held, PB__DELETE_MODE__DELETE_ONLY_ME, false), 0);
+	assert_non_null(mdm_tombstone(c.st, root));
+	assert_null(mdm_tombstone(c.st, mdm_volume(c.st, base)->node));
+	assert_null(mdm_vtrees_verify(c.st));
+}
+
 /* ---------------------------------------------------------------- random commands */
 
 #define BLOCKS 8
@@ -575,6 +657,8 @@ int main(int argc, char **argv)
 		TEST(recovery_switches_prepared_heads),
 		TEST(revert_waits_for_unmap_and_fence),
 		TEST(secure_and_retained_volumes_last_their_time),
+		TEST(a_writer_in_any_phase_prevents_a_replacement),
+		TEST(a_replaced_volume_leaves_its_vtree),
 		TEST(random_commands_preserve_contents),
 	};
 

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT */
+/* A program that a transfer runs. It is killed if the calling thread ends. */
+#ifndef ASHLAR_SDC_TRANSFER_CHILD_H
+#define ASHLAR_SDC_TRANSFER_CHILD_H
+
+#include "sdc/transfer/transfer.h"
+
+#define ASH_CHILD_NOT_FOUND 127
+
+struct ash_child {
+	pid_t pid; /* 0 unless it must be waited for */
+	int out, errors;
+	char complaint[300]; /* after the wait: the start of its standard error, on one line */
+};
+
+/* @passed: becomes the child's descriptor 3; -1 for none. */
+struct ash_error ash_child_start(struct ash_child *c, const char *const argv[], int passed);
+/*
+ * Waits for its end; a cancellation kills it. Returns the exit code, or -1 if it was killed.
+ * @ret_output: its standard output, to be freed; may be NULL.
+ */
+int ash_child_wait(struct ash_child *c, const struct ash_transfer_env *env, char **ret_output);
+
+#endif

@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: MIT
+/* Importing a foreign disk: decides how to read it, and refuses what would arrive wrong. */
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "sdc/transfer/qemu.h"
+#include "sdc/transfer/raw.h"
+#include "sdc/transfer/target.h"
+
+struct import {
+	const struct ash_transfer_env *env;
+	const struct ash_transfer_image *image;
+	const struct ash_transfer_target *target;
+	struct ash_transfer_result *result;
+	struct ash_raw file; /* unused for RBD */
+};
+
+static bool equals(const char *a, const char *b)
+{
+	return a && b && !strcmp(a, b);
+}
+
+static struct ash_error transfer(struct import *im, ash_source_fn *read, void *source,
+				 uint64_t size_bytes)
+{
+	struct ash_session s;
+
+	if (!size_bytes)
+		return ash_error_make(ASH_E_STATE, "the source is empty");
+	if (im->image->size_bytes && im->image->size_bytes != size_bytes)
+		return ash_error_make(ASH_E_USAGE,
+				      "--size: the disk has %" PRIu64
+				      " bytes; omit the option, and "
+				      "grow the volume with `ashlar volume resize`",
+				      size_bytes);
+	ash_session_begin(&s, im->env, "import");
+	ash_target_open(&s, im->target, roundup(size_bytes, ASH_STREAM_DATA_MAX));
+	ash_target_fill(&s, read, source);
+	if (ash_session_ok(&s) && im->image->fd >= 0)
+		s.err = ash_raw_check_idle(&im->file);
+	ash_target_publish(&s, im->target, NULL);
+	if (ash_session_ok(&s)) {
+		*im->result = ash_session_result(&s, "");
+		im->result->padding_bytes = s.meter.progress.size_bytes - size_bytes;
+	}
+	return ash_session_end(&s);
+}
+
+static struct ash_error import_through_qemu(struct import *im, const char *driver, const char *name)
+{
+	struct ash_qemu *q = NULL;
+	struct ash_error err = ash_qemu_open(im->env, driver, name, false, &q);
+
+	if (ash_failed(&err))
+		return err;
+	err = transfer(im, ash_qemu_read, q, ash_qemu_size_bytes(q));
+	return ash_qemu_close(q, &err);
+}
+
+static struct ash_error import_raw(struct import *im)
+{
+	if (!im->file.seekable)
+		im->file.size_bytes = im->image->size_bytes;
+	if (!im->file.size_bytes)
+		return ash_error_make(ASH_E_USAGE, "a pipe needs --size, the disk's exact length, "
+						   "so that an early end is noticed");
+	return transfer(im, ash_raw_read, &im->file, im->file.size_bytes);
+}
+
+static struct ash_error import_container(struct import *im, const struct ash_signature *found)
+{
+	const char *driver = equals(found->format, "vhd") ? "vpc" : found->format;
+	ash_auto_free char *name = ash_qemu_name(im->image->name);
+	struct ash_error err;
+
+	if (found->names_files && !im->image->follow_files)
+		return ash_error_make(
+			ASH_E_DENIED,
+			"the source is %s whose data is in other files, which could be "
+			"any of this host; if you trust it, add --follow-files",
+			found->what);
+	if (im->file.size_bytes < found->min_bytes)
+		return ash_error_make(ASH_E_STATE,
+				      "the image is truncated: it has %" PRIu64 " of %" PRIu64
+				      " bytes",
+				      im->file.size_bytes, found->min_bytes);
+	err = ash_qemu_check(im->env, driver, name, im->image->follow_files);
+	return ash_failed(&err) ? err : import_through_qemu(im, driver, name);
+}
+
+/* A fixed VHD is a raw disk with a footer. */
+static struct ash_signature identify(const struct ash_raw *file)
+{
+	struct ash_signature head = ash_signature_of(file->head, file->head_bytes), footer;
+	char tail[ASH_SIGNATURE_BYTES];
+
+	if (head.what || file->size_bytes < sizeof(tail) ||
+	    pread(file->in.fd, tail, sizeof(tail), (off_t)(file->size_bytes - sizeof(tail))) !=
+		    sizeof(tail))
+		return head;
+	footer = ash_signature_of(tail, sizeof(tail));
+	return equals(footer.format, "vhd") ? footer : head;
+}
+
+/* A guest can write any signature to its raw disk, so a signature alone never selects a format. */
+static struct ash_error import_file(struct import *im)
+{
+	const char *name = im->image->name;
+	const char *format = im->image->format ?: ash_format_of_name(name ?: "");
+	struct ash_signature found = identify(&im->file);
+
+	if (equals(format, "raw") || (!format && !found.what))
+		return import_raw(im);
+	if (!found.what)
+		return ash_error_make(ASH_E_STATE,
+				      "the source has no %s header, so it is damaged or of another "
+				      "format; if it is a raw disk, use --format raw",
+				      format);
+	if (found.format && (!name || !im->file.seekable))
+		found.advice = "that cannot be piped, so pass the name of its file";
+	if (found.advice)
+		return ash_error_make(ASH_E_STATE,
+				      "the source looks like %s; %s. If it is a raw disk, use "
+				      "--format raw",
+				      found.what, found.advice);
+	if (!equals(format, found.format))
+		return ash_error_make(ASH_E_USAGE,
+				      "the source looks like %s; confirm that with --format %s, or "
+				      "use --format raw if it is a raw disk",
+				      found.what, found.format);
+	return import_container(im, &found);
+}
+
+struct ash_error ash_transfer_import_image(const struct ash_transfer_env *env,
+					   const struct ash_transfer_image *image,
+					   const struct ash_transfer_target *target,
+					   struct ash_transfer_result *ret_result)
+{
+	struct import im = {.env = env, .image = image, .target = target, .result = ret_result};
+	struct ash_error err;
+
+	if (image->fd < 0 && image->format && !equals(image->format, "raw"))
+		return ash_error_make(ASH_E_USAGE, "--format: an RBD image is read as a raw disk");
+	if (image->fd < 0)
+		return import_through_qemu(&im, "raw", image->name);
+	err = ash_raw_open(&im.file, image->fd, env);
+	if (!ash_failed(&err))
+		err = import_file(&im);
+	ash_stream_fd_done(&im.file.in);
+	return err;
+}

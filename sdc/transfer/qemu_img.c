@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: MIT
+/* Inspecting and creating images with qemu-img. */
+#include <inttypes.h>
+#include <jansson.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/base/clean.h"
+#include "sdc/transfer/qemu.h"
+
+/* Exit codes of `qemu-img check` that do not mean damage. */
+#define CHECK_ONLY_LEAKS 3
+#define CHECK_UNSUPPORTED 63
+
+char *ash_qemu_name(const char *path)
+{
+	size_t room = strlen(path) + sizeof("./");
+	char *name = ash_xcalloc(1, room);
+
+	snprintf(name, room, "%s%s", *path == '/' ? "" : "./", path);
+	return name;
+}
+
+struct ash_error ash_qemu_failure(const struct ash_transfer_env *env, const struct ash_child *tool,
+				  int code, const char *what)
+{
+	struct ash_error err = ash_io_status(env, "", 0);
+
+	if (ash_failed(&err))
+		return err;
+	if (code == ASH_CHILD_NOT_FOUND)
+		return ash_error_make(
+			ASH_E_UNSUPPORTED,
+			"this format needs qemu-img and qemu-nbd; install the package "
+			"qemu-utils (Debian) or qemu-img (RHEL)");
+	return ash_error_make(ASH_E_STATE, "%s%s%s", what, *tool->complaint ? ": " : "",
+			      tool->complaint);
+}
+
+static struct ash_error run(const struct ash_transfer_env *env, const char *const argv[],
+			    const char *failure, char **ret_output)
+{
+	struct ash_child tool;
+	struct ash_error err = ash_child_start(&tool, argv, -1);
+	int code = ash_failed(&err) ? 0 : ash_child_wait(&tool, env, ret_output);
+
+	if (!strcmp(argv[1], "check") && (code == CHECK_ONLY_LEAKS || code == CHECK_UNSUPPORTED))
+		return err;
+	return code ? ash_qemu_failure(env, &tool, code, failure) : err;
+}
+
+static const char *text_of(const json_t *object, const char *key)
+{
+	return json_string_value(json_object_get(object, key)) ?: "";
+}
+
+/* QEMU would read the missing end as zeros. */
+static struct ash_error check_flat_extents(const json_t *extents)
+{
+	for (size_t i = 0; i < json_array_size(extents); i++) {
+		const json_t *extent = json_array_get(extents, i);
+		const char *type = text_of(extent, "format"), *path = text_of(extent, "filename");
+		json_int_t bytes = json_integer_value(json_object_get(extent, "virtual-size"));
+		struct stat st;
+
+		if ((!strcmp(type, "FLAT") || !strcmp(type, "VMFS")) && !stat(path, &st) &&
+		    S_ISREG(st.st_mode) && st.st_size < bytes)
+			return ash_error_make(ASH_E_STATE,
+					      "the extent %.200s is truncated: it has %lld of %lld "
+					      "bytes",
+					      path, (long long)st.st_size, bytes);
+	}
+	return ash_error_ok();
+}
+
+static struct ash_error check_one(const struct ash_transfer_env *env, const json_t *info,
+				  const char *name)
+{
+	const json_t *details = json_object_get(json_object_get(info, "format-specific"), "data");
+	const char *argv[] = {"qemu-img", "check", "-f", text_of(info, "format"), "--", name, NULL};
+	struct ash_error err = check_flat_extents(json_object_get(details, "extents"));
+	char failure[200];
+
+	snprintf(failure, sizeof(failure), "QEMU reports %.150s as damaged", name);
+	if (json_is_true(json_object_get(info, "encrypted")))
+		return ash_error_make(ASH_E_UNSUPPORTED,
+				      "%.200s is encrypted; decrypt it with qemu-img first", name);
+	if (json_is_true(json_object_get(details, "corrupt")))
+		return ash_error_make(ASH_E_STATE, "%s: it is marked as corrupt", failure);
+	return ash_failed(&err) ? err : run(env, argv, failure, NULL);
+}
+
+struct ash_error ash_qemu_check(const struct ash_transfer_env *env, const char *driver,
+				const char *name, bool follow)
+{
+	const char *argv[] = {"qemu-img", "info", "--output=json",
+			      "-f",	  driver, follow ? "--backing-chain" : "--",
+			      name,	  NULL};
+	ash_auto_free char *output = NULL;
+	const char *failure =
+		!strcmp(driver, "vmdk")
+			? "cannot open the image (if it has several files, name its descriptor)"
+			: "cannot open the image";
+	struct ash_error err = run(env, argv, failure, &output);
+	json_auto_t *info = ash_failed(&err) ? NULL : json_loads(output, 0, NULL);
+	const json_t *top = follow ? json_array_get(info, 0) : info;
+
+	if (ash_failed(&err))
+		return err;
+	if (!json_is_object(top))
+		return ash_error_make(ASH_E_STATE, "the output of `qemu-img info` is malformed");
+	if (!follow && json_object_get(top, "backing-filename"))
+		return ash_error_make(ASH_E_DENIED,
+				      "the image has a backing file, which could be any file of "
+				      "this host; if you trust the image, add --follow-files");
+	err = check_one(env, top, name);
+	for (size_t i = 1; i < json_array_size(info) && !ash_failed(&err); i++) {
+		const json_t *backing = json_array_get(info, i);
+
+		err = check_one(env, backing, text_of(backing, "filename"));
+	}
+	return err;
+}
+
+struct ash_error ash_qemu_create(const struct ash_transfer_env *env, const char *driver,
+				 const char *name, uint64_t size_bytes)
+{
+	char size[24];
+	const char *argv[] = {"qemu-img", "create", "-f", driver, name, size, NULL};
+
+	snprintf(size, sizeof(size), "%" PRIu64, size_bytes);
+	return run(env, argv, "cannot create the image", NULL);
+}

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: MIT
+#include "sdc/transfer/target.h"
+
+#include <sys/param.h>
+
+static uint64_t only_pool(struct ash_session *s)
+{
+	if (ash_session_ok(s) && s->map->n_pools != 1)
+		s->err = ash_error_make(ASH_E_USAGE,
+					"there are %zu storage pools; name one with --pool",
+					s->map->n_pools);
+	return ash_session_ok(s) ? s->map->pools[0]->id : 0;
+}
+
+/* Reverts, increments, replication, migration and thick reservations work within one vtree. */
+static bool needs_its_vtree(const Pb__Map *map, const Pb__Volume *v)
+{
+	for (size_t i = 0; i < map->n_volumes; i++)
+		if (map->volumes[i] != v && map->volumes[i]->vtree == v->vtree)
+			return true;
+	for (size_t i = 0; i < map->n_pools; i++)
+		for (size_t k = 0; k < map->pools[i]->n_migrations; k++)
+			if (map->pools[i]->migrations[k]->vtree == v->vtree)
+				return true;
+	return !v->thin || v->source_policy || v->replication_record.len;
+}
+
+static struct ash_error discard_data(void *pump, uint64_t offset, const struct ash_change *change)
+{
+	if (change->kind != ASH_CHANGED_DATA)
+		return ash_error_ok();
+	return ash_pump_write(pump, &(struct ash_stream_extent){offset, change->bytes, NULL});
+}
+
+static void empty_clone(struct ash_session *s)
+{
+	const struct ash_session_volume *clone = &s->side[ASH_SIDE_TARGET];
+	const struct ash_delta all = {.volume = clone->open, .size_bytes = clone->size_bytes};
+	struct ash_pump *pump;
+
+	if (!ash_session_ok(s))
+		return;
+	pump = ash_pump_new(clone->open, s->env);
+	s->err = ash_delta_walk(&all, s->env, discard_data, pump);
+	s->err = ash_pump_finish(pump, &s->err);
+}
+
+/* A new vtree is cheaper: the old one is freed as a whole, without discards or a merge. */
+static void open_replacement(struct ash_session *s, const struct ash_transfer_target *target,
+			     uint64_t size_bytes)
+{
+	const struct ash_session_volume *old = &s->side[ASH_SIDE_REPLACED];
+	const Pb__Volume *v = ash_session_find(s, target->volume);
+	uint64_t pool;
+	bool stays;
+
+	if (!v)
+		return;
+	pool = v->pool;
+	stays = needs_its_vtree(s->map, v);
+	if (target->pool && target->pool != pool)
+		s->err = ash_error_make(
+			ASH_E_USAGE,
+			"--replace keeps volume \"%s\" in its pool; omit --pool, and "
+			"move it with `ashlar volume migrate`",
+			v->name);
+	ash_session_hold_replaced(s, v);
+	ash_session_open_target(s, pool, stays ? old->id : 0, MAX(size_bytes, old->size_bytes));
+	if (stays)
+		empty_clone(s);
+}
+
+static void check_complete(struct ash_session *s, const struct ash_transfer_target *target)
+{
+	if (ash_session_ok(s) && s->incomplete && target->replace && !target->allow_incomplete)
+		s->err = ash_error_make(ASH_E_STATE,
+					"the source is incomplete, so volume \"%s\" keeps its "
+					"contents; use a new volume, or add --skip-unreadable",
+					target->volume);
+}
+
+void ash_target_check_name(struct ash_session *s, const struct ash_transfer_target *target)
+{
+	if (target->replace)
+		ash_session_find(s, target->volume);
+	else
+		ash_session_require_free(
+			s, target->volume,
+			"choose another name, or overwrite its contents with --replace");
+}
+
+void ash_target_open(struct ash_session *s, const struct ash_transfer_target *target,
+		     uint64_t size_bytes)
+{
+	check_complete(s, target);
+	ash_target_check_name(s, target);
+	if (target->replace)
+		open_replacement(s, target, size_bytes);
+	else
+		ash_session_open_target(s, target->pool ?: only_pool(s), 0, size_bytes);
+}
+
+void ash_target_fill(struct ash_session *s, ash_source_fn *read, void *source)
+{
+	struct ash_pump *pump;
+
+	if (!ash_session_ok(s))
+		return;
+	pump = ash_pump_new(s->side[ASH_SIDE_TARGET].open, s->env);
+	s->err = read(source, &s->meter, ash_pump_write, pump);
+	s->err = ash_pump_finish(pump, &s->err);
+	s->incomplete |= s->meter.progress.unreadable_bytes != 0;
+	ash_session_close_target(s);
+}
+
+void ash_target_publish(struct ash_session *s, const struct ash_transfer_target *target,
+			const struct ash_stream *snapshot)
+{
+	check_complete(s, target);
+	if (target->replace)
+		ash_session_publish_onto(s, s->replaced.id, s->side[ASH_SIDE_REPLACED].id,
+					 snapshot);
+	else
+		ash_session_publish(s, target->volume, snapshot ? &snapshot->names : NULL);
+}

@@ -11,10 +11,10 @@
 
 #include "common/base/log.h"
 #include "common/base/uuid.h"
+#include "common/io/host/daemon.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/host/hypervisor.h"
 #include "common/io/host/kernel_tag.h"
-#include "common/io/host/daemon.h"
 #include "common/io/host/memory.h"
 #include "common/io/host/notify.h"
 #include "common/io/host/state_file.h"

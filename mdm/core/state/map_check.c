@@ -15,6 +15,21 @@ static uint8_t *pack(const Pb__Map *map, size_t *ret_bytes)
 	return data;
 }
 
+/* A delta can have rows of a migration table without its pool, so only the state tells them apart.
+ */
+static void hide_tables(const struct mdm_state *st, Pb__Map *map)
+{
+	size_t kept = 0;
+
+	mdm_tables_hide(map);
+	for (size_t i = 0; i < map->n_rows; i++)
+		if (mdm_pool(st, map->rows[i]->pool)->table)
+			ash_pb_free(map->rows[i]);
+		else
+			map->rows[kept++] = map->rows[i];
+	map->n_rows = kept;
+}
+
 bool mdm_map_is_exact(const struct mdm_state *st, enum mdm_audience audience, uint64_t id,
 		      uint64_t have, const Pb__Map *packed)
 {
@@ -23,7 +38,7 @@ bool mdm_map_is_exact(const struct mdm_state *st, enum mdm_audience audience, ui
 	size_t a_bytes, b_bytes;
 
 	if (audience == MDM_FOR_ADMIN)
-		mdm_tables_hide(expected);
+		hide_tables(st, expected);
 	/* An SDC gets them pool by pool. */
 	mdm_objects_sort(
 		&(struct mdm_objects){.obj = (void **)sent->devices, .count = sent->n_devices});

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import signal
+import subprocess
 
 import nbd
 import pytest
@@ -77,6 +78,7 @@ def test_only_growth_counts_towards_the_provisioning_limit(c):
 @pytest.mark.ci
 def test_a_write_during_the_transfer_is_kept(c):
     add_volume(c)
+    assert piped(c, NEW, "volume", "import", "v@999999", "-", "--size", len(NEW), "--replace").returncode == 1
     with half_imported(c, "v", NEW, "--replace") as (_, finish):
         write(c, "v", (0, b"w" * MIB))
         code, errors = finish()
@@ -154,6 +156,52 @@ def test_a_secure_cluster_that_loses_an_sds_and_its_leader(make_cluster, tmp_pat
     wait_merged(c)
     assert_contents(c, {"v": data, "twin": data})
     wait_space(c, "pool", "pool1", used=16)
+
+
+@pytest.mark.full
+def test_a_publication_keeps_its_scsi_identifier(make_cluster, tmp_path):
+    c = make_cluster("--mdm", "1", "--targets", "1", *SMALL)
+    host = "iqn.2026-01.test:host"
+    add_volume(c)
+    c.ashlar("target", "publish", "v", "--protocol", "iscsi", "--initiator", host)
+
+    def identify_and_read():
+        wait_until("the target", 30, lambda: c.ashlar("target", "show", "v")["state"] == "served")
+        url = c.ashlar("target", "show", "v")["urls"][0]
+        portal, target, lun = url.split("/")[2:]
+        qemu_img("convert", "--image-opts", f"driver=iscsi,transport=tcp,portal={portal},target={target},lun={lun},"
+                 f"initiator-name={host}", tmp_path / "read")
+        page = subprocess.check_output(["iscsi-inq", "-i", host, "-e", "1", "-c", "131", url], timeout=60)
+        return page, (tmp_path / "read").read_bytes()
+    identifier, data = identify_and_read()
+    assert b"NAA" in identifier and data == OLD
+    assert b"`ashlar target suspend v`" in replace(c, NEW).stderr
+    c.ashlar("target", "suspend", "v")
+    assert replace(c, NEW).returncode == 0
+    c.ashlar("target", "resume", "v")
+    assert identify_and_read() == (identifier, NEW)
+
+
+@pytest.mark.full
+def test_the_leader_dies_at_any_step(make_cluster, tmp_path):
+    c = make_cluster(*SMALL)
+    add_volume(c)
+    for seed, delay in enumerate((0.02, 0.05, 0.1, 0.2, 0.3, 0.5)):
+        write(c, "v", (0, OLD))
+        data, leader = sparse_disk(tmp_path / "disk", seed=seed), wait_until("a leader", 30, c.leader)
+        pid = c.data()["nodes"][leader]["pid"]
+        with subprocess.Popen(["ashlar", "volume", "import", "v", tmp_path / "disk", "--replace"], env=c.env,
+                              stderr=subprocess.PIPE) as running:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                running.wait(delay)
+            os.kill(pid, signal.SIGKILL)
+            assert running.wait(120) == 0, running.stderr.read()
+        c.control("kill", leader)
+        c.control("start", leader)
+        wait_until("all MDMs", 60, lambda: c.status()["health"] == "ok")
+        assert_contents(c, {"v": data})
+    assert leftovers(c) == ["v"]
+    wait_space(c, "pool", "pool1", used=4)
 
 
 @pytest.mark.full

@@ -24,7 +24,7 @@ if(ASHLAR_TESTS)
 endif()
 
 install(FILES deploy/bash-completion/ashlar DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
-install(FILES README.md CONTRIBUTING.md SECURITY.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
+install(FILES README.md CONTRIBUTING.md SECURITY.md LICENSE LICENSE.GPL-2.0 DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs FILES_MATCHING PATTERN "*.md" PATTERN "*.ini" PATTERN "*.xml" PATTERN "*.svg" PATTERN "*.png")
 install(FILES deploy/multipath/ashlar.conf DESTINATION ${CMAKE_INSTALL_DOCDIR}/multipath)
 install(FILES deploy/systemd/ashlar-sysusers.conf DESTINATION lib/sysusers.d RENAME ashlar.conf)

@@ -46,7 +46,7 @@ def tarball(release: Release, output: pathlib.Path) -> pathlib.Path:
             shutil.copy(TOP / extra, root / extra)
     for program in root.glob("usr/*bin/*"):
         (root / "bin" / program.name).symlink_to(".." / program.relative_to(root))
-    for document in ("README.md", "LICENSE", "LIBRARIES", "docs"):
+    for document in ("README.md", "LICENSE", "LICENSE.GPL-2.0", "LIBRARIES", "docs"):
         (root / document).symlink_to(f"{DOCS}/{document}")
     normalize_modes(root)
     file = output / f"{name}.tar.gz"

@@ -28,6 +28,14 @@ jobs:
         with:
           fetch-depth: 0 # the upgrade tests build the releases from history
           persist-credentials: false
+      - name: Cache the release builds and the linter's passes
+        uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/ashlar/release-*
+            ~/.cache/ashlar/clang-tidy
+          key: ashlar-${{ hashFiles('tests/compat/build-release') }}-${{ github.sha }}
+          restore-keys: ashlar-${{ hashFiles('tests/compat/build-release') }}-
       - name: Build and test
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -94,7 +94,10 @@ def fixture_manual(rack):
 
 
 def test_hardware_changes(m):
-    m.follow("Reinstalling a server")
+    before, after = section("Reinstalling a server").split("Reinstall the operating system")
+    m.run_blocks(before)
+    m.run(4, "rm -r /var/lib/ashlar/sds")
+    m.run_blocks(after)
     m.verify()
     os.truncate(m.path(2, "disks/nvme-A"), 2048 * MIB)
     m.follow("Growing a disk")

@@ -66,7 +66,7 @@ class DevCluster(Cluster):
 
         def are_fresh():
             up = {each["id"] for each in self.ashlar("device", "list")["devices"] if each["state"] == "up"}
-            leader = Connection(self, self.exports.get("ASHLAR_CREDENTIALS"), source="")
+            leader = Connection(self, self.env["ASHLAR_CREDENTIALS"] if self.data()["secure"] else None, source="")
             reports = leader.call(query={"what": "status"}).query.devices
             return up <= {each.device for each in reports if each.sampled_ns > began}
         wait_until("a fresh report of every device", 20, are_fresh)

@@ -16,7 +16,7 @@ START_SECONDS = 120
 
 @contextlib.contextmanager
 def listener() -> Iterator[socket.socket]:
-    """A socket for $NOTIFY_SOCKET. It has a short path, because an abstract address is not valid in other namespaces."""
+    """A socket for $NOTIFY_SOCKET. It has a short path, because an abstract address is invalid in other namespaces."""
     with tempfile.TemporaryDirectory(prefix="ashlar-", dir="/tmp") as directory:
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
             notify.bind(os.path.join(directory, "notify"))

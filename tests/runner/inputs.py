@@ -44,6 +44,9 @@ class Inputs:
         self.is_known, self.hashes = not git.returncode, dict[str, str]()
         self.common: dict[str, str] = {}  # digests, by pattern of UNUSED
         programs = glob.glob(f"{build}/bin/*") + glob.glob(f"{build}/sdc/lib/*.so*")
+        if other := os.environ.get("ASHLAR_BIN"):
+            programs += map(os.path.realpath, glob.glob(f"{glob.escape(other)}/*"))
+        self.settings = sorted(item for item in os.environ.items() if item[0].startswith(("ASHLAR_", "PYTEST_ADDOPTS")))
         for path in sorted({*os.fsdecode(git.stdout).split("\0"), *programs}):
             try:
                 info = os.lstat(path)
@@ -53,10 +56,10 @@ class Inputs:
                 continue  # deleted
 
     def of_files(self, paths: Iterable[str], *more: object) -> str:
-        """A digest of these files and folders, and of `more`."""
+        """A digest of these files and folders, of the settings in the environment, and of `more`."""
         folders = tuple(os.path.join(path, "") for path in paths)
         used = [item for item in self.hashes.items() if f"{item[0]}/".startswith(folders)]
-        return hashlib.sha256(json.dumps([used, more]).encode()).hexdigest()
+        return hashlib.sha256(json.dumps([used, self.settings, more]).encode()).hexdigest()
 
     def of_script(self, path: str, reads: Iterable[str], *more: object) -> str:
         """A digest for a test file or a script, which also uses the files and folders in `reads`."""

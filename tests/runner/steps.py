@@ -66,7 +66,7 @@ class Steps:
             if unit.inputs == digest(before, name, unit) and not (self.no_skips and unit.results.skipped)}
         passes.store(self.log.with_suffix(".passes"), self.passes)
         if kept:
-            print(f"{self.log.stem}: {results.total(kept).passed} tests have passed on their present inputs", flush=True)
+            print(f"{self.log.stem}: {results.total(kept).passed} tests passed on their present inputs", flush=True)
         units, are_whole = run(sorted(kept))
         self.results.add(results.total(kept | units))
         after = Inputs(self.programs)
@@ -145,21 +145,21 @@ class Steps:
                 return {}, True
             argv = [*ctest, "--output-on-failure", *whole_output, "-j", str(len(os.sched_getaffinity(0))),
                     *(("-I", f"0,0,0,{','.join(left)}") if kept else selection)]
-            return self.with_report("ctest", argv, "--output-junit", bool(kept))[0], True
+            units, _ = self.with_report("ctest", argv, "--output-junit", bool(kept))
+            return units, "ctest" not in units  # a failure that names no test
         self.resumable(" ".join((*ctest, *selection)),
                        lambda inputs, name, _: name in tests and inputs.of_ctest(tests[name]), run)
 
     def pytest(self, *selection, env=None, program=(PYTHON, "-u", "-m", "pytest")):
         argv = [*program, *selection, "-q", "-rfEs", "--tb=short", "--durations=5", f"--maxfail={MAX_FAILURES}",
                 "-o", "junit_logging=system-out", "-o", "console_output_style=count"]
-        settings = sorted(item for item in os.environ.items() if item[0].startswith(("ASHLAR_", "PYTEST_ADDOPTS")))
 
         def run(kept):
             units, status = self.with_report("pytest", argv, "--junitxml", bool(kept),
                                              {**(env or {}), "ASHLAR_TEST_PASSED": json.dumps(kept)})
-            return units, status in (0, 1) and len(results.total(units).failed) < MAX_FAILURES
+            return units, status in (0, 1) and "pytest" not in units and len(results.total(units).failed) < MAX_FAILURES
         self.resumable(" ".join((*program, *selection)),
-                       lambda inputs, name, unit: inputs.of_script(name, unit.reads, settings), run)
+                       lambda inputs, name, unit: inputs.of_script(name, unit.reads), run)
 
     @contextlib.contextmanager
     def sanitizer_reports(self):

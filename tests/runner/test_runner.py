@@ -221,6 +221,24 @@ def test_a_doubtful_pass_is_repeated(project, rest):
         assert project.resume(stage, no_skips=True)[0] == ["first"]
 
 
+def test_resume_repeats_a_failure_that_names_no_test(project):
+    project.write("tests/system/test_x.py", "import atexit, os\ndef test_x(): atexit.register(os._exit, 1)")
+    for _ in range(2):
+        assert str(project.resume(lambda steps: steps.pytest())[1]) == "1 passed, 1 failed, 0 skipped"
+
+
+def test_a_pass_is_bound_to_the_selected_build(project, monkeypatch):
+    def repeated():
+        return project.resume(lambda steps: (steps.command("sh", "-c", "echo soak >>logs/ran"), steps.pytest()))[0]
+    project.add("daemons")
+    repeated()
+    monkeypatch.setenv("ASHLAR_BIN", os.path.abspath("build/other"))
+    for version in "12":
+        project.write("build/other/ashlar-sds", version)
+        assert repeated() == ["soak", "daemons"]
+    assert repeated() == []
+
+
 def test_resume_repeats_only_the_readers_of_a_page(project):
     for page in "abcd":
         project.write(f"docs/{page}.md", "good")

@@ -35,6 +35,9 @@ const struct cli_opt cli_image_import_opts[] = {
 	{CLI_NAME_OPT("pool", "storage pool of a new volume (default: the only one)")},
 	{CLI_DOMAIN("domain of the pool")},
 	{CLI_REPLACE},
+	{.name = "skip-unreadable",
+	 .type = CLI_FLAG,
+	 .help = "accept an incomplete image for --replace"},
 	{0},
 };
 
@@ -155,7 +158,7 @@ static struct ash_error export_file(struct cli_transfer *t, const char *path, co
 				      "export to - and redirect the output",
 				      path);
 	snprintf(partial, sizeof(partial), "%.*s.partial-XXXXXX", PATH_MAX, path);
-	snprintf(flagged, sizeof(flagged), "%.*s.incomplete", PATH_MAX, path);
+	snprintf(flagged, sizeof(flagged), "%.*s" ASH_INCOMPLETE_EXTENSION, PATH_MAX, path);
 	image.fd = mkostemp(partial, O_CLOEXEC);
 	if (image.fd < 0)
 		return cannot_create(path, errno);

@@ -15,6 +15,7 @@ struct import {
 	const struct ash_transfer_target *target;
 	struct ash_transfer_result *result;
 	struct ash_raw file; /* unused for RBD */
+	struct ash_image_files read_by_qemu;
 };
 
 static bool equals(const char *a, const char *b)
@@ -36,10 +37,14 @@ static struct ash_error transfer(struct import *im, ash_source_fn *read, void *s
 				      "grow the volume with `ashlar volume resize`",
 				      size_bytes);
 	ash_session_begin(&s, im->env, "import");
+	s.incomplete = im->image->fd >= 0 &&
+		       equals(strrchr(im->image->name ?: "", '.'), ASH_INCOMPLETE_EXTENSION);
 	ash_target_open(&s, im->target, roundup(size_bytes, ASH_STREAM_DATA_MAX));
 	ash_target_fill(&s, read, source);
 	if (ash_session_ok(&s) && im->image->fd >= 0)
 		s.err = ash_raw_check_idle(&im->file);
+	if (ash_session_ok(&s))
+		s.err = ash_image_files_check_unchanged(&im->read_by_qemu);
 	ash_target_publish(&s, im->target, NULL);
 	if (ash_session_ok(&s)) {
 		*im->result = ash_session_result(&s, "");
@@ -86,7 +91,7 @@ static struct ash_error import_container(struct import *im, const struct ash_sig
 				      "the image is truncated: it has %" PRIu64 " of %" PRIu64
 				      " bytes",
 				      im->file.size_bytes, found->min_bytes);
-	err = ash_qemu_check(im->env, driver, name, im->image->follow_files);
+	err = ash_qemu_check(im->env, driver, name, im->image->follow_files, &im->read_by_qemu);
 	return ash_failed(&err) ? err : import_through_qemu(im, driver, name);
 }
 
@@ -148,6 +153,7 @@ struct ash_error ash_transfer_import_image(const struct ash_transfer_env *env,
 	err = ash_raw_open(&im.file, image->fd, env);
 	if (!ash_failed(&err))
 		err = import_file(&im);
+	ash_image_files_done(&im.read_by_qemu);
 	ash_stream_fd_done(&im.file.in);
 	return err;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Disk images through QEMU's tools, so that no foreign format is parsed in this process.
+ * Disk images through QEMU's tools, so that no foreign data is decoded in this process.
  *
  * @driver is QEMU's name of a format. @name is an RBD image, or a path that starts with "/" or
  * "./", which QEMU cannot take for an option or a protocol.
@@ -9,6 +9,7 @@
 #define ASHLAR_SDC_TRANSFER_QEMU_H
 
 #include "sdc/transfer/child.h"
+#include "sdc/transfer/image_files.h"
 #include "sdc/transfer/pump.h"
 
 /* ---------------------------------------------------------------- qemu_img.c */
@@ -17,7 +18,7 @@
 char *ash_qemu_name(const char *path);
 /* Refuses an image that is damaged, encrypted or in use; without @follow, also an overlay. */
 struct ash_error ash_qemu_check(const struct ash_transfer_env *env, const char *driver,
-				const char *name, bool follow);
+				const char *name, bool follow, struct ash_image_files *files);
 struct ash_error ash_qemu_create(const struct ash_transfer_env *env, const char *driver,
 				 const char *name, uint64_t size_bytes);
 /* The error for a tool that has ended with @code. @what starts the message. */

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "common/base/clean.h"
@@ -11,6 +12,8 @@
 /* Exit codes of `qemu-img check` that do not mean damage. */
 #define CHECK_ONLY_LEAKS 3
 #define CHECK_UNSUPPORTED 63
+
+#define SECTOR_BYTES 512
 
 char *ash_qemu_name(const char *path)
 {
@@ -54,31 +57,53 @@ static const char *text_of(const json_t *object, const char *key)
 	return json_string_value(json_object_get(object, key)) ?: "";
 }
 
-/* QEMU would read the missing end as zeros. */
-static struct ash_error check_flat_extents(const json_t *extents)
+static json_int_t number_of(const json_t *object, const char *key)
 {
-	for (size_t i = 0; i < json_array_size(extents); i++) {
-		const json_t *extent = json_array_get(extents, i);
-		const char *type = text_of(extent, "format"), *path = text_of(extent, "filename");
-		json_int_t bytes = json_integer_value(json_object_get(extent, "virtual-size"));
-		struct stat st;
+	return json_integer_value(json_object_get(object, key));
+}
 
-		if ((!strcmp(type, "FLAT") || !strcmp(type, "VMFS")) && !stat(path, &st) &&
-		    S_ISREG(st.st_mode) && st.st_size < bytes)
-			return ash_error_make(ASH_E_STATE,
-					      "the extent %.200s is truncated: it has %lld of %lld "
-					      "bytes",
-					      path, (long long)st.st_size, bytes);
+/* A qcow2 data file has each cluster at its offset in the disk, and may end after the last one. */
+static struct ash_error check_data_file(const struct ash_transfer_env *env, const char *name,
+					const char *path, json_int_t disk_bytes,
+					struct ash_image_files *files)
+{
+	char start[48];
+	const char *argv[] = {"qemu-img", "map", "--output=json", start, "-f", "qcow2", "--",
+			      name,	  NULL};
+	ash_auto_free char *output = NULL;
+	json_auto_t *ranges = NULL;
+	json_int_t end = 0;
+	struct ash_error err;
+	struct stat st;
+
+	if (stat(path, &st) || !S_ISREG(st.st_mode) || st.st_size >= disk_bytes)
+		return ash_image_files_add(files, path, 0);
+	snprintf(start, sizeof(start), "--start-offset=%lld",
+		 (long long)(st.st_size - st.st_size % SECTOR_BYTES));
+	err = run(env, argv, "cannot map the image", &output);
+	if (ash_failed(&err))
+		return err;
+	ranges = json_loads(output, 0, NULL);
+	if (!json_is_array(ranges))
+		return ash_error_make(ASH_E_STATE, "the output of `qemu-img map` is malformed");
+	for (size_t i = 0; i < json_array_size(ranges); i++) {
+		const json_t *range = json_array_get(ranges, i);
+
+		if (json_is_true(json_object_get(range, "data")) && !number_of(range, "depth"))
+			end = MAX(end, number_of(range, "start") + number_of(range, "length"));
 	}
-	return ash_error_ok();
+	return ash_image_files_add(files, path, (uint64_t)end);
 }
 
 static struct ash_error check_one(const struct ash_transfer_env *env, const json_t *info,
-				  const char *name)
+				  const char *name, struct ash_image_files *files)
 {
 	const json_t *details = json_object_get(json_object_get(info, "format-specific"), "data");
 	const char *argv[] = {"qemu-img", "check", "-f", text_of(info, "format"), "--", name, NULL};
-	struct ash_error err = check_flat_extents(json_object_get(details, "extents"));
+	json_int_t disk_bytes = number_of(info, "virtual-size");
+	struct ash_error err =
+		ash_image_files_inspect(files, name, text_of(info, "format"), (uint64_t)disk_bytes,
+					json_object_get(details, "extents"));
 	char failure[200];
 
 	snprintf(failure, sizeof(failure), "QEMU reports %.150s as damaged", name);
@@ -87,11 +112,17 @@ static struct ash_error check_one(const struct ash_transfer_env *env, const json
 				      "%.200s is encrypted; decrypt it with qemu-img first", name);
 	if (json_is_true(json_object_get(details, "corrupt")))
 		return ash_error_make(ASH_E_STATE, "%s: it is marked as corrupt", failure);
+	if (json_is_true(json_object_get(info, "dirty-flag")))
+		snprintf(failure, sizeof(failure),
+			 "%.100s was not closed cleanly; repair it with `qemu-img check -r all`",
+			 name);
+	if (!ash_failed(&err) && *text_of(details, "data-file"))
+		err = check_data_file(env, name, text_of(details, "data-file"), disk_bytes, files);
 	return ash_failed(&err) ? err : run(env, argv, failure, NULL);
 }
 
 struct ash_error ash_qemu_check(const struct ash_transfer_env *env, const char *driver,
-				const char *name, bool follow)
+				const char *name, bool follow, struct ash_image_files *files)
 {
 	const char *argv[] = {"qemu-img", "info", "--output=json",
 			      "-f",	  driver, follow ? "--backing-chain" : "--",
@@ -113,11 +144,11 @@ struct ash_error ash_qemu_check(const struct ash_transfer_env *env, const char *
 		return ash_error_make(ASH_E_DENIED,
 				      "the image has a backing file, which could be any file of "
 				      "this host; if you trust the image, add --follow-files");
-	err = check_one(env, top, name);
+	err = check_one(env, top, name, files);
 	for (size_t i = 1; i < json_array_size(info) && !ash_failed(&err); i++) {
 		const json_t *backing = json_array_get(info, i);
 
-		err = check_one(env, backing, text_of(backing, "filename"));
+		err = check_one(env, backing, text_of(backing, "filename"), files);
 	}
 	return err;
 }

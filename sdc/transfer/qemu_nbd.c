@@ -224,6 +224,20 @@ static int connect_privately(int listener, int client)
 	return status;
 }
 
+/* Unless it knows a VHD's creator, QEMU takes the size from the geometry, which is rounded down. */
+static char *vhd_options(const char *name)
+{
+	static const char start[] = "driver=vpc,force_size_calc=current_size,file.filename=";
+	char *options = ash_xcalloc(1, sizeof(start) + 2 * strlen(name));
+
+	for (char *at = stpcpy(options, start); *name; name++) {
+		if (*name == ',')
+			*at++ = ',';
+		*at++ = *name;
+	}
+	return options;
+}
+
 static struct ash_error start_server(struct ash_qemu *q, const char *driver, const char *name,
 				     int client)
 {
@@ -231,13 +245,15 @@ static struct ash_error start_server(struct ash_qemu *q, const char *driver, con
 	static const char script[] = "export LISTEN_PID=$$ LISTEN_FDS=1; exec qemu-nbd \"$@\"";
 	const char *mode = q->writable ? "--cache=writeback" : "--read-only";
 	const char *argv[] = {"/bin/sh", "-c", script, "sh", mode, "-f", driver, name, NULL};
+	ash_auto_free char *vhd = !strcmp(driver, "vpc") ? vhd_options(name) : NULL;
+	const char *vhd_argv[] = {"/bin/sh", "-c", script, "sh", mode, "--image-opts", vhd, NULL};
 	ash_auto_close int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	int status = connect_privately(listener, client);
 
 	if (status)
 		return ash_error_make(ASH_E_STATE, "cannot create a socket in /tmp: %s",
 				      strerror(-status));
-	return ash_child_start(&q->server, argv, listener);
+	return ash_child_start(&q->server, vhd ? vhd_argv : argv, listener);
 }
 
 /* Takes @client. */

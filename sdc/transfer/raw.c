@@ -42,6 +42,17 @@ struct ash_error ash_raw_open(struct ash_raw *raw, int fd, const struct ash_tran
 	return got ? ash_raw_check_idle(raw) : ash_error_make(ASH_E_STATE, "the source is empty");
 }
 
+struct ash_error ash_file_check_unchanged(const char *name, const struct stat *then,
+					  const struct stat *now)
+{
+	if (now->st_size == then->st_size && now->st_mtim.tv_sec == then->st_mtim.tv_sec &&
+	    now->st_mtim.tv_nsec == then->st_mtim.tv_nsec)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_IN_USE,
+		"%.200s changed while it was read; stop what writes to it, and start again", name);
+}
+
 struct ash_error ash_raw_check_idle(const struct ash_raw *raw)
 {
 	struct flock lock = {.l_type = F_WRLCK, .l_start = QEMU_WRITE_LOCK_AT, .l_len = 1};
@@ -52,11 +63,8 @@ struct ash_error ash_raw_check_idle(const struct ash_raw *raw)
 	    lock.l_len)
 		return ash_error_make(ASH_E_IN_USE,
 				      "QEMU has the source open for writing; stop the guest first");
-	if (S_ISREG(then->st_mode) && !fstat(raw->in.fd, &now) &&
-	    (now.st_size != then->st_size || now.st_mtim.tv_sec != then->st_mtim.tv_sec ||
-	     now.st_mtim.tv_nsec != then->st_mtim.tv_nsec))
-		return ash_error_make(ASH_E_IN_USE, "the source changed while it was read; stop "
-						    "what writes to it, and start again");
+	if (S_ISREG(then->st_mode) && !fstat(raw->in.fd, &now))
+		return ash_file_check_unchanged("the source", then, &now);
 	return ash_error_ok();
 }
 

@@ -24,5 +24,8 @@ struct ash_error ash_raw_open(struct ash_raw *raw, int fd, const struct ash_tran
 ash_source_fn ash_raw_read;
 /* Fails if a guest has the file open for writing, or it has changed since it was opened. */
 struct ash_error ash_raw_check_idle(const struct ash_raw *raw);
+/* Compares two states of the regular file that the message calls @name. */
+struct ash_error ash_file_check_unchanged(const char *name, const struct stat *then,
+					  const struct stat *now);
 
 #endif

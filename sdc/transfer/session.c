@@ -341,7 +341,7 @@ static void open_source(struct ash_session *s, enum ash_side side, const char *n
 	struct ash_session_volume *v = &s->side[side];
 	const Pb__Volume *source, *snapshot;
 	uint64_t id;
-	bool pristine;
+	bool pristine, damaged;
 
 	if (ash_session_find(s, name))
 		connect_client(s);
@@ -350,12 +350,15 @@ static void open_source(struct ash_session *s, enum ash_side side, const char *n
 		return;
 	id = source->id;
 	pristine = ash_is_pristine(source);
+	damaged = source->damaged_version != 0;
 	snapshot_temporarily(s, side, id);
 	snapshot = map_and_open(s, side);
 	if (!snapshot)
 		return;
 	if (!pristine) {
 		ash_content_id(s->map, snapshot, v->content_id);
+		if (damaged)
+			ash_content_mark_incomplete(v->content_id, 0);
 		name_contents(v, name, snapshot);
 		return;
 	}

@@ -19,6 +19,7 @@
 #define CONVERT "convert it to qcow2 with qemu-img first"
 #define EXTRACT "extract its disks first"
 #define DESCRIPTOR "import its descriptor, the small .vmdk file, instead"
+#define DOWNLOAD "download the disk itself"
 #define RBD_EXPORT "import rbd:POOL/IMAGE, or the output of a plain `rbd export`, instead"
 
 static uint64_t big_endian(const uint8_t *at, size_t bytes)
@@ -100,6 +101,10 @@ static const struct {
 	{MAGIC(0, "PK\3\4"), OTHER("a ZIP archive", EXTRACT)},
 	{MAGIC(0, "7z\xbc\xaf\x27\x1c"), OTHER("a 7-Zip archive", EXTRACT)},
 	{MAGIC(0, "VMA\0"), OTHER("a Proxmox VE backup", EXTRACT)},
+	{MAGIC(0, "<?xml "), OTHER("an OVF or other XML file", "import the disk's own file")},
+	{MAGIC(0, "<!DOCTYPE "), OTHER("a web page", DOWNLOAD)},
+	{MAGIC(0, "<!doctype "), OTHER("a web page", DOWNLOAD)},
+	{MAGIC(0, "<html"), OTHER("a web page", DOWNLOAD)},
 	{MAGIC(257, "ustar"), OTHER("an OVA or tar archive", EXTRACT)},
 };
 

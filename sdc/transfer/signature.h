@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #define ASH_SIGNATURE_BYTES 512
+#define ASH_INCOMPLETE_EXTENSION ".incomplete" /* of an exported image that lacks data */
 
 /**
  * struct ash_signature - what a header says. All strings are static.

@@ -3,6 +3,7 @@
 import gzip
 import os
 import re
+import shutil
 import struct
 import subprocess
 import sys
@@ -117,6 +118,86 @@ def test_truncated_images_are_refused(c, tmp_path, name, made):
     assert leftovers(c) == []
 
 
+def patch_vhd(path, changes):
+    """Changes the footer, and its copy at the start of a dynamic image."""
+    contents = path.read_bytes()
+    footer = bytearray(contents[-512:])
+    for offset, data in (changes | {64: bytes(4)}).items():
+        footer[offset:offset + len(data)] = data
+    struct.pack_into(">I", footer, 64, ~sum(footer) & 0xffffffff)
+    path.write_bytes(contents.replace(contents[-512:], footer))
+
+
+def overlay(base, driver):
+    qemu_img("create", "-f", "qcow2", "-b", base, "-F", driver, base.with_name("top.qcow2"))
+    return base.with_name("top.qcow2")
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("subformat", ["fixed", "dynamic"])
+def test_a_vhd_keeps_the_sectors_beyond_its_geometry(c, tmp_path, subformat):
+    image, data = make_image(tmp_path, "a,b:c.vhd", "-o", f"subformat={subformat},force_size=on")
+    patch_vhd(image, {28: b"wa\0\0", 56: struct.pack(">HBB", 240, 4, 17)})  # the creator is Azure
+    c.ashlar("volume", "import", "v", image)
+    assert_contents(c, {"v": data})
+
+
+@pytest.mark.ci
+def test_every_extent_of_a_descriptor_is_read(c, tmp_path):
+    data, image = sparse_disk(tmp_path / "disk"), tmp_path / "a.vmdk"
+
+    def starting_with(extent):
+        image.write_text('# Disk DescriptorFile\nversion=1\nCID=1\nparentCID=ffffffff\ncreateType="monolithicFlat"\n'
+                         f'{extent}\r\nRW 2048 FLAT "disk" 0\n')
+        return "volume", "import", "v", image, *FOLLOW
+    assert "skips extents" in refused(c, *starting_with("RW 2048 ZERO"))
+    assert "skips extents" in refused(c, *starting_with('RDONLY 2048 FLAT "disk" 0'))
+    assert "truncated" in refused(c, *starting_with('RW 14336 FLAT "disk" 2049'))
+    c.ashlar(*starting_with('RW 14336 FLAT "disk" 2048'))
+    assert_contents(c, {"v": data[MIB:] + data[:MIB]})
+
+
+@pytest.mark.ci
+def test_named_files_are_checked_like_the_image(c, tmp_path):
+    base, _ = make_image(tmp_path, "a.vdi")
+    os.truncate(base, 2 * MIB)
+    assert "a.vdi is truncated" in refused(c, "volume", "import", "v", overlay(base, "vdi"), *FOLLOW)
+    base, _ = make_image(tmp_path, "a.vhd")
+    patch_vhd(base, {63: b"\4"})
+    assert "differencing" in refused(c, "volume", "import", "v", overlay(base, "vpc"), *FOLLOW)
+    image, data = make_image(tmp_path, "a.qcow2", "-o", f"data_file={tmp_path}/data")
+    qemu_img("resize", image, "9M")
+    os.truncate(tmp_path / "data", len(data))  # the rest is unallocated
+    c.ashlar("volume", "import", "whole", image, *FOLLOW)
+    assert_contents(c, {"whole": data + bytes(MIB)})
+    os.truncate(tmp_path / "data", len(data) - 1)
+    assert "data is truncated" in refused(c, "volume", "import", "v", image, *FOLLOW)
+
+
+@pytest.mark.ci
+def test_a_named_file_that_changes_is_refused(c, tmp_path, monkeypatch):
+    flat, _ = make_image(tmp_path, "a.vmdk", "-o", "subformat=monolithicFlat")
+    external, _ = make_image(tmp_path, "a.qcow2", "-o", f"data_file={tmp_path}/data")
+    monkeypatch.setitem(c.env, "PATH", f"{tmp_path}:{c.env['PATH']}")
+    wrapper = tmp_path / "qemu-nbd"  # writes to the file once the import has begun
+    for image, named in ((flat, "a-flat.vmdk"), (external, "data"), (overlay(tmp_path / "disk", "raw"), "disk")):
+        wrapper.write_text(f'#!/bin/sh\necho 1<>{tmp_path / named}\nexec {shutil.which("qemu-nbd")} "$@"\n')
+        wrapper.chmod(0o755)
+        assert f"{named} changed" in refused(c, "volume", "import", "v", image, *FOLLOW)
+    assert leftovers(c) == []
+
+
+@pytest.mark.ci
+def test_the_disk_of_a_crashed_guest_imports_after_the_advised_repair(c, tmp_path):
+    image = tmp_path / "a.qcow2"
+    qemu_img("create", "-f", "qcow2", "-o", "lazy_refcounts=on", image, "1M")
+    subprocess.run(["qemu-io", "-t", "writethrough", "-c", "write -P 97 0 1M", "-c", "sigraise 9", image], timeout=60,
+                   check=False)
+    qemu_img(*re.search("`qemu-img (.*)`", refused(c, "volume", "import", "v", image))[1].split(), image)
+    c.ashlar("volume", "import", "v", image)
+    assert_contents(c, {"v": b"a" * MIB})
+
+
 @pytest.mark.ci
 def test_damaged_images_are_refused_with_the_cause(c, tmp_path):
     image, _ = make_image(tmp_path, "a.qcow2")
@@ -142,7 +223,8 @@ def test_a_container_is_never_taken_for_the_disk(c, tmp_path):
     image, data = make_image(tmp_path, "a.qcow2")
     image = image.rename(tmp_path / "a.img")
     assert "--format qcow2" in refused(c, "volume", "import", "v", image)
-    for fed, cause in ((image.read_bytes(), b"cannot be piped"), (gzip.compress(data, 1), b"decompress")):
+    for fed, cause in ((image.read_bytes(), b"cannot be piped"), (gzip.compress(data, 1), b"decompress"),
+                       (b"<!DOCTYPE html>Not found", b"web page"), (b'<?xml version="1.0"?><Envelope/>', b"OVF")):
         assert cause in piped(c, fed, "volume", "import", "v", "-", "--size", len(fed)).stderr
     c.ashlar("volume", "import", "verbatim", image, "--format", "raw")
     assert_contents(c, {"verbatim": image.read_bytes().ljust(2 * MIB, b"\0")})

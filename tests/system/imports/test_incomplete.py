@@ -4,10 +4,11 @@ import os
 
 import pytest
 
-from lib.images import SMALL, piped
+from lib.images import SMALL, half_imported, piped
 from lib.replication import write
 from lib.rot import places, rot
 from lib.snapshots import MIB, assert_contents, refused
+from lib.wait import wait_until
 
 SKIP = "--skip-unreadable"
 LOST = MIB + 8192
@@ -58,12 +59,15 @@ def test_a_skipped_block_is_reported_by_everything_that_builds_on_it(make_cluste
     assert "incomplete" in refused(c, "snapshot", "import", "of-r1", increment, "--name", "x")
     c.ashlar("volume", "clone", "r1", "clone")
     c.ashlar("volume", "copy", "copy", "copy2")
-    derived = ["r", "r1", "r2", "q", "q1", "of-r1", "of-r", "r-s", "clone", "copy", "copy2"]
+    c.ashlar("volume", "import", "image", tmp_path / "image.incomplete")
+    c.ashlar("volume", "import", "image", tmp_path / "image.incomplete", "--replace", SKIP)
+    derived = ["image", "r", "r1", "r2", "q", "q1", "of-r1", "of-r", "r-s", "clone", "copy", "copy2"]
     assert flagged(c, "v", "s1", "s2", "q0", *derived) == derived
     assert {message.split('"')[1] for message in c.messages("VOLUME_INCOMPLETE")} >= {"r", "q", "copy"}
 
     back = export(c, tmp_path / "back", "r2", "--from", "r1")
     for command in (("snapshot", "import", "v", full, "--name", "x", "--replace"), ("volume", "export", "r", "-"),
+                    ("volume", "import", "v", tmp_path / "image.incomplete", "--replace"),
                     ("snapshot", "import", "v", back, "--name", "x"), ("volume", "copy", "r", "v", "--replace")):
         assert "incomplete" in refused(c, *command)
     assert_contents(c, {"v": data, "r": lossy, "q": lossy})
@@ -73,3 +77,23 @@ def test_a_skipped_block_is_reported_by_everything_that_builds_on_it(make_cluste
     c.ashlar("volume", "copy", "v", "r", "--replace")
     c.ashlar("snapshot", "revert", "q0", "--volume", "q", "--force")
     assert flagged(c, "copy", "r", "q", "r1") == ["r1"]
+
+
+@pytest.mark.full
+def test_a_data_loss_waits_for_imports_and_flags_later_exports(make_cluster):
+    c = make_cluster("--mdm", "1", "--devices", "1", *SMALL)
+    data, accept = b"d" * 8 * MIB, ("device", "remove", "sds1-d1", "--accept-data-loss")
+    c.ashlar("volume", "create", "v", "--size", len(data))
+    c.ashlar("snapshot", "create", "modified", "--volume", "v")
+    with half_imported(c, "new", data) as (running, _):
+        c.control("stop", "sds2")
+        c.wait_down("sds2")
+        write(c, "modified", (0, data))
+        c.control("kill", "sds1")
+        c.wait_down("sds1")
+        c.control("start", "sds2")
+        wait_until("the import to be the only obstacle", 30, lambda: 'to SDC "import-' in refused(c, *accept))
+        running.terminate()
+        assert running.wait(60) == 1
+    c.ashlar(*accept)
+    assert b"incomplete" in piped(c, b"", "snapshot", "export", "modified").stderr

@@ -45,7 +45,7 @@ def test_files_scaleio_and_vmware(c, tmp_path):
 
 
 @pytest.mark.full
-@pytest.mark.skipif(not shutil.which("ceph-osd"), reason="needs Ceph: deploy/packages/install compare")
+@pytest.mark.skipif(not shutil.which("ceph-osd"), reason="needs Ceph: deploy/packages/install integration")
 def test_ceph(c, tmp_path, monkeypatch):
     data = sparse_disk(tmp_path / "disk", 64 * MIB)
     with ceph_cluster(tmp_path / "ceph", "vms") as env:

@@ -10,6 +10,7 @@ import pytest
 
 from lib import replication
 from lib.images import SMALL, half_imported, leftovers, piped, qemu_img, sparse_disk
+from lib.migration import add_pool, migrate
 from lib.replication import write
 from lib.rot import rot
 from lib.snapshots import MIB, assert_contents, attached, connect, refused, wait_merged, wait_space
@@ -224,3 +225,25 @@ def test_replication_follows_a_replacement(make_cluster):
     assert "is incomplete" in refused(main, "replication", "add-volume", "g", "rest")
     main.ashlar("volume", "accept", "rest")
     main.ashlar("replication", "add-volume", "g", "rest")
+
+
+@pytest.mark.full
+def test_a_sealed_volume_and_one_that_migrates(make_cluster):
+    c = make_cluster("--mdm", "1", *SMALL, "--sds", "3", "--device-size", "512MiB")
+    c.ashlar("pool", "set", "pool1", "--erasure-code", "2+1")
+    add_volume(c)
+    c.ashlar("volume", "seal", "v", "--wait")
+    c.ashlar("snapshot", "create", "s", "--volume", "v")
+    assert replace(c, NEW).returncode == 0
+    assert_contents(c, {"v": NEW, "s": OLD})
+    add_pool(c, "--pgs", "16")
+    with half_imported(c, "v", NEW[::-1], "--replace") as (_, finish):
+        migrate(c, "v", "pool2")
+        assert finish()[0] == 0
+    c.ashlar("snapshot", "delete", "s")
+    with half_imported(c, "v", OLD, "--replace") as (_, finish):
+        migrate(c, "v", "pool1")
+        assert "another pool" in finish()[1]
+    assert_contents(c, {"v": NEW[::-1]})
+    assert replace(c, NEW).returncode == 0
+    assert_contents(c, {"v": NEW})

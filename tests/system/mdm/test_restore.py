@@ -11,11 +11,13 @@ import pytest
 
 from lib import iscsi, nvme_tcp as nvme
 from lib.clock import DAY, YEAR, FakeClock, restart_with_clock
+from lib.images import sparse_disk
 from lib.load import Load
 from lib.crc import crc32c
 from lib.migration import add_pool, grow, migrations, reading, speed_up, start_slowly, wait_moved
 from lib.nvme_tls import Psk
 from lib.site import MIB, Site
+from lib.snapshots import assert_contents
 from lib.wait import wait_until
 
 MODES = [pytest.param((), id="open"), pytest.param(("--secure",), id="secure", marks=pytest.mark.full)]
@@ -444,3 +446,20 @@ def test_a_lun_that_was_reused_after_the_backup_takes_no_stale_writes(make_clust
         assert session.write(0, b"for later".ljust(512)) == iscsi.CHECK_CONDITION
         session.inquiry()
         assert session.read(0) == bytes(512)
+
+
+@pytest.mark.full
+def test_contents_that_were_replaced_after_the_backup_stay(make_cluster, tmp_path):
+    s = Disaster(make_cluster)
+    sparse_disk(tmp_path / "old")
+    s.ashlar("volume", "import", "r", str(tmp_path / "old"))
+    s.ashlar("mdm", "backup", str(s.backup))
+    data = sparse_disk(tmp_path / "new.incomplete", seed=1)
+    s.ashlar("volume", "import", "r", str(tmp_path / "new.incomplete"), "--replace", "--skip-unreadable")
+    assert_contents(s.c, {"r": data})
+    s.control("kill", "all")
+    s.import_backup()
+    s.control("start", "sds1", "sds2", "sds3")
+    s.apply()
+    assert_contents(s.c, {"r": data})
+    assert s.ashlar("volume", "show", "r")["flags"] == ["incomplete"]

@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: MIT
+"""Transfers at each step of an upgrade from 0.5.0, and that release's clients after a replacement."""
+import pytest
+from mixed import NEW
+
+from lib.images import sparse_disk
+
+
+@pytest.mark.full
+def test_transfers_through_an_upgrade(cluster_of, tmp_path):
+    c = cluster_of("0.5.0")
+    c.up(mdms=1, sdss=2)
+    image = tmp_path / "disk.incomplete"
+    data = sparse_disk(image)
+    replace = ("volume", "import", "v", image, "--replace", "--skip-unreadable")
+    c.volume("v")
+    c.ashlar("snapshot", "create", "s", "--volume", "v")
+    with c.opened("v") as disk:
+        disk.pwrite(b"o" * len(data), 0)
+    c.ashlar("volume", "unmap", "v", "sdc1")
+    for stream, source, build in (("full", ["s"], c.old), ("next", ["v", "--from", "s"], NEW)):
+        assert c.attempt("snapshot", "export", *source, "--output", tmp_path / stream, build=build).returncode == 0
+    c.ashlar("snapshot", "delete", "s")
+
+    for name, next_mdm in (("a", NEW), ("b", c.old), ("c", NEW)):  # the old MDM replays the new one's log
+        assert c.ashlar("volume", "import", name, image, build=NEW)["incomplete"]
+        assert c.ashlar("volume", "show", name, build=NEW)["flags"] == []
+        c.ashlar("volume", "accept", name, build=NEW)
+        for stream in ("full", "next"):
+            c.ashlar("snapshot", "import", f"{name}2", tmp_path / stream, "--name", name + stream, build=NEW)
+        assert "system upgrade" in c.attempt(*replace, build=NEW).stderr
+        c.restart("mdm1", next_mdm)
+    for name in ("sds1", "sds2"):
+        c.restart(name, NEW)
+    c.upgrade()
+
+    c.ashlar(*replace, build=NEW)
+    c.compact_log()
+    c.restart("mdm1", NEW)
+    assert c.ashlar("volume", "show", "v", build=NEW)["flags"] == ["incomplete"]
+    for name, contents in (("v", data), ("a", data), ("b2", b"o" * len(data))):
+        c.ashlar("volume", "map", name, "sdc1")
+        with c.opened(name) as disk:
+            assert disk.pread(len(data), 0) == contents

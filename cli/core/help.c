@@ -132,7 +132,7 @@ static bool shared_line(FILE *out, const char *noun)
 		 "nbd, vhost         Serve volumes over NBD or as vhost-user-blk devices"},
 		{"init|join",
 		 "init, join         Create a cluster on this server; add this server to one"},
-		{"path|network", "path list, network test"},
+		{"clock|path|network", "clock show, clock accept, path list, network test"},
 		{"login|logout|whoami", "login, logout, whoami"},
 		{"audit|syslog", "audit list, syslog add, syslog list, syslog remove"},
 		{"bench|simulate",

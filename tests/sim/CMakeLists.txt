@@ -88,6 +88,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_batch(sim_cancel_steps 1 1 3 ${cancel})
   sim_test(sim_cancel_steps_long slow 3600 --runs 60 --jobs 2 ${cancel} --all-hit)
   sim_batch(sim_capacity 1 2 20 --capacity-only)
+  sim_test(sim_full_sealed_pool "unit;ci" 600 --seed 19 --sealing --capacity-only) # a final 9 selects full_pool.c
   # Further combinations of options. Any change of behaviour gives these seeds new histories.
   sim_seed(1 --layout sites --capacity-only)
   sim_seed(2 --sealing --capacity-only)

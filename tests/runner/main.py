@@ -17,11 +17,12 @@ PACKAGES = ("build", "run", "test", "vm")
 
 
 def parse(argv=None):
-    parser = argparse.ArgumentParser(prog="run-tests", description=__doc__)
+    parser = argparse.ArgumentParser(prog="run-tests", description=__doc__,
+                                     epilog="The default suite takes 9 minutes. Times: two cores, after ./quickstart.")
     which = parser.add_mutually_exclusive_group()
-    which.add_argument("--quick", dest="suite", action="store_const", const="quick", help="unit tests only")
-    for suite, text in (("ci", "what continuous integration runs, with --no-skips; 30 minutes"),
-                        ("full", "what a release needs; 2 hours"),
+    which.add_argument("--quick", dest="suite", action="store_const", const="quick", help="unit tests; 4 minutes")
+    for suite, text in (("ci", "what continuous integration runs, with --no-skips; 50 minutes"),
+                        ("full", "what a release needs; 5 hours by estimate, or batches with --resume"),
                         ("deep", "every stage, with searches and long guests; many hours")):
         which.add_argument(f"--{suite}", dest="suite", action="store_const", const=suite, help=text)
     which.add_argument("--stage", action="append", choices=STAGES, metavar="NAME", help="only this stage; repeatable")

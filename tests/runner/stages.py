@@ -97,13 +97,13 @@ def lint(steps):
     steps.pytest("tests/lint", "tests/runner")
 
 
-@stage("ci", minutes=9, packages=("alerts",))
+@stage("ci", minutes=17, packages=("alerts",))
 def system_ci(steps):
     """The slower system tests, and a minute of the soak test"""
     steps.pytest(*SYSTEM, *CI, *PARALLEL, LIMIT, env=ISOLATED)
 
 
-@stage("ci", minutes=4, packages=("release",))
+@stage("ci", minutes=5, packages=("release",))
 def compat(steps):
     """Upgrades from the earlier releases, and the tarball's quick start"""
     steps.pytest("tests/compat", *NOT_FULL, *PARALLEL, GUEST_LIMIT)

@@ -102,6 +102,20 @@ struct sds_op_change {
 	struct sds_slot slot[OTHERS_MAX];
 };
 
+/* The search for one damaged block in the other layers of its chunk. */
+struct sds_layer_search {
+	uint64_t device[OTHERS_MAX]; /* witnesses and stale replicas that have answered */
+	bool lacks[OTHERS_MAX];	     /* the block, in its own layer */
+	uint8_t devices;
+	uint8_t at;	   /* 0: the own device; else 1 + the index of the one being searched */
+	uint8_t condition; /* enum block_condition of the block */
+	bool exposed;	   /* that replica has nothing between the block's layer and @node */
+	bool altered;	   /* there or in @node, it may have changed since the outage */
+	uint32_t checksum;
+	uint64_t oldest; /* layer of the merge run, or the block's own */
+	uint64_t node;	 /* being read; 0 = no search is running */
+};
+
 /* State of a read, and of the repair of blocks that it finds damaged. */
 struct sds_op_read {
 	uint64_t held_ns; /* since when a read that is ready waits for leases; 0 = it does not */
@@ -120,6 +134,7 @@ struct sds_op_read {
 	uint32_t *crc;
 	void (*done)(struct sds_op *op, int status);
 	uint64_t refused[OTHERS_MAX]; /* SDSs whose copies are damaged there as well */
+	struct sds_layer_search search;
 	struct sds_pieces pieces;
 	struct sds_pieces chain; /* a read through several layers */
 };

@@ -36,7 +36,12 @@ struct sds_witnesses {
 	struct ash_htab blocks; /* bitmaps of 64 blocks */
 };
 
-enum sds_block_history { WITNESS_BLOCK_CHANGED, WITNESS_BLOCK_SERVED };
+enum sds_block_history {
+	WITNESS_BLOCK_CHANGED,
+	WITNESS_BLOCK_SERVED,
+	WITNESS_BLOCK_FILLED,	/* a resync has sent it to a witness that lacked it */
+	WITNESS_BLOCK_REPLACED, /* a resync has replaced or freed a witness's version */
+};
 
 /* Blocks of one chunk. */
 struct sds_block_run {

@@ -20,7 +20,7 @@
 #include "common/mgmt/mgmt.h"
 #include "common/view/views.h"
 
-#define CLI_OPTS_MAX 32
+#define CLI_OPTS_MAX 40
 
 enum cli_type {
 	CLI_TEXT, /* anything but the empty string */

@@ -125,6 +125,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_IMPORTS, "imports", "replacing a volume's contents; flags for incomplete copies",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_UPKEEP, "upkeep", "time windows, disk health of devices, reinstalled servers",
+	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{0},
 };
 

@@ -58,6 +58,8 @@ struct ash_scrub {
 	uint64_t period_ns;   /* everything once in it; not 0 */
 	uint64_t bytes_per_s; /* at most, per device; 0 = no limit */
 	bool paused;
+	bool closed;		 /* outside its window, only an ordered pass runs */
+	uint16_t closed_minutes; /* per week */
 	uint64_t run; /* raised by every order to look at everything now */
 };
 

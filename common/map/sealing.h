@@ -24,6 +24,7 @@
  * @compression_level: zstd's, for new seals.
  * @cold: @shard_pool is a cold pool.
  * @in_use: sealed chunks may exist, and the MDM needs a pb.SealReport from every primary.
+ * @closed: outside the window, chunks are sealed only on request or under space pressure.
  * @shard_pool: whose devices are to hold the shards.
  * @memory_bytes: per SDS; above it no more chunks are sealed.
  */
@@ -31,7 +32,7 @@ struct ash_sealing {
 	uint8_t data_shards, parity_shards;
 	uint8_t shards_per_fault_set, shards_per_site;
 	uint8_t compression_level;
-	bool compression, cold, in_use;
+	bool compression, cold, in_use, closed;
 	uint64_t shard_pool;
 	uint64_t after_ns;
 	uint64_t memory_bytes;

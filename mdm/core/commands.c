@@ -373,6 +373,8 @@ static const struct mdm_command *const commands[] = {
 	COMMAND(CONFIRMATIONS, confirmations, .internal = true, .feature = ASH_GATE_LARGE_CLUSTERS),
 	COMMAND(PG_BATCH, pg_batch, .internal = true),
 	COMMAND(MDM_SET, mdm_set, .internal = true),
+	COMMAND(WINDOW_STATE, window_state, .internal = true, .feature = ASH_GATE_UPKEEP),
+	COMMAND(DISK_CONDITION, disk_condition, .internal = true, .feature = ASH_GATE_UPKEEP),
 	COMMAND(EVENT, event, .internal = true),
 	COMMAND(RECOVER, recover, .internal = true),
 	COMMAND(UPGRADE, upgrade, .internal = true),

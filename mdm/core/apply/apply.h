@@ -48,6 +48,8 @@ MDM_VERB(pool_add);
 MDM_VERB(pool_set);
 MDM_VERB(site);
 MDM_VERB(scrub);
+MDM_VERB(window_state);
+MDM_VERB(disk_condition);
 MDM_VERB(volume_add);
 MDM_VERB(volume_set);
 MDM_VERB(sdc_add);

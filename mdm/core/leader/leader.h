@@ -460,6 +460,7 @@ struct mdm_service {
 	struct svc_access *access;
 	struct svc_outage *outage; /* control/outage.c */
 	uint64_t identities_ns;	   /* device_identity.c: next check */
+	uint64_t windows_ns;	   /* ctl_windows.c: next check */
 	uint64_t *demoted_ends; /* svc_path_verdicts.c: SDSs and SDCs with a PATH_DEMOTED event */
 	size_t demoted_count;
 	uint64_t verdicts_ns; /* next check */

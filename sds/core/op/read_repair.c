@@ -10,6 +10,7 @@
 #include "common/base/bitmap.h"
 #include "common/base/check.h"
 #include "common/base/crc.h"
+#include "sds/core/base/verdict.h"
 #include "sds/core/op/read_int.h"
 #include "sds/core/store/checksum.h"
 #include "sds/core/store/evidence.h"
@@ -95,6 +96,113 @@ static bool is_undecided(const struct sds_op *op, unsigned i)
 	return pg_has_witnesses(op->pg) && !witness_may_lack_writes(op->pg, op->read.witness) &&
 	       !witness_noted(op->pg, WITNESS_BLOCK_CHANGED, block_at(op, i)) &&
 	       !witness_noted(op->pg, WITNESS_BLOCK_SERVED, block_at(op, i));
+}
+
+static enum block_condition own_condition(const struct sds_op *op, unsigned i)
+{
+	if (op->state[i] == ASH_BLK_BAD)
+		return BLOCK_BAD;
+	if (is_bad(op, i))
+		return op->read.crc[i] ? BLOCK_CORRUPT : BLOCK_UNREADABLE;
+	if (ash_bit_get(op->sop.unverified, i))
+		return BLOCK_UNVERIFIED;
+	return op->state[i] == ASH_BLK_INHERIT ? BLOCK_ABSENT : BLOCK_VERIFIED;
+}
+
+/* The flags of a reply cover all its blocks. */
+static enum block_condition other_condition(const struct ash_msg *m)
+{
+	if (m->h.flags & ASH_F_NO_EXTENT)
+		return BLOCK_ABSENT;
+	return m->h.flags & ASH_F_UNVERIFIED ? BLOCK_UNVERIFIED : BLOCK_VERIFIED;
+}
+
+static enum block_source source_asked(const struct sds_op *op)
+{
+	if (op->read.stale)
+		return SOURCE_STALE;
+	return op->read.witness ? SOURCE_WITNESS : SOURCE_IN_SYNC;
+}
+
+static unsigned witness_facts(const struct sds_op *op, const struct ash_msg *m, unsigned i)
+{
+	uint32_t old = sds_store_checksum_before_crash(op->dev->store, op_layer(op), op->chunk,
+						       op->read.first + i, UINT64_MAX);
+
+	return (is_undecided(op, i) ? FACT_CURRENT : 0) |
+	       (op->read.dissent == dissent_of(m) ? FACT_SECONDED : 0) |
+	       (has_checksum(m, i, old) ? FACT_OLD_CHECKSUM : 0);
+}
+
+/* Without a checksum to match, a stale replica is asked only if it is current. */
+static unsigned stale_facts(const struct sds_op *op, const struct ash_msg *m)
+{
+	if (!op->read.stale_crc)
+		return FACT_CURRENT;
+	return has_checksum(m, 0, op->read.stale_crc) ? FACT_OLD_CHECKSUM : 0;
+}
+
+static struct block_verdict judge_reply(const struct sds_op *op, const struct ash_msg *m,
+					unsigned i)
+{
+	struct block_case c = {FOR_READ_REPAIR, own_condition(op, i), other_condition(m),
+			       source_asked(op), 0};
+
+	if ((c.own == BLOCK_UNVERIFIED || op->read.status != -EIO) && has_same_data(op, m, i))
+		c.facts |= FACT_EQUAL;
+	if (c.own == BLOCK_CORRUPT && has_checksum(m, i, op->read.crc[i]))
+		c.facts |= FACT_CHECKSUM;
+	if (c.source == SOURCE_WITNESS)
+		c.facts |= witness_facts(op, m, i);
+	else if (c.source == SOURCE_STALE && !op->read.status)
+		c.facts |= stale_facts(op, m);
+	return block_decide(c);
+}
+
+/* The other replica cannot read the single block either. @evidence: see COPY_MARKED_BAD. */
+static struct block_verdict judge_failure(const struct sds_op *op, uint64_t evidence)
+{
+	struct block_case c = {FOR_READ_REPAIR, own_condition(op, 0), BLOCK_UNREADABLE,
+			       source_asked(op), 0};
+
+	if (evidence && ASH_RULE(BAD_EVIDENCE))
+		c.other = (evidence & ~(uint64_t)UINT32_MAX) == COPY_HAS_CHECKSUM ? BLOCK_CORRUPT
+										  : BLOCK_BAD;
+	if (c.other == BLOCK_CORRUPT && sds_checksum_matches((uint32_t)evidence, op->read.crc[0],
+							     op->read.data, ASH_BLOCK_BYTES))
+		c.facts = FACT_CHECKSUM;
+	return block_decide(c);
+}
+
+/* VERDICT_TAKE if the reply settles all blocks; else the verdict on the first that it does not. */
+static enum block_action judge_range(const struct sds_op *op, const struct ash_msg *m)
+{
+	for (unsigned i = 0; i < op->read.blocks; i++) {
+		enum block_action action = judge_reply(op, m, i).action;
+
+		if (action != VERDICT_KEEP && action != VERDICT_CONFIRM && action != VERDICT_TAKE)
+			return action;
+	}
+	return VERDICT_TAKE;
+}
+
+/* Whether the best reply that this stale replica can give would repair one of the blocks. */
+static bool stale_can_win(const struct sds_op *op, unsigned replica)
+{
+	for (unsigned i = 0; op->read.status != -ENODATA && i < op->read.blocks; i++) {
+		struct block_case c = {FOR_READ_REPAIR, own_condition(op, i), BLOCK_VERIFIED,
+				       SOURCE_STALE, 0};
+
+		if (op->read.status)
+			c.facts = FACT_CHECKSUM;
+		else if (witness_checksum_for_stale(op->pg, replica, block_at(op, i)))
+			c.facts = FACT_OLD_CHECKSUM;
+		else if (witness_stale_is_current(op->pg, replica, block_at(op, i)))
+			c.facts = FACT_CURRENT;
+		if (block_decide(c).action == VERDICT_TAKE)
+			return true;
+	}
+	return false;
 }
 
 /* The block is verified, another witness has the same, or it has the last local checksum. */
@@ -224,6 +332,7 @@ static void weigh_evidence(struct sds_op *op, uint64_t evidence)
 	    !sds_checksum_matches((uint32_t)evidence, op->read.crc[0], op->read.data,
 				  ASH_BLOCK_BYTES))
 		op->read.status = -EBADMSG;
+	assert(!op->read.status == (judge_failure(op, evidence).action != VERDICT_DOUBT));
 }
 
 static void unverified_dropped(struct sds_op *op, int status)
@@ -240,6 +349,7 @@ static bool drop_unverified(struct sds_op *op, const struct ash_msg *m)
 	if (op->read.blocks > 1 || !(m->h.flags & ASH_F_NO_EXTENT) || op->read.status ||
 	    !is_undecided(op, 0))
 		return false;
+	assert(judge_range(op, m) == VERDICT_DROP);
 	differing_note(op->dev, op_layer(op), op->chunk, op->read.first, 1);
 	op_store(op, SDS_STORE_DISCARD, op->read.first, 1, NULL, NULL, unverified_dropped);
 	return true;
@@ -338,6 +448,8 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
 	for (unsigned i = 0; i < op->read.blocks; i++) {
 		size_t at = (size_t)i * ASH_BLOCK_BYTES;
 
+		assert((judge_reply(op, m, i).action == VERDICT_TAKE) ==
+		       (is_bad(op, i) || is_contradicted(op, m, i)));
 		if (!is_bad(op, i) && !is_contradicted(op, m, i)) {
 			if (ash_bit_get(op->sop.unverified, i))
 				sds_store_confirm(op->dev->store, op_layer(op), op->chunk,
@@ -465,12 +577,16 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 	    m->crcs == op->read.blocks && ash_crc32c_check(m->data, 0, m->data_bytes, m->crc) < 0) {
 		witness_note_answer(op->pg, op->read.witness);
 		disputed = reply_is_disputed(op, m);
+		assert(disputed == (judge_range(op, m) != VERDICT_TAKE));
+		assert(!disputed || op->read.status ||
+		       !op->read.witness == (judge_range(op, m) == VERDICT_DOUBT));
 		if (!disputed) {
 			take_copy(op, m);
 			return;
 		}
 		if (op->read.witness && !op->read.stale && drop_unverified(op, m))
 			return;
+		assert(op->read.blocks > 1 || judge_range(op, m) != VERDICT_DROP);
 		if (op->read.witness && !(m->h.flags & ASH_F_NO_EXTENT))
 			op->read.dissent = dissent_of(m);
 		if (!op->read.status && !op->read.witness)
@@ -580,6 +696,8 @@ static void blocks_read(struct sds_op *op, int status)
 	}
 	op->read.status = status;
 	op->read.asked_ns = sds_now(op->s);
+	for (unsigned i = 0; op_leads(op) && i < op->pg->row.replicas; i++)
+		assert(stale_can_win(op, i) == stale_may_help(op, i));
 	op->read.skipped = awaits_replica(op);
 	if (!read_can_repair(op->pg))
 		last_resort(op);

@@ -18,6 +18,7 @@
 #include "sds/core/op/stub_detail.h"
 #include "sds/core/repair/overruled.h"
 #include "sds/core/repair/repair.h"
+#include "sds/core/repair/resync_verdict.h"
 #include "sds/core/store/checksum.h"
 #include "sds/core/store/regions.h"
 
@@ -129,6 +130,8 @@ static void xfer_next(struct sds_lane *l)
 {
 	struct sds_op *work = l->work;
 
+	for (unsigned i = 0; i < work->blocks; i++)
+		assert(differs(l, i) == resync_sends(l, i));
 	while (l->run < work->blocks && !differs(l, l->run)) {
 		l->y->s->stats.resync_blocks_skipped++;
 		l->run++;
@@ -289,6 +292,7 @@ static bool mark_unreadable(struct sds_lane *l)
 		step_over(l);
 		return false;
 	}
+	assert(target_may_have(l) == (unreadable(l, 0) && resync_spares(l, NULL)));
 	if (target_may_have(l)) {
 		l->sub = LANE_SAVE;
 		ask(l, ASH_OP_READ_COPY);
@@ -338,6 +342,7 @@ static void took_copy(struct sds_lane *l, const struct ash_msg *m)
 	if (m->h.status == ASH_ST_OK &&
 	    (sds_checksum_matches(work->crcs[0], m->crc[0], m->data, ASH_BLOCK_BYTES) ||
 	     target_is_current(l, m))) {
+		assert(resync_spares(l, m));
 		sds_trace(l->y->s, ASH_LOG_WARN,
 			  "event=block_saved node=%llu chunk=%llu block=%u device=%llu",
 			  (unsigned long long)work->h.node, (unsigned long long)work->chunk,
@@ -345,6 +350,7 @@ static void took_copy(struct sds_lane *l, const struct ash_msg *m)
 		compared(l);
 		return;
 	}
+	assert(m->h.status != ASH_ST_OK || !resync_spares(l, m));
 	if (m->h.status != ASH_ST_OK && try_again(l))
 		return;
 	work->state[0] = ASH_BLK_BAD;

@@ -28,6 +28,7 @@
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/repair/repair.h"
+#include "sds/core/repair/resync_verdict.h"
 
 #define LOOK_CHUNKS 4096u /* entries of the table per turn */
 #define KEEP_MS 60000u	  /* between two notes on the disk of how far it is */
@@ -263,6 +264,20 @@ static void say(const struct sds_scrub *x, int level, const char *event)
 		  (unsigned long long)x->chunk, x->op->first);
 }
 
+static struct block_case case_of(const struct sds_scrub *x)
+{
+	const struct sds_op *op = x->op;
+	struct chain_span span = chain_span_of(op, op->first, 1);
+
+	return (struct block_case){
+		.job = FOR_SCRUB,
+		.own = hashed_condition(op->state[0], op->sop.unknown && ASH_RULE(CSUM_COMPARE)),
+		.other = hashed_condition(x->there[0].state, x->there_unverified),
+		.source = SOURCE_IN_SYNC,
+		.facts = (is_equal(x, 0) ? FACT_EQUAL : 0) |
+			 (chain_node_has(&span, sds_twin(x->node)) ? FACT_SEALED : 0)};
+}
+
 /* No stub explains why the secondary has the block and the primary does not. */
 static bool is_missing_here(const struct sds_scrub *x)
 {
@@ -319,20 +334,26 @@ static void restore_missing(struct sds_scrub *x)
 static void judge(struct sds_scrub *x)
 {
 	struct sds_dev *dev = x->op->dev;
+	struct block_verdict v = block_decide(case_of(x));
 
 	if (is_equal(x, 0)) {
+		assert(v.action == VERDICT_KEEP && !v.report);
 		end(x);
 		return;
 	}
 	/* Still unverified: the other replica was unreadable a moment ago, and must not lose. */
 	if (x->op->sop.unknown && x->there[0].state != ASH_BLK_BAD && ASH_RULE(CSUM_COMPARE)) {
+		assert(v.action == VERDICT_WAIT);
 		give_up(x);
 		return;
 	}
 	if (is_missing_here(x)) {
+		assert(v.report && v.action == (x->there_unverified ? VERDICT_KEEP : VERDICT_TAKE));
 		restore_missing(x);
 		return;
 	}
+	assert(v.action == VERDICT_SEND &&
+	       v.report != (x->there[0].state == ASH_BLK_BAD || x->there_unverified));
 	if (x->there[0].state == ASH_BLK_BAD || x->there_unverified) {
 		say(x, ASH_LOG_WARN, "scrub_repairs");
 	} else {

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: MIT
+#include "sds/core/repair/resync_verdict.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "common/base/bitmap.h"
+#include "common/base/hash.h"
+#include "sds/core/store/checksum.h"
+#include "sds/core/store/regions.h"
+
+enum block_condition hashed_condition(uint8_t state, bool unverified)
+{
+	if (state == ASH_BLK_BAD)
+		return BLOCK_BAD;
+	if (state == ASH_BLK_INHERIT)
+		return BLOCK_ABSENT;
+	return state == ASH_BLK_DATA && unverified ? BLOCK_UNVERIFIED : BLOCK_VERIFIED;
+}
+
+/* A witness has had its say in read repair, and counts as stale here. */
+bool resync_sends(const struct sds_lane *l, unsigned i)
+{
+	const struct sds_op *work = l->work;
+	const uint8_t *data = work->buf->base + (size_t)i * ASH_BLOCK_BYTES;
+	struct block_case c = {
+		.job = FOR_RESYNC,
+		.own = hashed_condition(work->state[i], ash_bit_get(work->sop.unverified, i)),
+		.other = hashed_condition(l->there[i].state, l->there_unverified),
+		.source = SOURCE_STALE,
+		.facts = l->suspect ? FACT_CLEAN : 0};
+
+	if (work->state[i] == l->there[i].state &&
+	    (work->state[i] != ASH_BLK_DATA ||
+	     ash_hash64(data, ASH_BLOCK_BYTES) == l->there[i].hash))
+		c.facts |= FACT_EQUAL;
+	return block_decide(c).action != VERDICT_KEEP;
+}
+
+/* Whether the step's single block is as it was when the target left. */
+static bool is_unchanged(const struct sds_lane *l)
+{
+	const struct sds_op *work = l->work;
+	struct sds_chunk_info info;
+
+	return sds_store_lookup(work->dev->store, work->h.node, work->chunk, &info) &&
+	       info.stamp < l->y->left_gen &&
+	       (!info.unsettled || ash_regions_have(info.clean, work->first));
+}
+
+bool resync_spares(const struct sds_lane *l, const struct ash_msg *copy)
+{
+	const struct sds_op *work = l->work;
+	struct block_case c = {.job = FOR_RESYNC,
+			       .own = work->crcs[0] ? BLOCK_CORRUPT : BLOCK_UNREADABLE,
+			       .other =
+				       hashed_condition(l->there[0].state,
+							copy && (copy->h.flags & ASH_F_UNVERIFIED)),
+			       .source = SOURCE_STALE,
+			       .facts = is_unchanged(l) ? FACT_CURRENT : 0};
+
+	if (!copy || sds_checksum_matches(work->crcs[0], copy->crc[0], copy->data, ASH_BLOCK_BYTES))
+		c.facts |= FACT_CHECKSUM;
+	if (copy && l->local_status == -EBADMSG &&
+	    !memcmp(work->buf->base, copy->data, ASH_BLOCK_BYTES))
+		c.facts |= FACT_EQUAL;
+	return l->there[0].state == ASH_BLK_DATA && block_decide(c).action == VERDICT_KEEP;
+}

@@ -62,29 +62,6 @@ static uint64_t dissent_of(const struct ash_msg *m)
 	return COPY_HAS_CHECKSUM | sds_checksum_tagged(m->crc[0], m->data, ASH_BLOCK_BYTES);
 }
 
-/* The local block is unverified, and the replica that sent @m has other data. */
-static bool is_contradicted(const struct sds_op *op, const struct ash_msg *m, unsigned i)
-{
-	return ash_bit_get(op->sop.unverified, i) && !has_same_data(op, m, i);
-}
-
-/*
- * Unverified data repairs nothing that the local data or checksum speaks against. Nor does it
- * replace a bad mark: a resync sets that if the block has failed its checksum on the other replica.
- */
-static bool is_disputed(const struct sds_op *op, const struct ash_msg *m)
-{
-	for (unsigned i = 0; (m->h.flags & ASH_F_UNVERIFIED) && i < op->read.blocks; i++) {
-		bool is_known = op->state[i] == ASH_BLK_DATA && op->read.crc[i];
-
-		if (op->state[i] == ASH_BLK_BAD ||
-		    (is_bad(op, i) ? is_known && !has_checksum(m, i, op->read.crc[i])
-				   : is_contradicted(op, m, i)))
-			return true;
-	}
-	return false;
-}
-
 static struct sds_block_run block_at(const struct sds_op *op, unsigned i)
 {
 	return (struct sds_block_run){op_layer(op), op->chunk, op->read.first + i, 1};
@@ -205,78 +182,6 @@ static bool stale_can_win(const struct sds_op *op, unsigned replica)
 	return false;
 }
 
-/* The block is verified, another witness has the same, or it has the last local checksum. */
-static bool is_credible(const struct sds_op *op, const struct ash_msg *m, unsigned i)
-{
-	return !(m->h.flags & ASH_F_UNVERIFIED) || op->read.dissent == dissent_of(m) ||
-	       has_checksum(m, i,
-			    sds_store_checksum_before_crash(op->dev->store, op_layer(op), op->chunk,
-							    op->read.first + i, UINT64_MAX));
-}
-
-static bool witness_supplies(const struct sds_op *op, const struct ash_msg *m, unsigned i)
-{
-	if (m->h.flags & ASH_F_NO_EXTENT)
-		return false;
-	if (!is_bad(op, i) || (op->state[i] == ASH_BLK_BAD && ASH_RULE(BAD_EVIDENCE)))
-		return is_credible(op, m, i) && is_undecided(op, i);
-	if (op->state[i] != ASH_BLK_DATA || !op->read.crc[i])
-		return is_undecided(op, i);
-	if (has_checksum(m, i, op->read.crc[i]))
-		return true;
-	/* The local checksum is outdated, or only the witness has a write that was in flight. */
-	return is_undecided(op, i) &&
-	       (is_credible(op, m, i) || (op->read.status != -EIO && has_same_data(op, m, i)));
-}
-
-static bool witness_is_disputed(const struct sds_op *op, const struct ash_msg *m)
-{
-	for (unsigned i = 0; i < op->read.blocks; i++)
-		if ((is_bad(op, i) || is_contradicted(op, m, i)) && !witness_supplies(op, m, i))
-			return true;
-	return false;
-}
-
-static bool fails_its_checksum(const struct sds_op *op, unsigned i)
-{
-	return op->read.status && op->read.status != -ENODATA && op->state[i] == ASH_BLK_DATA &&
-	       op->read.crc[i] && is_bad(op, i);
-}
-
-/* A stale replica is asked for one block at a time, which fails the checksum that is kept here. */
-static bool stale_may_supply(const struct sds_op *op)
-{
-	return !op->sop.unknown && fails_its_checksum(op, 0);
-}
-
-/* The checksum with which that stale replica may replace the first unverified block that it may. */
-static uint32_t checksum_before_crash(const struct sds_op *op, unsigned replica)
-{
-	uint32_t crc = 0;
-
-	for (unsigned i = 0; !op->read.status && !crc && i < op->read.blocks; i++)
-		if (ash_bit_get(op->sop.unverified, i))
-			crc = witness_checksum_for_stale(op->pg, replica, block_at(op, i));
-	return crc;
-}
-
-/* Whether that stale replica can decide about one of the unverified blocks. */
-static bool stale_may_verify(const struct sds_op *op, unsigned replica)
-{
-	for (unsigned i = 0; !op->read.status && i < op->read.blocks; i++)
-		if (ash_bit_get(op->sop.unverified, i) &&
-		    witness_stale_is_current(op->pg, replica, block_at(op, i)))
-			return true;
-	return checksum_before_crash(op, replica);
-}
-
-static bool stale_is_useful(const struct sds_op *op, unsigned replica)
-{
-	if (!op->read.status)
-		return stale_may_verify(op, replica);
-	return op->read.blocks > 1 || stale_may_supply(op);
-}
-
 bool read_has_unasked_stale(const struct sds_op *op, unsigned refusals)
 {
 	const struct ash_row *row = &op->pg->row;
@@ -295,44 +200,12 @@ bool read_has_unasked_stale(const struct sds_op *op, unsigned refusals)
 	return false;
 }
 
-static bool stale_may_help(const struct sds_op *op, unsigned replica)
-{
-	for (unsigned i = 0; i < op->read.blocks; i++)
-		if (fails_its_checksum(op, i))
-			return true;
-	return stale_may_verify(op, replica);
-}
-
 static bool awaits_replica(const struct sds_op *op)
 {
 	for (unsigned i = 0; i < op->pg->row.replicas; i++)
-		if (witness_stale_is_awaited(op->pg, i) && stale_may_help(op, i))
+		if (witness_stale_is_awaited(op->pg, i) && stale_can_win(op, i))
 			return true;
 	return witness_is_awaited(op->pg);
-}
-
-static bool reply_is_disputed(const struct sds_op *op, const struct ash_msg *m)
-{
-	if (op->read.stale && !op->read.status && !op->read.stale_crc)
-		return m->h.flags & (ASH_F_NO_EXTENT | ASH_F_UNVERIFIED);
-	if (op->read.stale)
-		return (m->h.flags & ASH_F_NO_EXTENT) || !has_checksum(m, 0, op->read.stale_crc);
-	return op->read.witness ? witness_is_disputed(op, m) : is_disputed(op, m);
-}
-
-/*
- * The in-sync replica cannot read the block either, but its bad mark or its checksum decides about
- * the unverified local one.
- */
-static void weigh_evidence(struct sds_op *op, uint64_t evidence)
-{
-	if (!evidence || op->read.status || op->read.witness || !ASH_RULE(BAD_EVIDENCE))
-		return;
-	if ((evidence & ~(uint64_t)UINT32_MAX) != COPY_HAS_CHECKSUM ||
-	    !sds_checksum_matches((uint32_t)evidence, op->read.crc[0], op->read.data,
-				  ASH_BLOCK_BYTES))
-		op->read.status = -EBADMSG;
-	assert(!op->read.status == (judge_failure(op, evidence).action != VERDICT_DOUBT));
 }
 
 static void unverified_dropped(struct sds_op *op, int status)
@@ -340,19 +213,11 @@ static void unverified_dropped(struct sds_op *op, int status)
 	op->read.done(op, status == -ENODEV ? status : -ESTALE);
 }
 
-/*
- * An unverified block that the witness does not have was in flight, or is what a former owner left
- * in the extent. It is dropped, and the caller resolves the layers again. Return: that is so.
- */
-static bool drop_unverified(struct sds_op *op, const struct ash_msg *m)
+/* The caller resolves the layers again. */
+static void drop_unverified(struct sds_op *op)
 {
-	if (op->read.blocks > 1 || !(m->h.flags & ASH_F_NO_EXTENT) || op->read.status ||
-	    !is_undecided(op, 0))
-		return false;
-	assert(judge_range(op, m) == VERDICT_DROP);
 	differing_note(op->dev, op_layer(op), op->chunk, op->read.first, 1);
 	op_store(op, SDS_STORE_DISCARD, op->read.first, 1, NULL, NULL, unverified_dropped);
-	return true;
 }
 
 static void fix_next(struct sds_op *op);
@@ -411,7 +276,7 @@ static void last_resort(struct sds_op *op)
 		op->read.done(op, -ESTALE);
 		return;
 	}
-	ASH_ASSERT_SLOW(!op_leads(op) || !stale_may_supply(op) ||
+	ASH_ASSERT_SLOW(!op_leads(op) || op->sop.unknown || own_condition(op, 0) != BLOCK_CORRUPT ||
 			!read_has_unasked_stale(op, op->read.refusals));
 	if (!op->read.status && ASH_RULE(WITNESS_SERVED))
 		for (unsigned i = 0; i < op->read.blocks; i++)
@@ -447,18 +312,14 @@ static void take_copy(struct sds_op *op, const struct ash_msg *m)
 			(op->read.blocks == 1 && has_checksum(m, 0, op->read.crc[0])));
 	for (unsigned i = 0; i < op->read.blocks; i++) {
 		size_t at = (size_t)i * ASH_BLOCK_BYTES;
+		struct block_verdict verdict = judge_reply(op, m, i);
 
-		assert((judge_reply(op, m, i).action == VERDICT_TAKE) ==
-		       (is_bad(op, i) || is_contradicted(op, m, i)));
-		if (!is_bad(op, i) && !is_contradicted(op, m, i)) {
-			if (ash_bit_get(op->sop.unverified, i))
-				sds_store_confirm(op->dev->store, op_layer(op), op->chunk,
-						  op->read.first + i, 1);
+		if (verdict.action == VERDICT_CONFIRM)
+			sds_store_confirm(op->dev->store, op_layer(op), op->chunk,
+					  op->read.first + i, 1);
+		if (verdict.action != VERDICT_TAKE)
 			continue;
-		}
-		if (op->read.witness && !has_same_data(op, m, i) &&
-		    (!is_bad(op, i) || (op->state[i] == ASH_BLK_DATA && op->read.crc[i] &&
-					!has_checksum(m, i, op->read.crc[i]))))
+		if (verdict.report)
 			differing_note(op->dev, op_layer(op), op->chunk, op->read.first + i, 1);
 		memcpy(op->read.data + at, m->data + at, ASH_BLOCK_BYTES);
 		op->read.crc[i] = m->crc[i];
@@ -509,6 +370,14 @@ static bool is_current(struct sds_pg *pg, unsigned i)
 	return pg->row.replica[i].state == ASH_REPLICA_IN_SYNC || witness_to_ask(pg, i);
 }
 
+/* A failed range is split first. A provisional checksum proves nothing about stale data. */
+static bool stale_is_asked(const struct sds_op *op, unsigned replica)
+{
+	if (op->read.status && (op->read.blocks > 1 || op->sop.unknown))
+		return op->read.blocks > 1;
+	return stale_can_win(op, replica);
+}
+
 /* One in sync that has not said that it cannot read the blocks either; -1 = none. While a copy
  * moves there are three. */
 static int copy_to_ask(const struct sds_op *op)
@@ -523,7 +392,7 @@ static int copy_to_ask(const struct sds_op *op)
 			may &= row->replica[i].sds != op->read.refused[k];
 		if (may && is_current(op->pg, i))
 			return (int)i;
-		if (may && witness_is_stale_source(op->pg, i) && stale_is_useful(op, i))
+		if (may && witness_is_stale_source(op->pg, i) && stale_is_asked(op, i))
 			stale = (int)i;
 	}
 	return stale;
@@ -566,6 +435,7 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 {
 	struct sds_op *op = preq->owner;
 	bool disputed = op->read.witness && m->h.status == ASH_ST_RETRY;
+	enum block_action action = VERDICT_NEXT;
 	struct ash_wire_row row;
 
 	/* Nothing of it was on the own device meanwhile, which may have been let go. */
@@ -576,21 +446,18 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 	if (m->h.status == ASH_ST_OK && m->data_bytes == op->read.blocks * ASH_BLOCK_BYTES &&
 	    m->crcs == op->read.blocks && ash_crc32c_check(m->data, 0, m->data_bytes, m->crc) < 0) {
 		witness_note_answer(op->pg, op->read.witness);
-		disputed = reply_is_disputed(op, m);
-		assert(disputed == (judge_range(op, m) != VERDICT_TAKE));
-		assert(!disputed || op->read.status ||
-		       !op->read.witness == (judge_range(op, m) == VERDICT_DOUBT));
+		action = judge_range(op, m);
+		disputed = action != VERDICT_TAKE;
 		if (!disputed) {
 			take_copy(op, m);
 			return;
 		}
-		if (op->read.witness && !op->read.stale && drop_unverified(op, m))
+		if (action == VERDICT_DROP && op->read.blocks == 1) {
+			drop_unverified(op);
 			return;
-		assert(op->read.blocks > 1 || judge_range(op, m) != VERDICT_DROP);
+		}
 		if (op->read.witness && !(m->h.flags & ASH_F_NO_EXTENT))
 			op->read.dissent = dissent_of(m);
-		if (!op->read.status && !op->read.witness)
-			op->read.status = -EBADMSG;
 	}
 	/* The volume was deleted, which we have not heard of. Nothing of it will ever be sent, and
 	 * its space here is not freed before this ends. */
@@ -604,7 +471,9 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 			return;
 		}
 		if (m->h.status == ASH_ST_MEDIUM)
-			weigh_evidence(op, m->h.mark);
+			action = judge_failure(op, m->h.mark).action;
+		if (action == VERDICT_DOUBT)
+			op->read.status = -EBADMSG;
 		pass_over_copy(op, op->copy.on->peer);
 		if (copy_to_ask(op) >= 0) {
 			ask_copy(op);
@@ -658,8 +527,7 @@ static void ask_copy(struct sds_op *op)
 		one_by_one(op);
 		return;
 	}
-	op->read.stale_crc =
-		op->read.status ? op->read.crc[0] : checksum_before_crash(op, (unsigned)i);
+	op->read.stale_crc = witness_checksum_for_stale(pg, (unsigned)i, block_at(op, 0));
 	op->read.witness = witness_device_at(pg, i);
 	op->read.witness_incarnation =
 		op->read.witness ? ash_map_device(op->s->map, op->read.witness)->incarnation : 0;
@@ -696,8 +564,6 @@ static void blocks_read(struct sds_op *op, int status)
 	}
 	op->read.status = status;
 	op->read.asked_ns = sds_now(op->s);
-	for (unsigned i = 0; op_leads(op) && i < op->pg->row.replicas; i++)
-		assert(stale_can_win(op, i) == stale_may_help(op, i));
 	op->read.skipped = awaits_replica(op);
 	if (!read_can_repair(op->pg))
 		last_resort(op);

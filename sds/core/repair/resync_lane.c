@@ -11,7 +11,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/base/bitmap.h"
 #include "common/base/check.h"
 #include "common/base/crc.h"
 #include "common/base/hash.h"
@@ -19,7 +18,6 @@
 #include "sds/core/repair/overruled.h"
 #include "sds/core/repair/repair.h"
 #include "sds/core/repair/resync_verdict.h"
-#include "sds/core/store/checksum.h"
 #include "sds/core/store/regions.h"
 
 #define SAVES_MAX 3 /* how often a block is asked for that the target has read before */
@@ -84,28 +82,6 @@ static bool look_up(struct sds_lane *l)
 
 /* ------------------------------------------------------------ comparing and sending */
 
-/* The target cannot detect damage in unverified blocks, and SETTLE will confirm them. */
-static bool vouches_for_target(const struct sds_lane *l, unsigned i)
-{
-	return l->there_unverified && l->work->state[i] == ASH_BLK_DATA &&
-	       !ash_bit_get(l->work->sop.unverified, i);
-}
-
-static bool differs(const struct sds_lane *l, unsigned i)
-{
-	const struct sds_op *work = l->work;
-
-	/* Both have the same, but for damage, and we may be the one that has it. */
-	if (l->suspect && !vouches_for_target(l, i))
-		return l->there[i].state == ASH_BLK_BAD && work->state[i] != ASH_BLK_BAD;
-	/* There it may only mean that something before it could not be read. */
-	if (work->state[i] != l->there[i].state || work->state[i] == ASH_BLK_BAD)
-		return true;
-	return work->state[i] == ASH_BLK_DATA &&
-	       ash_hash64(work->buf->base + (size_t)i * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES) !=
-		       l->there[i].hash;
-}
-
 static void compared(struct sds_lane *l)
 {
 	struct sds_op *work = l->work;
@@ -130,9 +106,7 @@ static void xfer_next(struct sds_lane *l)
 {
 	struct sds_op *work = l->work;
 
-	for (unsigned i = 0; i < work->blocks; i++)
-		assert(differs(l, i) == resync_sends(l, i));
-	while (l->run < work->blocks && !differs(l, l->run)) {
+	while (l->run < work->blocks && !resync_sends(l, l->run)) {
 		l->y->s->stats.resync_blocks_skipped++;
 		l->run++;
 	}
@@ -142,7 +116,7 @@ static void xfer_next(struct sds_lane *l)
 	}
 	l->ends = (uint16_t)(l->run + 1);
 	while (l->ends < work->blocks && work->state[l->ends] == work->state[l->run] &&
-	       differs(l, l->ends))
+	       resync_sends(l, l->ends))
 		l->ends++;
 	overruled_note_run(l);
 	l->sub = LANE_XFER;
@@ -247,25 +221,6 @@ static bool any_unreadable(const struct sds_lane *l)
 	return false;
 }
 
-/* Whether the step's single block is as it was when the target left. */
-static bool is_unchanged(const struct sds_lane *l)
-{
-	const struct sds_op *work = l->work;
-	struct sds_chunk_info info;
-
-	return sds_store_lookup(work->dev->store, work->h.node, work->chunk, &info) &&
-	       info.stamp < l->y->left_gen &&
-	       (!info.unsettled || ash_regions_have(info.clean, work->first));
-}
-
-/* The target was in sync once, and may have the step's single block as it was when we could read
- * it. */
-static bool target_may_have(const struct sds_lane *l)
-{
-	return l->there[0].state == ASH_BLK_DATA && (l->work->crcs[0] || is_unchanged(l)) &&
-	       unreadable(l, 0);
-}
-
 /* It came from the other copy a moment ago. */
 static bool target_got_it(const struct sds_lane *l)
 {
@@ -292,8 +247,7 @@ static bool mark_unreadable(struct sds_lane *l)
 		step_over(l);
 		return false;
 	}
-	assert(target_may_have(l) == (unreadable(l, 0) && resync_spares(l, NULL)));
-	if (target_may_have(l)) {
+	if (unreadable(l, 0) && resync_spares(l, NULL)) {
 		l->sub = LANE_SAVE;
 		ask(l, ASH_OP_READ_COPY);
 		return false;
@@ -313,20 +267,6 @@ static bool try_again(struct sds_lane *l)
 	return true;
 }
 
-/*
- * The target has verified a block that has not changed since it left, and our checksum does not
- * speak against it: we have none, or both disks have the same data and we have lost a page write.
- */
-static bool target_is_current(const struct sds_lane *l, const struct ash_msg *m)
-{
-	const struct sds_op *work = l->work;
-	bool same =
-		l->local_status == -EBADMSG && !memcmp(work->buf->base, m->data, ASH_BLOCK_BYTES);
-
-	return (same || !work->crcs[0]) && !(m->h.flags & (ASH_F_UNVERIFIED | ASH_F_NO_EXTENT)) &&
-	       is_unchanged(l);
-}
-
 /* It is what we had, if it has the checksum that we have kept. Then it stays there, and from there
  * our copy is mended when somebody reads it. */
 static void took_copy(struct sds_lane *l, const struct ash_msg *m)
@@ -339,10 +279,7 @@ static void took_copy(struct sds_lane *l, const struct ash_msg *m)
 		runner_ask_again(work, &l->preq);
 		return;
 	}
-	if (m->h.status == ASH_ST_OK &&
-	    (sds_checksum_matches(work->crcs[0], m->crc[0], m->data, ASH_BLOCK_BYTES) ||
-	     target_is_current(l, m))) {
-		assert(resync_spares(l, m));
+	if (m->h.status == ASH_ST_OK && resync_spares(l, m)) {
 		sds_trace(l->y->s, ASH_LOG_WARN,
 			  "event=block_saved node=%llu chunk=%llu block=%u device=%llu",
 			  (unsigned long long)work->h.node, (unsigned long long)work->chunk,
@@ -350,7 +287,6 @@ static void took_copy(struct sds_lane *l, const struct ash_msg *m)
 		compared(l);
 		return;
 	}
-	assert(m->h.status != ASH_ST_OK || !resync_spares(l, m));
 	if (m->h.status != ASH_ST_OK && try_again(l))
 		return;
 	work->state[0] = ASH_BLK_BAD;

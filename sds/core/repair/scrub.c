@@ -278,17 +278,6 @@ static struct block_case case_of(const struct sds_scrub *x)
 			 (chain_node_has(&span, sds_twin(x->node)) ? FACT_SEALED : 0)};
 }
 
-/* No stub explains why the secondary has the block and the primary does not. */
-static bool is_missing_here(const struct sds_scrub *x)
-{
-	const struct sds_op *op = x->op;
-	struct sds_stub stub;
-
-	return op->state[0] == ASH_BLK_INHERIT && x->there[0].state != ASH_BLK_BAD &&
-	       !(sds_store_stub(op->dev->store, x->node, x->chunk, &stub) &&
-		 ash_bit_get(stub.visible, op->first));
-}
-
 static void write_missing(struct sds_op *op)
 {
 	const struct sds_scrub *x = op->owner.context;
@@ -316,15 +305,10 @@ static void fetched(struct sds_scrub *x, const struct ash_msg *m)
 	runner_allocate(x->op, write_missing);
 }
 
-/* An unverified block may be what a former owner left in the extent, so it is only reported. */
 static void restore_missing(struct sds_scrub *x)
 {
-	x->op->dev->scrub.differing++;
-	say(x, ASH_LOG_ERROR, "scrub_block_missing");
 	x->fetches = x->there[0].state == ASH_BLK_DATA;
-	if (x->there_unverified)
-		end(x);
-	else if (x->fetches)
+	if (x->fetches)
 		ask(x);
 	else
 		runner_allocate(x->op, write_missing);
@@ -333,34 +317,22 @@ static void restore_missing(struct sds_scrub *x)
 /* The local block is as good as it can be; the other one's hash is here. */
 static void judge(struct sds_scrub *x)
 {
-	struct sds_dev *dev = x->op->dev;
-	struct block_verdict v = block_decide(case_of(x));
+	struct block_verdict verdict = block_decide(case_of(x));
+	bool sends = verdict.action == VERDICT_SEND;
 
-	if (is_equal(x, 0)) {
-		assert(v.action == VERDICT_KEEP && !v.report);
-		end(x);
-		return;
-	}
-	/* Still unverified: the other replica was unreadable a moment ago, and must not lose. */
-	if (x->op->sop.unknown && x->there[0].state != ASH_BLK_BAD && ASH_RULE(CSUM_COMPARE)) {
-		assert(v.action == VERDICT_WAIT);
-		give_up(x);
-		return;
-	}
-	if (is_missing_here(x)) {
-		assert(v.report && v.action == (x->there_unverified ? VERDICT_KEEP : VERDICT_TAKE));
-		restore_missing(x);
-		return;
-	}
-	assert(v.action == VERDICT_SEND &&
-	       v.report != (x->there[0].state == ASH_BLK_BAD || x->there_unverified));
-	if (x->there[0].state == ASH_BLK_BAD || x->there_unverified) {
+	x->op->dev->scrub.differing += verdict.report;
+	if (verdict.report)
+		say(x, ASH_LOG_ERROR, sends ? "scrub_copies_differ" : "scrub_block_missing");
+	else if (sends)
 		say(x, ASH_LOG_WARN, "scrub_repairs");
-	} else {
-		dev->scrub.differing++;
-		say(x, ASH_LOG_ERROR, "scrub_copies_differ");
-	}
-	write_again(x);
+	if (sends)
+		write_again(x);
+	else if (verdict.action == VERDICT_TAKE)
+		restore_missing(x);
+	else if (verdict.action == VERDICT_WAIT)
+		give_up(x);
+	else
+		end(x);
 }
 
 /* Compares under the shared lock, and again under the exclusive one before a repair. */

@@ -110,10 +110,9 @@ struct sds_layer_search {
 	uint8_t at;	   /* 0: the own device; else 1 + the index of the one being searched */
 	uint8_t condition; /* enum block_condition of the block */
 	bool exposed;	   /* that replica has nothing between the block's layer and @node */
-	bool altered;	   /* there or in @node, it may have changed since the outage */
 	uint32_t checksum;
-	uint64_t oldest; /* layer of the merge run, or the block's own */
-	uint64_t node;	 /* being read; 0 = no search is running */
+	uint64_t oldest; /* layer of the merge run, or the block's own; 0 without layers */
+	uint64_t node;	 /* being read; 0 = below the root */
 };
 
 /* State of a read, and of the repair of blocks that it finds damaged. */

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/repair/overruled.h"
 
+#include <string.h>
+
 #include "common/base/bitmap.h"
+#include "sds/core/op/read_layers.h"
 #include "sds/core/op/stub_detail.h"
 
 bool overruled_target_is_witness(const struct sds_lane *l)
@@ -19,6 +22,49 @@ static bool overrules_witness(const struct sds_lane *l, uint64_t node, unsigned 
 
 	return overruled_target_is_witness(l) &&
 	       !witness_noted(l->y->pg, WITNESS_BLOCK_CHANGED, run);
+}
+
+static void note_sent(const struct sds_lane *l, unsigned block, bool target_has_it)
+{
+	struct sds_block_run run = {l->node, l->chunk, block, 1};
+
+	if (overrules_witness(l, l->node, block, 1))
+		witness_note(l->y->pg,
+			     target_has_it ? WITNESS_BLOCK_REPLACED : WITNESS_BLOCK_FILLED,
+			     run_at_witness(l->y->device, run));
+}
+
+static void note_chunk_replaced(const struct sds_lane *l)
+{
+	struct sds_block_run run = {l->node, l->chunk, 0, ASH_CHUNK_BLOCKS};
+
+	witness_note(l->y->pg, WITNESS_BLOCK_REPLACED, run_at_witness(l->y->device, run));
+}
+
+static void note_stub_sent(const struct sds_lane *l, struct sds_stub own,
+			   const struct ash_msg *reply)
+{
+	struct stub_detail detail;
+	struct sds_stub other;
+
+	if (reply->data_bytes != sizeof(detail)) {
+		note_chunk_replaced(l);
+		return;
+	}
+	memcpy(&detail, reply->data, sizeof(detail));
+	other = stub_detail_stub(&detail);
+	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++) {
+		bool here = ash_bit_get(own.visible, b), there = ash_bit_get(other.visible, b);
+
+		if (here != there || (here && own.seal != other.seal))
+			note_sent(l, b, there);
+	}
+}
+
+void overruled_note_failure(const struct sds_lane *l)
+{
+	if (l->y->pg)
+		note_chunk_replaced(l);
 }
 
 void overruled_note_blocks(const struct sds_lane *l, const uint64_t *blocks)
@@ -65,9 +111,11 @@ void overruled_note_run(const struct sds_lane *l)
 
 	if (!pg_has_witnesses(l->y->pg))
 		return;
-	for (unsigned i = l->run; i < l->ends; i++)
+	for (unsigned i = l->run; i < l->ends; i++) {
 		if (is_overruled(l, i))
 			ash_bit_set(blocks, l->work->first + i);
+		note_sent(l, l->work->first + i, l->there[i].state != ASH_BLK_INHERIT);
+	}
 	overruled_note_blocks(l, blocks);
 }
 
@@ -77,6 +125,7 @@ void overruled_note_stub(const struct sds_lane *l, const struct ash_msg *reply)
 	struct stub_detail here = stub_detail_of(l->work->dev->store, l->node, l->chunk);
 	uint64_t blocks[STUB_DETAIL_WORDS];
 
+	note_stub_sent(l, stub_detail_stub(&here), reply);
 	stub_detail_compare(&here, reply->data, reply->data_bytes, blocks);
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b++)
 		if (ash_bit_get(blocks, b) &&
@@ -95,6 +144,7 @@ void overruled_note_drop(const struct sds_lane *l)
 	bool stripped =
 		!l->unsettled && sds_store_stub(l->work->dev->store, l->node, l->chunk, NULL);
 
+	note_chunk_replaced(l);
 	if (!stripped && overrules_witness(l, l->node, 0, ASH_CHUNK_BLOCKS))
 		differing_note(l->work->dev, l->node, l->chunk, 0, ASH_CHUNK_BLOCKS);
 }

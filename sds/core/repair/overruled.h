@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Decides which blocks a lane reports as differing (differing.h) before it replaces the target's
- * version. Each function is called within the lane's step.
+ * version, and records what it changes on a witness (op/read_layers.h). Each function is called
+ * within the lane's step.
  */
 #ifndef ASHLAR_SDS_CORE_REPAIR_OVERRULED_H
 #define ASHLAR_SDS_CORE_REPAIR_OVERRULED_H
@@ -15,6 +16,8 @@ void overruled_note_run(const struct sds_lane *l);
 void overruled_note_stub(const struct sds_lane *l, const struct ash_msg *reply);
 /* For a chunk that only the target has. */
 void overruled_note_drop(const struct sds_lane *l);
+/* A transfer has failed, after which the target may have freed the whole chunk. */
+void overruled_note_failure(const struct sds_lane *l);
 /* Reports a bitmap of the chunk's blocks. */
 void overruled_note_blocks(const struct sds_lane *l, const uint64_t *blocks);
 

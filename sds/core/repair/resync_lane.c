@@ -578,6 +578,8 @@ static void step_done(struct sds_op *op, int status)
 	struct sds_lane *l = op->owner.context;
 	bool harmless = !status || (l->sub == LANE_LOCK && !still_ours(l));
 
+	if (status && l->sub == LANE_XFER)
+		overruled_note_failure(l);
 	l->sub = l->y->failed ? LANE_IDLE : LANE_READY;
 	kick(l);
 	if (harmless || !sync_is_active(l->y))
@@ -684,6 +686,23 @@ static bool step(struct sds_lane *l)
 	return err != -EBUSY;
 }
 
+/*
+ * The replica's merge source may have the only intact version of what the merge has copied. A full
+ * replica must free it first all the same.
+ */
+static bool waits_for_merge_target(const struct sds_lane *l)
+{
+	const struct ash_map_layer *layer = ash_map_layer(l->y->s->map, l->node);
+
+	if (!layer || !layer->merge_into || l->y->stage != SYNC_CHUNKS || l->y->pg->peer_lacks_room)
+		return false;
+	for (const struct sds_lane *other = l->y->lane; other < l->y->lane + SYNC_LANES; other++)
+		if (other->sub != LANE_IDLE && other->at < other->end && other->chunk == l->chunk &&
+		    other->node == layer->merge_into)
+			return true;
+	return false;
+}
+
 bool lane_turn(struct sds_lane *l)
 {
 	bool may = true;
@@ -695,7 +714,9 @@ bool lane_turn(struct sds_lane *l)
 		l->sub = LANE_IDLE;
 	if (l->sub == LANE_IDLE && take_piece(l))
 		l->sub = LANE_READY;
-	if (l->sub == LANE_READY)
+	if (l->sub == LANE_READY && waits_for_merge_target(l))
+		l->kick = true;
+	else if (l->sub == LANE_READY)
 		may = step(l);
 	return may;
 }

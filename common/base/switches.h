@@ -138,6 +138,10 @@
 	X(TABLE_DIGEST, "an open compares the tables with the digest in the journal")              \
 	X(JOURNAL_BOUND, "the journal must reach the block that the label names")                  \
 	X(WITNESS, "after an outage, the other last replicas vouch for bad or unverified blocks")  \
+	X(RETURN_REQUIRED, "replicas that are back when a PG restarts receive every change")       \
+	X(RETURN_EQUALIZE, "a range is made equal on returned replicas before its first use")      \
+	X(RETURN_CATCH_UP, "a late replica is promotable only once it has the ranges in use")      \
+	X(RETURN_WARM, "a replica that alone has lost its cache is not promotable")                \
 	X(WITNESS_CHANGED, "a witness is not asked for blocks that have changed since it left")    \
 	X(STAMP_DEFERRED, "a last replica's first writes leave the evidence for other blocks")     \
 	X(ACK_EVIDENCE, "a last replica acknowledges no write that a crash could hide")            \

@@ -24,6 +24,7 @@ struct ash_replica {
 	uint64_t left_gen;
 	struct ash_endpoint endpoint; /* of the reactor that owns the device; port 0 = unknown */
 	uint8_t state;		      /* enum ash_replica_state */
+	uint8_t returned;	      /* enum ash_return_state */
 	/* Only in the rows of an SDS's PGs. Unsure: the row is of a later opening than the map. */
 	uint8_t reactor;
 	bool reactor_unsure;

@@ -24,7 +24,8 @@ int map_row_check(const struct ash_map *map, const Pb__Map *all, const Pb__Row *
 		return -EINVAL;
 	for (size_t i = 0; i < pb->n_replicas; i++) {
 		if (pb->replicas[i]->device == 0 ||
-		    (unsigned)pb->replicas[i]->state > PB__REPLICA_STATE__REPLICA_IN_SYNC)
+		    (unsigned)pb->replicas[i]->state > PB__REPLICA_STATE__REPLICA_IN_SYNC ||
+		    (unsigned)pb->replicas[i]->returned > ASH_RETURN_PROMOTABLE)
 			return -EINVAL;
 		for (size_t j = 0; j < i; j++)
 			if (pb->replicas[j]->device == pb->replicas[i]->device)
@@ -69,7 +70,8 @@ static void map_row_apply(struct ash_map *map, const Pb__Row *pb, struct map_cha
 		row.replica[i] = (struct ash_replica){.device = r->device,
 						      .incarnation = r->incarnation,
 						      .left_gen = r->left_gen,
-						      .state = (uint8_t)r->state};
+						      .state = (uint8_t)r->state,
+						      .returned = (uint8_t)r->returned};
 		resolve(map, &row.replica[i]);
 	}
 	if (changes->watch)
@@ -99,13 +101,15 @@ void map_rows_apply(struct ash_map *map, const Pb__Map *pb, struct map_changes *
 
 static int decode_replica(const struct ash_wire_replica *w, struct ash_replica *r)
 {
-	if (w->reserved[0] || w->reserved[1] || w->reserved[2] || w->endpoint.reserved)
+	if (w->reserved[0] || w->reserved[1] || w->endpoint.reserved ||
+	    w->returned > ASH_RETURN_PROMOTABLE)
 		return -EINVAL;
 	*r = (struct ash_replica){.device = ash_get64(w->device),
 				  .sds = ash_get64(w->sds),
 				  .incarnation = ash_get64(w->incarnation),
 				  .left_gen = ash_get64(w->left_gen),
-				  .state = w->state};
+				  .state = w->state,
+				  .returned = w->returned};
 	memcpy(r->endpoint.ip, w->endpoint.ip, 16);
 	r->endpoint.port = ash_get16(w->endpoint.port);
 	r->endpoint.transport = w->endpoint.transport;
@@ -180,6 +184,7 @@ void ash_map_encode_row(const struct ash_map *map, const struct ash_map_pool *po
 		out->incarnation = ash_put64(r->incarnation);
 		out->left_gen = ash_put64(r->left_gen);
 		out->state = r->state;
+		out->returned = r->returned;
 		memcpy(out->endpoint.ip, r->endpoint.ip, 16);
 		out->endpoint.port = ash_put16(r->endpoint.port);
 		out->endpoint.transport = r->endpoint.transport;

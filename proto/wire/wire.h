@@ -89,6 +89,18 @@ enum ash_op {
 	ASH_OP_SHARD_HINT = 42,	 /* primary -> holder: a shard should be checked */
 
 	ASH_OP_SCRUB = 43, /* secondary -> primary: a block is bad. Needs the feature "locality" */
+	/*
+	 * Primary -> returned replica, about a whole chunk: which layers have it. The status field
+	 * is an enum ash_layer_scope. Reply: struct ash_wire_inv[], newest first, of the layers
+	 * below epoch_or_mark; ASH_F_MORE if they did not fit. Needs the feature
+	 * "protected-restarts".
+	 */
+	ASH_OP_LAYERS = 44,
+};
+
+enum ash_layer_scope {
+	ASH_LAYERS_CHAIN = 0, /* the node and its ancestors */
+	ASH_LAYERS_VTREE = 1,
 };
 
 /* Header flags. */
@@ -215,6 +227,14 @@ enum ash_replica_state {
 	ASH_REPLICA_IN_SYNC = 2,
 };
 
+/* A replica that went down in a total outage of its PG, and has not been compared since. */
+enum ash_return_state {
+	ASH_RETURN_NONE = 0,
+	ASH_RETURN_AWAITED = 1,	    /* absent; the primary records the ranges that are used */
+	ASH_RETURN_CATCHING_UP = 2, /* building and required; it lacks some of those ranges */
+	ASH_RETURN_PROMOTABLE = 3,  /* building and required; the PG can continue from it */
+};
+
 #define ASH_TRANSPORT_TCP 1
 #define ASH_TRANSPORT_RDMA 2
 
@@ -231,8 +251,9 @@ struct ash_wire_replica {
 	ash_le64 incarnation;
 	ash_le64 left_gen;
 	struct ash_wire_endpoint endpoint;
-	uint8_t state; /* enum ash_replica_state */
-	uint8_t reserved[3];
+	uint8_t state;	  /* enum ash_replica_state */
+	uint8_t returned; /* enum ash_return_state; 0 in rows for clients */
+	uint8_t reserved[2];
 };
 
 struct ash_wire_row {

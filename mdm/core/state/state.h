@@ -34,7 +34,8 @@ struct mdm_table {
 
 struct mdm_replica {
 	uint64_t device, incarnation, left_gen;
-	uint8_t state; /* enum ash_replica_state */
+	uint8_t state;	  /* enum ash_replica_state */
+	uint8_t returned; /* enum ash_return_state */
 };
 
 struct mdm_row {

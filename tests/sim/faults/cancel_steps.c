@@ -19,6 +19,7 @@ static const struct {
 	[STEP_RESYNC_CHECK] = {"resync_check", GRANT | IO | REPLY | CHANGE,
 			       GRANT | IO | REPLY | CHANGE},
 	[STEP_RESYNC_FLUSH] = {"resync_flush", GRANT, 0},
+	[STEP_EQUALIZE] = {"equalize", GRANT | REPLY, 0},
 	[STEP_SCRUB] = {"scrub", GRANT | IO | REPLY, 0},
 	[STEP_SCRUB_MEND] = {"scrub_mend", GRANT | IO | REPLY | EXTENT, EXTENT},
 	[STEP_RECONCILE] = {"reconcile", GRANT | IO, 0},

@@ -389,7 +389,7 @@ static void wire_rows_are_checked(void **state)
 	w.reserved = 1;
 	assert_int_equal(ash_map_apply_row(map, &w, NULL), -EINVAL);
 	w = good;
-	w.replica[0].reserved[2] = 1;
+	w.replica[0].reserved[1] = 1;
 	assert_int_equal(ash_map_apply_row(map, &w, NULL), -EINVAL);
 	w = good;
 	w.replica[0].state = ASH_REPLICA_IN_SYNC + 1;

@@ -694,7 +694,8 @@ static bool waits_for_merge_target(const struct sds_lane *l)
 {
 	const struct ash_map_layer *layer = ash_map_layer(l->y->s->map, l->node);
 
-	if (!layer || !layer->merge_into || l->y->stage != SYNC_CHUNKS || l->y->pg->peer_lacks_room)
+	if (!layer || !layer->merge_into || l->y->stage != SYNC_CHUNKS ||
+	    l->y->pg->peer_lacks_room || !pg_is_last_replica(&l->y->pg->row))
 		return false;
 	for (const struct sds_lane *other = l->y->lane; other < l->y->lane + SYNC_LANES; other++)
 		if (other->sub != LANE_IDLE && other->at < other->end && other->chunk == l->chunk &&

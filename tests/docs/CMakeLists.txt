@@ -8,3 +8,10 @@ set_property(TEST doc_commands APPEND PROPERTY LABELS reads-tree)
 add_custom_target(reference
   COMMAND ashlar_program_cli help --markdown > ${PROJECT_SOURCE_DIR}/docs/reference/commands.md
   DEPENDS ashlar_program_cli)
+
+ashlar_program(print_verdicts print_verdicts.c)
+target_link_libraries(print_verdicts PRIVATE ashlar_sds_core)
+set(verdicts_page ${PROJECT_SOURCE_DIR}/docs/internals/block-verdicts.md)
+add_test(NAME doc_verdicts COMMAND sh -c "\"$0\" | diff -u \"$1\" -" $<TARGET_FILE:print_verdicts> ${verdicts_page})
+set_tests_properties(doc_verdicts PROPERTIES LABELS "unit;reads-tree" TIMEOUT 600)
+add_custom_target(verdicts COMMAND print_verdicts > ${verdicts_page} DEPENDS print_verdicts)

@@ -6,8 +6,8 @@
 #define ANY 0U
 #define INTACT (BLOCK_ABSENT | BLOCK_VERIFIED)
 #define READABLE (BLOCK_VERIFIED | BLOCK_UNVERIFIED)
+#define USABLE (BLOCK_ABSENT | READABLE)
 #define DAMAGED (BLOCK_CORRUPT | BLOCK_UNREADABLE)
-#define RETURNED (SOURCE_WITNESS | SOURCE_STALE)
 
 // clang-format off
 #define QUIETLY(action) {VERDICT_##action, false}
@@ -18,8 +18,7 @@
 static const struct block_rule read_repair[] = {
 	{INTACT, ANY, ANY, 0, QUIETLY(KEEP)},
 	{BLOCK_CORRUPT, READABLE, ANY, FACT_CHECKSUM, QUIETLY(TAKE)},
-	{BLOCK_UNVERIFIED, READABLE | BLOCK_ABSENT, SOURCE_IN_SYNC | SOURCE_WITNESS, FACT_EQUAL,
-	 QUIETLY(CONFIRM)},
+	{BLOCK_UNVERIFIED, READABLE, SOURCE_IN_SYNC | SOURCE_WITNESS, FACT_EQUAL, QUIETLY(CONFIRM)},
 
 	{ANY, BLOCK_VERIFIED, SOURCE_IN_SYNC, 0, QUIETLY(TAKE)},
 	{BLOCK_UNREADABLE, BLOCK_UNVERIFIED, SOURCE_IN_SYNC, 0, QUIETLY(TAKE)},
@@ -38,7 +37,7 @@ static const struct block_rule read_repair[] = {
 	{ANY, BLOCK_VERIFIED, SOURCE_WITNESS, FACT_CURRENT, REPORTED(TAKE)},
 	{ANY, BLOCK_UNVERIFIED, SOURCE_WITNESS, FACT_CURRENT | FACT_SECONDED, REPORTED(TAKE)},
 	{ANY, BLOCK_UNVERIFIED, SOURCE_WITNESS, FACT_CURRENT | FACT_OLD_CHECKSUM, REPORTED(TAKE)},
-	{BLOCK_UNVERIFIED, BLOCK_ABSENT, SOURCE_WITNESS, FACT_CURRENT, REPORTED(DROP)},
+	{BLOCK_UNVERIFIED, BLOCK_ABSENT, SOURCE_WITNESS, FACT_CURRENT, QUIETLY(SEARCH)},
 
 	{BLOCK_UNVERIFIED, READABLE, SOURCE_STALE, FACT_OLD_CHECKSUM | FACT_EQUAL,
 	 QUIETLY(CONFIRM)},
@@ -49,10 +48,27 @@ static const struct block_rule read_repair[] = {
 	{ANY, ANY, ANY, 0, QUIETLY(NEXT)},
 };
 
+/* The other version is absent if the search has ended without reading one. */
+static const struct block_rule other_layers[] = {
+	{BLOCK_CORRUPT, READABLE, ANY, FACT_CHECKSUM, QUIETLY(TAKE)},
+	{BLOCK_UNVERIFIED, READABLE, SOURCE_WITNESS,
+	 FACT_CURRENT | FACT_EXPOSED | FACT_OLD_CHECKSUM, REPORTED(TAKE)},
+	{BLOCK_UNVERIFIED, ANY, SOURCE_WITNESS, FACT_CURRENT | FACT_ERASED, REPORTED(LOSE)},
+	{ANY, ANY, ANY, FACT_ERASED, QUIETLY(NEXT)},
+	{ANY, ANY, SOURCE_WITNESS, FACT_CURRENT | FACT_SAME_BENEATH, REPORTED(DROP)},
+	{ANY, BLOCK_VERIFIED, SOURCE_WITNESS, FACT_CURRENT | FACT_EXPOSED, REPORTED(TAKE)},
+	{BLOCK_UNVERIFIED, DAMAGED | BLOCK_BAD, SOURCE_WITNESS, FACT_CURRENT | FACT_EXPOSED,
+	 REPORTED(LOSE)},
+	/* A power cut alone can lead here, so this is no error. Nor may the block be served: it can
+	 * be what a former owner left in the extent. */
+	{BLOCK_UNVERIFIED, ANY, SOURCE_WITNESS, FACT_CURRENT, REPORTED(DROP)},
+	{ANY, ANY, ANY, 0, QUIETLY(NEXT)},
+};
+
 /* Read repair has had its turn at the primary's block. */
 static const struct block_rule resync[] = {
-	{INTACT | READABLE, INTACT | READABLE, ANY, FACT_EQUAL, QUIETLY(KEEP)},
-	{INTACT | READABLE, DAMAGED | BLOCK_BAD, ANY, 0, QUIETLY(SEND)},
+	{USABLE, USABLE, ANY, FACT_EQUAL, QUIETLY(KEEP)},
+	{USABLE, DAMAGED | BLOCK_BAD, ANY, 0, QUIETLY(SEND)},
 	/* The target cannot detect damage in such a block, and the resync will confirm it. */
 	{BLOCK_VERIFIED, BLOCK_UNVERIFIED, ANY, 0, QUIETLY(SEND)},
 	{ANY, ANY, ANY, FACT_CLEAN, QUIETLY(KEEP)},
@@ -83,6 +99,7 @@ static const struct {
 	unsigned count;
 } tables[BLOCK_JOBS] = {
 	[FOR_READ_REPAIR] = TABLE(read_repair),
+	[FOR_OTHER_LAYERS] = TABLE(other_layers),
 	[FOR_RESYNC] = TABLE(resync),
 	[FOR_SCRUB] = TABLE(scrub),
 };
@@ -106,8 +123,10 @@ bool block_case_is_valid(struct block_case c)
 	    c.facts >> BLOCK_FACTS)
 		return false;
 	if (c.job == FOR_SCRUB)
-		return c.source == SOURCE_IN_SYNC && (c.own & (INTACT | READABLE));
-	return c.job != FOR_RESYNC || (c.source & RETURNED);
+		return c.source == SOURCE_IN_SYNC && (c.own & USABLE);
+	if (c.job == FOR_OTHER_LAYERS)
+		return c.source != SOURCE_IN_SYNC && (c.own & (DAMAGED | BLOCK_UNVERIFIED));
+	return c.source != SOURCE_OWN && (c.job != FOR_RESYNC || c.source != SOURCE_IN_SYNC);
 }
 
 static bool has(unsigned set, unsigned member)
@@ -131,7 +150,7 @@ struct block_verdict block_decide(struct block_case c)
 		rule++;
 	action = rule->verdict.action;
 	assert(action != VERDICT_TAKE || (c.own != BLOCK_VERIFIED && (c.other & READABLE)));
-	assert(action != VERDICT_SEND || (c.own & (INTACT | READABLE)));
+	assert(action != VERDICT_SEND || (c.own & USABLE));
 	assert(action != VERDICT_DROP || (c.source == SOURCE_WITNESS && (c.facts & FACT_CURRENT)));
 	return rule->verdict;
 }

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-enum block_job { FOR_READ_REPAIR, FOR_RESYNC, FOR_SCRUB, BLOCK_JOBS };
+enum block_job { FOR_READ_REPAIR, FOR_OTHER_LAYERS, FOR_RESYNC, FOR_SCRUB, BLOCK_JOBS };
 
 /* The values of the next three types are bits, so that a rule can name a set of them. */
 enum block_condition {
@@ -26,8 +26,9 @@ enum block_source {
 	SOURCE_IN_SYNC = 1 << 0,
 	SOURCE_WITNESS = 1 << 1,
 	SOURCE_STALE = 1 << 2,
+	SOURCE_OWN = 1 << 3, /* another layer of the primary */
 };
-#define BLOCK_SOURCES 3
+#define BLOCK_SOURCES 4
 
 enum block_fact {
 	/* Both have the same contents. */
@@ -45,8 +46,15 @@ enum block_fact {
 	FACT_CLEAN = 1 << 5,
 	/* The primary's stub has the block. */
 	FACT_SEALED = 1 << 6,
+	/* The witness lacks the block in its layer, and read it as the other version at the outage.
+	 */
+	FACT_EXPOSED = 1 << 7,
+	/* Without the block, the primary reads as the witness did at the outage. */
+	FACT_SAME_BENEATH = 1 << 8,
+	/* A resync or the pruning of a fork may have erased what the witness read instead. */
+	FACT_ERASED = 1 << 9,
 };
-#define BLOCK_FACTS 7
+#define BLOCK_FACTS 10
 
 struct block_case {
 	enum block_job job;
@@ -64,6 +72,7 @@ enum block_action {
 	VERDICT_DROP,	 /* the primary discards its block, which exposes what lies beneath */
 	VERDICT_NEXT,	 /* undecided: the next source is asked */
 	VERDICT_DOUBT,	 /* the same, and the read fails unless one of them decides */
+	VERDICT_SEARCH,	 /* that witness's other layers decide */
 	VERDICT_WAIT,	 /* the comparison is repeated later */
 	VERDICT_LOSE,	 /* the block is marked bad */
 };

@@ -212,7 +212,7 @@ static void read_done(struct sds_op *op, int status)
 	else if (op->secondary)
 		op_finish(op, ASH_ST_RETRY);
 	else if (op_leads(op) && status != -ESTALE && status != -ENODEV &&
-		 !is_about_shards(status) && !op->exclusive && read_can_repair(op->pg))
+		 !is_about_shards(status) && !op->exclusive && read_can_repair(op))
 		lock_again(op);
 	else
 		read_given_up(op, status);

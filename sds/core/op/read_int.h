@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* What op_read.c asks read_repair.c. */
+/* What op_read.c and read_layers.c ask read_repair.c. */
 #ifndef ASHLAR_SDS_CORE_OP_READ_INT_H
 #define ASHLAR_SDS_CORE_OP_READ_INT_H
 
@@ -7,8 +7,20 @@
 
 /* Whether the last store read returned unverified blocks that another replica can confirm. */
 bool read_needs_comparison(const struct sds_op *op);
-bool read_can_repair(const struct sds_pg *pg);
+bool read_can_repair(const struct sds_op *op);
 /* Whether a stale replica on an open device of another SDS is not among the first @refusals. */
 bool read_has_unasked_stale(const struct sds_op *op, unsigned refusals);
+
+/* Whether the version of block @i on op->read.witness is as correct as the local one. */
+bool read_is_undecided(const struct sds_op *op, unsigned i);
+/* These concern op->copy, the read's READ_COPY. */
+void read_prepare_copy(struct sds_preq *preq);
+bool read_reply_is_intact(const struct sds_op *op, const struct ash_msg *m);
+bool read_copy_is_overdue(const struct sds_op *op);
+void read_cancel_copy(struct sds_op *op);
+/* Writes the single block in the read's buffer to the disk, and ends the read. */
+void read_rewrite_block(struct sds_op *op);
+/* Ends a read that no source has repaired. @is_lost: other replicas were asked. */
+void read_give_up(struct sds_op *op, bool is_lost);
 
 #endif

@@ -3,6 +3,7 @@
  * Reads of one layer's blocks, with repair. A block that cannot be read here comes from another
  * replica and is repaired in place. An unverified block is compared with another replica before it
  * is used. After an outage that replica may be a witness or stale (pg/witness.h).
+ * base/verdict.h decides between the versions, and read_layers.c looks in other layers.
  */
 #include <errno.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 #include "common/base/crc.h"
 #include "sds/core/base/verdict.h"
 #include "sds/core/op/read_int.h"
+#include "sds/core/op/read_layers.h"
 #include "sds/core/store/checksum.h"
 #include "sds/core/store/evidence.h"
 
@@ -34,12 +36,17 @@ bool read_needs_comparison(const struct sds_op *op)
 	return op->sop.unknown && pg_can_compare(op->pg) && ASH_RULE(CSUM_COMPARE);
 }
 
-bool read_can_repair(const struct sds_pg *pg)
+static bool has_source(const struct sds_pg *pg)
 {
 	for (unsigned i = 0; i < pg->row.replicas; i++)
 		if (witness_is_stale_source(pg, i))
 			return true;
 	return pg_can_compare(pg);
+}
+
+bool read_can_repair(const struct sds_op *op)
+{
+	return has_source(op->pg) || op->layered || sds_store_has_stubs(op->dev->store);
 }
 
 static bool has_same_data(const struct sds_op *op, const struct ash_msg *m, unsigned i)
@@ -67,8 +74,7 @@ static struct sds_block_run block_at(const struct sds_op *op, unsigned i)
 	return (struct sds_block_run){op_layer(op), op->chunk, op->read.first + i, 1};
 }
 
-/* Whether the witness's version of the block is as correct as the local one. */
-static bool is_undecided(const struct sds_op *op, unsigned i)
+bool read_is_undecided(const struct sds_op *op, unsigned i)
 {
 	return pg_has_witnesses(op->pg) && !witness_may_lack_writes(op->pg, op->read.witness) &&
 	       !witness_noted(op->pg, WITNESS_BLOCK_CHANGED, block_at(op, i)) &&
@@ -86,10 +92,10 @@ static enum block_condition own_condition(const struct sds_op *op, unsigned i)
 	return op->state[i] == ASH_BLK_INHERIT ? BLOCK_ABSENT : BLOCK_VERIFIED;
 }
 
-/* The flags of a reply cover all its blocks. */
-static enum block_condition other_condition(const struct ash_msg *m)
+/* The flags of a reply cover all its blocks. An absent one is sent as zeros. */
+static enum block_condition other_condition(const struct ash_msg *m, unsigned i)
 {
-	if (m->h.flags & ASH_F_NO_EXTENT)
+	if ((m->h.flags & ASH_F_NO_EXTENT) && m->crc[i] == ash_crc32c_zero_block())
 		return BLOCK_ABSENT;
 	return m->h.flags & ASH_F_UNVERIFIED ? BLOCK_UNVERIFIED : BLOCK_VERIFIED;
 }
@@ -106,7 +112,7 @@ static unsigned witness_facts(const struct sds_op *op, const struct ash_msg *m, 
 	uint32_t old = sds_store_checksum_before_crash(op->dev->store, op_layer(op), op->chunk,
 						       op->read.first + i, UINT64_MAX);
 
-	return (is_undecided(op, i) ? FACT_CURRENT : 0) |
+	return (read_is_undecided(op, i) ? FACT_CURRENT : 0) |
 	       (op->read.dissent == dissent_of(m) ? FACT_SECONDED : 0) |
 	       (has_checksum(m, i, old) ? FACT_OLD_CHECKSUM : 0);
 }
@@ -122,9 +128,14 @@ static unsigned stale_facts(const struct sds_op *op, const struct ash_msg *m)
 static struct block_verdict judge_reply(const struct sds_op *op, const struct ash_msg *m,
 					unsigned i)
 {
-	struct block_case c = {FOR_READ_REPAIR, own_condition(op, i), other_condition(m),
+	struct block_case c = {FOR_READ_REPAIR, own_condition(op, i), other_condition(m, i),
 			       source_asked(op), 0};
 
+	/* A target that rejects a transfer frees the whole chunk. */
+	if (c.other == BLOCK_ABSENT &&
+	    witness_noted(op->pg, WITNESS_BLOCK_REPLACED,
+			  run_at_witness(op->read.witness, block_at(op, i))))
+		c.other = BLOCK_UNREADABLE;
 	if ((c.own == BLOCK_UNVERIFIED || op->read.status != -EIO) && has_same_data(op, m, i))
 		c.facts |= FACT_EQUAL;
 	if (c.own == BLOCK_CORRUPT && has_checksum(m, i, op->read.crc[i]))
@@ -208,18 +219,6 @@ static bool awaits_replica(const struct sds_op *op)
 	return witness_is_awaited(op->pg);
 }
 
-static void unverified_dropped(struct sds_op *op, int status)
-{
-	op->read.done(op, status == -ENODEV ? status : -ESTALE);
-}
-
-/* The caller resolves the layers again. */
-static void drop_unverified(struct sds_op *op)
-{
-	differing_note(op->dev, op_layer(op), op->chunk, op->read.first, 1);
-	op_store(op, SDS_STORE_DISCARD, op->read.first, 1, NULL, NULL, unverified_dropped);
-}
-
 static void fix_next(struct sds_op *op);
 
 static void fixed(struct sds_op *op, int status)
@@ -251,6 +250,13 @@ static void fix_next(struct sds_op *op)
 		 op->read.data + (size_t)i * ASH_BLOCK_BYTES, op->read.crc + i, fixed);
 }
 
+void read_rewrite_block(struct sds_op *op)
+{
+	op->state[0] = TO_FIX;
+	op->read.fix_at = 0;
+	fix_next(op);
+}
+
 static void cache_read(struct sds_op *op, int status)
 {
 	op->uncached = true;
@@ -261,23 +267,17 @@ static void cache_read(struct sds_op *op, int status)
 	sds_trace(op->s, ASH_LOG_WARN,
 		  "event=block_restored_from_cache node=%llu chunk=%llu block=%u",
 		  (unsigned long long)op_layer(op), (unsigned long long)op->chunk, op->read.first);
-	op->state[0] = TO_FIX;
-	op->read.fix_at = 0;
-	fix_next(op);
+	read_rewrite_block(op);
 }
 
 /*
  * No other replica supplies the blocks. Only a single one is taken from the cache: a repair that
  * the disk refuses drops the line, and the caller must then pass the block on.
  */
-static void last_resort(struct sds_op *op)
+void read_give_up(struct sds_op *op, bool is_lost)
 {
-	if (op->read.skipped) {
-		op->read.done(op, -ESTALE);
-		return;
-	}
-	ASH_ASSERT_SLOW(!op_leads(op) || op->sop.unknown || own_condition(op, 0) != BLOCK_CORRUPT ||
-			!read_has_unasked_stale(op, op->read.refusals));
+	if (is_lost && op->read.status)
+		sds_store_note_lost(op->dev->store, op_layer(op), op->chunk, op->read.first);
 	if (!op->read.status && ASH_RULE(WITNESS_SERVED))
 		for (unsigned i = 0; i < op->read.blocks; i++)
 			if (ash_bit_get(op->sop.unverified, i))
@@ -292,7 +292,7 @@ static void last_resort(struct sds_op *op)
 
 static void ask_copy(struct sds_op *op);
 
-static void copy_prepare(struct sds_preq *preq)
+void read_prepare_copy(struct sds_preq *preq)
 {
 	struct sds_op *op = preq->owner;
 
@@ -365,6 +365,31 @@ static void one_by_one(struct sds_op *op)
 	op_read_blocks(op, op->read.first, 1, op->read.data, op->read.crc, piece_read);
 }
 
+static bool has_damaged_data(const struct sds_op *op)
+{
+	for (unsigned i = 0; op->read.status && i < op->read.blocks; i++)
+		if (own_condition(op, i) & (BLOCK_CORRUPT | BLOCK_UNREADABLE))
+			return true;
+	return false;
+}
+
+/* No replica has settled the blocks from the same layer. */
+static void last_resort(struct sds_op *op, bool is_lost)
+{
+	if (op->read.skipped) {
+		op->read.done(op, -ESTALE);
+		return;
+	}
+	ASH_ASSERT_SLOW(!op_leads(op) || op->sop.unknown || own_condition(op, 0) != BLOCK_CORRUPT ||
+			!read_has_unasked_stale(op, op->read.refusals));
+	if (!op_leads(op) || !has_damaged_data(op) || !layers_may_help(op))
+		read_give_up(op, is_lost);
+	else if (op->read.blocks > 1)
+		one_by_one(op);
+	else
+		layers_search(op, own_condition(op, 0));
+}
+
 static bool is_current(struct sds_pg *pg, unsigned i)
 {
 	return pg->row.replica[i].state == ASH_REPLICA_IN_SYNC || witness_to_ask(pg, i);
@@ -411,7 +436,7 @@ static void pass_over_copy(struct sds_op *op, const struct sds_peer *peer)
 	op->read.asked_ns = sds_now(op->s);
 }
 
-static bool copy_is_overdue(const struct sds_op *op)
+bool read_copy_is_overdue(const struct sds_op *op)
 {
 	uint64_t now = sds_now(op->s);
 
@@ -431,6 +456,13 @@ static void skip_copy(struct sds_op *op, uint16_t status)
 	pass_over_copy(op, op->copy.on->peer);
 }
 
+bool read_reply_is_intact(const struct sds_op *op, const struct ash_msg *m)
+{
+	return m->h.status == ASH_ST_OK && m->data_bytes == op->read.blocks * ASH_BLOCK_BYTES &&
+	       m->crcs == op->read.blocks &&
+	       ash_crc32c_check(m->data, 0, m->data_bytes, m->crc) < 0;
+}
+
 static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 {
 	struct sds_op *op = preq->owner;
@@ -443,17 +475,12 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 		op->read.done(op, -ESTALE);
 		return;
 	}
-	if (m->h.status == ASH_ST_OK && m->data_bytes == op->read.blocks * ASH_BLOCK_BYTES &&
-	    m->crcs == op->read.blocks && ash_crc32c_check(m->data, 0, m->data_bytes, m->crc) < 0) {
+	if (read_reply_is_intact(op, m)) {
 		witness_note_answer(op->pg, op->read.witness);
 		action = judge_range(op, m);
 		disputed = action != VERDICT_TAKE;
 		if (!disputed) {
 			take_copy(op, m);
-			return;
-		}
-		if (action == VERDICT_DROP && op->read.blocks == 1) {
-			drop_unverified(op);
 			return;
 		}
 		if (op->read.witness && !(m->h.flags & ASH_F_NO_EXTENT))
@@ -474,22 +501,25 @@ static void copy_answered(struct sds_preq *preq, struct ash_msg *m)
 			action = judge_failure(op, m->h.mark).action;
 		if (action == VERDICT_DOUBT)
 			op->read.status = -EBADMSG;
+		if (op->read.witness && m->h.status != ASH_ST_RETRY)
+			layers_note_replica(op, m->h.flags & ASH_F_NO_EXTENT);
+		if (action == VERDICT_SEARCH) {
+			layers_search(op, BLOCK_UNVERIFIED);
+			return;
+		}
 		pass_over_copy(op, op->copy.on->peer);
 		if (copy_to_ask(op) >= 0) {
 			ask_copy(op);
 			return;
 		}
-		if (op->read.status && !op->read.skipped)
-			sds_store_note_lost(op->dev->store, op_layer(op), op->chunk,
-					    op->read.first);
-		last_resort(op);
+		last_resort(op, true);
 		return;
 	}
 	if (m->h.status == ASH_ST_STALE && m->data_bytes >= sizeof(row)) {
 		memcpy(&row, m->data, sizeof(row));
 		mdm_take_row(op->s, &row);
 	}
-	if (copy_is_overdue(op))
+	if (read_copy_is_overdue(op))
 		skip_copy(op, m->h.status);
 	ask_copy(op);
 }
@@ -512,7 +542,7 @@ static void ask_copy(struct sds_op *op)
 		return;
 	}
 	if (!peer) {
-		last_resort(op);
+		last_resort(op, false);
 		return;
 	}
 	op->read.stale = !is_current(pg, (unsigned)i);
@@ -531,10 +561,17 @@ static void ask_copy(struct sds_op *op)
 	op->read.witness = witness_device_at(pg, i);
 	op->read.witness_incarnation =
 		op->read.witness ? ash_map_device(op->s->map, op->read.witness)->incarnation : 0;
-	op->copy.prepare = copy_prepare;
+	op->copy.prepare = read_prepare_copy;
 	op->copy.answered = copy_answered;
 	preq_send_later(&peer->data, &op->copy,
 			op->copy.seq && op->copy.sent_ns > op->begun_ns ? RETRY_MS * MS : 0);
+}
+
+void read_cancel_copy(struct sds_op *op)
+{
+	preq_cancel(&op->copy);
+	if (op->copy.in_transport)
+		link_close(op->copy.on); /* gives it back */
 }
 
 /* The peer that was asked may have left meanwhile. */
@@ -543,16 +580,14 @@ static void copy_tick(struct sds_op *op)
 	int i;
 
 	/* Nobody reports a witness, so no new row ends the wait for one. */
-	if ((op->read.witness && copy_is_overdue(op)) ||
+	if ((op->read.witness && read_copy_is_overdue(op)) ||
 	    stale_is_unreachable(op, op->copy.on->peer))
 		skip_copy(op, ASH_ST_RETRY);
 	i = copy_to_ask(op);
 	if (op_leads(op) && i >= 0 && op->read.witness == witness_device_at(op->pg, i) &&
 	    peer_holds(op->copy.on->peer, &op->pg->row.replica[i]))
 		return;
-	preq_cancel(&op->copy);
-	if (op->copy.in_transport)
-		link_close(op->copy.on); /* gives it back */
+	read_cancel_copy(op);
 	ask_copy(op);
 }
 
@@ -565,8 +600,8 @@ static void blocks_read(struct sds_op *op, int status)
 	op->read.status = status;
 	op->read.asked_ns = sds_now(op->s);
 	op->read.skipped = awaits_replica(op);
-	if (!read_can_repair(op->pg))
-		last_resort(op);
+	if (!has_source(op->pg))
+		last_resort(op, false);
 	else
 		ask_copy(op);
 }
@@ -579,7 +614,7 @@ void op_read_blocks(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t 
 	op->read.data = data;
 	op->read.crc = crc;
 	op->read.done = done;
-	op->read.refusals = 0;
+	op->read.refusals = op->read.search.devices = 0;
 	op->read.dissent = 0;
 	op->read.skipped = false;
 	op_store(op, SDS_STORE_READ, first, blocks, data, crc, blocks_read);
@@ -587,6 +622,6 @@ void op_read_blocks(struct sds_op *op, uint16_t first, uint16_t blocks, uint8_t 
 
 void op_tick_read(struct sds_op *op)
 {
-	if (op->copy.state != PREQ_IDLE)
+	if (op->copy.state != PREQ_IDLE && !layers_tick(op))
 		copy_tick(op);
 }

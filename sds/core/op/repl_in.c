@@ -320,6 +320,20 @@ static void stub_hash_begin(struct sds_op *op)
 	op_end(op);
 }
 
+/* The READ_COPY of a twin returns the encoded stub, padded to a block. */
+static void stub_copy_begin(struct sds_op *op)
+{
+	struct chain_span span = chain_span_of(op, op->first, 1);
+
+	memset(op->buf->base, 0, ASH_BLOCK_BYTES);
+	if (op_load_stub(op))
+		memcpy(op->buf->base, op->sealed.wire, SDS_STUB_BYTES);
+	op->crcs[0] = ash_crc32c(op->buf->base, ASH_BLOCK_BYTES);
+	op->state[0] = chain_node_has(&span, op->h.node) ? ASH_BLK_DATA : ASH_BLK_INHERIT;
+	op->sop.unknown = false;
+	copy_read(op, 0);
+}
+
 static void read_for_peer(struct sds_op *op)
 {
 	if (!op->buf &&
@@ -328,7 +342,7 @@ static void read_for_peer(struct sds_op *op)
 	op->uncached = op->h.op == ASH_OP_HASH;
 	op->begin = op->h.op == ASH_OP_HASH ? hash_begin : copy_begin;
 	if (sds_is_twin(op->h.node))
-		op->begin = stub_hash_begin;
+		op->begin = op->h.op == ASH_OP_HASH ? stub_hash_begin : stub_copy_begin;
 	op_lock(op, true);
 }
 
@@ -403,8 +417,9 @@ static bool fits_node(const struct sds_op *op)
 	case ASH_OP_REPL_WRITE:
 	case ASH_OP_REPL_ZEROES:
 	case ASH_OP_XFER:
-	case ASH_OP_READ_COPY:
 		return !twin;
+	case ASH_OP_READ_COPY:
+		return !twin || (op->blocks == 1 && op_is_witness_read(op));
 	default:
 		return true;
 	}

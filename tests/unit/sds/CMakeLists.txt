@@ -3,6 +3,7 @@ include(store.cmake)
 ashlar_unit_test(test_sds_core SOURCES core_test.c table.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_addresses SOURCES addresses_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_change_log SOURCES change_log_test.c LIBS ashlar_sds_core)
+ashlar_unit_test(test_sds_verdict SOURCES verdict_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_pace SOURCES pace_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_latency_target SOURCES latency_target_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_pause SOURCES pause_test.c LIBS ashlar_sds_core)
@@ -34,7 +35,7 @@ foreach(part io repair)
   target_link_options(test_sds_sealed_${part} PRIVATE -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint)
 endforeach()
 ashlar_unit_test(test_sds_referral SOURCES referral_test.c sealed_pair.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
-foreach(part witness unproven)
+foreach(part job_damage witness unproven)
   ashlar_unit_test(test_sds_${part} SOURCES ${part}_test.c outage.c sealed_pair.c side.c store_tamper.c
     LIBS ashlar_sds_core ashlar_sds_simdisk)
   target_link_options(test_sds_${part} PRIVATE -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint)
@@ -52,5 +53,6 @@ ashlar_unit_test(test_sds_flush_scope SOURCES flush_scope_test.c sealed_pair.c s
 target_link_options(test_sds_flush_scope PRIVATE
   -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint,--wrap=sds_store_submit)
 
+ashlar_ci_tests(test_sds_job_damage)
 ashlar_ci_tests(sds_store_crash sds_seal_crash test_sds_cache_model test_sds_store_worn test_sds_store_sweep
   test_sds_store_scale)

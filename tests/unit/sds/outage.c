@@ -69,6 +69,16 @@ void resync(struct pair *p)
 	assert_int_equal(p->x->s.witness_bitmaps, 0);
 }
 
+void leave_before_the_primary(struct pair *p)
+{
+	struct ash_row *x = &p->x->row, *y = &p->y->row;
+
+	x->replica[1].state = y->replica[0].state = ASH_REPLICA_ABSENT;
+	x->shrunk_at = y->shrunk_at = x->replica[1].left_gen = y->replica[0].left_gen = x->gen + 1;
+	next_row(p);
+	end_startup(p->x);
+}
+
 void expect_reported(const struct pair *p, unsigned first, unsigned blocks)
 {
 	const struct sds_differing_range *range = &p->x->dev.differing.range[0];

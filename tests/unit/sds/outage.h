@@ -11,6 +11,8 @@ void set_witness_device(struct pair *p, Pb__DeviceState state, uint64_t cold_inc
 void next_row(struct pair *p);
 void outage(struct pair *p, bool primary_is_cold);
 void resync(struct pair *p);
+/* The other replica leaves first, so it is no witness. */
+void leave_before_the_primary(struct pair *p);
 void expect_reported(const struct pair *p, unsigned first, unsigned blocks);
 
 /* These change one store behind its SDS's back. */

@@ -80,17 +80,6 @@ static void an_outdated_checksum_does_not_destroy_two_good_blocks(void **state)
 	expect(p->y, 1, 0, 'a');
 }
 
-/* The other replica leaves first, so it is no witness. */
-static void leave_before_the_primary(struct pair *p)
-{
-	struct ash_row *x = &p->x->row, *y = &p->y->row;
-
-	x->replica[1].state = y->replica[0].state = ASH_REPLICA_ABSENT;
-	x->shrunk_at = y->shrunk_at = x->replica[1].left_gen = y->replica[0].left_gen = x->gen + 1;
-	next_row(p);
-	end_startup(p->x);
-}
-
 static void an_outdated_checksum_does_not_destroy_a_replica_that_left_earlier(void **state)
 {
 	struct pair *p = *state;

@@ -293,6 +293,7 @@ static const struct cli_col show_cols[] = {
 	{"  growing to", "pg_goal", CLI_COL_NUMBER},
 	{"  degraded", "degraded_pgs", CLI_COL_NUMBER},
 	{"    sidelined", "sidelined_pgs", CLI_COL_NUMBER},
+	{"    being compared", "comparing_pgs", CLI_COL_NUMBER},
 	{"  in maintenance", "maintenance_pgs", CLI_COL_NUMBER},
 	{"  with one replica", "last_replica_pgs", CLI_COL_NUMBER},
 	{"  awaiting new layout", "pending_pgs", CLI_COL_NUMBER},

@@ -4,6 +4,7 @@
 
 #include "sds/core/layers_int.h"
 #include "sds/core/regroup.h"
+#include "sds/core/repair/equalize.h"
 
 const struct ash_ctl_events sds_ctl_events = {.on_session = mdm_session, .on_push = mdm_push};
 
@@ -49,6 +50,7 @@ static const struct sds_sync_events sync_events = {
 	.no_room = sync_no_room,
 	.op_ended = sync_op_ended,
 	.resume = resume_steps,
+	.admits = equalize_admit,
 };
 
 void sds_wire(struct sds *s, struct sds_layers *layers)
@@ -62,6 +64,7 @@ void sds_wire(struct sds *s, struct sds_layers *layers)
 	s->network = &layers->network;
 	ash_list_init(&s->network->unverified);
 	s->repair = &layers->repair;
+	ash_list_init(&s->repair->equalizers.waiting);
 	s->seal = &layers->seal;
 	s->control = &layers->control;
 }

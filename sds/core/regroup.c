@@ -2,6 +2,7 @@
 #include "sds/core/regroup.h"
 
 #include "common/base/switches.h"
+#include "sds/core/repair/equalize.h"
 #include "sds/core/repair/repair.h"
 
 typedef bool (*op_visitor)(struct sds_op *op, const void *arg);
@@ -65,6 +66,10 @@ void regroup_apply(struct sds *s)
 	for (struct sds_sync *y = s->repair->sync; y < s->repair->sync + SYNCS_MAX; y++)
 		if (y->pg && y->pg->pool->regrouped)
 			sync_fail(y, "the PG has other chunks now", 0);
+	for (unsigned i = 0; i < s->repair->equalizers.running; i++)
+		if (s->repair->equalizers.job[i]->sync.pg->pool->regrouped)
+			sync_fail(&s->repair->equalizers.job[i]->sync,
+				  "the PG has other chunks now", 0);
 	if (ASH_RULE(LAYOUT_OPS))
 		any_op(s, follow_chunk, NULL);
 	ash_list_each(l, &s->devs) {
@@ -98,6 +103,9 @@ static bool is_in_use(struct sds *s, const struct sds_pool *pool)
 		    (pg == equal->pg && preq_out(&equal->query.preq)))
 			return true;
 	}
+	for (unsigned i = 0; i < s->repair->equalizers.running; i++)
+		if (s->repair->equalizers.job[i]->sync.pg->pool == pool)
+			return true;
 	return any_op(s, is_in_pool, pool);
 }
 

@@ -9,6 +9,7 @@
 #include "sds/core/control/network_test.h"
 #include "sds/core/layers_int.h"
 #include "sds/core/regroup.h"
+#include "sds/core/repair/equalize.h"
 #include "sds/core/shard/shard.h"
 
 static void stop_poll(struct sds *s);
@@ -39,6 +40,7 @@ static void on_tick(struct ash_timer *timer)
 	pg_tick(s, now);
 	runner_tick(s, now);
 	reconcile_tick(s, now);
+	equalize_tick(s, now);
 	sync_tick(s, now);
 	scrub_tick(s);
 	referral_tick(s, now);
@@ -65,7 +67,7 @@ static bool at_rest(const struct sds *s, uint64_t now)
 	    s->repair->reconciles.running || s->repair->sync_over || s->repair->stray.op ||
 	    !ash_list_empty(&s->wants) || !ash_list_empty(&s->control->pendings) ||
 	    !ash_list_empty(&s->restless) || !ash_list_empty(&s->handing) || !shard_rests(s) ||
-	    s->control->fault.polls)
+	    s->control->fault.polls || s->repair->equalizers.running)
 		return false;
 	for (unsigned i = 0; i < SYNCS_MAX; i++)
 		if (s->repair->sync[i].pg)
@@ -189,6 +191,7 @@ void sds_turn(struct sds *s)
 		op_turn(s);
 		flush_turn(s);
 		session_turn(s);
+		more |= s->repair->equalizers.running && equalize_turn(s);
 		more |= sync_turn(s);
 		hand_turn(s);
 		more |= !ash_list_empty(&s->locks.ready) || !ash_list_empty(&s->changed_pgs);
@@ -254,6 +257,7 @@ void sds_free(struct sds *s)
 	session_free_all(s);
 	network_test_free(s);
 	peer_free_all(s);
+	equalize_free_all(s);
 	pending_destroy(s);
 	snapshots_destroy(s);
 	pg_free_all(s);

@@ -61,6 +61,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
   sim_batch(sim_short 1 3 50)
   sim_batch(sim_mdm_loss 1 1 8 --scenario mdm_loss)
   # Among them two pools on the same servers, one of them without a volume.
+  sim_batch(sim_restart 1 2 10 --scenario restart,snapshots,all_crash,all_power,sds_crash)
   sim_batch(sim_cut_off 1 1 15 --scenario cut_off)
   sim_batch(sim_mtu 11 11 26 --scenario mtu)
   sim_batch(sim_link_cut 1 1 6 --scenario link_cut)

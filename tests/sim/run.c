@@ -360,6 +360,16 @@ static void with_stranded_writes(struct run *r)
 		outage_strands_writes(r->c, r->load, r->checks, worn);
 }
 
+static void with_restart(struct run *r)
+{
+	if (!(r->kinds & 1ull << FAULT_RESTART) || has_worn_disks(r) ||
+	    !sim_chance(&r->w, few_kinds(r->kinds) ? 1000 : 200))
+		return;
+	even_out(r);
+	if (!r->w.failed)
+		outage_after_restart(r->c, r->load, r->checks);
+}
+
 static void with_shards_away(struct run *r)
 {
 	if (!r->sealing)
@@ -708,6 +718,7 @@ static void work(struct run *r)
 	with_small_mtu(r);
 	with_outage(r);
 	with_stranded_writes(r);
+	with_restart(r);
 	with_shards_away(r);
 	with_drill(r);
 	with_slow_disk(r);

@@ -21,6 +21,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/outage_set.h"
+#include "mdm/core/state/returned.h"
 #include "mdm/core/state/row_sound.h"
 #include "mdm/core/state/sideline.h"
 #include "mdm/core/state/tables.h"
@@ -136,7 +137,8 @@ static const char *do_drop(struct change *x)
 	if (ASH_RULE(INCARNATION) && x->c->incarnation &&
 	    x->c->incarnation != subject(x)->incarnation)
 		return "the device was reopened concurrently";
-	if (subject(x)->state == ASH_REPLICA_IN_SYNC && mdm_row_is_last_replica(x->row))
+	if (subject(x)->state == ASH_REPLICA_IN_SYNC &&
+	    ash_is_last_replica(mdm_row_current(x->row)))
 		return "the last in-sync replica cannot be removed on a peer's report";
 	mdm_row_lose(x->st, x->rows, x->c->pg, x->c->device);
 	return NULL;
@@ -180,6 +182,10 @@ static const char *do_build(struct change *x)
 		return "another replica is in the same fault unit";
 	if (mdm_is_away(x->st, x->c->device))
 		return "the device's server is in maintenance";
+	subject(x)->returned =
+		subject(x)->returned && mdm_return_is_intact(x->st, x->row, subject(x))
+			? ASH_RETURN_CATCHING_UP
+			: ASH_RETURN_NONE;
 	subject(x)->state = ASH_REPLICA_BUILDING;
 	subject(x)->incarnation = x->dev->incarnation;
 	return NULL;
@@ -263,6 +269,18 @@ static const char *do_join(struct change *x)
 	return NULL;
 }
 
+static const char *do_caught_up(struct change *x)
+{
+	const char *why = check_proposer(x) ?: check_building(x);
+
+	if (why)
+		return why;
+	if (subject(x)->returned != ASH_RETURN_CATCHING_UP)
+		return "the replica is not catching up";
+	subject(x)->returned = ASH_RETURN_PROMOTABLE;
+	return NULL;
+}
+
 /* A new copy goes from the row, so that another place can be found. One that was in sync stays: it
  * may get room, and has most of what it needs. */
 static const char *do_no_room(struct change *x)
@@ -314,6 +332,28 @@ static bool needs_cold_witness(struct change *x)
 	return any_cold;
 }
 
+/* Nothing has been served yet, so the other members that are back have nothing to catch up. */
+static void keep_last_set(const struct change *x)
+{
+	for (int i = 0; i < x->row->replicas; i++) {
+		struct mdm_replica *r = &x->row->replica[i];
+		Pb__PgChange c = *x->c;
+		struct change build = *x;
+
+		if (r->state != ASH_REPLICA_ABSENT || !r->left_gen ||
+		    !in_last_set(x->row, r->device))
+			continue;
+		build.c = &c;
+		build.at = i;
+		build.dev = mdm_device(x->st, r->device);
+		c.device = r->device;
+		c.incarnation = build.dev->incarnation;
+		r->returned = ASH_RETURN_AWAITED;
+		if (mdm_return_is_intact(x->st, x->row, r) && !do_build(&build))
+			r->returned = ASH_RETURN_PROMOTABLE;
+	}
+}
+
 /* After an outage of the whole set: it narrows to the subject before anything is served. */
 static const char *do_activate(struct change *x)
 {
@@ -333,8 +373,10 @@ static const char *do_activate(struct change *x)
 	subject(x)->incarnation = x->dev->incarnation;
 	subject(x)->left_gen = 0;
 	x->row->primary = (uint8_t)(x->at + 1);
-	x->row->last_count = 0;
 	mdm_row_part_from_primary(x->st, x->row);
+	if (mdm_gate_enabled(x->st, ASH_GATE_PROTECTED_RESTARTS) && ASH_RULE(RETURN_REQUIRED))
+		keep_last_set(x);
+	x->row->last_count = 0;
 	return NULL;
 }
 
@@ -380,6 +422,7 @@ static const char *do_handed(struct change *x)
 		return "the device was reopened concurrently";
 	x->row->primary = x->row->handover;
 	x->row->handover = 0;
+	mdm_row_end_returns(x->row, ASH_RETURN_CATCHING_UP);
 	return NULL;
 }
 
@@ -419,6 +462,8 @@ static const char *do_change(struct change *x)
 		return do_handed(x);
 	case PB__PG_ACTION__PG_NO_ROOM:
 		return do_no_room(x);
+	case PB__PG_ACTION__PG_CAUGHT_UP:
+		return do_caught_up(x);
 	default:
 		return "the action is unknown to this MDM";
 	}
@@ -440,6 +485,10 @@ static bool had_state(const struct mdm_row *old, uint64_t device, uint8_t state)
 static void assert_admission(const struct change *x, const struct mdm_row *old,
 			     const struct mdm_replica *r)
 {
+	if (x->c->action == PB__PG_ACTION__PG_DROP) {
+		assert(mdm_replica_is_promotable(&old->replica[mdm_row_find(old, r->device)]));
+		return;
+	}
 	assert(r->device == x->c->device && !r->left_gen);
 	ASH_ASSERT_RULE(INCARNATION, r->incarnation == x->dev->incarnation);
 	if (old->primary)
@@ -473,7 +522,8 @@ static void assert_build(const struct change *x, const struct mdm_row *old,
 {
 	int was = mdm_row_find(old, r->device);
 
-	assert(old->primary && r->device == x->c->device && r->incarnation == x->dev->incarnation);
+	assert(old->primary ? r->device == x->c->device : in_last_set(old, r->device));
+	assert(r->incarnation == mdm_device(x->st, r->device)->incarnation);
 	/* A stale replica keeps the start of its absence, and a new one is copied in full. */
 	assert(r->left_gen == (was < 0 ? 0 : old->replica[was].left_gen));
 }

@@ -15,6 +15,7 @@
 #include "mdm/core/apply/tombstones.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/returned.h"
 #include "mdm/core/state/tables.h"
 
 bool mdm_is_foreign(const struct mdm_state *st, uint64_t version)
@@ -120,6 +121,8 @@ static void tell_all_anew(struct mdm_state *st)
 			if (!st->rows[i]->row[pg].gen)
 				continue;
 			st->rows[i]->row[pg].handover = 0;
+			/* No stamp would reveal a lost change that has dropped one of them. */
+			mdm_row_end_returns(&st->rows[i]->row[pg], ASH_RETURN_PROMOTABLE);
 			mdm_row_touch(st, st->rows[i], pg);
 		}
 	mdm_forget_removals(st);

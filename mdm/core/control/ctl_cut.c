@@ -7,6 +7,7 @@
 #include "mdm/core/control/drills.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/snapshots.h"
+#include "mdm/core/state/returned.h"
 
 #define JOB_MS 8000	 /* no attempt begins later */
 #define PHASE_MS 5000	 /* for all SDSs to confirm a phase */
@@ -111,8 +112,7 @@ static bool replicas_have_confirmed(struct mdm_service *svc, const Pb__Cut *cut,
 			uint64_t sds = mdm_device(svc->st, row->replica[i].device)->sds;
 			const Pb__CutReport *report;
 
-			if (row->replica[i].state != ASH_REPLICA_IN_SYNC ||
-			    !mdm_sds(svc->st, sds)->up)
+			if (!mdm_replica_is_current(&row->replica[i]) || !mdm_sds(svc->st, sds)->up)
 				continue;
 			report = ash_htab_get(&snapshots_report(svc, sds)->cuts, cut->id);
 			if (!report || report->failed || report->phase != cut->phase)

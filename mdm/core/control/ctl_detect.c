@@ -16,6 +16,7 @@
 #include "mdm/core/control/outage.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/returned.h"
 
 /* SDSs that die of one cause fall silent within one period of heartbeats. They have to fail in one
  * step: one after the other, the second would be made the only holder of what both have. */
@@ -178,7 +179,7 @@ static void look_at_group(const struct ash_htab *silent, const struct mdm_row *r
 		if (ash_htab_get(silent, r->device))
 			theirs++;
 		else
-			others += r->state == ASH_REPLICA_IN_SYNC;
+			others += mdm_replica_is_current(r);
 	}
 	*ret_goes_on |= theirs && others;
 	*ret_ends |= theirs && !others;

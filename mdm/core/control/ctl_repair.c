@@ -14,6 +14,7 @@
 #include "common/base/switches.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/state/outage_set.h"
+#include "mdm/core/state/returned.h"
 
 #define ACTIVATE_WAIT_MS 5000 /* for the rest of a last set, once one of it is there */
 #define LOOK_MS 500	      /* delays run out without a change of the map */
@@ -230,6 +231,33 @@ static bool catches_up_sooner(const struct repair *r, const struct mdm_replica *
 	return a->left_gen > b->left_gen;
 }
 
+static bool may_resync(struct repair *r, const struct mdm_row *row, const struct mdm_replica *c)
+{
+	const struct svc_dev *dev = repair_usable(r, c->device);
+	bool ready;
+
+	if (c->state != ASH_REPLICA_ABSENT || !dev || mdm_is_away(r->svc->st, c->device) ||
+	    plan_conflicts(r, row, c->device) || sideline_spares(r, row, c->device))
+		return false;
+	ready = r->now >= dev->readd_ns && !repair_full(r, c->device) &&
+		repair_reaches(r, row, c->device);
+	r->waiting |= !ready;
+	return ready;
+}
+
+/* A late replica catches up without waiting for another's resync. Return: there is one. */
+static bool admit_late_replica(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
+{
+	const struct mdm_row *row = &rows->row[pg];
+
+	for (const struct mdm_replica *c = row->replica; c < row->replica + row->replicas; c++)
+		if (c->returned == ASH_RETURN_AWAITED && may_resync(r, row, c)) {
+			repair_add(r, rows, pg, PB__PG_ACTION__PG_BUILD, c->device);
+			return true;
+		}
+	return false;
+}
+
 /* Of the absent copies the one that has least to catch up with. */
 void repair_build(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 {
@@ -242,16 +270,8 @@ void repair_build(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 	}
 	for (unsigned i = 0; i < row->replicas; i++) {
 		const struct mdm_replica *c = &row->replica[i];
-		const struct svc_dev *dev;
 
-		if (c->state != ASH_REPLICA_ABSENT || !(dev = repair_usable(r, c->device)) ||
-		    mdm_is_away(r->svc->st, c->device) || plan_conflicts(r, row, c->device) ||
-		    sideline_spares(r, row, c->device))
-			continue;
-		if (r->now < dev->readd_ns || repair_full(r, c->device) ||
-		    !repair_reaches(r, row, c->device))
-			r->waiting = true;
-		else if (!best || catches_up_sooner(r, c, best))
+		if (may_resync(r, row, c) && (!best || catches_up_sooner(r, c, best)))
 			best = c;
 	}
 	if (best && is_sidelined(r, best) && rebuild_has_fast_target(r, rows, pg))
@@ -338,9 +358,9 @@ static void forget_surplus(struct repair *r, const struct mdm_rows *rows, uint32
  * copies equal: two others need not hear each other. */
 static bool yields(struct repair *r, const struct mdm_row *row, unsigned i)
 {
-	for (unsigned j = 0; row->replica[i].state == ASH_REPLICA_IN_SYNC && j < row->replicas; j++)
+	for (unsigned j = 0; mdm_replica_is_current(&row->replica[i]) && j < row->replicas; j++)
 		if ((i + 1 == row->primary || j + 1 == row->primary) &&
-		    row->replica[j].state == ASH_REPLICA_IN_SYNC &&
+		    mdm_replica_is_current(&row->replica[j]) &&
 		    repair_usable(r, row->replica[j].device) &&
 		    links_yields(r->svc, row->replica[i].device, row->replica[j].device))
 			return true;
@@ -364,7 +384,7 @@ static bool part_from(struct repair *r, const struct mdm_rows *rows, uint32_t pg
 			continue;
 		if (links_cut_ns(r->svc, device) || yields(r, row, i))
 			cut = device;
-		else if (row->replica[i].state != ASH_REPLICA_IN_SYNC || !repair_usable(r, device))
+		else if (!mdm_replica_is_current(&row->replica[i]) || !repair_usable(r, device))
 			continue;
 		else if (svc_is_silent(r->svc, mdm_device(r->svc->st, device)->sds))
 			silent++;
@@ -429,7 +449,8 @@ static void look_at(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 		activate(r, rows, pg);
 	else if (row->primary && in_sync < required && !building)
 		restore_replicas(r, rows, pg);
-	else if (row->primary && in_sync < required)
+	else if (row->primary && in_sync < required &&
+		 !(in_sync + building < required && admit_late_replica(r, rows, pg)))
 		rebuild_yield(r, rows, pg);
 }
 

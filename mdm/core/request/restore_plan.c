@@ -15,6 +15,7 @@
 #include "mdm/core/state/access.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/recover.h"
+#include "mdm/core/state/returned.h"
 #include "mdm/core/state/targets.h"
 
 #define SETTLE_MS 4000 /* SDSs and clients look for an MDM at least every 3 s */
@@ -273,7 +274,7 @@ static bool is_current(const struct mdm_row *row, const struct mdm_replica *repl
 	for (unsigned i = 0; i < row->last_count; i++)
 		if (row->last[i] == replica->device)
 			return true;
-	return replica->state == ASH_REPLICA_IN_SYNC;
+	return mdm_replica_is_current(replica);
 }
 
 /* Changes of the row may be missing: the current replica with the newest label overwrites the rest.

@@ -39,6 +39,7 @@
 #include "mdm/core/request/svc_targets.h"
 #include "mdm/core/state/mapping_probe.h"
 #include "mdm/core/state/reasons.h"
+#include "mdm/core/state/returned.h"
 
 #define EVENTS_DEFAULT 100
 #define NAMED_FENCES 100 /* more would take long to name, and to read */
@@ -171,10 +172,35 @@ static void tell_layout(struct report *r, const Pb__Pool *pool, Pb__PoolStatus *
 			       quorum.message);
 }
 
+static bool lacks_only_comparison(const struct mdm_state *st, const Pb__Pool *pool,
+				  const struct mdm_row *row)
+{
+	return !mdm_row_is_protected(pool, row) && !waits_for_maintenance(st, row) &&
+	       mdm_row_current(row) >= mdm_row_required(pool, row);
+}
+
+/* @exposed: the PGs that could not continue without their primary. */
+static void tell_degraded(struct report *r, const Pb__Pool *pool, const Pb__PoolStatus *s,
+			  uint32_t exposed)
+{
+	char detail[128] = "one current copy only";
+
+	if (s->comparing_pgs)
+		snprintf(
+			detail, sizeof(detail),
+			"%u with one current replica only; %u protected, and being compared after a restart",
+			exposed, s->comparing_pgs);
+	else if (ash_pool_replicas(pool) > ASH_REPLICAS_DEFAULT)
+		snprintf(detail, sizeof(detail), "%u with one current replica only", exposed);
+	mdm_reason_add(r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
+		       "%s \"%s\": %u PGs degraded (%s)", mdm_pool_noun(pool->name), pool->name,
+		       s->degraded_pgs, detail);
+}
+
 static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus *s)
 {
 	const struct mdm_rows *rows = mdm_rows(r->svc->st, pool->id);
-	uint32_t unplaced = 0;
+	uint32_t unplaced = 0, exposed = 0;
 
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
 		const struct mdm_row *row = &rows->row[pg];
@@ -195,6 +221,8 @@ static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 		s->sidelined_pgs += !waits_for_maintenance(r->svc->st, row) &&
 				    mdm_row_lacks_only_sidelined(r->svc->st, pool, row, 0);
 		s->last_replica_pgs += mdm_row_is_last_replica(row);
+		exposed += ash_is_last_replica(mdm_row_current(row));
+		s->comparing_pgs += lacks_only_comparison(r->svc->st, pool, row);
 		s->building_pgs += building;
 	}
 	s->pgs = rows->pg_count;
@@ -208,16 +236,8 @@ static void count_groups(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 		mdm_reason_add(r->q, MDM_FAILED, "PG_UNAVAILABLE", "pool", pool->name,
 			       "%s \"%s\": %u PGs unavailable (no current copy available)",
 			       mdm_pool_noun(pool->name), pool->name, s->failed_pgs);
-	if (s->degraded_pgs && ash_pool_replicas(pool) > ASH_REPLICAS_DEFAULT) {
-		mdm_reason_add(r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
-			       "%s \"%s\": %u PGs degraded (%u with one current replica only)",
-			       mdm_pool_noun(pool->name), pool->name, s->degraded_pgs,
-			       s->last_replica_pgs);
-	} else if (s->degraded_pgs) {
-		mdm_reason_add(r->q, MDM_DEGRADED, "PG_DEGRADED", "pool", pool->name,
-			       "%s \"%s\": %u PGs degraded (one current copy only)",
-			       mdm_pool_noun(pool->name), pool->name, s->degraded_pgs);
-	}
+	if (s->degraded_pgs)
+		tell_degraded(r, pool, s, exposed);
 	if (s->maintenance_pgs)
 		mdm_reason_add(r->q, MDM_WARNING, "PG_MAINTENANCE", "pool", pool->name,
 			       "%s \"%s\": %u PGs %s while a server is in maintenance",

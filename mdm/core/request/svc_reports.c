@@ -9,6 +9,7 @@
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/returned.h"
 
 static bool is_registered(struct mdm_session *s, uint64_t id)
 {
@@ -157,7 +158,7 @@ static const char *may_report(struct mdm_session *s, const Pb__PgChange *c)
 
 	if (c->action != PB__PG_ACTION__PG_DROP && c->action != PB__PG_ACTION__PG_JOIN &&
 	    c->action != PB__PG_ACTION__PG_BUMP && c->action != PB__PG_ACTION__PG_HANDED &&
-	    c->action != PB__PG_ACTION__PG_NO_ROOM)
+	    c->action != PB__PG_ACTION__PG_NO_ROOM && c->action != PB__PG_ACTION__PG_CAUGHT_UP)
 		return "an SDS does not decide this";
 	if (!rows || c->pg >= rows->pg_count)
 		return NULL; /* apply says it */
@@ -180,7 +181,7 @@ static const char *may_report(struct mdm_session *s, const Pb__PgChange *c)
 	return primary ? NULL : "only the primary may say so";
 }
 
-/* The row, if @c would drop an in-sync secondary whose device is up; else NULL. */
+/* The row, if @c would drop a current secondary whose device is up; else NULL. */
 static const struct mdm_row *disputed_row(const struct mdm_state *st, const Pb__PgChange *c)
 {
 	const struct mdm_rows *rows = mdm_rows(st, c->pool);
@@ -191,7 +192,7 @@ static const struct mdm_row *disputed_row(const struct mdm_state *st, const Pb__
 		return NULL;
 	row = &rows->row[c->pg];
 	at = mdm_row_find(row, c->device);
-	if (at < 0 || row->replica[at].state != ASH_REPLICA_IN_SYNC || !row->primary ||
+	if (at < 0 || !mdm_replica_is_current(&row->replica[at]) || !row->primary ||
 	    row->primary == at + 1 || !mdm_device_usable(st, mdm_device(st, c->device)))
 		return NULL;
 	return row;

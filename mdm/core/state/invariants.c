@@ -4,6 +4,7 @@
 #include "common/base/check.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/operations.h"
+#include "mdm/core/state/returned.h"
 #include "mdm/core/state/row_sound.h"
 #include "mdm/core/state/servers.h"
 #include "mdm/core/state/tables.h"
@@ -87,6 +88,7 @@ static void check_replica(struct scan *s, const Pb__Pool *pool, const struct mdm
 	/* A resync compares what has changed since left_gen. */
 	INVARIANT(s, r->left_gen <= row->gen);
 	INVARIANT(s, r->state != ASH_REPLICA_IN_SYNC || !r->left_gen);
+	INVARIANT(s, mdm_return_is_valid(row, r));
 	if (r->state == ASH_REPLICA_ABSENT)
 		return;
 	INVARIANT(s, r->incarnation == dev->incarnation);

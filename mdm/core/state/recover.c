@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/state/returned.h"
 
 void recover_note(struct recover_trail *t, const struct mdm_state *st, bool snapshot)
 {
@@ -132,7 +133,7 @@ struct recover_cost recover_count(const struct mdm_state *st, const uint64_t *aw
 			unsigned here = 0, gone = 0;
 
 			for (unsigned k = 0; k < row->replicas; k++)
-				if (row->replica[k].state == ASH_REPLICA_IN_SYNC) {
+				if (mdm_replica_is_current(&row->replica[k])) {
 					bool is = is_away(st, away, count, row->replica[k].device);
 
 					gone += is;

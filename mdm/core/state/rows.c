@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/state/index.h"
+#include "mdm/core/state/returned.h"
 #include "mdm/core/state/row_sound.h"
 #include "mdm/core/state/sites.h"
 #include "mdm/core/state/tables.h"
@@ -80,6 +81,9 @@ void mdm_row_touch(struct mdm_state *st, struct mdm_rows *rows, uint32_t pg)
 		if (row->older != MDM_NO_ROW)
 			rows->row[row->older].newer = row->newer;
 	}
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (!mdm_return_is_valid(row, &row->replica[i]))
+			row->replica[i].returned = ASH_RETURN_NONE;
 	row->gen = st->making;
 	chain_first(rows, pg);
 	st->changed = true;
@@ -189,6 +193,7 @@ Pb__Row *mdm_row_pb(const struct mdm_rows *rows, uint32_t pg)
 		r->state = (Pb__ReplicaState)row->replica[i].state;
 		r->incarnation = row->replica[i].incarnation;
 		r->left_gen = row->replica[i].left_gen;
+		r->returned = (Pb__ReturnState)row->replica[i].returned;
 	}
 	out->n_last_in_sync = row->last_count;
 	if (row->last_count) {
@@ -252,7 +257,7 @@ static void all_left(struct mdm_row *row, uint64_t gen)
 	if (old)
 		row->last[row->last_count++] = row->replica[old - 1].device;
 	for (unsigned i = 0; i < row->replicas; i++) {
-		if (row->replica[i].state != ASH_REPLICA_IN_SYNC)
+		if (!mdm_replica_is_current(&row->replica[i]))
 			continue;
 		if (i + 1 != old)
 			row->last[row->last_count++] = row->replica[i].device;
@@ -267,9 +272,11 @@ static unsigned successor(const struct mdm_state *st, const Pb__Pool *pool,
 			  const struct mdm_row *row)
 {
 	int preferred = mdm_pool_site(pool, pool->preferred_site), first = -1;
+	bool any_in_sync = mdm_row_in_sync(row);
 
 	for (int i = 0; i < row->replicas; i++) {
-		if (row->replica[i].state != ASH_REPLICA_IN_SYNC)
+		if (any_in_sync ? row->replica[i].state != ASH_REPLICA_IN_SYNC
+				: !mdm_replica_is_promotable(&row->replica[i]))
 			continue;
 		if (mdm_pool_site_of(st, pool, row->replica[i].device) == preferred)
 			return (unsigned)i;
@@ -311,6 +318,28 @@ static void some_left(const struct mdm_state *st, const Pb__Pool *pool, struct m
 	row->shrunk_at = gen;
 }
 
+/*
+ * The PG restarts from a promotable replica, as after another total outage. That replica has stayed
+ * open since it became promotable, so it has lost no cache, and cold_at still holds.
+ */
+static void promote(const struct mdm_state *st, const Pb__Pool *pool, struct mdm_row *row,
+		    const bool *lost, uint64_t gen)
+{
+	unsigned next;
+
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (lost[i])
+			leave(&row->replica[i], gen);
+		else if (mdm_replica_is_promotable(&row->replica[i]))
+			row->replica[i].left_gen = gen;
+	next = successor(st, pool, row);
+	row->replica[next].state = ASH_REPLICA_IN_SYNC;
+	row->replica[next].left_gen = 0;
+	row->primary = (uint8_t)(next + 1);
+	row->handover = 0;
+	row->shrunk_at = gen;
+}
+
 /* A copy that was built beside a secondary, to take its place, has none beside a primary. */
 void mdm_row_part_from_primary(const struct mdm_state *st, struct mdm_row *row)
 {
@@ -328,30 +357,40 @@ static bool row_lose(const struct mdm_state *st, const Pb__Pool *pool, struct md
 	uint64_t gen = st->making;
 	bool lost[ASH_ROW_REPLICAS_MAX] = {false}, changed = false;
 	bool was_sound = mdm_row_is_sound(row);
-	unsigned leaving = 0, in_sync = mdm_row_in_sync(row);
+	unsigned leaving = 0, in_sync = mdm_row_in_sync(row), primary = row->primary;
+	unsigned current = mdm_row_current(row), surviving = current;
 
 	for (unsigned i = 0; i < row->replicas; i++) {
 		struct mdm_replica *r = &row->replica[i];
 
 		if (r->state == ASH_REPLICA_ABSENT || !listed(devices, count, r->device))
 			continue;
-		lost[i] = changed = true;
-		if (r->state == ASH_REPLICA_IN_SYNC)
-			leaving++;
-		else
+		changed = true;
+		lost[i] = mdm_replica_is_current(r);
+		surviving -= lost[i];
+		leaving += r->state == ASH_REPLICA_IN_SYNC;
+		if (!lost[i])
 			r->state = ASH_REPLICA_ABSENT; /* since when it is away has not changed */
 	}
-	if (leaving && leaving == in_sync)
+	if (!changed)
+		return false;
+	if (leaving && !surviving)
 		all_left(row, gen);
+	else if (leaving && leaving == in_sync)
+		promote(st, pool, row, lost, gen);
 	else if (leaving)
 		some_left(st, pool, row, lost, gen);
-	if (changed)
-		mdm_row_part_from_primary(st, row);
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (lost[i])
+			row->replica[i].state = ASH_REPLICA_ABSENT;
+	if (row->primary != primary) /* only the old one knew what late replicas lack */
+		mdm_row_end_returns(row, ASH_RETURN_CATCHING_UP);
+	mdm_row_part_from_primary(st, row);
 	assert(!was_sound || mdm_row_is_sound(row));
-	assert(mdm_row_in_sync(row) <= in_sync - leaving);
+	assert(mdm_row_current(row) <= surviving);
 	/* Any member of the last in-sync set may have the newest data. */
-	assert(!was_sound || !in_sync || row->primary || row->last_count == in_sync);
-	return changed;
+	assert(!was_sound || !in_sync || row->primary || row->last_count == current);
+	return true;
 }
 
 void mdm_row_lose(const struct mdm_state *st, struct mdm_rows *rows, uint32_t pg, uint64_t device)

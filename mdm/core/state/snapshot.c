@@ -191,10 +191,12 @@ static const char *take_row(struct mdm_state *st, const Pb__Row *r)
 		const Pb__Replica *from = r->replicas[i];
 
 		if (!mdm_device(st, from->device) ||
-		    from->state > PB__REPLICA_STATE__REPLICA_IN_SYNC)
+		    from->state > PB__REPLICA_STATE__REPLICA_IN_SYNC ||
+		    (unsigned)from->returned > ASH_RETURN_PROMOTABLE)
 			return "a row names no device";
 		row->replica[i] = (struct mdm_replica){.device = from->device,
 						       .state = (uint8_t)from->state,
+						       .returned = (uint8_t)from->returned,
 						       .incarnation = from->incarnation,
 						       .left_gen = from->left_gen};
 	}

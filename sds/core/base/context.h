@@ -131,8 +131,10 @@ struct sds {
 	uint32_t stuck_ops;   /* not counted in clients_ops: see op_stall.c */
 
 	struct sds_cut *cuts;
-	bool layers_changed; /* by the map being applied */
-	bool report_due;     /* a cut has news: send a heartbeat now */
+	struct sds_layer_index *layer_index; /* op/chunk_layers.c */
+	size_t used_chunks;		     /* in the tables of pg/returned.c */
+	bool layers_changed;		     /* by the map being applied */
+	bool report_due;		     /* a cut has news: send a heartbeat now */
 
 	struct ash_list relay_ops;
 	uint32_t relays;

@@ -51,7 +51,7 @@ static void drop_copies(struct sds_dev *dev)
 	ash_list_each(l, &dev->s->local_pgs) {
 		struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
 
-		if ((pg->dev == dev || pg->built == dev) && pg_other_in_sync(pg) >= 0)
+		if ((pg->dev == dev || pg->built == dev) && pg_has_successor(pg))
 			mdm_accuse(pg, dev->id, dev->label.incarnation, why);
 	}
 }

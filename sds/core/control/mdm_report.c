@@ -49,6 +49,7 @@ static void row_to_wire(const struct sds *s, const Pb__Row *r, struct ash_wire_r
 		to->incarnation = ash_put64(from->incarnation);
 		to->left_gen = ash_put64(from->left_gen);
 		to->state = (uint8_t)from->state;
+		to->returned = (uint8_t)from->returned;
 		if (!o)
 			continue;
 		to->sds = ash_put64(o->id);

@@ -5,6 +5,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "sds/core/control/control.h"
+#include "sds/core/op/chunk_layers.h"
 
 /* A recovered MDM that lacks the change would look for chunks in the wrong PGs. */
 static void label_layout(struct sds *s)
@@ -28,6 +29,7 @@ void snapshots_map_changed(struct sds *s)
 		return;
 	s->layers_changed = false;
 	s->control->layers_version = ash_map_version(s->map);
+	chunk_layers_forget(s);
 	merge_layers_changed(s);
 	snapshots_label(s);
 }

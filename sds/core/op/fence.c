@@ -3,6 +3,7 @@
  * The one check that every operation passes when it begins, holding its range lock: generation of
  * its PG, open epoch of its client, path of its sender. What does not pass is dropped unexecuted.
  */
+#include "sds/core/op/chunk_layers.h"
 #include "sds/core/op/op.h"
 
 static bool path_passed(const struct sds_op *op)
@@ -106,6 +107,14 @@ static uint16_t stale(struct sds_op *op)
 	return ASH_ST_STALE;
 }
 
+/* A listing covers many chunks, and names those that may differ: op_list.c. */
+static bool is_equal_everywhere(const struct sds_op *op, const struct ash_map_volume *vol)
+{
+	struct sds_chunk_use use = chunk_use_of_request(op, vol);
+
+	return op_is_listing(&op->h) || op->s->sync_events->admits(op->pg, &use);
+}
+
 uint16_t fence_client(struct sds_op *op)
 {
 	struct sds *s = op->s;
@@ -148,7 +157,9 @@ uint16_t fence_client(struct sds_op *op)
 	if (pg_is_handing_over(pg) && ASH_RULE(HAND_STOP))
 		return FENCE_PARK;
 	op->stalled = op_would_stall(op);
-	return pg_may(pg, PG_TO_BEGIN) && !op->stalled ? 0 : FENCE_PARK;
+	if (!pg_may(pg, PG_TO_BEGIN) || op->stalled)
+		return FENCE_PARK;
+	return !pg->returns.active || is_equal_everywhere(op, vol) ? 0 : FENCE_PARK;
 }
 
 /* RETRY, which is also the answer of releases before 0.5.0, has the primary go on without us. */
@@ -192,7 +203,7 @@ static uint16_t check_copy(struct sds_op *op)
 	}
 	if (op_is_witness_read(op))
 		return check_witness(op);
-	if (pg->role != ROLE_SECONDARY)
+	if (pg->role != ROLE_SECONDARY && !returned_here(pg))
 		return ASH_ST_RETRY; /* our device is not open as the row says */
 	op->dev = pg->dev;
 	return 0;
@@ -230,6 +241,7 @@ bool fence_layer_deleted(const struct sds *s, const struct ash_hdr *request)
 	case ASH_OP_HASH:
 	case ASH_OP_DROP_CHUNK:
 	case ASH_OP_SETTLE:
+	case ASH_OP_LAYERS:
 		return !ash_map_volume_by_node(s->map, layer) && !ash_map_layer(s->map, layer);
 	default:
 		return false;

@@ -118,16 +118,20 @@ static bool may_park(const struct sds_op *op)
 	return all < PARKED_OPS && own < PARKED_OPS_PER_SENDER && bytes < PARKED_BYTES;
 }
 
-static void park(struct sds_op *op)
+void op_park(struct sds_op *op, struct sds_pg *pg)
 {
-	if (!may_park(op)) {
-		op_finish(op, ASH_ST_RETRY);
-		return;
-	}
 	sds_range_unlock(&op->s->locks, &op->range);
 	assert(ash_list_empty(&op->link) && ash_list_empty(&op->begun));
 	op->stage = OP_PARKED;
-	ash_list_push_back(&op->pg->parked, &op->link);
+	ash_list_push_back(&pg->parked, &op->link);
+}
+
+static void park(struct sds_op *op)
+{
+	if (may_park(op))
+		op_park(op, op->pg);
+	else
+		op_finish(op, ASH_ST_RETRY);
 }
 
 static void begin(struct sds_op *op)
@@ -567,6 +571,8 @@ static void attach_row(struct sds_op *op)
 	/* An older client would reject the layout number, and no layout change affects it. */
 	if (pool->layout && has_fixed_layout(op))
 		op->row.pg = ash_put32(op->pg->pg);
+	for (unsigned i = 0; i < op->row.replicas && !op->of_peer; i++)
+		op->row.replica[i].returned = ASH_RETURN_NONE; /* older clients reject the field */
 	op->reply.data = (uint8_t *)&op->row;
 	op->reply.data_bytes = op->reply.h.length = sizeof(op->row);
 }
@@ -619,6 +625,8 @@ void op_reply_data(struct sds_op *op, uint8_t *data, uint32_t bytes, uint32_t *c
 		op->reply.h.flags |= ASH_F_UNVERIFIED;
 	if (op_is_witness_read(op) && memchr(op->state, ASH_BLK_INHERIT, op->blocks))
 		op->reply.h.flags |= ASH_F_NO_EXTENT;
+	if (op->h.op == ASH_OP_LAYERS && op->listing.more)
+		op->reply.h.flags |= ASH_F_MORE;
 	if (op->h.op == ASH_OP_READ && (op->h.flags & ASH_F_REPLICA))
 		replica_permit(op);
 	ASH_ASSERT_SLOW(!(op->reply.h.flags & ASH_F_REPLICA) || !replica_is_of_target(op));

@@ -164,6 +164,7 @@ struct sds_op_listing {
 	uint8_t *data;
 	uint32_t bytes;
 	uint64_t device, rows; /* a hash of the rows of the PGs that it leads */
+	bool more;	       /* the reply to a LAYERS is not the last */
 };
 
 /* The background job that runs an operation without a session: a resync, scrub, merge or cut. */
@@ -299,6 +300,8 @@ struct sds_sync_events {
 	void (*op_ended)(struct sds_pg *pg);
 	/* A device has room for a step that it refused. */
 	void (*resume)(struct sds *s);
+	/* Whether the range may be used in a PG with returned replicas: equalize_admit(). */
+	bool (*admits)(struct sds_pg *pg, const struct sds_chunk_use *use);
 };
 
 /* fence.c: 0, a status to answer with, or FENCE_PARK */
@@ -340,6 +343,8 @@ bool op_buffer(struct sds_op *op, struct ash_buf **ret_buf, size_t bytes,
 	       void (*again)(struct sds_op *op));
 /* Locks [first, first + blocks), then fence, then op->begin. */
 void op_lock(struct sds_op *op, bool shared);
+/* Gives up the lock, and takes it again after the next pg_touch() of @pg. */
+void op_park(struct sds_op *op, struct sds_pg *pg);
 void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks, uint8_t *data,
 	      uint32_t *crc, void (*stored)(struct sds_op *op, int status));
 /* Whether its change leaves the stamp alone; see store_evidence.c. */

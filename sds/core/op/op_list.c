@@ -39,10 +39,14 @@ static bool is_candidate(const struct sds_op *op, const struct sds_pg *pg)
 	return pg->pool == op->pg->pool && pg->dev == op->dev && pg_may(pg, PG_TO_LIST);
 }
 
-/* After an outage, a witness may still supply what the primary lacks, unless that was discarded. */
+/*
+ * After an outage, a witness may still supply what the primary lacks, unless that was discarded. So
+ * may a returned replica that is promoted.
+ */
 static bool is_in_doubt(const struct sds_op *op, const struct sds_pg *pg)
 {
-	return op_is_for_discard(&op->h) && pg->witnesses.outage_gen;
+	return (op_is_for_discard(&op->h) && pg->witnesses.outage_gen) ||
+	       (pg->returns.active && returned_may_have_more(pg));
 }
 
 void op_list_confirm(const struct sds_op *op)
@@ -70,8 +74,9 @@ static unsigned list_pgs(struct listing *l, ash_le32 *pgs)
 	pgs[count++] = ash_put32(op->pg->pg);
 	l->doubts = is_in_doubt(op, op->pg);
 	ash_list_each(it, &op->s->local_pgs) {
-		const struct sds_pg *pg = ash_container_of(it, struct sds_pg, local);
+		struct sds_pg *pg = ash_container_of(it, struct sds_pg, local);
 
+		pg->returns.listed |= pg->returns.active && pg->dev == op->dev;
 		if (pg == op->pg || !serves(op, pg, now))
 			continue;
 		l->doubts |= is_in_doubt(op, pg);

@@ -54,8 +54,9 @@ void replica_permit(struct sds_op *op)
 {
 	const struct ash_map_mapping *m = ash_map_mapping(op->s->map, op->h.node, op->sender->id);
 
-	if (op->secondary || !op_leads(op) || !pg_may(op->pg, PG_TO_CONTINUE) ||
-	    !is_only_open(op, m) || changes_without_writes(op) ||
+	/* A secondary would serve ranges that returned replicas may lack. */
+	if (op->secondary || !op_leads(op) || op->pg->returns.active ||
+	    !pg_may(op->pg, PG_TO_CONTINUE) || !is_only_open(op, m) || changes_without_writes(op) ||
 	    (has_foreign_change(op) && ASH_RULE(REPLICA_PERMIT)) || replica_lacks_data(op))
 		return;
 	op->reply.h.flags |= ASH_F_REPLICA;

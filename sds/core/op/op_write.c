@@ -160,6 +160,19 @@ static void missed_by_building(struct sds_op *op)
 						   "the primary's own write failed");
 }
 
+/* It may be about to become promotable, so it must not differ before the MDM has answered. */
+static bool drops_late_replica(struct sds_pg *pg)
+{
+	for (const struct ash_replica *r = pg->row.replica; r < pg->row.replica + pg->row.replicas;
+	     r++)
+		if (replica_has_returned(r)) {
+			mdm_want(pg, PB__PG_ACTION__PG_DROP, r->device, r->incarnation,
+				 "the primary's own write failed");
+			return true;
+		}
+	return false;
+}
+
 /*
  * Another copy can serve: leave. The last one tells the client, and marks the blocks. Whether it is
  * the last one is not known while another may join: the answer to that brings a newer row, and with
@@ -167,9 +180,9 @@ static void missed_by_building(struct sds_op *op)
  */
 static void local_failed(struct sds_op *op)
 {
-	bool leaves = op->change.local_status == -ENODEV || pg_other_in_sync(op->pg) >= 0;
+	bool leaves = op->change.local_status == -ENODEV || pg_has_successor(op->pg);
 
-	if (!leaves && op->pg->proposed)
+	if (!leaves && (op->pg->proposed || drops_late_replica(op->pg)))
 		return;
 	missed_by_building(op);
 	if (leaves) {
@@ -331,7 +344,8 @@ static bool is_on_all_in_sync(const struct sds_op *op)
 	const struct ash_row *row = &op->pg->row;
 
 	for (unsigned i = 0; i < row->replicas; i++)
-		if (row->replica[i].state == ASH_REPLICA_IN_SYNC &&
+		if ((row->replica[i].state == ASH_REPLICA_IN_SYNC ||
+		     row->replica[i].returned == ASH_RETURN_PROMOTABLE) &&
 		    !(i == op->pg->me ? op->change.local_ok : is_acked_by(op, &row->replica[i])))
 			return false;
 	return true;
@@ -404,7 +418,8 @@ void op_check(struct sds_op *op)
 	if (!op->change.failed && must_withdraw_copy(op))
 		op->change.failed = ASH_ST_RETRY;
 	if (!op->change.failed) {
-		if (!pg_knows_copies(op->pg))
+		if (!pg_knows_copies(op->pg) ||
+		    (op->pg->returns.active && returned_misses(op->pg, op->seq)))
 			op_finish(op, ASH_ST_RETRY); /* one of them was not even asked */
 		else if (layer_is_gone(op) && ASH_RULE(LAYER_GONE))
 			op_finish(op, ASH_ST_RETRY);

@@ -82,7 +82,13 @@ static void lost(struct sds_slot *slot, uint16_t status, const char *why)
 {
 	struct sds_pg *pg = slot->op->pg;
 	bool full = status == ASH_ST_NOSPACE;
+	int at = pg_replica_of(&pg->row, slot->device, slot->incarnation);
 
+	/* It has yet to free what the primary has freed, and its resync does that first. */
+	if (full && at >= 0 && pg->row.replica[at].returned == ASH_RETURN_CATCHING_UP) {
+		full = false;
+		status = ASH_ST_RETRY;
+	}
 	/* Only copies in sync can refuse room to an application. One that is about to join leaves
 	 * the row, and the change waits for that. */
 	if (slot->build && full) {
@@ -114,7 +120,7 @@ static bool damaged_here(struct sds_slot *slot, uint16_t status)
 	const struct sds_op *op = slot->op;
 	const struct sds_step *step = &op->change.step[op->change.at];
 
-	if (!slot->required || pg_other_in_sync(op->pg) < 0 || step->kind != SDS_STORE_WRITE ||
+	if (!slot->required || !pg_has_successor(op->pg) || step->kind != SDS_STORE_WRITE ||
 	    ash_crc32c_check(step->data, 0, step->blocks * ASH_BLOCK_BYTES, step->crc) < 0)
 		return false;
 	sds_trace(op->s, ASH_LOG_ERROR,
@@ -203,18 +209,34 @@ static struct sds_slot *slot_for(struct sds_op *op, const struct ash_replica *r)
 							: &op->change.slot[op->change.slots++];
 }
 
+static bool needs_session(const struct ash_replica *r)
+{
+	return r->state == ASH_REPLICA_BUILDING && !replica_has_returned(r);
+}
+
+static bool began_with(const struct sds_op *op, const struct ash_replica *replica)
+{
+	const struct sds_returned *r = returned_find(op->pg, replica->device);
+
+	return r && op->seq > r->since_seq;
+}
+
 void repl_send(struct sds_op *op)
 {
 	struct sds_pg *pg = op->pg;
 
 	for (unsigned i = 0; i < pg->row.replicas; i++) {
 		const struct ash_replica *r = &pg->row.replica[i];
-		bool build = r->state == ASH_REPLICA_BUILDING;
+		bool build = needs_session(r);
 		struct sds_slot *slot;
 		struct sds_peer *peer;
 
 		if (i == pg->me || r->state == ASH_REPLICA_ABSENT ||
-		    (op->change.step[op->change.at].building_only && !build))
+		    (op->change.step[op->change.at].building_only &&
+		     r->state != ASH_REPLICA_BUILDING))
+			continue;
+		/* The range of an earlier operation may differ there; see returned_misses(). */
+		if (replica_has_returned(r) && !began_with(op, r))
 			continue;
 		/* One that began before the session is waited for by the session's barrier. */
 		if (build && (!op->s->sync_events->takes(pg, r->device) ||
@@ -269,7 +291,7 @@ void repl_row_changed(struct sds_op *op, struct sds_slot *slot)
 		repl_cancel(slot);
 		return;
 	}
-	slot->build = pg->row.replica[i].state == ASH_REPLICA_BUILDING;
+	slot->build = needs_session(&pg->row.replica[i]);
 	slot->required = pg_needs(pg, (unsigned)i) && (ASH_RULE(ACK_NEEDS_PEER) || slot->build);
 	if (slot->build && !op->s->sync_events->takes(pg, slot->device))
 		repl_cancel(slot);

@@ -9,6 +9,7 @@
 #include "common/base/coverage.h"
 #include "common/base/crc.h"
 #include "common/base/hash.h"
+#include "sds/core/op/chunk_layers.h"
 #include "sds/core/op/op.h"
 #include "sds/core/op/stub_detail.h"
 #include "sds/core/store/regions.h"
@@ -94,7 +95,8 @@ static bool resync_would_keep_bad_extent(const struct sds_op *op, unsigned kind)
 	const struct sds_pg *pg = op->pg;
 
 	return op->h.op == ASH_OP_XFER && kind != SDS_STORE_WRITE && op->dev == pg->built &&
-	       op_layer(op) == pg->unwritable_layer && op->chunk == pg->unwritable_chunk;
+	       !returned_here(pg) && op_layer(op) == pg->unwritable_layer &&
+	       op->chunk == pg->unwritable_chunk;
 }
 
 /* While sealing can make room, the primary has its client retry, and counts the final refusals. */
@@ -134,7 +136,7 @@ static void changed(struct sds_op *op, int err)
 		change_begin(op);
 		return;
 	}
-	if (err == -EIO && op->h.op == ASH_OP_XFER) {
+	if (err == -EIO && op->h.op == ASH_OP_XFER && !returned_here(op->pg)) {
 		give_place_up(op);
 		return;
 	}
@@ -144,7 +146,8 @@ static void changed(struct sds_op *op, int err)
 	if (!err && op->dev == op->pg->built && op->pg->built_new && completes_an_extent(op))
 		count_arrival(op);
 	/* The primary says so, too, if it can: should it be lost now, we would lead with that. */
-	if (err == -EIO && op->pg->role == ROLE_SECONDARY && op->dev == op->pg->dev)
+	if (err == -EIO && (op->pg->role == ROLE_SECONDARY || returned_here(op->pg)) &&
+	    op->dev == op->pg->dev)
 		op_leave_after_write_error(op);
 	/* A deposed primary must not acknowledge a write that the checksum barrier has missed. */
 	if (!err && op->pg->role == ROLE_PRIMARY && pg_is_last_replica(&op->pg->row))
@@ -348,9 +351,10 @@ static void read_for_peer(struct sds_op *op)
 
 /* ------------------------------------------------------------ whole chunks */
 
+/* A returned replica that is promoted finds its differences from this one by the dirty flags. */
 static void stamped(struct sds_op *op, int err)
 {
-	if (!err)
+	if (!err && returned_count(&op->pg->row, ASH_RETURN_AWAITED) <= returned_here(op->pg))
 		sds_store_settle(op->dev->store, op->h.node, op->chunk);
 	op_finish(op, status_of(err));
 }
@@ -411,6 +415,7 @@ static bool fits_node(const struct sds_op *op)
 		return twin && !op->first &&
 		       (op->h.status == ASH_STUB_SET || op->h.status == ASH_STUB_XFER);
 	case ASH_OP_REPL_STRIP:
+	case ASH_OP_LAYERS:
 		return !twin && op->blocks == ASH_CHUNK_BLOCKS;
 	case ASH_OP_HASH:
 		return !twin || op->blocks == 1;
@@ -461,6 +466,9 @@ void repl_message(struct sds_session *ses, struct ash_msg *msg)
 	case ASH_OP_DROP_CHUNK:
 	case ASH_OP_SETTLE:
 		whole_chunk(op);
+		break;
+	case ASH_OP_LAYERS:
+		chunk_layers_serve(op);
 		break;
 	case ASH_OP_SYNC_END:
 		sync_end(op);

@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "common/base/check.h"
+#include "sds/core/op/chunk_layers.h"
 #include "sds/core/op/op.h"
 
 #define QUERY_MS 5000U
@@ -122,6 +123,8 @@ static void withdraw(struct sds_op *op)
 {
 	struct sds_preq *preq = op->owner.request;
 
+	if (op->run.fences_request && preq->state == PREQ_SENT)
+		link_close(preq->on);
 	preq_cancel(preq);
 	if (!preq->in_transport || !preq->msg.data) {
 		op->owner.request = NULL;
@@ -142,6 +145,8 @@ void runner_end(struct sds_op *op, int status)
 	run->status = status;
 	if (op->owner.request)
 		withdraw(op);
+	if (op->stage == OP_PARKED)
+		ash_list_remove(&op->link);
 	if (run->wait == STEP_WAITS_NOT || run->wait == STEP_WAITS_LOCK)
 		op_end(op);
 }
@@ -206,12 +211,30 @@ void runner_unreserve(struct sds_op **reserve)
 	*reserve = NULL;
 }
 
+/* Merges, seals and prunes derive their changes from the primary's layers. */
+static bool awaits_returned_replicas(const struct sds_op *op)
+{
+	struct sds_pg *pg = op->run.pg;
+	struct sds_chunk_use use;
+
+	if (!pg || !pg->returns.active || op->run.type->any_role ||
+	    op->run.type->to_begin != PG_TO_BEGIN)
+		return false;
+	assert(op->blocks);
+	use = chunk_use_whole(op->s, op->h.node, op->chunk);
+	return !op->s->sync_events->admits(pg, &use);
+}
+
 static void granted(struct sds_op *op)
 {
 	struct sds_step_run *run = &op->run;
 
 	if (!resume(op, STEP_GRANT))
 		return;
+	if (awaits_returned_replicas(op)) {
+		op_park(op, run->pg);
+		return;
+	}
 	run->wait = STEP_WAITS_NOT;
 	op->pg = run->pg;
 	op->dev = run->dev;

@@ -87,6 +87,7 @@ struct sds_step_run {
 	enum sds_pace_why why;
 	enum sds_step_wait wait;
 	bool ending, abandoned;
+	bool fences_request; /* set by the job: a withdrawn request must not be executed later */
 	int status;
 	sds_step_fn then;
 	sds_step_io_fn then_io;

@@ -39,7 +39,7 @@ static uint32_t device_bytes(const struct sds_op *op)
 static bool is_received_step(const struct sds_op *op)
 {
 	return op->ses && (op->h.op == ASH_OP_XFER || op->h.op == ASH_OP_HASH) && op->pg &&
-	       op->dev == op->pg->built;
+	       op->dev == op->pg->built && (op->h.flags & ASH_F_BUILD);
 }
 
 void sds_throttle_submit(struct sds_op *op)
@@ -83,7 +83,9 @@ void sds_throttle_reply(struct sds_op *op)
 	if (op->h.op != ASH_OP_HASH && op->h.op != ASH_OP_SETTLE && op->h.op != ASH_OP_DROP_CHUNK &&
 	    !op_is_transfer(op))
 		return;
-	value = op->dev == op->pg->built ? charge(op->pg, device_bytes(op), took_ns) : 0;
+	value = op->dev == op->pg->built && (op->h.flags & ASH_F_BUILD)
+			? charge(op->pg, device_bytes(op), took_ns)
+			: 0;
 	if (value) {
 		op->reply.h.flags |= ASH_F_THROTTLE;
 		op->reply.h.offset = value;

@@ -62,6 +62,7 @@ static void copy(struct sds_pg *to, const struct sds_pg *from)
 	to->led_since = from->led_since;
 	to->outage_gen = from->outage_gen;
 	witness_copy(to, from);
+	returned_copy(to, from);
 	to->label_due = from->label_due;
 	to->defer_stamps_ns = from->defer_stamps_ns;
 	to->stamp_gen = from->stamp_gen;
@@ -190,6 +191,7 @@ void pg_pool_free(struct sds *s, struct sds_pool *pool)
 		ash_timer_cancel(s->port->timers, &pg_in(pool, i)->timer);
 		change_log_clear(&pg_in(pool, i)->log);
 		ash_htab_done(&pg_in(pool, i)->witnesses.blocks);
+		returned_forget(pg_in(pool, i));
 	}
 	for (unsigned k = 0; k < PG_DOUBLINGS; k++)
 		free(pool->grown[k]);

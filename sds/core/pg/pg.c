@@ -52,7 +52,7 @@ bool pg_needs(const struct sds_pg *pg, unsigned i)
 {
 	const struct ash_replica *r = &pg->row.replica[i];
 
-	return r->state == ASH_REPLICA_IN_SYNC ||
+	return r->state == ASH_REPLICA_IN_SYNC || replica_has_returned(r) ||
 	       (r->state == ASH_REPLICA_BUILDING && pg->promised == r->device &&
 		ASH_RULE(JOIN_PROMISE));
 }
@@ -85,6 +85,8 @@ enum sds_pace_why pg_pace(const struct sds_pg *pg)
 
 bool pg_is_urgent(const struct sds_pg *pg)
 {
+	if (returned_count(&pg->row, ASH_RETURN_CATCHING_UP))
+		return pg_is_last_replica(&pg->row);
 	for (unsigned i = 0; pg->outage_gen && i < pg->row.replicas; i++)
 		if (pg->row.replica[i].state == ASH_REPLICA_BUILDING &&
 		    pg->row.replica[i].left_gen == pg->outage_gen)
@@ -103,7 +105,7 @@ int pg_other_in_sync(const struct sds_pg *pg)
 bool pg_is_calm(const struct sds_pg *pg)
 {
 	return pg && !pg->pool->gone && pg_may(pg, PG_TO_COMPARE) && !pg->sync && !pg->promised &&
-	       pg_other_in_sync(pg) >= 0;
+	       pg_other_in_sync(pg) >= 0 && !returned_count(&pg->row, ASH_RETURN_CATCHING_UP);
 }
 
 /* A row can name a device that our map does not know yet. */
@@ -577,6 +579,7 @@ static void set_role(struct sds_pg *pg, const struct ash_row *old)
 		pg->label_due = pg->stamp_due = s->stamp_due = true;
 		dev->alone += pg_is_last_replica(&pg->row);
 	}
+	returned_follow_row(pg, old);
 	if (!pg->built || !same_primary(&pg->row, old) || pg->built != old_built)
 		pg->sync_from = pg->sync_session = 0;
 	assert((pg->role == ROLE_PRIMARY) == (pg->phase != PG_NOT_PRIMARY));
@@ -599,8 +602,8 @@ static void out_of_row(const struct sds_pg *pg, const struct ash_row *old)
 /* A change that it could not make may be on the others: no other change of the row mends that. */
 static bool has_to_leave(const struct sds_pg *pg, const struct sds_dev *failed)
 {
-	return failed && pg->dev == failed && pg->role != ROLE_BUILDING &&
-	       pg_is_redundant(&pg->row);
+	return failed && pg->dev == failed && (pg->role != ROLE_BUILDING || returned_here(pg)) &&
+	       pg_has_successor(pg);
 }
 
 void pg_on_row(void *arg, struct ash_map_pool *pool, uint32_t at, const struct ash_row *unused)
@@ -634,7 +637,7 @@ void pg_on_row(void *arg, struct ash_map_pool *pool, uint32_t at, const struct a
 	mdm_unwant(pg);
 	out_of_row(pg, &old);
 	set_role(pg, &old);
-	witness_follow_row(pg);
+	witness_follow_row(pg, &old);
 	recent_join_follow_row(pg, &old);
 	hand_row_new(pg);
 	if (has_to_leave(pg, failed))
@@ -692,6 +695,7 @@ void pg_init(struct sds_pg *pg, struct sds *s, struct sds_pool *pool, uint32_t a
 	ash_list_init(&pg->want_link);
 	ash_list_init(&pg->hand);
 	ash_list_init(&pg->reconcile_link);
+	ash_list_init(&pg->returns.waiting);
 }
 
 /* Operations may still point into it: the memory stays. */

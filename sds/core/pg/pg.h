@@ -14,6 +14,7 @@
 #include "sds/core/pg/change_log.h"
 #include "sds/core/pg/phase.h"
 #include "sds/core/pg/recent_join.h"
+#include "sds/core/pg/returned.h"
 #include "sds/core/pg/witness.h"
 #include "sds/core/store/store_groups.h"
 #include "sds/core/store/store_seal.h"
@@ -106,6 +107,7 @@ struct sds_pg {
 		accused_since_ns; /* another replica: last time; first of that series */
 	uint64_t outage_gen; /* at which it last lost all in-sync replicas together; 0 = never */
 	struct sds_witnesses witnesses;
+	struct sds_returns returns;
 	struct ash_list changed; /* s->changed_pgs: operations are looked at in this turn */
 	struct sds_sync *sync;	 /* primary: builds a copy */
 	uint64_t sync_ns;	 /* no new session before */
@@ -234,6 +236,11 @@ bool pg_is_urgent(const struct sds_pg *pg);
 bool pg_is_calm(const struct sds_pg *pg);
 /* Another copy in sync than ours: its index in the row; -1 = none. */
 int pg_other_in_sync(const struct sds_pg *pg);
+/* The PG can continue without this replica: another is in sync or promotable. */
+static inline bool pg_has_successor(const struct sds_pg *pg)
+{
+	return pg_other_in_sync(pg) >= 0 || returned_count(&pg->row, ASH_RETURN_PROMOTABLE);
+}
 static inline bool pg_has_witnesses(const struct sds_pg *pg)
 {
 	return pg->witnesses.outage_gen && pg->role == ROLE_PRIMARY;

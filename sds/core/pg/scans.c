@@ -17,7 +17,8 @@ bool pg_locate(struct sds_pg *pg)
 		r->reactor = reactor;
 		r->reactor_unsure = unsure;
 		pg->s->reactors_unsure |=
-			unsure && pg->role == ROLE_PRIMARY && r->state == ASH_REPLICA_IN_SYNC;
+			unsure && pg->role == ROLE_PRIMARY &&
+			(r->state == ASH_REPLICA_IN_SYNC || replica_has_returned(r));
 	}
 	return changed;
 }
@@ -103,6 +104,7 @@ bool dev_counts_in(const struct sds_dev *dev, const struct ash_row *row)
 	for (unsigned i = 0; i < row->replicas; i++)
 		if (row->replica[i].device == dev->id)
 			return row->replica[i].state == ASH_REPLICA_IN_SYNC ||
+			       replica_has_returned(&row->replica[i]) ||
 			       row->primary == ASH_NO_PRIMARY;
 	return false;
 }
@@ -118,7 +120,9 @@ void dev_look_at_copies(struct sds_dev *dev)
 		for (uint32_t i = 0; i < pool->pgs && !dev->shared; i++)
 			if (dev_counts_in(dev, &pg_in(pool, i)->row)) {
 				dev->current = true;
-				dev->shared = pg_is_redundant(&pg_in(pool, i)->row);
+				dev->shared =
+					pg_is_redundant(&pg_in(pool, i)->row) ||
+					returned_count(&pg_in(pool, i)->row, ASH_RETURN_PROMOTABLE);
 			}
 	}
 }

@@ -43,11 +43,33 @@ static bool left_last(const struct sds_pg *pg, unsigned i)
 	       pg->row.replica[i].left_gen == pg->witnesses.last_left_gen;
 }
 
+static bool was_promoted(const struct sds_pg *pg, const struct ash_row *old)
+{
+	for (unsigned i = 0; pg->role == ROLE_PRIMARY && i < old->replicas; i++)
+		if (old->replica[i].device == pg->dev->id)
+			return old->replica[i].returned && ASH_RULE(WITNESS);
+	return false;
+}
+
+/* A promoted replica has not been compared yet, so it needs witnesses like an activated one. */
+static void follow_promotion(struct sds_pg *pg, const struct ash_row *old)
+{
+	witness_forget(pg);
+	pg->witnesses.outage_gen = pg->row.shrunk_at;
+	pg->witnesses.used_by_clients = true;
+	for (unsigned i = 0; i < old->replicas; i++)
+		pg->witnesses.of[i] =
+			(struct sds_witness){.device = old->replica[i].device,
+					     .incarnation = old->replica[i].incarnation};
+}
+
 /* Only a row without a primary shows the incarnations in which the replicas were in sync. */
-void witness_follow_row(struct sds_pg *pg)
+void witness_follow_row(struct sds_pg *pg, const struct ash_row *old)
 {
 	const struct ash_row *row = &pg->row;
 
+	if (was_promoted(pg, old))
+		follow_promotion(pg, old);
 	if (row->primary != ASH_NO_PRIMARY) {
 		if (pg->role != ROLE_PRIMARY || !pg_is_last_replica(row) ||
 		    row->shrunk_at != pg->witnesses.outage_gen)

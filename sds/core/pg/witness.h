@@ -49,7 +49,7 @@ struct sds_block_run {
 	unsigned first, count;
 };
 
-void witness_follow_row(struct sds_pg *pg);
+void witness_follow_row(struct sds_pg *pg, const struct ash_row *old);
 void witness_forget(struct sds_pg *pg);
 /* Servers that go down or return within this time count as one outage. */
 uint64_t witness_outage_ns(const struct sds_pg *pg);

@@ -85,7 +85,8 @@ static bool fetch_logs(struct sds_reconcile *job)
 	struct sds_peer *peer;
 
 	while (job->replica < pg->row.replicas &&
-	       (job->replica == pg->me || !pg_needs(pg, job->replica)))
+	       (job->replica == pg->me || !pg_needs(pg, job->replica) ||
+		replica_has_returned(&pg->row.replica[job->replica])))
 		job->replica++;
 	if (job->replica == pg->row.replicas)
 		return false;

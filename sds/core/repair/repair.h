@@ -31,6 +31,9 @@ enum sync_stage {
 	SYNC_OVER, /* waits for memory and locks to come back */
 };
 
+/* What the lanes may send; see equalize.c. */
+enum sync_pass { SYNC_PASS_SESSION, SYNC_PASS_RANGE, SYNC_PASS_ADD, SYNC_PASS_REMOVE };
+
 struct sync_list {
 	struct sds_chunk_info *entry;
 	uint32_t count, room;
@@ -49,6 +52,7 @@ enum lane_sub {
 	LANE_COMPARE,
 	LANE_SAVE, /* asks the target for a block that we cannot read */
 	LANE_XFER,
+	LANE_CONFIRM, /* tells the target which of its unverified blocks are equal */
 	LANE_STUB,
 	LANE_CHECK, /* see unproven.c */
 	LANE_DROP,
@@ -61,6 +65,7 @@ struct sds_lane {
 	enum lane_sub sub;
 	bool kick;   /* to be looked at in this turn */
 	bool urgent; /* its step began exempt from the policy: see pg_is_urgent() */
+	bool held;   /* its chunk differs, and an equalizer has to go first */
 	enum sds_pace_why why;
 	uint64_t node, chunk;
 	uint16_t at, end;   /* blocks of the chunk that are left */
@@ -83,7 +88,8 @@ struct sds_lane {
 	bool there_unverified;	/* some block of the target's hashes */
 	bool carried; /* but one that the target got from the other copy, with this hash: */
 	uint64_t carried_hash;
-	uint8_t saves; /* LANE_SAVE: in a row for one block */
+	uint32_t confirmed; /* LANE_CONFIRM: a bit for each block of the step */
+	uint8_t saves;	    /* LANE_SAVE: in a row for one block */
 	struct sds_preq preq;
 	uint8_t request; /* op of preq */
 	struct unproven_check check;
@@ -119,6 +125,20 @@ struct sds_sync {
 	uint64_t done_blocks, sent_blocks;
 	uint8_t badsums;
 	struct sds_throttle throttle;
+	uint64_t returned_seq; /* sds_returned.since_seq of the target; 0 = it has not returned */
+	/* of an equalizer */
+	enum sync_pass pass;
+	bool awaited; /* an operation waits for it, so no policy applies */
+	bool timed_out;
+	uint64_t retry_ns; /* after a failure */
+};
+
+#define EQUALIZERS_MAX 64U
+
+struct sds_equalizers {
+	struct sds_equalizer *job[EQUALIZERS_MAX]; /* the running ones first; allocated on demand */
+	unsigned running;
+	struct ash_list waiting; /* PGs */
 };
 
 /* ------------------------------------------------------------ scrub (scrub.c) */
@@ -195,6 +215,7 @@ struct sds_repair {
 	uint64_t held_ns; /* when to look at the PGs' held marks; 0 = there are none */
 	struct sds_merges merges;
 	struct sds_reconciles reconciles;
+	struct sds_equalizers equalizers;
 	struct {
 		struct sds_op *op; /* frees one chunk */
 		uint64_t due_ns;
@@ -223,6 +244,14 @@ void sync_fail(struct sds_sync *y, const char *why, uint64_t pause_ms);
 bool sync_refused(struct sds_sync *y, const struct ash_msg *m);
 /* Begins to build a copy from ours. Return: false if there was no room for a session. */
 bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r);
+/* Shared with equalizers. */
+void sync_reset(struct sds_sync *y, struct sds_pg *pg, const struct ash_replica *r);
+void sync_free(struct sds_sync *y);
+void sync_timed_out(struct sds_sync *y);
+/* Adds an inventory's entries to y->theirs. Return: false if it is malformed, and @y has failed. */
+bool sync_take_entries(struct sds_sync *y, const struct ash_msg *m);
+/* Makes y->set from y->mine and y->theirs. Return: the generation from which stamps count. */
+uint64_t sync_compute_set(struct sds_sync *y);
 /* resync_plan.c */
 void sync_look(struct sds *s, uint64_t now); /* begins what may begin */
 const struct ash_policy *sync_policy(const struct sds *s, uint64_t pool, enum sds_pace_why why);
@@ -239,6 +268,7 @@ uint32_t sync_set(struct sync_list *mine, struct sync_list *theirs, uint64_t lef
 		  struct sync_list *ret_set);
 /* Reorders the result of sync_set() around its stubs. Return: the phases. */
 struct sync_phases sync_order_stubs(struct sync_list *set, const struct sync_list *mine);
+void sync_sort_by_age(struct sync_list *set, bool newest_first);
 void sync_list_add(struct sync_list *list, const struct sds_chunk_info *info);
 void sync_list_done(struct sync_list *list);
 /* A chunk that was settled here after a change that the target missed has forgotten the regions of

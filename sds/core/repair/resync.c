@@ -87,6 +87,20 @@ static void took(struct sds_sync *y, const struct ash_msg *m)
 	y->kick = true;
 }
 
+/* Operations wait for an equalizer, so its target has to leave. */
+static void target_failed(struct sds_sync *y, const char *why, uint64_t pause_ms)
+{
+	if (y->pass != SYNC_PASS_SESSION && returned_find(y->pg, y->device))
+		mdm_want(y->pg, PB__PG_ACTION__PG_DROP, y->device, y->incarnation, why);
+	sync_fail(y, why, pause_ms);
+}
+
+void sync_timed_out(struct sds_sync *y)
+{
+	y->timed_out = true;
+	sync_fail(y, "the replica gives no usable reply", 1000);
+}
+
 bool sync_refused(struct sds_sync *y, const struct ash_msg *m)
 {
 	struct ash_wire_row row;
@@ -108,7 +122,7 @@ bool sync_refused(struct sds_sync *y, const struct ash_msg *m)
 		/* Perhaps in our own memory: then it has to be read anew. */
 		if (++y->badsums < BADSUMS_MAX)
 			return true;
-		sync_fail(y, "data corrupted in transit", 100);
+		target_failed(y, "data corrupted in transit", 100);
 		break;
 	case ASH_ST_RETRY:
 		if (m->h.op == ASH_OP_SYNC_BEGIN)
@@ -121,10 +135,13 @@ bool sync_refused(struct sds_sync *y, const struct ash_msg *m)
 	case ASH_ST_NOSPACE:
 		if (m->h.op == ASH_OP_SYNC_BEGIN)
 			y->chunks = 1; /* the MDM would take a PG of unknown size for a large one */
-		sync_no_room(y->pg, y->device);
+		if (y->pass == SYNC_PASS_SESSION)
+			sync_no_room(y->pg, y->device);
+		else
+			target_failed(y, "no space", 1000);
 		break;
 	default:
-		sync_fail(y, ash_status_text(m->h.status), 1000);
+		target_failed(y, ash_status_text(m->h.status), 1000);
 		break;
 	}
 	return false;
@@ -178,19 +195,18 @@ static void list_mine(struct sds_sync *y)
 	ask(y, ASH_OP_INVENTORY);
 }
 
-static void took_inventory(struct sds_sync *y, const struct ash_msg *m)
+bool sync_take_entries(struct sds_sync *y, const struct ash_msg *m)
 {
 	struct ash_wire_inv wire;
 	struct ash_inv e;
-	uint64_t since, bytes = 0;
 
 	for (uint32_t at = 0; at + sizeof(wire) <= m->data_bytes; at += sizeof(wire)) {
 		struct sds_chunk_info info;
 
 		memcpy(&wire, m->data + at, sizeof(wire));
 		if (ash_inv_decode(&wire, &e)) {
-			sync_fail(y, "malformed inventory", 1000);
-			return;
+			target_failed(y, "malformed inventory", 1000);
+			return false;
 		}
 		info = (struct sds_chunk_info){.node = e.node,
 					       .chunk = e.chunk,
@@ -200,14 +216,30 @@ static void took_inventory(struct sds_sync *y, const struct ash_msg *m)
 					       .suspect = e.flags & ASH_INV_SUSPECT};
 		sync_list_add(&y->theirs, &info);
 	}
+	return true;
+}
+
+uint64_t sync_compute_set(struct sds_sync *y)
+{
+	uint64_t since = recent_join_since(y->pg, y->device, y->left_gen);
+
+	sync_list_widen(&y->mine, since, y->dev->settled_stamp);
+	sync_set(&y->mine, &y->theirs, since, &y->set);
+	return since;
+}
+
+static void took_inventory(struct sds_sync *y, const struct ash_msg *m)
+{
+	uint64_t since, bytes = 0;
+
+	if (!sync_take_entries(y, m))
+		return;
 	if ((m->h.flags & ASH_F_MORE) && m->h.offset > y->cursor) {
 		y->cursor = m->h.offset;
 		ask(y, ASH_OP_INVENTORY);
 		return;
 	}
-	since = recent_join_since(y->pg, y->device, y->left_gen);
-	sync_list_widen(&y->mine, since, y->pg->dev->settled_stamp);
-	sync_set(&y->mine, &y->theirs, since, &y->set);
+	since = sync_compute_set(y);
 	y->phases = sync_order_stubs(&y->set, &y->mine);
 	sds_trace(y->s, ASH_LOG_INFO,
 		  "event=resync_set pool=%llu pg=%u device=%llu left_gen=%llu here=%u there=%u "
@@ -375,6 +407,13 @@ void sync_fail(struct sds_sync *y, const char *why, uint64_t pause_ms)
 
 	if (y->failed)
 		return;
+	if (y->pass != SYNC_PASS_SESSION) {
+		y->failed = true;
+		y->retry_ns = sds_now(y->s) + pause_ms * MS;
+		preq_cancel(&y->preq);
+		lane_cancel(&y->lane[0]);
+		return;
+	}
 	sds_trace(y->s, ASH_LOG_NOTICE,
 		  "event=resync_over pool=%llu pg=%u device=%llu stage=%d why=\"%s\"",
 		  (unsigned long long)pg->pool->id, pg->pg, (unsigned long long)y->device, y->stage,
@@ -395,6 +434,32 @@ static bool start_lanes(struct sds_sync *y)
 	return true;
 }
 
+static uint64_t returned_seq(const struct sds_sync *y)
+{
+	const struct sds_returned *r = returned_find(y->pg, y->device);
+
+	return r ? r->since_seq : 0;
+}
+
+void sync_reset(struct sds_sync *y, struct sds_pg *pg, const struct ash_replica *r)
+{
+	y->pg = pg;
+	y->dev = pg->dev;
+	y->peer = peer_of_replica(y->s, r);
+	y->device = r->device;
+	y->incarnation = r->incarnation;
+	y->left_gen = r->left_gen;
+	y->returned_seq = returned_seq(y);
+	y->open = y->failed = y->timed_out = false;
+	y->pos = (struct sds_group_pos){0};
+	y->cursor = 0;
+	y->at = 0;
+	y->block = 0;
+	y->done_blocks = y->sent_blocks = 0;
+	y->chunks = 0;
+	y->badsums = 0;
+}
+
 bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r)
 {
 	struct sds_sync *y = NULL;
@@ -411,25 +476,19 @@ bool sync_start(struct sds *s, struct sds_pg *pg, const struct ash_replica *r)
 		return false;
 	}
 	s->repair->syncs++;
-	y->dev = pg->dev;
-	y->peer = peer_of_replica(s, r);
-	y->device = r->device;
-	y->incarnation = r->incarnation;
-	y->left_gen = r->left_gen;
-	y->open = y->failed = false;
-	y->pos = (struct sds_group_pos){0};
-	y->cursor = 0;
-	y->at = 0;
-	y->block = 0;
-	y->done_blocks = y->sent_blocks = 0;
-	y->chunks = 0;
-	y->badsums = 0;
+	sync_reset(y, pg, r);
 	y->stage = SYNC_BEGIN;
 	pg->sync = y;
 	sds_trace(s, ASH_LOG_INFO, "event=resync_begin pool=%llu pg=%u device=%llu",
 		  (unsigned long long)pg->pool->id, pg->pg, (unsigned long long)y->device);
 	ask(y, ASH_OP_SYNC_BEGIN);
 	return true;
+}
+
+/* Changes that were in flight at that moment have not been sent to the target. */
+static bool return_has_changed(const struct sds_sync *y, const struct ash_replica *r)
+{
+	return r->state == ASH_REPLICA_BUILDING && returned_seq(y) != y->returned_seq;
 }
 
 void sync_row_changed(struct sds_pg *pg)
@@ -442,7 +501,8 @@ void sync_row_changed(struct sds_pg *pg)
 	i = pg_replica_of(&pg->row, y->device, y->incarnation);
 	if (pg->role != ROLE_PRIMARY || pg->dev != y->dev || i < 0 ||
 	    pg->row.replica[i].state == ASH_REPLICA_ABSENT ||
-	    !peer_holds(y->peer, &pg->row.replica[i])) {
+	    !peer_holds(y->peer, &pg->row.replica[i]) ||
+	    return_has_changed(y, &pg->row.replica[i])) {
 		sync_fail(y, "the PG map entry changed", 0);
 		return;
 	}
@@ -589,15 +649,21 @@ void sync_tick(struct sds *s, uint64_t now)
 	sync_look(s, now);
 }
 
+void sync_free(struct sds_sync *y)
+{
+	struct ash_timers *timers = y->s->port->timers;
+
+	ash_timer_cancel(timers, &y->preq.timer);
+	ash_timer_cancel(timers, &y->slice);
+	for (unsigned k = 0; k < SYNC_LANES; k++)
+		ash_timer_cancel(timers, &y->lane[k].preq.timer);
+	sync_list_done(&y->mine);
+	sync_list_done(&y->theirs);
+	sync_list_done(&y->set);
+}
+
 void sync_free_all(struct sds *s)
 {
-	for (unsigned i = 0; i < SYNCS_MAX; i++) {
-		ash_timer_cancel(s->port->timers, &s->repair->sync[i].preq.timer);
-		ash_timer_cancel(s->port->timers, &s->repair->sync[i].slice);
-		for (unsigned k = 0; k < SYNC_LANES; k++)
-			ash_timer_cancel(s->port->timers, &s->repair->sync[i].lane[k].preq.timer);
-		sync_list_done(&s->repair->sync[i].mine);
-		sync_list_done(&s->repair->sync[i].theirs);
-		sync_list_done(&s->repair->sync[i].set);
-	}
+	for (unsigned i = 0; i < SYNCS_MAX && s->repair->sync[i].s; i++)
+		sync_free(&s->repair->sync[i]);
 }

@@ -62,8 +62,15 @@ static bool is_suspect(const struct sds_pg *pg)
 	       pg->failed_incarnation == pg->built->label.incarnation;
 }
 
+/* A returned replica also gets the present primary's changes, which may never pause. */
+static bool has_earlier_changes(const struct sds_pg *pg)
+{
+	return returned_here(pg) ? op_barrier(pg, pg->returns.primary_seq)
+				 : op_store_busy(pg, pg->built);
+}
+
 /* As many chunks as there is room for, from where the page before ended. */
-static uint32_t list_page(struct sds_pg *pg, bool suspect, uint8_t *out)
+static uint32_t list_page(struct sds_pg *pg, struct sds_group_pos *pos, bool suspect, uint8_t *out)
 {
 	struct sds_chunk_info info;
 	struct ash_wire_inv wire;
@@ -71,7 +78,7 @@ static uint32_t list_page(struct sds_pg *pg, bool suspect, uint8_t *out)
 	uint32_t bytes = 0;
 
 	while (bytes + sizeof(wire) <= ASH_AUX_MAX_BYTES &&
-	       sync_next(pg, pg->built->store, &pg->listed, &look, &info)) {
+	       sync_next(pg, pg->built->store, pos, &look, &info)) {
 		struct ash_inv e = {.node = info.node,
 				    .chunk = info.chunk,
 				    .stamp = info.stamp,
@@ -90,12 +97,16 @@ static uint32_t list_page(struct sds_pg *pg, bool suspect, uint8_t *out)
  * connection the session ends. */
 static void inventory(struct sds_session *ses, struct ash_msg *msg, struct sds_pg *pg)
 {
+	bool survey = !(msg->h.flags & ASH_F_BUILD) && returned_here(pg), more;
+	struct sds_group_pos *pos = survey ? &pg->returns.survey : &pg->listed;
+	uint64_t *pages = survey ? &pg->returns.survey_pages : &pg->pages;
+	bool in_session =
+		pg->sync_from == ses->sender->id && pg->sync_session == ses->sender->session;
 	struct ash_buf *buf;
 	uint32_t bytes;
-	bool more;
 
-	if (pg->sync_from != ses->sender->id || pg->sync_session != ses->sender->session ||
-	    (msg->h.offset && msg->h.offset != pg->pages)) {
+	if ((survey ? !dev_answers(pg->built) || has_earlier_changes(pg) : !in_session) ||
+	    (msg->h.offset && msg->h.offset != *pages)) {
 		session_answer(ses, &msg->h, ASH_ST_RETRY, 0, 0, NULL, 0);
 		return;
 	}
@@ -105,13 +116,14 @@ static void inventory(struct sds_session *ses, struct ash_msg *msg, struct sds_p
 		return;
 	}
 	if (!msg->h.offset) {
-		pg->listed = (struct sds_group_pos){0};
-		pg->pages = 0;
+		*pos = (struct sds_group_pos){0};
+		*pages = 0;
 	}
-	bytes = list_page(pg, is_suspect(pg) && (ses->features & ASH_FEATURE_SUSPECT), buf->base);
-	more = pg->listed.build;
-	pg->pages++;
-	session_answer(ses, &msg->h, ASH_ST_OK, more ? ASH_F_MORE : 0, more ? pg->pages : 0, buf,
+	bytes = list_page(pg, pos, is_suspect(pg) && (ses->features & ASH_FEATURE_SUSPECT),
+			  buf->base);
+	more = pos->build;
+	++*pages;
+	session_answer(ses, &msg->h, ASH_ST_OK, more ? ASH_F_MORE : 0, more ? *pages : 0, buf,
 		       bytes);
 }
 
@@ -135,7 +147,7 @@ void sync_message(struct sds_session *ses, struct ash_msg *msg)
 	}
 	/* On one that is only slow a first write may still wait for its turn: it would be in no
 	 * inventory, and what it leaves would never be compared. */
-	if (op_store_busy(pg, pg->built)) {
+	if (has_earlier_changes(pg)) {
 		session_answer(ses, &msg->h, ASH_ST_RETRY, 0, 0, NULL, 0);
 		return;
 	}

@@ -15,6 +15,7 @@
 #include "common/base/crc.h"
 #include "common/base/hash.h"
 #include "sds/core/op/stub_detail.h"
+#include "sds/core/repair/equalize.h"
 #include "sds/core/repair/overruled.h"
 #include "sds/core/repair/repair.h"
 #include "sds/core/repair/resync_verdict.h"
@@ -22,9 +23,17 @@
 
 #define SAVES_MAX 3 /* how often a block is asked for that the target has read before */
 
+static bool changes_target(uint8_t request)
+{
+	return request == ASH_OP_XFER || request == ASH_OP_REPL_STUB ||
+	       request == ASH_OP_DROP_CHUNK;
+}
+
+/* No new session follows for a returned replica, so a lost transfer must not undo a later write. */
 static void ask(struct sds_lane *l, uint8_t request)
 {
 	l->request = request;
+	l->work->run.fences_request = l->y->returned_seq && changes_target(request);
 	runner_ask(l->work, l->y->peer, &l->preq);
 }
 
@@ -38,8 +47,9 @@ static void kick(struct sds_lane *l)
 /* From here on the step only waits for the target. */
 static void leave_device(struct sds_lane *l, uint64_t begun_ns)
 {
-	sds_pace_sent(&l->work->dev->pace, &l->work->pace, l->why, begun_ns,
-		      l->y->s->port->turn_ns);
+	if (l->work->run.type->pacing != STEP_UNPACED)
+		sds_pace_sent(&l->work->dev->pace, &l->work->pace, l->why, begun_ns,
+			      l->y->s->port->turn_ns);
 }
 
 static void step_over(struct sds_lane *l)
@@ -51,6 +61,18 @@ static void piece_over(struct sds_lane *l)
 {
 	l->at = l->end;
 	step_over(l);
+}
+
+/* Return: a stub or a drop may be sent. Otherwise the step has ended. */
+static bool may_send_whole(struct sds_lane *l, bool removes)
+{
+	if (equalize_may_send(l, removes))
+		return true;
+	if (l->held)
+		step_over(l);
+	else
+		piece_over(l);
+	return false;
 }
 
 /* Copies besides the target that are to be brought up to date one day: our marks count for them. */
@@ -101,6 +123,22 @@ static void compared(struct sds_lane *l)
 	step_over(l);
 }
 
+/* A returned replica can be promoted before a SETTLE restores the checksums that it has lost. */
+static bool confirms_target(struct sds_lane *l)
+{
+	if (!l->y->returned_seq || !l->there_unverified || l->local_status || l->suspect)
+		return false;
+	l->confirmed = 0;
+	for (unsigned i = 0; i < l->work->blocks; i++)
+		if (l->work->state[i] == ASH_BLK_DATA && !resync_sends(l, i))
+			l->confirmed |= 1U << i;
+	if (!l->confirmed)
+		return false;
+	l->sub = LANE_CONFIRM;
+	ask(l, ASH_OP_HASH);
+	return true;
+}
+
 /* The next run of blocks of one state that differ. */
 static void xfer_next(struct sds_lane *l)
 {
@@ -111,13 +149,22 @@ static void xfer_next(struct sds_lane *l)
 		l->run++;
 	}
 	if (l->run == work->blocks) {
-		compared(l);
+		if (!confirms_target(l))
+			compared(l);
 		return;
 	}
 	l->ends = (uint16_t)(l->run + 1);
 	while (l->ends < work->blocks && work->state[l->ends] == work->state[l->run] &&
 	       resync_sends(l, l->ends))
 		l->ends++;
+	if (!equalize_may_send(l, work->state[l->run] == ASH_BLK_INHERIT)) {
+		l->run = l->ends;
+		if (l->held)
+			step_over(l);
+		else
+			xfer_next(l);
+		return;
+	}
 	overruled_note_run(l);
 	l->sub = LANE_XFER;
 	ask(l, ASH_OP_XFER);
@@ -133,6 +180,8 @@ static void mend_done(struct sds_op *op, int status)
 		l->mended = false; /* a replica that may have the blocks has not supplied them */
 	l->sub = LANE_READY;
 	kick(l);
+	if (status == -ESTALE && l->y->pass != SYNC_PASS_SESSION && witness_is_awaited(l->y->pg))
+		sync_fail(l->y, "a witness is awaited", 100); /* other ranges need the equalizer */
 }
 
 /* The target gets the block at once: our disk may not take it again. */
@@ -394,13 +443,29 @@ static void stub_begin(struct sds_op *op)
 	}
 	leave_device(l, 0);
 	l->sub = LANE_STUB;
-	ask(l, overruled_target_is_witness(l) ? ASH_OP_HASH : ASH_OP_REPL_STUB);
+	ask(l,
+	    overruled_target_is_witness(l) || l->y->returned_seq ? ASH_OP_HASH : ASH_OP_REPL_STUB);
+}
+
+static bool has_same_stub(const struct sds_lane *l, const struct ash_msg *m)
+{
+	struct stub_detail here = stub_detail_of(l->work->dev->store, l->node, l->chunk);
+
+	return m->data_bytes >= sizeof(here.hash) &&
+	       !memcmp(&here.hash, m->data, sizeof(here.hash));
 }
 
 static void took_stub_hash(struct sds_lane *l, const struct ash_msg *m)
 {
 	bool kept = sds_store_stub(l->work->dev->store, l->node, l->chunk, NULL);
 
+	if (l->y->returned_seq && has_same_stub(l, m)) {
+		overruled_note_stub(l, m);
+		piece_over(l);
+		return;
+	}
+	if (!may_send_whole(l, !kept))
+		return;
 	overruled_note_stub(l, m);
 	ask(l, kept ? ASH_OP_REPL_STUB : ASH_OP_DROP_CHUNK);
 }
@@ -428,6 +493,8 @@ static void drop_begin(struct sds_op *op)
 		ask(l, ASH_OP_HASH);
 		return;
 	}
+	if (!may_send_whole(l, true))
+		return;
 	overruled_note_drop(l);
 	l->sub = LANE_DROP;
 	ask(l, ASH_OP_DROP_CHUNK);
@@ -547,7 +614,7 @@ static bool take_piece(struct sds_lane *l)
 		l->suspect = e->suspect;
 		l->unsettled = e->unsettled;
 		l->clean = e->clean == ASH_REGIONS_ALL ? 0 : e->clean;
-		l->mended = l->carried = l->check.begun = false;
+		l->mended = l->carried = l->held = l->check.begun = false;
 		l->saves = 0;
 		l->at = y->block;
 		l->end = ASH_CHUNK_BLOCKS;
@@ -585,7 +652,7 @@ static void step_done(struct sds_op *op, int status)
 	if (harmless || !sync_is_active(l->y))
 		return;
 	if (status == -ETIMEDOUT)
-		sync_fail(l->y, "the replica gives no usable reply", 1000);
+		sync_timed_out(l->y);
 	else if (status == -ENOSPC && l->sub == LANE_CHECK)
 		sync_fail(l->y, "no room for a stub or zero mark of the witness", 1000);
 	else if (status == -ENODEV)
@@ -609,6 +676,16 @@ static const struct sds_step_type lane_step = {.kind = STEP_RESYNC,
 					       .begin = step_begin,
 					       .reply = answered,
 					       .done = step_done};
+
+/* An operation waits for it, so it is application I/O. */
+static const struct sds_step_type awaited_step = {.kind = STEP_RESYNC,
+						  .to_begin = PG_TO_RESYNC,
+						  .to_continue = PG_TO_RESYNC,
+						  .any_generation = true,
+						  .shared = true,
+						  .begin = step_begin,
+						  .reply = answered,
+						  .done = step_done};
 
 static const struct sds_step_type check_step = {.kind = STEP_RESYNC_CHECK,
 						.to_begin = PG_TO_RESYNC,
@@ -646,7 +723,7 @@ static uint32_t piece_bytes(const struct sds_lane *l, unsigned blocks)
  */
 static bool step(struct sds_lane *l)
 {
-	const struct sds_step_type *type = &lane_step;
+	const struct sds_step_type *type = l->y->awaited ? &awaited_step : &lane_step;
 	struct sds_sync *y = l->y;
 	struct sds_step_order order = {.context = l,
 				       .handle = &l->work,
@@ -715,7 +792,8 @@ bool lane_turn(struct sds_lane *l)
 		l->sub = LANE_IDLE;
 	if (l->sub == LANE_IDLE && take_piece(l))
 		l->sub = LANE_READY;
-	if (l->sub == LANE_READY && waits_for_merge_target(l))
+	l->held = l->held && l->sub == LANE_READY && !equalize_admit_lane(l);
+	if (l->sub == LANE_READY && (l->held || waits_for_merge_target(l)))
 		l->kick = true;
 	else if (l->sub == LANE_READY)
 		may = step(l);
@@ -732,7 +810,10 @@ static void prepare(struct sds_preq *preq)
 
 	m->h.op = l->request;
 	m->h.gen = l->y->pg->row.gen;
-	m->h.flags = ASH_F_BUILD;
+	if (l->y->pass == SYNC_PASS_SESSION)
+		m->h.flags = ASH_F_BUILD;
+	else
+		m->h.flags = changes_target(l->request) ? ASH_F_FUA : 0;
 	m->h.node = work->h.node;
 	m->h.offset = work->chunk * ASH_CHUNK_BYTES;
 	switch (l->request) {
@@ -742,6 +823,8 @@ static void prepare(struct sds_preq *preq)
 		m->h.length = (sds_is_twin(m->h.node) ? 1 : work->blocks) * ASH_BLOCK_BYTES;
 		if (sds_is_twin(m->h.node))
 			m->h.mark = STUB_DETAIL_WANTED;
+		else if (l->sub == LANE_CONFIRM)
+			m->h.mark = l->confirmed;
 		break;
 	case ASH_OP_XFER:
 		m->h.offset += (uint64_t)(work->first + l->run) * ASH_BLOCK_BYTES;
@@ -790,6 +873,8 @@ static void took(struct sds_lane *l, const struct ash_msg *m)
 	case ASH_OP_HASH:
 		if (l->sub == LANE_STUB)
 			took_stub_hash(l, m);
+		else if (l->sub == LANE_CONFIRM)
+			compared(l);
 		else if (l->sub == LANE_CHECK)
 			unproven_took_detail(l, m);
 		else

@@ -5,7 +5,8 @@
 static const struct ash_replica *to_build(const struct sds_pg *pg)
 {
 	for (unsigned i = 0; i < pg->row.replicas; i++)
-		if (i != pg->me && pg->row.replica[i].state == ASH_REPLICA_BUILDING)
+		if (i != pg->me && pg->row.replica[i].state == ASH_REPLICA_BUILDING &&
+		    pg->row.replica[i].returned != ASH_RETURN_CATCHING_UP)
 			return &pg->row.replica[i];
 	return NULL;
 }

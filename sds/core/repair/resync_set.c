@@ -189,6 +189,18 @@ static int compare_by_age(const void *a, const void *b)
 	return sds_is_twin(y->node) - sds_is_twin(x->node);
 }
 
+static int compare_by_youth(const void *a, const void *b)
+{
+	return -compare_by_age(a, b);
+}
+
+void sync_sort_by_age(struct sync_list *set, bool newest_first)
+{
+	if (set->count)
+		qsort(set->entry, set->count, sizeof(*set->entry),
+		      newest_first ? compare_by_youth : compare_by_age);
+}
+
 static int compare_chunks(const void *a, const void *b)
 {
 	const struct sds_chunk_info *x = a, *y = b;

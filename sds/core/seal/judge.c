@@ -3,6 +3,8 @@
  * A holder frees a shard when the chunk's primary calls it dead. No replica that can be promoted
  * may name such a shard, now or later, so the primary's stub must be final and equal everywhere.
  */
+#include "sds/core/op/chunk_layers.h"
+#include "sds/core/op/op.h"
 #include "sds/core/seal/seal_int.h"
 #include "sds/core/store/retain.h"
 
@@ -49,6 +51,7 @@ static bool may_serve_stale_replica(const struct sds_pg *pg, const struct shard_
 enum ash_shard_verdict seal_judge(struct sds *s, const struct shard_claim *claim)
 {
 	struct sds_pg *pg = sds_is_twin(claim->layer) ? NULL : pg_of(s, claim->layer, claim->chunk);
+	struct sds_chunk_use use;
 	struct sds_stub stub;
 	bool named;
 
@@ -64,5 +67,8 @@ enum ash_shard_verdict seal_judge(struct sds *s, const struct shard_claim *claim
 		return ASH_SHARD_UNSURE;
 	if (named)
 		return ASH_SHARD_LIVE;
-	return may_serve_stale_replica(pg, claim) ? ASH_SHARD_UNSURE : ASH_SHARD_DEAD;
+	if (may_serve_stale_replica(pg, claim))
+		return ASH_SHARD_UNSURE;
+	use = chunk_use_whole(s, claim->layer, claim->chunk);
+	return s->sync_events->admits(pg, &use) ? ASH_SHARD_DEAD : ASH_SHARD_UNSURE;
 }

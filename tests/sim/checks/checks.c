@@ -122,13 +122,18 @@ static void check_fault_units(struct checks *k, uint32_t pg, const struct ash_ro
 					 (unsigned long long)row->replica[b].device);
 }
 
+static bool is_current(const struct ash_replica *r)
+{
+	return r->state == ASH_REPLICA_IN_SYNC || r->returned == ASH_RETURN_PROMOTABLE;
+}
+
 /* Where nobody was in sync the last set still counted, and one of it serves again as it is. */
 static bool was_member(const struct ash_row *row, uint64_t device)
 {
 	bool any = false;
 
 	for (unsigned i = 0; row && i < row->replicas; i++) {
-		if (row->replica[i].state != ASH_REPLICA_IN_SYNC)
+		if (!is_current(&row->replica[i]))
 			continue;
 		if (row->replica[i].device == device)
 			return true;
@@ -205,13 +210,14 @@ static void track_row(struct checks *k, uint32_t pg, const struct ash_row *row,
 {
 	struct pg_track was = k->pg[pg], *now = &k->pg[pg];
 	bool turned_cold = row->cold_at > (old ? old->cold_at : 0);
-	unsigned n = 0;
+	unsigned n = 0, in_sync = 0;
 
 	for (unsigned i = 0; i < row->replicas; i++) {
 		uint64_t device = row->replica[i].device;
 
-		if (row->replica[i].state != ASH_REPLICA_IN_SYNC)
+		if (!is_current(&row->replica[i]))
 			continue;
+		in_sync += row->replica[i].state == ASH_REPLICA_IN_SYNC;
 		now->device[n] = device;
 		now->fate[n] = fate_of_new(k, &row->replica[i]);
 		for (unsigned j = 0; j < was.count; j++)
@@ -219,7 +225,7 @@ static void track_row(struct checks *k, uint32_t pg, const struct ash_row *row,
 				now->fate[n] = was.fate[j];
 		n++;
 	}
-	load_note_degraded(k->load, pg, n < 2);
+	load_note_degraded(k->load, pg, in_sync < 2);
 	if (n)
 		now->count = n; /* else: the last set still counts */
 	else
@@ -273,7 +279,9 @@ static void on_row(void *arg, struct ash_map_pool *pool, uint32_t pg, const stru
 		for (unsigned i = 0; i < row->replicas; i++)
 			n += snprintf(text + n, sizeof(text) - (size_t)n, " %llu:%c%s",
 				      (unsigned long long)row->replica[i].device,
-				      "abi"[row->replica[i].state % 3],
+				      row->replica[i].returned
+					      ? "-wcp"[row->replica[i].returned % 4]
+					      : "abi"[row->replica[i].state % 3],
 				      row -> primary == i ? "P" : "");
 		sim_trace(k->c->w, "event=row pg=%u gen=%llu cold_at=%llu%s", g,
 			  (unsigned long long)row->gen, (unsigned long long)row->cold_at, text);

@@ -134,6 +134,30 @@ static bool was_building(const struct ash_row *old, uint64_t device)
 	return false;
 }
 
+/* A replica of the outage that is back, with all that it had, is no fault in force. */
+static void check_restart(struct sim_cluster *c, const struct ash_map_pool *table, uint32_t pg,
+			  const struct ash_row *old)
+{
+	const struct ash_row *row = &table->rows[pg];
+
+	for (const struct ash_replica *r = old->replica; r < old->replica + old->replicas; r++) {
+		const struct ash_map_device *d = ash_map_device(c->map, r->device);
+		int at = d ? pg_replica_of(row, d->id, d->incarnation) : -1;
+
+		if (!d || r->left_gen != old->shrunk_at || row->shrunk_at != old->shrunk_at ||
+		    d->state != PB__DEVICE_STATE__DEVICE_UP || d->version > row->gen ||
+		    ash_map_sds(c->map, d->sds)->maintenance ||
+		    d->cache.abandon >= r->incarnation ||
+		    (d->cold_incarnation > r->incarnation && row->cold_at <= old->shrunk_at))
+			continue;
+		if (at != row->primary &&
+		    (at < 0 || row->replica[at].returned != ASH_RETURN_PROMOTABLE))
+			sim_fail(c->w, "protection",
+				 "pg %u restarts without device %llu, which is back",
+				 sim_group(c, table, pg), (unsigned long long)r->device);
+	}
+}
+
 static void on_row(void *arg, struct ash_map_pool *table, uint32_t pg, const struct ash_row *old)
 {
 	struct sim_cluster *c = ((struct protection *)arg)->c;
@@ -144,6 +168,8 @@ static void on_row(void *arg, struct ash_map_pool *table, uint32_t pg, const str
 	if (!old || !old->gen || row->primary == ASH_NO_PRIMARY ||
 	    (!table->had_volume && !table->vtree))
 		return;
+	if (old->primary == ASH_NO_PRIMARY)
+		check_restart(c, table, pg, old);
 	for (unsigned i = 0; i < row->replicas; i++)
 		if (row->replica[i].state == ASH_REPLICA_IN_SYNC && i != row->primary &&
 		    was_building(old, row->replica[i].device))

@@ -132,8 +132,9 @@ struct sim_cluster {
 	struct sim_turn_watch {
 		void (*after)(void *arg, const struct sim_reactor *reactor); /* may be NULL */
 		void *arg;
-	} turn_watch[3];       /* of the snapshots, sealing and protection */
-	struct shards *shards; /* NULL without sealing */
+	} turn_watch[4];	 /* of the snapshots, sealing, protection and long comparisons */
+	uint64_t comparisons_ns; /* see long_comparison() */
+	struct shards *shards;	 /* NULL without sealing */
 };
 
 static inline unsigned sim_pool_of_disk(const struct sim_shape *shape, unsigned sds, unsigned disk)

@@ -94,6 +94,16 @@ static bool has_witness(struct faults *f, const struct ash_row *row, const struc
 	return false;
 }
 
+/* The primary has not been compared since an outage: it was activated, or promoted after that. */
+static bool restarts(const struct ash_row *row, const struct ash_row *old)
+{
+	for (unsigned i = 0; i < old->replicas; i++)
+		if (old->replica[i].device == row->replica[row->primary].device &&
+		    old->replica[i].returned)
+			return true;
+	return old->primary == ASH_NO_PRIMARY;
+}
+
 void fault_rot_row(struct faults *f, uint32_t group, const struct ash_row *row,
 		   const struct ash_row *old)
 {
@@ -106,10 +116,10 @@ void fault_rot_row(struct faults *f, uint32_t group, const struct ash_row *row,
 		pg->restarted = pg->witnessed = false;
 	if (!in_sync && old->primary != ASH_NO_PRIMARY)
 		pg->outage_ns = f->c->w->now;
-	if (in_sync != 1 || row->primary == ASH_NO_PRIMARY || old->primary != ASH_NO_PRIMARY ||
+	if (in_sync != 1 || row->primary == ASH_NO_PRIMARY || !restarts(row, old) ||
 	    row->replica[row->primary].sds != f->c->sds[f->rot_sds].id)
 		return;
 	pg->restarted = true;
-	pg->witnessed = has_witness(f, row, old);
+	pg->witnessed = old->primary == ASH_NO_PRIMARY && has_witness(f, row, old);
 	take_back(f, group);
 }

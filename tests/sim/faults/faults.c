@@ -6,6 +6,7 @@
 
 #include "tests/sim/admin/policy.h"
 #include "tests/sim/cluster/layout.h"
+#include "tests/sim/faults/long_comparison.h"
 #include "tests/sim/faults/multipath.h"
 
 #define SECOND_WITHIN (6 * SIM_S)
@@ -73,6 +74,7 @@ static const struct {
 	[FAULT_DIVERGE] = {"diverge", 50, 20},
 	[FAULT_REPLICAS] = {"replicas", 24, 8},
 	[FAULT_OUTAGE] = {"outage", 0, 0},
+	[FAULT_RESTART] = {"restart", 0, 0},
 };
 
 int fault_find(const char *name)
@@ -191,6 +193,8 @@ static void on_row(void *arg, struct ash_map_pool *pool, uint32_t pg, const stru
 		fault_roles_row(f, group, &pool->rows[pg], old);
 		fault_rot_row(f, group, &pool->rows[pg], old);
 	}
+	if (old && leader_of(old) && !leader_of(&pool->rows[pg]) && !f->healed && w->seed % 3)
+		long_comparison(f->c, sim_below(w, 15 * SIM_S));
 	event = classify(f, &pool->rows[pg], old, &x);
 	w->n.moved += event == ROW_JOINED && !f->healed && copies_in_sync(old) >= 2;
 	fault_report_row(f, event, &x);
@@ -611,7 +615,7 @@ struct faults *faults_new(struct sim_cluster *c, struct load *load, struct check
 	f->checks = checks;
 	f->change = change;
 	f->opts = *opts;
-	f->opts.kinds &= ~(1ull << FAULT_SNAPSHOTS | 1ull << FAULT_OUTAGE);
+	f->opts.kinds &= ~(1ull << FAULT_SNAPSHOTS | 1ull << FAULT_OUTAGE | 1ull << FAULT_RESTART);
 	if (layout_is_pairs(&c->shape))
 		f->opts.kinds &= ~(1ull << FAULT_DIVERGE | 1ull << FAULT_REPLICAS);
 	if (!has_sparse(f))
@@ -700,6 +704,7 @@ void faults_heal(struct faults *f)
 
 	sim_trace(w, "event=heal");
 	f->healed = true;
+	long_comparison(c, 0);
 	stop(f);
 	fault_net_heal(f);
 	fault_disk_heal(f);

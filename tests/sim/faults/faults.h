@@ -68,7 +68,8 @@ enum fault_kind {
 	/* Only with three replicas or sites: */
 	FAULT_DIVERGE,
 	FAULT_REPLICAS,
-	FAULT_OUTAGE, /* never drawn: follows the others (outage.h) */
+	FAULT_OUTAGE,  /* never drawn: follows the others (outage.h) */
+	FAULT_RESTART, /* likewise */
 	FAULT_KINDS,
 };
 

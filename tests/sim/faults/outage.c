@@ -2,6 +2,7 @@
 #include "tests/sim/faults/outage.h"
 
 #include "tests/sim/cluster/layout.h"
+#include "tests/sim/faults/long_comparison.h"
 
 #define OLD_ONES_END (13 * SIM_S) /* connections to hosts that lost power, at the latest */
 #define APART_MOST (5 * SIM_S)
@@ -64,9 +65,9 @@ static void begin(struct sim_cluster *c, const struct load *load, bool worn)
 }
 
 /* @sets: a bit for each fault set. */
-static void lose(struct sim_cluster *c, struct checks *checks, unsigned sets)
+static void take_down(struct sim_cluster *c, struct checks *checks, unsigned sets, bool power)
 {
-	bool down[SIM_SDS_MAX] = {false}, power = sim_chance(c->w, 500);
+	bool down[SIM_SDS_MAX] = {false};
 
 	sim_trace(c->w, "event=outage fault_sets=%#x power=%d", sets, power);
 	for (unsigned i = 0; i < c->shape.sdss; i++)
@@ -75,6 +76,11 @@ static void lose(struct sim_cluster *c, struct checks *checks, unsigned sets)
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		if (down[i])
 			sim_sds_kill(&c->sds[i], power);
+}
+
+static void lose(struct sim_cluster *c, struct checks *checks, unsigned sets)
+{
+	take_down(c, checks, sets, sim_chance(c->w, 500));
 }
 
 static void lose_two_sets(struct sim_cluster *c, struct checks *checks)
@@ -156,6 +162,22 @@ static void strand_writes(struct sim_cluster *c, struct sim_sds *primary)
 	}
 }
 
+static void kill_clients(struct sim_cluster *c, struct load *load)
+{
+	for (struct sim_sdc *s = c->sdc; s < c->sdc + c->shape.sdcs; s++) {
+		sim_sdc_kill(s);
+		load_killed(load, s);
+	}
+}
+
+static void start_clients(struct sim_cluster *c, struct load *load)
+{
+	for (struct sim_sdc *s = c->sdc; s < c->sdc + c->shape.sdcs; s++) {
+		sim_sdc_start(s);
+		load_start(load, s);
+	}
+}
+
 void outage_strands_writes(struct sim_cluster *c, struct load *load, struct checks *checks,
 			   bool worn)
 {
@@ -176,16 +198,10 @@ void outage_strands_writes(struct sim_cluster *c, struct load *load, struct chec
 	down[primary->index] = true;
 	checks_going_down(checks, down, false);
 	sim_sds_kill(primary, false);
-	for (struct sim_sdc *s = c->sdc; s < c->sdc + c->shape.sdcs; s++) {
-		sim_sdc_kill(s);
-		load_killed(load, s);
-	}
+	kill_clients(c, load);
 	watch(c, stall_most(c));
 	sim_sds_start_in(primary, 0);
-	for (struct sim_sdc *s = c->sdc; s < c->sdc + c->shape.sdcs; s++) {
-		sim_sdc_start(s);
-		load_start(load, s);
-	}
+	start_clients(c, load);
 	watch(c, SIM_S);
 }
 
@@ -229,5 +245,115 @@ void outage_is_survived(struct sim_cluster *c, struct load *load, struct checks 
 	for (unsigned i = 0; i < c->shape.sdss; i++)
 		if (!c->sds[i].p)
 			sim_sds_start_in(&c->sds[i], sim_below(c->w, SIM_S));
+	load_pause(load, true);
+}
+
+/* ------------------------------------------------------------ after a restart */
+
+static bool has_passed(struct sim_cluster *c)
+{
+	return c->w->now >= until;
+}
+
+static void run_for(struct sim_cluster *c, uint64_t ns)
+{
+	until = c->w->now + ns;
+	sim_run_until(c, has_passed, 2 * ns + SIM_S);
+}
+
+/* Otherwise a replica can be alone in losing its cache, and counts only after its resync. */
+static bool has_one_kind_of_cache(const struct sim_cluster *c)
+{
+	const struct ash_map_device *first = ash_map_next_device(c->map, 0);
+
+	for (const struct ash_map_device *d = first; d; d = ash_map_next_device(c->map, d->id))
+		if (d->write_back != first->write_back)
+			return false;
+	return true;
+}
+
+static bool is_protected(struct sim_cluster *c)
+{
+	SIM_EACH_GROUP(c, g) {
+		const struct ash_map_pool *pool = ash_map_pool(c->map, sim_pool_of_group(c, g));
+		const struct ash_row *row = sim_row(c, g);
+		unsigned current = 0;
+
+		for (unsigned i = 0; i < row->replicas; i++)
+			current += row->replica[i].state == ASH_REPLICA_IN_SYNC ||
+				   row->replica[i].returned == ASH_RETURN_PROMOTABLE;
+		if (pool->had_volume && current < pool->replicas)
+			return false;
+	}
+	return load_open(clients) && load_waits_ns(clients) < SIM_S;
+}
+
+static void check_all_served(struct sim_cluster *c)
+{
+	SIM_EACH_GROUP(c, g)
+		if (sim_row(c, g)->primary == ASH_NO_PRIMARY &&
+		    ash_map_pool(c->map, sim_pool_of_group(c, g))->had_volume)
+			sim_fail(c->w, "protection",
+				 "pg %u does not continue from a returned replica", g);
+}
+
+static bool has_read(struct sim_cluster *c)
+{
+	return load_idle(clients);
+}
+
+static void crash_everything(struct sim_cluster *c, struct load *load, struct checks *checks)
+{
+	load_go_on(load, 200 * SIM_MS);
+	watch(c, 20 * SIM_MS);
+	for (unsigned i = 0; i < 2; i++)
+		strand_writes(c, &c->sds[sim_below(c->w, c->shape.sdss)]);
+	watch(c, 10 * SIM_MS + sim_below(c->w, 100 * SIM_MS));
+	take_down(c, checks, ~0U, has_one_kind_of_cache(c) && sim_chance(c->w, 500));
+	kill_clients(c, load);
+	run_for(c, OLD_ONES_END);
+}
+
+void outage_after_restart(struct sim_cluster *c, struct load *load, struct checks *checks)
+{
+	struct sim_world *w = c->w;
+	uint64_t apart_ns = sim_chance(w, 500) ? SIM_S : 12 * SIM_S;
+	bool reads_all = sim_chance(w, 500);
+
+	if (!shards_keep_up(c, false))
+		return;
+	begin(c, load, false);
+	crash_everything(c, load, checks);
+	long_comparison(c, 3600 * SIM_S);
+	for (unsigned i = 0; i < c->shape.sdss; i++)
+		sim_sds_start_in(&c->sds[i], sim_below(w, apart_ns));
+	start_clients(c, load);
+	load_go_on(load, 10 * apart_ns);
+	run_for(c, apart_ns + SIM_S);
+	if (!w->failed && !sim_run_until(c, is_protected, 60 * SIM_S) && !w->failed)
+		sim_fail(w, "protection", "a replica that has returned does not count");
+	load_pause(load, true);
+	if (!w->failed && reads_all && sim_run_until(c, has_read, 60 * SIM_S)) {
+		load_read_all(load);
+		sim_run_until(c, has_read, 120 * SIM_S);
+	}
+	if (w->failed)
+		return;
+	load_go_on(load, 100 * SIM_S);
+	if (all_have_three(c))
+		lose_two_sets(c, checks);
+	else
+		lose(c, checks, 1U << sim_below(w, c->shape.fault_sets));
+	/* A block that nobody has read since the crash may be unverified, and wait for a witness.
+	 */
+	if (reads_all)
+		watch(c, stall_most(c) + 3 * SIM_S);
+	else
+		run_for(c, stall_most(c));
+	check_all_served(c);
+	long_comparison(c, 0);
+	for (unsigned i = 0; i < c->shape.sdss; i++)
+		if (!c->sds[i].p)
+			sim_sds_start_in(&c->sds[i], sim_below(w, SIM_S));
 	load_pause(load, true);
 }

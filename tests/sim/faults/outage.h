@@ -20,4 +20,11 @@ void outage_is_survived(struct sim_cluster *c, struct load *load, struct checks 
 void outage_strands_writes(struct sim_cluster *c, struct load *load, struct checks *checks,
 			   bool worn);
 
+/*
+ * All SDSs and clients die with changes in flight, and the SDSs return together or seconds apart.
+ * After reads and writes, but before any resync, as many fault sets are lost as the pools tolerate.
+ * I/O must continue, and nothing that was read or written may change.
+ */
+void outage_after_restart(struct sim_cluster *c, struct load *load, struct checks *checks);
+
 #endif

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Replicas that return from a total outage of their PG: the transitions of enum ash_return_state.
+ * See docs/internals/recovery.md.
+ */
+#ifndef ASHLAR_MDM_CORE_STATE_RETURNED_H
+#define ASHLAR_MDM_CORE_STATE_RETURNED_H
+
+#include "mdm/core/state/state.h"
+
+static inline bool mdm_replica_is_promotable(const struct mdm_replica *r)
+{
+	return r->state == ASH_REPLICA_BUILDING && r->returned == ASH_RETURN_PROMOTABLE;
+}
+
+/* It has every acknowledged write, so the PG can continue from it. */
+static inline bool mdm_replica_is_current(const struct mdm_replica *r)
+{
+	return r->state == ASH_REPLICA_IN_SYNC || mdm_replica_is_promotable(r);
+}
+
+unsigned mdm_row_current(const struct mdm_row *row);
+/* Whether @r->returned fits the replica's state. mdm_row_touch() clears one that does not. */
+bool mdm_return_is_valid(const struct mdm_row *row, const struct mdm_replica *r);
+/* Whether an awaited replica, whose device is open again, has kept all that it must have. */
+bool mdm_return_is_intact(const struct mdm_state *st, const struct mdm_row *row,
+			  const struct mdm_replica *r);
+/* Makes the returned replicas up to that state ordinary absent ones. */
+void mdm_row_end_returns(struct mdm_row *row, enum ash_return_state up_to);
+
+#endif

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Makes ranges equal on returned replicas (pg/returned.h), ahead of their resync. An equalizer is a
+ * resync of one chunk with one lane. It needs no session, because the target is required.
+ */
+#ifndef ASHLAR_SDS_CORE_REPAIR_EQUALIZE_H
+#define ASHLAR_SDS_CORE_REPAIR_EQUALIZE_H
+
+#include "sds/core/repair/repair.h"
+
+enum equalize_task {
+	EQUALIZE_RANGE,
+	EQUALIZE_SURVEY, /* finds the chunks that only the target has */
+	EQUALIZE_FLUSH,
+};
+
+enum equalize_stage {
+	EQUALIZE_STARTING,
+	EQUALIZE_ASKING, /* the request of @sync is in flight */
+	EQUALIZE_LISTING,
+	EQUALIZE_COMPARING,
+	EQUALIZE_DONE,
+};
+
+struct sds_equalizer {
+	struct sds_sync sync; /* sync.pg NULL: free */
+	enum equalize_task task;
+	enum equalize_stage stage;
+	struct sds_chunk_use ordered; /* as it is to be recorded */
+	struct sds_chunk_use use;     /* what is compared */
+	bool background;	      /* begun by the catch-up */
+	bool deferred;		      /* the pass has left out a difference */
+	uint64_t asked_ns;	      /* of EQUALIZE_ASKING */
+	struct sds_preq layers;
+};
+
+/* equalize_plan.c */
+/*
+ * Return: @use is equal on all returned replicas, and is recorded as used. Otherwise pg_touch()
+ * follows when it is worth asking again.
+ */
+bool equalize_admit(struct sds_pg *pg, const struct sds_chunk_use *use);
+/* The same for the chunk and the target of a session's lane, without a record. */
+bool equalize_admit_lane(const struct sds_lane *l);
+bool equalize_turn(struct sds *s); /* Return: there is more to do at once. */
+void equalize_tick(struct sds *s, uint64_t now);
+void equalize_free_all(struct sds *s);
+
+/* equalize.c */
+void equalizer_init(struct sds_equalizer *job, struct sds *s);
+void equalizer_advance(struct sds_equalizer *job);
+/* NULL once the replica for which the job began is no longer required. */
+struct sds_returned *equalizer_target(const struct sds_equalizer *job);
+bool equalizer_is_overdue(const struct sds_equalizer *job, uint64_t now);
+/* Whether a lane may send a difference now. @removes: the target would lose blocks or a stub. */
+bool equalize_may_send(struct sds_lane *l, bool removes);
+
+#endif

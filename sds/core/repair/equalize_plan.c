@@ -1,0 +1,289 @@
+// SPDX-License-Identifier: MIT
+/* Starts equalizers: for the operations that wait, and for late replicas that must catch up. */
+#include <stdlib.h>
+
+#include "common/base/clean.h"
+#include "sds/core/op/chunk_layers.h"
+#include "sds/core/repair/equalize.h"
+
+/* So that a slow disk does not take all of them, nor the catch-up those of a disk. */
+#define PER_DEVICE 16U
+#define BACKGROUND_PER_DEVICE 4U
+#define BACKGROUND_MAX (EQUALIZERS_MAX / 2)
+#define SKIPS_MAX 256U /* owed ranges that need no job, at a time */
+
+static struct sds_equalizers *all_of(const struct sds *s)
+{
+	return &s->repair->equalizers;
+}
+
+/* Jobs for one chunk and target run in turn, because each relies on its own order of transfers. */
+static struct sds_equalizer *find_job(const struct sds_pg *pg, const struct sds_returned *r,
+				      enum equalize_task task, const struct sds_chunk_use *use)
+{
+	const struct sds_equalizers *all = all_of(pg->s);
+
+	for (unsigned i = 0; i < all->running; i++) {
+		struct sds_equalizer *job = all->job[i];
+
+		if (job->sync.pg == pg && job->sync.device == r->device && job->task == task &&
+		    job->use.vtree == use->vtree && job->use.chunk == use->chunk)
+			return job;
+	}
+	return NULL;
+}
+
+static bool has_room(const struct sds_pg *pg, bool background)
+{
+	const struct sds_equalizers *all = all_of(pg->s);
+	unsigned on_device = 0, of_kind = 0;
+
+	for (unsigned i = 0; i < all->running; i++) {
+		bool counts = all->job[i]->background == background;
+
+		of_kind += counts;
+		on_device += counts && all->job[i]->sync.dev == pg->dev;
+	}
+	if (all->running == EQUALIZERS_MAX)
+		return false;
+	return background ? on_device < BACKGROUND_PER_DEVICE && of_kind < BACKGROUND_MAX
+			  : on_device < PER_DEVICE;
+}
+
+static struct sds_equalizer *start_job(struct sds_pg *pg, const struct sds_returned *r,
+				       enum equalize_task task, const struct sds_chunk_use *use,
+				       bool background)
+{
+	const struct ash_replica *replica = returned_in_row(pg, r);
+	struct sds_equalizers *all = all_of(pg->s);
+	struct sds_equalizer *job;
+
+	if (!has_room(pg, background) || !pg_may(pg, PG_TO_BUILD) || !pg_knows_copies(pg) ||
+	    !peer_of_replica(pg->s, replica))
+		return NULL;
+	if (!all->job[all->running]) {
+		all->job[all->running] = ash_xcalloc(1, sizeof(*job));
+		equalizer_init(all->job[all->running], pg->s);
+	}
+	job = all->job[all->running];
+	if (!lane_start(&job->sync.lane[0]))
+		return NULL;
+	all->running++;
+	sync_reset(&job->sync, pg, replica);
+	job->sync.stage = SYNC_CHUNKS;
+	job->sync.pass = SYNC_PASS_RANGE;
+	job->sync.awaited = !background;
+	job->sync.kick = true;
+	job->task = task;
+	job->stage = EQUALIZE_STARTING;
+	job->background = background;
+	job->ordered = job->use = *use;
+	if (task == EQUALIZE_RANGE) {
+		job->use.regions = returned_unequal(pg, r, use);
+		chunk_use_resolve(pg->s, &job->use);
+	}
+	return job;
+}
+
+/* ------------------------------------------------------------ on demand */
+
+static bool admit_on(struct sds_pg *pg, const struct sds_returned *r,
+		     const struct sds_chunk_use *use)
+{
+	struct sds_equalizer *job;
+
+	if (!returned_unequal(pg, r, use) || !ASH_RULE(RETURN_EQUALIZE))
+		return true;
+	job = find_job(pg, r, EQUALIZE_RANGE, use) ?: start_job(pg, r, EQUALIZE_RANGE, use, false);
+	if (job && !job->sync.awaited)
+		job->sync.awaited = job->sync.kick = true;
+	else if (!job && ash_list_empty(&pg->returns.waiting))
+		ash_list_push_back(&all_of(pg->s)->waiting, &pg->returns.waiting);
+	return false;
+}
+
+bool equalize_admit(struct sds_pg *pg, const struct sds_chunk_use *use)
+{
+	const struct sds_returned *all = pg->returns.replica;
+	bool equal = true;
+
+	for (const struct sds_returned *r = all; r < all + RETURNED_MAX; r++)
+		equal &= !r->device || admit_on(pg, r, use);
+	if (equal && pg->returns.active && !pg->returns.overflowed)
+		returned_note_used(pg, use);
+	return equal;
+}
+
+bool equalize_admit_lane(const struct sds_lane *l)
+{
+	const struct sds_returned *r = returned_find(l->y->pg, l->y->device);
+	struct sds_chunk_use use;
+
+	if (!r)
+		return true;
+	use = chunk_use_whole(l->y->s, l->node, l->chunk);
+	return admit_on(l->y->pg, r, &use);
+}
+
+/* Wakes up to @count PGs, the longest waiting first. */
+static void wake_waiting(struct sds *s, unsigned count)
+{
+	ash_list_each_safe(l, &all_of(s)->waiting) {
+		struct sds_pg *pg = ash_container_of(l, struct sds_pg, returns.waiting);
+
+		if (!has_room(pg, false))
+			continue;
+		ash_list_remove(l);
+		pg_touch(pg);
+		if (--count == 0)
+			return;
+	}
+}
+
+/* ------------------------------------------------------------ catching up */
+
+static bool needs_job(struct sds_pg *pg, const struct sds_returned *r, struct sds_chunk_use use)
+{
+	return returned_unequal(pg, r, &use) && chunk_use_resolve(pg->s, &use) &&
+	       pg_of(pg->s, use.node, use.chunk) == pg && ASH_RULE(RETURN_CATCH_UP);
+}
+
+static void send_owed(struct sds_pg *pg, struct sds_returned *r)
+{
+	struct sds_chunk_use use;
+
+	for (unsigned i = 0;
+	     i < SKIPS_MAX && r->owed && has_room(pg, true) && returned_next_owed(pg, r, &use); i++)
+		if (!needs_job(pg, r, use))
+			returned_note_equal(pg, r, &use);
+		else if (find_job(pg, r, EQUALIZE_RANGE, &use) ||
+			 !start_job(pg, r, EQUALIZE_RANGE, &use, true))
+			return;
+}
+
+static void start_once(struct sds_pg *pg, const struct sds_returned *r, enum equalize_task task)
+{
+	static const struct sds_chunk_use none;
+
+	if (!find_job(pg, r, task, &none))
+		start_job(pg, r, task, &none, true);
+}
+
+static void catch_up_replica(struct sds_pg *pg, struct sds_returned *r)
+{
+	bool late = returned_in_row(pg, r)->returned == ASH_RETURN_CATCHING_UP;
+
+	if (pg->returns.overflowed) {
+		if (late)
+			mdm_want(pg, PB__PG_ACTION__PG_DROP, r->device, r->incarnation,
+				 "it returned too late to catch up, and needs a resync");
+		return;
+	}
+	send_owed(pg, r);
+	if (pg->returns.listed && !r->surveyed)
+		start_once(pg, r, EQUALIZE_SURVEY);
+	else if (late && !r->flushed && flush_is_volatile(pg->s, r->device, r->incarnation))
+		start_once(pg, r, EQUALIZE_FLUSH);
+	else if (late && !r->owed && !pg->want.action)
+		mdm_want(pg, PB__PG_ACTION__PG_CAUGHT_UP, r->device, r->incarnation,
+			 "the replica has all ranges in use");
+}
+
+static void catch_up(struct sds_pg *pg)
+{
+	struct sds_returned *all = pg->returns.replica;
+
+	for (struct sds_returned *r = all; r < all + RETURNED_MAX; r++)
+		if (r->device && pg_has_its_map(pg))
+			catch_up_replica(pg, r);
+}
+
+/* ------------------------------------------------------------ life */
+
+/* A failed job keeps its place for a moment, or its waiters would restart it in a tight loop. */
+static bool release(struct sds_equalizer *job)
+{
+	struct sds_sync *y = &job->sync;
+
+	if (y->failed && equalizer_target(job) && y->s->port->turn_ns <= y->retry_ns)
+		return false;
+	return lane_release(&y->lane[0]) && !preq_out(&y->preq);
+}
+
+static void end_job(struct sds *s, unsigned at)
+{
+	struct sds_equalizers *all = all_of(s);
+	struct sds_equalizer *job = all->job[at];
+	struct sds_pg *pg = job->sync.pg;
+
+	all->job[at] = all->job[--all->running];
+	all->job[all->running] = job;
+	job->sync.pg = NULL;
+	s->repair->step_ended = true; /* for a session's lane that waits */
+	wake_waiting(s, 1);
+	if (job->sync.awaited)
+		pg_touch(pg);
+	catch_up(pg);
+}
+
+static bool is_obsolete(const struct sds_equalizer *job)
+{
+	const struct sds_returned *r = equalizer_target(job);
+	const struct sds_sync *y = &job->sync;
+
+	return !r || y->pg->dev != y->dev || !peer_holds(y->peer, returned_in_row(y->pg, r));
+}
+
+bool equalize_turn(struct sds *s)
+{
+	struct sds_equalizers *all = all_of(s);
+	bool more = false;
+
+	for (unsigned i = all->running; i-- > 0;) {
+		struct sds_equalizer *job = all->job[i];
+		struct sds_sync *y = &job->sync;
+
+		if (is_obsolete(job))
+			sync_fail(y, "the PG map entry changed", 0);
+		if (!y->failed && (y->kick || s->repair->step_ended)) {
+			y->kick = false;
+			equalizer_advance(job);
+			more |= y->kick;
+		}
+		if ((y->failed || job->stage == EQUALIZE_DONE) && release(job)) {
+			end_job(s, i);
+			more = true;
+		}
+	}
+	return more;
+}
+
+void equalize_tick(struct sds *s, uint64_t now)
+{
+	struct sds_equalizers *all = all_of(s);
+
+	for (unsigned i = 0; i < all->running; i++) {
+		struct sds_equalizer *job = all->job[i];
+
+		job->sync.kick = true;
+		if (is_obsolete(job) || !equalizer_is_overdue(job, now))
+			continue;
+		pg_note_overdue(job->sync.pg);
+		pg_accuse(s, job->sync.peer->sds, job->sync.device, "no reply after a restart");
+	}
+	wake_waiting(s, EQUALIZERS_MAX);
+	ash_list_each(l, &s->restless)
+		catch_up(ash_container_of(l, struct sds_pg, unrest));
+}
+
+void equalize_free_all(struct sds *s)
+{
+	for (unsigned i = 0; i < EQUALIZERS_MAX && all_of(s)->job[i]; i++) {
+		struct sds_equalizer *job = all_of(s)->job[i];
+
+		ash_timer_cancel(s->port->timers, &job->layers.timer);
+		sync_free(&job->sync);
+		free(job);
+	}
+	chunk_layers_forget(s);
+}

@@ -147,7 +147,7 @@ static void create_system(struct model_cluster *c)
 	create.uuid = (ProtobufCBinaryData){sizeof(uuid), uuid};
 	create.name = (char[]){"model"};
 	create.features = ASH_GATE_SUPPORTED;
-	create.level = ASH_GATE_SUPPORTED_LEVEL;
+	create.level = (uint32_t)c->shape.level ?: ASH_GATE_SUPPORTED_LEVEL;
 	if (c->shape.whole_extents)
 		create.features &= ~(uint64_t)ASH_GATE_SMALL_OVERLAYS;
 	create.n_mdms = 1;

@@ -17,7 +17,7 @@ struct model_shape {
 	uint64_t disk_bytes, cache_bytes, link_bytes_per_s;
 	const struct model_disk_type *disk_type;
 	uint64_t replicas, data_shards; /* 0: the volumes are not sealed */
-	uint64_t pgs, spare_percent, grace_s;
+	uint64_t pgs, spare_percent, grace_s, level;
 	uint64_t volumes, volume_bytes, iops_limit, bytes_per_s_limit;
 	uint64_t snapshots, change_percent; /* of each volume; what is overwritten after each */
 	bool whole_extents;		    /* the cluster lacks the feature small-overlays */

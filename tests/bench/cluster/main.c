@@ -3,6 +3,7 @@
 #include <malloc.h>
 #include <string.h>
 
+#include "common/base/gate.h"
 #include "common/base/options.h"
 #include "common/base/units.h"
 #include "simulate/simulate.h"
@@ -25,6 +26,8 @@
 	X("data-shards", shape.data_shards, COUNT, 0, 8, "0", "seal the volumes first; 0: do not") \
 	X("snapshots", shape.snapshots, COUNT, 0, MODEL_SNAPSHOTS_MAX, "0", "of each volume")      \
 	X("change", shape.change_percent, PERCENT, 1, 100, "2", "overwritten after each snapshot") \
+	X("level", shape.level, COUNT, 0, ASH_GATE_SUPPORTED_LEVEL, "0",                           \
+	  "cluster level; 0: the newest")                                                          \
 	X("spare", shape.spare_percent, PERCENT, 0, 90, "25", "spare capacity")                    \
 	X("grace", shape.grace_s, SECONDS, 1, DAY_S, "60", "before a server is rebuilt")           \
 	X("volumes", shape.volumes, COUNT, 1, MODEL_VOLUMES_MAX, "30", "fully written volumes")    \
@@ -56,7 +59,7 @@
 static const struct ash_option options[] = {
 	{"disk", "TYPE", "10k, 7200, ssd, fixed-10ms, fixed-4ms or loop-11ms", "10k",
 	 ASH_OPTION_SETTING},
-	{"event", "NAME", "none, lose-device, lose-sds or lose-fault-set", "none",
+	{"event", "NAME", "none, lose-device, lose-sds, lose-fault-set or lose-all", "none",
 	 ASH_OPTION_SETTING},
 	{"rebuild", "POLICY", "as for `ashlar simulate`", "limit-concurrent", ASH_OPTION_SETTING},
 	{"bare", NULL, "send the load straight to the disks", NULL, ASH_OPTION_FLAG},
@@ -95,7 +98,8 @@ static struct ash_error read_number(const struct ash_conf *conf, const struct nu
 
 static struct ash_error read_fault(const char *name, enum model_fault *ret_fault)
 {
-	static const char *const names[] = {"none", "lose-device", "lose-sds", "lose-fault-set"};
+	static const char *const names[] = {"none", "lose-device", "lose-sds", "lose-fault-set",
+					    "lose-all"};
 
 	for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		if (!strcmp(name, names[i])) {

@@ -124,7 +124,8 @@ static bool is_lost(const struct run *r, unsigned server)
 {
 	if (r->plan->fault == MODEL_LOSE_FAULT_SET)
 		return server % r->c->shape.fault_sets == 0;
-	return r->plan->fault == MODEL_LOSE_SDS && server == 0;
+	return r->plan->fault == MODEL_LOSE_ALL ||
+	       (r->plan->fault == MODEL_LOSE_SDS && server == 0);
 }
 
 static void inject(struct run *r)

@@ -5,7 +5,13 @@
 
 #include "tests/bench/cluster/load.h"
 
-enum model_fault { MODEL_NO_FAULT, MODEL_LOSE_DEVICE, MODEL_LOSE_SDS, MODEL_LOSE_FAULT_SET };
+enum model_fault {
+	MODEL_NO_FAULT,
+	MODEL_LOSE_DEVICE,
+	MODEL_LOSE_SDS,
+	MODEL_LOSE_FAULT_SET,
+	MODEL_LOSE_ALL
+};
 
 struct model_plan {
 	struct model_shape shape;

@@ -32,6 +32,20 @@ def wait_recovered(soak, disks):
         target.verify()
 
 
+def lose_server_before_comparison(soak):
+    def pools():
+        return soak.ashlar("pool", "list")["pools"]
+    wait_mdms_returned(soak)
+    soak.wait("every returned replica to count", lambda: not soak.reasons("SDS_UNRESPONSIVE") and all(
+        not p["failed_pgs"] and p["comparing_pgs"] == p["degraded_pgs"] for p in pools()))
+    name = soak.rng.choice([sds["name"] for sds in soak.ashlar("sds", "list")["sds"]])
+    soak.log(f"  killing {name} before the comparison")
+    soak.cluster.control("kill", name)
+    soak.cluster.wait_down(name)
+    assert not any(p["failed_pgs"] for p in pools())
+    soak.start(name)
+
+
 @action(0.3, when=every_daemon_runs, fault=True)
 def restart_cluster(soak):
     """All daemons crash at once, or stop in any order after `system shutdown`."""
@@ -47,6 +61,8 @@ def restart_cluster(soak):
     soak.rng.shuffle(names)
     soak.log(f"  starting {names}")
     soak.start(*names)
+    if soak.rng.random() < 0.5:
+        lose_server_before_comparison(soak)
     wait_recovered(soak, disks)
 
 

@@ -12,16 +12,13 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
-#include "common/base/crc.h"
-#include "common/base/hash.h"
 #include "sds/core/op/stub_detail.h"
 #include "sds/core/repair/equalize.h"
+#include "sds/core/repair/lane_int.h"
 #include "sds/core/repair/overruled.h"
 #include "sds/core/repair/repair.h"
 #include "sds/core/repair/resync_verdict.h"
 #include "sds/core/store/regions.h"
-
-#define SAVES_MAX 3 /* how often a block is asked for that the target has read before */
 
 static bool changes_target(uint8_t request)
 {
@@ -30,14 +27,14 @@ static bool changes_target(uint8_t request)
 }
 
 /* No new session follows for a returned replica, so a lost transfer must not undo a later write. */
-static void ask(struct sds_lane *l, uint8_t request)
+void lane_ask(struct sds_lane *l, uint8_t request)
 {
 	l->request = request;
 	l->work->run.fences_request = l->y->returned_seq && changes_target(request);
 	runner_ask(l->work, l->y->peer, &l->preq);
 }
 
-static void kick(struct sds_lane *l)
+void lane_kick(struct sds_lane *l)
 {
 	l->kick = l->y->kick = true;
 }
@@ -52,7 +49,7 @@ static void leave_device(struct sds_lane *l, uint64_t begun_ns)
 			      l->y->s->port->turn_ns);
 }
 
-static void step_over(struct sds_lane *l)
+void lane_end_step(struct sds_lane *l)
 {
 	runner_end(l->work, 0);
 }
@@ -60,7 +57,7 @@ static void step_over(struct sds_lane *l)
 static void piece_over(struct sds_lane *l)
 {
 	l->at = l->end;
-	step_over(l);
+	lane_end_step(l);
 }
 
 /* Return: a stub or a drop may be sent. Otherwise the step has ended. */
@@ -69,7 +66,7 @@ static bool may_send_whole(struct sds_lane *l, bool removes)
 	if (equalize_may_send(l, removes))
 		return true;
 	if (l->held)
-		step_over(l);
+		lane_end_step(l);
 	else
 		piece_over(l);
 	return false;
@@ -104,7 +101,7 @@ static bool look_up(struct sds_lane *l)
 
 /* ------------------------------------------------------------ comparing and sending */
 
-static void compared(struct sds_lane *l)
+void lane_compared(struct sds_lane *l)
 {
 	struct sds_op *work = l->work;
 
@@ -120,7 +117,7 @@ static void compared(struct sds_lane *l)
 	l->at = (uint16_t)(l->at + work->blocks);
 	if (l->at % SYNC_STEP_BLOCKS == 0)
 		l->step = SYNC_STEP_BLOCKS;
-	step_over(l);
+	lane_end_step(l);
 }
 
 /* A returned replica can be promoted before a SETTLE restores the checksums that it has lost. */
@@ -135,12 +132,12 @@ static bool confirms_target(struct sds_lane *l)
 	if (!l->confirmed)
 		return false;
 	l->sub = LANE_CONFIRM;
-	ask(l, ASH_OP_HASH);
+	lane_ask(l, ASH_OP_HASH);
 	return true;
 }
 
 /* The next run of blocks of one state that differ. */
-static void xfer_next(struct sds_lane *l)
+void lane_send_next(struct sds_lane *l)
 {
 	struct sds_op *work = l->work;
 
@@ -150,7 +147,7 @@ static void xfer_next(struct sds_lane *l)
 	}
 	if (l->run == work->blocks) {
 		if (!confirms_target(l))
-			compared(l);
+			lane_compared(l);
 		return;
 	}
 	l->ends = (uint16_t)(l->run + 1);
@@ -160,187 +157,14 @@ static void xfer_next(struct sds_lane *l)
 	if (!equalize_may_send(l, work->state[l->run] == ASH_BLK_INHERIT)) {
 		l->run = l->ends;
 		if (l->held)
-			step_over(l);
+			lane_end_step(l);
 		else
-			xfer_next(l);
+			lane_send_next(l);
 		return;
 	}
 	overruled_note_run(l);
 	l->sub = LANE_XFER;
-	ask(l, ASH_OP_XFER);
-}
-
-/* ------------------------------------------------------------ what cannot be read */
-
-static void mend_done(struct sds_op *op, int status)
-{
-	struct sds_lane *l = op->owner.context;
-
-	if (status == -ESTALE)
-		l->mended = false; /* a replica that may have the blocks has not supplied them */
-	l->sub = LANE_READY;
-	kick(l);
-	if (status == -ESTALE && l->y->pass != SYNC_PASS_SESSION && witness_is_awaited(l->y->pg))
-		sync_fail(l->y, "a witness is awaited", 100); /* other ranges need the equalizer */
-}
-
-/* The target gets the block at once: our disk may not take it again. */
-static void mend_read(struct sds_op *op, int status)
-{
-	struct sds_lane *l = op->owner.context;
-
-	if (status || op->blocks != 1 || op->state[0] != ASH_BLK_DATA || op->sop.unknown) {
-		runner_end(op, 0);
-		return;
-	}
-	l->carried = true;
-	l->carried_hash = ash_hash64(op->buf->base, ASH_BLOCK_BYTES);
-	op->change.step[0] = (struct sds_step){.kind = SDS_STORE_WRITE,
-					       .others_only = true,
-					       .building_only = true,
-					       .first = op->first,
-					       .blocks = 1,
-					       .data = op->buf->base,
-					       .crc = op->crcs};
-	op->change.steps = 1;
-	runner_change_all(op, NULL);
-}
-
-static void mend_begin(struct sds_op *op)
-{
-	op_read_blocks(op, op->first, op->blocks, op->buf->base, op->crcs,
-		       runner_then(op, mend_read));
-}
-
-/* It outlives a generation, because its buffer may have the last copy of a block. */
-static const struct sds_step_type mend_step = {.kind = STEP_RESYNC_MEND,
-					       .to_begin = PG_TO_MEND,
-					       .to_continue = PG_TO_RESYNC,
-					       .any_generation = true,
-					       .replicates = true,
-					       .uncached = true,
-					       .begin = mend_begin,
-					       .done = mend_done};
-
-/*
- * A copy that moves is built from one of two, and then the other one may go. What the first cannot
- * read has to come from that one, or the last good block would go with it. As a read of a client
- * that finds the same: it mends the own copy, and the target gets the block as well. The only
- * replica may still have a single block in its cache. Return: the step is made again.
- */
-static bool mend(struct sds_lane *l)
-{
-	const struct sds_op *work = l->work;
-	const struct sds_step_order order = {.context = l,
-					     .handle = &l->repair,
-					     .dev = work->dev,
-					     .node = l->node,
-					     .chunk = l->chunk,
-					     .first = work->first,
-					     .blocks = work->blocks,
-					     .buffer_blocks = work->blocks,
-					     .buffer_class = ASH_BUF_BUILD};
-
-	if (l->mended || (!pg_can_compare(l->y->pg) && (work->blocks > 1 || !l->local_status)))
-		return false;
-	step_over(l);
-	l->mended = true;
-	l->sub = LANE_MEND;
-	if (runner_start(l->y->s, &mend_step, &order)) { /* until there is some memory */
-		l->mended = false;
-		l->sub = LANE_READY;
-	}
-	return true;
-}
-
-static bool unreadable(const struct sds_lane *l, unsigned i)
-{
-	const struct sds_op *work = l->work;
-
-	return work->state[i] == ASH_BLK_DATA &&
-	       (l->local_status == -EIO || ash_crc32c(work->buf->base + (size_t)i * ASH_BLOCK_BYTES,
-						      ASH_BLOCK_BYTES) != work->crcs[i]);
-}
-
-static bool any_unreadable(const struct sds_lane *l)
-{
-	for (unsigned i = 0; i < l->work->blocks; i++)
-		if (unreadable(l, i))
-			return true;
-	return false;
-}
-
-/* It came from the other copy a moment ago. */
-static bool target_got_it(const struct sds_lane *l)
-{
-	return l->carried && l->work->blocks == 1 && l->there[0].state == ASH_BLK_DATA &&
-	       l->there[0].hash == l->carried_hash;
-}
-
-/* What no copy in sync can read, nor the target, is bad there too: an error, never zeros. */
-static bool mark_unreadable(struct sds_lane *l)
-{
-	struct sds_op *work = l->work;
-
-	if (!l->local_status) /* unverified blocks are first compared with an in-sync replica */
-		return !(work->sop.unknown && ASH_RULE(CSUM_COMPARE) && mend(l));
-	if (mend(l))
-		return false;
-	if (target_got_it(l) || l->suspect) {
-		compared(l);
-		return false;
-	}
-	if (work->blocks > 1 && (pg_can_compare(l->y->pg) || any_unreadable(l))) {
-		l->step = 1; /* block by block, to know which */
-		l->mended = false;
-		step_over(l);
-		return false;
-	}
-	if (unreadable(l, 0) && resync_spares(l, NULL)) {
-		l->sub = LANE_SAVE;
-		ask(l, ASH_OP_READ_COPY);
-		return false;
-	}
-	for (unsigned i = 0; i < work->blocks; i++)
-		if (unreadable(l, i))
-			work->state[i] = ASH_BLK_BAD;
-	return true;
-}
-
-/* The target has read it a moment ago, and may do so again. */
-static bool try_again(struct sds_lane *l)
-{
-	if (++l->saves >= SAVES_MAX)
-		return false;
-	step_over(l);
-	return true;
-}
-
-/* It is what we had, if it has the checksum that we have kept. Then it stays there, and from there
- * our copy is mended when somebody reads it. */
-static void took_copy(struct sds_lane *l, const struct ash_msg *m)
-{
-	struct sds_op *work = l->work;
-
-	if (m->h.status == ASH_ST_OK &&
-	    (m->data_bytes != ASH_BLOCK_BYTES || m->crcs != 1 ||
-	     ash_crc32c(m->data, ASH_BLOCK_BYTES) != m->crc[0])) { /* damaged on its way */
-		runner_ask_again(work, &l->preq);
-		return;
-	}
-	if (m->h.status == ASH_ST_OK && resync_spares(l, m)) {
-		sds_trace(l->y->s, ASH_LOG_WARN,
-			  "event=block_saved node=%llu chunk=%llu block=%u device=%llu",
-			  (unsigned long long)work->h.node, (unsigned long long)work->chunk,
-			  work->first, (unsigned long long)l->y->device);
-		compared(l);
-		return;
-	}
-	if (m->h.status != ASH_ST_OK && try_again(l))
-		return;
-	work->state[0] = ASH_BLK_BAD;
-	l->run = 0;
-	xfer_next(l);
+	lane_ask(l, ASH_OP_XFER);
 }
 
 /* Among several blocks it names all bad that come after one which is. */
@@ -358,13 +182,13 @@ static void compare_done(struct sds_lane *l)
 		return;
 	if (l->suspect && l->work->blocks > 1 && has_damage(l)) {
 		l->step = 1;
-		step_over(l);
+		lane_end_step(l);
 		return;
 	}
-	if (!mark_unreadable(l))
+	if (!lane_mark_unreadable(l))
 		return;
 	l->run = 0;
-	xfer_next(l);
+	lane_send_next(l);
 }
 
 /*
@@ -380,7 +204,7 @@ static void ask_if_needed(struct sds_lane *l)
 	if (whole)
 		memset(l->there, 0, sizeof(l->there)); /* ASH_BLK_INHERIT: all differ */
 	else
-		ask(l, ASH_OP_HASH);
+		lane_ask(l, ASH_OP_HASH);
 	l->have_there = whole;
 }
 
@@ -390,7 +214,7 @@ static void local_read(struct sds_op *op, int status)
 
 	l->local_status = status;
 	l->have_local = true;
-	kick(l);
+	lane_kick(l);
 	leave_device(l, op->submitted_ns);
 	if (l->lacking)
 		ask_if_needed(l);
@@ -422,7 +246,7 @@ static void compare_begin(struct sds_op *op)
 	struct sds_lane *l = op->owner.context;
 
 	if (!look_up(l)) {
-		step_over(l);
+		lane_end_step(l);
 		return;
 	}
 	l->sub = LANE_COMPARE;
@@ -430,7 +254,7 @@ static void compare_begin(struct sds_op *op)
 	op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs,
 		 runner_then(op, local_read));
 	if (!l->lacking)
-		ask(l, ASH_OP_HASH);
+		lane_ask(l, ASH_OP_HASH);
 }
 
 static void stub_begin(struct sds_op *op)
@@ -438,13 +262,13 @@ static void stub_begin(struct sds_op *op)
 	struct sds_lane *l = op->owner.context;
 
 	if (!look_up(l) || !op_load_stub(op)) {
-		step_over(l);
+		lane_end_step(l);
 		return;
 	}
 	leave_device(l, 0);
 	l->sub = LANE_STUB;
-	ask(l,
-	    overruled_target_is_witness(l) || l->y->returned_seq ? ASH_OP_HASH : ASH_OP_REPL_STUB);
+	lane_ask(l, overruled_target_is_witness(l) || l->y->returned_seq ? ASH_OP_HASH
+									 : ASH_OP_REPL_STUB);
 }
 
 static bool has_same_stub(const struct sds_lane *l, const struct ash_msg *m)
@@ -467,7 +291,7 @@ static void took_stub_hash(struct sds_lane *l, const struct ash_msg *m)
 	if (!may_send_whole(l, !kept))
 		return;
 	overruled_note_stub(l, m);
-	ask(l, kept ? ASH_OP_REPL_STUB : ASH_OP_DROP_CHUNK);
+	lane_ask(l, kept ? ASH_OP_REPL_STUB : ASH_OP_DROP_CHUNK);
 }
 
 static void check_begin(struct sds_op *op)
@@ -477,7 +301,7 @@ static void check_begin(struct sds_op *op)
 	leave_device(l, 0);
 	l->check.begun = true;
 	l->sub = LANE_CHECK;
-	ask(l, ASH_OP_HASH);
+	lane_ask(l, ASH_OP_HASH);
 }
 
 static void drop_begin(struct sds_op *op)
@@ -485,19 +309,19 @@ static void drop_begin(struct sds_op *op)
 	struct sds_lane *l = op->owner.context;
 
 	if (look_up(l)) {
-		step_over(l); /* written meanwhile: compare it after all */
+		lane_end_step(l); /* written meanwhile: compare it after all */
 		return;
 	}
 	if (sds_is_twin(l->node) && overruled_target_is_witness(l)) {
 		l->sub = LANE_STUB;
-		ask(l, ASH_OP_HASH);
+		lane_ask(l, ASH_OP_HASH);
 		return;
 	}
 	if (!may_send_whole(l, true))
 		return;
 	overruled_note_drop(l);
 	l->sub = LANE_DROP;
-	ask(l, ASH_OP_DROP_CHUNK);
+	lane_ask(l, ASH_OP_DROP_CHUNK);
 }
 
 /* ------------------------------------------------------------ settling */
@@ -520,7 +344,7 @@ static void settle_begin(struct sds_op *op)
 		sds_store_settle(op->dev->store, op->h.node, op->chunk);
 	leave_device(l, 0);
 	l->sub = LANE_SETTLE;
-	ask(l, ASH_OP_SETTLE);
+	lane_ask(l, ASH_OP_SETTLE);
 }
 
 /* ------------------------------------------------------------ pieces and steps */
@@ -648,7 +472,7 @@ static void step_done(struct sds_op *op, int status)
 	if (status && l->sub == LANE_XFER)
 		overruled_note_failure(l);
 	l->sub = l->y->failed ? LANE_IDLE : LANE_READY;
-	kick(l);
+	lane_kick(l);
 	if (harmless || !sync_is_active(l->y))
 		return;
 	if (status == -ETIMEDOUT)
@@ -874,25 +698,25 @@ static void took(struct sds_lane *l, const struct ash_msg *m)
 		if (l->sub == LANE_STUB)
 			took_stub_hash(l, m);
 		else if (l->sub == LANE_CONFIRM)
-			compared(l);
+			lane_compared(l);
 		else if (l->sub == LANE_CHECK)
 			unproven_took_detail(l, m);
 		else
 			took_hashes(l, m);
 		break;
 	case ASH_OP_READ_COPY:
-		took_copy(l, m);
+		lane_took_copy(l, m);
 		break;
 	case ASH_OP_XFER:
 		count_sent(l, (uint64_t)(l->ends - l->run));
 		l->run = l->ends;
-		xfer_next(l);
+		lane_send_next(l);
 		break;
 	default: /* REPL_STUB, DROP_CHUNK, SETTLE: of the chunk as a whole */
 		piece_over(l);
 		break;
 	}
-	kick(l);
+	lane_kick(l);
 }
 
 static void answered(struct sds_op *op, struct ash_msg *m)
@@ -933,7 +757,7 @@ void lane_cancel(struct sds_lane *l)
 		runner_abandon(l->repair);
 	l->repair = NULL;
 	l->sub = LANE_IDLE;
-	kick(l);
+	lane_kick(l);
 }
 
 bool lane_release(struct sds_lane *l)

@@ -89,6 +89,8 @@ bool maintain_row(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 		return false;
 	r->waiting = true;
 	stay = others(r, row, &to);
+	if (c->returned && stay < needed(r, row, c->device))
+		return false; /* it protects the PG, and leaves after its resync like any other */
 	if (c->state == ASH_REPLICA_IN_SYNC && stay < needed(r, row, c->device)) {
 		/* An extra copy first, or another failure has to be mended. */
 		if (!builds(r, row))

@@ -197,6 +197,7 @@ static bool has_faster_way(struct repair *r, const struct mdm_rows *rows, uint32
 	return rebuild_has_fast_target(r, rows, pg);
 }
 
+/* A returned replica already protects the PG, which a faster one does only after its resync. */
 static bool stop_building(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 			  const struct mdm_replica *c)
 {
@@ -207,7 +208,7 @@ static bool stop_building(struct repair *r, const struct mdm_rows *rows, uint32_
 		needless = !c->left_gen && sideline_avoids(r, row, c->device);
 	else
 		needless = (sideline_spares(r, row, c->device) && stand_ins_are_heard(r, row)) ||
-			   has_faster_way(r, rows, pg);
+			   (!c->returned && has_faster_way(r, rows, pg));
 	if (needless)
 		repair_add(r, rows, pg,
 			   c->left_gen ? PB__PG_ACTION__PG_DROP : PB__PG_ACTION__PG_FORGET,

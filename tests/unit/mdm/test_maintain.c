@@ -491,6 +491,34 @@ static void servers_of_one_fault_set_go_one_by_one(void **state)
 	desk_close(&d);
 }
 
+static void protection_covers_returned_replicas(void **state)
+{
+	struct desk d;
+	unsigned held;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	held = copies_on(&d, d.c.dev[0], false);
+	for (unsigned i = 0; i < 3; i++)
+		desk_servers[i].alive = false;
+	desk_pass(&d, 10000);
+	for (unsigned i = 3; i-- > 0;) {
+		start(&d, i, 2);
+		desk_pass(&d, 10000);
+	}
+	for (uint32_t pg = 0; pg < GROUPS; pg++)
+		if (mdm_row_find(row(&d, pg), d.c.dev[0]) >= 0)
+			assert_true(change_pg(&d.c, PB__PG_ACTION__PG_CAUGHT_UP, pg, d.c.dev[0]));
+	assert_int_equal(maintain(&d, d.c.sds[0], PB__MAINTENANCE__MAINTENANCE_PROTECTED, false),
+			 0);
+	desk_pass(&d, 3000);
+	assert_int_equal(state_on(&d, d.c.dev[0], ASH_REPLICA_BUILDING), held);
+	work(&d, LONG_MS);
+	assert_int_equal(state_on(&d, d.c.dev[0], ASH_REPLICA_ABSENT), held);
+	assert_int_equal(in_state(&d, 2), GROUPS);
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -506,6 +534,7 @@ int main(void)
 		cmocka_unit_test(what_would_leave_data_without_a_copy_is_refused),
 		cmocka_unit_test(protection_outlives_a_failure),
 		cmocka_unit_test(protection_outlives_a_restart),
+		cmocka_unit_test(protection_covers_returned_replicas),
 		cmocka_unit_test(no_copy_goes_in_trust_of_a_dead_one),
 		cmocka_unit_test(maintenance_ends_without_a_disk_that_died),
 		cmocka_unit_test(a_pool_that_holds_nothing_is_not_waited_for),

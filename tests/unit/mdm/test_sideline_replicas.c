@@ -64,6 +64,25 @@ static void its_resync_holds_up_no_faster_one(void **state)
 	assert_int_equal(in_state(&d, 2), GROUPS);
 }
 
+static void a_returned_replica_is_kept_when_a_faster_one_follows(void **state)
+{
+	open_pool(3, 3);
+	set_mode(MODE(PRIMARIES));
+	sideline(SLOW);
+	copying = false;
+	for (unsigned i = 0; i < 3; i++)
+		desk_servers[i].alive = false;
+	pass(10);
+	restart(SLOW);
+	restart(1);
+	pass(10);
+	assert_true(replicas_on(SLOW, ASH_REPLICA_BUILDING) > 0);
+	restart(2);
+	pass(3);
+	assert_int_equal(replicas_on(SLOW, ASH_REPLICA_ABSENT), 0);
+	assert_int_equal(replicas_on(2, ASH_REPLICA_BUILDING), GROUPS);
+}
+
 static void a_pg_that_lacks_a_replica_keeps_the_slow_one(void **state)
 {
 	open_pool(4, 3);
@@ -297,6 +316,7 @@ int main(int argc, char **argv)
 		TEST(a_second_failure_recalls_the_replicas),
 		TEST(a_stale_replica_serves_only_after_the_loss_is_accepted),
 		TEST(its_resync_holds_up_no_faster_one),
+		TEST(a_returned_replica_is_kept_when_a_faster_one_follows),
 		TEST(a_pg_that_lacks_a_replica_keeps_the_slow_one),
 		TEST(a_rebuild_does_not_alternate_between_a_slow_and_a_fast_target),
 		TEST(a_device_that_is_drained_is_no_fast_target),

@@ -47,7 +47,13 @@ static void count_pg(struct predict_hit *hit, const Pb__Pool *table, unsigned le
 	hit->migrating += table->table != NULL;
 }
 
-/* Return: how many replicas of @row are in sync; @ret_devices has their devices. */
+bool predict_is_current(const Pb__Replica *replica)
+{
+	return replica->state == PB__REPLICA_STATE__REPLICA_IN_SYNC ||
+	       replica->returned == PB__RETURN_STATE__RETURN_PROMOTABLE;
+}
+
+/* Return: how many replicas of @row are current; @ret_devices has their devices. */
 static unsigned in_sync(const struct predict_index *x, const Pb__Row *row,
 			const Pb__Device *ret_devices[ASH_ROW_REPLICAS_MAX])
 {
@@ -56,7 +62,7 @@ static unsigned in_sync(const struct predict_index *x, const Pb__Row *row,
 	for (size_t i = 0; i < MIN(row->n_replicas, ASH_ROW_REPLICAS_MAX); i++) {
 		const Pb__Device *dev = ash_losses_device(x->losses, row->replicas[i]->device);
 
-		if (dev && row->replicas[i]->state == PB__REPLICA_STATE__REPLICA_IN_SYNC)
+		if (dev && predict_is_current(row->replicas[i]))
 			ret_devices[count++] = dev;
 	}
 	return count;

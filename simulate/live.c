@@ -105,10 +105,12 @@ static void copy_row(const struct simu_world *w, const struct ash_htab *devices,
 	unsigned in_sync = 0;
 
 	for (size_t i = 0; i < real->n_replicas; i++)
-		in_sync += real->replicas[i]->state == PB__REPLICA_STATE__REPLICA_IN_SYNC;
+		in_sync += predict_is_current(real->replicas[i]);
 	for (size_t i = 0; i < MIN(real->n_replicas, ASH_ROW_REPLICAS_MAX); i++) {
 		const struct simu_dev *dev = ash_htab_get(devices, real->replicas[i]->device);
-		Pb__ReplicaState state = real->replicas[i]->state;
+		Pb__ReplicaState state = predict_is_current(real->replicas[i])
+						 ? PB__REPLICA_STATE__REPLICA_IN_SYNC
+						 : real->replicas[i]->state;
 
 		if (!dev || state == PB__REPLICA_STATE__REPLICA_ABSENT ||
 		    (state == PB__REPLICA_STATE__REPLICA_BUILDING && in_sync >= w->s->replicas))

@@ -35,7 +35,9 @@ Pb__Prediction *predict_exposure(const struct predict_index *x, struct ash_loss 
 				 uint64_t pool);
 /* Sets the totals of @p from its pools. */
 void predict_sum_up(Pb__Prediction *p);
-/* The in-sync replicas of @row that @loss leaves; -1 if the row is none of its concern. */
+/* In sync or promotable: the PG can continue from it. */
+bool predict_is_current(const Pb__Replica *replica);
+/* The current replicas of @row that @loss leaves; -1 if the row is none of its concern. */
 int predict_replicas_left(const struct predict_index *x, struct ash_loss loss, const Pb__Row *row);
 /* The further shards that the worst-hit chunks on @pool could lose; negative: too many are gone. */
 int predict_shard_margin(const struct predict_index *x, struct ash_loss loss, const Pb__Pool *pool);

@@ -295,7 +295,7 @@ static const struct cli_col show_cols[] = {
 	{"    sidelined", "sidelined_pgs", CLI_COL_NUMBER},
 	{"    being compared", "comparing_pgs", CLI_COL_NUMBER},
 	{"  in maintenance", "maintenance_pgs", CLI_COL_NUMBER},
-	{"  with one replica", "last_replica_pgs", CLI_COL_NUMBER},
+	{"  with one in sync", "last_replica_pgs", CLI_COL_NUMBER},
 	{"  awaiting new layout", "pending_pgs", CLI_COL_NUMBER},
 	{"  unavailable", "failed_pgs", CLI_COL_NUMBER},
 	{"  resynchronizing", "building_pgs", CLI_COL_NUMBER},

@@ -79,3 +79,42 @@ def test_a_late_replica_counts_before_its_comparison(make_cluster):
     assert "being compared after a restart" in " ".join(s.c.status()["reasons"])
     s.control("kill", "sds1", "sds2")
     verify_without(s, "sds1", "sds2")
+
+
+@pytest.mark.full
+def test_a_second_outage_and_a_lost_mdm_cost_no_protection(make_cluster):
+    s = make_site(make_cluster, 3, 512, "--mdm", "3", "--devices", "2", "--reactors", "2")
+    for step in (7, 11):
+        take_down(s, "crash")
+        s.control("start", "all")
+        s.write("dirty", step=step)
+        assert wait_protected(s)["comparing_pgs"]
+    s.control("kill", "mdm1", "sds1")
+    s.write("dirty", step=13)
+    s.c.wait_down("sds1")
+    assert s.ashlar("rebuild", "what-if", "--sds", "sds2")["unavailable_pgs"] == 0
+    s.control("kill", "sds2")
+    verify_without(s, "sds1", "sds2")
+
+
+@pytest.mark.full
+def test_a_late_replica_gets_clones_and_range_discards(make_cluster):
+    s = make_site(make_cluster, 3, 512)
+    s.ashlar("snapshot", "create", "old", "--volume", "dirty")
+    s.write("dirty", step=3)
+    s.ashlar("snapshot", "delete", "old")
+    take_down(s, "crash")
+    s.control("start", "mdm", "sds1", "sds2")
+    s.write("dirty", step=63)
+    s.ashlar("volume", "clone", "dirty", "clone")
+    s.ashlar("volume", "map", "--volume", "clone", "--sdc", "sdc1")
+    s.contents["clone"] = list(s.contents["dirty"])
+    s.write("clone", step=61)
+    with s.opened("v") as disk:
+        disk.trim(64 * MIB, 0)
+        disk.flush()
+    s.contents["v"] = [bytes(PIECE)] * 64
+    s.control("start", "sds3")
+    assert wait_protected(s)["comparing_pgs"]
+    s.control("kill", "sds1", "sds2")
+    verify_without(s, "sds1", "sds2")

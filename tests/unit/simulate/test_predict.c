@@ -273,6 +273,23 @@ static void test_space_and_reservations(void **state)
 	assert_int_equal(LOSE(SDS, SDS(0))->outcome, OUTCOME(TOO_FEW_UNITS));
 }
 
+static void test_promotable_replicas_count(void **state)
+{
+	const Pb__Prediction *p;
+
+	build((struct shape){.sdss = 4, .data = GIB});
+	for (Pb__Row **row = t.map->rows; row < t.map->rows + t.map->n_rows; row++) {
+		Pb__Replica *other = (*row)->replicas[(*row)->primary % 2];
+
+		other->state = PB__REPLICA_STATE__REPLICA_BUILDING;
+		other->returned = PB__RETURN_STATE__RETURN_PROMOTABLE;
+	}
+	p = LOSE(SDS, SDS(0));
+	assert_int_equal(p->unavailable_pgs, 0);
+	assert_int_equal(p->outcome, OUTCOME(REBUILDS));
+	assert_true(p->rebuild->complete);
+}
+
 static void test_sites(void **state)
 {
 	const Pb__Prediction *p;
@@ -674,6 +691,7 @@ int main(void)
 		cmocka_unit_test(test_the_survey_has_every_failure),
 		cmocka_unit_test(test_what_is_lost_is_rebuilt),
 		cmocka_unit_test(test_space_and_reservations),
+		cmocka_unit_test(test_promotable_replicas_count),
 		cmocka_unit_test(test_sites),
 		cmocka_unit_test(test_quorum),
 		cmocka_unit_test(test_a_small_volume_may_escape),

@@ -33,7 +33,8 @@ static bool is_bad(const struct sds_op *op, unsigned i)
 
 bool read_needs_comparison(const struct sds_op *op)
 {
-	return op->sop.unknown && pg_can_compare(op->pg) && ASH_RULE(CSUM_COMPARE);
+	return op->sop.unknown && (pg_can_compare(op->pg) || pg_has_successor(op->pg)) &&
+	       ASH_RULE(CSUM_COMPARE);
 }
 
 static bool has_source(const struct sds_pg *pg)
@@ -107,12 +108,25 @@ static enum block_source source_asked(const struct sds_op *op)
 	return op->read.witness ? SOURCE_WITNESS : SOURCE_IN_SYNC;
 }
 
+/* It has every acknowledged write and all that clients have read, whether or not it is a witness.
+ */
+static bool is_promotable(const struct sds_pg *pg, uint64_t device)
+{
+	for (unsigned i = 0; i < pg->row.replicas; i++)
+		if (pg->row.replica[i].device == device)
+			return pg->row.replica[i].returned == ASH_RETURN_PROMOTABLE &&
+			       witness_is_stale_source(pg, i);
+	return false;
+}
+
 static unsigned witness_facts(const struct sds_op *op, const struct ash_msg *m, unsigned i)
 {
 	uint32_t old = sds_store_checksum_before_crash(op->dev->store, op_layer(op), op->chunk,
 						       op->read.first + i, UINT64_MAX);
+	bool current = read_is_undecided(op, i) || (other_condition(m, i) == BLOCK_VERIFIED &&
+						    is_promotable(op->pg, op->read.witness));
 
-	return (read_is_undecided(op, i) ? FACT_CURRENT : 0) |
+	return (current ? FACT_CURRENT : 0) |
 	       (op->read.dissent == dissent_of(m) ? FACT_SECONDED : 0) |
 	       (has_checksum(m, i, old) ? FACT_OLD_CHECKSUM : 0);
 }
@@ -390,9 +404,16 @@ static void last_resort(struct sds_op *op, bool is_lost)
 		layers_search(op, own_condition(op, 0));
 }
 
-static bool is_current(struct sds_pg *pg, unsigned i)
+/* Higher ranks are asked first: a mere witness may lack a version that a client has read. */
+enum rank { RANK_STALE, RANK_WITNESS, RANK_PROMOTABLE, RANK_IN_SYNC };
+
+static enum rank rank_of(struct sds_pg *pg, unsigned i)
 {
-	return pg->row.replica[i].state == ASH_REPLICA_IN_SYNC || witness_to_ask(pg, i);
+	if (pg->row.replica[i].state == ASH_REPLICA_IN_SYNC)
+		return RANK_IN_SYNC;
+	if (is_promotable(pg, pg->row.replica[i].device))
+		return RANK_PROMOTABLE;
+	return witness_to_ask(pg, i) ? RANK_WITNESS : RANK_STALE;
 }
 
 /* A failed range is split first. A provisional checksum proves nothing about stale data. */
@@ -408,19 +429,23 @@ static bool stale_is_asked(const struct sds_op *op, unsigned replica)
 static int copy_to_ask(const struct sds_op *op)
 {
 	const struct ash_row *row = &op->pg->row;
-	int stale = -1;
+	enum rank best = RANK_STALE;
+	int current = -1, stale = -1;
 
 	for (unsigned i = 0; i < row->replicas; i++) {
 		bool may = i != op->pg->me;
 
 		for (unsigned k = 0; k < op->read.refusals; k++)
 			may &= row->replica[i].sds != op->read.refused[k];
-		if (may && is_current(op->pg, i))
-			return (int)i;
-		if (may && witness_is_stale_source(op->pg, i) && stale_is_asked(op, i))
+		if (may && rank_of(op->pg, i) > best) {
+			best = rank_of(op->pg, i);
+			current = (int)i;
+		}
+		if (may && current < 0 && witness_is_stale_source(op->pg, i) &&
+		    stale_is_asked(op, i))
 			stale = (int)i;
 	}
-	return stale;
+	return current >= 0 ? current : stale;
 }
 
 /* 0 for a replica that is in sync. */
@@ -545,7 +570,7 @@ static void ask_copy(struct sds_op *op)
 		last_resort(op, false);
 		return;
 	}
-	op->read.stale = !is_current(pg, (unsigned)i);
+	op->read.stale = rank_of(pg, (unsigned)i) == RANK_STALE;
 	if (op->read.stale)
 		peer_watch(peer);
 	if (stale_is_unreachable(op, peer)) {

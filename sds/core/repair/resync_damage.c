@@ -9,6 +9,11 @@
 
 #define SAVES_MAX 3 /* how often a block is asked for that the target has read before */
 
+static bool has_current_source(const struct sds_lane *l)
+{
+	return pg_can_compare(l->y->pg) || pg_has_successor(l->y->pg);
+}
+
 static void mend_done(struct sds_op *op, int status)
 {
 	struct sds_lane *l = op->owner.context;
@@ -78,7 +83,7 @@ static bool mend(struct sds_lane *l)
 					     .buffer_blocks = work->blocks,
 					     .buffer_class = ASH_BUF_BUILD};
 
-	if (l->mended || (!pg_can_compare(l->y->pg) && (work->blocks > 1 || !l->local_status)))
+	if (l->mended || (!has_current_source(l) && (work->blocks > 1 || !l->local_status)))
 		return false;
 	lane_end_step(l);
 	l->mended = true;
@@ -127,7 +132,7 @@ bool lane_mark_unreadable(struct sds_lane *l)
 		lane_compared(l);
 		return false;
 	}
-	if (work->blocks > 1 && (pg_can_compare(l->y->pg) || any_unreadable(l))) {
+	if (work->blocks > 1 && (has_current_source(l) || any_unreadable(l))) {
 		l->step = 1; /* block by block, to know which */
 		l->mended = false;
 		lane_end_step(l);

@@ -35,11 +35,13 @@ foreach(part io repair)
   target_link_options(test_sds_sealed_${part} PRIVATE -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint)
 endforeach()
 ashlar_unit_test(test_sds_referral SOURCES referral_test.c sealed_pair.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
-foreach(part job_damage witness unproven)
+foreach(part job_damage promotion witness unproven)
   ashlar_unit_test(test_sds_${part} SOURCES ${part}_test.c outage.c sealed_pair.c side.c store_tamper.c
     LIBS ashlar_sds_core ashlar_sds_simdisk)
   target_link_options(test_sds_${part} PRIVATE -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint)
 endforeach()
+target_sources(test_sds_job_damage PRIVATE layer_jobs.c)
+target_sources(test_sds_promotion PRIVATE layer_jobs.c)
 ashlar_unit_test(test_sds_saved_map SOURCES saved_map_test.c LIBS ashlar_sds_shell)
 ashlar_unit_test(test_sds_seal SOURCES seal_test.c seal_rig.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_seal_count SOURCES seal_count_test.c seal_rig.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)
@@ -53,6 +55,6 @@ ashlar_unit_test(test_sds_flush_scope SOURCES flush_scope_test.c sealed_pair.c s
 target_link_options(test_sds_flush_scope PRIVATE
   -Wl,--wrap=shard_read,--wrap=shard_verify,--wrap=shard_hint,--wrap=sds_store_submit)
 
-ashlar_ci_tests(test_sds_job_damage)
+ashlar_ci_tests(test_sds_job_damage test_sds_promotion)
 ashlar_ci_tests(sds_store_crash sds_seal_crash test_sds_cache_model test_sds_store_worn test_sds_store_sweep
   test_sds_store_scale)

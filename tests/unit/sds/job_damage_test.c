@@ -13,25 +13,10 @@
 
 #include <cmocka.h>
 
-#include "common/base/bitmap.h"
-#include "tests/unit/sds/outage.h"
+#include "tests/unit/sds/layer_jobs.h"
 #include "tests/unit/sds/store_tamper.h"
 
-#define STEPS_MAX 8
-#define HIT 1 /* the block that is moved and damaged */
-#define OLD 'a'
-#define NEW 'b'
-#define FAILED '!'
-
-enum damage { GARBAGE, READ_ERROR, HOT_GARBAGE, HOT_ZEROS, DAMAGES };
 enum standing { WITNESS, COLD_WITNESS, STALE, STANDINGS };
-
-struct job {
-	void (*prepare)(struct pair *p); /* leaves NEW in the block */
-	void (*run)(struct pair *p);
-	struct ash_hdr step[STEPS_MAX];
-	unsigned steps;
-};
 
 struct trial {
 	unsigned done[2]; /* steps, on the primary and on the other replica */
@@ -41,204 +26,6 @@ struct trial {
 	enum standing standing;
 	bool reads_first;
 };
-
-/* ------------------------------------------------------------ the jobs */
-
-static void source_over_nothing(struct pair *p)
-{
-	pair_set_layers(p, false);
-	pair_write(p, HIT, 1, NEW);
-}
-
-static void source_over_data(struct pair *p)
-{
-	pair_write(p, 0, 3, OLD);
-	source_over_nothing(p);
-}
-
-static void source_over_stub(struct pair *p)
-{
-	pair_write(p, 0, 3, OLD);
-	pair_seal(p, NODE);
-	source_over_nothing(p);
-}
-
-static void sealed_source(struct pair *p)
-{
-	source_over_data(p);
-	pair_seal(p, HEAD);
-}
-
-static void before_seal(struct pair *p)
-{
-	pair_write(p, HIT, 1, NEW);
-	pair_prepare(p, NODE);
-}
-
-static void before_reseal(struct pair *p)
-{
-	pair_write(p, 0, 3, OLD);
-	pair_seal(p, NODE);
-	before_seal(p);
-}
-
-static void before_fold(struct pair *p)
-{
-	pair_write(p, 0, 3, OLD);
-	pair_set_layers(p, false);
-	pair_write(p, HIT, 2, OLD);
-	pair_seal(p, HEAD);
-	pair_write(p, HIT, 1, NEW);
-	p->folds = true;
-	pair_set_layers(p, true);
-	pair_prepare_fold(p);
-}
-
-static void merge(struct pair *p)
-{
-	pair_pass(p, RESYNC_TICKS);
-	assert_false(side_has(p->y, HEAD) || side_has(p->y, sds_twin(HEAD)));
-}
-
-static void commit(struct pair *p)
-{
-	assert_int_equal(pair_commit(p), 0);
-}
-
-static void unseal(struct pair *p)
-{
-	pair_open(p, HEAD);
-	assert_int_equal(pair_step(p, op_seal_unseal(&p->task)), 0);
-}
-
-/* ------------------------------------------------------------ one case */
-
-static struct pair *start(void (*prepare)(struct pair *p))
-{
-	struct pair *p;
-	void *state;
-
-	pair_setup(&state);
-	p = state;
-	set_witness_device(p, PB__DEVICE_STATE__DEVICE_UP, 0);
-	ash_map_pool(p->x->s.map, POOL)->rebuild_grace_ms = 30000;
-	prepare(p);
-	return p;
-}
-
-static struct pair *start_job(const struct job *job)
-{
-	struct pair *p = start(job->prepare);
-
-	if (job->run == merge)
-		pair_set_layers(p, true);
-	return p;
-}
-
-static void stop(void *p)
-{
-	pair_teardown(&p);
-}
-
-static uint8_t kind_of(const struct ash_hdr *h)
-{
-	switch (h->op) {
-	case ASH_OP_REPL_WRITE:
-		return SDS_STORE_WRITE;
-	case ASH_OP_REPL_STUB:
-		return SDS_STORE_STUB;
-	case ASH_OP_REPL_STRIP:
-		return SDS_STORE_STRIP;
-	default:
-		assert_int_equal(h->op, ASH_OP_REPL_DISCARD);
-		return SDS_STORE_DISCARD;
-	}
-}
-
-static void record(struct job *job)
-{
-	struct pair *p = start_job(job);
-
-	p->sent_count = 0;
-	job->run(p);
-	for (unsigned i = 0; i < p->sent_count; i++) {
-		if (p->sent[i].op == ASH_OP_HASH) /* of the scrub */
-			continue;
-		assert_true(job->steps < STEPS_MAX);
-		job->step[job->steps++] = p->sent[i];
-	}
-	assert_true(job->steps >= 2);
-	stop(p);
-}
-
-static void replay(struct pair *p, struct side *x, const struct ash_hdr *h)
-{
-	fill(x, NEW);
-	side_store(x, (struct sds_store_op){.kind = kind_of(h),
-					    .node = h->node,
-					    .first_block =
-						    h->offset % ASH_CHUNK_BYTES / ASH_BLOCK_BYTES,
-					    .blocks = (uint16_t)(h->length / ASH_BLOCK_BYTES),
-					    .stub = &p->stub});
-}
-
-static uint8_t state_in(const struct side *x, uint64_t layer)
-{
-	uint8_t state;
-
-	return sds_store_states(x->dev.store, layer, CHUNK, HIT, 1, &state) ? state
-									    : ASH_BLK_INHERIT;
-}
-
-/* After a crash, damage in a hot chunk leaves its block unverified. */
-static void damage(struct side *x, uint64_t layer, enum damage how)
-{
-	struct sds_block_id id = {layer, CHUNK, HIT};
-
-	fill(x, how == HOT_ZEROS ? 0 : 'x');
-	simdisk_poke(x->disk, tamper_offset(x->dev.store, id), x->data);
-	if (how == READ_ERROR)
-		simdisk_medium_error(x->disk, tamper_offset(x->dev.store, id));
-	if (how >= HOT_GARBAGE)
-		tamper_distrust_checksum(x->dev.store, id);
-}
-
-static char letter(uint8_t byte)
-{
-	return (char)(byte ? byte : '.');
-}
-
-/* A repair that drops the block has the client repeat its request. */
-static char client_reads(struct pair *p)
-{
-	int status = ASH_ST_STALE;
-
-	for (unsigned i = 0; i < 2 && status == ASH_ST_STALE; i++)
-		status = pair_request(p, ASH_OP_READ, 0, 3 * ASH_BLOCK_BYTES, 0);
-	if (status == ASH_ST_MEDIUM)
-		return FAILED;
-	assert_int_equal(status, ASH_ST_OK);
-	return letter(p->reply[HIT * ASH_BLOCK_BYTES]);
-}
-
-/* What the replica would serve by itself. */
-static char replica_reads(const struct pair *p, struct side *x)
-{
-	static const uint64_t layers[] = {HEAD, NODE};
-	struct sds_stub stub;
-
-	for (unsigned i = 0; i < 2; i++) {
-		struct sds_store_op read = {
-			.kind = SDS_STORE_READ, .node = layers[i], .first_block = HIT, .blocks = 1};
-
-		if (state_in(x, layers[i]) != ASH_BLK_INHERIT)
-			return letter(side_try_store(x, read) ? FAILED : x->data[0]);
-		if (sds_store_stub(x->dev.store, layers[i], CHUNK, &stub) &&
-		    ash_bit_get(stub.visible, HIT))
-			return letter(p->shards[stub.seal][HIT]);
-	}
-	return '.';
-}
 
 /* Return: whether the client and then each replica read @expected. */
 static bool recovers(struct pair *p, bool reads_first, char expected)
@@ -257,30 +44,21 @@ static bool recovers(struct pair *p, bool reads_first, char expected)
 	return false;
 }
 
-/* Only one step is in flight, but a power cut also undoes the writes without FUA before it. */
 static bool can_happen(const struct job *job, const struct trial *t)
 {
-	unsigned ahead = t->done[1] > t->done[0];
-
 	if (t->damage >= HOT_GARBAGE && t->standing != WITNESS && !t->victim)
 		return false; /* takes a third fault */
 	if (t->standing == STALE)
 		return t->done[1] <= t->done[0] + 1;
-	for (unsigned i = t->done[!ahead]; i + 1 < t->done[ahead]; i++)
-		if (job->step[i].op != ASH_OP_REPL_WRITE || (job->step[i].flags & ASH_F_FUA))
-			return false;
-	return true;
+	return crash_can_leave(job, t->done);
 }
 
 /* Return: false if the victim has no such block. */
 static bool try_case(const struct job *job, const struct trial *t, unsigned *failures)
 {
-	struct pair *p = start_job(job);
+	struct pair *p = interrupt_job(job, t->done);
 	struct side *sides[] = {p->x, p->y};
 
-	for (unsigned side = 0; side < 2; side++)
-		for (unsigned i = 0; i < t->done[side]; i++)
-			replay(p, sides[side], &job->step[i]);
 	if (state_in(sides[t->victim], t->layer) != ASH_BLK_DATA) {
 		stop(p);
 		return false;
@@ -543,22 +321,10 @@ static void a_witness_of_an_earlier_release_may_hide_a_stub(void **state)
 	stop(p);
 }
 
-// clang-format off
-#define SWEEP(job_fn, from) \
-	{#job_fn "_" #from, sweep, NULL, NULL, &(struct job){.prepare = (from), .run = (job_fn)}}
-// clang-format on
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		SWEEP(merge, source_over_nothing),
-		SWEEP(merge, source_over_data),
-		SWEEP(merge, source_over_stub),
-		SWEEP(merge, sealed_source),
-		SWEEP(commit, before_seal),
-		SWEEP(commit, before_reseal),
-		SWEEP(commit, before_fold),
-		SWEEP(unseal, sealed_source),
+		EACH_JOB(sweep),
 		cmocka_unit_test(a_damaged_write_in_flight_is_undone),
 		cmocka_unit_test(an_outdated_stub_is_not_exposed),
 		cmocka_unit_test(nothing_beneath_a_pruned_fork_is_exposed),

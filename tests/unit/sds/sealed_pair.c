@@ -11,6 +11,7 @@
 #include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "common/base/gate.h"
+#include "sds/core/repair/equalize.h"
 #include "tests/unit/sds/sealed_pair.h"
 
 #define BUFFER_BYTES (32U << 20)
@@ -136,6 +137,7 @@ static void settle(struct side *x)
 		pg_turn(&x->s);
 		op_turn(&x->s);
 		flush_turn(&x->s);
+		more |= equalize_turn(&x->s);
 		more |= sync_turn(&x->s);
 		reconcile_turn(&x->s);
 		more |= ash_timers_run(x->s.port->timers, x->w.now_ns) > 0;
@@ -218,6 +220,7 @@ void pair_pass(struct pair *p, unsigned ticks)
 		merge_turn(&x->s);
 		runner_tick(&x->s, x->w.now_ns);
 		reconcile_tick(&x->s, x->w.now_ns);
+		equalize_tick(&x->s, x->w.now_ns);
 		if (x->pg.sync)
 			sync_tick(&x->s, x->w.now_ns);
 		scrub_tick(&x->s);

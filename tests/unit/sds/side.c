@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "common/base/crc.h"
+#include "sds/core/repair/equalize.h"
 #include "sds/core/store/retain.h"
 #include "tests/unit/sds/one_volume_map.h"
 #include "tests/unit/sds/side.h"
@@ -124,7 +125,9 @@ void side_free(struct side *x)
 	ash_timer_cancel(x->s.port->timers, &x->pg.timer);
 	change_log_clear(&x->pg.log);
 	witness_forget(&x->pg);
+	returned_forget(&x->pg);
 	op_free_all(&x->s);
+	equalize_free_all(&x->s);
 	sds_locks_done(&x->s.locks);
 	ash_iostat_done(&x->s.iostat.deltas);
 	ash_htab_done(&x->s.pool_by_id);

@@ -48,6 +48,12 @@ install(CODE "
   endif()
 ")
 
+install(DIRECTORY deploy/firewall/firewalld/ DESTINATION lib/firewalld/services)
+install(CODE "
+  get_filename_component(etc \${SETTINGS_DIR} DIRECTORY)
+  file(INSTALL ${CMAKE_SOURCE_DIR}/deploy/firewall/ufw/ashlar DESTINATION \${etc}/ufw/applications.d)
+")
+
 # Units name the programs by their whole path, which only the installation knows.
 install(CODE "
   set(BIN_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR})

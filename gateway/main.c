@@ -152,6 +152,7 @@ static struct ash_error serve(void)
 	ash_daemon_block_signals();
 	sem_init(&gw.workers, 0, WORKERS);
 	sem_init(&gw.monitors, 0, MONITORS);
+	gw_certificate_announce(opts.cert_path);
 	gw_api_init();
 	gw.cache.link =
 		gw_link_start(ash_daemon_setting("mdm"), ash_daemon_setting("state-dir"), &err);

@@ -8,13 +8,14 @@ ashlar_library(ashlar_server_link ${link})
 target_link_libraries(ashlar_server_link PUBLIC ashlar_ctl)
 target_compile_definitions(ashlar_server_link PRIVATE ASHLAR_ENV_DIR="${ASHLAR_ENV_DIR}")
 
-# Of the SDS and the reactor, the root program gets only these decoders.
+# Of the SDS and the reactor, the root program gets only these decoders, and the eraser.
 ashlar_folder_sources(disks disks)
 ashlar_objects_of(identity ashlar_io disk/identity)
 ashlar_objects_of(label ashlar_sds_store label)
 ashlar_objects_of(cache_format ashlar_sds_cache cache_format)
-ashlar_library(ashlar_server_disks ${disks} ${identity} ${label} ${cache_format})
-target_link_libraries(ashlar_server_disks PUBLIC ashlar_server_link PkgConfig::BLKID PkgConfig::JANSSON
+ashlar_objects_of(erase ashlar_sds_shell erase)
+ashlar_library(ashlar_server_disks ${disks} ${erase} ${identity} ${label} ${cache_format})
+target_link_libraries(ashlar_server_disks PUBLIC ashlar_server_link ashlar_map PkgConfig::BLKID PkgConfig::JANSSON
   Threads::Threads)
 
 ashlar_folder_sources(helper helper)

@@ -16,10 +16,11 @@
 
 static char *read_variable(const char *directory, const char *file, const char *name)
 {
-	char path[PATH_MAX];
+	char path[PATH_MAX], generated[PATH_MAX];
 
 	snprintf(path, sizeof(path), "%s/%s", directory, file);
-	return ash_env_file_get(path, name);
+	snprintf(generated, sizeof(generated), "%s/%s.generated", directory, file);
+	return ash_env_file_get(path, name) ?: ash_env_file_get(generated, name);
 }
 
 /* Any member redirects to the leader, so the local one is enough. */

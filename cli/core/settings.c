@@ -501,6 +501,8 @@ int cli_settings_send(const struct cli_args *a, const struct cli_settings *s, co
 	if (stored)
 		ash_field_add_number(ash_field_make(body, a->verb->object->option),
 				     ash_field_number(ash_field_find(stored, "id"), 0));
+	if (!ash_failed(&err) && s->complete)
+		err = s->complete(body);
 	if (!ash_failed(&err)) {
 		uint64_t features = map && map->system ? map->system->features : 0;
 

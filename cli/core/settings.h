@@ -17,6 +17,7 @@
  *	code sends; NULL for all rows.
  * @lenient: set it beforehand to leave all ranges to the MDM, and to let 0 stand for null.
  * @listed_only: set it beforehand if other verbs have the options that @own does not mention.
+ * @complete: optional; adds to the command what no row has, in cli_settings_send().
  * @base: set by cli_settings_extend().
  * @opts: for struct cli_verb.
  */
@@ -25,6 +26,7 @@ struct cli_settings {
 	enum ash_attr_use use;
 	const char *command;
 	bool lenient, listed_only;
+	struct ash_error (*complete)(void *body);
 	const struct cli_settings *base, *next;
 	struct cli_opt opts[CLI_OPTS_MAX + 1];
 	char help[CLI_OPTS_MAX][CLI_HELP_BYTES];

@@ -20,6 +20,7 @@ static const struct check {
 	{"rdma", DATA_ROLES, host_check_rdma},
 	{"nvme_rdma", "sdt", host_check_nvme_rdma},
 	{"clock", ROLES, host_check_clock},
+	{"state_space", "mdm|sds|gateway", host_check_state_space},
 };
 
 static bool is_selected(const struct check *check, const struct cli_value *roles)

@@ -11,13 +11,16 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
+#include <sys/statvfs.h>
 #include <sys/timex.h>
 #include <unistd.h>
 
 #include "cli/host/host.h"
+#include "common/base/size.h"
 #include "common/io/host/uring.h"
 #include "common/io/probe.h"
 #include "common/io/rdma/library.h"
+#include "common/map/disks.h"
 
 #define SERVICE_ACCOUNT "ashlar"
 #define GROUPS_MAX 256
@@ -216,4 +219,24 @@ struct host_result host_check_clock(void)
 	if (state == TIME_ERROR)
 		return host_result(HOST_WARNING, remedy, "the clock is not synchronized");
 	return host_result(HOST_OK, NULL, "synchronized to within %ld ms", clock.maxerror / 1000);
+}
+
+struct host_result host_check_state_space(void)
+{
+	const uint64_t needed_bytes = 64 << 20; /* for an MDM's log */
+	uint64_t free_bytes;
+	struct statvfs fs;
+	char left[32];
+
+	if (statvfs("/var/lib/ashlar/mdm", &fs) && statvfs("/var/lib/ashlar", &fs) &&
+	    statvfs("/var/lib", &fs))
+		return host_result(HOST_WARNING, "create /var/lib", "/var/lib cannot be examined");
+	free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
+	ash_size_format(free_bytes, left, sizeof(left));
+	if (free_bytes >= needed_bytes &&
+	    !ash_state_space_is_low((uint64_t)fs.f_blocks * fs.f_frsize, free_bytes))
+		return host_result(HOST_OK, "", "%s free for /var/lib/ashlar", left);
+	return host_result(free_bytes < needed_bytes ? HOST_FAILED : HOST_WARNING,
+			   "free 1 GiB on that file system", "only %s free for /var/lib/ashlar",
+			   left);
 }

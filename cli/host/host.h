@@ -42,6 +42,7 @@ struct host_result host_check_locked_memory(void);
 struct host_result host_check_rdma(void);
 struct host_result host_check_nvme_rdma(void);
 struct host_result host_check_clock(void);
+struct host_result host_check_state_space(void);
 
 /* ---------------------------------------------------------------- module.c */
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cli/core/settings.h"
+#include "cli/server/disks.h"
 
 #define DEVICES_MAX 64
 
@@ -126,14 +127,17 @@ static int add(const struct cli_args *a)
 	cli_auto_request Pb__Request *owner = NULL;
 	struct ash_error err = cli_settings_fill(a, &c, &owner);
 	struct devices devices = {0};
+	struct cli_args rest = *a;
 
 	if (!ash_failed(&err))
 		err = read_devices(a, "device", &devices);
+	if (!ash_failed(&err))
+		err = cli_disk_confirm_path(&rest, cli_text(a, "sds"), c.path);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	c.devices = devices.id;
 	c.n_devices = devices.count;
-	return change(a, PB__COMMAND__C_CACHE_ADD, &c, !cli_given(a, "no-wait"), "added");
+	return change(&rest, PB__COMMAND__C_CACHE_ADD, &c, !cli_given(a, "no-wait"), "added");
 }
 
 static const struct cli_opt set_opts[] = {

@@ -4,7 +4,7 @@
 
 #include "cli/core/settings.h"
 #include "cli/objects/device_replace.h"
-#include "cli/server/agents.h"
+#include "cli/server/disks.h"
 #include "common/map/media.h"
 
 static const struct cli_opt add_opts[] = {
@@ -22,11 +22,14 @@ static const struct cli_opt add_opts[] = {
 	 .help = "every disk that `ashlar disk list` shows as free"},
 	{.name = "disk",
 	 .type = CLI_TEXT,
-	 .arg = "SERIAL",
+	 .arg = CLI_DISK_ARG,
 	 .many = true,
 	 .waives = true,
-	 .help = "the free disk with this serial number"},
-	{.name = "yes", .type = CLI_FLAG, .help = "with --all: do not ask"},
+	 .help = "a free disk from `ashlar disk list`"},
+	{.name = "yes", .type = CLI_FLAG, .help = "do not ask"},
+	{.name = "without-serial",
+	 .type = CLI_FLAG,
+	 .help = "with --all --yes: also take blank disks that have no serial number"},
 	{0},
 };
 CLI_SETTINGS(add_settings, ash_device_table, ASH_FOR_CREATE, "device_add", add_opts);
@@ -85,7 +88,13 @@ static int add_path(const struct cli_args *a)
 
 static int add(const struct cli_args *a)
 {
-	return cli_given(a, "all") || cli_given(a, "disk") ? cli_device_add_free(a) : add_path(a);
+	struct cli_args rest = *a;
+	struct ash_error err;
+
+	if (cli_given(a, "all") || cli_given(a, "disk"))
+		return cli_device_add_free(a);
+	err = cli_disk_confirm_path(&rest, cli_text(a, "sds"), cli_text(a, "path"));
+	return ash_failed(&err) ? cli_fail(a, &err) : add_path(&rest);
 }
 
 static const struct cli_opt remove_opts[] = {
@@ -107,6 +116,7 @@ static const struct cli_col cols[] = {
 	{"ERRORS", "errors", CLI_COL_NUMBER},
 	{"MEDIA", "media", CLI_COL_TEXT},
 	{"PATH", "path", CLI_COL_TEXT},
+	{"WARNING", "disk_warning", CLI_COL_TEXT},
 	{0},
 };
 
@@ -125,6 +135,7 @@ static const struct cli_col show_cols[] = {
 	{"Path", "path", CLI_COL_TEXT},
 	{"Model", "model", CLI_COL_TEXT},
 	{"Serial number", "serial", CLI_COL_TEXT},
+	{"Disk warning", "disk_detail", CLI_COL_TEXT},
 	{"Media", "media", CLI_COL_TEXT},
 	{"  detected", "detected_media", CLI_COL_TEXT},
 	{"Encrypted", "encrypted", CLI_COL_FLAG},

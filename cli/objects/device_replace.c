@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "cli/objects/operation.h"
-#include "cli/server/agents.h"
+#include "cli/server/disks.h"
 #include "common/base/gate.h"
 #include "common/base/pb.h"
 #include "common/map/replacement.h"
@@ -22,7 +22,7 @@ const struct cli_opt cli_device_replace_opts[] = {
 	 .help = "the new disk, in the same server"},
 	{.name = "disk",
 	 .type = CLI_TEXT,
-	 .arg = "SERIAL",
+	 .arg = CLI_DISK_ARG,
 	 .help = "a free disk from `ashlar disk list`, instead of --path"},
 	{CLI_FORCE("overwrite an existing file system or other signature")},
 	{CLI_WAIT(CLI_GOAL_REMOVED, "wait until the old device is drained and removed")},
@@ -200,25 +200,16 @@ static struct ash_error find_disk(const struct cli_args *a, const char *sds, cha
 	const char *serial = cli_text(a, "disk");
 	struct ash_error err;
 	cli_auto_reply Pb__Reply *reply = cli_agents(a, true, &err);
+	const Pb__AgentStatus *s = reply ? cli_agent_of_sds(reply->query, sds) : NULL;
+	struct cli_disk found = {0};
 
-	for (size_t i = 0; reply && i < reply->query->n_agents; i++) {
-		const Pb__AgentStatus *s = reply->query->agents[i];
-		const Pb__AgentDaemon *d = ash_agent_daemon(s->agent, ASH_AGENT_ROLE(SDS));
-
-		if (!d || strcmp(d->name, sds) != 0 || !s->connected || !s->inventory)
-			continue;
-		for (size_t k = 0; k < s->inventory->n_disks; k++) {
-			const Pb__Disk *disk = s->inventory->disks[k];
-
-			if (strcmp(disk->serial, serial) != 0)
-				continue;
-			snprintf(path, PATH_TEXT, "%s", disk->path);
-			return ash_error_make(*disk->reason ? ASH_E_IN_USE : ASH_OK,
-					      "disk %.63s is not free: %.200s", serial,
-					      disk->detail);
-		}
+	if (s && s->connected)
+		err = cli_disk_find(reply->query, s, serial, &found);
+	if (found.disk) {
+		snprintf(path, PATH_TEXT, "%s", found.disk->path);
+		return cli_disk_check_free(found.server->agent, found.disk);
 	}
-	if (!reply)
+	if (ash_failed(&err))
 		return err;
 	return ash_error_make(
 		ASH_E_NOT_FOUND,
@@ -226,14 +217,17 @@ static struct ash_error find_disk(const struct cli_args *a, const char *sds, cha
 		sds);
 }
 
-static struct ash_error start(const struct cli_args *a, const Pb__Map *map, const Pb__Device *old,
-			      uint64_t *ret_id, bool *ret_draining)
+static struct ash_error start(const struct cli_args *given, const Pb__Map *map,
+			      const Pb__Device *old, uint64_t *ret_id, bool *ret_draining)
 {
+	struct cli_args copy = *given, *a = &copy;
 	struct ash_error err = ash_error_ok();
 	char path[PATH_TEXT];
 
 	if (cli_given(a, "disk"))
 		err = find_disk(a, cli_sds_name(map, old->sds), path);
+	else if (map->system->features & ASH_GATE_AGENTS)
+		err = cli_disk_confirm_path(a, cli_sds_name(map, old->sds), cli_text(a, "path"));
 	if (ash_failed(&err))
 		return err;
 	if (!(map->system->features & ASH_GATE_SERVERS))

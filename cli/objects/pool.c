@@ -6,8 +6,11 @@
 #include "cli/objects/policy.h"
 #include "cli/objects/pool_estimate.h"
 #include "cli/objects/sealing.h"
+#include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/base/pb.h"
+#include "common/io/host/zone.h"
+#include "common/map/schedule.h"
 #include "common/map/seal_memory.h"
 
 static struct cli_settings create_settings, set_settings, policy_settings;
@@ -76,6 +79,9 @@ static const struct cli_opt set_opts[] = {
 	{.name = "undelete-retention", .period = CLI_PERIOD_PROTECTION},
 	{.name = "erasure-code", .arg = "K+M|off"},
 	{.name = "seal-memory", .arg = "SIZE|auto", .or_auto = true, .min = 1 << 20},
+	{.name = "scrub-window", .arg = "WINDOW|none"},
+	{.name = "seal-window", .arg = "WINDOW|none"},
+	{.name = "window-zone", .arg = "ZONE"},
 	{.name = "force", .type = CLI_FLAG},
 	{0},
 };
@@ -100,6 +106,41 @@ static struct ash_error read_seal_memory(const struct cli_args *a, const Pb__Poo
 	return ash_error_ok();
 }
 
+/* An older MDM would ignore the attributes. */
+static struct ash_error read_windows(const Pb__Map *map, json_t *values)
+{
+	static const char *const names[] = {"scrub_window", "seal_window", "window_zone"};
+
+	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+		const char *text = json_string_value(json_object_get(values, names[i]));
+
+		if (text && map->system && !ash_gate_has(ASH_GATE_OF(map->system), ASH_GATE_UPKEEP))
+			return ash_error_make(
+				ASH_E_UNSUPPORTED,
+				"a time window requires the feature \"upkeep\", which is not enabled; update every MDM and SDS, then run `ashlar system upgrade`");
+		if (text && !strcmp(text, "none"))
+			json_object_set_new(values, names[i], json_null());
+	}
+	return ash_error_ok();
+}
+
+static struct ash_error add_zone_rule(void *body)
+{
+	Pb__PoolWindows *windows = ((Pb__CmdPoolSet *)body)->windows;
+	char rule[ASH_ZONE_RULE_BYTES];
+
+	if (!windows || !*windows->zone)
+		return ash_error_ok();
+	if (!ash_zone_rule_read(windows->zone, rule) || !ash_zone_rule_trim(rule, false))
+		return ash_error_make(
+			ASH_E_USAGE,
+			"--window-zone %.100s is not a time zone in " ASH_ZONE_DIRECTORY
+			" (package tzdata); examples: UTC, Europe/Berlin",
+			windows->zone);
+	windows->zone_rule = ash_xstrdup(rule);
+	return ash_error_ok();
+}
+
 static int change(const struct cli_args *a, json_t *values, const char *text)
 {
 	struct ash_error err;
@@ -111,6 +152,8 @@ static int change(const struct cli_args *a, json_t *values, const char *text)
 		return cli_fail(a, &err);
 	err = cli_find_pool(reply->query->map, cli_text(a, "pool"),
 			    cli_text(a, "protection-domain"), &pool);
+	if (!ash_failed(&err))
+		err = read_windows(reply->query->map, values);
 	if (!ash_failed(&err) && cli_has(a, "cold-pool"))
 		err = cli_cold_pool_read(a, reply->query->map, pool, values);
 	if (!ash_failed(&err) && cli_has(a, "seal-memory"))
@@ -326,6 +369,7 @@ __attribute__((constructor)) static void read_table(void)
 
 	cli_settings_init(&create_settings, attrs, ASH_FOR_CREATE, "pool_add", create_opts);
 	cli_settings_init(&set_settings, attrs, ASH_FOR_PATCH, "pool_set", set_opts);
+	set_settings.complete = add_zone_rule;
 	cli_settings_init(&policy_settings, ash_attr_find(attrs, "rebuild")->members,
 			  ASH_FOR_ACTION, NULL, policy_opts);
 	cli_settings_fields_init(&fields, attrs, show_cols, "rebuild_grace_ms|seal_memory_bytes");

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "cli/objects/operation.h"
-#include "cli/server/agents.h"
+#include "cli/server/disks.h"
 #include "cli/server/rolling.h"
 #include "common/attr/field.h"
 #include "common/base/clean.h"
@@ -22,9 +22,7 @@ static const struct cli_col cols[] = {
 	{"STATE", "state", CLI_COL_TEXT},
 	{"ADDRESS", "addresses", CLI_COL_LIST},
 	{"RELEASE", "releases", CLI_COL_LIST},
-	{"SDS", "sds", CLI_COL_LIST},
-	{"MDM", "mdm", CLI_COL_LIST},
-	{"OTHERS", "others", CLI_COL_LIST},
+	{"ROLES", "roles", CLI_COL_LIST},
 	{"HOLD", "hold_seconds_left", CLI_COL_SECONDS},
 	{0},
 };
@@ -169,8 +167,11 @@ static const struct cli_opt replace_opts[] = {
 	{.name = "new-disk",
 	 .type = CLI_TEXT,
 	 .arg = "DEVICE=PATH",
-	 .help = "empty disk of the new server, for that device's pool",
+	 .help = "empty disk of the new server, for that device's pool; or its serial number",
 	 .many = true},
+	{.name = "free-disks",
+	 .type = CLI_FLAG,
+	 .help = "match the other devices with free disks of the new server, without asking"},
 	{.name = "moved-disk",
 	 .type = CLI_TEXT,
 	 .arg = "DEVICE[=PATH]",
@@ -240,7 +241,7 @@ static struct ash_error add_pairs(const struct cli_args *a, const struct pair_op
 	return ash_error_ok();
 }
 
-static struct ash_error read_replacement(const struct cli_args *a, Pb__CmdOperation *c)
+static struct ash_error read_replacement(struct cli_args *a, Pb__CmdOperation *c)
 {
 	struct ash_error err = ash_error_ok();
 	struct cli_member mdm;
@@ -261,11 +262,12 @@ static struct ash_error read_replacement(const struct cli_args *a, Pb__CmdOperat
 	ash_field_add_text(ash_field_make(c, "new_target_name"), cli_text(a, "new-target-node"));
 	if (!ash_failed(&err) && c->dry_run && cli_given(a, "wait"))
 		err = ash_error_make(ASH_E_USAGE, "--wait and --dry-run are mutually exclusive");
-	return err;
+	return ash_failed(&err) ? err : cli_choose_successors(a, c);
 }
 
-static int replace(const struct cli_args *a)
+static int replace(const struct cli_args *given)
 {
+	struct cli_args copy = *given, *a = &copy;
 	Pb__CmdOperation *c = ash_message_new(&pb__cmd_operation__descriptor);
 	struct ash_error err = read_replacement(a, c);
 	Pb__Reply *reply =

@@ -85,6 +85,8 @@ static const struct cli_col show_cols[] = {
 	{"Rounds completed", "rounds", CLI_COL_NUMBER},
 	{"Interval (days)", "days", CLI_COL_NUMBER},
 	{"Bytes/s per device", "bandwidth_bytes", CLI_COL_SIZE},
+	{"Window", "window", CLI_COL_TEXT},
+	{"  open now", "window_open", CLI_COL_FLAG},
 	{"Mismatched blocks", "different_blocks", CLI_COL_NUMBER},
 	{"Unrecoverable blocks", "lost_blocks", CLI_COL_NUMBER},
 	{0},

@@ -49,6 +49,9 @@ const struct cli_opt cli_server_accept_opts[] = {
 	 .many = true,
 	 .help = "accept only the servers that `ashlar join` printed these for; asks nothing"},
 	{.name = "no-mdm", .type = CLI_FLAG, .help = "never make it a member of the quorum"},
+	{.name = "reinstalled",
+	 .type = CLI_FLAG,
+	 .help = "it takes over the SDS of its name with its disks, and replaces its MDM"},
 	{CLI_DOMAIN("for its SDS (default: the only one)")},
 	{CLI_NAME_OPT("fault-set", "for its SDS (default: none)")},
 	{.name = "no-wait", .type = CLI_FLAG, .help = "do not wait until its daemons have joined"},
@@ -140,6 +143,7 @@ static struct ash_error accept_chosen(const struct cli_args *a, const Pb__QueryR
 		c.name = q->agents[i]->agent->name;
 		c.key = q->agents[i]->agent->key;
 		c.mdm_eligible = !cli_given(a, "no-mdm");
+		c.reinstalled = cli_given(a, "reinstalled");
 		if (is_chosen(a, q->agents[i]) && !q->agents[i]->agent->accepted)
 			err = cli_agent_change(&step, &c);
 	}

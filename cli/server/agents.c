@@ -139,7 +139,7 @@ static struct ash_error explain(const Pb__QueryReply *q, const Pb__AgentStatus *
 	for (size_t i = 0; i < q->n_agents && d->role == ASH_AGENT_ROLE(MDM) && d->key.len; i++) {
 		const Pb__AgentDaemon *other = ash_agent_daemon(q->agents[i]->agent, d->role);
 
-		if (other && other->pending && !other->key.len)
+		if (other && other->pending && (!other->key.len || *q->agents[i]->problem))
 			return not_ready(q->agents[i], other);
 	}
 	return not_ready(s, d);

@@ -9,7 +9,8 @@
 
 #define CLI_SERVERS(text) CLI_NAME_OPT("server", text), .many = true
 
-extern const struct cli_verb cli_init_verbs[], cli_join_verbs[], cli_disk_verbs[];
+extern const struct cli_verb cli_init_verbs[], cli_join_verbs[], cli_reset_verbs[],
+	cli_disk_verbs[];
 
 /* ---------------------------------------------------------------- agents.c */
 

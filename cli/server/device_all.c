@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* ashlar device add --all, --disk: formats one confirmed list of free disks. */
 #include "cli/core/terminal.h"
-#include "cli/server/agents.h"
+#include "cli/server/disks.h"
 #include "common/base/clean.h"
 
 #define FORMAT_S 300
@@ -50,15 +50,17 @@ static const Pb__Sds *sds_of(const struct cli_args *a, const Pb__Map *map, const
 	return NULL;
 }
 
-static bool is_wanted(const struct cli_args *a, const Pb__Disk *disk)
+static bool is_wanted(const struct cli_args *a, const Pb__Agent *server, const Pb__Disk *disk)
 {
 	const struct cli_value *serials = cli_value(a, "disk");
 	const char *media = cli_text(a, "media");
 
 	for (size_t i = 0; i < serials->count; i++)
-		if (!strcmp(serials->list[i], disk->serial))
+		if (cli_disk_is_named(server, disk, serials->list[i]))
 			return true;
-	return !serials->count && !*disk->reason &&
+	if (*disk->reason && cli_given(a, "yes") && !cli_given(a, "without-serial"))
+		return false;
+	return !serials->count && ash_disk_is_addable(disk) &&
 	       cli_word_index(disk->rotational ? "ssd" : "hdd", media, strlen(media)) < 0;
 }
 
@@ -72,7 +74,7 @@ static struct choices choose(const struct cli_args *a, const Pb__Map *map, const
 		const Pb__Sds *sds = s->inventory ? sds_of(a, map, pool, s) : NULL;
 
 		for (size_t k = 0; sds && k < s->inventory->n_disks; k++) {
-			if (!is_wanted(a, s->inventory->disks[k]))
+			if (!is_wanted(a, s->agent, s->inventory->disks[k]))
 				continue;
 			c.list = ash_xrealloc(c.list, (c.count + 1) * sizeof(*c.list));
 			c.list[c.count++] = (struct choice){s->agent, sds, s->inventory->disks[k]};
@@ -114,10 +116,16 @@ static struct ash_error check_choices(const struct cli_args *a, const struct cho
 	const struct cli_value *serials = cli_value(a, "disk");
 
 	for (size_t i = 0; i < serials->count; i++) {
-		bool found = false;
+		size_t found = 0;
 
 		for (size_t k = 0; k < c->count; k++)
-			found |= !strcmp(c->list[k].disk->serial, serials->list[i]);
+			found += cli_disk_is_named(c->list[k].server, c->list[k].disk,
+						   serials->list[i]);
+		if (found > 1)
+			return ash_error_make(
+				ASH_E_IN_USE,
+				"disk %.63s is not free: several have that serial number; see `ashlar disk list`",
+				serials->list[i]);
 		if (!found)
 			return ash_error_make(ASH_E_NOT_FOUND,
 					      "no running server of the pool's domain has the disk "
@@ -126,23 +134,45 @@ static struct ash_error check_choices(const struct cli_args *a, const struct cho
 	}
 	for (size_t i = 0; i < c->count; i++) {
 		const Pb__Disk *disk = c->list[i].disk;
+		struct ash_error err = cli_disk_check_free(c->list[i].server, disk);
 
-		if (*disk->reason)
-			return ash_error_make(
-				ASH_E_IN_USE, "disk %.63s is not free: %.200s%s", disk->serial,
-				disk->detail,
-				strcmp(disk->reason, "ashlar")
-					? ""
-					: "; to reuse the disk of a removed device, add "
-					  "it with --path and --force");
+		if (ash_failed(&err))
+			return err;
 		if (!serials->count && disk->rotational != c->list[0].disk->rotational)
 			return ash_error_make(ASH_E_USAGE,
 					      "both SSDs and HDDs are free; choose with "
 					      "--media ssd or --media hdd");
 	}
 	return c->count ? ash_error_ok()
-			: ash_error_make(ASH_E_NOT_FOUND,
-					 "no disk is free; `ashlar disk list` says why");
+			: ash_error_make(
+				  ASH_E_NOT_FOUND, "no disk is free; `ashlar disk list` says why%s",
+				  cli_given(a, "yes") && !cli_given(a, "without-serial")
+					  ? ". Disks without serial numbers need --without-serial"
+					  : "");
+}
+
+/* The slowest device sets the pace of a pool. All choices have one medium. */
+static struct ash_error check_media(const struct cli_args *a, const Pb__Map *map,
+				    const Pb__Pool *pool, const struct choices *c)
+{
+	bool differs = false;
+
+	if (!c->count || cli_given(a, "disk") || cli_given(a, "media"))
+		return ash_error_ok();
+	for (size_t i = 0; i < map->n_devices; i++) {
+		if (map->devices[i]->pool != pool->id)
+			continue;
+		if (cli_disk_is_like(c->list->disk, map->devices[i]))
+			return ash_error_ok();
+		differs = true;
+	}
+	if (!differs)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_USAGE,
+		"the free disks are %s, unlike the devices of storage pool \"%s\"; choose another --pool, or give --media %s",
+		c->list->disk->rotational ? "HDDs" : "SSDs", pool->name,
+		c->list->disk->rotational ? "hdd" : "ssd");
 }
 
 static json_t *rows_of(const struct choices *c)
@@ -150,30 +180,41 @@ static json_t *rows_of(const struct choices *c)
 	json_t *rows = json_array();
 
 	for (const struct choice *it = c->list; it && it < c->list + c->count; it++)
-		json_array_append_new(rows, json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "server",
-						      cli_json_text(it->server->name), "sds",
-						      cli_json_text(it->sds->name), "serial",
+		json_array_append_new(rows, json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s}",
+						      "server", cli_json_text(it->server->name),
+						      "sds", cli_json_text(it->sds->name), "serial",
 						      cli_json_text(it->disk->serial), "model",
 						      cli_json_text(it->disk->model), "size_bytes",
 						      cli_json_number(it->disk->size), "path",
-						      cli_json_text(it->disk->path)));
+						      cli_json_text(it->disk->path), "name",
+						      cli_json_text(it->disk->name), "media",
+						      it->disk->rotational ? "hdd" : "ssd"));
 	return rows;
 }
 
-static struct ash_error confirm(const struct cli_args *a, const json_t *rows)
+static struct ash_error confirm(const struct cli_args *a, const Pb__Pool *pool,
+				const struct choices *c, const json_t *rows)
 {
 	static const struct cli_col cols[] = {
 		{"SERVER", "server", CLI_COL_TEXT},
 		{"SERIAL", "serial", CLI_COL_TEXT},
 		{"MODEL", "model", CLI_COL_TEXT},
 		{"SIZE", "size_bytes", CLI_COL_SIZE},
+		{"MEDIA", "media", CLI_COL_TEXT},
+		{"DISK", "name", CLI_COL_TEXT},
 		{0},
 	};
+	char question[200];
+	bool anonymous = false;
 
+	for (size_t i = 0; i < c->count; i++)
+		anonymous |= ash_disk_lacks_only_serial(c->list[i].disk);
+	snprintf(question, sizeof(question), "Format these disks%s for storage pool \"%s\"?",
+		 anonymous ? ", including those without a serial number," : "", pool->name);
 	if (!a->json)
 		cli_table(a->out, rows, cols);
 	fflush(a->out);
-	if (cli_given(a, "disk") || cli_given(a, "yes") || cli_ask_yes("Format these disks?"))
+	if (cli_given(a, "disk") || cli_given(a, "yes") || cli_ask_yes(question))
 		return ash_error_ok();
 	return ash_error_make(ASH_E_STATE, "no disk was added");
 }
@@ -204,10 +245,12 @@ static struct ash_error add_all(const struct cli_args *a, const Pb__Pool *pool,
 		struct ash_error err = add_one(a, pool, &c->list[i]);
 
 		if (ash_failed(&err)) {
-			ash_error_wrap(
-				&err,
-				"%zu of %zu disks were added; disk %.63s of server \"%s\": ", i,
-				c->count, c->list[i].disk->serial, c->list[i].server->name);
+			ash_error_wrap(&err,
+				       "%zu of %zu disks were added; disk %.63s of server \"%s\": ",
+				       i, c->count,
+				       *c->list[i].disk->serial ? c->list[i].disk->serial
+								: c->list[i].disk->name,
+				       c->list[i].server->name);
 			return err;
 		}
 	}
@@ -235,7 +278,9 @@ int cli_device_add_free(const struct cli_args *a)
 	if (!ash_failed(&err))
 		err = check_choices(a, &c);
 	if (!ash_failed(&err))
-		err = confirm(a, rows);
+		err = check_media(a, map->query->map, pool, &c);
+	if (!ash_failed(&err))
+		err = confirm(a, pool, &c, rows);
 	if (!ash_failed(&err))
 		err = add_all(a, pool, &c);
 	free(c.list);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* ashlar disk */
-#include "cli/server/agents.h"
+#include "cli/server/disks.h"
 #include "common/base/disk_serial.h"
 
 static json_t *row_of(struct ash_facts *facts, const Pb__AgentStatus *s, size_t index)
@@ -35,6 +35,7 @@ static int list(const struct cli_args *a)
 		{"HEALTH", "health", CLI_COL_TEXT},
 		{"WEAR %", "wear_percent", CLI_COL_NUMBER},
 		{"USE", "use", CLI_COL_TEXT},
+		{"HEALTH NOTE", "health_note", CLI_COL_TEXT},
 		{0},
 	};
 	struct ash_error err;
@@ -93,19 +94,42 @@ static struct ash_error find_server(const struct cli_args *a, const Pb__QueryRep
 			      count);
 }
 
+/* A serial number can have a colon too. */
+static bool names_server(const Pb__QueryReply *q, const char *text)
+{
+	char name[ASH_NAME_MAX + 1];
+
+	snprintf(name, sizeof(name), "%.*s", (int)strcspn(text, ":"), text);
+	return cli_agent_named(q, name);
+}
+
 static int change(const struct cli_args *a, Pb__AgentChange op, const char *outcome)
 {
 	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
 	struct ash_error err;
-	cli_auto_reply Pb__Reply *agents = cli_agents(a, false, &err);
+	char key[ASH_DISK_KEY_TEXT], *text = cli_text(a, "serial");
+	bool by_name = strchr(text, ':'); /* kernel names change, so an old report will not do */
+	cli_auto_reply Pb__Reply *agents = cli_agents(a, by_name, &err);
+	struct cli_disk found = {0};
 
-	if (agents)
-		err = find_server(a, agents->query, &c.name);
-	if (ash_failed(&err))
+	if (!agents)
 		return cli_fail(a, &err);
 	c.op = op;
-	c.serial = cli_text(a, "serial");
-	return cli_command(a, PB__COMMAND__C_AGENT, &c, "disk %s of server \"%s\" is %s", c.serial,
+	c.serial = text;
+	err = by_name && names_server(agents->query, text)
+		      ? cli_disk_find(agents->query, NULL, text, &found)
+		      : find_server(a, agents->query, &c.name);
+	if (found.disk) {
+		c.name = found.server->agent->name;
+		c.serial = (char *)ash_disk_exclusion(found.server->agent, found.disk, key);
+		if (!*c.serial)
+			err = ash_error_make(
+				ASH_E_STATE,
+				"that disk has neither a serial number nor a name in /dev/disk/by-path; give it a serial number");
+	}
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	return cli_command(a, PB__COMMAND__C_AGENT, &c, "disk %s of server \"%s\" is %s", text,
 			   c.name, outcome);
 }
 
@@ -132,7 +156,7 @@ static const struct cli_opt exclusion_opts[] = {
 	 .arg = "SERIAL",
 	 .required = true,
 	 .bare = true,
-	 .help = "serial number of the disk"},
+	 .help = "serial number of the disk, or SERVER:NAME"},
 	{CLI_NAME_OPT("server", "default: the one that has the disk")},
 	{0},
 };
@@ -141,10 +165,14 @@ const struct cli_verb cli_disk_verbs[] = {
 	{"disk", "list", "List the servers' disks with their health, and why they are not free",
 	 "The agents read their disks first. Roles that cannot add devices see the last reports.",
 	 "ashlar disk list --free", list_opts, list, NULL},
-	{"disk", "exclude", "Never offer a disk as free, and raise no warning about it",
+	{"disk", "exclude", "Never format or wipe a disk, and raise no warning about it",
 	 "For a disk that looks blank but is not, such as that of a stopped virtual machine.",
 	 "ashlar disk exclude S5GXNX0T123456", exclusion_opts, exclude, NULL},
 	{"disk", "include", "End the exclusion of a disk", NULL,
 	 "ashlar disk include S5GXNX0T123456", exclusion_opts, include, NULL},
+	{"disk", "wipe", "Destroy the contents of disks, so that they are free",
+	 "It lists them and asks. It refuses a disk that is excluded, in use, or a device or cache of this\n"
+	 "cluster. It erases signatures and metadata, and is not a secure erase.",
+	 "ashlar disk wipe host2:sdb", cli_disk_wipe_opts, cli_disk_wipe, NULL},
 	{0},
 };

@@ -167,6 +167,16 @@ static struct ash_error set_up(const struct cli_args *a, struct local_server *s)
 	return ash_failed(&err) ? err : cli_agents_wait(&step, NULL);
 }
 
+static void note_unsigned(void)
+{
+	Pb__Inventory *inventory = server_helper_inspect("services");
+
+	if (!*inventory->error && !*inventory->package_format)
+		fputs("ashlar: note: this release is not signed, so later ones must be installed by hand on each server\n",
+		      stderr);
+	ash_pb_free(inventory);
+}
+
 static int show(const struct cli_args *a, const struct local_server *s, const struct outcome *o)
 {
 	static const struct cli_col cols[] = {
@@ -176,10 +186,11 @@ static int show(const struct cli_args *a, const struct local_server *s, const st
 		{"Temporary password", "password", CLI_COL_TEXT},
 		{0},
 	};
-	char host[SERVER_HOST_TEXT], url[SERVER_HOST_TEXT + 16];
+	char url[96];
 	int code;
 
-	snprintf(url, sizeof(url), "https://%s/", server_host_text(s->ip, host));
+	local_console_url(s, url, sizeof(url));
+	note_unsigned();
 	code = cli_show_object(a,
 			       json_pack("{s:s, s:s, s:s, s:s?, s:s}", "console", url,
 					 "fingerprint", o->fingerprint, "user", ADMIN, "password",
@@ -203,6 +214,8 @@ static int init(const struct cli_args *a)
 	bool finished = server_settings_have("agent", DONE_MARKER);
 	struct outcome o = {0};
 
+	if (!ash_failed(&err))
+		err = local_check_ports(a, &s, true);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	/* Not the cluster or the login that this shell may have. */
@@ -228,6 +241,7 @@ static const struct cli_opt opts[] = {
 	{CLI_NAME_OPT("name", "of the system (default: ashlar)")},
 	{CLI_NAME_OPT("server-name", "of this server and its daemons (default: the host name)")},
 	{LOCAL_ADDRESS_OPT("on the storage network; needed if this host has several")},
+	{LOCAL_CONSOLE_OPT},
 	{.name = "mdm", .type = CLI_ABSENT},
 	{0},
 };

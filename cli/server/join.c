@@ -33,6 +33,8 @@ static int join(const struct cli_args *a)
 
 	if (!ash_failed(&err))
 		err = local_prepare(a, &s, cli_text(a, "name"), a->mdms ? a->mdms : token.mdms);
+	if (!ash_failed(&err) && !cli_given(a, "adopt"))
+		err = local_check_ports(a, &s, false);
 	if (!ash_failed(&err))
 		err = local_register(a, &s, &token);
 	if (!ash_failed(&err))
@@ -63,6 +65,7 @@ static const struct cli_opt opts[] = {
 	 .help = "of kind server; --token - reads it from standard input"},
 	{CLI_NAME_OPT("name", "of this server and its daemons (default: the host name)")},
 	{LOCAL_ADDRESS_OPT("for its daemons (default: the one that reaches the MDM)")},
+	{LOCAL_CONSOLE_OPT},
 	{.name = "adopt",
 	 .type = CLI_FLAG,
 	 .help = "this server already runs daemons of the cluster; leave them as they are"},

@@ -68,6 +68,9 @@ static struct ash_error check_host(void)
 	if (access("/run/systemd/system", F_OK) || !getpwnam(SERVER_AGENT_ACCOUNT))
 		return ash_error_make(ASH_E_STATE, "this command needs systemd, and the package "
 						   "ashlar or ashlar-agent");
+	if (!access(LOCAL_RESET_MARKER, F_OK))
+		return ash_error_make(ASH_E_STATE,
+				      "a reset was interrupted; run `ashlar reset` again");
 	err = LOCAL_RUN(&report, "host", "check", "--role=sds", "--role=mdm", "--role=gateway");
 	json_array_foreach(json_object_get(report, "checks"), i, check)
 	{
@@ -88,10 +91,11 @@ static struct ash_error check_daemons(const struct local_server *s)
 		if (c)
 			return err;
 		if (ash_failed(&err))
-			return ash_error_make(ASH_E_EXISTS,
-					      "%.300s; to add an agent to a server of an existing "
-					      "cluster, run `ashlar join --adopt TOKEN`",
-					      err.message);
+			return ash_error_make(
+				ASH_E_EXISTS,
+				"%.300s; to add an agent to a server of an existing "
+				"cluster, run `ashlar join --adopt TOKEN`; to start afresh, run `ashlar reset`",
+				err.message);
 	}
 	if (!adopts(s))
 		return ash_error_ok();
@@ -254,7 +258,9 @@ struct ash_error local_prepare(const struct cli_args *a, struct local_server *s,
 	}
 	snprintf(marker, sizeof(marker), SERVER_COMMAND_MARKER, s->command);
 	if (!server_settings_have("agent", marker) && (!mdms || adopts(s)))
-		return ash_error_make(ASH_E_EXISTS, "this server has already joined a cluster");
+		return ash_error_make(
+			ASH_E_EXISTS,
+			"this server has already joined a cluster; to start afresh, run `ashlar reset`");
 	if (!server_setting_copy("agent", "ASHLAR_SERVER_ADDRESS", s->ip, sizeof(s->ip)) ||
 	    !server_setting_copy("agent", "ASHLAR_MDM", s->mdms, sizeof(s->mdms)))
 		return ash_error_make(ASH_E_STATE, "the settings of ashlar-agent are incomplete");
@@ -300,6 +306,9 @@ struct ash_error local_configure(struct local_server *s)
 		 "ASHLAR_SERVER_NAME=%s\nASHLAR_SERVER_ADDRESS=%s\nASHLAR_MDM=%s\n",
 		 s->command, s->name, s->ip, s->mdms);
 	if (!s->resumes)
+		err = server_settings_append("agent", lines);
+	snprintf(lines, sizeof(lines), SERVER_CONSOLE_VARIABLE "=%s\n", s->console);
+	if (!ash_failed(&err) && *s->console)
 		err = server_settings_append("agent", lines);
 	s->resumes = true;
 	return ash_failed(&err) ? err : server_enable_unit("ashlar-helper.socket");
@@ -388,7 +397,8 @@ static struct ash_error check_enrolled(const struct cli_args *a, const struct lo
 		ASH_E_EXISTS,
 		"the credentials of this server's ashlar-%s do not fit: %.150s; if that daemon was "
 		"removed from its cluster, run `systemctl disable --now ashlar-%s`, delete the "
-		"contents of " SERVER_STATE_ROOT "/%s, and repeat the command",
+		"contents of " SERVER_STATE_ROOT
+		"/%s, and repeat the command. To start afresh with the whole server, run `ashlar reset`",
 		name, err.message, name, name);
 }
 

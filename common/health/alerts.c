@@ -86,6 +86,9 @@ static void describe_other(const struct health_group *g, Pb__Alert *alert)
 		if (!health_is(g->reason[i], alert->key))
 			continue;
 		health_add_reason(alert, g->reason[i], "cause");
+		if (g->reason[i]->detail->device)
+			health_add_id(&alert->failed_devices, &alert->n_failed_devices,
+				      g->reason[i]->detail->device);
 		if (g->reason[i]->id && health_is(g->reason[i], "POOL_FULL"))
 			health_add_id(&alert->pools, &alert->n_pools, g->reason[i]->id);
 	}
@@ -164,8 +167,10 @@ Pb__Alerts *ash_alerts_new(const Pb__QueryReply *status, const Pb__Map *map,
 			i < status->n_reason_details ? status->reason_details[i] : &unknown;
 		reasons[i].message = status->reasons[i];
 		health_locate(&h, i, &reasons[i]);
-		choose_key(&h, &reasons[i]);
 	}
+	health_find_dead_servers(&h, reasons);
+	for (size_t i = 0; i < status->n_reasons; i++)
+		choose_key(&h, &reasons[i]);
 	alerts->alerts = ash_xcalloc(status->n_reasons, sizeof(*alerts->alerts));
 	for (int rank = 0; rank < 3; rank++)
 		add_alerts(&h, reasons, rank, alerts);

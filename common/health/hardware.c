@@ -99,7 +99,7 @@ static bool is_cause(const struct health_reason *r)
 
 uint64_t health_domain_of(const struct health_reason *r)
 {
-	if (is_cause(r))
+	if (is_cause(r) || r->dead)
 		return r->set ? r->set->domain : r->sds->domain;
 	return r->pool && health_is(r, EFFECTS) ? r->pool->domain : 0;
 }
@@ -205,10 +205,15 @@ static char *title_of(const struct incident *in)
 			add_name(&n, "%s of %s", cache_of(in->cause[i])->path,
 				 in->cause[i]->sds->name);
 	add_clause(title, &n, "cache SSD", "has failed", "have failed");
+	n = (struct names){0};
+	for (size_t i = 0; i < in->causes; i++)
+		if (in->cause[i]->dead && !is_in_lost_unit(in, in->cause[i]))
+			add_name(&n, "%s", in->cause[i]->dead->name);
+	add_clause(title, &n, "server", "is down", "are down");
 	for (size_t c = 0; c < sizeof(clauses) / sizeof(clauses[0]); c++) {
 		n = (struct names){0};
 		for (size_t i = 0; i < in->causes; i++)
-			if (health_is(in->cause[i], clauses[c].codes) &&
+			if (health_is(in->cause[i], clauses[c].codes) && !in->cause[i]->dead &&
 			    !is_in_lost_unit(in, in->cause[i]))
 				add_name(&n, "%s", strchr(in->cause[i]->detail->object, ':') + 1);
 		add_clause(title, &n, clauses[c].noun, clauses[c].one, clauses[c].many);
@@ -232,10 +237,11 @@ static bool has(const struct incident *in, const char *code)
 	return false;
 }
 
-static bool has_lone_server(const struct incident *in)
+static bool has_lone_sds(const struct incident *in, bool on_dead_server)
 {
 	for (size_t i = 0; i < in->causes; i++)
-		if (health_is(in->cause[i], "SDS_DOWN") && !is_in_lost_unit(in, in->cause[i]))
+		if (health_is(in->cause[i], "SDS_DOWN") && !!in->cause[i]->dead == on_dead_server &&
+		    !is_in_lost_unit(in, in->cause[i]))
 			return true;
 	return false;
 }
@@ -376,9 +382,14 @@ static char *next_step(const struct incident *in)
 		append(text, " ",
 		       "A drill causes this, and will end it. Do not restart, remove or replace "
 		       "anything; abort the drill if it has to end now.");
+	else if (has_lone_sds(in, true))
+		append(text, " ",
+		       "Check the server's power and network. If it is lost for good, replace it.");
+	if (!in->alert->drill && has(in, "MDM_UNREACHABLE"))
+		append(text, " ", "Another MDM failure can end the quorum.");
 	for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++)
 		if (!in->alert->drill && has(in, steps[i][0]) &&
-		    (strcmp(steps[i][0], "SDS_DOWN") != 0 || has_lone_server(in)))
+		    (strcmp(steps[i][0], "SDS_DOWN") != 0 || has_lone_sds(in, false)))
 			append(text, " ", "%s", steps[i][1]);
 	if (in->h->current)
 		add_countdowns(in, text);
@@ -397,6 +408,8 @@ void health_describe_hardware(const struct health *h, const struct health_group 
 		if (is_cause(g->reason[i]) && !server_of(g, g->reason[i]))
 			add_cause(&in, g->reason[i]);
 	for (size_t i = 0; i < g->count; i++) {
+		if (g->reason[i]->dead && !g->reason[i]->shown)
+			health_add_reason(alert, g->reason[i], "effect");
 		if (!g->reason[i]->pool)
 			continue;
 		health_add_reason(alert, g->reason[i], "effect");

@@ -16,6 +16,7 @@ struct health_reason {
 	const Pb__Device *device;
 	const Pb__Pool *pool;
 	const Pb__FaultSet *set; /* of FAULT_SET_DOWN; one of the site of SITE_DOWN */
+	const Pb__Server *dead;	 /* the server whose loss explains it; then @sds is that server's */
 	char key[64];		 /* of its alert */
 	bool shown;
 };
@@ -53,6 +54,10 @@ void health_add_id(uint64_t **ids, size_t *count, uint64_t id);
 uint64_t health_domain_of(const struct health_reason *reason);
 void health_describe_hardware(const struct health *h, const struct health_group *g,
 			      Pb__Alert *alert);
+
+/* servers.c */
+/* Sets @dead of the reasons that follow from a server that is down as a whole. */
+void health_find_dead_servers(const struct health *h, struct health_reason *reasons);
 
 /* advice.c */
 /* The title and next step for @causes reasons of @code. */

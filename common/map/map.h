@@ -61,7 +61,7 @@ struct ash_scrub {
 	bool paused;
 	bool closed;		 /* outside its window, only an ordered pass runs */
 	uint16_t closed_minutes; /* per week */
-	uint64_t run; /* raised by every order to look at everything now */
+	uint64_t run;		 /* raised by every order to look at everything now */
 };
 
 /* Of each device so much is left free by applications: the spare, and what it takes to move copies

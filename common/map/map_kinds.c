@@ -11,6 +11,7 @@
 #include "common/map/replicas.h"
 #include "common/map/replication.h"
 #include "common/map/scrub.h"
+#include "common/map/window.h"
 #include "common/shared/chunk_pg.h"
 
 #define LISTING(kind, field)                                                                       \
@@ -290,6 +291,16 @@ static void fill_scrub(struct ash_scrub *o, const Pb__Scrub *pb)
 	o->paused = pb->paused;
 	o->run = pb->run;
 }
+static void fill_windows(struct ash_map_pool *o, const Pb__Windows *pb)
+{
+	unsigned minutes = pb ? ash_window_minutes(pb->scrub) : 0;
+
+	if (!minutes || !pb->state)
+		return;
+	o->scrub.closed_minutes = (uint16_t)(ASH_WEEK_MINUTES - minutes);
+	o->scrub.closed = pb->state->scrub_closed;
+	o->sealing.closed = pb->state->seal_closed;
+}
 /* A new PG starts with the row of the one that it was split from. */
 static int grow_rows(struct ash_map_pool *o, uint32_t pg_count)
 {
@@ -347,6 +358,7 @@ static int pool_fill(struct ash_map *map, void *obj, const void *p)
 	fill_scrub(&o->scrub, pb->scrub);
 	fill_paused(o, pb);
 	o->sealing = ash_pool_sealing(pb);
+	fill_windows(o, pb->windows);
 	return 0;
 }
 static void pool_release(void *obj)

@@ -56,3 +56,8 @@ const Pb__Machine *ash_machine(void)
 	pthread_once(&once, describe);
 	return &machine;
 }
+
+void ash_machine_set_certificate(uint64_t expires_unix_s)
+{
+	machine.certificate_expires_unix_s = expires_unix_s;
+}

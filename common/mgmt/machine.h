@@ -10,5 +10,7 @@
  * hostname, for containers and for several servers on one test machine.
  */
 const Pb__Machine *ash_machine(void);
+/* For a gateway, before it starts threads. */
+void ash_machine_set_certificate(uint64_t expires_unix_s);
 
 #endif

@@ -50,17 +50,32 @@ struct tier {
 
 struct series {
 	uint64_t id;
-	struct tier tier[TIERS];
+	int64_t active_s; /* its last I/O */
+	struct tier tier[];
 };
 
 struct gw_history {
-	struct series *series[GW_HISTORY_SERIES];
+	struct series *series[GW_HISTORY_RECENT_SERIES];
 	size_t count;
+	bool recent;
 };
+
+static unsigned tiers_of(const struct gw_history *h)
+{
+	return h->recent ? 1 : TIERS;
+}
 
 struct gw_history *gw_history_new(void)
 {
 	return ash_xcalloc(1, sizeof(struct gw_history));
+}
+
+struct gw_history *gw_history_new_recent(void)
+{
+	struct gw_history *h = gw_history_new();
+
+	h->recent = true;
+	return h;
 }
 
 void gw_history_free(struct gw_history *h)
@@ -82,26 +97,30 @@ static struct series *find_or_add(struct gw_history *h, uint64_t id)
 {
 	struct series *s = find(h, id);
 
-	if (s || h->count == GW_HISTORY_SERIES)
+	if (s || h->count == (h->recent ? GW_HISTORY_RECENT_SERIES : GW_HISTORY_SERIES))
 		return s;
-	s = ash_xcalloc(1, sizeof(*s));
+	s = ash_xcalloc(1, sizeof(*s) + tiers_of(h) * sizeof(*s->tier));
 	s->id = id;
 	h->series[h->count++] = s;
 	return s;
 }
 
+bool gw_history_is_active(const struct gw_history *h, uint64_t id, int64_t now_s)
+{
+	const struct series *s = find(h, id);
+
+	return s && now_s - s->active_s < step_s[0] * POINTS;
+}
+
 void gw_history_prune(struct gw_history *h, bool (*keep)(const void *arg, uint64_t id),
 		      const void *arg)
 {
-	size_t kept = 0;
-
-	for (size_t i = 0; i < h->count; i++) {
+	for (size_t i = h->count; i-- > 0;) {
 		if (keep(arg, h->series[i]->id))
-			h->series[kept++] = h->series[i];
-		else
-			free(h->series[i]);
+			continue;
+		free(h->series[i]);
+		memmove(&h->series[i], &h->series[i + 1], (--h->count - i) * sizeof(void *));
 	}
-	h->count = kept;
 }
 
 /* ---------------------------------------------------------------- recording */
@@ -174,7 +193,9 @@ void gw_history_add(struct gw_history *h, uint64_t id, int64_t now_s,
 {
 	struct series *s = find_or_add(h, id);
 
-	for (unsigned i = 0; s && i < TIERS; i++) {
+	if (s && (sample->io[0].ops || sample->io[1].ops))
+		s->active_s = now_s;
+	for (unsigned i = 0; s && i < tiers_of(h); i++) {
 		struct tier *t = &s->tier[i];
 
 		if (t->samples && now_s / step_s[i] != t->last_s / step_s[i]) {
@@ -228,7 +249,7 @@ json_t *gw_history_json(const struct gw_history *h, uint64_t id, int64_t now_s, 
 	json_t *names = json_array();
 	unsigned tier = 0;
 
-	while (tier + 1 < TIERS && span_s > step_s[tier] * POINTS)
+	while (tier + 1 < tiers_of(h) && span_s > step_s[tier] * POINTS)
 		tier++;
 	for (unsigned i = 0; i <= VALUES; i++)
 		json_array_append_new(names, json_string(columns[i]));
@@ -291,7 +312,7 @@ bool gw_history_forecast(const struct gw_history *h, uint64_t id, int64_t now_s,
 	struct gw_forecast best = {0};
 	double typical;
 
-	for (unsigned i = 0; s && i < TIERS; i++) {
+	for (unsigned i = 0; s && i < tiers_of(h); i++) {
 		struct gw_forecast f = fit(&s->tier[i], now_s - FORECAST_MAX_S, now_s);
 
 		if (f.basis_s <= best.basis_s)
@@ -318,7 +339,7 @@ json_t *gw_history_save(const struct gw_history *h, int64_t now_s)
 	for (size_t i = 0; i < h->count; i++) {
 		json_t *tiers = json_array();
 
-		for (unsigned t = 0; t < TIERS; t++)
+		for (unsigned t = 0; t < tiers_of(h); t++)
 			json_array_append_new(tiers,
 					      rows_json(&h->series[i]->tier[t], now_s, AGE_MAX_S));
 		json_array_append_new(saved,
@@ -363,7 +384,7 @@ void gw_history_load(struct gw_history *h, const json_t *saved, int64_t saved_s)
 					   ? find_or_add(h, json_integer_value(id))
 					   : NULL;
 
-		for (unsigned t = 0; s && t < TIERS; t++)
+		for (unsigned t = 0; s && t < tiers_of(h); t++)
 			load_tier(&s->tier[t], json_array_get(json_object_get(entry, "tiers"), t),
 				  saved_s);
 	}

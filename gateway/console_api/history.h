@@ -12,6 +12,7 @@
 #include "common/map/iostat.h"
 #include "gateway/console_api/copies.h"
 
+#define GW_HISTORY_RECENT_SERIES 1024
 #define GW_HISTORY_SERIES 65 /* the system, which has id 0, and the oldest pools */
 
 struct gw_history_io {
@@ -37,6 +38,10 @@ struct gw_forecast {
 struct gw_history;
 
 struct gw_history *gw_history_new(void);
+/* With only the last hour, of up to GW_HISTORY_RECENT_SERIES. */
+struct gw_history *gw_history_new_recent(void);
+/* Whether that series has had I/O in the last hour. */
+bool gw_history_is_active(const struct gw_history *h, uint64_t id, int64_t now_s);
 void gw_history_free(struct gw_history *h);
 /* Ignored for a new series if there are GW_HISTORY_SERIES. */
 void gw_history_add(struct gw_history *h, uint64_t id, int64_t now_s,

@@ -19,8 +19,8 @@
 
 struct gw_recorder {
 	const char *state_dir;
-	pthread_mutex_t lock; /* protects @history */
-	struct gw_history *history;
+	pthread_mutex_t lock; /* protects @history and @volumes */
+	struct gw_history *history, *volumes;
 	uint64_t system; /* that the history belongs to */
 	int64_t saved_s;
 	/* The previous counters, which belong to one connection to one leader. */
@@ -90,6 +90,7 @@ struct gw_recorder *gw_recorder_new(const char *state_dir)
 
 	rec->state_dir = state_dir;
 	rec->history = gw_history_new();
+	rec->volumes = gw_history_new_recent();
 	rec->saved_s = now_s();
 	pthread_mutex_init(&rec->lock, NULL);
 	if (state_dir)
@@ -101,6 +102,7 @@ void gw_recorder_free(struct gw_recorder *rec)
 {
 	save(rec);
 	gw_history_free(rec->history);
+	gw_history_free(rec->volumes);
 	ash_iostat_done(&rec->totals);
 	gw_copies_done(&rec->copies);
 	free(rec);
@@ -154,9 +156,8 @@ static void add_impaired(const Pb__PoolStatus *pool, struct gw_history_sample *s
 		share(seal->sealed_bytes, seal->unavailable_chunks, seal->sealed_chunks);
 }
 
-/* @id is a pool, or 0 for the system. */
-static void record(struct gw_recorder *rec, const struct reading *now, uint64_t id,
-		   const Pb__CapacityUse *capacity)
+static struct gw_history_sample io_of(const struct gw_recorder *rec, const struct reading *now,
+				      uint64_t id)
 {
 	static const Pb__IoOp ops[2] = {PB__IO_OP__IO_READ, PB__IO_OP__IO_WRITE};
 	struct gw_history_sample s = {.io_ms = now->io_ms};
@@ -165,6 +166,31 @@ static void record(struct gw_recorder *rec, const struct reading *now, uint64_t 
 		if (!subtract(ash_iostat_find(now->totals, id, ops[i]),
 			      ash_iostat_find(&rec->totals, id, ops[i]), &s.io[i]))
 			s = (struct gw_history_sample){0};
+	return s;
+}
+
+static bool is_active(const void *volumes, uint64_t id)
+{
+	return volumes && gw_history_is_active(volumes, id, now_s());
+}
+
+/* Idle volumes take no memory. */
+static void record_volumes(struct gw_recorder *rec, const struct reading *now)
+{
+	GW_EACH(now->view, GW_KIND(VOLUME), volume) {
+		struct gw_history_sample s = io_of(rec, now, volume->id);
+
+		if (s.io[0].ops || s.io[1].ops || is_active(rec->volumes, volume->id))
+			gw_history_add(rec->volumes, volume->id, now_s(), &s);
+	}
+}
+
+/* @id is a pool, or 0 for the system. */
+static void record(struct gw_recorder *rec, const struct reading *now, uint64_t id,
+		   const Pb__CapacityUse *capacity)
+{
+	struct gw_history_sample s = io_of(rec, now, id);
+
 	s.has_capacity = capacity && !capacity->untold && capacity->free <= capacity->usable;
 	if (s.has_capacity) {
 		s.usable_bytes = capacity->usable;
@@ -214,6 +240,8 @@ void gw_recorder_take(struct gw_recorder *rec, struct gw_link *link, const struc
 		now.io_ms = 0;
 	pthread_mutex_lock(&rec->lock);
 	gw_history_prune(rec->history, exists, system == rec->system ? view : NULL);
+	gw_history_prune(rec->volumes, is_active, system == rec->system ? rec->volumes : NULL);
+	record_volumes(rec, &now);
 	record(rec, &now, 0, status->capacity);
 	for (size_t i = 0; i < status->n_pools; i++)
 		record(rec, &now, status->pools[i]->pool, status->pools[i]->capacity);
@@ -233,7 +261,8 @@ json_t *gw_recorder_series(struct gw_recorder *rec, uint64_t id, int64_t span_s)
 	json_t *json;
 
 	pthread_mutex_lock(&rec->lock);
-	json = gw_history_json(rec->history, id, now_s(), span_s);
+	json = gw_history_json(is_active(rec->volumes, id) ? rec->volumes : rec->history, id,
+			       now_s(), span_s);
 	pthread_mutex_unlock(&rec->lock);
 	return json;
 }

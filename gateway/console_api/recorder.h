@@ -16,7 +16,7 @@ void gw_recorder_free(struct gw_recorder *rec);
 void gw_recorder_take(struct gw_recorder *rec, struct gw_link *link, const struct gw_view *view,
 		      const struct gw_sample *sample);
 
-/* As gw_history_json(). */
+/* As gw_history_json(), for the system, a pool or a volume. */
 json_t *gw_recorder_series(struct gw_recorder *rec, uint64_t id, int64_t span_s);
 /* An array with the growth of each pool of @status that has enough history. */
 json_t *gw_recorder_forecasts(struct gw_recorder *rec, const Pb__QueryReply *status);

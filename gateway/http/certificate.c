@@ -5,11 +5,15 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/clean.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/io/host/file.h"
+#include "common/mgmt/machine.h"
 
 #define DAY_S 86400ll
 #define WARN_S (30 * DAY_S)
+#define CHAIN_MAX_BYTES (1U << 20)
 
 void gw_certificate_init(struct gw_certificate *cert, const char *path, const char *pem)
 {
@@ -29,6 +33,20 @@ void gw_certificate_init(struct gw_certificate *cert, const char *path, const ch
 		gnutls_x509_crt_deinit(chain[i]);
 	}
 	gnutls_free(chain);
+}
+
+void gw_certificate_announce(const char *path)
+{
+	ash_auto_free uint8_t *data = NULL;
+	ash_auto_free char *pem = NULL;
+	struct gw_certificate cert;
+	size_t bytes;
+
+	if (!path || ash_file_read(path, CHAIN_MAX_BYTES, &data, &bytes) || !bytes)
+		return;
+	pem = memcpy(ash_xcalloc(1, bytes + 1), data, bytes);
+	gw_certificate_init(&cert, path, pem);
+	ash_machine_set_certificate((uint64_t)cert.expires_unix_s);
 }
 
 static void warn(struct gw_certificate *cert, const char *event, time_t when)

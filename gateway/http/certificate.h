@@ -13,6 +13,8 @@ struct gw_certificate {
 
 /* @path is borrowed. A chain that cannot be parsed is left for the HTTP server to refuse. */
 void gw_certificate_init(struct gw_certificate *cert, const char *path, const char *pem);
+/* Has every HELLO tell the MDM when the chain in that file expires. Before threads start. */
+void gw_certificate_announce(const char *path);
 /* Logs a warning, at most daily, unless the chain is valid for 30 more days. One thread only. */
 void gw_certificate_check(struct gw_certificate *cert);
 

@@ -23,6 +23,7 @@
 #include "mdm/core/control/sideline.h"
 #include "mdm/core/control/slow_devices.h"
 #include "mdm/core/control/snapshots.h"
+#include "mdm/core/control/windows.h"
 #include "mdm/core/request/acknowledge.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/request/restore.h"
@@ -116,6 +117,7 @@ static void on_tick(struct ash_timer *timer)
 	device_identity_tick(svc, now);
 	ctl_security(svc, now);
 	ctl_agents(svc, now);
+	ctl_windows(svc, now);
 	svc_agent_quorum(svc, now);
 }
 

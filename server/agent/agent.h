@@ -15,15 +15,16 @@
  * @reported: the leader has @inventory.
  * @disk_names: a digest of the kernel's list of disks when they were last read.
  * @bundle: the last support bundle, until it has been fetched.
+ * @located: the helper's last answer about a path.
  */
 struct agent {
 	const char *state_dir, *configured_mdms;
 	char mdms[2 * AGENT_MDMS_BYTES], members[AGENT_MDMS_BYTES];
 	Pb__Inventory *inventory;
 	bool reported;
-	uint64_t services_due_ns, health_due_ns;
+	uint64_t inspected_s, services_due_ns, health_due_ns;
 	uint8_t disk_names[ASH_DIGEST_BYTES];
-	Pb__AgentResult *bundle;
+	Pb__AgentResult *bundle, *located;
 };
 
 /* main.c. The reply has an AgentReply; NULL and *@ret_err on failure. */

@@ -48,10 +48,44 @@ static void install(struct agent *agent, Pb__Inventory *fresh)
 	agent->services_due_ns = ash_clock_ns() + SERVICES_NS;
 }
 
+static bool is_same_disk(const Pb__Disk *a, const Pb__Disk *b)
+{
+	return !strcmp(a->serial, b->serial) && !strcmp(a->path, b->path);
+}
+
+/* A disk that sleeps or does not answer keeps its last reading. */
+static void keep_reading(const Pb__Disk *old, Pb__Disk *fresh)
+{
+	Pb__DiskSmart kept, *failed = fresh->smart;
+
+	if (!old->smart || !old->smart->health || (failed && failed->health))
+		return;
+	kept = *old->smart;
+	kept.unread = failed ? failed->detail : (char *)"the disk does not answer";
+	fresh->smart = ash_pb_clone(&kept);
+	ash_pb_free(failed);
+}
+
+static Pb__Inventory *inspect(struct agent *agent, const char *part)
+{
+	Pb__Inventory *old = agent->inventory, *fresh = server_helper_inspect(part);
+	uint64_t now_s = ash_clock_ns() / SECOND_NS;
+
+	for (size_t i = 0; old && i < old->n_disks; i++) {
+		if (old->disks[i]->smart)
+			old->disks[i]->smart->age_s += now_s - agent->inspected_s;
+		for (size_t k = 0; k < fresh->n_disks; k++)
+			if (is_same_disk(old->disks[i], fresh->disks[k]))
+				keep_reading(old->disks[i], fresh->disks[k]);
+	}
+	agent->inspected_s = now_s;
+	return fresh;
+}
+
 void agent_inspect_disks(struct agent *agent)
 {
 	digest_disk_names(agent->disk_names);
-	install(agent, server_helper_inspect("disks"));
+	install(agent, inspect(agent, "disks"));
 	agent->health_due_ns = ash_clock_ns() + HEALTH_NS;
 }
 
@@ -60,8 +94,7 @@ static void keep_disks(Pb__Inventory *old, Pb__Inventory *fresh)
 {
 	for (size_t i = 0; i < old->n_disks; i++)
 		for (size_t k = 0; k < fresh->n_disks; k++)
-			if (!strcmp(old->disks[i]->name, fresh->disks[k]->name) &&
-			    !strcmp(old->disks[i]->serial, fresh->disks[k]->serial))
+			if (is_same_disk(old->disks[i], fresh->disks[k]))
 				SWAP(old->disks[i]->smart, fresh->disks[k]->smart);
 	SWAP(old->disks, fresh->disks);
 	SWAP(old->n_disks, fresh->n_disks);
@@ -75,7 +108,7 @@ static void inspect_part(struct agent *agent, const char *part)
 		agent_inspect_disks(agent);
 		return;
 	}
-	fresh = server_helper_inspect(part);
+	fresh = inspect(agent, part);
 	if (!*fresh->error)
 		keep_disks(agent->inventory, fresh);
 	install(agent, fresh);

@@ -164,6 +164,7 @@ static struct ash_error run(void)
 	ash_pb_free(l.result);
 	ash_pb_free(l.agent.inventory);
 	ash_pb_free(l.agent.bundle);
+	ash_pb_free(l.agent.located);
 	return err;
 }
 

@@ -15,6 +15,7 @@
 
 #define VERB(name) PB__AGENT_VERB__VERB_##name
 #define STAGED_FILES 3
+#define PATH_BYTES 500
 
 static const char *staged_path(const struct agent *agent, unsigned file, char path[PATH_MAX])
 {
@@ -142,15 +143,47 @@ static struct ash_error bundle(struct agent *agent, Pb__AgentResult *result)
 	return err;
 }
 
+/* The result's data is the name of the disk at the order's path. */
+static struct ash_error inspect(struct agent *agent, const char *path, Pb__AgentResult *result)
+{
+	char line[2 * PATH_BYTES + 8] = "locate ";
+	struct ash_error err;
+
+	agent_inspect_disks(agent);
+	if (*agent->inventory->error)
+		return ash_error_make(ASH_E_STATE, "%s", agent->inventory->error);
+	if (*path != '/')
+		return ash_error_ok();
+	if (strlen(path) > PATH_BYTES)
+		return ash_error_make(ASH_E_INVALID, "the path is too long");
+	ash_hex_format((const uint8_t *)path, strlen(path), line + strlen(line));
+	ash_pb_free(agent->located);
+	agent->located = NULL;
+	err = server_helper_call(line, NULL, &agent->located);
+	if (agent->located)
+		result->data = agent->located->data;
+	return err;
+}
+
+static struct ash_error wipe(struct agent *agent, uint64_t tag)
+{
+	struct ash_error err;
+	char line[32];
+
+	snprintf(line, sizeof(line), "wipe %llu", (unsigned long long)tag);
+	err = server_helper_call(line, NULL, NULL);
+	agent_inspect_disks(agent);
+	return err;
+}
+
 static struct ash_error execute(struct agent *agent, const Pb__AgentOrder *order,
 				Pb__AgentResult *result)
 {
 	switch (order->verb) {
 	case VERB(INSPECT):
-		agent_inspect_disks(agent);
-		return *agent->inventory->error
-			       ? ash_error_make(ASH_E_STATE, "%s", agent->inventory->error)
-			       : ash_error_ok();
+		return inspect(agent, order->path, result);
+	case VERB(WIPE):
+		return wipe(agent, order->disk_tag);
 	case VERB(ENABLE):
 		return enable(agent, order);
 	case VERB(RESTART):

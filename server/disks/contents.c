@@ -44,7 +44,12 @@ static void check_label(struct found_disk *d, int fd, off_t offset)
 	if (rv != -ENODATA)
 		disk_refuse(d, "ashlar", "has %s Ashlar label",
 			    rv == -EBADMSG ? "a damaged" : "an");
-	if (sds_ssd_label_decode(block, &cache) != -ENODATA)
+	rv = sds_ssd_label_decode(block, &cache);
+	if (!rv && !d->is_cache) {
+		d->is_cache = true;
+		memcpy(d->cache_uuid, cache.uuid, 16);
+	}
+	if (rv != -ENODATA)
 		disk_refuse(d, "ashlar", "is an Ashlar cache");
 }
 
@@ -63,15 +68,20 @@ static bool drop_privileges(void)
 			      !setresuid(NOBODY, NOBODY, NOBODY)));
 }
 
-/* In a child, which keeps only the disk, as its standard input. */
+bool disk_confine(int fd)
+{
+	return dup2(fd, STDIN_FILENO) >= 0 && !close_range(STDIN_FILENO + 1, ~0U, 0) &&
+	       drop_privileges();
+}
+
+/* In a child. */
 static void probe(int fd, struct signature *ret_signature)
 {
 	blkid_probe pr = NULL;
 	const char *value;
 	int found;
 
-	if (dup2(fd, STDIN_FILENO) >= 0 && !close_range(STDIN_FILENO + 1, ~0U, 0) &&
-	    drop_privileges())
+	if (disk_confine(fd))
 		pr = blkid_new_probe();
 	if (!pr || blkid_probe_set_device(pr, STDIN_FILENO, 0, 0))
 		return;

@@ -4,9 +4,12 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <time.h>
 
 #include "common/base/clean.h"
+#include "common/base/pb.h"
+#include "common/map/disks.h"
 #include "server/disks/disks_int.h"
 #include "server/link/run.h"
 
@@ -139,6 +142,8 @@ static Pb__Disk *to_message(const struct found_disk *d)
 		m->device_uuid = uuid_of(d->device_uuid);
 		m->system_uuid = uuid_of(d->system_uuid);
 	}
+	if (d->is_cache)
+		m->cache_uuid = uuid_of(d->cache_uuid);
 	return m;
 }
 
@@ -185,4 +190,47 @@ void disks_discover(const struct disks_source *source, Pb__Inventory *inventory)
 		check_identity(&disks[i], disks, count);
 		inventory->disks[inventory->n_disks++] = to_message(&disks[i]);
 	}
+	disks_find_aliases(disks, count, inventory->disks);
+}
+
+static bool has_partition(const struct found_disk *d, const struct stat *st)
+{
+	char parent[PATH_MAX], own[32], other[32];
+
+	snprintf(parent, sizeof(parent), "%s/sys/dev/block/%u:%u/..", d->tree, major(st->st_rdev),
+		 minor(st->st_rdev));
+	return S_ISBLK(st->st_mode) && *disk_attribute(parent, "dev", other, sizeof(other)) &&
+	       !strcmp(other, disk_attribute(d->sysfs, "dev", own, sizeof(own)));
+}
+
+char *disks_locate(const struct disks_source *source, const char *path)
+{
+	ash_auto_free struct found_disk *disks = NULL;
+	struct stat st;
+	size_t count = stat(path, &st) ? 0 : list_disks(source, &disks);
+
+	for (size_t i = 0; i < count; i++)
+		if (disk_is(&disks[i], &st) || has_partition(&disks[i], &st))
+			return server_text(disks[i].name);
+	return NULL;
+}
+
+struct ash_error disks_wipe(const struct disks_source *source, uint64_t tag)
+{
+	ash_auto_free struct found_disk *disks = NULL;
+	size_t count = list_disks(source, &disks);
+
+	tell_siblings_apart(disks, count);
+	disks_find_users(disks, count);
+	run_step(disks, count, source->timeout_ms, is_candidate, disk_read_contents);
+	for (size_t i = 0; i < count; i++) {
+		Pb__Disk *m = to_message(&disks[i]);
+		bool found = ash_disk_tag(m) == tag;
+
+		ash_pb_free(m);
+		if (found)
+			return disk_wipe(&disks[i]);
+	}
+	return ash_error_make(ASH_E_STALE,
+			      "the disk has changed or is gone; see `ashlar disk list`");
 }

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: MIT */
-/* Discovery of a server's disks. It never opens one for writing. Blocking; needs root. */
+/* Discovery of a server's disks. Only disks_wipe() writes to one. Blocking; needs root. */
 #ifndef ASHLAR_SERVER_DISKS_DISKS_H
 #define ASHLAR_SERVER_DISKS_DISKS_H
 
 #include <stdbool.h>
 
+#include "common/base/err.h"
 #include "proto/mgmt/agent.pb-c.h"
 
 /**
@@ -25,6 +26,12 @@ struct disks_source {
  * disk that hangs is left behind.
  */
 void disks_discover(const struct disks_source *source, Pb__Inventory *inventory);
+
+/* The name of the disk that @path leads to, or to a partition of; else NULL. The caller frees it.
+ */
+char *disks_locate(const struct disks_source *source, const char *path);
+/* Makes the disk with that ash_disk_tag() blank, unless it is in use. */
+struct ash_error disks_wipe(const struct disks_source *source, uint64_t tag);
 
 /* From the output of `smartctl --json`, which may be anything. Free it with ash_pb_free(). */
 Pb__DiskSmart *disks_smart_parse(const char *json, size_t bytes);

@@ -23,12 +23,12 @@ struct found_disk {
 	char serial[ASH_DISK_IDENTITY_BYTES], model[ASH_DISK_IDENTITY_BYTES], transport[24];
 	char wwid[256];
 	uint64_t bytes;
-	bool rotational, local, labelled;
+	bool rotational, local, labelled, is_cache;
 	struct stat st;
 	char opener[48];
 	const char *reason;
 	char detail[160];
-	uint8_t device_uuid[16], system_uuid[16];
+	uint8_t device_uuid[16], system_uuid[16], cache_uuid[16];
 	Pb__DiskSmart *smart;
 };
 
@@ -43,10 +43,16 @@ const char *disk_attribute(const char *dir, const char *name, char *text, size_t
 bool disk_describe(struct found_disk *d);
 /* For one of several disks with its serial number; see common/base/disk_serial.h. */
 void disk_name_by_wwid(struct found_disk *d);
+/* Sets the aliases of the messages, which correspond to @disks. */
+void disks_find_aliases(const struct found_disk *disks, size_t count, Pb__Disk **messages);
 /* users.c: mounts, holders, partitions, loop devices and open descriptors. */
 void disks_find_users(struct found_disk *disks, size_t count);
 /* contents.c: labels, signatures, the opener, exclusive claims and blankness. */
 void disk_read_contents(struct found_disk *d);
+/* For a child process that parses a disk: keeps only @fd, as standard input, and drops root. */
+bool disk_confine(int fd);
+/* wipe.c. After the steps above. */
+struct ash_error disk_wipe(const struct found_disk *d);
 /* smart.c */
 void disk_read_smart(struct found_disk *d);
 

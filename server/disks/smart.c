@@ -49,23 +49,81 @@ static const char *text_of(const json_t *object, const char *key)
 	return text ? text : "";
 }
 
-/* ATA has no standard attribute for wear. These start at 100 and fall to 0 or 1. */
-static json_int_t attribute_wear(const json_t *attributes)
+/* Vendors reuse both IDs and names, so only the pair has a meaning. */
+static const json_t *attribute(const json_t *root, json_int_t id, const char *name)
 {
-	static const char *const names[] = {"Wear_Leveling_Count", "Media_Wearout_Indicator",
-					    "Percent_Lifetime_Remain", "SSD_Life_Left"};
-	const json_t *row;
-	size_t i;
+	const json_t *table = member(root, "ata_smart_attributes", "table");
 
-	json_array_foreach(attributes, i, row)
-	{
-		json_int_t left = count_of(json_object_get(row, "value"));
+	for (size_t i = 0; i < json_array_size(table); i++) {
+		const json_t *row = json_array_get(table, i);
 
-		for (size_t k = 0; k < sizeof(names) / sizeof(names[0]); k++)
-			if (!strcmp(text_of(row, "name"), names[k]) && left >= 0 && left <= 100)
-				return 100 - left;
+		if (count_of(json_object_get(row, "id")) == id &&
+		    !strcmp(text_of(row, "name"), name))
+			return row;
+	}
+	return NULL;
+}
+
+/* These start at 100 and fall. For a disk that smartctl does not know, their names are guesses. */
+static json_int_t attribute_wear(const json_t *root)
+{
+	static const struct {
+		json_int_t id;
+		const char *name;
+	} known[] = {{177, "Wear_Leveling_Count"},
+		     {202, "Percent_Lifetime_Remain"},
+		     {231, "SSD_Life_Left"},
+		     {233, "Media_Wearout_Indicator"}};
+
+	if (json_is_false(json_object_get(root, "in_smartctl_database")))
+		return -1;
+	for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
+		json_int_t left = count_of(
+			json_object_get(attribute(root, known[i].id, known[i].name), "value"));
+
+		if (left >= 0 && left <= 100)
+			return 100 - left;
 	}
 	return -1;
+}
+
+/* The standard figure of ATA, in the device statistics. It has no value unless it is valid. */
+static json_int_t statistics_wear(const json_t *root)
+{
+	const json_t *pages = member(root, "ata_device_statistics", "pages");
+
+	for (size_t i = 0; i < json_array_size(pages); i++) {
+		const json_t *table = json_object_get(json_array_get(pages, i), "table");
+
+		for (size_t k = 0; k < json_array_size(table); k++)
+			if (!strcmp(text_of(json_array_get(table, k), "name"),
+				    "Percentage Used Endurance Indicator"))
+				return count_of(json_object_get(json_array_get(table, k), "value"));
+	}
+	return -1;
+}
+
+/* The raw value may pack several counters. Its text begins with the one that the name denotes. */
+static json_int_t raw_count(const json_t *row)
+{
+	const char *text = text_of(json_object_get(row, "raw"), "string");
+	size_t digits = strspn(text, "0123456789");
+
+	return digits && digits < 10 && (!text[digits] || text[digits] == ' ')
+		       ? strtol(text, NULL, 10)
+		       : -1;
+}
+
+static void read_sectors(const json_t *root, Pb__DiskSmart *s)
+{
+	json_int_t reallocated = raw_count(attribute(root, 5, "Reallocated_Sector_Ct"));
+	json_int_t pending = raw_count(attribute(root, 197, "Current_Pending_Sector"));
+
+	if (reallocated < 0)
+		reallocated = count_of(json_object_get(root, "scsi_grown_defect_list"));
+	s->sectors_known = reallocated >= 0 || pending >= 0;
+	s->reallocated_sectors = (uint64_t)MAX(reallocated, 0);
+	s->pending_sectors = (uint64_t)MAX(pending, 0);
 }
 
 static json_int_t wear_pct(const json_t *root)
@@ -74,11 +132,11 @@ static json_int_t wear_pct(const json_t *root)
 		count_of(member(root, "nvme_smart_health_information_log", "percentage_used"));
 
 	if (used < 0)
-		used = count_of(member(root, "endurance_used", "current_percent"));
+		used = statistics_wear(root);
 	if (used < 0)
 		used = count_of(json_object_get(root, "scsi_percentage_used_endurance_indicator"));
 	if (used < 0 && count_of(json_object_get(root, "rotation_rate")) <= 0)
-		used = attribute_wear(member(root, "ata_smart_attributes", "table"));
+		used = attribute_wear(root);
 	return MIN(used, WEAR_MAX_PCT);
 }
 
@@ -123,9 +181,13 @@ Pb__DiskSmart *disks_smart_parse(const char *json, size_t bytes)
 	} else if (json_is_false(passed)) {
 		s->health = PB__SMART_HEALTH__SMART_FAILING;
 		s->detail = server_text(failure(root));
+	} else if (strstr(said, "megaraid,N") || strstr(said, "cciss,N")) {
+		s->detail = server_text(
+			"a RAID controller hides its disks; see `smartctl --scan-open`");
 	} else {
 		s->detail = server_text(*said ? said : "the disk reports no health");
 	}
+	read_sectors(root, s);
 	s->wear_known = wear >= 0;
 	s->wear_pct = (uint32_t)MAX(wear, 0);
 	s->temperature_c = celsius > 0 && celsius < 200 ? (uint32_t)celsius : 0;
@@ -147,9 +209,9 @@ static Pb__DiskSmart *recorded(const struct found_disk *d)
 
 void disk_read_smart(struct found_disk *d)
 {
-	const char *argv[] = {"smartctl", "--json",   "--nocheck=standby",
-			      "--info",	  "--health", "--attributes",
-			      d->node,	  NULL};
+	const char *argv[] = {"smartctl",  "--json",   "--nocheck=standby",
+			      "--info",	   "--health", "--attributes",
+			      "--log=ssd", d->node,    NULL};
 	ash_auto_free char *output = NULL;
 	int status;
 

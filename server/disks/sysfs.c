@@ -128,15 +128,17 @@ static void find_transport(struct found_disk *d)
 		find_nvme_transport(d);
 }
 
-/* Prefers a name with @text. Return: whether it found one. */
+/* Prefers a name with @text. Without a serial number, the slot will do. Return: whether it found
+ * one. */
 static bool find_link(struct found_disk *d, const char *text)
 {
 	char pattern[PATH_MAX];
 	struct stat st;
 	glob_t found;
 
-	snprintf(pattern, sizeof(pattern), "%s/dev/disk/by-id/*", d->tree);
-	if (glob(pattern, 0, NULL, &found))
+	snprintf(pattern, sizeof(pattern), "%s/dev/disk/%s/*", d->tree,
+		 *d->serial ? "by-id" : "{by-id,by-path}");
+	if (glob(pattern, GLOB_BRACE, NULL, &found))
 		return false;
 	for (size_t i = 0; i < found.gl_pathc; i++) {
 		const char *link = found.gl_pathv[i];
@@ -148,6 +150,32 @@ static bool find_link(struct found_disk *d, const char *text)
 	}
 	globfree(&found);
 	return strstr(d->link, text);
+}
+
+void disks_find_aliases(const struct found_disk *disks, size_t count, Pb__Disk **messages)
+{
+	char pattern[PATH_MAX];
+	struct stat st;
+	glob_t found;
+
+	if (!count)
+		return;
+	snprintf(pattern, sizeof(pattern), "%s/dev/disk/by-{id,path}/*", disks->tree);
+	if (glob(pattern, GLOB_BRACE, NULL, &found))
+		return;
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		if (stat(found.gl_pathv[i], &st))
+			continue;
+		for (size_t k = 0; k < count; k++) {
+			Pb__Disk *m = messages[k];
+
+			if (!disk_is(&disks[k], &st) || !strcmp(m->path, found.gl_pathv[i]))
+				continue;
+			m->aliases = ash_xrealloc(m->aliases, (m->n_aliases + 1) * sizeof(char *));
+			m->aliases[m->n_aliases++] = ash_xstrdup(found.gl_pathv[i]);
+		}
+	}
+	globfree(&found);
 }
 
 /* udev's names have it without its type, as in "naa." or "eui.". */
@@ -192,7 +220,9 @@ static void check_usable(struct found_disk *d)
 
 	if (!d->local)
 		disk_refuse(d, "transport", "not a local disk: %s", d->transport);
-	if (number(d, "removable"))
+	/* A hot-swap bay sets the flag too. Unlike a card reader, it is on SATA or SAS. */
+	if (number(d, "removable") && strcmp(d->transport, "sata") != 0 &&
+	    strcmp(d->transport, "sas") != 0)
 		disk_refuse(d, "removable", "removable medium");
 	if (number(d, "ro"))
 		disk_refuse(d, "read-only", "read-only");

@@ -5,6 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/io/host/endpoint.h"
 #include "server/helper/helper.h"
 #include "server/link/settings.h"
 
@@ -36,7 +37,20 @@ static bool describe(gnutls_x509_crt_t crt, const char *name, const char *ip)
 		 gnutls_x509_crt_set_key_purpose_oid(crt, GNUTLS_KP_TLS_WWW_SERVER, 0));
 }
 
-struct ash_error helper_make_certificate(const char *name, const char *ip, const char *group)
+/* Browsers may reach the console at another address than that of the storage network. */
+static bool add_console(gnutls_x509_crt_t crt, const char *console)
+{
+	struct ash_endpoint at;
+	struct ash_error err;
+	unsigned skip = *console == '[' ? 0 : 12;
+
+	return ash_endpoint_parse_numeric(console, 443, &at, &err) ||
+	       !gnutls_x509_crt_set_subject_alt_name(crt, GNUTLS_SAN_IPADDRESS, at.ip + skip,
+						     16 - skip, GNUTLS_FSAN_APPEND);
+}
+
+struct ash_error helper_make_certificate(const char *name, const char *ip, const char *console,
+					 const char *group)
 {
 	struct ash_error err = server_make_directory(SERVER_GATEWAY_TLS_DIR, 0755);
 	gnutls_datum_t key_pem = {0}, crt_pem = {0};
@@ -51,6 +65,7 @@ struct ash_error helper_make_certificate(const char *name, const char *ip, const
 	    gnutls_x509_privkey_generate(key, GNUTLS_PK_ECDSA,
 					 GNUTLS_CURVE_TO_BITS(GNUTLS_ECC_CURVE_SECP256R1), 0) ||
 	    gnutls_x509_crt_set_key(crt, key) || !describe(crt, name, ip) ||
+	    !add_console(crt, console) ||
 	    gnutls_x509_crt_sign2(crt, crt, key, GNUTLS_DIG_SHA256, 0) ||
 	    gnutls_x509_privkey_export2(key, GNUTLS_X509_FMT_PEM, &key_pem) ||
 	    gnutls_x509_crt_export2(crt, GNUTLS_X509_FMT_PEM, &crt_pem))

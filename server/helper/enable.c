@@ -22,7 +22,7 @@ struct plan {
 	const struct helper_request *request;
 	const char *role, *variable;
 	char name[ASH_NAME_MAX + 1], ip[SERVER_HOST_TEXT], host[SERVER_HOST_TEXT], mdms[512];
-	char summary[640], unit[PATH_TEXT];
+	char summary[640], unit[PATH_TEXT], console[SERVER_CONSOLE_TEXT];
 };
 
 static struct ash_error make_plan(const struct helper_request *r, struct plan *p)
@@ -38,6 +38,10 @@ static struct ash_error make_plan(const struct helper_request *r, struct plan *p
 	    !server_is_address_list(p->mdms))
 		return ash_error_make(ASH_E_STATE, "this server has no valid name and address; run "
 						   "`ashlar init` or `ashlar join TOKEN` on it");
+	if (!server_setting_copy("agent", SERVER_CONSOLE_VARIABLE, p->console,
+				 sizeof(p->console)) ||
+	    !server_is_address_list(p->console))
+		snprintf(p->console, sizeof(p->console), "%s:443", p->host);
 	snprintf(p->summary, sizeof(p->summary), "%s/%s/%s",
 		 r->tie_breaker ? "tie-breaker" : p->role, p->ip,
 		 r->role == ASH_AGENT_ROLE(MDM) ? "" : p->mdms);
@@ -106,9 +110,9 @@ static struct ash_error write_settings(const struct plan *p)
 	else
 		snprintf(
 			lines, sizeof(lines),
-			"%sASHLAR_MDM=%s%s\n%s=\"--listen %s:443 --tls-cert %s --tls-key %s/key.pem\"\n",
-			marker, p->mdms, strcmp(p->mdms, own + 1) ? own : "", p->variable, p->host,
-			SERVER_GATEWAY_CERTIFICATE, SERVER_GATEWAY_TLS_DIR);
+			"%sASHLAR_MDM=%s%s\n%s=\"--listen %s --tls-cert %s --tls-key %s/key.pem\"\n",
+			marker, p->mdms, strcmp(p->mdms, own + 1) ? own : "", p->variable,
+			p->console, SERVER_GATEWAY_CERTIFICATE, SERVER_GATEWAY_TLS_DIR);
 	return server_settings_append(p->role, lines);
 }
 
@@ -125,7 +129,7 @@ static struct ash_error prepare_account(const struct plan *p)
 	if (!ash_failed(&err))
 		err = server_give(path, server_account(role), server_account(role), 0750);
 	if (!ash_failed(&err) && role == ASH_AGENT_ROLE(GATEWAY))
-		err = helper_make_certificate(p->name, p->ip, server_account(role));
+		err = helper_make_certificate(p->name, p->ip, p->console, server_account(role));
 	return ash_failed(&err) ? err
 				: SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "daemon-reload");
 }

@@ -16,7 +16,8 @@ struct ash_error helper_restart(Pb__AgentRole role, const char *instance);
 struct ash_error helper_enable(const struct helper_request *r, bool from_root);
 
 /* certificate.c: creates the gateway's key and self-signed certificate, unless they exist. */
-struct ash_error helper_make_certificate(const char *name, const char *ip, const char *group);
+struct ash_error helper_make_certificate(const char *name, const char *ip, const char *console,
+					 const char *group);
 
 /* install.c */
 void helper_describe_release(Pb__Inventory *inventory);

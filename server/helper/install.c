@@ -164,14 +164,19 @@ static struct ash_error receive_package(int fd, const struct manifest *m, const 
 	return ash_error_ok();
 }
 
-static struct ash_error run_dpkg(const char *path)
+static struct ash_error run_when_unlocked(const char *format, const char *path)
 {
-	for (unsigned waited_s = 0;; waited_s += LOCK_PAUSE_S) {
-		struct ash_error err = SERVER_RUN(0, "dpkg", "--force-confold",
-						  "--refuse-downgrade", "--install", path);
+	const char *const dpkg[] = {
+		"dpkg", "--force-confold", "--refuse-downgrade", "--install", path, NULL};
+	const char *const rpm[] = {"rpm", "--upgrade", "--replacepkgs", path, NULL};
+	bool deb = !strcmp(format, "deb");
 
-		/* Unlike rpm, it does not wait for another package manager. */
-		if (!ash_failed(&err) || !strstr(err.message, " lock file") ||
+	for (unsigned waited_s = 0;; waited_s += LOCK_PAUSE_S) {
+		struct ash_error err = server_run_checked(deb ? dpkg : rpm, 0);
+
+		/* Without a terminal, neither waits for another package manager. */
+		if (!ash_failed(&err) ||
+		    !strstr(err.message, deb ? " lock file" : "transaction lock") ||
 		    waited_s >= LOCK_WAIT_S)
 			return err;
 		nanosleep(&(struct timespec){.tv_sec = LOCK_PAUSE_S}, NULL);
@@ -185,10 +190,7 @@ static struct ash_error run_manager(const char *format, const char *path, const 
 
 	if (ash_failed(&err))
 		return err;
-	if (!strcmp(format, "deb"))
-		err = run_dpkg(path);
-	else
-		err = SERVER_RUN(0, "rpm", "--upgrade", "--replacepkgs", path);
+	err = run_when_unlocked(format, path);
 	if (!ash_failed(&err))
 		unlink(UNFINISHED_FILE);
 	return err;

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #include "common/base/clean.h"
 #include "common/base/log.h"
@@ -57,11 +58,11 @@ static struct ash_error read_request(int fd, struct helper_request *ret_request)
 	return ash_error_make(ASH_E_INVALID, "the request is incomplete or too long");
 }
 
-static struct ash_error find_disks(bool contents, Pb__Inventory *inventory)
+static struct ash_error find_source(bool contents, struct disks_source *source)
 {
-	struct disks_source source = {"", DISK_TIMEOUT_MS, contents};
 	struct stat st;
 
+	*source = (struct disks_source){"", DISK_TIMEOUT_MS, contents};
 	if (!lstat(TEST_INVENTORY, &st)) {
 		if (!server_is_roots_alone("/etc/ashlar") || !server_is_roots_alone(TEST_INVENTORY))
 			return ash_error_make(
@@ -69,10 +70,55 @@ static struct ash_error find_disks(bool contents, Pb__Inventory *inventory)
 				"%s and its parent must be directories that only root "
 				"can write to",
 				TEST_INVENTORY);
-		source.tree = TEST_INVENTORY;
+		source->tree = TEST_INVENTORY;
 	}
-	disks_discover(&source, inventory);
 	return ash_error_ok();
+}
+
+static struct ash_error find_disks(bool contents, Pb__Inventory *inventory)
+{
+	struct disks_source source;
+	struct ash_error err = find_source(contents, &source);
+
+	if (!ash_failed(&err))
+		disks_discover(&source, inventory);
+	return err;
+}
+
+static struct ash_error locate(const char *path, ProtobufCBinaryData *ret_name)
+{
+	struct disks_source source;
+	struct ash_error err = find_source(false, &source);
+	char *name = ash_failed(&err) ? NULL : disks_locate(&source, path);
+
+	*ret_name = (ProtobufCBinaryData){name ? strlen(name) : 0, (uint8_t *)name};
+	return err;
+}
+
+static struct ash_error wipe(uint64_t tag)
+{
+	struct disks_source source;
+	struct ash_error err = find_source(true, &source);
+
+	if (!ash_failed(&err))
+		err = disks_wipe(&source, tag);
+	/* udev now probes the disk, and the next inspection would take it for a user. */
+	if (!ash_failed(&err) && !*source.tree)
+		SERVER_RUN(DISK_TIMEOUT_MS, "udevadm", "settle");
+	return err;
+}
+
+static void describe_machine(Pb__Inventory *inventory)
+{
+	struct statvfs fs;
+
+	inventory->cpus = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
+	inventory->memory_bytes =
+		(uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+	if (statvfs(SERVER_STATE_ROOT "/mdm", &fs) && statvfs(SERVER_STATE_ROOT, &fs))
+		return;
+	inventory->state_bytes = (uint64_t)fs.f_blocks * fs.f_frsize;
+	inventory->state_free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
 }
 
 static struct ash_error inspect(enum helper_part part, ProtobufCBinaryData *ret_data)
@@ -82,6 +128,7 @@ static struct ash_error inspect(enum helper_part part, ProtobufCBinaryData *ret_
 
 	pb__inventory__init(inventory);
 	helper_describe_release(inventory);
+	describe_machine(inventory);
 	if (!access("/run/systemd/system", F_OK))
 		err = helper_list_services(inventory);
 	if (!ash_failed(&err) && part != HELPER_SERVICES)
@@ -123,7 +170,8 @@ static struct ash_error serve(int fd, const struct helper_request *r, bool from_
 	static const char *const locks[] = {
 		[HELPER_INSPECT] = "inspect", [HELPER_BUNDLE] = "bundle",
 		[HELPER_ENABLE] = "change",   [HELPER_RESTART] = "change",
-		[HELPER_INSTALL] = "change",
+		[HELPER_INSTALL] = "change",  [HELPER_LOCATE] = "locate",
+		[HELPER_WIPE] = "inspect",
 	};
 	const struct ash_state_dir dir = {.path = RUN_DIR, .flag = "/run"};
 	struct ash_error err = server_make_directory(RUN_DIR, 0700);
@@ -142,6 +190,10 @@ static struct ash_error serve(int fd, const struct helper_request *r, bool from_
 		return helper_enable(r, from_root);
 	case HELPER_RESTART:
 		return helper_restart(r->role, r->instance);
+	case HELPER_LOCATE:
+		return locate(r->path, ret_data);
+	case HELPER_WIPE:
+		return wipe(r->disk_tag);
 	case HELPER_INSTALL:
 		return helper_install(fd, r->manifest_bytes);
 	}

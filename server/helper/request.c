@@ -45,6 +45,17 @@ static bool parse_restart(char **word, size_t count, struct helper_request *r)
 	return r->role != ASH_AGENT_ROLE(NONE);
 }
 
+static bool parse_locate(char **word, size_t count, struct helper_request *r)
+{
+	return count == 2 && !ash_hex_parse(word[1], (uint8_t *)r->path, strlen(word[1]) / 2) &&
+	       *r->path == '/';
+}
+
+static bool parse_wipe(char **word, size_t count, struct helper_request *r)
+{
+	return count == 2 && !ash_u64_parse(word[1], 0, UINT64_MAX, &r->disk_tag);
+}
+
 static bool parse_install(char **word, size_t count, struct helper_request *r)
 {
 	uint64_t bytes;
@@ -66,6 +77,8 @@ struct ash_error helper_request_parse(const char *line, size_t bytes,
 		[HELPER_BUNDLE] = {"bundle", parse_bundle},
 		[HELPER_ENABLE] = {"enable", parse_enable},
 		[HELPER_RESTART] = {"restart", parse_restart},
+		[HELPER_LOCATE] = {"locate", parse_locate},
+		[HELPER_WIPE] = {"wipe", parse_wipe},
 		[HELPER_INSTALL] = {"install", parse_install},
 	};
 	char copy[HELPER_LINE_MAX_BYTES + 1] = "", *word[WORDS_MAX], *rest = copy;

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The requests of ashlar-helper. Their sender is not trusted. None has a path, a flag, a command or
- * a unit name:
+ * The requests of ashlar-helper. Their sender is not trusted. None has a flag, a command or a
+ * unit name, and the one path is never opened:
  *
  *   inspect services|health|disks
  *   bundle
  *   enable sds|mdm|tie-breaker|gateway [TOKEN]
  *   restart ROLE INSTANCE
+ *   locate PATH                  in hexadecimal
+ *   wipe TAG
  *   install MANIFEST_BYTES       followed by the manifest, its signature and the package
  */
 #ifndef ASHLAR_SERVER_HELPER_REQUEST_H
@@ -18,7 +20,15 @@
 #define HELPER_LINE_MAX_BYTES 1024
 #define HELPER_INSTANCE_DIGITS 32
 
-enum helper_verb { HELPER_INSPECT, HELPER_BUNDLE, HELPER_ENABLE, HELPER_RESTART, HELPER_INSTALL };
+enum helper_verb {
+	HELPER_INSPECT,
+	HELPER_BUNDLE,
+	HELPER_ENABLE,
+	HELPER_RESTART,
+	HELPER_LOCATE,
+	HELPER_WIPE,
+	HELPER_INSTALL
+};
 
 /* Each part includes those before it. Only the last one reads the disks. */
 enum helper_part { HELPER_SERVICES, HELPER_HEALTH, HELPER_DISKS };
@@ -35,6 +45,8 @@ struct helper_request {
 	struct ash_token token;
 	char instance[HELPER_INSTANCE_DIGITS + 1];
 	size_t manifest_bytes;
+	char path[HELPER_LINE_MAX_BYTES / 2];
+	uint64_t disk_tag;
 };
 
 /* @line: any @bytes, without the line feed. Return: ok or ASH_E_INVALID. */

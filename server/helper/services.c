@@ -46,9 +46,10 @@ static bool runs_replaced_program(const char *pid)
 static struct ash_error describe(Pb__AgentRole role, Pb__AgentService **ret_service)
 {
 	char unit[UNIT_TEXT], value[VALUE_TEXT], instance[VALUE_TEXT];
-	const char *argv[] = {"systemctl", "show",
-			      "--property=LoadState,ActiveState,UnitFileState,InvocationID,MainPID",
-			      unit_of(role, unit), NULL};
+	const char *argv[] = {
+		"systemctl", "show",
+		"--property=LoadState,ActiveState,UnitFileState,InvocationID,MainPID,Result",
+		unit_of(role, unit), NULL};
 	Pb__AgentService s = PB__AGENT_SERVICE__INIT;
 	ash_auto_free char *lines = NULL;
 
@@ -63,6 +64,8 @@ static struct ash_error describe(Pb__AgentRole role, Pb__AgentService **ret_serv
 	s.instance = (char *)property(lines, "InvocationID", instance);
 	s.outdated = runs_replaced_program(property(lines, "MainPID", value));
 	*ret_service = ash_pb_clone(&s);
+	if (s.enabled && !s.running && strcmp(property(lines, "Result", value), "success") != 0)
+		(*ret_service)->failure = server_unit_failure(unit);
 	return ash_error_ok();
 }
 

@@ -16,6 +16,7 @@
 #include "common/base/clean.h"
 
 #define OUTPUT_MAX_BYTES (1U << 20)
+#define JOURNAL_MS 5000
 #define QUOTED_BYTES 300
 #define TEXT_MAX_BYTES 255
 
@@ -99,14 +100,31 @@ struct ash_error server_run_checked(const char *const *argv, unsigned timeout_ms
 			      output + (length > QUOTED_BYTES ? length - QUOTED_BYTES : 0));
 }
 
+/* Only the program's own lines, since systemd's say no more than that it has exited. */
+char *server_unit_failure(const char *unit)
+{
+	char match[96], *end;
+	const char *argv[] = {"journalctl",	"--quiet",   "--boot", "--output=cat",
+			      "--priority=err", "--lines=1", match,    NULL};
+	ash_auto_free char *output = NULL;
+
+	snprintf(match, sizeof(match), "_SYSTEMD_UNIT=%s", unit);
+	SERVER_RUN(JOURNAL_MS, "journalctl", "--sync");
+	end = server_run(argv, JOURNAL_MS, &output) ? output : strchrnul(output, '\n');
+	*end = '\0';
+	return server_text(output);
+}
+
 struct ash_error server_enable_unit(const char *unit)
 {
 	struct ash_error err = SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "enable", unit);
+	ash_auto_free char *why = NULL;
 
 	if (ash_failed(&err) || !SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "start", unit).code)
 		return err;
-	return ash_error_make(ASH_E_STATE, "%s does not start; see `journalctl --unit %s`", unit,
-			      unit);
+	why = server_unit_failure(unit);
+	return ash_error_make(ASH_E_STATE, "%s does not start%s%s; see `journalctl --unit %s`",
+			      unit, *why ? ": " : "", why, unit);
 }
 
 char *server_text(const char *text)

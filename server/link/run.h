@@ -19,6 +19,8 @@ struct ash_error server_run_checked(const char *const *argv, unsigned timeout_ms
 #define SERVER_RUN(timeout_ms, ...)                                                                \
 	server_run_checked((const char *const[]){__VA_ARGS__, NULL}, timeout_ms)
 
+/* The last error that the unit's program has logged since the boot, or "". The caller frees it. */
+char *server_unit_failure(const char *unit);
 /* Enables and starts a unit. */
 struct ash_error server_enable_unit(const char *unit);
 

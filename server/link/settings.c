@@ -31,11 +31,18 @@ static const char *settings_path(const char *program, char path[PATH_MAX])
 	return path;
 }
 
+static const char *generated_path(const char *program, char path[PATH_MAX])
+{
+	snprintf(path, PATH_MAX, "%s/ashlar-%s.generated", ASHLAR_ENV_DIR, program);
+	return path;
+}
+
 char *server_setting(const char *program, const char *variable)
 {
 	char path[PATH_MAX];
 
-	return ash_env_file_get(settings_path(program, path), variable);
+	return ash_env_file_get(settings_path(program, path), variable)
+		       ?: ash_env_file_get(generated_path(program, path), variable);
 }
 
 bool server_setting_copy(const char *program, const char *variable, char *ret_value, size_t room)
@@ -45,14 +52,29 @@ bool server_setting_copy(const char *program, const char *variable, char *ret_va
 	return value && (size_t)snprintf(ret_value, room, "%s", value) < room;
 }
 
-bool server_settings_have(const char *program, const char *text)
+static bool file_has(const char *path, const char *text)
 {
 	ash_auto_free uint8_t *data = NULL;
-	char path[PATH_MAX];
 	size_t bytes;
 
-	return !ash_file_read(settings_path(program, path), SETTINGS_MAX_BYTES, &data, &bytes) &&
+	return !ash_file_read(path, SETTINGS_MAX_BYTES, &data, &bytes) &&
 	       memmem(data, bytes, text, strlen(text));
+}
+
+bool server_settings_have(const char *program, const char *text)
+{
+	char path[PATH_MAX];
+
+	return file_has(settings_path(program, path), text) ||
+	       file_has(generated_path(program, path), text);
+}
+
+/* New lines go where the packaged file cannot override them. */
+static const char *path_to_extend(const char *program, char path[PATH_MAX])
+{
+	ash_auto_free char *mdms = ash_env_file_get(settings_path(program, path), "ASHLAR_MDM");
+
+	return mdms || file_has(path, "# Written by ") ? path : generated_path(program, path);
 }
 
 struct ash_error server_settings_append(const char *program, const char *lines)
@@ -62,7 +84,7 @@ struct ash_error server_settings_append(const char *program, const char *lines)
 	struct stat st = {.st_mode = 0644};
 	char path[PATH_MAX];
 	size_t bytes = 0;
-	int rv = ash_file_read(settings_path(program, path), SETTINGS_MAX_BYTES, &old, &bytes);
+	int rv = ash_file_read(path_to_extend(program, path), SETTINGS_MAX_BYTES, &old, &bytes);
 
 	if (rv && rv != -ENOENT)
 		return failure("read", path, -rv);
@@ -71,6 +93,48 @@ struct ash_error server_settings_append(const char *program, const char *lines)
 	if (asprintf(&text, "%.*s%s%s", (int)bytes, old ? (char *)old : "",
 		     old && bytes && old[bytes - 1] != '\n' ? "\n" : "", lines) < 0)
 		return failure("write", path, ENOMEM);
+	return server_write_file(path, text, "root", st.st_mode & 0644);
+}
+
+static bool is_of_cluster(const char *line)
+{
+	static const char *const starts[] = {"# Written by ",	    "# `ashlar init` has",
+					     "ASHLAR_MDM=",	    "ASHLAR_SERVER_",
+					     "ASHLAR_HELPER_PLAN=", "ASHLAR_SDS_FLAGS=",
+					     "ASHLAR_MDM_FLAGS=",   "ASHLAR_GATEWAY_FLAGS="};
+
+	for (size_t i = 0; i < sizeof(starts) / sizeof(starts[0]); i++)
+		if (!strncmp(line + strspn(line, " \t"), starts[i], strlen(starts[i])))
+			return true;
+	return false;
+}
+
+struct ash_error server_settings_reset(const char *program)
+{
+	ash_auto_free uint8_t *old = NULL;
+	ash_auto_free char *text = NULL;
+	char path[PATH_MAX];
+	struct stat st;
+	size_t bytes;
+	int rv;
+
+	if (unlink(generated_path(program, path)) && errno != ENOENT)
+		return failure("delete", path, errno);
+	if (stat(settings_path(program, path), &st))
+		return ash_error_ok();
+	rv = ash_file_read(path, SETTINGS_MAX_BYTES, &old, &bytes);
+	if (rv || !bytes)
+		return rv ? failure("read", path, -rv) : ash_error_ok();
+	text = memcpy(ash_xcalloc(1, bytes + 1), old, bytes);
+	for (char *line = text; *line;) {
+		char *next = strchrnul(line, '\n');
+
+		next += *next != '\0';
+		if (is_of_cluster(line))
+			memmove(line, next, strlen(next) + 1);
+		else
+			line = next;
+	}
 	return server_write_file(path, text, "root", st.st_mode & 0644);
 }
 

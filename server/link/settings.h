@@ -8,10 +8,17 @@
 #include "common/tls/credentials.h"
 
 #define SERVER_HOST_TEXT 48
+#define SERVER_CONSOLE_TEXT (SERVER_HOST_TEXT + 8)
 /* In the agent's settings. */
 #define SERVER_COMMAND_MARKER "# Written by `ashlar %s`.\n"
 #define SERVER_ADOPTED_MARKER "# Written by `ashlar join --adopt`.\n"
+#define SERVER_CONSOLE_VARIABLE "ASHLAR_SERVER_CONSOLE" /* IP:PORT for a gateway */
 #define SERVER_CA_VARIABLE "ASHLAR_SERVER_CA" /* the fingerprint in the token of `ashlar join` */
+
+/*
+ * A program's settings are in ashlar-PROGRAM.generated, which no package owns, and in the packaged
+ * ashlar-PROGRAM, which overrides that. Release 0.5.0 appended to the latter.
+ */
 
 /* The value of @variable in the settings of ashlar-@program, or NULL. The caller frees it. */
 char *server_setting(const char *program, const char *variable);
@@ -21,6 +28,8 @@ bool server_setting_copy(const char *program, const char *variable, char *ret_va
 bool server_settings_have(const char *program, const char *text);
 /* Appends @lines to those settings, atomically. */
 struct ash_error server_settings_append(const char *program, const char *lines);
+/* Deletes the generated settings, and takes identity, addresses and flags out of the others. */
+struct ash_error server_settings_reset(const char *program);
 
 /* For a role that can be assigned: the variable that has its daemon's flags. */
 const char *server_flags_variable(Pb__AgentRole role);

@@ -211,7 +211,7 @@ def test_five_commands_and_a_new_release(site: Site, tmp_path: pathlib.Path) -> 
     assert all({"sds", "mdm", "agent"} <= set(row["needs_restart"]) for row in rows)
     assert "is older" in refusal(first, "server install /srv/1")
     assert [host.run(PIDS) for host in hosts] == before
-    assert all("--name" in host.run("cat /etc/default/ashlar-sds") for host in hosts)
+    assert all("--name" in host.run("cat /etc/default/ashlar-sds.generated") for host in hosts)
     for role in ("gateway", "agent"):
         check_restart(first, second, role)
 
@@ -233,7 +233,7 @@ def test_five_commands_and_a_new_release(site: Site, tmp_path: pathlib.Path) -> 
     # Its settings name only the first server, because it joined before the quorum grew.
     token = ashlar(second, "token create --kind server")["token"]
     assert ashlar(third, f"join {token}")["fingerprint"] == printed[1]
-    assert "10.0.0.2" in third.run("grep ^ASHLAR_MDM /etc/default/ashlar-agent | tail -1")
+    assert "10.0.0.2" in third.run("grep ^ASHLAR_MDM /etc/default/ashlar-agent.generated | tail -1")
     foreign = token.replace(token.split(".")[2], "a" * 64)
     assert "is of another cluster" in refusal(third, f"join {foreign}")
 

@@ -203,7 +203,7 @@ def test_a_reinstalled_server_keeps_its_disk(site: Site) -> None:
         ashlar(first, "server forget host3")
         token = ashlar(first, "token create --kind server")["token"]
         accept = f"server accept --fingerprint {ashlar(third, f'join {token}')['fingerprint']}"
-        assert "run `ashlar sds reinstall host3`" in refusal(first, accept)
+        assert "run `ashlar server accept host3 --reinstalled`" in refusal(first, accept)
         ashlar(first, "sds reinstall host3")
         ashlar(first, accept)
         old, = [row["name"] for row in ashlar(first, "server list")["servers"] if row["name"].startswith("host3-")]

@@ -13,6 +13,7 @@ function(deploy_test name seconds)
 endfunction()
 
 deploy_test(test_package_lists 120)
+deploy_test(test_packaged_settings 60)
 if(TARGET ashlar_program_cli)
   deploy_test(test_completion 600)
   deploy_test(test_install 600)

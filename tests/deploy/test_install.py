@@ -103,8 +103,9 @@ class Files(unittest.TestCase):
             self.assertEqual(os.listdir(root.dir), ["opt"])
             unit = root.read("opt/ashlar/lib/systemd/system/ashlar-sds.service")
             settings = re.findall(r"^EnvironmentFile=-(\S+)", unit, re.M)
-            self.assertEqual(settings, ["/opt/ashlar/etc/default/ashlar-sds", "/etc/default/ashlar-sds"])
-            self.assertTrue(os.path.isfile(root.path(settings[0])))
+            places = ["/opt/ashlar/etc/default/ashlar-sds", "/etc/default/ashlar-sds"]
+            self.assertEqual(settings, [f"{place}.generated" for place in places] + places)
+            self.assertTrue(os.path.isfile(root.path(places[0])))
 
     def test_a_directory_has_one_owner(self):
         """systemd gives it to the unit's user at each start, also while another unit that shares it runs."""

@@ -13,7 +13,7 @@ from lib.cluster import DevCluster
 
 POLL, JOIN, CLAIM, TOKEN, RELAY = range(5)
 SDS, MDM, GATEWAY = 1, 2, 3
-INSPECT, ENABLE, RESTART, STAGE, INSTALL, BUNDLE, FETCH = range(7)
+INSPECT, ENABLE, RESTART, STAGE, INSTALL, BUNDLE, FETCH, WIPE = range(8)
 SDS_KIND, SERVER_KIND = 2, 9
 
 
@@ -62,6 +62,7 @@ class Server:
 class StandIn(Server):
     """Adopts a server of a dev cluster, which has no systemd for the real agent. `restart(node)` runs in its thread.
 
+    It reports `inventory` beside its services.
     It does not renew its credentials, so a CA rotation waits for close().
     """
 
@@ -70,6 +71,7 @@ class StandIn(Server):
         self.nodes = {f"ROLE_{node['kind'].upper()}": daemon for daemon, node in cluster.data()["nodes"].items()
                       if node["machine"] == name}
         self.restart, self.restarts, self.stop = restart, dict.fromkeys(self.nodes, 0), threading.Event()
+        self.inventory: dict[str, Any] = {}
         sds = f"{cluster.dir}/{self.nodes['ROLE_SDS']}/state/credentials"
         assert not Connection(cluster, sds).call(agent={"op": CLAIM, "key": self.key}).error.code
         self.accept()
@@ -87,7 +89,7 @@ class StandIn(Server):
             services = [{"role": role, "running": True, "instance": str(count)}
                         for role, count in self.restarts.items()]
             try:
-                reply = self.ask(op=POLL, inventory={"services": services}, result=result)
+                reply = self.ask(op=POLL, inventory={"services": services, **self.inventory}, result=result)
             except (OSError, LookupError, AssertionError, AttributeError):  # the leader is changing
                 reply = None
             if not reply or reply.error.code:

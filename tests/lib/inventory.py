@@ -40,13 +40,15 @@ class Inventory:
         image.chmod(0o666)
         os.truncate(image, size)
         (self.tree / "dev" / name).symlink_to(f"{IMAGES}/{name}")
-        (self.tree / f"dev/disk/by-id/test-{name}_{serial}").symlink_to(f"../../{name}")
+        link = self.tree / "dev/disk" / (f"by-id/test-{name}_{serial}" if serial else f"by-path/test-{name}_slot")
+        link.parent.mkdir(exist_ok=True)
+        link.symlink_to(f"../../{name}")
         return image
 
     def remove(self, name: str) -> None:
         shutil.rmtree(self.tree / "sys/block" / os.readlink(self.tree / "sys/block" / name))
         for path in (self.tree / "sys/block" / name, self.tree / "dev" / name, self.root / IMAGES[1:] / name,
-                     *self.tree.glob(f"dev/disk/by-id/test-{name}_*")):
+                     *self.tree.glob(f"dev/disk/by-*/test-{name}_*")):
             path.unlink()
 
     def set_health(self, name: str, output: dict[str, Any]) -> None:

@@ -54,7 +54,7 @@ ROOMS = [
     ("sdt/", ["sdc/core/", "sdc/export/", "sdc/lib/", "proto/"] + COMMON),
     ("sdc-kmod/", ["proto/wire/", "proto/uapi/", "common/shared/"]),
     ("server/", ["sds/core/store/store.h", "sds/core/store/store_format.h", "sds/core/cache/cache_format.h",
-                 "proto/"] + COMMON),
+                 "sds/shell/erase.h", "proto/"] + COMMON),
     ("simulate/", ["mdm/core/", "sds/core/base/pace.h"] + CORE),
     ("cli/", ["proto/", "server/link/", "sdc/lib/ashlar.h", "sdc/export/options.h", "sdc/load/load.h",
               "sdc/transfer/transfer.h", "sdc/transfer/stream_fd.h", "sdc/transfer/signature.h",

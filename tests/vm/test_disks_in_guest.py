@@ -70,3 +70,15 @@ def test_discovery(tmp_path: pathlib.Path) -> None:
     assert [written[disks[serial].name] for serial in ("nvme", "sata", "scsi", "virtio", "open")] == ["0"] * 5
     assert [disks[serial].smart.health for serial in ("nvme", "sata", "failing", "virtio")] == [1, 1, 2, 0]
     assert disks["nvme"].smart.wear_known and disks["failing"].smart.detail == "reliability is degraded"
+
+
+class AnonymousGuest(guest.Guest):
+    def argv(self, initrd: str, disk_files: list[str]) -> list[str]:
+        return [word.split(",serial=vm")[0] for word in super().argv(initrd, disk_files)]
+
+
+@pytest.mark.full
+def test_disks_without_serial_numbers(tmp_path: pathlib.Path) -> None:
+    vm = AnonymousGuest(str(tmp_path), cpus=1, disks=[256 << 20] * 5, counted=True)
+    script = pathlib.Path(__file__).parent / "inside/anonymous_disks.py"
+    assert vm.run(["python3", "-B", str(script)], 1200) == 0 and not console.findings(vm.console())

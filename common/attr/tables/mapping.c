@@ -8,7 +8,7 @@
 static const struct ash_attr sdc[] = {
 	{"name", ASH_ATTR_NAME, "Unique among the clients", .flags = ASH_ATTR_REQUIRED,
 	 .option = "name", .stored = "name", .input = "sdc_add.name", .patch = "rename.name"},
-	{"guid", ASH_ATTR_UUID, "The GUID that the client prints at startup",
+	{"guid", ASH_ATTR_UUID, "Any new UUID, which the client gets as ASHLAR_SDC_GUID",
 	 .flags = ASH_ATTR_REQUIRED | ASH_ATTR_FILTER,
 	 .option = "guid", .stored = "guid", .input = "sdc_add.guid", .label = "GUID"},
 	{"address", ASH_ATTR_TEXT, "Free-form location, for display only", .flags = ASH_ATTR_NULLABLE,

@@ -3,6 +3,7 @@
 #include "common/map/replicas.h"
 #include "common/map/scrub.h"
 #include "common/map/sealing.h"
+#include "common/map/window.h"
 
 #define KIB 1024
 #define RATE_MAX (UINT32_MAX * 1024ull)
@@ -203,6 +204,18 @@ static const struct ash_attr attrs[] = {
 	 .stored = "scrub.bw_kib_per_s", .patch = "scrub.bw_kib_per_s", .label = "Scrub bandwidth"},
 	{"scrub_paused", ASH_ATTR_BOOL, "Pause the scrub", ASH_DEFAULT(false),
 	 .stored = "scrub.paused", .patch = "!scrub.pause", .label = "Scrub paused"},
+	{"scrub_window", ASH_ATTR_TEXT, "When to scrub, such as \"mon-fri 22:00-06:00, sat-sun\"; without one, always",
+	 .flags = ASH_ATTR_NULLABLE, .max = ASH_WINDOW_MAX_BYTES, .feature = ASH_GATE_UPKEEP,
+	 .option = "scrub-window", .stored = "windows.scrub", .patch = "pool_set.windows.scrub",
+	 .label = "Scrub window"},
+	{"seal_window", ASH_ATTR_TEXT, "When to seal and move cold data, such as 22:00-06:00; without one, always",
+	 .flags = ASH_ATTR_NULLABLE, .max = ASH_WINDOW_MAX_BYTES, .feature = ASH_GATE_UPKEEP,
+	 .option = "seal-window", .stored = "windows.seal", .patch = "pool_set.windows.seal",
+	 .label = "Sealing window"},
+	{"window_zone", ASH_ATTR_TEXT, "Time zone of the windows, such as Europe/Berlin; without one, UTC",
+	 .flags = ASH_ATTR_NULLABLE, .max = 63, .feature = ASH_GATE_UPKEEP,
+	 .option = "window-zone", .stored = "windows.zone", .patch = "pool_set.windows.zone",
+	 .label = "Time zone of windows"},
 	{"alert_high_percent", ASH_ATTR_NUMBER, "Usage that raises a warning",
 	 ASH_UNIT_PERCENT, .min = 1, .max = 98, .feature = ASH_GATE_SETTINGS,
 	 .option = "high", .patch = "thresholds.high_pct", .label = "Warning at"},

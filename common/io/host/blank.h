@@ -13,5 +13,7 @@
  * Return: 0 if all of that is blank; -EEXIST; or -errno of a read.
  */
 int ash_blank_check(int fd, uint64_t *ret_offset);
+/* Durably zeroes what that reads, and the first @head_bytes. Return: 0 or -errno. */
+int ash_blank_make(int fd, uint64_t head_bytes);
 
 #endif

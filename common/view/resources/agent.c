@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Server agents, and the disks that they report. */
 #include "common/map/agent_roles.h"
+#include "common/map/disks.h"
 #include "common/view/views.h"
 
 /* ---------------------------------------------------------------- agents */
@@ -81,6 +82,14 @@ static json_t *highest_wear(const struct ash_subject *s)
 	return worst ? ash_json_number(worst->wear_pct) : json_null();
 }
 
+static json_t *sds_name(const struct ash_subject *s)
+{
+	const Pb__AgentDaemon *sds =
+		ash_agent_daemon(((const Pb__AgentStatus *)s->stored)->agent, ASH_AGENT_ROLE(SDS));
+
+	return ash_json_nonempty(sds ? sds->name : "");
+}
+
 ASH_GET_TEXT(state, Pb__AgentStatus, state_of(o));
 ASH_GET(setting_up, Pb__AgentStatus, json_boolean(is_setting_up(o->agent)));
 ASH_GET(installed, Pb__AgentStatus, ash_json_nonempty(o->inventory ? o->inventory->version : ""));
@@ -88,6 +97,11 @@ ASH_GET(format, Pb__AgentStatus,
 	ash_json_nonempty(o->inventory ? o->inventory->package_format : ""));
 ASH_GET(problem, Pb__AgentStatus,
 	ash_json_nonempty(*o->problem || !o->inventory ? o->problem : o->inventory->error));
+ASH_GET(cpus, Pb__AgentStatus, ash_json_nonzero(o->inventory ? o->inventory->cpus : 0));
+ASH_GET(memory, Pb__AgentStatus, ash_json_nonzero(o->inventory ? o->inventory->memory_bytes : 0));
+ASH_WHEN(knows_space, Pb__AgentStatus, o->inventory && o->inventory->state_bytes);
+ASH_GET_NUMBER(space, Pb__AgentStatus, o->inventory->state_bytes);
+ASH_GET_NUMBER(free_space, Pb__AgentStatus, o->inventory->state_free_bytes);
 ASH_GET_NUMBER(connected, Pb__AgentStatus, o->connected);
 ASH_GET(failing, Pb__AgentStatus,
 	o->inventory ? ash_json_number(count_failing(o->inventory)) : json_null());
@@ -114,6 +128,14 @@ static const struct ash_attr agent[] = {
 	 .stored = "version"},
 	{"needs_restart", ASH_ATTR_TEXT, "Daemons that run a program which has been replaced",
 	 .flags = ASH_ATTR_LIST, .get = needs_restart},
+	{"sds_name", ASH_ATTR_TEXT, "Of its SDS", .flags = ASH_ATTR_NULLABLE, .get = sds_name},
+	{"cpus", ASH_ATTR_NUMBER, "Logical processors", .flags = ASH_ATTR_NULLABLE, .get = cpus},
+	{"memory_bytes", ASH_ATTR_NUMBER, "Its memory", ASH_UNIT_BYTES, ASH_ATTR_NULLABLE, .get = memory},
+	{"system_disk_bytes", ASH_ATTR_NUMBER, "Size of the file system with the daemons' state",
+	 ASH_UNIT_BYTES, ASH_ATTR_NULLABLE, .when = knows_space, .get = space},
+	{"system_disk_free_bytes", ASH_ATTR_NUMBER, "Free space there", ASH_UNIT_BYTES, ASH_ATTR_NULLABLE,
+	 .when = knows_space, .get = free_space,
+	 ASH_GAUGE("system_disk_free_bytes", "Free space for the daemons' state")},
 	{ASH_GAUGE_ONLY("connected", "1 while the server's agent is connected"), .get = connected},
 	{ASH_GAUGE_ONLY("failing_disks", "Disks of the server that predict their failure"), .get = failing},
 	{ASH_GAUGE_ONLY("disk_wear_percent", "Of the server's most worn disk"), .get = highest_wear},
@@ -176,10 +198,45 @@ static json_t *use(const struct ash_subject *s)
 {
 	const Pb__Device *device = device_of(s);
 	const Pb__Disk *disk = disk_of(s->stored);
+	const char *also =
+		disk->excluded && strcmp(disk->reason, "excluded") != 0 ? "; excluded" : "";
 
 	if (device)
-		return json_sprintf("device %s", device->name);
-	return ash_json_text(*disk->reason ? disk->detail : "free");
+		return json_sprintf("device %s%s", device->name, also);
+	if (ash_disk_lacks_only_serial(disk))
+		return json_sprintf("blank, but %s", disk->detail);
+	return json_sprintf("%s%s", *disk->reason ? disk->detail : "free", also);
+}
+
+static json_t *aliases(const struct ash_subject *s)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < disk_of(s->stored)->n_aliases; i++)
+		json_array_append_new(list, ash_json_text(disk_of(s->stored)->aliases[i]));
+	return list;
+}
+
+static const char *warning_of(const Pb__AgentStatus *s)
+{
+	static const char *const names[] = {"", "worn", "bad-sectors", "failing"};
+	char text[ASH_DISK_CONDITION_TEXT];
+
+	return names[ash_disk_condition(disk_of(s), text)];
+}
+
+static json_t *health_note(const struct ash_subject *s)
+{
+	const Pb__AgentStatus *status = s->stored;
+	const Pb__DiskSmart *smart = smart_of(status);
+	char text[ASH_DISK_CONDITION_TEXT], age[ASH_QUANTITY_TEXT];
+
+	ash_disk_condition(disk_of(status), text);
+	if (!*smart->unread)
+		return ash_json_nonempty(*text ? text : smart->detail);
+	return json_sprintf("%s%slast read %s ago: %s", text, *text ? "; " : "",
+			    ash_duration_format(smart->age_s + status->inventory_age_s, age),
+			    smart->unread);
 }
 
 static const char *health_of(const Pb__AgentStatus *s)
@@ -187,14 +244,6 @@ static const char *health_of(const Pb__AgentStatus *s)
 	if (ash_disk_is_failing(disk_of(s)))
 		return "failing";
 	return smart_of(s)->health == PB__SMART_HEALTH__SMART_PASSED ? "passed" : "unknown";
-}
-
-static json_t *sds_name(const struct ash_subject *s)
-{
-	const Pb__AgentDaemon *sds =
-		ash_agent_daemon(((const Pb__AgentStatus *)s->stored)->agent, ASH_AGENT_ROLE(SDS));
-
-	return ash_json_nonempty(sds ? sds->name : "");
 }
 
 ASH_GET_TEXT(name, Pb__AgentStatus, disk_of(o)->name);
@@ -211,6 +260,15 @@ ASH_GET_TEXT(health, Pb__AgentStatus, health_of(o));
 ASH_GET(health_detail, Pb__AgentStatus, ash_json_nonempty(smart_of(o)->detail));
 ASH_GET(wear, Pb__AgentStatus,
 	smart_of(o)->wear_known ? ash_json_number(smart_of(o)->wear_pct) : json_null());
+ASH_GET(warning, Pb__AgentStatus, ash_json_nonempty(warning_of(o)));
+ASH_GET(excluded, Pb__AgentStatus,
+	json_boolean(disk_of(o)->excluded || !strcmp(disk_of(o)->reason, "excluded")));
+ASH_GET(addable, Pb__AgentStatus, json_boolean(ash_disk_is_addable(disk_of(o))));
+ASH_WHEN(has_reading, Pb__AgentStatus, smart_of(o)->health);
+ASH_GET_NUMBER(age, Pb__AgentStatus, smart_of(o)->age_s + o->inventory_age_s);
+ASH_WHEN(has_sectors, Pb__AgentStatus, smart_of(o)->sectors_known);
+ASH_GET_NUMBER(reallocated, Pb__AgentStatus, smart_of(o)->reallocated_sectors);
+ASH_GET_NUMBER(pending, Pb__AgentStatus, smart_of(o)->pending_sectors);
 ASH_GET(temperature, Pb__AgentStatus, ash_json_nonzero(smart_of(o)->temperature_c));
 ASH_GET(hours, Pb__AgentStatus, ash_json_nonzero(smart_of(o)->power_on_hours));
 
@@ -239,6 +297,20 @@ static const struct ash_attr disk[] = {
 	 ASH_ATTR_NULLABLE, .get = wear},
 	{"temperature_celsius", ASH_ATTR_NUMBER, "By SMART", .flags = ASH_ATTR_NULLABLE, .get = temperature},
 	{"power_on_hours", ASH_ATTR_NUMBER, "By SMART", .flags = ASH_ATTR_NULLABLE, .get = hours},
+	{"reallocated_sectors", ASH_ATTR_NUMBER, "By SMART", .flags = ASH_ATTR_NULLABLE, .when = has_sectors,
+	 .get = reallocated},
+	{"pending_sectors", ASH_ATTR_NUMBER, "Unreadable, and not yet reallocated", .flags = ASH_ATTR_NULLABLE,
+	 .when = has_sectors, .get = pending},
+	{"health_warning", ASH_ATTR_CHOICE, "The worst finding", .flags = ASH_ATTR_NULLABLE,
+	 .choices = "|worn|bad-sectors|failing", .get = warning},
+	{"health_note", ASH_ATTR_TEXT, "For people: that finding, or why there is no new reading",
+	 .flags = ASH_ATTR_NULLABLE, .get = health_note},
+	{"health_age_seconds", ASH_ATTR_NUMBER, "Of the reading", ASH_UNIT_S, ASH_ATTR_NULLABLE,
+	 .when = has_reading, .get = age},
+	{"excluded", ASH_ATTR_BOOL, "Nothing formats or wipes it", .get = excluded},
+	{"addable", ASH_ATTR_BOOL, "It is free, or lacks only a serial number", .flags = ASH_ATTR_FILTER,
+	 .get = addable},
+	{"aliases", ASH_ATTR_TEXT, "Its other stable names", .flags = ASH_ATTR_LIST, .get = aliases},
 	{0},
 };
 

@@ -35,6 +35,7 @@ static json_t *cache_failure(const struct ash_subject *s)
 ASH_FUNCTION(const void *, report, Pb__Device, ash_facts_device(s->facts, o->id));
 ASH_GET_TEXT(state, Pb__Device, ash_device_state_name(o));
 ASH_GET_NUMBER(up, Pb__Device, o->state == PB__DEVICE_STATE__DEVICE_UP);
+ASH_GET_NUMBER(failing, Pb__Device, o->disk_condition == PB__DISK_CONDITION__DISK_FAILING);
 ASH_GET(encrypted, Pb__Device, o->detected_media ? json_boolean(o->encrypted) : json_null());
 ASH_WHEN(has_sideline, Pb__Device, o->sideline);
 ASH_GET_TEXT(stage, Pb__Device, ash_sideline_stage_name(o->sideline));
@@ -93,6 +94,9 @@ static const struct ash_attr fields[] = {
 	{"model", ASH_ATTR_TEXT, "The disk's model", .flags = ASH_ATTR_NULLABLE, .stored = "model"},
 	{"serial", ASH_ATTR_TEXT, "The disk's serial number",
 	 .flags = ASH_ATTR_NULLABLE | ASH_ATTR_FILTER, .stored = "serial"},
+	{"disk_warning", ASH_ATTR_CHOICE, "The worst SMART finding of its server's agent",
+	 .flags = ASH_ATTR_NULLABLE, .choices = "|worn|bad-sectors|failing", .stored = "disk_condition"},
+	{"disk_detail", ASH_ATTR_TEXT, "The same for people", .flags = ASH_ATTR_NULLABLE, .stored = "disk_detail"},
 	{"detected_media", ASH_ATTR_CHOICE, "Null until it was opened", .flags = ASH_ATTR_NULLABLE,
 	 .choices = "|ssd|hdd", .stored = "detected_media"},
 	{"effective_media", ASH_ATTR_CHOICE, "The media type that applies",
@@ -150,6 +154,7 @@ static const struct ash_attr fields[] = {
 	{ASH_CLI_ONLY("cache", OBJECT), .when = has_cache, .members = share},
 	{ASH_GAUGE_ONLY("up", "1 if the device is in service"), .get = up},
 	{ASH_GAUGE_ONLY("sidelined", "1 while it is sidelined as slow, or on trial"), .get = sidelined},
+	{ASH_GAUGE_ONLY("disk_failing", "1 if its disk predicts its failure"), .get = failing},
 	GAUGE("free_bytes", "free", "Unallocated space"),
 	GAUGE("rebuild_bytes_total", "rebuild_bytes", "Data read for rebuilds"),
 	GAUGE("rebalance_bytes_total", "rebalance_bytes", "Data read for rebalancing"),

@@ -94,6 +94,10 @@ ASH_GET(budget, Pb__Pool,
 /* clang-format off */
 #define CAPACITY(name, help) ASH_GAUGE(name, help), .gauge_when = known
 
+#define IS_CLOSED(which) (o->windows && o->windows->state && o->windows->state->which)
+ASH_GET(scrub_open, Pb__Pool, json_boolean(!IS_CLOSED(scrub_closed)));
+ASH_GET(seal_open, Pb__Pool, json_boolean(!IS_CLOSED(seal_closed)));
+
 static const struct ash_attr fields[] = {
 	{ASH_AMEND("protection_domain_id"), .cli = "protection_domain"},
 	{ASH_AMEND("replicas"), ASH_GAUGE("replicas", NULL)},
@@ -199,6 +203,10 @@ static const struct ash_attr fields[] = {
 	{ASH_GAUGE_ONLY("pending_chunks{kind=move}", NULL), .reported = "sealing.move_chunks"},
 	{ASH_GAUGE_ONLY("pending_bytes{kind=rebuild}", "Estimate of the data left to move"), .get = to_rebuild},
 	{ASH_GAUGE_ONLY("pending_bytes{kind=rebalance}", NULL), .get = to_rebalance},
+	{"scrub_window_open", ASH_ATTR_BOOL, "The scheduled scrub may run now", .get = scrub_open,
+	 ASH_GAUGE("window_open{work=scrub}", "1 unless a time window holds that work back")},
+	{"seal_window_open", ASH_ATTR_BOOL, "Cold data may be sealed now", .get = seal_open,
+	 .gauge = "window_open{work=seal}"},
 	{0},
 };
 
@@ -249,6 +257,8 @@ static const struct ash_attr scrub[] = {
 	{"lost_blocks", ASH_ATTR_NUMBER, "Blocks without a good replica", .flags = ASH_ATTR_NULLABLE,
 	 .when = known, .get = lost_blocks},
 	{ASH_CLI_ONLY("protection_domain", ID), .refers = "protection-domain", .stored = "domain"},
+	{ASH_CLI_ONLY("window", TEXT), .stored = "windows.scrub"},
+	{ASH_CLI_ONLY("window_open", BOOL), .get = scrub_open},
 	{ASH_CLI_ONLY("days", NUMBER), .get = days, .omit = true},
 	{ASH_CLI_ONLY("bandwidth_bytes", NUMBER), .scale = 1024, .stored = "scrub.bw_kib_per_s", .omit = true},
 	{0},

@@ -81,6 +81,19 @@ static json_t *names_of(const Pb__Server *server, Pb__DaemonKind first, Pb__Daem
 	return list;
 }
 
+static json_t *roles(const struct ash_subject *s)
+{
+	static const char *const names[] = {
+		"sds", "mdm", "target-node", "gateway", "replication-daemon", "client"};
+	const Pb__Server *server = s->stored;
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < server->n_daemons; i++)
+		if ((unsigned)server->daemons[i]->kind <= DAEMON(CLIENT))
+			add_once(list, names[server->daemons[i]->kind]);
+	return list;
+}
+
 ASH_GET_TEXT(state, Pb__Server, state_of(o));
 ASH_GET(sds_names, Pb__Server, names_of(o, DAEMON(SDS), DAEMON(SDS)));
 ASH_GET(mdm_names, Pb__Server, names_of(o, DAEMON(MDM), DAEMON(MDM)));
@@ -133,6 +146,7 @@ static const struct ash_attr server[] = {
 	 .stored = "hold.reason"},
 	{"cluster_operation_id", ASH_ATTR_ID, "The unfinished operation that works on it",
 	 .flags = ASH_ATTR_NULLABLE, .stored = "operation", .cli = "operation"},
+	{ASH_CLI_ONLY("roles", TEXT), .flags = ASH_ATTR_LIST, .get = roles},
 	{ASH_CLI_ONLY("sds", TEXT), .flags = ASH_ATTR_LIST, .get = sds_names},
 	{ASH_CLI_ONLY("mdm", TEXT), .flags = ASH_ATTR_LIST, .get = mdm_names},
 	{ASH_CLI_ONLY("others", TEXT), .flags = ASH_ATTR_LIST, .get = other_names},

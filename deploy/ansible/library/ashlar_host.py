@@ -126,8 +126,13 @@ def installed_packages(module: Any) -> list[str]:
     return re.findall(r"^(\S+) installed$", text, re.M)
 
 
+def settings_text(settings: Path) -> str:
+    """With what `ashlar init`, `ashlar join` and the agent have written."""
+    return "".join(path.read_text() for path in (settings, settings.with_suffix(".generated")) if path.exists())
+
+
 def is_unmanaged(settings: Path) -> bool:
-    text = settings.read_text() if settings.exists() else ""
+    text = settings_text(settings)
     return not text.startswith("# Managed by Ansible") and re.search(r"^\s*\w+=", text, re.M) is not None
 
 
@@ -154,8 +159,7 @@ def account(role: str, settings: str) -> str:
 
 def agent_state() -> dict[str, Any]:
     """`agent` is the name under which the host has joined, and `founding` means an interrupted `ashlar init`."""
-    settings = Path("/etc/default/ashlar-agent")
-    text = settings.read_text() if settings.exists() else ""
+    text = settings_text(Path("/etc/default/ashlar-agent"))
     return {"agent": "".join(re.findall(r"^ASHLAR_SERVER_NAME=(\S+)", text, re.M)[-1:]),
             "founding": "Written by `ashlar init`" in text and "`ashlar init` has finished" not in text,
             "has_mdm": os.path.exists("/var/lib/ashlar/mdm/credentials")}

@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/map/agent_roles.h"
+#include "common/map/disks.h"
 #include "gateway/v1/resources/access.h"
 #include "gateway/v1/resources/storage.h"
 
@@ -71,6 +72,8 @@ static const struct ash_attr acceptance[] = {
 	{"protection_domain_id", ASH_ATTR_ID, "For its SDS; needed if there are several",
 	 .refers = "protection-domain", .input = "agent.domain"},
 	{"fault_set_id", ASH_ATTR_ID, "For its SDS", .refers = "fault-set", .input = "agent.fault_set"},
+	{"reinstalled", ASH_ATTR_BOOL, "It takes over the SDS of its name with its disks, and replaces its MDM",
+	 .feature = ASH_GATE_UPKEEP, .input = "agent.reinstalled"},
 	{0},
 };
 
@@ -123,7 +126,7 @@ static void insert_disks(struct gw_table *table, const Pb__AgentStatus *s)
 		char identity[1024];
 
 		snprintf(identity, sizeof(identity), "%s/%s/%s", s->agent->name, disk->name,
-			 disk->serial);
+			 *disk->serial ? disk->serial : disk->path);
 		ash_disk_row(s, i, &row);
 		if (!gw_table_find(table, v1_id_of(identity, strlen(identity))))
 			v1_insert(table, v1_id_of(identity, strlen(identity)), &row.status);
@@ -142,7 +145,10 @@ static const Pb__Disk *disk_of(const struct v1_call *c)
 
 static bool prepare_exclusion(struct v1_call *c, Pb__Request *req)
 {
-	set_text(&req->admin->command->agent->serial, disk_of(c)->serial);
+	char key[ASH_DISK_KEY_TEXT];
+
+	set_text(&req->admin->command->agent->serial,
+		 ash_disk_exclusion(server_of(c), disk_of(c), key));
 	return name_server(c, req);
 }
 
@@ -150,12 +156,20 @@ static bool prepare_addition(struct v1_call *c, Pb__Request *req)
 {
 	const Pb__AgentDaemon *sds = ash_agent_daemon(server_of(c), ASH_AGENT_ROLE(SDS));
 
-	if (*disk_of(c)->reason)
+	if (!ash_disk_is_addable(disk_of(c)))
 		return v1_fail(c, V1_IN_USE, NULL, "The disk is not free: %s", disk_of(c)->detail);
 	if (!sds)
 		return v1_fail(c, V1_WRONG_STATE, NULL, "Its server has no SDS");
 	set_text(&req->admin->sds, sds->name);
 	set_text(&req->admin->command->device_add->path, disk_of(c)->path);
+	return true;
+}
+
+static bool prepare_wipe(struct v1_call *c, Pb__Request *req)
+{
+	set_text(&req->agent->server, server_of(c)->name);
+	set_text(&req->agent->order->path, disk_of(c)->path);
+	req->agent->order->disk_tag = ash_disk_tag(disk_of(c));
 	return true;
 }
 
@@ -175,7 +189,9 @@ static const struct v1_action disk_actions[] = {
 		    .refers = "pool", .input = "device_add.pool"}),
 	 "device_add.blank=1 device_add.provisional=1", ASH_GATE_AGENTS, .prepare = prepare_addition,
 	 .finish = name_addition, .returns = &v1_device},
-	{"exclude", "Never offer it as free, and raise no warning about it", NULL,
+	{"wipe", "Destroy its contents, so that it is free; refused if it is excluded or in use", NULL,
+	 "/agent.op=AGENT_RELAY /agent.order.verb=VERB_WIPE", ASH_GATE_UPKEEP, .prepare = prepare_wipe},
+	{"exclude", "Never format or wipe it, and raise no warning about it", NULL,
 	 "agent.op=CHANGE_EXCLUDE", ASH_GATE_AGENTS, .prepare = prepare_exclusion},
 	{"include", "End its exclusion", NULL, "agent.op=CHANGE_INCLUDE", ASH_GATE_AGENTS,
 	 .prepare = prepare_exclusion},

@@ -13,6 +13,8 @@ const struct ash_attr v1_history_params[] = {
 	{"seconds", ASH_ATTR_NUMBER, "How far back", ASH_UNIT_S, .min = 1, .max = SPAN_MAX_S,
 	 ASH_DEFAULT(SPAN_DEFAULT_S)},
 	{"pool_id", ASH_ATTR_ID, "One of the 64 oldest pools; the whole cluster if absent", .refers = "pool"},
+	{"volume_id", ASH_ATTR_ID, "Instead of a pool. A volume has only its I/O of the last hour",
+	 .refers = "volume"},
 	{0},
 };
 
@@ -70,7 +72,8 @@ bool v1_read_history(struct v1_call *c)
 {
 	int64_t span_s = (int64_t)v1_number(c, "seconds") ?: SPAN_DEFAULT_S;
 	json_auto_t *series =
-		gw_recorder_series(gw_watch_recorder(c->r->gw->watch), v1_id(c, "pool_id"), span_s);
+		gw_recorder_series(gw_watch_recorder(c->r->gw->watch),
+				   v1_id(c, "volume_id") ?: v1_id(c, "pool_id"), span_s);
 	json_t *items = json_array(), *row;
 	size_t i;
 

@@ -19,6 +19,21 @@ static bool resolve_seal_memory(struct v1_call *c, Pb__Request *req)
 	return true;
 }
 
+static bool prepare_change(struct v1_call *c, Pb__Request *req)
+{
+	Pb__PoolWindows *windows =
+		(Pb__PoolWindows *)ash_field_find(req, "pool_set.windows.zone").message;
+	Pb__Schedule schedule = PB__SCHEDULE__INIT;
+
+	if (windows) {
+		schedule.zone = windows->zone;
+		if (!v1_add_zone_rule(c, &schedule, "window_zone"))
+			return false;
+		windows->zone_rule = schedule.zone_rule;
+	}
+	return resolve_seal_memory(c, req);
+}
+
 #define ESTIMATE_ROUNDS 5 /* the MDM answers each within a second */
 
 /* clang-format off */
@@ -81,7 +96,7 @@ const struct v1_resource v1_pool = {
 	V1_VIEW(ash_pool_view),
 	.kind = GW_KIND(POOL),
 	.create = V1_ACTION(.help = "Create a pool", .request = "pool_add"),
-	.patch = V1_ACTION(.help = "Change a pool", .prepare = resolve_seal_memory,
+	.patch = V1_ACTION(.help = "Change a pool", .prepare = prepare_change,
 			   .finish = v1_name_layout_change,
 			   .request = "pool_set.pool=$id scrub.pool=$id thresholds.pool=$id"),
 	.remove = V1_ACTION(.help = "Delete an empty pool",

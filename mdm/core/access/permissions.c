@@ -72,6 +72,7 @@ static const struct access_permission table[] = {
 	CHANGE("mdm_change.remove-address", MDM_BACKEND),
 
 	ALLOW("agent.relay.inspect", MDM_BACKEND),
+	OPERATION("agent.relay.wipe", MDM_BACKEND),
 	OPERATION("agent.relay.restart", MDM_AS_MDM), /* it takes no hold */
 	ALLOW("agent.relay.stage", MDM_ADMINISTER),
 	OPERATION("agent.relay.install", MDM_ADMINISTER),

@@ -8,6 +8,7 @@
 #include "mdm/core/apply/agents.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/security.h"
+#include "mdm/core/state/gate.h"
 
 #define AGENTS_MAX 2048
 #define EXCLUDED_MAX 256
@@ -51,10 +52,41 @@ static bool needs_sds(const Pb__Agent *agent)
 	return !agent->adopted && !ash_agent_daemon(agent, ASH_AGENT_ROLE(SDS));
 }
 
+static Pb__CmdSdsReinstall takeover(const struct mdm_state *st, const Pb__Agent *agent,
+				    char address[MDM_AGENT_ADDRESS_TEXT])
+{
+	const Pb__Sds *sds = mdm_find_name(st, PB__KIND__KIND_SDS, agent->name, 0, NULL);
+	Pb__CmdSdsReinstall c = PB__CMD_SDS_REINSTALL__INIT;
+
+	c.sds = sds ? sds->id : 0;
+	c.address = mdm_agent_address(agent, MDM_AGENT_SDS_PORT, address);
+	return c;
+}
+
+static struct ash_error check_reinstalled(const struct mdm_state *st, const Pb__Agent *agent)
+{
+	struct ash_error err =
+		mdm_gate_require(st, ASH_GATE_UPKEEP, "accepting a reinstalled server");
+	char address[MDM_AGENT_ADDRESS_TEXT];
+	Pb__CmdSdsReinstall c = takeover(st, agent, address);
+	Pb__Command cmd = PB__COMMAND__INIT;
+
+	if (ash_failed(&err))
+		return err;
+	if (!c.sds || agent->adopted)
+		return ash_error_invalid("reinstalled",
+					 "server \"%s\" has no SDS of its name to take over",
+					 agent->name);
+	cmd.c_case = PB__COMMAND__C_SDS_REINSTALL;
+	cmd.sds_reinstall = &c;
+	return mdm_check(st, &cmd);
+}
+
 static struct ash_error check_accept(const struct mdm_state *st, const Pb__Agent *agent,
 				     const Pb__CmdAgent *c)
 {
 	const Pb__FaultSet *set = mdm_fault_set(st, c->fault_set);
+	bool at_once = mdm_gate_enabled(st, ASH_GATE_UPKEEP);
 
 	if (!mdm_bytes_equal(&agent->key, &c->key) || !mdm_valid_credential(st, &c->key))
 		return ash_error_make(ASH_E_STALE,
@@ -64,6 +96,8 @@ static struct ash_error check_accept(const struct mdm_state *st, const Pb__Agent
 	if (agent->accepted)
 		return ash_error_make(ASH_E_EXISTS, "server \"%s\" is already accepted",
 				      agent->name);
+	if (c->reinstalled)
+		return check_reinstalled(st, agent);
 	if (!needs_sds(agent))
 		return ash_error_ok();
 	if (!mdm_domain(st, c->domain))
@@ -76,10 +110,11 @@ static struct ash_error check_accept(const struct mdm_state *st, const Pb__Agent
 	if (!mdm_daemon_name_is_free(st, ASH_AGENT_ROLE(SDS), agent->name))
 		return ash_error_make(
 			ASH_E_EXISTS,
-			"an SDS is already called \"%s\"; if this is its reinstalled server, first "
-			"run `ashlar sds reinstall %s`. Otherwise rename that SDS, or let the "
+			"an SDS is already called \"%s\"; if this is its reinstalled server, "
+			"run `ashlar %s %s%s`. Otherwise rename that SDS, or let the "
 			"server join under another --name",
-			agent->name, agent->name);
+			agent->name, at_once ? "server accept" : "sds reinstall", agent->name,
+			at_once ? " --reinstalled" : "");
 	return ash_error_ok();
 }
 
@@ -297,6 +332,21 @@ static void join(struct mdm_state *st, const Pb__CmdAgent *c)
 		  agent->address);
 }
 
+/* request/svc_agent_quorum.c replaces its MDM. */
+static void take_over(struct mdm_state *st, Pb__Agent *agent, const Pb__CmdAgent *c)
+{
+	char address[MDM_AGENT_ADDRESS_TEXT];
+	Pb__CmdSdsReinstall sds = takeover(st, agent, address);
+
+	mdm_verb_sds_reinstall.apply(st, &sds, &(struct mdm_result){0});
+	while (agent->n_daemons)
+		MDM_LIST_DROP(agent, daemons, agent->daemons[0]);
+	revoke_named(st, ASH_ID_GATEWAY, agent->name);
+	agent->former_mdm = agent->mdm_eligible ? c->former_mdm : 0;
+	agent->domain = mdm_sds(st, sds.sds)->domain;
+	agent->fault_set = mdm_sds(st, sds.sds)->fault_set;
+}
+
 static void accept_server(struct mdm_state *st, Pb__Agent *agent, const Pb__CmdAgent *c)
 {
 	Pb__AgentDaemon sds = PB__AGENT_DAEMON__INIT;
@@ -305,6 +355,8 @@ static void accept_server(struct mdm_state *st, Pb__Agent *agent, const Pb__CmdA
 	agent->mdm_eligible = agent->mdm_eligible && c->mdm_eligible;
 	agent->domain = c->domain;
 	agent->fault_set = c->fault_set;
+	if (c->reinstalled)
+		take_over(st, agent, c);
 	sds.role = ASH_AGENT_ROLE(SDS);
 	sds.name = agent->name;
 	sds.pending = true;

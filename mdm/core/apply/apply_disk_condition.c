@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-/* The SMART verdict on a device's disk. It is replicated, so that it outlasts leaders and agents. */
+/* The SMART verdict on a device's disk. It is replicated, so that it outlasts leaders and agents.
+ */
 #include "mdm/core/apply/apply.h"
 
 static struct ash_error check(const struct mdm_state *st, const void *body)

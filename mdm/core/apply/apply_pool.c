@@ -12,6 +12,7 @@
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/sideline.h"
+#include "mdm/core/apply/windows.h"
 #include "mdm/core/state/gate.h"
 
 /* Every member repeats the checks in this file, so their limits are frozen. The leader also checks
@@ -171,6 +172,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 	if (!ash_failed(&err) && c->advised && !pool->auto_spare)
 		err = ash_error_make(ASH_E_STALE, "storage pool \"%s\" has a fixed spare",
 				     pool->name);
+	if (!ash_failed(&err))
+		err = mdm_check_windows(st, c->windows);
 	if (!ash_failed(&err) && c->has_spare)
 		err = check_spare_fits(st, pool, c->spare_pct);
 	if (!ash_failed(&err)) {
@@ -253,6 +256,7 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	mdm_pool_media_stored(st, c->media);
 	mdm_pool_read_from_stored(st, pool);
 	mdm_apply_pool_sealing(st, pool, c);
+	mdm_windows_stored(st, pool, c->windows);
 	log_policy(st, pool, "rebuild", c->rebuild);
 	log_policy(st, pool, "rebalance", c->rebalance);
 	mdm_tables_follow_goals(st);

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
+#include "common/base/plural.h"
 #include "mdm/core/control/drills.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/sealing.h"
@@ -36,13 +37,15 @@ static const struct policy {
 	[ABSENCE_FORCED_REMOVAL] = {true,
 				    {{HAZARD_SHARD_MARGIN, BY_ACCEPTED_LOSS},
 				     {HAZARD_SILENT, NEVER},
-				     {HAZARD_MAYBE_DAMAGED, NEVER}}},
+				     {HAZARD_MAYBE_DAMAGED, NEVER},
+				     {HAZARD_FAILING_DISK, NEVER}}},
 	[ABSENCE_ROLLBACK] = {true, {{HAZARD_SHARD_MARGIN, BY_ACCEPTED_LOSS}}},
 	[ABSENCE_MAINTENANCE] = {false,
 				 {{HAZARD_SHARD_MARGIN, BY_FORCE},
 				  {HAZARD_LAST_REPLICA, BY_FORCE},
 				  {HAZARD_SILENT, NEVER},
-				  {HAZARD_DAMAGED, BY_FORCE}}},
+				  {HAZARD_DAMAGED, BY_FORCE},
+				  {HAZARD_FAILING_DISK, BY_FORCE}}},
 	[ABSENCE_PROTECTED_MAINTENANCE] = {false,
 					   {{HAZARD_LAST_REPLICA, BY_FORCE},
 					    {HAZARD_SILENT, NEVER},
@@ -50,7 +53,8 @@ static const struct policy {
 	[ABSENCE_MANUAL_EVICTION] = {true,
 				     {{HAZARD_SHARD_MARGIN, NEVER},
 				      {HAZARD_SILENT, NEVER},
-				      {HAZARD_MAYBE_DAMAGED, NEVER}}},
+				      {HAZARD_MAYBE_DAMAGED, NEVER},
+				      {HAZARD_FAILING_DISK, NEVER}}},
 	[ABSENCE_EVICTION] = {true,
 			      {{HAZARD_IN_FLIGHT, NEVER},
 			       {HAZARD_NO_UNIT, NEVER},
@@ -68,6 +72,7 @@ static const struct policy {
 			    {HAZARD_LAST_REPLICA, NEVER},
 			    {HAZARD_SILENT, NEVER},
 			    {HAZARD_MAYBE_DAMAGED, NEVER},
+			    {HAZARD_FAILING_DISK, NEVER},
 			    {HAZARD_NO_HEADROOM, NEVER}}},
 	/* It is urgent, and loses nothing. The CLI warns of stale replicas. */
 	[ABSENCE_SHUTDOWN] = {false, {{HAZARD_NONE, NEVER}}},
@@ -76,7 +81,8 @@ static const struct policy {
 			   {HAZARD_LAST_REPLICA, NEVER},
 			   {HAZARD_SHARD_MARGIN, NEVER},
 			   {HAZARD_SILENT, NEVER},
-			   {HAZARD_MAYBE_DAMAGED, NEVER}}},
+			   {HAZARD_MAYBE_DAMAGED, NEVER},
+			   {HAZARD_FAILING_DISK, NEVER}}},
 };
 
 /* ---------------------------------------------------------------- replicas */
@@ -94,6 +100,8 @@ struct replica_risk {
 	uint32_t last, silent, damaged, maybe_damaged;
 	uint32_t unheard_good; /* of @maybe_damaged: a good replica may yet be heard of */
 	const Pb__Pool *pool;  /* the first with @maybe_damaged */
+	uint32_t failing;
+	const Pb__Device *failing_device;
 };
 
 struct assessment {
@@ -145,23 +153,28 @@ static enum fate find_fate(const struct assessment *x, const Pb__Device *dev)
 	return STAYS;
 }
 
-/* The in-sync replicas of one PG that share a fate. All but @count and @good need a live SDS. */
+/* The in-sync replicas of one PG that share a fate. The heard ones have a live SDS. */
 struct tally {
-	unsigned count, good;
+	unsigned count, good, sound;
+	const Pb__Device *failing;
 	unsigned heard, heard_good, heard_unlisted;
 };
 
 static void tally_replica(const struct assessment *x, uint64_t device, uint32_t pg, struct tally *t)
 {
 	struct mdm_service *svc = x->svc;
+	const Pb__Device *dev = mdm_device(svc->st, device);
 	bool good = !health_is_damaged(svc, device, pg);
 	/* Maintenance looks again before it drops a replica, and a drill can end. */
 	uint64_t since_ns = policies[x->a->action].permanent || x->a->hold ? x->a->since_ns : 0;
 
 	t->count++;
 	t->good += good;
-	if (!links_known(svc, device) ||
-	    !svc_heard_since(svc, mdm_device(svc->st, device)->sds, since_ns))
+	if (dev->disk_condition == PB__DISK_CONDITION__DISK_FAILING)
+		t->failing = dev;
+	else
+		t->sound++;
+	if (!links_known(svc, device) || !svc_heard_since(svc, dev->sds, since_ns))
 		return;
 	t->heard++;
 	t->heard_good += good;
@@ -188,6 +201,10 @@ static void assess_row(struct assessment *x, const struct mdm_row *row, uint32_t
 	rest = &by_fate[by_fate[STAYS].count ? STAYS : LEAVING];
 	risk->last += !rest->count;
 	risk->silent += !rest->heard;
+	if (by_fate[TAKEN].sound && rest->failing && !rest->sound) {
+		risk->failing++;
+		risk->failing_device = rest->failing;
+	}
 	if (!by_fate[TAKEN].good || !rest->heard || rest->heard_good)
 		return;
 	risk->maybe_damaged++;
@@ -321,6 +338,29 @@ static bool lacks_units(struct mdm_service *svc, const struct absence *a)
 
 /* ---------------------------------------------------------------- the verdict */
 
+static struct ash_error describe_failing(const struct replica_risk *risk)
+{
+	if (!risk->failing_device)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_IN_USE,
+		"%u PG%s would be left on failing disks alone; first replace device \"%s\" (`ashlar device replace --help`)",
+		ASH_PLURAL(risk->failing), risk->failing_device->name);
+}
+
+struct ash_error absence_check_disks(struct mdm_service *svc, const struct absence *a)
+{
+	struct assessment x = {.svc = svc, .a = a};
+
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
+		if (dev->disk_condition == PB__DISK_CONDITION__DISK_FAILING) {
+			assess_replicas(&x);
+			break;
+		}
+	}
+	return describe_failing(&x.replicas);
+}
+
 /* Return: whether @v->hazard exists. Fills in the rest of @v. */
 static bool find_hazard(const struct assessment *x, struct absence_verdict *v)
 {
@@ -342,6 +382,9 @@ static bool find_hazard(const struct assessment *x, struct absence_verdict *v)
 		v->pgs = v->hazard == HAZARD_DAMAGED ? risk->damaged : risk->maybe_damaged;
 		v->pool = risk->pool;
 		v->transient = risk->unheard_good;
+		break;
+	case HAZARD_FAILING_DISK:
+		v->detail = describe_failing(risk);
 		break;
 	case HAZARD_DEGRADED:
 		return is_degraded(x->svc->st, a);

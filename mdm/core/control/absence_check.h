@@ -24,6 +24,7 @@ enum absence_hazard {
 	HAZARD_NO_SPACE,      /* the rebuild would not fit */
 	HAZARD_NO_HEADROOM,   /* writes could get ENOSPC */
 	HAZARD_HELD,	      /* it is safe only without the holds on other servers */
+	HAZARD_FAILING_DISK,  /* only replicas on disks that predict their failure */
 };
 
 /**
@@ -31,7 +32,7 @@ enum absence_hazard {
  * @transient: the next heartbeats, reports or commits may change the verdict.
  * @pgs: those at risk, for the hazards of replicas.
  * @pool: the first one at risk, for damage and the shard margin.
- * @detail: the reason, for the hazards of holds, shards and headroom.
+ * @detail: the reason, for the hazards of holds, failing disks, shards and headroom.
  */
 struct absence_verdict {
 	enum absence_hazard hazard;
@@ -43,6 +44,8 @@ struct absence_verdict {
 
 /* Proposes nothing. The deterministic checks of the action's command apply as well. */
 struct absence_verdict absence_check(struct mdm_service *svc, const struct absence *a);
+/* That one hazard, for plans whose absences lie ahead. */
+struct ash_error absence_check_disks(struct mdm_service *svc, const struct absence *a);
 /* Whether a drain could still save shards of @pool that the devices of @a hold. */
 bool absence_can_drain(struct mdm_service *svc, const struct absence *a, const Pb__Pool *pool);
 

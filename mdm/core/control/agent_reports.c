@@ -4,18 +4,20 @@
 
 #include "common/base/clean.h"
 #include "common/base/disk_serial.h"
+#include "common/map/disks.h"
 #include "mdm/core/control/agents.h"
+#include "mdm/core/control/server_health.h"
 #include "mdm/core/control/servers.h"
 #include "mdm/core/state/operations.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/security.h"
 
 #define STOPPED_MS 30000 /* the agent may start before the other services */
-#define WORN_PCT 90
 
+/* A disk that lacks only a serial number can be added, so any other reason replaces that one. */
 static void refuse(Pb__Disk *disk, const char *reason, const char *detail)
 {
-	if (*disk->reason)
+	if (!ash_disk_is_addable(disk))
 		return;
 	mdm_set_string(&disk->reason, reason);
 	mdm_set_string(&disk->detail, detail);
@@ -50,12 +52,16 @@ static void judge_disks(const struct mdm_state *st, const Pb__AgentStatus *s)
 
 	for (size_t i = 0; s->inventory && i < s->inventory->n_disks; i++) {
 		Pb__Disk *disk = s->inventory->disks[i];
+		char text[ASH_DISK_CONDITION_TEXT];
 
-		if (!*disk->reason && mdm_serial_is_excluded(st, disk->serial))
+		disk->excluded = mdm_disk_is_excluded(st, s->agent, disk);
+		if (disk->excluded)
 			refuse(disk, "excluded", "excluded by an administrator");
 		if (ash_disk_is_failing(disk))
 			refuse(disk, "failing", "predicts its failure");
-		if (sds && !*disk->reason)
+		if (ash_disk_condition(disk, text) == PB__DISK_CONDITION__DISK_BAD_SECTORS)
+			refuse(disk, "bad-sectors", text);
+		if (sds && ash_disk_is_addable(disk))
 			refuse_devices(st, sds, disk);
 	}
 }
@@ -96,9 +102,13 @@ static void refuse_duplicates(const Pb__QueryReply *q)
 
 		for (; end < count && !by_serial(&all[first], &all[end]); end++)
 			shared |= all[end].server != all[first].server;
-		for (size_t i = first; shared && i < end; i++)
-			refuse(all[i].disk, "duplicate-serial",
-			       "another disk in the cluster has its serial number");
+		for (size_t i = first; shared && i < end; i++) {
+			if (!ash_disk_is_anonymous(all[i].disk))
+				refuse(all[i].disk, "duplicate-serial",
+				       "another disk in the cluster has its serial number");
+			else if (*all[i].disk->serial)
+				refuse(all[i].disk, "no-serial", "has no serial number of its own");
+		}
 	}
 }
 
@@ -109,6 +119,7 @@ void agents_list(struct mdm_service *svc, Pb__QueryReply *q)
 	MDM_EACH_AGENT(svc->st, agent) {
 		struct agent_link *link = agent_link(svc, agent);
 		Pb__AgentStatus s = PB__AGENT_STATUS__INIT;
+		struct ash_error failure;
 
 		if (!mdm_valid_credential(svc->st, &agent->key))
 			continue;
@@ -117,7 +128,8 @@ void agents_list(struct mdm_service *svc, Pb__QueryReply *q)
 			s.connected = agent_is_connected(svc, agent);
 			s.version = link->version;
 			s.inventory = link->inventory;
-			s.problem = link->problem;
+			failure = server_health_check_services(svc, agent);
+			s.problem = *link->problem ? link->problem : failure.message;
 		}
 		if (s.inventory)
 			s.inventory_age_s = (svc_now(svc) - link->inventory_ns) / (1000 * SVC_MS);
@@ -126,28 +138,6 @@ void agents_list(struct mdm_service *svc, Pb__QueryReply *q)
 		judge_disks(svc->st, q->agents[q->n_agents++]);
 	}
 	refuse_duplicates(q);
-}
-
-/* Serial numbers identify the disks, so that each has a reason of its own. */
-static void warn_of_disk(Pb__QueryReply *q, const Pb__Agent *agent, const Pb__Disk *disk)
-{
-	char object[160];
-
-	if (!disk->smart || mdm_agent_excludes(agent, disk))
-		return;
-	snprintf(object, sizeof(object), "%s/%.63s", agent->name,
-		 *disk->serial ? disk->serial : disk->name);
-	if (ash_disk_is_failing(disk))
-		mdm_reason_add(
-			q, MDM_WARNING, "DISK_FAILING", "disk", object,
-			"disk %.32s of server \"%s\" (serial number %.63s) is failing: %.100s; "
-			"replace it",
-			disk->name, agent->name, disk->serial, disk->smart->detail);
-	else if (disk->smart->wear_pct >= WORN_PCT)
-		mdm_reason_add(q, MDM_WARNING, "DISK_WORN", "disk", object,
-			       "disk %.32s of server \"%s\" (serial number %.63s) has used %u%% of "
-			       "its rated endurance; plan its replacement",
-			       disk->name, agent->name, disk->serial, disk->smart->wear_pct);
 }
 
 static void warn_of_path(const struct mdm_state *st, Pb__QueryReply *q, const Pb__Sds *sds,
@@ -222,6 +212,9 @@ static struct ash_error find_problem(struct mdm_service *svc, const Pb__Agent *a
 	if (*link->problem || (link->inventory && *link->inventory->error))
 		return ash_error_make(ASH_E_STATE, "%s",
 				      *link->problem ? link->problem : link->inventory->error);
+	err = server_health_check_services(svc, agent);
+	if (ash_failed(&err))
+		return err;
 	for (unsigned role = 0; role < ASH_AGENT_ROLES; role++)
 		if (link->stopped_ns[role] &&
 		    link->inventory_ns >= link->stopped_ns[role] + STOPPED_MS * SVC_MS)
@@ -245,6 +238,8 @@ static void add_summary(Pb__QueryReply *q, const Pb__Agent *agent, const Pb__Inv
 	s.agent = &named;
 	s.connected = connected;
 	s.inventory = inventory ? &health : NULL;
+	health.state_bytes = inventory ? inventory->state_bytes : 0;
+	health.state_free_bytes = inventory ? inventory->state_free_bytes : 0;
 	q->agents = mdm_list_grow(q->agents, q->n_agents);
 	q->agents[q->n_agents++] = ash_pb_clone(&s);
 	for (size_t i = 0; inventory && i < inventory->n_disks; i++) {
@@ -290,8 +285,7 @@ void agents_health(struct mdm_service *svc, Pb__QueryReply *q)
 				       "server \"%s\": %.400s", agent->name, problem.message);
 		if (inventory && sds && sds->up && has_device_down)
 			warn_of_path(svc->st, q, sds, inventory);
-		for (size_t i = 0; inventory && i < inventory->n_disks; i++)
-			warn_of_disk(q, agent, inventory->disks[i]);
 		add_summary(q, agent, inventory, agent_is_connected(svc, agent));
 	}
+	server_health_warn(svc, q);
 }

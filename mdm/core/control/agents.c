@@ -198,7 +198,7 @@ void agent_order_cancel(struct mdm_service *svc, uint64_t id)
 /* Longer than the helper's own limits. */
 static uint64_t limit_ms(Pb__AgentVerb verb)
 {
-	if (verb == AGENT_VERB(INSTALL) || verb == AGENT_VERB(BUNDLE))
+	if (verb == AGENT_VERB(INSTALL) || verb == AGENT_VERB(BUNDLE) || verb == AGENT_VERB(WIPE))
 		return LONG_ORDER_MS;
 	return verb == AGENT_VERB(ENABLE) || verb == AGENT_VERB(RESTART) ? 240000 : 120000;
 }
@@ -331,6 +331,7 @@ void agent_heard(struct mdm_service *svc, const Pb__Agent *agent, const Pb__Agen
 		link->inventory = clean_copy(fits ? poll->inventory : &too_large);
 		link->inventory_ns = link->heard_ns;
 		note_stopped(link);
+		link->judged = false;
 	}
 	if (o && poll->result && poll->result->id == o->pb->id)
 		finish(o, clean_copy(poll->result), link->heard_ns);

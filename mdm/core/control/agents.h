@@ -18,6 +18,7 @@
 /**
  * struct agent_link - one agent, by its key.
  * @orders: oldest first. The agent works on the first one that has no result.
+ * @judged: the devices' records agree with the health of the disks in @inventory.
  * @setup: the order that enables a daemon, or 0. @retry_ns: when the next one may be given.
  * @stopped_ns: by role, when an inventory first showed that service as stopped; or 0.
  * @problem: why an assigned daemon has not joined yet.
@@ -28,6 +29,7 @@ struct agent_link {
 	uint64_t heard_ns, inventory_ns, stopped_ns[ASH_AGENT_ROLES];
 	char version[32];
 	Pb__Inventory *inventory;
+	bool judged;
 	uint64_t setup, retry_ns;
 	char problem[ASH_ERROR_TEXT];
 };
@@ -40,6 +42,7 @@ struct agent_link {
  */
 struct svc_agents {
 	struct ash_list links;
+	uint64_t exclusions; /* their number when the disks were judged */
 	uint64_t since_ns, last_order, setup_ns, quorum_ns;
 	struct mdm_session *session;
 	bool switching;

@@ -53,6 +53,7 @@ Pb__Machine *census_clean_report(const Pb__Machine *report)
 		return NULL;
 	clean.id = report->id & ASH_SERVER_ID_MAX;
 	clean.boot = report->boot;
+	clean.certificate_expires_unix_s = report->certificate_expires_unix_s;
 	clean.hostname = clean_text(report->hostname, HOSTNAME_MAX, hostname);
 	clean.release = clean_text(report->release, RELEASE_MAX, release);
 	return ash_pb_clone(&clean);

@@ -6,13 +6,13 @@
 #include <stdio.h>
 
 #include "mdm/core/control/agents.h"
+#include "mdm/core/control/server_health.h"
 #include "mdm/core/control/servers.h"
 #include "mdm/core/state/security.h"
 
 #define LOOK_MS 250
 #define RETRY_MS 10000 /* also the time that an enabled daemon has to enrol with its token */
 #define PENDING_MAX_MS (7 * 86400000ull)
-#define SDS_PORT 7072
 
 static void propose_daemon(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentDaemon *d)
 {
@@ -130,7 +130,7 @@ static bool add_sds(struct mdm_service *svc, const Pb__Agent *agent, const Pb__C
 	c.name = agent->name;
 	c.domain = agent->domain;
 	c.fault_set = agent->fault_set;
-	c.control_address = mdm_agent_address(agent, SDS_PORT, address);
+	c.control_address = mdm_agent_address(agent, MDM_AGENT_SDS_PORT, address);
 	c.uuid = holder->uuid;
 	cmd.c_case = PB__COMMAND__C_SDS_ADD;
 	cmd.sds_add = &c;
@@ -140,6 +140,20 @@ static bool add_sds(struct mdm_service *svc, const Pb__Agent *agent, const Pb__C
 	else
 		proposer_submit(svc, PROPOSER_AGENTS, &cmd, NULL, NULL);
 	return !ash_failed(&err);
+}
+
+/* A gateway can enrol and then fail to listen. An MDM is listed before Raft reaches it. */
+static bool is_ready(struct mdm_service *svc, const Pb__Agent *agent, const Pb__AgentDaemon *d)
+{
+	const Pb__AgentService *s = ash_agent_service(agent_inventory(svc, agent), d->role);
+	const void *member = mdm_agent_object(svc->st, agent, d->role);
+
+	if (d->role == ASH_AGENT_ROLE(GATEWAY))
+		return s && s->running;
+	if (d->role != ASH_AGENT_ROLE(MDM) || !member)
+		return true;
+	*agent_link(svc, agent)->problem = '\0';
+	return census_mdm_is_up(svc, member);
 }
 
 /* True if it proposed a change. MDMs are added by request/svc_agent_quorum.c. */
@@ -155,6 +169,8 @@ static bool advance(struct mdm_service *svc, const Pb__Agent *agent, const Pb__A
 		enable(svc, agent, d, now);
 		return false;
 	}
+	if (holder && !is_ready(svc, agent, d))
+		return false;
 	if (!d->key.len)
 		next.key = holder->key;
 	else if (!holder || d->role == ASH_AGENT_ROLE(GATEWAY) ||
@@ -219,4 +235,6 @@ void ctl_agents(struct mdm_service *svc, uint64_t now)
 			return;
 		}
 	}
+	if (server_health_record(svc))
+		svc->agents->setup_ns = now;
 }

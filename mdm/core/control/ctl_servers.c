@@ -140,7 +140,7 @@ static void compare(const struct mdm_state *st, const Pb__Daemon *d, bool *kept,
 	Pb__Daemon wanted = PB__DAEMON__INIT;
 	Pb__Machine machine = *d->machine;
 
-	machine.boot = 0;
+	machine.boot = machine.certificate_expires_unix_s = 0;
 	if (d->kind == MDM_DAEMON(CLIENT)) /* its programs may be of several releases */
 		machine.release = (char *)"";
 	wanted.kind = d->kind;

@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/plural.h"
+#include "mdm/core/control/absence_check.h"
 #include "mdm/core/control/operation_int.h"
 
 #define ROLE ASH_AGENT_ROLE
@@ -254,6 +255,24 @@ static void name_subject(Pb__CmdOperation *c, const struct turn *turns, size_t c
 	c->plan->settle_s = c->settle_s;
 }
 
+/* Unlike the other obstacles to a hold, this one does not pass by itself. */
+static struct ash_error check_disks(struct mdm_service *svc, const Pb__Operation *plan)
+{
+	struct ash_error err = ash_error_ok();
+
+	for (size_t i = 0; i < plan->n_steps && !ash_failed(&err); i++) {
+		const struct absence a = {.action = ABSENCE_MAINTENANCE,
+					  .kind = PB__KIND__KIND_SDS,
+					  .id = plan->steps[i]->object};
+
+		if (plan->steps[i]->kind == ASH_STEP(ENTER_MAINTENANCE))
+			err = absence_check_disks(svc, &a);
+		if (ash_failed(&err))
+			ash_error_wrap(&err, "server \"%s\" cannot stop: ", plan->steps[i]->agent);
+	}
+	return err;
+}
+
 struct ash_error operation_plan_rolling(struct mdm_service *svc, Pb__CmdOperation *c)
 {
 	ash_auto_free struct turn *turns =
@@ -281,7 +300,7 @@ struct ash_error operation_plan_rolling(struct mdm_service *svc, Pb__CmdOperatio
 	}
 	if (!ash_failed(&err) && !c->plan->n_steps)
 		return ash_error_make(ASH_E_STATE, "all daemons already run the installed release");
-	return err;
+	return ash_failed(&err) ? err : check_disks(svc, c->plan);
 }
 
 void operation_describe_rolling(struct mdm_service *svc, const Pb__CmdOperation *c, char *text,

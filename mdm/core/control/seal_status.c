@@ -457,6 +457,9 @@ static bool add_pool(struct mdm_service *svc, Pb__QueryReply *q, Pb__PoolStatus 
 			       : mdm_sealing_in_use(pool) ? "unsealing"
 							  : "off");
 	tell_survival(svc, pool, s->sealing);
+	if (!*why && c.due && pool->windows && pool->windows->state &&
+	    pool->windows->state->seal_closed)
+		snprintf(why, sizeof(why), "its window is closed (%.200s)", pool->windows->seal);
 	mdm_set_string(&s->sealing->waiting, why);
 	add_reasons(svc, q, pool, s, &c);
 	add_work(q, pool, "shard-repair", c.to_repair, &c);

@@ -9,6 +9,7 @@
 #include "common/base/plural.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/control/agents.h"
+#include "mdm/core/control/disk_guard.h"
 #include "mdm/core/control/operations.h"
 #include "mdm/core/request/svc_operation.h"
 
@@ -46,6 +47,23 @@ static struct ash_error check_first_step(struct mdm_service *svc, const Pb__Oper
 	return err;
 }
 
+/* Each step checks again, but by then the earlier ones have changed the cluster. */
+static struct ash_error check_exclusions(struct mdm_service *svc, const Pb__Operation *plan)
+{
+	struct ash_error err = ash_error_ok();
+
+	for (size_t i = 0; i < plan->n_steps && !ash_failed(&err); i++) {
+		const Pb__OperationStep *step = plan->steps[i];
+		const struct disk_format f = {.sds = step->sds,
+					      .path = step->cache ? step->cache->path : step->path,
+					      .force = true};
+
+		if (step->kind == ASH_STEP(ADD_DEVICE) || step->kind == ASH_STEP(ADD_CACHE))
+			err = disk_guard_format(svc, &f);
+	}
+	return err;
+}
+
 struct ash_error admin_operation_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					 Pb__Command *cmd)
 {
@@ -63,6 +81,8 @@ struct ash_error admin_operation_resolve(struct mdm_service *svc, const Pb__Admi
 					  : operation_plan_server(svc, c);
 	if (!ash_failed(&err))
 		err = mdm_check(svc->st, cmd);
+	if (!ash_failed(&err))
+		err = check_exclusions(svc, c->plan);
 	return ash_failed(&err) ? err : check_first_step(svc, c->plan);
 }
 

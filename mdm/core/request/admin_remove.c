@@ -63,6 +63,12 @@ static struct ash_error refusal(struct mdm_service *svc, const struct absence *a
 			"%s \"%s\" is needed: the other replicas of %u of its PGs are on "
 			"unresponsive SDSs; retry shortly",
 			noun, name, v->pgs);
+	case HAZARD_FAILING_DISK:
+		return ash_error_make(ASH_E_IN_USE, "%s \"%s\" is needed: %s, or %s", noun, name,
+				      v->detail.message,
+				      a->action == ABSENCE_MAINTENANCE
+					      ? "use --protected or --force"
+					      : way_around_damage(a));
 	case HAZARD_DAMAGED:
 	case HAZARD_MAYBE_DAMAGED:
 		return ash_error_make(

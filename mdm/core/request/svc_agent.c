@@ -3,6 +3,7 @@
 #include "mdm/core/request/svc_agent.h"
 
 #include "mdm/core/access/access.h"
+#include "mdm/core/control/servers.h"
 #include "mdm/core/request/security.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/security.h"
@@ -228,7 +229,8 @@ unsigned admin_agent_rights(const Pb__Command *cmd)
 {
 	switch (cmd->agent->op) {
 	case MDM_AGENT_CHANGE(ACCEPT): /* an MDM holds the CA key */
-		return cmd->agent->mdm_eligible ? MDM_SUPERUSER : MDM_SECURE;
+		return cmd->agent->mdm_eligible || cmd->agent->reinstalled ? MDM_SUPERUSER
+									   : MDM_SECURE;
 	case MDM_AGENT_CHANGE(REMOVE):
 		return MDM_SECURE;
 	case MDM_AGENT_CHANGE(EXCLUDE):
@@ -244,8 +246,17 @@ unsigned admin_agent_rights(const Pb__Command *cmd)
 struct ash_error admin_agent_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
 	const struct mdm_table *domains = &svc->st->table[PB__KIND__KIND_DOMAIN];
+	const Pb__MdmMember *m =
+		mdm_find_name(svc->st, PB__KIND__KIND_MDM, cmd->agent->name, 0, NULL);
 
 	if (!cmd->agent->domain && domains->count == 1)
 		cmd->agent->domain = ((const Pb__Domain *)domains->obj[0])->id;
-	return ash_error_ok();
+	cmd->agent->former_mdm = cmd->agent->reinstalled && m ? m->id : 0;
+	if (cmd->agent->former_mdm && census_mdm_is_up(svc, m))
+		return ash_error_make(ASH_E_STATE,
+				      "MDM \"%s\" is up, so its server was not reinstalled",
+				      m->name);
+	return cmd->agent->reinstalled ? mdm_gate_require(svc->st, ASH_GATE_UPKEEP,
+							  "accepting a reinstalled server")
+				       : ash_error_ok();
 }

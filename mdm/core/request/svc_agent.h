@@ -14,8 +14,8 @@ struct ash_error admin_agent_resolve(struct mdm_service *svc, const Pb__Admin *r
 
 /* svc_agent_relay.c */
 void svc_agent_relay(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r);
-/* Has the server's agent, if there is one, check that no process has the disk open. */
-void admin_device_add_prepare(struct svc_call *call);
+/* Has the server's agent, if there is one, inspect the disk of a new device or cache. */
+void admin_format_prepare(struct svc_call *call);
 
 /* svc_agent_quorum.c: each tick. */
 void svc_agent_quorum(struct mdm_service *svc, uint64_t now);

@@ -2,11 +2,13 @@
 /*
  * Grows the quorum by a manager and a tie-breaker at a time, up to pb.Agents.mdm_count. The two are
  * assigned to servers in unused fault units. Once both have enrolled, the leader asks itself for an
- * ordinary `mdm switch`.
+ * ordinary `mdm switch`. The MDM of a reinstalled server is replaced in the same way.
  */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/control/server_health.h"
 #include "mdm/core/control/servers.h"
 #include "mdm/core/request/svc_agent.h"
 #include "mdm/core/state/members.h"
@@ -87,25 +89,51 @@ static void on_switched(struct mdm_session *s, const Pb__Reply *reply)
 	const Pb__Agent *joiners[STEP];
 	struct mdm_service *svc = s->svc;
 	size_t count = reply->error && reply->error->code ? find_joiners(svc->st, joiners) : 0;
+	const Pb__Agent *culprit = count ? joiners[0] : NULL;
+	char address[MDM_AGENT_ADDRESS_TEXT];
+	struct ash_error err = ash_error_ok();
 
 	svc->agents->switching = false;
 	if (!count)
 		return;
 	svc->agents->quorum_ns = svc_now(svc) + RETRY_MS * SVC_MS;
-	snprintf(agent_link(svc, joiners[0])->problem, ASH_ERROR_TEXT,
-		 "the quorum cannot grow: %.400s", reply->error->message);
+	for (size_t i = 0; i < count; i++) {
+		*agent_link(svc, joiners[i])->problem = '\0';
+		if (!strstr(reply->error->message,
+			    mdm_agent_address(joiners[i], MDM_AGENT_CLIENT_PORT, address)))
+			continue;
+		culprit = joiners[i];
+		if (reply->error->code == ASH_E_UNREACHABLE)
+			err = server_health_blame_port(svc, culprit, MDM_AGENT_CLIENT_PORT);
+	}
+	snprintf(agent_link(svc, culprit)->problem, ASH_ERROR_TEXT,
+		 "the quorum cannot grow: %.400s",
+		 ash_failed(&err) ? err.message : reply->error->message);
 }
 
-static void switch_members(struct mdm_service *svc, const Pb__Agent *const joiners[STEP],
-			   uint32_t members)
+static void request(struct mdm_service *svc, const Pb__MdmChange *change)
+{
+	struct svc_agents *all = svc->agents;
+
+	if (!all->session) {
+		all->session = ash_xcalloc(1, sizeof(*all->session));
+		all->session->svc = svc;
+		all->session->deliver = on_switched;
+	}
+	all->switching = true;
+	svc_mdm_change(all->session, 0, change);
+}
+
+/* @leaver may be NULL. */
+static void switch_members(struct mdm_service *svc, const Pb__Agent *const *joiners, size_t count,
+			   char *leaver)
 {
 	char client[STEP][MDM_AGENT_ADDRESS_TEXT], raft[STEP][MDM_AGENT_ADDRESS_TEXT];
 	Pb__MdmMember member[STEP] = {PB__MDM_MEMBER__INIT, PB__MDM_MEMBER__INIT};
 	Pb__MdmMember *list[STEP] = {&member[0], &member[1]};
 	Pb__MdmChange change = PB__MDM_CHANGE__INIT;
-	struct svc_agents *all = svc->agents;
 
-	for (size_t i = 0; i < STEP; i++) {
+	for (size_t i = 0; i < count; i++) {
 		const Pb__AgentDaemon *d = pending_mdm(svc->st, joiners[i]);
 
 		if (!d->key.len || mdm_agent_object(svc->st, joiners[i], ASH_AGENT_ROLE(MDM)))
@@ -118,17 +146,51 @@ static void switch_members(struct mdm_service *svc, const Pb__Agent *const joine
 		member[i].raft_address =
 			mdm_agent_address(joiners[i], MDM_AGENT_RAFT_PORT, raft[i]);
 	}
-	if (!all->session) {
-		all->session = ash_xcalloc(1, sizeof(*all->session));
-		all->session->svc = svc;
-		all->session->deliver = on_switched;
-	}
 	change.op = (char *)"switch";
-	change.mode = members + STEP;
 	change.add = list;
-	change.n_add = STEP;
-	all->switching = true;
-	svc_mdm_change(all->session, 0, &change);
+	change.n_add = count;
+	change.remove = &leaver;
+	change.n_remove = leaver != NULL;
+	request(svc, &change);
+}
+
+/* The former member gives up its name first, so that the new one can enrol under it. */
+static void succeed(struct mdm_service *svc, const Pb__Agent *agent, Pb__MdmMember *former)
+{
+	Pb__MdmMember renamed = PB__MDM_MEMBER__INIT;
+	Pb__MdmChange change = PB__MDM_CHANGE__INIT;
+	char name[32];
+
+	if (!strcmp(former->name, agent->name)) {
+		snprintf(name, sizeof(name), "replaced-%" PRIu64, former->id);
+		renamed.name = name;
+		change.op = (char *)"rename";
+		change.member = &renamed;
+		change.remove = &former->name;
+		change.n_remove = 1;
+		request(svc, &change);
+	} else if (pending_mdm(svc->st, agent)) {
+		switch_members(svc, &agent, 1, former->name);
+	} else if (agent_can_take(svc, agent, ASH_AGENT_ROLE(MDM))) {
+		agent_assign(svc, agent, ASH_AGENT_ROLE(MDM),
+			     former->role == PB__MDM_ROLE__MDM_TIE_BREAKER);
+	}
+}
+
+static bool replace_former(struct mdm_service *svc)
+{
+	MDM_EACH_AGENT(svc->st, agent) {
+		Pb__MdmMember *former =
+			agent->former_mdm ? mdm_find(svc->st, PB__KIND__KIND_MDM, agent->former_mdm)
+					  : NULL;
+
+		if (former && mdm_agent_is_active(svc->st, agent) &&
+		    !census_mdm_is_up(svc, former) && !ctl_members_left(svc)) {
+			succeed(svc, agent, former);
+			return true;
+		}
+	}
+	return false;
 }
 
 /* Where the members of a stretched cluster belong is for an administrator to decide. */
@@ -180,18 +242,20 @@ void svc_agent_quorum(struct mdm_service *svc, uint64_t now)
 	const Pb__Agent *joiners[STEP] = {NULL};
 	size_t count;
 
-	if (members % 2 == 0 || members + STEP > mdm_agents(svc->st)->mdm_count ||
-	    now < agents_of(svc)->quorum_ns || svc->agents->switching ||
-	    !proposer_is_ready(svc, PROPOSER_AGENTS, now))
+	if (!mdm_agents(svc->st)->n_agents || now < agents_of(svc)->quorum_ns ||
+	    svc->agents->switching || !proposer_is_ready(svc, PROPOSER_AGENTS, now))
 		return;
 	svc->agents->quorum_ns = now + LOOK_MS * SVC_MS;
+	if (replace_former(svc) || members % 2 == 0 ||
+	    members + STEP > mdm_agents(svc->st)->mdm_count)
+		return;
 	if (is_stretched(svc->st) || !is_settled(svc) || servers_are_changing(svc))
 		return;
 	count = find_joiners(svc->st, joiners);
 	if (withdraw(svc, joiners[0]) || withdraw(svc, joiners[1]))
 		return;
 	if (count == STEP)
-		switch_members(svc, joiners, members);
+		switch_members(svc, joiners, STEP, NULL);
 	else
 		assign(svc, joiners[0]);
 }

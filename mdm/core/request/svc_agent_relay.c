@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "common/base/disk_serial.h"
+#include "mdm/core/control/disk_guard.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/svc_agent.h"
 #include "mdm/core/state/operations.h"
@@ -65,6 +65,30 @@ static void await_result(struct svc_call *call)
 	ash_pb_free(result);
 }
 
+static void record_loss(struct mdm_service *svc, const char *code, const Pb__Agent *agent,
+			const Pb__Disk *disk, const char *action)
+{
+	char object[80], text[ASH_ERROR_TEXT];
+
+	snprintf(object, sizeof(object), "server:%s", agent->name);
+	snprintf(text, sizeof(text), "%s of %.200s on server \"%s\" was ordered (%.130s)", action,
+		 disk->path, agent->name, *disk->reason ? disk->detail : "blank");
+	proposer_raise(svc, PROPOSER_EVENT, PB__SEVERITY__SEV_WARNING, code, object, text);
+}
+
+static struct ash_error order_wipe(struct svc_call *call, const Pb__Agent *agent,
+				   const Pb__AgentOrder *order)
+{
+	const Pb__Disk *disk = NULL;
+	struct ash_error err = disk_guard_wipe(call->svc, agent, order->disk_tag, &disk);
+
+	if (!ash_failed(&err))
+		err = give_order(call, agent, *order);
+	if (!ash_failed(&err))
+		record_loss(call->svc, "DISK_WIPE", agent, disk, "a wipe");
+	return err;
+}
+
 /* ---------------------------------------------------------------- all servers */
 
 static void end_inspection(struct svc_call *call)
@@ -105,6 +129,8 @@ void svc_agent_relay(struct mdm_session *s, uint64_t id, const Pb__AgentRequest 
 		err = ash_error_make(ASH_E_NOT_FOUND, "no server \"%.63s\" has joined", r->server);
 	else if (r->order->verb == AGENT_VERB(STAGE) && rolling && *rolling->replacement)
 		err = mdm_check_no_rolling(s->svc->st); /* it would overwrite that upload */
+	else if (r->order->verb == AGENT_VERB(WIPE))
+		err = order_wipe(call, agent, r->order);
 	else
 		err = give_order(call, agent, *r->order);
 	if (ash_failed(&err))
@@ -113,94 +139,92 @@ void svc_agent_relay(struct mdm_session *s, uint64_t id, const Pb__AgentRequest 
 		call->poll = await_result;
 }
 
-/* ---------------------------------------------------------------- device add */
+/* ---------------------------------------------------------------- formatting */
 
-static bool is_disk_at(const Pb__Disk *disk, const char *path)
+static struct disk_format format_of(const Pb__Command *cmd)
 {
-	return !strcmp(path, disk->path) ||
-	       (!strncmp(path, "/dev/", 5) && !strcmp(path + 5, disk->name));
+	if (cmd->c_case == PB__COMMAND__C_CACHE_ADD)
+		return (struct disk_format){.sds = cmd->cache_add->sds,
+					    .path = cmd->cache_add->path,
+					    .force = cmd->cache_add->force};
+	if (cmd->c_case == PB__COMMAND__C_CACHE_SET) /* the cache may not be formatted yet */
+		return (struct disk_format){.sds = cmd->cache_set->sds,
+					    .path = cmd->cache_set->new_path,
+					    .force = true};
+	return (struct disk_format){.sds = cmd->device_add->sds,
+				    .path = cmd->device_add->path,
+				    .force = cmd->device_add->force,
+				    .blank = cmd->device_add->blank};
 }
 
-static bool is_seen_elsewhere(struct mdm_service *svc, const Pb__Inventory *own,
-			      const Pb__Disk *disk)
+static struct ash_error check_format(struct svc_call *call, const Pb__Agent *agent,
+				     const Pb__AgentResult *result)
 {
-	MDM_EACH_AGENT(svc->st, agent) {
-		const Pb__Inventory *other = agent->accepted ? agent_inventory(svc, agent) : NULL;
+	struct disk_format f = format_of(call->cmd);
+	bool fresh = result && !result->code;
+	const Pb__Disk *disk;
+	struct ash_error err;
 
-		for (size_t i = 0; other && other != own && i < other->n_disks; i++)
-			if (!ash_disk_serial_compare(other->disks[i]->serial, disk->serial))
-				return true;
-	}
-	return false;
+	/* An old report still identifies a disk. The SDS checks its contents and users itself. */
+	f.disk_name = fresh ? &result->data : NULL;
+	f.blank &= fresh;
+	f.force |= !fresh;
+	disk = disk_guard_find(call->svc, &f);
+	err = disk_guard_format(call->svc, &f);
+	if (ash_failed(&err))
+		return err;
+	if (!fresh && agent->n_excluded && !(disk && !strcmp(disk->path, f.path)))
+		return ash_error_for(
+			"path", ASH_E_STATE,
+			"%.200s may be an excluded disk, and the agent of server \"%s\" does not answer; start ashlar-agent there, and try again",
+			f.path, agent->name);
+	if (disk && !f.force && !strcmp(disk->reason, "not-blank") &&
+	    !mdm_check(call->svc->st, call->cmd).code)
+		record_loss(call->svc, "DISK_OVERWRITE", agent, disk, "a format");
+	return err;
 }
 
-/* A disk that was chosen as free must still be. Any other must only not be open. */
-static struct ash_error check_disk(struct mdm_service *svc, const Pb__Inventory *inventory,
-				   const Pb__CmdDeviceAdd *c)
+static void end_format_check(struct svc_call *call)
 {
-	for (size_t i = 0; i < inventory->n_disks; i++) {
-		const Pb__Disk *disk = inventory->disks[i];
+	const Pb__Agent *agent = disk_guard_agent(call->svc->st, format_of(call->cmd).sds);
+	Pb__AgentResult *result =
+		agent ? agent_order_take(call->svc, agent, call->result_id) : NULL;
+	struct ash_error err = agent ? check_format(call, agent, result) : ash_error_ok();
 
-		if (!is_disk_at(disk, c->path))
-			continue;
-		if (c->blank && *disk->reason)
-			return ash_error_for("path", ASH_E_IN_USE,
-					     "%.200s is no longer free: %.160s", c->path,
-					     disk->detail);
-		if (c->blank && mdm_serial_is_excluded(svc->st, disk->serial))
-			return ash_error_for("path", ASH_E_IN_USE, "%.200s is excluded", c->path);
-		if (c->blank && is_seen_elsewhere(svc, inventory, disk))
-			return ash_error_for(
-				"path", ASH_E_IN_USE,
-				"%.200s is no longer free: another server has a disk with "
-				"its serial number",
-				c->path);
-		if (!strcmp(disk->reason, "open"))
-			return ash_error_for(
-				"path", ASH_E_IN_USE,
-				"%.200s is %.100s; to overwrite it, add the device with "
-				"--force",
-				c->path, disk->detail);
-	}
-	return ash_error_ok();
-}
-
-static void add_unless_open(struct svc_call *call)
-{
-	const Pb__Agent *agent = server_of(call);
-	bool fresh = agent && !agent_order_is_open(call->svc, call->result_id);
-	const Pb__Inventory *inventory = fresh ? agent_inventory(call->svc, agent) : NULL;
-	struct ash_error err = inventory ? check_disk(call->svc, inventory, call->cmd->device_add)
-					 : ash_error_ok();
-
+	ash_pb_free(result);
 	agent_order_cancel(call->svc, call->result_id);
 	call->result_id = 0;
+	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS;
+	if (!svc_serves(call->svc))
+		err = svc_not_leader(call->svc);
 	if (ash_failed(&err))
 		svc_call_error(call, &err);
 	else
 		svc_admin_propose(call);
 }
 
-static void await_open_check(struct svc_call *call)
+static void await_format_check(struct svc_call *call)
 {
 	if (!agent_order_is_open(call->svc, call->result_id))
-		add_unless_open(call);
+		end_format_check(call);
 }
 
-void admin_device_add_prepare(struct svc_call *call)
+void admin_format_prepare(struct svc_call *call)
 {
-	const Pb__CmdDeviceAdd *c = call->cmd->device_add;
-	const Pb__Sds *sds = c->force ? NULL : mdm_sds(call->svc->st, c->sds);
-	const Pb__Agent *agent =
-		sds ? mdm_agent_of_daemon(call->svc->st, ASH_AGENT_ROLE(SDS), sds->name) : NULL;
+	struct disk_format f = format_of(call->cmd);
+	const Pb__Agent *agent = *f.path ? disk_guard_agent(call->svc->st, f.sds) : NULL;
 	Pb__AgentOrder inspect = PB__AGENT_ORDER__INIT;
 
-	if (!agent || !agent_is_connected(call->svc, agent) ||
-	    give_order(call, agent, inspect).code) {
+	if (!agent) {
 		svc_admin_propose(call);
 		return;
 	}
+	inspect.path = (char *)f.path;
+	/* For the sake of exclusions, a new leader waits for the agent to find it. */
+	if (agent_is_connected(call->svc, agent) || agent->n_excluded)
+		give_order(call, agent, inspect);
 	call->deadline_ns = svc_now(call->svc) + AGENT_INSPECT_MS * SVC_MS;
-	call->poll = await_open_check;
-	call->give_up = add_unless_open;
+	call->poll = await_format_check;
+	call->give_up = end_format_check;
+	await_format_check(call);
 }

@@ -26,10 +26,12 @@
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/control/security.h"
+#include "mdm/core/control/server_health.h"
 #include "mdm/core/control/servers.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/control/sideline.h"
 #include "mdm/core/control/snapshots.h"
+#include "mdm/core/control/windows.h"
 #include "mdm/core/request/acknowledge.h"
 #include "mdm/core/request/query_select.h"
 #include "mdm/core/request/request.h"
@@ -559,7 +561,8 @@ static void tell_mdm(struct report *r, const Pb__MdmStatus *s)
 			       "MDM \"%s\" is joining%s%s", s->name, *s->why ? ": " : "", s->why);
 	else if (!s->reachable)
 		mdm_reason_add(r->q, MDM_DEGRADED, "MDM_UNREACHABLE", "mdm", s->name,
-			       "MDM \"%s\" is not reachable", s->name);
+			       "MDM \"%s\" is not reachable%s%s", s->name, *s->why ? ": " : "",
+			       s->why);
 }
 
 /* Of the cluster as a whole; @going: members of the log that are no longer listed. */
@@ -611,6 +614,7 @@ static void add_mdms(struct report *r)
 		if (!*s->state)
 			mdm_set_string(&s->state, self && r->svc->leader ? "leader" : "member");
 		mdm_set_string(&s->why, ctl_members_why(r->svc, m->id));
+		server_health_explain_mdm(r->svc, s);
 		tell_mdm(r, s);
 		joining += !strcmp(s->state, "joining");
 		r->q->mdms = mdm_list_grow(r->q->mdms, r->q->n_mdms);
@@ -718,6 +722,8 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		add_status(&r);
 		drill_status(svc, r.q);
 		servers_report(svc, r.q);
+		server_health_certificates(svc, r.q);
+		windows_health(svc, r.q);
 		operations_report(svc, false, r.q);
 		acknowledge_mark(svc, r.q);
 		add_system(&r);

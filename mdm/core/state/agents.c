@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "common/base/disk_serial.h"
+#include "common/map/disks.h"
 #include "mdm/core/state/security.h"
 
 const Pb__Agents *mdm_agents(const struct mdm_state *st)
@@ -130,10 +131,22 @@ bool mdm_serial_is_excluded(const struct mdm_state *st, const char *serial)
 	return false;
 }
 
+bool mdm_disk_is_excluded(const struct mdm_state *st, const Pb__Agent *agent, const Pb__Disk *disk)
+{
+	char key[ASH_DISK_KEY_TEXT];
+
+	return mdm_serial_is_excluded(st, disk->serial) ||
+	       (ash_disk_is_anonymous(disk) &&
+		mdm_serial_is_excluded(st, ash_disk_key(agent->name, disk, key)));
+}
+
 bool mdm_agent_excludes(const Pb__Agent *agent, const Pb__Disk *disk)
 {
+	char key[ASH_DISK_KEY_TEXT];
+
 	for (size_t i = 0; i < agent->n_excluded; i++)
-		if (!strcmp(agent->excluded[i], disk->serial))
+		if (!strcmp(agent->excluded[i], disk->serial) ||
+		    !strcmp(agent->excluded[i], ash_disk_key(agent->name, disk, key)))
 			return true;
 	return false;
 }

@@ -10,6 +10,7 @@
 #define MDM_AGENT_ADDRESS_TEXT 64
 #define MDM_AGENT_CLIENT_PORT 6611 /* of the MDMs that agents start */
 #define MDM_AGENT_RAFT_PORT 9011
+#define MDM_AGENT_SDS_PORT 7072
 
 #define MDM_EACH_AGENT(st, agent)                                                                  \
 	for (Pb__Agent * (agent), **agent##_at = mdm_agents(st)->agents;                           \
@@ -41,6 +42,8 @@ const Pb__Credential *mdm_daemon_enrolled_as(const struct mdm_state *st, Pb__Age
 bool mdm_daemon_name_is_free(const struct mdm_state *st, Pb__AgentRole role, const char *name);
 /* On any server, also a forgotten one: it may join again, and disks may move. */
 bool mdm_serial_is_excluded(const struct mdm_state *st, const char *serial);
+/* By its serial number or its slot. */
+bool mdm_disk_is_excluded(const struct mdm_state *st, const Pb__Agent *agent, const Pb__Disk *disk);
 bool mdm_agent_excludes(const Pb__Agent *agent, const Pb__Disk *disk);
 /* "IP:PORT" or "[IP]:PORT". Returns @text. */
 char *mdm_agent_address(const Pb__Agent *agent, unsigned port, char text[MDM_AGENT_ADDRESS_TEXT]);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/base/scrub_plan.h"
 
+#include "common/map/window.h"
+
 #define SECOND 1000000000ull
 
 uint64_t sds_scrub_rate(const struct ash_scrub *pace, uint64_t bytes)
@@ -24,7 +26,11 @@ void sds_scrub_took(struct sds_scrub_plan *p, const struct ash_scrub *pace, uint
 		    uint64_t bytes, uint64_t total, bool active)
 {
 	uint64_t even = sds_scrub_rate(pace, total), most = pace->bytes_per_s;
-	uint64_t gentle = later(2 * even, SDS_SCRUB_FLOOR);
+	uint64_t gentle =
+		later(2 * even * ASH_WEEK_MINUTES / (ASH_WEEK_MINUTES - pace->closed_minutes),
+		      SDS_SCRUB_FLOOR);
+	/* A window makes up for the time in which it was closed. */
+	uint64_t lag_ns = pace->closed_minutes ? pace->period_ns : pace->period_ns / 2;
 
 	if (active && (!most || most > gentle))
 		most = gentle;
@@ -35,7 +41,7 @@ void sds_scrub_took(struct sds_scrub_plan *p, const struct ash_scrub *pace, uint
 	/* What could not be done in time is made up for, but not what was missed long ago. */
 	if (!p->due_ns || p->due_ns > now)
 		p->due_ns = now;
-	else if (now - p->due_ns > pace->period_ns / 2)
-		p->due_ns = now - pace->period_ns / 2;
+	else if (now - p->due_ns > lag_ns)
+		p->due_ns = now - lag_ns;
 	p->due_ns += bytes * SECOND / even;
 }

@@ -284,6 +284,8 @@ enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node 
 	     stub->m < sealing->parity_shards || view->holders.foreign))
 		/* A chunk with a bad block cannot be sealed, and its old shards must not stay. */
 		return op_seal_survey(dev, node->id, chunk).bad ? RECODE_UNSEAL : RECODE_RESEAL;
+	if (seal_awaits_window(dev, node) && !view->health.repair && !view->move)
+		return RECODE_NONE;
 	if (can_gain_tags(dev, stub, widest) && !op_seal_survey(dev, node->id, chunk).bad)
 		return RECODE_RESEAL;
 	/* An extent is sealed when it is cold, and takes the stub's blocks along. */
@@ -326,6 +328,11 @@ bool seal_overlay_is_due(const struct sds_dev *dev, const struct seal_node *node
 	/* Without a stub to join, a few blocks take more space as shards than as cells. */
 	return requested || age_ns >= after_ns ||
 	       (pressed && (after_ns != SEAL_NEVER || survey.has_stub));
+}
+
+bool seal_awaits_window(const struct sds_dev *dev, const struct seal_node *node)
+{
+	return node->goal.sealing.closed && !dev->seal->pass.pressed && !node->request;
 }
 
 /* While holders are missing, a narrow seal is the only way to free an overlay or its old shards. */

@@ -81,6 +81,8 @@ static void visit_overlay(struct sds_dev *dev, struct seal_node *node,
 	if (!seal_overlay_is_due(dev, node, chunk, age, now))
 		return;
 	counts->due++;
+	if (seal_awaits_window(dev, node))
+		return;
 	counts->requested += seal_is_requested(node, age);
 	counts->no_holder += sd->work[SEAL_OVERLAY].no_holder;
 	if (sd->pass.summary.memory_limited && !sds_store_stub(dev->store, node->id, chunk, NULL))

@@ -309,6 +309,8 @@ enum seal_recode seal_recode_needed(struct sds_dev *dev, const struct seal_node 
 bool seal_is_requested(const struct seal_node *node, const struct seal_age *age);
 bool seal_overlay_is_due(const struct sds_dev *dev, const struct seal_node *node, uint64_t chunk,
 			 const struct seal_age *age, uint64_t now);
+/* Routine seals wait for the pool's window. They are counted as due meanwhile. */
+bool seal_awaits_window(const struct sds_dev *dev, const struct seal_node *node);
 /* Whether the overlay should be sealed even if the result is no smaller than mirrors. */
 bool seal_overlay_needs_rescue(struct sds_dev *dev, const struct seal_node *node,
 			       const struct seal_view *view);

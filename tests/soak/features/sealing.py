@@ -49,6 +49,13 @@ def set_volume(soak: Soak) -> None:
                 refusals={"full": "mirror", "drain": "mirror"})
 
 
+@action(0.5)
+def set_windows(soak: Soak) -> None:
+    """One of the two halves of the day is closed."""
+    scrub, seal = (soak.rng.choice(("none", "none", "00:00-12:00", "12:00-24:00")) for _ in range(2))
+    soak.ashlar("pool", "set", "pool1", "--scrub-window", scrub, "--seal-window", seal)
+
+
 @action(1)
 def estimate(soak: Soak) -> None:
     said = soak.ashlar("pool", "estimate", "pool1", "--erasure-code", soak.rng.choice(CODES), "--compression",

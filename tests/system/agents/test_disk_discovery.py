@@ -65,7 +65,8 @@ def test_only_local_transports_are_free(box: Sandbox) -> None:
 
 def test_what_sysfs_rules_out(box: Sandbox) -> None:
     cases: dict[str, tuple[str, dict[str, Any]]] = {
-        "sda": ("removable", {"removable": 1}), "sdb": ("read-only", {"ro": 1}),
+        "sda": ("removable", {"removable": 1, "bus": "pci0000:00/host4/target4:0:0/4:0:0:0"}),
+        "bay": ("", {"removable": 1}), "sdb": ("read-only", {"ro": 1}),
         "sdc": ("zoned", {"queue__zoned": "host-managed"}), "sdd": ("too-small", {"size": 255 << 20}),
         "sde": ("partitions", {"sde1__partition": 1}), "sdf": ("held", {"holders__md0__size": 1}),
         "sdg": ("luks", {"sdg1__partition": 1, "sdg1__holders__dm0__dm__uuid": "CRYPT-LUKS2-1"}),
@@ -166,7 +167,9 @@ def test_ashlar_labels(box: Sandbox, make_cluster: Callable[..., Any]) -> None:
 
 
 def ata(passed: bool, *rows: tuple[str, int, str], **more: object) -> dict[str, Any]:
-    table = [{"name": name, "value": value, "when_failed": failed} for name, value, failed in rows]
+    ids = {"Reallocated_Sector_Ct": 5, "Power_On_Hours": 9, "Wear_Leveling_Count": 177, "SSD_Life_Left": 231,
+           "Media_Wearout_Indicator": 233}
+    table = [{"id": ids[name], "name": name, "value": value, "when_failed": failed} for name, value, failed in rows]
     return {"smart_status": {"passed": passed}, "ata_smart_attributes": {"table": table}, **more}
 
 
@@ -179,6 +182,10 @@ def test_health_and_wear(box: Sandbox) -> None:
         (ata(False, ("Reallocated_Sector_Ct", 3, "now"), ("SSD_Life_Left", 1, ""), rotation_rate=7200),
          (2, None, "Reallocated_Sector_Ct")),
         ({"smart_status": {"passed": True}, "scsi_percentage_used_endurance_indicator": 12}, (1, 12, "")),
+        (ata(True, ("SSD_Life_Left", 50, ""), ata_device_statistics={"pages": [{"number": 7, "table": [
+            {"offset": 8, "name": "Percentage Used Endurance Indicator", "value": 2}]}]}), (1, 2, "")),
+        ({"smartctl": {"messages": [{"string": "DELL or MegaRaid controller, please try adding '-d megaraid,N'"}]}},
+         (0, None, "a RAID controller hides its disks; see `smartctl --scan-open`")),
         ({"smartctl": {"messages": [{"string": standby}]}}, (0, None, standby)),
         ({"smart_status": {"passed": "yes"}, "endurance_used": {"current_percent": -1}},
          (0, None, "the disk reports no health"))]
@@ -222,6 +229,8 @@ def test_wear_in_the_output_of_smartctl(box: Sandbox) -> None:
     """Its drive database names the attributes, and so decides which one is the wear."""
     cases = [(smartctl_output("Samsung SSD 860 EVO 1TB", (5, 100, 10), (177, 7, 0)), (1, 93, "")),
              (smartctl_output("INTEL SSDSC2KB960G8", (233, 88, 0)), (1, 12, "")),
+             (smartctl_output("WDC WDS100T2B0A-00SM50", (230, 2, 0)), (1, 0, "")),  # it counts up
+             (smartctl_output("An unknown SSD", (177, 2, 0), (233, 2, 0)), (1, 0, "")),
              (smartctl_output("CT1000MX500SSD1", (202, 1, 1)), (2, 99, "Percent_Lifetime_Remain"))]
     for number, (output, _) in enumerate(cases):
         box.inventory.add(f"sd{number}", str(number))

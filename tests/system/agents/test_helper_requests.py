@@ -197,8 +197,8 @@ def test_the_agent_chooses_neither_the_ca_nor_the_mdms(box: Sandbox) -> None:
         request = f"{role} ashlar1.{role}.{'a' * 64}.{'b' * 32}@10.0.0.66"
         assert enable(request) == "done"
         assert box.run(f"stat -c %U /var/lib/ashlar/{role}/join-token") == f"ashlar-{role}\n"
-    assert "\nASHLAR_MDM=10.0.0.1,10.0.0.2:6611\n" in box.run("cat /etc/default/ashlar-gateway")
-    assert "--await-secure" in box.run("cat /etc/default/ashlar-mdm")
+    assert "\nASHLAR_MDM=10.0.0.1,10.0.0.2:6611\n" in box.run("cat /etc/default/ashlar-gateway.generated")
+    assert "--await-secure" in box.run("cat /etc/default/ashlar-mdm.generated")
     box.run("touch /var/lib/ashlar/mdm/credentials")
     assert "was disabled" in enable(request)
     box.run("echo '# Written by `ashlar join --adopt`.' >>/etc/default/ashlar-agent")

@@ -119,11 +119,11 @@ def make_examples(cluster, stack):
     def agent():
         return api.named("/agents", Server(cluster, examples.name()).name)["id"]
 
-    def free_disk():
+    def free_disk(**state):
         """Of a server whose SDS never starts."""
         server = Server(cluster, examples.name())
         server.accept("--protection-domain", "pd1")
-        server.report({"name": "sda", "serial": server.name, "path": disk()})
+        server.report({"name": "sda", "serial": server.name, "path": disk(), **state})
         return api.get("/disks", serial=server.name)["items"][0]["id"]
 
     def syslog_server():
@@ -165,6 +165,7 @@ def make_examples(cluster, stack):
         "agents": agent,
         "disks": free_disk,
         "addDisk": free_disk,
+        "wipeDisk": lambda: free_disk(reason="mounted", detail="mounted at /"),  # no agent would carry it out
         "testSdsNetwork": lambda: sds("sds1"),
         "getOperation": lambda: f"migration.{examples.subject('volumes')}.{pool}",
     })
@@ -199,7 +200,8 @@ VALUES_BY_NAME = {
     "policy": ("off", "preferred"), "zone": ("UTC", "Europe/Berlin"), "labels": ({"a": "1"}, {"a": "2"}),
     "networks": ([], ["127.0.0.0/8"]), "ram_cache_bytes": (0, 16 << 20),
     "schedule": ({"at_seconds": 60, "weekday": None, "zone": "UTC"}, {"at_seconds": 0, "weekday": None, "zone": "UTC"}),
-    "every_seconds": (3600, 7200),
+    "every_seconds": (3600, 7200), "scrub_window": ("sat", "sun"), "seal_window": ("sat", "sun"),
+    "window_zone": ("UTC", "Europe/Berlin"),
 }
 RESTORED = {"name", "policy", "trust_rdma", "site", "accept_no_redundancy"}  # later tests depend on them
 # These need other objects or devices, can change only once, would start drills, or replace another

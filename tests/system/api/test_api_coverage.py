@@ -63,7 +63,8 @@ WITHOUT = {
                                     "snapshot import", "volume import", "volume export"],
     "concludes a transfer that skipped blocks": ["volume accept"],
     "reads or writes its host's files": ["support-bundle", "security enable", "security join", "security issue",
-                                         "token install", "mdm backup", "version", "init", "join", "server install"],
+                                         "token install", "mdm backup", "version", "init", "join", "reset",
+                                         "server install"],
     "runs commands and models on its host": ["host check", "drill list", "drill tune", "simulate"],
     "is for a cluster that is not running": ["system create", "mdm recover", "mdm restore"],
 }

@@ -48,10 +48,10 @@ def check(*roles, setup="", prefix=()):
 
 
 def test_roles_select_the_checks():
-    assert list(check("mdm", "gateway", prefix=denied())) == ["clock"]
-    assert list(check("mdm", "sds")) == ["io_uring", "locked_memory", "rdma", "clock"]
+    assert list(check("mdm", "gateway", prefix=denied())) == ["clock", "state_space"]
+    assert list(check("mdm", "sds")) == ["io_uring", "locked_memory", "rdma", "clock", "state_space"]
     everything = check()
-    assert len(everything) == 8 and everything["io_uring"].startswith("ok")
+    assert len(everything) == 9 and everything["io_uring"].startswith("ok")
     assert everything["kernel_headers"].startswith("warning")
     refused = run([f"{BIN}/ashlar", "host", "check", "--role", "tape", "--role", "sds"])
     assert refused.returncode == 2 and "gateway" in refused.stderr

@@ -183,6 +183,8 @@ static const char *sample_text(const struct cli_opt *o, bool other)
 		return "sds1-d1";
 	if (!strcmp(o->name, "node") && o->many)
 		return "sdc1";
+	if (!strcmp(o->name, "window-zone"))
+		return "UTC";
 	if (!strcmp(o->name, "cold-pool"))
 		return "pool1";
 	if (o->type == CLI_SIZE && o->or_auto)
@@ -239,6 +241,7 @@ static Pb__Reply *richer_call(const struct ash_mgmt_opts *opts, Pb__Request *req
 	}
 	if (reply->r_case == PB__REPLY__R_QUERY && reply->query->map) {
 		reply->query->map->system->features = UINT64_MAX;
+		reply->query->map->system->level = ASH_GATE_SUPPORTED_LEVEL;
 		ash_field_add_text(ash_field_make(reply, "query.map.snapshot_policies.name"), "p1");
 	} else if (reply->r_case == PB__REPLY__R_QUERY) {
 		ash_field_add_text(ash_field_make(reply, "query.mdms.name"), "m1");

@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: MIT
+/* ashlar reset: undoes `ashlar init` or `ashlar join`. It never touches a disk. */
+#include <errno.h>
+
+#include "cli/core/terminal.h"
+#include "cli/server/local.h"
+#include "common/base/clean.h"
+#include "common/base/plural.h"
+#include "server/link/run.h"
+
+#define ASK_MS 10000
+#define ABANDON "to give up the whole cluster, add --abandon-cluster"
+
+/* The agent comes first, or it would set the others up again. */
+static const struct part {
+	const char *program, *directory, *contents;
+} parts[] = {
+	{"agent", SERVER_AGENT_DIR, "the agent's key"},
+	{"gateway", SERVER_STATE_ROOT "/gateway", "the gateway's key and history"},
+	{"sds", SERVER_STATE_ROOT "/sds", "the SDS's identity and key"},
+	{"mdm", SERVER_STATE_ROOT "/mdm", "the MDM's copy of the cluster's metadata and CA"},
+	{NULL, SERVER_GATEWAY_TLS_DIR, "the console's certificate and key"},
+};
+#define PARTS_END (parts + sizeof(parts) / sizeof(parts[0]))
+
+/* ---------------------------------------------------------------- what the cluster needs */
+
+/* Ok for a member, and ASH_E_NOT_FOUND for a daemon that was removed or never set up. */
+static struct ash_error check_member(const struct cli_args *a, Pb__AgentRole role)
+{
+	struct ash_credentials *c = server_daemon_credentials(role);
+	const struct ash_mgmt_opts opts = {
+		.mdms = a->mdms ?: getenv("ASHLAR_MDM"), .role = "cli", .name = "ashlar", .own = c};
+	Pb__WhoAmI body = PB__WHO_AM_I__INIT;
+	struct ash_error err = ash_error_ok();
+	Pb__Request req = PB__REQUEST__INIT;
+
+	if (!c && !server_has_state(role, "uuid") && !server_has_state(role, "identity"))
+		return ash_error_make(ASH_E_NOT_FOUND, "it has no state");
+	if (!c)
+		return ash_error_make(ASH_E_STATE, "it has no credentials to ask with");
+	req.r_case = PB__REQUEST__R_WHO_AM_I;
+	req.who_am_i = &body;
+	ash_pb_free(cli_call(&opts, &req, false, a->timeout_given ? a->timeout_ms : ASK_MS, &err));
+	ash_credentials_free(c);
+	if (err.code == ASH_E_DENIED && strstr(err.message, "revoked"))
+		err.code = ASH_E_NOT_FOUND;
+	return err;
+}
+
+static struct ash_error check_cluster(const struct cli_args *a, const char *daemon)
+{
+	struct cli_args step = cli_step(a, LOCAL_STEP_S);
+	struct ash_error err;
+	cli_auto_reply Pb__Reply *reply = cli_query(&step, "map", &err);
+	const Pb__Map *map = reply ? reply->query->map : NULL;
+
+	if (!map) {
+		ash_error_wrap(
+			&err,
+			"this server's %s is part of a cluster that cannot be examined: ", daemon);
+		return err;
+	}
+	if (!cli_given(a, "abandon-cluster") && (map->n_sdss > 1 || map->n_mdms > 1))
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"this server's %s is part of cluster \"%s\"; first remove it or replace the server (`ashlar server replace --help`), or, " ABANDON,
+			daemon, map->system->name);
+	if (map->n_volumes)
+		return ash_error_make(
+			ASH_E_IN_USE,
+			"cluster \"%s\" still has %zu volume%s; delete them first (`ashlar volume list`)",
+			map->system->name, ASH_PLURAL(map->n_volumes));
+	return err;
+}
+
+static struct ash_error check_unneeded(const struct cli_args *a)
+{
+	for (unsigned role = ASH_AGENT_ROLE(SDS); role <= ASH_AGENT_ROLE(MDM); role++) {
+		const char *daemon = role == ASH_AGENT_ROLE(SDS) ? "SDS" : "MDM";
+		struct ash_error err = check_member(a, role);
+
+		if (!ash_failed(&err))
+			return check_cluster(a, daemon);
+		if (err.code != ASH_E_NOT_FOUND && !cli_given(a, "abandon-cluster"))
+			return ash_error_make(
+				ASH_E_STATE,
+				"a cluster may still need this server's %s: %.250s; if the server was removed or replaced, or " ABANDON,
+				daemon, err.message);
+	}
+	return ash_error_ok();
+}
+
+/* ---------------------------------------------------------------- resetting */
+
+static struct ash_error confirm(const struct cli_args *a, json_t *paths)
+{
+	FILE *out = a->json ? stderr : a->out;
+
+	fputs("This stops the agent, gateway, SDS and MDM of this server, and deletes their settings and state:\n",
+	      out);
+	for (const struct part *p = parts; p < PARTS_END; p++) {
+		if (access(p->directory, F_OK))
+			continue;
+		fprintf(out, "  %-24s %s\n", p->directory, p->contents);
+		json_array_append_new(paths, json_string(p->directory));
+	}
+	fflush(out);
+	if (cli_given(a, "yes"))
+		return ash_error_ok();
+	if (!cli_is_interactive(a))
+		return ash_error_make(ASH_E_USAGE, "without a terminal, give --yes");
+	return cli_ask_yes("Reset this server?")
+		       ? ash_error_ok()
+		       : ash_error_make(ASH_E_STATE, "nothing was changed");
+}
+
+static struct ash_error stop(const char *program)
+{
+	char unit[32];
+
+	snprintf(unit, sizeof(unit), "ashlar-%s.service", program);
+	if (SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "cat", unit).code)
+		return ash_error_ok(); /* it is not installed */
+	return SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "disable", "--now", unit);
+}
+
+/* The directories stay, since they may be mount points. */
+static struct ash_error erase(void)
+{
+	struct ash_error err = server_make_directory(SERVER_STATE_ROOT, 0755);
+
+	if (!ash_failed(&err))
+		err = server_write_file(LOCAL_RESET_MARKER, "", "root", 0644);
+	for (const struct part *p = parts; p->program && !ash_failed(&err); p++)
+		err = stop(p->program);
+	for (const struct part *p = parts; p < PARTS_END && !ash_failed(&err); p++) {
+		if (!access(p->directory, F_OK))
+			err = SERVER_RUN(0, "find", "-H", p->directory, "-xdev", "-mindepth", "1",
+					 "-delete");
+		if (!ash_failed(&err) && p->program)
+			err = server_settings_reset(p->program);
+	}
+	if (!ash_failed(&err) && unlink(LOCAL_RESET_MARKER))
+		err = ash_error_make(ASH_E_STATE, "cannot delete " LOCAL_RESET_MARKER ": %s",
+				     strerror(errno));
+	if (ash_failed(&err))
+		ash_error_wrap(&err, "stopped; `ashlar reset` resumes when you repeat it: ");
+	return err;
+}
+
+static int reset(const struct cli_args *a)
+{
+	struct ash_error err = ash_error_ok();
+	json_auto_t *paths = json_array();
+
+	if (geteuid() || access("/run/systemd/system", F_OK))
+		err = ash_error_make(ASH_E_DENIED, "this command needs root and systemd");
+	else if (access(LOCAL_RESET_MARKER, F_OK))
+		err = check_unneeded(a);
+	if (!ash_failed(&err))
+		err = confirm(a, paths);
+	if (!ash_failed(&err))
+		err = erase();
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	if (a->json)
+		return cli_show_json(a, json_pack("{s:O}", "emptied", paths));
+	fputs("This server was reset. Its disks are unchanged; once it is in a cluster again, `ashlar disk wipe` frees them.\n",
+	      a->out);
+	return cli_written(a);
+}
+
+static const struct cli_opt opts[] = {
+	{.name = "abandon-cluster",
+	 .type = CLI_FLAG,
+	 .help = "although its cluster has other servers, or cannot be asked; it changes only this server"},
+	{.name = "yes", .type = CLI_FLAG, .help = "do not ask"},
+	{0},
+};
+
+const struct cli_verb cli_reset_verbs[] = {
+	{"reset", "", "Delete this server's part of a cluster, to start afresh",
+	 "Run it as root. It stops the agent, gateway, SDS and MDM, and deletes their state and settings,\n"
+	 "after a question. It refuses while the server is part of a cluster with volumes or other\n"
+	 "servers. Disks and clients are not touched.",
+	 "ashlar reset", opts, reset, NULL},
+	{0},
+};

@@ -47,7 +47,7 @@ def add_server(page: Page, host: Container) -> list[str]:
     assert page.find("//dialog//textarea").get_attribute("value") == fingerprint
     problems: list[str] = page.inspect("life-accept", VIEWS)
     submit(page, 60)
-    page.shows(f"SDS {host.name}", 120)
+    page.wait("its SDS", lambda: page.all(f"//tr[td='{host.name}'][contains(., 'SDS')]"), 120)
     page.lacks("Joining", 120)
     problems += page.inspect("life-servers", VIEWS)
     page.go("Devices")

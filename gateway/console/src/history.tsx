@@ -38,11 +38,11 @@ const withGaps = ({ step_seconds: step, items: rows }: History): Row[] =>
 const readWrite = (figure: "iops" | "bytes_per_s" | "mean_latency_us" | "p99_latency_us") =>
   ({ Read: `read_${figure}`, Write: `write_${figure}` }) as const;
 
-/** Of a pool, or of the system. */
-export function Charts({ pool }: { pool?: Id }) {
+/** Of a pool, a volume, or the system. A volume has only its I/O of the last hour. */
+export function Charts({ pool, volume }: { pool?: Id; volume?: Id }) {
   const [span, setSpan] = useState(600);
-  const { data } = usePoll<History>(`${pool}/${span}`, span > 3600 ? 30_000 : 2500, async () => ({
-    ...(await get<v1.History>("system/history", { pool_id: pool, seconds: span })),
+  const { data } = usePoll<History>(`${volume ?? pool}/${span}`, span > 3600 ? 30_000 : 2500, async () => ({
+    ...(await get<v1.History>("system/history", { pool_id: pool, volume_id: volume, seconds: span })),
     end: Date.now() / 1000,
   }));
   const history = data ?? { step_seconds: 0, end: Date.now() / 1000, items: [] };
@@ -62,12 +62,31 @@ export function Charts({ pool }: { pool?: Id }) {
     const series = Object.fromEntries(Object.entries(columns).map(([label, name]) => [label, values(name)]));
     return <Chart {...{ title, timeline, series, format }} />;
   };
+  const ofPool = (
+    <>
+      {chart("Degraded data", { Degraded: "degraded_bytes", Unavailable: "unavailable_bytes" }, bytes)}
+      {chart(
+        "Copy rate",
+        { Rebuild: "rebuild_bytes_per_s", Rebalance: "rebalance_bytes_per_s", Migration: "migration_bytes_per_s" },
+        rate,
+      )}
+      {chart("Capacity", { Taken: "taken_bytes", Usable: "usable_bytes" }, bytes)}
+      <Card title="Marked events" aside={<small class="muted">{plural(marks.length, "event")} in this period</small>}>
+        {!marks.length && <p class="muted">Failures, drills, policy changes and data movement are marked.</p>}
+        {marks.length > 0 && (
+          <div class="log" role="log" aria-label="Marked events, newest first" aria-live="off" tabIndex={0}>
+            <MarkList marks={[...marks].reverse()} />
+          </div>
+        )}
+      </Card>
+    </>
+  );
   return (
     <>
       <header class="row">
-        <h2>History</h2>
+        <h2>{volume ? "Recent I/O" : "History"}</h2>
         <span class="actions" role="group" aria-label="Period">
-          {SPANS.map(([label, seconds]) => (
+          {SPANS.slice(0, volume ? 2 : undefined).map(([label, seconds]) => (
             <button key={label} aria-pressed={seconds === span} onClick={() => setSpan(seconds)}>
               {label}
             </button>
@@ -79,21 +98,7 @@ export function Charts({ pool }: { pool?: Id }) {
         {chart("Bandwidth", readWrite("bytes_per_s"), rate)}
         {chart("Mean latency", readWrite("mean_latency_us"), micros)}
         {chart("p99 latency", readWrite("p99_latency_us"), micros)}
-        {chart("Degraded data", { Degraded: "degraded_bytes", Unavailable: "unavailable_bytes" }, bytes)}
-        {chart(
-          "Copy rate",
-          { Rebuild: "rebuild_bytes_per_s", Rebalance: "rebalance_bytes_per_s", Migration: "migration_bytes_per_s" },
-          rate,
-        )}
-        {chart("Capacity", { Taken: "taken_bytes", Usable: "usable_bytes" }, bytes)}
-        <Card title="Marked events" aside={<small class="muted">{plural(marks.length, "event")} in this period</small>}>
-          {!marks.length && <p class="muted">Failures, drills, policy changes and data movement are marked.</p>}
-          {marks.length > 0 && (
-            <div class="log" role="log" aria-label="Marked events, newest first" aria-live="off" tabIndex={0}>
-              <MarkList marks={[...marks].reverse()} />
-            </div>
-          )}
-        </Card>
+        {!volume && ofPool}
       </div>
     </>
   );

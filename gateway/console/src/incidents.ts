@@ -18,9 +18,9 @@ function kindOf(cluster: Cluster, object: string) {
     pool: ["pools", cluster.pools, true],
     volume: ["volumes", cluster.volumes, true],
     sdc: ["clients", cluster.sdcs, true],
-    "fault-set": ["servers", cluster.fault_sets, false],
-    server: ["servers", cluster.servers, false],
-    mdm: ["servers", cluster.mdms, false],
+    "fault-set": ["topology", cluster.fault_sets, false],
+    server: ["servers", cluster.servers, true],
+    mdm: ["topology", cluster.mdms, false],
     "replication-group": ["replication", cluster.replication_groups, true],
     peer: ["replication", cluster.peers, false],
   };
@@ -34,8 +34,12 @@ function place(cluster: Cluster, object: string, fits: (each: Named) => boolean)
   return to && found && !another ? { to, id: own ? found.id : null, name: displayName(found.name) } : undefined;
 }
 
-export const placeOf = (cluster: Cluster, { object, object_id }: v1.AlertReason) =>
-  place(cluster, object ?? "", ({ id }) => id === object_id);
+/** A disk is called SERVER/SERIAL, and is shown on its server's page. */
+export function placeOf(cluster: Cluster, { object, object_id }: v1.AlertReason) {
+  const server = /^(?:disk|server):([^/]+)/.exec(object ?? "")?.[1];
+  if (server) return locate(cluster, `server:${server}`) ?? locate(cluster, `sds:${server}`);
+  return place(cluster, object ?? "", ({ id }) => id === object_id);
+}
 
 /** An event has only a name such as "sds:sds1", which pools of two domains can share. */
 export function locate(cluster: Cluster, object: string) {

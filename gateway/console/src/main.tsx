@@ -5,6 +5,7 @@ import { Banner, QuorumAdvice } from "./alerts";
 import { post, usePoll } from "./api";
 import { loadSchemas } from "./attributes";
 import * as field from "./fields";
+import { plural } from "./format";
 import { ask, Dialog, Form, prompt } from "./forms";
 import { ClusterContext, isOpen, loadCluster, may, type Cluster } from "./model";
 import { Access } from "./pages/access";
@@ -20,6 +21,7 @@ import { Replication } from "./pages/replication";
 import { Servers } from "./pages/servers";
 import { Snapshots } from "./pages/snapshots";
 import { Targets } from "./pages/targets";
+import { Topology } from "./pages/topology";
 import { Volumes } from "./pages/volumes";
 import { WhatIf } from "./pages/what-if";
 import "./style.css";
@@ -28,6 +30,7 @@ import { Alert, Badge } from "./widgets";
 const PAGES = Object.entries({
   Dashboard,
   Servers,
+  Topology,
   Devices,
   Pools,
   Volumes,
@@ -110,6 +113,7 @@ function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
   const pages = PAGES.filter(([name]) => name !== "Audit" || (may(cluster, "users") && !isOpen(cluster)));
   const [title, Page] = pages.find(([name]) => routeOf(name) === route) ?? PAGES[0]!;
   const health = error ? "unknown" : cluster.outage ? "no quorum" : HEALTH[cluster.status.health];
+  const warnings = cluster.alerts.filter((alert) => alert.severity === "warning" && !alert.acknowledged_by).length;
   useEffect(() => {
     document.title = `${cluster.name}: ${health} · Ashlar`;
   }, [cluster.name, health]);
@@ -144,6 +148,11 @@ function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
           <h1>{title}</h1>
           <span class="actions" role="status">
             {cluster.name} <Badge state={health} />
+            {warnings > 0 && (
+              <a class="badge warn" href="#dashboard">
+                {plural(warnings, "warning")}
+              </a>
+            )}
           </span>
         </header>
         <Page cluster={cluster} id={path[0]} path={path} />

@@ -21,7 +21,7 @@ const isMarked = (event: v1.Event) => isSevere(event) || PREFIXES.some((prefix) 
 function concerns(cluster: Cluster, pool: Id, event: v1.Event) {
   const { devices, volumes } = cluster;
   const object = locate(cluster, event.object);
-  if (!object?.id || event.code.startsWith("MIGRATION_")) return true;
+  if (!object?.id || event.code.startsWith("MIGRATION_") || event.object.startsWith("server:")) return true;
   if (object.to === "pools") return object.id === pool;
   if (object.to === "servers") return devices.some((device) => device.sds_id === object.id && device.pool_id === pool);
   return (byId(devices, object.id) ?? byId(volumes, object.id))?.pool_id === pool;

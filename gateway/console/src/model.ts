@@ -156,5 +156,7 @@ export const isSidelined = ({ sideline }: v1.Device) => sideline === "active" ||
 export function deviceState(device: v1.Device) {
   if (device.eviction) return "evicted";
   if (device.base_state !== "up") return device.base_state;
-  return device.state === "up" && isSidelined(device) ? "sidelined" : device.state;
+  if (device.state !== "up") return device.state;
+  if (isSidelined(device) && device.disk_warning !== "failing") return "sidelined";
+  return device.disk_warning?.replace("-", " ") ?? "up";
 }

@@ -67,6 +67,9 @@ export const POOL = {
     rebuild_grace_ms: { input: field.seconds, per: 1000, min: 1000 },
     undelete_retention_seconds: { input: field.protection, none: "Not kept" },
     scrub_interval_seconds: { input: field.days, per: DAY_S },
+    scrub_window: { none: "At any time" },
+    seal_window: { none: "At any time" },
+    window_zone: { none: "UTC" },
     sites: { none: "Not stretched" },
     media,
     max_errors_per_hour: { none: "Never" },
@@ -104,6 +107,7 @@ export const POOL = {
     media: ["media", "require_encryption", "ram_cache"],
     eviction: ["max_errors_per_hour", "slow_times", "slow_seconds", "sideline", "sideline_retry_seconds"],
     scrub: ["scrub_interval_seconds", "scrub_bandwidth_bytes", "scrub_paused"],
+    windows: ["scrub_window", "seal_window", "window_zone"],
     rebuild: ["rebuild"],
     rebalance: ["rebalance"],
     sealing: [

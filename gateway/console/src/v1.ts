@@ -197,6 +197,8 @@ export interface Device {
   needed: boolean;
   cache_failure: "lost" | "damaged" | "salvaging" | null;
   ram_cache_statistics: CacheStatistics | null;
+  disk_warning: "worn" | "bad-sectors" | "failing" | null;
+  disk_detail: string | null;
 }
 
 export interface Cache {
@@ -286,6 +288,11 @@ export interface Pool {
   unavailable_chunks: number | null;
   lost_chunks: number | null;
   survives: string | null;
+  scrub_window: string | null;
+  seal_window: string | null;
+  window_zone: string | null;
+  scrub_window_open: boolean;
+  seal_window_open: boolean;
 }
 
 /** PoolEstimateResult */
@@ -894,6 +901,11 @@ export interface Agent {
   installed_version: string | null;
   package_format: string | null;
   needs_restart: string[];
+  sds_name: string | null;
+  cpus: number | null;
+  memory_bytes: number | null;
+  system_disk_bytes: number | null;
+  system_disk_free_bytes: number | null;
 }
 
 export interface Disk {
@@ -911,6 +923,11 @@ export interface Disk {
   device_id: string | null;
   health: "unknown" | "passed" | "failing";
   wear_percent: number | null;
+  health_warning: "worn" | "bad-sectors" | "failing" | null;
+  health_note: string | null;
+  excluded: boolean;
+  addable: boolean;
+  aliases: string[];
 }
 
 /** SystemUpgradePlanResult */

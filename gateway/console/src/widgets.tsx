@@ -25,7 +25,7 @@ const TONES = Object.entries({
   warn: `degraded warning maintenance draining resyncing removing adding joining paused waiting pending queued
     cancelling migrating initializing failover failback pairing moving opening fencing drained candidate aborting
     aborted skipped suspended sidelined demoted plaintext stays-degraded without-redundancy held stopped
-    disconnected manual`,
+    disconnected manual worn bad-sectors`,
   bad: `failed down error critical denied evicted blocked unreachable stalled conflict late no-quorum cut-off
     full pool-full damaged spare-too-small data-unavailable refused failing`,
   info: "drill in-progress current new not-added",
@@ -61,7 +61,16 @@ export function Alert({ message }: { message?: string | null }) {
 }
 
 export type Page =
-  "servers" | "devices" | "pools" | "volumes" | "clients" | "replication" | "drills" | "operations" | "what-if";
+  | "servers"
+  | "topology"
+  | "devices"
+  | "pools"
+  | "volumes"
+  | "clients"
+  | "replication"
+  | "drills"
+  | "operations"
+  | "what-if";
 
 export function Link({ to, id, name }: { to: Page; id: Id | null; name?: string }) {
   const cluster = useContext(ClusterContext);

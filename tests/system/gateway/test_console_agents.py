@@ -1,14 +1,18 @@
 # SPDX-License-Identifier: MIT
 """The console in Chromium: agents and their disks. The test takes the agents' part in the protocol."""
 import pathlib
+import uuid
 
 import pytest
 
 from lib.access import SECURE, Connection
-from lib.agents import CLAIM, Server
-from lib.browser import Page, chromium
+from lib.agents import CLAIM, Server, StandIn
+from lib.browser import ENTER, Page, chromium
 from lib.gateway import Api
+from lib.machines import THREE_SERVERS, new_disk, wait_known
+from lib.native_api import Native
 from lib.sealing import MakeCluster
+from lib.snapshots import attached
 from lib.wait import wait_until
 
 pytestmark = pytest.mark.full
@@ -55,3 +59,62 @@ def test_servers_are_accepted_and_a_disk_is_added(make_cluster: MakeCluster, tmp
                    lambda: [row for row in c.ashlar("device", "list")["devices"] if row["path"] == str(disk)])
         assert problems == []
         assert [entry for entry in driver.get_log("browser") if entry["source"] in ("javascript", "security")] == []
+
+
+def test_each_server_is_shown_once_with_its_failing_disk(make_cluster: MakeCluster) -> None:
+    c = make_cluster("--secure", *THREE_SERVERS, "--gateway")
+    volume = c.ashlar("volume", "create", "v", "--size", "8MiB")["id"]
+    wait_known(c)
+    agents = [StandIn(c, f"host{number}", print) for number in (1, 2, 3)]
+    for agent, device in zip(agents, c.ashlar("device", "list")["devices"]):
+        disks = [{"reason": "ashlar", "device_uuid": uuid.UUID(device["uuid"]).bytes}, {},
+                 {"reason": "not-blank", "detail": "has unrecognized data at byte 0"}]
+        agent.inventory = {"version": "0.6.0-1", "cpus": 32, "memory_bytes": 1 << 37, "state_bytes": 1 << 36,
+                           "state_free_bytes": 1 << 35, "disks": [
+                               {"name": f"sd{letter}", "serial": f"S5GX{agent.name}{letter}".upper(), "size": 1 << 28,
+                                "path": new_disk(c, agent.name + letter), "smart": {"health": 1}, **disk}
+                               for letter, disk in zip("abc", disks)]}
+    c.ashlar("disk", "list")
+    places = (("Servers",), ("Servers", "host1"), ("Topology",), ("Devices",), ("Devices", "sds1-d1"), ("Dashboard",))
+    with chromium() as driver:
+        page, api, problems = Page(driver), Native(c), []
+        page.sign_in(Api(c))
+        for state in ("healthy", "failing"):
+            for place in places:
+                page.go(*place)
+                if state == "failing":
+                    page.wait("the mark", lambda: "failing" in page.text().lower(), 20)
+                    page.find("//main//button[starts-with(., 'Replace')][contains(@class, 'primary')]")
+                problems += page.inspect("-".join((state, *place)).lower(), VIEWS)
+            agents[0].inventory["disks"][0]["smart"] = {"health": 2, "detail": "reliability is degraded"}
+            c.ashlar("disk", "list")
+
+        page.go("Servers")
+        assert len(page.all("//main//a[.='host1']")) == 1
+        page.press("Replace: sds1-d1")
+        page.fill(disk="Another", path=f"{c.dir}/host1c" + ENTER)
+        page.shows("has unrecognized data at byte 0. To format it anyway")
+        page.cancel()
+        page.go("Servers", "host1")
+        page.do("Wipe: sdc of host1", confirmation="sdc")
+        wait_until("the event", 10, lambda: c.messages("DISK_WIPE"))
+        page.go("Pools", "pool1")
+        page.do("Windows", scrub_window="sat-sun", window_zone="Europe/Berlin")
+        page.shows("sat-sun (")
+        problems += page.inspect("windows", VIEWS)
+
+        with attached(c, "v") as disk:
+            def recorded() -> bool:
+                disk.pwrite(bytes(4096), 0)
+                items = api.get("/system/history", volume_id=volume)["items"]
+                return sum(bool(item["write_bytes_per_s"]) for item in items) > 1
+            wait_until("the volume's history", 30, recorded, pause=0.1)
+        page.go("Volumes", "v")
+        page.shows("Recent I/O")
+        problems += page.inspect("volume-io", VIEWS)
+        c.control("kill", "host3")
+        page.go("Dashboard")
+        page.shows("Server host3 is down", 30)
+        assert problems + page.inspect("dead-server", VIEWS) == []
+    for agent in agents:
+        agent.stop.set()

@@ -17,15 +17,15 @@ pytestmark = pytest.mark.full
 
 # Of each resource: the links to its creation form, the links to an object, and that one's buttons.
 FORMS = {
-    "ProtectionDomain": (["Servers", "Add domain"], ["Servers"], ["Rename: pd1"]),
-    "FaultSet": (["Servers", "Add fault set"], ["Servers"], ["Rename: rack9", "Site: rack9"]),
-    "Mdm": (["Servers", "Add MDM"], ["Servers"], ["Rename: mdm1", "Site: mdm1"]),
-    "Sds": (["Servers", "Add SDS"], ["Servers", "sds1"], ["Rename", "Fault set", "RAM cache"]),
+    "ProtectionDomain": (["Topology", "Add domain"], ["Topology"], ["Rename: pd1"]),
+    "FaultSet": (["Topology", "Add fault set"], ["Topology"], ["Rename: rack9", "Site: rack9"]),
+    "Mdm": (["Topology", "Add MDM"], ["Topology"], ["Rename: mdm1", "Site: mdm1"]),
+    "Sds": (["Topology", "Add SDS"], ["Topology", "sds1"], ["Rename", "Fault set", "RAM cache"]),
     "Device": (["Devices", "Add device"], ["Devices", "sds1-d1"], ["Rename", "Media type"]),
-    "Cache": (["Servers", "sds1", "Add cache"], ["Servers", "sds1"], ["Mode"]),
+    "Cache": (["Topology", "sds1", "Add cache"], ["Topology", "sds1"], ["Mode"]),
     "Pool": (["Pools", "Create pool"], ["Pools", "pool1"],
              ["Rename", "Edit settings", "Alerts", "Replicas", "PGs", "Media", "Rebuild policy", "Rebalance policy",
-              "Scrubbing", "Eviction", "Sealing"]),
+              "Scrubbing", "Windows", "Eviction", "Sealing"]),
     "Volume": (["Volumes", "Create volume"], ["Snapshots", "SNAPSHOT"], ["Rename", "Resize", "Labels", "Protect"]),
     "Sdc": (["Clients", "Add client"], ["Clients", "sdc1"], ["Rename"]),
     "Mapping": (["Volumes", "log", "Map to client"], ["Clients", "sdc1"], ["Limits"]),
@@ -148,7 +148,7 @@ def test_forms_send_their_attributes(make_cluster, page):
     page.do("Edit: weekly", at="")
     assert cluster.ashlar("snapshot-policy", "show", "weekly")["at"] is None
 
-    page.go("Servers")
+    page.go("Topology")
     page.do("Add domain", name="pd2")
     page.do("Add fault set", name="rack9", protection_domain_id="pd2", site="east")
     page.do("Site: rack9", site="")

@@ -536,7 +536,7 @@ def test_add_a_server(make_cluster, page):
     cluster = make_cluster(*SMALL, "--mdm", "1", "--secure", "--gateway")
     page.sign_in(Api(cluster))
     port, = free_ports(1)
-    page.go("Servers")
+    page.go("Topology")
     page.do("Add fault set", name="rack9")
     page.shows("Fault set rack9")
     token = page.secret("Add SDS", name="sds9", address=f"127.0.0.1:{port}", fault_set_id="rack9")
@@ -583,7 +583,7 @@ def test_caches_pools_and_mdms(make_cluster, page):
     page.do("Remove")
     page.shows("1 of 1 pools")
 
-    page.go("Servers")
+    page.go("Topology")
     follower, = {"mdm1", "mdm2"} - {cluster.leader()}
     page.do(f"Make leader: {follower}")
     wait_until("the new leader", 30, lambda: cluster.leader() == follower)

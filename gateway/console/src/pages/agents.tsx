@@ -6,20 +6,20 @@ import { bytes } from "../format";
 import { action, prompt } from "../forms";
 import { byId, hasFeature, may, type Cluster } from "../model";
 import { useLeader } from "../query";
-import { badge, controls, figure, numeric, Table, text, type Column } from "../table";
+import { controls, figure, numeric, Table, text, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Badge, Copyable, Link, Message } from "../widgets";
 import { confirm, domainChoice, MEDIA, poolOptions } from "./common-prompts";
-import { replaceDevice } from "./device-prompts";
+import { replaceIfFailing } from "./device-prompts";
 import { faultSetChoice } from "./server-prompts";
 import { mint } from "./tokens";
 
-function useReported<T>(cluster: Cluster, collection: string) {
+export function useReported<T>(cluster: Cluster, collection: string) {
   const known = hasFeature(cluster, "agents");
   return useLeader([collection, known], () => (known ? getAll<T>(collection) : Promise.resolve([]))).data ?? [];
 }
 
-const invite = () =>
+export const invite = () =>
   prompt({
     title: "Add servers",
     verb: "Create token",
@@ -28,7 +28,7 @@ const invite = () =>
     submit: (values) => mint({ kind: "server", ...values }),
   });
 
-const accept = (cluster: Cluster, { id, name, fingerprint, adopted }: v1.Agent) =>
+export const accept = (cluster: Cluster, { id, name, fingerprint, adopted }: v1.Agent) =>
   prompt({
     title: `Accept ${name}?`,
     verb: "Accept",
@@ -41,8 +41,12 @@ const accept = (cluster: Cluster, { id, name, fingerprint, adopted }: v1.Agent) 
       </>
     ),
     fields: {
-      protection_domain_id: field.onlyIf(!adopted, domainChoice(cluster).field),
-      fault_set_id: field.onlyIf(!adopted, faultSetChoice(cluster)),
+      reinstalled: field.onlyIf(
+        !adopted && hasFeature(cluster, "upkeep") && cluster.sdss.some((sds) => sds.name === name && !sds.up),
+        field.checkbox("It was reinstalled", { hint: `It takes over its SDS and disks, and replaces its MDM.` }),
+      ),
+      protection_domain_id: field.when((texts) => !adopted && !texts.reinstalled, domainChoice(cluster).field),
+      fault_set_id: field.when((texts) => !adopted && !texts.reinstalled, faultSetChoice(cluster)),
       mdm: field.onlyIf(
         !adopted && may(cluster, "superuser"),
         field.checkbox("The quorum may grow onto it", {
@@ -51,15 +55,16 @@ const accept = (cluster: Cluster, { id, name, fingerprint, adopted }: v1.Agent) 
         }),
       ),
     },
-    submit: ({ mdm, protection_domain_id, fault_set_id }) =>
+    submit: ({ mdm, reinstalled, protection_domain_id, fault_set_id }) =>
       post(`agents/${id}/actions/${mdm ? "accept" : "accept-without-mdm"}`, {
         fingerprint,
+        ...(reinstalled && { reinstalled }),
         protection_domain_id,
         fault_set_id: fault_set_id || undefined,
       }),
   });
 
-const forget = ({ id, name, state }: v1.Agent) =>
+export const forget = ({ id, name, state }: v1.Agent) =>
   confirm(
     `Forget ${name}?`,
     "Forget",
@@ -68,7 +73,7 @@ const forget = ({ id, name, state }: v1.Agent) =>
     true,
   );
 
-function AgentState({ agent }: { agent: v1.Agent }) {
+export function AgentState({ agent }: { agent: v1.Agent }) {
   return (
     <>
       <Badge state={agent.state} /> {agent.setting_up && <Badge state="joining" />}
@@ -81,48 +86,34 @@ function AgentState({ agent }: { agent: v1.Agent }) {
   );
 }
 
-export function Agents({ cluster }: { cluster: Cluster }) {
-  const agents = useReported<v1.Agent>(cluster, "agents");
-  const columns: Column<v1.Agent>[] = [
-    text("Name", ({ name }) => name, "wrap"),
-    { title: "State", value: ({ state }) => state, render: (agent) => <AgentState agent={agent} />, class: "wrap" },
-    text("Address", ({ address }) => address, "wrap"),
-    text("Roles", ({ roles }) => roles.join(", "), "wrap"),
-    text("Installed", (agent) => agent.installed_version ?? "–"),
-    text("Needs a restart", (agent) => agent.needs_restart.join(", ") || "–", "wrap"),
-    controls(
-      ({ name }) => name,
-      (agent) => [
-        agent.state === "pending" && action("Accept", "secure", () => accept(cluster, agent), { primary: true }),
-        action("Forget", "secure", () => forget(agent)),
-      ],
-    ),
-  ];
-  return agents.length ? (
-    <Table
-      title="Agents"
-      noun="agents"
-      rows={agents}
-      columns={columns}
-      rowKey={({ id }) => id}
-      actions={[action("Add servers", "secure", invite)]}
-    />
-  ) : null;
-}
-
 const nameOfDisk = ({ name, server }: v1.Disk) => `${name} of ${server}`;
+
+const describe = ({ size_bytes, serial }: v1.Disk) =>
+  `It has ${bytes(size_bytes)} and ${serial ? `the serial number ${serial}` : "no serial number"}`;
+
+const HOLDS_DATA = ["ashlar", "signature", "partitions", "luks", "lvm", "not-blank"];
+
+const wipe = (disk: v1.Disk) =>
+  prompt({
+    title: `Wipe ${nameOfDisk(disk)}?`,
+    verb: "Wipe",
+    danger: true,
+    text: `${describe(disk)}. Its contents are destroyed: ${disk.use}.`,
+    fields: { confirmation: field.confirmation("disk", disk.name) },
+    submit: () => post(`disks/${disk.id}/actions/wipe`),
+  });
 
 const format = (cluster: Cluster, disk: v1.Disk) =>
   prompt({
     title: `Add ${nameOfDisk(disk)}`,
     verb: "Format and add",
-    text: `It has ${bytes(disk.size_bytes)} and the serial number ${disk.serial}, and must still be blank.`,
+    text: `${describe(disk)}, and must still be blank.`,
     fields: { pool_id: field.pick("Pool", poolOptions(cluster)) },
     submit: async (values) => void (await post(`disks/${disk.id}/actions/add`, values)),
   });
 
 const exclude = (disk: v1.Disk) =>
-  confirm(`Exclude ${nameOfDisk(disk)}?`, "Exclude", "It is not offered as free, and raises no warning.", () =>
+  confirm(`Exclude ${nameOfDisk(disk)}?`, "Exclude", "It is never formatted or wiped, and raises no warning.", () =>
     post(`disks/${disk.id}/actions/exclude`),
   );
 
@@ -136,24 +127,42 @@ const inspect = () =>
     post("disks/actions/inspect"),
   );
 
-function replacement(cluster: Cluster, { device_id, health }: v1.Disk) {
-  const device = byId(cluster.devices, device_id);
+const healthOf = ({ health, health_warning }: v1.Disk) => health_warning?.replace("-", " ") ?? health;
+
+function Health({ disk }: { disk: v1.Disk }) {
   return (
-    health === "failing" &&
-    device &&
-    action("Replace", "backend", () => replaceDevice(cluster, device), { primary: true })
+    <>
+      <Badge state={healthOf(disk)} />
+      {disk.health_note && (
+        <div class="muted">
+          <Message text={disk.health_note} />
+        </div>
+      )}
+    </>
   );
 }
 
-export function Disks({ cluster }: { cluster: Cluster }) {
-  const disks = useReported<v1.Disk>(cluster, "disks");
+function diskActions(cluster: Cluster, disk: v1.Disk) {
+  const hasData = !disk.device_id && HOLDS_DATA.includes(disk.reason ?? "");
+  if (disk.excluded) return [action("Include", "backend", () => include(disk))];
+  return [
+    disk.addable && action("Add", "backend", () => format(cluster, disk)),
+    replaceIfFailing(cluster, byId(cluster.devices, disk.device_id)),
+    hasData && hasFeature(cluster, "upkeep") && action("Wipe", "backend", () => wipe(disk)),
+    (disk.addable || hasData || !!disk.health_warning) && action("Exclude", "backend", () => exclude(disk)),
+  ];
+}
+
+/** Of one agent, or of all. */
+export function Disks({ cluster, agent }: { cluster: Cluster; agent?: v1.Agent }) {
+  const disks = useReported<v1.Disk>(cluster, "disks").filter(({ server }) => !agent || server === agent.name);
   const columns: Column<v1.Disk>[] = [
     text("Server", ({ server }) => server, "wrap"),
     text("Disk", ({ name }) => name),
     text("Serial number", ({ serial }) => serial ?? "–", "wrap"),
     text("Media", ({ media }) => MEDIA[media]),
     numeric("Size", (disk) => disk.size_bytes, bytes),
-    badge("Health", ({ health }) => health),
+    { ...text("Health", healthOf, "wrap"), render: (disk) => <Health disk={disk} /> },
     figure(
       "Wear",
       (disk) => disk.wear_percent,
@@ -163,22 +172,14 @@ export function Disks({ cluster }: { cluster: Cluster }) {
       ...text("Use", ({ use }) => use, "wrap"),
       render: ({ device_id, use }) => (device_id ? <Link to="devices" id={device_id} /> : <Message text={use} />),
     },
-    controls(nameOfDisk, (disk) => [
-      disk.free && action("Add", "backend", () => format(cluster, disk)),
-      replacement(cluster, disk),
-      disk.reason === "excluded"
-        ? action("Include", "backend", () => include(disk))
-        : !!disk.serial &&
-          (disk.free || disk.health === "failing") &&
-          action("Exclude", "backend", () => exclude(disk)),
-    ]),
+    controls(nameOfDisk, (disk) => diskActions(cluster, disk)),
   ];
   return disks.length ? (
     <Table
       title="Disks"
       noun="disks"
-      rows={disks}
-      columns={columns}
+      rows={disks.sort((a, b) => a.name.localeCompare(b.name))}
+      columns={columns.slice(agent ? 1 : 0)}
       rowKey={({ id }) => id}
       actions={[action("Inspect", "backend", inspect)]}
     />

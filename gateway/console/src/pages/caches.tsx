@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 import { del } from "../api";
-import { creation, editor, pathOf, settingsAction } from "../attributes";
+import { create, creation, editor, pathOf, settingsAction } from "../attributes";
 import { cacheFailure } from "../cache-failures";
 import * as field from "../fields";
 import { bytes, plural } from "../format";
@@ -10,6 +10,7 @@ import { CACHE, SDS } from "../resources";
 import type * as v1 from "../v1";
 import { Alert, Badge, Card, Item, Links } from "../widgets";
 import { recoveryActions } from "./cache-prompts";
+import { checkTypedPath } from "./free-disks";
 
 const MODES = { read: "Read", "write-back": "Write-back" };
 
@@ -24,12 +25,16 @@ export function cacheSummary(stats: v1.CacheStatistics | null) {
   ].join(", ");
 }
 
-const addCache = (sds: v1.Sds, devices: v1.Device[]) =>
+const addCache = (cluster: Cluster, sds: v1.Sds, devices: v1.Device[]) =>
   creation(CACHE, {
     title: `Add an SSD cache to ${sds.name}`,
     verb: "Add cache",
     text: "The SSD is formatted and split evenly among its devices.",
     fixed: { sds_id: sds.id },
+    send: async (body) => {
+      await checkTypedPath(cluster, sds.name, body.path, body.force);
+      return await create(CACHE, body);
+    },
     styles: {
       device_ids: {
         field: field.list(
@@ -65,7 +70,7 @@ export function Caches({ cluster, sds }: { cluster: Cluster; sds: v1.Sds }) {
   const caches = cluster.caches.filter((cache) => cache.sds_id === sds.id);
   const actions = [
     action("RAM cache", "backend", () => setRam(sds)),
-    action("Add cache", "backend", () => addCache(sds, devices)),
+    action("Add cache", "backend", () => addCache(cluster, sds, devices)),
   ];
   return (
     <Card title="Caches" aside={<Actions list={actions} />}>

@@ -2,12 +2,12 @@
 import { del, get, getAll, post } from "../api";
 import { act, create, creation, editor, pathOf, update, type Values } from "../attributes";
 import * as field from "../fields";
-import { prompt } from "../forms";
+import { action, prompt } from "../forms";
 import { byId, hasFeature, nameOf, type Cluster, type Id } from "../model";
 import { DEVICE } from "../resources";
 import type * as v1 from "../v1";
 import { confirm, poolOptions } from "./common-prompts";
-import { checkStillFree, diskChoice, freeDisks, typesPath } from "./free-disks";
+import { checkStillFree, checkTypedPath, diskChoice, freeDisks, typesPath } from "./free-disks";
 
 const FORMAT_WAIT_MS = 45_000;
 const POLL_MS = 300;
@@ -50,7 +50,10 @@ export const addDevice = (cluster: Cluster, sds?: v1.Sds) =>
         }),
       },
     },
-    send: async (body) => ({ note: await addAndWait(body) }),
+    send: async (body) => {
+      await checkTypedPath(cluster, nameOf(cluster, body.sds_id as Id), body.path, body.force);
+      return { note: await addAndWait(body) };
+    },
   });
 
 /** A generated name, such as sds1-d2, is not passed on. Until it is drained, the old device is called replaced-ID. */
@@ -86,6 +89,12 @@ export const replaceDevice = async (cluster: Cluster, old: v1.Device) =>
     (await freeDisks(cluster)).filter(({ sds_name }) => sds_name === nameOf(cluster, old.sds_id)),
   );
 
+/** For wherever a device is listed. */
+export const replaceIfFailing = (cluster: Cluster, device?: v1.Device) =>
+  !!device?.disk_warning &&
+  device.state !== "removing" &&
+  action("Replace", "backend", () => replaceDevice(cluster, device), { primary: true });
+
 const replacement = (cluster: Cluster, old: v1.Device, free: v1.Disk[]) =>
   prompt({
     title: `Replace ${old.name}`,
@@ -103,6 +112,7 @@ const replacement = (cluster: Cluster, old: v1.Device, free: v1.Disk[]) =>
     },
     submit: async ({ disk, path, force }) => {
       const [chosen] = await checkStillFree(free.filter(({ id }) => id === disk));
+      await checkTypedPath(cluster, nameOf(cluster, old.sds_id), path, force);
       const values = { path: chosen?.path ?? path ?? "", force };
       if (hasFeature(cluster, "servers")) return await replaceAsOperation(old, values);
       const now = byId(await getAll<v1.Device>(DEVICE.plural, { sds_id: old.sds_id }), old.id);

@@ -6,7 +6,7 @@ import { bytes, count, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
 import { byId, deviceState, isSidelined, type Cluster, type PageProps } from "../model";
 import { DEVICE } from "../resources";
-import { badge, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
+import { badge, controls, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Back, Card, Facts, Usage } from "../widgets";
 import { Disks } from "./agents";
@@ -37,6 +37,13 @@ export function DeviceTable({ cluster, sds }: { cluster: Cluster; sds?: v1.Sds }
     ...ioColumns(cluster).filter(({ title }) => title === "IOPS" || title === "Latency"),
     { title: "Path", value: (device) => device.path, class: "wrap muted" },
   ];
+  if (cluster.devices.some((device) => device.disk_warning))
+    columns.push(
+      controls(
+        ({ name }) => name,
+        (device) => [prompts.replaceIfFailing(cluster, device)],
+      ),
+    );
   return (
     <Table
       noun="devices"
@@ -88,7 +95,7 @@ function Details({ cluster, device }: { cluster: Cluster; device: v1.Device }) {
       ? recoveryActions(cacheFailure(cluster, device.cache_id))
       : [
           action("Replace", "backend", () => prompts.replaceDevice(cluster, device), {
-            primary: broken && !blocked,
+            primary: (broken || !!device.disk_warning) && !blocked,
             blocked,
           }),
         ]),
@@ -112,6 +119,7 @@ function Details({ cluster, device }: { cluster: Cluster; device: v1.Device }) {
         }
       >
         <Alert message={device.eviction ? `Evicted: ${device.eviction}` : broken ? device.failure : ""} />
+        <Alert message={device.disk_detail && `Its disk ${device.disk_detail}.`} />
         <Usage used={device.used_bytes} total={device.capacity_bytes} />
         <Facts
           of={{

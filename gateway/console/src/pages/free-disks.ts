@@ -3,17 +3,17 @@
 import { getAll, send } from "../api";
 import * as field from "../fields";
 import { bytes } from "../format";
-import { hasFeature, type Cluster } from "../model";
+import { displayName, hasFeature, type Cluster } from "../model";
 import type * as v1 from "../v1";
 import { MEDIA } from "./common-prompts";
 
 const OTHER = "other";
 
 export const freeDisks = async (cluster: Cluster) =>
-  hasFeature(cluster, "agents") ? await getAll<v1.Disk>("disks", { free: true }) : [];
+  hasFeature(cluster, "agents") ? await getAll<v1.Disk>("disks", { addable: true }) : [];
 
 const describe = ({ name, serial, size_bytes, media }: v1.Disk) =>
-  `${name}: ${serial}, ${bytes(size_bytes)} ${MEDIA[media]}`;
+  `${name}: ${serial ?? "no serial number"}, ${bytes(size_bytes)} ${MEDIA[media]}`;
 
 /** Its value is the id of one of the disks, unless the operator wants to type a path. */
 export const diskChoice = (label: string, disks: v1.Disk[], offered?: (disk: v1.Disk, texts: field.Texts) => boolean) =>
@@ -33,7 +33,19 @@ export async function checkStillFree(disks: v1.Disk[]) {
   const now = await getAll<v1.Disk>("disks");
   for (const { id, name } of disks) {
     const disk = now.find((each) => each.id === id);
-    if (!disk?.free) throw new Error(`Disk ${name} is no longer free: ${disk?.use ?? "it was removed"}`);
+    if (!disk?.addable) throw new Error(`Disk ${name} is no longer free: ${disk?.use ?? "it was removed"}`);
   }
   return disks;
+}
+
+/** The API formats a typed path with unrecognized data, so a dialog has the operator confirm that first. */
+export async function checkTypedPath(cluster: Cluster, sds: string | undefined, path: unknown, force: unknown) {
+  if (force || typeof path !== "string" || !hasFeature(cluster, "agents")) return;
+  const find = async () =>
+    (await getAll<v1.Disk>("disks")).filter(({ sds_name }) => displayName(sds_name ?? "") === sds);
+  if (!(await find()).length) return;
+  await send("disks/actions/inspect", {});
+  const disk = (await find()).find((each) => [each.path, `/dev/${each.name}`, ...each.aliases].includes(path));
+  if (disk && !disk.excluded && ["not-blank", "failing", "bad-sectors"].includes(disk.reason ?? ""))
+    throw new Error(`Disk ${disk.name} ${disk.use}. To format it anyway, tick the box that overwrites it.`);
 }

@@ -2,14 +2,13 @@
 // The servers: machines with their daemons, holds, and replacement.
 import { get, post } from "../api";
 import * as field from "../fields";
-import { duration } from "../format";
+import { capitalize, duration } from "../format";
 import { action, prompt, type Prompt } from "../forms";
-import { byId, displayName, hasFeature, nameOf, type Cluster } from "../model";
-import { controls, Listing, text, type Column } from "../table";
+import { byId, displayName, hasFeature, sdsState, type Cluster } from "../model";
 import type * as v1 from "../v1";
-import { Badge, Card, Link, Message } from "../widgets";
+import { Badge, Link, Message } from "../widgets";
 import { confirm } from "./common-prompts";
-import { checkStillFree, diskChoice, freeDisks, typesPath } from "./free-disks";
+import { checkStillFree, checkTypedPath, diskChoice, freeDisks, typesPath } from "./free-disks";
 import { successorFields, successors } from "./successors";
 
 const HOLD_S = 1800;
@@ -45,7 +44,7 @@ async function hold(server: v1.Server): Promise<Prompt> {
 const release = (server: v1.Server) =>
   confirm(`Release ${server.name}?`, "Release", "The safety checks count on it again.", () => act(server, "release"));
 
-const sdssOf = (server?: v1.Server) => server?.daemons.filter(({ kind }) => kind === "sds") ?? [];
+export const sdssOf = (server?: v1.Server) => server?.daemons.filter(({ kind }) => kind === "sds") ?? [];
 
 function diskFields(cluster: Cluster, devices: v1.Device[], free: v1.Disk[]) {
   const isOfServer = ({ sds_name }: v1.Disk, texts: field.Texts) =>
@@ -95,6 +94,10 @@ async function replace(cluster: Cluster, old: v1.Server) {
       const given = values as Record<string, unknown>;
       const picked = devices.map(({ id }) => given[`disk${id}`]);
       const chosen = await checkStillFree(free.filter(({ id }) => picked.includes(id)));
+      const heir = sdssOf(byId(cluster.servers, values.server))[0]?.name;
+      const ssds = successors(cluster, old, values).new_caches.map(({ path }) => path);
+      for (const path of [...devices.map(({ id }) => given[`new${id}`]), ...ssds])
+        await checkTypedPath(cluster, heir, path, values.force);
       const pathOf = (fate: string, id: string) =>
         given[fate + id] ?? (fate === "new" && chosen.find((disk) => disk.id === given[`disk${id}`])?.path);
       const disks = (fate: string) =>
@@ -111,18 +114,21 @@ async function replace(cluster: Cluster, old: v1.Server) {
   });
 }
 
-function Daemon({ cluster, daemon }: { cluster: Cluster; daemon: v1.ServerDaemon }) {
-  const linked = daemon.kind === "sds" && nameOf(cluster, daemon.object_id);
-  const label = `${KINDS[daemon.kind]} ${daemon.name === daemon.kind ? "" : displayName(daemon.name)}`;
+export function Daemon({ cluster, server, daemon }: { cluster: Cluster; server: v1.Server; daemon: v1.ServerDaemon }) {
+  const sds = daemon.kind === "sds" ? byId(cluster.sdss, daemon.object_id) : undefined;
+  const mdm = daemon.kind === "mdm" ? byId(cluster.mdms, daemon.object_id) : undefined;
+  const name = [daemon.kind, server.name].includes(daemon.name) ? "" : displayName(daemon.name);
+  const state = sds ? sdsState(cluster, sds) : daemon.state.replace("-", " ");
   return (
     <div>
-      {linked ? <Link to="servers" id={daemon.object_id} name={label} /> : label}{" "}
-      {daemon.state !== "up" && <Badge state={daemon.state.replace("-", " ")} />}
+      {mdm?.role === "tie-breaker" ? "Tie-breaker" : capitalize(KINDS[daemon.kind])}{" "}
+      {sds && name ? <Link to="servers" id={sds.id} /> : name} {state !== "up" && <Badge state={state} />}
+      {state === "up" && mdm?.state === "leader" && <Badge state="leader" />}
     </div>
   );
 }
 
-function State({ server }: { server: v1.Server }) {
+export function State({ server }: { server: v1.Server }) {
   return (
     <>
       <Badge state={server.state} /> {server.held && <Badge state="held" />}
@@ -142,32 +148,12 @@ function State({ server }: { server: v1.Server }) {
   );
 }
 
-export function Machines({ cluster }: { cluster: Cluster }) {
+export function machineActions(cluster: Cluster, server: v1.Server) {
   const blocked = hasFeature(cluster, "servers") ? undefined : "It needs `ashlar system upgrade`";
-  const columns: Column<v1.Server>[] = [
-    text("Name", ({ name }) => name, "wrap"),
-    { title: "State", value: ({ state }) => state, render: (server) => <State server={server} />, class: "wrap" },
-    {
-      title: "Daemons",
-      value: () => 0,
-      render: ({ daemons }) => daemons.map((daemon, index) => <Daemon key={index} cluster={cluster} daemon={daemon} />),
-    },
-    text("Address", ({ addresses }) => addresses.join(", "), "wrap"),
-    text("Release", ({ releases }) => releases.join(", "), "wrap"),
-    controls(
-      ({ name }) => name,
-      (server) => [
-        server.held
-          ? action("Release", "backend", () => release(server))
-          : server.state !== "new" && action("Hold", "backend", () => hold(server), { blocked }),
-        server.state !== "new" && action("Replace", "superuser", () => replace(cluster, server), { blocked }),
-      ],
-    ),
+  return [
+    server.held
+      ? action("Release", "backend", () => release(server))
+      : server.state !== "new" && action("Hold", "backend", () => hold(server), { blocked }),
+    server.state !== "new" && action("Replace", "superuser", () => replace(cluster, server), { blocked }),
   ];
-  const rows = [...cluster.servers].sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
-  return rows.length ? (
-    <Card title="Machines">
-      <Listing rows={rows} columns={columns} />
-    </Card>
-  ) : null;
 }

@@ -91,3 +91,9 @@ export const eviction = (pool: v1.Pool) =>
   edit(pool, DIALOGS.eviction, { title: `Eviction of failing devices in ${pool.name}` });
 
 export const scrub = (pool: v1.Pool) => edit(pool, DIALOGS.scrub, { title: `Scrubbing of ${pool.name}` });
+
+export const windows = (pool: v1.Pool) =>
+  edit(pool, DIALOGS.windows, {
+    title: `Time windows of ${pool.name}`,
+    text: "Repairs, work that you start, and sealing under space pressure ignore them.",
+  });

@@ -4,7 +4,7 @@ import { act } from "../attributes";
 import { bytes, count, duration, exactDuration, rate, yesNo } from "../format";
 import { action, Actions, type ActionList, type Prompt } from "../forms";
 import { Charts } from "../history";
-import { byId, poolLabel } from "../model";
+import { byId, hasFeature, poolLabel } from "../model";
 import type { Cluster, PageProps } from "../model";
 import { useGet } from "../query";
 import { POOL } from "../resources";
@@ -66,6 +66,8 @@ const describeScrub = (pool: v1.Pool) =>
   pool.scrub_paused
     ? "Paused"
     : `Every ${exactDuration(pool.scrub_interval_seconds)}, ${rate(pool.scrub_bandwidth_bytes)}`;
+const describeWindow = (window: string | null, open: boolean) =>
+  window ? `${window} (${open ? "open" : "closed"})` : "At any time";
 const describeErrors = ({ max_errors_per_hour: errors }: v1.Pool) => (errors ? `At ${count(errors)} an hour` : "Never");
 const describeSlowness = ({ slow_times, slow_seconds }: v1.Pool) =>
   slow_times ? `${slow_times} times, for ${exactDuration(slow_seconds)}` : "Never";
@@ -144,6 +146,17 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
         actions={[policyAction(pool, "rebuild"), policyAction(pool, "rebalance")]}
         of={{ Rebuild: describePolicy(pool.rebuild), Rebalance: describePolicy(pool.rebalance) }}
       />
+      {hasFeature(cluster, "upkeep") && (
+        <Group
+          title="Time windows"
+          actions={[edit("Windows", prompts.windows)]}
+          of={{
+            "Scrub window": describeWindow(pool.scrub_window, pool.scrub_window_open),
+            "Sealing window": describeWindow(pool.seal_window, pool.seal_window_open),
+            "Time zone": pool.window_zone ?? "UTC",
+          }}
+        />
+      )}
       <Group
         title="Device health"
         actions={[edit("Scrubbing", prompts.scrub), edit("Scrub now", scrubNow), edit("Eviction", prompts.eviction)]}

@@ -1,151 +1,130 @@
 // SPDX-License-Identifier: MIT
-import { settingsAction, type Resource } from "../attributes";
-import { isDrilled, sitesOf } from "../drills";
-import { bytes, listed } from "../format";
+// One row and one page for each server.
+import type { ComponentChildren } from "preact";
+import { settingsAction } from "../attributes";
+import { isDrilled } from "../drills";
+import { bytes, plural } from "../format";
 import { action, Actions } from "../forms";
-import { byId, deviceState, inMaintenance, nameOf, sdsState, type Cluster, type Named, type PageProps } from "../model";
-import { DOMAIN, FAULT_SET, SDS } from "../resources";
-import { factsOf, ioColumns } from "../table";
+import { byId, deviceState, nameOf, sdsState, type Cluster, type PageProps } from "../model";
+import { SDS } from "../resources";
+import { controls, factsOf, ioColumns, Table, text, type Column } from "../table";
 import type * as v1 from "../v1";
-import { Back, Badge, Card, Facts, Item, Link, Usage } from "../widgets";
-import { Agents } from "./agents";
+import { Back, Badge, Card, Facts, Link } from "../widgets";
+import { accept, AgentState, Disks, forget, invite, useReported } from "./agents";
 import { Caches } from "./caches";
-import { cancelRemoval, drain, remove, rename, setSite } from "./common-prompts";
+import { cancelRemoval, drain, rename } from "./common-prompts";
+import { replaceIfFailing } from "./device-prompts";
 import { DeviceTable } from "./devices";
 import { startAction } from "./drill-prompts";
-import { LastDrill } from "./drills";
 import { EventsOf } from "./events";
-import { Machines } from "./machines";
-import { Mdms } from "./mdms";
+import { Daemon, machineActions, sdssOf, State } from "./machines";
 import { Paths } from "./paths";
 import * as prompts from "./server-prompts";
+import { maintenance, Topology } from "./topology";
 import { WhatIfLink } from "./what-if";
 
-const maintenance = (resource: Resource, target: Named, members: v1.Sds[]) =>
-  members.every(inMaintenance)
-    ? action("Exit maintenance", "backend", () => prompts.exitMaintenance(resource, target))
-    : action("Enter maintenance", "backend", () => prompts.enterMaintenance(resource, target));
-
-function Device({ device }: { device: v1.Device }) {
-  const state = deviceState(device);
-  return (
-    <div class="device">
-      <div class="row">
-        <Link to="devices" id={device.id} />
-        {state !== "up" && <Badge state={state} />}
-        {state === "up" && !!device.recent_errors && <span class="badge warn">{device.recent_errors} errors</span>}
-        <span class="muted">
-          {device.used_bytes === null ? "–" : bytes(device.used_bytes)} of {bytes(device.capacity_bytes)}
-        </span>
-      </div>
-      <Usage used={device.used_bytes} total={device.capacity_bytes} />
-    </div>
-  );
+/** A server that has only joined has no daemons yet, and one that was set up by hand has no agent. */
+interface Row {
+  id: string;
+  name: string;
+  server?: v1.Server;
+  agent?: v1.Agent;
 }
 
-function Server({ cluster, sds }: { cluster: Cluster; sds: v1.Sds }) {
-  return (
-    <Item
-      title={<Link to="servers" id={sds.id} />}
-      aside={
-        <span>
-          {isDrilled(cluster, sds.id) && <Badge state="drill" />} <Badge state={sdsState(cluster, sds)} />
-        </span>
-      }
-    >
-      <span class="muted">{sds.address}</span>
-      {cluster.devices
-        .filter((device) => device.sds_id === sds.id)
-        .map((device) => (
-          <Device key={device.id} device={device} />
-        ))}
-    </Item>
-  );
+function rowsOf({ servers }: Cluster, agents: v1.Agent[]): Row[] {
+  const agentOf = (server: v1.Server) =>
+    agents.find(({ sds_name }) => sdssOf(server).some(({ name }) => name === sds_name)) ??
+    agents.find(({ name }) => name === server.name);
+  const known = servers.map((server) => ({ id: server.id, name: server.name, server, agent: agentOf(server) }));
+  const others = agents.filter((agent) => known.every((row) => row.agent !== agent));
+  return [...known, ...others.map((agent) => ({ id: agent.id, name: agent.name, agent }))];
 }
 
-function FaultSet({ cluster, domain, set }: { cluster: Cluster; domain: v1.ProtectionDomain; set?: v1.FaultSet }) {
-  const members = cluster.sdss.filter(
-    (sds) => sds.protection_domain_id === domain.id && sds.fault_set_id === (set?.id ?? null),
-  );
-  const actions = set && [
-    members.length > 0 && startAction(cluster, { kind: "fault-set", id: set.id }),
-    members.length > 0 && maintenance(FAULT_SET, set, members),
-    action("Rename", "backend", () => rename(FAULT_SET, set)),
-    action("Site", "backend", () => setSite(FAULT_SET, set)),
-    settingsAction(FAULT_SET, "backend", set),
-    !members.length && action("Remove", "backend", () => remove(FAULT_SET, set, "It has no SDSs.")),
-  ];
-  if (!set && !members.length) return null;
-  return (
-    <Card title={set ? `Fault set ${set.name}` : "No fault set"} aside={set?.site && `Site ${set.site}`}>
-      {!members.length && <p class="muted">No SDSs.</p>}
-      {members.map((sds) => (
-        <Server key={sds.id} cluster={cluster} sds={sds} />
-      ))}
-      {set && members.length > 0 && <Item title="Last drill" aside={<LastDrill set={set} />} />}
-      {actions && (
-        <div class="item row">
-          <Actions of={set.name} list={actions}>
-            {members.length > 0 && <WhatIfLink unit={{ kind: "fault-set", id: set.id }} of={set.name} />}
-          </Actions>
-        </div>
-      )}
-    </Card>
-  );
-}
+const sdsIds = ({ server }: Row) => sdssOf(server).map(({ object_id }) => object_id);
 
-function Domain({ cluster, domain }: { cluster: Cluster; domain: v1.ProtectionDomain }) {
-  const { fault_sets, sdss, pools } = cluster;
-  const empty = ![...fault_sets, ...sdss, ...pools].some((each) => each.protection_domain_id === domain.id);
-  const actions = [
-    action("Rename", "backend", () => rename(DOMAIN, domain)),
-    settingsAction(DOMAIN, "backend", domain),
-    empty && action("Remove", "backend", () => remove(DOMAIN, domain, "It is empty.")),
-  ];
+function Condition({ row: { server, agent } }: { row: Row }) {
+  const quiet = server && agent?.state === "connected" && !agent.problem && !agent.setting_up;
   return (
     <>
-      <header class="row">
-        <h2>Protection domain {domain.name}</h2>
-        <Actions of={domain.name} list={actions} />
-      </header>
-      <div class="grid tiles">
-        {[...fault_sets.filter((set) => set.protection_domain_id === domain.id), undefined].map((set) => (
-          <FaultSet key={set?.id} cluster={cluster} domain={domain} set={set} />
-        ))}
-      </div>
+      {server && <State server={server} />} {agent && !quiet && <AgentState agent={agent} />}
     </>
   );
 }
 
-function Sites({ cluster }: { cluster: Cluster }) {
-  const at = (site: string, list: (Named & { site: string | null })[]) =>
-    listed(
-      list.filter((each) => each.site === site).map(({ name }) => name),
-      8,
-    ) || "none";
-  const sites = sitesOf(cluster);
-  return sites.length ? (
-    <Card title="Sites">
-      {sites.map((site) => (
-        <Item
-          key={site}
-          title={site}
-          aside={
-            <Actions of={`site ${site}`} list={[startAction(cluster, { kind: "site", id: site })]}>
-              <WhatIfLink unit={{ kind: "site", id: site }} of={`site ${site}`} />
-            </Actions>
-          }
-        >
-          <span class="muted">
-            Fault sets: {at(site, cluster.fault_sets)}. MDMs: {at(site, cluster.mdms)}.
-          </span>
-        </Item>
-      ))}
-    </Card>
-  ) : null;
+/** Their number, and those that need attention. */
+function Storage({ cluster, row, disks }: { cluster: Cluster; row: Row; disks: v1.Disk[] }) {
+  const ids = sdsIds(row);
+  const devices = cluster.devices.filter(({ sds_id }) => ids.includes(sds_id));
+  const own = disks.filter((disk) => disk.server === row.agent?.name && !disk.excluded);
+  const free = own.filter(({ addable }) => addable).length;
+  return (
+    <>
+      {plural(devices.length, "device")}
+      {free > 0 && `, ${plural(free, "free disk")}`}
+      {devices
+        .filter((device) => deviceState(device) !== "up" && byId(cluster.sdss, device.sds_id)?.up)
+        .map((device) => (
+          <div key={device.id} class="finding">
+            <Link to="devices" id={device.id} /> <Badge state={deviceState(device)} />
+            <Actions of={device.name} list={[replaceIfFailing(cluster, device)]} />
+          </div>
+        ))}
+      {own
+        .filter((disk) => disk.health_warning && !byId(devices, disk.device_id)?.disk_warning)
+        .map((disk) => (
+          <div key={disk.id}>
+            {disk.name} <Badge state={disk.health_warning?.replace("-", " ") ?? ""} />
+          </div>
+        ))}
+    </>
+  );
 }
 
-function Details({ cluster, sds }: { cluster: Cluster; sds: v1.Sds }) {
+function release({ server, agent }: Row) {
+  const version = agent?.installed_version ?? server?.releases.join(", ") ?? "–";
+  return agent?.needs_restart.length ? `${version}; restart ${agent.needs_restart.join(", ")}` : version;
+}
+
+const columnsOf = (cluster: Cluster, disks: v1.Disk[]): Column<Row>[] => [
+  {
+    ...text<Row>("State", ({ server, agent }) => server?.state ?? agent?.state ?? "", "wrap"),
+    render: (row) => <Condition row={row} />,
+  },
+  {
+    ...text<Row>("Daemons", ({ server }) => server?.daemons.map(({ name }) => name).join(" ") ?? ""),
+    render: ({ server }) =>
+      server?.daemons.map((daemon, index) => <Daemon key={index} {...{ cluster, server, daemon }} />) ?? "–",
+  },
+  { title: "Storage", value: () => 0, render: (row) => <Storage {...{ cluster, row, disks }} />, class: "wrap" },
+  text("Address", ({ server, agent }) => server?.addresses.join(", ") ?? agent?.address ?? "", "wrap"),
+  text("Release", release, "wrap"),
+];
+
+const actionsOf = (cluster: Cluster, { server, agent }: Row, all: boolean) => [
+  agent?.state === "pending" && action("Accept", "secure", () => accept(cluster, agent), { primary: true }),
+  ...(server ? machineActions(cluster, server) : []),
+  agent && (all || agent.state !== "connected") && action("Forget", "secure", () => forget(agent)),
+];
+
+function Machine({ cluster, row, disks }: { cluster: Cluster; row: Row; disks: v1.Disk[] }) {
+  const { agent } = row;
+  return (
+    <Card title={`Server ${row.name}`} aside={<Actions of={row.name} list={actionsOf(cluster, row, true)} />}>
+      <Facts
+        of={{
+          ...factsOf(columnsOf(cluster, disks), row),
+          Processors: agent?.cpus,
+          Memory: agent?.memory_bytes && bytes(agent.memory_bytes),
+          "System disk":
+            agent?.system_disk_bytes &&
+            `${bytes(agent.system_disk_free_bytes ?? 0)} of ${bytes(agent.system_disk_bytes)} free`,
+        }}
+      />
+    </Card>
+  );
+}
+
+function Sds({ cluster, sds, children }: { cluster: Cluster; sds: v1.Sds; children: ComponentChildren }) {
   const unit = { kind: "sds", id: sds.id } as const;
   const blocked = isDrilled(cluster, sds.id) ? "It is the target of the running drill" : undefined;
   const actions = [
@@ -159,9 +138,8 @@ function Details({ cluster, sds }: { cluster: Cluster; sds: v1.Sds }) {
   ];
   return (
     <>
-      <Back to="servers" />
       <Card
-        title={sds.name}
+        title={`SDS ${sds.name}`}
         badge={sdsState(cluster, sds)}
         aside={
           <Actions list={actions}>
@@ -179,6 +157,7 @@ function Details({ cluster, sds }: { cluster: Cluster; sds: v1.Sds }) {
         />
       </Card>
       <DeviceTable cluster={cluster} sds={sds} />
+      {children}
       <Caches cluster={cluster} sds={sds} />
       <Paths cluster={cluster} from={sds.id} />
       <EventsOf cluster={cluster} object={`sds:${sds.name}`} />
@@ -186,24 +165,38 @@ function Details({ cluster, sds }: { cluster: Cluster; sds: v1.Sds }) {
   );
 }
 
+/** `id` is that of a server, or of an SDS on it. */
 export function Servers({ cluster, id }: PageProps) {
-  const sds = byId(cluster.sdss, id);
-  const actions = [
-    action("Add domain", "backend", prompts.addDomain),
-    action("Add fault set", "backend", () => prompts.addFaultSet(cluster)),
-    action("Add SDS", "backend", () => prompts.addServer(cluster), { primary: true }),
+  const agents = useReported<v1.Agent>(cluster, "agents");
+  const disks = useReported<v1.Disk>(cluster, "disks");
+  const rows = rowsOf(cluster, agents);
+  const row = byId(rows, id) ?? rows.find((each) => id && sdsIds(each).includes(id));
+  const sds = byId(cluster.sdss, id) ?? byId(cluster.sdss, row && sdsIds(row)[0]);
+  if (row ?? sds) {
+    const table = row?.agent && <Disks cluster={cluster} agent={row.agent} />;
+    return (
+      <>
+        <Back to="servers" />
+        {row && <Machine {...{ cluster, row, disks }} />}
+        {sds ? <Sds {...{ cluster, sds }}>{table}</Sds> : table}
+      </>
+    );
+  }
+  // An MDM before 0.5.0 knows no servers.
+  if (!rows.length) return <Topology cluster={cluster} />;
+  const columns: Column<Row>[] = [
+    {
+      ...text<Row>("Name", ({ name }) => name, "wrap"),
+      render: (each) => <Link to="servers" id={each.id} name={each.name} />,
+    },
+    ...columnsOf(cluster, disks),
+    controls(
+      ({ name, agent }) => (agent?.state === "pending" ? agent.name : name),
+      (each) => actionsOf(cluster, each, false),
+    ),
   ];
-  if (sds) return <Details cluster={cluster} sds={sds} />;
-  return (
-    <>
-      <Actions list={actions} />
-      <Machines cluster={cluster} />
-      <Agents cluster={cluster} />
-      <Mdms cluster={cluster} />
-      <Sites cluster={cluster} />
-      {cluster.protection_domains.map((domain) => (
-        <Domain key={domain.id} cluster={cluster} domain={domain} />
-      ))}
-    </>
-  );
+  const add = agents.length
+    ? action("Add servers", "secure", invite, { primary: true })
+    : action("Add SDS", "backend", () => prompts.addServer(cluster), { primary: true });
+  return <Table noun="servers" rows={rows} columns={columns} rowKey={(each) => each.id} actions={[add]} />;
 }

@@ -2,6 +2,7 @@
 import { act, settingsAction } from "../attributes";
 import { bytes, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
+import { Charts } from "../history";
 import { byId, displayName, isReadOnly, isSnapshot, mappingsOf, nameOf, volumeState } from "../model";
 import type { Cluster, PageProps } from "../model";
 import { VOLUME } from "../resources";
@@ -124,6 +125,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
         </Card>
       )}
       <SnapshotsOf cluster={cluster} volume={volume} />
+      <Charts pool={volume.pool_id} volume={volume.id} />
     </>
   );
 }

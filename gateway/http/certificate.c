@@ -4,6 +4,7 @@
 #include <gnutls/x509.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "common/base/clean.h"
 #include "common/base/clock.h"
@@ -40,9 +41,12 @@ void gw_certificate_announce(const char *path)
 	ash_auto_free uint8_t *data = NULL;
 	ash_auto_free char *pem = NULL;
 	struct gw_certificate cert;
+	struct stat st;
 	size_t bytes;
 
-	if (!path || ash_file_read(path, CHAIN_MAX_BYTES, &data, &bytes) || !bytes)
+	/* A pipe can be read only once, by the HTTP server. */
+	if (!path || stat(path, &st) || !S_ISREG(st.st_mode) ||
+	    ash_file_read(path, CHAIN_MAX_BYTES, &data, &bytes) || !bytes)
 		return;
 	pem = memcpy(ash_xcalloc(1, bytes + 1), data, bytes);
 	gw_certificate_init(&cert, path, pem);

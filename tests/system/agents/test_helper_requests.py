@@ -139,14 +139,17 @@ def test_a_repeat_completes_an_installation_that_failed_halfway(box: Sandbox, tm
     assert box.run("dpkg-query -Wf '${Status}' ashlar") == "install ok installed"
 
 
-def test_an_installation_waits_for_another_package_manager(box: Sandbox, tmp_path: pathlib.Path) -> None:
-    release = Release(tmp_path, "0.6.0-1")
-    pretend_installed(box, "0.5.0-1 deb", release.public_key)
-    # The lock lasts until dpkg has failed once.
-    box.run("""printf '#!/bin/sh\\n/usr/bin/dpkg "$@" || { touch /failed; exit 2; }\\n' >/usr/sbin/dpkg
-        chmod +x /usr/sbin/dpkg""")
+@pytest.mark.parametrize("kind", BUILD)
+def test_an_installation_waits_for_another_package_manager(box: Sandbox, tmp_path: pathlib.Path, kind: str) -> None:
+    release, program, path = Release(tmp_path, "0.6.0-1", kind), "dpkg", "/var/lib/dpkg/lock-frontend"
+    pretend_installed(box, f"0.5.0-1 {kind}", release.public_key)
+    if kind == "rpm":
+        program, path = "rpm", box.run("unset HOME; rpm --initdb; rpm --eval %_rpmlock_path").strip()
+    # The lock lasts until the package manager has failed once.
+    box.run(f"""printf '#!/bin/sh\\n/usr/bin/{program} "$@" || {{ touch /failed; exit 2; }}\\n' >/usr/sbin/{program}
+        chmod +x /usr/sbin/{program}""")
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        with (box.root / "var/lib/dpkg/lock-frontend").open("w") as lock:
+        with (box.root / path.lstrip("/")).open("w") as lock:
             fcntl.lockf(lock, fcntl.LOCK_EX)
             outcome = pool.submit(release.install, box)
             wait_until("the first attempt", 60, (box.root / "failed").exists)

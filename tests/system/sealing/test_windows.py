@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Time windows for scrubbing and sealing."""
 import datetime
+import shutil
 import zoneinfo
 
 import pytest
@@ -96,3 +97,22 @@ def test_pressure_and_repairs_ignore_the_window(make_cluster: MakeCluster) -> No
     c.wait_down("sds3")
     c.ashlar("sds", "remove", "sds3", "--force", "--wait", "--timeout", 60, timeout=80)
     assert sealing.wait_protected(c)["sealed_chunks"] == 8
+
+
+@pytest.mark.full
+def test_windows_outlast_an_mdm_restore(make_cluster: MakeCluster) -> None:
+    closed = window(6, 7)
+    c = sealing.start(make_cluster, code=(*CODE, "--seal-window", closed), sds=2, replicas=2)
+    sealing.create(c, "cold", sealing.mixed(4))
+    mdm, backup = c.data()["nodes"]["mdm1"], f"{c.dir}/backup"
+    c.ashlar("mdm", "backup", backup)
+    c.control("stop", "mdm1")
+    shutil.rmtree(state := f"{mdm['dir']}/state")
+    assert c.run("--state-dir", state, "--import-backup", backup, program="ashlar-mdm").returncode == 0
+    c.control("start", "mdm1")
+    restore = ("mdm", "restore", "--address", f"{mdm['ip']}:{mdm['port']}", "--apply")
+    wait_until("the restore", 30, lambda: c.run(*restore).returncode == 0)
+    shown = sealing.wait_shown(c, "the backlog", lambda s: s["due_chunks"] == 4)
+    assert (shown["seal_window"], shown["sealed_chunks"]) == (closed, 0)
+    c.ashlar("pool", "set", "pool1", "--seal-window", "none")
+    sealing.wait_shown(c, "the seals", lambda s: s["sealed_chunks"] == 4)

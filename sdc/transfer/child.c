@@ -15,6 +15,7 @@
 #define CHILD_FDS 4
 #define CANNOT_RUN 126
 #define READ_BYTES 65536
+#define LINE_BYTES 4096
 
 static _Noreturn void execute(const char *const argv[], int fds[CHILD_FDS], pid_t parent)
 {
@@ -60,6 +61,29 @@ static void read_complaint(struct ash_child *c)
 	for (char *at = c->complaint; *at; at++)
 		if ((unsigned char)*at < ' ')
 			*at = ' ';
+}
+
+void ash_child_read_lines(struct ash_child *c, const struct ash_transfer_env *env,
+			  void (*take)(void *arg, const char *line), void *arg)
+{
+	char buffer[LINE_BYTES], line[LINE_BYTES + 1];
+	struct ash_stream_fd out;
+	size_t length = 0;
+	ssize_t got;
+
+	ash_stream_fd_init(&out, c->out, env);
+	while ((got = out.io.read(&out.io, buffer, sizeof(buffer))) > 0)
+		for (ssize_t i = 0; i < got; i++) {
+			line[length++] = buffer[i];
+			if (buffer[i] != '\n' && length < LINE_BYTES)
+				continue;
+			line[length] = '\0';
+			take(arg, line);
+			length = 0;
+		}
+	if (got < 0)
+		kill(c->pid, SIGKILL);
+	ash_stream_fd_done(&out);
 }
 
 int ash_child_wait(struct ash_child *c, const struct ash_transfer_env *env, char **ret_output)

@@ -15,6 +15,9 @@ struct ash_child {
 
 /* @passed: becomes the child's descriptor 3; -1 for none. */
 struct ash_error ash_child_start(struct ash_child *c, const char *const argv[], int passed);
+/* Passes each line of its standard output to @take, in constant memory. Long lines are split. */
+void ash_child_read_lines(struct ash_child *c, const struct ash_transfer_env *env,
+			  void (*take)(void *arg, const char *line), void *arg);
 /*
  * Waits for its end; a cancellation kills it. Returns the exit code, or -1 if it was killed.
  * @ret_output: its standard output, to be freed; may be NULL.

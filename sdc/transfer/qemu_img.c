@@ -4,7 +4,6 @@
 #include <jansson.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/stat.h>
 
 #include "common/base/clean.h"
 #include "sdc/transfer/qemu.h"
@@ -12,8 +11,6 @@
 /* Exit codes of `qemu-img check` that do not mean damage. */
 #define CHECK_ONLY_LEAKS 3
 #define CHECK_UNSUPPORTED 63
-
-#define SECTOR_BYTES 512
 
 char *ash_qemu_name(const char *path)
 {
@@ -62,37 +59,77 @@ static json_int_t number_of(const json_t *object, const char *key)
 	return json_integer_value(json_object_get(object, key));
 }
 
-/* A qcow2 data file has each cluster at its offset in the disk, and may end after the last one. */
-static struct ash_error check_data_file(const struct ash_transfer_env *env, const char *name,
-					const char *path, json_int_t disk_bytes,
-					struct ash_image_files *files)
-{
-	char start[48];
-	const char *argv[] = {"qemu-img", "map", "--output=json", start, "-f", "qcow2", "--",
-			      name,	  NULL};
-	ash_auto_free char *output = NULL;
-	json_auto_t *ranges = NULL;
-	json_int_t end = 0;
-	struct ash_error err;
-	struct stat st;
+/* The part of a disk that one file holds. */
+struct part {
+	const char *path;
+	json_int_t start, bytes;
+	json_int_t file_end; /* of its last uncompressed data */
+	bool malformed;
+};
 
-	if (stat(path, &st) || !S_ISREG(st.st_mode) || st.st_size >= disk_bytes)
-		return ash_image_files_add(files, path, 0);
-	snprintf(start, sizeof(start), "--start-offset=%lld",
-		 (long long)(st.st_size - st.st_size % SECTOR_BYTES));
-	err = run(env, argv, "cannot map the image", &output);
+static void take_range(void *arg, const char *line)
+{
+	const char *object = strchr(line, '{');
+	json_auto_t *range = object ? json_loads(object, JSON_DISABLE_EOF_CHECK, NULL) : NULL;
+	struct part *p = arg;
+
+	p->malformed |= object && !range;
+	if (json_is_true(json_object_get(range, "data")) && !number_of(range, "depth") &&
+	    json_object_get(range, "offset"))
+		p->file_end =
+			MAX(p->file_end, number_of(range, "offset") + number_of(range, "length"));
+}
+
+/* QEMU reads zeros beyond the end of a file, and its check accepts a cut inside the last cluster.
+ */
+static struct ash_error check_part(const struct ash_transfer_env *env, const char *driver,
+				   const char *name, struct part part,
+				   struct ash_image_files *files)
+{
+	char start[48], length[48];
+	const char *argv[] = {"qemu-img", "map", "--output=json", start, length, "-f", driver, "--",
+			      name,	  NULL};
+	struct ash_child tool;
+	struct ash_error err;
+	int code;
+
+	snprintf(start, sizeof(start), "--start-offset=%lld", (long long)part.start);
+	snprintf(length, sizeof(length), "--max-length=%lld", (long long)part.bytes);
+	err = ash_child_start(&tool, argv, -1);
 	if (ash_failed(&err))
 		return err;
-	ranges = json_loads(output, 0, NULL);
-	if (!json_is_array(ranges))
+	ash_child_read_lines(&tool, env, take_range, &part);
+	code = ash_child_wait(&tool, env, NULL);
+	if (code)
+		return ash_qemu_failure(env, &tool, code, "cannot map the image");
+	if (part.malformed)
 		return ash_error_make(ASH_E_STATE, "the output of `qemu-img map` is malformed");
-	for (size_t i = 0; i < json_array_size(ranges); i++) {
-		const json_t *range = json_array_get(ranges, i);
+	return ash_image_files_add(files, part.path, (uint64_t)part.file_end);
+}
 
-		if (json_is_true(json_object_get(range, "data")) && !number_of(range, "depth"))
-			end = MAX(end, number_of(range, "start") + number_of(range, "length"));
+/* The headers of the other formats give the file's length. */
+static struct ash_error check_lengths(const struct ash_transfer_env *env, const json_t *info,
+				      const json_t *details, const char *name,
+				      struct ash_image_files *files)
+{
+	const char *driver = text_of(info, "format"), *data_file = text_of(details, "data-file");
+	struct part part = {.path = *data_file ? data_file : name,
+			    .bytes = number_of(info, "virtual-size")};
+	const json_t *extents = json_object_get(details, "extents");
+	struct ash_error err = ash_error_ok();
+
+	if (!strcmp(driver, "qcow2"))
+		return check_part(env, driver, name, part, files);
+	for (size_t i = 0; i < json_array_size(extents) && !ash_failed(&err); i++) {
+		const json_t *extent = json_array_get(extents, i);
+
+		part.path = text_of(extent, "filename");
+		part.bytes = number_of(extent, "virtual-size");
+		if (number_of(extent, "cluster-size")) /* not flat */
+			err = check_part(env, driver, name, part, files);
+		part.start += part.bytes;
 	}
-	return ash_image_files_add(files, path, (uint64_t)end);
+	return err;
 }
 
 static struct ash_error check_one(const struct ash_transfer_env *env, const json_t *info,
@@ -116,9 +153,9 @@ static struct ash_error check_one(const struct ash_transfer_env *env, const json
 		snprintf(failure, sizeof(failure),
 			 "%.100s was not closed cleanly; repair it with `qemu-img check -r all`",
 			 name);
-	if (!ash_failed(&err) && *text_of(details, "data-file"))
-		err = check_data_file(env, name, text_of(details, "data-file"), disk_bytes, files);
-	return ash_failed(&err) ? err : run(env, argv, failure, NULL);
+	if (!ash_failed(&err))
+		err = run(env, argv, failure, NULL);
+	return ash_failed(&err) ? err : check_lengths(env, info, details, name, files);
 }
 
 struct ash_error ash_qemu_check(const struct ash_transfer_env *env, const char *driver,

@@ -118,6 +118,18 @@ def test_truncated_images_are_refused(c, tmp_path, name, made):
     assert leftovers(c) == []
 
 
+@pytest.mark.ci
+@pytest.mark.parametrize("kind, cut", [("qcow2", "a.qcow2"), ("vmdk", "a.vmdk"), ("vdi", "a.vdi"),
+                                       ("vmdk -o subformat=twoGbMaxExtentSparse", "a-s002.vmdk")])
+def test_an_image_that_ends_inside_its_last_cluster_is_refused(c, tmp_path, kind, cut):
+    image = tmp_path / f"a.{kind.split()[0]}"
+    qemu_img("create", "-f", *kind.split(), image, "2049M")
+    subprocess.run(["qemu-io", "-c", "write 0 2M", "-c", "write 2G 1M", image], check=True)
+    assert c.ashlar("volume", "import", "v", image, *FOLLOW)["data_bytes"] == 3 * MIB
+    os.truncate(tmp_path / cut, (tmp_path / cut).stat().st_size - 1)
+    assert "truncated" in refused(c, "volume", "import", "w", image, *FOLLOW)
+
+
 def patch_vhd(path, changes):
     """Changes the footer, and its copy at the start of a dynamic image."""
     contents = path.read_bytes()

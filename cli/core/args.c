@@ -55,7 +55,7 @@ static void take_id(struct cli_args *a, const struct cli_opt *o, char *text)
 	size_t digits = at ? strspn(at + 1, "0123456789") : 0;
 
 	if (o->type != CLI_NAME ||
-	    cli_word_index("volume|snapshot", o->name, strlen(o->name)) < 0 || !digits ||
+	    cli_word_index("volume|snapshot|like", o->name, strlen(o->name)) < 0 || !digits ||
 	    digits > ID_DIGITS_MAX || at[1 + digits])
 		return;
 	*at = '\0';

@@ -61,7 +61,7 @@ static const struct {
 	{"mapping", NULL, "from|to", "sdc"},
 	{"snapshot", NULL, "from", "volume"},
 	{"cache", NULL, "attach|detach|abandon", "device"},
-	{NULL, NULL, "snapshot", "volume"},
+	{NULL, NULL, "snapshot|like", "volume"},
 	{NULL, NULL, "node|sdc-name", "sdc"},
 	{NULL, NULL, "lost-sds", "sds"},
 	{NULL, NULL, "lost-device", "device"},

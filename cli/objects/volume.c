@@ -370,6 +370,12 @@ const struct cli_verb cli_volume_verbs[] = {
 	 "A volume in use is read from a temporary snapshot. For incremental backups, use\n"
 	 "`ashlar snapshot export`.",
 	 "ashlar volume export v1 disk.qcow2", cli_image_export_opts, cli_volume_export, NULL},
+	{"volume", "deduplicate", "Make similar volumes share their equal blocks",
+	 "Finds equal blocks at equal offsets, as in copies of one template, and rebuilds the volumes\n"
+	 "on one base. Each keeps its contents and identity, but must be unmapped for the last step.\n"
+	 "The data passes through this host.",
+	 "ashlar volume deduplicate --pool pool1 --dry-run", cli_deduplicate_opts,
+	 cli_volume_deduplicate, NULL},
 	{"volume", "accept", "Clear the flag of an incomplete copy, once its data is checked",
 	 "A copy or restore is incomplete if zeros replaced unreadable blocks, or if its source was\n"
 	 "damaged. Its existing snapshots keep the flag.",

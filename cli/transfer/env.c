@@ -101,8 +101,7 @@ static const char *describe_losses(const struct ash_transfer_result *result, cha
 	return text;
 }
 
-/* Leaves *@ret_pool alone without --pool. */
-static struct ash_error find_pool(const struct cli_args *a, uint64_t *ret_pool)
+struct ash_error cli_transfer_pool(const struct cli_args *a, uint64_t *ret_pool)
 {
 	struct ash_error err = ash_error_ok();
 	Pb__Reply *reply = cli_given(a, "pool") ? cli_query_layout(a, "map", &err) : NULL;
@@ -122,7 +121,8 @@ struct ash_error cli_transfer_target(const struct cli_args *a, struct ash_transf
 {
 	target->replace = cli_given(a, "replace");
 	target->allow_incomplete = skips(a);
-	return find_pool(a, &target->pool);
+	target->like = cli_given(a, "like") ? cli_text(a, "like") : NULL;
+	return cli_transfer_pool(a, &target->pool);
 }
 
 int cli_transfer_report(const struct cli_args *a, const struct ash_transfer_result *result,

@@ -12,6 +12,8 @@
 #define CLI_REPLACE                                                                                \
 	.name = "replace", .type = CLI_FLAG,                                                       \
 	.help = "overwrite the contents of an unmapped volume, which keeps its identity"
+#define CLI_LIKE                                                                                   \
+	CLI_NAME_OPT("like", "store only the blocks that differ from this volume or snapshot")
 
 struct cli_transfer {
 	struct ash_transfer_env env;
@@ -25,7 +27,9 @@ void cli_transfer_init(struct cli_transfer *t, const struct cli_args *a);
 int cli_transfer_end(const struct cli_transfer *t, const struct ash_error *err);
 /* For ash_transfer_env.unreadable. */
 void cli_transfer_list_unreadable(void *arg, uint64_t offset, uint64_t bytes);
-/* Applies --pool, --replace and --skip-unreadable to @target. */
+/* Leaves *@ret_pool alone without --pool. */
+struct ash_error cli_transfer_pool(const struct cli_args *a, uint64_t *ret_pool);
+/* Applies --pool, --like, --replace and --skip-unreadable to @target. */
 struct ash_error cli_transfer_target(const struct cli_args *a, struct ash_transfer_target *target);
 /* Prints the result of an import or copy. @done: such as "copied to". Returns the exit code. */
 int cli_transfer_report(const struct cli_args *a, const struct ash_transfer_result *result,

@@ -35,6 +35,7 @@ const struct cli_opt cli_image_import_opts[] = {
 	{CLI_NAME_OPT("pool", "storage pool of a new volume (default: the only one)")},
 	{CLI_DOMAIN("domain of the pool")},
 	{CLI_REPLACE},
+	{CLI_LIKE},
 	{.name = "skip-unreadable",
 	 .type = CLI_FLAG,
 	 .help = "accept an incomplete image for --replace"},

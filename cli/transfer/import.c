@@ -22,6 +22,7 @@ const struct cli_opt cli_import_opts[] = {
 	{CLI_DOMAIN("domain of the pool")},
 	{CLI_FORCE("discard changes to the volume that are in no snapshot")},
 	{CLI_REPLACE},
+	{CLI_LIKE},
 	{.name = "skip-unreadable",
 	 .type = CLI_FLAG,
 	 .help = "accept an incomplete base, or an incomplete stream for --replace"},
@@ -35,6 +36,7 @@ const struct cli_opt cli_copy_opts[] = {
 	{CLI_DOMAIN("domain of the pool")},
 	{CLI_SKIP_UNREADABLE},
 	{CLI_REPLACE},
+	{CLI_LIKE},
 	{0},
 };
 

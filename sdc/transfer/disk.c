@@ -16,7 +16,7 @@ struct ash_stream_extent ash_disk_next(uint64_t start, uint64_t end, uint64_t si
 					  NULL};
 }
 
-static bool is_zero(const char *block)
+bool ash_block_is_zero(const char *block)
 {
 	return !block[0] && !memcmp(block, block + 1, BLOCK_BYTES - 1);
 }
@@ -28,11 +28,11 @@ struct ash_error ash_disk_pass(const struct ash_disk_reader *r, uint64_t offset,
 
 	memset(buffer + bytes, 0, roundup(bytes, BLOCK_BYTES) - bytes);
 	for (size_t at = 0; at < bytes && !ash_failed(&err);) {
-		bool zero = is_zero(buffer + at);
+		bool zero = ash_block_is_zero(buffer + at);
 		struct ash_stream_extent run = {offset + at, BLOCK_BYTES,
 						zero ? NULL : buffer + at};
 
-		while (at + run.bytes < bytes && is_zero(buffer + at + run.bytes) == zero)
+		while (at + run.bytes < bytes && ash_block_is_zero(buffer + at + run.bytes) == zero)
 			run.bytes += BLOCK_BYTES;
 		if (!zero)
 			err = r->sink(r->arg, &run);

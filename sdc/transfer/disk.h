@@ -11,6 +11,8 @@ struct ash_disk_reader {
 	void *arg;
 };
 
+/* @block has 4 KiB. */
+bool ash_block_is_zero(const char *block);
 /*
  * The first read that covers the data from @start to @end: whole blocks of one chunk, cut off at
  * the disk's end. It has 0 bytes if nothing is left.

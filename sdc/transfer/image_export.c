@@ -91,6 +91,7 @@ struct ash_error ash_transfer_export_image(const struct ash_transfer_env *env, c
 				       source);
 	if (ash_session_ok(&s))
 		(!strcmp(image->format, "raw") ? write_raw : write_through_qemu)(&s, image);
+	ash_session_check_intact(&s);
 	if (ash_session_ok(&s))
 		*ret_result = ash_session_result(&s, "");
 	return ash_session_end(&s);

@@ -121,9 +121,9 @@ static struct ash_error salvage(struct ash_pump *p, struct slot *slot)
 				ASH_E_STATE,
 				"no replica can read the 4 KiB block at offset %" PRIu64
 				"; if an SDS or device is down, bring it back first, since it may "
-				"have the block. Otherwise overwrite the block in the volume, or "
-				"continue with --skip-unreadable",
-				e->offset + at);
+				"have the block. Otherwise overwrite the block in the volume%s",
+				e->offset + at,
+				p->meter->lossless ? "" : ", or continue with --skip-unreadable");
 		memset(slot->buffer + at, 0, BLOCK_BYTES);
 		lost += BLOCK_BYTES;
 	}
@@ -268,4 +268,10 @@ struct ash_error ash_delta_read(const struct ash_delta *delta, struct ash_meter 
 	p->sink_arg = arg;
 	err = ash_delta_walk(delta, meter->env, read_change, p);
 	return ash_pump_finish(p, &err);
+}
+
+struct ash_error ash_delta_source(void *source, struct ash_meter *meter, ash_sink_fn *sink,
+				  void *arg)
+{
+	return ash_delta_read(source, meter, sink, arg);
 }

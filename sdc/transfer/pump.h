@@ -15,6 +15,7 @@ struct ash_meter {
 	const struct ash_transfer_env *env;
 	struct ash_transfer_progress progress;
 	struct ash_stream *record; /* gets the skipped ranges; may be NULL */
+	bool lossless;		   /* the command has no option to skip ranges */
 };
 
 struct ash_pump;
@@ -28,6 +29,8 @@ struct ash_error ash_delta_walk(const struct ash_delta *delta, const struct ash_
 /* Passes the changed extents to @sink in order. Their data is valid during the call. */
 struct ash_error ash_delta_read(const struct ash_delta *delta, struct ash_meter *meter,
 				ash_sink_fn *sink, void *arg);
+/* The same as a source; the first argument is the delta. */
+ash_source_fn ash_delta_source;
 
 struct ash_pump *ash_pump_new(struct ash_volume *volume, const struct ash_transfer_env *env);
 /* Queues a write; the first argument is the pump. */

@@ -10,6 +10,7 @@
 #include "common/base/clean.h"
 #include "common/base/hash.h"
 #include "sdc/transfer/target.h"
+#include "sdc/transfer/volumes.h"
 
 static struct ash_error read_stream(void *source, struct ash_meter *meter, ash_sink_fn *sink,
 				    void *arg)
@@ -56,14 +57,6 @@ static void import_full(struct ash_session *s, struct ash_stream *stream,
 	ash_target_open(s, target, stream->size_bytes);
 	receive(s, stream, "");
 	ash_target_publish(s, target, stream);
-}
-
-static bool is_mapped(const Pb__Map *map, uint64_t volume)
-{
-	for (size_t i = 0; i < map->n_mappings; i++)
-		if (map->mappings[i]->volume == volume)
-			return true;
-	return false;
 }
 
 /* What a volume's tree offers to an increment. */
@@ -133,7 +126,7 @@ static struct footing check_increment(struct ash_session *s, const struct ash_st
 			"snapshot is incomplete, so \"%s\" would be too; import a new "
 			"full stream, or continue with --skip-unreadable",
 			stream->names.base_name, volume->name);
-	else if (is_mapped(s->map, volume->id))
+	else if (ash_volume_is_mapped(s->map, volume->id))
 		s->err = ash_error_make(ASH_E_IN_USE, "volume \"%s\" is mapped; unmap it first",
 					volume->name);
 	else if (!f.keeper && !may_discard(target))
@@ -187,6 +180,10 @@ struct ash_error ash_transfer_import(const struct ash_transfer_env *env, struct 
 
 	if (ash_failed(&err))
 		return err;
+	if (target->like && *stream.names.base_id)
+		return ash_error_make(ASH_E_USAGE,
+				      "--like: an increment already shares the blocks of "
+				      "its base; omit the option");
 	ash_session_begin(&s, env, "import");
 	s.incomplete = ash_content_is_incomplete(stream.names.id);
 	if (target->snapshot)
@@ -197,12 +194,6 @@ struct ash_error ash_transfer_import(const struct ash_transfer_env *env, struct 
 	if (ash_session_ok(&s))
 		*ret_result = ash_session_result(&s, stream.names.name);
 	return ash_session_end(&s);
-}
-
-static struct ash_error read_delta(void *delta, struct ash_meter *meter, ash_sink_fn *sink,
-				   void *arg)
-{
-	return ash_delta_read(delta, meter, sink, arg);
 }
 
 struct ash_error ash_transfer_copy(const struct ash_transfer_env *env, const char *source,
@@ -219,12 +210,12 @@ struct ash_error ash_transfer_copy(const struct ash_transfer_env *env, const cha
 	ash_session_begin(&s, env, "copy");
 	ash_target_check_name(&s, target);
 	volume = ash_session_find(&s, source);
-	if (volume && !placed.pool && !placed.replace)
+	if (volume && !placed.pool && !placed.replace && !placed.like)
 		placed.pool = volume->pool;
 	ash_session_open_source(&s, ASH_SIDE_SOURCE, source);
 	delta = ash_session_delta(&s);
 	ash_target_open(&s, &placed, delta.size_bytes);
-	ash_target_fill(&s, read_delta, &delta);
+	ash_target_fill(&s, ash_delta_source, &delta);
 	ash_target_publish(&s, &placed, NULL);
 	if (ash_session_ok(&s))
 		*ret_result = ash_session_result(&s, "");

@@ -44,6 +44,7 @@ struct ash_error ash_transfer_diff(const struct ash_transfer_env *env,
 	delta = ash_session_delta(&s);
 	if (ash_session_ok(&s))
 		s.err = ash_delta_walk(&delta, env, visit, arg);
+	ash_session_check_intact(&s);
 	return ash_session_end(&s);
 }
 
@@ -85,6 +86,7 @@ static void write_stream(struct ash_session *s, struct ash_stream_io *out)
 	s->err = ash_stream_write_begin(&stream);
 	if (ash_session_ok(s))
 		s->err = ash_delta_read(&delta, &s->meter, write_extent, &stream);
+	ash_session_check_intact(s);
 	if (ash_session_ok(s))
 		s->err = ash_stream_write_end(&stream);
 	s->meter.record = NULL;

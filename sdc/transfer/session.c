@@ -11,6 +11,8 @@
 #include "common/base/clock.h"
 #include "common/base/gate.h"
 #include "common/base/uuid.h"
+#include "common/map/pages.h"
+#include "sdc/transfer/volumes.h"
 
 #define RESENDS 3
 #define PAUSE_NS 100000000L /* before a resend, and between two looks for a cancellation */
@@ -95,12 +97,33 @@ static uint64_t random_number(struct ash_session *s)
 	return number;
 }
 
+static Pb__Reply *ask(void *session, Pb__Request *request, struct ash_error *ret_err)
+{
+	const struct ash_session *s = session;
+	bool resent;
+
+	return call(s->env, request, &resent, ret_err);
+}
+
+static Pb__Reply *ask_for_focus(struct ash_session *s, Pb__Query query)
+{
+	Pb__Selection select = PB__SELECTION__INIT;
+	uint64_t ids[1 + ASH_SIDES];
+
+	ids[select.n_volume_ids++] = s->focus;
+	for (size_t i = 0; i < ASH_SIDES; i++)
+		if (s->side[i].id)
+			ids[select.n_volume_ids++] = s->side[i].id;
+	select.volume_ids = ids;
+	query.select = &select;
+	return ash_query_pages(ask, s, &query, &s->err);
+}
+
 void ash_session_refresh(struct ash_session *s)
 {
 	Pb__Request request = PB__REQUEST__INIT;
 	Pb__Query query = PB__QUERY__INIT;
 	Pb__Reply *reply;
-	bool resent;
 
 	if (!ash_session_ok(s))
 		return;
@@ -108,7 +131,7 @@ void ash_session_refresh(struct ash_session *s)
 	query.temporary = s->leased;
 	request.r_case = PB__REQUEST__R_QUERY;
 	request.query = &query;
-	reply = call(s->env, &request, &resent, &s->err);
+	reply = s->focus ? ask_for_focus(s, query) : ask(s, &request, &s->err);
 	if (!reply)
 		return;
 	if (reply->r_case != PB__REPLY__R_QUERY || !reply->query->map) {
@@ -171,6 +194,15 @@ void ash_session_require_free(struct ash_session *s, const char *name, const cha
 			 : ash_name_check("volume", name);
 }
 
+void ash_session_require_imports(struct ash_session *s, const char *what)
+{
+	if (ash_session_ok(s) && !s->has_imports)
+		s->err = ash_error_make(ASH_E_UNSUPPORTED,
+					"%s needs the feature \"imports\"; update every MDM and "
+					"SDS, then run `ashlar system upgrade`",
+					what);
+}
+
 struct ash_transfer_result ash_session_result(const struct ash_session *s, const char *snapshot)
 {
 	struct ash_transfer_result result = {.progress = s->meter.progress};
@@ -230,7 +262,7 @@ static void add_sdc(struct ash_session *s, char ret_guid[ASH_UUID_TEXT])
 		s->sdc[0] = '\0'; /* certainly not added */
 }
 
-static void connect_client(struct ash_session *s)
+void ash_session_connect(struct ash_session *s)
 {
 	char guid[ASH_UUID_TEXT], message[ASH_MESSAGE_BYTES];
 	struct ash_connect_opts opts = {.mdms = s->env->mdms, .guid = guid};
@@ -263,11 +295,13 @@ static uint64_t owner(const struct ash_session *s)
 /* Named before it is created, because a creation that times out may still take effect. */
 static char *name_temporary(struct ash_session *s, enum ash_side side)
 {
-	static const char *const suffixes[ASH_SIDES] = {"source", "base", "target", "replaced"};
+	static const char *const suffixes[ASH_SIDES] = {"source", "base", "target", "replaced",
+							"like"};
 	struct ash_session_volume *v = &s->side[side];
 
-	if (ash_session_ok(s))
-		snprintf(v->name, sizeof(v->name), "%.40s-%s", s->sdc, suffixes[side]);
+	if (ash_session_ok(s)) /* round 0 prints no digit */
+		snprintf(v->name, sizeof(v->name), "%.40s-%.8s%.0u", s->sdc, suffixes[side],
+			 s->round);
 	return v->name;
 }
 
@@ -290,7 +324,7 @@ static void snapshot_temporarily(struct ash_session *s, enum ash_side side, uint
 	c.owner = owner(s);
 	c.clone = side == ASH_SIDE_TARGET;
 	/* The MDM tells the snapshot of a replaced volume from a source's by this. */
-	c.read_only = side == ASH_SIDE_SOURCE || side == ASH_SIDE_BASE;
+	c.read_only = side != ASH_SIDE_TARGET && side != ASH_SIDE_REPLACED;
 	c.before_replacement = side == ASH_SIDE_REPLACED;
 	take_snapshot(s, side, &def, c);
 }
@@ -322,6 +356,13 @@ static const Pb__Volume *map_and_open(struct ash_session *s, enum ash_side side)
 	return ash_session_ok(s) ? found : NULL;
 }
 
+const Pb__Volume *ash_session_open_snapshot(struct ash_session *s, enum ash_side side, uint64_t id)
+{
+	ash_session_connect(s);
+	snapshot_temporarily(s, side, id);
+	return map_and_open(s, side);
+}
+
 /* The id makes it unique, also when it is imported into the same cluster. */
 static void name_contents(struct ash_session_volume *v, const char *volume,
 			  const Pb__Volume *snapshot)
@@ -344,15 +385,14 @@ static void open_source(struct ash_session *s, enum ash_side side, const char *n
 	bool pristine, damaged;
 
 	if (ash_session_find(s, name))
-		connect_client(s);
+		ash_session_connect(s);
 	source = ash_session_find(s, name);
 	if (!source)
 		return;
 	id = source->id;
 	pristine = ash_is_pristine(source);
 	damaged = source->damaged_version != 0;
-	snapshot_temporarily(s, side, id);
-	snapshot = map_and_open(s, side);
+	snapshot = ash_session_open_snapshot(s, side, id);
 	if (!snapshot)
 		return;
 	if (!pristine) {
@@ -387,12 +427,54 @@ struct ash_delta ash_session_delta(const struct ash_session *s)
 				  s->side[ASH_SIDE_SOURCE].size_bytes, 0};
 }
 
+/* The MDM checks the target when it publishes it, but the source may be in another pool. */
+void ash_session_check_intact(struct ash_session *s)
+{
+	const Pb__Volume *source;
+
+	if (!s->side[ASH_SIDE_SOURCE].id)
+		return;
+	ash_session_refresh(s);
+	if (!ash_session_ok(s))
+		return;
+	source = ash_volume_with_id(s->map, s->side[ASH_SIDE_SOURCE].id);
+	if (!source)
+		s->err = ash_io_status(s->env, "read", -ESHUTDOWN);
+	else if (source->damaged_version)
+		s->err = ash_error_make(ASH_E_STALE,
+					"a data loss was accepted during the %s; start again",
+					s->purpose);
+}
+
+/* Returns the volume, which may be open, and leaves the side unused. */
+static struct ash_session_volume vacate(struct ash_session *s, enum ash_side side)
+{
+	struct ash_session_volume before = s->side[side];
+
+	pthread_mutex_lock(&s->lock);
+	s->side[side] = (struct ash_session_volume){0};
+	pthread_mutex_unlock(&s->lock);
+	s->round++;
+	return before;
+}
+
+void ash_session_source_to_base(struct ash_session *s)
+{
+	struct ash_session_volume source;
+
+	if (!ash_session_ok(s))
+		return;
+	source = vacate(s, ASH_SIDE_SOURCE);
+	pthread_mutex_lock(&s->lock);
+	s->side[ASH_SIDE_BASE] = source;
+	pthread_mutex_unlock(&s->lock);
+}
+
 static bool shares_layer(const Pb__Map *map, uint64_t volume, const Pb__Volume *snapshot)
 {
-	for (size_t i = 0; i < map->n_volumes; i++)
-		if (map->volumes[i]->id == volume)
-			return map->volumes[i]->layer == snapshot->layer;
-	return false;
+	const Pb__Volume *v = ash_volume_with_id(map, volume);
+
+	return v && v->layer == snapshot->layer;
 }
 
 void ash_session_hold_replaced(struct ash_session *s, const Pb__Volume *volume)
@@ -402,12 +484,8 @@ void ash_session_hold_replaced(struct ash_session *s, const Pb__Volume *volume)
 
 	s->replaced.id = volume->id;
 	s->replaced.no_seal = volume->no_seal;
-	if (ash_session_ok(s) && !s->has_imports)
-		s->err = ash_error_make(
-			ASH_E_UNSUPPORTED,
-			"--replace needs the feature \"imports\"; update every MDM and "
-			"SDS, then run `ashlar system upgrade`");
-	connect_client(s);
+	ash_session_require_imports(s, "--replace");
+	ash_session_connect(s);
 	while (ash_session_ok(s)) {
 		const Pb__Volume *snapshot;
 
@@ -431,7 +509,7 @@ void ash_session_open_target(struct ash_session *s, uint64_t pool, uint64_t base
 	Pb__CmdVolumeAdd add = PB__CMD_VOLUME_ADD__INIT;
 	Pb__CmdVolumeSet resize = PB__CMD_VOLUME_SET__INIT;
 
-	connect_client(s);
+	ash_session_connect(s);
 	if (base) {
 		snapshot_temporarily(s, ASH_SIDE_TARGET, base);
 	} else {
@@ -498,6 +576,7 @@ void ash_session_publish_onto(struct ash_session *s, uint64_t volume, uint64_t u
 	c.request = random_number(s) | 1;
 	c.delete_source = true;
 	c.replace = s->replaced.id != 0;
+	c.deduplicate = s->deduplicates;
 	c.unchanged_since = s->has_imports ? unchanged_since : 0;
 	if (snapshot) {
 		c.snapshot_name = (char *)snapshot->names.name;
@@ -518,7 +597,7 @@ static void report_leftover(const struct ash_session *s, Pb__Kind kind, const ch
 }
 
 /* By name, so that a published target is not found even if the reply to that was lost. */
-static void delete_temporary(struct ash_session *s, enum ash_side side)
+static struct ash_error delete_temporary(struct ash_session *s, enum ash_side side)
 {
 	Pb__CmdVolumeDelete c = PB__CMD_VOLUME_DELETE__INIT;
 	struct ash_error err;
@@ -528,6 +607,17 @@ static void delete_temporary(struct ash_session *s, enum ash_side side)
 	c.force = c.purge = true;
 	err = send_command(s, side, PB__COMMAND__C_VOLUME_DELETE, &c);
 	report_leftover(s, PB__KIND__KIND_VOLUME, s->side[side].name, &err);
+	return err.code == ASH_E_NOT_FOUND ? ash_error_ok() : err;
+}
+
+void ash_session_drop(struct ash_session *s, enum ash_side side)
+{
+	if (!ash_session_ok(s) || !*s->side[side].name)
+		return;
+	ash_close(swap_open(s, side, NULL));
+	s->err = delete_temporary(s, side);
+	if (ash_session_ok(s))
+		vacate(s, side);
 }
 
 /* A leased SDC takes its volumes with it. */

@@ -17,7 +17,14 @@
 #include "sdc/transfer/content_id.h"
 #include "sdc/transfer/pump.h"
 
-enum ash_side { ASH_SIDE_SOURCE, ASH_SIDE_BASE, ASH_SIDE_TARGET, ASH_SIDE_REPLACED, ASH_SIDES };
+enum ash_side {
+	ASH_SIDE_SOURCE,
+	ASH_SIDE_BASE, /* the source's changes are listed since this snapshot */
+	ASH_SIDE_TARGET,
+	ASH_SIDE_REPLACED,
+	ASH_SIDE_LIKE, /* the snapshot that deduplication clones */
+	ASH_SIDES
+};
 
 struct ash_session_volume {
 	char name[ASH_NAME_MAX + 1]; /* of the temporary volume; "" if there is none */
@@ -33,10 +40,14 @@ struct ash_session {
 	const char *purpose;
 	struct ash_error err;
 	Pb__Reply *reply;
-	const Pb__Map *map; /* any step but ash_session_find() may replace it */
-	bool leased;	    /* the MDM owns the temporary objects */
-	bool has_imports;   /* the feature "imports" is enabled */
-	bool incomplete;    /* the transferred contents lack data of their original */
+	const Pb__Map *map;  /* any step but ash_session_find() may replace it */
+	bool leased;	     /* the MDM owns the temporary objects */
+	bool has_imports;    /* the feature "imports" is enabled */
+	bool incomplete;     /* the transferred contents lack data of their original */
+	bool target_is_like; /* the target starts with another volume's data */
+	bool deduplicates;   /* a replacement keeps the contents */
+	uint64_t focus; /* unless 0, the map has only the vtrees of this volume and the sides */
+	unsigned round; /* makes the name of a reused side unique */
 	struct {
 		uint64_t id; /* 0: none */
 		bool no_seal;
@@ -69,12 +80,24 @@ void ash_session_refresh(struct ash_session *s);
 const Pb__Volume *ash_session_find(struct ash_session *s, const char *name);
 /* Fails unless @name is valid and unused. */
 void ash_session_require_free(struct ash_session *s, const char *name, const char *advice);
+/* Fails unless the feature "imports" is enabled. @what starts the message. */
+void ash_session_require_imports(struct ash_session *s, const char *what);
+/* Adds the temporary SDC, as the first step that needs it does. */
+void ash_session_connect(struct ash_session *s);
 
 struct ash_transfer_result ash_session_result(const struct ash_session *s, const char *snapshot);
 
 /* Opens a temporary snapshot of the volume or snapshot @name, read-only. */
 void ash_session_open_source(struct ash_session *s, enum ash_side side, const char *name);
+/* The same by id, without naming the contents. Returns the snapshot, or NULL. */
+const Pb__Volume *ash_session_open_snapshot(struct ash_session *s, enum ash_side side, uint64_t id);
 struct ash_delta ash_session_delta(const struct ash_session *s);
+/* Call after reading: fails if a data loss has been accepted since the source was opened. */
+void ash_session_check_intact(struct ash_session *s);
+/* Deletes the volume of @side, if it has one. */
+void ash_session_drop(struct ash_session *s, enum ash_side side);
+/* The source becomes the base, which must be unused. */
+void ash_session_source_to_base(struct ash_session *s);
 
 /* Snapshots the volume that is to be replaced, so that the MDM can tell if it has changed. */
 void ash_session_hold_replaced(struct ash_session *s, const Pb__Volume *volume);

@@ -3,6 +3,9 @@
 
 #include <sys/param.h>
 
+#include "sdc/transfer/compare.h"
+#include "sdc/transfer/volumes.h"
+
 static uint64_t only_pool(struct ash_session *s)
 {
 	if (ash_session_ok(s) && s->map->n_pools != 1)
@@ -18,11 +21,40 @@ static bool needs_its_vtree(const Pb__Map *map, const Pb__Volume *v)
 	for (size_t i = 0; i < map->n_volumes; i++)
 		if (map->volumes[i] != v && map->volumes[i]->vtree == v->vtree)
 			return true;
-	for (size_t i = 0; i < map->n_pools; i++)
-		for (size_t k = 0; k < map->pools[i]->n_migrations; k++)
-			if (map->pools[i]->migrations[k]->vtree == v->vtree)
-				return true;
-	return !v->thin || v->source_policy || v->replication_record.len;
+	return v->source_policy || ash_volume_tie(map, v);
+}
+
+struct ash_error ash_target_check_base(const Pb__Map *map, const Pb__Volume *base, uint64_t pool,
+				       uint64_t size_bytes)
+{
+	const char *flaw = NULL;
+
+	if (base->pool != pool)
+		flaw = "in another pool";
+	else if (base->size > size_bytes)
+		flaw = "larger than the volume";
+	else if (base->damaged_version)
+		flaw = "damaged";
+	else if (!base->thin)
+		flaw = "thick; make a thin one with `ashlar volume copy`";
+	else if (ash_volume_is_migrating(map, base))
+		flaw = "migrating";
+	return flaw ? ash_error_make(ASH_E_STATE, "the base \"%s\" is %s", base->name, flaw)
+		    : ash_error_ok();
+}
+
+/* Returns the id of the base, or 0. @pool: 0 for any. */
+static uint64_t find_base(struct ash_session *s, const char *name, uint64_t pool,
+			  uint64_t size_bytes)
+{
+	const Pb__Volume *base = ash_session_find(s, name);
+
+	if (!base)
+		return 0;
+	s->err = ash_target_check_base(s->map, base, pool ?: base->pool, size_bytes);
+	ash_session_require_imports(s, "--like");
+	s->target_is_like = true;
+	return base->id;
 }
 
 static struct ash_error discard_data(void *pump, uint64_t offset, const struct ash_change *change)
@@ -51,7 +83,7 @@ static void open_replacement(struct ash_session *s, const struct ash_transfer_ta
 {
 	const struct ash_session_volume *old = &s->side[ASH_SIDE_REPLACED];
 	const Pb__Volume *v = ash_session_find(s, target->volume);
-	uint64_t pool;
+	uint64_t pool, base = 0;
 	bool stays;
 
 	if (!v)
@@ -64,9 +96,18 @@ static void open_replacement(struct ash_session *s, const struct ash_transfer_ta
 			"--replace keeps volume \"%s\" in its pool; omit --pool, and "
 			"move it with `ashlar volume migrate`",
 			v->name);
+	if (target->like)
+		base = find_base(s, target->like, pool, MAX(size_bytes, v->size));
+	if (base && stays && ash_session_ok(s) &&
+	    ash_volume_with_id(s->map, base)->vtree != v->vtree)
+		s->err = ash_error_make(
+			ASH_E_STATE, "--like: volume \"%s\" %s, so the base must be in its vtree",
+			v->name, ash_volume_tie(s->map, v) ?: "has snapshots, clones or a policy");
 	ash_session_hold_replaced(s, v);
-	ash_session_open_target(s, pool, stays ? old->id : 0, MAX(size_bytes, old->size_bytes));
-	if (stays)
+	if (stays && !target->like)
+		base = old->id;
+	ash_session_open_target(s, pool, base, MAX(size_bytes, old->size_bytes));
+	if (stays && !target->like)
 		empty_clone(s);
 }
 
@@ -96,11 +137,14 @@ void ash_target_open(struct ash_session *s, const struct ash_transfer_target *ta
 	ash_target_check_name(s, target);
 	if (target->replace)
 		open_replacement(s, target, size_bytes);
+	else if (target->like)
+		ash_session_open_target(s, 0, find_base(s, target->like, target->pool, size_bytes),
+					size_bytes);
 	else
 		ash_session_open_target(s, target->pool ?: only_pool(s), 0, size_bytes);
 }
 
-void ash_target_fill(struct ash_session *s, ash_source_fn *read, void *source)
+void ash_target_write(struct ash_session *s, ash_source_fn *read, void *source)
 {
 	struct ash_pump *pump;
 
@@ -109,6 +153,18 @@ void ash_target_fill(struct ash_session *s, ash_source_fn *read, void *source)
 	pump = ash_pump_new(s->side[ASH_SIDE_TARGET].open, s->env);
 	s->err = read(source, &s->meter, ash_pump_write, pump);
 	s->err = ash_pump_finish(pump, &s->err);
+}
+
+void ash_target_fill(struct ash_session *s, ash_source_fn *read, void *source)
+{
+	const struct ash_session_volume *target = &s->side[ASH_SIDE_TARGET];
+	struct ash_comparison comparison = {read, source, target->open, target->size_bytes};
+
+	if (s->target_is_like)
+		ash_target_write(s, ash_compare_read, &comparison);
+	else
+		ash_target_write(s, read, source);
+	ash_session_check_intact(s);
 	s->incomplete |= s->meter.progress.unreadable_bytes != 0;
 	ash_session_close_target(s);
 }

@@ -57,13 +57,14 @@ struct ash_transfer_source {
  * struct ash_transfer_target - where an import or a copy goes.
  * @volume: a new volume, except for an increment or with @replace.
  * @snapshot: name of the imported snapshot; NULL for the exported name.
- * @pool: id of a new volume's pool; 0 if the cluster has only one.
+ * @like: a volume or snapshot with which @volume shares its equal blocks; or NULL.
+ * @pool: id of a new volume's pool; 0 for that of @like, or if the cluster has only one.
  * @force: an increment may discard changes to @volume that are in no snapshot.
  * @replace: @volume exists and keeps its identity. It must stay unmapped throughout.
  * @allow_incomplete: accept an incomplete source for @replace, or such a base for an increment.
  */
 struct ash_transfer_target {
-	const char *volume, *snapshot;
+	const char *volume, *snapshot, *like;
 	uint64_t pool;
 	bool force, replace, allow_incomplete;
 };

@@ -28,13 +28,15 @@ def test_transfers_through_an_upgrade(cluster_of, tmp_path):
         c.ashlar("volume", "accept", name, build=NEW)
         for stream in ("full", "next"):
             c.ashlar("snapshot", "import", f"{name}2", tmp_path / stream, "--name", name + stream, build=NEW)
-        assert "system upgrade" in c.attempt(*replace, build=NEW).stderr
+        for gated in (replace, ("volume", "deduplicate", "v", name), ("volume", "copy", "v", "w", "--like", name)):
+            assert "system upgrade" in c.attempt(*gated, build=NEW).stderr
         c.restart("mdm1", next_mdm)
     for name in ("sds1", "sds2"):
         c.restart(name, NEW)
     c.upgrade()
 
     c.ashlar(*replace, build=NEW)
+    assert c.ashlar("volume", "deduplicate", "a", "--like", "b", build=NEW)["saving_bytes"]
     c.compact_log()
     c.restart("mdm1", NEW)
     assert c.ashlar("volume", "show", "v", build=NEW)["flags"] == ["incomplete"]

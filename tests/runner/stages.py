@@ -208,9 +208,9 @@ def vm_rdma(steps):
     steps.pytest(*RDMA_GUESTS, *OTHER_GUESTS, FULL_LIMIT)
 
 
-@stage("deep", packages=("integration", "initiators"))
+@stage("deep", packages=("integration", "initiators", "recipes"))
 def vm_full(steps):
-    """The remaining guest tests: initiators, Proxmox, os-brick, LUKS, the harness"""
+    """The remaining guest tests: initiators, Proxmox, os-brick, LUKS, dm-vdo, NFS, iSCSI boot, the harness"""
     elsewhere = (*KMOD_GUESTS, *RDMA_GUESTS, ARM64_GUEST)
     steps.pytest(*GUESTS, *(f"--ignore={path}" for path in elsewhere), *OTHER_GUESTS, FULL_LIMIT)
 

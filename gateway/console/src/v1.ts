@@ -558,6 +558,8 @@ export interface Volume {
   exclusive_bytes: number | null;
   sealing_waiting: string | null;
   policy_round: number;
+  incomplete: boolean;
+  lineage_id: string | null;
   sealing: "off" | "on" | "unsealing" | "requested" | "thick" | null;
   hot_bytes: number | null;
   sealed_bytes: number | null;

@@ -70,6 +70,27 @@ static struct ash_error check_unchanged(const struct mdm_state *st, const Pb__Vo
 	return ash_error_ok();
 }
 
+struct ash_error mdm_check_undamaged(const Pb__Volume *vol)
+{
+	if (vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT || !vol->owner || !vol->damaged_version)
+		return ash_error_ok();
+	return ash_error_make(ASH_E_STALE, "a data loss was accepted during the transfer, so its "
+					   "result is discarded; start again");
+}
+
+void mdm_volume_publish(struct mdm_state *st, Pb__Volume *vol)
+{
+	vol->owner = 0;
+	if (vol->type == PB__VOLUME_TYPE__VOLUME_CLONE) {
+		vol->type = PB__VOLUME_TYPE__VOLUME_BASE;
+		vol->modified = false;
+		vol->parent = vol->group = 0;
+		vol->lineage = vol->id;
+	}
+	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+	mdm_report_if_incomplete(st, vol);
+}
+
 static const char *tie_to_vtree(const struct mdm_state *st, const Pb__Volume *vol,
 				const Pb__Volume *source)
 {
@@ -107,8 +128,10 @@ struct ash_error mdm_check_new_contents(const struct mdm_state *st, const Pb__Cm
 	const Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
 	struct ash_error err = ash_error_ok();
 
-	if (c->replace || c->unchanged_since || c->snapshot_size)
+	if (c->replace || c->unchanged_since || c->snapshot_size || c->deduplicate)
 		err = require_feature(st);
+	if (!ash_failed(&err) && c->deduplicate && !c->replace)
+		err = ash_error_invalid("deduplicate", "only a replacement can deduplicate");
 	if (!ash_failed(&err) &&
 	    (c->snapshot_size > source->size || c->snapshot_size % ASH_CHUNK_BYTES))
 		err = ash_error_invalid("snapshot_size", "the snapshot's size must be a multiple "
@@ -117,6 +140,8 @@ struct ash_error mdm_check_new_contents(const struct mdm_state *st, const Pb__Cm
 		err = check_replace(st, c);
 	if (!ash_failed(&err) && c->unchanged_since)
 		err = check_unchanged(st, vol, mdm_volume(st, c->unchanged_since));
+	if (!ash_failed(&err))
+		err = mdm_check_undamaged(source);
 	if (!ash_failed(&err) && source->incomplete)
 		err = mdm_check_takes_incomplete(st, vol);
 	return err;
@@ -142,6 +167,7 @@ void mdm_volume_join_vtree(struct mdm_state *st, Pb__Volume *vol, const Pb__Volu
 	/* The old handle may be the id of the old root layer, which will get a tombstone. */
 	mdm_set_vtree(st, vol, source->vtree, mdm_new_id(st));
 	vol->parent = 0;
+	vol->lineage = vol->id;
 	vol->first_pg = source->first_pg;
 	ash_pb_free(vol->placement);
 	vol->placement = source->placement ? ash_pb_clone(source->placement) : NULL;

@@ -7,6 +7,7 @@
 #include "common/base/plural.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/verification.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/tables.h"
 
 static bool is_in_pool(const struct mdm_state *st, uint64_t volume, uint64_t pool)
@@ -14,6 +15,13 @@ static bool is_in_pool(const struct mdm_state *st, uint64_t volume, uint64_t poo
 	const Pb__Volume *vol = mdm_volume(st, volume);
 
 	return vol && MDM_STORED_IN(st, vol, pool);
+}
+
+/* The target of a transfer is marked too, so that it is not published. */
+static bool takes_mark(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	return vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT ||
+	       (mdm_sdc_is_temporary(st, vol->owner) && mdm_gate_enabled(st, ASH_GATE_IMPORTS));
 }
 
 /* Returns how many of them users see. */
@@ -24,8 +32,8 @@ static uint32_t mark_snapshots(struct mdm_state *st, int kind, uint64_t pool)
 	for (size_t i = 0; i < st->table[kind].count; i++) {
 		Pb__Volume *vol = st->table[kind].obj[i];
 
-		if (vol->type != PB__VOLUME_TYPE__VOLUME_SNAPSHOT ||
-		    !MDM_STORED_IN(st, vol, pool) || vol->damaged_version == st->making)
+		if (!takes_mark(st, vol) || !MDM_STORED_IN(st, vol, pool) ||
+		    vol->damaged_version == st->making)
 			continue;
 		vol->damaged_version = st->making;
 		mdm_touch(st, kind, vol);

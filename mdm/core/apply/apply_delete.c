@@ -136,8 +136,18 @@ void mdm_volume_delete(struct mdm_state *st, Pb__Volume *vol, bool purge)
 
 /* ---------------------------------------------------------------- removal modes */
 
-static bool is_selected(const struct mdm_state *st, const Pb__CmdVolumeDelete *c, uint64_t vtree,
-			const Pb__Volume *vol)
+/* The named volume may be deleted before its relatives. */
+struct family {
+	uint64_t vtree, lineage;
+};
+
+static struct family family_of(const Pb__Volume *named)
+{
+	return named ? (struct family){named->vtree, named->lineage} : (struct family){0};
+}
+
+static bool is_selected(const struct mdm_state *st, const Pb__CmdVolumeDelete *c,
+			struct family family, const Pb__Volume *vol)
 {
 	if (vol->owner && vol->id != c->volume) /* its transfer continues */
 		return false;
@@ -145,10 +155,10 @@ static bool is_selected(const struct mdm_state *st, const Pb__CmdVolumeDelete *c
 		return vol->group == c->group;
 	if (vol->id == c->volume)
 		return c->mode != PB__DELETE_MODE__DELETE_DESCENDANTS_ONLY;
-	if (vol->vtree != vtree || c->mode == PB__DELETE_MODE__DELETE_ONLY_ME)
+	if (vol->vtree != family.vtree || c->mode == PB__DELETE_MODE__DELETE_ONLY_ME)
 		return false;
 	if (c->mode == PB__DELETE_MODE__DELETE_WHOLE_VTREE)
-		return true;
+		return vol->lineage == family.lineage;
 	while (vol && vol->parent != c->volume)
 		vol = mdm_volume(st, vol->parent);
 	return vol;
@@ -169,7 +179,7 @@ static struct ash_error delete_check(const struct mdm_state *st, const void *bod
 	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
 		struct ash_error err;
 
-		if (!is_selected(st, c, named ? named->vtree : 0, vol))
+		if (!is_selected(st, c, family_of(named), vol))
 			continue;
 		found = true;
 		err = mdm_check_delete(st, vol, c->force);
@@ -188,7 +198,7 @@ static void delete_apply(struct mdm_state *st, const void *body, struct mdm_resu
 {
 	const Pb__CmdVolumeDelete *c = body;
 	const struct mdm_table *volumes = &st->table[PB__KIND__KIND_VOLUME];
-	uint64_t vtree = c->group ? 0 : mdm_volume(st, c->volume)->vtree;
+	struct family family = family_of(mdm_volume(st, c->volume));
 	struct batch batch = batch_begin(st);
 
 	res->id = c->group ? c->group : c->volume;
@@ -196,7 +206,7 @@ static void delete_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	for (size_t i = volumes->count; i-- > 0;) {
 		Pb__Volume *vol = volumes->obj[i];
 
-		if (!is_selected(st, c, vtree, vol))
+		if (!is_selected(st, c, family, vol))
 			continue;
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "REMOVED", PB__KIND__KIND_VOLUME, vol->name,
 			  "volume \"%s\" was removed", vol->name);

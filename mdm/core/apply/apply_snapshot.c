@@ -77,6 +77,7 @@ Pb__Volume *mdm_volume_derive(struct mdm_state *st, const Pb__Volume *source, ui
 	vol.type = PB__VOLUME_TYPE__VOLUME_SNAPSHOT;
 	vol.parent = source->id;
 	vol.incomplete = source->incomplete;
+	vol.lineage = source->lineage;
 	return ash_pb_clone(&vol);
 }
 
@@ -183,14 +184,13 @@ static void generate_name(const struct mdm_state *st, const Pb__Cut *cut, Pb__Vo
 	mdm_set_string(&snap->name, name);
 }
 
-static void publish_source(struct mdm_state *st, const Pb__SnapshotDef *def)
+static void publish_source(struct mdm_state *st, const Pb__SnapshotDef *def, Pb__Volume *snap)
 {
 	Pb__Volume *vol = mdm_volume(st, def->volume);
 
-	vol->owner = 0;
 	mdm_rename(st, PB__KIND__KIND_VOLUME, vol, def->publish_as);
-	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
-	mdm_report_if_incomplete(st, vol);
+	mdm_volume_publish(st, vol);
+	snap->lineage = vol->lineage;
 }
 
 void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
@@ -215,7 +215,7 @@ void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 		snap->secure_until_unix_s = c->secure_s ? snap->created_unix_s + c->secure_s : 0;
 		snap->owner = c->owner;
 		if (*c->defs[i]->publish_as)
-			publish_source(st, c->defs[i]);
+			publish_source(st, c->defs[i], snap);
 		snap->policy = c->policy;
 		snap->policy_seq = policy ? policy->published : 0;
 		mdm_add(st, PB__KIND__KIND_VOLUME, snap);
@@ -316,7 +316,8 @@ void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut)
 	vol->next_layer = 0;
 	vol->modified = vol->type != PB__VOLUME_TYPE__VOLUME_BASE;
 	vol->revert_request = c->request;
-	vol->incomplete = source->incomplete;
+	if (!c->deduplicate)
+		vol->incomplete = source->incomplete;
 	if (c->replace)
 		vol->never_mapped = false;
 	if (source->size > vol->size)
@@ -324,14 +325,18 @@ void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut)
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 	if (vol->vtree != source->vtree)
 		mdm_volume_join_vtree(st, vol, source);
-	if (c->replace)
+	if (c->deduplicate)
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_DEDUPLICATED", PB__KIND__KIND_VOLUME,
+			  vol->name, "volume \"%s\" was deduplicated", vol->name);
+	else if (c->replace)
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_REPLACED", PB__KIND__KIND_VOLUME,
 			  vol->name, "the contents of volume \"%s\" were replaced", vol->name);
 	else
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_REVERTED", PB__KIND__KIND_VOLUME,
 			  vol->name, "volume \"%s\" was reverted to \"%s\"", vol->name,
 			  source->owner ? c->snapshot_name : source->name);
-	mdm_report_if_incomplete(st, vol);
+	if (!c->deduplicate)
+		mdm_report_if_incomplete(st, vol);
 	if (*c->snapshot_name) {
 		Pb__Volume *snap = mdm_volume_derive(st, vol, vol->layer);
 

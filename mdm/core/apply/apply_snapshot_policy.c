@@ -132,6 +132,23 @@ static struct ash_error policy_check(const struct mdm_state *st, const void *bod
 	}
 }
 
+static void detach(struct mdm_state *st, Pb__Volume *snap)
+{
+	snap->policy = snap->policy_seq = 0;
+	snap->locked = false;
+	mdm_touch(st, PB__KIND__KIND_VOLUME, snap);
+}
+
+/* The snapshots that a source left behind in its old vtree are no longer its children. */
+static void detach_remaining(struct mdm_state *st, uint64_t policy)
+{
+	if (!mdm_gate_enabled(st, ASH_GATE_IMPORTS))
+		return;
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, snap)
+		if (snap->policy == policy)
+			detach(st, snap);
+}
+
 void mdm_policy_remove_source(struct mdm_state *st, Pb__Volume *vol, bool delete_snapshots)
 {
 	const struct mdm_table *volumes = &st->table[PB__KIND__KIND_VOLUME];
@@ -146,9 +163,7 @@ void mdm_policy_remove_source(struct mdm_state *st, Pb__Volume *vol, bool delete
 			mdm_volume_delete(st, snap, false);
 			continue;
 		}
-		snap->policy = snap->policy_seq = 0;
-		snap->locked = false;
-		mdm_touch(st, PB__KIND__KIND_VOLUME, snap);
+		detach(st, snap);
 	}
 	vol->source_policy = 0;
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
@@ -197,6 +212,7 @@ static void policy_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	mdm_touch(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy);
 	switch (c->action) {
 	case ACTION(DELETE):
+		detach_remaining(st, policy->id);
 		mdm_remove(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy->id);
 		break;
 	case ACTION(ADD_VOLUME):

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The temporary volumes of transfers: each belongs to a temporary SDC until it is published. */
-#include "mdm/core/apply/vtree.h"
+#include "mdm/core/apply/contents.h"
 #include "mdm/core/state/gate.h"
 
 struct ash_error mdm_check_owner(const struct mdm_state *st, uint64_t owner)
@@ -18,9 +18,12 @@ struct ash_error mdm_check_publish(const struct mdm_state *st, const Pb__Volume 
 	if (!mdm_sdc(st, vol->owner))
 		return ash_error_make(ASH_E_INVALID, "\"%s\" belongs to a replication group",
 				      vol->name);
-	if (vol->type != PB__VOLUME_TYPE__VOLUME_BASE)
+	if (vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT ||
+	    (vol->type == PB__VOLUME_TYPE__VOLUME_CLONE && !mdm_gate_enabled(st, ASH_GATE_IMPORTS)))
 		return ash_error_make(ASH_E_INVALID, "\"%s\" is a snapshot and cannot be published",
 				      vol->name);
+	if (vol->damaged_version)
+		return mdm_check_undamaged(vol);
 	return mdm_check_room(st, mdm_pool(st, vol->pool), vol->name, vol->thin, vol->size);
 }
 

@@ -218,9 +218,7 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 		mdm_set_string(&vol->serial, c->serial);
 	mdm_toggle(&vol->incomplete, c->incomplete);
 	if (c->publish && vol->owner)
-		mdm_report_if_incomplete(st, vol);
-	if (c->publish)
-		vol->owner = 0;
+		mdm_volume_publish(st, vol);
 	if (c->size)
 		vol->size = c->size;
 	mdm_apply_volume_sealing(st, vol, c);

@@ -13,6 +13,10 @@ struct ash_error mdm_check_replaceable(const struct mdm_state *st, const Pb__Vol
 uint64_t mdm_replaced_bytes(const struct mdm_state *st, uint64_t owner, uint64_t pool);
 /* Checks the feature's fields of a revert whose volume and source exist. */
 struct ash_error mdm_check_new_contents(const struct mdm_state *st, const Pb__CmdRevert *c);
+/* Fails if a data loss was accepted while the temporary volume @vol was being filled. */
+struct ash_error mdm_check_undamaged(const Pb__Volume *vol);
+/* Makes a temporary volume an ordinary one. A clone then shares only its blocks with its source. */
+void mdm_volume_publish(struct mdm_state *st, Pb__Volume *vol);
 /* Moves @vol, whose layer is in the vtree of @source already. Its snapshots stay behind. */
 void mdm_volume_join_vtree(struct mdm_state *st, Pb__Volume *vol, const Pb__Volume *source);
 

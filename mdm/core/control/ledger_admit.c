@@ -206,6 +206,14 @@ static bool ends_import(const struct mdm_state *st, const Pb__CmdSnapshot *c)
 	       !mdm_volume_mapping(st, c->defs[0]->volume, true);
 }
 
+/* A transfer's snapshot of a volume that nobody can overwrite. Such transfers help to free space.
+ */
+static bool holds_idle_volume(const struct mdm_state *st, const Pb__CmdSnapshot *c)
+{
+	return c->n_defs == 1 && mdm_sdc_is_temporary(st, c->owner) &&
+	       !mdm_volume_mapping(st, c->defs[0]->volume, true);
+}
+
 /* A replication cut after which the volumes take no writes, and so need no new space. */
 static bool ends_writes(const struct mdm_state *st, const Pb__CmdSnapshot *c)
 {
@@ -234,7 +242,7 @@ static struct ash_error admit_snapshot(struct mdm_service *svc, const Pb__CmdSna
 	bool known;
 
 	if (!switches_head_in(svc->st, c, pool->id) || ends_import(svc->st, c) ||
-	    ends_writes(svc->st, c))
+	    holds_idle_volume(svc->st, c) || ends_writes(svc->st, c))
 		return ash_error_ok();
 	if (!groups_told(svc, pool))
 		return ash_error_make(ASH_E_STATE,

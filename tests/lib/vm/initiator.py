@@ -23,12 +23,13 @@ def debian13_kernel():
 class Initiator(guest.Guest):
     """It has one processor: with two, QEMU 7.2 can crash a recent kernel at boot."""
 
-    def __init__(self, out, cluster, kernel=None):
+    def __init__(self, out, cluster, kernel=None, number=0):
         os.makedirs(out, exist_ok=True)
         super().__init__(str(out), kernel, memory_mib=1024, cpus=1)
         data = cluster.data()
-        self.bridge, self.tap = f"ashbr{data['base_port']}", f"ashvm{data['base_port']}"
-        self.address = data["nodes"]["mdm1"]["ip"].rpartition(".")[0] + ".250"
+        self.bridge, self.tap = f"ashbr{data['base_port']}", f"ashvm{data['base_port']}-{number}"
+        self.address = data["nodes"]["mdm1"]["ip"].rpartition(".")[0] + f".{250 + number}"
+        self.mac = f"02:00:00:80:00:{250 + number:x}"
         self.channel, self.far_end = socket.socketpair()
         self.replies = self.channel.makefile("rb")
 
@@ -36,7 +37,7 @@ class Initiator(guest.Guest):
         return super().argv(initrd, disk_files) + [
             "-chardev", f"socket,id=shell,fd={self.far_end.fileno()}", "-serial", "chardev:shell",
             "-netdev", f"tap,id=n1,ifname={self.tap},script=no,downscript=no",
-            "-device", "virtio-net-pci,netdev=n1,romfile=,mac=02:00:00:80:00:fa"]
+            "-device", f"virtio-net-pci,netdev=n1,romfile=,mac={self.mac}"]
 
     def start(self, initrd, disk_files, stdout):
         with self.far_end:

@@ -98,6 +98,27 @@ def replace_with_image(soak):
     disk.verify(soak, target)
 
 
+def written(soak):
+    return [v for v in soak.model.volumes if v.data.strip(b"\0")]
+
+
+@action(2, when=lambda soak: soak.model.has_room(2) and written(soak))
+def deduplicate(soak):
+    """The model's vtrees are lineages, so the two volumes stay independent in it."""
+    source = soak.rng.choice(written(soak))
+    similar = soak.rng.choice([v for v in soak.model.select(vtree=source.vtree) if len(v.data) >= len(source.data)])
+    base, twin = Volume(soak.model.new_name("base"), source.data), Volume(soak.model.new_name("twin"), similar.data)
+    like = ("--like", base.name)
+    for original, target, options in ((source, base, ()), (similar, twin, soak.rng.choice([(), (), like]))):
+        soak.ashlar("volume", "copy", original.name, target.name, "--pool", "pool1", *options, refusals=NO_SPACE)
+        soak.model.volumes.append(target)
+    soak.ashlar("volume", "deduplicate", twin.name, *like, refusals=NO_SPACE)
+    former = f"{twin.name}-before-revert"
+    if former in [v["name"] for v in soak.query("volume", "list-deleted")["deleted_volumes"]]:
+        soak.ashlar("volume", "purge", former)
+    disk.verify(soak, twin)
+
+
 def snapshot_pairs(soak):
     snapshots = soak.model.select(read_only=True)
     return [(a, b) for a in snapshots for b in snapshots

@@ -60,7 +60,7 @@ OTHERS = {
 }
 WITHOUT = {
     "moves data through its host": ["nbd", "vhost", "bench", "volume copy", "snapshot diff", "snapshot export",
-                                    "snapshot import", "volume import", "volume export"],
+                                    "snapshot import", "volume import", "volume export", "volume deduplicate"],
     "concludes a transfer that skipped blocks": ["volume accept"],
     "reads or writes its host's files": ["support-bundle", "security enable", "security join", "security issue",
                                          "token install", "mdm backup", "version", "init", "join", "reset",

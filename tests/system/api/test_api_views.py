@@ -34,7 +34,8 @@ RESOURCES = {
     "scrubs": ("scrub list", "pool_id", "pool_id=name done_bytes= total_bytes="),
     "volumes": ("volume list", "name", "consistency_group_id=group secure_until_unix_s=secure_until type= thick= "
                 "read_only= locked= modified= blank= policy_round= snapshot_policy_id= created_by_policy_id= "
-                "publication_protocol= publication_target= replication_group_id= replication_role="),
+                "publication_protocol= publication_target= replication_group_id= replication_role= incomplete= "
+                "lineage_id="),
     "deleted-volumes": ("volume list-deleted", "name", "retained_until_unix_s=retained_until type="),
     "snapshot-policies": ("snapshot-policy list", "name", "volume_ids=volumes snapshot_count=snapshots keep= schedule= "
                           "last_unix_s=last next_unix_s=next last_failure_unix_s=last_failure"),

@@ -8,6 +8,7 @@ import pytest
 
 from lib import qemu, vhost
 from lib.vm import console, guest
+from lib.vm.rootfs import tree
 from lib.wait import wait_until
 
 MIB = 1 << 20
@@ -52,19 +53,6 @@ while :; do
     sleep 0.2
 done
 """
-
-
-def tree(directory, init, *programs):
-    for name in ("bin", "dev", "proc", "sys", "tmp"):
-        (directory / name).mkdir(parents=True)
-    (directory / "init").write_text(init)
-    (directory / "init").chmod(0o755)
-    for program in map(shutil.which, programs):
-        shutil.copy(program, directory / "bin")
-        needed = subprocess.run(["ldd", program], capture_output=True, text=True).stdout
-        for library in re.findall(r"(/\S+) \(", needed):
-            subprocess.run(["cp", "--parents", "-L", library, directory], check=True)
-    return directory
 
 
 def install(cluster, directory):

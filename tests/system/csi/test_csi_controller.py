@@ -65,6 +65,20 @@ def test_a_foreign_snapshot_has_a_source_after_its_volume_is_deleted(csi):
     csi.DeleteSnapshot(snapshot_id=handle)
 
 
+@pytest.mark.full
+def test_a_handle_outlasts_a_replacement_and_a_deduplication(csi, tmp_path):
+    volume, image = csi.create(MIB, name="deduplicated"), tmp_path / "disk.incomplete"
+    name = csi.api.get_volume(volume_id(volume))["name"]
+    image.write_bytes(b"d" * MIB)
+    csi.cluster.ashlar("volume", "import", name, image, "--replace", "--skip-unreadable")
+    csi.cluster.ashlar("volume", "copy", name, "base")
+    assert csi.cluster.ashlar("volume", "deduplicate", name, "--like", "base")["saving_bytes"] == MIB
+    csi.cluster.ashlar("volume", "delete", "base")
+    assert csi.ControllerGetVolume(volume_id=volume.volume_id).volume.capacity_bytes == MIB
+    assert csi.api.get_volume(volume_id(volume))["incomplete"]
+    csi.delete(volume)
+
+
 def test_sizes_never_round_down_and_long_names_stay_distinct(csi):
     assert csi.create(100_000_000).capacity_bytes == 96 * MIB
     assert [csi.create(1, capability(kind)).capacity_bytes // MIB for kind in ("block", "", "xfs")] == [1, 16, 300]

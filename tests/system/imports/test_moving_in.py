@@ -1,30 +1,21 @@
 # SPDX-License-Identifier: MIT
 """The commands of the manual's page on moving in, as written."""
+import functools
 import gzip
 import json
-import pathlib
 import re
 import shutil
-import subprocess
 
 import pytest
 
 from lib.ceph import ceph_cluster
-from lib.env import ROOT
 from lib.images import piped, qemu_img, sparse_disk
+from lib.manual import page_blocks, shell
 from lib.qemu import Qemu
 from lib.snapshots import MIB, assert_contents, refused
 from lib.wait import wait_until
 
-
-def blocks(section, language="sh"):
-    text = pathlib.Path(ROOT, "docs/daily-work/moving-in.md").read_text(encoding="utf-8")
-    return re.findall(f"^```{language}\n(.*?)^```", text.split(f"\n## {section}\n")[1].split("\n## ")[0], re.M | re.S)
-
-
-def shell(c, directory, *scripts):
-    subprocess.run(["bash", "-eo", "pipefail", "-c", "\n".join(scripts)], env=c.env, cwd=directory, timeout=120,
-                   check=True)
+blocks = functools.partial(page_blocks, "daily-work/moving-in.md")
 
 
 @pytest.mark.ci

@@ -9,6 +9,7 @@ import nbd
 import pytest
 
 from lib import replication
+from lib.deduplication import deduplicating, ended
 from lib.images import SMALL, half_imported, leftovers, piped, qemu_img, sparse_disk
 from lib.migration import add_pool, migrate
 from lib.replication import write
@@ -181,6 +182,13 @@ def test_a_publication_keeps_its_scsi_identifier(make_cluster, tmp_path):
     assert replace(c, NEW).returncode == 0
     c.ashlar("target", "resume", "v")
     assert identify_and_read() == (identifier, NEW)
+    c.ashlar("volume", "copy", "v", "base")
+    with deduplicating(c, "suspend its publication", "v", "--like", "base", "--wait-for-unmap") as running:
+        c.ashlar("target", "suspend", "v")
+        assert ended(running)[0] == 0
+    c.ashlar("volume", "delete", "base")
+    c.ashlar("target", "resume", "v")
+    assert identify_and_read() == (identifier, NEW)
 
 
 @pytest.mark.full
@@ -216,6 +224,8 @@ def test_replication_follows_a_replacement(make_cluster):
     assert replace(main, NEW).returncode == 0
     replication.sync(main)
     assert_contents(dr, {"v": NEW})
+    for site in (main, dr):
+        assert "is replicated" in site.run("volume", "deduplicate", "--pool", "pool1").stdout
 
     block = os.urandom(4096)
     piped(main, block, "volume", "import", "lost", "-", "--size", len(block), "--format", "raw")

@@ -3,15 +3,18 @@
 import contextlib
 import copy
 import json
+import os
 import shutil
 import struct
+import subprocess
 import uuid
 
 import pytest
 
 from lib import iscsi, nvme_tcp as nvme
 from lib.clock import DAY, YEAR, FakeClock, restart_with_clock
-from lib.images import sparse_disk
+from lib.deduplication import altered, assert_exports, deduplicate, held_before, load as load_volumes
+from lib.images import half_imported, leftovers, sparse_disk
 from lib.load import Load
 from lib.crc import crc32c
 from lib.migration import add_pool, grow, migrations, reading, speed_up, start_slowly, wait_moved
@@ -463,3 +466,38 @@ def test_contents_that_were_replaced_after_the_backup_stay(make_cluster, tmp_pat
     s.apply()
     assert_contents(s.c, {"r": data})
     assert s.ashlar("volume", "show", "r")["flags"] == ["incomplete"]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("lossy", [False, True], ids=["complete", "lossy"])
+def test_a_restore_during_transfers(make_cluster, lossy):
+    s = Disaster(make_cluster)
+    c, base, new = s.c, os.urandom(8 * MIB), os.urandom(8 * MIB)
+    volumes = load_volumes(c, {"base": base, "early": altered(base, 2), "twin": altered(base, 3), "r": b"r" * 8 * MIB})
+    deduplicate(c, "early", "--like", "base")
+    with half_imported(c, "new", new) as (_, imported), half_imported(c, "r", new, "--replace") as (_, replaced), \
+            held_before(c, "verifying", "twin", "base") as (_, deduplicated), \
+            subprocess.Popen(["ashlar", "volume", "export", "base", "-"], env=c.env, bufsize=0, stdout=subprocess.PIPE,
+                             stderr=subprocess.PIPE) as export:
+        first = export.stdout.read(1)
+        s.make_sds2_stale()
+        s.control("kill", "all")
+        for sds in ("sds1", "sds3") if lossy else ():
+            (s.state(sds) / "map").unlink()
+        s.import_backup()
+        s.control("start", "sds")
+        s.apply(*["--accept-data-loss"] * lossy)
+        c.wait_in_sync()
+        rest, errors = export.communicate(timeout=120)
+        outcomes = [imported(), replaced(), deduplicated(), (export.returncode, errors.decode())]
+    print(outcomes)
+    if lossy:
+        assert all(code == 1 and "a data loss was accepted" in errors for code, errors in outcomes)
+        assert deduplicate(c, "twin", "--like", "base")["twin"] == "deduplicated"
+    else:
+        assert [code for code, _ in outcomes] == [0] * 4 and first + rest == base
+        volumes |= {"new": new, "r": new}
+    c.ashlar("volume", "delete", "base", "--mode", "whole-vtree")
+    del volumes["base"]
+    assert_exports(c, volumes)
+    assert sorted(leftovers(c)) == sorted(["v", *volumes])

@@ -44,6 +44,7 @@ export function SnapshotsOf({ cluster, volume }: { cluster: Cluster; volume: v1.
           >
             <span class="muted">
               {isSnapshot(child) ? "Snapshot" : "Clone"}, {dateTime(child.created_unix_s * 1000)}. {protection(child)}.
+              {child.incomplete && " Incomplete."}
             </span>
           </Item>
         );

@@ -46,7 +46,7 @@ function deletedBy(cluster: Cluster, volume: v1.Volume, mode: string) {
   const children = groupBy(tree, (each) => each.parent_id);
   const below = (parent: v1.Volume): v1.Volume[] =>
     (children.get(parent.id) ?? []).flatMap((child) => [child, ...below(child)]);
-  if (mode === "whole-vtree") return tree;
+  if (mode === "whole-vtree") return tree.filter((each) => each.lineage_id === volume.lineage_id);
   return [...(mode === "descendants-only" ? [] : [volume]), ...(mode === "only-me" ? [] : below(volume))];
 }
 

@@ -83,11 +83,13 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
     nodes.length > 0 && !mappings.length && action("Publish", "frontend", () => publish(cluster, volume)),
     action("Map to client", "frontend", () => map(cluster, volume), { primary: true }),
   ];
+  const incomplete = "Incomplete: this copy lacks data of its original. `ashlar volume accept` clears the flag.";
   return (
     <>
       <Back to="volumes" />
       <Card title={volume.name} badge={state} aside={<Actions list={actions} />}>
         <Alert message={state === "blocked" ? "I/O to parts of this volume waits for a replica." : ""} />
+        <Alert message={volume.incomplete ? incomplete : ""} />
         <Facts
           of={{
             ...factsOf(facts(cluster), volume),

@@ -169,10 +169,35 @@ static void on_next(struct sim_event *event)
 		ask_clone(x);
 	else if (x->restore.step == DETACH)
 		detach(x);
+	else if (x->restore.step == REVERT && x->restore.replaces)
+		replace_start(x, volume_of(x)->id);
 	else if (x->restore.step == REVERT)
 		ask_revert(x);
 	else
 		attach(x);
+}
+
+static void name_clone(struct snapshots *x)
+{
+	snprintf(x->restore.clone, sizeof(x->restore.clone), "clone%u",
+		 (unsigned)x->c->w->n.clones + 1);
+}
+
+void restore_resume(struct snapshots *x, const struct ash_map_volume *vol, bool restored)
+{
+	struct restore *r = &x->restore;
+	bool moved = x->c->volume_node[r->from->slot] != vol->node;
+
+	x->c->volume_node[r->from->slot] = vol->node;
+	r->replaces = false;
+	if (restored) {
+		image_restore(r->from->image);
+		r->step = ATTACH;
+	} else if (moved) {
+		name_clone(x);
+		r->step = CLONE;
+	}
+	again(x, 0, 0);
 }
 
 void restore_start(struct snapshots *x, struct snapshot *from)
@@ -186,7 +211,8 @@ void restore_start(struct snapshots *x, struct snapshot *from)
 	*r = (struct restore){
 		.step = sim_chance(w, 500) ? CLONE : DETACH, .next.fn = on_next, .from = from};
 	r->request = sim_rand(w) | 1;
+	r->replaces = r->request & 2;
 	if (r->step == CLONE)
-		snprintf(r->clone, sizeof(r->clone), "clone%u", (unsigned)w->n.clones + 1);
+		name_clone(x);
 	again(x, 0, 0);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Shared by snapshots.c (create, delete), snapshot_reader.c and snapshot_restore.c. */
+/* Shared by snapshots.c (create, delete), and snapshot_{reader,replace,restore}.c. */
 #ifndef ASHLAR_TESTS_SIM_SNAPSHOTS_INT_H
 #define ASHLAR_TESTS_SIM_SNAPSHOTS_INT_H
 
@@ -40,6 +40,26 @@ struct restore {
 	struct snapshot *from;
 	uint64_t request;
 	char clone[16]; /* empty: a revert */
+	bool replaces;	/* tries replacements in place of the revert */
+};
+
+enum replace_step {
+	REPLACE_BEGIN,
+	REPLACE_HOLD,
+	REPLACE_TARGET,
+	REPLACE_MAP,
+	REPLACE_UNMAP,
+	REPLACE_COMMIT,
+	REPLACE_END
+};
+
+struct replace {
+	enum replace_step step;
+	struct sim_event next;
+	uint64_t volume, sdc, held, target;
+	char name[24]; /* of the object being created */
+	bool outbound; /* to the empty vtree */
+	bool raced, restored;
 };
 
 struct snapshots {
@@ -58,6 +78,8 @@ struct snapshots {
 	struct hist_op *pin; /* keeps the history from forgetting while a group is requested */
 	struct reader reader;
 	struct restore restore;
+	struct replace replace;
+	unsigned transfer_names;
 };
 
 /* A published one, or NULL. */
@@ -75,5 +97,9 @@ void reader_done(struct snapshots *x);
 
 /* Does nothing if the source is gone or being changed. */
 void restore_start(struct snapshots *x, struct snapshot *from);
+/* Unless @vol is @restored, falls back to a revert or a clone. */
+void restore_resume(struct snapshots *x, const struct ash_map_volume *vol, bool restored);
+/* Ends with restore_resume(). */
+void replace_start(struct snapshots *x, uint64_t volume);
 
 #endif

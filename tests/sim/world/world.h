@@ -141,6 +141,7 @@ struct sim_slot {
 	X(zero_marks)                                                                              \
 	X(prunes)                                                                                  \
 	X(clones)                                                                                  \
+	X(replacements)                                                                            \
 	X(reverts)                                                                                 \
 	X(mdm_unreachable)                                                                         \
 	X(mdm_failover)                                                                            \

@@ -120,7 +120,7 @@ export function Daemon({ cluster, server, daemon }: { cluster: Cluster; server: 
   const name = [daemon.kind, server.name].includes(daemon.name) ? "" : displayName(daemon.name);
   const state = sds ? sdsState(cluster, sds) : daemon.state.replace("-", " ");
   return (
-    <div>
+    <div class="daemon">
       {mdm?.role === "tie-breaker" ? "Tie-breaker" : capitalize(KINDS[daemon.kind])}{" "}
       {sds && name ? <Link to="servers" id={sds.id} /> : name} {state !== "up" && <Badge state={state} />}
       {state === "up" && mdm?.state === "leader" && <Badge state="leader" />}

@@ -4,13 +4,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <string.h>
 
 #include "common/base/clean.h"
 #include "sdc/transfer/raw.h"
 
 #define SECTOR_BYTES 512
-#define DESCRIPTOR_BYTES (1 << 20) /* QEMU reads no more */
+#define DESCRIPTOR_BYTES (1 << 20)	     /* QEMU reads no more */
+#define REPLACEMENT_CHARACTER "\xef\xbf\xbd" /* for invalid UTF-8, in QEMU's JSON */
 
 struct ash_image_file {
 	char *path;
@@ -22,6 +24,10 @@ struct ash_error ash_image_files_add(struct ash_image_files *files, const char *
 {
 	struct stat st;
 
+	if (strstr(path, REPLACEMENT_CHARACTER) && stat(path, &st))
+		return ash_error_make(ASH_E_UNSUPPORTED,
+				      "cannot check %.200s, whose path is not UTF-8; rename it",
+				      path);
 	if (stat(path, &st) || !S_ISREG(st.st_mode))
 		return ash_error_ok();
 	if ((uint64_t)st.st_size < min_bytes) /* QEMU would read the missing end as zeros */
@@ -90,9 +96,29 @@ static struct ash_error add_extents(struct ash_image_files *files, const json_t 
 	return err;
 }
 
+/* Whether @key has a value with a character that is not in @blank. */
+static bool is_set(const char *descriptor, const char *key, const char *blank)
+{
+	for (const char *at = descriptor; (at = strstr(at, key));) {
+		at += strlen(key);
+		at += strspn(at, " \t");
+		if (*at == '=')
+			return strspn(at + 1, blank) < strcspn(at + 1, "\r\n");
+	}
+	return false;
+}
+
+/* VMware links a snapshot to its parent by content ID, and VirtualBox by UUID. */
+static bool has_parent(const char *descriptor)
+{
+	return (is_set(descriptor, "\nparentCID", "fF \t") &&
+		is_set(descriptor, "\nparentCID", "0 \t")) ||
+	       is_set(descriptor, "\nddb.uuid.parent", "0-\" \t");
+}
+
 struct ash_error ash_image_files_inspect(struct ash_image_files *files, const char *path,
 					 const char *driver, uint64_t disk_bytes,
-					 const json_t *extents)
+					 const json_t *extents, bool has_backing)
 {
 	ash_auto_free char *head = ash_xcalloc(1, DESCRIPTOR_BYTES + 1);
 	ash_auto_close int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -109,10 +135,35 @@ struct ash_error ash_image_files_inspect(struct ash_image_files *files, const ch
 		return ash_error_make(ASH_E_STATE, "%.200s is %s; %s", path, found.what,
 				      found.advice);
 	descriptor = extents && found.names_files ? head : NULL;
+	/* QEMU would read the parent's blocks as zeros. A sparse header precedes its descriptor. */
+	if (extents && !has_backing &&
+	    has_parent(strncmp(head, "KDMV", 4) != 0 ? head : head + SECTOR_BYTES))
+		return ash_error_make(
+			ASH_E_UNSUPPORTED,
+			"%.200s is a differencing image that does not name its parent's file; clone the disk with its hypervisor first",
+			path);
 	err = ash_image_files_add(files, path, found.min_bytes);
 	if (!ash_failed(&err) && descriptor)
 		err = check_extent_sum(path, descriptor, disk_bytes);
 	return ash_failed(&err) ? err : add_extents(files, extents, descriptor);
+}
+
+/* QEMU looks up a data file, unlike other named files, in the working directory. */
+struct ash_error ash_image_check_data_file(const char *path, const char *data_file)
+{
+	ash_auto_free char *copy = ash_xstrdup(path);
+	ash_auto_close int directory = open(dirname(copy), O_PATH | O_CLOEXEC);
+	struct stat opened, beside;
+
+	if (*data_file == '/' || stat(data_file, &opened))
+		return ash_error_ok();
+	if (directory >= 0 && !fstatat(directory, data_file, &beside, 0) &&
+	    beside.st_dev == opened.st_dev && beside.st_ino == opened.st_ino)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_STATE,
+		"QEMU would take the data file of %.200s from the working directory; change to the image's directory, or set an absolute path with `qemu-img amend -o data_file=PATH`",
+		path);
 }
 
 struct ash_error ash_image_files_check_unchanged(const struct ash_image_files *files)

@@ -15,10 +15,12 @@ struct ash_image_files {
 /* Remembers the state of @path, if it is a regular file. Fails if it is shorter than @min_bytes. */
 struct ash_error ash_image_files_add(struct ash_image_files *files, const char *path,
 				     uint64_t min_bytes);
-/* Adds and checks one image and its extents. The last three arguments are from `qemu-img info`. */
+/* Adds and checks one image and its extents. The last four arguments are from `qemu-img info`. */
 struct ash_error ash_image_files_inspect(struct ash_image_files *files, const char *path,
 					 const char *driver, uint64_t disk_bytes,
-					 const json_t *extents);
+					 const json_t *extents, bool has_backing);
+/* Fails if QEMU would open another @data_file than the one beside the image @path. */
+struct ash_error ash_image_check_data_file(const char *path, const char *data_file);
 struct ash_error ash_image_files_check_unchanged(const struct ash_image_files *files);
 void ash_image_files_done(struct ash_image_files *files);
 

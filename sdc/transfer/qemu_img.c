@@ -59,6 +59,11 @@ static json_int_t number_of(const json_t *object, const char *key)
 	return json_integer_value(json_object_get(object, key));
 }
 
+static const json_t *details_of(const json_t *info)
+{
+	return json_object_get(json_object_get(info, "format-specific"), "data");
+}
+
 /* The part of a disk that one file holds. */
 struct part {
 	const char *path;
@@ -135,12 +140,12 @@ static struct ash_error check_lengths(const struct ash_transfer_env *env, const 
 static struct ash_error check_one(const struct ash_transfer_env *env, const json_t *info,
 				  const char *name, struct ash_image_files *files)
 {
-	const json_t *details = json_object_get(json_object_get(info, "format-specific"), "data");
+	const json_t *details = details_of(info);
 	const char *argv[] = {"qemu-img", "check", "-f", text_of(info, "format"), "--", name, NULL};
 	json_int_t disk_bytes = number_of(info, "virtual-size");
-	struct ash_error err =
-		ash_image_files_inspect(files, name, text_of(info, "format"), (uint64_t)disk_bytes,
-					json_object_get(details, "extents"));
+	struct ash_error err = ash_image_files_inspect(
+		files, name, text_of(info, "format"), (uint64_t)disk_bytes,
+		json_object_get(details, "extents"), *text_of(info, "backing-filename"));
 	char failure[200];
 
 	snprintf(failure, sizeof(failure), "QEMU reports %.150s as damaged", name);
@@ -154,8 +159,23 @@ static struct ash_error check_one(const struct ash_transfer_env *env, const json
 			 "%.100s was not closed cleanly; repair it with `qemu-img check -r all`",
 			 name);
 	if (!ash_failed(&err))
+		err = ash_image_check_data_file(name, text_of(details, "data-file"));
+	if (!ash_failed(&err))
 		err = run(env, argv, failure, NULL);
 	return ash_failed(&err) ? err : check_lengths(env, info, details, name, files);
+}
+
+/* QEMU compares a VMDK's content IDs only in reads, which the parent's holes do not get. */
+static struct ash_error check_parent(const json_t *child, const json_t *parent)
+{
+	const json_t *expected = json_object_get(details_of(child), "parent-cid");
+
+	if (!expected || json_equal(expected, json_object_get(details_of(parent), "cid")))
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_STATE,
+		"%.150s has changed since its snapshot %.150s was taken, or is another disk: the content IDs differ",
+		text_of(parent, "filename"), text_of(child, "filename"));
 }
 
 struct ash_error ash_qemu_check(const struct ash_transfer_env *env, const char *driver,
@@ -185,7 +205,9 @@ struct ash_error ash_qemu_check(const struct ash_transfer_env *env, const char *
 	for (size_t i = 1; i < json_array_size(info) && !ash_failed(&err); i++) {
 		const json_t *backing = json_array_get(info, i);
 
-		err = check_one(env, backing, text_of(backing, "filename"), files);
+		err = check_parent(json_array_get(info, i - 1), backing);
+		if (!ash_failed(&err))
+			err = check_one(env, backing, text_of(backing, "filename"), files);
 	}
 	return err;
 }

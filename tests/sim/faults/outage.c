@@ -318,7 +318,8 @@ void outage_after_restart(struct sim_cluster *c, struct load *load, struct check
 {
 	struct sim_world *w = c->w;
 	uint64_t apart_ns = sim_chance(w, 500) ? SIM_S : 12 * SIM_S;
-	bool reads_all = sim_chance(w, 500);
+	bool reads_all = sim_chance(w, 700);
+	bool writes = !reads_all || sim_chance(w, 400); /* they would cover the stranded ones */
 
 	if (!shards_keep_up(c, false))
 		return;
@@ -329,6 +330,7 @@ void outage_after_restart(struct sim_cluster *c, struct load *load, struct check
 		sim_sds_start_in(&c->sds[i], sim_below(w, apart_ns));
 	start_clients(c, load);
 	load_go_on(load, 10 * apart_ns);
+	load_pause(load, !writes);
 	run_for(c, apart_ns + SIM_S);
 	if (!w->failed && !sim_run_until(c, is_protected, 60 * SIM_S) && !w->failed)
 		sim_fail(w, "protection", "a replica that has returned does not count");
@@ -339,11 +341,14 @@ void outage_after_restart(struct sim_cluster *c, struct load *load, struct check
 	}
 	if (w->failed)
 		return;
-	load_go_on(load, 100 * SIM_S);
+	if (writes)
+		load_go_on(load, 100 * SIM_S);
 	if (all_have_three(c))
 		lose_two_sets(c, checks);
 	else
 		lose(c, checks, 1U << sim_below(w, c->shape.fault_sets));
+	if (!writes)
+		load_read_all(load);
 	/* A block that nobody has read since the crash may be unverified, and wait for a witness.
 	 */
 	if (reads_all)

@@ -38,6 +38,17 @@ struct pieces pieces_of_row(struct sim_cluster *c, const struct ash_row *row)
 	return p;
 }
 
+/* The replicas from which the PG could continue. */
+static struct pieces pieces_to_promote(struct sim_cluster *c, const struct ash_row *row)
+{
+	struct pieces p = pieces_of_row(c, row);
+
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].returned == ASH_RETURN_PROMOTABLE)
+			pieces_add(&p, c, row->replica[i].device);
+	return p;
+}
+
 static unsigned place_of(const struct sim_shape *shape, unsigned sds, enum loss_scope scope)
 {
 	if (scope == SCOPE_SERVER)
@@ -330,7 +341,7 @@ struct exposure exposure_update(struct exposure_survey *v, struct sim_cluster *c
 		e.replicas[i] = e.shards[i] = unexposed;
 	SIM_EACH_GROUP(c, g) {
 		const struct ash_map_pool *table = ash_map_pool(c->map, sim_pool_of_group(c, g));
-		struct pieces p = pieces_of_row(c, sim_row(c, g));
+		struct pieces p = pieces_to_promote(c, sim_row(c, g));
 
 		if (table && (table->had_volume || table->vtree))
 			add_pieces(&p, &c->shape, &e.replicas[pool_index(c, table)],

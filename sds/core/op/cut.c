@@ -21,7 +21,7 @@ bool cut_holds(const struct sds *s, uint64_t volume)
 static void end_hold(struct sds *s, struct sds_cut *cut)
 {
 	for (unsigned i = 0; cut->holding && i < s->clients_made; i++)
-		if (s->client_ops[i]->stage == OP_PARKED)
+		if (s->client_ops[i]->stage == OP_PARKED && s->client_ops[i]->pg)
 			pg_touch(s->client_ops[i]->pg);
 	cut->holding = false;
 }

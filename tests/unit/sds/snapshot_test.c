@@ -279,6 +279,24 @@ static void cut_fails_after_a_failed_write(void **state)
 	}
 }
 
+/* A merge step that waits for a returned replica has no PG of its own yet. */
+static void cut_ends_beside_a_parked_step(void **state)
+{
+	struct wire wire;
+	struct side *x = start(&wire);
+	struct sds_op *op = op_get(&x->s, false);
+
+	op_park(op, &x->pg);
+	set_layers(x, false);
+	set_cut(x, PB__CUT_PHASE__CUT_SWITCH);
+	set_cut(x, PB__CUT_PHASE__CUT_RELEASE);
+	assert_false(cut_holds(&x->s, NODE));
+	assert_int_equal(op->stage, OP_PARKED);
+	ash_list_remove(&op->link);
+	op_put(op);
+	stop(x);
+}
+
 /* The write goes to the layer that the cut freezes, so it must not complete after the snapshot. */
 static void cut_waits_for_a_write_from_before_the_switch(void **state)
 {
@@ -423,6 +441,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(write_refused_by_a_full_secondary_restores_the_zero_marks),
 		cmocka_unit_test(write_to_a_retired_layer_is_not_acknowledged),
 		cmocka_unit_test(cut_fails_after_a_failed_write),
+		cmocka_unit_test(cut_ends_beside_a_parked_step),
 		cmocka_unit_test(cut_waits_for_a_write_from_before_the_switch),
 		cmocka_unit_test(diff_needs_a_mapping_of_the_base),
 		cmocka_unit_test(a_heartbeat_checks_the_pgs_once_for_all_runs),

@@ -272,7 +272,7 @@ bool rebuild_yield(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 {
 	const struct mdm_row *row = &rows->row[pg];
 	uint64_t fresh = 0;
-	bool back = false;
+	bool back = false, late = false;
 
 	for (unsigned i = 0; i < row->replicas; i++) {
 		const struct mdm_replica *c = &row->replica[i];
@@ -285,18 +285,25 @@ bool rebuild_yield(struct repair *r, const struct mdm_rows *rows, uint32_t pg)
 		}
 		if (c->state == ASH_REPLICA_BUILDING && !c->left_gen)
 			fresh = c->device;
-		/* One that was accused lately may soon be away again. For one that had no room
-		 * another place was found, which would be given up whenever it is tried again. */
-		back |= c->state == ASH_REPLICA_ABSENT && c->left_gen && d && !d->readd_ms &&
-			repair_reaches(r, row, c->device) && !d->full_ns &&
-			!mdm_is_away(r->svc->st, c->device) &&
-			!mdm_is_sidelined(mdm_device(r->svc->st, c->device)) &&
-			could_replace_target(r, row, c->device);
+		/* For one that had no room another place was found, which would be given up
+		 * whenever it is tried again. */
+		if (c->state != ASH_REPLICA_ABSENT || !c->left_gen || !d ||
+		    !repair_reaches(r, row, c->device) || d->full_ns ||
+		    mdm_is_away(r->svc->st, c->device) ||
+		    mdm_is_sidelined(mdm_device(r->svc->st, c->device)) ||
+		    !could_replace_target(r, row, c->device))
+			continue;
+		back |= !d->readd_ms; /* one that was accused lately may soon be away again */
+		/* A late replica of a total outage counts before its resync. It gets one try. */
+		if (c->returned == ASH_RETURN_AWAITED) {
+			late |= r->now >= d->readd_ns;
+			r->waiting = true;
+		}
 	}
 	/* What the primary cannot read the new one does not get: the other may have it. */
-	if (!fresh || !back ||
-	    (mostly_done(r, rows, pg) &&
-	     !health_is_damaged(r->svc, row->replica[row->primary - 1].device, pg)))
+	if (back && mostly_done(r, rows, pg))
+		back = health_is_damaged(r->svc, row->replica[row->primary - 1].device, pg);
+	if (!fresh || (!back && !late))
 		return false;
 	repair_add(r, rows, pg, PB__PG_ACTION__PG_FORGET, fresh);
 	return true;

@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "desk.h"
+#include "mdm/core/control/control.h"
 #include "mdm/core/leader/leader.h"
 
 /* ---------------------------------------------------------------- failure */
@@ -312,6 +313,48 @@ static void a_staggered_power_cut_counts_as_one_before_the_checksum_barrier(void
 		}
 		desk_close(&d);
 	}
+}
+
+static void restart_server(struct desk *d, unsigned i)
+{
+	desk_servers[i].process = 900 + i;
+	desk_servers[i].alive = true;
+	assert_int_equal(desk_register(d, &desk_servers[i]), 0);
+	assert_int_equal(desk_open_device(d, &desk_servers[i], d->c.dev[i], 2), 0);
+}
+
+static unsigned count_returned(struct desk *d, enum ash_return_state state, unsigned replicas)
+{
+	unsigned count = 0;
+
+	for (uint32_t pg = 0; pg < 16; pg++)
+		for (unsigned i = 0; i < replicas && row(d, pg)->replicas == replicas; i++)
+			count += row(d, pg)->replica[i].returned == state;
+	return count;
+}
+
+static void a_late_replica_displaces_its_replacement(void **state)
+{
+	unsigned replaced;
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	mdm_pool(d.c.st, d.c.pool)->rebuild_grace_ms = 1000;
+	ctl_accused(d.svc, d.c.dev[2]);
+	for (unsigned i = 0; i < 3; i++)
+		desk_servers[i].alive = false;
+	desk_pass(&d, 5500);
+	restart_server(&d, 0);
+	restart_server(&d, 1);
+	desk_pass(&d, 10000);
+	replaced = count_returned(&d, ASH_RETURN_AWAITED, 3);
+	assert_true(replaced > 0);
+	restart_server(&d, 2);
+	desk_pass(&d, 2000);
+	assert_int_equal(count_returned(&d, ASH_RETURN_AWAITED, 3), 0);
+	assert_true(count_returned(&d, ASH_RETURN_CATCHING_UP, 2) >= replaced);
+	desk_close(&d);
 }
 
 /* After a cut that took MDMs and SDSs: one registers, and has to wait, for the other is silent. */
@@ -629,6 +672,7 @@ int main(void)
 		cmocka_unit_test(a_power_cut_of_mixed_disks_counts_as_a_lost_cache),
 		cmocka_unit_test(a_staggered_power_cut_counts_as_one_before_the_checksum_barrier),
 		cmocka_unit_test(restarted_servers_wait_for_the_verdict_on_others),
+		cmocka_unit_test(a_late_replica_displaces_its_replacement),
 		cmocka_unit_test(a_late_leader_is_waited_for),
 		cmocka_unit_test(an_sds_may_find_the_leader_late_after_an_outage),
 		cmocka_unit_test(a_restarted_sds_waits_for_the_search_to_end),

@@ -247,6 +247,16 @@ static uint64_t capacity_in_rebuild(const struct mdm_state *st, const Pb__Drill 
 	return cap.writable;
 }
 
+/* Rationing refuses thin writes once it has less than an extent for each device. */
+static bool is_ration_low(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
+	uint64_t least =
+		(uint64_t)ledger_limits(svc, pool, NULL).configured.devices * ASH_CHUNK_BYTES;
+
+	return p->ration.on && p->capacity && p->room < least + p->capacity / 100 * STOP_PCT;
+}
+
 /* The limits per replica drop in one step when the grace period ends, so look beyond that. */
 static bool is_filling(struct mdm_service *svc, const Pb__Drill *d, const Pb__Pool *pool)
 {
@@ -265,7 +275,7 @@ static bool is_filling(struct mdm_service *svc, const Pb__Drill *d, const Pb__Po
 			    drop * e->pgs[ASH_REPLICA_IN_SYNC] + dev->capacity / 100 * STOP_PCT)
 			return true;
 	}
-	return false;
+	return is_ration_low(svc, pool);
 }
 
 const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const Pb__Drill *d)
@@ -287,11 +297,12 @@ static bool needs_target(struct mdm_service *svc, const Pb__Drill *d, const Pb__
 
 	whole = a.limits.configured.writable;
 	taken = a.taken + claim.bytes;
-	if (rest >= whole || taken > whole)
+	if (taken > whole)
 		return false;
-	if (claim.volume && taken + (can_grow(svc->st, pool) ? headroom_bytes(pool, &a) : 0) > rest)
+	if (claim.volume &&
+	    taken + (can_grow(svc->st, pool) ? headroom_bytes(pool, &a) : 0) > MIN(rest, whole))
 		return true;
-	return ledger_snapshot_needs(svc, cmd, pool, whole);
+	return rest < whole && ledger_snapshot_needs(svc, cmd, pool, whole);
 }
 
 const Pb__Pool *drill_find_needed_pool(struct mdm_service *svc, const Pb__Drill *d,

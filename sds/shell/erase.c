@@ -58,7 +58,7 @@ static void zero(struct region *r, uint64_t at, uint64_t bytes)
 
 static bool has_magic(const struct region *r, uint64_t at, const char *magic)
 {
-	char found[16];
+	char found[32];
 
 	return read_at(r, at, found, strlen(magic)) && memcmp(found, magic, strlen(magic)) == 0;
 }
@@ -137,6 +137,8 @@ static void erase_backups(struct region *r)
 	erase_xfs(r);
 	erase_super(r, 64 * MIB, 64, "_BHRfS_M");
 	erase_super(r, 256 * KIB * MIB, 64, "_BHRfS_M");
+	for (uint64_t gib = 1; gib <= 1000; gib *= 10)
+		erase_super(r, gib * KIB * MIB, 0, "bluestore block device");
 }
 
 static int erase_partition(int fd, uint64_t start, uint64_t bytes)

@@ -64,6 +64,17 @@ static const json_t *attribute(const json_t *root, json_int_t id, const char *na
 	return NULL;
 }
 
+/* The raw value may pack several counters. Its text begins with the one that the name denotes. */
+static json_int_t raw_count(const json_t *row)
+{
+	const char *text = text_of(json_object_get(row, "raw"), "string");
+	size_t digits = strspn(text, "0123456789");
+
+	return digits && digits < 10 && (!text[digits] || text[digits] == ' ')
+		       ? strtol(text, NULL, 10)
+		       : -1;
+}
+
 /* These start at 100 and fall. For a disk that smartctl does not know, their names are guesses. */
 static json_int_t attribute_wear(const json_t *root)
 {
@@ -74,14 +85,16 @@ static json_int_t attribute_wear(const json_t *root)
 		     {202, "Percent_Lifetime_Remain"},
 		     {231, "SSD_Life_Left"},
 		     {233, "Media_Wearout_Indicator"}};
+	/* Depending on the firmware, either value may count up or stand still. */
+	bool needs_agreement = strstr(text_of(root, "model_family"), "Phison");
 
 	if (json_is_false(json_object_get(root, "in_smartctl_database")))
 		return -1;
 	for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
-		json_int_t left = count_of(
-			json_object_get(attribute(root, known[i].id, known[i].name), "value"));
+		const json_t *row = attribute(root, known[i].id, known[i].name);
+		json_int_t left = count_of(json_object_get(row, "value"));
 
-		if (left >= 0 && left <= 100)
+		if (left >= 0 && left <= 100 && (!needs_agreement || left == raw_count(row)))
 			return 100 - left;
 	}
 	return -1;
@@ -103,21 +116,19 @@ static json_int_t statistics_wear(const json_t *root)
 	return -1;
 }
 
-/* The raw value may pack several counters. Its text begins with the one that the name denotes. */
-static json_int_t raw_count(const json_t *row)
+static json_int_t pending_sectors(const json_t *root)
 {
-	const char *text = text_of(json_object_get(row, "raw"), "string");
-	size_t digits = strspn(text, "0123456789");
-
-	return digits && digits < 10 && (!text[digits] || text[digits] == ' ')
-		       ? strtol(text, NULL, 10)
-		       : -1;
+	/* A healthy MX500 alternates between 0 and 1. smartctl 7.3 knows that only up to 2 TB. */
+	if (strstr(text_of(root, "model_name"), "MX500SSD"))
+		return -1;
+	return raw_count(attribute(root, 197, "Current_Pending_Sector")
+				 ?: attribute(root, 197, "Pending_Sector_Count"));
 }
 
 static void read_sectors(const json_t *root, Pb__DiskSmart *s)
 {
 	json_int_t reallocated = raw_count(attribute(root, 5, "Reallocated_Sector_Ct"));
-	json_int_t pending = raw_count(attribute(root, 197, "Current_Pending_Sector"));
+	json_int_t pending = pending_sectors(root);
 
 	if (reallocated < 0)
 		reallocated = count_of(json_object_get(root, "scsi_grown_defect_list"));

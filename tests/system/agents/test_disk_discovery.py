@@ -199,7 +199,7 @@ def test_health_and_wear(box: Sandbox) -> None:
     assert all(disk.reason for disk in disks), "a disk that was not read must not be free"
 
 
-def smartctl_output(model: str, *attributes: tuple[int, int, int]) -> dict[str, Any]:
+def smartctl_output(model: str, *attributes: tuple[int, int, int], raw: int = 0) -> dict[str, Any]:
     """The real smartctl's view of an ATA SSD with these (ID, value, threshold), from a transcript of commands."""
     def command(name: str, sector: bytes = b"", status: int = 0) -> str:
         head = f"REPORT-IOCTL: Device=/dev/sda Command={name}"
@@ -214,12 +214,12 @@ def smartctl_output(model: str, *attributes: tuple[int, int, int]) -> dict[str, 
     words = [0] * 256
     words[27:47] = struct.unpack(">20H", model.ljust(40).encode())
     words[82:88], words[217] = (1, 0x4000, 0x4000, 1, 0, 0x4000), 1  # SMART is enabled; it does not rotate
-    values = b"".join(struct.pack("<BHBB7x", number, 0x33, value, value) for number, value, _ in attributes)
+    values = b"".join(struct.pack("<BHBBQ", number, 0x33, value, value, raw)[:12] for number, value, _ in attributes)
     limits = b"".join(struct.pack("<BB10x", number, limit) for number, _, limit in attributes)
     transcript = (command("IDENTIFY DEVICE", struct.pack("<256H", *words)[:511])
                   + command("SMART READ ATTRIBUTE VALUES", b"\1\0" + values)
                   + command("SMART READ ATTRIBUTE THRESHOLDS", b"\1\0" + limits)
-                  + command("SMART STATUS CHECK", status=any(value <= limit for _, value, limit in attributes)))
+                  + command("SMART STATUS CHECK", status=any(value <= limit != 0 for _, value, limit in attributes)))
     return dict(json.loads(subprocess.run(["smartctl", "--json", "--info", "--health", "--attributes", "-"], text=True,
                                           input=transcript, stdout=subprocess.PIPE, check=False).stdout))
 
@@ -237,6 +237,29 @@ def test_wear_in_the_output_of_smartctl(box: Sandbox) -> None:
         box.inventory.set_health(f"sd{number}", output)
     assert [(d.smart.health, d.smart.wear_pct, d.smart.detail) for d in box.disks("health").values()] == \
         [expected for _, expected in cases], cases
+
+
+@pytest.mark.skipif(not shutil.which("smartctl"), reason="it needs smartmontools")
+def test_vendor_quirks_in_the_output_of_smartctl(box: Sandbox) -> None:
+    # Model, attribute, normalized and raw value: wear, reallocated and pending sectors, hours.
+    cases = {("KINGSTON SA400S37960G", 231, 0, 100): (None, 0, 0, 0),
+             ("KINGSTON SA400S37960G", 231, 14, 86): (None, 0, 0, 0),
+             ("KINGSTON SA400S37960G", 231, 86, 86): (14, 0, 0, 0),
+             ("KINGSTON SV300S37A120G", 231, 95, 0): (5, 0, 0, 0),
+             ("CT500MX500SSD1", 197, 100, 1): (None, 0, 0, 0),
+             ("CT4000MX500SSD1", 197, 100, 1): (None, 0, 0, 0),
+             ("INTEL SSDSC2KB960G8", 197, 100, 8): (None, 0, 8, 0),
+             ("ST3000DM001-9YN166", 5, 94, 8256): (None, 8256, 0, 0),
+             ("ST3000DM001-9YN166", 5, 100, 2000 << 32 | 3): (None, 3, 0, 0),
+             ("ST3000DM001-9YN166", 9, 100, 0x7247 << 32 | 263): (None, 0, 0, 263),
+             ("ST3000DM001-9YN166", 188, 100, 0x100010001): (None, 0, 0, 0)}
+    for number, (model, attribute, value, raw) in enumerate(cases):
+        box.inventory.add(f"sd{number}", str(number))
+        box.inventory.set_health(f"sd{number}", smartctl_output(model, (attribute, value, 0), raw=raw))
+    readings = [disk.smart for disk in box.disks("health").values()]
+    assert {case: (s.wear_pct if s.wear_known else None, s.reallocated_sectors, s.pending_sectors, s.power_on_hours)
+            for case, s in zip(cases, readings)} == cases
+    assert {s.health for s in readings} == {1}
 
 
 @pytest.mark.full

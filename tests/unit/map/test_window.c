@@ -40,11 +40,33 @@ static void edges_and_zones(void **state)
 	assert_true(ash_window_is_open("sun", "EST5", MONDAY));
 }
 
+static unsigned open_hours(const char *window, uint64_t monday)
+{
+	unsigned count = 0;
+
+	for (unsigned hour = 0; hour < 168; hour++)
+		count += ash_window_is_open(window, BERLIN, monday + hour * HOUR);
+	return count;
+}
+
+static void windows_follow_the_wall_clock(void **state)
+{
+	uint64_t autumn = MONDAY + HOUR * 168 * 30;
+
+	assert_int_equal(open_hours("sat 22:00-06:00", MONDAY), 7);
+	assert_int_equal(open_hours("sat 22:00-06:00", autumn), 9);
+	assert_int_equal(open_hours("sun 02:00-03:00", MONDAY), 0);
+	assert_int_equal(open_hours("sun 02:00-03:00", autumn), 2);
+	assert_int_equal(open_hours("sun", MONDAY), 23);
+	assert_int_equal(open_hours("sun", autumn), 25);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(lengths_and_mistakes),
 		cmocka_unit_test(edges_and_zones),
+		cmocka_unit_test(windows_follow_the_wall_clock),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -157,6 +157,7 @@ static void rebuild_group(struct ash_session *s, const struct ash_dedup_request 
 			s->focus = base->id;
 			ash_session_drop(s, ASH_SIDE_LIKE);
 			ash_session_open_snapshot(s, ASH_SIDE_LIKE, base->id);
+			ash_dedup_recover_template(s, request, base);
 		}
 		s->focus = j.volume->id;
 		rebuild(&j);

@@ -40,6 +40,7 @@ struct ash_dedup_volume {
 	uint64_t id;
 	enum ash_dedup_state state;
 	const struct ash_dedup_volume *base; /* NULL if none was chosen */
+	uint64_t voters[2];		     /* of a base: see ash_dedup_recover_template(); or 0 */
 	uint64_t saving_bytes;		     /* an estimate, for one replica */
 	char note[ASH_ERROR_TEXT];	     /* why it was left alone, or what delays the saving */
 };

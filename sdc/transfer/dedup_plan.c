@@ -10,10 +10,16 @@
 #include "sdc/transfer/target.h"
 #include "sdc/transfer/volumes.h"
 
+#define VTREE_VOLUMES_MAX 4096 /* the MDM's limit, which counts snapshots */
+#define VOTER_PAIRS_MAX 8
+#define VOTE_GAIN_PART 100 /* of the base's space, to be worth another pass */
+
 struct candidate {
 	struct ash_dedup_volume *out;
 	uint64_t pool, vtree, size_bytes;
 	size_t group_size; /* volumes in its vtree, including the planned ones */
+	size_t group_peak; /* the same with their present and scheduled snapshots */
+	size_t own_peak;   /* what it adds to that of its base */
 	bool may_move, may_be_base, sealed;
 	bool refused;	   /* it was named, but may not move */
 	const char *delay; /* of its saving; or NULL */
@@ -47,6 +53,11 @@ void ash_dedup_end_volume(struct ash_session *s, struct ash_dedup_volume *volume
 		volume->state = ASH_DEDUP_FAILED;
 		set_note(volume, s->err.message);
 	}
+	ash_dedup_end_step(s);
+}
+
+void ash_dedup_end_step(struct ash_session *s)
+{
 	if (s->err.code != ASH_E_UNREACHABLE)
 		s->err = ash_io_status(s->env, "", 0);
 	for (enum ash_side side = 0; side < ASH_SIDES; side++)
@@ -67,7 +78,7 @@ const char *ash_dedup_obstacle(const Pb__Map *map, const struct ash_dedup_reques
 		return "is read-only";
 	if (ash_volume_tie(map, v))
 		return ash_volume_tie(map, v);
-	if (members.volumes > 1)
+	if (members.shared)
 		return "already shares its vtree with other volumes";
 	if (members.snapshots && !request->keep_snapshots)
 		return "has snapshots; delete them, or add --keep-snapshots";
@@ -83,14 +94,16 @@ static void add_candidate(struct planner *p, const Pb__Volume *v, const Pb__Volu
 	struct ash_vtree_members members = ash_vtree_members(map, v->vtree);
 	const char *obstacle = ash_dedup_obstacle(map, p->request, v);
 	struct ash_error misfit = ash_target_check_base(map, like ?: v, v->pool, v->size);
-	bool is_done = like ? v->vtree == like->vtree : members.volumes > 1;
+	bool is_done = like ? v->vtree == like->vtree : members.shared;
 	struct candidate *c = p->end++;
 
 	*c = (struct candidate){.out = &p->plan->volumes[p->plan->count++],
 				.pool = v->pool,
 				.vtree = v->vtree,
 				.size_bytes = v->size,
-				.group_size = members.volumes};
+				.group_size = members.volumes,
+				.group_peak = members.peak,
+				.own_peak = 1 + ash_volume_policy_peak(map, v)};
 	c->out->id = v->id;
 	snprintf(c->out->name, sizeof(c->out->name), "%s", v->name);
 	c->may_be_base = !ash_failed(&misfit) && (!like || v == like);
@@ -101,7 +114,7 @@ static void add_candidate(struct planner *p, const Pb__Volume *v, const Pb__Volu
 	}
 	if (like && is_done)
 		obstacle = "is already in the base's vtree";
-	else if (!obstacle && ash_failed(&misfit))
+	else if (like && !obstacle && ash_failed(&misfit))
 		obstacle = misfit.message;
 	c->may_move = !obstacle;
 	c->refused = obstacle && p->request->count && !is_done;
@@ -111,7 +124,7 @@ static void add_candidate(struct planner *p, const Pb__Volume *v, const Pb__Volu
 	else if (pool && pool->undelete_s)
 		c->delay =
 			"the undelete retention holds the space; see `ashlar volume list-deleted`";
-	set_note(c->out, obstacle ?: "would save less than 10%");
+	set_note(c->out, obstacle ?: "has no possible base among the selected volumes");
 }
 
 static bool is_selected(const struct ash_dedup_request *r, const Pb__Volume *v)
@@ -182,10 +195,12 @@ static void take_sample(struct planner *p, struct candidate *c)
 static void estimate_savings(struct planner *p, struct candidate *base)
 {
 	base->saves = ash_xcalloc(p->plan->count, sizeof(*base->saves));
-	for (const struct candidate *c = p->all; c < p->end; c++)
-		if (fits(c, base))
-			base->saves[c - p->all] =
-				ash_sample_saving(c->sample, base->sample, c->sealed);
+	for (const struct candidate *c = p->all; c < p->end; c++) {
+		if (!fits(c, base))
+			continue;
+		base->saves[c - p->all] = ash_sample_saving(c->sample, base->sample, c->sealed);
+		set_note(c->out, "would save less than 10%");
+	}
 	p->s->err = ash_io_status(p->s->env, "", 0);
 }
 
@@ -248,8 +263,58 @@ static void join(struct planner *p, struct candidate *c, struct candidate *base)
 	base->out->state = ASH_DEDUP_BASE;
 	set_note(base->out, "");
 	base->may_move = base->refused = false;
-	for (struct candidate *other = p->all; other < p->end; other++)
-		other->group_size += other->vtree == base->vtree;
+	for (struct candidate *other = p->all; other < p->end; other++) {
+		if (other->vtree != base->vtree)
+			continue;
+		other->group_size++;
+		other->group_peak += c->own_peak;
+	}
+}
+
+static uint64_t saving_against(const struct candidate *c, const struct ash_sample *base)
+{
+	return c->sample->allocated_bytes * ash_sample_saving(c->sample, base, c->sealed) / 1000;
+}
+
+/* Makes @a and @b the voters if the group then saves more. Its members share the cost. */
+static void try_voters(struct planner *p, struct candidate *base, const struct candidate *a,
+		       const struct candidate *b)
+{
+	ash_auto_free struct ash_sample *common = ash_xcalloc(1, sizeof(*common));
+	uint64_t before = 0, after = 0, cost;
+
+	*common = *base->sample;
+	cost = ash_sample_outvote(common, a->sample, b->sample, a->sealed && b->sealed);
+	for (const struct candidate *c = p->all; c < p->end; c++) {
+		if (c->out->base != base->out)
+			continue;
+		before += c->out->saving_bytes;
+		after += saving_against(c, common);
+	}
+	if (after <= before + cost + common->allocated_bytes / VOTE_GAIN_PART)
+		return;
+	base->out->voters[0] = a->out->id;
+	base->out->voters[1] = b->out->id;
+	for (const struct candidate *c = p->all; c < p->end; c++)
+		if (c->out->base == base->out)
+			c->out->saving_bytes = (uint64_t)((double)saving_against(c, common) *
+							  (1 - (double)cost / (double)after));
+}
+
+static void choose_voters(struct planner *p, struct candidate *base)
+{
+	const struct candidate *previous = NULL;
+	unsigned pairs = 0;
+
+	for (const struct candidate *c = p->all; c < p->end && pairs < VOTER_PAIRS_MAX; c++) {
+		if (c->out->base != base->out)
+			continue;
+		if (previous) {
+			try_voters(p, base, previous, c);
+			pairs++;
+		}
+		previous = c;
+	}
 }
 
 static void form_group(struct planner *p, struct candidate *base)
@@ -259,12 +324,18 @@ static void form_group(struct planner *p, struct candidate *base)
 			continue;
 		if (!has_room(p, base))
 			set_note(c->out, "the group of its base is full; raise --max-group");
+		else if (base->group_peak + c->own_peak > VTREE_VOLUMES_MAX)
+			set_note(
+				c->out,
+				"the vtree of its base would have too many snapshots; use another base");
 		else if (has_closer_base(p, c, base))
 			set_note(c->out, "its closest base was not available; repeat the command");
 		else
 			join(p, c, base);
 	}
 	base->may_be_base = false;
+	if (!p->request->like)
+		choose_voters(p, base);
 }
 
 void ash_dedup_make_plan(struct ash_session *s, const struct ash_dedup_request *request,

@@ -77,7 +77,7 @@ static struct footing find_footing(const Pb__Map *map, const struct ash_stream *
 		const Pb__Volume *v = map->volumes[i];
 		char id[ASH_STREAM_ID_BYTES] = "";
 
-		if (v == volume || v->vtree != volume->vtree || !ash_is_pristine(v))
+		if (!ash_volume_is_relative(v, volume) || !ash_is_pristine(v))
 			continue;
 		f.damaged |= v->damaged_version != 0;
 		if (v->layer == volume->layer)

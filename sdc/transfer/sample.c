@@ -110,3 +110,32 @@ uint16_t ash_sample_saving(const struct ash_sample *volume, const struct ash_sam
 		return 0;
 	return (uint16_t)(1000 * t.saved / t.space);
 }
+
+static const uint16_t *hashes_at(const struct ash_sample *sample, uint64_t offset)
+{
+	for (size_t i = 0; i < sample->count; i++)
+		if (sample->offset[i] == offset)
+			return sample->hash[i];
+	return NULL;
+}
+
+uint64_t ash_sample_outvote(struct ash_sample *base, const struct ash_sample *a,
+			    const struct ash_sample *b, bool sealed)
+{
+	uint64_t blocks = 0;
+
+	for (size_t i = 0; i < base->count; i++) {
+		const uint16_t *x = hashes_at(a, base->offset[i]),
+			       *y = hashes_at(b, base->offset[i]);
+		unsigned changed = 0;
+
+		for (size_t at = 0; x && y && at < ASH_SAMPLE_BLOCKS; at++) {
+			if (!x[at] || x[at] != y[at] || x[at] == base->hash[i][at])
+				continue;
+			base->hash[i][at] = x[at];
+			changed++;
+		}
+		blocks += sealed || changed <= SMALL_CHUNK_BLOCKS ? changed : ASH_SAMPLE_BLOCKS;
+	}
+	return blocks ? base->allocated_bytes / ASH_SAMPLE_BLOCKS * blocks / base->count : 0;
+}

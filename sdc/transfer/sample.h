@@ -28,5 +28,8 @@ struct ash_error ash_sample_take(struct ash_sample *sample, const struct ash_del
  */
 uint16_t ash_sample_saving(const struct ash_sample *volume, const struct ash_sample *base,
 			   bool sealed);
+/* Gives @base the data on which @a and @b agree. Returns the bytes that this takes in a clone. */
+uint64_t ash_sample_outvote(struct ash_sample *base, const struct ash_sample *a,
+			    const struct ash_sample *b, bool sealed);
 
 #endif

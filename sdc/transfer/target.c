@@ -19,7 +19,7 @@ static uint64_t only_pool(struct ash_session *s)
 static bool needs_its_vtree(const Pb__Map *map, const Pb__Volume *v)
 {
 	for (size_t i = 0; i < map->n_volumes; i++)
-		if (map->volumes[i] != v && map->volumes[i]->vtree == v->vtree)
+		if (ash_volume_is_relative(map->volumes[i], v))
 			return true;
 	return v->source_policy || ash_volume_tie(map, v);
 }
@@ -35,8 +35,8 @@ struct ash_error ash_target_check_base(const Pb__Map *map, const Pb__Volume *bas
 		flaw = "larger than the volume";
 	else if (base->damaged_version)
 		flaw = "damaged";
-	else if (!base->thin)
-		flaw = "thick; make a thin one with `ashlar volume copy`";
+	else if (ash_vtree_is_thick(map, base))
+		flaw = "thick, or derived from a thick volume; make a thin one with `ashlar volume copy`";
 	else if (ash_volume_is_migrating(map, base))
 		flaw = "migrating";
 	return flaw ? ash_error_make(ASH_E_STATE, "the base \"%s\" is %s", base->name, flaw)

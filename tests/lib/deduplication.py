@@ -66,11 +66,16 @@ def ended(running):
     return running.returncode, errors.decode()
 
 
-@contextlib.contextmanager
 def held_before(c, step, volume, base):
     """The command's standard error is full when it announces the step. Yields it, and a function that lets it end."""
     steps = [(base, "sampling"), *((volume, each) for each in STEPS)]
-    earlier = "".join(f'volume "{name}": {each}\n' for name, each in steps[:steps.index((volume, step))])
+    return held_after(c, steps[:steps.index((volume, step))], volume, "--like", base)
+
+
+@contextlib.contextmanager
+def held_after(c, steps, *args):
+    """The same for the announcement that follows these pairs of a volume and a step."""
+    earlier = "".join(f'volume "{name}": {each}\n' for name, each in steps)
     reader, writer = os.pipe()
     room = fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 1)
     os.write(writer, b" " * (room - len(earlier)))
@@ -84,11 +89,11 @@ def held_before(c, step, volume, base):
         text = errors.read().strip()
         return running.wait(), text
     with open(reader, encoding="utf-8") as errors, \
-            subprocess.Popen(["ashlar", "volume", "deduplicate", volume, "--like", base], env=c.env,
+            subprocess.Popen(["ashlar", "volume", "deduplicate", *args], env=c.env,
                              stdout=subprocess.DEVNULL, stderr=writer) as running:
         os.close(writer)
         try:
-            wait_until(f"the step {step}", 120, is_held)
+            wait_until(f"the step after {steps[-1]}", 120, is_held)
             yield running, finish
         finally:
             running.kill()

@@ -128,6 +128,12 @@ struct ash_error mdm_check_new_contents(const struct mdm_state *st, const Pb__Cm
 	const Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
 	struct ash_error err = ash_error_ok();
 
+	if (!c->replace && vol->lineage != source->lineage)
+		return ash_error_invalid(
+			"source",
+			"volume \"%s\" is related to \"%s\" only through deduplication; to "
+			"overwrite it anyway, use `ashlar volume copy --replace`",
+			vol->name, source->name);
 	if (c->replace || c->unchanged_since || c->snapshot_size || c->deduplicate)
 		err = require_feature(st);
 	if (!ash_failed(&err) && c->deduplicate && !c->replace)

@@ -130,7 +130,8 @@ static struct ash_error check_def(const struct mdm_state *st, const Pb__CmdSnaps
 		err = check_fenced(st, vol);
 	if (ash_failed(&err) || c->owner)
 		return err;
-	return mdm_check_vtree_room(st, vol, mdm_count(by_vtree, vol->vtree));
+	return mdm_check_vtree_room(st, vol,
+				    mdm_count(by_vtree, vol->vtree) + (*def->publish_as != '\0'));
 }
 
 struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSnapshot *c)

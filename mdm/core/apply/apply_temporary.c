@@ -13,6 +13,8 @@ struct ash_error mdm_check_owner(const struct mdm_state *st, uint64_t owner)
 
 struct ash_error mdm_check_publish(const struct mdm_state *st, const Pb__Volume *vol)
 {
+	struct ash_error err;
+
 	if (!vol->owner) /* a repeated request */
 		return mdm_gate_require(st, ASH_GATE_TRANSFERS, "publishing a volume");
 	if (!mdm_sdc(st, vol->owner))
@@ -24,7 +26,8 @@ struct ash_error mdm_check_publish(const struct mdm_state *st, const Pb__Volume 
 				      vol->name);
 	if (vol->damaged_version)
 		return mdm_check_undamaged(vol);
-	return mdm_check_room(st, mdm_pool(st, vol->pool), vol->name, vol->thin, vol->size);
+	err = mdm_check_room(st, mdm_pool(st, vol->pool), vol->name, vol->thin, vol->size);
+	return ash_failed(&err) ? err : mdm_check_vtree_room(st, vol, 1);
 }
 
 void mdm_delete_owned(struct mdm_state *st, uint64_t sdc)

@@ -93,9 +93,10 @@ static struct ash_error resolve_deleted(const struct mdm_state *st, const char *
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol) {
 		if (strcmp(vol->name, name))
 			continue;
-		if (latest && (c->purge || (vol->vtree != latest->vtree &&
-					    vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT &&
-					    latest->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT)))
+		if (latest && (c->purge ||
+			       ((vol->vtree != latest->vtree || vol->lineage != latest->lineage) &&
+				vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT &&
+				latest->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT)))
 			return deleted_namesakes(st, name);
 		if (!latest || vol->deleted_version >= latest->deleted_version)
 			latest = vol;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "mdm/core/state/state.h"
 #include "tests/sim/admin/snapshots_int.h"
 
 static const struct ash_map_volume *volume_of(const struct snapshots *x)
@@ -36,7 +37,17 @@ static void end(struct snapshots *x)
 	change_unlock(x->change);
 }
 
-/* Only a lack of space ends the attempt. The request id makes repeating it safe. */
+/* A volume that has left its vtree and returned cannot be reverted to its earlier snapshots. */
+static bool crosses_lineages(const struct snapshots *x)
+{
+	const struct mdm_state *st = sim_mdm_state(x->c->mdm);
+	const Pb__Volume *vol = st ? mdm_volume(st, volume_of(x)->id) : NULL;
+	const Pb__Volume *from = st ? mdm_volume(st, x->restore.from->id) : NULL;
+
+	return vol && from && vol->lineage != from->lineage;
+}
+
+/* Only that or a lack of space ends the attempt. The request id makes repeating it safe. */
 static void answered(void *arg, int code, uint64_t id)
 {
 	struct snapshots *x = arg;
@@ -51,7 +62,8 @@ static void answered(void *arg, int code, uint64_t id)
 		image_restore(r->from->image);
 		x->c->w->n.reverts++;
 	}
-	if (!code || code == ASH_E_CAPACITY)
+	if (!code || code == ASH_E_CAPACITY ||
+	    (r->step == REVERT && code == ASH_E_INVALID && crosses_lineages(x)))
 		r->step = r->step == CLONE ? DETACH : ATTACH;
 	again(x, code, 0);
 }

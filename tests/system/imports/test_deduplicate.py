@@ -5,7 +5,8 @@ import signal
 import nbd
 import pytest
 
-from lib.deduplication import BLOCK, altered, assert_exports, deduplicate, deduplicating, ended, held_before, load
+from lib.deduplication import (BLOCK, altered, assert_exports, deduplicate, deduplicating, ended, held_after,
+                               held_before, load)
 from lib.images import SMALL, leftovers, piped, qemu_img
 from lib.manual import page_blocks, shell
 from lib.migration import add_pool
@@ -126,6 +127,7 @@ def test_refusals_and_their_advice(make_cluster):
                        ("s --like base", "is a snapshot"), ("v --like base", "--keep-snapshots"),
                        ("v --like base@9999", "9999")):
         assert text in refused(c, "volume", "deduplicate", *args.split())
+    assert "no possible base" in deduplicate(c, "base", "far", field="note")["far"]
     assert "in its vtree" in refused(c, "volume", "copy", "far", "v", "--replace", "--like", "base")
     assert "hold the space" in deduplicate(c, *LIKE, "--keep-snapshots", field="note")["v"]
     assert deduplicate(c, *LIKE)["v"] == "skipped"
@@ -196,3 +198,89 @@ def test_a_policy_expires_and_releases_the_snapshots_that_stay_behind(c):
     c.ashlar("snapshot-policy", "remove-volume", "p", "v")
     c.ashlar("snapshot-policy", "delete", "p")
     c.ashlar("snapshot", "delete", locked)
+
+
+@pytest.mark.ci
+def test_a_member_does_not_take_the_snapshots_of_another_for_its_own(c, tmp_path):
+    volumes = pair(c)
+    deduplicate(c, *LIKE)
+    for name, volume in (("monday", "base"), ("tuesday", "base"), ("own", "v")):
+        c.ashlar("snapshot", "create", name, "--volume", volume)
+    assert c.run("snapshot", "export", "tuesday", "--from", "monday", "--output", tmp_path / "delta").returncode == 0
+    assert "wrong base" in refused(c, "snapshot", "import", "v", "--input", tmp_path / "delta", "--name", "new")
+    assert "--replace" in refused(c, "snapshot", "revert", "monday", "--volume", "v")
+    assert_exports(c, volumes)
+    c.ashlar("volume", "copy", "monday", "v", "--replace")
+    assert_exports(c, {"v": BASE})
+    c.ashlar("snapshot", "revert", "own", "--volume", "v")
+    assert_exports(c, volumes)
+
+
+@pytest.mark.full
+def test_undelete_does_not_choose_between_the_snapshots_of_two_members(make_cluster):
+    c = make_cluster("--mdm", "1", *SMALL)
+    volumes = pair(c)
+    deduplicate(c, *LIKE)
+    c.ashlar("pool", "set", "pool1", "--undelete-retention", "1d")
+    for name in volumes:
+        c.ashlar("snapshot", "create", "s", "--volume", name)
+        c.ashlar("snapshot", "delete", "s")
+    assert "--id" in refused(c, "volume", "undelete", "s")
+
+
+@pytest.mark.ci
+def test_a_member_can_be_replaced_like_another_base(c):
+    volumes = pair(c) | load(c, {"next": noise(8, 2)})
+    deduplicate(c, *LIKE)
+    volumes |= load(c, {"v": altered(volumes["next"], 2)}, "--replace", "--like", "next")
+    assert own_bytes(c, "v", "next") == 40 * BLOCK
+    assert_exports(c, volumes)
+
+
+@pytest.mark.ci
+def test_a_snapshot_of_a_thick_volume_is_no_base(c):
+    """Its vtree stores whole chunks, so scattered differences would save nothing."""
+    load(c, {"v": altered(BASE, 2)})
+    c.ashlar("volume", "create", "thick", "--size", len(BASE), "--thick")
+    load(c, {"thick": BASE}, "--replace")
+    c.ashlar("snapshot", "create", "base", "--volume", "thick")
+    assert "thick" in refused(c, "volume", "deduplicate", *LIKE, "--dry-run")
+    c.ashlar("volume", "delete", "thick")
+    assert "thick" in refused(c, "volume", "deduplicate", *LIKE)
+    assert "thick" in refused(c, "volume", "copy", "v", "w", "--like", "base")
+    c.ashlar("volume", "copy", "base", "thin")
+    assert deduplicate(c, "v", "--like", "thin")["v"] == "deduplicated"
+
+
+@pytest.mark.full
+def test_a_group_leaves_room_for_the_snapshots_of_its_policies(c):
+    names = list(load(c, {f"vm{i}": BASE[:MIB] for i in range(21)}))
+    c.ashlar("snapshot-policy", "create", "long", "--every", "1d", "--keep", 200)
+    c.ashlar("snapshot-policy", "set", "long", "--paused", "on")
+    for name in names:
+        c.ashlar("snapshot-policy", "add-volume", "long", name)
+    notes = deduplicate(c, *names, "--dry-run", field="note")
+    assert [name for name in names if notes[name]] == ["vm20"] and "snapshots" in notes["vm20"]
+
+
+@pytest.mark.ci
+def test_copies_without_their_template_store_only_their_own_changes(c):
+    volumes = load(c, {f"vm{i}": BASE[:i * BLOCK * 30] + noise(1, 10 + i)[:BLOCK * 30] + BASE[(i + 1) * BLOCK * 30:MIB]
+                       + bytes(i * MIB) for i in range(4)})
+    assert deduplicate(c, *volumes, field="base") == dict.fromkeys(volumes, "vm0") | {"vm0": None}
+    assert own_bytes(c, "vm3", "vm2") == 60 * BLOCK and sorted(leftovers(c)) == list(volumes)
+    c.ashlar("volume", "delete", "vm0")
+    del volumes["vm0"]
+    assert_exports(c, volumes)
+
+
+@pytest.mark.full
+def test_a_group_continues_without_a_voter(c):
+    volumes = load(c, {f"vm{i}": altered(BASE[:MIB], 5, i) + bytes(i * MIB) for i in range(3)})
+    with held_after(c, [(name, "sampling") for name in volumes], *volumes) as (_, finish):
+        c.ashlar("volume", "delete", "vm2")
+        code, errors = finish()
+    assert code == 1 and all(text in errors for text in ("common blocks", '"vm1": deduplicated', '"vm2": was deleted'))
+    del volumes["vm2"]
+    assert_exports(c, volumes)
+    delete_everything(c)

@@ -68,13 +68,16 @@ def test_ten_copies(c, percent, most):
 
 
 def test_ten_copies_without_their_template(c):
-    """The base is one of them, so each differs from it by 4%."""
+    """Any two differ by 4%, so none of them is a good enough base as it is."""
     template = random_image()
     for name in COPIES:
         load(c, {name: altered(template, 2, name)})
+    predicted = 10 - c.ashlar("volume", "deduplicate", *COPIES, "--dry-run")["saving_bytes"] / MIB / IMAGE_MIB
     assert sorted(deduplicate(c, *COPIES).values()) == ["base"] + ["deduplicated"] * 9
-    wait_until("at most 1.5 images", 120, lambda: used_mib(c) <= 1.5 * IMAGE_MIB)
-    print(f"2%, no template: {used_mib(c) / IMAGE_MIB:.2f} images")
+    wait_until("at most 1.35 images", 120, lambda: used_mib(c) <= 1.35 * IMAGE_MIB)
+    print(f"2%, no template: {used_mib(c) / IMAGE_MIB:.2f} images, predicted {predicted:.2f}")
+    for name in COPIES:
+        assert_exports(c, {name: altered(template, 2, name)})
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")

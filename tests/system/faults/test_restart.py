@@ -3,6 +3,8 @@
 import nbd
 import pytest
 
+from lib.clock import DAY, FakeClock
+from lib.replication import restore
 from lib.site import MIB, PIECE, Site
 from lib.wait import wait_until
 
@@ -115,6 +117,54 @@ def test_a_late_replica_gets_clones_and_range_discards(make_cluster):
         disk.flush()
     s.contents["v"] = [bytes(PIECE)] * 64
     s.control("start", "sds3")
+    assert wait_protected(s)["comparing_pgs"]
+    s.control("kill", "sds1", "sds2")
+    verify_without(s, "sds1", "sds2")
+
+
+@pytest.mark.full
+def test_a_pending_rotation_and_a_wrong_clock(make_cluster, tmp_path):
+    s = make_site(make_cluster, 3, 512, "--secure")
+    s.ashlar("security", "rotate", "--no-wait")  # it waits for devcluster's offline credentials
+    take_down(s, "crash")
+    s.control("start", "mdm", "sds1", "sds2")
+    s.write("dirty", step=63)
+    with FakeClock(tmp_path / "clock", 3 * DAY).active():
+        s.control("start", "sds3")
+    assert wait_protected(s)["comparing_pgs"]
+    assert s.ashlar("security", "status")["pending"]
+    s.control("kill", "sds1", "sds2")
+    verify_without(s, "sds1", "sds2")
+
+
+@pytest.mark.full
+def test_a_restored_mdm_does_not_promote_a_replica_dropped_since(make_cluster, tmp_path):
+    s = make_site(make_cluster, 3, 512, "--secure")
+    take_down(s, "crash")
+    s.control("start", "all")
+    s.write("dirty", step=63)
+    assert wait_protected(s)["comparing_pgs"]
+    s.ashlar("mdm", "backup", str(tmp_path / "backup"))
+    s.control("kill", "sds3")
+    s.write("dirty", step=5)
+    s.control("kill", "mdm")
+    s.control("start", "sds3")
+    restore(s.c, tmp_path / "backup", secure=True)
+    s.verify()
+    s.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "unlimited")
+    s.verify_without("sds1", "sds2")
+
+
+@pytest.mark.full
+def test_a_full_pool(make_cluster):
+    s = make_site(make_cluster, 3, 64, "--secure", "--device-size", "512MiB")
+    s.c.volume("filler", "1GiB")
+    with s.opened("filler") as disk, pytest.raises(nbd.Error, match="ENOSPC"):
+        for chunk in range(1024):
+            disk.pwrite(b"f" * PIECE, chunk * MIB)
+    take_down(s, "crash")
+    s.control("start", "all")
+    s.write("dirty", step=3)
     assert wait_protected(s)["comparing_pgs"]
     s.control("kill", "sds1", "sds2")
     verify_without(s, "sds1", "sds2")

@@ -28,6 +28,18 @@ static void dropped(struct sds_op *op, int err)
 	op_finish(op, err ? ASH_ST_MEDIUM : ASH_ST_RETRY);
 }
 
+/* Return: this replica left because of a write error in the chunk of @op. It forgets that. */
+static bool take_unwritable(struct sds_op *op)
+{
+	struct sds_pg *pg = op->pg;
+
+	if (op->dev != pg->built || returned_here(pg) || op_layer(op) != pg->unwritable_layer ||
+	    op->chunk != pg->unwritable_chunk)
+		return false;
+	pg->unwritable_layer = 0;
+	return true;
+}
+
 /* What the session has compared in the chunk is gone with it: another one has to begin. */
 static void drop_begin(struct sds_op *op)
 {
@@ -86,19 +98,6 @@ void op_leave_after_write_error(struct sds_op *op)
 	pg_leave(op->pg);
 }
 
-/*
- * A write that failed on every replica leaves the resync no data to send, so the resync would not
- * meet the bad sector. The write's next attempt would, and would degrade the PG again.
- */
-static bool resync_would_keep_bad_extent(const struct sds_op *op, unsigned kind)
-{
-	const struct sds_pg *pg = op->pg;
-
-	return op->h.op == ASH_OP_XFER && kind != SDS_STORE_WRITE && op->dev == pg->built &&
-	       !returned_here(pg) && op_layer(op) == pg->unwritable_layer &&
-	       op->chunk == pg->unwritable_chunk;
-}
-
 /* While sealing can make room, the primary has its client retry, and counts the final refusals. */
 static bool may_be_retried(const struct sds_op *op)
 {
@@ -137,6 +136,7 @@ static void changed(struct sds_op *op, int err)
 		return;
 	}
 	if (err == -EIO && op->h.op == ASH_OP_XFER && !returned_here(op->pg)) {
+		take_unwritable(op);
 		give_place_up(op);
 		return;
 	}
@@ -204,12 +204,6 @@ static void change_begin(struct sds_op *op)
 	unsigned kind = store_kind(&op->h);
 	bool data = kind == SDS_STORE_WRITE;
 
-	if (resync_would_keep_bad_extent(op, kind)) {
-		ASH_COVER("resync_moves_unwritable_chunk");
-		op->pg->unwritable_layer = 0;
-		give_place_up(op);
-		return;
-	}
 	if (data && takes_promised(op)) {
 		op_finish(op, ASH_ST_NOSPACE);
 		return;
@@ -265,6 +259,7 @@ static void copy_read(struct sds_op *op, int err)
 
 static void copy_begin(struct sds_op *op)
 {
+	take_unwritable(op); /* the extent stays: it may have the last good copy of this block */
 	op_store(op, SDS_STORE_READ, op->first, op->blocks, op->buf->base, op->crcs, copy_read);
 }
 
@@ -362,6 +357,15 @@ static void stamped(struct sds_op *op, int err)
 /* The chunk is equal on both sides: takes over the survivor's stamp, and the U mark goes. */
 static void settle_begin(struct sds_op *op)
 {
+	/*
+	 * If the primary lacks the write that failed here, the resync has not met the bad sector.
+	 * The write's next attempt would, and would degrade the PG again.
+	 */
+	if (take_unwritable(op)) {
+		ASH_COVER("resync_moves_unwritable_chunk");
+		give_place_up(op);
+		return;
+	}
 	for (unsigned b = 0; b < ASH_CHUNK_BLOCKS; b += ASH_REGION_BLOCKS)
 		if (!ash_regions_have(op->h.length, b))
 			sds_store_confirm(op->dev->store, op->h.node, op->chunk, b,

@@ -300,7 +300,10 @@ void sds_store_set_floor(struct sds_store *s, sds_store_floor_fn *fn, void *arg)
 
 static uint64_t beyond_owed(const struct sds_store *s, enum sds_space_class class)
 {
-	return s->floor ? s->floor(s->floor_arg, class) : 0;
+	if (!s->floor)
+		return 0;
+	/* The owner has released a closing store, so a move in flight gets no new extent. */
+	return s->closing ? s->extents : s->floor(s->floor_arg, class);
 }
 
 uint64_t sds_store_floor(const struct sds_store *s, enum sds_space_class class)

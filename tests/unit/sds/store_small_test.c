@@ -24,11 +24,13 @@ static struct {
 
 static enum sds_small_policy policy(void *arg, uint64_t node, uint64_t chunk)
 {
+	assert_false(t.r.store->closing);
 	return t.policy;
 }
 
 static uint64_t floor_of(void *arg, enum sds_space_class class)
 {
+	assert_false(t.r.store->closing);
 	return class == SDS_SPACE_PRESSURE ? 0 : t.floor;
 }
 
@@ -279,6 +281,24 @@ static void sparse_extents_shrink_after_the_upgrade(void **state)
 		expect_scattered(chunk, 5);
 	expect(&t.r, 3, 104, 1, -1);
 	assert_int_equal(t.r.state[0], ASH_BLK_ZERO);
+}
+
+static void a_closing_store_does_not_ask_its_owner_for_space(void **state)
+{
+	start(true, false);
+	scatter(30, 5);
+	sds_store_note_incompat(t.r.store, SDS_INCOMPAT_SMALL);
+	for (unsigned seconds = 0; !t.r.store->smalls->tidy.busy;) {
+		if (simworld_step(&t.r.w))
+			continue;
+		assert_true(++seconds < 60);
+		t.r.w.port.turn_ns = t.r.w.now_ns += 1000000000ULL;
+		sds_store_pulse(t.r.store);
+	}
+	assert_int_equal(rig_close(&t.r), 0);
+	cut();
+	for (unsigned chunk = 0; chunk < 30; chunk++)
+		expect_scattered(chunk, 5);
 }
 
 static void an_unverified_block_keeps_its_extent(void **state)
@@ -722,6 +742,7 @@ int main(int argc, char **argv)
 		TEST(dense_hot_and_sequential_chunks_grow),
 		TEST(a_hot_chunk_grows_only_if_its_extent_is_charged),
 		TEST(sparse_extents_shrink_after_the_upgrade),
+		TEST(a_closing_store_does_not_ask_its_owner_for_space),
 		TEST(an_unverified_block_keeps_its_extent),
 		TEST(holes_are_given_back),
 		TEST(a_hard_disk_gathers_the_cells_of_idle_chunks),

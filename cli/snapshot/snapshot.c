@@ -407,19 +407,46 @@ static void note_retention(const struct cli_args *a, const char *name, uint64_t 
 	pb__reply__free_unpacked(reply, NULL);
 }
 
+/* Whether the vtree of volume @id has members that are related to it only by deduplication. */
+static bool has_other_lineage(const Pb__Map *map, uint64_t id)
+{
+	const Pb__Volume *named = NULL;
+
+	for (size_t i = 0; i < map->n_volumes; i++)
+		if (map->volumes[i]->id == id)
+			named = map->volumes[i];
+	for (size_t i = 0; named && i < map->n_volumes; i++)
+		if (map->volumes[i]->vtree == named->vtree &&
+		    map->volumes[i]->lineage != named->lineage)
+			return true;
+	return false;
+}
+
 static int send_delete(const struct cli_args *a, Pb__Command__CCase c_case, void *body,
 		       const char *name)
 {
 	static const char *const scopes[] = {" deleted", " and its descendants deleted",
 					     ": descendants deleted", " and its vtree deleted"};
 	bool is_group = cli_has(a, "group") && cli_given(a, "group");
+	const char *scope = scopes[cli_number(a, "mode")];
+	Pb__Reply *before = NULL, *reply;
 	struct ash_error err;
-	Pb__Reply *reply = cli_change(a, c_case, body, &err);
-	uint64_t id = reply && reply->r_case == PB__REPLY__R_ADMIN ? reply->admin->id : 0;
-	int code = cli_show_outcome(a, reply, &err, "%s \"%s\"%s",
-				    is_group ? "consistency group" : a->verb->noun, name,
-				    scopes[cli_number(a, "mode")]);
+	uint64_t id;
+	int code;
 
+	if (cli_number(a, "mode") == PB__DELETE_MODE__DELETE_WHOLE_VTREE && !is_group && !a->json) {
+		before = cli_query_volume(a, "map", name, &err);
+		if (!before)
+			return cli_fail(a, &err);
+	}
+	reply = cli_change(a, c_case, body, &err);
+	id = reply && reply->r_case == PB__REPLY__R_ADMIN ? reply->admin->id : 0;
+	if (before && has_other_lineage(before->query->map, id))
+		scope = " and its relatives deleted; volumes that share its vtree only through "
+			"deduplication remain";
+	pb__reply__free_unpacked(before, NULL);
+	code = cli_show_outcome(a, reply, &err, "%s \"%s\"%s",
+				is_group ? "consistency group" : a->verb->noun, name, scope);
 	if (id && !a->json && !cli_given(a, "purge"))
 		note_retention(a, name, id, is_group);
 	return code;

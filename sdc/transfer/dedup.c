@@ -4,6 +4,7 @@
  * on ASH_SIDE_REPLACED, and the MDM replaces the contents only if the volume still equals that too.
  */
 #include <inttypes.h>
+#include <stdio.h>
 #include <time.h>
 
 #include "common/base/clock.h"
@@ -117,6 +118,25 @@ static const Pb__Volume *follow_until_unmapped(const struct job *j)
 	return v;
 }
 
+/* A snapshot or clone may have been made since the plan, or even during the final cut. */
+static void note_left_behind(const struct job *j)
+{
+	struct ash_session *s = j->s;
+	const Pb__Volume *held;
+
+	ash_session_refresh(s);
+	held = ash_volume_with_id(s->map, s->side[ASH_SIDE_REPLACED].id);
+	for (size_t i = 0; held && i < s->map->n_volumes; i++) {
+		const Pb__Volume *v = s->map->volumes[i];
+
+		if (v->vtree == held->vtree && !v->owner && v->id != j->volume->id)
+			snprintf(j->volume->note, sizeof(j->volume->note),
+				 "snapshots or clones stay in its old vtree and hold the space "
+				 "until they are deleted; the newest is \"%s\"",
+				 v->name);
+	}
+}
+
 static void rebuild(const struct job *j)
 {
 	struct ash_session *s = j->s;
@@ -140,8 +160,10 @@ static void rebuild(const struct job *j)
 	look_again(j);
 	ash_session_publish_onto(s, j->volume->id, held->id, NULL);
 	announce(j, "deduplicated");
-	if (ash_session_ok(s))
-		j->volume->state = ASH_DEDUP_DONE;
+	if (!ash_session_ok(s))
+		return;
+	j->volume->state = ASH_DEDUP_DONE;
+	note_left_behind(j);
 }
 
 /* All members clone one snapshot, so that a base in use keeps only one old version for them. */

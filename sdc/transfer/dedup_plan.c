@@ -49,7 +49,7 @@ void ash_dedup_announce(struct ash_session *s, const struct ash_dedup_request *r
 
 void ash_dedup_end_volume(struct ash_session *s, struct ash_dedup_volume *volume)
 {
-	if (!ash_session_ok(s)) {
+	if (!ash_session_ok(s) && volume->state != ASH_DEDUP_DONE) {
 		volume->state = ASH_DEDUP_FAILED;
 		set_note(volume, s->err.message);
 	}

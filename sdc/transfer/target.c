@@ -6,6 +6,9 @@
 #include "sdc/transfer/compare.h"
 #include "sdc/transfer/volumes.h"
 
+#define DEPTH_MAX 256	/* the MDM's limit, from which it exempts transfers */
+#define SPARE_LAYERS 16 /* for manual snapshots of a base */
+
 static uint64_t only_pool(struct ash_session *s)
 {
 	if (ash_session_ok(s) && s->map->n_pools != 1)
@@ -24,6 +27,30 @@ static bool needs_its_vtree(const Pb__Map *map, const Pb__Volume *v)
 	return v->source_policy || ash_volume_tie(map, v);
 }
 
+/* A clone of a base that may have changed keeps one more layer in the base's chain. */
+static bool would_starve_snapshots(const Pb__Map *map, const Pb__Volume *base)
+{
+	size_t depth = 0, scheduled = ash_volume_policy_peak(map, base);
+	uint64_t next = base->layer;
+
+	for (size_t i = map->n_layers; next && i-- > 0;) { /* a parent precedes its children */
+		const Pb__Layer *layer = map->layers[i];
+
+		if (layer->id != next)
+			continue;
+		if (layer->id == base->layer && layer->frozen)
+			return false;
+		depth += !layer->merge_into;
+		next = layer->parent;
+	}
+	for (size_t i = 0; scheduled && i < map->n_volumes; i++) {
+		const Pb__Volume *v = map->volumes[i];
+
+		scheduled -= v->parent == base->id && v->policy && !v->locked;
+	}
+	return depth + 1 + scheduled + SPARE_LAYERS > DEPTH_MAX;
+}
+
 struct ash_error ash_target_check_base(const Pb__Map *map, const Pb__Volume *base, uint64_t pool,
 				       uint64_t size_bytes)
 {
@@ -39,6 +66,8 @@ struct ash_error ash_target_check_base(const Pb__Map *map, const Pb__Volume *bas
 		flaw = "thick, or derived from a thick volume; make a thin one with `ashlar volume copy`";
 	else if (ash_volume_is_migrating(map, base))
 		flaw = "migrating";
+	else if (would_starve_snapshots(map, base))
+		flaw = "short of layers for its own snapshots; use a snapshot or a copy of it instead";
 	return flaw ? ash_error_make(ASH_E_STATE, "the base \"%s\" is %s", base->name, flaw)
 		    : ash_error_ok();
 }

@@ -5,7 +5,7 @@ import socket
 import socketserver
 import struct
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from lib.crc import crc32c
 from lib.devcluster import Cluster
@@ -30,6 +30,7 @@ class Handler(socketserver.StreamRequestHandler):
                 while header := self.rfile.read(FRAME.size):
                     start, length, _ = FRAME.unpack(header)
                     message = self.rfile.read(length)
+                    self.server.before_request(message)
                     if self.server.hides_selections:
                         message = message.replace(QUERY_SELECT, UNKNOWN_FIELD)
                     mdm.sendall(FRAME.pack(start, length, crc32c(message)) + message)
@@ -45,6 +46,7 @@ class Relay(socketserver.ThreadingTCPServer):
         host, port = cluster.env["ASHLAR_MDM"].split(":")
         self.mdm, self.address = (host, int(port)), f"127.0.0.1:{self.server_address[1]}"
         self.reply_bytes, self.hides_selections = 0, False
+        self.before_request: Callable[[bytes], None] = lambda message: None
 
 
 @contextlib.contextmanager

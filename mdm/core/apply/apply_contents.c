@@ -3,6 +3,7 @@
  * Replacing a volume's contents is a revert to a temporary volume. These checks run when its cut
  * begins, and again in the log entry that publishes it.
  */
+#include "common/base/clean.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/contents.h"
 #include "mdm/core/apply/replication.h"
@@ -164,10 +165,29 @@ static void leave_children(struct mdm_state *st, int kind, enum mdm_index by_vtr
 	}
 }
 
+/* They lose their parent, so mdm_policy_remove_source() finds them in former_children. */
+static void remember_policy_snapshots(const struct mdm_state *st, Pb__Volume *vol)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < vol->n_former_children; i++)
+		if (mdm_volume(st, vol->former_children[i]))
+			vol->former_children[count++] = vol->former_children[i];
+	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, vol->vtree, Pb__Volume, snap) {
+		if (snap->parent != vol->id || !snap->policy)
+			continue;
+		vol->former_children =
+			ash_xrealloc(vol->former_children, (count + 1) * sizeof(snap->id));
+		vol->former_children[count++] = snap->id;
+	}
+	vol->n_former_children = count;
+}
+
 void mdm_volume_join_vtree(struct mdm_state *st, Pb__Volume *vol, const Pb__Volume *source)
 {
 	uint64_t old_vtree = vol->vtree;
 
+	remember_policy_snapshots(st, vol);
 	leave_children(st, PB__KIND__KIND_VOLUME, MDM_VOLUMES_BY_VTREE, vol);
 	leave_children(st, PB__KIND__KIND_DELETED_VOLUME, MDM_DELETED_BY_VTREE, vol);
 	/* The old handle may be the id of the old root layer, which will get a tombstone. */

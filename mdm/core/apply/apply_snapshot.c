@@ -306,10 +306,23 @@ static bool equals_a_snapshot(const struct mdm_state *st, const Pb__Volume *vol)
 	return false;
 }
 
+/* The end of the event for a volume that takes the contents of @source. */
+static const char *left_behind(const struct mdm_state *st, const Pb__Volume *vol,
+			       const Pb__Volume *source)
+{
+	if (vol->vtree == source->vtree)
+		return "";
+	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, vol->vtree, Pb__Volume, child)
+		if (child->parent == vol->id && !child->owner)
+			return "; its snapshots and clones stay in its old vtree";
+	return "";
+}
+
 void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut)
 {
 	const Pb__CmdRevert *c = cut->revert;
 	Pb__Volume *vol = mdm_volume(st, c->volume), *source = mdm_volume(st, c->source);
+	const char *left = left_behind(st, vol, source);
 
 	if (!source->owner || !equals_a_snapshot(st, vol))
 		mdm_volume_retain_contents(st, vol);
@@ -328,10 +341,11 @@ void mdm_publish_revert(struct mdm_state *st, const Pb__Cut *cut)
 		mdm_volume_join_vtree(st, vol, source);
 	if (c->deduplicate)
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_DEDUPLICATED", PB__KIND__KIND_VOLUME,
-			  vol->name, "volume \"%s\" was deduplicated", vol->name);
+			  vol->name, "volume \"%s\" was deduplicated%s", vol->name, left);
 	else if (c->replace)
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_REPLACED", PB__KIND__KIND_VOLUME,
-			  vol->name, "the contents of volume \"%s\" were replaced", vol->name);
+			  vol->name, "the contents of volume \"%s\" were replaced%s", vol->name,
+			  left);
 	else
 		mdm_event(st, PB__SEVERITY__SEV_INFO, "VOLUME_REVERTED", PB__KIND__KIND_VOLUME,
 			  vol->name, "volume \"%s\" was reverted to \"%s\"", vol->name,

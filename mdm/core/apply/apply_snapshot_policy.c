@@ -132,21 +132,17 @@ static struct ash_error policy_check(const struct mdm_state *st, const void *bod
 	}
 }
 
-static void detach(struct mdm_state *st, Pb__Volume *snap)
+static void release(struct mdm_state *st, Pb__Volume *snap, bool delete_it)
 {
+	if (!snap || !snap->policy)
+		return;
+	if (delete_it && mdm_volume_can_expire(st, snap)) {
+		mdm_volume_delete(st, snap, false);
+		return;
+	}
 	snap->policy = snap->policy_seq = 0;
 	snap->locked = false;
 	mdm_touch(st, PB__KIND__KIND_VOLUME, snap);
-}
-
-/* The snapshots that a source left behind in its old vtree are no longer its children. */
-static void detach_remaining(struct mdm_state *st, uint64_t policy)
-{
-	if (!mdm_gate_enabled(st, ASH_GATE_IMPORTS))
-		return;
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, snap)
-		if (snap->policy == policy)
-			detach(st, snap);
 }
 
 void mdm_policy_remove_source(struct mdm_state *st, Pb__Volume *vol, bool delete_snapshots)
@@ -157,14 +153,12 @@ void mdm_policy_remove_source(struct mdm_state *st, Pb__Volume *vol, bool delete
 	for (size_t i = volumes->count; i-- > 0;) {
 		Pb__Volume *snap = volumes->obj[i];
 
-		if (snap->parent != vol->id || !snap->policy)
-			continue;
-		if (delete_snapshots && mdm_volume_can_expire(st, snap)) {
-			mdm_volume_delete(st, snap, false);
-			continue;
-		}
-		detach(st, snap);
+		if (snap->parent == vol->id)
+			release(st, snap, delete_snapshots);
 	}
+	while (vol->n_former_children) /* in vtrees that it has left */
+		release(st, mdm_volume(st, vol->former_children[--vol->n_former_children]),
+			delete_snapshots);
 	vol->source_policy = 0;
 	mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 	if (policy && !count_sources(st, policy->id)) {
@@ -212,7 +206,6 @@ static void policy_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	mdm_touch(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy);
 	switch (c->action) {
 	case ACTION(DELETE):
-		detach_remaining(st, policy->id);
 		mdm_remove(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy->id);
 		break;
 	case ACTION(ADD_VOLUME):

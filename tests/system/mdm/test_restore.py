@@ -501,3 +501,24 @@ def test_a_restore_during_transfers(make_cluster, lossy):
     del volumes["base"]
     assert_exports(c, volumes)
     assert sorted(leftovers(c)) == sorted(["v", *volumes])
+
+
+@pytest.mark.full
+def test_a_secure_backup_from_before_a_deduplication(make_cluster):
+    s = Disaster(make_cluster, "--secure")
+    c, base = s.c, os.urandom(2 * MIB)
+    volumes = load_volumes(c, {"base": base, "twin": altered(base, 2), "kept": altered(base, 3)})
+    s.ashlar("snapshot", "create", "old", "--volume", "kept")
+    volumes["old"] = volumes["kept"]
+    s.ashlar("mdm", "backup", str(s.backup))
+    deduplicate(c, "twin", "kept", "--like", "base", "--keep-snapshots")
+    assert_contents(c, volumes)
+    s.control("kill", "all")
+    s.import_backup()
+    s.control("start", "sds")
+    s.apply()
+    assert len({s.ashlar("volume", "show", name)["vtree"] for name in ("base", "twin", "kept")}) == 1
+    assert_exports(c, volumes)
+    s.ashlar("volume", "delete", "base", "--mode", "whole-vtree", "--force")
+    del volumes["base"]
+    assert_exports(c, volumes)

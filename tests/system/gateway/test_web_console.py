@@ -547,7 +547,7 @@ def test_add_a_server(make_cluster, page):
     spawn(cluster, [f"{cluster.bin}/ashlar-sds", "--name", "sds9", "--state-dir", str(token_file.parent), "--reactors",
                     "1", "--listen", f"127.0.0.1:{port}", "--mdm", cluster.env["ASHLAR_MDM"], "--devices", disk,
                     "--run-dir", str(token_file.parent)])
-    page.find("//h2[starts-with(., 'sds9')]/span[.='Up']")
+    page.find("//h2[starts-with(., 'SDS sds9')]/span[.='Up']")
     page.do("Add device", path=disk)
     wait_until("replicas on the new disk", 60, lambda: cluster.ashlar("device", "show", "sds9-d1")["copies"])
     cluster.wait_balanced()

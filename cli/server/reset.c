@@ -6,9 +6,12 @@
 #include "cli/server/local.h"
 #include "common/base/clean.h"
 #include "common/base/plural.h"
+#include "common/base/uuid.h"
+#include "common/io/host/state_file.h"
 #include "server/link/run.h"
 
-#define ASK_MS 10000
+#define ASK_S 10
+#define IDENTITY_BYTES 8192
 #define ABANDON "to give up the whole cluster, add --abandon-cluster"
 
 /* The agent comes first, or it would set the others up again. */
@@ -41,27 +44,61 @@ static struct ash_error check_member(const struct cli_args *a, Pb__AgentRole rol
 		return ash_error_make(ASH_E_STATE, "it has no credentials to ask with");
 	req.r_case = PB__REQUEST__R_WHO_AM_I;
 	req.who_am_i = &body;
-	ash_pb_free(cli_call(&opts, &req, false, a->timeout_given ? a->timeout_ms : ASK_MS, &err));
+	ash_pb_free(cli_call(&opts, &req, false, cli_step(a, ASK_S).timeout_ms, &err));
 	ash_credentials_free(c);
 	if (err.code == ASH_E_DENIED && strstr(err.message, "revoked"))
 		err.code = ASH_E_NOT_FOUND;
 	return err;
 }
 
-static struct ash_error check_cluster(const struct cli_args *a, const char *daemon)
+/* Whether the file with the daemon's identity contains @text. */
+static bool identity_has(Pb__AgentRole role, const char *text)
 {
-	struct cli_args step = cli_step(a, LOCAL_STEP_S);
-	struct ash_error err;
-	cli_auto_reply Pb__Reply *reply = cli_query(&step, "map", &err);
-	const Pb__Map *map = reply ? reply->query->map : NULL;
+	bool is_sds = role == ASH_AGENT_ROLE(SDS);
+	const struct ash_state_dir dir = {
+		.path = is_sds ? SERVER_STATE_ROOT "/sds" : SERVER_STATE_ROOT "/mdm", .flag = ""};
+	char all[IDENTITY_BYTES];
 
-	if (!map) {
-		ash_error_wrap(
-			&err,
-			"this server's %s is part of a cluster that cannot be examined: ", daemon);
-		return err;
+	return !ash_state_read(&dir, is_sds ? "uuid" : "identity", all, sizeof(all)).code &&
+	       strstr(all, text);
+}
+
+static bool identity_has_uuid(Pb__AgentRole role, const ProtobufCBinaryData *uuid)
+{
+	char text[ASH_UUID_TEXT];
+
+	return uuid->len == 16 && identity_has(role, ash_uuid_format(uuid->data, text));
+}
+
+/* As check_member(), for a daemon that could not ask because of @doubt. */
+static struct ash_error check_listed(const Pb__Map *map, Pb__AgentRole role, struct ash_error doubt)
+{
+	char line[40];
+
+	for (size_t i = 0; role == ASH_AGENT_ROLE(SDS) && i < map->n_sdss; i++)
+		if (identity_has_uuid(role, &map->sdss[i]->uuid))
+			return ash_error_ok();
+	if (!map->system || !identity_has_uuid(ASH_AGENT_ROLE(MDM), &map->system->uuid))
+		return doubt;
+	for (size_t i = 0; role == ASH_AGENT_ROLE(MDM) && i < map->n_mdms; i++) {
+		snprintf(line, sizeof(line), "\nid = %llu\n", (unsigned long long)map->mdms[i]->id);
+		if (identity_has(role, line))
+			return ash_error_ok();
 	}
-	if (!cli_given(a, "abandon-cluster") && (map->n_sdss > 1 || map->n_mdms > 1))
+	return ash_error_make(ASH_E_NOT_FOUND, "it was removed");
+}
+
+/* The removal of an MDM rotates the CA, and the rotation leaves out only daemons that are gone. */
+static bool has_left_with_mdm(Pb__AgentRole role, const struct ash_error *doubt)
+{
+	return identity_has(ASH_AGENT_ROLE(MDM), "\nremoved = yes") &&
+	       (role == ASH_AGENT_ROLE(MDM) ||
+		strstr(doubt->message, "certificate is not trusted"));
+}
+
+static struct ash_error check_cluster(const Pb__Map *map, const char *daemon, bool abandon)
+{
+	if (!abandon && (map->n_sdss > 1 || map->n_mdms > 1))
 		return ash_error_make(
 			ASH_E_IN_USE,
 			"this server's %s is part of cluster \"%s\"; first remove it or replace the server (`ashlar server replace --help`), or, " ABANDON,
@@ -71,24 +108,38 @@ static struct ash_error check_cluster(const struct cli_args *a, const char *daem
 			ASH_E_IN_USE,
 			"cluster \"%s\" still has %zu volume%s; delete them first (`ashlar volume list`)",
 			map->system->name, ASH_PLURAL(map->n_volumes));
-	return err;
+	return ash_error_ok();
 }
 
-static struct ash_error check_unneeded(const struct cli_args *a)
+/* An interrupted reset may have stopped the cluster, but the server may also be back in service. */
+static struct ash_error check_unneeded(const struct cli_args *a, Pb__AgentRole role)
 {
-	for (unsigned role = ASH_AGENT_ROLE(SDS); role <= ASH_AGENT_ROLE(MDM); role++) {
-		const char *daemon = role == ASH_AGENT_ROLE(SDS) ? "SDS" : "MDM";
-		struct ash_error err = check_member(a, role);
+	const char *daemon = role == ASH_AGENT_ROLE(SDS) ? "SDS" : "MDM";
+	bool resumes = !access(LOCAL_RESET_MARKER, F_OK);
+	bool abandon = resumes || cli_given(a, "abandon-cluster");
+	struct ash_error err = check_member(a, role), no_map;
+	struct cli_args step = cli_step(a, ash_failed(&err) ? ASK_S : LOCAL_STEP_S);
+	cli_auto_reply Pb__Reply *reply = NULL;
 
-		if (!ash_failed(&err))
-			return check_cluster(a, daemon);
-		if (err.code != ASH_E_NOT_FOUND && !cli_given(a, "abandon-cluster"))
-			return ash_error_make(
-				ASH_E_STATE,
-				"a cluster may still need this server's %s: %.250s; if the server was removed or replaced, or " ABANDON,
-				daemon, err.message);
+	if (err.code == ASH_E_NOT_FOUND || (ash_failed(&err) && has_left_with_mdm(role, &err)))
+		return ash_error_ok();
+	reply = cli_query(&step, "map", &no_map);
+	if (reply && ash_failed(&err))
+		err = check_listed(reply->query->map, role, err);
+	if (reply && !ash_failed(&err))
+		return check_cluster(reply->query->map, daemon, abandon);
+	if (!ash_failed(&err) && !resumes) {
+		ash_error_wrap(
+			&no_map,
+			"this server's %s is part of a cluster that cannot be examined: ", daemon);
+		return no_map;
 	}
-	return ash_error_ok();
+	if (err.code == ASH_E_NOT_FOUND || abandon)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_STATE,
+		"a cluster may still need this server's %s: %.250s; if the server was replaced, let the cluster confirm that after an `ashlar login` here, or, " ABANDON,
+		daemon, err.message);
 }
 
 /* ---------------------------------------------------------------- resetting */
@@ -156,8 +207,10 @@ static int reset(const struct cli_args *a)
 
 	if (geteuid() || access("/run/systemd/system", F_OK))
 		err = ash_error_make(ASH_E_DENIED, "this command needs root and systemd");
-	else if (access(LOCAL_RESET_MARKER, F_OK))
-		err = check_unneeded(a);
+	if (!ash_failed(&err))
+		err = check_unneeded(a, ASH_AGENT_ROLE(SDS));
+	if (!ash_failed(&err))
+		err = check_unneeded(a, ASH_AGENT_ROLE(MDM));
 	if (!ash_failed(&err))
 		err = confirm(a, paths);
 	if (!ash_failed(&err))

@@ -33,6 +33,11 @@ def drop(host: Container, ports: str) -> None:
        f"add chain inet t in {{ type filter hook input priority 0; }}; add rule inet t in tcp dport {ports} drop'")
 
 
+def wait_rotated(host: Container) -> str:
+    wait_until("the CA rotation", 90, lambda: not ashlar(host, "security status")["pending"])
+    return str(ashlar(host, "security status")["ca_fingerprint"])
+
+
 def test_install_reset_install_and_reinstall(site: Site) -> None:
     first, second, third = hosts = [site.add(disks=0) for _ in range(3)]
     for host in hosts:
@@ -43,6 +48,9 @@ def test_install_reset_install_and_reinstall(site: Site) -> None:
     first.run(f"{FIO}; systemctl stop ashlar-nbd@v1")
     assert "is part of cluster" in refusal(third, "reset --yes")
     assert "still has 1 volume" in refusal(third, "reset --yes --abandon-cluster")
+    third.run("touch /var/lib/ashlar/resetting")  # it returned to service after an interrupted reset
+    assert "still has 1 volume" in refusal(third, "reset --yes")
+    third.run("rm /var/lib/ashlar/resetting")
     assert 'holds device "host2-d1"' in refusal(first, "disk wipe host2:sdb --yes")
     first.run("ashlar volume unmap v1 client; ashlar volume delete v1; rm -r /var/lib/ashlar/{nbd,sdc}* || true")
     assert "3 added" in follow(hosts, "Starting again")
@@ -63,7 +71,36 @@ def test_install_reset_install_and_reinstall(site: Site) -> None:
     join(first, site.add(disks=2), ashlar(first, "token create --kind server")["token"])
     assert "host4b" in first.run("ashlar server replace host3 --with host4 --new-disk host3-d1=host4b --dry-run")
     assert "host3-d1: host4:sda" in answer(first, "server replace host3 --with host4 --wait --timeout 3m", "y")
-    ashlar(third, "reset --yes --abandon-cluster")  # the CA is rotated without it
+    wait_rotated(first)
+    ashlar(third, "reset --yes")
+
+    second.power_off(hard=True)
+    join(first, third, ashlar(first, "token create --kind server")["token"])
+    ashlar(first, "disk wipe host3:sdb --yes")
+    ashlar(first, "server replace host2 --with host3 --free-disks --wait --timeout 3m")
+    fingerprint = wait_rotated(first)
+    second.boot()
+    assert "`ashlar login`" in refusal(second, "reset --yes")
+    first.run("echo 'correct horse' | ashlar user create viewer --role Monitor")
+    second.run(f"echo 'correct horse' | ashlar login viewer --ca-fingerprint {fingerprint}")
+    ashlar(second, "reset --yes")
+
+
+def test_reset_of_a_cluster_without_security(site: Site) -> None:
+    host, _ = hosts = [site.add() for _ in range(2)]
+    host.run("""echo 'ASHLAR_MDM_FLAGS="--name mdm1 --listen 10.0.0.1 --raft 10.0.0.1"' >/etc/default/ashlar-mdm
+        systemctl enable --now ashlar-mdm; ashlar system create --name old --mdm mdm1=10.0.0.1:6611/10.0.0.1:9011
+        ashlar protection-domain create pd; ashlar pool create pool""")
+    for n, each in enumerate(hosts, 1):
+        each.run(f"""echo ASHLAR_MDM=10.0.0.1 >/etc/default/ashlar-sds
+            echo 'ASHLAR_SDS_FLAGS="--name sds{n} --listen 10.0.0.{n}"' >>/etc/default/ashlar-sds
+            systemctl enable --now ashlar-sds
+            ashlar sds add --name sds{n} --address 10.0.0.{n}; ashlar device add --sds sds{n} --path {IMAGES}/sda""")
+    host.run("ashlar wait healthy --timeout 1m; ashlar volume create v1 --size 8MiB")
+    for each in hosts:
+        assert "still has 1 volume" in refusal(each, "reset --yes --abandon-cluster")
+    host.run("ashlar volume delete v1")
+    ashlar(host, "reset --yes --abandon-cluster")
 
 
 def test_ports_firewalls_and_disks(site: Site) -> None:

@@ -52,12 +52,15 @@ bool ash_disk_is_at(const Pb__Disk *disk, const char *path)
 const Pb__Disk *ash_disk_find(const Pb__Inventory *inventory, const char *path,
 			      const ProtobufCBinaryData *name)
 {
+	size_t length = 0;
+
+	while (name && length < name->len && name->data[length] != ' ')
+		length++;
 	for (size_t i = 0; inventory && i < inventory->n_disks; i++) {
 		const Pb__Disk *disk = inventory->disks[i];
 
-		if (name && name->len ? strlen(disk->name) == name->len &&
-						!memcmp(disk->name, name->data, name->len)
-				      : ash_disk_is_at(disk, path))
+		if (length ? strlen(disk->name) == length && !memcmp(disk->name, name->data, length)
+			   : ash_disk_is_at(disk, path))
 			return disk;
 	}
 	return NULL;

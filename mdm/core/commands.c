@@ -211,6 +211,7 @@ static const struct mdm_command *const commands[] = {
 		.names = {NAME(CacheAdd, sds, SDS)},
 		.resolve = admin_cache_add_resolve,
 		.prepare = admin_format_prepare,
+		.applied = admin_device_add_applied,
 		.must_wait = admin_cache_add_must_wait),
 	COMMAND(CACHE_SET, cache_set, .rights = MDM_BACKEND,
 		.feature = ASH_GATE_CACHES,

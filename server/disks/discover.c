@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Lists the disks, and runs the steps that may hang in one thread per disk. */
 #include <dirent.h>
+#include <glob.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
@@ -14,6 +15,7 @@
 #include "server/link/run.h"
 
 #define DISKS_MAX 1024
+#define LAYERS_MAX 16
 #define STACK_BYTES (512U << 10)
 
 struct job {
@@ -203,16 +205,76 @@ static bool has_partition(const struct found_disk *d, const struct stat *st)
 	       !strcmp(other, disk_attribute(d->sysfs, "dev", own, sizeof(own)));
 }
 
+static bool underlies_file(const struct found_disk *d, const char *path, unsigned layers);
+
+/* @dir: a block device in sysfs, such as a partition, an array or a logical volume. */
+static bool underlies(const struct found_disk *d, const char *dir, unsigned layers)
+{
+	char path[PATH_MAX], own[32], other[32];
+	glob_t lower = {0};
+	bool found = false;
+
+	if (layers > LAYERS_MAX || !*disk_attribute(dir, "dev", other, sizeof(other)))
+		return false;
+	if (!strcmp(other, disk_attribute(d->sysfs, "dev", own, sizeof(own))))
+		return true;
+	if (*disk_attribute(dir, "loop/backing_file", path, sizeof(path)))
+		return underlies_file(d, path, layers + 1);
+	snprintf(path, sizeof(path), "%.4000s/%s", dir,
+		 *disk_attribute(dir, "partition", other, sizeof(other)) ? ".." : "slaves/*");
+	glob(path, 0, NULL, &lower);
+	for (size_t i = 0; !found && i < lower.gl_pathc; i++)
+		found = underlies(d, lower.gl_pathv[i], layers + 1);
+	globfree(&lower);
+	return found;
+}
+
+static bool underlies_file(const struct found_disk *d, const char *path, unsigned layers)
+{
+	char dir[PATH_MAX];
+	struct stat st;
+
+	if (stat(path, &st) || !S_ISBLK(st.st_mode))
+		return false;
+	snprintf(dir, sizeof(dir), "%s/sys/dev/block/%u:%u", d->tree, major(st.st_rdev),
+		 minor(st.st_rdev));
+	return underlies(d, dir, layers);
+}
+
+/* The disks below a stacked device follow the name, which may be empty, each after a space. */
 char *disks_locate(const struct disks_source *source, const char *path)
 {
 	ash_auto_free struct found_disk *disks = NULL;
 	struct stat st;
-	size_t count = stat(path, &st) ? 0 : list_disks(source, &disks);
+	size_t count = stat(path, &st) ? 0 : list_disks(source, &disks), own = 0;
+	char *names = ash_xcalloc(count + 1, sizeof(disks->name)), *end = names;
 
+	while (own < count && !disk_is(&disks[own], &st) && !has_partition(&disks[own], &st))
+		own++;
+	if (own < count)
+		end = stpcpy(end, disks[own].name);
 	for (size_t i = 0; i < count; i++)
-		if (disk_is(&disks[i], &st) || has_partition(&disks[i], &st))
-			return server_text(disks[i].name);
-	return NULL;
+		if (i != own && underlies_file(&disks[i], path, 0))
+			end = stpcpy(stpcpy(end, " "), disks[i].name);
+	return names;
+}
+
+/* Mounts and exclusive opens show on only one of the paths to a disk. */
+static struct ash_error wipe_if_distinct(const struct found_disk *d, const struct found_disk *disks,
+					 size_t count)
+{
+	if (!*d->serial && !*d->link)
+		return ash_error_make(
+			ASH_E_STATE,
+			"disk %.32s has neither a serial number nor a stable name, so it may not be the one that was shown",
+			d->name);
+	for (size_t i = 0; *d->serial && i < count; i++)
+		if (&disks[i] != d && !strcmp(disks[i].serial, d->serial))
+			return ash_error_make(
+				ASH_E_IN_USE,
+				"disk %.32s has the same serial number as %.32s, and may be in use under that name",
+				d->name, disks[i].name);
+	return disk_wipe(d);
 }
 
 struct ash_error disks_wipe(const struct disks_source *source, uint64_t tag)
@@ -229,7 +291,7 @@ struct ash_error disks_wipe(const struct disks_source *source, uint64_t tag)
 
 		ash_pb_free(m);
 		if (found)
-			return disk_wipe(&disks[i]);
+			return wipe_if_distinct(&disks[i], disks, count);
 	}
 	return ash_error_make(ASH_E_STALE,
 			      "the disk has changed or is gone; see `ashlar disk list`");

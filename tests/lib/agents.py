@@ -72,6 +72,7 @@ class StandIn(Server):
                       if node["machine"] == name}
         self.restart, self.restarts, self.stop = restart, dict.fromkeys(self.nodes, 0), threading.Event()
         self.inventory: dict[str, Any] = {}
+        self.locate: Callable[[str], bytes] = lambda path: b""
         sds = f"{cluster.dir}/{self.nodes['ROLE_SDS']}/state/credentials"
         assert not Connection(cluster, sds).call(agent={"op": CLAIM, "key": self.key}).error.code
         self.accept()
@@ -96,7 +97,7 @@ class StandIn(Server):
                 self.stop.wait(0.2)
             elif reply.agent.HasField("order"):
                 self.obey(reply.agent.order)
-                result = {"id": reply.agent.order.id}
+                result = {"id": reply.agent.order.id, "data": self.locate(reply.agent.order.path)}
 
     def close(self) -> None:
         self.stop.set()

@@ -41,11 +41,31 @@ static struct ash_error excluded(const Pb__Agent *agent, const Pb__Disk *disk)
 		disk->name, agent->name, agent->name, disk->name);
 }
 
+/* The agent lists the disks below an array, a logical volume or a mapping, each after a space. */
+static const Pb__Disk *find_excluded_below(struct mdm_service *svc, const Pb__Agent *agent,
+					   const ProtobufCBinaryData *names)
+{
+	for (size_t i = 1; agent && names && i < names->len; i++) {
+		const ProtobufCBinaryData rest = {names->len - i, names->data + i};
+		const Pb__Disk *disk =
+			names->data[i - 1] == ' '
+				? ash_disk_find(agent_inventory(svc, agent), "", &rest)
+				: NULL;
+
+		if (disk && mdm_disk_is_excluded(svc->st, agent, disk))
+			return disk;
+	}
+	return NULL;
+}
+
 struct ash_error disk_guard_format(struct mdm_service *svc, const struct disk_format *f)
 {
 	const Pb__Agent *agent = disk_guard_agent(svc->st, f->sds);
 	const Pb__Disk *disk = disk_guard_find(svc, f);
+	const Pb__Disk *below = find_excluded_below(svc, agent, f->disk_name);
 
+	if (below)
+		return excluded(agent, below);
 	if (!disk)
 		return ash_error_ok();
 	if (mdm_disk_is_excluded(svc->st, agent, disk))
@@ -68,6 +88,20 @@ struct ash_error disk_guard_format(struct mdm_service *svc, const struct disk_fo
 
 /* ---------------------------------------------------------------- wiping */
 
+/*
+ * For a disk whose label may be damaged, or hidden in a partition or under LUKS. It may have been
+ * moved here from another server. A cache's disk is not known by its serial number.
+ */
+static bool may_hold(const Pb__Sds *own, const Pb__Disk *disk, const Pb__Device *dev)
+{
+	const Pb__Disk recorded = {.serial = dev->serial};
+	bool comparable = !ash_disk_is_anonymous(disk) && !ash_disk_is_anonymous(&recorded);
+
+	if (comparable && ash_disk_serial_may_match(disk->serial, dev->serial))
+		return true;
+	return own && dev->sds == own->id && (!comparable || own->n_caches);
+}
+
 static struct ash_error check_devices(const struct mdm_state *st, const Pb__Sds *own,
 				      const Pb__Disk *disk)
 {
@@ -81,8 +115,8 @@ static struct ash_error check_devices(const struct mdm_state *st, const Pb__Sds 
 				ASH_E_IN_USE,
 				"it holds device \"%s\"; first run `ashlar device remove %s --wait`",
 				dev->name, dev->name);
-		/* Its label may be damaged, or hidden in a partition or under LUKS. */
-		if (local && !labelled && dev->state != PB__DEVICE_STATE__DEVICE_UP)
+		if (!labelled && dev->state != PB__DEVICE_STATE__DEVICE_UP &&
+		    may_hold(own, disk, dev))
 			return ash_error_make(
 				ASH_E_IN_USE,
 				"it may hold device \"%s\", which is not up; bring that back or remove it first",
@@ -108,7 +142,10 @@ static struct ash_error check_caches(const struct mdm_state *st, const Pb__Sds *
 struct ash_error disk_guard_wipe(struct mdm_service *svc, const Pb__Agent *agent, uint64_t tag,
 				 const Pb__Disk **ret_disk)
 {
-	const Pb__Sds *own = mdm_agent_object(svc->st, agent, ASH_AGENT_ROLE(SDS));
+	/* A reinstalled server has no SDS until that has enrolled. */
+	const Pb__Sds *own =
+		mdm_agent_object(svc->st, agent, ASH_AGENT_ROLE(SDS))
+			?: mdm_find_name(svc->st, PB__KIND__KIND_SDS, agent->name, 0, NULL);
 	const Pb__Inventory *inventory = agent_inventory(svc, agent);
 	const Pb__Disk *disk = NULL;
 	struct ash_error err;

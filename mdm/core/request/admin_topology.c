@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: MIT
 /* The leader's part of the commands that add, move and rename the system, SDSs and devices. */
-#include <stdio.h>
-
 #include "common/base/uuid.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/request/admin.h"
@@ -53,17 +51,6 @@ struct ash_error admin_device_add_resolve(struct mdm_service *svc, const Pb__Adm
 	if (cmd->device_add->media)
 		return mdm_gate_require(svc->st, ASH_GATE_CACHES, "setting a media type");
 	return ash_error_ok();
-}
-
-void admin_device_add_applied(struct svc_call *call)
-{
-	const Pb__Sds *sds = mdm_sds(call->svc->st, call->cmd->device_add->sds);
-	char note[160] = "";
-
-	if (sds && !sds->up)
-		snprintf(note, sizeof(note),
-			 "SDS \"%s\" is not up; the device is formatted when it is", sds->name);
-	svc_admin_answer(call, note);
 }
 
 struct ash_error admin_device_failed_resolve(struct mdm_service *svc, const Pb__Admin *r,

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: MIT
 /*
  * Calls that wait for an agent's result. call->result_id is the order, and call->result_uuid the
- * server. Nothing here passes through the log.
+ * server. call->epoch is the tag of the disk to overwrite. Orders do not pass through the log.
  */
 #include <stdio.h>
 
+#include "common/map/disks.h"
 #include "mdm/core/control/disk_guard.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/svc_agent.h"
@@ -76,17 +77,66 @@ static void record_loss(struct mdm_service *svc, const char *code, const Pb__Age
 	proposer_raise(svc, PROPOSER_EVENT, PB__SEVERITY__SEV_WARNING, code, object, text);
 }
 
-static struct ash_error order_wipe(struct svc_call *call, const Pb__Agent *agent,
-				   const Pb__AgentOrder *order)
+/* An SDS that stopped a moment ago no longer holds its disks, although its devices count as up. */
+static struct ash_error check_reports(const struct svc_call *call, const Pb__Agent *agent)
 {
-	const Pb__Disk *disk = NULL;
-	struct ash_error err = disk_guard_wipe(call->svc, agent, order->disk_tag, &disk);
+	const Pb__Sds *sds = mdm_agent_object(call->svc->st, agent, ASH_AGENT_ROLE(SDS));
 
-	if (!ash_failed(&err))
-		err = give_order(call, agent, *order);
+	if (!agent_inventory(call->svc, agent))
+		return ash_error_make(
+			ASH_E_STATE,
+			"server \"%s\" has not reported its disks; see `ashlar server agents`",
+			agent->name);
+	if (sds && sds->up && !svc_heard_since(call->svc, sds->id, call->asked_ns))
+		return ash_error_make(
+			ASH_E_STATE,
+			"SDS \"%s\" does not answer, and may need the disk; retry shortly",
+			sds->name);
+	return ash_error_ok();
+}
+
+static struct ash_error order_wipe(struct svc_call *call, const Pb__Agent *agent)
+{
+	Pb__AgentOrder order = PB__AGENT_ORDER__INIT;
+	const Pb__Disk *disk = NULL;
+	struct ash_error err = disk_guard_wipe(call->svc, agent, call->epoch, &disk);
+
+	if (ash_failed(&err))
+		return err;
+	order.verb = AGENT_VERB(WIPE);
+	order.path = disk->path;
+	order.disk_tag = call->epoch;
+	err = give_order(call, agent, order);
 	if (!ash_failed(&err))
 		record_loss(call->svc, "DISK_WIPE", agent, disk, "a wipe");
 	return err;
+}
+
+static void await_reports(struct svc_call *call)
+{
+	const Pb__Agent *agent = call->session ? server_of(call) : NULL;
+	struct ash_error err =
+		agent ? check_reports(call, agent)
+		      : ash_error_make(ASH_E_STATE, "the server is not accepted, or is revoked");
+
+	if (agent && ash_failed(&err) &&
+	    svc_now(call->svc) < call->asked_ns + SVC_ADMIN_MS * SVC_MS)
+		return;
+	if (agent && !ash_failed(&err))
+		err = order_wipe(call, agent);
+	if (ash_failed(&err))
+		svc_call_error(call, &err);
+	else
+		call->poll = await_result;
+}
+
+static void begin_wipe(struct svc_call *call, const Pb__Agent *agent, uint64_t tag)
+{
+	if (mdm_is_uuid(&agent->uuid))
+		memcpy(call->result_uuid, agent->uuid.data, 16);
+	call->epoch = tag;
+	call->asked_ns = svc_now(call->svc);
+	call->poll = await_reports;
 }
 
 /* ---------------------------------------------------------------- all servers */
@@ -122,6 +172,10 @@ void svc_agent_relay(struct mdm_session *s, uint64_t id, const Pb__AgentRequest 
 		inspect_all(call, r->order);
 		return;
 	}
+	if (r->order && r->order->verb == AGENT_VERB(WIPE) && agent) {
+		begin_wipe(call, agent, r->order->disk_tag);
+		return;
+	}
 	if (!r->order || r->order->verb == AGENT_VERB(ENABLE) ||
 	    r->order->data.len > ASH_AGENT_PART_BYTES)
 		err = ash_error_make(ASH_E_INVALID, "the order is malformed");
@@ -129,8 +183,6 @@ void svc_agent_relay(struct mdm_session *s, uint64_t id, const Pb__AgentRequest 
 		err = ash_error_make(ASH_E_NOT_FOUND, "no server \"%.63s\" has joined", r->server);
 	else if (r->order->verb == AGENT_VERB(STAGE) && rolling && *rolling->replacement)
 		err = mdm_check_no_rolling(s->svc->st); /* it would overwrite that upload */
-	else if (r->order->verb == AGENT_VERB(WIPE))
-		err = order_wipe(call, agent, r->order);
 	else
 		err = give_order(call, agent, *r->order);
 	if (ash_failed(&err))
@@ -176,9 +228,11 @@ static struct ash_error check_format(struct svc_call *call, const Pb__Agent *age
 	if (!fresh && agent->n_excluded && !(disk && !strcmp(disk->path, f.path)))
 		return ash_error_for(
 			"path", ASH_E_STATE,
-			"%.200s may be an excluded disk, and the agent of server \"%s\" does not answer; start ashlar-agent there, and try again",
+			"%.200s may be an excluded disk, and the agent of server \"%s\" does not answer; check that ashlar-agent runs there, and try again",
 			f.path, agent->name);
-	if (disk && !f.force && !strcmp(disk->reason, "not-blank") &&
+	if (disk && !format_of(call->cmd).force)
+		call->epoch = ash_disk_tag(disk);
+	if (disk && call->epoch && !strcmp(disk->reason, "not-blank") &&
 	    !mdm_check(call->svc->st, call->cmd).code)
 		record_loss(call->svc, "DISK_OVERWRITE", agent, disk, "a format");
 	return err;
@@ -227,4 +281,41 @@ void admin_format_prepare(struct svc_call *call)
 	call->poll = await_format_check;
 	call->give_up = end_format_check;
 	await_format_check(call);
+}
+
+static void warn_of_disk(const struct svc_call *call, const struct disk_format *f, char *note,
+			 size_t room)
+{
+	const Pb__Agent *agent = call->epoch ? disk_guard_agent(call->svc->st, f->sds) : NULL;
+	const Pb__Inventory *inventory = agent ? agent_inventory(call->svc, agent) : NULL;
+	char condition[ASH_DISK_CONDITION_TEXT];
+
+	for (size_t i = 0; inventory && i < inventory->n_disks; i++) {
+		const Pb__Disk *disk = inventory->disks[i];
+
+		if (ash_disk_tag(disk) != call->epoch)
+			continue;
+		if (!strcmp(disk->reason, "not-blank"))
+			snprintf(note, room, "disk %.32s %.160s, which is overwritten", disk->name,
+				 disk->detail);
+		else if (ash_disk_condition(disk, condition))
+			snprintf(note, room, "disk %.32s %s", disk->name, condition);
+	}
+}
+
+/* Also for the device of a cache. */
+void admin_device_add_applied(struct svc_call *call)
+{
+	struct disk_format f = format_of(call->cmd);
+	const Pb__Sds *sds = mdm_sds(call->svc->st, f.sds);
+	char note[ASH_ERROR_TEXT] = "";
+	size_t used;
+
+	warn_of_disk(call, &f, note, sizeof(note));
+	used = strlen(note);
+	if (sds && !sds->up && call->cmd->c_case == PB__COMMAND__C_DEVICE_ADD)
+		snprintf(note + used, sizeof(note) - used,
+			 "%sSDS \"%s\" is not up; the device is formatted when it is",
+			 used ? "; " : "", sds->name);
+	svc_admin_answer(call, note);
 }

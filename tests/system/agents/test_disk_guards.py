@@ -1,16 +1,21 @@
 # SPDX-License-Identifier: MIT
 """What agents report of a disk counts in every action and view. The test takes the agents' part in the protocol."""
 import os
+import pathlib
+import shutil
+import uuid
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 from lib.access import Shell
-from lib.agents import StandIn
+from lib.agents import WIPE, StandIn
 from lib.cluster import DevCluster
 from lib.env import BIN
-from lib.gateway import Api, metric
+from lib.gateway import Api, Scli, metric
+from lib.helper import Sandbox
+from lib.inventory import PATH, SATA
 from lib.machines import THREE_SERVERS, new_disk, wait_known
 from lib.native_api import Native
 from lib.sealing import MakeCluster
@@ -128,3 +133,97 @@ def test_guests_and_warnings_about_servers(site: Site) -> None:
     c.control("kill", "host3")
     wait_until("one alert", 30, lambda: ["Server host3 is down"] == [
         alert["title"] for alert in c.status()["alerts"] if alert["severity"] != "warning"])
+
+
+class Helped(StandIn):
+    """Passes its orders to the real ashlar-helper."""
+
+    def __init__(self, c: DevCluster, name: str, box: Sandbox) -> None:
+        self.box, self.refusals = box, list[str]()
+        super().__init__(c, name, print)
+        self.locate = lambda path: box.ask(f"locate {path.encode().hex()}\n".encode()).data if path else b""
+
+    def obey(self, order: Any) -> None:
+        if order.verb == WIPE:
+            self.refusals.append(self.box.ask(f"wipe {order.disk_tag}\n".encode()).message)
+        self.inventory = {"disks": list(self.box.disks().values())}
+
+
+@pytest.mark.ci
+def test_other_names_of_a_disk(make_cluster: MakeCluster, box: Sandbox) -> None:
+    """The block devices exist only as nodes in the helper's sandbox, and are never opened."""
+    box.inventory.add("sda", "A", dev="240:9")
+    box.inventory.add("sdb", "B", dev="240:0", sdb1__dev="240:1", sdb1__partition=1)
+    box.run(f"""cd {PATH}/sys; mkdir -p dev/block; cd dev/block; ln -s ../../devices/{SATA}/block/sdb/sdb1 240:1
+        for n in 2 3 4 5; do mkdir -p 240:$n/slaves 240:$n/loop; echo 240:$n >240:$n/dev; done
+        ln -s {PATH}/sys/block/sda ../../240:1 240:2/slaves; ln -s ../../240:2 240:3/slaves
+        ln -s ../../240:3 240:4/slaves; echo /run/test-lv >240:5/loop/backing_file
+        n=1; for name in partition array luks lv loop; do mknod /run/test-$name b 240 $n; n=$((n + 1)); done""")
+    twin = box.inventory.add("sdc", "TWO-PATHS")
+    box.inventory.add("sdd", "TWO-PATHS", holders__md0__size=1)
+    nameless = box.inventory.add("xvdb", "")
+    box.run(f"rm {PATH}/dev/disk/by-path/*")
+    for image in (twin, nameless):
+        with image.open("r+b") as file:
+            file.write(b"data")
+    c = make_cluster("--secure", "--servers", "--mdm", "1", "--sds", "2", "--pgs", "16")
+    agent = Helped(c, "host1", box)
+    c.ashlar("disk", "wipe", "host1:sdc", "host1:xvdb", "--yes")
+    for image in (twin, nameless):
+        with image.open("rb") as file:
+            assert file.read(4) == b"data"
+    assert "same serial number as sdd" in agent.refusals[0] and "nor a stable name" in agent.refusals[1]
+    c.ashlar("disk", "exclude", "B")
+    for name in ("partition", "array", "luks", "lv", "loop"):
+        Shell(c)("device", "add", "--sds", "sds1", "--path", f"/run/test-{name}", "--force",
+                 fails="run `ashlar disk include host1:sdb`")
+    agent.stop.set()
+
+
+@pytest.mark.ci
+def test_every_api_warns_of_overwritten_data(site: Site, tmp_path: pathlib.Path) -> None:
+    c, (agent, _) = site
+    paths = [new_disk(c, name) for name in "abcd"]
+    agent.inventory["disks"] = [{"name": f"sd{path[-1]}", "serial": path[-1], "path": path, "reason": "not-blank",
+                                 "detail": "has unrecognized data at byte 0"} for path in paths]
+    api, warning = Native(c), "has unrecognized data at byte 0, which is overwritten"
+    sds, pool = api.named("/sdss", "sds1")["id"], api.named("/pools", "pool1")["id"]
+    assert warning in api.post("/devices", sds_id=sds, pool_id=pool, path=paths[0])["note"]
+    c.ashlar("device", "set", "sds1-d1", "--media", "hdd")
+    assert warning in api.post("/caches", sds_id=sds, path=paths[1], mode="read")["note"]
+    scli = Scli(c, tmp_path)
+    add = "--add_sds_device --sds_name sds1 --storage_pool_name pool1 --device_path"
+    scli(f"{add} {paths[2]}", warning)
+    c.ashlar("disk", "exclude", "host1:sdd")
+    scli(f"{add} {paths[3]} --force_device_takeover", "is excluded", 7)
+
+
+@pytest.mark.ci
+def test_no_wipe_right_after_the_sds_died(site: Site) -> None:
+    c, (agent, _) = site
+    agent.inventory["disks"] = [{"name": "vdb", "path": f"{c.dir}/dev/disk/by-path/slot", "reason": "partitions"}]
+    c.ashlar("disk", "list")
+    change_leader(c)
+    c.ashlar("disk", "wipe", "host1:vdb", "--yes")
+    c.control("kill", "sds1")
+    Shell(c)("disk", "wipe", "host1:vdb", "--yes", fails='may hold device "sds1-d1"')
+
+
+@pytest.mark.full
+def test_no_wipe_of_a_device_that_the_backup_lacks(make_cluster: MakeCluster) -> None:
+    c = make_cluster("--secure", "--servers", "--mdm", "1", "--sds", "2", "--pgs", "16")
+    agent, mdm = StandIn(c, "host2", print), c.data()["nodes"]["mdm1"]
+    c.ashlar("mdm", "backup", backup := f"{c.dir}/backup")
+    c.ashlar("device", "add", "--sds", "sds2", "--path", new_disk(c, "late"))
+    agent.inventory["disks"] = [{"name": "sdb", "serial": "LATE", "reason": "ashlar",
+                                 "device_uuid": uuid.UUID(c.ashlar("device", "show", "sds2-d2")["uuid"]).bytes}]
+    c.control("stop", "mdm1")
+    shutil.rmtree(state := f"{mdm['dir']}/state")
+    assert c.run("--state-dir", state, "--import-backup", backup, program="ashlar-mdm").returncode == 0
+    c.control("start", "mdm1")
+    assert c.run("disk", "wipe", "LATE", "--yes", "--timeout", "3").returncode
+    restore = ("mdm", "restore", "--address", f"{mdm['ip']}:{mdm['port']}", "--apply")
+    wait_until("the restore", 30, lambda: c.run(*restore).returncode == 0)
+    wait_until("the agent", 30, lambda: disks(c))
+    Shell(c)("disk", "wipe", "LATE", "--yes", fails='holds device "sds2-d2"')
+    agent.stop.set()

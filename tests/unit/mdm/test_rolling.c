@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* Restarts and upgrades, and the replacement of a server, with agents that the test plays. */
+#include "common/map/disks.h"
 #include "mdm/core/apply/replication.h"
-#include "mdm/core/control/agents.h"
+#include "mdm/core/control/disk_guard.h"
 #include "mdm/core/state/security.h"
 #include "server_desk.h"
 
@@ -571,6 +572,47 @@ static void status_names_the_new_path_of_a_disk(void **state)
 	rack_close();
 }
 
+static bool may_wipe(unsigned host, const char *serial)
+{
+	const Pb__Agent *agent = mdm_agent_named(ST, hosts[host].name);
+	Pb__Disk disk = PB__DISK__INIT;
+	const Pb__Disk *found;
+	struct ash_error err;
+
+	disk.serial = (char *)serial;
+	disk.reason = (char *)"partitions";
+	hosts[host].disk = &disk;
+	report_to_leader(host, agent, NULL);
+	err = disk_guard_wipe(rack.d.svc, agent, ash_disk_tag(&disk), &found);
+	hosts[host].disk = NULL;
+	report_to_leader(host, agent, NULL);
+	return !ash_failed(&err);
+}
+
+static void a_disk_that_may_hide_a_device_is_not_wiped(void **state)
+{
+	Pb__Device *dev;
+	Pb__Agent *agent;
+
+	open_hosts(3);
+	dev = mdm_device(ST, rack.d.c.dev[1]);
+	dev->state = PB__DEVICE_STATE__DEVICE_DOWN;
+	assert_false(may_wipe(1, "SPARE"));
+	mdm_set_string(&dev->serial, "OWN");
+	assert_true(may_wipe(1, "SPARE"));
+	assert_false(may_wipe(1, "OWN"));
+	assert_false(may_wipe(2, "OWN"));
+	assert_true(may_wipe(2, ""));
+	/* A reinstalled server, whose SDS has yet to enrol. */
+	agent = mdm_agent_named(ST, "host2");
+	MDM_LIST_DROP(agent, daemons, agent->daemons[0]);
+	snprintf(hosts[1].name, sizeof(hosts[1].name), "sds2");
+	mdm_set_string(&agent->name, hosts[1].name);
+	assert_false(may_wipe(1, ""));
+	dev->state = PB__DEVICE_STATE__DEVICE_UP;
+	rack_close();
+}
+
 static void a_pending_server_expires(void **state)
 {
 	open_hosts(3);
@@ -700,6 +742,7 @@ int main(void)
 		cmocka_unit_test(the_quorum_grows_only_when_whole_and_without_a_dead_joiner),
 		cmocka_unit_test(status_says_how_to_drop_an_mdm_that_is_no_member),
 		cmocka_unit_test(status_names_the_new_path_of_a_disk),
+		cmocka_unit_test(a_disk_that_may_hide_a_device_is_not_wiped),
 		cmocka_unit_test(a_pending_server_expires),
 		cmocka_unit_test(a_pause_at_any_step_gives_the_server_back),
 		cmocka_unit_test(a_cancellation_withdraws_the_order),

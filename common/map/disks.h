@@ -18,7 +18,7 @@ bool ash_disk_is_addable(const Pb__Disk *disk);
 /* The reason for not being free is the disk's contents, which a wipe removes. */
 bool ash_disk_reason_is_data(const char *reason);
 bool ash_disk_is_at(const Pb__Disk *disk, const char *path);
-/* By @name, the result of an inspection with @path, or else by @path. All but that may be NULL. */
+/* By the first word of @name, from disks_locate(), or else by @path. All but that may be NULL. */
 const Pb__Disk *ash_disk_find(const Pb__Inventory *inventory, const char *path,
 			      const ProtobufCBinaryData *name);
 /* For a device of the same server: by its label, or if it is up by its path or serial number. */

@@ -27,7 +27,9 @@ struct disks_source {
  */
 void disks_discover(const struct disks_source *source, Pb__Inventory *inventory);
 
-/* The name of the disk that @path leads to, or to a partition of; else NULL. The caller frees it.
+/*
+ * The name of the disk that @path leads to, or to a partition of; it may be empty. The disks below
+ * a stacked device follow, each after a space. The caller frees the result.
  */
 char *disks_locate(const struct disks_source *source, const char *path);
 /* Makes the disk with that ash_disk_tag() blank, unless it is in use. */

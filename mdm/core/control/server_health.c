@@ -80,13 +80,24 @@ static bool record_device(struct mdm_service *svc, const Pb__Agent *agent, const
 	return true;
 }
 
-/* Of several paths to one disk, or a disk and its clone, the first counts. */
+/*
+ * Of several paths to one disk, or a disk and its clone, the first counts. A serial number alone is
+ * the last resort, since some enclosures give all disks the same.
+ */
 static const Pb__Disk *disk_of(const Pb__Inventory *inventory, const Pb__Device *dev)
 {
-	for (size_t i = 0; i < inventory->n_disks; i++)
-		if (ash_disk_holds(inventory->disks[i], dev))
-			return inventory->disks[i];
-	return NULL;
+	const Pb__Disk *by_serial = NULL;
+
+	for (size_t i = 0; i < inventory->n_disks; i++) {
+		const Pb__Disk *disk = inventory->disks[i];
+
+		if (!ash_disk_holds(disk, dev))
+			continue;
+		if (disk->device_uuid.len || ash_disk_is_at(disk, dev->path))
+			return disk;
+		by_serial = by_serial ?: disk;
+	}
+	return by_serial;
 }
 
 static bool record_server(struct mdm_service *svc, const Pb__Agent *agent,

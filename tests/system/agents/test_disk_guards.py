@@ -7,10 +7,12 @@ import uuid
 from collections.abc import Iterator
 from typing import Any
 
+import nbd
 import pytest
 
 from lib.access import Shell
 from lib.agents import WIPE, StandIn
+from lib.clock import DAY, restart_with_clock
 from lib.cluster import DevCluster
 from lib.env import BIN
 from lib.gateway import Api, Scli, metric
@@ -226,4 +228,34 @@ def test_no_wipe_of_a_device_that_the_backup_lacks(make_cluster: MakeCluster) ->
     wait_until("the restore", 30, lambda: c.run(*restore).returncode == 0)
     wait_until("the agent", 30, lambda: disks(c))
     Shell(c)("disk", "wipe", "LATE", "--yes", fails='holds device "sds2-d2"')
+    agent.stop.set()
+
+
+@pytest.mark.full
+def test_guards_with_a_full_pool_a_wrong_clock_and_a_pending_rotation(make_cluster: MakeCluster) -> None:
+    c = make_cluster("--secure", "--servers", "--mdm", "1", "--sds", "2", "--pgs", "16", "--device-size", "256MiB")
+    agent, spare = StandIn(c, "host1", print), new_disk(c, "spare")
+    used = {"name": "sda", "serial": "A", "path": c.ashlar("device", "show", "sds1-d1")["path"]}
+    agent.inventory["disks"] = [used, {"name": "sdb", "serial": "B", "path": spare, "reason": "partitions"}]
+    c.volume("v", "1GiB")
+    disk = nbd.NBD()
+    disk.connect_uri(c.nbd("v").uri)
+    with pytest.raises(nbd.Error, match="ENOSPC"):
+        for chunk in range(1024):
+            disk.pwrite(b"f" * 4096, chunk << 20)
+    c.ashlar("security", "rotate", "--no-wait")  # it waits for the agent
+    restart_with_clock(c, "mdm1", offset_s=3 * DAY)
+    wait_until("the agent", 30, lambda: disks(c))
+
+    Shell(c)("disk", "wipe", "A", "--yes", fails='holds device "sds1-d1"')
+    c.ashlar("disk", "exclude", "B")
+    Shell(c)("device", "add", "--sds", "sds1", "--path", spare, "--force", fails="is excluded")
+    c.ashlar("disk", "include", "B")
+    c.ashlar("disk", "wipe", "B", "--yes")
+    used["smart"] = {"health": 2, "detail": "reliability is degraded"}
+    wait_until("the warning", 20, lambda: disks(c) and "DISK_FAILING" in reasons(c))
+    c.ashlar("device", "replace", "sds1-d1", "--path", spare)
+    wait_until("the replacement", 60, lambda: all(
+        device["path"] != used["path"] for device in c.ashlar("device", "list")["devices"]))
+    assert disk.pread(4096, 0) == b"f" * 4096 and c.ashlar("security", "status")["pending"]
     agent.stop.set()

@@ -218,7 +218,6 @@ static const struct mdm_command *const commands[] = {
 		.what = "changing a cache",
 		.names = {NAME(CacheSet, sds, SDS)},
 		.resolve = admin_cache_set_resolve,
-		.prepare = admin_format_prepare,
 		.must_wait = admin_cache_set_must_wait),
 	COMMAND(CACHE_REMOVE, cache_remove, .rights = MDM_BACKEND,
 		.feature = ASH_GATE_CACHES,

@@ -6,6 +6,7 @@
 #include "mdm/core/control/drills.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/request/svc_agent.h"
 #include "mdm/core/request/svc_terms.h"
 
 /* ---------------------------------------------------------------- answers */
@@ -196,6 +197,12 @@ static void room_is_unknown(struct svc_call *call)
 	svc_call_error(call, &err);
 }
 
+/* This may be a part of another command, so no hook can guard its new path. */
+static bool changes_cache(const Pb__Command *cmd)
+{
+	return cmd->c_case == PB__COMMAND__C_CACHE_SET || (cmd->parts && cmd->parts->cache_set);
+}
+
 /* A new leader hears it with the first heartbeats. */
 static void poll_room(struct svc_call *call)
 {
@@ -206,6 +213,8 @@ static void poll_room(struct svc_call *call)
 	call->poll = NULL;
 	if (command->prepare)
 		command->prepare(call);
+	else if (changes_cache(call->cmd))
+		admin_format_prepare(call);
 	else
 		svc_admin_propose(call);
 }

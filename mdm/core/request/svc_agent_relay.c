@@ -195,14 +195,16 @@ void svc_agent_relay(struct mdm_session *s, uint64_t id, const Pb__AgentRequest 
 
 static struct disk_format format_of(const Pb__Command *cmd)
 {
+	const Pb__CmdCacheSet *set = cmd->parts ? cmd->parts->cache_set : NULL;
+
+	if (cmd->c_case == PB__COMMAND__C_CACHE_SET)
+		set = cmd->cache_set;
 	if (cmd->c_case == PB__COMMAND__C_CACHE_ADD)
 		return (struct disk_format){.sds = cmd->cache_add->sds,
 					    .path = cmd->cache_add->path,
 					    .force = cmd->cache_add->force};
-	if (cmd->c_case == PB__COMMAND__C_CACHE_SET) /* the cache may not be formatted yet */
-		return (struct disk_format){.sds = cmd->cache_set->sds,
-					    .path = cmd->cache_set->new_path,
-					    .force = true};
+	if (set) /* the cache may not be formatted yet */
+		return (struct disk_format){.sds = set->sds, .path = set->new_path, .force = true};
 	return (struct disk_format){.sds = cmd->device_add->sds,
 				    .path = cmd->device_add->path,
 				    .force = cmd->device_add->force,

@@ -10,7 +10,7 @@ from typing import Any
 import nbd
 import pytest
 
-from lib.access import Shell
+from lib.access import Connection, Shell
 from lib.agents import WIPE, StandIn
 from lib.clock import DAY, restart_with_clock
 from lib.cluster import DevCluster
@@ -71,6 +71,10 @@ def test_no_route_formats_an_excluded_disk(site: Site) -> None:
         shell(*command, fails="run `ashlar disk include host1:sdb`")
     api = Native(c)
     assert "is excluded" in api.raw("POST", f"/disks/{api.all('/disks')[0]['id']}/actions/wipe", json={}).text
+    sds = int(api.named("/sdss", "sds1")["id"], 16)
+    move, root = {"cache_set": {"sds": sds, "new_path": path}}, Connection(c, f"{c.dir}/mdm1/state/credentials")
+    assert "is excluded" in root.call(admin={"command": move}).error.message
+    assert "is excluded" in root.call(admin={"command": {"sds_fault_set": {"sds": sds}}}, parts=move).error.message
     change_leader(c)
     shell(*add, "--force", fails="excluded")
 

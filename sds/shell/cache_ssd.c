@@ -14,6 +14,7 @@
 #include "sds/shell/holders.h"
 #include "sds/shell/lost_layout.h"
 #include "sds/shell/open_disk.h"
+#include "sds/shell/other_paths.h"
 
 #define BACKUP_LABEL_OFFSET (SDS_SSD_MARGIN_BYTES / 2)
 
@@ -245,7 +246,8 @@ int sds_ssd_format(const char *path, int fd, bool force, struct sds_ssd_label *l
 			 precious);
 		return -EEXIST;
 	}
-	err = force ? 0 : sds_check_no_holder(path, fd, message, room);
+	err = force ? sds_check_other_paths(path, fd, message, room)
+		    : sds_check_no_holder(path, fd, message, room);
 	if (!err)
 		err = sds_take_over(path, fd, force, message, room);
 	if (err)

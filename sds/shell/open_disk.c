@@ -25,6 +25,7 @@
 #include "sds/shell/erase.h"
 #include "sds/shell/holders.h"
 #include "sds/shell/identity.h"
+#include "sds/shell/other_paths.h"
 #include "sds/shell/relabel.h"
 #include "sds/shell/scan.h"
 
@@ -245,7 +246,7 @@ static int check_free(const char *path, int fd, bool force, char *message, size_
 	int rv = examine_data(path, fd, NULL, false, message, room);
 
 	if (force)
-		return rv == -EEXIST ? 0 : rv;
+		return rv && rv != -EEXIST ? rv : sds_check_other_paths(path, fd, message, room);
 	if (rv == -EEXIST)
 		advise_force(fd, message, room);
 	return rv ? rv : sds_check_no_holder(path, fd, message, room);

@@ -76,6 +76,20 @@ def test_an_open_ssd_needs_force(c: DevCluster, tmp_path: pathlib.Path) -> None:
     assert disk.read(BLOCK, 8) == b"precious"
 
 
+def test_force_spares_a_disk_that_is_in_use_by_another_path(c: DevCluster, tmp_path: pathlib.Path, loop: Loop) -> None:
+    """O_EXCL is the claim that a mount makes. The neighbour has the same identity, as in some enclosures."""
+    disk = make_disk(tmp_path / "two-paths", 512)
+    disk.write(256 * MIB + BLOCK, b"another")
+    first, second, neighbour = (loop(disk.path, "--sizelimit=256MiB", f"--offset={mib}MiB") for mib in (0, 0, 256))
+    with open(os.open(first, os.O_RDONLY | os.O_EXCL), "rb"):
+        for command in (add(second), ("cache", "add", "--sds", "sds2", "--path", second, "--mode", "read",
+                                      "--device", "sds2-d1")):
+            assert f"in use as {first} " in refused(c, *command, "--force")
+        c.ashlar(*add(neighbour), "--force")
+    assert disk.read(BLOCK, 8) == b"precious"
+    c.ashlar(*add(second), "--force")
+
+
 def is_locked(path: pathlib.Path) -> bool:
     return f":{path.stat().st_ino} " in pathlib.Path("/proc/locks").read_text(encoding="ascii")
 

@@ -5,9 +5,12 @@
 #include "cli/core/terminal.h"
 #include "cli/server/local.h"
 #include "common/base/clean.h"
+#include "common/base/pb.h"
 #include "common/base/plural.h"
 #include "common/base/uuid.h"
+#include "common/io/host/file.h"
 #include "common/io/host/state_file.h"
+#include "common/map/map_file.h"
 #include "server/link/run.h"
 
 #define ASK_S 10
@@ -70,6 +73,28 @@ static bool identity_has_uuid(Pb__AgentRole role, const ProtobufCBinaryData *uui
 	return uuid->len == 16 && identity_has(role, ash_uuid_format(uuid->data, text));
 }
 
+/* Another cluster's map proves nothing. A server without an MDM has only its SDS's saved map. */
+static bool is_own_system(Pb__AgentRole role, const ProtobufCBinaryData *uuid)
+{
+	struct ash_map_file file = {0};
+	Pb__Map *saved;
+	size_t used;
+	bool same;
+
+	if (identity_has_uuid(ASH_AGENT_ROLE(MDM), uuid))
+		return true;
+	if (role != ASH_AGENT_ROLE(SDS) || uuid->len != 16 ||
+	    ash_file_read(SERVER_STATE_ROOT "/sds/map", ASH_MAP_FILE_MAX_BYTES, &file.data,
+			  &file.bytes))
+		return false;
+	saved = ash_map_file_replay(&file, &used);
+	same = saved && saved->system && saved->system->uuid.len == 16 &&
+	       !memcmp(saved->system->uuid.data, uuid->data, 16);
+	ash_pb_free(saved);
+	free(file.data);
+	return same;
+}
+
 /* As check_member(), for a daemon that could not ask because of @doubt. */
 static struct ash_error check_listed(const Pb__Map *map, Pb__AgentRole role, struct ash_error doubt)
 {
@@ -78,7 +103,7 @@ static struct ash_error check_listed(const Pb__Map *map, Pb__AgentRole role, str
 	for (size_t i = 0; role == ASH_AGENT_ROLE(SDS) && i < map->n_sdss; i++)
 		if (identity_has_uuid(role, &map->sdss[i]->uuid))
 			return ash_error_ok();
-	if (!map->system || !identity_has_uuid(ASH_AGENT_ROLE(MDM), &map->system->uuid))
+	if (!map->system || !is_own_system(role, &map->system->uuid))
 		return doubt;
 	for (size_t i = 0; role == ASH_AGENT_ROLE(MDM) && i < map->n_mdms; i++) {
 		snprintf(line, sizeof(line), "\nid = %llu\n", (unsigned long long)map->mdms[i]->id);
@@ -138,7 +163,7 @@ static struct ash_error check_unneeded(const struct cli_args *a, Pb__AgentRole r
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_STATE,
-		"a cluster may still need this server's %s: %.250s; if the server was replaced, let the cluster confirm that after an `ashlar login` here, or, " ABANDON,
+		"a cluster may still need this server's %s: %.220s; if the server was removed or replaced, let the cluster confirm that after an `ashlar login` here, with the --ca-fingerprint that `ashlar security status` shows on a member, or, " ABANDON,
 		daemon, err.message);
 }
 

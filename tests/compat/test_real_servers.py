@@ -86,6 +86,25 @@ def test_install_reset_install_and_reinstall(site: Site) -> None:
     ashlar(second, "reset --yes")
 
 
+def test_reset_of_a_removed_sds_that_missed_a_rotation(site: Site) -> None:
+    first, second, stranger = (site.add(disks=0) for _ in range(3))
+    join(first, second, ashlar(first, "init")["token"], "--no-mdm")
+    second.power_off(hard=True)
+    first.run("ashlar sds remove host2; ashlar server forget host2; ashlar security rotate")
+    ashlar(stranger, "init")
+    second.boot()
+    assert "`ashlar login` here, with the --ca-fingerprint" in refusal(second, "reset --yes")
+
+    def log_in(host: Container, options: str = "") -> None:
+        host.run("echo 'correct horse' | ashlar user create viewer --role Monitor")
+        second.run(f"echo 'correct horse' | ashlar {options} login viewer --ca-fingerprint {wait_rotated(host)}")
+
+    log_in(stranger, "--mdm 10.0.0.3")
+    assert "may still need" in refusal(second, "--mdm 10.0.0.3 reset --yes")
+    log_in(first)
+    ashlar(second, "reset --yes")
+
+
 def test_reset_of_a_cluster_without_security(site: Site) -> None:
     host, _ = hosts = [site.add() for _ in range(2)]
     host.run("""echo 'ASHLAR_MDM_FLAGS="--name mdm1 --listen 10.0.0.1 --raft 10.0.0.1"' >/etc/default/ashlar-mdm

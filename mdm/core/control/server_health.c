@@ -24,14 +24,35 @@ static const char *code_of(Pb__DiskCondition condition)
 	return condition == CONDITION(BAD_SECTORS) ? "DISK_BAD_SECTORS" : "DISK_WORN";
 }
 
-/* Only among the server's own devices. A new one has a label that the agent has not read yet. */
+/*
+ * The label decides, then the path: a new device has a label that the agent has not read yet. A
+ * serial number alone is the last resort, since some enclosures give all disks the same.
+ */
+static const Pb__Disk *disk_of(const Pb__Inventory *inventory, const Pb__Device *dev)
+{
+	const Pb__Disk *best = NULL;
+	int best_rank = -1;
+
+	for (size_t i = 0; i < inventory->n_disks; i++) {
+		const Pb__Disk *disk = inventory->disks[i];
+		int rank = (disk->device_uuid.len ? 2 : 0) + ash_disk_is_at(disk, dev->path);
+
+		if (rank > best_rank && ash_disk_holds(disk, dev)) {
+			best = disk;
+			best_rank = rank;
+		}
+	}
+	return best;
+}
+
+/* The inverse of disk_of(), among the server's own devices. */
 static const Pb__Device *device_on(const struct mdm_state *st, const Pb__Agent *agent,
-				   const Pb__Disk *disk)
+				   const Pb__Inventory *inventory, const Pb__Disk *disk)
 {
 	const Pb__Sds *sds = mdm_agent_object(st, agent, ASH_AGENT_ROLE(SDS));
 
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (sds && dev->sds == sds->id && ash_disk_holds(disk, dev))
+		if (sds && dev->sds == sds->id && disk_of(inventory, dev) == disk)
 			return dev;
 	return NULL;
 }
@@ -80,26 +101,6 @@ static bool record_device(struct mdm_service *svc, const Pb__Agent *agent, const
 	return true;
 }
 
-/*
- * Of several paths to one disk, or a disk and its clone, the first counts. A serial number alone is
- * the last resort, since some enclosures give all disks the same.
- */
-static const Pb__Disk *disk_of(const Pb__Inventory *inventory, const Pb__Device *dev)
-{
-	const Pb__Disk *by_serial = NULL;
-
-	for (size_t i = 0; i < inventory->n_disks; i++) {
-		const Pb__Disk *disk = inventory->disks[i];
-
-		if (!ash_disk_holds(disk, dev))
-			continue;
-		if (disk->device_uuid.len || ash_disk_is_at(disk, dev->path))
-			return disk;
-		by_serial = by_serial ?: disk;
-	}
-	return by_serial;
-}
-
 static bool record_server(struct mdm_service *svc, const Pb__Agent *agent,
 			  const Pb__Inventory *inventory)
 {
@@ -141,7 +142,7 @@ bool server_health_record(struct mdm_service *svc)
 
 /* Serial numbers identify the disks, so that each has a reason of its own. */
 static void warn_of_disk(const struct mdm_state *st, Pb__QueryReply *q, const Pb__Agent *agent,
-			 const Pb__Disk *disk)
+			 const Pb__Inventory *inventory, const Pb__Disk *disk)
 {
 	char finding[ASH_DISK_CONDITION_TEXT], object[160];
 	Pb__DiskCondition condition = ash_disk_condition(disk, finding);
@@ -150,7 +151,7 @@ static void warn_of_disk(const struct mdm_state *st, Pb__QueryReply *q, const Pb
 
 	if (!condition || mdm_agent_excludes(agent, disk))
 		return;
-	dev = device_on(st, agent, disk);
+	dev = device_on(st, agent, inventory, disk);
 	text = describe(agent->name, disk, dev, finding);
 	snprintf(object, sizeof(object), "%s/%.63s", agent->name,
 		 *disk->serial ? disk->serial : disk->name);
@@ -207,7 +208,7 @@ void server_health_warn(struct mdm_service *svc, Pb__QueryReply *q)
 		if (!inventory)
 			continue;
 		for (size_t i = 0; i < inventory->n_disks; i++)
-			warn_of_disk(svc->st, q, agent, inventory->disks[i]);
+			warn_of_disk(svc->st, q, agent, inventory, inventory->disks[i]);
 		warn_of_space(q, agent, inventory);
 		if (!compares || !*inventory->version)
 			continue;

@@ -572,6 +572,34 @@ static void status_names_the_new_path_of_a_disk(void **state)
 	rack_close();
 }
 
+static void a_shared_serial_number_does_not_blame_a_device(void **state)
+{
+	Pb__Disk other = PB__DISK__INIT, own = PB__DISK__INIT, *both[] = {&other, &own};
+	Pb__AgentRequest poll = PB__AGENT_REQUEST__INIT;
+	Pb__Inventory inventory = PB__INVENTORY__INIT;
+	Pb__DiskSmart smart = PB__DISK_SMART__INIT;
+	Pb__Device *dev;
+
+	open_hosts(3);
+	dev = mdm_device(ST, rack.d.c.dev[1]);
+	other.serial = own.serial = (char *)"BAY";
+	other.path = own.path = (char *)"/dev/elsewhere";
+	mdm_set_string(&dev->serial, "BAY");
+	own.device_uuid = dev->uuid;
+	smart.health = PB__SMART_HEALTH__SMART_FAILING;
+	other.smart = &smart;
+	inventory.disks = both;
+	poll.inventory = &inventory;
+	for (inventory.n_disks = 2; inventory.n_disks; inventory.n_disks--) {
+		bool alone = inventory.n_disks == 1;
+
+		agent_heard(rack.d.svc, mdm_agent_named(ST, "host2"), &poll);
+		assert_true(desk_status_says(&rack.d, "is failing"));
+		assert_int_equal(desk_status_says(&rack.d, "device replace sds2-d1"), alone);
+	}
+	rack_close();
+}
+
 static bool may_wipe(unsigned host, const char *serial)
 {
 	const Pb__Agent *agent = mdm_agent_named(ST, hosts[host].name);
@@ -742,6 +770,7 @@ int main(void)
 		cmocka_unit_test(the_quorum_grows_only_when_whole_and_without_a_dead_joiner),
 		cmocka_unit_test(status_says_how_to_drop_an_mdm_that_is_no_member),
 		cmocka_unit_test(status_names_the_new_path_of_a_disk),
+		cmocka_unit_test(a_shared_serial_number_does_not_blame_a_device),
 		cmocka_unit_test(a_disk_that_may_hide_a_device_is_not_wiped),
 		cmocka_unit_test(a_pending_server_expires),
 		cmocka_unit_test(a_pause_at_any_step_gives_the_server_back),

@@ -74,7 +74,9 @@ static bool has_serial(const Pb__AgentStatus *s, const char *serial)
 }
 
 /* With --server, the disk need not be there yet. */
-static struct ash_error find_server(const struct cli_args *a, const Pb__QueryReply *q, char **name)
+/* An exclusion outlasts its server, so ending one needs none. */
+static struct ash_error find_server(const struct cli_args *a, const Pb__QueryReply *q,
+				    Pb__AgentChange op, char **name)
 {
 	size_t count = 0;
 
@@ -87,7 +89,7 @@ static struct ash_error find_server(const struct cli_args *a, const Pb__QueryRep
 			count++;
 		}
 	}
-	if (count == 1)
+	if (count == 1 || (!count && op == PB__AGENT_CHANGE__CHANGE_INCLUDE))
 		return ash_error_ok();
 	return ash_error_make(ASH_E_NOT_FOUND,
 			      "%zu servers have a disk with that serial number; give --server",
@@ -118,7 +120,7 @@ static int change(const struct cli_args *a, Pb__AgentChange op, const char *outc
 	c.serial = text;
 	err = by_name && names_server(agents->query, text)
 		      ? cli_disk_find(agents->query, NULL, text, &found)
-		      : find_server(a, agents->query, &c.name);
+		      : find_server(a, agents->query, op, &c.name);
 	if (found.disk) {
 		c.name = found.server->agent->name;
 		c.serial = (char *)ash_disk_exclusion(found.server->agent, found.disk, key);
@@ -129,6 +131,8 @@ static int change(const struct cli_args *a, Pb__AgentChange op, const char *outc
 	}
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
+	if (!*c.name)
+		return cli_command(a, PB__COMMAND__C_AGENT, &c, "disk %s is %s", text, outcome);
 	return cli_command(a, PB__COMMAND__C_AGENT, &c, "disk %s of server \"%s\" is %s", text,
 			   c.name, outcome);
 }

@@ -932,6 +932,10 @@ export interface Disk {
   aliases: string[];
 }
 
+export interface DisksLocateResult {
+  name: string;
+}
+
 /** SystemUpgradePlanResult */
 export interface UpgradePlan {
   pending: string[];

@@ -173,6 +173,26 @@ static bool prepare_wipe(struct v1_call *c, Pb__Request *req)
 	return true;
 }
 
+static bool name_located(struct v1_call *c)
+{
+	const Pb__AgentResult *result =
+		c->reply->r_case == PB__REPLY__R_AGENT ? c->reply->agent->result : NULL;
+	const struct gw_table *agents = v1_objects(c, &v1_agent);
+	const Pb__Disk *disk = NULL;
+
+	if (!agents)
+		return false;
+	for (size_t i = 0; i < agents->count; i++) {
+		const Pb__AgentStatus *s = agents->objects[i]->pb;
+
+		if (!strcmp(s->agent->name, v1_text(c, "server")))
+			disk = ash_disk_find(s->inventory, v1_text(c, "path"),
+					     result ? &result->data : NULL);
+	}
+	json_object_set_new(c->result, "name", ash_json_text(disk ? disk->name : ""));
+	return true;
+}
+
 static bool name_addition(struct v1_call *c)
 {
 	return v1_fail_if_refused(c, &v1_device, "DEVICE_NOT_ADDED") &&
@@ -184,6 +204,14 @@ static const struct v1_action disk_actions[] = {
 	{"inspect", "Have every agent read its disks again, which wakes them", NULL,
 	 "/agent.op=AGENT_RELAY /agent.order.verb=VERB_INSPECT", ASH_GATE_AGENTS, .collection = true,
 	 .id = "inspectDisks"},
+	{"locate", "Have one agent read its disks again, and name the one to which a path leads",
+	 ASH_ATTRS({"server", ASH_ATTR_TEXT, "The name of its agent", .flags = ASH_ATTR_REQUIRED,
+		    .min = 1, .max = 63, .input = "/agent.server"},
+		   {"path", ASH_ATTR_TEXT, "On that server; links are followed",
+		    .flags = ASH_ATTR_REQUIRED, .min = 1, .max = 500, .input = "/agent.order.path"}),
+	 "/agent.op=AGENT_RELAY /agent.order.verb=VERB_INSPECT", ASH_GATE_AGENTS, .collection = true,
+	 .finish = name_located, .id = "locateDisk",
+	 .result = ASH_ATTRS({"name", ASH_ATTR_TEXT, "Of the disk; empty if the path leads to none"})},
 	{"add", "Format a free disk as a device; refused unless it is still blank",
 	 ASH_ATTRS({"pool_id", ASH_ATTR_ID, "Where to add it", .flags = ASH_ATTR_REQUIRED,
 		    .refers = "pool", .input = "device_add.pool"}),

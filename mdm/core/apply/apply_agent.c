@@ -131,8 +131,10 @@ static size_t excluded_at(const Pb__Agent *agent, const char *serial)
 static struct ash_error check_inclusion(const struct mdm_state *st, const Pb__Agent *owner,
 					const char *serial)
 {
-	struct ash_error err = ash_error_make(
-		ASH_E_NOT_FOUND, "that disk of server \"%s\" is not excluded", owner->name);
+	struct ash_error err =
+		owner ? ash_error_make(ASH_E_NOT_FOUND,
+				       "that disk of server \"%s\" is not excluded", owner->name)
+		      : ash_error_make(ASH_E_NOT_FOUND, "that disk is not excluded");
 
 	MDM_EACH_AGENT(st, agent) {
 		if (excluded_at(agent, serial) < agent->n_excluded)
@@ -191,6 +193,9 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 		if (holder && !holder->revoked) /* its join was interrupted */
 			return ash_error_ok();
 	}
+	if (c->op == MDM_AGENT_CHANGE(INCLUDE) && !*c->name &&
+	    mdm_gate_enabled(st, ASH_GATE_UPKEEP))
+		return check_inclusion(st, NULL, c->serial); /* its server may be forgotten */
 	if (!agent)
 		return ash_error_make(ASH_E_NOT_FOUND, "no server \"%.63s\" has joined", c->name);
 	switch (c->op) {
@@ -237,16 +242,36 @@ static void include(struct mdm_state *st, const char *serial)
 	}
 }
 
-/* Its excluded disks must not become free when it joins again. */
+/* The record without a key that keeps the exclusions of the server with @sds, which may be NULL. */
+static Pb__Agent *keeper_for(struct mdm_state *st, const Pb__AgentDaemon *sds)
+{
+	Pb__Agent *keeper;
+
+	MDM_EACH_AGENT(st, agent) {
+		const Pb__AgentDaemon *kept = ash_agent_daemon(agent, ASH_AGENT_ROLE(SDS));
+
+		if (!agent->key.len &&
+		    (kept && sds ? mdm_bytes_equal(&kept->key, &sds->key) : kept == sds))
+			return agent;
+	}
+	keeper = MDM_LIST_ADD(records(st), agents, &(Pb__Agent)PB__AGENT__INIT);
+	if (sds) {
+		Pb__AgentDaemon kept = *sds;
+
+		kept.pending = false;
+		MDM_LIST_ADD(keeper, daemons, &kept);
+	}
+	return keeper;
+}
+
+/* Its excluded disks must not become free when it joins again, nor be formatted by its SDS. */
 static void drop_record(struct mdm_state *st, Pb__Agent *gone)
 {
-	Pb__Agent *keeper = NULL;
+	bool sds_stays = mdm_gate_enabled(st, ASH_GATE_UPKEEP) &&
+			 mdm_agent_object(st, gone, ASH_AGENT_ROLE(SDS));
+	const Pb__AgentDaemon *sds = sds_stays ? ash_agent_daemon(gone, ASH_AGENT_ROLE(SDS)) : NULL;
+	Pb__Agent *keeper = gone->n_excluded ? keeper_for(st, sds) : NULL;
 
-	MDM_EACH_AGENT(st, agent)
-		if (!agent->key.len)
-			keeper = agent;
-	if (!keeper && gone->n_excluded)
-		keeper = MDM_LIST_ADD(records(st), agents, &(Pb__Agent)PB__AGENT__INIT);
 	for (size_t i = 0; keeper && i < gone->n_excluded; i++)
 		exclude(keeper, gone->excluded[i]);
 	MDM_LIST_DROP(records(st), agents, gone);

@@ -11,6 +11,18 @@ const Pb__Agent *disk_guard_agent(const struct mdm_state *st, uint64_t sds)
 	return found ? mdm_agent_of_daemon(st, ASH_AGENT_ROLE(SDS), found->name) : NULL;
 }
 
+const char *disk_guard_exclusion(const struct mdm_state *st, uint64_t sds)
+{
+	MDM_EACH_AGENT(st, agent) {
+		const Pb__Sds *own =
+			agent->n_excluded ? mdm_agent_object(st, agent, ASH_AGENT_ROLE(SDS)) : NULL;
+
+		if (own && own->id == sds)
+			return agent->excluded[0];
+	}
+	return NULL;
+}
+
 const Pb__Disk *disk_guard_find(struct mdm_service *svc, const struct disk_format *f)
 {
 	const Pb__Agent *agent = disk_guard_agent(svc->st, f->sds);
@@ -63,7 +75,13 @@ struct ash_error disk_guard_format(struct mdm_service *svc, const struct disk_fo
 	const Pb__Agent *agent = disk_guard_agent(svc->st, f->sds);
 	const Pb__Disk *disk = disk_guard_find(svc, f);
 	const Pb__Disk *below = find_excluded_below(svc, agent, f->disk_name);
+	const char *unlocated = agent ? NULL : disk_guard_exclusion(svc->st, f->sds);
 
+	if (unlocated)
+		return ash_error_for(
+			"path", ASH_E_STATE,
+			"%.150s may be an excluded disk, and its server has no accepted agent to identify it; let the server join again, or run `ashlar disk include '%.63s'`",
+			f->path, unlocated);
 	if (below)
 		return excluded(agent, below);
 	if (!disk)

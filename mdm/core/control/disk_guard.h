@@ -19,9 +19,11 @@ struct disk_format {
 
 /* Of that SDS's server, or NULL. */
 const Pb__Agent *disk_guard_agent(const struct mdm_state *st, uint64_t sds);
+/* One of the exclusions of that SDS's server, even if that is forgotten or pending; or NULL. */
+const char *disk_guard_exclusion(const struct mdm_state *st, uint64_t sds);
 /* In the last inventory, or NULL. */
 const Pb__Disk *disk_guard_find(struct mdm_service *svc, const struct disk_format *f);
-/* With @f->force and without @f->blank, it refuses only an excluded disk. */
+/* With @f->force and without @f->blank, it refuses only a disk that may be excluded. */
 struct ash_error disk_guard_format(struct mdm_service *svc, const struct disk_format *f);
 struct ash_error disk_guard_wipe(struct mdm_service *svc, const Pb__Agent *agent, uint64_t tag,
 				 const Pb__Disk **ret_disk);

@@ -225,9 +225,10 @@ static struct ash_error check_format(struct svc_call *call, const Pb__Agent *age
 	f.force |= !fresh;
 	disk = disk_guard_find(call->svc, &f);
 	err = disk_guard_format(call->svc, &f);
-	if (ash_failed(&err))
+	if (ash_failed(&err) || !agent)
 		return err;
-	if (!fresh && agent->n_excluded && !(disk && !strcmp(disk->path, f.path)))
+	if (!fresh && disk_guard_exclusion(call->svc->st, f.sds) &&
+	    !(disk && !strcmp(disk->path, f.path)))
 		return ash_error_for(
 			"path", ASH_E_STATE,
 			"%.200s may be an excluded disk, and the agent of server \"%s\" does not answer; check that ashlar-agent runs there, and try again",
@@ -245,7 +246,7 @@ static void end_format_check(struct svc_call *call)
 	const Pb__Agent *agent = disk_guard_agent(call->svc->st, format_of(call->cmd).sds);
 	Pb__AgentResult *result =
 		agent ? agent_order_take(call->svc, agent, call->result_id) : NULL;
-	struct ash_error err = agent ? check_format(call, agent, result) : ash_error_ok();
+	struct ash_error err = check_format(call, agent, result);
 
 	ash_pb_free(result);
 	agent_order_cancel(call->svc, call->result_id);
@@ -272,12 +273,17 @@ void admin_format_prepare(struct svc_call *call)
 	Pb__AgentOrder inspect = PB__AGENT_ORDER__INIT;
 
 	if (!agent) {
-		svc_admin_propose(call);
+		struct ash_error err = *f.path ? disk_guard_format(call->svc, &f) : ash_error_ok();
+
+		if (ash_failed(&err))
+			svc_call_error(call, &err);
+		else
+			svc_admin_propose(call);
 		return;
 	}
 	inspect.path = (char *)f.path;
 	/* For the sake of exclusions, a new leader waits for the agent to find it. */
-	if (agent_is_connected(call->svc, agent) || agent->n_excluded)
+	if (agent_is_connected(call->svc, agent) || disk_guard_exclusion(call->svc->st, f.sds))
 		give_order(call, agent, inspect);
 	call->deadline_ns = svc_now(call->svc) + AGENT_INSPECT_MS * SVC_MS;
 	call->poll = await_format_check;

@@ -88,6 +88,33 @@ def test_no_route_formats_an_excluded_disk(site: Site) -> None:
 
 
 @pytest.mark.ci
+def test_exclusions_guard_a_forgotten_server(site: Site) -> None:
+    c, (agent, other) = site
+    shell, path = Shell(c), new_disk(c, "guest.img")
+    inventory = agent.inventory = {"disks": [{"name": "sdb", "serial": "GUEST", "path": path}]}
+    c.ashlar("disk", "exclude", "host1:sdb")
+    agent.close()
+    other.close()
+    change_leader(c)
+    before, add = os.stat(path).st_mtime_ns, ("device", "add", "--sds", "sds1")
+    for command in (add, ("device", "replace", "sds1-d1"), ("cache", "add", "--sds", "sds1", "--mode", "read")):
+        shell(*command, "--path", path, "--force", fails="run `ashlar disk include 'GUEST'`")
+    for sds in ("sds2", "sds3"):  # forgotten without exclusions, and never with an agent
+        c.ashlar("device", "add", "--sds", sds, "--path", new_disk(c, f"{sds}.img"))
+
+    agent = StandIn(c, "host1", print)
+    agent.inventory = inventory
+    shell(*add, "--path", path, fails="is excluded")
+    c.ashlar(*add, "--path", new_disk(c, "spare.img"))
+    agent.close()
+    shell(*add, "--path", path, fails="may be an excluded disk")
+    assert os.stat(path).st_mtime_ns == before
+    shell("disk", "include", "UNKNOWN", fails="is not excluded")
+    c.ashlar("disk", "include", "GUEST")
+    c.ashlar(*add, "--path", path)
+
+
+@pytest.mark.ci
 def test_a_failing_disk_stops_planned_work(site: Site) -> None:
     c, (agent, _) = site
     c.volume("v", "8MiB")
@@ -111,6 +138,23 @@ def test_a_failing_disk_stops_planned_work(site: Site) -> None:
     c.ashlar("disk", "exclude", "A")
     wait_until("the warning to end", 20, lambda: "DISK_FAILING" not in reasons(c))
     c.ashlar("server", "can-stop", "host2")
+
+
+@pytest.mark.ci
+def test_a_device_has_the_health_of_one_disk(site: Site) -> None:
+    """All have one serial number. Each new disk is a better match, and is listed last."""
+    c, (agent, _) = site
+    device = c.ashlar("device", "show", "sds1-d1")
+    label, path = {"device_uuid": uuid.UUID(device["uuid"]).bytes}, {"path": device["path"]}
+    agent.inventory["disks"] = []
+    for name, match, warning, smart in (("sda", path, "worn", {"wear_pct": 95}),
+                                        ("sdb", label, "failing", {"health": 2}),
+                                        ("sdc", label | path, "bad-sectors", {"pending_sectors": 1})):
+        agent.inventory["disks"].append({"name": name, "serial": "BAY", "smart": {"health": 1, **smart}, **match})
+        c.ashlar("disk", "list")
+        wait_until(warning, 20,
+                   lambda warning=warning: c.ashlar("device", "show", "sds1-d1")["disk_warning"] == warning)
+        assert [text.split()[1] for text in c.status()["reasons"] if "device replace sds1-d1" in text] == [name]
 
 
 @pytest.mark.ci
@@ -172,8 +216,11 @@ def test_other_names_of_a_disk(make_cluster: MakeCluster, box: Sandbox) -> None:
     for image in (twin, nameless):
         with image.open("r+b") as file:
             file.write(b"data")
-    c = make_cluster("--secure", "--servers", "--mdm", "1", "--sds", "2", "--pgs", "16")
+    c = make_cluster("--secure", "--servers", "--mdm", "1", "--sds", "2", "--pgs", "16", "--gateway")
     agent = Helped(c, "host1", box)
+    box.run(f"ln -s {PATH}/dev/sdc /run/link")
+    for path, name in (("/run/link", "sdc"), ("/run/test-partition", "sdb"), ("/run/nothing", "")):
+        assert Native(c).post("/disks/actions/locate", server="host1", path=path)["name"] == name
     c.ashlar("disk", "wipe", "host1:sdc", "host1:xvdb", "--yes")
     for image in (twin, nameless):
         with image.open("rb") as file:

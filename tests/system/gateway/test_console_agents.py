@@ -91,10 +91,12 @@ def test_each_server_is_shown_once_with_its_failing_disk(make_cluster: MakeClust
 
         page.go("Servers")
         assert len(page.all("//main//a[.='host1']")) == 1
-        page.press("Replace: sds1-d1")
-        page.fill(disk="Another", path=f"{c.dir}/host1c" + ENTER)
-        page.shows("has unrecognized data at byte 0. To format it anyway")
-        page.cancel()
+        agents[0].locate = lambda path: b"sdc" if path.endswith("/link") else b""
+        for name in ("host1c", "link"):
+            page.press("Replace: sds1-d1")
+            page.fill(disk="Another", path=f"{c.dir}/{name}" + ENTER)
+            page.shows("has unrecognized data at byte 0. To format it anyway")
+            page.cancel()
         page.go("Servers", "host1")
         page.do("Wipe: sdc of host1", confirmation="sdc")
         wait_until("the event", 10, lambda: c.messages("DISK_WIPE"))

@@ -41,11 +41,17 @@ export async function checkStillFree(disks: v1.Disk[]) {
 /** The API formats a typed path with unrecognized data, so a dialog has the operator confirm that first. */
 export async function checkTypedPath(cluster: Cluster, sds: string | undefined, path: unknown, force: unknown) {
   if (force || typeof path !== "string" || !hasFeature(cluster, "agents")) return;
-  const find = async () =>
-    (await getAll<v1.Disk>("disks")).filter(({ sds_name }) => displayName(sds_name ?? "") === sds);
-  if (!(await find()).length) return;
-  await send("disks/actions/inspect", {});
-  const disk = (await find()).find((each) => [each.path, `/dev/${each.name}`, ...each.aliases].includes(path));
+  const agent = (await getAll<v1.Agent>("agents")).find(({ sds_name }) => displayName(sds_name ?? "") === sds);
+  if (!agent) return;
+  // Only the agent can follow links. While it is down, the names in its last report must do.
+  const located =
+    agent.state === "connected" &&
+    ((await send("disks/actions/locate", { server: agent.name, path })) as v1.DisksLocateResult);
+  const disk = (await getAll<v1.Disk>("disks")).find(
+    (each) =>
+      each.server === agent.name &&
+      (located ? each.name === located.name : [each.path, `/dev/${each.name}`, ...each.aliases].includes(path)),
+  );
   if (disk && !disk.excluded && ["not-blank", "failing", "bad-sectors"].includes(disk.reason ?? ""))
     throw new Error(`Disk ${disk.name} ${disk.use}. To format it anyway, tick the box that overwrites it.`);
 }

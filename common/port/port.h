@@ -17,6 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/running_clock.h"
 #include "common/base/timers.h"
 
 struct ash_disk;
@@ -27,8 +28,9 @@ struct ash_bufs;
  * struct ash_port - the world of one core instance.
  * @timers: the instance's timers. The core sets them; the shell runs them (ash_timers_run) and
  *          sleeps no longer than ash_timers_next.
- * @now_ns: monotonic clock (CLOCK_BOOTTIME), read fresh at each call; costs a vDSO call.
+ * @now_ns: running time (running_clock.h), read fresh at each call; costs a vDSO call.
  * @turn_ns: clock value at the start of this turn of the loop; use it where a batch may share one.
+ * @clock:  the state behind @now_ns; the shell advances it.
  * @rand64: random bits (seeded in the simulator).
  * @random_bytes: unpredictable bytes for nonces (seeded in the simulator).
  * @trace:  one line for people, "event=... key=value ..."; level as in log.h. Rate limits are the
@@ -46,6 +48,7 @@ struct ash_task {
 struct ash_port {
 	struct ash_timers *timers;
 	uint64_t turn_ns;
+	struct ash_running_clock clock;
 	struct ash_bufs *bufs;
 	struct ash_net *net;
 	void *shell;
@@ -55,5 +58,16 @@ struct ash_port {
 	void (*trace)(struct ash_port *port, int level, const char *line);
 	void (*post)(struct ash_port *port, struct ash_task *task);
 };
+
+static inline struct ash_real_time ash_port_real_now(struct ash_port *port)
+{
+	return ash_running_to_real(&port->clock, port->now_ns(port));
+}
+
+/* Some time between the start of this turn and now, without reading the clock. */
+static inline struct ash_real_time ash_port_real_turn(const struct ash_port *port)
+{
+	return ash_running_to_real(&port->clock, port->turn_ns);
+}
 
 #endif

@@ -15,6 +15,7 @@
 
 #include "common/base/err.h"
 #include "common/base/identity.h"
+#include "common/base/running_clock.h"
 #include "common/base/timers.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
@@ -133,8 +134,9 @@ struct mdm_port {
 	/* UUID of the system whose log this is; it may be read only once somebody leads. NULL:
 	 * there is no entry yet, or no shell (simulator). */
 	const uint8_t *system;
-	const Pb__Machine *machine; /* of this MDM; NULL in the simulator */
-	uint64_t (*now_ns)(struct mdm_port *port);
+	const Pb__Machine *machine;	/* of this MDM; NULL in the simulator */
+	struct ash_running_clock clock; /* the state behind @now_ns; the shell advances it */
+	uint64_t (*now_ns)(struct mdm_port *port);  /* running time */
 	uint64_t (*unix_ms)(struct mdm_port *port); /* may be wrong: use svc_unix_ms() */
 	uint64_t (*rand64)(struct mdm_port *port);
 	void (*trace)(struct mdm_port *port, int level, const char *line);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -35,9 +36,14 @@ static uint64_t clock_ns(clockid_t id)
 	return (uint64_t)ts.tv_sec * 1000000000ull + (uint64_t)ts.tv_nsec;
 }
 
+static struct ash_real_time real_now(void)
+{
+	return ash_real_at(clock_ns(CLOCK_BOOTTIME));
+}
+
 static uint64_t now_ns(struct mdm_port *port)
 {
-	return clock_ns(CLOCK_BOOTTIME);
+	return ash_running_read(&port->clock, real_now());
 }
 
 static uint64_t unix_ms(struct mdm_port *port)
@@ -288,7 +294,13 @@ static const char *current_address(void *arg, uint64_t id)
 	return e ? e->raft : NULL;
 }
 
-static const struct mdm_raft_events raft_events = {.address = current_address,
+static uint64_t raft_now_ns(void *arg)
+{
+	return now_ns(&((struct mdm_shell *)arg)->port);
+}
+
+static const struct mdm_raft_events raft_events = {.now_ns = raft_now_ns,
+						   .address = current_address,
 						   .apply = on_apply,
 						   .snapshot = on_snapshot,
 						   .restore = on_restore,
@@ -491,12 +503,22 @@ struct ash_ctl_server *shell_listen(struct mdm_shell *sh, const struct ash_endpo
 
 static void run_timers(struct mdm_shell *sh)
 {
-	ash_timers_run(&sh->timers, now_ns(&sh->port));
+	ash_timers_run(&sh->timers, ash_running_turn(&sh->port.clock, real_now()));
 }
 
 static void on_timer(struct ev_loop *loop, ev_timer *w, int revents)
 {
 	run_timers(w->data);
+}
+
+static void log_stall(struct mdm_shell *sh)
+{
+	uint64_t stall_ns = sh->port.clock.skipped_ns - sh->skipped_ns;
+
+	sh->skipped_ns = sh->port.clock.skipped_ns;
+	if (sh->leads && stall_ns)
+		ash_log(ASH_LOG_WARN, "event=own_stall ms=%llu",
+			(stall_ns + ASH_TURN_MAX_NS) / 1000000);
 }
 
 static void on_prepare(struct ev_loop *loop, ev_prepare *w, int revents)
@@ -507,6 +529,9 @@ static void on_prepare(struct ev_loop *loop, ev_prepare *w, int revents)
 	shell_roster_update(sh);
 	shell_addresses_update(sh);
 	shell_security_update(sh);
+	log_stall(sh);
+	/* A follower may have no timer, but the disk check wakes it. */
+	ash_running_sleep(&sh->port.clock, real_now(), MIN(next, now + (uint64_t)(DISK_S * 1e9)));
 	ev_timer_stop(loop, &sh->timer);
 	if (next == ASH_TIME_NEVER)
 		return;

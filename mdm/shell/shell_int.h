@@ -34,6 +34,7 @@ struct mdm_shell {
 	struct mdm_identity who;
 	struct ash_timers timers;
 	struct mdm_port port;
+	uint64_t skipped_ns; /* of the running clock, at the end of the last turn */
 	struct ash_prng rng;
 	ev_timer timer, disk, term;
 	ev_prepare prepare;

@@ -115,8 +115,9 @@ static void on_alarm(struct ash_timer *timer)
 
 int ash_poll(struct ash_cluster *cluster, int timeout_ms)
 {
+	uint64_t left_ns = timeout_ms > 0 ? (uint64_t)timeout_ms * 1000000 : 0;
+	struct ash_real_time end = {0};
 	struct ash_port *port;
-	uint64_t end;
 	int ended;
 
 	if (is_elsewhere(cluster))
@@ -126,12 +127,15 @@ int ash_poll(struct ash_cluster *cluster, int timeout_ms)
 	if (cluster->inside)
 		return -EDEADLK;
 	port = ash_reactor_port(cluster->client.reactor);
-	end = timeout_ms > 0 ? port->now_ns(port) + (uint64_t)timeout_ms * 1000000 : 0;
-	if (end)
-		ash_timer_set(port->timers, &cluster->alarm, end);
-	do
+	if (timeout_ms > 0)
+		end = ash_real_add(ash_port_real_now(port), left_ns);
+	do {
+		if (left_ns)
+			ash_timer_set(port->timers, &cluster->alarm, port->now_ns(port) + left_ns);
 		cluster_step(cluster, timeout_ms != 0 && !cluster->ended);
-	while (!cluster->ended && timeout_ms && (!end || port->now_ns(port) < end));
+		if (left_ns && !cluster->ended)
+			left_ns = ash_real_elapsed_ns(ash_port_real_now(port), end);
+	} while (!cluster->ended && (timeout_ms < 0 || left_ns));
 	ash_timer_cancel(port->timers, &cluster->alarm);
 	ended = cluster->ended;
 	cluster->ended = 0;

@@ -99,7 +99,8 @@ static void join_heartbeat(struct ash_task *task)
 	struct sds *s = ash_container_of(task, struct letter, task)->member->ctl.owner;
 
 	s->report_due = true;
-	s->control->beat_ns = sds_now(s) + (s->cfg.heartbeat_ms + 2ULL * TICK_MS) * MS;
+	s->control->beat_due =
+		ash_real_add(sds_real_now(s), (s->cfg.heartbeat_ms + 2ULL * TICK_MS) * MS);
 	sds_group_drop(task);
 }
 

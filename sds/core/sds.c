@@ -23,8 +23,7 @@ static void on_tick(struct ash_timer *timer)
 
 	ash_timer_set(s->port->timers, &s->tick, now + TICK_MS * MS);
 	s->ticked = true;
-	pause_check(s, s->control->last_turn_ns, now);
-	sds_fault_tick(s, now);
+	sds_fault_tick(s);
 	mdm_tick(s, now);
 	dev_tick(s, now);
 	space_follow_map(s, now);
@@ -82,9 +81,11 @@ static bool at_rest(const struct sds *s, uint64_t now)
 static uint64_t rest_ends(const struct sds *s, uint64_t now)
 {
 	uint64_t at = now + REST_TICK_MS * MS, lease = lease_due(s);
+	uint64_t beat = now + ash_real_elapsed_ns(ash_running_to_real(&s->port->clock, now),
+						  s->control->beat_due);
 
-	if (s->control->beat_ns < at)
-		at = s->control->beat_ns;
+	if (beat < at)
+		at = beat;
 	if (lease < at)
 		at = lease;
 	/* What is due and was not done has to wait for something. */
@@ -180,7 +181,6 @@ void sds_turn(struct sds *s)
 
 	if (!s->resting && (now - s->control->last_turn_ns) / MS > s->control->worst_turn_ms)
 		s->control->worst_turn_ms = (uint32_t)((now - s->control->last_turn_ns) / MS);
-	pause_check(s, s->control->last_turn_ns, now);
 	s->control->last_turn_ns = now;
 	/* What one part does may be news for another; bounded, the rest comes in the next turn. */
 	do {
@@ -345,7 +345,7 @@ bool sds_serves(const struct sds *s, uint64_t pool, uint32_t at, bool *ret_reads
 	*ret_reads = false;
 	if (!pg || !serves(pg))
 		return false;
-	*ret_reads = pg_leased(pg, sds_now(s));
+	*ret_reads = pg_leased(pg, sds_real_now(s));
 	return true;
 }
 

@@ -121,6 +121,8 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
       fewer_replicas_as_a_site_fails
       journal_wears_out_in_an_outage
       thick_data_arrives_once
+      common_pauses_drop_no_replica
+      repeated_pauses_hide_no_death
       first_volume_with_an_sds_down
       full_replica_returns_after_a_merge
       pgs_lack_a_site_without_a_plan

@@ -36,10 +36,10 @@ static void on_channel(struct ev_loop *loop, ev_io *io, int events)
 {
 	struct ash_rdma *rdma = ash_container_of(io, struct ash_rdma, channel_io);
 	struct ash_port *port = &rdma->r->port;
-	uint64_t end = port->now_ns(port) + EVENTS_NS;
+	struct ash_real_time end = ash_real_add(ash_port_real_now(port), EVENTS_NS);
 	struct rdma_cm_event *event;
 
-	while (port->now_ns(port) < end &&
+	while (ash_real_before(ash_port_real_now(port), end) &&
 	       ash_rdma_lib.rdma_get_cm_event(rdma->channel, &event) == 0)
 		dispatch(event);
 }

@@ -46,7 +46,7 @@
 
 static uint64_t port_now_ns(struct ash_port *port)
 {
-	return ash_clock_ns();
+	return ash_running_read(&port->clock, ash_real_at(ash_clock_ns()));
 }
 
 static uint64_t port_rand64(struct ash_port *port)
@@ -108,7 +108,7 @@ static unsigned run_remote(struct ash_reactor *r)
 		next = first->next;
 		first->fn(first);
 	}
-	r->ev_warm_until_ns = r->port.turn_ns + EV_WARM_NS;
+	r->ev_warm_until_ns = ash_port_real_turn(&r->port).ns + EV_WARM_NS;
 	return n;
 }
 
@@ -171,7 +171,7 @@ static void on_pending(struct ev_loop *loop)
 	struct ash_reactor *r = ev_userdata(loop);
 
 	/* After a sleep the turn's clock is old, and these may be the core's. */
-	r->port.turn_ns = ash_clock_ns();
+	r->port.turn_ns = port_now_ns(&r->port);
 	r->ev_user += ev_pending_count(loop);
 	ev_invoke_pending(loop);
 }
@@ -201,11 +201,19 @@ static bool ev_due(const struct ash_reactor *r, uint64_t now)
 
 /* ------------------------------------------------------------ sleeping */
 
-static uint64_t next_deadline(const struct ash_reactor *r)
+static uint64_t next_timer(const struct ash_reactor *r)
 {
 	uint64_t a = ash_timers_next(r->port.timers), b = ash_timers_next(&r->own);
 
 	return a < b ? a : b;
+}
+
+/* Timers are in running time, but the reactor spins and sleeps by the monotonic clock. */
+static uint64_t next_deadline(const struct ash_reactor *r)
+{
+	uint64_t at = next_timer(r);
+
+	return at == ASH_TIME_NEVER ? at : ash_running_to_real(&r->port.clock, at).ns;
 }
 
 /* libev's own timers count in milliseconds; ours need better. An alarm that is set too early costs
@@ -334,9 +342,10 @@ bool turn_is_long(const struct ash_reactor *r)
 static unsigned turn(struct ash_reactor *r)
 {
 	uint64_t now = ash_clock_ns();
+	uint64_t running_ns = ash_running_turn(&r->port.clock, ash_real_at(now));
 	unsigned did = 0, outside;
 
-	r->port.turn_ns = now;
+	r->port.turn_ns = running_ns;
 	__atomic_store_n(&r->stats.last_turn_ns, now, __ATOMIC_RELAXED);
 	r->stats.turns++;
 	if (ev_due(r, now))
@@ -348,8 +357,8 @@ static unsigned turn(struct ash_reactor *r)
 	did += run_posted(r);
 	did += run_remote(r);
 	outside = did;
-	did += ash_timers_run(&r->own, now);
-	did += ash_timers_run(r->port.timers, now);
+	did += ash_timers_run(&r->own, running_ns);
+	did += ash_timers_run(r->port.timers, running_ns);
 	if (r->on_turn)
 		r->on_turn(r->on_turn_arg);
 	for (struct reactor_poller *p = r->pollers; p; p = p->next)
@@ -397,6 +406,7 @@ static void nap(struct ash_reactor *r, uint64_t now)
 static void sleep_in_loop(struct ash_reactor *r)
 {
 	r->stats.sleeps++;
+	ash_running_sleep(&r->port.clock, ash_real_at(ash_clock_ns()), next_timer(r));
 	arm_timer_fd(r);
 	ring_alarm(r, true);
 	r->ring_rang = false;
@@ -452,6 +462,8 @@ bool ash_reactor_step(struct ash_reactor *r, bool wait)
 	if (!turn(r) || io_uring_sq_ready(&r->ring) != r->patient)
 		ring_submit(r);
 	run_submitted(r);
+	/* The caller's other work takes the place of a sleep. */
+	ash_running_sleep(&r->port.clock, ash_real_at(ash_clock_ns()), next_timer(r));
 	return !__atomic_exchange_n(&r->stop, false, __ATOMIC_SEQ_CST);
 }
 

@@ -13,12 +13,12 @@
 void ctl_clock_note_peer(struct mdm_session *s, uint64_t unix_ms)
 {
 	s->has_clock = unix_ms != 0;
-	s->clock_origin_ms = unix_ms - svc_now(s->svc) / SVC_MS;
+	s->clock_origin_ms = unix_ms - svc_real_now(s->svc).ns / SVC_MS;
 }
 
 static uint32_t count_agreeing_sdss(struct mdm_service *svc)
 {
-	uint64_t origin_ms = svc->port->unix_ms(svc->port) - svc_now(svc) / SVC_MS;
+	uint64_t origin_ms = svc->port->unix_ms(svc->port) - svc_real_now(svc).ns / SVC_MS;
 	struct ash_htab agreeing = {0};
 	uint32_t count;
 
@@ -37,7 +37,7 @@ static uint32_t count_agreeing_sdss(struct mdm_service *svc)
 
 bool ctl_clock_is_plausible(struct mdm_service *svc)
 {
-	uint64_t origin_ms = svc->port->unix_ms(svc->port) - svc_now(svc) / SVC_MS;
+	uint64_t origin_ms = svc->port->unix_ms(svc->port) - svc_real_now(svc).ns / SVC_MS;
 	int votes = 0;
 
 	ash_list_each(it, &svc->sessions) {

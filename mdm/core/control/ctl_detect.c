@@ -23,18 +23,13 @@
 #define TOGETHER_MS 250
 /* So many times as long for servers whose data nobody else has. */
 #define PATIENCE 5
-/* A gap between two ticks that shows that we were stopped ourselves, and heard nobody. */
-#define STALL_MS (4 * SVC_TICK_MS)
-/* Heartbeats are read between two of them: who is not heard after so many is silent itself. */
-#define STALLS_MAX 4
 /* During an outage, an SDS asks each MDM at intervals of up to 3 s (common/mgmt/mgmt_probe.c). */
 #define SEARCH_MS 3500
 
 void ctl_start(struct mdm_service *svc)
 {
-	uint64_t now = svc_now(svc), ended_ns = outage_ended_ns(svc);
+	uint64_t ended_ns = outage_ended_ns(svc);
 
-	svc->last_tick_ns = now;
 	svc->search_ns = ended_ns ? ended_ns + SEARCH_MS * SVC_MS : 0;
 	svc->repaired_version = svc->placed_version = svc->left_version = svc->maintained_version =
 		svc->groups_version = UINT64_MAX;
@@ -44,34 +39,6 @@ void ctl_start(struct mdm_service *svc)
 	svc->ledger = (struct svc_ledger){0};
 	svc->leader_site = (struct svc_leader_site){0};
 	proposers_reset(svc);
-}
-
-/* While we stood still heartbeats waited unread: that time does not count. But where every turn
- * takes long, a server that is dead must not count as alive for that. */
-static void forgive_own_stall(struct mdm_service *svc, uint64_t now)
-{
-	uint64_t gap = now - svc->last_tick_ns;
-	struct svc_sds *known;
-	bool forgiven = false;
-	size_t at = 0;
-
-	svc->last_tick_ns = now;
-	if (gap < STALL_MS * SVC_MS)
-		return;
-	svc_trace(svc, ASH_LOG_WARN, "event=own_stall ms=%llu", (unsigned long long)(gap / SVC_MS));
-	while ((known = ash_htab_next(&svc->sdss, &at, NULL)))
-		if (known->stalls < STALLS_MAX) {
-			known->stalls++;
-			known->heard_ns = known->heard_ns + gap < now ? known->heard_ns + gap : now;
-			forgiven = true;
-		}
-	/* Who registers waits for the verdict on the others, which comes later by that. */
-	ash_list_each(it, &svc->calls) {
-		struct svc_call *call = ash_container_of(it, struct svc_call, node);
-
-		if (call->reg && forgiven)
-			call->deadline_ns += gap;
-	}
 }
 
 static bool has_exited(struct mdm_service *svc, const Pb__Sds *sds)
@@ -319,7 +286,6 @@ void ctl_detect(struct mdm_service *svc, uint64_t now)
 	size_t count = 0;
 	bool more = false;
 
-	forgive_own_stall(svc, now);
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		struct svc_sds *known = svc_sds(svc, sds->id);
 

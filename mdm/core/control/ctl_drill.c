@@ -18,7 +18,6 @@
 #define PHASE MDM_DRILL_PHASE
 #define SAVE_MS 5000
 #define GAP_MAX_MS 60000    /* the most that a leader change adds to a drill's age */
-#define OWN_STALL_MS 200    /* between two ticks: polls were waiting unread */
 #define ATTENDED_MS 10000   /* without a query from the CLI */
 #define REBUILT_MS 1000	    /* for the last copy counters */
 #define BLOCKED_MS 10000    /* of a rebuild that cannot go on */
@@ -57,7 +56,8 @@ static struct drill_run *run_load(struct mdm_service *svc, const Pb__Drill *stor
 	r->d = ash_pb_clone(stored);
 	r->d->elapsed_ms += unix_ms > saved_ms ? MIN(unix_ms - saved_ms, GAP_MAX_MS) : 0;
 	r->loaded_ms = r->d->elapsed_ms;
-	r->loaded_ns = r->tick_ns = r->attended_ns = svc_now(svc);
+	r->tick_ns = r->attended_ns = svc_now(svc);
+	r->loaded = svc_real_now(svc);
 	r->changed_version = svc->st->version;
 	r->inherited = stored->n_phases;
 	r->target = ash_xcalloc(stored->n_targets + 1, sizeof(*r->target));
@@ -284,7 +284,8 @@ static void in_baseline(struct mdm_service *svc, struct drill_run *r)
 
 	if (r->d->elapsed_ms < due_ms)
 		return;
-	err = drill_check_cluster(svc, r->loaded_ns + (due_ms - r->loaded_ms) * SVC_MS);
+	r->due_ns = r->due_ns ?: r->tick_ns;
+	err = drill_check_cluster(svc, r->due_ns);
 	if (!ash_failed(&err))
 		err = drill_check_targets(svc, r->d);
 	if (!ash_failed(&err))
@@ -481,19 +482,6 @@ static bool supervise(struct mdm_service *svc, struct drill_run *r)
 	return mdm_drill_met_failure(r->d);
 }
 
-static void forgive_own_stall(struct drill_run *r, uint64_t now)
-{
-	uint64_t gap_ns = now - r->tick_ns;
-
-	r->tick_ns = now;
-	if (gap_ns < OWN_STALL_MS * SVC_MS)
-		return;
-	r->attended_ns += gap_ns;
-	for (size_t i = 0; i < r->d->n_targets; i++)
-		if (r->target[i].polled_ns)
-			r->target[i].polled_ns = MIN(r->target[i].polled_ns + gap_ns, now);
-}
-
 static void step(struct mdm_service *svc, struct drill_run *r, uint64_t now)
 {
 	bool builtin = r->d->spec->builtin, failure;
@@ -534,7 +522,7 @@ void ctl_drill(struct mdm_service *svc, uint64_t now)
 	if (!r)
 		return;
 	now = MAX(now, r->tick_ns); /* it may have been loaded within this tick */
-	forgive_own_stall(r, now);
+	r->tick_ns = now;
 	if (r->d->state < STATE(VERIFYING)) {
 		step(svc, r, now);
 	} else if (is_abandoned(r)) {

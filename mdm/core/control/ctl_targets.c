@@ -15,7 +15,6 @@
 #include "mdm/core/state/reasons.h"
 
 #define LOOK_MS 100
-#define STALL_MS 400	      /* a longer gap between looks is this MDM's fault */
 #define OVERDUE_MS 600	      /* silence after which a node is given no volume */
 #define DISCONNECTED_MS 1000  /* silence after which a node without a session has failed */
 #define NODE_SILENT_MS 2500   /* the same with a session */
@@ -586,13 +585,6 @@ static void release_fences(struct mdm_service *svc)
 
 /* ---------------------------------------------------------------- the tick */
 
-static void forgive_stall(struct svc_targets *t, uint64_t now)
-{
-	for (size_t i = 0; t->look_ns && i <= MDM_TARGET_NODES_MAX; i++)
-		if (t->nodes[i].heard_ns <= t->look_ns)
-			t->nodes[i].heard_ns += now - t->look_ns;
-}
-
 void targets_tick(struct mdm_service *svc, uint64_t now)
 {
 	const Pb__Targets *targets = mdm_targets(svc->st);
@@ -602,8 +594,6 @@ void targets_tick(struct mdm_service *svc, uint64_t now)
 
 	if (now - t->look_ns < LOOK_MS * SVC_MS || !mdm_gate_enabled(svc->st, ASH_GATE_TARGETS))
 		return;
-	if (now - t->look_ns > STALL_MS * SVC_MS)
-		forgive_stall(t, now);
 	t->look_ns = now;
 	floating_tick(svc, now);
 	if (proposer_in_flight(svc, PROPOSER_TARGETS))

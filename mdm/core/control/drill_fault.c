@@ -40,7 +40,7 @@ void drill_fault_order(struct mdm_service *svc, const Pb__FaultPoll *poll, Pb__F
 			r->target[i].polled_ns = now;
 			r->target[i].ended = r->target[i].ended ?: poll->ended;
 		}
-		age_ms = r->loaded_ms + (now - r->loaded_ns) / SVC_MS;
+		age_ms = r->loaded_ms + ash_real_elapsed_ns(r->loaded, svc_real_now(svc)) / SVC_MS;
 		end_ms = ash_drill_phase(r->d, MDM_DRILL_PHASE(FAILOVER))->begin_ms +
 			 r->d->spec->deadline_s * 1000ull;
 		if (r->target[i].ended || age_ms >= end_ms)

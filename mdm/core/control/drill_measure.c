@@ -436,7 +436,9 @@ static void ask_clients(struct mdm_service *svc)
 void drill_measure_tick(struct mdm_service *svc, struct drill_run *r, uint64_t now)
 {
 	Pb__Drill *d = r->d;
-	uint64_t step_ms = r->loaded_ms + (now - r->loaded_ns) / SVC_MS - d->elapsed_ms;
+	uint64_t step_ms = r->loaded_ms +
+			   ash_real_elapsed_ns(r->loaded, svc_real_now(svc)) / SVC_MS -
+			   d->elapsed_ms;
 
 	d->elapsed_ms += step_ms;
 	r->observed_ms += step_ms;

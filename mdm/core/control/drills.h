@@ -40,11 +40,12 @@ struct drill_tally {
 
 /* The running drill. Times in ms count from its start. */
 struct drill_run {
-	Pb__Drill *d;	      /* the working copy; its state is the one that the leader wants */
-	uint64_t loaded_ns;   /* when this leader began to follow it, */
-	uint64_t loaded_ms;   /* and how old it was then */
-	uint64_t tick_ns;     /* of the last look */
-	uint64_t attended_ns; /* its CLI was last heard */
+	Pb__Drill *d; /* the working copy; its state is the one that the leader wants */
+	struct ash_real_time loaded; /* when this leader began to follow it, */
+	uint64_t loaded_ms;	     /* and how old it was then */
+	uint64_t due_ns;	     /* when its baseline was found complete; 0 before */
+	uint64_t tick_ns;	     /* of the last look */
+	uint64_t attended_ns;	     /* its CLI was last heard */
 	uint64_t save_ns, ask_ns, order_ns;
 	uint64_t changed_version; /* at which the targets last went or came */
 	uint64_t member_lost_ns;

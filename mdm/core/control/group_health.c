@@ -22,7 +22,7 @@ uint64_t group_health_outage_ms(struct mdm_service *svc, uint64_t *ret_end_unix_
 	*ret_end_unix_ms = 0;
 	if (c->continuous || !c->skewed_since || c->offset_ms <= 0 || !ctl_clock_is_plausible(svc))
 		return 0;
-	*ret_end_unix_ms = now - (c->base_ns - c->skewed_ns) / SVC_MS;
+	*ret_end_unix_ms = now - ash_real_elapsed_ns(c->skewed_at, c->base) / SVC_MS;
 	return (uint64_t)c->offset_ms;
 }
 

@@ -23,7 +23,7 @@ static void anchor(struct mdm_service *svc, uint64_t unix_ms, int64_t shift_ms)
 	struct svc_clock *c = &svc->clock;
 
 	c->base_us = (int64_t)((unix_ms - (uint64_t)shift_ms) * 1000);
-	c->base_ns = svc_now(svc);
+	c->base = svc_real_now(svc);
 	c->known = true;
 	c->skewed_since = 0;
 	c->continuous |= mdm_clocks_agree(wall_offset_ms(svc));
@@ -76,7 +76,7 @@ static void advance(struct mdm_service *svc, int64_t elapsed_us)
 {
 	struct svc_clock *c = &svc->clock;
 
-	c->base_ns += (uint64_t)elapsed_us * 1000;
+	c->base = ash_real_add(c->base, (uint64_t)elapsed_us * 1000);
 	/* A pause, a lost quorum or a faulty clock source: no more trustworthy than a restart. */
 	if (elapsed_us > TOLERANCE_US) {
 		elapsed_us = 0;
@@ -91,21 +91,25 @@ static void advance(struct mdm_service *svc, int64_t elapsed_us)
 		steer(svc, elapsed_us);
 	} else if (!c->skewed_since) {
 		c->skewed_since = svc->st->version + 1;
-		c->skewed_ns = c->base_ns;
+		c->skewed_at = c->base;
+		c->skewed_ns = svc_now(svc);
 	}
 }
 
 uint64_t svc_unix_ms(struct mdm_service *svc)
 {
 	struct svc_clock *c = &svc->clock;
+	struct ash_real_time now;
 	int64_t elapsed_us;
 
 	if (!mdm_gate_enabled(svc->st, ASH_GATE_CLUSTER_TIME))
 		return svc->port->unix_ms(svc->port);
 	if (!c->known)
 		anchor(svc, svc->port->unix_ms(svc->port), mdm_clock(svc->st)->shift_ms);
-	c->base_ns = MIN(c->base_ns, svc_now(svc));
-	elapsed_us = (int64_t)((svc_now(svc) - c->base_ns) / 1000);
+	now = svc_real_now(svc);
+	if (ash_real_before(now, c->base))
+		c->base = now;
+	elapsed_us = (int64_t)(ash_real_elapsed_ns(c->base, now) / 1000);
 	if (!svc->leader)
 		return shifted_ms(svc, c->base_us + elapsed_us);
 	advance(svc, elapsed_us);

@@ -13,19 +13,21 @@
 #ifndef ASHLAR_MDM_CORE_LEADER_CLOCK_H
 #define ASHLAR_MDM_CORE_LEADER_CLOCK_H
 
+#include "common/base/running_clock.h"
 #include "mdm/core/state/clock.h"
 
 struct svc_clock {
-	int64_t base_us; /* cluster time at @base_ns, without pb.Clock.shift_ms */
-	uint64_t base_ns;
+	int64_t base_us; /* cluster time at @base, without pb.Clock.shift_ms */
+	struct ash_real_time base;
 	bool known;
 	int64_t spent_us;      /* of the allowance for forward steps */
 	int64_t step_ms;       /* a forward step that waits for its pb.CmdClock */
 	bool continuous;       /* no outage can explain an offset that appears now */
 	int64_t offset_ms;     /* the leader's wall clock minus cluster time */
 	uint64_t skewed_since; /* map version; 0 while the clocks agree */
-	uint64_t skewed_ns;
-	uint64_t next_ns; /* ctl_clock.c: no proposal before */
+	struct ash_real_time skewed_at;
+	uint64_t skewed_ns; /* the same moment in running time */
+	uint64_t next_ns;   /* ctl_clock.c: no proposal before */
 };
 
 /* Cluster time; the wall clock until feature cluster-time is enabled. */

@@ -102,7 +102,6 @@ struct svc_sds {
 	bool silent;  /* for as long as one that fails, at the last look */
 	bool failing; /* a proposal is on its way */
 	uint64_t retry_ns;
-	unsigned stalls; /* of ours that were forgiven since it was heard */
 	uint32_t worst_turn_ms;
 	uint64_t holders_due_ns; /* see holder_space.h */
 	struct slow_sds slow;
@@ -468,7 +467,7 @@ struct mdm_service {
 		uint64_t sdc, heard_ns;
 	} * agentless; /* control/agentless.c */
 	size_t agentless_count;
-	uint64_t last_tick_ns, repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
+	uint64_t repaired_version, repair_ns, watch_ns, transfer_ns, placed_version;
 	uint32_t transfer_ms;
 	bool taking_room; /* an administrator's command that needs room is under way */
 	uint64_t left_version, maintained_version; /* at which ctl_leave and ctl_maintain looked */
@@ -498,6 +497,11 @@ struct mdm_service {
 static inline uint64_t svc_now(struct mdm_service *svc)
 {
 	return svc->port->now_ns(svc->port);
+}
+
+static inline struct ash_real_time svc_real_now(struct mdm_service *svc)
+{
+	return ash_running_to_real(&svc->port->clock, svc_now(svc));
 }
 /* Leads, and may: the tie-breaker serves nobody, nor does who is outdated. */
 static inline bool svc_serves(const struct mdm_service *svc)

@@ -93,7 +93,6 @@ void svc_heard(struct mdm_service *svc, struct svc_sds *known)
 {
 	known->heard_ns = svc_now(svc);
 	known->heard = true;
-	known->stalls = 0;
 }
 
 void svc_request_heartbeats(struct mdm_service *svc, uint64_t domain)

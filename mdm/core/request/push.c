@@ -30,6 +30,7 @@
 /* What a turn compares each SDC with. */
 struct turn {
 	struct mdm_service *svc;
+	struct ash_real_time began; /* running time stops in a long turn */
 	uint64_t now, common_version, place_version;
 	uint64_t lag_version; /* an SDC with an older map lacks too many removals */
 	uint64_t extension_ns;
@@ -153,17 +154,18 @@ static void push_map(struct mdm_session *s, Pb__Map *map)
 
 static Pb__Map *pack(struct turn *t, enum mdm_audience audience, uint64_t id, uint64_t have)
 {
-	uint64_t began = svc_now(t->svc);
+	struct ash_real_time began = svc_real_now(t->svc);
 	Pb__Map *map = mdm_map_pack(t->svc->packer, audience, id, have);
 
-	t->extension_ns += 2 * (svc_now(t->svc) - began); /* to encode, and to send */
+	/* To encode, and to send. */
+	t->extension_ns += 2 * ash_real_elapsed_ns(began, svc_real_now(t->svc));
 	return map;
 }
 
-static bool time_is_up(const struct turn *t, uint64_t now)
+static bool time_is_up(const struct turn *t)
 {
-	return now >=
-	       t->now + SVC_MAPS_MS * SVC_MS + MIN(t->extension_ns, EXTENSION_MAX_MS * SVC_MS);
+	return ash_real_elapsed_ns(t->began, svc_real_now(t->svc)) >=
+	       SVC_MAPS_MS * SVC_MS + MIN(t->extension_ns, EXTENSION_MAX_MS * SVC_MS);
 }
 
 static void serve_sdc(struct turn *t, struct mdm_session *s)
@@ -205,7 +207,7 @@ static bool serve(struct turn *t, struct svc_push_queue *q)
 		else
 			serve_sdc(t, s);
 		q->since_ns = svc_now(t->svc);
-		if (time_is_up(t, q->since_ns))
+		if (time_is_up(t))
 			return false;
 	}
 	return true;
@@ -247,6 +249,7 @@ void on_push_timer(struct ash_timer *timer)
 		return;
 	if (st->removed_count > REMOVALS_LAG_MAX)
 		t.lag_version = st->removed[st->removed_count - REMOVALS_LAG_MAX - 1]->version;
+	t.began = ash_running_to_real(&svc->port->clock, t.now);
 	/* Other work has taken the time since the timer was due. */
 	t.extension_ns = t.now - MIN(t.now, timer->deadline_ns);
 	svc->maps_ns = 0;

@@ -121,13 +121,13 @@ static uint64_t map_at_hand(const struct mdm_state *st, uint64_t have)
 static void answer_register(struct mdm_session *s, uint64_t id, const Pb__SdsRegister *r)
 {
 	struct mdm_service *svc = s->svc;
-	uint64_t began = svc_now(svc);
+	struct ash_real_time began = svc_real_now(svc);
 	Pb__Reply reply = PB__REPLY__INIT;
 
 	if (!r->map_version &&
 	    (svc->maps_ns >= SVC_MAPS_MS * SVC_MS || !svc_may_send_whole_map(svc) ||
 	     mdm_map_prepare(svc->packer, s->sds))) {
-		svc->maps_ns += svc_now(svc) - began;
+		svc->maps_ns += ash_real_elapsed_ns(began, svc_real_now(svc));
 		svc_reply_ok(s, id);
 		svc_follow(s, 0);
 		return;
@@ -137,7 +137,7 @@ static void answer_register(struct mdm_session *s, uint64_t id, const Pb__SdsReg
 				 map_at_hand(svc->st, r->map_version));
 	svc_reply(s, id, &reply);
 	svc_follow(s, svc->st->version);
-	svc->maps_ns += svc_now(svc) - began;
+	svc->maps_ns += ash_real_elapsed_ns(began, svc_real_now(svc));
 }
 
 static void register_over(struct mdm_session *s, uint64_t id, const Pb__SdsRegister *r,

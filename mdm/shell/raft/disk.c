@@ -6,7 +6,6 @@
 #include <lz4frame.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/base/list.h"
@@ -14,7 +13,6 @@
 
 #define LEADER_HANG_NS 10000000000ull /* when another member can take over */
 #define HANG_NS 60000000000ull
-#define PAUSE_NS 2000000000ull
 #define FOREIGN_SNAPSHOT "the snapshot's files have the contents of another snapshot"
 
 /* @mine is what libraft's I/O knows; @theirs and @cb belong to who asked for it. */
@@ -48,14 +46,9 @@ static void refused(struct mdm_raft *r, const char *what, int rv)
 	raft_die(r, what, *r->io.errmsg ? r->io.errmsg : raft_strerror(rv));
 }
 
-/* A pause of this process or its VM may hold up the disk too, so it counts for PAUSE_NS at most. */
 static uint64_t running_ns(struct mdm_raft *r)
 {
-	uint64_t now = uv_hrtime();
-
-	r->running_ns += MIN(now - r->clock_ns, PAUSE_NS);
-	r->clock_ns = now;
-	return r->running_ns;
+	return r->events && r->events->now_ns ? r->events->now_ns(r->arg) : uv_hrtime();
 }
 
 /* A failed append only leaves its error message. A segment or snapshot that cannot be created

@@ -37,6 +37,7 @@ struct mdm_raft;
  *        the member that leads, 0 = unknown.
  * @fatal: the log cannot go on; the owner ends the process soon, so that another member leads.
  * @address: may be NULL. Where a member is now; NULL: at its address in the configuration.
+ * @now_ns: the loop's running time, for disk deadlines. If NULL, they are in real time.
  */
 struct mdm_raft_events {
 	const char *(*apply)(void *arg, const uint8_t *data, size_t bytes, uint64_t index);
@@ -45,6 +46,7 @@ struct mdm_raft_events {
 	void (*role)(void *arg, bool leads, uint64_t leader);
 	void (*fatal)(void *arg, const char *why);
 	const char *(*address)(void *arg, uint64_t id);
+	uint64_t (*now_ns)(void *arg);
 };
 
 struct mdm_raft_member {
@@ -108,6 +110,7 @@ struct mdm_raft_tls {
 	const struct ash_credentials *own;
 	bool dial, require;
 	bool (*admit)(void *arg, const struct ash_identity *peer, uint64_t id);
+	uint64_t (*now_ns)(void *arg);
 };
 /* Call it before the loop turns, and after each change. Closes the links that no longer qualify. */
 void mdm_raft_set_tls(struct mdm_raft *r, const struct mdm_raft_tls *tls);

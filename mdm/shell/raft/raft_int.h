@@ -104,8 +104,6 @@ struct mdm_raft {
 	int (*set_term_io)(struct raft_io *io, raft_term term);
 	int (*set_vote_io)(struct raft_io *io, raft_id id);
 	char dir[PATH_MAX];
-	uint64_t running_ns;	    /* a clock for disk deadlines, which omits long pauses */
-	uint64_t clock_ns;	    /* uv_hrtime() at its last update */
 	uint64_t snapshot_since_ns; /* one is being written; 0 = none */
 	raft_term loaded_snapshot_term;
 	raft_index newest_snapshot; /* on disk at the start */

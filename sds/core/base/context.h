@@ -161,6 +161,11 @@ static inline uint64_t sds_now(const struct sds *s)
 	return s->port->now_ns(s->port);
 }
 
+static inline struct ash_real_time sds_real_now(const struct sds *s)
+{
+	return ash_port_real_now(s->port);
+}
+
 void sds_trace(struct sds *s, int level, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 /* What this SDS acts on: rows may have come from peers ahead of the map. */

@@ -20,9 +20,10 @@ struct sds_control {
 	bool upload_wanted; /* a restoring MDM has asked for the saved map from @upload_offset */
 	uint64_t upload_offset;
 	uint64_t list_cost_ns; /* the least pause after the last list of nodes */
-	uint64_t register_ns, map_ns, beat_ns, slow_beat_ns, report_ns, told_ns, last_turn_ns;
-	uint64_t listed_ns;	 /* the last slow beat */
-	uint64_t layers_version; /* of the last map that changed a layer or began a cut */
+	uint64_t register_ns, map_ns, slow_beat_ns, report_ns, told_ns, last_turn_ns;
+	struct ash_real_time beat_due; /* the MDM keeps counting while this SDS is paused */
+	uint64_t listed_ns;	       /* the last slow beat */
+	uint64_t layers_version;       /* of the last map that changed a layer or began a cut */
 	uint32_t worst_turn_ms;
 	uint64_t clients_asked_ns; /* 0: the MDM does not want to know, or has been told */
 	uint64_t clients_next_ns;  /* not before then again */

@@ -67,7 +67,6 @@ static void check_hang(struct sds_dev *dev)
 	uint64_t late, limit = dev_deadline_ns(dev->s);
 
 	sds_store_stats(dev->store, &stats);
-	/* By the turn's time, like the operations' stamps: a pause can leave it far behind. */
 	late = sds_hang_check(&dev->hang_watch, dev->s->port->turn_ns, stats.oldest_op_ns, limit);
 	dev->hangs = late != 0;
 	if (!dev->hangs)

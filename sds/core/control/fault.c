@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/control/fault.h"
 
-#include <sys/param.h>
-
 #include "common/map/drill.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/control/control.h"
@@ -89,14 +87,14 @@ static bool may_block_io(const struct sds *s)
 	return dev ? dev->state == PB__DEVICE_STATE__DEVICE_UP : self && self->up;
 }
 
-static Pb__FaultEnd expiry(const struct sds *s, uint64_t now)
+static Pb__FaultEnd expiry(const struct sds *s, struct ash_real_time now)
 {
 	uint64_t orphan_ms = may_block_io(s) ? BLOCKING_ORPHAN_MS : ASH_DRILL_ORPHAN_MS;
 	const struct sds_fault *f = &s->control->fault;
 
-	if (now >= f->deadline_ns)
+	if (!ash_real_before(now, f->deadline))
 		return PB__FAULT_END__FAULT_END_DEADLINE;
-	if (now >= f->confirmed_ns + orphan_ms * MS)
+	if (ash_real_elapsed_ns(f->confirmed, now) >= orphan_ms * MS)
 		return PB__FAULT_END__FAULT_END_NO_MDM;
 	return PB__FAULT_END__FAULT_END_NONE;
 }
@@ -113,10 +111,10 @@ static void begin(struct sds *s, const Pb__FaultOrder *order)
 	f->drill = order->drill;
 	f->device = order->device;
 	f->ended = PB__FAULT_END__FAULT_END_NONE;
-	f->confirmed_ns = f->sent_ns;
-	f->deadline_ns = f->sent_ns + order->left_ms * MS;
+	f->confirmed = f->sent;
+	f->deadline = ash_real_add(f->sent, order->left_ms * MS);
 	f->polls = f->poll_due = true;
-	expired = expiry(s, sds_now(s));
+	expired = expiry(s, sds_real_now(s));
 	if (expired || (order->device && !dev)) {
 		end(s, expired ? expired : PB__FAULT_END__FAULT_END_NO_DEVICE);
 		return;
@@ -135,11 +133,13 @@ static void begin(struct sds *s, const Pb__FaultOrder *order)
 static void take_order(struct sds *s, const Pb__FaultOrder *order)
 {
 	struct sds_fault *f = &s->control->fault;
+	struct ash_real_time deadline = ash_real_add(f->sent, order->left_ms * MS);
 
 	if (order->token && order->token == f->token) {
 		f->polls = true;
-		f->confirmed_ns = f->sent_ns;
-		f->deadline_ns = MIN(f->deadline_ns, f->sent_ns + order->left_ms * MS);
+		f->confirmed = f->sent;
+		if (ash_real_before(deadline, f->deadline))
+			f->deadline = deadline;
 	} else if (sds_fault_is_active(f)) {
 		end(s, PB__FAULT_END__FAULT_END_ORDERED);
 	} else if (order->token) {
@@ -172,7 +172,7 @@ static void send_poll(struct sds *s)
 	req.fault_poll = &poll;
 	f->poll_due = false;
 	f->in_flight = true;
-	f->sent_ns = sds_now(s);
+	f->sent = sds_real_now(s);
 	s->ctl->ops->call(s->ctl, &req, POLL_TIMEOUT_MS, polled, s);
 }
 
@@ -189,13 +189,14 @@ void sds_fault_turn(struct sds *s)
 		send_poll(s);
 }
 
-void sds_fault_tick(struct sds *s, uint64_t now)
+void sds_fault_tick(struct sds *s)
 {
+	struct ash_real_time now = sds_real_now(s);
 	struct sds_fault *f = &s->control->fault;
 
 	if (sds_fault_is_active(f) && expiry(s, now))
 		end(s, expiry(s, now));
-	if (f->polls && !s->stopping && now >= f->sent_ns + ASH_DRILL_POLL_MS * MS)
+	if (f->polls && !s->stopping && ash_real_elapsed_ns(f->sent, now) >= ASH_DRILL_POLL_MS * MS)
 		f->poll_due = true;
 }
 

@@ -19,10 +19,10 @@ struct sds_fault {
 	/* Of the last order that was accepted; see pb.FaultOrder. */
 	uint64_t token, drill, device;
 	Pb__FaultEnd ended;
-	uint64_t deadline_ns, confirmed_ns;
+	struct ash_real_time deadline, confirmed;
 	bool polls; /* periodically: the fault is in force, or the MDM may think so */
 	bool poll_due, in_flight;
-	uint64_t sent_ns;
+	struct ash_real_time sent;
 };
 
 static inline bool sds_fault_is_active(const struct sds_fault *fault)
@@ -32,7 +32,7 @@ static inline bool sds_fault_is_active(const struct sds_fault *fault)
 
 void sds_fault_poll_soon(struct sds *s);
 void sds_fault_turn(struct sds *s);
-void sds_fault_tick(struct sds *s, uint64_t now);
+void sds_fault_tick(struct sds *s);
 /* Ends the fault, if there is one. Must precede a graceful stop. */
 void sds_fault_stop(struct sds *s);
 

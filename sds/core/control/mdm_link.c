@@ -159,8 +159,8 @@ static void registered(void *arg, int result, const Pb__Reply *reply)
 	s->registered = s->control->ctl_up && !s->silenced;
 	s->devs_due = s->control->pending_due = true;
 	/* A new leader knows nothing of what is told seldom. */
-	s->control->beat_ns = s->control->slow_beat_ns = s->control->clients_next_ns =
-		s->control->clients_since_ns = 0;
+	s->control->beat_due = ash_real_at(0);
+	s->control->slow_beat_ns = s->control->clients_next_ns = s->control->clients_since_ns = 0;
 }
 
 static void register_now(struct sds *s)
@@ -658,7 +658,7 @@ static void beat(struct sds *s, uint64_t now)
 	for (size_t i = 0; i < b.n_devs; i++) {
 		b.dev[i].nodes = nodes + b.first_node[i];
 		b.dev[i].n_nodes = b.first_node[i + 1] - b.first_node[i];
-		b.dev[i].sampled_ns = now;
+		b.dev[i].sampled_ns = ash_port_real_turn(s->port).ns;
 	}
 	if (slow)
 		listed(s, now, b.n_nodes);
@@ -710,11 +710,15 @@ void mdm_turn(struct sds *s)
 
 void mdm_tick(struct sds *s, uint64_t now)
 {
+	struct ash_real_time real = ash_running_to_real(&s->port->clock, now);
+
 	snapshots_label(s);
 	/* mdm_turn() follows in this turn for the rest. */
-	if (s->control->ctl_up && s->registered && !s->stopping && now >= s->control->beat_ns &&
-	    (!s->control->beating || now >= s->control->beat_ns + s->cfg.heartbeat_ms * MS)) {
-		s->control->beat_ns = now + s->cfg.heartbeat_ms * MS;
+	if (s->control->ctl_up && s->registered && !s->stopping &&
+	    !ash_real_before(real, s->control->beat_due) &&
+	    (!s->control->beating ||
+	     ash_real_elapsed_ns(s->control->beat_due, real) >= s->cfg.heartbeat_ms * MS)) {
+		s->control->beat_due = ash_real_add(real, s->cfg.heartbeat_ms * MS);
 		beat(s, now);
 	}
 }

@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "common/base/clean.h"
 #include "common/base/gate.h"
@@ -216,8 +215,7 @@ static void not_opened(struct sds_dev *dev, int result, const char *why)
 		patience_ns = 0;
 	else if (c->ready && d && d->state != PB__DEVICE_STATE__DEVICE_FAILED)
 		patience_ns = PATIENCE_NS;
-	/* By the last tick, which has discounted any pause before it. */
-	if (MAX(c->sampled_ns, c->since_ns) + RETRY_SOON_NS < c->since_ns + patience_ns)
+	if (now + RETRY_SOON_NS < c->since_ns + patience_ns)
 		c->retry_ns = now + RETRY_SOON_NS;
 	else if (c->ready)
 		end_wait(dev, why);
@@ -343,19 +341,13 @@ static void sample_progress(struct sds_dev *dev, uint64_t now)
 {
 	const struct ash_disk *share = needed_share(dev);
 	struct sds_dev_cache *c = &dev->cache;
-	uint64_t half_ns = dev_deadline_ns(dev->s) / 2;
-	uint64_t due_ns = MAX(c->sampled_ns, c->since_ns) + half_ns;
-	/* After a pause of this process, completions may be waiting. */
-	bool paused = now > c->sampled_ns + half_ns;
 
-	if (c->since_ns && now > due_ns) /* a pause counts for half a deadline */
-		c->since_ns += now - due_ns;
 	c->sampled_ns = now;
 	if (!share || !share->inflight)
 		c->share_idle_ns = now;
 	if (!share || !dev->disk->inflight)
 		c->disk_idle_ns = now;
-	if (!share || !share->inflight || share->completed != c->share_completed || paused)
+	if (!share || !share->inflight || share->completed != c->share_completed)
 		c->share_progress_ns = now;
 	c->share_completed = share ? share->completed : 0;
 }

@@ -18,7 +18,6 @@
  */
 #include <errno.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/gate.h"
@@ -26,20 +25,18 @@
 
 /* ------------------------------------------------------------ arithmetic */
 
-void lease_granted(struct sds_lease *l, uint64_t asked_ns, uint64_t duration_ns,
+void lease_granted(struct sds_lease *l, uint64_t asked_ns, struct ash_real_time end,
 		   uint64_t granter_version, uint64_t own_version)
 {
-	uint64_t end = asked_ns + duration_ns;
-
 	if (granter_version <= own_version || !ASH_RULE(LEASE_BOUND)) {
-		if (end > l->valid_ns)
-			l->valid_ns = end;
+		if (ash_real_before(l->end, end))
+			l->end = end;
 		if (asked_ns > l->asked_ns)
 			l->asked_ns = asked_ns;
 		return;
 	}
-	if (end > l->pending_ns) {
-		l->pending_ns = end;
+	if (ash_real_before(l->pending_end, end)) {
+		l->pending_end = end;
 		l->pending_asked_ns = asked_ns;
 		l->pending_version = granter_version;
 	}
@@ -47,18 +44,18 @@ void lease_granted(struct sds_lease *l, uint64_t asked_ns, uint64_t duration_ns,
 
 void lease_recount(struct sds_lease *l, uint64_t own_version)
 {
-	if (!l->pending_ns || l->pending_version > own_version)
+	if (!l->pending_end.ns || l->pending_version > own_version)
 		return;
-	if (l->pending_ns > l->valid_ns)
-		l->valid_ns = l->pending_ns;
+	if (ash_real_before(l->end, l->pending_end))
+		l->end = l->pending_end;
 	if (l->pending_asked_ns > l->asked_ns)
 		l->asked_ns = l->pending_asked_ns;
-	l->pending_ns = 0;
+	l->pending_end = ash_real_at(0);
 }
 
-bool lease_holds(const struct sds_lease *l, uint64_t now)
+bool lease_holds(const struct sds_lease *l, struct ash_real_time now)
 {
-	return now < l->valid_ns;
+	return ash_real_before(now, l->end);
 }
 
 bool lease_confirms(const struct sds_lease *l, uint64_t since)
@@ -152,8 +149,7 @@ static void ask_answered(struct sds_preq *preq, struct ash_msg *reply)
 	    grant.ask_id != peer->ask_id)
 		return;
 	peer->heard_ns = sds_now(s);
-	/* A longer round trip was our own pause, and would delay noticing the peer's silence. */
-	peer->way_ns = MIN(peer->heard_ns - preq->sent_ns, dev_deadline_ns(s));
+	peer->way_ns = peer->heard_ns - preq->sent_ns;
 	peer->owed_ns = 0;
 	version = reply->h.place_version;
 	/* With the granter's newer rows here the grant counts at once. The next one needs its own:
@@ -165,19 +161,20 @@ static void ask_answered(struct sds_preq *preq, struct ash_msg *reply)
 		mdm_want_map(s);
 	if (grant.duration_ms) {
 		peer->checked_ns = preq->sent_ns;
-		lease_granted(&peer->lease, preq->sent_ns, grant.duration_ms * MS,
+		lease_granted(&peer->lease, preq->sent_ns,
+			      ash_real_add(preq->sent_real, grant.duration_ms * MS),
 			      all ? 0 : version, ash_map_place_version(s->map));
 	}
 	s->lease_moved = true;
 }
 
-void lease_from_ack(struct sds_peer *peer, uint64_t sent_ns, uint64_t version)
+void lease_from_ack(struct sds_peer *peer, const struct sds_preq *preq, uint64_t version)
 {
 	struct sds *s = peer->s;
 
 	peer->heard_ns = s->port->turn_ns;
-	lease_granted(&peer->lease, sent_ns, duration_ns(s), version,
-		      ash_map_place_version(s->map));
+	lease_granted(&peer->lease, preq->sent_ns, ash_real_add(preq->sent_real, duration_ns(s)),
+		      version, ash_map_place_version(s->map));
 	if (!ash_list_empty(&s->lease_wait))
 		s->lease_moved = true;
 }
@@ -253,7 +250,8 @@ void lease_want_check(struct sds_peer *peer, uint64_t since)
 
 bool lease_is_old(const struct sds_peer *peer)
 {
-	return !lease_holds(&peer->lease, peer->s->port->turn_ns + duration_ns(peer->s) / 2);
+	return !lease_holds(&peer->lease, ash_real_add(ash_port_real_turn(peer->s->port),
+						       duration_ns(peer->s) / 2));
 }
 
 bool lease_is_awaited(const struct sds_peer *p)
@@ -290,9 +288,10 @@ static uint64_t every_ms(const struct sds *s, uint64_t most)
 }
 
 /* The granter may be delaying something until it knows that we have this map. */
-static bool has_news(const struct sds_peer *p, uint64_t now)
+static bool has_news(const struct sds_peer *p)
 {
-	return ash_map_replica_reads(p->s->map) && lease_holds(&p->lease, now) &&
+	return ash_map_replica_reads(p->s->map) &&
+	       lease_holds(&p->lease, ash_port_real_turn(p->s->port)) &&
 	       p->lease.told_version < ash_map_version(p->s->map);
 }
 
@@ -307,7 +306,7 @@ void lease_tick(struct sds *s, uint64_t now)
 		return;
 	idle_tick(s, now, rest_ms * MS);
 	for (struct sds_peer *p = s->peers; p; p = p->next) {
-		ask(p, now, lease_is_awaited(p) || p->probe || has_news(p, now) ? 0 : age_ms);
+		ask(p, now, lease_is_awaited(p) || p->probe || has_news(p) ? 0 : age_ms);
 		p->probe = false;
 	}
 }

@@ -1,13 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The arithmetic of read leases between two SDSs, free of I/O; lease.c says how it works. Zeroed
- * memory is a lease that was never granted. Times are of the own clock.
+ * memory is a lease that was never granted.
+ *
+ * A lease expires for its holder in real time. The granter's wait is in running time, which can
+ * only lengthen it.
  */
 #ifndef ASHLAR_SDS_CORE_LEASE_H
 #define ASHLAR_SDS_CORE_LEASE_H
 
 #include <stdbool.h>
 #include <stdint.h>
+
+#include "common/base/running_clock.h"
 
 /*
  * When granted leases end, with the margin for drift. The holder of the last one is kept apart,
@@ -21,9 +26,9 @@ struct sds_grants {
 
 struct sds_lease {
 	/* holder */
-	uint64_t valid_ns;   /* reads may be answered before this, own clock */
-	uint64_t asked_ns;   /* when the last one that counts was asked for */
-	uint64_t pending_ns; /* end of a grant that is not countable yet */
+	struct ash_real_time end;	  /* reads may be answered before this */
+	uint64_t asked_ns;		  /* when the last one that counts was asked for */
+	struct ash_real_time pending_end; /* of a grant that is not countable yet */
 	uint64_t pending_asked_ns;
 	uint64_t pending_version;
 	uint64_t told_version; /* of our map, in the last request */
@@ -32,10 +37,10 @@ struct sds_lease {
 	uint64_t holder_version; /* of its map at its last request; 0 = unknown */
 };
 
-void lease_granted(struct sds_lease *l, uint64_t asked_ns, uint64_t duration_ns,
+void lease_granted(struct sds_lease *l, uint64_t asked_ns, struct ash_real_time end,
 		   uint64_t granter_version, uint64_t own_version);
 void lease_recount(struct sds_lease *l, uint64_t own_version);
-bool lease_holds(const struct sds_lease *l, uint64_t now);
+bool lease_holds(const struct sds_lease *l, struct ash_real_time now);
 /* One has been granted that was asked for after @since. */
 bool lease_confirms(const struct sds_lease *l, uint64_t since);
 void lease_book(struct sds_lease *l, uint64_t sds, uint64_t session, uint64_t now,

@@ -61,7 +61,8 @@ enum preq_state { PREQ_IDLE, PREQ_DELAYED, PREQ_QUEUED, PREQ_RETURNING, PREQ_SEN
  * @prepare:  fills msg (header but for op-independent fields, data) before each sending.
  * @answered: borrowed reply; the request is idle then. NULL: the connection ended (@once only).
  * @idle:     memory came back after preq_cancel(); may be NULL.
- * @sent_ns:  clock before the last sending; what a lease counts from.
+ * @sent_ns:  clock before the last sending.
+ * @sent_real: the same moment; a lease counts from it.
  */
 struct sds_preq {
 	struct ash_list link;
@@ -73,6 +74,7 @@ struct sds_preq {
 	bool in_transport, once;
 	uint32_t index, seq;
 	uint64_t tag, sent_ns;
+	struct ash_real_time sent_real;
 	void (*prepare)(struct sds_preq *preq);
 	void (*answered)(struct sds_preq *preq, struct ash_msg *reply);
 	void (*idle)(struct sds_preq *preq);
@@ -265,11 +267,6 @@ void idle_wake(struct sds_peer *peer, uint64_t since);
 /* Probes all peers soon. */
 void idle_survey(struct sds *s);
 
-/* pause.c */
-/* Call it before anything in a turn judges a peer. */
-void pause_check(struct sds *s, uint64_t last_turn_ns, uint64_t now);
-bool pause_excuses_peers(const struct sds *s, uint64_t now);
-
 /* lease.c */
 void lease_tick(struct sds *s, uint64_t now);
 bool lease_is_old(const struct sds_peer *peer); /* less than half of it is left */
@@ -280,7 +277,7 @@ void lease_on_rows(struct sds_session *ses, struct ash_msg *msg);
 void lease_ask_rows(struct sds_peer *peer);
 void lease_init_peer(struct sds_peer *peer);
 /* A replication acknowledge with ASH_F_LEASE; @sent_ns is when its request was sent. */
-void lease_from_ack(struct sds_peer *peer, uint64_t sent_ns, uint64_t version);
+void lease_from_ack(struct sds_peer *peer, const struct sds_preq *preq, uint64_t version);
 /* We acknowledge with ASH_F_LEASE. */
 void lease_by_ack(struct sds *s, const struct sds_sender *sender);
 void lease_version_moved(struct sds *s);

@@ -140,8 +140,6 @@ bool paths_may_report(struct sds *s, uint64_t sds)
 	uint64_t now = s->port->turn_ns;
 	bool shared = false, verdict = false;
 
-	if (pause_excuses_peers(s, now))
-		return false;
 	for (unsigned reactor = 0; reactor < s->peer_reactors; reactor++) {
 		struct sds_peer *peer = peer_find(s, sds, reactor);
 

@@ -26,7 +26,6 @@ struct sds_network {
 	uint64_t version; /* of this SDS in the map, when the listeners were updated */
 	uint64_t next_listen_ns, surveyed_ns, next_report_ns, reported_ns;
 	uint64_t reconnected_ns; /* see lease_note_connection() */
-	uint64_t resumed_ns;	 /* end of the pause that began the last hold-off; see pause.c */
 	/* idle.c */
 	uint64_t next_probe_ns; /* 0 unless peers are dormant */
 	uint64_t survey_end_ns, next_round_ns;
@@ -43,8 +42,8 @@ void paths_check_stall(struct sds_peer *peer, uint64_t now);
 /* A full-size message was lost: probes every peer, so that the MDM can tell which end is faulty. */
 void paths_survey(struct sds *s);
 /*
- * A request to @sds has timed out. Return: false while the cause may be our own pause, or our own
- * link and the MDM could not tell. Starts the probe that decides; repeat it with each tick.
+ * A request to @sds has timed out. Return: false while the cause may be our own link and the MDM
+ * could not tell. Starts the probe that decides; repeat it with each tick.
  */
 bool paths_may_report(struct sds *s, uint64_t sds);
 bool paths_any_mtu_blocked(const struct sds *s);

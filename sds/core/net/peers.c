@@ -122,6 +122,7 @@ static void preq_transmit(struct sds_link *on, struct sds_preq *preq)
 	preq->state = PREQ_SENT;
 	preq->in_transport = true;
 	preq->sent_ns = sds_now(s);
+	preq->sent_real = ash_running_to_real(&s->port->clock, preq->sent_ns);
 	preq->msg = (struct ash_msg){
 		.h = {.path = on->path, .tag = preq->tag, .place_version = sds_place_version(s)},
 		.sent = preq_sent,
@@ -527,7 +528,6 @@ void peer_tick(struct sds *s, uint64_t now)
 		paths_check_stall(p, now);
 		encryption_tick(&p->relay, now);
 		if (link->state == LINK_UP && !ash_list_empty(&link->inflight) &&
-		    !pause_excuses_peers(s, now) &&
 		    now > ash_list_first(&link->inflight, struct sds_preq, link)->sent_ns + limit +
 				    SEC)
 			link_close(link);

@@ -59,7 +59,7 @@ void op_list_confirm(const struct sds_op *op)
 	}
 }
 
-static bool serves(const struct sds_op *op, const struct sds_pg *pg, uint64_t now)
+static bool serves(const struct sds_op *op, const struct sds_pg *pg, struct ash_real_time now)
 {
 	return pg == op->pg ||
 	       (is_candidate(op, pg) && pg_may_read(pg, now, op->begun_ns, op->confirm));
@@ -68,7 +68,7 @@ static bool serves(const struct sds_op *op, const struct sds_pg *pg, uint64_t no
 static unsigned list_pgs(struct listing *l, ash_le32 *pgs)
 {
 	const struct sds_op *op = l->op;
-	uint64_t now = sds_now(op->s);
+	struct ash_real_time now = sds_real_now(op->s);
 	unsigned count = 0;
 
 	pgs[count++] = ash_put32(op->pg->pg);
@@ -179,7 +179,7 @@ static uint32_t mark_unused(const struct listing *l, uint64_t end, uint8_t *bits
 {
 	const struct sds_op *op = l->op;
 	uint32_t count = (uint32_t)(end - op->chunk);
-	uint64_t now = sds_now(op->s);
+	struct ash_real_time now = sds_real_now(op->s);
 
 	memset(bits, 0, (count + 7) / 8);
 	for (uint32_t i = 0; i < count; i++) {

@@ -119,7 +119,7 @@ static void answer(struct sds_op *op)
 		op_finish(op, ASH_ST_STALE);
 		return;
 	}
-	if (!pg_may_read(op->pg, sds_now(s), op->begun_ns, op->confirm)) {
+	if (!pg_may_read(op->pg, sds_real_now(s), op->begun_ns, op->confirm)) {
 		if (!op->read.held_ns)
 			op->read.held_ns = sds_now(s);
 		if (replica_waited_enough(op, sds_now(s))) {
@@ -322,5 +322,5 @@ void op_status(struct sds_op *op)
 void op_tick_held(struct sds_op *op, uint64_t now)
 {
 	if (!op->secondary && now > op->read.held_ns + dev_deadline_ns(op->s))
-		pg_accuse_lessors(op->pg, now, op->begun_ns, op->confirm);
+		pg_accuse_lessors(op->pg, sds_real_now(op->s), op->begun_ns, op->confirm);
 }

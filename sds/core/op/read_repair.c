@@ -463,10 +463,7 @@ static void pass_over_copy(struct sds_op *op, const struct sds_peer *peer)
 
 bool read_copy_is_overdue(const struct sds_op *op)
 {
-	uint64_t now = sds_now(op->s);
-
-	return now >= op->read.asked_ns + dev_deadline_ns(op->s) &&
-	       !pause_excuses_peers(op->s, now);
+	return sds_now(op->s) >= op->read.asked_ns + dev_deadline_ns(op->s);
 }
 
 /* The replica keeps refusing or corrupting its reply, while we hold the range lock. */

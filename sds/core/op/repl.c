@@ -145,7 +145,7 @@ static void slot_answered(struct sds_preq *preq, struct ash_msg *m)
 	switch (m->h.status) {
 	case ASH_ST_OK:
 		if (m->h.flags & ASH_F_LEASE)
-			lease_from_ack(slot->peer, preq->sent_ns, m->h.place_version);
+			lease_from_ack(slot->peer, preq, m->h.place_version);
 		slot->state = SLOT_ACKED;
 		slot->refused = 0;
 		break;

@@ -140,7 +140,7 @@ static bool needs_lease(const struct sds_pg *pg, unsigned i)
 	return i != pg->me && pg_needs(pg, i);
 }
 
-static bool lets_read(const struct sds_pg *pg, unsigned i, uint64_t now, uint64_t since,
+static bool lets_read(const struct sds_pg *pg, unsigned i, struct ash_real_time now, uint64_t since,
 		      bool confirm)
 {
 	const struct sds_peer *peer;
@@ -155,7 +155,7 @@ static bool lets_read(const struct sds_pg *pg, unsigned i, uint64_t now, uint64_
 	return lease_confirms(&peer->lease, since) || (lease_holds(&peer->lease, now) && !confirm);
 }
 
-bool pg_may_read(const struct sds_pg *pg, uint64_t now, uint64_t since, bool confirm)
+bool pg_may_read(const struct sds_pg *pg, struct ash_real_time now, uint64_t since, bool confirm)
 {
 	for (unsigned i = 0; i < pg->row.replicas; i++)
 		if (!lets_read(pg, i, now, since, confirm) && ASH_RULE(LEASE_READ))
@@ -163,7 +163,7 @@ bool pg_may_read(const struct sds_pg *pg, uint64_t now, uint64_t since, bool con
 	return true;
 }
 
-bool pg_leased(const struct sds_pg *pg, uint64_t now)
+bool pg_leased(const struct sds_pg *pg, struct ash_real_time now)
 {
 	/* By a clock that may have stood still nobody can tell. */
 	return pg_may_read(pg, now, UINT64_MAX, pg->s->cfg.read_confirm == SDS_CONFIRM_ALL);
@@ -824,15 +824,15 @@ void pg_accuse(struct sds *s, uint64_t sds, uint64_t device, const char *reason)
 }
 
 /* It does answer, and its grant will count as soon as we have the map that it has. */
-static bool is_ahead(const struct sds_pg *pg, unsigned i, uint64_t now)
+static bool is_ahead(const struct sds_pg *pg, unsigned i, struct ash_real_time now)
 {
 	const struct sds_peer *peer =
 		peer_find(pg->s, pg->row.replica[i].sds, pg->row.replica[i].reactor);
 
-	return peer && now < peer->lease.pending_ns;
+	return peer && ash_real_before(now, peer->lease.pending_end);
 }
 
-void pg_accuse_lessors(struct sds_pg *pg, uint64_t now, uint64_t since, bool confirm)
+void pg_accuse_lessors(struct sds_pg *pg, struct ash_real_time now, uint64_t since, bool confirm)
 {
 	for (unsigned i = 0; i < pg->row.replicas; i++)
 		if (!lets_read(pg, i, now, since, confirm) && !is_ahead(pg, i, now))

@@ -253,7 +253,7 @@ static inline bool pg_can_compare(const struct sds_pg *pg)
 }
 /* Is it known which servers have them? */
 bool pg_knows_copies(struct sds_pg *pg);
-bool pg_leased(const struct sds_pg *pg, uint64_t now);
+bool pg_leased(const struct sds_pg *pg, struct ash_real_time now);
 /*
  * Whether an SDS with a map older than @version may still serve reads of the PG as a secondary of
  * an earlier row, under a lease from here. Those that are in sync now count only with @in_sync_too.
@@ -261,11 +261,11 @@ bool pg_leased(const struct sds_pg *pg, uint64_t now);
 bool pg_has_stale_reader(const struct sds_pg *pg, uint64_t version, bool in_sync_too);
 /* May a read be answered that has had its range since @since? With @confirm, only leases
  * that were requested after that count. */
-bool pg_may_read(const struct sds_pg *pg, uint64_t now, uint64_t since, bool confirm);
+bool pg_may_read(const struct sds_pg *pg, struct ash_real_time now, uint64_t since, bool confirm);
 /* Sees to it that it soon may, where a lease does not count by the clock alone. */
 void pg_confirm(const struct sds_pg *pg, uint64_t since, bool confirm);
 /* Accuses those that keep such a read waiting. */
-void pg_accuse_lessors(struct sds_pg *pg, uint64_t now, uint64_t since, bool confirm);
+void pg_accuse_lessors(struct sds_pg *pg, struct ash_real_time now, uint64_t since, bool confirm);
 /* Operations, sessions and parked ones are looked at in this turn. */
 void pg_touch(struct sds_pg *pg);
 /* The secondaries of a new primary are equal to it: it serves once the old leases have ended. */

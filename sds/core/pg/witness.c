@@ -273,7 +273,7 @@ void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t asked_ns)
 	for (struct sds_witness *w = all; w < all + ASH_ROW_REPLICAS_MAX; w++) {
 		if (w->device != device)
 			continue;
-		w->silent_ns += MIN(now - MAX(asked_ns, w->counted_ns), dev_deadline_ns(pg->s));
+		w->silent_ns += now - MAX(asked_ns, w->counted_ns);
 		w->counted_ns = now;
 	}
 }

@@ -84,7 +84,6 @@ bool witness_stale_is_awaited(const struct sds_pg *pg, unsigned replica);
 bool witness_is_stale_source(const struct sds_pg *pg, unsigned replica);
 /* Then it can only supply blocks that match the primary's checksums. */
 bool witness_may_lack_writes(const struct sds_pg *pg, uint64_t device);
-/* A timeout counts for one deadline at most, because this process may have been paused. */
 void witness_note_silence(struct sds_pg *pg, uint64_t device, uint64_t asked_ns);
 void witness_note_answer(struct sds_pg *pg, uint64_t device);
 void witness_note(struct sds_pg *pg, enum sds_block_history what, struct sds_block_run run);

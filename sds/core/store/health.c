@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/store/health.h"
 
-#include <sys/param.h>
-
 void sds_health_io(struct sds_health *h, uint64_t bytes, uint64_t took_ns)
 {
 	h->work += 1 + bytes / SDS_HEALTH_WORK_BYTES;
@@ -91,18 +89,9 @@ uint32_t sds_health_recent(const struct sds_health *h, uint64_t now)
 uint64_t sds_hang_check(struct sds_hang_watch *w, uint64_t now, uint64_t oldest_ns,
 			uint64_t limit_ns)
 {
-	uint64_t since = MAX(oldest_ns, w->floor_ns), before = w->late_ns;
-	uint64_t due_ns = MAX(since, w->checked_ns) + limit_ns / 2;
+	uint64_t before = w->late_ns;
 
-	w->checked_ns = now;
-	w->late_ns = 0;
-	if (!oldest_ns)
-		return 0;
-	if (now > due_ns)
-		since = w->floor_ns = since + (now - due_ns);
-	if (now < since + limit_ns)
-		return 0;
 	/* At the first check, the completion may be waiting to be read. */
-	w->late_ns = oldest_ns;
-	return before == oldest_ns ? now - since : 0;
+	w->late_ns = oldest_ns && now >= oldest_ns + limit_ns ? oldest_ns : 0;
+	return w->late_ns && w->late_ns == before ? now - oldest_ns : 0;
 }

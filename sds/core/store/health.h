@@ -78,15 +78,11 @@ unsigned sds_health_written(struct sds_health *h, uint32_t ext, unsigned first, 
 uint32_t sds_health_recent(const struct sds_health *h, uint64_t now);
 
 struct sds_hang_watch {
-	uint64_t checked_ns;
-	uint64_t floor_ns; /* older operations count as submitted then; pauses advance it */
-	uint64_t late_ns;  /* submit time of the operation that was late at the last check */
+	uint64_t late_ns; /* submit time of the operation that was late at the last check */
 };
 
 /*
- * Checks the oldest operation in flight, submitted at @oldest_ns (0 = none). A pause of this
- * process or its VM may also have held up the operation, so it counts for at most half of
- * @limit_ns.
+ * Checks the oldest operation in flight, submitted at @oldest_ns (0 = none).
  *
  * Return: the time that it has waited, if it was late at the previous check too; otherwise 0.
  */

@@ -11,7 +11,6 @@
  * that other I/O runs in between, and is judged slow by the time of the period's requests together.
  */
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include "sds/core/store/store_int.h"
 
@@ -19,7 +18,6 @@
 #define DELAY_NS 1000000000ull /* lets neighbouring frees gather */
 #define SLOW_NS 50000000ull
 #define SLOW_PAUSE_FACTOR 20u
-#define LONGEST_PAUSE_NS 600000000000ull /* the process itself may have been paused */
 #define SORT_EXTENTS 4096u
 #define REQUEST_EXTENTS 32u
 #define PERIOD_REQUESTS 32u
@@ -41,7 +39,7 @@ static void discard_done(struct ash_disk_op *d, int result)
 		sds_fail(s, result, "discard");
 	since = s->disk->punch_locks ? dc->period_ns : d->submitted_ns;
 	if (now > since + SLOW_NS) /* such a disk may stall other I/O meanwhile */
-		dc->next_ns = now + MIN(SLOW_PAUSE_FACTOR * (now - since), LONGEST_PAUSE_NS);
+		dc->next_ns = now + SLOW_PAUSE_FACTOR * (now - since);
 	else if (!s->q_discard.head)
 		submit_next(s);
 	sds_store_turn(s);

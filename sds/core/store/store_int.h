@@ -634,8 +634,9 @@ struct sds_store {
 	uint8_t label_step; /* 0 idle, 1 first copy, 2 second copy being written */
 	uint8_t label_bad;  /* copies that could not be written, as bits */
 	bool label_again;
-	bool changed;				   /* data, since the last label write began */
-	uint64_t changed_since_ns, label_since_ns; /* the first such change, and that label's */
+	bool changed; /* data, since the last label write began */
+	struct ash_real_time changed_since,
+		label_since;			   /* the first such change, and that label's */
 	bool label_has_changes;			   /* the label in flight follows such a change */
 	uint64_t label_ns;			   /* when it began */
 	uint64_t label_incompat, durable_incompat; /* its bits; those of the last durable one */

@@ -311,7 +311,7 @@ void sds_label_write(struct sds_store *s)
 	}
 	s->label.seq++;
 	s->label_has_changes = s->changed;
-	s->label_since_ns = s->changed_since_ns;
+	s->label_since = s->changed_since;
 	s->changed = false;
 	s->label_version = s->label.label.map_version;
 	s->label_cache = s->label.label.cache;

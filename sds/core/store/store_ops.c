@@ -9,7 +9,7 @@
 void sds_note_changed(struct sds_store *s)
 {
 	if (!s->changed)
-		s->changed_since_ns = s->port->turn_ns;
+		s->changed_since = ash_port_real_turn(s->port);
 	s->changed = true;
 }
 

@@ -64,8 +64,8 @@ bool sds_store_emptied_for_good(const struct sds_store *s)
 uint64_t sds_store_label_lag_ns(const struct sds_store *s)
 {
 	if (s->label_step && s->label_has_changes)
-		return s->port->turn_ns - s->label_since_ns;
-	return s->changed ? s->port->turn_ns - s->changed_since_ns : 0;
+		return ash_real_elapsed_ns(s->label_since, ash_port_real_turn(s->port));
+	return s->changed ? ash_real_elapsed_ns(s->changed_since, ash_port_real_turn(s->port)) : 0;
 }
 
 void sds_await_label(struct sds_store *s, struct sds_store_op *op)

@@ -142,7 +142,11 @@ static struct member *member_of(struct mdm_port *port)
 
 static uint64_t port_now(struct mdm_port *port)
 {
-	return sim_host_read(&member_of(port)->host);
+	struct ash_port *loop = &member_of(port)->p->port;
+	uint64_t now = loop->now_ns(loop);
+
+	port->clock = loop->clock;
+	return now;
 }
 
 static uint64_t port_unix_ms(struct mdm_port *port)

@@ -27,6 +27,7 @@ static const struct {
 	[FAULT_SLOW_DEATH] = {"slow_death", 6, 4},
 	[FAULT_PAUSE] = {"pause", 12, 8},
 	[FAULT_VM_PAUSE] = {"vm_pause", 24, 12},
+	[FAULT_GROUP_PAUSE] = {"group_pause", 12, 8},
 	[FAULT_CONN_RESET] = {"conn_reset", 8, 4},
 	[FAULT_HALF_OPEN] = {"half_open", 10, 2},
 	[FAULT_NET_SLOW] = {"net_slow", 5, 2},
@@ -415,6 +416,17 @@ static void client_fault(struct faults *f, enum fault_kind kind)
 		load_drain(f->load);
 }
 
+static void pause_fault(struct faults *f, enum fault_kind kind, const struct subject *x,
+			struct sim_sds *one)
+{
+	if (kind == FAULT_PAUSE)
+		fault_pause(f, one);
+	else if (kind == FAULT_VM_PAUSE)
+		fault_vm_pause(f, x->p ? x->p : one);
+	else
+		pauses_start_random(&f->pauses, f->c);
+}
+
 /* @quick: one that crashes is back at once. */
 static void happen(struct faults *f, enum fault_kind kind, const struct subject *x, bool quick)
 {
@@ -451,10 +463,9 @@ static void happen(struct faults *f, enum fault_kind kind, const struct subject 
 		fault_old_report(f, x);
 		break;
 	case FAULT_PAUSE:
-		fault_pause(f, one);
-		break;
 	case FAULT_VM_PAUSE:
-		fault_vm_pause(f, x->p ? x->p : one);
+	case FAULT_GROUP_PAUSE:
+		pause_fault(f, kind, x, one);
 		break;
 	case FAULT_SLOW_DISK:
 	case FAULT_STUCK_DISK:
@@ -655,6 +666,7 @@ static void stop(struct faults *f)
 	sim_cancel(w, &f->next);
 	sim_cancel(w, &f->second_event);
 	sim_cancel(w, &f->second_over);
+	sim_cancel(w, &f->pauses.next);
 	fault_sds_cancel(f);
 	fault_exit_cancel(f);
 	fault_meta_cancel(f);

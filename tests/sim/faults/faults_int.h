@@ -6,6 +6,7 @@
 #include "sds/core/store/store_format.h"
 #include "tests/sim/admin/regroup.h"
 #include "tests/sim/faults/faults.h"
+#include "tests/sim/faults/pauses.h"
 #include "tests/sim/world/medium.h"
 
 /* What happens to the row of a placement group, and may be a bad moment for something else. */
@@ -116,6 +117,7 @@ struct faults {
 	struct sim_sdc *away;
 	struct doomed doomed[2];
 	struct stopping stopping;
+	struct pauses pauses;
 	struct exit_report exit[SIM_SDS_MAX];
 	/* A disk that is pulled out, and back later. */
 	struct sim_event plug, look;

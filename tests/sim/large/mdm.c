@@ -105,7 +105,7 @@ static uint64_t port_now(struct mdm_port *port)
 		follow_cpu(l);
 		l->look_ns = ash_clock_ns() + LOOK_NS;
 	}
-	return l->now;
+	return ash_running_read(&port->clock, ash_real_at(l->now));
 }
 
 static uint64_t port_unix_ms(struct mdm_port *port)
@@ -269,6 +269,7 @@ void large_step(struct large *l)
 	l->now += STEP_MS * LARGE_MS;
 	if (!l->svc)
 		return;
+	ash_running_turn(&l->port.clock, ash_real_at(l->now));
 	large_peers_step(l);
 	while ((letter = take(&l->inbox))) {
 		if (letter->from)
@@ -279,10 +280,10 @@ void large_step(struct large *l)
 		commit(l, committed);
 	if (l->c.index >= l->snapshot_index + SNAPSHOT_ENTRIES)
 		snapshot_log(l);
-	if (ash_timers_next(&l->timers) > l->now)
+	if (ash_timers_next(&l->timers) > port_now(&l->port))
 		return;
 	turn_begin(l);
-	ash_timers_run(&l->timers, l->now);
+	ash_timers_run(&l->timers, ash_running_turn(&l->port.clock, ash_real_at(l->now)));
 	turn_end(l, "timers");
 }
 

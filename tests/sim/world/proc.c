@@ -62,9 +62,14 @@ void sim_host_boot(struct sim_host *host)
 
 /* ------------------------------------------------------------ the port */
 
+static struct ash_real_time real_now(struct sim_proc *p)
+{
+	return ash_real_at(sim_host_read(p->host));
+}
+
 static uint64_t port_now(struct ash_port *port)
 {
-	return sim_host_read(sim_container(port, struct sim_proc, port)->host);
+	return ash_running_read(&port->clock, real_now(sim_container(port, struct sim_proc, port)));
 }
 
 static uint64_t port_rand(struct ash_port *port)
@@ -148,15 +153,19 @@ static void schedule_next(struct sim_proc *p)
 		return;
 	}
 	next = ash_timers_next(&p->timers);
-	if (next == ASH_TIME_NEVER)
+	ash_running_sleep(&p->port.clock, real_now(p), next);
+	if (next == ASH_TIME_NEVER) {
 		sim_cancel(p->w, &p->wake_event);
-	else if (!sim_scheduled(&p->wake_event) || p->wake_event.at != world_time(p->host, next))
-		sim_at(p->w, &p->wake_event, world_time(p->host, next));
+		return;
+	}
+	next = world_time(p->host, ash_running_to_real(&p->port.clock, next).ns);
+	if (!sim_scheduled(&p->wake_event) || p->wake_event.at != next)
+		sim_at(p->w, &p->wake_event, next);
 }
 
 static void turn(struct sim_proc *p)
 {
-	uint64_t now = sim_host_read(p->host);
+	uint64_t now = ash_running_turn(&p->port.clock, real_now(p));
 
 	p->in_turn = true;
 	p->turns++;

@@ -59,6 +59,7 @@ struct sim_slot {
 	X(zombie_writes)                                                                           \
 	X(sds_pause)                                                                               \
 	X(vm_pause)                                                                                \
+	X(group_pause)                                                                             \
 	X(sdc_pause)                                                                               \
 	X(pair_crash)                                                                              \
 	X(half_write)                                                                              \

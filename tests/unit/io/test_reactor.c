@@ -322,6 +322,34 @@ static void test_timers_wake_the_sleeper(void **state)
 	ash_reactor_free(w.r);
 }
 
+static void block_the_turn(struct ash_timer *t)
+{
+	struct alarm *a = ash_container_of(t, struct alarm, t);
+	struct ash_port *port = a->w->port;
+	struct ash_real_time end = ash_real_add(ash_port_real_now(port), 3 * ASH_TURN_MAX_NS);
+
+	while (ash_real_before(ash_port_real_now(port), end))
+		ev_sleep(0.01);
+	assert_true(port->now_ns(port) - port->turn_ns < ASH_TURN_MAX_NS + 1000);
+	a->due = port->now_ns(port) + 3 * ASH_TURN_MAX_NS;
+	t->fn = on_timer;
+	ash_timer_set(port->timers, t, a->due);
+}
+
+static void test_timers_follow_running_time_after_a_pause(void **state)
+{
+	struct world w;
+	struct alarm a = {.t.fn = block_the_turn, .w = &w};
+	struct ash_reactor_stats stats;
+
+	world_init(&w, 0);
+	ash_timer_set(w.port->timers, &a.t, w.port->now_ns(w.port));
+	ash_reactor_run(w.r);
+	ash_reactor_stats(w.r, &stats);
+	assert_true(stats.turns < 10); /* no busy loop */
+	ash_reactor_free(w.r);
+}
+
 /* ------------------------------------------------------------ libev inside */
 
 static struct world *ev_world;
@@ -482,6 +510,7 @@ int main(void)
 		cmocka_unit_test(test_stop_from_outside),
 		cmocka_unit_test(test_stop_from_a_signal),
 		cmocka_unit_test(test_timers_wake_the_sleeper),
+		cmocka_unit_test(test_timers_follow_running_time_after_a_pause),
 		cmocka_unit_test(test_who_has_little_to_do_does_not_spin),
 		cmocka_unit_test(test_polls_that_time_out_become_rare),
 		cmocka_unit_test(test_libev_inside),

@@ -22,7 +22,8 @@ static uint64_t port_now(struct mdm_port *port)
 
 static uint64_t port_unix(struct mdm_port *port)
 {
-	return 1750000000000ull + desk_of(port)->now / DESK_MS;
+	return 1750000000000ull +
+	       ash_running_to_real(&port->clock, desk_of(port)->now).ns / DESK_MS;
 }
 
 static uint64_t port_rand(struct mdm_port *port)

@@ -2,6 +2,7 @@
 /* Cluster time against stepping, racing and stopped clocks. */
 #include "common/base/gate.h"
 #include "mdm/core/leader/leader.h"
+#include "tests/unit/base/pause.h"
 #include "tests/unit/mdm/desk.h"
 
 #define MINUTE_MS 60000ll
@@ -108,6 +109,15 @@ static void steps_through_the_log_do_not_add_up(void **state)
 	assert_int_not_equal(vol->secure_until_unix_s, 0);
 }
 
+static void cluster_time_includes_a_pause_of_the_leader(void **state)
+{
+	uint64_t before_ms = svc_unix_ms(desk.svc);
+
+	pause_turn(&desk.port.clock, &desk.now, 60000 * DESK_MS);
+	/* This test's wall clock misses the pause, and steers cluster time back by 1%. */
+	assert_in_range(svc_unix_ms(desk.svc) - before_ms, 59000, 60000);
+}
+
 static void a_jump_of_both_clocks_is_not_trusted(void **state)
 {
 	desk.now += YEAR_MS * DESK_MS;
@@ -161,6 +171,7 @@ int main(void)
 		TEST(a_small_step_does_not_shorten_a_protection),
 		TEST(steps_through_the_log_do_not_add_up),
 		TEST(a_jump_of_both_clocks_is_not_trusted),
+		TEST(cluster_time_includes_a_pause_of_the_leader),
 		TEST(a_command_in_flight_moves_with_the_clock),
 		TEST(nothing_is_recorded_before_the_upgrade),
 	};

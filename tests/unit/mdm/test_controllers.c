@@ -5,6 +5,7 @@
 #include "desk.h"
 #include "mdm/core/control/control.h"
 #include "mdm/core/leader/leader.h"
+#include "tests/unit/base/pause.h"
 
 /* ---------------------------------------------------------------- failure */
 
@@ -72,7 +73,7 @@ static void own_stall_is_forgiven(void **state)
 	struct desk d;
 
 	desk_cluster(&d, 3);
-	d.now += 8000 * DESK_MS; /* stopped; the heartbeats of that time are unread yet */
+	pause_turn(&d.port.clock, &d.now, 8000 * DESK_MS); /* the heartbeats are still unread */
 	ash_timers_run(&d.timers, d.now);
 	desk_run(&d);
 	assert_int_equal(d.of_case[PB__COMMAND__C_SDS_STATE], 0);
@@ -97,7 +98,7 @@ static void a_late_leader_finds_the_dead(void **state)
 	desk_cluster(&d, 3);
 	die(&desk_servers[0]);
 	for (unsigned i = 0; i < 12; i++) {
-		d.now += 240 * DESK_MS;
+		pause_turn(&d.port.clock, &d.now, 240 * DESK_MS);
 		desk_pass(&d, 10);
 	}
 	for (unsigned i = 0; i < 3; i++)
@@ -398,7 +399,7 @@ static void a_late_leader_is_waited_for(void **state)
 	struct desk d;
 
 	power_comes_back(&d);
-	d.now += 2500 * DESK_MS;
+	pause_turn(&d.port.clock, &d.now, 2500 * DESK_MS);
 	desk_pass(&d, 1500);
 	assert_int_equal(desk_servers[0].c->reply->r_case, PB__REPLY__R_MAP);
 	for (uint32_t pg = 0; pg < 16; pg++)

@@ -38,7 +38,7 @@ static void jump_to_window(int64_t offset_s)
 	for (uint64_t left_s = next_s + (uint64_t)offset_s - now_s, step_s; left_s;
 	     left_s -= step_s) {
 		step_s = left_s < 240 ? left_s : 240;
-		w.d.now += step_s * 1000 * DESK_MS;
+		w.d.port.clock.skipped_ns += step_s * 1000 * DESK_MS; /* only real time passes */
 		svc_unix_ms(w.d.svc);
 	}
 	pass(12000);
@@ -148,14 +148,15 @@ static void a_window_must_outlast_the_grace_period(void **state)
 
 static uint64_t wrong_wall(struct mdm_port *port)
 {
-	return w.wall_base_ms + w.d.now / DESK_MS;
+	return w.wall_base_ms + svc_real_now(w.d.svc).ns / DESK_MS;
 }
 
 static void accept_step_back(uint64_t seconds)
 {
 	COMMAND(cmd, c, Clock, CLOCK, CMD_CLOCK, clock);
 	ADMIN(admin, cmd);
-	w.wall_base_ms = w.d.port.unix_ms(&w.d.port) - w.d.now / DESK_MS - seconds * 1000;
+	w.wall_base_ms =
+		w.d.port.unix_ms(&w.d.port) - svc_real_now(w.d.svc).ns / DESK_MS - seconds * 1000;
 	w.d.port.unix_ms = wrong_wall;
 	desk_admin(w.cli, &admin);
 	pass(1000);

@@ -3,6 +3,7 @@
 #include "desk.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/state/gate.h"
+#include "tests/unit/base/pause.h"
 
 static struct desk d;
 static uint64_t volume, nodes[2];
@@ -159,7 +160,7 @@ static void pass(struct desk_client *clients[2], unsigned speaking, unsigned ms)
 		for (unsigned i = 0; i < 2; i++)
 			if (speaking >> i & 1)
 				assert_int_equal(desk_ask(clients[i], &req), 0);
-		desk_pass(&d, 200);
+		desk_pass(&d, ms < 200 ? ms : 200);
 	}
 }
 
@@ -176,6 +177,23 @@ static void an_owner_is_not_fenced_for_a_node_that_is_silent_too(void **state)
 	assert_int_equal(pub->generation, generation);
 	pass(clients, 2, 1000);
 	assert_int_equal(pub->owner, nodes[1]);
+}
+
+static void a_slow_leader_fails_only_the_dead_node(void **state)
+{
+	struct desk_client *clients[2] = {connect_node(80), connect_node(81)};
+
+	pass(clients, 3, 1000);
+	pause_turn(&d.port.clock, &d.now, 60000 * DESK_MS);
+	desk_pass(&d, 200);
+	assert_true(mdm_target_node(d.c.st, nodes[0])->up);
+	for (unsigned i = 0; i < 20; i++) {
+		pause_turn(&d.port.clock, &d.now, 450 * DESK_MS);
+		pass(clients, 2, 50);
+		assert_true(mdm_target_node(d.c.st, nodes[1])->up);
+	}
+	assert_false(mdm_target_node(d.c.st, nodes[0])->up);
+	assert_int_equal(mdm_publication(d.c.st, volume)->owner, nodes[1]);
 }
 
 /* The node gets a plain NVMe/TCP portal, and with @tls also one with TLS. */
@@ -402,6 +420,7 @@ int main(void)
 		FABRIC_TEST(no_optional_move_takes_a_transport_from_the_hosts),
 		TEST(only_orphan_reservation_volumes_are_swept),
 		TEST(an_owner_is_not_fenced_for_a_node_that_is_silent_too),
+		TEST(a_slow_leader_fails_only_the_dead_node),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -77,7 +77,8 @@ void on_fatal(void *arg, const char *why)
 	fail_msg("%s", why);
 }
 
-const struct mdm_raft_events events = {on_apply, on_snapshot, on_restore, on_role, on_fatal, NULL};
+const struct mdm_raft_events events = {on_apply, on_snapshot, on_restore, on_role,
+				       on_fatal, NULL,	      NULL};
 
 void on_done(void *arg, int result)
 {

@@ -214,8 +214,8 @@ static void on_refused(void *arg, const char *why)
 /* An MDM that goes on without an entry would be another one than the rest, and lead one day. */
 static void what_cannot_be_applied_ends_the_log(void **state)
 {
-	static const struct mdm_raft_events strict = {refuse,  on_snapshot, on_restore,
-						      on_role, on_refused,  NULL};
+	static const struct mdm_raft_events strict = {refuse,	  on_snapshot, on_restore, on_role,
+						      on_refused, NULL,	       NULL};
 	char dir[] = PLACE;
 	struct node n = {.count = 0};
 	char address[32];
@@ -261,8 +261,8 @@ static void on_known(void *arg, const char *why)
  * empty its directory. One that is alone applies what it has while it opens it. */
 static void a_log_that_is_too_new_is_not_called_damaged(void **state)
 {
-	static const struct mdm_raft_events older = {know_nothing, on_snapshot, on_restore,
-						     on_role,	   on_known,	NULL};
+	static const struct mdm_raft_events older = {know_nothing, on_snapshot, on_restore, on_role,
+						     on_known,	   NULL,	NULL};
 	char dir[sizeof(PLACE)];
 	struct node *n = node_new(dir);
 	char address[32];
@@ -351,8 +351,8 @@ static struct ash_error find_damage(void *arg, const uint8_t *data, size_t bytes
 /* Who goes back to an older version has a sound log, and may not be told to empty its directory. */
 static void expect_refusals(struct node *n, const char *dir, const char *address)
 {
-	struct mdm_raft_events older = {ignore,	 on_snapshot, know_no_snapshot,
-					on_role, on_known,    NULL};
+	struct mdm_raft_events older = {ignore, on_snapshot, know_no_snapshot, on_role, on_known,
+					NULL,	NULL};
 	struct ash_error err = ash_error_ok();
 
 	assert_null(mdm_raft_new(n->loop, dir, a_system, 1, address, NULL, 0, &older, n, &err));
@@ -367,8 +367,8 @@ static void expect_refusals(struct node *n, const char *dir, const char *address
 /* libraft would look for its end for ever, and whoever asked that MDM would wait with it. */
 static void a_snapshot_that_was_cut_off_is_told(void **state)
 {
-	static const struct mdm_raft_events careless = {ignore,	 on_snapshot, on_restore,
-							on_role, on_fatal,    NULL};
+	static const struct mdm_raft_events careless = {ignore,	  on_snapshot, on_restore, on_role,
+							on_fatal, NULL,	       NULL};
 	char dir[sizeof(PLACE)];
 	char address[32], pattern[64];
 	struct mdm_raft_member self = {.id = 1, .address = address};
@@ -410,8 +410,8 @@ static uint8_t *on_large_snapshot(void *arg, size_t *ret_bytes)
 
 static void large_snapshots_come_when_all_members_expect_them(void **state)
 {
-	static const struct mdm_raft_events large = {ignore,  on_large_snapshot, on_restore,
-						     on_role, on_fatal,		 NULL};
+	static const struct mdm_raft_events large = {
+		ignore, on_large_snapshot, on_restore, on_role, on_fatal, NULL, NULL};
 	char dir[sizeof(PLACE)], address[32];
 	struct mdm_raft_member self = {.id = 1, .address = address};
 	struct node *n = node_new(dir);

@@ -72,8 +72,8 @@ static void on_fatal(void *arg, const char *why)
 
 static struct ash_error try_start(struct node *n)
 {
-	static const struct mdm_raft_events events = {on_apply, on_snapshot, on_restore,
-						      on_role,	on_fatal,    NULL};
+	static const struct mdm_raft_events events = {on_apply, on_snapshot, on_restore, on_role,
+						      on_fatal, NULL,	     NULL};
 	static const uint8_t uuid[16] = {1};
 	struct ash_error err = ash_error_ok();
 

@@ -17,12 +17,12 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
 #include "common/base/clean.h"
+#include "tests/unit/base/pause.h"
 #include "tests/unit/mdm_shell/free_port.h"
 #include "tests/unit/mdm_shell/raft_node.h"
 
@@ -78,8 +78,8 @@ static void on_sick(void *arg, const char *why)
 
 static _Noreturn void write_with_a_sick_one(const char *dir, bool leader)
 {
-	static const struct mdm_raft_events lenient = {on_apply, on_snapshot, on_restore,
-						       on_role,	 on_sick,     NULL};
+	static const struct mdm_raft_events lenient = {on_apply, on_snapshot, on_restore, on_role,
+						       on_sick,	 NULL,	      NULL};
 	struct node *n = ash_xcalloc(NODES, sizeof(*n)), *first = n;
 	struct mdm_raft_member member[NODES];
 	char address[NODES][32], place[NODES][64];
@@ -131,24 +131,22 @@ static void a_refused_write_ends_the_log(void **state)
 	}
 }
 
-static _Atomic uint64_t paused_ns;
+static uint64_t running_ns = SECOND;
+static unsigned pauses;
 
-uint64_t uv_hrtime(void)
+static uint64_t running_now(void *arg)
 {
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec * SECOND + (uint64_t)now.tv_nsec + paused_ns;
+	return running_ns;
 }
 
-/* Exits with the number of pauses. */
 static void on_hung(void *arg, const char *why)
 {
-	_exit(strstr(why, "the disk does not answer") ? (int)(paused_ns / PAUSE_NS) : 0);
+	_exit(strstr(why, "the disk does not answer") && pauses == 60 * SECOND / ASH_TURN_MAX_NS);
 }
 
 static _Noreturn void pause_during_a_write(const char *dir)
 {
+	struct ash_running_clock clock = {0};
 	struct node *n = ash_xcalloc(1, sizeof(*n));
 	struct mdm_raft_events lenient = events;
 	struct ash_error err;
@@ -156,6 +154,7 @@ static _Noreturn void pause_during_a_write(const char *dir)
 	struct mdm_raft_member self = {.id = 1, .address = address};
 
 	lenient.fatal = on_hung;
+	lenient.now_ns = running_now;
 	n->loop = ev_loop_new(0);
 	snprintf(address, sizeof(address), "127.0.0.1:%u", free_port());
 	n->raft = mdm_raft_new(n->loop, dir, a_system, 1, address, &self, 1, &lenient, n, &err);
@@ -165,14 +164,14 @@ static _Noreturn void pause_during_a_write(const char *dir)
 	mdm_raft_propose(n->raft, a_system, sizeof(a_system), on_one_done, n);
 	while (ash_list_empty(&n->raft->appends))
 		ev_run(n->loop, EVRUN_NOWAIT);
-	for (unsigned i = 0; i < 100; i++) {
-		paused_ns += PAUSE_NS;
+	for (pauses = 1; pauses < 1000; pauses++) {
+		pause_turn(&clock, &running_ns, PAUSE_NS);
 		ev_run(n->loop, EVRUN_NOWAIT);
 	}
 	_exit(0);
 }
 
-/* Each pause counts for 2 s of the 60, and the test's own time for the rest. */
+/* Each pause counts for one turn of the 60 s. */
 static void a_pause_is_no_hung_disk_and_hides_none(void **state)
 {
 	char dir[] = PLACE;
@@ -189,7 +188,7 @@ static void a_pause_is_no_hung_disk_and_hides_none(void **state)
 		pause_during_a_write(dir);
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_true(WIFEXITED(status));
-	assert_in_range(WEXITSTATUS(status), 2, 30);
+	assert_int_equal(WEXITSTATUS(status), 1);
 	remove_tree(dir);
 }
 
@@ -306,8 +305,8 @@ static void on_elected(void *arg, bool leads, uint64_t leader)
 static void take_part(struct node *n, const char *dir, uint64_t id,
 		      const struct mdm_raft_member *members)
 {
-	static const struct mdm_raft_events voter = {ignore,	 on_snapshot, on_restore,
-						     on_elected, on_fatal,    NULL};
+	static const struct mdm_raft_events voter = {ignore,   on_snapshot, on_restore, on_elected,
+						     on_fatal, NULL,	    NULL};
 	struct ash_error err;
 
 	n->loop = ev_loop_new(0);

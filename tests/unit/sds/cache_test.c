@@ -10,6 +10,7 @@
 
 #include "common/base/crc.h"
 #include "sds/core/cache/cache_int.h"
+#include "tests/unit/base/pause.h"
 #include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/store_rig.h"
 
@@ -220,7 +221,7 @@ static void a_pause_of_the_process_does_not_stop_a_read_cache(void **state)
 	pulse(1);
 	r.w.second_hangs = true;
 	io_start(&hit, ASH_DISK_READ, 5, 1);
-	r.w.now_ns += 60 * SECOND;
+	pause_turn(&r.w.port.clock, &r.w.now_ns, 60 * SECOND);
 	pulse(10);
 	assert_true(!hit.done);
 	r.w.second_hangs = false;

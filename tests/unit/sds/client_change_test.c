@@ -114,7 +114,8 @@ static void a_flush_waits_for_the_map_that_others_have(void **state)
 	flush_turn(&x->s);
 	assert_null(wire.answer);
 	/* Or for a lease, with which the rows come: no MDM may lead. */
-	lease_granted(&peer->lease, peer->flush_said_ns + 1, MS, 0, 0);
+	lease_granted(&peer->lease, peer->flush_said_ns + 1,
+		      ash_real_at(peer->flush_said_ns + 1 + MS), 0, 0);
 	flush_turn(&x->s);
 	assert_non_null(wire.answer);
 	assert_int_equal(wire.answer->h.status, ASH_ST_OK);

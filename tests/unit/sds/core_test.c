@@ -122,10 +122,12 @@ static void test_lease_drift(void **state)
 		struct sds_lease at_holder = {0}, at_granter = {0};
 
 		lease_book(&at_granter, 1, 1, clock_at(received, granter), duration);
-		lease_granted(&at_holder, clock_at(asked, holder), duration, 5, 5);
+		lease_granted(&at_holder, clock_at(asked, holder),
+			      ash_real_at(clock_at(asked, holder) + duration), 5, 5);
 		for (uint64_t t = asked; t < received + 3 * SEC; t += 10 * MS)
 			if (clock_at(t, granter) >= grants_end_ns(&at_granter.granted, 0))
-				assert_false(lease_holds(&at_holder, clock_at(t, holder)));
+				assert_false(
+					lease_holds(&at_holder, ash_real_at(clock_at(t, holder))));
 	}
 }
 
@@ -150,17 +152,17 @@ static void test_lease_bound(void **state)
 	struct sds_lease l = {0};
 
 	/* The granter acts on rows that we have not: it counts when we have them, from the ask. */
-	lease_granted(&l, 100, 600, 9, 8);
-	assert_false(lease_holds(&l, 101));
+	lease_granted(&l, 100, ash_real_at(100 + 600), 9, 8);
+	assert_false(lease_holds(&l, ash_real_at(101)));
 	lease_recount(&l, 8);
-	assert_false(lease_holds(&l, 101));
+	assert_false(lease_holds(&l, ash_real_at(101)));
 	lease_recount(&l, 9);
-	assert_true(lease_holds(&l, 699));
-	assert_false(lease_holds(&l, 700));
+	assert_true(lease_holds(&l, ash_real_at(699)));
+	assert_false(lease_holds(&l, ash_real_at(700)));
 	/* An older grant never shortens a newer one. */
-	lease_granted(&l, 500, 600, 9, 9);
-	lease_granted(&l, 200, 600, 9, 9);
-	assert_true(lease_holds(&l, 1099));
+	lease_granted(&l, 500, ash_real_at(500 + 600), 9, 9);
+	lease_granted(&l, 200, ash_real_at(200 + 600), 9, 9);
+	assert_true(lease_holds(&l, ash_real_at(1099)));
 }
 
 /* Where the question takes longer than the lease lasts. */
@@ -169,12 +171,12 @@ static void test_late_grants(void **state)
 	struct sds_lease l = {0};
 
 	assert_false(lease_confirms(&l, 0));
-	lease_granted(&l, 1000, 600, 5, 5); /* comes at 1700 */
-	assert_false(lease_holds(&l, 1700));
+	lease_granted(&l, 1000, ash_real_at(1000 + 600), 5, 5); /* comes at 1700 */
+	assert_false(lease_holds(&l, ash_real_at(1700)));
 	assert_true(lease_confirms(&l, 999));	/* had its range when it was asked for */
 	assert_false(lease_confirms(&l, 1000)); /* another may have served since */
 	/* With rows that we lack it says nothing until they are here. */
-	lease_granted(&l, 2000, 600, 9, 8);
+	lease_granted(&l, 2000, ash_real_at(2000 + 600), 9, 8);
 	assert_false(lease_confirms(&l, 1500));
 	lease_recount(&l, 9);
 	assert_true(lease_confirms(&l, 1999));

@@ -86,7 +86,8 @@ static void a_new_primary_serves_only_after_reconciliation(void **state)
 	change_log_add(&x->pg.log, &interrupted);
 	x->row.primary = 0;
 	other_leaves(x, EPOCH + 1);
-	lease_granted(&peer_get(&x->s, 3, 0)->lease, sds_now(&x->s), 100 * SEC, 0, 0);
+	lease_granted(&peer_get(&x->s, 3, 0)->lease, sds_now(&x->s),
+		      ash_real_at(sds_now(&x->s) + 100 * SEC), 0, 0);
 	session_message(&client.ses, &read);
 	pass(x, 1000);
 	assert_null(client.answer);

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "common/base/crc.h"
+#include "tests/unit/base/pause.h"
 #include "tests/unit/sds/store_rig.h"
 
 #define HOUR 3600000000000ull
@@ -95,26 +96,25 @@ static void an_operation_hangs_one_check_after_the_limit(void **state)
 	assert_int_equal(sds_hang_check(&w, HOUR + 2520 * MS, HOUR + 1, LIMIT), 0);
 }
 
-static void a_pause_of_the_process_counts_for_half_the_limit(void **state)
+static void a_pause_of_the_process_counts_for_one_turn(void **state)
 {
-	const uint64_t pauses[] = {1000 * MS, 1950 * MS, 2000 * MS, 60000 * MS};
+	struct ash_running_clock clock = {0};
+	struct sds_hang_watch w = {0};
+	uint64_t now = HOUR;
 
-	for (unsigned i = 0; i < sizeof(pauses) / sizeof(*pauses); i++) {
-		struct sds_hang_watch w = {0};
-		uint64_t resumed = HOUR + pauses[i], later = resumed + 1100 * MS;
-
-		assert_int_equal(sds_hang_check(&w, HOUR, HOUR, LIMIT), 0);
-		assert_int_equal(time_to_hang(&w, resumed, HOUR, 20 * MS), LIMIT / 2 + 20 * MS);
-		assert_int_equal(sds_hang_check(&w, later, HOUR, LIMIT), LIMIT / 2 + 1100 * MS);
-		assert_int_equal(time_to_hang(&w, later, later, 20 * MS), LIMIT + 20 * MS);
-	}
+	pause_turn(&clock, &now, 60000 * MS);
+	assert_int_equal(time_to_hang(&w, now, HOUR, 20 * MS), LIMIT - ASH_TURN_MAX_NS + 20 * MS);
 }
 
 static void repeated_pauses_do_not_hide_a_hang(void **state)
 {
+	struct ash_running_clock clock = {0};
 	struct sds_hang_watch w = {0};
+	uint64_t now = HOUR;
 
-	assert_int_equal(time_to_hang(&w, HOUR, HOUR, 5000 * MS), 3 * (5000 * MS));
+	for (unsigned i = 0; i < LIMIT / ASH_TURN_MAX_NS; i++)
+		assert_false(sds_hang_check(&w, pause_turn(&clock, &now, 5000 * MS), HOUR, LIMIT));
+	assert_true(sds_hang_check(&w, pause_turn(&clock, &now, 5000 * MS), HOUR, LIMIT));
 }
 
 static struct sds_tally tally_of(struct rig *r)
@@ -198,7 +198,7 @@ int main(void)
 		cmocka_unit_test(an_hour_is_forgotten_piece_by_piece),
 		cmocka_unit_test(a_hang_counts_once_for_each_operation),
 		cmocka_unit_test(an_operation_hangs_one_check_after_the_limit),
-		cmocka_unit_test(a_pause_of_the_process_counts_for_half_the_limit),
+		cmocka_unit_test(a_pause_of_the_process_counts_for_one_turn),
 		cmocka_unit_test(repeated_pauses_do_not_hide_a_hang),
 		cmocka_unit_test(a_device_keeps_its_counts),
 	};

@@ -15,7 +15,8 @@
 static void grant_lease(struct pair *p)
 {
 	p->x->w.now_ns += MS;
-	lease_granted(&peer_find(&p->x->s, 2, 0)->lease, p->x->w.now_ns, 1000 * SEC, 0, 0);
+	lease_granted(&peer_find(&p->x->s, 2, 0)->lease, p->x->w.now_ns,
+		      ash_real_at(p->x->w.now_ns + 1000 * SEC), 0, 0);
 	p->x->s.lease_moved = true;
 }
 

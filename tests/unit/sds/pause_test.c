@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* How an SDS judges its peers after its own pause. The deadline of an operation is 2 s. */
+/* How an SDS judges its peers after its own pause. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "sds/core/layers_int.h"
+#include "tests/unit/base/pause.h"
 
 #define START (100 * SEC)
 
@@ -43,66 +44,31 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* Return: whether a timeout may be reported in a turn that follows the last one by @gap_ms. */
-static bool turn(struct rig *r, uint64_t gap_ms)
+static void pause_ms(struct rig *r, uint64_t ms)
 {
-	uint64_t last = r->port.turn_ns;
-
-	r->port.turn_ns += gap_ms * MS;
-	pause_check(r->s, last, r->port.turn_ns);
-	return paths_may_report(r->s, 1);
+	pause_turn(&r->port.clock, &r->port.turn_ns, ms * MS);
 }
 
-static void timeouts_wait_for_half_a_deadline(void **state)
+static void only_silence_outside_the_pause_counts(void **state)
 {
 	struct rig *r = *state;
 
-	assert_false(turn(r, 6000));
-	for (unsigned ms = TICK_MS; ms < 1000; ms += TICK_MS)
-		assert_false(turn(r, TICK_MS));
-	assert_true(turn(r, TICK_MS));
-	assert_false(turn(r, 6000));
-}
-
-static void only_silence_before_the_pause_counts(void **state)
-{
-	struct rig *r = *state;
-
-	turn(r, 6000);
+	pause_ms(r, 6000);
 	assert_true(peer_silent(&r->dead, r->port.turn_ns));
 	assert_false(peer_silent(&r->live, r->port.turn_ns));
-	turn(r, SILENT_MS);
-	assert_true(peer_silent(&r->live, r->port.turn_ns));
-}
-
-static void a_slow_turn_is_no_pause(void **state)
-{
-	struct rig *r = *state;
-
-	assert_true(turn(r, 999));
-	assert_true(peer_silent(&r->live, r->port.turn_ns));
+	assert_true(peer_silent(&r->live, r->port.turn_ns + 300 * MS));
 }
 
 static void repeated_pauses_hide_no_fault(void **state)
 {
 	struct rig *r = *state;
 
-	assert_false(turn(r, 1500));
-	assert_true(turn(r, 1500));
+	for (unsigned i = 0; i < 4; i++) {
+		assert_false(peer_silent(&r->live, r->port.turn_ns));
+		pause_ms(r, 1500);
+	}
 	assert_true(peer_silent(&r->live, r->port.turn_ns));
-}
-
-/* In a starved SDS, every round trip spans a pause, so silence takes longer than one turn. */
-static void repeated_pauses_restart_a_silence_once(void **state)
-{
-	struct rig *r = *state;
-
-	r->live.way_ns = 1500 * MS;
-	turn(r, 1500);
-	turn(r, 1500);
-	turn(r, 1500);
-	assert_true(turn(r, 1500));
-	assert_true(peer_silent(&r->live, r->port.turn_ns));
+	assert_true(paths_may_report(r->s, 1));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -110,11 +76,8 @@ static void repeated_pauses_restart_a_silence_once(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(timeouts_wait_for_half_a_deadline),
-		TEST(only_silence_before_the_pause_counts),
-		TEST(a_slow_turn_is_no_pause),
+		TEST(only_silence_outside_the_pause_counts),
 		TEST(repeated_pauses_hide_no_fault),
-		TEST(repeated_pauses_restart_a_silence_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

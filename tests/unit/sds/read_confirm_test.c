@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "common/base/gate.h"
+#include "tests/unit/base/pause.h"
 #include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/side.h"
 
@@ -41,7 +42,8 @@ static void rig_init(struct rig *r, enum sds_read_confirm confirm)
 	r->peer = peer_get(&x->s, 2, 0);
 	r->peer->ctl.state = LINK_UP;
 	r->peer->ctl.conn = &r->other.conn;
-	lease_granted(&r->peer->lease, sds_now(&x->s), 100 * SEC, 0, 0);
+	lease_granted(&r->peer->lease, sds_now(&x->s), ash_real_at(sds_now(&x->s) + 100 * SEC), 0,
+		      0);
 	r->peer->checked_ns = sds_now(&x->s) + 1;
 	system.lease_ms = 600;
 	system.features = ASH_GATE_LABEL_WITNESSES;
@@ -49,6 +51,11 @@ static void rig_init(struct rig *r, enum sds_read_confirm confirm)
 	system.version = pb.version = pb.base_version + 1;
 	pb.system = &system;
 	assert_int_equal(ash_map_apply(x->s.map, &pb, NULL), 0);
+}
+
+static void acknowledge(struct sds_peer *peer, uint64_t sent_ns)
+{
+	lease_from_ack(peer, &(struct sds_preq){.sent_ns = sent_ns, .sent_real = {sent_ns}}, 0);
 }
 
 /* As at the end of each turn. */
@@ -124,6 +131,39 @@ static void by_the_clock_a_lease_is_enough(void **state)
 	read_by(&r, 0);
 	assert_true(is_answered(&r, 0));
 	assert_false(is_asked(&r));
+	side_free(r.x);
+}
+
+static void a_lease_expires_during_a_pause(void **state)
+{
+	struct rig r;
+
+	rig_init(&r, SDS_CONFIRM_SHARED);
+	for (unsigned i = 0; i < 2; i++) {
+		pause_turn(&r.x->w.port.clock, &r.x->w.now_ns, 200 * SEC);
+		read_by(&r, 0);
+		assert_false(is_answered(&r, 0));
+		assert_true(is_asked(&r));
+		grant(&r, 600);
+		assert_true(is_answered(&r, 0));
+		read_by(&r, 0);
+		assert_true(is_answered(&r, 0));
+	}
+	side_free(r.x);
+}
+
+static void a_lease_requested_before_a_pause_covers_no_later_read(void **state)
+{
+	struct rig r;
+
+	rig_init(&r, SDS_CONFIRM_SHARED);
+	r.peer->lease = (struct sds_lease){0};
+	read_by(&r, 0);
+	assert_true(is_asked(&r));
+	pause_turn(&r.x->w.port.clock, &r.x->w.now_ns, SEC);
+	grant(&r, 600);
+	assert_true(is_answered(&r, 0));
+	assert_false(pg_leased(&r.x->pg, sds_real_now(&r.x->s)));
 	side_free(r.x);
 }
 
@@ -253,7 +293,7 @@ static void a_vm_asks_its_peer_once_after_a_new_connection(void **state)
 	reconnect(&r, true);
 	read_by(&r, 0);
 	assert_true(is_asked(&r));
-	lease_from_ack(r.peer, sds_now(&r.x->s) + 1, 0); /* a reverted SDS gets those too */
+	acknowledge(r.peer, sds_now(&r.x->s) + 1); /* a reverted SDS gets those too */
 	turn(&r);
 	assert_false(is_answered(&r, 0));
 	grant(&r, 600);
@@ -360,10 +400,10 @@ static void acknowledges_confirm_reads(void **state)
 
 	rig_init(&r, SDS_CONFIRM_ALL);
 	read_by(&r, 0);
-	lease_from_ack(r.peer, r.peer->confirm_ns, 0); /* sent before */
+	acknowledge(r.peer, r.peer->confirm_ns); /* sent before */
 	turn(&r);
 	assert_false(is_answered(&r, 0));
-	lease_from_ack(r.peer, r.peer->confirm_ns + 1, 0);
+	acknowledge(r.peer, r.peer->confirm_ns + 1);
 	turn(&r);
 	assert_true(is_answered(&r, 0));
 	side_free(r.x);
@@ -435,6 +475,8 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(by_the_clock_a_lease_is_enough),
+		cmocka_unit_test(a_lease_expires_during_a_pause),
+		cmocka_unit_test(a_lease_requested_before_a_pause_covers_no_later_read),
 		cmocka_unit_test(each_read_is_confirmed_where_the_clock_may_stand),
 		cmocka_unit_test(shared_and_published_volumes_are_confirmed_by_default),
 		cmocka_unit_test(a_client_in_the_same_vm_is_confirmed_by_default),

@@ -50,7 +50,8 @@ static void remap(struct rig *r, bool shared, bool reopened)
 
 static void hold_lease_of(struct rig *r, uint64_t sds)
 {
-	lease_granted(&peer_get(&r->x->s, sds, 0)->lease, sds_now(&r->x->s), 100 * SEC, 0, 0);
+	lease_granted(&peer_get(&r->x->s, sds, 0)->lease, sds_now(&r->x->s),
+		      ash_real_at(sds_now(&r->x->s) + 100 * SEC), 0, 0);
 }
 
 static void grant_lease_to(struct rig *r, uint64_t sds, uint64_t its_version)

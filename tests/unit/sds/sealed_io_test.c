@@ -190,7 +190,8 @@ static void destroyed_shards_are_an_error_only_under_a_new_lease(void **state)
 				       : pair_request(p, ASH_OP_READ, 0, ASH_BLOCK_BYTES, 0),
 				 PENDING);
 		x->w.now_ns += MS;
-		lease_granted(&peer_find(&x->s, 2, 0)->lease, x->w.now_ns, 1000 * SEC, 0, 0);
+		lease_granted(&peer_find(&x->s, 2, 0)->lease, x->w.now_ns,
+			      ash_real_at(x->w.now_ns + 1000 * SEC), 0, 0);
 		x->s.lease_moved = true;
 		assert_int_equal(pair_answer(p), ASH_ST_MEDIUM);
 	}

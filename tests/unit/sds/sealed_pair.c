@@ -356,7 +356,8 @@ int pair_setup(void **state)
 	p->peer.sender.kind = ASH_SENDER_SDS;
 	enable_features(p);
 	end_startup(p->x);
-	lease_granted(&peer_get(&p->x->s, 2, 0)->lease, sds_now(&p->x->s), 1000 * SEC, 0, 0);
+	lease_granted(&peer_get(&p->x->s, 2, 0)->lease, sds_now(&p->x->s),
+		      ash_real_at(sds_now(&p->x->s) + 1000 * SEC), 0, 0);
 	return 0;
 }
 
@@ -439,7 +440,8 @@ int pair_read_lost(struct pair *p, unsigned block)
 	assert_int_equal(pair_request(p, ASH_OP_READ, block * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES, 0),
 			 PENDING);
 	x->w.now_ns += MS;
-	lease_granted(&peer_find(&x->s, 2, 0)->lease, x->w.now_ns, 1000 * SEC, 0, 0);
+	lease_granted(&peer_find(&x->s, 2, 0)->lease, x->w.now_ns,
+		      ash_real_at(x->w.now_ns + 1000 * SEC), 0, 0);
 	x->s.lease_moved = true;
 	return pair_answer(p);
 }

@@ -484,7 +484,8 @@ static void a_chunk_is_copied_only_if_its_loss_is_certain_and_there_is_room(void
 	p->pressure = false;
 	fail_folds(p, 220);
 	assert_true(is_merged(p));
-	lease_granted(&peer_find(&p->x->s, 2, 0)->lease, p->x->w.now_ns, 1000 * SEC, 0, 0);
+	lease_granted(&peer_find(&p->x->s, 2, 0)->lease, p->x->w.now_ns,
+		      ash_real_at(p->x->w.now_ns + 1000 * SEC), 0, 0);
 	pair_expect(p, "ab");
 	assert_int_equal(pair_request(p, ASH_OP_READ, 2 * 4096, 4096, 0), ASH_ST_MEDIUM);
 }

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "tests/unit/base/pause.h"
 #include "tests/unit/sds/diskmodel.h"
 
 #define GIB (1ull << 30)
@@ -157,16 +158,17 @@ static void slow_punches_lock_a_file_for_a_twentieth_of_the_time(void **state)
 	diskmodel_done(&m);
 }
 
-/* As if the process were paused for an hour with a punch in flight. */
-static void discards_resume_within_ten_minutes(void **state)
+/* The process is paused for an hour with a punch in flight. */
+static void discards_resume_soon_after_a_pause(void **state)
 {
 	struct diskmodel m;
 
 	free_in_a_file(&m, 64, 0);
 	while (!m.store->discard.inflight)
 		diskmodel_step(&m);
-	m.world.now_ns = m.pulse_ns = m.active_end_ns = m.world.now_ns + 3600 * DISKMODEL_SECOND;
-	diskmodel_idle(&m, 602);
+	m.pulse_ns = m.active_end_ns =
+		pause_turn(&m.world.port.clock, &m.world.now_ns, 3600 * DISKMODEL_SECOND);
+	diskmodel_idle(&m, 5);
 	assert_int_equal(m.counts.discard_bytes, 64 * MIB);
 	diskmodel_done(&m);
 }
@@ -442,7 +444,7 @@ int main(void)
 		cmocka_unit_test(freed_extents_are_discarded_and_do_not_end_the_table),
 		cmocka_unit_test(a_slow_punch_delays_io_by_one_extent),
 		cmocka_unit_test(slow_punches_lock_a_file_for_a_twentieth_of_the_time),
-		cmocka_unit_test(discards_resume_within_ten_minutes),
+		cmocka_unit_test(discards_resume_soon_after_a_pause),
 		cmocka_unit_test(fast_punches_keep_the_full_rate),
 		cmocka_unit_test(a_cached_working_set_costs_one_request),
 		cmocka_unit_test(a_crash_under_wide_load_compares_what_was_written),

@@ -11,6 +11,7 @@
 
 #include "sds/core/op/stub_detail.h"
 #include "sds/core/store/evidence.h"
+#include "tests/unit/base/pause.h"
 #include "tests/unit/rule_switch.h"
 #include "tests/unit/sds/outage.h"
 #include "tests/unit/sds/store_tamper.h"
@@ -579,7 +580,8 @@ static void a_timeout_counts_one_deadline_against_a_witness(void **state)
 	p->deliveries = 0;
 	for (unsigned i = 0; i < DEV_GIVE_UP; i++) {
 		assert_int_equal(read_status(p, 1), PENDING);
-		tick_after(p, 2 * DEV_GIVE_UP);
+		pause_turn(&p->x->w.port.clock, &p->x->w.now_ns, 60 * SEC);
+		tick_after(p, 1);
 		assert_int_equal(pair_answer(p), ASH_ST_STALE);
 		tick_after(p, DEV_GIVE_UP); /* nobody asks */
 	}
@@ -591,16 +593,12 @@ static void a_timeout_counts_one_deadline_against_a_witness(void **state)
 static void a_read_waits_for_a_stale_replica_after_a_pause(void **state)
 {
 	struct pair *p = *state;
-	struct sds *s = &p->x->s;
-	uint64_t began_ns;
 
 	leave_before_the_primary(p);
 	put_block(p->x, 1, 'x');
 	p->deliveries = 0;
 	assert_int_equal(read_status(p, 1), PENDING);
-	began_ns = p->x->w.now_ns;
-	p->x->w.now_ns += 60 * SEC;
-	pause_check(s, began_ns, p->x->w.now_ns);
+	pause_turn(&p->x->w.port.clock, &p->x->w.now_ns, 60 * SEC);
 	tick_after(p, 0);
 	assert_int_equal(pair_answer(p), PENDING);
 	tick_after(p, 1);

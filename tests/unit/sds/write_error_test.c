@@ -191,10 +191,10 @@ static void who_only_knows_more_stays(void **state)
 	const uint64_t now = sds_now(&x->s);
 
 	new_row(x, 5);
-	lease_granted(&peer->lease, now, 600 * MS, 9, 5);
-	pg_accuse_lessors(&x->pg, now + MS, now, false);
+	lease_granted(&peer->lease, now, ash_real_at(now + 600 * MS), 9, 5);
+	pg_accuse_lessors(&x->pg, ash_real_at(now + MS), now, false);
 	assert_int_equal(x->pg.want.action, 0);
-	pg_accuse_lessors(&x->pg, now + 700 * MS, now, false);
+	pg_accuse_lessors(&x->pg, ash_real_at(now + 700 * MS), now, false);
 	assert_int_equal(x->pg.want.action, PB__PG_ACTION__PG_DROP);
 	assert_int_equal(x->pg.want.device, OTHER);
 	side_free(x);

@@ -59,7 +59,7 @@ void rdma_world_step(struct world *w)
 {
 	struct ash_timer wake = {.fn = on_wake};
 
-	ash_timer_set(w->port->timers, &wake, ash_clock_ns() + 2 * NS_PER_MS);
+	ash_timer_set(w->port->timers, &wake, w->port->now_ns(w->port) + 2 * NS_PER_MS);
 	ash_reactor_step(w->r, true);
 	ash_timer_cancel(w->port->timers, &wake);
 }

@@ -130,6 +130,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_PROTECTED_RESTARTS, "protected-restarts",
 	 "replicas that return from a total outage receive every write at once",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_SHARES, "shares", "the share policy for rebuilds and rebalancing",
+	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{0},
 };
 

@@ -52,6 +52,8 @@ struct ash_policy {
 	uint64_t app_bytes_per_s;
 	uint64_t quiet_ns;		      /* ... until it was below both for so long */
 	uint64_t max_p99_ns, min_bytes_per_s; /* LATENCY_TARGET */
+	/* Not 0: the share policy, whose @kind is UNLIMITED. The device's queue enforces it. */
+	uint32_t share_percent;
 };
 
 /* How the copies of a pool are compared in the background. */

@@ -278,6 +278,7 @@ static void fill_policy(struct ash_policy *o, const Pb__Policy *pb)
 	o->quiet_ns = pb->quiet_ms * 1000000ull;
 	o->max_p99_ns = pb->max_p99_us * 1000ull;
 	o->min_bytes_per_s = (uint64_t)pb->min_kib_per_s << 10;
+	o->share_percent = pb->share_percent;
 }
 static void fill_scrub(struct ash_scrub *o, const Pb__Scrub *pb)
 {

@@ -16,6 +16,8 @@ struct mdm_iostat {
 
 /* @report may be NULL. */
 void mdm_iostat_take(struct mdm_service *svc, uint64_t sds, const Pb__IoReport *report);
+/* Fills the empty table @rates. Unless @only_pool is 0, volumes' shares count that pool alone. */
+void mdm_iostat_current(struct mdm_service *svc, uint64_t only_pool, struct ash_iostat *rates);
 /* These fill q->io. */
 void mdm_iostat_rates(struct mdm_service *svc, Pb__QueryReply *q);
 void mdm_iostat_totals(struct mdm_service *svc, Pb__QueryReply *q);

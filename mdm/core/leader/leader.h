@@ -315,6 +315,12 @@ struct svc_pool {
 	uint64_t refused_ns; /* when applications were last refused room; 0 = never */
 	bool full_told;
 	uint64_t latency_event_ns; /* latency_reports.c: its next event waits until then */
+	/* saturation.c: the pool's I/O totals when the current period began */
+	struct svc_pool_load {
+		uint64_t elapsed_us, busy_us, app_us, ops, latency_us;
+	} load;
+	uint64_t load_due_ns, saturation_event_ns;
+	bool saturation_told;
 	/* Groups for which some device had no room lately: bytes of a copy, by number + 1. */
 	struct ash_htab sizes, size_deadlines;
 	uint64_t sizes_ns; /* the latest of those deadlines */

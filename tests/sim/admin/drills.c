@@ -482,7 +482,8 @@ void drills_alone(struct drills *x)
 {
 	struct sim_cluster *c = x->c;
 	Pb__DrillSpec spec = drills_draw_spec(c);
-	uint64_t timeouts = count_timeouts(c), refusals = c->w->n.nospace_seen + c->w->n.io_timeout;
+	uint64_t timeouts = count_timeouts(c);
+	uint64_t refusals = c->w->n.nospace_seen + c->w->n.short_io_timeout;
 	const Pb__Drill *d;
 	uint64_t asked_ns;
 	bool must_pass;
@@ -501,7 +502,7 @@ void drills_alone(struct drills *x)
 	if (c->w->failed || !must_pass)
 		return;
 	if (d->state != PB__DRILL_STATE__DRILL_PASSED && !drills_may_meet_damage(c) &&
-	    c->w->n.nospace_seen + c->w->n.io_timeout == refusals &&
+	    c->w->n.nospace_seen + c->w->n.short_io_timeout == refusals &&
 	    !(!d->n_problems && strstr(d->abort_reason, "nearly full") &&
 	      x->filling_ns >= asked_ns))
 		sim_fail(c->w, "drill", "an undisturbed drill has %s: %s",

@@ -208,6 +208,7 @@ void sim_sdc_start(struct sim_sdc *s)
 	snprintf(cfg.name, sizeof(cfg.name), "%s", s->host.name);
 	if (sim_chance(w, 150))
 		cfg.io_timeout_ms = (uint32_t)sim_between(w, 500, 8000);
+	s->short_timeout = cfg.io_timeout_ms && cfg.io_timeout_ms < 5000;
 	cfg.session = sim_rand(w);
 	cfg.random_replicas = s->c->shape.random_replicas;
 	cfg.lists_short_discards = s->c->shape.range_discards;

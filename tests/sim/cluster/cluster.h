@@ -98,6 +98,7 @@ struct sim_sdc {
 	struct sdc *core;
 	struct sim_ctl *ctl;
 	unsigned lives;
+	bool short_timeout; /* its io_timeout is less than the manual allows for a failover */
 };
 
 struct sim_cluster {

@@ -300,6 +300,7 @@ static void io_done(struct sdc_io *io, int status)
 	hist_end(load->c->history, s->op, status, s->data, status == -ESHUTDOWN || late);
 	if (late) {
 		w->n.io_timeout++;
+		w->n.short_io_timeout += h->sdc->short_timeout;
 		load_reopen(h);
 	}
 	s->op = NULL;

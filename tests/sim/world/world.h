@@ -65,6 +65,7 @@ struct sim_slot {
 	X(half_write)                                                                              \
 	X(slow_death)                                                                              \
 	X(sdc_crash)                                                                               \
+	X(short_io_timeout)                                                                        \
 	X(io_timeout)                                                                              \
 	X(sdc_late)                                                                                \
 	X(conn_reset)                                                                              \

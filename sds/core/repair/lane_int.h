@@ -17,4 +17,13 @@ void lane_send_next(struct sds_lane *l);
 bool lane_mark_unreadable(struct sds_lane *l);
 void lane_took_copy(struct sds_lane *l, const struct ash_msg *m);
 
+/*
+ * A witness that is ahead in a merge or seal has a block only in that job's target, so the primary
+ * repairs its sources before it overwrites the target. An equalizer's order already ensures that.
+ * Return: the piece must not be sent before lane_repair_sources() has returned false.
+ */
+bool lane_awaits_sources(struct sds_lane *l);
+/* Starts the next step of that repair. Return: false if none is left. */
+bool lane_repair_sources(struct sds_lane *l);
+
 #endif

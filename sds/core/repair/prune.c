@@ -10,6 +10,7 @@
 
 #include "common/base/bitmap.h"
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "sds/core/repair/repair.h"
 
 #define SCAN_ENTRIES 1024U /* per device and turn */
@@ -120,7 +121,7 @@ static bool stub_is_hidden(const struct sds_dev *dev, uint64_t twin, uint64_t ch
 	       may_free_in(dev, twin, chunk);
 }
 
-/* A fork's overlay and stub go separately: no reader sees a block of either. */
+/* No reader sees a block of a hidden fork's overlay or of its stub. */
 static bool may_prune(const struct sds_dev *dev, uint64_t node, uint64_t chunk)
 {
 	return (sds_is_twin(node) && stub_is_hidden(dev, node, chunk)) ||
@@ -166,18 +167,34 @@ static void find_chunk(struct sds_dev *dev, uint64_t now)
 		p->next_ns = now + PASS_PAUSE_MS * MS + REST * (now - p->begun_ns);
 }
 
-/* Each replica flushes first, or a power failure could take the hiding blocks away again. */
+static void add_prune(struct sds_op *op, uint64_t node)
+{
+	bool flushes = !sds_is_twin(node) || ASH_RULE(UNSEAL_FLUSH);
+
+	op->change.step[op->change.steps++] =
+		(struct sds_step){.kind = flushes ? SDS_STORE_PRUNE : SDS_STORE_DISCARD,
+				  .node = node,
+				  .blocks = ASH_CHUNK_BLOCKS};
+}
+
+/*
+ * Each replica flushes before it prunes, or a power cut could undo the hiding writes. An overlay
+ * must also wait for the other replicas' flushes: one that lost those writes would have its only
+ * copy. Pruning the stub first, even if there is none, is that barrier. The stub itself needs
+ * none, because its shards stay while any replica has it.
+ */
 static void step_begin(struct sds_op *op)
 {
-	struct sds_step change = {.kind = SDS_STORE_PRUNE, .blocks = ASH_CHUNK_BLOCKS};
-
-	if (sds_is_twin(op->h.node) && !ASH_RULE(UNSEAL_FLUSH))
-		change.kind = SDS_STORE_DISCARD;
-	op->h.flags = ASH_F_MERGE;
-	if (may_prune(op->dev, op->h.node, op->chunk))
-		runner_change(op, &change, NULL);
-	else
+	if (!may_prune(op->dev, op->h.node, op->chunk)) {
 		runner_end(op, 0);
+		return;
+	}
+	op->h.flags = ASH_F_MERGE;
+	op->change.steps = 0;
+	if (!sds_is_twin(op->h.node) && (ash_map_features(op->s->map) & ASH_GATE_SEALING))
+		add_prune(op, sds_twin(op->h.node));
+	add_prune(op, op->h.node);
+	runner_change_all(op, NULL);
 }
 
 static void step_done(struct sds_op *op, int status)

@@ -60,12 +60,19 @@ enum lane_sub {
 };
 
 /* One step after the other on a piece of a chunk. Lanes of a session work side by side. */
+/* The progress of lane_repair_sources() for one piece. */
+struct lane_sources {
+	bool begun;
+	uint64_t layer; /* being repaired; 0 = none is left */
+	uint16_t at;
+};
+
 struct sds_lane {
 	struct sds_sync *y;
 	enum lane_sub sub;
 	bool kick;   /* to be looked at in this turn */
 	bool urgent; /* its step began exempt from the policy: see pg_is_urgent() */
-	bool held;   /* its chunk differs, and an equalizer has to go first */
+	bool held;   /* its chunk differs, and an equalizer or a repair has to go first */
 	enum sds_pace_why why;
 	uint64_t node, chunk;
 	uint16_t at, end;   /* blocks of the chunk that are left */
@@ -93,6 +100,7 @@ struct sds_lane {
 	struct sds_preq preq;
 	uint8_t request; /* op of preq */
 	struct unproven_check check;
+	struct lane_sources sources;
 };
 
 /* The primary's side: one copy of one PG being brought up to date. */

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: MIT
 /* What a lane does about blocks that the primary cannot read or verify. */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "common/base/crc.h"
 #include "common/base/hash.h"
+#include "sds/core/op/chunk_layers.h"
 #include "sds/core/repair/lane_int.h"
+#include "sds/core/repair/overruled.h"
 #include "sds/core/repair/resync_verdict.h"
 
 #define SAVES_MAX 3 /* how often a block is asked for that the target has read before */
@@ -183,4 +186,94 @@ void lane_took_copy(struct sds_lane *l, const struct ash_msg *m)
 	work->state[0] = ASH_BLK_BAD;
 	l->run = 0;
 	lane_send_next(l);
+}
+
+/* ------------------------------------------------------------ sources of merges and seals */
+
+/* Whether a merge, seal or fold can move the blocks of that layer's overlay to the lane's node. */
+static bool is_source(const struct sds_lane *l, uint64_t id)
+{
+	const struct ash_map_layer *layer = ash_map_layer(l->y->s->map, id);
+
+	return sds_twin(id) == l->node || (layer && layer->merge_into == sds_twin_layer(l->node));
+}
+
+static struct chain_span source_span(const struct sds_lane *l)
+{
+	return (struct chain_span){l->y->dev->store, l->chunk, l->sources.at,
+				   MIN((unsigned)(l->end - l->sources.at), SYNC_STEP_BLOCKS)};
+}
+
+/* Advances to the next blocks that a source has within the piece. Return: there are any. */
+static bool find_source(struct sds_lane *l)
+{
+	struct sds_chunk_use use = chunk_use_whole(l->y->s, l->node, l->chunk);
+	struct lane_sources *next = &l->sources;
+
+	while (next->layer >= use.node) {
+		while (next->at < l->end && is_source(l, next->layer)) {
+			struct chain_span span = source_span(l);
+
+			if (chain_node_has(&span, next->layer))
+				return true;
+			next->at += SYNC_STEP_BLOCKS;
+		}
+		next->layer = chunk_layers_next(l->y->s, &use, next->layer);
+		next->at = l->at;
+	}
+	next->layer = 0;
+	return false;
+}
+
+bool lane_awaits_sources(struct sds_lane *l)
+{
+	if (l->sources.begun || l->y->returned_seq || !overruled_target_is_witness(l))
+		return false;
+	l->sources = (struct lane_sources){.begun = true, .layer = UINT64_MAX, .at = l->end};
+	return find_source(l);
+}
+
+static void source_begin(struct sds_op *op)
+{
+	op_read_blocks(op, op->first, op->blocks, op->buf->base, op->crcs, runner_then(op, NULL));
+}
+
+/* A block that stays unreadable is left to the comparison of its own layer. */
+static void source_done(struct sds_op *op, int status)
+{
+	struct sds_lane *l = op->owner.context;
+
+	if (status != -ESTALE)
+		l->sources.at += SYNC_STEP_BLOCKS;
+	l->sub = LANE_READY;
+	if (op->run.wait != STEP_WAITS_LOCK) /* a step that could not begin waits for the tick */
+		lane_kick(l);
+}
+
+bool lane_repair_sources(struct sds_lane *l)
+{
+	static const struct sds_step_type type = {.kind = STEP_RESYNC_MEND,
+						  .to_begin = PG_TO_MEND,
+						  .to_continue = PG_TO_RESYNC,
+						  .any_generation = true,
+						  .replicates = true,
+						  .uncached = true,
+						  .begin = source_begin,
+						  .done = source_done};
+	struct sds_step_order order = {.context = l,
+				       .handle = &l->repair,
+				       .dev = l->y->dev,
+				       .chunk = l->chunk,
+				       .buffer_blocks = SYNC_STEP_BLOCKS,
+				       .buffer_class = ASH_BUF_BUILD};
+
+	if (!l->sources.layer || !find_source(l))
+		return false;
+	order.node = l->sources.layer;
+	order.first = l->sources.at;
+	order.blocks = (uint16_t)source_span(l).blocks;
+	l->sub = LANE_MEND;
+	if (runner_start(l->y->s, &type, &order))
+		l->sub = LANE_READY;
+	return true;
 }

@@ -60,10 +60,16 @@ static void piece_over(struct sds_lane *l)
 	lane_end_step(l);
 }
 
+static bool may_send(struct sds_lane *l, bool removes)
+{
+	l->held = lane_awaits_sources(l);
+	return !l->held && equalize_may_send(l, removes);
+}
+
 /* Return: a stub or a drop may be sent. Otherwise the step has ended. */
 static bool may_send_whole(struct sds_lane *l, bool removes)
 {
-	if (equalize_may_send(l, removes))
+	if (may_send(l, removes))
 		return true;
 	if (l->held)
 		lane_end_step(l);
@@ -154,7 +160,7 @@ void lane_send_next(struct sds_lane *l)
 	while (l->ends < work->blocks && work->state[l->ends] == work->state[l->run] &&
 	       resync_sends(l, l->ends))
 		l->ends++;
-	if (!equalize_may_send(l, work->state[l->run] == ASH_BLK_INHERIT)) {
+	if (!may_send(l, work->state[l->run] == ASH_BLK_INHERIT)) {
 		l->run = l->ends;
 		if (l->held)
 			lane_end_step(l);
@@ -439,6 +445,7 @@ static bool take_piece(struct sds_lane *l)
 		l->unsettled = e->unsettled;
 		l->clean = e->clean == ASH_REGIONS_ALL ? 0 : e->clean;
 		l->mended = l->carried = l->held = l->check.begun = false;
+		l->sources = (struct lane_sources){0};
 		l->saves = 0;
 		l->at = y->block;
 		l->end = ASH_CHUNK_BLOCKS;
@@ -619,7 +626,7 @@ bool lane_turn(struct sds_lane *l)
 	l->held = l->held && l->sub == LANE_READY && !equalize_admit_lane(l);
 	if (l->sub == LANE_READY && (l->held || waits_for_merge_target(l)))
 		l->kick = true;
-	else if (l->sub == LANE_READY)
+	else if (l->sub == LANE_READY && !lane_repair_sources(l))
 		may = step(l);
 	return may;
 }

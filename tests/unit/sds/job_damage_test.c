@@ -179,7 +179,31 @@ static void primary_lost_a_reseal(struct pair *p)
 static void an_outdated_stub_is_not_exposed(void **state)
 {
 	expect_after_crash(primary_lost_a_discard, NODE, "..");
-	expect_after_crash(primary_lost_a_reseal, NODE, "!b");
+	expect_after_crash(primary_lost_a_reseal, NODE, "bb");
+}
+
+/*
+ * The end of the primary's journal had the job's steps and the checksum of the overwrite before
+ * them. The block is then unverified, or corrupt if its activity log record is lost too.
+ */
+static void lost_journal_end(void **state)
+{
+	struct job *job = *state;
+
+	record(job);
+	for (unsigned i = 0; i < (job->steps + 1) * 8; i++) {
+		struct pair *p = interrupt_job(job, (unsigned[]){0, i / 8});
+		struct sds_block_id id = {side_has(p->x, HEAD) ? HEAD : NODE, CHUNK, HIT};
+
+		outage(p, false);
+		tamper_change_checksum(p->x->dev.store, id);
+		if (i & 1)
+			tamper_distrust_checksum(p->x->dev.store, id);
+		if (i & 2)
+			set_return(p, ASH_RETURN_PROMOTABLE);
+		assert_true(recovers(p, i & 4, NEW));
+		stop(p);
+	}
 }
 
 static void make_fork(struct pair *p)
@@ -188,7 +212,48 @@ static void make_fork(struct pair *p)
 	((struct ash_map_layer *)ash_map_layer(p->x->s.map, NODE))->fork = true;
 }
 
-/* One replica has flushed the hiding write and pruned the fork. The other has lost that write. */
+static void hidden_fork(struct pair *p)
+{
+	pair_write(p, HIT, 1, OLD);
+	source_over_nothing(p);
+	((struct ash_map_layer *)ash_map_layer(p->x->s.map, NODE))->fork = true;
+}
+
+static void hidden_fork_with_stub(struct pair *p)
+{
+	pair_write(p, HIT, 1, 'z');
+	pair_seal(p, NODE);
+	hidden_fork(p);
+}
+
+static void prune(struct pair *p)
+{
+	prune_layers_changed(&p->x->s);
+	pair_pass(p, RESYNC_TICKS);
+	assert_false(side_has(p->y, NODE) || side_has(p->y, sds_twin(NODE)));
+}
+
+/* The hiding write is unflushed, so a replica that has not completed the first step loses it. */
+static void power_cut(void **state)
+{
+	struct job *job = *state;
+
+	record(job);
+	assert_true(job->step[0].flags & ASH_F_FLUSH_FIRST);
+	for (unsigned i = 0; i < job->steps * DAMAGES * 4; i++) {
+		unsigned step = i / 4 / DAMAGES, done[2] = {step + (i & 1), step + !(i & 1)};
+		struct pair *p = interrupt_job(job, done);
+
+		if (!step)
+			drop(done[0] ? p->y : p->x, HEAD);
+		outage(p, true);
+		damage(p->x, done[0] ? HEAD : NODE, i / 4 % DAMAGES);
+		assert_true(recovers(p, i & 2, step ? NEW : OLD));
+		stop(p);
+	}
+}
+
+/* Before 0.6.0, one replica could prune a fork while the other had not flushed the hiding write. */
 static void primary_pruned(struct pair *p)
 {
 	make_fork(p);
@@ -325,6 +390,14 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		EACH_JOB(sweep),
+		JOB_TEST(lost_journal_end, merge, source_over_nothing),
+		JOB_TEST(lost_journal_end, merge, source_over_data),
+		JOB_TEST(lost_journal_end, merge, source_over_stub),
+		JOB_TEST(lost_journal_end, commit, before_seal),
+		JOB_TEST(lost_journal_end, commit, before_reseal),
+		JOB_TEST(lost_journal_end, commit, before_fold),
+		JOB_TEST(power_cut, prune, hidden_fork),
+		JOB_TEST(power_cut, prune, hidden_fork_with_stub),
 		cmocka_unit_test(a_damaged_write_in_flight_is_undone),
 		cmocka_unit_test(an_outdated_stub_is_not_exposed),
 		cmocka_unit_test(nothing_beneath_a_pruned_fork_is_exposed),

@@ -49,7 +49,8 @@ char replica_reads(const struct pair *p, struct side *x);
 /* cmocka tests whose state is a struct job. */
 // clang-format off
 #define JOB_TEST(test, job_fn, from) \
-	{#job_fn "_" #from, test, NULL, NULL, &(struct job){.prepare = (from), .run = (job_fn)}}
+	{#test "_" #job_fn "_" #from, test, NULL, NULL, \
+	 &(struct job){.prepare = (from), .run = (job_fn)}}
 #define EACH_JOB(test) \
 	JOB_TEST(test, merge, source_over_nothing), \
 	JOB_TEST(test, merge, source_over_data), \

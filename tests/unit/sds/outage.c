@@ -58,12 +58,21 @@ void outage(struct pair *p, bool primary_is_cold)
 	end_startup(p->x);
 }
 
+void set_return(struct pair *p, enum ash_return_state state)
+{
+	p->x->row.replica[1].returned = p->y->row.replica[0].returned = (uint8_t)state;
+	p->x->row.replica[1].state = p->y->row.replica[0].state =
+		state == ASH_RETURN_AWAITED ? ASH_REPLICA_ABSENT : ASH_REPLICA_BUILDING;
+	next_row(p);
+}
+
 void resync(struct pair *p)
 {
 	pair_set_other(p, ASH_REPLICA_BUILDING);
 	assert_true(sync_start(&p->x->s, &p->x->pg, &p->x->pg.row.replica[1]));
 	pair_pass(p, RESYNC_TICKS);
 	assert_int_equal(p->x->pg.sync->stage, SYNC_JOIN);
+	p->x->row.replica[1].returned = p->y->row.replica[0].returned = ASH_RETURN_NONE;
 	pair_set_other(p, ASH_REPLICA_IN_SYNC);
 	pair_pass(p, 1);
 	assert_int_equal(p->x->s.witness_bitmaps, 0);

@@ -10,6 +10,7 @@
 void set_witness_device(struct pair *p, Pb__DeviceState state, uint64_t cold_incarnation);
 void next_row(struct pair *p);
 void outage(struct pair *p, bool primary_is_cold);
+void set_return(struct pair *p, enum ash_return_state state);
 void resync(struct pair *p);
 /* The other replica leaves first, so it is no witness. */
 void leave_before_the_primary(struct pair *p);

@@ -28,14 +28,6 @@ struct trial {
 	unsigned transfers; /* before the promotion */
 };
 
-static void set_return(struct pair *p, enum ash_return_state state)
-{
-	p->x->row.replica[1].returned = p->y->row.replica[0].returned = (uint8_t)state;
-	p->x->row.replica[1].state = p->y->row.replica[0].state =
-		state == ASH_RETURN_AWAITED ? ASH_REPLICA_ABSENT : ASH_REPLICA_BUILDING;
-	next_row(p);
-}
-
 static void restart(struct pair *p, enum ash_return_state state)
 {
 	outage(p, false);

@@ -23,6 +23,7 @@
 #include "tests/sim/faults/multipath.h"
 #include "tests/sim/faults/outage.h"
 #include "tests/sim/faults/scrub.h"
+#include "tests/sim/load/greedy.h"
 
 #define DRAINS_MAX 3
 #define LONG_FACTOR 8
@@ -67,6 +68,11 @@ static bool opened_all(struct sim_cluster *c)
 static bool worked(struct sim_cluster *c)
 {
 	return faults_over(the_run->faults) && load_done(the_run->load) >= the_run->ops;
+}
+
+static bool all_injected(struct sim_cluster *c)
+{
+	return faults_over(the_run->faults);
 }
 
 static bool drained(struct sim_cluster *c)
@@ -396,6 +402,15 @@ static void with_slow_disk(struct run *r)
 		sideline_slow_disk(&r->sideline);
 }
 
+static void with_greedy_volume(struct run *r)
+{
+	if (!r->c->shape.greedy || has_worn_disks(r))
+		return;
+	even_out(r);
+	if (!r->w.failed)
+		greedy_harms_nobody(r->c, r->load);
+}
+
 static void read_everything(struct run *r)
 {
 	if (r->w.failed)
@@ -595,6 +610,7 @@ static struct sim_shape draw_shape(struct sim_world *w, const struct sim_run_opt
 	shape.random_replicas = opts->nearest && opts->seed % 8 != 5;
 	shape.range_discards = opts->seed % 4 == 3;
 	shape.tls = opts->encryption;
+	shape.greedy = opts->greedy;
 	shape.released_sdc = opts->encryption && opts->seed % 2 ? shape.sdcs - 1 : 0;
 	return shape;
 }
@@ -679,8 +695,18 @@ static void inject_regression(struct run *r, const struct sim_run_opts *opts)
 	r->ops = 0; /* the scenario has driven the load */
 }
 
+static void saturate_during_faults(struct run *r)
+{
+	if (r->w.failed || !r->c->shape.greedy)
+		return;
+	greedy_set(r->c, r->load, true);
+	sim_run_until(r->c, all_injected, 30 * SIM_S);
+	greedy_set(r->c, r->load, false);
+}
+
 static void work(struct run *r)
 {
+	saturate_during_faults(r);
 	if (!r->w.failed && !sim_run_until(r->c, worked, 600 * SIM_S) && !r->w.failed)
 		sim_fail(&r->w, "liveness", "%llu of %llu I/Os after 600 s",
 			 (unsigned long long)load_done(r->load), (unsigned long long)r->ops);
@@ -722,6 +748,7 @@ static void work(struct run *r)
 	with_shards_away(r);
 	with_drill(r);
 	with_slow_disk(r);
+	with_greedy_volume(r);
 	caches_remove(r->caches);
 	even_out(r);
 	no_strays(r);

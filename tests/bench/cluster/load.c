@@ -217,7 +217,7 @@ static void on_arrival(struct sim_event *event)
 	double uniform = (double)(ash_prng_below(&l->rng, 1ULL << 52) + 1) / (double)(1ULL << 52);
 	double iops = (double)(light ? l->spec.light_iops : l->spec.iops);
 
-	begin(l, (unsigned)ash_prng_below(&l->rng, l->active));
+	begin(l, l->spec.first_volume + (unsigned)ash_prng_below(&l->rng, l->active));
 	sim_in(l->w, event, (uint64_t)(-log(uniform) * (double)SIM_S / iops));
 }
 
@@ -256,7 +256,7 @@ void model_load_activate(struct model_load *l, unsigned volumes)
 {
 	for (; l->active < volumes; l->active++)
 		for (unsigned i = 0; !l->spec.iops && i < l->spec.depth; i++)
-			begin(l, l->active);
+			begin(l, l->spec.first_volume + l->active);
 	if (l->spec.iops && l->active && !sim_scheduled(&l->arrival))
 		sim_in(l->w, &l->arrival, 0);
 }

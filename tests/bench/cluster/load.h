@@ -8,6 +8,7 @@
 struct model_load_spec {
 	uint64_t read_percent, read_bytes, write_bytes;
 	uint64_t stream; /* selects another sequence of requests */
+	unsigned first_volume;
 	/* Closed loop: each active volume keeps @depth I/Os in flight. */
 	uint64_t depth;
 	uint64_t total; /* it starts no more than these; 0: no limit */
@@ -28,7 +29,7 @@ struct model_load;
 struct model_load *model_load_new(struct model_cluster *c, const struct model_load_spec *spec);
 /* After the cluster is freed. */
 void model_load_free(struct model_load *l);
-/* Makes the first @volumes active; the number only rises. */
+/* Makes @volumes active, from spec->first_volume; the number only rises. */
 void model_load_activate(struct model_load *l, unsigned volumes);
 /* Later writes have other contents than all before, so that a resync has to send them. */
 void model_load_change_data(struct model_load *l);

@@ -2,6 +2,7 @@
 /* ashlar-bench-cluster: the real cores in virtual time, on modelled disks and links. */
 #include <malloc.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/gate.h"
 #include "common/base/options.h"
@@ -40,6 +41,9 @@
 	X("read-size", load.read_bytes, BYTES, 4096, MIB, "64KiB", "a power of two")               \
 	X("write-size", load.write_bytes, BYTES, 4096, MIB, "32KiB", "a power of two")             \
 	X("depth", load.depth, COUNT, 1, 1024, "16", "queue depth of each volume")                 \
+	X("guest-depth", guest.depth, COUNT, 0, 1024, "0", "a separate load on the last volume")   \
+	X("guest-reads", guest.read_percent, PERCENT, 0, 100, "0", "its share of reads")           \
+	X("guest-size", guest.write_bytes, BYTES, 4096, MIB, "4KiB", "its I/O size")               \
 	X("iops", load.iops, COUNT, 0, 10000000, "0", "total arrival rate, instead of --depth")    \
 	X("light-iops", load.light_iops, COUNT, 0, 10000000, "0", "alternates with --iops")        \
 	X("phase", load.phase_s, SECONDS, 1, DAY_S, "15", "duration of each of the two rates")     \
@@ -119,7 +123,7 @@ static struct ash_error check_plan(const struct model_plan *plan)
 		return ash_error_make(ASH_E_USAGE, "--fault-sets exceeds --sds");
 	if (plan->shape.volume_bytes % MIB)
 		return ash_error_make(ASH_E_USAGE, "--volume-size must be a multiple of 1 MiB");
-	if (MIB % load->read_bytes || MIB % load->write_bytes)
+	if (MIB % load->read_bytes || MIB % load->write_bytes || MIB % plan->guest.write_bytes)
 		return ash_error_make(ASH_E_USAGE, "I/O sizes must be powers of two");
 	if (model_is_thin(&plan->shape) && (load->bare || load->read_percent < 100))
 		return ash_error_make(
@@ -146,8 +150,10 @@ static struct ash_error read_plan(const struct ash_conf *conf, struct model_plan
 	ash_conf_switch(conf, "bare", &plan->load.bare);
 	ash_conf_switch(conf, "whole-extents", &plan->shape.whole_extents);
 	ash_conf_switch(conf, "trace", &plan->trace);
-	if (plan->active > plan->shape.volumes)
-		plan->active = plan->shape.volumes;
+	plan->active = MIN(plan->active, plan->shape.volumes - (plan->guest.depth > 0));
+	plan->guest.read_bytes = plan->guest.write_bytes;
+	plan->guest.first_volume = (unsigned)plan->shape.volumes - 1;
+	plan->guest.stream = MODEL_SNAPSHOTS_MAX + 1;
 	return check_plan(plan);
 }
 

@@ -19,7 +19,7 @@ struct totals {
 struct run {
 	const struct model_plan *plan;
 	struct model_cluster *c;
-	struct model_load *load;
+	struct model_load *load, *guest;
 	unsigned second; /* of the load */
 	struct totals printed;
 	double copy_begin_s, copy_end_s; /* as @second; 0: not yet */
@@ -61,6 +61,10 @@ static void print_since(struct run *r, const struct totals *from)
 	struct totals to = totals_of(r);
 	double seconds = MAX(to.second - from->second, 1), disk_s = seconds * (double)to.live_disks;
 
+	if (r->plan->guest.depth)
+		printf(" guest_iops=%.1f guest_p99_ms=%.1f",
+		       model_load_iops(r->guest, from->second, to.second),
+		       model_load_latency_ms(r->guest, from->second, to.second, 990));
 	printf(" iops=%.0f p50_ms=%.1f p99_ms=%.1f disk_busy=%.2f data_requests=%.1f "
 	       "journal_requests=%.1f other_requests=%.1f copy_mib_per_s=%.1f degraded_pgs=%u\n",
 	       model_load_iops(r->load, from->second, to.second),
@@ -114,7 +118,7 @@ static void run_steady(struct run *r, unsigned volumes)
 	run_seconds(r, r->plan->warm_s);
 	before = totals_of(r);
 	run_seconds(r, r->plan->measure_s);
-	printf("result=steady volumes=%u", volumes);
+	printf("result=steady volumes=%u ever_degraded=%d", volumes, r->degraded);
 	print_since(r, &before);
 }
 
@@ -196,12 +200,14 @@ static void run_plan(struct run *r)
 	const struct model_plan *plan = r->plan;
 
 	r->printed = totals_of(r);
+	model_load_activate(r->guest, 1);
 	for (uint64_t volumes = plan->step; volumes && volumes < plan->active;
 	     volumes += plan->step)
 		run_steady(r, (unsigned)volumes);
 	run_steady(r, (unsigned)plan->active);
 	if (plan->fault != MODEL_NO_FAULT)
 		run_fault(r);
+	model_load_drain(r->guest);
 	model_load_drain(r->load);
 }
 
@@ -243,6 +249,7 @@ bool model_execute(const struct model_plan *plan)
 	for (; layers < plan->shape.snapshots && !w.failed; layers++)
 		layer[layers] = add_layer(r.c, layers + 1);
 	r.load = model_load_new(r.c, &plan->load);
+	r.guest = model_load_new(r.c, &plan->guest);
 	if (!w.failed)
 		run_plan(&r);
 	failed = w.failed;
@@ -250,6 +257,7 @@ bool model_execute(const struct model_plan *plan)
 		fprintf(stderr, "ashlar-bench-cluster: %s: %s\n", w.check, w.verdict);
 	model_cluster_free(r.c);
 	model_load_free(r.load);
+	model_load_free(r.guest);
 	while (layers)
 		model_load_free(layer[--layers]);
 	sim_world_done(&w);

@@ -16,6 +16,7 @@ enum model_fault {
 struct model_plan {
 	struct model_shape shape;
 	struct model_load_spec load;
+	struct model_load_spec guest; /* of the last volume, if it has a depth */
 	uint64_t seed, active, step, warm_s, measure_s;
 	enum model_fault fault;
 	uint64_t outage_s; /* the lost servers return after it; 0: never */

@@ -199,14 +199,14 @@ static void sdc_on_turn(void *owner)
 void sim_sdc_start(struct sim_sdc *s)
 {
 	struct sim_world *w = s->c->w;
-	struct sdc_cfg cfg = {.requests = 256, .path_timeout_ms = 5000};
+	struct sdc_cfg cfg = {.requests = s->c->shape.greedy ? 1024 : 256, .path_timeout_ms = 5000};
 	struct sim_ctl_id id = {.role = "sdc", .name = s->host.name};
 
 	s->p = sim_proc_new(&s->host, s->host.name, 1u << 20);
 	sim_net_attach(&s->c->fabric, s->p);
 	memcpy(cfg.guid, s->guid, 16);
 	snprintf(cfg.name, sizeof(cfg.name), "%s", s->host.name);
-	if (sim_chance(w, 150))
+	if (sim_chance(w, 150) && !s->c->shape.greedy) /* a deep queue takes longer than that */
 		cfg.io_timeout_ms = (uint32_t)sim_between(w, 500, 8000);
 	s->short_timeout = cfg.io_timeout_ms && cfg.io_timeout_ms < 5000;
 	cfg.session = sim_rand(w);

@@ -54,6 +54,7 @@ struct sim_shape {
 	bool confirm_all;		     /* the SDSs run with --read-confirm */
 	bool twin; /* one more process runs with the GUID of the first client */
 	bool sealing;
+	bool greedy;	       /* see load/greedy.h */
 	bool tls;	       /* all hosts can encrypt, */
 	unsigned released_sdc; /* except this client, unless it is 0 */
 	bool random_replicas;  /* see struct sdc_cfg */

@@ -34,7 +34,7 @@ bool load_idle(const struct load *load)
 
 			if (h->opening || h->closing || h->queued || h->read_at != UINT64_MAX)
 				return false;
-			for (unsigned k = 0; h->slot && k <= load->opts.depth; k++)
+			for (unsigned k = 0; h->slot && k <= h->depth; k++)
 				if (h->slot[k].busy || h->slot[k].queued)
 					return false;
 		}
@@ -47,7 +47,7 @@ uint64_t load_waits_ns(const struct load *load)
 
 	for (unsigned i = 0; i < sim_sdcs(load->c); i++)
 		for (unsigned v = 0; v < load->c->shape.volumes; v++)
-			for (unsigned k = 0; k < load->opts.depth; k++) {
+			for (unsigned k = 0; k < load->handle[i][v].depth; k++) {
 				const struct slot *s = &load->handle[i][v].slot[k];
 
 				if (s->busy && s->began_ns < oldest)
@@ -223,6 +223,9 @@ static void make_handle(struct load *load, unsigned sdc, unsigned volume)
 	h->load = load;
 	h->sdc = &load->c->sdc[sdc];
 	h->volume = volume;
+	h->depth = load->opts.depth;
+	if (load->c->shape.greedy && !volume && sdc == load->c->shape.mapped_to[0])
+		h->depth += GREEDY_DEPTH;
 	h->read_at = UINT64_MAX;
 	h->revoked = sdc == load->c->shape.sdcs; /* the twin comes when it is told to */
 	load_init_handle(h);
@@ -287,7 +290,7 @@ void load_free(struct load *load)
 			struct handle *h = &load->handle[i][v];
 
 			sim_cancel(load->c->w, &h->reopen);
-			for (unsigned k = 0; k <= load->opts.depth; k++) {
+			for (unsigned k = 0; k <= h->depth; k++) {
 				sim_cancel(load->c->w, &h->slot[k].think);
 				free(h->slot[k].data);
 			}

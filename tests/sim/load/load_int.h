@@ -9,6 +9,8 @@
 #define SLOT_BYTES (256u * 1024u)
 #define SLOT_SECTORS (SLOT_BYTES / SIM_SECTOR)
 #define HOT_PLACES 6
+#define GREEDY_DEPTH 512
+#define GREEDY_SECTORS 32U
 #define CHUNKS_MAX 64 /* of a volume that two processes of one client fight for */
 
 struct handle;
@@ -53,9 +55,11 @@ struct handle {
 	uint64_t losses;	     /* of caches of the volume, at the open */
 	struct sim_event reopen;
 	struct sim_item item; /* opens or closes, in a turn of the client */
-	struct slot *slot;    /* depth of them, the last is for whole reads */
-	uint64_t read_at;     /* whole read: next sector, UINT64_MAX = not running */
-	bool overwrites;      /* that pass writes the lost blocks instead */
+	unsigned depth;	      /* slots beyond load_opts.depth are greedy */
+	uint64_t completed_ns;
+	struct slot *slot; /* depth of them, the last is for whole reads */
+	uint64_t read_at;  /* whole read: next sector, UINT64_MAX = not running */
+	bool overwrites;   /* that pass writes the lost blocks instead */
 };
 
 /* DAMAGED: on one replica. LOST: perhaps on all. */
@@ -67,6 +71,7 @@ struct load {
 	struct handle handle[SIM_SDC_MAX + 1][SIM_VOLUMES_MAX];
 	uint64_t done, begun;
 	bool paused, lied;
+	bool surges; /* greedy slots are active */
 	struct room_watch room;
 	enum { EMPTY, FILL, FULL, DRAIN } fill;
 	uint64_t fill_chunk;

@@ -169,6 +169,23 @@ static bool draw_range_discard(struct slot *s, enum hist_kind *kind, uint64_t *r
 	return true;
 }
 
+static bool is_greedy(const struct slot *s)
+{
+	const struct handle *h = s->handle;
+
+	return s >= h->slot + h->load->opts.depth && s < h->slot + h->depth;
+}
+
+/* Small I/Os all over the volume, so that few of them wait for each other. */
+static enum hist_kind set_greedy(struct slot *s, uint64_t *ret_lba, uint32_t *ret_sectors)
+{
+	struct sim_world *w = s->handle->load->c->w;
+
+	*ret_lba = sim_below(w, known_sectors(s->handle) - GREEDY_SECTORS) & ~7ULL;
+	*ret_sectors = sim_chance(w, 900) ? 8 : (uint32_t)sim_between(w, 1, GREEDY_SECTORS);
+	return set_kind(s, (unsigned)sim_below(w, FLUSHES_FROM));
+}
+
 static void draw_io(struct slot *s)
 {
 	struct load *load = s->handle->load;
@@ -182,6 +199,8 @@ static void draw_io(struct slot *s)
 	memset(&s->io, 0, sizeof(s->io));
 	if (load->c->shape.sparse[v]) {
 		hk = set_fill(s, &lba, &n);
+	} else if (is_greedy(s)) {
+		hk = set_greedy(s, &lba, &n);
 	} else {
 		hk = set_kind(s, draw_kind(s->handle));
 		if (!draw_range_discard(s, &hk, &lba, &n) && hk != HIST_FLUSH)
@@ -274,6 +293,7 @@ static void io_done(struct sdc_io *io, int status)
 
 	assert(s->busy);
 	s->busy = false;
+	h->completed_ns = w->now;
 	sim_trace(w, "event=io_done sdc=%s op=%llu status=%d", h->sdc->host.name,
 		  (unsigned long long)s->op->id, status);
 	if (status) {
@@ -304,11 +324,11 @@ static void io_done(struct sdc_io *io, int status)
 		load_reopen(h);
 	}
 	s->op = NULL;
-	load->done += !load->c->shape.sparse[h->volume];
+	load->done += !load->c->shape.sparse[h->volume] && !is_greedy(s);
 	w->n.ops++;
-	if (s == &h->slot[load->opts.depth])
+	if (s == &h->slot[h->depth])
 		read_next(h);
-	else if (load->c->shape.sparse[h->volume] && !load->paused)
+	else if ((load->c->shape.sparse[h->volume] || (is_greedy(s) && !status)) && !load->paused)
 		sim_in(w, &s->think, sim_below(w, 100 * SIM_US));
 	else if (!load->paused)
 		sim_in(w, &s->think, load->opts.think_ns ? sim_latency(w, load->opts.think_ns) : 1);
@@ -323,7 +343,7 @@ static void submit(struct slot *s)
 	s->began_ns = load->c->w->now;
 	s->io.done = io_done;
 	s->skipped_before = skipped_chunks(h);
-	load->begun += !load->c->shape.sparse[h->volume];
+	load->begun += !load->c->shape.sparse[h->volume] && !is_greedy(s);
 	sim_trace(load->c->w,
 		  "event=io sdc=%s op=%llu kind=%u volume=%u lba=%llu sectors=%u fua=%d",
 		  h->sdc->host.name, (unsigned long long)s->op->id, s->io.kind, h->volume,
@@ -367,7 +387,8 @@ static bool may_begin(const struct slot *s)
 		return false;
 
 	return !h->load->paused && !s->busy && h->vol && !h->closing && !h->over &&
-	       (h->load->c->shape.sparse[h->volume] || h->load->begun < h->load->opts.ops);
+	       (h->load->c->shape.sparse[h->volume] ||
+		(is_greedy(s) ? h->load->surges : h->load->begun < h->load->opts.ops));
 }
 
 void load_push_slot(struct slot *s)
@@ -392,7 +413,7 @@ static void slot_run(struct sim_item *item)
 	struct handle *h = s->handle;
 
 	s->queued = false;
-	if (s == &h->slot[h->load->opts.depth]) {
+	if (s == &h->slot[h->depth]) {
 		read_next(h);
 		return;
 	}
@@ -414,7 +435,7 @@ void load_kick_slots(struct handle *h)
 {
 	struct sim_world *w = h->load->c->w;
 
-	for (unsigned i = 0; i < h->load->opts.depth; i++)
+	for (unsigned i = 0; i < h->depth; i++)
 		if (!h->slot[i].busy && !sim_scheduled(&h->slot[i].think))
 			sim_in(w, &h->slot[i].think, sim_below(w, 2 * SIM_MS));
 }
@@ -442,7 +463,7 @@ static void overwrite_next(struct handle *h, struct slot *s)
 static void read_next(struct handle *h)
 {
 	struct load *load = h->load;
-	struct slot *s = &h->slot[load->opts.depth];
+	struct slot *s = &h->slot[h->depth];
 	bool sparse = load->c->shape.sparse[h->volume], lost = !h->vol || h->closing || h->over;
 	uint64_t left = lost ? 0 : known_sectors(h) - h->read_at;
 	uint32_t n = left < SLOT_SECTORS ? (uint32_t)left : SLOT_SECTORS;
@@ -485,7 +506,7 @@ static void begin_passes(struct load *load, bool overwrite)
 			i = (unsigned)sim_below(c->w, c->shape.sdcs);
 		load->handle[i][v].read_at = 0;
 		load->handle[i][v].overwrites = overwrite;
-		load_push_slot(&load->handle[i][v].slot[load->opts.depth]);
+		load_push_slot(&load->handle[i][v].slot[load->handle[i][v].depth]);
 	}
 }
 
@@ -501,14 +522,15 @@ void load_overwrite_lost(struct load *load)
 
 void load_make_slots(struct handle *h)
 {
-	h->slot = calloc(h->load->opts.depth + 1, sizeof(*h->slot));
-	for (unsigned i = 0; i <= h->load->opts.depth; i++) {
+	h->slot = calloc(h->depth + 1, sizeof(*h->slot));
+	for (unsigned i = 0; i <= h->depth; i++) {
 		struct slot *s = &h->slot[i];
 
 		s->handle = h;
 		s->think.fn = on_think;
 		s->item = (struct sim_item){.run = slot_run, .drop = slot_drop};
-		s->data = aligned_alloc(4096, SLOT_BYTES);
+		s->data = aligned_alloc(4096,
+					is_greedy(s) ? GREEDY_SECTORS * SIM_SECTOR : SLOT_BYTES);
 		if (!s->data)
 			abort();
 	}

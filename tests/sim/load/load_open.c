@@ -50,7 +50,7 @@ static void opened(void *arg, int result, struct sdc_vol *vol, const char *messa
 				   load->c->volume_history[h->volume]);
 	load_kick_slots(h);
 	if (h->read_at != UINT64_MAX)
-		load_push_slot(&h->slot[load->opts.depth]);
+		load_push_slot(&h->slot[h->depth]);
 }
 
 static void closed(void *arg)
@@ -118,7 +118,7 @@ void load_killed(struct load *load, struct sim_sdc *s)
 		h->vol = NULL;
 		h->opening = h->closing = h->renew = false;
 		h->read_at = UINT64_MAX;
-		for (unsigned i = 0; i <= load->opts.depth; i++) {
+		for (unsigned i = 0; i <= h->depth; i++) {
 			load->done += h->slot[i].busy && !load->c->shape.sparse[v];
 			h->slot[i].busy = false;
 			h->slot[i].op = NULL;

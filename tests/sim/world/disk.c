@@ -62,6 +62,7 @@ struct sim_disk {
 	unsigned zombies;
 	uint64_t slow_until, stuck_until;
 	unsigned slow_factor;
+	uint64_t service_ns, busy_until;
 	uint64_t refuse_until;
 	bool (*refuses)(void *arg, const struct sim_disk *disk, const struct ash_disk_op *op);
 	void (*worn_out)(void *arg, const struct ash_disk_op *op);
@@ -250,7 +251,11 @@ static uint64_t io_ns(struct sim_disk *disk, const struct ash_disk_op *op)
 	ns = sim_latency(w, ns) + op->bytes / 2;
 	if (disk->slow_until > w->now)
 		ns = ns * disk->slow_factor + sim_below(w, 10 * SIM_MS);
-	return ns;
+	if (!disk->service_ns)
+		return ns;
+	disk->busy_until =
+		(disk->busy_until > w->now ? disk->busy_until : w->now) + disk->service_ns;
+	return ns + disk->busy_until - w->now;
 }
 
 static void disk_submit(struct ash_disk *d, struct ash_disk_op *op)
@@ -556,6 +561,11 @@ struct sim_disk *sim_disk_find(struct sim_disk *const *disks, unsigned count, co
 		if (!strcmp(disks[i]->path, path))
 			return disks[i];
 	return NULL;
+}
+
+void sim_disk_serialize(struct sim_disk *disk, uint64_t service_ns)
+{
+	disk->service_ns = service_ns;
 }
 
 void sim_disk_slow(struct sim_disk *disk, uint64_t until, unsigned factor)

@@ -37,6 +37,9 @@ void sim_disks_kill(struct sim_proc *p);
 /* The host lost power, after sim_disks_kill(). Return: writes that were lost. */
 unsigned sim_disk_power_loss(struct sim_disk *disk);
 
+/* Requests queue, and each takes @service_ns. With 0, any number run in parallel. */
+void sim_disk_serialize(struct sim_disk *disk, uint64_t service_ns);
+
 /* Faults. Times are of the world. */
 void sim_disk_slow(struct sim_disk *disk, uint64_t until, unsigned factor);
 void sim_disk_stick(struct sim_disk *disk, uint64_t until); /* nothing ends before */

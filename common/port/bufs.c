@@ -30,11 +30,11 @@ struct buf_class {
 	size_t slab_bytes;
 	uint32_t *crcs;
 	struct ash_buf *bufs, *free;
-	uint32_t count, free_count;
-	uint32_t reserve[5];	   /* free buffers that each kind of work leaves to others */
-	uint32_t sent, sent_least; /* of ASH_BUF_SENT: out now, and how many there may always be */
+	uint32_t count, free_count; /* lent buffers count as free */
+	uint32_t reserve[5];	    /* free buffers that each kind of work leaves to others */
+	uint32_t sent, sent_least;  /* of ASH_BUF_SENT: out now, and how many there may always be */
 	struct extra *extras;
-	int32_t surplus; /* lent ones that came back, less those that nothing stands in for */
+	struct ash_buf *free_extras;
 };
 
 struct ash_bufs {
@@ -165,19 +165,53 @@ static uint32_t reserve_of(const struct buf_class *c, enum ash_buf_class cls)
 	return c->reserve[cls == ASH_BUF_SENT && c->sent < c->sent_least ? ASH_BUF_CLIENT : cls];
 }
 
+static struct ash_buf *stand_in(struct buf_class *c, const struct ash_buf *for_it)
+{
+	struct extra *x = calloc(1, sizeof(*x));
+
+	if (!x)
+		return NULL;
+	x->buf = (struct ash_buf){.base = aligned_alloc(BLOCK, for_it->bytes),
+				  .crc = calloc(for_it->bytes / BLOCK, sizeof(uint32_t)),
+				  .bytes = for_it->bytes,
+				  .index = -1,
+				  .size_class = for_it->size_class,
+				  .owner = for_it->owner};
+	if (!x->buf.base || !x->buf.crc) {
+		free(x->buf.base);
+		free(x->buf.crc);
+		free(x);
+		return NULL;
+	}
+	x->next = c->extras;
+	c->extras = x;
+	return &x->buf;
+}
+
+/* Slabs go first, because they are registered with the kernel and with RDMA adapters. */
+static struct ash_buf *take(struct buf_class *c)
+{
+	struct ash_buf **list = c->free ? &c->free : &c->free_extras, *b = *list;
+
+	if (!b)
+		return stand_in(c, c->bufs);
+	*list = b->next;
+	return b;
+}
+
 /* Takes from the smallest class that fits; a full class borrows from the next one, so that a
  * burst of one size does not stall while others have room. */
 struct ash_buf *ash_buf_get(struct ash_bufs *bufs, size_t bytes, enum ash_buf_class cls)
 {
 	for (unsigned i = 0; i < CLASSES; i++) {
 		struct buf_class *c = &bufs->cls[i];
-		struct ash_buf *b = c->free;
+		struct ash_buf *b;
 
-		if (bytes > class_bytes[i] || !b)
+		if (bytes > class_bytes[i] || c->free_count <= reserve_of(c, cls))
 			continue;
-		if (c->free_count <= reserve_of(c, cls))
+		b = take(c);
+		if (!b)
 			continue;
-		c->free = b->next;
 		c->free_count--;
 		bufs->in_use++;
 		b->next = NULL;
@@ -205,81 +239,44 @@ static void wake(struct ash_bufs *bufs)
 	}
 }
 
-static void take_back(struct ash_bufs *bufs, struct ash_buf *buf)
+/* Its place in the pool is free again. */
+static void uncount(struct ash_buf *buf)
 {
+	struct ash_bufs *bufs = buf->owner;
 	struct buf_class *c = &bufs->cls[buf->size_class];
 
-	buf->next = c->free;
-	c->free = buf;
+	c->sent -= (buf->flags & SENT) != 0;
 	c->free_count++;
+	bufs->in_use--;
 	if (bufs->first)
 		wake(bufs);
 }
 
-/* It does not count as one of those any more. */
-static void not_sent(struct ash_buf *buf)
-{
-	if (buf->flags & SENT)
-		buf->owner->cls[buf->size_class].sent--;
-	buf->flags &= (uint16_t)~SENT;
-}
-
 void ash_buf_put(struct ash_buf *buf)
 {
+	struct buf_class *c;
+	struct ash_buf **list;
+
 	if (!buf)
 		return;
 	assert(buf->taken);
 	buf->taken = false;
-	not_sent(buf);
-	if (buf->flags & LENT)
-		buf->owner->cls[buf->size_class].surplus++;
-	else
-		buf->owner->in_use--;
-	take_back(buf->owner, buf);
-}
-
-static struct ash_buf *stand_in(struct buf_class *c, const struct ash_buf *for_it)
-{
-	struct extra *x = calloc(1, sizeof(*x));
-
-	if (!x)
-		return NULL;
-	x->buf = (struct ash_buf){.base = aligned_alloc(BLOCK, for_it->bytes),
-				  .crc = calloc(for_it->bytes / BLOCK, sizeof(uint32_t)),
-				  .bytes = for_it->bytes,
-				  .index = -1,
-				  .size_class = for_it->size_class,
-				  .owner = for_it->owner};
-	if (!x->buf.base || !x->buf.crc) {
-		free(x->buf.base);
-		free(x->buf.crc);
-		free(x);
-		return NULL;
-	}
-	x->next = c->extras;
-	c->extras = x;
-	return &x->buf;
+	c = &buf->owner->cls[buf->size_class];
+	list = buf->index < 0 ? &c->free_extras : &c->free;
+	buf->next = *list;
+	*list = buf;
+	if (!(buf->flags & LENT))
+		uncount(buf);
+	else if (buf->owner->first) /* a stand-in may have lacked memory */
+		wake(buf->owner);
 }
 
 void ash_buf_lend(struct ash_buf *buf)
 {
-	struct buf_class *c;
-	struct ash_buf *other;
-
 	if (!buf || buf->flags & LENT)
 		return;
-	not_sent(buf);
-	c = &buf->owner->cls[buf->size_class];
 	buf->flags |= LENT;
-	buf->owner->in_use--;
-	other = c->surplus > 0 ? NULL : stand_in(c, buf);
-	if (other)
-		take_back(buf->owner, other);
-	else {
-		c->surplus--;
-		if (buf->owner->first)
-			wake(buf->owner); /* one that was sent counts no more */
-	}
+	uncount(buf);
 }
 
 void ash_bufs_wait(struct ash_bufs *bufs, struct ash_buf_waiter *waiter)

@@ -3,6 +3,7 @@
 #include <assert.h>
 
 #include "sds/core/layers_int.h"
+#include "sds/core/op/admit.h"
 #include "sds/core/shard/shard.h"
 
 static void of_client(struct sds_session *ses, struct ash_msg *msg, struct sds_sender *origin)
@@ -128,7 +129,7 @@ static void parked_again(struct sds_pg *pg)
 		struct sds_op *op = ash_container_of(l, struct sds_op, link);
 
 		assert(op->stage == OP_PARKED);
-		op_lock(op, op->range.shared);
+		op_readmit(op);
 	}
 }
 

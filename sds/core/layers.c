@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "sds/core/layers_int.h"
+#include "sds/core/op/admit.h"
 #include "sds/core/regroup.h"
 #include "sds/core/repair/equalize.h"
 
@@ -22,6 +23,7 @@ static const struct sds_net_events net_events = {
 static void device_freeing(struct sds_dev *dev)
 {
 	settle_free(dev);
+	admit_device_freeing(dev);
 	seal_device_free(dev);
 }
 

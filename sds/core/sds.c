@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "sds/core/base/layer_owner.h"
 #include "sds/core/control/network_test.h"
 #include "sds/core/layers_int.h"
 #include "sds/core/regroup.h"
@@ -266,6 +267,7 @@ void sds_free(struct sds *s)
 	ash_iostat_done(&s->iostat.deltas);
 	sds_locks_done(&s->locks);
 	allowance_free(s);
+	layer_owners_forget(s);
 	ash_htab_done(&s->pool_by_id);
 	ash_htab_done(&s->peer_by_id);
 	free(s->owner);

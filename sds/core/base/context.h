@@ -38,6 +38,11 @@ struct sds_iostat {
 	Pb__IoReport report;
 };
 
+struct sds_budget {
+	uint32_t ops;
+	uint64_t bytes;
+};
+
 /* State of the I/O path is inline, grouped by owner. The rest is opaque to lower layers. */
 struct sds {
 	struct ash_port *port;
@@ -62,6 +67,7 @@ struct sds {
 	void (*stopped)(void *arg);
 	void *stopped_arg;
 	struct sds_stats stats;
+	struct ash_htab layer_owners;
 
 	/* net/ */
 	const struct sds_net_events *net_events;
@@ -127,8 +133,8 @@ struct sds {
 	bool buf_freed, lease_moved, backlog_due;
 	bool confirm_due; /* reads have come, or a question has ended: see lease_turn() */
 	uint32_t ops_in_flight;
-	uint32_t clients_ops; /* of all sessions */
-	uint32_t stuck_ops;   /* not counted in clients_ops: see op_stall.c */
+	uint32_t clients_ops;		/* of all sessions */
+	struct sds_budget set_aside[2]; /* op/waiting.h: of clients, of peers */
 
 	struct sds_cut *cuts;
 	struct sds_layer_index *layer_index; /* op/chunk_layers.c */

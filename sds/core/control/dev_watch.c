@@ -2,6 +2,7 @@
 /* Supervises devices: applies the map's orders and detects disks that hang. */
 #include "sds/core/control/control.h"
 #include "sds/core/device/dev_cache.h"
+#include "sds/core/op/admit.h"
 #include "sds/core/op/throttle.h"
 
 /* The map has something against an open device. */
@@ -67,8 +68,12 @@ static void check_hang(struct sds_dev *dev)
 	uint64_t late, limit = dev_deadline_ns(dev->s);
 
 	sds_store_stats(dev->store, &stats);
-	late = sds_hang_check(&dev->hang_watch, dev->s->port->turn_ns, stats.oldest_op_ns, limit);
+	late = sds_hang_check(&dev->hang_watch, dev->s->port->turn_ns,
+			      sds_store_progress_ns(dev->store), limit);
 	dev->hangs = late != 0;
+	/* A disk that reorders may starve a request. Without new ones, only a fault can. */
+	dev->queue.paused = !dev->hangs && stats.oldest_op_ns &&
+			    dev->s->port->turn_ns > stats.oldest_op_ns + limit / 2;
 	if (!dev->hangs)
 		return;
 	dev_look_at_copies(dev);
@@ -106,6 +111,7 @@ void dev_tick(struct sds *s, uint64_t now)
 		sds_throttle_run(dev);
 		if (dev->state == DEV_OPEN) {
 			watch_application(dev, now);
+			admit_tick(dev, now);
 			damage_tick(dev, now);
 			sds_store_set_full(dev->store, allowance_is_full(dev) ||
 							       !space_admits(dev, SDS_SPACE_THIN));

@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/gate.h"
+#include "sds/core/base/layer_owner.h"
 #include "sds/core/control/control.h"
 #include "sds/core/op/chunk_layers.h"
 
@@ -30,6 +31,7 @@ void snapshots_map_changed(struct sds *s)
 	s->layers_changed = false;
 	s->control->layers_version = ash_map_version(s->map);
 	chunk_layers_forget(s);
+	layer_owners_forget(s);
 	merge_layers_changed(s);
 	snapshots_label(s);
 }

@@ -157,6 +157,7 @@ static void opened(void *arg, int result, struct sds_store *store)
 	dev->newest_stamp = dev->settled_stamp = stats.newest_stamp;
 	dev->id = dev->label.device;
 	dev->state = DEV_OPEN;
+	sds_queue_init(&dev->queue, dev->disk->rotational, dev_deadline_ns(s));
 	dev->adding = false;
 	use_cache(s, store);
 	sds_store_set_events(store, &events);

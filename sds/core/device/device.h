@@ -8,6 +8,7 @@
 
 #include "sds/core/base/context.h"
 #include "sds/core/base/pace.h"
+#include "sds/core/base/queue.h"
 #include "sds/core/base/scrub_plan.h"
 #include "sds/core/device/damage.h"
 #include "sds/core/device/dev_cache.h"
@@ -155,6 +156,7 @@ struct sds_dev {
 	unsigned tries;
 	bool strays_due, strays_later; /* stray.c: look for some; some cannot be freed yet */
 	uint64_t stray_cursor, stray_ns;
+	struct sds_fair_queue queue;
 	struct sds_pace pace;	/* moving data from and to it */
 	uint64_t resync_blocks; /* sent from it to other copies */
 	/* Those by purpose, plus the repaired or moved shards that it stored. */

@@ -19,6 +19,7 @@ struct sds_dev *dev_new(struct sds *s, const char *path)
 	ash_list_init(&dev->space_wait);
 	ash_list_init(&dev->stamping);
 	dev_cache_init(&dev->cache);
+	sds_queue_init(&dev->queue, false, dev_deadline_ns(s));
 	ash_list_push_back(&s->devs, &dev->link);
 	s->devs_due = true;
 	return dev;

@@ -42,6 +42,8 @@ struct sds_link {
 	enum link_state state;
 	struct ash_path_use use;
 	uint64_t heard_ns;
+	uint64_t sent,
+		received; /* the highest sds_preq.number, and that which the peer has shown */
 	struct ash_conn *conn;
 	uint16_t path;
 	uint64_t session;    /* of HELLO */
@@ -63,6 +65,7 @@ enum preq_state { PREQ_IDLE, PREQ_DELAYED, PREQ_QUEUED, PREQ_RETURNING, PREQ_SEN
  * @idle:     memory came back after preq_cancel(); may be NULL.
  * @sent_ns:  clock before the last sending.
  * @sent_real: the same moment; a lease counts from it.
+ * @progress_ns: when it last advanced at the peer or on the way there; see progress.c.
  */
 struct sds_preq {
 	struct ash_list link;
@@ -73,6 +76,7 @@ struct sds_preq {
 	enum preq_state state;
 	bool in_transport, once;
 	uint32_t index, seq;
+	uint64_t number, progress_ns;
 	uint64_t tag, sent_ns;
 	struct ash_real_time sent_real;
 	void (*prepare)(struct sds_preq *preq);
@@ -164,6 +168,8 @@ struct sds_session {
 	struct ash_msg grant;
 	struct ash_wire_lease grant_wire;
 	bool grant_out;
+	uint32_t notices_out;
+	uint64_t noticed_ns;
 	uint64_t arrived; /* of a client: ash_conn_arrived() when the clients were asked */
 	struct sds_claim claim;
 	struct ash_list unverified;
@@ -259,6 +265,29 @@ static inline bool preq_out(const struct sds_preq *preq)
 /* The peer has answered what we sent it for replication or resync. */
 void flush_answer(struct sds_peer *peer, const struct ash_hdr *request);
 void link_close(struct sds_link *link);
+
+/* progress.c */
+/* Whether a request that was sent, received or last noticed at @since_ns needs a notice. */
+bool progress_is_due(const struct sds *s, uint64_t since_ns, uint64_t now);
+/* Sends a notice and updates *@noticed_ns, if the request has made progress since then. */
+void progress_notify(struct sds_session *ses, uint64_t tag, uint64_t progress_ns,
+		     uint64_t *noticed_ns);
+void progress_received(struct sds_preq *preq, const struct ash_hdr *notice);
+void progress_credit_unread(struct sds_link *link, uint64_t now);
+
+/* Since when a request that was first sent at @asked_ns has made no progress. */
+static inline uint64_t preq_idle_since(const struct sds_preq *preq, uint64_t asked_ns)
+{
+	return preq->progress_ns > asked_ns ? preq->progress_ns : asked_ns;
+}
+
+/* The same for the oldest request in flight on @link, which must have one. */
+static inline uint64_t link_idle_since(const struct sds_link *link)
+{
+	const struct sds_preq *oldest = ash_list_first(&link->inflight, struct sds_preq, link);
+
+	return preq_idle_since(oldest, oldest->sent_ns);
+}
 
 /* idle.c */
 /* Decides which peers are dormant. @period_ns: between two rounds of probes. */

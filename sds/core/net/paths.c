@@ -91,8 +91,7 @@ static bool is_stalled(const struct sds_link *link, uint64_t now)
 	if (link->state == LINK_CONNECTING || link->state == LINK_HELLO)
 		return paths->count > 1 && now >= link->began_ns + limit_ns;
 	return link->state == LINK_UP && !ash_list_empty(&link->inflight) &&
-	       now >= link->heard_ns + limit_ns &&
-	       now >= ash_list_first(&link->inflight, struct sds_preq, link)->sent_ns + limit_ns;
+	       now >= link->heard_ns + limit_ns && now >= link_idle_since(link) + limit_ns;
 }
 
 static bool passed_within(const struct sds_peer *peer, uint64_t ms, uint64_t now)
@@ -103,9 +102,7 @@ static bool passed_within(const struct sds_peer *peer, uint64_t ms, uint64_t now
 static bool nears_timeout(const struct sds_link *link, uint64_t now)
 {
 	return !ash_list_empty(&link->inflight) &&
-	       now + PROBE_AHEAD_MS * MS >=
-		       ash_list_first(&link->inflight, struct sds_preq, link)->sent_ns +
-			       dev_deadline_ns(link->peer->s);
+	       now + PROBE_AHEAD_MS * MS >= link_idle_since(link) + dev_deadline_ns(link->peer->s);
 }
 
 /* Small messages have failed too, and for so long that our heartbeats have told the MDM. */

@@ -121,6 +121,7 @@ static void preq_transmit(struct sds_link *on, struct sds_preq *preq)
 	preq->tag = (uint64_t)++preq->seq << 24 | (preq->index + 1);
 	preq->state = PREQ_SENT;
 	preq->in_transport = true;
+	preq->number = ++on->sent;
 	preq->sent_ns = sds_now(s);
 	preq->sent_real = ash_running_to_real(&s->port->clock, preq->sent_ns);
 	preq->msg = (struct ash_msg){
@@ -304,6 +305,7 @@ static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
 	struct sds_link *link = conn->owner;
 	struct sds *s = link->peer->s;
 	struct sds_preq *preq;
+	bool notice;
 
 	if (link->state == LINK_HELLO) {
 		on_hello(link, msg);
@@ -312,8 +314,13 @@ static void on_msg(struct ash_conn *conn, struct ash_msg *msg)
 		ash_monitor_heard(&link->peer->monitor, &link->use);
 		if (link != &link->peer->ctl)
 			ash_monitor_carried(&link->peer->monitor, &link->use, conn);
-		preq = preq_of_tag(link, msg->h.tag);
-		if (preq && preq->msg.h.op == msg->h.op) {
+		notice = !msg->h.tag && msg->h.op == ASH_OP_FLUSH;
+		preq = preq_of_tag(link, notice ? msg->h.offset : msg->h.tag);
+		if (preq)
+			link->received = MAX(link->received, preq->number);
+		if (preq && notice) {
+			progress_received(preq, &msg->h);
+		} else if (preq && preq->msg.h.op == msg->h.op) {
 			if (link == &link->peer->data)
 				flush_answer(link->peer, &preq->msg.h);
 			preq_complete(preq, msg);
@@ -525,11 +532,12 @@ void peer_tick(struct sds *s, uint64_t now)
 	for (struct sds_peer *p = s->peers; p; p = p->next) {
 		struct sds_link *link = &p->data;
 
+		for (unsigned i = 0; i < PEER_LINKS; i++)
+			progress_credit_unread(peer_link(p, i), now);
 		paths_check_stall(p, now);
 		encryption_tick(&p->relay, now);
 		if (link->state == LINK_UP && !ash_list_empty(&link->inflight) &&
-		    now > ash_list_first(&link->inflight, struct sds_preq, link)->sent_ns + limit +
-				    SEC)
+		    now > link_idle_since(link) + limit + SEC)
 			link_close(link);
 	}
 }

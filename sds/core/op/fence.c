@@ -71,6 +71,7 @@ static uint16_t check_open(struct sds_op *op)
 	bool ahead = op->h.mark > ash_map_version(s->map);
 
 	op->mapping = m ? m->id : 0;
+	op->volume = m ? m->volume : 0;
 	if (!m) {
 		if (ahead)
 			return behind(s);

@@ -25,6 +25,7 @@ struct target {
 	struct ash_list due;	/* while its next round should begin */
 	struct ash_list waiters;
 	uint64_t device;
+	uint64_t volume; /* that last asked for a round, and is charged for it; 0: unknown */
 	bool busy, changed;
 	/* Tickets: the newest that needs a round; that the last round covers; that is durable. */
 	uint64_t asked, began, done;
@@ -274,6 +275,7 @@ bool flush_scope_begin(struct sds_op *op)
 
 		if (has_keys(t->dirty, op)) {
 			t->asked = op->flush.ticket;
+			t->volume = vol->id;
 			update_lists(t);
 		}
 	}
@@ -293,6 +295,7 @@ void flush_scope_serve(struct sds_op *op)
 		return;
 	}
 	t = target_of(op->s, dev->id, false);
+	t->volume = op->h.node;
 	op->stage = OP_BEGUN;
 	op->flush.ticket = t->asked = ++op->s->scopes->ticket;
 	ash_list_push_back(&t->waiters, &op->link);
@@ -362,6 +365,7 @@ static void request_prepare(struct sds_preq *preq)
 	preq->msg.h.op = ASH_OP_REPL_FLUSH;
 	preq->msg.h.status = ASH_FLUSH_DEVICE;
 	preq->msg.h.offset = t->device;
+	preq->msg.h.node = t->volume;
 	preq->msg.h.mark = t->incarnation;
 }
 
@@ -396,6 +400,7 @@ static void round_begin(struct target *t)
 	t->sop = (struct sds_store_op){
 		.kind = SDS_STORE_FLUSH, .buf_index = -1, .done = store_flushed, .owner = t};
 	dev->ops++;
+	sds_queue_charge_flush(sds_queue_flow(&dev->queue, t->volume));
 	sds_store_submit(dev->store, &t->sop);
 }
 
@@ -417,6 +422,6 @@ void flush_scope_tick(struct sds *s, uint64_t now)
 			return;
 		}
 		if (t->busy && t->peer)
-			flush_report_overdue(t->peer, t->began_ns, now);
+			flush_report_overdue(t->peer, preq_idle_since(&t->preq, t->began_ns), now);
 	}
 }

@@ -11,6 +11,7 @@
 
 #include "common/base/check.h"
 #include "common/base/gate.h"
+#include "sds/core/op/admit.h"
 #include "sds/core/op/flush_scope.h"
 #include "sds/core/op/op.h"
 #include "sds/core/op/throttle.h"
@@ -82,7 +83,7 @@ void op_lock(struct sds_op *op, bool shared)
 	    sds_range_lock(&op->s->locks, &op->range))
 		begin(op);
 	else
-		op->fenced = false; /* much can happen until then */
+		op->fenced = op->has_turn = false; /* much can happen until then */
 }
 
 static void on_granted(struct sds_range *range)
@@ -106,7 +107,7 @@ static bool may_park(const struct sds_op *op)
 	for (unsigned i = 0; i < op->s->clients_made; i++) {
 		const struct sds_op *other = op->s->client_ops[i];
 
-		if (other == op || other->stage != OP_PARKED)
+		if (other == op || other->stage != OP_PARKED || other->set_aside)
 			continue;
 		all++;
 		own += other->sender == op->sender;
@@ -122,13 +123,15 @@ void op_park(struct sds_op *op, struct sds_pg *pg)
 {
 	sds_range_unlock(&op->s->locks, &op->range);
 	assert(ash_list_empty(&op->link) && ash_list_empty(&op->begun));
+	admit_withdraw(op);
+	op->has_turn = false;
 	op->stage = OP_PARKED;
 	ash_list_push_back(&pg->parked, &op->link);
 }
 
 static void park(struct sds_op *op)
 {
-	if (may_park(op))
+	if ((op->set_aside && !op->stalled) || may_park(op))
 		op_park(op, op->pg);
 	else
 		op_finish(op, ASH_ST_RETRY);
@@ -307,7 +310,8 @@ void op_session_gone(struct sds_session *ses)
 	for (unsigned i = 0; i < s->clients_made; i++) {
 		struct sds_op *op = s->client_ops[i];
 
-		if (op->ses != ses || (op->stage != OP_PARKED && op->stage != OP_LOCK))
+		if (op->ses != ses ||
+		    (op->stage != OP_PARKED && op->stage != OP_LOCK && op->stage != OP_QUEUED))
 			continue; /* has begun: it goes on to its end */
 		ash_list_remove(&op->link);
 		op_finish(op, ASH_ST_RETRY);
@@ -322,6 +326,9 @@ static inline void local_end(struct sds_op *op, int status)
 
 	assert(op->local_busy);
 	op->local_busy = false;
+	assert(!sds_ticket_waits(&op->ticket));
+	if (op->ticket.state == SDS_TICKET_IN_FLIGHT)
+		sds_queue_io_end(&op->ticket, op->s->port->turn_ns);
 	sds_pace_done(&dev->pace, &op->pace, op->s->port->turn_ns);
 	op->stored(op, status);
 	sds_throttle_run(dev);
@@ -396,6 +403,7 @@ void op_leave_behind(struct sds_dev *dev)
 	unsigned left;
 
 	sds_throttle_release(dev, true); /* only the store gives memory back */
+	sds_queue_release_begun(&dev->queue);
 	left = leave_behind(dev, s->client_ops, s->clients_made) +
 	       leave_behind(dev, s->peer_ops, s->peers_made);
 	if (left)
@@ -479,7 +487,7 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 	if (of_application(op)) {
 		sds_pace_app(&op->dev->pace, op->s->port->turn_ns,
 			     (uint64_t)blocks * ASH_BLOCK_BYTES);
-		sds_pace_track(&op->dev->pace, &op->pace, op->s->port->turn_ns);
+		sds_pace_track(&op->dev->pace, &op->pace, op->s->port->turn_ns - op->queued_ns);
 	}
 	op->stored = stored;
 	op->local_busy = true;
@@ -656,6 +664,7 @@ void op_end(struct sds_op *op)
 	if (op->change.reserved && op->dev && op->dev->store)
 		sds_store_unreserve(op->dev->store, sds_twin_layer(op_layer(op)), op->chunk);
 	op->change.reserved = false;
+	admit_withdraw(op);
 	if (op->hint_layer)
 		op_hint_holders(op);
 	for (unsigned i = 0; i < op->change.slots; i++) {
@@ -683,6 +692,7 @@ void op_finish(struct sds_op *op, uint16_t status)
 void op_turn(struct sds *s)
 {
 	buffers_again(s);
+	admit_turn(s);
 	if (s->lease_moved) {
 		s->lease_moved = false;
 		op_lease_again(s);

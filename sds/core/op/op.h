@@ -2,7 +2,7 @@
 /*
  * Operation layer: executes client and replication I/O.
  *
- *   session (incoming connection) --message--> sds_op --range lock, fence--> begun
+ *   session (incoming connection) --message--> sds_op --queue, range lock, fence--> begun
  *   begun op of a primary: local store operation, and one sds_slot per other copy --> peer's link
  *
  * Whatever has begun keeps its range lock until its own device I/O has ended; what it still needs
@@ -22,8 +22,8 @@
 
 /* Replication and resync in, never behind clients, and a part for the lanes of resyncs out. */
 #define PEER_OPS (512u + SYNCS_MAX * SYNC_LANES)
-#define STUCK_OPS 512u /* beyond CLIENT_OPS; see op_stall.c */
-#define RETRY_MS 5u    /* after BEHIND, RETRY, or a STALE that brought nothing new */
+#define WAITING_OPS 2048U /* beyond CLIENT_OPS, and again beyond PEER_OPS; see waiting.h */
+#define RETRY_MS 5u	  /* after BEHIND, RETRY, or a STALE that brought nothing new */
 #define OTHERS_MAX (ASH_ROW_REPLICAS_MAX - 1)
 #define RELAY_OPS 64u /* messages passed on at a time */
 #define RELAY_BYTES (8u << 20)
@@ -71,6 +71,7 @@ enum op_stage {
 	OP_FREE,
 	OP_NEW,
 	OP_BUFFER, /* in s->buf_wait */
+	OP_QUEUED, /* in its device's queue */
 	OP_LOCK,   /* in the range lock's queue */
 	OP_PARKED, /* in pg->parked */
 	OP_BEGUN,
@@ -96,6 +97,7 @@ struct sds_op_change {
 	uint16_t single_at;	       /* next block when the last replica retries one by one */
 	uint32_t first_number, number; /* in the PG: no step has a lower one; the current step's */
 	uint64_t step_ns;
+	uint64_t failing_ns; /* spent on writes that the disk of the last replica has refused */
 	uint64_t evident_at; /* the row's shrunk_at for which the step has awaited its evidence */
 	/* Follows the steps instead of op_finish(); may be NULL. */
 	void (*done)(struct sds_op *op);
@@ -186,7 +188,7 @@ struct sds_op {
 	uint64_t seq;	       /* order of beginning, per SDS */
 	uint64_t begun_ns;
 	uint64_t arrived_ns, submitted_ns; /* for statistics */
-	uint64_t mapping;		   /* of a client; set by the fence */
+	uint64_t mapping, volume;	   /* of a client; set by the fence */
 	/* requester */
 	struct sds_session *ses;   /* NULL: @owner runs it */
 	struct sds_sender *sender; /* who asks: the session's, or the client behind a relay */
@@ -205,13 +207,18 @@ struct sds_op {
 	bool exclusive;
 	bool secondary; /* a client's read at a secondary; set by the fence */
 	bool confirm;	/* a read that no earlier lease covers; set by the fence */
-	bool stuck;	/* has left the clients' quota: see op_stall.c */
 	bool stalled;	/* parked because its PG waits for a replica */
 	bool fenced;	/* has passed the fence in this very call, and not waited since */
 	void (*begin)(struct sds_op *op); /* with its range lock, past the fence */
 	struct sds_pg *pg;
 	struct sds_range range;
 	uint64_t hint_layer; /* the holders of sealed.former may need a hint; 0 = no */
+	/* admit.h and waiting.h */
+	struct sds_ticket ticket;
+	uint64_t queued_ns, noticed_ns;
+	uint32_t set_aside_bytes;
+	bool has_turn, set_aside, in_flow_budget;
+
 	/* local device */
 	struct sds_dev *dev;
 	struct sds_store_op sop;
@@ -324,8 +331,8 @@ struct sds_op *op_of_message(struct sds_session *ses, struct ash_msg *msg, bool 
 /* The disk that @op was left to is done with its memory; with that of all that it had. */
 void op_memory_back(struct sds_op *op);
 void op_left_back(struct sds_dev *dev);
-/* Takes a client's operation and its buffers out of the quotas, for as long as it lasts. */
-void op_set_stuck(struct sds_op *op);
+/* Takes an operation and its buffers out of the quotas, for as long as it lasts. */
+void op_replace_in_pools(struct sds_op *op);
 
 /* op_stall.c */
 bool op_is_change(const struct sds_op *op); /* of a client */
@@ -455,7 +462,8 @@ void flush_turn(struct sds *s);
 void flush_tick(struct sds *s, uint64_t now);
 /* Whether that opening of another SDS's device may have a volatile cache. */
 bool flush_is_volatile(const struct sds *s, uint64_t device, uint64_t incarnation);
-/* Reports @peer if the REPL_FLUSH that began at @since is overdue. Call it with each tick. */
+/* Reports @peer if the REPL_FLUSH has made no progress for too long after @since. Call it with each
+ * tick. */
 void flush_report_overdue(const struct sds_peer *peer, uint64_t since, uint64_t now);
 void flush_init_peer(struct sds_peer *peer);
 

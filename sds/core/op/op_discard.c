@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/crc.h"
+#include "sds/core/op/admit.h"
 #include "sds/core/op/op.h"
 
 static bool keeps_space(const struct sds_op *op)
@@ -206,5 +207,5 @@ void op_discard(struct sds_op *op)
 	    !op_buffer(op, &op->rmw, 2 * ASH_BLOCK_BYTES, op_discard))
 		return;
 	op->begin = discard_begin;
-	op_lock(op, false);
+	op_admit(op, false);
 }

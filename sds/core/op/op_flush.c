@@ -382,7 +382,7 @@ void flush_tick(struct sds *s, uint64_t now)
 			preq_cancel(&p->flush);
 			peer_over(p, false, false);
 		} else if (!p->flush_said_ns) {
-			flush_report_overdue(p, p->flush_ns, now);
+			flush_report_overdue(p, preq_idle_since(&p->flush, p->flush_ns), now);
 		}
 	}
 }

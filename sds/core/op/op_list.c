@@ -30,7 +30,7 @@ struct listing {
 
 _Static_assert(sizeof(struct ash_wire_listing) +
 			       sizeof(ash_le32) * (ASH_LISTING_PGS_MAX + ASH_LISTING_CHUNKS_MAX +
-						   CLIENT_OPS + STUCK_OPS + PEER_OPS) <=
+						   CLIENT_OPS + PEER_OPS + 2 * WAITING_OPS) <=
 		       ASH_AUX_MAX_BYTES,
 	       "the reply has room for a chunk of each operation");
 

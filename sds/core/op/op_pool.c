@@ -8,8 +8,10 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
+#include "sds/core/op/admit.h"
 #include "sds/core/op/flush_scope.h"
 #include "sds/core/op/op.h"
+#include "sds/core/op/waiting.h"
 
 /* ------------------------------------------------------------ memory */
 
@@ -73,8 +75,8 @@ void op_init(struct sds *s)
 	flush_scope_init(s);
 	s->rows_seen = 1;
 	s->buf_waiter.fn = buf_free;
-	s->client_ops = ash_xcalloc(CLIENT_OPS + STUCK_OPS, sizeof(*s->client_ops));
-	s->peer_ops = ash_xcalloc(PEER_OPS, sizeof(*s->peer_ops));
+	s->client_ops = ash_xcalloc(CLIENT_OPS + WAITING_OPS, sizeof(*s->client_ops));
+	s->peer_ops = ash_xcalloc(PEER_OPS + WAITING_OPS, sizeof(*s->peer_ops));
 }
 
 void op_make_ahead(struct sds *s)
@@ -95,7 +97,7 @@ static bool make_one_more(struct sds *s, bool of_peer)
 {
 	uint32_t *made = of_peer ? &s->peers_made : &s->clients_made;
 
-	if (*made >= (of_peer ? PEER_OPS : CLIENT_OPS + s->stuck_ops))
+	if (*made >= (of_peer ? PEER_OPS : CLIENT_OPS) + s->set_aside[of_peer].ops)
 		return false;
 	put_into_pool(op_spare(s), of_peer, (*made)++);
 	return true;
@@ -131,6 +133,7 @@ void op_free_all(struct sds *s)
 	flush_scope_free(s);
 	free(s->client_ops);
 	free(s->peer_ops);
+	s->clients_made = s->peers_made = 0;
 }
 
 /* ------------------------------------------------------------ shares */
@@ -175,12 +178,10 @@ static void count_share(struct sds_op *op, int step)
 		of->reads[ash_buf_size_of(bytes)] += (uint32_t)step;
 }
 
-void op_set_stuck(struct sds_op *op)
+void op_replace_in_pools(struct sds_op *op)
 {
-	assert(!op->of_peer && !op->stuck);
-	count_share(op, -1);
-	op->stuck = true;
-	op->s->stuck_ops++;
+	if (!op->of_peer)
+		count_share(op, -1);
 	op->s->backlog_due = true;
 	ash_buf_lend(op->req ? op->req->buf : NULL);
 	ash_buf_lend(op->buf);
@@ -218,7 +219,8 @@ struct sds_op *op_get(struct sds *s, bool of_peer)
 	op->change.local_status = 0;
 	op->change.failed = 0;
 	op->flush.left = 0;
-	op->seq = 0;
+	op->seq = op->queued_ns = 0;
+	op->has_turn = false;
 	op->change.slots = 0;
 	op->read.held_ns = 0;
 	op->read.error = op->outcome = 0;
@@ -272,12 +274,13 @@ void op_put(struct sds_op *op)
 	op->dev = NULL;
 	if (!op->left)
 		put_memory(op);
+	if (op->ticket.flow)
+		admit_leave(op);
 	if (op->ses) {
-		if (op->stuck)
-			s->stuck_ops--;
+		if (op->set_aside)
+			waiting_end(op);
 		else if (!op->of_peer)
 			count_share(op, -1);
-		op->stuck = false;
 		if (op->sender != op->ses->sender)
 			session_sender_put(s, op->sender);
 		session_put(op->ses);

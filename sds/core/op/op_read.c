@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/crc.h"
+#include "sds/core/op/admit.h"
 #include "sds/core/op/read_int.h"
 #include "sds/core/store/evidence.h"
 
@@ -281,7 +282,7 @@ void op_read(struct sds_op *op)
 	if (!op->buf && !op_buffer(op, &op->buf, (size_t)op->blocks * ASH_BLOCK_BYTES, op_read))
 		return;
 	op->begin = read_begin;
-	op_lock(op, true);
+	op_admit(op, true);
 }
 
 /* ------------------------------------------------------------ block states */

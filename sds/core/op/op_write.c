@@ -12,7 +12,9 @@
 #include "common/base/check.h"
 #include "common/base/crc.h"
 #include "common/map/replication.h"
+#include "sds/core/op/admit.h"
 #include "sds/core/op/op.h"
+#include "sds/core/op/waiting.h"
 #include "sds/core/store/evidence.h"
 
 /* ------------------------------------------------------------ steps */
@@ -115,7 +117,8 @@ static void singly_written(struct sds_op *op, int status)
 		return;
 	}
 	/* Some disks try for seconds. */
-	if (sds_now(op->s) > op->change.step_ns + dev_deadline_ns(op->s))
+	op->change.failing_ns += sds_now(op->s) - op->submitted_ns;
+	if (op->change.failing_ns > dev_deadline_ns(op->s))
 		blocks = (uint16_t)(step->blocks - at);
 	op->change.lost = ASH_ST_MEDIUM;
 	op->change.single_at = (uint16_t)(at + blocks);
@@ -199,6 +202,7 @@ static void local_failed(struct sds_op *op)
 	op->change.failed = ASH_ST_MEDIUM;
 	op->change.lost = 0;
 	op->change.single_at = 0;
+	op->change.failing_ns = sds_now(op->s) - op->submitted_ns;
 	write_singly(op);
 }
 
@@ -797,7 +801,7 @@ void op_write(struct sds_op *op)
 		return;
 	}
 	op->begin = write_begin;
-	op_lock(op, false);
+	op_admit(op, false);
 }
 
 /* ------------------------------------------------------------ tick */
@@ -811,6 +815,8 @@ static void tick_change(struct sds_op *op, uint64_t now)
 	for (unsigned i = 0; i < op->change.slots; i++) {
 		struct sds_slot *slot = &op->change.slot[i];
 
+		if (slot->state == SLOT_OUT && now < slot->preq.progress_ns + limit)
+			continue;
 		if (slot->required && (slot->state == SLOT_OUT || slot->state == SLOT_REFUSED))
 			pg_note_overdue(op->pg);
 		if (slot->state == SLOT_REFUSED && slot->required &&
@@ -828,6 +834,19 @@ static void tick_change(struct sds_op *op, uint64_t now)
 	}
 }
 
+/* A handover waits for as long as the changes in flight make progress. */
+static void extend_handover(const struct sds_op *op)
+{
+	uint64_t since = op->local_busy ? sds_store_progress_ns(op->dev->store) : UINT64_MAX;
+
+	for (const struct sds_slot *slot = op->change.slot;
+	     slot < op->change.slot + op->change.slots; slot++)
+		if (slot->state == SLOT_OUT)
+			since = MIN(since, preq_idle_since(&slot->preq, op->change.step_ns));
+	if (since != UINT64_MAX)
+		op->pg->hand_ns = MAX(op->pg->hand_ns, since);
+}
+
 void op_tick(struct sds *s, uint64_t now)
 {
 	for (unsigned i = 0; s->ops_in_flight && i < s->clients_made; i++) {
@@ -837,6 +856,8 @@ void op_tick(struct sds *s, uint64_t now)
 			op_tick_held(op, now);
 		if (op->stage != OP_BEGUN)
 			continue;
+		if (op->pg && op->pg->phase == PG_HANDING_OVER && !op->range.shared)
+			extend_handover(op);
 		op_tick_read(op);
 		if (op->change.delayed)
 			op_check(op);
@@ -844,5 +865,6 @@ void op_tick(struct sds *s, uint64_t now)
 			tick_change(op, now);
 	}
 	op_stall_tick(s, now);
+	waiting_tick(s, now);
 	s->lease_moved |= !ash_list_empty(&s->lease_wait);
 }

@@ -463,7 +463,8 @@ static void pass_over_copy(struct sds_op *op, const struct sds_peer *peer)
 
 bool read_copy_is_overdue(const struct sds_op *op)
 {
-	return sds_now(op->s) >= op->read.asked_ns + dev_deadline_ns(op->s);
+	return sds_now(op->s) >=
+	       preq_idle_since(&op->copy, op->read.asked_ns) + dev_deadline_ns(op->s);
 }
 
 /* The replica keeps refusing or corrupting its reply, while we hold the range lock. */

@@ -128,11 +128,11 @@ void relay_request(struct sds_session *ses, struct ash_msg *msg)
 
 void relay_tick(struct sds *s, uint64_t now)
 {
-	while (!ash_list_empty(&s->relay_ops)) {
-		struct sds_op *op = ash_list_first(&s->relay_ops, struct sds_op, link);
+	ash_list_each_safe(l, &s->relay_ops) {
+		struct sds_op *op = ash_container_of(l, struct sds_op, link);
 
-		if (now < op->begun_ns + RELAY_MS * MS)
-			return;
+		if (now < preq_idle_since(&op->copy, op->begun_ns) + RELAY_MS * MS)
+			continue;
 		if (op->copy.in_transport)
 			link_close(op->copy.on); /* gives it back */
 		no_route(op);

@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "common/base/check.h"
+#include "sds/core/op/admit.h"
 #include "sds/core/op/chunk_layers.h"
 #include "sds/core/op/op.h"
 
@@ -102,7 +103,9 @@ void runner_tick(struct sds *s, uint64_t now)
 			continue;
 		if (is_cancelled(op, STEP_TICK))
 			runner_end(op, -ESTALE);
-		else if (op->owner.request && now > op->run.asked_ns + runner_reply_deadline_ns(s))
+		else if (op->owner.request &&
+			 now > preq_idle_since(op->owner.request, op->run.asked_ns) +
+					 runner_reply_deadline_ns(s))
 			runner_end(op, -ETIMEDOUT);
 		else
 			continue;
@@ -250,7 +253,7 @@ static void lock(struct sds_op *op, bool shared)
 	op->exclusive = !shared;
 	op->begin = granted;
 	if (op->blocks && (op->run.type->kind != STEP_RESYNC || ASH_RULE(RESYNC_LOCK))) {
-		op_lock(op, shared);
+		op_admit(op, shared);
 		return;
 	}
 	op->stage = OP_BEGUN;
@@ -458,7 +461,7 @@ void runner_ask(struct sds_op *op, struct sds_peer *peer, struct sds_preq *preq)
 void runner_ask_again(struct sds_op *op, struct sds_preq *preq)
 {
 	assert(is_live(op) && preq->owner == op);
-	if (sds_now(op->s) >= op->run.asked_ns + dev_deadline_ns(op->s)) {
+	if (sds_now(op->s) >= preq_idle_since(preq, op->run.asked_ns) + dev_deadline_ns(op->s)) {
 		runner_end(op, -ETIMEDOUT);
 		return;
 	}
@@ -489,7 +492,8 @@ void runner_query_init(struct sds *s, struct sds_query *query, enum sds_step_kin
 
 bool runner_query_expire(struct sds_query *query, uint64_t now)
 {
-	if (query->preq.state == PREQ_SENT && now > query->preq.sent_ns + QUERY_MS * MS)
+	if (query->preq.state == PREQ_SENT &&
+	    now > preq_idle_since(&query->preq, query->preq.sent_ns) + QUERY_MS * MS)
 		preq_cancel(&query->preq);
 	return !preq_out(&query->preq);
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/op/throttle.h"
+#include "sds/core/op/admit.h"
 
 /* Changes whenever the PG's policy may have changed. */
 static uint64_t policy_epoch(const struct sds_pg *pg)
@@ -9,17 +10,23 @@ static uint64_t policy_epoch(const struct sds_pg *pg)
 	return (pool ? pool->version : 0) * SDS_PACE_WHYS + pg_pace(pg);
 }
 
-static uint64_t charge(struct sds_pg *pg, uint32_t bytes, uint64_t took_ns)
+static uint64_t charge(struct sds_pg *pg, uint32_t bytes, uint64_t took_ns, uint64_t queued_ns)
 {
 	const struct ash_map_pool *pool = ash_map_pool(pg->s->map, pg->built->label.pool);
 	enum sds_pace_why why = pg_pace(pg);
+	const struct ash_policy *policy;
+	struct sds_pace *pace = &pg->built->pace;
+	uint64_t now = sds_now(pg->s);
 	struct sds_pace_hold hold;
 
 	if (!pool || pg_is_urgent(pg))
 		return 0;
-	hold = sds_pace_receive(&pg->built->pace, why,
-				why == SDS_PACE_REBUILD ? &pool->rebuild : &pool->rebalance,
-				sds_now(pg->s), bytes, took_ns);
+	policy = why == SDS_PACE_REBUILD ? &pool->rebuild : &pool->rebalance;
+	/* Without a limit, senders only have to keep the lane's backlog short. */
+	hold = sds_pace_receive(pace, why, policy, now, bytes,
+				sds_pace_limits(pace, why, policy, now)
+					? took_ns - queued_ns
+					: queued_ns + (took_ns > 0));
 	return (uint64_t)hold.window << 32 | hold.pause_ns / 1000;
 }
 
@@ -48,7 +55,7 @@ void sds_throttle_submit(struct sds_op *op)
 	    sds_pace_hold(&op->dev->pace, &op->pace, pg_pace(op->pg), op->s->port->turn_ns))
 		sds_throttle_run(op->dev);
 	else
-		sds_store_submit(op->dev->store, &op->sop);
+		admit_io(op);
 }
 
 void sds_throttle_release(struct sds_dev *dev, bool all)
@@ -61,7 +68,7 @@ void sds_throttle_release(struct sds_dev *dev, bool all)
 
 		op->arrived_ns += now - op->submitted_ns;
 		op->submitted_ns = now;
-		sds_store_submit(dev->store, &op->sop);
+		admit_io(op);
 	}
 }
 
@@ -84,7 +91,7 @@ void sds_throttle_reply(struct sds_op *op)
 	    !op_is_transfer(op))
 		return;
 	value = op->dev == op->pg->built && (op->h.flags & ASH_F_BUILD)
-			? charge(op->pg, device_bytes(op), took_ns)
+			? charge(op->pg, device_bytes(op), took_ns, op->queued_ns)
 			: 0;
 	if (value) {
 		op->reply.h.flags |= ASH_F_THROTTLE;
@@ -94,7 +101,7 @@ void sds_throttle_reply(struct sds_op *op)
 
 uint64_t sds_throttle_initial(struct sds_pg *pg)
 {
-	return charge(pg, 0, 0);
+	return charge(pg, 0, 0, 0);
 }
 
 void sds_throttle_update(struct sds_throttle *t, const struct sds_pg *pg,

@@ -330,8 +330,9 @@ bool equalizer_is_overdue(const struct sds_equalizer *job, uint64_t now)
 	if (job->sync.failed)
 		return job->sync.timed_out;
 	if (job->stage == EQUALIZE_ASKING)
-		return now > job->asked_ns + 2 * deadline;
-	return step && step->owner.request && now > step->run.asked_ns + deadline;
+		return now > preq_idle_since(&job->sync.preq, job->asked_ns) + 2 * deadline;
+	return step && step->owner.request &&
+	       now > preq_idle_since(step->owner.request, step->run.asked_ns) + deadline;
 }
 
 void equalizer_init(struct sds_equalizer *job, struct sds *s)

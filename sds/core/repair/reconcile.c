@@ -330,7 +330,7 @@ void reconcile_tick(struct sds *s, uint64_t now)
 
 		job->kick = true;
 		if (!job->pg || !is_current(job) || !preq_out(&job->preq) || !job->asked_ns ||
-		    job->asked_ns > now || now - job->asked_ns < dev_deadline_ns(s))
+		    now < preq_idle_since(&job->preq, job->asked_ns) + dev_deadline_ns(s))
 			continue;
 		r = &job->pg->row.replica[job->replica];
 		pg_accuse(s, r->sds, r->device, "no reply after a failover");

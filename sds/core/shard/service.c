@@ -10,6 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/crc.h"
+#include "sds/core/base/layer_owner.h"
 #include "sds/core/shard/memory_limit.h"
 #include "sds/core/shard/shard_int.h"
 #include "sds/core/store/checksum.h"
@@ -30,6 +31,8 @@ struct shard_service {
 	struct shard_mem mem;
 	struct sds_shard_op op;
 	struct sds_pace_io pace;
+	struct sds_ticket ticket;
+	uint64_t noticed_ns;
 	struct ash_msg reply;
 	uint32_t crc[ASH_CHUNK_BLOCKS];
 };
@@ -52,6 +55,7 @@ static void set_asker(struct shard_service *v, const struct shard_asker *asker,
 {
 	v->asker = *asker;
 	v->h = *h;
+	v->noticed_ns = sds_now(v->disk->sh->s);
 	if (asker->ses)
 		asker->ses->refs++;
 }
@@ -246,6 +250,8 @@ static void stored(struct sds_shard_op *op, int err)
 {
 	struct shard_service *v = op->owner;
 
+	sds_queue_io_end(&v->ticket, v->dev->s->port->turn_ns);
+	sds_queue_leave(&v->ticket);
 	pace_end(v);
 	dev_op_ended(v->dev);
 	if (!err && op->kind == SDS_SHARD_PUT)
@@ -259,6 +265,23 @@ static void stored(struct sds_shard_op *op, int err)
 		finish(v, status_of(err), err && op->disk_reads ? SHARD_F_DISK_READS : 0);
 }
 
+static void submit_in_turn(struct sds_ticket *t)
+{
+	struct shard_service *v = ash_container_of(t, struct shard_service, ticket);
+
+	sds_queue_io_start(t, v->dev->s->port->turn_ns);
+	sds_store_shard_submit(v->dev->store, &v->op);
+}
+
+static struct sds_flow *flow_of(const struct shard_service *v)
+{
+	struct sds_fair_queue *q = &v->dev->queue;
+
+	if (!work_is_paced(v->work))
+		return sds_queue_flow(q, layer_owner(v->dev->s, v->op.key.layer));
+	return &q->lane[v->work == ASH_SHARD_REPAIR ? SDS_LANE_REBUILD : SDS_LANE_BACKGROUND];
+}
+
 static void submit(struct shard_service *v, struct sds_dev *dev)
 {
 	assert(v->mem.base);
@@ -268,7 +291,13 @@ static void submit(struct shard_service *v, struct sds_dev *dev)
 	v->op.done = stored;
 	pace_begin(v);
 	dev->ops++;
-	sds_store_shard_submit(dev->store, &v->op);
+	v->ticket = (struct sds_ticket){.since_ns = v->since_ns,
+					.cost = dev->queue.request_cost + v->op.blocks,
+					.begun = true,
+					.granted = submit_in_turn};
+	sds_queue_join(&v->ticket, flow_of(v));
+	if (sds_queue_enter(&v->ticket))
+		submit_in_turn(&v->ticket);
 }
 
 bool services_write(const struct shard_disk *disk, uint64_t layer)
@@ -505,6 +534,20 @@ static struct shard_service *older(const struct ash_list *list, uint64_t before_
 	return v && v->since_ns < before_ns ? v : NULL;
 }
 
+static void report_progress(struct shard_service *v, uint64_t now)
+{
+	uint64_t progress_ns = sds_store_progress_ns(v->dev->store);
+	const struct sds *s = v->dev->s;
+
+	if (!progress_is_due(s, v->noticed_ns, now) ||
+	    now > v->since_ns + DEV_GIVE_UP * dev_deadline_ns(s))
+		return;
+	if (v->asker.ses)
+		progress_notify(v->asker.ses, v->h.tag, progress_ns, &v->noticed_ns);
+	else if (v->asker.transfer->serial == v->asker.serial)
+		v->asker.transfer->preq.progress_ns = progress_ns;
+}
+
 void services_tick(struct shard_disk *disk, uint64_t now)
 {
 	uint64_t deadline_ns = MIN(dev_deadline_ns(disk->sh->s), now);
@@ -513,6 +556,8 @@ void services_tick(struct shard_disk *disk, uint64_t now)
 	if (!disk->services)
 		return;
 	services_run(disk);
+	ash_list_each(l, &disk->running)
+		report_progress(ash_container_of(l, struct shard_service, link), now);
 	/* Early enough for the disk to finish the others before their senders give up. */
 	for (unsigned work = 0; work < ASH_SHARD_WORKS; work++)
 		while ((v = older(&disk->queue[work], now - deadline_ns / 2)))

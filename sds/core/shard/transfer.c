@@ -276,7 +276,7 @@ static bool is_overdue(const struct shard_transfer *x, uint64_t now)
 {
 	uint64_t since = work_is_paced(x->order.work) || x->over ? x->sent_ns : x->begun_ns;
 
-	return now >= since + dev_deadline_ns(x->sh->s);
+	return now >= preq_idle_since(&x->preq, since) + dev_deadline_ns(x->sh->s);
 }
 
 /* Closing also returns the memory of messages that the peer does not read. */

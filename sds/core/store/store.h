@@ -471,6 +471,11 @@ void sds_store_stats(const struct sds_store *store, struct sds_store_stats *ret_
 struct sds_speeds sds_store_speeds(const struct sds_store *store);
 /* The oldest disk operation in flight is late. Return: that is news. */
 bool sds_store_hangs(struct sds_store *store);
+/* Since when the oldest disk request in flight has been the oldest; the present if there is none.
+ */
+uint64_t sds_store_progress_ns(const struct sds_store *store);
+/* The total time with a disk request in flight. */
+uint64_t sds_store_busy_ns(const struct sds_store *store);
 /* Blocks that are marked bad, of the next @look entries of the table. @cursor: 0 first; 0 = the
  * end.
  * @found: called for each chunk that has any; may be NULL. */

@@ -45,7 +45,8 @@ void sds_io_submit(struct sds_store *s, struct sds_io *io, unsigned kind, uint64
 	d->owner = s;
 	d->next = NULL;
 	ash_list_push_back(&s->inflight, &io->link);
-	s->inflight_count++;
+	if (!s->inflight_count++)
+		s->busy_from_ns = s->port->turn_ns;
 	s->io_ns = s->port->turn_ns;
 	io->held = s->holding;
 	if (io->held)
@@ -72,14 +73,42 @@ void sds_store_hold(struct sds_store *s, bool hold)
 	}
 }
 
+const struct sds_io *sds_oldest_io(const struct sds_store *s)
+{
+	ash_list_each(it, &s->inflight) {
+		const struct sds_io *io = ash_container_of(it, struct sds_io, link);
+
+		if (io != &s->discard.io || s->q_discard.head)
+			return io;
+	}
+	return NULL;
+}
+
+uint64_t sds_store_progress_ns(const struct sds_store *s)
+{
+	const struct sds_io *io = sds_oldest_io(s);
+
+	if (!io)
+		return s->port->turn_ns;
+	return io->d.submitted_ns > s->advanced_ns ? io->d.submitted_ns : s->advanced_ns;
+}
+
+uint64_t sds_store_busy_ns(const struct sds_store *s)
+{
+	return s->busy_ns + (s->inflight_count ? s->port->turn_ns - s->busy_from_ns : 0);
+}
+
 bool sds_io_end(struct sds_store *s, struct sds_io *io)
 {
 	const struct ash_disk_op *d = &io->d;
 	uint64_t now = s->port->turn_ns;
 
 	assert(s->inflight_count > 0 && !ash_list_empty(&io->link));
+	if (io == sds_oldest_io(s))
+		s->advanced_ns = now;
 	ash_list_remove(&io->link);
-	s->inflight_count--;
+	if (!--s->inflight_count)
+		s->busy_ns += now - s->busy_from_ns;
 	s->j.hold -= s->j.hold > 0;
 	s->j.overtaken |= d->submitted_ns > s->j.submitted_ns;
 	s->unflushed |= d->kind == ASH_DISK_WRITE && !d->fua;

@@ -388,13 +388,9 @@ bool sds_store_present(const struct sds_store *s, uint64_t node, uint64_t chunk,
 /* A slow discard is no sign of a hung disk, unless an allocation waits for it. 0 = none. */
 static uint64_t oldest_io_ns(const struct sds_store *s)
 {
-	ash_list_each(it, &s->inflight) {
-		const struct sds_io *io = ash_container_of(it, struct sds_io, link);
+	const struct sds_io *io = sds_oldest_io(s);
 
-		if (io != &s->discard.io || s->q_discard.head)
-			return io->d.submitted_ns;
-	}
-	return 0;
+	return io ? io->d.submitted_ns : 0;
 }
 
 void sds_store_stats(const struct sds_store *s, struct sds_store_stats *ret_stats)

@@ -251,8 +251,7 @@ static void lent_buffers_are_replaced(void **state)
 		give_all(lent, n);
 		assert_int_equal(ash_bufs_in_use(bufs), 0);
 		/* What came back serves the next time: the pool does not grow for ever. */
-		assert_int_equal(take_all(bufs, lent), 2 * n);
-		give_all(lent + n, n);
+		assert_int_equal(take_all(bufs, lent), n);
 	}
 	give_all(lent, n);
 	ash_buf_lend(NULL);

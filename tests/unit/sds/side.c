@@ -103,6 +103,7 @@ struct side *side_new(uint8_t primary)
 	x->dev.label.pool = POOL;
 	ash_list_init(&x->dev.space_wait);
 	ash_list_init(&x->dev.stamping);
+	sds_queue_init(&x->dev.queue, false, dev_deadline_ns(s));
 	ash_list_push_back(&s->devs, &x->dev.link);
 	x->pool = (struct sds_pool){.id = POOL, .pgs = 1, .pg = &x->pg};
 	pg_init(&x->pg, s, &x->pool, 0);
@@ -134,6 +135,7 @@ void side_free(struct side *x)
 	ash_map_free(x->s.map);
 	free(x->s.preq);
 	sds_store_forget(x->dev.store);
+	sds_queue_done(&x->dev.queue);
 	simdisk_free(x->disk);
 	simworld_done(&x->w);
 	free(x->data);

@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The fair queue of one device. See docs/internals/device-queue.md.
+ *
+ * Each volume is a flow, and flows share the device by start-time fair queueing. Rebuilds and other
+ * background work are two further flows, the lanes, which earn credit as volumes are served.
+ *
+ * A ticket waits for its turn, and is charged when its I/O starts. Further I/O of the same request
+ * is charged without waiting again.
+ *
+ * Pure. One thread.
+ */
+#ifndef ASHLAR_SDS_CORE_BASE_QUEUE_H
+#define ASHLAR_SDS_CORE_BASE_QUEUE_H
+
+#include "common/base/htab.h"
+#include "common/base/list.h"
+#include "sds/core/base/window.h"
+
+enum sds_queue_lane { SDS_LANE_REBUILD, SDS_LANE_BACKGROUND, SDS_LANE_VOLUME };
+
+struct sds_flow {
+	struct sds_fair_queue *queue;
+	struct ash_list link;	 /* in queue->flows or queue->spare_flows */
+	struct ash_list backlog; /* in queue->backlogged, if it is a volume with queued tickets */
+	enum sds_queue_lane lane;
+	uint64_t volume; /* 0: unknown, or a lane */
+	uint32_t tickets, in_flight;
+	struct ash_list queued[2]; /* by sds_ticket.begun; oldest first */
+	uint32_t turns;
+	uint64_t tag;	      /* the virtual time of its next turn */
+	uint64_t usage;	      /* cost, halved in each period */
+	uint64_t unreported;  /* cost */
+	uint64_t next_offset; /* that would continue its last request */
+	uint32_t idle_periods;
+
+	/* Tickets that also use other devices: see sds_ticket.remote. */
+	struct ash_list held;
+	uint32_t remote, remote_limit, remote_timely;
+	uint64_t limited_ns; /* when the limit was last lowered */
+
+	/* Lanes. One that @yields exceeds its share only if that adds little latency. */
+	int64_t credit;
+	uint32_t share_percent;
+	bool yields;
+
+	/* op/waiting.c */
+	bool refuses;
+	uint32_t set_aside_ops;
+	uint64_t set_aside_bytes;
+};
+
+enum sds_ticket_state {
+	SDS_TICKET_IDLE,
+	SDS_TICKET_HELD, /* by its flow's limit on remote work */
+	SDS_TICKET_QUEUED,
+	SDS_TICKET_IN_FLIGHT,
+};
+
+/**
+ * struct sds_ticket - a request in the queue; zeroed memory is idle.
+ * @since_ns: its arrival, which orders it within its flow.
+ * @begun: it holds a range lock, here or at its primary.
+ * @remote: it puts work on other devices, and counts until sds_queue_remote_end().
+ * @granted: called by sds_queue_run().
+ */
+struct sds_ticket {
+	struct sds_flow *flow;
+	struct ash_list link, begun_link;
+	uint64_t since_ns, started_ns;
+	uint32_t cost;
+	enum sds_ticket_state state;
+	bool begun, remote, express;
+	void (*granted)(struct sds_ticket *t);
+};
+
+struct sds_fair_queue {
+	struct sds_window window;
+	uint32_t request_cost; /* each block adds 1 */
+	uint32_t queued, in_flight, regular_in_flight;
+	uint64_t cost_in_flight;
+	bool express_completed; /* last */
+	bool paused;		/* until an overdue disk request has completed */
+	bool sample_due;	/* of the unloaded latency */
+	uint32_t contended;	/* periods for which the tight window still applies */
+	const struct sds_ticket *alone;
+	uint64_t virtual_time;
+	uint64_t busy_from_ns, completed_ns;
+	uint64_t latency_ns; /* in flight; a running mean */
+	uint64_t usage;	     /* of all volumes */
+	uint32_t active_flows, heavy_flows;
+	struct sds_flow *last_flow;
+
+	struct sds_flow lane[SDS_LANE_VOLUME];
+	struct ash_htab by_volume;
+	struct ash_list flows, spare_flows;
+	struct ash_list backlogged; /* by tag */
+	struct ash_list begun;	    /* queued tickets of all flows, oldest first */
+	uint32_t turns;
+	uint64_t deadline_ns, period_end_ns, reported_busy_ns;
+};
+
+/* @deadline_ns: after which a request without progress counts as failed. */
+void sds_queue_init(struct sds_fair_queue *q, bool rotational, uint64_t deadline_ns);
+void sds_queue_done(struct sds_fair_queue *q);
+void sds_queue_tick(struct sds_fair_queue *q, uint64_t now, uint64_t deadline_ns);
+
+/* The flow remains valid until the next tick, and for as long as a ticket has joined it. */
+struct sds_flow *sds_queue_flow(struct sds_fair_queue *q, uint64_t volume);
+
+static inline void sds_queue_join(struct sds_ticket *t, struct sds_flow *flow)
+{
+	t->flow = flow;
+	flow->tickets++;
+}
+
+static inline void sds_queue_leave(struct sds_ticket *t)
+{
+	t->flow->tickets--;
+	t->flow = NULL;
+}
+
+static inline bool sds_ticket_waits(const struct sds_ticket *t)
+{
+	return t->state == SDS_TICKET_HELD || t->state == SDS_TICKET_QUEUED;
+}
+
+/* Of @blocks at byte @offset of a volume or layer. On a hard disk, sequential I/O saves seeks. */
+uint32_t sds_queue_cost(struct sds_flow *flow, uint64_t offset, uint32_t blocks);
+
+/* Return: true if the ticket may start now; otherwise it waits for its @granted. */
+bool sds_queue_enter(struct sds_ticket *t);
+/* Withdraws a ticket that waits. */
+void sds_queue_cancel(struct sds_ticket *t);
+/* Grants the tickets that fit into the window. */
+void sds_queue_run(struct sds_fair_queue *q, uint64_t now);
+/* Grants all begun tickets, because the device hangs or closes. */
+void sds_queue_release_begun(struct sds_fair_queue *q);
+
+void sds_queue_io_start(struct sds_ticket *t, uint64_t now);
+void sds_queue_io_end(struct sds_ticket *t, uint64_t now);
+/* The remote work that began at @begun_ns has ended. 0: its duration says nothing about load. */
+void sds_queue_remote_end(struct sds_ticket *t, uint64_t begun_ns, uint64_t now);
+/* Flushes bypass the queue, but count as their volume's disk time. */
+void sds_queue_charge_flush(struct sds_flow *flow);
+
+/*
+ * Divides the device's busy time since the previous call among the flows, by cost. @busy_ns is its
+ * running total. Return: the time since the previous call.
+ */
+uint64_t sds_queue_report(struct sds_fair_queue *q, uint64_t busy_ns,
+			  void (*each)(void *arg, enum sds_queue_lane lane, uint64_t volume,
+				       uint64_t ns),
+			  void *arg);
+
+#endif

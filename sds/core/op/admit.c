@@ -1,0 +1,237 @@
+// SPDX-License-Identifier: MIT
+#include "sds/core/op/admit.h"
+
+#include <assert.h>
+
+#include "sds/core/base/layer_owner.h"
+#include "sds/core/op/waiting.h"
+
+/* Under the other policies, their own limits decide how much a lane takes. */
+#define PACED_SHARE_PERCENT 50U
+
+static struct sds_flow *lane_of(struct sds_dev *dev, enum sds_pace_why why)
+{
+	return &dev->queue.lane[why == SDS_PACE_REBUILD ? SDS_LANE_REBUILD : SDS_LANE_BACKGROUND];
+}
+
+static bool is_paced_step(const struct sds_op *op)
+{
+	return !op->ses && op->run.type->pacing != STEP_UNPACED;
+}
+
+/* Outside a resync session, transfers and comparisons serve a request that waits, or a scrub. */
+static struct sds_flow *flow_of_peer(struct sds_op *op, struct sds_dev *dev)
+{
+	bool resyncs =
+		op_is_transfer(op) || (op->h.op > ASH_OP_REPL_UNDO && op->h.op < ASH_OP_HELLO);
+
+	if (resyncs && (op->h.flags & ASH_F_BUILD))
+		return lane_of(dev, pg_pace(op->pg));
+	if ((op->h.flags & ASH_F_MERGE) || (op->h.op == ASH_OP_HASH && !returned_here(op->pg)))
+		return lane_of(dev, SDS_PACE_REBALANCE);
+	return sds_queue_flow(&dev->queue, layer_owner(op->s, sds_twin_layer(op->h.node)));
+}
+
+static struct sds_flow *flow_of(struct sds_op *op, struct sds_dev *dev)
+{
+	if (op->ses)
+		return op->of_peer ? flow_of_peer(op, dev)
+				   : sds_queue_flow(&dev->queue, op->volume);
+	return lane_of(dev, op->run.type && is_paced_step(op) ? op->run.why : SDS_PACE_REBALANCE);
+}
+
+/* The fence may choose another device after a wait. */
+static void join(struct sds_op *op, struct sds_dev *dev)
+{
+	if (op->ticket.flow && op->ticket.flow->queue == &dev->queue)
+		return;
+	if (op->ticket.flow)
+		admit_leave(op);
+	sds_queue_join(&op->ticket, flow_of(op, dev));
+}
+
+static uint32_t cost_of(const struct sds_op *op, uint32_t first, uint32_t blocks)
+{
+	return sds_queue_cost(op->ticket.flow,
+			      op->chunk * ASH_CHUNK_BYTES + (uint64_t)first * ASH_BLOCK_BYTES,
+			      blocks);
+}
+
+static bool is_slow(const struct sds_dev *dev)
+{
+	return dev->queue.latency_ns > TICK_MS * MS;
+}
+
+/* ------------------------------------------------------------ before the lock */
+
+static void lock_in_turn(struct sds_ticket *t)
+{
+	struct sds_op *op = ash_container_of(t, struct sds_op, ticket);
+
+	op->queued_ns = op->s->port->turn_ns - t->since_ns;
+	op->has_turn = true;
+	op_lock(op, op->range.shared);
+}
+
+static void await_turn(struct sds_op *op)
+{
+	op->stage = OP_QUEUED;
+	op->fenced = false;
+	if (!op->ses)
+		ash_buf_lend(op->buf); /* the jobs bound their steps */
+	else if (!waiting_set_aside(op) && waiting_is_refused(op))
+		op_finish(op, ASH_ST_RETRY);
+}
+
+void op_admit(struct sds_op *op, bool shared)
+{
+	struct sds_dev *dev = op->ses ? op->dev : op->run.dev;
+	bool transfers = op->buf || op->h.op == ASH_OP_WRITE;
+	struct sds_ticket *t = &op->ticket;
+
+	if (op->ses ? !op->fenced || !dev : !is_paced_step(op)) {
+		op_lock(op, shared);
+		return;
+	}
+	join(op, dev);
+	op->range.shared = shared;
+	t->since_ns = op->ses ? op->arrived_ns : op->s->port->turn_ns;
+	t->cost = dev->queue.request_cost + (transfers ? op->blocks : 0);
+	t->begun = false;
+	t->remote = op->ses && (!shared || (dev->store && sds_store_has_stubs(dev->store)));
+	t->granted = lock_in_turn;
+	if (!sds_queue_enter(t)) {
+		await_turn(op);
+		return;
+	}
+	if (is_slow(dev) && op->ses)
+		waiting_set_aside(op);
+	op->has_turn = true;
+	op_lock(op, shared);
+}
+
+void op_readmit(struct sds_op *op)
+{
+	op->fenced = op->ses && (op->h.op == ASH_OP_READ || op_is_change(op)) && !fence_client(op);
+	op_admit(op, op->range.shared);
+}
+
+/* ------------------------------------------------------------ before the store */
+
+static uint32_t io_blocks(const struct sds_store_op *sop)
+{
+	return sop->kind == SDS_STORE_READ || sop->kind == SDS_STORE_WRITE ? sop->blocks : 0;
+}
+
+static void submit(struct sds_op *op)
+{
+	op->has_turn = true;
+	op->ticket.cost = cost_of(op, op->sop.first_block, io_blocks(&op->sop));
+	sds_queue_io_start(&op->ticket, op->s->port->turn_ns);
+	sds_store_submit(op->dev->store, &op->sop);
+}
+
+static void submit_in_turn(struct sds_ticket *t)
+{
+	struct sds_op *op = ash_container_of(t, struct sds_op, ticket);
+
+	op->submitted_ns = op->s->port->turn_ns;
+	op->queued_ns += op->submitted_ns - t->since_ns;
+	submit(op);
+}
+
+void admit_io(struct sds_op *op)
+{
+	struct sds_ticket *t = &op->ticket;
+	bool starts = true;
+
+	join(op, op->dev);
+	if (op->ses && !op->has_turn) {
+		t->since_ns = op->s->port->turn_ns;
+		t->cost = op->dev->queue.request_cost + io_blocks(&op->sop);
+		t->begun = true;
+		t->granted = submit_in_turn;
+		starts = op->dev->hangs || sds_queue_enter(t);
+		if (!starts || is_slow(op->dev))
+			waiting_set_aside(op);
+	}
+	if (starts)
+		submit(op);
+}
+
+/* ------------------------------------------------------------ leaving */
+
+void admit_withdraw(struct sds_op *op)
+{
+	struct sds_ticket *t = &op->ticket;
+
+	if (op->stage == OP_QUEUED)
+		sds_queue_cancel(t);
+	if (t->remote)
+		sds_queue_remote_end(t, op->seq && op->replied ? op->begun_ns : 0,
+				     op->s->port->turn_ns);
+}
+
+void admit_leave(struct sds_op *op)
+{
+	assert(op->ticket.state == SDS_TICKET_IDLE);
+	if (op->ticket.remote)
+		admit_withdraw(op);
+	if (op->in_flow_budget)
+		waiting_leave_flow(op);
+	op->ticket.express = false;
+	sds_queue_leave(&op->ticket);
+}
+
+static void leave_device(const struct sds_dev *dev, struct sds_op *const *ops, unsigned count)
+{
+	for (unsigned i = 0; i < count; i++) {
+		struct sds_op *op = ops[i];
+
+		if (!op->ticket.flow || op->ticket.flow->queue != &dev->queue)
+			continue;
+		if (op->stage == OP_QUEUED)
+			op_finish(op, ASH_ST_RETRY);
+		if (op->ticket.flow)
+			admit_leave(op);
+	}
+}
+
+void admit_device_freeing(struct sds_dev *dev)
+{
+	leave_device(dev, dev->s->client_ops, dev->s->clients_made);
+	leave_device(dev, dev->s->peer_ops, dev->s->peers_made);
+	sds_queue_done(&dev->queue);
+}
+
+/* ------------------------------------------------------------ turn and tick */
+
+void admit_turn(struct sds *s)
+{
+	ash_list_each(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (!dev->queue.queued)
+			continue;
+		if (dev->hangs || dev->state != DEV_OPEN)
+			sds_queue_release_begun(&dev->queue);
+		sds_queue_run(&dev->queue, s->port->turn_ns);
+	}
+}
+
+static void follow_policy(struct sds_flow *lane, const struct ash_policy *policy)
+{
+	lane->yields = policy->share_percent;
+	lane->share_percent = policy->share_percent ?: PACED_SHARE_PERCENT;
+}
+
+void admit_tick(struct sds_dev *dev, uint64_t now)
+{
+	const struct ash_map_pool *pool = ash_map_pool(dev->s->map, dev->label.pool);
+
+	sds_queue_tick(&dev->queue, now, dev_deadline_ns(dev->s));
+	if (!pool)
+		return;
+	follow_policy(lane_of(dev, SDS_PACE_REBUILD), &pool->rebuild);
+	follow_policy(lane_of(dev, SDS_PACE_REBALANCE), &pool->rebalance);
+}

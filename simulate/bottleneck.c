@@ -7,6 +7,10 @@
 
 /* A resource that is this busy on average counts as saturated; the ends of a rebuild are idle. */
 #define SATURATED 0.8
+/* As in the device queue: the cost of a request besides its blocks, and the share without one. */
+#define FLASH_REQUEST_COST 4
+#define DISK_REQUEST_COST 128
+#define LANE_PERCENT 50
 
 enum sds_pace_why simu_subject(const struct simu_world *w)
 {
@@ -63,6 +67,23 @@ double simu_app_utilization(const struct simu_world *w, const struct simu_dev *d
 {
 	return simu_app_demand(w, dev) / (double)w->s->app_io *
 	       simu_app_io_ns(w, dev, SIMU_APP_DEPTH) / SEC;
+}
+
+/* The queue divides cost, which only approximates time. */
+double simu_lane_share(const struct simu_world *w, const struct simu_dev *dev,
+		       enum sds_pace_why why)
+{
+	const struct simu_kind *k = dev->kind;
+	double request = simu_is_hard_disk(k) ? DISK_REQUEST_COST : FLASH_REQUEST_COST;
+	double percent = w->policy[why].share_percent ?: LANE_PERCENT, lane_ns, app_ns;
+
+	if (!w->s->app)
+		return 1;
+	lane_ns = percent / (request + SYNC_STEP_BLOCKS) *
+		  (simu_step_ns(k, false) + simu_step_ns(k, true)) / 2;
+	app_ns = (100 - percent) / (request + ceil((double)w->s->app_io / ASH_BLOCK_BYTES)) *
+		 simu_app_io_ns(w, dev, SIMU_APP_DEPTH);
+	return fmax(1 - simu_app_utilization(w, dev), lane_ns / (lane_ns + app_ns));
 }
 
 uint64_t simu_app_baseline(const struct simu_world *w)
@@ -151,7 +172,9 @@ static void consider_device(struct search *s, uint32_t index)
 	if (simu_is_hard_disk(dev->kind) && dev->moved) /* its steps take longer than at best */
 		utilization = dev->busy_ns / (double)dev->moved *
 			      (double)(dev->sent + dev->received) / SEC / s->seconds;
-	if (simu_pace_limits(s->policy, demand / (double)w->s->app_io, demand))
+	if (simu_pace_limits(s->policy, demand / (double)w->s->app_io, demand) ||
+	    (s->policy->share_percent &&
+	     simu_lane_share(w, dev, simu_subject(w)) > 1 - simu_app_utilization(w, dev)))
 		s->throttled = true;
 	else if (dev->app_asked > 0) /* unless it has no limit left to raise */
 		utilization += simu_app_utilization(w, dev) * dev->app_got / dev->app_asked;

@@ -192,7 +192,8 @@ static void take_policy(const Pb__Policy *pb, struct ash_policy *p)
 				 .app_bytes_per_s = (uint64_t)pb->app_bw_kib_per_s << 10,
 				 .quiet_ns = pb->quiet_ms * MS,
 				 .max_p99_ns = pb->max_p99_us * US,
-				 .min_bytes_per_s = (uint64_t)pb->min_kib_per_s << 10};
+				 .min_bytes_per_s = (uint64_t)pb->min_kib_per_s << 10,
+				 .share_percent = pb->share_percent};
 }
 
 struct ash_error simu_cluster_make(const struct simulate *s, struct simu_world *w)

@@ -292,9 +292,11 @@ static void describe_copy(struct simu_world *w, struct simu_copy *c, struct shar
 	/* The minimum rate of latency-target does not yield to applications. */
 	if (pace.rate * SEC > 1.01 * (double)w->policy[c->why].min_bytes_per_s) {
 		uses(s, device + c->from * PER_DEVICE + OF_DEVICE,
-		     simu_step_ns(from->kind, false) / SIMU_STEP_BYTES);
+		     simu_step_ns(from->kind, false) / SIMU_STEP_BYTES /
+			     simu_lane_share(w, from, c->why));
 		uses(s, device + c->to * PER_DEVICE + OF_DEVICE,
-		     simu_step_ns(to->kind, true) / SIMU_STEP_BYTES);
+		     simu_step_ns(to->kind, true) / SIMU_STEP_BYTES /
+			     simu_lane_share(w, to, c->why));
 	}
 	uses(s, device + c->from * PER_DEVICE + OF_PACE, 1);
 	uses(s, shared, 2 * per_s_ns(1, w->s->shared));
@@ -308,7 +310,7 @@ static void describe_copy(struct simu_world *w, struct simu_copy *c, struct shar
 	room[own] = usable * MIB / (SIMU_CHUNK_STEPS * step_ns(w, c) + small_ns(w, c));
 }
 
-/* Applications wait at the device, too: as many I/Os as they keep under way. */
+/* Applications compete for what devices share; limit_apps() divides the device itself. */
 static void describe_app(struct simu_world *w, uint32_t d, struct share_flow *s, double *room,
 			 uint32_t own)
 {
@@ -317,11 +319,28 @@ static void describe_app(struct simu_world *w, uint32_t d, struct share_flow *s,
 	double bytes = (double)w->s->app_io;
 
 	*s = (struct share_flow){.weight = SIMU_APP_DEPTH * bytes};
-	uses(s, device + d * PER_DEVICE + OF_DEVICE,
-	     simu_app_io_ns(w, dev, SIMU_APP_DEPTH) / bytes);
 	uses(s, shared, per_s_ns(1, w->s->shared));
 	uses(s, own, 1);
-	room[own] = simu_app_demand(w, dev) / SEC;
+	room[own] = simu_app_demand(w, dev) / SEC / larger(simu_app_utilization(w, dev), 1);
+}
+
+/* Applications get the device time that copying leaves. */
+static void limit_apps(struct simu_world *w)
+{
+	struct flow *f = w->flow;
+	ash_auto_free double *taken = ash_xcalloc(w->devs, sizeof(*taken));
+
+	for (uint32_t i = 0; i < f->copies; i++) {
+		const struct simu_copy *c = f->copy[i];
+
+		taken[c->from] +=
+			c->rate / SIMU_STEP_BYTES * simu_step_ns(w->dev[c->from].kind, false);
+		taken[c->to] += c->rate / SIMU_STEP_BYTES * simu_step_ns(w->dev[c->to].kind, true);
+	}
+	for (uint32_t d = 0; d < w->devs; d++)
+		f->app_rate[d] =
+			fmin(f->app_rate[d], larger(1 - taken[d], 0) * (double)w->s->app_io /
+						     simu_app_io_ns(w, &w->dev[d], SIMU_APP_DEPTH));
 }
 
 /* The steps in flight and the time of one depend on each other; a few rounds settle them. */
@@ -403,6 +422,8 @@ static void set_rates(struct simu_world *w)
 		f->copy[i]->rate = s[i].rate;
 	for (uint32_t d = 0; d < apps; d++)
 		f->app_rate[d] = s[f->copies + d].rate;
+	if (apps)
+		limit_apps(w);
 	f->app_wait_ns = apps ? app_wait_ns(w) : 0;
 	free(room);
 	free(s);

@@ -10,6 +10,7 @@
 #include "common/base/conf.h"
 #include "common/base/size.h"
 #include "common/base/units.h"
+#include "common/map/policy.h"
 #include "common/map/sealing.h"
 #include "simulate/simu_int.h"
 
@@ -205,8 +206,8 @@ static const struct setting shards_per_fault_set = {"shards-per-fault-set",	  AS
 
 /* ---------------------------------------------------------------- policies */
 
-static const char *const policy_names[] = {"unlimited", "limit-concurrent", "favor-app", "dynamic",
-					   "latency-target"};
+static const char *const policy_names[] = {"unlimited", "limit-concurrent", "favor-app",
+					   "dynamic",	"latency-target",   "share"};
 #define POLICIES (sizeof(policy_names) / sizeof(policy_names[0]))
 
 static const struct {
@@ -248,6 +249,10 @@ static const struct {
 	 PB__POLICY_KIND__POLICY_LATENCY_TARGET,
 	 PB__POLICY_KIND__POLICY_LATENCY_TARGET,
 	 10},
+	{{"percent", ASH_UNIT_PERCENT, offsetof(Pb__Policy, share_percent), 1, ASH_SHARE_MAX, {0}},
+	 PB__POLICY_KIND__POLICY_SHARE,
+	 PB__POLICY_KIND__POLICY_SHARE,
+	 0},
 };
 
 /* A key or a policy name in its canonical spelling, without surrounding blanks. In place. */
@@ -309,7 +314,7 @@ static struct ash_error take_limit(const char *text, char *pair, Pb__Policy *p)
 	}
 	return ash_error_make(ASH_E_USAGE,
 			      "policy \"%.100s\": unknown limit \"%.50s\"; expected "
-			      "concurrent=N, bandwidth=RATE, app-iops=N, "
+			      "percent=N, concurrent=N, bandwidth=RATE, app-iops=N, "
 			      "app-bandwidth=RATE, quiet-ms=N, max-p99=MS or min-bandwidth=RATE",
 			      text, pair);
 }
@@ -326,7 +331,7 @@ struct ash_error simulate_policy(const char *text, Pb__Policy *ret)
 	if (kind == POLICIES)
 		return ash_error_make(
 			ASH_E_USAGE,
-			"policy \"%.100s\": use unlimited, limit-concurrent, favor-app, dynamic or "
+			"policy \"%.100s\": use share, unlimited, limit-concurrent, favor-app, dynamic or "
 			"latency-target, with limits as in favor-app,bandwidth=50MiB",
 			text);
 	pb__policy__init(ret);
@@ -352,8 +357,9 @@ const char *simulate_policy_text(const Pb__Policy *p, char buf[SIMULATE_POLICY_T
 	} shown[] = {
 		{"max-p99", target, of->max_p99_us, 1000, "us", "ms"},
 		{"min-bandwidth", target, of->min_kib_per_s, 1024, "KiB", "MiB"},
-		{"concurrent", of->kind && of->kind < POLICIES, of->concurrent_per_device, 1, "",
-		 ""},
+		{"percent", true, of->share_percent, 1, "", ""},
+		{"concurrent", of->kind && of->kind < PB__POLICY_KIND__POLICY_SHARE,
+		 of->concurrent_per_device, 1, "", ""},
 		/* The API's 0, no limit, has no spelling here: the maximum is equivalent. */
 		{"bandwidth", dynamic || of->kind == PB__POLICY_KIND__POLICY_FAVOR_APP,
 		 of->bw_kib_per_s ? of->bw_kib_per_s : 3u << 30, 1024, "KiB", "MiB"},
@@ -363,7 +369,7 @@ const char *simulate_policy_text(const Pb__Policy *p, char buf[SIMULATE_POLICY_T
 	};
 
 	snprintf(buf, SIMULATE_POLICY_TEXT, "%s",
-		 of->kind < POLICIES ? policy_names[of->kind] : "unknown");
+		 of->kind < POLICIES ? policy_names[ash_policy_kind(of)] : "unknown");
 	for (size_t i = 0; i < sizeof(shown) / sizeof(shown[0]); i++) {
 		bool whole = shown[i].value % shown[i].factor == 0;
 		size_t at = strlen(buf);

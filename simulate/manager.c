@@ -162,7 +162,7 @@ static void add_system(struct simu_manager *m)
 	member.raft_address = (char *)"192.0.2.1:9011";
 	c.uuid = uuid(&u, 'y', 1);
 	c.name = (char *)"simulated";
-	c.features = ASH_GATE_LATENCY_TARGET | ASH_GATE_REPLICAS;
+	c.features = ASH_GATE_REPLICAS;
 	c.n_mdms = 1;
 	c.mdms = &list;
 	apply(m, &cmd);
@@ -196,8 +196,6 @@ static void set_pool(struct simu_manager *m, struct simu_world *w)
 	COMMAND(c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
 
 	c.pool = m->pool;
-	c.rebuild = &w->rebuild_pb;
-	c.rebalance = &w->rebalance_pb;
 	c.rebuild_grace_ms = (uint32_t)w->s->grace_s * 1000;
 	apply(m, &cmd);
 }

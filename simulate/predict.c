@@ -10,9 +10,10 @@
 #include "common/base/pb.h"
 #include "common/map/io_summary.h"
 #include "common/map/media.h"
+#include "common/map/policy.h"
 #include "simulate/predict_int.h"
 
-#define KINDS (PB__POLICY_KIND__POLICY_LATENCY_TARGET + 1)
+#define KINDS (PB__POLICY_KIND__POLICY_SHARE + 1)
 /* The least bound with which latency-target joins a comparison. */
 #define HDD_BOUND_MS 100
 #define SSD_BOUND_MS 10
@@ -203,7 +204,10 @@ static struct ash_error run_policy(struct pool_job *j, const char *policy)
 	Pb__Policy parsed;
 	struct ash_error err = simulate_policy(policy, &parsed);
 
-	if (ash_failed(&err) || has_run(result, simulate_policy_text(&parsed, text)))
+	if (ash_failed(&err))
+		return err;
+	ash_policy_normalize(&parsed, false);
+	if (has_run(result, simulate_policy_text(&parsed, text)))
 		return err;
 	err = simulate_set(j->s, "rebuild", text);
 	if (!ash_failed(&err))
@@ -226,15 +230,19 @@ static struct ash_error run_other_kinds(struct pool_job *j)
 		ash_pool_media(j->live.pool, map->devices, map->n_devices) & PB__MEDIA__MEDIA_HDD;
 	uint64_t bound_ms = MAX(2 * j->p99_us / 1000, hard_disks ? HDD_BOUND_MS : SSD_BOUND_MS);
 	char target[PREDICT_POLICY_TEXT];
-	const char *const policies[KINDS] = {"unlimited", "limit-concurrent", "favor-app",
-					     "dynamic", target};
-	unsigned kinds = map->system->features & ASH_GATE_LATENCY_TARGET ? KINDS : KINDS - 1;
+	const char *const policies[KINDS] = {
+		"unlimited", "limit-concurrent", "favor-app", "dynamic", target, "share"};
+	const uint64_t features[KINDS] = {
+		[PB__POLICY_KIND__POLICY_LATENCY_TARGET] = ASH_GATE_LATENCY_TARGET,
+		[PB__POLICY_KIND__POLICY_SHARE] = ASH_GATE_SHARES,
+	};
 	struct ash_error err = ash_error_ok();
 
 	snprintf(target, sizeof(target), "latency-target,max-p99=%ums",
 		 (unsigned)MIN(bound_ms, 10000));
-	for (unsigned kind = 0; kind < kinds && !ash_failed(&err); kind++)
-		if (kind != (own ? (unsigned)own->kind : 0))
+	for (unsigned kind = 0; kind < KINDS && !ash_failed(&err); kind++)
+		if (kind != ash_policy_kind(own) &&
+		    ash_gate_has(ASH_GATE_OF(map->system), features[kind]))
 			err = run_policy(j, policies[kind]);
 	return err;
 }

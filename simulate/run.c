@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/size.h"
+#include "common/map/policy.h"
 #include "mdm/core/state/state.h"
 #include "simulate/simu_int.h"
 
@@ -347,7 +348,11 @@ static struct ash_error choose_policies(const struct simulate *s, size_t i, stru
 		rebuild = s->compare[i];
 	snprintf(ret->policy, sizeof(ret->policy), "%s", s->event == ADD_SDS ? rebalance : rebuild);
 	err = simulate_policy(rebuild, &w->rebuild_pb);
-	return ash_failed(&err) ? err : simulate_policy(rebalance, &w->rebalance_pb);
+	if (!ash_failed(&err))
+		err = simulate_policy(rebalance, &w->rebalance_pb);
+	ash_policy_normalize(&w->rebuild_pb, false);
+	ash_policy_normalize(&w->rebalance_pb, true);
+	return err;
 }
 
 static const struct simu_mover *choose_mover(const struct simu_world *w)

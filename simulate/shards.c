@@ -12,7 +12,6 @@
 #include "simulate/simu_int.h"
 
 #define HOLDER_DEPTH_MAX 4.0
-#define APP_SHARE_MAX 0.5 /* of a device, once the repair competes with applications */
 /* Fitted to `tests/bench/predictions`. Records that arrive together share a request. */
 #define HOLDER_UTILIZATION 0.8 /* jobs wait for their slowest holder */
 #define HOLDER_RECORDS 1.0     /* for each shard that is written */
@@ -142,7 +141,7 @@ static void limit_by_device(const struct simu_world *w, const struct simu_dev *d
 	bool limited = simu_pace_limits(policy, app / (double)w->s->app_io, app);
 	double latency_ns = (r->reads + r->writes) * (double)dev->kind->latency_us * US +
 			    r->writes * (double)dev->kind->flush_us * US;
-	double ns = busy_ns(dev, r, depth) / fmax(1 - simu_app_utilization(w, dev), APP_SHARE_MAX);
+	double ns = busy_ns(dev, r, depth) / simu_lane_share(w, dev, SDS_PACE_REBUILD);
 
 	raise_to(limit, share * ns / HOLDER_UTILIZATION, "device");
 	raise_to(limit, share * (ns + latency_ns) / depth, limited ? "policy" : "parallelism");

@@ -127,6 +127,7 @@ struct simu_dev {
 	struct sds_pace pace;
 	uint64_t free_ns;		      /* steps.c: what it was asked to do is done then, */
 	uint64_t journal_ns, journal_next_ns; /* and blocks of its journal are durable */
+	uint64_t lane_ns;		      /* and copying has paid for its share */
 	struct steps_app *app;
 	double busy_ns; /* with copies */
 	uint64_t moved;
@@ -266,6 +267,9 @@ double simu_app_demand(const struct simu_world *w, const struct simu_dev *dev);
 double simu_app_io_ns(const struct simu_world *w, const struct simu_dev *dev, double queue);
 /* Share of the device's time that they request; above 1 it is overloaded. */
 double simu_app_utilization(const struct simu_world *w, const struct simu_dev *dev);
+/* Share of the device's time that its queue gives copying at most, beside those applications. */
+double simu_lane_share(const struct simu_world *w, const struct simu_dev *dev,
+		       enum sds_pace_why why);
 /* Bytes per second that all applications get with the current placement and no copying. */
 uint64_t simu_app_baseline(const struct simu_world *w);
 /* The mean time of an application I/O at a device, with nothing copied. */

@@ -99,6 +99,9 @@ static uint64_t device_io(struct simu_world *w, struct simu_dev *dev, uint64_t f
 	if (copy) {
 		dev->busy_ns += (double)ns;
 		dev->moved += bytes;
+		use(&dev->lane_ns, from,
+		    (uint64_t)((double)ns / simu_lane_share(w, dev, copy->copy->why)));
+		end = dev->lane_ns > end ? dev->lane_ns : end;
 	}
 	shared = use(&w->shared_ns, from, took_ns(bytes, w->s->shared));
 	return (shared > end ? shared : end) + dev->kind->latency_us * US;

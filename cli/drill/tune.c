@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "cli/drill/tune.h"
+#include "common/map/policy.h"
 #include "common/map/wait.h"
 
 #include <stdlib.h>
@@ -27,8 +28,12 @@ static struct ash_error read_policies(const struct cli_args *a, struct tune_resu
 	const struct cli_value *given = cli_value(a, "compare");
 	struct ash_error err = cli_policy_max_p99(a, &r->max_p99_us);
 	char target[64];
-	const char *const defaults[] = {"favor-app", "limit-concurrent",
-					"limit-concurrent,concurrent=4", "unlimited", target};
+	const char *const defaults[] = {"favor-app",
+					"limit-concurrent",
+					"limit-concurrent,concurrent=4",
+					"unlimited",
+					target,
+					"share"};
 
 	snprintf(target, sizeof(target), "latency-target,max-p99=%uus", r->max_p99_us);
 	r->policies = given->count ? given->count : sizeof(defaults) / sizeof(defaults[0]);
@@ -41,8 +46,27 @@ static struct ash_error read_policies(const struct cli_args *a, struct tune_resu
 
 		err = simulate_policy(!strcmp(text, "latency-target") ? target : text,
 				      &r->policy[i]);
+		ash_policy_normalize(&r->policy[i], r->rebalance);
 	}
 	return err;
+}
+
+/* Without the feature, share is refused. As the last default candidate, it is dropped. */
+static struct ash_error check_shares(const struct cli_args *a, struct tune_result *r)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_query_layout(a, "map", &err);
+
+	if (!reply)
+		return err;
+	err = ash_policy_require_shares(reply->query->map->system);
+	pb__reply__free_unpacked(reply, NULL);
+	if (ash_failed(&err) && !cli_given(a, "compare"))
+		r->policies--;
+	for (size_t i = 0; i < r->policies; i++)
+		if (r->policy[i].share_percent)
+			return err;
+	return ash_error_ok();
 }
 
 static const Pb__Policy *original_policy(const struct tune *t)
@@ -256,6 +280,8 @@ int drill_tune(const struct cli_args *a)
 	cli_log_less();
 	if (!ash_failed(&err))
 		err = drill_plan_trial(a, &t.plan);
+	if (!ash_failed(&err))
+		err = check_shares(a, &t.result);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	announce(&t, dry_run && !a->json ? a->out : stderr);

@@ -262,7 +262,7 @@ static const struct cli_opt tune_opts[] = {
 	 .type = CLI_TEXT,
 	 .arg = "POLICY",
 	 .many = true,
-	 .help = "policy to try, such as favor-app,bandwidth=50MiB (default: five policies)"},
+	 .help = "policy to try, such as favor-app,bandwidth=50MiB (default: six policies)"},
 	{.name = "rebalance",
 	 .type = CLI_FLAG,
 	 .help = "tune the rebalance policy, using protected maintenance instead of a fault"},

@@ -10,6 +10,7 @@
 #include "common/base/gate.h"
 #include "common/base/pb.h"
 #include "common/io/host/zone.h"
+#include "common/map/policy.h"
 #include "common/map/schedule.h"
 #include "common/map/seal_memory.h"
 
@@ -59,6 +60,8 @@ static int create(const struct cli_args *a)
 		return cli_fail(a, &err);
 	snprintf(text, sizeof(text), "storage pool \"%s\" created", cli_text(a, "name"));
 	err = read_auto_spare(a, reply->query->map, values);
+	if (!ash_failed(&err) && json_is_true(json_object_get(values, "share_policies")))
+		err = ash_policy_require_shares(reply->query->map->system);
 	code = ash_failed(&err) ? cli_fail(a, &err)
 				: cli_settings_send(a, &create_settings, reply->query->map, NULL,
 						    values, text);
@@ -141,6 +144,11 @@ static struct ash_error add_zone_rule(void *body)
 	return ash_error_ok();
 }
 
+static bool asks_for_share(const struct cli_args *a)
+{
+	return cli_has(a, "policy") && cli_number(a, "policy") == PB__POLICY_KIND__POLICY_SHARE;
+}
+
 static int change(const struct cli_args *a, json_t *values, const char *text)
 {
 	struct ash_error err;
@@ -154,6 +162,8 @@ static int change(const struct cli_args *a, json_t *values, const char *text)
 			    cli_text(a, "protection-domain"), &pool);
 	if (!ash_failed(&err))
 		err = read_windows(reply->query->map, values);
+	if (!ash_failed(&err) && asks_for_share(a))
+		err = ash_policy_require_shares(reply->query->map->system);
 	if (!ash_failed(&err) && cli_has(a, "cold-pool"))
 		err = cli_cold_pool_read(a, reply->query->map, pool, values);
 	if (!ash_failed(&err) && cli_has(a, "seal-memory"))
@@ -247,6 +257,10 @@ static int set_policy(const struct cli_args *a)
 	uint32_t p99_us = 0;
 	char text[200];
 
+	if (!ash_failed(&err) && cli_given(a, "percent") && !asks_for_share(a))
+		err = ash_error_make(ASH_E_USAGE,
+				     "pool %s: --percent applies only to --policy share",
+				     a->verb->verb);
 	if (!ash_failed(&err) && cli_given(a, "max-p99"))
 		err = cli_policy_max_p99(a, &p99_us);
 	if (ash_failed(&err))
@@ -284,6 +298,7 @@ static const struct cli_col cols[] = {
 
 #define POLICY_COLS(title, key)                                                                    \
 	{title " policy", key ".policy", CLI_COL_TEXT},                                            \
+		{"  disk time (%)", key ".share_percent", CLI_COL_NUMBER},                         \
 		{"  copy I/Os per device", key ".concurrent", CLI_COL_NUMBER},                     \
 		{"  bytes/s per device", key ".bandwidth_bytes", CLI_COL_SIZE},                    \
 		{"  app IOPS threshold", key ".app_iops", CLI_COL_NUMBER},                         \
@@ -388,6 +403,8 @@ static const struct cli_object object = {
 
 #define POLICY_MORE                                                                                     \
 	"Policies, which take effect immediately:\n"                                                    \
+	"  share             idle disk time, and --percent of it while applications wait: by default\n" \
+	"                    15% for rebuilds and 5% for rebalancing\n"                                 \
 	"  unlimited         no throttling\n"                                                           \
 	"  limit-concurrent  at most --concurrent copy I/Os per device\n"                               \
 	"  favor-app         --concurrent and --bandwidth apply while applications use the device\n"    \

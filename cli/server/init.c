@@ -6,6 +6,7 @@
 #include "cli/security/access.h"
 #include "cli/server/local.h"
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/io/host/file.h"
 #include "common/tls/credentials.h"
 
@@ -51,11 +52,15 @@ static struct ash_error create_pool(const struct cli_args *a)
 	struct cli_args step = cli_step(a, LOCAL_STEP_S);
 	struct ash_error err;
 	cli_auto_reply Pb__Reply *reply = cli_query_layout(&step, "map", &err);
+	const Pb__System *system = reply ? reply->query->map->system : NULL;
+	/* An earlier release may have begun this init. */
+	bool shares = system && ash_gate_has(ASH_GATE_OF(system), ASH_GATE_SHARES);
 
 	if (reply && !reply->query->map->n_domains)
 		err = LOCAL_RUN(NULL, "protection-domain", "create", "--name=pd1");
 	if (reply && !reply->query->map->n_pools && !ash_failed(&err))
-		err = LOCAL_RUN(NULL, "pool", "create", "--name=pool1", "--spare=auto");
+		err = LOCAL_RUN(NULL, "pool", "create", "--name=pool1", "--spare=auto",
+				shares ? "--share-policies=on" : "--share-policies=off");
 	return err;
 }
 

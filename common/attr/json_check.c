@@ -209,6 +209,9 @@ static bool check_member(const struct checker *c, const struct ash_attr *attrs,
 	if (!ash_attr_applies(attrs, attr, values))
 		return !value || json_is_null(value) ||
 		       accept_if(c, INVALID("applies only to %s", attr->only_with));
+	/* An object that was read can be sent back, even before a member's feature is enabled. */
+	if (attr->only_with && attr->flags & ASH_ATTR_NULLABLE && json_is_null(value))
+		return true;
 	if (value)
 		return check_given(c, attr, value);
 	return !(attr->flags & ASH_ATTR_REQUIRED) || c->use == ASH_FOR_PATCH ||

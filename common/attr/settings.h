@@ -12,7 +12,7 @@
 #include "proto/mgmt/ashlar.pb-c.h"
 
 /* In the order of pb.PolicyKind. */
-#define ASH_POLICY_KINDS "unlimited|limit-concurrent|favor-app|dynamic|latency-target"
+#define ASH_POLICY_KINDS "unlimited|limit-concurrent|favor-app|dynamic|latency-target|share"
 
 /* The tables that the MDM enforces. Ends with NULL. */
 extern const struct ash_attr_table *const ash_enforced_tables[];

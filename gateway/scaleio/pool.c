@@ -5,6 +5,7 @@
 
 #include "common/attr/settings.h"
 #include "common/base/gate.h"
+#include "common/map/policy.h"
 #include "common/map/thresholds.h"
 #include "gateway/scaleio/scaleio_int.h"
 
@@ -39,6 +40,9 @@ json_t *gw_policy_json(const Pb__Policy *policy)
 		gw_set(json, "maxP99InUsec", json_integer(p->max_p99_us));
 		gw_set(json, "minBwPerDeviceInKbps", json_integer(p->min_kib_per_s));
 	}
+	/* ScaleIO's clients accept only its own policy names. */
+	if (p->share_percent)
+		gw_set(json, "sharePercent", json_integer(p->share_percent));
 	return json;
 }
 
@@ -164,6 +168,11 @@ static Pb__Policy read_policy(const struct api_call *c, const Pb__Policy *curren
 			 api_number(c, "policy"), &p);
 	target = p.kind == PB__POLICY_KIND__POLICY_LATENCY_TARGET;
 	same = old->kind == p.kind;
+	p.share_percent =
+		number_or(c, "sharePercent",
+			  p.kind == PB__POLICY_KIND__POLICY_SHARE ? old->share_percent : 0);
+	if (ash_policy_kind(&p) == PB__POLICY_KIND__POLICY_SHARE)
+		return p;
 	if (old->concurrent_per_device && (same || !target))
 		p.concurrent_per_device = old->concurrent_per_device;
 	p.concurrent_per_device =
@@ -206,25 +215,31 @@ static bool store_unused(struct api_call *c, const char *prefix, const Pb__Polic
 	return api_store_values(c, c->type, c->object, unused);
 }
 
+static bool set_policy(struct api_call *c, bool rebalance)
+{
+	const Pb__Pool *pool = c->object->pb;
+	const Pb__System *system = gw_view_system(c->r->view)->pb;
+	Pb__Policy policy = read_policy(c, rebalance ? pool->rebalance : pool->rebuild);
+	Pb__CmdPoolSet cmd = PB__CMD_POOL_SET__INIT;
+	struct ash_error err = ash_policy_require_shares(system);
+
+	ash_policy_normalize(&policy, rebalance);
+	if (policy.share_percent && ash_failed(&err))
+		return gw_fail_mdm(c->r, &err);
+	cmd.pool = c->object->id;
+	*(rebalance ? &cmd.rebalance : &cmd.rebuild) = &policy;
+	return api_command(c, PB__COMMAND__C_POOL_SET, &cmd) &&
+	       store_unused(c, rebalance ? "rebalance" : "rebuild", &policy);
+}
+
 static bool set_rebuild_policy(struct api_call *c)
 {
-	Pb__Policy policy = read_policy(c, ((const Pb__Pool *)c->object->pb)->rebuild);
-	Pb__CmdPoolSet cmd = PB__CMD_POOL_SET__INIT;
-
-	cmd.pool = c->object->id;
-	cmd.rebuild = &policy;
-	return api_command(c, PB__COMMAND__C_POOL_SET, &cmd) && store_unused(c, "rebuild", &policy);
+	return set_policy(c, false);
 }
 
 static bool set_rebalance_policy(struct api_call *c)
 {
-	Pb__Policy policy = read_policy(c, ((const Pb__Pool *)c->object->pb)->rebalance);
-	Pb__CmdPoolSet cmd = PB__CMD_POOL_SET__INIT;
-
-	cmd.pool = c->object->id;
-	cmd.rebalance = &policy;
-	return api_command(c, PB__COMMAND__C_POOL_SET, &cmd) &&
-	       store_unused(c, "rebalance", &policy);
+	return set_policy(c, true);
 }
 
 static bool store_policy(struct api_call *c)
@@ -330,7 +345,7 @@ static const struct api_param create_params[] = {
 static const struct api_param policy_params[] = {
 	{"policy", API_CHOICE, .required = true,
 	 .choices =
-		 "unlimited|limitNumOfConcurrentIos|favorAppIos|dynamicBwThrottling|latencyTarget"},
+		 "unlimited|limitNumOfConcurrentIos|favorAppIos|dynamicBwThrottling|latencyTarget|share"},
 	{"numOfConcurrentIosPerDevice", API_NUMBER, .max = 1024},
 	{"bwLimitPerDeviceInKbps", .type = API_NUMBER},
 	{"appIopsPerDeviceThreshold", .type = API_NUMBER},
@@ -338,6 +353,7 @@ static const struct api_param policy_params[] = {
 	{"quietPeriodInMsec", API_NUMBER, .max = 86400000},
 	{"maxP99InUsec", API_NUMBER, .max = 10000000},
 	{"minBwPerDeviceInKbps", .type = API_NUMBER},
+	{"sharePercent", API_NUMBER, .max = ASH_SHARE_MAX},
 	{0},
 };
 

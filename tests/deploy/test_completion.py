@@ -80,7 +80,7 @@ class Words(unittest.TestCase):
         self.assertEqual(complete("ashlar nbd --volume v1 --vol"), ["--volume"])  # may be given again
 
     def test_values(self):
-        policies = ["dynamic", "favor-app", "latency-target", "limit-concurrent", "unlimited"]
+        policies = ["dynamic", "favor-app", "latency-target", "limit-concurrent", "share", "unlimited"]
         self.assertEqual(complete("ashlar pool set-rebuild-policy --policy "), policies)
         self.assertEqual(complete("ashlar pool set-rebuild-policy --policy f"), ["favor-app"])
         self.assertEqual(complete("ashlar pool set-rebalance-policy --policy=d"), ["dynamic"])

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/settings.h"
+#include "common/map/policy.h"
 #include "common/map/replicas.h"
 #include "common/map/scrub.h"
 #include "common/map/sealing.h"
@@ -11,7 +12,9 @@
 
 /* clang-format off */
 const struct ash_attr ash_policy_attrs[] = {
-	{"policy", ASH_ATTR_CHOICE, "How copying is throttled", .flags = ASH_ATTR_REQUIRED,
+	{"policy", ASH_ATTR_CHOICE,
+	 "How copying is throttled. For earlier clients, share reads as unlimited with a share_percent",
+	 .flags = ASH_ATTR_REQUIRED,
 	 .choices = ASH_POLICY_KINDS,
 	 .option = "policy", .stored = "kind", .label = "Policy"},
 	{"concurrent", ASH_ATTR_NUMBER, "Concurrent copy I/Os per device",
@@ -50,6 +53,12 @@ const struct ash_attr ash_policy_attrs[] = {
 	 .flags = ASH_ATTR_ALWAYS_SENT, .min = 1, .max = 1024, ASH_DEFAULT(8),
 	 .only_with = "latency-target", .option = "concurrent", .stored = "concurrent_per_device",
 	 .label = "Copy I/Os per device"},
+	{"share_percent", ASH_ATTR_NUMBER,
+	 "Share of each device's time while applications wait. "
+	 "Without it, share gives a rebuild 15% and a rebalance 5%",
+	 ASH_UNIT_PERCENT, ASH_ATTR_NULLABLE, .min = 1, .max = ASH_SHARE_MAX,
+	 .feature = ASH_GATE_SHARES, .only_with = "unlimited|share",
+	 .option = "percent", .stored = "share_percent", .label = "Share of disk time"},
 	{0},
 };
 
@@ -188,6 +197,9 @@ static const struct ash_attr attrs[] = {
 	{"force", ASH_ATTR_BOOL, "Accept an erasure code that survives fewer failures than now",
 	 .flags = ASH_ATTR_WRITE_ONLY, .feature = ASH_GATE_SEALING, .option = "force",
 	 .patch = "pool_set.force", .label = "Accept weaker protection"},
+	{"share_policies", ASH_ATTR_BOOL, "Use the share policy for rebuilds and rebalancing",
+	 .flags = ASH_ATTR_WRITE_ONLY, .feature = ASH_GATE_SHARES, .option = "share-policies",
+	 .input = "pool_add.share_policies", .label = "Share policies"},
 	{"rebuild", ASH_ATTR_OBJECT, "Throttling of rebuilds", .members = ash_policy_attrs,
 	 ASH_DEFAULT(PB__POLICY_KIND__POLICY_LIMIT_CONCURRENT),
 	 .stored = "rebuild", .patch = "pool_set.rebuild", .label = "Rebuild policy"},

@@ -5,6 +5,7 @@
 
 #include "common/base/size.h"
 #include "common/map/media.h"
+#include "common/map/policy.h"
 #include "common/map/scrub.h"
 #include "common/map/seal_memory.h"
 #include "common/map/thresholds.h"
@@ -28,6 +29,10 @@ json_t *ash_json_policy(const Pb__Policy *policy)
 
 	if (json_is_null(json_object_get(json, "policy")))
 		json_object_set_new(json, "policy", json_string("unknown"));
+	if (ash_policy_kind(policy) == PB__POLICY_KIND__POLICY_SHARE)
+		json_object_set_new(json, "policy", json_string("share"));
+	else
+		json_object_del(json, "share_percent");
 	if (json_is_null(json_object_get(json, "concurrent")))
 		json_object_set(json, "concurrent", json_object_get(json, "max_concurrent"));
 	json_object_del(json, "max_concurrent");

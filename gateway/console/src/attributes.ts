@@ -194,7 +194,8 @@ function memberFields(schema: Schema, current: Values | undefined, styles: Style
   return members.map(([name, member]) => {
     const applies = (choice: unknown) => member["x-only-with"]?.includes(choice as string) ?? true;
     const input = fieldOf(name, member, applies(current?.[selector]) ? current?.[name] : undefined, styles[name]);
-    return [prefix + name, field.when((texts) => applies(texts[prefix + selector]), input)] as const;
+    const shown = field.when((texts) => applies(texts[prefix + selector]) && (input.shown?.(texts) ?? true), input);
+    return [prefix + name, shown] as const;
   });
 }
 
@@ -293,7 +294,7 @@ export async function editor(
   resource: Resource,
   id: Id | undefined,
   names: string[] | undefined,
-  dialog: Dialog & { current?: Values },
+  { current, ...dialog }: Dialog & { current?: Values | ((reported: Values) => Values) },
 ): Promise<Prompt> {
   const [schema, object] = await Promise.all([
     loadSchema(`${resource.noun}UpdateRequest`),
@@ -303,7 +304,7 @@ export async function editor(
     resource,
     schema,
     names ?? Object.keys(schema.properties ?? {}),
-    { ...object, ...dialog.current },
+    { ...object, ...(typeof current === "function" ? current(object) : current) },
     { verb: "Save", send: (body) => update(resource, id, body), ...dialog },
   );
 }

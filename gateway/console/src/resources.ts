@@ -80,6 +80,7 @@ export const POOL = {
         "limit-concurrent": "Limit concurrent I/O",
         "favor-app": "Favor application I/O",
         dynamic: "Dynamic throttling",
+        share: "Fair share",
       },
     },
     bandwidth_bytes: { none: "No limit" },

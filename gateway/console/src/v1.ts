@@ -313,7 +313,7 @@ export interface Estimate {
 }
 
 export interface Policy {
-  policy: "unlimited" | "limit-concurrent" | "favor-app" | "dynamic" | "latency-target";
+  policy: "unlimited" | "limit-concurrent" | "favor-app" | "dynamic" | "latency-target" | "share";
   concurrent: number | null;
   bandwidth_bytes: number | null;
   app_iops: number | null;
@@ -322,6 +322,7 @@ export interface Policy {
   max_p99_us: number | null;
   min_bandwidth_bytes: number | null;
   max_concurrent: number | null;
+  share_percent: number | null;
 }
 
 export interface Sdc {
@@ -621,6 +622,10 @@ export interface IoRates {
   p99_latency_us: number;
   host_read_iops: number;
   site_read_iops: number;
+  trim_bytes_per_s: number;
+  disk_time_percent: number | null;
+  rebuild_time_percent: number | null;
+  background_time_percent: number | null;
 }
 
 export interface Forecast {

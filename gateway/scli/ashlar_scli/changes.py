@@ -8,11 +8,12 @@ ROLES = {"all": "all", "sdc_only": "sdcOnly", "sds_only": "sdsOnly"}
 ACCESS_MODES = {"read_write": "ReadWrite", "read_only": "ReadOnly", "no_access": "NoAccess"}
 POLICIES = {"no_limit": "unlimited", "limit_concurrent_io": "limitNumOfConcurrentIos",
             "favor_application_io": "favorAppIos", "dynamic_bandwidth_throttling": "dynamicBwThrottling",
-            "latency_target": "latencyTarget"}
+            "latency_target": "latencyTarget", "share": "share"}
 POLICY_SETTINGS = {"concurrent_io_limit": "numOfConcurrentIosPerDevice", "bandwidth_limit": "bwLimitPerDeviceInKbps",
                    "application_iops_threshold": "appIopsPerDeviceThreshold", "quiet_period": "quietPeriodInMsec",
                    "application_bandwidth_threshold": "appBwPerDeviceThresholdInKbps",
-                   "max_p99_usec": "maxP99InUsec", "min_bandwidth": "minBwPerDeviceInKbps"}
+                   "max_p99_usec": "maxP99InUsec", "min_bandwidth": "minBwPerDeviceInKbps",
+                   "share_percent": "sharePercent"}
 
 
 def register_object(kind: str, noun: str, options: str, name_key: str) -> None:

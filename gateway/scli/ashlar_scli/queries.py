@@ -183,6 +183,9 @@ def print_pool(api: Client, pool: Object) -> None:
     print(f"\tSpare policy: {pool['sparePercentage']}% out of total")
     print(f"\tRebuild policy: {pool['rebuildIoPriorityPolicy']}")
     print(f"\tRebalance policy: {pool['rebalanceIoPriorityPolicy']}")
+    for work in ("rebuild", "rebalance"):
+        if percent := pool.get(f"{work}IoPrioritySharePercent"):
+            print(f"\t{work.title()} share: {percent}% of disk time")
 
 
 def print_domain(api: Client, domain: Object) -> None:

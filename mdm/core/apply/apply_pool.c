@@ -6,6 +6,7 @@
 #include "common/attr/settings.h"
 #include "common/base/clean.h"
 #include "common/base/size.h"
+#include "common/map/policy.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/caches.h"
 #include "mdm/core/apply/locality.h"
@@ -62,9 +63,17 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		err = mdm_check_read_from(st, c->read_from);
 	if (!ash_failed(&err) && c->auto_spare)
 		err = mdm_gate_require(st, ASH_GATE_SERVERS, "an automatic spare");
+	if (!ash_failed(&err) && c->share_policies)
+		err = mdm_gate_require(st, ASH_GATE_SHARES, "the share policy");
 	if (!ash_failed(&err))
 		err = mdm_check_compression_level(st, c->compression_level);
 	return ash_failed(&err) ? err : mdm_check_layout(st, &empty, c->layout);
+}
+
+static void set_share(Pb__Policy *p, uint32_t percent)
+{
+	pb__policy__init(p);
+	p->share_percent = percent;
 }
 
 static void add_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -76,6 +85,10 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	pool->id = res->id = mdm_new_id(st);
 	ash_settings_init(&ash_pool_table, pool);
 	ash_settings_store(&ash_pool_table, "pool_add", c, pool);
+	if (c->share_policies) {
+		set_share(pool->rebuild, ASH_SHARE_REBUILD_DEFAULT);
+		set_share(pool->rebalance, ASH_SHARE_REBALANCE_DEFAULT);
+	}
 	pool->pg_count = c->pg_count ? c->pg_count : default_pgs();
 	pool->pg_shift = (uint32_t)__builtin_ctz(pool->pg_count);
 	mdm_add(st, PB__KIND__KIND_POOL, pool);
@@ -113,10 +126,19 @@ static struct ash_error check_latency_target(const struct mdm_state *st, const P
 static struct ash_error check_policy(const struct mdm_state *st, const Pb__Pool *pool,
 				     const char *what, const Pb__Policy *p)
 {
-	if (p->kind > PB__POLICY_KIND__POLICY_LATENCY_TARGET)
+	bool share = ash_policy_kind(p) == PB__POLICY_KIND__POLICY_SHARE;
+
+	if (p->kind > PB__POLICY_KIND__POLICY_SHARE)
 		return ash_error_make(ASH_E_INVALID, "storage pool \"%s\": %s policy %d is unknown",
 				      pool->name, what, (int)p->kind);
-	if (p->kind != PB__POLICY_KIND__POLICY_UNLIMITED && !p->concurrent_per_device)
+	if (p->share_percent > (share ? ASH_SHARE_MAX : 0))
+		return ash_error_make(ASH_E_INVALID,
+				      "storage pool \"%s\": only the share policy takes a "
+				      "percentage, from 1 to %d",
+				      pool->name, ASH_SHARE_MAX);
+	if (share && !mdm_gate_enabled(st, ASH_GATE_SHARES))
+		return mdm_gate_require(st, ASH_GATE_SHARES, "the share policy");
+	if (!share && p->kind != PB__POLICY_KIND__POLICY_UNLIMITED && !p->concurrent_per_device)
 		return ash_error_make(ASH_E_INVALID,
 				      "storage pool \"%s\": %s policy with 0 operations per "
 				      "device would never finish; use at least 1",
@@ -218,7 +240,7 @@ static void log_policy(struct mdm_state *st, const Pb__Pool *pool, const char *w
 		       const Pb__Policy *p)
 {
 	size_t length = 0;
-	const char *name = p ? ash_choice_at(ASH_POLICY_KINDS, p->kind, &length) : NULL;
+	const char *name = p ? ash_choice_at(ASH_POLICY_KINDS, ash_policy_kind(p), &length) : NULL;
 
 	/* Members of earlier releases would number the following events differently. */
 	if (name && mdm_gate_enabled(st, ASH_GATE_DRILLS))
@@ -250,6 +272,8 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	if (c->has_spare)
 		note_spare(st, pool, c);
 	ash_settings_store(&ash_pool_table, "pool_set", c, pool);
+	ash_policy_normalize(pool->rebuild, false);
+	ash_policy_normalize(pool->rebalance, true);
 	if (c->pg_count)
 		pool->pg_goal = c->pg_count > pool->pg_count ? c->pg_count : 0;
 	mdm_apply_layout(st, pool, c->layout);

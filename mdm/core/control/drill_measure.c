@@ -393,7 +393,8 @@ static bool is_noted(const Pb__Drill *d, const Pb__Pool *pool)
 			       a->app_iops_threshold == b->app_iops_threshold &&
 			       a->app_bw_kib_per_s == b->app_bw_kib_per_s &&
 			       a->quiet_ms == b->quiet_ms && a->max_p99_us == b->max_p99_us &&
-			       a->min_kib_per_s == b->min_kib_per_s;
+			       a->min_kib_per_s == b->min_kib_per_s &&
+			       a->share_percent == b->share_percent;
 	}
 	return false;
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/gate.h"
+#include "common/map/policy.h"
 
 /* Bandwidths are such that what a simulated device holds is moved well within the time to rest. */
 static void draw(struct sim_cluster *c, Pb__Policy *p)
@@ -21,6 +22,9 @@ static void draw(struct sim_cluster *c, Pb__Policy *p)
 		p->kind = PB__POLICY_KIND__POLICY_LATENCY_TARGET;
 		p->max_p99_us = 100 + 10 * p->quiet_ms;
 		p->min_kib_per_s = 2048;
+	} else if (p->quiet_ms % 5 == 1 && ash_map_has_feature(c->map, ASH_GATE_SHARES)) {
+		p->kind = PB__POLICY_KIND__POLICY_SHARE;
+		p->share_percent = p->app_iops_threshold % (ASH_SHARE_MAX + 1); /* 0: the default */
 	}
 }
 

@@ -38,6 +38,6 @@ def maintain_sds(soak):
 @action(0.5)
 def change_policy(soak):
     """The bound of 1 ms is often exceeded, so the minimum rate has to finish the copying."""
-    policy = soak.rng.choice(["unlimited", "limit-concurrent,concurrent=4",
+    policy = soak.rng.choice(["unlimited", "limit-concurrent,concurrent=4", "share", "share,percent=40",
                               *(f"latency-target,max-p99={ms}ms,min-bandwidth=16MiB" for ms in (1, 100))])
     soak.ashlar("pool", f"set-{soak.rng.choice(('rebuild', 'rebalance'))}-policy", "pool1", "--policy", policy)

@@ -62,7 +62,7 @@ def test_a_fault_set_fails_as_predicted(make_cluster: MakeCluster) -> None:
     wait_until("the running rebuild", 30, lambda: ready(api, path, all_policies="true")["kind"] is None)
     for running in (ready(api, path, all_policies="true"), c.ashlar("rebuild", "predict")):
         rebuilds = running["pools"][0]["rebuilds"]
-        assert [r["current"] for r in rebuilds] == [True] + [False] * 4
+        assert [r["current"] for r in rebuilds] == [True] + [False] * 5
         assert {r["rebuilt_bytes"] for r in rebuilds} == {pool["degraded_bytes"]}
 
     second = what_if(c, "--sds", "sds2")

@@ -45,6 +45,11 @@ def test_the_defaults_suit_three_secured_servers(make_cluster: Callable[..., Dev
     assert pool["spare_percent"] == 34
     assert [each for alert in api.all("/alerts", key="POOL_SPARE_LOW") for each in alert["reasons"]
             if each["object_id"] == pool["id"]] == []
+    assert (pool["rebuild"]["share_percent"], pool["rebalance"]["share_percent"]) == (15, 5)
+    page.do("Rebuild policy", share_percent="30")
+    page.shows("Fair share, 30%")
+    page.do("Rebuild policy", policy="Unlimited")
+    assert api.named("/pools", "gold")["rebuild"]["share_percent"] is None
 
     cluster.ashlar("host-group", "create", "esx", "--protocol", "iscsi")
     page.go("Targets")

@@ -66,7 +66,7 @@ def watch(page: Page) -> list[str]:
 def speed_up(page: Page) -> list[str]:
     page.press("Change policy: rebuild of pool1")
     page.shows("Predicted for the rest of the running rebuild", 30)
-    page.wait("a time for each policy", lambda: len(page.all("//dialog//*[@class='outlook']")) == 5, 30)
+    page.wait("a time for each policy", lambda: len(page.all("//dialog//*[@class='outlook']")) == 6, 30)
     problems = inspect(page, "policy")
     page.fill(bandwidth_bytes="4MiB")
     page.wait("a prediction for the field", lambda: page.all("//dialog//button[contains(., 'bandwidth=4MiB')]"), 30)

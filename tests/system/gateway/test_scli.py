@@ -48,6 +48,8 @@ def test_volumes(scli):
 def test_policies(scli, cluster):
     scli(f"--set_rebuild_policy {POOL} --policy latency_target --max_p99_usec 5000 --min_bandwidth 1024")
     scli(f"--set_rebuild_policy {POOL} --policy favor_application_io --concurrent_io_limit 3 --bandwidth_limit 2048")
+    scli(f"--set_rebalance_policy {POOL} --policy share --share_percent 8")
+    scli(f"--query_storage_pool {POOL}", "Rebalance policy: unlimited\n\tRebalance share: 8% ")
     scli(f"--set_rebalance_policy {POOL} --policy no_limit")
     assert Api(cluster).all("StoragePool")[0].items() >= {
         "rebuildIoPriorityNumOfConcurrentIosPerDevice": 3, "rebuildIoPriorityBwLimitPerDeviceInKbps": 2048,

@@ -55,6 +55,9 @@ static void test_wrong_usage_is_refused_before_anything_is_sent(void **state)
 		"bench --block-size 1000",
 		"bench --queue-depth 0",
 		"bench --baseline /x",
+		"pool set-rebuild-policy pool1 --policy share --percent 0",
+		"pool set-rebuild-policy pool1 --policy share --concurrent 2",
+		"pool set-rebuild-policy pool1 --policy unlimited --percent 10",
 		"pool set-rebuild-policy pool1 --policy latency-target",
 		"pool set-rebuild-policy pool1 --policy latency-target --max-p99 0",
 		"pool set-rebuild-policy pool1 --policy latency-target --max-p99 5 --bandwidth 1M",
@@ -185,7 +188,7 @@ static void test_choices_are_shown_and_named(void **state)
 	err = cli_parse(set, 3, argv, &args);
 	assert_non_null(strstr(err.message,
 			       "--policy fast: expected unlimited, "
-			       "limit-concurrent, favor-app, dynamic or latency-target"));
+			       "limit-concurrent, favor-app, dynamic, latency-target or share"));
 	text = run("pool set --help", 0);
 	assert_non_null(strstr(text, "--zero-padding off|on"));
 	free(text);

@@ -92,6 +92,39 @@ static void the_leader_checks_before_it_proposes(void **state)
 	desk_close(&d);
 }
 
+static void the_share_policy_is_gated_and_stored_as_unlimited(void **state)
+{
+	Pb__Policy policy = PB__POLICY__INIT, expected = PB__POLICY__INIT;
+	struct desk_client *cli;
+	unsigned proposed;
+	struct desk d;
+
+	COMMAND(cmd, set, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	ADMIN(admin, cmd);
+	desk_cluster(&d, 3);
+	cli = desk_client(&d, "cli", 0, 0);
+	proposed = d.proposed;
+	set.pool = d.c.pool;
+	set.rebuild = set.rebalance = &policy;
+	d.c.st->system->level = ash_gate_level_of(ASH_GATE_SHARES) - 1;
+	policy.share_percent = policy.concurrent_per_device = 1;
+	assert_int_equal(desk_admin(cli, &admin), ASH_E_UNSUPPORTED);
+	policy.kind = PB__POLICY_KIND__POLICY_FAVOR_APP;
+	assert_int_equal(desk_admin(cli, &admin), ASH_E_INVALID);
+	policy.kind = PB__POLICY_KIND__POLICY_SHARE;
+	policy.share_percent = policy.concurrent_per_device = 0;
+	assert_int_equal(desk_admin(cli, &admin), ASH_E_UNSUPPORTED);
+	assert_int_equal(d.proposed, proposed);
+
+	d.c.st->system->level++;
+	assert_int_equal(desk_admin(cli, &admin), 0);
+	expected.share_percent = 15;
+	assert_same(mdm_pool(d.c.st, d.c.pool)->rebuild, &expected);
+	expected.share_percent = 5;
+	assert_same(mdm_pool(d.c.st, d.c.pool)->rebalance, &expected);
+	desk_close(&d);
+}
+
 static void the_extremes_of_released_gateways_are_accepted(void **state)
 {
 	Pb__Policy policy = PB__POLICY__INIT;
@@ -142,6 +175,7 @@ int main(void)
 		cmocka_unit_test(a_new_pool_is_stored_as_by_every_release),
 		cmocka_unit_test(ranges_stay_within_what_older_members_apply),
 		cmocka_unit_test(the_leader_checks_before_it_proposes),
+		cmocka_unit_test(the_share_policy_is_gated_and_stored_as_unlimited),
 		cmocka_unit_test(the_extremes_of_released_gateways_are_accepted),
 		cmocka_unit_test(the_leader_chooses_the_defaults),
 	};

@@ -261,6 +261,21 @@ static void test_applications(void **state)
 	assert_true((double)r.app_got < 0.8 * (double)r.app_asked);
 }
 
+static void test_share_policy(void **state)
+{
+	const char *idle = "sds=4 data=40GiB pgs=256", *busy = "sds=4 data=40GiB pgs=256 app=10GiB";
+	struct simulate_result full = run(idle, "rebuild=unlimited"),
+			       r = run(idle, "rebuild=share");
+	struct simulate_result more = run(busy, "rebuild=share,percent=30");
+
+	assert_true(seconds(&r) == seconds(&full));
+	r = run(busy, "rebuild=share");
+	assert_string_equal(r.bottleneck, "policy");
+	assert_in_range((uint64_t)(100 * seconds(&full) / seconds(&r)), 10, 30);
+	assert_in_range((uint64_t)(100 * seconds(&more) / seconds(&r)), 45, 65);
+	assert_true(more.app_got < r.app_got && r.app_got < r.app_baseline);
+}
+
 static void test_bottleneck(void **state)
 {
 	static const char *const cases[][2] = {
@@ -501,6 +516,7 @@ int main(void)
 		cmocka_unit_test(test_full_and_large),
 		cmocka_unit_test(test_growth),
 		cmocka_unit_test(test_applications),
+		cmocka_unit_test(test_share_policy),
 		cmocka_unit_test(test_bottleneck),
 		cmocka_unit_test(test_baseline),
 		cmocka_unit_test(test_receiver_limit),

@@ -2,6 +2,7 @@
 // The dialog for a pool's rebuild or rebalance policy.
 import { useContext } from "preact/hooks";
 import { editor, type Values } from "../attributes";
+import * as field from "../fields";
 import { micros, rate } from "../format";
 import { action, type GuideProps } from "../forms";
 import { byId, ClusterContext, type Id } from "../model";
@@ -18,6 +19,7 @@ const NO_LIMIT_BYTES = 3 * 2 ** 40;
 
 /** The label, and what it does. */
 const POLICIES: Record<v1.Policy["policy"], [string, string]> = {
+  share: ["Fair share", "Uses all idle disk time, and a fixed percentage of it while applications wait."],
   unlimited: ["Unlimited", "Saturates the devices: the fastest, and the hardest on applications."],
   "limit-concurrent": [
     "Limit concurrent I/O",
@@ -39,6 +41,7 @@ const POLICIES: Record<v1.Policy["policy"], [string, string]> = {
 
 /** The attributes of a policy, and their keys in a prediction's policy. */
 const LIMITS = Object.entries({
+  share_percent: "percent",
   concurrent: "concurrent",
   max_concurrent: "concurrent",
   bandwidth_bytes: "bandwidth",
@@ -49,10 +52,14 @@ const LIMITS = Object.entries({
   min_bandwidth_bytes: "min-bandwidth",
 });
 
+/** The API reports the share policy as unlimited with a percentage. */
+const nameOf = (policy?: v1.Policy | null) => (policy?.share_percent ? "share" : (policy?.policy ?? "unlimited"));
+
 export function describePolicy(policy: v1.Policy | null) {
   const concurrent = policy?.concurrent ?? policy?.max_concurrent;
   const parts = [
-    POLICIES[policy?.policy ?? "unlimited"][0],
+    POLICIES[nameOf(policy)][0],
+    policy?.share_percent && `${policy.share_percent}%`,
     concurrent && `${concurrent} at a time`,
     policy?.bandwidth_bytes && rate(policy.bandwidth_bytes),
     policy?.max_p99_us && `p99 within ${micros(policy.max_p99_us)}`,
@@ -112,7 +119,7 @@ function Guide({ id, work, texts, values, fill }: GuideProps & { id: Id; work: W
   const typed = usePrediction(cluster, path && values && `${path}?policy=${encodeURIComponent(policyText(values))}`);
   const poolOf = (prediction?: Prediction) => prediction?.pools.find((each) => each.pool_id === id);
   const pool = poolOf(all.prediction);
-  const current = byId(cluster.pools, id)?.[work]?.policy;
+  const current = nameOf(byId(cluster.pools, id)?.[work]);
   const option = ([name, [label, help]]: [string, [string, string]]) => {
     const standard = pool?.rebuilds.find((each) => kindOf(each) === name);
     const chosen = name === texts.policy;
@@ -158,6 +165,13 @@ export function policyAction(
     editor(POOL, pool.id, POOL.dialogs[work], {
       title: `${work === "rebuild" ? "Rebuild" : "Rebalance"} policy of ${pool.name}`,
       text: TEXTS[work],
+      styles: {
+        share_percent: { none: "Default", wrap: (input) => field.when((texts) => texts.policy === "share", input) },
+      },
+      current: (reported) => {
+        const policy = reported[work] as v1.Policy | null;
+        return { [work]: { ...policy, policy: nameOf(policy) } };
+      },
       guide: (props) => <Guide id={pool.id} work={work} {...props} />,
     }),
   );

@@ -2,7 +2,7 @@
 import * as attributes from "../attributes";
 import * as field from "../fields";
 import { listed } from "../format";
-import { groupBy, type Cluster, type Id } from "../model";
+import { groupBy, hasFeature, type Cluster, type Id } from "../model";
 import { POOL } from "../resources";
 import type * as v1 from "../v1";
 import { domainChoice, poolOptions } from "./common-prompts";
@@ -44,7 +44,13 @@ function spareField(cluster: Cluster) {
 export const create = (cluster: Cluster) =>
   attributes.creation(POOL, {
     title: "Create a pool",
-    styles: { protection_domain_id: domainChoice(cluster), spare_percent: { field: spareField(cluster) } },
+    styles: {
+      protection_domain_id: domainChoice(cluster),
+      spare_percent: { field: spareField(cluster) },
+      share_policies: hasFeature(cluster, "shares")
+        ? { initial: true }
+        : { wrap: (input) => field.onlyIf(false, input) },
+    },
     send: async (body, { replicas }) => {
       const spare_percent = body.spare_percent ?? spareFor(cluster, body.protection_domain_id, Number(replicas));
       const { id, note } = await attributes.create(POOL, { ...body, spare_percent });

@@ -4,9 +4,8 @@
 
 #include "cli/core/cli.h"
 #include "cli/core/terminal.h"
-#include "common/base/clean.h"
-#include "common/map/io_summary.h"
 #include "common/map/wait.h"
+#include "common/view/io_rates.h"
 
 #define DEFAULT_ROWS 10
 #define SAMPLE_MS 1000
@@ -18,19 +17,36 @@ static const struct cli_opt opts[] = {
 	 .help = "rows per table (default 10)",
 	 .min = 1,
 	 .max = 1000000},
+	{.name = "sort",
+	 .type = CLI_CHOICE,
+	 .choices = "iops|disk-time",
+	 .help = "order of the volumes (default disk-time, with --json iops)"},
 	{.name = "once", .type = CLI_FLAG, .help = "print one sample, even on a terminal"},
 	{0},
 };
 
-static const struct cli_col cols[] = {
+/* clang-format off */
+#define RATE_COLS \
+	{"NAME", "name", CLI_COL_TEXT}, \
+	{"READ IOPS", "read_iops", CLI_COL_NUMBER}, \
+	{"WRITE IOPS", "write_iops", CLI_COL_NUMBER}, \
+	{"READ/s", "read_bytes_per_s", CLI_COL_SIZE}, \
+	{"WRITE/s", "write_bytes_per_s", CLI_COL_SIZE}, \
+	{"MEAN us", "mean_latency_us", CLI_COL_NUMBER}, \
+	{"P99 us", "p99_latency_us", CLI_COL_NUMBER}, \
+	{"ERRORS/s", "errors_per_s", CLI_COL_NUMBER}
+#define TRIM_COL {"TRIM/s", "trim_bytes_per_s", CLI_COL_SIZE}
+#define TIME_COL(title) {title, "disk_time_percent", CLI_COL_DECIMAL}
+/* clang-format on */
+
+static const struct cli_col client_cols[] = {RATE_COLS, TRIM_COL, {0}};
+static const struct cli_col volume_cols[] = {RATE_COLS, TRIM_COL, TIME_COL("DISK %"), {0}};
+static const struct cli_col device_cols[] = {RATE_COLS, TIME_COL("BUSY %"), {0}};
+static const struct cli_col pool_cols[] = {
 	{"NAME", "name", CLI_COL_TEXT},
-	{"READ IOPS", "read_iops", CLI_COL_NUMBER},
-	{"WRITE IOPS", "write_iops", CLI_COL_NUMBER},
-	{"READ/s", "read_bytes_per_s", CLI_COL_SIZE},
-	{"WRITE/s", "write_bytes_per_s", CLI_COL_SIZE},
-	{"MEAN us", "mean_latency_us", CLI_COL_NUMBER},
-	{"P99 us", "p99_latency_us", CLI_COL_NUMBER},
-	{"ERRORS/s", "errors_per_s", CLI_COL_NUMBER},
+	TIME_COL("BUSY %"),
+	{"REBUILD %", "rebuild_time_percent", CLI_COL_DECIMAL},
+	{"BACKGROUND %", "background_time_percent", CLI_COL_DECIMAL},
 	{0},
 };
 
@@ -39,53 +55,25 @@ static void add_row(json_t *rows, const struct ash_iostat *rates, uint64_t id, c
 		    bool device)
 {
 	struct ash_io_summary io = ash_io_summary(rates, id, device);
-	json_t *row;
 
-	if (id && !io.iops && !io.errors_per_s)
-		return;
-	row = json_pack("{s:o}", "name", cli_json_text(name));
-	json_object_set_new(row, "iops", cli_json_number(io.iops));
-	json_object_set_new(row, "read_iops", cli_json_number(io.read_iops));
-	json_object_set_new(row, "write_iops", cli_json_number(io.write_iops));
-	json_object_set_new(row, "read_bytes_per_s", cli_json_number(io.read_bytes_per_s));
-	json_object_set_new(row, "write_bytes_per_s", cli_json_number(io.write_bytes_per_s));
-	json_object_set_new(row, "mean_latency_us", cli_json_number(io.mean_latency_us));
-	json_object_set_new(row, "p99_latency_us", cli_json_number(io.p99_latency_us));
-	json_object_set_new(row, "errors_per_s", cli_json_number(io.errors_per_s));
-	json_object_set_new(row, "host_read_iops", cli_json_number(io.host_read_iops));
-	json_object_set_new(row, "site_read_iops", cli_json_number(io.site_read_iops));
-	json_object_set_new(row, "secondary_read_iops", cli_json_number(io.secondary_read_iops));
-	json_array_append_new(rows, row);
+	if (!id || !ash_io_is_idle(&io))
+		json_array_append_new(
+			rows, ash_io_rates_describe(json_pack("{s:o}", "name", cli_json_text(name)),
+						    &io));
 }
 
-static int descending(const void *a, const void *b, void *key)
+/* Scripts rely on the order of the JSON. */
+static const char *volume_order(const struct cli_args *a)
 {
-	json_int_t x = json_integer_value(json_object_get(*(json_t *const *)a, key));
-	json_int_t y = json_integer_value(json_object_get(*(json_t *const *)b, key));
+	bool disk_time = cli_given(a, "sort") ? cli_number(a, "sort") != 0 : !a->json;
 
-	return (x < y) - (x > y);
+	return disk_time ? "disk_time_percent" : "iops";
 }
 
-/* The @limit rows with the highest @key. Frees @rows. */
-static json_t *highest(json_t *rows, const char *key, size_t limit)
-{
-	size_t count = json_array_size(rows);
-	json_t **order = ash_xcalloc(count + 1, sizeof(*order)), *result = json_array();
-
-	for (size_t i = 0; i < count; i++)
-		order[i] = json_array_get(rows, i);
-	qsort_r(order, count, sizeof(*order), descending, (void *)key);
-	for (size_t i = 0; i < count && i < limit; i++)
-		json_array_append(result, order[i]);
-	free(order);
-	json_decref(rows);
-	return result;
-}
-
-static json_t *to_json(const Pb__Map *map, const Pb__QueryReply *q, size_t limit)
+static json_t *to_json(const Pb__Map *map, const Pb__QueryReply *q, const char *order, size_t limit)
 {
 	json_t *totals = json_array(), *volumes = json_array(), *sdcs = json_array();
-	json_t *devices = json_array();
+	json_t *devices = json_array(), *pools = json_array();
 	struct ash_iostat rates = {0};
 
 	ash_iostat_load(&rates, q->io, q->n_io);
@@ -96,13 +84,18 @@ static json_t *to_json(const Pb__Map *map, const Pb__QueryReply *q, size_t limit
 		add_row(sdcs, &rates, map->sdcs[i]->id, map->sdcs[i]->name, false);
 	for (size_t i = 0; i < map->n_devices; i++)
 		add_row(devices, &rates, map->devices[i]->id, map->devices[i]->name, true);
+	for (size_t i = 0; i < map->n_pools; i++)
+		add_row(pools, &rates, map->pools[i]->id, map->pools[i]->name, false);
 	ash_iostat_done(&rates);
-	return json_pack("{s:o, s:o, s:o, s:o}", "system", totals, "volumes",
-			 highest(volumes, "iops", limit), "sdcs", highest(sdcs, "iops", limit),
-			 "devices", highest(devices, "mean_latency_us", limit));
+	return json_pack("{s:o, s:o, s:o, s:o, s:o}", "system", totals, "volumes",
+			 ash_io_rates_highest(volumes, order, limit), "sdcs",
+			 ash_io_rates_highest(sdcs, "iops", limit), "devices",
+			 ash_io_rates_highest(devices, "mean_latency_us", limit), "pools",
+			 ash_io_rates_highest(pools, "disk_time_percent", limit));
 }
 
-static void print_section(FILE *out, const char *title, const json_t *rows)
+static void print_section(FILE *out, const char *title, const json_t *rows,
+			  const struct cli_col *cols)
 {
 	if (!json_array_size(rows))
 		return;
@@ -160,7 +153,7 @@ static int show_sample(const struct cli_args *a, struct view *view)
 	    !reload(a, "io-rates", &rates, &err))
 		return cli_fail(a, &err);
 	view->samples++;
-	value = to_json(view->map->query->map, rates->query,
+	value = to_json(view->map->query->map, rates->query, volume_order(a),
 			cli_given(a, "limit") ? cli_number(a, "limit") : DEFAULT_ROWS);
 	pb__reply__free_unpacked(rates, NULL);
 	json_object_update_new(value, health_json(view->status->query));
@@ -169,10 +162,11 @@ static int show_sample(const struct cli_args *a, struct view *view)
 	if (view->live)
 		fputs("\033[H\033[J", a->out);
 	print_health(a->out, view->status->query, json_object_get(value, "work"));
-	cli_table(a->out, json_object_get(value, "system"), cols);
-	print_section(a->out, "Busiest volumes", json_object_get(value, "volumes"));
-	print_section(a->out, "Busiest SDCs", json_object_get(value, "sdcs"));
-	print_section(a->out, "Slowest devices", json_object_get(value, "devices"));
+	cli_table(a->out, json_object_get(value, "system"), client_cols);
+	print_section(a->out, "Busiest pools", json_object_get(value, "pools"), pool_cols);
+	print_section(a->out, "Busiest volumes", json_object_get(value, "volumes"), volume_cols);
+	print_section(a->out, "Busiest SDCs", json_object_get(value, "sdcs"), client_cols);
+	print_section(a->out, "Slowest devices", json_object_get(value, "devices"), device_cols);
 	json_decref(value);
 	return cli_written(a);
 }
@@ -197,7 +191,8 @@ static int top(const struct cli_args *a)
 
 const struct cli_verb cli_top_verbs[] = {
 	{"top", "", "Show health, the busiest volumes and the slowest devices",
-	 "On a terminal the view refreshes every second until you press q. Latency is measured on the SDSs.",
+	 "On a terminal the view refreshes every second until you press q. Latency is measured on the SDSs.\n"
+	 "DISK % is a volume's share of the time of its pool's devices. TRIM/s counts discards and zeroing.",
 	 "ashlar top --limit 5 --once", opts, top, NULL},
 	{0},
 };

@@ -3,12 +3,14 @@
 #ifndef ASHLAR_COMMON_MAP_IO_SUMMARY_H
 #define ASHLAR_COMMON_MAP_IO_SUMMARY_H
 
-#include "common/map/iostat.h"
+#include "common/map/disk_time.h"
 
 struct ash_io_summary {
 	uint64_t iops, read_iops, write_iops, read_bytes_per_s, write_bytes_per_s;
 	uint64_t mean_latency_us, p99_latency_us, errors_per_s;
 	uint64_t host_read_iops, site_read_iops, secondary_read_iops; /* see pb.IoCounter */
+	uint64_t trim_iops, trim_bytes_per_s; /* discards and zeroing; not part of @iops */
+	struct ash_disk_time disk;
 };
 
 /* @id 0 is the system. */
@@ -19,6 +21,7 @@ static inline struct ash_io_summary ash_io_summary(const struct ash_iostat *rate
 		ash_iostat_find(rates, id, device ? PB__IO_OP__IO_DEVICE_READ : PB__IO_OP__IO_READ);
 	const Pb__IoCounter *w = ash_iostat_find(
 		rates, id, device ? PB__IO_OP__IO_DEVICE_WRITE : PB__IO_OP__IO_WRITE);
+	const Pb__IoCounter *trim = ash_iostat_find(rates, id, PB__IO_OP__IO_TRIM);
 	uint64_t buckets[ASH_IOSTAT_BUCKETS] = {0};
 	Pb__IoCounter both = {.buckets = buckets, .n_buckets = ASH_IOSTAT_BUCKETS};
 
@@ -34,7 +37,16 @@ static inline struct ash_io_summary ash_io_summary(const struct ash_iostat *rate
 				       .errors_per_s = both.errors,
 				       .host_read_iops = r->host_ops,
 				       .site_read_iops = r->site_ops,
-				       .secondary_read_iops = r->secondary_ops};
+				       .secondary_read_iops = r->secondary_ops,
+				       .trim_iops = trim->ops,
+				       .trim_bytes_per_s = trim->bytes,
+				       .disk = ash_disk_time(rates, id)};
+}
+
+/* Disk time alone counts from 1%, because an unused device still writes its label. */
+static inline bool ash_io_is_idle(const struct ash_io_summary *io)
+{
+	return !io->iops && !io->errors_per_s && !io->trim_iops && io->disk.busy < 10;
 }
 
 /* @part of its reads in percent; 0 without reads. */

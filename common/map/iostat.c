@@ -5,6 +5,8 @@
 
 #include "common/base/clean.h"
 
+#define KEYS_PER_OBJECT (PB__IO_OP__IO_DISK_TIME + 1)
+
 struct entry {
 	Pb__IoCounter counter; /* first, so that freeing it frees the entry */
 	uint64_t buckets[ASH_IOSTAT_BUCKETS];
@@ -12,7 +14,7 @@ struct entry {
 
 static uint64_t key_of(uint64_t id, Pb__IoOp op)
 {
-	return id * ASH_IOSTAT_OPS + op;
+	return id * KEYS_PER_OBJECT + op;
 }
 
 Pb__IoCounter *ash_iostat_get(struct ash_iostat *t, Pb__Kind kind, uint64_t id, Pb__IoOp op)
@@ -27,7 +29,7 @@ Pb__IoCounter *ash_iostat_get(struct ash_iostat *t, Pb__Kind kind, uint64_t id, 
 	e->counter.id = id;
 	e->counter.op = op;
 	e->counter.buckets = e->buckets;
-	e->counter.n_buckets = ASH_IOSTAT_BUCKETS;
+	e->counter.n_buckets = op == PB__IO_OP__IO_DISK_TIME ? 0 : ASH_IOSTAT_BUCKETS;
 	if (ash_htab_put(&t->counters, key_of(id, op), e))
 		abort();
 	return &e->counter;
@@ -46,7 +48,7 @@ void ash_iostat_load(struct ash_iostat *t, Pb__IoCounter *const *list, size_t co
 	for (size_t i = 0; i < count; i++) {
 		const Pb__IoCounter *c = list[i];
 
-		if ((unsigned)c->op < ASH_IOSTAT_OPS)
+		if ((unsigned)c->op < KEYS_PER_OBJECT)
 			ash_iostat_add(ash_iostat_get(t, c->kind, c->id, c->op), c, 1000);
 	}
 }
@@ -96,6 +98,14 @@ static uint64_t per_second(uint64_t value, uint32_t interval_ms)
 
 void ash_iostat_add(Pb__IoCounter *c, const Pb__IoCounter *from, uint32_t interval_ms)
 {
+	if (from->op == PB__IO_OP__IO_DISK_TIME) {
+		c->busy_us += per_second(from->busy_us, interval_ms);
+		c->elapsed_us += per_second(from->elapsed_us, interval_ms);
+		c->rebuild_us += per_second(from->rebuild_us, interval_ms);
+		c->background_us += per_second(from->background_us, interval_ms);
+		c->share_ppm += from->share_ppm;
+		return;
+	}
 	c->ops += per_second(from->ops, interval_ms);
 	c->bytes += per_second(from->bytes, interval_ms);
 	c->latency_us += per_second(from->latency_us, interval_ms);

@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/gate.h"
+#include "common/map/disk_time.h"
 #include "common/map/drill.h"
 #include "common/view/views.h"
 #include "gateway/http/routes.h"
@@ -329,6 +330,42 @@ static void write_read_family(struct writer *w, const struct ash_iostat *totals,
 	}
 }
 
+static void disk_sample(struct writer *w, const struct gw_object *o, const char *work, double value)
+{
+	begin(w, "", o);
+	if (work)
+		label(w, "work", work);
+	fprintf(w->out, "%s %.6f\n", w->has_labels ? "}" : "", value);
+}
+
+/* What no SDS has measured has no series. */
+static void write_disk_time(struct writer *w, Pb__Kind kind, const struct ash_iostat *totals)
+{
+	bool volume = kind == GW_KIND(VOLUME);
+
+	family(w, kind, "disk_seconds_total", "Busy time, summed over devices.");
+	GW_EACH(w->r->view, kind, o) {
+		const Pb__IoCounter *c = ash_disk_time_find(totals, kind ? o->id : 0);
+
+		if (c && volume) {
+			disk_sample(w, o, NULL, c->busy_us / 1e6);
+		} else if (c) {
+			disk_sample(w, o, "volumes", ash_disk_time_app_us(c) / 1e6);
+			disk_sample(w, o, "rebuild", c->rebuild_us / 1e6);
+			disk_sample(w, o, "background", c->background_us / 1e6);
+		}
+	}
+	family(w, kind, "disk_time_ratio",
+	       volume ? "Current share of the time of its pool's devices."
+		      : "Current busy time, averaged over devices.");
+	GW_EACH(w->r->view, kind, o) {
+		struct ash_disk_time now = ash_disk_time(&w->r->sample->rates, kind ? o->id : 0);
+
+		if (now.known)
+			disk_sample(w, o, NULL, now.busy / 1e3);
+	}
+}
+
 static void write_io(struct writer *w, const Pb__QueryReply *q)
 {
 	static const struct field fields[] = {
@@ -363,6 +400,8 @@ static void write_io(struct writer *w, const Pb__QueryReply *q)
 			     is_numerous(kind) ? "summary" : "histogram",
 			     "Latency measured on the SDS.");
 		write_io_family(w, &totals, NULL);
+		if (kind != GW_KIND(SDC))
+			write_disk_time(w, kind, &totals);
 	}
 	ash_iostat_done(&totals);
 }

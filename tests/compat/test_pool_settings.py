@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Pool settings mean the same with the CLI and the MDM of either release."""
+from lib.wait import wait_until
 from mixed import NEW
 
 COMMANDS = [
@@ -35,3 +36,23 @@ def test_both_clis_set_the_same_with_both_mdms(cluster_of):
     assert list(history("c", c.old)) == expected
     c.upgrade()
     assert list(history("d", NEW)) == expected
+
+
+def test_the_share_policy_needs_the_upgrade_and_reads_as_unlimited(cluster_of):
+    c = cluster_of("0.5.0")
+    c.up(mdms=1, sdss=2)
+    command = "pool set-rebuild-policy pool1 --policy share --percent 20".split()
+
+    def disk_time():
+        return c.ashlar("top", build=NEW)["system"][0]["disk_time_percent"]
+
+    assert disk_time() is None
+    for name in c.nodes:
+        assert "system upgrade" in c.attempt(*command, build=NEW).stderr
+        c.restart(name, NEW)
+    c.upgrade()
+    c.ashlar(*command, build=NEW)
+    assert c.ashlar("pool", "show", "pool1")["rebuild"]["policy"] == "unlimited"
+    assert c.ashlar("pool", "show", "pool1", build=NEW)["rebuild"]["policy"] == "share"
+    wait_until("disk time", 30, lambda: disk_time() is not None)
+    assert c.ashlar("top")["system"][0]["iops"] == 0

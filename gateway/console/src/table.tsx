@@ -73,6 +73,19 @@ export function ioColumns(cluster: Cluster): Column<{ id: Id }>[] {
   ];
 }
 
+/** An idle object has no rates. Null if its SDSs are too old to measure disk time, or without a leader. */
+export function diskTime(
+  cluster: Cluster,
+  title: string,
+  part: "disk" | "rebuild" | "background" = "disk",
+): Column<{ id: Id }> {
+  const of = ({ id }: { id: Id }) => {
+    const io = cluster.io.get(id);
+    return io ? io[`${part}_time_percent`] : 0;
+  };
+  return figure(title, cluster.outage ? () => null : of, (percent) => `${percent}%`);
+}
+
 /** Where the current reads of a pool, volume or client are served; false without any. */
 export function localReads(cluster: Cluster, id: Id) {
   const io = cluster.io.get(id);

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* The I/O rates of the system, and of its busiest and slowest objects. */
-#include <stdlib.h>
+#include <string.h>
 
-#include "common/base/clean.h"
-#include "common/map/io_summary.h"
+#include "common/view/io_rates.h"
 #include "gateway/v1/resources/inventory.h"
 #include "gateway/v1/resources/storage.h"
 
@@ -13,6 +12,7 @@
 const struct ash_attr v1_io_rates_params[] = {
 	{"limit", ASH_ATTR_NUMBER, "Most items in each list", .min = 1, .max = V1_PAGE_MAX,
 	 ASH_DEFAULT(ROWS_DEFAULT)},
+	{"sort", ASH_ATTR_CHOICE, "What ranks the volumes", .choices = "iops|disk-time", ASH_DEFAULT(0)},
 	{0},
 };
 
@@ -30,6 +30,14 @@ const struct ash_attr v1_io_rate_attrs[] = {
 	{"host_read_iops", ASH_ATTR_NUMBER, "Reads served on the client's host; 0 for devices", ASH_UNIT_PER_S},
 	{"site_read_iops", ASH_ATTR_NUMBER, "Reads served on its host or at its site; 0 for devices", ASH_UNIT_PER_S},
 	{"secondary_read_iops", ASH_ATTR_NUMBER, "Reads served by a secondary; 0 for devices", ASH_UNIT_PER_S},
+	{"trim_iops", ASH_ATTR_NUMBER, "Discards and zeroing requests", ASH_UNIT_PER_S},
+	{"trim_bytes_per_s", ASH_ATTR_NUMBER, "Data discarded or zeroed", ASH_UNIT_BYTES_PER_S},
+	{"disk_time_percent", ASH_ATTR_REAL,
+	 "Mean busy time of its devices, or a volume's part of its pool's. Null for SDCs, and with SDSs before 0.6.0",
+	 ASH_UNIT_PERCENT, ASH_ATTR_NULLABLE},
+	{"rebuild_time_percent", ASH_ATTR_REAL, "The part of it spent on rebuilds", ASH_UNIT_PERCENT, ASH_ATTR_NULLABLE},
+	{"background_time_percent", ASH_ATTR_REAL, "The part spent on other background work", ASH_UNIT_PERCENT,
+	 ASH_ATTR_NULLABLE},
 	{0},
 };
 
@@ -37,72 +45,50 @@ const struct ash_attr v1_io_rates_result[] = {
 	{"system", ASH_ATTR_OBJECT, "All I/O of clients", .members = v1_io_rate_attrs},
 	{"volumes", ASH_ATTR_OBJECT, "The busiest first", .flags = ASH_ATTR_LIST, .members = v1_io_rate_attrs},
 	{"sdcs", ASH_ATTR_OBJECT, "The busiest first", .flags = ASH_ATTR_LIST, .members = v1_io_rate_attrs},
+	{"pools", ASH_ATTR_OBJECT, "The busiest first, by disk time", .flags = ASH_ATTR_LIST, .members = v1_io_rate_attrs},
 	{"devices", ASH_ATTR_OBJECT, "The slowest first", .flags = ASH_ATTR_LIST, .members = v1_io_rate_attrs},
 	{0},
 };
 /* clang-format on */
-
-struct row {
-	const struct gw_object *object;
-	struct ash_io_summary io;
-	uint64_t rank;
-};
 
 static json_t *describe(const struct gw_object *o, struct ash_io_summary io)
 {
 	json_t *json = json_pack("{s:o}", "id", ash_json_id(o->id));
 
 	gw_set_text(json, "name", o->name);
-	gw_set_number(json, "iops", io.iops);
-	gw_set_number(json, "read_iops", io.read_iops);
-	gw_set_number(json, "write_iops", io.write_iops);
-	gw_set_number(json, "read_bytes_per_s", io.read_bytes_per_s);
-	gw_set_number(json, "write_bytes_per_s", io.write_bytes_per_s);
-	gw_set_number(json, "mean_latency_us", io.mean_latency_us);
-	gw_set_number(json, "p99_latency_us", io.p99_latency_us);
-	gw_set_number(json, "errors_per_s", io.errors_per_s);
-	gw_set_number(json, "host_read_iops", io.host_read_iops);
-	gw_set_number(json, "site_read_iops", io.site_read_iops);
-	gw_set_number(json, "secondary_read_iops", io.secondary_read_iops);
-	return json;
+	return ash_io_rates_describe(json, &io);
 }
 
-static int by_rank(const void *a, const void *b)
+/* Idle objects are left out. Returns @list. */
+static json_t *add_active(const struct v1_call *c, Pb__Kind kind, json_t *list)
 {
-	const struct row *x = a, *y = b;
-
-	return (x->rank < y->rank) - (x->rank > y->rank);
-}
-
-/* Idle objects are left out. */
-static json_t *highest(const struct v1_call *c, Pb__Kind kind)
-{
-	struct row *rows = ash_xcalloc(c->r->view->table[kind].count + 1, sizeof(*rows));
-	uint64_t limit = v1_given(c, "limit") ? v1_number(c, "limit") : ROWS_DEFAULT;
-	bool device = kind == GW_KIND(DEVICE);
-	json_t *list = json_array();
-	size_t count = 0;
-
 	GW_EACH(c->r->view, kind, o) {
-		struct ash_io_summary io = ash_io_summary(&c->r->sample->rates, o->id, device);
+		struct ash_io_summary io =
+			ash_io_summary(&c->r->sample->rates, o->id, kind == GW_KIND(DEVICE));
 
-		if (io.iops || io.errors_per_s)
-			rows[count++] = (struct row){o, io, device ? io.mean_latency_us : io.iops};
+		if (!ash_io_is_idle(&io))
+			json_array_append_new(list, describe(o, io));
 	}
-	qsort(rows, count, sizeof(*rows), by_rank);
-	for (size_t i = 0; i < count && i < limit; i++)
-		json_array_append_new(list, describe(rows[i].object, rows[i].io));
-	free(rows);
 	return list;
+}
+
+static json_t *highest(const struct v1_call *c, Pb__Kind kind, const char *key)
+{
+	return ash_io_rates_highest(add_active(c, kind, json_array()), key,
+				    v1_given(c, "limit") ? v1_number(c, "limit") : ROWS_DEFAULT);
 }
 
 bool v1_read_io_rates(struct v1_call *c)
 {
+	bool disk_time = v1_given(c, "sort") && !strcmp(v1_text(c, "sort"), "disk-time");
+
 	gw_set(c->result, "system",
 	       describe(c->object, ash_io_summary(&c->r->sample->rates, 0, false)));
-	gw_set(c->result, "volumes", highest(c, GW_KIND(VOLUME)));
-	gw_set(c->result, "sdcs", highest(c, GW_KIND(SDC)));
-	gw_set(c->result, "devices", highest(c, GW_KIND(DEVICE)));
+	gw_set(c->result, "volumes",
+	       highest(c, GW_KIND(VOLUME), disk_time ? "disk_time_percent" : "iops"));
+	gw_set(c->result, "sdcs", highest(c, GW_KIND(SDC), "iops"));
+	gw_set(c->result, "pools", highest(c, GW_KIND(POOL), "disk_time_percent"));
+	gw_set(c->result, "devices", highest(c, GW_KIND(DEVICE), "mean_latency_us"));
 	return true;
 }
 
@@ -112,14 +98,7 @@ json_t *v1_all_io_rates(const struct v1_call *c)
 					 GW_KIND(VOLUME), GW_KIND(SDC)};
 	json_t *list = json_array();
 
-	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
-		GW_EACH(c->r->view, kinds[i], o) {
-			struct ash_io_summary io = ash_io_summary(&c->r->sample->rates, o->id,
-								  kinds[i] == GW_KIND(DEVICE));
-
-			if (io.iops || io.errors_per_s)
-				json_array_append_new(list, describe(o, io));
-		}
-	}
+	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
+		add_active(c, kinds[i], list);
 	return list;
 }

@@ -8,6 +8,7 @@
 #include "mdm/core/control/control.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/node_use.h"
+#include "mdm/core/control/saturation.h"
 #include "mdm/core/state/reasons.h"
 
 #define WATCH_MS 2000
@@ -60,6 +61,7 @@ void ctl_watch(struct mdm_service *svc, uint64_t now)
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		room_watch(svc, pool);
 		ledger_watch(svc, pool);
+		saturation_watch(svc, pool);
 	}
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/map/disk_time.h"
 #include "mdm/core/leader/leader.h"
 
 #define SWEEP_NS (60000 * SVC_MS)
@@ -14,7 +15,7 @@ static void add(struct ash_iostat *t, Pb__Kind kind, uint64_t id, const Pb__IoCo
 	ash_iostat_add(ash_iostat_get(t, kind, id, c->op), c, interval_ms);
 }
 
-/* An SDS counts by mapping and by device; all other objects are sums of those. */
+/* An SDS counts by mapping and by device, and disk time by volume. The rest are sums. */
 static void aggregate(const struct mdm_state *st, struct ash_iostat *t, const Pb__IoReport *report,
 		      uint32_t interval_ms)
 {
@@ -23,7 +24,7 @@ static void aggregate(const struct mdm_state *st, struct ash_iostat *t, const Pb
 		const Pb__Mapping *m = mdm_mapping(st, c->id);
 		const Pb__Device *dev = m ? NULL : mdm_device(st, c->id);
 
-		if ((unsigned)c->op >= ASH_IOSTAT_OPS)
+		if ((unsigned)c->op > PB__IO_OP__IO_DISK_TIME)
 			continue;
 		if (m) {
 			add(t, PB__KIND__KIND_VOLUME, m->volume, c, interval_ms);
@@ -33,6 +34,8 @@ static void aggregate(const struct mdm_state *st, struct ash_iostat *t, const Pb
 			add(t, PB__KIND__KIND_SDS, dev->sds, c, interval_ms);
 			add(t, PB__KIND__KIND_POOL, dev->pool, c, interval_ms);
 			add(t, PB__KIND__KIND_NONE, 0, c, interval_ms);
+		} else if (c->op == PB__IO_OP__IO_DISK_TIME && mdm_volume(st, c->id)) {
+			add(t, PB__KIND__KIND_VOLUME, c->id, c, interval_ms);
 		}
 	}
 }
@@ -73,16 +76,48 @@ static void copy_to_reply(const struct ash_iostat *t, Pb__QueryReply *q)
 		q->io[i] = ash_pb_clone(q->io[i]);
 }
 
-void mdm_iostat_rates(struct mdm_service *svc, Pb__QueryReply *q)
+/* @rates has the pools' time. A volume whose requests needed no disk gets a share of 0. */
+static void add_shares(const struct mdm_state *st, struct ash_iostat *rates,
+		       const Pb__IoReport *report, uint64_t only_pool)
 {
-	struct ash_iostat rates = {0};
+	for (size_t i = 0; i < report->n_counters; i++) {
+		const Pb__IoCounter *c = report->counters[i], *pool;
+		const Pb__Mapping *m = mdm_mapping(st, c->id);
+		const Pb__Volume *volume = mdm_volume(st, m ? m->volume : c->id);
+		Pb__IoCounter *sum;
 
+		pool = volume ? ash_disk_time_find(rates, c->pool ?: volume->pool) : NULL;
+		if (!pool || !pool->elapsed_us || (only_pool && pool->id != only_pool))
+			continue;
+		sum = ash_iostat_get(rates, PB__KIND__KIND_VOLUME, volume->id,
+				     PB__IO_OP__IO_DISK_TIME);
+		sum->share_ppm += (c->busy_us * 1000 / report->interval_ms * ASH_DISK_TIME_PPM +
+				   pool->elapsed_us / 2) /
+				  pool->elapsed_us;
+	}
+}
+
+void mdm_iostat_current(struct mdm_service *svc, uint64_t only_pool, struct ash_iostat *rates)
+{
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		const Pb__IoReport *report = ash_htab_get(&svc->iostat.reports, sds->id);
 
 		if (report && sds->up)
-			aggregate(svc->st, &rates, report, report->interval_ms);
+			aggregate(svc->st, rates, report, report->interval_ms);
 	}
+	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		const Pb__IoReport *report = ash_htab_get(&svc->iostat.reports, sds->id);
+
+		if (report && sds->up)
+			add_shares(svc->st, rates, report, only_pool);
+	}
+}
+
+void mdm_iostat_rates(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	struct ash_iostat rates = {0};
+
+	mdm_iostat_current(svc, 0, &rates);
 	copy_to_reply(&rates, q);
 	ash_iostat_done(&rates);
 }

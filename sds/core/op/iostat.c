@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/clean.h"
 #include "sds/core/op/op.h"
 
 /* Larger reports are sent less often, which bounds the MDM's work per SDS. */
@@ -85,6 +86,77 @@ void sds_iostat_stored(const struct sds_op *op, int status)
 	      op->s->port->turn_ns - op->submitted_ns);
 }
 
+/* Appends IO_DISK_TIME counters to a report, which owns them. */
+struct disk_times {
+	Pb__IoReport *report;
+	size_t room;
+	struct ash_htab volumes; /* the latest counter of each */
+	Pb__IoCounter *device;	 /* being reported */
+	uint64_t pool;		 /* of that device */
+};
+
+static Pb__IoCounter *add_disk_time(struct disk_times *t, Pb__Kind kind, uint64_t id)
+{
+	Pb__IoCounter *c = ash_xcalloc(1, sizeof(*c));
+	Pb__IoReport *r = t->report;
+
+	if (r->n_counters == t->room) {
+		t->room = 2 * t->room + 8;
+		r->counters = ash_xrealloc(r->counters, t->room * sizeof(*r->counters));
+	}
+	pb__io_counter__init(c);
+	c->kind = kind;
+	c->id = id;
+	c->op = PB__IO_OP__IO_DISK_TIME;
+	return r->counters[r->n_counters++] = c;
+}
+
+static Pb__IoCounter *volume_disk_time(struct disk_times *t, uint64_t volume)
+{
+	Pb__IoCounter *c = ash_htab_get(&t->volumes, volume);
+
+	if (c && c->pool == t->pool)
+		return c;
+	ash_htab_remove(&t->volumes, volume);
+	c = add_disk_time(t, PB__KIND__KIND_VOLUME, volume);
+	c->pool = t->pool;
+	if (ash_htab_put(&t->volumes, volume, c))
+		abort();
+	return c;
+}
+
+static void charge(void *arg, enum sds_queue_lane lane, uint64_t volume, uint64_t ns)
+{
+	struct disk_times *t = arg;
+
+	if (lane == SDS_LANE_REBUILD)
+		t->device->rebuild_us += ns / 1000;
+	else if (lane == SDS_LANE_BACKGROUND)
+		t->device->background_us += ns / 1000;
+	else if (volume && ns >= 1000)
+		volume_disk_time(t, volume)->busy_us += ns / 1000;
+}
+
+/* Each device carries its own elapsed time, because the reactors' reports are merged. */
+static void report_disk_time(struct sds *s, Pb__IoReport *r)
+{
+	struct disk_times t = {.report = r, .room = r->n_counters};
+
+	ash_list_each(l, &s->devs) {
+		struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
+
+		if (dev->state != DEV_OPEN)
+			continue;
+		t.pool = dev->label.pool;
+		t.device = add_disk_time(&t, PB__KIND__KIND_DEVICE, dev->id);
+		t.device->elapsed_us = r->interval_ms * 1000ull;
+		t.device->busy_us =
+			sds_queue_report(&dev->queue, sds_store_busy_ns(dev->store), charge, &t) /
+			1000;
+	}
+	ash_htab_done(&t.volumes);
+}
+
 Pb__IoReport *sds_iostat_report_begin(struct sds *s, uint64_t now)
 {
 	struct sds_iostat *io = &s->iostat;
@@ -105,6 +177,7 @@ Pb__IoReport *sds_iostat_report_begin(struct sds *s, uint64_t now)
 		else if (io->reports % REPORTS_PER_SWEEP == 0)
 			ash_iostat_remove(&io->deltas, c);
 	}
+	report_disk_time(s, r);
 	io->reported_ns = now;
 	io->due_ns = now + (1 + r->n_counters / COUNTERS_PER_SECOND) * SEC;
 	return r;
@@ -115,7 +188,10 @@ void sds_iostat_report_end(struct sds *s)
 	Pb__IoReport *r = &s->iostat.report;
 
 	for (size_t i = 0; i < r->n_counters; i++)
-		ash_iostat_reset(r->counters[i]);
+		if (r->counters[i]->op == PB__IO_OP__IO_DISK_TIME)
+			free(r->counters[i]);
+		else
+			ash_iostat_reset(r->counters[i]);
 	free(r->counters);
 	pb__io_report__init(r);
 }

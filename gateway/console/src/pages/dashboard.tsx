@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: MIT
 import type { ComponentChildren } from "preact";
 import { Alerts } from "../alerts";
-import { bytes, count, plural } from "../format";
+import { bytes, count, plural, rate } from "../format";
 import { Charts } from "../history";
 import { isSnapshot, poolLabel, sdsState, type Cluster, type PageProps } from "../model";
 import { Card, Item, Link } from "../widgets";
 import { DataMovement } from "./movement";
 import { PoolUsage } from "./pools";
+
+const BUSIEST_VOLUMES = 3;
 
 function Figure(props: { title: string; value: string; tone?: string | false; children: ComponentChildren }) {
   return (
@@ -68,6 +70,29 @@ function Figures({ cluster }: { cluster: Cluster }) {
   );
 }
 
+function BusiestVolumes({ cluster }: { cluster: Cluster }) {
+  const busiest = cluster.volumes
+    .flatMap(({ id }) => {
+      const io = cluster.io.get(id);
+      return io?.disk_time_percent ? { ...io, percent: io.disk_time_percent } : [];
+    })
+    .sort((a, b) => b.percent - a.percent)
+    .slice(0, BUSIEST_VOLUMES);
+  if (cluster.outage || !busiest.length) return null;
+  return (
+    <Card title="Most disk time">
+      {busiest.map((io) => (
+        <Item key={io.id} title={<Link to="volumes" id={io.id} />} aside={`${io.percent}% of its pool`}>
+          <span class="muted">
+            {count(io.iops)} IOPS, {rate(io.read_bytes_per_s + io.write_bytes_per_s)}
+            {io.trim_bytes_per_s > 0 && `; discards and zeroing: ${rate(io.trim_bytes_per_s)}`}
+          </span>
+        </Item>
+      ))}
+    </Card>
+  );
+}
+
 export function Dashboard({ cluster }: PageProps) {
   return (
     <>
@@ -85,6 +110,7 @@ export function Dashboard({ cluster }: PageProps) {
         <DataMovement work={cluster.work} />
       </div>
       <Charts />
+      <BusiestVolumes cluster={cluster} />
     </>
   );
 }

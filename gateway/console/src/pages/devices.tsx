@@ -6,7 +6,7 @@ import { bytes, count, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
 import { byId, deviceState, isSidelined, type Cluster, type PageProps } from "../model";
 import { DEVICE } from "../resources";
-import { badge, controls, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
+import { badge, controls, diskTime, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Back, Card, Facts, Usage } from "../widgets";
 import { Disks } from "./agents";
@@ -35,6 +35,7 @@ export function DeviceTable({ cluster, sds }: { cluster: Cluster; sds?: v1.Sds }
     ...placeColumns(cluster).slice(sds ? 1 : 0),
     figure("Errors/h", (device) => device.recent_errors, count),
     ...ioColumns(cluster).filter(({ title }) => title === "IOPS" || title === "Latency"),
+    diskTime(cluster, "Busy"),
     { title: "Path", value: (device) => device.path, class: "wrap muted" },
   ];
   if (cluster.devices.some((device) => device.disk_warning))
@@ -137,7 +138,7 @@ function Details({ cluster, device }: { cluster: Cluster; device: v1.Device }) {
             "RAM cache": !!device.ram_cache_statistics && cacheSummary(device.ram_cache_statistics),
             Sidelined: isSidelined(device) && describeSideline(device),
             "Last failure": !!device.failure && `${dateTime((device.failed_unix_s ?? 0) * 1000)}: ${device.failure}`,
-            ...factsOf(ioColumns(cluster), device),
+            ...factsOf([...ioColumns(cluster), diskTime(cluster, "Busy")], device),
           }}
         />
       </Card>

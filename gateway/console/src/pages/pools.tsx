@@ -8,7 +8,7 @@ import { byId, hasFeature, poolLabel } from "../model";
 import type { Cluster, PageProps } from "../model";
 import { useGet } from "../query";
 import { POOL } from "../resources";
-import { badge, figure, ioColumns, localReads, numeric, Table, type Column } from "../table";
+import { badge, diskTime, factsOf, figure, ioColumns, localReads, numeric, Table, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Back, Card, Facts, Link, Usage } from "../widgets";
 import { confirm, MEDIA, remove, rename } from "./common-prompts";
@@ -100,6 +100,11 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
     );
   const scrubProgress = useScrubProgress(pool);
   const waiting = pool.pg_goal_waiting;
+  const diskTimes = [
+    diskTime(cluster, "Disk time in use"),
+    diskTime(cluster, "By rebuilds", "rebuild"),
+    diskTime(cluster, "By background work", "background"),
+  ];
   return (
     <div class="grid wide">
       <Group
@@ -144,7 +149,11 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
       <Group
         title="Policies"
         actions={[policyAction(pool, "rebuild"), policyAction(pool, "rebalance")]}
-        of={{ Rebuild: describePolicy(pool.rebuild), Rebalance: describePolicy(pool.rebalance) }}
+        of={{
+          Rebuild: describePolicy(pool.rebuild),
+          Rebalance: describePolicy(pool.rebalance),
+          ...factsOf(diskTimes, pool),
+        }}
       />
       {hasFeature(cluster, "upkeep") && (
         <Group
@@ -224,6 +233,7 @@ export function Pools({ cluster, id }: PageProps) {
     figure("Free", (pool) => pool.free_bytes, bytes),
     figure("Provisioned", (pool) => pool.provisioned_bytes, bytes),
     ...ioColumns(cluster),
+    diskTime(cluster, "Busy"),
   ];
   if (selected) return <Details cluster={cluster} pool={selected} />;
   const create = action("Create pool", "backend", () => prompts.create(cluster), { primary: true });

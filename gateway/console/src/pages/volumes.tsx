@@ -6,7 +6,7 @@ import { Charts } from "../history";
 import { byId, displayName, isReadOnly, isSnapshot, mappingsOf, nameOf, volumeState } from "../model";
 import type { Cluster, PageProps } from "../model";
 import { VOLUME } from "../resources";
-import { badge, controls, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
+import { badge, controls, diskTime, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
 import { confirm, rename } from "./common-prompts";
@@ -32,6 +32,7 @@ const facts = (cluster: Cluster): Column<v1.Volume>[] => [
   link("Pool", cluster, "pools", (volume) => volume.pool_id),
   { title: "Type", value: typeOf },
   ...ioColumns(cluster),
+  diskTime(cluster, "Disk time"),
 ];
 
 function Migration({ volume, status }: { volume: v1.Volume; status: v1.Migration }) {

@@ -7,6 +7,7 @@
 #include "proto/wire/wire.h"
 
 #define SMALLEST_BYTES ((size_t)16 << 10)
+#define RESERVE_BYTES ((size_t)256 << 10)
 #define CACHE_MAX_BYTES ((size_t)32 << 20)
 
 void shard_budget_init(struct shard_budget *budget, struct shard_cache *cache, size_t limit)
@@ -75,6 +76,19 @@ bool shard_mem_get(struct shard_mem *mem, struct shard_budget *budget, size_t by
 		ash_list_push_back(&budget->waiters, &waiter->link);
 	}
 	return mem->base;
+}
+
+void shard_reserves_init(struct shard_reserves *reserves, struct shard_cache *cache)
+{
+	for (unsigned i = 0; i < SHARD_RESERVES; i++)
+		shard_budget_init(&reserves->budget[i], cache, RESERVE_BYTES);
+}
+
+bool shard_mem_get_reserved(struct shard_mem *mem, struct shard_reserves *reserves, uint64_t layer,
+			    size_t bytes)
+{
+	return bytes <= RESERVE_BYTES &&
+	       shard_mem_get(mem, &reserves->budget[layer % SHARD_RESERVES], bytes, NULL);
 }
 
 void shard_mem_put(struct shard_mem *mem)

@@ -25,6 +25,12 @@ struct shard_budget {
 	struct ash_list waiters; /* served in order */
 };
 
+/* Small budgets, chosen by layer, with which small reads pass the backlog of other volumes. */
+#define SHARD_RESERVES 61U
+struct shard_reserves {
+	struct shard_budget budget[SHARD_RESERVES];
+};
+
 struct shard_waiter {
 	struct ash_list link;
 	struct shard_budget *budget; /* NULL unless it waits */
@@ -45,6 +51,10 @@ void shard_budget_init(struct shard_budget *budget, struct shard_cache *cache, s
  */
 bool shard_mem_get(struct shard_mem *mem, struct shard_budget *budget, size_t bytes,
 		   struct shard_waiter *waiter);
+void shard_reserves_init(struct shard_reserves *reserves, struct shard_cache *cache);
+/* Never waits. Return: success. */
+bool shard_mem_get_reserved(struct shard_mem *mem, struct shard_reserves *reserves, uint64_t layer,
+			    size_t bytes);
 void shard_mem_put(struct shard_mem *mem); /* fine without a buffer */
 void shard_waiter_leave(struct shard_waiter *waiter);
 void shard_cache_empty(struct shard_cache *cache);

@@ -32,8 +32,16 @@ static void memory_freed(struct shard_waiter *waiter)
 bool task_memory(struct shard_task *t, struct shard_mem *mem, enum shard_purpose purpose,
 		 size_t bytes)
 {
-	return shard_mem_get(mem, &t->sh->budget[rank_of(t->request->work)][purpose], bytes,
-			     &t->waiter);
+	const struct shard_request *request = t->request;
+	struct sds_shards *sh = t->sh;
+
+	if (!shard_mem_get(mem, &sh->budget[rank_of(request->work)][purpose], bytes, &t->waiter) &&
+	    (request->work != ASH_SHARD_CLIENT ||
+	     !shard_mem_get_reserved(mem, &sh->task_reserves, request->layer, bytes)))
+		return false;
+	shard_waiter_leave(&t->waiter);
+	t->progress_ns = sh->s->port->turn_ns;
+	return true;
 }
 
 static struct shard_task *task_new(struct sds *s, struct shard_request *request,
@@ -135,13 +143,22 @@ bool tasks_run(struct sds_shards *sh)
 	return ended;
 }
 
+static void note_progress(struct shard_task *t, struct shard_transfer *const *transfers)
+{
+	each_position(i, transfers_running(transfers))
+		t->progress_ns = MAX(t->progress_ns, transfers[i]->preq.progress_ns);
+}
+
 void tasks_tick(struct sds_shards *sh, uint64_t now)
 {
 	ash_list_each(l, &sh->tasks) {
 		struct shard_task *t = ash_container_of(l, struct shard_task, link);
-		bool expired = !work_is_paced(t->request->work) &&
-			       now >= t->begun_ns + 2 * dev_deadline_ns(sh->s);
+		bool expired;
 
+		note_progress(t, t->direct);
+		note_progress(t, t->gather.transfer);
+		expired = !work_is_paced(t->request->work) &&
+			  now >= MAX(t->begun_ns, t->progress_ns) + 2 * dev_deadline_ns(sh->s);
 		if (t->status == -EINPROGRESS && (expired || sh->s->stopping)) {
 			t->failed |= t->missing;
 			t->status = -EAGAIN;

@@ -229,13 +229,26 @@ static void reply_with_data(struct shard_service *v)
 	service_put(v);
 }
 
-static uint16_t status_of(int err)
+/* The layer is deleted, or newer than our map. */
+static bool lacks_layer(struct sds *s, uint64_t layer, struct ash_seal_goal *ret_goal)
 {
+	if ((!ash_map_seal_goal(s->map, layer, ret_goal) && !ash_map_tombstone(s->map, layer)) ||
+	    !ASH_RULE(SHARD_TOMBSTONE))
+		return false;
+	mdm_want_map(s);
+	return true;
+}
+
+static uint16_t status_of(struct sds *s, const struct sds_shard_op *op, int err)
+{
+	struct ash_seal_goal goal;
+
 	switch (err) {
 	case 0:
 		return ASH_ST_OK;
 	case -ENOENT:
-		return ASH_ST_NOT_MAPPED;
+		/* A primary that is cut off from the MDM must not take a deletion for a loss. */
+		return lacks_layer(s, op->key.layer, &goal) ? ASH_ST_BEHIND : ASH_ST_NOT_MAPPED;
 	case -EIO:
 	case -EBADMSG:
 		return ASH_ST_MEDIUM;
@@ -262,7 +275,8 @@ static void stored(struct sds_shard_op *op, int err)
 	if (!err && op->kind == SDS_SHARD_READ && !(v->h.status & ASH_SHARD_NO_DATA))
 		reply_with_data(v);
 	else
-		finish(v, status_of(err), err && op->disk_reads ? SHARD_F_DISK_READS : 0);
+		finish(v, status_of(v->dev->s, op, err),
+		       err && op->disk_reads ? SHARD_F_DISK_READS : 0);
 }
 
 static void submit_in_turn(struct sds_ticket *t)
@@ -356,16 +370,6 @@ static bool exceeds_shard_limit(const struct sds_dev *dev, const struct sds_shar
 }
 
 /* Decided when the write begins: the MDM and tombstones rely on the map that holds then. */
-/* The layer is deleted, or newer than our map. */
-static bool lacks_layer(struct sds *s, uint64_t layer, struct ash_seal_goal *ret_goal)
-{
-	if ((!ash_map_seal_goal(s->map, layer, ret_goal) && !ash_map_tombstone(s->map, layer)) ||
-	    !ASH_RULE(SHARD_TOMBSTONE))
-		return false;
-	mdm_want_map(s);
-	return true;
-}
-
 static uint16_t admit_put(struct shard_service *v, struct sds_dev *dev)
 {
 	struct sds *s = dev->s;
@@ -389,12 +393,9 @@ static uint16_t admit_get(struct shard_service *v, const struct sds_dev *dev)
 {
 	uint32_t begin = offset_in_shard(&v->h);
 	struct sds_shard_info info;
-	struct ash_seal_goal goal;
 
-	/* A primary that is cut off from the MDM must not take a deletion for a loss. */
 	if (!sds_store_shard_lookup(dev->store, &v->op.key, &info))
-		return lacks_layer(dev->s, v->op.key.layer, &goal) ? ASH_ST_BEHIND
-								   : ASH_ST_NOT_MAPPED;
+		return status_of(dev->s, &v->op, -ENOENT);
 	if (begin + v->h.length > info.blocks * ASH_BLOCK_BYTES)
 		return ASH_ST_MEDIUM; /* it is not the shard that the stub describes */
 	v->op.first_block =
@@ -402,6 +403,22 @@ static uint16_t admit_get(struct shard_service *v, const struct sds_dev *dev)
 	v->op.blocks = v->h.status & ASH_SHARD_VERIFY ? info.blocks
 						      : (uint16_t)(v->h.length / ASH_BLOCK_BYTES);
 	return 0;
+}
+
+static bool is_first(const struct shard_service *v)
+{
+	return v->disk->queue[v->work].next == &v->link;
+}
+
+static bool take_read_memory(struct shard_service *v)
+{
+	size_t bytes = (size_t)v->op.blocks * ASH_BLOCK_BYTES;
+
+	if (is_first(v) && take_memory(v, bytes))
+		return true;
+	return v->work == ASH_SHARD_CLIENT &&
+	       shard_mem_get_reserved(&v->mem, &v->disk->sh->service_reserves, v->op.key.layer,
+				      bytes);
 }
 
 /* Return: the service has left its queue. */
@@ -415,8 +432,7 @@ static bool try_start(struct shard_service *v, struct sds_dev *dev)
 		finish(v, status, 0);
 		return true;
 	}
-	if (!may_start(v->disk, dev, v->work) ||
-	    (!v->mem.base && !take_memory(v, (size_t)v->op.blocks * ASH_BLOCK_BYTES)))
+	if (!may_start(v->disk, dev, v->work) || (!v->mem.base && !take_read_memory(v)))
 		return false;
 	submit(v, dev);
 	return true;
@@ -519,7 +535,7 @@ void service_begin(struct sds_dev *dev, const struct shard_asker *asker, const s
 	}
 	set_asker(v, asker, h);
 	move_to(v, &disk->queue[v->work]);
-	if (disk->queue[v->work].next == &v->link)
+	if (is_first(v) || v->work == ASH_SHARD_CLIENT)
 		try_start(v, dev);
 }
 

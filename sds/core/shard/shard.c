@@ -34,6 +34,8 @@ struct sds_shards *shards_of(struct sds *s)
 		for (unsigned i = 0; i < MEM_PURPOSES; i++)
 			shard_budget_init(&sh->budget[rank][i], &sh->cache, limits[rank][i]);
 	shard_budget_init(&sh->check_budget, &sh->cache, 4 * MIB);
+	shard_reserves_init(&sh->task_reserves, &sh->cache);
+	shard_reserves_init(&sh->service_reserves, &sh->cache);
 	ash_list_init(&sh->tasks);
 	ash_list_init(&sh->ready);
 	ash_list_init(&sh->spare_tasks);

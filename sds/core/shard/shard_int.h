@@ -171,7 +171,7 @@ struct shard_task {
 	int (*advance)(struct shard_task *task);
 	int status;
 	struct sds_stub stub;
-	uint64_t begun_ns, gen;
+	uint64_t begun_ns, progress_ns, gen;
 	struct shard_waiter waiter;
 	unsigned unsent, missing; /* positions that the task transfers directly */
 	unsigned destroyed, damaged, failed, avoid;
@@ -295,6 +295,7 @@ struct sds_shards {
 	struct shard_cache cache;
 	struct shard_budget budget[SHARD_RANKS][MEM_PURPOSES];
 	struct shard_budget check_budget;
+	struct shard_reserves task_reserves, service_reserves;
 	struct ash_timer wakeup; /* ensures a turn */
 	bool disks_due;
 	uint64_t used_ns;

@@ -10,6 +10,7 @@
 
 #include "common/base/bitmap.h"
 #include "common/base/clean.h"
+#include "sds/core/op/admit.h"
 #include "sds/core/sds.h"
 
 struct rig *rig;
@@ -42,7 +43,10 @@ static void on_tick(struct ash_timer *timer)
 
 static void on_turn(void *owner)
 {
-	shard_turn(((struct node *)owner)->s);
+	struct sds *s = ((struct node *)owner)->s;
+
+	shard_turn(s);
+	admit_turn(s);
 }
 
 void cut_off(unsigned node, bool cut)

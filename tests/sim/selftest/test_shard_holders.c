@@ -260,6 +260,35 @@ static void the_shards_of_a_deleted_layer_do_not_count_as_lost(void **state)
 	assert_int_equal(rig->damaged, 0);
 }
 
+static void note_freed(struct sds_shard_op *op, int err)
+{
+	assert_int_equal(err, 0);
+	*(bool *)op->owner = true;
+}
+
+static void a_shard_that_is_deleted_under_a_queued_read_is_not_lost(void **state)
+{
+	struct sds_dev *dev = rig->node[1].dev;
+	const uint64_t blocks[4] = {0, 1 << 17};
+	bool freed = false;
+	struct sds_shard_op op = {.kind = SDS_SHARD_FREE, .done = note_freed, .owner = &freed};
+
+	seal(SAMPLE_RANDOM, 4, 2);
+	dev->queue.paused = true;
+	shard_read(primary(), request(ASH_SHARD_CLIENT), &rig->stub, blocks, 0, rig->data,
+		   rig->crc);
+	run_until(dev->queue.queued);
+	rig->deleted = true;
+	rig_publish();
+	op.key = (struct sds_shard_key){LAYER, CHUNK, rig->stub.seal, 1};
+	sds_store_shard_submit(dev->store, &op);
+	run_until(freed);
+	dev->queue.paused = false;
+	assert_int_equal(wait_done(), 0); /* from the other shards */
+	assert_int_equal(rig->request.failed, 1 << 1);
+	assert_int_equal(rig->damaged, 0);
+}
+
 static void count_success(struct shard_request *r, int status)
 {
 	assert_int_equal(status, 0);
@@ -504,6 +533,7 @@ int main(int argc, char **argv)
 		TEST(the_memory_limit_stops_seals_but_not_repairs),
 		TEST(a_tombstone_waits_for_puts_and_none_follows),
 		TEST(the_shards_of_a_deleted_layer_do_not_count_as_lost),
+		TEST(a_shard_that_is_deleted_under_a_queued_read_is_not_lost),
 		TEST(background_work_follows_the_holders_policies),
 		TEST(verification_has_a_scrub_budget_of_its_own),
 		TEST(puts_that_wait_for_a_hung_holder_fail_together),

@@ -397,6 +397,50 @@ static void more_degraded_reads_than_memory_all_complete(void **state)
 	assert_true(sample_matches(rig->sample, blocks, 0, rig->data, rig->crc));
 }
 
+static void a_small_read_passes_those_that_wait_for_memory(void **state)
+{
+	static struct shard_request requests[100];
+	const uint64_t blocks[4] = {1, 0, 0, 1ULL << 63};
+	struct shard_disk *holder;
+	unsigned done = 0;
+
+	seal(SAMPLE_RANDOM, 4, 2);
+	holder = disk_of(rig->node[1].s->shards, rig->node[1].dev);
+	rig->node[1].dev->queue.paused = true;
+	holder->budget[RANK_UNPACED].limit = ASH_CHUNK_BYTES;
+	for (unsigned i = 0; i < 100; i++) {
+		requests[i] = (struct shard_request){
+			.layer = LAYER, .chunk = CHUNK, .done = count_success, .owner = &done};
+		shard_read(primary(), &requests[i], &rig->stub, blocks, 0, rig->area, rig->crc);
+	}
+	sim_proc_kick(rig->node[0].p);
+	run_until(!ash_list_empty(&holder->queue[ASH_SHARD_CLIENT]));
+	rig->node[1].dev->queue.paused = false;
+	sim_disk_serialize(rig->node[1].disk, 10 * SIM_MS);
+	assert_int_equal(read_blocks(81, 1), 0);
+	assert_in_range(done, 0, 8);
+	run_until(done == 100);
+}
+
+static void reads_wait_for_holders_that_make_progress(void **state)
+{
+	static struct shard_request requests[60];
+	const uint64_t blocks[4] = {0, 1 << 17};
+	unsigned done = 0;
+
+	seal(SAMPLE_RANDOM, 4, 2);
+	set_up(1 << 4 | 1 << 5, false);
+	sim_disk_serialize(rig->node[1].disk, 100 * SIM_MS);
+	for (unsigned i = 0; i < 60; i++) {
+		requests[i] = (struct shard_request){
+			.layer = LAYER, .chunk = CHUNK, .done = count_success, .owner = &done};
+		shard_read(primary(), &requests[i], &rig->stub, blocks, 0, rig->data, rig->crc);
+	}
+	sim_proc_kick(rig->node[0].p);
+	run_until(done == 60);
+	assert_true(sample_matches(rig->sample, blocks, 0, rig->data, rig->crc));
+}
+
 static void shards_use_a_connection_of_their_own(void **state)
 {
 	struct sds_peer *peer;
@@ -433,6 +477,8 @@ int main(int argc, char **argv)
 		TEST(a_put_names_the_holders_that_did_not_store_their_shards),
 		TEST(a_cancelled_request_leaves_the_callers_memory_alone),
 		TEST(more_degraded_reads_than_memory_all_complete),
+		TEST(a_small_read_passes_those_that_wait_for_memory),
+		TEST(reads_wait_for_holders_that_make_progress),
 		TEST(shards_use_a_connection_of_their_own),
 	};
 

@@ -39,19 +39,34 @@ void fault_rot_block(struct faults *f, struct sim_disk *disk, uint64_t offset, u
 	f->c->w->n.bitrot++;
 }
 
+static bool was_being_written(struct faults *f, const struct rot_pg *pg, const struct rot *rot)
+{
+	uint64_t since = pg->outage_ns > LAST_WRITES_NS ? pg->outage_ns - LAST_WRITES_NS : 0;
+
+	return hist_changed_since(f->c->history, rot->volume, rot->lba - rot->lba % BLOCK_SECTORS,
+				  BLOCK_SECTORS, since);
+}
+
+/* The witness is corrupt, the primary is damaged too, and neither has a checksum of the write. */
+static void take_back_from_witness(struct faults *f, uint32_t group)
+{
+	for (const struct rot *rot = f->rot + f->rots; rot-- > f->rot;)
+		if (group_at(f->c, rot->volume, rot->lba) == group &&
+		    load_is_damaged_twice(f->load, rot->volume, rot->lba) &&
+		    was_being_written(f, &f->rot_pg[group], rot))
+			medium_unflip(sim_disk_medium(rot->disk), &rot->flip);
+}
+
 static void take_back(struct faults *f, uint32_t group)
 {
 	const struct rot_pg *pg = &f->rot_pg[group];
-	uint64_t since = pg->outage_ns > LAST_WRITES_NS ? pg->outage_ns - LAST_WRITES_NS : 0;
 
 	for (unsigned i = f->rots; i-- > 0;) {
 		const struct rot *rot = &f->rot[i];
 
 		if (group_at(f->c, rot->volume, rot->lba) != group)
 			continue;
-		if (!pg->witnessed ||
-		    hist_changed_since(f->c->history, rot->volume,
-				       rot->lba - rot->lba % BLOCK_SECTORS, BLOCK_SECTORS, since))
+		if (!pg->witnessed || was_being_written(f, pg, rot))
 			medium_unflip(sim_disk_medium(rot->disk), &rot->flip);
 	}
 }
@@ -116,9 +131,12 @@ void fault_rot_row(struct faults *f, uint32_t group, const struct ash_row *row,
 		pg->restarted = pg->witnessed = false;
 	if (!in_sync && old->primary != ASH_NO_PRIMARY)
 		pg->outage_ns = f->c->w->now;
-	if (in_sync != 1 || row->primary == ASH_NO_PRIMARY || !restarts(row, old) ||
-	    row->replica[row->primary].sds != f->c->sds[f->rot_sds].id)
+	if (in_sync != 1 || row->primary == ASH_NO_PRIMARY || !restarts(row, old))
 		return;
+	if (row->replica[row->primary].sds != f->c->sds[f->rot_sds].id) {
+		take_back_from_witness(f, group);
+		return;
+	}
 	pg->restarted = true;
 	pg->witnessed = old->primary == ASH_NO_PRIMARY && has_witness(f, row, old);
 	take_back(f, group);

@@ -155,6 +155,11 @@ bool load_is_damaged(const struct load *load, unsigned volume, uint64_t lba, uin
 	return false;
 }
 
+bool load_is_damaged_twice(const struct load *load, unsigned volume, uint64_t lba)
+{
+	return load->damaged[volume] && (load->damaged[volume][lba / 8] & (LOST | REFUSED));
+}
+
 bool load_group_damaged(const struct load *load, uint32_t group)
 {
 	const struct sim_cluster *c = load->c;

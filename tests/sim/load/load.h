@@ -63,6 +63,7 @@ void load_note_degraded(struct load *load, uint32_t group, bool degraded);
 void load_note_regrouped(struct load *load, uint32_t to, uint32_t from, bool merged);
 /* Some replica was damaged there, or refused a write. */
 bool load_is_damaged(const struct load *load, unsigned volume, uint64_t lba, uint32_t sectors);
+bool load_is_damaged_twice(const struct load *load, unsigned volume, uint64_t lba);
 /* Blocks that may be damaged on every replica: an error is a right answer there. */
 void load_expect_errors(struct load *load, unsigned volume, uint64_t lba, uint32_t sectors);
 bool load_errors_expected(const struct load *load, unsigned volume, uint64_t lba, uint32_t sectors);

@@ -18,10 +18,11 @@
 #define DEPTH_START 32U
 #define ROTATIONAL_DEPTH_MAX 128U
 #define FLASH_DEPTH_MAX 512U
-#define REORDERING_DEPTH 6U /* of each heavy flow on a contended hard disk */
+#define REORDERING_DEPTH 5U /* of each heavy flow on a contended hard disk */
 #define REMOTE_MIN 2U
 
 #define WIDE_LATENCY_NS 250000000ULL
+#define SPLIT_FROM_NS 500000ULL
 #define PERIOD_NS 500000000ULL
 #define IDLE_PERIODS 2U
 #define CONTENDED_PERIODS 10U
@@ -177,7 +178,6 @@ void sds_queue_io_end(struct sds_ticket *t, uint64_t now)
 	t->flow->in_flight--;
 	q->in_flight--;
 	q->regular_in_flight -= !t->express;
-	q->express_completed = t->express;
 	q->cost_in_flight -= t->cost;
 	q->latency_ns = (7 * q->latency_ns + now - t->started_ns) / 8;
 	if (q->alone == t) {
@@ -201,8 +201,7 @@ static bool fits_wide(const struct sds_fair_queue *q)
 /* A hard disk needs a few requests of each of @flows to reorder. */
 static bool fits_tight(const struct sds_fair_queue *q, uint32_t cost, uint32_t flows)
 {
-	/* An express write may need two disk requests. A large one must not come between them. */
-	if (!q->in_flight || (!q->regular_in_flight && q->express_completed))
+	if (!q->regular_in_flight)
 		return true;
 	if (q->window.rotational &&
 	    q->cost_in_flight < (uint64_t)REORDERING_DEPTH * q->request_cost * flows)
@@ -223,6 +222,11 @@ static bool fits(const struct sds_ticket *t)
 	if (q->sample_due && q->regular_in_flight)
 		return false;
 	return fits_tight(q, t->cost, yields ? 1 : MAX(q->heavy_flows, 1));
+}
+
+bool sds_queue_wants_pieces(const struct sds_fair_queue *q)
+{
+	return q->contended && !q->window.rotational && q->window.unloaded_ns > SPLIT_FROM_NS;
 }
 
 /* Others keep so much in flight that this flow cannot get its share. */

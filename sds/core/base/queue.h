@@ -79,10 +79,9 @@ struct sds_fair_queue {
 	uint32_t request_cost; /* each block adds 1 */
 	uint32_t queued, in_flight, regular_in_flight;
 	uint64_t cost_in_flight;
-	bool express_completed; /* last */
-	bool paused;		/* until an overdue disk request has completed */
-	bool sample_due;	/* of the unloaded latency */
-	uint32_t contended;	/* periods for which the tight window still applies */
+	bool paused;	    /* until an overdue disk request has completed */
+	bool sample_due;    /* of the unloaded latency */
+	uint32_t contended; /* periods for which the tight window still applies */
 	const struct sds_ticket *alone;
 	uint64_t virtual_time;
 	uint64_t busy_from_ns, completed_ns;
@@ -136,6 +135,9 @@ void sds_queue_cancel(struct sds_ticket *t);
 void sds_queue_run(struct sds_fair_queue *q, uint64_t now);
 /* Grants all begun tickets, because the device hangs or closes. */
 void sds_queue_release_begun(struct sds_fair_queue *q);
+
+/* Whether a single large transfer would delay light flows by more than the tight window does. */
+bool sds_queue_wants_pieces(const struct sds_fair_queue *q);
 
 void sds_queue_io_start(struct sds_ticket *t, uint64_t now);
 void sds_queue_io_end(struct sds_ticket *t, uint64_t now);

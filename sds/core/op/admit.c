@@ -230,6 +230,7 @@ void admit_tick(struct sds_dev *dev, uint64_t now)
 	const struct ash_map_pool *pool = ash_map_pool(dev->s->map, dev->label.pool);
 
 	sds_queue_tick(&dev->queue, now, dev_deadline_ns(dev->s));
+	sds_store_split_transfers(dev->store, sds_queue_wants_pieces(&dev->queue));
 	if (!pool)
 		return;
 	follow_policy(lane_of(dev, SDS_PACE_REBUILD), &pool->rebuild);

@@ -13,6 +13,13 @@ struct sds_io {
 	struct ash_list link;
 	bool again; /* a write that failed when it was forced to the medium, without force */
 	bool held;  /* not passed to the disk yet; see sds_store_hold() */
+	/* store_pieces.c: the whole request, while @d describes its piece @at. */
+	struct sds_io_pieces {
+		void (*done)(struct ash_disk_op *op, int result);
+		uint64_t submitted_ns;
+		uint32_t bytes, at;
+		bool by_cache;
+	} pieces;
 };
 
 /* Wants to know when journal block @seq is durable. */

@@ -291,7 +291,7 @@ struct sds_store_op {
 	void (*done)(struct sds_store_op *op, int status);
 	void *owner;
 	struct sds_store_op *next;
-	uint64_t priv[44]; /* the store's, so that no allocation is needed */
+	uint64_t priv[48]; /* the store's, so that no allocation is needed */
 };
 
 void sds_store_submit(struct sds_store *store, struct sds_store_op *op);
@@ -474,6 +474,9 @@ bool sds_store_hangs(struct sds_store *store);
 /* Since when the oldest disk request in flight has been the oldest; the present if there is none.
  */
 uint64_t sds_store_progress_ns(const struct sds_store *store);
+/* Whether transfers above SDS_PIECE_BYTES go to the disk piece by piece. */
+#define SDS_PIECE_BYTES (128U << 10)
+void sds_store_split_transfers(struct sds_store *store, bool split);
 /* The total time with a disk request in flight. */
 uint64_t sds_store_busy_ns(const struct sds_store *store);
 /* Blocks that are marked bad, of the next @look entries of the table. @cursor: 0 first; 0 = the

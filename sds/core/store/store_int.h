@@ -614,6 +614,7 @@ struct sds_store {
 	uint32_t inflight_count, ops;
 	uint64_t advanced_ns; /* when the oldest of them last completed */
 	uint64_t busy_ns, busy_from_ns;
+	bool splits;
 	struct sds_queue q_journal[2], q_al, q_page, q_space, q_seal, q_flush, q_discard, q_marks,
 		q_shard_tables, q_label, q_covered, q_readers, q_cells, q_moves, q_done;
 	bool wake_journal, wake_al, wake_page, wake_space, wake_seal, wake_flush, wake_cells,
@@ -776,6 +777,7 @@ void sds_io_submit(struct sds_store *s, struct sds_io *io, unsigned kind, uint64
 		   void (*done)(struct ash_disk_op *op, int result));
 /* First thing in every completion. Return: true if the store is dead: touch nothing more. */
 bool sds_io_end(struct sds_store *s, struct sds_io *io);
+void sds_io_submit_in_pieces(struct sds_store *s, struct sds_io *io);
 /* In flight, or NULL. A discard counts only while a write waits for it. */
 const struct sds_io *sds_oldest_io(const struct sds_store *s);
 /* After it, for what may be forced. Return: it is tried again. */

@@ -51,6 +51,8 @@ void sds_io_submit(struct sds_store *s, struct sds_io *io, unsigned kind, uint64
 	io->held = s->holding;
 	if (io->held)
 		d->submitted_ns = s->io_ns;
+	else if (s->splits && data && bytes > SDS_PIECE_BYTES && !fua)
+		sds_io_submit_in_pieces(s, io);
 	else
 		ash_disk_submit(s->disk, d);
 }

@@ -6,6 +6,7 @@ ashlar_unit_test(test_sds_change_log SOURCES change_log_test.c LIBS ashlar_sds_c
 ashlar_unit_test(test_sds_verdict SOURCES verdict_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_pace SOURCES pace_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_latency_target SOURCES latency_target_test.c LIBS ashlar_sds_core)
+ashlar_unit_test(test_sds_queue SOURCES queue_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_pause SOURCES pause_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_health SOURCES health_test.c LIBS ashlar_sds_simdisk)
 ashlar_unit_test(test_sds_store_lost SOURCES store_lost_test.c LIBS ashlar_sds_simdisk)

@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: MIT
+/* The fair queue in front of a modelled device, with closed-loop flows. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include <cmocka.h>
+
+#include "sds/core/base/queue.h"
+
+#define US 1000ULL
+#define MS (1000 * US)
+#define DEADLINE_NS (2000 * MS)
+#define REQUESTS_MAX 600
+#define CHANNELS_MAX 32
+
+struct load {
+	uint64_t ios, busy_ns, longest_ns;
+};
+
+struct request {
+	struct sds_ticket ticket;
+	struct load *load;
+	uint64_t ends_ns;
+};
+
+static struct {
+	struct sds_fair_queue q;
+	uint64_t now, ns_per_cost, free_ns[CHANNELS_MAX];
+	unsigned channels, next_channel, requests;
+	struct request request[REQUESTS_MAX];
+} rig;
+
+static void start(struct sds_ticket *t)
+{
+	struct request *r = ash_container_of(t, struct request, ticket);
+	uint64_t *free_ns = &rig.free_ns[rig.next_channel++ % rig.channels];
+
+	sds_queue_io_start(t, rig.now);
+	r->ends_ns = *free_ns = MAX(*free_ns, rig.now) + t->cost * rig.ns_per_cost;
+}
+
+static void submit(struct request *r)
+{
+	r->ends_ns = UINT64_MAX;
+	r->ticket.since_ns = rig.now;
+	if (sds_queue_enter(&r->ticket))
+		start(&r->ticket);
+}
+
+static void device(bool rotational, uint64_t small_request_ns, unsigned channels)
+{
+	memset(&rig, 0, sizeof(rig));
+	sds_queue_init(&rig.q, rotational, DEADLINE_NS);
+	rig.now = 1;
+	rig.ns_per_cost = small_request_ns / (rig.q.request_cost + 1);
+	rig.channels = channels;
+}
+
+static struct sds_flow *volume(uint64_t id)
+{
+	return sds_queue_flow(&rig.q, id);
+}
+
+static void add(struct load *load, struct sds_flow *flow, unsigned depth, struct sds_ticket like)
+{
+	while (depth--) {
+		struct request *r = &rig.request[rig.requests++];
+
+		*r = (struct request){.ticket = like, .load = load};
+		r->ticket.cost += rig.q.request_cost + 1;
+		r->ticket.granted = start;
+		sds_queue_join(&r->ticket, flow);
+		submit(r);
+	}
+}
+
+static void run(uint64_t ns)
+{
+	for (uint64_t end = rig.now + ns; rig.now < end;) {
+		struct request *r = rig.request;
+
+		sds_queue_tick(&rig.q, rig.now, DEADLINE_NS);
+		sds_queue_run(&rig.q, rig.now);
+		for (unsigned i = 1; i < rig.requests; i++)
+			r = rig.request[i].ends_ns < r->ends_ns ? &rig.request[i] : r;
+		assert_true(r->ends_ns < UINT64_MAX);
+		rig.now = r->ends_ns;
+		r->load->ios++;
+		r->load->busy_ns += r->ticket.cost * rig.ns_per_cost;
+		r->load->longest_ns = MAX(r->load->longest_ns, rig.now - r->ticket.started_ns);
+		sds_queue_io_end(&r->ticket, rig.now);
+		submit(r);
+	}
+}
+
+static const struct sds_ticket small, large = {.cost = 255};
+
+static void test_shares_ignore_depth_and_size(void **state)
+{
+	struct load shallow = {0}, deep = {0}, big = {0};
+
+	device(false, 200 * US, 1);
+	add(&deep, volume(1), 256, small);
+	add(&big, volume(2), 64, large);
+	add(&shallow, volume(3), 16, small);
+	run(20000 * MS);
+	assert_in_range(100 * shallow.busy_ns / deep.busy_ns, 75, 110);
+	assert_in_range(100 * big.busy_ns / deep.busy_ns, 90, 110);
+}
+
+static void test_work_in_flight_stays_short(void **state)
+{
+	struct load deep = {0};
+
+	device(true, 10 * MS, 1);
+	add(&deep, volume(1), 512, small);
+	run(20000 * MS);
+	assert_in_range(deep.longest_ns, 200 * MS, DEADLINE_NS / 4);
+}
+
+/* Like a network disk: slow for one request, but it serves many at once. */
+static void test_tight_window_keeps_a_parallel_device_busy(void **state)
+{
+	struct load light = {0}, deep = {0};
+
+	device(false, 4 * MS, CHANNELS_MAX);
+	add(&deep, volume(1), 256, small);
+	add(&light, volume(2), 1, small);
+	run(10000 * MS);
+	assert_in_range(100 * (deep.busy_ns + light.busy_ns) / (CHANNELS_MAX * rig.now), 85, 100);
+	assert_in_range(rig.now / light.ios, 4 * MS, 9 * MS);
+}
+
+static void test_lane_gets_its_share(void **state)
+{
+	struct load guests = {0}, rebuild = {0};
+
+	device(true, 5 * MS, 1);
+	rig.q.lane[SDS_LANE_REBUILD].share_percent = 15;
+	rig.q.lane[SDS_LANE_REBUILD].yields = true;
+	for (uint64_t id = 1; id <= 10; id++)
+		add(&guests, volume(id), 32, small);
+	add(&rebuild, &rig.q.lane[SDS_LANE_REBUILD], 32, (struct sds_ticket){.cost = 31});
+	run(60000 * MS);
+	assert_in_range(100 * rebuild.busy_ns / rig.now, 14, 16);
+}
+
+static void test_begun_work_goes_first_but_starves_nothing(void **state)
+{
+	struct load clients = {0}, peers = {0};
+
+	device(true, 5 * MS, 1);
+	add(&clients, volume(1), 200, small);
+	add(&peers, volume(1), 100, (struct sds_ticket){.begun = true});
+	run(60000 * MS);
+	assert_in_range(10 * peers.ios / clients.ios, 28, 31);
+}
+
+static void test_slow_replica_lowers_the_limit_once_per_round_trip(void **state)
+{
+	struct load load = {0};
+
+	device(true, MS, 1);
+	add(&load, volume(1), 40, (struct sds_ticket){.remote = true});
+	assert_int_equal(rig.request[32].ticket.state, SDS_TICKET_HELD);
+	for (unsigned i = 0; i < 17; i++)
+		sds_queue_remote_end(&rig.request[i].ticket, 1, DEADLINE_NS);
+	assert_int_equal(volume(1)->remote_limit, 16);
+	assert_int_equal(rig.request[32].ticket.state, SDS_TICKET_QUEUED);
+	assert_int_equal(rig.request[33].ticket.state, SDS_TICKET_HELD);
+}
+
+static void note(void *arg, enum sds_queue_lane lane, uint64_t id, uint64_t ns)
+{
+	((uint64_t *)arg)[id] += ns;
+}
+
+static void test_busy_time_is_divided_and_idle_flows_leave(void **state)
+{
+	uint64_t ns[3] = {0};
+
+	device(false, MS, 1);
+	for (unsigned i = 0; i < 4; i++)
+		sds_queue_charge_flush(volume(i ? 2 : 1));
+	assert_int_equal(sds_queue_report(&rig.q, 144 * MS, note, ns), 144 * MS);
+	assert_int_equal(ns[1], 36 * MS);
+	assert_int_equal(ns[2], 108 * MS);
+	for (uint64_t second = 1; second < 10; second++)
+		sds_queue_tick(&rig.q, second * 1000 * MS, DEADLINE_NS);
+	assert_int_equal(rig.q.by_volume.count, 0);
+}
+
+static int teardown(void **state)
+{
+	sds_queue_done(&rig.q);
+	return 0;
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(test_shares_ignore_depth_and_size, teardown),
+		cmocka_unit_test_teardown(test_work_in_flight_stays_short, teardown),
+		cmocka_unit_test_teardown(test_tight_window_keeps_a_parallel_device_busy, teardown),
+		cmocka_unit_test_teardown(test_lane_gets_its_share, teardown),
+		cmocka_unit_test_teardown(test_begun_work_goes_first_but_starves_nothing, teardown),
+		cmocka_unit_test_teardown(test_slow_replica_lowers_the_limit_once_per_round_trip,
+					  teardown),
+		cmocka_unit_test_teardown(test_busy_time_is_divided_and_idle_flows_leave, teardown),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

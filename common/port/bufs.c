@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/port/buf.h"
+#include "common/port/buf_trim.h"
 
 #define CLASSES ASH_BUF_SIZES
 #define LENT 1u /* flags: another one is in its place */
@@ -115,15 +116,35 @@ struct ash_bufs *ash_bufs_new(size_t total_bytes)
 	return ash_bufs_new_prepared(total_bytes, NULL);
 }
 
+static void free_extra(struct extra *x)
+{
+	free(x->buf.base);
+	free(x->buf.crc);
+	free(x);
+}
+
+void ash_bufs_trim(struct ash_bufs *bufs)
+{
+	for (struct buf_class *c = bufs->cls; c < bufs->cls + CLASSES; c++) {
+		c->free_extras = NULL;
+		for (struct extra **at = &c->extras, *x; (x = *at);) {
+			if (x->buf.taken) {
+				at = &x->next;
+				continue;
+			}
+			*at = x->next;
+			free_extra(x);
+		}
+	}
+}
+
 static void free_extras(struct buf_class *c)
 {
 	struct extra *x;
 
 	while ((x = c->extras)) {
 		c->extras = x->next;
-		free(x->buf.base);
-		free(x->buf.crc);
-		free(x);
+		free_extra(x);
 	}
 }
 
@@ -178,9 +199,7 @@ static struct ash_buf *stand_in(struct buf_class *c, const struct ash_buf *for_i
 				  .size_class = for_it->size_class,
 				  .owner = for_it->owner};
 	if (!x->buf.base || !x->buf.crc) {
-		free(x->buf.base);
-		free(x->buf.crc);
-		free(x);
+		free_extra(x);
 		return NULL;
 	}
 	x->next = c->extras;

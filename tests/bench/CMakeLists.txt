@@ -45,3 +45,13 @@ add_test(NAME model_latency_exceeded COMMAND ashlar-bench-cluster ${small_model}
   --rebuild latency-target,max-p99=3,min-bandwidth=128KiB)
 set_tests_properties(model_latency_exceeded PROPERTIES LABELS unit TIMEOUT 600
   PASS_REGULAR_EXPRESSION "result=event code=LATENCY_BOUND_EXCEEDED")
+# Noisy neighbours, in virtual time.
+set(noisy_model --sds 3 --fault-sets 3 --devices 1 --pgs 64 --spare 34 --device-size 16GiB --volumes 2 --volume-size 2GiB
+  --limit-iops 0 --limit-bandwidth 0 --reads 0 --guest-depth 1)
+add_test(NAME model_deep_queue COMMAND ashlar-bench-cluster ${noisy_model} --disk 7200 --depth 512 --write-size 4KiB
+  --warm 0 --measure 30)
+set_tests_properties(model_deep_queue PROPERTIES LABELS unit TIMEOUT 600 PASS_REGULAR_EXPRESSION "ever_degraded=0")
+add_test(NAME model_large_neighbour COMMAND ashlar-bench-cluster ${noisy_model} --disk ssd --depth 64 --write-size 1MiB
+  --warm 1 --measure 2)
+set_tests_properties(model_large_neighbour PROPERTIES LABELS unit TIMEOUT 600
+  PASS_REGULAR_EXPRESSION "guest_iops=(4[5-9]|[5-9][0-9]|[1-9][0-9][0-9])[0-9][.]")

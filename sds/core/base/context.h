@@ -136,6 +136,8 @@ struct sds {
 	uint32_t clients_ops;		/* of all sessions */
 	struct sds_budget set_aside[2]; /* op/waiting.h: of clients, of peers */
 
+	struct sds_place *places;
+	uint64_t places_until_ns, trim_ns;
 	struct sds_cut *cuts;
 	struct sds_layer_index *layer_index; /* op/chunk_layers.c */
 	size_t used_chunks;		     /* in the tables of pg/returned.c */

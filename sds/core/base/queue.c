@@ -18,7 +18,7 @@
 #define DEPTH_START 32U
 #define ROTATIONAL_DEPTH_MAX 128U
 #define FLASH_DEPTH_MAX 512U
-#define REORDERING_DEPTH 5U /* of each heavy flow on a contended hard disk */
+#define REORDERING_DEPTH 32U /* more gains nothing on a hard disk */
 #define REMOTE_MIN 2U
 
 #define WIDE_LATENCY_NS 250000000ULL
@@ -169,7 +169,26 @@ void sds_queue_io_start(struct sds_ticket *t, uint64_t now)
 	charge(t->flow, t->cost);
 }
 
-void sds_queue_io_end(struct sds_ticket *t, uint64_t now)
+static void refund(struct sds_flow *flow, uint32_t cost)
+{
+	struct sds_fair_queue *q = flow->queue;
+	uint64_t usage = MIN(flow->usage - (flow->usage > 0), cost); /* it remains active */
+
+	flow->unreported -= MIN(flow->unreported, cost);
+	if (flow->lane != SDS_LANE_VOLUME) {
+		flow->credit += (int64_t)cost * (100 - flow->share_percent);
+		return;
+	}
+	for (struct sds_flow *lane = q->lane; lane < q->lane + SDS_LANE_VOLUME; lane++)
+		lane->credit -= (int64_t)cost * lane->share_percent;
+	q->usage -= usage;
+	flow->usage -= usage;
+	flow->tag -= MIN(flow->tag, cost - 1);
+	if (!ash_list_empty(&flow->backlog))
+		sort_in(flow);
+}
+
+void sds_queue_io_end(struct sds_ticket *t, uint64_t now, bool used_disk)
 {
 	struct sds_fair_queue *q = t->flow->queue;
 
@@ -179,6 +198,14 @@ void sds_queue_io_end(struct sds_ticket *t, uint64_t now)
 	q->in_flight--;
 	q->regular_in_flight -= !t->express;
 	q->cost_in_flight -= t->cost;
+	q->completed_ns = now;
+	t->flow->refunded = !used_disk;
+	if (!used_disk) {
+		q->alone = q->alone == t ? NULL : q->alone;
+		q->sample_due &= q->regular_in_flight > 0;
+		refund(t->flow, t->cost);
+		return;
+	}
 	q->latency_ns = (7 * q->latency_ns + now - t->started_ns) / 8;
 	if (q->alone == t) {
 		sds_window_note_unloaded(&q->window, now - t->started_ns);
@@ -186,7 +213,7 @@ void sds_queue_io_end(struct sds_ticket *t, uint64_t now)
 		q->sample_due = false;
 	}
 	sds_window_complete(&q->window, t->cost, now - q->busy_from_ns);
-	q->busy_from_ns = q->completed_ns = now;
+	q->busy_from_ns = now;
 }
 
 /* ------------------------------------------------------------ windows */
@@ -194,7 +221,7 @@ void sds_queue_io_end(struct sds_ticket *t, uint64_t now)
 static bool fits_wide(const struct sds_fair_queue *q)
 {
 	return !q->paused &&
-	       (q->in_flight < DEPTH_MIN ||
+	       (q->regular_in_flight < DEPTH_MIN ||
 		(q->cost_in_flight < q->window.wide.size && q->in_flight < depth_max(q)));
 }
 
@@ -204,7 +231,7 @@ static bool fits_tight(const struct sds_fair_queue *q, uint32_t cost, uint32_t f
 	if (!q->regular_in_flight)
 		return true;
 	if (q->window.rotational &&
-	    q->cost_in_flight < (uint64_t)REORDERING_DEPTH * q->request_cost * flows)
+	    q->cost_in_flight < (uint64_t)MIN(2 + 2 * flows, REORDERING_DEPTH) * q->request_cost)
 		return true;
 	return sds_window_fits_tight(&q->window, q->cost_in_flight, cost);
 }
@@ -217,7 +244,7 @@ static bool fits(const struct sds_ticket *t)
 
 	if (!fits_wide(q))
 		return false;
-	if (!q->contended && !yields)
+	if ((!q->contended && !yields) || q->hangs)
 		return true;
 	if (q->sample_due && q->regular_in_flight)
 		return false;
@@ -227,6 +254,18 @@ static bool fits(const struct sds_ticket *t)
 bool sds_queue_wants_pieces(const struct sds_fair_queue *q)
 {
 	return q->contended && !q->window.rotational && q->window.unloaded_ns > SPLIT_FROM_NS;
+}
+
+/* A light flow may pass the queue with one request, or with several if they need no disk. */
+static bool may_pass(const struct sds_flow *flow)
+{
+	const struct sds_fair_queue *q = flow->queue;
+
+	if (!is_light(flow) || q->paused)
+		return false;
+	if (flow->refunded)
+		return flow->in_flight < DEPTH_START;
+	return !flow->in_flight && q->cost_in_flight < q->window.wide.size / 4 * 5;
 }
 
 /* Others keep so much in flight that this flow cannot get its share. */
@@ -278,12 +317,14 @@ bool sds_queue_enter(struct sds_ticket *t)
 			insert_by_arrival(&flow->held, t);
 			return false;
 		}
-		flow->remote++;
+		flow->remote += t->remote;
 	}
-	if (suffers(flow))
+	if (q->active_flows < 2 && flow->lane == SDS_LANE_VOLUME && !q->contended && !q->queued &&
+	    fits_wide(q))
+		return true;
+	if (!flow->refunded && suffers(flow))
 		q->contended = CONTENDED_PERIODS;
-	t->express = q->contended && !flow->in_flight && is_light(flow) && !has_queued(flow) &&
-		     fits_wide(q);
+	t->express = (q->contended || q->queued) && !has_queued(flow) && may_pass(flow);
 	if (t->express || (!q->queued && fits(t)))
 		return true;
 	enqueue(t);
@@ -295,7 +336,7 @@ void sds_queue_cancel(struct sds_ticket *t)
 	assert(sds_ticket_waits(t));
 	ash_list_remove(&t->link);
 	if (t->state == SDS_TICKET_HELD) {
-		t->remote = false;
+		t->remote = 0;
 	} else {
 		t->flow->queue->queued--;
 		if (t->begun)
@@ -318,14 +359,16 @@ void sds_queue_remote_end(struct sds_ticket *t, uint64_t begun_ns, uint64_t now)
 			flow->remote_limit = MAX(flow->remote_limit / 2, REMOTE_MIN);
 			flow->limited_ns = now;
 		} else if (flow->remote >= flow->remote_limit && ++flow->remote_timely % 8 == 0) {
-			flow->remote_limit = MIN(flow->remote_limit + 1, depth_max(flow->queue));
+			flow->remote_limit =
+				MIN(flow->remote_limit + t->remote, depth_max(flow->queue));
 		}
 	}
-	t->remote = false;
-	flow->remote--;
+	flow->remote -= t->remote;
+	t->remote = 0;
 	while (flow->remote < flow->remote_limit && (held = ash_list_pop(&flow->held))) {
-		flow->remote++;
-		enqueue(ash_container_of(held, struct sds_ticket, link));
+		t = ash_container_of(held, struct sds_ticket, link);
+		flow->remote += t->remote;
+		enqueue(t);
 	}
 }
 
@@ -382,7 +425,8 @@ void sds_queue_run(struct sds_fair_queue *q, uint64_t now)
 			continue;
 		}
 		t = first_of(next_flow(q));
-		if (!fits(t))
+		t->express = t->flow->refunded && may_pass(t->flow);
+		if (!t->express && !fits(t))
 			return;
 		q->turns = 0;
 		q->virtual_time = MAX(q->virtual_time, t->flow->tag);

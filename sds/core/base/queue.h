@@ -33,6 +33,7 @@ struct sds_flow {
 	uint64_t unreported;  /* cost */
 	uint64_t next_offset; /* that would continue its last request */
 	uint32_t idle_periods;
+	bool refunded; /* its last request */
 
 	/* Tickets that also use other devices: see sds_ticket.remote. */
 	struct ash_list held;
@@ -61,7 +62,8 @@ enum sds_ticket_state {
  * struct sds_ticket - a request in the queue; zeroed memory is idle.
  * @since_ns: its arrival, which orders it within its flow.
  * @begun: it holds a range lock, here or at its primary.
- * @remote: it puts work on other devices, and counts until sds_queue_remote_end().
+ * @remote: the work that it puts on other devices, in small requests; counts until
+ * sds_queue_remote_end().
  * @granted: called by sds_queue_run().
  */
 struct sds_ticket {
@@ -70,7 +72,8 @@ struct sds_ticket {
 	uint64_t since_ns, started_ns;
 	uint32_t cost;
 	enum sds_ticket_state state;
-	bool begun, remote, express;
+	uint8_t remote;
+	bool begun, express;
 	void (*granted)(struct sds_ticket *t);
 };
 
@@ -79,6 +82,7 @@ struct sds_fair_queue {
 	uint32_t request_cost; /* each block adds 1 */
 	uint32_t queued, in_flight, regular_in_flight;
 	uint64_t cost_in_flight;
+	bool hangs;	    /* so the requests in flight may never complete */
 	bool paused;	    /* until an overdue disk request has completed */
 	bool sample_due;    /* of the unloaded latency */
 	uint32_t contended; /* periods for which the tight window still applies */
@@ -140,7 +144,8 @@ void sds_queue_release_begun(struct sds_fair_queue *q);
 bool sds_queue_wants_pieces(const struct sds_fair_queue *q);
 
 void sds_queue_io_start(struct sds_ticket *t, uint64_t now);
-void sds_queue_io_end(struct sds_ticket *t, uint64_t now);
+/* Without @used_disk, as for a cache hit or a hole, the cost is refunded. */
+void sds_queue_io_end(struct sds_ticket *t, uint64_t now, bool used_disk);
 /* The remote work that began at @begun_ns has ended. 0: its duration says nothing about load. */
 void sds_queue_remote_end(struct sds_ticket *t, uint64_t begun_ns, uint64_t now);
 /* Flushes bypass the queue, but count as their volume's disk time. */

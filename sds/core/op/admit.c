@@ -41,7 +41,7 @@ static struct sds_flow *flow_of(struct sds_op *op, struct sds_dev *dev)
 }
 
 /* The fence may choose another device after a wait. */
-static void join(struct sds_op *op, struct sds_dev *dev)
+static inline void join(struct sds_op *op, struct sds_dev *dev)
 {
 	if (op->ticket.flow && op->ticket.flow->queue == &dev->queue)
 		return;
@@ -68,7 +68,7 @@ static void lock_in_turn(struct sds_ticket *t)
 {
 	struct sds_op *op = ash_container_of(t, struct sds_op, ticket);
 
-	op->queued_ns = op->s->port->turn_ns - t->since_ns;
+	op->queued_ns = op->s->port->turn_ns - (op->ses ? op->arrived_ns : t->since_ns);
 	op->has_turn = true;
 	op_lock(op, op->range.shared);
 }
@@ -76,6 +76,7 @@ static void lock_in_turn(struct sds_ticket *t)
 static void await_turn(struct sds_op *op)
 {
 	op->stage = OP_QUEUED;
+	op->first_ns = op->ses ? op->ticket.since_ns : 0;
 	op->fenced = false;
 	if (!op->ses)
 		ash_buf_lend(op->buf); /* the jobs bound their steps */
@@ -95,10 +96,13 @@ void op_admit(struct sds_op *op, bool shared)
 	}
 	join(op, dev);
 	op->range.shared = shared;
-	t->since_ns = op->ses ? op->arrived_ns : op->s->port->turn_ns;
+	if (op->ses && !op->first_ns && op->arrived_ns < op->s->places_until_ns)
+		op->first_ns = waiting_take_place(op);
+	t->since_ns = op->ses ? op->first_ns ?: op->arrived_ns : op->s->port->turn_ns;
 	t->cost = dev->queue.request_cost + (transfers ? op->blocks : 0);
 	t->begun = false;
-	t->remote = op->ses && (!shared || (dev->store && sds_store_has_stubs(dev->store)));
+	if (op->ses && (!shared || (dev->store && replica_lacks_data(op))))
+		t->remote = (uint8_t)(1 + (transfers ? op->blocks / SYNC_STEP_BLOCKS : 0));
 	t->granted = lock_in_turn;
 	if (!sds_queue_enter(t)) {
 		await_turn(op);
@@ -127,6 +131,8 @@ static void submit(struct sds_op *op)
 {
 	op->has_turn = true;
 	op->ticket.cost = cost_of(op, op->sop.first_block, io_blocks(&op->sop));
+	if (op->sop.kind != SDS_STORE_WRITE)
+		op->disk_completions = sds_store_disk_completions(op->dev->store);
 	sds_queue_io_start(&op->ticket, op->s->port->turn_ns);
 	sds_store_submit(op->dev->store, &op->sop);
 }
@@ -230,6 +236,7 @@ void admit_tick(struct sds_dev *dev, uint64_t now)
 	const struct ash_map_pool *pool = ash_map_pool(dev->s->map, dev->label.pool);
 
 	sds_queue_tick(&dev->queue, now, dev_deadline_ns(dev->s));
+	dev->queue.hangs = dev->hangs;
 	sds_store_split_transfers(dev->store, sds_queue_wants_pieces(&dev->queue));
 	if (!pool)
 		return;

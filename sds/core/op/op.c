@@ -15,6 +15,7 @@
 #include "sds/core/op/flush_scope.h"
 #include "sds/core/op/op.h"
 #include "sds/core/op/throttle.h"
+#include "sds/core/op/waiting.h"
 
 static void on_granted(struct sds_range *range);
 static void begin(struct sds_op *op);
@@ -328,7 +329,10 @@ static inline void local_end(struct sds_op *op, int status)
 	op->local_busy = false;
 	assert(!sds_ticket_waits(&op->ticket));
 	if (op->ticket.state == SDS_TICKET_IN_FLIGHT)
-		sds_queue_io_end(&op->ticket, op->s->port->turn_ns);
+		sds_queue_io_end(&op->ticket, op->s->port->turn_ns,
+				 op->sop.kind == SDS_STORE_WRITE ||
+					 op->disk_completions !=
+						 sds_store_disk_completions(dev->store));
 	sds_pace_done(&dev->pace, &op->pace, op->s->port->turn_ns);
 	op->stored(op, status);
 	sds_throttle_run(dev);
@@ -682,6 +686,8 @@ void op_end(struct sds_op *op)
 
 void op_finish(struct sds_op *op, uint16_t status)
 {
+	if (status && op->first_ns)
+		waiting_keep_place(op);
 	op->outcome = status;
 	op_reply(op, status);
 	op_end(op);

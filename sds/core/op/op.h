@@ -216,6 +216,8 @@ struct sds_op {
 	/* admit.h and waiting.h */
 	struct sds_ticket ticket;
 	uint64_t queued_ns, noticed_ns;
+	uint64_t first_ns;	   /* when its client first sent it; 0: it has not had to wait */
+	uint64_t disk_completions; /* of the store, when its I/O started */
 	uint32_t set_aside_bytes;
 	bool has_turn, set_aside, in_flow_budget;
 
@@ -324,6 +326,8 @@ bool fence_layer_deleted(const struct sds *s, const struct ash_hdr *request);
 void op_init(struct sds *s);
 void op_make_ahead(struct sds *s); /* see sds_reserve() */
 void op_free_all(struct sds *s);
+/* Returns what a burst of waiting requests has added to the pools. */
+void op_trim(struct sds *s);
 struct sds_op *op_get(struct sds *s, bool of_peer);
 void op_put(struct sds_op *op); /* when nothing of it is out */
 /* NULL: it has to wait, and is kept. */
@@ -456,6 +460,8 @@ void op_space_again(struct sds_dev *dev);
 /* Runs op->change.step[] one after the other on every copy, then op_finish(). */
 void op_change(struct sds_op *op);
 void op_check(struct sds_op *op); /* something of a change ended */
+/* When the slowest replica of a change last made progress; 0 if it waits for none. */
+uint64_t op_change_progress_ns(const struct sds_op *op);
 void op_row_changed(struct sds_pg *pg);
 void op_role_lost(struct sds_pg *pg);
 void flush_turn(struct sds *s);

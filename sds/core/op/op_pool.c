@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "common/base/clean.h"
+#include "common/port/buf_trim.h"
 #include "sds/core/op/admit.h"
 #include "sds/core/op/flush_scope.h"
 #include "sds/core/op/op.h"
@@ -103,6 +104,24 @@ static bool make_one_more(struct sds *s, bool of_peer)
 	return true;
 }
 
+static void trim(struct sds *s, struct sds_op *const *ops, uint32_t *made, uint32_t keep)
+{
+	while (*made > keep && ops[*made - 1]->stage == OP_FREE) {
+		struct sds_op *op = ops[--*made];
+
+		ash_list_remove(&op->link);
+		ash_list_push_back(&s->spare_ops, &op->link);
+	}
+}
+
+void op_trim(struct sds *s)
+{
+	trim(s, s->client_ops, &s->clients_made, CLIENT_OPS);
+	trim(s, s->peer_ops, &s->peers_made, PEER_OPS);
+	if (s->port->bufs)
+		ash_bufs_trim(s->port->bufs);
+}
+
 static void op_free(struct sds_op *op)
 {
 	struct ash_timers *timers = op->s->port->timers;
@@ -133,6 +152,7 @@ void op_free_all(struct sds *s)
 	flush_scope_free(s);
 	free(s->client_ops);
 	free(s->peer_ops);
+	free(s->places);
 	s->clients_made = s->peers_made = 0;
 }
 
@@ -219,7 +239,7 @@ struct sds_op *op_get(struct sds *s, bool of_peer)
 	op->change.local_status = 0;
 	op->change.failed = 0;
 	op->flush.left = 0;
-	op->seq = op->queued_ns = 0;
+	op->seq = op->first_ns = op->queued_ns = 0;
 	op->has_turn = false;
 	op->change.slots = 0;
 	op->read.held_ns = 0;

@@ -834,17 +834,15 @@ static void tick_change(struct sds_op *op, uint64_t now)
 	}
 }
 
-/* A handover waits for as long as the changes in flight make progress. */
-static void extend_handover(const struct sds_op *op)
+uint64_t op_change_progress_ns(const struct sds_op *op)
 {
 	uint64_t since = op->local_busy ? sds_store_progress_ns(op->dev->store) : UINT64_MAX;
 
 	for (const struct sds_slot *slot = op->change.slot;
 	     slot < op->change.slot + op->change.slots; slot++)
 		if (slot->state == SLOT_OUT)
-			since = MIN(since, preq_idle_since(&slot->preq, op->change.step_ns));
-	if (since != UINT64_MAX)
-		op->pg->hand_ns = MAX(op->pg->hand_ns, since);
+			since = MIN(since, slot->preq.progress_ns);
+	return since == UINT64_MAX ? 0 : since;
 }
 
 void op_tick(struct sds *s, uint64_t now)
@@ -856,8 +854,9 @@ void op_tick(struct sds *s, uint64_t now)
 			op_tick_held(op, now);
 		if (op->stage != OP_BEGUN)
 			continue;
+		/* A handover waits for as long as the changes in flight make progress. */
 		if (op->pg && op->pg->phase == PG_HANDING_OVER && !op->range.shared)
-			extend_handover(op);
+			op->pg->hand_ns = MAX(op->pg->hand_ns, op_change_progress_ns(op));
 		op_tick_read(op);
 		if (op->change.delayed)
 			op_check(op);

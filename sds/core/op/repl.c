@@ -256,6 +256,7 @@ void repl_send(struct sds_op *op)
 		slot->badsums = 0;
 		slot->preq.prepare = slot_prepare;
 		slot->preq.answered = slot_answered;
+		slot->preq.progress_ns = op->s->port->turn_ns;
 		preq_send(&peer->data, &slot->preq);
 	}
 }
@@ -275,6 +276,7 @@ void repl_undo(struct sds_op *op, struct sds_slot *slot)
 {
 	slot->undo = true;
 	slot->state = SLOT_OUT;
+	slot->preq.progress_ns = op->s->port->turn_ns; /* the step may have waited for long */
 	preq_send(&slot->peer->data, &slot->preq);
 }
 

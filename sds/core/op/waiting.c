@@ -3,9 +3,14 @@
 
 #include <sys/param.h>
 
+#include "common/base/clean.h"
+#include "common/shared/chunk_pg.h"
 #include "common/shared/sdc_times.h"
 
 #define CLIENT_BYTES (256ULL << 20)
+#define PLACES 16384U
+#define PLACE_NS (2 * SEC) /* clients back off for less */
+#define TRIM_NS (10 * SEC)
 #define PEER_BYTES (128ULL << 20)
 /* Clients reconnect when a request has taken twice as long, or recall it from a secondary. */
 #define QUEUED_MAX_MS (ASH_SDC_BUSY_TIMES * ASH_SDC_PATH_MS / 2)
@@ -27,7 +32,7 @@ static bool has_room(const struct sds_op *op, uint32_t bytes)
 	uint32_t own_ops = flow ? flow->set_aside_ops : used->ops;
 	uint64_t own_bytes = flow ? flow->set_aside_bytes : used->bytes;
 	/* Otherwise new requests would take all room before the refused ones come back. */
-	unsigned weight = flow && flow->refuses ? 2 : 1;
+	unsigned weight = flow && flow->refuses && op->first_ns == op->arrived_ns ? 2 : 1;
 
 	if (op->of_peer)
 		return used->ops < WAITING_OPS && used->bytes + bytes <= PEER_BYTES;
@@ -44,7 +49,7 @@ bool waiting_set_aside(struct sds_op *op)
 	if (op->set_aside)
 		return true;
 	op->set_aside = has_room(op, bytes);
-	if (flow)
+	if (flow && (!op->set_aside || op->first_ns == op->arrived_ns))
 		flow->refuses = !op->set_aside;
 	if (!op->set_aside)
 		return false;
@@ -80,15 +85,66 @@ void waiting_end(struct sds_op *op)
 	op->set_aside = false;
 }
 
+/* ------------------------------------------------------------ repeated requests */
+
+/* A collision only sends a request to the end of its own flow. */
+struct sds_place {
+	uint64_t key, first_ns, until_ns;
+};
+
+static uint64_t key_of(const struct sds_op *op)
+{
+	return ash_mix64(ash_mix64(op->h.node) + op->h.offset + op->h.op);
+}
+
+void waiting_keep_place(const struct sds_op *op)
+{
+	struct sds *s = op->s;
+
+	if (!s->places)
+		s->places = ash_xcalloc(PLACES, sizeof(*s->places));
+	s->places_until_ns = s->port->turn_ns + PLACE_NS;
+	s->places[key_of(op) % PLACES] =
+		(struct sds_place){key_of(op), op->first_ns, s->places_until_ns};
+}
+
+uint64_t waiting_take_place(const struct sds_op *op)
+{
+	struct sds_place *place = &op->s->places[key_of(op) % PLACES];
+
+	if (place->key != key_of(op) || op->arrived_ns >= place->until_ns)
+		return 0;
+	place->until_ns = 0;
+	return place->first_ns;
+}
+
 /* ------------------------------------------------------------ progress */
 
-/* A flush, or a request that has yet to pass the fence, may wait for any device. */
-static uint64_t all_devices_progress_ns(const struct sds *s, uint64_t now)
+/* NULL for a full flush. A peer's request that waits for its lock has yet to pass the fence. */
+static const struct sds_dev *device_of(const struct sds_op *op)
 {
+	const struct sds_pg *pg = op->blocks ? pg_of(op->s, op->h.node, op->chunk) : NULL;
+
+	if (op->local_busy)
+		return op->dev;
+	if (op->h.op == ASH_OP_REPL_FLUSH && op->h.status == ASH_FLUSH_DEVICE)
+		return dev_by_id(op->s, op->h.offset);
+	if (!pg)
+		return NULL;
+	return op->of_peer && (op->h.flags & ASH_F_BUILD) ? pg->built : pg->dev;
+}
+
+static uint64_t devices_progress_ns(const struct sds_op *op, uint64_t now)
+{
+	const struct sds_dev *own = device_of(op);
+	const struct sds *s = op->s;
+
+	if (own)
+		return own->store ? sds_store_progress_ns(own->store) : 0;
 	ash_list_each(l, &s->devs) {
 		const struct sds_dev *dev = ash_container_of(l, struct sds_dev, link);
 
-		if (dev->state == DEV_OPEN && !dev->hangs)
+		if (dev->state == DEV_OPEN && (!dev->hangs || dev->flushing))
 			now = MIN(now, sds_store_progress_ns(dev->store));
 	}
 	return now;
@@ -108,8 +164,7 @@ static uint64_t progress_ns(const struct sds_op *op, uint64_t now)
 				   : 0);
 	if (now > op->arrived_ns + op->queued_ns + DEV_GIVE_UP * dev_deadline_ns(op->s))
 		return 0;
-	return op->local_busy ? sds_store_progress_ns(op->dev->store)
-			      : all_devices_progress_ns(op->s, now);
+	return op->change.running ? op_change_progress_ns(op) : devices_progress_ns(op, now);
 }
 
 static bool has_waited_enough(const struct sds_op *op, uint64_t now)
@@ -143,6 +198,10 @@ static void look_at_all(struct sds_op *const *ops, unsigned count, uint64_t now)
 
 void waiting_tick(struct sds *s, uint64_t now)
 {
+	if (now >= s->trim_ns) {
+		s->trim_ns = now + TRIM_NS;
+		op_trim(s);
+	}
 	if (!s->ops_in_flight)
 		return;
 	look_at_all(s->client_ops, s->clients_made, now);

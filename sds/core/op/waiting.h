@@ -15,6 +15,10 @@
 bool waiting_set_aside(struct sds_op *op);
 /* Whether a client's request that could not be set aside should be sent again later. */
 bool waiting_is_refused(const struct sds_op *op);
+/* A request that has waited is returned to its client, which will send it again. */
+void waiting_keep_place(const struct sds_op *op);
+/* Return: when the client first sent this request; 0 if it is new. */
+uint64_t waiting_take_place(const struct sds_op *op);
 void waiting_leave_flow(struct sds_op *op);
 /* An operation that was set aside is freed. */
 void waiting_end(struct sds_op *op);

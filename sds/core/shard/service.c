@@ -263,7 +263,7 @@ static void stored(struct sds_shard_op *op, int err)
 {
 	struct shard_service *v = op->owner;
 
-	sds_queue_io_end(&v->ticket, v->dev->s->port->turn_ns);
+	sds_queue_io_end(&v->ticket, v->dev->s->port->turn_ns, true);
 	sds_queue_leave(&v->ticket);
 	pace_end(v);
 	dev_op_ended(v->dev);

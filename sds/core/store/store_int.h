@@ -615,6 +615,7 @@ struct sds_store {
 	uint64_t advanced_ns; /* when the oldest of them last completed */
 	uint64_t busy_ns, busy_from_ns;
 	bool splits;
+	uint64_t disk_completions;
 	struct sds_queue q_journal[2], q_al, q_page, q_space, q_seal, q_flush, q_discard, q_marks,
 		q_shard_tables, q_label, q_covered, q_readers, q_cells, q_moves, q_done;
 	bool wake_journal, wake_al, wake_page, wake_space, wake_seal, wake_flush, wake_cells,

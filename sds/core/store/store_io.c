@@ -95,6 +95,11 @@ uint64_t sds_store_progress_ns(const struct sds_store *s)
 	return io->d.submitted_ns > s->advanced_ns ? io->d.submitted_ns : s->advanced_ns;
 }
 
+uint64_t sds_store_disk_completions(const struct sds_store *s)
+{
+	return s->disk_completions;
+}
+
 uint64_t sds_store_busy_ns(const struct sds_store *s)
 {
 	return s->busy_ns + (s->inflight_count ? s->port->turn_ns - s->busy_from_ns : 0);
@@ -111,6 +116,7 @@ bool sds_io_end(struct sds_store *s, struct sds_io *io)
 	ash_list_remove(&io->link);
 	if (!--s->inflight_count)
 		s->busy_ns += now - s->busy_from_ns;
+	s->disk_completions += !d->by_cache;
 	s->j.hold -= s->j.hold > 0;
 	s->j.overtaken |= d->submitted_ns > s->j.submitted_ns;
 	s->unflushed |= d->kind == ASH_DISK_WRITE && !d->fua;

@@ -16,7 +16,7 @@ static uint64_t charge(struct sds_pg *pg, uint32_t bytes, uint64_t took_ns, uint
 	enum sds_pace_why why = pg_pace(pg);
 	const struct ash_policy *policy;
 	struct sds_pace *pace = &pg->built->pace;
-	uint64_t now = sds_now(pg->s);
+	uint64_t now = pg->s->port->turn_ns;
 	struct sds_pace_hold hold;
 
 	if (!pool || pg_is_urgent(pg))

@@ -268,13 +268,15 @@ static bool may_pass(const struct sds_flow *flow)
 	return !flow->in_flight && q->cost_in_flight < q->window.wide.size / 4 * 5;
 }
 
-/* Others keep so much in flight that this flow cannot get its share. */
+/* Others keep so much in flight that this flow cannot get its share. A lane that yields has enough
+ * steps in flight for that. */
 static bool suffers(struct sds_flow *flow)
 {
 	const struct sds_fair_queue *q = flow->queue;
 
-	if (flow->lane == SDS_LANE_REBUILD ? !q->active_flows || lane_credit(flow) <= 0
-					   : !is_light(flow))
+	if (flow->lane == SDS_LANE_REBUILD
+		    ? flow->yields || !q->active_flows || lane_credit(flow) <= 0
+		    : !is_light(flow))
 		return false;
 	return q->contended ? q->queued : !fits_tight(q, 0, 1);
 }

@@ -165,6 +165,18 @@ void admit_io(struct sds_op *op)
 		submit(op);
 }
 
+void admit_io_end(struct sds_op *op)
+{
+	bool writes = op->sop.kind == SDS_STORE_WRITE;
+	bool used_disk =
+		!sds_store_was_cached(&op->sop) &&
+		(writes || op->disk_completions != sds_store_disk_completions(op->dev->store));
+
+	sds_queue_io_end(&op->ticket, op->s->port->turn_ns, used_disk);
+	if (writes && !used_disk) /* its write-back will take disk time */
+		op->ticket.flow->unreported += op->ticket.cost;
+}
+
 /* ------------------------------------------------------------ leaving */
 
 void admit_withdraw(struct sds_op *op)

@@ -17,6 +17,7 @@ void op_admit(struct sds_op *op, bool shared);
 void op_readmit(struct sds_op *op);
 /* Passes op->sop to the store, after waiting for its turn unless it has had one. */
 void admit_io(struct sds_op *op);
+void admit_io_end(struct sds_op *op);
 /* The operation ends, is parked or is stalled: it no longer holds back its volume's others. */
 void admit_withdraw(struct sds_op *op);
 /* Gives up the operation's flow. */

@@ -329,10 +329,7 @@ static inline void local_end(struct sds_op *op, int status)
 	op->local_busy = false;
 	assert(!sds_ticket_waits(&op->ticket));
 	if (op->ticket.state == SDS_TICKET_IN_FLIGHT)
-		sds_queue_io_end(&op->ticket, op->s->port->turn_ns,
-				 op->sop.kind == SDS_STORE_WRITE ||
-					 op->disk_completions !=
-						 sds_store_disk_completions(dev->store));
+		admit_io_end(op);
 	sds_pace_done(&dev->pace, &op->pace, op->s->port->turn_ns);
 	op->stored(op, status);
 	sds_throttle_run(dev);

@@ -8,6 +8,8 @@
 #include "common/shared/sdc_times.h"
 
 #define CLIENT_BYTES (256ULL << 20)
+/* A last resort. A wait for freed extents takes dozens of disk requests in sequence. */
+#define LOST_DEADLINES 30U
 #define PLACES 16384U
 #define PLACE_NS (2 * SEC) /* clients back off for less */
 #define TRIM_NS (10 * SEC)
@@ -159,10 +161,11 @@ static uint64_t progress_ns(const struct sds_op *op, uint64_t now)
 		return now;
 	if (op->ticket.state == SDS_TICKET_QUEUED)
 		return MAX(op->dev->queue.completed_ns,
-			   now < op->dev->queue.completed_ns + DEV_GIVE_UP * dev_deadline_ns(op->s)
+			   now < op->dev->queue.completed_ns +
+						   LOST_DEADLINES * dev_deadline_ns(op->s)
 				   ? sds_store_progress_ns(op->dev->store)
 				   : 0);
-	if (now > op->arrived_ns + op->queued_ns + DEV_GIVE_UP * dev_deadline_ns(op->s))
+	if (now > op->arrived_ns + op->queued_ns + LOST_DEADLINES * dev_deadline_ns(op->s))
 		return 0;
 	return op->change.running ? op_change_progress_ns(op) : devices_progress_ns(op, now);
 }

@@ -479,6 +479,8 @@ uint64_t sds_store_progress_ns(const struct sds_store *store);
 void sds_store_split_transfers(struct sds_store *store, bool split);
 /* Counts the completed requests that no cache has served. */
 uint64_t sds_store_disk_completions(const struct sds_store *store);
+/* Whether a cache has served the data of that completed operation. */
+bool sds_store_was_cached(struct sds_store_op *op);
 /* The total time with a disk request in flight. */
 uint64_t sds_store_busy_ns(const struct sds_store *store);
 /* Blocks that are marked bad, of the next @look entries of the table. @cursor: 0 first; 0 = the

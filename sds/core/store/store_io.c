@@ -100,6 +100,11 @@ uint64_t sds_store_disk_completions(const struct sds_store *s)
 	return s->disk_completions;
 }
 
+bool sds_store_was_cached(struct sds_store_op *op)
+{
+	return sds_opx(op)->io.d.by_cache;
+}
+
 uint64_t sds_store_busy_ns(const struct sds_store *s)
 {
 	return s->busy_ns + (s->inflight_count ? s->port->turn_ns - s->busy_from_ns : 0);

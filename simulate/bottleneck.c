@@ -75,7 +75,7 @@ double simu_lane_share(const struct simu_world *w, const struct simu_dev *dev,
 {
 	const struct simu_kind *k = dev->kind;
 	double request = simu_is_hard_disk(k) ? DISK_REQUEST_COST : FLASH_REQUEST_COST;
-	double percent = w->policy[why].share_percent ?: LANE_PERCENT, lane_ns, app_ns;
+	double percent = w->policy[why].share_percent ?: LANE_PERCENT, lane_ns, app_ns, idle;
 
 	if (!w->s->app)
 		return 1;
@@ -83,7 +83,10 @@ double simu_lane_share(const struct simu_world *w, const struct simu_dev *dev,
 		  (simu_step_ns(k, false) + simu_step_ns(k, true)) / 2;
 	app_ns = (100 - percent) / (request + ceil((double)w->s->app_io / ASH_BLOCK_BYTES)) *
 		 simu_app_io_ns(w, dev, SIMU_APP_DEPTH);
-	return fmax(1 - simu_app_utilization(w, dev), lane_ns / (lane_ns + app_ns));
+	idle = 1 - simu_app_utilization(w, dev);
+	if (w->policy[why].share_percent && simu_is_hard_disk(k))
+		idle = simu_disk_idle_share(w, dev);
+	return fmax(idle, lane_ns / (lane_ns + app_ns));
 }
 
 uint64_t simu_app_baseline(const struct simu_world *w)
@@ -173,8 +176,9 @@ static void consider_device(struct search *s, uint32_t index)
 		utilization = dev->busy_ns / (double)dev->moved *
 			      (double)(dev->sent + dev->received) / SEC / s->seconds;
 	if (simu_pace_limits(s->policy, demand / (double)w->s->app_io, demand) ||
-	    (s->policy->share_percent &&
-	     simu_lane_share(w, dev, simu_subject(w)) > 1 - simu_app_utilization(w, dev)))
+	    (s->policy->share_percent && demand > 0 &&
+	     (simu_is_hard_disk(dev->kind) ||
+	      simu_lane_share(w, dev, simu_subject(w)) > 1 - simu_app_utilization(w, dev))))
 		s->throttled = true;
 	else if (dev->app_asked > 0) /* unless it has no limit left to raise */
 		utilization += simu_app_utilization(w, dev) * dev->app_got / dev->app_asked;

@@ -260,7 +260,7 @@ static double steps_of(struct simu_world *w, const struct simu_copy *c, double a
 
 	if (on_hard_disks(w, c) &&
 	    !simu_pace_limits(&w->policy[c->why], app / (double)w->s->app_io, app))
-		lanes = SIMU_DISK_WINDOW;
+		lanes = simu_disk_window(simu_app_utilization(w, &w->dev[c->to]));
 	for (unsigned i = 0; i < c->session; i++)
 		if (of[i] && of[i]->from == c->from && of[i]->why == c->why)
 			allowed -= lanes;

@@ -14,13 +14,17 @@
 #define HARD_DISK_IOPS 1000
 #define REORDERING_GAIN 2.4 /* of a full queue, if the description does not tell */
 #define FULL_QUEUE 32.0
-#define COPY_QUEUE_MAX 12.0 /* seeks in flight; receivers slow their senders beyond */
+#define COPY_QUEUE_MAX 12.0  /* seeks in flight; receivers slow their senders beyond */
+#define SATURATED_QUEUE 16.0 /* beyond it, applications wait in the SDS, where steps pass them */
+#define IDLE_WINDOW 6.0	     /* steps of a session in flight, on average */
+#define BUSY_WINDOW 2.4	     /* the same into a saturated disk */
+#define YIELDING_QUEUE 6.0
+#define YIELDING_STEPS 1.2
 #define SHARED_SEEK_EXPONENT 0.85
 #define METADATA_REQUESTS 1.2 /* journal and checksums, for a step that is alone */
 #define APP_WRITE_REQUESTS 1.05
 #define COLD_WRITE_REQUESTS 0.35 /* more, for a chunk that is not in the activity log */
 #define ACTIVITY_LOG_BYTES (65536.0 * MIB)
-#define APP_LOAD_MAX 0.95
 /* latency-target: the bound in seeks per step, and in response times for one step. */
 #define BOUND_SEEKS 4.5
 #define BOUND_RESPONSES 9.0
@@ -71,6 +75,23 @@ double simu_disk_best_step_ns(const struct simu_kind *k, bool write)
 	return simu_disk_step_ns(k, write, SYNC_LANES, COPY_QUEUE_MAX);
 }
 
+double simu_disk_window(double app_load)
+{
+	return fmax(IDLE_WINDOW * (1 - 2 * app_load), BUSY_WINDOW);
+}
+
+/* Its steps enter a short queue one by one, so they share few seeks. */
+double simu_disk_idle_share(const struct simu_world *w, const struct simu_dev *dev)
+{
+	const struct simu_kind *k = dev->kind;
+	double ios = simu_app_demand(w, dev) / (double)w->s->app_io / SEC;
+
+	return (1 - ios * simu_app_io_ns(w, dev, YIELDING_QUEUE)) *
+	       (simu_disk_best_step_ns(k, false) + simu_disk_best_step_ns(k, true)) /
+	       (simu_disk_step_ns(k, false, YIELDING_STEPS, YIELDING_QUEUE) +
+		simu_disk_step_ns(k, true, YIELDING_STEPS, YIELDING_QUEUE));
+}
+
 double simu_disk_request_ns(const struct simu_kind *k, uint64_t bytes, bool write, double queue)
 {
 	return position_ns(k, queue) + transfer_ns(k, bytes, write);
@@ -89,7 +110,7 @@ static double queue_of(const struct simu_world *w, const struct simu_dev *dev, d
 {
 	double ios = simu_app_demand(w, dev) / (double)w->s->app_io / SEC;
 	double copies = fmin(1 + others, COPY_QUEUE_MAX), low = copies;
-	double high = copies / (1 - APP_LOAD_MAX);
+	double high = SATURATED_QUEUE;
 
 	for (int i = 0; i < 12 && ios > 0; i++) {
 		double queue = sqrt(low * high), load = ios * simu_app_io_ns(w, dev, queue);

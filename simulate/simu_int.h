@@ -294,8 +294,10 @@ void simu_shards_tell(const struct simu_world *w, struct simulate_result *ret);
 
 /* ---------------------------------------------------------------- hard_disk.c */
 
-/* Steps of a session without limits, which a receiving hard disk slows to prevent an overload. */
-#define SIMU_DISK_WINDOW 2.4
+/* Steps of a session without limits, which its receiver reduces as the @app_load rises. */
+double simu_disk_window(double app_load);
+/* What the share policy copies in the time that applications leave, relative to full speed. */
+double simu_disk_idle_share(const struct simu_world *w, const struct simu_dev *dev);
 
 /* @steps: in flight in one session. @queue: requests that the disk chooses from. */
 bool simu_is_hard_disk(const struct simu_kind *k);

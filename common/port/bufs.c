@@ -4,6 +4,7 @@
  * used last (and still in cache) is used next.
  */
 #include <assert.h>
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -125,7 +126,10 @@ static void free_extra(struct extra *x)
 
 void ash_bufs_trim(struct ash_bufs *bufs)
 {
+	bool any = false;
+
 	for (struct buf_class *c = bufs->cls; c < bufs->cls + CLASSES; c++) {
+		any |= c->free_extras != NULL;
 		c->free_extras = NULL;
 		for (struct extra **at = &c->extras, *x; (x = *at);) {
 			if (x->buf.taken) {
@@ -136,6 +140,8 @@ void ash_bufs_trim(struct ash_bufs *bufs)
 			free_extra(x);
 		}
 	}
+	if (any)
+		malloc_trim(0);
 }
 
 static void free_extras(struct buf_class *c)

@@ -170,6 +170,12 @@ static uint64_t progress_ns(const struct sds_op *op, uint64_t now)
 	return op->change.running ? op_change_progress_ns(op) : devices_progress_ns(op, now);
 }
 
+void waiting_excuse_retry(struct sds_session *ses, uint64_t tag, const struct sds_dev *dev)
+{
+	if (dev && dev->queue.queued && dev_answers(dev))
+		progress_notify(ses, tag, dev->queue.completed_ns, &(uint64_t){0});
+}
+
 static bool has_waited_enough(const struct sds_op *op, uint64_t now)
 {
 	return op->dev->hangs || op->dev->state != DEV_OPEN ||

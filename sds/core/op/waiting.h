@@ -22,6 +22,8 @@ uint64_t waiting_take_place(const struct sds_op *op);
 void waiting_leave_flow(struct sds_op *op);
 /* An operation that was set aside is freed. */
 void waiting_end(struct sds_op *op);
+/* Before a RETRY that is due to earlier requests in the queue of @dev, which may be NULL. */
+void waiting_excuse_retry(struct sds_session *ses, uint64_t tag, const struct sds_dev *dev);
 void waiting_tick(struct sds *s, uint64_t now);
 
 #endif

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/gate.h"
+#include "sds/core/op/waiting.h"
 #include "sds/core/repair/repair.h"
 
 static bool is_current(const struct sds_reconcile *job)
@@ -114,6 +115,8 @@ void reconcile_message(struct sds_session *ses, struct ash_msg *msg)
 					  ? ASH_AUX_MAX_BYTES
 					  : ASH_BLOCK_BYTES,
 				  ASH_BUF_PEER);
+	else if (pg->role == ROLE_SECONDARY)
+		waiting_excuse_retry(ses, msg->h.tag, pg->dev);
 	session_answer(ses, &msg->h, buf ? ASH_ST_OK : ASH_ST_RETRY, 0, 0, buf,
 		       buf ? change_log_encode(&pg->log, pg->dev->id, buf->base) : 0);
 }

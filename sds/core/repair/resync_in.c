@@ -2,6 +2,7 @@
 /* Copy being built: opening a session, and listing what is here. */
 #include <string.h>
 
+#include "sds/core/op/waiting.h"
 #include "sds/core/repair/repair.h"
 
 static void answer_stale(struct sds_session *ses, const struct ash_msg *msg,
@@ -107,6 +108,7 @@ static void inventory(struct sds_session *ses, struct ash_msg *msg, struct sds_p
 
 	if ((survey ? !dev_answers(pg->built) || has_earlier_changes(pg) : !in_session) ||
 	    (msg->h.offset && msg->h.offset != *pages)) {
+		waiting_excuse_retry(ses, msg->h.tag, survey ? pg->built : NULL);
 		session_answer(ses, &msg->h, ASH_ST_RETRY, 0, 0, NULL, 0);
 		return;
 	}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: MIT
+#include "tests/sim/run_shape.h"
+
+#include "tests/sim/admin/sealing.h"
+
+/* The run then concentrates on those faults. */
+bool few_kinds(uint64_t kinds)
+{
+	return __builtin_popcountll(kinds) < FAULT_KINDS / 2;
+}
+
+uint64_t draw_kinds(struct sim_world *w, uint64_t allowed)
+{
+	/* Silent corruption excludes metadata errors on the same server (fault_meta.c). */
+	if (!sim_chance(w, 500) && !few_kinds(allowed))
+		allowed &= ~(1ull << FAULT_BITROT);
+	return allowed;
+}
+
+static bool has_late(const struct sim_shape *shape)
+{
+	bool late = false;
+
+	for (unsigned i = 0; i < shape->sdss; i++)
+		for (unsigned d = 0; d < shape->disks; d++)
+			late |= shape->late[i][d];
+	return late;
+}
+
+/* Of two clients one can be behind the other. */
+static void share_volumes(struct sim_shape *shape)
+{
+	if (shape->sdcs < 2)
+		shape->sdcs = 2;
+	for (unsigned v = 0; v < shape->volumes; v++)
+		shape->shared[v] |= !shape->sparse[v];
+}
+
+bool has_caches(const struct sim_run_opts *opts)
+{
+	if (opts->caches)
+		return true;
+	if (opts->sealing || opts->drills)
+		return !few_kinds(opts->kinds) && opts->seed % 4 == 3;
+	if (opts->layout == LAYOUT_PAIRS)
+		return !few_kinds(opts->kinds) && opts->seed % 10 == 7;
+	return opts->layout == LAYOUT_MIXED && opts->seed / 2 % 2;
+}
+
+enum sim_layout layout_of(const struct sim_run_opts *opts)
+{
+	static const enum sim_layout by_seed[] = {LAYOUT_THREE, LAYOUT_THREE, LAYOUT_PAIRS,
+						  LAYOUT_THREE, LAYOUT_PAIRS, LAYOUT_SITES,
+						  LAYOUT_PAIRS};
+
+	return (opts->sealing || opts->drills || opts->nearest || opts->sideline) &&
+			       opts->any_layout
+		       ? by_seed[opts->seed % 7]
+		       : opts->layout;
+}
+
+uint64_t draw_gap_ns(struct sim_world *w, const struct sim_shape *shape,
+		     const struct sim_run_opts *opts)
+{
+	uint64_t gap_ns = sim_between(w, 100 * SIM_MS, 2 * SIM_S);
+
+	if (has_late(shape) && sim_chance(w, 600))
+		gap_ns += 3 * SIM_S; /* so that copies move in the midst of it */
+	if (opts->sealing)
+		gap_ns += SIM_S; /* so that chunks become cold */
+	if (opts->bad_links)
+		gap_ns += 3 * SIM_S; /* so that the trials of paths end */
+	return gap_ns;
+}
+
+struct sim_shape draw_shape(struct sim_world *w, const struct sim_run_opts *opts)
+{
+	struct sim_shape shape;
+	bool migrates = opts->kinds & 1ull << FAULT_MIGRATE && !opts->canary &&
+			(few_kinds(opts->kinds) || opts->seed % 5 < 1);
+
+	do {
+		sim_draw_shape(w, &shape,
+			       opts->kinds & 1ull << FAULT_FULL_POOL && few_kinds(opts->kinds));
+		if (opts->sealing)
+			sealing_shape(w, &shape);
+	} while ((opts->reactors && (!shape.reactors || shape.disks < 2)) ||
+		 (migrates && !(opts->kinds & 1ull << FAULT_FULL_POOL && few_kinds(opts->kinds)) &&
+		  shape.pools == shape.domains) ||
+		 !layout_shape(w, &shape, layout_of(opts)));
+	shape.twin |= opts->kinds & 1ull << FAULT_TWIN && few_kinds(opts->kinds);
+	if (opts->kinds & 1ull << FAULT_VM_PAUSE && few_kinds(opts->kinds))
+		share_volumes(&shape);
+	/* Hosts have no addresses here, so the real choice leaves only slow primaries. */
+	shape.random_replicas = opts->nearest && opts->seed % 8 != 5;
+	shape.range_discards = opts->seed % 4 == 3;
+	shape.tls = opts->encryption;
+	shape.greedy = opts->greedy;
+	shape.released_sdc = opts->encryption && opts->seed % 2 ? shape.sdcs - 1 : 0;
+	return shape;
+}

@@ -159,7 +159,7 @@ static const char *why_waiting(const struct sdc_vol *vol, const struct sdc_io *i
 		case REQ_WAITING:
 			return "the server cannot be reached";
 		case REQ_SENT:
-			return r->peer && sdc_now(sdc) < r->peer->heard_ns + SEC
+			return r->peer && sdc->port->turn_ns < r->peer->heard_ns + SEC
 				       ? "the server answers, but this request waits; see `ashlar top`"
 				       : "the server does not answer";
 		case REQ_BACKOFF:

@@ -44,6 +44,7 @@ struct sds_link {
 	uint64_t heard_ns;
 	uint64_t sent,
 		received; /* the highest sds_preq.number, and that which the peer has shown */
+	uint64_t arrived, arrived_ns; /* ash_conn_arrived(), and when it last grew */
 	struct ash_conn *conn;
 	uint16_t path;
 	uint64_t session;    /* of HELLO */
@@ -269,7 +270,7 @@ void link_close(struct sds_link *link);
 /* progress.c */
 /* Whether a request that was sent, received or last noticed at @since_ns needs a notice. */
 bool progress_is_due(const struct sds *s, uint64_t since_ns, uint64_t now);
-/* Sends a notice and updates *@noticed_ns, if the request has made progress since then. */
+/* Sends a notice and updates *@noticed_ns. A client gets one only after progress since then. */
 void progress_notify(struct sds_session *ses, uint64_t tag, uint64_t progress_ns,
 		     uint64_t *noticed_ns);
 void progress_received(struct sds_preq *preq, const struct ash_hdr *notice);

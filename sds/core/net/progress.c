@@ -12,6 +12,7 @@
 
 /* A sender that reads nothing must not exhaust the message pool. The others follow with a tick. */
 #define UNSENT_MAX 128U
+#define BULK_BYTES (256U << 10)
 
 static void notice_sent(struct ash_msg *msg)
 {
@@ -51,11 +52,11 @@ void progress_notify(struct sds_session *ses, uint64_t tag, uint64_t progress_ns
 				  .flags = ASH_F_REPLY,
 				  .status = ASH_ST_RETRY,
 				  .offset = tag,
-				  .gen = now - MIN(now, progress_ns)};
+				  .gen = progress_ns ? now - MIN(now, progress_ns) : UINT64_MAX};
 
-	if (progress_ns <= *noticed_ns)
-		return;
-	if (ses->sender->kind == ASH_SENDER_SDC && !progress_is_due(ses->s, ses->noticed_ns, now))
+	/* To a peer, a notice without progress still shows that the network is not the cause. */
+	if (ses->sender->kind == ASH_SENDER_SDC &&
+	    (progress_ns <= *noticed_ns || !progress_is_due(ses->s, ses->noticed_ns, now)))
 		return;
 	if (send_notice(ses, &h))
 		*noticed_ns = ses->noticed_ns = now;
@@ -68,18 +69,34 @@ void progress_received(struct sds_preq *preq, const struct ash_hdr *notice)
 	preq->progress_ns = MAX(preq->progress_ns, now - MIN(now, notice->gen));
 }
 
+/* On a saturated network, a single large message can take longer than the deadline. */
+static void note_delivery(struct sds_link *link, uint64_t now)
+{
+	uint64_t arrived = ash_conn_arrived(link->conn);
+
+	if (arrived != link->arrived && !peer_silent(link->peer, now))
+		link->arrived_ns = now;
+	link->arrived = arrived;
+}
+
 /*
  * The peer cannot speak for requests that it has yet to read, on a saturated network or while it
- * lacks memory. They advance as long as it answers earlier ones.
+ * lacks memory. They advance as long as it answers earlier ones, or its host receives bulk data.
  */
 void progress_credit_unread(struct sds_link *link, uint64_t now)
 {
+	uint64_t bytes = 0;
+
 	for (struct ash_list *l = link->inflight.prev; l != &link->inflight; l = l->prev) {
 		struct sds_preq *preq = ash_container_of(l, struct sds_preq, link);
 
 		if (preq->number <= link->received)
-			return;
-		if (progress_is_due(preq->s, preq->sent_ns, now))
-			preq->progress_ns = MAX(preq->progress_ns, link->heard_ns);
+			break;
+		if (now < preq->sent_ns + dev_deadline_ns(preq->s) / 2)
+			continue;
+		preq->progress_ns = MAX(preq->progress_ns, MAX(link->heard_ns, link->arrived_ns));
+		bytes += preq->msg.data_bytes;
 	}
+	if (bytes >= BULK_BYTES && link->state == LINK_UP)
+		note_delivery(link, now);
 }

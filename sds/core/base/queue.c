@@ -225,13 +225,20 @@ static bool fits_wide(const struct sds_fair_queue *q)
 		(q->cost_in_flight < q->window.wide.size && q->in_flight < depth_max(q)));
 }
 
-/* A hard disk needs a few requests of each of @flows to reorder. */
-static bool fits_tight(const struct sds_fair_queue *q, uint32_t cost, uint32_t flows)
+/* A hard disk needs a queue to reorder. It gives that up only for neighbours that use it often. */
+static uint32_t contended_depth(const struct sds_fair_queue *q)
+{
+	uint32_t depth = MAX(2 + 2 * q->heavy_flows, REORDERING_DEPTH / MAX(q->victims, 1));
+
+	return MIN(MAX(depth, DEPTH_MIN), REORDERING_DEPTH);
+}
+
+/* @depth: the requests that a hard disk gets in any case. */
+static bool fits_tight(const struct sds_fair_queue *q, uint32_t cost, uint32_t depth)
 {
 	if (!q->regular_in_flight)
 		return true;
-	if (q->window.rotational &&
-	    q->cost_in_flight < (uint64_t)MIN(2 + 2 * flows, REORDERING_DEPTH) * q->request_cost)
+	if (q->window.rotational && q->cost_in_flight < (uint64_t)depth * q->request_cost)
 		return true;
 	return sds_window_fits_tight(&q->window, q->cost_in_flight, cost);
 }
@@ -248,7 +255,7 @@ static bool fits(const struct sds_ticket *t)
 		return true;
 	if (q->sample_due && q->regular_in_flight)
 		return false;
-	return fits_tight(q, t->cost, yields ? 1 : MAX(q->heavy_flows, 1));
+	return fits_tight(q, t->cost, yields ? DEPTH_MIN : contended_depth(q));
 }
 
 bool sds_queue_wants_pieces(const struct sds_fair_queue *q)
@@ -268,9 +275,18 @@ static bool may_pass(const struct sds_flow *flow)
 	return !flow->in_flight && q->cost_in_flight < q->window.wide.size / 4 * 5;
 }
 
+/* Within three standard deviations of an equal share, for random requests of @cost. */
+static bool is_light_by_chance(const struct sds_flow *flow, uint32_t cost)
+{
+	uint64_t mean = flow->queue->usage / MAX(flow->queue->active_flows, 1),
+		 deficit = mean - flow->usage;
+
+	return deficit * deficit < 9 * mean * cost;
+}
+
 /* Others keep so much in flight that this flow cannot get its share. A lane that yields has enough
  * steps in flight for that. */
-static bool suffers(struct sds_flow *flow)
+static bool suffers(struct sds_flow *flow, uint32_t cost)
 {
 	const struct sds_fair_queue *q = flow->queue;
 
@@ -278,7 +294,10 @@ static bool suffers(struct sds_flow *flow)
 		    ? flow->yields || !q->active_flows || lane_credit(flow) <= 0
 		    : !is_light(flow))
 		return false;
-	return q->contended ? q->queued : !fits_tight(q, 0, 1);
+	if (flow->lane == SDS_LANE_VOLUME && !q->window.rotational &&
+	    is_light_by_chance(flow, cost))
+		return false;
+	return (q->contended && q->queued) || !fits_tight(q, 0, DEPTH_MIN);
 }
 
 /* ------------------------------------------------------------ waiting */
@@ -324,8 +343,10 @@ bool sds_queue_enter(struct sds_ticket *t)
 	if (q->active_flows < 2 && flow->lane == SDS_LANE_VOLUME && !q->contended && !q->queued &&
 	    fits_wide(q))
 		return true;
-	if (!flow->refunded && suffers(flow))
+	if (!flow->refunded && suffers(flow, t->cost)) {
 		q->contended = CONTENDED_PERIODS;
+		q->victims++;
+	}
 	t->express = (q->contended || q->queued) && !has_queued(flow) && may_pass(flow);
 	if (t->express || (!q->queued && fits(t)))
 		return true;
@@ -476,6 +497,8 @@ void sds_queue_tick(struct sds_fair_queue *q, uint64_t now, uint64_t deadline_ns
 	q->deadline_ns = deadline_ns;
 	q->window.wide_ns = MIN(deadline_ns / 8, WIDE_LATENCY_NS);
 	q->contended -= q->contended > 0;
+	q->victims -=
+		(q->victims + (uint32_t)(now / PERIOD_NS % 4)) / 4; /* a quarter, on average */
 	q->sample_due = !q->window.rotational;
 	age_flows(q);
 }

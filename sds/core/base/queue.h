@@ -86,6 +86,7 @@ struct sds_fair_queue {
 	bool paused;	    /* until an overdue disk request has completed */
 	bool sample_due;    /* of the unloaded latency */
 	uint32_t contended; /* periods for which the tight window still applies */
+	uint32_t victims;   /* requests that have renewed the contention in about two seconds */
 	const struct sds_ticket *alone;
 	uint64_t virtual_time;
 	uint64_t busy_from_ns, completed_ns;

@@ -19,6 +19,9 @@
 #define ROTATIONAL_DEPTH_MAX 128U
 #define FLASH_DEPTH_MAX 512U
 #define REORDERING_DEPTH 32U /* more gains nothing on a hard disk */
+/* Adjacent steps share a seek only if they are in flight together. */
+#define REBUILD_DEPTH 14U
+#define YIELDING_DEPTH 6U
 #define REMOTE_MIN 2U
 
 #define WIDE_LATENCY_NS 250000000ULL
@@ -230,7 +233,8 @@ static uint32_t contended_depth(const struct sds_fair_queue *q)
 {
 	uint32_t depth = MAX(2 + 2 * q->heavy_flows, REORDERING_DEPTH / MAX(q->victims, 1));
 
-	return MIN(MAX(depth, DEPTH_MIN), REORDERING_DEPTH);
+	depth = MAX(depth, DEPTH_MIN) + (q->lane[SDS_LANE_REBUILD].tickets ? REBUILD_DEPTH : 0);
+	return MIN(depth, REORDERING_DEPTH);
 }
 
 /* @depth: the requests that a hard disk gets in any case. */
@@ -255,7 +259,7 @@ static bool fits(const struct sds_ticket *t)
 		return true;
 	if (q->sample_due && q->regular_in_flight)
 		return false;
-	return fits_tight(q, t->cost, yields ? DEPTH_MIN : contended_depth(q));
+	return fits_tight(q, t->cost, yields ? YIELDING_DEPTH : contended_depth(q));
 }
 
 bool sds_queue_wants_pieces(const struct sds_fair_queue *q)

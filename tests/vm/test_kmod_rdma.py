@@ -75,3 +75,8 @@ def test_secure_cluster():
 def test_reactors_and_snapshots(case):
     """RDMA needs a counted clock on a busy host. The TCP case has two CPUs, so its reactors run in parallel."""
     run("kmod_reactors.py", case, options=() if case == "Tcp" else ("--counted",))
+
+
+@pytest.mark.long_only
+def test_saturated_hard_disks() -> None:
+    run("kmod_saturation.py", options=("--counted",))

@@ -6,8 +6,10 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from lib.cluster import DevCluster
+from lib.links import narrow
 from lib.mdm_faults import elect_a_leader_with_a_wrong_clock, restore_the_mdm
-from lib.saturation import (DELAY_MS, LONGEST_WAIT_MS, Greedy, check_saturation_is_harmless, devices,
+from lib.saturation import (DELAY_MS, LONGEST_WAIT_MS, Greedy, check_saturation_is_harmless, devices, fill,
                             hard_disk_cluster, harm)
 from lib.sideline import sidelined
 from lib.wait import wait_until
@@ -117,3 +119,19 @@ def test_saturation_of_a_full_pool(saturate: Saturate) -> None:
     load.stays_harmless(10)
     load.end()
     assert not load.has_reconnected(), load.log
+
+
+@pytest.mark.full
+def test_a_saturated_network_is_no_fault(tmp_path: pathlib.Path) -> None:
+    """Each SDS has several seconds' worth of replica writes and read replies to send."""
+    with contextlib.ExitStack() as stack:
+        c = DevCluster(tmp_path / "cluster", "--mdm", 1, "--sds", 3, "--pgs", 32, "--netns", "--networks", 2)
+        stack.callback(c.down)
+        c.volume("greedy", "256MiB")
+        fill(c, "greedy")
+        for n in (1, 2, 3):
+            stack.enter_context(narrow(c, f"sds{n}", "30mbit"))
+        c.ashlar("--volume", "greedy", "--rw", "randrw", "--bs", "1MiB", "--qd", 96, "--runtime", 20,
+                 program="ashlar-load", timeout=120)
+        assert not harm(c)
+        assert not c.status()["degraded_pgs"]

@@ -830,6 +830,7 @@ static void test_long_lists_of_volumes_are_told_seldom(void **state)
 	struct asker a;
 	uint64_t node = 1;
 
+	sds_queue_init(&dev.queue, false, 2 * SEC);
 	asker_init(&a, s);
 	ash_list_push_back(&s->devs, &dev.link);
 	while (node <= 1000)

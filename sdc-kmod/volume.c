@@ -157,7 +157,7 @@ static const char *why_it_waits(const struct ask_dev *dev, const struct ask_req 
 	case ASK_REVOKING:
 		return "the network adapter has not released its pages";
 	default:
-		return "the server does not answer";
+		return "the server is busy or does not answer; see `ashlar top`";
 	}
 }
 

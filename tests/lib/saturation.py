@@ -15,9 +15,9 @@ from lib.load import Load
 from lib.wait import goes_on, wait_until
 
 DEPTH, DELAY_MS = 512, 8
-# The whole queue can gather at one disk. Half of its time may go to a merge and half of the rest to replica writes,
+# The whole queue can gather at one disk. 15% of its time may go to a merge and half of the rest to replica writes,
 # and a write after a snapshot is allowed four requests. A longer wait means that others have overtaken it.
-LONGEST_WAIT_MS = DEPTH * DELAY_MS * 2 * 2 * 4
+LONGEST_WAIT_MS = round(DEPTH * DELAY_MS / 0.85 * 2 * 4)
 HARM = ("COPIES_DROPPED", "DEVICE_SICK", "DEVICE_FAILED", "SIDELINE_BEGUN", "SDS_DOWN")
 
 

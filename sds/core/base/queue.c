@@ -6,7 +6,6 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
-#include "proto/wire/wire.h"
 
 /* A request costs as much as the transfer of so many blocks. */
 #define FLASH_REQUEST_COST 4U
@@ -67,10 +66,9 @@ static struct sds_flow *flow_add(struct sds_fair_queue *q, uint64_t volume)
 	return flow;
 }
 
-struct sds_flow *sds_queue_flow(struct sds_fair_queue *q, uint64_t volume)
+struct sds_flow *sds_queue_find_flow(struct sds_fair_queue *q, uint64_t volume)
 {
-	if (!q->last_flow || q->last_flow->volume != volume)
-		q->last_flow = ash_htab_get(&q->by_volume, volume) ?: flow_add(q, volume);
+	q->last_flow = ash_htab_get(&q->by_volume, volume) ?: flow_add(q, volume);
 	return q->last_flow;
 }
 
@@ -112,25 +110,18 @@ static void sort_in(struct sds_flow *flow)
 
 /* ------------------------------------------------------------ charging */
 
-uint32_t sds_queue_cost(struct sds_flow *flow, uint64_t offset, uint32_t blocks)
-{
-	const struct sds_fair_queue *q = flow->queue;
-	bool sequential = q->window.rotational && blocks && offset == flow->next_offset;
-
-	flow->next_offset = offset + (uint64_t)blocks * ASH_BLOCK_BYTES;
-	return (sequential ? q->request_cost / 4 : q->request_cost) + blocks;
-}
-
 /* The bounds keep idle time, and a burst that nobody competed with, from counting much later. */
 static int64_t lane_credit(struct sds_flow *lane)
 {
 	int64_t bound = 200 * (int64_t)largest_cost(lane->queue);
 
+	lane->credit += (lane->queue->served - lane->credited) * lane->share_percent;
+	lane->credited = lane->queue->served;
 	lane->credit = MAX(MIN(lane->credit, bound), -bound);
 	return lane->credit;
 }
 
-static void charge(struct sds_flow *flow, uint32_t cost)
+static inline void charge(struct sds_flow *flow, uint32_t cost)
 {
 	struct sds_fair_queue *q = flow->queue;
 
@@ -139,8 +130,7 @@ static void charge(struct sds_flow *flow, uint32_t cost)
 		flow->credit = lane_credit(flow) - (int64_t)cost * (100 - flow->share_percent);
 		return;
 	}
-	for (struct sds_flow *lane = q->lane; lane < q->lane + SDS_LANE_VOLUME; lane++)
-		lane->credit += (int64_t)cost * lane->share_percent;
+	q->served += cost;
 	q->active_flows += !flow->usage;
 	q->usage += cost;
 	flow->usage += cost;
@@ -172,7 +162,7 @@ void sds_queue_io_start(struct sds_ticket *t, uint64_t now)
 	charge(t->flow, t->cost);
 }
 
-static void refund(struct sds_flow *flow, uint32_t cost)
+static __attribute__((noinline)) void refund(struct sds_flow *flow, uint32_t cost)
 {
 	struct sds_fair_queue *q = flow->queue;
 	uint64_t usage = MIN(flow->usage - (flow->usage > 0), cost); /* it remains active */
@@ -182,8 +172,7 @@ static void refund(struct sds_flow *flow, uint32_t cost)
 		flow->credit += (int64_t)cost * (100 - flow->share_percent);
 		return;
 	}
-	for (struct sds_flow *lane = q->lane; lane < q->lane + SDS_LANE_VOLUME; lane++)
-		lane->credit -= (int64_t)cost * lane->share_percent;
+	q->served -= cost;
 	q->usage -= usage;
 	flow->usage -= usage;
 	flow->tag -= MIN(flow->tag, cost - 1);
@@ -298,8 +287,7 @@ static bool suffers(struct sds_flow *flow, uint32_t cost)
 		    ? flow->yields || !q->active_flows || lane_credit(flow) <= 0
 		    : !is_light(flow))
 		return false;
-	if (flow->lane == SDS_LANE_VOLUME && !q->window.rotational &&
-	    is_light_by_chance(flow, cost))
+	if (flow->lane == SDS_LANE_VOLUME && is_light_by_chance(flow, cost))
 		return false;
 	return (q->contended && q->queued) || !fits_tight(q, 0, DEPTH_MIN);
 }
@@ -329,6 +317,23 @@ static void enqueue(struct sds_ticket *t)
 	flow->queue->queued++;
 }
 
+/* Out of line, so that a request without competition saves no registers. */
+static __attribute__((noinline)) bool compete(struct sds_ticket *t)
+{
+	struct sds_flow *flow = t->flow;
+	struct sds_fair_queue *q = flow->queue;
+
+	if (!flow->refunded && suffers(flow, t->cost)) {
+		q->contended = CONTENDED_PERIODS;
+		q->victims++;
+	}
+	t->express = (q->contended || q->queued) && !has_queued(flow) && may_pass(flow);
+	if (t->express || (!q->queued && fits(t)))
+		return true;
+	enqueue(t);
+	return false;
+}
+
 bool sds_queue_enter(struct sds_ticket *t)
 {
 	struct sds_flow *flow = t->flow;
@@ -347,15 +352,7 @@ bool sds_queue_enter(struct sds_ticket *t)
 	if (q->active_flows < 2 && flow->lane == SDS_LANE_VOLUME && !q->contended && !q->queued &&
 	    fits_wide(q))
 		return true;
-	if (!flow->refunded && suffers(flow, t->cost)) {
-		q->contended = CONTENDED_PERIODS;
-		q->victims++;
-	}
-	t->express = (q->contended || q->queued) && !has_queued(flow) && may_pass(flow);
-	if (t->express || (!q->queued && fits(t)))
-		return true;
-	enqueue(t);
-	return false;
+	return compete(t);
 }
 
 void sds_queue_cancel(struct sds_ticket *t)

@@ -15,6 +15,7 @@
 
 #include "common/base/htab.h"
 #include "common/base/list.h"
+#include "proto/wire/wire.h"
 #include "sds/core/base/window.h"
 
 enum sds_queue_lane { SDS_LANE_REBUILD, SDS_LANE_BACKGROUND, SDS_LANE_VOLUME };
@@ -41,7 +42,7 @@ struct sds_flow {
 	uint64_t limited_ns; /* when the limit was last lowered */
 
 	/* Lanes. One that @yields exceeds its share only if that adds little latency. */
-	int64_t credit;
+	int64_t credit, credited; /* the queue's @served up to which it has earned that */
 	uint32_t share_percent;
 	bool yields;
 
@@ -89,6 +90,7 @@ struct sds_fair_queue {
 	uint32_t victims;   /* requests that have renewed the contention in about two seconds */
 	const struct sds_ticket *alone;
 	uint64_t virtual_time;
+	int64_t served; /* the total cost of all volumes */
 	uint64_t busy_from_ns, completed_ns;
 	uint64_t latency_ns; /* in flight; a running mean */
 	uint64_t usage;	     /* of all volumes */
@@ -109,8 +111,14 @@ void sds_queue_init(struct sds_fair_queue *q, bool rotational, uint64_t deadline
 void sds_queue_done(struct sds_fair_queue *q);
 void sds_queue_tick(struct sds_fair_queue *q, uint64_t now, uint64_t deadline_ns);
 
+struct sds_flow *sds_queue_find_flow(struct sds_fair_queue *q, uint64_t volume);
+
 /* The flow remains valid until the next tick, and for as long as a ticket has joined it. */
-struct sds_flow *sds_queue_flow(struct sds_fair_queue *q, uint64_t volume);
+static inline struct sds_flow *sds_queue_flow(struct sds_fair_queue *q, uint64_t volume)
+{
+	return q->last_flow && q->last_flow->volume == volume ? q->last_flow
+							      : sds_queue_find_flow(q, volume);
+}
 
 static inline void sds_queue_join(struct sds_ticket *t, struct sds_flow *flow)
 {
@@ -130,7 +138,19 @@ static inline bool sds_ticket_waits(const struct sds_ticket *t)
 }
 
 /* Of @blocks at byte @offset of a volume or layer. On a hard disk, sequential I/O saves seeks. */
-uint32_t sds_queue_cost(struct sds_flow *flow, uint64_t offset, uint32_t blocks);
+static inline uint32_t sds_queue_cost(struct sds_flow *flow, uint64_t offset, uint32_t blocks)
+{
+	uint32_t cost = flow->queue->request_cost;
+
+	if (!flow->queue->window.rotational)
+		return cost + blocks;
+	if (blocks && offset == flow->next_offset)
+		cost /= 4;
+	else if (flow->lane == SDS_LANE_REBUILD)
+		cost /= 2; /* it interleaves several sequential streams, which the disk reorders */
+	flow->next_offset = offset + (uint64_t)blocks * ASH_BLOCK_BYTES;
+	return cost + blocks;
+}
 
 /* Return: true if the ticket may start now; otherwise it waits for its @granted. */
 bool sds_queue_enter(struct sds_ticket *t);

@@ -5,7 +5,6 @@
 
 #define FLASH_QUEUEING_NS 1000000ULL
 #define ROTATIONAL_LATENCY_NS 10000000ULL /* matters for cached and virtual disks only */
-#define ROUND_REQUESTS 8U
 #define ROUND_REQUESTS_MAX 512U
 #define ROUNDS_PER_PROBE 16U
 
@@ -18,7 +17,7 @@ static uint64_t tight_ns(const struct sds_window *w)
 
 static bool is_over(const struct sds_window_round *r, uint64_t target_ns)
 {
-	return r->requests >= ROUND_REQUESTS &&
+	return r->requests >= SDS_WINDOW_REQUESTS &&
 	       (r->cost >= 2 * r->size || r->busy_ns >= 2 * target_ns ||
 		r->requests >= ROUND_REQUESTS_MAX);
 }
@@ -28,11 +27,9 @@ static void resize(struct sds_window_round *r, uint64_t target_ns)
 	*r = (struct sds_window_round){.size = r->cost * target_ns / MAX(r->busy_ns, 1)};
 }
 
-void sds_window_complete(struct sds_window *w, uint32_t cost, uint64_t busy_ns)
+void sds_window_adapt(struct sds_window *w)
 {
-	w->tight.cost += cost;
-	w->tight.busy_ns += busy_ns;
-	if (++w->tight.requests % ROUND_REQUESTS || !is_over(&w->tight, tight_ns(w)))
+	if (!is_over(&w->tight, tight_ns(w)))
 		return;
 	w->wide.cost += w->tight.cost;
 	w->wide.busy_ns += w->tight.busy_ns;

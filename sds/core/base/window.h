@@ -27,8 +27,19 @@ struct sds_window {
 	uint32_t tight_rounds;
 };
 
+#define SDS_WINDOW_REQUESTS 8U /* between calls of sds_window_adapt() */
+
+void sds_window_adapt(struct sds_window *w);
+
 /* A request of @cost has completed, after @busy_ns of device time since the previous one. */
-void sds_window_complete(struct sds_window *w, uint32_t cost, uint64_t busy_ns);
+static inline void sds_window_complete(struct sds_window *w, uint32_t cost, uint64_t busy_ns)
+{
+	w->tight.cost += cost;
+	w->tight.busy_ns += busy_ns;
+	if (++w->tight.requests % SDS_WINDOW_REQUESTS == 0)
+		sds_window_adapt(w);
+}
+
 void sds_window_note_unloaded(struct sds_window *w, uint64_t latency_ns);
 /* Whether a request of @cost fits into the tight window beside @in_flight. */
 bool sds_window_fits_tight(const struct sds_window *w, uint64_t in_flight, uint32_t cost);

@@ -8,6 +8,8 @@
 
 /* Under the other policies, their own limits decide how much a lane takes. */
 #define PACED_SHARE_PERCENT 50U
+/* A single step in flight could take half of a hard disk, which only a rebuild justifies. */
+#define BACKGROUND_SHARE_PERCENT 15U
 
 static struct sds_flow *lane_of(struct sds_dev *dev, enum sds_pace_why why)
 {
@@ -127,7 +129,7 @@ static uint32_t io_blocks(const struct sds_store_op *sop)
 	return sop->kind == SDS_STORE_READ || sop->kind == SDS_STORE_WRITE ? sop->blocks : 0;
 }
 
-static void submit(struct sds_op *op)
+static inline void submit(struct sds_op *op)
 {
 	op->has_turn = true;
 	op->ticket.cost = cost_of(op, op->sop.first_block, io_blocks(&op->sop));
@@ -239,8 +241,12 @@ void admit_turn(struct sds *s)
 
 static void follow_policy(struct sds_flow *lane, const struct ash_policy *policy)
 {
+	bool hurries =
+		lane->lane == SDS_LANE_REBUILD || policy->kind == PB__POLICY_KIND__POLICY_UNLIMITED;
+	uint32_t paced = hurries ? PACED_SHARE_PERCENT : BACKGROUND_SHARE_PERCENT;
+
 	lane->yields = policy->share_percent;
-	lane->share_percent = policy->share_percent ?: PACED_SHARE_PERCENT;
+	lane->share_percent = policy->share_percent ?: paced;
 }
 
 void admit_tick(struct sds_dev *dev, uint64_t now)

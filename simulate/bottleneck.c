@@ -11,6 +11,7 @@
 #define FLASH_REQUEST_COST 4
 #define DISK_REQUEST_COST 128
 #define LANE_PERCENT 50
+#define BACKGROUND_PERCENT 15
 
 enum sds_pace_why simu_subject(const struct simu_world *w)
 {
@@ -75,11 +76,15 @@ double simu_lane_share(const struct simu_world *w, const struct simu_dev *dev,
 {
 	const struct simu_kind *k = dev->kind;
 	double request = simu_is_hard_disk(k) ? DISK_REQUEST_COST : FLASH_REQUEST_COST;
-	double percent = w->policy[why].share_percent ?: LANE_PERCENT, lane_ns, app_ns, idle;
+	double step = simu_is_hard_disk(k) && why == SDS_PACE_REBUILD ? request / 2 : request;
+	bool hurries =
+		why == SDS_PACE_REBUILD || w->policy[why].kind == PB__POLICY_KIND__POLICY_UNLIMITED;
+	unsigned paced = hurries ? LANE_PERCENT : BACKGROUND_PERCENT;
+	double percent = w->policy[why].share_percent ?: paced, lane_ns, app_ns, idle;
 
 	if (!w->s->app)
 		return 1;
-	lane_ns = percent / (request + SYNC_STEP_BLOCKS) *
+	lane_ns = percent / (step + SYNC_STEP_BLOCKS) *
 		  (simu_step_ns(k, false) + simu_step_ns(k, true)) / 2;
 	app_ns = (100 - percent) / (request + ceil((double)w->s->app_io / ASH_BLOCK_BYTES)) *
 		 simu_app_io_ns(w, dev, SIMU_APP_DEPTH);

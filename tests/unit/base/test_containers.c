@@ -18,6 +18,7 @@
 #include "common/base/prng.h"
 #include "common/base/timers.h"
 #include "common/port/buf.h"
+#include "common/port/buf_trim.h"
 
 struct item {
 	int value;
@@ -240,7 +241,9 @@ static void lent_buffers_are_replaced(void **state)
 			ash_buf_lend(lent[i]); /* twice is once */
 		}
 		assert_int_equal(ash_bufs_in_use(bufs), 0);
+		ash_bufs_trim(bufs);
 		assert_int_equal(take_all(bufs, out), n);
+		ash_bufs_trim(bufs); /* keeps those in use */
 		for (unsigned i = 0; i < n; i++) {
 			memset(out[i]->base, 1, out[i]->bytes);
 			out[i]->crc[out[i]->bytes / 4096 - 1] = 1;

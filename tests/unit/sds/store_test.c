@@ -212,6 +212,21 @@ static void kept_extents_are_not_for_everybody(void **state)
 	rig_done(&r);
 }
 
+static void transfers_in_pieces_keep_every_block(void **state)
+{
+	struct rig r;
+
+	begin(&r, false);
+	for (unsigned blocks = 32; blocks < ASH_CHUNK_BLOCKS; blocks += 37) {
+		sds_store_split_transfers(r.store, true);
+		assert_int_equal(put(&r, 0, 1, blocks, (uint8_t)blocks), 0);
+		expect(&r, 0, 1, blocks, (int)blocks);
+		reopen(&r);
+		expect(&r, 0, 1, blocks, (int)blocks);
+	}
+	rig_done(&r);
+}
+
 static void a_promise_follows_allocations_and_discards(void **state)
 {
 	struct rig r;
@@ -550,6 +565,7 @@ int main(void)
 		cmocka_unit_test(full_device_says_so),
 		cmocka_unit_test(a_write_without_space_leaves_no_reservation),
 		cmocka_unit_test(kept_extents_are_not_for_everybody),
+		cmocka_unit_test(transfers_in_pieces_keep_every_block),
 		cmocka_unit_test(a_promise_follows_allocations_and_discards),
 		cmocka_unit_test(stamps_and_settling),
 		cmocka_unit_test(stamps_share_blocks_of_the_journal),

@@ -132,6 +132,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_SHARES, "shares", "the share policy for rebuilds and rebalancing",
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_WAITING_CANCELLATIONS, "waiting-cancellations",
+	 "cancelled migrations wait for space", ASH_GATE_MDM, 0},
 	{0},
 };
 

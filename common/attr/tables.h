@@ -44,6 +44,7 @@ extern const struct ash_attr_table ash_mapping_table;
 extern const struct ash_attr_table ash_target_node_table, ash_host_group_table;
 extern const struct ash_attr_table ash_user_table, ash_api_key_table, ash_join_token_table;
 extern const struct ash_attr_table ash_exception_table, ash_syslog_server_table;
+extern const struct ash_attr_table ash_directory_table, ash_directory_grant_table;
 
 /* clang-format off */
 #define ASH_INITIATOR_NAME \

@@ -134,6 +134,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM | ASH_GATE_SDS, 0},
 	{ASH_GATE_WAITING_CANCELLATIONS, "waiting-cancellations",
 	 "cancelled migrations wait for space", ASH_GATE_MDM, 0},
+	{ASH_GATE_DIRECTORIES, "directories", "login through LDAP and Active Directory",
+	 ASH_GATE_MDM, 0},
 	{0},
 };
 

@@ -50,6 +50,10 @@ json_t *ash_json_features(struct ash_gate_list features);
 /* device.c */
 extern struct ash_view ash_device_view;
 
+/* directory.c */
+extern struct ash_view ash_directory_view, ash_directory_grant_view;
+extern const struct ash_attr ash_directory_step_fields[];
+
 /* drill_schedule.c */
 extern struct ash_view ash_drill_schedule_view;
 

@@ -186,6 +186,12 @@ struct mdm_port {
 	void (*derive)(struct mdm_port *port, const uint8_t *password, size_t bytes,
 		       const Pb__PasswordHash *params,
 		       void (*done)(void *arg, const uint8_t *derived), void *arg);
+	/*
+	 * Asks one LDAP server, within the directory's timeout. Calls may overlap. @done runs later
+	 * and borrows a result that has at least one step. NULL in the simulator.
+	 */
+	void (*look_up)(struct mdm_port *port, const Pb__DirectoryLookup *lookup,
+			void (*done)(void *arg, const Pb__DirectoryResult *result), void *arg);
 	Pb__Authority *(*new_authority)(struct mdm_port *port);
 	/* NULL if the cluster has no CA or the key is invalid. */
 	Pb__Grant *(*certify)(struct mdm_port *port, const struct ash_identity *identity);

@@ -41,6 +41,7 @@ struct mdm_shell {
 	struct ash_ctl_server *srv;
 	struct ash_list peers;
 	struct shell_passwords *passwords;
+	struct ash_list lookups; /* directory.c */
 	struct shell_syslog *syslog;
 	struct shell_prediction *prediction; /* that is running */
 	/* From here on only once it belongs to a system. */

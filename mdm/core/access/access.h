@@ -35,6 +35,7 @@ struct svc_access {
 	} verified[MDM_USERS_MAX];
 	uint8_t rejected[ACCESS_REJECTED][ASH_DIGEST_BYTES]; /* a ring */
 	uint64_t rejections;
+	struct svc_directories *directories; /* directory.h */
 	/* Set by the shell; indexed like pb.Access.syslog. */
 	char syslog_error[MDM_SYSLOG_MAX][80];
 };

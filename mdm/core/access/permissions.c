@@ -105,6 +105,15 @@ static const struct access_permission table[] = {
 	CHANGE("access.exception_remove", MDM_SECURE),
 	CHANGE("access.syslog_add", MDM_SECURE),
 	CHANGE("access.syslog_remove", MDM_SECURE),
+	/* Whoever controls a directory, or the order of its grants, decides who gets their roles.
+	 */
+	ALLOW("access_query.directories", MDM_ADMINISTER | MDM_SECURE),
+	ALLOW("directory_test", MDM_ADMINISTER | MDM_SECURE),
+	CHANGE("access.directory_add", MDM_SECURE),
+	CHANGE("access.directory_set", MDM_SECURE),
+	CHANGE("access.directory_remove", MDM_SECURE),
+	CHANGE("access.directory_grant", MDM_SECURE),
+	CHANGE("access.directory_revoke", MDM_SECURE),
 	ALLOW("security_status", MDM_READ),
 	ALLOW("security.status", MDM_READ),
 	CHANGE("security.enable", MDM_SECURE),
@@ -121,6 +130,7 @@ static const struct access_permission table[] = {
 	LEADER_ONLY("security.backed_up"),
 	LEADER_ONLY("access.note"),
 	LEADER_ONLY("access.logout"),
+	LEADER_ONLY("access.directory_user"),
 	LEADER_ONLY("access.syslog_sent"),
 };
 

@@ -17,6 +17,7 @@ struct gw_auth;
 struct gw_user {
 	char name[ASH_NAME_MAX + 1];
 	uint64_t id;
+	uint64_t tenant; /* 0: the operator */
 	enum ash_user_role role;
 	bool temporary;			  /* must change the password */
 	uint64_t session, expires_unix_s; /* of a verified token */

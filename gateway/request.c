@@ -37,6 +37,7 @@ static enum gw_code code_of(const struct ash_error *err)
 	case ASH_E_NOT_FOUND:
 		return GW_E_NOT_FOUND;
 	case ASH_E_CAPACITY:
+	case ASH_E_QUOTA:
 		return GW_E_NO_SPACE;
 	case ASH_E_UNREACHABLE:
 	case ASH_E_NOT_LEADER:

@@ -77,6 +77,7 @@ enum gw_derived { GW_RFCACHES, GW_PEERS, GW_GROUPS, GW_PAIRS, GW_CACHED_PAIRS, G
 struct gateway {
 	struct gw_auth *auth;
 	struct gw_cache cache;
+	struct gw_tenants *tenants;
 	struct gw_watch *watch;
 	struct gw_predictor *predictor;
 	struct gw_recall recall;

@@ -40,6 +40,7 @@ extern const struct ash_attr ash_replication_member_attrs[];
 extern const struct ash_attr_table ash_volume_table;
 extern const struct ash_attr_table ash_snapshot_policy_table;
 extern const struct ash_attr_table ash_sdc_table;
+extern const struct ash_attr_table ash_tenant_table;
 extern const struct ash_attr_table ash_mapping_table;
 extern const struct ash_attr_table ash_target_node_table, ash_host_group_table;
 extern const struct ash_attr_table ash_user_table, ash_api_key_table, ash_join_token_table;
@@ -47,6 +48,13 @@ extern const struct ash_attr_table ash_exception_table, ash_syslog_server_table;
 extern const struct ash_attr_table ash_directory_table, ash_directory_grant_table;
 
 /* clang-format off */
+/* The owner of an object. @message is the path of the part of the request that creates it. */
+#define ASH_TENANT_ID(message) \
+	{"tenant_id", ASH_ATTR_ID, "The tenant that owns it. Null for the operator", \
+	 .flags = ASH_ATTR_NULLABLE, .refers = "tenant", .feature = ASH_GATE_TENANTS, .option = "tenant", \
+	 .label = "Tenant", .stored = "tenant_id", .input = message ".tenant_id", .cli = "tenant", \
+	 .omit = true}
+
 #define ASH_INITIATOR_NAME \
 	{"name", ASH_ATTR_TEXT, "IQN or host NQN", .flags = ASH_ATTR_REQUIRED, .min = 1, .max = 223, \
 	 .stored = "name"}

@@ -73,6 +73,7 @@ static const struct {
 	[ASH_E_USAGE] = {"usage", 2},
 	[ASH_E_KEY_REUSED] = {"key-reused", 1},
 	[ASH_E_CHANGED] = {"changed", 1},
+	[ASH_E_QUOTA] = {"quota-exceeded", 1},
 };
 
 const char *ash_code_name(int code)

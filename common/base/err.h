@@ -28,6 +28,7 @@ enum ash_code {
 	ASH_E_USAGE = 13,
 	ASH_E_KEY_REUSED = 14, /* an idempotency key, for a different request */
 	ASH_E_CHANGED = 15,    /* the object no longer meets the request's precondition */
+	ASH_E_QUOTA = 16,      /* a tenant's limit */
 };
 
 #define ASH_ERROR_TEXT 512

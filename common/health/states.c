@@ -147,6 +147,14 @@ struct ash_states *ash_states_new(const Pb__QueryReply *status, const Pb__Map *m
 	return s;
 }
 
+void ash_states_copy_blocked(struct ash_states *s, const struct ash_states *from)
+{
+	uint64_t volume;
+
+	for (size_t at = 0; ash_htab_next(&from->blocked, &at, &volume);)
+		put(&s->blocked, volume, s);
+}
+
 void ash_states_free(struct ash_states *s)
 {
 	if (!s)

@@ -31,6 +31,8 @@ static inline bool ash_states_need_map(const Pb__QueryReply *status)
 struct ash_states *ash_states_new(const Pb__QueryReply *status, const Pb__Map *map,
 				  const Pb__Targets *targets);
 /* Accepts NULL. */
+/* For states that were made without a map: copies which volumes are blocked. */
+void ash_states_copy_blocked(struct ash_states *s, const struct ash_states *from);
 void ash_states_free(struct ash_states *s);
 
 /* None of these depends on the number of volumes. The strings are static, or @group's. */

@@ -107,6 +107,9 @@ extern struct ash_view ash_floating_portal_view;
 /* The type of a persistent reservation, or "scsi-2". */
 json_t *ash_json_reservation(const Pb__ReservationState *state);
 
+/* tenant.c */
+extern struct ash_view ash_tenant_view;
+
 /* volume.c */
 extern struct ash_view ash_volume_view, ash_deleted_volume_view, ash_transfer_view;
 extern struct ash_view ash_migration_view, ash_merge_view;

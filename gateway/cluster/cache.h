@@ -19,6 +19,7 @@ struct gw_sample {
 	const Pb__QueryReply *status;
 	struct ash_htab by_id;
 	struct ash_iostat rates;
+	Pb__Reply *rates_reply; /* NULL without rates */
 	Pb__Reply *targets_reply;
 	const Pb__Targets *targets; /* NULL if the MDM has none */
 	struct ash_states *states;
@@ -57,6 +58,9 @@ void gw_cache_done(struct gw_cache *cache);
 /* Of a remembered @status, which it takes over, and its @map. It has no I/O rates and no targets.
  */
 struct gw_sample *gw_sample_of(Pb__Reply *status, const Pb__Map *map);
+/* What the tenant of @scope sees of @all. */
+struct gw_sample *gw_sample_narrow(const struct gw_sample *all,
+				   const struct ash_tenant_scope *scope);
 /* Accepts NULL. */
 void gw_sample_unref(struct gw_sample *sample);
 /* These return NULL if the sample has nothing about the object. */

@@ -258,6 +258,7 @@ static void lend_to_map(struct gw_view *view)
 	LEND(DELETED_VOLUME, deleted_volumes);
 	LEND(MDM, mdms);
 	LEND(SNAPSHOT_POLICY, snapshot_policies);
+	LEND(TENANT, tenants);
 }
 
 /* An empty delta stands for a change that the map does not show, such as a replication role. */
@@ -287,6 +288,7 @@ struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
 		[GW_KIND(DELETED_VOLUME)] = {map->deleted_volumes, map->n_deleted_volumes},
 		[GW_KIND(MDM)] = {map->mdms, map->n_mdms},
 		[GW_KIND(SNAPSHOT_POLICY)] = {map->snapshot_policies, map->n_snapshot_policies},
+		[GW_KIND(TENANT)] = {map->tenants, map->n_tenants},
 	};
 	struct gw_view *view = ash_xcalloc(1, sizeof(*view));
 

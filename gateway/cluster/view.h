@@ -10,7 +10,7 @@
 #include "proto/mgmt/objects.pb-c.h"
 
 #define GW_KIND(name) PB__KIND__KIND_##name
-#define GW_KINDS (GW_KIND(DELETED_VOLUME) + 1)
+#define GW_KINDS (GW_KIND(TENANT) + 1)
 
 struct gw_object {
 	atomic_uint refs;
@@ -59,6 +59,9 @@ void gw_table_done(struct gw_table *t);
 
 /* Applies a full map, or a delta to @base (which may be NULL for a full map). */
 struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map);
+/* What the tenant of @scope sees of @all. Shares the objects that it sees unchanged. */
+struct ash_tenant_scope;
+struct gw_view *gw_view_narrow(const struct gw_view *all, const struct ash_tenant_scope *scope);
 /* Both accept NULL. */
 struct gw_view *gw_view_ref(struct gw_view *view);
 void gw_view_unref(struct gw_view *view);

@@ -18,6 +18,7 @@ static const struct {
 	[V1_IN_USE] = {"in_use", 409, "The object is in use"},
 	[V1_INSUFFICIENT_CAPACITY] = {"insufficient_capacity", 409,
 				      "There is too little space, or too few fault units"},
+	[V1_QUOTA_EXCEEDED] = {"quota_exceeded", 409, "The tenant has reached one of its limits"},
 	[V1_WRONG_STATE] = {"wrong_state", 409, "This is not possible in the current state"},
 	[V1_UNSUPPORTED] = {"unsupported", 409, "The cluster lacks a feature that this needs"},
 	[V1_GONE] = {"gone", 410, "The change succeeded, but its object has since been deleted"},
@@ -46,6 +47,8 @@ static enum v1_problem of_refusal(int code)
 		return V1_IN_USE;
 	case ASH_E_CAPACITY:
 		return V1_INSUFFICIENT_CAPACITY;
+	case ASH_E_QUOTA:
+		return V1_QUOTA_EXCEEDED;
 	case ASH_E_STATE:
 	case ASH_E_STALE:
 	case ASH_E_CHANGED:

@@ -23,6 +23,9 @@ enum mdm_right {
 	MDM_AS_AGENT = 1 << 12,
 	MDM_AS_ASSIGNABLE = 1 << 13, /* an SDS, MDM or gateway with its own credentials */
 	MDM_AS_SDR = 1 << 15,
+	/* A tenant's principal has these instead of the rights of its role. */
+	MDM_TENANT_READ = 1 << 16,
+	MDM_TENANT_CHANGE = 1 << 17,
 };
 
 /**
@@ -43,6 +46,7 @@ struct mdm_idempotency {
  * @via: name of the gateway that acts for the user, or empty.
  * @user, @session, @expires_unix_s: of a valid login, else 0.
  * @api_key: id of a valid API key, else 0. It sets @expires_unix_s too.
+ * @tenant: 0 for the operator.
  * @problem: why its credentials give it no rights, or NULL.
  * @audited: the commands proposed for this request are audited.
  */
@@ -51,7 +55,7 @@ struct mdm_principal {
 	enum ash_user_role role;
 	unsigned rights;
 	char name[64], via[64], source[MDM_IP_TEXT];
-	uint64_t user, session, api_key, expires_unix_s;
+	uint64_t user, session, api_key, expires_unix_s, tenant;
 	const char *problem;
 	bool audited;
 	struct mdm_idempotency idempotency;

@@ -20,6 +20,8 @@ static const struct {
 	[MDM_VOLUMES_BY_NODE] = {PB__KIND__KIND_VOLUME, offsetof(Pb__Volume, node)},
 	[MDM_DELETED_BY_VTREE] = {PB__KIND__KIND_DELETED_VOLUME, offsetof(Pb__Volume, vtree)},
 	[MDM_LAYERS_BY_VTREE] = {PB__KIND__KIND_LAYER, offsetof(Pb__Layer, vtree)},
+	[MDM_VOLUMES_BY_TENANT] = {PB__KIND__KIND_VOLUME, offsetof(Pb__Volume, tenant_id)},
+	[MDM_DELETED_BY_TENANT] = {PB__KIND__KIND_DELETED_VOLUME, offsetof(Pb__Volume, tenant_id)},
 	[MDM_POOLS_BY_IS_TABLE] = {PB__KIND__KIND_POOL, 0},
 	[MDM_SDSS_BY_UUID] = {PB__KIND__KIND_SDS, 0},
 	[MDM_SDCS_BY_GUID] = {PB__KIND__KIND_SDC, 0},
@@ -184,6 +186,14 @@ void mdm_set_vtree(struct mdm_state *st, Pb__Volume *vol, uint64_t vtree, uint64
 	vol->vtree = vtree;
 	vol->node = node;
 	mdm_index_add(st, PB__KIND__KIND_VOLUME, vol);
+}
+
+void mdm_set_tenant(struct mdm_state *st, int kind, Pb__Volume *vol, uint64_t tenant)
+{
+	mdm_index_remove(st, kind, vol);
+	vol->tenant_id = tenant;
+	mdm_index_add(st, kind, vol);
+	mdm_touch(st, kind, vol);
 }
 
 static bool is_exact(const struct mdm_state *st, enum mdm_index index)

@@ -3,8 +3,8 @@
  * Indexes of the replicated state, and the log of what changed at which version.
  *
  * Both are derived: they are not part of a snapshot, and mdm_add(), mdm_touch(), mdm_rename(),
- * mdm_set_uuid(), mdm_set_vtree() and mdm_remove() maintain them. No other indexed field changes
- * while its object is in the state.
+ * mdm_set_uuid(), mdm_set_vtree(), mdm_set_tenant() and mdm_remove() maintain them. No other
+ * indexed field changes while its object is in the state.
  */
 #ifndef ASHLAR_MDM_CORE_STATE_INDEX_H
 #define ASHLAR_MDM_CORE_STATE_INDEX_H
@@ -21,6 +21,8 @@ enum mdm_index {
 	MDM_VOLUMES_BY_NODE,
 	MDM_DELETED_BY_VTREE,
 	MDM_LAYERS_BY_VTREE,
+	MDM_VOLUMES_BY_TENANT,
+	MDM_DELETED_BY_TENANT,
 	MDM_POOLS_BY_IS_TABLE, /* 1 for the tables of migrations, else 0 */
 	MDM_SDSS_BY_UUID,      /* by mdm_uuid_key() */
 	MDM_SDCS_BY_GUID,      /* likewise */
@@ -49,6 +51,8 @@ void mdm_rename(struct mdm_state *st, int kind, void *obj, const char *name);
 void mdm_set_uuid(struct mdm_state *st, int kind, void *obj, const ProtobufCBinaryData *uuid);
 /* Changes the vtree and handle of a volume that is in the state. The caller touches it. */
 void mdm_set_vtree(struct mdm_state *st, Pb__Volume *vol, uint64_t vtree, uint64_t node);
+/* Changes the tenant of a volume or deleted volume that is in the state, and touches it. */
+void mdm_set_tenant(struct mdm_state *st, int kind, Pb__Volume *vol, uint64_t tenant);
 /* Whether the indexes list exactly the objects of the tables. */
 bool mdm_index_is_exact(const struct mdm_state *st);
 

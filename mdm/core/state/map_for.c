@@ -229,6 +229,9 @@ static void put_snapshots(struct cut *cut)
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
 		if (vol->version > cut->have && pool_in_domain(cut, vol->pool))
 			PUT(cut, deleted_volumes, vol);
+	MDM_EACH(st, PB__KIND__KIND_TENANT, Pb__Tenant, tenant)
+		if (tenant->version > cut->have)
+			PUT(cut, tenants, tenant);
 }
 
 static void put_rows(struct cut *cut)

@@ -46,6 +46,7 @@ static struct list list_of(Pb__Map *map, int kind)
 		LIST(CUT, cuts);
 		LIST(SNAPSHOT_POLICY, snapshot_policies);
 		LIST(DELETED_VOLUME, deleted_volumes);
+		LIST(TENANT, tenants);
 	default:
 		abort();
 	}

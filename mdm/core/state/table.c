@@ -41,6 +41,8 @@ static const struct mdm_kind_info kinds[MDM_KINDS] = {
 		     "snapshot-policy", offsetof(Pb__SnapshotPolicy, name)),
 	[PB__KIND__KIND_DELETED_VOLUME] = KIND(Pb__Volume, pb__volume__descriptor, "deleted volume",
 					       "volume", offsetof(Pb__Volume, name)),
+	[PB__KIND__KIND_TENANT] = KIND(Pb__Tenant, pb__tenant__descriptor, "tenant", "tenant",
+				       offsetof(Pb__Tenant, name)),
 };
 
 #define FIRST_IS_ID(Type, field)                                                                   \
@@ -57,6 +59,7 @@ FIRST_IS_ID(Pb__Tombstone, node);
 FIRST_IS_ID(Pb__MdmMember, id);
 FIRST_IS_ID(Pb__Layer, id);
 FIRST_IS_ID(Pb__Cut, id);
+FIRST_IS_ID(Pb__Tenant, id);
 FIRST_IS_ID(Pb__SnapshotPolicy, id);
 
 const struct mdm_kind_info *mdm_kind_info(int kind)

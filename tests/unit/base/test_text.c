@@ -72,10 +72,10 @@ static void errors_name_and_exit(void **state)
 	assert_int_equal(strlen(err.message), ASH_ERROR_TEXT - 1);
 	err = ash_error_ok();
 	assert_false(ash_failed(&err));
-	for (int c = ASH_OK; c <= ASH_E_CHANGED; c++)
+	for (int c = ASH_OK; c <= ASH_E_QUOTA; c++)
 		assert_string_not_equal(ash_code_name(c), "unknown");
 	assert_string_equal(ash_code_name(-1), "unknown");
-	assert_string_equal(ash_code_name(ASH_E_CHANGED + 1), "unknown");
+	assert_string_equal(ash_code_name(ASH_E_QUOTA + 1), "unknown");
 	assert_int_equal(ash_code_exit(ASH_OK), 0);
 	assert_int_equal(ash_code_exit(ASH_E_CAPACITY), 1);
 	assert_int_equal(ash_code_exit(ASH_E_USAGE), 2);

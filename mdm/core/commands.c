@@ -22,6 +22,7 @@
 #include "mdm/core/request/svc_replication.h"
 #include "mdm/core/request/svc_snapshot.h"
 #include "mdm/core/request/svc_targets.h"
+#include "mdm/core/request/svc_tenant.h"
 
 static bool always(const Pb__Command *cmd)
 {
@@ -281,6 +282,20 @@ static const struct mdm_command *const commands[] = {
 	COMMAND(UNMAP, unmap, .rights = MDM_FRONTEND,
 		.names = {NAME(Unmap, volume, VOLUME), NAME(Unmap, sdc, SDC)},
 		.applied = admin_unmap_applied),
+
+	/* Tenants */
+	COMMAND(TENANT, tenant, .rights = MDM_ADMINISTER,
+		.feature = ASH_GATE_TENANTS,
+		.what = "a tenant",
+		.names = {NAME(Tenant, pool, POOL)},
+		.resolve = admin_tenant_resolve),
+	COMMAND(ASSIGN, assign, .rights = MDM_ADMINISTER,
+		.feature = ASH_GATE_TENANTS,
+		.what = "a tenant"),
+	COMMAND(SDC_COMMON, sdc_common, .rights = MDM_FRONTEND,
+		.feature = ASH_GATE_TENANTS,
+		.what = "a common client",
+		.names = {NAME(SdcCommon, sdc, SDC)}),
 
 	/* Snapshots */
 	COMMAND(SNAPSHOT, snapshot, .rights = MDM_FRONTEND,

@@ -95,6 +95,9 @@ bool access_loan_is_valid(struct mdm_service *svc, const Pb__DataLoan *loan);
 void access_login_identity(const Pb__User *user, struct ash_identity *identity);
 void access_issue_ticket(struct mdm_service *svc, const Pb__User *user, uint64_t expires_unix_s,
 			 uint8_t ret_ticket[ASH_TICKET_BYTES]);
+/* Such a gateway would show a tenant everything. */
+bool access_is_old_gateway(const struct mdm_session *s);
+#define ACCESS_OLD_GATEWAY "this gateway is too old for tenants; update it"
 /* In constant time. */
 bool access_digests_equal(const uint8_t *a, const uint8_t *b);
 

@@ -5,6 +5,7 @@
 
 #include "mdm/core/access/access.h"
 #include "mdm/core/apply/security.h"
+#include "mdm/core/apply/tenants.h"
 #include "mdm/core/apply/terms.h"
 #include "mdm/core/command.h"
 #include "mdm/core/state/replication.h"
@@ -292,6 +293,10 @@ static struct ash_error lacks(const struct mdm_session *s, unsigned needed)
 	if (!p->kind)
 		return deny("authentication is required; run `ashlar login`, or set "
 			    "ASHLAR_CREDENTIALS to a credentials file");
+	if (p->tenant)
+		return deny(needed & MDM_TENANT_CHANGE
+				    ? "the role Monitor is read-only"
+				    : "this request is not available to tenants");
 	for (unsigned role = 0; role < ASH_USER_ROLES; role++)
 		if (access_role_rights(role) & needed)
 			at += (size_t)snprintf(roles + at, sizeof(roles) - at, "%s%s",
@@ -317,6 +322,19 @@ static struct ash_error check_parts(struct mdm_session *s, const Pb__CommandPart
 	return ash_error_ok();
 }
 
+static struct ash_error check_tenant_command(struct mdm_session *s, const Pb__Request *req)
+{
+	const char *closed = mdm_tenant_closed_field(req->admin->command);
+	struct mdm_parts parts = mdm_parts_of(req->parts);
+
+	MDM_EACH_PART(parts, part)
+		closed = closed ?: mdm_tenant_closed_field(part);
+	if (closed)
+		return ash_error_make(ASH_E_DENIED, "%s is not available to tenants", closed);
+	return s->principal.rights & MDM_TENANT_CHANGE ? ash_error_ok()
+						       : lacks(s, MDM_TENANT_CHANGE);
+}
+
 static struct ash_error check(struct mdm_session *s, const Pb__Request *req, unsigned needed)
 {
 	const struct mdm_principal *p = &s->principal;
@@ -324,6 +342,8 @@ static struct ash_error check(struct mdm_session *s, const Pb__Request *req, uns
 	struct ash_error err;
 	const char *why;
 
+	if (p->tenant && req->r_case == PB__REQUEST__R_ADMIN && (needed & MDM_FRONTEND))
+		return check_tenant_command(s, req);
 	if (!is_enforced(s->svc->st))
 		apply_permissive_mode(s, req, needed);
 	if (!(p->rights & needed))

@@ -23,6 +23,7 @@
 		action, rights, ACCESS_AUDIT_REQUEST                                               \
 	}
 #define LEADER_ONLY(action) ALLOW(action, 0)
+#define ANY_READER (MDM_READ | MDM_TENANT_READ) /* svc_reply_query() narrows the reply */
 
 /* The first match counts. "a.*" matches "a" with any qualifier. Frequent requests come first. */
 static const struct access_permission table[] = {
@@ -51,11 +52,16 @@ static const struct access_permission table[] = {
 	CHANGE("agent.token", MDM_AS_AGENT),
 	CHANGE("agent.claim", MDM_AS_ASSIGNABLE),
 
-	ALLOW("query.map", MDM_READ | MDM_AS_SDC), /* an SDC gets its own part */
+	ALLOW("query.map", ANY_READER | MDM_AS_SDC), /* an SDC gets its own part */
+	ALLOW("query.status", ANY_READER),
+	ALLOW("query.system", ANY_READER),
+	ALLOW("query.targets", ANY_READER),
+	ALLOW("query.io-rates", ANY_READER),
+	ALLOW("query.io-totals", ANY_READER),
 	ALLOW("query.*", MDM_READ),
-	ALLOW("admin", MDM_READ), /* without a command, it tests for leadership */
+	ALLOW("admin", ANY_READER), /* without a command, it tests for leadership */
 	ALLOW("upgrade.dry_run", MDM_READ),
-	ALLOW("receipt", MDM_READ), /* only its own */
+	ALLOW("receipt", ANY_READER), /* only its own */
 
 	ALLOW("who_am_i", MDM_ANYBODY),
 	ALLOW("login", MDM_ANYBODY),

@@ -3,6 +3,7 @@
 #include <endian.h>
 #include <stdio.h>
 
+#include "common/base/gate.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/state/agents.h"
 
@@ -72,6 +73,7 @@ static void identify_user(struct mdm_service *svc, const struct ticket *t, struc
 	}
 	p->user = user->id;
 	p->role = user->role;
+	p->tenant = user->tenant_id;
 	p->session = le64toh(t->session);
 	p->expires_unix_s = le64toh(t->expires_unix_s);
 	p->rights |= MDM_AUTHENTICATED;
@@ -140,6 +142,7 @@ static void identify_api_key(struct mdm_service *svc, ProtobufCBinaryData secret
 	}
 	p->api_key = key->id;
 	p->role = key->role;
+	p->tenant = key->tenant_id;
 	p->expires_unix_s = key->expires_unix_s;
 }
 
@@ -196,7 +199,32 @@ static void identify_enrolled(const struct mdm_state *st, const struct ash_ident
 	default:
 		c = mdm_credential_by_key(st, identity->key);
 		p->role = c && !c->revoked ? c->role : ASH_USER_NO_ROLE;
+		p->tenant = c ? c->tenant_id : 0;
 	}
+}
+
+static unsigned rights_of(const struct mdm_principal *p)
+{
+	unsigned rights = access_role_rights(p->role);
+
+	if (!p->tenant)
+		return rights;
+	return (rights & MDM_READ ? MDM_TENANT_READ : 0) |
+	       (rights & MDM_FRONTEND ? MDM_TENANT_CHANGE : 0);
+}
+
+bool access_is_old_gateway(const struct mdm_session *s)
+{
+	return s->identity.kind == ASH_ID_GATEWAY &&
+	       !ash_gate_has(ASH_GATE_OF(s), ASH_GATE_TENANTS);
+}
+
+static void check_tenant(const struct mdm_session *s, struct mdm_principal *p)
+{
+	if (mdm_tenant(s->svc->st, p->tenant) && !access_is_old_gateway(s))
+		return;
+	p->problem = access_is_old_gateway(s) ? ACCESS_OLD_GATEWAY : "the tenant was deleted";
+	p->user = p->api_key = 0;
 }
 
 bool access_loan_is_valid(struct mdm_service *svc, const Pb__DataLoan *loan)
@@ -212,7 +240,7 @@ bool access_loan_is_valid(struct mdm_service *svc, const Pb__DataLoan *loan)
 		identify_login(svc, &identity, &p);
 	else
 		identify_enrolled(svc->st, &identity, &p);
-	return !p.problem && (access_role_rights(p.role) & MDM_AS_SDC);
+	return !p.problem && (rights_of(&p) & MDM_AS_SDC);
 }
 
 /* Strips the port from "IP:PORT" and "[IP]:PORT". */
@@ -252,8 +280,10 @@ void access_identify(struct mdm_session *s, const Pb__Delegation *delegation,
 		identify_anonymous(s->svc->st, &p);
 	else
 		identify_enrolled(s->svc->st, &s->identity, &p);
+	if (p.tenant)
+		check_tenant(s, &p);
 	if (!p.problem)
-		p.rights |= access_role_rights(p.role);
+		p.rights |= rights_of(&p);
 	/* A registration would outlast the request on the gateway's shared connection. */
 	if (delegation)
 		p.rights &= ~(unsigned)MDM_AS_SDC;

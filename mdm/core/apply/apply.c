@@ -13,6 +13,7 @@
 #include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/apply/servers.h"
 #include "mdm/core/apply/targets.h"
+#include "mdm/core/apply/tenants.h"
 #include "mdm/core/apply/terms.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/access.h"
@@ -33,7 +34,7 @@ struct ash_error mdm_check_feature(const struct mdm_state *st, const struct mdm_
 static struct ash_error check_one(const struct mdm_state *st, const Pb__Command *cmd)
 {
 	const struct mdm_command *command = mdm_command_of(cmd);
-	struct ash_error err;
+	struct ash_error err, quota;
 
 	if (!command)
 		return ash_error_make(ASH_E_UNSUPPORTED,
@@ -45,14 +46,22 @@ static struct ash_error check_one(const struct mdm_state *st, const Pb__Command 
 	if (!ash_failed(&err) && cmd->step)
 		err = mdm_check_step(st, cmd->step);
 	if (!ash_failed(&err))
-		err = mdm_check_preconditions(st, cmd->preconditions, cmd->n_preconditions);
+		err = mdm_check_preconditions(st, cmd->tenant_id, cmd->preconditions,
+					      cmd->n_preconditions);
+	if (!ash_failed(&err))
+		err = mdm_check_tenant_ids(st, cmd);
+	if (!ash_failed(&err))
+		err = mdm_check_tenant_bounds(st, cmd);
 	if (!ash_failed(&err))
 		err = mdm_check_target_use(st, cmd);
 	if (!ash_failed(&err))
 		err = mdm_check_drill_use(st, cmd);
 	if (ash_failed(&err) || !command->verb->check)
 		return err;
-	return command->verb->check(st, cmd->domain_add);
+	err = command->verb->check(st, cmd->domain_add);
+	/* Such a refusal implies valid input, and the quota is the more useful reason. */
+	quota = !ash_failed(&err) || err.code == ASH_E_CAPACITY ? mdm_check_quota(st, cmd) : err;
+	return ash_failed(&quota) ? quota : err;
 }
 
 struct ash_error mdm_check(const struct mdm_state *st, const Pb__Command *cmd)
@@ -64,9 +73,13 @@ struct ash_error mdm_check(const struct mdm_state *st, const Pb__Command *cmd)
 		return err;
 	err = mdm_check_combination(cmd);
 	parts = mdm_parts_of(cmd->parts);
-	MDM_EACH_PART(parts, part)
+	MDM_EACH_PART(parts, part) {
+		Pb__Command stamped = *part;
+
+		stamped.tenant_id = cmd->tenant_id;
 		if (!ash_failed(&err))
-			err = check_one(st, part);
+			err = check_one(st, &stamped);
+	}
 	return err;
 }
 

@@ -17,7 +17,7 @@ static bool is_to_adopt(const Pb__ReplicationGroup *g, const Pb__ReplicationMemb
 /* It has no data that the peer could destroy, or read after a failover. */
 static bool is_unused(const struct mdm_state *st, const Pb__Volume *vol)
 {
-	return vol && vol->never_mapped && !vol->layer && !vol->owner &&
+	return vol && vol->never_mapped && !vol->tenant_id && !vol->layer && !vol->owner &&
 	       !vol->secure_until_unix_s && !mdm_volume_mapping(st, vol->id, false) &&
 	       !mdm_publication_using(st, vol->id);
 }

@@ -8,6 +8,7 @@
 #include "mdm/core/apply/contents.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/targets.h"
+#include "mdm/core/apply/tenants.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/tables.h"
@@ -101,6 +102,9 @@ static const char *tie_to_vtree(const struct mdm_state *st, const Pb__Volume *vo
 		return "is thick";
 	if (mdm_group_of_member(st, vol->id))
 		return "is replicated";
+	/* A transfer's new vtree has no owner yet. */
+	if (source->tenant_id != vol->tenant_id && source->type != PB__VOLUME_TYPE__VOLUME_BASE)
+		return "has another tenant than the base";
 	if (source->pool != vol->pool)
 		return "is in another pool";
 	if (mdm_migration(pool, vol->vtree) || mdm_migration(pool, source->vtree))
@@ -187,6 +191,8 @@ void mdm_volume_join_vtree(struct mdm_state *st, Pb__Volume *vol, const Pb__Volu
 {
 	uint64_t old_vtree = vol->vtree;
 
+	if (source->tenant_id != vol->tenant_id)
+		mdm_vtree_set_tenant(st, source->vtree, vol->tenant_id);
 	remember_policy_snapshots(st, vol);
 	leave_children(st, PB__KIND__KIND_VOLUME, MDM_VOLUMES_BY_VTREE, vol);
 	leave_children(st, PB__KIND__KIND_DELETED_VOLUME, MDM_DELETED_BY_VTREE, vol);

@@ -7,6 +7,7 @@
 #include "common/base/name.h"
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
+#include "mdm/core/apply/tenants.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/index.h"
 
@@ -215,6 +216,7 @@ static void remove_pool(struct mdm_state *st, const Pb__Pool *pool)
 		stone->pool = mdm_device(st, stone->pending_devices[0])->pool;
 		mdm_touch(st, PB__KIND__KIND_TOMBSTONE, stone);
 	}
+	mdm_tenants_forget_pool(st, id);
 	mdm_rows_remove(st, id);
 	mdm_touch(st, PB__KIND__KIND_DOMAIN, domain); /* keeps the place version from falling */
 	mdm_remove(st, PB__KIND__KIND_POOL, id);

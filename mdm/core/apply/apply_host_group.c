@@ -189,6 +189,7 @@ static uint64_t create(struct mdm_state *st, Pb__Targets *t, const Pb__CmdHostGr
 
 	draft.id = target.volume = mdm_new_id(st);
 	draft.target = &target;
+	draft.tenant_id = c->tenant_id;
 	target.protocol = c->protocol;
 	draft = with_settings(&draft, c);
 	group = ash_pb_clone(&draft);

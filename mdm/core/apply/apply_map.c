@@ -67,6 +67,8 @@ static void sdc_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	sdc->approved = true;
 	sdc->temporary = c->temporary;
 	sdc->unclaimed = c->unclaimed;
+	sdc->tenant_id = c->tenant_id;
+	sdc->common = c->common;
 	mdm_set_string(&sdc->name, c->name);
 	mdm_set_string(&sdc->address, c->address);
 	mdm_set_bytes(&sdc->guid, c->guid.data, c->guid.len);

@@ -67,6 +67,7 @@ Pb__Volume *mdm_volume_derive(struct mdm_state *st, const Pb__Volume *source, ui
 	vol.id = mdm_new_id(st);
 	vol.node = mdm_new_id(st);
 	vol.pool = source->pool;
+	vol.tenant_id = source->tenant_id;
 	vol.size = source->size;
 	vol.thin = true;
 	vol.vtree = source->vtree;

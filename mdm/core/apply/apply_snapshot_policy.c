@@ -200,6 +200,7 @@ static void policy_apply(struct mdm_state *st, const void *body, struct mdm_resu
 	if (c->action == ACTION(CREATE)) {
 		policy = ash_pb_clone(&empty);
 		policy->id = mdm_new_id(st);
+		policy->tenant_id = c->tenant_id;
 		mdm_add(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy);
 	}
 	res->id = policy->id;

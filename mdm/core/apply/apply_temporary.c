@@ -24,6 +24,9 @@ struct ash_error mdm_check_publish(const struct mdm_state *st, const Pb__Volume 
 	    (vol->type == PB__VOLUME_TYPE__VOLUME_CLONE && !mdm_gate_enabled(st, ASH_GATE_IMPORTS)))
 		return ash_error_make(ASH_E_INVALID, "\"%s\" is a snapshot and cannot be published",
 				      vol->name);
+	if (vol->tenant_id) /* the tenant would get data that was never assigned to it */
+		return ash_error_make(ASH_E_STATE,
+				      "a new volume cannot share the blocks of a tenant's volume");
 	if (vol->damaged_version)
 		return mdm_check_undamaged(vol);
 	err = mdm_check_room(st, mdm_pool(st, vol->pool), vol->name, vol->thin, vol->size);

@@ -151,6 +151,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	vol->size = c->size;
 	vol->thin = c->thin;
 	vol->owner = c->owner;
+	vol->tenant_id = c->tenant_id;
 	vol->never_mapped = !c->owner && mdm_gate_enabled(st, ASH_GATE_REPLICATION);
 	/* Volumes start at different PGs, or the first chunks of all would share a device. */
 	vol->first_pg = ash_mix64(vol->vtree) & (pool->pg_count - 1);

@@ -5,6 +5,7 @@
 
 #include "common/attr/tag.h"
 #include "common/map/verification.h"
+#include "mdm/core/state/tenants.h"
 
 #define FAMILY_MAX 3
 
@@ -17,7 +18,7 @@ static const Pb__Command__CCase families[][FAMILY_MAX] = {
 	{PB__COMMAND__C_RENAME, PB__COMMAND__C_SDS_FAULT_SET, PB__COMMAND__C_CACHE_SET},
 	{PB__COMMAND__C_RENAME, PB__COMMAND__C_DEVICE_MEDIA},
 	{PB__COMMAND__C_RENAME, PB__COMMAND__C_THRESHOLDS},
-	{PB__COMMAND__C_RENAME, PB__COMMAND__C_SITE},
+	{PB__COMMAND__C_RENAME, PB__COMMAND__C_SITE, PB__COMMAND__C_SDC_COMMON},
 	{PB__COMMAND__C_MDM_SET, PB__COMMAND__C_SITE},
 };
 
@@ -87,29 +88,46 @@ static const ProtobufCMessage *root_of(const struct mdm_state *st, const Pb__Pre
 	return *p->list ? (void *)st->secrets : (void *)st->system;
 }
 
-static bool holds(const struct mdm_state *st, const Pb__Precondition *p)
+/* A precondition on any other object would let a tenant test guesses about it. */
+static bool may_test(const struct mdm_state *st, uint64_t tenant, const ProtobufCMessage *m)
+{
+	const ProtobufCMessageDescriptor *type = m->descriptor;
+
+	if (!tenant)
+		return true;
+	if (type == &pb__publication__descriptor)
+		return mdm_tenant_sees(st, tenant, PB__KIND__KIND_VOLUME,
+				       mdm_volume(st, ((const Pb__Publication *)m)->volume));
+	if (type == &pb__mapping__descriptor)
+		return mdm_tenant_sees(st, tenant, PB__KIND__KIND_MAPPING, m);
+	return ash_field_type(type, "tenant_id") &&
+	       ash_field_number(ash_field_find(m, "tenant_id"), 0) == tenant;
+}
+
+static bool holds(const struct mdm_state *st, uint64_t tenant, const Pb__Precondition *p)
 {
 	const ProtobufCMessage *root = root_of(st, p);
 	const ProtobufCFieldDescriptor *type;
 	struct ash_field list;
 
 	if (!root || !*p->list)
-		return root && matches(root, p);
+		return root && may_test(st, tenant, root) && matches(root, p);
 	type = ash_field_type(root->descriptor, p->list);
 	if (!type || type->type != PROTOBUF_C_TYPE_MESSAGE)
 		return false;
 	list = ash_field_find(root, p->list);
 	for (size_t i = 0; i < ash_field_count(list); i++)
-		if (matches(*(void **)ash_field_at(list, i), p))
+		if (may_test(st, tenant, *(void **)ash_field_at(list, i)) &&
+		    matches(*(void **)ash_field_at(list, i), p))
 			return true;
 	return false;
 }
 
-struct ash_error mdm_check_preconditions(const struct mdm_state *st,
+struct ash_error mdm_check_preconditions(const struct mdm_state *st, uint64_t tenant,
 					 Pb__Precondition *const *preconditions, size_t count)
 {
 	for (size_t i = 0; i < count; i++)
-		if (!holds(st, preconditions[i]))
+		if (!holds(st, tenant, preconditions[i]))
 			return ash_error_make(ASH_E_CHANGED,
 					      "the object was changed or deleted concurrently; "
 					      "check its settings and retry");

@@ -24,8 +24,8 @@ struct mdm_parts {
 struct mdm_parts mdm_parts_of(const Pb__CommandParts *parts);
 /* Refuses commands that could affect each other's checks. */
 struct ash_error mdm_check_combination(const Pb__Command *cmd);
-/* ASH_E_CHANGED unless all hold. */
-struct ash_error mdm_check_preconditions(const struct mdm_state *st,
+/* ASH_E_CHANGED unless all hold. For a @tenant, only its own objects can match. */
+struct ash_error mdm_check_preconditions(const struct mdm_state *st, uint64_t tenant,
 					 Pb__Precondition *const *preconditions, size_t count);
 
 #endif

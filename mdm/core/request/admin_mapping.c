@@ -67,6 +67,8 @@ static void answer_after_fence(struct svc_call *call, uint64_t volume, uint64_t 
 
 struct ash_error admin_map_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
+	if (cmd->tenant_id && !cmd->map->probe) /* an upgraded cluster would probe */
+		cmd->map->probe = PB__MAPPING_PROBE__PROBE_OFF;
 	return mdm_probe_check(svc->st, cmd);
 }
 

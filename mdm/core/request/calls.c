@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/request/svc_tenant.h"
 
 /* ---------------------------------------------------------------- replies */
 
@@ -92,7 +93,9 @@ void svc_call_reply(struct svc_call *call, Pb__Reply *reply)
 
 void svc_call_error(struct svc_call *call, const struct ash_error *err)
 {
-	svc_reply_error(call->session, call->id, err);
+	struct ash_error shown = svc_tenant_error(call, err);
+
+	svc_reply_error(call->session, call->id, &shown);
 	call_end(call);
 }
 

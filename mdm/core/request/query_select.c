@@ -7,6 +7,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/request/svc_tenant.h"
 
 #define KIND(name) PB__KIND__KIND_##name
 #define FEW_VTREES 256
@@ -87,6 +88,23 @@ struct query_vtrees query_find_vtrees(const struct mdm_state *st, const Pb__Sele
 static bool has_vtree(const struct query_vtrees *vtrees, uint64_t vtree)
 {
 	return vtrees->all || ash_htab_get(&vtrees->ids, vtree);
+}
+
+struct query_vtrees query_tenant_vtrees(const struct mdm_state *st, uint64_t tenant,
+					const Pb__Selection *select)
+{
+	struct query_vtrees selected = query_find_vtrees(st, select), own = {0};
+
+	if (!tenant)
+		return selected;
+	MDM_EACH_BY(st, MDM_VOLUMES_BY_TENANT, tenant, Pb__Volume, vol)
+		if (has_vtree(&selected, vol->vtree))
+			mdm_count(&own.ids, vol->vtree);
+	MDM_EACH_BY(st, MDM_DELETED_BY_TENANT, tenant, Pb__Volume, vol)
+		if (has_vtree(&selected, vol->vtree))
+			mdm_count(&own.ids, vol->vtree);
+	ash_htab_done(&selected.ids);
+	return own;
 }
 
 static void add_vtree(const struct mdm_state *st, uint64_t vtree, int kind,
@@ -336,6 +354,7 @@ static void add_rest(struct page *p, Pb__Map *map)
 	LEND_TABLE(map, sdss, st, SDS);
 	LEND_TABLE(map, devices, st, DEVICE);
 	LEND_TABLE(map, snapshot_policies, st, SNAPSHOT_POLICY);
+	LEND_TABLE(map, tenants, st, TENANT);
 	LEND_LIST(map, pools, p->pools);
 	LEND_LIST(map, rows, p->rows);
 	LEND_LIST(map, sdcs, p->sdcs);
@@ -376,7 +395,6 @@ void query_reply_page(struct mdm_session *s, uint64_t id, const Pb__Query *query
 	const struct mdm_state *st = s->svc->st;
 	struct page p = {.st = st, .query = query};
 	Pb__QueryReply q = PB__QUERY_REPLY__INIT;
-	Pb__Reply reply = PB__REPLY__INIT;
 	Pb__Map map = PB__MAP__INIT;
 
 	if (select->after && !can_continue(st, select)) {
@@ -386,7 +404,7 @@ void query_reply_page(struct mdm_session *s, uint64_t id, const Pb__Query *query
 		svc_reply_error(s, id, &err);
 		return;
 	}
-	p.vtrees = query_find_vtrees(st, select);
+	p.vtrees = query_tenant_vtrees(st, s->principal.tenant, select);
 	q.next = add_objects(&p);
 	if (!q.next && select->after)
 		add_changes(&p);
@@ -400,8 +418,6 @@ void query_reply_page(struct mdm_session *s, uint64_t id, const Pb__Query *query
 	LEND_LIST(&map, removed, p.removed);
 	q.leader = s->svc->leader_address;
 	q.map = &map;
-	reply.r_case = PB__REPLY__R_QUERY;
-	reply.query = &q;
-	svc_reply(s, id, &reply);
+	svc_reply_query(s, id, &q);
 	page_done(&p);
 }

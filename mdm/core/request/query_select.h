@@ -18,6 +18,10 @@ struct query_vtrees {
 /* @select may be NULL, for all. Free the result's @ids. */
 struct query_vtrees query_find_vtrees(const struct mdm_state *st, const Pb__Selection *select);
 
+/* The same among those of @tenant, unless that is 0. */
+struct query_vtrees query_tenant_vtrees(const struct mdm_state *st, uint64_t tenant,
+					const Pb__Selection *select);
+
 /* Their volumes, deleted volumes or mappings, by id. Free the result's @obj. */
 struct mdm_objects query_objects(const struct mdm_state *st, const struct query_vtrees *vtrees,
 				 int kind);

@@ -71,7 +71,7 @@ bool mdm_service_authorize(struct mdm_service *svc, struct mdm_session *s, const
 
 	if (ash_failed(&err))
 		svc_reply_error(s, req->id, &err);
-	else if (!access_is_open(svc) && !(s->principal.rights & MDM_READ) &&
+	else if (!access_is_open(svc) && !(s->principal.rights & (MDM_READ | MDM_TENANT_READ)) &&
 		 asks_for_whole_map(s, req))
 		send_own_map(s, req);
 	else
@@ -88,6 +88,7 @@ Pb__User svc_public_user(const Pb__User *user)
 	copy.id = user->id;
 	copy.name = user->name;
 	copy.role = user->role;
+	copy.tenant_id = user->tenant_id;
 	copy.temporary = user->temporary;
 	return copy;
 }
@@ -186,6 +187,7 @@ static Pb__ApiKey resolve_api_key(const struct mdm_session *s, const Pb__AccessC
 		return key;
 	}
 	key.role = r->api_key->role;
+	key.tenant_id = r->api_key->tenant_id;
 	key.hash = r->api_key->hash;
 	key.lifetime_s = r->api_key->lifetime_s;
 	key.created_by = actor;

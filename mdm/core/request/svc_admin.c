@@ -7,6 +7,7 @@
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/request/svc_agent.h"
+#include "mdm/core/request/svc_tenant.h"
 #include "mdm/core/request/svc_terms.h"
 
 /* ---------------------------------------------------------------- answers */
@@ -19,7 +20,7 @@ void svc_admin_answer(struct svc_call *call, const char *note)
 	body.id = call->result_id;
 	body.uuid.data = call->result_uuid;
 	body.uuid.len = 16;
-	body.note = (char *)note;
+	body.note = (char *)svc_tenant_note(call, note);
 	body.replayed = call->replayed;
 	body.memo = call->principal.idempotency.memo;
 	reply.r_case = PB__REPLY__R_ADMIN;
@@ -176,7 +177,7 @@ void svc_admin_propose(struct svc_call *call)
 	call->give_up = svc_give_up;
 	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS; /* it may have waited */
 	if (ash_failed(&err)) {
-		if (command->advise)
+		if (command->advise && !call->principal.tenant)
 			command->advise(call, &err);
 		svc_call_error(call, &err);
 		return;
@@ -223,6 +224,7 @@ void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r)
 {
 	const struct mdm_command *command = r->command ? mdm_command_of(r->command) : NULL;
 	struct mdm_service *svc = s->svc;
+	Pb__Admin scoped = *r;
 	struct svc_call *call;
 	struct ash_error err;
 
@@ -243,7 +245,8 @@ void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r)
 	call->asked_ns = svc_now(svc);
 	call->deadline_ns = call->asked_ns + SVC_ADMIN_MS * SVC_MS;
 	call->cmd = ash_pb_clone(r->command);
-	err = svc_resolve(svc, r, call->cmd);
+	scoped.tenant_id = s->principal.tenant;
+	err = svc_resolve(svc, &scoped, call->cmd);
 	svc_terms_move(call);
 	if (!ash_failed(&err) && call->cmd->parts)
 		err = mdm_check_combination(call->cmd);

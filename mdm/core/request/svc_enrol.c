@@ -75,6 +75,7 @@ static void apply_token(const struct mdm_state *st, const Pb__JoinToken *token, 
 	const Pb__Sdc *sdc = mdm_find_name(st, PB__KIND__KIND_SDC, token->name, 0, NULL);
 
 	c->role = token->role;
+	c->tenant_id = token->tenant_id;
 	if (*token->name && c->kind != ASH_ID_MDM)
 		c->name = token->name;
 	if (sdc && c->kind == ASH_ID_SDC && ash_uuid_is_zero(c->uuid.data))

@@ -55,6 +55,11 @@ static void grant(struct login *l, bool record)
 	Pb__Reply reply = PB__REPLY__INIT;
 	uint8_t ticket[ASH_TICKET_BYTES];
 
+	if (user->tenant_id && l->call->session && access_is_old_gateway(l->call->session)) {
+		struct ash_error err = ash_error_make(ASH_E_INVALID, ACCESS_OLD_GATEWAY);
+
+		return refuse(l, &err);
+	}
 	body.kind = ASH_ID_USER;
 	body.user = &shown;
 	body.mode = mdm_security_mode(svc->st);
@@ -210,6 +215,9 @@ void svc_who_am_i(struct mdm_session *s, uint64_t id)
 	user.id = p->api_key;
 	user.name = p->name;
 	user.role = p->role;
+	user.tenant_id = p->tenant;
+	if (p->tenant)
+		body.tenant_name = (char *)mdm_name(s->svc->st, PB__KIND__KIND_TENANT, p->tenant);
 	if (p->user)
 		user = svc_public_user(mdm_user(s->svc->st, p->user));
 	body.kind = p->kind;

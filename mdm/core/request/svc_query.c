@@ -39,6 +39,7 @@
 #include "mdm/core/request/svc_drill.h"
 #include "mdm/core/request/svc_operation.h"
 #include "mdm/core/request/svc_targets.h"
+#include "mdm/core/request/svc_tenant.h"
 #include "mdm/core/state/mapping_probe.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/returned.h"
@@ -50,6 +51,7 @@ struct report {
 	struct mdm_service *svc;
 	Pb__QueryReply *q;
 	const Pb__Selection *select; /* may be NULL */
+	uint64_t tenant;
 };
 
 /* ---------------------------------------------------------------- pools */
@@ -273,8 +275,9 @@ static void add_capacity(Pb__CapacityUse *sum, const Pb__CapacityUse *c)
 static void add_volume_use(struct report *r)
 {
 	const struct mdm_state *st = r->svc->st;
-	struct query_vtrees vtrees = query_find_vtrees(
-		st, svc_serves(r->svc) && seal_has_unreadable(r->svc) ? NULL : r->select);
+	struct query_vtrees vtrees = query_tenant_vtrees(
+		st, r->tenant,
+		svc_serves(r->svc) && seal_has_unreadable(r->svc) ? NULL : r->select);
 	struct mdm_objects volumes = query_objects(st, &vtrees, PB__KIND__KIND_VOLUME);
 	struct ash_htab by_node = {0};
 
@@ -706,11 +709,11 @@ static void add_system(struct report *r)
 void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 {
 	struct mdm_service *svc = s->svc;
-	Pb__Reply reply = PB__REPLY__INIT;
-	struct report r = {.svc = svc, .select = query->select};
+	struct report r = {.svc = svc, .select = query->select, .tenant = s->principal.tenant};
 	struct ash_error err = ash_error_ok();
 
-	svc_drill_attended(svc, query->attends);
+	if (!r.tenant)
+		svc_drill_attended(svc, query->attends);
 	if (query->select && !strcmp(query->what, "map")) {
 		query_reply_page(s, id, query);
 		return;
@@ -725,6 +728,7 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		server_health_certificates(svc, r.q);
 		windows_health(svc, r.q);
 		operations_report(svc, false, r.q);
+		svc_tenants_report(svc->st, r.tenant, r.q);
 		acknowledge_mark(svc, r.q);
 		add_system(&r);
 	} else if (!strcmp(query->what, "map")) {
@@ -770,8 +774,6 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 	}
 	if (!query->temporary)
 		temporary_hide(svc->st, r.q);
-	reply.r_case = PB__REPLY__R_QUERY;
-	reply.query = r.q;
-	svc_reply(s, id, &reply);
+	svc_reply_query(s, id, r.q);
 	ash_pb_free(r.q);
 }

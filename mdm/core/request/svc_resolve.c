@@ -7,6 +7,7 @@
 #include "common/attr/settings.h"
 #include "common/base/name.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/tenants.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/tables.h"
@@ -47,14 +48,15 @@ static struct ash_error not_there(int kind, const char *name, const Pb__Domain *
 			      info->noun, name, word);
 }
 
-static struct ash_error ambiguous(const struct mdm_state *st, int kind, const char *name)
+static struct ash_error ambiguous(const struct mdm_state *st, uint64_t tenant, int kind,
+				  const char *name)
 {
 	char domains[300] = "";
 
 	MDM_EACH(st, PB__KIND__KIND_DOMAIN, Pb__Domain, domain) {
 		size_t used = strlen(domains);
 
-		if (mdm_find_name(st, kind, name, domain->id, NULL))
+		if (mdm_tenant_find_name(st, tenant, kind, name, domain->id, NULL))
 			snprintf(domains + used, sizeof(domains) - used, "%s%s", used ? " or " : "",
 				 domain->name);
 	}
@@ -73,10 +75,11 @@ static uint64_t domain_of_namesake(const struct mdm_state *st, const char *volum
 	return mdm_find_name(st, PB__KIND__KIND_POOL, pool, domain, NULL) ? domain : 0;
 }
 
-static bool is_retained(const struct mdm_state *st, const char *name)
+static bool is_retained(const struct mdm_state *st, uint64_t tenant, const char *name)
 {
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol)
-		if (!strcmp(vol->name, name))
+		if (!strcmp(vol->name, name) &&
+		    mdm_tenant_sees(st, tenant, PB__KIND__KIND_VOLUME, vol))
 			return true;
 	return false;
 }
@@ -91,19 +94,21 @@ static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int
 	void *obj;
 
 	if (*r->domain && kind != PB__KIND__KIND_DOMAIN) {
-		domain = mdm_find_name(svc->st, PB__KIND__KIND_DOMAIN, r->domain, 0, NULL);
+		domain = mdm_tenant_find_name(svc->st, r->tenant_id, PB__KIND__KIND_DOMAIN,
+					      r->domain, 0, NULL);
 		if (!domain)
 			return not_there(PB__KIND__KIND_DOMAIN, r->domain, NULL);
 		in = domain->id;
 	} else if ((kind == PB__KIND__KIND_POOL || kind == PB__KIND__KIND_FAULT_SET) && *r->sds) {
 		/* An SDS's pools and fault set are in its domain. */
-		sds = mdm_find_name(svc->st, PB__KIND__KIND_SDS, r->sds, 0, NULL);
+		sds = mdm_tenant_find_name(svc->st, r->tenant_id, PB__KIND__KIND_SDS, r->sds, 0,
+					   NULL);
 		in = sds ? sds->domain : 0;
 	} else if (kind == PB__KIND__KIND_POOL && *r->volume) {
 		in = domain_of_namesake(svc->st, r->volume, name);
 	}
-	obj = mdm_find_name(svc->st, kind, name, in, &many);
-	if (!obj && kind == PB__KIND__KIND_VOLUME && is_retained(svc->st, name))
+	obj = mdm_tenant_find_name(svc->st, r->tenant_id, kind, name, in, &many);
+	if (!obj && kind == PB__KIND__KIND_VOLUME && is_retained(svc->st, r->tenant_id, name))
 		return ash_error_make(
 			ASH_E_NOT_FOUND,
 			"there is no volume \"%s\", only a deleted one; `ashlar volume "
@@ -112,7 +117,7 @@ static struct ash_error look_up(struct mdm_service *svc, const Pb__Admin *r, int
 	if (!obj || (kind == PB__KIND__KIND_POOL && ((const Pb__Pool *)obj)->table))
 		return not_there(kind, name, domain);
 	if (many)
-		return ambiguous(svc->st, kind, name);
+		return ambiguous(svc->st, r->tenant_id, kind, name);
 	*id = mdm_obj_id(obj);
 	return ash_error_ok();
 }
@@ -178,9 +183,10 @@ static struct ash_error check_expected(const struct mdm_state *st, const Pb__Adm
 
 	for (size_t i = 0; i < r->n_expected && !ash_failed(&err); i++) {
 		const Pb__Volume *vol = mdm_volume(st, r->expected[i]->id);
+		bool seen = mdm_tenant_sees(st, r->tenant_id, PB__KIND__KIND_VOLUME, vol);
 
 		err = ash_name_check_id(r->expected[i]->name, r->expected[i]->id,
-					vol ? vol->name : "");
+					seen ? vol->name : "");
 	}
 	return err;
 }
@@ -203,6 +209,10 @@ struct ash_error svc_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Co
 	const struct mdm_command *command = mdm_command_of(cmd);
 	struct ash_error err = check_expected(svc->st, r);
 
+	mdm_tenant_stamp(cmd, r->tenant_id);
+	/* Before anything can describe a hidden object. Names resolve only to visible ones. */
+	if (!ash_failed(&err))
+		err = mdm_check_tenant_ids(svc->st, cmd);
 	if (ash_failed(&err))
 		return err;
 	for (size_t i = 0; i < MDM_COMMAND_NAMES && command->names[i].kind; i++) {

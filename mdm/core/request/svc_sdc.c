@@ -14,6 +14,7 @@
 #include "mdm/core/state/packed_map.h"
 #include "mdm/core/state/security.h"
 #include "mdm/core/state/tables.h"
+#include "mdm/core/state/tenants.h"
 
 #define WHOLE_MS 5000 /* within which a whole map has come over a slow network */
 
@@ -160,12 +161,16 @@ void svc_get_map(struct mdm_session *s, uint64_t id, const Pb__GetMap *r)
 
 /* ---------------------------------------------------------------- open */
 
-static const Pb__Volume *volume_named(struct mdm_service *svc, const Pb__OpenVolume *r)
+static const Pb__Volume *volume_named(const struct mdm_session *s, const Pb__OpenVolume *r)
 {
-	if (r->volume_id)
-		return mdm_volume(svc->st, r->volume_id);
-	return *r->volume ? mdm_find_name(svc->st, PB__KIND__KIND_VOLUME, r->volume, 0, NULL)
-			  : NULL;
+	const struct mdm_state *st = s->svc->st;
+	const Pb__Volume *vol = mdm_volume(st, r->volume_id);
+	const Pb__Sdc *sdc = mdm_sdc(st, s->sdc);
+
+	if (!r->volume_id && *r->volume)
+		vol = mdm_find_name(st, PB__KIND__KIND_VOLUME, r->volume, 0, NULL);
+	return mdm_tenant_sees(st, sdc ? sdc->tenant_id : 0, PB__KIND__KIND_VOLUME, vol) ? vol
+											 : NULL;
 }
 
 static bool knows(const struct svc_call *call, uint64_t id)
@@ -273,7 +278,7 @@ static void confirm_sharing(struct mdm_session *s, uint64_t id, const Pb__OpenVo
 void svc_open_volume(struct mdm_session *s, uint64_t id, const Pb__OpenVolume *r)
 {
 	struct mdm_service *svc = s->svc;
-	const Pb__Volume *vol = volume_named(svc, r);
+	const Pb__Volume *vol = volume_named(s, r);
 	Pb__Command cmd = PB__COMMAND__INIT;
 	Pb__CmdOpen c = PB__CMD_OPEN__INIT;
 	struct ash_error err = ash_error_ok();

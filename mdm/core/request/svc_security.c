@@ -148,9 +148,10 @@ void svc_security_propose(struct mdm_session *s, uint64_t id, Pb__SecurityChange
 static bool has_leader_fields(const Pb__SecurityChange *r)
 {
 	for (size_t i = 0; i < r->n_credentials; i++)
-		if (r->credentials[i]->recertify)
+		if (r->credentials[i]->recertify || r->credentials[i]->tenant_id)
 			return true;
-	return (r->token && r->token->replaces_role) || (r->credential && r->credential->recertify);
+	return (r->token && r->token->replaces_role) ||
+	       (r->credential && (r->credential->recertify || r->credential->tenant_id));
 }
 
 static struct ash_error check_request(struct mdm_session *s, const Pb__SecurityChange *r)

@@ -6,20 +6,21 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/state/tenants.h"
 
 #define ANSWER_MS 15000
 
 /* ---------------------------------------------------------------- names */
 
-static struct ash_error look_up(const struct mdm_state *st, int kind, const char *name,
-				uint64_t *id)
+static struct ash_error look_up(const struct mdm_state *st, uint64_t tenant, int kind,
+				const char *name, uint64_t *id)
 {
 	const struct mdm_kind_info *info = mdm_kind_info(kind);
 	const void *obj;
 
 	if (*id || !*name)
 		return ash_error_ok();
-	obj = mdm_find_name(st, kind, name, 0, NULL);
+	obj = mdm_tenant_find_name(st, tenant, kind, name, 0, NULL);
 	if (!obj)
 		return ash_error_make(ASH_E_NOT_FOUND,
 				      "there is no %s \"%s\"; see `ashlar %s list`", info->noun,
@@ -28,12 +29,14 @@ static struct ash_error look_up(const struct mdm_state *st, int kind, const char
 	return ash_error_ok();
 }
 
-static struct ash_error look_up_volume(const struct mdm_state *st, const char *name, uint64_t *id)
+static struct ash_error look_up_volume(const struct mdm_state *st, uint64_t tenant,
+				       const char *name, uint64_t *id)
 {
-	return look_up(st, PB__KIND__KIND_VOLUME, name, id);
+	return look_up(st, tenant, PB__KIND__KIND_VOLUME, name, id);
 }
 
-static struct ash_error resolve_snapshot(const struct mdm_state *st, Pb__CmdSnapshot *c)
+static struct ash_error resolve_snapshot(const struct mdm_state *st, uint64_t tenant,
+					 Pb__CmdSnapshot *c)
 {
 	struct ash_error err = ash_error_ok();
 	size_t label_bytes = 0;
@@ -45,7 +48,7 @@ static struct ash_error resolve_snapshot(const struct mdm_state *st, Pb__CmdSnap
 	for (size_t i = 0; i < c->n_defs && i < MDM_GROUP_MAX && !ash_failed(&err); i++) {
 		Pb__SnapshotDef *def = c->defs[i];
 
-		err = look_up_volume(st, def->volume_name, &def->volume);
+		err = look_up_volume(st, tenant, def->volume_name, &def->volume);
 		if (!ash_failed(&err))
 			err = svc_check_labels(st, def->labels, def->n_labels, &label_bytes);
 	}
@@ -55,21 +58,24 @@ static struct ash_error resolve_snapshot(const struct mdm_state *st, Pb__CmdSnap
 static struct ash_error resolve_revert(const struct mdm_state *st, const Pb__Admin *r,
 				       Pb__CmdRevert *c)
 {
-	struct ash_error err = look_up_volume(st, r->name, &c->source);
+	struct ash_error err = look_up_volume(st, r->tenant_id, r->name, &c->source);
 
 	if (mdm_request_done(st, c->request)) /* it may have deleted its source */
 		return ash_error_ok();
-	return ash_failed(&err) ? err : look_up_volume(st, r->volume, &c->volume);
+	return ash_failed(&err) ? err : look_up_volume(st, r->tenant_id, r->volume, &c->volume);
 }
 
-static struct ash_error deleted_namesakes(const struct mdm_state *st, const char *name)
+static struct ash_error deleted_namesakes(const struct mdm_state *st, uint64_t tenant,
+					  const char *name)
 {
 	char ids[200] = "";
 
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol) {
 		size_t used = strlen(ids);
 
-		if (!strcmp(vol->name, name) && used < sizeof(ids) - 32)
+		if (!strcmp(vol->name, name) &&
+		    mdm_tenant_sees(st, tenant, PB__KIND__KIND_VOLUME, vol) &&
+		    used < sizeof(ids) - 32)
 			snprintf(ids + used, sizeof(ids) - used, "%s--id %llu", used ? " or " : "",
 				 (unsigned long long)vol->id);
 	}
@@ -83,21 +89,22 @@ static struct ash_error deleted_namesakes(const struct mdm_state *st, const char
  * An undelete reverses the last deletion of the name. A purge cannot be undone, and snapshots of
  * different volumes are not successors of each other, so neither picks one.
  */
-static struct ash_error resolve_deleted(const struct mdm_state *st, const char *name,
-					Pb__CmdUndelete *c)
+static struct ash_error resolve_deleted(const struct mdm_state *st, uint64_t tenant,
+					const char *name, Pb__CmdUndelete *c)
 {
 	const Pb__Volume *latest = NULL;
 
 	if (c->volume)
 		return ash_error_ok();
 	MDM_EACH(st, PB__KIND__KIND_DELETED_VOLUME, Pb__Volume, vol) {
-		if (strcmp(vol->name, name))
+		if (strcmp(vol->name, name) != 0 ||
+		    !mdm_tenant_sees(st, tenant, PB__KIND__KIND_VOLUME, vol))
 			continue;
 		if (latest && (c->purge ||
 			       ((vol->vtree != latest->vtree || vol->lineage != latest->lineage) &&
 				vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT &&
 				latest->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT)))
-			return deleted_namesakes(st, name);
+			return deleted_namesakes(st, tenant, name);
 		if (!latest || vol->deleted_version >= latest->deleted_version)
 			latest = vol;
 	}
@@ -114,7 +121,7 @@ static struct ash_error resolve_deleted(const struct mdm_state *st, const char *
 struct ash_error admin_snapshot_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					Pb__Command *cmd)
 {
-	return resolve_snapshot(svc->st, cmd->snapshot);
+	return resolve_snapshot(svc->st, r->tenant_id, cmd->snapshot);
 }
 
 struct ash_error admin_revert_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
@@ -125,13 +132,13 @@ struct ash_error admin_revert_resolve(struct mdm_service *svc, const Pb__Admin *
 struct ash_error admin_volume_delete_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					     Pb__Command *cmd)
 {
-	return look_up_volume(svc->st, r->volume, &cmd->volume_delete->volume);
+	return look_up_volume(svc->st, r->tenant_id, r->volume, &cmd->volume_delete->volume);
 }
 
 struct ash_error admin_snapshot_set_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					    Pb__Command *cmd)
 {
-	return look_up_volume(svc->st, r->volume, &cmd->snapshot_set->volume);
+	return look_up_volume(svc->st, r->tenant_id, r->volume, &cmd->snapshot_set->volume);
 }
 
 struct ash_error admin_snapshot_policy_resolve(struct mdm_service *svc, const Pb__Admin *r,
@@ -139,15 +146,16 @@ struct ash_error admin_snapshot_policy_resolve(struct mdm_service *svc, const Pb
 {
 	Pb__CmdSnapshotPolicy *c = cmd->snapshot_policy;
 	struct ash_error err =
-		look_up(svc->st, PB__KIND__KIND_SNAPSHOT_POLICY, r->name, &c->policy);
+		look_up(svc->st, r->tenant_id, PB__KIND__KIND_SNAPSHOT_POLICY, r->name, &c->policy);
 
-	return ash_failed(&err) ? err : look_up_volume(svc->st, r->volume, &c->volume);
+	return ash_failed(&err) ? err
+				: look_up_volume(svc->st, r->tenant_id, r->volume, &c->volume);
 }
 
 struct ash_error admin_undelete_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					Pb__Command *cmd)
 {
-	return resolve_deleted(svc->st, r->volume, cmd->undelete);
+	return resolve_deleted(svc->st, r->tenant_id, r->volume, cmd->undelete);
 }
 
 /* ---------------------------------------------------------------- capacity */

@@ -86,7 +86,7 @@ static struct ash_error check_form(const Pb__Request *req)
 struct ash_error svc_terms_accept(struct mdm_session *s, const Pb__Request *req)
 {
 	Pb__Command terms = PB__COMMAND__INIT;
-	const Pb__Admin no_names = PB__ADMIN__INIT;
+	Pb__Admin no_names = PB__ADMIN__INIT;
 	const struct mdm_state *st = s->svc->st;
 	struct mdm_parts parts;
 	struct ash_error err;
@@ -97,12 +97,14 @@ struct ash_error svc_terms_accept(struct mdm_session *s, const Pb__Request *req)
 	if (!ash_failed(&err))
 		err = check_form(req);
 	if (!ash_failed(&err))
-		err = mdm_check_preconditions(st, req->preconditions, req->n_preconditions);
+		err = mdm_check_preconditions(st, s->principal.tenant, req->preconditions,
+					      req->n_preconditions);
 	if (ash_failed(&err))
 		return err;
 	terms.preconditions = req->preconditions;
 	terms.n_preconditions = req->n_preconditions;
 	terms.parts = req->parts;
+	no_names.tenant_id = s->principal.tenant;
 	s->terms = ash_pb_clone(&terms);
 	parts = mdm_parts_of(s->terms->parts);
 	MDM_EACH_PART(parts, part)

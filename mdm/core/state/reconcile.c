@@ -58,6 +58,8 @@ static Pb__Map global_objects(const Pb__Map *map)
 			 .n_mdms = map->n_mdms,
 			 .sdcs = map->sdcs,
 			 .n_sdcs = map->n_sdcs,
+			 .tenants = map->tenants,
+			 .n_tenants = map->n_tenants,
 			 .fences = map->fences,
 			 .n_fences = map->n_fences,
 			 .cuts = map->cuts,
@@ -112,6 +114,12 @@ static void check_policy(const Pb__Map *map, uint64_t *policy)
 		*policy = 0;
 }
 
+static void check_tenant(const Pb__Map *map, uint64_t *tenant)
+{
+	if (!ash_map_pb_find(map, PB__KIND__KIND_TENANT, *tenant))
+		*tenant = 0;
+}
+
 /* A domain with an older map may not fit the global objects. */
 static void drop_dangling(Pb__Map *map)
 {
@@ -124,7 +132,10 @@ static void drop_dangling(Pb__Map *map)
 	for (size_t i = 0; i < map->n_volumes; i++) {
 		check_policy(map, &map->volumes[i]->policy);
 		check_policy(map, &map->volumes[i]->source_policy);
+		check_tenant(map, &map->volumes[i]->tenant_id);
 	}
+	for (size_t i = 0; i < map->n_deleted_volumes; i++)
+		check_tenant(map, &map->deleted_volumes[i]->tenant_id);
 }
 
 /* It may also use a name that another domain has taken since. The older object gives way. */

@@ -32,6 +32,7 @@ extern const struct ash_attr_table ash_domain_table, ash_fault_set_table;
 extern const struct ash_attr_table ash_sds_table, ash_sds_address_table;
 extern const struct ash_attr_table ash_device_table, ash_cache_table;
 extern const struct ash_attr_table ash_peer_table;
+extern const struct ash_attr_table ash_backup_target_table;
 extern const struct ash_attr_table ash_floating_portal_table;
 extern const struct ash_attr_table ash_pool_table;
 extern const struct ash_attr ash_policy_attrs[]; /* of pb.Policy */

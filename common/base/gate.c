@@ -137,6 +137,7 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_DIRECTORIES, "directories", "login through LDAP and Active Directory",
 	 ASH_GATE_MDM, 0},
 	{ASH_GATE_TENANTS, "tenants", "tenants and their quotas", ASH_GATE_MDM | ASH_GATE_SDS, 0},
+	{ASH_GATE_BACKUPS, "backups", "backup targets and scheduled backups", ASH_GATE_MDM, 0},
 	{0},
 };
 

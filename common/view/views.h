@@ -27,6 +27,9 @@ struct ash_disk_row {
 /* ret_row->status is that object. It borrows from @server. */
 void ash_disk_row(const Pb__AgentStatus *server, size_t index, struct ash_disk_row *ret_row);
 
+/* backup.c */
+extern struct ash_view ash_backup_target_view;
+
 /* cache.c. The object of the RAM cache's view is its SDS. */
 extern struct ash_view ash_cache_view, ash_ram_cache_view;
 extern const struct ash_attr ash_cache_statistics[]; /* of pb.CacheStats */

@@ -25,6 +25,7 @@ struct gw_user {
 	bool has_ticket;       /* a cluster user or an API key, whose rights the MDM checks */
 	bool is_api_key;       /* @ticket starts with its secret */
 	uint8_t ticket[ASH_TICKET_BYTES];
+	bool from_directory;
 };
 
 /* @path must outlive the result. If @optional, a missing file means no users. */

@@ -79,6 +79,7 @@ static void set_user(struct gw_user *user, const Pb__Principal *principal)
 	snprintf(user->name, sizeof(user->name), "%s", principal->user->name);
 	user->id = principal->user->id;
 	user->role = principal->user->role;
+	user->from_directory = principal->user->shadow != NULL;
 	user->temporary = principal->user->temporary;
 	user->expires_unix_s = principal->expires_unix_s;
 	user->session = ash_hash64(user->ticket, sizeof(user->ticket));
@@ -109,6 +110,8 @@ static bool cluster_login(struct gw_request *r, struct gw_login *login)
 		return gw_fail(r, 429, GW_E_COMMUNICATION, "Login refused: %s", err.message);
 	if (!reply && err.code == ASH_E_INVALID)
 		return gw_fail(r, 400, GW_E_SYNTAX, "Login refused: %s", err.message);
+	if (!reply && err.code == ASH_E_DENIED && !strcmp(err.field, "directory"))
+		return gw_fail(r, 401, GW_E_DENIED, "Permission denied: %s", err.message);
 	if (!reply)
 		return err.code == ASH_E_DENIED ? wrong_password(r) : gw_fail_mdm(r, &err);
 	if (reply->principal->ticket.len == ASH_TICKET_BYTES)

@@ -40,6 +40,8 @@ static const struct kind kinds[] = {
 	{"peer", "peer", "peer list", "peers", IN_REPLICATION, 0},
 	{"host-group", "host group", "host-group list", "groups", IN_TARGETS, 0},
 	{"user", "user", "user list", "users", IN_ACCESS, PB__ACCESS_LIST__LIST_USERS},
+	{"directory", "directory", "directory list", "directories", IN_ACCESS,
+	 PB__ACCESS_LIST__LIST_DIRECTORIES},
 	{"api-key", "API key", "api-key list", "api_keys", IN_ACCESS,
 	 PB__ACCESS_LIST__LIST_API_KEYS},
 };
@@ -49,7 +51,7 @@ static const struct {
 	const char *noun, *verb, *option, *kind;
 } rules[] = {
 	{"user|api-key", "create", "user|api-key", NULL},
-	{"login", NULL, "user", NULL},
+	{"login|directory", NULL, "user", NULL},
 	{"replication", NULL, "pool", NULL}, /* of the peer */
 	{"volume", "undelete|purge", "volume", "deleted-volume"},
 	{"mdm", "add|rename", "name", NULL},

@@ -41,12 +41,13 @@ static struct ash_error check_new(const struct cli_password *p)
 	return ash_error_ok();
 }
 
-struct ash_error cli_password_read(struct cli_password *ret_password, bool is_new)
+static struct ash_error read_password(struct cli_password *ret_password, const char *prompt,
+				      bool is_new)
 {
 	struct cli_password again;
 	struct ash_error err;
 
-	read_line(ret_password, is_new ? "New password: " : "Password: ");
+	read_line(ret_password, prompt);
 	if (!ret_password->bytes.len)
 		return ash_error_make(ASH_E_USAGE, "no %spassword on standard input",
 				      is_new ? "new " : "");
@@ -61,6 +62,16 @@ struct ash_error cli_password_read(struct cli_password *ret_password, bool is_ne
 	return strcmp(again.text, ret_password->text)
 		       ? ash_error_make(ASH_E_USAGE, "the passwords differ")
 		       : ash_error_ok();
+}
+
+struct ash_error cli_password_read(struct cli_password *ret_password, bool is_new)
+{
+	return read_password(ret_password, is_new ? "New password: " : "Password: ", is_new);
+}
+
+struct ash_error cli_password_ask(struct cli_password *ret_password, const char *prompt)
+{
+	return read_password(ret_password, prompt, false);
 }
 
 struct cli_args cli_restart_timeout(const struct cli_args *a)
@@ -93,6 +104,24 @@ Pb__Reply *cli_who_am_i(const struct cli_args *a, struct ash_error *ret_err)
 	req.r_case = PB__REQUEST__R_WHO_AM_I;
 	req.who_am_i = &body;
 	return cli_access_ask(a, &req, PB__REPLY__R_PRINCIPAL, ret_err);
+}
+
+struct ash_error cli_check_authenticated(const struct cli_args *a)
+{
+	struct ash_error err;
+	Pb__Reply *reply = cli_who_am_i(a, &err);
+
+	if (!reply)
+		return err;
+	if (reply->principal->mode == PB__SECURITY_MODE__SECURITY_OPEN)
+		err = ash_error_make(ASH_E_STATE,
+				     "the cluster is open; run `ashlar security enable` first");
+	else if (!reply->principal->kind)
+		err = ash_error_make(ASH_E_DENIED,
+				     "permission denied: run `ashlar login` first, or run "
+				     "this command as root on an MDM host");
+	pb__reply__free_unpacked(reply, NULL);
+	return err;
 }
 
 int cli_access_change(const struct cli_args *a, Pb__AccessChange *change, const char *done, ...)

@@ -12,6 +12,8 @@ extern const struct cli_verb cli_login_verbs[], cli_logout_verbs[], cli_whoami_v
 	cli_user_verbs[], cli_api_key_verbs[], cli_exception_verbs[], cli_syslog_verbs[],
 	cli_audit_verbs[];
 
+extern const struct cli_verb cli_directory_verbs[];
+
 extern const struct cli_opt cli_login_opts[];
 int cli_passwd(const struct cli_args *a);
 /* Frees @reply. Returns the exit code. */
@@ -24,6 +26,10 @@ struct cli_password {
 
 /* Prompts on a terminal, twice if @is_new. Otherwise reads one line of standard input. */
 struct ash_error cli_password_read(struct cli_password *ret_password, bool is_new);
+/* The same for an existing password other than the caller's. */
+struct ash_error cli_password_ask(struct cli_password *ret_password, const char *prompt);
+/* Without credentials the connection is plaintext, and no password may be sent. */
+struct ash_error cli_check_authenticated(const struct cli_args *a);
 /* @a with its full timeout, for after a prompt. */
 struct cli_args cli_restart_timeout(const struct cli_args *a);
 

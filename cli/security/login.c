@@ -111,7 +111,8 @@ static Pb__Reply *ask(const struct cli_args *a, const struct session *s, Pb__Log
 	if (body->new_password.len)
 		return cli_call(&opts, &req, false, a->timeout_ms, ret_err);
 	reply = cli_call(&opts, &req, false, leader_ms, ret_err);
-	if (reply || ret_err->code != ASH_E_UNREACHABLE)
+	/* With a field, the leader has answered that the directory is unavailable. */
+	if (reply || ret_err->code != ASH_E_UNREACHABLE || *ret_err->field)
 		return reply;
 	return cli_call(&opts, &req, true, a->timeout_ms - leader_ms, ret_err);
 }
@@ -219,7 +220,8 @@ static int logout(const struct cli_args *a)
 }
 
 const struct cli_opt cli_login_opts[] = {
-	{CLI_NAME_OPT("user", "user name (default: that of the current session)"), .bare = true},
+	{CLI_NAME_OPT("user", "NAME, or NAME@DIRECTORY (default: that of the current session)"),
+	 .bare = true},
 	{.name = "ca-fingerprint",
 	 .type = CLI_TEXT,
 	 .arg = "SHA256",

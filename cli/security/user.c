@@ -37,25 +37,6 @@ static const struct cli_opt delete_opts[] = {
 	{0},
 };
 
-/* Without credentials the connection is plaintext, and the password must not be sent. */
-static struct ash_error check_authenticated(const struct cli_args *a)
-{
-	struct ash_error err;
-	Pb__Reply *reply = cli_who_am_i(a, &err);
-
-	if (!reply)
-		return err;
-	if (reply->principal->mode == PB__SECURITY_MODE__SECURITY_OPEN)
-		err = ash_error_make(ASH_E_STATE,
-				     "the cluster is open; run `ashlar security enable` first");
-	else if (!reply->principal->kind)
-		err = ash_error_make(ASH_E_DENIED,
-				     "permission denied: run `ashlar login` first, or run "
-				     "this command as root on an MDM host");
-	pb__reply__free_unpacked(reply, NULL);
-	return err;
-}
-
 static int change_user(const struct cli_args *a, Pb__AccessOp op, const char *done)
 {
 	Pb__AccessChange change = PB__ACCESS_CHANGE__INIT;
@@ -69,7 +50,7 @@ static int change_user(const struct cli_args *a, Pb__AccessOp op, const char *do
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	if (cli_has(a, "temporary")) {
-		err = check_authenticated(a);
+		err = cli_check_authenticated(a);
 		if (!ash_failed(&err))
 			err = cli_password_read(&password, true);
 		if (ash_failed(&err))

@@ -32,6 +32,8 @@ const struct ash_attr_table *const ash_enforced_tables[] = {
 	&ash_api_key_table,
 	&ash_join_token_table,
 	&ash_exception_table,
+	&ash_directory_table,
+	&ash_directory_grant_table,
 	&ash_syslog_server_table,
 	&ash_encryption_table,
 	NULL,

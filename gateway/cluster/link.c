@@ -2,6 +2,7 @@
 #include "gateway/cluster/link.h"
 
 #include <errno.h>
+#include <string.h>
 
 #include "common/base/clean.h"
 #include "common/mgmt/enrol.h"
@@ -67,6 +68,12 @@ static struct ash_error explain(const struct ash_mgmt_outcome *o, const Pb__Requ
 		is_change ? "; the outcome is unknown, check the state before retrying" : "");
 }
 
+/* The MDM may have to try several LDAP servers. */
+static bool may_ask_directory(const Pb__Request *req)
+{
+	return req->r_case == PB__REQUEST__R_LOGIN && strchr(req->login->name, '@');
+}
+
 Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash_error *ret_err)
 {
 	bool is_change = !ash_mgmt_is_repeatable(req);
@@ -75,7 +82,8 @@ Pb__Reply *gw_link_call(struct gw_link *link, const Pb__Request *req, struct ash
 
 	do {
 		o = ash_mgmt_thread_call(link->thread, req,
-					 is_change ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS);
+					 is_change || may_ask_directory(req) ? CHANGE_TIMEOUT_MS
+									     : READ_TIMEOUT_MS);
 	} while (o.result == -ECONNRESET && --attempts);
 	if (!o.reply)
 		*ret_err = explain(&o, req);

@@ -138,6 +138,8 @@ static const struct subject subjects[] = {
 	{&v1_drill_schedule, "drills.schedules", "name"},
 	{&v1_user, "access.users", "id temporary"},
 	{&v1_api_key, "access.api_keys", "id"},
+	{&v1_directory, "access.directories", "id"},
+	{&v1_directory_grant, "access.directory_grants", "id"},
 	{&v1_exception, "access.exceptions", "address role sdc"},
 	{&v1_syslog_server, "access.syslog", "address port tcp facility"},
 	{&v1_credential, "security.credentials", "kind name role revoked enrolled_unix_ms"},

@@ -55,6 +55,8 @@ const struct v1_resource *const v1_resources[] = {
 	&v1_session,
 	&v1_user,
 	&v1_api_key,
+	&v1_directory,
+	&v1_directory_grant,
 	&v1_security,
 	&v1_encryption,
 	&v1_credential,

@@ -26,6 +26,8 @@ static const struct {
 	const char *patterns;
 } rules[] = {
 	{ADMIN | SECURITY, "*:users* *:api-keys* *:audit-records* get:exceptions*"},
+	{ADMIN | SECURITY, "get:directories* get:directory-grants*"},
+	{SECURITY, "*:directories* *:directory-grants*"},
 	{EVERYONE, "get:* *:session* post:targets/actions/generate-secret"},
 	{EVERYONE & ~ROLE(MONITOR), "*:alerts*"},
 	{FRONTEND | BACKEND, "post:drills/*/abort"},

@@ -30,6 +30,7 @@
 #include "mdm/core/request/security.h"
 #include "mdm/core/request/svc_access.h"
 #include "mdm/core/request/svc_agent.h"
+#include "mdm/core/request/svc_directory.h"
 #include "mdm/core/request/svc_drill.h"
 #include "mdm/core/request/svc_estimate.h"
 #include "mdm/core/request/svc_operation.h"
@@ -89,6 +90,7 @@ static void on_tick(struct ash_timer *timer)
 		return;
 	ctl_clock(svc, now);
 	access_tick(svc, now);
+	directory_tick(svc, now);
 	links_look(svc, now);
 	ctl_place(svc, now);
 	ledger_tick(svc, now);
@@ -298,7 +300,7 @@ static bool for_any(const Pb__Request *req)
 	return req->r_case == PB__REQUEST__R_HELLO || req->r_case == PB__REQUEST__R_GET_MAP ||
 	       req->r_case == PB__REQUEST__R_BACKUP || req->r_case == PB__REQUEST__R_LOGIN ||
 	       req->r_case == PB__REQUEST__R_WHO_AM_I || req->r_case == PB__REQUEST__R_QUERY ||
-	       req->r_case == PB__REQUEST__R_PING;
+	       req->r_case == PB__REQUEST__R_PING || req->r_case == PB__REQUEST__R_DIRECTORY_TEST;
 }
 
 static bool dispatch_access(struct mdm_session *s, const Pb__Request *req)
@@ -313,6 +315,8 @@ static bool dispatch_access(struct mdm_session *s, const Pb__Request *req)
 		svc_access_change(s, req->id, req->access);
 	else if (req->r_case == PB__REQUEST__R_ACCESS_QUERY)
 		svc_access_query(s, req->id, req->access_query);
+	else if (req->r_case == PB__REQUEST__R_DIRECTORY_TEST)
+		svc_directory_test(s, req->id, req->directory_test);
 	else if (req->r_case == PB__REQUEST__R_BACKUP)
 		svc_backup(s, req->id);
 	else if (req->r_case == PB__REQUEST__R_ACKNOWLEDGE)

@@ -6,8 +6,9 @@ target_link_libraries(ashlar_mdm_shell PUBLIC
   ashlar_mdm_core ashlar_simulate ashlar_mgmt PkgConfig::RAFT PkgConfig::LIBUV PkgConfig::LZ4)
 
 ashlar_dependency(ARGON2 libargon2)
-target_sources(ashlar_mdm_shell PRIVATE password.c predict.c syslog.c syslog_format.c)
+target_sources(ashlar_mdm_shell PRIVATE directory.c password.c predict.c syslog.c syslog_format.c)
 target_link_libraries(ashlar_mdm_shell PUBLIC PkgConfig::ARGON2 PkgConfig::GNUTLS Threads::Threads)
 
-ashlar_program(ashlar-mdm main.c)
-target_link_libraries(ashlar-mdm PRIVATE ashlar_mdm_shell)
+ashlar_dependency(LDAP ldap>=2.5)
+ashlar_program(ashlar-mdm ldap.c main.c)
+target_link_libraries(ashlar-mdm PRIVATE ashlar_mdm_shell PkgConfig::LDAP)

@@ -15,6 +15,7 @@
 #include "common/io/host/memory.h"
 #include "common/io/host/notify.h"
 #include "common/io/host/state_file.h"
+#include "mdm/shell/directory.h"
 #include "mdm/shell/restore.h"
 #include "mdm/shell/roster.h"
 #include "mdm/shell/shell.h"
@@ -200,6 +201,8 @@ int main(int argc, char **argv)
 
 	ash_log_init("ashlar-mdm");
 	signal(SIGPIPE, SIG_IGN);
+	if (argc == 1 && !strcmp(argv[0], MDM_LDAP_PROGRAM))
+		return mdm_ldap_main();
 	rv = read_options(argc, argv, &conf);
 	if (rv < 0)
 		rv = run_offline(&conf);

@@ -18,6 +18,7 @@
 #include "common/io/host/endpoint.h"
 #include "common/io/host/sock.h"
 #include "mdm/shell/access.h"
+#include "mdm/shell/directory.h"
 #include "mdm/shell/predict.h"
 #include "mdm/shell/restore.h"
 #include "mdm/shell/security.h"
@@ -583,6 +584,7 @@ static void init(struct mdm_shell *sh, struct ev_loop *loop, const struct mdm_sh
 				     .member_status = shell_member_status};
 	ev_timer_init(&sh->timer, on_timer, 0., 0.);
 	shell_passwords_start(sh);
+	shell_directory_start(sh);
 	shell_predict_start(sh);
 	shell_syslog_start(sh);
 	ev_timer_init(&sh->disk, on_disk_timer, DISK_S, DISK_S);
@@ -688,6 +690,7 @@ void mdm_shell_free(struct mdm_shell *sh)
 		return;
 	shell_syslog_stop(sh);
 	shell_passwords_stop(sh);
+	shell_directory_stop(sh);
 	shell_predict_stop(sh);
 	svc = sh->svc;
 	if (sh->srv)

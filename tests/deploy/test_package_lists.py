@@ -39,6 +39,22 @@ class Install(unittest.TestCase):
         self.assertEqual(self.installed(NODEJS + "Provides: npm\nConflicts: npm\n"), [])
         self.assertEqual(self.installed(NODEJS + "Provides: nodejs-doc, npm (= 10.0)\n"), [])
 
+    def test_a_test_server_is_neither_started_nor_enabled(self) -> None:
+        with tempfile.TemporaryDirectory() as name:
+            here = pathlib.Path(name)
+            (here / "usr/sbin").mkdir(parents=True)
+            shutil.copy(SCRIPT, here)
+            start = 'for unit in slapd.service other; do usr/sbin/policy-rc.d $unit start; echo $unit $?; done >calls'
+            for file, text in {"test.list": "slapd", "minimum-versions": "", "status": NODEJS,
+                               "apt-get": f"#!/bin/sh\n{start}\n", "update-rc.d": '#!/bin/sh\necho "$@" >>calls\n',
+                               "sudo": '#!/bin/sh\nexec "$@"\n'}.items():
+                (here / file).write_text(text)
+                (here / file).chmod(0o755)
+            env = os.environ | {"DPKG_ADMINDIR": name, "DPKG_ROOT": name, "PATH": f"{name}:{os.environ['PATH']}"}
+            subprocess.run([here / "install", "test"], env=env, cwd=name, check=True, capture_output=True)
+            self.assertEqual((here / "calls").read_text(), "slapd.service 101\nother 0\nslapd disable\n")
+            self.assertEqual(list((here / "usr/sbin").iterdir()), [])
+
 
 if __name__ == "__main__":
     unittest.main()

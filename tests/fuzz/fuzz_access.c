@@ -13,6 +13,7 @@
 
 #define HEADER 3
 #define REQUESTS_MAX 64
+#define LOOKUPS_MAX 256 /* four servers for each request */
 
 static struct world {
 	struct mdm_state *st;
@@ -21,6 +22,13 @@ static struct world {
 		void (*done)(void *arg, int result, const struct mdm_result *res);
 		void *arg;
 	} log[REQUESTS_MAX];
+	struct {
+		void (*done)(void *arg, const Pb__DirectoryResult *result);
+		void *arg;
+		uint64_t grant;
+		uint8_t choice;
+	} lookups[LOOKUPS_MAX];
+	size_t asked, answered;
 	size_t proposed, applied, unanswered;
 	void (*on_derived)(void *arg, const uint8_t *derived);
 	void *derive_arg;
@@ -77,6 +85,31 @@ static void derive(struct mdm_port *port, const uint8_t *password, size_t bytes,
 	w.derive_arg = arg;
 }
 
+/* The length of the password chooses the directory's answer. */
+static void look_up(struct mdm_port *port, const Pb__DirectoryLookup *q,
+		    void (*done)(void *arg, const Pb__DirectoryResult *result), void *arg)
+{
+	FUZZ_CHECK(w.asked < LOOKUPS_MAX && q->password.len && !strpbrk(q->user, "*()\\ "));
+	w.lookups[w.asked].done = done;
+	w.lookups[w.asked].arg = arg;
+	w.lookups[w.asked].grant = q->n_grants ? q->grants[0]->id : 0;
+	w.lookups[w.asked++].choice = (uint8_t)q->password.len;
+}
+
+static void answer_lookup(size_t i)
+{
+	Pb__DirectoryStep step = PB__DIRECTORY_STEP__INIT, *steps = &step;
+	Pb__DirectoryResult result = PB__DIRECTORY_RESULT__INIT;
+
+	result.steps = &steps;
+	result.n_steps = 1;
+	result.outcome = w.lookups[i].choice & 3;
+	result.authenticated = !(w.lookups[i].choice & 4);
+	result.entry_id = (ProtobufCBinaryData){1, &w.lookups[i].choice};
+	result.grant_id = w.lookups[i].grant;
+	w.lookups[i].done(w.lookups[i].arg, &result);
+}
+
 static Pb__Grant *certify(struct mdm_port *port, const struct ash_identity *identity)
 {
 	return ash_pb_clone(&(Pb__Grant)PB__GRANT__INIT);
@@ -105,6 +138,8 @@ static void reply(struct mdm_port *port, struct mdm_session *s, const Pb__Reply 
 	FUZZ_CHECK(r->r_case != PB__REPLY__R_PRINCIPAL || !r->principal->user->password);
 	for (size_t i = 0; list && i < list->n_users; i++)
 		FUZZ_CHECK(!list->users[i]->password);
+	for (size_t i = 0; list && i < list->n_directories; i++)
+		FUZZ_CHECK(!list->directories[i]->password.len);
 	for (size_t i = 0; list && i < list->n_api_keys; i++)
 		FUZZ_CHECK(!list->api_keys[i]->hash.len);
 	for (size_t i = 0; list && i < list->n_audit; i++) {
@@ -117,6 +152,8 @@ static void reply(struct mdm_port *port, struct mdm_session *s, const Pb__Reply 
 
 static void settle(void)
 {
+	while (w.answered < w.asked)
+		answer_lookup(w.answered++);
 	while (w.on_derived) {
 		void (*done)(void *arg, const uint8_t *derived) = w.on_derived;
 
@@ -181,6 +218,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 				.sha256 = weak_hash,
 				.hmac = weak_mac,
 				.derive = derive,
+				.look_up = look_up,
 				.certify = certify,
 				.propose = propose,
 				.reply = reply};

@@ -2,6 +2,8 @@
 """A small cluster with at least one object of every resource, and settings that differ from the defaults."""
 from lib.access import create_user
 from lib.cluster import DevCluster
+from lib.directory import UNREACHABLE
+from lib.native_api import Native
 from lib.native_storage import MIB, disk
 from lib.replication import sync, verify, wait_connected, write
 from lib.wait import wait_until
@@ -61,6 +63,8 @@ def populate(cluster: DevCluster) -> None:
     # No node has this network, so none takes the address.
     assert "was added" in cluster.run("target", "add-portal", "192.0.2.77").stderr
     create_user(cluster, "alice", "Monitor")
+    Native(cluster).post("/directories", name="corp", **UNREACHABLE)
+    cluster.ashlar("directory", "grant", "corp", "--group", "cn=staff", "--role", "Monitor")
     wait_connected(cluster)
     peer, = cluster.ashlar("peer", "list")["peers"]
     cluster.ashlar("replication", "create", "g", "--peer", peer["name"], "--volume", "data", "--rpo", "1h")

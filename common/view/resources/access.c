@@ -18,6 +18,8 @@ ASH_WHEN(is_for_sdc, Pb__AccessException, o->sdc);
 /* clang-format off */
 static const struct ash_attr user[] = {
 	{ASH_AMEND("role"), .get = role},
+	{"directory_id", ASH_ATTR_ID, "The directory that has the user; null for a local user",
+	 .flags = ASH_ATTR_NULLABLE, .stored = "shadow.directory_id", .cli = "directory_id"},
 	{0},
 };
 

@@ -26,7 +26,7 @@ function urlOf(path: string, query: Query) {
   return PREFIX + path + (given.length ? `?${new URLSearchParams(given).toString()}` : "");
 }
 
-async function request<T>(method: string, path: string, query: Query, body?: object): Promise<T> {
+async function request<T>(method: string, path: string, query: Query, body?: object, slow = false): Promise<T> {
   const change = method !== "GET";
   const unreachable = () => {
     throw new ApiError(0, `No answer from the gateway${change ? "; the outcome is unknown" : ""}`);
@@ -35,7 +35,7 @@ async function request<T>(method: string, path: string, query: Query, body?: obj
     method,
     headers: { "X-Ashlar-Request": "1", "Content-Type": "application/json" },
     body: JSON.stringify(body),
-    signal: AbortSignal.timeout(change ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS),
+    signal: AbortSignal.timeout(change || slow ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS),
   }).catch(unreachable);
   const value = (await response.json().catch(unreachable)) as T & { detail: string; code: string };
   if (!response.ok) throw new ApiError(response.status, value.detail, value.code);
@@ -43,6 +43,9 @@ async function request<T>(method: string, path: string, query: Query, body?: obj
 }
 
 export const get = <T>(path: string, query: Query = {}) => request<T>("GET", path, query);
+
+/** A read that may take as long as a change. */
+export const getSlowly = <T>(path: string, query: Query) => request<T>("GET", path, query, undefined, true);
 
 /** A change that nothing on screen shows. */
 export const send = (path: string, body: object) => request<object>("POST", path, {}, body);

@@ -59,7 +59,10 @@ const brand = () => (
 const SIGN_IN = prompt({
   title: "Sign in",
   verb: "Sign in",
-  fields: { username: field.text("User name"), password: field.password("Password") },
+  fields: {
+    username: field.text("User name", { hint: "For a directory account, USER@DIRECTORY." }),
+    password: field.password("Password"),
+  },
   submit: ({ username, password }) => post("session/actions/login", { name: username, password, cookie: true }),
 });
 
@@ -137,7 +140,9 @@ function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
             {cluster.session.name} <small>{cluster.session.role}</small>
           </span>
           <button onClick={toggleTheme}>Theme</button>
-          {cluster.session.kind === "user" && <button onClick={() => ask(CHANGE_PASSWORD)}>Password</button>}
+          {cluster.session.kind === "user" && !cluster.session.from_directory && (
+            <button onClick={() => ask(CHANGE_PASSWORD)}>Password</button>
+          )}
           <button onClick={signOut}>Sign out</button>
         </div>
       </aside>

@@ -222,6 +222,19 @@ export const API_KEY = {
   dialogs: {},
 } satisfies Resource;
 
+export const DIRECTORY = {
+  noun: "Directory",
+  plural: "directories",
+  styles: {
+    urls: { none: undefined },
+    ca_certificates: { wrap: (input) => ({ ...input, control: "area" }) },
+    schema: { choices: { ldap: "LDAP", ad: "Active Directory" }, hint: "" },
+  },
+  dialogs: {},
+} satisfies Resource;
+
+export const DIRECTORY_GRANT = { noun: "DirectoryGrant", plural: "directory-grants", dialogs: {} } satisfies Resource;
+
 export const JOIN_TOKEN = {
   noun: "JoinToken",
   plural: "join-tokens",

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: MIT
 // The members of the native API's objects that the console uses. test_console_api.py compares them with the OpenAPI
 // document, in which an interface has the same name unless its comment gives another.
+import type { Session } from "./v1-access";
+
+export type * from "./v1-access";
 
 /** SystemInventoryResult */
 export interface Inventory {
@@ -47,15 +50,6 @@ export interface MdmProbe {
   mdm_id: string;
   state: string;
   error: string | null;
-}
-
-export interface Session {
-  id: string;
-  kind: "user" | "api-key" | "gateway-user";
-  name: string;
-  role: "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser";
-  temporary_password: boolean;
-  expires_unix_s: number | null;
 }
 
 export interface System {
@@ -972,52 +966,4 @@ export interface OperationStep {
   description: string;
   state: "pending" | "running" | "done" | "skipped" | "refused" | "stopped" | "manual";
   note: string | null;
-}
-
-export interface User {
-  id: string;
-  name: string;
-  role: "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser";
-  temporary_password: boolean;
-}
-
-export interface ApiKey {
-  id: string;
-  name: string;
-  role: "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser";
-  lifetime_seconds: number | null;
-  created_unix_s: number;
-  created_by: string;
-  expires_unix_s: number | null;
-  expired: boolean;
-}
-
-export interface JoinToken {
-  id: string;
-  kind: "mdm" | "sds" | "sdc" | "gateway" | "script" | "sdr" | "server";
-  name: string | null;
-  role:
-    "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser" | null;
-  uses_left: number;
-  expires_unix_ms: number;
-  short_id: string;
-}
-
-export interface Credential {
-  id: string;
-  kind: "mdm" | "sds" | "sdc" | "gateway" | "script" | "sdr" | "server";
-  name: string;
-  role:
-    "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser" | null;
-  state: "current" | "renewal-due" | "revoked";
-  enrolled_unix_ms: number;
-}
-
-export interface SyslogServer {
-  id: string;
-  address: string;
-  port: number;
-  protocol: "udp" | "tcp";
-  facility: number;
-  error: string | null;
 }

@@ -7,6 +7,7 @@
 
 extern const struct v1_resource v1_session, v1_user, v1_api_key, v1_security, v1_credential,
 	v1_join_token, v1_exception, v1_audit_record, v1_syslog_server, v1_encryption;
+extern const struct v1_resource v1_directory, v1_directory_grant;
 extern const struct v1_operation v1_rotation, v1_revocation, v1_encryption_change;
 
 /* The reply has an access list. NULL after setting the error response; else use ash_pb_free(). */

@@ -23,6 +23,7 @@ static void describe(struct v1_call *c, const struct gw_object *o, json_t *json)
 	const char *kind = user->has_ticket ? "user" : "gateway-user";
 
 	gw_set_text(json, "kind", user->is_api_key ? "api-key" : kind);
+	gw_set_bool(json, "from_directory", user->from_directory);
 	gw_set(json, "expires_unix_s",
 	       user->expires_unix_s ? json_integer((json_int_t)user->expires_unix_s) : json_null());
 }
@@ -104,6 +105,7 @@ static const struct ash_attr attrs[] = {
 	{"name", ASH_ATTR_NAME, "Of the user or API key", .stored = "name"},
 	{ROLE, .stored = "role"},
 	{TEMPORARY, .stored = "temporary"},
+	{"from_directory", ASH_ATTR_BOOL, "An LDAP directory has the user and their password"},
 	{"expires_unix_s", ASH_ATTR_NUMBER, "When the token expires", ASH_UNIT_UNIX_S,
 	 ASH_ATTR_NULLABLE},
 	{0},

@@ -5,7 +5,7 @@
 
 #include "common/base/name.h"
 #include "common/base/user_name.h"
-#include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/access.h"
 #include "mdm/core/state/access.h"
 #include "mdm/core/state/clock.h"
 #include "mdm/core/state/data_keys.h"
@@ -13,28 +13,6 @@
 #include "mdm/core/state/security.h"
 
 #define FACILITY_MAX 23
-#define OP(name) PB__ACCESS_OP__ACCESS_##name
-
-#define APPEND_COPY(owner, list, item)                                                             \
-	((owner)->list = mdm_list_grow((owner)->list, (owner)->n_##list),                          \
-	 (owner)->list[(owner)->n_##list++] = ash_pb_clone(item))
-
-static void remove_item(void *list, size_t *count, void *item)
-{
-	void **items = list;
-	size_t kept = 0;
-
-	for (size_t i = 0; i < *count; i++)
-		if (items[i] != item)
-			items[kept++] = items[i];
-	*count = kept;
-	ash_pb_free(item);
-}
-
-static struct ash_error too_many(const char *what, int limit)
-{
-	return ash_error_make(ASH_E_CAPACITY, "the limit of %d %s is reached", limit, what);
-}
 
 static struct ash_error check_ip(const char *text)
 {
@@ -50,13 +28,16 @@ static struct ash_error check_ip(const char *text)
 static struct ash_error check_user(const struct mdm_state *st, const Pb__AccessChange *c)
 {
 	const Pb__User *u = c->user, *old = mdm_user_named(st, u->name);
+	struct ash_error refusal = mdm_directory_check_user(st, c);
 	bool create = c->op == OP(USER_CREATE);
 
+	if (ash_failed(&refusal))
+		return refusal;
 	if (u->role >= ASH_USER_ROLES || (create && !u->role))
 		return ash_error_invalid("role", "the role must be one of " ASH_USER_ROLE_CHOICES);
 	if (create && old)
 		return ash_error_for("name", ASH_E_EXISTS, "user \"%s\" already exists", u->name);
-	if (create && mdm_access(st)->n_users >= MDM_USERS_MAX)
+	if (create && mdm_access(st)->n_users - mdm_shadow_user_count(st) >= MDM_USERS_MAX)
 		return too_many("users", MDM_USERS_MAX);
 	if (create && strchr(u->name, '@') && !mdm_gate_enabled(st, ASH_GATE_NAMES))
 		return ash_error_in("name",
@@ -290,6 +271,12 @@ static const struct op {
 	[OP(SYSLOG_ADD)] = {check_syslog, change_syslog},
 	[OP(SYSLOG_REMOVE)] = {check_syslog, change_syslog},
 	[OP(SYSLOG_SENT)] = {check_syslog, change_syslog},
+	[OP(DIRECTORY_ADD)] = {mdm_directory_check, mdm_directory_apply},
+	[OP(DIRECTORY_SET)] = {mdm_directory_check, mdm_directory_apply},
+	[OP(DIRECTORY_REMOVE)] = {mdm_directory_check, mdm_directory_apply},
+	[OP(DIRECTORY_GRANT)] = {mdm_directory_check, mdm_directory_apply},
+	[OP(DIRECTORY_REVOKE)] = {mdm_directory_check, mdm_directory_apply},
+	[OP(DIRECTORY_USER)] = {mdm_directory_check, mdm_directory_apply},
 };
 
 static struct ash_error check(const struct mdm_state *st, const void *body)
@@ -297,7 +284,10 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 	const Pb__AccessChange *c = body;
 	const struct op *op = (unsigned)c->op < sizeof(ops) / sizeof(ops[0]) ? &ops[c->op] : NULL;
 
-	if (!op || c->password.len || (op->check == check_user) != !!c->user ||
+	if (!op || (!op->check && c->op != OP(NOTE)) || c->password.len ||
+	    (op->check == mdm_directory_check) !=
+		    !!c->directory + !!c->directory_grant + !!c->directory_user ||
+	    (op->check == check_user) != !!c->user ||
 	    (op->check == check_api_key) != !!c->api_key ||
 	    (op->check == check_exception) != !!c->exception ||
 	    (op->check == check_syslog) != !!c->syslog)

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/plural.h"
+#include "mdm/core/request/svc_directory.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
 
@@ -16,11 +17,13 @@ void svc_access_init(struct mdm_service *svc)
 {
 	svc->access = ash_xcalloc(1, sizeof(*svc->access));
 	ash_list_init(&svc->access->jobs);
+	directory_init(svc);
 }
 
 void svc_access_done(struct mdm_service *svc)
 {
 	password_cancel_all(svc);
+	directory_done(svc);
 	for (size_t i = 0; i < ACCESS_LOCAL_RECORDS; i++)
 		ash_pb_free(svc->access->local[i]);
 	free(svc->access);
@@ -87,6 +90,7 @@ Pb__User svc_public_user(const Pb__User *user)
 
 	copy.id = user->id;
 	copy.name = user->name;
+	copy.shadow = user->shadow;
 	copy.role = user->role;
 	copy.tenant_id = user->tenant_id;
 	copy.temporary = user->temporary;
@@ -152,6 +156,7 @@ static struct ash_error resolve_and_check(const struct mdm_state *st, Pb__Comman
 		e->sdc = sdc->id;
 		mdm_set_string(&e->sdc_name, "");
 	}
+	svc_directory_resolve(st, cmd->access);
 	if (cmd->access->syslog)
 		mdm_set_string(&cmd->access->syslog->error, "");
 	return ash_failed(&err) ? err : mdm_check(st, cmd);
@@ -323,6 +328,8 @@ void svc_access_query(struct mdm_session *s, uint64_t id, const Pb__AccessQuery 
 		list_api_keys(s->svc, reply.access);
 	else if (r->list == PB__ACCESS_LIST__LIST_EXCEPTIONS)
 		list_exceptions(s->svc->st, reply.access);
+	else if (r->list == PB__ACCESS_LIST__LIST_DIRECTORIES)
+		svc_directory_list(s->svc, reply.access);
 	else if (r->list == PB__ACCESS_LIST__LIST_SYSLOG)
 		list_syslog(s->svc, reply.access);
 	else if (r->list == PB__ACCESS_LIST__LIST_AUDIT)
@@ -352,6 +359,7 @@ void svc_access_health(struct mdm_service *svc, Pb__QueryReply *q)
 	const Pb__Access *a = mdm_access(svc->st);
 	size_t exceptions = 0;
 
+	directory_health(svc, q);
 	for (size_t i = 0; i < a->n_api_keys && !access_is_open(svc); i++)
 		warn_of_expiry(a->api_keys[i], svc_unix_ms(svc), q);
 	for (size_t i = 0; i < a->n_syslog && i < MDM_SYSLOG_MAX; i++)

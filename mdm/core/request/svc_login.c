@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: MIT
-/* A login yields a certificate or a ticket and writes nothing to the log, so it needs no quorum. */
+/*
+ * A login yields a certificate or a ticket. It needs no quorum, unless it changes a password or a
+ * directory's shadow user.
+ */
 #include <stdio.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/access/directory.h"
 #include "mdm/core/request/svc_access.h"
 
 #define SESSION_DEFAULT_S (8 * 3600)
@@ -10,6 +14,7 @@
 struct login {
 	struct svc_call *call; /* its command changes the password */
 	Pb__Login *request;
+	const char *detail; /* of a refusal, for the audit log alone */
 };
 
 static void wipe(ProtobufCBinaryData secret)
@@ -28,7 +33,7 @@ static void login_free(struct login *l)
 
 static void refuse(struct login *l, const struct ash_error *err)
 {
-	audit_local(l->call->svc, &l->call->principal, "login", true, err->message);
+	audit_local(l->call->svc, &l->call->principal, "login", true, l->detail ?: err->message);
 	svc_call_error(l->call, err);
 	login_free(l);
 }
@@ -126,6 +131,15 @@ static void on_verified(void *arg, const struct ash_error *err, Pb__PasswordHash
 	password_hash(l->call->svc, l->request->new_password, on_hashed, l);
 }
 
+static void on_directory_verdict(void *arg, const struct directory_verdict *verdict)
+{
+	struct login *l = arg;
+
+	l->detail = verdict->detail;
+	if (resume(l, &verdict->err))
+		grant(l, !verdict->cached || l->request->key.len || !l->request->quiet);
+}
+
 static struct ash_error check_login(const struct mdm_session *s, const Pb__Login *r)
 {
 	if (access_is_open(s->svc))
@@ -157,6 +171,7 @@ void svc_login(struct mdm_session *s, uint64_t id, const Pb__Login *r)
 	Pb__AccessChange change = PB__ACCESS_CHANGE__INIT;
 	struct ash_error err = check_login(s, r);
 	Pb__User user = PB__USER__INIT;
+	const Pb__Directory *directory;
 	struct mdm_principal *p;
 	struct login *l;
 
@@ -171,8 +186,12 @@ void svc_login(struct mdm_session *s, uint64_t id, const Pb__Login *r)
 	l->call->flying++;
 	p = &l->call->principal;
 	p->kind = ASH_ID_USER;
-	snprintf(p->name, sizeof(p->name), "%s", r->name);
-	password_verify(s->svc, r->name, p->source, r->password, on_verified, l);
+	directory = directory_for_login(s->svc->st, l->request->name);
+	snprintf(p->name, sizeof(p->name), "%s", l->request->name);
+	if (!directory)
+		return password_verify(s->svc, r->name, p->source, r->password, on_verified, l);
+	l->call->deadline_ns = ASH_TIME_NEVER; /* each server has its own */
+	directory_verify(s->svc, directory, l->request, p->source, on_directory_verdict, l);
 }
 
 void svc_logout(struct mdm_session *s, uint64_t id)

@@ -27,6 +27,8 @@ static const struct {
 	{"drills.schedules", PB__REQUEST__R_ADMIN},
 	{"access.users", PB__REQUEST__R_ACCESS},
 	{"access.api_keys", PB__REQUEST__R_ACCESS},
+	{"access.directories", PB__REQUEST__R_ACCESS},
+	{"access.directory_grants", PB__REQUEST__R_ACCESS},
 	{"access.exceptions", PB__REQUEST__R_ACCESS},
 	{"access.syslog", PB__REQUEST__R_ACCESS},
 	{"security.credentials", PB__REQUEST__R_SECURITY},

@@ -23,6 +23,7 @@ from lib.access import PASSWORD, ROLES, create_user
 from lib.agents import Server
 from lib.api_examples import MISSING, Examples
 from lib.cluster import DevCluster
+from lib.directory import UNREACHABLE
 from lib.env import LONG
 from lib.native_api import PREFIX, Native
 from lib.replication import SMALL, pair
@@ -53,6 +54,8 @@ ALLOWED = {
     "POST:/targets/actions/generate-secret": EVERYONE,
     "POST:/servers/*replace* POST:/agents/*/accept": SUPER,
     "POST:/agents/*/set-mdm-count POST:/agents/*/upload-release": ADMIN,
+    "GET:/directories* GET:/directory-grants*": ADMIN | SECURITY,
+    "*:/directories* *:/directory-grants*": SECURITY,
     "POST:/drills/*/abort": FRONTEND | BACKEND,
     "POST:/mdms/*-leadership POST:/mdms/*-address": BACKEND,
     "*:/users* *:/api-keys* *:/audit-records* GET:/exceptions*": ADMIN | SECURITY,
@@ -151,6 +154,8 @@ def make_examples(cluster, stack):
         "createJoinToken": lambda: {"kind": "sdc"},
         "createException": lambda: {"address": next(exceptions), "role": "Monitor"},
         "createSyslogServer": syslog_server,
+        "createDirectory": lambda: UNREACHABLE | {"urls": [f"ldaps://{address()}"]},
+        "createDirectoryGrant": lambda: {"group_dn": f"cn={examples.name()}"},
         "createDrill": drill,
         "previewDrill": drill,
         "createDrillSchedule": lambda: {"zone": "UTC", "paused": True, "accept_no_redundancy": True},
@@ -197,6 +202,7 @@ def outcome(response):
 STALE = {"If-Match": '"0123456789abcdef"'}
 # Two values each, where the schema does not yield a second one that is accepted.
 VALUES_BY_NAME = {
+    "base_dn": ("dc=a", "dc=b"), "user_attribute": ("uid", "cn"),
     "policy": ("off", "preferred"), "zone": ("UTC", "Europe/Berlin"), "labels": ({"a": "1"}, {"a": "2"}),
     "networks": ([], ["127.0.0.0/8"]), "ram_cache_bytes": (0, 16 << 20),
     "schedule": ({"at_seconds": 60, "weekday": None, "zone": "UTC"}, {"at_seconds": 0, "weekday": None, "zone": "UTC"}),
@@ -207,6 +213,7 @@ RESTORED = {"name", "policy", "trust_rdma", "site", "accept_no_redundancy"}  # l
 # These need other objects or devices, can change only once, would start drills, or replace another
 # attribute, as auto_spare does spare_percent.
 LEFT_OUT = {
+    "directories": "urls ca_certificates bind_dn",  # they need the password too
     "caches": "path", "drill-schedules": "paused protection_domain_id", "host-groups": "node_ids", "mappings": "shared",
     "peers": "addresses", "replication-groups": "peer_pool_name", "sdss": "fault_set_id", "volumes": "locked",
     "pools": "auto_seal_memory auto_spare cold_pool_id compression erasure_code preferred_site shards_per_fault_set "

@@ -61,6 +61,8 @@ RESOURCES = {
     "api-keys": ("api-key list", "name", "created_unix_s=created expires_unix_s=expires"),
     "join-tokens": ("token list", "short_id", "id= short_id=id expires_unix_ms=expires"),
     "exceptions": ("exception list", "address", ""),
+    "directories": ("directory list", "name", ""),
+    "directory-grants": ("directory grants", "group_dn", ""),
     "syslog-servers": ("syslog list", "address", "error="),
 }
 

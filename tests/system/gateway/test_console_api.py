@@ -23,7 +23,7 @@ def test_the_declared_types_match_the_document() -> None:
     """The document may have more members, but those that are declared have its types, choices and nulls."""
     document = subprocess.run([f"{BIN}/ashlar-gateway", "--openapi"], capture_output=True, check=True).stdout
     schemas = json.loads(document)["components"]["schemas"]
-    source = (SOURCES / "v1.ts").read_text()
+    source = "".join(path.read_text() for path in sorted(SOURCES.glob("v1*.ts")))
     declarations = re.findall(r"(?:/\*\* (\w+) \*/\n)?export interface (\w+) \{(.*?)\}", source, re.S)
     interfaces = {name: dict(re.findall(r"(\w+):([^;]*);", body)) for _, name, body in declarations}
     checked: set[str] = set()

@@ -8,6 +8,7 @@ import pytest
 
 from lib import replication
 from lib.browser import ENTER, Page, chromium
+from lib.directory import UNREACHABLE
 from lib.env import BIN
 from lib.gateway import Api
 from lib.native_api import Native
@@ -35,6 +36,8 @@ FORMS = {
     "User": (["Access", "Create user"], ["Access"], ["Role: admin"]),
     "Encryption": ([], ["Access"], ["Change policy"]),
     "ApiKey": (["Access", "Create API key"], ["Access"], []),
+    "Directory": (["Access", "Add directory"], ["Access"], ["Edit: corp"]),
+    "DirectoryGrant": (["Access", "Add grant"], ["Access"], []),
     "FloatingPortal": (["Targets", "Add portal"], ["Targets"], []),
     "JoinToken": (["Access", "Create token"], ["Access"], []),
     "SyslogServer": (["Access", "Add syslog server"], ["Access"], []),
@@ -99,6 +102,7 @@ def test_every_writable_attribute_has_a_field(make_cluster, page):
     snapshot = wait_until("a snapshot", 20, lambda: cluster.ashlar("snapshot", "list")["snapshots"])[0]["name"]
     cluster.ashlar("snapshot-policy", "set", "often", "--paused")
     cluster.ashlar("replication", "create", "g", "--peer", "dr", "--volume", "db", "--rpo", "1h")
+    Native(cluster).post("/directories", name="corp", **UNREACHABLE)
     Native(cluster).post("/drill-schedules", name="weekly", weekday="sun", at_seconds=0, zone="UTC", paused=True,
                          accept_no_redundancy=True)
     page.sign_in(Api(cluster))

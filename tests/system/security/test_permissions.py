@@ -46,6 +46,9 @@ ALLOWED = {
     "/re*.domain /re*.fault_set /re*.sds /re*.device /re*.pool /rename.none /rename.mdm upgrade network_test "
     "/annotate.* /thresholds /shutdown.* estimate "
     "/site.* mdm_change.transfer mdm_change.add-address mdm_change.remove-address": BACKEND,
+    "access.directory_user": set(),
+    "access.directory_*": SECURITY,
+    "access_query.directories directory_test": ADMIN | SECURITY,
     "acknowledge": FRONTEND | BACKEND | SECURITY,
     "/drill.start /drill.abort /drill.inject /drill.restored /drill.finish": FRONTEND | BACKEND,
     "/drill.schedule_*": ADMIN,

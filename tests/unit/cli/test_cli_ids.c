@@ -23,6 +23,7 @@ static const struct {
 	{"peer", "peers"},
 	{"user", "users"},
 	{"api-key", "api_keys"},
+	{"directory", "directories"},
 	{"host-group", NULL},
 };
 #define KINDS (sizeof(kinds) / sizeof(kinds[0]))
@@ -195,7 +196,7 @@ static void check_option(const struct cli_verb *v, const struct cli_opt *o, cons
 		expect(v, o, id, "id", id + strlen("id:"));
 	else
 		expect(v, o, id, o->name, ash_name_encode(real_name(k).text).text);
-	if (!is_among("user|api-key", referent))
+	if (!is_among("user|api-key|directory", referent))
 		expect(v, o, real_name(k).text, o->name, ash_name_encode(real_name(k).text).text);
 	snprintf(id, sizeof(id), "id:%zu", FIRST_ID + (k + 1) % KINDS);
 	expect(v, o, id, NULL, NULL);

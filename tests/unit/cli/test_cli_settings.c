@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Every writable row of the attribute tables has an option, whose value reaches the row's field. */
 #include <inttypes.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "cli/core/settings.h"
@@ -93,6 +94,12 @@ static const struct setter setters[] = {
 	CREATE(user, LINE("/access", "user create")),
 	PATCH(user, LINE("/access", "user set alice")),
 	CREATE(api_key, LINE("/access", "api-key create")),
+	CREATE(directory, LINE("/access", "directory add"), .rows = "password", .fixed = true),
+	CREATE(directory, LINE("/access", "directory add")),
+	PATCH(directory, LINE("/access", "directory set corp --new-password"), .rows = "password",
+	      .fixed = true),
+	PATCH(directory, LINE("/access", "directory set corp")),
+	CREATE(directory_grant, LINE("/access", "directory grant")),
 	CREATE(join_token, LINE("/security", "token create")),
 	CREATE(exception, LINE("/access", "exception add --role Monitor"), .rows = "address"),
 	CREATE(exception, LINE("/access", "exception add")),
@@ -113,6 +120,8 @@ static const char *field_of(const struct setter *s, const struct ash_attr *attr)
 		{"address", "/access.syslog.address", &ash_syslog_server_table},
 		{"sdc_id", "/access.exception.sdc_name", &ash_exception_table},
 		{"lifetime_seconds", "/security.ttl_ms", &ash_join_token_table},
+		{"password", "/access.directory.password", &ash_directory_table},
+		{"directory_id", "/access.directory_grant.directory_name", NULL},
 		{"password", "/access.password", NULL},
 		{"protection_domain_id", "/admin.domain", NULL},
 		{"fault_set_id", "/admin.fault_set", NULL},
@@ -165,6 +174,19 @@ static const struct cli_opt *option_of(const struct setter *s, const struct ash_
 
 /* ---------------------------------------------------------------- running a command */
 
+static const char *ca_file(bool other)
+{
+	static char paths[2][32];
+
+	if (!*paths[other]) {
+		int fd = memfd_create("ca", 0);
+
+		dprintf(fd, "-----BEGIN CERTIFICATE-----\n%d\n-----END CERTIFICATE-----\n", other);
+		snprintf(paths[other], sizeof(paths[other]), "/proc/self/fd/%d", fd);
+	}
+	return paths[other];
+}
+
 static const char *sample_text(const struct cli_opt *o, bool other)
 {
 	static const struct {
@@ -179,6 +201,8 @@ static const char *sample_text(const struct cli_opt *o, bool other)
 		{"SIZE|RATE", {"2GiB", "3GiB"}},
 	};
 
+	if (!strcmp(o->name, "ca-file"))
+		return ca_file(other);
 	if (!strcmp(o->name, "device"))
 		return "sds1-d1";
 	if (!strcmp(o->name, "node") && o->many)

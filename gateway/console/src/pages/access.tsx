@@ -3,13 +3,14 @@ import { del } from "../api";
 import { act, creation, pathOf, update, type Values } from "../attributes";
 import * as field from "../fields";
 import { action, Actions, prompt } from "../forms";
-import { isOpen, may, type Cluster, type PageProps } from "../model";
+import { hasFeature, isOpen, may, type Cluster, type PageProps } from "../model";
 import { useAll } from "../query";
 import { SYSLOG_SERVER, USER } from "../resources";
 import { controls, Table, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Badge, Card, Item, Message } from "../widgets";
 import { ApiKeys } from "./api-keys";
+import { Directories } from "./directories";
 import { Encryption } from "./encryption";
 import { grantable, rightOver, Tokens } from "./tokens";
 
@@ -57,12 +58,12 @@ const resetPassword = ({ id, name }: v1.User) =>
       act(USER, id, "reset-password", { password: password(typed), temporary_password: temporary }),
   });
 
-const deleteUser = (cluster: Cluster, { id, name }: v1.User) =>
+const deleteUser = (cluster: Cluster, { id, name, directory_id }: v1.User) =>
   prompt({
     title: `Delete ${name}?`,
     verb: "Delete",
     danger: true,
-    text: "This ends all sessions of the user.",
+    text: `This ends all sessions of the user.${directory_id ? " They can sign in again while the directory allows it." : ""}`,
     fields: { own: field.onlyIf(name === cluster.session.name, ownAccount(name)) },
     submit: () => del(pathOf(USER, id)),
   });
@@ -72,12 +73,15 @@ function Users({ cluster }: { cluster: Cluster }) {
   const columns: Column<v1.User>[] = [
     { title: "Name", value: (user) => user.name },
     { title: "Role", value: (user) => user.role },
-    { title: "Password", value: (user) => (user.temporary_password ? "Temporary" : "Set") },
+    {
+      title: "Password",
+      value: (user) => (user.directory_id ? "In the directory" : user.temporary_password ? "Temporary" : "Set"),
+    },
     controls(
       (user) => user.name,
       (user) => [
-        action("Role", rightOver(user.role), () => setRole(cluster, user)),
-        action("Reset password", rightOver(user.role), () => resetPassword(user)),
+        !user.directory_id && action("Role", rightOver(user.role), () => setRole(cluster, user)),
+        !user.directory_id && action("Reset password", rightOver(user.role), () => resetPassword(user)),
         action("Delete", rightOver(user.role), () => deleteUser(cluster, user)),
       ],
     ),
@@ -148,6 +152,9 @@ export function Access({ cluster }: PageProps) {
       )}
       {!isOpen(cluster) && may(cluster, "users") && <Users cluster={cluster} />}
       {!isOpen(cluster) && may(cluster, "users") && <ApiKeys cluster={cluster} />}
+      {!isOpen(cluster) && may(cluster, "users") && hasFeature(cluster, "directories") && (
+        <Directories cluster={cluster} />
+      )}
       {!isOpen(cluster) && <Encryption cluster={cluster} />}
       <Syslog />
       {!isOpen(cluster) && <Tokens cluster={cluster} />}

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: MIT
+#include "common/base/ldap.h"
+
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define DIGITS "0123456789"
+#define KEY_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS "-."
+
+/* What follows a host name, an IPv4 address or an IPv6 address in brackets; else NULL. */
+static const char *after_host(const char *text)
+{
+	size_t length = strspn(text, KEY_CHARS "_");
+
+	if (*text != '[')
+		return length ? text + length : NULL;
+	length = strspn(++text, DIGITS "abcdefABCDEF:.");
+	return length && text[length] == ']' ? text + length + 1 : NULL;
+}
+
+static bool is_url(const char *url)
+{
+	const char *rest;
+
+	if (strlen(url) > ASH_LDAP_URL_MAX ||
+	    (strncmp(url, "ldaps://", 8) != 0 && strncmp(url, "ldap://", 7) != 0))
+		return false;
+	rest = after_host(strchr(url, '/') + 2);
+	if (rest && *rest == ':') {
+		unsigned long port = strtoul(++rest, NULL, 10);
+
+		rest = port && port <= 65535 ? rest + strspn(rest, DIGITS) : NULL;
+	}
+	return rest && (!*rest || !strcmp(rest, "/"));
+}
+
+struct ash_error ash_ldap_check_urls(char *const *urls, size_t count)
+{
+	if (!count || count > ASH_LDAP_URLS_MAX)
+		return ash_error_invalid("urls", "a directory has 1 to %d URLs", ASH_LDAP_URLS_MAX);
+	for (size_t i = 0; i < count; i++)
+		if (!is_url(urls[i]))
+			return ash_error_invalid("urls",
+						 "\"%.100s\" is neither ldaps://HOST[:PORT] nor, "
+						 "for StartTLS, ldap://HOST[:PORT]",
+						 urls[i]);
+	return ash_error_ok();
+}
+
+/* The server checks the rest. */
+struct ash_error ash_ldap_check_dn(const char *field, const char *dn)
+{
+	size_t key = strspn(dn, KEY_CHARS);
+	bool valid = key && dn[key] == '=' && dn[key + 1] && strlen(dn) <= ASH_LDAP_DN_MAX;
+
+	for (const char *c = dn; *c; c++)
+		valid &= (unsigned char)*c >= ' ';
+	if (valid)
+		return ash_error_ok();
+	return ash_error_invalid(field,
+				 "\"%.100s\" is not a distinguished name of up to %d bytes, such "
+				 "as cn=storage,dc=example,dc=com",
+				 dn, ASH_LDAP_DN_MAX);
+}
+
+struct ash_error ash_ldap_check_attribute(const char *name)
+{
+	if (*name && !name[strspn(name, KEY_CHARS)] && strlen(name) <= ASH_LDAP_ATTRIBUTE_MAX)
+		return ash_error_ok();
+	return ash_error_invalid("user_attribute", "\"%.100s\" is not an attribute name", name);
+}
+
+struct ash_error ash_ldap_check_certificates(const char *pem)
+{
+	const char *begin = strstr(pem, "-----BEGIN CERTIFICATE-----");
+
+	if (strstr(pem, "PRIVATE KEY-----"))
+		return ash_error_invalid("ca_certificates",
+					 "the CA certificates include a private key; remove it");
+	if (begin && strstr(begin, "-----END CERTIFICATE-----") && strlen(pem) <= ASH_LDAP_CA_MAX)
+		return ash_error_ok();
+	return ash_error_invalid("ca_certificates",
+				 "the CA certificates must be in PEM (Base-64) format, and have at "
+				 "most %d bytes",
+				 ASH_LDAP_CA_MAX);
+}

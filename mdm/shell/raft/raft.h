@@ -46,6 +46,7 @@ struct mdm_raft_events {
 	void (*role)(void *arg, bool leads, uint64_t leader);
 	void (*fatal)(void *arg, const char *why);
 	const char *(*address)(void *arg, uint64_t id);
+	uint64_t (*now_ns)(void *arg);
 };
 
 struct mdm_raft_member {

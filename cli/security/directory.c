@@ -10,6 +10,7 @@
 #include "common/base/password.h"
 #include "common/base/pb.h"
 #include "common/io/host/file.h"
+#include "common/map/replication.h"
 
 #define OP(name) PB__ACCESS_OP__ACCESS_DIRECTORY_##name
 #define SUBJECT CLI_SUBJECT("directory", "name of the directory")
@@ -200,7 +201,7 @@ static int list_grants(const struct cli_args *a)
 
 /* ---------------------------------------------------------------- test */
 
-static void add_step(json_t *rows, const Pb__MdmMember *m, const Pb__DirectoryStep *step)
+static void add_step(json_t *rows, const Pb__MdmStatus *m, const Pb__DirectoryStep *step)
 {
 	json_t *row = ash_view_object(ash_directory_step_fields,
 				      &(struct ash_subject){.audience = ASH_CLI}, step);
@@ -209,21 +210,49 @@ static void add_step(json_t *rows, const Pb__MdmMember *m, const Pb__DirectorySt
 	json_array_append_new(rows, row);
 }
 
+/* A follower must not test the settings from before the latest change. */
+static struct ash_error await_log(const struct cli_args *a, const Pb__MdmStatus *m, uint64_t index)
+{
+	Pb__Selection select = PB__SELECTION__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Query query = PB__QUERY__INIT;
+	struct ash_error err;
+
+	select.no_volumes = true;
+	query.what = (char *)"status";
+	query.select = &select;
+	req.r_case = PB__REQUEST__R_QUERY;
+	req.query = &query;
+	do {
+		Pb__Reply *reply = cli_ask(a, m->client_address, &req, true, &err);
+		const Pb__MdmStatus *own = reply && reply->r_case == PB__REPLY__R_QUERY
+						   ? ASH_PB_FIND(reply->query, mdms, id, m->id)
+						   : NULL;
+		bool lags = own && own->applied < index;
+
+		ash_pb_free(reply);
+		if (!lags)
+			return err;
+	} while (cli_pause(a));
+	return ash_error_make(ASH_E_UNREACHABLE, "it lags behind the leader");
+}
+
 /* An MDM that does not answer is a failed step. Each MDM has the command's full timeout. */
-static struct ash_error test_from(const struct cli_args *a, const Pb__MdmMember *m, json_t *rows)
+static struct ash_error test_from(const struct cli_args *a, const Pb__MdmStatus *m, uint64_t index,
+				  json_t *rows)
 {
 	Pb__DirectoryStep unreachable = PB__DIRECTORY_STEP__INIT;
 	Pb__DirectoryTest body = PB__DIRECTORY_TEST__INIT;
 	struct cli_args step = cli_restart_timeout(a);
 	Pb__Request req = PB__REQUEST__INIT;
-	struct ash_error err;
+	struct ash_error err = await_log(&step, m, index);
 	Pb__Reply *reply;
 
 	body.directory = cli_text(a, "directory");
 	body.user = cli_text(a, "user");
 	req.r_case = PB__REQUEST__R_DIRECTORY_TEST;
 	req.directory_test = &body;
-	reply = cli_ask(&step, m->client_address, &req, true, &err);
+	reply = ash_failed(&err) ? NULL : cli_ask(&step, m->client_address, &req, true, &err);
 	if (reply && reply->r_case == PB__REPLY__R_DIRECTORY_TEST)
 		for (size_t i = 0; i < reply->directory_test->n_steps; i++)
 			add_step(rows, m, reply->directory_test->steps[i]);
@@ -244,13 +273,17 @@ static int test(const struct cli_args *a)
 		{"DETAIL", "detail", CLI_COL_TEXT}, {0},
 	};
 	struct ash_error no_leader, err = ash_error_ok();
-	Pb__Reply *reply = cli_query_any(a, "map", &no_leader, &err);
+	Pb__Reply *reply = cli_query_any(a, "status", &no_leader, &err);
 	json_auto_t *rows = json_array();
+	uint64_t index = 0;
 	bool failed = false;
 
-	for (size_t i = 0; reply && i < reply->query->map->n_mdms && !ash_failed(&err); i++)
-		if (reply->query->map->mdms[i]->role == PB__MDM_ROLE__MDM_MANAGER)
-			err = test_from(a, reply->query->map->mdms[i], rows);
+	for (size_t i = 0; reply && i < reply->query->n_mdms; i++)
+		if (!strcmp(reply->query->mdms[i]->state, "leader"))
+			index = reply->query->mdms[i]->applied;
+	for (size_t i = 0; reply && i < reply->query->n_mdms && !ash_failed(&err); i++)
+		if (reply->query->mdms[i]->role == PB__MDM_ROLE__MDM_MANAGER)
+			err = test_from(a, reply->query->mdms[i], index, rows);
 	ash_pb_free(reply);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);

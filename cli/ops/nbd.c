@@ -31,6 +31,9 @@ static const struct cli_opt opts[] = {
 	{.name = "tcp-write-back",
 	 .type = CLI_FLAG,
 	 .help = "answer TCP writes before they are durable; a power cut can lose them unreported"},
+	{CLI_NAME_OPT(
+		"changed-since",
+		"offer the changes since this snapshot as qemu:dirty-bitmap:NAME; implies --read-only")},
 	CLI_FRONT_END_OPTS,
 	{.name = "spin",
 	 .type = CLI_NUMBER,
@@ -54,6 +57,7 @@ static int nbd(const struct cli_args *a)
 		.tls_certificates = text_or_null(a, "tls-certificates"),
 		.tls_psk = text_or_null(a, "tls-psk"),
 		.tcp_write_back = cli_given(a, "tcp-write-back"),
+		.changed_since = text_or_null(a, "changed-since"),
 	};
 	struct ash_error err = cli_transport_apply(a);
 

@@ -4,7 +4,9 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/serial.h"
 #include "common/map/keyring.h"
@@ -26,8 +28,80 @@ static void backend_status(void *backend, uint64_t offset, uint64_t bytes,
 	sdc_block_status(((struct sdc_attachment *)backend)->vol, offset, bytes, done, arg);
 }
 
+static const char *base_obstacle(const struct sdc_attachment *a)
+{
+	const struct ash_map *map = sdc_map(a->client->sdc);
+	const struct ash_map_volume *own = ash_map_volume(map, a->exp.identity.volume);
+	const struct ash_map_volume *base = ash_map_volume(map, a->base_volume);
+
+	if (!own || !base || a->base->state != SDC_ATTACHMENT_SERVED ||
+	    a->base->exp.identity.volume != a->base_volume)
+		return "both must be mapped to this client";
+	if (!own->snapshot || !base->snapshot)
+		return "both must be snapshots that were never mapped writable";
+	if (own->vtree != base->vtree)
+		return "they are in different vtrees";
+	return base->damaged ? "a data loss may have changed the base" : NULL;
+}
+
+struct ash_error sdc_attachment_set_base(struct sdc_attachment *a, struct sdc_attachment *base)
+{
+	const char *obstacle;
+
+	a->base = base;
+	a->base_volume = base->exp.identity.volume;
+	a->exp.base = base->exp.name;
+	obstacle = base_obstacle(a);
+	return obstacle ? ash_error_make(ASH_E_STATE,
+					 "cannot list the changes of \"%s\" since \"%s\": %s",
+					 a->exp.name, base->exp.name, obstacle)
+			: ash_error_ok();
+}
+
+struct comparison {
+	struct sdc_attachment *attachment;
+	uint64_t bytes;
+	bool uses_base;
+	sdc_extents_fn *done;
+	void *arg;
+};
+
+static void close_volume(struct sdc_attachment *a);
+
+static void on_compared(void *arg, int status, const struct sdc_extent *ext, unsigned n)
+{
+	ash_auto_free struct comparison *c = arg;
+	struct sdc_attachment *base = c->attachment->base;
+	bool exact = c->uses_base && !base_obstacle(c->attachment);
+
+	if (c->uses_base && !--base->comparisons && base->state == SDC_ATTACHMENT_CLOSING)
+		close_volume(base);
+	if (exact)
+		c->done(c->arg, status, ext, n);
+	else
+		c->done(c->arg, 0, &(struct sdc_extent){.bytes = c->bytes, .data = true}, 1);
+}
+
+/* What lies beyond the end of the base counts as changed. */
+static void backend_changes(void *backend, uint64_t offset, uint64_t bytes, sdc_extents_fn *done,
+			    void *arg)
+{
+	struct comparison *c = ash_xcalloc(1, sizeof(*c));
+	struct sdc_attachment *a = backend;
+	uint64_t base_end = base_obstacle(a) ? 0 : a->base->exp.size_bytes;
+
+	*c = (struct comparison){a, bytes, offset < base_end, done, arg};
+	a->base->comparisons += c->uses_base;
+	if (c->uses_base)
+		sdc_changed_blocks(a->vol, a->base->vol, offset, MIN(bytes, base_end - offset),
+				   on_compared, c);
+	else /* only to answer from a later turn */
+		sdc_block_status(a->vol, offset, MIN(bytes, 4096), on_compared, c);
+}
+
 static const struct sdc_export_ops backend = {.submit = backend_submit,
-					      .block_status = backend_status};
+					      .block_status = backend_status,
+					      .changed_blocks = backend_changes};
 
 /* ------------------------------------------------------------ why the volume was lost */
 
@@ -145,7 +219,8 @@ static void on_gone(void *arg)
 static void close_volume(struct sdc_attachment *a)
 {
 	a->state = SDC_ATTACHMENT_CLOSING;
-	sdc_close(a->vol, on_gone, a);
+	if (!a->comparisons)
+		sdc_close(a->vol, on_gone, a);
 }
 
 static struct ash_error bind_to(struct sdc_attachment *a, uint64_t volume)

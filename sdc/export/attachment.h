@@ -50,6 +50,9 @@ struct sdc_attachment {
 	bool cause_unknown; /* our map is older than the loss */
 	bool quiesced, close_wanted;
 	ev_timer retry;
+	struct sdc_attachment *base;
+	uint64_t base_volume;
+	unsigned comparisons; /* in flight with this one as their base; they delay its close */
 };
 
 /* The export starts withdrawn. */
@@ -60,6 +63,11 @@ void sdc_attachment_init(struct sdc_attachment *a, struct sdc_client *client, co
  * fences nothing, and the opened event comes before this returns.
  */
 void sdc_attachment_open(struct sdc_attachment *a, bool read_only, uint32_t timeout_ms);
+/*
+ * Enables SDC_CHANGED_BLOCKS. Both must be served, and unmodified snapshots of one vtree. If that
+ * ceases to hold, every block counts as changed.
+ */
+struct ash_error sdc_attachment_set_base(struct sdc_attachment *a, struct sdc_attachment *base);
 /* Before the front end drains its sessions for good: lifts rate limits and stops reopening. */
 void sdc_attachment_quiesce(struct sdc_attachment *a);
 /* After all sessions have ended. The closed event may come before this returns. */

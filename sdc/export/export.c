@@ -127,6 +127,9 @@ static void start(struct sdc_export *exp, struct sdc_request *req)
 	if (req->io.kind == SDC_BLOCK_STATUS)
 		exp->ops->block_status(exp->backend, req->io.offset, req->io.bytes, on_extents,
 				       req);
+	else if (req->io.kind == SDC_CHANGED_BLOCKS)
+		exp->ops->changed_blocks(exp->backend, req->io.offset, req->io.bytes, on_extents,
+					 req);
 	else
 		exp->ops->submit(exp->backend, &req->io);
 }

@@ -22,19 +22,23 @@
 #include "common/base/list.h"
 #include "sdc/core/sdc.h"
 
-/* A request kind beside those of enum sdc_io_kind. */
+/* Request kinds beside those of enum sdc_io_kind. */
 #define SDC_BLOCK_STATUS 0x80
+#define SDC_CHANGED_BLOCKS 0x81 /* needs sdc_export.base */
+
+typedef void sdc_extents_fn(void *arg, int status, const struct sdc_extent *ext, unsigned n);
 
 /* The data client, or memory in tests. Each callback comes exactly once, from a later turn. */
 struct sdc_export_ops {
 	void (*submit)(void *backend, struct sdc_io *io);
-	void (*block_status)(void *backend, uint64_t offset, uint64_t bytes,
-			     void (*done)(void *arg, int status, const struct sdc_extent *ext,
-					  unsigned n),
+	void (*block_status)(void *backend, uint64_t offset, uint64_t bytes, sdc_extents_fn *done,
 			     void *arg);
 	/* As sdc_cancel() and sdc_expedite(). Either may be NULL. */
 	void (*cancel)(void *backend, struct sdc_io *io);
 	void (*expedite)(void *backend, struct sdc_io *io);
+	/* As sdc_changed_blocks(), but the extents may cover only the start of the range. */
+	void (*changed_blocks)(void *backend, uint64_t offset, uint64_t bytes, sdc_extents_fn *done,
+			       void *arg);
 };
 
 /* What a name cannot be: unique across clusters, and unchanged by a rename. */
@@ -53,6 +57,7 @@ struct sdc_export {
 	uint64_t size_bytes;
 	bool read_only;
 	const char *withdrawn; /* NULL while served; else the reason, a sentence for people */
+	const char *base;      /* the snapshot since which it can list changes, or NULL */
 	const struct sdc_export_ops *ops;
 	void *backend;
 
@@ -89,7 +94,7 @@ struct sdc_session {
  * @done.
  * @io: the front end sets kind, fua, no_unmap, offset, bytes, iov and iovcnt; see struct sdc_io.
  * @done: 0 or -errno. May submit and may free the request.
- * @extents, extent_count: the result of SDC_BLOCK_STATUS, valid during @done.
+ * @extents, extent_count: of SDC_BLOCK_STATUS and SDC_CHANGED_BLOCKS, valid during @done.
  */
 struct sdc_request {
 	struct sdc_io io;

@@ -149,6 +149,12 @@ static void on_opened(struct sdc_attachment *a, const struct ash_error *err)
 	svc->opened++;
 	if (!all_opened(svc))
 		return;
+	if (!svc->code && svc->front->opened) {
+		struct ash_error refusal = svc->front->opened(svc);
+
+		if (ash_failed(&refusal))
+			sdc_service_fail(svc, ash_code_exit(refusal.code), refusal.message);
+	}
 	if (svc->code || refuse_plaintext(svc)) {
 		stop(svc);
 		return;

@@ -22,6 +22,8 @@ struct sdc_front_end {
 	 * precedes the opens, so that an accidental second instance fences nothing.
 	 */
 	struct ash_error (*listen)(struct sdc_service *svc);
+	/* May refuse the opened volumes, before ready(). May be NULL. */
+	struct ash_error (*opened)(struct sdc_service *svc);
 	/* Every volume is open: accept clients and log event=NAME_ready. */
 	void (*ready)(struct sdc_service *svc);
 	/* Once per reactor turn, after completions. */

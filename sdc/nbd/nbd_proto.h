@@ -78,6 +78,7 @@ enum {
 	NBD_CHUNK_ERROR = 32769,
 };
 enum { NBD_STATE_HOLE = 1, NBD_STATE_ZERO = 2 };
+enum { NBD_STATE_DIRTY = 1 };
 
 enum nbd_error {
 	NBD_EPERM = 1,

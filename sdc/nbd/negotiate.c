@@ -4,9 +4,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/real_name.h"
 #include "sdc/nbd/server_int.h"
 
 #define BASE_ALLOCATION "base:allocation"
+#define DIRTY_BITMAP "qemu:dirty-bitmap:"
+#define CONTEXT_BYTES 96
 
 static void reply(struct nbd_conn *c, uint32_t opt, uint32_t type, const void *data, uint32_t bytes)
 {
@@ -54,7 +57,8 @@ static void begin_serving(struct nbd_conn *c, struct sdc_export *exp)
 		return; /* it did not read our answers */
 	sdc_session_begin(&c->session, exp, &session_ops);
 	/* A context chosen for one export says nothing about another. */
-	c->meta = c->meta && !strcmp(c->meta_export, exp->name);
+	if (strcmp(c->meta_export, exp->name) != 0)
+		c->meta = 0;
 	c->state = CONN_TRANSMIT;
 	ev_timer_stop(c->srv->loop, &c->deadline);
 }
@@ -164,16 +168,16 @@ static void opt_info(struct nbd_conn *c, uint32_t opt, const uint8_t *data, uint
 		begin_serving(c, exp);
 }
 
-/* Does a query ask for base:allocation? */
-static bool query_matches(uint32_t opt, const char *query, uint32_t bytes)
+/* A list also accepts a prefix that ends with a colon. */
+static bool query_matches(uint32_t opt, const char *context, const char *query, uint32_t bytes)
 {
-	if (bytes == strlen(BASE_ALLOCATION) && !memcmp(query, BASE_ALLOCATION, bytes))
-		return true;
-	return opt == NBD_OPT_LIST_META_CONTEXT && bytes == 5 && !memcmp(query, "base:", 5);
+	if (!bytes || bytes > strlen(context) || memcmp(query, context, bytes) != 0)
+		return false;
+	return !context[bytes] || (opt == NBD_OPT_LIST_META_CONTEXT && query[bytes - 1] == ':');
 }
 
 /* Return: queries that match, or -1 when the data makes no sense. */
-static int match_queries(uint32_t opt, const uint8_t *p, uint32_t left)
+static int match_queries(uint32_t opt, const char *context, const uint8_t *p, uint32_t left)
 {
 	uint32_t count;
 	int found = 0;
@@ -190,44 +194,53 @@ static int match_queries(uint32_t opt, const uint8_t *p, uint32_t left)
 
 		if (left < 4 || (n = nbd_get32(p)) > left - 4)
 			return -1;
-		found += query_matches(opt, (const char *)p + 4, n);
+		found += query_matches(opt, context, (const char *)p + 4, n);
 		p += 4 + n;
 		left -= 4 + n;
 	}
 	return left ? -1 : found;
 }
 
+static void offer_context(struct nbd_conn *c, uint32_t opt, unsigned id, const char *context)
+{
+	unsigned selected = opt == NBD_OPT_SET_META_CONTEXT ? id : 0;
+	uint8_t out[4 + CONTEXT_BYTES];
+
+	c->meta |= selected;
+	memcpy(nbd_put32(out, selected), context, strlen(context) + 1);
+	reply(c, opt, NBD_REP_META_CONTEXT, out, 4 + (uint32_t)strlen(context));
+}
+
 static void opt_meta(struct nbd_conn *c, uint32_t opt, const uint8_t *data, uint32_t bytes)
 {
 	bool set = opt == NBD_OPT_SET_META_CONTEXT;
 	struct sdc_export *exp;
-	uint8_t out[4 + sizeof(BASE_ALLOCATION) - 1];
+	char dirty[CONTEXT_BYTES];
 	uint32_t name;
 	int found;
 
 	if (set)
-		c->meta = false;
+		c->meta = 0;
 	if (!c->structured) {
 		refuse(c, opt, NBD_REP_ERR_INVALID, "ask for structured replies first");
 		return;
 	}
 	if (bytes < 8 || (name = nbd_get32(data)) > bytes - 8 ||
-	    (found = match_queries(opt, data + 4 + name, bytes - 4 - name)) < 0) {
+	    (found = match_queries(opt, BASE_ALLOCATION, data + 4 + name, bytes - 4 - name)) < 0) {
 		refuse(c, opt, NBD_REP_ERR_INVALID, "the queries do not fit the data");
 		return;
 	}
 	exp = wanted(c, opt, data + 4, name);
 	if (!exp)
 		return;
-	if (found) {
-		nbd_put32(out, set ? META_ID : 0);
-		memcpy(out + 4, BASE_ALLOCATION, sizeof(out) - 4);
-		reply(c, opt, NBD_REP_META_CONTEXT, out, sizeof(out));
-		if (set) {
-			c->meta = true;
-			snprintf(c->meta_export, sizeof(c->meta_export), "%s", exp->name);
-		}
-	}
+	if (set)
+		snprintf(c->meta_export, sizeof(c->meta_export), "%s", exp->name);
+	if (found)
+		offer_context(c, opt, META_ALLOCATION, BASE_ALLOCATION);
+	snprintf(dirty, sizeof(dirty), DIRTY_BITMAP "%s",
+		 exp->base ? ash_name_display(exp->base).text : "");
+	if (exp->base && match_queries(opt, dirty, data + 4 + name, bytes - 4 - name))
+		offer_context(c, opt, META_DIRTY, dirty);
 	reply(c, opt, NBD_REP_ACK, NULL, 0);
 }
 
@@ -242,7 +255,8 @@ static void opt_starttls(struct nbd_conn *c, uint32_t bytes)
 	} else if (c->in_at != c->in_end) {
 		nbd_conn_end(c); /* this plaintext would pass for authenticated input */
 	} else {
-		c->structured = c->meta = false;
+		c->structured = false;
+		c->meta = 0;
 		c->state = CONN_STARTTLS;
 		ev_io_stop(c->srv->loop, &c->rd);
 		reply(c, NBD_OPT_STARTTLS, NBD_REP_ACK, NULL, 0);

@@ -23,7 +23,9 @@
 #define NEGOTIATION_S 30.
 #define STATUS_MAX_BYTES (64ull << 20) /* longest range of one block status answer */
 #define STATUS_MAX_EXTENTS 4096u
-#define META_ID 1u
+
+/* Metadata contexts, as their ids and as bits of a set. */
+enum { META_ALLOCATION = 1, META_DIRTY = 2 };
 
 enum conn_state {
 	CONN_FLAGS,    /* the client's flags are due */
@@ -58,7 +60,8 @@ struct nbd_conn {
 	ev_io rd, wr;
 	ev_timer deadline;
 	enum conn_state state;
-	bool no_zeroes, structured, meta, stalled, broken;
+	bool no_zeroes, structured, stalled, broken;
+	unsigned meta;	  /* the selected contexts */
 	bool local;	  /* a UNIX socket */
 	bool durable;	  /* changes are answered only once they are */
 	bool behind;	  /* more came than was read at once */

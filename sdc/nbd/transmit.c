@@ -97,20 +97,46 @@ static void send_result(struct nbd_req *req, int status)
 	send_reply(req);
 }
 
+static uint32_t extent_state(const struct sdc_extent *ext, unsigned context)
+{
+	if (context == META_DIRTY)
+		return ext->data || ext->zeroed ? NBD_STATE_DIRTY : 0;
+	return ext->data ? 0 : NBD_STATE_HOLE | NBD_STATE_ZERO;
+}
+
+/* Each context has a chunk. A second one follows the first one's extents in the buffer. */
 static void send_extents(struct nbd_req *req)
 {
 	const struct sdc_extent *ext = req->request.extents;
 	uint32_t most = req->flags & NBD_CMD_FLAG_REQ_ONE ? 1 : STATUS_MAX_EXTENTS;
 	unsigned n = req->request.extent_count < most ? req->request.extent_count : most;
+	unsigned context = req->request.io.kind == SDC_BLOCK_STATUS ? META_ALLOCATION : META_DIRTY;
+	bool both = req->conn->meta == (META_ALLOCATION | META_DIRTY);
+	struct nbd_conn *c = req->conn;
 	uint8_t *p = req->buf.data;
 
+	if (both && context == META_DIRTY) {
+		p += req->data_bytes;
+		memcpy(p, req->head, 16);
+		nbd_put16(req->head + 4, 0); /* the first chunk loses NBD_CHUNK_DONE */
+		p = nbd_put32(nbd_put32(p + 16, 4 + 8 * n), context);
+	} else {
+		nbd_put32(chunk_head(req, NBD_CHUNK_BLOCK_STATUS, 4 + 8 * n, 4), context);
+	}
 	for (unsigned i = 0; i < n; i++) {
 		p = nbd_put32(p, (uint32_t)ext[i].bytes);
-		p = nbd_put32(p, ext[i].data ? 0 : NBD_STATE_HOLE | NBD_STATE_ZERO);
+		p = nbd_put32(p, extent_state(&ext[i], context));
 	}
-	req->data_bytes = 8 * n;
-	nbd_put32(chunk_head(req, NBD_CHUNK_BLOCK_STATUS, 4 + 8 * n, 4), META_ID);
-	send_reply(req);
+	req->data_bytes = (uint32_t)(p - (uint8_t *)req->buf.data);
+	if (!both || context == META_DIRTY) {
+		send_reply(req);
+	} else if (c->session.active) {
+		c->srv->stats.in_flight++;
+		req->request.io.kind = SDC_CHANGED_BLOCKS;
+		sdc_session_submit(&c->session, &req->request);
+	} else {
+		send_result(req, -ESHUTDOWN);
+	}
 }
 
 static void on_done(struct sdc_request *request, int status)
@@ -156,6 +182,8 @@ static void submit(struct nbd_req *req)
 
 	c->srv->stats.in_flight++;
 	io->kind = kinds[req->type];
+	if (io->kind == SDC_BLOCK_STATUS && c->meta == META_DIRTY)
+		io->kind = SDC_CHANGED_BLOCKS;
 	io->fua = (req->flags & NBD_CMD_FLAG_FUA) ||
 		  (c->durable && sdc_kind_is_change(kinds[req->type]));
 	io->no_unmap = req->flags & NBD_CMD_FLAG_NO_HOLE;
@@ -214,11 +242,14 @@ static int check(const struct nbd_conn *c, const struct nbd_req *req)
 	return 0;
 }
 
-static uint32_t memory_of(const struct nbd_req *req)
+static uint32_t memory_of(const struct nbd_conn *c, const struct nbd_req *req)
 {
+	uint32_t chunks =
+		c->meta & META_DIRTY ? 24 + 16 * STATUS_MAX_EXTENTS : 8 * STATUS_MAX_EXTENTS;
+
 	if (req->type == NBD_CMD_READ || req->type == NBD_CMD_WRITE)
 		return req->length;
-	return req->type == NBD_CMD_BLOCK_STATUS ? 8 * STATUS_MAX_EXTENTS : 0;
+	return req->type == NBD_CMD_BLOCK_STATUS ? chunks : 0;
 }
 
 static void parse(const uint8_t *p, struct nbd_req *req)
@@ -262,7 +293,7 @@ bool nbd_transmit_step(struct nbd_conn *c)
 		return false;
 	}
 	err = check(c, &cmd);
-	bytes = err ? 0 : memory_of(&cmd);
+	bytes = err ? 0 : memory_of(c, &cmd);
 	if (c->reqs >= REQS_CONN || sdc_buffers_must_wait(&c->srv->buffers, &c->session, bytes)) {
 		c->stalled = true;
 		c->srv->stalled++;

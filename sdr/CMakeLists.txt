@@ -15,9 +15,9 @@ set_target_properties(ashlar_sdr_proto PROPERTIES POSITION_INDEPENDENT_CODE ON)
 
 ashlar_folder_sources(core core)
 ashlar_library(ashlar_sdr_core ${core})
-target_link_libraries(ashlar_sdr_core PUBLIC ashlar_sdr_proto ashlar_base PkgConfig::ZSTD)
+target_link_libraries(ashlar_sdr_core PUBLIC ashlar_sdr_proto ashlar_map PkgConfig::ZSTD)
 
 ashlar_folder_sources(shell shell)
 ashlar_program(ashlar-sdr ${shell})
-target_link_libraries(ashlar-sdr PRIVATE ashlar_sdr_core ashlar_transfer ashlar_mgmt Threads::Threads)
+target_link_libraries(ashlar-sdr PRIVATE ashlar_sdr_core ashlar_backup ashlar_mgmt Threads::Threads)
 install(TARGETS ashlar-sdr RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})

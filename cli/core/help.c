@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "cli/backup/backup.h"
 #include "cli/core/cli.h"
 #include "cli/host/host.h"
 #include "cli/objects/cache.h"
@@ -21,6 +22,7 @@
 #define LINE_WIDTH 100
 
 /* In the order of the help. A noun belongs to the group that starts before it. */
+/* clang-format off */
 const struct cli_verb *const cli_nouns[] = {
 	cli_status_verbs,
 	cli_top_verbs,
@@ -31,6 +33,8 @@ const struct cli_verb *const cli_nouns[] = {
 	cli_volume_verbs,
 	cli_snapshot_verbs,
 	cli_snapshot_policy_verbs,
+	cli_backup_verbs,
+	cli_backup_target_verbs,
 	cli_peer_verbs,
 	cli_replication_verbs,
 	cli_sdc_verbs,
@@ -76,6 +80,7 @@ const struct cli_verb *const cli_nouns[] = {
 	cli_drill_verbs,
 	NULL,
 };
+/* clang-format on */
 
 const char *cli_group_title(const struct cli_verb *verbs)
 {
@@ -168,12 +173,14 @@ static bool shared_line(FILE *out, const char *noun)
 		 "nbd, vhost         Serve volumes over NBD or as vhost-user-blk devices"},
 		{"init|join|reset",
 		 "init, join, reset  Create a cluster on this server; add this server to one; undo either"},
+		{"operation|upgrade",
+		 "operation list, operation show, operation pause, operation resume, operation cancel, upgrade start"},
 		{"clock|path|network", "clock show, clock accept, path list, network test"},
 		{"login|logout|whoami|api-key",
 		 "login, logout, whoami, api-key create, api-key list, api-key delete"},
 		{"audit|syslog", "audit list, syslog add, syslog list, syslog remove"},
-		{"bench|simulate",
-		 "bench, simulate    Benchmark a volume; predict a rebuild's time and impact"},
+		{"bench|host|simulate",
+		 "bench, simulate, host check   Benchmark a volume; predict a rebuild; check this server"},
 	};
 
 	for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {

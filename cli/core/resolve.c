@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "cli/backup/backup.h"
 #include "cli/objects/target.h"
 #include "cli/replication/replication.h"
 #include "cli/security/access.h"
@@ -13,7 +14,7 @@
 #define ID_PREFIX "id:"
 #define ID_DIGITS_MAX 19
 
-enum source { IN_MAP, IN_REPLICATION, IN_TARGETS, IN_ACCESS, SOURCES };
+enum source { IN_MAP, IN_REPLICATION, IN_TARGETS, IN_ACCESS, IN_BACKUPS, SOURCES };
 
 /* An option of this @name names such an object, unless a rule says otherwise. */
 struct kind {
@@ -37,6 +38,7 @@ static const struct kind kinds[] = {
 	{"snapshot-policy", "snapshot policy", "snapshot-policy list", "snapshot_policies", IN_MAP,
 	 0},
 	{"group", "replication group", "replication list", "groups", IN_REPLICATION, 0},
+	{"backup-target", "backup target", "backup-target list", "backup_targets", IN_BACKUPS, 0},
 	{"peer", "peer", "peer list", "peers", IN_REPLICATION, 0},
 	{"host-group", "host group", "host-group list", "groups", IN_TARGETS, 0},
 	{"user", "user", "user list", "users", IN_ACCESS, PB__ACCESS_LIST__LIST_USERS},
@@ -53,6 +55,8 @@ static const struct {
 	{"user|api-key", "create", "user|api-key", NULL},
 	{"login|directory", NULL, "user", NULL},
 	{"replication", NULL, "pool", NULL}, /* of the peer */
+	{"backup", NULL, "volume", NULL},    /* it need not exist */
+	{NULL, NULL, "backup-to", "backup-target"},
 	{"volume", "undelete|purge", "volume", "deleted-volume"},
 	{"mdm", "add|rename", "name", NULL},
 	{"mdm", NULL, "name|member|to|remove", "mdm"},
@@ -63,7 +67,7 @@ static const struct {
 	{"mapping", NULL, "from|to", "sdc"},
 	{"snapshot", NULL, "from", "volume"},
 	{"cache", NULL, "attach|detach|abandon", "device"},
-	{NULL, NULL, "snapshot|like", "volume"},
+	{NULL, NULL, "snapshot|like|changed-since", "volume"},
 	{NULL, NULL, "node|sdc-name", "sdc"},
 	{NULL, NULL, "lost-sds", "sds"},
 	{NULL, NULL, "lost-device", "device"},
@@ -235,6 +239,8 @@ static Pb__Reply *ask(const struct cli_args *a, const struct kind *kind, struct 
 
 	if (kind->source == IN_REPLICATION)
 		return cli_replication_query(a, ret_err);
+	if (kind->source == IN_BACKUPS)
+		return cli_backup_query(a, ret_err);
 	if (kind->source == IN_TARGETS)
 		return cli_query(a, "targets", ret_err);
 	/* These run while no MDM leads. */
@@ -276,6 +282,8 @@ static struct ash_error find(struct resolver *r, const struct kind *kind, const 
 		source = (*reply)->access;
 	else if (kind->source == IN_MAP)
 		source = (*reply)->query->map;
+	else if (kind->source == IN_BACKUPS)
+		source = (*reply)->query;
 	else if (kind->source == IN_TARGETS)
 		source = cli_targets_in(*reply);
 	else

@@ -280,6 +280,8 @@ static const struct cli_col show_cols[] = {
 	{"  role", "replication.role", CLI_COL_TEXT},
 	{"  peer", "replication.peer", CLI_COL_TEXT},
 	{"Snapshot policy", "snapshot_policy", CLI_COL_TEXT},
+	{"Backups", "backup_state", CLI_COL_TEXT},
+	{"  last good", "last_backup_time", CLI_COL_TEXT},
 	{"Labels", "labels", CLI_COL_PAIRS},
 	{"Serial number", "serial", CLI_COL_TEXT},
 	{0},

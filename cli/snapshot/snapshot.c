@@ -540,6 +540,14 @@ const struct cli_verb cli_snapshot_verbs[] = {
 	 "A full stream creates the volume. An increment needs it unmapped, with the base snapshot.\n"
 	 "Nothing changes unless the whole stream is intact.",
 	 "ashlar snapshot import v1 --input s2.stream", cli_import_opts, cli_snapshot_import, NULL},
+	{"snapshot", "verify", "Check that exported streams are intact and form a chain",
+	 "Needs no cluster.", "ashlar snapshot verify s1.stream s2.stream", cli_chain_verify_opts,
+	 cli_snapshot_verify, NULL},
+	{"snapshot", "restore", "Restore the newest state of a chain of exported streams",
+	 "Each block is written once, so the pool needs room only for the result. To go back to a snapshot\n"
+	 "in the cluster, see `ashlar snapshot revert --help`.",
+	 "ashlar snapshot restore v1 s1.stream s2.stream", cli_chain_restore_opts,
+	 cli_snapshot_restore, NULL},
 	{"snapshot", "transfers", "List the running exports, imports, diffs and copies",
 	 "End one with `ashlar sdc remove NAME --force`.", "ashlar snapshot transfers", NULL,
 	 cli_snapshot_transfers, NULL},

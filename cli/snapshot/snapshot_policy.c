@@ -3,9 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/backup/backup.h"
 #include "cli/core/settings.h"
 #include "cli/core/terminal.h"
 #include "cli/snapshot/snapshot.h"
+#include "common/base/pb.h"
 #include "common/base/plural.h"
 #include "common/base/units.h"
 #include "common/map/schedule.h"
@@ -23,6 +25,10 @@
 	.name = "zone", .type = CLI_TEXT, .arg = "ZONE", .alias = "time-zone|timezone",            \
 	.help = "time zone of --at, such as Europe/Berlin (default UTC)"
 #define KEEP .name = "keep", .arg = "N[,N...]", .adapted = true
+#define BACKUP_TO                                                                                  \
+	CLI_NAME_OPT("backup-to", "backup target for its snapshots, or none"), .adapted = true
+#define BACKUP_KEEP .name = "backup-keep", .arg = "N[,N...]", .adapted = true
+#define BACKUP_MAX_AGE .name = "backup-max-age", .period = CLI_PERIOD_INTERVAL
 #define FLAG(option) .name = (option), .type = CLI_FLAG, .valued = true
 
 static const struct cli_opt create_opts[] = {
@@ -34,6 +40,9 @@ static const struct cli_opt create_opts[] = {
 	{FLAG("secure")},
 	{AT("")},
 	{ZONE},
+	{BACKUP_TO},
+	{BACKUP_KEEP},
+	{BACKUP_MAX_AGE},
 	{0},
 };
 CLI_SETTINGS(create_settings, ash_snapshot_policy_table, ASH_FOR_CREATE, "snapshot_policy",
@@ -46,6 +55,9 @@ static const struct cli_opt set_opts[] = {
 	{KEEP},
 	{AT("; or none")},
 	{ZONE},
+	{BACKUP_TO},
+	{BACKUP_KEEP},
+	{BACKUP_MAX_AGE},
 	{.name = "yes", .type = CLI_FLAG, .help = "do not ask before --keep deletes snapshots"},
 	{0},
 };
@@ -89,16 +101,16 @@ static int send_policy(const struct cli_args *a, Pb__CmdSnapshotPolicy *c, const
 				*policy ? policy : c->name, done);
 }
 
-static bool parse_keep(const char *text, Pb__CmdSnapshotPolicy *c)
+static bool parse_keep(const char *text, uint32_t keep[LEVELS_MAX], size_t *levels)
 {
 	while (*text) {
 		char *end;
 		long long count = strtoll(text, &end, 10);
 
-		if (count < 1 || count > UINT32_MAX || c->n_keep == LEVELS_MAX ||
+		if (count < 1 || count > UINT32_MAX || *levels == LEVELS_MAX ||
 		    (*end && (*end != ',' || !end[1])))
 			return false;
-		c->keep[c->n_keep++] = (uint32_t)count;
+		keep[(*levels)++] = (uint32_t)count;
 		text = *end ? end + 1 : end;
 	}
 	return true;
@@ -203,19 +215,41 @@ static int change_settings(const struct cli_args *a, const Pb__CmdSnapshotPolicy
 	return code;
 }
 
+static struct ash_error read_backup_options(const struct cli_args *a, Pb__CmdSnapshotPolicy *c)
+{
+	const char *name = cli_text(a, "backup-to"), *keep = cli_text(a, "backup-keep");
+	struct ash_error err = ash_error_ok();
+	Pb__BackupTarget *target = NULL;
+
+	c->has_backup_target = *name != '\0';
+	c->has_backup_keep = *keep != '\0';
+	if (!parse_keep(keep, c->backup_keep, &c->n_backup_keep))
+		return ash_error_make(ASH_E_USAGE,
+				      "--backup-keep %.100s: expected 1 to %d counts, such as 7,4",
+				      keep, LEVELS_MAX);
+	if (*name && strcmp(name, "none") != 0)
+		target = cli_backup_target(a, name, &err);
+	c->backup_target = target ? target->id : 0;
+	ash_pb_free(target);
+	return err;
+}
+
 static int configure(const struct cli_args *a)
 {
 	Pb__CmdSnapshotPolicy c = PB__CMD_SNAPSHOT_POLICY__INIT;
 	bool create = a->verb->opts == create_settings.opts;
 	cli_auto_request Pb__Request *owner = NULL;
 	struct ash_error err = cli_settings_fill(a, &c, &owner);
-	uint32_t keep[LEVELS_MAX];
+	uint32_t keep[LEVELS_MAX], backup_keep[LEVELS_MAX];
 
+	c.backup_keep = backup_keep;
+	if (!ash_failed(&err))
+		err = read_backup_options(a, &c);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	c.action = create ? ACTION(CREATE) : ACTION(SET);
 	c.keep = keep;
-	if (!parse_keep(cli_text(a, "keep"), &c))
+	if (!parse_keep(cli_text(a, "keep"), keep, &c.n_keep))
 		err = ash_error_make(ASH_E_USAGE,
 				     "--keep %.100s: expected 1 to %d counts, such as 24 or 24,7,4",
 				     cli_text(a, "keep"), LEVELS_MAX);
@@ -287,6 +321,9 @@ static const struct cli_col show_cols[] = {
 	{"Keep", "keep", CLI_COL_TEXT},
 	{"Read-only", "read_only", CLI_COL_FLAG},
 	{"Secure", "secure", CLI_COL_FLAG},
+	{"Backup target", "backup_target", CLI_COL_TEXT},
+	{"  keep", "backup_keep", CLI_COL_TEXT},
+	{"  overdue after", "backup_max_age_seconds", CLI_COL_SECONDS},
 	{"Volumes", "volumes", CLI_COL_LIST},
 	{"Snapshots", "snapshots", CLI_COL_NUMBER},
 	{"  last", "last", CLI_COL_TEXT},
@@ -300,6 +337,7 @@ static const struct cli_col show_cols[] = {
 static const struct cli_object object = {
 	.view = &ash_snapshot_policy_view,
 	.volumes_by = "",
+	.with_status = true,
 	.noun = "snapshot policy",
 	.option = "snapshot-policy",
 	.key = "snapshot_policies",

@@ -121,7 +121,7 @@ struct ash_error cli_transfer_target(const struct cli_args *a, struct ash_transf
 {
 	target->replace = cli_given(a, "replace");
 	target->allow_incomplete = skips(a);
-	target->like = cli_given(a, "like") ? cli_text(a, "like") : NULL;
+	target->like = cli_has(a, "like") && cli_given(a, "like") ? cli_text(a, "like") : NULL;
 	return cli_transfer_pool(a, &target->pool);
 }
 

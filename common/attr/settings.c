@@ -26,6 +26,7 @@ const struct ash_attr_table *const ash_enforced_tables[] = {
 	&ash_target_node_table,
 	&ash_host_group_table,
 	&ash_peer_table,
+	&ash_backup_target_table,
 	&ash_replication_group_table,
 	&ash_floating_portal_table,
 	&ash_user_table,

@@ -110,6 +110,7 @@ void health_index_names(struct health *h)
 		add_name(h, "mdm", h->status->mdms[i]->name, &h->status->mdms[i]->id);
 	ADD_NAMES(h, "replication-group", h->status->replication, groups);
 	ADD_NAMES(h, "peer", h->status->replication, peers);
+	ADD_NAMES(h, "backup-target", h->status, backup_targets);
 	/* The table of a migration is named POOL/VOLUME, and stands for the volume's pool. */
 	for (size_t i = 0; h->map && i < h->map->n_pools; i++)
 		if (h->map->pools[i]->table)

@@ -324,6 +324,7 @@ static Pb__VolumeUse *narrow_use(const Pb__VolumeUse *all)
 	use.exclusive = all->exclusive;
 	use.shared = all->shared;
 	use.reclaimable = all->reclaimable;
+	use.backup = all->backup;
 	if (all->sealing && all->sealing->unavailable_chunks) {
 		sealing.unavailable_chunks = all->sealing->unavailable_chunks;
 		use.sealing = &sealing;

@@ -148,6 +148,7 @@ static const struct named {
 	NAMED("device", map, devices),
 	NAMED("mdm", map, mdms),
 	NAMED("snapshot-policy", map, snapshot_policies),
+	NAMED("backup-target", status, backup_targets),
 	NAMED("target-node", targets, nodes),
 	NAMED("host-group", targets, groups),
 	{0},

@@ -93,7 +93,7 @@ def start_node(cluster, name, notify):
     argv, prefix = command_of(cluster, name), netns.prefix(cluster, name)
     if "machine" in node:
         prefix = (*prefix, "env", f"ASHLAR_MACHINE={node['machine']}")
-    process.launch(node, argv, prefix, NOTIFY_SOCKET=notify.getsockname())
+    process.launch(node, argv, prefix, NOTIFY_SOCKET=notify.getsockname(), **replication.environment(cluster))
     if node["kind"] == "mdm":
         process.prioritize(node, -10)
     if node["kind"] == "sds":  # what ExecStopPost does under systemd

@@ -179,7 +179,8 @@ def env(args):
     print(f"export ASHLAR_DRILL_COMMANDS={shlex.quote(drill.path(cluster))}")
     if cluster.data.get("transport"):
         print(f"export ASHLAR_TRANSPORT={cluster.data['transport']}")
-    for key, value in (security.environment(cluster) | gateway.environment(cluster)).items():
+    settings = security.environment(cluster) | gateway.environment(cluster) | replication.environment(cluster)
+    for key, value in settings.items():
         print(f"export {key}={shlex.quote(value)}")
     print(f"export PATH={shlex.quote(cluster.data['bin'])}:$PATH")
 

@@ -27,6 +27,10 @@ def command(cluster: Cluster, name: str) -> list[str]:
             "--listen", f"{node['ip']}:{node['port']}", "--mdm", cluster.mdm_list()]
 
 
+def environment(cluster: Cluster) -> dict[str, str]:
+    return {"ASHLAR_BACKUP_DIR": os.path.join(cluster.dir, "backup")}
+
+
 def peer_of(cluster: Cluster) -> Cluster:
     return Cluster(os.path.join(cluster.dir, PEER_DIR))
 

@@ -162,6 +162,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "Replication reports {{ $labels.code }}; see ashlar status"}
+      - alert: AshlarBackupsNeedAttention
+        expr: max without (instance) (ashlar_system_health_reasons{code=~"VOLUME_BACKUP_(OVERDUE|INCOMPLETE)|VOLUME_NOT_BACKED_UP|BACKUP_(FAILED|TARGET_FAILED|DAMAGED)"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Backups report {{ $labels.code }}; see ashlar status"}
       - alert: AshlarDiskFailing
         expr: max without (instance) (ashlar_agent_failing_disks) > 0
         labels: {severity: warning}

@@ -11,6 +11,7 @@
 #include "common/map/replication.h"
 #include "common/shared/chunk_pg.h"
 #include "gateway/v1/resources/access.h"
+#include "gateway/v1/resources/backup.h"
 #include "gateway/v1/resources/drill.h"
 #include "gateway/v1/resources/replication.h"
 #include "gateway/v1/resources/storage.h"
@@ -132,6 +133,7 @@ static const struct subject subjects[] = {
 	{&v1_target_node, "targets.nodes", "sdc drained"},
 	{&v1_host_group, "targets.groups", "id " HOSTS("target.initiators")},
 	{&v1_floating_portal, "targets.floating", "id"},
+	{&v1_backup_target, "backups.targets", "id"},
 	{&v1_peer, "replication.peers", "id"},
 	{&v1_replication_group, "replication.groups", "id role paused members.volume"},
 	{&v1_drill, "drills.drills", "id"},

@@ -2,6 +2,7 @@
 /* Every resource and kind of operation, in the order of the reference. */
 #include "gateway/v1/resources/access.h"
 #include "gateway/v1/resources/agent.h"
+#include "gateway/v1/resources/backup.h"
 #include "gateway/v1/resources/drill.h"
 #include "gateway/v1/resources/inventory.h"
 #include "gateway/v1/resources/prediction.h"
@@ -20,6 +21,7 @@ const struct v1_resource *const v1_resources[] = {
 	&v1_volume,
 	&v1_deleted_volume,
 	&v1_snapshot_policy,
+	&v1_backup_target,
 	&v1_transfer,
 	&v1_volume_migration,
 	&v1_sdc,
@@ -94,6 +96,10 @@ const struct v1_operation *const v1_operations[] = {
 	&v1_wait_healthy,
 	&v1_wait_rebalanced,
 	&v1_drill_run,
+	&v1_backup_setup,
+	&v1_backup_run,
+	&v1_backup_verify,
+	&v1_backup_deletion,
 	&v1_pairing,
 	&v1_replication_sync,
 	&v1_replication_full_copy,

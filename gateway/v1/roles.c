@@ -34,6 +34,8 @@ static const struct {
 	{BACKEND, "post:mdms/*-leadership post:mdms/*-address"},
 	{ADMIN, "*:mdms* *:drills* *:drill-schedules* post:agents/*/set-mdm-count"},
 	{ADMIN, "post:agents/*/upload-release"},
+	{FRONTEND, "post:backup-targets/*/verify"},
+	{ADMIN, "*:backup-targets*"},
 	{ADMIN | SECURITY, "*:peers*"},
 	{SUPER, "*:clock* post:servers/*replace* post:agents/*/accept"},
 	{SECURITY, "*:security* *:encryption* *:credentials* *:join-tokens* *:exceptions* "

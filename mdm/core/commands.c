@@ -14,6 +14,7 @@
 #include "mdm/core/control/encryption.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/request/admin.h"
+#include "mdm/core/request/admin_backup.h"
 #include "mdm/core/request/admin_cache.h"
 #include "mdm/core/request/admin_seal.h"
 #include "mdm/core/request/svc_agent.h"
@@ -319,6 +320,12 @@ static const struct mdm_command *const commands[] = {
 	COMMAND(SNAPSHOT_POLICY, snapshot_policy, .rights = MDM_FRONTEND,
 		.feature = ASH_GATE_SNAPSHOTS,
 		.resolve = admin_snapshot_policy_resolve),
+	COMMAND(VOLUME_BACKUP, volume_backup,
+		.rights_for = admin_backup_rights,
+		.feature = ASH_GATE_BACKUPS,
+		.what = "backing up volumes",
+		.resolve = admin_backup_resolve,
+		.check_leader = admin_backup_check),
 
 	/* Targets */
 	COMMAND(TARGET_NODE, target_node, .rights = MDM_FRONTEND,

@@ -17,7 +17,8 @@
 #define READ_BYTES 65536
 #define LINE_BYTES 4096
 
-static _Noreturn void execute(const char *const argv[], int fds[CHILD_FDS], pid_t parent)
+static _Noreturn void execute(const char *const argv[], const struct ash_child_setup *setup,
+			      int fds[CHILD_FDS], pid_t parent)
 {
 	/* In its own session, Ctrl-C reaches only the transfer, which then ends it. */
 	if (setsid() < 0 || prctl(PR_SET_PDEATHSIG, SIGKILL) || getppid() != parent)
@@ -27,11 +28,19 @@ static _Noreturn void execute(const char *const argv[], int fds[CHILD_FDS], pid_
 	for (int i = 0; i < CHILD_FDS; i++)
 		if (fds[i] < 0 || dup2(fds[i], i) < 0)
 			_exit(CANNOT_RUN);
-	execvp(argv[0], (char *const *)argv);
+	if (setup->directory && chdir(setup->directory))
+		_exit(CANNOT_RUN);
+	execvpe(argv[0], (char *const *)argv, setup->environment ?: environ);
 	_exit(errno == ENOENT ? ASH_CHILD_NOT_FOUND : CANNOT_RUN);
 }
 
 struct ash_error ash_child_start(struct ash_child *c, const char *const argv[], int passed)
+{
+	return ash_child_spawn(c, argv, &(struct ash_child_setup){.input = -1, .passed = passed});
+}
+
+struct ash_error ash_child_spawn(struct ash_child *c, const char *const argv[],
+				 const struct ash_child_setup *setup)
 {
 	ash_auto_close int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
 	int errors = memfd_create("errors", MFD_CLOEXEC), out[2] = {-1, -1};
@@ -40,7 +49,10 @@ struct ash_error ash_child_start(struct ash_child *c, const char *const argv[], 
 	int cause = errno;
 
 	if (!pid)
-		execute(argv, (int[]){null, out[1], errors, passed < 0 ? null : passed}, parent);
+		execute(argv, setup,
+			(int[]){setup->input < 0 ? null : setup->input, out[1], errors,
+				setup->passed < 0 ? null : setup->passed},
+			parent);
 	ash_clean_close(&out[1]);
 	if (pid < 0) {
 		ash_clean_close(&out[0]);

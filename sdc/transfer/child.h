@@ -13,6 +13,14 @@ struct ash_child {
 	char complaint[300]; /* after the wait: the start of its standard error, on one line */
 };
 
+struct ash_child_setup {
+	int input, passed;	  /* its descriptors 0 and 3; -1 for none */
+	char *const *environment; /* NULL: this process's */
+	const char *directory;	  /* NULL: this process's */
+};
+
+struct ash_error ash_child_spawn(struct ash_child *c, const char *const argv[],
+				 const struct ash_child_setup *setup);
 /* @passed: becomes the child's descriptor 3; -1 for none. */
 struct ash_error ash_child_start(struct ash_child *c, const char *const argv[], int passed);
 /* Passes each line of its standard output to @take, in constant memory. Long lines are split. */

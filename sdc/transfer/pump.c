@@ -145,10 +145,11 @@ static void retire_oldest(struct ash_pump *p)
 		p->err = ash_io_status(p->env, p->sink ? "read" : "write", slot->status);
 	if (ash_failed(&p->err) || !p->sink)
 		return;
-	if (e->data && !slot->buffer[0] && !memcmp(slot->buffer, slot->buffer + 1, e->bytes - 1))
+	if (p->delta && e->data && !slot->buffer[0] &&
+	    !memcmp(slot->buffer, slot->buffer + 1, e->bytes - 1))
 		e->data = NULL;
 	ash_meter_advance(p->meter, e);
-	if (e->data || p->delta->base)
+	if (e->data || !p->delta || p->delta->base)
 		p->err = p->sink(p->sink_arg, e);
 }
 
@@ -185,6 +186,22 @@ static struct ash_error submit(struct ash_pump *p, uint8_t kind, const struct as
 struct ash_error ash_pump_write(void *arg, const struct ash_stream_extent *extent)
 {
 	return submit(arg, extent->data ? ASH_AIO_WRITE : ASH_AIO_DISCARD, extent);
+}
+
+struct ash_pump *ash_pump_new_reader(struct ash_volume *volume, struct ash_meter *meter,
+				     ash_sink_fn *sink, void *arg)
+{
+	struct ash_pump *p = ash_pump_new(volume, meter->env);
+
+	p->meter = meter;
+	p->sink = sink;
+	p->sink_arg = arg;
+	return p;
+}
+
+struct ash_error ash_pump_read(struct ash_pump *pump, const struct ash_stream_extent *range)
+{
+	return submit(pump, ASH_AIO_READ, range);
 }
 
 struct ash_error ash_pump_drain(struct ash_pump *p)
@@ -259,13 +276,10 @@ static struct ash_error read_change(void *arg, uint64_t offset, const struct ash
 struct ash_error ash_delta_read(const struct ash_delta *delta, struct ash_meter *meter,
 				ash_sink_fn *sink, void *arg)
 {
-	struct ash_pump *p = ash_pump_new(delta->volume, meter->env);
+	struct ash_pump *p = ash_pump_new_reader(delta->volume, meter, sink, arg);
 	struct ash_error err;
 
 	p->delta = delta;
-	p->meter = meter;
-	p->sink = sink;
-	p->sink_arg = arg;
 	err = ash_delta_walk(delta, meter->env, read_change, p);
 	return ash_pump_finish(p, &err);
 }

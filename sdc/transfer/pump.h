@@ -35,6 +35,11 @@ ash_source_fn ash_delta_source;
 struct ash_pump *ash_pump_new(struct ash_volume *volume, const struct ash_transfer_env *env);
 /* Queues a write; the first argument is the pump. */
 ash_sink_fn ash_pump_write;
+/* A pump that passes what it reads to @sink in order, zeros as data. */
+struct ash_pump *ash_pump_new_reader(struct ash_volume *volume, struct ash_meter *meter,
+				     ash_sink_fn *sink, void *arg);
+/* Queues a read of up to ASH_STREAM_DATA_MAX bytes. */
+struct ash_error ash_pump_read(struct ash_pump *pump, const struct ash_stream_extent *range);
 /* Waits for all I/O. Returns the first error. */
 struct ash_error ash_pump_drain(struct ash_pump *pump);
 /* Waits for all I/O and frees the pump. Returns @err if it is set, else the first I/O error. */

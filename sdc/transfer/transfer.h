@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Moves volume contents: diff, export, import and copy. See docs/daily-work/backup.md.
+ * Moves volume contents: diff, export, import and copy. See docs/daily-work/exports.md.
  *
  * Every call blocks, and none prints or handles signals. Transfers share no state, so several
  * threads may run one each. session.h and pump.h have the steps, for other sequences.

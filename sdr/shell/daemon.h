@@ -14,6 +14,7 @@
 #include "common/mgmt/threaded.h"
 #include "common/tls/credentials.h"
 #include "sdc/transfer/transfer.h"
+#include "sdr/core/backup_plan.h"
 #include "sdr/core/offer.h"
 #include "sdr/core/plan.h"
 
@@ -38,6 +39,7 @@ enum sdr_task_kind {
 	SDR_TASK_SERVE,	  /* answers a peer's polls */
 	SDR_TASK_RECEIVE,
 	SDR_TASK_DIGEST, /* the target's side of a slice */
+	SDR_TASK_BACKUP, /* any work in a backup target */
 };
 
 /* Members that are not atomic change only under the daemon's lock. */
@@ -56,6 +58,12 @@ struct sdr_task {
 	bool begun;	      /* RECEIVE: the daemon's state has its transfer */
 	uint64_t started_ns;
 	struct ash_volume *open[2];
+	struct {
+		struct sdr_backup_work work;
+		uint64_t run; /* BackupRun.id, once the daemon's state has it */
+		char warning[ASH_ERROR_TEXT];
+		uint64_t warned_ns;
+	} backup;
 	atomic_bool cancelled, finished;
 	_Atomic uint64_t progress_ns, link_bytes, done_bytes, size_bytes;
 };
@@ -110,6 +118,8 @@ struct sdr_daemon {
 	Pb__SdrReply *info;
 	uint64_t info_ns;
 	Pb__Replication *state;
+	Pb__Backups *backups; /* may be NULL */
+	struct ash_htab backup_attempts;
 	Pb__PeerOrder **orders;
 	Pb__PeerAnswer **answers;
 	size_t orders_count, answers_count;
@@ -227,6 +237,12 @@ struct ash_error sdr_accept_order(struct sdr_link *link, const Pb__PeerOrder *or
 /* Queues an answer for the MDM. The caller holds the lock. */
 void sdr_order_answer(struct sdr_daemon *d, uint64_t id, const struct ash_error *err,
 		      uint64_t result);
+
+/* ---------------------------------------------------------------- backup.c */
+
+/* The caller of these holds the lock. */
+void sdr_backups_supervise(struct sdr_daemon *d);
+void sdr_backups_report(struct sdr_daemon *d, Pb__SdrReport *report);
 
 /* ---------------------------------------------------------------- supervise.c */
 

@@ -39,8 +39,8 @@ static const struct ash_option options[] = {
 static const struct ash_program program = {
 	"ashlar-sdr",
 	"usage: ashlar-sdr [OPTIONS]\n\n"
-	"Replicates volumes to and from peer clusters. One daemon per cluster is active; any other\n"
-	"takes over when that one fails.\n",
+	"Replicates volumes to and from peer clusters, and runs scheduled backups. One daemon per\n"
+	"cluster is active; any other takes over when that one fails.\n",
 	NULL, .options = options};
 
 static bool is_wildcard(const struct ash_endpoint *at)

@@ -212,7 +212,7 @@ static Pb__SdrReport *make_report(struct sdr_daemon *d)
 
 	head.name = (char *)d->name;
 	head.address = (char *)d->address;
-	head.verification = true;
+	head.verification = head.backups = true;
 	head.guid = (ProtobufCBinaryData){sizeof(d->guid), d->guid};
 	report = ash_pb_clone(&head);
 	pthread_mutex_lock(&d->lock);
@@ -220,6 +220,7 @@ static Pb__SdrReport *make_report(struct sdr_daemon *d)
 		report->revision = d->state->revision;
 		report_peers(d, report);
 		report_groups(d, report);
+		sdr_backups_report(d, report);
 	} else {
 		report->identity = offer_identity(d);
 	}
@@ -254,6 +255,11 @@ static void take_reply(struct sdr_daemon *d, Pb__SdrReply *reply, uint64_t asked
 		reply->state = NULL;
 		follow_peers(d, d->state ? d->state : &none);
 		follow_groups(d, d->state ? d->state : &none);
+	}
+	if (reply->backups || !reply->active) {
+		ash_pb_free(d->backups);
+		d->backups = reply->backups;
+		reply->backups = NULL;
 	}
 	take_orders(d, reply);
 	ash_pb_free(d->info);

@@ -28,6 +28,7 @@ bool sdr_deactivate(struct sdr_daemon *d)
 	if (!idle || !d->sdc)
 		return idle;
 	ash_log(ASH_LOG_NOTICE, "event=sdr_standby");
+	sdr_backup_forget(&d->backup_attempts);
 	ash_disconnect(d->cluster);
 	ash_credentials_free(d->identity);
 	d->cluster = NULL;
@@ -242,6 +243,7 @@ static void manage_tasks(struct sdr_daemon *d)
 		sdr_task_cancel(task);
 	for (size_t i = 0; i < d->state->n_peers; i++)
 		watch_peer(d, d->state->peers[i]);
+	sdr_backups_supervise(d);
 	while (d->orders_count)
 		start_order(d, d->orders[--d->orders_count]);
 	for (size_t i = first_slice; i < first_slice + d->state->n_groups; i++)

@@ -28,6 +28,10 @@ def test_transfers_through_an_upgrade(cluster_of, tmp_path):
         c.ashlar("volume", "accept", name, build=NEW)
         for stream in ("full", "next"):
             c.ashlar("snapshot", "import", f"{name}2", tmp_path / stream, "--name", name + stream, build=NEW)
+        c.ashlar("snapshot", "restore", f"{name}3", tmp_path / "full", tmp_path / "next", build=NEW)
+        for gated in ("backup list", "backup-target create t --repository /none",
+                      "snapshot-policy create p --every 1h --keep 1 --backup-keep 2"):
+            assert c.attempt(*gated.split(), build=NEW).returncode == 1
         for gated in (replace, ("volume", "deduplicate", "v", name), ("volume", "copy", "v", "w", "--like", name)):
             assert "system upgrade" in c.attempt(*gated, build=NEW).stderr
         c.restart("mdm1", next_mdm)
@@ -40,7 +44,7 @@ def test_transfers_through_an_upgrade(cluster_of, tmp_path):
     c.compact_log()
     c.restart("mdm1", NEW)
     assert c.ashlar("volume", "show", "v", build=NEW)["flags"] == ["incomplete"]
-    for name, contents in (("v", data), ("a", data), ("b2", b"o" * len(data))):
+    for name, contents in (("v", data), ("a", data), ("b2", b"o" * len(data)), ("a3", b"o" * len(data))):
         c.ashlar("volume", "map", name, "sdc1")
         with c.opened(name) as disk:
             assert disk.pread(len(data), 0) == contents

@@ -50,6 +50,7 @@ ashlar_fuzz_target(signature SOURCES ../../sdc/transfer/signature.c)
 ashlar_fuzz_target(stream SOURCES ../../sdc/transfer/signature.c LIBS PkgConfig::XXHASH)
 target_sources(fuzz_stream PRIVATE ../../sdc/transfer/stream.c)
 target_compile_definitions(fuzz_stream PRIVATE FUZZING_BUILD_MODE_UNSAFE_FOR_PRODUCTION)
+ashlar_fuzz_target(qcow2 LIBS ashlar_backup)
 ashlar_fuzz_target(sdr FORMAT SOURCES ../unit/sdr/site.c ../unit/mdm/cmd.c
   LIBS ashlar_sdr_core ashlar_mdm_core cmocka)
 ashlar_fuzz_target(conf LIBS ashlar_base)

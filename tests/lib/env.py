@@ -11,6 +11,9 @@ DEVCLUSTER = os.path.join(ROOT, "deploy", "devcluster")
 LONG = os.environ.get("ASHLAR_TEST_LONG") == "1"
 # All daemons share a host here. Tests and benchmarks exercise TCP unless they ask for the local path.
 os.environ.setdefault("ASHLAR_LOCAL_SOCKET", "off")
+# deploy/packages/fetch-restic fills it.
+RESTIC_DIR = os.path.expanduser("~/.cache/ashlar/restic")
+os.environ["PATH"] = f"{RESTIC_DIR}:{os.environ.get('PATH', os.defpath)}"
 
 
 def compile_shim(directory, source):

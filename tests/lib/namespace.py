@@ -60,3 +60,15 @@ def host_network() -> Iterator[None]:
     finally:
         call("setns", private, CLONE_NEWNET)
         os.close(private)
+
+
+@contextlib.contextmanager
+def loopback_only() -> Iterator[bool]:
+    """A new network for the processes started within. Yields False, and changes nothing, if that is not permitted."""
+    with contextlib.ExitStack() as stack:
+        former = current()
+        stack.callback(os.close, former)
+        if permitted := not libc.unshare(CLONE_NEWNET):
+            stack.callback(call, "setns", former, CLONE_NEWNET)
+            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+        yield permitted

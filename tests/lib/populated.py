@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A small cluster with at least one object of every resource, and settings that differ from the defaults."""
 from lib.access import create_user
+from lib.backups import add_target
 from lib.cluster import DevCluster
 from lib.directory import UNREACHABLE
 from lib.native_api import Native
@@ -62,6 +63,7 @@ def populate(cluster: DevCluster) -> None:
                    "--device", "sds1-d1")
     # No node has this network, so none takes the address.
     assert "was added" in cluster.run("target", "add-portal", "192.0.2.77").stderr
+    add_target(cluster)
     create_user(cluster, "alice", "Monitor")
     Native(cluster).post("/directories", name="corp", **UNREACHABLE)
     cluster.ashlar("directory", "grant", "corp", "--group", "cn=staff", "--role", "Monitor")

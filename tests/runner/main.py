@@ -133,6 +133,7 @@ def main():
     def prepare(steps):
         lists = dict.fromkeys([*PACKAGES, *(name for stage in stages for name in stage.packages)])
         steps.require("deploy/packages/install", *lists)
+        steps.require("deploy/packages/fetch-restic", os.path.expanduser("~/.cache/ashlar/restic"))
         steps.require(PYTHON, "-m", "compileall", "-q", "deploy/devcluster_parts")  # it starts thousands of times
         if any(stage.release_build for stage in stages):
             steps.build("release", strict=any(stage.suite not in ("quick", "default") for stage in stages))

@@ -36,6 +36,16 @@ static const struct ash_attr attrs[] = {
 	 .option = "read-only", SETTING("read_only")},
 	{"secure", ASH_ATTR_BOOL, "Its snapshots cannot be deleted or changed before they expire",
 	 ASH_DEFAULT(false), .option = "secure", SETTING("secure")},
+	{"backup_target_id", ASH_ATTR_ID, "Where its snapshots are backed up", .flags = ASH_ATTR_NULLABLE,
+	 .refers = "backup-target", .feature = ASH_GATE_BACKUPS, .option = "backup-to",
+	 SETTING("backup_target"), .label = "Backup target"},
+	{"backup_keep", ASH_ATTR_NUMBER, "Backups to retain, per level; by default as many as snapshots",
+	 .flags = ASH_ATTR_LIST, .min = 1, .max = 200, .max_items = 6, .feature = ASH_GATE_BACKUPS,
+	 .option = "backup-keep", SETTING("backup_keep"), .label = "Backups to keep per level"},
+	{"backup_max_age_seconds", ASH_ATTR_NUMBER,
+	 "Age at which a backup is overdue; by default two intervals, and at least an hour", ASH_UNIT_S,
+	 ASH_ATTR_NULLABLE, .min = 1, .max = 3650 * DAY_S, .feature = ASH_GATE_BACKUPS,
+	 .option = "backup-max-age", SETTING("backup_max_age_s"), .label = "Backups overdue after"},
 	{0},
 };
 

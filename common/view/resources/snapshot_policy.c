@@ -18,18 +18,18 @@ json_t *ash_json_schedule(const Pb__Schedule *schedule)
 			    schedule->at_s / 60 % 60);
 }
 
-static json_t *keep_text(const struct ash_subject *s)
+static json_t *levels_text(const uint32_t *keep, size_t levels)
 {
-	const Pb__SnapshotPolicy *p = s->object;
 	char text[100] = "";
 	size_t at = 0;
 
-	for (size_t i = 0; i < p->n_keep && at < sizeof(text); i++)
-		at += (size_t)snprintf(text + at, sizeof(text) - at, "%s%u", i ? "," : "",
-				       p->keep[i]);
+	for (size_t i = 0; i < levels && at < sizeof(text); i++)
+		at += (size_t)snprintf(text + at, sizeof(text) - at, "%s%u", i ? "," : "", keep[i]);
 	return json_string(text);
 }
 
+ASH_GET(keep_text, Pb__SnapshotPolicy, levels_text(o->keep, o->n_keep));
+ASH_GET(backup_keep_text, Pb__SnapshotPolicy, levels_text(o->backup_keep, o->n_backup_keep));
 ASH_GET_TEXT(state, Pb__SnapshotPolicy, o->paused ? "paused" : *o->error ? "failing" : "active");
 ASH_GET(volumes, Pb__SnapshotPolicy, ash_json_ids(ash_facts_related(s->facts, &sources, o->id)));
 ASH_GET_NUMBER(count, Pb__SnapshotPolicy, ash_facts_related(s->facts, &snapshots, o->id).count);
@@ -42,6 +42,7 @@ ASH_GET_NUMBER(next, Pb__SnapshotPolicy,
 /* clang-format off */
 static const struct ash_attr fields[] = {
 	{ASH_AMEND("schedule"), .only = ASH_API},
+	{ASH_AMEND("backup_target_id"), .cli = "backup_target"},
 	{"state", ASH_ATTR_CHOICE, "Failing if the last attempt failed", .choices = "active|paused|failing",
 	 .get = state},
 	{"volume_ids", ASH_ATTR_ID, "The volumes that it takes snapshots of", .flags = ASH_ATTR_LIST,
@@ -59,6 +60,7 @@ static const struct ash_attr fields[] = {
 	{"last_error", ASH_ATTR_TEXT, "Why the last attempt failed; null after a success",
 	 .flags = ASH_ATTR_NULLABLE, .stored = "error", .empty = ASH_CLI},
 	{ASH_CLI_ONLY("keep", TEXT), .get = keep_text},
+	{ASH_CLI_ONLY("backup_keep", TEXT), .get = backup_keep_text},
 	{ASH_CLI_ONLY("at", TEXT), .get = time_of_day},
 	{ASH_CLI_ONLY("zone", TEXT), .stored = "schedule.zone"},
 	{0},

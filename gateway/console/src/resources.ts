@@ -151,10 +151,21 @@ export const MAPPING = {
   dialogs: { limits },
 } satisfies Resource;
 
+export const BACKUP_TARGET = {
+  noun: "BackupTarget",
+  plural: "backup-targets",
+  styles: { bandwidth_limit_bytes_per_s: unlimited },
+  dialogs: {},
+} satisfies Resource;
+
+const backups = ["backup_target_id", "backup_keep", "backup_max_age_seconds"];
+
 export const SNAPSHOT_POLICY = {
   noun: "SnapshotPolicy",
   plural: "snapshot-policies",
-  dialogs: { rename },
+  styles: { backup_keep: { none: "As many as snapshots" }, backup_max_age_seconds: { none: "Two intervals" } },
+  later: backups,
+  dialogs: { rename, backups },
 } satisfies Resource;
 
 const outage: Style = { none: "Until the rebuild is complete" };

@@ -27,6 +27,7 @@ export interface Inventory {
   pools: Pool[];
   sdcs: Sdc[];
   snapshot_policies: SnapshotPolicy[];
+  backup_targets: BackupTarget[];
   migrations: Migration[];
   peers: Peer[];
   replication_groups: ReplicationGroup[];
@@ -329,6 +330,24 @@ export interface Sdc {
   connected_from: string[];
 }
 
+export interface BackupTarget {
+  id: string;
+  name: string;
+  repository: string;
+  state: "pending" | "ready" | "damaged" | "failing";
+  error: string | null;
+  progress: BackupProgress | null;
+  backup_count: number;
+  damaged_backups: string[];
+  checked_unix_s: number | null;
+}
+
+export interface BackupProgress {
+  work: "setup" | "expiry" | "verification" | "check" | "pruning" | "backup";
+  done_bytes: number;
+  size_bytes: number;
+}
+
 export interface SnapshotPolicy {
   id: string;
   name: string;
@@ -338,6 +357,8 @@ export interface SnapshotPolicy {
   paused: boolean;
   read_only: boolean;
   secure: boolean;
+  backup_target_id: string | null;
+  backup_keep: number[];
   volume_ids: string[];
   next_unix_s: number | null;
   rounds: number;
@@ -545,6 +566,8 @@ export interface Volume {
   locked: boolean;
   secure_until_unix_s: number | null;
   snapshot_policy_id: string | null;
+  backup_state: "pending" | "ok" | "overdue" | "incomplete" | "damaged" | null;
+  last_backup_unix_s: number | null;
   created_by_policy_id: string | null;
   publication_protocol: "iscsi" | "nvme-tcp" | null;
   replication_group_id: string | null;

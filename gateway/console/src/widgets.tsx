@@ -21,7 +21,7 @@ export function Card(props: { title: string; badge?: string; aside?: ComponentCh
 
 const TONES = Object.entries({
   good: `healthy up connected leader active available replicating served running passed rebuilds unaffected
-    succeeded done`,
+    succeeded done ready`,
   warn: `degraded warning maintenance draining resyncing removing adding joining paused waiting pending queued
     cancelling migrating initializing failover failback pairing moving opening fencing drained candidate aborting
     aborted skipped suspended sidelined demoted plaintext stays-degraded without-redundancy held stopped

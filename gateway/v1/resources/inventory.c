@@ -73,6 +73,7 @@ const struct ash_attr v1_inventory_result[] = {
 	ALL("pools", "pool"),
 	ALL("sdcs", "sdc"),
 	ALL("snapshot_policies", "snapshot-policy"),
+	ALL("backup_targets", "backup-target"),
 	ALL("migrations", "migration"),
 	ALL("peers", "peer"),
 	ALL("replication_groups", "replication-group"),

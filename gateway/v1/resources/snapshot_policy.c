@@ -2,7 +2,7 @@
 #include "common/base/clean.h"
 #include "common/io/host/zone.h"
 #include "common/map/schedule.h"
-#include "gateway/v1/v1.h"
+#include "gateway/v1/resources/backup.h"
 
 bool v1_add_zone_rule(struct v1_call *c, Pb__Schedule *schedule, const char *field)
 {
@@ -40,6 +40,11 @@ static const struct v1_action actions[] = {
 		    "Delete its snapshots, except mapped, locked and secure ones", ASH_DEFAULT(false),
 		    .input = "snapshot_policy.delete_snapshots"}),
 	 REQUEST("REMOVE_VOLUME"), .id = "removeVolumeFromSnapshotPolicy"},
+	{"back-up", "Snapshot its volumes and back them up now",
+	 ASH_ATTRS({"full", ASH_ATTR_BOOL, "Read all data, and start new chains", ASH_DEFAULT(false),
+		    .input = "volume_backup.full"}),
+	 "volume_backup.op=BACKUP_RUN volume_backup.policy=$id", ASH_GATE_BACKUPS,
+	 .finish = v1_name_backup_run, .id = "backUpSnapshotPolicy"},
 	{0},
 };
 

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/uuid.h"
+#include "common/map/backup.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/state/targets.h"
 
@@ -129,6 +130,9 @@ static void put_value(struct writer *w, const char *prefix, const ProtobufCMessa
 		put_number(w, prefix, m, f, ((const uint32_t *)values)[i]);
 		break;
 	case PROTOBUF_C_TYPE_STRING:
+		if (!strcmp(f->name, "repository") &&
+		    ash_backup_check_repository(((char *const *)values)[i]).code)
+			break; /* it may have credentials */
 		if (((char *const *)values)[i] && *((char *const *)values)[i])
 			put(w, "%s%s=%.128s ", prefix, f->name, ((char *const *)values)[i]);
 		break;

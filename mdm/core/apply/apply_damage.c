@@ -5,6 +5,7 @@
  * marked.
  */
 #include "common/base/plural.h"
+#include "mdm/core/apply/backups.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/state/gate.h"
@@ -106,6 +107,7 @@ void mdm_note_loss(struct mdm_state *st, uint64_t pool)
 	for (size_t i = 0; i < r->n_groups; i++)
 		if (uses_pool(st, r->groups[i], pool))
 			note_group_loss(st, r->groups[i], pool);
+	mdm_backups_abort(st);
 	mark_snapshots(st, PB__KIND__KIND_DELETED_VOLUME, pool);
 	snapshots = mark_snapshots(st, PB__KIND__KIND_VOLUME, pool);
 	if (snapshots)

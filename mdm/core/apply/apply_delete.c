@@ -5,6 +5,7 @@
 #include "common/base/check.h"
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/backups.h"
 #include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/serials.h"
@@ -111,6 +112,7 @@ static void remove_volume(struct mdm_state *st, struct batch *batch, Pb__Volume 
 	for (size_t i = mdm_index_count(st, MDM_MAPPINGS_BY_VOLUME, vol->id); i-- > 0;)
 		mdm_apply_unmap(st, mdm_index_at(st, MDM_MAPPINGS_BY_VOLUME, vol->id, i), false);
 	mdm_cut_abandon_for(st, vol->id, "a member was deleted");
+	mdm_backups_remove_volume(st, vol, true);
 	if (vol->source_policy)
 		mdm_policy_remove_source(st, vol, false);
 	if (!purge && !vol->owner && mdm_pool(st, vol->pool)->undelete_s) {
@@ -297,7 +299,8 @@ static bool security_ended(const Pb__Volume *vol, uint64_t unix_s)
 
 static bool expires(const struct mdm_state *st, const Pb__Volume *vol)
 {
-	return mdm_snapshot_expired(st, vol) && mdm_volume_can_expire(st, vol);
+	return mdm_snapshot_expired(st, vol) && mdm_volume_can_expire(st, vol) &&
+	       !mdm_backup_holds(st, vol);
 }
 
 bool mdm_expiry_due(const struct mdm_state *st, uint64_t unix_s)

@@ -10,6 +10,7 @@
 #include "common/base/plural.h"
 #include "common/map/media.h"
 #include "mdm/core/apply/apply.h"
+#include "mdm/core/apply/backups.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/state/tables.h"
 
@@ -40,7 +41,10 @@ static bool is_last(const struct mdm_row *row, uint64_t device)
 /* The loss ends that transfer, and an administrator cannot unmap its volumes. */
 static bool is_of_transfer(const struct mdm_state *st, const Pb__Mapping *m)
 {
-	return mdm_has_verification(st) && mdm_group(st, mdm_volume(st, m->volume)->owner);
+	const Pb__Volume *vol = mdm_volume(st, m->volume);
+
+	return mdm_has_verification(st) &&
+	       (mdm_group(st, vol->owner) || mdm_is_backup_reader(st, vol));
 }
 
 struct ash_error mdm_check_unmapped(const struct mdm_state *st, uint64_t pool)

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/apply/backups.h"
 #include "mdm/core/apply/drills.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/servers.h"
@@ -165,6 +166,7 @@ static void recover_apply(struct mdm_state *st, const void *body, struct mdm_res
 	give_up(st, c);
 	mdm_shutdown_end(st, PB__SEVERITY__SEV_INFO, "ended with the recovery of the MDM");
 	mdm_cuts_recover(st);
+	mdm_backups_abort(st);
 	mdm_publications_recover(st);
 	mdm_drills_recover(st);
 	mdm_operations_recover(st);

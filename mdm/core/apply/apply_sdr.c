@@ -5,6 +5,7 @@
 
 #include "common/base/name.h"
 #include "common/base/uuid.h"
+#include "mdm/core/apply/backups.h"
 #include "mdm/core/apply/verification.h"
 
 #define KEY_TEXT_MAX 1024
@@ -292,6 +293,14 @@ static const struct op ops[] = {
 	[SDR_OP(VERIFY)] = {compare, mdm_check_comparison, .by_leader = true},
 	[SDR_OP(UNREADABLE)] = {compare, mdm_check_comparison},
 	[SDR_OP(ORDER)] = {mdm_apply_order, mdm_check_order, .without_group = true},
+	[SDR_OP(BACKUP_BEGIN)] = {mdm_apply_backup_step, mdm_check_backup_step,
+				  .without_group = true},
+	[SDR_OP(BACKUP_END)] = {mdm_apply_backup_step, mdm_check_backup_step,
+				.without_group = true},
+	[SDR_OP(BACKUP_MISSED)] = {mdm_apply_backup_step, mdm_check_backup_step, .by_leader = true,
+				   .without_group = true},
+	[SDR_OP(BACKUP_OVERDUE)] = {mdm_apply_backup_step, mdm_check_backup_step, .by_leader = true,
+				    .without_group = true},
 };
 
 static struct ash_error sdr_check(const struct mdm_state *st, const void *body)

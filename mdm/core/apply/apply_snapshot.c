@@ -5,6 +5,7 @@
 
 #include "common/base/name.h"
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/backups.h"
 #include "mdm/core/apply/contents.h"
 #include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/replication.h"
@@ -135,9 +136,17 @@ static struct ash_error check_def(const struct mdm_state *st, const Pb__CmdSnaps
 				    mdm_count(by_vtree, vol->vtree) + (*def->publish_as != '\0'));
 }
 
-struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSnapshot *c)
+static bool policy_needs(const struct mdm_state *st, const Pb__CmdSnapshot *c)
 {
 	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, c->policy);
+
+	if (!c->slot_unix_s)
+		return mdm_backup_needs_snapshot(st, c->policy);
+	return policy && !policy->paused && policy->slot_unix_s < c->slot_unix_s;
+}
+
+struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSnapshot *c)
+{
 	struct ash_error err = check_request(st, c->request);
 	struct ash_htab by_vtree = {0};
 
@@ -146,7 +155,7 @@ struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSna
 	if (!c->n_defs || c->n_defs > MDM_GROUP_MAX)
 		return ash_error_invalid("defs", "a snapshot needs 1 to %d volumes, not %zu",
 					 MDM_GROUP_MAX, c->n_defs);
-	if (c->policy && (!policy || policy->paused || policy->slot_unix_s >= c->slot_unix_s))
+	if (c->policy && !policy_needs(st, c))
 		return ash_error_make(ASH_E_STALE, "the policy no longer needs this snapshot");
 	if (!ash_failed(&err))
 		err = check_duration(c->secure_s);
@@ -221,12 +230,13 @@ void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 		snap->policy = c->policy;
 		snap->policy_seq = policy ? policy->published : 0;
 		mdm_add(st, PB__KIND__KIND_VOLUME, snap);
+		mdm_backups_note_snapshot(st, snap);
 	}
 	if (!policy)
 		return;
 	policy->published++;
 	policy->published_unix_s = st->unix_ms / 1000;
-	policy->slot_unix_s = c->slot_unix_s;
+	policy->slot_unix_s = c->slot_unix_s ?: policy->slot_unix_s;
 	mdm_set_string(&policy->error, "");
 	mdm_touch(st, PB__KIND__KIND_SNAPSHOT_POLICY, policy);
 }

@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "common/map/schedule.h"
+#include "mdm/core/apply/backups.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
 
@@ -49,27 +50,50 @@ static struct ash_error check_schedule(const struct mdm_state *st, const Pb__Cmd
 				 policy->name);
 }
 
+static struct ash_error check_keep(const char *field, const char *noun, const uint32_t *keep,
+				   size_t levels)
+{
+	bool valid = levels && levels <= LEVELS_MAX;
+	uint64_t total = 0;
+
+	for (size_t i = 0; i < levels; i++) {
+		valid = valid && keep[i];
+		total += keep[i];
+	}
+	if (valid && total <= KEEP_MAX)
+		return ash_error_ok();
+	return ash_error_invalid(
+		field,
+		"a policy has 1 to %d retention levels, which keep at least one %s each and at most %d in total",
+		LEVELS_MAX, noun, KEEP_MAX);
+}
+
+static struct ash_error check_backups(const struct mdm_state *st, const Pb__CmdSnapshotPolicy *c)
+{
+	if (ash_policy_changes_backups(c) && !mdm_gate_enabled(st, ASH_GATE_BACKUPS))
+		return mdm_gate_require(st, ASH_GATE_BACKUPS, "a backup setting");
+	if (c->backup_target && !mdm_backup_target(st, c->backup_target))
+		return ash_error_for("backup_target", ASH_E_NOT_FOUND,
+				     "there is no such backup target");
+	if (c->backup_max_age_s > MDM_DURATION_MAX_S)
+		return ash_error_invalid("backup_max_age_s", "the age must be at most 10 years");
+	return c->n_backup_keep
+		       ? check_keep("backup_keep", "backup", c->backup_keep, c->n_backup_keep)
+		       : ash_error_ok();
+}
+
 static struct ash_error check_settings(const struct mdm_state *st, const Pb__CmdSnapshotPolicy *c)
 {
-	bool create = c->action == ACTION(CREATE), valid = c->n_keep || !create;
-	uint64_t total = 0;
+	bool create = c->action == ACTION(CREATE);
 	struct ash_error err;
 
 	if ((create && !c->interval_s) || c->interval_s > MDM_DURATION_MAX_S)
 		return ash_error_invalid("interval_s", "the interval must be 1 s to 10 years");
 	err = check_schedule(st, c);
+	if (!ash_failed(&err) && (create || c->n_keep))
+		err = check_keep("keep", "snapshot", c->keep, c->n_keep);
 	if (ash_failed(&err))
 		return err;
-	for (size_t i = 0; i < c->n_keep; i++) {
-		valid = valid && c->keep[i];
-		total += c->keep[i];
-	}
-	if (!valid || c->n_keep > LEVELS_MAX || total > KEEP_MAX)
-		return ash_error_invalid(
-			"keep",
-			"a policy has 1 to %d retention levels, which keep at least "
-			"one snapshot each and at most %d in total",
-			LEVELS_MAX, KEEP_MAX);
 	if (!create && !*c->name)
 		return ash_error_ok();
 	return mdm_check_name(st, PB__KIND__KIND_SNAPSHOT_POLICY, c->name, 0,
@@ -107,7 +131,10 @@ static struct ash_error policy_check(const struct mdm_state *st, const void *bod
 {
 	const Pb__CmdSnapshotPolicy *c = body;
 	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, c->policy);
+	struct ash_error err = check_backups(st, c);
 
+	if (ash_failed(&err))
+		return err;
 	if (c->action == ACTION(CREATE))
 		return check_settings(st, c);
 	if (!policy)
@@ -188,6 +215,17 @@ static void take_settings(struct mdm_state *st, Pb__SnapshotPolicy *policy,
 	mdm_toggle(&policy->paused, c->paused);
 	mdm_toggle(&policy->read_only, c->read_only);
 	mdm_toggle(&policy->secure, c->secure);
+	if (c->has_backup_target)
+		policy->backup_target = c->backup_target;
+	if (c->has_backup_max_age_s)
+		policy->backup_max_age_s = c->backup_max_age_s;
+	if (c->has_backup_keep) {
+		policy->backup_keep =
+			ash_xrealloc(policy->backup_keep, LEVELS_MAX * sizeof(*c->keep));
+		policy->n_backup_keep = c->n_backup_keep;
+		for (size_t i = 0; i < c->n_backup_keep; i++)
+			policy->backup_keep[i] = c->backup_keep[i];
+	}
 }
 
 static void policy_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
@@ -214,13 +252,16 @@ static void policy_apply(struct mdm_state *st, const void *body, struct mdm_resu
 			policy->slot_unix_s = st->unix_ms / 1000;
 		vol->source_policy = policy->id;
 		mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
+		mdm_backups_add_volume(st, vol);
 		break;
 	case ACTION(REMOVE_VOLUME):
+		mdm_backups_remove_volume(st, vol, false);
 		mdm_policy_remove_source(st, vol, c->delete_snapshots);
 		break;
 	default:
 		take_settings(st, policy, c);
 	}
+	mdm_backups_follow_policy(st, res->id);
 }
 
 const struct mdm_verb mdm_verb_snapshot_policy = {policy_check, policy_apply};

@@ -54,6 +54,14 @@ bool replication_is_known(struct mdm_service *svc)
 	return svc_serves(svc) && (replication_active(svc) || silent_ms(svc, NULL) >= SDR_LEASE_MS);
 }
 
+bool replication_is_imminent(struct mdm_service *svc)
+{
+	for (size_t i = 0; i < SDR_DAEMONS_MAX; i++)
+		if (replication_daemon(svc, i))
+			return true;
+	return mdm_replication(svc->st)->revision && !replication_is_known(svc);
+}
+
 const Pb__SdrReport *replication_daemon(struct mdm_service *svc, size_t at)
 {
 	const struct sdr_record *all = records(svc)->daemons, *d = &all[at];

@@ -4,6 +4,7 @@
 
 #include "common/base/clean.h"
 #include "common/map/schedule.h"
+#include "mdm/core/control/backups.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/gate.h"
 
@@ -207,14 +208,16 @@ static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy
 	Pb__CmdSnapshot c = PB__CMD_SNAPSHOT__INIT;
 	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
-	bool late;
+	bool requested = mdm_backup_needs_snapshot(svc->st, policy->id), late;
 
 	c.slot_unix_s = ash_schedule_last(policy->schedule, policy->interval_s, unix_s);
 	late = c.slot_unix_s <= policy->slot_unix_s;
-	if (policy->paused || policy_has_job(svc, policy->id) ||
-	    (late && !retry_due(svc, policy, unix_s)))
+	if (policy_has_job(svc, policy->id) ||
+	    (!requested && (policy->paused || (late && !retry_due(svc, policy, unix_s)))))
 		return;
-	if (late) /* after the slot that is recorded as missed, and before the next */
+	if (requested && (late || policy->paused))
+		c.slot_unix_s = 0;
+	else if (late) /* after the slot that is recorded as missed, and before the next */
 		c.slot_unix_s = policy->slot_unix_s + 1;
 	MDM_EACH(svc->st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
 		if (vol->source_policy != policy->id)
@@ -239,10 +242,13 @@ static void run_policy(struct mdm_service *svc, const Pb__SnapshotPolicy *policy
 static void end_job(struct mdm_service *svc, struct cut_job *job)
 {
 	Pb__CmdSlotFailed c = PB__CMD_SLOT_FAILED__INIT;
-
 	/* If only the set of volumes changed, the slot is tried again with the new one. */
-	if (job_policy(job) && !job->late && ash_failed(&job->err) &&
-	    job->err.code != ASH_E_STALE && job->err.code != ASH_E_NOT_FOUND) {
+	bool failed = job_policy(job) && ash_failed(&job->err) && job->err.code != ASH_E_STALE &&
+		      job->err.code != ASH_E_NOT_FOUND;
+
+	if (failed)
+		backups_missed(svc, job_policy(job), job->err.message);
+	if (failed && !job->late) {
 		c.policy = job_policy(job);
 		c.slot_unix_s = job->cmd->snapshot->slot_unix_s;
 		c.error = job->err.message;
@@ -277,6 +283,7 @@ void snapshots_tick(struct mdm_service *svc, uint64_t now)
 	s->expire_ns = now + EXPIRE_MS * SVC_MS;
 	unix_s = svc_unix_ms(svc) / 1000;
 	agenda = agenda_at(svc, unix_s);
+	backups_tick(svc, unix_s);
 	if (agenda->expiry_due)
 		snapshots_propose(svc, PB__COMMAND__C_EXPIRE, &expire);
 	MDM_EACH(svc->st, PB__KIND__KIND_SNAPSHOT_POLICY, Pb__SnapshotPolicy, policy)

@@ -34,6 +34,8 @@ const Pb__SdrReport *replication_daemon(struct mdm_service *svc, size_t at);
 const Pb__SdrReport *replication_active(struct mdm_service *svc);
 /* Whether a running daemon would have been heard by now. */
 bool replication_is_known(struct mdm_service *svc);
+/* Whether a daemon may be about to be activated. */
+bool replication_is_imminent(struct mdm_service *svc);
 /* The active daemon's report about that peer, or NULL. */
 const Pb__PeerReport *replication_peer_report(struct mdm_service *svc, uint64_t peer);
 

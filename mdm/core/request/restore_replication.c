@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/apply/backups.h"
 #include "mdm/core/apply/group_recovery.h"
 #include "mdm/core/request/restore.h"
 
@@ -58,6 +59,10 @@ void restore_replication(const struct mdm_state *backup, struct mdm_state *st, b
 	const Pb__Replication *old = mdm_replication(backup), *now;
 
 	mdm_groups_restore(st, accept_loss);
+	mdm_backups_abort(st);
+	if (mdm_backups(st)->n_targets)
+		warn(plan,
+		     "backup targets and the policies' backup settings are those of the MDM backup; afterwards check `ashlar backup-target list`");
 	now = mdm_replication(st);
 	for (size_t i = 0; i < old->n_groups; i++)
 		if (!mdm_group(st, old->groups[i]->id))

@@ -11,6 +11,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/control/agentless.h"
 #include "mdm/core/control/agents.h"
+#include "mdm/core/control/backups.h"
 #include "mdm/core/control/clock.h"
 #include "mdm/core/control/data_keys.h"
 #include "mdm/core/control/drills.h"
@@ -679,6 +680,7 @@ static void add_status(struct report *r)
 	svc_access_health(r->svc, r->q);
 	ctl_clock_health(r->svc, r->q);
 	replication_report(r->svc, r->q, false);
+	backups_report(r->svc, r->q);
 	targets_health(r->svc, r->q);
 	floating_health(r->svc, r->q);
 	stranded_health(r->svc, r->q);
@@ -747,6 +749,8 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		r.q->targets = svc_targets_list(svc, query->volume);
 	} else if (!strcmp(query->what, "replication")) {
 		replication_report(svc, r.q, true);
+	} else if (!strcmp(query->what, "backups")) {
+		backups_list(svc, r.q);
 	} else if (!strcmp(query->what, "drills")) {
 		drill_history(svc, r.q);
 	} else if (!strcmp(query->what, "drill")) {

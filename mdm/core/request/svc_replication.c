@@ -7,6 +7,7 @@
 #include "common/base/clean.h"
 #include "common/base/name.h"
 #include "common/base/size.h"
+#include "mdm/core/apply/backups.h"
 #include "mdm/core/apply/verification.h"
 #include "mdm/core/control/group_health.h"
 #include "mdm/core/control/group_integrity.h"
@@ -65,6 +66,8 @@ void svc_sdr_report(struct mdm_session *s, uint64_t id, const Pb__SdrReport *r)
 	body.active = replication_heartbeat(s->svc, r);
 	if (body.active && r->revision != mdm_replication(st)->revision)
 		body.state = st->secrets->replication;
+	if (body.active && r->backups && r->backups_revision != mdm_backups(st)->revision)
+		body.backups = (Pb__Backups *)mdm_backups(st);
 	body.unix_ms = svc_unix_ms(s->svc);
 	body.outage_ms = group_health_outage_ms(s->svc, &body.outage_end_unix_ms);
 	body.verification = mdm_has_verification(st);
@@ -170,10 +173,13 @@ void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)
 			: NULL;
 	struct svc_call *call;
 
+	if (!ash_failed(&err) && r->backup)
+		err = mdm_gate_require(s->svc->st, ASH_GATE_BACKUPS, "a backup");
 	if (!ash_failed(&err) && receiver)
 		err = admit_offer(s->svc, receiver, r);
 	if (!ash_failed(&err) &&
-	    (r->op == SDR_OP(ACTIVATE) || r->op == SDR_OP(RPO) || r->op == SDR_OP(VERIFY)))
+	    (r->op == SDR_OP(ACTIVATE) || r->op == SDR_OP(RPO) || r->op == SDR_OP(VERIFY) ||
+	     r->op == SDR_OP(BACKUP_MISSED) || r->op == SDR_OP(BACKUP_OVERDUE)))
 		err = ash_error_make(ASH_E_INVALID, "only the MDM leader proposes that");
 	if (ash_failed(&err)) {
 		svc_reply_error(s, id, &err);
@@ -245,10 +251,7 @@ struct ash_error admin_peer_check(const struct svc_call *call, bool *ret_wait)
 	if ((op != PB__PEER_OP__PEER_TOKEN && op != PB__PEER_OP__PEER_ADD) ||
 	    replication_active(call->svc))
 		return ash_error_ok();
-	/* One may be about to be activated. */
-	*ret_wait = mdm_replication(call->svc->st)->revision && !replication_is_known(call->svc);
-	for (size_t i = 0; i < SDR_DAEMONS_MAX; i++)
-		*ret_wait |= replication_daemon(call->svc, i) != NULL;
+	*ret_wait = replication_is_imminent(call->svc);
 	return ash_error_make(ASH_E_STATE,
 			      "no replication daemon is running in this cluster; start ashlar-sdr");
 }

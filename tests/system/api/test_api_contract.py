@@ -22,6 +22,7 @@ import pytest
 from lib.access import PASSWORD, ROLES, create_user
 from lib.agents import Server
 from lib.api_examples import MISSING, Examples
+from lib.backups import make_repository
 from lib.cluster import DevCluster
 from lib.directory import UNREACHABLE
 from lib.env import LONG
@@ -42,6 +43,7 @@ CHANGERS = {
     "pools protection-domains fault-sets sdss sds-addresses devices caches system": BACKEND,
     "servers cluster-operations disks": BACKEND,
     "mdms drills drill-schedules": ADMIN,
+    "backup-targets": ADMIN,
     "peers": ADMIN | SECURITY,
     "alerts": EVERYONE - {"Monitor"},
     "clock": SUPER,
@@ -56,6 +58,7 @@ ALLOWED = {
     "POST:/agents/*/set-mdm-count POST:/agents/*/upload-release": ADMIN,
     "GET:/directories* GET:/directory-grants*": ADMIN | SECURITY,
     "*:/directories* *:/directory-grants*": SECURITY,
+    "POST:/backup-targets/*/verify": FRONTEND,
     "POST:/drills/*/abort": FRONTEND | BACKEND,
     "POST:/mdms/*-leadership POST:/mdms/*-address": BACKEND,
     "*:/users* *:/api-keys* *:/audit-records* GET:/exceptions*": ADMIN | SECURITY,
@@ -146,6 +149,7 @@ def make_examples(cluster, stack):
         "removeHostGroupHosts": lambda: {"initiators": [initiator["name"]]},
         "removeTargetInitiators": lambda: {"initiators": [initiator["name"]]},
         "createSnapshotPolicy": lambda: {"paused": True, "every_seconds": 3600},
+        "createBackupTarget": lambda: {"repository": str(make_repository(cluster, examples.name()))},
         "createSds": lambda: {"address": address()},
         "createSdsAddress": lambda: {"sds_id": sds("sds3"), "address": address()},
         "createDevice": device,
@@ -208,6 +212,7 @@ VALUES_BY_NAME = {
     "schedule": ({"at_seconds": 60, "weekday": None, "zone": "UTC"}, {"at_seconds": 0, "weekday": None, "zone": "UTC"}),
     "every_seconds": (3600, 7200), "scrub_window": ("sat", "sun"), "seal_window": ("sat", "sun"),
     "window_zone": ("UTC", "Europe/Berlin"),
+    "backup_keep": ([1], [2]),
 }
 RESTORED = {"name", "policy", "trust_rdma", "site", "accept_no_redundancy"}  # later tests depend on them
 # These need other objects or devices, can change only once, would start drills, or replace another
@@ -215,6 +220,7 @@ RESTORED = {"name", "policy", "trust_rdma", "site", "accept_no_redundancy"}  # l
 LEFT_OUT = {
     "directories": "urls ca_certificates bind_dn",  # they need the password too
     "caches": "path", "drill-schedules": "paused protection_domain_id", "host-groups": "node_ids", "mappings": "shared",
+    "snapshot-policies": "backup_target_id",
     "peers": "addresses", "replication-groups": "peer_pool_name", "sdss": "fault_set_id", "volumes": "locked",
     "pools": "auto_seal_memory auto_spare cold_pool_id compression erasure_code preferred_site shards_per_fault_set "
              "sites",

@@ -35,10 +35,12 @@ RESOURCES = {
     "volumes": ("volume list", "name", "consistency_group_id=group secure_until_unix_s=secure_until type= thick= "
                 "read_only= locked= modified= blank= policy_round= snapshot_policy_id= created_by_policy_id= "
                 "publication_protocol= publication_target= replication_group_id= replication_role= incomplete= "
-                "lineage_id="),
+                "last_backup_unix_s=last_backup_time lineage_id="),
     "deleted-volumes": ("volume list-deleted", "name", "retained_until_unix_s=retained_until type="),
     "snapshot-policies": ("snapshot-policy list", "name", "volume_ids=volumes snapshot_count=snapshots keep= schedule= "
-                          "last_unix_s=last next_unix_s=next last_failure_unix_s=last_failure"),
+                          "last_unix_s=last next_unix_s=next last_failure_unix_s=last_failure backup_keep="),
+    "backup-targets": ("backup-target list", "name", "checked_unix_s=checked verified_unix_s=verified "
+                       "pruned_unix_s=pruned"),
     "sdcs": ("sdc list", "name", ""),
     "mappings": ("mapping list", "volume_id", "effective_iops_limit=iops_limit probe= iops_limit= iops_per_gib= "
                  "effective_bandwidth_limit_bytes=bandwidth_limit_bytes bandwidth_limit_bytes= "

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from lib import replication
+from lib.backups import add_target
 from lib.browser import ENTER, Page, chromium
 from lib.directory import UNREACHABLE
 from lib.env import BIN
@@ -30,7 +31,9 @@ FORMS = {
     "Volume": (["Volumes", "Create volume"], ["Snapshots", "SNAPSHOT"], ["Rename", "Resize", "Labels", "Protect"]),
     "Sdc": (["Clients", "Add client"], ["Clients", "sdc1"], ["Rename"]),
     "Mapping": (["Volumes", "log", "Map to client"], ["Clients", "sdc1"], ["Limits"]),
-    "SnapshotPolicy": (["Snapshots", "Create policy"], ["Snapshots"], ["Rename: often", "Edit: often"]),
+    "SnapshotPolicy": (["Snapshots", "Create policy"], ["Snapshots"],
+                       ["Rename: often", "Edit: often", "Backups: often"]),
+    "BackupTarget": (["Snapshots", "Add backup target"], ["Snapshots"], ["Edit: t"]),
     "Peer": (["Replication", "Add peer"], ["Replication"], ["Edit: dr"]),
     "ReplicationGroup": (["Replication", "Create group"], ["Replication", "g"], ["Edit"]),
     "User": (["Access", "Create user"], ["Access"], ["Role: admin"]),
@@ -93,6 +96,7 @@ def test_every_writable_attribute_has_a_field(make_cluster, page):
     with ssd.open("wb") as file:
         file.truncate(96 << 20)
     cluster.ashlar("cache", "add", "--sds", "sds1", "--path", str(ssd), "--mode", "read", "--device", "sds1-d1")
+    add_target(cluster)
     cluster.ashlar("fault-set", "create", "rack9")
     for name in ("db", "log"):
         cluster.ashlar("volume", "create", name, "--size", "4MiB")

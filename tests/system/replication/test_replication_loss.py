@@ -1,14 +1,12 @@
 # SPDX-License-Identifier: MIT
 """An accepted data loss reverts blocks without a write. Nothing incremental may build on what it has touched."""
 import os
-import pathlib
-import re
 import subprocess
 
 import pytest
 
+from lib.backups import add_policy, add_target, back_up, listed, restored
 from lib.changed_blocks import changed_blocks
-from lib.env import ROOT
 from lib.labels import wait_outdated
 from lib.replication import BLOCK, events, group, pair, reasons, sync, verify, wait_group, write
 from lib.snapshots import MIB, assert_contents, contents, refused
@@ -137,16 +135,12 @@ def test_a_program_that_lists_changes_gets_every_block(make_cluster):
 
 
 def test_exports_imports_and_nightly_backups(make_cluster, tmp_path):
-    c = start(make_cluster)
-    manual = pathlib.Path(ROOT, "docs", "daily-work/backup.md").read_text(encoding="utf-8")
-    script = re.search(r"^```sh\n(#!/bin/sh.*?)^```", manual, re.M | re.S)[1]
+    c = start(make_cluster, "--sdr", "1")
+    add_target(c)
 
     def transfer(*args):
         done = c.run("snapshot", *args)
         assert done.returncode == 0, done.stderr
-
-    def night():
-        subprocess.run(["sh", "-c", script, "ashlar-backup", "v", tmp_path], env=c.env, timeout=120, check=True)
 
     c.ashlar("volume", "create", "v", "--size", SIZE)
     write(c, "v", (0, os.urandom(SIZE)))
@@ -156,7 +150,8 @@ def test_exports_imports_and_nightly_backups(make_cluster, tmp_path):
         c.ashlar("snapshot", "create", name, "--volume", "v")
         transfer("export", name, "--output", tmp_path / name, *options)
     transfer("import", "copy", "--input", tmp_path / "monday", "--name", "copy-monday")
-    night()
+    add_policy(c, "v")
+    back_up(c)
     lose_writes_since_sds2_died(c)
     c.control("start", "sds1")
     with open(tmp_path / "disk", "wb") as disk:
@@ -174,8 +169,5 @@ def test_exports_imports_and_nightly_backups(make_cluster, tmp_path):
     transfer("import", "again", "--input", tmp_path / "again", "--name", "again-monday")
     assert "wrong base" in refused(c, "snapshot", "import", "again", *increment)
 
-    night()
-    (stream,) = (tmp_path / "v").glob("*-W??/*.stream")
-    transfer("import", "restored", "--input", stream, "--name", "restored-1")
-    assert_contents(c, {"restored": contents(c, "v")})
-    assert len(list((tmp_path / "v").glob("*-until-*/*.stream"))) == 1
+    back_up(c)
+    assert [row["kind"] for row in listed(c)] == ["full", "full"] and restored(c, "v") == contents(c, "v")

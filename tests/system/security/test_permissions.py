@@ -62,6 +62,8 @@ ALLOWED = {
     "/agent.exclude /agent.include": BACKEND,
     "/agent.mdm_count": ADMIN,
     "/peer.*": ADMIN | SECURITY,
+    "/volume_backup.run /volume_backup.verify": FRONTEND,
+    "/volume_backup.*": ADMIN,
     "/replication.* /floating_portal": FRONTEND,
     "sdr_report sdr.*": {"sdr"},
     "*": set(),

@@ -6,6 +6,7 @@ import { SNAPSHOT_POLICY } from "../resources";
 import { controls, figure, link, numeric, Table, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Badge, Card, Item, Link, Links } from "../widgets";
+import { backupActions, BackupsOfPolicy, BackupTargets } from "./backups";
 import { rename } from "./common-prompts";
 import * as prompts from "./snapshot-prompts";
 
@@ -59,6 +60,7 @@ function Policy({ cluster, policy }: { cluster: Cluster; policy: v1.SnapshotPoli
   const actions = [
     action("Edit", "frontend", () => prompts.editPolicy(cluster, policy)),
     action("Rename", "frontend", () => rename(SNAPSHOT_POLICY, policy)),
+    ...backupActions(cluster, policy),
     action(policy.paused ? "Resume" : "Pause", "frontend", () => prompts.pausePolicy(policy)),
     action("Remove", "frontend", () => prompts.removePolicy(policy)),
   ];
@@ -74,6 +76,7 @@ function Policy({ cluster, policy }: { cluster: Cluster; policy: v1.SnapshotPoli
         {plural(volumes.filter((each) => each.created_by_policy_id === policy.id).length, "snapshot")}. Volumes:{" "}
         <Links to="volumes" ids={policy.volume_ids} />
       </p>
+      <BackupsOfPolicy cluster={cluster} policy={policy} />
       <Alert message={policy.last_error && `The last snapshot failed: ${policy.last_error}`} />
     </Item>
   );
@@ -109,6 +112,7 @@ export function Snapshots({ cluster }: PageProps) {
           <Policy key={policy.id} cluster={cluster} policy={policy} />
         ))}
       </Card>
+      <BackupTargets cluster={cluster} />
       <Table
         noun="snapshots"
         rows={cluster.volumes.filter(isSnapshot)}

@@ -9,6 +9,7 @@ import { VOLUME } from "../resources";
 import { badge, controls, diskTime, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
+import { lastBackup } from "./backups";
 import { confirm, rename } from "./common-prompts";
 import { editLabels, labelText } from "./labels";
 import { map, MappingItem } from "./mappings";
@@ -105,6 +106,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
             ),
             "Replication role": replication && (replication.role === "source" ? "Source" : "Target"),
             "Snapshot policy": policy && nameOf(cluster, policy),
+            "Last good backup": lastBackup(volume),
             Labels: labelText(volume) || false,
           }}
         />

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: MIT
+import { act, creation, editor, settings } from "../attributes";
+import * as field from "../fields";
+import { bytes, dateTime, plural } from "../format";
+import { action, Actions } from "../forms";
+import { byId, hasFeature, may, type Cluster } from "../model";
+import { BACKUP_TARGET, SNAPSHOT_POLICY } from "../resources";
+import type * as v1 from "../v1";
+import { Alert, Badge, Card, Item } from "../widgets";
+import { confirm, remove } from "./common-prompts";
+
+export function lastBackup({ backup_state: state, last_backup_unix_s: time }: v1.Volume) {
+  if (!state) return null;
+  const flaw = state === "overdue" ? "; overdue" : `; the newest is ${state}`;
+  return (time ? dateTime(time * 1000) : "None") + (state === "ok" || state === "pending" ? "" : flaw);
+}
+
+function editBackups(cluster: Cluster, policy: v1.SnapshotPolicy) {
+  const targets = field.named([{ id: "", name: "None" }, ...cluster.backup_targets]);
+  const current = policy.backup_target_id ?? "";
+  return editor(SNAPSHOT_POLICY, policy.id, SNAPSHOT_POLICY.dialogs.backups, {
+    title: `Backups of ${policy.name}`,
+    styles: { backup_target_id: { field: field.choice("Backup target", targets, { current }) } },
+  });
+}
+
+const backUp = ({ id, name }: v1.SnapshotPolicy) =>
+  confirm(`Back up ${name} now?`, "Back up", "This counts towards the retention of its snapshots and backups.", () =>
+    act(SNAPSHOT_POLICY, id, "back-up"),
+  );
+
+export const backupActions = (cluster: Cluster, policy: v1.SnapshotPolicy) => [
+  cluster.backup_targets.length > 0 && action("Backups", "frontend", () => editBackups(cluster, policy)),
+  byId(cluster.backup_targets, policy.backup_target_id) && action("Back up now", "frontend", () => backUp(policy)),
+];
+
+export function BackupsOfPolicy({ cluster, policy }: { cluster: Cluster; policy: v1.SnapshotPolicy }) {
+  const target = byId(cluster.backup_targets, policy.backup_target_id);
+  const keep = policy.backup_keep.length ? policy.backup_keep : policy.keep;
+  return target ? <p class="muted">{`Backed up to ${target.name}, keeping ${keep.join(" + ")}.`}</p> : null;
+}
+
+const verify = ({ id, name }: v1.BackupTarget) =>
+  confirm(`Verify ${name}?`, "Verify", "Every backup is read. New backups to this target wait meanwhile.", () =>
+    act(BACKUP_TARGET, id, "verify"),
+  );
+
+function Target({ target }: { target: v1.BackupTarget }) {
+  const { progress, damaged_backups: damaged } = target;
+  const position = progress?.size_bytes ? `, ${bytes(progress.done_bytes)} of ${bytes(progress.size_bytes)}` : "";
+  const actions = [
+    action("Verify", "frontend", () => verify(target)),
+    action("Edit", "administer", () => settings(BACKUP_TARGET, target.id, { title: `Edit ${target.name}` })),
+    action("Remove", "administer", () => remove(BACKUP_TARGET, target, "The repository and its backups stay.")),
+  ];
+  return (
+    <Item
+      title={[target.name, " ", <Badge key="state" state={target.state} />]}
+      aside={<Actions of={target.name} list={actions} />}
+    >
+      <p class="muted">
+        {target.repository}: {plural(target.backup_count, "backup")}.
+        {target.checked_unix_s && ` Checked ${dateTime(target.checked_unix_s * 1000)}.`}
+        {progress && ` Running: ${progress.work}${position}.`}
+      </p>
+      <Alert message={target.error} />
+      <Alert message={damaged.length ? `Damaged: ${damaged.join(", ")}` : null} />
+    </Item>
+  );
+}
+
+const addTarget = () =>
+  creation(BACKUP_TARGET, {
+    title: "Add backup target",
+    text: `A file in /etc/ashlar/backup on each server of ashlar-sdr must have the repository and its password.
+      Keep a copy of the password outside the cluster.`,
+  });
+
+export function BackupTargets({ cluster }: { cluster: Cluster }) {
+  const targets = cluster.backup_targets;
+  if (!hasFeature(cluster, "backups") || !(targets.length || may(cluster, "administer"))) return null;
+  return (
+    <Card title="Backup targets" aside={<Actions list={[action("Add backup target", "administer", addTarget)]} />}>
+      {!targets.length && <p class="muted">No backup targets. Add one, then choose it in a policy.</p>}
+      {targets.map((target) => (
+        <Target key={target.id} target={target} />
+      ))}
+    </Card>
+  );
+}

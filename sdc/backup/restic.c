@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: MIT
+/* Runs restic, and turns its failures into messages. */
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "common/base/clean.h"
+#include "sdc/backup/backup_int.h"
+
+#define NO_REPOSITORY 10
+#define LOCKED 11
+#define READ_MINOR_MIN 14  /* repository format 2 */
+#define WRITE_MINOR_MIN 17 /* those exit codes; it stops when it loses its lock */
+#define ERRORS_BYTES (1 << 20)
+#define BATCH 1000
+#define INSTALL                                                                                    \
+	"install the package restic of Debian 13 or later, or put a release from https://restic.net at /usr/local/bin/restic"
+
+static off_t size_of(int fd)
+{
+	struct stat status;
+
+	return fstat(fd, &status) ? 0 : status.st_size;
+}
+
+static char *read_tail(int fd)
+{
+	off_t size = size_of(fd), bytes = MIN(size, ERRORS_BYTES);
+	char *text = ash_xcalloc(1, (size_t)bytes + 1);
+
+	if (pread(fd, text, (size_t)bytes, size - bytes) < 0)
+		*text = '\0';
+	return text;
+}
+
+/* The fatal error, else the last line. With --json, restic 0.18 wraps that in an object. */
+static struct ash_error last_error(const struct ash_repository *r, const char *errors)
+{
+	const char *start = errors + strlen(errors);
+	ash_auto_free char *text = NULL;
+	json_auto_t *object = NULL;
+
+	while (start > errors && start[-1] == '\n')
+		start--;
+	while (start > errors && start[-1] != '\n')
+		start--;
+	object = json_loads(start, 0, NULL);
+	if (*ash_text_at(object, "message"))
+		start = errors = ash_text_at(object, "message");
+	text = ash_xstrdup(strstr(errors, "Fatal: ") ?: strstr(errors, "unable to create lock") ?: start);
+	ash_repository_redact(r, text);
+	text[strcspn(text, "\n")] = '\0';
+	for (char *c = text; *c; c++)
+		if (*c < ' ' || *c > '~')
+			*c = '?';
+	return ash_error_make(ASH_E_STATE, "restic: %.300s",
+			      text + (strncmp(text, "Fatal: ", 7) ? 0 : 7));
+}
+
+static bool poll_process(void *arg)
+{
+	struct ash_restic *p = arg;
+	const struct ash_repository *r = p->repository;
+	off_t size = size_of(p->child.errors);
+
+	if (r->warn && size > p->warned_bytes) {
+		ash_auto_free char *errors = read_tail(p->child.errors);
+		struct ash_error last = last_error(r, errors);
+
+		p->warned_bytes = size;
+		if (strstr(last.message, "retrying"))
+			r->warn(r->env->arg, last.message);
+	}
+	return r->env->cancelled && r->env->cancelled(r->env->arg);
+}
+
+void ash_restic_done(struct ash_restic *p)
+{
+	free(p->output);
+	free(p->errors);
+}
+
+static size_t count_of(const char *const args[])
+{
+	size_t count = 0;
+
+	while (args[count])
+		count++;
+	return count;
+}
+
+struct ash_error ash_restic_start(struct ash_restic *p, struct ash_repository *r,
+				  const char *const args[], int input)
+{
+	const struct ash_child_setup setup = {input, -1, r->settings, r->work_dir};
+	ash_auto_free const char **argv = ash_xcalloc(count_of(args) + 5, sizeof(*argv));
+	char limit[48];
+
+	ash_restic_done(p);
+	*p = (struct ash_restic){
+		.repository = r, .env = {.cancelled = poll_process, .arg = p}, .code = -1};
+	snprintf(limit, sizeof(limit), "--limit-upload=%" PRIu64, r->bytes_per_s / 1024);
+	argv[0] = "restic";
+	argv[1] = "--quiet";
+	argv[2] = r->work_dir ? "--cache-dir=cache" : "--no-cache";
+	argv[3] = r->work_dir ? limit : "--no-lock";
+	memcpy(argv + 4, args, count_of(args) * sizeof(*argv));
+	return ash_child_spawn(&p->child, argv, &setup);
+}
+
+struct ash_error ash_restic_wait(struct ash_restic *p)
+{
+	ash_auto_close int errors = fcntl(p->child.errors, F_DUPFD_CLOEXEC, 0);
+	struct ash_error err;
+
+	p->code = ash_child_wait(&p->child, &p->env, &p->output);
+	p->errors = read_tail(errors);
+	err = ash_io_status(p->repository->env, "", 0);
+	if (ash_failed(&err) || !p->code)
+		return err;
+	if (p->code == ASH_CHILD_NOT_FOUND)
+		return ash_error_make(ASH_E_UNSUPPORTED, "restic is not installed; " INSTALL);
+	if (p->code < 0)
+		return ash_error_make(ASH_E_STATE, "restic was killed; check the host's memory");
+	return *p->errors ? last_error(p->repository, p->errors)
+			  : ash_error_make(ASH_E_STATE, "restic failed with exit code %d", p->code);
+}
+
+void ash_restic_kill(struct ash_restic *p)
+{
+	kill(p->child.pid, SIGKILL);
+	ash_restic_wait(p);
+}
+
+static struct ash_error run_once(struct ash_restic *p, struct ash_repository *r,
+				 const char *const args[])
+{
+	struct ash_error err = ash_restic_start(p, r, args, -1);
+
+	return ash_failed(&err) ? err : ash_restic_wait(p);
+}
+
+struct ash_error ash_restic_run(struct ash_restic *p, struct ash_repository *r,
+				const char *const args[])
+{
+	struct ash_error err = run_once(p, r, args);
+
+	if (p->code != LOCKED)
+		return err;
+	err = run_once(p, r, ASH_ARGS("unlock"));
+	return ash_failed(&err) ? err : run_once(p, r, args);
+}
+
+const char **ash_restic_arguments(const char *const args[], const json_t *more, size_t first,
+				  size_t count)
+{
+	size_t fixed = count_of(args);
+	const char **all = ash_xcalloc(fixed + count + 1, sizeof(*all));
+
+	memcpy(all, args, fixed * sizeof(*all));
+	for (size_t i = 0; i < count; i++)
+		all[fixed + i] = json_string_value(json_array_get(more, first + i));
+	return all;
+}
+
+struct ash_error ash_restic_for_each(struct ash_repository *r, const char *const args[],
+				     const json_t *ids)
+{
+	ash_auto_restic struct ash_restic p = {0};
+	struct ash_error err = ash_error_ok();
+
+	for (size_t at = 0; at < json_array_size(ids) && !ash_failed(&err); at += BATCH) {
+		ash_auto_free const char **all = ash_restic_arguments(args, ids, at, BATCH);
+
+		err = ash_restic_run(&p, r, all);
+	}
+	return err;
+}
+
+struct ash_error ash_restic_check_version(struct ash_repository *r)
+{
+	unsigned long minor, needed = r->work_dir ? WRITE_MINOR_MIN : READ_MINOR_MIN;
+	ash_auto_restic struct ash_restic p = {0};
+	struct ash_error err = run_once(&p, r, ASH_ARGS("version"));
+
+	if (ash_failed(&err) || strncmp(p.output, "restic 0.", 9) != 0)
+		return err;
+	minor = strtoul(p.output + 9, NULL, 10);
+	if (minor >= needed)
+		return err;
+	return ash_error_make(ASH_E_UNSUPPORTED,
+			      "restic 0.%lu is too old, 0.%lu or later is needed; " INSTALL, minor,
+			      needed);
+}
+
+struct ash_error ash_repository_create(struct ash_repository *r)
+{
+	ash_auto_restic struct ash_restic p = {0};
+	struct ash_error err = run_once(&p, r, ASH_ARGS("cat", "config", "--no-lock"));
+
+	if (p.code == NO_REPOSITORY)
+		err = run_once(&p, r, ASH_ARGS("init"));
+	if (ash_failed(&err) && strstr(err.message, "read-only file system"))
+		ash_error_wrap(&err, "add the directory to ReadWritePaths of ashlar-sdr.service: ");
+	return err;
+}

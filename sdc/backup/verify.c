@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: MIT
+/* Finds damaged backups, and keeps new ones from building on them. */
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "sdc/backup/backup_int.h"
+#include "sdc/backup/qcow2.h"
+
+#define PACK_ID_LENGTH 64
+#define REPAIR_ADVICE "restic repair packs"
+
+static struct ash_error ignore(void *arg, const struct ash_stream_extent *extent)
+{
+	return ash_error_ok();
+}
+
+static struct ash_error parse_image(void *volume, struct ash_stream_io *in)
+{
+	return ash_qcow2_read(in, ash_number_at(volume, "size_bytes"), ignore, NULL);
+}
+
+static struct ash_error record(struct ash_backup_file *file, struct ash_error err)
+{
+	if (ash_failed(&err) && err.code != ASH_E_INVALID)
+		return err;
+	file->verified = true;
+	file->damaged = ash_failed(&err);
+	return ash_error_ok();
+}
+
+static struct ash_error verify_backup(struct ash_repository *r, struct ash_backup *b,
+				      struct ash_meter *meter)
+{
+	json_auto_t *manifest = NULL;
+	struct ash_error err = record(&b->manifest, ash_manifest_read(r, b, &manifest));
+
+	for (size_t i = 0; manifest && i < b->count; i++) {
+		json_t *volume = ash_manifest_volume(manifest, b->members[i].volume);
+		json_t *files = json_object_get(volume, "files"), *entry;
+		size_t k;
+
+		ASH_JSON_EACH(files, k, entry) {
+			struct ash_backup_file *file =
+				ash_catalog_file(&r->catalog, ash_text_at(entry, "name"));
+
+			if (file && !file->verified && !ash_failed(&err))
+				err = record(file, ash_file_get(r, file, entry, meter, parse_image,
+								volume));
+		}
+	}
+	return err;
+}
+
+struct ash_error ash_repository_verify(struct ash_repository *r)
+{
+	struct ash_catalog *c = &r->catalog;
+	struct ash_meter meter = {.env = r->env};
+	struct ash_error err = ash_error_ok();
+
+	for (size_t i = 0; i < c->file_count; i++)
+		meter.progress.size_bytes += c->files[i].bytes;
+	for (size_t i = 0; i < c->count && !ash_failed(&err); i++)
+		err = verify_backup(r, &c->backups[i], &meter);
+	ash_catalog_assess(c);
+	return err;
+}
+
+/* The files, and then the manifests; NULL at the end. */
+static const struct ash_backup_file *file_at(const struct ash_catalog *c, size_t i)
+{
+	if (i < c->file_count)
+		return &c->files[i];
+	return i - c->file_count < c->count ? &c->backups[i - c->file_count].manifest : NULL;
+}
+
+static struct ash_error mark(struct ash_repository *r, bool damaged)
+{
+	json_auto_t *ids = json_array();
+	const struct ash_backup_file *file;
+
+	for (size_t i = 0; (file = file_at(&r->catalog, i)); i++)
+		if (file->damaged == damaged && file->marked != damaged)
+			json_array_append_new(ids, json_string(file->snapshot));
+	return ash_restic_for_each(
+		r, ASH_ARGS("tag", damaged ? "--add=damaged" : "--remove=damaged"), ids);
+}
+
+/* restic salvages what it can of each pack, and leaves a copy in the working directory. */
+static struct ash_error repair_pack(struct ash_repository *r, const char *text)
+{
+	ash_auto_restic struct ash_restic p = {0};
+	char id[PACK_ID_LENGTH + 1], copy[PATH_MAX];
+	struct ash_error err;
+
+	snprintf(id, sizeof(id), "%.*s", PACK_ID_LENGTH, text);
+	snprintf(copy, sizeof(copy), "%s/pack-%s", r->work_dir, id);
+	unlink(copy);
+	err = ash_restic_run(&p, r, ASH_ARGS("repair", "packs", id));
+	unlink(copy);
+	return err;
+}
+
+/* Errors in the repository are a result of the check, not its failure. */
+static struct ash_error run_check(struct ash_restic *p, struct ash_repository *r,
+				  const char *option)
+{
+	struct ash_error err = ash_restic_run(p, r, ASH_ARGS("check", option));
+
+	return p->code == ASH_RESTIC_FAILED && strstr(p->errors, "repository contains errors")
+		       ? ash_error_ok()
+		       : err;
+}
+
+/* Afterwards the index has only readable blobs, so a new backup uploads the others again. */
+static struct ash_error drop_damaged_data(struct ash_repository *r)
+{
+	ash_auto_restic struct ash_restic p = {0};
+	struct ash_error err = ash_restic_run(&p, r, ASH_ARGS("repair", "index", "--no-cache"));
+	const char *at;
+
+	if (!ash_failed(&err))
+		err = run_check(&p, r, "--read-data");
+	at = ash_failed(&err) ? NULL : strstr(p.errors, REPAIR_ADVICE);
+	at = at ? at + strlen(REPAIR_ADVICE) : "";
+	while (!ash_failed(&err) && *at == ' ' &&
+	       strspn(at + 1, "0123456789abcdef") == PACK_ID_LENGTH) {
+		err = repair_pack(r, at + 1);
+		at += 1 + PACK_ID_LENGTH;
+	}
+	return err;
+}
+
+static struct ash_error repair(struct ash_repository *r, bool has_errors)
+{
+	struct ash_error err = mark(r, true);
+	const struct ash_backup_file *file;
+
+	for (size_t i = 0; (file = file_at(&r->catalog, i)); i++)
+		has_errors |= file->damaged && file->verified;
+	if (!ash_failed(&err))
+		err = mark(r, false);
+	if (!ash_failed(&err) && has_errors)
+		err = drop_damaged_data(r);
+	if (!ash_failed(&err))
+		return r->catalog.doubt;
+	ash_error_wrap(&err, "the repository is damaged, and its repair failed: ");
+	return err;
+}
+
+struct ash_error ash_repository_repair(struct ash_repository *r)
+{
+	return repair(r, false);
+}
+
+struct ash_error ash_repository_check(struct ash_repository *r, uint64_t turn)
+{
+	ash_auto_restic struct ash_restic p = {0};
+	struct ash_error err;
+	bool marked = false;
+	char subset[64];
+
+	snprintf(subset, sizeof(subset), "--read-data-subset=%" PRIu64 "/%d",
+		 turn % ASH_BACKUP_CHECK_PARTS + 1, ASH_BACKUP_CHECK_PARTS);
+	err = run_check(&p, r, subset);
+	/* A later backup may have uploaded what a marked file lacked. */
+	for (size_t i = 0; file_at(&r->catalog, i); i++)
+		marked |= file_at(&r->catalog, i)->marked;
+	if (ash_failed(&err) || (!p.code && !marked))
+		return err;
+	err = ash_repository_verify(r);
+	return ash_failed(&err) ? err : repair(r, p.code);
+}

@@ -1,0 +1,33 @@
+# SPDX-License-Identifier: MIT
+"""A full backup and an increment, which must restore with and without Ashlar."""
+import disk
+from engine import action
+from lib.backups import make_repository, restore_without_ashlar, secrets_file
+from model import Volume
+
+NAME = "archived"  # of the target, the policy and its volume
+
+
+@action(when=lambda soak: soak.model.volumes and soak.model.has_room(3) and soak.faults.keys() <= {"sds"})
+def back_up_and_restore(soak):
+    first, second = sorted(soak.rng.choices(soak.model.volumes, k=2), key=lambda volume: len(volume.data))
+    target = Volume(soak.model.new_name("backup"), second.data)
+    soak.ashlar("backup-target", "create", NAME, "--repository", make_repository(soak.cluster, target.name))
+    soak.ashlar("snapshot-policy", "create", NAME, "--every", "1d", "--keep", 2, "--paused", "--backup-to", NAME)
+    soak.ashlar("volume", "copy", first.name, NAME, "--pool", "pool1")
+    soak.ashlar("snapshot-policy", "add-volume", NAME, NAME)
+    soak.ashlar("backup", "run", NAME)
+    soak.ashlar("volume", "copy", second.name, NAME, "--replace")
+    soak.ashlar("backup", "run", NAME)
+    soak.ashlar("volume", "delete", NAME, "--mode", "whole-vtree", "--purge")
+    if f"{NAME}-before-revert" in [v["name"] for v in soak.query("volume", "list-deleted")["deleted_volumes"]]:
+        soak.ashlar("volume", "purge", f"{NAME}-before-revert")
+    soak.ashlar("snapshot-policy", "delete", NAME)
+
+    for row, source in zip(soak.query("backup", "list")["backups"], (first, second), strict=True):
+        image = restore_without_ashlar(secrets_file(soak.cluster, target.name), row, soak.dir / NAME)
+        soak.expect(image.read_bytes() == source.data, "data", f"backup {row['backup']} differs from {source.name}")
+    soak.ashlar("backup", "restore", NAME, "--as", target.name, "--pool", "pool1")
+    soak.ashlar("backup-target", "delete", NAME)
+    soak.model.volumes.append(target)
+    disk.verify(soak, target)

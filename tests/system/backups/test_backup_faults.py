@@ -1,0 +1,292 @@
+# SPDX-License-Identifier: MIT
+"""Interruptions and damage: no listed backup is incomplete, and the next one needs no operator."""
+import contextlib
+import json
+import os
+import pathlib
+import signal
+import subprocess
+
+import pytest
+
+from lib.backups import (PASSWORD, SMALL, TEMPLATE, add_policy, add_target, allow, back_up, listed,
+                         restore_without_ashlar, restored, secrets_file, shell, wait_listed, wait_warning, warnings)
+from lib.ceph import S3_KEYS, s3_server
+from lib.clock import restart_with_clock
+from lib.env import RESTIC_DIR
+from lib.replication import BLOCK, active_daemon, restore, write
+from lib.rot import places, rot
+from lib.snapshots import MIB, attached, contents, refused
+from lib.wait import wait_until
+
+# Runs the real restic. Before the command that matches the file "phase", or after it, it stops itself once.
+WRAPPER = """#!/bin/sh
+PATH=/usr/bin:/bin
+echo "$*" >>{home}/commands
+pause() {{
+    case "$*" in $(cat {home}/phase 2>/dev/null)) rm {home}/phase; echo $$ >{home}/pid; kill -STOP $$ ;; esac
+}}
+pause before "$@"
+grep -qs ^after {home}/phase || exec {restic} "$@"
+{restic} "$@" || exit
+pause after "$@"
+"""
+PHASES = {"listing": "before*snapshots*", "upload": "before*backup*.qcow2*", "manifest": "before*backup*manifest*",
+          "commit": "after*backup*manifest*", "expiry": "after*forget*", "pruning": "before*prune*"}
+
+
+class Restic:
+    def __init__(self, home):
+        self.home = home
+        home.mkdir()
+        (home / "restic").write_text(WRAPPER.format(home=home, restic=f"{RESTIC_DIR}/restic"))
+        (home / "restic").chmod(0o755)
+
+    def arm(self, phase):
+        (self.home / "pid").write_text("")
+        (self.home / "phase").write_text(PHASES[phase])
+
+    def stopped(self):
+        pid = int(wait_until("restic to reach the phase", 60, (self.home / "pid").read_text))
+        wait_until("it to stop", 10, lambda: "T (stopped)" in pathlib.Path(f"/proc/{pid}/status").read_text())
+        return pid
+
+
+@pytest.fixture
+def restic(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", f"{tmp_path}/bin:{os.environ['PATH']}")
+    return Restic(tmp_path / "bin")
+
+
+def add_volume(c, size=4 * MIB, **policy):
+    c.ashlar("volume", "create", "v", "--size", size)
+    write(c, "v", (0, data := os.urandom(size)))
+    add_policy(c, "v", **policy)
+    return data
+
+
+def in_background(c, *args):
+    return subprocess.Popen([f"{c.bin}/ashlar", *args], env=c.env)
+
+
+def resume(pid):
+    with contextlib.suppress(ProcessLookupError):  # a daemon without a lease kills it
+        os.kill(pid, signal.SIGCONT)
+
+
+def last_backup(c):
+    return c.ashlar("volume", "show", "v")["last_backup"]
+
+
+def run_until_locked(c, pid):
+    locks = f"{RESTIC_DIR}/restic list locks --no-lock"
+    resume(pid)
+    wait_until("restic's lock", 30, lambda: shell(secrets_file(c), locks).strip())
+
+
+def interrupt_each_phase(c, restic, fault):
+    history = [back_up(c), back_up(c)]
+    for phase in PHASES:
+        write(c, "v", (0, os.urandom(MIB)))
+        c.ashlar("backup-target", "set", "t", "--bandwidth-limit", "128KiB/s" if phase == "upload" else 0)
+        restic.arm(phase)
+        command = in_background(c, "backup", *(("delete", history[-2]) if phase == "pruning" else ("run", "p")))
+        pid = restic.stopped()
+        if phase == "upload":
+            c.ashlar("backup-target", "set", "t", "--bandwidth-limit", 0)
+            run_until_locked(c, pid)
+        fault(pid)
+        assert {row["state"] for row in listed(c)} == {"ok"}, phase
+        command.wait(300)
+        if phase == "pruning":
+            wait_until("the pruning", 60, lambda: c.ashlar("backup-target", "show", "t")["pruned"])
+            back_up(c)
+        wait_until(f"a backup after the fault in the {phase}", 60, lambda: last_backup(c) not in history)
+        history.append(last_backup(c))
+        wait_listed(c, history[-2:])
+        assert restored(c, "v") == contents(c, "v"), phase
+        assert c.ashlar("backup", "verify", timeout=300) == {"verified": 2}
+        wait_until("the warnings to end", 60, lambda: not warnings(c))
+    commands = (restic.home / "commands").read_text()
+    assert not any(secret in commands for secret in (PASSWORD, *S3_KEYS.values()))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("victim", ["restic", "daemon", "leader"])
+def test_a_kill_in_each_phase(restic, make_cluster, victim):
+    c = make_cluster(*SMALL, "--sdr", "2", "--mdm", "3" if victim == "leader" else "1")
+    add_target(c)
+    add_volume(c, keep=2)
+
+    def fault(pid):
+        if victim == "restic":
+            os.kill(pid, signal.SIGKILL)
+            return
+        holder = c.leader if victim == "leader" else lambda: active_daemon(c)
+        name = holder()
+        c.control("kill", name)
+        if victim == "leader":
+            resume(pid)
+        wait_until("a successor", 30, lambda: holder() not in (name, None))
+        c.control("start", name)
+        c.ashlar("wait", "healthy")
+    interrupt_each_phase(c, restic, fault)
+
+
+@pytest.mark.full
+def test_s3_and_a_kill_of_its_server_in_each_phase(isolated, restic, make_cluster, tmp_path):
+    if not isolated:
+        pytest.skip("the S3 server runs only in a network namespace")
+    c = make_cluster(*SMALL)
+    with s3_server(tmp_path / "ceph") as server:
+        location = f"s3:{server.url}/bucket/main"
+        allow(c, location, **S3_KEYS | {"AWS_SECRET_ACCESS_KEY": "mistaken"})
+        assert "mistaken" not in refused(c, "backup-target", "create", "t", "--repository", location)
+        allow(c, location, **S3_KEYS)
+        c.ashlar("backup-target", "create", "t", "--repository", location)
+        add_volume(c, keep=2)
+
+        def fault(pid):
+            server.kill()
+            resume(pid)
+            assert "retrying" in wait_warning(c, "BACKUP_TARGET_FAILED")
+            server.start()
+        interrupt_each_phase(c, restic, fault)
+        image = restore_without_ashlar(secrets_file(c), listed(c)[-1], tmp_path / "plain")
+        assert image.read_bytes() == contents(c, "v")
+
+
+def flip_bit(pack):
+    data = bytearray(pack.read_bytes())
+    data[1000] ^= 1
+    pack.unlink()
+    pack.write_bytes(data)
+
+
+@pytest.mark.parametrize("damage", [pytest.param(flip_bit, marks=pytest.mark.ci),
+                                    pytest.param(os.unlink, marks=pytest.mark.full)])
+def test_verify_names_the_damaged_backups(make_cluster, damage):
+    c = make_cluster(*SMALL)
+    repository = add_target(c)
+    add_volume(c)
+    good, before = back_up(c), set(repository.glob("data/*/*"))
+    write(c, "v", (0, data := os.urandom(4 * MIB)))
+    bad = [back_up(c, "--full"), back_up(c)]
+    damage(max(set(repository.glob("data/*/*")) - before, key=os.path.getsize))
+    assert "damaged" in refused(c, "backup", "restore", "v", "--replace") and contents(c, "v") == data
+    for options in (("--repository", repository), ()):
+        said = refused(c, "backup", "verify", *options)
+        assert [backup for backup in (good, *bad) if backup in said] == bad
+    assert [row["state"] for row in listed(c)] == ["ok", "damaged", "damaged"]
+    assert "BACKUP_DAMAGED" in warnings(c) and last_backup(c) == good
+    back_up(c)  # of the same data, which restic must not find in the damaged pack
+    assert listed(c)[-1]["kind"] == "full" and restored(c, "v") == data
+    assert c.ashlar("backup", "verify") == {"verified": 4} and not warnings(c)
+
+
+@pytest.mark.full
+def test_the_scheduled_check_finds_damage(make_cluster):
+    c = make_cluster(*SMALL)
+    repository = add_target(c)
+    data = add_volume(c)
+    back_up(c)
+    flip_bit(max(repository.glob("data/*/*"), key=os.path.getsize))
+    c.ashlar("backup-target", "set", "t", "--check-every", "1s")
+    wait_until("the damage to be found", 60, lambda: c.messages("BACKUP_DAMAGED"))
+    back_up(c)
+    assert restored(c, "v") == data
+
+
+@pytest.mark.full
+def test_an_unreadable_or_missing_link_costs_no_other_file(make_cluster):
+    c = make_cluster(*SMALL)
+    repository = add_target(c)
+    data = add_volume(c)
+    first, second = back_up(c), back_up(c)
+    c.ashlar("backup", "delete", first)
+    wait_until("the pruning", 30, lambda: c.ashlar("backup-target", "show", "t")["pruned"])
+    link, = json.loads(shell(secrets_file(c), "restic snapshots --no-lock --json --path /$1", listed(c)[0]["file"]))
+    path = repository / "snapshots" / link["id"]
+    saved = path.read_bytes()
+    path.unlink()
+    path.write_bytes((TEMPLATE / "config").read_bytes())
+    assert "unreadable" in refused(c, "backup", "verify", "--repository", repository)
+    assert second in refused(c, "backup", "verify")
+    path.unlink()
+    back_up(c)
+    assert [(row["kind"], row["state"]) for row in listed(c)] == [(None, "damaged"), ("full", "ok")]
+    back_up(c)  # follows the expiry
+    path.write_bytes(saved)
+    assert restored(c, "v", "--backup", second) == data
+
+
+@pytest.mark.full
+def test_an_unreadable_block_is_never_passed_off_as_data(make_cluster):
+    c = make_cluster(*SMALL, "--devices", "1")
+    add_target(c)
+    add_volume(c, keep=1)
+    good = back_up(c)
+    write(c, "v", (MIB, block := os.urandom(BLOCK)))
+    c.control("stop", "sds2")
+    c.wait_down("sds2")
+    path, = (device["path"] for device in c.ashlar("device", "list")["devices"] if device["sds"] == "sds1")
+    rot(path, places(path, block))
+    assert "lacks data" in refused(c, "backup", "run", "p")
+    assert "VOLUME_BACKUP_INCOMPLETE" in warnings(c) and last_backup(c) == good
+    c.control("start", "sds2")
+    c.wait_in_sync()
+    assert [row["state"] for row in listed(c)] == ["ok", "incomplete"]
+    assert "incomplete" in refused(c, "backup", "restore", "v", "--as", "r")
+    assert f"at offset {MIB} " in c.run("backup", "restore", "v", "--as", "r", "--skip-unreadable").stderr
+    assert "incomplete" in c.ashlar("volume", "show", "r")["flags"]
+    back_up(c)
+    assert restored(c, "v") == contents(c, "v") and not warnings(c)
+
+
+@pytest.mark.full
+def test_an_mdm_restore_a_rotation_and_a_wrong_clock(restic, make_cluster, tmp_path):
+    c = make_cluster(*SMALL, "--secure")
+    add_target(c)
+    add_volume(c, keep=2)
+    back_up(c)
+    c.ashlar("mdm", "backup", tmp_path / "state")
+    write(c, "v", (0, os.urandom(MIB)))
+    back_up(c)
+    restic.arm("upload")
+    with in_background(c, "backup", "run", "p") as command:
+        restic.stopped()
+        command.kill()
+    restore(c, tmp_path / "state", secure=True)
+    c.wait_in_sync()
+    write(c, "v", (MIB, os.urandom(MIB)))
+    history = [back_up(c)]
+    c.ashlar("security", "rotate")
+    history.append(back_up(c))
+    restart_with_clock(c, "mdm1", offset_s=-3600)
+    wait_until("the skew", 30, lambda: c.messages("CLOCK_SKEW"))
+    c.wait_in_sync()
+    history.append(back_up(c))
+    wait_listed(c, history[1:])
+    assert restored(c, "v") == contents(c, "v")
+
+
+@pytest.mark.full
+def test_a_full_pool(make_cluster):
+    c = make_cluster(*SMALL, "--devices", "1", "--device-size", "256MiB")
+    add_target(c)
+    add_volume(c, 32 * MIB)
+    back_up(c)
+    secrets_file(c).chmod(0o644)
+    refused(c, "backup", "run", "p")
+    c.ashlar("volume", "create", "filler", "--size", 256 * MIB)
+    with attached(c, "v"), attached(c, "filler") as disk:
+        with pytest.raises(Exception, match="No space"):
+            for at in range(256):
+                disk.pwrite(b"f" * MIB, at * MIB)
+        c.ashlar(*wait_warning(c, "BACKUP_HOLDS_SPACE").split("`")[1].split()[1:])
+        secrets_file(c).chmod(0o640)
+        assert "full" in refused(c, "backup", "run", "p")
+        assert "full" in refused(c, "backup", "restore", "v", "--as", "r")
+    c.ashlar("volume", "delete", "filler", "--purge")
+    back_up(c)
+    assert "r" not in c.ashlar("volume", "list", "--names")["volumes"] and not warnings(c)

@@ -80,6 +80,7 @@ static void set_user(struct gw_user *user, const Pb__Principal *principal)
 	user->id = principal->user->id;
 	user->role = principal->user->role;
 	user->from_directory = principal->user->shadow != NULL;
+	user->tenant = principal->user->tenant_id;
 	user->temporary = principal->user->temporary;
 	user->expires_unix_s = principal->expires_unix_s;
 	user->session = ash_hash64(user->ticket, sizeof(user->ticket));

@@ -12,6 +12,7 @@
 #include "gateway/http/server.h"
 #include "gateway/scaleio/scaleio.h"
 #include "gateway/shared/predictor.h"
+#include "gateway/shared/tenants.h"
 #include "gateway/shared/watch.h"
 #include "gateway/v1/serve.h"
 
@@ -150,6 +151,7 @@ static struct ash_error serve(void)
 	if (!gw.auth)
 		return err;
 	ash_daemon_block_signals();
+	gw.tenants = gw_tenants_new();
 	sem_init(&gw.workers, 0, WORKERS);
 	sem_init(&gw.monitors, 0, MONITORS);
 	gw_certificate_announce(opts.cert_path);
@@ -167,6 +169,7 @@ static struct ash_error serve(void)
 			gw_watch_stop(gw.watch);
 		gw_link_stop(gw.cache.link);
 	}
+	gw_tenants_free(gw.tenants);
 	gw_cache_done(&gw.cache);
 	gw_auth_free(gw.auth);
 	return err;

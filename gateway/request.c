@@ -7,6 +7,7 @@
 
 #include "common/attr/json.h"
 #include "common/base/clock.h"
+#include "gateway/shared/tenants.h"
 
 #define AUDIT_RECORDS_MAX 1000
 #define RESEND_NS 20000000000ull /* no attempt begins later */
@@ -87,12 +88,13 @@ bool gw_load_cluster(struct gw_request *r)
 
 	/* Only the leader verifies a ticket. */
 	if (r->user.has_ticket || gw_link_confirm_leader(r->gw->cache.link, &err))
-		r->view = gw_cache_view(&r->gw->cache, &err);
+		r->view = gw_tenant_view(r, gw_cache_view(&r->gw->cache, &err), &err);
 	r->sample = NULL;
 	if (r->view)
 		r->sample = r->routine_sample
 				    ? gw_cache_routine_sample(&r->gw->cache, r->view, &err)
 				    : gw_cache_sample(&r->gw->cache, r->view, &err);
+	r->sample = gw_tenant_sample(r, r->sample);
 	return r->sample || gw_fail_mdm(r, &err);
 }
 
@@ -124,7 +126,7 @@ bool gw_load_current_sample(struct gw_request *r)
 
 	if (r->sample->map_version >= r->view->version)
 		return true;
-	sample = gw_cache_current_sample(&r->gw->cache, r->view, &err);
+	sample = gw_tenant_sample(r, gw_cache_current_sample(&r->gw->cache, r->view, &err));
 	if (!sample)
 		return gw_fail_mdm(r, &err);
 	gw_sample_unref(r->sample);

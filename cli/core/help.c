@@ -9,6 +9,7 @@
 #include "cli/objects/cache.h"
 #include "cli/objects/operation.h"
 #include "cli/objects/target.h"
+#include "cli/objects/tenant.h"
 #include "cli/ops/clock.h"
 #include "cli/ops/front_end.h"
 #include "cli/replication/replication.h"
@@ -66,6 +67,7 @@ const struct cli_verb *const cli_nouns[] = {
 	cli_login_verbs,
 	cli_logout_verbs,
 	cli_whoami_verbs,
+	cli_tenant_verbs,
 	cli_user_verbs,
 	cli_api_key_verbs,
 	cli_directory_verbs,
@@ -169,6 +171,8 @@ static bool shared_line(FILE *out, const char *noun)
 		{"status|top",
 		 "status, top        Show health and capacity; the busiest volumes and slowest devices"},
 		{"wait|event", "wait healthy, wait rebalanced, event list"},
+		{"rebuild|support-bundle",
+		 "rebuild list, rebuild what-if, rebuild predict, support-bundle"},
 		{"nbd|vhost",
 		 "nbd, vhost         Serve volumes over NBD or as vhost-user-blk devices"},
 		{"init|join|reset",

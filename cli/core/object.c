@@ -33,7 +33,7 @@ static json_t *needed_keys(const struct cli_args *a)
 
 	if ((a->json && !names) || strncmp(a->verb->verb, "list", strlen("list")) != 0)
 		return NULL;
-	keys = json_pack("{s:n, s:n, s:n}", "name", "protection_domain", "labels");
+	keys = json_pack("{s:n, s:n, s:n, s:n}", "name", "protection_domain", "labels", "tenant");
 	for (const struct cli_col *col = a->verb->object->cols; col->title && !names; col++)
 		json_object_setn_new(keys, col->key, strcspn(col->key, "."), json_null());
 	for (const struct cli_opt *o = a->verb->opts; o && o->name; o++)

@@ -34,6 +34,7 @@ static const struct kind kinds[] = {
 	{"volume", "volume", "volume list", "volumes", IN_MAP, 0},
 	{"deleted-volume", "deleted volume", "volume list-deleted", "deleted_volumes", IN_MAP, 0},
 	{"sdc", "SDC", "sdc list", "sdcs", IN_MAP, 0},
+	{"tenant", "tenant", "tenant list", "tenants", IN_MAP, 0},
 	{"mdm", "MDM", "mdm list", "mdms", IN_MAP, 0},
 	{"snapshot-policy", "snapshot policy", "snapshot-policy list", "snapshot_policies", IN_MAP,
 	 0},
@@ -434,6 +435,36 @@ static struct ash_error resolve_option(struct resolver *r, const struct cli_opt 
 	for (size_t i = 0; i < v->count && !ash_failed(&err); i++)
 		err = resolve_value(r, o, &v->list[i]);
 	v->text = v->list[v->count - 1];
+	return err;
+}
+
+struct ash_error cli_resolve_ids(const struct cli_args *a, const char *option, uint64_t *ret_ids)
+{
+	const struct cli_value *v = cli_value(a, option);
+	const struct kind *kind = kind_named(option);
+	struct resolver r = {.a = (struct cli_args *)a};
+	struct ash_error err = ash_error_ok();
+
+	if (v->count && !strcmp(option, "volume")) {
+		Pb__Selection select = PB__SELECTION__INIT;
+
+		select.volumes = v->list;
+		select.n_volumes = v->count;
+		r.reply[IN_MAP] = cli_query_selected(a, "map", &select, &err);
+	}
+	for (size_t i = 0; v->text && i < (v->count ?: 1) && !ash_failed(&err); i++) {
+		const char *name = v->count ? v->list[i] : v->text;
+		const void *object;
+
+		err = find(&r, kind, name, 0, &object);
+		if (object)
+			ret_ids[i] = FIELD(uint64_t, object, "id");
+		else if (!ash_failed(&err))
+			err = ash_error_make(ASH_E_NOT_FOUND,
+					     "there is no %s \"%s\"; see `ashlar %s`", kind->noun,
+					     name, kind->listing);
+	}
+	ash_pb_free(r.reply[kind->source]);
 	return err;
 }
 

@@ -17,6 +17,8 @@ const char *cli_referent(const struct cli_verb *verb, const struct cli_opt *o);
 bool cli_needs_resolving(const struct cli_verb *verb, const struct cli_opt *o, const char *text);
 /* Asks the MDM only if an option needs it. */
 struct ash_error cli_resolve(struct cli_args *a);
+/* Looks up the objects that @option names. @ret_ids has room for one id per value. */
+struct ash_error cli_resolve_ids(const struct cli_args *a, const char *option, uint64_t *ret_ids);
 /* Has the MDM refuse changes unless volume @id is named @name, which must outlive @a. */
 void cli_expect_volume(struct cli_args *a, char *name, uint64_t id);
 

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "cli/core/resolve.h"
 #include "common/base/clean.h"
 #include "common/base/pb.h"
 #include "common/base/size.h"
@@ -383,6 +384,15 @@ static bool option_applies(const struct cli_settings *s, const struct cli_opt *o
 	return false;
 }
 
+static struct ash_error read_tenant(const struct cli_args *a, json_t *values)
+{
+	uint64_t id = 0;
+	struct ash_error err = cli_resolve_ids(a, "tenant", &id);
+
+	json_object_set_new(values, "tenant_id", ash_json_id(id));
+	return err;
+}
+
 static struct ash_error read_row(const struct cli_args *a, const struct cli_settings *s,
 				 const struct ash_attr *attr, json_t *values)
 {
@@ -400,6 +410,8 @@ static struct ash_error read_row(const struct cli_args *a, const struct cli_sett
 				      cli_text(a, selector), o->name);
 	if (!given)
 		return ash_error_ok();
+	if (!strcmp(attr->name, "tenant_id"))
+		return read_tenant(a, values);
 	if (!o->adapted)
 		json_object_set_new(values, attr->name, read_value(attr, o, cli_value(a, o->name)));
 	return s->lenient ? ash_error_ok() : check_range(a, attr, o);

@@ -171,13 +171,30 @@ static bool is_right(const struct cli_col *col)
 	return col->type != CLI_COL_TEXT && col->type != CLI_COL_FLAG && col->type != CLI_COL_LIST;
 }
 
+/* Only what a tenant owns has this member, so that other clusters' output has no such column. */
+static bool adds_tenant(const json_t *object, const struct cli_col *cols)
+{
+	if (!json_is_string(json_object_get(object, "tenant")))
+		return false;
+	while (cols->title && strcmp(cols->key, "tenant") != 0)
+		cols++;
+	return !cols->title;
+}
+
 void cli_table(FILE *out, const json_t *rows, const struct cli_col *cols)
 {
+	struct cli_col all[CLI_OPTS_MAX + 1] = {0};
 	size_t widths[CLI_OPTS_MAX], n = 0, i;
 	const json_t *row;
 	char text[CELL];
 
 	for (; cols[n].title; n++)
+		all[n] = cols[n];
+	for (i = 0; i < json_array_size(rows); i++)
+		if (adds_tenant(json_array_get(rows, i), cols))
+			all[n] = (struct cli_col){"TENANT", "tenant", CLI_COL_TEXT};
+	cols = all;
+	for (n = 0; cols[n].title; n++)
 		widths[n] = width(cols[n].title);
 	json_array_foreach(rows, i, row) for (size_t c = 0; c < n; c++)
 	{
@@ -206,6 +223,10 @@ void cli_fields(FILE *out, const json_t *object, const struct cli_col *cols)
 		cell(object, c, text, sizeof(text));
 		put(out, c->title, widest, false, false);
 		fprintf(out, "%s\n", text);
+	}
+	if (adds_tenant(object, cols)) {
+		put(out, "Tenant", widest, false, false);
+		cli_line(out, "", json_string_value(json_object_get(object, "tenant")));
 	}
 }
 

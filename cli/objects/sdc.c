@@ -5,6 +5,7 @@
 
 static const struct cli_opt add_opts[] = {
 	{CLI_NEW_NAME("client name")},
+	{.name = "common", .type = CLI_FLAG, .valued = true},
 	{0},
 };
 CLI_SETTINGS(add_settings, ash_sdc_table, ASH_FOR_CREATE, "sdc_add", add_opts);
@@ -42,6 +43,7 @@ static const struct cli_col show_cols[] = {
 	{"GUID", "guid", CLI_COL_TEXT},
 	{"Address", "address", CLI_COL_TEXT},
 	{"Site", "site", CLI_COL_TEXT},
+	{"Common", "common", CLI_COL_FLAG},
 	{"Connected from", "connected_from", CLI_COL_LIST},
 	{"Volumes", "volumes", CLI_COL_LIST},
 	{"Limits", "limits", CLI_COL_LIST},
@@ -78,6 +80,25 @@ static const struct cli_opt site_opts[] = {
 };
 CLI_SETTINGS(site_settings, ash_sdc_table, ASH_FOR_PATCH, "site", site_opts);
 
+static const struct cli_opt set_opts[] = {
+	{CLI_SUBJECT("sdc", "client to change")},
+	{.name = "common", .required = true},
+	{0},
+};
+CLI_SETTINGS(set_settings, ash_sdc_table, ASH_FOR_PATCH, "sdc_common", set_opts);
+
+static int set(const struct cli_args *a)
+{
+	Pb__CmdSdcCommon c = PB__CMD_SDC_COMMON__INIT;
+	cli_auto_request Pb__Request *owner = NULL;
+	struct ash_error err = cli_settings_fill(a, &c, &owner);
+
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	return cli_command(a, PB__COMMAND__C_SDC_COMMON, &c, "SDC \"%s\" is %s", cli_text(a, "sdc"),
+			   c.common ? "common to all tenants" : "not common");
+}
+
 const struct cli_verb cli_sdc_verbs[] = {
 	{"sdc", "add", "Register a client",
 	 "A client is identified by its GUID and can open only the volumes mapped to it.",
@@ -91,6 +112,9 @@ const struct cli_verb cli_sdc_verbs[] = {
 	 &object},
 	{"sdc", "remove", "Remove a client", NULL, "ashlar sdc remove sdc1", remove_opts,
 	 cli_remove, &object},
+	{"sdc", "set", "Open a client to all tenants, or close it",
+	 "Closing it keeps its mappings.", "ashlar sdc set sdc1 --common on", set_settings.opts,
+	 set, NULL},
 	{"sdc", "set-site", "Set the site of a client",
 	 "In a pool with --read-from nearest it reads from a replica at that site. A client on the\n"
 	 "host of an SDS has that SDS's site by default.",

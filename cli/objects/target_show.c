@@ -4,6 +4,7 @@
 
 #include "cli/core/states.h"
 #include "cli/objects/target.h"
+#include "cli/objects/tenant.h"
 #include "common/attr/attr.h"
 #include "common/map/floating.h"
 #include "common/map/host_group.h"
@@ -286,13 +287,16 @@ static int print_target(const struct cli_args *a, const Pb__Targets *t, const Pb
 	cli_auto_states struct cli_states states = {0};
 	struct ash_error err = cli_states_load(a, NULL, false, &states);
 	ash_auto_facts struct ash_facts facts = {.targets = t};
+	Pb__Reply *tenants;
 	json_t *row;
 
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
 	facts.states = states.index;
+	tenants = group ? cli_load_tenants(a, &ash_host_group_view, &facts) : NULL;
 	row = group ? ash_view_one(&ash_host_group_view, &facts, ASH_CLI, group)
 		    : ash_view_one(&ash_target_view, &facts, ASH_CLI, pub);
+	pb__reply__free_unpacked(tenants, NULL);
 	add_generated(json_object_get(row, "initiators"), hosts);
 	if (a->json) {
 		json_object_set_new(row, "note", cli_json_text(note));
@@ -387,8 +391,7 @@ static int list(const struct cli_args *a, const struct ash_view *view, const cha
 	if (!reply)
 		return cli_fail(a, &err);
 	facts = (struct ash_facts){.targets = cli_targets_in(reply), .states = states.index};
-	rows = ash_view_list(view, &facts, ASH_CLI);
-	ash_facts_done(&facts);
+	rows = cli_rows_with_tenants(a, view, facts);
 	pb__reply__free_unpacked(reply, NULL);
 	if (!cli_given(a, "names") || a->json)
 		return cli_show_list(a, key, rows, cols);

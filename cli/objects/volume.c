@@ -307,6 +307,7 @@ static const struct cli_object object = {
 static const struct cli_opt list_opts[] = {
 	{CLI_FILTER_POOL},
 	{CLI_FILTER_DOMAIN},
+	{CLI_FILTER("tenant", "tenant", "only those of this tenant")},
 	{CLI_FILTER("sdc", "mapped_to", "only those mapped to this client")},
 	{.name = "type",
 	 .type = CLI_CHOICE,

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/objects/tenant.h"
 #include "common/base/password.h"
 #include "common/io/host/endpoint.h"
 #include "common/io/host/sock.h"
@@ -166,7 +167,7 @@ int cli_access_list(const struct cli_args *a, Pb__AccessList list, const char *k
 	reply = cli_access_ask(a, &req, PB__REPLY__R_ACCESS, &err);
 	if (!reply)
 		return cli_fail(a, &err);
-	rows = ash_view_list(view, &(struct ash_facts){.access = reply->access}, ASH_CLI);
+	rows = cli_rows_with_tenants(a, view, (struct ash_facts){.access = reply->access});
 	pb__reply__free_unpacked(reply, NULL);
 	if (a->json || !cli_has(a, "names") || !cli_given(a, "names"))
 		return cli_show_list(a, key, rows, cols);

@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/objects/tenant.h"
 #include "cli/security/security.h"
 #include "common/base/role.h"
 #include "common/base/uuid.h"
@@ -110,8 +111,8 @@ static int list(const struct cli_args *a)
 
 	if (!reply)
 		return cli_fail(a, &err);
-	rows = ash_view_list(&ash_join_token_view, &(struct ash_facts){.security = reply->security},
-			     ASH_CLI);
+	rows = cli_rows_with_tenants(a, &ash_join_token_view,
+				     (struct ash_facts){.security = reply->security});
 	pb__reply__free_unpacked(reply, NULL);
 	return cli_show_list(a, "tokens", rows, cols);
 }
@@ -306,6 +307,7 @@ const struct cli_opt cli_join_opts[] = {
 static const struct cli_opt issue_opts[] = {
 	{CLI_NEW_NAME("of the script, as shown in the audit log"), .verbatim = true},
 	{.name = "role", .required = true},
+	{.name = "tenant"},
 	{.name = "out",
 	 .type = CLI_TEXT,
 	 .arg = "FILE",

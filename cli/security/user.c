@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/core/settings.h"
+#include "cli/objects/tenant.h"
 #include "cli/security/access.h"
 #include "common/base/identity.h"
 
@@ -79,11 +80,6 @@ static int delete_user(const struct cli_args *a)
 	return change_user(a, PB__ACCESS_OP__ACCESS_USER_DELETE, "deleted");
 }
 
-static json_t *user_json(const Pb__User *user)
-{
-	return ash_view_one(&ash_user_view, NULL, ASH_CLI, user);
-}
-
 static const struct cli_opt show_opts[] = {
 	{CLI_SUBJECT("user", "name to look up")},
 	{0},
@@ -100,6 +96,7 @@ static int show(const struct cli_args *a)
 	Pb__AccessQuery query = PB__ACCESS_QUERY__INIT;
 	Pb__Request req = PB__REQUEST__INIT;
 	struct ash_error err;
+	json_auto_t *rows = NULL;
 	json_t *user = NULL;
 	Pb__Reply *reply;
 
@@ -109,9 +106,11 @@ static int show(const struct cli_args *a)
 	reply = cli_access_ask(a, &req, PB__REPLY__R_ACCESS, &err);
 	if (!reply)
 		return cli_fail(a, &err);
+	rows = cli_rows_with_tenants(a, &ash_user_view,
+				     (struct ash_facts){.access = reply->access});
 	for (size_t i = 0; i < reply->access->n_users && !user; i++)
 		if (!strcmp(reply->access->users[i]->name, cli_text(a, "user")))
-			user = user_json(reply->access->users[i]);
+			user = json_incref(json_array_get(rows, i));
 	pb__reply__free_unpacked(reply, NULL);
 	if (user)
 		return cli_show_object(a, user, cols);
@@ -161,8 +160,11 @@ int cli_show_principal(const struct cli_args *a, Pb__Reply *reply)
 		{"Expires", "expires", CLI_COL_TEXT},
 		{0},
 	};
-	json_t *json = user_json(reply->principal->user);
+	json_t *json = ash_view_one(&ash_user_view, &(struct ash_facts){0}, ASH_CLI,
+				    reply->principal->user);
 
+	if (reply->principal->user->tenant_id)
+		json_object_set_new(json, "tenant", cli_json_text(reply->principal->tenant_name));
 	json_object_set_new(json, "kind",
 			    json_string(ash_identity_kind_name(reply->principal->kind)));
 	json_object_set_new(json, "expires", ash_json_time(reply->principal->expires_unix_s));

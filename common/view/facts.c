@@ -142,6 +142,7 @@ static const struct named {
 	NAMED("volume", map, volumes),
 	NAMED("pool", map, pools),
 	NAMED("sdc", map, sdcs),
+	NAMED("tenant", map, tenants),
 	NAMED("protection-domain", map, domains),
 	NAMED("fault-set", map, fault_sets),
 	NAMED("sds", map, sdss),

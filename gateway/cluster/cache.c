@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/clock.h"
 #include "common/health/load.h"
+#include "common/map/tenant.h"
 
 #define SAMPLE_NS 900000000ull
 #define ROUTINE_NS 7000000000ull /* shared/watch.c takes a sample at least this often */
@@ -113,6 +114,33 @@ struct gw_sample *gw_sample_of(Pb__Reply *status, const Pb__Map *map)
 	return sample;
 }
 
+static Pb__Reply *narrow(const Pb__Reply *all, const struct ash_tenant_scope *scope)
+{
+	Pb__Reply *reply = ash_pb_clone(&(Pb__Reply)PB__REPLY__INIT);
+
+	reply->r_case = PB__REPLY__R_QUERY;
+	reply->query =
+		ash_tenant_reply(scope, all ? all->query : &(Pb__QueryReply)PB__QUERY_REPLY__INIT);
+	return reply;
+}
+
+struct gw_sample *gw_sample_narrow(const struct gw_sample *all,
+				   const struct ash_tenant_scope *scope)
+{
+	struct gw_sample *sample = sample_new(narrow(all->reply, scope));
+	Pb__Reply *rates = narrow(all->rates_reply, scope);
+
+	sample->asked_ns = all->asked_ns;
+	sample->taken_ns = all->taken_ns;
+	ash_iostat_load(&sample->rates, rates->query->io, rates->query->n_io);
+	sample->rates_reply = rates;
+	sample->targets_reply = narrow(all->targets_reply, scope);
+	sample->targets = sample->targets_reply->query->targets;
+	sample->states = ash_states_new(sample->status, NULL, sample->targets);
+	ash_states_copy_blocked(sample->states, all->states);
+	return sample;
+}
+
 static struct gw_sample *take_sample(struct gw_link *link, struct ash_error *ret_err)
 {
 	Pb__Reply *rates, *reply = gw_link_query(link, "status", 0, ret_err);
@@ -129,7 +157,7 @@ static struct gw_sample *take_sample(struct gw_link *link, struct ash_error *ret
 	sample = sample_new(reply);
 	if (rates)
 		ash_iostat_load(&sample->rates, rates->query->io, rates->query->n_io);
-	ash_pb_free(rates);
+	sample->rates_reply = rates;
 	if (add_states(link, sample, ret_err))
 		return sample;
 	gw_sample_unref(sample);
@@ -224,6 +252,7 @@ void gw_sample_unref(struct gw_sample *sample)
 	ash_htab_done(&sample->by_id);
 	ash_states_free(sample->states);
 	ash_pb_free(sample->targets_reply);
+	ash_pb_free(sample->rates_reply);
 	ash_pb_free(sample->reply);
 	free(sample);
 }

@@ -6,6 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/hash.h"
 #include "common/base/htab.h"
+#include "common/map/tenant.h"
 #include "gateway/cluster/link.h"
 
 static const void *field(const ProtobufCMessage *m, const char *name)
@@ -265,7 +266,8 @@ static void lend_to_map(struct gw_view *view)
 static bool has_only_volumes(const Pb__Map *map)
 {
 	return map->base_version && (map->n_volumes || map->n_mappings || map->n_removed) &&
-	       !map->system && !map->n_pools && !map->n_sdss && !map->n_devices && !map->n_rows;
+	       !map->system && !map->n_pools && !map->n_sdss && !map->n_devices && !map->n_rows &&
+	       !map->n_tenants;
 }
 
 struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
@@ -318,6 +320,45 @@ struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
 	}
 	index_names(&view->table[GW_KIND(VOLUME)]);
 	index_mappings(view, base);
+	lend_to_map(view);
+	return view;
+}
+
+static struct gw_table narrow(const struct gw_table *all, Pb__Kind kind,
+			      const struct ash_tenant_scope *scope)
+{
+	struct gw_table t = {.objects = ash_xrealloc(NULL, (all->count + 1) * sizeof(*t.objects))};
+
+	for (size_t i = 0; i < all->count; i++) {
+		void *shown = ash_tenant_object(scope, kind, all->messages[i]);
+
+		if (shown == all->messages[i]) {
+			all->objects[i]->refs++;
+			t.objects[t.count++] = all->objects[i];
+		} else if (shown) {
+			t.objects[t.count++] = gw_object_new(shown);
+			ash_pb_free(shown);
+		}
+	}
+	t.objects = ash_xrealloc(t.objects, (t.count + 1) * sizeof(*t.objects));
+	t.objects[t.count] = NULL;
+	t.messages = ash_xcalloc(t.count + 1, sizeof(*t.messages));
+	for (size_t i = 0; i < t.count; i++)
+		t.messages[i] = t.objects[i]->pb;
+	return t;
+}
+
+struct gw_view *gw_view_narrow(const struct gw_view *all, const struct ash_tenant_scope *scope)
+{
+	struct gw_view *view = ash_xcalloc(1, sizeof(*view));
+
+	view->refs = 1;
+	view->version = all->version;
+	view->layout_version = all->layout_version;
+	for (unsigned kind = 0; kind < GW_KINDS; kind++)
+		view->table[kind] = narrow(&all->table[kind], kind, scope);
+	index_names(&view->table[GW_KIND(VOLUME)]);
+	index_mappings(view, all);
 	lend_to_map(view);
 	return view;
 }

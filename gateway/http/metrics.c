@@ -7,10 +7,12 @@
 #include "common/base/gate.h"
 #include "common/map/disk_time.h"
 #include "common/map/drill.h"
+#include "common/map/tenant.h"
 #include "common/view/views.h"
 #include "gateway/http/routes.h"
 #include "gateway/names.h"
 
+#define CONTENT_TYPE "text/plain; version=0.0.4; charset=utf-8"
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 /* A metric that is a 64-bit field of a message. */
@@ -386,7 +388,7 @@ static void write_io(struct writer *w, const Pb__QueryReply *q)
 
 	ash_iostat_load(&totals, q->io, q->n_io);
 	for (unsigned kind = 0; kind < GW_KINDS; kind++) {
-		if (!scopes[kind])
+		if (!scopes[kind] || (w->r->user.tenant && !is_numerous(kind)))
 			continue;
 		for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
 			family(w, kind, f->name, f->help);
@@ -565,6 +567,54 @@ static void write_encryption(struct writer *w, const Pb__System *system)
 	ash_pb_free(reply);
 }
 
+static void write_quotas(struct writer *w, bool usage)
+{
+	const Pb__QueryReply *status = w->r->sample->status;
+
+	feature_family(w, "tenant", usage ? "provisioned_bytes" : "quota_bytes",
+		       usage ? "What counts against its quota in the pool."
+			     : "Its quota in the pool.");
+	w->kind = GW_KIND(POOL);
+	GW_EACH(w->r->view, GW_KIND(TENANT), o) {
+		const Pb__TenantUse *use =
+			ash_find_by_id(status->tenants, status->n_tenants, o->id);
+		const Pb__Tenant *tenant = o->pb;
+
+		for (size_t i = 0; use && i < tenant->n_quotas; i++) {
+			const Pb__Quota *quota = tenant->quotas[i];
+
+			sample(w, gw_view_find(w->r->view, w->kind, quota->pool), "tenant", o->name,
+			       usage ? ash_tenant_pool_use(use, quota->pool)->provisioned
+				     : quota->provisioned);
+		}
+	}
+}
+
+static bool serve_tenant(struct writer *w)
+{
+	ash_auto_facts struct ash_facts facts = gw_facts(w->r);
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Query query = PB__QUERY__INIT;
+	struct ash_error err;
+	Pb__Reply *totals;
+
+	query.what = (char *)"io-totals";
+	req.r_case = PB__REQUEST__R_QUERY;
+	req.query = &query;
+	totals = gw_call(w->r, &req, &err);
+	if (!totals)
+		return gw_fail_mdm(w->r, &err);
+	w->r->content_type = CONTENT_TYPE;
+	write_health(w, w->r->sample->status);
+	write_io(w, totals->query);
+	write_view(w, &ash_volume_view, &facts);
+	write_view(w, &ash_tenant_view, &facts);
+	write_quotas(w, false);
+	write_quotas(w, true);
+	ash_pb_free(totals);
+	return true;
+}
+
 bool gw_serve_metrics(struct gw_request *r)
 {
 	struct writer w = {.r = r, .out = r->out};
@@ -573,15 +623,19 @@ bool gw_serve_metrics(struct gw_request *r)
 
 	if (!gw_load_cluster(r))
 		return false;
+	if (r->user.tenant)
+		return serve_tenant(&w);
 	totals = gw_link_query(r->gw->cache.link, "io-totals", 0, &err);
 	if (!totals && err.code != ASH_E_INVALID)
 		return gw_fail_mdm(r, &err);
-	r->content_type = "text/plain; version=0.0.4; charset=utf-8";
+	r->content_type = CONTENT_TYPE;
 	write_health(&w, r->sample->status);
 	write_clock(&w, r->sample->status->clock);
 	write_certificate(&w);
 	write_replication(&w, r->sample->status->replication);
 	write_caches(&w, r->view);
+	write_quotas(&w, false);
+	write_quotas(&w, true);
 	write_drills(&w, r->sample->status->drills);
 	write_encryption(&w, gw_view_system(r->view)->pb);
 	if (totals)

@@ -8,6 +8,7 @@
 #include "gateway/console_api/routes.h"
 #include "gateway/deadline.h"
 #include "gateway/scaleio/scaleio.h"
+#include "gateway/shared/tenants.h"
 #include "gateway/shared/watch.h"
 #include "gateway/v1/serve.h"
 
@@ -122,12 +123,43 @@ static bool works_without_leader(const struct gw_request *r, const struct gw_rou
 	       route->handle == gw_serve_session_login || route->handle == gw_serve_session_logout;
 }
 
-static bool dispatch(struct gw_request *r, const struct gw_route *route)
+static bool serve(struct gw_request *r, const struct gw_route *route)
 {
 	sem_t *workers = route->access == GW_TOKEN_OR_PASSWORD ? &r->gw->monitors : &r->gw->workers;
 	struct timespec deadline;
 	bool ok;
 
+	deadline = gw_deadline(WORKER_WAIT_S);
+	if (sem_clockwait(workers, CLOCK_MONOTONIC, &deadline))
+		return gw_fail(r, 503, GW_E_COMMUNICATION,
+			       "The gateway is overloaded; retry later");
+	ok = parse_body(r) && route->handle(r);
+	sem_post(workers);
+	return ok;
+}
+
+static bool serve_tenant(struct gw_request *r, const struct gw_route *route)
+{
+	struct timespec deadline = gw_deadline(WORKER_WAIT_S);
+	sem_t *workers = gw_tenant_workers(r);
+	bool ok;
+
+	if (!gw_tenant_may_request(r->method, r->path))
+		return gw_fail(r, 403, GW_E_DENIED,
+			       "Permission denied: this request is not available to tenants");
+	/* The last known state is that of the whole cluster. */
+	if (r->leaderless && route->access != GW_ANY_TOKEN)
+		return gw_fail(r, 503, GW_E_COMMUNICATION, "No answer from the MDM leader");
+	if (sem_clockwait(workers, CLOCK_MONOTONIC, &deadline))
+		return gw_fail(r, 429, GW_E_COMMUNICATION,
+			       "The tenant has too many requests in progress; retry later");
+	ok = serve(r, route);
+	sem_post(workers);
+	return ok;
+}
+
+static bool dispatch(struct gw_request *r, const struct gw_route *route)
+{
 	if (route->method && strcmp(route->method, r->method))
 		return gw_fail(r, 405, GW_E_SYNTAX, "Method not allowed; use %s", route->method);
 	if (route->access == GW_PUBLIC && r->data_bytes > ANONYMOUS_BODY_BYTES)
@@ -139,13 +171,7 @@ static bool dispatch(struct gw_request *r, const struct gw_route *route)
 		return parse_body(r) && route->handle(r);
 	if (!gw_authenticate(r, route->access))
 		return false;
-	deadline = gw_deadline(WORKER_WAIT_S);
-	if (sem_clockwait(workers, CLOCK_MONOTONIC, &deadline))
-		return gw_fail(r, 503, GW_E_COMMUNICATION,
-			       "The gateway is overloaded; retry later");
-	ok = parse_body(r) && route->handle(r);
-	sem_post(workers);
-	return ok;
+	return r->user.tenant ? serve_tenant(r, route) : serve(r, route);
 }
 
 static void log_request(const struct gw_request *r)

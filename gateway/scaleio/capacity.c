@@ -23,7 +23,7 @@ struct api_capacity api_pool_capacity(const struct gw_request *r, const Pb__Pool
 	const Pb__CapacityUse *use = status && status->capacity ? status->capacity : &none;
 	uint64_t replicas = ash_pool_replicas(pool), taken = use->usable - use->free;
 	uint64_t free = replicas * use->free, down = 0, failed = 0, cut_off;
-	struct api_capacity c = {0};
+	struct api_capacity c = {.max = status && status->is_quota ? use->raw : 0};
 
 	GW_EACH(r->view, GW_KIND(DEVICE), o) {
 		const Pb__Device *d = o->pb;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "gateway/scaleio/scaleio_int.h"
+#include "gateway/shared/tenants.h"
 
 #define PROPERTIES_MAX 1000
 #define VALUES_MAX 500000
@@ -140,7 +141,7 @@ bool api_has_feature(const struct gw_request *r, uint64_t gate_bit)
 bool api_reload(struct gw_request *r)
 {
 	struct ash_error err;
-	struct gw_view *view = gw_cache_view(&r->gw->cache, &err);
+	struct gw_view *view = gw_tenant_view(r, gw_cache_view(&r->gw->cache, &err), &err);
 
 	if (!view)
 		return false;

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "gateway/v1/resources/tenant.h"
 #include "gateway/v1/v1.h"
 
 /* COLLECTION[/ID][/actions][/NAME]. Absent parts are NULL. */
@@ -153,6 +154,8 @@ static bool serve_target(struct v1_call *c, const struct target *t)
 	bool has_subject = t->id || c->resource->singleton;
 
 	if (!t->name && is_method(c, "GET")) {
+		if (c->resource == &v1_tenant && !gw_load_current_sample(c->r))
+			return false;
 		if (!has_subject)
 			return v1_list(c);
 		/* Clients admit clones by a pool's provisioned_bytes, which follows from the map.

@@ -16,6 +16,7 @@
 #include "gateway/v1/resources/replication.h"
 #include "gateway/v1/resources/storage.h"
 #include "gateway/v1/resources/target.h"
+#include "gateway/v1/resources/tenant.h"
 
 extern const struct v1_resource v1_floating_portal;
 
@@ -118,6 +119,7 @@ static const struct subject subjects[] = {
 	{&v1_system, .fields = THRESHOLDS},
 	{&v1_pool, .fields = THRESHOLDS " pg_goal"},
 	{&v1_volume, .fields = "pool source_policy secure_until_unix_s"},
+	{&v1_tenant, .fields = "quotas.pool quotas.provisioned"},
 	{&v1_mapping, .fields = "probe"},
 	{&v1_sdc, .fields = "plaintext_allowed"},
 	{&v1_sds, .fields = "maintenance leaving"},

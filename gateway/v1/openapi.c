@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "gateway/shared/tenants.h"
 #include "gateway/v1/v1.h"
 
 #define TEXT_BYTES 160
@@ -100,6 +101,7 @@ static json_t *add_operation(struct document *d, const struct place *p, const ch
 			      "#/components/responses/Problem", "5XX", "$ref",
 			      "#/components/responses/Problem");
 	gw_set(operation, "x-roles", v1_roles(p->method, p->path));
+	gw_set_bool(operation, "x-tenants", gw_tenant_may_request(p->method, p->path));
 	if (strstr(p->path, "{id}"))
 		add_parameter(operation, "path", &id);
 	if (!json_object_get(d->paths, p->path))

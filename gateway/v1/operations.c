@@ -8,6 +8,7 @@
 #include "gateway/v1/v1.h"
 
 #define STATES "running|paused|succeeded|failed" /* enum v1_state */
+#define TENANT_KINDS "fence|migration|serve|suspend|serve-group|suspend-group"
 
 const struct ash_attr v1_operation_attrs[] = {
 	{"id", ASH_ATTR_TEXT, "Valid on every gateway"},
@@ -90,6 +91,11 @@ bool v1_list_operation(struct v1_call *c, const struct v1_operation *kind, uint6
 	return json && !json_array_append_new(json_object_get(c->result, "items"), json);
 }
 
+static bool is_visible(const struct v1_call *c, const struct v1_operation *kind)
+{
+	return !c->r->user.tenant || ash_choice_index(TENANT_KINDS, kind->name) >= 0;
+}
+
 static bool list(struct v1_call *c)
 {
 	c->args = v1_typed_query(c, v1_operation_params);
@@ -99,7 +105,7 @@ static bool list(struct v1_call *c)
 	gw_set(c->result, "next", json_null());
 	for (const struct v1_operation *const *kind = v1_operations; *kind; kind++)
 		if ((!v1_given(c, "kind") || !strcmp(v1_text(c, "kind"), (*kind)->name)) &&
-		    (*kind)->list && !(*kind)->list(c))
+		    is_visible(c, *kind) && (*kind)->list && !(*kind)->list(c))
 			return false;
 	return gw_send(c->r, json_incref(c->result));
 }
@@ -117,7 +123,7 @@ bool v1_serve_operations(struct v1_call *c, const char *id)
 		return list(c);
 	for (const struct v1_operation *const *kind = v1_operations; *kind; kind++) {
 		if (strcmp(name, (*kind)->name) != 0 || !subject || !rest ||
-		    ash_u64_parse(rest, 0, UINT64_MAX, &goal))
+		    !is_visible(c, *kind) || ash_u64_parse(rest, 0, UINT64_MAX, &goal))
 			continue;
 		json = describe(c, *kind, subject, goal);
 		return json && gw_send(c->r, json);

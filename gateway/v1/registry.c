@@ -10,6 +10,7 @@
 #include "gateway/v1/resources/server.h"
 #include "gateway/v1/resources/storage.h"
 #include "gateway/v1/resources/target.h"
+#include "gateway/v1/resources/tenant.h"
 
 extern const struct v1_resource v1_floating_portal, v1_stranded_host;
 extern const struct v1_operation v1_migration;
@@ -55,6 +56,7 @@ const struct v1_resource *const v1_resources[] = {
 	&v1_replication_group,
 	&v1_replication_daemon,
 	&v1_session,
+	&v1_tenant,
 	&v1_user,
 	&v1_api_key,
 	&v1_directory,

@@ -16,7 +16,7 @@
 
 struct candidate {
 	struct ash_dedup_volume *out;
-	uint64_t pool, vtree, size_bytes;
+	uint64_t pool, vtree, tenant, size_bytes;
 	size_t group_size; /* volumes in its vtree, including the planned ones */
 	size_t group_peak; /* the same with their present and scheduled snapshots */
 	size_t own_peak;   /* what it adds to that of its base */
@@ -100,6 +100,7 @@ static void add_candidate(struct planner *p, const Pb__Volume *v, const Pb__Volu
 	*c = (struct candidate){.out = &p->plan->volumes[p->plan->count++],
 				.pool = v->pool,
 				.vtree = v->vtree,
+				.tenant = v->tenant_id,
 				.size_bytes = v->size,
 				.group_size = members.volumes,
 				.group_peak = members.peak,
@@ -114,6 +115,8 @@ static void add_candidate(struct planner *p, const Pb__Volume *v, const Pb__Volu
 	}
 	if (like && is_done)
 		obstacle = "is already in the base's vtree";
+	else if (like && like->tenant_id != v->tenant_id)
+		obstacle = "has another tenant than the base";
 	else if (like && !obstacle && ash_failed(&misfit))
 		obstacle = misfit.message;
 	c->may_move = !obstacle;
@@ -157,7 +160,8 @@ static void select_candidates(struct planner *p)
 static bool fits(const struct candidate *c, const struct candidate *base)
 {
 	return c->may_move && base->may_be_base && c->pool == base->pool &&
-	       c->vtree != base->vtree && c->size_bytes >= base->size_bytes;
+	       c->tenant == base->tenant && c->vtree != base->vtree &&
+	       c->size_bytes >= base->size_bytes;
 }
 
 static bool has_partner(const struct planner *p, const struct candidate *c)

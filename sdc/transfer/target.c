@@ -74,13 +74,18 @@ struct ash_error ash_target_check_base(const Pb__Map *map, const Pb__Volume *bas
 
 /* Returns the id of the base, or 0. @pool: 0 for any. */
 static uint64_t find_base(struct ash_session *s, const char *name, uint64_t pool,
-			  uint64_t size_bytes)
+			  uint64_t size_bytes, uint64_t tenant)
 {
 	const Pb__Volume *base = ash_session_find(s, name);
 
 	if (!base)
 		return 0;
 	s->err = ash_target_check_base(s->map, base, pool ?: base->pool, size_bytes);
+	if (base->tenant_id != tenant)
+		s->err = ash_error_make(
+			ASH_E_STATE,
+			"the base \"%s\" has another tenant than the volume; omit --like",
+			base->name);
 	ash_session_require_imports(s, "--like");
 	s->target_is_like = true;
 	return base->id;
@@ -126,7 +131,7 @@ static void open_replacement(struct ash_session *s, const struct ash_transfer_ta
 			"move it with `ashlar volume migrate`",
 			v->name);
 	if (target->like)
-		base = find_base(s, target->like, pool, MAX(size_bytes, v->size));
+		base = find_base(s, target->like, pool, MAX(size_bytes, v->size), v->tenant_id);
 	if (base && stays && ash_session_ok(s) &&
 	    ash_volume_with_id(s->map, base)->vtree != v->vtree)
 		s->err = ash_error_make(
@@ -167,8 +172,8 @@ void ash_target_open(struct ash_session *s, const struct ash_transfer_target *ta
 	if (target->replace)
 		open_replacement(s, target, size_bytes);
 	else if (target->like)
-		ash_session_open_target(s, 0, find_base(s, target->like, target->pool, size_bytes),
-					size_bytes);
+		ash_session_open_target(
+			s, 0, find_base(s, target->like, target->pool, size_bytes, 0), size_bytes);
 	else
 		ash_session_open_target(s, target->pool ?: only_pool(s), 0, size_bytes);
 }

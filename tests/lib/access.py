@@ -2,6 +2,7 @@
 """Users of a secure dev cluster, and a client of the MDM's control protocol."""
 import functools
 import pathlib
+import re
 import socket
 import ssl
 import struct
@@ -58,6 +59,36 @@ def messages():
 
 def request(**fields):
     return messages()["pb.Request"](**fields)
+
+
+def compared_strings(field):
+    """The protocol names some operations by a string; these are the values that the MDM tests for."""
+    sources = "".join(path.read_text() for path in pathlib.Path(ROOT, "mdm").rglob("*.c"))
+    return sorted(set(re.findall(rf'strcmp\([\w>-]+->{field}, "([\w-]+)"\)', sources)))
+
+
+def variants(message):
+    """Yields (name, fields) for each member of the message's oneof, and each of its operations."""
+    for field in messages()[message].DESCRIPTOR.oneofs[0].fields:
+        first = field.message_type.fields_by_number.get(1)
+        if field.name == "admin":
+            yield from ((f"/{name}", {"admin": {"command": body}}) for name, body in variants("pb.Command"))
+        elif not first or first.name not in ("op", "kind", "list", "what"):
+            yield field.name, {field.name: {}}
+        elif first.enum_type:
+            for value in first.enum_type.values:
+                yield f"{field.name}.{value.name.partition('_')[2].lower()}", {field.name: {first.name: value.number}}
+        else:
+            yield from ((f"{field.name}.{v}", {field.name: {first.name: v}}) for v in compared_strings(first.name))
+
+
+def enrol(cluster, kind, name, *options):
+    home = pathlib.Path(cluster.logs, name)
+    home.mkdir()
+    (home / "token").touch(mode=0o600)
+    (home / "token").write_text(cluster.ashlar("token", "create", "--kind", kind, "--name", name)["token"])
+    cluster.ashlar("security", "join", "--token-file", f"{home}/token", "--state-dir", str(home), *options)
+    return f"{home}/credentials"
 
 
 class Connection:

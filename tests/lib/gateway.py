@@ -3,10 +3,13 @@
 import pathlib
 import re
 import subprocess
+import sys
 import types
+from urllib.parse import urlsplit
 
 import requests
 
+from lib.env import ROOT
 from lib.ports import free_ports, listens
 from lib.wait import wait_until
 
@@ -182,6 +185,27 @@ def qemu_io(cluster, api, volume, command):
     server.stop()
     api.act("Volume", volume, "removeMappedSdc", allSdcs="")
     wait_until("the fence", 30, lambda: "UNMAP_PENDING" not in str(cluster.status()))
+
+
+def run_cinder(cluster, api, tmp_path):
+    """Cinder's driver works as the user of `api`, in pool1 and pool2, and leaves no volume."""
+    config = tmp_path / "cinder.conf"
+    config.write_text(f"""[ashlar]
+san_ip = 127.0.0.1
+san_login = {api.login[0]}
+san_password = {api.login[1]}
+powerflex_rest_server_port = {urlsplit(api.url).port}
+powerflex_storage_pools = pd1:pool1
+driver_ssl_cert_verify = true
+driver_ssl_cert_path = {api.session.verify}
+""")
+    with subprocess.Popen([sys.executable, f"{ROOT}/tests/lib/cinder_client.py", config], text=True,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          env=cluster.env | {"no_proxy": "127.0.0.1"}) as driver:
+        for line in driver.stdout:
+            qemu_io(cluster, api, *line.strip().split(" ", 1))
+            print(file=driver.stdin, flush=True)
+    assert driver.returncode == 0 and api.all("Volume") == []
 
 
 def fio_argv(uri, *options):

@@ -46,6 +46,9 @@ host-group add-host esx --initiator {HOST} --generate-secret
 target publish member --host-group esx
 drill schedule weekly --at sun,02:00 --protection-domain pd1 --accept-no-redundancy on --paused on
 api-key create csi --role FrontendConfig --expires 90d
+tenant create k8s --max-volumes 5
+tenant quota k8s --pool pool1 --provisioned 1GiB
+tenant assign k8s --volume thick
 token create --kind sdc --uses 2
 exception add 127.0.0.7 --role Monitor
 exception add 127.0.0.8 --sdc web

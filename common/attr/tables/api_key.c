@@ -14,6 +14,7 @@ static const struct ash_attr attrs[] = {
 	 "Its lifetime from its creation, unlimited if not given. Null if it never expires",
 	 ASH_UNIT_S, ASH_ATTR_NULLABLE, .min = 1, .max = ASH_API_KEY_LIFETIME_MAX_S,
 	 .option = "expires", .stored = "lifetime_s", .input = "/access.api_key.lifetime_s"},
+	ASH_TENANT_ID("/access.api_key"),
 	{0},
 };
 

@@ -16,6 +16,7 @@ static const struct ash_attr attrs[] = {
 	 .option = "network", SETTING("networks")},
 	{"node_ids", ASH_ATTR_ID, "Use only these target nodes. Empty for all", .flags = ASH_ATTR_LIST,
 	 .max_items = 63, .refers = "target-node", .option = "node", .label = "Nodes", SETTING("nodes")},
+	ASH_TENANT_ID("host_group"),
 	{0},
 };
 

@@ -23,6 +23,7 @@ static const struct ash_attr attrs[] = {
 	{"lifetime_seconds", ASH_ATTR_NUMBER, "Its lifetime from its creation", ASH_UNIT_S,
 	 ASH_ATTR_WRITE_ONLY | ASH_ATTR_BY_CODE, .min = 1, .max = 366 * DAY_S, ASH_DEFAULT(DAY_S),
 	 .option = "ttl"},
+	ASH_TENANT_ID("/security.token"),
 	{0},
 };
 

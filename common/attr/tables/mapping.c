@@ -16,6 +16,10 @@ static const struct ash_attr sdc[] = {
 	{"site", ASH_ATTR_NAME, "Its site, for nearest reads; by default that of an SDS on its host",
 	 .flags = ASH_ATTR_NULLABLE, .feature = ASH_GATE_LOCALITY,
 	 .option = "site", .stored = "site", .patch = "site.site"},
+	ASH_TENANT_ID("sdc_add"),
+	{"common", ASH_ATTR_BOOL, "Let every tenant map volumes to it", ASH_DEFAULT(false),
+	 .feature = ASH_GATE_TENANTS, .option = "common", .stored = "common", .input = "sdc_add.common",
+	 .patch = "sdc_common.common", .label = "Common to all tenants"},
 	{0},
 };
 

@@ -46,6 +46,7 @@ static const struct ash_attr attrs[] = {
 	 "Age at which a backup is overdue; by default two intervals, and at least an hour", ASH_UNIT_S,
 	 ASH_ATTR_NULLABLE, .min = 1, .max = 3650 * DAY_S, .feature = ASH_GATE_BACKUPS,
 	 .option = "backup-max-age", SETTING("backup_max_age_s"), .label = "Backups overdue after"},
+	ASH_TENANT_ID("snapshot_policy"),
 	{0},
 };
 

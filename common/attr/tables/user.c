@@ -11,6 +11,7 @@ static const struct ash_attr attrs[] = {
 	 .input = "/access.user.role", .patch = "/access.user.role"},
 	{ASH_PASSWORD_COLUMNS},
 	{ASH_TEMPORARY_COLUMNS, .option = "temporary", .stored = "temporary"},
+	ASH_TENANT_ID("/access.user"),
 	{0},
 };
 

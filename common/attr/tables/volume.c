@@ -32,6 +32,7 @@ static const struct ash_attr attrs[] = {
 	{"locked", ASH_ATTR_BOOL, "Exempt a policy's snapshot from expiry and deletion",
 	 .feature = ASH_GATE_SNAPSHOTS, .option = "locked", .stored = "locked",
 	 .patch = "snapshot_set.locked"},
+	ASH_TENANT_ID("volume_add"),
 	{0},
 };
 /* clang-format on */

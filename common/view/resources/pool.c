@@ -159,6 +159,8 @@ static const struct ash_attr fields[] = {
 	{"full", ASH_ATTR_BOOL,
 	 "Writes that need space can fail, also with free_bytes left on some devices: the alert POOL_FULL",
 	 .flags = ASH_ATTR_NULLABLE, .get = full},
+	{"is_quota", ASH_ATTR_BOOL, "The caller is a tenant, so the capacity figures describe its quota",
+	 ASH_DEFAULT(false), .reported = "is_quota", .only = ASH_API},
 	{ASH_GAUGE_ONLY("pgs{state=ok}", "Placement groups by state"), .when = is_reported, .get = ok_pgs},
 	{ASH_FIGURE("degraded_pgs", ASH_UNIT_NONE, "degraded_pgs", "PGs that lack a replica"),
 	 .gauge = "pgs{state=degraded}"},

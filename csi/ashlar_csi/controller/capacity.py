@@ -2,7 +2,8 @@
 """The room in a pool.
 
 The cluster counts a clone toward the provisioning limit only from its first writable mapping. Kubernetes takes a bound
-claim as a promise, so the driver also counts the clones that it has handed out.
+claim as a promise, so the driver also counts the clones that it has handed out. A tenant's pool shows its
+quota instead, which counts a clone from its creation.
 """
 import time
 
@@ -23,6 +24,8 @@ def is_full(pool: models.Pool) -> bool:
 
     A claim also needs room for mkfs. A gateway of release 0.4.0 reports only that figure.
     """
+    if pool.get("is_quota"):
+        return bool(pool["full"])
     return bool(pool.get("full") or pool["free_bytes"] is not None and pool["free_bytes"] < MKFS_BYTES)
 
 
@@ -54,7 +57,7 @@ def headroom(pool: models.Pool) -> int:
 
 def check_headroom(session: Session, pool_id: str, promised: int, more: int, code: grpc.StatusCode) -> None:
     pool = session.api.get_pool(pool_id, timeout=session.left())
-    if promised + more > headroom(pool):
+    if not pool.get("is_quota") and promised + more > headroom(pool):
         raise Failure(code, f"{more // MIB} MiB more would provision over {pool['overprovision']} times the capacity "
                       f"of the pool {pool['name']!r}, counting {promised // MIB} MiB of clones that are not attached "
                       "yet; add devices, delete claims, choose a smaller size, or raise `ashlar pool set "

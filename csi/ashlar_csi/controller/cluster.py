@@ -30,6 +30,7 @@ CODES = {
     "unsupported": Code.FAILED_PRECONDITION, "unauthenticated": Code.UNAUTHENTICATED,
     "forbidden": Code.PERMISSION_DENIED, "password_change_required": Code.PERMISSION_DENIED, "gone": Code.ABORTED,
 }
+NO_ROOM = ("insufficient_capacity", "quota_exceeded")
 ADVICE = {
     "unauthenticated": "the gateway refused the credentials in the driver's Secret",
     "forbidden": "the driver's credentials need the role FrontendConfig",
@@ -51,8 +52,8 @@ def failure_of(error: ashlar_api.AshlarError, no_room: grpc.StatusCode) -> Failu
     """Kubernetes repeats a call after UNAVAILABLE until it knows the outcome."""
     refused = isinstance(error, ashlar_api.ApiError)
     text = error.detail if isinstance(error, ashlar_api.ApiError) else str(error)
-    code = (CODES | {"insufficient_capacity": no_room}).get(error.code, Code.INTERNAL) if refused else Code.UNAVAILABLE
-    if error.code == "insufficient_capacity" and "purge" in text:
+    code = (CODES | dict.fromkeys(NO_ROOM, no_room)).get(error.code, Code.INTERNAL) if refused else Code.UNAVAILABLE
+    if error.code in NO_ROOM and "purge" in text:
         text += f"; {PURGE_ADVICE}"
     return Failure(code, f"{ADVICE[error.code]}: {text}" if error.code in ADVICE else text)
 

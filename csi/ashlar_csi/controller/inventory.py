@@ -59,7 +59,8 @@ def entry_of(session: Session, handle: Handle, volume: models.Volume, sdc_ids: S
 def largest_volume(session: Session, pool: models.Pool, free_bytes: int, thick: bool) -> int:
     if capacity.is_full(pool):
         return 0
-    room = free_bytes if thick else capacity.headroom(pool) - capacity.promised_bytes(session, pool["id"])
+    promised = 0 if thick or pool.get("is_quota") else capacity.promised_bytes(session, pool["id"])
+    room = free_bytes if thick else capacity.headroom(pool) - promised
     return max(0, min(room, MAX_BYTES)) // MIB * MIB
 
 

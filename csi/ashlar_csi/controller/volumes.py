@@ -97,7 +97,7 @@ def finish_clone(session: Session, volume: models.Volume) -> models.Volume:
         capacity.check_clone(session, volume, size)
         if volume["size_bytes"] < size:
             return session.change(session.api.update_volume, volume["id"], size_bytes=size)
-    except (Failure, ashlar_api.InsufficientCapacityError) as error:
+    except (Failure, ashlar_api.InsufficientCapacityError, ashlar_api.QuotaExceededError) as error:
         if not isinstance(error, Failure) or error.code == Code.RESOURCE_EXHAUSTED:
             session.change(session.api.delete_volume, volume["id"], purge=True)
         raise

@@ -10,6 +10,7 @@
 #include "common/base/hash.h"
 #include "common/shared/chunk_pg.h"
 #include "gateway/shared/health.h"
+#include "gateway/shared/tenants.h"
 #include "gateway/shared/watch.h"
 #include "gateway/v1/resources/access.h"
 #include "gateway/v1/resources/drill.h"
@@ -71,6 +72,7 @@ const struct ash_attr v1_inventory_result[] = {
 	ALL("devices", "device"),
 	ALL("caches", "cache"),
 	ALL("pools", "pool"),
+	ALL("tenants", "tenant"),
 	ALL("sdcs", "sdc"),
 	ALL("snapshot_policies", "snapshot-policy"),
 	ALL("backup_targets", "backup-target"),
@@ -196,6 +198,15 @@ static json_t *without_repeats(json_t *object, json_t **previous)
 	return rest;
 }
 
+static bool is_closed(const struct gw_request *r, const struct v1_resource *resource)
+{
+	char path[100];
+
+	snprintf(path, sizeof(path), V1_PREFIX "%s",
+		 resource->singleton ? resource->table->name : resource->table->plural);
+	return r->user.tenant && !gw_tenant_may_request("GET", path);
+}
+
 /* Writes the objects one by one: as a tree, their JSON takes ten times the memory of its text. */
 static bool send_objects(struct v1_call *c, const struct ash_attr *row, uint64_t since)
 {
@@ -207,6 +218,8 @@ static bool send_objects(struct v1_call *c, const struct ash_attr *row, uint64_t
 	bool compact = row->flags & ASH_ATTR_NULLABLE && v1_flag(c, "compact");
 	const struct gw_table *table;
 
+	if (is_closed(c->r, resource))
+		return gw_send(c->r, is_list ? json_array() : json_null());
 	if (resource == &v1_alert) {
 		json_t *alerts = describe_alerts(c);
 
@@ -308,6 +321,6 @@ bool v1_read_inventory(struct v1_call *c)
 	gw_set_text(c->result, "security_mode", security_mode(gw_view_system(r->view)->pb));
 	gw_set(c->result, "work", ash_view_list(&ash_work_view, v1_facts(c), ASH_API));
 	gw_set(c->result, "io_rates", v1_all_io_rates(c));
-	gw_set(c->result, "forecasts", v1_forecasts(c));
+	gw_set(c->result, "forecasts", r->user.tenant ? json_array() : v1_forecasts(c));
 	return send_inventory(c, v1_number(c, "known_version") == r->view->version);
 }

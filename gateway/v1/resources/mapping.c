@@ -25,8 +25,12 @@ static bool poll_fence(struct v1_call *c, uint64_t id, uint64_t sdc, struct v1_p
 		if (fence->sdc != sdc || !fence->n_pending_sds)
 			continue;
 		p->state = V1_RUNNING;
-		snprintf(p->detail, sizeof(p->detail), "SDS \"%s\" has not confirmed the fence",
-			 gw_view_name(c->r->view, GW_KIND(SDS), fence->pending_sds[0]));
+		if (c->r->user.tenant)
+			snprintf(p->detail, sizeof(p->detail), "the fence is not confirmed yet");
+		else
+			snprintf(p->detail, sizeof(p->detail),
+				 "SDS \"%s\" has not confirmed the fence",
+				 gw_view_name(c->r->view, GW_KIND(SDS), fence->pending_sds[0]));
 	}
 	return true;
 }
@@ -115,9 +119,9 @@ const struct v1_resource v1_sdc = {
 	V1_VIEW(ash_sdc_view),
 	.kind = GW_KIND(SDC),
 	.create = V1_ACTION(.help = "Register a client", .request = "sdc_add"),
-	.patch = V1_ACTION(.help = "Change a client", .request =
-							      "rename.kind=KIND_SDC rename.id=$id "
-							      "site.kind=KIND_SDC site.id=$id"),
+	.patch = V1_ACTION(.help = "Change a client",
+			   .request = "rename.kind=KIND_SDC rename.id=$id "
+				      "site.kind=KIND_SDC site.id=$id sdc_common.sdc=$id"),
 	.remove = V1_ACTION(.help = "Remove a client", .params = remove_params,
 			    .request = "remove.kind=KIND_SDC remove.id=$id"),
 };

@@ -12,6 +12,7 @@ static bool load(struct v1_call *c, struct gw_table *table)
 
 	user.name = c->r->user.name;
 	user.role = c->r->user.role;
+	user.tenant_id = c->r->user.tenant;
 	user.temporary = c->r->user.temporary;
 	v1_insert(table, c->r->user.id, &user);
 	return true;
@@ -45,6 +46,7 @@ static bool start_session(struct v1_call *c, struct gw_login *login, bool cookie
 	gw_set_text(c->result, "token", login->token);
 	gw_set_number(c->result, "lifetime_seconds", login->lifetime_s);
 	gw_set_text(c->result, "role", ash_role_name(c->r->user.role));
+	gw_set(c->result, "tenant_id", ash_json_id(c->r->user.tenant));
 	gw_set_bool(c->result, "temporary_password", c->r->user.temporary);
 	return true;
 }
@@ -91,6 +93,9 @@ static bool change_password(struct v1_call *c)
 
 /* clang-format off */
 #define ROLE "role", ASH_ATTR_CHOICE, "What the caller may do", .choices = ASH_ROLE_CHOICES
+#define TENANT \
+	"tenant_id", ASH_ATTR_ID, "The caller's tenant; null for the operator", .flags = ASH_ATTR_NULLABLE, \
+	.refers = "tenant"
 #define TEMPORARY "temporary_password", ASH_ATTR_BOOL, "The password allows nothing but changing it"
 #define SECRET(name, help, shortest) \
 	{name, ASH_ATTR_TEXT, help, .flags = ASH_ATTR_REQUIRED | ASH_ATTR_WRITE_ONLY, \
@@ -104,6 +109,7 @@ static const struct ash_attr attrs[] = {
 	 .choices = "user|api-key|gateway-user"},
 	{"name", ASH_ATTR_NAME, "Of the user or API key", .stored = "name"},
 	{ROLE, .stored = "role"},
+	{TENANT, .stored = "tenant_id"},
 	{TEMPORARY, .stored = "temporary"},
 	{"from_directory", ASH_ATTR_BOOL, "An LDAP directory has the user and their password"},
 	{"expires_unix_s", ASH_ATTR_NUMBER, "When the token expires", ASH_UNIT_UNIX_S,
@@ -115,6 +121,7 @@ static const struct ash_attr new_session[] = {
 	{"token", ASH_ATTR_TEXT, "The bearer token"},
 	{"lifetime_seconds", ASH_ATTR_NUMBER, "Until it expires", ASH_UNIT_S},
 	{ROLE},
+	{TENANT},
 	{TEMPORARY},
 	{0},
 };

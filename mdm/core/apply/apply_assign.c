@@ -68,6 +68,11 @@ static struct ash_error check_objects(const struct mdm_state *st, const Pb__CmdA
 
 		if (!policy)
 			return mdm_no_such(KIND(SNAPSHOT_POLICY), c->policies[i]);
+		if (c->tenant_id && policy->backup_target)
+			return ash_error_make(
+				ASH_E_STATE,
+				"snapshot policy \"%s\" has a backup target, so it stays with the operator",
+				policy->name);
 	}
 	for (size_t i = 0; i < c->n_host_groups; i++)
 		if (!mdm_host_group(st, c->host_groups[i]))

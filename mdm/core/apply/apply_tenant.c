@@ -33,8 +33,12 @@ static struct ash_error check_no_principals(const struct mdm_state *st, const Pb
 {
 	const Pb__User *user = ASH_PB_FIND(mdm_access(st), users, tenant_id, t->id);
 	const Pb__ApiKey *key = ASH_PB_FIND(mdm_access(st), api_keys, tenant_id, t->id);
+	const Pb__DirectoryGrant *grant =
+		ASH_PB_FIND(mdm_access(st), directory_grants, tenant_id, t->id);
 	const Pb__Security *sec = mdm_security(st);
 
+	if (grant)
+		return still_has(t, "directory group", grant->group_dn);
 	if (user)
 		return still_has(t, "user", user->name);
 	if (key)

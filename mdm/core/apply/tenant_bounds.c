@@ -173,8 +173,13 @@ static struct ash_error check_target_node(const struct mdm_state *st, const Pb__
 static struct ash_error check_policy_change(const struct mdm_state *st,
 					    const Pb__CmdSnapshotPolicy *c)
 {
+	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(st, c->policy);
 	struct ash_error err = check_exists(st, c->tenant_id);
 
+	if (c->backup_target && (c->tenant_id || (policy && policy->tenant_id)))
+		return ash_error_invalid(
+			"backup_target",
+			"a tenant's policy cannot have a backup target; add the volumes to a policy of the operator");
 	if (ash_failed(&err) || c->action != PB__SNAPSHOT_POLICY_ACTION__SNAPSHOT_POLICY_ADD_VOLUME)
 		return err;
 	return check_policy(st, &unchanged, c->volume, c->policy);

@@ -55,7 +55,8 @@ static const struct rule {
 	RULE(cmd_revert, "request", OWN_VOLUME, {"source", KIND(VOLUME)}),
 	RULE(cmd_snapshot_set, "read_only locked", OWN_VOLUME),
 	RULE(cmd_snapshot_policy, "action name interval_s keep paused read_only secure "
-	     "delete_snapshots schedule", {"policy", KIND(SNAPSHOT_POLICY)}, OWN_VOLUME, OWN_TENANT),
+	     "delete_snapshots schedule has_backup_target has_backup_keep has_backup_max_age_s",
+	     {"policy", KIND(SNAPSHOT_POLICY)}, OWN_VOLUME, OWN_TENANT),
 	RULE(schedule, "at_s weekday zone zone_rule", {0}),
 
 	RULE(cmd_publish, "protocol initiators read_only insecure physical_block_bytes naa has_lun "

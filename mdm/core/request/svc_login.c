@@ -67,6 +67,9 @@ static void grant(struct login *l, bool record)
 	}
 	body.kind = ASH_ID_USER;
 	body.user = &shown;
+	if (user->tenant_id)
+		body.tenant_name =
+			(char *)mdm_name(svc->st, PB__KIND__KIND_TENANT, user->tenant_id);
 	body.mode = mdm_security_mode(svc->st);
 	body.expires_unix_s =
 		svc_unix_ms(svc) / 1000 + (r->lifetime_s ? r->lifetime_s : SESSION_DEFAULT_S);

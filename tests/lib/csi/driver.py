@@ -162,18 +162,20 @@ class Plugin(Client):
         return next((float(value) for name, _, value in lines if name == f"ashlar_csi_{sample}"), 0)
 
 
-def write_credentials(cluster, directory, key=None):
+def write_credentials(cluster, directory, key=None, options=()):
     """As the manual does."""
-    key = key or cluster.ashlar("api-key", "create", f"csi-{uuid.uuid4().hex[:8]}", "--role", "FrontendConfig")["key"]
+    key = key or cluster.ashlar("api-key", "create", f"csi-{uuid.uuid4().hex[:8]}", "--role", "FrontendConfig",
+                                *options)["key"]
     (directory / "api-key").write_text(f"{key}\n")
     if "ASHLAR_GATEWAY_CA" in cluster.env:
         shutil.copy(cluster.env["ASHLAR_GATEWAY_CA"], directory / "ca.crt")
 
 
 class Controller(Plugin):
-    def __init__(self, cluster, *options, gateways=None):
+    def __init__(self, cluster, *options, gateways=None, tenant=None):
         self.cluster, self.credentials = cluster, scratch()
-        write_credentials(cluster, self.credentials)
+        self.owner = ("--tenant", tenant) if tenant else ()
+        write_credentials(cluster, self.credentials, options=self.owner)
         self.api = load("ashlar_api").Client(cluster.env["ASHLAR_GATEWAY"],
                                              ca_file=cluster.env.get("ASHLAR_GATEWAY_CA"),
                                              api_key=(self.credentials / "api-key").read_text())
@@ -217,7 +219,8 @@ class Controller(Plugin):
 
     def add_node(self, name):
         """Registers a kernel client."""
-        sdc = self.api.create_sdc(name=name, guid=str(uuid.uuid4()))
+        self.cluster.ashlar("sdc", "add", name, "--guid", str(uuid.uuid4()), *self.owner)
+        sdc, = self.api.list_sdcs(name=name)
         return types.SimpleNamespace(id=f"{name}/{sdc['guid']}", name=name, guid=sdc["guid"], sdc_id=sdc["id"])
 
 

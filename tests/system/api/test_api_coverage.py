@@ -35,6 +35,8 @@ OTHERS = {
     "acceptAgent acceptAgentWithoutMdm": ["server accept"], "listAgents": ["server agents"],
     "forgetAgent": ["server forget"],
     "restartServers": ["server restart"], "uploadRelease upgradeServers": ["upgrade start"],
+    "setTenantQuota removeTenantQuota": ["tenant quota"], "assignToTenant": ["tenant assign"],
+    "releaseFromTenants": ["tenant release"],
     "setMdmCount": ["system set"],
     "checkServerStop holdServer": ["server can-stop"],
     "createDrill previewDrill": ["drill run"], "listDrills": ["drill history"],

@@ -30,7 +30,7 @@ RESOURCES = {
                 "failed_unix_s=failed_at sideline_trial_unix_s=sideline_trial_at cache_id= cache_state= "
                 "cache_statistics= ram_cache_statistics="),
     "caches": ("cache list", "path", "device_ids=devices statistics="),
-    "pools": ("pool list", "name", "media= rebuild= rebalance="),
+    "pools": ("pool list", "name", "media= rebuild= rebalance= is_quota="),
     "scrubs": ("scrub list", "pool_id", "pool_id=name done_bytes= total_bytes="),
     "volumes": ("volume list", "name", "consistency_group_id=group secure_until_unix_s=secure_until type= thick= "
                 "read_only= locked= modified= blank= policy_round= snapshot_policy_id= created_by_policy_id= "
@@ -41,6 +41,7 @@ RESOURCES = {
                           "last_unix_s=last next_unix_s=next last_failure_unix_s=last_failure backup_keep="),
     "backup-targets": ("backup-target list", "name", "checked_unix_s=checked verified_unix_s=verified "
                        "pruned_unix_s=pruned"),
+    "tenants": ("tenant list", "name", "quotas="),
     "sdcs": ("sdc list", "name", ""),
     "mappings": ("mapping list", "volume_id", "effective_iops_limit=iops_limit probe= iops_limit= iops_per_gib= "
                  "effective_bandwidth_limit_bytes=bandwidth_limit_bytes bandwidth_limit_bytes= "
@@ -78,6 +79,7 @@ GAUGES = [
     ("devices", "device", "device=name", "used_bytes bad_blocks checksum_errors_total=checksum_errors "
      "read_errors_total=medium_errors write_errors_total=write_errors timeouts_total=timeouts "
      "repaired_blocks_total=repaired_blocks"),
+    ("tenants", "tenant", "tenant=name", "volumes=volume_count max_volumes snapshots=snapshot_count"),
     ("sdss", "sds", "sds=name", "up"),
     ("servers", "server", "server=name", "held"),
     ("mdms", "mdm", "mdm=name", "up=reachable"),
@@ -131,7 +133,8 @@ def test_the_cli_and_the_api_agree(site: tuple[DevCluster, Native], collection: 
     cluster, api = site
     command, identity, renamed = RESOURCES[collection]
     aliases = dict(pair.split("=") for pair in renamed.split())
-    named = ("protection-domains", "fault-sets", "sdss", "devices", "pools", "volumes", "sdcs", "host-groups", "peers")
+    named = ("protection-domains", "fault-sets", "sdss", "devices", "pools", "volumes", "sdcs", "host-groups", "peers",
+             "tenants")
     names = {item["id"]: item["name"] for each in named for item in api.all(f"/{each}")}
 
     def key_of(field: str) -> str:

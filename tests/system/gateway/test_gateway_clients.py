@@ -6,7 +6,6 @@ import json
 import pathlib
 import statistics
 import subprocess
-import sys
 import time
 from urllib.parse import urlsplit
 
@@ -14,7 +13,7 @@ import pytest
 
 from lib import sealing
 from lib.env import ROOT
-from lib.gateway import SMALL, Api, ApiError, add_pool, fio_argv, qemu_io, refusal, second_gateway, spawn
+from lib.gateway import SMALL, Api, ApiError, add_pool, fio_argv, refusal, run_cinder, second_gateway, spawn
 from lib.native_api import Native
 from lib.ports import free_ports
 from lib.wait import wait_until
@@ -29,23 +28,7 @@ def test_cinder_driver(make_cluster, tmp_path):
     Api(cluster).create("User", name="cinder", userRole="FrontendConfig", password="cinder-password")
     add_pool(cluster, Api(cluster), "pool2")
     api = Api(cluster, login=("cinder", "cinder-password"))
-    config = tmp_path / "cinder.conf"
-    config.write_text(f"""[ashlar]
-san_ip = 127.0.0.1
-san_login = {api.login[0]}
-san_password = {api.login[1]}
-powerflex_rest_server_port = {urlsplit(api.url).port}
-powerflex_storage_pools = pd1:pool1
-driver_ssl_cert_verify = true
-driver_ssl_cert_path = {api.session.verify}
-""")
-    with subprocess.Popen([sys.executable, f"{ROOT}/tests/lib/cinder_client.py", config], text=True,
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                          env=cluster.env | {"no_proxy": "127.0.0.1"}) as driver:
-        for line in driver.stdout:
-            qemu_io(cluster, api, *line.strip().split(" ", 1))
-            print(file=driver.stdin, flush=True)
-    assert driver.returncode == 0 and api.all("Volume") == []
+    run_cinder(cluster, api, tmp_path)
 
 
 def start_prometheus(cluster, api, directory):

@@ -1,15 +1,12 @@
 # SPDX-License-Identifier: MIT
 """Sends every request of the protocol definition as every kind of principal to a real MDM."""
 import fnmatch
-import pathlib
-import re
 import uuid
 
 import pytest
 
-from lib.access import PASSWORD, ROLES, SECURE, Connection, Shell, audit, messages, new_session
+from lib.access import PASSWORD, ROLES, SECURE, Connection, Shell, audit, enrol, new_session, variants
 from lib.cluster import DevCluster
-from lib.env import ROOT
 
 SUPER = {"SuperUser", "mdm"}
 SECURITY, ADMIN = SUPER | {"Security"}, SUPER | {"Administrator"}
@@ -61,6 +58,8 @@ ALLOWED = {
     "/agent.accept /agent.remove": SECURITY,
     "/agent.exclude /agent.include": BACKEND,
     "/agent.mdm_count": ADMIN,
+    "/tenant.* /assign": ADMIN,
+    "/sdc_common": FRONTEND,
     "/peer.*": ADMIN | SECURITY,
     "/volume_backup.run /volume_backup.verify": FRONTEND,
     "/volume_backup.*": ADMIN,
@@ -73,27 +72,6 @@ ALLOWED = {
 def allowed(action):
     return next(who for patterns, who in ALLOWED.items()
                 if any(fnmatch.fnmatch(action, pattern) for pattern in patterns.split()))
-
-
-def compared_strings(field):
-    """The protocol names some operations by a string; these are the values that the MDM tests for."""
-    sources = "".join(path.read_text() for path in pathlib.Path(ROOT, "mdm").rglob("*.c"))
-    return sorted(set(re.findall(rf'strcmp\([\w>-]+->{field}, "([\w-]+)"\)', sources)))
-
-
-def variants(message):
-    """Yields (name, fields) for each member of the message's oneof, and each of its operations."""
-    for field in messages()[message].DESCRIPTOR.oneofs[0].fields:
-        first = field.message_type.fields_by_number.get(1)
-        if field.name == "admin":
-            yield from ((f"/{name}", {"admin": {"command": body}}) for name, body in variants("pb.Command"))
-        elif not first or first.name not in ("op", "kind", "list", "what"):
-            yield field.name, {field.name: {}}
-        elif first.enum_type:
-            for value in first.enum_type.values:
-                yield f"{field.name}.{value.name.partition('_')[2].lower()}", {field.name: {first.name: value.number}}
-        else:
-            yield from ((f"{field.name}.{v}", {field.name: {first.name: v}}) for v in compared_strings(first.name))
 
 
 def denied(reply):
@@ -120,15 +98,6 @@ def mistakes(connection, names, delegation=None):
         if denied(reply) == expected:
             wrong.append((action, reply.error.message))
     return wrong
-
-
-def enrol(cluster, kind, name, *options):
-    home = pathlib.Path(cluster.logs, name)
-    home.mkdir()
-    (home / "token").touch(mode=0o600)
-    (home / "token").write_text(cluster.ashlar("token", "create", "--kind", kind, "--name", name)["token"])
-    cluster.ashlar("security", "join", "--token-file", f"{home}/token", "--state-dir", str(home), *options)
-    return f"{home}/credentials"
 
 
 @pytest.fixture(scope="module")

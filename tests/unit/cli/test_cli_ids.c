@@ -18,6 +18,7 @@ static const struct {
 	{"deleted-volume", "deleted_volumes"},
 	{"sdc", "sdcs"},
 	{"mdm", "mdms"},
+	{"tenant", "tenants"},
 	{"snapshot-policy", "snapshot_policies"},
 	{"group", "groups"},
 	{"peer", "peers"},

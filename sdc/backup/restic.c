@@ -11,10 +11,9 @@
 #include "common/base/clean.h"
 #include "sdc/backup/backup_int.h"
 
-#define NO_REPOSITORY 10
 #define LOCKED 11
 #define READ_MINOR_MIN 14  /* repository format 2 */
-#define WRITE_MINOR_MIN 17 /* those exit codes; it stops when it loses its lock */
+#define WRITE_MINOR_MIN 17 /* that exit code; it stops when it loses its lock */
 #define ERRORS_BYTES (1 << 20)
 #define BATCH 1000
 #define INSTALL                                                                                    \
@@ -197,13 +196,15 @@ struct ash_error ash_restic_check_version(struct ash_repository *r)
 			      needed);
 }
 
+/* Unlike a read, init reports wrong keys without retries. It never overwrites a repository. */
 struct ash_error ash_repository_create(struct ash_repository *r)
 {
 	ash_auto_restic struct ash_restic p = {0};
-	struct ash_error err = run_once(&p, r, ASH_ARGS("cat", "config", "--no-lock"));
+	struct ash_error err = run_once(&p, r, ASH_ARGS("init"));
 
-	if (p.code == NO_REPOSITORY)
-		err = run_once(&p, r, ASH_ARGS("init"));
+	if (p.code == ASH_RESTIC_FAILED &&
+	    (strstr(p.errors, "already exists") || strstr(p.errors, "already initialized")))
+		return ash_error_ok();
 	if (ash_failed(&err) && strstr(err.message, "read-only file system"))
 		ash_error_wrap(&err, "add the directory to ReadWritePaths of ashlar-sdr.service: ");
 	return err;

@@ -271,7 +271,7 @@ void sdr_backups_supervise(struct sdr_daemon *d)
 	for (size_t i = 0; d->backups && i < d->backups->n_targets; i++) {
 		const Pb__BackupTarget *t = d->backups->targets[i];
 
-		/* A setup is short, and somebody waits for it. */
+		/* A setup is short, and an administrator waits for it. */
 		if ((has_slot || !t->setup->done) && !task_of(d, t->id) &&
 		    sdr_backup_plan(&d->backup_attempts, d->backups, t,
 				    sdr_daemon_unix_ms(d) / 1000, ash_clock_ns(), &work) &&

@@ -144,6 +144,8 @@ def test_s3_and_a_kill_of_its_server_in_each_phase(isolated, restic, make_cluste
         assert "mistaken" not in refused(c, "backup-target", "create", "t", "--repository", location)
         allow(c, location, **S3_KEYS)
         c.ashlar("backup-target", "create", "t", "--repository", location)
+        c.ashlar("backup-target", "delete", "t")
+        c.ashlar("backup-target", "create", "t", "--repository", location)
         add_volume(c, keep=2)
 
         def fault(pid):

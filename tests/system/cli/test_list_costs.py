@@ -21,7 +21,7 @@ ARGUMENTS = {
     "pool show": "pool1", "device show": "sds1-d1", "scrub show": "pool1", "mdm show": "mdm1",
     "cache show": "--sds sds1", "tenant show": "absent",
     "peer show": "absent", "replication show": "absent", "target show": "absent", "host-group show": "absent",
-    "backup-target show": "absent",
+    "backup-target show": "absent", "backup list": "--backup-target absent",
     "server show": "absent", "user show": "absent", "operation show": "999999", "drill show": "999999",
 }
 FILTERED = ("volume list --sdc web", "volume list --pool empty", "snapshot list many0", "mapping list --volume many0",

@@ -21,6 +21,7 @@ static const struct {
 	{"tenant", "tenants"},
 	{"snapshot-policy", "snapshot_policies"},
 	{"group", "groups"},
+	{"backup-target", "backup_targets"},
 	{"peer", "peers"},
 	{"user", "users"},
 	{"api-key", "api_keys"},
@@ -101,6 +102,9 @@ static Pb__Reply *call(const struct ash_mgmt_opts *opts, Pb__Request *req, bool 
 		reply->r_case = PB__REPLY__R_QUERY;
 		reply->query = ash_pb_clone(&(Pb__QueryReply)PB__QUERY_REPLY__INIT);
 		reply->query->map = filled_map();
+		for (size_t k = 0; k < KINDS; k++)
+			if (!strcmp(kinds[k].name, "backup-target"))
+				add(reply->query, kinds[k].field, FIRST_ID + k, real_name(k).text);
 		reply->query->targets = ash_pb_clone(&(Pb__Targets)PB__TARGETS__INIT);
 		add(reply->query->targets, "groups", FIRST_ID + KINDS - 1,
 		    real_name(KINDS - 1).text);
@@ -174,8 +178,9 @@ static bool names_no_object(const struct cli_verb *v, const struct cli_opt *o)
 	    is_among("init|join", v->noun))
 		return true;
 	if (!strcmp(o->name, "name"))
-		return is_among("create|add|rename|clone|copy|set|undelete|import|token|issue",
-				v->verb);
+		return is_among(
+			"create|add|rename|clone|copy|set|undelete|import|restore|token|issue",
+			v->verb);
 	return (!strcmp(o->name, v->noun) && !strcmp(v->verb, "create")) ||
 	       !strcmp(v->noun, "login") || !strcmp(o->name, "schedule") ||
 	       (!strcmp(v->noun, "replication") && !strcmp(o->name, "pool"));

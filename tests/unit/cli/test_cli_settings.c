@@ -84,6 +84,8 @@ static const struct setter setters[] = {
 	PATCH(mapping, LINE("map_set", "mapping set v1 sdc1")),
 	CREATE(snapshot_policy, LINE("snapshot_policy", "snapshot-policy create")),
 	PATCH(snapshot_policy, LINE("snapshot_policy", "snapshot-policy set p1")),
+	CREATE(backup_target, LINE("volume_backup", "backup-target create")),
+	PATCH(backup_target, LINE("volume_backup", "backup-target set b")),
 	CREATE(peer, LINE("peer", "peer add"), .rows = "token", .fixed = true),
 	CREATE(peer, LINE("peer", "peer add")),
 	PATCH(peer, LINE("peer", "peer set dr")),
@@ -276,6 +278,8 @@ static Pb__Reply *richer_call(const struct ash_mgmt_opts *opts, Pb__Request *req
 		ash_field_add_text(ash_field_make(reply, "query.mdms.name"), "m1");
 		reply->query->mdms[0]->id = 1;
 		ash_field_add_text(ash_field_make(reply, "query.targets.groups.name"), "g1");
+		ash_field_add_text(ash_field_make(reply, "query.backup_targets.name"), "b");
+		reply->query->backup_targets[0]->id = 9999;
 	}
 	return reply;
 }

@@ -10,7 +10,7 @@
 #define ASH_ARGS(...) ((const char *const[]){__VA_ARGS__, NULL})
 #define ASH_JSON_EACH json_array_foreach /* a name that clang-format treats as a loop */
 #define ASH_BACKUP_FORMAT 1
-#define ASH_BACKUP_SUM_BYTES 65
+#define ASH_BACKUP_SUM_BYTES 32
 
 /* ---------------------------------------------------------------- secrets.c */
 
@@ -58,7 +58,7 @@ struct ash_error ash_restic_check_version(struct ash_repository *r);
 
 struct ash_file_sum {
 	uint64_t bytes;
-	char sha256[ASH_BACKUP_SUM_BYTES];
+	char cksum[ASH_BACKUP_SUM_BYTES];
 };
 
 typedef struct ash_error ash_file_fn(void *arg, struct ash_stream_io *io);

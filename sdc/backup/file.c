@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: MIT
-/* Pipes one file into or out of restic, and sums it on the way. */
+/*
+ * Pipes one file into or out of restic, and sums it on the way. restic authenticates what it
+ * stores, so the sum need only catch accidents outside it. It is that of POSIX cksum, which every
+ * host has.
+ */
 #include <errno.h>
 #include <fcntl.h>
-#include <gnutls/crypto.h>
+#include <inttypes.h>
+#include <isa-l/crc.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -18,7 +23,7 @@ struct summed {
 	struct ash_stream_io io;
 	struct ash_stream_fd pipe;
 	struct ash_meter *meter;
-	gnutls_hash_hd_t hash;
+	uint32_t crc;
 	uint64_t bytes;
 	bool closed; /* by restic, whose exit status then says why */
 };
@@ -33,7 +38,8 @@ static ssize_t count(struct summed *s, const void *data, ssize_t moved)
 		ash_meter_advance(s->meter,
 				  &(struct ash_stream_extent){s->meter->progress.done_bytes,
 							      (uint64_t)moved, data});
-	return gnutls_hash(s->hash, data, (size_t)moved) ? -EIO : moved;
+	s->crc = crc32_ieee(s->crc, data, (uint64_t)moved);
+	return moved;
 }
 
 static ssize_t summed_read(struct ash_stream_io *io, void *buffer, size_t bytes)
@@ -54,19 +60,16 @@ static ssize_t summed_write(struct ash_stream_io *io, const void *data, size_t b
 static struct ash_error transfer(struct ash_restic *p, int fd, struct ash_meter *meter,
 				 ash_file_fn *move, void *arg, struct ash_file_sum *ret_sum)
 {
-	struct summed s = {.io = {summed_read, summed_write}, .meter = meter};
-	uint8_t digest[ASH_BACKUP_SUM_BYTES / 2];
+	struct summed s = {.io = {summed_read, summed_write}, .meter = meter, .crc = UINT32_MAX};
 	struct ash_error err;
 
-	if (gnutls_hash_init(&s.hash, GNUTLS_DIG_SHA256))
-		abort();
 	fcntl(fd, F_SETPIPE_SZ, PIPE_BYTES);
 	ash_stream_fd_init(&s.pipe, fd, &p->env);
 	err = move(arg, &s.io);
-	gnutls_hash_deinit(s.hash, digest);
 	ret_sum->bytes = s.bytes;
-	for (size_t i = 0; i < sizeof(digest); i++)
-		snprintf(ret_sum->sha256 + 2 * i, 3, "%02x", digest[i]);
+	for (uint64_t length = s.bytes; length; length >>= 8)
+		s.crc = crc32_ieee(s.crc, &(uint8_t){(uint8_t)length}, 1);
+	snprintf(ret_sum->cksum, sizeof(ret_sum->cksum), "%" PRIu32 " %" PRIu64, s.crc, s.bytes);
 	if (ash_failed(&err) && !s.closed)
 		ash_restic_kill(p);
 	return err;
@@ -160,7 +163,7 @@ struct ash_error ash_file_get(struct ash_repository *r, const struct ash_backup_
 		err.code = ASH_E_INVALID;
 	if (!ash_failed(&err) && entry &&
 	    (sum.bytes != ash_number_at(entry, "bytes") ||
-	     strcmp(sum.sha256, ash_text_at(entry, "sha256")) != 0))
+	     strcmp(sum.cksum, ash_text_at(entry, "cksum")) != 0))
 		err = ash_error_make(ASH_E_INVALID, "its checksum differs from the manifest's");
 	if (err.code == ASH_E_INVALID)
 		ash_error_wrap(&err, "%s is damaged: ", file->name);

@@ -152,7 +152,7 @@ static struct ash_error store_volume(struct store *s, const Pb__BackupSource *so
 				   &s->result.stored_bytes);
 	ash_qcow2_done(&s->image);
 	json_array_append_new(files, json_pack("{s:s, s:I, s:s}", "name", name, "bytes",
-					       (json_int_t)sum.bytes, "sha256", sum.sha256));
+					       (json_int_t)sum.bytes, "cksum", sum.cksum));
 	s->done_bytes += source->size;
 	if (ash_failed(&err))
 		ash_error_wrap(&err, "volume \"%s\": ", source->name);

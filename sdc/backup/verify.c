@@ -68,22 +68,30 @@ struct ash_error ash_repository_verify(struct ash_repository *r)
 	return err;
 }
 
-/* The files, and then the manifests; NULL at the end. */
+/* The files, and then the manifests. */
 static const struct ash_backup_file *file_at(const struct ash_catalog *c, size_t i)
 {
-	if (i < c->file_count)
-		return &c->files[i];
-	return i - c->file_count < c->count ? &c->backups[i - c->file_count].manifest : NULL;
+	return i < c->file_count ? &c->files[i] : &c->backups[i - c->file_count].manifest;
+}
+
+static bool has_damaged_file(const struct ash_catalog *c)
+{
+	for (size_t i = 0; i < c->file_count + c->count; i++)
+		if (file_at(c, i)->damaged)
+			return true;
+	return false;
 }
 
 static struct ash_error mark(struct ash_repository *r, bool damaged)
 {
 	json_auto_t *ids = json_array();
-	const struct ash_backup_file *file;
 
-	for (size_t i = 0; (file = file_at(&r->catalog, i)); i++)
+	for (size_t i = 0; i < r->catalog.file_count + r->catalog.count; i++) {
+		const struct ash_backup_file *file = file_at(&r->catalog, i);
+
 		if (file->damaged == damaged && file->marked != damaged)
 			json_array_append_new(ids, json_string(file->snapshot));
+	}
 	return ash_restic_for_each(
 		r, ASH_ARGS("tag", damaged ? "--add=damaged" : "--remove=damaged"), ids);
 }
@@ -136,13 +144,10 @@ static struct ash_error drop_damaged_data(struct ash_repository *r)
 static struct ash_error repair(struct ash_repository *r, bool has_errors)
 {
 	struct ash_error err = mark(r, true);
-	const struct ash_backup_file *file;
 
-	for (size_t i = 0; (file = file_at(&r->catalog, i)); i++)
-		has_errors |= file->damaged && file->verified;
 	if (!ash_failed(&err))
 		err = mark(r, false);
-	if (!ash_failed(&err) && has_errors)
+	if (!ash_failed(&err) && (has_errors || has_damaged_file(&r->catalog)))
 		err = drop_damaged_data(r);
 	if (!ash_failed(&err))
 		return r->catalog.doubt;
@@ -159,16 +164,13 @@ struct ash_error ash_repository_check(struct ash_repository *r, uint64_t turn)
 {
 	ash_auto_restic struct ash_restic p = {0};
 	struct ash_error err;
-	bool marked = false;
 	char subset[64];
 
 	snprintf(subset, sizeof(subset), "--read-data-subset=%" PRIu64 "/%d",
 		 turn % ASH_BACKUP_CHECK_PARTS + 1, ASH_BACKUP_CHECK_PARTS);
 	err = run_check(&p, r, subset);
 	/* A later backup may have uploaded what a marked file lacked. */
-	for (size_t i = 0; file_at(&r->catalog, i); i++)
-		marked |= file_at(&r->catalog, i)->marked;
-	if (ash_failed(&err) || (!p.code && !marked))
+	if (ash_failed(&err) || (!p.code && !has_damaged_file(&r->catalog)))
 		return err;
 	err = ash_repository_verify(r);
 	return ash_failed(&err) ? err : repair(r, p.code);

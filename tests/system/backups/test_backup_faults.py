@@ -207,14 +207,20 @@ def test_an_unreadable_or_missing_link_costs_no_other_file(make_cluster):
     first, second = back_up(c), back_up(c)
     c.ashlar("backup", "delete", first)
     wait_until("the pruning", 30, lambda: c.ashlar("backup-target", "show", "t")["pruned"])
-    link, = json.loads(shell(secrets_file(c), "restic snapshots --no-lock --json --path /$1", listed(c)[0]["file"]))
-    path = repository / "snapshots" / link["id"]
-    saved = path.read_bytes()
-    path.unlink()
-    path.write_bytes((TEMPLATE / "config").read_bytes())
+    name = listed(c)[0]["file"]
+
+    def remove_link():
+        link, = json.loads(shell(secrets_file(c), "restic snapshots --no-lock --json --path /$1", name))
+        file = repository / "snapshots" / link["id"]
+        held = file.read_bytes()
+        file.unlink()
+        return file, held
+
+    remove_link()[0].write_bytes((TEMPLATE / "config").read_bytes())
     assert "unreadable" in refused(c, "backup", "verify", "--repository", repository)
-    assert second in refused(c, "backup", "verify")
-    path.unlink()
+    assert second in refused(c, "backup", "verify")  # marks the link, which rewrites it from restic's cache
+    assert c.ashlar("backup", "verify") == {"verified": 1}
+    path, saved = remove_link()
     back_up(c)
     assert [(row["kind"], row["state"]) for row in listed(c)] == [(None, "damaged"), ("full", "ok")]
     back_up(c)  # follows the expiry

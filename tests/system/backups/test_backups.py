@@ -132,7 +132,7 @@ def test_a_chain_of_30_increments_restores_each_block_once(make_cluster):
     assert contents(c, "r") == contents(c, "v")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_backups_continue_after_restores_renames_and_lost_bases(make_cluster):
     first = os.urandom(2 * MIB)
     c = start(make_cluster, first)

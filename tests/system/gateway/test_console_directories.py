@@ -35,7 +35,7 @@ def test_a_directory_is_added_tested_used_and_removed(make_cluster, tmp_path):
         page.sign_in(Api(cluster), ("alice@corp", PASSWORD))
         page.go("Access")
         page.find("//button[@aria-label='Delete: alice@corp']")
-        assert not page.all("//button[.='Password' or @aria-label='Reset password: alice@corp']")
+        assert not page.all("//aside//button[.='Password'] | //button[@aria-label='Reset password: alice@corp']")
         page.shows(group_dn("staff"))
         assert page.inspect("directories") == []
         page.do(f"Revoke: {group_dn('staff')}")

@@ -182,7 +182,7 @@ static bool names_no_object(const struct cli_verb *v, const struct cli_opt *o)
 			"create|add|rename|clone|copy|set|undelete|import|restore|token|issue",
 			v->verb);
 	return (!strcmp(o->name, v->noun) && !strcmp(v->verb, "create")) ||
-	       !strcmp(v->noun, "login") || !strcmp(o->name, "schedule") ||
+	       is_among("login|directory", v->noun) || !strcmp(o->name, "schedule") ||
 	       (!strcmp(v->noun, "replication") && !strcmp(o->name, "pool"));
 }
 

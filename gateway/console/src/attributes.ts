@@ -4,7 +4,7 @@ import { get, patch, post } from "./api";
 import * as field from "./fields";
 import { capitalize, count, exactBytes } from "./format";
 import { action, prompt, type Outcome, type Prompt } from "./forms";
-import type { Id, Named, Right } from "./model";
+import { isTenant, seesTenants, type Cluster, type Id, type Named, type Right } from "./model";
 
 const FEW_CHOICES = 4;
 
@@ -65,6 +65,13 @@ const INPUTS: Record<string, typeof field.number | undefined> = {
 };
 
 let schemas: Record<string, Schema> | undefined;
+
+let viewer: Cluster | undefined;
+
+/** Forms offer this cluster's tenants, and show a tenant only the attributes that it may set. */
+export function fitFormsTo(cluster: Cluster) {
+  viewer = cluster;
+}
 
 export async function loadSchemas() {
   schemas ??= (await get<{ components: { schemas: Record<string, Schema> } }>("openapi.json")).components.schemas;
@@ -230,6 +237,8 @@ export interface Resource {
   styles?: Styles;
   /** The attributes that a creation form leaves to the dialogs of the new object. */
   later?: string[];
+  /** Matches the attributes that tenants may not set. */
+  operatorOnly?: RegExp;
   /** The attributes of each of its dialogs. All others are in its general settings. */
   dialogs: Record<string, string[]>;
 }
@@ -243,6 +252,19 @@ interface Dialog extends Pick<Prompt, "title" | "text" | "danger" | "guide"> {
   send?: (body: Values, values: Values, changed: Values) => Promise<Outcome>;
 }
 
+function isOffered({ operatorOnly }: Resource, name: string) {
+  if (name === "tenant_id") return !!viewer && seesTenants(viewer);
+  return !(viewer && isTenant(viewer) && operatorOnly?.test(name));
+}
+
+const tenantChoice = (schema: Schema): Style => ({
+  field: field.choice("Tenant", [["", "None"], ...field.named(viewer?.tenants ?? [])], {
+    hint:
+      schema.properties?.role &&
+      "With a tenant, the role is Monitor or FrontendConfig. Without one, it covers all tenants.",
+  }),
+});
+
 function formOf(
   resource: Resource,
   schema: Schema,
@@ -250,9 +272,11 @@ function formOf(
   object: Values | undefined,
   dialog: Dialog & Required<Pick<Dialog, "verb" | "send">>,
 ) {
-  const styles = { ...resource.styles };
+  const styles: Styles = { tenant_id: tenantChoice(schema), ...resource.styles };
   for (const [name, style] of Object.entries(dialog.styles ?? {})) styles[name] = { ...styles[name], ...style };
-  const inputs = names.map((name) => inputOf(name, schema, object, styles, names.length > 1 ? `${name}.` : ""));
+  const inputs = names
+    .filter((name) => isOffered(resource, name))
+    .map((name) => inputOf(name, schema, object, styles, names.length > 1 ? `${name}.` : ""));
   return prompt({
     ...dialog,
     edits: !!object,

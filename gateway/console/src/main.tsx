@@ -3,11 +3,21 @@ import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Banner, QuorumAdvice } from "./alerts";
 import { post, usePoll } from "./api";
-import { loadSchemas } from "./attributes";
+import { fitFormsTo, loadSchemas } from "./attributes";
 import * as field from "./fields";
 import { plural } from "./format";
 import { ask, Dialog, Form, prompt } from "./forms";
-import { ClusterContext, isOpen, loadCluster, may, type Cluster } from "./model";
+import {
+  ClusterContext,
+  isOpen,
+  isTenant,
+  loadCluster,
+  may,
+  mayVisit,
+  nameOf,
+  type PageProps,
+  type Cluster,
+} from "./model";
 import { Access } from "./pages/access";
 import { Audit } from "./pages/audit";
 import { Clients } from "./pages/clients";
@@ -21,6 +31,7 @@ import { Replication } from "./pages/replication";
 import { Servers } from "./pages/servers";
 import { Snapshots } from "./pages/snapshots";
 import { Targets } from "./pages/targets";
+import { TenantDashboard, Tenants } from "./pages/tenants";
 import { Topology } from "./pages/topology";
 import { Volumes } from "./pages/volumes";
 import { WhatIf } from "./pages/what-if";
@@ -28,7 +39,8 @@ import "./style.css";
 import { Alert, Badge } from "./widgets";
 
 const PAGES = Object.entries({
-  Dashboard,
+  Dashboard: (props: PageProps) =>
+    isTenant(props.cluster) ? <TenantDashboard {...props} /> : <Dashboard {...props} />,
   Servers,
   Topology,
   Devices,
@@ -37,6 +49,7 @@ const PAGES = Object.entries({
   Snapshots,
   Clients,
   Targets,
+  Tenants,
   Replication,
   "What if": WhatIf,
   Drills,
@@ -113,7 +126,10 @@ function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
   const [route, ...path] = useRoute();
   const [menu, setMenu] = useState(false);
   usePoll("schemas", SCHEMA_RETRY_MS, loadSchemas);
-  const pages = PAGES.filter(([name]) => name !== "Audit" || (may(cluster, "users") && !isOpen(cluster)));
+  fitFormsTo(cluster);
+  const pages = PAGES.filter(([name]) =>
+    name === "Audit" ? may(cluster, "users") && !isOpen(cluster) : mayVisit(cluster, routeOf(name)),
+  );
   const [title, Page] = pages.find(([name]) => routeOf(name) === route) ?? PAGES[0]!;
   const health = error ? "unknown" : cluster.outage ? "no quorum" : HEALTH[cluster.status.health];
   const warnings = cluster.alerts.filter((alert) => alert.severity === "warning" && !alert.acknowledged_by).length;
@@ -137,7 +153,11 @@ function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
         </nav>
         <div class="account">
           <span>
-            {cluster.session.name} <small>{cluster.session.role}</small>
+            {cluster.session.name}{" "}
+            <small>
+              {cluster.session.role}
+              {isTenant(cluster) && ` in ${nameOf(cluster, cluster.session.tenant_id)}`}
+            </small>
           </span>
           <button onClick={toggleTheme}>Theme</button>
           {cluster.session.kind === "user" && !cluster.session.from_directory && (

@@ -81,11 +81,20 @@ export async function loadCluster(last?: Cluster): Promise<Cluster> {
   });
   for (const list of [inventory.volumes, inventory.deleted_volumes, inventory.mappings]) expand<object>(list);
   const unchanged = inventory.unchanged_ids && new Set(inventory.unchanged_ids);
-  const { protection_domains, fault_sets, sdss, devices, pools, sdcs, snapshot_policies } = inventory;
+  const { protection_domains, fault_sets, sdss, devices, pools, sdcs, snapshot_policies, tenants } = inventory;
   const volumes = updated(last?.volumes, inventory.volumes, unchanged);
   const deleted_volumes = updated(last?.deleted_volumes, inventory.deleted_volumes, unchanged);
   const mappings = updated(last?.mappings, inventory.mappings, unchanged);
-  const short: Named[] = [protection_domains, fault_sets, sdss, devices, pools, sdcs, snapshot_policies].flat();
+  const short: Named[] = [
+    protection_domains,
+    fault_sets,
+    sdss,
+    devices,
+    pools,
+    sdcs,
+    snapshot_policies,
+    tenants,
+  ].flat();
   for (const object of [short, inventory.volumes ?? [], inventory.deleted_volumes ?? []].flat())
     object.name = displayName(object.name);
   return {
@@ -106,6 +115,8 @@ const CONFIGURE = ["Configure", "Administrator", "SuperUser"];
 const RIGHTS = {
   read: ["Monitor", "FrontendConfig", "BackendConfig", "Security", ...CONFIGURE],
   frontend: ["FrontendConfig", ...CONFIGURE],
+  /** The part of `frontend` that tenants lack. */
+  operatorFrontend: ["FrontendConfig", ...CONFIGURE],
   backend: ["BackendConfig", ...CONFIGURE],
   operate: ["FrontendConfig", "BackendConfig", ...CONFIGURE],
   acknowledge: ["FrontendConfig", "BackendConfig", "Security", ...CONFIGURE],
@@ -120,10 +131,20 @@ export const hasFeature = (cluster: Cluster, name: string) => cluster.system.fea
 
 export const isOpen = (cluster: Cluster) => cluster.security_mode === "open";
 
+export const isTenant = (cluster: Cluster) => !!cluster.session.tenant_id;
+
+/** Whether objects can have different owners, as far as the user sees. */
+export const seesTenants = (cluster: Cluster) => !isTenant(cluster) && cluster.tenants.length > 0;
+
+const TENANT_ROUTES = ["dashboard", "volumes", "snapshots", "clients", "targets"];
+
+export const mayVisit = (cluster: Cluster, route: string) => !isTenant(cluster) || TENANT_ROUTES.includes(route);
+
 /** Only hides controls; the MDM decides. It treats a gateway-local Administrator as an anonymous caller. */
 export function may(cluster: Cluster, right: Right) {
   const { role, kind } = cluster.session;
   const anonymous = isOpen(cluster) ? "SuperUser" : "Configure";
+  if (isTenant(cluster) && right !== "frontend") return false;
   return RIGHTS[right].includes(kind !== "gateway-user" || role === "Monitor" ? role : anonymous);
 }
 

@@ -166,6 +166,7 @@ export const SNAPSHOT_POLICY = {
   styles: { backup_keep: { none: "As many as snapshots" }, backup_max_age_seconds: { none: "Two intervals" } },
   later: backups,
   dialogs: { rename, backups },
+  operatorOnly: /^(secure|backup)/,
 } satisfies Resource;
 
 const outage: Style = { none: "Until the rebuild is complete" };
@@ -222,6 +223,13 @@ export const ENCRYPTION = {
     force: { wrap: (input) => field.when((texts) => texts.policy === "required", input), hint: "Their I/O stops." },
   },
   dialogs: {},
+} satisfies Resource;
+
+export const TENANT = {
+  noun: "Tenant",
+  plural: "tenants",
+  styles: { max_volumes: unlimited, max_snapshots: unlimited, max_policies: unlimited, max_host_groups: unlimited },
+  dialogs: { rename },
 } satisfies Resource;
 
 export const USER = { noun: "User", plural: "users", dialogs: { role: ["role"] } } satisfies Resource;

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { count, micros, rate } from "./format";
 import { Actions, type ActionList } from "./forms";
-import { nameOf, type Cluster, type Id } from "./model";
+import { nameOf, seesTenants, type Cluster, type Id } from "./model";
 import type * as v1 from "./v1";
 import { Badge, Link, type Page } from "./widgets";
 
@@ -46,6 +46,10 @@ export function badge<T>(title: string, state: (row: T) => string): Column<T> {
 export function link<T>(title: string, cluster: Cluster, to: Page, id: (row: T) => Id | null): Column<T> {
   return { title, value: (row) => nameOf(cluster, id(row)), render: (row) => <Link to={to} id={id(row)} /> };
 }
+
+/** No column unless there are tenants to tell apart. */
+export const tenantColumn = (cluster: Cluster): Column<{ tenant_id: Id | null }>[] =>
+  seesTenants(cluster) ? [link("Tenant", cluster, "tenants", (row) => row.tenant_id)] : [];
 
 export function controls<T>(of: (row: T) => string, list: (row: T) => ActionList): Column<T> {
   return { title: "", value: () => 0, render: (row) => <Actions of={of(row)} list={list(row)} />, class: "controls" };

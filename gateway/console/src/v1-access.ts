@@ -3,6 +3,7 @@
 
 export interface Session {
   id: string;
+  tenant_id: string | null;
   kind: "user" | "api-key" | "gateway-user";
   name: string;
   role: "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser";
@@ -13,6 +14,7 @@ export interface Session {
 
 export interface User {
   id: string;
+  tenant_id: string | null;
   directory_id: string | null;
   name: string;
   role: "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser";
@@ -21,6 +23,7 @@ export interface User {
 
 export interface ApiKey {
   id: string;
+  tenant_id: string | null;
   name: string;
   role: "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser";
   lifetime_seconds: number | null;
@@ -70,6 +73,7 @@ export interface Directory {
 
 export interface DirectoryGrant {
   id: string;
+  tenant_id: string | null;
   directory_id: string;
   group_dn: string;
   role: "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security";
@@ -86,4 +90,25 @@ export interface DirectoryStep {
   step: string;
   ok: boolean;
   detail: string;
+}
+
+export interface Tenant {
+  id: string;
+  name: string;
+  max_volumes: number | null;
+  max_snapshots: number | null;
+  max_policies: number | null;
+  max_host_groups: number | null;
+  volume_count: number | null;
+  snapshot_count: number | null;
+  policy_count: number | null;
+  host_group_count: number | null;
+  quotas: Quota[];
+}
+
+export interface Quota {
+  pool_id: string;
+  quota_bytes: number;
+  provisioned_bytes: number | null;
+  deleted_bytes: number | null;
 }

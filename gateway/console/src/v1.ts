@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The members of the native API's objects that the console uses. test_console_api.py compares them with the OpenAPI
 // document, in which an interface has the same name unless its comment gives another.
-import type { Session } from "./v1-access";
+import type { Session, Tenant } from "./v1-access";
 
 export type * from "./v1-access";
 
@@ -25,6 +25,7 @@ export interface Inventory {
   devices: Device[];
   caches: Cache[];
   pools: Pool[];
+  tenants: Tenant[];
   sdcs: Sdc[];
   snapshot_policies: SnapshotPolicy[];
   backup_targets: BackupTarget[];
@@ -322,6 +323,8 @@ export interface Policy {
 
 export interface Sdc {
   id: string;
+  tenant_id: string | null;
+  common: boolean;
   name: string;
   guid: string;
   address: string | null;
@@ -350,6 +353,7 @@ export interface BackupProgress {
 
 export interface SnapshotPolicy {
   id: string;
+  tenant_id: string | null;
   name: string;
   every_seconds: number;
   keep: number[];
@@ -550,6 +554,7 @@ export interface DrillLoad {
 
 export interface Volume {
   id: string;
+  tenant_id: string | null;
   name: string;
   state: "blocked" | "damaged" | "pool-full" | "degraded" | "migrating" | "available";
   pool_id: string;
@@ -823,6 +828,7 @@ export interface Listener {
 
 export interface HostGroup {
   id: string;
+  tenant_id: string | null;
   name: string;
   protocol: "iscsi" | "nvme-tcp";
   networks: string[];

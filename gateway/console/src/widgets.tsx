@@ -2,7 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useContext, useState } from "preact/hooks";
 import { bytes, capitalize, count, duration, rate } from "./format";
-import { ClusterContext, displayNames, nameOf, type Id } from "./model";
+import { ClusterContext, displayNames, mayVisit, nameOf, type Id } from "./model";
 import type * as v1 from "./v1";
 
 export function Card(props: { title: string; badge?: string; aside?: ComponentChildren; children: ComponentChildren }) {
@@ -67,6 +67,7 @@ export type Page =
   | "pools"
   | "volumes"
   | "clients"
+  | "tenants"
   | "replication"
   | "drills"
   | "operations"
@@ -75,7 +76,7 @@ export type Page =
 export function Link({ to, id, name }: { to: Page; id: Id | null; name?: string }) {
   const cluster = useContext(ClusterContext);
   const text = name ?? nameOf(cluster, id);
-  return text ? <a href={`#${to}/${id ?? ""}`}>{text}</a> : <>–</>;
+  return text && mayVisit(cluster, to) ? <a href={`#${to}/${id ?? ""}`}>{text}</a> : <>{text || "–"}</>;
 }
 
 export function Links({ to, ids, most = 8 }: { to: Page; ids: Id[]; most?: number }) {

@@ -37,6 +37,7 @@ FORMS = {
     "Peer": (["Replication", "Add peer"], ["Replication"], ["Edit: dr"]),
     "ReplicationGroup": (["Replication", "Create group"], ["Replication", "g"], ["Edit"]),
     "User": (["Access", "Create user"], ["Access"], ["Role: admin"]),
+    "Tenant": (["Tenants", "Create tenant"], ["Tenants", "k8s"], ["Rename"]),
     "Encryption": ([], ["Access"], ["Change policy"]),
     "ApiKey": (["Access", "Create API key"], ["Access"], []),
     "Directory": (["Access", "Add directory"], ["Access"], ["Edit: corp"]),
@@ -106,6 +107,7 @@ def test_every_writable_attribute_has_a_field(make_cluster, page):
     snapshot = wait_until("a snapshot", 20, lambda: cluster.ashlar("snapshot", "list")["snapshots"])[0]["name"]
     cluster.ashlar("snapshot-policy", "set", "often", "--paused")
     cluster.ashlar("replication", "create", "g", "--peer", "dr", "--volume", "db", "--rpo", "1h")
+    cluster.ashlar("tenant", "create", "k8s")
     Native(cluster).post("/directories", name="corp", **UNREACHABLE)
     Native(cluster).post("/drill-schedules", name="weekly", weekday="sun", at_seconds=0, zone="UTC", paused=True,
                          accept_no_redundancy=True)

@@ -6,7 +6,7 @@ import { action, Actions, prompt } from "../forms";
 import { hasFeature, isOpen, may, type Cluster, type PageProps } from "../model";
 import { useAll } from "../query";
 import { SYSLOG_SERVER, USER } from "../resources";
-import { controls, Table, type Column } from "../table";
+import { controls, Table, tenantColumn, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Badge, Card, Item, Message } from "../widgets";
 import { ApiKeys } from "./api-keys";
@@ -73,6 +73,7 @@ function Users({ cluster }: { cluster: Cluster }) {
   const columns: Column<v1.User>[] = [
     { title: "Name", value: (user) => user.name },
     { title: "Role", value: (user) => user.role },
+    ...tenantColumn(cluster),
     {
       title: "Password",
       value: (user) => (user.directory_id ? "In the directory" : user.temporary_password ? "Temporary" : "Set"),

@@ -7,7 +7,7 @@ import { action, prompt } from "../forms";
 import type { Cluster } from "../model";
 import { useAll } from "../query";
 import { API_KEY } from "../resources";
-import { controls, numeric, Table, type Column } from "../table";
+import { controls, numeric, Table, tenantColumn, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Copyable } from "../widgets";
 import { grantable, rightOver } from "./tokens";
@@ -49,9 +49,10 @@ function expiry(key: v1.ApiKey) {
   return key.expired ? "Expired" : dateTime(key.expires_unix_s * 1000);
 }
 
-const COLUMNS: Column<v1.ApiKey>[] = [
+const columns = (cluster: Cluster): Column<v1.ApiKey>[] => [
   { title: "Name", value: (key) => key.name },
   { title: "Role", value: (key) => key.role },
+  ...tenantColumn(cluster),
   { title: "Created by", value: (key) => key.created_by },
   numeric("Created", (key) => key.created_unix_s * 1000, dateTime),
   { title: "Expires", value: expiry },
@@ -69,7 +70,7 @@ export function ApiKeys({ cluster }: { cluster: Cluster }) {
       title="API keys"
       noun="API keys"
       rows={data}
-      columns={COLUMNS}
+      columns={columns(cluster)}
       rowKey={(key) => key.id}
       actions={[action("Create API key", "users", () => createKey(cluster))]}
     />

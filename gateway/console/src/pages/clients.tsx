@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 import { create, creation, settingsAction } from "../attributes";
 import { action, Actions } from "../forms";
-import { byId, type Cluster, type PageProps } from "../model";
+import { byId, isTenant, type Cluster, type PageProps } from "../model";
 import { SDC } from "../resources";
-import { badge, factsOf, ioColumns, link, localReads, Table, type Column } from "../table";
+import { badge, factsOf, ioColumns, link, localReads, Table, tenantColumn, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Back, Card, Facts, Link } from "../widgets";
 import { remove, rename } from "./common-prompts";
@@ -29,15 +29,16 @@ const addClient = (cluster: Cluster) =>
 const facts = (cluster: Cluster): Column<v1.Sdc>[] => [
   { title: "Address", value: (sdc) => sdc.connected_from[0]?.replace(/:\d+$/, "") ?? sdc.address ?? "–" },
   { title: "GUID", value: (sdc) => sdc.guid, class: "muted" },
+  ...tenantColumn(cluster),
   ...ioColumns(cluster),
 ];
 
 function Details({ cluster, sdc }: { cluster: Cluster; sdc: v1.Sdc }) {
   const mappings = cluster.mappings.filter((mapping) => mapping.sdc_id === sdc.id);
   const actions = [
-    action("Rename", "frontend", () => rename(SDC, sdc)),
-    settingsAction(SDC, "frontend", sdc),
-    action("Remove", "frontend", () => remove(SDC, sdc, "The client loses its access to the cluster."), {
+    action("Rename", "operatorFrontend", () => rename(SDC, sdc)),
+    settingsAction(SDC, "operatorFrontend", sdc),
+    action("Remove", "operatorFrontend", () => remove(SDC, sdc, "The client loses its access to the cluster."), {
       blocked: mappings.length ? "Unmap its volumes first" : undefined,
     }),
   ];
@@ -48,6 +49,7 @@ function Details({ cluster, sdc }: { cluster: Cluster; sdc: v1.Sdc }) {
         <Facts
           of={{
             ...factsOf(facts(cluster), sdc),
+            Common: sdc.common && "Every tenant may map volumes to it",
             Site: sdc.site,
             "Local reads": localReads(cluster, sdc.id),
             Encryption: sdc.plaintext_allowed && "It may use plaintext",
@@ -65,7 +67,7 @@ function Details({ cluster, sdc }: { cluster: Cluster; sdc: v1.Sdc }) {
           />
         ))}
       </Card>
-      <Paths cluster={cluster} from={sdc.id} />
+      {!isTenant(cluster) && <Paths cluster={cluster} from={sdc.id} />}
     </>
   );
 }
@@ -78,6 +80,6 @@ export function Clients({ cluster, id }: PageProps) {
     badge("State", (sdc) => stateOf(cluster, sdc)),
     ...facts(cluster),
   ];
-  const add = action("Add client", "frontend", () => addClient(cluster), { primary: true });
+  const add = action("Add client", "operatorFrontend", () => addClient(cluster), { primary: true });
   return <Table noun="clients" rows={cluster.sdcs} columns={columns} rowKey={(sdc) => sdc.id} actions={[add]} />;
 }

@@ -7,7 +7,7 @@ import { action, Actions, prompt } from "../forms";
 import { byId, groupBy, type Cluster } from "../model";
 import { useAll } from "../query";
 import { DIRECTORY, DIRECTORY_GRANT } from "../resources";
-import { controls, numeric, Table, text, type Column } from "../table";
+import { controls, numeric, Table, tenantColumn, text, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Badge, Card, Item } from "../widgets";
 import { confirm, remove } from "./common-prompts";
@@ -92,6 +92,7 @@ function Grants({ cluster, directories }: { cluster: Cluster; directories: v1.Di
     text("Directory", (row) => byId(directories, row.directory_id)?.name ?? "–"),
     text("Group", (row) => row.group_dn, "wrap"),
     text("Role", (row) => row.role),
+    ...tenantColumn(cluster),
     controls(
       (row) => row.group_dn,
       (row) => [action("Revoke", "secure", () => revoke(row))],

@@ -4,10 +4,10 @@ import { act, creation, editor, pathOf } from "../attributes";
 import * as field from "../fields";
 import { plural } from "../format";
 import { action, Actions, prompt } from "../forms";
-import { byId, isSnapshot, type Cluster, type Id } from "../model";
+import { byId, isSnapshot, seesTenants, type Cluster, type Id } from "../model";
 import { HOST_GROUP, TARGET } from "../resources";
 import type * as v1 from "../v1";
-import { Badge, Card, Facts, Item } from "../widgets";
+import { Badge, Card, Facts, Item, Link } from "../widgets";
 import { confirm, rename } from "./common-prompts";
 import { move, resume, suspend } from "./target-controls";
 import { admit, diskOptions, HostCommands, hostFacts, initiatorFields, PROTOCOLS } from "./target-hosts";
@@ -111,7 +111,7 @@ function Group({ group, cluster, nodes, publications }: Known & { group: v1.Host
     group.initiators.length > 0 && action("Remove host", "frontend", () => removeHost(group)),
     action("Add volume", "frontend", () => addVolume(cluster, group)),
     action("Portals", "frontend", () => choosePortals(group, nodes)),
-    action("Owner", "frontend", () => move(unit, nodes, group.pinned ? group.owner_id : null)),
+    action("Owner", "operatorFrontend", () => move(unit, nodes, group.pinned ? group.owner_id : null)),
     members.some((each) => each.state !== "suspended") && action("Suspend", "frontend", () => suspend(unit)),
     members.some((each) => each.state === "suspended") && action("Resume", "frontend", () => resume(unit)),
     action("Rename", "frontend", () => rename(HOST_GROUP, group)),
@@ -127,6 +127,7 @@ function Group({ group, cluster, nodes, publications }: Known & { group: v1.Host
         of={{
           Protocol: `${PROTOCOLS[group.protocol]}, ${plural(members.length, "volume")}`,
           Owner: byId(nodes, group.owner_id)?.name ?? "–",
+          Tenant: seesTenants(cluster) && group.tenant_id && <Link to="tenants" id={group.tenant_id} />,
           ...hostFacts(group),
         }}
       />

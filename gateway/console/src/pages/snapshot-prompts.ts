@@ -4,7 +4,7 @@ import { act, creation, editor, pathOf, settings, update, type Style, type Style
 import * as field from "../fields";
 import { capitalize, dateTime, listed, plural, WEEKDAYS } from "../format";
 import { prompt } from "../forms";
-import { isSnapshot, mappingsOf, nowMs, type Cluster } from "../model";
+import { isSnapshot, isTenant, mappingsOf, nowMs, type Cluster } from "../model";
 import { SNAPSHOT_POLICY, VOLUME } from "../resources";
 import type * as v1 from "../v1";
 import { confirm, volumePicker } from "./common-prompts";
@@ -31,7 +31,7 @@ function secureFor(cluster: Cluster, label: string, zero: string): field.Field<n
     const end = dateTime(nowMs(cluster) + value * 1000);
     return { value: value || undefined, preview: value ? `${preview}: until ${end}. This cannot be shortened.` : "" };
   };
-  return { ...period, parse };
+  return field.onlyIf(!isTenant(cluster), { ...period, parse });
 }
 
 export const snapshot = (cluster: Cluster, volume: v1.Volume) =>

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 import { bytes, dateTime, exactDuration, plural } from "../format";
 import { action, Actions } from "../forms";
-import { byId, isSnapshot, mappingsOf, type Cluster, type PageProps } from "../model";
+import { byId, isSnapshot, mappingsOf, nameOf, seesTenants, type Cluster, type PageProps } from "../model";
 import { SNAPSHOT_POLICY } from "../resources";
-import { controls, figure, link, numeric, Table, type Column } from "../table";
+import { controls, figure, link, numeric, Table, tenantColumn, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Badge, Card, Item, Link, Links } from "../widgets";
 import { backupActions, BackupsOfPolicy, BackupTargets } from "./backups";
@@ -70,6 +70,7 @@ function Policy({ cluster, policy }: { cluster: Cluster; policy: v1.SnapshotPoli
       aside={<Actions of={policy.name} list={actions} />}
     >
       <p class="muted">
+        {seesTenants(cluster) && policy.tenant_id && `Of tenant ${nameOf(cluster, policy.tenant_id)}. `}
         Every {exactDuration(policy.every_seconds)}
         {at}, keeping {policy.keep.join(" + ")};{" "}
         {policy.secure ? "secure" : policy.read_only ? "read-only" : "writable"}.{" "}
@@ -93,6 +94,7 @@ export function Snapshots({ cluster }: PageProps) {
     },
     { ...link<v1.Volume>("Name", cluster, "volumes", (row) => row.id), class: "wrap" },
     { ...link<v1.Volume>("Source", cluster, "volumes", (row) => row.parent_id), class: "wrap" },
+    ...tenantColumn(cluster),
     { title: "Protection", value: protection, class: "wrap" },
     numeric("Size", (row) => row.size_bytes, bytes),
     figure("Exclusive", (row) => row.exclusive_bytes, bytes),

@@ -4,7 +4,7 @@ import { act, creation, pathOf } from "../attributes";
 import * as field from "../fields";
 import { bytes, plural } from "../format";
 import { action, Actions, prompt } from "../forms";
-import { byId, isReadOnly, isSnapshot, nameOf, type Cluster, type PageProps } from "../model";
+import { byId, isReadOnly, isSnapshot, isTenant, nameOf, type Cluster, type PageProps } from "../model";
 import { useLeader } from "../query";
 import { HOST_GROUP, TARGET, TARGET_NODE } from "../resources";
 import type * as v1 from "../v1";
@@ -96,7 +96,7 @@ function stateOf({ state, drained }: v1.TargetNode) {
 
 function Node({ node }: { node: v1.TargetNode }) {
   const order = (verb: string, text: string, send = () => act(TARGET_NODE, node.id, verb.toLowerCase())) =>
-    action(verb, "frontend", () => confirm(`${verb} ${node.name}?`, verb, text, send));
+    action(verb, "operatorFrontend", () => confirm(`${verb} ${node.name}?`, verb, text, send));
   const actions = [
     (node.drained || node.state in FAULTS) && order("Resume", "It gets its share of the volumes again."),
     !node.drained && order("Drain", "Its volumes move to the other nodes, online."),
@@ -136,7 +136,7 @@ export function Published({ cluster, unit, targets }: { cluster: Cluster; unit: 
   const size = byId(cluster.volumes, unit.id)?.size_bytes ?? 0;
   const actions = [
     !group && action("Add host", "frontend", () => addHost(cluster, unit)),
-    !group && action("Owner", "frontend", () => move(subject, nodes, unit.pinned ? unit.node_id : null)),
+    !group && action("Owner", "operatorFrontend", () => move(subject, nodes, unit.pinned ? unit.node_id : null)),
     unit.state === "suspended"
       ? action("Resume", "frontend", () => resume(subject))
       : action("Suspend", "frontend", () => suspend(subject)),
@@ -187,18 +187,19 @@ export function Targets({ cluster }: PageProps) {
       <Alert message={error} />
       <Card
         title="Target nodes"
-        aside={<Actions list={[action("Add node", "frontend", () => addNode(cluster, nodes))]} />}
+        aside={<Actions list={[action("Add node", "operatorFrontend", () => addNode(cluster, nodes))]} />}
       >
         {!nodes.length && (
           <p class="muted">
-            <Message text="No node serves iSCSI or NVMe/TCP. Start `ashlar-sdt` on a client, and add it here." />
+            <Message text="No node serves iSCSI or NVMe/TCP." />{" "}
+            {!isTenant(cluster) && <Message text="Start `ashlar-sdt` on a client, and add it here." />}
           </p>
         )}
         {nodes.map((node) => (
           <Node key={node.sdc_id} node={node} />
         ))}
       </Card>
-      <FloatingPortals />
+      {!isTenant(cluster) && <FloatingPortals />}
       <HostGroups cluster={cluster} {...targets} />
       <Card
         title="Published volumes"

@@ -3,10 +3,11 @@ import { act, settingsAction } from "../attributes";
 import { bytes, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
 import { Charts } from "../history";
-import { byId, displayName, isReadOnly, isSnapshot, mappingsOf, nameOf, volumeState } from "../model";
+import { byId, displayName, isReadOnly, isSnapshot, isTenant, mappingsOf, nameOf, volumeState } from "../model";
 import type { Cluster, PageProps } from "../model";
 import { VOLUME } from "../resources";
-import { badge, controls, diskTime, factsOf, figure, ioColumns, link, numeric, Table, type Column } from "../table";
+import { badge, controls, diskTime, factsOf, figure, ioColumns, link, numeric, Table, tenantColumn } from "../table";
+import type { Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
 import { lastBackup } from "./backups";
@@ -31,6 +32,7 @@ const facts = (cluster: Cluster): Column<v1.Volume>[] => [
   numeric("Size", (volume) => volume.size_bytes, bytes),
   figure("Allocated", (volume) => volume.allocated_bytes, bytes),
   link("Pool", cluster, "pools", (volume) => volume.pool_id),
+  ...tenantColumn(cluster),
   { title: "Type", value: typeOf },
   ...ioColumns(cluster),
   diskTime(cluster, "Disk time"),
@@ -75,7 +77,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
     settingsAction(VOLUME, "frontend", volume),
     isSnapshot(volume) && action("Protect", "frontend", () => protect(cluster, volume)),
     !migration && cluster.pools.length > 1 && action("Migrate", "frontend", () => prompts.migrate(cluster, volume)),
-    volume.sealing === "on" && action("Seal now", "frontend", seal),
+    volume.sealing === "on" && action("Seal now", "operatorFrontend", seal),
     action("Delete", "frontend", () => prompts.remove(cluster, volume), {
       blocked: unit ? "Unpublish it first" : mappings.length ? "Unmap it first" : undefined,
     }),
@@ -130,7 +132,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
         </Card>
       )}
       <SnapshotsOf cluster={cluster} volume={volume} />
-      <Charts pool={volume.pool_id} volume={volume.id} />
+      {!isTenant(cluster) && <Charts pool={volume.pool_id} volume={volume.id} />}
     </>
   );
 }

@@ -53,6 +53,7 @@ static const struct ash_attr grant[] = {
 	{"role", ASH_ATTR_CHOICE, "What its members may do", .flags = ASH_ATTR_REQUIRED,
 	 .choices = "|Monitor|FrontendConfig|BackendConfig|Configure|Administrator|Security",
 	 .option = "role", GRANT("role")},
+	ASH_TENANT_ID("/access.directory_grant"),
 	{"priority", ASH_ATTR_NUMBER, "Of a user's grants, the lowest number counts, and then the oldest",
 	 .flags = ASH_ATTR_ALWAYS_SENT, .min = 1, .max = 1000, ASH_DEFAULT(100), .option = "priority",
 	 GRANT("priority")},

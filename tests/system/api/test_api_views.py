@@ -134,7 +134,7 @@ def test_the_cli_and_the_api_agree(site: tuple[DevCluster, Native], collection: 
     command, identity, renamed = RESOURCES[collection]
     aliases = dict(pair.split("=") for pair in renamed.split())
     named = ("protection-domains", "fault-sets", "sdss", "devices", "pools", "volumes", "sdcs", "host-groups", "peers",
-             "tenants")
+             "tenants", "directories")
     names = {item["id"]: item["name"] for each in named for item in api.all(f"/{each}")}
 
     def key_of(field: str) -> str:

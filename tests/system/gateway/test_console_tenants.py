@@ -28,7 +28,8 @@ def fixture_page():
 
 def texts(page, selector):
     return page.driver.execute_script("return [...document.querySelectorAll(arguments[0])]"
-                                      ".filter((each) => each.offsetParent).map((each) => each.name || each.innerText)",
+                                      ".filter((each) => each.checkVisibility())"
+                                      ".map((each) => each.name || each.innerText)",
                                       selector)
 
 

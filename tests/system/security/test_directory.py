@@ -208,6 +208,28 @@ def test_kinds_of_groups_among_many_grants(cluster, ldap):
 
 
 @pytest.mark.ci
+def test_a_grant_confines_its_group_to_a_tenant(cluster, ldap):
+    root = Shell(cluster)
+    root("tenant", "create", "k8s")
+    root("tenant", "quota", "k8s", "--pool", "pool1", "--provisioned", "64MiB")
+    root("volume", "create", "foreign", "--size", "8MiB")
+    ldap.add_group("developers")
+    ldap.add_user("frank", "staff")
+    frank = log_in(cluster, "frank@corp")
+    ldap.membership("add", "frank", "developers")
+    root("directory", "grant", "corp", "--group", "cn=x", "--role", "Configure", "--tenant", "k8s", fails="a tenant")
+    grant(cluster, "corp", "developers", "FrontendConfig", "--tenant", "k8s", "--priority", 1)
+    assert cluster.ashlar("directory", "grants")["grants"][0]["tenant"] == "k8s"
+    wait_until("the end of the operator's session", 20, lambda: roles(cluster) == {})
+    root("tenant", "delete", "k8s", fails="directory group")
+    frank("login", stdin=PASSWORD)
+    frank("volume", "create", "own", "--size", "8MiB")
+    assert frank("volume", "list", "--names").split() == ["own"]
+    assert [each["name"] for each in Native(cluster, login=("frank@corp", PASSWORD)).all("/volumes")] == ["own"]
+    frank("directory", "list", fails="permission denied")
+
+
+@pytest.mark.ci
 def test_management(cluster, ldap, tmp_path):
     root, api = Shell(cluster), Native(cluster)
     path = f"/directories/{api.named('/directories', 'corp')['id']}"

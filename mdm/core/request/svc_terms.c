@@ -25,6 +25,7 @@ static const struct {
 	{"replication.groups", PB__REQUEST__R_ADMIN},
 	{"drills.drills", PB__REQUEST__R_ADMIN},
 	{"drills.schedules", PB__REQUEST__R_ADMIN},
+	{"backups.targets", PB__REQUEST__R_ADMIN},
 	{"access.users", PB__REQUEST__R_ACCESS},
 	{"access.api_keys", PB__REQUEST__R_ACCESS},
 	{"access.directories", PB__REQUEST__R_ACCESS},

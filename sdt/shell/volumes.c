@@ -136,7 +136,7 @@ static void on_open(void *arg, int result, struct sdc_vol *vol, const char *mess
 
 static void open_part(struct volume *v, struct part *part, uint64_t id, bool read_only)
 {
-	static const struct sdc_export_ops ops = {submit, block_status, cancel, expedite};
+	static const struct sdc_export_ops ops = {submit, block_status, cancel, expedite, NULL};
 
 	part->volume = v;
 	sdc_export_init(&part->exp, v->name, &ops, part);

@@ -443,6 +443,8 @@ int mdm_ldap_main(void)
 	alarm(2 * c.d->timeout_s + 1);	 /* if the MDM has already died */
 	setpriority(PRIO_PROCESS, 0, 0); /* the MDM's is higher */
 	setenv("LDAPNOINIT", "1", 1);	 /* ldap.conf must not weaken TLS or add CAs */
+	/* Simple binds need no SASL plugin, and the host's may not fit the release's libsasl2. */
+	setenv("SASL_PATH", "/nonexistent", 1);
 	if (open_session(&c) && check_base(&c) &&
 	    (!*q->user || (find_user(&c) && find_grant(&c) && check_password(&c))))
 		c.result.outcome = OUTCOME(FOUND);

@@ -120,12 +120,14 @@ class Soak:
         self.messages = []  # refusals and health reasons whose advice has yet to be followed
         self.lasting = set()  # health reasons that outlast their fault
         self.notes = set()  # for the summary
+        self.servers = contextlib.ExitStack()  # other programs that the features run until the end
         self.cluster = DevCluster(self.dir / "cluster", *SHAPE)
         self.clusters = [self.cluster]
 
     def close(self):
         for cluster in self.clusters:
             cluster.down()
+        self.servers.close()
         self.log_file.close()
 
     def log(self, text):

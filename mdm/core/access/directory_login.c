@@ -59,10 +59,12 @@ static struct directory_verdict wrong_password(const char *detail)
 		.detail = detail};
 }
 
-static struct directory_verdict unavailable(const char *message, const char *detail)
+static struct directory_verdict unavailable(const char *detail)
 {
 	return (struct directory_verdict){
-		.err = ash_error_for("directory", ASH_E_UNREACHABLE, "%s", message),
+		.err = ash_error_for(
+			"directory", ASH_E_UNREACHABLE,
+			"the directory is unavailable; retry, or log in as a local user"),
 		.detail = detail};
 }
 
@@ -147,13 +149,8 @@ static void admit(struct mdm_service *svc, struct attempt *a, const Pb__Director
 	} else if (svc_serves(svc)) {
 		a->result = ash_pb_clone(result);
 		directory_propose_user(svc, d, result, &change, on_stored, a);
-	} else if (*svc->leader_address) {
-		conclude(svc, a, (struct directory_verdict){.err = svc_not_leader(svc)});
 	} else {
-		conclude(svc, a,
-			 unavailable("a directory user's first login, or a changed role, needs the "
-				     "MDM leader; retry, or log in as a local user",
-				     NULL));
+		conclude(svc, a, (struct directory_verdict){.err = svc_not_leader(svc)});
 	}
 }
 
@@ -169,9 +166,7 @@ static void on_answer(struct mdm_service *svc, void *arg, const Pb__Directory *d
 		if (!a->had_cached)
 			refund(a);
 		return conclude(svc, a,
-				unavailable("the directory is unavailable; retry, or log in as a "
-					    "local user",
-					    d ? result->steps[result->n_steps - 1]->detail : NULL));
+				unavailable(d ? result->steps[result->n_steps - 1]->detail : NULL));
 	}
 	if (result->authenticated)
 		refund(a);

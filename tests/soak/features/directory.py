@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: MIT
 """A directory's users can log in during any fault, and lose their sessions when the directory removes them."""
-import atexit
-
 from engine import Refused, Violation, action, setup
 from features.logins import fingerprint, session
 from lib.access import PASSWORD
@@ -12,7 +10,7 @@ from lib.directory import Slapd, group_dn, user_dn
 def add_directory(soak):
     """Before any backup, so that it survives every restore."""
     server = soak.state["directory"] = Slapd(soak.dir / "slapd")
-    atexit.register(server.close)
+    soak.servers.callback(server.close)
     server.add_group("staff")
     server.register(soak.cluster, "corp")
     soak.ashlar("directory", "grant", "corp", "--group", group_dn("staff"), "--role", "Monitor")

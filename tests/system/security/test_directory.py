@@ -284,7 +284,7 @@ def test_failover_and_loss_of_the_quorum(cluster, ldap):
     try:
         wait_until("the loss of the quorum", 30, lambda: cluster.run("user", "list", "--timeout", "1").returncode)
         known("login", stdin=PASSWORD)
-        known("login", "new@corp", stdin=PASSWORD, fails="leader")
+        known("login", "new@corp", "--timeout", 4, stdin=PASSWORD, fails="no MDM")
     finally:
         cluster.control("start", leader)
         cluster.control("start", "tb1")

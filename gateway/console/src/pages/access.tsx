@@ -63,7 +63,7 @@ const deleteUser = (cluster: Cluster, { id, name, directory_id }: v1.User) =>
     title: `Delete ${name}?`,
     verb: "Delete",
     danger: true,
-    text: `This ends all sessions of the user.${directory_id ? " They can sign in again while the directory allows it." : ""}`,
+    text: `This ends all sessions of the user.${directory_id ? " The directory may admit them again." : ""}`,
     fields: { own: field.onlyIf(name === cluster.session.name, ownAccount(name)) },
     submit: () => del(pathOf(USER, id)),
   });

@@ -266,8 +266,6 @@ static const char *reserved_change(const struct mdm_state *st, const Pb__Command
 	}
 	if (policy && policy->secure)
 		return "change a secure snapshot policy";
-	if (policy && policy->backup_target)
-		return "change a snapshot policy that has backups";
 	return prober && !prober->tenant_id ? "let one of its clients probe a volume" : NULL;
 }
 

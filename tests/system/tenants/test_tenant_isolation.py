@@ -12,7 +12,7 @@ import uuid
 
 import pytest
 
-from lib import deduplication, iscsi, offload
+from lib import backups, deduplication, iscsi, offload
 from lib.access import PASSWORD, Connection, create_user, enrol, messages, new_session, variants
 from lib.api_examples import MISSING, Examples, operations
 from lib.cluster import DevCluster
@@ -227,6 +227,30 @@ def test_backups_are_the_operators(site, tmp_path):
               "has_backup_target": True, "backup_target": 1}
     for holder, text in (site.ant.credentials, "not available"), (site.env["ASHLAR_CREDENTIALS"], "cannot have"):
         assert text in Connection(site, holder).call(admin={"command": {"snapshot_policy": change}}).error.message
+
+
+@pytest.mark.full
+def test_the_operator_backs_up_a_tenant_at_its_quota(make_cluster):
+    c = make_cluster("--secure", "--gateway", *backups.SMALL)
+    ant = Tenant(c, "ant", "8MiB", "--max-snapshots", "1")
+    run_lines(ant.cli, """volume create db --size 8MiB
+        snapshot create --volume db --name old
+        snapshot-policy create own --every 1d --keep 1""")
+    backups.add_target(c, name="zebra")
+    run_lines(c, """snapshot-policy create p --every 1d --keep 1 --paused --backup-to zebra
+        snapshot-policy add-volume p db""")
+    backups.back_up(c)
+    api = ant.api()
+    wait_until("the backup to show", 20, lambda: api.named("/volumes", "db")["last_backup_unix_s"])
+    assert not HIDDEN.search(str(api.get("/system/inventory")))
+    for line in ("snapshot-policy set own --backup-to {}", "backup-target show {}",
+                 "backup run own", "backup restore db --as new", "snapshot-policy remove-volume p db"):
+        assert_like_missing(lambda name: str(refusal(ant.cli, line.format(name))), ["zebra"], "nobody")
+    for noun in "backup", "backup-target":
+        assert not HIDDEN.search(str(ant.cli.run(noun, "list")))
+    assert "stays with the operator" in refusal(c, "tenant assign ant --snapshot-policy p")[1]
+    c.ashlar("backup", "restore", "db", "--replace", timeout=300)
+    assert ant.cli.ashlar("volume", "show", "db")["tenant"] == "ant"
 
 
 def test_deduplication_stays_within_a_tenant(site):

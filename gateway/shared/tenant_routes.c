@@ -40,6 +40,7 @@ static const struct route {
 
 	{"GET", "/api/types/", TYPES "/instances"},
 	{"GET", "/api/types/", TYPES "/instances/@(getByName|getByIp)" OF},
+	{"GET", "/api/types/", "@(Domain|Pool|Client)/instances/getBy@(Name|Ip)" OF}, /* Cinder's aliases */
 	{"POST", "/api/types/", "@(Volume|SnapshotPolicy)/instances"},
 	{"POST", "/api/types/", TYPES "/instances/action/query@(IdByKey|BySelectedIds|SelectedStatistics)"},
 	{"GET|POST", "/api/types/", "Sdc/instances/action/queryAllApprovedSdc"},
@@ -50,7 +51,7 @@ static const struct route {
 	 OF "/action/@(removeVolume|setVolumeSize|setVolumeName|addMappedSdc|removeMappedSdc|"
 	    "setMappedSdcLimits|setVolumeMappingAccessMode|overwriteVolumeContent|"
 	    "setVolumeAccessModeLimit|lockAutoSnapshot|unlockAutoSnapshot)"},
-	{"POST", "/api/instances/", "@(Volume|VTree)" 
+	{"POST", "/api/instances/", "@(Volume|VTree)"
 	 OF "/action/@(migrateVTree|@(pause|resume|rollback)VTreeMigration)"},
 	{"POST", "/api/instances/SnapshotPolicy",
 	 OF "/action/@(rename|modify|pause|resume|remove|addSourceVolumeTo|removeSourceVolumeFrom)SnapshotPolicy"},

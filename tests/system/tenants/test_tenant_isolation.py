@@ -351,9 +351,10 @@ def test_every_route_of_the_scaleio_api(site):
             elif re.search("Id'|'ids'", str(schema)):
                 assert_like_missing(lambda ident: send(subject, ident), foreign, missing)
     assert opened > 70
-    for kind in "Volume", "Sdc":
+    domain = api.get("/api/types/Domain/instances/getByName::pd1")
+    for kind, scope in ("Volume", ""), ("Sdc", ""), ("Pool", f"{domain},"):
         assert_like_missing(lambda owner: api.raw(
-            "GET", f"/api/types/{kind}/instances/getByName::{owner}-{kind.lower()}").text, ["zebra"], "nobody")
+            "GET", f"/api/types/{kind}/instances/getByName::{scope}{owner}-{kind.lower()}").text, ["zebra"], "nobody")
 
 
 def test_every_operation_of_the_native_api(site):

@@ -10,7 +10,7 @@ from lib.gateway import Api, add_pool, run_cinder
 from lib.tenants import run_lines
 from lib.wait import wait_until
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 
 # The controller's other tests need rights of the operator, or test the pool's own limits.
 fixture_nodes = controller.fixture_nodes
@@ -46,7 +46,6 @@ def test_the_quota_is_the_capacity(csi):
     csi.cluster.ashlar("tenant", "quota", "k8s", "--provisioned", "20GiB")
 
 
-@pytest.mark.full
 def test_cinder_as_another_tenant(csi, tmp_path):
     csi.create()
     claims = csi.ListVolumes()

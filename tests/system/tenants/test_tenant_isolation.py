@@ -253,6 +253,7 @@ def test_the_operator_backs_up_a_tenant_at_its_quota(make_cluster):
     assert ant.cli.ashlar("volume", "show", "db")["tenant"] == "ant"
 
 
+@pytest.mark.full
 def test_deduplication_stays_within_a_tenant(site):
     data = uuid.uuid4().bytes * (8 * MIB // 16)
     volumes = deduplication.load(site, dict.fromkeys(("bee1", "bee2", "cat1"), data), "--pool", "pool1")

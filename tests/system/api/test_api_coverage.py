@@ -46,6 +46,8 @@ OTHERS = {
     "addVolumesToReplicationGroup": ["replication add-volume"],
     "removeVolumesFromReplicationGroup": ["replication remove-volume"],
     "listReplicationDaemons": ["replication daemons"],
+    "listDirectories": ["directory list"], "listDirectoryGrants": ["directory grants"],
+    "createDirectoryGrant": ["directory grant"], "deleteDirectoryGrant": ["directory revoke"],
     "logIn": ["login"], "logOut": ["logout"], "getSession": ["whoami"],
     "changePassword": ["user passwd"], "getSecurity": ["security status"],
     "revokeCredential": ["security revoke"], "rotateCa": ["security rotate"],

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Backups to a directory: what is stored, what is kept, and what a restore returns."""
+import base64
 import json
 import os
 import random
@@ -11,7 +12,6 @@ import pytest
 
 from lib.backups import (PASSWORD, SMALL, add_policy, add_target, back_up, listed, recipe, restore_without_ashlar,
                          restored, secrets_file, shell, wait_listed, wait_warning, warnings)
-from lib.native_api import Native
 from lib.replication import BLOCK, Chain, write
 from lib.snapshots import MIB, assert_contents, attached, contents, refused
 from lib.wait import wait_until
@@ -43,13 +43,13 @@ def test_an_increment_restores_with_and_without_ashlar(make_cluster, tmp_path):
 
 @pytest.mark.full
 def test_every_retained_backup_outlives_the_cluster(make_cluster, tmp_path):
-    c = make_cluster(*SMALL, "--secure", "--gateway")
+    c = make_cluster(*SMALL, "--secure")
     names = ["latest", "x" * 58 + ".json", "../Zürich, 'a':b=$(c)"]
-    repository, api, expected, rng = add_target(c), Native(c), {}, random.Random(1)
-    for name in names:
-        api.post("/volumes", name=name, size_bytes=2 * MIB, pool_id=api.named("/pools", "pool1")["id"])
-    stored = [c.ashlar("volume", "show", name)["name"] for name in names]
-    c.ashlar("volume", "label", "latest", "app=db")
+    repository, expected, rng = add_target(c), {}, random.Random(1)
+    stored = [*names[:2], "b64." + base64.urlsafe_b64encode(names[2].encode()).decode().rstrip("=")]
+    for name in stored:
+        c.ashlar("volume", "create", name, "--size", 2 * MIB)
+    c.ashlar("volume", "label", "latest", "--set", "app=db")
     c.ashlar("volume", "set-serial", "latest", "disk-1")
     add_policy(c, *names, keep="2,2")
     for _ in range(6):
@@ -228,7 +228,7 @@ def test_a_single_file_is_read_from_a_mounted_repository(make_cluster, tmp_path)
     write(c, "v", (0, (tmp_path / "fs").read_bytes()))
     back_up(c)
     row = listed(c)[-1]
-    script = "trap 'set +e; umount files; kill $(cat qemu.pid); umount -l repository' EXIT\n"
+    script = "trap 'set +e; umount -l files disk; kill $(cat qemu.pid); umount -l repository' EXIT\n"
     script += recipe("Restoring single files")
     script = f"exec 3>&1 >&2\n{script}cat files/wanted >&3"
     assert shell(secrets_file(c), script, row["file"], cwd=tmp_path) == "the lost file"

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: MIT
 #include "common/base/ldap.h"
 
-#include <stdbool.h>
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define DIGITS "0123456789"
 #define KEY_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS "-."
+#define DN_SEPARATORS ",+="
 
 /* What follows a host name, an IPv4 address or an IPv6 address in brackets; else NULL. */
 static const char *after_host(const char *text)
@@ -62,6 +63,40 @@ struct ash_error ash_ldap_check_dn(const char *field, const char *dn)
 				 "\"%.100s\" is not a distinguished name of up to %d bytes, such "
 				 "as cn=storage,dc=example,dc=com",
 				 dn, ASH_LDAP_DN_MAX);
+}
+
+/* Consumes one character of a DN. Returns it in lower case, or negated if it ends a value. */
+static int next_of_dn(const char **dn)
+{
+	const char *at = *dn + strspn(*dn, " ");
+	int c = (unsigned char)*at;
+
+	if (!c)
+		return 0;
+	if (strchr(DN_SEPARATORS, c)) {
+		*dn = at + 1 + strspn(at + 1, " ");
+		return c == '=' ? c : -c;
+	}
+	if (at > *dn) {
+		*dn = at;
+		return ' ';
+	}
+	if (c == '\\' && isxdigit((unsigned char)at[1]) && isxdigit((unsigned char)at[2])) {
+		c = (int)strtol((char[]){at[1], at[2], '\0'}, NULL, 16);
+		at += 2;
+	} else if (c == '\\' && at[1]) {
+		c = (unsigned char)*++at;
+	}
+	*dn = at + 1;
+	return tolower(c);
+}
+
+bool ash_ldap_same_dn(const char *a, const char *b)
+{
+	while (a[strspn(a, " ")] || b[strspn(b, " ")])
+		if (next_of_dn(&a) != next_of_dn(&b))
+			return false;
+	return true;
 }
 
 struct ash_error ash_ldap_check_attribute(const char *name)

@@ -6,6 +6,7 @@
 #ifndef ASHLAR_COMMON_BASE_LDAP_H
 #define ASHLAR_COMMON_BASE_LDAP_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/base/err.h"
@@ -22,5 +23,8 @@ struct ash_error ash_ldap_check_urls(char *const *urls, size_t count);
 struct ash_error ash_ldap_check_dn(const char *field, const char *dn);
 struct ash_error ash_ldap_check_attribute(const char *name);
 struct ash_error ash_ldap_check_certificates(const char *pem);
+
+/* Ignores ASCII case, insignificant spaces and the form of escapes. */
+bool ash_ldap_same_dn(const char *a, const char *b);
 
 #endif

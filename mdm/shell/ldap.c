@@ -252,6 +252,18 @@ static size_t read_value(struct client *c, LDAPMessage *entry, const char *attri
 	return length;
 }
 
+/* Of an entry's uids, only the one that was searched for is known to be unique. */
+static void read_login_name(struct client *c, LDAPMessage *entry)
+{
+	struct berval **values = ldap_get_values_len(c->ld, entry, "uid");
+	size_t length = strlen(c->q->user);
+
+	for (struct berval **v = values; v && *v; v++)
+		if ((*v)->bv_len == length && !strncasecmp((*v)->bv_val, c->q->user, length))
+			snprintf(c->name, sizeof(c->name), "%.*s", (int)length, (*v)->bv_val);
+	ldap_value_free_len(values);
+}
+
 /* A lockout after wrong passwords does not count, or anybody could end a user's sessions. */
 static bool is_disabled(struct client *c, LDAPMessage *entry)
 {
@@ -291,7 +303,7 @@ static bool read_entry(struct client *c, LDAPMessage *entry)
 	if (!length)
 		return report(c, false, "the %s of %s is not readable", id, c->dn);
 	c->result.entry_id = (ProtobufCBinaryData){length, (uint8_t *)c->entry_id};
-	read_value(c, entry, "uid", c->name);
+	read_login_name(c, entry);
 	return report(c, true, "%s", c->dn);
 }
 
@@ -359,7 +371,7 @@ static int ask_membership(struct client *c, const char *group, int *ret_id)
 	} else {
 		add_term(filter, "member", c->dn);
 		add_term(filter, "uniqueMember", c->dn);
-		if (!strcasecmp(c->d->user_attribute, "uid") && !strcasecmp(c->name, c->q->user))
+		if (!strcasecmp(c->d->user_attribute, "uid") && *c->name)
 			add_term(filter, "memberUid", c->name);
 	}
 	close_filter(filter);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/state/directory.h"
 
+#include "common/base/ldap.h"
 #include "common/map/replication.h"
 
 Pb__Directory *mdm_directory(const struct mdm_state *st, uint64_t id)
@@ -39,7 +40,7 @@ Pb__DirectoryGrant *mdm_directory_grant_find(const struct mdm_state *st,
 		Pb__DirectoryGrant *g = a->directory_grants[i];
 
 		if (g->directory_id == wanted->directory_id &&
-		    !strcasecmp(g->group_dn, wanted->group_dn))
+		    ash_ldap_same_dn(g->group_dn, wanted->group_dn))
 			return g;
 	}
 	return mdm_directory_grant(st, wanted->id);

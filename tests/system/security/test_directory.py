@@ -208,6 +208,29 @@ def test_kinds_of_groups_among_many_grants(cluster, ldap):
 
 
 @pytest.mark.ci
+def test_a_posix_group_may_name_a_second_uid(cluster, ldap):
+    ldap.add_user("grace")
+    ldap.change(user_dn("grace"), "modify", "add: uid", "uid: Hopper")
+    ldap.change(group_dn("staff"), "modify", "add: memberUid", "memberUid: Hopper")
+    assert "Monitor" in log_in(cluster, "hopper@corp")("whoami")
+
+
+@pytest.mark.ci
+def test_spellings_of_a_dn_share_one_grant(cluster, ldap):
+    root, group = Shell(cluster), r"café\, a b"
+    ldap.add_group(group)
+    ldap.add_user("heidi", group)
+    for distinct in (group, r"café\, ab", r"x\,ou=y", "x,ou=y"):
+        grant(cluster, "corp", distinct, "Monitor")
+    log_in(cluster, "heidi@corp")
+    spellings = group_dn(r"caf\C3\a9\2C a b"), r"CN=Café\, a  b , DC = example, DC=test "
+    for dn in spellings:
+        root("directory", "grant", "corp", "--group", dn, "--role", "Configure", fails="already has role Monitor")
+    root("directory", "revoke", "corp", "--group", spellings[-1])
+    log_in(cluster, "heidi@corp", fails="none of the user's groups has a grant")
+
+
+@pytest.mark.ci
 def test_a_grant_confines_its_group_to_a_tenant(cluster, ldap):
     root = Shell(cluster)
     root("tenant", "create", "k8s")

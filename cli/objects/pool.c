@@ -333,6 +333,7 @@ static const struct cli_col show_cols[] = {
 	{"  reserved, migration", "reserved_migration_bytes", CLI_COL_SIZE},
 	{"  free", "free_bytes", CLI_COL_SIZE},
 	{"  provisioned", "provisioned_bytes", CLI_COL_SIZE},
+	{"Data that fits", "fits_bytes", CLI_COL_SIZE},
 	{"Used by data", "data_bytes", CLI_COL_SIZE},
 	{"  by snapshots", "snapshot_bytes", CLI_COL_SIZE},
 	{"  until it is sealed", "sealable_bytes", CLI_COL_SIZE},

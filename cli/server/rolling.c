@@ -8,6 +8,7 @@
 #include "cli/server/agents.h"
 
 #define SETTLE_S 60
+#define FULL_PCT 90
 #define START_S 30 /* the leader first has the agents inspect their servers */
 
 /* clang-format off */
@@ -98,6 +99,23 @@ static struct ash_error upload(const struct cli_args *a, char version[CLI_RELEAS
 	return plan ? cli_release_stage(a, agents->query) : err;
 }
 
+static void warn_of_full_pools(const struct cli_args *a)
+{
+	struct cli_args step = cli_step(a, START_S);
+	struct ash_error err;
+	cli_auto_reply Pb__Reply *reply = cli_query_layout(&step, "status", &err);
+
+	for (size_t i = 0; reply && i < reply->query->n_pools; i++) {
+		const Pb__PoolStatus *pool = reply->query->pools[i];
+		const Pb__CapacityUse *c = pool->capacity;
+
+		if (c && !c->untold && c->free < c->usable / 100 * (100 - FULL_PCT))
+			fprintf(stderr,
+				"ashlar: warning: storage pool \"%s\" is over %d%% full; thin writes may fail early while releases are mixed\n",
+				pool->name, FULL_PCT);
+	}
+}
+
 static int upgrade(const struct cli_args *a)
 {
 	char version[CLI_RELEASE_TEXT] = "";
@@ -105,6 +123,7 @@ static int upgrade(const struct cli_args *a)
 
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
+	warn_of_full_pools(a);
 	return start(a, PB__OPERATION_OP__OPERATION_UPGRADE, version);
 }
 

@@ -298,7 +298,7 @@ static Pb__PoolStatus *narrow_pool_status(const struct ash_tenant_scope *scope,
 
 	if (!quota || !pool || !all->capacity)
 		return NULL;
-	c.usable = quota->provisioned;
+	c.usable = c.fits = quota->provisioned;
 	c.raw = c.usable * ash_pool_replicas(pool);
 	c.provisioned = ash_tenant_pool_use(use, all->pool)->provisioned;
 	c.used = c.data = MIN(c.provisioned, c.usable);

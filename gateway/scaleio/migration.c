@@ -22,13 +22,18 @@ static const Pb__Migration *migration_of(const struct gw_view *view, const Pb__V
 	return NULL;
 }
 
+static bool is_paused(const Pb__Migration *m)
+{
+	return m && (m->cancel_waits ? m->cancel_paused : m->paused);
+}
+
 static const char *status_of(const Pb__Migration *m)
 {
 	if (!m)
 		return "NotInMigration";
-	if (m->paused)
+	if (is_paused(m))
 		return "Paused";
-	return m->cancelled ? "RollingBack" : "Started";
+	return m->cancelled || m->cancel_waits ? "RollingBack" : "Started";
 }
 
 json_t *api_migration_json(struct gw_request *r, const Pb__Volume *volume)
@@ -37,7 +42,7 @@ json_t *api_migration_json(struct gw_request *r, const Pb__Volume *volume)
 	const Pb__Migration *m = migration_of(r->view, volume, &position);
 	const Pb__QueryReply *q = r->sample->status;
 	json_t *json = json_pack("{s:s, s:s?, s:s}", "migrationStatus", status_of(m),
-				 "migrationPauseReason", m && m->paused ? "UserRequested" : NULL,
+				 "migrationPauseReason", is_paused(m) ? "UserRequested" : NULL,
 				 "thicknessConversionType", "NoConversion");
 
 	gw_set_id(json, "sourceStoragePoolId", m ? volume->pool : 0);

@@ -50,7 +50,7 @@ static void forget_all(struct mdm_service *svc)
 	health_forget(svc);
 	slow_devices_forget(svc);
 	sideline_forget(svc);
-	ledger_forget(svc);
+	svc->ledger = (struct svc_ledger){0};
 	seal_forget(svc);
 	space_parts_forget(svc);
 	estimate_forget(svc);
@@ -94,7 +94,6 @@ static void on_tick(struct ash_timer *timer)
 	links_look(svc, now);
 	ctl_place(svc, now);
 	ledger_tick(svc, now);
-	ledger_follow_spares(svc, now);
 	ctl_repair(svc, now);
 	ctl_seal(svc, now);
 	ctl_regroup(svc, now);

@@ -266,7 +266,7 @@ void sds_free(struct sds *s)
 	sds_cache_put(s->cache);
 	ash_iostat_done(&s->iostat.deltas);
 	sds_locks_done(&s->locks);
-	allowance_free(s);
+	space_free(s);
 	layer_owners_forget(s);
 	ash_htab_done(&s->pool_by_id);
 	ash_htab_done(&s->peer_by_id);

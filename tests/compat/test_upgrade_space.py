@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""A migration and an unsealing that 0.4.0 has admitted keep their space through a rolling upgrade, and complete."""
+"""A migration and an unsealing that an older release has admitted complete through a rolling upgrade."""
 import errno
+import itertools
 from collections.abc import Callable
 
 import nbd
@@ -42,14 +43,21 @@ def fill(disk: nbd.NBD) -> None:
 
 
 @pytest.mark.full
-def test_upgrade_during_a_migration_and_an_unsealing(cluster_of: Callable[[str], MixedCluster]) -> None:
+@pytest.mark.parametrize("release, order", [("0.4.0", "sds1 mdm1 sds2 sds3"), ("0.5.0", "mdm1 sds1 sds2 sds3"),
+                                            ("0.5.0", "sds1 sds2 sds3 mdm1")])
+def test_upgrade_during_a_migration_and_an_unsealing(cluster_of: Callable[[str], MixedCluster], release: str,
+                                                     order: str) -> None:
     def sealed_bytes() -> int:
         return int(c.ashlar("volume", "show", "cold").get("sealed_bytes") or 0)
 
     def migrations() -> list[dict]:
         return list(c.ashlar("volume", "list-migrations")["migrations"])
 
-    c = cluster_of("0.4.0")
+    def allocate(chunks: int) -> None:
+        for offset in itertools.islice(offsets, chunks):
+            filler.pwrite(b"f" * 4096, offset)
+
+    c = cluster_of(release)
     c.up(mdms=1, sdss=3)
     add_pool(c)
     data = mixed(SIZE // MIB)
@@ -57,6 +65,10 @@ def test_upgrade_during_a_migration_and_an_unsealing(cluster_of: Callable[[str],
     for disk in (moving, cold):
         for offset in range(0, SIZE, MIB):
             disk.pwrite(data[offset:offset + MIB], offset)
+    usable = c.ashlar("pool", "show", "pool1")["usable_bytes"]
+    filler, offsets = create(c, "filler", 1024 * MIB), itertools.count(0, MIB)
+    c.ashlar("volume", "set", "filler", "--seal", "off")
+    allocate((usable * 80 // 100 - 2 * SIZE) // MIB)
     c.ashlar("pool", "set", "pool1", "--erasure-code", "2+1", "--compression", "zstd", "--rebuild-grace", 3600)
     c.ashlar("volume", "seal", "cold", "--wait")
     wait_until("the volume to be sealed", 60, lambda: sealed_bytes() == SIZE)
@@ -69,14 +81,14 @@ def test_upgrade_during_a_migration_and_an_unsealing(cluster_of: Callable[[str],
     set_pace(c, "favor-app", "--bandwidth", "1MiB")
     with reading(cold):  # the unsealing then takes at least half a minute
         c.ashlar("pool", "set", "pool1", "--erasure-code", "off", "--compression", "off", "--force")
-        for name in ("sds1", "mdm1"):
+        for name in order.split():
             c.restart(name, NEW)
+            allocate(8)
         wait_until("the new leader to learn that chunks are still sealed", 30, sealed_bytes)
         assert migrations()[0]["state"] == "paused"
-        for name in ("sds2", "sds3"):
-            c.restart(name, NEW)
         c.upgrade()
-        fill(create(c, "filler", 1024 * MIB))
+        assert c.ashlar("pool", "show", "pool1")["usable_bytes"] >= usable
+        fill(filler)
 
     set_pace(c, "unlimited")
     c.ashlar("volume", "migrate", "moving", "--resume", "--wait", build=NEW)

@@ -470,7 +470,7 @@ static void shard_seeds(void)
 		x->e.stub.device[3] = x->e.stub.device[4] = 9;
 		sds_stub_encode(&x->e.stub, stub);
 		append(&b, stub, sizeof(stub));
-		append(&b, x->area, shard_stream_bytes(&x->e.stub));
+		append(&b, x->area, sds_stub_stream_bytes(&x->e.stub));
 		keep(&b, "shard", names[kind]);
 	}
 	shard_codec_free(codec);

@@ -262,6 +262,7 @@ export interface Pool {
   sealable_bytes: number | null;
   dead_shard_bytes: number | null;
   reclaimable_bytes: number | null;
+  fits_bytes: number | null;
   reserved_thick_bytes: number | null;
   reserved_migration_bytes: number | null;
   free_bytes: number | null;
@@ -299,6 +300,9 @@ export interface Estimate {
   written_bytes: number;
   current_bytes: number;
   predicted_bytes: number;
+  current_fits_bytes: number;
+  predicted_fits_bytes: number;
+  predicted_spare_percent: number;
   margin_bytes: number;
   shard_bytes: number;
   mirrored_bytes: number;

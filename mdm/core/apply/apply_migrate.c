@@ -222,24 +222,35 @@ static void announce(struct mdm_state *st, const Pb__Volume *vol, uint64_t targe
 		  mdm_name(st, PB__KIND__KIND_POOL, target), what);
 }
 
+/* A cancellation that lacks space pauses the migration instead of reversing it. */
 static void steer(struct mdm_state *st, const Pb__Volume *vol, Pb__Migration *m,
-		  Pb__MigrateAction action)
+		  const Pb__CmdMigrate *c)
 {
-	bool pause = action == PB__MIGRATE_ACTION__MIGRATE_PAUSE, cancel = m->cancelled;
+	bool was_paused = m->cancel_waits ? m->cancel_paused : m->paused;
+	bool was_cancelled = m->cancelled || m->cancel_waits;
+	bool pause = c->action == PB__MIGRATE_ACTION__MIGRATE_PAUSE;
+	bool cancel = was_cancelled, waits = m->cancel_waits;
 
-	if (action == PB__MIGRATE_ACTION__MIGRATE_START ||
-	    action == PB__MIGRATE_ACTION__MIGRATE_CANCEL)
-		cancel = action == PB__MIGRATE_ACTION__MIGRATE_CANCEL;
-	if (pause == !!m->paused && cancel == !!m->cancelled)
+	if (c->action == PB__MIGRATE_ACTION__MIGRATE_START ||
+	    c->action == PB__MIGRATE_ACTION__MIGRATE_CANCEL) {
+		cancel = c->action == PB__MIGRATE_ACTION__MIGRATE_CANCEL;
+		waits = cancel && c->lacks_space && m->table && !m->cancelled;
+	}
+	if (pause == was_paused && cancel == was_cancelled && waits == !!m->cancel_waits)
 		return;
 	if (pause)
 		announce(st, vol, m->target, "MIGRATION_PAUSED", "paused");
-	else if (cancel && !m->cancelled)
-		announce(st, vol, m->target, "MIGRATION_CANCELLED", "cancelled");
+	else if (cancel && !was_cancelled)
+		announce(st, vol, m->target, "MIGRATION_CANCELLED",
+			 waits ? "cancelled, which waits for space" : "cancelled");
 	else
-		announce(st, vol, m->target, "MIGRATION_RESUMED", "resumed");
-	m->paused = pause;
-	m->cancelled = cancel;
+		announce(st, vol, m->target, "MIGRATION_RESUMED",
+			 m->cancel_waits && cancel && !waits ? "reversed, now that the data fits"
+							     : "resumed");
+	m->paused = pause || waits;
+	m->cancelled = cancel && !waits;
+	m->cancel_waits = waits;
+	m->cancel_paused = pause && waits;
 	mdm_touch(st, PB__KIND__KIND_POOL, mdm_pool(st, vol->pool));
 	if (cancel && !m->table)
 		mdm_migration_remove(st, mdm_pool(st, vol->pool), m);
@@ -254,7 +265,7 @@ static void migrate_apply(struct mdm_state *st, const void *body, struct mdm_res
 
 	res->id = vol->id;
 	if (m) {
-		steer(st, vol, m, c->action);
+		steer(st, vol, m, c);
 		return;
 	}
 	enqueue(st, vol, mdm_pool(st, c->pool));

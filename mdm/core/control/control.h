@@ -107,12 +107,6 @@ void groups_count(struct mdm_service *svc);
 /* Groups that name the device, whatever its copy is like; none of a pool that never had a volume.
  */
 uint32_t groups_naming(struct mdm_service *svc, uint64_t device);
-/*
- * How much each byte that a device last reported says of the use of its pool. One that is away: 0,
- * because its copies are made anew elsewhere; the others stand for those that are not yet: above 1.
- * Exactly 1 while the reports show every replica once.
- */
-double groups_weight(struct mdm_service *svc, const Pb__Device *dev);
 /* All devices that hold something of the pool have said how full they are, since this MDM leads. */
 bool groups_told(struct mdm_service *svc, const Pb__Pool *pool);
 

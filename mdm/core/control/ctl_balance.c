@@ -7,6 +7,8 @@
  * brought to its end whatever happens elsewhere; something new begins only while nothing is being
  * rebuilt in the pool, on devices that have been steady for a while, and a few groups at a time.
  */
+#include <sys/param.h>
+
 #include "common/base/check.h"
 #include "common/base/plural.h"
 #include "common/base/switches.h"
@@ -206,14 +208,14 @@ static void drop_one(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
  * instead. Copies differ in size, and grow. */
 static bool has_room(const struct repair *r, const struct mdm_row *row, const struct svc_dev *d)
 {
+	const Pb__Pool *pool = mdm_pool(r->svc->st, mdm_device(r->svc->st, d->id)->pool);
 	uint64_t all = d->stats.free + d->stats.used;
 	uint64_t copies = d->filling * r->copy_bytes + room_of_copy(r, row);
 	uint64_t kept = all / 100 * LAST_ROOM_PCT;
 
-	/* A migration that has outgrown its pool gets only what is reserved for it. */
-	if (r->pool->table && d->stats.kept > kept + d->ledger.incoming &&
-	    svc_pool(r->svc, mdm_device(r->svc->st, d->id)->pool)->ledger.overcommitted)
-		kept = d->stats.kept - d->ledger.incoming;
+	/* A migration that has outgrown its pool does not get the spare. */
+	if (r->pool->table && svc_pool(r->svc, pool->id)->ledger.overcommitted)
+		kept = MAX(kept, all / 100 * pool->spare_pct);
 	return !d->reported || d->stats.free >= copies + copies / 4 + kept;
 }
 

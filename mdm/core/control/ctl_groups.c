@@ -9,6 +9,7 @@
 
 #include "common/base/coverage.h"
 #include "mdm/core/control/node_use.h"
+#include "mdm/core/control/pg_usage.h"
 #include "mdm/core/state/packed_map.h"
 #include "mdm/core/state/sites.h"
 
@@ -22,11 +23,6 @@ static bool comes_back(const struct mdm_replica *r)
 static bool has_data(const struct mdm_replica *r)
 {
 	return r->state == ASH_REPLICA_IN_SYNC || r->left_gen != 0;
-}
-
-static bool is_stale(const struct mdm_replica *r)
-{
-	return r->state != ASH_REPLICA_IN_SYNC && r->left_gen != 0;
 }
 
 /* @site_bits: by device. */
@@ -54,10 +50,6 @@ static void count_row(struct mdm_service *svc, const Pb__Pool *pool, const struc
 		d->unsettled |= extra || comes_back(&row->replica[i]);
 		d->ledger.pgs[row->replica[i].state] += !pool->table;
 		with_data += has_data(&row->replica[i]);
-		d->held += !pool->table && has_data(&row->replica[i]);
-		d->stale += !pool->table && is_stale(&row->replica[i]);
-		if (pool->table && has_data(&row->replica[i]))
-			node_use_add_replica(p, d);
 		p->copies_there += d->counts && has_data(&row->replica[i]);
 	}
 	ASH_COVER_IF("pg_lacks_site_without_plan", with_data >= replicas &&
@@ -93,7 +85,6 @@ static void count_rows(struct mdm_service *svc)
 			abort();
 		memset(d->groups, 0, sizeof(d->groups));
 		memset(d->ledger.pgs, 0, sizeof(d->ledger.pgs));
-		d->held = d->stale = 0;
 		d->unsettled = false;
 		d->counts = mdm_device_usable(svc->st, dev);
 	}
@@ -103,11 +94,11 @@ static void count_rows(struct mdm_service *svc)
 		struct svc_pool *p = svc_pool(svc, pool->id);
 
 		p->copies_there = p->ledger.short_pgs = 0;
-		ash_htab_done(&p->table_basis.mapped);
 		for (uint32_t pg = 0; pg < rows->pg_count && pool->had_volume; pg++)
 			count_row(svc, pool, &rows->row[pg], &site_bits, p);
 	}
 	ash_htab_done(&site_bits);
+	pg_usage_follow_rows(svc);
 }
 
 void groups_count(struct mdm_service *svc)
@@ -127,12 +118,6 @@ void groups_count(struct mdm_service *svc)
 		note_leaving(d, dev->leaving || maintain_protects(svc->st, dev->id));
 	}
 	node_use_recount(svc);
-}
-
-double groups_weight(struct mdm_service *svc, const Pb__Device *dev)
-{
-	groups_count(svc);
-	return svc_dev(svc, dev->id)->counts ? node_use_weight(svc, dev->pool) : 0;
 }
 
 uint32_t groups_naming(struct mdm_service *svc, uint64_t device)

@@ -4,6 +4,7 @@
 #include "common/base/name.h"
 #include "common/map/replicas.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/pg_usage.h"
 #include "mdm/core/control/regroup.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/state/reasons.h"
@@ -157,11 +158,17 @@ static void add_work(Pb__QueryReply *q, const Pb__MigrationStatus *s)
 	q->work[q->n_work++] = ash_pb_clone(&work);
 }
 
+/* By an administrator. */
+static bool is_held(const Pb__Migration *m)
+{
+	return m->cancel_waits ? m->cancel_paused : m->paused;
+}
+
 static const char *state_of(const Pb__Migration *m)
 {
-	if (m->paused)
+	if (is_held(m))
 		return "paused";
-	if (m->cancelled)
+	if (m->cancelled || m->cancel_waits)
 		return "cancelling";
 	return m->table ? "running" : "queued";
 }
@@ -190,6 +197,9 @@ static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const P
 			     const Pb__Migration *m)
 {
 	const Pb__Pool *table = mdm_pool(svc->st, m->table);
+	const struct ash_usage usage =
+		table ? pg_usage_of(svc, table) : usage_estimate_vtree(svc, m->vtree, 0);
+	const Pb__Volume *vol = mdm_vtree_volume(svc->st, m->vtree);
 	Pb__MigrationStatus s = PB__MIGRATION_STATUS__INIT;
 	struct ash_error why = ash_error_ok();
 
@@ -202,7 +212,7 @@ static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const P
 	s.state = (char *)state_of(m);
 	attribute_to_published(svc->st, &s);
 	s.started_unix_s = m->started_unix_s;
-	s.bytes_left = s.bytes_total = ledger_allocated(svc, m->vtree, 0);
+	s.bytes_left = s.bytes_total = ash_usage_mirrored_bytes(&usage);
 	if (table)
 		why = stall_reason(svc, table, s.volume, count_progress(svc, table, &s));
 	else if (svc_serves(svc))
@@ -211,9 +221,11 @@ static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const P
 	if (table && !s.pgs_left && mdm_sealing_in_use(table) &&
 	    seal_check_arrived(svc, table).code)
 		why = seal_check_arrived(svc, table);
+	if (m->cancel_waits && vol)
+		why = ledger_check_cancellation(svc, vol);
 	if (m->paused)
 		s.bytes_per_s = s.seconds_left = 0;
-	else if (ash_failed(&why))
+	if (!is_held(m) && ash_failed(&why))
 		s.waiting = why.message;
 	if (*s.waiting && why.code != ASH_E_STALE)
 		mdm_reason_add(q, MDM_WARNING, "MIGRATION_WAITING", "volume", s.volume,

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Room for copies that are to be made, and for what applications write. A copy is taken to be of
- * average size until a primary says that it did not fit; and who refuses applications is told of
- * once, not with every write.
+ * Room for copies that are to be made, and for what applications write. A replica has its reported
+ * size, or else the average, until a primary says that it did not fit; and who refuses applications
+ * is told of once, not with every write.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +13,7 @@
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/control/group_health.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/pg_usage.h"
 #include "mdm/core/control/repair_int.h"
 
 #define SIZES_MS 60000	 /* a size is forgotten so long after it has last grown */
@@ -66,9 +67,10 @@ uint64_t room_of_copy(const struct repair *r, const struct mdm_row *row)
 {
 	const struct svc_pool *p = svc_pool(r->svc, r->pool->id);
 	uint64_t pg = (uint64_t)(row - mdm_rows(r->svc->st, r->pool->id)->row);
-	uint64_t told = recorded_size(p, pg, r->now);
+	uint64_t told = recorded_size(p, pg, r->now), bytes = r->copy_bytes;
 
-	return told > r->copy_bytes ? told : r->copy_bytes;
+	pg_usage_replica_bytes(r->svc, r->pool->id, (uint32_t)pg, &bytes);
+	return MAX(told, bytes);
 }
 
 /* ---------------------------------------------------------------- for applications */
@@ -91,13 +93,10 @@ static bool is_closed(const struct mdm_service *svc, uint64_t device)
 uint32_t room_closed_groups(const struct mdm_service *svc, const Pb__Pool *pool)
 {
 	const struct mdm_rows *rows = mdm_rows(svc->st, pool->id);
-	const struct svc_pool *p = ash_htab_get(&svc->pools, pool->id);
 	uint32_t n = 0;
 
 	if (!has_thin(svc->st, pool))
 		return 0;
-	if (p && p->ledger.ration.full)
-		return rows->pg_count;
 	for (uint32_t pg = 0; pg < rows->pg_count; pg++) {
 		const struct mdm_row *row = &rows->row[pg];
 		bool closed = false;

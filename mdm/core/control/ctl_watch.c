@@ -7,36 +7,12 @@
 
 #include "mdm/core/control/control.h"
 #include "mdm/core/control/ledger.h"
-#include "mdm/core/control/node_use.h"
 #include "mdm/core/control/saturation.h"
 #include "mdm/core/state/reasons.h"
 
 #define WATCH_MS 2000
 #define TRANSFER_MS 1000
 #define TRANSFER_MAX_MS 30000
-
-uint64_t ctl_pool_used(struct mdm_service *svc, uint64_t pool, bool *ret_known)
-{
-	const Pb__MigrationTable *table = mdm_pool(svc->st, pool)->table;
-	uint64_t used = 0;
-	int64_t own;
-
-	*ret_known = false;
-	if (table)
-		return ledger_allocated(svc, table->vtree, 0);
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		const struct svc_dev *d = ash_htab_get(&svc->devs, dev->id);
-
-		if (dev->pool != pool || !d || !d->reported)
-			continue;
-		*ret_known = true;
-		used += (uint64_t)(groups_weight(svc, dev) * (double)svc_mirrored_bytes(&d->stats));
-	}
-	if (!*ret_known)
-		return 0;
-	own = (int64_t)used - node_use_moving_excess(svc, mdm_pool(svc->st, pool));
-	return own > 0 ? (uint64_t)own / ash_pool_replicas(mdm_pool(svc->st, pool)) : 0;
-}
 
 void ctl_pool_event(struct mdm_service *svc, const Pb__Pool *pool, Pb__Severity severity,
 		    const char *code, const char *fmt, ...)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /*
- * A drill must not cost an application ENOSPC. While replicas are missing, the ledger limits each
+ * A drill must not cost an application ENOSPC. The ledger limits each
  * device by the replicas that it holds; once the target counts as lost, the pool's capacity shrinks
  * to what the others can hold (docs/internals/capacity.md).
  */
@@ -114,16 +114,10 @@ static uint64_t shortage_of(struct mdm_service *svc, const Pb__Pool *pool, const
 			    uint64_t now_bytes, uint64_t then_bytes, uint64_t moving_bytes)
 {
 	const struct svc_dev *known = svc_dev(svc, dev->id);
-	uint64_t normal = dev->capacity / 100 * (100 - ash_kept_pct(pool->spare_pct));
 	uint64_t replicas = known->ledger.pgs[ASH_REPLICA_IN_SYNC];
-	uint64_t limit = MAX(normal, replicas * known->ledger.replica_bytes), needed;
+	uint64_t needed = replicas * (now_bytes - then_bytes) + moving_bytes +
+			  dev->capacity / 100 * START_PCT;
 
-	/* One with few replicas gets no such limit. */
-	if (2 * replicas * now_bytes >= normal)
-		limit -= MIN(limit, replicas * then_bytes);
-	else
-		limit = 0;
-	needed = limit + moving_bytes + dev->capacity / 100 * START_PCT;
 	return howmany(needed - MIN(needed, open_bytes(known)), MAX(replicas, 1)) * pool->pg_count;
 }
 
@@ -247,35 +241,25 @@ static uint64_t capacity_in_rebuild(const struct mdm_state *st, const Pb__Drill 
 	return cap.writable;
 }
 
-/* Rationing refuses thin writes once it has less than an extent for each device. */
-static bool is_ration_low(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
-	uint64_t least =
-		(uint64_t)ledger_limits(svc, pool, NULL).configured.devices * ASH_CHUNK_BYTES;
-
-	return p->ration.on && p->capacity && p->room < least + p->capacity / 100 * STOP_PCT;
-}
-
 /* The limits per replica drop in one step when the grace period ends, so look beyond that. */
 static bool is_filling(struct mdm_service *svc, const Pb__Drill *d, const Pb__Pool *pool)
 {
-	uint64_t then_bytes = ledger_limits(svc, pool, NULL).lost_replicas
+	const struct ledger_limits l = ledger_limits(svc, pool, NULL);
+	uint64_t then_bytes = l.lost_replicas
 				      ? UINT64_MAX
 				      : capacity_in_rebuild(svc->st, d, pool) / pool->pg_count;
 
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *known = svc_dev(svc, dev->id);
 		const struct ledger_device *e = &known->ledger;
-		uint64_t drop =
-			e->strict ? e->replica_bytes - MIN(e->replica_bytes, then_bytes) : 0;
+		uint64_t drop = l.pg_bytes - MIN(l.pg_bytes, then_bytes);
 
 		if (dev->pool == pool->id && known->reported && !mdm_drill_hits(d, dev) &&
 		    open_bytes(known) <
 			    drop * e->pgs[ASH_REPLICA_IN_SYNC] + dev->capacity / 100 * STOP_PCT)
 			return true;
 	}
-	return is_ration_low(svc, pool);
+	return false;
 }
 
 const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const Pb__Drill *d)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-/* The account of a pool: its capacity, and everything that is charged to it. */
+/* A pool's capacity. */
 #include "mdm/core/control/ledger.h"
 
 #include <stdlib.h>
@@ -14,13 +14,7 @@
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
-#define SEALING_PCT 3	   /* that the SDSs keep for overwrites of sealed chunks */
 #define LARGE_REPLICA 1.25 /* times an average one, as the planner assumes */
-/* What compaction leaves unused in a full pool: of each device, and of each shared extent. */
-#define DEVICE_UNUSED_CELLS 320
-#define EXTENT_UNUSED_CELLS 16
-
-/* ---------------------------------------------------------------- capacity */
 
 enum device_class {
 	DEVICE_SERVING, /* or down within its grace period */
@@ -51,6 +45,11 @@ static enum device_class class_of(const struct view *v, const Pb__Device *dev)
 	if ((d->usable || d->gone_ns) && rebuild_gone(&r, dev->id))
 		return DEVICE_LOST;
 	return maintain_protects(v->svc->st, dev->id) ? DEVICE_LOST : DEVICE_SERVING;
+}
+
+bool ledger_has_data(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	return pool->had_volume || mdm_pool_holds_shards(st, pool->id);
 }
 
 bool ledger_counts_on(struct mdm_service *svc, const Pb__Device *dev)
@@ -131,6 +130,26 @@ static void spend_spare(struct view *v, struct ledger_limits *l)
 	l->spare_spent = spare - MIN(spare, l->spare);
 }
 
+/* With too few fault units or sites, the pool holds the replicas that can be placed. */
+static uint64_t count_placeable(struct view *v, struct ledger_limits *l)
+{
+	uint64_t promised = l->pg_bytes * v->pool->pg_count;
+	Pb__Pool reduced = *v->pool;
+	struct mdm_capacity cap;
+
+	reduced.n_sites = reduced.replicas = 0;
+	for (unsigned site = 0; site < MDM_SITES_MAX; site++)
+		reduced.replicas += MIN(l->present.site_units[site], mdm_pool_per_site(v->pool));
+	v->up_to = DEVICE_LOST;
+	mdm_capacity_of(v->svc->st, &reduced, 0, unit_in_view, v, &cap);
+	if (reduced.replicas < 2)
+		cap.data = cap.raw;
+	l->capacity = promised ?: cap.data / 100 * (100 - ash_kept_pct(reduced.spare_pct));
+	l->capacity = MIN(l->capacity, cap.data / 100 * (100 - ash_kept_pct(0)));
+	l->pg_bytes = l->capacity / reduced.pg_count;
+	return cap.data;
+}
+
 static bool is_draining(const struct view *v)
 {
 	const struct mdm_state *st = v->svc->st;
@@ -162,7 +181,7 @@ static void leave_room_for_drain(struct view *v, struct ledger_limits *l)
 	if (!is_complete(pool, &rest))
 		return;
 	kept = MAX(kept, rest.data / 100) +
-	       (mdm_pool_seals(pool) ? rest.data / 100 * SEALING_PCT : 0);
+	       (mdm_pool_seals(pool) ? rest.data / 100 * ASH_OVERWRITE_PCT : 0);
 	most = (uint64_t)((double)(rest.data - MIN(rest.data, kept)) /
 			  (1 + LARGE_REPLICA * rest.devices / (double)replicas));
 	if (most >= l->capacity)
@@ -244,8 +263,7 @@ uint64_t ledger_most(const struct ledger_limits *l, uint64_t shards)
 
 /*
  * The spare also pays for the larger shards of a narrower code, so the free space stays. So does
- * the space that only the wide code could not use. A pool without capacity is not rationed, and
- * must not get any.
+ * the space that only the wide code could not use.
  */
 static void cover_narrowing(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_limits *l)
 {
@@ -253,10 +271,10 @@ static void cover_narrowing(struct mdm_service *svc, const Pb__Pool *pool, struc
 	uint64_t beyond = MIN((narrowed - raw) / ash_pool_replicas(pool), l->beyond_shards);
 
 	ASH_COVER_IF("narrow_chunks_exceed_spare", beyond);
-	ASH_COVER_IF("narrow_chunks_without_capacity", raw && !l->present.data);
+	ASH_COVER_IF("narrow_chunks_without_enough_units", raw && !l->present.data);
 	l->spare -= raw;
 	l->beyond_shards -= beyond;
-	l->capacity += l->present.data ? raw / ash_pool_replicas(pool) + beyond : 0;
+	l->capacity += raw / ash_pool_replicas(pool) + beyond;
 	l->pg_bytes += raw / ash_pool_replicas(pool) / pool->pg_count;
 }
 
@@ -265,160 +283,27 @@ struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool
 {
 	struct view v = {.svc = svc, .pool = pool, .change = change};
 	struct ledger_limits l = {.present = capacity_up_to(&v, DEVICE_LOST)};
+	uint64_t data = l.present.data;
 
 	l.configured = l.present;
 	l.capacity = l.present.writable;
 	l.pg_bytes = l.capacity / pool->pg_count;
 	l.spare = l.present.spare;
 	l.lost_replicas = v.lost_replicas;
-	if ((v.any_lost || pool->raw_before_loss) &&
-	    (pool->had_volume || mdm_pool_holds_shards(svc->st, pool->id))) {
+	if ((v.any_lost || pool->raw_before_loss) && ledger_has_data(svc->st, pool)) {
 		l.configured = capacity_up_to(&v, DEVICE_GONE);
 		spend_spare(&v, &l);
 	}
+	if (!data && !change && ledger_has_data(svc->st, pool))
+		data = count_placeable(&v, &l);
 	if (mdm_pool_seals(pool))
-		l.capacity -= MIN(l.capacity, l.present.data / 100 * SEALING_PCT);
+		l.capacity -= MIN(l.capacity, data / 100 * ASH_OVERWRITE_PCT);
 	if (is_draining(&v))
 		leave_room_for_drain(&v, &l);
 	limit_to_codes(&v, &l);
 	/* Whichever devices the spare stands in for, those that are present can hold the capacity.
 	 */
-	ASH_ASSERT_SLOW(l.capacity + l.beyond_shards <= l.present.data);
+	ASH_ASSERT_SLOW(l.capacity + l.beyond_shards <= data);
 	cover_narrowing(svc, pool, &l);
 	return l;
-}
-
-/* ---------------------------------------------------------------- charges */
-
-/* What the thick volumes of @pool have yet to write. */
-static uint64_t unwritten(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	const struct mdm_state *st = svc->st;
-	ash_auto_free uint64_t *written =
-		ash_xcalloc(st->table[PB__KIND__KIND_VOLUME].count + 1, sizeof(*written));
-	struct ash_htab by_node = {0};
-	uint64_t sum = 0;
-
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (!vol->thin && vol->pool == pool->id && !mdm_volume_frozen(st, vol) &&
-		    ash_htab_put(&by_node, mdm_volume_layer(vol), &written[vol_i]))
-			abort();
-	room_allocated(svc, pool->n_migrations ? 0 : pool->id, &by_node);
-	ash_htab_done(&by_node);
-	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
-		if (!vol->thin && vol->pool == pool->id)
-			sum += vol->size - MIN(vol->size, written[vol_i]);
-	return sum;
-}
-
-/*
- * What has left @source. Its usage falls before the reports by layer show where the data went, so
- * whatever it has freed since then counts too, unless @pending covers that already.
- */
-static uint64_t departed(struct mdm_service *svc, const Pb__Pool *source, uint64_t pending)
-{
-	uint64_t size = 0, settled = 0, left = 0, arrived, freed;
-
-	for (size_t i = 0; i < source->n_migrations; i++) {
-		const Pb__Migration *m = source->migrations[i];
-
-		if (!m->table)
-			continue;
-		size += ledger_allocated(svc, m->vtree, 0);
-		left += ledger_allocated(svc, m->vtree, source->id);
-		settled += svc_pool(svc, m->table)->ledger.table.settled;
-	}
-	arrived = size - MIN(size, left);
-	freed = left ? ledger_freed(svc, source) : 0;
-	left -= MIN(left, freed - MIN(freed, pending));
-	return MAX(arrived, settled - MIN(settled, left));
-}
-
-/* A replica that has just moved may be in the reports of neither pool. */
-static uint64_t yet_to_arrive(struct mdm_service *svc, const Pb__Pool *source,
-			      const Pb__Migration *m)
-{
-	uint64_t size, arrived;
-
-	if (!m->table)
-		return ledger_allocated(svc, m->vtree, source->id);
-	size = ledger_allocated(svc, m->vtree, 0);
-	size = MAX(size, svc_pool(svc, m->table)->ledger.table.settled);
-	arrived = ledger_allocated(svc, m->vtree, m->target);
-	return size - MIN(size, arrived);
-}
-
-/* Each side is charged for the data on the other, so the migration can end in either direction. */
-static void charge_migrations(struct mdm_service *svc, const Pb__Pool *pool,
-			      struct ledger_account *a)
-{
-	MDM_EACH_MIGRATION(svc->st, source, m) {
-		uint64_t thick;
-
-		if (m->target != pool->id)
-			continue;
-		thick = ledger_unwritten(svc, m->vtree);
-		a->unwritten += thick;
-		a->migrations += thick;
-		if (!m->cancelled)
-			a->migrations += yet_to_arrive(svc, source, m);
-	}
-}
-
-static bool has_shared_extents(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool->id && svc_dev(svc, dev->id)->stats.shared_extents)
-			return true;
-	return false;
-}
-
-uint64_t ledger_rounding(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Pool *sender)
-{
-	bool shared = has_shared_extents(svc, pool) || (sender && has_shared_extents(svc, sender));
-	uint64_t cells = 0;
-
-	MDM_EACH_MIGRATION(svc->st, source, m)
-		shared = shared || (m->target == pool->id && has_shared_extents(svc, source));
-	if (!shared)
-		return 0;
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool->id)
-			cells += DEVICE_UNUSED_CELLS +
-				 EXTENT_UNUSED_CELLS * svc_dev(svc, dev->id)->stats.shared_extents;
-	return cells * ASH_BLOCK_BYTES / ash_pool_replicas(pool);
-}
-
-uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known)
-{
-	uint64_t mirrors = ctl_pool_used(svc, pool->id, ret_known);
-
-	return mirrors - ledger_overscaled(svc, pool, mirrors) +
-	       ledger_shards(svc, pool) / ash_pool_replicas(pool);
-}
-
-/* Mirrors can fill the space that the codes cannot use. What they have taken of it is usable. */
-static uint64_t taken_beyond_shards(const struct ledger_limits *l, uint64_t taken)
-{
-	ASH_COVER_IF("mirrors_exceed_code_capacity", l->beyond_shards && taken > l->capacity);
-	return MIN(l->beyond_shards, taken - MIN(taken, l->capacity));
-}
-
-struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	struct ledger_account a = {.limits = ledger_limits(svc, pool, NULL)};
-	uint64_t pending = ledger_pending(svc, pool);
-	uint64_t growth = ledger_conversions(svc, pool).growth;
-
-	a.used = ledger_used(svc, pool, &a.known);
-	a.thick = a.unwritten = unwritten(svc, pool) + pending;
-	a.migrations = departed(svc, pool, pending) + growth;
-	charge_migrations(svc, pool, &a);
-	a.taken = a.used + a.thick + a.migrations + svc_pool(svc, pool->id)->ledger.assumed;
-	a.taken += ledger_rounding(svc, pool, NULL);
-	a.shards = ledger_shards(svc, pool) / ash_pool_replicas(pool) + growth;
-	a.most = ledger_most(&a.limits, a.shards);
-	a.limits.capacity += taken_beyond_shards(&a.limits, a.taken);
-	a.free = a.limits.capacity - MIN(a.taken, a.limits.capacity);
-	return a;
 }

@@ -42,18 +42,6 @@ static inline bool ledger_is_code_limited(const struct ledger_limits *l)
 	return l->beyond_shards > l->capacity / 50;
 }
 
-struct ledger_account {
-	struct ledger_limits limits;
-	uint64_t used;	     /* counted as if no PG lacked a replica; with the shards */
-	uint64_t thick;	     /* unwritten, or to be reserved again by a snapshot in progress */
-	uint64_t migrations; /* to complete or cancel them, and for ledger_conversions() */
-	uint64_t unwritten;  /* @thick, and the thick volumes' part of @migrations */
-	uint64_t taken, free;
-	uint64_t shards; /* the part of @taken that is sealed or reserved for conversions */
-	uint64_t most;	 /* see ledger_most() */
-	bool known;	 /* some device has reported its usage */
-};
-
 /* @pool may be a modified copy, such as one with another layout. @change may be NULL. */
 struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool,
 				   const struct ledger_change *change);
@@ -61,78 +49,60 @@ struct ledger_limits ledger_limits(struct mdm_service *svc, const Pb__Pool *pool
 bool ledger_counts_on(struct mdm_service *svc, const Pb__Device *dev);
 /* How far thin writes may fill a pool that holds @shards. It is never below the capacity. */
 uint64_t ledger_most(const struct ledger_limits *l, uint64_t shards);
+/* Whether it has had a volume, or holds shards. */
+bool ledger_has_data(const struct mdm_state *st, const Pb__Pool *pool);
+
+/* ---------------------------------------------------------------- ledger_charges.c */
+
+struct ledger_account {
+	struct ledger_limits limits;
+	uint64_t used;	     /* counted as if no PG lacked a replica; with the shards */
+	uint64_t thick;	     /* unwritten, or to be reserved again by a snapshot in progress */
+	uint64_t migrations; /* to complete them, and conversions of sealed data */
+	uint64_t unwritten;  /* @thick, and the thick volumes' part of @migrations */
+	uint64_t taken, free;
+	uint64_t shards;       /* the part of @taken that is sealed or reserved for conversions */
+	uint64_t final_shards; /* what remains of that when they have ended */
+	bool known;	       /* some device has reported its usage */
+};
+
+/* A command to evaluate. Each member may be NULL. */
+struct ledger_what_if {
+	const Pb__Pool *pool; /* these sealing settings replace those of the pool with its id */
+	const Pb__Volume *exempted; /* from sealing */
+	const Pb__Volume *migrated; /* its vtree is to end in the pool @goal */
+	uint64_t goal;
+};
+
 struct ledger_account ledger_account(struct mdm_service *svc, const Pb__Pool *pool);
-/*
- * Small overlays share extents, so moving replicas changes how much of them is unused. This is the
- * most by which that can raise the usage of a full pool. @sender: of a new migration, or NULL.
- */
-uint64_t ledger_rounding(struct mdm_service *svc, const Pb__Pool *pool, const Pb__Pool *sender);
+/* Also fills in the charges of @share, unless that is NULL. */
+struct ledger_account ledger_account_if(struct mdm_service *svc, const Pb__Pool *pool,
+					const struct ledger_what_if *what_if, Pb__PoolShare *share);
 /* The same as the account's @used. */
 uint64_t ledger_used(struct mdm_service *svc, const Pb__Pool *pool, bool *ret_known);
-
-/* ---------------------------------------------------------------- ledger_sealed.c */
-
 /* Raw bytes of the shards that the devices of @pool hold, or must hold after a repair. */
 uint64_t ledger_shards(struct mdm_service *svc, const Pb__Pool *pool);
 /* The part that stubs name: with missing shards, which will be rebuilt, and without dead ones. */
 uint64_t ledger_named_shards(struct mdm_service *svc, const Pb__Pool *pool);
-/* Whether the seal reports of @pool, and of all whose shards it holds, are current. */
-bool ledger_seals_are_current(struct mdm_service *svc, uint64_t pool);
-/* Remembers where the shards are while that is so, for the time after a failure. */
-void ledger_note_shards(struct mdm_service *svc, const Pb__Pool *pool);
-/* The most that ledger_shards() can miss, because devices failed before this leader's term. */
-uint64_t ledger_unknown_shards(struct mdm_service *svc, const Pb__Pool *pool);
+/* The part that is due to narrower codes after a failure. */
+uint64_t ledger_narrowed_shards(struct mdm_service *svc, const Pb__Pool *pool);
+
+/* ---------------------------------------------------------------- ledger_sealed.c */
 
 struct ledger_flow {
 	uint64_t growth;
-	uint64_t replaced; /* taken in addition, but made up for by the shards that are freed */
-	uint64_t saved;	   /* freed beyond that, but only in the end */
-	bool recodes;	   /* chunks get new shards here, even if that takes no more space */
+	uint64_t saved; /* but only in the end */
 };
 
-/* What @pool needs to unseal, reseal or take in sealed chunks, or to cancel their migration. */
-struct ledger_flow ledger_conversions(struct mdm_service *svc, const Pb__Pool *pool);
-/* The sealed chunks in @table's protection domain that no seal report shows yet. */
-uint64_t ledger_unreported_stubs(struct mdm_service *svc, const Pb__Pool *table);
-/*
- * Only redundant PGs seal and unseal, whereas a scaled usage takes all PGs to be alike. These are
- * the part of the mirrors' @used that is not there, and the most that it misses.
- */
-uint64_t ledger_overscaled(struct mdm_service *svc, const Pb__Pool *pool, uint64_t used);
-uint64_t ledger_underscaled(struct mdm_service *svc, const Pb__Pool *pool);
 /* The pool or table whose sealed chunks @cmd unseals, recodes or migrates; NULL if none. */
 const Pb__Pool *ledger_converted_table(const struct mdm_state *st, const Pb__Command *cmd);
 /* Whether it turns sealed chunks into mirrors in @pool. */
 bool ledger_unseals_into(const struct mdm_state *st, const Pb__Command *cmd, const Pb__Pool *pool);
-/* What a change of a pool's settings or of a volume's does to the use of @pool. */
+/* The volume whose migration @cmd starts, or takes up after a cancellation; NULL if none. */
+const Pb__Volume *ledger_migrated_volume(const struct mdm_state *st, const Pb__Command *cmd);
+/* What a migration, or a change of a pool's settings or of a volume's, does to the use of @pool. */
 struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Command *cmd,
 				       const Pb__Pool *pool);
-/* What that, or a migration, adds to the use of @pool. */
-uint64_t ledger_conversion_claim(struct mdm_service *svc, const Pb__Command *cmd,
-				 const Pb__Pool *pool);
-/* Whether the target of a migration unseals or decompresses chunks, which then return larger. */
-bool ledger_cancellation_grows(const Pb__Pool *source, const Pb__Pool *target);
-
-/* ---------------------------------------------------------------- ledger_skew.c */
-
-/* The part of ledger_shards() that is due to narrower codes after a failure. */
-uint64_t ledger_narrowed_shards(struct mdm_service *svc, const Pb__Pool *pool);
-/* Completes the devices' entries, whose limits per replica must be up to date. */
-void ledger_limit_shards(struct mdm_service *svc, const Pb__Pool *pool,
-			 const struct ledger_limits *limits);
-
-/* ---------------------------------------------------------------- ledger_vtrees.c */
-
-/* What the vtree has allocated on the devices of @pool; 0 = of all pools. */
-uint64_t ledger_allocated(struct mdm_service *svc, uint64_t vtree, uint64_t pool);
-/* What its thick volumes have yet to write. */
-uint64_t ledger_unwritten(struct mdm_service *svc, uint64_t vtree);
-/* The sizes of its thin volumes, together. */
-uint64_t ledger_thin_size(struct mdm_service *svc, uint64_t vtree);
-/* Brings the ledger_table of a running migration up to date. */
-void ledger_sample(struct mdm_service *svc, const Pb__Migration *m, uint64_t now);
-/* Frees what these functions remember of the map. */
-void ledger_forget(struct mdm_service *svc);
 
 /* ---------------------------------------------------------------- ledger_claims.c */
 
@@ -144,10 +114,9 @@ struct ledger_claim {
 
 struct ledger_claim ledger_claim(struct mdm_service *svc, const Pb__Command *cmd,
 				 const Pb__Pool *pool);
-/* What the devices of @pool have freed since their last reports by layer. */
-uint64_t ledger_freed(struct mdm_service *svc, const Pb__Pool *pool);
-/* What is promised, but shown neither by the map nor by the usage reports yet. */
-uint64_t ledger_pending(struct mdm_service *svc, const Pb__Pool *pool);
+/* The claims that were admitted, but are not in the map yet. */
+uint64_t ledger_pending_cuts(struct mdm_service *svc, const Pb__Pool *pool);
+uint64_t ledger_pending_transfers(struct mdm_service *svc, const Pb__Pool *pool);
 
 /* ---------------------------------------------------------------- ledger_admit.c */
 
@@ -162,10 +131,6 @@ struct ash_error ledger_admit(struct mdm_service *svc, const Pb__Command *cmd);
 /* Whether @pool would admit @cmd if it held @unseen more than its reports show. */
 bool ledger_fits(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
 		 uint64_t unseen);
-#define LEDGER_ESTIMATE_PART 64 /* of the usage, by which it is uncertain while it is scaled */
-/* Adds the error of a scaled usage, and what the reports miss of the replicas built since. */
-void ledger_charge_unreported(struct mdm_service *svc, const Pb__Pool *pool,
-			      struct ledger_account *a);
 /* Whether @cmd is a snapshot for which @pool is too full now, but would not be with @capacity. */
 bool ledger_snapshot_needs(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool,
 			   uint64_t capacity);
@@ -179,40 +144,40 @@ bool ledger_fits_without(struct mdm_service *svc, const Pb__Pool *pool, int kind
 /* Sets spend_spare in a command that removes devices. */
 void ledger_stamp_removal(struct mdm_service *svc, Pb__Command *cmd);
 
-/* ---------------------------------------------------------------- ledger_devices.c */
+/* ---------------------------------------------------------------- ledger_shares.c */
 
-/* Brings the devices' entries up to date. */
+/* Brings the pools' shares up to date. */
+void ledger_update(struct mdm_service *svc);
 void ledger_tick(struct mdm_service *svc, uint64_t now);
 /* What a device with @pgs of the pool's PGs leaves free beyond its average share of thick space. */
 uint64_t ledger_margin(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pgs, uint64_t claim);
 /* Its replicas that came into sync after its last heartbeat. */
 uint32_t ledger_unreported_pgs(const struct svc_dev *d);
-/* Adds the entries to a heartbeat's reply. The caller frees @reply->incoming. */
-void ledger_tell_sds(struct mdm_service *svc, const Pb__Heartbeat *beat, Pb__HeartbeatReply *reply);
+/* The caller frees the arrays @reply->incoming and @reply->shares. */
+void ledger_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, const Pb__Heartbeat *beat,
+		     Pb__HeartbeatReply *reply);
 
-/* ---------------------------------------------------------------- ledger_ration.c */
+/* ---------------------------------------------------------------- ledger_barrier.c */
 
 /**
- * ledger_confirm() - decide whether a command that ledger_admit() has passed still fits with
- * everything that the reports can have missed.
- * @asked_ns: when the command arrived.
+ * ledger_confirm() - decide whether ledger_admit() has passed a command on current reports.
+ * @owner: identifies the command when it asks again; not 0.
  *
  * On success the caller must propose it at once.
- * Return: ASH_E_STATE if that is not certain yet. The pools are then rationed; call again.
+ * Return: ASH_E_STATE if that is not certain yet; call both functions again.
  */
-struct ash_error ledger_confirm(struct mdm_service *svc, const Pb__Command *cmd, uint64_t asked_ns);
-bool ledger_round_is_due(struct mdm_service *svc, uint64_t now);
-/* The charges must be up to date. */
-void ledger_begin_round(struct mdm_service *svc, uint64_t now);
-/* Instead, if none is due: records that the current map needs no rationing, if that is so. */
-void ledger_skip_round(struct mdm_service *svc, uint64_t now);
-/* Adds the allowances of @domain's pools. The caller calls ledger_free_round(). */
-void ledger_tell_round(struct mdm_service *svc, uint64_t domain, const Pb__Heartbeat *beat,
-		       Pb__HeartbeatReply *reply);
-void ledger_free_round(Pb__HeartbeatReply *reply);
-/* Adds a health reason if a full pool makes SDSs refuse writes to @volume. */
-void ledger_warn_growth(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Pool *source,
-			const Pb__Migration *m, const char *volume);
+struct ash_error ledger_confirm(struct mdm_service *svc, const Pb__Command *cmd, uint64_t owner);
+void ledger_take_barrier(struct mdm_service *svc, const Pb__Device *dev,
+			 const Pb__DeviceStats *from);
+/* Lifts the barrier once its command has been applied or abandoned. */
+void ledger_review_barrier(struct mdm_service *svc, const Pb__Pool *pool, uint64_t now);
+
+/* ---------------------------------------------------------------- ledger_cancel.c */
+
+/* Fails, with advice, if the migrating volume no longer fits into its source. */
+struct ash_error ledger_check_cancellation(struct mdm_service *svc, const Pb__Volume *vol);
+/* Begins a waiting cancellation that now fits. */
+void ledger_follow_cancellations(struct mdm_service *svc);
 
 /* ---------------------------------------------------------------- ledger_spare.c */
 
@@ -225,13 +190,22 @@ bool ledger_spare_is_frozen(struct mdm_service *svc, const Pb__Pool *pool);
 uint64_t ledger_spare_lacks(struct mdm_service *svc, const Pb__Pool *pool,
 			    const struct ledger_account *a, uint32_t spare_pct);
 /* Adjusts automatic spares, and restores those that replace removed devices. */
-void ledger_follow_spares(struct mdm_service *svc, uint64_t now);
+void ledger_follow_spares(struct mdm_service *svc);
+/*
+ * The incompressible data that @pool holds once all is sealed. It may be a modified copy.
+ * @ret_spare_pct: if not NULL, the spare is raised to the advice, and returned there.
+ */
+uint64_t ledger_data_that_fits(struct mdm_service *svc, const Pb__Pool *pool,
+			       uint32_t *ret_spare_pct);
 
 /* ---------------------------------------------------------------- ledger_report.c */
 
 /* Fills @s->capacity and adds the pool's capacity warnings. */
 void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q,
 		   Pb__PoolStatus *s);
+/* Adds a health reason if a full pool makes SDSs refuse writes to the migrating @volume. */
+void ledger_warn_growth(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Pool *source,
+			const Pb__Migration *m, const char *volume);
 /* Raises the events about the fill level and the spare. */
 void ledger_watch(struct mdm_service *svc, const Pb__Pool *pool);
 /* What an operator can do about PGs that no device can take, as the end of a message. */

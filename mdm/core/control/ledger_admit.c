@@ -12,7 +12,6 @@
 #include "common/map/thresholds.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/control/ledger_admit_int.h"
-#include "mdm/core/control/node_use.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/replication.h"
@@ -30,15 +29,6 @@ static struct ash_error refuse_claim(struct mdm_service *svc, const Pb__Command 
 
 	switch (cmd->c_case) {
 	case PB__COMMAND__C_MIGRATE:
-		if (pool->id != cmd->migrate->pool &&
-		    pool->id != ash_pool_sealing(mdm_pool(svc->st, cmd->migrate->pool)).shard_pool)
-			return ash_error_make(
-				ASH_E_CAPACITY,
-				"volume \"%s\" would grow in the target, so a cancellation needs %s more in "
-				"storage pool \"%s\", which has %s free; give the target an --erasure-code "
-				"and the source's --compression until the migration ends, or %s",
-				claim.volume, rounded(claim.bytes).text, pool->name,
-				rounded(a->free).text, advice);
 		return ash_error_make(
 			ASH_E_CAPACITY,
 			"volume \"%s\" needs %s with its snapshots and clones, and storage "
@@ -90,33 +80,6 @@ static const Pb__Device *overfull_device(struct mdm_service *svc, const Pb__Pool
 	return NULL;
 }
 
-/* Replicas that were built since their devices' last heartbeats make the usage look smaller. */
-static uint64_t unreported_replicas(struct mdm_service *svc, const Pb__Pool *pool,
-				    const struct ledger_account *a)
-{
-	const struct svc_pool *p = svc_pool(svc, pool->id);
-	uint64_t before = p->ledger.committed, now = a->used + a->unwritten;
-	uint64_t replicas = 0;
-
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->pool == pool->id)
-			replicas += ledger_unreported_pgs(svc_dev(svc, dev->id));
-	if (before <= now || replicas >= p->copies_there)
-		return 0;
-	return MIN(before - now, a->used / (p->copies_there - replicas) * replicas);
-}
-
-void ledger_charge_unreported(struct mdm_service *svc, const Pb__Pool *pool,
-			      struct ledger_account *a)
-{
-	uint64_t bytes = unreported_replicas(svc, pool, a);
-
-	if (node_use_is_scaled(svc, pool))
-		bytes += a->used / LEDGER_ESTIMATE_PART;
-	a->taken += bytes;
-	a->free -= MIN(a->free, bytes);
-}
-
 /* A pool's first volume places the PGs, on the devices that are up at that moment. */
 static bool overfills_first_placement(struct mdm_service *svc, const Pb__Pool *pool, uint64_t bytes)
 {
@@ -146,7 +109,6 @@ static struct ash_error admit_claim(struct mdm_service *svc, const Pb__Command *
 			"the free space of storage pool \"%s\" is not known yet; try again",
 			pool->name);
 	a = ledger_account(svc, pool);
-	ledger_charge_unreported(svc, pool, &a);
 	/* Also for an empty claim: use by layer lags, and a new leader has none. The sum is right.
 	 */
 	if (a.taken > a.limits.capacity || claim.bytes > a.free)
@@ -170,10 +132,9 @@ static struct ash_error admit_claim(struct mdm_service *svc, const Pb__Command *
 
 /* ---------------------------------------------------------------- fill levels */
 
-/* With one fault unit left the capacity is 0, however empty the pool is. */
 static bool is_over(uint64_t bytes, uint64_t capacity, unsigned pct)
 {
-	return capacity && bytes >= capacity / 100 * pct;
+	return bytes >= capacity / 100 * pct;
 }
 
 /* A recovery point replaces the last one, whose overwritten data nothing else can free. */
@@ -293,7 +254,7 @@ uint64_t ledger_receiving_room(struct mdm_service *svc, const Pb__ReplicationGro
 	uint64_t limit = p->capacity / 100 * ASH_RECEIVING_PCT;
 	bool known;
 
-	if (ash_group_is_source(g) || !p->capacity || !receives_into(svc->st, g, pool))
+	if (ash_group_is_source(g) || !p->has_data || !receives_into(svc->st, g, pool))
 		return UINT64_MAX;
 	return limit - MIN(limit, ledger_used(svc, mdm_pool(svc->st, pool), &known) + p->reserved);
 }
@@ -322,7 +283,7 @@ static uint64_t sealed_growth(struct mdm_service *svc, const Pb__Command *cmd, c
 			      const Pb__Pool *then)
 {
 	uint64_t shards = ledger_shards(svc, pool) / ash_pool_replicas(pool), after;
-	uint64_t growth = ledger_conversion_claim(svc, cmd, pool);
+	uint64_t growth = ledger_command_flow(svc, cmd, pool).growth;
 
 	if (ledger_unseals_into(svc->st, cmd, pool))
 		return growth;
@@ -340,7 +301,8 @@ static struct ash_error admit_pool_set(struct mdm_service *svc, const Pb__Comman
 	struct ledger_limits limits;
 	struct ledger_account now;
 
-	if (c->pool != pool->id || !has_data(svc->st, pool) || (!needs_more && !c->has_spare))
+	if (c->pool != pool->id || !ledger_has_data(svc->st, pool) ||
+	    (!needs_more && !c->has_spare))
 		return ash_error_ok();
 	if (c->has_spare) {
 		then.spare_pct = c->spare_pct;
@@ -380,7 +342,7 @@ static bool is_affected(const struct mdm_state *st, const Pb__Pool *pool,
 {
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool->id && mdm_belongs(st, dev, c->kind, c->id))
-			return has_data(st, pool);
+			return ledger_has_data(st, pool);
 	return false;
 }
 

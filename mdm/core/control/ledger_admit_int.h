@@ -35,11 +35,6 @@ static inline struct size_text beside(uint64_t bytes, uint64_t other)
 	return strcmp(rounded(bytes).text, rounded(other).text) ? rounded(bytes) : exact(bytes);
 }
 
-static inline bool has_data(const struct mdm_state *st, const Pb__Pool *pool)
-{
-	return pool->had_volume || mdm_pool_holds_shards(st, pool->id);
-}
-
 /* ---------------------------------------------------------------- ledger_admit_sealed.c */
 
 /* Whether the sealed chunks of a migrating volume can be placed, if @target is its target. */

@@ -39,17 +39,15 @@ static uint64_t capacity_after(struct mdm_service *svc, const Pb__Command *cmd,
 struct ash_error ledger_admit_conversion(struct mdm_service *svc, const Pb__Command *cmd,
 					 const Pb__Pool *pool)
 {
-	uint64_t bytes = ledger_conversion_claim(svc, cmd, pool);
+	uint64_t bytes = ledger_command_flow(svc, cmd, pool).growth;
 	struct ledger_account a;
 
-	/* An empty claim may be due to late reports. */
-	if (!bytes &&
-	    (!svc_pool(svc, pool->id)->ledger.assumed || !ledger_unseals_into(svc->st, cmd, pool)))
+	if (!bytes)
 		return ash_error_ok();
 	a = ledger_account(svc, pool);
 	a.limits.capacity = capacity_after(svc, cmd, pool, &a);
 	a.free = a.limits.capacity - MIN(a.limits.capacity, a.taken);
-	if (MAX(bytes, 1) <= a.free)
+	if (bytes <= a.free)
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_CAPACITY,
@@ -100,7 +98,7 @@ struct ash_error ledger_admit_code(struct mdm_service *svc, const Pb__Command *c
 		return ash_error_ok();
 	mdm_pool_preview(owner, c, &then);
 	if (!mdm_pool_seals(&then.pool) || ash_pool_sealing(&then.pool).shard_pool != pool->id ||
-	    (!owner->had_volume && !has_data(svc->st, pool)))
+	    (!owner->had_volume && !ledger_has_data(svc->st, pool)))
 		return ash_error_ok();
 	return ledger_admit_shards(svc, pool == owner ? &then.pool : pool,
 				   (struct ledger_change){.recoded = &then.pool},

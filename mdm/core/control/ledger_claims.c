@@ -5,6 +5,7 @@
 
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/control/ledger.h"
+#include "mdm/core/control/node_use.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/state/replication.h"
 #include "mdm/core/state/tables.h"
@@ -16,23 +17,11 @@ static bool is_thick_in(const struct mdm_state *st, const Pb__Volume *vol, const
 	return vol && !vol->thin && mdm_volume_counts_in(st, vol, pool->id);
 }
 
-static void count_head(struct ash_htab *by_layer, const Pb__Volume *vol, uint64_t *sum)
-{
-	if (ash_htab_put(by_layer, mdm_volume_layer(vol), sum))
-		abort();
-}
-
 static uint64_t head_bytes(struct mdm_service *svc, const Pb__Volume *vol)
 {
-	struct ash_htab by_layer = {0};
-	uint64_t bytes = 0;
+	uint64_t bytes = node_use_bytes(svc, mdm_volume_layer(vol), 0);
 
-	if (mdm_volume_frozen(svc->st, vol))
-		return 0;
-	count_head(&by_layer, vol, &bytes);
-	room_allocated(svc, 0, &by_layer);
-	ash_htab_done(&by_layer);
-	return MIN(bytes, vol->size);
+	return mdm_volume_frozen(svc->st, vol) ? 0 : MIN(bytes, vol->size);
 }
 
 static struct ledger_claim of_growth(const struct mdm_state *st, const Pb__Volume *vol,
@@ -48,19 +37,15 @@ static struct ledger_claim of_snapshot(struct mdm_service *svc, const Pb__CmdSna
 				       const Pb__Pool *pool)
 {
 	struct ledger_claim claim = nothing;
-	struct ash_htab by_layer = {0};
 
 	for (size_t i = 0; i < c->n_defs; i++) {
 		const Pb__Volume *vol = mdm_volume(svc->st, c->defs[i]->volume);
 
 		if (!is_thick_in(svc->st, vol, pool) || mdm_volume_frozen(svc->st, vol))
 			continue;
-		count_head(&by_layer, vol, &claim.bytes);
+		claim.bytes += head_bytes(svc, vol);
 		claim.volume = vol->name;
 	}
-	if (by_layer.count)
-		room_allocated(svc, 0, &by_layer);
-	ash_htab_done(&by_layer);
 	return claim;
 }
 
@@ -99,24 +84,12 @@ static struct ledger_claim of_undelete(struct mdm_service *svc, const Pb__CmdUnd
 static struct ledger_claim of_migration(struct mdm_service *svc, const Pb__Command *cmd,
 					const Pb__Pool *pool)
 {
-	const Pb__CmdMigrate *c = cmd->migrate;
-	uint64_t sealed = ledger_conversion_claim(svc, cmd, pool), rounding;
-	const Pb__Volume *vol = mdm_volume(svc->st, c->volume);
-	const Pb__Migration *m = mdm_migration(mdm_pool(svc->st, vol->pool), vol->vtree);
+	const Pb__Volume *vol = ledger_migrated_volume(svc->st, cmd);
+	uint64_t bytes = vol ? ledger_command_flow(svc, cmd, pool).growth : 0;
 
-	if (c->action != PB__MIGRATE_ACTION__MIGRATE_START || (m && !m->cancelled))
-		return nothing;
-	/* The claim may be empty for lack of seal reports, and must be confirmed. */
-	if (vol->pool == pool->id && !ledger_seals_are_current(svc, pool->id) &&
-	    ledger_cancellation_grows(pool, mdm_pool(svc->st, c->pool)))
-		return (struct ledger_claim){vol->name, sealed};
-	if (c->pool != pool->id) /* it may be the source, or the target's cold pool */
-		return sealed ? (struct ledger_claim){vol->name, sealed} : nothing;
-	rounding = ledger_rounding(svc, pool, mdm_pool(svc->st, vol->pool)) -
-		   ledger_rounding(svc, pool, NULL);
-	return (struct ledger_claim){
-		vol->name, sealed + rounding + ledger_allocated(svc, vol->vtree, vol->pool) +
-				   (m ? 0 : ledger_unwritten(svc, vol->vtree))};
+	return vol && (bytes || cmd->migrate->pool == pool->id)
+		       ? (struct ledger_claim){vol->name, bytes}
+		       : nothing;
 }
 
 /* A thick member of a replication target grows with its source when the transfer is committed. */
@@ -177,37 +150,9 @@ struct ledger_claim ledger_claim(struct mdm_service *svc, const Pb__Command *cmd
 	}
 }
 
-/* A device reports its total more often than its use by layer. */
-uint64_t ledger_freed(struct mdm_service *svc, const Pb__Pool *pool)
+uint64_t ledger_pending_cuts(struct mdm_service *svc, const Pb__Pool *pool)
 {
-	double bytes = 0;
-
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
-		const struct svc_dev *d = svc_dev(svc, dev->id);
-		uint64_t listed = d->uses.extents * ASH_CHUNK_BYTES;
-		uint64_t used = svc_mirrored_bytes(&d->stats);
-
-		if (dev->pool == pool->id && listed > used)
-			bytes += groups_weight(svc, dev) * (double)(listed - used);
-	}
-	return (uint64_t)bytes / ash_pool_replicas(pool);
-}
-
-/* What a thick volume has just discarded is not yet unwritten, but must not appear free. */
-static uint64_t freed_by_thick(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	struct mdm_capacity volumes = {0};
-	uint64_t bytes = ledger_freed(svc, pool);
-
-	if (bytes)
-		mdm_capacity_add_volumes(svc->st, pool, &volumes);
-	return MIN(bytes, volumes.thick);
-}
-
-uint64_t ledger_pending(struct mdm_service *svc, const Pb__Pool *pool)
-{
-	const Pb__Replication *replication = mdm_replication(svc->st);
-	uint64_t sum = freed_by_thick(svc, pool);
+	uint64_t sum = 0;
 
 	ash_list_each(it, &snapshots_of(svc)->jobs) {
 		const struct cut_job *job = ash_container_of(it, struct cut_job, node);
@@ -215,6 +160,14 @@ uint64_t ledger_pending(struct mdm_service *svc, const Pb__Pool *pool)
 		if (job->in_flight || mdm_cut(svc->st, job->cut))
 			sum += ledger_claim(svc, job->cmd, pool).bytes;
 	}
+	return sum;
+}
+
+uint64_t ledger_pending_transfers(struct mdm_service *svc, const Pb__Pool *pool)
+{
+	const Pb__Replication *replication = mdm_replication(svc->st);
+	uint64_t sum = 0;
+
 	for (size_t i = 0; i < replication->n_groups; i++) {
 		const Pb__ReplicationGroup *g = replication->groups[i];
 

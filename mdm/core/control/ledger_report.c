@@ -8,8 +8,10 @@
 #include "common/map/thresholds.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/regroup.h"
+#include "mdm/core/state/index.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/sealing.h"
+#include "mdm/core/state/vtree.h"
 
 #define CALM_PCT 5 /* below a threshold by this much before it can warn again */
 /* In a pool that seals also for this long, since its overlays come and go within seconds. */
@@ -65,7 +67,7 @@ static const char *automatic_remedy(struct mdm_service *svc, const Pb__Pool *poo
 			 "free %s, so that the automatic spare can grow to %u%%",
 			 ash_size_format(lacks, size, sizeof(size)), pct);
 	else if (ledger_spare_is_frozen(svc, pool) ||
-		 svc_now(svc) < svc_pool(svc, pool->id)->ledger.spare_rest_ns)
+		 svc_pool(svc, pool->id)->ledger.barrier.owner == pool->id)
 		snprintf(
 			text, REMEDY_BYTES,
 			"wait for the automatic spare, which grows to %u%% once every device is in "
@@ -229,10 +231,29 @@ void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply
 	c->reserved_thick = a.thick;
 	c->reserved_migration = a.migrations;
 	c->free = a.free;
+	c->fits = mdm_pool_seals(pool) ? ledger_data_that_fits(svc, pool, NULL) : c->usable;
 	c->provisioned = volumes.thick + volumes.thin;
 	c->untold = !svc_serves(svc) || !is_usage_known(svc, pool, s);
 	warn_devices(svc, pool, &a, q, s);
 	warn_fill(svc, pool, &a.limits, q, s);
+}
+
+void ledger_warn_growth(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Pool *source,
+			const Pb__Migration *m, const char *volume)
+{
+	const Pb__Pool *pool = m->cancelled ? source : mdm_pool(svc->st, m->target);
+	const Pb__PoolShare *share = svc_pool(svc, pool->id)->ledger.share;
+	bool grows = false;
+
+	MDM_EACH_BY(svc->st, MDM_VOLUMES_BY_VTREE, m->vtree, Pb__Volume, vol)
+		grows |= vol->thin && mdm_volume_provisioned(vol);
+	if (!grows || !share || !share->full)
+		return;
+	mdm_reason_add(q, MDM_WARNING, "POOL_NEAR_FULL", "pool", pool->name,
+		       "storage pool \"%s\": volume \"%s\" needs space here until its migration "
+		       "ends, so its writes that need new space may be refused; %s",
+		       pool->name, volume, room_advice(svc->st, pool->id));
+	mdm_reasons_qualify_pool(svc->st, q, q->n_reasons - 1, pool);
 }
 
 const char *ledger_rebuild_advice(struct mdm_service *svc, const Pb__Pool *pool)

@@ -12,11 +12,6 @@
 #include "common/map/thresholds.h"
 #include "mdm/core/control/ledger_admit_int.h"
 
-#define POLL_MS 100	 /* after a change of the map, and while a confirmation is awaited */
-#define IDLE_MS 2000	 /* otherwise */
-#define CONFIRM_MS 10000 /* of waiting for usage reports, which rations the pool; */
-#define REST_MS 60000	 /* then it is left alone for this long */
-
 uint32_t ledger_advised_spare(struct mdm_service *svc, const Pb__Pool *pool,
 			      const struct ledger_limits *l)
 {
@@ -24,6 +19,28 @@ uint32_t ledger_advised_spare(struct mdm_service *svc, const Pb__Pool *pool,
 		MAX(l->configured.spare_needed_pct, mdm_seal_spare_needed(svc->st, pool).pct);
 
 	return (uint32_t)MIN(pct, ash_setting_row(&ash_pool_table, "spare_percent")->max);
+}
+
+uint64_t ledger_data_that_fits(struct mdm_service *svc, const Pb__Pool *pool,
+			       uint32_t *ret_spare_pct)
+{
+	const struct ash_sealing code = ash_pool_sealing(pool);
+	const struct ledger_change recoded = {.recoded = pool},
+				   *change = code.cold ? &recoded : NULL;
+	Pb__Pool holder = code.cold ? *mdm_pool(svc->st, code.shard_pool) : *pool;
+	struct ledger_limits l = ledger_limits(svc, &holder, change);
+
+	if (ret_spare_pct) {
+		uint32_t advised = ledger_advised_spare(svc, &holder, &l);
+
+		*ret_spare_pct = holder.spare_pct =
+			holder.auto_spare ? advised : MAX(advised, holder.spare_pct);
+		l = ledger_limits(svc, &holder, change);
+	}
+	if (!code.data_shards)
+		return l.capacity;
+	return l.capacity * ash_pool_replicas(&holder) / (code.data_shards + code.parity_shards) *
+	       code.data_shards;
 }
 
 /* A device that has just returned still counts as lost, so that the capacity seems small already.
@@ -69,16 +86,13 @@ uint64_t ledger_spare_lacks(struct mdm_service *svc, const Pb__Pool *pool,
 	return a->taken - MIN(a->taken, most);
 }
 
-/* A replica that has returned makes the pool seem emptier until it has caught up and reported. */
-static bool usage_is_outdated(struct mdm_service *svc, const Pb__Pool *pool)
+/* A replica that has returned still needs space to catch up. */
+static bool is_resyncing(struct mdm_service *svc, const Pb__Pool *pool)
 {
-	const struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
-
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
 		if (dev->pool == pool->id && svc_dev(svc, dev->id)->unsettled)
 			return true;
-	return pool->raw_before_loss &&
-	       (p->ration.on ? svc->ledger.answered_round : svc_now(svc)) < p->hold_ns;
+	return false;
 }
 
 /* Return: whether the spare is to be set to *@ret_pct, which also forgets removed devices. */
@@ -95,7 +109,7 @@ static bool next_spare(struct mdm_service *svc, const Pb__Pool *pool, uint32_t *
 	if (pool->raw_before_loss &&
 	    pool->raw_before_loss <= l.configured.data * ash_pool_replicas(pool))
 		return true;
-	if (!svc->ledger.known || ledger_spare_is_frozen(svc, pool) || usage_is_outdated(svc, pool))
+	if (!svc->ledger.known || ledger_spare_is_frozen(svc, pool) || is_resyncing(svc, pool))
 		return false;
 	a = ledger_account(svc, pool);
 	if (ledger_spare_lacks(svc, pool, &a, low))
@@ -125,9 +139,7 @@ static void on_set(struct mdm_service *svc, void *arg, int result, const struct 
 			       rounded(ledger_limits(svc, pool, NULL).capacity).text);
 }
 
-/* Return: whether it waits for usage reports. */
-static bool set_spare(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pct,
-		      uint64_t asked_ns)
+static void set_spare(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pct)
 {
 	Pb__CmdPoolSet set = PB__CMD_POOL_SET__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -138,50 +150,22 @@ static bool set_spare(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pc
 	set.advised = pool->auto_spare;
 	cmd.c_case = PB__COMMAND__C_POOL_SET;
 	cmd.pool_set = &set;
-	if (mdm_check(svc->st, &cmd).code || ledger_admit(svc, &cmd).code)
-		return false;
-	if (ledger_confirm(svc, &cmd, asked_ns).code)
-		return true;
+	if (mdm_check(svc->st, &cmd).code || ledger_admit(svc, &cmd).code ||
+	    ledger_confirm(svc, &cmd, pool->id).code)
+		return;
 	assert(!svc->taking_room);
 	svc->taking_room = true;
 	proposer_submit(svc, PROPOSER_SPARE, &cmd, on_set,
 			(void *)(uintptr_t)(pool->raw_before_loss ? pool->id : 0));
-	return false;
 }
 
-static void follow(struct mdm_service *svc, const Pb__Pool *pool, uint64_t now)
+void ledger_follow_spares(struct mdm_service *svc)
 {
-	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
-	uint64_t asked_ns = p->spare_asked_ns ?: now;
 	uint32_t pct;
 
-	p->spare_asked_ns = 0;
-	if (now < p->spare_rest_ns || !next_spare(svc, pool, &pct) ||
-	    !set_spare(svc, pool, pct, asked_ns))
-		return;
-	if (now >= asked_ns + CONFIRM_MS * SVC_MS) {
-		p->spare_rest_ns = now + REST_MS * SVC_MS;
-		return;
-	}
-	p->spare_asked_ns = asked_ns;
-	svc->ledger.spare_version = 0;
-}
-
-void ledger_follow_spares(struct mdm_service *svc, uint64_t now)
-{
-	struct svc_ledger *l = &svc->ledger;
-	uint64_t gap_ms = l->spare_version == svc->st->version ? IDLE_MS : POLL_MS;
-
-	if (now < l->spare_ns + gap_ms * SVC_MS)
-		return;
-	l->spare_ns = now;
-	l->spare_version = svc->st->version;
-	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		if (!pool->auto_spare && !pool->raw_before_loss)
-			svc_pool(svc, pool->id)->ledger.spare_asked_ns = 0;
-		else if (svc->taking_room || (has_data(svc->st, pool) && !room_known(svc)))
-			l->spare_version = 0;
-		else
-			follow(svc, pool, now);
-	}
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool)
+		if ((pool->auto_spare || pool->raw_before_loss) && !svc->taking_room &&
+		    (!ledger_has_data(svc->st, pool) || room_known(svc)) &&
+		    next_spare(svc, pool, &pct))
+			set_spare(svc, pool, pct);
 }

@@ -68,14 +68,14 @@ bool seal_merge_waits(struct mdm_service *svc, const Pb__Pool *pool, const struc
 	return c->merge_lacks_room || c->merge_lacks_shards;
 }
 
-/* Even for unsealing, which may take what is withheld from thin writes on its behalf. */
+/* Physically: unsealing is charged already, so no share limits it. */
 static bool has_full_device(struct mdm_service *svc, const Pb__Pool *pool)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *d = svc_dev(svc, dev->id);
 
 		if (dev->pool == pool->id && mdm_device_usable(svc->st, dev) && d->reported &&
-		    d->stats.free + d->ledger.incoming <= d->stats.kept)
+		    !d->ledger.shard_room)
 			return true;
 	}
 	return false;

@@ -12,6 +12,7 @@
 #include "common/base/htab.h"
 #include "common/base/list.h"
 #include "common/base/log.h"
+#include "common/map/charge.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/leader/absence.h"
 #include "mdm/core/leader/clock.h"
@@ -142,86 +143,68 @@ struct svc_sds {
 	bool comes_back;
 };
 
-/* What usage reports stand for; see control/node_use.c. */
-struct use_basis {
-	uint64_t share;		 /* replicas with data, in units of 1/MDM_PG_MAX of the pool */
-	uint64_t bytes, arrived; /* mirrored; their part in other replicas */
-	uint64_t stale;		 /* the part of @share that has missed writes */
-	uint64_t current_share, current_bytes; /* in a sum: of the devices without such a part */
-};
-
-/* The capacity ledger's entries; see control/ledger_devices.c. */
+/* The capacity ledger's records; see control/ledger.h. */
 struct ledger_device {
 	uint32_t pgs[ASH_REPLICA_IN_SYNC + 1]; /* of its pool, by the state of its replica */
-	uint64_t incoming, replica_bytes;      /* see pb.IncomingBytes */
-	uint64_t replica_shard_bytes, shard_limit_bytes; /* likewise */
-	uint64_t round;					 /* the last that it has answered */
-	uint64_t counted_used;				 /* its usage when the round began */
+	uint32_t reported_pgs;		       /* in sync at its last heartbeat */
+	bool has_accounts; /* it sends a pb.UsageReport, from which the next four are */
+	uint64_t filed_version, barrier, overhead, shard_room;
+	uint64_t shard_limit_bytes;	       /* see pb.IncomingBytes */
 	uint64_t cramped_since_ns, cramped_ns; /* a replica could not leave it for lack of room */
-	uint64_t counted_shards; /* bytes that it held at the last current seal reports */
-	uint32_t reported_pgs;	 /* in sync at its last heartbeat */
-	bool strict;
 };
 
-/* The vtree of a running migration. */
-struct ledger_table {
-	uint64_t bytes;	      /* with its unwritten thick space */
-	uint64_t settled;     /* its allocation, without the noise of replicas that move */
-	uint64_t least, most; /* of the samples in the period that ends at @end_ns */
-	uint64_t end_ns;
+struct ledger_barrier {
+	uint64_t id, claim, version; /* see pb.PoolShare */
+	uint64_t owner, until_ns;    /* the command that waits for it; 0: none any more */
 };
 
-/* See ledger_ration.c. */
-struct ledger_ration {
-	bool on, full, freeing;	       /* in this round; see pb.Allowance */
-	bool capped;		       /* by @most */
-	uint64_t extents;	       /* for each device in this round */
-	uint64_t most;		       /* the allowance that a waiting command tolerates */
-	uint64_t most_round;	       /* in which that was determined */
-	uint64_t awaited_ns;	       /* until when the command is taken to wait */
-	uint64_t granted[3];	       /* in this round and the two before */
-	uint64_t converting;	       /* admitted, but not yet in the seal reports */
-	uint64_t until_ns;	       /* it lasts at least until then */
-	uint32_t rounds, until_rounds; /* that were answered; and until so many are */
-};
-
+/* Mostly as of the last update. */
 struct ledger_pool {
-	struct ledger_ration ration;
-	uint64_t room;		   /* what mirrors can still take */
-	bool freeing;		   /* @room may grow soon: strays are freed, or a resync ends */
-	uint64_t doubt_ns;	   /* until then, writes may wait for that resync */
-	uint64_t assumed;	   /* charged in addition, during ledger_fits() */
-	struct ledger_table table; /* if it is one */
-	uint64_t capacity, reserved, taken;
-	uint64_t unwritten;  /* by thick volumes */
-	uint64_t remainders; /* of their sizes, for ash_thick_margin() */
-	uint64_t committed;  /* @unwritten and the data */
-	uint64_t hold_ns;    /* it does not fall before then: reports lag while replicas change */
-	uint64_t replicas;   /* that existed at the last update */
-	uint64_t
-		spare_asked_ns; /* since when a change of the spare awaits confirmation; 0 = none */
-	uint64_t spare_rest_ns; /* before which none is tried again */
-	uint64_t missing_shards; /* bytes that no device held at the last current seal reports */
-	uint32_t short_pgs;	 /* with fewer replicas that hold data than the pool wants */
-	bool overdrawn;		 /* its devices might let thin volumes take more than @room */
-	bool has_thick, overcommitted, spent_told;
-	bool skewed; /* a failure has left some devices more than their share of the shards */
-	bool shards_counted; /* this leader has had current seal reports */
-	bool skew_known;     /* this leader has had the reports to decide that */
+	Pb__PoolShare *share;
+	struct ledger_barrier barrier;
+	uint64_t assumed; /* charged in addition, during ledger_fits() */
+	uint64_t capacity, reserved, free;
+	uint64_t incoming;  /* the part of @reserved that an older SDS cannot derive from the map */
+	uint64_t unwritten; /* by thick volumes */
+	uint64_t remainders;	  /* of their sizes, for ash_thick_margin() */
+	uint64_t committed;	  /* @unwritten and the data */
+	uint64_t widened_version; /* of the map that raised @data_shards; 0: all is recoded */
+	uint32_t data_shards;
+	uint32_t short_pgs; /* with fewer replicas that hold data than the pool wants */
+	bool has_data, has_thick, overcommitted, spent_told;
+};
+
+/* The next three belong to pg_usage.c. */
+struct table_usage {
+	struct pg_figure *figure;
+	uint32_t pgs, known;
+	uint64_t layout_version; /* reports by an older map are ignored */
+	uint64_t goal;		 /* of a migration table */
+	struct ash_usage sum;
+	struct ash_usage side[2]; /* of all its replicas in the source, and in the target */
+};
+
+/* Of a pool's devices that count, in raw bytes. */
+struct device_totals {
+	uint64_t mirrored, shards, overhead, listed_extents;
+	uint64_t filed_version;	       /* the oldest */
+	bool reported, lacks_accounts; /* any of them */
+	bool irregular;		       /* replicas are missing, moving or left over */
+	double extent_bytes; /* node_use.c: what a listed extent stands for; 0: not computed */
+};
+
+struct thick_totals {
+	uint64_t remainders;
+	uint64_t heads, former_heads; /* checksums of the head layers */
+	uint64_t version;	      /* of the map in which those were last found changed */
 };
 
 struct svc_ledger {
-	uint64_t round, answered_round;	  /* named by when they began; 0 = none */
-	uint64_t round_version;		  /* of the map then, or when no round was needed */
-	bool hurry;			  /* a command waits for the round */
-	uint64_t scarce_ns;		  /* until when writes are taken to wait for it */
-	uint64_t limits_ns, charges_ns;	  /* next updates */
-	uint64_t spare_ns, spare_version; /* of the last look at the spares */
-	size_t migrations, silent_sdss;	  /* at the last one */
-	size_t irregular_devices;	  /* likewise */
-	bool stale;			  /* an admitted command was applied since */
-	bool known;			  /* all SDSs have reported to this leader */
-	bool leaky;			  /* more thin volumes would make a pool overdrawn */
+	uint64_t update_ns;			/* the next */
+	uint64_t layout_version, thick_version; /* pg_usage.c: of the maps that it last followed */
+	bool totals_are_current;
+	bool stale; /* an admitted command was applied since the last update */
+	bool known; /* all SDSs have reported to this leader */
 };
 
 struct svc_dev {
@@ -260,11 +243,6 @@ struct svc_dev {
 	bool disk_deleted, ssd_deleted, ssd_errors; /* media_health.c: the event was raised */
 	struct use_list uses;			    /* node_use.c */
 	uint64_t summed_in;			    /* the pool whose sums include them; 0 = none */
-	struct use_basis total_basis, list_basis;   /* of @stats and of @uses; in the same sums */
-	uint32_t held;	/* ctl_groups.c: its pool's replicas with data here, by the map */
-	uint32_t stale; /* those of them that are not in sync */
-	uint64_t mapped_share, stale_share; /* both as shares */
-	bool basis_reported;		    /* otherwise the bases have that share */
 	uint32_t *damaged; /* groups with blocks there that are known not to be good */
 	size_t damaged_count;
 	uint32_t
@@ -292,14 +270,6 @@ static inline uint64_t svc_mirrored_bytes(const Pb__DeviceStats *stats)
 enum { SVC_REBUILD, SVC_REBALANCE, SVC_WORKS };
 
 /* Where a pool's copies belong: first placement while it never had a volume, then rebuilding. */
-/* node_use.c: a migration table's replicas with data. The numbers themselves are the values. */
-struct table_basis {
-	struct ash_htab mapped; /* by device */
-	struct ash_htab listed; /* the same when the device last listed its nodes */
-	uint64_t replicas;	/* the sum of @listed over the devices that count */
-	bool known;
-};
-
 struct svc_pool {
 	uint64_t id;
 	uint64_t devices_hash, calm_ns, placed_ns;
@@ -333,14 +303,14 @@ struct svc_pool {
 	uint32_t roles_off; /* groups with the right copies and the wrong primary */
 	/* ctl_groups.c: replicas with data on the devices that are up. */
 	uint64_t copies_there;
-	struct use_basis total_basis, list_basis; /* node_use.c: of the devices that count */
-	struct table_basis table_basis;
+	struct table_usage usage;
+	struct device_totals totals;
+	struct thick_totals thick;
 	struct svc_work work[SVC_WORKS];
 	bool was_degraded; /* the end of the rebuild is still to be reported */
 	struct ledger_pool ledger;
-	struct ash_htab extents;       /* node_use.c: by node; the number itself is the value */
-	struct ash_htab stale_extents; /* their part on devices with stale replicas */
-	uint64_t leave_version;	       /* ctl_leave.c: of the map for which @leave_blocked holds */
+	struct ash_htab extents; /* node_use.c: by node; the number itself is the value */
+	uint64_t leave_version;	 /* ctl_leave.c: of the map for which @leave_blocked holds */
 	bool leave_blocked;
 	uint32_t auto_pgs;    /* ctl_regroup.c: the count that its devices call for; 0 = none */
 	uint64_t auto_pgs_ns; /* when it grows to that */
@@ -479,8 +449,6 @@ struct mdm_service {
 	uint64_t left_version, maintained_version; /* at which ctl_leave and ctl_maintain looked */
 	uint64_t linked_ns;			   /* when links_look() was there */
 	uint64_t groups_version;		   /* of what is counted in devs */
-	struct ash_htab vtrees; /* ledger_vtrees.c: their nodes, as of @vtrees_version */
-	uint64_t vtrees_version;
 	struct ash_htab moving_nodes; /* node_use.c: the id of each one's migration table */
 	struct ash_htab health;	      /* of devices, health.c */
 	uint64_t health_ns;

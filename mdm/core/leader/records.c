@@ -68,9 +68,8 @@ void svc_forget_records(struct mdm_service *svc)
 		ash_htab_done(&pool->sizes);
 		ash_htab_done(&pool->size_deadlines);
 		ash_htab_done(&pool->extents);
-		ash_htab_done(&pool->stale_extents);
-		ash_htab_done(&pool->table_basis.mapped);
-		ash_htab_done(&pool->table_basis.listed);
+		free(pool->usage.figure);
+		ash_pb_free(pool->ledger.share);
 		free(pool);
 	}
 	ash_htab_done(&svc->moving_nodes);

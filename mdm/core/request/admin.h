@@ -92,6 +92,8 @@ void admin_map_set_applied(struct svc_call *call);
 /* admin_migrate.c */
 void admin_pool_set_applied(struct svc_call *call);
 bool admin_migrate_takes_room(const Pb__Command *cmd);
+/* Also stamps CmdMigrate.lacks_space. */
+struct ash_error admin_migrate_check(const struct svc_call *call, bool *ret_wait);
 bool admin_migrate_must_wait(const struct svc_call *call);
 void admin_migrate_applied(struct svc_call *call);
 

@@ -22,16 +22,26 @@ struct ash_error admin_seal_check_reported(const struct svc_call *call, bool *re
 		pool->name);
 }
 
-static void add_limit(struct mdm_service *svc, const Pb__Pool *holder, char *note, size_t room)
+/* A code can need so much more spare that it holds less than mirrors. */
+static void add_capacity(struct mdm_service *svc, const Pb__Pool *pool, char *note, size_t room)
 {
+	const Pb__Pool *holder = mdm_pool(svc->st, ash_pool_sealing(pool).shard_pool);
 	struct ledger_limits l = ledger_limits(svc, holder, NULL);
+	uint32_t spare_pct, mirrored_pct;
+	Pb__Pool mirrored = *holder;
+	char size[24], mirrored_size[24];
 	size_t at = strlen(note);
-	char size[24];
 
-	if (ledger_is_code_limited(&l))
-		snprintf(note + at, room - at,
-			 "; the smaller servers limit the usable capacity of \"%s\" to %s",
-			 holder->name, ash_size_format(l.capacity, size, sizeof(size)));
+	mirrored.sealing = NULL;
+	ash_size_format(ledger_data_that_fits(svc, pool, &spare_pct), size, sizeof(size));
+	ash_size_format(ledger_data_that_fits(svc, &mirrored, &mirrored_pct), mirrored_size,
+			sizeof(mirrored_size));
+	snprintf(
+		note + at, room - at,
+		"; %s of incompressible data fit with %u%% spare%s, against %s of mirrors with %u%%",
+		size, spare_pct,
+		ledger_is_code_limited(&l) ? ", as the smaller servers limit the shards" : "",
+		mirrored_size, mirrored_pct);
 }
 
 static void add_pending(struct mdm_service *svc, const Pb__Pool *pool, char *note, size_t room)
@@ -77,5 +87,6 @@ void admin_seal_note(const struct svc_call *call, char *note, size_t room)
 				  "shards, which needs a larger spare"
 				: "");
 	add_pending(call->svc, pool, note, room);
-	add_limit(call->svc, mdm_pool(call->svc->st, s.shard_pool), note, room);
+	if (s.data_shards)
+		add_capacity(call->svc, pool, note, room);
 }

@@ -253,7 +253,6 @@ void on_push_timer(struct ash_timer *timer)
 	/* Other work has taken the time since the timer was due. */
 	t.extension_ns = t.now - MIN(t.now, timer->deadline_ns);
 	svc->maps_ns = 0;
-	svc_ration_new_volumes(svc);
 	data_keys_push_changes(svc);
 	ash_list_each(it, &svc->sessions) {
 		struct mdm_session *s = ash_container_of(it, struct mdm_session, node);

@@ -77,8 +77,6 @@ void svc_verdicts_health(const struct mdm_state *st, Pb__PathReport *const *repo
 			 Pb__QueryReply *q);
 void svc_verdicts_announce(struct mdm_service *svc, Pb__PathReport *const *reports, size_t count);
 void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r);
-/* Before maps are pushed: one update of the ledger for all thin volumes that they bring. */
-void svc_ration_new_volumes(struct mdm_service *svc);
 void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *r);
 void svc_mdm_change(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r);
 void svc_mdm_address(struct mdm_session *s, uint64_t id, const Pb__MdmMember *asked, bool remove);

@@ -78,31 +78,12 @@ static bool waits_for_room(struct svc_call *call)
 	return true;
 }
 
-/* A thin volume claims nothing, but a client can fill it before the ledger's next update. */
-static void ration_at_once(struct mdm_service *svc)
-{
-	if (!(svc->ledger.leaky || svc->ledger.stale) || !svc_serves(svc) || svc->closing)
-		return;
-	svc->ledger.stale = true;
-	/* More may be applied in this turn: see svc_ration_new_volumes(). */
-	if (!svc->ledger.leaky || !svc->flying)
-		ledger_tick(svc, svc_now(svc));
-}
-
-void svc_ration_new_volumes(struct mdm_service *svc)
-{
-	if (svc->ledger.leaky && svc->ledger.stale && svc_serves(svc) && !svc->recovery)
-		ledger_tick(svc, svc_now(svc));
-}
-
 static void room_is_taken(struct mdm_service *svc)
 {
 	svc->taking_room = false;
 	svc->ledger.stale = true;
-	/* A queue of such commands must not keep thin writes waiting for their next allowance. */
-	if (svc_serves(svc) && !svc->closing &&
-	    (svc->ledger.leaky || ledger_round_is_due(svc, svc_now(svc))))
-		ledger_tick(svc, svc_now(svc));
+	if (svc_serves(svc) && !svc->closing)
+		ledger_update(svc);
 	ash_list_each_safe(it, &svc->calls) {
 		struct svc_call *call = ash_container_of(it, struct svc_call, node);
 
@@ -132,15 +113,11 @@ static void on_applied(struct mdm_service *svc, void *arg, int result, const str
 {
 	struct svc_call *call = arg;
 	bool took_room = takes_room(call->cmd);
-	bool adds_thin_space = call->cmd->c_case == PB__COMMAND__C_VOLUME_ADD ||
-			       call->cmd->c_case == PB__COMMAND__C_VOLUME_SET;
 
 	if (svc_call_passed(call, result, res))
 		answer_applied(call, res);
 	if (took_room)
 		room_is_taken(svc);
-	else if (adds_thin_space)
-		ration_at_once(svc);
 }
 
 void svc_admin_propose(struct svc_call *call)
@@ -165,7 +142,8 @@ void svc_admin_propose(struct svc_call *call)
 		err = ledger_admit(call->svc, room_taker(cmd, &parts));
 	if (!ash_failed(&err) && takes_room(cmd) &&
 	    (!wait || svc_now(call->svc) >= call->deadline_ns)) {
-		err = ledger_confirm(call->svc, room_taker(cmd, &parts), call->asked_ns);
+		err = ledger_confirm(call->svc, room_taker(cmd, &parts),
+				     call->asked_ns ^ (uintptr_t)call);
 		wait = ash_failed(&err);
 	}
 	/* Who misses some heartbeats is soon heard again, or known to be dead. */

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/apply/sealing.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/control/planning.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/request/admin.h"
@@ -53,7 +54,7 @@ static __attribute__((format(printf, 2, 3))) void add_note(Pb__Estimate *e, cons
 	e->notes[e->n_notes++] = ash_xstrdup(text);
 }
 
-static void add_setting_notes(struct mdm_service *svc, const Pb__Pool *pool, Pb__Estimate *e)
+static void assess_settings(struct mdm_service *svc, const Pb__Pool *pool, Pb__Estimate *e)
 {
 	Pb__PoolSealing given = PB__POOL_SEALING__INIT;
 	struct ash_sealing now = ash_pool_sealing(pool), then;
@@ -65,6 +66,8 @@ static void add_setting_notes(struct mdm_service *svc, const Pb__Pool *pool, Pb_
 	given.erasure_code = e->erasure_code;
 	preview(pool, &given, &p);
 	then = ash_pool_sealing(&p.pool);
+	e->current_fits_bytes = ledger_data_that_fits(svc, pool, NULL);
+	e->predicted_fits_bytes = ledger_data_that_fits(svc, &p.pool, &e->predicted_spare_percent);
 	if (ash_pool_replicas(&p.pool) != ash_pool_replicas(pool))
 		add_note(e, "erasure code %s needs three replicas, which this assumes",
 			 e->erasure_code);
@@ -83,7 +86,7 @@ static void add_setting_notes(struct mdm_service *svc, const Pb__Pool *pool, Pb_
 
 static void add_notes(struct mdm_service *svc, Pb__Estimate *e)
 {
-	add_setting_notes(svc, mdm_pool(svc->st, e->pool), e);
+	assess_settings(svc, mdm_pool(svc->st, e->pool), e);
 	if (e->covered_percent < 100)
 		add_note(e, "only %u%% of the PGs could be counted, and stand for the others",
 			 e->covered_percent);

@@ -12,6 +12,7 @@
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/media_reports.h"
 #include "mdm/core/control/node_use.h"
+#include "mdm/core/control/pg_usage.h"
 #include "mdm/core/control/planning.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/sealing.h"
@@ -65,6 +66,8 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		d = svc_dev(svc, dev->id);
 		rollback_heard(svc, dev, from);
 		node_use_take(svc, d, from);
+		pg_usage_take(svc, d, from);
+		ledger_take_barrier(svc, dev, from);
 		take_damaged(svc, d, from);
 		lost_tell_differing(svc, dev, from);
 		seal_take(svc, dev, from);
@@ -91,6 +94,7 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		d->stats.seal = NULL;
 		d->stats.space = NULL;
 		d->stats.sample = NULL;
+		d->stats.usage = NULL;
 		d->stats.rtt_us = known->slow.rtt_us;
 		media_reports_take(svc, dev, from);
 		latency_reports_take(svc, dev);
@@ -147,8 +151,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 		drill_take_io(svc, r->io);
 		hb.count_clients = links_ask_clients(svc, sds->id);
 		hb.list_nodes = lacks_nodes(svc, r);
-		ledger_tell_sds(svc, r, &hb);
-		ledger_tell_round(svc, sds->domain, r, &hb);
+		ledger_tell_sds(svc, sds, r, &hb);
 		holder_space_tell(svc, sds, &hb);
 		merges_tell_sds(svc, &hb);
 		estimate_tell_sds(svc, sds, &hb);
@@ -157,7 +160,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 	reply.heartbeat = &hb;
 	svc_reply(s, id, &reply);
 	free((void *)hb.incoming);
-	ledger_free_round(&hb);
+	free((void *)hb.shares);
 	free(hb.holder_numbers);
 	free(hb.holder_free_bytes);
 	free(hb.closed_holders);

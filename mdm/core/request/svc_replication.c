@@ -161,7 +161,7 @@ static struct ash_error admit_offer(struct mdm_service *svc, const Pb__Replicati
 	cmd.sdr = (Pb__CmdSdr *)r;
 	if (!ash_failed(&err))
 		err = ledger_admit(svc, &cmd);
-	return ash_failed(&err) ? err : ledger_confirm(svc, &cmd, svc_now(svc));
+	return ash_failed(&err) ? err : ledger_confirm(svc, &cmd, g->id);
 }
 
 void svc_sdr(struct mdm_session *s, uint64_t id, const Pb__CmdSdr *r)

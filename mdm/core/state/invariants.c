@@ -130,6 +130,7 @@ static void check_migration(struct scan *s, const Pb__Pool *source, const Pb__Mi
 	INVARIANT(s, target && target != source && target->domain == source->domain);
 	/* A queued migration has nothing to move back. */
 	INVARIANT(s, table || !m->cancelled);
+	INVARIANT(s, m->cancel_waits ? table && m->paused && !m->cancelled : !m->cancel_paused);
 	/* A fold merges PGs, into either pool. */
 	INVARIANT(s, !table || (table->pg_count >= source->pg_count &&
 				table->pg_count >= target->pg_count));

@@ -179,7 +179,7 @@ struct ash_shard_spare mdm_seal_spare_needed(const struct mdm_state *st, const P
 	size_t count = 0;
 
 	MDM_EACH(st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
-		struct ash_sealing s = ash_pool_sealing(pool);
+		struct ash_sealing s = ash_pool_sealing(pool->id == holder->id ? holder : pool);
 
 		if (pool->table || !s.data_shards || s.shard_pool != holder->id)
 			continue;

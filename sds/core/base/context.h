@@ -95,11 +95,13 @@ struct sds {
 	/* device/ */
 	const struct sds_dev_events *dev_events;
 	struct ash_list devs;
-	uint64_t space_ns;		   /* when to renew the promises to thick volumes */
-	uint64_t space_cost_ns;		   /* estimated, of the last renewal */
-	uint64_t space_version;		   /* of the map at that time */
-	struct sds_allowances *allowances; /* NULL until the MDM has answered a heartbeat */
-	bool devs_due;			   /* look at devices */
+	uint64_t space_ns;	     /* when to renew the promises to thick volumes */
+	uint64_t space_cost_ns;	     /* estimated, of the last renewal */
+	uint64_t space_version;	     /* of the map at that time */
+	struct ash_htab thick_heads; /* a set of layers, as of that version */
+	Pb__HeartbeatReply *shares;  /* only those; NULL until the MDM has answered a heartbeat */
+	bool barrier_due;	     /* a device has yet to confirm a new barrier */
+	bool devs_due;		     /* look at devices */
 
 	/* pg/ */
 	const struct sds_pg_events *pg_events;

@@ -113,8 +113,7 @@ void dev_tick(struct sds *s, uint64_t now)
 			watch_application(dev, now);
 			admit_tick(dev, now);
 			damage_tick(dev, now);
-			sds_store_set_full(dev->store, allowance_is_full(dev) ||
-							       !space_admits(dev, SDS_SPACE_THIN));
+			sds_store_set_full(dev->store, !space_admits(dev, SDS_SPACE_THIN));
 			sds_store_pulse(dev->store);
 			if (!ash_list_empty(&dev->space_wait))
 				op_space_again(dev);

@@ -6,6 +6,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/err.h"
+#include "common/base/pb.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/control/control.h"
 #include "sds/core/control/network_test.h"
@@ -49,7 +50,6 @@ static void map_moved(struct sds *s, const Pb__Map *update)
 		s->owners_changed = false;
 		dev_assign_owners(s);
 		pg_locate_all(s);
-		allowance_devices_changed(s);
 	}
 	snapshots_map_changed(s);
 	space_follow_map(s, s->port->turn_ns);
@@ -297,6 +297,7 @@ static void listed(struct sds *s, uint64_t now, uint64_t entries)
 	s->control->list_cost_ns = pause;
 	pause = pause > LIST_NS ? pause : LIST_NS;
 	s->control->listed_ns = now;
+	s->barrier_due = false;
 	s->control->slow_beat_ns = now + (pause < LIST_MOST_NS ? pause : LIST_MOST_NS);
 }
 
@@ -315,13 +316,18 @@ static bool use_has_changed(const struct sds *s)
 	return false;
 }
 
+/* A command waits for the confirmation, which comes with the list of nodes. */
+static bool barrier_is_due(const struct sds *s, uint64_t now)
+{
+	return s->barrier_due && now >= s->control->listed_ns + s->control->list_cost_ns;
+}
+
 /* A short list follows every change, so that the MDM's sums by node agree with the totals. */
 static bool list_is_due(const struct sds *s, uint64_t now)
 {
 	const struct sds_control *c = s->control;
 
-	return now >= c->slow_beat_ns ||
-	       (now >= c->listed_ns + c->list_cost_ns && allowance_open_round(s)) ||
+	return now >= c->slow_beat_ns || barrier_is_due(s, now) ||
 	       (c->list_cost_ns <= LIST_SHORT * LIST_EACH_NS && use_has_changed(s));
 }
 
@@ -347,7 +353,6 @@ static void note_contact(struct sds *s, bool answered)
 static void beaten(void *arg, int result, const Pb__Reply *reply)
 {
 	struct sds *s = arg;
-	uint64_t open_round = allowance_open_round(s);
 
 	s->control->beating = false;
 	if (result != -ECANCELED) /* the next heartbeat has replaced it */
@@ -358,20 +363,17 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	/* Any other lost list went with its session: the next one begins with another. */
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
-	allowance_update(s, reply->heartbeat);
-	space_set_incoming(s, reply->heartbeat);
+	share_update(s, reply->heartbeat);
 	shard_heartbeat_reply(s, reply->heartbeat);
 	sample_heartbeat_reply(s, reply->heartbeat);
 	snapshots_heartbeat_reply(s, reply->heartbeat);
 	ask_clients(s, reply->heartbeat->count_clients);
 	if (reply->heartbeat->count_clients)
 		idle_survey(s);
-	if (reply->heartbeat->list_nodes || allowance_is_awaited(s))
+	if (reply->heartbeat->list_nodes)
 		list_soon(s);
-	/* A command or a write waits for the answer to a new round. The other reactors join in. */
-	if (reply->heartbeat->list_nodes && !s->cfg.reactor && allowance_open_round(s) &&
-	    allowance_open_round(s) != open_round)
-		s->report_due = true;
+	/* The other reactors join in. */
+	s->report_due |= !s->cfg.reactor && barrier_is_due(s, sds_now(s));
 	if (!reply->heartbeat->registered && s->registered) {
 		s->registered = false;
 		s->control->register_ns = 0;
@@ -452,19 +454,15 @@ static void put_speeds(const struct sds_dev *dev, Pb__DeviceStats *d)
 	d->link_mbit = dev->s->cfg.link_mbit;
 }
 
-static void put_nodes(struct sds_dev *dev, struct beat *b, Pb__DeviceStats *d,
-		      const struct sds_store_stats *st, bool slow)
+static void put_nodes(struct sds_dev *dev, struct beat *b, const struct sds_store_stats *st,
+		      bool slow)
 {
-	size_t first = b->n_nodes;
-
 	if (slow) {
 		sds_store_node_use(dev->store, put_node, b);
 		dev->listed = st->used;
 	} else if (used_moved(dev, st)) {
 		list_soon(dev->s);
 	}
-	space_omit_replaced(dev, d, b->n_nodes > first ? &b->node[first] : NULL,
-			    b->n_nodes - first);
 }
 
 static void put_devices(struct sds *s, struct beat *b, bool slow)
@@ -495,10 +493,8 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->shared_extents = st.shared_extents;
 		d->used_cells = st.cells;
 		d->small_chunks = st.small_chunks;
-		d->kept = sds_store_floor(dev->store, SDS_SPACE_THIN) * ASH_CHUNK_BYTES;
-		space_report(dev, d);
+		space_report(dev, d, slow);
 		d->refused = dev->refused;
-		d->listed_round = slow ? allowance_answer(s) : 1;
 		d->incarnation = dev->label.incarnation;
 		d->label_seq = sds_store_label(dev->store)->durable_seq;
 		d->changed_seq = st.changed_seq;
@@ -539,7 +535,7 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->rebalance_bytes = dev->moved_blocks[SDS_PACE_REBALANCE] * ASH_BLOCK_BYTES;
 		b->devs[b->n_devs] = d;
 		b->first_node[b->n_devs++] = b->n_nodes;
-		put_nodes(dev, b, d, &st, slow);
+		put_nodes(dev, b, &st, slow);
 	}
 	b->first_node[b->n_devs] = b->n_nodes;
 	if (b->n_devs)
@@ -622,8 +618,10 @@ static void put_syncs(struct sds *s, struct beat *b)
 
 static void beat_free(struct sds *s, struct beat *b)
 {
-	for (size_t i = 0; i < b->n_devs; i++)
+	for (size_t i = 0; i < b->n_devs; i++) {
 		seal_report_end(s, &b->dev[i]);
+		ash_pb_free(b->dev[i].usage);
+	}
 	free(b->dev);
 	free(b->devs);
 	free(b->damaged);

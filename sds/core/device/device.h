@@ -10,6 +10,7 @@
 #include "sds/core/base/pace.h"
 #include "sds/core/base/queue.h"
 #include "sds/core/base/scrub_plan.h"
+#include "sds/core/device/accounts.h"
 #include "sds/core/device/damage.h"
 #include "sds/core/device/dev_cache.h"
 #include "sds/core/device/differing.h"
@@ -72,41 +73,26 @@ struct sds_prune_state {
 	uint64_t stub_cursor;
 };
 
-/* space.c. Sizes are in extents unless they say otherwise. */
+struct dev_inbound {
+	uint64_t table, bytes; /* see pb.InboundCharge */
+};
+
+/* space.c and share.c. Sizes are in extents unless they say otherwise. */
 struct dev_space {
-	/* From the MDM's ledger; see pb.IncomingBytes. */
-	uint64_t incoming, replica_bytes, replica_shard_bytes, shard_limit_bytes;
-	uint32_t absent;
-	bool strict;
-	/* From the map and the PGs. */
-	uint32_t new_parts;	   /* replicas of its pool that are being built from nothing */
-	uint64_t arrived;	   /* what those have received */
-	uint64_t arrived_thick;	   /* and what they have received of @unwritten_new */
-	uint32_t idle_parts;	   /* replicas of its pool that have data but no role */
-	uint32_t unswept_parts;	   /* those that have left their PGs since the last sweep */
-	uint64_t unwritten_new;	   /* promised to thick volumes in @new_parts */
-	uint64_t remainders;	   /* of their sizes, for ash_thick_margin() */
-	uint64_t thick_margin;	   /* its result */
-	uint32_t promised_parts;   /* replicas of its pool at the last look */
-	bool has_thick;		   /* the pool had a thick volume then */
-	uint64_t shards_seen;	   /* its shard extents when they were last compared */
-	uint64_t abandoned_thick;  /* what abandoned replicas hold of thick volumes */
-	uint64_t unplanned_ns;	   /* until then the planner may not know that either has grown */
-	uint64_t unwritten_before; /* @unwritten_new at the previous look */
-	uint64_t early, early_ns; /* taken by new replicas without a limit per replica; when last */
-	uint64_t strays;	  /* estimate of what replicas that have left still occupy */
-	/* Extents of such replicas that must stay until their PGs are redundant: by the last sweep
-	 * and by the running one, and the device's parts when those began. */
-	uint64_t leftovers, counting;
-	uint32_t leftover_parts, counting_parts;
-	/* Extents that missing replicas of its PGs would have taken, since that version of the map.
-	 */
-	uint64_t deferred, deferred_version;
-	/* Blocks of small chunks that do not amount to an extent yet: that have arrived, that
-	 * strays have freed or keep, and that are left of the last extent of an allowance. */
-	uint32_t arrived_blocks, freed_blocks, kept_blocks, allowed_blocks;
-	uint64_t entry_bytes; /* space_entry_bytes() at the last look */
-	bool swept;	      /* it was searched for strays since it was opened */
+	/* From the MDM's ledger. */
+	const Pb__PoolShare *share; /* in s->shares, or NULL */
+	uint64_t budget;	    /* its bytes, less thick volumes and queued migrations */
+	struct dev_inbound inbound[ASH_MIGRATIONS_ACTIVE_MAX];
+	unsigned inbounds;
+	uint64_t barrier, claim; /* the latter is the device's part */
+	uint64_t claim_floor;	 /* what it will owe to thick volumes once the claim is admitted */
+	uint64_t replica_bytes, shard_limit_bytes; /* see pb.IncomingBytes */
+	/* From the last look at the map. */
+	uint64_t thick_bytes;		   /* the sizes of its pool's thick volumes */
+	uint64_t promised;		   /* its part of them */
+	uint64_t remainders, thick_margin; /* see ash_thick_margin() */
+	uint32_t promised_parts;	   /* its replicas then */
+	uint64_t entry_bytes;		   /* space_entry_bytes() */
 };
 
 struct sds_dev {
@@ -150,6 +136,7 @@ struct sds_dev {
 	uint32_t parts, leads, built; /* groups: it has a part in, leads, takes a new copy of */
 	uint32_t table_parts;	      /* of @parts, those in migration tables */
 	struct dev_space space;
+	struct dev_accounts accounts;
 	uint64_t refused; /* writes that found no room, since it was opened */
 	uint64_t listed;  /* extents in use when the MDM was told of which volumes */
 	uint64_t found_ns, retry_ns;
@@ -261,7 +248,7 @@ void dev_find_missing(struct sds *s); /* the map has them as up, and they are no
 /* space.c: who may take the last free extents */
 /* The floor function of the store of device @arg. */
 uint64_t space_floor(void *arg, enum sds_space_class class);
-/* Whether more is free than the class must leave. Extents that are being freed count as free. */
+/* Whether the class passes both limits. Extents that are being freed count as free. */
 bool space_admits(const struct sds_dev *dev, enum sds_space_class class);
 /*
  * Whether a new replica leaves the device what thick volumes were promised, in that PG too.
@@ -272,68 +259,30 @@ uint16_t space_admits_replica(struct sds_dev *dev);
 void space_follow_map(struct sds *s, uint64_t now);
 /* The memory that the entries of stubs, shards and small chunks take on this SDS. */
 uint64_t space_entry_bytes(const struct sds *s);
-/* Adds @blocks to *@carry, and takes the whole extents out of it. Return: how many. */
-unsigned space_whole_extents(uint32_t *carry, unsigned blocks);
-/* One of the device's new parts has taken an extent. */
-void space_arrived(struct sds_dev *dev);
-/* A replica has left its row, or a new one has with @arrived extents. Its extents count as free. */
-void space_replica_moved(struct sds_dev *dev);
-void space_build_abandoned(struct sds_dev *dev, uint64_t arrived, uint64_t arrived_thick);
-/* So many of those extents are free now. UINT64_MAX: no more are about to be freed. */
-void space_strays_freed(struct sds_dev *dev, uint64_t extents);
-/* A sweep has passed @extents strays that it may not free yet. @first: from the table's start. */
-void space_strays_kept(struct sds_dev *dev, uint64_t extents, bool first);
 /* Whether further shards would take the room that the ledger keeps for writes. */
 bool space_shards_at_limit(const struct sds_dev *dev);
-/* Says what @stats->used stands for. */
-void space_report(const struct sds_dev *dev, Pb__DeviceStats *stats);
-/* Removes the replaced replicas of a hung device from the stubs of that report, and from @nodes. */
-void space_omit_replaced(const struct sds_dev *dev, Pb__DeviceStats *stats, Pb__NodeUse *nodes,
-			 size_t count);
-void space_set_incoming(struct sds *s, const Pb__HeartbeatReply *reply);
+/* Whether only the spare is left, which the seals of other pools must not take. */
+bool space_is_down_to_spare(const struct sds_dev *dev);
+/* Completes @stats. The caller frees @stats->usage. @listed: the report has the list of nodes. */
+void space_report(struct sds_dev *dev, Pb__DeviceStats *stats, bool listed);
 /* Pure. Extents of a device that are the pool's spare. */
 uint64_t space_spare(uint64_t extents, uint32_t spare_pct);
-/*
- * Withholds the @extents that replicas missing since map @version will need, until the ledger has
- * assessed that version. Return: false if the device has too little room for that.
- */
-bool space_defer(struct sds_dev *dev, unsigned extents, uint64_t version);
+void space_free(struct sds *s);
 
-/* allowance.c: what primaries may allocate for thin volumes in a pool that the MDM rations */
-struct allowance_request {
-	uint64_t vtree, layer, chunk;
-	uint64_t source; /* the pool that the vtree is migrating from, or 0 */
-	bool above_stub;
-	bool cells;	  /* for a shared extent, not the chunk's own */
-	unsigned missing; /* replicas of the chunk's PG that are not in sync */
-	uint64_t gen;	  /* of its row */
-};
-
-void allowance_update(struct sds *s, const Pb__HeartbeatReply *reply);
-/* A full pool may have room again, so writes wait for a newer verdict. */
-void allowance_devices_changed(struct sds *s);
-/* For allowance_request.source, from the pool or migration table that a volume names. */
-uint64_t allowance_source(const struct sds *s, uint64_t table);
-/* Counts a new extent. Return: ASH_ST_OK; ASH_ST_RETRY until a later round; ASH_ST_NOSPACE. */
-uint16_t allowance_take(struct sds_dev *dev, const struct allowance_request *req);
-/* Another replica has refused the chunk. Only the last one that was counted is refunded. */
-void allowance_return(struct sds_dev *dev, uint64_t layer, uint64_t chunk);
-/* Counts an extent of @layer that no client waits for, if one is left. @arg: the device. */
-bool allowance_take_optional(void *arg, uint64_t layer);
-/* Whether a chunk may be sealed into the cold @pool now. Return: as allowance_take(). */
-uint16_t allowance_for_seal(struct sds_dev *dev, uint64_t pool);
-/* Counts that seal as an extent. */
-void allowance_count_seal(struct sds_dev *dev, uint64_t pool);
-/* Whether the device's own pool has no allowance because it is full. */
-bool allowance_is_full(const struct sds_dev *dev);
-/* Whether the leader has granted it before the devices had confirmed their usage. */
-bool allowance_is_provisional(const struct sds_dev *dev);
-/* The round that a list of nodes would answer now, unless it has been answered; else 0. */
-uint64_t allowance_open_round(const struct sds *s);
-/* For a list of nodes that is being sent. Return: DeviceStats.listed_round. */
-uint64_t allowance_answer(struct sds *s);
-/* Whether a write waits for the next round. */
-bool allowance_is_awaited(const struct sds *s);
-void allowance_free(struct sds *s);
+/* share.c: the logical limit */
+void share_update(struct sds *s, const Pb__HeartbeatReply *reply);
+/* After a change of the shares, or a look at the map. */
+void share_apply(struct sds_dev *dev);
+/* NULL if the leader has sent none. */
+const Pb__PoolShare *share_of(const struct sds *s, uint64_t pool);
+/* Otherwise the device keeps its spare free. */
+static inline bool share_applies(const struct sds_dev *dev)
+{
+	return dev->space.share && dev->accounts.version;
+}
+/* The room function of the store of device @arg. UINT64_MAX: no limit applies. */
+uint64_t share_room(void *arg, enum sds_space_class class);
+/* What only the primary checks before a thin volume allocates. Return: a status. */
+uint16_t share_admits_write(struct sds_dev *dev, uint64_t vtree);
 
 #endif

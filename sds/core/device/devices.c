@@ -31,6 +31,7 @@ void dev_forget(struct sds_dev *dev)
 	ash_list_remove(&dev->link);
 	dev_cache_release(dev);
 	dev->s->dev_events->freeing(dev);
+	accounts_free(dev);
 	free(dev);
 }
 
@@ -168,6 +169,7 @@ void dev_free_all(struct sds *s)
 			sds_store_forget(dev->store);
 		dev_cache_forget(dev);
 		dev->s->dev_events->freeing(dev);
+		accounts_free(dev);
 		free(dev);
 	}
 }

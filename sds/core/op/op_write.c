@@ -245,8 +245,6 @@ static void undo(struct sds_op *op)
 
 static void refuse(struct sds_op *op)
 {
-	op->dev->space.allowed_blocks = 0; /* they may be of the extent that is returned */
-	allowance_return(op->dev, op_layer(op), op->chunk);
 	uint16_t status = starve_refuse(op);
 
 	op->dev->refused += op->ses && status == ASH_ST_NOSPACE;
@@ -490,7 +488,7 @@ static bool is_thick(const struct sds *s, uint64_t node)
 	return vol && !vol->thin;
 }
 
-/* The ledger has reserved the chunk's extent, whether a job or a client's write takes it. */
+/* The chunk's extent is charged already, whether a job or a client's write takes it. */
 static bool is_unsealing(const struct sds_op *op)
 {
 	struct ash_seal_goal goal;
@@ -514,44 +512,10 @@ bool space_takes_all(const struct sds_op *op)
 	return layer ? chain_is_thick(op->s, layer) : is_thick(op->s, op->h.node);
 }
 
-static bool is_receiving(const struct sds_op *op)
+static bool is_receiving(const struct ash_map_volume *vol)
 {
-	const struct ash_map_volume *vol =
-		op->ses ? ash_map_volume_by_node(op->s->map, op->h.node) : NULL;
-
-	return vol && !strncmp(vol->name, ASH_REPLICATION_VOLUME_PREFIX,
-			       strlen(ASH_REPLICATION_VOLUME_PREFIX));
-}
-
-static uint16_t take_extent_allowance(const struct sds_op *op, bool cells)
-{
-	const struct ash_map_volume *vol =
-		op->ses ? ash_map_volume_by_node(op->s->map, op->h.node) : NULL;
-	struct allowance_request req = {.layer = op_layer(op), .chunk = op->chunk, .cells = cells};
-	unsigned replicas;
-
-	if (!vol || !vol->thin)
-		return ASH_ST_OK;
-	replicas = pg_replicas(op->pg);
-	req.missing = replicas - MIN(replicas, pg_in_sync(&op->pg->row));
-	req.gen = op->pg->row.gen;
-	req.vtree = vol->vtree;
-	req.source = allowance_source(op->s, vol->pool);
-	req.above_stub = sds_store_has_stubs(op->dev->store) &&
-			 sds_store_stub(op->dev->store, req.layer, req.chunk, NULL);
-	return allowance_take(op->dev, &req);
-}
-
-/* Writes to small chunks share one extent of the allowance. */
-static uint16_t take_allowance(const struct sds_op *op, enum sds_write_needs needs)
-{
-	uint32_t *allowed = &op->dev->space.allowed_blocks;
-	bool covered = needs == SDS_NEEDS_CELLS && *allowed >= op->blocks;
-	uint16_t status = covered ? ASH_ST_OK : take_extent_allowance(op, needs == SDS_NEEDS_CELLS);
-
-	if (needs == SDS_NEEDS_CELLS && status == ASH_ST_OK)
-		*allowed = *allowed + (covered ? 0 : ASH_CHUNK_BLOCKS) - op->blocks;
-	return status;
+	return !strncmp(vol->name, ASH_REPLICATION_VOLUME_PREFIX,
+			strlen(ASH_REPLICATION_VOLUME_PREFIX));
 }
 
 static enum sds_write_needs needs_of(const struct sds_op *op)
@@ -565,20 +529,18 @@ static enum sds_write_needs needs_of(const struct sds_op *op)
 }
 
 /* The device has an extent for the operation. Return: whether it may take it, as a status. */
-static uint16_t admit_extent(struct sds_op *op, enum sds_write_needs needs)
+static uint16_t admit_extent(struct sds_op *op)
 {
+	const struct ash_map_volume *vol =
+		op->ses ? ash_map_volume_by_node(op->s->map, op->h.node) : NULL;
 	uint16_t status;
 
-	if (is_unsealing(op))
+	if (!vol || is_unsealing(op))
 		return ASH_ST_OK;
-	if (is_receiving(op) && !space_admits(op->dev, SDS_SPACE_RECEIVING))
+	if (is_receiving(vol) && !space_admits(op->dev, SDS_SPACE_RECEIVING))
 		return starve_refuse(op);
-	status = take_allowance(op, needs);
-	if (status != ASH_ST_NOSPACE)
-		return status;
-	status = starve_refuse(op);
-	op->dev->refused += op->ses && status == ASH_ST_NOSPACE && allowance_is_full(op->dev);
-	return status;
+	status = vol->thin ? share_admits_write(op->dev, vol->vtree) : ASH_ST_OK;
+	return status == ASH_ST_NOSPACE ? starve_refuse(op) : status;
 }
 
 void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
@@ -597,7 +559,7 @@ void op_reserve(struct sds_op *op, void (*then)(struct sds_op *op))
 		sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);
 	if (needs == SDS_NEEDS_NOTHING)
 		r = 1;
-	status = r == 0 ? admit_extent(op, needs) : ASH_ST_OK;
+	status = r == 0 ? admit_extent(op) : ASH_ST_OK;
 	if (status != ASH_ST_OK) {
 		sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);
 		op_finish(op, status);

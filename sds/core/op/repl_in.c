@@ -106,27 +106,6 @@ static bool may_be_retried(const struct sds_op *op)
 	return pool && pool->sealing.data_shards;
 }
 
-static bool completes_an_extent(struct sds_op *op)
-{
-	if (!op->sop.small)
-		return op->sop.kind == SDS_STORE_WRITE && !op->sop.existed;
-	return op->sop.added_blocks > 0 &&
-	       space_whole_extents(&op->dev->space.arrived_blocks, (unsigned)op->sop.added_blocks);
-}
-
-static void count_arrival(struct sds_op *op)
-{
-	/* The device's limit already includes what a thick volume was promised. */
-	if (sds_store_owed_to(op->dev->store, op_layer(op))) {
-		ASH_COVER_IF("thick_data_arrives_under_strict_limit", op->dev->space.strict);
-		op->pg->arrived_thick++;
-		op->dev->space.arrived_thick++;
-		return;
-	}
-	op->pg->arrived++;
-	space_arrived(op->dev);
-}
-
 /* What a thick volume was promised is looked for only when there is nothing else. */
 static void changed(struct sds_op *op, int err)
 {
@@ -143,8 +122,6 @@ static void changed(struct sds_op *op, int err)
 	if (op->pg->log.active && is_logged(op))
 		log_change(op, err);
 	op->dev->refused += err == -ENOSPC && !may_be_retried(op);
-	if (!err && op->dev == op->pg->built && op->pg->built_new && completes_an_extent(op))
-		count_arrival(op);
 	/* The primary says so, too, if it can: should it be lost now, we would lead with that. */
 	if (err == -EIO && (op->pg->role == ROLE_SECONDARY || returned_here(op->pg)) &&
 	    op->dev == op->pg->dev)

@@ -72,8 +72,7 @@ static void copy(struct sds_pg *to, const struct sds_pg *from)
 	if (PG_IN(from->phase) & PG_IN_TERM)
 		pg_enter(to, from->phase == PG_HANDED ? PG_HANDED : PG_SERVING);
 	inherit_debts(to, from);
-	to->built_new = from->built_new && !to->pool->vtree;
-	to->idle = to->pool->vtree ? NULL : from->idle;
+	to->built_new = from->built_new;
 	pg_count_parts(to, 1);
 	if (to->role != ROLE_NONE)
 		ash_list_push_back(&to->s->local_pgs, &to->local);

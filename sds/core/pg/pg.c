@@ -372,37 +372,20 @@ static struct sds_dev *part(const struct sds_pg *pg, uint8_t state, unsigned *re
 	return NULL;
 }
 
-static struct sds_dev *idle_part(const struct sds_pg *pg)
-{
-	for (unsigned i = 0; i < pg->row.replicas && !pg->pool->vtree; i++) {
-		const struct ash_replica *r = &pg->row.replica[i];
-		bool has_data = r->state == ASH_REPLICA_IN_SYNC || r->left_gen;
-		struct sds_dev *dev = has_data ? dev_by_id(pg->s, r->device) : NULL;
-
-		if (dev && dev != pg->dev && dev != pg->built)
-			return dev;
-	}
-	return NULL;
-}
-
 /* Sets role, me, dev and built. A copy that moves between two devices of ours has a part on both:
  * the one in sync is what we are, the other one is built beside it. */
 static void find_role(struct sds_pg *pg)
 {
-	const struct sds_dev *was_built = pg->built;
 	unsigned at = 0, built_at = 0;
 
 	pg->role = ROLE_NONE;
-	pg->dev = pg->built = pg->idle = NULL;
+	pg->dev = pg->built = NULL;
 	pg->me = 0;
 	if (pg->s->stopping || pg->pool->gone)
 		return;
 	pg->dev = part(pg, ASH_REPLICA_IN_SYNC, &at);
 	pg->built = part(pg, ASH_REPLICA_BUILDING, &built_at);
-	pg->built_new = pg->built && !pg->pool->vtree && !pg->row.replica[built_at].left_gen;
-	if (pg->built != was_built)
-		pg->arrived = pg->arrived_thick = 0;
-	pg->idle = idle_part(pg);
+	pg->built_new = pg->built && !pg->row.replica[built_at].left_gen;
 	if (pg->dev) {
 		pg->role = pg->row.primary == at ? ROLE_PRIMARY : ROLE_SECONDARY;
 	} else if (pg->built) {
@@ -445,13 +428,12 @@ void pg_count_parts(struct sds_pg *pg, int step)
 	}
 	if (pg->built)
 		pg->built->built += (uint32_t)step;
-	if (pg->built && pg->built_new) {
-		pg->built->space.new_parts += (uint32_t)step;
-		pg->built->space.arrived += (uint64_t)step * pg->arrived;
-		pg->built->space.arrived_thick += (uint64_t)step * pg->arrived_thick;
-	}
-	if (pg->idle)
-		pg->idle->space.idle_parts += (uint32_t)step;
+	if (pg->built)
+		accounts_set_role(pg->built, pg->pool->id, pg->pg,
+				  step > 0 ? ACCOUNT_BUILDING : ACCOUNT_STRAY);
+	if (pg->dev && pg->dev != pg->built)
+		accounts_set_role(pg->dev, pg->pool->id, pg->pg,
+				  step > 0 ? ACCOUNT_IN_SYNC : ACCOUNT_STRAY);
 }
 
 bool pg_asks_for_work(const struct ash_row *row)
@@ -529,22 +511,14 @@ bool pg_may_copy_old_data(const struct sds_pg *pg)
 static void set_role(struct sds_pg *pg, const struct ash_row *old)
 {
 	struct sds *s = pg->s;
-	struct sds_dev *old_dev = pg->dev, *old_built = pg->built, *old_idle = pg->idle, *dev;
+	struct sds_dev *old_dev = pg->dev, *old_built = pg->built, *dev;
 	enum sds_role was = pg->role;
 	/* We had told that we have stopped: another may have led since, unheard by us. */
 	bool anew = was != ROLE_PRIMARY || (pg->phase == PG_HANDED && pg->row.gen != old->gen);
-	uint64_t arrived = pg->built_new ? pg->arrived : 0;
-	uint64_t arrived_thick = pg->built_new ? pg->arrived_thick : 0;
 
 	pg_count_parts(pg, -1);
 	find_role(pg);
 	pg_count_parts(pg, 1);
-	if (old_dev && !pg->pool->vtree && !row_names(&pg->row, old_dev->id))
-		space_replica_moved(old_dev);
-	if (old_idle && !pg->pool->vtree && !row_names(&pg->row, old_idle->id))
-		old_idle->space.unswept_parts++;
-	if (old_built && !row_names(&pg->row, old_built->id))
-		space_build_abandoned(old_built, arrived, arrived_thick);
 	if (pg->role != ROLE_NONE)
 		pg_locate(pg);
 	follow_log(pg, old);
@@ -665,7 +639,7 @@ static void all_roles(struct sds *s, struct sds_pool *pool)
 	for (uint32_t i = 0; i < pool->pgs; i++) {
 		struct ash_row same = pg_in(pool, i)->row;
 
-		if (pg_in(pool, i)->role != ROLE_NONE || pg_in(pool, i)->idle)
+		if (pg_in(pool, i)->role != ROLE_NONE)
 			set_role(pg_in(pool, i), &same);
 	}
 }

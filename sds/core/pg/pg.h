@@ -80,10 +80,7 @@ struct sds_pg {
 	/* A copy is being built on it: ours (role BUILDING), or one that takes the place of ours,
 	 * which is on another of our devices, when it joins. NULL = neither. */
 	struct sds_dev *built;
-	bool built_new;		/* from nothing, and not for a migration */
-	uint64_t arrived;	/* extents that such a replica has taken */
-	uint64_t arrived_thick; /* and those that were promised to thick volumes */
-	struct sds_dev *idle;	/* ours, with data but without a role; not for a migration */
+	bool built_new;			  /* from nothing */
 	struct sds_starvation starved[2]; /* as in the pool */
 	struct ash_list local;		  /* s->local_pgs */
 	struct ash_list unrest;	  /* s->restless: we lead it, and its row asks for a change */

@@ -358,10 +358,7 @@ static void copy_first(struct sds_op *op)
 	state_of(op)->result = result_of(op->dev, source_of(op), op->chunk);
 	ASH_ASSERT_SLOW(!find_hidden_stub(op->dev, source_of(op), op->chunk));
 	ASH_ASSERT_SLOW(!copies_unseal(op, source_of(op)));
-	if (state_of(op)->result == GROWS && !allowance_take_optional(op->dev, op->target))
-		runner_end(op, allowance_is_full(op->dev) ? -ENOSPC : 0);
-	else
-		copy_next(op);
+	copy_next(op);
 }
 
 static void pruned(struct sds_op *op)

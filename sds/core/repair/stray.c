@@ -53,12 +53,6 @@ static void step_done(struct sds_op *op, int status)
 {
 	if (!status)
 		op->s->stats.strays_freed++;
-	if (!status && op->sop.small)
-		space_strays_freed(op->run.dev,
-				   space_whole_extents(&op->run.dev->space.freed_blocks,
-						       (unsigned)-op->sop.added_blocks));
-	else if (!status && !sds_is_twin(op->h.node))
-		space_strays_freed(op->run.dev, 1);
 	op->s->repair->stray.due_ns = 0; /* go on in this turn */
 }
 
@@ -86,7 +80,7 @@ static bool scan(struct sds *s, struct sds_dev *dev)
 	struct sds_chunk_info info[256];
 
 	for (unsigned round = 0; round < SCANS_AT_ONCE; round++) {
-		uint64_t next, kept = 0;
+		uint64_t next;
 		unsigned n = sds_store_scan(dev->store, dev->stray_cursor, info, 256, &next);
 
 		for (unsigned i = 0; i < n; i++)
@@ -96,13 +90,10 @@ static bool scan(struct sds *s, struct sds_dev *dev)
 				return true;
 			case LATER:
 				dev->strays_later = true;
-				kept += space_whole_extents(&dev->space.kept_blocks,
-							    info[i].bytes / ASH_BLOCK_BYTES);
 				break;
 			default:
 				break;
 			}
-		space_strays_kept(dev, kept, !dev->stray_cursor);
 		dev->stray_cursor = next;
 		if (!next)
 			return false;
@@ -116,7 +107,6 @@ static void look(struct sds *s, struct sds_dev *dev, uint64_t now)
 		return;
 	if (scan(s, dev) || dev->stray_cursor)
 		return;
-	space_strays_freed(dev, UINT64_MAX);
 	dev->strays_due = dev->strays_later;
 	dev->strays_later = false;
 	dev->stray_ns = dev->strays_due ? now + AGAIN_MS * MS : 0;

@@ -202,7 +202,7 @@ static void count_stub(struct census *c, const struct sds_dev *dev, const struct
 	}
 	if (stub->codec &&
 	    blocks == ASH_CHUNK_BLOCKS) { /* so its frames have no discarded blocks */
-		c->tally->gain.stream_bytes += shard_stream_bytes(stub);
+		c->tally->gain.stream_bytes += sds_stub_stream_bytes(stub);
 		c->tally->gain.plain_bytes += survey_plain_stream(stub->visible);
 	}
 }

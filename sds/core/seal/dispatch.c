@@ -166,23 +166,14 @@ static bool entry_is_unchanged(const struct start *st)
 	       cursor == st->candidate.entry + 1ULL;
 }
 
-/* A cold pool's own writes are rationed when its devices' limits do not bound it. So are seals. */
 static enum outcome start_cold_seal(struct start *st)
 {
-	uint64_t pool = st->node->goal.sealing.shard_pool;
-	uint16_t status = allowance_for_seal(st->dev, pool);
-	enum outcome outcome;
+	const Pb__PoolShare *cold = share_of(st->dev->s, st->node->goal.sealing.shard_pool);
 
-	if (status == ASH_ST_RETRY)
-		return WAIT;
-	if (status != ASH_ST_OK) {
-		st->dev->seal->work[st->kind].no_holder = true;
-		return BLOCKED;
-	}
-	outcome = start_seal(st);
-	if (outcome == DONE)
-		allowance_count_seal(st->dev, pool);
-	return outcome;
+	if (!cold || !cold->full)
+		return start_seal(st);
+	st->dev->seal->work[st->kind].no_holder = true;
+	return BLOCKED;
 }
 
 static enum outcome start_small_reseal(struct start *st)

@@ -62,7 +62,8 @@ bool seal_is_outdated(const struct sds_stub *stub, const struct ash_sealing *sea
 {
 	return stub->m != sealing->parity_shards || (stub->codec != 0) != sealing->compression ||
 	       stub->k > sealing->data_shards ||
-	       (stub->k < widest && stub->k < shard_data_count(shard_stream_bytes(stub), widest));
+	       (stub->k < widest &&
+		stub->k < sds_stub_data_shards(sds_stub_stream_bytes(stub), widest));
 }
 
 static uint32_t uncompressed_bytes(const struct sds_stub *stub)
@@ -76,7 +77,7 @@ static uint32_t uncompressed_bytes(const struct sds_stub *stub)
 
 uint64_t seal_coded_bytes(uint32_t stream_bytes, const struct ash_sealing *sealing)
 {
-	unsigned k = shard_data_count(stream_bytes, sealing->data_shards);
+	unsigned k = sds_stub_data_shards(stream_bytes, sealing->data_shards);
 
 	return (uint64_t)(k + sealing->parity_shards) * ASH_BLOCK_BYTES *
 	       howmany(stream_bytes, k * ASH_BLOCK_BYTES);
@@ -88,7 +89,7 @@ uint64_t seal_narrowed_bytes(const struct sds_stub *stub, const struct ash_seali
 
 	if (stub->k >= sealing->data_shards || stub->m != sealing->parity_shards)
 		return 0;
-	return raw - MIN(raw, seal_coded_bytes(shard_stream_bytes(stub), sealing));
+	return raw - MIN(raw, seal_coded_bytes(sds_stub_stream_bytes(stub), sealing));
 }
 
 uint64_t seal_growth_bytes(const struct sds_stub *stub, const struct ash_sealing *sealing,
@@ -98,8 +99,9 @@ uint64_t seal_growth_bytes(const struct sds_stub *stub, const struct ash_sealing
 	uint64_t held = after - (uint64_t)__builtin_popcount(foreign) * shard_bytes(stub);
 
 	if (seal_is_outdated(stub, sealing, sealing->data_shards)) {
-		uint32_t stream = stub->codec && !sealing->compression ? uncompressed_bytes(stub)
-								       : shard_stream_bytes(stub);
+		uint32_t stream = stub->codec && !sealing->compression
+					  ? uncompressed_bytes(stub)
+					  : sds_stub_stream_bytes(stub);
 
 		after = seal_coded_bytes(stream, sealing);
 	}

@@ -263,7 +263,7 @@ static void compress(struct sampler *sampler, struct device_sample *d)
 	}
 	if (shard_measure_step(sampler->codec, e))
 		return;
-	*item = outcome_of(d, shard_stream_bytes(&e->stub));
+	*item = outcome_of(d, sds_stub_stream_bytes(&e->stub));
 	item->weight = d->weight;
 	item->plain_bytes = plain_bytes_of(d, e->blocks);
 	d->pb.sampled_chunks++;

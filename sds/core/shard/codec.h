@@ -18,7 +18,6 @@
 #define SHARD_FRAME_BLOCKS 16u
 #define SHARD_FRAMES (ASH_CHUNK_BLOCKS / SHARD_FRAME_BLOCKS)
 #define SHARD_FRAME_MAX_BYTES (SHARD_FRAME_BLOCKS * ASH_BLOCK_BYTES + ASH_SECTOR_BYTES)
-#define SHARD_MIN_BYTES (16u * 1024u) /* k is lowered until a shard has so much */
 #define SHARD_PARITY_MAX 3u
 /* From this level on, a step compresses so much of a frame. It then takes about as long as at 1. */
 #define SHARD_SLOW_LEVEL 5u
@@ -38,18 +37,15 @@ void shard_codec_free(struct shard_codec *codec);
 
 /* sds_stub_valid(), and the code and the frame lengths are possible. */
 bool shard_stub_usable(const struct sds_stub *stub);
-uint32_t shard_stream_bytes(const struct sds_stub *stub);
 /* Of each shard; whole blocks. */
 static inline uint32_t shard_bytes(const struct sds_stub *stub)
 {
 	uint32_t stripe = stub->k * ASH_BLOCK_BYTES;
 
-	return (shard_stream_bytes(stub) + stripe - 1) / stripe * ASH_BLOCK_BYTES;
+	return (sds_stub_stream_bytes(stub) + stripe - 1) / stripe * ASH_BLOCK_BYTES;
 }
 /* Of a shard in an area. With k = 1, all positions share one copy. */
 uint32_t shard_offset(const struct sds_stub *stub, unsigned position);
-/* The k, at most @k, that a stream of that size gets. */
-unsigned shard_data_count(uint32_t stream_bytes, unsigned k);
 
 /* Bytes [begin, end) of the stream, or of each shard. */
 struct shard_span {

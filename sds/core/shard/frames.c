@@ -83,19 +83,9 @@ bool shard_stub_usable(const struct sds_stub *stub)
 	return true;
 }
 
-uint32_t shard_stream_bytes(const struct sds_stub *stub)
-{
-	return frame_offset(stub, SHARD_FRAMES);
-}
-
 uint32_t shard_offset(const struct sds_stub *stub, unsigned position)
 {
 	return stub->k == 1 ? 0 : position * shard_bytes(stub);
-}
-
-unsigned shard_data_count(uint32_t stream_bytes, unsigned k)
-{
-	return MAX(1, MIN(k, stream_bytes / SHARD_MIN_BYTES));
 }
 
 struct shard_span shard_locate(const struct sds_stub *stub, const uint64_t *blocks)
@@ -306,9 +296,9 @@ static bool encode_frame(struct shard_codec *codec, struct shard_encoder *e, uns
 
 static void cut_into_shards(struct shard_encoder *e)
 {
-	uint32_t stream = shard_stream_bytes(&e->stub);
+	uint32_t stream = sds_stub_stream_bytes(&e->stub);
 
-	e->stub.k = (uint8_t)shard_data_count(stream, e->k);
+	e->stub.k = (uint8_t)sds_stub_data_shards(stream, e->k);
 	memset(e->area + stream, 0, e->stub.k * shard_bytes(&e->stub) - stream);
 	e->stub.checksum = parity_encode(&e->stub, e->area);
 }

@@ -383,7 +383,8 @@ static uint16_t admit_put(struct shard_service *v, struct sds_dev *dev)
 		return ASH_ST_NOSPACE;
 	if (seals && exceeds_memory(v->disk, dev, shard_memory_limit(s, &goal.sealing)))
 		return ASH_ST_NOSPACE;
-	if (exceeds_shard_limit(dev, &v->op))
+	if (exceeds_shard_limit(dev, &v->op) ||
+	    (seals && goal.sealing.cold && space_is_down_to_spare(dev)))
 		return ASH_ST_NOSPACE;
 	v->op.all = may_take_kept(v, dev, goal.sealing.cold);
 	return 0;

@@ -31,16 +31,6 @@ void sds_store_set_policy(struct sds_store *s, sds_store_policy_fn *fn, void *ar
 	s->smalls->policy_arg = arg;
 }
 
-void sds_store_set_charge(struct sds_store *s, sds_store_charge_fn *fn)
-{
-	s->smalls->charge = fn;
-}
-
-bool sds_small_charge(struct sds_store *s, uint64_t node)
-{
-	return !s->smalls->charge || s->smalls->charge(s->smalls->policy_arg, node);
-}
-
 static bool is_enabled(const struct sds_store *s)
 {
 	uint64_t incompat = ASH_RULE(CELL_LABEL) ? s->durable_incompat : s->label.label.incompat;
@@ -181,14 +171,10 @@ static void grow(struct sds_store *s, const struct change *c)
 		sds_queue_add(&s->q_moves, c->op);
 }
 
-/* The primary has charged the extent of any change but an overwrite. */
 static bool may_take_extent(struct sds_store *s, const struct change *c)
 {
-	const struct sds_store_op *op = c->op;
-	bool overwrites = op->kind == SDS_STORE_WRITE && c->replaced == op->blocks;
-
-	return sds_space_is_above_floor(s, op->node, op->chunk) &&
-	       !sds_discard_has_next_extent(s) && (!overwrites || sds_small_charge(s, op->node));
+	return sds_space_is_above_floor(s, c->op->node, c->op->chunk) &&
+	       !sds_discard_has_next_extent(s);
 }
 
 static bool tries_growth(struct sds_store *s, const struct change *c)
@@ -325,7 +311,6 @@ static void apply(struct sds_store *s, struct change *c)
 		sds_space_used(s, op->node, op->chunk);
 	s->ext[c->head].gathered = false;
 	op->small = true;
-	op->added_blocks = (int16_t)(sds_entry_data_blocks(&c->small.states) - c->small.counted);
 	if (op->kind == SDS_STORE_WRITE) {
 		write_begin(s, c);
 	} else {

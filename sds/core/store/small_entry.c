@@ -229,6 +229,7 @@ void sds_small_count(struct sds_store *s, uint32_t head, const struct sds_small 
 	all->parts += (uint64_t)(sign * (int64_t)small->parts);
 	all->cells += (uint64_t)cells;
 	sds_count_add(&all->node_cells, s->ext[head].e.node, cells);
+	sds_usage_count(s, head, small->counted, sign);
 }
 
 unsigned sds_small_fragments(const struct sds_small *small)

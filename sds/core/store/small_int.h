@@ -92,7 +92,6 @@ struct sds_tidy {
 
 struct sds_smalls {
 	sds_store_policy_fn *policy;
-	sds_store_charge_fn *charge;
 	void *policy_arg;
 	uint64_t chunks, parts, cells; /* in use */
 	struct ash_htab node_cells;    /* the numbers themselves are the values */
@@ -190,7 +189,6 @@ static inline struct sds_vacated_cell *sds_vacated_at(const struct sds_store *s,
 }
 
 /* small_change.c */
-bool sds_small_charge(struct sds_store *s, uint64_t node); /* see sds_store_set_charge() */
 enum sds_small_policy sds_small_policy(const struct sds_store *s, uint64_t node, uint64_t chunk);
 
 /* small_move.c */

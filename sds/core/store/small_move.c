@@ -71,7 +71,6 @@ static void end(struct sds_store *s, struct sds_move *m, int status)
 		return;
 	}
 	sds_opx(op)->flags |= SDS_X_GROWN;
-	op->added_blocks = status ? 0 : ASH_CHUNK_BLOCKS;
 	op->small = !status;
 	if (!status || !m->required) {
 		sds_op_begin(s, op);
@@ -317,8 +316,6 @@ static bool take_cells(struct sds_store *s, struct sds_move *m)
 		wanted |= sds_cells_want_extent(s, count, 0);
 	if (lacking && (m->kind == SDS_MOVE_SHRINK || m->rescue))
 		allowed = sds_space_has_any(s);
-	else if (wanted && allowed && m->kind != SDS_MOVE_SHRINK)
-		allowed = !sds_discard_has_next_extent(s) && sds_small_charge(s, m->op.node);
 	if (wanted && allowed && !sds_discard_has_next_extent(s))
 		sds_cells_add_extent(s);
 	else if (lacking || (wanted && m->contiguous))

@@ -275,7 +275,6 @@ struct sds_store_op {
 	bool zero_only;	 /* out: WRITE/ZERO: all blocks were ZERO before */
 	bool small;	 /* out: it has changed a small chunk, or given one an extent */
 	bool none_absent;
-	int16_t added_blocks; /* out: with @small, the chunk takes so much more space */
 	uint64_t node, chunk;
 	uint16_t first_block, blocks;
 	uint16_t bad_block;
@@ -329,13 +328,6 @@ typedef enum sds_small_policy sds_store_policy_fn(void *arg, uint64_t node, uint
 
 /* The store calls @fn for chunks that have no extent, or a sparse one, and caches nothing. */
 void sds_store_set_policy(struct sds_store *store, sds_store_policy_fn *fn, void *arg);
-/*
- * Asked, with the policy's argument, before the store takes an extent that no write needs: to grow
- * a chunk that is only overwritten, or to keep cells adjacent. Return: it may, and has been
- * charged.
- */
-typedef bool sds_store_charge_fn(void *arg, uint64_t node);
-void sds_store_set_charge(struct sds_store *store, sds_store_charge_fn *fn);
 /* How long a chunk stays unchanged before it shrinks, or its cells are gathered. 0 = 20 s. */
 void sds_store_set_idle_ms(struct sds_store *store, uint32_t ms);
 /* While thin writes are refused, the store reclaims every extent that it can from unused cells. */
@@ -355,8 +347,9 @@ enum sds_space_class {
 	SDS_SPACE_ANY,	      /* operations with @all, such as a thick volume's; no floor */
 	SDS_SPACE_REPAIR,     /* thin data of a new replica; shards with @all */
 	SDS_SPACE_SALVAGE,    /* an extent for the readable blocks of a damaged sealed chunk */
-	SDS_SPACE_CONVERSION, /* unsealing and shard moves, which the MDM has reserved space for */
-	SDS_SPACE_SEALED,     /* other shards, and chunks above a stub of their own layer */
+	SDS_SPACE_CONVERSION, /* unsealing and shard moves, which are charged already */
+	SDS_SPACE_SHARDS,     /* other shards */
+	SDS_SPACE_SEALED,     /* chunks above a stub of their own layer */
 	SDS_SPACE_THIN,	      /* other chunks */
 	SDS_SPACE_RECEIVING,  /* those of a replication transfer */
 	SDS_SPACE_PRESSURE,   /* not a consumer: the threshold of sds_store_pressed(); 0 = none */
@@ -367,6 +360,8 @@ typedef uint64_t sds_store_floor_fn(void *arg, enum sds_space_class class);
 
 /* The store calls @fn at each allocation and caches nothing. Without one it returns 0. */
 void sds_store_set_floor(struct sds_store *store, sds_store_floor_fn *fn, void *arg);
+/* A further limit: @fn, with the floor's argument, returns the extents that the class may take. */
+void sds_store_set_room(struct sds_store *store, sds_store_floor_fn *fn);
 /* The whole floor, at most the size of the device. */
 uint64_t sds_store_floor(const struct sds_store *store, enum sds_space_class class);
 /*

@@ -26,10 +26,11 @@ int sds_index_init(struct sds_store *s)
 {
 	s->buckets = malloc(((size_t)s->extents + s->marks.capacity / 2) * sizeof(*s->buckets));
 	s->chain = malloc((size_t)sds_entries_max(s) * sizeof(*s->chain));
+	s->tags = calloc(sds_entries_max(s), sizeof(*s->tags));
 	s->free = malloc((size_t)s->extents * sizeof(*s->free));
 	s->resv = calloc(SDS_RESV_PLACES, sizeof(*s->resv));
 	s->unsettled = calloc(ASH_BITMAP_WORDS(sds_entries_max(s) / SDS_ENTRIES_PER_BLOCK + 1), 8);
-	if (!s->buckets || !s->chain || !s->free || !s->resv || !s->unsettled)
+	if (!s->buckets || !s->chain || !s->tags || !s->free || !s->resv || !s->unsettled)
 		return -ENOMEM;
 	sds_space_cover(s, 0);
 	return 0;
@@ -40,6 +41,7 @@ void sds_index_done(struct sds_store *s)
 	sds_groups_drop(s);
 	free(s->buckets);
 	free(s->chain);
+	free(s->tags);
 	free(s->free);
 	free(s->resv);
 	free(s->unsettled);
@@ -231,14 +233,21 @@ static int one_more(const struct sds_store *s, uint64_t left)
 	return (uint64_t)sds_space_free(s) + s->pending_free > not_ours ? -EAGAIN : -ENOSPC;
 }
 
+static bool is_at_limit(const struct sds_store *s, enum sds_space_class class)
+{
+	return s->room && !s->closing && s->room(s->floor_arg, class) <= s->held;
+}
+
 /* The free extents that a chunk must leave when it takes one. */
 static uint64_t left_by(const struct sds_store *s, uint64_t node, uint64_t chunk, bool all)
 {
+	enum sds_space_class class = SDS_SPACE_THIN;
+
 	if (all)
 		return 0;
 	if (s->stubs && sds_store_stub(s, node, chunk, NULL))
-		return sds_store_floor(s, SDS_SPACE_SEALED);
-	return sds_store_floor(s, SDS_SPACE_THIN);
+		class = SDS_SPACE_SEALED;
+	return is_at_limit(s, class) ? s->extents : sds_store_floor(s, class);
 }
 
 int sds_store_reserve(struct sds_store *s, uint64_t node, uint64_t chunk, bool all)
@@ -298,6 +307,11 @@ void sds_store_set_floor(struct sds_store *s, sds_store_floor_fn *fn, void *arg)
 	s->floor_arg = arg;
 }
 
+void sds_store_set_room(struct sds_store *s, sds_store_floor_fn *fn)
+{
+	s->room = fn;
+}
+
 static uint64_t beyond_owed(const struct sds_store *s, enum sds_space_class class)
 {
 	if (!s->floor)
@@ -315,7 +329,8 @@ bool sds_store_pressed(const struct sds_store *s)
 {
 	uint64_t floor = beyond_owed(s, SDS_SPACE_PRESSURE);
 
-	return floor && one_more(s, s->owed + floor) == -ENOSPC;
+	return floor &&
+	       (one_more(s, s->owed + floor) == -ENOSPC || is_at_limit(s, SDS_SPACE_PRESSURE));
 }
 
 uint64_t sds_store_owed_to(const struct sds_store *s, uint64_t node)
@@ -372,6 +387,8 @@ void sds_node_took(struct sds_store *s, uint32_t ext)
 		count_up(&s->marks.nodes, node);
 	else
 		s->used++;
+	if (!sds_is_mark(s, ext))
+		sds_usage_count(s, ext, ASH_CHUNK_BLOCKS, 1);
 	s->owed += sds_store_owed_to(s, node);
 }
 
@@ -392,6 +409,8 @@ void sds_node_gave(struct sds_store *s, uint32_t ext)
 		count_down(&s->marks.nodes, node);
 	else
 		s->used--;
+	if (!sds_is_mark(s, ext))
+		sds_usage_count(s, ext, ASH_CHUNK_BLOCKS, -1);
 	s->owed += sds_store_owed_to(s, node);
 }
 
@@ -425,7 +444,7 @@ int sds_space_check(const struct sds_store *s, const struct sds_store_op *op)
 
 uint64_t sds_space_left_by_shards(const struct sds_store *s, bool all)
 {
-	return sds_store_floor(s, all ? SDS_SPACE_REPAIR : SDS_SPACE_SEALED);
+	return sds_store_floor(s, all ? SDS_SPACE_REPAIR : SDS_SPACE_SHARDS);
 }
 
 int sds_space_check_shards(const struct sds_store *s, unsigned extents, bool all)

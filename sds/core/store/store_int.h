@@ -449,6 +449,8 @@ void sds_space_used(struct sds_store *s, uint64_t node, uint64_t chunk); /* a re
 /* Counts the entry @ext as in use by its node, or no longer. */
 void sds_node_took(struct sds_store *s, uint32_t ext);
 void sds_node_gave(struct sds_store *s, uint32_t ext);
+/* Before (@sign -1) and after (1) each change of what the entry takes. A stub has no @blocks. */
+void sds_usage_count(struct sds_store *s, uint32_t ext, unsigned blocks, int sign);
 /* Makes an extent reusable if nothing holds it any longer. */
 void sds_space_release(struct sds_store *s, uint32_t ext);
 static inline void sds_ext_unpin(struct sds_store *s, uint32_t ext);
@@ -563,6 +565,9 @@ struct sds_store {
 	uint32_t free_count, held, used, pending_free, retired;
 	uint32_t *buckets; /* of the index: the first extent of each, or SDS_NONE */
 	uint32_t *chain;   /* per extent: the next in its bucket or in @retained, or SDS_NONE */
+	uint32_t *tags;	   /* per entry; see store_usage.h */
+	const struct sds_bookkeeper *keeper;
+	void *keeper_arg;
 	uint32_t bucket_count;
 	uint32_t bucket_mask; /* that rounded up to a power of two, minus one */
 	struct sds_resv *resv;
@@ -589,7 +594,7 @@ struct sds_store {
 	struct sds_marks marks, shard_tables;
 	uint64_t stubs, stub_blocks;
 	struct ash_htab twin_blocks; /* visible blocks by twin */
-	sds_store_floor_fn *floor;
+	sds_store_floor_fn *floor, *room;
 	void *floor_arg;
 	struct sds_shards shards;
 	struct sds_smalls *smalls;

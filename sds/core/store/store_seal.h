@@ -56,6 +56,26 @@ struct sds_stub {
 	uint32_t reserved; /* 0 */
 };
 
+#define SHARD_MIN_BYTES (16U * 1024U) /* k is lowered until a shard has so much */
+
+/* The size of all frames. */
+static inline uint32_t sds_stub_stream_bytes(const struct sds_stub *stub)
+{
+	uint32_t sectors = 0;
+
+	for (unsigned i = 0; i < SDS_STUB_FRAMES; i++)
+		sectors += stub->frame_sectors[i];
+	return sectors * ASH_SECTOR_BYTES;
+}
+
+/* The k, at most @k, that a stream of that size gets. */
+static inline unsigned sds_stub_data_shards(uint32_t stream_bytes, unsigned k)
+{
+	unsigned most = stream_bytes / SHARD_MIN_BYTES;
+
+	return (k < most ? k : most) ?: 1;
+}
+
 /* Checks @visible, @seal, @k >= 1, @k + @m, unused devices and @reserved. Pure. */
 bool sds_stub_valid(const struct sds_stub *stub);
 /* A little-endian form for messages and hashes. Decoding returns 0, or -EBADMSG if not valid. */
@@ -148,7 +168,7 @@ enum sds_shard_kind {
  * @gen:      PUT: given. READ: filled.
  * @checksum: PUT: CRC32C of @data, which the caller has verified. READ: filled, of the whole shard.
  * @doubt:    FREE: 0, or the tag that the shard must still have.
- * @all:      PUT: is of class SDS_SPACE_REPAIR, not SDS_SPACE_SEALED.
+ * @all:      PUT: is of class SDS_SPACE_REPAIR, not SDS_SPACE_SHARDS.
  * @uncached: READ: neither served from clean cache lines nor added to a cache.
  * @disk_reads: READ, filled after -EIO or -EBADMSG: the disk has just completed a read, so the
  *            damage is local to the shard.

@@ -11,6 +11,7 @@ void sds_stub_count(struct sds_store *s, const struct sds_entry *e, int sign)
 		blocks += sign * __builtin_popcountll(e->lo[i]);
 	s->stub_blocks += (uint64_t)blocks;
 	sds_count_add(&s->twin_blocks, e->node, blocks);
+	sds_usage_count(s, (uint32_t)(ash_container_of(e, struct sds_ext, e) - s->ext), 0, sign);
 }
 
 bool sds_sealing_labelled(struct sds_store *s, struct sds_store_op *op)

@@ -144,4 +144,8 @@ void sealed_routine(struct capacity *k, const char *name);
 void sealed_survive(struct capacity *k, const char *name, struct sim_sds *s, enum routine event);
 void sealed_seal_all(struct capacity *k, const char *name);
 
+/* accounts.c: also has the open devices check their logical limit at each allocation from now on.
+ */
+void accounts_check(struct capacity *k);
+
 #endif

@@ -120,6 +120,8 @@ static void check_pool(struct capacity *k, uint64_t id, bool claimed)
 
 void charges_check(struct capacity *k)
 {
+	if (!k->w->failed)
+		accounts_check(k);
 	for (unsigned i = 0; i < k->c->shape.pools; i++)
 		check_pool(k, k->c->pool[i], false);
 }

@@ -175,6 +175,7 @@ static void fill(struct full_pool *f)
 	uint64_t before, after = free_chunks(f);
 
 	do {
+		charges_check(k);
 		before = after;
 		if (grow(f, VOLUME_CHUNKS - f->next))
 			sim_fail(k->w, PROMISE_REBUILD, "the pool refuses no write");
@@ -330,8 +331,6 @@ static void set_up(struct full_pool *f)
 
 	f->pool = k->c->pool[0];
 	if (f->sealed) {
-		/* Sealed data leaves a full pool only for a target in which it does not grow. */
-		set_sealing(k, k->c->pool[1], false);
 		set_sealing(k, f->pool, false);
 		expect_admitted(k, set_spare(f, capacity_advised_spare(k, f->pool)));
 	}

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "tests/sim/checks/room.h"
 
+#include <sys/param.h>
+
 #include "mdm/core/state/state.h"
+#include "sds/core/device/device.h"
 
 /* Extents that other changes may have reserved at the moment. */
 #define UNDER_WAY 16
@@ -20,6 +23,7 @@ static bool look_at(const struct sim_cluster *c, unsigned sds, unsigned disk, st
 	const struct sim_sds *s = &c->sds[sds];
 	struct sds_store *store = sim_store(s, s->device[disk]);
 	struct sds_store_stats st;
+	uint64_t share;
 
 	if (!store)
 		return false;
@@ -27,7 +31,10 @@ static bool look_at(const struct sim_cluster *c, unsigned sds, unsigned disk, st
 	*ret = (struct room){.all = st.extents,
 			     .used = st.used,
 			     .free = st.extents - st.used - st.retired - st.mark_tables,
-			     .kept = sds_store_floor(store, SDS_SPACE_SEALED)};
+			     .kept = sds_store_floor(store, SDS_SPACE_THIN)};
+	share = share_room(dev_by_id(sim_owner(s, s->device[disk])->core, s->device[disk]),
+			   SDS_SPACE_SEALED);
+	ret->kept = MAX(ret->kept, ret->free - MIN(ret->free, share));
 	if (ash_map_pool(c->map, c->pool[sim_pool_of_disk(&c->shape, sds, disk)])->sealing.in_use)
 		ret->kept += st.extents * SEAL_MARGIN_PCT / 100;
 	return true;

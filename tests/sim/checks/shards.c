@@ -440,9 +440,9 @@ static void check_settled(struct visit *v)
 	check_holders(v, &goal.sealing);
 	count_places(v->x->c, stub, most);
 	if (stub->m != goal.sealing.parity_shards ||
-	    stub->k != shard_data_count(shard_stream_bytes(stub), goal.sealing.data_shards))
+	    stub->k != sds_stub_data_shards(sds_stub_stream_bytes(stub), goal.sealing.data_shards))
 		LACKS(v, "has the code %u+%u for %u bytes, and its pool %u+%u", stub->k, stub->m,
-		      shard_stream_bytes(stub), goal.sealing.data_shards,
+		      sds_stub_stream_bytes(stub), goal.sealing.data_shards,
 		      goal.sealing.parity_shards);
 	if (most[0] > 1 || most[1] > goal.sealing.shards_per_fault_set || most[2] > stub->m)
 		LACKS(v, "has %u shards on a server, %u in a fault set and %u at a site", most[0],

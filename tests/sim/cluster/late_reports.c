@@ -15,7 +15,7 @@ static void drop_lists(Pb__DeviceStats *stats)
 		pb__node_use__free_unpacked(stats->nodes[--stats->n_nodes], NULL);
 	pb__seal_report__free_unpacked(stats->seal, NULL);
 	stats->seal = NULL;
-	stats->listed_round = 1;
+	stats->usage->barrier = 0;
 }
 
 void late_reports_apply(struct late_reports *late, uint64_t now, Pb__Heartbeat *beat)
@@ -28,19 +28,17 @@ void late_reports_apply(struct late_reports *late, uint64_t now, Pb__Heartbeat *
 			continue;
 		if (now < late->until)
 			drop_lists(s);
+		if (now < late->until && late->totals)
+			s->usage->version = 0;
 		if (now >= late->until || !late->totals || !last->device)
-			*last = (struct late_device){s->device,	       s->used,	       s->free,
-						     s->kept,	       s->shard_bytes, s->stubs,
-						     s->arrived_bytes, s->stray_bytes, s->pg_count,
-						     s->held_replicas};
+			*last = (struct late_device){s->device,	    s->used,	    s->free,
+						     s->kept,	    s->shard_bytes, s->stubs,
+						     s->stray_bytes};
 		s->used = last->used;
 		s->free = last->free;
 		s->kept = last->kept;
 		s->shard_bytes = last->shard_bytes;
 		s->stubs = last->stubs;
-		s->arrived_bytes = last->arrived_bytes;
 		s->stray_bytes = last->stray_bytes;
-		s->pg_count = last->pg_count;
-		s->held_replicas = last->held_replicas;
 	}
 }

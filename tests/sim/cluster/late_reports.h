@@ -10,8 +10,7 @@ struct late_reports {
 	uint64_t until;
 	bool totals; /* not only the lists of nodes and the seal reports */
 	struct late_device {
-		uint64_t device, used, free, kept, shard_bytes, stubs, arrived_bytes, stray_bytes;
-		uint32_t pg_count, held_replicas;
+		uint64_t device, used, free, kept, shard_bytes, stubs, stray_bytes;
 	} last[SIM_DISKS_MAX];
 };
 

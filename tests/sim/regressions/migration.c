@@ -31,17 +31,25 @@ static void start_migration(struct capacity *k)
 	step_await(k, has_migration_table, "the start of the migration");
 }
 
-/* The volume must be able to grow in every PG, but not beyond what the target can hold. */
+/* The volume must be able to grow in every PG, until its target is reported full. */
 static void grow_during_migration(struct capacity *k)
 {
 	uint64_t usable = step_share(k, 100);
+	const Pb__CapacityUse *target;
 
 	ASH_COVER_IF("pool_has_more_pgs_than_extents",
 		     ash_map_pool(k->c->map, k->c->pool[0])->pg_count > usable);
 	start_migration(k);
 	orders_steer(k, step_volume(k, THIN), PB__MIGRATE_ACTION__MIGRATE_PAUSE);
 	step_grow(k, usable / 4);
+	capacity_pass(k, REPORTS_NS);
+	step_grow(k, capacity_status(k, k->c->pool[1])->capacity->free / ASH_CHUNK_BYTES);
+	capacity_pass(k, REPORTS_NS);
 	step_fill(k);
+	capacity_pass(k, REPORTS_NS);
+	target = capacity_status(k, k->c->pool[1])->capacity;
+	if (target->used + target->reserved_thick + target->reserved_migration > target->usable)
+		sim_fail(k->w, PROMISE_FIT, "a volume grows although its target is full");
 }
 
 static void split_and_grow(struct capacity *k)

@@ -194,12 +194,12 @@ static void merge_into_worn_block(struct capacity *k)
 
 const struct regression regressions_of_mirrors[] = {
 	{.name = "thick_data_arrives_once",
-	 .marks = {"thick_data_arrives_under_strict_limit", "thin_volume_fills_pool"},
+	 .marks = {"limited_device_builds_thick_data", "thin_volume_fills_pool"},
 	 .shape = {.sdss = 4},
 	 .prepare = with_thick_data,
 	 .provoke = fill_during_rebuild},
 	{.name = "pool_fills_as_replicas_leave",
-	 .marks = {"replica_leaves_limited_device", "thin_volume_fills_pool"},
+	 .marks = {"limited_device_has_strays", "thin_volume_fills_pool"},
 	 .shape = {.sdss = 4},
 	 .prepare = with_spent_spare,
 	 .provoke = fill_while_replicas_move_back},

@@ -83,7 +83,7 @@ static void lose_small_fault_set(struct capacity *k)
 			 "the growth of narrow chunks comes out of the free space");
 }
 
-/* The pool then has no capacity. If its narrow chunks gave it some, it would count as full. */
+/* The pool then lacks a site, and must not count as full. */
 static void lose_disks_of_site(struct capacity *k)
 {
 	struct sim_sds *site[] = {&k->c->sds[1], &k->c->sds[3]};
@@ -104,7 +104,7 @@ static void lose_disks_of_site(struct capacity *k)
 
 const struct regression regressions_of_sealing[] = {
 	{.name = "sealed_pool_during_a_reboot",
-	 .marks = {"shards_are_skewed", "sealed_data_is_overwritten_without_server"},
+	 .marks = {"sealed_data_is_overwritten_without_server"},
 	 .shape = {.sdss = 3, .sealing = true},
 	 .prepare = with_code,
 	 .provoke = reboot_server},
@@ -114,7 +114,7 @@ const struct regression regressions_of_sealing[] = {
 	 .prepare = with_code,
 	 .provoke = lose_disk},
 	{.name = "sealed_pool_loses_servers",
-	 .marks = {"equal_units_stay_open_for_widening"},
+	 .marks = {"narrow_chunks_outlast_failure"},
 	 .shape = {.sdss = 3, .sealing = true},
 	 .prepare = with_code,
 	 .provoke = lose_server},
@@ -129,7 +129,7 @@ const struct regression regressions_of_sealing[] = {
 	 .prepare = with_sealed_data,
 	 .provoke = lose_small_fault_set},
 	{.name = "narrow_chunks_in_a_pool_without_a_site",
-	 .marks = {"narrow_chunks_without_capacity"},
+	 .marks = {"narrow_chunks_without_enough_units"},
 	 .shape = {.sdss = 4, .sites = 2, .replicas = 3, .sealing = true},
 	 .prepare = with_sealed_data,
 	 .provoke = lose_disks_of_site},

@@ -59,7 +59,9 @@ def test_a_fast_transfer_stops_at_95_percent(make_cluster):
     write(main, "g", *[(at, b"x" * 4 * BLOCK) for at in range(0, usable + 32 * MIB, MIB)])  # an extent each
     main.ashlar("replication", "sync", "g")
     wait_group(main, seconds=60, state="stalled", error="pool is full")
-    assert 0.94 * usable < dr.ashlar("pool", "show", "pool1")["used_bytes"] <= 0.95 * usable + 2 * MIB
+    # The transfer ends at its first refusal, which the fullest device gives a little before the others.
+    wait_until("the usage to be reported", 20, lambda: dr.ashlar("pool", "show", "pool1")["used_bytes"] > 0.9 * usable)
+    assert dr.ashlar("pool", "show", "pool1")["used_bytes"] <= 0.95 * usable + 2 * MIB
 
 
 def test_an_unreadable_block_is_reported_under_its_own_volume(make_cluster):

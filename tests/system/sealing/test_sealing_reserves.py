@@ -65,13 +65,16 @@ def test_a_migration_can_end_in_either_pool(make_cluster: MakeCluster, end: str,
         fill(c, name)
     migration.speed_up(c)
     c.ashlar("volume", "migrate", "v", end)
+    if end == "--cancel":
+        assert "the cancellation lacks" in migration.migrations(c)[0]["waiting"]
+        c.ashlar("volume", "delete", "fill-pool1", "--purge")
     wait_until("the migration to end", 30, lambda: not migration.migrations(c))
     assert c.ashlar("volume", "show", "v")["pool"] == pool
     assert contents(c, "v") == data
 
 
 def test_a_migration_is_confirmed_in_both_pools(make_cluster: MakeCluster) -> None:
-    """The source has little more room than a cancellation needs, and the target much more."""
+    """The volume is unsealed on its way."""
     c = start(make_cluster, "--device-size", "256MiB", "--pgs", 64, sds=3, replicas=2, code=CODE)
     data = sealed(c, "v", b"a" * (240 * MIB))
     migration.add_pool(c, "--pgs", "64", device_mib=512)

@@ -26,10 +26,10 @@ def reason(c, code):
         (r["message"] for r in c.status()["reason_details"] if r["code"] == code), None))
 
 
-def assert_metric(c, field, least):
+def assert_metric(c, field, least, name="pool1"):
     api = Api(c)
     wait_until(f"pool_{field}", 20,
-               lambda: least <= (metric(api, f"pool_{field}", pool="pool1") or 0) == pool(c)[field])
+               lambda: least <= (metric(api, f"pool_{field}", pool=name) or 0) == pool(c, name)[field])
 
 
 def allocate(c, volume, chunks):
@@ -205,17 +205,14 @@ def test_thin_writes_leave_room_for_a_third_replica(make_cluster):
     assert pool(c)["used_bytes"] < pool(c)["usable_bytes"] * 1.03
 
 
-@pytest.mark.parametrize("provisioning", [(), ("--thick",)])
-def test_a_migration_can_be_cancelled_after_its_source_was_filled(make_cluster, provisioning):
-    c = make_cluster(*SMALL, "--sds", "3", "--spare", "10", "--pgs", "64", "--gateway")
+def test_a_thick_migration_can_be_cancelled_after_its_source_was_filled(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "3", "--spare", "10", "--pgs", "64")
     data = b"v" * (160 * MIB)
-    c.ashlar("volume", "create", "v", "--size", len(data), *provisioning)
+    c.ashlar("volume", "create", "v", "--size", len(data), "--thick")
     write(c, "v", (0, data))
     wait_reported(c, "v", len(data))
     add_pool(c, "--pgs", "32", device_mib=256)
     start_and_pause(c, "v", "pool2", 50)
-    wait_until("the source to be charged", 20, lambda: pool(c)["reserved_migration_bytes"] > 60 * MIB)
-    assert_metric(c, "reserved_migration_bytes", 60 * MIB)
     c.ashlar("volume", "create", "filler", "--size", "1GiB", "--pool", "pool1")
     assert allocate(c, "filler", range(400)) < (pool(c)["usable_bytes"] - len(data)) // MIB * 1.1
     speed_up(c)
@@ -223,8 +220,39 @@ def test_a_migration_can_be_cancelled_after_its_source_was_filled(make_cluster, 
     assert_contents(c, {"v": data})
 
 
+@pytest.mark.parametrize("ending", ["space is freed", "withdrawn"])
+def test_a_migration_frees_its_source_and_its_cancellation_waits_for_space(make_cluster, ending):
+    c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "34", "--gateway")
+    data = b"v" * (120 * MIB)
+    c.ashlar("volume", "create", "v", "--size", len(data))
+    write(c, "v", (0, data))
+    c.ashlar("volume", "create", "filler", "--size", "1GiB")
+    assert allocate(c, "filler", range(200)) < 200
+    add_pool(c, "--pgs", "64", device_mib=256)
+    start_and_pause(c, "v", "pool2", 50)
+    assert_metric(c, "reserved_migration_bytes", MIB, "pool2")
+    wait_until("the source to be relieved", 20, lambda: pool(c)["free_bytes"] > 45 * MIB)
+    assert allocate(c, "filler", range(200, 220)) == 20
+    wait_until("the usage to be reported", 20, lambda: c.allocated("filler") > 125 * MIB)
+
+    speed_up(c)
+    result = c.run("volume", "migrate", "v", "--cancel")
+    assert not result.returncode and "the cancellation lacks" in result.stdout + result.stderr
+    c.control("kill", "mdm1")
+    c.control("start", "mdm1")
+    wait_until("the shortfall", 30, lambda: "the cancellation lacks" in reason(c, "MIGRATION_WAITING"))
+    assert allocate(c, "filler", range(220, 224)) == 4
+    if ending == "withdrawn":
+        c.ashlar(*re.search("withdraw it with `ashlar (.*)`", migrations(c)[0]["waiting"])[1].split())
+    else:
+        c.ashlar("volume", "delete", "filler", "--purge")
+    wait_until("the migration to end", 90, lambda: not migrations(c))
+    assert c.ashlar("volume", "show", "v")["pool"] == ("pool2" if ending == "withdrawn" else "pool1")
+    assert_contents(c, {"v": data})
+
+
 @pytest.mark.full
-def test_a_migrating_thin_volume_does_not_outgrow_its_target(make_cluster):
+def test_a_migrating_thin_volume_stops_growing_once_its_target_is_full(make_cluster):
     def is_warned():
         return any('"pool2": volume "v" needs space here' in r["message"] for r in c.status()["reason_details"])
 
@@ -237,8 +265,10 @@ def test_a_migrating_thin_volume_does_not_outgrow_its_target(make_cluster):
     c.ashlar("volume", "create", "thick", "--size", "128MiB", "--thick", "--pool", "pool2")
     room = pool(c, "pool2")["free_bytes"] // MIB - 64
     start_and_pause(c, "v", "pool2", 5)
-    assert room // 3 < allocate(c, "v", range(64, 256)) <= room
+    assert allocate(c, "v", range(64, 64 + room)) > room // 3
     wait_until("the warning", 20, is_warned)
+    chunks = iter(range(64 + room, 1024))
+    wait_until("a refusal", 20, lambda: not allocate(c, "v", [next(chunks)]), pause=0.5)
     assert allocate(c, "v", range(64)) == 64
     speed_up(c)
     c.ashlar("volume", "migrate", "v", "--resume", "--wait", "--timeout", "90", timeout=110)
@@ -261,7 +291,7 @@ def test_a_stalled_cancellation_advises_to_go_on(make_cluster):
     wait_until("the rebuild", 60, lambda: not c.status()["degraded_pgs"])
     c.ashlar("volume", "migrate", "v", "--cancel")
     advice = wait_until("the advice", 90, lambda: re.search(
-        '"pool1" is full: .* go on with `ashlar (.*)`', migrations(c)[0]["waiting"] or ""))[1]
+        'lacks .* "pool1": .* withdraw it with `ashlar (.*)`', migrations(c)[0]["waiting"] or ""))[1]
     assert advice in reason(c, "MIGRATION_WAITING")
     c.ashlar(*advice.split(), "--wait", "--timeout", "90", timeout=110)
     assert c.ashlar("volume", "show", "v")["pool"] == "pool2"
@@ -427,3 +457,37 @@ def test_a_resync_does_not_make_the_pool_seem_emptier(make_cluster):
         wait_until("a part of the resync", 60, lambda: degraded // 2 < pool(c)["degraded_pgs"] < degraded - 2)
         assert pool(c)["used_bytes"] > filled * MIB * 9 // 10
         assert "do not fit" in refused(c, "volume", "create", "t", "--size", (usable - filled + 16) * MIB, "--thick")
+
+
+def test_the_used_space_is_constant_through_failures_and_moves(make_cluster):
+    def watch(what, has_ended):
+        def sample():
+            assert pool(c)["used_bytes"] == used
+            return has_ended()
+        wait_until(what, 60, sample)
+
+    c = make_cluster(*SMALL, "--sds", "4", "--pgs", "32", "--spare", "25")
+    used = fill_to(c, 70) * MIB
+    lose(c, "sds4")
+    watch("the rebuild", lambda: not pool(c)["degraded_pgs"] and "POOL_SPARE_SPENT" in events(c))
+    c.control("start", "sds4")
+    watch("the return", lambda: "POOL_SPARE_SPENT" not in reasons(c))
+    watch("the rebalance", lambda: not pool(c)["pending_pgs"])
+    c.ashlar("pool", "set", "pool1", "--pgs", "128")
+    watch("the split", lambda: pool(c)["pgs"] == 128 and not pool(c)["pending_pgs"])
+    c.control("pause", "sds1")
+    watch("the hang to be noticed", lambda: "POOL_SPARE_SPENT" in reasons(c))
+    watch("the second rebuild", lambda: not pool(c)["degraded_pgs"])
+    c.control("resume", "sds1")
+    watch("the second return", lambda: "POOL_SPARE_SPENT" not in reasons(c))
+
+
+def test_a_pool_that_lacks_a_fault_unit_has_a_capacity_and_alerts(make_cluster):
+    c = make_cluster(*SMALL, "--sds", "3", "--replicas", "3", "--pgs", "64", "--spare", "34")
+    usable = pool(c)["usable_bytes"]
+    chunks = fill_to(c, 50)
+    lose(c, "sds3")
+    c.ashlar("device", "remove", "sds3-d1", "--force")
+    assert abs(pool(c)["usable_bytes"] - usable) < MIB
+    assert abs(chunks + allocate(c, "filler", range(chunks, 256)) - usable // MIB) <= 1
+    wait_until("an alert", 20, lambda: "POOL_NEAR_FULL" in reasons(c) and "POOL_CRITICAL" in events(c))

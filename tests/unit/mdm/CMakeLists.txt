@@ -53,7 +53,7 @@ ashlar_unit_test(test_mdm_targets SOURCES test_targets.c desk.c cmd.c LIBS ashla
 ashlar_unit_test(test_mdm_host_groups SOURCES test_host_groups.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_receipts SOURCES test_receipts.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_absence SOURCES test_absence.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
-ashlar_unit_test(test_mdm_ration SOURCES test_ration.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_shares SOURCES test_shares.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_unequal_units SOURCES test_unequal_units.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_ledger SOURCES test_ledger.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_ledger_conversions SOURCES test_ledger_conversions.c seal_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)

@@ -2,6 +2,7 @@
 #include "seal_desk.h"
 #include "mdm/core/state/sums.h"
 
+#include "common/map/replication.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/vtree.h"
 
@@ -37,9 +38,52 @@ static void fill_report(struct seal_desk *s, unsigned i)
 	stats->used = s->facts.used_bytes - s->facts.fewer_bytes[i];
 	stats->free = (s->facts.device_bytes ?: 1ull << 30) - stats->used;
 	stats->shard_bytes = s->facts.shard_bytes - s->facts.fewer_bytes[i];
-	stats->shared_extents = s->facts.shared_extents;
 	stats->shards = s->facts.held[i];
 	stats->seal = r;
+}
+
+const Pb__PoolShare *seal_share(struct seal_desk *s, unsigned server)
+{
+	const Pb__Device *dev = mdm_device(s->d.c.st, s->d.c.dev[server]);
+	const Pb__Reply *last = desk_servers[server].c->reply;
+
+	return dev && last->r_case == PB__REPLY__R_HEARTBEAT
+		       ? ASH_PB_FIND(last->heartbeat, shares, pool, dev->pool)
+		       : NULL;
+}
+
+/* Each device reports every PG. The leader must ignore those that it does not have in sync. */
+static void fill_accounts(struct seal_desk *s)
+{
+	size_t count = 0;
+
+	for (uint32_t pg = 0; pg < GROUPS; pg++) {
+		s->pgs[pg] = pg;
+		s->counters[pg] = s->facts.pg;
+	}
+	MDM_EACH(s->d.c.st, PB__KIND__KIND_POOL, Pb__Pool, table) {
+		Pb__TableUsage *t = s->table_list[count] = &s->table[count];
+
+		count++;
+		pb__table_usage__init(t);
+		t->table = table->id;
+		t->n_pgs = t->pg_count = GROUPS;
+		t->pgs = s->pgs;
+		t->counters = (uint64_t *)s->counters;
+		t->n_counters = table->id == s->facts.use.table ? GROUPS * ASH_USAGE_COUNTERS : 0;
+	}
+	for (unsigned i = 0; i < s->d.c.sdss; i++) {
+		Pb__UsageReport *r = desk_servers[i].stats.usage = &s->usage[i];
+
+		pb__usage_report__init(r);
+		r->shard_room_bytes = desk_servers[i].stats.free;
+		if (s->facts.late >> i & 1)
+			continue;
+		r->version = s->d.c.st->version;
+		r->barrier = seal_share(s, i) ? seal_share(s, i)->barrier : 0;
+		r->tables = s->table_list;
+		r->n_tables = count;
+	}
 }
 
 static void fill_reports(struct seal_desk *s)
@@ -61,6 +105,8 @@ static void fill_reports(struct seal_desk *s)
 	}
 	for (unsigned i = 0; i < s->d.c.sdss; i++)
 		fill_report(s, i);
+	if (f->accounts)
+		fill_accounts(s);
 }
 
 void seal_pass(struct seal_desk *s, unsigned ms)

@@ -287,8 +287,7 @@ static void thin_writes_leave_a_drain_the_room_that_it_was_admitted_with(void **
 	s.facts.used_bytes = 1000 * MIB; /* so that nothing moves */
 	seal_pass(&s, 2000);
 	assert_in_range(usable(&s) / MIB, 1340, 1400);
-	assert_in_range(svc_dev(s.d.svc, s.d.c.dev[1])->ledger.replica_bytes * GROUPS / MIB, 1340,
-			1400);
+	assert_in_range(seal_share(&s, 1)->budget / MIB, 1340, 1400);
 	s.facts.used_bytes = 600 * MIB;
 	seal_pass(&s, 30000);
 	assert_int_equal(usable(&s) / MIB, 1505);
@@ -312,29 +311,6 @@ static void a_drain_that_finds_no_room_says_so(void **state)
 }
 
 /* ---------------------------------------------------------------- reservations */
-
-static uint64_t withheld_mib(struct seal_desk *s, unsigned server)
-{
-	return svc_dev(s->d.svc, s->d.c.dev[server])->ledger.incoming / MIB;
-}
-
-static void a_server_that_is_away_keeps_its_share_of_an_unsealing(void **state)
-{
-	struct seal_desk s;
-	uint64_t before;
-
-	seal_open_sealed(&s, 4);
-	seal_pool(&s)->rebuild_grace_ms = 3600000;
-	s.facts.use.stubs = s.facts.by_margin[1] = 300;
-	assert_int_equal(seal_set_code(&s, "off", false), 0);
-	seal_pass(&s, 2000);
-	before = withheld_mib(&s, 1);
-	seal_kill(&s, 0);
-	s.facts.use.stubs = s.facts.by_margin[1] = 400; /* three primaries have the same chunks */
-	seal_pass(&s, 2000);
-	assert_in_range(withheld_mib(&s, 1), before - 10, before + 10);
-	desk_close(&s.d);
-}
 
 /* A device that sheds gets no new shards, so its siblings would have to take its share too. */
 static void a_device_that_refuses_writes_sheds_at_a_smaller_difference(void **state)
@@ -369,47 +345,6 @@ static void a_device_sheds_no_shards_to_servers_that_all_have_one(void **state)
 	desk_close(&s.d);
 }
 
-/* Half of the PGs lack a replica. Of 600 chunks, the 300 of the others are mirrors again. */
-static void the_usage_is_right_while_only_redundant_pgs_have_unsealed(void **state)
-{
-	struct desk_server *back = &desk_servers[0];
-	struct seal_desk s;
-	bool known;
-
-	seal_open_sealed(&s, 4);
-	seal_pool(&s)->rebuild_grace_ms = 3600000;
-	s.facts.used_bytes = 200 * MIB;
-	s.facts.shard_bytes = s.facts.use.shard_bytes = 0;
-	s.facts.use.stubs = s.facts.by_margin[1] = 100;
-	for (unsigned i = 0; i < 4; i++) {
-		desk_servers[i].stats.pg_count = 128;
-		desk_servers[i].stats.held_replicas = 64;
-		desk_servers[i].stats.stubs = 100;
-	}
-	seal_pass(&s, 1000);
-	assert_int_equal(seal_set_code(&s, "off", false), 0);
-	seal_kill(&s, 0);
-	seal_pass(&s, 2000);
-	assert_in_range(ledger_account(s.d.svc, seal_pool(&s)).used / MIB, 299, 301);
-
-	/* The server returns with stubs alone, and is no primary during its resync. */
-	back->process = 900;
-	back->stats.used = 0;
-	back->stats.stubs = 300;
-	back->stats.incarnation = 2;
-	s.report[0].n_uses = 0;
-	assert_int_equal(desk_register(&s.d, back), 0);
-	assert_int_equal(desk_open_device(&s.d, back, s.d.c.dev[0], 2), 0);
-	for (unsigned t = 0; t < 20; t++) {
-		for (unsigned i = 0; i < 4; i++)
-			s.report[i].as_of = s.d.c.st->version;
-		desk_pass(&s.d, 100);
-	}
-	assert_true(ctl_pool_used(s.d.svc, s.d.c.pool, &known) > 320 * MIB);
-	assert_in_range(ledger_account(s.d.svc, seal_pool(&s)).used / MIB, 299, 301);
-	desk_close(&s.d);
-}
-
 static void a_migration_leaves_thin_volumes_the_free_space_of_its_target(void **state)
 {
 	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
@@ -430,20 +365,8 @@ static void a_migration_leaves_thin_volumes_the_free_space_of_its_target(void **
 	c.action = PB__MIGRATE_ACTION__MIGRATE_PAUSE;
 	assert_int_equal(seal_ask(&s, &cmd), 0);
 	seal_pass(&s, 1000);
-	assert_in_range(withheld_mib(&s, 2), 800, 831);
-	desk_close(&s.d);
-}
-
-static void small_overlays_are_charged_for_rounding_on_every_device(void **state)
-{
-	struct seal_desk s;
-	uint64_t before;
-
-	open_filled(&s, 25, 100);
-	before = ledger_account(s.d.svc, seal_pool(&s)).free;
-	s.facts.shared_extents = 16;
-	seal_pass(&s, 2000);
-	assert_int_equal(ledger_account(s.d.svc, seal_pool(&s)).free, before - 9 * MIB / 2);
+	assert_int_equal(seal_share(&s, 2)->inbound[0]->thick_bytes, 800 * MIB);
+	assert_int_equal(seal_share(&s, 2)->budget, seal_share(&s, 2)->capacity);
 	desk_close(&s.d);
 }
 
@@ -463,12 +386,9 @@ int main(void)
 		cmocka_unit_test(a_drain_needs_room_for_whole_replicas),
 		cmocka_unit_test(thin_writes_leave_a_drain_the_room_that_it_was_admitted_with),
 		cmocka_unit_test(a_drain_that_finds_no_room_says_so),
-		cmocka_unit_test(a_server_that_is_away_keeps_its_share_of_an_unsealing),
 		cmocka_unit_test(a_device_that_refuses_writes_sheds_at_a_smaller_difference),
 		cmocka_unit_test(a_device_sheds_no_shards_to_servers_that_all_have_one),
-		cmocka_unit_test(the_usage_is_right_while_only_redundant_pgs_have_unsealed),
 		cmocka_unit_test(a_migration_leaves_thin_volumes_the_free_space_of_its_target),
-		cmocka_unit_test(small_overlays_are_charged_for_rounding_on_every_device),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

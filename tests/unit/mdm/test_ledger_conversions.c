@@ -34,7 +34,9 @@ static void open_pools(struct two_pools *p)
 	assert_int_equal(set_code(p, p->target, "2+1"), 0);
 	s->facts.use.stubs = s->facts.by_margin[1] = 200;
 	s->facts.use.sealed_bytes = 200 * MIB;
-	s->facts.use.shard_bytes = 300 * MIB;
+	s->facts.use.shard_bytes = s->facts.used_bytes = s->facts.shard_bytes = 300 * MIB;
+	for (unsigned i = 3; i < 6; i++)
+		s->facts.fewer_bytes[i] = 300 * MIB;
 	seal_pass(s, 1000);
 }
 
@@ -55,15 +57,6 @@ static void steer(struct two_pools *p, Pb__MigrateAction action)
 	assert_int_equal(run(&p->s.d.c, &cmd), 0);
 }
 
-/* Each primary reports so many of its 200 chunks outside the goal. The pause keeps them three. */
-static void report_foreign(struct two_pools *p, uint64_t chunks)
-{
-	steer(p, PB__MIGRATE_ACTION__MIGRATE_PAUSE);
-	p->s.facts.use.foreign = chunks;
-	p->s.facts.use.growth_bytes = chunks * MIB * 3 / 2;
-	seal_pass(&p->s, 1000);
-}
-
 static void await_table(struct two_pools *p)
 {
 	for (unsigned ms = 0; !seal_pool(&p->s)->migrations[0]->table; ms++) {
@@ -72,16 +65,25 @@ static void await_table(struct two_pools *p)
 	}
 }
 
-static void begin_migration(struct two_pools *p, uint64_t foreign)
+/* The migration is paused, and @percent of the shards are in the target. */
+static void begin_migration(struct two_pools *p, uint64_t percent)
 {
+	struct seal_facts *f = &p->s.facts;
+
 	steer(p, PB__MIGRATE_ACTION__MIGRATE_START);
 	await_table(p);
-	report_foreign(p, foreign);
+	steer(p, PB__MIGRATE_ACTION__MIGRATE_PAUSE);
+	f->accounts = true;
+	f->pg.n[ASH_USAGE_STUBS] = 600 / GROUPS;
+	f->pg.n[ASH_USAGE_VISIBLE] = f->pg.n[ASH_USAGE_STREAM] = 600 * ASH_CHUNK_BLOCKS / GROUPS;
+	for (unsigned i = 0; i < 6; i++)
+		f->fewer_bytes[i] = (i < 3 ? percent : 100 - percent) * 3 * MIB;
+	seal_pass(&p->s, 1000);
 }
 
-static uint64_t growth_mib(struct two_pools *p, uint64_t pool)
+static uint64_t taken_mib(struct two_pools *p, uint64_t pool)
 {
-	return (ledger_conversions(p->s.d.svc, mdm_pool(p->s.d.c.st, pool)).growth + MIB / 2) / MIB;
+	return ledger_account(p->s.d.svc, mdm_pool(p->s.d.c.st, pool)).taken / MIB;
 }
 
 static uint64_t migration_claim_mib(struct two_pools *p)
@@ -90,62 +92,33 @@ static uint64_t migration_claim_mib(struct two_pools *p)
 
 	c.volume = seal_volume(&p->s)->id;
 	c.pool = p->target;
-	return (ledger_conversion_claim(p->s.d.svc, &cmd, mdm_pool(p->s.d.c.st, c.pool)) +
-		MIB / 2) /
+	return (ledger_claim(p->s.d.svc, &cmd, mdm_pool(p->s.d.c.st, c.pool)).bytes + MIB / 2) /
 	       MIB;
 }
 
-static void a_cancellation_keeps_the_sources_charge_until_the_reports_follow(void **state)
+static void the_goal_is_charged_in_full_and_the_other_pool_for_what_it_holds(void **state)
 {
 	struct two_pools p;
 
 	open_pools(&p);
-	begin_migration(&p, 40);
-	assert_int_equal(growth_mib(&p, p.source), 360);
-	assert_int_equal(growth_mib(&p, p.target), 90);
+	begin_migration(&p, 80);
+	assert_int_equal(taken_mib(&p, p.source), 90);
+	assert_int_equal(taken_mib(&p, p.target), 450);
+	assert_int_equal(seal_share(&p.s, 0)->capacity - seal_share(&p.s, 0)->budget, 90 * MIB);
 	steer(&p, PB__MIGRATE_ACTION__MIGRATE_CANCEL);
-	assert_int_equal(growth_mib(&p, p.source), 360);
-	assert_int_equal(growth_mib(&p, p.target), 0);
+	assert_int_equal(taken_mib(&p, p.source), 450);
+	assert_int_equal(taken_mib(&p, p.target), 360);
 	assert_int_equal(migration_claim_mib(&p), 90);
-	/* The shards that have arrived do not count as the source's too. */
-	assert_in_range(ledger_shards(p.s.d.svc, seal_pool(&p.s)) / MIB, 0, 180);
-	report_foreign(&p, 120);
-	assert_int_equal(growth_mib(&p, p.source), 270);
 	desk_close(&p.s.d);
 }
 
-static void a_resumed_migration_is_charged_for_what_is_in_the_source(void **state)
+static void resize_source(struct two_pools *p, uint64_t device_mib)
 {
-	struct two_pools p;
-
-	open_pools(&p);
-	begin_migration(&p, 160);
-	steer(&p, PB__MIGRATE_ACTION__MIGRATE_CANCEL);
-	report_foreign(&p, 40);
-	assert_int_equal(migration_claim_mib(&p), 360);
-	steer(&p, PB__MIGRATE_ACTION__MIGRATE_START);
-	assert_int_equal(growth_mib(&p, p.target), 360);
-	assert_int_equal(growth_mib(&p, p.source), 90);
-	desk_close(&p.s.d);
+	for (unsigned i = 0; i < 3; i++)
+		mdm_device(p->s.d.c.st, p->s.d.c.dev[i])->capacity = device_mib * MIB;
 }
 
-/* After a cancellation, the chunks that never left would need the source's new settings too. */
-static void the_source_is_charged_for_chunks_that_would_grow_in_place(void **state)
-{
-	struct two_pools p;
-
-	open_pools(&p);
-	begin_migration(&p, 200);
-	assert_int_equal(growth_mib(&p, p.source), 0);
-	assert_int_equal(set_code(&p, p.source, "1+1"), 0);
-	assert_int_equal(growth_mib(&p, p.source), 150);
-	assert_int_equal(set_code(&p, p.source, "off"), 0);
-	assert_int_equal(growth_mib(&p, p.source), 150);
-	desk_close(&p.s.d);
-}
-
-/* The 600 chunks would return as mirrors, which need 150 MiB more than their shards. */
-static void the_source_must_hold_what_the_target_unseals(void **state)
+static void sealed_data_leaves_a_full_pool_for_one_that_unseals_it(void **state)
 {
 	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
 	struct two_pools p;
@@ -154,46 +127,40 @@ static void the_source_must_hold_what_the_target_unseals(void **state)
 	assert_int_equal(set_code(&p, p.target, "off"), 0);
 	c.volume = seal_volume(&p.s)->id;
 	c.pool = p.target;
-	for (unsigned i = 0; i < 3; i++)
-		mdm_device(p.s.d.c.st, p.s.d.c.dev[i])->capacity = 400 * MIB;
-	assert_int_equal(seal_ask(&p.s, &cmd), ASH_E_CAPACITY);
-	SAYS(p.s.cli, "a cancellation needs 150");
-	assert_int_equal(set_code(&p, p.target, "2+1"), 0);
-	assert_int_equal(ledger_admit(p.s.d.svc, &cmd).code, 0);
-	assert_int_equal(set_code(&p, p.target, "off"), 0);
-	begin_migration(&p, 200);
-	assert_int_equal(growth_mib(&p, p.source), 150);
+	resize_source(&p, 310);
+	assert_int_equal(migration_claim_mib(&p), 600);
+	assert_int_equal(seal_ask(&p.s, &cmd), 0);
 	desk_close(&p.s.d);
 }
 
-/* Compressed, the chunks are charged as 45 MiB. They would return as 450. */
-static void the_source_must_hold_what_the_target_decompresses(void **state)
+static void a_cancellation_waits_uncharged_until_it_fits(void **state)
 {
+	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
+	const Pb__Migration *m;
 	struct two_pools p;
 
 	open_pools(&p);
-	seal_pool(&p.s)->sealing->compression = PB__COMPRESSION__COMPRESSION_ZSTD;
-	p.s.facts.use.shard_bytes = 30 * MIB;
-	seal_pass(&p.s, 1000);
+	begin_migration(&p, 80);
+	p.s.facts.use.foreign = 40;
+	m = seal_pool(&p.s)->migrations[0];
+	resize_source(&p, 250);
+	c.volume = seal_volume(&p.s)->id;
+	c.action = PB__MIGRATE_ACTION__MIGRATE_CANCEL;
+	assert_int_equal(seal_ask(&p.s, &cmd), 0);
+	seal_pass(&p.s, 2000);
+	assert_true(m->cancel_waits && desk_status_says(&p.s.d, "the cancellation lacks 93"));
+	assert_int_equal(taken_mib(&p, p.source), 90);
+
 	steer(&p, PB__MIGRATE_ACTION__MIGRATE_START);
-	assert_int_equal(growth_mib(&p, p.source), 405);
-	await_table(&p);
-	report_foreign(&p, 200);
-	assert_int_equal(growth_mib(&p, p.source), 405);
-	desk_close(&p.s.d);
-}
-
-static void resuming_claims_the_chunks_that_the_source_has_not_unsealed(void **state)
-{
-	struct two_pools p;
-
-	open_pools(&p);
-	begin_migration(&p, 200);
-	assert_int_equal(set_code(&p, p.source, "off"), 0);
-	steer(&p, PB__MIGRATE_ACTION__MIGRATE_CANCEL);
-	p.s.facts.use.to_unseal = 200;
-	report_foreign(&p, 0);
-	assert_int_equal(migration_claim_mib(&p), 450);
+	assert_false(m->cancel_waits || m->cancelled || m->paused);
+	assert_int_equal(seal_ask(&p.s, &cmd), 0);
+	steer(&p, PB__MIGRATE_ACTION__MIGRATE_PAUSE);
+	resize_source(&p, 1024);
+	seal_pass(&p.s, 2000);
+	assert_true(m->cancel_waits);
+	steer(&p, PB__MIGRATE_ACTION__MIGRATE_RESUME);
+	seal_pass(&p.s, 500);
+	assert_true(m->cancelled && !m->paused);
 	desk_close(&p.s.d);
 }
 
@@ -242,12 +209,9 @@ static void an_exemption_must_fit_into_a_queued_migrations_target(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_cancellation_keeps_the_sources_charge_until_the_reports_follow),
-		cmocka_unit_test(a_resumed_migration_is_charged_for_what_is_in_the_source),
-		cmocka_unit_test(the_source_is_charged_for_chunks_that_would_grow_in_place),
-		cmocka_unit_test(the_source_must_hold_what_the_target_unseals),
-		cmocka_unit_test(the_source_must_hold_what_the_target_decompresses),
-		cmocka_unit_test(resuming_claims_the_chunks_that_the_source_has_not_unsealed),
+		cmocka_unit_test(the_goal_is_charged_in_full_and_the_other_pool_for_what_it_holds),
+		cmocka_unit_test(sealed_data_leaves_a_full_pool_for_one_that_unseals_it),
+		cmocka_unit_test(a_cancellation_waits_uncharged_until_it_fits),
 		cmocka_unit_test(a_pending_recode_does_not_shrink_a_migrations_claim),
 		cmocka_unit_test(a_cold_pool_must_hold_what_an_unsealing_has_left),
 		cmocka_unit_test(an_exemption_must_fit_into_a_queued_migrations_target),

@@ -6,6 +6,7 @@
 #include "desk.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/node_use.h"
+#include "mdm/core/control/pg_usage.h"
 #include "mdm/core/state/tables.h"
 
 #define MIB (1ull << 20)
@@ -68,28 +69,21 @@ static void report_at_random(struct desk *d, unsigned server, uint64_t *seed)
 	report_use(d, server, d->c.dev[server], uses, count);
 }
 
-/* The devices without stale replicas set the size, but a stale replica is at worst empty. */
+/* Without accounts, the lists are scaled by the replicas that the map has on their devices. */
 static double expected_size(struct desk *d, uint64_t node)
 {
-	double all = 0, share = 0, current = 0, current_share = 0, stale = 0, size;
+	double bytes = 0;
 
 	groups_count(d->svc);
 	MDM_EACH(d->c.st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const struct svc_dev *known = svc_dev(d->svc, dev->id);
-		double bytes = 0;
 
-		if (!groups_weight(d->svc, dev))
-			continue;
 		for (struct use_reader use = use_list_read(&known->uses); use_list_next(&use);)
-			bytes += use.node == node ? (double)(use.extents * MIB) : 0;
-		all += bytes;
-		share += (double)known->mapped_share;
-		stale += (double)known->stale_share;
-		current += known->stale_share ? 0 : bytes;
-		current_share += known->stale_share ? 0 : (double)known->mapped_share;
+			bytes +=
+				known->counts && use.node == node ? (double)(use.extents * MIB) : 0;
 	}
-	size = MIN(current / current_share, all / (share - stale));
-	return MAX(size, all / share) * MDM_PG_MAX;
+	return bytes * mdm_pool(d->c.st, d->c.pool)->pg_count /
+	       (double)svc_pool(d->svc, d->c.pool)->copies_there;
 }
 
 static uint64_t allocated(struct desk *d, uint64_t node)
@@ -152,31 +146,11 @@ static void sums_follow_reports_and_devices(void **state)
 	desk_close(&d);
 }
 
-/* Two layers of 300 MiB. The third disk hung before the second was written, and was replaced. */
-static void a_hung_device_does_not_shrink_the_layers_that_it_lacks(void **state)
+static uint64_t vtree_bytes(struct mdm_service *svc, uint64_t vtree, uint64_t pool)
 {
-	Pb__NodeUse uses[2] = {PB__NODE_USE__INIT, PB__NODE_USE__INIT};
-	Pb__DeviceStats stats = PB__DEVICE_STATS__INIT;
-	struct desk d;
+	struct ash_usage u = usage_estimate_vtree(svc, vtree, pool);
 
-	desk_cluster(&d, 3);
-	desk_volume(&d, NULL);
-	uses[0].node = 1000;
-	uses[1].node = 1001;
-	uses[0].extents = uses[1].extents = 300;
-	stats.pg_count = stats.held_replicas = 128;
-	for (unsigned i = 0; i < 2; i++) {
-		stats.device = d.c.dev[i];
-		report_with(&d, i, stats, uses, 2);
-	}
-	stats.device = d.c.dev[2];
-	stats.held_replicas = 0;
-	stats.used = stats.arrived_bytes = stats.unlisted_bytes = 199 * MIB;
-	uses[0].extents = 1;
-	report_with(&d, 2, stats, uses, 1);
-	assert_int_equal(allocated(&d, 1000) / MIB, 300);
-	assert_int_equal(allocated(&d, 1001) / MIB, 300);
-	desk_close(&d);
+	return ash_usage_mirrored_bytes(&u);
 }
 
 static int migrate(struct desk_client *cli, uint64_t volume, Pb__MigrateAction action,
@@ -226,14 +200,14 @@ static void a_vtree_is_charged_for_its_current_size(void **state)
 	use.extents = 20;
 	for (unsigned i = 0; i < 3; i++)
 		report_use(&d, i, d.c.dev[i], &use, 1);
-	assert_int_equal(ledger_allocated(d.svc, vol->vtree, d.c.pool), 30 * MIB);
-	assert_int_equal(ledger_allocated(d.svc, vol->vtree, target), 0);
-	assert_int_equal(ledger_unwritten(d.svc, vol->vtree), 70 * MIB);
+	assert_int_equal(vtree_bytes(d.svc, vol->vtree, d.c.pool), 30 * MIB);
+	assert_int_equal(vtree_bytes(d.svc, vol->vtree, target), 0);
+	assert_int_equal(ledger_account(d.svc, mdm_pool(d.c.st, d.c.pool)).thick, 70 * MIB);
 
 	resize.volume = vol->id;
 	resize.size = 200 * MIB;
 	must(&d.c, &cmd);
-	assert_int_equal(ledger_unwritten(d.svc, vol->vtree), 170 * MIB);
+	assert_int_equal(ledger_account(d.svc, mdm_pool(d.c.st, d.c.pool)).thick, 170 * MIB);
 	desk_close(&d);
 }
 
@@ -269,50 +243,9 @@ static void reversing_a_cancellation_needs_space(void **state)
 	desk_close(&d);
 }
 
-static void report_node(struct desk *d, unsigned server, uint64_t node, uint64_t extents)
-{
-	Pb__NodeUse use = PB__NODE_USE__INIT;
-
-	use.node = node;
-	use.extents = extents;
-	report_use(d, server, d->c.dev[server], &use, 1);
-}
-
 static uint64_t taken(struct desk *d, uint64_t pool)
 {
 	return ledger_account(d->svc, mdm_pool(d->c.st, pool)).taken;
-}
-
-/* The source's devices report what they have freed before the target's list what they have got. */
-static void the_source_stays_charged_while_reports_lag(void **state)
-{
-	uint64_t target, node, vtree, table;
-	struct desk d;
-
-	target = open_two_pools(&d);
-	assert_int_equal(add_volume(&d.c, "thin", d.c.pool, 1024 * MIB, true), 0);
-	node = mdm_volume(d.c.st, d.c.res.id)->node;
-	vtree = mdm_volume(d.c.st, d.c.res.id)->vtree;
-	for (unsigned i = 0; i < 3; i++)
-		report_node(&d, i, node, 400);
-	assert_int_equal(migrate(desk_client(&d, "cli", 55, 56),
-				 mdm_vtree_volume(d.c.st, vtree)->id,
-				 PB__MIGRATE_ACTION__MIGRATE_START, target),
-			 0);
-	desk_pass(&d, 2000);
-	table = mdm_migration(mdm_pool(d.c.st, d.c.pool), vtree)->table;
-	assert_int_equal(taken(&d, d.c.pool), 600 * MIB);
-
-	report_node(&d, 0, node, 200);
-	svc_dev(d.svc, d.c.dev[1])->stats.used -= 100 * MIB; /* a heartbeat without a list */
-	desk_pass(&d, 1500);
-	assert_int_equal(taken(&d, d.c.pool), 600 * MIB);
-	assert_int_equal(svc_pool(d.svc, table)->ledger.table.bytes, 600 * MIB);
-
-	report_node(&d, 1, node, 300);
-	desk_pass(&d, 8000); /* nothing has arrived, so the data was discarded */
-	assert_int_equal(taken(&d, d.c.pool), 450 * MIB);
-	desk_close(&d);
 }
 
 /* Both devices of an SDS list @node, with @extents for each replica that they have in @table. */
@@ -387,17 +320,12 @@ static void a_migrating_vtree_is_scaled_by_the_replicas_of_its_table(void **stat
 	table = mdm_migration(mdm_pool(d.c.st, d.c.pool), vtree)->table;
 	for (unsigned step = 0; step < 12; step++) {
 		join_one(&d, table);
-		for (unsigned fresh = 0; fresh < 2; fresh++) {
-			if (fresh)
-				report_table(&d, table, node, 30);
-			assert_in_range(ledger_allocated(d.svc, vtree, 0), 480 * MIB - 4,
-					480 * MIB);
-			assert_in_range(taken(&d, target), 480 * MIB - 4, 480 * MIB + 4);
-			assert_in_range(taken(&d, d.c.pool), 480 * MIB - 4, 480 * MIB + 4);
-		}
+		report_table(&d, table, node, 30);
+		assert_int_equal(vtree_bytes(d.svc, vtree, 0), 480 * MIB);
+		assert_int_equal(taken(&d, target), 480 * MIB);
 		desk_pass(&d, 300);
 	}
-	assert_int_equal(ledger_allocated(d.svc, vtree, target), 12 * 30 * MIB / 3);
+	assert_int_equal(vtree_bytes(d.svc, vtree, target), 12 * 30 * MIB / 3);
 	desk_close(&d);
 }
 
@@ -405,10 +333,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(sums_follow_reports_and_devices),
-		cmocka_unit_test(a_hung_device_does_not_shrink_the_layers_that_it_lacks),
 		cmocka_unit_test(a_vtree_is_charged_for_its_current_size),
 		cmocka_unit_test(reversing_a_cancellation_needs_space),
-		cmocka_unit_test(the_source_stays_charged_while_reports_lag),
 		cmocka_unit_test(a_migrating_vtree_is_scaled_by_the_replicas_of_its_table),
 	};
 

@@ -340,17 +340,18 @@ static void the_spare_pays_for_narrowing_only_after_a_failure(void **state)
 	c.spare_pct = 50;
 	assert_int_equal(seal_ask(&s, &cmd), 0);
 	before = ledger_limits(s.d.svc, seal_pool(&s), NULL);
+	assert_int_equal(seal_set_code(&s, "1+1", false), 0);
 	s.facts.use.narrowed_bytes = 4 << 20;
 	seal_pass(&s, 1000);
+	assert_int_equal(seal_set_code(&s, "2+1", false), 0);
+	seal_pass(&s, 1000);
 	assert_int_equal(ledger_limits(s.d.svc, seal_pool(&s), NULL).capacity, before.capacity);
-	assert_int_equal(svc_dev(s.d.svc, s.d.c.dev[1])->ledger.replica_shard_bytes, 0);
 
 	seal_kill(&s, 0);
 	after = ledger_limits(s.d.svc, seal_pool(&s), NULL);
 	assert_int_equal(after.capacity - before.capacity,
 			 4 << 20); /* two primaries, two replicas */
 	assert_int_equal(before.spare - after.spare, 8 << 20);
-	assert_int_not_equal(svc_dev(s.d.svc, s.d.c.dev[1])->ledger.replica_shard_bytes, 0);
 	/* The code cannot do without either of the two that are left. */
 	assert_int_equal(svc_dev(s.d.svc, s.d.c.dev[1])->ledger.shard_limit_bytes, 0);
 	desk_close(&s.d);
@@ -398,59 +399,6 @@ static void a_new_leader_lets_the_spare_pay_for_narrow_chunks(void **state)
 		assert_int_equal(desk_register(&s.d, &desk_servers[i]), 0);
 	seal_pass(&s, 3000);
 	assert_true(ledger_limits(s.d.svc, seal_pool(&s), NULL).capacity > capacity);
-	assert_int_not_equal(svc_dev(s.d.svc, s.d.c.dev[1])->ledger.replica_shard_bytes, 0);
-
-	s.facts.use.narrowed_bytes = 0;
-	seal_pass(&s, 3000);
-	s.facts.use.narrowed_bytes = 4 << 20; /* a wider code, and no failure */
-	seal_pass(&s, 3000);
-	assert_int_equal(ledger_limits(s.d.svc, seal_pool(&s), NULL).capacity, capacity);
-	desk_close(&s.d);
-}
-
-static void the_skew_lasts_until_the_replicas_have_moved_back(void **state)
-{
-	const struct svc_dev *returned, *other;
-	struct seal_desk s;
-
-	seal_open_sealed(&s, 4);
-	seal_pool(&s)->rebuild_grace_ms = 1;
-	returned = svc_dev(s.d.svc, s.d.c.dev[0]);
-	other = svc_dev(s.d.svc, s.d.c.dev[1]);
-	seal_kill(&s, 0);
-	seal_pass(&s, 10000);
-	assert_int_equal(groups_naming(s.d.svc, returned->id), 0);
-	desk_servers[0].process += 50;
-	assert_int_equal(desk_register(&s.d, &desk_servers[0]), 0);
-	assert_int_equal(desk_open_device(&s.d, &desk_servers[0], returned->id, 2), 0);
-	for (unsigned ms = 0; ms < 120000 && other->ledger.replica_shard_bytes; ms += 100)
-		seal_pass(&s, 100);
-	assert_int_equal(other->ledger.replica_shard_bytes, 0);
-	assert_int_equal(groups_naming(s.d.svc, returned->id), groups_naming(s.d.svc, other->id));
-	desk_close(&s.d);
-}
-
-/* All chunks were sealed again during its reboot, so the other servers hold all live shards. */
-static void the_dead_shards_of_a_returned_server_do_not_end_the_skew(void **state)
-{
-	const struct svc_dev *other;
-	struct seal_desk s;
-
-	seal_open_sealed(&s, 4);
-	other = svc_dev(s.d.svc, s.d.c.dev[1]);
-	seal_kill(&s, 0);
-	s.facts.used_bytes = s.facts.shard_bytes = 600 << 20;
-	s.facts.fewer_bytes[0] = 150 << 20;
-	s.facts.named[1] = 0;
-	desk_servers[0].process += 50;
-	assert_int_equal(desk_register(&s.d, &desk_servers[0]), 0);
-	assert_int_equal(desk_open_device(&s.d, &desk_servers[0], s.d.c.dev[0], 2), 0);
-	seal_pass(&s, 30000);
-	assert_int_equal(in_state(&s.d, 2), GROUPS);
-	assert_int_not_equal(other->ledger.replica_shard_bytes, 0);
-	s.facts.named[1] = 30;
-	seal_pass(&s, 1000);
-	assert_int_equal(other->ledger.replica_shard_bytes, 0);
 	desk_close(&s.d);
 }
 
@@ -484,52 +432,12 @@ static void dead_shards_do_not_raise_a_small_servers_limit(void **state)
 	s.facts.use.narrowed_bytes = 4 << 20;
 	s.facts.used_bytes = s.facts.shard_bytes = s.facts.use.shard_bytes = 450 << 20;
 	seal_pool(&s)->spare_pct = 34;
-	seal_pass(&s, 1000);
-	svc_pool(s.d.svc, s.d.c.pool)->ledger.skewed = true;
-	seal_pass(&s, 1000);
+	seal_pass(&s, 2000);
 	limit = small->ledger.shard_limit_bytes;
 	assert_int_not_equal(limit, 0);
 	s.facts.used_bytes = s.facts.shard_bytes = 500 << 20;
 	seal_pass(&s, 2000);
 	assert_int_equal(small->ledger.shard_limit_bytes, limit);
-	desk_close(&s.d);
-}
-
-static uint64_t shard_mib(struct seal_desk *s)
-{
-	return ledger_shards(s->d.svc, seal_pool(s)) >> 20;
-}
-
-static void a_lost_servers_shards_count_until_the_new_primaries_report(void **state)
-{
-	struct seal_desk s;
-
-	seal_open_sealed(&s, 4);
-	s.facts.use.shard_bytes = s.facts.used_bytes = s.facts.shard_bytes = 600 << 20;
-	seal_pass(&s, 1000);
-	assert_int_equal(shard_mib(&s), 2400);
-	s.facts.stale = ~0U;
-	seal_kill(&s, 0);
-	assert_int_equal(shard_mib(&s), 2400);
-	assert_int_equal(ledger_unknown_shards(s.d.svc, seal_pool(&s)), 0);
-
-	/* They have, and a second failure makes their reports outdated again. */
-	s.facts.stale = 0;
-	s.facts.use.shard_bytes = 800 << 20;
-	seal_pass(&s, 1000);
-	s.facts.stale = ~0U;
-	s.facts.use.shard_bytes = 0;
-	assert_int_equal(fail_device(&s.d.c, s.d.c.dev[1], 1), 0);
-	seal_pass(&s, 1000);
-	assert_int_equal(shard_mib(&s), 2400);
-
-	/* A new leader can only bound them. */
-	mdm_service_role(s.d.svc, false, "");
-	mdm_service_role(s.d.svc, true, "127.0.0.1:6611");
-	for (unsigned i = 1; i < 4; i++)
-		assert_int_equal(desk_register(&s.d, &desk_servers[i]), 0);
-	seal_pass(&s, 1000);
-	assert_int_equal(ledger_unknown_shards(s.d.svc, seal_pool(&s)), 2ull << 30);
 	desk_close(&s.d);
 }
 
@@ -735,11 +643,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test(the_spare_pays_for_narrowing_only_after_a_failure),
 		cmocka_unit_test(unsealing_may_not_keep_the_spare_that_narrow_chunks_have_borrowed),
 		cmocka_unit_test(a_new_leader_lets_the_spare_pay_for_narrow_chunks),
-		cmocka_unit_test(the_skew_lasts_until_the_replicas_have_moved_back),
-		cmocka_unit_test(the_dead_shards_of_a_returned_server_do_not_end_the_skew),
 		cmocka_unit_test(status_names_the_server_that_keeps_chunks_narrow),
 		cmocka_unit_test(dead_shards_do_not_raise_a_small_servers_limit),
-		cmocka_unit_test(a_lost_servers_shards_count_until_the_new_primaries_report),
 		cmocka_unit_test(an_accepted_rollback_is_verified),
 		cmocka_unit_test(the_shards_of_an_older_release_are_verified),
 		cmocka_unit_test(a_cold_pool_keeps_its_devices),

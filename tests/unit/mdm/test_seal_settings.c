@@ -121,7 +121,8 @@ static void weakening_needs_force(void **state)
 	assert_string_equal(
 		s.cli->reply->admin->note,
 		"with 4+2 shards, the pool survives the loss of two servers or fault sets; until "
-		"`ashlar wait healthy` returns, some data survives the loss of one server or fault set");
+		"`ashlar wait healthy` returns, some data survives the loss of one server or fault set; "
+		"3.7 GiB of incompressible data fit with 15% spare, against 1.9 GiB of mirrors with 15%");
 	assert_int_equal(set_replicas(&s, 2), ASH_E_INVALID);
 	assert_int_equal(seal_set_code(&s, "4+1", false), ASH_E_STATE);
 	SAYS(s.cli, "would only survive one server or fault set");
@@ -282,6 +283,7 @@ static void shards_are_used_space_but_no_replica(void **state)
 	bool known;
 
 	seal_open_sealed(&s, 3);
+	seal_pool(&s)->sealing->compression = PB__COMPRESSION__COMPRESSION_ZSTD;
 	fill_with_sealed_data(&s);
 	pool = seal_status_of(&s)->pools[0];
 	assert_int_equal(pool->capacity->shards, 900 * MIB);
@@ -354,11 +356,8 @@ static void unsealing_needs_room_for_the_mirrors(void **state)
 	assert_int_equal(seal_status_of(&s)->pools[0]->capacity->reserved_migration, 750 * MIB);
 	assert_int_equal(ask_work(&s.d, "unseal").chunks_left, 1200);
 
-	/* Each device withholds a third of two replicas, and an eighth more. */
-	seal_pass(&s, 1000);
-	assert_in_range(svc_dev(s.d.svc, s.d.c.dev[0])->ledger.incoming, 562 * MIB, 563 * MIB);
 	for (unsigned spare_mib = 200; spare_mib <= 800; spare_mib += 600) {
-		desk_servers[0].stats.kept = (562 + spare_mib) * MIB; /* 724 MiB are free */
+		desk_servers[0].stats.kept = spare_mib * MIB; /* 724 MiB are free */
 		seal_pass(&s, 500);
 		assert_int_equal(desk_status_says(&s.d, "cannot be unsealed"), spare_mib > 724);
 	}
@@ -563,7 +562,7 @@ static void a_migrations_sealed_chunks_stay_charged_to_its_target(void **state)
 	for (unsigned i = 0; i < 3; i++)
 		add_server(&s.d, 0);
 	for (unsigned i = 3; i < 6; i++)
-		mdm_device(s.d.c.st, s.d.c.dev[i])->capacity = 640 << 20;
+		mdm_device(s.d.c.st, s.d.c.dev[i])->capacity = 600 << 20;
 	assert_int_equal(seal_set_code(&s, "2+1", false), 0);
 	s.d.c.pool = source;
 	s.facts.use.stubs = s.facts.by_margin[1] = 300;
@@ -575,7 +574,7 @@ static void a_migrations_sealed_chunks_stay_charged_to_its_target(void **state)
 		assert_true(ms < 5000);
 		desk_pass(&s.d, 1);
 	}
-	charged = ledger_conversions(s.d.svc, mdm_pool(s.d.c.st, c.pool)).growth;
+	charged = ledger_account(s.d.svc, mdm_pool(s.d.c.st, c.pool)).taken;
 	assert_int_equal(charged >> 20, 675);
 	s.d.c.pool = c.pool;
 	assert_int_equal(seal_set_code(&s, "off", false), ASH_E_CAPACITY);

@@ -75,10 +75,10 @@ static void thin_writes_end_where_their_shards_would_not_fit(void **state)
 	assert_int_equal(seal_set_code(&s, "3+1", false), 0);
 	/* The small server has 172 MiB left, for a third of each new chunk. */
 	fill(&s, 3, 800, 0);
-	assert_in_range(p->room / MIB, 516, 520);
-	assert_true(p->overdrawn && p->ration.on);
+	assert_in_range(p->share->budget / MIB - 1600, 516, 520);
+	assert_false(p->share->full);
 	fill(&s, 3, 800, 260);
-	assert_int_equal(p->room, 0);
+	assert_true(p->share->full);
 	desk_close(&s.d);
 }
 
@@ -168,39 +168,8 @@ static uint64_t add_other_pool(struct seal_desk *s, const char *name, unsigned s
 	return other;
 }
 
-static uint64_t withheld_mib(struct seal_desk *s, unsigned server)
-{
-	seal_pass(s, 2000);
-	return svc_dev(s->d.svc, s->d.c.dev[server])->ledger.incoming / MIB;
-}
-
-static void a_cold_pool_withholds_its_small_servers_space_for_a_wider_code(void **state)
-{
-	struct seal_desk s;
-	uint64_t cold;
-
-	seal_open(&s, 2);
-	cold = add_other_pool(&s, "cold", 4);
-	assert_int_equal(seal_set_cold_pool(&s, cold), 0);
-	for (unsigned i = 2; i < 6; i++)
-		set_size(&s, i, i > 2 ? 2048 : 1024);
-	assert_int_equal(seal_set_code(&s, "3+1", false), 0);
-	/* The two primaries report 2,700 MiB of 2+1, and the small server holds 300 of them. */
-	s.facts.use.stubs = s.facts.by_margin[1] = 900;
-	s.facts.use.shard_bytes = 1350 * MIB;
-	s.facts.used_bytes = s.facts.shard_bytes = 300 * MIB;
-	assert_int_equal(withheld_mib(&s, 2), 0);
-	s.facts.use.misplaced = 900;
-	s.facts.use.narrowed_bytes = 150 * MIB;
-	assert_in_range(withheld_mib(&s, 2), 299, 300);
-	/* On equal servers, an extent lets the recodes use the space that is kept for moves. */
-	set_size(&s, 2, 2048);
-	assert_int_equal(withheld_mib(&s, 2), 1);
-	desk_close(&s.d);
-}
-
 /* The cold pool has no volume of its own, but the seals of the other pool can outgrow it. */
-static void a_cold_pool_is_rationed_after_a_failure(void **state)
+static void a_cold_pool_is_reported_full(void **state)
 {
 	struct seal_desk s;
 	uint64_t cold;
@@ -210,10 +179,9 @@ static void a_cold_pool_is_rationed_after_a_failure(void **state)
 	assert_int_equal(seal_set_cold_pool(&s, cold), 0);
 	assert_int_equal(seal_set_code(&s, "2+1", false), 0);
 	fill(&s, 2, 300, 0);
-	assert_false(svc_pool(s.d.svc, cold)->ledger.overdrawn);
-	seal_kill(&s, 5);
-	seal_pass(&s, 2000);
-	assert_true(svc_pool(s.d.svc, cold)->ledger.overdrawn);
+	assert_false(seal_share(&s, 2)->full);
+	fill(&s, 2, 2010, 0);
+	assert_true(seal_share(&s, 2)->full);
 	desk_close(&s.d);
 }
 
@@ -331,8 +299,7 @@ int main(void)
 		cmocka_unit_test(a_fault_set_must_leave_room_for_the_shards),
 		cmocka_unit_test(protected_maintenance_needs_room_for_the_shards),
 		cmocka_unit_test(unsealing_must_fit_with_the_other_changes_of_its_command),
-		cmocka_unit_test(a_cold_pool_withholds_its_small_servers_space_for_a_wider_code),
-		cmocka_unit_test(a_cold_pool_is_rationed_after_a_failure),
+		cmocka_unit_test(a_cold_pool_is_reported_full),
 		cmocka_unit_test(sealed_data_does_not_migrate_to_a_pool_that_cannot_place_it),
 		cmocka_unit_test(the_advised_spare_covers_the_shards_of_the_small_servers),
 		cmocka_unit_test(shards_that_fit_nowhere_after_a_loss_are_warned_of),

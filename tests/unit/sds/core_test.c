@@ -684,7 +684,6 @@ struct asker {
 	bool lacks; /* the list of what volumes have; */
 	bool deaf;
 	unsigned lists;
-	uint64_t round;
 };
 
 static uint64_t asker_now(struct ash_port *port)
@@ -704,7 +703,6 @@ static void asker_call(struct ash_ctl *ctl, const Pb__Request *req, uint32_t tim
 	a->lists += req->heartbeat->n_devices && req->heartbeat->devices[0]->n_nodes;
 	hb.registered = hb.count_clients = true;
 	hb.list_nodes = a->lacks;
-	hb.round = a->round;
 	if (a->deaf) {
 		done(arg, -ETIMEDOUT, NULL);
 		return;
@@ -730,7 +728,7 @@ static void asker_init(struct asker *a, struct sds *s)
 
 static void asker_done(struct sds *s)
 {
-	allowance_free(s);
+	space_free(s);
 	ash_map_free(s->map);
 }
 
@@ -760,25 +758,6 @@ static void test_long_turns_are_not_the_clients(void **state)
 	/* Who is always busy counts all the same. */
 	for (unsigned i = 0; i < 10; i++)
 		assert_true(next_beat(&a, s, 1, 80));
-	asker_done(s);
-	free(s);
-}
-
-static void test_an_awaited_round_is_answered_at_once(void **state)
-{
-	struct sds *s = sds_alloc();
-	struct asker a;
-
-	asker_init(&a, s);
-	a.round = 10;
-	next_beat(&a, s, 1, 1);
-	assert_false(s->report_due);
-	a.round = 12;
-	a.lacks = true;
-	next_beat(&a, s, 1, 1);
-	assert_true(s->report_due);
-	next_beat(&a, s, 1, 1);
-	assert_false(s->report_due);
 	asker_done(s);
 	free(s);
 }
@@ -879,7 +858,6 @@ int main(int argc, char **argv)
 		cmocka_unit_test(test_clients_are_counted),
 		cmocka_unit_test(test_peer_silence_covers_an_rdma_retransmission),
 		cmocka_unit_test(test_long_turns_are_not_the_clients),
-		cmocka_unit_test(test_an_awaited_round_is_answered_at_once),
 		cmocka_unit_test(test_many_clients_are_asked_often_at_first),
 		cmocka_unit_test(test_long_lists_of_volumes_are_told_seldom),
 		cmocka_unit_test(test_what_was_begun_ends_before_a_copy_is_built),

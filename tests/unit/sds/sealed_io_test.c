@@ -278,47 +278,33 @@ static void a_write_that_is_retried_does_not_count_as_refused(void **state)
 	assert_int_equal(p->x->dev.refused + p->y->dev.refused, 1);
 }
 
-static void hear_round(struct pair *p, uint64_t round, uint64_t pool, uint64_t extents, bool full)
+static void hear_of_goal(struct pair *p, bool full)
 {
-	Pb__Allowance allowance = PB__ALLOWANCE__INIT, *list = &allowance;
+	Pb__InboundCharge in = PB__INBOUND_CHARGE__INIT, *inbound = &in;
+	Pb__PoolShare share = PB__POOL_SHARE__INIT, *shares = &share;
 	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
-	uint64_t vtree = VTREE;
 
-	allowance.pool = pool;
-	allowance.extents = extents;
-	allowance.full = full;
-	allowance.vtrees = &vtree;
-	allowance.n_vtrees = 1;
+	in.vtree = VTREE;
+	share.pool = POOL + 1;
+	share.full = full;
+	share.inbound = &inbound;
 	reply.registered = true;
-	reply.round = round;
-	reply.allowances = &list;
-	reply.n_allowances = round != 0;
-	allowance_update(&p->x->s, &reply);
+	reply.shares = &shares;
+	reply.n_shares = share.n_inbound = 1;
+	share_update(&p->x->s, &reply);
 }
 
-static void a_write_fails_only_if_a_later_round_finds_the_other_pool_full(void **state)
+static void a_migrating_volume_does_not_grow_while_its_goal_is_full(void **state)
 {
 	struct pair *p = *state;
 
 	pair_set_layers(p, false);
-	hear_round(p, 10, POOL + 1, 0, true);
-	for (unsigned i = 0; i < 10; i++) {
-		assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_RETRY);
-		wait_seconds(p, 1);
-		hear_round(p, i < 8 ? 10 : 3 + i, POOL + 1, 0, true);
-	}
-	assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_NOSPACE);
-	allowance_devices_changed(&p->x->s);
-	for (unsigned round = 13; round < 15; round++) {
-		assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_RETRY);
-		hear_round(p, round, POOL + 1, 0, true);
-	}
+	hear_of_goal(p, true);
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_NOSPACE);
 	p->can_free = true;
 	assert_int_equal(pair_write_bytes(p, 0, 4096, 'a'), ASH_ST_RETRY);
-	hear_round(p, 0, 0, 0, false);
+	hear_of_goal(p, false);
 	pair_write(p, 0, 1, 'a');
-	allowance_free(&p->x->s);
 }
 
 static void a_write_over_marks_and_sealed_blocks_can_be_refused(void **state)
@@ -593,7 +579,12 @@ static void unsealing_takes_no_reserved_space(void **state)
 	pair_expect(p, "aa");
 }
 
-static void unsealing_takes_what_the_ledger_has_withheld_for_it(void **state)
+static uint64_t no_room(void *arg, enum sds_space_class class)
+{
+	return 0;
+}
+
+static void unsealing_needs_no_room_in_the_share(void **state)
 {
 	struct pair *p = *state;
 	struct side *sides[] = {p->x, p->y};
@@ -602,7 +593,7 @@ static void unsealing_takes_what_the_ledger_has_withheld_for_it(void **state)
 	pair_open(p, NODE);
 	for (unsigned i = 0; i < 2; i++) {
 		sds_store_set_floor(sides[i]->dev.store, space_floor, &sides[i]->dev);
-		sides[i]->dev.space.incoming = UINT32_MAX;
+		sds_store_set_room(sides[i]->dev.store, no_room);
 	}
 	p->y->dev.space.thick_margin = UINT32_MAX;
 	assert_int_equal(pair_step(p, op_seal_unseal(&p->task)), -ENOSPC);
@@ -674,7 +665,7 @@ int main(int argc, char **argv)
 		TEST(a_full_replica_means_retry_until_sealing_stalls),
 		TEST(a_write_outlasts_5_s_while_other_pgs_find_room),
 		TEST(a_write_that_is_retried_does_not_count_as_refused),
-		TEST(a_write_fails_only_if_a_later_round_finds_the_other_pool_full),
+		TEST(a_migrating_volume_does_not_grow_while_its_goal_is_full),
 		TEST(a_write_over_marks_and_sealed_blocks_can_be_refused),
 		TEST(a_commit_keeps_the_writes_since_its_read),
 		TEST(a_reseal_keeps_overwritten_blocks_but_not_discarded_ones),
@@ -690,7 +681,7 @@ int main(int argc, char **argv)
 		TEST(unsealing_flushes_before_it_drops_the_stub),
 		TEST(an_unsealing_is_undone_if_the_other_replica_leaves),
 		TEST(unsealing_takes_no_reserved_space),
-		TEST(unsealing_takes_what_the_ledger_has_withheld_for_it),
+		TEST(unsealing_needs_no_room_in_the_share),
 		TEST(a_secondary_refuses_malformed_requests),
 	};
 

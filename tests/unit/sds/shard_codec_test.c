@@ -82,7 +82,7 @@ static void every_level_reads_back_and_slow_ones_take_small_steps(void **state)
 						? SHARD_FRAMES
 						: ASH_CHUNK_BYTES / SHARD_PIECE_BYTES);
 		assert_int_equal(sample_encode(x, codec), 0);
-		assert_in_range(shard_stream_bytes(&x->e.stub), 1, ASH_CHUNK_BYTES / 4 * 3);
+		assert_in_range(sds_stub_stream_bytes(&x->e.stub), 1, ASH_CHUNK_BYTES / 4 * 3);
 		assert_int_equal(unpack(&x->e.stub, x->area, x->e.blocks, 0), 0);
 		assert_true(sample_matches(x, x->e.blocks, 0, out, out_crc));
 	}

@@ -136,6 +136,8 @@ void side_free(struct side *x)
 	free(x->s.preq);
 	sds_store_forget(x->dev.store);
 	sds_queue_done(&x->dev.queue);
+	accounts_free(&x->dev);
+	space_free(&x->s);
 	simdisk_free(x->disk);
 	simworld_done(&x->w);
 	free(x->data);

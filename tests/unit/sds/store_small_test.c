@@ -16,7 +16,7 @@
 static struct {
 	struct rig r;
 	enum sds_small_policy policy;
-	uint64_t floor, allowance;
+	uint64_t floor, room;
 	unsigned reads, data_writes, journal_writes;
 	bool unreadable;     /* all reads of data fail */
 	uint64_t unwritable; /* the next write of data there fails */
@@ -242,22 +242,22 @@ static void dense_hot_and_sequential_chunks_grow(void **state)
 	assert_int_equal(stats().cells, 24);
 }
 
-static bool charge(void *arg, uint64_t node)
+static uint64_t room(void *arg, enum sds_space_class class)
 {
-	return t.allowance && t.allowance--;
+	return t.room;
 }
 
-static void a_hot_chunk_grows_only_if_its_extent_is_charged(void **state)
+static void a_hot_chunk_grows_only_within_the_limit(void **state)
 {
 	start(true, true);
-	sds_store_set_charge(t.r.store, charge);
+	assert_int_equal(put(&t.r, 0, 9, 1, 0), 0);
+	sds_store_set_room(t.r.store, room);
 	for (unsigned i = 0; i < 40; i++)
 		assert_int_equal(put(&t.r, 0, 9, 1, (uint8_t)i), 0);
 	assert_true(info_of(0).small);
-	t.allowance = 2;
+	t.room = 2;
 	assert_int_equal(put(&t.r, 0, 9, 1, 40), 0);
 	assert_false(info_of(0).small);
-	assert_int_equal(t.allowance, 1);
 	expect(&t.r, 0, 9, 1, 40);
 }
 
@@ -740,7 +740,7 @@ int main(int argc, char **argv)
 		TEST(no_chunk_is_small_before_the_label_says_so),
 		TEST(the_policy_and_the_form_choose),
 		TEST(dense_hot_and_sequential_chunks_grow),
-		TEST(a_hot_chunk_grows_only_if_its_extent_is_charged),
+		TEST(a_hot_chunk_grows_only_within_the_limit),
 		TEST(sparse_extents_shrink_after_the_upgrade),
 		TEST(a_closing_store_does_not_ask_its_owner_for_space),
 		TEST(an_unverified_block_keeps_its_extent),

@@ -22,6 +22,8 @@ function Result({ of }: { of: v1.Estimate }) {
           "In shards": bytes(of.shard_bytes),
           Mirrored: bytes(of.mirrored_bytes),
           "Thick or sealing off": !!of.exempt_bytes && bytes(of.exempt_bytes),
+          "Data that fits now": bytes(of.current_fits_bytes),
+          "With these settings": `${bytes(of.predicted_fits_bytes)}, at ${of.predicted_spare_percent}% spare`,
           "Sampled chunks": `${count(of.sampled_chunks)} of ${count(of.chunks)}`,
         }}
       />

@@ -199,6 +199,7 @@ function Details({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
             "Used by snapshots": amount(pool.snapshot_bytes),
             "Used until it is sealed": amount(pool.sealable_bytes),
             "Used by dead shards": amount(pool.dead_shard_bytes),
+            "Data that fits once sealed": !!pool.erasure_code && !!pool.fits_bytes && bytes(pool.fits_bytes),
             "Reserved for thick volumes": !!pool.reserved_thick_bytes && bytes(pool.reserved_thick_bytes),
             "Reserved for migrations": !!pool.reserved_migration_bytes && bytes(pool.reserved_migration_bytes),
             Spare: amount(pool.spare_bytes),

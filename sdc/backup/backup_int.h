@@ -88,6 +88,11 @@ void ash_catalog_assess(struct ash_catalog *c);
 void ash_backup_file_name(const char *backup, uint64_t volume,
 			  char ret_name[ASH_BACKUP_NAME_BYTES]);
 
+/* ---------------------------------------------------------------- verify.c */
+
+/* Reads one backup. If it is damaged, verifies and repairs the repository, and lists it again. */
+struct ash_error ash_backup_read_back(struct ash_repository *r, struct ash_backup *b);
+
 /* ---------------------------------------------------------------- manifest.c */
 
 /* Errors are those of ash_file_get(). */

@@ -249,16 +249,37 @@ static struct ash_error store_group(struct store *s)
 	return ash_failed(&err) ? err : ash_repository_list(s->repository);
 }
 
-static const struct ash_backup *find_stored(const struct ash_catalog *c,
-					    const struct ash_backup_request *request)
+static struct ash_backup *find_stored(const struct ash_catalog *c,
+				      const struct ash_backup_request *request)
 {
 	const Pb__BackupRun *run = request->job->run;
 
-	for (const struct ash_backup *b = c->backups; b < c->backups + c->count; b++)
+	for (struct ash_backup *b = c->backups; b < c->backups + c->count; b++)
 		if (is_of_job(b, request) && b->group == run->group && b->unix_s == run->unix_s &&
 		    !b->damaged)
 			return b;
 	return NULL;
+}
+
+/*
+ * restic reuses stored data without reading it, so a full backup inherits undetected damage.
+ * Administrators request one when they distrust the earlier backups.
+ */
+static struct ash_error check_requested_full(struct ash_repository *r,
+					     const struct ash_backup_request *request)
+{
+	struct ash_backup *b = find_stored(&r->catalog, request);
+	const Pb__BackupJob *job = request->job;
+	struct ash_error err;
+
+	if (!b || job->full <= job->tickets->done)
+		return ash_error_ok();
+	err = ash_backup_read_back(r, b);
+	if (ash_failed(&err) || find_stored(&r->catalog, request))
+		return err;
+	return ash_error_make(
+		ASH_E_STATE,
+		"the new backup has damaged data, which is now removed from the repository; check the storage, and run the backup again");
 }
 
 struct ash_error ash_backup_store(struct ash_repository *r,
@@ -276,6 +297,8 @@ struct ash_error ash_backup_store(struct ash_repository *r,
 	if (!find_stored(&r->catalog, request))
 		err = store_group(&s);
 	json_decref(s.previous);
+	if (!ash_failed(&err))
+		err = check_requested_full(r, request);
 	if (ash_failed(&err))
 		return err;
 	stored = find_stored(&r->catalog, request);

@@ -160,6 +160,23 @@ struct ash_error ash_repository_repair(struct ash_repository *r)
 	return repair(r, false);
 }
 
+struct ash_error ash_backup_read_back(struct ash_repository *r, struct ash_backup *b)
+{
+	struct ash_meter meter = {.env = r->env};
+	struct ash_error err;
+
+	for (size_t i = 0; i < b->count; i++)
+		meter.progress.size_bytes += b->members[i].file->bytes;
+	err = verify_backup(r, b, &meter);
+	ash_catalog_assess(&r->catalog);
+	if (ash_failed(&err) || !b->damaged)
+		return err;
+	err = ash_repository_verify(r);
+	if (!ash_failed(&err))
+		err = repair(r, true);
+	return ash_failed(&err) ? err : ash_repository_list(r);
+}
+
 struct ash_error ash_repository_check(struct ash_repository *r, uint64_t turn)
 {
 	ash_auto_restic struct ash_restic p = {0};

@@ -187,6 +187,19 @@ def test_verify_names_the_damaged_backups(make_cluster, damage):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("damage", [flip_bit, os.unlink])
+def test_a_requested_full_backup_does_not_inherit_damage(make_cluster, damage):
+    c = make_cluster(*SMALL)
+    repository = add_target(c)
+    data = add_volume(c)
+    back_up(c)
+    damage(max(repository.glob("data/*/*"), key=os.path.getsize))
+    assert "damaged data" in refused(c, "backup", "run", "p", "--full")
+    assert restored(c, "v", "--backup", wait_until("the retry", 120, lambda: last_backup(c))) == data
+    assert restored(c, "v", "--backup", back_up(c, "--full")) == data
+
+
+@pytest.mark.full
 def test_the_scheduled_check_finds_damage(make_cluster):
     c = make_cluster(*SMALL)
     repository = add_target(c)

@@ -248,6 +248,34 @@ static uint64_t draft_command(const struct mdm_state *st, struct mdm_draft *d,
 	return 0;
 }
 
+/*
+ * A deleted snapshot leaves its policy's reservation, and no deletion is refused. So deleted
+ * snapshots can exceed the quota until they are purged, and only those that fit may return.
+ */
+static struct ash_error check_undelete(const struct mdm_state *st, const Pb__CmdUndelete *c)
+{
+	const Pb__Volume *vol = mdm_deleted_volume(st, c->volume);
+	const Pb__Tenant *tenant = mdm_tenant(st, vol->tenant_id);
+	Pb__TenantUse *use;
+	uint64_t live;
+
+	if (c->purge || vol->type != PB__VOLUME_TYPE__VOLUME_SNAPSHOT || !tenant ||
+	    !tenant->max_snapshots)
+		return ash_error_ok();
+	use = mdm_tenant_use(st, tenant->id, NULL);
+	live = use->snapshots;
+	ash_pb_free(use);
+	MDM_EACH_BY(st, MDM_DELETED_BY_TENANT, tenant->id, Pb__Volume, deleted)
+		live -= deleted->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT;
+	if (live < tenant->max_snapshots)
+		return ash_error_ok();
+	return ash_error_make(ASH_E_QUOTA,
+			      "tenant \"%s\" would have %" PRIu64
+			      " snapshots, including those that "
+			      "its policies may retain, but its quota is %" PRIu64,
+			      tenant->name, live + 1, (uint64_t)tenant->max_snapshots);
+}
+
 struct ash_error mdm_check_quota(const struct mdm_state *st, const Pb__Command *cmd)
 {
 	struct ash_htab checked = {0};
@@ -256,6 +284,8 @@ struct ash_error mdm_check_quota(const struct mdm_state *st, const Pb__Command *
 
 	if (!st->table[PB__KIND__KIND_TENANT].count)
 		return ash_error_ok();
+	if (cmd->c_case == PB__COMMAND__C_UNDELETE)
+		return check_undelete(st, cmd->undelete);
 	err = mdm_check_draft_quota(st, draft_command(st, &draft, cmd), &draft);
 	for (size_t i = 0; i < draft.volumes.count && !ash_failed(&err); i++) {
 		const Pb__Volume *vol = draft.volumes.obj[i];

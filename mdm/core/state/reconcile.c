@@ -185,6 +185,27 @@ static void keep_suspended_limits(struct mdm_state *st, const struct mdm_state *
 	}
 }
 
+/*
+ * A host group's owner comes from the backup, but those of its volumes from the SDSs. A former
+ * owner must not regain the group, because it could add its hosts.
+ */
+static void release_outdated_groups(struct mdm_state *st)
+{
+	const Pb__Targets *t = mdm_targets(st);
+
+	for (size_t i = 0; i < t->n_groups; i++)
+		if (!mdm_tenant(st, t->groups[i]->tenant_id))
+			t->groups[i]->tenant_id = 0;
+	for (size_t i = 0; i < t->n_publications; i++) {
+		const Pb__Publication *pub = t->publications[i];
+		Pb__HostGroup *group = mdm_host_group(st, pub->host_group);
+
+		if (group && !mdm_publication_is_stale(st, pub) &&
+		    mdm_volume(st, pub->volume)->tenant_id != group->tenant_id)
+			group->tenant_id = 0;
+	}
+}
+
 static int newest_first(const void *a, const void *b)
 {
 	const struct mdm_domain_map *x = a, *y = b;
@@ -225,6 +246,8 @@ struct mdm_state *mdm_reconcile(const struct mdm_state *backup, struct mdm_domai
 		resolve_duplicates(st);
 	if (st && mdm_gate_enabled(st, ASH_GATE_HOST_GROUPS))
 		keep_suspended_limits(st, backup);
+	if (st)
+		release_outdated_groups(st);
 	return st;
 }
 

@@ -227,7 +227,8 @@ static void count_volume(struct tally *t, const Pb__Volume *vol)
 	}
 	if (vol->type != PB__VOLUME_TYPE__VOLUME_SNAPSHOT)
 		t->use->volumes++;
-	else if (!vol->policy || vol->locked || mdm_volume_mapping(t->st, vol->id, false))
+	else if (!vol->policy || vol->locked || mdm_volume_mapping(t->st, vol->id, false) ||
+		 mdm_publication(t->st, vol->id))
 		t->use->snapshots++;
 }
 

@@ -229,6 +229,19 @@ static void write_health(struct writer *w, const Pb__QueryReply *q)
 		sample(w, NULL, "code", code, json_integer_value(count));
 }
 
+/* From the health reasons, because the role Monitor may not list directories. */
+static void write_directories(struct writer *w, const Pb__QueryReply *q)
+{
+	feature_family(w, "directory", "unavailable",
+		       "1 for each LDAP directory that the MDM leader cannot use.");
+	for (size_t i = 0; i < q->n_reason_details; i++) {
+		const char *name = gw_after(q->reason_details[i]->object, "directory:");
+
+		if (name && !strcmp(q->reason_details[i]->code, "DIRECTORY_UNAVAILABLE"))
+			sample(w, NULL, "directory", name, 1);
+	}
+}
+
 static void write_clock(struct writer *w, const Pb__ClockStatus *clock)
 {
 	if (!clock)
@@ -632,6 +645,7 @@ bool gw_serve_metrics(struct gw_request *r)
 	write_health(&w, r->sample->status);
 	write_clock(&w, r->sample->status->clock);
 	write_certificate(&w);
+	write_directories(&w, r->sample->status);
 	write_replication(&w, r->sample->status->replication);
 	write_caches(&w, r->view);
 	write_quotas(&w, false);

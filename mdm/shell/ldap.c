@@ -14,6 +14,7 @@
 #include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/wait.h>
 #include <time.h>
 
 #include "common/base/clean.h"
@@ -23,6 +24,8 @@
 
 #define OUTCOME(name) PB__DIRECTORY_OUTCOME__DIRECTORY_##name
 #define GROUP_SEARCHES_IN_FLIGHT 16
+#define PROBES_MAX 32
+#define PROBE_INTERVAL_MS 250
 #define FILTER_BYTES 8192
 #define ENTRY_DN_MAX 1024 /* escaped, it fits a filter twice */
 #define VALUE_BYTES 128
@@ -102,32 +105,20 @@ static bool report_code(struct client *c, const char *subject, int code)
 /* ---------------------------------------------------------------- the connection */
 
 /* libldap would report every failure as "Can't contact LDAP server". */
-static bool connect_socket(struct client *c, const LDAPURLDesc *url)
+static bool connect_socket(struct client *c, const LDAPURLDesc *url, const struct addrinfo *a)
 {
-	struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *all;
-	int fd = -1, on = 1, err;
-	char port[12];
+	int fd = socket(a->ai_family, a->ai_socktype, 0), on = 1, err;
 
-	begin(c, "connect");
-	snprintf(port, sizeof(port), "%d", url->lud_port);
-	err = getaddrinfo(url->lud_host, port, &hints, &all);
-	if (err)
-		return report(c, false, "%s: %s", url->lud_host, gai_strerror(err));
-	for (const struct addrinfo *a = all; a && fd < 0; a = a->ai_next) {
-		fd = socket(a->ai_family, a->ai_socktype, 0);
-		err = fd < 0 || connect(fd, a->ai_addr, a->ai_addrlen) ? errno : 0;
-		if (err && fd >= 0) {
+	if (fd < 0 || connect(fd, a->ai_addr, a->ai_addrlen)) {
+		report(c, false, "%s port %d: %s", url->lud_host, url->lud_port, strerror(errno));
+		if (fd >= 0)
 			close(fd);
-			fd = -1;
-		}
+		return false;
 	}
-	freeaddrinfo(all);
-	if (fd < 0)
-		return report(c, false, "%s port %s: %s", url->lud_host, port, strerror(err));
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 	err = ldap_init_fd(fd, LDAP_PROTO_TCP, c->q->url, &c->ld);
 	return err ? report_code(c, c->q->url, err)
-		   : report(c, true, "%s port %s", url->lud_host, port);
+		   : report(c, true, "%s port %d", url->lud_host, url->lud_port);
 }
 
 static bool set_number(struct client *c, int option, int value)
@@ -184,6 +175,82 @@ static bool start_tls(struct client *c, const LDAPURLDesc *url)
 	return report(c, true, "the certificate is valid for %s", url->lud_host);
 }
 
+/* How far a probe got; its exit status. */
+enum progress { UNREACHED, CONNECTED, SECURED };
+
+/* A process, because a TLS handshake of libldap cannot be interrupted. It sends no password. */
+static pid_t start_probe(struct client *c, const LDAPURLDesc *url, const struct addrinfo *a)
+{
+	pid_t parent = getpid(), pid = fork();
+
+	if (pid)
+		return pid;
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	if (getppid() != parent || !freopen("/dev/null", "w", stdout) || !connect_socket(c, url, a))
+		_exit(UNREACHED);
+	_exit(start_tls(c, url) ? SECURED : CONNECTED);
+}
+
+/*
+ * The first address to complete a TLS handshake, or else the one that got furthest. The probes
+ * overlap, so that a silent address does not use up the timeout. All start in its first half.
+ */
+static const struct addrinfo *choose_address(struct client *c, const LDAPURLDesc *url,
+					     const struct addrinfo *all)
+{
+	const struct addrinfo *addresses[PROBES_MAX] = {all}, *best = all;
+	size_t count = 1, started = 0, running = 0;
+	int furthest = UNREACHED, status;
+	struct timespec interval = {0};
+	pid_t pids[PROBES_MAX] = {0};
+	sigset_t exits;
+
+	for (const struct addrinfo *a = all->ai_next; a && count < PROBES_MAX; a = a->ai_next)
+		addresses[count++] = a;
+	interval.tv_nsec = MIN(PROBE_INTERVAL_MS, c->d->timeout_s * 500L / (long)count) * 1000000;
+	sigemptyset(&exits);
+	sigaddset(&exits, SIGCHLD);
+	sigprocmask(SIG_BLOCK, &exits, NULL);
+	while (furthest != SECURED && (started < count || running)) {
+		if (started < count) {
+			pids[started] = start_probe(c, url, addresses[started]);
+			running += pids[started++] > 0;
+		}
+		sigtimedwait(&exits, NULL, &interval);
+		for (size_t i = 0; i < started; i++) {
+			if (pids[i] <= 0 || waitpid(pids[i], &status, WNOHANG) <= 0)
+				continue;
+			pids[i] = 0;
+			running--;
+			if (WIFEXITED(status) && WEXITSTATUS(status) > furthest) {
+				furthest = WEXITSTATUS(status);
+				best = addresses[i];
+			}
+		}
+	}
+	for (size_t i = 0; i < started; i++)
+		if (pids[i] > 0 && !kill(pids[i], SIGKILL))
+			waitpid(pids[i], NULL, 0);
+	return best;
+}
+
+static bool connect_host(struct client *c, const LDAPURLDesc *url)
+{
+	struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *all;
+	char port[12];
+	bool ok;
+	int err;
+
+	begin(c, "connect");
+	snprintf(port, sizeof(port), "%d", url->lud_port);
+	err = getaddrinfo(url->lud_host, port, &hints, &all);
+	if (err)
+		return report(c, false, "%s: %s", url->lud_host, gai_strerror(err));
+	ok = connect_socket(c, url, all->ai_next ? choose_address(c, url, all) : all);
+	freeaddrinfo(all);
+	return ok;
+}
+
 static int bind_as(struct client *c, const char *dn, ProtobufCBinaryData password)
 {
 	struct berval secret = {password.len, (char *)password.data};
@@ -200,7 +267,7 @@ static bool open_session(struct client *c)
 
 	if (ldap_url_parse(c->q->url, &url))
 		return report(c, false, "the URL is malformed");
-	ok = connect_socket(c, url) && start_tls(c, url);
+	ok = connect_host(c, url) && start_tls(c, url);
 	ldap_free_urldesc(url);
 	if (!ok)
 		return false;

@@ -13,7 +13,7 @@ import pytest
 from lib.access import PASSWORD, SECURE, Connection, Shell, audit, create_user, new_session, request
 from lib.cluster import DevCluster
 from lib.directory import BIND_PASSWORD, Samba, Slapd, group_dn, make_certificates, run, user_dn
-from lib.gateway import Api
+from lib.gateway import Api, metric
 from lib.native_api import Native, problem
 from lib.wait import wait_until
 
@@ -153,7 +153,10 @@ def test_changes_in_the_directory_reach_sessions_but_an_outage_ends_none(cluster
     ldap.close()
     wait_until("the warning", 20, lambda: warns(cluster, "DIRECTORY_UNAVAILABLE"))
     assert failed_steps(cluster, "corp") == {"connect"}
+    api = Api(cluster)
+    wait_until("the metric", 20, lambda: metric(api, "directory_unavailable", directory="corp") == 1)
     ldap.start()
+    wait_until("the end of the metric", 20, lambda: metric(api, "directory_unavailable") is None)
     wait_until("the recovery", 20, lambda: not warns(cluster, "DIRECTORY_UNAVAILABLE"))
     cluster.ashlar("directory", "set", "corp", "--base", group_dn("typo"))
     wait_until("the warning", 20, lambda: warns(cluster, "DIRECTORY_UNAVAILABLE"))

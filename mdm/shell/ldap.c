@@ -15,6 +15,7 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
+#include <syslog.h>
 #include <time.h>
 
 #include "common/base/clean.h"
@@ -524,6 +525,7 @@ int mdm_ldap_main(void)
 	setenv("LDAPNOINIT", "1", 1);	 /* ldap.conf must not weaken TLS or add CAs */
 	/* Simple binds need no SASL plugin, and the host's may not fit the release's libsasl2. */
 	setenv("SASL_PATH", "/nonexistent", 1);
+	setlogmask(LOG_UPTO(LOG_INFO)); /* libsasl2 would log that missing path for each lookup */
 	if (open_session(&c) && check_base(&c) &&
 	    (!*q->user || (find_user(&c) && find_grant(&c) && check_password(&c))))
 		c.result.outcome = OUTCOME(FOUND);

@@ -80,6 +80,10 @@ static struct ash_error choose(struct restore *r)
 	const struct ash_backup *own = NULL, *other = NULL;
 	bool several = false;
 
+	if (ash_failed(&c->doubt) && !cli_given(r->args, "backup"))
+		return ash_error_make(
+			ASH_E_STATE,
+			"the list of backups may lack the newest; see `ashlar backup list`, and choose one with --backup");
 	for (const struct ash_backup *b = c->backups; b < c->backups + c->count; b++) {
 		if (!matches(r, b))
 			continue;

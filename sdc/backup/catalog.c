@@ -251,8 +251,11 @@ static void add_volumes(Pb__BackupSummary *s, struct ash_htab *volumes, const Pb
 	s->volumes =
 		ash_xrealloc(s->volumes, (s->n_volumes + job->n_volumes + 1) * sizeof(*s->volumes));
 	for (size_t i = 0; i < job->n_volumes; i++) {
-		Pb__BackupVolume *v = ash_xcalloc(1, sizeof(*v));
+		Pb__BackupVolume *v;
 
+		if (job->volumes[i]->deleted)
+			continue;
+		v = ash_xcalloc(1, sizeof(*v));
 		pb__backup_volume__init(v);
 		v->volume = job->volumes[i]->volume;
 		s->volumes[s->n_volumes++] = v;

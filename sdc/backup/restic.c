@@ -196,12 +196,36 @@ struct ash_error ash_restic_check_version(struct ash_repository *r)
 			      needed);
 }
 
+/* Whether @path is on a mount of PrivateTmp=yes. A later mount covers an earlier one. */
+static bool is_in_private_tmp(const char *path)
+{
+	FILE *mounts = fopen("/proc/self/mountinfo", "re");
+	char root[1024], point[1024];
+	ash_auto_free char *line = NULL;
+	bool is_private = false;
+	size_t room = 0;
+
+	if (!mounts)
+		return false;
+	while (getline(&line, &room, mounts) > 0)
+		if (sscanf(line, "%*s %*s %*s %1023s %1023s", root, point) == 2 &&
+		    !strncmp(path, point, strlen(point)) && !strcspn(path + strlen(point), "/"))
+			is_private = strstr(root, "/systemd-private-");
+	fclose(mounts);
+	return is_private;
+}
+
 /* Unlike a read, init reports wrong keys without retries. It never overwrites a repository. */
 struct ash_error ash_repository_create(struct ash_repository *r)
 {
 	ash_auto_restic struct ash_restic p = {0};
-	struct ash_error err = run_once(&p, r, ASH_ARGS("init"));
+	struct ash_error err;
 
+	if (is_in_private_tmp(r->location))
+		return ash_error_make(
+			ASH_E_INVALID,
+			"systemd deletes this directory whenever ashlar-sdr stops; choose one outside /tmp and /var/tmp");
+	err = run_once(&p, r, ASH_ARGS("init"));
 	if (p.code == ASH_RESTIC_FAILED &&
 	    (strstr(p.errors, "already exists") || strstr(p.errors, "already initialized")))
 		return ash_error_ok();

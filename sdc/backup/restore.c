@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Restores one volume into a temporary one, which is published once every checksum has matched. */
+#include <string.h>
+
 #include "sdc/backup/backup_int.h"
 #include "sdc/backup/qcow2.h"
 #include "sdc/transfer/flatten.h"
@@ -51,9 +53,9 @@ static struct ash_error read_chain(void *source, struct ash_meter *meter, ash_si
 	return err;
 }
 
-struct ash_error ash_backup_restore(struct ash_repository *r, const struct ash_backup *b,
-				    uint64_t volume, const struct ash_transfer_target *target,
-				    struct ash_transfer_result *ret_result, json_t **ret_settings)
+static struct ash_error restore_once(struct ash_repository *r, const struct ash_backup *b,
+				     uint64_t volume, const struct ash_transfer_target *target,
+				     struct ash_transfer_result *ret_result, json_t **ret_settings)
 {
 	json_auto_t *manifest = NULL;
 	struct ash_error err = ash_manifest_read(r, b, &manifest);
@@ -73,4 +75,43 @@ struct ash_error ash_backup_restore(struct ash_repository *r, const struct ash_b
 		*ret_settings = json_incref(source.volume);
 	}
 	return ash_session_end(&s);
+}
+
+static struct ash_error list_index(struct ash_restic *p, struct ash_repository *r)
+{
+	return ash_restic_run(p, r, ASH_ARGS("list", "index", "--no-lock"));
+}
+
+/* Backups only add index files. A pruning or repair removes some before it removes any data. */
+static bool index_was_rewritten(struct ash_repository *r, char *before)
+{
+	ash_auto_restic struct ash_restic now = {0};
+
+	if (list_index(&now, r).code)
+		return false;
+	while (before)
+		if (!strstr(now.output, strsep(&before, "\n")))
+			return true;
+	return false;
+}
+
+/* A reader takes no lock, so data that the daemon has moved meanwhile seems to be missing. */
+struct ash_error ash_backup_restore(struct ash_repository *r, const struct ash_backup *b,
+				    uint64_t volume, const struct ash_transfer_target *target,
+				    struct ash_transfer_result *ret_result, json_t **ret_settings)
+{
+	ash_auto_restic struct ash_restic before = {0};
+
+	for (;;) {
+		struct ash_error err = list_index(&before, r);
+
+		if (ash_failed(&err))
+			return err;
+		err = restore_once(r, b, volume, target, ret_result, ret_settings);
+		if (err.code != ASH_E_INVALID || !index_was_rewritten(r, before.output))
+			return err;
+		if (r->warn)
+			r->warn(r->env->arg,
+				"the repository was pruned during the restore, which starts again");
+	}
 }

@@ -219,14 +219,18 @@ static struct ash_error prepare(struct store *s)
 	const struct ash_backup *base = ash_catalog_backup(&r->catalog, job->backup);
 	ash_auto_restic struct ash_restic p = {0};
 	struct ash_error err = ash_restic_run(&p, r, ASH_ARGS("unlock"));
+	json_auto_t *probe = NULL;
 
 	for (size_t i = 0; i < job->run->n_sources; i++)
 		s->size_bytes += job->run->sources[i]->size;
 	if (!ash_failed(&err) && base && !base->manifest.damaged)
 		err = ash_manifest_read(r, base, &s->previous);
-	if (ash_failed(&err) && err.code != ASH_E_INVALID)
-		return err;
-	return choose_id(job->run->unix_s, s->result.id);
+	else if (!ash_failed(&err) && r->catalog.count)
+		err = ash_manifest_read(r, &r->catalog.backups[r->catalog.count - 1], &probe);
+	/* restic's cache hides a damaged index from the backup, but nobody could restore that. */
+	if (err.code == ASH_E_INVALID)
+		err = ash_restic_run(&p, r, ASH_ARGS("repair", "index", "--no-cache"));
+	return ash_failed(&err) ? err : choose_id(job->run->unix_s, s->result.id);
 }
 
 static struct ash_error store_group(struct store *s)

@@ -5,6 +5,29 @@
 
 #define DELETED_MAX 64 /* records per job */
 
+static void mark_deleted(Pb__BackupJob *job, Pb__BackupVolume *v)
+{
+	size_t remembered = 0;
+
+	for (size_t i = job->n_volumes; i-- > 0;) {
+		Pb__BackupVolume *old = job->volumes[i];
+
+		if (old != v && old->deleted &&
+		    ((!old->volume && !strcmp(old->name, v->name)) || ++remembered >= DELETED_MAX))
+			MDM_LIST_DROP(job, volumes, old);
+	}
+	v->deleted = true;
+}
+
+/* A renamed volume leaves a record without an id, since a restored copy may take its name. */
+static void remember_name(Pb__BackupJob *job, char *name)
+{
+	Pb__BackupVolume former = PB__BACKUP_VOLUME__INIT;
+
+	former.name = name;
+	mark_deleted(job, MDM_LIST_ADD(job, volumes, &former));
+}
+
 static Pb__BackupVolume *track(const struct mdm_state *st, Pb__BackupJob *job,
 			       const Pb__Volume *vol)
 {
@@ -14,6 +37,8 @@ static Pb__BackupVolume *track(const struct mdm_state *st, Pb__BackupJob *job,
 		v = MDM_LIST_ADD(job, volumes, &(Pb__BackupVolume)PB__BACKUP_VOLUME__INIT);
 		v->volume = vol->id;
 		v->since_unix_s = st->unix_ms / 1000;
+	} else if (!v->deleted && strcmp(v->name, vol->name) != 0) {
+		remember_name(job, v->name);
 	}
 	v->deleted = false;
 	mdm_set_string(&v->name, vol->name);
@@ -81,9 +106,17 @@ void mdm_backups_add_volume(struct mdm_state *st, const Pb__Volume *vol)
 	for (size_t i = 0; i < all->n_jobs; i++) {
 		Pb__BackupJob *job = all->jobs[i];
 
-		for (size_t k = job->n_volumes; k-- > 0;)
-			if (job->volumes[k]->deleted && !strcmp(job->volumes[k]->name, vol->name))
-				MDM_LIST_DROP(job, volumes, job->volumes[k]);
+		for (size_t k = job->n_volumes; k-- > 0;) {
+			Pb__BackupVolume *v = job->volumes[k];
+
+			if (v->volume != vol->id && strcmp(v->name, vol->name) != 0)
+				continue;
+			if (v->deleted)
+				MDM_LIST_DROP(job, volumes, v);
+			else /* renamed since its last snapshot */
+				mdm_set_string(&v->name,
+					       mdm_name(st, PB__KIND__KIND_VOLUME, v->volume));
+		}
 	}
 	track(st, own, vol);
 }
@@ -92,16 +125,13 @@ void mdm_backups_remove_volume(struct mdm_state *st, const Pb__Volume *vol, bool
 {
 	Pb__BackupJob *job = mdm_backup_job(st, vol->source_policy);
 	Pb__BackupVolume *v = job ? ASH_PB_FIND(job, volumes, volume, vol->id) : NULL;
-	size_t remembered = 0;
 
 	if (!v)
 		return;
 	mdm_backups_touch(st);
-	for (size_t i = job->n_volumes; i-- > 0;)
-		if (job->volumes[i] != v && job->volumes[i]->deleted && ++remembered >= DELETED_MAX)
-			MDM_LIST_DROP(job, volumes, job->volumes[i]);
-	v->deleted = true;
-	if (!deleted)
+	if (deleted)
+		mark_deleted(job, v);
+	else
 		MDM_LIST_DROP(job, volumes, v);
 }
 

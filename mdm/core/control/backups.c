@@ -140,17 +140,27 @@ static void describe_volume(Pb__VolumeUse *use, const Pb__BackupVolume *v, bool 
 		use->backup = ash_pb_clone(&shown);
 }
 
-/* As after a restore under another name, which then took the original's. */
-static void warn_about_successor(const struct mdm_state *st, Pb__QueryReply *q,
-				 const Pb__BackupJob *job, const char *name)
+static void warn_if_unprotected(Pb__QueryReply *q, const Pb__BackupJob *job, const Pb__Volume *vol,
+				const char *why)
 {
-	const Pb__Volume *vol = mdm_find_name(st, PB__KIND__KIND_VOLUME, name, 0, NULL);
-
 	if (vol && !vol->source_policy && !vol->policy)
 		mdm_reason_add(
-			q, MDM_WARNING, "VOLUME_NOT_BACKED_UP", "volume", name,
-			"volume \"%s\" has no backups, unlike the deleted volume of that name; run `ashlar snapshot-policy add-volume %s %s`",
-			name, job->name, name);
+			q, MDM_WARNING, "VOLUME_NOT_BACKED_UP", "volume", vol->name,
+			"volume \"%s\" gets no backups, %s; run `ashlar snapshot-policy add-volume %s %s`",
+			vol->name, why, job->name, vol->name);
+}
+
+/* As after a restore under another name, which then took the original's, or after an undelete. */
+static void warn_about_successors(const struct mdm_state *st, Pb__QueryReply *q,
+				  const Pb__BackupJob *job, const Pb__BackupVolume *v)
+{
+	const Pb__Volume *same = v->volume ? mdm_volume(st, v->volume) : NULL;
+
+	warn_if_unprotected(q, job, same, "since it was deleted and undeleted");
+	if (!same || strcmp(same->name, v->name) != 0)
+		warn_if_unprotected(q, job,
+				    mdm_find_name(st, PB__KIND__KIND_VOLUME, v->name, 0, NULL),
+				    "unlike the earlier volume of that name");
 }
 
 static bool pool_is_tight(const Pb__QueryReply *q, const char *pool)
@@ -191,10 +201,9 @@ static void report_job(struct mdm_service *svc, Pb__QueryReply *q, const Pb__Bac
 		const char *name = mdm_name(svc->st, PB__KIND__KIND_VOLUME, v->volume);
 		bool overdue = is_overdue(policy, v, unix_s);
 
-		if (v->deleted) {
-			warn_about_successor(svc->st, q, job, v->name);
+		warn_about_successors(svc->st, q, job, v);
+		if (v->deleted)
 			continue;
-		}
 		describe_volume(ash_htab_get(uses, v->volume), v, overdue);
 		if (overdue && late++ < NAMED_MAX)
 			mdm_reason_add(

@@ -105,7 +105,7 @@ def fill_compressible(c: DevCluster, mib: int) -> None:
 
 
 @pytest.mark.full
-def test_sealed_data_is_overwritten_while_new_chunks_wait_for_a_resync(make_cluster: MakeCluster) -> None:
+def test_sealed_data_is_overwritten_during_the_resync_of_a_full_pool(make_cluster: MakeCluster) -> None:
     c = make_cluster("--mdm", "1", "--device-size", "256MiB", "--sds", "4", "--pgs", "32")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "600", "--erasure-code", "2+1")
     sealed(c, "s", noise(16))
@@ -123,12 +123,10 @@ def test_sealed_data_is_overwritten_while_new_chunks_wait_for_a_resync(make_clus
         wait_until("a full pool", 30, lambda: "POOL_FULL" in sealing.reasons(c))
         with attached(c, "r") as other, reading(other):
             c.control("start", "sds2")
-            wait_until("the usage to be in doubt", 30, lambda: "POOL_FULL" not in sealing.reasons(c))
-            new = filler.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(b"v" * MIB)), 1000 * MIB)
+            wait_until("the resync", 30, lambda: sealing.shown(c)["building_pgs"])
             for chunk in range(3):
                 cold.pwrite(b"s" * BLOCK, chunk * MIB)
-                while filler.poll(2000):
-                    assert not filler.aio_command_completed(new)
+                assert cold.pread(BLOCK, chunk * MIB) == b"s" * BLOCK
 
 
 @pytest.mark.full

@@ -83,7 +83,7 @@ static Pb__CmdVolumeAdd reservations_of(const Pb__Volume *vol, char name[64])
 {
 	Pb__CmdVolumeAdd add = PB__CMD_VOLUME_ADD__INIT;
 
-	snprintf(name, 64, "ashlar-reservations-%" PRIu64, vol->id);
+	snprintf(name, 64, MDM_RESERVATIONS_PREFIX "%" PRIu64, vol->id);
 	add.name = name;
 	add.pool = vol->pool;
 	add.size = RESERVATIONS_BYTES;

@@ -7,6 +7,8 @@
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/state/targets.h"
 
+#define MDM_RESERVATIONS_PREFIX "ashlar-reservations-" /* and the id of a published volume */
+
 MDM_VERB(target_node);
 MDM_VERB(target_move);
 MDM_VERB(target_state);

@@ -112,6 +112,14 @@ static size_t count_messages(struct ash_field f)
 	return f.type->type == PROTOBUF_C_TYPE_MESSAGE ? ash_field_count(f) : 0;
 }
 
+/* A volume with such a name would keep another tenant's volume from being published. */
+static bool is_reserved_name(struct ash_field f)
+{
+	return !strcmp(f.type->name, "name") &&
+	       !strncasecmp(*(char **)ash_field_at(f, 0), MDM_RESERVATIONS_PREFIX,
+			    strlen(MDM_RESERVATIONS_PREFIX));
+}
+
 /* NOLINTNEXTLINE(misc-no-recursion): as deep as the rules */
 static const char *closed_field(const ProtobufCMessage *m, const char *name)
 {
@@ -123,6 +131,8 @@ static const char *closed_field(const ProtobufCMessage *m, const char *name)
 
 		if (is_set(f) && !is_open(rule, f.type->name))
 			return f.type->name;
+		if (is_reserved_name(f))
+			return "a name that begins with \"" MDM_RESERVATIONS_PREFIX "\"";
 		for (size_t k = 0; !closed && k < count_messages(f); k++)
 			closed = closed_field(*(void **)ash_field_at(f, k), f.type->name);
 	}

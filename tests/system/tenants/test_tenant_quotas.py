@@ -41,6 +41,7 @@ def test_a_tenant_from_creation_to_deletion(cluster):
     run_lines(cluster, "volume create db --pool pool1 --size 8MiB\nsnapshot create --volume db --name db-old")
     shop = Tenant(cluster, "shop", "16MiB")
     api = shop.api()
+    assert "not available" in refusal(shop.cli, "volume create ashlar-reservations-1 --pool pool1 --size 1MiB")[1]
     assert api.all("/volumes") == [] and api.get("/session")["tenant_id"] == str(shop.id)
     cluster.ashlar("tenant", "assign", "shop", "--volume", "db")
     assert [volume["name"] for volume in api.all("/volumes")] == ["db", "db-old"] and shop.usage() == (1, 1, 8)

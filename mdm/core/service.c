@@ -214,8 +214,10 @@ void mdm_service_role(struct mdm_service *svc, bool leader, const char *leader_a
 		ash_timer_cancel(svc->port->timers, &svc->tick_timer);
 		if (was)
 			end_calls(svc);
-		if (*svc->leader_address)
+		if (*svc->leader_address) {
+			svc_end_transfers(svc, NULL);
 			push_leader(svc);
+		}
 	}
 }
 

@@ -30,8 +30,10 @@ void svc_reply_error(struct mdm_session *s, uint64_t id, const struct ash_error 
 	e.message = (char *)err->message;
 	e.field = (char *)err->field;
 	reply.error = &e;
-	if (s && err->code == ASH_E_NOT_LEADER && !s->svc->leader)
+	if (s && err->code == ASH_E_NOT_LEADER && !s->svc->leader) {
+		svc_end_transfers(s->svc, s);
 		reply.leader_address = s->svc->leader_address;
+	}
 	svc_reply(s, id, &reply);
 }
 

@@ -79,6 +79,8 @@ void svc_verdicts_announce(struct mdm_service *svc, Pb__PathReport *const *repor
 void svc_admin(struct mdm_session *s, uint64_t id, const Pb__Admin *r);
 void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *r);
 void svc_mdm_change(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r);
+/* Before a former leader redirects @s (NULL: all sessions): answers its leadership transfer. */
+void svc_end_transfers(struct mdm_service *svc, const struct mdm_session *s);
 void svc_mdm_address(struct mdm_session *s, uint64_t id, const Pb__MdmMember *asked, bool remove);
 /* Lends @hello the extra addresses of the leader that it names. */
 void svc_hello_addresses(const struct mdm_service *svc, Pb__HelloReply *hello);

@@ -293,6 +293,31 @@ static void on_transfer(void *arg, const struct ash_error *err)
 		svc_call_error(call, err);
 }
 
+static void on_transfer_timeout(struct svc_call *call)
+{
+	svc_give_up(call);
+}
+
+static void start_transfer(struct svc_call *call)
+{
+	call->give_up = on_transfer_timeout; /* identifies the call */
+	call->svc->port->transfer(call->svc->port, call->result_id, on_transfer, call);
+}
+
+/* A client closes its session at the first redirect, and would miss a later answer. */
+void svc_end_transfers(struct mdm_service *svc, const struct mdm_session *s)
+{
+	const struct ash_error ok = ash_error_ok();
+
+	ash_list_each_safe(it, &svc->calls) {
+		struct svc_call *call = ash_container_of(it, struct svc_call, node);
+
+		if (!call->answered && call->give_up == on_transfer_timeout &&
+		    (!s || call->session == s))
+			svc_call_error(call, &ok);
+	}
+}
+
 static void on_audited(struct mdm_service *svc, void *arg, int result, const struct mdm_result *res)
 {
 	struct svc_call *call = arg;
@@ -300,7 +325,7 @@ static void on_audited(struct mdm_service *svc, void *arg, int result, const str
 	if (!svc_call_passed(call, result, res))
 		return;
 	call->flying++;
-	svc->port->transfer(svc->port, call->result_id, on_transfer, call);
+	start_transfer(call);
 }
 
 static void transfer(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r)
@@ -328,7 +353,7 @@ static void transfer(struct mdm_session *s, uint64_t id, const Pb__MdmChange *r)
 	call->result_id = to ? to->id : 0;
 	/* The record must commit first: the log takes no entries during a transfer. */
 	if (!audit_note(svc, &call->principal, "mdm_change.transfer", name, on_audited, call))
-		svc->port->transfer(svc->port, call->result_id, on_transfer, call);
+		start_transfer(call);
 }
 
 /* The system went on without us; we lead only because a majority of what there was has come back.

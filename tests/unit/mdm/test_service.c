@@ -415,6 +415,54 @@ static void everything_may_be_freed_at_any_time(void **state)
 	desk_close(&d);
 }
 
+static mdm_port_done transfer_done;
+static void *transfer_arg;
+
+static void hold_transfer(struct mdm_port *port, uint64_t to, mdm_port_done done, void *arg)
+{
+	transfer_done = done;
+	transfer_arg = arg;
+}
+
+static size_t no_peers(struct mdm_port *port, struct mdm_peer *ret_peers, size_t room)
+{
+	return 0;
+}
+
+static void a_transfer_is_answered_before_its_session_is_redirected(void **state)
+{
+	Pb__MdmChange change = PB__MDM_CHANGE__INIT;
+	const struct ash_error ok = ash_error_ok();
+	Pb__Request req = PB__REQUEST__INIT;
+
+	change.op = (char *)"transfer";
+	req.r_case = PB__REQUEST__R_MDM_CHANGE;
+	req.mdm_change = &change;
+	for (unsigned asks = 0; asks < 2; asks++) {
+		struct desk_client *c;
+		struct desk d;
+
+		desk_open(&d);
+		c = desk_client(&d, "cli", 1, 1);
+		c->replies = 0;
+		d.port.transfer = hold_transfer;
+		d.port.peers = no_peers;
+		desk_ask(c, &req);
+		mdm_service_role(d.svc, false, NULL);
+		assert_int_equal(c->replies, 0);
+		req.id++;
+		if (asks)
+			mdm_service_request(d.svc, c->s, &req);
+		else
+			mdm_service_role(d.svc, false, "127.0.0.2:6611");
+		assert_int_equal(c->replies, 1 + asks);
+		assert_int_equal(c->reply->error->code, asks ? ASH_E_NOT_LEADER : 0);
+		transfer_done(transfer_arg, &ok);
+		assert_int_equal(c->replies, 1 + asks);
+		desk_close(&d);
+	}
+}
+
 static void tie_breaker_hands_on(void **state)
 {
 	struct desk d;
@@ -479,6 +527,7 @@ int main(void)
 		cmocka_unit_test(a_successor_is_no_copy),
 		cmocka_unit_test(everything_may_be_freed_at_any_time),
 		cmocka_unit_test(tie_breaker_hands_on),
+		cmocka_unit_test(a_transfer_is_answered_before_its_session_is_redirected),
 		cmocka_unit_test(a_server_moves_to_another_address),
 	};
 

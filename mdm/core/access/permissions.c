@@ -111,8 +111,7 @@ static const struct access_permission table[] = {
 	CHANGE("access.exception_remove", MDM_SECURE),
 	CHANGE("access.syslog_add", MDM_SECURE),
 	CHANGE("access.syslog_remove", MDM_SECURE),
-	/* Whoever controls a directory, or the order of its grants, decides who gets their roles.
-	 */
+	/* The settings of a directory and the order of its grants determine user roles. */
 	ALLOW("access_query.directories", MDM_ADMINISTER | MDM_SECURE),
 	ALLOW("directory_test", MDM_ADMINISTER | MDM_SECURE),
 	CHANGE("access.directory_add", MDM_SECURE),

@@ -209,7 +209,7 @@ static bool changes(const char *given, const char *old)
 	return *given && strcmp(given, old) != 0;
 }
 
-/* Such a change could send the stored password to somebody who does not know it. */
+/* Such a change could disclose the stored bind password to another server. */
 static bool redirects_password(const Pb__Directory *d, const Pb__Directory *old)
 {
 	for (size_t i = 0; i < d->n_urls; i++)

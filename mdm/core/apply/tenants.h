@@ -17,7 +17,7 @@ struct ash_error mdm_check_tenant_ids(const struct mdm_state *st, const Pb__Comm
 
 /* ---------------------------------------------------------------- tenant_bounds.c */
 
-/* Whoever sends @cmd, it must not join objects of different tenants. */
+/* No command may link objects of different tenants, even one from the operator. */
 struct ash_error mdm_check_tenant_bounds(const struct mdm_state *st, const Pb__Command *cmd);
 /* The same for the state after an assignment. */
 struct ash_error mdm_check_draft_bounds(const struct mdm_state *st, const struct mdm_draft *draft);

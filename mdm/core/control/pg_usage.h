@@ -32,7 +32,7 @@ struct ash_usage usage_estimate_pool(struct mdm_service *svc, const Pb__Pool *po
 struct ash_usage usage_estimate_vtree(struct mdm_service *svc, uint64_t vtree, uint64_t pool);
 /* Exempts @stubs average stubs of @u from sealing. */
 void usage_exempt(struct ash_usage *u, uint64_t stubs);
-/* Divides the mirrors of @u anew, by the heads of the thick volumes that @table places. */
+/* Splits the mirrors of @u into thin and thick, by the thick heads that @table places. */
 void usage_estimate_heads(struct mdm_service *svc, const Pb__Pool *table, struct ash_usage *u);
 
 #endif

@@ -284,6 +284,7 @@ uint64_t ash_map_features(const struct ash_map *map);
 bool ash_map_has_feature(const struct ash_map *map, uint64_t feature);
 /* Whether clients may read, or may have read, from secondaries. */
 bool ash_map_replica_reads(const struct ash_map *map);
+struct ash_marking ash_map_marking(const struct ash_map *map);
 
 /* Look-ups: NULL if unknown. Pointers are valid until the next apply. */
 struct ash_map_pool *ash_map_pool(const struct ash_map *map, uint64_t pool);

@@ -209,6 +209,7 @@ static void apply_system(struct ash_map *map, const Pb__System *s)
 	map->features = s->features;
 	map->level = s->level;
 	map->replica_reads = s->replica_reads;
+	map->marking = (struct ash_marking){(uint8_t)s->rdma_traffic_class, (uint8_t)s->tcp_dscp};
 	map->op_deadline_ms = s->op_deadline_ms;
 }
 

@@ -37,6 +37,7 @@ struct ash_map {
 	uint64_t features;
 	uint32_t level;
 	bool replica_reads;
+	struct ash_marking marking;
 	uint64_t system_version;
 	uint64_t sealing_version;
 	struct map_table table[MAP_KINDS];

@@ -39,6 +39,11 @@ bool ash_map_replica_reads(const struct ash_map *map)
 	return map->replica_reads;
 }
 
+struct ash_marking ash_map_marking(const struct ash_map *map)
+{
+	return map->marking;
+}
+
 uint32_t ash_map_lease_ms(const struct ash_map *map)
 {
 	return map->lease_ms;

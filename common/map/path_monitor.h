@@ -40,6 +40,7 @@ struct ash_monitor {
 	enum ash_transport_mode mode;
 	uint32_t spread;
 	uint64_t used_ms, next_forced_ms;
+	uint8_t rdma_class; /* at the last update */
 	bool stopped;
 	struct ash_timer timer;
 	struct ash_list probes;
@@ -52,6 +53,7 @@ struct ash_path_use {
 	uint64_t sent_bytes, received_bytes; /* of its connection, already added to the path */
 	struct ash_packet_counts packets;    /* of its connection, at observed_ms */
 	uint64_t observed_ms;
+	uint8_t rdma_class; /* in effect when it connected */
 };
 
 /* The payload of probes and their replies. Never written. */
@@ -80,6 +82,7 @@ struct ash_conn *ash_monitor_connect_to(struct ash_monitor *monitor, const struc
 /* Connects a queue on the best path. The set must not be empty. */
 struct ash_conn *ash_monitor_connect(struct ash_monitor *monitor, struct ash_path_use *use,
 				     const struct ash_conn_events *events, void *owner);
+/* Whether to reconnect: another path is better, or the RDMA traffic class has changed. */
 bool ash_monitor_should_move(const struct ash_monitor *monitor, const struct ash_path_use *use);
 /* The handshake of the connection that path reports describe has succeeded. */
 void ash_monitor_greeted(struct ash_monitor *monitor, const struct ash_path_use *use,

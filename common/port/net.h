@@ -25,6 +25,14 @@ struct ash_endpoint {
 	uint8_t transport;
 };
 
+#define ASH_DSCP_MAX 63
+
+/* How packets are marked for the fabric's QoS; 0 leaves the default. */
+struct ash_marking {
+	uint8_t rdma_class; /* DSCP * 4 + ECN bits */
+	uint8_t tcp_dscp;
+};
+
 /**
  * struct ash_msg - a message to send, or one received.
  * @buf:   buffer that holds the payload; it belongs to the message. NULL: no payload.
@@ -127,6 +135,8 @@ struct ash_net_ops {
 	uint32_t (*mtu)(struct ash_conn *conn);
 	/* Optional. Leaves @counts unchanged if the connection has no packet counters. */
 	void (*packets)(struct ash_conn *conn, struct ash_packet_counts *counts);
+	/* Optional; see ash_net_mark(). Return: the marking in effect, after local overrides. */
+	struct ash_marking (*mark)(struct ash_net *net, struct ash_marking cluster);
 	struct ash_msg *(*msg_alloc)(struct ash_net *net); /* zeroed; NULL when none is left */
 	void (*msg_free)(struct ash_net *net, struct ash_msg *msg); /* also puts msg->buf */
 };
@@ -139,8 +149,14 @@ struct ash_net {
 	const struct ash_net_ops *ops;
 	void (*on_accept)(struct ash_net *net, struct ash_conn *conn);
 	void *owner;
+	struct ash_marking marking; /* in effect */
 };
 
+/* Applies to open TCP connections too. An RDMA connection keeps the class of its request. */
+static inline void ash_net_mark(struct ash_net *net, struct ash_marking cluster)
+{
+	net->marking = net->ops->mark ? net->ops->mark(net, cluster) : cluster;
+}
 static inline struct ash_conn *ash_net_connect(struct ash_net *net, const struct ash_endpoint *to,
 					       const struct ash_conn_events *ev, void *owner)
 {

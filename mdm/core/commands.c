@@ -165,6 +165,9 @@ static const struct mdm_command *const commands[] = {
 		.feature = ASH_GATE_SETTINGS,
 		.what = "changing capacity thresholds",
 		.names = {NAME(Thresholds, pool, POOL)}),
+	COMMAND(MARKING, marking, .rights = MDM_BACKEND,
+		.feature = ASH_GATE_TRAFFIC_CLASSES,
+		.what = "setting a traffic class"),
 
 	COMMAND(ENCRYPTION, encryption, .rights = MDM_SECURE,
 		.feature = ASH_GATE_ENCRYPTION,

@@ -345,6 +345,18 @@ struct ash_ctl_tls {
 	__u8 data[ASH_CTL_TLS_DATA_BYTES];
 };
 
+/*
+ * The cluster's packet marking; 0 leaves the default. Links with another marking reconnect. The
+ * parameter tos of ashlar_rdma overrides @rdma_class.
+ *
+ * ASH_CTL_VERSION does not reveal this command: a module without it returns -ENOTTY.
+ */
+struct ash_ctl_marking {
+	__u8 rdma_class; /* DSCP * 4 + ECN bits */
+	__u8 tcp_dscp;	 /* 0 .. 63 */
+	__u16 reserved;
+};
+
 #define ASH_CTL_INFO _IOR(0xA5, 1, struct ash_ctl_info)
 #define ASH_CTL_SYSTEM _IOW(0xA5, 2, struct ash_ctl_system)
 #define ASH_CTL_POOL _IOW(0xA5, 3, struct ash_ctl_pool)
@@ -366,5 +378,6 @@ struct ash_ctl_tls {
 #define ASH_CTL_TLS_NEXT _IOR(0xA5, 19, struct ash_ctl_tls)
 #define ASH_CTL_TLS_ANSWER _IOW(0xA5, 20, struct ash_ctl_tls)
 #define ASH_CTL_EXCLUSIVE _IOW(0xA5, 21, struct ash_ctl_exclusive)
+#define ASH_CTL_MARKING _IOW(0xA5, 22, struct ash_ctl_marking)
 
 #endif

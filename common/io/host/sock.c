@@ -52,6 +52,15 @@ void ash_sock_tune(int fd, unsigned user_timeout_ms)
 	leave_bbr(fd);
 }
 
+void ash_sock_set_dscp(int fd, uint8_t dscp)
+{
+	int tos = dscp << 2;
+
+	/* An IPv6 socket uses the first for IPv4 peers. An IPv4 socket refuses the second. */
+	setsockopt(fd, IPPROTO_IP, IP_TOS, &tos, sizeof(tos));
+	setsockopt(fd, IPPROTO_IPV6, IPV6_TCLASS, &tos, sizeof(tos));
+}
+
 bool ash_sock_is_mute(int fd, uint64_t bytes, unsigned ms)
 {
 	struct tcp_info info = {0};

@@ -21,6 +21,8 @@ bool ash_sock_same_host(const struct sockaddr_storage *own, const struct sockadd
  * or when data stays unacknowledged for @user_timeout_ms.
  */
 void ash_sock_tune(int fd, unsigned user_timeout_ms);
+/* Marks the packets of a TCP socket from now on. A listener passes it on to new connections. */
+void ash_sock_set_dscp(int fd, uint8_t dscp);
 
 /* Has the peer sent less than @bytes since it connected, and nothing for @ms? */
 bool ash_sock_is_mute(int fd, uint64_t bytes, unsigned ms);

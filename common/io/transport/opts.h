@@ -12,10 +12,11 @@
 struct ash_transport_opts {
 	enum ash_transport_mode mode;
 	bool local_socket; /* in place of TCP within a host; on unless the settings turn it off */
-	uint32_t traffic_class;
-	uint32_t ack_timeout; /* 4.096 us * 2^ack_timeout */
+	uint32_t traffic_class; /* overrides the cluster's */
+	uint32_t ack_timeout;	/* 4.096 us * 2^ack_timeout */
 	uint32_t credits;
 	uint32_t max_sge, max_wr, max_reads;
+	uint64_t accepted_bytes_max; /* pinned by the RDMA connections of a reactor; 0: no limit */
 };
 
 /**

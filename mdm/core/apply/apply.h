@@ -72,6 +72,7 @@ MDM_VERB(clock);
 MDM_VERB(shutdown);
 MDM_VERB(annotate);
 MDM_VERB(thresholds);
+MDM_VERB(marking);
 MDM_VERB(sdc_claim);
 MDM_VERB(sdc_locate);
 MDM_VERB(sideline);

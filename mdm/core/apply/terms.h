@@ -9,7 +9,7 @@
 
 #include "mdm/core/state/state.h"
 
-#define MDM_PARTS_MAX 9 /* the fields of pb.CommandParts */
+#define MDM_PARTS_MAX 10 /* the fields of pb.CommandParts */
 
 /* Each command borrows its body. */
 struct mdm_parts {

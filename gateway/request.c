@@ -134,7 +134,8 @@ bool gw_load_current_sample(struct gw_request *r)
 	return true;
 }
 
-static Pb__Reply *call_once(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err)
+static Pb__Reply *call_mdm_once(struct gw_request *r, const Pb__Request *req,
+				struct ash_error *ret_err)
 {
 	Pb__Delegation delegation = PB__DELEGATION__INIT;
 	Pb__Request delegated = *req;
@@ -166,7 +167,7 @@ static Pb__Reply *call_with_key(struct gw_request *r, const Pb__Request *req, ui
 
 	key.step = step;
 	keyed.idempotency = &key;
-	while (!(reply = call_once(r, &keyed, ret_err))) {
+	while (!(reply = call_mdm_once(r, &keyed, ret_err))) {
 		/* With a field, the leader has answered: an address in the input is unreachable. */
 		if (ret_err->code != ASH_E_UNREACHABLE || *ret_err->field)
 			return NULL;
@@ -187,7 +188,7 @@ Pb__Reply *gw_call(struct gw_request *r, const Pb__Request *req, struct ash_erro
 	uint32_t step = gw_idempotency_step(&r->idempotency, req);
 
 	r->idempotency.sent |= step != 0;
-	return step ? call_with_key(r, req, step, ret_err) : call_once(r, req, ret_err);
+	return step ? call_with_key(r, req, step, ret_err) : call_mdm_once(r, req, ret_err);
 }
 
 Pb__Reply *gw_call_receipt(struct gw_request *r, const Pb__Request *req, struct ash_error *ret_err)

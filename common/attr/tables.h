@@ -12,7 +12,7 @@
 
 #define ASH_ROLE_CHOICES "|" ASH_USER_ROLE_CHOICES /* by enum ash_user_role */
 #define ASH_IDENTITY_CHOICES                                                                       \
-	"|mdm|sds|sdc|gateway|script||sdr||server" /* by enum ash_identity_kind */
+	"|mdm|sds|sdc|gateway|script||sdr||server|client" /* by enum ash_identity_kind */
 
 #define ASH_TARGET_PROTOCOLS "|iscsi|nvme-tcp" /* by pb.TargetProtocol */
 

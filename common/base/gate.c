@@ -140,6 +140,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	{ASH_GATE_BACKUPS, "backups", "backup targets and scheduled backups", ASH_GATE_MDM, 0},
 	{ASH_GATE_TRAFFIC_CLASSES, "traffic-classes", "a cluster-wide RoCE class and TCP DSCP",
 	 ASH_GATE_MDM, 0},
+	{ASH_GATE_HOST_ROLES, "host-roles", "agents on clients, and optional roles of servers",
+	 ASH_GATE_MDM, 0},
 	{0},
 };
 

@@ -22,6 +22,7 @@ enum ash_identity_kind {
 	ASH_ID_SDR = 7,
 	ASH_ID_API_KEY = 8, /* only through a gateway; never in a certificate */
 	ASH_ID_SERVER = 9,  /* a server's agent */
+	ASH_ID_CLIENT = 10, /* a client host's agent */
 	ASH_ID_KINDS
 };
 
@@ -40,8 +41,9 @@ struct ash_identity {
 
 static inline const char *ash_identity_kind_name(unsigned kind)
 {
-	static const char *const names[] = {"anonymous", "mdm",	 "sds", "sdc",	   "gateway",
-					    "script",	 "user", "sdr", "api-key", "server"};
+	static const char *const names[] = {"anonymous", "mdm",	   "sds",   "sdc",
+					    "gateway",	 "script", "user",  "sdr",
+					    "api-key",	 "server", "client"};
 
 	return kind < ASH_ID_KINDS ? names[kind] : "unknown";
 }

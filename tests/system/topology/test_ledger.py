@@ -15,6 +15,8 @@ from lib.wait import wait_until
 pytestmark = pytest.mark.ci
 
 SMALL = ("--mdm", "1", "--device-size", "256MiB")
+# favor-app would lift its limit whenever the client stalls for half a second.
+THROTTLED = ("dynamic", "--quiet-ms", "60000")
 
 
 def pool(c, name="pool1"):
@@ -424,7 +426,7 @@ def test_thin_writes_continue_while_a_nearly_full_pool_rebuilds(make_cluster):
 def test_a_resync_does_not_charge_a_thick_volume_twice(make_cluster):
     c = make_cluster(*SMALL, "--sds", "2", "--pgs", "64")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "600")
-    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
+    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", *THROTTLED, "--bandwidth", "1MiB")
     c.ashlar("volume", "create", "t", "--size", "176MiB", "--thick")
     c.ashlar("volume", "create", "v", "--size", "1GiB")
     free = pool(c)["free_bytes"]
@@ -443,7 +445,7 @@ def test_a_resync_does_not_charge_a_thick_volume_twice(make_cluster):
 def test_a_resync_does_not_make_the_pool_seem_emptier(make_cluster):
     c = make_cluster(*SMALL, "--sds", "3", "--pgs", "64", "--spare", "34")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "600")
-    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
+    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", *THROTTLED, "--bandwidth", "1MiB")
     c.ashlar("volume", "create", "v", "--size", "1GiB")
     allocate(c, "v", [0])
     c.control("kill", "sds2")

@@ -199,7 +199,7 @@ def test_thin_writes_leave_room_for_a_third_replica(make_cluster):
     wait_reported(c, "v", 160 * MIB)
     c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
     c.ashlar("pool", "set", "pool1", "--replicas", "3")
-    wait_until("the first new replicas", 30, lambda: pool(c)["building_pgs"])
+    wait_until("the first new replicas", 30, lambda: (shown := pool(c))["building_pgs"] or not shown["pending_pgs"])
     free = pool(c)["usable_bytes"] // MIB - 160
     assert free * 0.7 < allocate(c, "v", range(160, 500)) < free * 1.1
     c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "unlimited")

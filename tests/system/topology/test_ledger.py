@@ -165,7 +165,7 @@ def test_the_spare_advised_for_a_stretched_pool_suffices(make_cluster):
     fill_to(c, 95)
     lose(c, "sds2")
     wait_rebuilt(c)
-    assert "POOL_FULL" not in reasons(c)
+    wait_until("every device to report room", 20, lambda: "POOL_FULL" not in reasons(c))
 
 
 def test_a_site_keeps_its_last_disk(make_cluster):

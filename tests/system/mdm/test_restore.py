@@ -90,6 +90,7 @@ def test_old_backup_is_reconciled_after_a_power_cut(make_cluster, mode):
 
     s.import_backup()
     s.control("start", "sds2")  # alone, it agrees with the backup that its replicas are current
+    s.plan(until=lambda plan: any(sds["name"] == "sds2" and sds["state"] != "missing" for sds in plan["sds"]))
     assert len(s.blocked("is not reporting")["blockers"]) == 2
     s.control("start", "sds1", "sds3")
     plan = s.apply()

@@ -1,13 +1,26 @@
 # SPDX-License-Identifier: MIT
 """The cluster of the system tests."""
+import contextlib
 import json
 import os
+import pathlib
+import signal
 import time
+from collections.abc import Iterator
 
 from lib.devcluster import Cluster
 from lib.nbd_server import Nbd
 from lib.ports import claim_base
 from lib.wait import wait_until
+
+
+def is_stopped(pid: int) -> bool:
+    """SIGSTOP takes effect in each thread only when its system call returns."""
+    try:
+        return all("State:\tT" in (thread / "status").read_text()
+                   for thread in pathlib.Path(f"/proc/{pid}/task").iterdir())
+    except (FileNotFoundError, ProcessLookupError):  # a thread has just exited
+        return False
 
 
 class DevCluster(Cluster):
@@ -28,6 +41,21 @@ class DevCluster(Cluster):
         plan = self.data() | {"device_patterns": False}
         with open(os.path.join(self.dir, "cluster.json"), "w", encoding="utf-8") as file:
             json.dump(plan, file)
+
+    @contextlib.contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Pauses all MDMs and SDSs, so that their files can be copied.
+
+        The MDMs stop first and continue last. Their timeouts omit their own pause, so they fail no SDS.
+        """
+        nodes = self.data()["nodes"].values()
+        pids = [node["pid"] for kind in ("mdm", "sds") for node in nodes if node["kind"] == kind]
+        with contextlib.ExitStack() as stack:
+            for pid in pids:
+                os.kill(pid, signal.SIGSTOP)
+                stack.callback(os.kill, pid, signal.SIGCONT)
+            wait_until("every thread to stop", 20, lambda: all(map(is_stopped, pids)))
+            yield
 
     def leader(self):
         """Name of the leading MDM; None while there is none."""

@@ -94,7 +94,7 @@ class Site:
         (self.dir / "cluster.json").write_text(json.dumps(data))
 
     def wipe(self, *names):
-        self.control("kill", *names)
+        self.control("kill", "--host", *names)  # an exit reporter would create files during the removal
         for name in names:
             shutil.rmtree(self.state(name))
             self.state(name).mkdir()

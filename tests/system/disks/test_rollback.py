@@ -26,10 +26,11 @@ class Scene:
         self.fill(b"old ")
         for _ in range(2):  # clears the marks that make a resync compare a chunk
             self.restart("sds1")
-        for sds in ("sds1", "sds2"):
-            (images / sds).mkdir()
-            subprocess.run(["cp", "-r", "--sparse=always", f"{cluster.dir}/{sds}/state", self.disk(sds), images / sds],
-                           check=True)
+        with cluster.frozen():
+            for sds in ("sds1", "sds2"):
+                (images / sds).mkdir()
+                subprocess.run(["cp", "-r", "--sparse=always", f"{cluster.dir}/{sds}/state", self.disk(sds),
+                                images / sds], check=True)
         self.fill(b"new ")
         wait_outdated(cluster, {f"{sds}-d1": images / sds / "dev1.img" for sds in ("sds1", "sds2")})
 
@@ -167,9 +168,8 @@ def test_a_disk_that_is_reverted_with_the_only_mdm_is_refused(make_cluster, tmp_
     handle = nbd.NBD()
     handle.connect_uri(c.nbd("v").uri)
     handle.pwrite(b"old " * 1024, 0, nbd.CMD_FLAG_FUA)
-    for name in ("mdm1", "sds1"):
-        subprocess.run(["cp", "-a", "--sparse=always", f"{c.dir}/{name}", tmp_path / name], check=True)
-    (tmp_path / "mdm1" / "state" / "raft" / "committed").unlink()  # it may have been copied after the log
+    with c.frozen():
+        subprocess.run(["cp", "-a", "--sparse=always", f"{c.dir}/mdm1", f"{c.dir}/sds1", tmp_path], check=True)
     imaged = sequence_number(tmp_path / "sds1" / "dev1.img")
     device = c.ashlar("device", "show", "sds1-d1")["id"]
 
@@ -178,7 +178,7 @@ def test_a_disk_that_is_reverted_with_the_only_mdm_is_refused(make_cluster, tmp_
         return witnessed(f"{c.dir}/sds2/state").get(device, 0) > imaged
     wait_until("sds2 to save a newer label of sds1", 30, overwrite_until_witnessed, 0.1)
     c.control("kill", "mdm1")
-    c.control("kill", "sds1", "sds2")
+    c.control("kill", "--host", "sds1", "sds2")  # an exit reporter would create files during the removal
     for name in ("mdm1", "sds1"):
         shutil.rmtree(f"{c.dir}/{name}")
         shutil.move(tmp_path / name, f"{c.dir}/{name}")

@@ -16,7 +16,8 @@ def pool(s):
 def make_site(make_cluster, replicas, chunks, *options):
     """The policy holds back the comparison of every third replica for minutes."""
     s = Site(make_cluster, "--replicas", str(replicas), "--device-size", "8GiB", *options)
-    s.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app", "--bandwidth", "128KiB/s")
+    s.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "dynamic", "--bandwidth", "128KiB/s",
+             "--quiet-ms", 3600_000)
     s.create("dirty", chunks)
     return s
 

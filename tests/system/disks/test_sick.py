@@ -138,7 +138,6 @@ def test_a_late_return_brings_back_what_others_cannot_read(three):
     """A server is away for longer than the grace time. What it had is made anew, without the blocks that have rotted on the
     copy that is left; then it returns after all."""
     c = three
-    c.ashlar("pool", "set", "--pool", "pool1", "--rebuild-grace", "1")
     with new_volume(c, "late", "16MiB") as h:
         blocks = write_blocks(h, b"piece")
         disks = [os.path.join(c.dir, sds, "dev1.img") for sds in ("sds1", "sds2", "sds3")]
@@ -148,6 +147,7 @@ def test_a_late_return_brings_back_what_others_cannot_read(three):
         c.control("kill", "sds2")
         for path, offsets in held:
             rot(path, offsets)
+        c.ashlar("pool", "set", "--pool", "pool1", "--rebuild-grace", "1")
         c.wait_down("sds2")
         c.wait_in_sync()
         for chunk in late:

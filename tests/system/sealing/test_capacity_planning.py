@@ -91,7 +91,7 @@ def test_sealing_reclaims_what_the_pool_shows(make_cluster: MakeCluster) -> None
     c.ashlar("snapshot", "create", "s", "--volume", "v")
     write(c, "v", noise(8, 2))
     wait_parts(c, near(4 + 32 * coded, 8 * coded, 8 * (1 - coded)))
-    assert raw_bytes(c) == 2 * shown(c)["used_bytes"]
+    wait_until("both replicas to be reported", 20, lambda: raw_bytes(c) == 2 * shown(c)["used_bytes"])
 
 
 @pytest.mark.full

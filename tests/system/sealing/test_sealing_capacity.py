@@ -20,7 +20,8 @@ def test_the_free_space_can_be_written_during_an_unsealing(make_cluster):
     c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
     with attached(c, "v", "--read-only") as disk, reading(disk):
         c.ashlar("pool", "set", "pool1", "--compression", "off")
-        assert abs(shown(c)["usable_bytes"] - shown(c)["free_bytes"] - len(data)) <= 4 * MIB
+        wait_until("the data to be charged as mirrors", 20,
+                   lambda: abs((pool := shown(c))["usable_bytes"] - pool["free_bytes"] - len(data)) <= 4 * MIB)
         more = create(c, "w", b"w" * (28 * MIB))
         assert shown(c)["sealing"] != "off"
     unpace(c)

@@ -106,6 +106,9 @@ def test_the_spare_is_for_lost_copies(make_cluster):
     assert "NO_PLACE" not in [e["code"] for e in c.ashlar("event", "list")["events"]]
     for offset in written:
         assert h.pread(4096, offset) == b"x" * 4096
+    # Each device has its own limit, and the rebuild may have given it PGs that hold less than their share.
+    written += [at for at in range(0, (1 << 30) - MIB, MIB) if at not in written and try_write(h, b"x" * 4096, at)]
+    assert abs(len(written) * MIB - usable) <= usable / 20, f"{len(written)} MiB fit after the rebuild"
     assert not try_write(h, b"x" * 4096, (1 << 30) - MIB)
     h.shutdown()
 

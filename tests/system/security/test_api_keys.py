@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """API keys: rights, revocation, expiry and secrecy, through real gateways."""
+import contextlib
 import pathlib
 import re
 import tarfile
@@ -120,7 +121,9 @@ def test_keys_survive_a_failover_and_a_rotation_and_are_stored_nowhere(cluster, 
              *pathlib.Path(cluster.dir).rglob("*.log"), *pathlib.Path(cluster.logs).glob("*.log")]
     with tarfile.open(tmp_path / "bundle.tar.gz") as bundle:
         texts = [bundle.extractfile(member).read() for member in bundle if member.isfile()]
-    texts += [path.read_bytes() for path in files if path.is_file()]
+    for path in filter(pathlib.Path.is_file, files):
+        with contextlib.suppress(FileNotFoundError):  # a temporary file that was renamed meanwhile
+            texts.append(path.read_bytes())
     secret = key.removeprefix("ashlar_key_")
     assert any(b"durable" in text for text in texts)
     assert not any(secret.encode() in text or bytes.fromhex(secret) in text for text in texts)

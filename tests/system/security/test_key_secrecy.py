@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Data-path keys and NVMe TLS keys appear in no log, argument, status output, node's state or support bundle."""
 import base64
+import contextlib
 import gzip
 import hmac
 import pathlib
@@ -52,8 +53,10 @@ def observable(c: DevCluster) -> dict[str, bytes]:
     c.ashlar("support-bundle", bundle, *(f"--log={node['log']}" for node in nodes.values()))
     paths = [pathlib.Path(f"/proc/{node['pid']}/{name}") for node in nodes.values() for name in ("cmdline", "environ")]
     paths += [pathlib.Path(node["log"]) for node in nodes.values()]
-    paths += [path for path in pathlib.Path(c.dir).glob("sd*/state/**/*") if path.is_file()]
     texts = {str(path): path.read_bytes() for path in paths}
+    for path in filter(pathlib.Path.is_file, pathlib.Path(c.dir).glob("sd*/state/**/*")):
+        with contextlib.suppress(FileNotFoundError):  # a temporary file that was renamed meanwhile
+            texts[str(path)] = path.read_bytes()
     texts["bundle"] = gzip.decompress(bundle.read_bytes())
     for command in ("security status", "target show v", "audit list"):
         texts[command] = c.run(*command.split(), "--json").stdout.encode()

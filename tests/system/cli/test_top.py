@@ -34,20 +34,28 @@ def test_disk_time_shows_large_writes_and_discards(make_cluster):
     def ranked(sample, *names):
         return tuple(volume["name"] for volume in sample["volumes"]) == names and sample
 
-    top = wait_until("the order by IOPS", 30, lambda: ranked(cluster.ashlar("top"), "small", "large", "trims"))
-    assert top["volumes"][2]["trim_bytes_per_s"] > 0
+    def with_discards():
+        """A volume is also listed for the disk time of requests that are still in flight."""
+        sample = ranked(cluster.ashlar("top"), "small", "large", "trims")
+        return sample and sample["volumes"][2]["trim_bytes_per_s"] > 0 and sample
+
+    top = wait_until("the order by IOPS, and discards", 30, with_discards)
     assert top["sdcs"][0]["disk_time_percent"] is None
     wait_until("the table", 30, lambda: "\nlarge " in cluster.run("top", "--limit", "1").stdout)
     api = Native(cluster)
     rates = wait_until("the API", 30, lambda: ranked(api.get("/system/io-rates", sort="disk-time", limit=1), "large"))
     assert 0 < rates["volumes"][0]["disk_time_percent"] <= rates["pools"][0]["disk_time_percent"] <= 100
 
-    metrics = Api(cluster).raw("GET", "/metrics").text.splitlines()
+    scraper, metrics = Api(cluster), []
 
     def seconds(scope, label=""):
         return [float(line.split()[-1]) for line in metrics
                 if line.startswith(f"ashlar_{scope}_disk_seconds_total") and label in line]
 
-    assert len(seconds("device", "volumes")) == 4
-    assert 0 < sum(seconds("volume", "small")) < sum(seconds("volume", "large"))
+    def has_overtaken():
+        """The totals include the time in which the small writes ran alone."""
+        metrics[:] = scraper.raw("GET", "/metrics").text.splitlines()
+        return 0 < sum(seconds("volume", "small")) < sum(seconds("volume", "large"))
+
+    wait_until("the totals", 30, lambda: has_overtaken() and len(seconds("device", "volumes")) == 4)
     assert sum(seconds("volume")) <= sum(seconds("device"))

@@ -378,7 +378,10 @@ def test_every_operation_of_the_native_api(site):
         for with_id in references(operation.schema, values):
             assert_like_missing(lambda ident: operation.send(quick, subject, with_id(ident)).text, foreign)
         response = operation.send(api, subject, values)
-        assert response.status_code < 500 and not HIDDEN.search(response.text), (operation.name, response.text)
+        text = response.text
+        if operation.name == "generateTargetSecret":  # random characters can spell "fs1"
+            text = text.replace(response.json().get("secret", ""), "")
+        assert response.status_code < 500 and not HIDDEN.search(text), (operation.name, response.text)
     assert len(api.called) > 45
     for kind in "fence", "migration", "serve", "suspend", "serve-group", "suspend-group", "rebuild", "seal":
         assert_like_missing(lambda ident: quick.raw("GET", f"/operations/{kind}.{ident}.0").text, foreign)

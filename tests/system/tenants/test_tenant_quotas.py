@@ -148,6 +148,7 @@ def test_twenty_creations_across_a_failover_with_room_for_ten(cluster, kind):
         next(concurrent.futures.as_completed(calls))
         os.kill(pid, signal.SIGKILL)
     assert sorted(call.result() for call in calls) == ["ok"] * 10 + ["quota_exceeded"] * 10
+    cluster.control("kill", leader)  # waits for its exit
     cluster.control("start", leader)
     cluster.ashlar("wait", "healthy", "--timeout", "60")
     assert len(api.all("/volumes")) == 11 and t.usage() == (11, 0, 11)

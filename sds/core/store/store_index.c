@@ -12,6 +12,7 @@
 #include "common/base/bitmap.h"
 #include "common/base/check.h"
 #include "sds/core/store/store_int.h"
+#include "sds/core/store/store_usage.h"
 
 uint64_t sds_index_hash(uint64_t node, uint64_t chunk)
 {
@@ -235,7 +236,7 @@ static int one_more(const struct sds_store *s, uint64_t left)
 
 static bool is_at_limit(const struct sds_store *s, enum sds_space_class class)
 {
-	return s->room && !s->closing && s->room(s->floor_arg, class) <= s->held;
+	return s->room && !s->closing && s->room(s->floor_arg, class) <= sds_store_reserved(s);
 }
 
 /* The free extents that a chunk must leave when it takes one. */
@@ -276,8 +277,18 @@ int sds_store_reserve(struct sds_store *s, uint64_t node, uint64_t chunk, bool a
 	r->chunk = chunk;
 	r->count++;
 	r->held = true;
+	r->promised = sds_store_owed_to(s, node) > 0;
 	s->held++;
+	s->held_promised += r->promised;
 	return 0;
+}
+
+static void release_extent(struct sds_store *s, struct sds_resv *r)
+{
+	assert(s->held > 0 && s->held_promised >= r->promised);
+	r->held = false;
+	s->held--;
+	s->held_promised -= r->promised;
 }
 
 void sds_store_unreserve(struct sds_store *s, uint64_t node, uint64_t chunk)
@@ -287,8 +298,7 @@ void sds_store_unreserve(struct sds_store *s, uint64_t node, uint64_t chunk)
 	if (!r->count || --r->count)
 		return;
 	if (r->held) {
-		assert(s->held > 0);
-		s->held--;
+		release_extent(s, r);
 		s->wake_space = true;
 		sds_kick(s);
 	}
@@ -498,11 +508,8 @@ uint32_t sds_space_pop_reserved(struct sds_store *s, uint64_t node, uint64_t chu
 {
 	struct sds_resv *r = resv_place(s, node, chunk);
 
-	if (r->count && r->held) {
-		r->held = false;
-		assert(s->held > 0);
-		s->held--;
-	}
+	if (r->count && r->held)
+		release_extent(s, r);
 	return sds_space_pop(s);
 }
 

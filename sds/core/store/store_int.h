@@ -393,6 +393,7 @@ struct sds_resv {
 	uint64_t node, chunk;
 	uint32_t count; /* 0 = free place */
 	bool held;	/* an extent is kept for it */
+	bool promised;	/* its layer is thick, so the extent is charged already */
 };
 #define SDS_RESV_PLACES 8192u
 
@@ -563,9 +564,10 @@ struct sds_store {
 	uint64_t *unsettled; /* bitmap of table blocks that may hold an unsettled chunk */
 	uint32_t *free;
 	uint32_t free_count, held, used, pending_free, retired;
-	uint32_t *buckets; /* of the index: the first extent of each, or SDS_NONE */
-	uint32_t *chain;   /* per extent: the next in its bucket or in @retained, or SDS_NONE */
-	uint32_t *tags;	   /* per entry; see store_usage.h */
+	uint32_t held_promised; /* of @held */
+	uint32_t *buckets;	/* of the index: the first extent of each, or SDS_NONE */
+	uint32_t *chain; /* per extent: the next in its bucket or in @retained, or SDS_NONE */
+	uint32_t *tags;	 /* per entry; see store_usage.h */
 	const struct sds_bookkeeper *keeper;
 	void *keeper_arg;
 	uint32_t bucket_count;

@@ -68,5 +68,5 @@ uint64_t sds_store_weight(const struct sds_store *s)
 
 uint64_t sds_store_reserved(const struct sds_store *s)
 {
-	return s->held;
+	return s->held - s->held_promised;
 }

@@ -30,7 +30,7 @@ bool sds_store_refile(struct sds_store *store, uint64_t *cursor, unsigned *look)
 uint64_t sds_store_blocks_of(const struct sds_store *store, uint64_t node);
 /* The same for all nodes, plus one for each stub. */
 uint64_t sds_store_weight(const struct sds_store *store);
-/* The extents that sds_store_reserve() holds. */
+/* The extents that sds_store_reserve() holds, except for thick volumes. */
 uint64_t sds_store_reserved(const struct sds_store *s);
 
 #endif

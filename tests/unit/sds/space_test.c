@@ -205,6 +205,23 @@ static void the_store_refuses_the_first_extent_beyond_the_share(void **state)
 	side_free(x);
 }
 
+static void only_thin_writes_in_flight_count_against_the_share(void **state)
+{
+	struct side *x = side_with_data();
+	struct sds_store *store = x->dev.store;
+	const uint64_t thick = NODE + 1;
+
+	hear(x, share_of_mib(9));
+	sds_store_promise(store, thick, 4);
+	assert_int_equal(sds_store_reserve(store, thick, 0, false), 0);
+	assert_int_equal(sds_store_reserve(store, NODE, 8, false), 0);
+	assert_int_equal(sds_store_reserve(store, NODE, 9, false), -ENOSPC);
+	sds_store_unreserve(store, thick, 0);
+	assert_int_equal(sds_store_reserved(store), 1);
+	sds_store_unreserve(store, NODE, 8);
+	side_free(x);
+}
+
 static void entries_are_filed_again_when_their_pg_or_kind_changes(void **state)
 {
 	struct side *x = side_with_data();
@@ -307,6 +324,7 @@ int main(void)
 		cmocka_unit_test(a_large_system_looks_once_a_second),
 		cmocka_unit_test(a_replica_brings_its_charge_and_its_share),
 		cmocka_unit_test(the_store_refuses_the_first_extent_beyond_the_share),
+		cmocka_unit_test(only_thin_writes_in_flight_count_against_the_share),
 		cmocka_unit_test(entries_are_filed_again_when_their_pg_or_kind_changes),
 		cmocka_unit_test(without_a_share_the_spare_stays_free),
 		cmocka_unit_test(a_barrier_holds_until_the_promise_replaces_it),

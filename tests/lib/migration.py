@@ -66,7 +66,7 @@ def reading(disk):
 
 def start_and_pause(c, volume, pool, percent):
     """Pauses the migration of an idle volume after `percent`."""
-    set_pace(c, "favor-app", "--bandwidth", "10MiB")
+    set_pace(c, "dynamic", "--quiet-ms", "60000", "--bandwidth", "10MiB")
     with attached(c, volume, "--read-only") as disk, reading(disk):
         c.ashlar("volume", "migrate", volume, "--pool", pool)
         wait_until(f"{percent}% of the data to move", 90, lambda: migrations(c)[0]["percent"] > percent, pause=0.1)

@@ -30,6 +30,27 @@ static bool is_led_by(struct capacity *k, uint64_t device, const struct sds_chun
 	return row->primary != ASH_NO_PRIMARY && row->replica[row->primary].device == device;
 }
 
+/* A migrating chunk can have replicas in both pools, so each in-sync replica counts for its part.
+ */
+static uint64_t bytes_counted_at(struct capacity *k, uint64_t device,
+				 const struct sds_chunk_info *info)
+{
+	const struct mdm_state *st = capacity_state(k);
+	struct ash_map_pool *table;
+	const struct ash_row *row;
+	uint32_t pg;
+
+	if (ash_map_locate(k->c->map, info->node, info->chunk, &table, &pg) || !table->vtree)
+		return is_led_by(k, device, info) ? info->bytes : 0;
+	row = &table->rows[pg];
+	for (unsigned i = 0; i < row->replicas; i++)
+		if (row->replica[i].device == device &&
+		    row->replica[i].state == ASH_REPLICA_IN_SYNC)
+			return info->bytes /
+			       ash_pool_replicas(mdm_pool(st, mdm_device(st, device)->pool));
+	return 0;
+}
+
 static void count_device(struct capacity *k, uint64_t device, struct ash_htab *by_node)
 {
 	const struct sim_sds *s = sim_sds_of_device(k->c, device, NULL);
@@ -40,12 +61,13 @@ static void count_device(struct capacity *k, uint64_t device, struct ash_htab *b
 	while (store) {
 		unsigned n = sds_store_scan(store, cursor, info, SCAN, &cursor);
 
-		for (const struct sds_chunk_info *c = info; c < info + n; c++)
-			if (c->bytes && is_led_by(k, device, c) &&
-			    ash_htab_put(
-				    by_node, c->node,
-				    (void *)((uintptr_t)ash_htab_get(by_node, c->node) + c->bytes)))
+		for (const struct sds_chunk_info *c = info; c < info + n; c++) {
+			uint64_t bytes = bytes_counted_at(k, device, c);
+			uintptr_t sum = (uintptr_t)ash_htab_get(by_node, c->node) + bytes;
+
+			if (bytes && ash_htab_put(by_node, c->node, (void *)sum))
 				abort();
+		}
 		if (!cursor)
 			break;
 	}

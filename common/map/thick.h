@@ -27,4 +27,12 @@ static inline uint64_t ash_thick_margin(uint64_t remainders, uint32_t pgs, uint3
 	return root;
 }
 
+/* The extents that thin data leaves free, so that a full pool can write its first shards. */
+static inline uint64_t ash_seal_reserve(uint64_t device_extents)
+{
+	const uint64_t most = 4;
+
+	return device_extents / 100 < most ? device_extents / 100 : most;
+}
+
 #endif

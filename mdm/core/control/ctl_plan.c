@@ -9,6 +9,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/switches.h"
+#include "common/map/thick.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/repair_int.h"
@@ -317,6 +318,8 @@ static bool has_space(const struct repair *r, const Pb__Device *dev, const struc
 	uint32_t pgs = (uint32_t)((d->copies + 1ull) * pool->pg_count / r->pool->pg_count);
 	uint64_t margin;
 
+	if (bytes)
+		bytes += ash_seal_reserve(dev->capacity / ASH_CHUNK_BYTES) * ASH_CHUNK_BYTES;
 	if (!p->has_thick)
 		return !d->reported || d->stats.free >= bytes;
 	if (r->pool->table)

@@ -38,10 +38,15 @@ void room_refused(struct mdm_service *svc, const Pb__PgChange *c)
 	bool known;
 	uint64_t bytes =
 		c->bytes ? c->bytes : 2 * ctl_pool_used(svc, c->pool, &known) / rows->pg_count + 1;
+	uint64_t recorded = recorded_size(p, c->pg, svc_now(svc));
 
+	/* The size was known, so the device reserves more than the planner assumes. The same
+	 * attempt would fail for ever, and status would not show the rebuild as blocked. */
+	if (c->bytes > ASH_CHUNK_BYTES && bytes <= recorded)
+		bytes = MAX(recorded, MIN(recorded + recorded / 4, bytes + dev->stats.free));
 	/* A refusal at the start of a resync names only one chunk, and must not keep old sizes
 	 * alive. */
-	if (bytes > recorded_size(p, c->pg, svc_now(svc))) {
+	if (bytes > recorded) {
 		p->sizes_ns = svc_now(svc) + SIZES_MS * SVC_MS;
 		if (ash_htab_put(&p->sizes, c->pg + 1, (void *)(uintptr_t)bytes) ||
 		    ash_htab_put(&p->size_deadlines, c->pg + 1, (void *)(uintptr_t)p->sizes_ns))

@@ -273,7 +273,7 @@ static bool overflows(const struct ledger_account *now, const struct ledger_limi
 {
 	uint64_t whole = then->configured.writable; /* once lost devices are back */
 
-	return now->known && now->taken > then->capacity &&
+	return now->taken > then->capacity &&
 	       (then->capacity < now->limits.capacity ||
 		(whole < now->limits.configured.writable && now->taken > whole));
 }

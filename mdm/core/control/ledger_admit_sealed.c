@@ -21,17 +21,25 @@ struct ash_error ledger_admit_arrival(struct mdm_service *svc, const Pb__Command
 			      target->name, missing);
 }
 
-/* A narrower code, or none, can use space that the present one cannot. */
+/* A narrower code, the end of sealing and a smaller spare each raise the usable capacity. */
 static uint64_t capacity_after(struct mdm_service *svc, const Pb__Command *cmd,
 			       const Pb__Pool *pool, const struct ledger_account *a)
 {
-	struct ledger_limits now = ledger_limits(svc, pool, NULL), then;
-	struct mdm_pool_preview recoded;
+	const Pb__CmdPoolSet *c = cmd->pool_set;
+	struct ledger_limits then = {0};
+	struct mdm_pool_preview set;
 
-	if (cmd->c_case != PB__COMMAND__C_POOL_SET || !now.beyond_shards)
+	if (cmd->c_case != PB__COMMAND__C_POOL_SET)
 		return a->limits.capacity;
-	mdm_pool_preview(mdm_pool(svc->st, cmd->pool_set->pool), cmd->pool_set, &recoded);
-	then = ledger_limits(svc, pool, &(struct ledger_change){.recoded = &recoded.pool});
+	mdm_pool_preview(mdm_pool(svc->st, c->pool), c, &set);
+	if (c->has_spare) {
+		set.pool.spare_pct = c->spare_pct;
+		set.pool.raw_before_loss = 0;
+	}
+	if (c->pool == pool->id && ash_pool_replicas(&set.pool) == ash_pool_replicas(pool))
+		then = ledger_limits(svc, &set.pool, NULL);
+	else if (a->limits.beyond_shards)
+		then = ledger_limits(svc, pool, &(struct ledger_change){.recoded = &set.pool});
 	return MAX(a->limits.capacity, then.capacity);
 }
 
@@ -76,7 +84,7 @@ struct ash_error ledger_admit_shards(struct mdm_service *svc, const Pb__Pool *th
 	shards = shards * ash_pool_replicas(pool) / ash_pool_replicas(then);
 	taken = now.taken - MIN(now.taken, now.shards) + shards;
 	most = ledger_most(&limits, shards);
-	if (!now.known || taken <= most || limits.shard_share >= now.limits.shard_share)
+	if (taken <= most || limits.shard_share >= now.limits.shard_share)
 		return ash_error_ok();
 	return ash_error_make(
 		ASH_E_CAPACITY,

@@ -69,13 +69,46 @@ static bool sizes_claim(const struct mdm_state *st, const Pb__Command *cmd, cons
 	return vol ? vol->pool == pool->id : ledger_converted_table(st, cmd) == pool;
 }
 
-static bool needs_barrier(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool)
+static bool depends_on_usage(struct mdm_service *svc, const Pb__Command *cmd, const Pb__Pool *pool)
 {
-	if (!ledger_has_data(svc->st, pool) || !is_awaited(svc, pool, UINT64_MAX))
-		return false;
-	return sizes_claim(svc->st, cmd, pool) ||
-	       (!ledger_fits(svc, cmd, pool, UNBOUNDED) &&
-		!ledger_fits(svc, cmd, pool, most_unreported(svc, cmd, pool)));
+	return !ledger_fits(svc, cmd, pool, UNBOUNDED) &&
+	       !ledger_fits(svc, cmd, pool, most_unreported(svc, cmd, pool));
+}
+
+/* The PGs whose usage no working device can confirm. */
+static uint32_t count_unavailable(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	const struct mdm_rows *rows = mdm_rows(st, pool->id);
+	uint32_t count = 0;
+
+	for (uint32_t pg = 0; pool->had_volume && pg < rows->pg_count; pg++) {
+		const struct mdm_row *row = &rows->row[pg];
+		bool available = false;
+
+		for (unsigned i = 0; i < row->replicas && !available; i++)
+			available = row->replica[i].state == ASH_REPLICA_IN_SYNC &&
+				    mdm_device_usable(st, mdm_device(st, row->replica[i].device));
+		count += !available;
+	}
+	return count;
+}
+
+/* Commands that only change the devices stay possible, since a recovery may need them. */
+static struct ash_error check_available(struct mdm_service *svc, const Pb__Command *cmd,
+					const Pb__Pool *pool)
+{
+	bool takes_space = cmd->c_case == PB__COMMAND__C_POOL_SET ||
+			   cmd->c_case == PB__COMMAND__C_VOLUME_SET ||
+			   ledger_claim(svc, cmd, pool).volume;
+	uint32_t pgs = takes_space ? count_unavailable(svc->st, pool) : 0;
+
+	if (!pgs)
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_STATE,
+		"the free space of storage pool \"%s\" is unknown while %u of its PGs "
+		"are unavailable; restore their devices (see `ashlar status`) and try again",
+		pool->name, pgs);
 }
 
 static void set_barrier(struct mdm_service *svc, const Pb__Pool *pool, struct ledger_barrier b)
@@ -117,8 +150,17 @@ struct ash_error ledger_confirm(struct mdm_service *svc, const Pb__Command *cmd,
 	/* In the order of the pools, so two commands cannot wait for each other. */
 	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, pool) {
 		uint64_t holder = barrier_of(svc, pool->id)->owner;
+		struct ash_error err = ash_error_ok();
 
-		if (pool->table || !needs_barrier(svc, cmd, pool))
+		if (pool->table || !ledger_has_data(svc->st, pool))
+			continue;
+		if (depends_on_usage(svc, cmd, pool))
+			err = check_available(svc, cmd, pool);
+		else if (!sizes_claim(svc->st, cmd, pool))
+			continue;
+		if (ash_failed(&err))
+			return err;
+		if (!is_awaited(svc, pool, UINT64_MAX))
 			continue;
 		if (holder && holder != owner)
 			return unconfirmed(pool);

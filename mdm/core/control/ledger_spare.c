@@ -29,18 +29,22 @@ uint64_t ledger_data_that_fits(struct mdm_service *svc, const Pb__Pool *pool,
 				   *change = code.cold ? &recoded : NULL;
 	Pb__Pool holder = code.cold ? *mdm_pool(svc->st, code.shard_pool) : *pool;
 	struct ledger_limits l = ledger_limits(svc, &holder, change);
+	struct mdm_capacity volumes = {0};
+	uint64_t sealable;
 
-	if (ret_spare_pct) {
-		uint32_t advised = ledger_advised_spare(svc, &holder, &l);
-
-		*ret_spare_pct = holder.spare_pct =
-			holder.auto_spare ? advised : MAX(advised, holder.spare_pct);
+	if (ret_spare_pct && holder.auto_spare) {
+		holder.spare_pct = ledger_advised_spare(svc, &holder, &l);
 		l = ledger_limits(svc, &holder, change);
 	}
+	if (ret_spare_pct)
+		*ret_spare_pct = holder.spare_pct;
 	if (!code.data_shards)
 		return l.capacity;
-	return l.capacity * ash_pool_replicas(&holder) / (code.data_shards + code.parity_shards) *
-	       code.data_shards;
+	/* Thick volumes stay mirrored. Those of a cold pool are not this pool's data. */
+	mdm_capacity_add_volumes(svc->st, &holder, &volumes);
+	sealable = (l.capacity - MIN(l.capacity, volumes.thick)) * ash_pool_replicas(&holder);
+	return sealable / (code.data_shards + code.parity_shards) * code.data_shards +
+	       (code.cold ? 0 : volumes.thick);
 }
 
 /* A device that has just returned still counts as lost, so that the capacity seems small already.

@@ -76,13 +76,16 @@ uint64_t space_floor(void *arg, enum sds_space_class class)
 	const struct sds_dev *dev = arg;
 	const struct ash_map_pool *pool = ash_map_pool(dev->s->map, dev->label.pool);
 	uint64_t floor = howmany(dev->label.extents * floor_pct[class], 100);
+	uint64_t margin = dev->space.thick_margin;
 
 	if (class == SDS_SPACE_PRESSURE && !(pool && pool->sealing.data_shards))
 		return 0;
 	if (class >= SDS_SPACE_SEALED && pool && !(share_applies(dev) && ASH_RULE(SPARE_ONCE)))
 		floor += MAX(unspent_spare(dev, pool), space_spare(dev->label.extents, 0)) -
 			 space_spare(dev->label.extents, 0);
-	return MAX(floor, dev->space.thick_margin) + further_owed(dev);
+	if (class > SDS_SPACE_REPAIR)
+		margin += ash_seal_reserve(dev->label.extents);
+	return MAX(floor, margin) + further_owed(dev);
 }
 
 static uint64_t free_extents(const struct sds_dev *dev)
@@ -107,6 +110,14 @@ bool space_admits(const struct sds_dev *dev, enum sds_space_class class)
 	uint64_t reserved = class == SDS_SPACE_RECEIVING ? sds_store_reserved(dev->store) : 0;
 
 	return room_for(dev, class) >= MAX(reserved, 1);
+}
+
+bool space_admits_build(const struct sds_dev *dev, bool is_new)
+{
+	if (!is_new && !sds_store_owed(dev->store) && !further_owed(dev))
+		return true;
+	return room_for(dev, SDS_SPACE_REPAIR) >
+	       (is_new ? ash_seal_reserve(dev->label.extents) : 0);
 }
 
 static uint64_t shard_bytes_held(const struct sds_dev *dev)

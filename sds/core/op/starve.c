@@ -36,6 +36,9 @@ uint16_t starve_refuse(struct sds_op *op)
 
 	if (!op->ses)
 		return ASH_ST_NOSPACE;
+	/* A barrier withholds space for a command that may never commit. */
+	if (op->dev->space.claim)
+		return ASH_ST_RETRY;
 	/* The device may have given up during an earlier shortage, which writes have outlived. */
 	if (!events->starved(op->pg, sds_twin_layer(op_layer(op))))
 		patience_ms = events->under_pressure(op->pg) ? EXHAUSTED_MS : 0;

@@ -319,6 +319,31 @@ static void a_copy_without_room_goes_elsewhere(void **state)
 	desk_close(&d);
 }
 
+/* The devices report enough space, but reserve part of it for thick volumes. */
+static void repeated_refusals_block_the_rebuild(void **state)
+{
+	uint32_t pg = 0;
+	struct desk d;
+
+	desk_cluster(&d, 4);
+	desk_volume(&d, NULL);
+	for (unsigned i = 1; i < 4; i++) {
+		desk_servers[i].stats.device = d.c.dev[i];
+		desk_servers[i].stats.free = 200ull << 20;
+	}
+	assert_int_equal(fail_device(&d.c, d.c.dev[0], 1), 0);
+	desk_pass(&d, 500);
+	while (!builds(row(&d, pg)))
+		pg++;
+	for (unsigned i = 0; i < 3; i++) {
+		assert_true(says_no_room(&d, pg, 150ull << 20));
+		desk_pass(&d, 5000);
+	}
+	assert_int_equal(builds(row(&d, pg)), 0);
+	assert_true(desk_status_says(&d, "is blocked: no device"));
+	desk_close(&d);
+}
+
 static void the_size_of_a_refused_replica_expires_despite_other_refusals(void **state)
 {
 	uint32_t pg = 0, other;
@@ -606,6 +631,7 @@ int main(void)
 		cmocka_unit_test(room_is_looked_at),
 		cmocka_unit_test(protection_without_room_holds_up_no_rebuild),
 		cmocka_unit_test(a_copy_without_room_goes_elsewhere),
+		cmocka_unit_test(repeated_refusals_block_the_rebuild),
 		cmocka_unit_test(the_size_of_a_refused_replica_expires_despite_other_refusals),
 		cmocka_unit_test(a_returned_copy_without_room_is_replaced),
 		cmocka_unit_test(a_copy_that_found_another_place_is_finished),

@@ -122,7 +122,7 @@ static void weakening_needs_force(void **state)
 		s.cli->reply->admin->note,
 		"with 4+2 shards, the pool survives the loss of two servers or fault sets; until "
 		"`ashlar wait healthy` returns, some data survives the loss of one server or fault set; "
-		"3.7 GiB of incompressible data fit with 15% spare, against 1.9 GiB of mirrors with 15%");
+		"4.4 GiB of incompressible data fit with 0% spare, against 2.2 GiB of mirrors with 0%");
 	assert_int_equal(set_replicas(&s, 2), ASH_E_INVALID);
 	assert_int_equal(seal_set_code(&s, "4+1", false), ASH_E_STATE);
 	SAYS(s.cli, "would only survive one server or fault set");
@@ -346,7 +346,7 @@ static void unsealing_needs_room_for_the_mirrors(void **state)
 	seal_open_sealed(&s, 3);
 	fill_with_sealed_data(&s);
 	assert_int_equal(seal_set_code(&s, "off", false), ASH_E_CAPACITY);
-	SAYS(s.cli, "340.8 MiB are missing");
+	SAYS(s.cli, "294.7 MiB are missing");
 	assert_int_equal(seal_set_volume(&s, PB__TOGGLE__TOGGLE_OFF, false), ASH_E_CAPACITY);
 	s.facts.use.stubs = 400;
 	seal_pass(&s, 1000);

@@ -9,7 +9,9 @@
 #include <cmocka.h>
 
 #include "common/base/clean.h"
+#include "sds/core/op/op.h"
 #include "sds/core/store/store_seal.h"
+#include "sds/core/store/store_usage.h"
 #include "tests/unit/sds/side.h"
 
 #define PGS 4
@@ -256,6 +258,7 @@ static void a_barrier_holds_until_the_promise_replaces_it(void **state)
 {
 	Pb__PoolShare share = share_of_mib(20);
 	struct side *x = side_with_data();
+	struct sds_op write = {.s = &x->s, .dev = &x->dev, .ses = (void *)x};
 
 	x->s.mdm_since_ns = 1;
 	share.barrier = 7;
@@ -265,6 +268,7 @@ static void a_barrier_holds_until_the_promise_replaces_it(void **state)
 	assert_int_equal(share_admits_write(&x->dev, 0), ASH_ST_RETRY);
 	x->s.mdm_since_ns = 0;
 	assert_int_equal(share_admits_write(&x->dev, 0), ASH_ST_OK);
+	assert_int_equal(starve_refuse(&write), ASH_ST_RETRY);
 
 	share.barrier = share.claim = 0;
 	share.barrier_version = ash_map_version(x->s.map) + 2;
@@ -290,12 +294,25 @@ static void the_thick_margin_outlasts_the_average_share(void **state)
 {
 	struct side *x = side_with_data();
 
-	x->dev.space.thick_margin = free_extents(x) - 1;
-	assert_true(space_admits(&x->dev, SDS_SPACE_REPAIR) &&
-		    space_admits(&x->dev, SDS_SPACE_SALVAGE));
+	x->dev.space.thick_margin = free_extents(x) - 2;
+	assert_true(space_admits_build(&x->dev, true) && space_admits(&x->dev, SDS_SPACE_SALVAGE));
+	x->dev.space.thick_margin++; /* the last extent is for seals */
+	assert_true(space_admits(&x->dev, SDS_SPACE_REPAIR));
+	assert_false(space_admits_build(&x->dev, true) || space_admits(&x->dev, SDS_SPACE_SALVAGE));
 	x->dev.space.thick_margin++;
 	assert_false(space_admits(&x->dev, SDS_SPACE_REPAIR) ||
 		     space_admits(&x->dev, SDS_SPACE_SALVAGE));
+	side_free(x);
+}
+
+static void a_resync_leaves_the_thick_space(void **state)
+{
+	struct side *x = side_with_data();
+
+	sds_store_promise(x->dev.store, NODE + 1, free_extents(x) - 1);
+	assert_true(space_admits_build(&x->dev, false));
+	sds_store_promise(x->dev.store, NODE + 1, 1);
+	assert_false(space_admits_build(&x->dev, false));
 	side_free(x);
 }
 
@@ -329,6 +346,7 @@ int main(void)
 		cmocka_unit_test(without_a_share_the_spare_stays_free),
 		cmocka_unit_test(a_barrier_holds_until_the_promise_replaces_it),
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
+		cmocka_unit_test(a_resync_leaves_the_thick_space),
 		cmocka_unit_test(a_new_replica_must_fit_with_its_share_of_the_thick_volumes),
 	};
 

@@ -40,9 +40,9 @@ void room_refused(struct mdm_service *svc, const Pb__PgChange *c)
 		c->bytes ? c->bytes : 2 * ctl_pool_used(svc, c->pool, &known) / rows->pg_count + 1;
 	uint64_t recorded = recorded_size(p, c->pg, svc_now(svc));
 
-	/* The size was known, so the device reserves more than the planner assumes. The same
+	/* A repeated refusal shows that the device reserves more than the planner assumes. The same
 	 * attempt would fail for ever, and status would not show the rebuild as blocked. */
-	if (c->bytes > ASH_CHUNK_BYTES && bytes <= recorded)
+	if (c->bytes && bytes <= recorded)
 		bytes = MAX(recorded, MIN(recorded + recorded / 4, bytes + dev->stats.free));
 	/* A refusal at the start of a resync names only one chunk, and must not keep old sizes
 	 * alive. */

@@ -318,8 +318,6 @@ uint16_t space_admits_replica(struct sds_dev *dev)
 		look_at_map(dev->s, now);
 	unwritten = space->share ? howmany(space->share->thick_unwritten, ASH_CHUNK_BYTES)
 				 : sds_store_owed(dev->store);
-	if (!unwritten)
-		return ASH_ST_OK;
 	margin = MIN(space->thick_margin, unwritten);
 	there = thick_extents(dev, ACCOUNT_IN_SYNC) + thick_extents(dev, ACCOUNT_BUILDING);
 	if (dev->accounts.version != dev->s->space_version) /* they may include former heads */

@@ -331,6 +331,8 @@ static void a_new_replica_must_fit_with_its_share_of_the_thick_volumes(void **st
 	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_OK);
 	map_volume(x, PGS, PGS * (per_pg + 1));
 	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_NOSPACE);
+	hear(x, share_of_mib(0)); /* from reports that predate a discard */
+	assert_int_equal(space_admits_replica(&x->dev), ASH_ST_NOSPACE);
 	side_free(x);
 }
 

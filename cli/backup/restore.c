@@ -6,6 +6,7 @@
 #include "cli/bench/load.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/clean.h"
+#include "common/base/gate.h"
 #include "common/base/pb.h"
 #include "common/base/real_name.h"
 #include "common/base/uuid.h"
@@ -243,8 +244,38 @@ static struct ash_error restore_member(const struct restore *r, const struct ash
 	return err;
 }
 
+/* Sets no hold if the repository is none of this cluster's targets. */
+static struct ash_error hold_backup(const struct restore *r, struct ash_backup_hold **ret_hold)
+{
+	const struct ash_repository *repository = &r->source->repository;
+	struct cli_args fresh = cli_afresh(r->args);
+	struct ash_error err = ash_error_ok();
+	Pb__Reply *reply;
+
+	if (!r->map->system || !ash_gate_has(ASH_GATE_OF(r->map->system), ASH_GATE_BACKUPS))
+		return err;
+	reply = cli_backup_query(&fresh, &err);
+	for (size_t i = 0; reply && i < reply->query->n_backup_targets; i++) {
+		const Pb__BackupTarget *t = reply->query->backup_targets[i];
+
+		if (!strcmp(t->repository, repository->location))
+			err = ash_backup_hold(repository->env, t->id, r->backup->id, ret_hold);
+	}
+	ash_pb_free(reply);
+	return err;
+}
+
+static void release_backup(const struct restore *r, struct ash_backup_hold *hold)
+{
+	struct ash_error err = ash_backup_release(hold, r->source->repository.met_damage);
+
+	if (ash_failed(&err))
+		cli_line(stderr, "ashlar: the damage was not reported to the MDM: ", err.message);
+}
+
 static struct ash_error restore_all(struct restore *r)
 {
+	struct ash_backup_hold *hold = NULL;
 	struct ash_transfer_target target = {0};
 	struct ash_error err = cli_transfer_target(r->args, &target);
 
@@ -256,8 +287,12 @@ static struct ash_error restore_all(struct restore *r)
 		err = choose(r);
 	for (size_t i = 0; r->backup && i < r->names->count && !ash_failed(&err); i++)
 		err = check_member(r, member_named(r->backup, r->names->list[i]));
+	if (r->backup && !ash_failed(&err))
+		err = hold_backup(r, &hold);
 	for (size_t i = 0; r->backup && i < r->names->count && !ash_failed(&err); i++)
 		err = restore_member(r, member_named(r->backup, r->names->list[i]), target);
+	if (hold)
+		release_backup(r, hold);
 	return err;
 }
 

@@ -44,6 +44,14 @@ bool ash_backup_is_id(const char *text)
 	return length == ASH_BACKUP_ID_BYTES - 1 && !text[length];
 }
 
+bool ash_backup_is_held(const Pb__BackupTarget *target, const char *id)
+{
+	for (size_t i = 0; i < target->n_holds; i++)
+		if (!strcmp(target->holds[i]->backup, id))
+			return true;
+	return false;
+}
+
 Pb__BackupTickets *ash_backup_tickets(const Pb__BackupTarget *target, Pb__BackupWork work)
 {
 	Pb__BackupTickets *all[] = {target->setup, target->expiry, target->verification,
@@ -126,8 +134,9 @@ struct ash_backup_goal ash_backup_goal(const Pb__QueryReply *q, Pb__BackupWork w
 		goal.detail = ash_error_make(ASH_E_STATE, "%s",
 					     *p->warning ? p->warning : ash_backup_work_name(work));
 	} else if (p) {
-		goal.detail = ash_error_make(ASH_E_STATE, "queued behind a running %s",
-					     ash_backup_work_name(p->work));
+		goal.detail = ash_error_make(ASH_E_STATE, "queued behind a running %s%s%s",
+					     ash_backup_work_name(p->work), *p->warning ? "; " : "",
+					     p->warning);
 	} else {
 		goal.detail = ash_error_make(ASH_E_STATE, "queued%s%s", t && *t->error ? "; " : "",
 					     t ? t->error : "");

@@ -23,6 +23,8 @@
  */
 struct ash_error ash_backup_check_repository(const char *repository);
 bool ash_backup_is_id(const char *text);
+/* A restore is reading the backup. */
+bool ash_backup_is_held(const Pb__BackupTarget *target, const char *id);
 /* NULL for WORK_BACKUP, whose tickets are a job's. */
 Pb__BackupTickets *ash_backup_tickets(const Pb__BackupTarget *target, Pb__BackupWork work);
 const char *ash_backup_work_name(Pb__BackupWork work);

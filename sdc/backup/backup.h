@@ -58,17 +58,21 @@ struct ash_catalog {
 };
 
 /**
- * struct ash_repository - the caller sets the members up to @warn, and zeroes the others.
+ * struct ash_repository - the caller sets the members up to @active, and zeroes the others.
  * @work_dir: for restic's cache. With NULL, nothing is written, not even a lock.
  * @bytes_per_s: upload limit; 0 for none.
  * @warn: gets the env's argument, and each error that restic reports while it keeps trying.
+ * @active: gets that argument whenever restic has started, moved data or computed; may be NULL.
+ * @met_damage: the last restore has failed on a damaged or missing file.
  */
 struct ash_repository {
 	const struct ash_transfer_env *env;
 	const char *location, *work_dir;
 	uint64_t bytes_per_s;
 	void (*warn)(void *arg, const char *text);
+	void (*active)(void *arg);
 
+	bool met_damage;
 	char *settings[ASH_BACKUP_SETTINGS_MAX]; /* restic's whole environment */
 	struct ash_catalog catalog;
 };
@@ -127,9 +131,19 @@ struct ash_error ash_backup_restore(struct ash_repository *r, const struct ash_b
 				    uint64_t volume, const struct ash_transfer_target *target,
 				    struct ash_transfer_result *ret_result, json_t **ret_settings);
 
+/* ---------------------------------------------------------------- hold.c */
+
+struct ash_backup_hold;
+
+/* Keeps a backup of @target from expiry, deletion and pruning, at most while this process lives. */
+struct ash_error ash_backup_hold(const struct ash_transfer_env *env, uint64_t target,
+				 const char *backup, struct ash_backup_hold **ret_hold);
+/* With @met_damage, the MDM warns of the backup, and has it verified. Fails if it was not told. */
+struct ash_error ash_backup_release(struct ash_backup_hold *hold, bool met_damage);
+
 /* ---------------------------------------------------------------- verify.c */
 
-/* Reads every backup, and sets the catalog's `damaged` flags. Damage is no error. */
+/* Reads every backup, and sets the `damaged` flags. May replace the catalog. Damage is no error. */
 struct ash_error ash_repository_verify(struct ash_repository *r);
 /* Records those flags, and removes damaged data, which new backups would otherwise reuse. */
 struct ash_error ash_repository_repair(struct ash_repository *r);

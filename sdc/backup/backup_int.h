@@ -20,10 +20,12 @@ void ash_repository_redact(const struct ash_repository *r, char *text);
 /* ---------------------------------------------------------------- restic.c */
 
 #define ASH_RESTIC_FAILED 1
+#define ASH_RESTIC_ID_LENGTH 64
 
 /**
  * struct ash_restic - one process.
  * @env: for waiting on its pipes; passes its warnings on meanwhile.
+ * @io_bytes, @cpu_ns: its counters when it was last reported as active.
  * @code, @output, @errors: set by its end. The code is -1 if it was killed or never ran.
  */
 struct ash_restic {
@@ -31,6 +33,7 @@ struct ash_restic {
 	struct ash_child child;
 	struct ash_transfer_env env;
 	off_t warned_bytes;
+	uint64_t sampled_ns, io_bytes, cpu_ns;
 	int code;
 	char *output, *errors;
 };
@@ -53,6 +56,12 @@ struct ash_error ash_restic_for_each(struct ash_repository *r, const char *const
 const char **ash_restic_arguments(const char *const args[], const json_t *more, size_t first,
 				  size_t count);
 struct ash_error ash_restic_check_version(struct ash_repository *r);
+/*
+ * A reader takes no lock, so data that a pruning moves seems to be missing. It lists the index
+ * before it reads, and compares after a failure. The comparison consumes @before's output.
+ */
+struct ash_error ash_restic_list_index(struct ash_restic *p, struct ash_repository *r);
+bool ash_restic_index_was_rewritten(struct ash_restic *before);
 
 /* ---------------------------------------------------------------- file.c */
 
@@ -63,9 +72,16 @@ struct ash_file_sum {
 
 typedef struct ash_error ash_file_fn(void *arg, struct ash_stream_io *io);
 
+struct ash_file_receipt {
+	struct ash_file_sum sum;
+	char snapshot[ASH_RESTIC_ID_LENGTH + 1];
+	bool reused; /* restic has found some of the data in its index, and has not uploaded that */
+};
+
 /* Stores what @produce writes, with restic's @options, and adds to *@stored_bytes. */
 struct ash_error ash_file_put(struct ash_repository *r, const json_t *options, ash_file_fn *produce,
-			      void *arg, struct ash_file_sum *ret_sum, uint64_t *stored_bytes);
+			      void *arg, struct ash_file_receipt *ret_receipt,
+			      uint64_t *stored_bytes);
 /* The same for a short file that must be whole if it exists at all. */
 struct ash_error ash_file_put_json(struct ash_repository *r, const json_t *options,
 				   const json_t *value, uint64_t *stored_bytes);
@@ -90,8 +106,11 @@ void ash_backup_file_name(const char *backup, uint64_t volume,
 
 /* ---------------------------------------------------------------- verify.c */
 
-/* Reads one backup. If it is damaged, verifies and repairs the repository, and lists it again. */
-struct ash_error ash_backup_read_back(struct ash_repository *r, struct ash_backup *b);
+/*
+ * Reads the newest file of @volume, an entry of a future manifest. If that is damaged, verifies and
+ * repairs the repository, and fails.
+ */
+struct ash_error ash_file_read_back(struct ash_repository *r, json_t *volume, const char *snapshot);
 
 /* ---------------------------------------------------------------- manifest.c */
 

@@ -196,7 +196,7 @@ void ash_catalog_done(struct ash_catalog *c)
 	*c = (struct ash_catalog){0};
 }
 
-struct ash_error ash_repository_list(struct ash_repository *r)
+static struct ash_error list_once(struct ash_repository *r)
 {
 	ash_auto_restic struct ash_restic p = {0};
 	struct ash_error err = ash_restic_run(&p, r, ASH_ARGS("snapshots", "--json", "--no-lock"));
@@ -219,6 +219,22 @@ struct ash_error ash_repository_list(struct ash_repository *r)
 		r->catalog.doubt =
 			ash_error_make(ASH_E_STATE, "restic could not list all snapshots");
 	return err;
+}
+
+/* restic also skips a snapshot that is forgotten while it lists, but not the same one twice. */
+struct ash_error ash_repository_list(struct ash_repository *r)
+{
+	const struct ash_error *doubt = &r->catalog.doubt;
+	json_auto_t *seen = json_object();
+
+	for (;;) {
+		struct ash_error err = list_once(r);
+
+		if (ash_failed(&err) || doubt->code != ASH_E_STATE ||
+		    json_object_get(seen, doubt->message))
+			return err;
+		json_object_set_new_nocheck(seen, doubt->message, json_true());
+	}
 }
 
 const char *ash_backup_member_state(const struct ash_backup_member *m)

@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: MIT
 /* Retention. Manifests are forgotten before their files, so an interruption breaks no backup. */
+#include <glob.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/htab.h"
 #include "common/map/schedule.h"
@@ -42,6 +46,7 @@ void ash_catalog_select_expired(struct ash_catalog *c, const char *system, const
 				     b->number + ash_schedule_lifetime(job->keep, job->n_keep,
 								       b->number);
 		}
+		b->expired &= !ash_backup_is_held(target, b->id);
 		for (const struct ash_backup_member *m = b->members; m < b->members + b->count;
 		     m++) {
 			b->expired &= remember(&last, m->volume, b) != b;
@@ -121,9 +126,23 @@ struct ash_error ash_repository_expire(struct ash_repository *r, const char *sys
 	return ash_failed(&err) ? err : forget(r, files);
 }
 
+/*
+ * A killed restic leaves partial files in a directory, which no pruning removes. Those that predate
+ * the pruning's exclusive lock have no writer.
+ */
 struct ash_error ash_repository_prune(struct ash_repository *r)
 {
 	ash_auto_restic struct ash_restic p = {0};
+	char pattern[PATH_MAX];
+	glob_t partial = {0};
+	struct ash_error err;
 
-	return ash_restic_run(&p, r, ASH_ARGS("prune"));
+	snprintf(pattern, sizeof(pattern), "%s/{data/*,index,snapshots}/*-tmp-*", r->location);
+	if (*r->location == '/')
+		glob(pattern, GLOB_BRACE | GLOB_NOSORT, NULL, &partial);
+	err = ash_restic_run(&p, r, ASH_ARGS("prune"));
+	for (size_t i = 0; i < partial.gl_pathc && !ash_failed(&err); i++)
+		unlink(partial.gl_pathv[i]);
+	globfree(&partial);
+	return err;
 }

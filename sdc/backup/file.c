@@ -87,28 +87,44 @@ static struct ash_error finish(struct ash_restic *p, const struct ash_error *err
 static struct ash_error start_backup(struct ash_restic *p, struct ash_repository *r,
 				     const json_t *options, int input)
 {
-	ash_auto_free const char **args =
-		ash_restic_arguments(ASH_ARGS("backup", "--json", "--force", "--stdin"), options, 0,
-				     json_array_size(options));
+	ash_auto_free const char **args = ash_restic_arguments(
+		ASH_ARGS("backup", "--json", "--force", "--stdin", "--quiet=false", "--verbose=2"),
+		options, 0, json_array_size(options));
 
 	return ash_restic_start(p, r, args, input);
 }
 
-static struct ash_error check_stored(const struct ash_restic *p, uint64_t bytes,
+/* The first line of restic's output that has @text, or NULL. */
+static json_t *message_with(const struct ash_restic *p, const char *text)
+{
+	const char *line = strstr(p->output, text);
+
+	if (!line)
+		return NULL;
+	while (line > p->output && *line != '{')
+		line--;
+	return json_loads(line, JSON_DISABLE_EOF_CHECK, NULL);
+}
+
+static struct ash_error check_stored(const struct ash_restic *p, struct ash_file_receipt *receipt,
 				     uint64_t *stored_bytes)
 {
-	const char *line = strstr(p->output, "{\"message_type\":\"summary\"");
-	json_auto_t *summary = json_loads(line ?: p->output, JSON_DISABLE_EOF_CHECK, NULL);
+	json_auto_t *summary = message_with(p, "\"message_type\":\"summary\"");
+	json_auto_t *file = message_with(p, "\"action\":\"new\"");
 
+	receipt->reused = ash_number_at(file, "data_size") != receipt->sum.bytes;
+	snprintf(receipt->snapshot, sizeof(receipt->snapshot), "%s",
+		 ash_text_at(summary, "snapshot_id"));
 	*stored_bytes += ash_number_at(summary, "data_added_packed");
-	if (ash_number_at(summary, "total_bytes_processed") != bytes ||
-	    !*ash_text_at(summary, "snapshot_id"))
+	if (ash_number_at(summary, "total_bytes_processed") != receipt->sum.bytes ||
+	    !*receipt->snapshot)
 		return ash_error_make(ASH_E_STATE, "restic did not confirm the whole file");
 	return ash_error_ok();
 }
 
 struct ash_error ash_file_put(struct ash_repository *r, const json_t *options, ash_file_fn *produce,
-			      void *arg, struct ash_file_sum *ret_sum, uint64_t *stored_bytes)
+			      void *arg, struct ash_file_receipt *ret_receipt,
+			      uint64_t *stored_bytes)
 {
 	ash_auto_restic struct ash_restic p = {0};
 	struct ash_error err;
@@ -119,10 +135,10 @@ struct ash_error ash_file_put(struct ash_repository *r, const json_t *options, a
 	err = start_backup(&p, r, options, ends[0]);
 	close(ends[0]);
 	if (!ash_failed(&err))
-		err = transfer(&p, ends[1], NULL, produce, arg, ret_sum);
+		err = transfer(&p, ends[1], NULL, produce, arg, &ret_receipt->sum);
 	close(ends[1]);
 	err = finish(&p, &err);
-	return ash_failed(&err) ? err : check_stored(&p, ret_sum->bytes, stored_bytes);
+	return ash_failed(&err) ? err : check_stored(&p, ret_receipt, stored_bytes);
 }
 
 struct ash_error ash_file_put_json(struct ash_repository *r, const json_t *options,
@@ -130,15 +146,17 @@ struct ash_error ash_file_put_json(struct ash_repository *r, const json_t *optio
 {
 	ash_auto_close int fd = memfd_create("manifest", MFD_CLOEXEC);
 	ash_auto_free char *text = json_dumps(value, JSON_INDENT(1));
+	struct ash_file_receipt receipt = {0};
 	ash_auto_restic struct ash_restic p = {0};
 	struct ash_error err;
 
 	if (!text || fd < 0 || pwrite(fd, text, strlen(text), 0) != (ssize_t)strlen(text))
 		return ash_error_make(ASH_E_STATE, "cannot buffer the manifest: %s",
 				      strerror(errno));
+	receipt.sum.bytes = strlen(text);
 	err = start_backup(&p, r, options, fd);
 	err = finish(&p, &err);
-	return ash_failed(&err) ? err : check_stored(&p, strlen(text), stored_bytes);
+	return ash_failed(&err) ? err : check_stored(&p, &receipt, stored_bytes);
 }
 
 struct ash_error ash_file_get(struct ash_repository *r, const struct ash_backup_file *file,

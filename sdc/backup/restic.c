@@ -7,8 +7,10 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <time.h>
 
 #include "common/base/clean.h"
+#include "common/base/clock.h"
 #include "sdc/backup/backup_int.h"
 
 #define LOCKED 11
@@ -16,6 +18,8 @@
 #define WRITE_MINOR_MIN 17 /* that exit code; it stops when it loses its lock */
 #define ERRORS_BYTES (1 << 20)
 #define BATCH 1000
+#define SECOND_NS 1000000000ULL
+#define ACTIVE_BYTES (64 << 10) /* more than the renewal of a lock moves */
 #define INSTALL                                                                                    \
 	"install the package restic of Debian 13 or later, or put a release from https://restic.net at /usr/local/bin/restic"
 
@@ -60,12 +64,54 @@ static struct ash_error last_error(const struct ash_repository *r, const char *e
 			      text + (strncmp(text, "Fatal: ", 7) ? 0 : 7));
 }
 
+/* Read and written, also through sockets; 0 if the kernel does not count them. */
+static uint64_t io_bytes_of(pid_t pid)
+{
+	ash_auto_close int fd = -1;
+	char path[32], text[80] = "";
+	const char *written;
+
+	snprintf(path, sizeof(path), "/proc/%d/io", (int)pid);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	written = fd >= 0 && read(fd, text, sizeof(text) - 1) > 0 ? strstr(text, "wchar:") : NULL;
+	if (!written)
+		return 0;
+	return strtoull(text + strlen("rchar:"), NULL, 10) +
+	       strtoull(written + strlen("wchar:"), NULL, 10);
+}
+
+static uint64_t cpu_ns_of(pid_t pid)
+{
+	struct timespec used;
+	clockid_t clock;
+
+	if (clock_getcpuclockid(pid, &clock) || clock_gettime(clock, &used))
+		return 0;
+	return (uint64_t)used.tv_sec * SECOND_NS + (uint64_t)used.tv_nsec;
+}
+
+/* Checks and prunings have no machine-readable progress, so the kernel's counters stand for it. */
+static void sample_activity(struct ash_restic *p)
+{
+	uint64_t io_bytes = io_bytes_of(p->child.pid), cpu_ns = cpu_ns_of(p->child.pid);
+
+	if (!p->sampled_ns || io_bytes >= p->io_bytes + ACTIVE_BYTES ||
+	    cpu_ns >= p->cpu_ns + SECOND_NS) {
+		p->io_bytes = io_bytes;
+		p->cpu_ns = cpu_ns;
+		p->repository->active(p->repository->env->arg);
+	}
+	p->sampled_ns = ash_clock_ns();
+}
+
 static bool poll_process(void *arg)
 {
 	struct ash_restic *p = arg;
 	const struct ash_repository *r = p->repository;
 	off_t size = size_of(p->child.errors);
 
+	if (r->active && ash_clock_ns() >= p->sampled_ns + SECOND_NS)
+		sample_activity(p);
 	if (r->warn && size > p->warned_bytes) {
 		ash_auto_free char *errors = read_tail(p->child.errors);
 		struct ash_error last = last_error(r, errors);
@@ -194,6 +240,24 @@ struct ash_error ash_restic_check_version(struct ash_repository *r)
 	return ash_error_make(ASH_E_UNSUPPORTED,
 			      "restic 0.%lu is too old, 0.%lu or later is needed; " INSTALL, minor,
 			      needed);
+}
+
+struct ash_error ash_restic_list_index(struct ash_restic *p, struct ash_repository *r)
+{
+	return run_once(p, r, ASH_ARGS("list", "index", "--no-lock"));
+}
+
+/* Backups only add index files. A pruning or repair removes some before it removes any data. */
+bool ash_restic_index_was_rewritten(struct ash_restic *before)
+{
+	ash_auto_restic struct ash_restic now = {0};
+
+	if (ash_restic_list_index(&now, before->repository).code)
+		return false;
+	for (char *rest = before->output; rest;)
+		if (!strstr(now.output, strsep(&rest, "\n")))
+			return true;
+	return false;
 }
 
 /* Whether @path is on a mount of PrivateTmp=yes. A later mount covers an earlier one. */

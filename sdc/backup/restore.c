@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: MIT
 /* Restores one volume into a temporary one, which is published once every checksum has matched. */
-#include <string.h>
-
 #include "sdc/backup/backup_int.h"
 #include "sdc/backup/qcow2.h"
 #include "sdc/transfer/flatten.h"
@@ -47,6 +45,7 @@ static struct ash_error read_chain(void *source, struct ash_meter *meter, ash_si
 		err = file ? ash_file_get(r->repository, file, json_array_get(files, i), meter,
 					  read_image, r)
 			   : ash_error_make(ASH_E_NOT_FOUND, "the repository lacks %.100s", name);
+		r->repository->met_damage = !file || err.code == ASH_E_INVALID;
 	}
 	meter->progress.data_bytes = r->flattener.data_bytes;
 	ash_flattener_done(&r->flattener);
@@ -62,6 +61,7 @@ static struct ash_error restore_once(struct ash_repository *r, const struct ash_
 	struct restore source = {.repository = r, .volume = ash_manifest_volume(manifest, volume)};
 	struct ash_session s;
 
+	r->met_damage = err.code == ASH_E_INVALID;
 	if (ash_failed(&err))
 		return err;
 	source.size_bytes = ash_number_at(source.volume, "size_bytes");
@@ -77,25 +77,20 @@ static struct ash_error restore_once(struct ash_repository *r, const struct ash_
 	return ash_session_end(&s);
 }
 
-static struct ash_error list_index(struct ash_restic *p, struct ash_repository *r)
+/* Leaves the catalog alone, since the caller has pointers into it. */
+static bool was_forgotten(const struct ash_repository *r, const struct ash_backup *b)
 {
-	return ash_restic_run(p, r, ASH_ARGS("list", "index", "--no-lock"));
+	struct ash_repository now = *r;
+	bool gone;
+
+	now.catalog = (struct ash_catalog){0};
+	gone = !ash_repository_list(&now).code && !ash_failed(&now.catalog.doubt) &&
+	       !ash_catalog_backup(&now.catalog, b->id);
+	ash_catalog_done(&now.catalog);
+	return gone;
 }
 
-/* Backups only add index files. A pruning or repair removes some before it removes any data. */
-static bool index_was_rewritten(struct ash_repository *r, char *before)
-{
-	ash_auto_restic struct ash_restic now = {0};
-
-	if (list_index(&now, r).code)
-		return false;
-	while (before)
-		if (!strstr(now.output, strsep(&before, "\n")))
-			return true;
-	return false;
-}
-
-/* A reader takes no lock, so data that the daemon has moved meanwhile seems to be missing. */
+/* A hold stops neither another cluster's daemon, nor work that had already begun. */
 struct ash_error ash_backup_restore(struct ash_repository *r, const struct ash_backup *b,
 				    uint64_t volume, const struct ash_transfer_target *target,
 				    struct ash_transfer_result *ret_result, json_t **ret_settings)
@@ -103,13 +98,21 @@ struct ash_error ash_backup_restore(struct ash_repository *r, const struct ash_b
 	ash_auto_restic struct ash_restic before = {0};
 
 	for (;;) {
-		struct ash_error err = list_index(&before, r);
+		struct ash_error err = ash_restic_list_index(&before, r);
 
 		if (ash_failed(&err))
 			return err;
 		err = restore_once(r, b, volume, target, ret_result, ret_settings);
-		if (err.code != ASH_E_INVALID || !index_was_rewritten(r, before.output))
+		if (r->met_damage && was_forgotten(r, b)) {
+			r->met_damage = false;
+			return ash_error_make(
+				ASH_E_NOT_FOUND,
+				"backup %s has expired or was deleted during the restore; see `ashlar backup list`",
+				b->id);
+		}
+		if (!r->met_damage || !ash_restic_index_was_rewritten(&before))
 			return err;
+		r->met_damage = false;
 		if (r->warn)
 			r->warn(r->env->arg,
 				"the repository was pruned during the restore, which starts again");

@@ -14,6 +14,8 @@
 #include "sdc/backup/backup_int.h"
 
 #define DIRECTORY "/etc/ashlar/backup"
+/* Progress lines would fill the output pipe of a backup, which is read only at its end. */
+#define NO_PROGRESS "RESTIC_PROGRESS_FPS=0.00000001"
 
 enum { REPOSITORY, PASSWORD, KEY_ID, SECRET_KEY, SESSION_TOKEN, PROXY, SECRETS_END };
 
@@ -34,7 +36,7 @@ static const char *const names[] = {
 };
 
 #define NAMES (sizeof(names) / sizeof(names[0]))
-_Static_assert(NAMES < ASH_BACKUP_SETTINGS_MAX, "the list ends with NULL");
+_Static_assert(NAMES + 1 < ASH_BACKUP_SETTINGS_MAX, "the list ends with NO_PROGRESS and NULL");
 
 static bool assigns(const char *setting, size_t name)
 {
@@ -179,6 +181,7 @@ static struct ash_error find_file(struct ash_repository *r)
 struct ash_error ash_repository_open(struct ash_repository *r, bool or_environment)
 {
 	struct ash_error err = ash_backup_check_repository(r->location);
+	char **end = r->settings;
 
 	if (!ash_failed(&err))
 		err = ash_restic_check_version(r);
@@ -199,6 +202,9 @@ struct ash_error ash_repository_open(struct ash_repository *r, bool or_environme
 		if (!ash_failed(&err) && !*get(r, name))
 			err = ash_error_make(ASH_E_INVALID, "%s is not set for %s", names[name],
 					     r->location);
+	while (*end)
+		end++;
+	*end = ash_xstrdup(NO_PROGRESS);
 	return err;
 }
 

@@ -134,7 +134,7 @@ static struct ash_error store_volume(struct store *s, const Pb__BackupSource *so
 	const struct ash_delta delta = {s->open[0], s->open[1], source->size, 0};
 	json_t *files = json_object_get(s->entry, "files");
 	char name[ASH_BACKUP_NAME_BYTES];
-	struct ash_file_sum sum = {0};
+	struct ash_file_receipt receipt = {0};
 	json_auto_t *options = NULL;
 
 	ash_backup_file_name(s->result.id, source->volume, name);
@@ -148,11 +148,15 @@ static struct ash_error store_volume(struct store *s, const Pb__BackupSource *so
 	if (!ash_failed(&err))
 		err = ash_delta_walk(&delta, &s->env, note_change, s);
 	if (!ash_failed(&err))
-		err = ash_file_put(s->repository, options, write_image, s, &sum,
+		err = ash_file_put(s->repository, options, write_image, s, &receipt,
 				   &s->result.stored_bytes);
 	ash_qcow2_done(&s->image);
-	json_array_append_new(files, json_pack("{s:s, s:I, s:s}", "name", name, "bytes",
-					       (json_int_t)sum.bytes, "cksum", sum.cksum));
+	json_array_append_new(files,
+			      json_pack("{s:s, s:I, s:s}", "name", name, "bytes",
+					(json_int_t)receipt.sum.bytes, "cksum", receipt.sum.cksum));
+	/* restic reuses stored data without reading it, so the file may have inherited damage. */
+	if (!ash_failed(&err) && receipt.reused)
+		err = ash_file_read_back(s->repository, s->entry, receipt.snapshot);
 	s->done_bytes += source->size;
 	if (ash_failed(&err))
 		ash_error_wrap(&err, "volume \"%s\": ", source->name);
@@ -265,27 +269,6 @@ static struct ash_backup *find_stored(const struct ash_catalog *c,
 	return NULL;
 }
 
-/*
- * restic reuses stored data without reading it, so a full backup inherits undetected damage.
- * Administrators request one when they distrust the earlier backups.
- */
-static struct ash_error check_requested_full(struct ash_repository *r,
-					     const struct ash_backup_request *request)
-{
-	struct ash_backup *b = find_stored(&r->catalog, request);
-	const Pb__BackupJob *job = request->job;
-	struct ash_error err;
-
-	if (!b || job->full <= job->tickets->done)
-		return ash_error_ok();
-	err = ash_backup_read_back(r, b);
-	if (ash_failed(&err) || find_stored(&r->catalog, request))
-		return err;
-	return ash_error_make(
-		ASH_E_STATE,
-		"the new backup has damaged data, which is now removed from the repository; check the storage, and run the backup again");
-}
-
 struct ash_error ash_backup_store(struct ash_repository *r,
 				  const struct ash_backup_request *request,
 				  struct ash_backup_result *ret_result)
@@ -301,8 +284,6 @@ struct ash_error ash_backup_store(struct ash_repository *r,
 	if (!find_stored(&r->catalog, request))
 		err = store_group(&s);
 	json_decref(s.previous);
-	if (!ash_failed(&err))
-		err = check_requested_full(r, request);
 	if (ash_failed(&err))
 		return err;
 	stored = find_stored(&r->catalog, request);

@@ -9,7 +9,6 @@
 #include "sdc/backup/backup_int.h"
 #include "sdc/backup/qcow2.h"
 
-#define PACK_ID_LENGTH 64
 #define REPAIR_ADVICE "restic repair packs"
 
 static struct ash_error ignore(void *arg, const struct ash_stream_extent *extent)
@@ -54,22 +53,23 @@ static struct ash_error verify_backup(struct ash_repository *r, struct ash_backu
 	return err;
 }
 
-struct ash_error ash_repository_verify(struct ash_repository *r)
+static struct ash_error verify_remaining(struct ash_repository *r)
 {
 	struct ash_catalog *c = &r->catalog;
 	struct ash_meter meter = {.env = r->env};
 	struct ash_error err = ash_error_ok();
 
 	for (size_t i = 0; i < c->file_count; i++)
-		meter.progress.size_bytes += c->files[i].bytes;
+		meter.progress.size_bytes += c->files[i].verified ? 0 : c->files[i].bytes;
 	for (size_t i = 0; i < c->count && !ash_failed(&err); i++)
-		err = verify_backup(r, &c->backups[i], &meter);
+		if (!c->backups[i].manifest.verified)
+			err = verify_backup(r, &c->backups[i], &meter);
 	ash_catalog_assess(c);
 	return err;
 }
 
 /* The files, and then the manifests. */
-static const struct ash_backup_file *file_at(const struct ash_catalog *c, size_t i)
+static struct ash_backup_file *file_at(const struct ash_catalog *c, size_t i)
 {
 	return i < c->file_count ? &c->files[i] : &c->backups[i - c->file_count].manifest;
 }
@@ -80,6 +80,71 @@ static bool has_damaged_file(const struct ash_catalog *c)
 		if (file_at(c, i)->damaged)
 			return true;
 	return false;
+}
+
+static bool has_damaged_backup(const struct ash_catalog *c)
+{
+	for (size_t i = 0; i < c->count; i++)
+		if (c->backups[i].damaged)
+			return true;
+	return false;
+}
+
+static size_t failed_reads(const struct ash_catalog *c)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < c->file_count + c->count; i++)
+		count += file_at(c, i)->verified && file_at(c, i)->damaged;
+	return count;
+}
+
+/* Lists the repository again, and keeps the results that still apply. */
+static struct ash_error relist(struct ash_repository *r, bool data_has_moved)
+{
+	json_auto_t *results = json_object();
+	struct ash_catalog *c = &r->catalog;
+	struct ash_error err;
+
+	for (size_t i = 0; i < c->count; i++) /* it leads to the files that may be read again */
+		if (c->backups[i].damaged && !c->backups[i].manifest.damaged)
+			c->backups[i].manifest.verified = false;
+	for (size_t i = 0; i < c->file_count + c->count; i++) {
+		const struct ash_backup_file *file = file_at(c, i);
+
+		if (file->verified && !(file->damaged && data_has_moved))
+			json_object_set_new(results, file->snapshot, json_boolean(file->damaged));
+	}
+	err = ash_repository_list(r);
+	for (size_t i = 0; i < c->file_count + c->count; i++) {
+		struct ash_backup_file *file = file_at(c, i);
+		const json_t *result = json_object_get(results, file->snapshot);
+
+		file->verified = result;
+		file->damaged = result ? json_is_true(result) : file->marked;
+	}
+	ash_catalog_assess(c);
+	return err;
+}
+
+/* A failed read is damage only if the file is still listed afterwards, and no data has moved. */
+struct ash_error ash_repository_verify(struct ash_repository *r)
+{
+	ash_auto_restic struct ash_restic index = {0};
+
+	for (bool relisted = false;; relisted = true) {
+		struct ash_error err = ash_restic_list_index(&index, r);
+		size_t confirmed = failed_reads(&r->catalog);
+
+		if (!ash_failed(&err))
+			err = verify_remaining(r);
+		if (ash_failed(&err) || !has_damaged_backup(&r->catalog) ||
+		    (relisted && failed_reads(&r->catalog) == confirmed))
+			return err;
+		err = relist(r, ash_restic_index_was_rewritten(&index));
+		if (ash_failed(&err))
+			return err;
+	}
 }
 
 static struct ash_error mark(struct ash_repository *r, bool damaged)
@@ -100,10 +165,10 @@ static struct ash_error mark(struct ash_repository *r, bool damaged)
 static struct ash_error repair_pack(struct ash_repository *r, const char *text)
 {
 	ash_auto_restic struct ash_restic p = {0};
-	char id[PACK_ID_LENGTH + 1], copy[PATH_MAX];
+	char id[ASH_RESTIC_ID_LENGTH + 1], copy[PATH_MAX];
 	struct ash_error err;
 
-	snprintf(id, sizeof(id), "%.*s", PACK_ID_LENGTH, text);
+	snprintf(id, sizeof(id), "%.*s", ASH_RESTIC_ID_LENGTH, text);
 	snprintf(copy, sizeof(copy), "%s/pack-%s", r->work_dir, id);
 	unlink(copy);
 	err = ash_restic_run(&p, r, ASH_ARGS("repair", "packs", id));
@@ -134,9 +199,9 @@ static struct ash_error drop_damaged_data(struct ash_repository *r)
 	at = ash_failed(&err) ? NULL : strstr(p.errors, REPAIR_ADVICE);
 	at = at ? at + strlen(REPAIR_ADVICE) : "";
 	while (!ash_failed(&err) && *at == ' ' &&
-	       strspn(at + 1, "0123456789abcdef") == PACK_ID_LENGTH) {
+	       strspn(at + 1, "0123456789abcdef") == ASH_RESTIC_ID_LENGTH) {
 		err = repair_pack(r, at + 1);
-		at += 1 + PACK_ID_LENGTH;
+		at += 1 + ASH_RESTIC_ID_LENGTH;
 	}
 	return err;
 }
@@ -160,21 +225,24 @@ struct ash_error ash_repository_repair(struct ash_repository *r)
 	return repair(r, false);
 }
 
-struct ash_error ash_backup_read_back(struct ash_repository *r, struct ash_backup *b)
+struct ash_error ash_file_read_back(struct ash_repository *r, json_t *volume, const char *snapshot)
 {
-	struct ash_meter meter = {.env = r->env};
-	struct ash_error err;
+	const json_t *files = json_object_get(volume, "files");
+	const json_t *entry = json_array_get(files, json_array_size(files) - 1);
+	const struct ash_backup_file file = {.name = ash_text_at(entry, "name"),
+					     .snapshot = snapshot};
+	struct ash_error err = ash_file_get(r, &file, entry, NULL, parse_image, volume);
 
-	for (size_t i = 0; i < b->count; i++)
-		meter.progress.size_bytes += b->members[i].file->bytes;
-	err = verify_backup(r, b, &meter);
-	ash_catalog_assess(&r->catalog);
-	if (ash_failed(&err) || !b->damaged)
+	if (err.code != ASH_E_INVALID)
 		return err;
 	err = ash_repository_verify(r);
 	if (!ash_failed(&err))
 		err = repair(r, true);
-	return ash_failed(&err) ? err : ash_repository_list(r);
+	if (ash_failed(&err))
+		return err;
+	return ash_error_make(
+		ASH_E_STATE,
+		"the new backup has damaged data, which is now removed from the repository; check the storage, and run the backup again");
 }
 
 struct ash_error ash_repository_check(struct ash_repository *r, uint64_t turn)

@@ -88,6 +88,11 @@ static void command(struct ash_session *s, enum ash_side side, Pb__Command__CCas
 		s->err = send_command(s, side, c_case, body);
 }
 
+void ash_session_command(struct ash_session *s, Pb__Command__CCase c_case, void *body)
+{
+	command(s, ASH_SIDE_SOURCE, c_case, body);
+}
+
 static uint64_t random_number(struct ash_session *s)
 {
 	uint64_t number = 0;

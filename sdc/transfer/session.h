@@ -84,6 +84,8 @@ void ash_session_require_free(struct ash_session *s, const char *name, const cha
 void ash_session_require_imports(struct ash_session *s, const char *what);
 /* Adds the temporary SDC, as the first step that needs it does. */
 void ash_session_connect(struct ash_session *s);
+/* Sends an idempotent command, again after an MDM failover. */
+void ash_session_command(struct ash_session *s, Pb__Command__CCase c_case, void *body);
 
 struct ash_transfer_result ash_session_result(const struct ash_session *s, const char *snapshot);
 

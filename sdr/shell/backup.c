@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "common/base/clean.h"
@@ -61,6 +62,11 @@ static void progress(void *arg, const struct ash_transfer_progress *p)
 	w->task->progress_ns = ash_clock_ns();
 }
 
+static void active(void *arg)
+{
+	((struct worker *)arg)->task->backup.active_ns = ash_clock_ns();
+}
+
 static void warn(void *arg, const char *text)
 {
 	struct sdr_task *task = ((struct worker *)arg)->task;
@@ -115,6 +121,23 @@ static struct ash_error back_up(struct worker *w)
 	return err;
 }
 
+/* Uses the newest holds, since a restore may have begun during the listing. */
+static void select_expired(struct worker *w, Pb__BackupTarget t)
+{
+	struct sdr_daemon *d = w->task->daemon;
+	Pb__BackupTarget *newest;
+
+	pthread_mutex_lock(&d->lock);
+	newest = d->backups ? ash_pb_clone(ASH_PB_FIND(d->backups, targets, id, t.id)) : NULL;
+	pthread_mutex_unlock(&d->lock);
+	if (newest) {
+		t.holds = newest->holds;
+		t.n_holds = newest->n_holds;
+	}
+	ash_catalog_select_expired(&w->repository.catalog, w->system, w->state, &t);
+	ash_pb_free(newest);
+}
+
 /* The confirmation follows the listing, so that has no unfinished files of a successor. */
 static struct ash_error expire(struct worker *w, const Pb__BackupTarget *t)
 {
@@ -126,7 +149,7 @@ static struct ash_error expire(struct worker *w, const Pb__BackupTarget *t)
 	for (size_t i = 0; i < t->n_deletions; i++)
 		if (!ash_catalog_backup(&w->repository.catalog, t->deletions[i]))
 			w->step.not_found[w->step.n_not_found++] = t->deletions[i];
-	ash_catalog_select_expired(&w->repository.catalog, w->system, w->state, t);
+	select_expired(w, *t);
 	return ash_failed(&err) ? err : ash_repository_expire(&w->repository, w->system);
 }
 
@@ -190,7 +213,8 @@ static bool perform(struct worker *w, const Pb__BackupTarget *t)
 						.location = t->repository,
 						.work_dir = work_dir,
 						.bytes_per_s = t->bytes_per_s,
-						.warn = warn};
+						.warn = warn,
+						.active = active};
 	err = work_in(w, t);
 	if (ash_failed(&err)) {
 		ash_error_wrap(&err, "on %s: ", w->task->daemon->name);
@@ -284,14 +308,17 @@ void sdr_backups_supervise(struct sdr_daemon *d)
 
 static const char *stall_of(const struct sdr_task *task)
 {
-	uint64_t progress_ns = task->progress_ns, now = ash_clock_ns();
+	uint64_t progress_ns = task->progress_ns, active_ns = task->backup.active_ns;
+	uint64_t now = ash_clock_ns();
 
 	if (task->backup.warned_ns > progress_ns &&
 	    now < task->backup.warned_ns + WARNING_MS * SDR_MS)
 		return task->backup.warning;
-	if (task->backup.run && now > progress_ns + WARNING_MS * SDR_MS)
+	if (now <= MAX(progress_ns, active_ns) + WARNING_MS * SDR_MS)
+		return "";
+	if (task->backup.run)
 		return "no data has moved for two minutes; check the pool, the repository and the bandwidth limit";
-	return "";
+	return "restic has been idle for two minutes; check the repository's storage, then restart ashlar-sdr";
 }
 
 void sdr_backups_report(struct sdr_daemon *d, Pb__SdrReport *report)

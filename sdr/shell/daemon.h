@@ -63,6 +63,7 @@ struct sdr_task {
 		uint64_t run; /* BackupRun.id, once the daemon's state has it */
 		char warning[ASH_ERROR_TEXT];
 		uint64_t warned_ns;
+		_Atomic uint64_t active_ns; /* when restic last did any work */
 	} backup;
 	atomic_bool cancelled, finished;
 	_Atomic uint64_t progress_ns, link_bytes, done_bytes, size_bytes;

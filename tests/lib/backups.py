@@ -8,7 +8,7 @@ import subprocess
 
 from lib.env import RESTIC_DIR, ROOT
 from lib.namespace import host_network
-from lib.wait import wait_until
+from lib.wait import poll, wait_until
 
 SMALL = ("--mdm", "1", "--sds", "2", "--pgs", "16", "--sdr", "1")
 PASSWORD = "dummy pa$$word"
@@ -79,6 +79,15 @@ def wait_warning(c, code):
     return wait_until(code, 30, lambda: warnings(c).get(code))
 
 
+def wait_no_warnings(c):
+    """An expiry follows each backup, and only that clears the error of an earlier one."""
+    assert poll(180, lambda: not warnings(c)), warnings(c)
+
+
+def wait_pruned(c):
+    wait_until("the pruning", 60, lambda: c.ashlar("backup-target", "show", "t")["pruned"])
+
+
 def restored(c, volume, *options):
     """The contents of a volume that is restored, and deleted again."""
     c.ashlar("backup", "restore", volume, "--as", "restored", *options, timeout=300)
@@ -87,11 +96,11 @@ def restored(c, volume, *options):
     return data
 
 
-def shell(secrets, script, *args, cwd=None):
+def shell(secrets, script, *args, cwd=None, timeout=600):
     """Has restic and QEMU's tools, the repository's secrets, and nothing of Ashlar."""
     env = {"PATH": f"{RESTIC_DIR}:{os.defpath}", "RESTIC_CACHE_DIR": str(secrets.with_suffix(".cache"))}
     return subprocess.check_output(["sh", "-ec", f"set -a; . {secrets}; set +a\n{script}", "sh", *map(str, args)],
-                                   env=env, cwd=cwd, text=True, timeout=600)
+                                   env=env, cwd=cwd, text=True, timeout=timeout)
 
 
 def recipe(section):

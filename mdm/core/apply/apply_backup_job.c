@@ -81,6 +81,8 @@ void mdm_backups_follow_policy(struct mdm_state *st, uint64_t id)
 		return;
 	all = mdm_backups_touch(st);
 	if (job && job->target != target) {
+		if (job->run) /* for the files that it has stored */
+			mdm_backup_target(st, job->target)->expiry->wanted = mdm_new_id(st);
 		mdm_backup_end_run(st, job);
 		MDM_LIST_DROP(all, jobs, job);
 		job = NULL;
@@ -179,6 +181,7 @@ void mdm_backups_abort(struct mdm_state *st)
 		mdm_backup_end_run(st, all->jobs[i]);
 		track_all(st, all->jobs[i]);
 	}
+	mdm_backups_drop_holds(st);
 	if (mdm_replication(st)->active_sdc) /* readers that a restored state does not list */
 		mdm_delete_owned(st, mdm_replication(st)->active_sdc);
 }

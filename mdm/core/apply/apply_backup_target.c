@@ -98,6 +98,24 @@ static struct ash_error check_run(const struct mdm_state *st, uint64_t id)
 	return check_ready(mdm_backup_target(st, job->target));
 }
 
+static struct ash_error check_backup(const struct mdm_state *st, const Pb__BackupTarget *t,
+				     const Pb__CmdVolumeBackup *c)
+{
+	if (!ash_backup_is_id(c->backup))
+		return ash_error_invalid("backup",
+					 "that is no ID of a backup; see `ashlar backup list`");
+	if (c->op == OP(SUSPECT))
+		return ash_error_ok();
+	if (c->op == OP(HOLD))
+		return c->sdc ? mdm_check_owner(st, c->sdc)
+			      : ash_error_invalid("sdc", "a hold needs a temporary client");
+	if (ash_backup_is_held(t, c->backup))
+		return ash_error_make(ASH_E_IN_USE, "backup %s is being restored", c->backup);
+	if (t->n_deletions >= DELETIONS_MAX)
+		return ash_error_make(ASH_E_CAPACITY, "%d deletions are pending", DELETIONS_MAX);
+	return check_ready(t);
+}
+
 static struct ash_error check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdVolumeBackup *c = body;
@@ -121,13 +139,9 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 			"backup target \"%s\" is in use; first run `ashlar snapshot-policy set %s --backup-to none`",
 			t->name, user->name);
 	case OP(DELETE):
-		if (!ash_backup_is_id(c->backup))
-			return ash_error_invalid(
-				"backup", "that is no ID of a backup; see `ashlar backup list`");
-		if (t->n_deletions >= DELETIONS_MAX)
-			return ash_error_make(ASH_E_CAPACITY, "%d deletions are pending",
-					      DELETIONS_MAX);
-		return check_ready(t);
+	case OP(HOLD):
+	case OP(SUSPECT):
+		return check_backup(st, t, c);
 	case OP(VERIFY):
 		return check_ready(t);
 	default:
@@ -171,6 +185,32 @@ static void replace(char ***list, size_t *count, char *const *texts, size_t text
 		append(list, count, texts[i]);
 }
 
+static void add_hold(Pb__BackupTarget *t, const Pb__CmdVolumeBackup *c)
+{
+	Pb__BackupHold *hold = ASH_PB_FIND(t, holds, sdc, c->sdc);
+
+	if (!hold)
+		hold = MDM_LIST_ADD(t, holds, &(Pb__BackupHold)PB__BACKUP_HOLD__INIT);
+	hold->sdc = c->sdc;
+	mdm_set_string(&hold->backup, c->backup);
+}
+
+void mdm_backups_drop_holds(struct mdm_state *st)
+{
+	const Pb__Backups *all = mdm_backups(st);
+
+	for (size_t i = 0; i < all->n_targets; i++) {
+		Pb__BackupTarget *t = all->targets[i];
+
+		for (size_t k = t->n_holds; k-- > 0;) {
+			if (mdm_sdc_is_temporary(st, t->holds[k]->sdc))
+				continue;
+			mdm_backups_touch(st);
+			MDM_LIST_DROP(t, holds, t->holds[k]);
+		}
+	}
+}
+
 static void apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdVolumeBackup *c = body;
@@ -186,6 +226,13 @@ static void apply(struct mdm_state *st, const void *body, struct mdm_result *res
 		break;
 	case OP(VERIFY):
 		res->id = t->verification->wanted = mdm_new_id(st);
+		break;
+	case OP(HOLD):
+		add_hold(t, c);
+		break;
+	case OP(SUSPECT):
+		res->id = t->verification->wanted = mdm_new_id(st);
+		mdm_set_string(&t->suspect, c->backup);
 		break;
 	case OP(DELETE):
 		res->id = t->expiry->wanted = mdm_new_id(st);
@@ -257,12 +304,15 @@ void mdm_backup_target_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb_
 				      "backup-target", t->name,
 				      "the %s of backup target \"%s\" failed: %s",
 				      ash_backup_work_name(step->work), t->name, step->error);
+	/* Also after a failed backup, whose files no manifest names. */
+	if (step->summary && (step->work == ASH_WORK(BACKUP) || step->work == ASH_WORK(CHECK)))
+		t->expiry->wanted = mdm_new_id(st);
 	if (*step->error)
 		return;
 	if (step->n_deletions)
 		end_deletions(st, t, step);
-	if (step->work == ASH_WORK(BACKUP))
-		t->expiry->wanted = mdm_new_id(st);
+	if (t->verification->done >= t->verification->wanted)
+		mdm_set_string(&t->suspect, "");
 	if (step->work == ASH_WORK(CHECK) && t->check->successes % ASH_BACKUP_CHECKS_PER_PRUNE == 0)
 		t->prune->wanted = mdm_new_id(st);
 }

@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/name.h"
+#include "mdm/core/apply/backups.h"
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/tenants.h"
@@ -234,6 +235,7 @@ static void remove_sdc(struct mdm_state *st, uint64_t sdc, bool force)
 	}
 	mdm_delete_owned(st, sdc);
 	mdm_remove(st, PB__KIND__KIND_SDC, sdc);
+	mdm_backups_drop_holds(st);
 }
 
 static void remove_device(struct mdm_state *st, Pb__Device *dev, const Pb__CmdRemove *c)

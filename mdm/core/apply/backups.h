@@ -33,6 +33,8 @@ Pb__Backups *mdm_backups_touch(struct mdm_state *st);
 Pb__BackupTarget *mdm_backup_target_named(const struct mdm_state *st, const char *name);
 /* Records the outcome of a target's own work, and the counts of step->summary. */
 void mdm_backup_target_note(struct mdm_state *st, Pb__BackupTarget *t, const Pb__BackupStep *step);
+/* Ends the holds of SDCs that no longer exist. */
+void mdm_backups_drop_holds(struct mdm_state *st);
 /* @error is "" for a success. Returns whether a series of failures begins. */
 bool mdm_backup_settle(const struct mdm_state *st, Pb__BackupTickets *t, uint64_t ticket,
 		       const char *error);

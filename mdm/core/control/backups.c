@@ -89,7 +89,7 @@ static const char *target_state(const Pb__BackupTarget *t)
 {
 	if (*t->error)
 		return "failing";
-	if (t->damaged_count)
+	if (t->damaged_count || *t->suspect)
 		return "damaged";
 	return t->setup->done ? "ready" : "pending";
 }
@@ -251,6 +251,11 @@ void backups_report(struct mdm_service *svc, Pb__QueryReply *q)
 				q, MDM_WARNING, "BACKUP_DAMAGED", "backup-target", t->name,
 				"backup target \"%s\" has %u damaged backup%s; see `ashlar backup list --backup-target %s`",
 				t->name, ASH_PLURAL((unsigned)t->damaged_count), t->name);
+		else if (*t->suspect)
+			mdm_reason_add(
+				q, MDM_WARNING, "BACKUP_DAMAGED", "backup-target", t->name,
+				"a restore could not read backup %s of backup target \"%s\"; a verification is pending",
+				t->suspect, t->name);
 	}
 	for (size_t i = 0; all->n_jobs && i < q->n_volumes; i++)
 		if (ash_htab_put(&uses, q->volumes[i]->volume, q->volumes[i]))

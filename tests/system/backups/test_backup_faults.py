@@ -4,13 +4,15 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import signal
 import subprocess
 
 import pytest
 
 from lib.backups import (PASSWORD, SMALL, TEMPLATE, add_policy, add_target, allow, back_up, listed,
-                         restore_without_ashlar, restored, secrets_file, shell, wait_listed, wait_warning, warnings)
+                         restore_without_ashlar, restored, secrets_file, shell, wait_listed, wait_no_warnings,
+                         wait_pruned, wait_warning, warnings)
 from lib.ceph import S3_KEYS, s3_server
 from lib.clock import restart_with_clock
 from lib.env import RESTIC_DIR
@@ -44,7 +46,7 @@ class Restic:
 
     def arm(self, phase):
         (self.home / "pid").write_text("")
-        (self.home / "phase").write_text(PHASES[phase])
+        (self.home / "phase").write_text(PHASES.get(phase, phase))
 
     def stopped(self):
         pid = int(wait_until("restic to reach the phase", 60, (self.home / "pid").read_text))
@@ -99,14 +101,14 @@ def interrupt_each_phase(c, restic, fault):
         assert {row["state"] for row in listed(c)} == {"ok"}, phase
         command.wait(300)
         if phase == "pruning":
-            wait_until("the pruning", 60, lambda: c.ashlar("backup-target", "show", "t")["pruned"])
+            wait_pruned(c)
             back_up(c)
         wait_until(f"a backup after the fault in the {phase}", 60, lambda: last_backup(c) not in history)
         history.append(last_backup(c))
         wait_listed(c, history[-2:])
         assert restored(c, "v") == contents(c, "v"), phase
         assert c.ashlar("backup", "verify", timeout=300) == {"verified": 2}
-        wait_until("the warnings to end", 60, lambda: not warnings(c))
+        wait_no_warnings(c)
     commands = (restic.home / "commands").read_text()
     assert not any(secret in commands for secret in (PASSWORD, *S3_KEYS.values()))
 
@@ -175,7 +177,6 @@ def test_verify_names_the_damaged_backups(make_cluster, damage):
     write(c, "v", (0, data := os.urandom(4 * MIB)))
     bad = [back_up(c, "--full"), back_up(c)]
     damage(max(set(repository.glob("data/*/*")) - before, key=os.path.getsize))
-    assert "damaged" in refused(c, "backup", "restore", "v", "--replace") and contents(c, "v") == data
     for options in (("--repository", repository), ()):
         said = refused(c, "backup", "verify", *options)
         assert [backup for backup in (good, *bad) if backup in said] == bad
@@ -183,20 +184,94 @@ def test_verify_names_the_damaged_backups(make_cluster, damage):
     assert "BACKUP_DAMAGED" in warnings(c) and last_backup(c) == good
     back_up(c)  # of the same data, which restic must not find in the damaged pack
     assert listed(c)[-1]["kind"] == "full" and restored(c, "v") == data
-    assert c.ashlar("backup", "verify") == {"verified": 4} and not warnings(c)
+    assert c.ashlar("backup", "verify") == {"verified": 4}
+    wait_no_warnings(c)
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("damage", [flip_bit, os.unlink])
-def test_a_requested_full_backup_does_not_inherit_damage(make_cluster, damage):
+@pytest.mark.parametrize("kind, damage", [("requested", os.unlink), ("full", flip_bit), ("increment", os.unlink)])
+def test_a_backup_does_not_inherit_damage(restic, make_cluster, kind, damage):
+    c = make_cluster(*SMALL)
+    repository = add_target(c)
+    data = add_volume(c, 32 * MIB)
+    old = {back_up(c)}
+    assert not re.search("dump.*qcow2", (restic.home / "commands").read_text()), "new data was read back"
+    packs = [pack for pack in repository.glob("data/*/*") if pack.stat().st_size > MIB // 2]
+    if kind == "full":
+        c.ashlar("snapshot", "delete", "v-p-1")
+    elif kind == "increment":  # of an intact chain, with data that an older one has
+        write(c, "v", (0, len(data)))
+        old.add(back_up(c, "--full"))
+        write(c, "v", (0, data))
+    for pack in packs:
+        damage(pack)
+    restic.arm("manifest")  # of the retry
+    assert "damaged data" in refused(c, "backup", "run", "p", *["--full"] * (kind == "requested"))
+    pid = restic.stopped()
+    assert {row["backup"] for row in listed(c)} == old
+    resume(pid)
+    wait_until("the retry", 120, lambda: last_backup(c) not in {None, *old})
+    assert restored(c, "v") == data
+    assert listed(c)[-1]["kind"] == ("increment" if kind == "increment" else "full")
+
+
+@pytest.mark.full
+def test_a_restore_reports_damage_even_without_a_daemon(make_cluster):
     c = make_cluster(*SMALL)
     repository = add_target(c)
     data = add_volume(c)
-    back_up(c)
-    damage(max(repository.glob("data/*/*"), key=os.path.getsize))
-    assert "damaged data" in refused(c, "backup", "run", "p", "--full")
-    assert restored(c, "v", "--backup", wait_until("the retry", 120, lambda: last_backup(c))) == data
-    assert restored(c, "v", "--backup", back_up(c, "--full")) == data
+    backup = back_up(c)
+    c.control("stop", "sdr1")
+    flip_bit(max(repository.glob("data/*/*"), key=os.path.getsize))
+    assert "damaged" in refused(c, "backup", "restore", "v", "--replace") and contents(c, "v") == data
+    assert backup in wait_warning(c, "BACKUP_DAMAGED")
+    c.control("start", "sdr1")
+    wait_until("the verification", 60, lambda: c.ashlar("backup-target", "show", "t")["damaged_backups"] == [backup])
+    c.ashlar("backup", "delete", backup)
+    wait_no_warnings(c)
+
+
+@pytest.mark.full
+def test_a_hung_check_and_a_hung_pruning_are_reported(restic, make_cluster):
+    c = make_cluster(*SMALL)
+    add_target(c)
+    add_volume(c)
+    restic.arm("pruning")
+    c.ashlar("backup", "delete", back_up(c))
+    restic.stopped()
+    restic.arm("before*read-data-subset*")
+    add_target(c, "--check-every", "1s", name="u")
+    restic.stopped()
+    for work in ("pruning", "check"):
+        wait_until(f"the {work} to be reported", 240, pause=2,
+                   test=lambda: f"the {work} is stalled" in str(c.status()["reason_details"]))
+    c.control("stop", "sdr1")  # as the warning advises
+    c.control("start", "sdr1")
+    wait_pruned(c)
+    wait_no_warnings(c)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("end", ["failure", "cancellation"])
+def test_an_unfinished_backup_leaves_no_files(restic, make_cluster, end):
+    c = make_cluster(*SMALL)
+    repository = add_target(c)
+    add_volume(c)
+    restic.arm("manifest")
+    command = in_background(c, "backup", "run", "p")
+    pid = restic.stopped()
+    file, = repository.glob("snapshots/*")
+    if end == "failure":
+        c.ashlar("snapshot", "delete", "v-p-1")  # so that no retry succeeds
+        os.kill(pid, signal.SIGKILL)
+    else:
+        c.ashlar("snapshot-policy", "set", "p", "--backup-to", "none")
+    assert command.wait(300)
+    wait_until("its file to be forgotten", 30, lambda: not file.exists())
+    pathlib.Path(f"{next(repository.glob('data/*/*'))}-tmp-1").write_text("as a killed restic leaves it")
+    c.ashlar("backup-target", "set", "t", "--check-every", "1s")
+    wait_pruned(c)
+    assert not list(repository.glob("data/*/*"))
 
 
 @pytest.mark.full
@@ -219,7 +294,7 @@ def test_an_unreadable_or_missing_link_costs_no_other_file(make_cluster):
     data = add_volume(c)
     first, second = back_up(c), back_up(c)
     c.ashlar("backup", "delete", first)
-    wait_until("the pruning", 30, lambda: c.ashlar("backup-target", "show", "t")["pruned"])
+    wait_pruned(c)
     name = listed(c)[0]["file"]
 
     def remove_link():
@@ -261,7 +336,8 @@ def test_an_unreadable_block_is_never_passed_off_as_data(make_cluster):
     assert f"at offset {MIB} " in c.run("backup", "restore", "v", "--as", "r", "--skip-unreadable").stderr
     assert "incomplete" in c.ashlar("volume", "show", "r")["flags"]
     back_up(c)
-    assert restored(c, "v") == contents(c, "v") and not warnings(c)
+    assert restored(c, "v") == contents(c, "v")
+    wait_no_warnings(c)
 
 
 @pytest.mark.full
@@ -310,4 +386,5 @@ def test_a_full_pool(make_cluster):
         assert "full" in refused(c, "backup", "restore", "v", "--as", "r")
     c.ashlar("volume", "delete", "filler", "--purge")
     back_up(c)
-    assert "r" not in c.ashlar("volume", "list", "--names")["volumes"] and not warnings(c)
+    assert "r" not in c.ashlar("volume", "list", "--names")["volumes"]
+    wait_no_warnings(c)

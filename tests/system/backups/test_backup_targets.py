@@ -10,6 +10,7 @@ from lib.backups import (PASSWORD, SMALL, add_policy, add_target, allow, back_up
                          warnings)
 from lib.gateway import Api, metric
 from lib.native_api import Native, problem
+from lib.replication import active_daemon
 from lib.snapshots import MIB, refused
 from lib.wait import wait_until
 
@@ -50,9 +51,11 @@ def test_a_missing_or_old_restic_is_reported_at_creation(make_cluster, tmp_path,
     create = ("backup-target", "create", "t", "--repository", make_repository(c))
     (tmp_path / "python3").symlink_to("/usr/bin/python3")
     c.control("stop", "sdr1")
+    wait_until("the daemon to be missed", 20, lambda: not active_daemon(c))
     with monkeypatch.context() as patch:
         patch.setenv("PATH", str(tmp_path))
         c.control("start", "sdr1")
+    wait_until("the daemon to register", 20, lambda: active_daemon(c))
     assert "restic is not installed; install" in refused(c, *create)
     (tmp_path / "restic").write_text("#!/bin/sh\necho restic 0.14.0 compiled with go1.19.8 on linux/amd64\n")
     (tmp_path / "restic").chmod(0o755)
@@ -114,5 +117,6 @@ def test_overdue_backups_are_reported_and_hold_one_base(make_cluster):
     c.ashlar("snapshot", "show", "v-p-1")
     os.rename(away, repository)
     c.control("start", "sdr1")
+    wait_until("the daemon to register", 20, lambda: active_daemon(c))
     c.ashlar(*advice)
     wait_until("all to be well", 30, lambda: not warnings(c) and len(c.ashlar("snapshot", "list")["snapshots"]) == 1)

@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: MIT
 """Situations in which a backup could seem better or worse than it is."""
+import contextlib
 import json
 import os
 import subprocess
 
 import pytest
 
-from lib.backups import (SMALL, TEMPLATE, add_policy, add_target, allow, back_up, restored, secrets_file, shell,
-                         wait_warning, warnings)
+from lib.backups import (PASSWORD, SMALL, TEMPLATE, add_policy, add_target, allow, back_up, listed, restored,
+                         secrets_file, shell, wait_listed, wait_no_warnings, wait_pruned, wait_warning)
 from lib.env import RESTIC_DIR
 from lib.replication import BLOCK, write
 from lib.saturation import LONGEST_WAIT_MS, Greedy, hard_disk_cluster, harm
@@ -41,7 +42,7 @@ def garble(path):
 
 def follow_advice(c):
     c.ashlar(*wait_warning(c, "VOLUME_NOT_BACKED_UP").split("`")[1].split()[1:])
-    wait_until("the warning to end", 30, lambda: not warnings(c))
+    wait_no_warnings(c)
 
 
 def test_a_volume_that_takes_over_a_name_or_is_undeleted_is_reported(make_cluster):
@@ -56,7 +57,8 @@ def test_a_volume_that_takes_over_a_name_or_is_undeleted_is_reported(make_cluste
         for _ in range(rounds):
             back_up(c)
         follow_advice(c)
-        assert restored(c, "v", "--backup", back_up(c)) == data and not warnings(c)
+        assert restored(c, "v", "--backup", back_up(c)) == data
+        wait_no_warnings(c)
     c.ashlar("volume", "delete", "first")
     c.ashlar("volume", "undelete", "first")
     c.ashlar("volume", "rename", "first", "back")
@@ -75,7 +77,8 @@ def test_a_backup_after_damage_to_the_index_restores(make_cluster, damage, has_b
         damage(index)
     write(c, "v", (0, os.urandom(BLOCK)))
     assert restored(c, "v", "--backup", back_up(c)) == contents(c, "v")
-    assert restored(c, "v", "--backup", old) == data and not warnings(c)
+    assert restored(c, "v", "--backup", old) == data
+    wait_no_warnings(c)
 
 
 def test_an_older_backup_is_not_taken_for_the_newest(make_cluster):
@@ -89,23 +92,66 @@ def test_an_older_backup_is_not_taken_for_the_newest(make_cluster):
     assert restored(c, "v", "--backup", old) == first
 
 
-def test_a_restore_outlasts_a_pruning(make_cluster, tmp_path):
+@contextlib.contextmanager
+def paused_reader(c, home, *args):
+    """Runs `ashlar backup`, which stays in its first image until the block ends. Then it has `said`."""
+    home.mkdir()
+    (home / "restic").write_text(SLOW_READER.format(home=home, restic=f"{RESTIC_DIR}/restic"))
+    (home / "restic").chmod(0o755)
+    with subprocess.Popen([f"{c.bin}/ashlar", "backup", *args], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          text=True, env=c.env | {"PATH": str(home), "RESTIC_PASSWORD": PASSWORD}) as reader:
+        try:
+            wait_until("the command to read", 60, (home / "reads").exists)
+            yield reader
+        finally:
+            (home / "go").touch()
+            reader.said = reader.communicate(timeout=300)[0]
+
+
+def test_readers_without_a_hold_take_no_pruning_for_damage(make_cluster, tmp_path):
     c = make_cluster(*SMALL)
-    prepare(c, 64 * MIB)
+    repository, _ = prepare(c, 64 * MIB)
     old = back_up(c)
     write(c, "v", *((at * MIB, os.urandom(BLOCK)) for at in range(0, 64, 5)))  # leaves each pack partly used
     back_up(c, "--full")
-    (tmp_path / "restic").write_text(SLOW_READER.format(home=tmp_path, restic=f"{RESTIC_DIR}/restic"))
-    (tmp_path / "restic").chmod(0o755)
-    with subprocess.Popen([f"{c.bin}/ashlar", "backup", "restore", "v", "--as", "r"],
-                          env=c.env | {"PATH": str(tmp_path)}) as restore:
-        try:
-            wait_until("the restore to read", 60, (tmp_path / "reads").exists)
-            c.ashlar("backup", "delete", old)
-            wait_until("the pruning", 60, lambda: c.ashlar("backup-target", "show", "t")["pruned"])
-        finally:
-            (tmp_path / "go").touch()
+    (tmp_path / "alias").symlink_to(repository)
+    source = ("--repository", tmp_path / "alias")  # no target has this location, as on another cluster
+    with (paused_reader(c, tmp_path / "1", "restore", "v", "--as", "r", *source) as restore,
+          paused_reader(c, tmp_path / "2", "restore", "v", "--as", "o", "--backup", old, *source) as late,
+          paused_reader(c, tmp_path / "3", "verify", *source) as verify):
+        c.ashlar("backup", "delete", old)
+        wait_pruned(c)
     assert restore.returncode == 0 and contents(c, "r") == contents(c, "v")
+    assert late.returncode and "deleted during the restore" in late.said
+    assert verify.returncode == 0 and "1 backup verified" in verify.said
+
+
+def test_a_backup_is_held_until_its_restore_ends(make_cluster, tmp_path):
+    c = make_cluster(*SMALL, "--mdm", "3", "--secure")
+    repository, data = prepare(c)
+    c.ashlar("snapshot-policy", "set", "p", "--backup-keep", 1)
+    back_up(c)
+    held = back_up(c)  # an increment, so the restore opens another file after its pause
+    with paused_reader(c, tmp_path / "1", "restore", "v", "--as", "r") as restore:
+        leader = c.leader()
+        c.control("kill", leader)
+        wait_until("a successor", 30, lambda: c.leader() not in (leader, None))
+        write(c, "v", (0, os.urandom(MIB)))
+        back_up(c, "--full")
+        wait_listed(c, [held, last := back_up(c)])
+        assert "being restored" in refused(c, "backup", "delete", held)
+        c.ashlar("backup", "delete", last)
+        back_up(c)
+        assert not c.ashlar("backup-target", "show", "t")["pruned"]
+    assert restore.returncode == 0 and contents(c, "r") == data
+    wait_pruned(c)
+    wait_listed(c, [last := back_up(c)])
+
+    with paused_reader(c, tmp_path / "2", "restore", "v", "--as", "k", "--repository", repository) as restore:
+        assert "being restored" in refused(c, "backup", "delete", last)
+        restore.kill()
+    wait_until("the lease to end", 120, lambda: c.run("backup", "delete", last).returncode == 0, pause=1)
+    assert not listed(c)
 
 
 @needs_root
@@ -136,4 +182,5 @@ def test_saturated_disks(tmp_path):
             assert restored(c, "v") == block + data[BLOCK:]
         finally:
             load.end(LONGEST_WAIT_MS)
-        assert not harm(c) and not warnings(c)
+        assert not harm(c)
+        wait_no_warnings(c)

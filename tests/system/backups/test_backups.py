@@ -11,7 +11,7 @@ import threading
 import pytest
 
 from lib.backups import (PASSWORD, SMALL, add_policy, add_target, back_up, listed, recipe, restore_without_ashlar,
-                         restored, secrets_file, shell, wait_listed, wait_warning, warnings)
+                         restored, secrets_file, shell, wait_listed, wait_no_warnings, wait_warning)
 from lib.replication import BLOCK, Chain, write
 from lib.snapshots import MIB, assert_contents, attached, contents, refused
 from lib.wait import wait_until
@@ -38,7 +38,7 @@ def test_an_increment_restores_with_and_without_ashlar(make_cluster, tmp_path):
     assert c.ashlar("volume", "show", "v")["last_backup"] == new
     assert restored(c, "v") == second and restored(c, "v", "--backup", old) == first
     assert restore_without_ashlar(secrets_file(c), rows[1], tmp_path / "plain").read_bytes() == second
-    assert not warnings(c)
+    wait_no_warnings(c)
 
 
 @pytest.mark.full
@@ -163,7 +163,8 @@ def test_backups_continue_after_restores_renames_and_lost_bases(make_cluster):
     c.ashlar("volume", "rename", "new", "w")
     assert "another volume" in refused(c, "backup", "restore", "w", "--replace")
     c.ashlar(*wait_warning(c, "VOLUME_NOT_BACKED_UP").split("`")[1].split()[1:])
-    assert next_kind("w") == "full" and not warnings(c)
+    assert next_kind("w") == "full"
+    wait_no_warnings(c)
 
 
 @pytest.mark.full

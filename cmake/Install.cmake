@@ -63,7 +63,7 @@ install(CODE "
   set(ENV_DIR ${ASHLAR_ENV_DIR})
   foreach(unit ashlar-mdm.service ashlar-sds.service ashlar-sdc.service ashlar-nbd@.service ashlar-vhost@.service
       ashlar-sdt.service ashlar-gateway.service ashlar-sdr.service ashlar-snmp.service
-      ashlar-agent.service ashlar-helper.socket ashlar-helper@.service)
+      ashlar-agent.service ashlar-export-auth.service ashlar-helper.socket ashlar-helper@.service)
     configure_file(${CMAKE_SOURCE_DIR}/deploy/systemd/\${unit}.in ${CMAKE_BINARY_DIR}/systemd/\${unit} @ONLY)
     if(NOT SETTINGS_DIR STREQUAL ENV_DIR)
       file(READ ${CMAKE_BINARY_DIR}/systemd/\${unit} text)

@@ -2,11 +2,13 @@
 include(GNUInstallDirs)
 set(helper_dir ${CMAKE_INSTALL_LIBEXECDIR}/ashlar)
 file(RELATIVE_PATH cli_from_helper /${helper_dir} /${CMAKE_INSTALL_BINDIR}/ashlar)
+file(RELATIVE_PATH helpers_from_cli /${CMAKE_INSTALL_BINDIR} /${helper_dir})
 
 ashlar_folder_sources(link link)
 ashlar_library(ashlar_server_link ${link})
 target_link_libraries(ashlar_server_link PUBLIC ashlar_ctl)
-target_compile_definitions(ashlar_server_link PRIVATE ASHLAR_ENV_DIR="${ASHLAR_ENV_DIR}")
+target_compile_definitions(ashlar_server_link PRIVATE ASHLAR_ENV_DIR="${ASHLAR_ENV_DIR}"
+  ASHLAR_HELPERS_FROM_CLI="${helpers_from_cli}")
 
 # Of the SDS and the reactor, the root program gets only these decoders, and the eraser.
 ashlar_folder_sources(disks disks)

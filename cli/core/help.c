@@ -176,7 +176,7 @@ static bool shared_line(FILE *out, const char *noun)
 		{"nbd|vhost",
 		 "nbd, vhost         Serve volumes over NBD or as vhost-user-blk devices"},
 		{"init|join|reset",
-		 "init, join, reset  Create a cluster on this server; add this server to one; undo either"},
+		 "init, join, reset  Create a cluster on this server; add this host to one; undo either"},
 		{"operation|upgrade",
 		 "operation list, operation show, operation pause, operation resume, operation cancel, upgrade start"},
 		{"clock|path|network", "clock show, clock accept, path list, network test"},

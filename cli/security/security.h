@@ -7,8 +7,8 @@
 
 /* Choices in the order of enum ash_identity_kind, from ASH_ID_MDM. */
 #define CLI_KIND(text)                                                                             \
-	.name = "kind", .type = CLI_CHOICE, .choices = "mdm|sds|sdc|gateway|script|sdr|server",    \
-	.help = (text)
+	.name = "kind", .type = CLI_CHOICE,                                                        \
+	.choices = "mdm|sds|sdc|gateway|script|sdr|server|client", .help = (text)
 
 /* The value of a CLI_KIND option that was given. Logins and API keys are no choice. */
 static inline enum ash_identity_kind cli_kind(const struct cli_args *a)

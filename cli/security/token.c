@@ -150,8 +150,9 @@ static int install(const struct cli_args *a)
 			"expected the output of `ashlar token create` on standard input");
 		return cli_fail(a, &err);
 	}
-	if (token.kind == ASH_ID_SERVER) {
-		err = ash_error_make(ASH_E_USAGE, "a server enrols with `ashlar join TOKEN`");
+	if (ash_identity_is_agent(token.kind)) {
+		err = ash_error_make(ASH_E_USAGE, "a %s enrols with `ashlar join TOKEN`",
+				     ash_identity_kind_name(token.kind));
 		return cli_fail(a, &err);
 	}
 	snprintf(path, sizeof(path), ASH_TOKEN_PATH_FORMAT, ash_identity_kind_name(token.kind));
@@ -252,8 +253,9 @@ static struct ash_error prepare_join(const struct cli_args *a, struct ash_holder
 		return err;
 	if (!kind)
 		return ash_error_make(ASH_E_USAGE, "give --token-file or --kind");
-	if (kind == ASH_ID_SERVER)
-		return ash_error_make(ASH_E_USAGE, "a server enrols with `ashlar join TOKEN`");
+	if (ash_identity_is_agent(kind))
+		return ash_error_make(ASH_E_USAGE, "a %s enrols with `ashlar join TOKEN`",
+				      ash_identity_kind_name(kind));
 	if (kind == ASH_ID_MDM || kind == ASH_ID_SDS)
 		return ash_error_make(
 			ASH_E_USAGE,
@@ -345,8 +347,8 @@ static const struct cli_opt delete_opts[] = {
 
 const struct cli_verb cli_token_verbs[] = {
 	{"token", "create", "Print a join token for a node or script",
-	 "Pass it to `ashlar token install` on the node.\n"
-	 "The daemon enrols itself, without a restart.",
+	 "Pass one of kind server or client to `ashlar join` on that host, and any other to\n"
+	 "`ashlar token install`. The daemon then enrols itself, without a restart.",
 	 "ashlar token create --kind sds --name sds5", create_settings.opts, create, NULL},
 	{"token", "install", "Store a join token for this host's daemon",
 	 "Reads it from standard input and writes /etc/ashlar/KIND.token for the daemon's account.",

@@ -14,6 +14,7 @@ static const struct cli_col cols[] = {
 	{"STATE", "state", CLI_COL_TEXT},
 	{"ROLES", "roles", CLI_COL_LIST},
 	{"INSTALLED", "installed_version", CLI_COL_TEXT},
+	{"MODULE", "loaded_module", CLI_COL_TEXT},
 	{"NEEDS RESTART", "needs_restart", CLI_COL_LIST},
 	{"PROBLEM", "problem", CLI_COL_TEXT},
 	{0},

@@ -120,7 +120,7 @@ static bool is_awaited(const Pb__QueryReply *earlier, const Pb__AgentStatus *s,
 	const Pb__AgentStatus *old = earlier ? cli_agent_named(earlier, s->agent->name) : NULL;
 	const Pb__AgentDaemon *was = old ? ash_agent_daemon(old->agent, d->role) : NULL;
 
-	return d->pending && !(was && was->pending);
+	return d->pending && !ash_agent_role_is_optional(d->role) && !(was && was->pending);
 }
 
 static struct ash_error not_ready(const Pb__AgentStatus *s, const Pb__AgentDaemon *d)

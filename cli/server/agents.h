@@ -57,9 +57,13 @@ int cli_system_set(const struct cli_args *a);
 	 "Each gets an SDS, and perhaps an MDM and a gateway. It shows their fingerprints and asks;\n" \
 	 "scripts pass --fingerprint. Without --no-mdm it needs the role SuperUser.", \
 	 "ashlar server accept --all", cli_server_accept_opts, cli_server_accept, NULL}, \
-	{"server", "agents", "List pending and accepted servers with their installed releases", NULL, \
+	{"server", "agents", "List the servers and clients that have joined, with their installed releases", NULL, \
 	 "ashlar server agents", NULL, cli_server_agents, NULL}, \
-	{"server", "forget", "Reject a pending server, or revoke a server's agent", \
+	{"server", "enable", "Set up a client, target node, replication daemon or SNMP agent on a server", \
+	 "The server's agent writes the settings, and enrols and starts the daemon. The role client is\n" \
+	 "the kernel client together with exports, which are vhost-user and NBD. It is safe to repeat.", \
+	 "ashlar server enable client --server host1", cli_server_enable_opts, cli_server_enable, NULL}, \
+	{"server", "forget", "Reject a pending server, or revoke the agent of a server or client", \
 	 "Its daemons stay in the cluster. To return, it runs `ashlar join` with a new token.", \
 	 "ashlar server forget host4", cli_server_forget_opts, cli_server_forget, NULL}, \
 	{"server", "install", "Install a signed release on the servers", \
@@ -72,6 +76,17 @@ int cli_system_set(const struct cli_args *a);
 
 /* `device add` with --all or --disk. */
 int cli_device_add_free(const struct cli_args *a);
+
+/* ---------------------------------------------------------------- enable.c */
+
+#define CLI_ROLE_SETUP_S 1900 /* it may compile the kernel module */
+
+extern const struct cli_opt cli_server_enable_opts[];
+int cli_server_enable(const struct cli_args *a);
+/* Ok once that role's daemons run; ASH_E_UNREACHABLE while they are being set up. */
+struct ash_error cli_role_progress(const Pb__AgentStatus *s, Pb__HostRole host_role);
+/* Prints the commands that come next. */
+void cli_role_advise(const struct cli_args *a, const Pb__Agent *agent, Pb__HostRole host_role);
 
 /* ---------------------------------------------------------------- install.c */
 

@@ -95,7 +95,7 @@ static struct ash_error check_reports(const struct cli_args *a, const Pb__Map *m
 		for (size_t k = 0; d && k < map->n_sdss && !cli_given(a, "sds"); k++)
 			down |= !strcmp(map->sdss[k]->name, d->name) && !map->sdss[k]->up &&
 				map->sdss[k]->domain == pool->domain;
-		if (s->agent->accepted && !cli_agent_has_report(s))
+		if (s->agent->accepted && !s->agent->client && !cli_agent_has_report(s))
 			return ash_error_make(ASH_E_STATE,
 					      "server \"%s\" does not report its disks; start its "
 					      "agent, run `ashlar server forget %s` if it is lost, "

@@ -106,6 +106,11 @@ static struct ash_error install(const struct cli_args *a, const Pb__AgentStatus 
 	return err;
 }
 
+static bool takes_release(const Pb__AgentStatus *s)
+{
+	return s->agent->accepted && !ash_agent_skips_release(s->agent, s->connected, s->inventory);
+}
+
 static struct ash_error for_each(const struct cli_args *a, const Pb__QueryReply *q,
 				 struct ash_error (*step)(const struct cli_args *a,
 							  const Pb__AgentStatus *s))
@@ -114,7 +119,7 @@ static struct ash_error for_each(const struct cli_args *a, const Pb__QueryReply 
 
 	for (size_t i = 0; i < q->n_agents && !ash_failed(&err); i++)
 		if (cli_agent_is_selected(a, q->agents[i]) &&
-		    (q->agents[i]->agent->accepted || cli_given(a, "server")))
+		    (takes_release(q->agents[i]) || cli_given(a, "server")))
 			err = step(a, q->agents[i]);
 	return err;
 }

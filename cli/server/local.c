@@ -56,7 +56,7 @@ static const char *text_of(const json_t *object, const char *key)
 	return text ? text : "";
 }
 
-static struct ash_error check_host(void)
+static struct ash_error check_host(bool client)
 {
 	json_auto_t *report = NULL;
 	const json_t *check;
@@ -71,7 +71,9 @@ static struct ash_error check_host(void)
 	if (!access(LOCAL_RESET_MARKER, F_OK))
 		return ash_error_make(ASH_E_STATE,
 				      "a reset was interrupted; run `ashlar reset` again");
-	err = LOCAL_RUN(&report, "host", "check", "--role=sds", "--role=mdm", "--role=gateway");
+	err = client ? LOCAL_RUN(&report, "host", "check", "--role=vhost", "--role=nbd")
+		     : LOCAL_RUN(&report, "host", "check", "--role=sds", "--role=mdm",
+				 "--role=gateway");
 	json_array_foreach(json_object_get(report, "checks"), i, check)
 	{
 		if (strcmp(text_of(check, "state"), "ok") != 0)
@@ -79,6 +81,27 @@ static struct ash_error check_host(void)
 				text_of(check, "detail"), text_of(check, "remedy"));
 	}
 	return err;
+}
+
+static struct ash_error check_client(const struct local_server *s)
+{
+	if (server_has_state(ASH_AGENT_ROLE(SDS), "uuid") ||
+	    server_has_state(ASH_AGENT_ROLE(MDM), "identity"))
+		return ash_error_make(
+			ASH_E_EXISTS,
+			"this host has an SDS or MDM, so it needs a token of kind server");
+	for (unsigned role = 0; role < ASH_AGENT_ROLES; role++) {
+		struct ash_error err = ash_host_role_includes(s->host_role, role)
+					       ? server_check_unused(role)
+					       : ash_error_ok();
+
+		if (ash_failed(&err))
+			return ash_error_make(
+				ASH_E_EXISTS,
+				"%.300s; to keep that client and add only the agent, run `ashlar join --adopt TOKEN`",
+				err.message);
+	}
+	return ash_error_ok();
 }
 
 static struct ash_error check_daemons(const struct local_server *s)
@@ -246,16 +269,22 @@ static struct ash_error rejoin(const struct cli_args *a, struct local_server *s,
 struct ash_error local_prepare(const struct cli_args *a, struct local_server *s, const char *name,
 			       const char *mdms)
 {
-	struct ash_error err = check_host();
+	struct ash_error err = check_host(s->client);
 	char marker[64];
 
 	if (ash_failed(&err))
 		return err;
 	s->resumes = server_setting_copy("agent", "ASHLAR_SERVER_NAME", s->name, sizeof(s->name));
 	if (!s->resumes) {
-		err = check_daemons(s);
+		err = s->client ? check_client(s) : check_daemons(s);
 		return ash_failed(&err) ? err : describe_new(a, s, name, mdms);
 	}
+	if (s->client != server_is_client())
+		return ash_error_make(
+			ASH_E_EXISTS, "this host has already joined as a %s",
+			s->client
+				? "server; to attach volumes here, run `ashlar server enable client`"
+				: "client; to start afresh, run `ashlar reset`");
 	snprintf(marker, sizeof(marker), SERVER_COMMAND_MARKER, s->command);
 	if (!server_settings_have("agent", marker) && (!mdms || adopts(s)))
 		return ash_error_make(
@@ -303,8 +332,8 @@ struct ash_error local_configure(struct local_server *s)
 
 	snprintf(lines, sizeof(lines),
 		 SERVER_COMMAND_MARKER
-		 "ASHLAR_SERVER_NAME=%s\nASHLAR_SERVER_ADDRESS=%s\nASHLAR_MDM=%s\n",
-		 s->command, s->name, s->ip, s->mdms);
+		 "ASHLAR_SERVER_NAME=%s\nASHLAR_SERVER_ADDRESS=%s\nASHLAR_MDM=%s\n%s",
+		 s->command, s->name, s->ip, s->mdms, s->client ? SERVER_CLIENT_MARKER : "");
 	if (!s->resumes)
 		err = server_settings_append("agent", lines);
 	snprintf(lines, sizeof(lines), SERVER_CONSOLE_VARIABLE "=%s\n", s->console);
@@ -414,10 +443,13 @@ static struct ash_error announce(const struct cli_args *a, struct local_server *
 	body.op = PB__AGENT_OP__AGENT_JOIN;
 	body.address = s->ip;
 	body.adopted = adopts(s);
+	body.host_role = s->host_role;
 	memcpy(s->key, c->identity.key, sizeof(s->key));
 	if (memcmp(c->identity.uuid, h->identity.uuid, 16) != 0)
 		err = ash_error_make(ASH_E_EXISTS, "%s was copied from another machine; delete it",
 				     AGENT_CREDENTIALS);
+	else if (c->identity.kind != h->identity.kind)
+		err = ash_error_make(ASH_E_DENIED, "the credentials are of another kind");
 	else if (token->kind && !server_credentials_trust(c, token->ca_fingerprint))
 		err = ash_error_make(ASH_E_DENIED, "the MDM's CA is not that of the token");
 	else
@@ -434,7 +466,7 @@ static struct ash_error announce(const struct cli_args *a, struct local_server *
 static struct ash_error enrol(const struct cli_args *a, struct local_server *s,
 			      const struct ash_token *token)
 {
-	struct ash_holder h = {.identity.kind = ASH_ID_SERVER,
+	struct ash_holder h = {.identity.kind = s->client ? ASH_ID_CLIENT : ASH_ID_SERVER,
 			       .path = AGENT_CREDENTIALS,
 			       .timeout_ms = a->timeout_ms};
 	struct ash_error err = machine_uuid(h.identity.uuid);
@@ -495,11 +527,34 @@ static struct ash_error claim_server(const struct cli_args *a, struct local_serv
 	return err;
 }
 
+Pb__Reply *local_own_status(const struct cli_args *a, const struct local_server *s,
+			    struct ash_error *ret_err)
+{
+	struct ash_credentials *c = ash_credentials_load(AGENT_CREDENTIALS, ret_err);
+	Pb__AgentRequest body = PB__AGENT_REQUEST__INIT;
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__Reply *reply;
+
+	body.op = PB__AGENT_OP__AGENT_JOIN;
+	body.address = (char *)s->ip;
+	req.r_case = PB__REQUEST__R_AGENT;
+	req.agent = &body;
+	reply = c ? call_as(a, s, c, &req, ret_err) : NULL;
+	ash_credentials_free(c);
+	if (!reply || (reply->r_case == PB__REPLY__R_AGENT && reply->agent->own))
+		return reply;
+	*ret_err = ash_error_make(ASH_E_UNREACHABLE, "the MDM sent no status; repeat the command");
+	ash_pb_free(reply);
+	return NULL;
+}
+
 struct ash_error local_register(const struct cli_args *a, struct local_server *s,
 				const struct ash_token *token)
 {
 	struct ash_error err = ash_error_ok();
 
+	if (s->client)
+		return enrol_as_agent(a, s, token);
 	for (unsigned role = ASH_AGENT_ROLE(SDS); ash_agent_role_kind(role) && !ash_failed(&err);
 	     role++)
 		err = check_enrolled(a, s, token, role);

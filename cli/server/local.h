@@ -20,6 +20,7 @@
 /**
  * struct local_server
  * @command: "init", "join" or "join --adopt".
+ * @client: it joins with a client token, and gets @host_role.
  * @resumes: that command has written the agent's settings, which the other fields come from.
  * @former_mdms: those in the settings, if a repeated `ashlar join` was given others.
  * @console: from --console-listen, as IP:PORT; or empty.
@@ -27,7 +28,8 @@
  */
 struct local_server {
 	const char *command;
-	bool resumes;
+	bool client, resumes;
+	Pb__HostRole host_role;
 	char name[ASH_NAME_MAX + 1], ip[SERVER_HOST_TEXT], mdms[512], former_mdms[512];
 	char console[SERVER_CONSOLE_TEXT];
 	uint8_t key[ASH_KEY_BYTES];
@@ -47,6 +49,9 @@ struct ash_error local_register(const struct cli_args *a, struct local_server *s
 /* After local_configure(): updates the addresses and the CA, which the helper gives to daemons. */
 struct ash_error local_record(const struct local_server *s, const struct ash_token *token);
 struct ash_error local_start_agent(void);
+/* For a client that has joined: a reply with agent->own, or NULL. */
+Pb__Reply *local_own_status(const struct cli_args *a, const struct local_server *s,
+			    struct ash_error *ret_err);
 
 /* ports.c. Sets s->console. Fails if a daemon that the command sets up could not listen. */
 struct ash_error local_check_ports(const struct cli_args *a, struct local_server *s, bool first);

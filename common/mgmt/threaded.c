@@ -119,7 +119,8 @@ static void watch(struct ash_mgmt_thread *t)
 	ev_timer_init(&t->poll_timer, on_trust_poll, interval_s, interval_s);
 	ev_async_start(t->loop, &t->wake);
 	ev_async_start(t->loop, &t->stop);
-	ev_timer_start(t->loop, &t->poll_timer);
+	if (t->poll.query)
+		ev_timer_start(t->loop, &t->poll_timer);
 }
 
 static void destroy(struct ash_mgmt_thread *t)
@@ -141,7 +142,8 @@ struct ash_mgmt_thread *ash_mgmt_thread_start(const struct ash_mgmt_opts *opts,
 		ash_error_make(ASH_E_INTERNAL, "cannot start the MDM connection thread");
 
 	t->opts = *opts;
-	t->poll = *poll;
+	if (poll)
+		t->poll = *poll;
 	pthread_mutex_init(&t->lock, NULL);
 	ash_list_init(&t->queue);
 	t->loop = ev_loop_new(EVFLAG_NOSIGMASK);

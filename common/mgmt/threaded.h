@@ -28,7 +28,7 @@ struct ash_mgmt_outcome {
 	int result;
 };
 
-/* The strings in @opts and @poll must outlive the thread. */
+/* The strings in @opts and @poll must outlive the thread. @poll may be NULL. */
 struct ash_mgmt_thread *ash_mgmt_thread_start(const struct ash_mgmt_opts *opts,
 					      const struct ash_mgmt_trust_poll *poll,
 					      struct ash_error *ret_err);

@@ -171,6 +171,11 @@ groups:
         expr: max without (instance) (ashlar_agent_failing_disks) > 0
         labels: {severity: warning}
         annotations: {summary: "A disk of server {{ $labels.server }} predicts its failure; see ashlar disk list"}
+      - alert: AshlarKernelModuleMissing
+        expr: max without (instance) (ashlar_agent_module_missing) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The kernel client of {{ $labels.server }} is not built for its next boot; see ashlar status"}
       - alert: AshlarDiskWorn
         expr: max without (instance) (ashlar_agent_disk_wear_percent) >= 90
         labels: {severity: warning}

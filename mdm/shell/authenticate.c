@@ -202,7 +202,7 @@ static void set_limits(struct shell_peer *p)
 {
 	const struct mdm_shell *sh = p->sh;
 	bool enforced = mdm_security_mode(sh->st) == PB__SECURITY_MODE__SECURITY_ENFORCED;
-	bool pending = p->identity.kind == ASH_ID_SERVER &&
+	bool pending = ash_identity_is_agent(p->identity.kind) &&
 		       !mdm_agent_is_active(sh->st, mdm_agent_by_key(sh->st, p->identity.key));
 
 	ash_ctl_peer_restrict(p->peer,

@@ -39,4 +39,7 @@ void agent_inspect_due(struct agent *agent);
 /* orders.c. Free the result with ash_pb_free(). */
 Pb__AgentResult *agent_execute(struct agent *agent, const Pb__AgentOrder *order);
 
+/* export_auth.c: runs until a stop signal. */
+struct ash_error agent_serve_export_auth(const char *mdms, const char *state_dir);
+
 #endif

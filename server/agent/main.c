@@ -19,6 +19,9 @@ static const struct ash_option options[] = {
 	{"mdm", "LIST", "MDM addresses (default $ASHLAR_MDM)", NULL, ASH_OPTION_SETTING},
 	{"state-dir", "DIR", "credentials and uploaded releases", SERVER_AGENT_DIR,
 	 ASH_OPTION_SETTING},
+	{"export-auth", "DIR",
+	 "only renew the credentials of the exports with this state directory", NULL,
+	 ASH_OPTION_SETTING},
 	{0},
 };
 
@@ -152,6 +155,9 @@ static struct ash_error run(void)
 		return ash_error_make(
 			ASH_E_USAGE,
 			"no MDM is configured; run `ashlar init` or `ashlar join TOKEN`");
+	if (ash_daemon_setting("export-auth"))
+		return agent_serve_export_auth(l.agent.configured_mdms,
+					       ash_daemon_setting("export-auth"));
 	err = ash_state_lock(&dir, "lock", 0, &lock);
 	if (ash_failed(&err))
 		return err;

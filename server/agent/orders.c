@@ -9,6 +9,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/pb.h"
+#include "common/base/uuid.h"
 #include "common/map/agent_roles.h"
 #include "server/agent/agent.h"
 #include "server/link/manifest.h"
@@ -33,7 +34,7 @@ static struct ash_error get_token(struct agent *agent, Pb__AgentRole role, struc
 	uint8_t hash[ASH_DIGEST_BYTES];
 	Pb__Reply *reply;
 
-	*token = (struct ash_token){.kind = ash_agent_role_kind(role)};
+	*token = (struct ash_token){.kind = ash_agent_token_kind(role)};
 	ash_crypto_random(token->secret, sizeof(token->secret));
 	ash_crypto_sha256(token->secret, sizeof(token->secret), hash);
 	body.op = PB__AGENT_OP__AGENT_TOKEN;
@@ -51,7 +52,7 @@ static struct ash_error get_token(struct agent *agent, Pb__AgentRole role, struc
 
 static struct ash_error enable(struct agent *agent, const Pb__AgentOrder *order)
 {
-	char text[ASH_TOKEN_TEXT], line[ASH_TOKEN_TEXT + 32];
+	char text[ASH_TOKEN_TEXT], guid[ASH_UUID_TEXT] = "-", line[ASH_TOKEN_TEXT + 128];
 	struct ash_token token;
 	struct ash_error err = get_token(agent, order->role, &token);
 
@@ -60,6 +61,11 @@ static struct ash_error enable(struct agent *agent, const Pb__AgentOrder *order)
 	snprintf(line, sizeof(line), "enable %s %s",
 		 order->tie_breaker ? "tie-breaker" : ash_agent_role_name(order->role),
 		 ash_token_format(&token, text));
+	if (order->guid.len == 16)
+		ash_uuid_format(order->guid.data, guid);
+	if (ash_agent_role_is_optional(order->role))
+		snprintf(line + strlen(line), sizeof(line) - strlen(line), " %s %.47s", guid,
+			 *order->listen ? order->listen : "-");
 	return server_helper_call(line, NULL, NULL);
 }
 

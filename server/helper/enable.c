@@ -12,10 +12,10 @@
 #include "common/base/log.h"
 #include "common/base/name.h"
 #include "server/helper/helper.h"
+#include "server/link/module.h"
 #include "server/link/run.h"
 #include "server/link/settings.h"
 
-#define PLAN_VARIABLE "ASHLAR_HELPER_PLAN" /* marks the settings that are ours */
 #define PATH_TEXT 96
 
 struct plan {
@@ -42,9 +42,15 @@ static struct ash_error make_plan(const struct helper_request *r, struct plan *p
 				 sizeof(p->console)) ||
 	    !server_is_address_list(p->console))
 		snprintf(p->console, sizeof(p->console), "%s:443", p->host);
-	snprintf(p->summary, sizeof(p->summary), "%s/%s/%s",
-		 r->tie_breaker ? "tie-breaker" : p->role, p->ip,
-		 r->role == ASH_AGENT_ROLE(MDM) ? "" : p->mdms);
+	if (*r->listen)
+		memcpy(p->host, r->listen, sizeof(p->host));
+	if (ash_agent_role_is_optional(r->role))
+		snprintf(p->summary, sizeof(p->summary), "%s/%s/%s", p->role, r->guid,
+			 p->variable ? p->host : "");
+	else
+		snprintf(p->summary, sizeof(p->summary), "%s/%s/%s",
+			 r->tie_breaker ? "tie-breaker" : p->role, p->ip,
+			 r->role == ASH_AGENT_ROLE(MDM) ? "" : p->mdms);
 	return ash_error_ok();
 }
 
@@ -65,6 +71,13 @@ static bool is_trusted(const char *ca_fingerprint)
 		trusted |= c && server_credentials_trust(c, ca_fingerprint);
 		ash_credentials_free(c);
 	}
+	if (server_is_client()) {
+		struct ash_credentials *c = server_daemon_credentials(ASH_AGENT_ROLE(EXPORT_AUTH));
+
+		/* If they have missed a rotation, a repeated `ashlar join` pins the new CA. */
+		enrolled = trusted = c && server_credentials_trust(c, ca_fingerprint);
+		ash_credentials_free(c);
+	}
 	return enrolled ? trusted : pinned && !strcasecmp(pinned, ca_fingerprint);
 }
 
@@ -74,6 +87,8 @@ static struct ash_error check_request(const struct plan *p, bool from_root, bool
 
 	if (server_settings_have("agent", SERVER_ADOPTED_MARKER))
 		return ash_error_make(ASH_E_DENIED, "an adopted server is assigned no daemons");
+	if (server_is_client() && !ash_agent_role_is_client(r->role))
+		return ash_error_make(ASH_E_DENIED, "a client gets no role of a server");
 	if (!r->token.kind && !from_root)
 		return ash_error_make(ASH_E_DENIED, "only root may set up an MDM without a token");
 	if (r->token.kind && !is_trusted(r->token.ca_fingerprint))
@@ -95,11 +110,11 @@ static struct ash_error write_settings(const struct plan *p)
 	const struct helper_request *r = p->request;
 	char lines[2048], marker[720], own[SERVER_HOST_TEXT + 8];
 
-	snprintf(marker, sizeof(marker), "# Written by ashlar-helper.\n" PLAN_VARIABLE "=%s\n",
-		 p->summary);
+	snprintf(marker, sizeof(marker),
+		 "# Written by ashlar-helper.\n" SERVER_PLAN_VARIABLE "=%s\n", p->summary);
 	snprintf(own, sizeof(own), ",%s:6611", p->host);
 	/* The request has no say in which MDMs they obey. A gateway always runs beside one. */
-	if (r->role == ASH_AGENT_ROLE(SDS))
+	if (r->role == ASH_AGENT_ROLE(SDS) || r->role == ASH_AGENT_ROLE(SDR))
 		snprintf(lines, sizeof(lines), "%sASHLAR_MDM=%s\n%s=\"--name %s --listen %s\"\n",
 			 marker, p->mdms, p->variable, p->name, p->host);
 	else if (r->role == ASH_AGENT_ROLE(MDM))
@@ -107,13 +122,19 @@ static struct ash_error write_settings(const struct plan *p)
 			 "%s%s=\"--name %s --listen %s --raft %s --await-secure%s\"\n", marker,
 			 p->variable, p->name, p->host, p->host,
 			 r->tie_breaker ? " --tie-breaker" : "");
+	else if (r->role == ASH_AGENT_ROLE(SDT))
+		snprintf(lines, sizeof(lines),
+			 "%sASHLAR_MDM=%s\n%s=\"--iscsi %s --nvme-tcp %s --nvme-tls %s\"\n", marker,
+			 p->mdms, p->variable, p->host, p->host, p->host);
+	else if (!p->variable)
+		snprintf(lines, sizeof(lines), "%sASHLAR_MDM=%s\n", marker, p->mdms);
 	else
 		snprintf(
 			lines, sizeof(lines),
 			"%sASHLAR_MDM=%s%s\n%s=\"--listen %s --tls-cert %s --tls-key %s/key.pem\"\n",
 			marker, p->mdms, strcmp(p->mdms, own + 1) ? own : "", p->variable,
 			p->console, SERVER_GATEWAY_CERTIFICATE, SERVER_GATEWAY_TLS_DIR);
-	return server_settings_append(p->role, lines);
+	return server_settings_append(server_settings_name(r->role), lines);
 }
 
 /* The MDM has the CA key, and a process of its account could read that in spite of any unit. */
@@ -134,27 +155,32 @@ static struct ash_error prepare_account(const struct plan *p)
 				: SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "daemon-reload");
 }
 
-/*
- * In the state directory, because an SDS could read an MDM's token in /etc/ashlar. The daemon owns
- * the directory, so the file is only ever reached through the descriptor that created it.
- */
-static struct ash_error write_token(const struct plan *p)
+/* The daemon owns the directory, so the file is reached only through the descriptor that created
+ * it. */
+static struct ash_error write_state(const struct plan *p, const char *file, const char *text)
 {
-	char path[PATH_TEXT], text[ASH_TOKEN_TEXT];
+	char path[PATH_TEXT];
 	ash_auto_close int dir = -1, fd = -1;
 	struct stat owner;
 
-	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s", p->role);
-	ash_token_format(&p->request->token, text);
+	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s", server_state_name(p->request->role));
 	dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	unlinkat(dir, "join-token.new", 0);
 	fd = openat(dir, "join-token.new", O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (fd < 0 || server_write_all(fd, text, strlen(text)) || fstat(dir, &owner) ||
 	    fchown(fd, owner.st_uid, owner.st_gid) || fsync(fd) ||
-	    renameat(dir, "join-token.new", dir, "join-token"))
-		return ash_error_make(ASH_E_STATE, "cannot write the join token to %s: %s", path,
+	    renameat(dir, "join-token.new", dir, file))
+		return ash_error_make(ASH_E_STATE, "cannot write %s/%s: %s", path, file,
 				      strerror(errno));
 	return ash_error_ok();
+}
+
+/* In the state directory, because an SDS could read an MDM's token in /etc/ashlar. */
+static struct ash_error write_token(const struct plan *p)
+{
+	char text[ASH_TOKEN_TEXT];
+
+	return write_state(p, "join-token", ash_token_format(&p->request->token, text));
 }
 
 /* An enrolled daemon gets no new token. An MDM has credentials from its start, and ignores tokens
@@ -165,11 +191,55 @@ static bool takes_token(const struct plan *p)
 					  !server_has_state(p->request->role, "credentials"));
 }
 
+/* A host must not change the SDC under which its volumes are mapped. */
+static struct ash_error check_guid(const struct plan *p, const char *written)
+{
+	const struct helper_request *r = p->request;
+
+	if (!written || strstr(written, r->guid) ||
+	    !server_has_state(r->role, ASH_CREDENTIALS_FILE))
+		return ash_error_ok();
+	return ash_error_make(
+		ASH_E_EXISTS,
+		"it has the credentials of another SDC; if that is no longer in use, stop %s, and delete the contents of " SERVER_STATE_ROOT
+		"/%s",
+		p->unit, server_state_name(r->role));
+}
+
+/* It always gets the token, which it uses only if its credentials are missing or revoked. */
+static struct ash_error enable_optional(const struct plan *p, const char *written)
+{
+	const struct helper_request *r = p->request;
+	ash_auto_free char *mdms = server_setting(server_settings_name(r->role), "ASHLAR_MDM");
+	bool changed = !written || strcmp(written, p->summary) != 0 ||
+		       (!server_has_state(r->role, ASH_CREDENTIALS_FILE) &&
+			strcmp(mdms ?: "", p->mdms) != 0);
+	struct ash_error err = check_guid(p, written);
+
+	if (!ash_failed(&err) && r->role == ASH_AGENT_ROLE(SDC))
+		err = server_module_run("install");
+	if (!ash_failed(&err) && changed)
+		err = write_settings(p);
+	if (!ash_failed(&err))
+		err = server_make_state_dir(server_state_name(r->role), server_account(r->role));
+	if (!ash_failed(&err) && *r->guid)
+		err = write_state(p, "guid", r->guid);
+	if (!ash_failed(&err))
+		err = write_token(p);
+	if (ash_failed(&err))
+		return err;
+	if (changed) /* server_enable_unit() reports a failure, with its reason */
+		SERVER_RUN(SERVER_SYSTEMCTL_MS, "systemctl", "try-restart", p->unit);
+	ash_log(ASH_LOG_NOTICE, "event=enabling unit=%s", p->unit);
+	return server_enable_unit(p->unit);
+}
+
 struct ash_error helper_enable(const struct helper_request *r, bool from_root)
 {
 	struct plan p;
 	struct ash_error err = make_plan(r, &p);
-	ash_auto_free char *written = server_setting(p.role, PLAN_VARIABLE);
+	ash_auto_free char *written =
+		server_setting(server_settings_name(r->role), SERVER_PLAN_VARIABLE);
 	bool fresh = !written;
 	/* Until the daemon enrols, it follows a repeated `ashlar join`, or another assignment. */
 	bool outdated = !ash_failed(&err) && written && strcmp(written, p.summary) != 0 &&
@@ -177,6 +247,8 @@ struct ash_error helper_enable(const struct helper_request *r, bool from_root)
 
 	if (!ash_failed(&err))
 		err = check_request(&p, from_root, fresh);
+	if (!ash_failed(&err) && ash_agent_role_is_optional(r->role))
+		return enable_optional(&p, written);
 	if (!ash_failed(&err) && fresh && r->role != ASH_AGENT_ROLE(SDS))
 		err = prepare_account(&p);
 	/* Units hide the MDM's directory only if it exists when they start. */

@@ -10,6 +10,10 @@
 
 /* services.c */
 struct ash_error helper_list_services(Pb__Inventory *inventory);
+/* ashlar-sdc is enabled, or its module is loaded. */
+bool helper_uses_module(void);
+/* After helper_list_services(), and before helper_describe_release(). */
+void helper_describe_module(Pb__Inventory *inventory);
 struct ash_error helper_restart(Pb__AgentRole role, const char *instance);
 
 /* enable.c */

@@ -18,6 +18,7 @@
 #include "common/io/host/file.h"
 #include "server/helper/helper.h"
 #include "server/link/manifest.h"
+#include "server/link/module.h"
 #include "server/link/run.h"
 #include "server/link/settings.h"
 
@@ -66,9 +67,13 @@ void helper_describe_release(Pb__Inventory *inventory)
 
 	uname(&machine);
 	inventory->architecture = ash_xstrdup(machine.machine);
-	/* With the suffix, an upgrade to this version installs it again. */
+	/* With a suffix, an upgrade to this version pauses, even under a 0.5.0 leader, and installs
+	 * it again when it is resumed. */
 	snprintf(version, sizeof(version), "%s%s", packaged ? i.text : ASHLAR_VERSION,
-		 packaged && is_incomplete(&i) ? "+incomplete" : "");
+		 packaged && is_incomplete(&i) ? "+incomplete"
+		 : packaged && inventory->module && *inventory->module->failure
+			 ? ASH_AGENT_NO_MODULE
+			 : "");
 	inventory->version = ash_xstrdup(version);
 	if (packaged && !access(KEY_FILE, F_OK))
 		inventory->package_format = ash_xstrdup(i.format);
@@ -172,7 +177,7 @@ static struct ash_error run_when_unlocked(const char *format, const char *path)
 	bool deb = !strcmp(format, "deb");
 
 	for (unsigned waited_s = 0;; waited_s += LOCK_PAUSE_S) {
-		struct ash_error err = server_run_checked(deb ? dpkg : rpm, 0);
+		struct ash_error err = server_run_logged(deb ? dpkg : rpm, 0);
 
 		/* Without a terminal, neither waits for another package manager. */
 		if (!ash_failed(&err) ||
@@ -208,6 +213,14 @@ static struct ash_error prepare_directory(void)
 	return err;
 }
 
+/* The package's scripts only warn if the module does not compile. */
+static struct ash_error require_module(void)
+{
+	struct ash_error err = helper_uses_module() ? server_module_run("refresh") : ash_error_ok();
+
+	return err.code == ASH_E_NOT_FOUND ? ash_error_ok() : err;
+}
+
 struct ash_error helper_install(int fd, size_t manifest_bytes)
 {
 	struct manifest m = {0};
@@ -223,7 +236,7 @@ struct ash_error helper_install(int fd, size_t manifest_bytes)
 		return err;
 	/* A repeat does nothing, unless it completes an installation that failed halfway. */
 	if (!release_version_compare(&m.version, &i.version) && access(UNFINISHED_FILE, F_OK))
-		return err;
+		return require_module();
 	snprintf(path, sizeof(path), HELPER_STATE_DIR "/release.%s", i.format);
 	err = prepare_directory();
 	if (ash_failed(&err))
@@ -235,5 +248,5 @@ struct ash_error helper_install(int fd, size_t manifest_bytes)
 		err = run_manager(i.format, path, m.version_text);
 	}
 	unlink(path);
-	return err;
+	return ash_failed(&err) ? err : require_module();
 }

@@ -63,6 +63,8 @@ static struct ash_error find_source(bool contents, struct disks_source *source)
 	struct stat st;
 
 	*source = (struct disks_source){"", DISK_TIMEOUT_MS, contents};
+	if (server_is_client())
+		return ash_error_make(ASH_E_DENIED, "the disks of a client are never touched");
 	if (!lstat(TEST_INVENTORY, &st)) {
 		if (!server_is_roots_alone("/etc/ashlar") || !server_is_roots_alone(TEST_INVENTORY))
 			return ash_error_make(
@@ -127,11 +129,12 @@ static struct ash_error inspect(enum helper_part part, ProtobufCBinaryData *ret_
 	struct ash_error err = ash_error_ok();
 
 	pb__inventory__init(inventory);
-	helper_describe_release(inventory);
 	describe_machine(inventory);
 	if (!access("/run/systemd/system", F_OK))
 		err = helper_list_services(inventory);
-	if (!ash_failed(&err) && part != HELPER_SERVICES)
+	helper_describe_module(inventory);
+	helper_describe_release(inventory);
+	if (!ash_failed(&err) && part != HELPER_SERVICES && !server_is_client())
 		err = find_disks(part == HELPER_DISKS, inventory);
 	if (!ash_failed(&err)) {
 		ret_data->data = ash_xcalloc(1, pb__inventory__get_packed_size(inventory) + 1);

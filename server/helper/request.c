@@ -5,7 +5,7 @@
 #include "server/link/manifest.h"
 #include "server/link/settings.h"
 
-#define WORDS_MAX 3
+#define WORDS_MAX 5
 
 static bool parse_inspect(char **word, size_t count, struct helper_request *r)
 {
@@ -22,6 +22,17 @@ static bool parse_bundle(char **word, size_t count, struct helper_request *r)
 	return count == 1;
 }
 
+static bool parse_optional(const char *guid, const char *listen, struct helper_request *r)
+{
+	uint8_t binary[16];
+
+	if (strcmp(listen, "-") != 0 && !server_host_text(listen, r->listen))
+		return false;
+	if (ash_agent_token_kind(r->role) != ASH_ID_SDC)
+		return !strcmp(guid, "-");
+	return !ash_uuid_parse(guid, binary) && ash_uuid_format(binary, r->guid);
+}
+
 static bool parse_enable(char **word, size_t count, struct helper_request *r)
 {
 	if (count < 2)
@@ -30,8 +41,11 @@ static bool parse_enable(char **word, size_t count, struct helper_request *r)
 	r->role = r->tie_breaker ? ASH_AGENT_ROLE(MDM) : ash_agent_role_parse(word[1]);
 	if (count == 2) /* the first MDM of a cluster */
 		return r->role == ASH_AGENT_ROLE(MDM) && !r->tie_breaker;
+	if (ash_agent_role_is_optional(r->role) ? count != 5 || !parse_optional(word[3], word[4], r)
+						: count != 3)
+		return false;
 	return !ash_token_parse(word[2], &r->token) &&
-	       r->token.kind == ash_agent_role_kind(r->role) &&
+	       r->token.kind == ash_agent_token_kind(r->role) &&
 	       server_is_address_list(r->token.mdms);
 }
 
@@ -42,7 +56,7 @@ static bool parse_restart(char **word, size_t count, struct helper_request *r)
 		return false;
 	memcpy(r->instance, word[2], sizeof(r->instance));
 	r->role = ash_agent_role_parse(word[1]);
-	return r->role != ASH_AGENT_ROLE(NONE);
+	return r->role != ASH_AGENT_ROLE(NONE) && r->role != ASH_AGENT_ROLE(SDC);
 }
 
 static bool parse_locate(char **word, size_t count, struct helper_request *r)

@@ -6,6 +6,7 @@
  *   inspect services|health|disks
  *   bundle
  *   enable sds|mdm|tie-breaker|gateway [TOKEN]
+ *   enable sdc|export-auth|sdt|sdr|snmp TOKEN GUID|- IP|-
  *   restart ROLE INSTANCE
  *   locate PATH                  in hexadecimal
  *   wipe TAG
@@ -14,8 +15,10 @@
 #ifndef ASHLAR_SERVER_HELPER_REQUEST_H
 #define ASHLAR_SERVER_HELPER_REQUEST_H
 
+#include "common/base/uuid.h"
 #include "common/map/agent_roles.h"
 #include "common/tls/token.h"
+#include "server/link/settings.h"
 
 #define HELPER_LINE_MAX_BYTES 1024
 #define HELPER_INSTANCE_DIGITS 32
@@ -36,6 +39,7 @@ enum helper_part { HELPER_SERVICES, HELPER_HEALTH, HELPER_DISKS };
 /**
  * struct helper_request
  * @token: of the role's kind; its kind is 0 if there is none.
+ * @guid, @listen: of an optional role, or empty. An IPv6 address is in brackets.
  */
 struct helper_request {
 	enum helper_verb verb;
@@ -43,6 +47,7 @@ struct helper_request {
 	Pb__AgentRole role;
 	bool tie_breaker;
 	struct ash_token token;
+	char guid[ASH_UUID_TEXT], listen[SERVER_HOST_TEXT];
 	char instance[HELPER_INSTANCE_DIGITS + 1];
 	size_t manifest_bytes;
 	char path[HELPER_LINE_MAX_BYTES / 2];

@@ -6,9 +6,13 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/pb.h"
+#include "common/io/host/kernels.h"
+#include "common/io/host/state_file.h"
 #include "server/helper/helper.h"
+#include "server/link/module.h"
 #include "server/link/run.h"
 
+#define MODULE_DIR "/sys/module/ashlar_sdc"
 #define QUERY_MS 20000
 #define CLIENTS_MAX 256
 #define UNIT_TEXT 32
@@ -62,7 +66,9 @@ static struct ash_error describe(Pb__AgentRole role, Pb__AgentService **ret_serv
 	s.enabled = !strcmp(property(lines, "UnitFileState", value), "enabled");
 	s.running = !strcmp(property(lines, "ActiveState", value), "active");
 	s.instance = (char *)property(lines, "InvocationID", instance);
-	s.outdated = runs_replaced_program(property(lines, "MainPID", value));
+	/* Upgrades leave ashlar-sdc running, together with its module. */
+	s.outdated = role != ASH_AGENT_ROLE(SDC) &&
+		     runs_replaced_program(property(lines, "MainPID", value));
 	*ret_service = ash_pb_clone(&s);
 	if (s.enabled && !s.running && strcmp(property(lines, "Result", value), "success") != 0)
 		(*ret_service)->failure = server_unit_failure(unit);
@@ -106,6 +112,37 @@ struct ash_error helper_list_services(Pb__Inventory *inventory)
 	}
 	list_clients(inventory);
 	return ash_error_ok();
+}
+
+bool helper_uses_module(void)
+{
+	Pb__AgentService *s = NULL;
+	bool enabled = !describe(ASH_AGENT_ROLE(SDC), &s).code && s && s->enabled;
+
+	ash_pb_free(s);
+	return enabled || !access(MODULE_DIR, F_OK);
+}
+
+void helper_describe_module(Pb__Inventory *inventory)
+{
+	const struct ash_state_dir dir = {.path = MODULE_DIR, .flag = ""};
+	const Pb__AgentService *s = ash_agent_service(inventory, ASH_AGENT_ROLE(SDC));
+	char loaded[VALUE_TEXT] = "", kernels[256] = "";
+	Pb__KernelModule m = PB__KERNEL_MODULE__INIT;
+	struct ash_error err;
+
+	if (ash_state_read(&dir, "version", loaded, sizeof(loaded)).code)
+		*loaded = '\0';
+	if (!*loaded && !(s && s->enabled))
+		return;
+	loaded[strcspn(loaded, "\n")] = '\0';
+	ash_kernels_without_module(kernels, sizeof(kernels));
+	err = server_module_run("check");
+	m.loaded = loaded;
+	m.kernels_without = kernels;
+	if (err.code == ASH_E_STATE)
+		m.failure = err.message;
+	inventory->module = ash_pb_clone(&m);
 }
 
 struct ash_error helper_restart(Pb__AgentRole role, const char *instance)

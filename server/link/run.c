@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 
 #include "common/base/clean.h"
+#include "common/base/log.h"
 
 #define OUTPUT_MAX_BYTES (1U << 20)
 #define JOURNAL_MS 5000
@@ -81,12 +82,27 @@ int server_run(const char *const *argv, unsigned timeout_ms, char **ret_output)
 	return rv;
 }
 
-struct ash_error server_run_checked(const char *const *argv, unsigned timeout_ms)
+static void log_output(const char *program, const char *output)
+{
+	ash_auto_free char *copy = ash_xstrdup(output);
+
+	for (char *rest = copy, *line; (line = strsep(&rest, "\n"));) {
+		ash_auto_free char *text = server_text(line);
+
+		if (*text)
+			ash_log(ASH_LOG_NOTICE, "event=output program=%s line=\"%s\"", program,
+				text);
+	}
+}
+
+static struct ash_error run_checked(const char *const *argv, unsigned timeout_ms, bool logged)
 {
 	ash_auto_free char *output = NULL;
 	int status = server_run(argv, timeout_ms, &output);
 	size_t length = strlen(output);
 
+	if (logged)
+		log_output(argv[0], output);
 	if (!status)
 		return ash_error_ok();
 	if (status < 0)
@@ -98,6 +114,16 @@ struct ash_error server_run_checked(const char *const *argv, unsigned timeout_ms
 			*c = ' ';
 	return ash_error_make(ASH_E_STATE, "%s exited with %d: %s", argv[0], status,
 			      output + (length > QUOTED_BYTES ? length - QUOTED_BYTES : 0));
+}
+
+struct ash_error server_run_checked(const char *const *argv, unsigned timeout_ms)
+{
+	return run_checked(argv, timeout_ms, false);
+}
+
+struct ash_error server_run_logged(const char *const *argv, unsigned timeout_ms)
+{
+	return run_checked(argv, timeout_ms, true);
 }
 
 /* Only the program's own lines, since systemd's say no more than that it has exited. */

@@ -16,6 +16,8 @@
 int server_run(const char *const *argv, unsigned timeout_ms, char **ret_output);
 /* The same, with the end of the output in the error unless it exits with 0. */
 struct ash_error server_run_checked(const char *const *argv, unsigned timeout_ms);
+/* The same, and it logs each line of the output. */
+struct ash_error server_run_logged(const char *const *argv, unsigned timeout_ms);
 #define SERVER_RUN(timeout_ms, ...)                                                                \
 	server_run_checked((const char *const[]){__VA_ARGS__, NULL}, timeout_ms)
 

@@ -138,11 +138,34 @@ struct ash_error server_settings_reset(const char *program)
 	return server_write_file(path, text, "root", st.st_mode & 0644);
 }
 
+bool server_is_client(void)
+{
+	return server_settings_have("agent", SERVER_CLIENT_MARKER);
+}
+
+const char *server_settings_name(Pb__AgentRole role)
+{
+	return role == ASH_AGENT_ROLE(EXPORT_AUTH) ? "nbd" : ash_agent_role_name(role);
+}
+
+const char *server_state_name(Pb__AgentRole role)
+{
+	if (role == ASH_AGENT_ROLE(SDC))
+		return "agent";
+	return role == ASH_AGENT_ROLE(EXPORT_AUTH) ? "sdc" : ash_agent_role_name(role);
+}
+
 const char *server_flags_variable(Pb__AgentRole role)
 {
-	if (role == ASH_AGENT_ROLE(SDS))
-		return "ASHLAR_SDS_FLAGS";
-	return role == ASH_AGENT_ROLE(MDM) ? "ASHLAR_MDM_FLAGS" : "ASHLAR_GATEWAY_FLAGS";
+	static const char *const variables[ASH_AGENT_ROLES] = {
+		[ASH_AGENT_ROLE(SDS)] = "ASHLAR_SDS_FLAGS",
+		[ASH_AGENT_ROLE(MDM)] = "ASHLAR_MDM_FLAGS",
+		[ASH_AGENT_ROLE(GATEWAY)] = "ASHLAR_GATEWAY_FLAGS",
+		[ASH_AGENT_ROLE(SDT)] = "ASHLAR_SDT_FLAGS",
+		[ASH_AGENT_ROLE(SDR)] = "ASHLAR_SDR_FLAGS",
+	};
+
+	return variables[role];
 }
 
 bool server_has_state(Pb__AgentRole role, const char *file)
@@ -150,7 +173,7 @@ bool server_has_state(Pb__AgentRole role, const char *file)
 	char path[PATH_MAX];
 	struct stat st;
 
-	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s/%s", ash_agent_role_name(role), file);
+	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s/%s", server_state_name(role), file);
 	return !lstat(path, &st);
 }
 
@@ -161,9 +184,9 @@ struct ash_credentials *server_daemon_credentials(Pb__AgentRole role)
 	char path[PATH_MAX];
 
 	snprintf(path, sizeof(path), SERVER_STATE_ROOT "/%s/" ASH_CREDENTIALS_FILE,
-		 ash_agent_role_name(role));
+		 server_state_name(role));
 	c = ash_credentials_load(path, &err);
-	if (c && c->epoch && c->identity.kind == ash_agent_role_kind(role))
+	if (c && c->epoch && c->identity.kind == ash_agent_token_kind(role))
 		return c;
 	ash_credentials_free(c);
 	return NULL;
@@ -205,24 +228,40 @@ struct ash_error server_select_own_account(Pb__AgentRole role)
 	return ash_failed(&err) ? err : server_write_file(path, text, "root", 0644);
 }
 
+static bool is_set(const char *program, const char *variable)
+{
+	ash_auto_free char *value = variable ? server_setting(program, variable) : NULL;
+
+	return value != NULL;
+}
+
+/* `ashlar reset` leaves the settings of optional roles, and the helper may replace its own. */
+static bool has_settings(const char *program, Pb__AgentRole role)
+{
+	if (ash_agent_role_is_optional(role) && is_set(program, SERVER_PLAN_VARIABLE))
+		return false;
+	return is_set(program, server_flags_variable(role)) || is_set(program, "ASHLAR_MDM") ||
+	       is_set(program, "ASHLAR_SDC_GUID") || is_set(program, "ASHLAR_SDC_NAME");
+}
+
 struct ash_error server_check_unused(Pb__AgentRole role)
 {
-	const char *name = ash_agent_role_name(role);
-	ash_auto_free char *flags = server_setting(name, server_flags_variable(role));
-	ash_auto_free char *mdms = server_setting(name, "ASHLAR_MDM");
+	const char *name = role == ASH_AGENT_ROLE(EXPORT_AUTH) && has_settings("vhost", role)
+				   ? "vhost"
+				   : server_settings_name(role);
 	char conf[PATH_MAX];
 
 	snprintf(conf, sizeof(conf), "/etc/ashlar/%s.conf", name);
-	if (flags || mdms || !access(conf, F_OK))
+	if (has_settings(name, role) || !access(conf, F_OK))
 		return ash_error_make(ASH_E_EXISTS,
 				      "ashlar-%s already has settings, which are never overwritten",
 				      name);
 	if (server_has_state(role, "credentials") || server_has_state(role, "uuid") ||
-	    server_has_state(role, "identity"))
+	    server_has_state(role, "identity") || server_has_state(role, "guid"))
 		return ash_error_make(ASH_E_EXISTS,
 				      SERVER_STATE_ROOT
 				      "/%s holds the state of an earlier ashlar-%s",
-				      name, name);
+				      server_state_name(role), name);
 	return ash_error_ok();
 }
 

@@ -12,6 +12,7 @@
 /* In the agent's settings. */
 #define SERVER_COMMAND_MARKER "# Written by `ashlar %s`.\n"
 #define SERVER_ADOPTED_MARKER "# Written by `ashlar join --adopt`.\n"
+#define SERVER_CLIENT_MARKER "ASHLAR_SERVER_KIND=client\n"
 #define SERVER_CONSOLE_VARIABLE "ASHLAR_SERVER_CONSOLE" /* IP:PORT for a gateway */
 #define SERVER_CA_VARIABLE "ASHLAR_SERVER_CA" /* the fingerprint in the token of `ashlar join` */
 
@@ -31,7 +32,12 @@ struct ash_error server_settings_append(const char *program, const char *lines);
 /* Deletes the generated settings, and takes identity, addresses and flags out of the others. */
 struct ash_error server_settings_reset(const char *program);
 
-/* For a role that can be assigned: the variable that has its daemon's flags. */
+/* This host has joined with a client token. */
+bool server_is_client(void);
+/* The program whose settings that daemon reads, and its directory in SERVER_STATE_ROOT. */
+const char *server_settings_name(Pb__AgentRole role);
+const char *server_state_name(Pb__AgentRole role);
+/* The variable with that daemon's flags; NULL if the helper gives it none. */
 const char *server_flags_variable(Pb__AgentRole role);
 bool server_has_state(Pb__AgentRole role, const char *file);
 /* The credentials of that daemon, or NULL unless it has enrolled. */
@@ -42,6 +48,8 @@ bool server_credentials_trust(const struct ash_credentials *c, const char *ca_fi
 const char *server_account(Pb__AgentRole role);
 /* Writes that drop-in for an MDM or gateway. The packaged units keep the shared account. */
 struct ash_error server_select_own_account(Pb__AgentRole role);
+
+#define SERVER_PLAN_VARIABLE "ASHLAR_HELPER_PLAN" /* marks the settings that the helper wrote */
 
 /* ASH_E_EXISTS if that daemon has settings or state. */
 struct ash_error server_check_unused(Pb__AgentRole role);

@@ -20,7 +20,7 @@ from lib.ports import free_ports
 BUILD, CMAKE = os.environ["ASHLAR_BUILD"], os.environ["ASHLAR_CMAKE"]
 UNITS = ("ashlar-mdm.service", "ashlar-sds.service", "ashlar-sdc.service", "ashlar-nbd@.service", "ashlar-vhost@.service",
          "ashlar-sdt.service", "ashlar-gateway.service", "ashlar-sdr.service", "ashlar-snmp.service",
-         "ashlar-agent.service")
+         "ashlar-agent.service", "ashlar-export-auth.service")
 NOBODY = 65534
 
 

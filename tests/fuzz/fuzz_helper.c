@@ -21,9 +21,11 @@ static void parse_request(const char *line, size_t bytes)
 		    strspn(r.instance, "0123456789abcdef") == HELPER_INSTANCE_DIGITS));
 	if (r.verb != HELPER_ENABLE)
 		return;
-	FUZZ_CHECK(ash_agent_role_kind(r.role));
-	FUZZ_CHECK(r.token.kind ? r.token.kind == ash_agent_role_kind(r.role)
+	FUZZ_CHECK(ash_agent_token_kind(r.role));
+	FUZZ_CHECK(r.token.kind ? r.token.kind == ash_agent_token_kind(r.role)
 				: r.role == ASH_AGENT_ROLE(MDM));
+	FUZZ_CHECK(!r.listen[strspn(r.listen, "0123456789abcdefABCDEF.:[]")]);
+	FUZZ_CHECK(!r.guid[strspn(r.guid, "0123456789abcdef-")]);
 	FUZZ_CHECK(!strpbrk(r.token.mdms, " \t\r\n\"'\\$`#;=/%"));
 }
 

@@ -10,7 +10,7 @@ static const struct ash_attr attrs[] = {
 	 .choices = ASH_IDENTITY_CHOICES, .option = "kind", .stored = "kind",
 	 .input = "/security.token.kind"},
 	{"name", ASH_ATTR_NAME,
-	 "The only holder that it admits; without one, any new SDS, SDC or server",
+	 "The only holder that it admits; without one, any new SDS, SDC, server or client",
 	 .flags = ASH_ATTR_NULLABLE, .option = "name", .stored = "name",
 	 .input = "/security.token.name"},
 	{"role", ASH_ATTR_CHOICE, "Of a script", .flags = ASH_ATTR_NULLABLE, .choices = ASH_ROLE_CHOICES,

@@ -82,14 +82,25 @@ static json_t *highest_wear(const struct ash_subject *s)
 	return worst ? ash_json_number(worst->wear_pct) : json_null();
 }
 
-static json_t *sds_name(const struct ash_subject *s)
+static json_t *daemon_name(const Pb__AgentStatus *s, Pb__AgentRole role)
 {
-	const Pb__AgentDaemon *sds =
-		ash_agent_daemon(((const Pb__AgentStatus *)s->stored)->agent, ASH_AGENT_ROLE(SDS));
+	const Pb__AgentDaemon *d = ash_agent_daemon(s->agent, role);
 
-	return ash_json_nonempty(sds ? sds->name : "");
+	return ash_json_nonempty(d ? d->name : "");
 }
 
+static bool lacks_module(const Pb__KernelModule *m)
+{
+	return *m->kernels_without || *m->failure;
+}
+
+ASH_GET(sds_name, Pb__AgentStatus, daemon_name(o, ASH_AGENT_ROLE(SDS)));
+ASH_GET(kernel_sdc, Pb__AgentStatus, daemon_name(o, ASH_AGENT_ROLE(SDC)));
+ASH_GET(exports_sdc, Pb__AgentStatus, daemon_name(o, ASH_AGENT_ROLE(EXPORT_AUTH)));
+ASH_WHEN(uses_module, Pb__AgentStatus, o->inventory && o->inventory->module);
+ASH_GET(loaded_module, Pb__AgentStatus, ash_json_nonempty(o->inventory->module->loaded));
+ASH_GET(module_outdated, Pb__AgentStatus, json_boolean(ash_agent_module_is_outdated(o->inventory)));
+ASH_GET(module_missing, Pb__AgentStatus, json_boolean(lacks_module(o->inventory->module)));
 ASH_GET_TEXT(state, Pb__AgentStatus, state_of(o));
 ASH_GET(setting_up, Pb__AgentStatus, json_boolean(is_setting_up(o->agent)));
 ASH_GET(installed, Pb__AgentStatus, ash_json_nonempty(o->inventory ? o->inventory->version : ""));
@@ -116,8 +127,8 @@ static const struct ash_attr agent[] = {
 	{"adopted", ASH_ATTR_BOOL, "Its daemons were set up by hand, and it is assigned none",
 	 .stored = "agent.adopted"},
 	{"mdm_eligible", ASH_ATTR_BOOL, "The quorum may grow onto it", .stored = "agent.mdm_eligible"},
-	{"roles", ASH_ATTR_TEXT, "Its daemons: sds, mdm, tie-breaker and gateway", .flags = ASH_ATTR_LIST,
-	 .get = roles},
+	{"roles", ASH_ATTR_TEXT, "Its daemons: sds, mdm, tie-breaker, gateway, sdt, sdr, snmp, sdc, export-auth",
+	 .flags = ASH_ATTR_LIST, .get = roles},
 	{"setting_up", ASH_ATTR_BOOL, "One of them has not joined the cluster yet", .get = setting_up},
 	{"problem", ASH_ATTR_TEXT, "Why that daemon or an inspection fails", .flags = ASH_ATTR_NULLABLE,
 	 .get = problem},
@@ -136,6 +147,20 @@ static const struct ash_attr agent[] = {
 	{"system_disk_free_bytes", ASH_ATTR_NUMBER, "Free space there", ASH_UNIT_BYTES, ASH_ATTR_NULLABLE,
 	 .when = knows_space, .get = free_space,
 	 ASH_GAUGE("system_disk_free_bytes", "Free space for the daemons' state")},
+	{"client", ASH_ATTR_BOOL, "It joined with a client token, and gets no role of a server",
+	 .flags = ASH_ATTR_FILTER, .stored = "agent.client"},
+	{"kernel_sdc_name", ASH_ATTR_TEXT, "The SDC of its kernel client", .flags = ASH_ATTR_NULLABLE,
+	 .get = kernel_sdc},
+	{"exports_sdc_name", ASH_ATTR_TEXT, "The SDC of its vhost-user and NBD exports",
+	 .flags = ASH_ATTR_NULLABLE, .get = exports_sdc},
+	{"loaded_module", ASH_ATTR_TEXT, "The release of its loaded kernel module", .flags = ASH_ATTR_NULLABLE,
+	 .when = uses_module, .get = loaded_module},
+	{"module_outdated", ASH_ATTR_BOOL, "That is older than the installed release", .flags = ASH_ATTR_NULLABLE,
+	 .when = uses_module, .get = module_outdated,
+	 ASH_GAUGE("module_outdated", "1 while the loaded kernel module is older than the installed release")},
+	{"module_missing", ASH_ATTR_BOOL, "The module is not built for the running kernel or a newer one",
+	 .flags = ASH_ATTR_NULLABLE, .when = uses_module, .get = module_missing,
+	 ASH_GAUGE("module_missing", "1 while the kernel module is not built for the next boot")},
 	{ASH_GAUGE_ONLY("connected", "1 while the server's agent is connected"), .get = connected},
 	{ASH_GAUGE_ONLY("failing_disks", "Disks of the server that predict their failure"), .get = failing},
 	{ASH_GAUGE_ONLY("disk_wear_percent", "Of the server's most worn disk"), .get = highest_wear},
@@ -144,7 +169,7 @@ static const struct ash_attr agent[] = {
 
 ASH_VIEW(ash_agent_view, agent, .list = ASH_LIST(status, agents), .metric = "agent",
 	 .labels = "server=$name",
-	 .table = {"agent", "agents", "The agent of a server that has joined",
+	 .table = {"agent", "agents", "The agent of a server or client that has joined",
 		   &pb__agent_status__descriptor});
 /* clang-format on */
 

@@ -89,6 +89,17 @@ static const struct ash_attr release_part[] = {
 	{0},
 };
 
+#define HOST_ROLE \
+	{"role", ASH_ATTR_CHOICE, "client: the kernel client and exports; exports: vhost-user and NBD", \
+	 .flags = ASH_ATTR_REQUIRED, .choices = "|" ASH_HOST_ROLE_CHOICES, .input = "agent.host_role"}
+
+static const struct ash_attr role_setup[] = {
+	HOST_ROLE,
+	{"listen", ASH_ATTR_TEXT, "IP address for target and replication; by default the server's",
+	 .min = 1, .max = 45, .input = "agent.listen"},
+	{0},
+};
+
 static const struct v1_action agent_actions[] = {
 	{"accept", "Admit a pending server. It gets an SDS, and perhaps an MDM and a gateway", acceptance,
 	 "agent.op=CHANGE_ACCEPT agent.mdm_eligible=1", ASH_GATE_AGENTS, .prepare = prepare_acceptance},
@@ -97,6 +108,11 @@ static const struct v1_action agent_actions[] = {
 	 .id = "acceptAgentWithoutMdm"},
 	{"forget", "Reject a pending server, or revoke an agent; its daemons stay", NULL,
 	 "agent.op=CHANGE_REMOVE", ASH_GATE_AGENTS, .prepare = name_server},
+	{"enable-role", "Have it set up an optional role; setting_up and problem show the progress",
+	 role_setup, "agent.op=CHANGE_ENABLE", ASH_GATE_HOST_ROLES, .prepare = name_server,
+	 .id = "enableAgentRole"},
+	{"cancel-role", "Give up the setup of a role that has not finished", ASH_ATTRS(HOST_ROLE),
+	 "agent.op=CHANGE_CANCEL", ASH_GATE_HOST_ROLES, .prepare = name_server, .id = "cancelAgentRole"},
 	{"set-mdm-count", "Set the size to which the quorum grows by itself",
 	 ASH_ATTRS({"mdm_count", ASH_ATTR_NUMBER, "1, 3 or 5", .flags = ASH_ATTR_REQUIRED, .min = 1,
 		    .max = 5, .input = "agent.mdm_count"}),

@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
+#include "common/map/agent_roles.h"
 #include "gateway/v1/resources/agent.h"
 
 #define SENDERS 16 /* the leader relays a part on its tick, so one sender would mostly wait */
@@ -126,6 +127,9 @@ static bool choose_servers(struct v1_call *c, const struct gw_table *agents, str
 		const Pb__AgentStatus *s = agents->objects[i]->pb;
 
 		if (json_array_size(names) ? !is_named(names, s->agent->name) : !s->agent->accepted)
+			continue;
+		if (!json_array_size(names) &&
+		    ash_agent_skips_release(s->agent, s->connected, s->inventory))
 			continue;
 		if (!check_ready(c, s))
 			return false;

@@ -205,7 +205,8 @@ static bool check_terms(struct v1_call *c, const Pb__JoinToken *t)
 	if ((t->kind == ASH_ID_SCRIPT) != (t->role != 0))
 		return v1_fail(c, V1_INVALID, "role",
 			       "role is needed for a script, and for no other kind");
-	if (!*t->name && t->kind != ASH_ID_SDS && t->kind != ASH_ID_SDC && t->kind != ASH_ID_SERVER)
+	if (!*t->name && t->kind != ASH_ID_SDS && t->kind != ASH_ID_SDC &&
+	    t->kind != ASH_ID_SERVER && t->kind != ASH_ID_CLIENT)
 		return v1_fail(c, V1_INVALID, "name", "name is needed for this kind");
 	return !*t->name || (!t->adopt && t->uses_left == 1) ||
 	       v1_fail(c, V1_INVALID, "name",

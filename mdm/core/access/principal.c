@@ -191,6 +191,9 @@ static void identify_enrolled(const struct mdm_state *st, const struct ash_ident
 	case ASH_ID_GATEWAY:
 		p->role = ASH_USER_MONITOR;
 		break;
+	case ASH_ID_CLIENT:
+		p->rights |= MDM_AS_AGENT;
+		break;
 	case ASH_ID_SERVER:
 		p->rights |= MDM_AS_AGENT;
 		if (mdm_agent_is_active(st, mdm_agent_by_key(st, identity->key)))

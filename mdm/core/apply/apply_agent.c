@@ -28,23 +28,39 @@ static Pb__Agent *subject(const struct mdm_state *st, const Pb__CmdAgent *c)
 	return c->key.len == ASH_KEY_BYTES ? mdm_agent_by_key(st, c->key.data) : NULL;
 }
 
+/* A new key takes over the SDCs of its name. Its token named that client. */
+static struct ash_error check_client(const struct mdm_state *st, const Pb__Credential *holder,
+				     const Pb__CmdAgent *c)
+{
+	const Pb__Agent *old = mdm_agent_named(st, holder->name);
+	Pb__Agent draft = old ? *old : (Pb__Agent)PB__AGENT__INIT;
+	bool replaces = old && !mdm_bytes_equal(&old->key, &c->key);
+	struct ash_error err = replaces ? mdm_host_role_check_successor(st, old, holder->tenant_id)
+					: ash_error_ok();
+
+	draft.name = holder->name;
+	draft.key = c->key;
+	draft.accepted = draft.client = true;
+	return ash_failed(&err) ? err : mdm_host_role_check(st, &draft, c, replaces);
+}
+
 static struct ash_error check_join(const struct mdm_state *st, const Pb__CmdAgent *c)
 {
 	const Pb__Credential *holder = mdm_valid_credential(st, &c->key);
 	const Pb__Agent *known;
 	uint8_t ip[16];
 
-	if (!holder || holder->kind != ASH_ID_SERVER)
+	if (!holder || !ash_identity_is_agent(holder->kind))
 		return ash_error_make(ASH_E_DENIED, "the server is not enrolled");
 	if (inet_pton(AF_INET, c->address, ip) != 1 && inet_pton(AF_INET6, c->address, ip) != 1)
 		return ash_error_invalid("address", "the server's address is no IP address");
 	known = mdm_agent_by_key(st, c->key.data);
-	if (known && !strcmp(known->address, c->address))
+	if (known && !known->client && !strcmp(known->address, c->address))
 		return ash_error_make(ASH_E_EXISTS, "the server has already joined");
 	if (mdm_agents(st)->n_agents >= AGENTS_MAX && !mdm_agent_named(st, holder->name))
-		return ash_error_make(ASH_E_CAPACITY, "a cluster has at most %d servers",
+		return ash_error_make(ASH_E_CAPACITY, "a cluster has at most %d agents",
 				      AGENTS_MAX);
-	return ash_error_ok();
+	return holder->kind == ASH_ID_CLIENT ? check_client(st, holder, c) : ash_error_ok();
 }
 
 static bool needs_sds(const Pb__Agent *agent)
@@ -166,11 +182,19 @@ static struct ash_error check_exclusion(const struct mdm_state *st, const Pb__Ag
 
 static struct ash_error check_daemon(const Pb__Agent *agent, const Pb__AgentDaemon *d)
 {
-	if (!d || !ash_agent_role_kind(d->role) || (d->key.len && d->key.len != ASH_KEY_BYTES))
+	if (!d || !ash_agent_token_kind(d->role) || (d->key.len && d->key.len != ASH_KEY_BYTES))
 		return malformed();
+	if (ash_agent_role_is_optional(d->role)) {
+		const Pb__AgentDaemon *old = ash_agent_daemon(agent, d->role);
+
+		return old && old->pending && !d->pending &&
+				       old->assigned_unix_ms == d->assigned_unix_ms
+			       ? ash_error_ok()
+			       : ash_error_make(ASH_E_STALE, "the assignment has changed");
+	}
 	/* Only pending daemons get tokens, and an MDM's token gives away the CA key. */
-	if (d->pending &&
-	    (!agent->accepted || (d->role == ASH_AGENT_ROLE(MDM) && !agent->mdm_eligible)))
+	if (agent->client || (d->pending && (!agent->accepted || (d->role == ASH_AGENT_ROLE(MDM) &&
+								  !agent->mdm_eligible))))
 		return ash_error_make(ASH_E_DENIED, "server \"%s\" may not get that role",
 				      agent->name);
 	return ash_name_check("daemon", d->name);
@@ -190,6 +214,8 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 	if (c->op == MDM_AGENT_CHANGE(REMOVE) && !agent) {
 		const Pb__Credential *holder = mdm_credential_named(st, ASH_ID_SERVER, c->name);
 
+		if (!holder || holder->revoked)
+			holder = mdm_credential_named(st, ASH_ID_CLIENT, c->name);
 		if (holder && !holder->revoked) /* its join was interrupted */
 			return ash_error_ok();
 	}
@@ -208,6 +234,10 @@ static struct ash_error check(const struct mdm_state *st, const void *body)
 		return check_exclusion(st, agent, c);
 	case MDM_AGENT_CHANGE(DAEMON):
 		return check_daemon(agent, c->daemon);
+	case MDM_AGENT_CHANGE(ENABLE):
+		return mdm_host_role_check(st, agent, c, true);
+	case MDM_AGENT_CHANGE(CANCEL):
+		return mdm_host_role_check_cancel(agent, c);
 	default:
 		return malformed();
 	}
@@ -292,6 +322,14 @@ static void revoke_assignment(struct mdm_state *st, const Pb__Agent *agent, Pb__
 {
 	const Pb__JoinToken like = {.kind = ash_agent_role_kind(role), .name = agent->name};
 
+	if (ash_agent_role_is_optional(role)) {
+		Pb__AgentDaemon *d = ash_agent_daemon(agent, role);
+
+		if (mdm_daemon_has_enrolled(st, d))
+			mdm_credential_revoke(st, mdm_daemon_credential(st, d));
+		mdm_host_role_withdraw(st, d);
+		return;
+	}
 	mdm_token_limit_agent(st, &like, 0);
 	revoke_named(st, like.kind, agent->name);
 }
@@ -315,8 +353,39 @@ static void put_daemon(struct mdm_state *st, Pb__Agent *agent, const Pb__AgentDa
 		revoke_assignment(st, agent, d->role);
 	if (old)
 		MDM_LIST_DROP(agent, daemons, old);
-	if (d->pending || d->key.len)
+	if (d->pending || d->key.len || d->guid.len)
 		MDM_LIST_ADD(agent, daemons, &fresh);
+}
+
+/* A client needs no acceptance, since it gets no more than a token of kind sdc gives. */
+static void join_client(struct mdm_state *st, const Pb__CmdAgent *c)
+{
+	const Pb__Credential *holder = mdm_valid_credential(st, &c->key);
+	Pb__Agent *agent = mdm_agent_named(st, holder->name);
+	bool is_new = !agent || !mdm_bytes_equal(&agent->key, &c->key);
+
+	if (!agent)
+		agent = MDM_LIST_ADD(records(st), agents, &(Pb__Agent)PB__AGENT__INIT);
+	mdm_set_string(&agent->address, c->address);
+	if (is_new) {
+		mdm_set_string(&agent->name, holder->name);
+		mdm_set_bytes(&agent->uuid, holder->uuid.data, holder->uuid.len);
+		mdm_set_bytes(&agent->key, c->key.data, c->key.len);
+		agent->accepted = agent->client = true;
+		agent->joined_unix_ms = st->unix_ms;
+		mdm_event(st, PB__SEVERITY__SEV_INFO, "CLIENT_JOINED", 0, st->system->name,
+			  "client \"%s\" at %s has joined", agent->name, agent->address);
+	}
+	mdm_host_role_assign(st, agent, c, is_new);
+}
+
+/* They get no token until an administrator enables them again, and then have their old SDCs. */
+static void inherit_optional(Pb__Agent *agent, const Pb__Agent *old)
+{
+	for (size_t i = 0; old && i < old->n_daemons; i++)
+		if (ash_agent_role_is_optional(old->daemons[i]->role) &&
+		    !ash_agent_daemon(agent, old->daemons[i]->role))
+			MDM_LIST_ADD(agent, daemons, old->daemons[i]);
 }
 
 /*
@@ -347,6 +416,7 @@ static void join(struct mdm_state *st, const Pb__CmdAgent *c)
 	if (old && !old->accepted && mdm_bytes_equal(&old->key, &c->key))
 		fresh.joined_unix_ms = old->joined_unix_ms; /* it must not put off its expiry */
 	agent = MDM_LIST_ADD(all, agents, &fresh);
+	inherit_optional(agent, old);
 	if (old)
 		drop_record(st, old);
 	for (size_t i = agent->n_daemons; i-- > 0;)
@@ -364,8 +434,9 @@ static void take_over(struct mdm_state *st, Pb__Agent *agent, const Pb__CmdAgent
 	Pb__CmdSdsReinstall sds = takeover(st, agent, address);
 
 	mdm_verb_sds_reinstall.apply(st, &sds, &(struct mdm_result){0});
-	while (agent->n_daemons)
-		MDM_LIST_DROP(agent, daemons, agent->daemons[0]);
+	for (size_t i = agent->n_daemons; i-- > 0;)
+		if (!ash_agent_role_is_optional(agent->daemons[i]->role))
+			MDM_LIST_DROP(agent, daemons, agent->daemons[i]);
 	revoke_named(st, ASH_ID_GATEWAY, agent->name);
 	agent->former_mdm = agent->mdm_eligible ? c->former_mdm : 0;
 	agent->domain = mdm_sds(st, sds.sds)->domain;
@@ -394,6 +465,7 @@ static void accept_server(struct mdm_state *st, Pb__Agent *agent, const Pb__CmdA
 static void remove_server(struct mdm_state *st, Pb__Agent *agent, const char *name)
 {
 	revoke_named(st, ASH_ID_SERVER, name);
+	revoke_named(st, ASH_ID_CLIENT, name);
 	if (agent)
 		drop_record(st, agent);
 }
@@ -409,8 +481,15 @@ static void apply(struct mdm_state *st, const void *body, struct mdm_result *res
 	const Pb__CmdAgent *c = body;
 	Pb__Agent *agent = subject(st, c);
 
-	if (c->op == MDM_AGENT_CHANGE(JOIN))
+	if (c->op == MDM_AGENT_CHANGE(JOIN) &&
+	    mdm_valid_credential(st, &c->key)->kind == ASH_ID_CLIENT)
+		join_client(st, c);
+	else if (c->op == MDM_AGENT_CHANGE(JOIN))
 		join(st, c);
+	else if (c->op == MDM_AGENT_CHANGE(ENABLE))
+		mdm_host_role_assign(st, agent, c, true);
+	else if (c->op == MDM_AGENT_CHANGE(CANCEL))
+		mdm_host_role_cancel(st, agent, c);
 	else if (c->op == MDM_AGENT_CHANGE(MDM_COUNT))
 		records(st)->mdm_count = c->mdm_count;
 	else if (c->op == MDM_AGENT_CHANGE(ACCEPT))

@@ -313,7 +313,7 @@ void mdm_credential_revoke(struct mdm_state *st, Pb__Credential *c)
 	/* Clients trust any MDM certificate, and a former member knows every secret. */
 	if (c->kind == ASH_ID_MDM)
 		request_further_rotation(st);
-	if (c->kind == ASH_ID_SERVER)
+	if (ash_identity_is_agent(c->kind))
 		mdm_agent_revoke_pending(st, &c->key);
 }
 
@@ -377,6 +377,7 @@ static void security_apply(struct mdm_state *st, const void *body, struct mdm_re
 		enrol(st, c->credential);
 		break;
 	case OP(REVOKE):
+		mdm_host_role_revoked(st, find_credential(st, c->credential));
 		mdm_credential_revoke(st, find_credential(st, c->credential));
 		break;
 	case OP(BACKED_UP):

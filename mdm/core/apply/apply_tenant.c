@@ -45,7 +45,11 @@ static struct ash_error check_no_principals(const struct mdm_state *st, const Pb
 		return still_has(t, "API key", key->name);
 	for (size_t i = 0; i < sec->n_credentials; i++)
 		if (sec->credentials[i]->tenant_id == t->id && !sec->credentials[i]->revoked)
-			return still_has(t, "script", sec->credentials[i]->name);
+			return still_has(t,
+					 sec->credentials[i]->kind == ASH_ID_CLIENT
+						 ? "the agent of client"
+						 : "script",
+					 sec->credentials[i]->name);
 	return ash_error_ok();
 }
 

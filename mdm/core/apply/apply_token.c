@@ -3,6 +3,7 @@
 #include "common/base/name.h"
 #include "common/base/role.h"
 #include "common/base/uuid.h"
+#include "mdm/core/apply/agents.h"
 #include "mdm/core/apply/security.h"
 #include "mdm/core/state/agents.h"
 #include "mdm/core/state/clock.h"
@@ -37,17 +38,22 @@ struct ash_error mdm_token_check_new(const struct mdm_state *st, const Pb__JoinT
 {
 	if (!token || token->hash.len != ASH_DIGEST_BYTES || !token->kind ||
 	    (token->kind > ASH_ID_SCRIPT && token->kind != ASH_ID_SDR &&
-	     token->kind != ASH_ID_SERVER) ||
+	     !ash_identity_is_agent(token->kind)) ||
 	    !token->uses_left || token->role >= ASH_USER_ROLES || mdm_token_find(st, &token->hash))
 		return ash_error_make(ASH_E_INVALID, "the token is malformed");
 	if (token->kind == ASH_ID_SDR && !mdm_gate_enabled(st, ASH_GATE_REPLICATION))
 		return mdm_gate_require(st, ASH_GATE_REPLICATION, "a replication daemon");
 	if (token->kind == ASH_ID_SERVER && !mdm_gate_enabled(st, ASH_GATE_AGENTS))
 		return mdm_gate_require(st, ASH_GATE_AGENTS, "a server agent");
+	if (token->kind == ASH_ID_CLIENT && !mdm_gate_enabled(st, ASH_GATE_HOST_ROLES))
+		return mdm_gate_require(st, ASH_GATE_HOST_ROLES, "a client token");
+	/* Otherwise the tenant could probe and occupy the names of other hosts. */
+	if (token->kind == ASH_ID_CLIENT && token->tenant_id && !*token->name)
+		return ash_error_invalid("name", "the token of a tenant's client needs --name");
 	if ((token->kind == ASH_ID_SCRIPT) != (token->role != 0))
 		return ash_error_invalid("role",
 					 "a script token needs --role, and other kinds take none");
-	if (!*token->name && !has_uuid(token->kind) && token->kind != ASH_ID_SERVER)
+	if (!*token->name && !has_uuid(token->kind) && !ash_identity_is_agent(token->kind))
 		return ash_error_invalid("name", "a token of kind %s needs --name",
 					 ash_identity_kind_name(token->kind));
 	if (*token->name && (token->adopt || token->uses_left > 1))
@@ -83,12 +89,14 @@ void mdm_token_limit_agent(struct mdm_state *st, const Pb__JoinToken *like, unsi
 	Pb__Security *sec = st->secrets->security;
 	unsigned seen = 0;
 
-	if (!mdm_agent_awaits(st, like->kind, like->name))
+	if (!like->guid.len && !mdm_agent_awaits(st, like->kind, like->name))
 		return;
 	for (size_t i = sec->n_tokens; i-- > 0;)
 		if (sec->tokens[i] != like && sec->tokens[i]->uses_left &&
 		    sec->tokens[i]->kind == like->kind &&
-		    !strcmp(sec->tokens[i]->name, like->name) && ++seen > kept)
+		    (like->guid.len ? mdm_bytes_equal(&sec->tokens[i]->guid, &like->guid)
+				    : !strcmp(sec->tokens[i]->name, like->name)) &&
+		    ++seen > kept)
 			mdm_token_delete(st, sec->tokens[i]);
 }
 
@@ -124,6 +132,10 @@ static struct ash_error check_claim(const struct mdm_state *st, const Pb__JoinTo
 		token->adopt && mdm_security_mode(st) == PB__SECURITY_MODE__SECURITY_PERMISSIVE;
 	char guid[ASH_UUID_TEXT];
 
+	if (token->guid.len)
+		return mdm_bytes_equal(&token->guid, &c->uuid)
+			       ? ash_error_ok()
+			       : ash_error_make(ASH_E_DENIED, "the token is for another SDC");
 	if (named && !mdm_bytes_equal(&named->guid, &c->uuid))
 		return ash_error_make(
 			ASH_E_DENIED,
@@ -138,30 +150,58 @@ static struct ash_error check_claim(const struct mdm_state *st, const Pb__JoinTo
 		kind, name, kind, name);
 }
 
-/* Servers are known by name. The UUID comes from the machine id, which a clone has too. */
+static struct ash_error name_is_taken(const char *noun, const char *name)
+{
+	return ash_error_make(
+		ASH_E_DENIED,
+		"a %s \"%s\" has already joined; choose another --name, or first run `ashlar server forget %s`",
+		noun, name, name);
+}
+
+/* The record of a revoked agent stays, and a client's leads to its SDCs without an acceptance. */
+static struct ash_error check_record(const struct mdm_state *st, const Pb__JoinToken *token,
+				     const Pb__Credential *c)
+{
+	const Pb__Agent *old = mdm_agent_named(st, c->name);
+
+	if (!old || (!old->client && c->kind == ASH_ID_SERVER))
+		return ash_error_ok();
+	if (!old->client || c->kind != ASH_ID_CLIENT)
+		return name_is_taken(ash_agent_noun(old), old->name);
+	if (!*token->name)
+		return ash_error_make(
+			ASH_E_DENIED,
+			"a client \"%s\" has already joined; choose another --name, or to replace that host, get a token with `ashlar token create --kind client --name %s`",
+			old->name, old->name);
+	return mdm_host_role_check_successor(st, old, token->tenant_id);
+}
+
+/* Agents are known by name. The UUID comes from the machine id, which a clone has too. */
 static struct ash_error check_server(const struct mdm_state *st, const Pb__JoinToken *token,
 				     const Pb__Credential *c)
 {
 	const Pb__Security *sec = mdm_security(st);
+	struct ash_error err = check_record(st, token, c);
 
-	for (size_t i = 0; i < sec->n_credentials; i++) {
+	for (size_t i = 0; i < sec->n_credentials && !ash_failed(&err); i++) {
 		const Pb__Credential *other = sec->credentials[i];
 
-		if (other->kind != ASH_ID_SERVER || other->revoked ||
-		    !strcmp(other->name, token->name))
+		if (!ash_identity_is_agent(other->kind) || other->revoked ||
+		    (other->kind == c->kind && !strcmp(other->name, token->name)))
 			continue;
 		if (!strcmp(other->name, c->name))
-			return ash_error_make(ASH_E_DENIED,
-					      "a server \"%s\" has already joined; choose another "
-					      "--name, or first run `ashlar server forget %s`",
-					      other->name, other->name);
+			return name_is_taken(ash_identity_kind_name(other->kind), other->name);
+		if (mdm_bytes_equal(&other->uuid, &c->uuid) && token->tenant_id)
+			return ash_error_make(
+				ASH_E_DENIED,
+				"another host has the same /etc/machine-id; give a cloned machine an id of its own");
 		if (mdm_bytes_equal(&other->uuid, &c->uuid))
 			return ash_error_make(ASH_E_DENIED,
-					      "server \"%s\" has the same /etc/machine-id; give a "
+					      "%s \"%s\" has the same /etc/machine-id; give a "
 					      "cloned machine an id of its own",
-					      other->name);
+					      ash_identity_kind_name(other->kind), other->name);
 	}
-	return ash_error_ok();
+	return err;
 }
 
 struct ash_error mdm_token_admits(const struct mdm_state *st, const Pb__Credential *c)
@@ -181,5 +221,6 @@ struct ash_error mdm_token_admits(const struct mdm_state *st, const Pb__Credenti
 			ASH_E_INVALID,
 			"the node's GUID is unknown; pass --guid, or run `ashlar sdc add NAME --guid GUID` first and "
 			"name that SDC in the token");
-	return c->kind == ASH_ID_SERVER ? check_server(st, token, c) : check_claim(st, token, c);
+	return ash_identity_is_agent(c->kind) ? check_server(st, token, c)
+					      : check_claim(st, token, c);
 }

@@ -226,10 +226,11 @@ static struct ash_error check_security(const struct mdm_state *st, const Pb__Sec
 			"tenants depend on enforced security; see `ashlar tenant list`");
 	if (!c->token)
 		return ash_error_ok();
-	if (c->token->tenant_id && c->token->kind != ASH_ID_SCRIPT)
-		return ash_error_invalid("tenant_id",
-					 "only a script token takes a tenant; a client "
-					 "gets its tenant from `ashlar sdc add --tenant`");
+	if (c->token->tenant_id && c->token->kind != ASH_ID_SCRIPT &&
+	    c->token->kind != ASH_ID_CLIENT)
+		return ash_error_invalid(
+			"tenant_id", "only a script token or a client token takes a tenant; an SDC "
+				     "gets its tenant from `ashlar sdc add --tenant`");
 	return mdm_check_tenant_role(st, c->token->tenant_id, c->token->role);
 }
 

@@ -35,14 +35,21 @@ static void refuse_devices(const struct mdm_state *st, const Pb__Sds *sds, Pb__D
 				       : "is a device");
 }
 
-/* Daemons may have been renamed since they were recorded. */
-static void update_names(const struct mdm_state *st, const Pb__Agent *copy)
+/* Daemons may have been renamed since they were recorded, and optional ones revoked. */
+static void update_names(const struct mdm_state *st, Pb__Agent *copy)
 {
-	for (size_t i = 0; i < copy->n_daemons; i++) {
-		const Pb__Credential *holder = mdm_valid_credential(st, &copy->daemons[i]->key);
+	for (size_t i = copy->n_daemons; i-- > 0;) {
+		Pb__AgentDaemon *d = copy->daemons[i];
+		bool optional = ash_agent_role_is_optional(d->role);
+		const Pb__Credential *holder =
+			optional ? mdm_daemon_credential(st, d) : mdm_valid_credential(st, &d->key);
 
-		if (holder)
-			mdm_set_string(&copy->daemons[i]->name, mdm_credential_name(st, holder));
+		if (holder && !holder->revoked) {
+			mdm_set_string(&d->name, mdm_credential_name(st, holder));
+		} else if (optional && !d->pending) {
+			copy->daemons[i] = copy->daemons[--copy->n_daemons];
+			ash_pb_free(d);
+		}
 	}
 }
 
@@ -112,29 +119,37 @@ static void refuse_duplicates(const Pb__QueryReply *q)
 	}
 }
 
+Pb__AgentStatus *agent_status(struct mdm_service *svc, const Pb__Agent *agent)
+{
+	struct agent_link *link = agent_link(svc, agent);
+	Pb__AgentStatus s = PB__AGENT_STATUS__INIT, *copy;
+	struct ash_error failure;
+
+	s.agent = (Pb__Agent *)agent;
+	if (svc_serves(svc)) {
+		s.connected = agent_is_connected(svc, agent);
+		s.version = link->version;
+		s.inventory = link->inventory;
+		failure = server_health_check_services(svc, agent);
+		s.problem = host_roles_problem(svc, agent)
+				    ?: *link->problem ? link->problem
+						      : failure.message;
+	}
+	if (s.inventory)
+		s.inventory_age_s = (svc_now(svc) - link->inventory_ns) / (1000 * SVC_MS);
+	copy = ash_pb_clone(&s);
+	update_names(svc->st, copy->agent);
+	return copy;
+}
+
 void agents_list(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	q->mdm_count = mdm_agents(svc->st)->mdm_count;
 	q->agents = ash_xcalloc(mdm_agents(svc->st)->n_agents + 1, sizeof(void *));
 	MDM_EACH_AGENT(svc->st, agent) {
-		struct agent_link *link = agent_link(svc, agent);
-		Pb__AgentStatus s = PB__AGENT_STATUS__INIT;
-		struct ash_error failure;
-
 		if (!mdm_valid_credential(svc->st, &agent->key))
 			continue;
-		s.agent = agent;
-		if (svc_serves(svc)) {
-			s.connected = agent_is_connected(svc, agent);
-			s.version = link->version;
-			s.inventory = link->inventory;
-			failure = server_health_check_services(svc, agent);
-			s.problem = *link->problem ? link->problem : failure.message;
-		}
-		if (s.inventory)
-			s.inventory_age_s = (svc_now(svc) - link->inventory_ns) / (1000 * SVC_MS);
-		q->agents[q->n_agents] = ash_pb_clone(&s);
-		update_names(svc->st, q->agents[q->n_agents]->agent);
+		q->agents[q->n_agents] = agent_status(svc, agent);
 		judge_disks(svc->st, q->agents[q->n_agents++]);
 	}
 	refuse_duplicates(q);
@@ -212,6 +227,8 @@ static struct ash_error find_problem(struct mdm_service *svc, const Pb__Agent *a
 	if (*link->problem || (link->inventory && *link->inventory->error))
 		return ash_error_make(ASH_E_STATE, "%s",
 				      *link->problem ? link->problem : link->inventory->error);
+	if (host_roles_problem(svc, agent))
+		return ash_error_make(ASH_E_STATE, "%s", host_roles_problem(svc, agent));
 	err = server_health_check_services(svc, agent);
 	if (ash_failed(&err))
 		return err;
@@ -235,9 +252,13 @@ static void add_summary(Pb__QueryReply *q, const Pb__Agent *agent, const Pb__Inv
 
 	named.name = agent->name;
 	named.accepted = true;
+	named.client = agent->client;
 	s.agent = &named;
 	s.connected = connected;
 	s.inventory = inventory ? &health : NULL;
+	health.module = inventory ? inventory->module : NULL;
+	if (health.module)
+		health.version = inventory->version;
 	health.state_bytes = inventory ? inventory->state_bytes : 0;
 	health.state_free_bytes = inventory ? inventory->state_free_bytes : 0;
 	q->agents = mdm_list_grow(q->agents, q->n_agents);
@@ -276,13 +297,14 @@ void agents_health(struct mdm_service *svc, Pb__QueryReply *q)
 		if (agent_is_down(svc, agent))
 			mdm_reason_add(
 				q, MDM_WARNING, "AGENT_DOWN", "server", agent->name,
-				"the agent of server \"%s\" is not connected, which does not "
+				"the agent of %s \"%s\" is not connected, which does not "
 				"affect I/O; start ashlar-agent there, or run `ashlar server "
 				"forget %s`",
-				agent->name, agent->name);
+				ash_agent_noun(agent), agent->name, agent->name);
 		else if (ash_failed(&problem))
 			mdm_reason_add(q, MDM_WARNING, "AGENT_FAILING", "server", agent->name,
-				       "server \"%s\": %.400s", agent->name, problem.message);
+				       "%s \"%s\": %.400s", ash_agent_noun(agent), agent->name,
+				       problem.message);
 		if (inventory && sds && sds->up && has_device_down)
 			warn_of_path(svc->st, q, sds, inventory);
 		add_summary(q, agent, inventory, agent_is_connected(svc, agent));

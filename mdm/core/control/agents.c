@@ -11,6 +11,7 @@
 #define ORDERS_MAX 16
 #define RESULT_KEPT_MS 60000
 #define INVENTORY_MAX_BYTES (1U << 20)
+#define CLIENT_INVENTORY_MAX_BYTES (64U << 10)
 #define TEXT_MAX_BYTES 400
 
 /* @deadline_ns: 0 until it was sent; with a result, until when that is kept. */
@@ -196,8 +197,12 @@ void agent_order_cancel(struct mdm_service *svc, uint64_t id)
 }
 
 /* Longer than the helper's own limits. */
-static uint64_t limit_ms(Pb__AgentVerb verb)
+static uint64_t limit_ms(const Pb__AgentOrder *order)
 {
+	Pb__AgentVerb verb = order->verb;
+
+	if (verb == AGENT_VERB(ENABLE) && order->role == ASH_AGENT_ROLE(SDC))
+		return LONG_ORDER_MS; /* it compiles the module */
 	if (verb == AGENT_VERB(INSTALL) || verb == AGENT_VERB(BUNDLE) || verb == AGENT_VERB(WIPE))
 		return LONG_ORDER_MS;
 	return verb == AGENT_VERB(ENABLE) || verb == AGENT_VERB(RESTART) ? 240000 : 120000;
@@ -208,7 +213,7 @@ Pb__AgentOrder *agent_next_order(struct mdm_service *svc, const Pb__Agent *agent
 	struct order *o = current(agent_link(svc, agent));
 
 	if (o && !o->deadline_ns)
-		o->deadline_ns = svc_now(svc) + limit_ms(o->pb->verb) * SVC_MS;
+		o->deadline_ns = svc_now(svc) + limit_ms(o->pb) * SVC_MS;
 	return o ? o->pb : NULL;
 }
 
@@ -224,7 +229,7 @@ static bool died_at_work(struct mdm_service *svc, const struct agent_link *link,
 	const struct order *o = current(link);
 	const Pb__Sds *sds;
 
-	if (!o || limit_ms(o->pb->verb) != LONG_ORDER_MS || now < link->heard_ns + DOWN_MS * SVC_MS)
+	if (!o || limit_ms(o->pb) != LONG_ORDER_MS || now < link->heard_ns + DOWN_MS * SVC_MS)
 		return false;
 	sds = mdm_agent_object(svc->st, mdm_agent_by_key(svc->st, link->key), ASH_AGENT_ROLE(SDS));
 	return sds && !sds->up;
@@ -314,6 +319,21 @@ static void note_stopped(struct agent_link *link)
 	}
 }
 
+/* A client's report must not affect the servers' disks, nor put their daemons into a plan. */
+static void confine(Pb__Inventory *inventory)
+{
+	while (inventory->n_disks)
+		ash_pb_free(inventory->disks[--inventory->n_disks]);
+	for (size_t i = inventory->n_services; i-- > 0;) {
+		Pb__AgentService *s = inventory->services[i];
+
+		if (ash_agent_role_is_client(s->role) || s->role == ASH_AGENT_ROLE(AGENT))
+			continue;
+		inventory->services[i] = inventory->services[--inventory->n_services];
+		ash_pb_free(s);
+	}
+}
+
 void agent_heard(struct mdm_service *svc, const Pb__Agent *agent, const Pb__AgentRequest *poll)
 {
 	struct agent_link *link = agent_link(svc, agent);
@@ -324,11 +344,14 @@ void agent_heard(struct mdm_service *svc, const Pb__Agent *agent, const Pb__Agen
 	snprintf(link->version, sizeof(link->version), "%s", poll->version);
 	make_printable(link->version);
 	if (poll->inventory) {
-		bool fits = pb__inventory__get_packed_size(poll->inventory) <= INVENTORY_MAX_BYTES;
+		bool fits = pb__inventory__get_packed_size(poll->inventory) <=
+			    (agent->client ? CLIENT_INVENTORY_MAX_BYTES : INVENTORY_MAX_BYTES);
 
 		too_large.error = (char *)"the inventory is too large";
 		ash_pb_free(link->inventory);
 		link->inventory = clean_copy(fits ? poll->inventory : &too_large);
+		if (agent->client)
+			confine(link->inventory);
 		link->inventory_ns = link->heard_ns;
 		note_stopped(link);
 		link->judged = false;

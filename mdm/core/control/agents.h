@@ -16,6 +16,18 @@
 #define AGENT_POLL_MS 5000 /* the leader holds a poll for so long */
 
 /**
+ * struct role_setup - this leader's attempts to set up one optional daemon.
+ * @assigned_unix_ms: identifies the assignment that the other fields are about.
+ * @order: in flight, or 0. @obeyed: the last one succeeded.
+ */
+struct role_setup {
+	uint64_t assigned_unix_ms, order, retry_ns;
+	unsigned attempts;
+	bool obeyed;
+	char problem[ASH_ERROR_TEXT];
+};
+
+/**
  * struct agent_link - one agent, by its key.
  * @orders: oldest first. The agent works on the first one that has no result.
  * @judged: the devices' records agree with the health of the disks in @inventory.
@@ -31,6 +43,7 @@ struct agent_link {
 	Pb__Inventory *inventory;
 	bool judged;
 	uint64_t setup, retry_ns;
+	struct role_setup roles[ASH_AGENT_ROLES];
 	char problem[ASH_ERROR_TEXT];
 };
 
@@ -95,6 +108,8 @@ void ctl_agents(struct mdm_service *svc, uint64_t now);
 /* Proposes a pending daemon under the server's name. PROPOSER_AGENTS must be ready. */
 void agent_assign(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role,
 		  bool tie_breaker);
+/* Proposes to replace the record of that daemon. */
+void agent_propose_daemon(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentDaemon *d);
 /* Proposes to drop a pending daemon. */
 void agent_withdraw(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role);
 /* Fails if its SDS has moved to another address, where a new daemon would listen too. */
@@ -102,8 +117,22 @@ struct ash_error agent_check_address(const struct mdm_state *st, const Pb__Agent
 /* The server has that program installed, and has no daemon of @role and no clash of names. */
 bool agent_can_take(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role);
 
+/* ---------------------------------------------------------------- ctl_host_roles.c */
+
+/* Advances the pending optional daemons. True if it proposed a change. */
+bool host_roles_set_up(struct mdm_service *svc, const Pb__Agent *agent, uint64_t now);
+/* Why one of them has failed, or NULL; borrowed. */
+char *host_roles_problem(struct mdm_service *svc, const Pb__Agent *agent);
+/* Forgets its failures, so that the next attempt starts at once. */
+void host_role_retry(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole role);
+/* Fails if the host is known to lack a program that @host_role needs. */
+struct ash_error host_role_check_installed(struct mdm_service *svc, const Pb__Agent *agent,
+					   Pb__HostRole host_role);
+
 /* ---------------------------------------------------------------- agent_reports.c */
 
+/* The caller frees it. */
+Pb__AgentStatus *agent_status(struct mdm_service *svc, const Pb__Agent *agent);
 /* The answer to the query "agents". */
 void agents_list(struct mdm_service *svc, Pb__QueryReply *q);
 /* For the status: warnings, and of each accepted server the name and the health of its disks. */

@@ -14,7 +14,7 @@
 #define RETRY_MS 10000 /* also the time that an enabled daemon has to enrol with its token */
 #define PENDING_MAX_MS (7 * 86400000ull)
 
-static void propose_daemon(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentDaemon *d)
+void agent_propose_daemon(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentDaemon *d)
 {
 	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
 	Pb__Command cmd = PB__COMMAND__INIT;
@@ -36,7 +36,7 @@ void agent_assign(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRole
 	d.name = agent->name;
 	d.tie_breaker = tie_breaker;
 	d.pending = true;
-	propose_daemon(svc, agent, &d);
+	agent_propose_daemon(svc, agent, &d);
 }
 
 static void start_afresh(struct mdm_service *svc, struct agent_link *link)
@@ -53,7 +53,7 @@ void agent_withdraw(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRo
 	d.role = role;
 	d.name = agent->name;
 	start_afresh(svc, agent_link(svc, agent));
-	propose_daemon(svc, agent, &d);
+	agent_propose_daemon(svc, agent, &d);
 }
 
 struct ash_error agent_check_address(const struct mdm_state *st, const Pb__Agent *agent)
@@ -78,7 +78,7 @@ bool agent_can_take(struct mdm_service *svc, const Pb__Agent *agent, Pb__AgentRo
 {
 	const Pb__AgentService *service;
 
-	if (agent->adopted || ash_agent_daemon(agent, role))
+	if (agent->adopted || agent->client || ash_agent_daemon(agent, role))
 		return false;
 	service = ash_agent_service(agent_inventory(svc, agent), role);
 	return service && !service->enabled && !service->running &&
@@ -179,7 +179,7 @@ static bool advance(struct mdm_service *svc, const Pb__Agent *agent, const Pb__A
 	else
 		return d->role == ASH_AGENT_ROLE(SDS) && add_sds(svc, agent, holder);
 	start_afresh(svc, agent_link(svc, agent));
-	propose_daemon(svc, agent, &next);
+	agent_propose_daemon(svc, agent, &next);
 	return true;
 }
 
@@ -188,7 +188,8 @@ static bool set_up(struct mdm_service *svc, const Pb__Agent *agent, uint64_t now
 	const Pb__MdmMember *member;
 
 	for (size_t i = 0; i < agent->n_daemons; i++) {
-		if (!agent->daemons[i]->pending)
+		if (!agent->daemons[i]->pending ||
+		    ash_agent_role_is_optional(agent->daemons[i]->role))
 			continue;
 		collect_result(svc, agent, now);
 		return mdm_agent_is_active(svc->st, agent) &&
@@ -230,7 +231,8 @@ void ctl_agents(struct mdm_service *svc, uint64_t now)
 	if (!proposer_is_ready(svc, PROPOSER_AGENTS, now))
 		return;
 	MDM_EACH_AGENT(svc->st, agent) {
-		if (expire(svc, agent) || set_up(svc, agent, now)) {
+		if (expire(svc, agent) || set_up(svc, agent, now) ||
+		    host_roles_set_up(svc, agent, now)) {
 			svc->agents->setup_ns = now;
 			return;
 		}

@@ -64,7 +64,7 @@ static bool is_awaited(struct mdm_service *svc, const Pb__Credential *c)
 	if (c->revoked || c->epoch == sec->epoch)
 		return false;
 	/* A stolen token must not be able to hold a rotation up. */
-	if (c->kind == ASH_ID_SERVER &&
+	if (ash_identity_is_agent(c->kind) &&
 	    !(c->key.len == ASH_KEY_BYTES &&
 	      mdm_agent_is_active(st, mdm_agent_by_key(st, c->key.data))))
 		return false;

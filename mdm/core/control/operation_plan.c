@@ -386,7 +386,7 @@ static const Pb__MdmMember *find_partner(const struct exchange *x)
 	size_t agents = 0;
 
 	MDM_EACH_AGENT(x->st, agent)
-		agents += mdm_agent_is_active(x->st, agent);
+		agents += !agent->client && mdm_agent_is_active(x->st, agent);
 	if (x->st->table[PB__KIND__KIND_MDM].count != 5 || agents > 5 || !agent_of(x, x->new) ||
 	    x->c->mdm)
 		return NULL;

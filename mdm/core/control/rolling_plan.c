@@ -19,12 +19,14 @@ struct turn {
 	const Pb__Server *server;
 	const Pb__Sds *sds;
 	const Pb__MdmMember *mdm;
-	enum { NO_MDM, TIE_BREAKER, MANAGER, LEADER } rank;
+	enum { NO_MDM, TIE_BREAKER, MANAGER, LEADER, CLIENT } rank;
 };
 
-/* The agent is last, so that the others' results reach the leader. */
-static const Pb__AgentRole restart_order[] = {ROLE(SDS),     ROLE(MDM),	 ROLE(SDT),  ROLE(SDR),
-					      ROLE(GATEWAY), ROLE(SNMP), ROLE(AGENT)};
+/* The agent is last, so that the others' results reach the leader. Exports and the kernel client
+ * keep running. */
+static const Pb__AgentRole restart_order[] = {ROLE(SDS),	 ROLE(MDM),	ROLE(SDT),
+					      ROLE(SDR),	 ROLE(GATEWAY), ROLE(SNMP),
+					      ROLE(EXPORT_AUTH), ROLE(AGENT)};
 
 bool agent_runs_on(const struct mdm_state *st, const Pb__Agent *agent, const Pb__Server *server)
 {
@@ -32,7 +34,7 @@ bool agent_runs_on(const struct mdm_state *st, const Pb__Agent *agent, const Pb_
 	const Pb__MdmMember *mdm = mdm_agent_object(st, agent, ROLE(MDM));
 	bool is_new = !sds && !mdm && mdm_agent_awaits(st, ASH_ID_SDS, agent->name);
 
-	for (size_t i = 0; i < server->n_daemons; i++) {
+	for (size_t i = 0; i < server->n_daemons && !agent->client; i++) {
 		const Pb__Daemon *d = server->daemons[i];
 
 		if (is_new && !d->up) /* it may have the name or the address of a dead server */
@@ -80,6 +82,8 @@ static struct turn turn_of(struct mdm_service *svc, const struct census *census,
 	for (size_t i = 0; i < census->count && !t.server; i++)
 		if (agent_runs_on(svc->st, agent, census->servers[i]))
 			t.server = census->servers[i];
+	if (agent->client)
+		t.rank = CLIENT;
 	if (!t.server)
 		return t;
 	t.sds = mdm_agent_object(svc->st, agent, ROLE(SDS));
@@ -166,13 +170,13 @@ static struct ash_error check_turn(struct mdm_service *svc, const Pb__CmdOperati
 static void plan_turn(struct mdm_service *svc, Pb__CmdOperation *c, const struct turn *t)
 {
 	const Pb__Sds *sds = to_restart(c, t, ROLE(SDS)) ? t->sds : NULL;
-	const char *name = t->agent->name;
+	const char *name = t->agent->name, *noun = ash_agent_noun(t->agent);
 	Pb__Operation *op = c->plan;
 	size_t first = op->n_steps;
 	Pb__OperationStep *step;
 
 	if (installs(c, t))
-		plan_step(op, ASH_STEP(INSTALL), 0, "install %s on server \"%s\"", c->release,
+		plan_step(op, ASH_STEP(INSTALL), 0, "install %s on %s \"%s\"", c->release, noun,
 			  name);
 	if (needs_hold(c, t))
 		plan_step(op, ASH_STEP(HOLD), 0, "hold server \"%s\"", name);
@@ -184,8 +188,8 @@ static void plan_turn(struct mdm_service *svc, Pb__CmdOperation *c, const struct
 
 		if (!s)
 			continue;
-		step = plan_step(op, ASH_STEP(RESTART), 0, "restart ashlar-%s on server \"%s\"",
-				 ash_agent_role_name(s->role), name);
+		step = plan_step(op, ASH_STEP(RESTART), 0, "restart ashlar-%s on %s \"%s\"",
+				 ash_agent_role_name(s->role), noun, name);
 		step->role = s->role;
 		step->object = s->role == ROLE(MDM) && t->mdm ? t->mdm->id : 0;
 		mdm_set_string(&step->instance, s->instance);
@@ -195,7 +199,7 @@ static void plan_turn(struct mdm_service *svc, Pb__CmdOperation *c, const struct
 	if (sds)
 		plan_step(op, ASH_STEP(END_MAINTENANCE), sds->id, "resynchronize SDS \"%s\"",
 			  sds->name);
-	step = plan_step(op, ASH_STEP(AWAIT_HEALTH), 0, "confirm the health of server \"%s\"",
+	step = plan_step(op, ASH_STEP(AWAIT_HEALTH), 0, "confirm the health of %s \"%s\"", noun,
 			 name);
 	step->sds = t->sds ? t->sds->id : 0;
 	step->devices_up = rolling_devices_up(svc->st, step->sds);
@@ -227,12 +231,23 @@ static struct ash_error check_request(const struct mdm_state *st, const Pb__CmdO
 	return ash_error_ok();
 }
 
-static bool is_chosen(const struct mdm_state *st, const Pb__CmdOperation *c, const Pb__Agent *agent)
+static bool skips_client(struct mdm_service *svc, const Pb__CmdOperation *c, const Pb__Agent *agent)
+{
+	const Pb__Inventory *inventory = agent_inventory(svc, agent);
+	bool connected = agent_is_connected(svc, agent);
+
+	if (*c->release)
+		return ash_agent_skips_release(agent, connected, inventory);
+	return agent->client && (c->op == MDM_OPERATION_OP(RESTART) || !connected || !inventory ||
+				 *inventory->error);
+}
+
+static bool is_chosen(struct mdm_service *svc, const Pb__CmdOperation *c, const Pb__Agent *agent)
 {
 	for (size_t i = 0; i < c->n_servers; i++)
 		if (!strcmp(c->servers[i], agent->name))
 			return true;
-	return !c->n_servers && mdm_agent_is_active(st, agent);
+	return !c->n_servers && mdm_agent_is_active(svc->st, agent) && !skips_client(svc, c, agent);
 }
 
 static int by_rank(const void *a, const void *b)
@@ -284,7 +299,7 @@ struct ash_error operation_plan_rolling(struct mdm_service *svc, Pb__CmdOperatio
 	plan_begin(c, c->op == MDM_OPERATION_OP(RESTART) ? ASH_PROCEDURE(RESTART)
 							 : ASH_PROCEDURE(UPGRADE));
 	MDM_EACH_AGENT(svc->st, agent)
-		if (is_chosen(svc->st, c, agent))
+		if (is_chosen(svc, c, agent))
 			turns[count++] = turn_of(svc, &census, agent);
 	qsort(turns, count, sizeof(*turns), by_rank);
 	name_subject(c, turns, count);
@@ -303,6 +318,22 @@ struct ash_error operation_plan_rolling(struct mdm_service *svc, Pb__CmdOperatio
 	return ash_failed(&err) ? err : check_disks(svc, c->plan);
 }
 
+static void describe_skipped(struct mdm_service *svc, const Pb__CmdOperation *c, char *text,
+			     size_t room)
+{
+	size_t count = 0, at = strlen(text);
+	const char *example = NULL;
+
+	MDM_EACH_AGENT(svc->st, agent)
+		if (mdm_agent_is_active(svc->st, agent) && skips_client(svc, c, agent) && !count++)
+			example = agent->name;
+	if (count)
+		snprintf(
+			text + at, room - at,
+			"%sit leaves out %zu client%s without a ready agent or a signed release, such as \"%s\"",
+			at ? "; " : "", ASH_PLURAL(count), example);
+}
+
 void operation_describe_rolling(struct mdm_service *svc, const Pb__CmdOperation *c, char *text,
 				size_t room)
 {
@@ -311,7 +342,7 @@ void operation_describe_rolling(struct mdm_service *svc, const Pb__CmdOperation 
 	size_t without = 0, clients = 0, at = 0;
 
 	MDM_EACH_AGENT(svc->st, agent)
-		if (is_chosen(svc->st, c, agent) && agent_inventory(svc, agent))
+		if (is_chosen(svc, c, agent) && agent_inventory(svc, agent))
 			clients += agent_inventory(svc, agent)->n_clients;
 	for (size_t i = 0; i < census.count && !c->n_servers; i++) {
 		bool covered = !census_has_members(census.servers[i]);
@@ -330,4 +361,6 @@ void operation_describe_rolling(struct mdm_service *svc, const Pb__CmdOperation 
 	if (clients && at < room)
 		snprintf(text + at, room - at, "%sit does not restart %zu client service%s",
 			 at ? "; " : "", ASH_PLURAL(clients));
+	if (!c->n_servers && c->op == MDM_OPERATION_OP(UPGRADE))
+		describe_skipped(svc, c, text, room);
 }

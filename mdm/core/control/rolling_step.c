@@ -302,7 +302,7 @@ struct step_verdict rolling_await_health(const struct step_context *x)
 	if (v.action != STEP_FINISH)
 		return v;
 	v.agent = x->agent;
-	v.settle_s = x->op->settle_s;
+	v.settle_s = x->agent->client ? 0 : x->op->settle_s; /* no I/O depends on its services */
 	v.instances = instances;
 	return v;
 }

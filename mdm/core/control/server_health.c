@@ -186,6 +186,26 @@ static void warn_of_space(Pb__QueryReply *q, const Pb__Agent *agent, const Pb__I
 			ash_size_format(inventory->state_free_bytes, left, sizeof(left)));
 }
 
+static void warn_of_module(Pb__QueryReply *q, const Pb__Agent *agent,
+			   const Pb__Inventory *inventory)
+{
+	const Pb__KernelModule *m = inventory->module;
+
+	if (m && *m->kernels_without)
+		mdm_reason_add(
+			q, MDM_WARNING, "KERNEL_MODULE_MISSING", "server", agent->name,
+			"%s \"%s\" has no kernel client for Linux %.200s, and would boot without its volumes; run `ashlar host check --role sdc` there",
+			ash_agent_noun(agent), agent->name, m->kernels_without);
+	else if (m && *m->failure)
+		mdm_reason_add(q, MDM_WARNING, "KERNEL_MODULE_MISSING", "server", agent->name,
+			       "%s \"%s\": %.400s", ash_agent_noun(agent), agent->name, m->failure);
+	else if (m && ash_agent_module_is_outdated(inventory))
+		mdm_reason_add(
+			q, MDM_WARNING, "KERNEL_MODULE_OUTDATED", "server", agent->name,
+			"%s \"%s\" still runs the kernel module of release %.48s, and has %.48s installed; reboot it when convenient",
+			ash_agent_noun(agent), agent->name, m->loaded, inventory->version);
+}
+
 /* A server without the self-contained package has no revision. */
 static bool releases_differ(const char *a, const char *b)
 {
@@ -210,7 +230,9 @@ void server_health_warn(struct mdm_service *svc, Pb__QueryReply *q)
 		for (size_t i = 0; i < inventory->n_disks; i++)
 			warn_of_disk(svc->st, q, agent, inventory, inventory->disks[i]);
 		warn_of_space(q, agent, inventory);
-		if (!compares || !*inventory->version)
+		warn_of_module(q, agent, inventory);
+		if (!compares || !*inventory->version ||
+		    strstr(inventory->version, ASH_AGENT_NO_MODULE))
 			continue;
 		if (release && releases_differ(release, inventory->version)) {
 			mdm_reason_add(

@@ -53,7 +53,9 @@ static void send_own_map(struct mdm_session *s, const Pb__Request *req)
 		svc_reply_error(s, req->id, &err);
 		return;
 	}
-	query.map = mdm_map_for(s->svc->st, MDM_FOR_SDC, sdc->id, 0);
+	query.map =
+		mdm_map_for(s->svc->st, MDM_FOR_SDC, sdc->id,
+			    req->r_case == PB__REQUEST__R_GET_MAP ? req->get_map->have_version : 0);
 	if (req->r_case == PB__REQUEST__R_QUERY) {
 		reply.r_case = PB__REPLY__R_QUERY;
 		reply.query = &query;

@@ -2,6 +2,7 @@
 /* What agents and `ashlar join` ask for. An agent acts only on the record of its own key. */
 #include "mdm/core/request/svc_agent.h"
 
+#include "common/base/uuid.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/control/servers.h"
 #include "mdm/core/request/security.h"
@@ -141,6 +142,43 @@ static void join(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
 		       "`ashlar server forget SERVER`");
 }
 
+static void random_guid(struct mdm_service *svc, uint8_t guid[16])
+{
+	uint64_t second_half = svc->port->rand64(svc->port);
+
+	ash_uuid_from_random(svc->port->rand64(svc->port), second_half, guid);
+}
+
+/* A client may query nothing, so a repeat that changes nothing returns its own status. */
+static void join_client(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
+{
+	const Pb__Agent *known = caller(s);
+	bool changes = !known || strcmp(known->address, r->address) != 0;
+	Pb__AgentReply body = PB__AGENT_REPLY__INIT;
+	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
+	uint8_t guid[16];
+
+	for (unsigned role = 0; known && role < ASH_AGENT_ROLES; role++) {
+		if (!ash_host_role_includes(r->host_role, role))
+			continue;
+		changes |= !ash_agent_daemon(known, role);
+		host_role_retry(s->svc, known, role);
+	}
+	if (!changes) {
+		body.own = agent_status(s->svc, known);
+		reply_to(svc_call_new(s, id), &body);
+		ash_pb_free(body.own);
+		return;
+	}
+	random_guid(s->svc, guid);
+	c.op = MDM_AGENT_CHANGE(JOIN);
+	c.key = (ProtobufCBinaryData){ASH_KEY_BYTES, s->identity.key};
+	c.guid = (ProtobufCBinaryData){sizeof(guid), guid};
+	c.address = r->address;
+	c.host_role = r->host_role;
+	propose(s, id, &c);
+}
+
 static void claim(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
 {
 	const struct mdm_state *st = s->svc->st;
@@ -179,20 +217,27 @@ static void claim(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
 		propose(s, id, &c);
 }
 
+static bool may_enrol(const struct mdm_state *st, const Pb__AgentDaemon *d)
+{
+	if (!ash_agent_role_is_optional(d->role))
+		return !d->key.len && mdm_daemon_name_is_free(st, d->role, d->name);
+	return !mdm_daemon_has_enrolled(st, d) && (!d->guid.len || mdm_find_sdc_guid(st, &d->guid));
+}
+
 static void create_token(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
 {
 	const Pb__AgentDaemon *d = ash_agent_daemon(caller(s), r->role);
 	Pb__SecurityChange change = PB__SECURITY_CHANGE__INIT;
 	Pb__JoinToken token = PB__JOIN_TOKEN__INIT;
 
-	if (!d || !d->pending || d->key.len ||
-	    !mdm_daemon_name_is_free(s->svc->st, d->role, d->name)) {
+	if (!d || !d->pending || !may_enrol(s->svc->st, d)) {
 		refuse(s, id, "that role is not assigned to this server, or has already enrolled");
 		return;
 	}
 	token.hash = r->token_hash;
-	token.kind = ash_agent_role_kind(d->role);
-	token.name = d->name;
+	token.kind = ash_agent_token_kind(d->role);
+	token.guid = d->guid;
+	token.name = d->guid.len ? mdm_find_sdc_guid(s->svc->st, &d->guid)->name : d->name;
 	token.uses_left = 1;
 	token.expires_unix_ms = svc_unix_ms(s->svc) + TOKEN_TTL_MS;
 	change.op = PB__SECURITY_OP__SECURITY_TOKEN_CREATE;
@@ -211,8 +256,11 @@ void svc_agent(struct mdm_session *s, uint64_t id, const Pb__AgentRequest *r)
 		svc_agent_relay(s, id, r);
 	else if (r->op == OP(CLAIM))
 		claim(s, id, r);
-	else if (s->identity.kind != ASH_ID_SERVER || !mdm_valid_credential(s->svc->st, &key))
+	else if (!ash_identity_is_agent(s->identity.kind) ||
+		 !mdm_valid_credential(s->svc->st, &key))
 		refuse(s, id, "the request needs a server's credentials; run `ashlar join TOKEN`");
+	else if (r->op == OP(JOIN) && s->identity.kind == ASH_ID_CLIENT)
+		join_client(s, id, r);
 	else if (r->op == OP(JOIN))
 		join(s, id, r);
 	else if (!caller(s))
@@ -232,6 +280,8 @@ unsigned admin_agent_rights(const Pb__Command *cmd)
 		return cmd->agent->mdm_eligible || cmd->agent->reinstalled ? MDM_SUPERUSER
 									   : MDM_SECURE;
 	case MDM_AGENT_CHANGE(REMOVE):
+	case MDM_AGENT_CHANGE(ENABLE): /* it issues credentials */
+	case MDM_AGENT_CHANGE(CANCEL):
 		return MDM_SECURE;
 	case MDM_AGENT_CHANGE(EXCLUDE):
 	case MDM_AGENT_CHANGE(INCLUDE):
@@ -243,12 +293,31 @@ unsigned admin_agent_rights(const Pb__Command *cmd)
 	}
 }
 
+static struct ash_error resolve_host_role(struct mdm_service *svc, Pb__CmdAgent *c)
+{
+	struct ash_error err = mdm_gate_require(svc->st, ASH_GATE_HOST_ROLES, "enabling a role");
+	const Pb__Agent *agent = mdm_agent_named(svc->st, c->name);
+	uint8_t guid[16];
+
+	if (ash_failed(&err) || c->op != MDM_AGENT_CHANGE(ENABLE))
+		return err;
+	random_guid(svc, guid);
+	mdm_set_bytes(&c->guid, guid, sizeof(guid));
+	return agent ? host_role_check_installed(svc, agent, c->host_role) : err;
+}
+
 struct ash_error admin_agent_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
 	const struct mdm_table *domains = &svc->st->table[PB__KIND__KIND_DOMAIN];
 	const Pb__MdmMember *m =
 		mdm_find_name(svc->st, PB__KIND__KIND_MDM, cmd->agent->name, 0, NULL);
 
+	if (cmd->agent->op == MDM_AGENT_CHANGE(ENABLE) ||
+	    cmd->agent->op == MDM_AGENT_CHANGE(CANCEL))
+		return resolve_host_role(svc, cmd->agent);
+	if (cmd->agent->host_role || *cmd->agent->listen || cmd->agent->guid.len ||
+	    cmd->agent->daemon)
+		return ash_error_make(ASH_E_INVALID, "the request about a server is malformed");
 	if (!cmd->agent->domain && domains->count == 1)
 		cmd->agent->domain = ((const Pb__Domain *)domains->obj[0])->id;
 	cmd->agent->former_mdm = cmd->agent->reinstalled && m ? m->id : 0;

@@ -155,7 +155,8 @@ static void await_inspection(struct svc_call *call)
 static void inspect_all(struct svc_call *call, const Pb__AgentOrder *order)
 {
 	MDM_EACH_AGENT(call->svc->st, agent)
-		give_order(call, agent, *order); /* a pending or busy server is left out */
+		if (!agent->client)
+			give_order(call, agent, *order); /* a pending or busy server is left out */
 	call->deadline_ns = svc_now(call->svc) + AGENT_INSPECT_MS * SVC_MS;
 	call->poll = await_inspection;
 	call->give_up = end_inspection;

@@ -78,6 +78,8 @@ static void apply_token(const struct mdm_state *st, const Pb__JoinToken *token, 
 	c->tenant_id = token->tenant_id;
 	if (*token->name && c->kind != ASH_ID_MDM)
 		c->name = token->name;
+	if (token->guid.len && ash_uuid_is_zero(c->uuid.data))
+		c->uuid = token->guid;
 	if (sdc && c->kind == ASH_ID_SDC && ash_uuid_is_zero(c->uuid.data))
 		c->uuid = sdc->guid;
 }

@@ -150,7 +150,7 @@ static bool has_leader_fields(const Pb__SecurityChange *r)
 	for (size_t i = 0; i < r->n_credentials; i++)
 		if (r->credentials[i]->recertify || r->credentials[i]->tenant_id)
 			return true;
-	return (r->token && r->token->replaces_role) ||
+	return (r->token && (r->token->replaces_role || r->token->guid.len)) ||
 	       (r->credential && (r->credential->recertify || r->credential->tenant_id));
 }
 

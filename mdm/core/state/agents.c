@@ -56,13 +56,27 @@ Pb__Agent *mdm_agent_of_daemon(const struct mdm_state *st, Pb__AgentRole role, c
 
 bool mdm_agent_awaits(const struct mdm_state *st, unsigned kind, const char *name)
 {
-	const Pb__Agent *agent = mdm_agent_named(st, name);
-
-	for (size_t i = 0; agent && i < agent->n_daemons; i++)
-		if (agent->daemons[i]->pending &&
-		    ash_agent_role_kind(agent->daemons[i]->role) == kind)
-			return true;
+	MDM_EACH_AGENT(st, agent)
+		for (size_t i = 0; i < agent->n_daemons; i++)
+			if (agent->daemons[i]->pending &&
+			    ash_agent_token_kind(agent->daemons[i]->role) == kind &&
+			    !strcmp(agent->daemons[i]->name, name))
+				return true;
 	return false;
+}
+
+Pb__Credential *mdm_daemon_credential(const struct mdm_state *st, const Pb__AgentDaemon *d)
+{
+	return mdm_is_uuid(&d->guid)
+		       ? mdm_credential_of(st, ASH_ID_SDC, d->guid.data)
+		       : mdm_credential_named(st, ash_agent_token_kind(d->role), d->name);
+}
+
+bool mdm_daemon_has_enrolled(const struct mdm_state *st, const Pb__AgentDaemon *d)
+{
+	const Pb__Credential *c = mdm_daemon_credential(st, d);
+
+	return c && !mdm_bytes_equal(&c->key, &d->key);
 }
 
 const Pb__Credential *mdm_valid_credential(const struct mdm_state *st,
@@ -83,7 +97,7 @@ const void *mdm_agent_object(const struct mdm_state *st, const Pb__Agent *agent,
 {
 	const Pb__AgentDaemon *d = ash_agent_daemon(agent, role);
 
-	if (!d || !d->key.len || role == ASH_AGENT_ROLE(GATEWAY))
+	if (!d || !d->key.len || (role != ASH_AGENT_ROLE(SDS) && role != ASH_AGENT_ROLE(MDM)))
 		return NULL;
 	return mdm_find_name(st,
 			     role == ASH_AGENT_ROLE(SDS) ? PB__KIND__KIND_SDS : PB__KIND__KIND_MDM,

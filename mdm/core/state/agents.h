@@ -33,7 +33,11 @@ bool mdm_agent_is_active(const struct mdm_state *st, const Pb__Agent *agent);
 /* Its pb.Sds or pb.MdmMember. */
 const void *mdm_agent_object(const struct mdm_state *st, const Pb__Agent *agent,
 			     Pb__AgentRole role);
-/* Server @name has a pending daemon of the identity @kind, so its agent can create tokens. */
+/* The newest credential of an optional daemon, even if it is revoked. */
+Pb__Credential *mdm_daemon_credential(const struct mdm_state *st, const Pb__AgentDaemon *d);
+/* A pending optional daemon has enrolled since it was assigned. */
+bool mdm_daemon_has_enrolled(const struct mdm_state *st, const Pb__AgentDaemon *d);
+/* A pending daemon has this identity, so its agent can create tokens. */
 bool mdm_agent_awaits(const struct mdm_state *st, unsigned kind, const char *name);
 /* The valid credential of that name, except the former one of an SDS that is being reinstalled. */
 const Pb__Credential *mdm_daemon_enrolled_as(const struct mdm_state *st, Pb__AgentRole role,

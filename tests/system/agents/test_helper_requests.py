@@ -225,3 +225,29 @@ def test_make_release_refuses_other_keys(tmp_path: pathlib.Path) -> None:
     done = subprocess.run([f"{ROOT}/deploy/make-release", "--sign-key", tmp_path / "key", "--format=deb"],
                           capture_output=True, text=True, check=False)
     assert done.returncode == 1 and "is no Ed25519 key" in done.stderr
+
+
+def test_an_installation_fails_until_the_module_is_built(box: Sandbox, tmp_path: pathlib.Path) -> None:
+    release = Release(tmp_path, "0.7.0-1")
+    pretend_installed(box, "0.6.0-1 deb", release.public_key)
+    box.run("""mkdir -p /sys/module/ashlar_sdc; echo 0.6.0 >/sys/module/ashlar_sdc/version; cd /usr/libexec/ashlar
+        printf '#!/bin/sh\\necho building; echo it does not compile; test -e /compiles\\n' >kernel-module
+        chmod 755 kernel-module""")
+    for _ in range(2):
+        assert release.install(box) == "the kernel client is not built: it does not compile"
+    inventory = inventory_of(box.ask(b"inspect services\n"))
+    assert (inventory.version, inventory.module.loaded) == ("0.7.0-1+no-module", "0.6.0")
+    box.run("touch /compiles")
+    assert not release.install(box) and version_in(box) == "0.7.0-1"
+
+
+def test_the_helper_of_a_client_refuses_server_roles_and_disks(box: Sandbox) -> None:
+    pretend_joined(box)
+    box.run("echo ASHLAR_SERVER_KIND=client >>/etc/default/ashlar-agent")
+    box.inventory.add("sda", "GUEST")
+    rest, guid = f"{'a' * 64}.{'b' * 32}@10.0.0.1", "6ba7b810-9dad-41d1-80b4-00c04fd430c8"
+    for line in (f"sds ashlar1.sds.{rest}", f"sdt ashlar1.sdc.{rest} {guid} -", f"sdr ashlar1.sdr.{rest} - -"):
+        assert "no role of a server" in box.ask(f"enable {line}\n".encode()).message
+    for words in ("- -", f"{guid} host", guid):
+        assert "does not know" in box.ask(f"enable sdc ashlar1.sdc.{rest} {words}\n".encode()).message
+    assert not box.disks() and "never touched" in box.ask(b"wipe 1\n").message

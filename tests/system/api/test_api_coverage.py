@@ -33,7 +33,7 @@ OTHERS = {
     "listFloatingPortals": ["target list-portals"],
     "scrubPool": ["scrub start"], "updateSds": ["sds set-fault-set"],
     "acceptAgent acceptAgentWithoutMdm": ["server accept"], "listAgents": ["server agents"],
-    "forgetAgent": ["server forget"],
+    "forgetAgent": ["server forget"], "enableAgentRole cancelAgentRole": ["server enable"],
     "restartServers": ["server restart"], "uploadRelease upgradeServers": ["upgrade start"],
     "setTenantQuota removeTenantQuota": ["tenant quota"], "assignToTenant": ["tenant assign"],
     "releaseFromTenants": ["tenant release"],

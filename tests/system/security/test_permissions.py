@@ -55,7 +55,7 @@ ALLOWED = {
     "/operation.restart /operation.upgrade": BACKEND,
     "/operation.replace_server": SUPER,
     "agent.claim": {"sds", "mdm", "gateway"},
-    "/agent.accept /agent.remove": SECURITY,
+    "/agent.accept /agent.remove /agent.enable /agent.cancel": SECURITY,
     "/agent.exclude /agent.include": BACKEND,
     "/agent.mdm_count": ADMIN,
     "/tenant.* /assign": ADMIN,

@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: MIT
+"""`ashlar join` for clients and `ashlar server enable`, in containers. tests/vm has the kernel client."""
+# pylint: disable=redefined-outer-name
+import test_agents
+from containers import Container
+from lib.wait import wait_until
+from test_agents import FIO, Site, agents, ashlar, join, reasons, refusal
+
+pytestmark, releases, site = test_agents.pytestmark, test_agents.releases, test_agents.site
+EXPORTS = "systemctl show --value --property InvocationID ashlar-nbd@v1 ashlar-vhost@v2"
+
+
+def create_cluster(site: Site) -> tuple[Container, Container]:
+    first, second = site.add(), site.add()
+    join(first, second, ashlar(first, "init")["token"])
+    first.run("""ashlar device add --all --yes
+        ashlar volume create v1 --size 64MiB; ashlar volume create v2 --size 64MiB""")
+    return first, second
+
+
+def token(first: Container, options: str = "") -> str:
+    return str(ashlar(first, f"token create --kind client {options}")["token"])
+
+
+def rotate(first: Container) -> None:
+    first.run("ashlar security rotate")
+    wait_until("the rotation", 90, lambda: "CA_ROTATED" in first.run("ashlar event list"))
+
+
+def test_a_client_joins_is_upgraded_and_is_reinstalled(site: Site) -> None:
+    first, second = create_cluster(site)
+    host, secret = site.add(), token(first)
+    assert "server enable client" in refusal(second, f"join {secret}")
+    assert "add --no-kernel" in refusal(host, f"join {secret}")
+    for _ in range(2):
+        assert ashlar(host, f"join {secret} --no-kernel")["exports_sdc_name"] == "host3-exports"
+    assert "denied" in refusal(host, "status") and "host3" not in first.run("ashlar disk list")
+    assert "as a client" in refusal(host, f"join {ashlar(first, 'token create --kind server')['token']}")
+    rotate(first)
+    first.run("ashlar volume map v1 host3-exports; ashlar volume map v2 host3-exports")
+    host.run(f"systemctl start ashlar-nbd@v1 ashlar-vhost@v2; test -S /run/ashlar/vhost/v2.sock; {FIO}")
+    exports = host.run(EXPORTS)
+
+    # No module can be built in a container.
+    assert "kernel client is not built" in refusal(first, "server enable client --server host3")
+    first.run("ashlar server enable client --server host3 --cancel")
+    host.run("systemctl enable ashlar-sdc")
+    later = site.add(disks=0)
+    ashlar(later, f"join --adopt {token(first)}")
+    wait_until("its report", 60, lambda: agents(first)["host4"]["installed_version"])
+    assert "host3" not in first.run("ashlar server restart --all --dry-run")
+    assert "kernel client is not built" in refusal(first, "upgrade start --release /srv/2 --settle 0 --wait")
+    revisions = [row["installed_version"].partition("-")[2] for _, row in sorted(agents(first).items())]
+    assert revisions == ["2", "2", "2+no-module", "1"] and "KERNEL_MODULE_MISSING" in reasons(first)
+    assert "Setting up ashlar" in host.run("journalctl --unit 'ashlar-helper*'")
+    host.run("systemctl disable ashlar-sdc")
+    first.run("ashlar operation resume 1")
+    wait_until("the upgrade", 300, lambda: ashlar(first, "operation show 1")["state"] != "running")
+    assert all(row["installed_version"].endswith("-2") and not row["needs_restart"] for row in agents(first).values())
+    assert host.run(EXPORTS) == exports
+    host.run(f"{FIO} --verify_only")
+
+    host.power_off(hard=True)
+    first.run("ashlar server forget host4")
+    later.run(f"""ashlar reset --yes; ashlar join --no-kernel {token(first, "--name host3")}
+        systemctl start ashlar-nbd@v1; {FIO} --verify_only""")
+
+
+def test_a_server_enables_each_role(site: Site) -> None:
+    first, second = create_cluster(site)
+    assert "kernel client is not built" in refusal(first, "server enable client")
+    assert "AGENT_FAILING" in reasons(first)
+    first.run(f"""ashlar server enable exports; ashlar server enable client --cancel
+        ashlar volume map v1 host1-exports; systemctl start ashlar-nbd@v1; {FIO}; ashlar volume export v2 /tmp/v2""")
+
+    assert "10.0.0.77" in refusal(first, "server enable target --server host2 --listen 10.0.0.77")
+    first.run("ashlar server enable target --server host2 --listen 10.0.0.2")
+    wait_until("the portal", 60, lambda: "10.0.0.2:3260" in first.run("ashlar target list-nodes"))
+    instance = second.run("systemctl show -P InvocationID ashlar-sdt")
+    for role in ("target", "replication", "snmp"):
+        first.run(f"ashlar server enable {role} --server host2")
+    assert second.run("systemctl show -P InvocationID ashlar-sdt") == instance
+    assert agents(first)["host2"]["roles"] == ["sds", "sdt", "sdr", "snmp"]
+    wait_until("the replication daemon", 60, lambda: "10.0.0.2:7611" in first.run("ashlar replication daemons"))
+    rotate(first)
+
+    first.run(f"""ashlar security revoke --kind sdc --name host1-exports; ashlar server enable exports
+        systemctl restart ashlar-nbd@v1; {FIO} --verify_only""")
+    second.run("echo ASHLAR_MDM=10.0.0.1 >>/etc/default/ashlar-vhost")
+    assert "never overwritten" in refusal(first, "server enable exports --server host2")

@@ -1,0 +1,146 @@
+# SPDX-License-Identifier: MIT
+"""What the MDM gives to a host that joins as a client. tests/compat/test_joining.py runs the real agent."""
+import pathlib
+import subprocess
+import uuid
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from lib.access import SECURE, Shell
+from lib.agents import INSPECT, RELAY, SERVER_KIND, Server
+from lib.client_agents import SDC_KIND, Client, enrol
+from lib.cluster import DevCluster
+from lib.env import BIN
+from lib.sealing import MakeCluster
+from lib.wait import wait_until
+
+
+@pytest.fixture(scope="module", name="secure")
+def fixture_secure(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DevCluster]:
+    cluster = DevCluster(tmp_path_factory.mktemp("clients") / "cluster", *SECURE, "--mdm", "1")
+    yield cluster
+    cluster.down()
+
+
+def sdcs(cluster: DevCluster) -> dict[str, Any]:
+    return {row["name"]: row for row in cluster.ashlar("sdc", "list")["sdcs"]}
+
+
+def agent(cluster: DevCluster, name: str) -> Any:
+    return next(row for row in cluster.ashlar("server", "agents")["agents"] if row["name"] == name)
+
+
+def test_a_client_token_yields_no_role_of_a_server(secure: DevCluster) -> None:
+    assert "of kind client" in Client(secure, "disguised", kind=SERVER_KIND).refusal
+    client = Client(secure, "hv1")
+    assert not client.refusal and {"hv1", "hv1-exports"} <= set(sdcs(secure))
+    requests: list[dict[str, Any]] = [
+        {"get_map": {}}, {"query": {"what": "status"}}, {"query": {"what": "agents"}}, {"security_status": {}},
+        {"sdc_register": {"guid": uuid.UUID(sdcs(secure)["hv1"]["guid"]).bytes}},
+        {"agent": {"op": RELAY, "order": {"verb": INSPECT}}},
+        {"admin": {"command": {"agent": {"op": "CHANGE_ENABLE", "name": "hv1", "host_role": "HOST_CLIENT"}}}}]
+    for fields in requests:
+        assert client.call(**fields).error.code == 10, fields
+    for role in ("target", "replication", "snmp"):
+        assert "no role of a server" in client.join(f"HOST_{role.upper()}").error.message
+        Shell(secure)("server", "enable", role, "--server", "hv1", fails="no role of a server")
+    secure.ashlar("server", "accept", "hv1", "--no-wait")
+    assert not any(client.secret_for(f"ROLE_{role}") for role in ("SDS", "MDM", "GATEWAY", "SDT", "SDR", "SNMP"))
+    assert agent(secure, "hv1")["roles"] == ["sdc", "export-auth"] and not agent(secure, "hv1")["mdm_eligible"]
+
+    Server(secure, "storage")
+    assert "already joined" in Client(secure, "storage", "--name", "storage").refusal
+    assert "already joined" in Server(secure, "hv1", None, "--name", "hv1").refusal
+
+
+@pytest.mark.ci
+def test_a_client_reaches_only_its_own_sdcs(secure: DevCluster) -> None:
+    other = uuid.uuid4()
+    secure.ashlar("sdc", "add", "other", "--guid", str(other))
+    assert "already called" in Client(secure, "other").refusal and "other-exports" not in sdcs(secure)
+    secure.ashlar("server", "forget", "other")
+
+    client = Client(secure, "hv2")
+    secret = client.secret_for("ROLE_SDC")
+    secure.ashlar("sdc", "rename", "hv2", "renamed")
+    secure.ashlar("sdc", "rename", "other", "hv2")
+    assert "another SDC" in enrol(secure, secret, SDC_KIND, uuid=other.bytes)[1]
+    assert not enrol(secure, secret, SDC_KIND)[1] and agent(secure, "hv2")["kernel_sdc_name"] == "renamed"
+    assert not client.secret_for("ROLE_SDC")
+
+    secure.ashlar("server", "enable", "client", "--server", "hv2", "--no-wait")
+    secret = client.secret_for("ROLE_SDC")
+    secure.ashlar("security", "revoke", "--kind", "sdc", "--name", "renamed")
+    assert secret and enrol(secure, secret, SDC_KIND)[1]
+    assert not client.join("HOST_CLIENT").error.code and not client.secret_for("ROLE_SDC")
+
+    secret = client.secret_for("ROLE_EXPORT_AUTH")
+    secure.ashlar("server", "enable", "exports", "--server", "hv2", "--cancel")
+    assert secret and enrol(secure, secret, SDC_KIND)[1] and not agent(secure, "hv2")["setting_up"]
+
+
+@pytest.mark.ci
+def test_only_a_token_of_its_name_and_tenant_replaces_a_client(secure: DevCluster) -> None:
+    secure.ashlar("tenant", "create", "red")
+    secure.ashlar("tenant", "create", "blue")
+    Shell(secure)("token", "create", "--kind", "client", "--tenant", "red", fails="needs --name")
+    first = Client(secure, "ignored", "--name", "hv3", "--tenant", "red")
+    before = {name: (row["guid"], row["tenant"]) for name, row in sdcs(secure).items() if name.startswith("hv3")}
+    assert [tenant for _, tenant in before.values()] == ["red", "red"]
+    assert first.call(query={"what": "map"}).error.code == 10
+    secret = first.secret_for("ROLE_SDC")
+    secure.ashlar("security", "revoke", "--kind", "client", "--name", "hv3")
+    assert secret and enrol(secure, secret, SDC_KIND)[1]
+
+    assert "already joined" in Client(secure, "hv3").refusal
+    for tenant in ((), ("--tenant", "blue")):
+        assert "tenant is not that of" in Client(secure, "hv3", "--name", "hv3", *tenant).refusal
+    second = Client(secure, "hv3", "--name", "hv3", "--tenant", "red")
+    assert not enrol(secure, second.secret_for("ROLE_SDC"), SDC_KIND, uuid=uuid.UUID(before["hv3"][0]).bytes)[1]
+
+
+@pytest.mark.ci
+def test_status_lists_old_and_missing_modules(secure: DevCluster) -> None:
+    def warnings() -> dict[str, str]:
+        return {reason["code"]: reason["message"] for reason in secure.ashlar("status")["reason_details"]
+                if reason["code"].startswith(("KERNEL_MODULE", "DISK_"))}
+
+    client = Client(secure, "hv4", role="HOST_NONE")
+    for module, code, text in (({"loaded": "0.9.0"}, "KERNEL_MODULE_OUTDATED", "release 0.9.0"),
+                               ({"loaded": "0.10.0", "kernels_without": "7.1.0"}, "KERNEL_MODULE_MISSING", "7.1.0")):
+        client.report(version="0.10.0-2", module=module, disks=[{"name": "sda", "smart": {"health": 2}}])
+        wait_until(code, 30, lambda code=code: set(warnings()) == {code})
+        assert 'client "hv4"' in warnings()[code] and text in warnings()[code]
+    client.report(version="0.10.0-2", module={"loaded": "0.10.0"})
+    wait_until("no warning", 30, lambda: not warnings())
+    assert agent(secure, "hv4")["loaded_module"] == "0.10.0"
+
+
+@pytest.mark.full
+def test_idle_exports_follow_a_rotation(make_cluster: MakeCluster, tmp_path: pathlib.Path) -> None:
+    c = make_cluster(*SECURE)
+    client = Client(c, "hv1", role="HOST_EXPORTS")
+    token = tmp_path / "join-token"
+    token.touch(0o600)
+    mdms = client.token.split("@")[1]
+    token.write_text(f"ashlar1.sdc.{client.token.split('.')[2]}.{client.secret_for('ROLE_EXPORT_AUTH').hex()}@{mdms}")
+    c.ashlar("mdm", "transfer")
+
+    def is_set_up() -> bool:
+        client.report(services=[{"role": "ROLE_EXPORT_AUTH", "running": True}])
+        return not agent(c, "hv1")["setting_up"]
+
+    with subprocess.Popen([f"{BIN}/ashlar-agent", "--mdm", mdms, "--export-auth", tmp_path], env={}) as keeper:
+        try:
+            wait_until("the setup under the new leader", 60, is_set_up)
+            c.ashlar("server", "forget", "hv1")
+            before = (tmp_path / "credentials").read_text()
+            c.ashlar("security", "rotate")
+            wait_until("new credentials", 60, lambda: (tmp_path / "credentials").read_text() != before)
+            wait_until("their confirmation", 60, lambda: "hv1" not in str(c.ashlar("security", "status")["pending"]))
+            wait_until("the MDMs' addresses", 60, (tmp_path / "mdms").exists)
+        finally:
+            keeper.terminate()
+    assert keeper.returncode == 0

@@ -318,7 +318,7 @@ static bool has_space(const struct repair *r, const Pb__Device *dev, const struc
 	uint32_t pgs = (uint32_t)((d->copies + 1ull) * pool->pg_count / r->pool->pg_count);
 	uint64_t margin;
 
-	if (bytes)
+	if (bytes && p->overcommitted) /* not all replicas fit until space is freed */
 		bytes += ash_seal_reserve(dev->capacity / ASH_CHUNK_BYTES) * ASH_CHUNK_BYTES;
 	if (!p->has_thick)
 		return !d->reported || d->stats.free >= bytes;

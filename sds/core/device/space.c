@@ -112,14 +112,6 @@ bool space_admits(const struct sds_dev *dev, enum sds_space_class class)
 	return room_for(dev, class) >= MAX(reserved, 1);
 }
 
-bool space_admits_build(const struct sds_dev *dev, bool is_new)
-{
-	if (!is_new && !sds_store_owed(dev->store) && !further_owed(dev))
-		return true;
-	return room_for(dev, SDS_SPACE_REPAIR) >
-	       (is_new ? ash_seal_reserve(dev->label.extents) : 0);
-}
-
 static uint64_t shard_bytes_held(const struct sds_dev *dev)
 {
 	struct sds_seal_stats stats;

@@ -295,24 +295,13 @@ static void the_thick_margin_outlasts_the_average_share(void **state)
 	struct side *x = side_with_data();
 
 	x->dev.space.thick_margin = free_extents(x) - 2;
-	assert_true(space_admits_build(&x->dev, true) && space_admits(&x->dev, SDS_SPACE_SALVAGE));
+	assert_true(space_admits(&x->dev, SDS_SPACE_SALVAGE));
 	x->dev.space.thick_margin++; /* the last extent is for seals */
 	assert_true(space_admits(&x->dev, SDS_SPACE_REPAIR));
-	assert_false(space_admits_build(&x->dev, true) || space_admits(&x->dev, SDS_SPACE_SALVAGE));
+	assert_false(space_admits(&x->dev, SDS_SPACE_SALVAGE));
 	x->dev.space.thick_margin++;
 	assert_false(space_admits(&x->dev, SDS_SPACE_REPAIR) ||
 		     space_admits(&x->dev, SDS_SPACE_SALVAGE));
-	side_free(x);
-}
-
-static void a_resync_leaves_the_thick_space(void **state)
-{
-	struct side *x = side_with_data();
-
-	sds_store_promise(x->dev.store, NODE + 1, free_extents(x) - 1);
-	assert_true(space_admits_build(&x->dev, false));
-	sds_store_promise(x->dev.store, NODE + 1, 1);
-	assert_false(space_admits_build(&x->dev, false));
 	side_free(x);
 }
 
@@ -348,7 +337,6 @@ int main(void)
 		cmocka_unit_test(without_a_share_the_spare_stays_free),
 		cmocka_unit_test(a_barrier_holds_until_the_promise_replaces_it),
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
-		cmocka_unit_test(a_resync_leaves_the_thick_space),
 		cmocka_unit_test(a_new_replica_must_fit_with_its_share_of_the_thick_volumes),
 	};
 

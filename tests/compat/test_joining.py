@@ -2,7 +2,8 @@
 """`ashlar join` for clients and `ashlar server enable`, in containers. tests/vm has the kernel client."""
 # pylint: disable=redefined-outer-name
 import test_agents
-from containers import Container
+from containers import Container, sh
+from lib.env import BIN
 from lib.wait import wait_until
 from test_agents import FIO, Site, agents, ashlar, join, reasons, refusal
 
@@ -77,6 +78,8 @@ def test_a_server_enables_each_role(site: Site) -> None:
     first.run("ashlar server enable target --server host2 --listen 10.0.0.2")
     wait_until("the portal", 60, lambda: "10.0.0.2:3260" in first.run("ashlar target list-nodes"))
     instance = second.run("systemctl show -P InvocationID ashlar-sdt")
+    # The package uses the host's Net-SNMP, which the image lacks.
+    sh(f"cp -n $(ldd {BIN}/ashlar-snmp | awk '/=>/ {{print $3}}') {second.directory}/root/usr/lib/*-linux-gnu")
     for role in ("target", "replication", "snmp"):
         first.run(f"ashlar server enable {role} --server host2")
     assert second.run("systemctl show -P InvocationID ashlar-sdt") == instance

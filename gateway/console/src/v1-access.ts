@@ -35,7 +35,7 @@ export interface ApiKey {
 
 export interface JoinToken {
   id: string;
-  kind: "mdm" | "sds" | "sdc" | "gateway" | "script" | "sdr" | "server";
+  kind: "mdm" | "sds" | "sdc" | "gateway" | "script" | "sdr" | "server" | "client";
   name: string | null;
   role:
     "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser" | null;
@@ -46,7 +46,7 @@ export interface JoinToken {
 
 export interface Credential {
   id: string;
-  kind: "mdm" | "sds" | "sdc" | "gateway" | "script" | "sdr" | "server";
+  kind: "mdm" | "sds" | "sdc" | "gateway" | "script" | "sdr" | "server" | "client";
   name: string;
   role:
     "Monitor" | "FrontendConfig" | "BackendConfig" | "Configure" | "Administrator" | "Security" | "SuperUser" | null;

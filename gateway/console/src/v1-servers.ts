@@ -41,6 +41,12 @@ export interface Agent {
   memory_bytes: number | null;
   system_disk_bytes: number | null;
   system_disk_free_bytes: number | null;
+  client: boolean;
+  kernel_sdc_name: string | null;
+  exports_sdc_name: string | null;
+  loaded_module: string | null;
+  module_outdated: boolean | null;
+  module_missing: boolean | null;
 }
 
 export interface Disk {

@@ -61,6 +61,7 @@ export interface System {
   name: string;
   alert_high_percent: number;
   alert_critical_percent: number;
+  uuid: string;
   features: string[];
 }
 

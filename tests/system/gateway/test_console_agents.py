@@ -8,6 +8,7 @@ import pytest
 from lib.access import SECURE, Connection
 from lib.agents import CLAIM, Server, StandIn
 from lib.browser import ENTER, Page, chromium
+from lib.client_agents import Client
 from lib.gateway import Api
 from lib.machines import THREE_SERVERS, new_disk, wait_known
 from lib.native_api import Native
@@ -120,3 +121,26 @@ def test_each_server_is_shown_once_with_its_failing_disk(make_cluster: MakeClust
         assert problems + page.inspect("dead-server", VIEWS) == []
     for agent in agents:
         agent.stop.set()
+
+
+def test_a_host_joins_and_a_volume_shows_how_to_attach_it(make_cluster: MakeCluster) -> None:
+    c = make_cluster(*SECURE, "--mdm", "1", "--gateway")
+    Client(c, "hv1", role="HOST_EXPORTS").report(version="0.10.0-1", module={"loaded": "0.9.0"})
+    reply = Connection(c, c.env["ASHLAR_CREDENTIALS"]).call(query={"what": "system"})
+    system = uuid.UUID(bytes=reply.query.map.system.uuid)
+    volume = c.ashlar("volume", "create", "guest", "--size", "64MiB")["id"]
+    with chromium() as driver:
+        page = Page(driver)
+        page.sign_in(Api(c))
+        page.go("Clients")
+        assert page.secret("Join hosts").startswith("ashlar1.client.")
+        page.shows("0.9.0; reboot to update")
+        page.do("Enable role: hv1")
+        problems = page.inspect("joined-hosts", VIEWS)
+        page.go("Volumes", "guest")
+        page.shows("systemctl enable --now ashlar-vhost@guest")
+        problems += page.inspect("attaching", VIEWS)
+        c.ashlar("volume", "map", "guest", "hv1")
+        wait_until("the exports to be left out", 30, lambda: not page.all("//code[contains(., 'ashlar-vhost@')]"))
+        page.shows(f"/dev/disk/by-id/ashlar-vol-{system}-{volume}")
+        assert problems == []

@@ -4,7 +4,7 @@ import { getAll, post } from "../api";
 import * as field from "../fields";
 import { bytes } from "../format";
 import { action, prompt } from "../forms";
-import { byId, hasFeature, may, type Cluster } from "../model";
+import { byId, hasFeature, isTenant, may, type Cluster } from "../model";
 import { useLeader } from "../query";
 import { controls, figure, numeric, Table, text, type Column } from "../table";
 import type * as v1 from "../v1";
@@ -15,7 +15,7 @@ import { faultSetChoice } from "./server-prompts";
 import { mint } from "./tokens";
 
 export function useReported<T>(cluster: Cluster, collection: string) {
-  const known = hasFeature(cluster, "agents");
+  const known = hasFeature(cluster, "agents") && !isTenant(cluster);
   return useLeader([collection, known], () => (known ? getAll<T>(collection) : Promise.resolve([]))).data ?? [];
 }
 
@@ -72,6 +72,40 @@ export const forget = ({ id, name, state }: v1.Agent) =>
     () => post(`agents/${id}/actions/forget`),
     true,
   );
+
+const HOST_ROLES: field.Option<string>[] = [
+  ["client", "Kernel client, vhost-user and NBD"],
+  ["exports", "vhost-user and NBD"],
+  ["target", "iSCSI and NVMe target node"],
+  ["replication", "Replication daemon"],
+  ["snmp", "SNMP agent"],
+];
+
+const enableRole = ({ id, name, client, address }: v1.Agent) =>
+  prompt({
+    title: `Enable a role on ${name}`,
+    verb: "Enable",
+    text: "Its agent sets up, enrols and starts the daemon.",
+    fields: {
+      role: field.choice("Role", client ? HOST_ROLES.slice(0, 2) : HOST_ROLES),
+      listen: field.when(
+        ({ role }) => role === "target" || role === "replication",
+        field.text("IP address to listen on", { empty: address }),
+      ),
+    },
+    submit: ({ role, listen }) => post(`agents/${id}/actions/enable-role`, { role, listen: listen || undefined }),
+  });
+
+export const enableAction = (cluster: Cluster, agent: v1.Agent) =>
+  hasFeature(cluster, "host-roles") &&
+  agent.state !== "pending" &&
+  !agent.adopted &&
+  action("Enable role", "secure", () => enableRole(agent));
+
+export function moduleOf({ loaded_module, module_missing, module_outdated }: v1.Agent) {
+  if (module_missing) return `${loaded_module ?? "Not loaded"}; not built for the next boot`;
+  return loaded_module && module_outdated ? `${loaded_module}; reboot to update` : loaded_module;
+}
 
 export function AgentState({ agent }: { agent: v1.Agent }) {
   return (

@@ -6,6 +6,7 @@ import { SDC } from "../resources";
 import { badge, factsOf, ioColumns, link, localReads, Table, tenantColumn, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Back, Card, Facts, Link } from "../widgets";
+import { canJoin, inviteClients, JoinedHosts } from "./attaching";
 import { remove, rename } from "./common-prompts";
 import { MappingItem } from "./mappings";
 import { Paths } from "./paths";
@@ -80,6 +81,14 @@ export function Clients({ cluster, id }: PageProps) {
     badge("State", (sdc) => stateOf(cluster, sdc)),
     ...facts(cluster),
   ];
-  const add = action("Add client", "operatorFrontend", () => addClient(cluster), { primary: true });
-  return <Table noun="clients" rows={cluster.sdcs} columns={columns} rowKey={(sdc) => sdc.id} actions={[add]} />;
+  const actions = [
+    action("Add client", "operatorFrontend", () => addClient(cluster), { primary: !canJoin(cluster) }),
+    canJoin(cluster) && action("Join hosts", "secure", inviteClients, { primary: true }),
+  ];
+  return (
+    <>
+      <Table noun="clients" rows={cluster.sdcs} columns={columns} rowKey={(sdc) => sdc.id} actions={actions} />
+      <JoinedHosts cluster={cluster} />
+    </>
+  );
 }

@@ -10,7 +10,7 @@ import { SDS } from "../resources";
 import { controls, factsOf, ioColumns, Table, text, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Back, Badge, Card, Facts, Link } from "../widgets";
-import { accept, AgentState, Disks, forget, invite, useReported } from "./agents";
+import { accept, AgentState, Disks, enableAction, forget, invite, moduleOf, useReported } from "./agents";
 import { Caches } from "./caches";
 import { cancelRemoval, drain, rename } from "./common-prompts";
 import { replaceIfFailing } from "./device-prompts";
@@ -103,6 +103,7 @@ const columnsOf = (cluster: Cluster, disks: v1.Disk[]): Column<Row>[] => [
 const actionsOf = (cluster: Cluster, { server, agent }: Row, all: boolean) => [
   agent?.state === "pending" && action("Accept", "secure", () => accept(cluster, agent), { primary: true }),
   ...(server ? machineActions(cluster, server) : []),
+  agent && all && enableAction(cluster, agent),
   agent && (all || agent.state !== "connected") && action("Forget", "secure", () => forget(agent)),
 ];
 
@@ -113,6 +114,7 @@ function Machine({ cluster, row, disks }: { cluster: Cluster; row: Row; disks: v
       <Facts
         of={{
           ...factsOf(columnsOf(cluster, disks), row),
+          "Kernel module": agent && moduleOf(agent),
           Processors: agent?.cpus,
           Memory: agent?.memory_bytes && bytes(agent.memory_bytes),
           "System disk":
@@ -167,7 +169,7 @@ function Sds({ cluster, sds, children }: { cluster: Cluster; sds: v1.Sds; childr
 
 /** `id` is that of a server, or of an SDS on it. */
 export function Servers({ cluster, id }: PageProps) {
-  const agents = useReported<v1.Agent>(cluster, "agents");
+  const agents = useReported<v1.Agent>(cluster, "agents").filter(({ client }) => !client);
   const disks = useReported<v1.Disk>(cluster, "disks");
   const rows = rowsOf(cluster, agents);
   const row = byId(rows, id) ?? rows.find((each) => id && sdsIds(each).includes(id));

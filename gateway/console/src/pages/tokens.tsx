@@ -19,10 +19,12 @@ const KINDS = {
   script: "Script",
   sdr: "Replication daemon",
   server: "Server",
+  client: "Hypervisor",
 };
 const USES: Record<string, string> = {
   script: "`ashlar security join --token-file -`",
   server: "`ashlar join --token -`",
+  client: "`ashlar join --token -`",
 };
 const ROLES = "Monitor FrontendConfig BackendConfig Configure Administrator Security SuperUser".split(" ");
 

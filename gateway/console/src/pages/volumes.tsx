@@ -10,6 +10,7 @@ import { badge, controls, diskTime, factsOf, figure, ioColumns, link, numeric, T
 import type { Column } from "../table";
 import type * as v1 from "../v1";
 import { Alert, Back, Card, Facts, Link, Links, Message, remaining } from "../widgets";
+import { HowToAttach } from "./attaching";
 import { lastBackup } from "./backups";
 import { confirm, rename } from "./common-prompts";
 import { editLabels, labelText } from "./labels";
@@ -131,6 +132,7 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
           ))}
         </Card>
       )}
+      {!unit && <HowToAttach cluster={cluster} volume={volume} />}
       <SnapshotsOf cluster={cluster} volume={volume} />
       {!isTenant(cluster) && <Charts pool={volume.pool_id} volume={volume.id} />}
     </>

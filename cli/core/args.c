@@ -181,7 +181,7 @@ static struct ash_error take_option(struct cli_args *a, int argc, char **argv, i
 	const char *word = strcmp(argv[*at], "-h") ? argv[*at] : "--help";
 	const struct cli_opt *own = find_option(a->verb->opts, word);
 	const struct cli_opt *o = own ? own : find_option(globals, word);
-	char *text = strchr(word, '=');
+	char *text = strchr(argv[*at], '=');
 
 	if (!o || o->type == CLI_ABSENT)
 		return unexpected(a->verb, "unknown option", word);

@@ -183,6 +183,21 @@ void ask_flow_replied(struct ask_req *req)
 
 /* ------------------------------------------------------------ sending */
 
+/*
+ * Windows fills the gaps of large reads with one throw-away page. Concurrent reads share it, so
+ * looking for a repeated page within a request would not be enough.
+ */
+static bool needs_bounce(const struct ask_req *req)
+{
+	unsigned long since = READ_ONCE(req->lane->dev->read_mismatch_at);
+
+	if (req->badsums)
+		return true;
+	return req->op == ASH_OP_READ &&
+	       time_in_range_open(jiffies, since, since + ASK_BOUNCE_JIFFIES) &&
+	       !ask_memory_exhausted();
+}
+
 static void prepare_data(struct ask_conn *c, struct ask_req *req)
 {
 	struct ask_xfer *x = &req->xfer;
@@ -197,7 +212,7 @@ static void prepare_data(struct ask_conn *c, struct ask_req *req)
 	x->rq = ask_rq(req);
 	x->bytes = req->length;
 	/* Without memory for a copy, this attempt uses the request's pages again. */
-	if (req->badsums >= ASH_MISMATCHES_BOUNCE && !x->bounce)
+	if (needs_bounce(req) && !x->bounce)
 		x->bounce = kvmalloc(x->bytes, ASK_GFP);
 	if (x->direction == ASK_DATA_IN)
 		return;

@@ -330,8 +330,9 @@ struct ask_counters {
 	u64 reads, writes, fua_writes, flushes, discards, read_bytes, write_bytes;
 	u64 retries, stale, reconnects, checksum_errors, held_overlaps;
 	u64 secondary_reads;
-	u64 flush_requests; /* to SDSs, without retries */
-	u64 limited;	    /* had to wait for a limit */
+	u64 page_mismatches; /* checksum mismatches in pages that their owner may have changed */
+	u64 flush_requests;  /* to SDSs, without retries */
+	u64 limited;	     /* had to wait for a limit */
 	u64 outstanding;
 };
 
@@ -358,6 +359,9 @@ struct ask_permits {
 	u64 mapping_version;
 };
 
+/* For this long after a page mismatch in a read, the device reads into private memory. */
+#define ASK_BOUNCE_JIFFIES (60UL * HZ)
+
 struct ask_dev {
 	struct list_head link; /* ctl */
 	struct gendisk *disk;
@@ -380,6 +384,8 @@ struct ask_dev {
 	bool dead;
 	u32 refused, wants_epoch; /* for ASH_CTL_LIST */
 	unsigned long told_at;	  /* last warning about waiting I/O */
+
+	unsigned long read_mismatch_at; /* the last page mismatch of a read; any worker */
 
 	struct ask_lane *home; /* owns @flush and @limit */
 	struct ask_flush flush;

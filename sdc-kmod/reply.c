@@ -12,8 +12,15 @@
 
 static int bad_sum(struct ask_req *req)
 {
-	req->lane->count.checksum_errors++;
 	req->badsums++;
+	/* The pages' owner may have changed them. The retry, in private memory, tells. */
+	if (req->badsums == 1 && !req->xfer.bounce) {
+		req->lane->count.page_mismatches++;
+		if (req->op == ASH_OP_READ)
+			WRITE_ONCE(req->lane->dev->read_mismatch_at, jiffies);
+		return ASH_RETRY_NOW;
+	}
+	req->lane->count.checksum_errors++;
 	pr_warn_ratelimited(MISMATCH_TEXT, req->lane->dev->disk->disk_name, ash_op_text(req->op),
 			    req->offset, req->length, req->conn->sds, req->badsums);
 	return ash_retry_after_mismatch(req->badsums);

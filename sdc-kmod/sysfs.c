@@ -70,6 +70,7 @@ ASK_COUNTER(retries);
 ASK_COUNTER(stale);
 ASK_COUNTER(reconnects);
 ASK_COUNTER(checksum_errors);
+ASK_COUNTER(page_mismatches);
 ASK_COUNTER(held_overlaps);
 ASK_COUNTER(limited);
 ASK_NUMBER(iops_limit, READ_ONCE(dev_of(d)->limit.limiter.ios.per_s));
@@ -96,6 +97,7 @@ static struct attribute *attrs[] = {
 	&dev_attr_stale.attr,
 	&dev_attr_reconnects.attr,
 	&dev_attr_checksum_errors.attr,
+	&dev_attr_page_mismatches.attr,
 	&dev_attr_held_overlaps.attr,
 	&dev_attr_limited.attr,
 	&dev_attr_iops_limit.attr,

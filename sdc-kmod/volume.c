@@ -24,6 +24,7 @@ struct ask_counters ask_volume_counters(const struct ask_dev *dev)
 		sum.retries += READ_ONCE(n->retries);
 		sum.stale += READ_ONCE(n->stale);
 		sum.reconnects += READ_ONCE(n->reconnects);
+		sum.page_mismatches += READ_ONCE(n->page_mismatches);
 		sum.checksum_errors += READ_ONCE(n->checksum_errors);
 		sum.held_overlaps += READ_ONCE(n->held_overlaps);
 		sum.secondary_reads += READ_ONCE(n->secondary_reads);
@@ -270,6 +271,7 @@ int ask_volume_start(struct ask_dev *dev)
 	ask_limit_init(dev);
 	ask_limit_set(dev, &dev->told);
 	dev->told_at = jiffies - msecs_to_jiffies(ASH_SDC_TELL_MS);
+	dev->read_mismatch_at = jiffies - ASK_BOUNCE_JIFFIES;
 	dev->home = &dev->lane[dev->index % ask_worker_count()];
 	for (u32 i = 0; i < ask_worker_count(); i++) {
 		struct ask_lane *lane = &dev->lane[i];

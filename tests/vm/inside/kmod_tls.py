@@ -226,7 +226,7 @@ class Faults(Case):
         with open(os.open(self.dev, os.O_RDWR | os.O_DIRECT), "r+b", buffering=0) as f:
             try:
                 wait_until("pages to change in flight", 60, lambda: os.pwritev(f.fileno(), [buffer], 0) and
-                           client.number(self.dev, "checksum_errors") >= 5)
+                           client.number(self.dev, "page_mismatches") >= 5)
             finally:
                 scribbler.finish()
         self.assertEqual(client.ashlar_json("security", "status")["encryption"]["damaged_records"], 0)

@@ -168,11 +168,12 @@ class Semantics(limits.Limits, client.Case):
             scribbler = threading.Thread(target=scribble)
             scribbler.start()
             try:
-                for what, io in (("writes", os.pwritev), ("reads", os.preadv)):
-                    before = client.number(dev, "checksum_errors")
-                    # Three mismatches in one request: its data goes through memory that nobody else has.
-                    wait_until(f"spoilt {what}", 90, lambda io=io, before=before: io(d.fd, [buf], 0) == MIB
-                               and client.number(dev, "checksum_errors") >= before + 9)
+                # After one mismatch, all reads use private memory.
+                for what, io, times in (("writes", os.pwritev, 9), ("reads", os.preadv, 1)):
+                    goal = client.number(dev, "page_mismatches") + times
+                    wait_until(f"spoilt {what}", 90, lambda io=io, goal=goal: io(d.fd, [buf], 0) == MIB
+                               and client.number(dev, "page_mismatches") >= goal)
+                self.assertEqual(client.number(dev, "checksum_errors"), 0)
             finally:
                 stop.set()
                 scribbler.join()

@@ -218,7 +218,7 @@ class Wire(Module):
         with self.assertRaises(OSError) as e:
             read(fd, 0)
         self.assertEqual(e.exception.errno, errno.EIO)
-        self.assertEqual(attr("checksum_errors"), "8")
+        self.assertEqual((attr("page_mismatches"), attr("checksum_errors")), ("1", "7"))
 
     def test_io_timeout(self):
         self.map(timeout_ms=3000)  # enough for the good server, too, and less than a connection may be silent

@@ -15,10 +15,14 @@ static const struct ask_transport *transports[ASH_TRANSPORT_RDMA + 1];
 static unsigned int link_count[ASH_TRANSPORT_RDMA + 1];
 static DECLARE_WAIT_QUEUE_HEAD(link_destroyed);
 
-int ask_transport_register(const struct ask_transport *transport)
+int ask_transport_register_release(const struct ask_transport *transport, const char *release)
 {
 	int err = 0;
 
+	if (strcmp(release, ASK_RELEASE)) {
+		pr_warn("event=transport_refused release=%s loaded=%s\n", release, ASK_RELEASE);
+		return -EINVAL;
+	}
 	if (transport->kind != ASH_TRANSPORT_TCP && transport->kind != ASH_TRANSPORT_RDMA)
 		return -EINVAL;
 	spin_lock(&transports_lock);
@@ -29,7 +33,7 @@ int ask_transport_register(const struct ask_transport *transport)
 	spin_unlock(&transports_lock);
 	return err;
 }
-EXPORT_SYMBOL_GPL(ask_transport_register);
+EXPORT_SYMBOL_GPL(ask_transport_register_release);
 
 void ask_transport_unregister(const struct ask_transport *transport)
 {

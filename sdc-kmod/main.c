@@ -65,5 +65,5 @@ module_init(ask_init);
 module_exit(ask_exit);
 MODULE_LICENSE("GPL");
 MODULE_DESCRIPTION("Ashlar block storage: data client");
-MODULE_VERSION("0.6.0");
+MODULE_VERSION(ASK_RELEASE);
 MODULE_SOFTDEP("pre: libcrc32c hmac sha256");

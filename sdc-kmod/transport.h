@@ -37,6 +37,9 @@
 #include "common/shared/client/hello.h"
 #include "common/shared/client/path.h"
 
+/* This interface may change in any release, and not every kernel has symbol versions. */
+#define ASK_RELEASE "0.6.0"
+
 /* Allocations on the I/O path must not wait for I/O; a failure is retried later. */
 #define ASK_GFP (GFP_NOIO | __GFP_NOWARN)
 
@@ -160,9 +163,10 @@ struct ask_transport {
 
 /*
  * Unregistering fails the transport's links with -ENODEV and sleeps until all are destroyed.
- * Return: 0; -EEXIST; -EINVAL unknown kind.
+ * Return: 0; -EEXIST; -EINVAL unknown kind, or built for another release.
  */
-int ask_transport_register(const struct ask_transport *transport);
+#define ask_transport_register(transport) ask_transport_register_release(transport, ASK_RELEASE)
+int ask_transport_register_release(const struct ask_transport *transport, const char *release);
 void ask_transport_unregister(const struct ask_transport *transport);
 
 /* ------------------------------------------------------------ upcalls */

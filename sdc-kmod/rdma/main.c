@@ -127,4 +127,6 @@ static void __exit asr_exit(void)
 module_init(asr_init);
 module_exit(asr_exit);
 MODULE_DESCRIPTION("RDMA transport for Ashlar volumes");
+MODULE_VERSION(ASK_RELEASE);
+MODULE_INFO(rdma_stack, ASR_STACK);
 MODULE_LICENSE("GPL");

@@ -88,6 +88,7 @@ def test_the_chart_passes_on_every_field_of_a_class_and_warns_of_unknown_values(
     assert "WARNING" not in install()
     created = [each["hostPath"]["path"] for each in objects["DaemonSet"]["spec"]["template"]["spec"]["volumes"]
                if each["hostPath"]["type"] != "Directory"]
-    assert created == ["/var/lib/ashlar/agent", "/lib/modules"] and "pods" not in str(objects["ClusterRole"])
+    assert created == ["/run/mount", "/var/lib/ashlar/agent", "/lib/modules"]
+    assert "pods" not in str(objects["ClusterRole"])
     for wrong in ("node.trimIntervalSeconds=1d", "failover.enabled=true,failover.afterSeconds=1m"):
         assert "must be a number of seconds" in helm(programs, "template", *REQUIRED, f"--set={wrong}").stderr

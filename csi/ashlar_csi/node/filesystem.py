@@ -12,6 +12,7 @@ from ..errors import Code, Failure
 from ..server import CALL_SECONDS_MAX, Deadline
 from . import tools
 from .device import Device
+from .mounts import NETWORK_FLAG
 
 # A clone has the UUID of its source.
 MOUNT_FLAGS = {"ext4": "errors=remount-ro", "xfs": "nouuid"}
@@ -104,7 +105,7 @@ def create(device: Device, fs_type: str, options: Sequence[str]) -> None:
 def mount(device: Device, path: str, fs_type: str, flags: Sequence[str], read_only: bool) -> None:
     if fs_type == "ext4" and not read_only:
         tools.run("e2fsck", "-p", device.path, accept=FSCK_CORRECTED)
-    options = [MOUNT_FLAGS[fs_type], *flags, *(["ro"] if read_only else [])]
+    options = [MOUNT_FLAGS[fs_type], NETWORK_FLAG, *flags, *(["ro"] if read_only else [])]
     os.makedirs(path, 0o750, exist_ok=True)
     try:
         tools.run("mount", "-t", fs_type, "-o", ",".join(options), device.path, path)

@@ -9,6 +9,9 @@ import re
 from ..errors import invalid
 from . import tools
 
+# The node's systemd then unmounts before it stops the network. It reads the flag from /run/mount/utab.
+NETWORK_FLAG = "_netdev"
+
 
 @dataclasses.dataclass(frozen=True)
 class Mount:
@@ -78,11 +81,11 @@ def bind(source: str, target: str, block: bool) -> None:
     else:
         with contextlib.suppress(FileExistsError):
             os.mkdir(target, 0o750)
-    tools.run("mount", "--bind", source, target)
+    tools.run("mount", "--bind", "-o", NETWORK_FLAG, source, target)
 
 
 def make_read_only(target: str) -> None:
-    tools.run("mount", "-o", "remount,bind,ro", target)
+    tools.run("mount", "-o", f"remount,bind,ro,{NETWORK_FLAG}", target)
 
 
 def remove_target(path: str) -> None:

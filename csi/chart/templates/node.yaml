@@ -71,6 +71,8 @@ spec:
             - {name: kubelet, mountPath: {{ quote $kubelet }}, mountPropagation: Bidirectional}
             - {name: dev, mountPath: /dev}
             - {name: sys, mountPath: /sys}
+            # The node's systemd learns here which mounts need the network.
+            - {name: mount-options, mountPath: /run/mount}
             {{- if $etc }}
             - {name: etc, mountPath: /host/etc, readOnly: true}
             {{- end }}
@@ -82,6 +84,7 @@ spec:
         - {name: kubelet, hostPath: {path: {{ quote $kubelet }}, type: Directory}}
         - {name: dev, hostPath: {path: /dev, type: Directory}}
         - {name: sys, hostPath: {path: /sys, type: Directory}}
+        - {name: mount-options, hostPath: {path: /run/mount, type: DirectoryOrCreate}}
         {{- if $etc }}
         - {name: etc, hostPath: {path: /etc, type: Directory}}
         {{- end }}

@@ -39,6 +39,7 @@ struct volume {
 	char name[64];
 	enum volume_state state;
 	bool reported_busy;
+	bool timed_out;		    /* no MDM answered its open */
 	bool again;		    /* once gone it is opened anew */
 	struct ash_ctl_volume told; /* what the module has; volume 0: nothing */
 	uint64_t nearest_told;	    /* the map of the last ASH_CTL_NEAREST */
@@ -66,6 +67,7 @@ struct agent {
 	bool reported_nearest;
 	bool regrouped; /* a pool is new or has another layout: devices may have to move */
 	bool ready;
+	bool reopening;	   /* an open has timed out, and its retry has not begun */
 	uint64_t sdc_told; /* our number, with the system that it is of; 0 = not yet */
 	bool stranger;	   /* the module serves another system */
 	bool look;	   /* at what the module says of its devices */
@@ -456,6 +458,7 @@ static void opened(void *arg, int result, struct sdc_vol *vol, const char *messa
 	struct volume *v = arg;
 
 	if (result) {
+		v->timed_out = result == -ETIMEDOUT;
 		ash_log(ASH_LOG_WARN, "event=open_failed volume=%s why=\"%s\"", v->name,
 			message ? message : strerror(-result));
 		v->state = V_GONE; /* tried again as long as it is mapped */
@@ -552,6 +555,7 @@ static void follow_mappings(struct agent *a, const struct ash_map *map)
 {
 	const struct ash_map_mapping *m = NULL;
 
+	a->reopening = false;
 	while ((m = ash_map_next_mapping(map, m ? m->id : 0))) {
 		const struct ash_map_volume *mv = ash_map_volume(map, m->volume);
 
@@ -564,6 +568,7 @@ static void follow_mappings(struct agent *a, const struct ash_map *map)
 		if (v->state == V_OPEN)
 			refresh(v);
 		if (v->state == V_GONE && forgotten(v, mapping_of(map, v->id, sdc_id(a->sdc)))) {
+			a->reopening |= v->timed_out;
 			ash_list_remove(&v->link);
 			free(v);
 		}
@@ -575,7 +580,7 @@ static void tell_ready(struct agent *a)
 {
 	unsigned devices = 0;
 
-	if (a->ready)
+	if (a->ready || a->reopening)
 		return;
 	ash_list_each(l, &a->volumes) {
 		struct volume *v = ash_container_of(l, struct volume, link);

@@ -38,6 +38,9 @@ install(DIRECTORY sdc-kmod DESTINATION ${MODULE_SOURCE} USE_SOURCE_PERMISSIONS
         PATTERN build EXCLUDE PATTERN checkpatch EXCLUDE)
 install(DIRECTORY proto/wire proto/uapi DESTINATION ${MODULE_SOURCE}/proto)
 install(DIRECTORY common/shared DESTINATION ${MODULE_SOURCE}/common)
+configure_file(deploy/dkms/kernel-module.in dkms/kernel-module @ONLY)
+install(PROGRAMS ${CMAKE_BINARY_DIR}/dkms/kernel-module deploy/systemd/release-volumes deploy/systemd/wait-for-volumes
+        DESTINATION ${CMAKE_INSTALL_LIBEXECDIR}/ashlar)
 install(FILES deploy/udev/60-ashlar.rules DESTINATION lib/udev/rules.d)
 
 # Only a system prefix has its settings outside of itself. Under any other, units read both places.
@@ -62,6 +65,7 @@ install(CODE "
   set(DOC_DIR \${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_DOCDIR}/docs)
   set(ENV_DIR ${ASHLAR_ENV_DIR})
   foreach(unit ashlar-mdm.service ashlar-sds.service ashlar-sdc.service ashlar-nbd@.service ashlar-vhost@.service
+      ashlar-sdc-module.service ashlar-sdc-shutdown.service ashlar-wait.service
       ashlar-sdt.service ashlar-gateway.service ashlar-sdr.service ashlar-snmp.service
       ashlar-agent.service ashlar-export-auth.service ashlar-helper.socket ashlar-helper@.service)
     configure_file(${CMAKE_SOURCE_DIR}/deploy/systemd/\${unit}.in ${CMAKE_BINARY_DIR}/systemd/\${unit} @ONLY)

@@ -16,6 +16,7 @@ static const struct check {
 	{"locked_memory", "sds|nbd|vhost|sdt|sdr", host_check_locked_memory},
 	{"kernel_headers", KERNEL_CLIENT, host_check_kernel_headers},
 	{"dkms", KERNEL_CLIENT, host_check_dkms},
+	{"rdma_module", KERNEL_CLIENT, host_check_rdma_module},
 	{"secure_boot", KERNEL_CLIENT, host_check_secure_boot},
 	{"rdma", DATA_ROLES, host_check_rdma},
 	{"nvme_rdma", "sdt", host_check_nvme_rdma},

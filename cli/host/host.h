@@ -48,6 +48,7 @@ struct host_result host_check_state_space(void);
 
 struct host_result host_check_kernel_headers(void);
 struct host_result host_check_dkms(void);
+struct host_result host_check_rdma_module(void);
 struct host_result host_check_secure_boot(void);
 
 #endif

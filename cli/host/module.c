@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Checks that the kernel client's module can be built and loaded. */
+#include <glob.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/utsname.h>
@@ -7,7 +8,10 @@
 
 #include "cli/host/host.h"
 #include "common/base/clean.h"
+#include "common/io/host/kernels.h"
 
+#define DKMS_RECORD "/var/lib/dkms/ashlar-sdc/" ASHLAR_VERSION
+#define RUN_INSTALL "as root run `/usr/libexec/ashlar/kernel-module install`"
 #define SECURE_BOOT "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c"
 #define ENROLLED_KEYS "/sys/firmware/efi/mok-variables/MokListRT"
 #define KEYS_MAX_BYTES (256u << 10)
@@ -51,38 +55,53 @@ struct host_result host_check_kernel_headers(void)
 	return host_result(without_tools(), remedy, "not installed for Linux %s", system.release);
 }
 
-static bool has_module(const char *release)
+/* Registered but not built: an upgrade has left the previous release's module in place. */
+static bool is_outdated(const char *kernel)
 {
-	ash_auto_free char *line = NULL;
-	bool found = false;
-	size_t room = 0;
-	char path[128];
-	FILE *file;
+	char path[160];
 
-	snprintf(path, sizeof(path), "/lib/modules/%s/modules.dep", release);
-	file = fopen(path, "re");
-	if (!file)
-		return false;
-	while (!found && getline(&line, &room, file) > 0)
-		found = strstr(line, "/ashlar_sdc.ko");
-	fclose(file);
-	return found;
+	snprintf(path, sizeof(path), DKMS_RECORD "/%s", kernel);
+	return !access(DKMS_RECORD, F_OK) && access(path, F_OK);
 }
 
 /* A failed build does not fail the package's installation, so it is reported here. */
 static struct host_result check_build(void)
 {
+	static const char remedy[] = "with the kernel's headers installed, " RUN_INSTALL;
 	struct utsname system = {0};
-	char remedy[200];
+	char newer[160];
 
 	uname(&system);
-	if (access("/usr/src/ashlar-sdc-" ASHLAR_VERSION, F_OK) || has_module(system.release))
+	if (access("/usr/src/ashlar-sdc-" ASHLAR_VERSION, F_OK))
 		return host_result(HOST_OK, NULL, "installed");
-	snprintf(remedy, sizeof(remedy),
-		 "with the kernel's headers installed, as root run `dkms install ashlar-sdc/%s`",
-		 ASHLAR_VERSION);
-	return host_result(without_tools(), remedy, "the module is not built for Linux %s",
-			   system.release);
+	if (!ash_kernel_has_module(system.release))
+		return host_result(without_tools(), remedy, "the module is not built for Linux %s",
+				   system.release);
+	if (ash_kernels_without_module(newer, sizeof(newer)))
+		return host_result(HOST_FAILED, remedy,
+				   "the module is not built for Linux %s, which a reboot may start",
+				   newer);
+	if (is_outdated(system.release))
+		return host_result(HOST_WARNING, remedy, "Linux %s has an older release's module",
+				   system.release);
+	return host_result(HOST_OK, NULL, "installed");
+}
+
+struct host_result host_check_rdma_module(void)
+{
+	glob_t adapters;
+
+	if (glob("/sys/class/infiniband/*", 0, NULL, &adapters))
+		return host_result(HOST_OK, NULL, "no adapter");
+	globfree(&adapters);
+	if (!access("/sys/module/ashlar_rdma", F_OK))
+		return host_result(HOST_OK, NULL, "ashlar_rdma is loaded");
+	if (access("/sys/module/ashlar_sdc", F_OK))
+		return host_result(HOST_OK, NULL, "the kernel client is not loaded");
+	return host_result(HOST_WARNING,
+			   RUN_INSTALL
+			   " and `systemctl start ashlar-sdc-module`; after an upgrade, reboot",
+			   "ashlar_rdma is not loaded, so the kernel client cannot use RDMA");
 }
 
 struct host_result host_check_dkms(void)

@@ -74,6 +74,7 @@ def deb(release: Release, output: pathlib.Path) -> pathlib.Path:
         "md5sums": "".join(f"{hashlib.md5(path.read_bytes()).hexdigest()}  {path.relative_to(root)}\n"
                            for path in files if path.is_relative_to(root / "usr")),
         "triggers": "interest-noawait /usr/sbin/dkms\n",
+        "preinst": (TOP / "debian/ashlar-sdc-dkms.preinst").read_text(),
         "postinst": f'#!/bin/sh\n[ "$1" != triggered ] || exec {SETUP} module\nexec {SETUP} installed\n',
         "prerm": f'#!/bin/sh\ncase $1 in\nupgrade) exec {SETUP} upgrading ;;\nremove) exec {SETUP} removing ;;\nesac\n',
         "postrm": '#!/bin/sh\n[ "$1" = remove ] || exit 0\nldconfig\n'

@@ -12,6 +12,7 @@ import containers
 import pytest
 from containers import CACHE, sh
 from lib.env import ROOT
+from lib import releases
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
 
@@ -179,10 +180,59 @@ def test_install_upgrade_and_uninstall(form, portable, make_release, tmp_path):
     in_root(lower, portable, tmp_path, f"rm -f /usr/sbin/dkms; {MANAGERS[form]}\n{LIFE_CYCLE}")
 
 
+# Pretends to run the newest kernel that has headers.
+AS_INSTALLED_KERNEL = r"""
+kernel=$(ls -dv /lib/modules/*/build | tail -1 | cut -d / -f 4) tool=/usr/libexec/ashlar/kernel-module
+find /lib/modules -mindepth 1 -maxdepth 1 ! -name $kernel -exec rm -r {} +
+mv /usr/bin/uname{,.real}
+printf '#!/bin/sh\n[ "$1" = -r ] && echo %s || uname.real "$@"\n' $kernel >/usr/bin/uname; chmod +x /usr/bin/uname
+field() { modinfo -k $kernel -F $2 ashlar_$1; }
+fails() { if "$@" >said 2>&1; then exit 1; fi; }
+"""
+# The stand-in for a vendor's RDMA stack is the kernel's own, with a marked header and another symbol version.
+MODULE_LIFE_CYCLE = r"""
+dpkg -i /srv/1/*.deb; test -z "$(dkms status ashlar-sdc)"; $tool check
+$tool install 2>&1 | grep 'RDMA transport did not compile'
+test "$(field rdma placeholder)" = yes; $tool check
+before=$(cksum $(field sdc filename))
+
+systemctl enable ashlar-sdc; dpkg -i /srv/2/*.deb
+fails $tool check; grep 'did not build' said; test "$(cksum $(field sdc filename))" = "$before"
+
+vendor=/usr/src/ofa_kernel/x86_64/$kernel; mkdir -p $vendor/include/rdma
+printf '#include_next <rdma/rdma_cm.h>\n#include <linux/module.h>\nMODULE_INFO(vendor, "yes");\n' \
+    >$vendor/include/rdma/rdma_cm.h
+grep infiniband/core /lib/modules/$kernel/build/Module.symvers |
+    sed '/\srdma_disconnect\s/s/^\w*/0x12345678/' >$vendor/Module.symvers
+cp $(modinfo -k $kernel -n ib_core) /lib/modules/$kernel/updates; depmod $kernel
+dpkg -i /srv/3/*.deb; $tool check; test -z "$(field rdma placeholder)"
+field rdma vendor | grep yes; field rdma rdma_stack | grep vendor-
+modprobe --dump-modversions $(field rdma filename) | grep '0x12345678.rdma_disconnect'
+test -z "$($tool install 2>&1)"
+
+mkdir -p /lib/modules/99.0/kernel; fails $tool check; grep '99.0: its headers are missing' said
+dpkg -r ashlar; test -z "$(dkms status ashlar-sdc; find /lib/modules/ -name 'ashlar_*')"
+"""
+
+
+@pytest.fixture(scope="module")
+def broken_modules(tmp_path_factory):
+    return releases.make(tmp_path_factory.mktemp("broken"), {1: "rdma/keys.c", 2: "compat/always.c", 3: None})
+
+
 @pytest.mark.full
-def test_the_package_builds_and_removes_the_module(portable, tmp_path):
-    in_root("/", portable, tmp_path, """dpkg -i /srv/*.deb; dkms status ashlar-sdc | grep installed
-        dpkg -r ashlar; test -z "$(dkms status ashlar-sdc)" """)
+def test_the_package_builds_keeps_and_removes_the_module(broken_modules, tmp_path):
+    in_root("/", broken_modules, tmp_path, AS_INSTALLED_KERNEL + MODULE_LIFE_CYCLE)
+
+
+@pytest.mark.full
+def test_the_module_of_0_5_0_returns_if_the_new_one_does_not_compile(broken_modules, tmp_path):
+    """The old package deletes it before the new one can act, so it need not be built first."""
+    old = sh(f"{ROOT}/tests/compat/build-release 0.5.0").strip()
+    sh(f"{old}/deploy/make-release --build {old}/build --output {tmp_path}/old --format=deb --no-console")
+    in_root("/", broken_modules, tmp_path, AS_INSTALLED_KERNEL + """
+        mv /usr/sbin/dkms .; dpkg -i old/*.deb; mv dkms /usr/sbin; systemctl enable ashlar-sdc
+        dpkg -i /srv/2/*.deb; fails $tool check; test "$(field sdc version)" = 0.5.0; dkms status""")
 
 
 def repack_as(version, portable, directory):
@@ -191,7 +241,8 @@ def repack_as(version, portable, directory):
     sh(f"""mkdir -p {directory}/root; cd {directory}/root
         tar -xf {portable}/*.tar.gz --strip-components=1 --wildcards --no-wildcards-match-slash '*/usr' '*/etc'
         old=$(basename usr/src/*); mv usr/src/$old usr/src/ashlar-sdc-{version}
-        sed -i "s/${{old##*-}}/{version}/" usr/src/*/dkms.conf usr/lib/ashlar/package-setup""")
+        sed -i "s/${{old##*-}}/{version}/" usr/src/*/dkms.conf usr/lib/ashlar/package-setup \\
+            usr/libexec/ashlar/kernel-module""")
     formats.rpm(tree.Release(version, 1, directory / "root", directory), directory)
 
 
@@ -201,7 +252,8 @@ def test_an_rpm_upgrade_leaves_dkms_only_the_new_version(portable, tmp_path, mon
     monkeypatch.syspath_prepend(containers.ROOT / "deploy")
     repack_as("99.0.0", portable, tmp_path / "next")
     in_root("/", portable, tmp_path, """rm -f /lib/modules/*/build
-        rpm -i --nodeps /srv/*.rpm 2>&1 | grep 'headers are missing'
+        rpm -i --nodeps /srv/*.rpm; systemctl enable ashlar-sdc
+        /usr/lib/ashlar/package-setup module 2>&1 | grep 'headers are missing'
         rpm -U --nodeps next/*.rpm; test "$(dkms status ashlar-sdc)" = 'ashlar-sdc/99.0.0: added'
         rm /usr/sbin/dkms; rpm -e ashlar; test ! -e /var/lib/dkms/ashlar-sdc/99.0.0""")
 
@@ -220,7 +272,7 @@ LATE_DKMS = {
 def test_dkms_installed_after_the_package_gets_the_module(form, portable, tmp_path):
     in_root("/", portable, tmp_path, f"""{MANAGERS[form]}
         rm -f /lib/modules/*/build; mkdir -p late/usr/sbin; mv /usr/sbin/dkms late/usr/sbin
-        install; test ! -e /var/lib/dkms/ashlar-sdc
+        install; systemctl enable ashlar-sdc; test ! -e /var/lib/dkms/ashlar-sdc
         {LATE_DKMS[form]}
         dkms status ashlar-sdc | grep added""")
 

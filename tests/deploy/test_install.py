@@ -148,6 +148,16 @@ class Units(unittest.TestCase):
         for unit in ("ashlar-helper.socket", "ashlar-helper@1.service"):
             self.assertEqual(self.complaints(unit), "", unit)
 
+    def test_the_units_for_boot_and_shutdown_hold(self):
+        for unit in ("ashlar-sdc-module.service", "ashlar-sdc-shutdown.service", "ashlar-wait.service"):
+            self.assertEqual(self.complaints(unit), "", unit)
+
+    def test_units_load_the_rdma_drivers_that_they_allow(self):
+        for unit in UNITS:
+            text = self.root.read("usr/lib/systemd/system", unit)
+            for key in ("Wants", "After") if "char-infiniband_verbs" in text else ():
+                self.assertIn(f"\n{key}=modprobe@ib_uverbs.service modprobe@rdma_ucm.service\n", text, unit)
+
     def test_units_that_may_use_rdma_hide_ibacm(self):
         for unit in UNITS:
             text = self.root.read("usr/lib/systemd/system", unit)

@@ -2,9 +2,10 @@
 # Installs packages and settings. Neither restarts a daemon.
 - ansible.builtin.import_tasks: packages.yml
 
-# The release builds the module when it is installed, but a host can become a kernel client later.
+# The release builds the module only on hosts that already use it, and only warns of a failure.
 - name: Build the kernel client
   ansible.builtin.shell: |
+    [ ! -e /usr/libexec/ashlar/kernel-module ] || exec /usr/libexec/ashlar/kernel-module install
     modinfo ashlar_sdc >/dev/null 2>&1 && exit
     /usr/lib/ashlar/package-setup installed && modinfo --filename ashlar_sdc
   register: module_build

@@ -51,7 +51,7 @@ def test_roles_select_the_checks():
     assert list(check("mdm", "gateway", prefix=denied())) == ["clock", "state_space"]
     assert list(check("mdm", "sds")) == ["io_uring", "locked_memory", "rdma", "clock", "state_space"]
     everything = check()
-    assert len(everything) == 9 and everything["io_uring"].startswith("ok")
+    assert len(everything) == 10 and everything["io_uring"].startswith("ok")
     assert everything["kernel_headers"].startswith("warning")
     refused = run([f"{BIN}/ashlar", "host", "check", "--role", "tape", "--role", "sds"])
     assert refused.returncode == 2 and "gateway" in refused.stderr
@@ -113,8 +113,22 @@ def test_a_module_that_was_not_built():
     version = run([f"{BIN}/ashlar", "version"]).stdout.split()[1]
     setup = (f"hide /usr/sbin; put /usr/sbin/dkms x; put /usr/src/ashlar-sdc-{version}/dkms.conf x;"
              f"put /lib/modules/{platform.release()}/modules.dep 'kernel/loop.ko:\\nupdates/dkms/%s.ko.xz:\\n'")
-    assert re.match(f"failed.*not built.*dkms install ashlar-sdc/{version}", check("sdc", setup=setup % "zfs")["dkms"])
+    assert re.match("failed.*not built.*kernel-module install", check("sdc", setup=setup % "zfs")["dkms"])
     assert check("sdc", setup=setup % "ashlar_sdc")["dkms"].startswith("ok")
+    built = setup % "ashlar_sdc" + "; cd /lib/modules; mkdir -p 2.6.1/kernel 99.1.0/build /sys/module/ashlar_sdc;"
+    assert check("sdc", setup=built)["dkms"].startswith("ok"), "an older kernel, and headers alone"
+    newer = "mkdir -p 99.9.0/kernel 99.10.0/kernel 99.11.0/kernel; put 99.11.0/modules.dep extra/ashlar_sdc.ko:"
+    assert re.match("failed.*for Linux 99.10.0, 99.9.0, which", check("sdc", setup=built + newer)["dkms"])
+    registered = f"{built} mkdir -p /var/lib/dkms/ashlar-sdc/{version}"
+    assert re.match("warning.*older release", check("sdc", setup=registered)["dkms"])
+    assert check("sdc", setup=f"{registered}/{platform.release()}")["dkms"].startswith("ok")
+
+
+@pytest.mark.parametrize("adapter, loaded, expected", [
+    (False, "sdc", "ok"), (True, "", "ok"), (True, "sdc", "warning.*cannot use RDMA"), (True, "sdc rdma", "ok")])
+def test_the_rdma_module(adapter, loaded, expected):
+    setup = (PORT % "1: DOWN") * adapter + f"for name in {loaded}; do mkdir -p /sys/module/ashlar_$name; done"
+    assert re.match(expected, check("sdc", setup=setup)["rdma_module"])
 
 
 @pytest.mark.parametrize("setup, expected", [

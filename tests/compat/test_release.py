@@ -193,19 +193,19 @@ fails() { if "$@" >said 2>&1; then exit 1; fi; }
 MODULE_LIFE_CYCLE = r"""
 dpkg -i /srv/1/*.deb; test -z "$(dkms status ashlar-sdc)"; $tool check
 $tool install 2>&1 | grep 'RDMA transport did not compile'
-test "$(field rdma placeholder)" = yes; $tool check
+test "$(field rdma disabled)" = yes; $tool check
 before=$(cksum $(field sdc filename))
 
 systemctl enable ashlar-sdc; dpkg -i /srv/2/*.deb
 fails $tool check; grep 'did not build' said; test "$(cksum $(field sdc filename))" = "$before"
 
-vendor=/usr/src/ofa_kernel/x86_64/$kernel; mkdir -p $vendor/include/rdma
+vendor=/usr/src/ofa_kernel/x86_64/$kernel; mkdir -p $vendor/include/rdma /lib/modules/$kernel/updates
 printf '#include_next <rdma/rdma_cm.h>\n#include <linux/module.h>\nMODULE_INFO(vendor, "yes");\n' \
     >$vendor/include/rdma/rdma_cm.h
 grep infiniband/core /lib/modules/$kernel/build/Module.symvers |
     sed '/\srdma_disconnect\s/s/^\w*/0x12345678/' >$vendor/Module.symvers
 cp $(modinfo -k $kernel -n ib_core) /lib/modules/$kernel/updates; depmod $kernel
-dpkg -i /srv/3/*.deb; $tool check; test -z "$(field rdma placeholder)"
+dpkg -i /srv/3/*.deb; $tool check; test -z "$(field rdma disabled)"
 field rdma vendor | grep yes; field rdma rdma_stack | grep vendor-
 modprobe --dump-modversions $(field rdma filename) | grep '0x12345678.rdma_disconnect'
 test -z "$($tool install 2>&1)"

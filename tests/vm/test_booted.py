@@ -19,8 +19,8 @@ pytestmark = [pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="co
 
 MOUNTS = ("fstab", "plain", "csi", "stacked")
 # Writes all the time, and a whole file without fsync as it stops.
-WRITER = """trap 'sleep 3; cat /root/data >$1/last; exit' TERM
-while :; do head -c 65536 /root/data >$1/busy; sleep 2; done"""
+WRITER = """trap 'sleep 3; cat /srv/data >$1/last; exit' TERM
+while :; do head -c 65536 /srv/data >$1/busy; sleep 2; done"""
 CSI_MOUNT = """import os, pathlib, sys
 from ashlar_csi.node import device, filesystem, mounts
 name = os.path.basename(os.path.realpath(sys.argv[1]))
@@ -32,7 +32,7 @@ def number(path):
     return int(open(path).read())
 def transferred():
     return sum(number(f"/sys/class/misc/ashlar-ctl/{kind}_bytes") for kind in ("tcp", "rdma"))
-data, pages = open("/root/data", "rb").read(65536), [mmap.mmap(-1, 4096) for _ in range(16)]
+data, pages = open("/srv/data", "rb").read(65536), [mmap.mmap(-1, 4096) for _ in range(16)]
 pages[6] = pages[5]
 fd, before = os.open(sys.argv[1], os.O_DIRECT), transferred()
 for _ in range(100):
@@ -72,8 +72,8 @@ def create_cluster(site):
 def create_volumes(site):
     ashlar(site.first, "server enable client --server host3")
     site.links = {name: attach(site, site.guest, name) for name in (*MOUNTS, "raw")}
-    site.guest.run(f"""head -c 8M /dev/urandom >/root/data; echo {shlex.quote(WRITER)} >/root/writer
-        dd if=/root/data of={site.links['raw']} bs=1M oflag=direct conv=fsync
+    site.guest.run(f"""head -c 8M /dev/urandom >/srv/data; echo {shlex.quote(WRITER)} >/srv/writer
+        dd if=/srv/data of={site.links['raw']} bs=1M oflag=direct conv=fsync
         echo {site.links['fstab']} /mnt/fstab ext4 _netdev,nofail,x-systemd.device-timeout=15min 0 0 >>/etc/fstab""")
     for name in MOUNTS:
         site.guest.run(f"mkdir /mnt/{name}; mkfs.ext4 -q {site.links[name]}")
@@ -113,9 +113,9 @@ def start_writers(site):
     """The third declares no dependency, and the last outlives its service, as a container may."""
     mount_all(site)
     site.guest.run("""rm -f /mnt/*/last /mnt/*/busy
-        for name in fstab csi; do systemd-run -p RequiresMountsFor=/mnt/$name bash /root/writer /mnt/$name; done
-        systemd-run bash /root/writer /mnt/plain
-        cd /mnt/stacked; setsid bash /root/writer . &>/dev/null &
+        for name in fstab csi; do systemd-run -p RequiresMountsFor=/mnt/$name bash /srv/writer /mnt/$name; done
+        systemd-run bash /srv/writer /mnt/plain
+        cd /mnt/stacked; setsid bash /srv/writer . &>/dev/null &
         until [ $(ls /mnt/{fstab,csi,plain,stacked}/busy | wc -l) = 4 ]; do sleep 1; done""")
 
 
@@ -149,7 +149,7 @@ def test_a_reboot_under_writes_completes_each_file(site):
         assert "needs_recovery" not in site.guest.run(f"dumpe2fs -h {site.links[name]}"), name
     mount_all(site)
     for name in MOUNTS:
-        site.guest.run(f"cmp /root/data /mnt/{name}/last")
+        site.guest.run(f"cmp /srv/data /mnt/{name}/last")
 
 
 def test_a_reboot_ends_without_the_cluster(site):
@@ -168,7 +168,7 @@ def test_guests_find_their_disks_when_the_cluster_is_late(site):
     for name in ("vhost", "nbd"):
         site.first.run(f"ashlar volume create {name} --size 8MiB; ashlar volume map {name} --sdc host3-exports")
     site.guest.run(f"""printf '%s\\n' [Unit] 'After=network.target remote-fs.target' [Service] Type=oneshot \\
-            RemainAfterExit=yes 'ExecStart=cmp -n 8M /root/data {site.links['raw']}' \\
+            RemainAfterExit=yes 'ExecStart=cmp -n 8M /srv/data {site.links['raw']}' \\
             'ExecStart=systemctl is-active ashlar-'{{vhost@vhost,nbd@nbd}} [Install] WantedBy=multi-user.target \\
             >/etc/systemd/system/libvirtd.service
         systemctl enable libvirtd ashlar-vhost@vhost ashlar-nbd@nbd ashlar-nbd@deleted""")
@@ -194,5 +194,5 @@ def test_an_upgrade_pauses_at_a_module_that_does_not_compile(site):
     assert all(host.run("dpkg-query -Wf '${Version}' ashlar").endswith("-1") for host in site.network.hosts)
     site.guest.shut_down()
     site.guest.boot()
-    site.guest.run(f"systemctl start ashlar-wait; cmp -n 8M /root/data {site.links['raw']}")
+    site.guest.run(f"systemctl start ashlar-wait; cmp -n 8M /srv/data {site.links['raw']}")
     assert "older release's module" in site.guest.run("ashlar host check --role sdc")

@@ -9,7 +9,7 @@ static int __init asr_init(void)
 }
 
 module_init(asr_init);
-MODULE_DESCRIPTION("Placeholder for Ashlar's RDMA transport");
-MODULE_INFO(placeholder, "yes");
+MODULE_DESCRIPTION("RDMA transport for Ashlar volumes (disabled)");
+MODULE_INFO(disabled, "yes");
 MODULE_INFO(rdma_stack, ASR_STACK);
 MODULE_LICENSE("GPL");

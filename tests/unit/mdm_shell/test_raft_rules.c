@@ -289,6 +289,34 @@ static void delayed_rejection_is_ignored(void **state)
 	assert_int_equal(match, 2);
 }
 
+/* libraft 0.22.1 leaves the index uninitialised when it rejects a message of an older term. */
+static void index_in_a_rejection_acknowledges_nothing(void **state)
+{
+	static const raft_index garbage[] = {0, 1, 2, 3, 4, UINT64_MAX};
+	raft_index match;
+
+	lead_with_an_old_entry();
+	complete_writes();
+	answer(0, 1);
+	for (size_t i = 0; i < sizeof(garbage) / sizeof(*garbage); i++)
+		for (raft_index rejected = 3; rejected; rejected--)
+			answer(rejected, garbage[i]);
+	assert_int_equal(raft_match_index(&t.r.raft, 2, &match), 0);
+	assert_int_equal(match, 1);
+	assert_int_equal(t.applied, 0);
+	answer(0, 3);
+	assert_int_equal(t.applied, 1);
+}
+
+/* A rejection of index 0 would read as an acknowledgement of that uninitialised index. */
+static void stale_append_from_the_start_is_dropped(void **state)
+{
+	append(3, 1, NULL, 0);
+	t.sent = 0;
+	receive(2, (struct raft_message){.type = RAFT_APPEND_ENTRIES, .append_entries.term = 2});
+	assert_int_equal(t.sent, 0);
+}
+
 static void stale_or_overlapping_snapshot_is_dropped(void **state)
 {
 	append(3, 1, NULL, 0);
@@ -321,6 +349,8 @@ int main(void)
 		TEST(change_inside_a_batch_is_rolled_back),
 		TEST(retransmission_does_not_lower_the_commit_index),
 		TEST(delayed_rejection_is_ignored),
+		TEST(index_in_a_rejection_acknowledges_nothing),
+		TEST(stale_append_from_the_start_is_dropped),
 		TEST(stale_or_overlapping_snapshot_is_dropped),
 		TEST(vote_that_is_not_durable_is_not_sent),
 	};

@@ -488,7 +488,7 @@ static enum nvme_rdma_rejection check_request(const struct ash_qp_request *reque
 	if (nvme_get16(data + QUEUE_ID) > NVME_RDMA_IO_QUEUES)
 		return NVME_RDMA_INVALID_QUEUE;
 	/* The first of these counts from zero. */
-	if (!nvme_get16(data + HOST_SENDS) || nvme_get16(data + HOST_SENDS) >= NVME_QUEUE_ENTRIES)
+	if (!nvme_get16(data + HOST_SENDS))
 		return NVME_RDMA_INVALID_SEND_SIZE;
 	if (!nvme_get16(data + HOST_RECEIVES))
 		return NVME_RDMA_INVALID_RECEIVE_SIZE;
@@ -513,7 +513,8 @@ static struct nvme_rdma *rdma_new(struct ash_qp *qp, const uint8_t *request)
 
 	r->qp = qp;
 	r->queue_id = nvme_get16(request + QUEUE_ID);
-	r->entries = nvme_get16(request + HOST_SENDS) + 1;
+	/* The answer tells a host that asked for more what it got. */
+	r->entries = (uint16_t)MIN(nvme_get16(request + HOST_SENDS) + 1u, NVME_QUEUE_ENTRIES);
 	r->login_entries = MIN(r->entries, NVME_LOGIN_ENTRIES);
 	r->sends = r->queue_id ? IO_SENDS : ADMIN_SENDS;
 	ash_list_init(&r->sending);

@@ -206,7 +206,6 @@ static void invalid_connection_requests_are_rejected(void **state)
 		{{1, 0, 0, 0, 32, 0, 31}, 32, 1, 1, NVME_RDMA_INVALID_FORMAT},
 		{{0, 0, 5, 0, 32, 0, 31}, 32, 1, 1, NVME_RDMA_INVALID_QUEUE},
 		{{0, 0, 1, 0, 32, 0, 0}, 32, 1, 1, NVME_RDMA_INVALID_SEND_SIZE},
-		{{0, 0, 1, 0, 129, 0, 128}, 32, 1, 1, NVME_RDMA_INVALID_SEND_SIZE},
 		{{0, 0, 1, 0, 0, 0, 31}, 32, 1, 1, NVME_RDMA_INVALID_RECEIVE_SIZE},
 		{{0, 0, 1, 0, 32, 0, 31}, 32, 0, 1, NVME_RDMA_INVALID_READ_DEPTH},
 		{{0, 0, 1, 0, 32, 0, 31}, 32, 1, 0, NVME_RDMA_NO_RESOURCES},
@@ -220,6 +219,22 @@ static void invalid_connection_requests_are_rejected(void **state)
 		assert_false(io2.open);
 		assert_int_equal(io2.rejection, cases[i].rejection);
 		assert_int_equal(counters->rdma_rejected, i + 1);
+	}
+}
+
+static void a_larger_queue_is_lowered(void **state)
+{
+	static const uint16_t sizes[] = {NVME_QUEUE_ENTRIES, 1023, UINT16_MAX};
+	uint8_t data[32] = {0, 0, 2, 0, 0xff, 0xff};
+
+	for (size_t i = 0; i < sizeof(sizes) / sizeof(*sizes); i++) {
+		nvme_put16(data + 6, sizes[i]);
+		rdma_request(rig, &io2, &(struct ash_qp_request){data, sizeof(data), 1},
+			     ASH_QP_REGIONS);
+		assert_int_equal(io2.granted_entries, NVME_QUEUE_ENTRIES);
+		assert_int_equal(rdma_connect(&io2, HOST_SUBSYSTEM, host_names[0], 2, controller),
+				 NVME_OK);
+		assert_int_equal(rdma_execute(&io2, FLUSH), NVME_OK);
 	}
 }
 
@@ -492,6 +507,7 @@ int main(void)
 		TEST(an_admin_queue_takes_data_in_every_capsule),
 		TEST(a_malformed_capsule_or_wrong_key_ends_only_that_connection),
 		TEST(invalid_connection_requests_are_rejected),
+		TEST(a_larger_queue_is_lowered),
 		TEST(connect_must_match_the_request_and_the_controller),
 		TEST(teardown_with_work_in_flight_returns_the_pinned_memory_at_once),
 		TEST(ownership_is_checked_after_the_data_has_arrived),

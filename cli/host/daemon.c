@@ -4,6 +4,7 @@
 #include <glob.h>
 #include <grp.h>
 #include <ifaddrs.h>
+#include <limits.h>
 #include <net/if.h>
 #include <netdb.h>
 #include <pwd.h>
@@ -24,6 +25,7 @@
 
 #define SERVICE_ACCOUNT "ashlar"
 #define GROUPS_MAX 256
+#define LINE_BYTES 192
 #define REACTOR_BUFFER_MIB 64u
 
 static struct host_result io_uring_failure(struct ash_error err)
@@ -96,19 +98,59 @@ static const char *rdma_packages(void)
 	}
 }
 
-/* Counts the matching files that contain @text. */
-static size_t count_files(const char *pattern, const char *text)
-{
-	glob_t files = {0};
-	size_t count = 0;
-	char content[64];
+/* @ports and @active leave out iWARP. @numa: "; NAME is on NUMA node N (CPUs LIST)" for each. */
+struct adapters {
+	size_t ports, active, iwarp;
+	char numa[256];
+};
 
-	glob(pattern, GLOB_NOSORT, NULL, &files);
-	for (size_t i = 0; i < files.gl_pathc; i++)
-		count += host_read(files.gl_pathv[i], content, sizeof(content)) &&
-			 strstr(content, text);
-	globfree(&files);
-	return count;
+/* The first line, which is empty if the file is missing. */
+static const char *read_attribute(const char *folder, const char *name, char ret_line[LINE_BYTES])
+{
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/%s", folder, name);
+	ret_line[host_read(path, ret_line, LINE_BYTES)] = '\0';
+	ret_line[strcspn(ret_line, "\n")] = '\0';
+	return ret_line;
+}
+
+static void add_adapter(struct adapters *all, const char *folder)
+{
+	char pattern[PATH_MAX], line[LINE_BYTES], cpus[LINE_BYTES];
+	size_t at = strlen(all->numa), room = sizeof(all->numa) - at;
+	glob_t ports = {0};
+
+	/* libibverbs derives the transport type from this. */
+	if (strstr(read_attribute(folder, "node_type", line), "RNIC")) {
+		all->iwarp++;
+		return;
+	}
+	snprintf(pattern, sizeof(pattern), "%s/ports/*", folder);
+	glob(pattern, GLOB_NOSORT, NULL, &ports);
+	all->ports += ports.gl_pathc;
+	for (size_t i = 0; i < ports.gl_pathc; i++)
+		all->active +=
+			strstr(read_attribute(ports.gl_pathv[i], "state", line), "ACTIVE") != NULL;
+	globfree(&ports);
+	if (!*read_attribute(folder, "device/numa_node", line) || *line == '-')
+		return;
+	if (snprintf(all->numa + at, room, "; %s is on NUMA node %s (CPUs %s)",
+		     strrchr(folder, '/') + 1, line,
+		     read_attribute(folder, "device/local_cpulist", cpus)) >= (int)room)
+		all->numa[at] = '\0';
+}
+
+static struct adapters find_adapters(void)
+{
+	struct adapters all = {0};
+	glob_t folders = {0};
+
+	glob("/sys/class/infiniband/*", 0, NULL, &folders);
+	for (size_t i = 0; i < folders.gl_pathc; i++)
+		add_adapter(&all, folders.gl_pathv[i]);
+	globfree(&folders);
+	return all;
 }
 
 static bool has_provider(void)
@@ -123,16 +165,19 @@ static bool has_provider(void)
 
 struct host_result host_check_rdma(void)
 {
-	static const char states[] = "/sys/class/infiniband/*/ports/*/state";
-	size_t ports = count_files(states, ""), active = count_files(states, "ACTIVE");
+	struct adapters all = find_adapters();
 	const char *why;
 
-	if (!ports)
+	if (!all.ports && all.iwarp)
+		return host_result(HOST_WARNING,
+				   "switch the adapter to RoCE v2 if it has that mode",
+				   "iWARP is not supported; data uses TCP");
+	if (!all.ports)
 		return host_result(HOST_OK, NULL, "no adapter; data uses TCP");
 	why = ash_rdma_load();
 	if (why)
 		return host_result(HOST_WARNING, rdma_packages(), "%s", why);
-	if (!active)
+	if (!all.active)
 		return host_result(HOST_WARNING,
 				   "check the cables and, for InfiniBand, the subnet manager",
 				   "no port is active");
@@ -145,7 +190,8 @@ struct host_result host_check_rdma(void)
 	if (!has_provider())
 		return host_result(HOST_WARNING, rdma_packages(),
 				   "libibverbs has no provider for the adapter");
-	return host_result(HOST_OK, NULL, "%zu of %zu ports are active", active, ports);
+	return host_result(HOST_OK, NULL, "%zu of %zu ports are active%s", all.active, all.ports,
+			   all.numa);
 }
 
 /* Whether an RDMA portal could listen at @address. iWARP is not supported. */

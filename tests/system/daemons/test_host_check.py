@@ -145,10 +145,22 @@ def test_secure_boot(setup, expected):
 @pytest.mark.parametrize("setup, expected", [
     ("no_rdma_libraries", "ok: no adapter"), (PORT % "1: DOWN", "warning: no port is active"),
     (PORT % "4: ACTIVE" + "no_rdma_libraries", "warning.*librdmacm.so.1.*apt install"),
+    (PORT % "4: ACTIVE" + "put /sys/class/infiniband/mlx5_0/node_type '4: RNIC'", "warning: iWARP.*RoCE"),
     (PORT % "4: ACTIVE" + "hide /dev", "warning.*modprobe rdma_ucm"),
     (PORT % "4: ACTIVE" + "hide /dev; put /dev/infiniband/rdma_cm x", "warning.*no provider")])
 def test_rdma(setup, expected):
     assert re.match(expected, check("sds", setup=setup)["rdma"])
+
+
+@pytest.mark.parametrize("node, expected", [(1, "; mlx5_0 is on NUMA node 1 (CPUs 8-15)"), (-1, "")])
+def test_the_numa_node_of_an_adapter(tmp_path, node, expected):
+    provider = tmp_path / "provider.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", provider], check=True,
+                   input=b"void *ibv_get_device_list(int *count) { *count = 1; return 0; }")
+    setup = PORT % "4: ACTIVE" + rf"""hide /dev; put /dev/infiniband/rdma_cm x; cd /sys/class/infiniband/mlx5_0
+        put device/numa_node '{node}\n'; put device/local_cpulist '8-15\n'
+        export LD_PRELOAD={provider} ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0"""
+    assert check("sds", setup=setup)["rdma"] == f"ok: 1 of 1 ports are active{expected}; None"
 
 
 def test_a_target_node_needs_no_adapter():

@@ -551,6 +551,10 @@ void ask_conn_reset(struct ask_conn *conn); /* closes all links and forgets fail
 /* Replaces the link by one that awaits its proof, and whose HELLO had the next path number. */
 void ask_conn_switch(struct ask_conn *conn, struct ask_link *successor);
 
+/* marking.c */
+int ask_marking_set(const struct ash_ctl_marking *in);
+u8 ask_marking_tos(u8 transport); /* the type of service byte for new links */
+
 /* renew.c */
 /* Starts to replace the link of @conn, which is up, unless an attempt runs or has just failed. */
 void ask_renew_begin(struct ask_conn *conn);

@@ -101,6 +101,7 @@ int ask_link_open(struct ask_conn *c, const struct ash_path *path, bool probe,
 		return -ENODEV;
 	}
 	ask_path_sockaddr(path->ip, path->port, &params.remote);
+	params.tos = ask_marking_tos(transport->kind);
 	err = transport->connect(&params, &link);
 	if (err) {
 		put_transport(transport->kind);
@@ -108,6 +109,7 @@ int ask_link_open(struct ask_conn *c, const struct ash_path *path, bool probe,
 	}
 	link->transport = transport;
 	link->path_id = path->id;
+	link->tos = params.tos;
 	WRITE_ONCE(c->worker->links, c->worker->links + 1);
 	*ret_link = link;
 	return 0;

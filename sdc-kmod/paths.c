@@ -364,7 +364,8 @@ void ask_paths_tick(struct ask_conn *c)
 	if (ash_paths_mtu_blocked(&c->paths)) {
 		ask_detour_silent(c);
 		ask_conn_drop(c, "MTU mismatch", 0);
-	} else if (ash_paths_should_move(&c->paths, c->link->path_id, spread_of(c))) {
+	} else if (ash_paths_should_move(&c->paths, c->link->path_id, spread_of(c)) ||
+		   c->link->tos != ask_marking_tos(c->link->transport->kind)) {
 		move(c);
 	}
 }

@@ -133,6 +133,7 @@ static int link_connect(const struct ask_link_params *params, struct ask_link **
 	sock_set_flag(t->sock->sk, SOCK_MEMALLOC);
 	ask_sock_avoid_task_frag(t->sock->sk);
 	tcp_sock_set_nodelay(t->sock->sk);
+	ask_sock_set_tos(t->sock->sk, params->tos);
 	listen_to(t);
 	/* The address type is struct sockaddr or struct sockaddr_unsized, depending on the kernel.
 	 */

@@ -80,6 +80,7 @@ struct ask_link {
 	struct ask_xfer control; /* HELLO, AUTH, then a probe's PING */
 	u8 control_op;		 /* in flight; 0: none */
 	u8 control_replies;	 /* the whole handshake counts as one */
+	u8 tos;			 /* as in its parameters */
 	bool tls_due, proof_due;
 	bool standby;	/* withholds its proof, which would fence the owner's current link */
 	bool measuring; /* a probe that has passed; its further PINGs compare the paths */
@@ -95,6 +96,7 @@ struct ask_link_params {
 	struct sockaddr_storage local; /* port 0; AF_UNSPEC: routing chooses */
 	u16 queue;		       /* the worker's number, a hint for the completion vector */
 	bool probe;		       /* short-lived; carries a handshake and PINGs */
+	u8 tos;			       /* IP type of service; 0: the default */
 };
 
 struct ask_transport {

@@ -23,6 +23,8 @@ unsigned int ask_merge_flag(void);
 /* The sending task may be in a page fault inside another socket's send, which uses the fragment. */
 struct sock;
 void ask_sock_avoid_task_frag(struct sock *sk);
+/* For IPv4 and IPv6, before the socket connects. */
+void ask_sock_set_tos(struct sock *sk, u8 tos);
 
 struct shrinker;
 struct shrink_control;

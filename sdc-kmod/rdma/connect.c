@@ -171,8 +171,8 @@ static void resolve_address(struct asr_link *link)
 		return;
 	}
 	link->cm = cm;
-	if (link->config.tos)
-		rdma_set_service_type(cm, link->config.tos);
+	if (link->config.tos || link->params.tos)
+		rdma_set_service_type(cm, link->config.tos ?: link->params.tos);
 	rdma_set_ack_timeout(cm, link->config.ack_timeout);
 	err = rdma_resolve_addr(cm, local->sa_family == AF_UNSPEC ? NULL : local,
 				(struct sockaddr *)&link->params.remote, RESOLVE_TIMEOUT_MS);

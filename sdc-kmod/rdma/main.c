@@ -58,7 +58,7 @@ PARAMETER(adapter_keys, 0, U32_MAX, "Memory regions per adapter (default 0: by R
 PARAMETER(key_pages, 1, ASR_KEY_PAGES_MAX, "4 KiB pages per memory region (default 256)");
 PARAMETER(read_depth, 1, 128, "Concurrent RDMA READs per connection (default 16)");
 PARAMETER(copy_bytes, 0, ASH_CHUNK_BYTES, "Copy requests up to this size (default 8192)");
-PARAMETER(tos, 0, 255, "IP type of service, DSCP * 4 (default 0: the port's setting)");
+PARAMETER(tos, 0, 255, "IP type of service, DSCP * 4 (default 0: the cluster's class)");
 PARAMETER(ack_timeout, 8, 24, "Retransmit after 4.096 us * 2^N (default 15)");
 PARAMETER(remote_invalidate, 0, 1, "Let the SDS invalidate keys with its reply (default 1)");
 

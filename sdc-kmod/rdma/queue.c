@@ -105,11 +105,20 @@ static void on_async_event(struct ib_event *event, void *link)
 	}
 }
 
+/* Drivers such as mlx5 give their first completion vectors to the CPUs of the adapter's node. */
+static int local_vectors(struct ib_device *device)
+{
+	int all = max(device->num_comp_vectors, 1), node = ibdev_to_node(device);
+	int cpus = node == NUMA_NO_NODE ? 0 : nr_cpus_node(node);
+
+	return cpus ? min(cpus, all) : all;
+}
+
 static int queue_pair_create(struct asr_link *link)
 {
 	struct ib_cq_init_attr cq_attr = {
 		.cqe = send_depth(&link->config) + receive_depth(&link->config),
-		.comp_vector = link->params.queue % max(link->device->num_comp_vectors, 1),
+		.comp_vector = link->params.queue % local_vectors(link->device),
 	};
 	struct ib_qp_init_attr qp_attr = {
 		.event_handler = on_async_event,

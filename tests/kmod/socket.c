@@ -32,6 +32,10 @@ int sock_create_kern(const int *net, int family, int type, int proto, struct soc
 	return 0;
 }
 
+void ask_sock_set_tos(struct sock *sk, u8 tos)
+{
+}
+
 void ask_sock_avoid_task_frag(struct sock *sk)
 {
 }

@@ -299,6 +299,8 @@ static const struct cli_col cols[] = {
 	{"SDCs", "sdcs", CLI_COL_NUMBER},
 	{"Capacity warning at (%)", "alert_high_percent", CLI_COL_NUMBER},
 	{"  critical at (%)", "alert_critical_percent", CLI_COL_NUMBER},
+	{"RoCE traffic class", "rdma_traffic_class", CLI_COL_NUMBER},
+	{"TCP DSCP", "tcp_dscp", CLI_COL_NUMBER},
 	{"Cluster level", "level", CLI_COL_NUMBER},
 	{"Features", "features", CLI_COL_LIST},
 	{"Map version", "map_version", CLI_COL_NUMBER},
@@ -440,6 +442,21 @@ static int set_alerts(const struct cli_args *a)
 	return cli_settings_send(a, &alert_settings, NULL, NULL, values, "capacity alerts changed");
 }
 
+static const struct cli_opt network_opts[] = {{0}};
+CLI_SETTINGS(network_settings, ash_system_table, ASH_FOR_PATCH, "marking", network_opts);
+
+static int set_network(const struct cli_args *a)
+{
+	json_auto_t *values = json_object();
+	struct ash_error err = cli_settings_read(a, &network_settings, values);
+
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	return cli_settings_send(a, &network_settings, NULL, NULL, values,
+				 "traffic classes changed; NVMe hosts must reconnect with the "
+				 "commands that `ashlar target show` prints");
+}
+
 const struct cli_verb cli_system_verbs[] = {
 	{"system", "create", "Create a system from running MDMs",
 	 "First start ashlar-mdm on 1, 3 or 5 servers (tie-breakers with --tie-breaker).\n"
@@ -467,5 +484,9 @@ const struct cli_verb cli_system_verbs[] = {
 	{"system", "set-alerts", "Set the usage at which pools raise capacity alerts", NULL,
 	 "ashlar system set-alerts --high 70% --critical 85%", alert_settings.opts, set_alerts,
 	 NULL},
+	{"system", "set-network", "Set the RoCE traffic class and the TCP DSCP",
+	 "Daemons and clients follow online. Configure the switches and adapters first.",
+	 "ashlar system set-network --rdma-traffic-class 106 --tcp-dscp 18", network_settings.opts,
+	 set_network, NULL},
 	{0},
 };

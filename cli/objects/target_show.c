@@ -149,13 +149,25 @@ static void print_iscsi(FILE *out, const Pb__Publication *pub, const Pb__Initiat
 	      out);
 }
 
-static void print_paths(FILE *out, const Pb__Targets *t, const Pb__Publication *pub,
-			const Pb__Initiator *initiator, enum ash_portal_kind kind)
+/* Over RDMA, the host's request sets the class of both directions. @system may be NULL. */
+static unsigned type_of_service(const Pb__System *system, enum ash_portal_kind kind)
+{
+	if (!system)
+		return 0;
+	return kind == ASH_PORTAL_RDMA ? system->rdma_traffic_class : system->tcp_dscp << 2;
+}
+
+static void print_paths(FILE *out, const Pb__System *system, const Pb__Targets *t,
+			const Pb__Publication *pub, const Pb__Initiator *initiator,
+			enum ash_portal_kind kind)
 {
 	const char *secret = initiator->tls	     ? " --tls"
 			     : initiator->has_secret ? " --dhchap-secret SECRET"
 						     : "";
+	char tos[24] = "";
 
+	if (type_of_service(system, kind))
+		snprintf(tos, sizeof(tos), " --tos=%u", type_of_service(system, kind));
 	for (size_t n = 0; n < t->n_nodes; n++) {
 		const struct ash_portals portals = ash_node_portals(t->nodes[n], kind);
 
@@ -166,9 +178,10 @@ static void print_paths(FILE *out, const Pb__Targets *t, const Pb__Publication *
 			    ash_host_group_uses(group_of(t, pub), t->nodes[n]->sdc, portal))
 				fprintf(out,
 					"  nvme connect -t %s -a %s -s %u -n %s --hostnqn %s "
-					"--ctrl-loss-tmo=-1 --reconnect-delay=1 --keep-alive-tmo=5%s%s\n",
+					"--ctrl-loss-tmo=-1 --reconnect-delay=1 --keep-alive-tmo=5%s%s%s\n",
 					kind == ASH_PORTAL_RDMA ? "rdma" : "tcp", portal->host,
-					portal->port, pub->target_name, initiator->name, secret,
+					portal->port, pub->target_name, initiator->name, tos,
+					secret,
 					initiator->has_target_secret
 						? " --dhchap-ctrl-secret TARGET_SECRET"
 						: "");
@@ -176,23 +189,24 @@ static void print_paths(FILE *out, const Pb__Targets *t, const Pb__Publication *
 	}
 }
 
-static void print_nvme(FILE *out, const Pb__Targets *t, const Pb__Publication *pub,
-		       const Pb__Initiator *initiator, const json_t *row)
+static void print_nvme(FILE *out, const Pb__System *system, const Pb__Targets *t,
+		       const Pb__Publication *pub, const Pb__Initiator *initiator,
+		       const json_t *row)
 {
 	if (initiator->tls) {
 		/* Only once: with `nvme connect --tls-key`, each path would revoke the last key. */
 		fprintf(out,
 			"  nvme check-tls-key --insert --identity 1 --hostnqn %s --subsysnqn %s --keydata SECRET\n",
 			initiator->name, pub->target_name);
-		print_paths(out, t, pub, initiator, ASH_PORTAL_TLS);
+		print_paths(out, system, t, pub, initiator, ASH_PORTAL_TLS);
 		fputs("TLS needs the service tlshd, from the package ktls-utils.\n", out);
 		return;
 	}
-	print_paths(out, t, pub, initiator, ASH_PORTAL_PLAIN);
+	print_paths(out, system, t, pub, initiator, ASH_PORTAL_PLAIN);
 	if (json_array_size(json_object_get(row, "portals")) &&
 	    json_array_size(json_object_get(row, "rdma_portals")))
 		fputs("With an RDMA adapter, instead or in addition:\n", out);
-	print_paths(out, t, pub, initiator, ASH_PORTAL_RDMA);
+	print_paths(out, system, t, pub, initiator, ASH_PORTAL_RDMA);
 }
 
 static const Pb__Initiator *example_initiator(const struct cli_args *a, const Pb__Publication *pub)
@@ -243,7 +257,7 @@ static void print_generated(FILE *out, const json_t *initiators)
 	}
 }
 
-static void print_access(const struct cli_args *a, const Pb__Targets *t,
+static void print_access(const struct cli_args *a, const Pb__System *system, const Pb__Targets *t,
 			 const Pb__Publication *target, const json_t *row)
 {
 	const Pb__RefusedLogin *refused = target->refused;
@@ -267,7 +281,7 @@ static void print_access(const struct cli_args *a, const Pb__Targets *t,
 	if (is_iscsi(target))
 		print_iscsi(a->out, target, initiator, json_object_get(row, "portals"));
 	else
-		print_nvme(a->out, t, target, initiator, row);
+		print_nvme(a->out, system, t, target, initiator, row);
 	if (is_iscsi(target) && json_array_size(json_object_get(row, "floating_portals")))
 		fprintf(a->out,
 			"A host without multipath logs in only at the floating portal %s.\n",
@@ -287,6 +301,7 @@ static int print_target(const struct cli_args *a, const Pb__Targets *t, const Pb
 	cli_auto_states struct cli_states states = {0};
 	struct ash_error err = cli_states_load(a, NULL, false, &states);
 	ash_auto_facts struct ash_facts facts = {.targets = t};
+	const Pb__Map *map;
 	Pb__Reply *tenants;
 	json_t *row;
 
@@ -307,7 +322,8 @@ static int print_target(const struct cli_args *a, const Pb__Targets *t, const Pb
 		fputc('\n', a->out);
 		cli_table(a->out, json_object_get(row, "volumes"), member_cols);
 	}
-	print_access(a, t, target, row);
+	map = states.status->query->map;
+	print_access(a, map ? map->system : NULL, t, target, row);
 	if (*note)
 		cli_line(a->out, "note: ", note);
 	json_decref(row);

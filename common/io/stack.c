@@ -71,6 +71,15 @@ static void net_unlisten(struct ash_net *net, const struct ash_endpoint *at)
 	ash_tcp_unlisten(&stack->tcp, at);
 }
 
+static struct ash_marking net_mark(struct ash_net *net, struct ash_marking cluster)
+{
+	struct io_stack *stack = stack_of_net(net);
+
+	ash_tcp_set_dscp(&stack->tcp, cluster.tcp_dscp);
+	return (struct ash_marking){ash_rdma_set_class(stack->rdma, cluster.rdma_class),
+				    cluster.tcp_dscp};
+}
+
 struct ash_rdma *ash_reactor_rdma(struct ash_reactor *r)
 {
 	return io_stack_of(r)->rdma;
@@ -109,6 +118,7 @@ static void init_backends(struct io_stack *stack, const struct ash_transport_opt
 					       .connect_from = net_connect_from,
 					       .listen = net_listen,
 					       .unlisten = net_unlisten,
+					       .mark = net_mark,
 					       .msg_alloc = net_msg_alloc,
 					       .msg_free = net_msg_free}};
 

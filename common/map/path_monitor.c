@@ -411,11 +411,15 @@ struct ash_conn *ash_monitor_connect(struct ash_monitor *monitor, struct ash_pat
 	use->received_bytes = 0;
 	use->packets = (struct ash_packet_counts){0};
 	use->observed_ms = 0;
+	use->rdma_class = monitor->port->net->marking.rdma_class;
 	return connect_path(monitor, use->id, events, owner);
 }
 
 bool ash_monitor_should_move(const struct ash_monitor *monitor, const struct ash_path_use *use)
 {
+	if (use->rdma_class != monitor->port->net->marking.rdma_class &&
+	    monitor->paths.path[ash_path_slot(use->id)].transport == ASH_TRANSPORT_RDMA)
+		return true;
 	return ash_paths_should_move(&monitor->paths, use->id, monitor->spread + use->offset);
 }
 
@@ -553,6 +557,18 @@ static void log_rdma_offer(struct ash_monitor *monitor, unsigned before)
 	monitor->port->trace(monitor->port, ASH_LOG_NOTICE, line);
 }
 
+/* The class of an RDMA connection is fixed, so probes and queues reconnect. */
+static void follow_rdma_class(struct ash_monitor *monitor, unsigned transports)
+{
+	uint8_t before = monitor->rdma_class;
+
+	monitor->rdma_class = monitor->port->net->marking.rdma_class;
+	if (monitor->rdma_class == before || !(transports & ASH_TRANSPORT_RDMA))
+		return;
+	close_unwanted_probes(monitor, true, now_ms(monitor));
+	run_soon(monitor);
+}
+
 void ash_monitor_update(struct ash_monitor *monitor, const struct ash_endpoint *endpoint)
 {
 	const struct ash_map_sds *sds = ash_map_sds(monitor->map, monitor->sds);
@@ -560,6 +576,7 @@ void ash_monitor_update(struct ash_monitor *monitor, const struct ash_endpoint *
 	unsigned transports = transports_of(&monitor->paths);
 	uint16_t port = endpoint ? (uint16_t)(endpoint->port - monitor->reactor) : 0;
 
+	follow_rdma_class(monitor, transports);
 	if (endpoint && (!in_map || port != sds->address[0].port ||
 			 memcmp(endpoint->ip, sds->address[0].ip, sizeof(endpoint->ip)) != 0)) {
 		struct ash_address only = {.port = port, .transports = ASH_TRANSPORT_TCP};

@@ -118,6 +118,8 @@ static void *narrow_system(const Pb__System *all)
 	system.security_mode = all->security_mode;
 	system.trust_epoch = all->trust_epoch;
 	system.encryption = all->encryption;
+	system.rdma_traffic_class = all->rdma_traffic_class; /* for the commands of NVMe hosts */
+	system.tcp_dscp = all->tcp_dscp;
 	return ash_pb_clone(&system);
 }
 

@@ -141,6 +141,8 @@ void mgmt_session_begin(struct mgmt_addr *a)
 	m->session = a;
 	a->state = ADDR_SESSION;
 	a->denied = false;
+	if (m->dscp)
+		ash_sock_set_dscp(a->stream.fd, m->dscp);
 	/* The back-off from this search must not slow down the next one. */
 	ash_list_each(it, &m->addrs)
 		ash_container_of(it, struct mgmt_addr, link)->failures = 0;
@@ -216,10 +218,19 @@ static void not_leader(struct ash_mgmt *m, struct mgmt_call *c, const Pb__Reply 
 	ash_ctl_stream_end(&m->session->stream, -ECONNABORTED, "it is no longer the leader");
 }
 
+static void follow_map(struct ash_mgmt *m, const Pb__Map *map)
+{
+	if (map->system && map->system->tcp_dscp != m->dscp) {
+		m->dscp = (uint8_t)map->system->tcp_dscp;
+		ash_sock_set_dscp(m->session->stream.fd, m->dscp);
+	}
+	mgmt_members_learn(m, map);
+}
+
 static void on_reply(struct ash_mgmt *m, const Pb__Reply *reply)
 {
 	if (reply->r_case == PB__REPLY__R_MAP)
-		mgmt_members_learn(m, reply->map);
+		follow_map(m, reply->map);
 	if (reply->r_case == PB__REPLY__R_QUERY && reply->query->map && reply->query->map->system)
 		m->trust_epoch = reply->query->map->system->trust_epoch;
 	/* Security was enabled after HELLO. Any epoch starts enrolment. */
@@ -248,7 +259,7 @@ static void on_push(struct ash_mgmt *m, const Pb__Push *push)
 
 	if (push->p_case != PB__PUSH__P_LEADER_ADDRESS) {
 		if (push->p_case == PB__PUSH__P_MAP)
-			mgmt_members_learn(m, push->map);
+			follow_map(m, push->map);
 		if (m->ctl.events && m->ctl.events->on_push)
 			m->ctl.events->on_push(m->ctl.owner, push);
 		return;

@@ -90,6 +90,7 @@ struct ash_mgmt {
 	/* mgmt_auth.c */
 	struct mgmt_auth *auth;
 	uint64_t trust_epoch; /* last announced by an MDM */
+	uint8_t dscp;	      /* the cluster's, for the session */
 	bool one_call;
 	bool draining; /* the session ends after its calls in flight; new ones wait for the next */
 };

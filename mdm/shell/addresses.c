@@ -237,6 +237,16 @@ static void save_cache(const struct mdm_shell *sh)
 		ash_log(ASH_LOG_WARN, "event=addresses_not_saved why=\"%s\"", err.message);
 }
 
+static void set_dscp(struct mdm_shell *sh, uint8_t dscp)
+{
+	mdm_raft_set_dscp(sh->raft, dscp);
+	if (sh->srv)
+		ash_ctl_server_set_dscp(sh->srv, dscp);
+	for (size_t i = 0; i < MDM_ADDRESSES_MAX - 1; i++)
+		if (sh->addresses->listener[i].server)
+			ash_ctl_server_set_dscp(sh->addresses->listener[i].server, dscp);
+}
+
 void shell_addresses_update(struct mdm_shell *sh)
 {
 	char table[TABLE_BYTES];
@@ -249,6 +259,8 @@ void shell_addresses_update(struct mdm_shell *sh)
 	} else if (sh->addresses->life != sh->life) {
 		load_cache(sh);
 	}
+	if (sh->st->system)
+		set_dscp(sh, (uint8_t)sh->st->system->tcp_dscp);
 	if (sh->st->version <= sh->addresses->version)
 		return;
 	sh->addresses->version = sh->st->version;

@@ -73,6 +73,8 @@ struct agent {
 	bool look;	   /* at what the module says of its devices */
 	uint64_t version;  /* of the map that was told */
 	struct agent_keys keys;
+	const struct ash_marking *marking;
+	bool reported_marking;
 	struct rows *rows;
 	struct ash_list volumes;
 	struct ash_ctl_row batch[ASH_CTL_ROWS_MAX];
@@ -300,12 +302,28 @@ static bool tell_addresses(struct agent *a, const struct ash_map *map)
 	return !err;
 }
 
+/* A failure leaves packets unmarked, so it does not hold up the map. */
+static void tell_marking(struct agent *a)
+{
+	struct ash_ctl_marking in = {.rdma_class = a->marking->rdma_class,
+				     .tcp_dscp = a->marking->tcp_dscp};
+
+	if (!ioctl(a->ctl, ASH_CTL_MARKING, &in) || a->reported_marking ||
+	    (!in.rdma_class && !in.tcp_dscp))
+		return;
+	a->reported_marking = true;
+	ash_log(ASH_LOG_WARN,
+		"event=module_outdated note=\"the loaded module ignores the cluster's "
+		"traffic classes; reload ashlar_sdc\"");
+}
+
 static bool tell_map(struct agent *a, const struct ash_map *map)
 {
 	struct ash_ctl_commit commit = {.map_version = ash_map_version(map),
 					.place_version = ash_map_place_version(map)};
 	const struct ash_map_pool *pool = NULL;
 
+	tell_marking(a);
 	if (!tell_system(a, map) || !keys_send(&a->keys, a->ctl, a->sdc) ||
 	    !tell_addresses(a, map) || !tell_devices(a, map))
 		return false;
@@ -705,7 +723,8 @@ void agent_events(struct agent *a)
 }
 
 struct agent *agent_new(int ctl, struct sdc *sdc, uint32_t io_timeout_ms,
-			enum ash_transport_mode transport, enum tls_support tls)
+			enum ash_transport_mode transport, enum tls_support tls,
+			const struct ash_marking *marking)
 {
 	struct agent *a = ash_xcalloc(1, sizeof(*a));
 	struct ash_ctl_info info = {0};
@@ -723,6 +742,7 @@ struct agent *agent_new(int ctl, struct sdc *sdc, uint32_t io_timeout_ms,
 			"and probes every volume; reload ashlar_sdc\"");
 	a->transport = transport;
 	a->keys.tls = tls;
+	a->marking = marking;
 	a->sdc = sdc;
 	a->io_timeout_ms = io_timeout_ms;
 	a->look = true;

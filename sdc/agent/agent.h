@@ -12,9 +12,13 @@
 
 struct agent;
 
-/* @ctl: descriptor of /dev/ashlar-ctl, the caller's. Aborts without memory. */
+/*
+ * @ctl: descriptor of /dev/ashlar-ctl, the caller's. @marking: that of @sdc's network, read after
+ * each map. Aborts without memory.
+ */
 struct agent *agent_new(int ctl, struct sdc *sdc, uint32_t io_timeout_ms,
-			enum ash_transport_mode transport, enum tls_support tls);
+			enum ash_transport_mode transport, enum tls_support tls,
+			const struct ash_marking *marking);
 /* The devices stay, and go on with the map that they have. */
 void agent_free(struct agent *a);
 /* Once per turn of the reactor. */

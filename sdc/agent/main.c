@@ -142,7 +142,8 @@ static void run(int ctl, const struct opts *o, enum tls_support tls)
 	static ev_timer tick;
 	static ev_io io;
 
-	agent = agent_new(ctl, client.sdc, o->io_timeout_ms, o->transport, tls);
+	agent = agent_new(ctl, client.sdc, o->io_timeout_ms, o->transport, tls,
+			  &ash_reactor_port(client.reactor)->net->marking);
 	client.on_turn = on_turn;
 	ev_signal_init(&term, on_signal, SIGTERM);
 	ev_signal_init(&intr, on_signal, SIGINT);

@@ -52,6 +52,7 @@ static bool names_us(const struct sdc *sdc, const Pb__Map *map)
 
 static void map_changed(struct sdc *sdc)
 {
+	ash_net_mark(sdc->port->net, ash_map_marking(sdc->map));
 	ash_list_each_safe(l, &sdc->vols) {
 		sdc_vol_refresh(ash_container_of(l, struct sdc_vol, link));
 	}

@@ -13,6 +13,8 @@
 #include "common/io/host/memory.h"
 
 #define CACHE_DEFAULT_DIVISOR 8u
+#define RDMA_DEFAULT_DIVISOR 4u
+#define RDMA_MIN_MIB 64u
 #define PATH_ROOM 3000u /* leaves room for file names inside the directories */
 #define STATE_DIR "/var/lib/ashlar/sds"
 #define CACHE_SMALL_BYTES (1u << 20)
@@ -45,7 +47,9 @@ static const struct ash_option options[] = {
 		 "listener (else $ASHLAR_TRANSPORT, else auto)"},
 	{"local-socket", "on|off",
 	 .help = "use a Unix socket in place of TCP within this host (else $ASHLAR_LOCAL_SOCKET, else on)"},
-	{"rdma-traffic-class", "N", .help = "RoCE type of service byte: DSCP * 4 + ECN bits"},
+	{"rdma-traffic-class", "N", .help = "override the cluster's RoCE traffic class"},
+	{"rdma-memory", "SIZE",
+	 .help = "pin at most so much for accepted RDMA connections (default: a quarter of the memory)"},
 	{"rdma-ack-timeout", "N", .help = "retransmit after 4.096 us * 2^N (default 16)"},
 	{"rdma-credits", "N", .help = "receive buffers of 16 KiB per connection (default 32)"},
 	{"rdma-max-sge", "N", .help = "lower the adapter's limit of scatter/gather entries"},
@@ -147,6 +151,19 @@ static struct ash_error read_store_options(struct sds_options *opts)
 	return ash_error_ok();
 }
 
+static struct ash_error read_rdma_memory(struct sds_options *opts)
+{
+	const char *size = ash_conf_get(&opts->conf, "rdma-memory", NULL);
+
+	opts->rdma_bytes = opts->memory_bytes / RDMA_DEFAULT_DIVISOR;
+	if (size &&
+	    (ash_size_parse(size, &opts->rdma_bytes) || opts->rdma_bytes >> 20 < RDMA_MIN_MIB))
+		return ash_error_make(ASH_E_USAGE,
+				      "--rdma-memory: \"%s\" is not a size of at least %uMiB", size,
+				      RDMA_MIN_MIB);
+	return ash_error_ok();
+}
+
 static struct ash_error read_confirm_options(struct sds_options *opts)
 {
 	bool all, none = ash_conf_is_flag(&opts->conf, "no-read-confirm");
@@ -206,6 +223,8 @@ struct ash_error sds_options_read(int argc, char **argv, struct sds_options *ret
 	err = read_confirm_options(opts);
 	if (!ash_failed(&err))
 		err = read_store_options(opts);
+	if (!ash_failed(&err))
+		err = read_rdma_memory(opts);
 	if (ash_failed(&err))
 		return err;
 	if (opts->name) {

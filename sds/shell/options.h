@@ -17,7 +17,7 @@ struct sds_options {
 	const char *grow; /* if set, nothing else was read */
 	struct ash_endpoint listen, advertise;
 	struct ash_transport_opts transport;
-	uint64_t cache_bytes, memory_bytes;
+	uint64_t cache_bytes, rdma_bytes, memory_bytes;
 	unsigned reactors; /* with @auto_reactors, an upper limit */
 	bool auto_reactors;
 	unsigned cpus, cpu[SDS_REACTORS_MAX]; /* 0 cpus: not pinned */

@@ -150,6 +150,7 @@ static int open_reactor(struct worker *w, struct sds_options *opts, unsigned ind
 	struct ash_endpoint at = opts->listen;
 	uint16_t port = 0;
 
+	ro.transport.accepted_bytes_max = opts->rdma_bytes / opts->reactors;
 	w->opener = (struct sds_opener){.r = ash_reactor_new(&ro, ret_err),
 					.state_dir = opts->state_dir};
 	at.port = (uint16_t)(at.port + index);

@@ -43,6 +43,7 @@ struct sdt_daemon {
 	struct sdt_portal portals[SDT_PORTALS_MAX];
 	unsigned portal_count;
 	bool accepting;
+	uint8_t dscp; /* of the hosts' TCP connections */
 	struct ash_list floating;
 	bool upkeep_running; /* of their addresses */
 	uint64_t upkeep_due_ms;
@@ -70,6 +71,8 @@ struct ash_error sdt_portal_add(struct sdt_daemon *d, const struct sdt_portal_ki
 				const char *text);
 /* May be called again. */
 void sdt_portals_start(struct sdt_daemon *d);
+/* Follows a change of the cluster's DSCP. */
+void sdt_portals_mark(struct sdt_daemon *d);
 /* Closes the listeners; connections stay. */
 void sdt_portals_close(struct sdt_daemon *d);
 /* Accepts at @ip, also before the host has that address. @portal->daemon is set on success. */

@@ -168,6 +168,7 @@ static void on_tick(struct ev_loop *loop, ev_timer *w, int revents)
 	sdt.ticked_ms = now_ms(&sdt.node);
 	sdt_node_tick(&sdt.node);
 	sdt_rdma_tick(&sdt);
+	sdt_portals_mark(&sdt);
 	if (now_ms(&sdt.node) - started_ms >= FIRST_VIEW_MS)
 		sdt_portals_start(&sdt);
 	sdt.step_wanted = sdt.heartbeat_wanted = true;

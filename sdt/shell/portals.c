@@ -118,6 +118,21 @@ static void disconnect(struct sdt_conn *conn)
 
 const struct sdt_transport sdt_sockets = {transmit, disconnect};
 
+void sdt_portals_mark(struct sdt_daemon *d)
+{
+	uint8_t dscp = ash_reactor_port(d->client.reactor)->net->marking.tcp_dscp;
+
+	if (d->dscp == dscp)
+		return;
+	d->dscp = dscp;
+	ash_list_each(it, &d->node.conns) {
+		const struct socket *s = ash_container_of(it, struct sdt_conn, link)->shell;
+
+		if (s)
+			ash_sock_set_dscp(s->fd, dscp);
+	}
+}
+
 /* ---------------------------------------------------------------- listeners */
 
 void sdt_host_text(const struct ash_endpoint *ep, char text[SDT_HOST_BYTES])
@@ -155,6 +170,7 @@ static void on_accept(struct ash_acceptor *acceptor, int fd, const struct sockad
 		address = (struct sdt_conn_address){UINT_MAX, floating, peer_host,
 						    portal->local.port, portal->kind};
 	ash_sock_tune(fd, UNACKNOWLEDGED_MS);
+	ash_sock_set_dscp(fd, portal->daemon->dscp);
 	ash_sock_endpoint(from, &peer);
 	sdt_host_text(&peer, peer_host);
 	s->fd = fd;

@@ -14,7 +14,8 @@ SEED = int(os.environ.get("ASHLAR_SOAK_SEED", "1"))
 
 @pytest.mark.ci
 def test_a_minute(tmp_path):
-    with contextlib.closing(Soak(tmp_path, SEED, without={"damage"})) as soak:  # its rebuild takes too long
+    """The rebuild after damage takes too long. Traffic classes are left to the longer runs."""
+    with contextlib.closing(Soak(tmp_path, SEED, without={"damage", "traffic_classes"})) as soak:
         try:
             soak.run(60)
         except Exception:

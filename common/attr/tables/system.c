@@ -15,6 +15,14 @@ static const struct ash_attr attrs[] = {
 	 ASH_UNIT_PERCENT, .min = 2, .max = 99, .feature = ASH_GATE_SETTINGS,
 	 ASH_DEFAULT(ASH_ALERT_CRITICAL_PCT), .option = "critical",
 	 .patch = "thresholds.critical_pct", .label = "Critical at"},
+	{"rdma_traffic_class", ASH_ATTR_NUMBER,
+	 "RoCE traffic class: 4 times the DSCP, plus 2 for ECN; 0 keeps each port's default",
+	 .max = 255, .feature = ASH_GATE_TRAFFIC_CLASSES, .option = "rdma-traffic-class",
+	 .stored = "rdma_traffic_class", .patch = "marking.rdma_traffic_class",
+	 .label = "RoCE traffic class"},
+	{"tcp_dscp", ASH_ATTR_NUMBER, "DSCP of data, heartbeats and Raft over TCP",
+	 .max = 63, .feature = ASH_GATE_TRAFFIC_CLASSES, .option = "tcp-dscp",
+	 .stored = "tcp_dscp", .patch = "marking.tcp_dscp", .label = "TCP DSCP"},
 	{0},
 };
 

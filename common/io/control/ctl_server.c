@@ -39,6 +39,7 @@ struct ash_ctl_server {
 	const struct ash_credentials *own;
 	struct ash_list restricted; /* oldest first */
 	unsigned restricted_count;
+	uint8_t dscp;
 };
 
 struct ash_ctl_peer {
@@ -183,6 +184,8 @@ static void take(struct ash_acceptor *acceptor, int fd, const struct sockaddr_st
 	ash_sock_endpoint(from, &peer->from);
 	ash_endpoint_text(&peer->from, peer->name, sizeof(peer->name));
 	ash_ctl_stream_init(&peer->stream, srv->loop, fd, false, &stream_events);
+	if (srv->dscp)
+		ash_sock_set_dscp(fd, srv->dscp);
 	peer->stream.offer_tls = srv->own;
 	ash_list_init(&peer->restricted);
 	ash_ctl_peer_restrict(peer, true);
@@ -256,6 +259,15 @@ uint16_t ash_ctl_server_port(const struct ash_ctl_server *srv)
 		return 0;
 	ash_sock_endpoint(&addr, &ep);
 	return ep.port;
+}
+
+void ash_ctl_server_set_dscp(struct ash_ctl_server *srv, uint8_t dscp)
+{
+	if (srv->dscp == dscp)
+		return;
+	srv->dscp = dscp;
+	ash_list_each(it, &srv->peers)
+		ash_sock_set_dscp(ash_container_of(it, struct ash_ctl_peer, link)->stream.fd, dscp);
 }
 
 void ash_ctl_server_offer_tls(struct ash_ctl_server *srv, const struct ash_credentials *own)

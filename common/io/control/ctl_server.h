@@ -33,6 +33,8 @@ struct ash_ctl_server *ash_ctl_server_new(struct ev_loop *loop, const struct ash
 /* on_close is called for each peer that is left. Not from inside one of its events. */
 void ash_ctl_server_free(struct ash_ctl_server *srv);
 uint16_t ash_ctl_server_port(const struct ash_ctl_server *srv); /* when it was given port 0 */
+/* For all peers, present and future. Cheap if it is unchanged. */
+void ash_ctl_server_set_dscp(struct ash_ctl_server *srv, uint8_t dscp);
 /* Also accepts TLS. @own outlives the server and may change in place. Once it trusts an authority,
  * the number of silent and restricted peers is limited. */
 void ash_ctl_server_offer_tls(struct ash_ctl_server *srv, const struct ash_credentials *own);

@@ -2,7 +2,9 @@
 /* Resources that a reactor's connections share on one RDMA device. */
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -24,15 +26,26 @@ static const char *name_of(const struct adapter *adapter)
 	return ash_rdma_lib.ibv_get_device_name(adapter->verbs->device);
 }
 
+static void cq_free(struct shared_cq *cq)
+{
+	ash_rdma_lib.ibv_destroy_cq(cq->cq);
+	ash_list_remove(&cq->link);
+	free(cq);
+}
+
 static struct shared_cq *cq_with_room(struct adapter *adapter, uint32_t needed)
 {
 	uint32_t entries = MIN(CQ_ENTRIES, adapter->max_cqe);
-	int vector = gettid() % MAX(adapter->verbs->num_comp_vectors, 1);
+	int vector = gettid() % (int)adapter->vectors;
 	struct shared_cq *cq;
 
-	ash_list_each(it, &adapter->rdma->cqs) {
+	ash_list_each_safe(it, &adapter->rdma->cqs) {
 		cq = ash_container_of(it, struct shared_cq, link);
-		if (cq->adapter == adapter && cq->users < CQ_SLOTS && cq->free_entries >= needed)
+		if (cq->adapter != adapter)
+			continue;
+		if (cq->failed && !cq->users)
+			cq_free(cq);
+		else if (!cq->failed && cq->users < CQ_SLOTS && cq->free_entries >= needed)
 			return cq;
 	}
 	cq = ash_xcalloc(1, sizeof(*cq));
@@ -79,9 +92,9 @@ static void fail_users(struct shared_cq *cq, int reason, const char *why)
 			cq->slot[i]->fail(cq->slot[i], reason, why);
 }
 
-static void cq_fail(struct shared_cq *cq, const char *why)
+void cq_fail(struct shared_cq *cq, const char *why)
 {
-	cq->free_entries = 0;
+	cq->failed = true;
 	fail_users(cq, -EIO, why);
 }
 
@@ -94,6 +107,8 @@ void cq_arm(struct shared_cq *cq)
 
 bool cq_peek(struct shared_cq *cq)
 {
+	if (cq->failed)
+		return false;
 	if (cq->polled)
 		return true;
 	cq->polled = ibv_poll_cq(cq->cq, CQ_BATCH, cq->wc);
@@ -138,6 +153,7 @@ static void mark_removed(struct adapter *adapter)
 	ash_log(ASH_LOG_WARN, "event=rdma_adapter_removed adapter=%s", name_of(adapter));
 	adapter->removed = rdma->adapter_removed = true;
 	ev_io_stop(rdma->r->loop, &adapter->channel_io);
+	adapter_events_stop(adapter);
 	ash_list_each(it, &rdma->cqs) {
 		struct shared_cq *cq = ash_container_of(it, struct shared_cq, link);
 
@@ -168,6 +184,24 @@ static void on_completion_event(struct ev_loop *loop, ev_io *io, int events)
 	}
 }
 
+/* Drivers such as mlx5 give their first completion vectors to the CPUs of the adapter's NUMA node.
+ */
+static unsigned local_vectors(const struct ibv_context *verbs)
+{
+	unsigned all = (unsigned)MAX(verbs->num_comp_vectors, 1), cpus = 0;
+	char path[PATH_MAX], word[9];
+	FILE *mask;
+
+	snprintf(path, sizeof(path), "%s/device/local_cpus", verbs->device->ibdev_path);
+	mask = fopen(path, "re");
+	if (!mask)
+		return all;
+	while (fscanf(mask, "%8[0-9a-f],", word) == 1)
+		cpus += (unsigned)__builtin_popcountl(strtoul(word, NULL, 16));
+	fclose(mask);
+	return cpus ? MIN(cpus, all) : all;
+}
+
 static int query_limits(struct adapter *adapter)
 {
 	const struct ash_transport_opts *opts = &adapter->rdma->opts;
@@ -176,6 +210,7 @@ static int query_limits(struct adapter *adapter)
 
 	if (err)
 		return -err;
+	adapter->vectors = local_vectors(adapter->verbs);
 	adapter->max_cqe = (uint32_t)attr.max_cqe;
 	adapter->max_sge = MIN((uint32_t)attr.max_sge, opts->max_sge);
 	adapter->device_max_wr = (uint32_t)MIN(attr.max_qp_wr, attr.max_cqe / 2);
@@ -308,14 +343,12 @@ static void release_removed_device(const struct ibv_context *verbs)
 static void adapter_free(struct adapter *adapter)
 {
 	ev_io_stop(adapter->rdma->r->loop, &adapter->channel_io);
+	adapter_events_stop(adapter);
 	ash_list_each_safe(it, &adapter->rdma->cqs) {
 		struct shared_cq *cq = ash_container_of(it, struct shared_cq, link);
 
-		if (cq->adapter != adapter)
-			continue;
-		ash_rdma_lib.ibv_destroy_cq(cq->cq);
-		ash_list_remove(it);
-		free(cq);
+		if (cq->adapter == adapter)
+			cq_free(cq);
 	}
 	deregister_slabs(adapter);
 	/* After a hot unplug the queues cannot be destroyed, which leaves the channel busy. */
@@ -368,6 +401,9 @@ int adapter_get(struct ash_rdma *rdma, struct rdma_cm_id *id, struct adapter **r
 			return err;
 		}
 	}
+	/* An application of libashlar may share the device context, and need the events itself. */
+	if (!ash_list_empty(&rdma->listeners))
+		adapter_events_start(adapter);
 	adapter->users++;
 	*ret_adapter = adapter;
 	return 0;

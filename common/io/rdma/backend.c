@@ -236,6 +236,14 @@ void ash_rdma_start_polling(struct ash_rdma *rdma)
 	rdma->poller.arm = poller_arm;
 }
 
+uint8_t ash_rdma_set_class(struct ash_rdma *rdma, uint8_t cluster_class)
+{
+	uint8_t own = (uint8_t)rdma->opts.traffic_class;
+
+	rdma->traffic_class = own ? own : cluster_class;
+	return rdma->traffic_class;
+}
+
 struct ash_rdma *ash_rdma_new(const struct transport *base, const struct ash_transport_opts *opts)
 {
 	struct ash_rdma *rdma = calloc(1, sizeof(*rdma));
@@ -253,6 +261,7 @@ struct ash_rdma *ash_rdma_new(const struct transport *base, const struct ash_tra
 	rdma->net.ops.mtu = op_mtu;
 	rdma->r = base->r;
 	rdma->opts = ash_transport_opts_complete(opts);
+	ash_rdma_set_class(rdma, 0);
 	rdma->sweep.fn = on_sweep;
 	ash_list_init(&rdma->adapters);
 	ash_list_init(&rdma->cqs);

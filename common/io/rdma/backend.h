@@ -17,6 +17,8 @@ struct reactor_poller *ash_rdma_poller(struct ash_rdma *rdma);
 /* Closes everything without calling owners. Accepts NULL. */
 void ash_rdma_shutdown(struct ash_rdma *rdma);
 void ash_rdma_free(struct ash_rdma *rdma);
+/* For new connections. Return: the class in effect, which is the process's own if it has one. */
+uint8_t ash_rdma_set_class(struct ash_rdma *rdma, uint8_t cluster_class);
 
 /* As ash_net_ops.connect; @from may be NULL. Without a local adapter for the route, on_down reports
  * -ENODEV. */

@@ -93,14 +93,12 @@ static int open_channel(struct ash_rdma *rdma)
 static int create_id(struct ash_rdma *rdma, const struct ash_endpoint *address,
 		     struct cm_handler *handler, struct rdma_cm_id **id)
 {
-	uint8_t tos = (uint8_t)rdma->opts.traffic_class;
 	/* RDMA CM maps loopback to an arbitrary adapter, where connecting then times out. */
 	int err = ash_endpoint_is_loopback(address) ? -ENODEV : open_channel(rdma);
 
 	if (err)
 		return err;
-	if (ash_rdma_lib.rdma_create_id(rdma->channel, id, handler, RDMA_PS_TCP) ||
-	    (tos && ash_rdma_lib.rdma_set_option(*id, RDMA_OPTION_ID, RDMA_OPTION_ID_TOS, &tos, 1)))
+	if (ash_rdma_lib.rdma_create_id(rdma->channel, id, handler, RDMA_PS_TCP))
 		return verbs_error();
 	return 0;
 }
@@ -228,6 +226,10 @@ struct ash_conn *ash_rdma_connect(struct ash_rdma *rdma, const struct ash_endpoi
 		ash_sock_address(&any_port, &source);
 	}
 	err = create_id(rdma, to, &qp->handler, &qp->id);
+	if (!err && rdma->traffic_class &&
+	    ash_rdma_lib.rdma_set_option(qp->id, RDMA_OPTION_ID, RDMA_OPTION_ID_TOS,
+					 &rdma->traffic_class, 1))
+		err = verbs_error();
 	if (!err && ash_rdma_lib.rdma_resolve_addr(qp->id, from ? (struct sockaddr *)&source : NULL,
 						   (struct sockaddr *)&target, CONNECT_MS))
 		err = verbs_error();
@@ -291,6 +293,31 @@ static void on_request(struct ash_rdma *rdma, const struct rdma_cm_event *event)
 		qp_end(qp, 0);
 }
 
+/* The request sets the class of both directions. On InfiniBand, the subnet manager chooses it. */
+bool cm_check_class(struct ash_rdma *rdma, const struct rdma_cm_id *id)
+{
+	const struct ibv_sa_path_rec *path = id->route.num_paths ? id->route.path_rec : NULL;
+	struct ash_endpoint peer;
+	uint8_t key[sizeof(peer.ip)];
+	char text[64];
+
+	if (!rdma->traffic_class || !path || path->traffic_class >> 2 == rdma->traffic_class >> 2)
+		return false;
+	ash_sock_endpoint(&id->route.addr.dst_storage, &peer);
+	memcpy(key, peer.ip, sizeof(key));
+	key[0] = path->traffic_class;
+	if (!ash_log_limit_pass(&rdma->class_warnings, key, rdma->r->port.turn_ns) ||
+	    verbs_query_port(id->verbs, id->port_num).link_layer != IBV_LINK_LAYER_ETHERNET)
+		return false;
+	ash_log(ASH_LOG_WARN,
+		"event=rdma_class_differs peer=%s class=%u expected=%u note=\"the connection uses "
+		"the peer's class; an NVMe host needs --tos, and a client an upgrade or the removal "
+		"of its own setting\"",
+		ash_endpoint_text(&peer, text, sizeof(text)), path->traffic_class,
+		rdma->traffic_class);
+	return true;
+}
+
 static void listener_close(struct cm_listener *listener)
 {
 	if (listener->id)
@@ -308,6 +335,7 @@ static void on_listener_event(struct cm_handler *handler, const struct rdma_cm_e
 	struct cm_listener *listener = ash_container_of(handler, struct cm_listener, handler);
 
 	if (event->event == RDMA_CM_EVENT_CONNECT_REQUEST) {
+		cm_check_class(listener->rdma, event->id);
 		if (listener->service)
 			service_on_request(listener->rdma, listener->service, event);
 		else

@@ -10,6 +10,8 @@
 
 /* The macro only adds optional access flags, which the transport does not use. */
 #undef ibv_reg_mr
+/* The macro only adds attributes that the transport does not read. */
+#undef ibv_query_port
 
 #define ASH_RDMA_CM_DEVICE "/dev/infiniband/rdma_cm"
 
@@ -19,11 +21,12 @@
 	X(ibv_dealloc_pd) X(ibv_dereg_mr) X(ibv_destroy_comp_channel) X(ibv_destroy_cq) \
 	X(ibv_destroy_qp) X(ibv_free_device_list) X(ibv_get_cq_event) X(ibv_get_device_list) \
 	X(ibv_get_device_name) X(ibv_query_device) X(ibv_query_qp) X(ibv_reg_mr) \
-	X(ibv_wc_status_str) \
+	X(ibv_wc_status_str) X(ibv_ack_async_event) X(ibv_event_type_str) X(ibv_get_async_event) \
+	X(ibv_modify_qp) X(ibv_query_port) \
 	X(rdma_accept) X(rdma_ack_cm_event) X(rdma_bind_addr) X(rdma_connect) \
 	X(rdma_create_event_channel) X(rdma_create_id) X(rdma_create_qp) \
 	X(rdma_destroy_event_channel) X(rdma_destroy_id) X(rdma_disconnect) X(rdma_get_cm_event) \
-	X(rdma_listen) X(rdma_migrate_id) X(rdma_reject) X(rdma_resolve_addr) \
+	X(rdma_listen) X(rdma_migrate_id) X(rdma_notify) X(rdma_reject) X(rdma_resolve_addr) \
 	X(rdma_resolve_route) X(rdma_set_option)
 /* clang-format on */
 

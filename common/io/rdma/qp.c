@@ -97,6 +97,21 @@ static struct ash_rdma_offer choose_offer(const struct qp *qp, const struct ash_
 	return offer;
 }
 
+/*
+ * Kernel clients, which ask for keys, leave an eighth of the limit to replication and libashlar.
+ * A probe needs the same room as they do, or it would draw them back to a path that rejects them.
+ */
+static bool has_room(const struct qp *qp, const struct ash_rdma_offer *peer)
+{
+	const struct ash_rdma *rdma = qp->rdma;
+	uint64_t limit = rdma->opts.accepted_bytes_max;
+	uint64_t buffers = rdma->opts.credits + ASH_RDMA_UPDATE_BUFFERS;
+
+	if (peer->keys || is_probe(qp, peer))
+		limit -= limit / 8;
+	return !limit || rdma->accepted_bytes + STAGING_BYTES + buffers * FRAGMENT_BYTES <= limit;
+}
+
 static int setup_failed(struct qp *qp, int err, const char *why)
 {
 	qp_fail(qp, err, why);
@@ -109,6 +124,9 @@ int qp_setup(struct qp *qp, const struct ash_rdma_offer *peer)
 
 	if (err)
 		return setup_failed(qp, err, "cannot open the adapter");
+	if (peer && !has_room(qp, peer))
+		return setup_failed(qp, -ENOBUFS,
+				    "accepted connections have reached --rdma-memory");
 	adapter_register_slabs(qp->adapter);
 	err = verbs_set_ack_timeout(qp->rdma, qp->id);
 	if (err)
@@ -120,10 +138,12 @@ int qp_setup(struct qp *qp, const struct ash_rdma_offer *peer)
 					 IBV_ACCESS_LOCAL_WRITE);
 	if (!qp->mr)
 		return setup_failed(qp, verbs_error(), "cannot register memory; " MEMLOCK_HINT);
+	qp->accepted_bytes = peer ? qp->memory_bytes : 0;
+	qp->rdma->accepted_bytes += qp->accepted_bytes;
 	err = cq_attach(qp->adapter, &qp->user, qp->tx.depth + qp->rx.buffer_count);
 	if (err)
 		return setup_failed(qp, err, "cannot create a completion queue");
-	err = verbs_create_qp(qp->id, qp->user.cq, qp->tx.depth, qp->rx.buffer_count,
+	err = verbs_create_qp(qp->id, &qp->user, qp->tx.depth, qp->rx.buffer_count,
 			      qp->adapter->max_sge, &qp->tx.inline_bytes);
 	if (!err)
 		err = qp_rx_repost(qp);
@@ -208,6 +228,7 @@ static void release_verbs(struct qp *qp)
 		cq_detach(&qp->user);
 	if (qp->mr)
 		ash_rdma_lib.ibv_dereg_mr(qp->mr);
+	qp->rdma->accepted_bytes -= qp->accepted_bytes;
 	if (qp->id)
 		ash_rdma_lib.rdma_destroy_id(qp->id);
 	if (qp->adapter)

@@ -6,6 +6,7 @@
  *   cm.c       RDMA CM: connect, listen, accept, device removal
  *   route.c    route resolution, off the reactor
  *   adapter.c  per-device resources: limits, registered slabs, completion queues
+ *   events.c   asynchronous events of devices, ports and queues
  *   verbs.c    creating, posting to and destroying queue pairs
  *   service.c  connections of other protocols, which use only the files above
  *   qp.c       per-connection resources and teardown
@@ -44,6 +45,7 @@
  * @ready:   connections with fragments to parse or messages to deliver.
  * @starved: connections waiting for a free struct ash_msg.
  * @dirty:   connections with something to post.
+ * @accepted_bytes: pinned by the accepted connections.
  */
 struct ash_rdma {
 	struct transport net;
@@ -55,7 +57,10 @@ struct ash_rdma {
 	struct ash_list adapters, cqs, listeners, lookups;
 	struct ash_list qps, ready, starved, dirty, ending;
 	struct ash_timer sweep;
+	struct ash_log_limit class_warnings;
+	uint64_t accepted_bytes;
 	uint32_t serial;
+	uint8_t traffic_class;
 	bool adapter_removed;
 };
 
@@ -81,6 +86,8 @@ struct cm_listener {
  * @anchor: keeps librdmacm's device context alive between connections, and reports removal.
  * @slab:   the reactor's buffer slabs; data in one that is not registered (NULL) is copied.
  * @users:  connections and listeners.
+ * @vectors: how many of the completion vectors to use.
+ * @events: NULL unless the reactor listens.
  */
 struct adapter {
 	struct ash_list link, process_link;
@@ -91,10 +98,11 @@ struct adapter {
 	struct ibv_pd *pd;
 	struct ibv_comp_channel *channel;
 	ev_io channel_io;
+	struct adapter_events *events;
 	struct ibv_mr *slab[ASH_BUF_SIZES];
 	uint32_t max_sge, max_wr, max_cqe, max_reads;
 	uint32_t device_max_wr; /* regardless of the setting, which is for the data path */
-	unsigned users;
+	unsigned users, vectors;
 	bool can_invalidate, removed, slabs_tried;
 };
 
@@ -107,7 +115,7 @@ struct shared_cq {
 	struct cq_user *slot[CQ_SLOTS];
 	uint32_t users, free_entries;
 	uint32_t stale_entries; /* of closed connections; free once the queue has been empty */
-	bool armed;
+	bool armed, failed;
 	int polled; /* entries of wc[] not yet handled */
 	struct ibv_wc wc[CQ_BATCH];
 };
@@ -131,6 +139,7 @@ struct cq_user {
 	void (*complete)(struct cq_user *user, const struct ibv_wc *wc);
 	void (*fail)(struct cq_user *user, int reason, const char *why);
 	struct shared_cq *cq;
+	struct rdma_cm_id *id; /* once it has a queue pair */
 	union work_id work_id;
 	uint32_t entries;
 };
@@ -215,7 +224,7 @@ struct qp {
 	struct ash_endpoint peer;
 	struct adapter *adapter;
 	struct cq_user user;
-	size_t memory_bytes;
+	size_t memory_bytes, accepted_bytes;
 	struct ibv_mr *mr; /* the staging ring, then the receive buffers */
 	struct ash_rdma_offer offer;
 	struct ash_rdma_flow flow;
@@ -278,6 +287,8 @@ void ash_rdma_start_sweep(struct ash_rdma *rdma);
 /* cm.c */
 void cm_retry_listeners(struct ash_rdma *rdma);
 void cm_route_resolved(struct qp *qp);
+/* Warns if the request on @id has another DSCP than this process uses. Return: whether it did. */
+bool cm_check_class(struct ash_rdma *rdma, const struct rdma_cm_id *id);
 
 /* route.c */
 /* Return: 0, and cm_route_resolved() or qp_end() follows; or -errno. */
@@ -299,17 +310,26 @@ const struct ibv_mr *adapter_region(const struct adapter *adapter, const void *a
 /* Reserves @entries, and sets @user->cq and @user->work_id. Return: 0 or -errno. */
 int cq_attach(struct adapter *adapter, struct cq_user *user, uint32_t entries);
 void cq_detach(struct cq_user *user);
+/* Fails its users. The queue takes no new ones. */
+void cq_fail(struct shared_cq *cq, const char *why);
 void cq_arm(struct shared_cq *cq);
 /* Return: true if cq_poll() has completions to handle. */
 bool cq_peek(struct shared_cq *cq);
 unsigned cq_poll(struct shared_cq *cq);
 
+/* events.c. Both may be repeated. */
+void adapter_events_start(struct adapter *adapter);
+void adapter_events_stop(struct adapter *adapter);
+
 /* verbs.c. Those that return an int return 0 or -errno. */
 /* Memory to register, for munmap(). NULL on failure. */
 void *verbs_map(size_t bytes);
 int verbs_set_ack_timeout(const struct ash_rdma *rdma, struct rdma_cm_id *id);
-int verbs_create_qp(struct rdma_cm_id *id, const struct shared_cq *cq, uint32_t sends,
-		    uint32_t receives, uint32_t send_sge, uint32_t *ret_inline_bytes);
+/* Zeroes if the query fails. */
+struct ibv_port_attr verbs_query_port(struct ibv_context *verbs, uint8_t port);
+/* @user is attached to its completion queue. */
+int verbs_create_qp(struct rdma_cm_id *id, struct cq_user *user, uint32_t sends, uint32_t receives,
+		    uint32_t send_sge, uint32_t *ret_inline_bytes);
 int verbs_post_send(struct adapter *adapter, struct rdma_cm_id *id, struct ibv_send_wr *first);
 /* Its buffers may be freed afterwards. Accepts NULL, and an id without a queue pair. */
 void verbs_destroy_qp(struct rdma_cm_id *id);

@@ -8,6 +8,7 @@
 #include "common/io/rdma/rdma_int.h"
 
 #define RETRY_FOREVER 7 /* the peer's SENDs wait for a receive buffer */
+#define RNR_TIMER 12	/* 0.64 ms between those retries; RDMA CM's default is 655 ms */
 
 struct served {
 	struct ash_qp qp;
@@ -97,7 +98,7 @@ static int op_open(struct ash_qp *qp, unsigned sends, unsigned receives)
 		err = cq_attach(s->adapter, &s->user, sends + receives);
 	if (err)
 		return err;
-	return verbs_create_qp(s->id, s->user.cq, sends, receives, 1, &s->inline_bytes);
+	return verbs_create_qp(s->id, &s->user, sends, receives, 1, &s->inline_bytes);
 }
 
 static void *op_pin(struct ash_qp *qp, size_t bytes)
@@ -128,8 +129,13 @@ static int op_accept(struct ash_qp *qp, const void *data, uint8_t bytes)
 		.flow_control = 1,
 		.rnr_retry_count = RETRY_FOREVER,
 	};
+	struct ibv_qp_attr timer = {.min_rnr_timer = RNR_TIMER};
 
-	return ash_rdma_lib.rdma_accept(s->id, &param) ? verbs_error() : 0;
+	if (ash_rdma_lib.rdma_accept(s->id, &param))
+		return verbs_error();
+	/* If the driver refuses, retries are only slower. */
+	(void)ash_rdma_lib.ibv_modify_qp(s->id->qp, &timer, IBV_QP_MIN_RNR_TIMER);
+	return 0;
 }
 
 static void op_reject(struct ash_qp *qp, const void *data, uint8_t bytes)

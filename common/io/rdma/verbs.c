@@ -7,8 +7,6 @@
 #include "common/base/log.h"
 #include "common/io/rdma/rdma_int.h"
 
-#define INLINE_BYTES 128u /* an envelope and a header */
-
 void *verbs_map(size_t bytes)
 {
 	void *memory =
@@ -31,12 +29,26 @@ int verbs_set_ack_timeout(const struct ash_rdma *rdma, struct rdma_cm_id *id)
 	return 0;
 }
 
-int verbs_create_qp(struct rdma_cm_id *id, const struct shared_cq *cq, uint32_t sends,
-		    uint32_t receives, uint32_t send_sge, uint32_t *ret_inline_bytes)
+struct ibv_port_attr verbs_query_port(struct ibv_context *verbs, uint8_t port)
 {
-	/* Verbs cannot query the inline limit. */
-	for (uint32_t inline_bytes = INLINE_BYTES;; inline_bytes = 0) {
+	struct ibv_port_attr attr = {0};
+
+	if (ash_rdma_lib.ibv_query_port(verbs, port, (void *)&attr))
+		return (struct ibv_port_attr){0};
+	return attr;
+}
+
+int verbs_create_qp(struct rdma_cm_id *id, struct cq_user *user, uint32_t sends, uint32_t receives,
+		    uint32_t send_sge, uint32_t *ret_inline_bytes)
+{
+	/* Verbs cannot query the inline limit. The first size holds an envelope and a header. */
+	static const uint32_t sizes[] = {128, 96, 64, 32, 0};
+	const struct shared_cq *cq = user->cq;
+
+	for (const uint32_t *size = sizes;; size++) {
+		uint32_t inline_bytes = *size;
 		struct ibv_qp_init_attr attr = {
+			.qp_context = user,
 			.send_cq = cq->cq,
 			.recv_cq = cq->cq,
 			.cap = {.max_send_wr = sends,
@@ -48,6 +60,7 @@ int verbs_create_qp(struct rdma_cm_id *id, const struct shared_cq *cq, uint32_t 
 		};
 
 		if (!ash_rdma_lib.rdma_create_qp(id, cq->adapter->pd, &attr)) {
+			user->id = id;
 			*ret_inline_bytes = inline_bytes;
 			return 0;
 		}

@@ -98,6 +98,8 @@ static struct conn *conn_new(struct ash_tcp *tcp, int fd, bool local)
 		ash_local_tune(fd);
 	else if (fd >= 0)
 		ash_sock_tune(fd, USER_TIMEOUT_MS);
+	if (!local && fd >= 0)
+		ash_sock_set_dscp(fd, tcp->dscp);
 	if (!ash_timer_is_set(&tcp->sweep))
 		ash_timer_set(&r->own, &tcp->sweep, r->port.turn_ns + SWEEP_NS);
 	return c;
@@ -364,6 +366,7 @@ int ash_tcp_listen(struct ash_tcp *tcp, const struct ash_endpoint *at, uint16_t 
 		*ret_err = ash_error_make(ASH_E_INTERNAL, "no memory for a listener");
 		return -ENOMEM;
 	}
+	ash_sock_set_dscp(fd, tcp->dscp);
 	l->tcp = tcp;
 	l->at = *at;
 	l->at.port = *ret_port = port;
@@ -374,6 +377,21 @@ int ash_tcp_listen(struct ash_tcp *tcp, const struct ash_endpoint *at, uint16_t 
 	if (tcp->local_sockets)
 		listen_locally(l, fd);
 	return 0;
+}
+
+void ash_tcp_set_dscp(struct ash_tcp *tcp, uint8_t dscp)
+{
+	if (tcp->dscp == dscp)
+		return;
+	tcp->dscp = dscp;
+	ash_list_each(it, &tcp->listeners)
+		ash_sock_set_dscp(ash_container_of(it, struct listener, link)->acceptor.fd, dscp);
+	ash_list_each(it, &tcp->conns) {
+		const struct conn *c = ash_container_of(it, struct conn, link);
+
+		if (!c->local && c->fd >= 0)
+			ash_sock_set_dscp(c->fd, dscp);
+	}
 }
 
 static struct listener *find_listener(struct ash_tcp *tcp, const uint8_t ip[16], uint16_t port)

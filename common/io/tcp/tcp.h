@@ -20,6 +20,7 @@ struct ash_tcp {
 	struct ash_task message_freed;
 	struct ash_timer sweep;
 	bool local_sockets;
+	uint8_t dscp;
 };
 
 /* @base: the reactor, the pool and the operations that concern no single connection. */
@@ -28,6 +29,8 @@ void ash_tcp_init(struct ash_tcp *tcp, const struct transport *base);
 void ash_tcp_shutdown(struct ash_tcp *tcp);
 /* Frees the ended connections that the kernel no longer uses. Return: how many it handled. */
 unsigned ash_tcp_reap(struct ash_tcp *tcp);
+/* For all listeners and connections, present and future. */
+void ash_tcp_set_dscp(struct ash_tcp *tcp, uint8_t dscp);
 
 /* As ash_net_ops.connect_from; @from may be NULL. */
 struct ash_conn *ash_tcp_connect(struct ash_tcp *tcp, const struct ash_endpoint *to,

@@ -62,6 +62,8 @@ export interface System {
   alert_high_percent: number;
   alert_critical_percent: number;
   uuid: string;
+  rdma_traffic_class: number;
+  tcp_dscp: number;
   features: string[];
 }
 

@@ -92,6 +92,6 @@ const struct v1_resource v1_system = {
 	V1_VIEW(ash_system_view),
 	.kind = GW_KIND(NONE),
 	.singleton = true,
-	.patch = V1_ACTION(.help = "Change the system", .request = "rename thresholds"),
+	.patch = V1_ACTION(.help = "Change the system", .request = "rename thresholds marking"),
 	.actions = actions,
 };

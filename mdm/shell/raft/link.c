@@ -344,6 +344,7 @@ int raft_link_open(struct mdm_raft *r, int fd, struct raft_uv_connect *request, 
 		return RAFT_NOCONNECTION;
 	}
 	ash_sock_tune(fd, UNACKED_MS);
+	ash_sock_set_dscp(fd, r->dscp);
 	l->r = r;
 	l->net.data = l;
 	l->handles = 1;
@@ -390,4 +391,23 @@ void mdm_raft_set_tls(struct mdm_raft *r, const struct mdm_raft_tls *tls)
 			link_close(l);
 	}
 	raft_loop_soon(r);
+}
+
+static void mark_plaintext(uv_handle_t *handle, void *arg)
+{
+	const struct mdm_raft *r = arg;
+	uv_os_fd_t fd;
+
+	if (handle->type == UV_TCP && !uv_fileno(handle, &fd))
+		ash_sock_set_dscp(fd, r->dscp);
+}
+
+void mdm_raft_set_dscp(struct mdm_raft *r, uint8_t dscp)
+{
+	if (r->dscp == dscp)
+		return;
+	r->dscp = dscp;
+	uv_walk(&r->uv, mark_plaintext, r);
+	ash_list_each(it, &r->links)
+		ash_sock_set_dscp(ash_container_of(it, struct raft_link, node)->net_fd, dscp);
 }

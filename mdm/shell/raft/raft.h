@@ -115,6 +115,9 @@ struct mdm_raft_tls {
 /* Call it before the loop turns, and after each change. Closes the links that no longer qualify. */
 void mdm_raft_set_tls(struct mdm_raft *r, const struct mdm_raft_tls *tls);
 
+/* For all links, present and future. Cheap if it is unchanged. */
+void mdm_raft_set_dscp(struct mdm_raft *r, uint8_t dscp);
+
 bool mdm_raft_leads(struct mdm_raft *r);
 uint64_t mdm_raft_leader(struct mdm_raft *r); /* 0 = unknown */
 

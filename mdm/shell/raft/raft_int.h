@@ -74,6 +74,7 @@ struct mdm_raft {
 	struct raft_listener *listener;
 	struct ash_list links;
 	bool links_copied;
+	uint8_t dscp;
 	struct mdm_raft_tls tls;
 	uv_idle_t transport_closer;
 	raft_uv_transport_close_cb transport_closed;

@@ -44,6 +44,7 @@ static void map_moved(struct sds *s, const Pb__Map *update)
 {
 	const struct ash_map_sds *self = ash_map_sds_by_uuid(s->map, s->cfg.uuid);
 
+	ash_net_mark(s->port->net, ash_map_marking(s->map));
 	if (self)
 		become(s, self->id);
 	if (s->owners_changed) {

@@ -9,7 +9,7 @@ from lib.env import BIN
 
 # The usual verbs, as the verbs of operations, and the nouns that differ in the API.
 VERBS = {"create": "create", "add": "create", "show": "get", "set": "update", "rename": "update", "delete": "delete",
-         "remove": "delete", "set-site": "update", "set-alerts": "update"}
+         "remove": "delete", "set-site": "update", "set-alerts": "update", "set-network": "update"}
 NOUNS = {"snapshot": "volume", "replication": "replication-group", "token": "join-token", "syslog": "syslog-server",
          "audit": "audit-record", "operation": "cluster-operation"}
 OTHERS = {

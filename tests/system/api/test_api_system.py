@@ -24,8 +24,10 @@ def api(cluster):
 
 
 def test_the_system(cluster, api):
-    system = api.patch("/system", name="prod", alert_high_percent=70)
+    system = api.patch("/system", name="prod", alert_high_percent=70, rdma_traffic_class=106)
     shown = cluster.ashlar("system", "show")
+    assert (system["rdma_traffic_class"], shown["rdma_traffic_class"], shown["tcp_dscp"]) == (106, 106, 0)
+    assert problem(api.patch, "/system", tcp_dscp=64)[1] == "tcp_dscp"
     assert [system[name] for name in ("name", "uuid", "features")] == ["prod", shown["uuid"], shown["features"]]
     assert (system["alert_high_percent"], system["alert_critical_percent"], system["sds_count"]) == (70, 90, 2)
     assert api.named("/pools", "pool1")["alert_high_percent"] == 70

@@ -39,6 +39,7 @@ struct setter {
 static const struct setter setters[] = {
 	PATCH(system, LINE("rename", "system rename")),
 	PATCH(system, LINE("thresholds", "system set-alerts")),
+	PATCH(system, LINE("marking", "system set-network")),
 	CREATE(mdm, LINE("/mdm_change", "mdm add")),
 	PATCH(mdm, LINE("/mdm_change", "mdm rename m1")),
 	PATCH(mdm, LINE("site", "mdm set-site m1")),

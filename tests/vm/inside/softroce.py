@@ -124,6 +124,7 @@ class Packet(NamedTuple):
     source: str
     target: str
     data: bytes
+    traffic_class: int
 
 
 @contextlib.contextmanager
@@ -141,7 +142,7 @@ def capture(network: Network) -> Iterator[list[Packet]]:
             assert not dropped, "the capture is incomplete"
             for ip in (tap.recv(MTU) for _ in range(count)):
                 if ip[9] == socket.IPPROTO_UDP and int.from_bytes(ip[22:24], "big") == ROCE_PORT:
-                    packets.append(Packet(socket.inet_ntoa(ip[12:16]), socket.inet_ntoa(ip[16:20]), ip[28:]))
+                    packets.append(Packet(socket.inet_ntoa(ip[12:16]), socket.inet_ntoa(ip[16:20]), ip[28:], ip[1]))
 
 
 if __name__ == "__main__":

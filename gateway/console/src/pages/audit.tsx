@@ -20,6 +20,7 @@ const ACTIONS: Record<string, string> = {
   scrub: "change scrubbing",
   site: "set site of",
   thresholds: "change capacity alerts",
+  marking: "change traffic classes",
   acknowledge: "acknowledge alert",
   mdm_change: "change MDMs:",
   access_query: "list",

@@ -131,7 +131,7 @@ function Group({ group, cluster, nodes, publications }: Known & { group: v1.Host
           ...hostFacts(group),
         }}
       />
-      {group.initiators.length > 0 && <HostCommands target={group} />}
+      {group.initiators.length > 0 && <HostCommands system={cluster.system} target={group} />}
     </Item>
   );
 }

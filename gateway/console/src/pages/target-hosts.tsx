@@ -106,19 +106,20 @@ const authentication = (each: v1.Initiator) =>
 const nvmeAddress = (portal: string) => portal.replace(/^\[?(.*?)\]?:(\d+)$/, "-a $1 -s $2");
 
 /** What `ashlar target show` prints for a Linux host. */
-function connectCommands(all: Service, host: v1.Initiator) {
+function connectCommands(system: v1.System, all: Service, host: v1.Initiator) {
   const { protocol, target_name } = all;
   const portals = host.tls ? all.tls_portals : all.portals;
   if (protocol === "nvme-tcp") {
-    const connect = (transport: string) => (portal: string) =>
+    const connect = (transport: string, tos: number) => (portal: string) =>
       `nvme connect -t ${transport} ${nvmeAddress(portal)} -n ${target_name} --hostnqn ${host.name} ` +
       "--ctrl-loss-tmo=-1 --reconnect-delay=1 --keep-alive-tmo=5" +
+      (tos ? ` --tos=${tos}` : "") +
       (host.tls ? " --tls" : host.has_secret ? " --dhchap-secret SECRET" : "") +
       (host.has_target_secret ? " --dhchap-ctrl-secret TARGET_SECRET" : "");
-    const paths = portals.map(connect("tcp"));
+    const paths = portals.map(connect("tcp", system.tcp_dscp * 4));
     const names = `--hostnqn ${host.name} --subsysnqn ${target_name}`;
     if (host.tls) return [`nvme check-tls-key --insert --identity 1 ${names} --keydata SECRET`, ...paths];
-    const rdma = all.rdma_portals.map(connect("rdma"));
+    const rdma = all.rdma_portals.map(connect("rdma", system.rdma_traffic_class));
     const note = paths.length > 0 && rdma.length > 0 ? ["# With an RDMA adapter, instead or in addition:"] : [];
     return [...paths, ...note, ...rdma];
   }
@@ -142,7 +143,7 @@ export const hostFacts = ({ portals, tls_portals, rdma_portals, last_refused_log
   "Last refused login": refused ? `${refused.initiator} from ${refused.address}: ${refused.reason}` : "–",
 });
 
-export function HostCommands({ target }: { target: Service }) {
+export function HostCommands({ system, target }: { system: v1.System; target: Service }) {
   return (
     <details>
       <summary>Commands for Linux hosts</summary>
@@ -154,7 +155,7 @@ export function HostCommands({ target }: { target: Service }) {
       {target.initiators.map((host) => (
         <div key={host.name}>
           <p>{host.name}</p>
-          <Copyable label={`Commands for ${host.name}`} text={connectCommands(target, host).join("\n")} />
+          <Copyable label={`Commands for ${host.name}`} text={connectCommands(system, target, host).join("\n")} />
         </div>
       ))}
     </details>

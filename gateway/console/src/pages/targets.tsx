@@ -159,7 +159,7 @@ export function Published({ cluster, unit, targets }: { cluster: Cluster; unit: 
         }}
       />
       {isReserved(unit) && <Reservations unit={unit} />}
-      {!group && <HostCommands target={unit} />}
+      {!group && <HostCommands system={cluster.system} target={unit} />}
     </Item>
   );
 }

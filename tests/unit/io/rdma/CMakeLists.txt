@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 ashlar_unit_test(test_rdma_codec SOURCES test_rdma_codec.c LIBS ashlar_io)
+ashlar_unit_test(test_rdma_hardware SOURCES test_rdma_hardware.c model_adapter.c LIBS ashlar_io)
 ashlar_unit_test(test_transport_opts SOURCES test_transport_opts.c ../tcp_world.c LIBS ashlar_io)
 
 # These need an adapter, whose IP address is their argument: tests/vm/test_rdma_user.py runs them.

@@ -61,7 +61,7 @@ ALLOWED = {
     "/tenant.* /assign": ADMIN,
     "/sdc_common": FRONTEND,
     "/peer.*": ADMIN | SECURITY,
-    "/volume_backup.run /volume_backup.verify": FRONTEND,
+    "/volume_backup.run /volume_backup.verify /volume_backup.hold /volume_backup.suspect": FRONTEND,
     "/volume_backup.*": ADMIN,
     "/replication.* /floating_portal": FRONTEND,
     "sdr_report sdr.*": {"sdr"},

@@ -79,7 +79,8 @@ def test_a_server_enables_each_role(site: Site) -> None:
     wait_until("the portal", 60, lambda: "10.0.0.2:3260" in first.run("ashlar target list-nodes"))
     instance = second.run("systemctl show -P InvocationID ashlar-sdt")
     # The package uses the host's Net-SNMP, which the image lacks.
-    sh(f"cp -n $(ldd {BIN}/ashlar-snmp | awk '/=>/ {{print $3}}') {second.directory}/root/usr/lib/*-linux-gnu")
+    tree = second.directory / "root"
+    sh(f"cp -n $(ldd {BIN}/ashlar-snmp | awk '/=>/ {{print $3}}') {tree}/usr/lib/*-linux-gnu")
     for role in ("target", "replication", "snmp"):
         first.run(f"ashlar server enable {role} --server host2")
     assert second.run("systemctl show -P InvocationID ashlar-sdt") == instance

@@ -30,6 +30,7 @@ static uint64_t sdc_told;		   /* to it */
 static bool multipath;			   /* the module knows the address commands */
 static struct ash_ctl_addresses addresses; /* the last that it got */
 static uint64_t exclusive_told;
+static const struct ash_marking marking;
 static int exclusive_error; /* errno of ASH_CTL_EXCLUSIVE */
 
 static int fails(int code)
@@ -186,7 +187,7 @@ static void test_a_device_goes_on_under_a_new_agent(void **state)
 {
 	fake_commit(&f, true);
 	fake_run(&f, FAKE_SEC, NULL);
-	agent = agent_new(0, f.sdc, 0, ASH_MODE_TCP, TLS_OLD_MODULE);
+	agent = agent_new(0, f.sdc, 0, ASH_MODE_TCP, TLS_OLD_MODULE, &marking);
 	run(FAKE_SEC);
 	assert_int_equal(f.opens, 0); /* nor has anybody lost the volume */
 	assert_int_equal(dev.epoch, f.epoch);
@@ -199,7 +200,7 @@ static void test_a_device_goes_on_under_a_new_agent(void **state)
 static void is_given_up(void)
 {
 	fake_run(&f, FAKE_SEC, NULL);
-	agent = agent_new(0, f.sdc, 0, ASH_MODE_TCP, TLS_OLD_MODULE);
+	agent = agent_new(0, f.sdc, 0, ASH_MODE_TCP, TLS_OLD_MODULE, &marking);
 	run(FAKE_SEC);
 	assert_int_equal(revived, 0);
 	assert_true(dev.flags & ASH_CTL_VOL_DEAD);
@@ -233,7 +234,7 @@ static void test_a_device_whose_epoch_was_being_renewed_goes_on(void **state)
 	fake_commit(&f, true);
 	f.epoch = f.version;
 	fake_run(&f, FAKE_SEC, NULL);
-	agent = agent_new(0, f.sdc, 0, ASH_MODE_TCP, TLS_OLD_MODULE);
+	agent = agent_new(0, f.sdc, 0, ASH_MODE_TCP, TLS_OLD_MODULE, &marking);
 	run(FAKE_SEC);
 	assert_int_equal(f.opens, 0);
 	assert_int_equal(dev.epoch, f.epoch);

@@ -562,6 +562,8 @@ static void follow_rdma_class(struct ash_monitor *monitor, unsigned transports)
 {
 	uint8_t before = monitor->rdma_class;
 
+	if (!monitor->port->net)
+		return;
 	monitor->rdma_class = monitor->port->net->marking.rdma_class;
 	if (monitor->rdma_class == before || !(transports & ASH_TRANSPORT_RDMA))
 		return;

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Changes the cluster's traffic classes, which marks all open connections anew."""
+"""Changes the cluster's traffic classes, which also apply to open connections."""
 from engine import Soak, action
 
 

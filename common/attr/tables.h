@@ -42,6 +42,7 @@ extern const struct ash_attr_table ash_volume_table;
 extern const struct ash_attr_table ash_snapshot_policy_table;
 extern const struct ash_attr_table ash_sdc_table;
 extern const struct ash_attr_table ash_tenant_table;
+extern const struct ash_attr_table ash_class_table;
 extern const struct ash_attr_table ash_mapping_table;
 extern const struct ash_attr_table ash_target_node_table, ash_host_group_table;
 extern const struct ash_attr_table ash_user_table, ash_api_key_table, ash_join_token_table;

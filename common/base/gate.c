@@ -142,6 +142,8 @@ const struct ash_gate_feature ash_gate_features[] = {
 	 ASH_GATE_MDM, 0},
 	{ASH_GATE_HOST_ROLES, "host-roles", "agents on clients, and optional roles of servers",
 	 ASH_GATE_MDM, 0},
+	{ASH_GATE_CLASSES, "classes", "service classes and guaranteed IOPS",
+	 ASH_GATE_MDM | ASH_GATE_SDS, ASH_GATE_SDC},
 	{0},
 };
 

@@ -38,6 +38,7 @@ static const char *const field_names[] = {
 	[PB__KIND__KIND_SNAPSHOT_POLICY] = "snapshot_policies",
 	[PB__KIND__KIND_DELETED_VOLUME] = "deleted_volumes",
 	[PB__KIND__KIND_TENANT] = "tenants",
+	[PB__KIND__KIND_CLASS] = "classes",
 };
 #define KINDS (sizeof(field_names) / sizeof(field_names[0]))
 

@@ -40,6 +40,9 @@ json_t *ash_get_cache_devices(const struct ash_subject *s);
 json_t *ash_get_cache_state(const struct ash_subject *s);
 json_t *ash_get_cache_statistics(const struct ash_subject *s);
 
+/* class.c */
+extern struct ash_view ash_class_view;
+
 /* cluster.c */
 extern struct ash_view ash_system_view, ash_mdm_view, ash_clock_view, ash_event_view;
 extern struct ash_view ash_alert_view;

@@ -260,6 +260,7 @@ static void lend_to_map(struct gw_view *view)
 	LEND(MDM, mdms);
 	LEND(SNAPSHOT_POLICY, snapshot_policies);
 	LEND(TENANT, tenants);
+	LEND(CLASS, classes);
 }
 
 /* An empty delta stands for a change that the map does not show, such as a replication role. */
@@ -267,7 +268,7 @@ static bool has_only_volumes(const Pb__Map *map)
 {
 	return map->base_version && (map->n_volumes || map->n_mappings || map->n_removed) &&
 	       !map->system && !map->n_pools && !map->n_sdss && !map->n_devices && !map->n_rows &&
-	       !map->n_tenants;
+	       !map->n_tenants && !map->n_classes;
 }
 
 struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
@@ -291,6 +292,7 @@ struct gw_view *gw_view_new(const struct gw_view *base, const Pb__Map *map)
 		[GW_KIND(MDM)] = {map->mdms, map->n_mdms},
 		[GW_KIND(SNAPSHOT_POLICY)] = {map->snapshot_policies, map->n_snapshot_policies},
 		[GW_KIND(TENANT)] = {map->tenants, map->n_tenants},
+		[GW_KIND(CLASS)] = {map->classes, map->n_classes},
 	};
 	struct gw_view *view = ash_xcalloc(1, sizeof(*view));
 

@@ -10,7 +10,7 @@
 #include "proto/mgmt/objects.pb-c.h"
 
 #define GW_KIND(name) PB__KIND__KIND_##name
-#define GW_KINDS (GW_KIND(TENANT) + 1)
+#define GW_KINDS (GW_KIND(CLASS) + 1)
 
 struct gw_object {
 	atomic_uint refs;

@@ -56,6 +56,8 @@ MDM_VERB(sdc_add);
 MDM_VERB(sdc_common);
 MDM_VERB(tenant);
 MDM_VERB(assign);
+MDM_VERB(service_class);
+MDM_VERB(active_mappings);
 MDM_VERB(data_secret);
 MDM_VERB(map);
 MDM_VERB(map_set);

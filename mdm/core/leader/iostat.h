@@ -12,6 +12,9 @@ struct mdm_iostat {
 	struct ash_iostat totals;
 	struct ash_htab reports; /* the latest of each SDS */
 	uint64_t sweep_ns;
+	/* For control/service_levels.c. The values are plain allocations. */
+	struct ash_htab volume_levels, mapping_levels;
+	uint64_t levels_due_ns;
 };
 
 /* @report may be NULL. */

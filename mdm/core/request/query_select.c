@@ -355,6 +355,7 @@ static void add_rest(struct page *p, Pb__Map *map)
 	LEND_TABLE(map, devices, st, DEVICE);
 	LEND_TABLE(map, snapshot_policies, st, SNAPSHOT_POLICY);
 	LEND_TABLE(map, tenants, st, TENANT);
+	LEND_TABLE(map, classes, st, CLASS);
 	LEND_LIST(map, pools, p->pools);
 	LEND_LIST(map, rows, p->rows);
 	LEND_LIST(map, sdcs, p->sdcs);

@@ -232,6 +232,9 @@ static void put_snapshots(struct cut *cut)
 	MDM_EACH(st, PB__KIND__KIND_TENANT, Pb__Tenant, tenant)
 		if (tenant->version > cut->have)
 			PUT(cut, tenants, tenant);
+	MDM_EACH(st, PB__KIND__KIND_CLASS, Pb__ServiceClass, cls)
+		if (cls->version > cut->have)
+			PUT(cut, classes, cls);
 }
 
 static void put_rows(struct cut *cut)

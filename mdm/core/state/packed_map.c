@@ -37,6 +37,7 @@ static const char *const field_names[MDM_KINDS] = {
 	[PB__KIND__KIND_SNAPSHOT_POLICY] = "snapshot_policies",
 	[PB__KIND__KIND_DELETED_VOLUME] = "deleted_volumes",
 	[PB__KIND__KIND_TENANT] = "tenants",
+	[PB__KIND__KIND_CLASS] = "classes",
 };
 
 struct section_key {

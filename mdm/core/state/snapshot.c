@@ -47,6 +47,7 @@ static struct list list_of(Pb__Map *map, int kind)
 		LIST(SNAPSHOT_POLICY, snapshot_policies);
 		LIST(DELETED_VOLUME, deleted_volumes);
 		LIST(TENANT, tenants);
+		LIST(CLASS, classes);
 	default:
 		abort();
 	}

@@ -15,7 +15,7 @@
 #include "mdm/core/placement/placement.h"
 #include "proto/wire/wire.h"
 
-#define MDM_KINDS 17	     /* table index = Pb__Kind */
+#define MDM_KINDS 18	     /* table index = Pb__Kind */
 #define MDM_EVENTS_MAX 1000  /* kept in the state */
 #define MDM_REMOVED_MAX 4096 /* deltas reach back this many removals */
 #define MDM_VOLUME_MAX (1ull << 50)
@@ -146,6 +146,7 @@ MDM_FINDER(mdm_mapping, Pb__Mapping, PB__KIND__KIND_MAPPING)
 MDM_FINDER(mdm_fence, Pb__Fence, PB__KIND__KIND_FENCE)
 MDM_FINDER(mdm_tombstone, Pb__Tombstone, PB__KIND__KIND_TOMBSTONE)
 MDM_FINDER(mdm_tenant, Pb__Tenant, PB__KIND__KIND_TENANT)
+MDM_FINDER(mdm_class, Pb__ServiceClass, PB__KIND__KIND_CLASS)
 
 /* Name of an object for messages; "?" if there is none. */
 const char *mdm_name(const struct mdm_state *st, int kind, uint64_t id);

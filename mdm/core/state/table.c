@@ -43,6 +43,8 @@ static const struct mdm_kind_info kinds[MDM_KINDS] = {
 					       "volume", offsetof(Pb__Volume, name)),
 	[PB__KIND__KIND_TENANT] = KIND(Pb__Tenant, pb__tenant__descriptor, "tenant", "tenant",
 				       offsetof(Pb__Tenant, name)),
+	[PB__KIND__KIND_CLASS] = KIND(Pb__ServiceClass, pb__service_class__descriptor, "class",
+				      "class", offsetof(Pb__ServiceClass, name)),
 };
 
 #define FIRST_IS_ID(Type, field)                                                                   \
@@ -60,6 +62,7 @@ FIRST_IS_ID(Pb__MdmMember, id);
 FIRST_IS_ID(Pb__Layer, id);
 FIRST_IS_ID(Pb__Cut, id);
 FIRST_IS_ID(Pb__Tenant, id);
+FIRST_IS_ID(Pb__ServiceClass, id);
 FIRST_IS_ID(Pb__SnapshotPolicy, id);
 
 const struct mdm_kind_info *mdm_kind_info(int kind)

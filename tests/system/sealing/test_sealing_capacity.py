@@ -17,8 +17,11 @@ SMALL = ("--pgs", 64, "--device-size", "256MiB")
 def test_the_free_space_can_be_written_during_an_unsealing(make_cluster):
     c = start(make_cluster, *SMALL, "--spare", 34, code=("--compression", "zstd"), sds=3, replicas=2)
     data = sealed(c, "v", b"v" * (198 * MIB))
-    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "favor-app", "--bandwidth", "1MiB")
+    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "dynamic", "--bandwidth", "1MiB",
+             "--quiet-ms", 3600_000)
     with attached(c, "v", "--read-only") as disk, reading(disk):
+        for at in range(0, 64 * MIB, MIB):  # a device throttles only once it has seen application I/O
+            disk.pread(4096, at)
         c.ashlar("pool", "set", "pool1", "--compression", "off")
         wait_until("the data to be charged as mirrors", 20,
                    lambda: abs((pool := shown(c))["usable_bytes"] - pool["free_bytes"] - len(data)) <= 4 * MIB)

@@ -119,7 +119,9 @@ def test_the_native_api_metrics_and_alert_rules(make_cluster: MakeCluster, tmp_p
     assert native.wait(native.post(f"{volume}/actions/seal"))["state"] == "succeeded"
     wait_until("the figures", 20, lambda: native.get(volume)["sealed_bytes"] == 8 * MIB)
     assert 150 <= native.get(pool)["shard_percent"] <= 160
-    assert native.get(volume)["allocated_bytes"] == metric(api, "volume_sealed_bytes", volume="v") == 8 * MIB
+    wait_until("every replica to report its freed extents", 20,
+               lambda: native.get(volume)["allocated_bytes"] == 8 * MIB)
+    assert metric(api, "volume_sealed_bytes", volume="v") == 8 * MIB
     assert hasattr(python_client.load().Client, "seal_volume")
     firing(tmp_path, api)
 

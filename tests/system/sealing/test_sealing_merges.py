@@ -97,7 +97,8 @@ def test_a_chunk_that_is_being_written_is_recoded_and_repaired(make_cluster: Mak
             percent = wait_shown(c, "the recode", lambda s: s["shard_percent"] < 130)["shard_percent"]
             c.control("kill", "sds1")
             c.ashlar("pool", "set", "pool1", "--rebuild-grace", 1)
-            wait_shown(c, "the code 1+1", lambda s: s["shard_percent"] > 1.2 * percent and not s["degraded_chunks"])
+            wait_shown(c, "the code 1+1",
+                       lambda s: (s["shard_percent"] or 0) > 1.2 * percent and not s["degraded_chunks"])
         assert disk.pread(MIB, 0) == data
         assert "use --force" in refused(c, "sds", "remove", "sds1")
         c.control("start", "sds1")

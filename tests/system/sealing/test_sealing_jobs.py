@@ -34,7 +34,8 @@ def test_without_a_spare_server_a_repair_narrows_the_code(make_cluster: MakeClus
     data = sealed(c, "v", noise(8))
     c.control("kill", "sds1")
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", 1)
-    wait_shown(c, "the code 3+2", lambda s: s["shard_percent"] > 165 and not s["degraded_chunks"])
+    wait_shown(c, "the code 3+2",
+               lambda s: s["sealed_chunks"] == 8 and s["shard_percent"] > 165 and not s["degraded_chunks"])
     c.wait_in_sync()
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", 3600)
     with sealing.reader(c, "v") as read:

@@ -35,6 +35,7 @@ def test_a_fault_set_is_lost_for_good(make_cluster, tmp_path):
     reader = threading.Thread(target=lambda: out.append(load.communicate()[0]))
     reader.start()
     wait_until("some acknowledged writes", 30, lambda: os.path.exists(acks) and os.path.getsize(acks) > 16 << 10)
+    wait_until("fs2 to report its first data", 30, lambda: used(c, "fs2") > 0)
     c.control("kill", "fs2")
     c.wait_down("sds2")
     c.wait_in_sync(60)

@@ -127,6 +127,7 @@ def test_a_scrub_repairs_a_cell_on_a_device_that_has_grown(make_cluster):
               and any(volume.expected["v"][at:at + BLOCK]))
     disk = pathlib.Path(c.dir, "sds1", "dev1.img")
     c.control("stop", "sds1")
+    c.wait_down("sds1")
     with disk.open("r+b") as file:
         os.pwrite(file.fileno(), b"rot", file.read().index(volume.expected["v"][at:at + BLOCK]))
     os.truncate(disk, 512 * MIB)

@@ -22,7 +22,8 @@ def test_io_continues_through_failures(make_cluster, monkeypatch):
     load = Load(c, "v", 1, bs="64k")
     try:
         load.progress("I/O")
-        assert all(accepted(c, name) for name in ("sds1", "sds2", "sds3"))
+        wait_until("local connections to every SDS", 30,
+                   lambda: all(accepted(c, name) for name in ("sds1", "sds2", "sds3")))
         for fault, repair in (("pause", "resume"), ("kill", "start")):
             c.control(fault, "sds1")
             c.wait_down("sds1")

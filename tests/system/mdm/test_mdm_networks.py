@@ -54,6 +54,7 @@ def test_either_network_can_fail(make_cluster, where):
     c = two_networks(make_cluster)
     c.volume("v", "8MiB")
     client_log = pathlib.Path(c.nbd("v").log.name)
+    wait_until("the client's session", 30, lambda: "event=nbd_ready" in client_log.read_text(encoding="utf-8"))
     seen = c.ashlar("event", "list", "--limit", "1")["events"][-1]["seq"]
     hosts = "all" if where == "all" else c.leader()
     if where == "leader":  # the followers must supply the leader's second address

@@ -15,6 +15,7 @@ import uuid
 
 import pytest
 
+from lib.access import Connection
 from lib.cluster import DevCluster
 from lib.env import BIN, LONG
 from lib.mdms import Mdm, MdmCluster
@@ -186,6 +187,10 @@ def test_clients_move_to_their_own_credentials(secure, tmp_path):
 
     def logged(text):
         return all(text in (home / "log").read_text() for home in homes)
+
+    def is_attached():
+        status = Connection(c, c.env["ASHLAR_CREDENTIALS"]).call(security_status={}).security
+        return any(each.name == "host" and each.attached for each in status.credentials)
     with contextlib.ExitStack() as stack:
         for home in homes:
             home.mkdir()
@@ -197,6 +202,7 @@ def test_clients_move_to_their_own_credentials(secure, tmp_path):
         wait_until("the exports", 20, lambda: logged("event=nbd_ready"))
         secret_file(homes[0] / "join-token", token(c, "sdc", "--name", "host"))
         wait_until("both to switch", 20, lambda: logged("reconnecting with new credentials"))
+    wait_until("the leader to attach the credentials to their SDC", 20, is_attached)
     c.ashlar("sdc", "remove", "--sdc", "host")
     refused(run_as(c, homes[0] / "credentials", "status"), "are revoked")
     wait_until("the revocation", 20, lambda: states(c, "host") == ["revoked"])

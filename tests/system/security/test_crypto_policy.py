@@ -48,7 +48,8 @@ def test_a_host_without_x25519_encrypts(make_cluster: MakeCluster) -> None:
     load = harden(c, "tls-disabled-group = group-x25519", "sds2")
     c.ashlar("security", "encrypt", "required")
     load.progress("encrypted I/O")
-    assert status(c)["encrypted_connections"] and not status(c)["handshake_failures"]
+    wait_until("the SDSs to report encrypted connections", 20, lambda: status(c)["encrypted_connections"])
+    assert not status(c)["handshake_failures"]
     load.end()
 
 

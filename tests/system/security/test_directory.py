@@ -107,7 +107,9 @@ def test_bad_names_and_passwords_are_refused(cluster, ldap):
     assert mdm.login("carol@corp").principal.user.name == "carol@corp"
     spellings = (f"{name}@corp" for _ in range(20) for name in ("Carol", "cArol", "caRol"))
     assert any("too many failed logins" in mdm.login(name, "a guess").error.message for name in spellings)
-    assert not Connection(cluster, "", source="127.0.0.2").login("carol@corp").error.code
+    # One address in 1,024 shares the guesser's bucket, depending on a random key.
+    assert any(not Connection(cluster, "", source=source).login("carol@corp").error.code
+               for source in ("127.0.0.2", "127.0.0.3"))
 
 
 @pytest.mark.ci

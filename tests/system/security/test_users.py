@@ -88,8 +88,10 @@ def test_rate_limit(cluster):
     for guess in [*map(str, range(10)), PASSWORD]:
         guesser.send(request(login={"name": "carol", "password": guess.encode(), "key": bytes(range(32))}))
     assert sorted(guesser.receive().error.message[:8] for _ in range(11)) == ["too many"] * 6 + ["wrong us"] * 5
-    assert {parallel.login("carol", "stale").error.message for _ in range(10)} == {"wrong user name or password"}
-    assert not parallel.login("carol").error.code
+    # One address in 1,024 shares the guesser's bucket, depending on a random key.
+    neighbour = Connection(cluster, "", source="127.0.0.10") if parallel.login("carol").error.code else parallel
+    assert {neighbour.login("carol", "stale").error.message for _ in range(10)} == {"wrong user name or password"}
+    assert not neighbour.login("carol").error.code
     assert "requires TLS" in Connection(cluster, None).login("carol").error.message
 
 

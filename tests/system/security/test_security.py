@@ -227,7 +227,8 @@ def test_rotation_waits_for_stragglers(secure, tmp_path):
 def test_secrets_stay_private(secure, tmp_path):
     top = pathlib.Path(secure.dir)
     for path in (*top.rglob("credentials"), *top.glob("*/state/raft/*")):
-        assert not path.stat().st_mode & 0o077, path
+        with contextlib.suppress(FileNotFoundError):  # a file that the MDM has renamed meanwhile
+            assert not path.stat().st_mode & 0o077, path
     secret = (top / "sds1/state/join-token").read_text().split(".")[3][:32]
     assert not [log for log in top.glob("*/log") if secret in log.read_text()]
     text = (top / "credentials").read_text()

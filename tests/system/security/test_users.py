@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Logins, the audit log, and forwarding to a real rsyslog."""
+import contextlib
 import json
 import pathlib
 import shutil
@@ -58,7 +59,8 @@ def test_passwords_and_lost_access(cluster):
     assert "tb1" in Shell(cluster, mdm)("whoami"), "the login replaced the MDM's credentials"
     assert audit(cluster, actor="mdm:tb1", action="access.user_set")
     for path in pathlib.Path(cluster.dir, "mdm1").rglob("*"):
-        assert not path.is_file() or PASSWORD.encode() not in path.read_bytes(), path
+        with contextlib.suppress(FileNotFoundError):  # a file that the MDM has renamed meanwhile
+            assert not path.is_file() or PASSWORD.encode() not in path.read_bytes(), path
 
 
 def test_granting_roles(cluster, tmp_path):

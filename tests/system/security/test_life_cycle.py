@@ -55,13 +55,13 @@ def test_security_role_cannot_touch_superuser_scripts(cluster, tmp_path):
     officer("security", "revoke", "--kind", "script", "--name", "job")
 
 
-def export(c, shell, volume, guid):
+def export(c, shell, volume, guid, io_timeout="3s"):
     """An NBD connection to the volume, served under the shell's credentials."""
     as_user = copy.copy(c)
     as_user.env = c.env | {"ASHLAR_CREDENTIALS": shell.credentials}
     c.ashlar("volume", "create", volume, "--pool", "pool1", "--size", "8MiB")
     c.ashlar("volume", "map", volume, "--sdc", guid[:8])
-    server = Server(as_user, volume, [volume], "--guid", guid, "--io-timeout", "3s", "--state-dir", c.logs)
+    server = Server(as_user, volume, [volume], "--guid", guid, "--io-timeout", io_timeout, "--state-dir", c.logs)
     handle = server.connect(volume)
     handle.pwrite(bytes(BLOCK), 0)
     return handle
@@ -80,7 +80,7 @@ def can_write(handle):
 def test_ended_login_loses_its_open_volume(cluster, ending):
     admin, guid = Shell(cluster), "a" + str(uuid.uuid4())[1:]
     cluster.ashlar("sdc", "add", "--name", guid[:8], "--guid", guid)
-    bystander = export(cluster, new_session(cluster, f"{ending}-peer", "FrontendConfig"), f"{ending}-peer", guid)
+    bystander = export(cluster, new_session(cluster, f"{ending}-peer", "FrontendConfig"), f"{ending}-peer", guid, "60s")
     bob = (issue if ending == "revocation" else new_session)(cluster, ending, "FrontendConfig")
     if ending == "expiry":
         bob("login", ending, "--lifetime", "15", stdin=PASSWORD)

@@ -23,7 +23,10 @@ def start_load(c, volume, sdc):
 
 
 def is_retired(c, client):
-    return b"no common key" in Connection(c).call(HELLO, client.hello())[1]
+    try:
+        return b"no common key" in Connection(c).call(HELLO, client.hello())[1]
+    except ConnectionError:  # the retirement closed it before the reply
+        return False
 
 
 @pytest.fixture(scope="module")

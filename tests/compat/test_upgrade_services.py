@@ -30,6 +30,15 @@ def read(c, name, build):
         return disk.pread(SIZE, 0)
 
 
+@contextlib.contextmanager
+def throttled(c, name):
+    """The policy `dynamic` limits a device only after it has seen application I/O."""
+    with c.opened(name) as disk:
+        disk.pread(SIZE, 0)
+        with migration.reading(disk):
+            yield
+
+
 def has_dirty_lines(ssd):
     """Whether the first table block of the first share lists a line (docs/internals/cache.md)."""
     with open(ssd, "rb") as f:
@@ -117,8 +126,10 @@ def test_caches_migration_and_reservation(cluster_of):
     with c.opened("moving") as disk:
         disk.pwrite(os.urandom(SIZE), 0)
     migration.add_pool(c.dev, "--replicas", "3", "--pgs", "32")
-    with c.opened("moving") as disk, migration.reading(disk):
-        migration.start_slowly(c.dev, "moving", "pool2")
+    migration.set_pace(c.dev, "dynamic", "--quiet-ms", "60000", "--bandwidth", "1MiB")
+    with throttled(c, "moving"):
+        c.ashlar("volume", "migrate", "moving", "--pool", "pool2")
+        wait_until("some progress", 40, lambda: migration.migrations(c.dev)[0]["percent"] > 5)
         c.ashlar("volume", "migrate", "moving", "--pause")
     expected = write(c, "moving", c.old)
 
@@ -132,7 +143,7 @@ def test_caches_migration_and_reservation(cluster_of):
     c.restart("mdm2", NEW)
     for leader in ("mdm2", "mdm1"):  # each release steers the migration, and the other applies its entries
         c.make_leader(leader)
-        with c.opened("moving") as disk, migration.reading(disk):
+        with throttled(c, "moving"):
             c.ashlar("volume", "migrate", "moving", "--resume")
             c.ashlar("volume", "migrate", "moving", "--pause")
         assert read(c, "moving", NEW) == expected

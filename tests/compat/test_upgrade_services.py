@@ -39,6 +39,14 @@ def throttled(c, name):
             yield
 
 
+def wait_old_fields(c, command):
+    """The new CLI prints every field of the old one. Transient entries, such as health reasons, must settle first."""
+    def missing():
+        before, new, after = (json_paths(c.ashlar(*command, build=build)) for build in (c.old, NEW, c.old))
+        return before == after and [before - new]
+    assert wait_until(f"a steady output of {command}", 30, missing) == [set()], command
+
+
 def has_dirty_lines(ssd):
     """Whether the first table block of the first share lists a line (docs/internals/cache.md)."""
     with open(ssd, "rb") as f:
@@ -158,7 +166,7 @@ def test_caches_migration_and_reservation(cluster_of):
 
     assert 0 < migration.migrations(c.dev)[0]["percent"] < 100
     for command in LISTINGS:
-        assert json_paths(c.ashlar(*command)) <= json_paths(c.ashlar(*command, build=NEW)), command
+        wait_old_fields(c, command)
     migration.speed_up(c.dev)
     c.ashlar("volume", "migrate", "moving", "--resume", "--wait")
     assert c.ashlar("volume", "show", "moving")["pool"] == "pool2"
@@ -227,7 +235,7 @@ def test_replication_with_one_site_upgraded(cluster_of, first):
     main.ashlar("replication", "verify", "g", "--wait", build=NEW)
     for c in (main, dr):
         for command in (("replication", "show", "g"), ("replication", "daemons"), ("peer", "list")):
-            assert json_paths(c.ashlar(*command)) <= json_paths(c.ashlar(*command, build=NEW)), command
+            wait_old_fields(c, command)
 
 
 def test_chart_history(cluster_of):

@@ -98,8 +98,13 @@ class Upgrade:
         self.commit()
         assert [name for name, proc in self.loads.items() if proc.poll() is not None] == []
         if self.c.old in self.c.build.values():
-            p = self.c.attempt("system", "upgrade", build=NEW)
-            assert p.returncode == 1 and "outdated" in p.stderr, p.stderr
+            wait_until("an outdated daemon to be named", 30, lambda: "outdated" in self.refusal())
+
+    def refusal(self):
+        """An SDS counts as offline until it has registered with a new leader."""
+        p = self.c.attempt("system", "upgrade", build=NEW)
+        assert p.returncode == 1, p.stderr
+        return p.stderr
 
     def check_downgrade(self):
         """Until `system upgrade`, the release can read whatever the new daemons have written."""

@@ -22,6 +22,9 @@ def test_released_clients_need_an_exception_only_under_required(cluster_of: Call
     def encrypt(*arguments: str) -> Any:
         return c.ashlar("security", "encrypt", *arguments, build=NEW)["encryption"]
 
+    def status() -> Any:
+        return c.ashlar("security", "status", build=NEW)["encryption"]
+
     def refusal(*arguments: str) -> str:
         done = c.attempt("security", "encrypt", *arguments, build=NEW)
         assert done.returncode == 1, done
@@ -34,23 +37,26 @@ def test_released_clients_need_an_exception_only_under_required(cluster_of: Call
     progress()
     c.control("stop", "mdm1")
     c.launch("mdm1", NEW)
+    c.wait_listening("mdm1")
     c.restart("sds1", NEW)
     assert "ashlar system upgrade" in refusal("preferred")
     assert "sds2" in c.attempt("system", "upgrade", build=NEW).stderr
     c.restart("sds2", NEW)
     c.upgrade()
 
-    assert [s["name"] for s in encrypt("preferred")["senders"] if s["plaintext"]] == ["sdc1"]
+    encrypt("preferred")
+    wait_until("sdc1 to be the only plaintext sender", 30,
+               lambda: [s["name"] for s in status()["senders"] if s["plaintext"]] == ["sdc1"])
     progress()
     assert 'SDC "sdc1" cannot encrypt' in refusal("required")
-    wait_until("the replication daemon to be named", 30, lambda: 'replication daemon "sdr1"' in str(
-        c.ashlar("security", "status", build=NEW)["encryption"]["blockers"]))
+    wait_until("the replication daemon to be named", 30,
+               lambda: 'replication daemon "sdr1"' in str(status()["blockers"]))
     assert 'replication daemon "sdr1"; ' in refusal("required", "--except", "sdc1")
     c.restart("sdr1", NEW)
     encrypt("required", "--except", "sdc1")
     progress()
-    shown = c.ashlar("security", "status", build=NEW)["encryption"]
-    assert shown["encrypted_connections"] and shown["plaintext_connections"]
+    wait_until("connections of both kinds", 30,
+               lambda: (shown := status())["encrypted_connections"] and shown["plaintext_connections"])
     with c.opened("idle") as disk:
         disk.pwrite(b"x" * 4096, 0)
     assert "encrypt off" in c.attempt("security", "relax").stderr

@@ -19,6 +19,7 @@ def test_options_need_the_feature_and_upgraded_nodes(cluster_of):
     for name in ("mdm1", "sds1", "sds2", "sdt1"):
         c.control("stop", name)
         c.launch(name, NEW)
+    c.wait_listening("mdm1")
     c.ashlar("wait", "healthy")
     assert "ashlar system upgrade" in publish().stderr and "ashlar system upgrade" in create_group().stderr
     c.upgrade()

@@ -134,8 +134,12 @@ def test_options_and_secrets_from_a_windows_host(cluster, tmp_path):
 
 def test_aborts_and_lock_renewals_do_not_wait_for_a_qos_limit(cluster):
     pub = publish(cluster, "limited")
-    session = iscsi.connect(HOSTS[0], pub)
     cluster.ashlar("mapping", "set", "limited", pub["owner"], "--iops-limit", "10")
+    # The owner learns of the limit asynchronously, but its successor has it when it opens the volume.
+    cluster.ashlar("target", "move", "limited", "sdt2" if pub["owner"] == "sdt1" else "sdt1")
+    served_by(cluster, "limited", other_than=pub["owner"])
+    pub = cluster.ashlar("target", "show", "limited")
+    session = iscsi.connect(HOSTS[0], pub)
 
     def backlog():
         session.statuses.clear()
@@ -143,7 +147,7 @@ def test_aborts_and_lock_renewals_do_not_wait_for_a_qos_limit(cluster):
         assert session.command(bytes(6)) == iscsi.GOOD
         return len(session.statuses) < 60 and tasks
     session.read(0)
-    session.abort(wait_until("the limit to apply", 60, backlog)[-1])
+    session.abort(wait_until("a backlog", 60, backlog)[-1])
     assert session.compare_and_write(0, bytes(512), b"x" * 512) == iscsi.GOOD
     iscsi.connect(HOSTS[1], pub).reset()
     session.command(bytes(6))

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Volumes that go away under who uses them: that is noticed, and they come back where that is right. And limits."""
+import contextlib
 import json
 import os
 import signal
@@ -139,15 +140,26 @@ def test_a_client_that_stops_reading_stops_nobody(small):
     assert modest.end() == 0
 
 
+def sockets_of(proc):
+    links = set()
+    for fd in os.listdir(f"/proc/{proc.pid}/fd"):
+        with contextlib.suppress(FileNotFoundError):
+            links.add(os.readlink(f"/proc/{proc.pid}/fd/{fd}"))
+    return {link for link in links if link.startswith("socket:")}
+
+
 def test_load_ends_although_its_io_does_not(small):
     small.volume("l1", "64MiB")
     acks = os.path.join(small.logs, "acks")
     load = subprocess.Popen([f"{BIN}/ashlar-load", "--volume", "l1", "--rw", "randwrite", "--qd", "4", "--runtime", "1000",
                              "--ack-log", acks], env=small.env, stderr=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     wait_until("acknowledged writes", 30, lambda: os.path.exists(acks) and os.path.getsize(acks) > 4096)
+    connected = sockets_of(load)
     small.control("kill", "sds")
-    load.terminate()
     try:
+        # Until then, unread replies may complete all of its I/O.
+        wait_until("the load to lose both SDSs", 30, lambda: len(connected - sockets_of(load)) >= 2)
+        load.terminate()
         out, err = load.communicate(timeout=60)
     finally:
         if load.poll() is None:

@@ -89,18 +89,22 @@ def test_a_wait_follows_its_object_through_a_rename(make_cluster):
     c = make_cluster("--mdm", "1", "--sds", "4", "--pgs", "32")
     migration.add_pool(c, "--pgs", "32")
     create(c, "v", "32MiB")
+    migration.set_pace(c, "dynamic", "--quiet-ms", "60000", "--bandwidth", "2MiB")  # limits from the first write on
     with attached(c, "v") as disk:
         disk.pwrite(b"v" * (32 << 20), 0)
         with migration.reading(disk):
-            migration.start_slowly(c, "v", "pool2")
+            c.ashlar("volume", "migrate", "v", "--pool", "pool2")
+            wait_until("some progress", 40, lambda: migration.migrations(c)[0]["percent"] > 5)
             migrate = waiting(c, "volume", "migrate", "v", "--cancel")
             assert "cancelled" in migrate.stdout.readline()
     c.ashlar("volume", "rename", "v", "w")
     migration.speed_up(c)
     assert "back in the source pool" in migrate.communicate()[0]
 
-    c.ashlar("pool", "set-rebalance-policy", "pool1", "--policy", "favor-app", "--bandwidth", "128KiB")
-    c.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "favor-app", "--bandwidth", "128KiB")
+    # A removal cannot end while degraded PGs may need the device.
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1h")
+    c.control("kill", "sds2")
+    c.wait_down("sds2")
     removal = waiting(c, "device", "remove", "sds1-d1")
     assert "is being removed" in removal.stdout.readline()
     c.ashlar("device", "rename", "sds1-d1", "renamed")

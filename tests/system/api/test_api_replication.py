@@ -73,7 +73,8 @@ def check_slow_work(main, peer):
     main.patch(f"/peers/{peer['id']}", bandwidth_limit_bytes_per_s=64 << 10)
     full = main.act("sync", full=True)
     wait_until("progress", 30, lambda: main.operation(full)["total"], 0.1)
-    assert [each["id"] for each in main.all("/operations")] == [full["operation_id"]]
+    wait_until("the merges of earlier points to end", 10,
+               lambda: [each["id"] for each in main.all("/operations")] == [full["operation_id"]])
     verification, failover = main.act("verify"), main.act("failover")
     assert main.operation(failover)["state"] == "running"
     main.act("cancel-failover")

@@ -55,6 +55,8 @@ def check_changes(cluster: DevCluster, api: Native) -> None:
     found = changes("volume", "resize", "db", "--size", "64MiB")
     assert [each["id"] for each in found["volumes"] + found["mappings"]] == [db, mapping["id"]]
     assert found["unchanged_ids"] == [log]
+    # Without retention, the SDSs confirm the deletion in later map versions, which can invalidate the cursor.
+    cluster.ashlar("pool", "set", "pool1", "--undelete-retention", "1d")
     found = changes("volume", "delete", "log")
     assert found["volumes"] + found["mappings"] == [] and found["unchanged_ids"] == [db, mapping["id"]]
     for found in (changes("pool", "set", "pool1", "--slow-times", "4"),

@@ -153,8 +153,8 @@ def test_a_browser_session_outlasts_the_quorum(make_cluster: Maker) -> None:
     assert browser.inventory()["security_mode"] == "enforced"
 
     cluster.control("kill", "mdm1", "mdm2")
-    outage = wait_until("the outage", 40, lambda: browser.inventory().get("outage"))
-    assert [mdm["state"] == "down" for mdm in outage["mdms"]] == [True, True, False]
+    wait_until("the outage, and the tie-breaker's answer", 40, lambda: (outage := browser.inventory().get("outage"))
+               and [mdm["state"] == "down" for mdm in outage["mdms"]] == [True, True, False])
     assert browser.send("GET", "/system/history").ok
     cluster.control("stop", "gateway")
     cluster.control("start", "gateway")

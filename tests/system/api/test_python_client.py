@@ -232,6 +232,7 @@ def test_a_change_is_retried_with_its_key(api, connect, create, proxy, fault):
 def test_an_unknown_outcome_is_resolved_with_its_key_and_an_api_key(ashlar_api, cluster, api, connect, create, proxy):
     key = cluster.ashlar("api-key", "create", "driver", "--role", "FrontendConfig")["key"]
     client = connect(proxy.url, user=None, password=None, api_key=key)
+    create(client, "prepared")  # only the first change queries the features
     proxy.fault = Relay.drip
     with pytest.raises(ashlar_api.OutcomeUnknownError, match="timed out") as caught:
         create(client, "resolved", timeout=3)
@@ -247,8 +248,10 @@ def test_waiting_for_operations(ashlar_api, cluster, api, connect, create, proxy
     started = api.migrate_volume(volume["id"], pool_id=target)
     assert (api.wait(started)["state"], api.get_volume(volume["id"])["pool_id"]) == ("succeeded", target)
     proxy.edit = lambda path, body: body.replace(b'"succeeded"', b'"paused"')
+    client = connect(proxy.url)
+    client.get_volume(volume["id"])  # logs in
     with pytest.raises(ashlar_api.OperationTimeoutError, match="paused"):
-        connect(proxy.url).wait(started, timeout=3)
+        client.wait(started, timeout=3)
     api.delete_volume(volume["id"])
     with pytest.raises(ashlar_api.OperationFailedError, match="the volume was deleted"):
         api.wait(started["operation_id"])

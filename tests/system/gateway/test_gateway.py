@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Contract of the REST API, against a real cluster."""
+import contextlib
 import json
 import pathlib
 import re
@@ -286,7 +287,8 @@ def test_slow_clients_are_disconnected(cluster):
     def all_closed():
         closed = select.select(clients, [], [], 0)[0]
         for client in set(clients) - set(closed):
-            client.send(b"a")
+            with contextlib.suppress(ConnectionError):  # closed since select()
+                client.send(b"a")
         return len(closed) == len(clients)
     wait_until("the gateway to hang up", 5, all_closed)
     assert Api(cluster, url).get("/healthz") == {}

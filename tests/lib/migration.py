@@ -16,6 +16,11 @@ def set_pace(c, *policy):
         c.ashlar("pool", "set-rebalance-policy", pool, "--policy", *policy)
 
 
+def slow_down(c, bandwidth="2MiB"):
+    """Limits each device from its next application I/O on, even if the client then stalls."""
+    set_pace(c, "dynamic", "--quiet-ms", "3600000", "--bandwidth", bandwidth)
+
+
 def speed_up(c):
     set_pace(c, "unlimited")
 
@@ -40,20 +45,24 @@ def migrate(c, volume, pool):
 
 
 def start_slowly(c, volume, pool):
-    """Needs I/O on the volume, or `reading`, to stay slow."""
-    set_pace(c, "favor-app", "--bandwidth", "2MiB")
+    """Needs I/O on the volume, or `reading`. Only I/O after an earlier `slow_down` guarantees a slow start."""
+    slow_down(c)
     c.ashlar("volume", "migrate", volume, "--pool", pool)
     wait_until("some progress", 40, lambda: migrations(c)[0]["percent"] > 5)
 
 
 @contextlib.contextmanager
 def reading(disk):
-    """Keeps a migration's pace limited: `favor-app` has no limit on idle devices."""
+    """Keeps a migration's pace limited: `favor-app` and `dynamic` have no limit on idle devices."""
+    def read_once():
+        for offset in range(0, min(disk.get_size(), 32 * MIB), MIB):
+            disk.pread(4096, offset)
+
     def read():
         while not done.wait(0.02):
-            for offset in range(0, min(disk.get_size(), 32 * MIB), MIB):
-                disk.pread(4096, offset)
+            read_once()
 
+    read_once()  # before the caller starts the work
     done = threading.Event()
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         reader = pool.submit(read)
@@ -66,7 +75,7 @@ def reading(disk):
 
 def start_and_pause(c, volume, pool, percent):
     """Pauses the migration of an idle volume after `percent`."""
-    set_pace(c, "dynamic", "--quiet-ms", "60000", "--bandwidth", "10MiB")
+    slow_down(c, "5MiB")
     with attached(c, volume, "--read-only") as disk, reading(disk):
         c.ashlar("volume", "migrate", volume, "--pool", pool)
         wait_until(f"{percent}% of the data to move", 90, lambda: migrations(c)[0]["percent"] > percent, pause=0.1)

@@ -7,7 +7,7 @@ import nbd
 import pytest
 
 from lib.gateway import Api, metric
-from lib.migration import add_pool, migrations, reading, set_pace, speed_up, start_and_pause
+from lib.migration import add_pool, migrations, reading, slow_down, speed_up, start_and_pause
 from lib.replication import events, pair, reasons, wait_group, write
 from lib.snapshots import MIB, assert_contents, attached, refused
 from lib.wait import wait_until
@@ -231,7 +231,7 @@ def test_a_migration_frees_its_source_and_its_cancellation_waits_for_space(make_
     c.ashlar("volume", "create", "filler", "--size", "1GiB")
     assert allocate(c, "filler", range(200)) < 200
     add_pool(c, "--pgs", "64", device_mib=256)
-    set_pace(c, *THROTTLED, "--bandwidth", "10MiB")
+    slow_down(c, "5MiB")
     with attached(c, "v", "--read-only") as disk, reading(disk):
         c.ashlar("volume", "migrate", "v", "--pool", "pool2")
         # A paused migration does not drop the source's replicas of what has arrived.

@@ -480,7 +480,8 @@ def test_the_used_space_is_constant_through_failures_and_moves(make_cluster):
     watch("the rebuild", lambda: not pool(c)["degraded_pgs"] and "POOL_SPARE_SPENT" in events(c))
     c.control("start", "sds4")
     watch("the return", lambda: "POOL_SPARE_SPENT" not in reasons(c))
-    watch("the rebalance", lambda: not pool(c)["pending_pgs"])
+    watch("the rebalance", lambda: c.ashlar("device", "show", "sds4-d1")["copies"]
+          and not c.ashlar("rebuild", "list")["work"])
     c.ashlar("pool", "set", "pool1", "--pgs", "128")
     watch("the split", lambda: pool(c)["pgs"] == 128 and not pool(c)["pending_pgs"])
     c.control("pause", "sds1")

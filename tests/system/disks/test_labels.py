@@ -15,7 +15,8 @@ import nbd
 import pytest
 
 from lib.cluster import DevCluster
-from lib.disk_image import BLOCK, GEOMETRY_OFFSET, MIB, DiskImage, Image, SsdImage
+from lib.crc import crc32c
+from lib.disk_image import BLOCK, CHECKSUM_OFFSET, GEOMETRY_OFFSET, MIB, DiskImage, Image, SsdImage
 from lib.labels import LABEL_OFFSETS, SEQUENCE_OFFSET, sequence_number
 from lib.snapshots import attached, connect, contents, refused
 from lib.wait import wait_until
@@ -146,6 +147,16 @@ def test_the_label_of_a_sibling_is_overruled(make_cluster: MakeCluster, offset: 
     assert [victim.read(at)[24:56] for at in LABEL_OFFSETS] == [own[24:56]] * 2  # the two UUIDs
 
 
+def numbered_above(label: bytes, sequence: int) -> bytes:
+    """How often an SDS rewrites a label depends on timing."""
+    changed = bytearray(label)
+    own = struct.unpack_from("<Q", label, SEQUENCE_OFFSET)[0]
+    struct.pack_into("<Q", changed, SEQUENCE_OFFSET, max(own, sequence + 1))
+    struct.pack_into("<I", changed, CHECKSUM_OFFSET, 0)
+    struct.pack_into("<I", changed, CHECKSUM_OFFSET, crc32c(changed))
+    return bytes(changed)
+
+
 def test_the_label_of_a_former_format_is_overruled(make_cluster: MakeCluster) -> None:
     c = start(make_cluster, "--sds", 3)
     disk = disk_of(c)
@@ -156,8 +167,7 @@ def test_the_label_of_a_former_format_is_overruled(make_cluster: MakeCluster) ->
     wait_all_up(c)
     c.wait_balanced()
     stop(c, "sds1")
-    assert struct.unpack_from("<Q", former, SEQUENCE_OFFSET)[0] > sequence_number(disk.path)
-    disk.write(MIB, former)
+    disk.write(MIB, numbered_above(former, sequence_number(disk.path)))
     before = digest(disk)
     assert "is another device of this system" in refused(c, "device", "add", "--sds", "sds2", "--path", disk.path)
     assert digest(disk) == before

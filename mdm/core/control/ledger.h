@@ -92,6 +92,8 @@ uint64_t ledger_narrowed_shards(struct mdm_service *svc, const Pb__Pool *pool);
 struct ledger_flow {
 	uint64_t growth;
 	uint64_t saved; /* but only in the end */
+	/* Once the dead shards are freed: all charges, and the command's part of them. */
+	uint64_t lasting, lasting_growth;
 };
 
 /* The pool or table whose sealed chunks @cmd unseals, recodes or migrates; NULL if none. */

@@ -47,13 +47,17 @@ static uint64_t capacity_after(struct mdm_service *svc, const Pb__Command *cmd,
 struct ash_error ledger_admit_conversion(struct mdm_service *svc, const Pb__Command *cmd,
 					 const Pb__Pool *pool)
 {
-	uint64_t bytes = ledger_command_flow(svc, cmd, pool).growth;
+	const struct ledger_flow flow = ledger_command_flow(svc, cmd, pool);
+	uint64_t bytes = flow.growth ?: flow.lasting_growth;
 	struct ledger_account a;
 
 	if (!bytes)
 		return ash_error_ok();
 	a = ledger_account(svc, pool);
 	a.limits.capacity = capacity_after(svc, cmd, pool, &a);
+	/* The new shards only replace dead ones, but those may lie in the spare. */
+	if (!flow.growth)
+		a.taken = flow.lasting - bytes;
 	a.free = a.limits.capacity - MIN(a.limits.capacity, a.taken);
 	if (bytes <= a.free)
 		return ash_error_ok();

@@ -94,6 +94,7 @@ struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Comman
 	struct ledger_what_if w = {.migrated = ledger_migrated_volume(svc->st, cmd)};
 	struct ledger_account now, then;
 	struct mdm_pool_preview preview;
+	uint64_t lasting;
 
 	if (w.migrated) {
 		w.goal = cmd->migrate->pool;
@@ -110,8 +111,12 @@ struct ledger_flow ledger_command_flow(struct mdm_service *svc, const Pb__Comman
 	}
 	now = ledger_account(svc, pool);
 	then = ledger_account_if(svc, pool, &w, NULL);
-	then.taken = MAX(then.taken, then.taken - then.shards + then.final_shards +
-					     borrowed_by_converted(svc, cmd, pool));
+	lasting = then.taken - then.shards + then.final_shards +
+		  borrowed_by_converted(svc, cmd, pool);
+	then.taken = MAX(then.taken, lasting);
 	return (struct ledger_flow){.growth = then.taken - MIN(then.taken, now.taken),
-				    .saved = now.shards - MIN(now.shards, then.final_shards)};
+				    .saved = now.shards - MIN(now.shards, then.final_shards),
+				    .lasting = lasting,
+				    .lasting_growth = then.final_shards -
+						      MIN(then.final_shards, now.final_shards)};
 }

@@ -118,6 +118,31 @@ static void resize_source(struct two_pools *p, uint64_t device_mib)
 		mdm_device(p->s.d.c.st, p->s.d.c.dev[i])->capacity = device_mib * MIB;
 }
 
+static void dead_shards_do_not_hide_the_growth_of_a_narrower_code(void **state)
+{
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+	Pb__PoolSealing sealing = PB__POOL_SEALING__INIT;
+	struct two_pools p;
+	struct seal_facts *f = &p.s.facts;
+
+	open_pools(&p);
+	f->accounts = true;
+	f->pg.n[ASH_USAGE_STUBS] = 600 / GROUPS;
+	f->pg.n[ASH_USAGE_VISIBLE] = f->pg.n[ASH_USAGE_STREAM] = 600 * ASH_CHUNK_BLOCKS / GROUPS;
+	f->used_bytes = f->shard_bytes = 410 * MIB;
+	seal_pass(&p.s, 1000);
+	sealing.has_erasure_code = true;
+	sealing.erasure_code = "1+1";
+	c.pool = p.source;
+	c.sealing = &sealing;
+	assert_int_equal(taken_mib(&p, p.source), 615); /* and 1+1 needs 600 */
+	resize_source(&p, 415);
+	assert_int_equal(seal_ask(&p.s, &cmd), ASH_E_CAPACITY);
+	resize_source(&p, 1000);
+	assert_int_equal(seal_ask(&p.s, &cmd), 0);
+	desk_close(&p.s.d);
+}
+
 static void sealed_data_leaves_a_full_pool_for_one_that_unseals_it(void **state)
 {
 	COMMAND(cmd, c, Migrate, MIGRATE, CMD_MIGRATE, migrate);
@@ -210,6 +235,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_goal_is_charged_in_full_and_the_other_pool_for_what_it_holds),
+		cmocka_unit_test(dead_shards_do_not_hide_the_growth_of_a_narrower_code),
 		cmocka_unit_test(sealed_data_leaves_a_full_pool_for_one_that_unseals_it),
 		cmocka_unit_test(a_cancellation_waits_uncharged_until_it_fits),
 		cmocka_unit_test(a_pending_recode_does_not_shrink_a_migrations_claim),

@@ -230,6 +230,19 @@ static int do_exclusive(const void __user *arg)
 	return err;
 }
 
+static int do_service(const void __user *arg)
+{
+	struct ash_ctl_service in;
+	int err;
+
+	if (copy_from_user(&in, arg, sizeof(in)))
+		return -EFAULT;
+	lock_ctl();
+	err = ask_disk_service(&in);
+	unlock_ctl();
+	return err;
+}
+
 static int do_marking(const void __user *arg)
 {
 	struct ash_ctl_marking in;
@@ -479,6 +492,8 @@ static long agent_command(unsigned int cmd, void __user *arg)
 		return do_exclusive(arg);
 	case ASH_CTL_MARKING:
 		return do_marking(arg);
+	case ASH_CTL_SERVICE:
+		return do_service(arg);
 	case ASH_CTL_DEVICES:
 		return do_devices(arg);
 	case ASH_CTL_ADDRESSES:

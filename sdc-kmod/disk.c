@@ -330,6 +330,18 @@ int ask_disk_exclusive(const struct ash_ctl_exclusive *in)
 	return 0;
 }
 
+int ask_disk_service(const struct ash_ctl_service *in)
+{
+	struct ask_dev *dev = find(in->volume);
+
+	if (!dev)
+		return -ENOENT;
+	if (in->reserved)
+		return -EINVAL;
+	ask_limit_set_service(dev, in);
+	return 0;
+}
+
 void ask_disks_end_exclusive(void)
 {
 	struct ask_dev *dev;

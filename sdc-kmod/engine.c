@@ -101,6 +101,8 @@ void ask_req_leave_lane(struct ask_req *req)
 
 void ask_req_complete(struct ask_req *req, int status)
 {
+	if (req->demands)
+		ask_limit_end_demand(req->lane->dev);
 	trace_io_done(req->lane->dev, req, status);
 	blk_mq_end_request(ask_rq(req), errno_to_blk_status(status));
 }
@@ -333,7 +335,7 @@ void ask_req_submit(struct ask_dev *dev, struct ask_req *req, bool may_send)
 	bool limited = READ_ONCE(dev->told.iops_limit) || READ_ONCE(dev->told.bytes_per_s_limit);
 
 	ask_req_init(req);
-	if (limited || req_op(rq) == REQ_OP_FLUSH)
+	if (limited || READ_ONCE(dev->limit.guarantee.depth) || req_op(rq) == REQ_OP_FLUSH)
 		req->lane = dev->home;
 	else
 		req->lane = ask_lane_of(dev, blk_rq_pos(rq) << SECTOR_SHIFT);

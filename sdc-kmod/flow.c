@@ -232,7 +232,7 @@ static int send_request(struct ask_conn *c, struct ask_req *req)
 	struct ash_hdr h = {
 		.op = req->op,
 		.flags = (req->fua ? ASH_F_FUA : 0) | (req->no_unmap ? ASH_F_NO_UNMAP : 0) |
-			 (req->target ? ASH_F_RELAY | ASH_F_REACTOR : 0),
+			 (req->target ? ASH_F_RELAY | ASH_F_REACTOR : 0) | req->marks,
 		.tag = ++c->worker->tags << ASK_TAG_SHIFT | dev->index,
 		.gen = req->gen,
 		.node = dev->node,

@@ -34,7 +34,7 @@
 #include "common/shared/client/nearest.h"
 #include "common/shared/client/path.h"
 #include "common/shared/client/verdict.h"
-#include "common/shared/limiter.h"
+#include "common/shared/guarantee.h"
 #include "common/shared/sdc_times.h"
 #include "common/shared/wire_codec.h"
 #include "compat/compat.h"
@@ -160,6 +160,8 @@ struct ask_req {
 	u8 op, state;
 	bool write_like, fua, no_unmap;
 	bool wants_permit, primary_only;
+	bool demands; /* counted in ask_limit.demand */
+	u16 marks;    /* ASH_F_GUARANTEED, ASH_F_MISSED and ASH_F_LIMITED */
 };
 
 static inline void ask_req_init(struct ask_req *req)
@@ -172,6 +174,8 @@ static inline void ask_req_init(struct ask_req *req)
 	req->range = NULL;
 	req->permit = 0;
 	req->wants_permit = req->primary_only = false;
+	req->demands = false;
+	req->marks = 0;
 }
 
 static inline struct request *ask_rq(struct ask_req *req)
@@ -324,6 +328,10 @@ struct ask_flush {
 struct ask_limit {
 	struct ash_limiter limiter;
 	struct list_head held; /* LIMITED, in order */
+	struct ash_guarantee guarantee;
+	/* Any worker. A stale @demand_fell_ns only hides a moment of demand. */
+	atomic_t demand; /* outstanding reads and writes, while there is a minimum */
+	u64 demand_fell_ns;
 };
 
 struct ask_counters {
@@ -468,6 +476,8 @@ void ask_nearest_tick(struct ask_lane *lane); /* recalls overdue reads from seco
 /* limit.c; the home lane's worker */
 void ask_limit_init(struct ask_dev *dev);
 void ask_limit_set(struct ask_dev *dev, const struct ash_ctl_volume *v);
+void ask_limit_set_service(struct ask_dev *dev, const struct ash_ctl_service *in); /* ctl */
+void ask_limit_end_demand(struct ask_dev *dev); /* of a request with @demands; any worker */
 /* Has it to wait? Then ask_limit_next() gives it when its turn has come. */
 bool ask_limit_hold(struct ask_dev *dev, struct ask_req *req);
 /* One that may begin now; NULL: none may. */
@@ -623,6 +633,7 @@ int ask_disk_update(const struct ash_ctl_volume *v);
 int ask_disk_move(const struct ash_ctl_move *m);
 int ask_disk_nearest(const struct ash_ctl_nearest *in);
 int ask_disk_exclusive(const struct ash_ctl_exclusive *in);
+int ask_disk_service(const struct ash_ctl_service *in);
 /* Ends all that relies on exclusive mappings: nearest reads, and flushes of changed PGs only. */
 void ask_disks_end_exclusive(void);
 /* The workers are paused, and @pool has been split from @old_count PGs. */

@@ -20,6 +20,37 @@ void ask_limit_set(struct ask_dev *dev, const struct ash_ctl_volume *v)
 	ash_limiter_set(&dev->limit.limiter, v->iops_limit, v->bytes_per_s_limit);
 }
 
+void ask_limit_set_service(struct ask_dev *dev, const struct ash_ctl_service *in)
+{
+	struct ash_burst burst = {in->burst_iops, in->burst_bytes_per_s, in->burst_seconds};
+
+	mutex_lock(&dev->home->worker->lock);
+	ash_limiter_set_burst(&dev->limit.limiter, burst);
+	ash_guarantee_set(&dev->limit.guarantee, in->min_iops, ktime_get_ns());
+	mutex_unlock(&dev->home->worker->lock);
+	ask_workers_notify(ASK_EV_TICK);
+}
+
+static void begin_demand(struct ask_limit *l, struct ask_req *req)
+{
+	u32 others;
+
+	if (!l->guarantee.depth || (req->op != ASH_OP_READ && req->op != ASH_OP_WRITE))
+		return;
+	others = atomic_fetch_inc(&l->demand);
+	req->demands = true;
+	req->marks |= ash_guarantee_begin(&l->guarantee, ktime_get_ns(), req->end - req->offset,
+					  others, READ_ONCE(l->demand_fell_ns));
+}
+
+void ask_limit_end_demand(struct ask_dev *dev)
+{
+	struct ask_limit *l = &dev->limit;
+
+	if ((u32)atomic_fetch_dec(&l->demand) == READ_ONCE(l->guarantee.depth))
+		WRITE_ONCE(l->demand_fell_ns, ktime_get_ns());
+}
+
 /*
  * What the block layer has cut at a chunk's border is one I/O all the same: only the last part
  * counts. All others are marked as not to be merged.
@@ -46,8 +77,11 @@ bool ask_limit_hold(struct ask_dev *dev, struct ask_req *req)
 {
 	struct ask_limit *l = &dev->limit;
 
-	if (list_empty(&l->held) && (!ash_limiter_is_on(&l->limiter) || may_begin(dev, req)))
+	if (list_empty(&l->held) && (!ash_limiter_is_on(&l->limiter) || may_begin(dev, req))) {
+		begin_demand(l, req);
 		return false;
+	}
+	req->marks = ASH_F_LIMITED;
 	req->state = ASK_LIMITED;
 	list_add_tail(&req->link, &l->held);
 	dev->home->count.limited++;
@@ -63,6 +97,7 @@ struct ask_req *ask_limit_next(struct ask_dev *dev)
 		return NULL;
 	list_del_init(&req->link);
 	req->begun_at = jiffies; /* the wait until here is nobody's fault */
+	begin_demand(&dev->limit, req);
 	return req;
 }
 

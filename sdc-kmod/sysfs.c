@@ -75,6 +75,9 @@ ASK_COUNTER(held_overlaps);
 ASK_COUNTER(limited);
 ASK_NUMBER(iops_limit, READ_ONCE(dev_of(d)->limit.limiter.ios.per_s));
 ASK_NUMBER(bandwidth_limit, READ_ONCE(dev_of(d)->limit.limiter.bytes.per_s));
+ASK_NUMBER(burst_iops, READ_ONCE(dev_of(d)->limit.limiter.burst_ios.per_s));
+ASK_NUMBER(burst_bandwidth, READ_ONCE(dev_of(d)->limit.limiter.burst_bytes.per_s));
+ASK_NUMBER(min_iops, READ_ONCE(dev_of(d)->limit.guarantee.marks.used.per_s));
 
 static struct attribute *attrs[] = {
 	&dev_attr_system.attr,
@@ -102,6 +105,9 @@ static struct attribute *attrs[] = {
 	&dev_attr_limited.attr,
 	&dev_attr_iops_limit.attr,
 	&dev_attr_bandwidth_limit.attr,
+	&dev_attr_burst_iops.attr,
+	&dev_attr_burst_bandwidth.attr,
+	&dev_attr_min_iops.attr,
 	NULL,
 };
 

@@ -113,6 +113,9 @@ void ash_iostat_add(Pb__IoCounter *c, const Pb__IoCounter *from, uint32_t interv
 	c->host_ops += per_second(from->host_ops, interval_ms);
 	c->site_ops += per_second(from->site_ops, interval_ms);
 	c->secondary_ops += per_second(from->secondary_ops, interval_ms);
+	c->throttled_ops += per_second(from->throttled_ops, interval_ms);
+	c->guaranteed_ops += per_second(from->guaranteed_ops, interval_ms);
+	c->missed_seconds += per_second(from->missed_seconds, interval_ms);
 	for (size_t i = 0; i < from->n_buckets && i < ASH_IOSTAT_BUCKETS; i++)
 		if (from->buckets[i])
 			c->buckets[i] += per_second(from->buckets[i], interval_ms);
@@ -122,6 +125,7 @@ void ash_iostat_reset(Pb__IoCounter *c)
 {
 	c->ops = c->bytes = c->latency_us = c->errors = 0;
 	c->host_ops = c->site_ops = c->secondary_ops = 0;
+	c->throttled_ops = c->guaranteed_ops = c->missed_seconds = 0;
 	memset(c->buckets, 0, c->n_buckets * sizeof(*c->buckets));
 }
 

@@ -167,6 +167,8 @@ struct ash_map_volume {
 	uint64_t layer;	      /* holds its contents; @node in a vtree without layer objects */
 	uint64_t next_layer;  /* prepared child of @layer that is not switched to yet, or 0 */
 	uint64_t unaware_sdc; /* see pb.Volume */
+	uint64_t min_iops;
+	uint32_t weight; /* at least 1 */
 	bool thin;
 	bool damaged;  /* see pb.Volume.damaged_version */
 	bool receives; /* a replication target: each point changes it, without a write */
@@ -208,6 +210,10 @@ struct ash_map_mapping {
 	uint64_t renewed; /* epoch that this open had before; 0: it is a new one */
 	bool read_only, shared, published, no_probe, legacy_client, fixed_layout;
 	struct ash_limits limits;
+	/* See pb.MappingService. */
+	struct ash_limits own_limits;
+	struct ash_burst burst;
+	uint64_t min_iops;
 	/* Use ash_map_distance(). */
 	uint32_t local_count;
 	uint64_t local_sds[ASH_LOCAL_SDS_MAX], site;

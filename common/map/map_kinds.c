@@ -426,6 +426,8 @@ static int volume_fill(struct ash_map *map, void *obj, const void *p)
 	o->first_pg = pb->first_pg;
 	o->thin = pb->thin;
 	o->unaware_sdc = pb->unaware_sdc;
+	o->min_iops = pb->min_iops;
+	o->weight = pb->weight ?: 1;
 	o->damaged = pb->damaged_version != 0;
 	o->receives = is_replication_target(pb);
 	o->snapshot = pb->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT && !pb->modified;
@@ -463,6 +465,19 @@ static void fill_location(struct ash_map_mapping *o, const Pb__Location *pb)
 	for (size_t i = 0; pb && i < pb->n_local_sds && i < ASH_LOCAL_SDS_MAX; i++)
 		o->local_sds[o->local_count++] = pb->local_sds[i];
 }
+static struct ash_limits limits_of(const Pb__Limits *pb)
+{
+	if (!pb)
+		return (struct ash_limits){0};
+	return (struct ash_limits){pb->iops, pb->bytes_per_s, pb->iops_per_gib,
+				   pb->bytes_per_s_per_gib};
+}
+static void fill_service(struct ash_map_mapping *o, const Pb__MappingService *pb)
+{
+	o->own_limits = limits_of(pb->own_limits);
+	o->burst = (struct ash_burst){pb->burst_iops, pb->burst_bytes_per_s, pb->burst_seconds};
+	o->min_iops = pb->min_iops;
+}
 static int mapping_fill(struct ash_map *map, void *obj, const void *p)
 {
 	const Pb__Mapping *pb = p;
@@ -485,14 +500,8 @@ static int mapping_fill(struct ash_map *map, void *obj, const void *p)
 	o->legacy_client = pb->legacy_client;
 	o->fixed_layout = pb->fixed_layout;
 	fill_location(o, pb->location);
-	o->limits = (struct ash_limits){0};
-	if (pb->limits)
-		o->limits = (struct ash_limits){
-			.iops = pb->limits->iops,
-			.bytes_per_s = pb->limits->bytes_per_s,
-			.iops_per_gib = pb->limits->iops_per_gib,
-			.bytes_per_s_per_gib = pb->limits->bytes_per_s_per_gib,
-		};
+	o->limits = limits_of(pb->limits);
+	fill_service(o, pb->service ?: &(Pb__MappingService){0});
 	return ash_htab_put(&map->table[MAP_MAPPING].by_key, map_mapping_key(o->node, o->sdc), o);
 }
 static void mapping_drop(struct ash_map *map, void *obj)

@@ -357,6 +357,19 @@ struct ash_ctl_marking {
 	__u16 reserved;
 };
 
+/*
+ * What a service class adds to a device's limits; zeros: nothing. -ENOENT no such device.
+ *
+ * ASH_CTL_VERSION does not reveal this command: a module without it returns -ENOTTY.
+ */
+struct ash_ctl_service {
+	__u64 volume;
+	__u64 min_iops; /* see common/shared/guarantee.h */
+	__u64 burst_iops, burst_bytes_per_s;
+	__u32 burst_seconds;
+	__u32 reserved;
+};
+
 #define ASH_CTL_INFO _IOR(0xA5, 1, struct ash_ctl_info)
 #define ASH_CTL_SYSTEM _IOW(0xA5, 2, struct ash_ctl_system)
 #define ASH_CTL_POOL _IOW(0xA5, 3, struct ash_ctl_pool)
@@ -379,5 +392,6 @@ struct ash_ctl_marking {
 #define ASH_CTL_TLS_ANSWER _IOW(0xA5, 20, struct ash_ctl_tls)
 #define ASH_CTL_EXCLUSIVE _IOW(0xA5, 21, struct ash_ctl_exclusive)
 #define ASH_CTL_MARKING _IOW(0xA5, 22, struct ash_ctl_marking)
+#define ASH_CTL_SERVICE _IOW(0xA5, 23, struct ash_ctl_service)
 
 #endif

@@ -135,6 +135,11 @@ enum ash_flag {
 	/* Reply of a replica being built: `offset` asks the session to pause (bits 0-31, in
 	 * microseconds) and to limit its steps in flight (bits 32-63). Older senders ignore it. */
 	ASH_F_THROTTLE = 1u << 15,
+
+	/* In a client's read or change. SDSs before 0.6.0 ignore them. */
+	ASH_F_GUARANTEED = ASH_F_RANDOM, /* within the minimum; the primary passes it to replicas */
+	ASH_F_MISSED = ASH_F_MORE,	 /* reports one second in which the minimum was missed */
+	ASH_F_LIMITED = ASH_F_THROTTLE,	 /* it has waited for a limit */
 };
 
 /* Reply status. Text and errno for each: common/shared/wire_codec.h. */

@@ -44,6 +44,7 @@ struct volume {
 	struct ash_ctl_volume told; /* what the module has; volume 0: nothing */
 	uint64_t nearest_told;	    /* the map of the last ASH_CTL_NEAREST */
 	uint64_t exclusive_told;    /* the version in the last ASH_CTL_EXCLUSIVE */
+	struct ash_ctl_service service_told;
 };
 
 struct rows { /* what the module has of a pool */
@@ -449,6 +450,25 @@ static void tell_exclusive(struct volume *v, const struct sdc_vol_info *info)
 	sdc_vol_hold_sharing(v->vol, v->exclusive_told != 0);
 }
 
+static void tell_service(struct volume *v, const struct sdc_vol_info *info)
+{
+	struct ash_ctl_service in = {.volume = v->id,
+				     .min_iops = info->min_iops,
+				     .burst_iops = info->burst.iops,
+				     .burst_bytes_per_s = info->burst.bytes_per_s,
+				     .burst_seconds = info->burst.seconds};
+
+	if (!v->told.volume || !memcmp(&in, &v->service_told, sizeof(in)))
+		return;
+	v->service_told = in;
+	if (ioctl(v->a->ctl, ASH_CTL_SERVICE, &in) && errno == ENOTTY &&
+	    (in.min_iops || in.burst_seconds))
+		ash_log(ASH_LOG_WARN,
+			"event=module_outdated volume=%s note=\"the loaded module ignores bursts "
+			"and minimums; reload ashlar_sdc\"",
+			v->name);
+}
+
 static void refresh(struct volume *v)
 {
 	struct sdc_vol_info info;
@@ -469,6 +489,7 @@ static void refresh(struct volume *v)
 		v->told = c;
 	tell_nearest(v, &info);
 	tell_exclusive(v, &info);
+	tell_service(v, &info);
 }
 
 static void opened(void *arg, int result, struct sdc_vol *vol, const char *message)

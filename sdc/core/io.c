@@ -80,6 +80,8 @@ void sdc_io_complete(struct sdc_io *io, int status)
 		ash_cache_loss_split_done(&p->vol->flush.loss, p->loss_reports);
 	if (p->vol->sdc->watched_until_ns)
 		sdc_io_report_count(io, status);
+	if (p->demands && p->vol->demand-- == p->vol->guarantee.depth)
+		p->vol->demand_fell_ns = sdc_now(p->vol->sdc);
 	if (p->sparse)
 		sdc_sparse_end(io);
 	p->cursor = io->bytes;
@@ -306,11 +308,14 @@ void sdc_io_let_go(struct sdc_vol *vol)
 		ash_timer_set(vol->sdc->port->timers, &vol->qos_timer, sdc_now(vol->sdc));
 }
 
-void sdc_io_set_limits(struct sdc_vol *vol, uint64_t iops, uint64_t bytes_per_s)
+void sdc_io_set_limits(struct sdc_vol *vol, const struct ash_map_mapping *m)
 {
-	if (vol->limit.ios.per_s == iops && vol->limit.bytes.per_s == bytes_per_s)
-		return;
+	uint64_t iops, bytes_per_s;
+
+	ash_limits_for(&m->limits, vol->size, &iops, &bytes_per_s);
 	ash_limiter_set(&vol->limit, iops, bytes_per_s);
+	ash_limiter_set_burst(&vol->limit, ash_burst_for(m->burst, &m->own_limits, vol->size));
+	ash_guarantee_set(&vol->guarantee, m->min_iops, sdc_now(vol->sdc));
 	sdc_io_let_go(vol);
 }
 
@@ -348,6 +353,7 @@ static bool limited(struct sdc_vol *vol, struct sdc_io *io)
 	if (!vol->qos.first && !(ns = take_limit(vol, io, now)))
 		return false;
 	vol->sdc->stats.queued++;
+	io_priv(io)->marks = ASH_F_LIMITED;
 	queue_push(&vol->qos, io);
 	wait_for_limit(vol, now, ns);
 	return true;
@@ -447,6 +453,11 @@ void sdc_io_admit(struct sdc_vol *vol, struct sdc_io *io)
 	if (io->kind == SDC_FLUSH) {
 		sdc_flush_submit(vol, io);
 		return;
+	}
+	if (vol->guarantee.depth && (io->kind == SDC_READ || io->kind == SDC_WRITE)) {
+		p->demands = true;
+		p->marks |= ash_guarantee_begin(&vol->guarantee, p->admitted_ns, io->bytes,
+						vol->demand++, vol->demand_fell_ns);
 	}
 	p->loss_reports = vol->flush.loss.reports;
 	if (changes(io))

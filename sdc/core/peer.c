@@ -331,6 +331,9 @@ static void send_req(struct sdc_peer *peer, struct sdc_req *req)
 	}
 	if (req->io && io_priv(req->io)->durable)
 		m->h.flags |= ASH_F_FUA;
+	if (req->io && io_priv(req->io)->marks) /* only the first piece reports a missed second */
+		m->h.flags |= io_priv(req->io)->marks &
+			      ~(req->offset == req->io->offset ? 0 : ASH_F_MISSED);
 	if (req->permit || req->wants_permit) {
 		m->h.flags |= ASH_F_REPLICA;
 		m->h.place_version = req->permit;

@@ -17,6 +17,7 @@
 #include "common/port/ctl.h"
 #include "common/port/net.h"
 #include "common/port/port.h"
+#include "common/shared/limiter.h"
 
 struct sdc;
 struct sdc_vol;
@@ -61,6 +62,8 @@ struct sdc_vol_info {
 	bool timed_out;	  /* that by io_timeout */
 	uint64_t mapping; /* the one it was opened under; 0: no map has told yet */
 	uint64_t iops_limit, bytes_per_s_limit; /* 0 = none */
+	struct ash_burst burst;
+	uint64_t min_iops;
 	uint64_t permit_version; /* of the mapping, if secondaries may be read; else 0 */
 	/* Of the mapping, if other clients' changes get FUA until this one confirms them; else 0.
 	 */

@@ -21,7 +21,7 @@
 #include "common/shared/client/detour.h"
 #include "common/shared/client/flush_round.h"
 #include "common/shared/client/verdict.h"
-#include "common/shared/limiter.h"
+#include "common/shared/guarantee.h"
 #include "common/shared/sdc_times.h"
 #include "sdc/core/sdc.h"
 
@@ -99,6 +99,8 @@ struct io_priv {
 	bool out_of_turn;      /* a change that is not wholly begun, while later ones may be */
 	bool durable;	       /* WRITE: on all copies before it ends */
 	bool expedited;	       /* in vol->qos, ahead of the others */
+	bool demands;	       /* counted in vol->demand */
+	uint16_t marks;	       /* ASH_F_GUARANTEED, ASH_F_MISSED and ASH_F_LIMITED */
 };
 _Static_assert(sizeof(struct io_priv) <= sizeof(((struct sdc_io *)0)->priv), "fits the I/O");
 
@@ -219,6 +221,9 @@ struct sdc_vol {
 	uint32_t taken;			/* those that only flushes may take not counted */
 	uint32_t copies[ASH_BUF_SIZES]; /* of data that is sent, by the size of buffer they need */
 	struct ash_limiter limit;
+	struct ash_guarantee guarantee;
+	uint32_t demand; /* outstanding reads and writes, while it has a minimum */
+	uint64_t demand_fell_ns;
 	struct ash_timer qos_timer, io_timer, renew_timer;
 	uint64_t told_ns;
 	struct flush flush;
@@ -344,8 +349,8 @@ void sdc_io_submit_own(struct sdc_vol *vol, struct sdc_io *io);
 void sdc_io_complete(struct sdc_io *io, int status);
 void sdc_io_piece_done(struct sdc_io *io, int status);
 void sdc_io_pump(struct sdc *sdc);
-/* 0 = no limit. Those at hand count from now on, also for what waits. */
-void sdc_io_set_limits(struct sdc_vol *vol, uint64_t iops, uint64_t bytes_per_s);
+/* Applies the limits, burst and minimum of @m, also to I/O that waits. */
+void sdc_io_set_limits(struct sdc_vol *vol, const struct ash_map_mapping *m);
 /* What waits for a limit is looked at again: they are others now, or do not count any more. */
 void sdc_io_let_go(struct sdc_vol *vol);
 void sdc_io_qos_tick(struct ash_timer *timer);

@@ -52,7 +52,7 @@ void sdc_vol_refresh(struct sdc_vol *vol)
 	struct sdc *sdc = vol->sdc;
 	const struct ash_map_volume *v = ash_map_volume(sdc->map, vol->volume);
 	const struct ash_map_mapping *m = ash_map_mapping(sdc->map, vol->node, sdc->id);
-	uint64_t size = vol->size, iops, bytes_per_s;
+	uint64_t size = vol->size;
 	bool read_only = vol->read_only;
 
 	if (vol->dead)
@@ -90,10 +90,8 @@ void sdc_vol_refresh(struct sdc_vol *vol)
 	if (v && v->unaware_sdc == sdc->id)
 		sdc_confirm_sharing(sdc);
 	sdc_nearest_follow(vol);
-	if (m) {
-		ash_limits_for(&m->limits, vol->size, &iops, &bytes_per_s);
-		sdc_io_set_limits(vol, iops, bytes_per_s);
-	}
+	if (m)
+		sdc_io_set_limits(vol, m);
 	if (vol->size != size || vol->read_only != read_only)
 		vol->changed = true;
 }
@@ -231,6 +229,8 @@ void sdc_vol_info(const struct sdc_vol *vol, struct sdc_vol_info *ret_info)
 		.mapping = vol->mapping,
 		.iops_limit = vol->limit.ios.per_s,
 		.bytes_per_s_limit = vol->limit.bytes.per_s,
+		.burst = vol->limit.burst,
+		.min_iops = vol->guarantee.marks.used.per_s,
 		.permit_version = vol->permits.gen ? vol->permits.mapping_version : 0,
 		.exclusive_version = sdc_exclusive_version(vol),
 	};

@@ -267,6 +267,7 @@ void sds_free(struct sds *s)
 	ash_iostat_done(&s->iostat.deltas);
 	sds_locks_done(&s->locks);
 	space_free(s);
+	ash_htab_done(&s->overdrawn);
 	layer_owners_forget(s);
 	ash_htab_done(&s->pool_by_id);
 	ash_htab_done(&s->peer_by_id);

@@ -157,6 +157,9 @@ void km_agent_update(uint64_t size, uint64_t iops)
 
 	dev->told.size = size;
 	dev->told.iops_limit = iops;
+	ask_limit_set_service(dev, &(struct ash_ctl_service){.min_iops = iops % 2 ? 0 : 1000,
+							     .burst_iops = iops % 3 * iops,
+							     .burst_seconds = 1});
 	ask_volume_update(dev);
 }
 
@@ -263,6 +266,8 @@ void km_agent_free(void)
 	for (unsigned i = 0; i < km_plan.volumes; i++) {
 		km_count.secondary_reads += ask_volume_counters(km_dev[i]).secondary_reads;
 		km_count.limited += ask_volume_counters(km_dev[i]).limited;
+		if (!ask_volume_counters(km_dev[i]).outstanding && km_dev[i]->limit.demand)
+			sim_fail(&km_world, "agent", "an idle volume still has demand");
 		sim_cancel(&km_world, &opens[i]);
 		ask_volume_stop(km_dev[i]);
 		free(km_dev[i]);

@@ -46,8 +46,10 @@ static void drop_removed_objects(struct mdm_service *svc)
 	Pb__IoCounter **list = ash_iostat_list(&svc->iostat.totals, &count);
 
 	for (size_t i = 0; i < count; i++)
-		if (list[i]->id && !mdm_find(svc->st, list[i]->kind, list[i]->id))
+		if (list[i]->id && !mdm_find(svc->st, list[i]->kind, list[i]->id)) {
+			overdrafts_remove(&svc->iostat.overdrafts, list[i]->id);
 			ash_iostat_remove(&svc->iostat.totals, list[i]);
+		}
 	free(list);
 	svc->iostat.sweep_ns = svc_now(svc) + SWEEP_NS;
 }
@@ -136,5 +138,6 @@ void mdm_iostat_forget(struct mdm_iostat *io)
 		ash_pb_free(report);
 	ash_htab_done(&io->reports);
 	ash_iostat_done(&io->totals);
+	overdrafts_done(&io->overdrafts);
 	memset(io, 0, sizeof(*io));
 }

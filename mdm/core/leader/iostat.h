@@ -4,6 +4,7 @@
 #define ASHLAR_MDM_CORE_IOSTAT_H
 
 #include "common/map/iostat.h"
+#include "mdm/core/leader/overdraft.h"
 #include "proto/mgmt/admin.pb-c.h"
 
 struct mdm_service;
@@ -12,6 +13,7 @@ struct mdm_iostat {
 	struct ash_iostat totals;
 	struct ash_htab reports; /* the latest of each SDS */
 	uint64_t sweep_ns;
+	struct overdrafts overdrafts;
 	/* For control/service_levels.c. The values are plain allocations. */
 	struct ash_htab volume_levels, mapping_levels;
 	uint64_t levels_due_ns;

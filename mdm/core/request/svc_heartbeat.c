@@ -154,6 +154,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 		ledger_tell_sds(svc, sds, r, &hb);
 		holder_space_tell(svc, sds, &hb);
 		merges_tell_sds(svc, &hb);
+		overdrafts_heartbeat(svc, r->io, &hb);
 		estimate_tell_sds(svc, sds, &hb);
 	}
 	reply.r_case = PB__REPLY__R_HEARTBEAT;

@@ -68,6 +68,7 @@ struct sds {
 	void *stopped_arg;
 	struct sds_stats stats;
 	struct ash_htab layer_owners;
+	struct ash_htab overdrawn; /* a set: pb.HeartbeatReply.overdrawn_volumes */
 
 	/* net/ */
 	const struct sds_net_events *net_events;

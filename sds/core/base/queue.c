@@ -44,8 +44,11 @@ static uint64_t largest_cost(const struct sds_fair_queue *q)
 
 static void flow_init(struct sds_flow *flow, struct sds_fair_queue *q, enum sds_queue_lane lane)
 {
-	*flow = (struct sds_flow){
-		.queue = q, .lane = lane, .remote_limit = depth_max(q) / 4, .next_offset = 1};
+	*flow = (struct sds_flow){.queue = q,
+				  .lane = lane,
+				  .remote_limit = depth_max(q) / 4,
+				  .next_offset = 1,
+				  .weight = 1};
 	ash_list_init(&flow->backlog);
 	ash_list_init(&flow->queued[false]);
 	ash_list_init(&flow->queued[true]);
@@ -121,7 +124,14 @@ static int64_t lane_credit(struct sds_flow *lane)
 	return lane->credit;
 }
 
-static inline void charge(struct sds_flow *flow, uint32_t cost)
+static uint32_t weigh(struct sds_flow *flow, uint32_t cost)
+{
+	cost += flow->weight_rest;
+	flow->weight_rest = cost % flow->weight;
+	return cost / flow->weight;
+}
+
+static inline void charge(struct sds_flow *flow, uint32_t cost, bool guaranteed)
 {
 	struct sds_fair_queue *q = flow->queue;
 
@@ -131,6 +141,8 @@ static inline void charge(struct sds_flow *flow, uint32_t cost)
 		return;
 	}
 	q->served += cost;
+	if (guaranteed || flow->weight > 1) /* an active flow has some usage */
+		cost = (guaranteed ? 0 : weigh(flow, cost)) + !flow->usage;
 	q->active_flows += !flow->usage;
 	q->usage += cost;
 	flow->usage += cost;
@@ -143,7 +155,7 @@ static inline void charge(struct sds_flow *flow, uint32_t cost)
 
 void sds_queue_charge_flush(struct sds_flow *flow)
 {
-	charge(flow, flow->queue->request_cost + FLUSH_BLOCKS);
+	charge(flow, flow->queue->request_cost + FLUSH_BLOCKS, false);
 }
 
 void sds_queue_io_start(struct sds_ticket *t, uint64_t now)
@@ -159,13 +171,14 @@ void sds_queue_io_start(struct sds_ticket *t, uint64_t now)
 	if (!t->express)
 		q->alone = q->regular_in_flight++ ? NULL : t;
 	q->cost_in_flight += t->cost;
-	charge(t->flow, t->cost);
+	charge(t->flow, t->cost, t->guaranteed);
 }
 
-static __attribute__((noinline)) void refund(struct sds_flow *flow, uint32_t cost)
+static __attribute__((noinline)) void refund(struct sds_flow *flow, uint32_t cost, bool guaranteed)
 {
 	struct sds_fair_queue *q = flow->queue;
-	uint64_t usage = MIN(flow->usage - (flow->usage > 0), cost); /* it remains active */
+	uint32_t weighed = guaranteed ? 0 : cost / flow->weight;
+	uint64_t usage = MIN(flow->usage - (flow->usage > 0), weighed); /* it remains active */
 
 	flow->unreported -= MIN(flow->unreported, cost);
 	if (flow->lane != SDS_LANE_VOLUME) {
@@ -175,7 +188,7 @@ static __attribute__((noinline)) void refund(struct sds_flow *flow, uint32_t cos
 	q->served -= cost;
 	q->usage -= usage;
 	flow->usage -= usage;
-	flow->tag -= MIN(flow->tag, cost - 1);
+	flow->tag -= MIN(flow->tag, weighed - (weighed > 0));
 	if (!ash_list_empty(&flow->backlog))
 		sort_in(flow);
 }
@@ -195,7 +208,7 @@ void sds_queue_io_end(struct sds_ticket *t, uint64_t now, bool used_disk)
 	if (!used_disk) {
 		q->alone = q->alone == t ? NULL : q->alone;
 		q->sample_due &= q->regular_in_flight > 0;
-		refund(t->flow, t->cost);
+		refund(t->flow, t->cost, t->guaranteed);
 		return;
 	}
 	q->latency_ns = (7 * q->latency_ns + now - t->started_ns) / 8;
@@ -256,6 +269,11 @@ bool sds_queue_wants_pieces(const struct sds_fair_queue *q)
 	return q->contended && !q->window.rotational && q->window.unloaded_ns > SPLIT_FROM_NS;
 }
 
+static bool has_headroom(const struct sds_fair_queue *q)
+{
+	return !q->paused && q->cost_in_flight < q->window.wide.size / 4 * 5;
+}
+
 /* A light flow may pass the queue with one request, or with several if they need no disk. */
 static bool may_pass(const struct sds_flow *flow)
 {
@@ -265,7 +283,7 @@ static bool may_pass(const struct sds_flow *flow)
 		return false;
 	if (flow->refunded)
 		return flow->in_flight < DEPTH_START;
-	return !flow->in_flight && q->cost_in_flight < q->window.wide.size / 4 * 5;
+	return !flow->in_flight && has_headroom(q);
 }
 
 /* Within three standard deviations of an equal share, for random requests of @cost. */
@@ -277,19 +295,25 @@ static bool is_light_by_chance(const struct sds_flow *flow, uint32_t cost)
 	return deficit * deficit < 9 * mean * cost;
 }
 
-/* Others keep so much in flight that this flow cannot get its share. A lane that yields has enough
- * steps in flight for that. */
-static bool suffers(struct sds_flow *flow, uint32_t cost)
+/* A lane that yields has enough steps in flight to get its share. */
+static bool is_owed_more(const struct sds_ticket *t)
 {
+	struct sds_flow *flow = t->flow;
 	const struct sds_fair_queue *q = flow->queue;
 
-	if (flow->lane == SDS_LANE_REBUILD
-		    ? flow->yields || !q->active_flows || lane_credit(flow) <= 0
-		    : !is_light(flow))
-		return false;
-	if (flow->lane == SDS_LANE_VOLUME && is_light_by_chance(flow, cost))
-		return false;
-	return (q->contended && q->queued) || !fits_tight(q, 0, DEPTH_MIN);
+	if (flow->lane == SDS_LANE_REBUILD)
+		return !flow->yields && q->active_flows && lane_credit(flow) > 0;
+	if ((t->guaranteed && q->in_flight > flow->in_flight) || flow->weight > q->least_weight)
+		return true;
+	return is_light(flow) && !is_light_by_chance(flow, howmany(t->cost, flow->weight));
+}
+
+/* Others keep so much in flight that the ticket's flow cannot get its share. */
+static bool suffers(const struct sds_ticket *t)
+{
+	const struct sds_fair_queue *q = t->flow->queue;
+
+	return is_owed_more(t) && ((q->contended && q->queued) || !fits_tight(q, 0, DEPTH_MIN));
 }
 
 /* ------------------------------------------------------------ waiting */
@@ -323,11 +347,14 @@ static __attribute__((noinline)) bool compete(struct sds_ticket *t)
 	struct sds_flow *flow = t->flow;
 	struct sds_fair_queue *q = flow->queue;
 
-	if (!flow->refunded && suffers(flow, t->cost)) {
+	if (!flow->refunded && suffers(t)) {
 		q->contended = CONTENDED_PERIODS;
 		q->victims++;
 	}
-	t->express = (q->contended || q->queued) && !has_queued(flow) && may_pass(flow);
+	/* On an overcommitted device, minimums fall back to fair shares. */
+	t->guaranteed = t->guaranteed && has_headroom(q);
+	t->express = t->guaranteed ||
+		     ((q->contended || q->queued) && !has_queued(flow) && may_pass(flow));
 	if (t->express || (!q->queued && fits(t)))
 		return true;
 	enqueue(t);
@@ -475,6 +502,7 @@ static void age_flows(struct sds_fair_queue *q)
 		q->heavy_flows += flow->usage && !is_light(flow);
 	}
 	q->usage = q->active_flows = 0;
+	q->least_weight = UINT32_MAX;
 	q->last_flow = NULL;
 	ash_list_each_safe(l, &q->flows) {
 		struct sds_flow *flow = ash_container_of(l, struct sds_flow, link);
@@ -482,6 +510,9 @@ static void age_flows(struct sds_fair_queue *q)
 		flow->usage = flow->idle_periods++ < IDLE_PERIODS ? (flow->usage + 1) / 2 : 0;
 		q->usage += flow->usage;
 		q->active_flows += flow->usage > 0;
+		if (flow->usage)
+			q->least_weight = MIN(q->least_weight, flow->weight);
+		flow->class_known = false;
 		if (flow->usage || flow->tickets || flow->unreported)
 			continue;
 		ash_htab_remove(&q->by_volume, flow->volume);

@@ -2,8 +2,9 @@
 /*
  * The fair queue of one device. See docs/internals/device-queue.md.
  *
- * Each volume is a flow, and flows share the device by start-time fair queueing. Rebuilds and other
- * background work are two further flows, the lanes, which earn credit as volumes are served.
+ * Each volume is a flow, and flows share the device by weighted start-time fair queueing. Rebuilds
+ * and other background work are two further flows, the lanes, which earn credit as volumes are
+ * served.
  *
  * A ticket waits for its turn, and is charged when its I/O starts. Further I/O of the same request
  * is charged without waiting again.
@@ -15,6 +16,7 @@
 
 #include "common/base/htab.h"
 #include "common/base/list.h"
+#include "common/shared/guarantee.h"
 #include "proto/wire/wire.h"
 #include "sds/core/base/window.h"
 
@@ -30,11 +32,16 @@ struct sds_flow {
 	struct ash_list queued[2]; /* by sds_ticket.begun; oldest first */
 	uint32_t turns;
 	uint64_t tag;	      /* the virtual time of its next turn */
-	uint64_t usage;	      /* cost, halved in each period */
+	uint64_t usage;	      /* cost over weight, halved in each period */
 	uint64_t unreported;  /* cost */
 	uint64_t next_offset; /* that would continue its last request */
 	uint32_t idle_periods;
 	bool refunded; /* its last request */
+
+	/* From the volume's service class. */
+	bool class_known; /* in this period */
+	uint32_t weight, weight_rest;
+	struct ash_allowance minimum;
 
 	/* Tickets that also use other devices: see sds_ticket.remote. */
 	struct ash_list held;
@@ -65,6 +72,7 @@ enum sds_ticket_state {
  * @begun: it holds a range lock, here or at its primary.
  * @remote: the work that it puts on other devices, in small requests; counts until
  * sds_queue_remote_end().
+ * @guaranteed: within its volume's minimum, so it passes the queue and uses none of its share.
  * @granted: called by sds_queue_run().
  */
 struct sds_ticket {
@@ -74,7 +82,7 @@ struct sds_ticket {
 	uint32_t cost;
 	enum sds_ticket_state state;
 	uint8_t remote;
-	bool begun, express;
+	bool begun, express, guaranteed;
 	void (*granted)(struct sds_ticket *t);
 };
 
@@ -95,6 +103,7 @@ struct sds_fair_queue {
 	uint64_t latency_ns; /* in flight; a running mean */
 	uint64_t usage;	     /* of all volumes */
 	uint32_t active_flows, heavy_flows;
+	uint32_t least_weight; /* of the active flows */
 	struct sds_flow *last_flow;
 
 	struct sds_flow lane[SDS_LANE_VOLUME];

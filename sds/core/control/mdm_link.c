@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/pb.h"
 #include "proto/mgmt/ashlar.pb-c.h"
+#include "sds/core/base/volume_class.h"
 #include "sds/core/control/control.h"
 #include "sds/core/control/network_test.h"
 #include "sds/core/device/dev_cache.h"
@@ -365,6 +366,7 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
 	share_update(s, reply->heartbeat);
+	volume_class_heartbeat_reply(s, reply->heartbeat);
 	shard_heartbeat_reply(s, reply->heartbeat);
 	sample_heartbeat_reply(s, reply->heartbeat);
 	snapshots_heartbeat_reply(s, reply->heartbeat);

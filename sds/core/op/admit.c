@@ -4,12 +4,15 @@
 #include <assert.h>
 
 #include "sds/core/base/layer_owner.h"
+#include "sds/core/base/volume_class.h"
 #include "sds/core/op/waiting.h"
 
 /* Under the other policies, their own limits decide how much a lane takes. */
 #define PACED_SHARE_PERCENT 50U
 /* A single step in flight could take half of a hard disk, which only a rebuild justifies. */
 #define BACKGROUND_SHARE_PERCENT 15U
+/* More than a client's lead, since requests bunch up on their way. */
+#define MARKS_LEAD_NS (1000 * MS)
 
 static struct sds_flow *lane_of(struct sds_dev *dev, enum sds_pace_why why)
 {
@@ -31,15 +34,29 @@ static struct sds_flow *flow_of_peer(struct sds_op *op, struct sds_dev *dev)
 		return lane_of(dev, pg_pace(op->pg));
 	if ((op->h.flags & ASH_F_MERGE) || (op->h.op == ASH_OP_HASH && !returned_here(op->pg)))
 		return lane_of(dev, SDS_PACE_REBALANCE);
-	return sds_queue_flow(&dev->queue, layer_owner(op->s, sds_twin_layer(op->h.node)));
+	return volume_class_flow(op->s, &dev->queue,
+				 layer_owner(op->s, sds_twin_layer(op->h.node)));
 }
 
 static struct sds_flow *flow_of(struct sds_op *op, struct sds_dev *dev)
 {
 	if (op->ses)
 		return op->of_peer ? flow_of_peer(op, dev)
-				   : sds_queue_flow(&dev->queue, op->volume);
+				   : volume_class_flow(op->s, &dev->queue, op->volume);
 	return lane_of(dev, op->run.type && is_paced_step(op) ? op->run.why : SDS_PACE_REBALANCE);
+}
+
+/* The primary has checked a peer's mark. */
+static void check_mark(struct sds_op *op)
+{
+	bool transfers = op->h.op == ASH_OP_READ || op->h.op == ASH_OP_WRITE;
+
+	op->ticket.guaranteed =
+		op->of_peer ||
+		(transfers && ash_allowance_take(&op->ticket.flow->minimum, op->s->port->turn_ns,
+						 op->h.length, MARKS_LEAD_NS));
+	if (!op->ticket.guaranteed)
+		op->h.flags &= ~ASH_F_GUARANTEED;
 }
 
 /* The fence may choose another device after a wait. */
@@ -50,6 +67,8 @@ static inline void join(struct sds_op *op, struct sds_dev *dev)
 	if (op->ticket.flow)
 		admit_leave(op);
 	sds_queue_join(&op->ticket, flow_of(op, dev));
+	if (op->h.flags & ASH_F_GUARANTEED)
+		check_mark(op);
 }
 
 static uint32_t cost_of(const struct sds_op *op, uint32_t first, uint32_t blocks)
@@ -199,7 +218,7 @@ void admit_leave(struct sds_op *op)
 		admit_withdraw(op);
 	if (op->in_flow_budget)
 		waiting_leave_flow(op);
-	op->ticket.express = false;
+	op->ticket.express = op->ticket.guaranteed = false;
 	sds_queue_leave(&op->ticket);
 }
 

@@ -32,6 +32,12 @@ static Pb__IoCounter *counter_of(struct sds *s, struct sds_iostat_cache *cache, 
 static void count_reply(Pb__IoCounter *c, const struct sds_op *op, bool ok, uint64_t latency_ns)
 {
 	count(c, ok, op->h.length, latency_ns);
+	if (op->h.flags & (ASH_F_LIMITED | ASH_F_GUARANTEED | ASH_F_MISSED)) {
+		c->throttled_ops += ok && (op->h.flags & ASH_F_LIMITED);
+		c->missed_seconds += (op->h.flags & ASH_F_MISSED) != 0;
+		if (op->h.flags & ASH_F_GUARANTEED)
+			c->guaranteed_ops += ash_guarantee_units(op->h.length);
+	}
 	if (!ok || op->h.op != ASH_OP_READ)
 		return;
 	c->host_ops += op->distance == ASH_SAME_HOST;

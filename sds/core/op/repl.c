@@ -37,6 +37,8 @@ static void slot_prepare(struct sds_preq *preq)
 		m->h.flags |= ASH_F_BUILD;
 	if (op->h.flags & ASH_F_FUA)
 		m->h.flags |= ASH_F_FUA;
+	if (op->ticket.guaranteed)
+		m->h.flags |= ASH_F_GUARANTEED;
 	if (!op->ses)
 		m->h.flags |= op->h.flags & ASH_F_MERGE;
 	m->h.gen = op->pg->row.gen;

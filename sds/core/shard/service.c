@@ -11,6 +11,7 @@
 #include "common/base/clean.h"
 #include "common/base/crc.h"
 #include "sds/core/base/layer_owner.h"
+#include "sds/core/base/volume_class.h"
 #include "sds/core/shard/memory_limit.h"
 #include "sds/core/shard/shard_int.h"
 #include "sds/core/store/checksum.h"
@@ -292,7 +293,7 @@ static struct sds_flow *flow_of(const struct shard_service *v)
 	struct sds_fair_queue *q = &v->dev->queue;
 
 	if (!work_is_paced(v->work))
-		return sds_queue_flow(q, layer_owner(v->dev->s, v->op.key.layer));
+		return volume_class_flow(v->dev->s, q, layer_owner(v->dev->s, v->op.key.layer));
 	return &q->lane[v->work == ASH_SHARD_REPAIR ? SDS_LANE_REBUILD : SDS_LANE_BACKGROUND];
 }
 

@@ -240,6 +240,30 @@ static void add_client(struct model_cluster *c, struct model_client *client)
 	client->id = ADMIN(c, sdc_add, SDC_ADD, &add);
 }
 
+/* Return: 0 if the shape asks for no class. */
+static uint64_t add_class(struct model_cluster *c)
+{
+	const struct model_shape *shape = &c->shape;
+	Pb__CmdPoolSet set = PB__CMD_POOL_SET__INIT;
+	Pb__CmdClass add = PB__CMD_CLASS__INIT;
+
+	if (!shape->min_iops && !shape->weight && !shape->class_iops)
+		return 0;
+	set.pool = c->pool;
+	set.guarantee_iops = shape->min_iops;
+	set.has_guarantee_iops = true;
+	ADMIN(c, pool_set, POOL_SET, &set);
+	add.name = "guest";
+	add.min_iops = shape->min_iops;
+	add.weight = (uint32_t)shape->weight ?: 1;
+	add.iops = shape->class_iops;
+	add.burst_iops = shape->burst_iops;
+	add.burst_seconds = (uint32_t)shape->burst_s;
+	add.has_min_iops = add.has_weight = add.has_iops = add.has_burst_iops = true;
+	add.has_burst_seconds = shape->burst_s > 0;
+	return ADMIN(c, service_class, SERVICE_CLASS, &add);
+}
+
 static void add_volume(struct model_cluster *c, unsigned index)
 {
 	struct model_volume *volume = &c->volume[index];
@@ -253,6 +277,7 @@ static void add_volume(struct model_cluster *c, unsigned index)
 	add.pool = c->pool;
 	add.size = c->shape.volume_bytes;
 	add.thin = model_is_thin(&c->shape);
+	add.class_id = index + 1 == c->shape.volumes ? add_class(c) : 0;
 	volume->client = &c->client[index % MODEL_CLIENTS];
 	limits.iops = c->shape.iops_limit;
 	limits.bytes_per_s = c->shape.bytes_per_s_limit;

@@ -19,6 +19,8 @@ struct model_shape {
 	uint64_t replicas, data_shards; /* 0: the volumes are not sealed */
 	uint64_t pgs, spare_percent, grace_s, level;
 	uint64_t volumes, volume_bytes, iops_limit, bytes_per_s_limit;
+	/* The service class of the last volume, if any of these is set. */
+	uint64_t min_iops, weight, class_iops, burst_iops, burst_s;
 	uint64_t snapshots, change_percent; /* of each volume; what is overwritten after each */
 	bool whole_extents;		    /* the cluster lacks the feature small-overlays */
 	Pb__Policy policy;		    /* for rebuilds */

@@ -187,19 +187,21 @@ static void begin(struct model_load *l, unsigned volume)
 {
 	bool read = ash_prng_below(&l->rng, 100) < l->spec.read_percent;
 	uint64_t bytes = read ? l->spec.read_bytes : l->spec.write_bytes;
+	uint64_t slots = l->c->shape.volume_bytes / bytes;
 	struct request *r = take_request(l);
 
 	r->volume = volume;
 	r->begun_ns = l->w->now;
-	r->io = (struct sdc_io){
-		.kind = read ? SDC_READ : SDC_WRITE,
-		.offset = ash_prng_below(&l->rng, l->c->shape.volume_bytes / bytes) * bytes,
-		.bytes = bytes,
-		.iov = &r->io.iov1,
-		.iovcnt = 1,
-		.iov1 = {read ? l->read_data : l->write_data, bytes},
-		.done = on_io,
-		.owner = r};
+	r->io = (struct sdc_io){.kind = read ? SDC_READ : SDC_WRITE,
+				.offset = (l->spec.sequential ? l->started % slots
+							      : ash_prng_below(&l->rng, slots)) *
+					  bytes,
+				.bytes = bytes,
+				.iov = &r->io.iov1,
+				.iovcnt = 1,
+				.iov1 = {read ? l->read_data : l->write_data, bytes},
+				.done = on_io,
+				.owner = r};
 	l->in_flight++;
 	l->started++;
 	if (l->spec.bare) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Uniformly random I/O on the model's volumes, with its results per second. */
+/* Random or sequential I/O on the model's volumes, with its results per second. */
 #ifndef ASHLAR_TESTS_BENCH_CLUSTER_LOAD_H
 #define ASHLAR_TESTS_BENCH_CLUSTER_LOAD_H
 
@@ -9,6 +9,7 @@ struct model_load_spec {
 	uint64_t read_percent, read_bytes, write_bytes;
 	uint64_t stream; /* selects another sequence of requests */
 	unsigned first_volume;
+	bool sequential; /* for a single volume */
 	/* Closed loop: each active volume keeps @depth I/Os in flight. */
 	uint64_t depth;
 	uint64_t total; /* it starts no more than these; 0: no limit */

@@ -44,6 +44,11 @@
 	X("guest-depth", guest.depth, COUNT, 0, 1024, "0", "a separate load on the last volume")   \
 	X("guest-reads", guest.read_percent, PERCENT, 0, 100, "0", "its share of reads")           \
 	X("guest-size", guest.write_bytes, BYTES, 4096, MIB, "4KiB", "its I/O size")               \
+	X("guest-min", shape.min_iops, COUNT, 0, 1000000, "0", "its minimum IOPS")                 \
+	X("guest-weight", shape.weight, COUNT, 0, 100, "0", "its weight")                          \
+	X("guest-limit", shape.class_iops, COUNT, 0, TIB, "0", "the IOPS limit of its class")      \
+	X("guest-burst", shape.burst_iops, COUNT, 0, TIB, "0", "its burst IOPS")                   \
+	X("guest-burst-time", shape.burst_s, SECONDS, 0, 3600, "0", "and their duration")          \
 	X("iops", load.iops, COUNT, 0, 10000000, "0", "total arrival rate, instead of --depth")    \
 	X("light-iops", load.light_iops, COUNT, 0, 10000000, "0", "alternates with --iops")        \
 	X("phase", load.phase_s, SECONDS, 1, DAY_S, "15", "duration of each of the two rates")     \
@@ -67,6 +72,8 @@ static const struct ash_option options[] = {
 	 ASH_OPTION_SETTING},
 	{"rebuild", "POLICY", "as for `ashlar simulate`", "limit-concurrent", ASH_OPTION_SETTING},
 	{"bare", NULL, "send the load straight to the disks", NULL, ASH_OPTION_FLAG},
+	{"guest-sequential", NULL, "the last volume's load is sequential", NULL, ASH_OPTION_FLAG},
+	{"guest-like-others", NULL, "it has their mix of I/O", NULL, ASH_OPTION_FLAG},
 	{"whole-extents", NULL, "run without small overlays", NULL, ASH_OPTION_FLAG},
 	{"trace", NULL, "print logs, I/Os and disk requests", NULL, ASH_OPTION_FLAG},
 	NUMBERS(OPTION){0},
@@ -139,6 +146,7 @@ static struct ash_error check_plan(const struct model_plan *plan)
 static struct ash_error read_plan(const struct ash_conf *conf, struct model_plan *plan)
 {
 	struct ash_error err = read_fault(ash_conf_get(conf, "event", ""), &plan->fault);
+	bool like_others = false;
 
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]) && !ash_failed(&err); i++)
 		err = read_number(conf, &numbers[i], plan);
@@ -152,6 +160,13 @@ static struct ash_error read_plan(const struct ash_conf *conf, struct model_plan
 	ash_conf_switch(conf, "trace", &plan->trace);
 	plan->active = MIN(plan->active, plan->shape.volumes - (plan->guest.depth > 0));
 	plan->guest.read_bytes = plan->guest.write_bytes;
+	ash_conf_switch(conf, "guest-sequential", &plan->guest.sequential);
+	ash_conf_switch(conf, "guest-like-others", &like_others);
+	if (like_others) {
+		plan->guest.read_percent = plan->load.read_percent;
+		plan->guest.read_bytes = plan->load.read_bytes;
+		plan->guest.write_bytes = plan->load.write_bytes;
+	}
 	plan->guest.first_volume = (unsigned)plan->shape.volumes - 1;
 	plan->guest.stream = MODEL_SNAPSHOTS_MAX + 1;
 	return check_plan(plan);

@@ -55,6 +55,20 @@ static double mib_between(uint64_t from_blocks, uint64_t to_blocks)
 	return (double)(MAX(from_blocks, to_blocks) - from_blocks) * ASH_BLOCK_BYTES / MIB;
 }
 
+static void print_minimum(struct run *r, unsigned from, unsigned to)
+{
+	double least = model_load_iops(r->guest, from, from + 1);
+	unsigned missed = 0;
+
+	for (unsigned i = from; i < to; i++) {
+		double iops = model_load_iops(r->guest, i, i + 1);
+
+		missed += iops < (double)r->c->shape.min_iops;
+		least = MIN(least, iops);
+	}
+	printf(" guest_missed=%u/%u guest_least=%.0f", missed, to - from, least);
+}
+
 /* Ends a line with what happened since @from. Request rates are per disk. */
 static void print_since(struct run *r, const struct totals *from)
 {
@@ -65,6 +79,8 @@ static void print_since(struct run *r, const struct totals *from)
 		printf(" guest_iops=%.1f guest_p99_ms=%.1f",
 		       model_load_iops(r->guest, from->second, to.second),
 		       model_load_latency_ms(r->guest, from->second, to.second, 990));
+	if (r->plan->guest.depth && r->c->shape.min_iops)
+		print_minimum(r, from->second, to.second);
 	printf(" iops=%.0f p50_ms=%.1f p99_ms=%.1f disk_busy=%.2f data_requests=%.1f "
 	       "journal_requests=%.1f other_requests=%.1f copy_mib_per_s=%.1f degraded_pgs=%u\n",
 	       model_load_iops(r->load, from->second, to.second),

@@ -184,6 +184,8 @@ typedef int atomic_t;
 #define smp_mb() ((void)0)
 #define atomic_read(ptr) (*(ptr))
 #define atomic_xchg xchg
+#define atomic_fetch_inc(ptr) ((*(ptr))++)
+#define atomic_fetch_dec(ptr) ((*(ptr))--)
 #define atomic_fetch_or(bits, ptr) xchg(ptr, *(ptr) | (bits))
 
 /* ------------------------------------------------------------ modules and threads */

@@ -14,7 +14,7 @@ def pool(s):
 
 
 def make_site(make_cluster, replicas, chunks, *options):
-    """The policy holds back the comparison of every third replica for minutes."""
+    """Once a device has had application I/O, the policy holds back the comparison of third replicas for minutes."""
     s = Site(make_cluster, "--replicas", str(replicas), "--device-size", "8GiB", *options)
     s.ashlar("pool", "set-rebuild-policy", "pool1", "--policy", "dynamic", "--bandwidth", "128KiB/s",
              "--quiet-ms", 3600_000)
@@ -67,7 +67,6 @@ def test_one_returned_replica_has_every_write(make_cluster, how, replicas, chunk
         comparing = wait_protected(s)["comparing_pgs"]
         s.control("kill", *lost)
     print("PGs still being compared:", comparing)
-    assert replicas == 2 or comparing
     verify_without(s, *lost)
 
 

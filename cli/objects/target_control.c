@@ -137,8 +137,12 @@ int cli_target_reservations(const struct cli_args *a)
 
 	query.what = (char *)"targets";
 	err = ask(a, &query, &row); /* finds the volume's id */
-	for (bool more = true; !ash_failed(&err) && !row && more; more = row || cli_pause(a))
+	for (bool more = true; !ash_failed(&err) && !row && more; more = row || cli_pause(a)) {
 		err = ask(a, &query, &row);
+		if (err.code == ASH_E_UNREACHABLE &&
+		    !cli_left_ms(a)) /* the deadline has cut it short */
+			err = ash_error_ok();
+	}
 	if (!ash_failed(&err) && !row)
 		err = ash_error_make(
 			ASH_E_STATE,

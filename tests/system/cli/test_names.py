@@ -99,7 +99,8 @@ def test_a_wait_follows_its_object_through_a_rename(make_cluster):
             assert "cancelled" in migrate.stdout.readline()
     c.ashlar("volume", "rename", "v", "w")
     migration.speed_up(c)
-    assert "back in the source pool" in migrate.communicate()[0]
+    assert "back in the source pool" in migrate.stdout.read()
+    migrate.communicate()
 
     # A removal cannot end while degraded PGs may need the device.
     c.ashlar("pool", "set", "pool1", "--rebuild-grace", "1h")

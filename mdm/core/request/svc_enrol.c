@@ -113,6 +113,8 @@ static void admit(struct mdm_session *s, uint64_t id, Pb__Credential *c)
 {
 	struct ash_error err = mdm_token_admits(s->svc->st, c);
 
+	/* Otherwise a removal before the controller's next pass would not revoke it. */
+	c->attached = c->kind != ASH_ID_MDM && mdm_credential_object(s->svc->st, c);
 	if (err.code == ASH_E_DENIED)
 		refuse(s, id, err.message);
 	else if (names_running_member(s->svc, c))

@@ -28,7 +28,7 @@ LIBC = ctypes.CDLL(None, use_errno=True)
 class HardDisk:
     """`path` becomes a link to the device. Flushes wait for their turn, but take no time."""
 
-    def __init__(self, stack: contextlib.ExitStack, path: pathlib.Path, size: int) -> None:
+    def __init__(self, stack: contextlib.ExitStack, path: pathlib.Path, size: int, media: str = "hdd") -> None:
         mount = path.with_suffix(".fuse")
         mount.parent.mkdir(parents=True, exist_ok=True)
         mount.touch()
@@ -45,7 +45,8 @@ class HardDisk:
         finally:
             subprocess.run(["umount", "--lazy", mount], check=True)
         stack.callback(subprocess.run, ["losetup", "--detach", loop], check=True)
-        for name, value in ("rotational", "1"), ("nomerges", "2"):  # the delay ignores a request's size
+        rotational = "1" if media == "hdd" else "0"
+        for name, value in ("rotational", rotational), ("nomerges", "2"):  # the delay ignores a request's size
             setting = pathlib.Path("/sys/block", os.path.basename(loop), "queue", name)
             stack.callback(setting.write_text, setting.read_text())
             setting.write_text(value)

@@ -24,8 +24,9 @@ HARM = ("COPIES_DROPPED", "DEVICE_SICK", "DEVICE_FAILED", "SIDELINE_BEGUN", "SDS
 class Disks(list[HardDisk]):
     """For a dev cluster that is yet to start in `directory`. They begin without a delay, so that the setup is quick."""
 
-    def __init__(self, stack: contextlib.ExitStack, directory: pathlib.Path, mib: int = 512) -> None:
-        super().__init__(HardDisk(stack, directory / f"sds{n}" / "dev1.img", mib * MIB) for n in (1, 2, 3))
+    def __init__(self, stack: contextlib.ExitStack, directory: pathlib.Path, mib: int = 512,
+                 media: str = "hdd") -> None:
+        super().__init__(HardDisk(stack, directory / f"sds{n}" / "dev1.img", mib * MIB, media) for n in (1, 2, 3))
 
     def set_delay(self, ms: int) -> None:
         for disk in self:
@@ -33,13 +34,14 @@ class Disks(list[HardDisk]):
 
 
 @contextlib.contextmanager
-def hard_disk_cluster(directory: pathlib.Path, *options: object, mib: int = 512) -> Iterator[tuple[DevCluster, Disks]]:
+def hard_disk_cluster(directory: pathlib.Path, *options: object, mib: int = 512,
+                      media: str = "hdd") -> Iterator[tuple[DevCluster, Disks]]:
     with contextlib.ExitStack() as stack:
-        disks = Disks(stack, directory / "cluster", mib)
+        disks = Disks(stack, directory / "cluster", mib, media)
         c = DevCluster(directory / "cluster", "--mdm", 1, "--sds", 3, "--pgs", 32, "--reactors", 1, *options)
         stack.callback(c.down)
         stack.callback(disks.set_delay, 0)
-        wait_until("three hard disks", 10, lambda: [device["media"] for device in devices(c)] == ["hdd"] * 3)
+        wait_until("three disks", 10, lambda: [device["media"] for device in devices(c)] == [media] * 3)
         yield c, disks
 
 

@@ -347,6 +347,8 @@ static __attribute__((noinline)) bool compete(struct sds_ticket *t)
 	struct sds_flow *flow = t->flow;
 	struct sds_fair_queue *q = flow->queue;
 
+	if (t->guaranteed)
+		q->window.guaranteeing = CONTENDED_PERIODS;
 	if (!flow->refunded && suffers(t)) {
 		q->contended = CONTENDED_PERIODS;
 		q->victims++;
@@ -529,6 +531,7 @@ void sds_queue_tick(struct sds_fair_queue *q, uint64_t now, uint64_t deadline_ns
 	q->deadline_ns = deadline_ns;
 	q->window.wide_ns = MIN(deadline_ns / 8, WIDE_LATENCY_NS);
 	q->contended -= q->contended > 0;
+	q->window.guaranteeing -= q->window.guaranteeing > 0;
 	q->victims -=
 		(q->victims + (uint32_t)(now / PERIOD_NS % 4)) / 4; /* a quarter, on average */
 	q->sample_due = !q->window.rotational;

@@ -12,7 +12,8 @@ static uint64_t tight_ns(const struct sds_window *w)
 {
 	if (w->rotational)
 		return ROTATIONAL_LATENCY_NS;
-	return w->unloaded_ns + MAX(FLASH_QUEUEING_NS, w->unloaded_ns / 2);
+	return w->unloaded_ns +
+	       MAX(FLASH_QUEUEING_NS / (w->guaranteeing ? 2 : 1), w->unloaded_ns / 2);
 }
 
 static bool is_over(const struct sds_window_round *r, uint64_t target_ns)

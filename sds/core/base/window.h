@@ -22,8 +22,9 @@ struct sds_window_round {
 struct sds_window {
 	struct sds_window_round wide, tight;
 	bool rotational;
-	uint64_t wide_ns;     /* target latency */
-	uint64_t unloaded_ns; /* mean latency of requests that had the device to themselves */
+	uint32_t guaranteeing; /* periods for which the tight window is shortened for a minimum */
+	uint64_t wide_ns;      /* target latency */
+	uint64_t unloaded_ns;  /* mean latency of requests that had the device to themselves */
 	uint32_t tight_rounds;
 };
 

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "common/base/prng.h"
-#include "common/shared/limiter.h"
+#include "common/shared/guarantee.h"
 
 #define US 1000ull
 #define MS (1000 * US)
@@ -217,6 +217,65 @@ static void a_clock_that_jumps_does_no_harm(void **state)
 	assert_in_range(run(&l, &now, 10 * SEC, 0, 0, NULL), 1000, 1011);
 }
 
+static void a_burst_lasts_its_seconds_and_returns_with_rest(void **state)
+{
+	const struct ash_burst burst = {.iops = 2000, .seconds = 60};
+	struct ash_limiter l = {0};
+	uint64_t now = HOUR;
+
+	ash_limiter_set_burst(&l, burst);
+	ash_limiter_set(&l, 500, 0);
+	assert_rate(run(&l, &now, 59 * SEC, 0, 0, NULL), 59 * SEC, 2000);
+	run(&l, &now, SEC, 0, 0, NULL);
+	ash_limiter_set_burst(&l, burst);
+	assert_in_range(run(&l, &now, 10 * SEC, 0, 0, NULL), 4999, 5001);
+	now += 30 * SEC;
+	assert_in_range(run(&l, &now, 20 * SEC, 0, 0, NULL), 24999, 25001);
+	ash_limiter_set_burst(&l, (struct ash_burst){0});
+	assert_rate(run(&l, &now, SEC, 0, 0, NULL), SEC, 500);
+	assert_int_equal(
+		ash_burst_for(burst, &(struct ash_limits){.iops_per_gib = 100}, 8ULL << 30).iops,
+		800);
+}
+
+struct marks {
+	unsigned guaranteed, missed;
+};
+
+/* Ten seconds at queue depth 1. */
+static struct marks marks_of(uint64_t min_iops, uint64_t bytes, uint64_t latency_ns,
+			     uint64_t think_ns)
+{
+	struct ash_guarantee g = {0};
+	struct marks m = {0};
+	uint64_t fell_ns = 0;
+
+	ash_guarantee_set(&g, min_iops, HOUR);
+	for (uint64_t now = HOUR; now <= HOUR + 10 * SEC; now += latency_ns + think_ns) {
+		uint16_t flags = ash_guarantee_begin(&g, now, bytes, 0, fell_ns);
+
+		m.guaranteed += !!(flags & ASH_F_GUARANTEED);
+		m.missed += !!(flags & ASH_F_MISSED);
+		fell_ns = g.depth == 1 ? now + latency_ns : 0;
+	}
+	return m;
+}
+
+static void marks_stay_within_the_minimum(void **state)
+{
+	assert_rate(marks_of(500, 4096, MS / 10, 0).guaranteed, 10 * SEC, 500);
+	assert_rate(marks_of(500, 65536, MS / 10, 0).guaranteed, 10 * SEC, 125);
+}
+
+static void only_unmet_demand_is_a_miss(void **state)
+{
+	assert_int_equal(marks_of(500, 4096, 2 * MS, 0).missed, 0);
+	assert_int_equal(marks_of(500, 4096, 4 * MS, 0).missed, 10);
+	assert_int_equal(marks_of(500, 32768, 4 * MS, 0).missed, 0);
+	assert_int_equal(marks_of(500, 4096, MS, 3 * MS).missed, 0);
+	assert_int_equal(marks_of(501, 4096, 4 * MS, 0).missed, 0); /* it needs depth 2 */
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -228,6 +287,9 @@ int main(void)
 		cmocka_unit_test(a_large_one_is_paid_for_afterwards),
 		cmocka_unit_test(changes_count_at_once),
 		cmocka_unit_test(a_clock_that_jumps_does_no_harm),
+		cmocka_unit_test(a_burst_lasts_its_seconds_and_returns_with_rest),
+		cmocka_unit_test(marks_stay_within_the_minimum),
+		cmocka_unit_test(only_unmet_demand_is_a_miss),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

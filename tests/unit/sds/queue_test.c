@@ -116,6 +116,34 @@ static void test_shares_ignore_depth_and_size(void **state)
 	assert_in_range(100 * big.busy_ns / deep.busy_ns, 90, 110);
 }
 
+static void test_shares_follow_weights(void **state)
+{
+	struct load plain = {0}, weighted = {0};
+
+	device(false, 200 * US, 1);
+	volume(2)->weight = 3;
+	add(&plain, volume(1), 256, small);
+	add(&weighted, volume(2), 16, small);
+	run(20000 * MS);
+	assert_in_range(100 * weighted.busy_ns / plain.busy_ns, 250, 305);
+}
+
+static void test_guaranteed_requests_pass_but_starve_nothing(void **state)
+{
+	struct load others = {0}, guaranteed = {0};
+
+	device(false, 50 * US, 1);
+	for (uint64_t id = 1; id <= 30; id++)
+		add(&others, volume(id), 16, small);
+	run(1000 * MS);
+	add(&guaranteed, volume(31), 16, (struct sds_ticket){.guaranteed = true});
+	others.ios = 0;
+	run(4000 * MS);
+	assert_true(guaranteed.ios / 4 >= 16ULL * ASH_GUARANTEE_IOPS_PER_DEPTH);
+	assert_true(others.ios >= guaranteed.ios / 20);
+	assert_int_equal(volume(31)->usage, 1);
+}
+
 static void test_work_in_flight_stays_short(void **state)
 {
 	struct load deep = {0};
@@ -220,6 +248,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(test_shares_ignore_depth_and_size, teardown),
+		cmocka_unit_test_teardown(test_shares_follow_weights, teardown),
+		cmocka_unit_test_teardown(test_guaranteed_requests_pass_but_starve_nothing,
+					  teardown),
 		cmocka_unit_test_teardown(test_work_in_flight_stays_short, teardown),
 		cmocka_unit_test_teardown(test_tight_window_keeps_a_parallel_device_busy, teardown),
 		cmocka_unit_test_teardown(test_cache_hits_neither_wait_nor_count, teardown),

@@ -14,6 +14,7 @@ endfunction()
 
 deploy_test(test_package_lists 120)
 deploy_test(test_packaged_settings 60)
+deploy_test(test_wait_for_volumes 120)
 if(TARGET ashlar_program_cli)
   deploy_test(test_completion 600)
   deploy_test(test_install 600)

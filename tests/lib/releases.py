@@ -13,15 +13,15 @@ from release_parts import formats, signing, tools, tree  # noqa: E402
 
 
 def make(directory: pathlib.Path, broken: dict[int, str | None]) -> pathlib.Path:
-    """Writes directory/REVISION for each key of `broken`, whose value names a file of sdc-kmod that gets an error."""
+    """Writes directory/REVISION for each key of `broken`, whose value names the files of sdc-kmod that get an error."""
     key = directory / "key"
     tools.run("openssl", "genpkey", "-algorithm", "ed25519", "-out", key)
-    for revision, name in broken.items():
+    for revision, names in broken.items():
         output = directory / str(revision)
         output.mkdir()
         with tempfile.TemporaryDirectory() as scratch:
             release = tree.stage(tools.TOP / "build", pathlib.Path(scratch), revision, False, signing.public_key(key))
-            if name:
+            for name in (names or "").split():
                 (release.root / f"usr/src/ashlar-sdc-{release.version}/sdc-kmod/{name}").write_text("#error planted\n")
             package = formats.deb(release, output)
         signing.sign(key, f"{release.version}-{revision}", platform.machine(), [package], output)

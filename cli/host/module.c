@@ -9,6 +9,7 @@
 #include "cli/host/host.h"
 #include "common/base/clean.h"
 #include "common/io/host/kernels.h"
+#include "server/link/module.h"
 
 #define DKMS_RECORD "/var/lib/dkms/ashlar-sdc/" ASHLAR_VERSION
 #define RUN_INSTALL "as root run `/usr/libexec/ashlar/kernel-module install`"
@@ -91,6 +92,10 @@ struct host_result host_check_rdma_module(void)
 {
 	glob_t adapters;
 
+	if (server_module_run("check-transport").code == ASH_E_STATE)
+		return host_result(HOST_FAILED, RUN_INSTALL ", or set ASHLAR_TRANSPORT=auto",
+				   "the transport is rdma, but ashlar_rdma is not built for the "
+				   "running kernel or a newer one");
 	if (glob("/sys/class/infiniband/*", 0, NULL, &adapters))
 		return host_result(HOST_OK, NULL, "no adapter");
 	globfree(&adapters);

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The self-contained release of deploy/make-release, in throwaway roots."""
+import contextlib
 import json
 import os
 import pathlib
@@ -196,6 +197,13 @@ $tool install 2>&1 | grep 'RDMA transport did not compile'
 test "$(field rdma disabled)" = yes; $tool check
 before=$(cksum $(field sdc filename))
 
+echo ASHLAR_TRANSPORT=rdma >>/etc/default/ashlar-sdc
+fails $tool check; grep 'no working ashlar_rdma' said
+fails ashlar host check --role sdc; grep 'rdma_module *failed' said
+$tool retire; dkms add /usr/src/ashlar-sdc-*; fails dkms autoinstall -k $kernel
+grep 'cannot fall back' /var/lib/dkms/ashlar-sdc/*/build/make.log; dkms status ashlar-sdc | grep added
+sed -i /TRANSPORT/d /etc/default/ashlar-sdc
+
 systemctl enable ashlar-sdc; dpkg -i /srv/2/*.deb
 fails $tool check; grep 'did not build' said; test "$(cksum $(field sdc filename))" = "$before"
 
@@ -212,6 +220,34 @@ test -z "$($tool install 2>&1)"
 
 mkdir -p /lib/modules/99.0/kernel; fails $tool check; grep '99.0: its headers are missing' said
 dpkg -r ashlar; test -z "$(dkms status ashlar-sdc; find /lib/modules/ -name 'ashlar_*')"
+"""
+# Smaller files stand for the old modules. No backup fits, then only the backups fit, and then depmod fails.
+FAILED_INSTALLATION = r"""
+dpkg -i /srv/3/*.deb; $tool install
+modules=$(dirname $(field sdc filename)); mv $modules old; mkdir $modules
+mount -t tmpfs none $modules; for file in old/*; do objcopy -j .modinfo $file $modules/${file##*/}; done
+before=$(cksum $modules/*) used=$(du -sk $modules | cut -f 1)
+keeps_them() {
+    $tool retire; fails $tool install; grep 'cannot install' said; fails $tool check
+    test "$(cksum $modules/*)" = "$before"; field sdc version; dkms status ashlar-sdc | grep added
+}
+for size in $used $((2 * used)); do mount -o remount,size=${size}k $modules; keeps_them; done
+mount -o remount,size=100m $modules; mv /usr/sbin/depmod .; ln -s /usr/bin/false /usr/sbin/depmod; keeps_them
+mv depmod /usr/sbin; $tool install; test "$(ls $modules)" = "$(ls old)"
+"""
+NATIVE_REPLACEMENT = r"""
+loaded() { mount -t tmpfs none /sys/module; mkdir /sys/module/ashlar_sdc; }
+replace() { echo ashlar-sdc-dkms deinstall | dpkg --set-selections; dpkg -i /srv/2/*.deb; }
+dpkg -i native.deb; replace; dpkg -P ashlar-sdc-dkms; field sdc version
+dpkg -P ashlar; fails field sdc version
+
+# apt removes a package without naming its successor.
+loaded; dpkg -i native.deb; dpkg -r ashlar-sdc-dkms; field sdc version; test -z "$(dkms status ashlar-sdc)"
+dpkg -P ashlar-sdc-dkms; fails field sdc version
+
+rm /lib/modules/$kernel/build
+fails dpkg -i native.deb; grep 'missing after a reboot' said
+umount /sys/module; dpkg --configure ashlar-sdc-dkms
 """
 
 
@@ -233,6 +269,36 @@ def test_the_module_of_0_5_0_returns_if_the_new_one_does_not_compile(broken_modu
     in_root("/", broken_modules, tmp_path, AS_INSTALLED_KERNEL + """
         mv /usr/sbin/dkms .; dpkg -i old/*.deb; mv dkms /usr/sbin; systemctl enable ashlar-sdc
         dpkg -i /srv/2/*.deb; fails $tool check; test "$(field sdc version)" = 0.5.0; dkms status""")
+
+
+@pytest.mark.full
+def test_a_failed_installation_restores_the_modules(broken_modules, tmp_path):
+    in_root("/", broken_modules, tmp_path, AS_INSTALLED_KERNEL + FAILED_INSTALLATION)
+
+
+@pytest.mark.full
+def test_the_native_package_leaves_a_module_or_fails(packages, broken_modules, tmp_path):
+    shutil.copy(next(packages.glob("ashlar-sdc-dkms_*.deb")), tmp_path / "native.deb")
+    in_root("/", broken_modules, tmp_path, AS_INSTALLED_KERNEL + NATIVE_REPLACEMENT)
+
+
+@pytest.mark.full
+def test_the_module_of_an_old_native_package_returns(old_packages, broken_modules, tmp_path):
+    shutil.copy(next(old_packages.glob("ashlar-sdc-dkms_*.deb")), tmp_path / "native.deb")
+    in_root("/", broken_modules, tmp_path, AS_INSTALLED_KERNEL + """
+        dpkg -i native.deb; old=$(field sdc version); mount -t tmpfs none /sys/module; mkdir /sys/module/ashlar_sdc
+        echo ashlar-sdc-dkms deinstall | dpkg --set-selections; dpkg -i /srv/2/*.deb
+        fails $tool check; test "$(field sdc version)" = $old""")
+
+
+@pytest.mark.full
+def test_the_native_package_guards_a_running_agents_shutdown(packages, tmp_path):
+    """A container cannot load the module, so sleep stands for the old agent."""
+    with contextlib.closing(containers.Network(tmp_path, containers.image("bookworm", []))) as network:
+        shutil.copy(next(packages.glob("ashlar-sdc_*.deb")), tmp_path / "shared")
+        network.add().run("""systemd-run --unit ashlar-sdc sleep infinity; dpkg -i --force-depends /srv/*.deb
+            while [ "$(systemctl show -P Job ashlar-sdc-shutdown)" ]; do sleep 1; done
+            systemctl is-active ashlar-sdc-shutdown""")
 
 
 def repack_as(version, portable, directory):

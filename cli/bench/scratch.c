@@ -182,6 +182,7 @@ static struct ash_error make(const struct cli_args *a, const char *prefix, const
 {
 	struct cli_args fresh = cli_afresh(a);
 	Pb__CmdMap c = PB__CMD_MAP__INIT;
+	Pb__Limits none = PB__LIMITS__INIT;
 	struct ash_error err;
 	bool shared = false;
 	Pb__Reply *reply;
@@ -206,6 +207,7 @@ static struct ash_error make(const struct cli_args *a, const char *prefix, const
 		return err;
 	c.volume = s->volume_id;
 	c.shared = shared;
+	c.limits = &none; /* instead of those of the volume's other mappings */
 	s->mapped = true;
 	return change(a, PB__COMMAND__C_MAP, &c, s, NULL, NULL);
 }

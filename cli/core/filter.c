@@ -57,6 +57,8 @@ static bool exists(const Pb__Map *map, const char *noun, const char *name)
 		return HAS_NAME(map, sdss, name);
 	if (!strcmp(noun, "pool"))
 		return HAS_NAME(map, pools, name);
+	if (!strcmp(noun, "class"))
+		return HAS_NAME(map, classes, name);
 	if (!strcmp(noun, "tenant"))
 		return HAS_NAME(map, tenants, name);
 	if (!strcmp(noun, "sdc"))

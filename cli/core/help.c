@@ -7,6 +7,7 @@
 #include "cli/core/cli.h"
 #include "cli/host/host.h"
 #include "cli/objects/cache.h"
+#include "cli/objects/class.h"
 #include "cli/objects/operation.h"
 #include "cli/objects/target.h"
 #include "cli/objects/tenant.h"
@@ -40,6 +41,7 @@ const struct cli_verb *const cli_nouns[] = {
 	cli_replication_verbs,
 	cli_sdc_verbs,
 	cli_mapping_verbs,
+	cli_class_verbs,
 	cli_nbd_verbs,
 	cli_vhost_verbs,
 	cli_target_verbs,
@@ -182,7 +184,8 @@ static bool shared_line(FILE *out, const char *noun)
 		{"clock|path|network", "clock show, clock accept, path list, network test"},
 		{"login|logout|whoami|api-key",
 		 "login, logout, whoami, api-key create, api-key list, api-key delete"},
-		{"audit|syslog", "audit list, syslog add, syslog list, syslog remove"},
+		{"exception|audit|syslog",
+		 "exception add, exception list, exception remove, audit list, syslog add, syslog list, syslog remove"},
 		{"bench|host|simulate",
 		 "bench, simulate, host check   Benchmark a volume; predict a rebuild; check this server"},
 	};

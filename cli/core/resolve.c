@@ -35,6 +35,7 @@ static const struct kind kinds[] = {
 	{"deleted-volume", "deleted volume", "volume list-deleted", "deleted_volumes", IN_MAP, 0},
 	{"sdc", "SDC", "sdc list", "sdcs", IN_MAP, 0},
 	{"tenant", "tenant", "tenant list", "tenants", IN_MAP, 0},
+	{"class", "class", "class list", "classes", IN_MAP, 0},
 	{"mdm", "MDM", "mdm list", "mdms", IN_MAP, 0},
 	{"snapshot-policy", "snapshot policy", "snapshot-policy list", "snapshot_policies", IN_MAP,
 	 0},
@@ -73,6 +74,7 @@ static const struct {
 	{NULL, NULL, "lost-sds", "sds"},
 	{NULL, NULL, "lost-device", "device"},
 	{NULL, NULL, "cold-pool", "pool"},
+	{NULL, NULL, "default-class", "class"},
 };
 
 struct resolver {
@@ -441,7 +443,7 @@ static struct ash_error resolve_option(struct resolver *r, const struct cli_opt 
 struct ash_error cli_resolve_ids(const struct cli_args *a, const char *option, uint64_t *ret_ids)
 {
 	const struct cli_value *v = cli_value(a, option);
-	const struct kind *kind = kind_named(option);
+	const struct kind *kind = kind_named(option) ?: kind_of(a, &a->verb->opts[v - a->value]);
 	struct resolver r = {.a = (struct cli_args *)a};
 	struct ash_error err = ash_error_ok();
 

@@ -384,12 +384,13 @@ static bool option_applies(const struct cli_settings *s, const struct cli_opt *o
 	return false;
 }
 
-static struct ash_error read_tenant(const struct cli_args *a, json_t *values)
+static struct ash_error read_id(const struct cli_args *a, const struct ash_attr *attr, bool clears,
+				json_t *values)
 {
 	uint64_t id = 0;
-	struct ash_error err = cli_resolve_ids(a, "tenant", &id);
+	struct ash_error err = clears ? ash_error_ok() : cli_resolve_ids(a, attr->option, &id);
 
-	json_object_set_new(values, "tenant_id", ash_json_id(id));
+	json_object_set_new(values, attr->name, ash_json_id(id));
 	return err;
 }
 
@@ -411,7 +412,11 @@ static struct ash_error read_row(const struct cli_args *a, const struct cli_sett
 	if (!given)
 		return ash_error_ok();
 	if (!strcmp(attr->name, "tenant_id"))
-		return read_tenant(a, values);
+		return read_id(a, attr, false, values);
+	if (attr->refers && !strcmp(attr->refers, "class"))
+		return read_id(a, attr,
+			       s->use == ASH_FOR_PATCH && !strcmp(cli_text(a, o->name), NONE),
+			       values);
 	if (!o->adapted)
 		json_object_set_new(values, attr->name, read_value(attr, o, cli_value(a, o->name)));
 	return s->lenient ? ash_error_ok() : check_range(a, attr, o);

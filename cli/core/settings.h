@@ -7,7 +7,7 @@
 #include "common/attr/json.h"
 #include "common/attr/settings.h"
 
-#define CLI_FIELDS_MAX 96
+#define CLI_FIELDS_MAX 112
 #define CLI_HELP_BYTES 200
 #define CLI_CHOICES_BYTES 128
 

@@ -136,6 +136,17 @@ static json_t *load_json(const Pb__DrillLoad *l)
 			 cli_json_number(l->verified_bytes));
 }
 
+static json_t *guarantees_json(const Pb__DrillGuarantees *g)
+{
+	if (!g)
+		return json_null();
+	return json_pack("{s:b, s:o, s:o, s:o, s:o}", "held", !g->missed_seconds, "volumes",
+			 cli_json_number(g->volumes), "missed_seconds",
+			 cli_json_number(g->missed_seconds), "failover_seconds",
+			 cli_json_number(g->failover_seconds), "worst_volume",
+			 text_or_null(g->worst_volume));
+}
+
 static json_t *summary_json(const Pb__Drill *d)
 {
 	json_t *problems = json_array(), *all;
@@ -159,6 +170,7 @@ static json_t *summary_json(const Pb__Drill *d)
 					 "rebuild_bytes", cli_json_number(d->rebuild_bytes),
 					 "copied_bytes", cli_json_number(d->copied_bytes),
 					 "prediction", prediction_json(d->prediction)));
+	json_object_set_new(all, "guarantees", guarantees_json(d->guarantees));
 	return all;
 }
 
@@ -241,6 +253,20 @@ static void text_rebuild(FILE *out, const Pb__Drill *d)
 	fputc('\n', out);
 }
 
+static void text_guarantees(FILE *out, const Pb__DrillGuarantees *g)
+{
+	if (g && g->missed_seconds)
+		fprintf(out,
+			"Guarantees        missed for %" PRIu64 " s after the failover, %" PRIu64
+			" s of it by volume \"%s\"\n",
+			g->missed_seconds, g->worst_seconds, g->worst_volume);
+	else if (g)
+		fprintf(out,
+			"Guarantees        held for %u volume%s, apart from %" PRIu64
+			" s in the failover\n",
+			ASH_PLURAL(g->volumes), g->failover_seconds);
+}
+
 void drill_stored_figures(FILE *out, const Pb__Drill *d)
 {
 	const Pb__DrillPhase *fault = ash_drill_phase(d, PB__DRILL_PHASE_KIND__PHASE_FAILOVER);
@@ -254,6 +280,7 @@ void drill_stored_figures(FILE *out, const Pb__Drill *d)
 			d->stall_ms / 1e3, d->spec->max_stall_ms / 1e3);
 	else
 		fputs("Applications      had no I/O\n", out);
+	text_guarantees(out, d->guarantees);
 	text_rebuild(out, d);
 	for (size_t i = 0; i < d->n_policies; i++) {
 		const Pb__DrillPolicy *p = d->policies[i];

@@ -26,6 +26,7 @@ static const struct cli_col show_cols[] = {
 	{"  per GiB", "limits_given.iops_per_gib", CLI_COL_NUMBER},
 	{"Bandwidth limit (/s)", "bandwidth_limit_bytes", CLI_COL_SIZE},
 	{"  per GiB", "limits_given.bandwidth_bytes_per_gib", CLI_COL_SIZE},
+	{"Minimum IOPS", "min_iops", CLI_COL_NUMBER},
 	{0},
 };
 

@@ -130,6 +130,42 @@ static int quota(const struct cli_args *a)
 	return change(a, &c, cli_given(a, "remove") ? OP(REMOVE_QUOTA) : OP(SET_QUOTA), text);
 }
 
+static const struct cli_opt class_quota_opts[] = {
+	{TENANT("the tenant")},
+	{CLI_NAME_OPT("class", "service class"), .required = true, .bare = true},
+	{.name = "max-volumes",
+	 .type = CLI_NUMBER,
+	 .arg = "N",
+	 .min = 1,
+	 .max = UINT32_MAX,
+	 .help = "limit on its volumes of the class"},
+	{.name = "provisioned", .type = CLI_SIZE, .arg = "SIZE", .help = "limit on their sizes"},
+	{.name = "remove",
+	 .type = CLI_FLAG,
+	 .help = "withdraw the class; existing volumes keep it"},
+	{0},
+};
+
+static int class_quota(const struct cli_args *a)
+{
+	Pb__CmdTenant c = PB__CMD_TENANT__INIT;
+	struct ash_error err = cli_resolve_ids(a, "class", &c.class_id);
+	bool removes = cli_given(a, "remove");
+	char text[160];
+
+	c.max_volumes = (uint32_t)cli_number(a, "max-volumes");
+	c.provisioned = cli_number(a, "provisioned");
+	if ((removes && (c.max_volumes || c.provisioned)) ||
+	    (cli_given(a, "provisioned") && !c.provisioned))
+		err = ash_error_make(ASH_E_USAGE,
+				     "tenant class-quota: give either limits above 0 or --remove");
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
+	snprintf(text, sizeof(text), "has %s quota for class \"%s\"", removes ? "no" : "a",
+		 cli_text(a, "class"));
+	return change(a, &c, removes ? OP(REMOVE_CLASS_QUOTA) : OP(SET_CLASS_QUOTA), text);
+}
+
 /* ---------------------------------------------------------------- assign, release */
 
 /* `release` has all but the first. */
@@ -187,6 +223,7 @@ static const struct cli_col cols[] = {
 	{"SNAPSHOTS", "snapshot_count", CLI_COL_NUMBER},
 	{"MAX-SNAPSHOTS", "max_snapshots", CLI_COL_NUMBER},
 	{"PROVISIONED", "space", CLI_COL_LIST},
+	{"CLASSES", "classes", CLI_COL_LIST},
 	{0},
 };
 
@@ -194,6 +231,7 @@ static const struct cli_col show_cols[] = {
 	{"Name", "name", CLI_COL_TEXT},
 	{"Id", "id", CLI_COL_NUMBER},
 	{"Provisioned", "space", CLI_COL_LIST},
+	{"Classes", "classes", CLI_COL_LIST},
 	{"Volumes", "volume_count", CLI_COL_NUMBER},
 	{"Volume limit", "max_volumes", CLI_COL_NUMBER},
 	{"Snapshots", "snapshot_count", CLI_COL_NUMBER},
@@ -230,6 +268,10 @@ const struct cli_verb cli_tenant_verbs[] = {
 	{"tenant", "quota", "Let a tenant use a pool",
 	 "A tenant sees only the pools in which it has a quota. A quota never fails a write.",
 	 "ashlar tenant quota k8s --pool pool1 --provisioned 10TiB", quota_opts, quota, NULL},
+	{"tenant", "class-quota", "Let a tenant choose a service class",
+	 "The command replaces the quota, and an omitted limit means none.",
+	 "ashlar tenant class-quota k8s gold --max-volumes 10", class_quota_opts, class_quota,
+	 NULL},
 	{"tenant", "assign", "Give existing objects to a tenant",
 	 "All objects change their owner in one step, and I/O continues.",
 	 "ashlar tenant assign k8s --volume db --sdc node1", assign_opts, assign, NULL},

@@ -124,7 +124,8 @@ static int rename_volume(const struct cli_args *a)
 
 static const struct cli_opt set_opts[] = {
 	{VOLUME("volume or snapshot")},
-	{.name = "seal", .required = true},
+	{.name = "seal"},
+	{.name = "class", .arg = "NAME|none"},
 	{0},
 };
 CLI_SETTINGS(set_settings, ash_volume_table, ASH_FOR_PATCH, "volume_set", set_opts,
@@ -136,10 +137,14 @@ static int set(const struct cli_args *a)
 	cli_auto_request Pb__Request *owner = NULL;
 	struct ash_error err = cli_settings_fill(a, &c, &owner);
 
-	if (!ash_failed(&err))
+	if (!cli_settings_given(a, &set_settings))
+		err = ash_error_make(ASH_E_USAGE, "volume set: give --class or --seal");
+	if (!ash_failed(&err) && cli_given(a, "seal"))
 		err = cli_sealing_require(a);
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
+	if (cli_given(a, "class"))
+		return change(a, &c, c.class_id ? "has the new class" : "has no class");
 	return change(a, &c, cli_number(a, "seal") ? "may be sealed" : "will be kept mirrored");
 }
 
@@ -223,7 +228,8 @@ static int map(const struct cli_args *a)
 
 	if (ash_failed(&err))
 		return cli_fail(a, &err);
-	c.limits = c.limits ? c.limits : &none;
+	if (!c.limits && !c.shared) /* a further mapping inherits them */
+		c.limits = &none;
 	return cli_command(a, PB__COMMAND__C_MAP, &c, "volume \"%s\" mapped to SDC \"%s\"",
 			   cli_text(a, "volume"), cli_text(a, "sdc"));
 }
@@ -274,6 +280,11 @@ static const struct cli_col show_cols[] = {
 	{"Mapped to", "mapped_to", CLI_COL_LIST},
 	{"Unmap pending", "unmap_pending", CLI_COL_LIST},
 	{"Limits", "limits", CLI_COL_LIST},
+	{"  throttled (%)", "throttled_percent", CLI_COL_NUMBER},
+	{"Class", "class", CLI_COL_TEXT},
+	{"  minimum IOPS", "min_iops", CLI_COL_NUMBER},
+	{"  guarantee", "guarantee", CLI_COL_TEXT},
+	{"  missed (s)", "missed_seconds", CLI_COL_NUMBER},
 	{"Published over", "publication.protocol", CLI_COL_TEXT},
 	{"  target", "publication.target", CLI_COL_TEXT},
 	{"Replication group", "replication.group", CLI_COL_TEXT},
@@ -308,6 +319,12 @@ static const struct cli_opt list_opts[] = {
 	{CLI_FILTER_POOL},
 	{CLI_FILTER_DOMAIN},
 	{CLI_FILTER("tenant", "tenant", "only those of this tenant")},
+	{CLI_FILTER("class", "class", "only those of this service class")},
+	{.name = "guarantee",
+	 .type = CLI_CHOICE,
+	 .choices = "held|missed|unsupported",
+	 .filter = "guarantee",
+	 .help = "only those with a minimum in this state"},
 	{CLI_FILTER("sdc", "mapped_to", "only those mapped to this client")},
 	{.name = "type",
 	 .type = CLI_CHOICE,
@@ -340,7 +357,7 @@ const struct cli_verb cli_volume_verbs[] = {
 	 resize_settings.opts, resize, NULL},
 	{"volume", "rename", "Rename a volume", NULL, "ashlar volume rename v1 database",
 	 rename_opts, rename_volume, NULL},
-	{"volume", "set", "Exempt a volume from sealing, or allow it again",
+	{"volume", "set", "Change a volume's class, or exempt it from sealing",
 	 "With --seal off, all data that the volume reads is mirrored again, including what it shares\n"
 	 "with snapshots and clones. That is refused if the mirrors do not fit.",
 	 "ashlar volume set v1 --seal off", set_settings.opts, set, NULL},
@@ -356,8 +373,9 @@ const struct cli_verb cli_volume_verbs[] = {
 	 "ashlar volume label v1 --set owner=web --remove stage", cli_label_opts, cli_volume_label,
 	 NULL},
 	{"volume", "map", "Map a volume to a client",
-	 "Limits can be changed later: `ashlar mapping set`.", "ashlar volume map v1 sdc1",
-	 map_settings.opts, map, NULL},
+	 "Without a limit option, a further mapping inherits the limits of the existing ones.\n"
+	 "Limits can be changed later: `ashlar mapping set`.",
+	 "ashlar volume map v1 sdc1", map_settings.opts, map, NULL},
 	{"volume", "unmap", "Unmap a volume from a client",
 	 "SDSs reported as pending have not yet confirmed the fence and may still accept I/O from\n"
 	 "the client.",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* ashlar top */
+#include <string.h>
 #include <unistd.h>
 
 #include "cli/core/cli.h"
@@ -40,7 +41,14 @@ static const struct cli_opt opts[] = {
 /* clang-format on */
 
 static const struct cli_col client_cols[] = {RATE_COLS, TRIM_COL, {0}};
-static const struct cli_col volume_cols[] = {RATE_COLS, TRIM_COL, TIME_COL("DISK %"), {0}};
+static const struct cli_col volume_cols[] = {
+	RATE_COLS,
+	TRIM_COL,
+	TIME_COL("DISK %"),
+	{"THROTTLED %", "throttled_percent", CLI_COL_NUMBER},
+	{"GUARANTEED", "guaranteed_iops", CLI_COL_NUMBER},
+	{0},
+};
 static const struct cli_col device_cols[] = {RATE_COLS, TIME_COL("BUSY %"), {0}};
 static const struct cli_col pool_cols[] = {
 	{"NAME", "name", CLI_COL_TEXT},
@@ -117,6 +125,9 @@ static void print_health(FILE *out, const Pb__QueryReply *status, const json_t *
 	fprintf(out, "Health %s; PGs: %u degraded, %u in maintenance, %u unavailable\n",
 		cli_health_name(status->health), status->degraded_pgs,
 		ash_pgs_lacking_replica(status) - status->degraded_pgs, status->failed_pgs);
+	for (size_t i = 0; i < status->n_reasons && i < status->n_reason_details; i++)
+		if (!strcmp(status->reason_details[i]->code, "GUARANTEE_MISSED"))
+			cli_line(out, "", status->reasons[i]);
 	if (json_array_size(work))
 		cli_table(out, work, cli_work_cols);
 	fputc('\n', out);
@@ -192,7 +203,8 @@ static int top(const struct cli_args *a)
 const struct cli_verb cli_top_verbs[] = {
 	{"top", "", "Show health, the busiest volumes and the slowest devices",
 	 "On a terminal the view refreshes every second until you press q. Latency is measured on the SDSs.\n"
-	 "DISK % is a volume's share of the time of its pool's devices. TRIM/s counts discards and zeroing.",
+	 "DISK % is a volume's share of the time of its pool's devices. TRIM/s counts discards and zeroing.\n"
+	 "THROTTLED % of its requests waited for a limit, and GUARANTEED counts the IOPS with priority.",
 	 "ashlar top --limit 5 --once", opts, top, NULL},
 	{0},
 };

@@ -7,6 +7,7 @@
 #include <sys/random.h>
 #include <time.h>
 
+#include "cli/core/resolve.h"
 #include "cli/core/settings.h"
 #include "cli/objects/labels.h"
 #include "cli/transfer/verbs.h"
@@ -243,6 +244,7 @@ const struct cli_opt cli_clone_opts[] = {
 	{CLI_NAME_OPT("volume", "source snapshot or volume"), .alias = "snapshot", .required = true,
 	 .bare = true},
 	{CLI_NEW_NAME("name of the clone")},
+	{CLI_NAME_OPT("class", "service class (default: that of the source)")},
 	{CLI_LABEL_OPT},
 	{0},
 };
@@ -251,7 +253,10 @@ int cli_volume_clone(const struct cli_args *a)
 {
 	Pb__SnapshotDef def = PB__SNAPSHOT_DEF__INIT, *defs = &def;
 	Pb__CmdSnapshot c = PB__CMD_SNAPSHOT__INIT;
+	struct ash_error err = cli_resolve_ids(a, "class", &c.class_id);
 
+	if (ash_failed(&err))
+		return cli_fail(a, &err);
 	def.volume_name = cli_text(a, "volume");
 	def.name = cli_text(a, "name");
 	c.defs = &defs;

@@ -22,6 +22,7 @@ const struct ash_attr_table *const ash_enforced_tables[] = {
 	&ash_volume_table,
 	&ash_sdc_table,
 	&ash_tenant_table,
+	&ash_class_table,
 	&ash_mapping_table,
 	&ash_snapshot_policy_table,
 	&ash_target_node_table,

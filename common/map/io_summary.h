@@ -10,8 +10,18 @@ struct ash_io_summary {
 	uint64_t mean_latency_us, p99_latency_us, errors_per_s;
 	uint64_t host_read_iops, site_read_iops, secondary_read_iops; /* see pb.IoCounter */
 	uint64_t trim_iops, trim_bytes_per_s; /* discards and zeroing; not part of @iops */
+	uint32_t throttled_percent;	      /* of the reads and writes: they waited for a limit */
+	uint64_t guaranteed_iops;
 	struct ash_disk_time disk;
 };
+
+/* Rounded up, so that 0 means none. */
+static inline uint32_t ash_io_percent(uint64_t part, uint64_t whole)
+{
+	if (!whole)
+		return 0;
+	return part < whole ? (uint32_t)((100 * part + whole - 1) / whole) : 100;
+}
 
 /* @id 0 is the system. */
 static inline struct ash_io_summary ash_io_summary(const struct ash_iostat *rates, uint64_t id,
@@ -40,6 +50,9 @@ static inline struct ash_io_summary ash_io_summary(const struct ash_iostat *rate
 				       .secondary_read_iops = r->secondary_ops,
 				       .trim_iops = trim->ops,
 				       .trim_bytes_per_s = trim->bytes,
+				       .throttled_percent =
+					       ash_io_percent(both.throttled_ops, both.ops),
+				       .guaranteed_iops = both.guaranteed_ops,
 				       .disk = ash_disk_time(rates, id)};
 }
 

@@ -7,6 +7,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/pb.h"
+#include "common/map/classes.h"
 #include "common/map/host_group.h"
 #include "common/map/replicas.h"
 
@@ -67,6 +68,12 @@ static bool owns_volume(const struct ash_tenant_scope *scope, const Pb__Volume *
 	return volume->tenant_id == scope->tenant->id && !volume->owner;
 }
 
+static void offer_class(struct ash_tenant_scope *scope, uint64_t id, void *user)
+{
+	if (id)
+		put(&scope->ids, id, user);
+}
+
 static void offer(struct ash_tenant_scope *scope, Pb__Kind kind, void *object)
 {
 	const Pb__Mapping *mapping = object;
@@ -77,11 +84,13 @@ static void offer(struct ash_tenant_scope *scope, Pb__Kind kind, void *object)
 	if (kind == KIND(POOL) && ash_tenant_quota(scope->tenant, pool->id)) {
 		put(&scope->ids, pool->id, object);
 		put(&scope->ids, pool->domain, object);
+		offer_class(scope, pool->default_class, object);
 	} else if ((kind == KIND(VOLUME) || kind == KIND(DELETED_VOLUME)) &&
 		   owns_volume(scope, volume)) {
 		put(&scope->ids, volume->id, object);
 		put(&scope->ids, volume->vtree, object);
 		put(&scope->ids, volume->node, object);
+		offer_class(scope, volume->class_id, object);
 	} else if (kind == KIND(MAPPING) && find(scope, mapping->volume)) {
 		put(&scope->hosts, mapping->sdc, object);
 	} else if (kind == KIND(SDC) && (sdc->common || sdc->tenant_id == scope->tenant->id)) {
@@ -147,6 +156,7 @@ static void *narrow_pool(const struct ash_tenant_scope *scope, const Pb__Pool *a
 	pool.replicas = all->replicas;
 	pool.media = all->media;
 	pool.require_encryption = all->require_encryption;
+	pool.default_class = all->default_class;
 	pool.overprovision = 1; /* its capacity is the quota */
 	copy = ash_pb_clone(&pool);
 	FILTER(copy, all, migrations, find(scope, o->vtree));
@@ -187,6 +197,11 @@ static void *narrow_policy(const struct ash_tenant_scope *scope, Pb__SnapshotPol
 	return *all->error ? ash_pb_clone(&policy) : all;
 }
 
+static void *narrow_class(const struct ash_tenant_scope *scope, Pb__ServiceClass *all)
+{
+	return find(scope, all->id) || ash_class_quota(scope->tenant, all->id) ? all : NULL;
+}
+
 void *ash_tenant_object(const struct ash_tenant_scope *scope, Pb__Kind kind, void *object)
 {
 	switch (kind) {
@@ -194,6 +209,8 @@ void *ash_tenant_object(const struct ash_tenant_scope *scope, Pb__Kind kind, voi
 		return narrow_system(object);
 	case KIND(TENANT):
 		return ((Pb__Tenant *)object)->id == scope->tenant->id ? object : NULL;
+	case KIND(CLASS):
+		return narrow_class(scope, object);
 	case KIND(DOMAIN):
 		return find(scope, ((Pb__Domain *)object)->id) ? narrow_domain(object) : NULL;
 	case KIND(POOL):
@@ -244,6 +261,7 @@ static Pb__Map *narrow_map(const struct ash_tenant_scope *scope, const Pb__Map *
 	map->base_version = all->base_version;
 	map->system = all->system ? narrow_system(all->system) : NULL;
 	NARROW(map, all, tenants, copy_of(scope, KIND(TENANT), o));
+	NARROW(map, all, classes, copy_of(scope, KIND(CLASS), o));
 	NARROW(map, all, domains, copy_of(scope, KIND(DOMAIN), o));
 	NARROW(map, all, pools, copy_of(scope, KIND(POOL), o));
 	NARROW(map, all, volumes, copy_of(scope, KIND(VOLUME), o));
@@ -327,6 +345,9 @@ static Pb__VolumeUse *narrow_use(const Pb__VolumeUse *all)
 	use.shared = all->shared;
 	use.reclaimable = all->reclaimable;
 	use.backup = all->backup;
+	use.guarantee = all->guarantee;
+	use.missed_seconds = all->missed_seconds;
+	use.throttled_percent = all->throttled_percent;
 	if (all->sealing && all->sealing->unavailable_chunks) {
 		sealing.unavailable_chunks = all->sealing->unavailable_chunks;
 		use.sealing = &sealing;

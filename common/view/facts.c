@@ -143,6 +143,7 @@ static const struct named {
 	NAMED("pool", map, pools),
 	NAMED("sdc", map, sdcs),
 	NAMED("tenant", map, tenants),
+	NAMED("class", map, classes),
 	NAMED("protection-domain", map, domains),
 	NAMED("fault-set", map, fault_sets),
 	NAMED("sds", map, sdss),

@@ -29,6 +29,8 @@ json_t *ash_io_rates_describe(json_t *row, const struct ash_io_summary *io)
 	set_number(row, "host_read_iops", io->host_read_iops);
 	set_number(row, "site_read_iops", io->site_read_iops);
 	set_number(row, "secondary_read_iops", io->secondary_read_iops);
+	set_number(row, "throttled_percent", io->throttled_percent);
+	set_number(row, "guaranteed_iops", io->guaranteed_iops);
 	set_number(row, "trim_iops", io->trim_iops);
 	set_number(row, "trim_bytes_per_s", io->trim_bytes_per_s);
 	set_percent(row, "disk_time_percent", io->disk.known, io->disk.busy);

@@ -9,7 +9,7 @@ const struct ash_view *const ash_views[] = {
 	&ash_pool_view, &ash_scrub_view, &ash_work_view,
 	&ash_volume_view, &ash_deleted_volume_view, &ash_transfer_view, &ash_migration_view,
 	&ash_merge_view, &ash_snapshot_policy_view, &ash_sdc_view, &ash_mapping_view,
-	&ash_tenant_view,
+	&ash_tenant_view, &ash_class_view,
 	&ash_target_view, &ash_host_group_view, &ash_target_node_view, &ash_floating_portal_view,
 	&ash_peer_view, &ash_replication_group_view, &ash_replication_daemon_view,
 	&ash_directory_view, &ash_directory_grant_view,

@@ -167,6 +167,11 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Backups report {{ $labels.code }}; see ashlar status"}
+      - alert: AshlarGuaranteesNeedAttention
+        expr: max without (instance) (ashlar_system_health_reasons{code=~"GUARANTEE_(MISSED|UNSUPPORTED|OVERBOOKED)"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Service classes report {{ $labels.code }}; see ashlar status"}
       - alert: AshlarDiskFailing
         expr: max without (instance) (ashlar_agent_failing_disks) > 0
         labels: {severity: warning}

@@ -5,6 +5,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/gate.h"
+#include "common/map/classes.h"
 #include "common/map/disk_time.h"
 #include "common/map/drill.h"
 #include "common/map/tenant.h"
@@ -381,6 +382,29 @@ static void write_disk_time(struct writer *w, Pb__Kind kind, const struct ash_io
 	}
 }
 
+/* A volume has no series before its first such request. */
+static void write_service(struct writer *w, const struct ash_iostat *totals)
+{
+	static const struct field fields[] = {
+		{"throttled_operations_total", "Operations that waited for a limit.",
+		 offsetof(Pb__IoCounter, throttled_ops)},
+		{"guaranteed_operations_total", "Operations that a minimum gave priority.",
+		 offsetof(Pb__IoCounter, guaranteed_ops)},
+	};
+
+	for (const struct field *f = fields; f < fields + COUNT(fields); f++) {
+		family(w, GW_KIND(VOLUME), f->name, f->help);
+		GW_EACH(w->r->view, w->kind, o) {
+			uint64_t sum = 0;
+
+			for (Pb__IoOp op = PB__IO_OP__IO_READ; op <= PB__IO_OP__IO_TRIM; op++)
+				sum += value_of(ash_iostat_find(totals, o->id, op), f);
+			if (sum)
+				sample(w, o, NULL, NULL, sum);
+		}
+	}
+}
+
 static void write_io(struct writer *w, const Pb__QueryReply *q)
 {
 	static const struct field fields[] = {
@@ -418,6 +442,7 @@ static void write_io(struct writer *w, const Pb__QueryReply *q)
 		if (kind != GW_KIND(SDC))
 			write_disk_time(w, kind, &totals);
 	}
+	write_service(w, &totals);
 	ash_iostat_done(&totals);
 }
 
@@ -603,6 +628,44 @@ static void write_quotas(struct writer *w, bool usage)
 	}
 }
 
+static void write_class_quota(struct writer *w, const Pb__Tenant *tenant, bool usage, bool bytes)
+{
+	const Pb__QueryReply *status = w->r->sample->status;
+	const Pb__TenantUse *use = ash_find_by_id(status->tenants, status->n_tenants, tenant->id);
+
+	for (size_t i = 0; use && i < tenant->n_class_quotas; i++) {
+		const Pb__ClassQuota *quota = tenant->class_quotas[i];
+		Pb__ClassQuota figures = usage ? ash_class_use(use, quota->class_id) : *quota;
+		uint64_t value = bytes ? figures.provisioned : figures.volumes;
+
+		if (!usage && !value)
+			continue;
+		begin(w, "", NULL);
+		label(w, "tenant", tenant->name);
+		label(w, "class", gw_view_name(w->r->view, GW_KIND(CLASS), quota->class_id));
+		end(w, value);
+	}
+}
+
+static void write_class_quotas(struct writer *w)
+{
+	static const struct {
+		const char *name, *help;
+		bool usage, bytes;
+	} families[] = {
+		{"class_volumes", "Its volumes of the class.", true, false},
+		{"class_max_volumes", "Limit on its volumes of the class.", false, false},
+		{"class_provisioned_bytes", "Sizes of its volumes of the class.", true, true},
+		{"class_quota_bytes", "Its quota for the class.", false, true},
+	};
+
+	for (size_t i = 0; i < COUNT(families); i++) {
+		feature_family(w, "tenant", families[i].name, families[i].help);
+		GW_EACH(w->r->view, GW_KIND(TENANT), o)
+			write_class_quota(w, o->pb, families[i].usage, families[i].bytes);
+	}
+}
+
 static bool serve_tenant(struct writer *w)
 {
 	ash_auto_facts struct ash_facts facts = gw_facts(w->r);
@@ -624,6 +687,7 @@ static bool serve_tenant(struct writer *w)
 	write_view(w, &ash_tenant_view, &facts);
 	write_quotas(w, false);
 	write_quotas(w, true);
+	write_class_quotas(w);
 	ash_pb_free(totals);
 	return true;
 }
@@ -650,6 +714,7 @@ bool gw_serve_metrics(struct gw_request *r)
 	write_caches(&w, r->view);
 	write_quotas(&w, false);
 	write_quotas(&w, true);
+	write_class_quotas(&w);
 	write_drills(&w, r->sample->status->drills);
 	write_encryption(&w, gw_view_system(r->view)->pb);
 	if (totals)

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/map/classes.h"
 #include "common/shared/limiter.h"
 #include "gateway/scaleio/scaleio_int.h"
 
@@ -30,7 +31,7 @@ static struct mapping from_mdm(const Pb__Mapping *m)
 	return (struct mapping){m->id,
 				m->sdc,
 				m->read_only ? READ_ONLY : READ_WRITE,
-				m->limits ? *m->limits : (Pb__Limits)PB__LIMITS__INIT,
+				ash_limits_or_none(ash_own_limits(m)),
 				m->probe,
 				false};
 }
@@ -199,6 +200,9 @@ static bool named_mapping(struct api_call *c, struct mapping *ret_mapping)
 /* OpenStack always allows multiple mappings. Sharing makes flushes costlier, so try without. */
 static bool create(struct api_call *c, Pb__CmdMap *cmd, bool may_share)
 {
+	static Pb__Limits none = PB__LIMITS__INIT;
+
+	cmd->limits = cmd->limits ?: &none; /* as in ScaleIO, a mapping inherits none */
 	cmd->volume = c->object->id;
 	api_command(c, PB__COMMAND__C_MAP, cmd);
 	if (c->refusal == ASH_E_IN_USE && may_share) {

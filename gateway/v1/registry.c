@@ -3,6 +3,7 @@
 #include "gateway/v1/resources/access.h"
 #include "gateway/v1/resources/agent.h"
 #include "gateway/v1/resources/backup.h"
+#include "gateway/v1/resources/class.h"
 #include "gateway/v1/resources/drill.h"
 #include "gateway/v1/resources/inventory.h"
 #include "gateway/v1/resources/prediction.h"
@@ -27,6 +28,7 @@ const struct v1_resource *const v1_resources[] = {
 	&v1_volume_migration,
 	&v1_sdc,
 	&v1_mapping,
+	&v1_class,
 	&v1_target,
 	&v1_target_node,
 	&v1_host_group,

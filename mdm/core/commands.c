@@ -246,6 +246,10 @@ static const struct mdm_command *const commands[] = {
 		.names = {NAME(Scrub, pool, POOL)}),
 
 	/* Volumes and mappings */
+	COMMAND(SERVICE_CLASS, service_class, .rights = MDM_ADMINISTER,
+		.feature = ASH_GATE_CLASSES,
+		.what = "a class",
+		.resolve = admin_class_resolve),
 	COMMAND(VOLUME_ADD, volume_add, .rights = MDM_FRONTEND,
 		.names = {NAME(VolumeAdd, pool, POOL)},
 		.resolve = admin_volume_add_resolve,
@@ -401,6 +405,7 @@ static const struct mdm_command *const commands[] = {
 	COMMAND(PG_BATCH, pg_batch, .internal = true),
 	COMMAND(MDM_SET, mdm_set, .internal = true),
 	COMMAND(WINDOW_STATE, window_state, .internal = true, .feature = ASH_GATE_UPKEEP),
+	COMMAND(ACTIVE_MAPPINGS, active_mappings, .internal = true, .feature = ASH_GATE_CLASSES),
 	COMMAND(DISK_CONDITION, disk_condition, .internal = true, .feature = ASH_GATE_UPKEEP),
 	COMMAND(EVENT, event, .internal = true),
 	COMMAND(RECOVER, recover, .internal = true),

@@ -49,6 +49,10 @@ api-key create csi --role FrontendConfig --expires 90d
 tenant create k8s --max-volumes 5
 tenant quota k8s --pool pool1 --provisioned 1GiB
 tenant assign k8s --volume thick
+class create gold --min-iops 100 --iops-limit 90000 --burst-iops 99000 --weight 2
+pool set pool1 --guarantee-iops 100000
+tenant class-quota k8s gold --max-volumes 3
+volume set thick --class gold
 token create --kind sdc --uses 2
 exception add 127.0.0.7 --role Monitor
 exception add 127.0.0.8 --sdc web

@@ -32,6 +32,10 @@ static const struct ash_attr attrs[] = {
 	{"locked", ASH_ATTR_BOOL, "Exempt a policy's snapshot from expiry and deletion",
 	 .feature = ASH_GATE_SNAPSHOTS, .option = "locked", .stored = "locked",
 	 .patch = "snapshot_set.locked"},
+	{"class_id", ASH_ATTR_ID, "Its service class; initially the default of its pool",
+	 .flags = ASH_ATTR_NULLABLE, .refers = "class", .feature = ASH_GATE_CLASSES,
+	 .option = "class", .stored = "class_id", .input = "volume_add.class_id",
+	 .patch = "volume_set.class_id", .label = "Class", .cli = "class"},
 	ASH_TENANT_ID("volume_add"),
 	{0},
 };

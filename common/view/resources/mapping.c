@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "common/base/size.h"
+#include "common/map/classes.h"
 #include "common/shared/limiter.h"
 #include "common/view/views.h"
 
@@ -91,6 +92,15 @@ ASH_GET(probe, Pb__Mapping, json_boolean(o->probe != PB__MAPPING_PROBE__PROBE_OF
 ASH_GET(iops, Pb__Mapping, ash_json_nonzero(in_force(s, o).iops));
 ASH_GET(bandwidth, Pb__Mapping, ash_json_nonzero(in_force(s, o).bytes_per_s));
 
+#define OWN_LIMIT(field)                                                                           \
+	ASH_GET(own_##field, Pb__Mapping,                                                          \
+		ash_json_nonzero(ash_limits_or_none(ash_own_limits(o)).field))
+
+OWN_LIMIT(iops);
+OWN_LIMIT(bytes_per_s);
+OWN_LIMIT(iops_per_gib);
+OWN_LIMIT(bytes_per_s_per_gib);
+
 /* clang-format off */
 static const struct ash_attr sdc[] = {
 	{ASH_AMEND("address"), .empty = ASH_CLI},
@@ -110,13 +120,13 @@ static const struct ash_attr sdc[] = {
 ASH_VIEW(ash_sdc_view, sdc, &ash_sdc_table, .list = ASH_LIST(map, sdcs), .id = "id",
 	 .metric = "sdc", .labels = "sdc=$name");
 
-#define GIVEN(key, field) {ASH_CLI_ONLY(key, NUMBER), .flags = ASH_ATTR_NULLABLE, .stored = "limits." field}
+#define GIVEN(key, field) {ASH_CLI_ONLY(key, NUMBER), .flags = ASH_ATTR_NULLABLE, .get = own_##field}
 
 static const struct ash_attr given[] = {
-	GIVEN("iops", "iops"),
-	GIVEN("bandwidth_bytes", "bytes_per_s"),
-	GIVEN("iops_per_gib", "iops_per_gib"),
-	GIVEN("bandwidth_bytes_per_gib", "bytes_per_s_per_gib"),
+	GIVEN("iops", iops),
+	GIVEN("bandwidth_bytes", bytes_per_s),
+	GIVEN("iops_per_gib", iops_per_gib),
+	GIVEN("bandwidth_bytes_per_gib", bytes_per_s_per_gib),
 	{0},
 };
 
@@ -124,14 +134,16 @@ static const struct ash_attr mapping[] = {
 	{ASH_AMEND("volume_id"), .cli = "volume"},
 	{ASH_AMEND("sdc_id"), .cli = "sdc"},
 	{ASH_AMEND("probe"), .get = probe, .only = ASH_API},
-	{ASH_AMEND("iops_limit"), .only = ASH_API},
-	{ASH_AMEND("bandwidth_limit_bytes"), .only = ASH_API},
-	{ASH_AMEND("iops_per_gib"), .only = ASH_API},
-	{ASH_AMEND("bandwidth_per_gib_bytes"), .only = ASH_API},
-	{"effective_iops_limit", ASH_ATTR_NUMBER, "The lower of the two IOPS limits",
+	{ASH_AMEND("iops_limit"), .get = own_iops, .only = ASH_API},
+	{ASH_AMEND("bandwidth_limit_bytes"), .get = own_bytes_per_s, .only = ASH_API},
+	{ASH_AMEND("iops_per_gib"), .get = own_iops_per_gib, .only = ASH_API},
+	{ASH_AMEND("bandwidth_per_gib_bytes"), .get = own_bytes_per_s_per_gib, .only = ASH_API},
+	{"effective_iops_limit", ASH_ATTR_NUMBER, "The lowest of its own and its class's IOPS limits",
 	 ASH_UNIT_PER_S, ASH_ATTR_NULLABLE, .get = iops, .cli = "iops_limit"},
-	{"effective_bandwidth_limit_bytes", ASH_ATTR_NUMBER, "The lower of the two bandwidth limits",
+	{"effective_bandwidth_limit_bytes", ASH_ATTR_NUMBER, "The same for bandwidth",
 	 ASH_UNIT_BYTES_PER_S, ASH_ATTR_NULLABLE, .get = bandwidth, .cli = "bandwidth_limit_bytes"},
+	{"min_iops", ASH_ATTR_NUMBER, "Its part of the volume's minimum", ASH_UNIT_PER_S,
+	 ASH_ATTR_NULLABLE, .stored = "service.min_iops"},
 	{ASH_CLI_ONLY("probe", CHOICE), .choices = "default-on|off|on", .stored = "probe"},
 	{ASH_CLI_ONLY("limits_given", OBJECT), .members = given},
 	{0},

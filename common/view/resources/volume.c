@@ -85,6 +85,7 @@ ASH_GET(blank, Pb__Volume, json_boolean(o->never_mapped && !o->layer));
 ASH_GET(children, Pb__Volume, ash_json_ids(ash_facts_related(s->facts, &by_parent, o->id)));
 ASH_GET(policy, Pb__Volume,
 	ash_json_nonempty(ash_facts_name(s->facts, "snapshot-policy", RELATIONS.snapshot_policy)));
+ASH_WHEN(has_minimum, Pb__Volume, o->min_iops);
 ASH_WHEN(is_published, Pb__Volume, RELATIONS.publication);
 ASH_GET_TEXT(protocol, Pb__Volume, RELATIONS.protocol);
 ASH_GET_TEXT(target, Pb__Volume, RELATIONS.publication->target_name);
@@ -141,6 +142,15 @@ static const struct ash_attr fields[] = {
 	 .stored = "modified", .only = ASH_API},
 	{"incomplete", ASH_ATTR_BOOL, "Its contents come from a copy that lacks data of its original",
 	 .stored = "incomplete", .only = ASH_API},
+	{"min_iops", ASH_ATTR_NUMBER, "Guaranteed by its class", ASH_UNIT_PER_S, ASH_ATTR_NULLABLE,
+	 .stored = "min_iops", ASH_GAUGE("min_iops", "IOPS that its class guarantees")},
+	{"guarantee", ASH_ATTR_CHOICE, "Whether it gets its minimum; an older client is unsupported",
+	 .flags = ASH_ATTR_NULLABLE, .choices = "|held|missed|unsupported", .reported = "guarantee"},
+	{ASH_FIGURE("missed_seconds", ASH_UNIT_S, "missed_seconds",
+		    "Time below its minimum, since the MDM leader last changed"),
+	 .when = has_minimum, ASH_GAUGE("guarantee_missed_seconds_total", NULL)},
+	{ASH_FIGURE("throttled_percent", ASH_UNIT_PERCENT, "throttled_percent",
+		    "Its recent requests that waited for a limit")},
 	{"backup_state", ASH_ATTR_CHOICE, "Null unless its policy has a backup target",
 	 .flags = ASH_ATTR_NULLABLE, .choices = "pending|ok|overdue|incomplete|damaged",
 	 .reported = "backup.state"},

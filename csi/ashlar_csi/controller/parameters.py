@@ -18,8 +18,9 @@ from . import labels
 LIMITS = {"iopsLimit": ("iops_limit", 10), "bandwidthLimit": ("bandwidth_limit_bytes", 1 << 20),
           "iopsPerGiB": ("iops_per_gib", 1), "bandwidthPerGiB": ("bandwidth_per_gib_bytes", 1 << 10)}
 LIMIT_MAX = 1 << 40
+MUTABLE = ("class", *LIMITS)
 STORAGE_CLASS = ("pool", "protectionDomain", "thick", "transport", "insecure", "maxNodes", "purge", mkfs.PARAMETER,
-                 *LIMITS)
+                 *MUTABLE)
 SNAPSHOT_CLASS = ("purge",)
 UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30}
 

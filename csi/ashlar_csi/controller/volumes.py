@@ -2,6 +2,7 @@
 """Creating, cloning, growing, limiting and deleting volumes."""
 import contextlib
 from collections.abc import Mapping
+from typing import Any
 
 import ashlar_api
 from ashlar_api import models
@@ -56,6 +57,17 @@ def source_of(request: pb.CreateVolumeRequest) -> Handle | None:
     return Handle.parse(text)
 
 
+def class_attribute(session: Session, wanted: Mapping[str, str]) -> dict[str, Any]:
+    """Empty unless the parameters name a service class, so that the pool's or the source's applies."""
+    if "class" not in wanted:
+        return {}
+    ids = {each["name"]: each["id"] for each in session.api.list_classes(timeout=session.left())}
+    if wanted["class"] not in ids:
+        raise invalid(f"the service class {wanted['class']!r} does not exist; the classes are: "
+                      f"{', '.join(sorted(ids)) or 'none'}")
+    return {"class_id": ids[wanted["class"]]}
+
+
 def create_empty(session: Session, request: pb.CreateVolumeRequest, size: int,
                  marks: Mapping[str, str]) -> models.Volume:
     pool = session.pool(request.parameters)
@@ -63,7 +75,8 @@ def create_empty(session: Session, request: pb.CreateVolumeRequest, size: int,
     capacity.check_growth(session, pool["id"], size, Code.RESOURCE_EXHAUSTED)
     return session.change(session.api.create_volume, name=f"csi-{marks[labels.ID]}", pool_id=pool["id"],
                           size_bytes=size, thick=parameters.flag(request.parameters, "thick"),
-                          labels={**marks, labels.FRESH: session.system, labels.UNFINISHED: "true"})
+                          labels={**marks, labels.FRESH: session.system, labels.UNFINISHED: "true"},
+                          **class_attribute(session, {**request.parameters, **request.mutable_parameters}))
 
 
 def check_clone_pool(session: Session, wanted: Mapping[str, str], source: models.Volume) -> None:
@@ -85,7 +98,8 @@ def create_clone(session: Session, request: pb.CreateVolumeRequest, handle: Hand
     capacity.check_not_full(session, session.api.get_pool(source["pool_id"], timeout=session.left()))
     size = size_for(request.capacity_range, max(source["size_bytes"], least_bytes))
     return session.change(session.api.clone_volume, source["id"], name=f"csi-{marks[labels.ID]}",
-                          labels={**marks, labels.SIZE: str(size), labels.UNFINISHED: "true"})
+                          labels={**marks, labels.SIZE: str(size), labels.UNFINISHED: "true"},
+                          **class_attribute(session, {**request.parameters, **request.mutable_parameters}))
 
 
 def finish_clone(session: Session, volume: models.Volume) -> models.Volume:
@@ -139,7 +153,7 @@ class Volumes:
 
     def _labels_for(self, request: pb.CreateVolumeRequest, source: Handle | None) -> dict[str, str]:
         parameters.check_names(request.parameters, parameters.STORAGE_CLASS, "StorageClass")
-        parameters.check_names(request.mutable_parameters, parameters.LIMITS, "VolumeAttributesClass")
+        parameters.check_names(request.mutable_parameters, parameters.MUTABLE, "VolumeAttributesClass")
         parameters.flag(request.parameters, "thick")
         mkfs.parse(request.parameters)
         settings = Settings.parse(request.parameters)
@@ -205,8 +219,10 @@ class Volumes:
         handle = Handle.parse(request.volume_id)
         with self._cluster.session(deadline, handle.key) as session:
             volume = session.get(handle)
-            parameters.check_names(request.mutable_parameters, parameters.LIMITS, "VolumeAttributesClass")
+            parameters.check_names(request.mutable_parameters, parameters.MUTABLE, "VolumeAttributesClass")
             limits = parameters.parse_limits(request.mutable_parameters, Settings.of(volume).transport)
+            if chosen := class_attribute(session, request.mutable_parameters):
+                session.change(session.api.update_volume, volume["id"], **chosen)
             stored = labels.unpack(volume["labels"].get(labels.LIMITS, ""))
             session.set_labels(volume, {labels.LIMITS: labels.pack({**stored, **limits}) or None})
             for mapping in session.mappings(volume):

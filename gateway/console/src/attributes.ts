@@ -254,6 +254,7 @@ interface Dialog extends Pick<Prompt, "title" | "text" | "danger" | "guide"> {
 
 function isOffered({ operatorOnly }: Resource, name: string) {
   if (name === "tenant_id") return !!viewer && seesTenants(viewer);
+  if (name.endsWith("class_id")) return !!viewer?.classes.length;
   return !(viewer && isTenant(viewer) && operatorOnly?.test(name));
 }
 
@@ -265,6 +266,12 @@ const tenantChoice = (schema: Schema): Style => ({
   }),
 });
 
+const classChoice = (label: string, current: unknown, none = "None"): Style => ({
+  field: field.choice<Id>(label, [["", none], ...field.named(viewer?.classes ?? [])], {
+    current: current === null ? "" : (current as Id | undefined),
+  }),
+});
+
 function formOf(
   resource: Resource,
   schema: Schema,
@@ -272,7 +279,12 @@ function formOf(
   object: Values | undefined,
   dialog: Dialog & Required<Pick<Dialog, "verb" | "send">>,
 ) {
-  const styles: Styles = { tenant_id: tenantChoice(schema), ...resource.styles };
+  const styles: Styles = {
+    tenant_id: tenantChoice(schema),
+    class_id: classChoice("Class", object?.class_id, object ? "None" : "The pool's default"),
+    default_class_id: classChoice("Default class", object?.default_class_id),
+    ...resource.styles,
+  };
   for (const [name, style] of Object.entries(dialog.styles ?? {})) styles[name] = { ...styles[name], ...style };
   const inputs = names
     .filter((name) => isOffered(resource, name))

@@ -20,6 +20,7 @@ import {
 } from "./model";
 import { Access } from "./pages/access";
 import { Audit } from "./pages/audit";
+import { Classes } from "./pages/classes";
 import { Clients } from "./pages/clients";
 import { Dashboard } from "./pages/dashboard";
 import { Devices } from "./pages/devices";
@@ -47,6 +48,7 @@ const PAGES = Object.entries({
   Pools,
   Volumes,
   Snapshots,
+  Classes,
   Clients,
   Targets,
   Tenants,

@@ -94,6 +94,7 @@ export async function loadCluster(last?: Cluster): Promise<Cluster> {
     sdcs,
     snapshot_policies,
     tenants,
+    inventory.classes,
   ].flat();
   for (const object of [short, inventory.volumes ?? [], inventory.deleted_volumes ?? []].flat())
     object.name = displayName(object.name);

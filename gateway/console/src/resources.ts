@@ -99,6 +99,8 @@ export const POOL = {
     "read_from",
     "zero_padding",
     "compression_level",
+    "default_class_id",
+    "guarantee_iops",
   ],
   dialogs: {
     rename,
@@ -149,6 +151,13 @@ export const MAPPING = {
   styles: Object.fromEntries(limits.map((name) => [name, unlimited])),
   later: ["probe", ...limits],
   dialogs: { limits },
+} satisfies Resource;
+
+export const CLASS = {
+  noun: "Class",
+  plural: "classes",
+  styles: MAPPING.styles,
+  dialogs: { rename },
 } satisfies Resource;
 
 export const BACKUP_TARGET = {

@@ -104,6 +104,7 @@ export interface Tenant {
   policy_count: number | null;
   host_group_count: number | null;
   quotas: Quota[];
+  class_quotas: ClassQuota[];
 }
 
 export interface Quota {
@@ -111,4 +112,12 @@ export interface Quota {
   quota_bytes: number;
   provisioned_bytes: number | null;
   deleted_bytes: number | null;
+}
+
+export interface ClassQuota {
+  class_id: string;
+  max_volumes: number | null;
+  quota_bytes: number | null;
+  volume_count: number | null;
+  provisioned_bytes: number | null;
 }

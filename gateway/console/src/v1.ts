@@ -2,9 +2,11 @@
 // The members of the native API's objects that the console uses. test_console_api.py compares them with the OpenAPI
 // document, in which an interface has the same name unless its comment gives another.
 import type { Session, Tenant } from "./v1-access";
+import type { Class, DrillGuarantees } from "./v1-classes";
 import type { Server } from "./v1-servers";
 
 export type * from "./v1-access";
+export type * from "./v1-classes";
 export type * from "./v1-servers";
 
 /** SystemInventoryResult */
@@ -28,6 +30,7 @@ export interface Inventory {
   caches: Cache[];
   pools: Pool[];
   tenants: Tenant[];
+  classes: Class[];
   sdcs: Sdc[];
   snapshot_policies: SnapshotPolicy[];
   backup_targets: BackupTarget[];
@@ -241,6 +244,9 @@ export interface Pool {
   sideline_retry_seconds: number;
   undelete_retention_seconds: number;
   overprovision: number;
+  default_class_id: string | null;
+  guarantee_iops: number;
+  reserved_iops: number | null;
   compression: "off" | "zstd";
   compression_level: number;
   erasure_code: string | null;
@@ -512,6 +518,7 @@ export interface Drill {
   stall_ms: number;
   degraded_ms: number;
   unavailable_ms: number;
+  guarantees: DrillGuarantees | null;
   degraded_pgs: number;
   rebuild_ms: number | null;
   rebuild_bytes: number;
@@ -563,6 +570,10 @@ export interface DrillLoad {
 
 export interface Volume {
   id: string;
+  class_id: string | null;
+  min_iops: number | null;
+  guarantee: "held" | "missed" | "unsupported" | null;
+  throttled_percent: number | null;
   tenant_id: string | null;
   name: string;
   state: "blocked" | "damaged" | "pool-full" | "degraded" | "migrating" | "available";

@@ -55,6 +55,15 @@ static const struct ash_attr verified_load[] = {
 	{0},
 };
 
+static const struct ash_attr guarantees[] = {
+	FIGURE("volumes", ASH_UNIT_NONE, "volumes", "Volumes with a minimum that had I/O"),
+	FIGURE("missed_seconds", ASH_UNIT_S, "missed_seconds", "Their total time below it, after the failover"),
+	FIGURE("failover_seconds", ASH_UNIT_S, "failover_seconds", "The same during the failover"),
+	{"worst_volume", ASH_ATTR_TEXT, "The one with the most of missed_seconds", .flags = ASH_ATTR_NULLABLE,
+	 .stored = "worst_volume"},
+	{0},
+};
+
 static const struct ash_attr target[] = {
 	{"sds_id", ASH_ATTR_ID, "An SDS, which may be gone", .stored = "sds"},
 	{"device_id", ASH_ATTR_ID, "Its device; null for the whole SDS", .flags = ASH_ATTR_NULLABLE,
@@ -95,6 +104,7 @@ static const struct ash_attr attrs[] = {
 	PART("targets", ASH_ATTR_LIST, target, "The storage that it takes away"),
 	PART("phases", ASH_ATTR_LIST, phase, "Those that have begun, in order"),
 	PART("prediction", ASH_ATTR_NULLABLE, prediction, "Made for the policy at the start"),
+	PART("guarantees", ASH_ATTR_NULLABLE, guarantees, "They held if missed_seconds is 0"),
 	PART("load", ASH_ATTR_NULLABLE, verified_load, "The result of the CLI's verified load"),
 	{0},
 };

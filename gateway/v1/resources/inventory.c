@@ -73,6 +73,7 @@ const struct ash_attr v1_inventory_result[] = {
 	ALL("caches", "cache"),
 	ALL("pools", "pool"),
 	ALL("tenants", "tenant"),
+	ALL("classes", "class"),
 	ALL("sdcs", "sdc"),
 	ALL("snapshot_policies", "snapshot-policy"),
 	ALL("backup_targets", "backup-target"),

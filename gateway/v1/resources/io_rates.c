@@ -30,6 +30,8 @@ const struct ash_attr v1_io_rate_attrs[] = {
 	{"host_read_iops", ASH_ATTR_NUMBER, "Reads served on the client's host; 0 for devices", ASH_UNIT_PER_S},
 	{"site_read_iops", ASH_ATTR_NUMBER, "Reads served on its host or at its site; 0 for devices", ASH_UNIT_PER_S},
 	{"secondary_read_iops", ASH_ATTR_NUMBER, "Reads served by a secondary; 0 for devices", ASH_UNIT_PER_S},
+	{"throttled_percent", ASH_ATTR_NUMBER, "Reads and writes that waited for a limit", ASH_UNIT_PERCENT},
+	{"guaranteed_iops", ASH_ATTR_NUMBER, "Reads and writes that a minimum gave priority", ASH_UNIT_PER_S},
 	{"trim_iops", ASH_ATTR_NUMBER, "Discards and zeroing requests", ASH_UNIT_PER_S},
 	{"trim_bytes_per_s", ASH_ATTR_NUMBER, "Data discarded or zeroed", ASH_UNIT_BYTES_PER_S},
 	{"disk_time_percent", ASH_ATTR_REAL,

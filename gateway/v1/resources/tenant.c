@@ -6,6 +6,9 @@
 #define POOL \
 	{"pool_id", ASH_ATTR_ID, "The pool", .flags = ASH_ATTR_REQUIRED, .refers = "pool", \
 	 .input = "tenant.pool"}
+#define CLASS \
+	{"class_id", ASH_ATTR_ID, "The class", .flags = ASH_ATTR_REQUIRED, .refers = "class", \
+	 .label = "Class", .input = "tenant.class_id"}
 #define OBJECTS(name, table, field, help) \
 	{name, ASH_ATTR_ID, help, .flags = ASH_ATTR_LIST, .refers = (table), .input = "assign." field}
 
@@ -25,6 +28,15 @@ static const struct v1_action actions[] = {
 	 REQUEST("SET_QUOTA"), .id = "setTenantQuota"},
 	{"remove-quota", "Hide a pool in which the tenant has no volumes", ASH_ATTRS(POOL),
 	 REQUEST("REMOVE_QUOTA"), .id = "removeTenantQuota"},
+	{"set-class-quota", "Let the tenant choose a service class, within limits",
+	 ASH_ATTRS(CLASS,
+		   {"max_volumes", ASH_ATTR_NUMBER, "Limit on its volumes of the class", .flags = ASH_ATTR_NULLABLE,
+		    .min = 1, .max = UINT32_MAX, .label = "Volume limit", .input = "tenant.max_volumes"},
+		   {"quota_bytes", ASH_ATTR_NUMBER, "Limit on their sizes", ASH_UNIT_BYTES, ASH_ATTR_NULLABLE,
+		    .min = 1, .label = "Quota", .input = "tenant.provisioned"}),
+	 REQUEST("SET_CLASS_QUOTA"), ASH_GATE_CLASSES, .id = "setTenantClassQuota"},
+	{"remove-class-quota", "Withdraw a class; existing volumes keep it", ASH_ATTRS(CLASS),
+	 REQUEST("REMOVE_CLASS_QUOTA"), ASH_GATE_CLASSES, .id = "removeTenantClassQuota"},
 	{"assign", "Give existing objects to the tenant, all or none", objects, "assign.tenant_id=$id",
 	 .id = "assignToTenant"},
 	{"release", "Return objects of tenants to the operator, all or none", objects, "assign",

@@ -12,7 +12,7 @@
 /* Field names, each between spaces. */
 #define OBJECT_FIELDS                                                                                      \
 	" id domain fault_set sds device pool volume sdc from_sdc mapping source policy host_group nodes " \
-	"add_exceptions remove_exceptions "
+	"add_exceptions remove_exceptions class_id default_class "
 #define INTERNAL_FIELDS                                                                            \
 	" op unix_s at_once request generation previous_role ended authorities before plan hold actor "
 

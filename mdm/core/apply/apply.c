@@ -18,6 +18,7 @@
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/access.h"
 #include "mdm/core/state/addresses.h"
+#include "mdm/core/state/classes.h"
 #include "mdm/core/state/clock.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/invariants.h"
@@ -145,6 +146,7 @@ void mdm_apply(struct mdm_state *st, const Pb__Command *cmd, uint64_t index,
 		mdm_cuts_revalidate(st);
 		mdm_groups_settle(st, cmd);
 		mdm_replacements_settle(st, cmd);
+		mdm_classes_settle(st);
 		if (cmd->audit)
 			mdm_audit_append(st, cmd->audit);
 		if (cmd->receipt && !ash_failed(&res.err))

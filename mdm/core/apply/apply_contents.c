@@ -83,6 +83,7 @@ struct ash_error mdm_check_undamaged(const Pb__Volume *vol)
 void mdm_volume_publish(struct mdm_state *st, Pb__Volume *vol)
 {
 	vol->owner = 0;
+	vol->class_id = mdm_pool(st, vol->pool)->default_class;
 	if (vol->type == PB__VOLUME_TYPE__VOLUME_CLONE) {
 		vol->type = PB__VOLUME_TYPE__VOLUME_BASE;
 		vol->modified = false;

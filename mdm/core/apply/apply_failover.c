@@ -480,6 +480,7 @@ static void begin_test(struct mdm_state *st, Pb__ReplicationGroup *g, const Pb__
 		mdm_set_string(&clone->name, name);
 		clone->type = PB__VOLUME_TYPE__VOLUME_CLONE;
 		clone->group = consistency_group;
+		clone->class_id = 0; /* a test must not depend on the guarantee budget */
 		mdm_add(st, PB__KIND__KIND_VOLUME, clone);
 		g->test_volumes[g->n_test_volumes++] = clone->id;
 	}

@@ -8,6 +8,7 @@
 #include "common/base/size.h"
 #include "common/base/switches.h"
 #include "common/base/uuid.h"
+#include "common/map/classes.h"
 #include "common/shared/limiter.h"
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/locality.h"
@@ -252,7 +253,7 @@ static void map_set_apply(struct mdm_state *st, const void *body, struct mdm_res
 {
 	const Pb__CmdMapSet *c = body;
 	Pb__Mapping *m = mdm_mapping(st, c->mapping);
-	Pb__Limits none = PB__LIMITS__INIT, now = m->limits ? *m->limits : none;
+	Pb__Limits none = PB__LIMITS__INIT, now = ash_limits_or_none(ash_own_limits(m));
 	const Pb__Limits *l = c->limits ? c->limits : &none;
 
 	res->id = m->id;
@@ -268,7 +269,7 @@ static void map_set_apply(struct mdm_state *st, const void *body, struct mdm_res
 		m->probe = c->probe;
 		mdm_touch(st, PB__KIND__KIND_MAPPING, m);
 	}
-	if (set_limits(&m->limits, &now))
+	if (set_limits(m->service ? &m->service->own_limits : &m->limits, &now))
 		mdm_touch(st, PB__KIND__KIND_MAPPING, m);
 	mdm_map_mode_apply(st, m, c);
 }
@@ -395,6 +396,10 @@ void mdm_mapping_fence(struct mdm_state *st, const Pb__Mapping *m)
 
 void mdm_apply_unmap(struct mdm_state *st, Pb__Mapping *m, bool force)
 {
+	Pb__Volume *vol = mdm_volume(st, m->volume);
+
+	if (vol && vol->active_mappings) /* its minimum is divided anew */
+		mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 	if (force)
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "UNMAP_FORCED", PB__KIND__KIND_VOLUME,
 			  VOLUME_NAME(st, m->volume),

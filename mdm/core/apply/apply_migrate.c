@@ -190,6 +190,8 @@ static void enqueue(struct mdm_state *st, const Pb__Volume *vol, Pb__Pool *targe
 
 	m.vtree = vol->vtree;
 	m.target = target->id;
+	m.source_class = source->default_class;
+	m.target_class = target->default_class;
 	m.started_unix_s = st->unix_ms / 1000;
 	source->migrations =
 		(Pb__Migration **)mdm_list_grow((void *)source->migrations, source->n_migrations);

@@ -302,6 +302,7 @@ static Pb__Volume *receiving_member(struct mdm_state *st, Pb__ReplicationGroup *
 	if (m)
 		mdm_remove(st, PB__KIND__KIND_MAPPING, m->id);
 	vol->owner = 0;
+	vol->class_id = mdm_pool(st, vol->pool)->default_class;
 	mdm_rename(st, PB__KIND__KIND_VOLUME, vol, mdm_group_copy_name(st, g, v, name));
 	member.displaced = strcmp(vol->name, v->name) != 0;
 	member.key = v->key;

@@ -9,6 +9,7 @@
 #include "common/map/policy.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/apply/caches.h"
+#include "mdm/core/apply/classes.h"
 #include "mdm/core/apply/locality.h"
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
@@ -67,6 +68,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		err = mdm_gate_require(st, ASH_GATE_SHARES, "the share policy");
 	if (!ash_failed(&err))
 		err = mdm_check_compression_level(st, c->compression_level);
+	if (!ash_failed(&err))
+		err = mdm_check_class_id(st, "default_class", c->default_class);
 	return ash_failed(&err) ? err : mdm_check_layout(st, &empty, c->layout);
 }
 
@@ -196,6 +199,10 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 				     pool->name);
 	if (!ash_failed(&err))
 		err = mdm_check_windows(st, c->windows);
+	if (!ash_failed(&err))
+		err = mdm_check_class_id(st, "default_class", c->default_class);
+	if (!ash_failed(&err) && c->has_guarantee_iops)
+		err = mdm_admit_budget(st, pool, c->guarantee_iops);
 	if (!ash_failed(&err) && c->has_spare)
 		err = check_spare_fits(st, pool, c->spare_pct);
 	if (!ash_failed(&err)) {

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/map/classes.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/gate.h"
@@ -43,7 +44,7 @@ static void suspend(struct mdm_state *st, Pb__Publication *pub)
 
 	pub->suspended = true;
 	pub->generation = st->making;
-	pub->limits = m ? ash_pb_clone(m->limits) : NULL;
+	pub->limits = m ? ash_pb_clone(ash_own_limits(m)) : NULL;
 	mdm_publication_withdraw_clear(st, pub);
 	for (size_t i = 0; i < 2; i++)
 		while ((m = mdm_volume_mapping(st, volumes[i], false)))

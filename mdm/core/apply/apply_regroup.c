@@ -8,6 +8,7 @@
 #include "common/base/name.h"
 #include "common/base/switches.h"
 #include "common/map/map.h"
+#include "mdm/core/apply/classes.h"
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
 #include "mdm/core/apply/vtree.h"
@@ -295,6 +296,8 @@ static void fold_apply(struct mdm_state *st, Pb__Pool *source, Pb__Migration *m)
 			placement.cold_at = rows->row[pg].cold_at;
 	placement.table = 0;
 	place_vtree(st, m->vtree, goal->id, &placement);
+	if (!m->cancelled)
+		mdm_classes_arrive(st, m);
 	mdm_pool_inherit_holders(goal, mdm_pool(st, m->table));
 	relayout(st, goal);
 	if (m->cancelled)

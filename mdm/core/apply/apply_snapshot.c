@@ -6,6 +6,7 @@
 #include "common/base/name.h"
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/backups.h"
+#include "mdm/core/apply/classes.h"
 #include "mdm/core/apply/contents.h"
 #include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/replication.h"
@@ -69,6 +70,7 @@ Pb__Volume *mdm_volume_derive(struct mdm_state *st, const Pb__Volume *source, ui
 	vol.node = mdm_new_id(st);
 	vol.pool = source->pool;
 	vol.tenant_id = source->tenant_id;
+	vol.class_id = mdm_inherited_class(st, source);
 	vol.size = source->size;
 	vol.thin = true;
 	vol.vtree = source->vtree;
@@ -161,6 +163,10 @@ struct ash_error mdm_check_snapshot(const struct mdm_state *st, const Pb__CmdSna
 		err = check_duration(c->secure_s);
 	if (!ash_failed(&err))
 		err = mdm_check_owner(st, c->owner);
+	if (!ash_failed(&err))
+		err = mdm_check_class_id(st, "class_id", c->class_id);
+	if (!ash_failed(&err) && c->class_id && !c->clone)
+		err = ash_error_invalid("class_id", "a snapshot has the class of its source");
 	if (!ash_failed(&err) && c->owner && c->secure_s)
 		err = ash_error_make(ASH_E_INVALID, "a temporary snapshot cannot be secure");
 	for (size_t i = 0; i < c->n_defs && !ash_failed(&err); i++)
@@ -225,6 +231,7 @@ void mdm_publish_snapshot(struct mdm_state *st, const Pb__Cut *cut)
 		snap->read_only = c->read_only;
 		snap->secure_until_unix_s = c->secure_s ? snap->created_unix_s + c->secure_s : 0;
 		snap->owner = c->owner;
+		snap->class_id = c->class_id ?: snap->class_id;
 		if (*c->defs[i]->publish_as)
 			publish_source(st, c->defs[i], snap);
 		snap->policy = c->policy;

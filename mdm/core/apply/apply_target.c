@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/map/classes.h"
 #include "common/map/publication.h"
 #include "mdm/core/apply/targets.h"
 #include "mdm/core/apply/vtree.h"
@@ -156,8 +157,8 @@ static void remap(struct mdm_state *st, uint64_t volume, uint64_t sdc, bool read
 
 	map.limits = kept;
 	while ((old = mdm_volume_mapping(st, volume, false))) {
-		if (old->limits) {
-			limits = *old->limits;
+		if (ash_own_limits(old)) {
+			limits = *ash_own_limits(old);
 			map.limits = &limits;
 		}
 		mdm_apply_unmap(st, mdm_mapping(st, old->id), false);

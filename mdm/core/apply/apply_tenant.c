@@ -2,8 +2,11 @@
 /* Tenants and their limits. */
 #include <stdio.h>
 
+#include "mdm/core/apply/classes.h"
+#include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/tenants.h"
 #include "mdm/core/state/access.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/security.h"
 #include "mdm/core/state/targets.h"
 
@@ -97,11 +100,22 @@ static struct ash_error check_quota(const struct mdm_state *st, const Pb__Tenant
 		    : ash_error_ok();
 }
 
+static struct ash_error check_class_quota(const struct mdm_state *st, const Pb__CmdTenant *c)
+{
+	if (!mdm_class(st, c->class_id))
+		return ash_error_in("class_id", mdm_no_such(KIND(CLASS), c->class_id));
+	if (c->provisioned > QUOTA_MAX)
+		return ash_error_invalid("provisioned", "a quota must be below 8 PiB");
+	return ash_error_ok();
+}
+
 static struct ash_error tenant_check(const struct mdm_state *st, const void *body)
 {
 	const Pb__CmdTenant *c = body;
 	const Pb__Tenant *t = mdm_tenant(st, c->id);
 
+	if (c->class_id && !mdm_gate_enabled(st, ASH_GATE_CLASSES))
+		return mdm_gate_require(st, ASH_GATE_CLASSES, "a class quota");
 	if (c->op == OP(CREATE))
 		return check_create(st, c);
 	if (!t)
@@ -115,6 +129,9 @@ static struct ash_error tenant_check(const struct mdm_state *st, const void *bod
 	case OP(SET_QUOTA):
 	case OP(REMOVE_QUOTA):
 		return check_quota(st, t, c);
+	case OP(SET_CLASS_QUOTA):
+	case OP(REMOVE_CLASS_QUOTA):
+		return check_class_quota(st, c);
 	default:
 		return ash_error_make(ASH_E_INVALID, "unknown operation %d", c->op);
 	}
@@ -168,6 +185,33 @@ void mdm_tenants_forget_pool(struct mdm_state *st, uint64_t pool)
 		remove_quota(st, t, pool);
 }
 
+static void set_class_quota(Pb__Tenant *t, const Pb__CmdTenant *c)
+{
+	Pb__ClassQuota *quota = ash_class_quota(t, c->class_id);
+
+	if (!quota)
+		quota = MDM_LIST_ADD(t, class_quotas, &(Pb__ClassQuota)PB__CLASS_QUOTA__INIT);
+	quota->class_id = c->class_id;
+	quota->provisioned = c->provisioned;
+	quota->volumes = c->max_volumes;
+}
+
+static void remove_class_quota(struct mdm_state *st, Pb__Tenant *t, uint64_t class_id)
+{
+	Pb__ClassQuota *quota = ash_class_quota(t, class_id);
+
+	if (!quota)
+		return;
+	MDM_LIST_DROP(t, class_quotas, quota);
+	mdm_touch(st, KIND(TENANT), t);
+}
+
+void mdm_tenants_forget_class(struct mdm_state *st, uint64_t class_id)
+{
+	MDM_EACH(st, KIND(TENANT), Pb__Tenant, t)
+		remove_class_quota(st, t, class_id);
+}
+
 static void tenant_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
 {
 	const Pb__CmdTenant *c = body;
@@ -188,6 +232,10 @@ static void tenant_apply(struct mdm_state *st, const void *body, struct mdm_resu
 		set_quota(t, c);
 	} else if (c->op == OP(REMOVE_QUOTA)) {
 		remove_quota(st, t, c->pool);
+	} else if (c->op == OP(SET_CLASS_QUOTA)) {
+		set_class_quota(t, c);
+	} else if (c->op == OP(REMOVE_CLASS_QUOTA)) {
+		remove_class_quota(st, t, c->class_id);
 	} else {
 		take_settings(st, t, c);
 	}

@@ -8,6 +8,7 @@
 #include "common/base/size.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/attachments.h"
+#include "mdm/core/apply/classes.h"
 #include "mdm/core/apply/contents.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/sealing.h"
@@ -127,6 +128,8 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		err = check_size(c->name, c->size);
 	if (!ash_failed(&err))
 		err = mdm_check_owner(st, c->owner);
+	if (!ash_failed(&err))
+		err = mdm_check_class_id(st, "class_id", c->class_id);
 	if (!ash_failed(&err) && c->owner && !c->thin)
 		err = ash_error_make(ASH_E_INVALID, "a temporary volume must be thin");
 	if (!ash_failed(&err))
@@ -152,6 +155,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	vol->thin = c->thin;
 	vol->owner = c->owner;
 	vol->tenant_id = c->tenant_id;
+	vol->class_id = c->class_id ?: pool->default_class;
 	vol->never_mapped = !c->owner && mdm_gate_enabled(st, ASH_GATE_REPLICATION);
 	/* Volumes start at different PGs, or the first chunks of all would share a device. */
 	vol->first_pg = ash_mix64(vol->vtree) & (pool->pg_count - 1);
@@ -187,6 +191,8 @@ static struct ash_error set_check(const struct mdm_state *st, const void *body)
 		err = mdm_check_volume_sealing(st, c);
 	if (!ash_failed(&err))
 		err = mdm_check_set_incomplete(st, vol, c->incomplete);
+	if (!ash_failed(&err))
+		err = mdm_check_class_id(st, "class_id", c->class_id);
 	if (ash_failed(&err) || !c->size || c->size == vol->size)
 		return err;
 	err = check_size(vol->name, c->size);
@@ -220,6 +226,8 @@ static void set_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	mdm_toggle(&vol->incomplete, c->incomplete);
 	if (c->publish && vol->owner)
 		mdm_volume_publish(st, vol);
+	if (c->has_class_id)
+		mdm_volume_set_class(st, vol, c->class_id);
 	if (c->size)
 		vol->size = c->size;
 	mdm_apply_volume_sealing(st, vol, c);

@@ -33,8 +33,9 @@ static const struct rule {
 #define RULE(message, fields, ...) {&pb__##message##__descriptor, " " fields " ", {__VA_ARGS__}}
 #define OWN_VOLUME {"volume", KIND(VOLUME)}
 #define OWN_TENANT {"tenant_id", KIND(TENANT)}
-	RULE(cmd_volume_add, "name size thin unix_s labels", {"pool", KIND(POOL)}, OWN_TENANT),
-	RULE(cmd_volume_set, "name size serial seal incomplete", OWN_VOLUME),
+#define CLASS_ID {"class_id", KIND(CLASS)}
+	RULE(cmd_volume_add, "name size thin unix_s labels", {"pool", KIND(POOL)}, OWN_TENANT, CLASS_ID),
+	RULE(cmd_volume_set, "name size serial seal incomplete has_class_id", OWN_VOLUME, CLASS_ID),
 	RULE(cmd_volume_label, "set remove", OWN_VOLUME),
 	RULE(cmd_volume_delete, "mode force purge", OWN_VOLUME, {"group", CONSISTENCY_GROUP}),
 	RULE(cmd_undelete, "name purge", {"volume", KIND(DELETED_VOLUME)}),
@@ -50,7 +51,7 @@ static const struct rule {
 	RULE(cmd_unmap, "force", OWN_VOLUME, {"sdc", KIND(SDC)}),
 	RULE(limits, "iops bytes_per_s iops_per_gib bytes_per_s_per_gib", {0}),
 
-	RULE(cmd_snapshot, "defs clone read_only request", {0}),
+	RULE(cmd_snapshot, "defs clone read_only request", CLASS_ID),
 	RULE(snapshot_def, "volume_name name origin labels", OWN_VOLUME),
 	RULE(cmd_revert, "request", OWN_VOLUME, {"source", KIND(VOLUME)}),
 	RULE(cmd_snapshot_set, "read_only locked", OWN_VOLUME),

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/base/size.h"
+#include "mdm/core/apply/classes.h"
 #include "mdm/core/apply/tenants.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/targets.h"
@@ -40,6 +41,28 @@ static struct ash_error check_pool(const struct mdm_state *st, const Pb__Tenant 
 		before->deleted ? PURGE_ADVICE : "");
 }
 
+static struct ash_error check_class(const struct mdm_state *st, const Pb__Tenant *tenant,
+				    Pb__ClassQuota before, const Pb__ClassQuota *after)
+{
+	const Pb__ClassQuota *quota = ash_class_quota(tenant, after->class_id);
+	const char *name = mdm_name(st, PB__KIND__KIND_CLASS, after->class_id);
+	char limit[24], used[24];
+
+	if (quota && quota->volumes && after->volumes > MAX(quota->volumes, before.volumes))
+		return ash_error_make(
+			ASH_E_QUOTA,
+			"tenant \"%s\" would have %u volumes of class \"%s\", but its quota is %u",
+			tenant->name, after->volumes, name, quota->volumes);
+	if (quota && quota->provisioned &&
+	    after->provisioned > MAX(quota->provisioned, before.provisioned))
+		return ash_error_make(
+			ASH_E_QUOTA,
+			"tenant \"%s\" would have %s of class \"%s\", but its quota is %s",
+			tenant->name, ash_size_exact(after->provisioned, used, sizeof(used)), name,
+			ash_size_exact(quota->provisioned, limit, sizeof(limit)));
+	return ash_error_ok();
+}
+
 static struct ash_error compare(const struct mdm_state *st, const Pb__Tenant *tenant,
 				const Pb__TenantUse *before, const Pb__TenantUse *after)
 {
@@ -68,6 +91,9 @@ static struct ash_error compare(const struct mdm_state *st, const Pb__Tenant *te
 	for (size_t i = 0; i < after->n_pools && !ash_failed(&err); i++)
 		err = check_pool(st, tenant, ash_tenant_pool_use(before, after->pools[i]->pool),
 				 after->pools[i]);
+	for (size_t i = 0; i < after->n_classes && !ash_failed(&err); i++)
+		err = check_class(st, tenant, ash_class_use(before, after->classes[i]->class_id),
+				  after->classes[i]);
 	return err;
 }
 
@@ -94,14 +120,60 @@ struct ash_error mdm_check_draft_quota(const struct mdm_state *st, uint64_t tena
 
 /* ---------------------------------------------------------------- what commands add */
 
-static void draft_new_volume(struct mdm_draft *draft, const Pb__CmdVolumeAdd *c)
+static void draft_new_volume(const struct mdm_state *st, struct mdm_draft *draft,
+			     const Pb__CmdVolumeAdd *c)
 {
 	Pb__Volume vol = {.pool = c->pool, .size = c->size, .tenant_id = c->tenant_id};
 
+	if (!c->owner)
+		vol.class_id = c->class_id ?: mdm_pool(st, c->pool)->default_class;
 	mdm_draft_volume(draft, &vol);
 }
 
-static void draft_derived(struct mdm_draft *draft, const Pb__Volume *source, bool clone)
+static void draft_published(const struct mdm_state *st, struct mdm_draft *draft,
+			    const Pb__Volume *temporary)
+{
+	Pb__Volume *vol = mdm_draft_volume(draft, temporary);
+
+	vol->owner = 0;
+	vol->class_id = mdm_pool(st, vol->pool)->default_class;
+}
+
+static void draft_settings(const struct mdm_state *st, struct mdm_draft *draft,
+			   const Pb__CmdVolumeSet *c)
+{
+	const Pb__Volume *vol = mdm_volume(st, c->volume);
+
+	if (c->publish && vol->owner)
+		draft_published(st, draft, vol);
+	if (c->size)
+		mdm_draft_volume(draft, vol)->size = c->size;
+	if (c->has_class_id)
+		mdm_draft_volume(draft, vol)->class_id = c->class_id;
+}
+
+static void draft_migration(const struct mdm_state *st, struct mdm_draft *draft,
+			    const Pb__CmdMigrate *c)
+{
+	if (c->action != PB__MIGRATE_ACTION__MIGRATE_START)
+		return;
+	draft->vtree = mdm_volume(st, c->volume)->vtree;
+	draft->target = c->pool;
+	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, draft->vtree, Pb__Volume, vol)
+		mdm_draft_volume(draft, vol);
+}
+
+static void draft_undelete(const struct mdm_state *st, struct mdm_draft *draft,
+			   const Pb__CmdUndelete *c)
+{
+	Pb__Volume *vol =
+		c->purge ? NULL : mdm_draft_volume(draft, mdm_deleted_volume(st, c->volume));
+
+	if (vol)
+		vol->deleted_version = vol->source_policy = 0;
+}
+
+static Pb__Volume *draft_derived(struct mdm_draft *draft, const Pb__Volume *source, bool clone)
 {
 	Pb__Volume vol = {.pool = source->pool,
 			  .vtree = source->vtree,
@@ -109,7 +181,7 @@ static void draft_derived(struct mdm_draft *draft, const Pb__Volume *source, boo
 			  .tenant_id = source->tenant_id};
 
 	vol.type = clone ? PB__VOLUME_TYPE__VOLUME_CLONE : PB__VOLUME_TYPE__VOLUME_SNAPSHOT;
-	mdm_draft_volume(draft, &vol);
+	return mdm_draft_volume(draft, &vol);
 }
 
 static void draft_snapshots(const struct mdm_state *st, struct mdm_draft *draft,
@@ -117,9 +189,16 @@ static void draft_snapshots(const struct mdm_state *st, struct mdm_draft *draft,
 {
 	if (c->policy || c->owner || c->replication)
 		return;
-	for (size_t i = 0; i < c->n_defs; i++)
-		if (mdm_volume(st, c->defs[i]->volume))
-			draft_derived(draft, mdm_volume(st, c->defs[i]->volume), c->clone);
+	for (size_t i = 0; i < c->n_defs; i++) {
+		const Pb__Volume *source = mdm_volume(st, c->defs[i]->volume);
+
+		if (!source)
+			continue;
+		draft_derived(draft, source, c->clone)->class_id =
+			c->class_id ?: mdm_inherited_class(st, source);
+		if (*c->defs[i]->publish_as)
+			draft_published(st, draft, source);
+	}
 }
 
 static void draft_revert(const struct mdm_state *st, struct mdm_draft *draft,
@@ -197,18 +276,16 @@ static uint64_t draft_command(const struct mdm_state *st, struct mdm_draft *d,
 {
 	switch (cmd->c_case) {
 	case PB__COMMAND__C_VOLUME_ADD:
-		draft_new_volume(d, cmd->volume_add);
+		draft_new_volume(st, d, cmd->volume_add);
 		break;
 	case PB__COMMAND__C_VOLUME_SET:
-		if (cmd->volume_set->size)
-			mdm_draft_volume(d, mdm_volume(st, cmd->volume_set->volume))->size =
-				cmd->volume_set->size;
+		draft_settings(st, d, cmd->volume_set);
 		break;
 	case PB__COMMAND__C_MIGRATE:
-		if (cmd->migrate->action != PB__MIGRATE_ACTION__MIGRATE_START)
-			break;
-		d->vtree = mdm_draft_volume(d, mdm_volume(st, cmd->migrate->volume))->vtree;
-		d->target = cmd->migrate->pool;
+		draft_migration(st, d, cmd->migrate);
+		break;
+	case PB__COMMAND__C_UNDELETE:
+		draft_undelete(st, d, cmd->undelete);
 		break;
 	case PB__COMMAND__C_SNAPSHOT:
 		draft_snapshots(st, d, cmd->snapshot);
@@ -282,17 +359,21 @@ struct ash_error mdm_check_quota(const struct mdm_state *st, const Pb__Command *
 	struct mdm_draft draft = {0};
 	struct ash_error err;
 
-	if (!st->table[PB__KIND__KIND_TENANT].count)
+	if (!st->table[PB__KIND__KIND_TENANT].count && !st->table[PB__KIND__KIND_CLASS].count)
 		return ash_error_ok();
-	if (cmd->c_case == PB__COMMAND__C_UNDELETE)
-		return check_undelete(st, cmd->undelete);
 	err = mdm_check_draft_quota(st, draft_command(st, &draft, cmd), &draft);
+	if (!ash_failed(&err) && cmd->c_case == PB__COMMAND__C_UNDELETE)
+		err = check_undelete(st, cmd->undelete);
+	if (!ash_failed(&err))
+		err = mdm_check_class_choice(st, cmd->tenant_id, &draft);
 	for (size_t i = 0; i < draft.volumes.count && !ash_failed(&err); i++) {
 		const Pb__Volume *vol = draft.volumes.obj[i];
 
 		if (mdm_count(&checked, vol->tenant_id) == 1)
 			err = mdm_check_draft_quota(st, vol->tenant_id, &draft);
 	}
+	if (!ash_failed(&err))
+		err = mdm_admit_draft(st, &draft);
 	ash_htab_done(&checked);
 	mdm_draft_done(&draft);
 	return err;

@@ -26,7 +26,7 @@ struct ash_error mdm_check_tenant_role(const struct mdm_state *st, uint64_t tena
 
 /* ---------------------------------------------------------------- tenant_quota.c */
 
-/* ASH_E_QUOTA if @cmd raises a usage above its limit. */
+/* ASH_E_QUOTA if @cmd raises a usage above its limit. Also admits the minimums of classes. */
 struct ash_error mdm_check_quota(const struct mdm_state *st, const Pb__Command *cmd);
 struct ash_error mdm_check_draft_quota(const struct mdm_state *st, uint64_t tenant,
 				       const struct mdm_draft *draft);

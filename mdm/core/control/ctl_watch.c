@@ -8,6 +8,7 @@
 #include "mdm/core/control/control.h"
 #include "mdm/core/control/ledger.h"
 #include "mdm/core/control/saturation.h"
+#include "mdm/core/control/service_levels.h"
 #include "mdm/core/state/reasons.h"
 
 #define WATCH_MS 2000
@@ -39,6 +40,7 @@ void ctl_watch(struct mdm_service *svc, uint64_t now)
 		ledger_watch(svc, pool);
 		saturation_watch(svc, pool);
 	}
+	service_levels_watch(svc);
 }
 
 static void on_handed(void *arg, const struct ash_error *err)

@@ -24,6 +24,8 @@ struct volume {
 	Pb__DrillVolume told; /* the name is empty */
 	uint64_t baseline_ops, active_ms;
 	struct drill_tally since_fault;
+	bool guaranteed; /* it has had priority since the fault */
+	uint64_t missed_seconds;
 };
 
 static const Pb__DrillPhase *fault_of(const struct drill_run *r)
@@ -312,6 +314,46 @@ static uint32_t longest_ms(const Pb__IoCounter *c)
 	return 0;
 }
 
+/* Of @missed seconds that ended within the last @interval_ms, those that may overlap the failover.
+ */
+static uint64_t failover_seconds(const struct drill_run *r, uint64_t missed, uint32_t interval_ms)
+{
+	const Pb__DrillPhase *fault = fault_of(r);
+	uint64_t end_ms =
+		fault->begin_ms + MAX(fault->duration_ms, fault->apps->stall_ms) + interval_ms;
+
+	if (fault == drill_phase_now(r) || r->d->elapsed_ms <= end_ms)
+		return missed;
+	return missed - MIN(missed, (r->d->elapsed_ms - end_ms) / 1000);
+}
+
+static void count_guarantee(struct drill_run *r, const Pb__Volume *vol, const Pb__IoCounter *c,
+			    uint32_t interval_ms)
+{
+	Pb__DrillGuarantees *g;
+	struct volume *v;
+	uint64_t excused;
+
+	if (!fault_of(r) || !vol->min_iops || vol->id == r->d->spec->load_volume ||
+	    (!c->guaranteed_ops && !c->missed_seconds))
+		return;
+	if (!r->d->guarantees)
+		r->d->guarantees = ash_pb_clone(&(Pb__DrillGuarantees)PB__DRILL_GUARANTEES__INIT);
+	g = r->d->guarantees;
+	v = volume_of(r, vol->id);
+	r->guaranteed_volumes += !v->guaranteed;
+	v->guaranteed = true;
+	g->volumes = MAX(g->volumes, r->guaranteed_volumes);
+	excused = failover_seconds(r, c->missed_seconds, interval_ms);
+	g->failover_seconds += excused;
+	g->missed_seconds += c->missed_seconds - excused;
+	v->missed_seconds += c->missed_seconds - excused;
+	if (v->missed_seconds > g->worst_seconds) {
+		g->worst_seconds = v->missed_seconds;
+		mdm_set_string(&g->worst_volume, vol->name);
+	}
+}
+
 void drill_take_io(struct mdm_service *svc, const Pb__IoReport *report)
 {
 	struct drill_run *r = report ? measuring(svc) : NULL;
@@ -323,7 +365,10 @@ void drill_take_io(struct mdm_service *svc, const Pb__IoReport *report)
 		const Pb__Mapping *m = mdm_mapping(svc->st, c->id);
 		Pb__VolumeIo io = PB__VOLUME_IO__INIT;
 
-		if (!m || !mdm_volume(svc->st, m->volume) || ash_htab_get(&r->clients, m->id))
+		if (!m || !mdm_volume(svc->st, m->volume))
+			continue;
+		count_guarantee(r, mdm_volume(svc->st, m->volume), c, report->interval_ms);
+		if (ash_htab_get(&r->clients, m->id))
 			continue;
 		io.volume = m->volume;
 		io.ops = c->ops;

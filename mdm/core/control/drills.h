@@ -65,7 +65,8 @@ struct drill_run {
 	uint64_t observed_ms;	 /* of the current phase */
 	uint64_t slowest_ms;	 /* no I/O that was reported in that phase took so long */
 	uint32_t load_stall_ms;
-	struct drill_tally second; /* of the next sample */
+	uint32_t guaranteed_volumes; /* that this leader has seen */
+	struct drill_tally second;   /* of the next sample */
 	Pb__DrillSample sample;
 };
 

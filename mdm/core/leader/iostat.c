@@ -130,6 +130,15 @@ void mdm_iostat_totals(struct mdm_service *svc, Pb__QueryReply *q)
 	copy_to_reply(&svc->iostat.totals, q);
 }
 
+static void forget_levels(struct ash_htab *levels)
+{
+	void *level;
+
+	for (size_t cursor = 0; (level = ash_htab_next(levels, &cursor, NULL));)
+		free(level);
+	ash_htab_done(levels);
+}
+
 void mdm_iostat_forget(struct mdm_iostat *io)
 {
 	Pb__IoReport *report;
@@ -137,6 +146,8 @@ void mdm_iostat_forget(struct mdm_iostat *io)
 	for (size_t cursor = 0; (report = ash_htab_next(&io->reports, &cursor, NULL));)
 		ash_pb_free(report);
 	ash_htab_done(&io->reports);
+	forget_levels(&io->volume_levels);
+	forget_levels(&io->mapping_levels);
 	ash_iostat_done(&io->totals);
 	overdrafts_done(&io->overdrafts);
 	memset(io, 0, sizeof(*io));

@@ -69,6 +69,7 @@ void admin_forget_idle_pools(struct svc_call *call);
 bool admin_pool_set_takes_room(const Pb__Command *cmd);
 struct ash_error admin_volume_label_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					    Pb__Command *cmd);
+struct ash_error admin_class_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd);
 struct ash_error admin_volume_add_resolve(struct mdm_service *svc, const Pb__Admin *r,
 					  Pb__Command *cmd);
 bool admin_volume_add_takes_room(const Pb__Command *cmd);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "mdm/core/request/admin.h"
+#include "mdm/core/state/classes.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/mapping_probe.h"
 
@@ -65,8 +66,20 @@ static void answer_after_fence(struct svc_call *call, uint64_t volume, uint64_t 
 
 /* ---------------------------------------------------------------- map, unmap, move */
 
+/* The leader does this, so that members of every release apply the same command. */
+static void inherit_limits(const struct mdm_state *st, Pb__CmdMap *c)
+{
+	Pb__Limits lowest = PB__LIMITS__INIT;
+
+	MDM_EACH_BY(st, MDM_MAPPINGS_BY_VOLUME, c->volume, Pb__Mapping, m)
+		lowest = mdm_lower_limits(&lowest, ash_own_limits(m));
+	c->limits = ash_pb_clone(&lowest);
+}
+
 struct ash_error admin_map_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
 {
+	if (cmd->map->shared && !cmd->map->limits)
+		inherit_limits(svc->st, cmd->map);
 	if (cmd->tenant_id && !cmd->map->probe) /* an upgraded cluster would probe */
 		cmd->map->probe = PB__MAPPING_PROBE__PROBE_OFF;
 	return mdm_probe_check(svc->st, cmd);

@@ -90,3 +90,8 @@ void admin_volume_add_prepare(struct svc_call *call)
 	}
 	svc_admin_propose(call);
 }
+
+struct ash_error admin_class_resolve(struct mdm_service *svc, const Pb__Admin *r, Pb__Command *cmd)
+{
+	return svc_resolve_name(svc, r, PB__KIND__KIND_CLASS, r->name, &cmd->service_class->id);
+}

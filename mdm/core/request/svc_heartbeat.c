@@ -16,6 +16,7 @@
 #include "mdm/core/control/planning.h"
 #include "mdm/core/control/rollback.h"
 #include "mdm/core/control/sealing.h"
+#include "mdm/core/control/service_levels.h"
 #include "mdm/core/control/snapshots.h"
 #include "mdm/core/request/request.h"
 
@@ -148,6 +149,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 	if (hb.registered) {
 		take_beat(svc, r, sds->id);
 		mdm_iostat_take(svc, sds->id, r->io);
+		service_levels_take(svc, r->io);
 		drill_take_io(svc, r->io);
 		hb.count_clients = links_ask_clients(svc, sds->id);
 		hb.list_nodes = lacks_nodes(svc, r);

@@ -29,6 +29,7 @@
 #include "mdm/core/control/security.h"
 #include "mdm/core/control/server_health.h"
 #include "mdm/core/control/servers.h"
+#include "mdm/core/control/service_levels.h"
 #include "mdm/core/control/shutdown.h"
 #include "mdm/core/control/sideline.h"
 #include "mdm/core/control/snapshots.h"
@@ -729,6 +730,7 @@ void svc_query(struct mdm_session *s, uint64_t id, const Pb__Query *query)
 		servers_report(svc, r.q);
 		server_health_certificates(svc, r.q);
 		windows_health(svc, r.q);
+		service_levels_report(svc, r.q);
 		operations_report(svc, false, r.q);
 		svc_tenants_report(svc->st, r.tenant, r.q);
 		acknowledge_mark(svc, r.q);

@@ -89,7 +89,10 @@ struct ash_error svc_tenant_error(const struct svc_call *call, const struct ash_
 
 	if (!call->principal.tenant || echoes_input(err))
 		return *err;
-	if (err->code == ASH_E_CAPACITY && strstr(err->message, "pool"))
+	if (err->code == ASH_E_CAPACITY && strstr(err->message, "cannot guarantee"))
+		shown = ash_error_for(err->field, err->code,
+				      "the pool cannot guarantee more IOPS; ask the operator");
+	else if (err->code == ASH_E_CAPACITY && strstr(err->message, "pool"))
 		shown = ash_error_for(err->field, err->code,
 				      "the pool has no room for this; ask the operator");
 	else if (quotes_hidden(call, err->message))

@@ -2,6 +2,7 @@
 #include "mdm/core/state/invariants.h"
 
 #include "common/base/check.h"
+#include "mdm/core/state/classes.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/operations.h"
 #include "mdm/core/state/returned.h"
@@ -223,6 +224,7 @@ static void check_volume(struct scan *s, const Pb__Volume *vol)
 	/* A vtree migrates as a whole. */
 	INVARIANT(s, MDM_PLACED_BY(vol) == (m && m->table ? m->table : vol->pool));
 	INVARIANT(s, !vol->unaware_sdc || mdm_find_mapping(st, vol->id, vol->unaware_sdc));
+	INVARIANT(s, mdm_class_is_folded(st, vol));
 	if (!head) {
 		INVARIANT(s, !mdm_tombstone(st, vol->node));
 		return;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "common/map/classes.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/targets.h"
@@ -60,6 +61,8 @@ static Pb__Map global_objects(const Pb__Map *map)
 			 .n_sdcs = map->n_sdcs,
 			 .tenants = map->tenants,
 			 .n_tenants = map->n_tenants,
+			 .classes = map->classes,
+			 .n_classes = map->n_classes,
 			 .fences = map->fences,
 			 .n_fences = map->n_fences,
 			 .cuts = map->cuts,
@@ -136,6 +139,10 @@ static void drop_dangling(Pb__Map *map)
 	}
 	for (size_t i = 0; i < map->n_deleted_volumes; i++)
 		check_tenant(map, &map->deleted_volumes[i]->tenant_id);
+	/* The recovery folds every volume, which drops a class that is gone. */
+	for (size_t i = 0; i < map->n_pools; i++)
+		if (!ash_map_pb_find(map, PB__KIND__KIND_CLASS, map->pools[i]->default_class))
+			map->pools[i]->default_class = 0;
 }
 
 /* It may also use a name that another domain has taken since. The older object gives way. */
@@ -181,7 +188,7 @@ static void keep_suspended_limits(struct mdm_state *st, const struct mdm_state *
 		Pb__Publication *pub = mdm_publication(st, m->volume);
 
 		if (pub && !pub->limits)
-			pub->limits = ash_pb_clone(m->limits);
+			pub->limits = ash_pb_clone(ash_own_limits(m));
 	}
 }
 

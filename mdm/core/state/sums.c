@@ -9,14 +9,15 @@
 #include "mdm/core/state/vtree.h"
 
 struct pool_sums {
-	uint64_t thin, thick;
+	uint64_t thin, thick, min_iops;
 	uint64_t topology_version; /* of @devices */
 	struct mdm_device_sums devices;
 };
 
-/* What a provisioned volume has added to its pool. */
+/* What a volume has added to its pool. */
 struct share {
 	uint64_t *sum, bytes;
+	uint64_t *iops_sum, min_iops;
 };
 
 struct mdm_sums {
@@ -74,8 +75,10 @@ static void subtract(struct mdm_sums *sums, uint64_t volume)
 {
 	struct share *share = ash_htab_remove(&sums->shares, volume);
 
-	if (share)
-		*share->sum -= share->bytes;
+	if (!share)
+		return;
+	*share->sum -= share->bytes;
+	*share->iops_sum -= share->min_iops;
 	free(share);
 }
 
@@ -84,8 +87,11 @@ static void add(struct mdm_sums *sums, const Pb__Volume *vol)
 	struct pool_sums *p = pool_sums(sums, vol->pool);
 	struct share *share = ash_xcalloc(1, sizeof(*share));
 
-	*share = (struct share){vol->thin ? &p->thin : &p->thick, vol->size};
+	*share = (struct share){vol->thin ? &p->thin : &p->thick,
+				mdm_volume_provisioned(vol) ? vol->size : 0, &p->min_iops,
+				vol->min_iops};
 	*share->sum += share->bytes;
+	*share->iops_sum += share->min_iops;
 	if (ash_htab_put(&sums->shares, vol->id, share))
 		abort();
 }
@@ -102,9 +108,11 @@ static void catch_up(const struct mdm_state *st, struct mdm_sums *sums)
 			subtract(sums, st->removed[i]->id);
 	changed = mdm_changed_since(st, PB__KIND__KIND_VOLUME, sums->version);
 	for (size_t i = 0; i < changed.count; i++) {
-		subtract(sums, mdm_obj_id(changed.obj[i]));
-		if (mdm_volume_provisioned(changed.obj[i]))
-			add(sums, changed.obj[i]);
+		const Pb__Volume *vol = changed.obj[i];
+
+		subtract(sums, vol->id);
+		if (mdm_volume_provisioned(vol) || vol->min_iops)
+			add(sums, vol);
 	}
 	free(changed.obj);
 	sums->version = st->version;
@@ -119,6 +127,15 @@ bool mdm_sums_add_volumes(const struct mdm_state *st, uint64_t pool, struct mdm_
 	catch_up(st, sums);
 	cap->thin += pool_sums(sums, pool)->thin;
 	cap->thick += pool_sums(sums, pool)->thick;
+	return true;
+}
+
+bool mdm_sums_min_iops(const struct mdm_state *st, uint64_t pool, uint64_t *ret_iops)
+{
+	if (is_within_command(st))
+		return false;
+	catch_up(st, mdm_sums_of(st));
+	*ret_iops = pool_sums(mdm_sums_of(st), pool)->min_iops;
 	return true;
 }
 

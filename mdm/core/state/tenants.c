@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/state/classes.h"
 #include "mdm/core/state/tables.h"
 #include "mdm/core/state/targets.h"
 #include "mdm/core/state/vtree.h"
@@ -39,6 +40,19 @@ static bool sees_domain(const struct mdm_state *st, const Pb__Tenant *tenant, ui
 	return false;
 }
 
+static bool sees_class(const struct mdm_state *st, const Pb__Tenant *tenant, uint64_t id)
+{
+	if (ash_class_quota(tenant, id))
+		return true;
+	MDM_EACH(st, KIND(POOL), Pb__Pool, pool)
+		if (pool->default_class == id && ash_tenant_quota(tenant, pool->id))
+			return true;
+	MDM_EACH_BY(st, MDM_VOLUMES_BY_TENANT, tenant->id, Pb__Volume, vol)
+		if (vol->class_id == id)
+			return true;
+	return false;
+}
+
 bool mdm_tenant_sees(const struct mdm_state *st, uint64_t tenant, int kind, const void *object)
 {
 	const Pb__Tenant *t = mdm_tenant(st, tenant);
@@ -48,6 +62,8 @@ bool mdm_tenant_sees(const struct mdm_state *st, uint64_t tenant, int kind, cons
 	switch (kind) {
 	case KIND(TENANT):
 		return object == t;
+	case KIND(CLASS):
+		return sees_class(st, t, mdm_obj_id(object));
 	case KIND(DOMAIN):
 		return sees_domain(st, t, mdm_obj_id(object));
 	case KIND(POOL):
@@ -160,6 +176,21 @@ uint64_t mdm_draft_volume_tenant(const struct mdm_draft *draft, const Pb__Volume
 	return (changed ?: vol)->tenant_id;
 }
 
+Pb__Migration mdm_draft_migration(const struct mdm_state *st, const struct mdm_draft *draft,
+				  const Pb__Volume *vol)
+{
+	const Pb__Pool *source = mdm_pool(st, vol->pool), *target = mdm_pool(st, draft->target);
+	const Pb__Migration *running = mdm_migration(source, vol->vtree);
+
+	if (running)
+		return *running;
+	if (!target || vol->vtree != draft->vtree)
+		return (Pb__Migration){.target = 0};
+	return (Pb__Migration){.target = target->id,
+			       .source_class = source->default_class,
+			       .target_class = target->default_class};
+}
+
 /* ---------------------------------------------------------------- usage */
 
 /* The sizes of the members that can diverge; at least that of the largest member. */
@@ -208,6 +239,34 @@ static void add_cost(struct cost *cost, const Pb__Volume *vol)
 	cost->largest = MAX(cost->largest, vol->size);
 }
 
+static void charge_class(Pb__TenantUse *use, uint64_t class_id, const Pb__Volume *vol)
+{
+	size_t at = 0;
+
+	if (!class_id || !mdm_counts_in_class(vol))
+		return;
+	while (at < use->n_classes && use->classes[at]->class_id != class_id)
+		at++;
+	if (at == use->n_classes) {
+		use->classes =
+			(Pb__ClassQuota **)mdm_list_grow((void *)use->classes, use->n_classes++);
+		use->classes[at] = ash_pb_clone(&(Pb__ClassQuota)PB__CLASS_QUOTA__INIT);
+		use->classes[at]->class_id = class_id;
+	}
+	use->classes[at]->provisioned += vol->size;
+	use->classes[at]->volumes++;
+}
+
+/* A migrating volume also counts in the class that it will get. */
+static void count_classes(struct tally *t, const Pb__Volume *vol)
+{
+	Pb__Migration m = mdm_draft_migration(t->st, t->draft, vol);
+
+	charge_class(t->use, vol->class_id, vol);
+	if (m.target && mdm_migrated_class(&m, vol) != vol->class_id)
+		charge_class(t->use, m.target_class, vol);
+}
+
 static void count_volume(struct tally *t, const Pb__Volume *vol)
 {
 	struct vtree_cost *vtree = ash_htab_get(&t->by_vtree, vol->vtree);
@@ -220,6 +279,7 @@ static void count_volume(struct tally *t, const Pb__Volume *vol)
 		if (ash_htab_put(&t->by_vtree, vol->vtree, vtree))
 			abort();
 	}
+	count_classes(t, vol);
 	add_cost(&vtree->all, vol);
 	if (!vol->deleted_version) {
 		add_cost(&vtree->live, vol);

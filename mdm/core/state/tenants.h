@@ -39,6 +39,9 @@ uint64_t mdm_draft_policy_tenant(const struct mdm_draft *draft, const Pb__Snapsh
 uint64_t mdm_draft_group_tenant(const struct mdm_draft *draft, const Pb__HostGroup *group);
 uint64_t mdm_draft_sdc_tenant(const struct mdm_draft *draft, const Pb__Sdc *sdc);
 uint64_t mdm_draft_volume_tenant(const struct mdm_draft *draft, const Pb__Volume *vol);
+/* A copy of the running or drafted migration of @vol. Its target is 0 if there is none. */
+Pb__Migration mdm_draft_migration(const struct mdm_state *st, const struct mdm_draft *draft,
+				  const Pb__Volume *vol);
 
 uint64_t mdm_retained_snapshots(const uint32_t *keep, size_t levels);
 /* The usage after @draft, which may be NULL. Free the result with ash_pb_free(). */

@@ -43,7 +43,7 @@ CHANGERS = {
     "pools protection-domains fault-sets sdss sds-addresses devices caches system": BACKEND,
     "servers cluster-operations disks": BACKEND,
     "mdms drills drill-schedules": ADMIN,
-    "backup-targets tenants": ADMIN,
+    "backup-targets tenants classes": ADMIN,
     "peers": ADMIN | SECURITY,
     "alerts": EVERYONE - {"Monitor"},
     "clock": SUPER,

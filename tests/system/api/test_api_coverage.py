@@ -37,6 +37,7 @@ OTHERS = {
     "restartServers": ["server restart"], "uploadRelease upgradeServers": ["upgrade start"],
     "setTenantQuota removeTenantQuota": ["tenant quota"], "assignToTenant": ["tenant assign"],
     "releaseFromTenants": ["tenant release"],
+    "setTenantClassQuota removeTenantClassQuota": ["tenant class-quota"],
     "setMdmCount": ["system set"],
     "checkServerStop holdServer": ["server can-stop"],
     "createDrill previewDrill": ["drill run"], "listDrills": ["drill history"],

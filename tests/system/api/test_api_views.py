@@ -41,7 +41,8 @@ RESOURCES = {
                           "last_unix_s=last next_unix_s=next last_failure_unix_s=last_failure backup_keep="),
     "backup-targets": ("backup-target list", "name", "checked_unix_s=checked verified_unix_s=verified "
                        "pruned_unix_s=pruned"),
-    "tenants": ("tenant list", "name", "quotas="),
+    "tenants": ("tenant list", "name", "quotas= class_quotas="),
+    "classes": ("class list", "name", ""),
     "sdcs": ("sdc list", "name", ""),
     "mappings": ("mapping list", "volume_id", "effective_iops_limit=iops_limit probe= iops_limit= iops_per_gib= "
                  "effective_bandwidth_limit_bytes=bandwidth_limit_bytes bandwidth_limit_bytes= "
@@ -80,6 +81,7 @@ GAUGES = [
      "read_errors_total=medium_errors write_errors_total=write_errors timeouts_total=timeouts "
      "repaired_blocks_total=repaired_blocks"),
     ("tenants", "tenant", "tenant=name", "volumes=volume_count max_volumes snapshots=snapshot_count"),
+    ("classes", "class", "class=name", "min_iops weight"),
     ("sdss", "sds", "sds=name", "up"),
     ("servers", "server", "server=name", "held"),
     ("mdms", "mdm", "mdm=name", "up=reachable"),
@@ -134,7 +136,7 @@ def test_the_cli_and_the_api_agree(site: tuple[DevCluster, Native], collection: 
     command, identity, renamed = RESOURCES[collection]
     aliases = dict(pair.split("=") for pair in renamed.split())
     named = ("protection-domains", "fault-sets", "sdss", "devices", "pools", "volumes", "sdcs", "host-groups", "peers",
-             "tenants", "directories")
+             "tenants", "directories", "classes")
     names = {item["id"]: item["name"] for each in named for item in api.all(f"/{each}")}
 
     def key_of(field: str) -> str:

@@ -19,7 +19,7 @@ ARGUMENTS = {
     "volume show": "many0", "snapshot show": "many0-s0", "snapshot-policy show": "hourly", "sdc show": "web",
     "mapping show": "many0 sdc1", "protection-domain show": "pd1", "fault-set show": "fs1", "sds show": "sds1",
     "pool show": "pool1", "device show": "sds1-d1", "scrub show": "pool1", "mdm show": "mdm1",
-    "cache show": "--sds sds1", "tenant show": "absent",
+    "cache show": "--sds sds1", "tenant show": "absent", "class show": "absent",
     "peer show": "absent", "replication show": "absent", "target show": "absent", "host-group show": "absent",
     "backup-target show": "absent", "backup list": "--backup-target absent",
     "server show": "absent", "user show": "absent", "operation show": "999999", "drill show": "999999",

@@ -128,6 +128,17 @@ def test_clones_and_copies_do_not_take_a_disks_labels(cluster):
     assert names(cluster, "copies") == ["copies.vm-100-disk-0"]
 
 
+def test_disks_and_clones_get_the_class_of_the_storage(cluster):
+    cluster.ashlar("class", "create", "standard", "--iops-limit", "500")
+    node = Node(cluster, "classy")
+    template = node("vdisk_create_base", node.alloc(100))
+    node.config += "\tashlar-class standard\n"
+    node.alloc(101)
+    node("vdisk_clone", template, 101)
+    assert cluster.ashlar("volume", "list", "--names", "--class", "standard")["volumes"] == [
+        "classy.vm-101-disk-0", "classy.vm-101-disk-1"]
+
+
 def test_pvesm_add_with_the_manuals_options(cluster):
     page = pathlib.Path(ROOT, "docs/attaching/proxmox.md").read_text()
     section = re.search(r"^ashlar: ashlar\n(.*?)```", page, re.M | re.S)[1]

@@ -57,3 +57,20 @@ def test_cinder_as_another_tenant(csi, tmp_path):
     create_user(csi.cluster, "cinder", "FrontendConfig", "--tenant", "openstack")
     run_cinder(csi.cluster, Api(csi.cluster, login=("cinder", PASSWORD)), tmp_path)
     assert csi.ListVolumes() == claims
+
+
+def test_the_class_parameter(csi):
+    def members(name):
+        return len(csi.cluster.ashlar("volume", "list", "--class", name)["volumes"])
+
+    run_lines(csi.cluster, """class create gold --min-iops 500
+        class create bronze --iops-limit 100
+        pool set pool1 --guarantee-iops 500""")
+    refused("INVALID_ARGUMENT", "'gold' does not exist", csi.create, **{"class": "gold"})
+    run_lines(csi.cluster, "tenant class-quota k8s gold\ntenant class-quota k8s bronze")
+    source = csi.create(**{"class": "gold"})
+    refused("RESOURCE_EXHAUSTED", "cannot guarantee", csi.create, source=source)
+    csi.create(source=source, **{"class": "bronze"})
+    assert (members("gold"), members("bronze")) == (1, 1)
+    csi.ControllerModifyVolume(volume_id=source.volume_id, mutable_parameters={"class": "bronze"})
+    assert (members("gold"), members("bronze")) == (0, 2)

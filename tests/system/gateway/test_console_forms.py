@@ -38,6 +38,7 @@ FORMS = {
     "ReplicationGroup": (["Replication", "Create group"], ["Replication", "g"], ["Edit"]),
     "User": (["Access", "Create user"], ["Access"], ["Role: admin"]),
     "Tenant": (["Tenants", "Create tenant"], ["Tenants", "k8s"], ["Rename"]),
+    "Class": (["Classes", "Create class"], ["Classes"], ["Rename: gold", "Edit: gold"]),
     "Encryption": ([], ["Access"], ["Change policy"]),
     "ApiKey": (["Access", "Create API key"], ["Access"], []),
     "Directory": (["Access", "Add directory"], ["Access"], ["Edit: corp"]),
@@ -108,6 +109,7 @@ def test_every_writable_attribute_has_a_field(make_cluster, page):
     cluster.ashlar("snapshot-policy", "set", "often", "--paused")
     cluster.ashlar("replication", "create", "g", "--peer", "dr", "--volume", "db", "--rpo", "1h")
     cluster.ashlar("tenant", "create", "k8s")
+    cluster.ashlar("class", "create", "gold")
     Native(cluster).post("/directories", name="corp", **UNREACHABLE)
     Native(cluster).post("/drill-schedules", name="weekly", weekday="sun", at_seconds=0, zone="UTC", paused=True,
                          accept_no_redundancy=True)

@@ -132,3 +132,27 @@ def test_a_tenant_sees_only_what_it_can_use(make_cluster, page):
     page.driver.execute_script("location.hash = 'devices'")
     page.find("//h1[.='Dashboard']")
     assert page.driver.execute_script("return refused") == []
+
+
+def test_the_operator_offers_a_class(make_cluster, page):
+    cluster = make_cluster(*OPTIONS)
+    cluster.ashlar("tenant", "create", "k8s")
+    page.sign_in(Api(cluster))
+    page.go("Classes")
+    page.do("Create class", name="gold", min_iops="500", iops_limit="900")
+    page.do("Edit: gold", burst_iops="950")
+    page.shows("950 IOPS for")
+    assert page.inspect("classes") == []
+    page.go("Pools", "pool1")
+    page.do("Edit settings", default_class_id="gold", guarantee_iops="800")
+    page.go("Volumes")
+    page.do("Create volume", name="db", size_bytes="8M")
+    page.go("Volumes", "db")
+    page.shows("500 IOPS, held")
+    page.do("Settings", class_id="None")
+    assert cluster.ashlar("volume", "show", "db")["class"] is None
+    page.go("Tenants", "k8s")
+    page.do("Allow class", max_volumes="3")
+    page.shows("0 of 3 volumes")
+    page.do("Withdraw: gold")
+    page.shows("get the default class")

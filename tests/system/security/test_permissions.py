@@ -58,7 +58,7 @@ ALLOWED = {
     "/agent.accept /agent.remove /agent.enable /agent.cancel": SECURITY,
     "/agent.exclude /agent.include": BACKEND,
     "/agent.mdm_count": ADMIN,
-    "/tenant.* /assign": ADMIN,
+    "/tenant.* /assign /service_class.*": ADMIN,
     "/sdc_common": FRONTEND,
     "/peer.*": ADMIN | SECURITY,
     "/volume_backup.run /volume_backup.verify /volume_backup.hold /volume_backup.suspect": FRONTEND,

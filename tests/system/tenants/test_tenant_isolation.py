@@ -43,7 +43,7 @@ host-group add-host {0}-host-group --initiator iqn.2026-01.com.example:{0} --ins
 volume create {0}-member --pool pool1 --size 8MiB
 target publish {0}-member --host-group {0}-host-group
 """
-COLLECTIONS = "volumes deleted-volumes mappings sdcs snapshot-policies targets host-groups tenants pools"
+COLLECTIONS = "volumes deleted-volumes mappings sdcs snapshot-policies targets host-groups tenants pools classes"
 
 
 def populate(cluster, name):
@@ -51,6 +51,7 @@ def populate(cluster, name):
     tenant.guid = str(uuid.uuid4())
     cluster.ashlar("sdc", "add", f"{name}-sdc", "--guid", tenant.guid, "--tenant", name)
     create_user(cluster, f"{name}-user", "FrontendConfig", "--tenant", name)
+    run_lines(cluster, f"class create {name}-class --weight 2\ntenant class-quota {name} {name}-class")
     run_lines(tenant.cli, OBJECTS.format(name))
     return tenant
 

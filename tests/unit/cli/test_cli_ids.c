@@ -19,6 +19,7 @@ static const struct {
 	{"sdc", "sdcs"},
 	{"mdm", "mdms"},
 	{"tenant", "tenants"},
+	{"class", "classes"},
 	{"snapshot-policy", "snapshot_policies"},
 	{"group", "groups"},
 	{"backup-target", "backup_targets"},

@@ -72,11 +72,13 @@ static const struct setter setters[] = {
 	PATCH(volume, LINE("volume_set", "volume rename v1"), .rows = "name"),
 	PATCH(volume, LINE("volume_set", "volume resize v1"), .rows = "size_bytes"),
 	PATCH(volume, LINE("volume_set", "volume set-serial v1"), .rows = "serial"),
-	PATCH(volume, LINE("volume_set", "volume set v1"), .rows = "seal"),
+	PATCH(volume, LINE("volume_set", "volume set v1"), .rows = "seal|class_id"),
 	PATCH(volume, LINE("volume_label", "volume label v1")),
 	PATCH(volume, LINE("snapshot_set", "snapshot set v1")),
 	CREATE(tenant, LINE("tenant", "tenant create")),
 	PATCH(tenant, LINE("tenant", "tenant set b")),
+	CREATE(class, LINE("service_class", "class create")),
+	PATCH(class, LINE("service_class", "class set b")),
 	CREATE(sdc, LINE("sdc_add", "sdc add")),
 	PATCH(sdc, LINE("rename", "sdc rename sdc1")),
 	PATCH(sdc, LINE("sdc_common", "sdc set sdc1")),
@@ -275,6 +277,8 @@ static Pb__Reply *richer_call(const struct ash_mgmt_opts *opts, Pb__Request *req
 		ash_field_add_text(ash_field_make(reply, "query.map.snapshot_policies.name"), "p1");
 		ash_field_add_text(ash_field_make(reply, "query.map.tenants.name"), "b");
 		reply->query->map->tenants[0]->id = 1;
+		ash_field_add_text(ash_field_make(reply, "query.map.classes.name"), "b");
+		reply->query->map->classes[0]->id = 1;
 	} else if (reply->r_case == PB__REPLY__R_QUERY) {
 		ash_field_add_text(ash_field_make(reply, "query.mdms.name"), "m1");
 		reply->query->mdms[0]->id = 1;

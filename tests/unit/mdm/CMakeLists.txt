@@ -48,6 +48,7 @@ ashlar_unit_test(test_mdm_commands SOURCES test_commands.c desk.c cmd.c LIBS ash
 ashlar_unit_test(test_mdm_settings SOURCES test_settings.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_disk_time SOURCES test_disk_time.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_overdraft SOURCES test_overdraft.c desk.c cmd.c LIBS ashlar_mdm_core)
+ashlar_unit_test(test_mdm_classes SOURCES test_classes.c drill_desk.c moves.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_device_details SOURCES test_device_details.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_attachments SOURCES test_attachments.c desk.c cmd.c LIBS ashlar_mdm_core)
 ashlar_unit_test(test_mdm_targets SOURCES test_targets.c desk.c cmd.c LIBS ashlar_mdm_core)

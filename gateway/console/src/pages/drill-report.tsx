@@ -94,6 +94,9 @@ function Summary({ drill, actions }: { drill: DrillReport; actions: ActionList }
           "Longest stall": `${millis(drill.stall_ms)}, of ${millis(drill.max_stall_ms)} allowed`,
           "Degraded for": timeOrDash(drill.degraded_ms),
           "Unavailable for": drill.unavailable_ms > 0 && millis(drill.unavailable_ms),
+          Guarantees: drill.guarantees?.worst_volume
+            ? `Missed for ${exactDuration(drill.guarantees.missed_seconds)}, most by ${drill.guarantees.worst_volume}`
+            : drill.guarantees && "Held, apart from the failover",
           "Most degraded PGs": count(drill.degraded_pgs),
           "Redundancy left": drill.no_redundancy ? "None for some data" : "For all data",
           "Data copied": bytes(drill.copied_bytes),

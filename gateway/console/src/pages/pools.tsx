@@ -4,7 +4,7 @@ import { act } from "../attributes";
 import { bytes, count, duration, exactDuration, rate, yesNo } from "../format";
 import { action, Actions, type ActionList, type Prompt } from "../forms";
 import { Charts } from "../history";
-import { byId, hasFeature, poolLabel } from "../model";
+import { byId, hasFeature, nameOf, poolLabel } from "../model";
 import type { Cluster, PageProps } from "../model";
 import { useGet } from "../query";
 import { POOL } from "../resources";
@@ -119,6 +119,9 @@ function Settings({ cluster, pool }: { cluster: Cluster; pool: v1.Pool }) {
             ? `Kept for ${exactDuration(pool.undelete_retention_seconds)}`
             : "Not kept",
           Overprovisioning: `Up to ${pool.overprovision} times`,
+          "Default class": pool.default_class_id && nameOf(cluster, pool.default_class_id),
+          "Guaranteed IOPS":
+            pool.guarantee_iops > 0 && `${count(pool.reserved_iops ?? 0)} of ${count(pool.guarantee_iops)}`,
           "Capacity alerts": `${pool.alert_high_percent}% and ${pool.alert_critical_percent}%`,
         }}
       />

@@ -8,6 +8,7 @@ import { TENANT } from "../resources";
 import { factsOf, link, numeric, Table, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Back, Card, Facts, Item, Link, Links, Message, Usage } from "../widgets";
+import { ClassQuotas } from "./classes";
 import { remove, rename } from "./common-prompts";
 import * as prompts from "./tenant-prompts";
 
@@ -99,6 +100,7 @@ function Details({ cluster, tenant }: Props) {
         <Facts of={factsOf(FACTS, tenant)} />
       </Card>
       <Quotas {...{ cluster, tenant }} />
+      {cluster.classes.length > 0 && <ClassQuotas {...{ cluster, tenant }} />}
       <Objects {...{ cluster, tenant }} />
     </>
   );

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 import { act, settingsAction } from "../attributes";
-import { bytes, dateTime, yesNo } from "../format";
+import { bytes, count, dateTime, yesNo } from "../format";
 import { action, Actions } from "../forms";
 import { Charts } from "../history";
 import { byId, displayName, isReadOnly, isSnapshot, isTenant, mappingsOf, nameOf, volumeState } from "../model";
@@ -29,11 +29,17 @@ function typeOf(volume: v1.Volume | v1.DeletedVolume) {
   return isSnapshot(volume) ? "Snapshot" : "Clone";
 }
 
+const classColumn = (cluster: Cluster): Column<v1.Volume>[] =>
+  cluster.classes.length
+    ? [{ title: "Class", value: ({ class_id }) => (class_id ? nameOf(cluster, class_id) : "None") }]
+    : [];
+
 const facts = (cluster: Cluster): Column<v1.Volume>[] => [
   numeric("Size", (volume) => volume.size_bytes, bytes),
   figure("Allocated", (volume) => volume.allocated_bytes, bytes),
   link("Pool", cluster, "pools", (volume) => volume.pool_id),
   ...tenantColumn(cluster),
+  ...classColumn(cluster),
   { title: "Type", value: typeOf },
   ...ioColumns(cluster),
   diskTime(cluster, "Disk time"),
@@ -99,6 +105,8 @@ function Details({ cluster, volume }: { cluster: Cluster; volume: v1.Volume }) {
           of={{
             ...factsOf(facts(cluster), volume),
             ...sealingFacts(volume),
+            Guarantee: volume.min_iops && `${count(volume.min_iops)} IOPS, ${volume.guarantee ?? "not measured"}`,
+            Throttled: !!volume.throttled_percent && `${volume.throttled_percent}% of requests`,
             Created: dateTime(volume.created_unix_s * 1000),
             Source: volume.parent_id && <Link to="volumes" id={volume.parent_id} />,
             "Read-only": volume.type !== "volume" && yesNo(isReadOnly(volume)),

@@ -45,6 +45,7 @@ sub properties (@) {
     return {
         'ashlar-pool' => { %name, description => 'Ashlar storage pool.' },
         'ashlar-domain' => { %name, description => 'Protection domain, if several have a pool of that name.' },
+        'ashlar-class' => { %name, description => 'Service class of new disks and clones.' },
         'ashlar-namespace' => { %name, description => 'Marks the volumes of this storage; unique in the Ashlar cluster.' },
         'ashlar-sdc-prefix' => { %name, description => "A node's SDC is named this prefix plus the node name." },
         'ashlar-mdm' => { type => 'string', description => 'Comma-separated MDM addresses.' },
@@ -54,7 +55,7 @@ sub properties (@) {
 sub options (@) {
     return {
         (map { $_ => { fixed => 1 } } qw(ashlar-pool ashlar-namespace)),
-        (map { $_ => { optional => 1 } } qw(ashlar-mdm ashlar-domain ashlar-sdc-prefix)),
+        (map { $_ => { optional => 1 } } qw(ashlar-mdm ashlar-domain ashlar-class ashlar-sdc-prefix)),
         (map { $_ => { optional => 1 } } qw(nodes disable content format shared bwlimit)),
     };
 }
@@ -90,6 +91,10 @@ sub filesystem_path ($class, $scfg, $volname, $snapname = undef, @) {
 
 my sub domain_option ($scfg) {
     return $scfg->{'ashlar-domain'} ? ('--protection-domain', $scfg->{'ashlar-domain'}) : ();
+}
+
+my sub class_option ($scfg) {
+    return $scfg->{'ashlar-class'} ? ('--class', $scfg->{'ashlar-class'}) : ();
 }
 
 my sub volumes ($scfg) {
@@ -244,7 +249,7 @@ sub alloc_image ($class, $storeid, $scfg, $vmid, $format, $name, $size_kib, @) {
     require_absent($scfg, $name);
     ashlar_retry(
         $scfg, 'exists', qw(volume create), free_name($scfg, $name),
-        '--pool', $scfg->{'ashlar-pool'}, domain_option($scfg),
+        '--pool', $scfg->{'ashlar-pool'}, domain_option($scfg), class_option($scfg),
         '--size', whole_mib($size_kib * 1024), label_options($scfg, volume => $name),
     );
     return $name;
@@ -383,7 +388,10 @@ sub clone_image ($class, $scfg, $storeid, $volname, $vmid, $snapname = undef, @)
     my $source = get_volume($scfg, $volname, $snapname);
     my $name = $class->find_free_diskname($storeid, $scfg, $vmid, 'raw');
 
-    ashlar($scfg, qw(volume clone), exactly($source), free_name($scfg, $name), label_options($scfg, volume => $name));
+    ashlar(
+        $scfg, qw(volume clone), exactly($source), free_name($scfg, $name),
+        class_option($scfg), label_options($scfg, volume => $name),
+    );
     return $name;
 }
 

@@ -63,14 +63,16 @@ struct ash_error cli_seal_progress(uint64_t volume, const Pb__QueryReply *status
 	const Pb__Volume *vol = cli_find(map->volumes, map->n_volumes, volume);
 	const Pb__VolumeUse *use = cli_find(status->volumes, status->n_volumes, volume);
 	const Pb__SealStatus *s = use ? use->sealing : NULL;
+	char left[36] = "counting its chunks";
 
 	if (!vol)
 		return ash_error_make(ASH_E_STATE, "the volume was deleted");
 	if (!s || (strcmp(s->state, "on") != 0 && strcmp(s->state, "requested") != 0))
 		return ash_error_make(ASH_E_STATE, "sealing was turned off");
+	if (s->requested_chunks) /* 0 until the primaries have seen the request */
+		snprintf(left, sizeof(left), "%" PRIu64 " chunks left", s->requested_chunks);
 	if (!strcmp(s->state, "requested"))
-		snprintf(p->pending, sizeof(p->pending),
-			 "sealing %s, %" PRIu64 " chunks left%s%.150s", vol->name,
-			 s->requested_chunks, *s->waiting ? ": " : "", s->waiting);
+		snprintf(p->pending, sizeof(p->pending), "sealing %s, %s%s%.150s", vol->name, left,
+			 *s->waiting ? ": " : "", s->waiting);
 	return ash_error_ok();
 }

@@ -25,9 +25,10 @@ static inline struct ash_thresholds ash_thresholds_of(const Pb__System *sys, con
 /* What the thresholds apply to: data, and the capacity reserved for thick volumes. Rounded down. */
 static inline uint64_t ash_taken_pct(const Pb__CapacityUse *c)
 {
-	uint64_t taken = c->usable - c->free;
+	uint64_t taken = c->usable - c->free; /* at most all of it */
+	uint64_t parts = c->used + c->reserved_thick + c->reserved_migration;
 
-	return c->usable ? (taken > c->used ? taken : c->used) * 100 / c->usable : 0;
+	return c->usable ? (taken > parts ? taken : parts) * 100 / c->usable : 0;
 }
 
 #endif

@@ -28,8 +28,9 @@ static const char *scope_of_loss(const Pb__Pool *pool, const struct mdm_capacity
 {
 	if (cap->units <= ash_pool_replicas(pool))
 		return "the largest SDS's or device's share of its fault unit";
-	return mdm_pool_is_stretched(pool) ? "the largest fault unit's share of its site"
-					   : "the largest fault unit";
+	return mdm_pool_is_stretched(pool)
+		       ? "the largest fault unit's share of its site"
+		       : "the largest fault unit's share of the usable capacity";
 }
 
 #define REMEDY_BYTES 250
@@ -134,7 +135,7 @@ static void warn_spare(struct mdm_service *svc, const Pb__Pool *pool,
 	else
 		mdm_reason_add_pool(
 			q, MDM_WARNING, "POOL_SPARE_LOW", s,
-			"spare of %s is below %s, %s, so its loss may not be fully rebuilt; %s",
+			"spare of %s is below %s, which needs a spare of %s, so its loss may not be fully rebuilt; %s",
 			spare, scope_of_loss(pool, cap),
 			ash_size_format(cap->spare_needed, needed, sizeof(needed)), remedy);
 }

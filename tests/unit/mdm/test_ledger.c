@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The ledger while devices are lost, replaced or drained, and what it withholds from thin writes.
  */
+#include "common/map/thresholds.h"
 #include "mdm/core/control/ledger.h"
 #include "seal_desk.h"
 
@@ -370,6 +371,14 @@ static void a_migration_leaves_thin_volumes_the_free_space_of_its_target(void **
 	desk_close(&s.d);
 }
 
+static void reservations_count_beyond_the_usable_capacity(void **state)
+{
+	const Pb__CapacityUse use = {
+		.usable = 324, .used = 324, .reserved_thick = 100, .reserved_migration = 28};
+
+	assert_int_equal(ash_taken_pct(&use), 139);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -383,6 +392,7 @@ int main(void)
 		cmocka_unit_test(an_automatic_spare_follows_the_devices_until_a_percentage_is_set),
 		cmocka_unit_test(an_automatic_spare_grows_only_below_the_first_alert),
 		cmocka_unit_test(an_automatic_spare_is_frozen_while_a_device_is_lost),
+		cmocka_unit_test(reservations_count_beyond_the_usable_capacity),
 		cmocka_unit_test(a_drain_needs_room_for_whole_replicas),
 		cmocka_unit_test(thin_writes_leave_a_drain_the_room_that_it_was_admitted_with),
 		cmocka_unit_test(a_drain_that_finds_no_room_says_so),

@@ -86,6 +86,7 @@ def test_hosts_must_agree_on_the_encryption_policy():
     ("ashlar_encryption", {"force": True}, "must be off"), ("ashlar_floating_portals", ["10.0.0.9"], "must map"),
     ("ashlar_floating_portals", {"10.0.0.9": {"iscsi_port": 0}}, "must map"),
     ("ashlar_floating_portals", {"10.0.0.9": None}, "needs hosts in ashlar_targets"),
+    ("ashlar_tcp_dscp", 64, "from 0 to 63"), ("ashlar_rdma_traffic_class", True, "from 0 to 255"),
     ("ashlar_agents", "yes please", "true or false"),
     ("ashlar_site", False, "put it in quotes"), ("ashlar_pools", {"pool1": {"sites": ["se", False]}}, "in quotes"),
     ("ashlar_pools", {"pool1": {"ramcache": False}}, "unknown option ramcache"),

@@ -56,6 +56,19 @@ def test_the_policy_is_applied_once(cluster: Cluster, tmp_path: pathlib.Path) ->
     assert settings() == ["off", True, []]
 
 
+def test_traffic_classes_are_set_once(cluster: Cluster, tmp_path: pathlib.Path) -> None:
+    def apply(**settings: int) -> tuple[int, ...]:
+        inventory = example()
+        inventory["vars"].update(settings)
+        changed = changes(play(cluster, tmp_path, "traffic_classes.yml", plan=plan(inventory)))
+        shown = cluster.ashlar("system", "show")
+        return changed, shown["rdma_traffic_class"], shown["tcp_dscp"]
+
+    assert apply(ashlar_rdma_traffic_class=106, ashlar_tcp_dscp=18) == (1, 106, 18)
+    assert apply(ashlar_tcp_dscp=18) == apply() == (0, 106, 18)
+    assert apply(ashlar_tcp_dscp=0) == (1, 106, 0)
+
+
 @pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")
 def test_floating_portals_are_added_once(tmp_path: pathlib.Path) -> None:
     with running(tmp_path, "--netns", "--targets", "1") as cluster:

@@ -22,7 +22,7 @@ VARIABLES = {"system", "packages", "pools", "devices", "address", "fault_set", "
              "site", "backports_mirror", "enable_features", "sdc_guid", "nbd_guid", "gateway_cert", "gateway_key",
              "snmpd_conf", "sdt_guid", "iscsi_portals", "nvme_tcp_portals", "caches", "luks_disks", "sealing",
              "host_groups", "nvme_tls_portals", "nvme_rdma_portals", "floating_portals", "encryption",
-             "agents", "settle_seconds",
+             "agents", "settle_seconds", "rdma_traffic_class", "tcp_dscp",
              *(f"{role}_{what}" for role in STATE_DIRS for what in ("name", "flags"))}
 CREATION_ORDER = ["mdm", "protection-domain", "fault-set", "pool", "sds", "sdc", "device", "cache", "sealing"]
 POOL = {"pg_count", "pgs", "spare", "replicas", "sites", "preferred_site", "media", "require_encryption", "ram_cache",
@@ -305,6 +305,18 @@ def encryption(hosts: list[Host]) -> Record:
     return settings
 
 
+def traffic_classes(hosts: list[Host]) -> Record:
+    settings = {}
+    for key, largest in (("rdma_traffic_class", 255), ("tcp_dscp", 63)):
+        value = cluster_setting(hosts, key)
+        if value == {}:
+            continue
+        if not str(value).isdecimal() or int(value) > largest:
+            raise ValueError(f"ashlar_{key} must be a number from 0 to {largest}")
+        settings[key] = int(value)
+    return settings
+
+
 def floating_portals(hosts: list[Host], targets: list[Host]) -> list[Record]:
     portals = cluster_setting(hosts, "floating_portals")
     if not isinstance(portals, Mapping) or not all(
@@ -352,6 +364,7 @@ def build(hostvars: Mapping[str, Any], groups: Mapping[str, list[str]]) -> Recor
         "targets": [{"host": host.name, "name": host.node_name("sdt")} for host in having["sdt"]],
         "floating_portals": floating_portals(hosts, having["sdt"]),
         "encryption": encryption(hosts),
+        "traffic_classes": traffic_classes(hosts),
         "objects": sorted((o for host in hosts for o in objects(host)), key=lambda o: CREATION_ORDER.index(o["noun"])),
         "hosts": {host.name: {
             "roles": host.roles,

@@ -101,6 +101,9 @@
     - name: Add floating portals
       ansible.builtin.import_tasks: floating_portals.yml
 
+    - name: Mark storage traffic
+      ansible.builtin.import_tasks: traffic_classes.yml
+
 - name: Enrol NBD clients, which run no daemon yet
   ansible.builtin.command:
     cmd: ashlar security join --kind sdc --state-dir /var/lib/ashlar/sdc

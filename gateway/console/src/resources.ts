@@ -280,6 +280,12 @@ export const SYSLOG_SERVER = {
   dialogs: {},
 } satisfies Resource;
 
+export const SYSTEM = {
+  noun: "System",
+  plural: "system",
+  dialogs: { marking: ["rdma_traffic_class", "tcp_dscp"] },
+} satisfies Resource;
+
 export const TARGET = { noun: "Target", plural: "targets", dialogs: {} } satisfies Resource;
 
 export const TARGET_NODE = { noun: "TargetNode", plural: "target-nodes", dialogs: {} } satisfies Resource;

@@ -26,6 +26,9 @@ static void marking_apply(struct mdm_state *st, const void *body, struct mdm_res
 		system->tcp_dscp = c->tcp_dscp;
 	system->version = st->making;
 	st->changed = true;
+	mdm_event(st, PB__SEVERITY__SEV_INFO, "TRAFFIC_CLASSES_SET", 0, system->name,
+		  "the RoCE traffic class is now %u, and the TCP DSCP %u",
+		  system->rdma_traffic_class, system->tcp_dscp);
 }
 
 const struct mdm_verb mdm_verb_marking = {marking_check, marking_apply};

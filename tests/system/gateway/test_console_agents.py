@@ -144,3 +144,16 @@ def test_a_host_joins_and_a_volume_shows_how_to_attach_it(make_cluster: MakeClus
         wait_until("the exports to be left out", 30, lambda: not page.all("//code[contains(., 'ashlar-vhost@')]"))
         page.shows(f"/dev/disk/by-id/ashlar-vol-{system}-{volume}")
         assert problems == []
+
+
+@pytest.mark.full
+def test_the_traffic_classes_are_set_and_cleared(make_cluster: MakeCluster) -> None:
+    c = make_cluster(*SECURE, "--mdm", "1", "--gateway")
+    with chromium() as driver:
+        page = Page(driver)
+        page.sign_in(Api(c))
+        page.go("Servers")
+        for dscp in 18, 0:
+            page.do("Traffic classes", rdma_traffic_class="106", tcp_dscp=str(dscp))
+            shown = c.ashlar("system", "show")
+            assert (shown["rdma_traffic_class"], shown["tcp_dscp"]) == (106, dscp)

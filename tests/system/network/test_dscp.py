@@ -44,6 +44,7 @@ def test_open_connections_and_host_commands_follow_the_setting(make_cluster, mon
         cluster.ashlar("system", "set-network", "--rdma-traffic-class", 106, "--tcp-dscp", 18)
         wait_for_dscp(cluster, 18)
     wait_until("both classes", 60, lambda: printed() == {"tcp": "--tos=72", "rdma": "--tos=106"})
+    assert "class is now 106, and the TCP DSCP 18" in str(cluster.ashlar("event", "list"))
 
     for options in (), ("--tcp-dscp", 64), ("--rdma-traffic-class", 256):
         assert cluster.run("system", "set-network", *options).returncode == 2

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
 // One row and one page for each server.
 import type { ComponentChildren } from "preact";
-import { settingsAction } from "../attributes";
+import { editor, settingsAction } from "../attributes";
 import { isDrilled } from "../drills";
 import { bytes, plural } from "../format";
 import { action, Actions } from "../forms";
-import { byId, deviceState, nameOf, sdsState, type Cluster, type PageProps } from "../model";
-import { SDS } from "../resources";
+import { byId, deviceState, hasFeature, nameOf, sdsState, type Cluster, type PageProps } from "../model";
+import { SDS, SYSTEM } from "../resources";
 import { controls, factsOf, ioColumns, Table, text, type Column } from "../table";
 import type * as v1 from "../v1";
 import { Back, Badge, Card, Facts, Link } from "../widgets";
@@ -167,6 +167,12 @@ function Sds({ cluster, sds, children }: { cluster: Cluster; sds: v1.Sds; childr
   );
 }
 
+const trafficClasses = () =>
+  editor(SYSTEM, undefined, SYSTEM.dialogs.marking, {
+    title: "Traffic classes",
+    text: "Configure the switches and adapters first. Daemons and clients follow online; NVMe hosts must reconnect.",
+  });
+
 /** `id` is that of a server, or of an SDS on it. */
 export function Servers({ cluster, id }: PageProps) {
   const agents = useReported<v1.Agent>(cluster, "agents").filter(({ client }) => !client);
@@ -200,5 +206,6 @@ export function Servers({ cluster, id }: PageProps) {
   const add = agents.length
     ? action("Add servers", "secure", invite, { primary: true })
     : action("Add SDS", "backend", () => prompts.addServer(cluster), { primary: true });
-  return <Table noun="servers" rows={rows} columns={columns} rowKey={(each) => each.id} actions={[add]} />;
+  const mark = hasFeature(cluster, "traffic-classes") && action("Traffic classes", "backend", trafficClasses);
+  return <Table noun="servers" rows={rows} columns={columns} rowKey={(each) => each.id} actions={[add, mark]} />;
 }

@@ -98,7 +98,7 @@ static struct ash_error check_client(const struct local_server *s)
 		if (ash_failed(&err))
 			return ash_error_make(
 				ASH_E_EXISTS,
-				"%.300s; to keep that client and add only the agent, run `ashlar join --adopt TOKEN`",
+				"%.300s; to keep that client and add only the agent, run `ashlar join --adopt TOKEN`; to drop it, see \"Starting afresh\" in attaching/joining.md",
 				err.message);
 	}
 	return ash_error_ok();

@@ -225,6 +225,21 @@ static struct ash_error erase(void)
 	return err;
 }
 
+/* Applications may still use them. */
+static void list_kept_roles(FILE *out)
+{
+	for (unsigned role = 0; role < ASH_AGENT_ROLES; role++)
+		if (ash_agent_role_is_optional(role) &&
+		    server_settings_have(server_settings_name(role), SERVER_PLAN_VARIABLE) &&
+		    (server_has_state(role, ASH_CREDENTIALS_FILE) ||
+		     server_has_state(role, "guid")))
+			fprintf(out,
+				"ashlar-%s keeps its identity. To drop that, stop what uses it, and run `systemctl disable --now ashlar-%s && find " SERVER_STATE_ROOT
+				"/%s/ -mindepth 1 -delete`.\n",
+				ash_agent_role_name(role), ash_agent_role_name(role),
+				server_state_name(role));
+}
+
 static int reset(const struct cli_args *a)
 {
 	struct ash_error err = ash_error_ok();
@@ -246,6 +261,7 @@ static int reset(const struct cli_args *a)
 		return cli_show_json(a, json_pack("{s:O}", "emptied", paths));
 	fputs("This server was reset. Its disks are unchanged; once it is in a cluster again, `ashlar disk wipe` frees them.\n",
 	      a->out);
+	list_kept_roles(a->out);
 	return cli_written(a);
 }
 

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """`ashlar join` for clients and `ashlar server enable`, in containers. tests/vm has the kernel client."""
 # pylint: disable=redefined-outer-name
+import re
+
 import test_agents
 from containers import Container, sh
 from lib.env import BIN
@@ -65,6 +67,26 @@ def test_a_client_joins_is_upgraded_and_is_reinstalled(site: Site) -> None:
     first.run("ashlar server forget host4")
     later.run(f"""ashlar reset --yes; ashlar join --no-kernel {token(first, "--name host3")}
         systemctl start ashlar-nbd@v1; {FIO} --verify_only""")
+
+
+def test_a_client_starts_afresh(site: Site) -> None:
+    first, _ = create_cluster(site)
+    host = site.add(disks=0)
+    ashlar(host, f"join --no-kernel {token(first)}")
+    first.run("ashlar server forget host3")
+    secret = token(first)
+    assert "add --adopt" in refusal(host, f"join --no-kernel {secret}")
+    ashlar(host, f"join --adopt {secret}")
+
+    first.run("ashlar server forget host3; ashlar sdc remove host3-exports")
+    advice, = re.findall(r"run `(systemctl [^`]*)`", host.run("ashlar reset --yes"))
+    again = f"join --no-kernel --name other {token(first)}"
+    assert "Starting afresh" in refusal(host, again)
+    host.run(advice)
+    ashlar(host, again)
+    first.run("ashlar volume map v1 other-exports")
+    host.run(f"systemctl start ashlar-nbd@v1; {FIO}")
+    rotate(first)
 
 
 def test_a_server_enables_each_role(site: Site) -> None:

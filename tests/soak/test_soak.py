@@ -14,8 +14,8 @@ SEED = int(os.environ.get("ASHLAR_SOAK_SEED", "1"))
 
 @pytest.mark.ci
 def test_a_minute(tmp_path):
-    """The rebuild after damage takes too long. Traffic classes are left to the longer runs."""
-    with contextlib.closing(Soak(tmp_path, SEED, without={"damage", "traffic_classes"})) as soak:
+    """The rebuild after damage takes too long. Joins and traffic classes are left to the longer runs."""
+    with contextlib.closing(Soak(tmp_path, SEED, without={"damage", "joining", "traffic_classes"})) as soak:
         try:
             soak.run(60)
         except Exception:

@@ -368,6 +368,7 @@ static void join_client(struct mdm_state *st, const Pb__CmdAgent *c)
 		agent = MDM_LIST_ADD(records(st), agents, &(Pb__Agent)PB__AGENT__INIT);
 	mdm_set_string(&agent->address, c->address);
 	if (is_new) {
+		mdm_host_role_hand_over(st, agent, holder);
 		mdm_set_string(&agent->name, holder->name);
 		mdm_set_bytes(&agent->uuid, holder->uuid.data, holder->uuid.len);
 		mdm_set_bytes(&agent->key, c->key.data, c->key.len);

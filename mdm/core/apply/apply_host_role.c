@@ -12,6 +12,7 @@
 #include "mdm/core/state/gate.h"
 
 #define ROLE ASH_AGENT_ROLE
+#define INHERITED 0 /* as assigned_unix_ms: it was assigned to an earlier key of the client */
 
 /* @add: the SDC to create, if it has a GUID. The messages point into the buffers. */
 struct assignment {
@@ -30,10 +31,29 @@ static const char *suffix_of(Pb__AgentRole role)
 	return role == ROLE(SNMP) ? "-snmp" : "";
 }
 
+bool mdm_host_role_is_unclaimed(const Pb__Agent *agent, Pb__AgentRole role)
+{
+	const Pb__AgentDaemon *d = ash_agent_daemon(agent, role);
+
+	return !d || d->assigned_unix_ms == INHERITED;
+}
+
+/* `ashlar tenant assign` moves a client's SDCs, but not the key of its agent. */
+static uint64_t tenant_of(const struct mdm_state *st, const Pb__Agent *agent)
+{
+	for (size_t i = 0; agent->client && i < agent->n_daemons; i++) {
+		const Pb__Sdc *sdc = mdm_find_sdc_guid(st, &agent->daemons[i]->guid);
+
+		if (sdc && agent->daemons[i]->assigned_unix_ms != INHERITED)
+			return sdc->tenant_id;
+	}
+	return mdm_valid_credential(st, &agent->key)->tenant_id;
+}
+
 static bool is_wanted(const Pb__Agent *agent, const Pb__CmdAgent *c, Pb__AgentRole role, bool again)
 {
 	return ash_host_role_includes(c->host_role, role) &&
-	       (again || !ash_agent_daemon(agent, role));
+	       (again || mdm_host_role_is_unclaimed(agent, role));
 }
 
 static void plan(const struct mdm_state *st, const Pb__Agent *agent, const Pb__CmdAgent *c,
@@ -63,7 +83,7 @@ static void plan(const struct mdm_state *st, const Pb__Agent *agent, const Pb__C
 	}
 	a->add.name = a->name;
 	a->add.guid = a->daemon.guid;
-	a->add.tenant_id = mdm_valid_credential(st, &agent->key)->tenant_id;
+	a->add.tenant_id = tenant_of(st, agent);
 }
 
 static struct ash_error check_daemon(const struct mdm_state *st, const Pb__Agent *agent,
@@ -87,11 +107,17 @@ static struct ash_error check_daemon(const struct mdm_state *st, const Pb__Agent
 			ash_identity_kind_name(rival->kind), a.name);
 	if (!a.add.guid.len)
 		return ash_error_ok();
+	if (role != ROLE(SDC) && !strcmp(a.name, agent->name))
+		return ash_error_invalid("name", "the name \"%s\" is too long for the suffix %s",
+					 agent->name, suffix_of(role));
 	if (mdm_find_name(st, PB__KIND__KIND_SDC, a.name, 0, NULL))
 		return ash_error_make(
 			ASH_E_EXISTS,
-			"an SDC is already called \"%s\"; rename or remove it, and repeat the command",
-			a.name);
+			"an SDC is already called \"%s\"; rename or remove it, and repeat the command%s",
+			a.name,
+			c->op == MDM_AGENT_CHANGE(JOIN)
+				? ". If this host still runs it, add --adopt instead"
+				: "");
 	cmd.c_case = PB__COMMAND__C_SDC_ADD;
 	cmd.sdc_add = &a.add;
 	return mdm_check(st, &cmd);
@@ -130,9 +156,14 @@ struct ash_error mdm_host_role_check(const struct mdm_state *st, const Pb__Agent
 			agent->name);
 	if (*c->listen)
 		err = check_listen(c);
-	for (unsigned role = 0; role < ASH_AGENT_ROLES && !ash_failed(&err); role++)
-		if (is_wanted(agent, c, role, again))
+	for (unsigned role = 0; role < ASH_AGENT_ROLES && !ash_failed(&err); role++) {
+		if (!is_wanted(agent, c, role, again))
+			continue;
+		if (!again && ash_agent_daemon(agent, role)) /* its SDC may have changed owner */
+			err = mdm_host_role_check_successor(st, agent, tenant_of(st, agent));
+		if (!ash_failed(&err))
 			err = check_daemon(st, agent, c, role);
+	}
 	return err;
 }
 
@@ -196,10 +227,29 @@ void mdm_host_role_revoked(struct mdm_state *st, const Pb__Credential *c)
 		for (size_t i = 0; i < agent->n_daemons; i++) {
 			Pb__AgentDaemon *d = agent->daemons[i];
 
-			if (d->pending && ash_agent_role_is_optional(d->role) &&
-			    mdm_daemon_credential(st, d) == c)
+			if (!ash_agent_role_is_optional(d->role) ||
+			    (!d->pending && d->assigned_unix_ms != INHERITED) ||
+			    mdm_daemon_credential(st, d) != c)
+				continue;
+			if (d->pending)
 				mdm_host_role_withdraw(st, d);
+			else
+				d->assigned_unix_ms = st->unix_ms;
 		}
+	}
+}
+
+/* A revocation fences I/O, so a machine that only replaces its agent's key keeps its SDCs. */
+void mdm_host_role_hand_over(struct mdm_state *st, Pb__Agent *old, const Pb__Credential *successor)
+{
+	for (size_t i = 0; i < old->n_daemons; i++) {
+		Pb__AgentDaemon *d = old->daemons[i];
+		Pb__Credential *c = mdm_daemon_credential(st, d);
+
+		if (c && !mdm_bytes_equal(&old->uuid, &successor->uuid))
+			mdm_credential_revoke(st, c);
+		mdm_host_role_withdraw(st, d);
+		d->assigned_unix_ms = INHERITED;
 	}
 }
 
@@ -210,9 +260,10 @@ struct ash_error mdm_host_role_check_successor(const struct mdm_state *st, const
 		const Pb__Sdc *sdc = mdm_find_sdc_guid(st, &old->daemons[i]->guid);
 
 		if (sdc && sdc->tenant_id != tenant)
-			return ash_error_make(ASH_E_DENIED,
-					      "the token's tenant is not that of client \"%s\"",
-					      old->name);
+			return ash_error_make(
+				ASH_E_DENIED,
+				"the token's tenant is not that of SDC \"%s\"; use a token of its tenant, or move it with `ashlar tenant %s --sdc %s`",
+				sdc->name, tenant ? "assign TENANT" : "release", sdc->name);
 	}
 	return ash_error_ok();
 }

@@ -9,6 +9,7 @@
 #include "common/map/replacement.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/control/operation_int.h"
+#include "mdm/core/state/security.h"
 
 #define DISKS_MAX 256
 
@@ -500,15 +501,50 @@ static void plan_revocation(const struct exchange *x, const Pb__Daemon *d)
 	mdm_set_bytes(&step->key, d->key.data, d->key.len);
 }
 
+static bool is_alive(const Pb__Server *server)
+{
+	for (size_t i = 0; i < server->n_daemons; i++)
+		if (server->daemons[i]->up)
+			return true;
+	return false;
+}
+
+static bool lists_key(const Pb__Server *server, const ProtobufCBinaryData *key)
+{
+	for (size_t i = 0; i < server->n_daemons; i++)
+		if (mdm_bytes_equal(&server->daemons[i]->key, key))
+			return true;
+	return false;
+}
+
+/* The census lacks daemons that never registered, such as the SDC of exports that never ran. */
+static void plan_role_revocations(const struct exchange *x)
+{
+	const Pb__Agent *agent = agent_of(x, x->old);
+
+	for (size_t i = 0; agent && i < agent->n_daemons; i++) {
+		const Pb__Credential *c = mdm_valid_credential(x->st, &agent->daemons[i]->key);
+		Pb__Daemon d = PB__DAEMON__INIT;
+
+		if (!c || !ash_agent_role_is_optional(agent->daemons[i]->role) ||
+		    lists_key(x->old, &c->key))
+			continue;
+		d.kind = c->kind == ASH_ID_SDC	 ? MDM_DAEMON(CLIENT)
+			 : c->kind == ASH_ID_SDR ? MDM_DAEMON(SDR)
+						 : MDM_DAEMON(GATEWAY);
+		d.name = (char *)mdm_credential_name(x->st, c);
+		d.key = c->key;
+		d.up = is_alive(x->old);
+		plan_revocation(x, &d);
+	}
+}
+
 /* That of a dead server goes before its MDM, like the other absent holders of credentials. */
 static void plan_agent_removal(const struct exchange *x, bool running)
 {
 	const Pb__Agent *agent = agent_of(x, x->old);
-	bool alive = false;
 
-	for (size_t i = 0; i < x->old->n_daemons; i++)
-		alive |= x->old->daemons[i]->up;
-	if (agent && alive == running)
+	if (agent && is_alive(x->old) == running)
 		mdm_set_string(&OLD_STEP(x, FORGET_AGENT, 0, "revoke the agent of server \"%s\"",
 					 agent->name)
 					->agent,
@@ -602,6 +638,7 @@ struct ash_error operation_plan_server(struct mdm_service *svc, Pb__CmdOperation
 	for (size_t i = 0; i < x.old->n_daemons; i++)
 		if (x.old->daemons[i]->kind > MDM_DAEMON(TARGET))
 			plan_revocation(&x, x.old->daemons[i]);
+	plan_role_revocations(&x);
 	plan_agent_removal(&x, false);
 	if (!ash_failed(&err))
 		err = plan_mdm(&x);

@@ -4,6 +4,7 @@
 
 #include "common/base/uuid.h"
 #include "mdm/core/access/access.h"
+#include "mdm/core/apply/agents.h"
 #include "mdm/core/control/servers.h"
 #include "mdm/core/request/security.h"
 #include "mdm/core/state/gate.h"
@@ -161,7 +162,7 @@ static void join_client(struct mdm_session *s, uint64_t id, const Pb__AgentReque
 	for (unsigned role = 0; known && role < ASH_AGENT_ROLES; role++) {
 		if (!ash_host_role_includes(r->host_role, role))
 			continue;
-		changes |= !ash_agent_daemon(known, role);
+		changes |= mdm_host_role_is_unclaimed(known, role);
 		host_role_retry(s->svc, known, role);
 	}
 	if (!changes) {

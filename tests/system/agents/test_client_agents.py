@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What the MDM gives to a host that joins as a client. tests/compat/test_joining.py runs the real agent."""
 import pathlib
+import re
 import subprocess
 import uuid
 from collections.abc import Iterator
@@ -8,11 +9,12 @@ from typing import Any
 
 import pytest
 
-from lib.access import SECURE, Shell
-from lib.agents import INSPECT, RELAY, SERVER_KIND, Server
-from lib.client_agents import SDC_KIND, Client, enrol
+from lib.access import SECURE, Connection, Shell
+from lib.agents import CLAIM, INSPECT, RELAY, SERVER_KIND, Server
+from lib.client_agents import SDC_KIND, Client, enrol, enrolled, set_up
 from lib.cluster import DevCluster
 from lib.env import BIN
+from lib.machines import THREE_SERVERS, new_disk, servers, start_like, wait_known
 from lib.sealing import MakeCluster
 from lib.wait import wait_until
 
@@ -99,6 +101,64 @@ def test_only_a_token_of_its_name_and_tenant_replaces_a_client(secure: DevCluste
         assert "tenant is not that of" in Client(secure, "hv3", "--name", "hv3", *tenant).refusal
     second = Client(secure, "hv3", "--name", "hv3", "--tenant", "red")
     assert not enrol(secure, second.secret_for("ROLE_SDC"), SDC_KIND, uuid=uuid.UUID(before["hv3"][0]).bytes)[1]
+
+
+@pytest.mark.ci
+def test_another_machine_revokes_both_sdcs_and_claims_each_once(secure: DevCluster) -> None:
+    old = Client(secure, "hv5")
+    set_up(old, "hv5", "ROLE_SDC", "ROLE_EXPORT_AUTH")
+    assert not Client(secure, "hv5", "--name", "hv5", role="HOST_NONE", machine=old.machine).refusal
+    assert enrolled(secure, "hv5") == {"hv5", "hv5-exports"}
+
+    guid = sdcs(secure)["hv5"]["guid"]
+    new = Client(secure, "hv5", "--name", "hv5", role="HOST_NONE")
+    assert not enrolled(secure, "hv5") and not new.secret_for("ROLE_SDC")
+    secure.ashlar("security", "revoke", "--kind", "sdc", "--name", "hv5-exports")
+    assert not new.join("HOST_CLIENT").error.code and not new.secret_for("ROLE_EXPORT_AUTH")
+    set_up(new, "hv5", "ROLE_SDC")
+    assert enrolled(secure, "hv5") == {"hv5"} and sdcs(secure)["hv5"]["guid"] == guid
+    assert not new.join("HOST_CLIENT").error.code and not new.secret_for("ROLE_SDC")
+
+
+@pytest.mark.ci
+def test_a_host_follows_its_sdcs_to_a_tenant(secure: DevCluster) -> None:
+    secure.ashlar("tenant", "create", "green")
+    first = Client(secure, "hv6", role="HOST_EXPORTS")
+    secure.ashlar("tenant", "assign", "green", "--sdc", "hv6-exports")
+    assert not first.join("HOST_CLIENT").error.code and sdcs(secure)["hv6"]["tenant"] == "green"
+
+    secure.ashlar("tenant", "release", "--sdc", "hv6")
+    named = "hv6", "--name", "hv6", "--tenant", "green"
+    advice, = re.findall("`ashlar (.*)`", Client(secure, *named).refusal)
+    secure.ashlar(*advice.replace("TENANT", "green").split())
+    second = Client(secure, *named, role="HOST_EXPORTS")
+    assert not second.refusal
+    secure.ashlar("tenant", "release", "--sdc", "hv6")
+    assert "tenant is not that of" in second.join("HOST_CLIENT").error.message and not second.secret_for("ROLE_SDC")
+
+
+@pytest.mark.ci
+def test_the_two_sdcs_never_get_one_name(secure: DevCluster) -> None:
+    assert "too long" in Client(secure, "-exports".rjust(63, "x")).refusal
+
+
+@pytest.mark.full
+def test_a_replacement_revokes_exports_that_never_ran(make_cluster: MakeCluster) -> None:
+    c = make_cluster(*THREE_SERVERS, "--secure")
+    wait_known(c)
+    host = Server(c, "host3")
+    assert not Connection(c, f"{c.dir}/sds3/state/credentials").call(agent={"op": CLAIM, "key": host.key}).error.code
+    host.accept("--no-mdm")
+    c.ashlar("server", "enable", "exports", "--server", "host3", "--no-wait")
+    set_up(host, "host3", "ROLE_EXPORT_AUTH")
+    c.control("kill", "host3")
+    wait_until("its loss", 60, lambda: servers(c)["host3"]["state"] == "down")
+    start_like(c, "host3", "host4")
+    replace = "server", "replace", "host3", "--with", "host4", "--new-disk", f"sds3-d1={new_disk(c, 'new.img')}"
+    wait_until("the new MDM", 60, lambda: not c.run(*replace, "--dry-run").returncode)
+    assert enrolled(c, "host3")
+    c.ashlar(*replace, "--wait", "--timeout", "110", timeout=120)
+    assert not enrolled(c, "host3")
 
 
 @pytest.mark.ci

@@ -85,6 +85,10 @@ static struct ash_error stage(const struct cli_args *a, const Pb__AgentStatus *s
 		err = read_file(a, "MANIFEST.sig", MANIFEST_SIGNATURE_BYTES, &files[1]);
 	if (!ash_failed(&err))
 		err = manifest_parse(files[0].data, files[0].len, s->inventory->package_format, &m);
+	if (!ash_failed(&err) && s->agent->client &&
+	    strcmp(m.architecture, s->inventory->architecture) != 0)
+		err = ash_error_make(ASH_E_STATE, "the release is for %s, and \"%s\" is %s",
+				     m.architecture, s->agent->name, s->inventory->architecture);
 	if (!ash_failed(&err))
 		err = read_file(a, m.file, MANIFEST_PACKAGE_MAX_BYTES, &files[2]);
 	for (unsigned i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
@@ -106,27 +110,54 @@ static struct ash_error install(const struct cli_args *a, const Pb__AgentStatus 
 	return err;
 }
 
-static bool takes_release(const Pb__AgentStatus *s)
+static bool takes_release(const struct cli_args *a, const Pb__AgentStatus *s)
 {
+	if (cli_given(a, "server"))
+		return cli_agent_is_selected(a, s);
 	return s->agent->accepted && !ash_agent_skips_release(s->agent, s->connected, s->inventory);
 }
 
-static struct ash_error for_each(const struct cli_args *a, const Pb__QueryReply *q,
-				 struct ash_error (*step)(const struct cli_args *a,
-							  const Pb__AgentStatus *s))
+static struct ash_error for_servers(const struct cli_args *a, const Pb__QueryReply *q,
+				    struct ash_error (*step)(const struct cli_args *a,
+							     const Pb__AgentStatus *s))
 {
 	struct ash_error err = ash_error_ok();
 
 	for (size_t i = 0; i < q->n_agents && !ash_failed(&err); i++)
-		if (cli_agent_is_selected(a, q->agents[i]) &&
-		    (takes_release(q->agents[i]) || cli_given(a, "server")))
+		if (!q->agents[i]->agent->client && takes_release(a, q->agents[i]))
 			err = step(a, q->agents[i]);
 	return err;
 }
 
+/* A failed upload only leaves that client out, unless it was named. */
+static struct ash_error serve_clients(const struct cli_args *a, const Pb__QueryReply *q,
+				      bool installs)
+{
+	for (size_t i = 0; i < q->n_agents; i++) {
+		const Pb__AgentStatus *s = q->agents[i];
+		struct ash_error err;
+
+		if (!s->agent->client || !takes_release(a, s))
+			continue;
+		err = stage(a, s);
+		if (ash_failed(&err) && !cli_given(a, "server")) {
+			ash_error_wrap(&err, "client \"%s\" is left out: ", s->agent->name);
+			cli_line(stderr, "ashlar: warning: ", err.message);
+			continue;
+		}
+		if (!ash_failed(&err) && installs)
+			err = install(a, s);
+		if (ash_failed(&err))
+			return err;
+	}
+	return ash_error_ok();
+}
+
 struct ash_error cli_release_stage(const struct cli_args *a, const Pb__QueryReply *q)
 {
-	return for_each(a, q, stage);
+	struct ash_error err = for_servers(a, q, stage);
+
+	return ash_failed(&err) ? err : serve_clients(a, q, false);
 }
 
 struct ash_error cli_release_version(const struct cli_args *a, const Pb__QueryReply *q,
@@ -137,8 +168,9 @@ struct ash_error cli_release_version(const struct cli_args *a, const Pb__QueryRe
 	const char *format = NULL;
 	struct manifest m = {0};
 
-	for (size_t i = 0; i < q->n_agents && !format; i++)
-		if (cli_agent_is_selected(a, q->agents[i]) && q->agents[i]->inventory &&
+	for (size_t i = 0; i < q->n_agents; i++) /* the release may lack a client's format */
+		if ((!format || (q->agents[i]->agent->accepted && !q->agents[i]->agent->client)) &&
+		    cli_agent_is_selected(a, q->agents[i]) && q->agents[i]->inventory &&
 		    *q->agents[i]->inventory->package_format)
 			format = q->agents[i]->inventory->package_format;
 	if (!ash_failed(&err))
@@ -164,9 +196,11 @@ int cli_server_install(const struct cli_args *a)
 	if (!ash_failed(&err) && !reply->query->n_agents)
 		err = ash_error_make(ASH_E_STATE, "no server has an agent");
 	if (!ash_failed(&err))
-		err = cli_release_stage(a, reply->query);
+		err = for_servers(a, reply->query, stage);
 	if (!ash_failed(&err))
-		err = for_each(a, reply->query, install);
+		err = for_servers(a, reply->query, install);
+	if (!ash_failed(&err))
+		err = serve_clients(a, reply->query, true);
 	step = cli_step(a, PART_S);
 	return ash_failed(&err) ? cli_fail(a, &err) : cli_server_agents(&step);
 }

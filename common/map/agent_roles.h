@@ -101,7 +101,8 @@ static inline const char *ash_agent_noun(const Pb__Agent *agent)
 static inline bool ash_agent_skips_release(const Pb__Agent *agent, bool connected,
 					   const Pb__Inventory *inventory)
 {
-	return agent->client && !(connected && inventory && *inventory->package_format);
+	return agent->client &&
+	       !(connected && inventory && !*inventory->error && *inventory->package_format);
 }
 
 /* The loaded kernel module is older than the installed release. @inventory may be NULL. */

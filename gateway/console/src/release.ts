@@ -16,8 +16,8 @@ export interface Release {
   files: [kind: string, file: File][];
 }
 
-/** `formats` are the package formats that the servers use. */
-export async function readRelease(chosen: File[], formats: string[]): Promise<Release> {
+/** `formats` are the package formats that the hosts use. Clients whose format is not among the files are left out. */
+export async function readRelease(chosen: File[], formats: string[], ofServers: string[]): Promise<Release> {
   const named = (name: string) => chosen.find((file) => file.name === name) ?? fail(`Also choose ${name}`);
   const manifest = named("MANIFEST");
   const text = await manifest.slice(0, MANIFEST_MAX_BYTES).text();
@@ -29,6 +29,7 @@ export async function readRelease(chosen: File[], formats: string[]): Promise<Re
   ];
   for (const format of formats) {
     const [, size, name] = new RegExp(`^package ${format} (\\d+) \\S+ (.+)$`, "m").exec(text) ?? [];
+    if (!ofServers.includes(format) && !chosen.some((each) => each.name === name)) continue;
     const file = name ? named(name) : fail(`The release has no .${format} package, which a server needs`);
     if (file.size !== Number(size)) fail(`${name} differs from the package that was signed`);
     files.push([format, file]);

@@ -15,6 +15,7 @@
 
 struct delivery {
 	const Pb__AgentStatus *server;
+	bool optional; /* a client that was not named; the upgrade leaves it out if this fails */
 	struct ash_error err;
 };
 
@@ -44,10 +45,10 @@ static void *send_parts(void *arg)
 
 		body.server = u->deliveries[i].server->agent->name;
 		reply = gw_call(&r, &req, &err);
-		if (!reply) {
+		if (!reply)
 			u->deliveries[i].err = err;
+		if (!reply && !u->deliveries[i].optional)
 			u->failed = true;
-		}
 		ash_pb_free(reply);
 	}
 	return NULL;
@@ -67,11 +68,13 @@ static bool deliver(struct v1_call *c, struct upload *u)
 	while (started)
 		pthread_join(threads[--started], NULL);
 	for (size_t i = 0; i < u->count; i++)
-		if (ash_failed(&u->deliveries[i].err))
+		if (ash_failed(&u->deliveries[i].err) && !u->deliveries[i].optional)
 			return v1_fail_refused(c, &u->deliveries[i].err);
 	names = json_array();
 	for (size_t i = 0; i < u->count; i++)
-		json_array_append_new(names, gw_json_text(u->deliveries[i].server->agent->name));
+		if (!ash_failed(&u->deliveries[i].err))
+			json_array_append_new(names,
+					      gw_json_text(u->deliveries[i].server->agent->name));
 	gw_set(c->result, "servers", names);
 	return true;
 }
@@ -136,7 +139,9 @@ static bool choose_servers(struct v1_call *c, const struct gw_table *agents, str
 		any = true;
 		if (u->order.file != PB__STAGED_FILE__STAGED_PACKAGE ||
 		    !strcmp(s->inventory->package_format, v1_text(c, "file")))
-			u->deliveries[u->count++].server = s;
+			u->deliveries[u->count++] = (struct delivery){
+				.server = s,
+				.optional = s->agent->client && !json_array_size(names)};
 	}
 	return any || v1_fail(c, V1_WRONG_STATE, NULL, "No server has an agent");
 }

@@ -188,12 +188,25 @@ bool agent_order_is_open(struct mdm_service *svc, uint64_t id)
 	return false;
 }
 
+static void track_upload(struct agent_link *link, const Pb__AgentOrder *order, bool succeeded)
+{
+	if (order->verb == (succeeded ? AGENT_VERB(INSTALL) : AGENT_VERB(STAGE)))
+		link->has_package = false;
+	else if (order->verb == AGENT_VERB(STAGE) &&
+		 order->file == PB__STAGED_FILE__STAGED_PACKAGE && !order->offset)
+		link->has_package = true;
+}
+
 void agent_order_cancel(struct mdm_service *svc, uint64_t id)
 {
 	ash_list_each(at, &agents_of(svc)->links)
-		ash_list_each_safe(it, &LINK(at)->orders)
-			if (ORDER(it)->pb->id == id)
-				free_order(ORDER(it));
+		ash_list_each_safe(it, &LINK(at)->orders) {
+			if (ORDER(it)->pb->id != id)
+				continue;
+			if (!ORDER(it)->result)
+				track_upload(LINK(at), ORDER(it)->pb, false);
+			free_order(ORDER(it));
+		}
 }
 
 /* Longer than the helper's own limits. */
@@ -217,21 +230,54 @@ Pb__AgentOrder *agent_next_order(struct mdm_service *svc, const Pb__Agent *agent
 	return o ? o->pb : NULL;
 }
 
-static void finish(struct order *o, Pb__AgentResult *result, uint64_t now)
+static void finish(struct agent_link *link, struct order *o, Pb__AgentResult *result, uint64_t now)
 {
+	track_upload(link, o->pb, !result->code);
 	o->result = result;
 	o->deadline_ns = now + RESULT_KEPT_MS * SVC_MS;
 }
 
-/* An agent does not poll while it works, so only its SDS shows that the server has died. */
+bool agent_key_has_session(const struct mdm_service *svc, const Pb__Credential *c)
+{
+	ash_list_each(it, &svc->sessions)
+		if (!memcmp(ash_container_of(it, struct mdm_session, node)->identity.key,
+			    c->key.data, ASH_KEY_BYTES))
+			return true;
+	return false;
+}
+
+/* Some ran at its last report, and none has a session. Keepalives end those of a dead host. */
+static bool has_lost_clients(struct mdm_service *svc, const Pb__Agent *agent,
+			     const Pb__Inventory *inventory)
+{
+	bool ran = false;
+
+	for (size_t i = 0; i < agent->n_daemons; i++) {
+		const Pb__AgentService *s = ash_agent_service(inventory, agent->daemons[i]->role);
+		const Pb__Credential *c = mdm_daemon_credential(svc->st, agent->daemons[i]);
+
+		if (!c || c->revoked)
+			continue;
+		if (agent_key_has_session(svc, c))
+			return false;
+		ran |= s && s->running;
+	}
+	return ran;
+}
+
+/* An agent does not poll while it works, so only its daemons show that the host has died. */
 static bool died_at_work(struct mdm_service *svc, const struct agent_link *link, uint64_t now)
 {
 	const struct order *o = current(link);
+	const Pb__Agent *agent;
 	const Pb__Sds *sds;
 
 	if (!o || limit_ms(o->pb) != LONG_ORDER_MS || now < link->heard_ns + DOWN_MS * SVC_MS)
 		return false;
-	sds = mdm_agent_object(svc->st, mdm_agent_by_key(svc->st, link->key), ASH_AGENT_ROLE(SDS));
+	agent = mdm_agent_by_key(svc->st, link->key);
+	if (agent->client)
+		return has_lost_clients(svc, agent, link->inventory);
+	sds = mdm_agent_object(svc->st, agent, ASH_AGENT_ROLE(SDS));
 	return sds && !sds->up;
 }
 
@@ -240,7 +286,8 @@ static void expire_orders(struct mdm_service *svc, struct agent_link *link, uint
 	bool silent = !is_connected(link, now) && now >= svc->agents->since_ns + ABSENT_MS * SVC_MS;
 
 	if (died_at_work(svc, link, now))
-		finish(current(link), failure("its agent is silent, and its SDS is down"), now);
+		finish(link, current(link),
+		       failure("its agent is silent, and its SDS or clients are down"), now);
 	ash_list_each_safe(it, &link->orders) {
 		struct order *o = ORDER(it);
 		bool late = o->deadline_ns && now >= o->deadline_ns;
@@ -248,9 +295,10 @@ static void expire_orders(struct mdm_service *svc, struct agent_link *link, uint
 		if (o->result && late)
 			free_order(o);
 		else if (late)
-			finish(o, failure("its agent has not finished the order in time"), now);
+			finish(link, o, failure("its agent has not finished the order in time"),
+			       now);
 		else if (silent && !o->result)
-			finish(o, failure("its agent is not connected"), now);
+			finish(link, o, failure("its agent is not connected"), now);
 	}
 }
 
@@ -357,5 +405,5 @@ void agent_heard(struct mdm_service *svc, const Pb__Agent *agent, const Pb__Agen
 		link->judged = false;
 	}
 	if (o && poll->result && poll->result->id == o->pb->id)
-		finish(o, clean_copy(poll->result), link->heard_ns);
+		finish(link, o, clean_copy(poll->result), link->heard_ns);
 }

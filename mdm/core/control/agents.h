@@ -31,6 +31,7 @@ struct role_setup {
  * struct agent_link - one agent, by its key.
  * @orders: oldest first. The agent works on the first one that has no result.
  * @judged: the devices' records agree with the health of the disks in @inventory.
+ * @has_package: this leader has uploaded one without a failure, and it is not installed yet.
  * @setup: the order that enables a daemon, or 0. @retry_ns: when the next one may be given.
  * @stopped_ns: by role, when an inventory first showed that service as stopped; or 0.
  * @problem: why an assigned daemon has not joined yet.
@@ -41,7 +42,7 @@ struct agent_link {
 	uint64_t heard_ns, inventory_ns, stopped_ns[ASH_AGENT_ROLES];
 	char version[32];
 	Pb__Inventory *inventory;
-	bool judged;
+	bool judged, has_package;
 	uint64_t setup, retry_ns;
 	struct role_setup roles[ASH_AGENT_ROLES];
 	char problem[ASH_ERROR_TEXT];
@@ -73,6 +74,8 @@ const Pb__Inventory *agent_inventory(struct mdm_service *svc, const Pb__Agent *a
 bool agent_is_connected(struct mdm_service *svc, const Pb__Agent *agent);
 /* It has been silent for longer than any inspection takes. */
 bool agent_is_down(struct mdm_service *svc, const Pb__Agent *agent);
+/* Whether the holder of @c is connected to this leader. */
+bool agent_key_has_session(const struct mdm_service *svc, const Pb__Credential *c);
 
 /* The cluster notices the loss of the other daemons by itself. */
 static inline bool agent_service_has_stopped(const Pb__AgentService *s)

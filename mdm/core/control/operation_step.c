@@ -302,15 +302,6 @@ static struct step_verdict change_target_node(const struct step_context *x)
 	return step_command(PB__COMMAND__C_TARGET_NODE, &c);
 }
 
-static bool is_connected(const struct mdm_service *svc, const Pb__Credential *c)
-{
-	ash_list_each(it, &svc->sessions)
-		if (!memcmp(ash_container_of(it, struct mdm_session, node)->identity.key,
-			    c->key.data, ASH_KEY_BYTES))
-			return true;
-	return false;
-}
-
 static struct step_verdict revoke(const struct step_context *x)
 {
 	const Pb__Credential *holder = x->step->key.len == ASH_KEY_BYTES
@@ -322,7 +313,7 @@ static struct step_verdict revoke(const struct step_context *x)
 	if (!holder || holder->revoked)
 		return FINISHED;
 	/* A holder that ran when the operation began may merely be looking for a new leader. */
-	if (x->step->force || is_connected(x->svc, holder))
+	if (x->step->force || agent_key_has_session(x->svc, holder))
 		return VERDICT(
 			MANUAL,
 			"it is still running; after stopping it, run `ashlar security revoke "

@@ -236,8 +236,10 @@ static bool skips_client(struct mdm_service *svc, const Pb__CmdOperation *c, con
 	const Pb__Inventory *inventory = agent_inventory(svc, agent);
 	bool connected = agent_is_connected(svc, agent);
 
-	if (*c->release)
-		return ash_agent_skips_release(agent, connected, inventory);
+	if (*c->release) /* a dry run precedes the upload */
+		return ash_agent_skips_release(agent, connected, inventory) ||
+		       (agent->client && !c->dry_run && !agent_link(svc, agent)->has_package &&
+			strcmp(c->release, inventory->version) != 0);
 	return agent->client && (c->op == MDM_OPERATION_OP(RESTART) || !connected || !inventory ||
 				 *inventory->error);
 }
@@ -288,6 +290,22 @@ static struct ash_error check_disks(struct mdm_service *svc, const Pb__Operation
 	return err;
 }
 
+static void describe_skipped(struct mdm_service *svc, const Pb__CmdOperation *c, char *text,
+			     size_t room)
+{
+	size_t count = 0, at = strlen(text);
+	const char *example = NULL;
+
+	MDM_EACH_AGENT(svc->st, agent)
+		if (mdm_agent_is_active(svc->st, agent) && skips_client(svc, c, agent) && !count++)
+			example = agent->name;
+	if (count && !c->n_servers && c->op == MDM_OPERATION_OP(UPGRADE))
+		snprintf(
+			text + at, room - at,
+			"%sit leaves out %zu client%s without a ready agent, a signed release or the upload, such as \"%s\"",
+			at ? "; " : "", ASH_PLURAL(count), example);
+}
+
 struct ash_error operation_plan_rolling(struct mdm_service *svc, Pb__CmdOperation *c)
 {
 	ash_auto_free struct turn *turns =
@@ -313,25 +331,11 @@ struct ash_error operation_plan_rolling(struct mdm_service *svc, Pb__CmdOperatio
 		if (!ash_failed(&err))
 			plan_turn(svc, c, &turns[i]);
 	}
-	if (!ash_failed(&err) && !c->plan->n_steps)
-		return ash_error_make(ASH_E_STATE, "all daemons already run the installed release");
+	if (!ash_failed(&err) && !c->plan->n_steps) {
+		err = ash_error_make(ASH_E_STATE, "all daemons already run the installed release");
+		describe_skipped(svc, c, err.message, sizeof(err.message));
+	}
 	return ash_failed(&err) ? err : check_disks(svc, c->plan);
-}
-
-static void describe_skipped(struct mdm_service *svc, const Pb__CmdOperation *c, char *text,
-			     size_t room)
-{
-	size_t count = 0, at = strlen(text);
-	const char *example = NULL;
-
-	MDM_EACH_AGENT(svc->st, agent)
-		if (mdm_agent_is_active(svc->st, agent) && skips_client(svc, c, agent) && !count++)
-			example = agent->name;
-	if (count)
-		snprintf(
-			text + at, room - at,
-			"%sit leaves out %zu client%s without a ready agent or a signed release, such as \"%s\"",
-			at ? "; " : "", ASH_PLURAL(count), example);
 }
 
 void operation_describe_rolling(struct mdm_service *svc, const Pb__CmdOperation *c, char *text,
@@ -361,6 +365,5 @@ void operation_describe_rolling(struct mdm_service *svc, const Pb__CmdOperation 
 	if (clients && at < room)
 		snprintf(text + at, room - at, "%sit does not restart %zu client service%s",
 			 at ? "; " : "", ASH_PLURAL(clients));
-	if (!c->n_servers && c->op == MDM_OPERATION_OP(UPGRADE))
-		describe_skipped(svc, c, text, room);
+	describe_skipped(svc, c, text, room);
 }

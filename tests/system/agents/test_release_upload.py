@@ -5,6 +5,7 @@ import collections
 import concurrent.futures
 import contextlib
 import os
+import pathlib
 from collections.abc import Iterator
 from typing import Any
 
@@ -12,6 +13,7 @@ import pytest
 
 from lib.access import PASSWORD, SECURE, create_user
 from lib.agents import INSTALL, POLL, STAGE, Server
+from lib.client_agents import Client
 from lib.native_api import Native, Problem
 from lib.sealing import MakeCluster
 from lib.wait import wait_until
@@ -22,7 +24,7 @@ PART = 168 << 10
 class Agent:
     """Stores what is staged, and never finishes an installation."""
 
-    def __init__(self, server: Server, package_format: str) -> None:
+    def __init__(self, server: Server | Client, package_format: str) -> None:
         self.server, self.running, self.refusal = server, True, ""
         self.inventory = {"version": "0.5.0-1", "package_format": package_format}
         self.files: dict[int, bytes] = collections.defaultdict(bytes)
@@ -104,3 +106,36 @@ def test_each_server_gets_the_parts_of_its_package(make_cluster: MakeCluster) ->
         assert backend.raw("POST", "/servers/actions/upgrade", json=start).status_code == 403
         assert api.post("/servers/actions/upgrade", **start)["replacement"] == "0.5.0-2"
         assert refusal(api, names=["b"]).startswith("in_use")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("way", ["api", "cli"])
+def test_no_client_prevents_an_upgrade(make_cluster: MakeCluster, tmp_path: pathlib.Path, way: str) -> None:
+    c = make_cluster(*SECURE, "--mdm", "1", "--gateway")
+    create_user(c, "ada", "Administrator")
+    api = Native(c, login=("ada", PASSWORD))
+    agents = {name: Agent(Client(c, name, role="HOST_NONE"), "rpm" if name == "rpm" else "deb")
+              for name in ("rpm", "full", "failing", "good")}
+    server = Server(c, "store")
+    server.accept("--no-mdm")
+    agents["store"] = Agent(server, "deb")
+    agents["full"].refusal = "the disk is full"
+    agents["failing"].inventory["error"] = "systemctl failed"
+    for agent in agents.values():
+        agent.inventory["architecture"] = "x86_64"
+    (tmp_path / "MANIFEST").write_text(
+        f"ashlar-release 1\nversion 0.5.0-2\narchitecture x86_64\npackage deb 1 {'0' * 64} a.deb\n")
+    (tmp_path / "MANIFEST.sig").write_bytes(bytes(64))
+    (tmp_path / "a.deb").write_bytes(b"p")
+
+    with polling(api, *agents.values()):
+        if way == "api":
+            assert "the disk is full" in refusal(api, names=["full"])
+            assert upload(api, "deb", b"p") == ["good", "store"]
+            api.post("/servers/actions/upgrade", release="0.5.0-2")
+        else:
+            assert c.run("upgrade", "start", "--release", tmp_path, "--server", "full").returncode == 1
+            done = c.run("upgrade", "start", "--release", tmp_path)
+            assert 'client "full" is left out' in done.stderr and "leaves out 3 clients" in done.stdout + done.stderr
+        steps = c.ashlar("operation", "show", 1)["steps"]
+        assert {step["description"].split('"')[1] for step in steps} == {"store", "good"}

@@ -451,6 +451,34 @@ static void a_server_that_dies_during_the_installation_stops_it(void **state)
 	rack_close();
 }
 
+static void a_client_that_dies_during_the_installation_stops_it(void **state)
+{
+	Pb__AgentService *service;
+	Pb__Credential *c;
+	Pb__Agent *agent;
+
+	open_hosts(4);
+	agent = mdm_agent_named(ST, "host4");
+	c = mdm_credential_named(ST, ASH_ID_SDS, "sds4");
+	agent->client = true;
+	agent->daemons[0]->role = ROLE(EXPORT_AUTH);
+	c->kind = ASH_ID_SDC;
+	rack_pass(STEP_MS);
+	hosts[3].mute = true;
+	assert_int_equal(start(OP(UPGRADE), NEW, "host4"), 0);
+	rack_pass(1000);
+	assert_int_equal(agent_next_order(rack.d.svc, agent)->verb, AGENT_VERB(INSTALL));
+	service = agent_inventory(rack.d.svc, agent)->services[0];
+	service->role = ROLE(EXPORT_AUTH);
+	memcpy(rack.cli->s->identity.key, c->key.data, ASH_KEY_BYTES);
+	rack_pass(100000);
+	assert_int_equal(newest()->state, STATE(RUNNING));
+	memset(rack.cli->s->identity.key, 0, ASH_KEY_BYTES);
+	rack_pass(1000);
+	assert_int_equal(newest()->state, STATE(PAUSED));
+	rack_close();
+}
+
 static int change_agent(Pb__AgentChange op, const char *name, const char *serial)
 {
 	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
@@ -764,6 +792,7 @@ int main(void)
 		cmocka_unit_test(a_daemon_that_dies_unreported_stops_the_operation),
 		cmocka_unit_test(a_daemon_that_keeps_crashing_stops_the_operation),
 		cmocka_unit_test(a_server_that_dies_during_the_installation_stops_it),
+		cmocka_unit_test(a_client_that_dies_during_the_installation_stops_it),
 		cmocka_unit_test(a_server_that_loses_its_agent_is_not_left_out),
 		cmocka_unit_test(exclusions_outlast_their_server),
 		cmocka_unit_test(a_server_has_the_name_of_its_agent),

@@ -29,12 +29,13 @@ export const restart = () =>
   });
 
 function releaseField(agents: v1.Agent[]) {
-  const formats = new Set(agents.flatMap(({ package_format }) => package_format ?? []));
+  const formats = (hosts: v1.Agent[]) => [...new Set(hosts.flatMap(({ package_format }) => package_format ?? []))];
+  const servers = agents.filter(({ client }) => !client);
   return field.files(
     "Signed release",
     "MANIFEST, MANIFEST.sig and the package. Leave it empty if the servers already have the new package.",
     async (chosen) => {
-      const value = chosen.length ? await readRelease(chosen, [...formats]) : undefined;
+      const value = chosen.length ? await readRelease(chosen, formats(agents), formats(servers)) : undefined;
       return { value, preview: value && `Release ${value.version}` };
     },
   );

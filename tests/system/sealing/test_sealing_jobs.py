@@ -19,7 +19,8 @@ PARITY = ("--erasure-code", "2+1")
 def test_a_seal_that_gains_nothing_is_skipped_until_the_code_changes(make_cluster: MakeCluster) -> None:
     c = start(make_cluster, sds=3, replicas=2, code=("--compression", "zstd"))
     data = create(c, "v", noise(4) + mixed(4))
-    c.ashlar("volume", "seal", "v", "--wait")
+    done = c.run("volume", "seal", "v", "--wait")
+    assert not done.returncode and " 0 chunks left" not in done.stderr, done.stderr
     wait_shown(c, "half to be sealed", lambda s: s["sealed_chunks"] == 4 and not s["due_chunks"])
     c.ashlar("pool", "set", "pool1", *PARITY)
     assert sealing.seal(c, "v")["sealed_chunks"] == 8

@@ -76,11 +76,16 @@ def create_cluster(site):
     site.first.run("echo y | script -qec 'ashlar device add --all' /dev/null; ashlar wait healthy --timeout 10m")
 
 
+def await_agents(site):
+    """An agent does not poll while it works, which takes long in emulation."""
+    wait_in_guest("the agents", 60, lambda: "disconnected" not in site.first.run("ashlar server agents"))
+
+
 def add_guest_as_server(site):
     """After the quorum has formed, because an emulated MDM would take most of the guest's CPU."""
     wait_in_guest("the quorum", 60, lambda: "tie-breaker" in site.first.run("ashlar server agents"))
     ashlar(site.first, f"server accept --fingerprint {ashlar(site.guest, f'join {site.token}')['fingerprint']}")
-    wait_in_guest("the guest's disk", 60, lambda: "guest" in site.first.run("ashlar disk list", check=False))
+    await_agents(site)
     site.first.run("ashlar device add --disk guest; ashlar wait rebalanced --timeout 10m")
 
 
@@ -244,6 +249,7 @@ def test_guests_find_their_disks_when_the_cluster_is_late(site):
 
 
 def test_an_upgrade_pauses_at_a_module_that_does_not_compile(site):
+    await_agents(site)
     said = site.first.run("if ashlar upgrade start --release /srv/2 --settle 2 --wait; then exit 1; fi")
     assert "host4" in said and "did not build" in said, said
     assert "OPERATION_PAUSED" in site.first.run("ashlar --json status", check=False)

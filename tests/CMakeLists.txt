@@ -1,4 +1,9 @@
 # SPDX-License-Identifier: MIT
+pkg_check_modules(CMOCKA2 QUIET cmocka>=2)
+if(CMOCKA2_FOUND)
+  include_directories(SYSTEM cmocka2)
+endif()
+
 # At -Og, gcc lacks the analysis that these two warnings need.
 set(ASHLAR_TEST_CASE_FLAGS -Og $<$<C_COMPILER_ID:GNU>:-Wno-format-truncation> $<$<C_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
 

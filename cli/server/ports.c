@@ -26,8 +26,10 @@ void local_console_url(const struct local_server *s, char *url, size_t room)
 	struct ash_endpoint at = {.port = HTTPS_PORT};
 	char host[64] = "", port[8] = "";
 
-	if (read_console(&at))
-		*strrchr(ash_endpoint_text(&at, host, sizeof(host)), ':') = '\0';
+	if (read_console(&at)) {
+		ash_endpoint_text(&at, host, sizeof(host));
+		*strrchr(host, ':') = '\0';
+	}
 	if (!host[strspn(host, "0.:[]")])
 		server_host_text(s->ip, host);
 	if (at.port != HTTPS_PORT)

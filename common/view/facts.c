@@ -124,7 +124,7 @@ static int compare_id(const void *key, const void *item)
 
 void *ash_find_by_id(const void *items, size_t count, uint64_t id)
 {
-	void **found = count ? bsearch(&id, items, count, sizeof(void *), compare_id) : NULL;
+	void *const *found = count ? bsearch(&id, items, count, sizeof(void *), compare_id) : NULL;
 
 	return found ? *found : NULL;
 }

@@ -321,7 +321,9 @@ static struct ash_error sdr_check(const struct mdm_state *st, const void *body)
 	return err;
 }
 
-static void sdr_apply(struct mdm_state *st, const void *body, struct mdm_result *res)
+/* GCC 16 would inline it speculatively for other verbs, and warn about their bodies' sizes. */
+__attribute__((noinline)) static void sdr_apply(struct mdm_state *st, const void *body,
+						struct mdm_result *res)
 {
 	const Pb__CmdSdr *c = body;
 	Pb__ReplicationGroup *g = group_of(st, c);

@@ -21,14 +21,14 @@ static size_t standard_data(uint8_t *data)
 {
 	static const uint16_t versions[] = {0x00a0 /* SAM-5 */, 0x0960 /* iSCSI */,
 					    0x0460 /* SPC-4 */, 0x04c0 /* SBC-3 */};
-	static const char names[28] = VENDOR PRODUCT REVISION;
+	static const char names[] = VENDOR PRODUCT REVISION;
 
 	data[2] = 6;	/* SPC-4 */
 	data[3] = 0x12; /* HISUP, response data format 2 */
 	data[4] = 96 - 5;
 	data[5] = 0x08; /* 3PC */
 	data[7] = 0x02; /* CMDQUE */
-	memcpy(data + 8, names, sizeof(names));
+	memcpy(data + 8, names, sizeof(names) - 1);
 	for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]); i++)
 		be_put(data + 58 + 2 * i, 2, versions[i]);
 	return 96;
@@ -96,13 +96,14 @@ bool scsi_designates(const Pb__Publication *pub, const uint8_t *designator)
 
 static size_t identification(const Pb__Publication *pub, uint8_t *page)
 {
-	static const char vendor[8] = VENDOR;
+	static const char vendor[] = VENDOR;
+	const size_t vendor_bytes = sizeof(vendor) - 1;
 	uint8_t *at = page + 4;
 
 	at = put_designator(at, BINARY, NAA, put_naa(pub, at + 4));
-	memcpy(at + 4, vendor, sizeof(vendor));
-	serial_number(pub, at + sizeof(vendor));
-	at = put_designator(at, ASCII, T10_VENDOR, sizeof(vendor) + SERIAL_BYTES);
+	memcpy(at + 4, vendor, vendor_bytes);
+	serial_number(pub, at + vendor_bytes);
+	at = put_designator(at, ASCII, T10_VENDOR, vendor_bytes + SERIAL_BYTES);
 	at[7] = SCSI_PORT_GROUP;
 	at = put_designator(at, ISCSI_PROTOCOL | BINARY, OF_PORT | RELATIVE_PORT, 4);
 	at = put_name(at, OF_PORT, pub->target_name, ",t,0x0001");

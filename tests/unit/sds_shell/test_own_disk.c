@@ -153,9 +153,9 @@ static void what_clients_write_does_not_keep_it_out(void **state)
 /* The superblock of btrfs lies between our labels, and was not always wiped. */
 static void what_was_there_before_does_not_keep_it_out(void **state)
 {
-	static const char magic[8] = "_BHRfS_M", nothing[ASH_BLOCK_BYTES];
+	static const char magic[] = "_BHRfS_M", nothing[ASH_BLOCK_BYTES];
 
-	put(65536 + 64, magic, sizeof(magic));
+	put(65536 + 64, magic, sizeof(magic) - 1);
 	assert_int_equal(lock_ours(""), 0);
 	worn = 0;
 	assert_int_equal(lock_ours(""), 0);

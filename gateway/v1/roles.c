@@ -35,7 +35,7 @@ static const struct {
 	{ADMIN, "*:mdms* *:drills* *:drill-schedules* post:agents/*/set-mdm-count"},
 	{ADMIN, "post:agents/*/upload-release"},
 	{FRONTEND, "post:backup-targets/*/verify"},
-	{ADMIN, "*:backup-targets* *:tenants*"},
+	{ADMIN, "*:backup-targets* *:tenants* *:classes*"},
 	{ADMIN | SECURITY, "*:peers*"},
 	{SUPER, "*:clock* post:servers/*replace* post:agents/*/accept"},
 	{SECURITY, "*:security* *:encryption* *:credentials* *:join-tokens* *:exceptions* "

@@ -71,8 +71,8 @@ class Words(unittest.TestCase):
 
     def test_options(self):
         self.assertEqual(complete("ashlar volume create --"),
-                         ["--help", "--json", "--label", "--mdm", "--name", "--pool", "--protection-domain", "--size",
-                          "--tenant", "--thick", "--timeout"])
+                         ["--class", "--help", "--json", "--label", "--mdm", "--name", "--pool", "--protection-domain",
+                          "--size", "--tenant", "--thick", "--timeout"])
         self.assertEqual(complete("ashlar volume create --s"), ["--size"])
         self.assertEqual(complete("ashlar volume create --thick --size 1GiB --p"), ["--pool", "--protection-domain"])
         self.assertEqual(complete("ashlar volume create --size 1GiB --s"), [])

@@ -144,6 +144,7 @@ def make_examples(cluster, stack):
     inputs = {
         "createVolume": lambda: {"pool_id": pool},
         "createPool": lambda: {"pgs": 16},
+        "createClass": lambda: {"iops_per_gib": 1 << 20, "bandwidth_per_gib_bytes": 1 << 30},
         "createTarget": lambda: {"protocol": "iscsi", "initiators": [initiator]},
         "addHostGroupHosts": lambda: {"initiators": [initiator]},
         "removeHostGroupHosts": lambda: {"initiators": [initiator["name"]]},
@@ -213,6 +214,8 @@ VALUES_BY_NAME = {
     "every_seconds": (3600, 7200), "scrub_window": ("sat", "sun"), "seal_window": ("sat", "sun"),
     "window_zone": ("UTC", "Europe/Berlin"),
     "backup_keep": ([1], [2]),
+    "burst_iops": (5000, 6000), "burst_bandwidth_bytes": (1 << 30, 2 << 30),
+    "iops_limit": (1000, 2000),
 }
 RESTORED = {"name", "policy", "trust_rdma", "site", "accept_no_redundancy"}  # later tests depend on them
 # These need other objects or devices, can change only once, would start drills, or replace another
@@ -232,6 +235,8 @@ def another(examples, name, schema, present):
     kind = schema["type"][0] if isinstance(schema["type"], list) else schema["type"]
     if choices := VALUES_BY_NAME.get(name) or schema.get("enum") or (kind == "boolean" and (True, False)):
         return next(value for value in choices if value not in (present, None))
+    if schema.get("x-refers-to") == "class":
+        return examples.make("classes")
     if kind == "integer":
         step = present if schema.get("x-power-of-two") else schema.get("multipleOf", 1)
         value = max((present or 0) + step, schema["minimum"])

@@ -21,7 +21,8 @@ struct cli_scratch {
 	char volume[64], pool[64], domain[64], sdc[64], guid[40];
 	uint64_t size_bytes, pool_id;
 	uint64_t volume_id, sdc_id;
-	bool temporary; /* hidden, and removed by the MDM once this process is gone */
+	bool temporary;		/* hidden, and removed by the MDM once this process is gone */
+	bool has_default_class; /* the pool; it implies the classes feature */
 	bool made_sdc, made_volume, mapped;
 	bool purge; /* the pool has an undelete retention, which implies the snapshots feature */
 };

@@ -9,6 +9,7 @@
 #include "common/base/log.h"
 #include "common/base/size.h"
 #include "common/base/uuid.h"
+#include "common/map/classes.h"
 
 void cli_log_less(void)
 {
@@ -101,6 +102,7 @@ static struct ash_error find_pool(const Pb__Map *map, const char *pool, const ch
 	if (ash_failed(&err))
 		return err;
 	s->pool_id = found->id;
+	s->has_default_class = found->default_class;
 	s->purge = found->undelete_s > 0;
 	snprintf(s->pool, sizeof(s->pool), "%s", found->name);
 	snprintf(s->domain, sizeof(s->domain), "%s", cli_domain_name(map, found->domain));
@@ -142,6 +144,7 @@ static struct ash_error add_volume(const struct cli_args *a, struct cli_scratch 
 	c.size = s->size_bytes;
 	c.thin = true;
 	c.owner = s->temporary ? s->sdc_id : 0;
+	c.class_id = s->has_default_class ? ASH_CLASS_NONE_ID : 0;
 	s->made_volume = true;
 	err = change(a, PB__COMMAND__C_VOLUME_ADD, &c, NULL, s, &s->volume_id);
 	if (ash_failed(&err) && err.code != ASH_E_UNREACHABLE)

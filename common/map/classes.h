@@ -5,11 +5,17 @@
 
 #include "proto/mgmt/objects.pb-c.h"
 
-#define ASH_CLASS_NONE "none" /* stands for no class where a name is expected */
+#define ASH_CLASS_NONE "none"	     /* stands for no class where a name is expected */
+#define ASH_CLASS_NONE_ID UINT64_MAX /* in CmdVolumeAdd, where 0 is the pool's default */
 #define ASH_CLASS_WEIGHT_MAX 100
 #define ASH_CLASS_BURST_DEFAULT_S 60
 #define ASH_CLASS_BURST_MAX_S 3600
 #define ASH_CLASS_MIN_IOPS_MAX 10000000
+
+static inline uint64_t ash_new_volume_class(const Pb__Pool *pool, uint64_t wanted)
+{
+	return wanted == ASH_CLASS_NONE_ID ? 0 : wanted ?: pool->default_class;
+}
 
 /* The limits that were set on the mapping itself, without those of a class. May be NULL. */
 static inline Pb__Limits *ash_own_limits(const Pb__Mapping *m)

@@ -27,6 +27,8 @@ struct ash_guarantee {
 	uint32_t missed;    /* seconds that no request has reported yet */
 	uint64_t demand_ns; /* with @depth requests outstanding, since the last verdict */
 	uint64_t units;	    /* begun since then */
+	uint64_t largest;   /* of those requests, in units */
+	uint64_t pending;   /* at most so many of @units are outstanding */
 };
 
 static inline uint64_t ash_guarantee_units(uint64_t bytes)
@@ -70,7 +72,7 @@ static inline void ash_guarantee_judge(struct ash_guarantee *g)
 
 	if (served_ns + ASH_LIMIT_BURST_NS < g->demand_ns)
 		g->missed += (uint32_t)ash_limit_div(g->demand_ns, ASH_LIMIT_SECOND_NS);
-	g->demand_ns = g->units = 0;
+	g->demand_ns = g->units = g->largest = 0;
 }
 
 /**
@@ -83,14 +85,23 @@ static inline uint16_t ash_guarantee_begin(struct ash_guarantee *g, uint64_t now
 					   uint32_t outstanding, uint64_t fell_ns)
 {
 	uint64_t demand_end = outstanding >= g->depth ? now : fell_ns;
+	uint64_t waited_ns = demand_end > g->marks.seen_ns ? demand_end - g->marks.seen_ns : 0;
+	uint64_t units = ash_guarantee_units(bytes);
 	uint16_t flags = 0;
 
-	if (demand_end > g->marks.seen_ns)
-		g->demand_ns += demand_end - g->marks.seen_ns;
+	/* Requests that completed before a stall do not make up for it. */
+	if (waited_ns >= ASH_LIMIT_SECOND_NS && g->pending < g->units) {
+		g->units = g->pending;
+		g->demand_ns = 0;
+	}
+	g->demand_ns += waited_ns;
 	if (g->demand_ns >= ASH_LIMIT_SECOND_NS)
 		ash_guarantee_judge(g);
 	if (g->units < 1ULL << 32)
-		g->units += ash_guarantee_units(bytes);
+		g->units += units;
+	if (units > g->largest)
+		g->largest = units;
+	g->pending = g->largest * (outstanding + 1ULL);
 	if (ash_allowance_take(&g->marks, now, bytes, ASH_LIMIT_BURST_NS))
 		flags |= ASH_F_GUARANTEED;
 	if (g->missed) {

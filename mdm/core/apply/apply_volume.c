@@ -128,7 +128,7 @@ static struct ash_error add_check(const struct mdm_state *st, const void *body)
 		err = check_size(c->name, c->size);
 	if (!ash_failed(&err))
 		err = mdm_check_owner(st, c->owner);
-	if (!ash_failed(&err))
+	if (!ash_failed(&err) && (c->class_id != ASH_CLASS_NONE_ID || c->tenant_id))
 		err = mdm_check_class_id(st, "class_id", c->class_id);
 	if (!ash_failed(&err) && c->owner && !c->thin)
 		err = ash_error_make(ASH_E_INVALID, "a temporary volume must be thin");
@@ -155,7 +155,7 @@ static void add_apply(struct mdm_state *st, const void *body, struct mdm_result 
 	vol->thin = c->thin;
 	vol->owner = c->owner;
 	vol->tenant_id = c->tenant_id;
-	vol->class_id = c->class_id ?: pool->default_class;
+	vol->class_id = ash_new_volume_class(pool, c->class_id);
 	vol->never_mapped = !c->owner && mdm_gate_enabled(st, ASH_GATE_REPLICATION);
 	/* Volumes start at different PGs, or the first chunks of all would share a device. */
 	vol->first_pg = ash_mix64(vol->vtree) & (pool->pg_count - 1);

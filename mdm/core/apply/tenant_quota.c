@@ -126,7 +126,7 @@ static void draft_new_volume(const struct mdm_state *st, struct mdm_draft *draft
 	Pb__Volume vol = {.pool = c->pool, .size = c->size, .tenant_id = c->tenant_id};
 
 	if (!c->owner)
-		vol.class_id = c->class_id ?: mdm_pool(st, c->pool)->default_class;
+		vol.class_id = ash_new_volume_class(mdm_pool(st, c->pool), c->class_id);
 	mdm_draft_volume(draft, &vol);
 }
 

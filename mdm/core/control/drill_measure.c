@@ -25,7 +25,8 @@ struct volume {
 	uint64_t baseline_ops, active_ms;
 	struct drill_tally since_fault;
 	bool guaranteed; /* it has had priority since the fault */
-	uint64_t missed_seconds;
+	uint64_t missed_seconds, excused_seconds;
+	uint64_t failover_stall_ms, ops_after_failover;
 };
 
 static const Pb__DrillPhase *fault_of(const struct drill_run *r)
@@ -243,6 +244,8 @@ static void note_stall(struct drill_run *r, struct volume *v, uint32_t ms)
 	r->sample.stall_ms = MAX(r->sample.stall_ms, ms);
 	if (!fault_of(r))
 		return;
+	if (r->d->phases[i] == fault_of(r))
+		v->failover_stall_ms = MAX(v->failover_stall_ms, ms);
 	v->told.stall_ms = MAX(v->told.stall_ms, ms);
 	r->d->stall_ms = MAX(r->d->stall_ms, ms);
 }
@@ -327,6 +330,21 @@ static uint64_t failover_seconds(const struct drill_run *r, uint64_t missed, uin
 	return missed - MIN(missed, (r->d->elapsed_ms - end_ms) / 1000);
 }
 
+/* A request reports only one missed second, so a quiet volume reports its stall long after it. */
+static uint64_t excuse(const struct drill_run *r, struct volume *v, const Pb__IoCounter *c,
+		       uint32_t interval_ms)
+{
+	uint64_t stall = v->failover_stall_ms / 1000;
+	uint64_t excused = failover_seconds(r, c->missed_seconds, interval_ms);
+
+	if (v->ops_after_failover < stall && v->excused_seconds < stall)
+		excused = MAX(excused, MIN(c->missed_seconds, stall - v->excused_seconds));
+	if (!failover_seconds(r, 1, interval_ms))
+		v->ops_after_failover += c->ops;
+	v->excused_seconds += excused;
+	return excused;
+}
+
 static void count_guarantee(struct drill_run *r, const Pb__Volume *vol, const Pb__IoCounter *c,
 			    uint32_t interval_ms)
 {
@@ -344,7 +362,7 @@ static void count_guarantee(struct drill_run *r, const Pb__Volume *vol, const Pb
 	r->guaranteed_volumes += !v->guaranteed;
 	v->guaranteed = true;
 	g->volumes = MAX(g->volumes, r->guaranteed_volumes);
-	excused = failover_seconds(r, c->missed_seconds, interval_ms);
+	excused = excuse(r, v, c, interval_ms);
 	g->failover_seconds += excused;
 	g->missed_seconds += c->missed_seconds - excused;
 	v->missed_seconds += c->missed_seconds - excused;

@@ -6,7 +6,7 @@ import pytest
 
 from lib import replication
 from lib.gateway import Api, add_pool, metric
-from lib.load import Load
+from lib.load import Load, Program
 from lib.mdm_faults import elect_a_leader_with_a_wrong_clock, restore_the_mdm
 from lib.native_api import Native
 from lib.tenants import SHAPE, Tenant, refusal, run_lines
@@ -84,6 +84,17 @@ def test_every_way_to_a_minimum_is_admitted(make_cluster):
     run_lines(c, refusal(c, "class delete standard")[1].split("`")[1].removeprefix("ashlar"))
     run_lines(c, "volume delete copy\nclass delete standard\nvolume undelete copy")
     assert classes(c)["copy"] is None
+
+
+@pytest.mark.full
+def test_a_benchmark_measures_the_pool_without_its_default_class(make_cluster):
+    c = make_cluster(*SMALL)
+    run_lines(c, "class create slow --iops-limit 10 --min-iops 10\npool set pool1 --default-class slow")
+    bench = Program([f"{c.bin}/ashlar", *"bench --size 8MiB --runtime 600 --profile randread".split()], env=c.env)
+    c.servers.append(bench)
+    bench.wait("its volume", 30, lambda: classes(c))
+    assert list(classes(c).values()) == [None]
+    bench.stop()
 
 
 @pytest.mark.full

@@ -276,6 +276,30 @@ static void only_unmet_demand_is_a_miss(void **state)
 	assert_int_equal(marks_of(501, 4096, 4 * MS, 0).missed, 0); /* it needs depth 2 */
 }
 
+/* With a minimum of 500: 0.9 s at 10,000 IOPS, and then @count requests that take 5 s together. */
+static unsigned missed_in_a_pause(uint32_t count, uint64_t bytes)
+{
+	struct ash_guarantee g = {0};
+	uint64_t now = HOUR;
+	unsigned missed = 0;
+
+	ash_guarantee_set(&g, 500, now);
+	for (; now < HOUR + 900 * MS; now += 100 * US)
+		ash_guarantee_begin(&g, now, 4096, 0, now);
+	for (uint32_t i = 0; i < count; i++)
+		ash_guarantee_begin(&g, now, i + 1 < count ? bytes : 4096, i, now);
+	for (now += 5 * SEC; now < HOUR + 10 * SEC; now += 100 * US)
+		missed += !!(ash_guarantee_begin(&g, now, 4096, 0, now) & ASH_F_MISSED);
+	return missed;
+}
+
+static void earlier_speed_does_not_hide_a_stall(void **state)
+{
+	assert_int_equal(missed_in_a_pause(1, 4096), 5);
+	assert_int_equal(missed_in_a_pause(64, 4096), 5);
+	assert_int_equal(missed_in_a_pause(64, 1 << 20), 0); /* 800 units a second */
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -290,6 +314,7 @@ int main(void)
 		cmocka_unit_test(a_burst_lasts_its_seconds_and_returns_with_rest),
 		cmocka_unit_test(marks_stay_within_the_minimum),
 		cmocka_unit_test(only_unmet_demand_is_a_miss),
+		cmocka_unit_test(earlier_speed_does_not_hide_a_stall),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

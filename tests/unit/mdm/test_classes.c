@@ -52,16 +52,16 @@ static void make_gold(void)
 	assert_int_equal(set_class(gold), 0);
 }
 
-/* One second's 100 writes, of which 25 were throttled. */
-static void report_io(const Pb__Mapping *m, uint64_t guaranteed, uint64_t missed)
+/* One second's writes, of which a quarter were throttled. */
+static void report_writes(const Pb__Mapping *m, uint64_t ops, uint64_t guaranteed, uint64_t missed)
 {
 	Pb__IoCounter c = PB__IO_COUNTER__INIT, *list = &c;
 	Pb__IoReport io = PB__IO_REPORT__INIT;
 
 	c.id = m->id;
 	c.op = PB__IO_OP__IO_WRITE;
-	c.ops = 100;
-	c.throttled_ops = 25;
+	c.ops = ops;
+	c.throttled_ops = ops / 4;
 	c.guaranteed_ops = guaranteed;
 	c.missed_seconds = missed;
 	io.interval_ms = 1000;
@@ -69,6 +69,11 @@ static void report_io(const Pb__Mapping *m, uint64_t guaranteed, uint64_t missed
 	io.n_counters = 1;
 	service_levels_take(w.d.svc, &io);
 	drill_take_io(w.d.svc, &io);
+}
+
+static void report_io(const Pb__Mapping *m, uint64_t guaranteed, uint64_t missed)
+{
+	report_writes(m, 100, guaranteed, missed);
 }
 
 static void work(unsigned seconds, uint64_t guaranteed, uint64_t missed)
@@ -181,6 +186,22 @@ static void a_drill_sets_the_failover_apart(void **state)
 	assert_string_equal(newest()->guarantees->worst_volume, "v1");
 }
 
+static void a_quiet_volume_reports_the_failover_late(void **state)
+{
+	make_gold();
+	begin_outage(fault_set_spec());
+	w.longest_ms = 2500;
+	pass(STEP_MS);
+	w.longest_ms = 1;
+	for (unsigned i = 0; i < 3; i++) {
+		pass(6000);
+		report_writes(first, 1, 1, 1);
+	}
+	pass_until(STATE(PASSED), 200);
+	assert_int_equal(newest()->guarantees->failover_seconds, 2);
+	assert_int_equal(newest()->guarantees->missed_seconds, 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -189,6 +210,7 @@ int main(void)
 		TEST(only_concurrent_hosts_divide_the_minimum),
 		TEST(warnings_begin_and_end),
 		TEST(a_drill_sets_the_failover_apart),
+		TEST(a_quiet_volume_reports_the_failover_late),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

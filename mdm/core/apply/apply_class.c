@@ -62,8 +62,9 @@ static struct ash_error check_unused(const struct mdm_state *st, const Pb__Servi
 		if (pool->default_class == cls->id)
 			return ash_error_make(
 				ASH_E_IN_USE,
-				"class \"%s\" is the default of storage pool \"%s\"; run `ashlar pool set %s --default-class none` first",
-				cls->name, pool->name, pool->name);
+				"class \"%s\" is the default of storage pool \"%s\"; run `ashlar pool set %s --protection-domain %s --default-class none` first",
+				cls->name, pool->name, pool->name,
+				mdm_name(st, KIND(DOMAIN), pool->domain));
 		for (size_t i = 0; i < pool->n_migrations; i++)
 			if (pool->migrations[i]->target_class == cls->id)
 				return ash_error_make(

@@ -57,9 +57,10 @@ static struct ash_error check_growth(const struct mdm_state *st, const Pb__Pool 
 		ASH_E_CAPACITY,
 		"storage pool \"%s\" cannot guarantee %" PRIu64 " more IOPS: %" PRIu64
 		" of its budget of %" PRIu64
-		" are reserved; if its devices can deliver more, run `ashlar pool set %s --guarantee-iops %" PRIu64
+		" are reserved; if its devices can deliver more, run `ashlar pool set %s --protection-domain %s --guarantee-iops %" PRIu64
 		"`",
-		pool->name, more, reserved, pool->guarantee_iops, pool->name, reserved + more);
+		pool->name, more, reserved, pool->guarantee_iops, pool->name,
+		mdm_name(st, KIND(DOMAIN), pool->domain), reserved + more);
 }
 
 /* @volumes: those that the change may affect, as they would be after it. */

@@ -213,7 +213,9 @@ void sds_queue_io_end(struct sds_ticket *t, uint64_t now, bool used_disk)
 	}
 	q->latency_ns = (7 * q->latency_ns + now - t->started_ns) / 8;
 	if (q->alone == t) {
-		sds_window_note_unloaded(&q->window, now - t->started_ns);
+		/* Requests also run alone during a checkpoint, and would sample its writes. */
+		if (q->sample_due || !q->window.guaranteeing)
+			sds_window_note_unloaded(&q->window, now - t->started_ns);
 		q->alone = NULL;
 		q->sample_due = false;
 	}

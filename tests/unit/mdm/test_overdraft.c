@@ -4,11 +4,31 @@
 #include "mdm/core/leader/leader.h"
 
 static struct desk d;
-static uint64_t volume, mapping;
+static uint64_t volume, mapping, class_id;
+
+static void set_class(Pb__ClassOp op, uint64_t min_iops)
+{
+	COMMAND(cmd, c, Class, SERVICE_CLASS, CMD_CLASS, service_class);
+
+	c.op = op;
+	c.id = op == PB__CLASS_OP__CLASS_SET ? class_id : 0;
+	c.name = "gold";
+	c.min_iops = min_iops;
+	c.has_min_iops = true;
+	assert_int_equal(run(&d.c, &cmd), 0);
+}
 
 static int set_up(void **state)
 {
+	COMMAND(cmd, c, PoolSet, POOL_SET, CMD_POOL_SET, pool_set);
+
 	desk_cluster(&d, 3);
+	set_class(PB__CLASS_OP__CLASS_CREATE, 100);
+	c.pool = d.c.pool;
+	c.default_class = class_id = d.c.res.id;
+	c.guarantee_iops = 50000;
+	c.has_default_class = c.has_guarantee_iops = true;
+	assert_int_equal(run(&d.c, &cmd), 0);
 	assert_int_equal(add_volume(&d.c, "v", d.c.pool, 8 << 20, true), 0);
 	volume = d.c.res.id;
 	assert_int_equal(add_sdc(&d.c, "host", 77), 0);
@@ -31,7 +51,7 @@ static uint64_t granted(uint64_t min_iops, uint64_t iops, unsigned seconds)
 	Pb__HeartbeatReply reply = PB__HEARTBEAT_REPLY__INIT;
 	uint64_t sum = 0;
 
-	mdm_volume(d.c.st, volume)->min_iops = min_iops;
+	set_class(PB__CLASS_OP__CLASS_SET, min_iops);
 	c.id = mapping;
 	for (unsigned i = 0; i < seconds; i++) {
 		c.guaranteed_ops = reply.n_overdrawn_volumes ? 0 : iops;
@@ -39,7 +59,6 @@ static uint64_t granted(uint64_t min_iops, uint64_t iops, unsigned seconds)
 		desk_pass(&d, 1000);
 		overdrafts_heartbeat(d.svc, &report, &reply);
 	}
-	mdm_volume(d.c.st, volume)->min_iops = 0;
 	return sum / seconds;
 }
 

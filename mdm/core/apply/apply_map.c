@@ -398,7 +398,7 @@ void mdm_apply_unmap(struct mdm_state *st, Pb__Mapping *m, bool force)
 {
 	Pb__Volume *vol = mdm_volume(st, m->volume);
 
-	if (vol && vol->active_mappings) /* its minimum is divided anew */
+	if (vol && vol->active_mappings) /* its minimum is redistributed */
 		mdm_touch(st, PB__KIND__KIND_VOLUME, vol);
 	if (force)
 		mdm_event(st, PB__SEVERITY__SEV_WARNING, "UNMAP_FORCED", PB__KIND__KIND_VOLUME,

@@ -12,6 +12,7 @@
 #include "common/base/check.h"
 #include "common/base/plural.h"
 #include "common/base/switches.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/control/repair_int.h"
 #include "mdm/core/control/sealing.h"
 #include "mdm/core/state/tables.h"
@@ -253,7 +254,8 @@ static struct svc_dev *taker(const struct repair *r, const struct mdm_row *row, 
 	struct svc_dev *d = plan_room_on(r, to, false, room_of_copy(r, row));
 
 	return d && steady(r, d) && has_room(r, row, d) && d->filling < at_a_time(r, FILLING_MAX) &&
-			       !row->handover && !sideline_avoids(r, row, to)
+			       !row->handover && !sideline_avoids(r, row, to) &&
+			       ledger_admits_move(r->svc, r->pool, d)
 		       ? d
 		       : NULL;
 }
@@ -292,6 +294,7 @@ static bool begin_copy(struct repair *r, const struct mdm_rows *rows, uint32_t p
 	d->copies++;
 	d->filling++;
 	from->feeding++;
+	ledger_note_move(r->svc, r->pool, d);
 	r->began = true;
 	repair_add(r, rows, pg, PB__PG_ACTION__PG_REPLACE, to);
 	return true;

@@ -155,6 +155,13 @@ void ledger_tick(struct mdm_service *svc, uint64_t now);
 uint64_t ledger_margin(struct mdm_service *svc, const Pb__Pool *pool, uint32_t pgs, uint64_t claim);
 /* Its replicas that came into sync after its last heartbeat. */
 uint32_t ledger_unreported_pgs(const struct svc_dev *d);
+/*
+ * A migrating thin volume may have outgrown its target since the last reports. Between two of its
+ * reports, a device therefore takes only what its space for moves would hold if the volume were
+ * full.
+ */
+bool ledger_admits_move(struct mdm_service *svc, const Pb__Pool *table, const struct svc_dev *to);
+void ledger_note_move(struct mdm_service *svc, const Pb__Pool *table, struct svc_dev *to);
 /* The caller frees the arrays @reply->incoming and @reply->shares. */
 void ledger_tell_sds(struct mdm_service *svc, const Pb__Sds *sds, const Pb__Heartbeat *beat,
 		     Pb__HeartbeatReply *reply);

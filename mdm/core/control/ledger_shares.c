@@ -4,7 +4,9 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
+#include "common/base/coverage.h"
 #include "common/base/pb.h"
+#include "common/map/replication.h"
 #include "common/map/thick.h"
 #include "mdm/core/control/holder_space.h"
 #include "mdm/core/control/ledger.h"
@@ -59,6 +61,20 @@ static void count_devices(struct mdm_service *svc, Pb__PoolShare *share)
 	}
 }
 
+static uint64_t inbound_growth(const struct mdm_state *st, const Pb__PoolShare *share,
+			       uint64_t free)
+{
+	uint64_t all = 0, inbound = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol) {
+		if (!vol->thin || !mdm_volume_counts_in(st, vol, share->pool))
+			continue;
+		all += vol->size;
+		inbound += ASH_PB_FIND(share, inbound, vtree, vol->vtree) ? vol->size : 0;
+	}
+	return all > free ? inbound : 0;
+}
+
 static void update_pool(struct mdm_service *svc, const Pb__Pool *pool, uint64_t now)
 {
 	struct ledger_pool *p = &svc_pool(svc, pool->id)->ledger;
@@ -78,6 +94,7 @@ static void update_pool(struct mdm_service *svc, const Pb__Pool *pool, uint64_t 
 		a.migrations + ledger_pending_cuts(svc, pool) + ledger_pending_transfers(svc, pool);
 	p->free = a.free;
 	p->unwritten = a.unwritten;
+	p->inbound_growth = share->n_inbound ? inbound_growth(svc->st, share, a.free) : 0;
 	p->committed = a.used + a.unwritten;
 	p->overcommitted = a.taken > a.limits.capacity / 100 * (100 + ASH_MOVING_PCT);
 	holder_space_limit(svc, pool, &a.limits);
@@ -113,6 +130,29 @@ uint32_t ledger_unreported_pgs(const struct svc_dev *d)
 	uint32_t in_sync = d->ledger.pgs[ASH_REPLICA_IN_SYNC];
 
 	return in_sync - MIN(in_sync, d->ledger.reported_pgs);
+}
+
+static uint64_t growth_per_move(struct mdm_service *svc, const Pb__Pool *table,
+				const struct svc_dev *to)
+{
+	const struct ledger_pool *p = &svc_pool(svc, mdm_device(svc->st, to->id)->pool)->ledger;
+
+	return table->table ? p->inbound_growth / table->pg_count : 0;
+}
+
+bool ledger_admits_move(struct mdm_service *svc, const Pb__Pool *table, const struct svc_dev *to)
+{
+	uint64_t growth = growth_per_move(svc, table, to), earlier = to->ledger.unreported_growth;
+	uint64_t space = mdm_device(svc->st, to->id)->capacity / 100 * ASH_MOVING_PCT;
+	bool waits = growth && earlier && earlier + growth > space;
+
+	ASH_COVER_IF("move_awaits_usage_report", waits);
+	return !waits;
+}
+
+void ledger_note_move(struct mdm_service *svc, const Pb__Pool *table, struct svc_dev *to)
+{
+	to->ledger.unreported_growth += growth_per_move(svc, table, to);
 }
 
 /* An SDS before 0.6.0 keeps its spare free, unless its usage and its part of the rest need more. */

@@ -180,6 +180,8 @@ void pg_usage_take(struct mdm_service *svc, struct svc_dev *d, const Pb__DeviceS
 	e->has_accounts = report;
 	e->shard_room =
 		report ? report->shard_room_bytes : from->free - MIN(from->free, from->kept);
+	if (!report || report->version)
+		e->unreported_growth = 0;
 	if (!report || !report->version)
 		return;
 	follow_layout(svc);

@@ -150,6 +150,7 @@ struct ledger_device {
 	bool has_accounts; /* it sends a pb.UsageReport, from which the next four are */
 	uint64_t filed_version, barrier, overhead, shard_room;
 	uint64_t shard_limit_bytes;	       /* see pb.IncomingBytes */
+	uint64_t unreported_growth;	       /* see ledger_admits_move() */
 	uint64_t cramped_since_ns, cramped_ns; /* a replica could not leave it for lack of room */
 };
 
@@ -166,6 +167,7 @@ struct ledger_pool {
 	uint64_t capacity, reserved, free;
 	uint64_t incoming;  /* the part of @reserved that an older SDS cannot derive from the map */
 	uint64_t unwritten; /* by thick volumes */
+	uint64_t inbound_growth;  /* the sizes of inbound thin volumes, if the pool can overflow */
 	uint64_t remainders;	  /* of their sizes, for ash_thick_margin() */
 	uint64_t committed;	  /* @unwritten and the data */
 	uint64_t widened_version; /* of the map that raised @data_shards; 0: all is recoded */

@@ -44,6 +44,8 @@ struct capacity {
 uint64_t charges_limit(const Pb__Pool *pool, uint64_t usable);
 /* Fails the run if a pool's mirrors and thick volumes exceed that limit. */
 void charges_check(struct capacity *k);
+uint64_t charges_of_vtree(struct capacity *k, uint64_t vtree,
+			  uint64_t pool); /* its mirrors there */
 /* The same without any excess, for a pool that has just admitted a thick claim. */
 void charges_check_claim(struct capacity *k, uint64_t pool);
 /* The raw bytes of the shards on the pool's devices that a stub names. */

@@ -153,6 +153,25 @@ void charges_check_claim(struct capacity *k, uint64_t pool)
 	check_pool(k, pool, true);
 }
 
+uint64_t charges_of_vtree(struct capacity *k, uint64_t vtree, uint64_t pool)
+{
+	const struct mdm_state *st = capacity_state(k);
+	struct ash_htab by_node = {0};
+	uint64_t bytes = 0;
+
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool)
+			count_device(k, dev->id, &by_node);
+	MDM_EACH(st, PB__KIND__KIND_LAYER, Pb__Layer, layer)
+		if (layer->vtree == vtree)
+			bytes += (uintptr_t)ash_htab_get(&by_node, layer->id);
+	MDM_EACH(st, PB__KIND__KIND_VOLUME, Pb__Volume, vol)
+		if (vol->vtree == vtree && !mdm_layer(st, vol->layer))
+			bytes += (uintptr_t)ash_htab_get(&by_node, vol->layer ?: vol->node);
+	ash_htab_done(&by_node);
+	return bytes;
+}
+
 static unsigned shards_in(struct capacity *k, const struct sds_stub *stub, uint64_t pool)
 {
 	unsigned count = 0;

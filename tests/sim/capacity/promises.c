@@ -319,10 +319,22 @@ static bool is_draining(struct capacity *k, uint64_t pool)
 	return false;
 }
 
+/* A waiting cancellation is not charged, so its pool is full only with what has to come back. */
+static bool cancellation_lacks_space(struct capacity *k, const Pb__Pool *source,
+				     const Pb__Migration *m)
+{
+	const Pb__PoolStatus *s = last_status(k, source->id);
+
+	return m->cancel_waits && has_reason(k, "MIGRATION_WAITING", s) &&
+	       charges_of_vtree(k, m->vtree, m->target) > s->capacity->free;
+}
+
 bool capacity_work_awaits_space(struct capacity *k)
 {
 	bool any = false;
 
+	MDM_EACH_MIGRATION(capacity_state(k), source, m)
+		any |= cancellation_lacks_space(k, source, m);
 	for (size_t i = 0; i < k->status->n_pools; i++) {
 		const Pb__PoolStatus *s = k->status->pools[i];
 

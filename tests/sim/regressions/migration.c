@@ -52,6 +52,19 @@ static void grow_during_migration(struct capacity *k)
 		sim_fail(k->w, PROMISE_FIT, "a volume grows although its target is full");
 }
 
+/* The moves must not take the target's spare on the strength of outdated reports. */
+static void outgrow_target_unreported(struct capacity *k)
+{
+	start_migration(k);
+	orders_steer(k, step_volume(k, THIN), PB__MIGRATE_ACTION__MIGRATE_PAUSE);
+	capacity_pass(k, REPORTS_NS);
+	reports_hold(k, ~0U, 60 * SIM_S, true);
+	step_grow(k, step_share(k, 80));
+	orders_steer(k, step_volume(k, THIN), PB__MIGRATE_ACTION__MIGRATE_RESUME);
+	capacity_pass(k, 30 * SIM_S);
+	charges_check(k);
+}
+
 static void split_and_grow(struct capacity *k)
 {
 	Pb__CmdPoolSet set = PB__CMD_POOL_SET__INIT;
@@ -91,6 +104,11 @@ const struct regression regressions_of_migration[] = {
 	 .shape = {.sdss = 2, .pools = 2},
 	 .prepare = with_fuller_target,
 	 .provoke = split_and_grow},
+	{.name = "migrating_volume_outgrows_its_target_unreported",
+	 .marks = {"move_awaits_usage_report"},
+	 .shape = {.sdss = 2, .pools = 2},
+	 .prepare = with_fuller_target,
+	 .provoke = outgrow_target_unreported},
 	{.name = "sideline_and_migration_disagree_on_a_primary",
 	 .marks = {"move_needs_sidelined_primary", "sideline_outlasts_migration"},
 	 .shape = {.sdss = 3, .pools = 2},

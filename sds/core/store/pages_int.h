@@ -13,6 +13,8 @@ enum sds_page_state {
 	SDS_PAGE_LOADED,
 };
 
+#define SDS_PAGE_RUNS 4
+
 struct sds_page {
 	uint32_t ext;
 	uint8_t state;
@@ -30,6 +32,9 @@ struct sds_page {
 	struct ash_list restored;
 	struct ash_list unsaved; /* has checksums that are only in the journal, from @sums_seq on */
 	uint64_t sums_seq;
+	struct sds_page_run {
+		uint8_t first, count;
+	} runs[SDS_PAGE_RUNS];	      /* those checksums; none if they cannot be carried forward */
 	struct ash_list unjournalled; /* has checksums that are only in memory */
 	uint64_t unjournalled_no;
 	uint64_t label_check;		/* reads wait for this one; see store_revert.c */

@@ -532,7 +532,7 @@ void sds_ckpt_start(struct sds_store *s, uint64_t target)
 	ck->target = target;
 	ck->moved = ck->flushing = ck->keep_block = false;
 	ck->carry_seq = 0;
-	ck->cursor = ck->page_cursor = ck->page_batch = ck->slot_cursor = 0;
+	ck->cursor = ck->page_cursor = ck->page_batch = ck->slot_cursor = ck->sums_budget = 0;
 }
 
 void sds_ckpt_start_all(struct sds_store *s)
@@ -545,6 +545,18 @@ void sds_ckpt_start_all(struct sds_store *s)
 static bool ring_is_half_full(const struct sds_journal *j)
 {
 	return j->next_seq - j->durable_tail > j->blocks / 2;
+}
+
+/*
+ * A wide random load leaves about one checksum per page, and an SSD would write each page singly.
+ * The budget is half of what the ring takes until it is crowded. A hard disk merges its pages, and
+ * a write-back cache needs them named.
+ */
+static uint32_t sums_budget(const struct sds_store *s)
+{
+	if (s->disk->rotational || s->label.label.cache.binding)
+		return 0;
+	return (uint32_t)(s->j.blocks * s->j.room / 32);
 }
 
 static void move_tail(struct sds_store *s) __attribute__((noinline));
@@ -565,15 +577,15 @@ static void move_tail(struct sds_store *s)
 		if (!ring_is_half_full(j))
 			return;
 		sds_ckpt_start(s, j->durable_tail + j->blocks / 4);
+		ck->sums_budget = sums_budget(s);
 	}
 	if (ck->moved)
 		return;
 	ready = sealed(s);
 	ready &= block_kept(s);
 	flushed = tables_flushed(s);
-	/* The carried records could crowd the ring, and make a hard disk's page writes urgent. */
-	ready &= (flushed || !s->disk->rotational) && carry_forward(s);
-	ready &= flushed;
+	/* The carried records could crowd the ring, so that each write would need its page. */
+	ready &= flushed && carry_forward(s);
 	if (ready && pages_named(s)) {
 		assert(ck->target >= j->tail && ck->target <= j->next_seq);
 		ASH_ASSERT_RULE(TAIL_MOVE, !ck->writing && sds_flush_passed(s, ck->flush_ticket));

@@ -351,6 +351,8 @@ struct sds_ckpt {
 	uint32_t cursor;      /* the running checkpoint has passed the blocks before it */
 	uint32_t page_cursor; /* likewise, of the extents whose checksum pages it writes */
 	uint32_t page_batch;  /* pages that the pass has queued since it last waited for them */
+	uint32_t sums_budget; /* bytes of checksums that it may still carry forward instead */
+	uint64_t sums_seq;    /* the journal block with the last of those */
 	uint32_t slot_cursor; /* likewise, of the slots whose entries it has name those pages */
 	uint64_t named_seq;   /* of the last such record */
 	struct sds_tbuf bufs[SDS_TBUFS];

@@ -5,8 +5,9 @@
  * its checksums to the journal block being built. No write waits for them: they are submitted with
  * the next record, when the block is full, or after SUMS_DELAY_NS.
  *
- * The tail passes them only once their page has been written. After a crash they replace the
- * checksums of the outdated page, so a block is verified only by its newest known checksum.
+ * The tail passes them only once their page has been written, or they have been journalled again.
+ * After a crash they replace the checksums of the outdated page, so a block is verified only by its
+ * newest known checksum.
  */
 #include <stdlib.h>
 #include <sys/param.h>
@@ -18,9 +19,30 @@
 #define QUEUE_BATCH 512U /* pages that a checkpoint keeps queued, in extent order */
 #define LOOKS_PER_TURN 4096U
 #define RECOVERED_BATCH 64U
+#define CARRIED_RUN_BLOCKS 16U
 #define NO_RUNS 1U /* in sds_recovered_sums.newest: only the page's `seq` is to be checked */
 
 /* ------------------------------------------------------------ appending */
+
+/* A salvage learns of first writes only from their page, so they are never carried forward. */
+static void note_run(struct sds_page *page, struct sds_store_op *op)
+{
+	bool is_first_run = ash_list_empty(&page->unsaved);
+	unsigned i = 0;
+
+	if (is_first_run)
+		memset(page->runs, 0, sizeof(page->runs));
+	else if (!page->runs[0].count)
+		return;
+	while (i < SDS_PAGE_RUNS && page->runs[i].count)
+		i++;
+	if (i == SDS_PAGE_RUNS || op->blocks > CARRIED_RUN_BLOCKS ||
+	    (sds_opx(op)->flags & SDS_X_FIRST))
+		page->runs[0].count = 0;
+	else
+		page->runs[i] =
+			(struct sds_page_run){(uint8_t)op->first_block, (uint8_t)op->blocks};
+}
 
 void sds_sums_append(struct sds_store *s, struct sds_store_op *op, struct sds_page *page)
 {
@@ -36,12 +58,14 @@ void sds_sums_append(struct sds_store *s, struct sds_store_op *op, struct sds_pa
 	    !sds_journal_sums(s, page->ext, op->first_block, op->blocks,
 			      page->crc + op->first_block)) {
 		slot->sums_seq = UINT64_MAX;
+		page->runs[0].count = 0;
 		sds_barrier_note_unjournalled(s, page);
 		sds_page_rewrite(s, page);
 		return;
 	}
 	op->sums_seq = s->j.next_seq;
 	slot->sums_seq = MAX(slot->sums_seq, s->j.next_seq);
+	note_run(page, op);
 	if (ash_list_empty(&page->unsaved)) {
 		page->sums_seq = s->j.next_seq;
 		ash_list_push_back(&s->pages.unsaved, &page->unsaved);
@@ -67,6 +91,7 @@ void sds_sums_unsaved(struct sds_store *s, struct sds_page *page, uint64_t oldes
 		return;
 	ash_list_remove(&page->unsaved);
 	page->sums_seq = 1;
+	page->runs[0].count = 0;
 	ash_list_push_front(&s->pages.unsaved, &page->unsaved);
 }
 
@@ -83,6 +108,56 @@ static struct sds_page *oldest_due(const struct sds_store *s)
 		return NULL;
 	page = ash_list_first(&s->pages.unsaved, struct sds_page, unsaved);
 	return is_due(s, page->sums_seq) ? page : NULL;
+}
+
+/* Return: the journal bytes that would replace the write of @page; 0 if it must be written. */
+static uint32_t carried_bytes(const struct sds_store *s, const struct sds_page *page)
+{
+	const struct sds_slot *slot;
+	uint32_t bytes = 0;
+
+	if (page->writing || !ash_list_empty(&page->write_queue) || page->corrupt ||
+	    !ash_bit_get(s->al.hot, page->ext) || sds_journal_is_crowded(s))
+		return 0;
+	/* A first write in flight has a newer checksum in its record. */
+	slot = &s->al.slots[s->ext[page->ext].slot];
+	if (slot->inflight || slot->unstamped)
+		return 0;
+	for (unsigned i = 0; i < SDS_PAGE_RUNS && page->runs[i].count; i++)
+		bytes += (uint32_t)sds_jsums_bytes(page->runs[i].count);
+	return bytes <= MIN(s->ck.sums_budget, s->j.room) ? bytes : 0;
+}
+
+static void carry(struct sds_store *s, struct sds_page *page, uint32_t bytes)
+{
+	page->sums_seq = s->j.next_seq;
+	for (unsigned i = 0; i < SDS_PAGE_RUNS && page->runs[i].count; i++) {
+		const struct sds_page_run *run = &page->runs[i];
+
+		if (!sds_journal_sums(s, page->ext, run->first, run->count, page->crc + run->first))
+			abort(); /* the caller has found room */
+	}
+	ash_list_remove(&page->unsaved);
+	ash_list_push_back(&s->pages.unsaved, &page->unsaved);
+	s->ck.sums_budget -= bytes;
+	s->ck.sums_seq = s->j.next_seq;
+	sds_kick(s);
+}
+
+/* Return: false if @page has to wait for a journal buffer. */
+static bool save(struct sds_store *s, struct sds_page *page)
+{
+	uint32_t bytes = carried_bytes(s, page);
+
+	if (!bytes) {
+		s->ck.page_batch += !page->writing && ash_list_empty(&page->write_queue);
+		sds_page_write(s, page);
+		return true;
+	}
+	if (!sds_journal_room(s, SDS_J_PEER, bytes))
+		return false;
+	carry(s, page, bytes);
+	return true;
 }
 
 /* Queues due pages in extent order, so that their writes merge. Return: the pass is complete. */
@@ -108,31 +183,31 @@ static bool queue_due(struct sds_store *s)
 			*cursor += 64 - *cursor % 64;
 			continue;
 		}
-		page = sds_page_of(s, (*cursor)++);
-		if (page && !ash_list_empty(&page->unsaved) && is_due(s, page->sums_seq)) {
-			*queued += !page->writing && ash_list_empty(&page->write_queue);
-			sds_page_write(s, page);
-		}
+		page = sds_page_of(s, *cursor);
+		if (page && !ash_list_empty(&page->unsaved) && is_due(s, page->sums_seq) &&
+		    !save(s, page))
+			return false;
+		++*cursor;
 	}
 	return true;
 }
 
 bool sds_sums_saved(struct sds_store *s)
 {
-	struct sds_page *page = oldest_due(s);
-
 	if (!ASH_RULE(TAIL_CSUM))
 		return true;
-	if (page) {
-		/* The pass skips pages that are leaving the activity log or being written. */
-		if (queue_due(s))
-			sds_page_write(s, page);
+	if (oldest_due(s) && !queue_due(s))
+		return false;
+	/* The pass skips pages that are leaving the activity log or being written. */
+	if (oldest_due(s)) {
+		sds_page_write(s, oldest_due(s));
 		return false;
 	}
 	for (unsigned i = 0; i < SDS_SPANS; i++)
 		if (is_due(s, s->pages.spans[i].sums_seq))
 			return false;
-	return true;
+	s->j.force |= s->ck.sums_seq == s->j.next_seq;
+	return sds_journal_durable(&s->j, s->ck.sums_seq);
 }
 
 /* ------------------------------------------------------------ after a crash */

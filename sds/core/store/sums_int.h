@@ -27,7 +27,7 @@ void sds_sums_append(struct sds_store *s, struct sds_store_op *op, struct sds_pa
 void sds_sums_encoded(struct sds_store *s, struct sds_page *page, uint64_t *oldest_seq);
 /* That write has failed, and will be retried. */
 void sds_sums_unsaved(struct sds_store *s, struct sds_page *page, uint64_t oldest_seq);
-/* Return: the pages of all checksums before the checkpoint's target have been written. */
+/* Return: all checksums before the checkpoint's target are in their pages, or carried forward. */
 bool sds_sums_saved(struct sds_store *s);
 /* Recovery: takes the runs of a block of s->recovered.ring, before its records are applied. */
 void sds_sums_replay(struct sds_store *s, uint8_t *block, const struct sds_jhdr *hdr);

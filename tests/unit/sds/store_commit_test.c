@@ -257,6 +257,37 @@ static void a_batch_of_evictions_flushes_once(void **state)
 	rig_done(&r);
 }
 
+/* Each pair of operations takes a journal block, and leaves no checksum page to write. */
+static void pass_checkpoints(unsigned count)
+{
+	uint64_t end = r.store->stats.checkpoints + count;
+
+	while (r.store->stats.checkpoints < end) {
+		assert_int_equal(put(&r, CHUNKS, 0, 1, 1), 0);
+		assert_int_equal(rig_op(&r, SDS_STORE_DISCARD, 1, CHUNKS, 0, ASH_CHUNK_BLOCKS), 0);
+	}
+}
+
+static void a_checkpoint_carries_the_checksums_of_overwrites_forward(void **state)
+{
+	start(CACHED_SSD, false, 64);
+	assert_int_equal(put(&r, 0, 0, 8, 1), 0);
+	pass_checkpoints(3);
+	assert_int_equal(seen.pages, 1); /* of the first write */
+	assert_int_equal(put(&r, 0, 1, 2, 20), 0);
+	pass_checkpoints(3);
+	assert_int_equal(put(&r, 0, 2, 1, 30), 0);
+	pass_checkpoints(6);
+	assert_int_equal(seen.pages, 1);
+	simdisk_set_fault(r.disk, NULL, NULL);
+	reopen(&r);
+	expect(&r, 0, 1, 1, 20);
+	assert_false(r.op.unknown);
+	expect(&r, 0, 2, 1, 30);
+	assert_false(r.op.unknown);
+	rig_done(&r);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -270,6 +301,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(damage_never_reverts_a_durable_first_write),
 		cmocka_unit_test(a_checkpoint_flushes_once),
 		cmocka_unit_test(a_batch_of_evictions_flushes_once),
+		cmocka_unit_test(a_checkpoint_carries_the_checksums_of_overwrites_forward),
 	};
 
 	if (argc > 1 && !disable_rule(argv[1]))

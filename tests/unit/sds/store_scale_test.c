@@ -200,6 +200,23 @@ static void a_cached_working_set_costs_one_request(void **state)
 	diskmodel_done(&m);
 }
 
+static void checkpoints_add_little_to_wide_overwrites(void **state)
+{
+	const uint64_t ios = 200000;
+	struct diskmodel m;
+
+	diskmodel_init(&m, 400 * GIB, false, UINT64_MAX);
+	open_with_pages(&m, m.geo.extents);
+	run_random(&m, ios, 100);
+	run_random(&m, ios, 0);
+	m.store->stats.checkpoints = 0;
+	run_random(&m, ios, 0);
+	assert_true(m.store->stats.checkpoints > 0);
+	assert_in_range(m.counts.requests, ios, ios * 5 / 4);
+	assert_in_range(m.counts.write_bytes, 0, ios * ASH_BLOCK_BYTES * 5 / 4);
+	diskmodel_done(&m);
+}
+
 static void a_crash_under_wide_load_compares_what_was_written(void **state)
 {
 	struct sds_chunk_info info;
@@ -447,6 +464,7 @@ int main(void)
 		cmocka_unit_test(discards_resume_soon_after_a_pause),
 		cmocka_unit_test(fast_punches_keep_the_full_rate),
 		cmocka_unit_test(a_cached_working_set_costs_one_request),
+		cmocka_unit_test(checkpoints_add_little_to_wide_overwrites),
 		cmocka_unit_test(a_crash_under_wide_load_compares_what_was_written),
 		cmocka_unit_test(a_small_cache_merges_write_back),
 		cmocka_unit_test(marks_stay_without_a_peer_and_take_one_table_write),

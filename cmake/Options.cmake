@@ -7,6 +7,7 @@ option(ASHLAR_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
 # It recompiles the libraries for each program, and defeats the unit tests' --wrap.
 option(ASHLAR_LTO "Link-time optimization, for installations and benchmarks" OFF)
 option(ASHLAR_FULL_DEBUG "RelWithDebInfo describes types and variables too, for packages and debuggers" OFF)
+set(ASHLAR_PROFILE "" CACHE STRING "generate, use, or empty: the passes of deploy/make-release (GCC)")
 set(ASHLAR_SANITIZE "" CACHE STRING "address (with undefined), thread, or empty")
 set(ASHLAR_ENV_DIR /etc/default CACHE PATH "Where the units look for their settings (Red Hat: /etc/sysconfig)")
 
@@ -47,6 +48,18 @@ elseif(ASHLAR_SANITIZE STREQUAL "thread")
   # gcc warns that TSan does not model fences: the one fence orders a flag that the kernel reads.
   add_compile_options(-fsanitize=thread -fno-omit-frame-pointer -Wno-tsan)
   add_link_options(-fsanitize=thread)
+endif()
+if(ASHLAR_PROFILE STREQUAL "generate")
+  add_compile_options(-fprofile-generate -fprofile-update=prefer-atomic)
+  add_link_options(-fprofile-generate)
+elseif(ASHLAR_PROFILE STREQUAL "use")
+  # By default, GCC optimizes for size what the training has run rarely or never.
+  set(profile_flags -fprofile-use -fprofile-correction -fprofile-partial-training
+    --param=hot-bb-count-ws-permille=1000 --param=hot-bb-count-fraction=2000000000 -Wno-missing-profile)
+  add_compile_options(${profile_flags})
+  add_link_options(${profile_flags})
+elseif(ASHLAR_PROFILE)
+  message(FATAL_ERROR "ASHLAR_PROFILE must be generate, use, or empty")
 endif()
 if(ASHLAR_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)

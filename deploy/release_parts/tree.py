@@ -8,7 +8,7 @@ import platform
 import re
 import shutil
 
-from . import libraries
+from . import libraries, programs
 from .tools import TOP, Refused, run
 
 DOCS = "usr/share/doc/ashlar"
@@ -16,6 +16,7 @@ COPY = shutil.ignore_patterns("__pycache__")
 LIBRARIES_HEADER = """Third-party code in Ashlar {version}. The licences are in usr/share/doc/ashlar/licenses.
 Shared libraries are {system}'s, changed only in their search path; their sources are the
 Debian source packages named here. The console's libraries are npm packages.
+{optimization}
 
 """
 
@@ -36,6 +37,8 @@ def settings_of(build: pathlib.Path) -> dict[str, str]:
     for option in ("ASHLAR_SANITIZE", "ASHLAR_TEST_SWITCHES", "ASHLAR_FUZZ"):
         if cache.get(option, "").upper() not in ("", "OFF", "0", "FALSE", "NO"):
             raise Refused(f"{build} is a test build, with {option}={cache[option]}")
+    if cache.get("ASHLAR_PROFILE") == "generate":
+        raise Refused(f"{build} is instrumented for training; run deploy/make-release without --build")
     if cache.get("ASHLAR_ENV_DIR") != "/etc/default":
         raise Refused(f"{build} is not a build of Ashlar with ASHLAR_ENV_DIR=/etc/default")
     return cache
@@ -94,6 +97,7 @@ def stage(build: pathlib.Path, scratch: pathlib.Path, revision: int, console: bo
     shutil.copyfile(TOP / "debian/copyright", root / DOCS / "copyright")
     rows = libraries.describe(libraries.bundle(root), licences) + (add_console(root, licences) if console else [])
     header = LIBRARIES_HEADER.format(version=f"{release.version}-{revision}",
+                                     optimization=programs.optimization(settings_of(build)),
                                      system=platform.freedesktop_os_release()["PRETTY_NAME"])
     (root / DOCS / "LIBRARIES").write_text(header + "".join("{:24} {:16} {}\n".format(*row) for row in rows))
     setup = root / libraries.DIRECTORY / "package-setup"

@@ -33,6 +33,7 @@ def test_a_newer_symbol_stops_a_release(tmp_path):
 
 @pytest.mark.parametrize("cache, message", [(None, "not a build directory"),
                                             ("ASHLAR_SANITIZE:STRING=address", "is a test build"),
+                                            ("ASHLAR_PROFILE:STRING=generate", "is instrumented"),
                                             ("ASHLAR_TEST_SWITCHES:BOOL=ON", "is a test build")])
 def test_a_release_is_not_made_from_an_unfit_build(tmp_path, cache, message):
     if cache:

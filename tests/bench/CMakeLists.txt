@@ -27,6 +27,13 @@ target_link_libraries(ashlar-many-volumes PRIVATE ashlar_mgmt)
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME test_compare COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/test_compare.py)
 set_tests_properties(test_compare PROPERTIES LABELS unit TIMEOUT 600)
+# The bounds hold for one compiler and its settings.
+if(CMAKE_C_COMPILER_ID STREQUAL GNU AND CMAKE_C_COMPILER_VERSION MATCHES "^12[.]" AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64
+    AND CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo AND NOT ASHLAR_SANITIZE AND NOT ASHLAR_TEST_SWITCHES)
+  add_test(NAME test_instructions
+    COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/test_instructions.py $<TARGET_FILE:ashlar-bench-cluster>)
+  set_tests_properties(test_instructions PROPERTIES LABELS "unit;ci" TIMEOUT 600)
+endif()
 add_test(NAME bench_smoke COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/smoke)
 set_tests_properties(bench_smoke PROPERTIES LABELS slow TIMEOUT 2400 ENVIRONMENT "ASHLAR_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
 # The cluster model through a loss and a rebuild, and with a bound that applications alone exceed.

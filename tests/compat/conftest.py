@@ -20,7 +20,7 @@ def release():
 
 @pytest.fixture
 def cluster(release, tmp_path):
-    c = MixedCluster(release, tmp_path)
+    c = MixedCluster(release, tmp_path).isolate_mdms()
     yield c
     c.down()
 
@@ -33,7 +33,7 @@ def cluster_of(tmp_path):
     def make(version):
         directory = tmp_path / str(len(made))
         directory.mkdir()
-        made.append(MixedCluster(build_release(version), directory))
+        made.append(MixedCluster(build_release(version), directory).isolate_mdms())
         return made[-1]
     yield make
     for c in made:

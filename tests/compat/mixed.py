@@ -5,8 +5,10 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
+import tempfile
 
 import nbd
 
@@ -42,8 +44,19 @@ class MixedCluster:
         # The release's own script, so the new daemons get the old command lines.
         self.dev = Cluster(self.plan.parent, self.old, (sys.executable, "-B", release / "deploy" / "devcluster"), 300)
         self.env, self.control = self.dev.env, self.dev.control
-        self.nodes, self.build, self.clients = {}, {}, []
+        self.nodes, self.build, self.clients, self.memory = {}, {}, [], None
         self.ports, self.base_port = claim_base()
+
+    def isolate_mdms(self):
+        """Keeps the MDMs' state in memory, since other tests' writes can stall fsync beyond the election timeout.
+
+        The released scripts fail if the leader changes during one of their commands."""
+        self.memory = pathlib.Path(tempfile.mkdtemp(prefix="ashlar-mdms-", dir="/dev/shm"))
+        self.plan.parent.mkdir(exist_ok=True)
+        for name in ("mdm1", "mdm2", "tb1"):
+            (self.memory / name).mkdir()
+            (self.plan.parent / name).symlink_to(self.memory / name)
+        return self
 
     def up(self, mdms, sdss, devices=1, secure=False, options=()):
         self.dev.up("--base-port", self.base_port, "--mdm", mdms, "--sds", sdss, "--devices", devices, "--pgs", 32,
@@ -58,6 +71,10 @@ class MixedCluster:
             proc.wait(60)
         self.control("down", "--keep")
         self.ports.close()
+        if self.memory:
+            shutil.copytree(self.memory, self.dir / "kept", ignore=shutil.ignore_patterns("run", "raft", "*.sock"))
+            shutil.rmtree(self.memory)
+            self.memory = None
 
     def spawn(self, name, *argv):
         with open(self.dir / f"{name}.out", "ab") as out, open(self.dir / f"{name}.log", "ab") as log:

@@ -53,6 +53,11 @@ def test_nearest_reads():
 
 
 @pytest.mark.full
+def test_service_classes():
+    run(("classes.py", kmod.module()), options=("--counted",))
+
+
+@pytest.mark.full
 def test_200_volumes():
     run(("hypervisor.py", kmod.module()))
 

@@ -62,3 +62,12 @@ add_test(NAME model_large_neighbour COMMAND ashlar-bench-cluster ${noisy_model} 
   --warm 1 --measure 2)
 set_tests_properties(model_large_neighbour PROPERTIES LABELS unit TIMEOUT 600
   PASS_REGULAR_EXPRESSION "guest_iops=(4[5-9]|[5-9][0-9]|[1-9][0-9][0-9])[0-9][.]")
+# Service classes beside ten unlimited guests. Without a class, these two guests get about 660 and 1,700 IOPS.
+set(class_model ${noisy_model} --disk ssd --volumes 11 --volume-size 64MiB --reads 45 --warm 1 --measure 2)
+add_test(NAME model_class_minimum COMMAND ashlar-bench-cluster ${class_model} --guest-sequential --guest-min 800)
+set_tests_properties(model_class_minimum PROPERTIES LABELS unit TIMEOUT 600 PASS_REGULAR_EXPRESSION "guest_missed=0/2 ")
+# At least 3,800 IOPS against less than 1,500 for each of the others is over 2.5 to 1.
+add_test(NAME model_class_weight COMMAND ashlar-bench-cluster ${class_model} --guest-depth 16 --guest-like-others
+  --guest-weight 3)
+set_tests_properties(model_class_weight PROPERTIES LABELS unit TIMEOUT 600
+  PASS_REGULAR_EXPRESSION "guest_iops=(3[89]|4[0-9])[0-9][0-9][.][^\n]* iops=1[2-4][0-9][0-9][0-9] ")

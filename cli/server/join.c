@@ -24,6 +24,10 @@ static struct ash_error enrol_and_start(const struct cli_args *a, struct local_s
 {
 	struct ash_error err = local_register(a, s, token);
 
+	if (!ash_failed(&err) && cli_given(a, "name") && strcmp(cli_text(a, "name"), s->name) != 0)
+		fprintf(stderr,
+			"ashlar: warning: --name is ignored, because the token or an earlier attempt named this host \"%s\"\n",
+			s->name);
 	if (!ash_failed(&err))
 		err = local_configure(s);
 	if (!ash_failed(&err))

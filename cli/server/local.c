@@ -170,7 +170,7 @@ static struct ash_error find_only_address(char ret_ip[SERVER_HOST_TEXT])
 }
 
 /* Connecting a UDP socket sends nothing. */
-static struct ash_error find_route(const char *mdms, char ret_ip[SERVER_HOST_TEXT])
+static struct ash_error route_to_first(const char *mdms, char ret_ip[SERVER_HOST_TEXT])
 {
 	struct sockaddr_storage address = {0};
 	struct ash_error err = ash_error_ok();
@@ -188,6 +188,15 @@ static struct ash_error find_route(const char *mdms, char ret_ip[SERVER_HOST_TEX
 	    getsockname(fd, (struct sockaddr *)&address, &bytes) ||
 	    !address_text((struct sockaddr *)&address, ret_ip))
 		return ash_error_make(ASH_E_UNREACHABLE, "this host has no route to %s", first);
+	return err;
+}
+
+static struct ash_error find_route(const char *mdms, char ret_ip[SERVER_HOST_TEXT])
+{
+	struct ash_error err = route_to_first(mdms, ret_ip);
+
+	for (const char *at = strchr(mdms, ','); at && ash_failed(&err); at = strchr(at + 1, ','))
+		err = route_to_first(at + 1, ret_ip);
 	return err;
 }
 
@@ -402,23 +411,32 @@ static struct ash_error send_as(const struct cli_args *a, struct local_server *s
 	return err;
 }
 
+static struct ash_error authenticate(const struct cli_args *a, const struct local_server *s,
+				     const struct ash_credentials *c)
+{
+	Pb__Request req = PB__REQUEST__INIT;
+	Pb__WhoAmI body = PB__WHO_AM_I__INIT;
+	struct ash_error err;
+
+	req.r_case = PB__REQUEST__R_WHO_AM_I;
+	req.who_am_i = &body;
+	ash_pb_free(call_as(a, s, c, &req, &err));
+	return err;
+}
+
 /* A daemon of another cluster, or one that was removed from this one, could not be set up. */
 static struct ash_error check_enrolled(const struct cli_args *a, const struct local_server *s,
 				       const struct ash_token *token, Pb__AgentRole role)
 {
 	struct ash_credentials *c = server_daemon_credentials(role);
 	const char *name = ash_agent_role_name(role);
-	Pb__Request req = PB__REQUEST__INIT;
 	struct ash_error err = ash_error_ok();
-	Pb__WhoAmI body = PB__WHO_AM_I__INIT;
 
-	req.r_case = PB__REQUEST__R_WHO_AM_I;
-	req.who_am_i = &body;
 	if (c && token->kind && !server_credentials_trust(c, token->ca_fingerprint))
 		err = ash_error_make(ASH_E_DENIED,
 				     "the token is of another cluster or CA, so try a new one");
 	else if (c)
-		ash_pb_free(call_as(a, s, c, &req, &err));
+		err = authenticate(a, s, c);
 	ash_credentials_free(c);
 	if (err.code != ASH_E_DENIED)
 		return err;
@@ -463,6 +481,33 @@ static struct ash_error announce(const struct cli_args *a, struct local_server *
 	return err;
 }
 
+/* A client's credentials determine its cluster and its name until that cluster refuses them. */
+static struct ash_error check_same_client(const struct cli_args *a, const struct local_server *s,
+					  const struct ash_holder *h, const struct ash_token *token)
+{
+	struct local_server former = {0};
+	struct ash_error err;
+	struct ash_credentials *c = ash_holder_load(h, &err);
+
+	if (!c)
+		return ash_error_ok();
+	err = ash_error_ok();
+	memcpy(former.mdms, s->former_mdms, sizeof(former.mdms));
+	if (s->resumes && !server_credentials_trust(c, token->ca_fingerprint) &&
+	    authenticate(a, &former, c).code != ASH_E_DENIED)
+		err = ash_error_make(
+			ASH_E_EXISTS,
+			"this host has already joined, and the token is of another cluster or CA; use a new token of its cluster, or see \"Starting afresh\" in attaching/joining.md");
+	if (!s->resumes && cli_given(a, "name") && strcmp(s->name, c->identity.name) != 0 &&
+	    !authenticate(a, s, c).code)
+		err = ash_error_make(
+			ASH_E_EXISTS,
+			"an earlier attempt enrolled this host as \"%s\"; omit --name, or run `ashlar server forget %s` on an MDM host and use a new token",
+			c->identity.name, c->identity.name);
+	ash_credentials_free(c);
+	return err;
+}
+
 static struct ash_error enrol(const struct cli_args *a, struct local_server *s,
 			      const struct ash_token *token)
 {
@@ -471,6 +516,8 @@ static struct ash_error enrol(const struct cli_args *a, struct local_server *s,
 			       .timeout_ms = a->timeout_ms};
 	struct ash_error err = machine_uuid(h.identity.uuid);
 
+	if (!ash_failed(&err) && s->client)
+		err = check_same_client(a, s, &h, token);
 	if (ash_failed(&err))
 		return err;
 	memcpy(h.identity.name, s->name, sizeof(s->name));

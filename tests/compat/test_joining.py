@@ -89,6 +89,24 @@ def test_a_client_starts_afresh(site: Site) -> None:
     rotate(first)
 
 
+def test_a_repeated_join_keeps_the_name_and_the_cluster(site: Site) -> None:
+    first, foreign, host = (site.add(disks=0) for _ in range(3))
+    first.run(f"ashlar init; ashlar sdc add host3-exports --guid {test_agents.GUID}")
+    command = f"join --no-kernel {token(first)}"
+    assert "already called" in refusal(host, command)
+    advice, = re.findall("`(ashlar server forget .*)`", refusal(host, f"{command} --name other"))
+    first.run(advice)
+    first_mdm_has_no_route = token(first, "--name other").replace("@", "@10.0.9.9:6611,")
+    assert 'named this host "other"' in host.run(f"ashlar join --no-kernel --name third {first_mdm_has_no_route}")
+
+    foreign.run("ashlar init")
+    for action in ("stop", "start"):
+        first.run(f"systemctl {action} ashlar-mdm")
+        assert "another cluster" in refusal(host, f"join --no-kernel {token(foreign)}")
+    assert "other" not in agents(foreign)
+    ashlar(host, f"join --no-kernel {token(first)}")
+
+
 def test_a_server_enables_each_role(site: Site) -> None:
     first, second = create_cluster(site)
     assert "kernel client is not built" in refusal(first, "server enable client")

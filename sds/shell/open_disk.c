@@ -136,9 +136,15 @@ static int refuse_foreign(blkid_probe pr, const char *path, char *message, size_
 	return -EEXIST;
 }
 
-/* @ignored: names of what does not matter; may be NULL. @fd: open for writing if @force. */
-static int examine_data(const char *path, int fd, char **ignored, bool force, char *message,
-			size_t room)
+/*
+ * A superblock with a bad checksum may belong to repairable data, so it protects a new disk. On a
+ * device it may be a remnant that an earlier release did not wipe, and must not block the open.
+ */
+enum examination { FIND_INTACT, FIND_ALL, WIPE_ALL };
+
+/* @ignored: names of what does not matter; may be NULL. @fd: open for writing to wipe. */
+static int examine_data(const char *path, int fd, char **ignored, enum examination mode,
+			char *message, size_t room)
 {
 	blkid_probe pr = blkid_new_probe();
 	char block[4096];
@@ -155,8 +161,9 @@ static int examine_data(const char *path, int fd, char **ignored, bool force, ch
 		goto out;
 	}
 	blkid_probe_enable_superblocks(pr, 1);
-	blkid_probe_set_superblocks_flags(pr, BLKID_SUBLKS_TYPE | BLKID_SUBLKS_LABEL |
-						      BLKID_SUBLKS_MAGIC);
+	blkid_probe_set_superblocks_flags(
+		pr, BLKID_SUBLKS_TYPE | BLKID_SUBLKS_LABEL | BLKID_SUBLKS_MAGIC |
+			    (mode == FIND_INTACT ? 0 : BLKID_SUBLKS_BADCSUM));
 	blkid_probe_enable_partitions(pr, 1);
 	blkid_probe_set_partitions_flags(pr, BLKID_PARTS_MAGIC);
 	if (ignored)
@@ -167,7 +174,7 @@ static int examine_data(const char *path, int fd, char **ignored, bool force, ch
 		rv = 0;
 	else if (rv == -1)
 		rv = say(message, room, path, errno ? -errno : -EIO, "it cannot be read");
-	else if (!force)
+	else if (mode != WIPE_ALL)
 		rv = refuse_foreign(pr, path, message, room);
 	else if ((rv = wipe(pr, fd)))
 		say(message, room, path, rv, "its signatures cannot be wiped");
@@ -182,7 +189,7 @@ bool sds_may_be_foreign(const char *path, int fd)
 {
 	char message[ASH_ERROR_TEXT];
 
-	return examine_data(path, fd, NULL, false, message, sizeof(message)) != 0;
+	return examine_data(path, fd, NULL, FIND_ALL, message, sizeof(message)) != 0;
 }
 
 int sds_label_at(int fd, off_t offset, struct sds_label_full *ret_label)
@@ -223,7 +230,7 @@ static void advise_force(int fd, char *message, size_t room)
 int sds_take_over(const char *path, int fd, bool force, char *message, size_t room)
 {
 	static const char failed[] = "its former contents cannot be erased";
-	int rv = examine_data(path, fd, NULL, false, message, room);
+	int rv = examine_data(path, fd, NULL, FIND_ALL, message, room);
 	bool foreign = rv == -EEXIST && force, erase;
 
 	if (rv == -EEXIST && !force)
@@ -234,7 +241,7 @@ int sds_take_over(const char *path, int fd, bool force, char *message, size_t ro
 	rv = erase ? sds_erase_backups(fd) : 0;
 	if (rv)
 		return say(message, room, path, rv, failed);
-	rv = foreign ? examine_data(path, fd, NULL, true, message, room) : 0;
+	rv = foreign ? examine_data(path, fd, NULL, WIPE_ALL, message, room) : 0;
 	if (rv || !erase)
 		return rv;
 	rv = sds_erase_margins(fd);
@@ -243,7 +250,7 @@ int sds_take_over(const char *path, int fd, bool force, char *message, size_t ro
 
 static int check_free(const char *path, int fd, bool force, char *message, size_t room)
 {
-	int rv = examine_data(path, fd, NULL, false, message, room);
+	int rv = examine_data(path, fd, NULL, FIND_ALL, message, room);
 
 	if (force)
 		return rv && rv != -EEXIST ? rv : sds_check_other_paths(path, fd, message, room);
@@ -331,7 +338,7 @@ static int examine_ours(const char *path, int fd, char **ignored, off_t known, c
 	if (rv)
 		say(message, room, path, rv, "there is no memory to examine it");
 	else
-		rv = examine_data(path, copy, ignored, false, message, room);
+		rv = examine_data(path, copy, ignored, FIND_INTACT, message, room);
 	if (copy >= 0)
 		close(copy);
 	return rv;

@@ -86,7 +86,7 @@ static void probe(int fd, struct signature *ret_signature)
 	if (!pr || blkid_probe_set_device(pr, STDIN_FILENO, 0, 0))
 		return;
 	blkid_probe_enable_superblocks(pr, 1);
-	blkid_probe_set_superblocks_flags(pr, BLKID_SUBLKS_TYPE);
+	blkid_probe_set_superblocks_flags(pr, BLKID_SUBLKS_TYPE | BLKID_SUBLKS_BADCSUM);
 	blkid_probe_enable_partitions(pr, 1);
 	found = blkid_do_safeprobe(pr);
 	if (!blkid_probe_lookup_value(pr, "TYPE", &value, NULL))

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Repair and discovery tools find no former file system on a disk that Ashlar has formatted."""
 import os
+import struct
 import subprocess
 
 import pytest
@@ -52,6 +53,15 @@ def test_no_former_file_system_is_found(small, tmp_path, former, prepared):
     added = add(small, disk, *(["--force"] if prepared == "force" else []))
     assert added.returncode == 0, added.stderr
     assert not succeeds(find, disk)
+    assert not succeeds("wipefs $1 | grep .", disk)
+
+
+def test_a_superblock_with_a_bad_checksum_needs_force(small, tmp_path):
+    disk = tmp_path / "damaged"
+    disk.write_bytes(bytes(512) + struct.pack("<8sQII8s", b"LABELONE", 1, 0xbad, 32, b"LVM2 001"))
+    os.truncate(disk, 512 << 20)
+    assert "LVM2_member" in add(small, disk).stderr
+    assert add(small, disk, "--force").returncode == 0
     assert not succeeds("wipefs $1 | grep .", disk)
 
 

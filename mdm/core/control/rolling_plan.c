@@ -290,6 +290,15 @@ static struct ash_error check_disks(struct mdm_service *svc, const Pb__Operation
 	return err;
 }
 
+/* Clients come last, and those that are up to date need no step, so a repetition continues. */
+static bool lacks_room_for_client(const Pb__CmdOperation *c)
+{
+	size_t most = 2 + sizeof(restart_order) / sizeof(restart_order[0]);
+
+	return c->plan && !c->n_servers && c->op == MDM_OPERATION_OP(UPGRADE) &&
+	       c->plan->n_steps + most > MDM_OPERATION_STEPS_MAX;
+}
+
 static void describe_skipped(struct mdm_service *svc, const Pb__CmdOperation *c, char *text,
 			     size_t room)
 {
@@ -327,6 +336,8 @@ struct ash_error operation_plan_rolling(struct mdm_service *svc, Pb__CmdOperatio
 		return ash_error_make(ASH_E_STATE,
 				      "no server has an agent; see `ashlar join --help`");
 	for (size_t i = 0; i < count && !ash_failed(&err); i++) {
+		if (turns[i].agent->client && lacks_room_for_client(c))
+			break;
 		err = check_turn(svc, c, &turns[i]);
 		if (!ash_failed(&err))
 			plan_turn(svc, c, &turns[i]);
@@ -358,10 +369,16 @@ void operation_describe_rolling(struct mdm_service *svc, const Pb__CmdOperation 
 			example = census.servers[i]->name;
 	}
 	*text = '\0';
-	if (without)
-		at = (size_t)snprintf(text, room,
-				      "it leaves out %zu server%s without an agent, such as \"%s\"",
-				      ASH_PLURAL(without), example);
+	if (lacks_room_for_client(c))
+		at = (size_t)snprintf(
+			text, room,
+			"it reaches the step limit at \"%s\", so repeat it for the remaining clients",
+			c->plan->steps[c->plan->n_steps - 1]->agent);
+	if (without && at < room)
+		at += (size_t)snprintf(
+			text + at, room - at,
+			"%sit leaves out %zu server%s without an agent, such as \"%s\"",
+			at ? "; " : "", ASH_PLURAL(without), example);
 	if (clients && at < room)
 		snprintf(text + at, room - at, "%sit does not restart %zu client service%s",
 			 at ? "; " : "", ASH_PLURAL(clients));

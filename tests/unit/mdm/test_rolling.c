@@ -3,6 +3,7 @@
 #include "common/map/disks.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/control/disk_guard.h"
+#include "mdm/core/control/operations.h"
 #include "mdm/core/state/security.h"
 #include "server_desk.h"
 
@@ -41,6 +42,7 @@ static void enrol(uint8_t key[ASH_KEY_BYTES], enum ash_identity_kind kind, unsig
 	memset(key, 0, ASH_KEY_BYTES);
 	key[0] = (uint8_t)kind;
 	key[1] = (uint8_t)host;
+	key[2] = (uint8_t)(host >> 8);
 	c.key = (ProtobufCBinaryData){ASH_KEY_BYTES, key};
 	c.kind = kind;
 	c.name = (char *)name;
@@ -479,6 +481,68 @@ static void a_client_that_dies_during_the_installation_stops_it(void **state)
 	rack_close();
 }
 
+static void report_client(unsigned number, const char *version)
+{
+	Pb__AgentRequest poll = PB__AGENT_REQUEST__INIT;
+	Pb__Inventory inventory = PB__INVENTORY__INIT;
+	Pb__AgentService own = PB__AGENT_SERVICE__INIT, *services = &own;
+	const Pb__Agent *agent = mdm_agents(ST)->agents[3 + number];
+
+	own.role = ROLE(AGENT);
+	own.running = true;
+	inventory.version = (char *)version;
+	inventory.package_format = (char *)"deb";
+	inventory.services = &services;
+	inventory.n_services = 1;
+	poll.inventory = &inventory;
+	agent_heard(rack.d.svc, agent, &poll);
+	agent_link(rack.d.svc, agent)->has_package = true;
+}
+
+/* Return: the number of the last client in the plan. */
+static unsigned plan_upgrade(char note[ASH_ERROR_TEXT])
+{
+	Pb__CmdOperation request = PB__CMD_OPERATION__INIT, *c;
+	unsigned last;
+
+	request.op = OP(UPGRADE);
+	request.release = (char *)NEW;
+	c = ash_pb_clone(&request);
+	assert_string_equal(operation_plan_rolling(rack.d.svc, c).message, "");
+	assert_in_range(c->plan->n_steps, 1, MDM_OPERATION_STEPS_MAX);
+	operation_describe_rolling(rack.d.svc, c, note, ASH_ERROR_TEXT);
+	last = (unsigned)strtoul(c->plan->steps[c->plan->n_steps - 1]->agent + 2, NULL, 10);
+	ash_pb_free(c);
+	return last;
+}
+
+static void clients_beyond_the_step_limit_are_left_to_a_repetition(void **state)
+{
+	char name[8], note[ASH_ERROR_TEXT];
+	uint8_t key[ASH_KEY_BYTES];
+	Pb__Agent a = PB__AGENT__INIT;
+	unsigned last;
+
+	open_hosts(3);
+	a.key = (ProtobufCBinaryData){ASH_KEY_BYTES, key};
+	a.name = name;
+	a.accepted = a.client = true;
+	for (unsigned i = 0; i < 1400; i++) {
+		snprintf(name, sizeof(name), "hv%u", i);
+		enrol(key, ASH_ID_CLIENT, i, name);
+		MDM_LIST_ADD(ST->secrets->agents, agents, &a);
+		report_client(i, "0.5.0-1");
+	}
+	last = plan_upgrade(note);
+	assert_in_range(last, 1300, 1398);
+	assert_non_null(strstr(note, "repeat it"));
+	for (unsigned i = 0; i <= last; i++)
+		report_client(i, NEW);
+	assert_int_equal(plan_upgrade(note), 1399);
+	assert_string_equal(note, "");
+	rack_close();
+}
+
 static int change_agent(Pb__AgentChange op, const char *name, const char *serial)
 {
 	Pb__CmdAgent c = PB__CMD_AGENT__INIT;
@@ -794,6 +858,7 @@ int main(void)
 		cmocka_unit_test(a_server_that_dies_during_the_installation_stops_it),
 		cmocka_unit_test(a_client_that_dies_during_the_installation_stops_it),
 		cmocka_unit_test(a_server_that_loses_its_agent_is_not_left_out),
+		cmocka_unit_test(clients_beyond_the_step_limit_are_left_to_a_repetition),
 		cmocka_unit_test(exclusions_outlast_their_server),
 		cmocka_unit_test(a_server_has_the_name_of_its_agent),
 		cmocka_unit_test(the_quorum_grows_only_when_whole_and_without_a_dead_joiner),

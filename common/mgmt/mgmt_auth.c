@@ -20,7 +20,7 @@
 /* Shared with the thread. Whichever side finishes last frees it. */
 struct refresh {
 	atomic_int users;
-	bool renew;
+	bool renew, leader_found;
 	struct ash_holder holder;
 	struct ash_credentials *result;
 	struct ash_error err;
@@ -31,6 +31,7 @@ struct mgmt_auth {
 	struct ash_credentials *own;
 	char ca_fingerprint[ASH_FINGERPRINTS_TEXT + 1];
 	struct refresh *refresh;
+	enum { JOIN_NONE, JOIN_AWAITS_LEADER, JOIN_LEADER_FOUND } join;
 	ev_tstamp retry_at;
 	struct ash_error last_err;
 };
@@ -56,6 +57,9 @@ struct ash_error mgmt_auth_open(struct ash_mgmt *m, const struct ash_mgmt_opts *
 	} else {
 		ash_holder_init(&auth->holder, opts);
 		auth->own = ash_holder_acquire(&auth->holder, &auth->last_err);
+		if (!auth->own && auth->holder.identity.kind == ASH_ID_SDC &&
+		    !ash_holder_token(&auth->holder, &(struct ash_token){0}).code)
+			auth->join = JOIN_AWAITS_LEADER;
 	}
 	if (auth->own && auth->own->identity.kind == ASH_ID_USER && !strcmp(m->role, "sdc"))
 		ash_log(ASH_LOG_WARN, "event=client_uses_login note=\"I/O stops when the login "
@@ -108,6 +112,17 @@ bool mgmt_auth_verify(struct mgmt_addr *a)
 			: "the MDM's CA does not match: the token or fingerprint belongs to "
 			  "another cluster or predates a CA rotation; get a new token, or pass the fingerprint from `ashlar security status` as --ca-fingerprint");
 	return false;
+}
+
+bool mgmt_auth_defer_session(struct ash_mgmt *m)
+{
+	struct mgmt_auth *auth = m->auth;
+
+	if (auth->join == JOIN_NONE || auth->own || !*auth->holder.path || !m->trust_epoch ||
+	    m->one_call)
+		return false;
+	auth->join = JOIN_LEADER_FOUND;
+	return true;
 }
 
 const struct mgmt_addr *mgmt_auth_refuser(const struct ash_mgmt *m)
@@ -222,6 +237,7 @@ static void start_refresh(struct ash_mgmt *m)
 
 	r->holder = m->auth->holder;
 	r->renew = is_outdated(m) || mgmt_auth_refuser(m);
+	r->leader_found = m->auth->join == JOIN_LEADER_FOUND;
 	use_known_addresses(m, &r->holder);
 	atomic_store(&r->users, 2);
 	if (mgmt_thread_start(run_refresh, r, STACK_BYTES))
@@ -237,6 +253,8 @@ static void finish_refresh(struct ash_mgmt *m)
 
 	if (ash_failed(&r->err) && strcmp(r->err.message, auth->last_err.message) != 0)
 		ash_log(ASH_LOG_WARN, "event=credentials_failed why=\"%s\"", r->err.message);
+	if (r->leader_found)
+		auth->join = JOIN_NONE;
 	auth->last_err = r->err;
 	auth->retry_at = ash_failed(&r->err) || !r->renew ? mgmt_now() + RETRY_S : 0;
 	auth->refresh = NULL;

@@ -119,6 +119,8 @@ void mgmt_said(const struct ash_mgmt *m, char *buf, size_t room);
 struct ash_error mgmt_auth_open(struct ash_mgmt *m, const struct ash_mgmt_opts *opts);
 void mgmt_auth_close(struct ash_mgmt *m);
 void mgmt_auth_connect(struct mgmt_addr *a);
+/* The leader has answered. True until an unenrolled client has offered it its join token once. */
+bool mgmt_auth_defer_session(struct ash_mgmt *m);
 /* Ends the connection and returns false if its TLS peer is not a trusted MDM. */
 bool mgmt_auth_verify(struct mgmt_addr *a);
 /* One of the reachable MDMs if authentication failed with all of them, else NULL. */

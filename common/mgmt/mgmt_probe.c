@@ -183,6 +183,8 @@ static void on_hello(struct mgmt_addr *a, const Pb__Reply *reply)
 				   "correct ASHLAR_MDM");
 	} else if (!mgmt_failover_allows(a->m, hello)) {
 		ash_ctl_stream_end(&a->stream, 0, "another address of the same MDM");
+	} else if (hello->leader && mgmt_auth_defer_session(a->m)) {
+		ash_ctl_stream_end(&a->stream, 0, "leader; this client is enrolling");
 	} else if (hello->leader || a->m->any) {
 		snprintf(a->m->session_mdm, sizeof(a->m->session_mdm), "%s", hello->mdm_name);
 		snprintf(a->said, sizeof(a->said), "%s, %s",

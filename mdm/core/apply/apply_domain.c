@@ -8,6 +8,7 @@
 #include "mdm/core/apply/backups.h"
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
+#include "mdm/core/apply/security.h"
 #include "mdm/core/apply/tenants.h"
 #include "mdm/core/apply/vtree.h"
 #include "mdm/core/state/index.h"
@@ -234,6 +235,7 @@ static void remove_sdc(struct mdm_state *st, uint64_t sdc, bool force)
 			mdm_apply_unmap(st, m, false);
 	}
 	mdm_delete_owned(st, sdc);
+	mdm_credential_release(st, ASH_ID_SDC, &mdm_sdc(st, sdc)->guid);
 	mdm_remove(st, PB__KIND__KIND_SDC, sdc);
 	mdm_backups_drop_holds(st);
 }
@@ -256,6 +258,7 @@ static void remove_sds(struct mdm_state *st, uint64_t sds, const Pb__CmdRemove *
 			remove_device(st, dev, c);
 	}
 	mdm_fences_forget_sds(st, sds);
+	mdm_credential_release(st, ASH_ID_SDS, &mdm_sds(st, sds)->uuid);
 	mdm_remove(st, PB__KIND__KIND_SDS, sds);
 	mdm_reactors_release_ports(st);
 }

@@ -317,6 +317,15 @@ void mdm_credential_revoke(struct mdm_state *st, Pb__Credential *c)
 		mdm_agent_revoke_pending(st, &c->key);
 }
 
+void mdm_credential_release(struct mdm_state *st, enum ash_identity_kind kind,
+			    const ProtobufCBinaryData *uuid)
+{
+	Pb__Credential *c = mdm_is_uuid(uuid) ? mdm_credential_of(st, kind, uuid->data) : NULL;
+
+	if (c && mdm_gate_enabled(st, ASH_GATE_HOST_ROLES))
+		c->attached = true;
+}
+
 static void enrol(struct mdm_state *st, const Pb__Credential *c)
 {
 	Pb__JoinToken *token = mdm_token_find(st, &c->token_hash);

@@ -11,6 +11,9 @@
 
 MDM_VERB(security);
 void mdm_credential_revoke(struct mdm_state *st, Pb__Credential *c);
+/* Its SDS or SDC is being removed. The leader revokes it, even if it never saw that object. */
+void mdm_credential_release(struct mdm_state *st, enum ash_identity_kind kind,
+			    const ProtobufCBinaryData *uuid);
 
 /* apply_token.c */
 /* @hash: a whole hash or an id. NULL if unknown. */

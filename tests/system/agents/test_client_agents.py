@@ -178,6 +178,38 @@ def test_status_lists_old_and_missing_modules(secure: DevCluster) -> None:
     assert agent(secure, "hv4")["loaded_module"] == "0.10.0"
 
 
+@pytest.mark.ci
+def test_an_sdc_that_is_removed_at_once_is_revoked(secure: DevCluster) -> None:
+    guid, token = uuid.uuid4(), secure.ashlar("token", "create", "--kind", "sdc")["token"]
+    assert not enrol(secure, bytes.fromhex(token.split(".")[3][:32]), SDC_KIND, "brief", guid.bytes)[1]
+    assert enrolled(secure, "brief")
+    secure.ashlar("sdc", "add", "brief", "--guid", str(guid))
+    secure.ashlar("sdc", "remove", "brief")
+    wait_until("the revocation", 30, lambda: not enrolled(secure, "brief"))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("valid", [True, False])
+def test_an_export_that_starts_before_its_cluster_enrols_first(make_cluster: MakeCluster, tmp_path: pathlib.Path,
+                                                               valid: bool) -> None:
+    c = make_cluster(*SECURE, "--mdm", "1")
+    c.volume("v", "8MiB")
+    token, log = c.ashlar("token", "create", "--kind", "sdc", "--name", "sdc1")["token"], tmp_path / "log"
+    (tmp_path / "join-token").touch(0o600)
+    (tmp_path / "join-token").write_text(token if valid else token.replace(token.split(".")[3][:32], "1" * 32))
+    command = [f"{BIN}/ashlar", "nbd", "--volume", "v", "--socket", "s", "--state-dir", str(tmp_path)]
+    env = {"ASHLAR_MDM": c.env["ASHLAR_MDM"], "ASHLAR_SDC_GUID": sdcs(c)["sdc1"]["guid"]}
+    c.control("kill", "mdm1")
+    with log.open("w") as out, subprocess.Popen(command, cwd=tmp_path, env=env, stderr=out) as export:
+        try:
+            wait_until("a failed enrolment", 60, lambda: "credentials_failed" in log.read_text())
+            c.control("start", "mdm1")
+            wait_until("the open", 60, lambda: export.poll() is not None or "nbd_ready" in log.read_text())
+            assert export.poll() == (None if valid else 1), log.read_text()
+        finally:
+            export.terminate()
+
+
 @pytest.mark.full
 def test_idle_exports_follow_a_rotation(make_cluster: MakeCluster, tmp_path: pathlib.Path) -> None:
     c = make_cluster(*SECURE)

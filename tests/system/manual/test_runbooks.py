@@ -136,10 +136,6 @@ def test_loss_of_the_quorum_and_a_disk(m, lost):
     m.run(1, "systemctl stop ashlar-sds && rm /dev/disk/by-id/nvme-A")
     if "device" in lost:
         m.run(1, "systemctl start ashlar-sds")
-    for host, flags in ((4, "--name mdm4"), (6, "--name tb2 --tie-breaker")):
-        m.path(host, "default/ashlar-mdm").write_text(
-            f'ASHLAR_MDM_FLAGS="{flags} --listen 10.0.0.{host} --raft 10.0.0.{host}"\n')
-        m.run(host, "systemctl start ashlar-mdm")
     wait_until("the refusal", 30,
                lambda: lost.split()[0] in m.hosts["host3"].run("ashlar mdm recover --address 10.0.0.3:6611")[0])
     text = section("Loss of MDM quorum").replace("mdm recover", f"mdm recover {lost}")
@@ -166,7 +162,6 @@ def test_loss_of_both_replicas(m):
     m.run(2, "systemctl start ashlar-sds")
     m.wait_device("sds2-d1", "up")
     m.follow("Activate stale replicas")
-    m.run(1, "ashlar volume map v1 host5")
     rolled_back = m.read()
     assert differing(rolled_back, m.data) == lost and not differing(rolled_back, old) & lost
 

@@ -32,6 +32,8 @@ add_subdirectory(snmp)
 set(data ${CMAKE_INSTALL_DATADIR}/ashlar)
 # The console needs Node.js, so console/run builds it separately.
 install(DIRECTORY ${CMAKE_BINARY_DIR}/share/ashlar/console DESTINATION ${data} OPTIONAL)
+# So does manual/build with the manual, which needs MkDocs.
+install(DIRECTORY ${CMAKE_BINARY_DIR}/share/ashlar/manual DESTINATION ${data} OPTIONAL)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/deploy/monitoring scli DESTINATION ${data} USE_SOURCE_PERMISSIONS
   PATTERN __pycache__ EXCLUDE)
 

@@ -15,7 +15,7 @@ DOCS = "usr/share/doc/ashlar"
 COPY = shutil.ignore_patterns("__pycache__")
 LIBRARIES_HEADER = """Third-party code in Ashlar {version}. The licences are in usr/share/doc/ashlar/licenses.
 Shared libraries are {system}'s, changed only in their search path; their sources are the
-Debian source packages named here. The console's libraries are npm packages.
+Debian source packages named here. The console's libraries are npm packages; the manual's is Debian's.
 {optimization}
 
 """
@@ -53,8 +53,8 @@ def install(build: pathlib.Path, root: pathlib.Path) -> None:
         manifest.write_bytes(kept)
     for tool in ("ashlar-load", "ashlar-nbd-check"):
         (root / "usr/bin" / tool).unlink(missing_ok=True)
-    # The Python client is a package of its own, and a console in the build directory may be stale.
-    for directory in ("usr/lib/python3", "usr/share/ashlar/console"):
+    # The Python client is a package of its own, and a console or manual in the build directory may be stale.
+    for directory in ("usr/lib/python3", "usr/share/ashlar/console", "usr/share/ashlar/manual"):
         shutil.rmtree(root / directory, ignore_errors=True)
     shutil.copytree(TOP / "deploy/proxmox", root / "usr/share/perl5")
 
@@ -69,6 +69,13 @@ def add_console(root: pathlib.Path, licences: pathlib.Path) -> list[list[str]]:
             shutil.copyfile(source / path / "LICENSE", licences / f"{name.replace('/', '-')}.copyright")
             rows.append(["console", name, package["version"]])
     return rows
+
+
+def add_manual(root: pathlib.Path, licences: pathlib.Path) -> list[list[str]]:
+    run(TOP / "gateway/manual/build", root / "usr")
+    source, version = run("dpkg-query", "-Wf", "${source:Package} ${source:Version}", "libjs-lunr").split()
+    shutil.copyfile(root / "usr/share/ashlar/manual/search/lunr-copyright.txt", licences / f"{source}.copyright")
+    return [["manual", source, version]]
 
 
 def add_man_pages(build: pathlib.Path, root: pathlib.Path, scratch: pathlib.Path) -> None:
@@ -96,6 +103,7 @@ def stage(build: pathlib.Path, scratch: pathlib.Path, revision: int, console: bo
     licences.mkdir()
     shutil.copyfile(TOP / "debian/copyright", root / DOCS / "copyright")
     rows = libraries.describe(libraries.bundle(root), licences) + (add_console(root, licences) if console else [])
+    rows += add_manual(root, licences)
     header = LIBRARIES_HEADER.format(version=f"{release.version}-{revision}",
                                      optimization=programs.optimization(settings_of(build)),
                                      system=platform.freedesktop_os_release()["PRETTY_NAME"])

@@ -256,7 +256,7 @@ static enum MHD_Result queue(struct MHD_Connection *conn, const struct gw_reques
 		MHD_add_response_header(response, GW_REPLAYED_HEADER, "true");
 	if (*r->etag && r->status < 300)
 		MHD_add_response_header(response, "ETag", r->etag);
-	if (*r->location && r->status < 300)
+	if (*r->location && r->status < 400)
 		MHD_add_response_header(response, "Location", r->location);
 	if (*r->set_cookie)
 		MHD_add_response_header(response, "Set-Cookie", r->set_cookie);

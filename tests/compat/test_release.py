@@ -165,8 +165,8 @@ def test_the_formats_agree_and_describe_their_libraries(portable, tmp_path):
     with tarfile.open(next(portable.glob("*.tar.gz"))) as archive:
         assert {(member.uid, member.mode) for member in archive if not member.issym()} == {(0, 0o644), (0, 0o755)}
     usr = tmp_path / "tar/usr"
-    rows = re.findall(r"^(lib\S+|console) +(\S+) +\d\S*$", (portable / "LIBRARIES").read_text(), re.M)
-    assert {name for name, _ in rows} == {"console", *(path.name for path in usr.glob("lib/ashlar/*.so*"))}
+    rows = re.findall(r"^(lib\S+|console|manual) +(\S+) +\d\S*$", (portable / "LIBRARIES").read_text(), re.M)
+    assert {name for name, _ in rows} == {"console", "manual", *(path.name for path in usr.glob("lib/ashlar/*.so*"))}
     assert all((usr / f"share/doc/ashlar/licenses/{source}.copyright").stat().st_size for _, source in rows)
     symbols = sh("objdump -T bin/ashlar sbin/ashlar-[gms]* lib/libashlar.so lib/ashlar/*.so*", cwd=usr)
     assert max(map(int, re.findall(r"GLIBC_2\.(\d+)", symbols))) == 34

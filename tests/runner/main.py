@@ -13,7 +13,7 @@ from stages import STAGES, SUITES
 from steps import PYTHON, Abort, Steps
 
 LOGS = pathlib.Path("build/test-logs")
-PACKAGES = ("build", "run", "test", "vm")
+PACKAGES = ("build", "run", "test", "vm", "manual")
 
 
 def parse(argv=None):

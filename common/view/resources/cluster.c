@@ -217,6 +217,10 @@ static const struct ash_attr reason_attrs[] = {
 	{0},
 };
 
+ASH_GET(remedy_url, Pb__Alert,
+	json_sprintf("/manual/reference/codes.html#%s",
+		     o->n_reasons ? o->reasons[0]->code : "health-reasons"));
+
 static const struct ash_attr alert[] = {
 	{"key", ASH_ATTR_TEXT, "The code of its reasons, or DOMAIN_ and an id for the hardware of a protection domain",
 	 .flags = ASH_ATTR_FILTER, .stored = "key"},
@@ -225,6 +229,8 @@ static const struct ash_attr alert[] = {
 	{"title", ASH_ATTR_TEXT, "The cause, for people", .stored = "title"},
 	{"next_step", ASH_ATTR_TEXT, "What to do, unless the messages say it", .flags = ASH_ATTR_NULLABLE,
 	 .stored = "next_step"},
+	{"remedy_url", ASH_ATTR_TEXT, "The manual's entry for its first reason, as a path on a gateway",
+	 .get = remedy_url},
 	{"acknowledged_by", ASH_ATTR_TEXT, "Who has seen all its reasons", .flags = ASH_ATTR_NULLABLE,
 	 .stored = "acknowledged_by"},
 	{"reasons", ASH_ATTR_OBJECT, "The MDM's health reasons, causes first", .flags = ASH_ATTR_LIST,

@@ -100,6 +100,19 @@ function Line({ cluster, reasons: [cause, ...followers] }: { cluster: Cluster; r
   );
 }
 
+/** Each code is an anchor of the manual. */
+const Remedies = ({ codes }: { codes: string[] }) => (
+  <p>
+    <strong>In the manual:</strong>{" "}
+    {[...new Set(codes)].map((code, index) => [
+      index > 0 && ", ",
+      <a key={code} href={`/manual/reference/codes.html#${code}`} target="_blank" rel="noreferrer">
+        {code}
+      </a>,
+    ])}
+  </p>
+);
+
 function Details({ cluster, alert }: { cluster: Cluster; alert: v1.Alert }) {
   const affected = (wanted: (state: string) => boolean) =>
     volumesWhere(cluster, (volume) => alert.pool_ids.includes(volume.pool_id) && wanted(volumeState(volume)));
@@ -137,6 +150,7 @@ function Details({ cluster, alert }: { cluster: Cluster; alert: v1.Alert }) {
           <ul>{lines.slice(LINES_SHOWN)}</ul>
         </details>
       )}
+      <Remedies codes={alert.reasons.map((reason) => reason.code)} />
     </>
   );
 }
@@ -174,7 +188,10 @@ export const QuorumAdvice = () => (
       text="Start `ashlar-mdm` on the servers that are down, or repair the network between them; a majority must run,
         with a manager among it. Until then I/O continues, but an SDS that fails blocks its data. If the MDMs are lost
         for good, see `ashlar mdm recover --help`."
-    />
+    />{" "}
+    <a href="/manual/failures/disaster-recovery.html#loss-of-mdm-quorum" target="_blank" rel="noreferrer">
+      Recovery steps
+    </a>
   </p>
 );
 

@@ -166,6 +166,9 @@ function Console({ cluster, error }: { cluster: Cluster; error?: Error }) {
             <button onClick={() => ask(CHANGE_PASSWORD)}>Password</button>
           )}
           <button onClick={signOut}>Sign out</button>
+          <a href="/manual/" target="_blank" rel="noreferrer">
+            Manual
+          </a>
         </div>
       </aside>
       <main>

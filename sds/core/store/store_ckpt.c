@@ -591,6 +591,7 @@ static void move_tail(struct sds_store *s)
 		ASH_ASSERT_RULE(TAIL_MOVE, !ck->writing && sds_flush_passed(s, ck->flush_ticket));
 		assert(ash_list_empty(&s->al.age) ||
 		       ash_list_first(&s->al.age, struct sds_slot, age)->age_seq >= ck->target);
+		ASH_ASSERT_RULE(TAIL_MOVE, sds_journal_durable(j, ck->sums_seq));
 		ASH_ASSERT_SLOW(!has_unsaved_sums(s, ck->target));
 		j->tail = ck->target;
 		j->force = true;

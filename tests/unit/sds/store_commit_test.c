@@ -288,6 +288,81 @@ static void a_checkpoint_carries_the_checksums_of_overwrites_forward(void **stat
 	rig_done(&r);
 }
 
+#define SCATTERED_CHUNKS 40U
+#define SCATTERED_BLOCKS 4U
+
+static struct version {
+	uint8_t seed;
+	uint64_t sums_seq; /* UINT64_MAX if its checksum was not journalled */
+} versions[SCATTERED_CHUNKS][SCATTERED_BLOCKS];
+
+static void write_version(unsigned chunk, unsigned block)
+{
+	struct version *v = &versions[chunk][block];
+
+	assert_int_equal(put(&r, chunk, block, 1, ++v->seed), 0);
+	v->sums_seq = r.op.sums_seq ?: UINT64_MAX;
+}
+
+/* An overwrite, a first write, or records that leave the chunk's checksums alone. */
+static void change_at_random(unsigned chunks)
+{
+	unsigned chunk = (unsigned)ash_prng_below(&r.w.rng, chunks);
+	unsigned block = (unsigned)ash_prng_below(&r.w.rng, SCATTERED_BLOCKS);
+	uint64_t choice = ash_prng_below(&r.w.rng, 32);
+
+	if (choice == 0)
+		assert_int_equal(rig_op(&r, SDS_STORE_DISCARD, 1, chunk, block, 1), 0);
+	if (choice < 8) {
+		write_version(chunk, block);
+		return;
+	}
+	assert_int_equal(rig_op(&r, SDS_STORE_MASK, 1, chunk, SCATTERED_BLOCKS, 1), 0);
+	assert_int_equal(rig_op(&r, SDS_STORE_DISCARD, 1, chunk, SCATTERED_BLOCKS, 1), 0);
+}
+
+static void cut_power_after_a_carry(unsigned seed)
+{
+	unsigned chunks = seed % 3 ? SCATTERED_CHUNKS : 3;
+	uint64_t durable, page_offset[SCATTERED_CHUNKS];
+	bool torn[SCATTERED_CHUNKS]; /* such a page loses its older checksums */
+
+	start(seed % 2 ? CACHED_SSD : PLAIN_SSD, false, 64);
+	simdisk_set_fault(r.disk, NULL, NULL);
+	ash_prng_seed(&r.w.rng, seed);
+	r.fua = true;
+	for (unsigned i = 0; i < chunks * SCATTERED_BLOCKS; i++)
+		write_version(i % chunks, i / chunks);
+	for (unsigned i = 0; i < 200 || r.store->ck.sums_seq + 1 < r.store->j.durable; i++) {
+		assert_in_range(i, 0, 10000);
+		change_at_random(chunks);
+	}
+	for (unsigned i = 0; i < seed % 11; i++)
+		simworld_step(&r.w);
+	durable = r.store->j.durable;
+	for (unsigned i = 0; i < chunks; i++)
+		page_offset[i] = sds_csum_offset(r.store, sds_index_find(r.store, 1, i));
+	rig_cut(&r);
+	for (unsigned i = 0; i < chunks; i++) {
+		simdisk_peek(r.disk, page_offset[i], r.data);
+		torn[i] = sds_csum_decode(r.data, &(struct sds_csum){0}) != 0;
+	}
+	assert_int_equal(rig_open(&r), 0);
+	for (unsigned i = 0; i < chunks * SCATTERED_BLOCKS; i++) {
+		const struct version *v = &versions[i % chunks][i / chunks];
+
+		expect(&r, i % chunks, i / chunks, 1, v->seed);
+		assert_false(r.op.unknown && v->sums_seq <= durable && !torn[i % chunks]);
+	}
+	rig_done(&r);
+}
+
+static void carried_checksums_survive_a_power_cut_during_the_checkpoint(void **state)
+{
+	for (unsigned seed = 0; seed < 66; seed++)
+		cut_power_after_a_carry(seed);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -302,6 +377,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_checkpoint_flushes_once),
 		cmocka_unit_test(a_batch_of_evictions_flushes_once),
 		cmocka_unit_test(a_checkpoint_carries_the_checksums_of_overwrites_forward),
+		cmocka_unit_test(carried_checksums_survive_a_power_cut_during_the_checkpoint),
 	};
 
 	if (argc > 1 && !disable_rule(argv[1]))

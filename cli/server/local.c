@@ -508,6 +508,37 @@ static struct ash_error check_same_client(const struct cli_args *a, const struct
 	return err;
 }
 
+static bool is_other_token(const struct ash_credentials *c, const struct ash_token *token)
+{
+	uint8_t hash[ASH_DIGEST_BYTES];
+
+	ash_crypto_sha256(token->secret, sizeof(token->secret), hash);
+	return server_credentials_trust(c, token->ca_fingerprint) &&
+	       memcmp(hash, c->token, sizeof(hash)) != 0;
+}
+
+/* Only the MDM knows a token's name and tenant, and it applies them only at an enrolment. */
+static struct ash_error apply_new_token(const struct cli_args *a, const struct local_server *s,
+					const struct ash_holder *h, const struct ash_token *token)
+{
+	struct ash_error err = ash_error_ok();
+	struct ash_credentials *c = ash_holder_load(h, &(struct ash_error){0});
+	bool is_new = c && !ash_holder_is_other_node(h, c) && is_other_token(c, token);
+
+	if (is_new && !s->resumes)
+		err = ash_holder_enrol(h, token);
+	else if (is_new && !authenticate(a, s, c).code)
+		fputs("ashlar: warning: the token is not used, because this host has already joined; it keeps its name and tenant\n",
+		      stderr);
+	if (is_new && err.code == ASH_E_DENIED && !authenticate(a, s, c).code)
+		err = ash_error_make(
+			ASH_E_EXISTS,
+			"an earlier attempt enrolled this host as \"%s\" with another token; use that token, or first run `ashlar server forget %s` on an MDM host",
+			c->identity.name, c->identity.name);
+	ash_credentials_free(c);
+	return err;
+}
+
 static struct ash_error enrol(const struct cli_args *a, struct local_server *s,
 			      const struct ash_token *token)
 {
@@ -516,12 +547,14 @@ static struct ash_error enrol(const struct cli_args *a, struct local_server *s,
 			       .timeout_ms = a->timeout_ms};
 	struct ash_error err = machine_uuid(h.identity.uuid);
 
-	if (!ash_failed(&err) && s->client)
-		err = check_same_client(a, s, &h, token);
-	if (ash_failed(&err))
-		return err;
 	memcpy(h.identity.name, s->name, sizeof(s->name));
 	all_mdms(s, h.mdms);
+	if (!ash_failed(&err) && s->client)
+		err = check_same_client(a, s, &h, token);
+	if (!ash_failed(&err) && s->client)
+		err = apply_new_token(a, s, &h, token);
+	if (ash_failed(&err))
+		return err;
 	err = announce(a, s, &h, token);
 	if (err.code != ASH_E_NOT_FOUND && err.code != ASH_E_DENIED)
 		return err;

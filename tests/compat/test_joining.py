@@ -107,6 +107,25 @@ def test_a_repeated_join_keeps_the_name_and_the_cluster(site: Site) -> None:
     ashlar(host, f"join --no-kernel {token(first)}")
 
 
+def test_a_new_token_applies_after_a_refused_join(site: Site) -> None:
+    first, host = site.add(disks=0), site.add(disks=0)
+    first.run(f"ashlar init; ashlar tenant create k8s; ashlar sdc add host2-exports --guid {test_agents.GUID}")
+    assert "already called" in refusal(host, f"join --no-kernel {token(first)}")
+    first.run(f"ashlar sdc remove host2-exports; ashlar sdc add other-exports --guid {test_agents.GUID}")
+    renaming = f"join --no-kernel {token(first, '--name other')}"
+    advice, = re.findall("`(ashlar server forget .*)`", refusal(host, renaming))
+    first.run(advice)
+    assert "already called" in refusal(host, renaming)
+    first.run("ashlar sdc remove other-exports")
+
+    command = f"ashlar join --no-kernel {token(first, '--name other --tenant k8s')}"
+    for _ in range(2):
+        assert "is not used" not in host.run(command)
+    assert "keeps its name and tenant" in host.run(f"ashlar join --no-kernel {token(first, '--name third')}")
+    sdc, = ashlar(first, "sdc list")["sdcs"]
+    assert (sdc["name"], sdc["tenant"]) == ("other-exports", "k8s")
+
+
 def test_a_server_enables_each_role(site: Site) -> None:
     first, second = create_cluster(site)
     assert "kernel client is not built" in refusal(first, "server enable client")

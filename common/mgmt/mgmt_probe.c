@@ -110,7 +110,8 @@ static void follower(struct mgmt_addr *a, const Pb__HelloReply *hello)
 	a->alone = !strncmp(hello->state, "uninitialised", 13);
 	if (a->alone)
 		snprintf(said, sizeof(said),
-			 "%.63s belongs to no system yet (`ashlar system create`)",
+			 "%.63s belongs to no system yet (if new, `ashlar system create`; "
+			 "if lost, `ashlar mdm restore`)",
 			 hello->mdm_name);
 	else
 		snprintf(said, sizeof(said), "%.63s is %.63s%s%.79s",

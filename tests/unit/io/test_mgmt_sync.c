@@ -155,6 +155,7 @@ static void test_sync_no_system(void **state)
 	assert_int_equal(err.code, ASH_E_UNREACHABLE);
 	assert_non_null(strstr(err.message, "mdm1 belongs to no system yet"));
 	assert_non_null(strstr(err.message, "ashlar system create"));
+	assert_non_null(strstr(err.message, "ashlar mdm restore"));
 	threaded_end(&t);
 }
 

@@ -18,10 +18,10 @@ PACKAGES = ("build", "run", "test", "vm", "manual")
 
 def parse(argv=None):
     parser = argparse.ArgumentParser(prog="run-tests", description=__doc__,
-                                     epilog="The default suite takes 9 minutes. Times: two cores, after ./quickstart.")
+                                     epilog="The default suite takes 11 minutes. Times: two cores, after ./quickstart.")
     which = parser.add_mutually_exclusive_group()
     which.add_argument("--quick", dest="suite", action="store_const", const="quick", help="unit tests; 4 minutes")
-    for suite, text in (("ci", "what continuous integration runs, with --no-skips; 36 minutes"),
+    for suite, text in (("ci", "what continuous integration runs, with --no-skips; 47 minutes"),
                         ("full", "what a release needs; 5 hours by estimate, or batches with --resume"),
                         ("deep", "every stage, with searches and long guests; many hours")):
         which.add_argument(f"--{suite}", dest="suite", action="store_const", const=suite, help=text)

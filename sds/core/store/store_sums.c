@@ -116,7 +116,7 @@ static uint32_t carried_bytes(const struct sds_store *s, const struct sds_page *
 	const struct sds_slot *slot;
 	uint32_t bytes = 0;
 
-	if (page->writing || !ash_list_empty(&page->write_queue) || page->corrupt ||
+	if (page->writing || !ash_list_empty(&page->write_queue) || page->corrupt || page->single ||
 	    !ash_bit_get(s->al.hot, page->ext) || sds_journal_is_crowded(s))
 		return 0;
 	/* A first write in flight has a newer checksum in its record. */

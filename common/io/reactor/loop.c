@@ -35,7 +35,9 @@
 #define PENALTY_MIN_NS (5 * MS)
 #define PENALTY_MAX_NS (640 * MS)
 /* A poll that times out may have kept the CPU from the very task that it waited for: a yield does
- * not pass the CPU to another scheduling group. Each such poll is paid for with skipped ones. */
+ * not pass the CPU to another scheduling group. A series of them is paid for with skipped polls.
+ * Single ones are not: an I/O has long waits for other hosts between its short ones. */
+#define SPIN_FREE_MISSES 2
 #define SPIN_MISS_COST 16
 #define SPIN_CREDIT_MAX 32
 #define FREE_WAIT_NS (2 * SEC)
@@ -324,9 +326,13 @@ static bool spin(struct ash_reactor *r)
 
 	r->stats.spins++;
 	if (!poll_until(r, now, now + r->spin_ns)) {
-		r->spin_credit -= SPIN_MISS_COST;
+		if (r->spin_misses < SPIN_FREE_MISSES)
+			r->spin_misses++;
+		else
+			r->spin_credit -= SPIN_MISS_COST;
 		return false;
 	}
+	r->spin_misses = 0;
 	r->spin_credit += r->spin_credit < SPIN_CREDIT_MAX;
 	return true;
 }

@@ -92,8 +92,9 @@ struct ash_reactor {
 
 	uint32_t spin_ns;
 	uint64_t turn_end_ns, active_ns, no_spin_until_ns, penalty_ns;
-	int32_t spin_credit; /* negative: the number of waits that sleep without polling */
-	uint64_t heat;	     /* how often something came from outside lately: see heat() */
+	int32_t spin_credit;  /* negative: the number of waits that sleep without polling */
+	unsigned spin_misses; /* consecutive polls that timed out */
+	uint64_t heat;	      /* how often something came from outside lately: see heat() */
 
 	struct ash_task *posted, **posted_end;
 	struct ash_task *remote;

@@ -27,6 +27,7 @@ def compile_with(build: pathlib.Path, profile: str) -> None:
 def train(build: pathlib.Path) -> None:
     for stale in build.rglob("*.gcda"):
         stale.unlink()
+    compile_with(build, "generate")
     # The training's cluster must not take the address or credentials of a real one.
     env = {name: value for name, value in os.environ.items() if not name.startswith("ASHLAR_")}
     if subprocess.run([TOP / "tests/bench/train"], env=env | {"ASHLAR_BIN": str(build / "bin")}).returncode:
@@ -44,7 +45,6 @@ def build_release(build: pathlib.Path, training: bool) -> None:
     """Both passes use one directory, because GCC looks for each profile beside its object file."""
     if training:
         subprocess.run([TOP / "deploy/packages/install", "training"], check=True)
-        compile_with(build, "generate")
         train(build)
     compile_with(build, "use" if training else "")
 

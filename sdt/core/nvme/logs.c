@@ -59,7 +59,7 @@ static void put_entry(struct nvme_discovery_entry *entry, const Pb__Publication 
 		      const Pb__Portal *portal, uint16_t port_id, enum ash_portal_kind kind)
 {
 	bool tls = kind == ASH_PORTAL_TLS;
-	char service[16];
+	char service[32];
 
 	memset(entry, 0, sizeof(*entry));
 	entry->trtype = TRANSPORT_TCP;

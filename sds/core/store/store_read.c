@@ -121,8 +121,12 @@ static uint32_t verify(struct sds_store *s, struct sds_store_op *op, unsigned bl
 {
 	struct sds_page *page = sds_opx(op)->page;
 	uint64_t bit = 1ull << (block % 64);
-	uint32_t crc = ash_crc32c_block(data, block + 1 < op->first_block + op->blocks);
+	uint32_t crc;
 
+	/* The page has left the CPU's cache during the disk read. */
+	__builtin_prefetch(&page->known[block / 64]);
+	__builtin_prefetch(&page->crc[block]);
+	crc = ash_crc32c_block(data, block + 1 < op->first_block + op->blocks);
 	if (!(page->known[block / 64] & bit)) {
 		bool loaded = page->state == SDS_PAGE_LOADED;
 

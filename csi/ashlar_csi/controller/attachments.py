@@ -84,14 +84,15 @@ def remove_stray_initiators(session: Session, volume: models.Volume) -> None:
 
 def unmap(session: Session, mapping: models.Mapping) -> None:
     """Does not wait for an SDS that is down: it learns of the fence before it serves any later mapping."""
-    try:
+    with contextlib.suppress(ashlar_api.NotFoundError):
         outcome = session.change(session.api.delete_mapping, mapping["id"])
-        session.api.wait(outcome, timeout=min(FENCE_WAIT_SECONDS, session.left()))
-    except ashlar_api.NotFoundError:
-        pass
-    except ashlar_api.OperationTimeoutError as error:
-        metrics.add("unconfirmed_fences_total")
-        log.warning("event=fence_unconfirmed volume=%s why=%r", mapping["volume_id"], error.operation["detail"])
+        try:
+            session.api.wait(outcome, timeout=min(FENCE_WAIT_SECONDS, session.left()))
+        except (ashlar_api.OperationTimeoutError, ashlar_api.UnreachableError) as error:
+            # The unmap is committed, even if no poll of its fence was answered in time.
+            why = error.operation["detail"] if isinstance(error, ashlar_api.OperationTimeoutError) else str(error)
+            metrics.add("unconfirmed_fences_total")
+            log.warning("event=fence_unconfirmed volume=%s why=%r", mapping["volume_id"], why)
 
 
 def end_sharing(session: Session, mappings: Sequence[models.Mapping]) -> None:

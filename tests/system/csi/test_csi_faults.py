@@ -102,6 +102,23 @@ def test_a_delayed_change_cannot_undo_a_later_one(relayed):
 
 
 @pytest.mark.ci
+def test_a_detachment_succeeds_although_no_poll_of_its_fence_is_answered(relayed):
+    def hold_polls(body: bytes) -> bytes:
+        if re.search(rb'"kind": ?"fence"', body):
+            detached.wait(120)
+        return body
+    csi, relay = relayed
+    volume, node, detached = csi.create(), csi.add_node("a"), threading.Event()
+    csi.attach(volume, node.id)
+    relay.edit = hold_polls
+    try:
+        csi.detach(volume, node.id)
+    finally:
+        detached.set()
+    assert not csi.mappings(volume) and csi.metric("unconfirmed_fences_total") == 1
+
+
+@pytest.mark.ci
 @pytest.mark.parametrize("usage", [b"0", pytest.param(b"null", marks=pytest.mark.full)], ids=["lagging", "unknown"])
 def test_only_a_blank_volume_counts_as_empty(relayed, usage):
     def empty(volume):

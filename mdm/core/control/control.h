@@ -140,6 +140,8 @@ void progress_moved(struct mdm_service *svc, struct svc_work *w, uint64_t bytes)
 uint64_t progress_rate(const struct svc_work *w); /* bytes per second, over the last ten */
 /* By the bytes where there are any, else by the groups; 0 = not known yet. */
 uint64_t progress_seconds(struct mdm_service *svc, const struct svc_work *w, uint64_t bytes_left);
+/* Some PGs of @pool are unavailable or have no rebuild target, so its rebuild cannot complete. */
+bool progress_rebuild_is_blocked(struct mdm_service *svc, uint64_t pool);
 void progress_tell(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q);
 
 /* Bytes of one replica in a pool, by the devices' reports. Shards do not count. */

@@ -155,6 +155,7 @@ void ctl_leave(struct mdm_service *svc, uint64_t now)
 struct going {
 	uint32_t copies, gone;
 	uint64_t bytes, gone_bytes, rate, shards;
+	bool blocked;
 };
 
 /* By the groups: the server frees what has moved away, and tells so, only some time later. */
@@ -171,6 +172,9 @@ static void add_device(struct mdm_service *svc, const Pb__Device *dev, struct go
 	g->gone += d->had_groups - copies;
 	g->bytes += bytes;
 	g->gone_bytes += d->had_bytes - bytes;
+	g->blocked |=
+		leave_held_up(svc, dev) || leave_lacks_room(svc, dev) ||
+		(copies && kind == SVC_REBUILD && progress_rebuild_is_blocked(svc, dev->pool));
 	if (work->left)
 		g->rate = MAX(g->rate, progress_rate(work));
 }
@@ -190,7 +194,7 @@ static void tell(Pb__QueryReply *q, const char *what, const char *name, const st
 	out->bytes_left = g->bytes;
 	out->bytes_done = g->gone_bytes;
 	out->bytes_per_s = g->rate;
-	out->seconds_left = g->rate ? g->bytes / g->rate + 1 : 0;
+	out->seconds_left = g->rate && !g->blocked ? g->bytes / g->rate + 1 : 0;
 	q->work = mdm_list_grow(q->work, q->n_work);
 	q->work[q->n_work++] = out;
 }

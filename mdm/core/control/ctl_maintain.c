@@ -215,6 +215,18 @@ static void tell_bytes(struct mdm_service *svc, const Pb__Sds *sds, const struct
 	out->bytes_per_s = out->seconds_left ? out->bytes_left / out->seconds_left : 0;
 }
 
+/* It is down and cannot be resynchronized, or its PGs have no target for their extra replicas. */
+static bool is_blocked(struct mdm_service *svc, const Pb__Sds *sds)
+{
+	if (sds->maintenance_ends)
+		return !sds->up;
+	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->sds == sds->id && maintain_protects(svc->st, dev->id) &&
+		    svc_pool(svc, dev->pool)->no_extra)
+			return true;
+	return false;
+}
+
 void maintain_tell(struct mdm_service *svc, Pb__QueryReply *q)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
@@ -234,7 +246,7 @@ void maintain_tell(struct mdm_service *svc, Pb__QueryReply *q)
 		mdm_set_string(&out->object, object);
 		out->groups_left = w->left;
 		out->groups_done = w->done;
-		out->seconds_left = progress_seconds(svc, w, 0);
+		out->seconds_left = is_blocked(svc, sds) ? 0 : progress_seconds(svc, w, 0);
 		out->chunks_left = shards;
 		if (w->left)
 			tell_bytes(svc, sds, w, out);

@@ -223,10 +223,10 @@ static void report_migration(struct mdm_service *svc, Pb__QueryReply *q, const P
 		why = seal_check_arrived(svc, table);
 	if (m->cancel_waits && vol)
 		why = ledger_check_cancellation(svc, vol);
-	if (m->paused)
-		s.bytes_per_s = s.seconds_left = 0;
 	if (!is_held(m) && ash_failed(&why))
 		s.waiting = why.message;
+	if (m->paused || (*s.waiting && why.code != ASH_E_STALE))
+		s.bytes_per_s = s.seconds_left = 0;
 	if (*s.waiting && why.code != ASH_E_STALE)
 		mdm_reason_add(q, MDM_WARNING, "MIGRATION_WAITING", "volume", s.volume,
 			       "the migration of volume \"%s\" waits: %s", s.volume, s.waiting);

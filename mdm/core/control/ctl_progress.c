@@ -72,6 +72,16 @@ uint64_t progress_seconds(struct mdm_service *svc, const struct svc_work *w, uin
 	return w->done ? w->left * passed / w->done + 1 : 0;
 }
 
+bool progress_rebuild_is_blocked(struct mdm_service *svc, uint64_t pool)
+{
+	const struct mdm_rows *rows = mdm_rows(svc->st, pool);
+
+	for (uint32_t pg = 0; pg < rows->pg_count; pg++)
+		if (rows->row[pg].last_count && !rows->row[pg].primary)
+			return true;
+	return svc_pool(svc, pool)->stuck;
+}
+
 /* Of the groups that are not done yet, those under way are done in part. */
 static uint64_t bytes_left(struct mdm_service *svc, const Pb__Pool *pool, uint32_t groups,
 			   bool rebuild)
@@ -116,8 +126,11 @@ void progress_tell(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply
 		out->bytes_left = bytes_left(svc, pool, left, why == SVC_REBUILD);
 		out->bytes_done = w->bytes;
 		out->bytes_per_s = progress_rate(w);
-		out->seconds_left = progress_seconds(svc, w, out->bytes_left);
 		out->waiting = why == SVC_REBUILD ? p->waits + p->stuck : 0;
+		/* The rate says nothing about PGs that cannot be copied now. */
+		if (why != SVC_REBUILD ||
+		    (out->waiting < left && !progress_rebuild_is_blocked(svc, pool->id)))
+			out->seconds_left = progress_seconds(svc, w, out->bytes_left);
 		out->primaries_left = why == SVC_REBALANCE ? p->roles_off : 0;
 		q->work = mdm_list_grow(q->work, q->n_work);
 		q->work[q->n_work++] = out;

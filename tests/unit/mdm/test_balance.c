@@ -255,6 +255,39 @@ static void progress_is_told(void **state)
 	desk_close(&d);
 }
 
+static void report_rebuild_traffic(struct desk *d, struct desk_server *s)
+{
+	for (unsigned t = 0; t < 4; t++) {
+		s->stats.rebuild_bytes += 1 << 20;
+		desk_pass(d, 1000);
+	}
+}
+
+static void a_rebuild_that_cannot_complete_has_no_time_left(void **state)
+{
+	struct desk_server *s = &desk_servers[3];
+	struct desk d;
+
+	desk_cluster(&d, 4);
+	desk_volume(&d, NULL);
+	for (unsigned i = 0; i < 4; i++) {
+		desk_servers[i].stats.device = d.c.dev[i];
+		desk_servers[i].stats.used = 80ull << 20;
+		desk_servers[i].stats.free = 700ull << 20;
+	}
+	desk_pass(&d, 500);
+	assert_int_equal(fail_device(&d.c, d.c.dev[0], 1), 0);
+	report_rebuild_traffic(&d, s);
+	assert_int_not_equal(ask_work(&d, "rebuild").seconds_left, 0);
+
+	assert_int_equal(fail_device(&d.c, d.c.dev[1], 1), 0);
+	report_rebuild_traffic(&d, s);
+	assert_true(desk_status_says(&d, "PGs unavailable"));
+	assert_int_not_equal(ask_work(&d, "rebuild").bytes_per_s, 0);
+	assert_int_equal(ask_work(&d, "rebuild").seconds_left, 0);
+	desk_close(&d);
+}
+
 /* The only other copy of a group has a block that cannot be read, and a server takes longer to
  * start than the grace time: its copies were made anew, and that one without the block. */
 static void lost_copy_comes_back(struct desk *d, uint32_t pg, unsigned partner)
@@ -323,6 +356,7 @@ int main(void)
 		cmocka_unit_test(no_replica_is_dropped_in_favour_of_a_silent_one),
 		cmocka_unit_test(a_new_leader_goes_on),
 		cmocka_unit_test(progress_is_told),
+		cmocka_unit_test(a_rebuild_that_cannot_complete_has_no_time_left),
 		cmocka_unit_test(what_others_cannot_read_is_waited_for),
 	};
 

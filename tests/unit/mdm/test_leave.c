@@ -133,6 +133,15 @@ static void the_removal_of_a_dead_server_has_the_rate_of_the_rebuild(void **stat
 		desk_pass(&d, 1000);
 	}
 	assert_in_range(ask_work(&d, "removal").bytes_per_s, 9 << 20, 11 << 20);
+	assert_int_not_equal(ask_work(&d, "removal").seconds_left, 0);
+
+	/* It cannot end while PGs are unavailable. */
+	assert_int_equal(fail_device(&d.c, d.c.dev[1], 1), 0);
+	assert_int_equal(fail_device(&d.c, d.c.dev[2], 1), 0);
+	desk_pass(&d, 200);
+	assert_true(desk_status_says(&d, "PGs unavailable"));
+	assert_int_not_equal(ask_work(&d, "removal").bytes_per_s, 0);
+	assert_int_equal(ask_work(&d, "removal").seconds_left, 0);
 	desk_close(&d);
 }
 

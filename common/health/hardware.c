@@ -10,6 +10,7 @@
 #include "common/base/real_name.h"
 #include "common/health/health_int.h"
 #include "common/map/media.h"
+#include "common/map/remedies.h"
 #include "common/map/replication.h"
 
 #define SERVER_FAULTS "SDS_DOWN|SDS_PARTITIONED|SDS_MAINTENANCE"
@@ -237,11 +238,54 @@ static bool has(const struct incident *in, const char *code)
 	return false;
 }
 
+/* The next step for @r if the usual one for its code does not apply; otherwise NULL. */
+static const char *specific_step(const struct health_reason *r)
+{
+	if (health_is(r, SERVER_FAULTS) && strstr(r->message, ASH_IF_REINSTALLED))
+		return "Readmit the reinstalled server with the command in its SDS's reason.";
+	if (health_is(r, "DEVICE_FAILED") && r->device && ash_device_is_damaged(r->device))
+		return r->device->rollback_accepted
+			       ? "Wait for the salvage."
+			       : "Replace the damaged device, or remove it and add its disk again.";
+	if (!health_is(r, "DEVICE_ROLLED_BACK"))
+		return NULL;
+	if (!strstr(r->message, ASH_SEE_ACCEPT_ROLLBACK))
+		return "Put the original disk back, or remove the device and add its disk again.";
+	if (!strstr(r->message, ASH_START_ORIGINAL))
+		return "See `ashlar device accept-rollback --help`.";
+	return NULL;
+}
+
+/* Whether some reason of @code calls for that code's usual step. */
+static bool needs_usual_step(const struct incident *in, const char *code)
+{
+	bool specific = false;
+
+	for (size_t i = 0; i < in->causes; i++) {
+		if (!health_is(in->cause[i], code))
+			continue;
+		if (!specific_step(in->cause[i]))
+			return true;
+		specific = true;
+	}
+	return !specific && has(in, code);
+}
+
+static void add_specific_steps(const struct incident *in, char *text)
+{
+	for (size_t i = 0; i < in->causes; i++) {
+		const char *step = specific_step(in->cause[i]);
+
+		if (step && !strstr(text, step))
+			append(text, " ", "%s", step);
+	}
+}
+
 static bool has_lone_sds(const struct incident *in, bool on_dead_server)
 {
 	for (size_t i = 0; i < in->causes; i++)
 		if (health_is(in->cause[i], "SDS_DOWN") && !!in->cause[i]->dead == on_dead_server &&
-		    !is_in_lost_unit(in, in->cause[i]))
+		    !is_in_lost_unit(in, in->cause[i]) && !specific_step(in->cause[i]))
 			return true;
 	return false;
 }
@@ -250,7 +294,7 @@ static void advise_outage(const struct incident *in, char *text)
 {
 	uint64_t domain = health_domain_of(in->g->reason[0]);
 	const Pb__Map *map = in->h->map;
-	struct names n = {0}, damaged = {0};
+	struct names n = {0}, damaged = {0}, salvaged = {0};
 
 	for (size_t s = 0; s < map->n_sdss; s++) {
 		const Pb__Sds *sds = map->sdss[s];
@@ -264,7 +308,8 @@ static void advise_outage(const struct incident *in, char *text)
 				continue;
 			needed = true;
 			if (sds->up && ash_device_is_damaged(d))
-				add_name(&damaged, "%s", d->name);
+				add_name(d->rollback_accepted ? &salvaged : &damaged, "%s",
+					 d->name);
 			else if (sds->up)
 				add_name(&n, "%sdevice %s",
 					 ash_device_lacks_cache(d) ? "the cache SSD of " : "",
@@ -275,10 +320,14 @@ static void advise_outage(const struct incident *in, char *text)
 	}
 	if (damaged.count && !n.count) {
 		append(text, " ",
-		       "Only damaged devices have the current replicas: %s. Activate the stale "
-		       "replicas if no write since they left matters, and otherwise salvage. The "
-		       "device's reason has the commands.",
+		       "Only damaged devices have the current replicas: %s. Keep their disks. "
+		       "Each device's reason has the commands that recover its data.",
 		       join(&damaged, STEP_NAMES));
+		return;
+	}
+	if (salvaged.count && !n.count) {
+		append(text, " ", "Wait for the salvage of %s. Blocked I/O resumes by itself.",
+		       join(&salvaged, STEP_NAMES));
 		return;
 	}
 	append(text, " ",
@@ -351,7 +400,7 @@ static char *next_step(const struct incident *in)
 		{"DEVICE_EVICTED",
 		 "Replace the evicted device, or fix its cable or controller and readmit it."},
 		{"DEVICE_ROLLED_BACK",
-		 "Put the original disk back, or see `ashlar device accept-rollback --help`."},
+		 "Put the original disk back, or " ASH_SEE_ACCEPT_ROLLBACK "."},
 		{"SDS_SIDELINED", "Check the slow SDS's CPU load and network. It is tried again "
 				  "automatically; readmit one of its devices to return it now."},
 		{"DEVICE_SIDELINED",
@@ -385,10 +434,12 @@ static char *next_step(const struct incident *in)
 	else if (has_lone_sds(in, true))
 		append(text, " ",
 		       "Check the server's power and network. If it is lost for good, replace it.");
+	if (!in->alert->drill)
+		add_specific_steps(in, text);
 	if (!in->alert->drill && has(in, "MDM_UNREACHABLE"))
 		append(text, " ", "Another MDM failure can end the quorum.");
 	for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++)
-		if (!in->alert->drill && has(in, steps[i][0]) &&
+		if (!in->alert->drill && needs_usual_step(in, steps[i][0]) &&
 		    (strcmp(steps[i][0], "SDS_DOWN") != 0 || has_lone_sds(in, false)))
 			append(text, " ", "%s", steps[i][1]);
 	if (in->h->current)

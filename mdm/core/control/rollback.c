@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "common/map/media.h"
+#include "common/map/remedies.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/reasons.h"
@@ -277,10 +278,10 @@ static const char *advice(const struct mdm_service *svc, const Pb__Device *dev)
 	const struct svc_label *label = heard(svc, dev);
 
 	if (label->acceptable && last_seq(svc, dev) == SEQ_REVERTED) /* the original fails too */
-		return "see `ashlar device accept-rollback --help`";
+		return ASH_SEE_ACCEPT_ROLLBACK;
 	if (label->acceptable)
-		return "start the original server or disk, or see `ashlar device accept-rollback --help`";
-	return "start the original server or disk, or remove the device and add it again";
+		return ASH_START_ORIGINAL ", or " ASH_SEE_ACCEPT_ROLLBACK;
+	return ASH_START_ORIGINAL ", or remove the device and add it again";
 }
 
 static bool is_within_grace(struct mdm_service *svc, const Pb__Device *dev)

@@ -8,6 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/size.h"
 #include "common/map/media.h"
+#include "common/map/remedies.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/control/agentless.h"
 #include "mdm/core/control/agents.h"
@@ -42,6 +43,7 @@
 #include "mdm/core/request/svc_operation.h"
 #include "mdm/core/request/svc_targets.h"
 #include "mdm/core/request/svc_tenant.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/mapping_probe.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/returned.h"
@@ -74,13 +76,49 @@ static uint32_t grace_left_s(struct mdm_service *svc, const Pb__Pool *pool)
 	return first ? (uint32_t)((first - now - 1) / (1000 * SVC_MS)) + 1 : 0;
 }
 
+/* Whether a fault unit that is up has no replica of the PG, at a site that lacks one. */
+static bool has_free_unit(const struct mdm_state *st, const Pb__Pool *pool,
+			  const struct mdm_capacity *up, const struct mdm_row *row)
+{
+	if (!mdm_pool_is_stretched(pool))
+		return mdm_row_in_sync(row) < up->units;
+	for (int site = 0; site < (int)pool->n_sites; site++)
+		if (mdm_row_at_site(st, pool, row, site) <
+		    MIN(up->site_units[site], mdm_pool_per_site(pool)))
+			return true;
+	return false;
+}
+
+/* False if too few fault units are up to rebuild any PG. Free space is not considered. */
+static bool can_start_rebuild(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	const struct mdm_rows *rows = mdm_rows(st, pool->id);
+	struct mdm_capacity up;
+
+	if (pool->table) /* its targets are in two pools */
+		return true;
+	mdm_capacity_up(st, pool, &up);
+	for (const struct mdm_row *row = rows->row; row < rows->row + rows->pg_count; row++)
+		if (row->primary && !mdm_row_is_protected(pool, row) &&
+		    has_free_unit(st, pool, &up, row))
+			return true;
+	return false;
+}
+
 /* What the leader's last look at the rows found. */
 static void tell_rebuild(struct report *r, const Pb__Pool *pool, Pb__PoolStatus *s)
 {
 	const struct svc_pool *p = svc_pool(r->svc, pool->id);
+	bool starts = p->waits && can_start_rebuild(r->svc->st, pool);
 
-	s->rebuild_in_s = p->waits ? grace_left_s(r->svc, pool) : 0;
-	if (p->waits)
+	s->rebuild_in_s = starts ? grace_left_s(r->svc, pool) : 0;
+	if (p->waits && !starts)
+		mdm_reason_add_pool(
+			r->q, MDM_WARNING, "REBUILD_DELAYED", s,
+			"%u PGs degraded; too few fault units are up to rebuild them "
+			"after the grace period; restore the lost devices, or add devices",
+			p->waits);
+	if (starts)
 		mdm_reason_add_pool(r->q, MDM_WARNING, "REBUILD_DELAYED", s,
 				    "%u PGs degraded; rebuild starts after a grace period of %u s "
 				    "(`ashlar pool set --rebuild-grace`)",
@@ -415,16 +453,67 @@ static void describe_held_removal(struct mdm_service *svc, const Pb__Device *dev
 		 why, sds->leaving ? sds->name : dev->name);
 }
 
+/* A connected daemon was refused because it has the address of @sds, and another UUID. */
+static bool has_successor(struct mdm_service *svc, const Pb__Sds *sds)
+{
+	ash_list_each(l, &svc->sessions) {
+		const struct mdm_session *s = ash_container_of(l, struct mdm_session, node);
+		const ProtobufCBinaryData uuid = {16, (uint8_t *)s->uuid};
+
+		if (*s->sds_address && !strcmp(s->sds_address, sds->control_address) &&
+		    !mdm_find_sds_uuid(svc->st, &uuid))
+			return true;
+	}
+	return false;
+}
+
+/* Empty unless there is evidence that the server of @sds, which is not up, was reinstalled. */
+static void advise_reinstall(struct mdm_service *svc, const Pb__Sds *sds, char *text, size_t room)
+{
+	const Pb__Agent *agent = mdm_agent_named(svc->st, sds->name);
+
+	*text = '\0';
+	if (sds->up || sds->reinstalling)
+		return;
+	if (agent && agent->key.len && !agent->accepted && !agent->adopted && !agent->client &&
+	    !ash_agent_daemon(agent, ASH_AGENT_ROLE(SDS)) &&
+	    mdm_gate_enabled(svc->st, ASH_GATE_UPKEEP))
+		snprintf(text, room,
+			 ", and a server of its name has joined; " ASH_IF_REINSTALLED
+			 ", run `ashlar server accept %s --reinstalled`",
+			 sds->name);
+	else if (has_successor(svc, sds))
+		snprintf(text, room,
+			 ", and a daemon with another UUID runs at its address; " ASH_IF_REINSTALLED
+			 ", run `ashlar sds reinstall %s`",
+			 sds->name);
+}
+
+/* The SDS's report ends in advice for every case, since it cannot tell which one applies. */
+static void describe_damage(const Pb__Device *dev, char *text, size_t room)
+{
+	const char *advice = strstr(dev->failure, "; remove the device");
+
+	snprintf(text, room,
+		 "has failed: %.*s; once all PGs are available, replace it, or remove the device "
+		 "and add it again",
+		 (int)(advice ? (size_t)(advice - dev->failure) : strlen(dev->failure)),
+		 dev->failure);
+}
+
 static void add_servers(struct report *r)
 {
 	const struct mdm_state *st = r->svc->st;
 
 	MDM_EACH(st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
+		char remedy[256];
+
+		advise_reinstall(r->svc, sds, remedy, sizeof(remedy));
 		if (sds->maintenance != PB__MAINTENANCE__MAINTENANCE_NONE)
 			mdm_reason_add(r->q, MDM_WARNING, "SDS_MAINTENANCE", "sds", sds->name,
-				       "SDS \"%s\" %s maintenance%s", sds->name,
+				       "SDS \"%s\" %s maintenance%s%s", sds->name,
 				       sds->maintenance_ends ? "is leaving" : "is in",
-				       sds->up ? "" : ", and is down");
+				       sds->up ? "" : ", and is down", remedy);
 		links_tell_cut(r->svc, sds, r->q);
 		links_tell_ties(r->svc, sds, r->q);
 		if (sds->up || mdm_sds_is_away(sds))
@@ -432,8 +521,9 @@ static void add_servers(struct report *r)
 		mdm_reason_add(
 			r->q, sds->session.len || has_devices(st, sds) ? MDM_DEGRADED : MDM_WARNING,
 			sds->session.len ? "SDS_DOWN" : "SDS_UNREGISTERED", "sds", sds->name,
-			sds->session.len ? "SDS \"%s\" is down" : "SDS \"%s\" has never registered",
-			sds->name);
+			sds->session.len ? "SDS \"%s\" is down%s"
+					 : "SDS \"%s\" has never registered%s",
+			sds->name, remedy);
 	}
 	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev) {
 		const char *what = dev->state == PB__DEVICE_STATE__DEVICE_FAILED ? "has failed"
@@ -457,6 +547,9 @@ static void add_servers(struct report *r)
 				 ways);
 			what = health;
 		} else if (health_text(r->svc, dev, health, sizeof(health))) {
+			what = health;
+		} else if (ash_device_is_damaged(dev)) {
+			describe_damage(dev, health, sizeof(health));
 			what = health;
 		} else if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED && *dev->failure) {
 			snprintf(health, sizeof(health), "has failed: %s", dev->failure);

@@ -11,7 +11,7 @@ import nbd
 import pytest
 
 from lib.access import Connection, Shell
-from lib.agents import WIPE, StandIn
+from lib.agents import WIPE, Server, StandIn
 from lib.clock import DAY, restart_with_clock
 from lib.cluster import DevCluster
 from lib.env import BIN
@@ -183,6 +183,9 @@ def test_guests_and_warnings_about_servers(site: Site) -> None:
     c.control("kill", "host3")
     wait_until("one alert", 30, lambda: ["Server host3 is down"] == [
         alert["title"] for alert in c.status()["alerts"] if alert["severity"] != "warning"])
+    Server(c, "sds3")  # an agent names its SDS after its server
+    status = c.run("status").stdout
+    assert "run `ashlar server accept sds3 --reinstalled`" in status and "lost for good" not in status
 
 
 class Helped(StandIn):

@@ -34,6 +34,8 @@ def test_reinstalled_server_and_moved_disk_bring_back_the_only_replicas(make_clu
     s.give_token("sds", "sds3")
     s.control("start", "sds3")
     s.wait_log("sds3", "ashlar sds reinstall sds3")
+    status = s.c.run("status").stdout
+    assert "run `ashlar sds reinstall sds3`" in status and "reinstall sds2" not in status
     s.refused("sds reinstall sds3", "sds", "add", "sds3", "--address", s.address("sds3"))
     s.refused("belongs to", "sds", "reinstall", "sds3", "--address", s.address("sds2"))
     s.ashlar("sds", "reinstall", "sds3")

@@ -11,6 +11,8 @@
 #include "common/base/clean.h"
 #include "common/base/pb.h"
 #include "common/health/alerts.h"
+#include "common/map/media.h"
+#include "common/map/remedies.h"
 #include "common/shared/chunk_pg.h"
 #include "gateway/console_api/pb_json.h"
 
@@ -69,7 +71,7 @@ static void add(struct world *w, const char *code, const char *object, Pb__Healt
 	Pb__ReasonDetail d = PB__REASON_DETAIL__INIT;
 	Pb__QueryReply *q = w->status;
 	size_t n = q->n_reasons + 1;
-	char message[100];
+	char message[200];
 
 	d.code = (char *)code;
 	d.object = (char *)object;
@@ -177,6 +179,59 @@ static void a_lost_cache_is_the_cause_and_its_disks_are_not_to_be_replaced(void 
 	assert_true(alert->n_failed_devices == 1 && alert->failed_devices[0] == 22);
 	assert_true(alert->failed_cache == 40 && alert->n_pools == 1 && alert->pools[0] == 32);
 	done(&w);
+}
+
+static void the_next_step_agrees_with_the_reason(void **state)
+{
+	static const struct {
+		const char *code, *object, *text, *step;
+		bool damaged, accepted, needed;
+	} cases[] = {
+		{"DEVICE_ROLLED_BACK", "device:d2",
+		 ASH_START_ORIGINAL ", or " ASH_SEE_ACCEPT_ROLLBACK,
+		 "Put the original disk back, or see `ashlar device accept-rollback --help`.",
+		 .damaged = false},
+		{"DEVICE_ROLLED_BACK", "device:d2", ASH_START_ORIGINAL ", or remove the device",
+		 "Put the original disk back, or remove the device and add its disk again.",
+		 .damaged = false},
+		{"DEVICE_ROLLED_BACK", "device:d2", ASH_SEE_ACCEPT_ROLLBACK,
+		 "See `ashlar device accept-rollback --help`.", .damaged = false},
+		{"SDS_DOWN", "sds:sds1", ASH_IF_REINSTALLED,
+		 "Readmit the reinstalled server with the command in its SDS's reason.",
+		 .damaged = false},
+		{"DEVICE_FAILED", "device:d2", "", "Replace the failed device.", .damaged = false},
+		{"DEVICE_FAILED", "device:d2", "",
+		 "Replace the damaged device, or remove it and add its disk again.",
+		 .damaged = true},
+		{"DEVICE_FAILED", "device:d2", "", "Wait for the salvage.", .damaged = true,
+		 .accepted = true},
+		{"DEVICE_FAILED", "device:d2", "",
+		 "Only damaged devices have the current replicas: d2. Keep their disks. Each "
+		 "device's reason has the commands that recover its data.",
+		 .damaged = true, .needed = true},
+		{"DEVICE_FAILED", "device:d2", "",
+		 "Wait for the salvage of d2. Blocked I/O resumes by itself.", .damaged = true,
+		 .accepted = true, .needed = true},
+	};
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		struct world w =
+			make(cases[i].needed ? "{" HARDWARE POOLS ", 'rows': [{'pool': 32, "
+					       "'replicas': [{}], 'last_in_sync': [22]}]}"
+					     : "{" HARDWARE POOLS "}",
+			     "{}");
+
+		w.map->pools[1]->had_volume = true;
+		w.map->pools[1]->pg_count = 16;
+		if (cases[i].damaged)
+			w.map->devices[1]->failure = ash_xstrdup(ASH_METADATA_DAMAGED);
+		w.map->devices[1]->rollback_accepted = cases[i].accepted;
+		add(&w, cases[i].code, cases[i].object, PB__HEALTH__HEALTH_DEGRADED, cases[i].text);
+		if (cases[i].needed)
+			add(&w, "PG_UNAVAILABLE", "pool:p/v", PB__HEALTH__HEALTH_FAILED, "");
+		assert_string_equal(derive(&w, NULL, 1)[0]->next_step, cases[i].step);
+		done(&w);
+	}
 }
 
 static void pools_of_one_name_are_told_apart_or_not_linked(void **state)
@@ -292,6 +347,7 @@ int main(void)
 		cmocka_unit_test(a_server_explains_its_disks_and_each_pool_has_its_countdown),
 		cmocka_unit_test(a_fault_set_or_a_drill_is_named_as_the_cause),
 		cmocka_unit_test(a_lost_cache_is_the_cause_and_its_disks_are_not_to_be_replaced),
+		cmocka_unit_test(the_next_step_agrees_with_the_reason),
 		cmocka_unit_test(pools_of_one_name_are_told_apart_or_not_linked),
 		cmocka_unit_test(a_blocked_volume_blocks_its_target_and_its_group),
 		cmocka_unit_test(exactly_the_volumes_with_a_chunk_in_an_unavailable_pg_are_blocked),

@@ -68,6 +68,19 @@ static void a_refusal_replaces_an_earlier_failure(void **state)
 	desk_close(&d);
 }
 
+static void status_has_only_the_advice_that_applies_to_a_damaged_device(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	report_reason(&d,
+		      ASH_METADATA_DAMAGED " or unreadable; remove the device and add it "
+					   "again. If it has the last current replica, salvage");
+	assert_true(desk_status_says(&d, "or unreadable; once all PGs are available, replace it"));
+	assert_false(desk_status_says(&d, "salvage"));
+	desk_close(&d);
+}
+
 /* Otherwise new damage would be no news, and could not be abandoned. */
 static void a_failure_after_a_salvage_clears_the_caches_damage(void **state)
 {
@@ -186,6 +199,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_refusal_replaces_an_earlier_failure),
+		cmocka_unit_test(status_has_only_the_advice_that_applies_to_a_damaged_device),
 		cmocka_unit_test(a_failure_after_a_salvage_clears_the_caches_damage),
 		cmocka_unit_test(an_abandoned_cache_leaves_no_witness_after_the_upgrade),
 		cmocka_unit_test(a_disk_opened_before_the_upgrade_is_recorded_after_it),

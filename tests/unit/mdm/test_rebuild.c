@@ -147,6 +147,30 @@ static void a_new_leader_gives_the_grace_anew(void **state)
 	desk_close(&d);
 }
 
+static uint32_t countdown_s(struct desk *d)
+{
+	struct desk_client *cli = desk_client(d, "cli", 55, 56);
+	uint32_t seconds;
+
+	desk_ask_status(cli);
+	seconds = cli->reply->query->pools[0]->rebuild_in_s;
+	desk_hang_up(cli);
+	return seconds;
+}
+
+static void a_third_fault_unit_gets_a_countdown(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_volume(&d, NULL);
+	desk_servers[0].alive = false;
+	desk_pass(&d, 5000);
+	assert_true(desk_status_says(&d, "PGs degraded; rebuild starts after"));
+	assert_in_range(countdown_s(&d), 55, 57);
+	desk_close(&d);
+}
+
 /* With two fault units there is nowhere to go, which is said. */
 static void nowhere_to_go(void **state)
 {
@@ -156,7 +180,9 @@ static void nowhere_to_go(void **state)
 	desk_volume(&d, NULL);
 	desk_servers[0].alive = false;
 	desk_pass(&d, 5000);
-	assert_true(desk_status_says(&d, "16 PGs degraded; rebuild starts after"));
+	assert_true(desk_status_says(&d, "16 PGs degraded; too few fault units are up"));
+	assert_false(desk_status_says(&d, "rebuild starts after"));
+	assert_int_equal(countdown_s(&d), 0);
 	assert_false(desk_status_says(&d, "is blocked"));
 	desk_pass(&d, GRACE_MS);
 	assert_int_equal(building(&d), 0);
@@ -627,6 +653,7 @@ int main(void)
 		cmocka_unit_test(the_grace_is_the_pools),
 		cmocka_unit_test(a_failed_device_is_not_waited_for),
 		cmocka_unit_test(a_new_leader_gives_the_grace_anew),
+		cmocka_unit_test(a_third_fault_unit_gets_a_countdown),
 		cmocka_unit_test(nowhere_to_go),
 		cmocka_unit_test(room_is_looked_at),
 		cmocka_unit_test(protection_without_room_holds_up_no_rebuild),

@@ -206,6 +206,29 @@ static const char *text_of(const json_t *object, const char *key)
 	return json_string_value(json_object_get(object, key));
 }
 
+/* Each code once, on a line of its own, because scripts match the lines of the messages. */
+static void print_codes(FILE *out, const json_t *reasons)
+{
+	json_auto_t *seen = json_object();
+	json_auto_t *line = json_string("");
+	const json_t *reason;
+	size_t i;
+
+	json_array_foreach(reasons, i, reason)
+	{
+		const char *code = text_of(reason, "code");
+		json_t *before = line;
+
+		if (!code || json_object_get(seen, code))
+			continue;
+		line = json_sprintf("%s%s%s", json_string_value(before), i ? ", " : "", code);
+		json_decref(before);
+		json_object_set_new(seen, code, json_true());
+	}
+	if (json_object_size(seen))
+		cli_line(out, "    Codes: ", json_string_value(line));
+}
+
 static void print_alert(FILE *out, const json_t *alert)
 {
 	const char *next = text_of(alert, "next_step"), *by = text_of(alert, "acknowledged_by");
@@ -221,6 +244,7 @@ static void print_alert(FILE *out, const json_t *alert)
 		cli_line(out, "    Next step: ", next);
 	if (by)
 		cli_line(out, "    Acknowledged by ", by);
+	print_codes(out, json_object_get(alert, "reasons"));
 }
 
 static void for_people(const struct cli_args *a, const json_t *status)
@@ -258,6 +282,29 @@ static void for_people(const struct cli_args *a, const json_t *status)
 	warn_unless_enforced(a->out, json_string_value(json_object_get(status, "security")));
 }
 
+static void null_if_zero(json_t *object, const char *key)
+{
+	if (!json_integer_value(json_object_get(object, key)))
+		json_object_set_new(object, key, json_null());
+}
+
+/*
+ * An MDM that has restarted without a quorum has applied only its last snapshot, if it has one.
+ * That may predate the pools, devices or volumes, so a total of 0 does not mean that there are
+ * none.
+ */
+static void hide_zero_totals(json_t *status)
+{
+	json_t *capacity = json_object_get(status, "capacity"), *value;
+	bool has_devices = json_integer_value(json_object_get(capacity, "raw"));
+	const char *key;
+
+	null_if_zero(status, "pgs");
+	json_object_foreach(capacity, key, value) if (!has_devices || !strcmp(key, "usable") ||
+						      !strcmp(key, "provisioned"))
+		null_if_zero(capacity, key);
+}
+
 /* An MDM that does not lead hears nothing from the servers: what it has is the map. */
 static void as_known_without_leader(json_t *status, const struct ash_error *no_leader)
 {
@@ -270,6 +317,7 @@ static void as_known_without_leader(json_t *status, const struct ash_error *no_l
 		json_object_set_new(json_object_get(status, "capacity"), unknown[i], json_null());
 	for (size_t i = 0; i < sizeof(old) / sizeof(old[0]); i++)
 		json_object_set_new(status, old[i], json_null());
+	hide_zero_totals(status);
 	json_object_del(status, "resync");
 	json_object_del(status, "work");
 	json_object_del(status, "merges");

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """`ashlar wait`, --wait, reason codes, and the phrases that scripts for the first release grep for."""
+import json
 import os
 import pty
 import select
@@ -46,7 +47,8 @@ def test_a_restart(c):
         assert reasons(c) >= {("SDS_DOWN", "degraded", "sds:sds1"), ("PG_DEGRADED", "degraded", "pool:pool1"),
                               ("REBUILD_DELAYED", "warning", "pool:pool1")}
         status = output(c, "status")
-        assert "current copy" in status and 'SDS "sds1" is down' in status
+        assert "current copy" in status and '\n  - SDS "sds1" is down\n' in status
+        assert "\n    Codes: SDS_DOWN, DEVICE_DOWN, PG_DEGRADED, REBUILD_DELAYED\n" in status
         for goal in ("healthy", "rebalanced"):
             p = c.run("wait", goal, "--timeout", "1s")
             assert p.returncode == 3 and "timed out" in p.stderr and "\r" not in p.stderr, p
@@ -111,6 +113,11 @@ def test_lost_mdms(c):
     assert '"reachable": false' in output(c, "mdm", "list", "--json")
     c.control("kill", c.leader())
     assert c.run("wait", "rebalanced", "--timeout", "4").returncode == 3
-    assert '"MDM_NO_LEADER"' in c.run("status", "--json", "--timeout", "4").stdout
+    known = json.loads(c.run("status", "--json", "--timeout", "4").stdout)
+    assert known["reason_details"][0]["code"] == "MDM_NO_LEADER" and known["pgs"] == 32 and known["capacity"]["raw"]
+    c.control("kill", "mdm")
+    c.control("start", "mdm1")  # without a quorum, it cannot apply its log
+    unknown = json.loads(c.run("status", "--json", "--timeout", "4").stdout)
+    assert unknown["pgs"] is None and set(unknown["capacity"].values()) == {None}
     c.control("start", "all")
     c.ashlar("wait", "healthy")

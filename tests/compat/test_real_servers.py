@@ -190,3 +190,25 @@ def test_a_server_of_the_last_release_upgrades_by_hand(site: Site, tmp_path: pat
     assert ashlar(host, "init")["token"] != token
     ashlar(host, "reset --yes")
     assert not host.run("dpkg --verify ashlar | grep /etc/", check=False)
+
+
+def test_every_mdm_is_lost_and_restored_by_the_manual(site: Site) -> None:
+    first, second, _ = hosts = [site.add() for _ in range(3)]
+    follow(hosts, "Install three servers")
+    ashlar(first, "wait healthy --timeout 5m")
+    ashlar(first, "mdm backup /var/lib/prod.mdm")
+    before = members(first)
+    start_client(first)
+    first.run(FIO)
+    for host in hosts:
+        host.run("systemctl stop ashlar-mdm; find /var/lib/ashlar/mdm -mindepth 1 -delete")
+    for host in hosts:
+        host.run("systemctl start ashlar-mdm")
+    assert "certificate is not trusted" in refusal(first, "status")
+
+    section = (ROOT / "docs/failures/disaster-recovery.md").read_text().split("# With agents\n")[1].split("\n#")[0]
+    for number, command in re.findall(r"^host(\d)# (.*)", section, re.M):
+        hosts[int(number) - 1].run(f"set -o pipefail; {command}")
+    assert members(second) == before
+    wait_until("the agents", 60, lambda: [row["state"] for row in agents(second).values()] == ["connected"] * 3)
+    first.run(f"{FIO} --verify_only")

@@ -43,7 +43,7 @@ ashlar_unit_test(test_sds_store_span SOURCES store_span_test.c LIBS ashlar_sds_s
 
 # Crash points: 10 000 here, as many as wanted by hand (--points).
 ashlar_program(ashlar-crashtest store_crash.c store_crash_cache.c store_crash_check.c store_crash_work.c store_model.c
-  store_crash_shards.c store_crash_stubs.c store_crash_warm.c)
+  store_crash_carry.c store_crash_shards.c store_crash_stubs.c store_crash_warm.c)
 target_link_libraries(ashlar-crashtest PRIVATE ashlar_sds_simdisk ashlar_sds_cache_audit)
 set(points 10000)
 if(ASHLAR_SANITIZE STREQUAL "thread") # it has one thread: TSan only makes it twenty times slower
@@ -58,9 +58,11 @@ add_test(NAME sds_seal_cache_crash_long COMMAND ashlar-crashtest --seal --cache 
 add_test(NAME sds_small_crash COMMAND ashlar-crashtest --small --points 3000)
 add_test(NAME sds_small_crash_long COMMAND ashlar-crashtest --small --seal --points ${points})
 add_test(NAME sds_small_cache_crash_long COMMAND ashlar-crashtest --small --cache --points ${points})
-set_tests_properties(sds_cache_crash_long sds_seal_crash_long sds_seal_cache_crash_long
+add_test(NAME sds_carry_crash COMMAND ashlar-crashtest --carry --points 300)
+add_test(NAME sds_carry_crash_long COMMAND ashlar-crashtest --carry --points ${points})
+set_tests_properties(sds_carry_crash_long sds_cache_crash_long sds_seal_crash_long sds_seal_cache_crash_long
   sds_small_crash_long sds_small_cache_crash_long PROPERTIES TIMEOUT 1800 LABELS "unit;slow")
-set_tests_properties(sds_store_crash sds_cache_crash sds_seal_crash sds_small_crash
+set_tests_properties(sds_store_crash sds_cache_crash sds_seal_crash sds_small_crash sds_carry_crash
   PROPERTIES TIMEOUT 1800 LABELS unit)
 if(ASHLAR_TEST_SWITCHES)
   # Every rule of the store, left out, must be noticed.

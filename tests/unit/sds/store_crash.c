@@ -3,8 +3,8 @@
  * Crash points: a random workload against a model, the power cut at a random moment, the store
  * opened again and compared, over and over on one disk.
  *
- *   ashlar-crashtest [--points N] [--seed S] [--cache] [--seal] [--small] [--leave-out RULE]
- *                    [--all-rules]
+ *   ashlar-crashtest [--points N] [--seed S] [--cache] [--seal] [--small] [--carry]
+ *                    [--leave-out RULE] [--all-rules]
  *
  * One seed runs a number of points on a disk with a write-through cache, the next on one with a
  * volatile cache. Prints the seed and the place of the first violation and exits 1. With
@@ -46,6 +46,8 @@ static void crash_now(struct crash *t)
 	if (t->r.store && t->r.store->started)
 		note_journal(t->n, t->r.store);
 	crash_cache_note_cut(t);
+	if (t->n->with_carry)
+		crash_carry_note_cut(t);
 	t->n->cuts_compacting += t->r.store && t->r.store->shards.compactor.busy;
 	for (unsigned p = 0; p < MODEL_PLACES && t->n->with_small && t->inflight && t->r.store; p++)
 		crash_promised(t, p);
@@ -61,6 +63,8 @@ static void crash_now(struct crash *t)
 		rig_kill(&t->r);
 		t->n->kills++;
 	}
+	if (t->n->with_carry)
+		crash_carry_note_torn_pages(t);
 }
 
 /* On a large disk, chunks that lie in different blocks of the table. */
@@ -119,6 +123,7 @@ static bool reopen(struct crash *t)
 	t->opening = false;
 	if ((status == -EIO || status == -EBADMSG) && t->fault_hit) { /* nothing is lost for it */
 		t->n->open_failed++;
+		crash_carry_forget(t);
 		t->worn = 0;
 		status = rig_open(r);
 	}
@@ -136,6 +141,8 @@ static bool reopen(struct crash *t)
 		sds_store_set_eager_zones(r->store, 1U << below(t, 7));
 	if (t->n->with_small)
 		sds_store_set_policy(r->store, crash_small_policy, t);
+	if (t->n->with_carry)
+		crash_carry_check(t);
 	return true;
 }
 
@@ -184,6 +191,7 @@ static void clean_close(struct crash *t)
 	if (!result)
 		model_flushed(&t->m, t->m.clock);
 	t->n->closes++;
+	crash_carry_forget(t);
 	forget_flights(t);
 }
 
@@ -204,6 +212,30 @@ static void interrupted_close(struct crash *t)
 		simworld_step(&t->r.w);
 	crash_now(t);
 	forget_flights(t);
+}
+
+static bool is_carrying(const struct sds_store *s)
+{
+	return s->ck.target && s->ck.sums_seq > s->j.durable;
+}
+
+/*
+ * Sparse journal blocks and few overwrites per chunk, until a checkpoint carries their checksums.
+ * The cut follows at once, or up to two checkpoints later.
+ */
+static void reach_carry(struct crash *t)
+{
+	unsigned after = (unsigned)below(t, below(t, 2) ? 8 : 400);
+
+	t->scattered = t->overwrites = true;
+	t->depth = 1 + (unsigned)below(t, 4);
+	t->places = MODEL_PLACES;
+	for (unsigned i = 0;
+	     i < 1000 && !is_carrying(t->r.store) && !t->r.store->failed && !t->m.why[0]; i++)
+		crash_workload_step(t);
+	while (after-- > 0 && !t->m.why[0])
+		crash_workload_step(t);
+	t->scattered = false;
 }
 
 static void one_point(struct crash *t)
@@ -236,6 +268,10 @@ static void one_point(struct crash *t)
 		t->places = MODEL_PLACES;
 		t->weight_write = 90;
 		t->weight_clear = 0;
+	}
+	if (t->n->with_carry) {
+		reach_carry(t);
+		steps = below(t, 4) ? 0 : steps;
 	}
 	for (unsigned i = 0; i < steps && !t->m.why[0]; i++) {
 		if (t->r.ssd)
@@ -297,6 +333,8 @@ static bool run_seed(uint64_t seed, unsigned points, struct counts *n, bool verb
 		t->stubs = crash_stubs_new();
 		t->shards = crash_shards_new();
 	}
+	if (n->with_carry) /* evictions would write the pages */
+		params.al_capacity = params.extents = EXTENTS_SEALED;
 	rig_init(&t->r, seed, DISK_BYTES, seed & 1);
 	t->m.write_back = seed & 1;
 	if (n->with_cache) /* from much smaller than the working set to larger, with 2 table blocks
@@ -308,8 +346,8 @@ static bool run_seed(uint64_t seed, unsigned points, struct counts *n, bool verb
 		crash_warm_init(t);
 	t->warm.lossy = seed % 5 == 2;
 	t->cache_mode = seed % 7 == 3 ? SDS_DCACHE_READ : SDS_DCACHE_WRITE_BACK;
-	t->small_cache = seed % 11 < 5;
-	simdisk_handle(t->r.disk)->rotational = seed % 13 < 4;
+	t->small_cache = seed % 11 < 5 && (!n->with_carry || seed % 11 == 4);
+	simdisk_handle(t->r.disk)->rotational = seed % 13 < 4 && !n->with_carry;
 	simdisk_handle(t->r.disk)->discards = seed % 13 > 5;
 	simdisk_handle(t->r.disk)->punch_locks = seed % 13 > 9;
 	t->small_blocks = seed % 7 < 3;
@@ -496,6 +534,11 @@ static void print_counts(const struct counts *n, double seconds)
 		       (unsigned long long)n->wide, (unsigned long long)n->grown,
 		       (unsigned long long)n->shrunk, (unsigned long long)n->moved_cells,
 		       (unsigned long long)n->cuts_moving);
+	if (n->with_carry)
+		printf("cuts_while_carrying=%llu cuts_after_carry=%llu verified_by_carry=%llu\n",
+		       (unsigned long long)n->cuts_carrying,
+		       (unsigned long long)n->cuts_after_carry,
+		       (unsigned long long)n->verified_by_carry);
 	if (n->with_cache)
 		printf("cuts_with_dirty_lines=%llu cuts_during_removal=%llu cuts_while_binding=%llu "
 		       "cache_hits=%llu ssd_faults=%llu cuts_while_saving=%llu kept_lines=%llu "
@@ -511,6 +554,8 @@ static void print_counts(const struct counts *n, double seconds)
 /* A run that met none of something has not tested it. */
 static bool met_everything(const struct counts *n)
 {
+	if (n->with_carry)
+		return n->cuts_carrying && n->cuts_after_carry && n->verified_by_carry;
 	if (n->with_seal &&
 	    !(n->stubs && n->strips && n->shard_puts && n->shard_frees && n->shard_drops &&
 	      n->split_shards && n->compacted && n->cuts_compacting))
@@ -542,7 +587,7 @@ static double now_seconds(void)
 static int usage(const char *me)
 {
 	fprintf(stderr,
-		"usage: %s [--points N] [--seed S] [--cache] [--seal] [--small] [--leave-out RULE] [--all-rules]\n"
+		"usage: %s [--points N] [--seed S] [--cache] [--seal] [--small] [--carry] [--leave-out RULE] [--all-rules]\n"
 		"--leave-out and --all-rules need a build of the preset \"switches\".\n",
 		me);
 	return 2;
@@ -570,6 +615,8 @@ int main(int argc, char **argv)
 			n.with_seal = true;
 		else if (!strcmp(argv[i], "--small"))
 			n.with_small = true;
+		else if (!strcmp(argv[i], "--carry"))
+			n.with_carry = true;
 		else if (!strcmp(argv[i], "--all-rules"))
 			every_rule = true;
 		else
@@ -588,7 +635,7 @@ int main(int argc, char **argv)
 		printf("rule %s left out: %s\n", rule, found ? "violation found" : "NOT NOTICED");
 		return !found;
 	}
-	if (!found && points >= 5000 && !met_everything(&n)) {
+	if (!found && points >= (n.with_carry ? 200 : 5000) && !met_everything(&n)) {
 		printf("something was never met\n");
 		return 1;
 	}

@@ -36,7 +36,8 @@ struct counts {
 	uint64_t unknown, checkpoints, evictions, lost_pages, unreadable, worn, open_failed,
 		unverified, carried, equal, masks;
 	uint64_t cuts_leading, cuts_sealed_by_fua, zoned_writes, cuts_with_lazy_records;
-	bool with_cache, with_seal, with_small;
+	bool with_cache, with_seal, with_small, with_carry;
+	uint64_t cuts_carrying, cuts_after_carry, verified_by_carry;
 	uint64_t small_writes, small_overwrites, wide, grown, shrunk, moved_cells, cuts_moving;
 	uint64_t stubs, strips, shard_puts, shard_frees, shard_drops, split_shards, compacted,
 		cuts_compacting;
@@ -62,6 +63,7 @@ struct crash {
 	uint8_t policy;			     /* enum sds_small_policy, of this cycle */
 	bool commits;			     /* in this cycle, nearly all writes have FUA */
 	bool overwrites;		     /* it rewrites few blocks of all chunks */
+	bool scattered; /* few of them, among records that leave checksums alone */
 	bool stamping, small_blocks, small_cache, masks;
 	struct sds_chunk_info stamp_list[4];
 	unsigned stamp_count;
@@ -78,6 +80,15 @@ struct crash {
 	struct crash_stubs *stubs; /* these two with --seal */
 	struct crash_shards *shards;
 	bool sealing; /* their workloads have begun */
+	/* With --carry: each block's last change, if that was a write with a journalled checksum.
+	 */
+	struct journalled_write {
+		uint32_t ver;
+		uint64_t sums_seq; /* 0 = none */
+		bool only_carried; /* at the cut, only a carried run had that checksum */
+	} journalled[MODEL_PLACES][MODEL_BLOCKS];
+	uint64_t page_offset[MODEL_PLACES]; /* at the cut; 0 = none */
+	bool check_pending;		    /* further cuts interrupt the recovery from that one */
 	uint64_t ops;
 	struct counts *n; /* of all seeds, so no decision may depend on it */
 };
@@ -117,6 +128,13 @@ void crash_warm_init(struct crash *t);
 void crash_warm_reach_saving(struct crash *t);
 /* Before an opening. @closed: the store was closed, and not cut off. */
 void crash_warm_between(struct crash *t, bool closed);
+
+/* With --carry: before each cut, after it, and after the next open. */
+void crash_carry_note_cut(struct crash *t);
+void crash_carry_note_torn_pages(struct crash *t);
+void crash_carry_check(struct crash *t);
+/* After a close, or an open that may have replaced the journal but has not completed. */
+void crash_carry_forget(struct crash *t);
 
 /* With --small. The policy of the store, whose argument is the test. */
 enum sds_small_policy crash_small_policy(void *arg, uint64_t node, uint64_t chunk);

@@ -166,6 +166,9 @@ static void op_done(struct sds_store_op *op, int status)
 			model_fail(b);
 		else
 			model_ack(&t->m, b, durable);
+		if (op->kind == SDS_STORE_WRITE && !status && in_extent)
+			t->journalled[f->place][f->first + i] =
+				(struct journalled_write){.ver = f->ver, .sums_seq = op->sums_seq};
 	}
 	if (op->kind == SDS_STORE_PRUNE && !status)
 		model_flushed(&t->m, f->begun);
@@ -237,6 +240,8 @@ static unsigned choose_kind(struct crash *t)
 {
 	uint64_t v = below(t, 100);
 
+	if (t->scattered && below(t, 16))
+		return v < 25 ? SDS_STORE_WRITE : SDS_STORE_ZERO;
 	if (v < t->weight_write)
 		return SDS_STORE_WRITE;
 	if (v >= 100 - t->weight_clear)
@@ -283,6 +288,8 @@ static void start_op(struct crash *t)
 	c = &t->m.c[f->place];
 	f->first = (unsigned)below(t, t->overwrites ? 2 : MODEL_BLOCKS);
 	f->count = 1 + (below(t, 3) == 0 ? (unsigned)below(t, 8) : 0);
+	if (t->scattered && kind == SDS_STORE_ZERO && below(t, 16))
+		f->first += 16;
 	if (f->first < 16 && f->first + f->count > 16)
 		f->count = 16 - f->first;
 	if (f->first + f->count > MODEL_BLOCKS)
@@ -303,6 +310,7 @@ static void start_op(struct crash *t)
 			b->busy = true;
 			continue;
 		}
+		t->journalled[f->place][f->first + i].sums_seq = 0;
 		model_begin(b, kind == SDS_STORE_WRITE				  ? f->ver
 			       : kind == SDS_STORE_BAD				  ? MODEL_BAD
 			       : kind == SDS_STORE_ZERO || kind == SDS_STORE_MASK ? MODEL_ZERO
@@ -565,7 +573,7 @@ void crash_workload_step(struct crash *t)
 		equal_one(t);
 	else if (v < 274)
 		t->first_place = (unsigned)below(t, MODEL_PLACES);
-	else if (v < (t->n->with_small ? 282U : 277U))
+	else if (v < (t->n->with_small ? 282U : 277U) && (!t->scattered || below(t, 8) == 0))
 		pass_time(t);
 	simworld_step(&t->r.w);
 }

@@ -321,7 +321,8 @@ static void advise_outage(const struct incident *in, char *text)
 	if (damaged.count && !n.count) {
 		append(text, " ",
 		       "Only damaged devices have the current replicas: %s. Keep their disks. "
-		       "Each device's reason has the commands that recover its data.",
+		       "Activate the stale replicas if there are any and no write since they left "
+		       "matters. Each device's reason has the commands that apply.",
 		       join(&damaged, STEP_NAMES));
 		return;
 	}

@@ -206,8 +206,9 @@ static void the_next_step_agrees_with_the_reason(void **state)
 		{"DEVICE_FAILED", "device:d2", "", "Wait for the salvage.", .damaged = true,
 		 .accepted = true},
 		{"DEVICE_FAILED", "device:d2", "",
-		 "Only damaged devices have the current replicas: d2. Keep their disks. Each "
-		 "device's reason has the commands that recover its data.",
+		 "Only damaged devices have the current replicas: d2. Keep their disks. Activate "
+		 "the stale replicas if there are any and no write since they left matters. Each "
+		 "device's reason has the commands that apply.",
 		 .damaged = true, .needed = true},
 		{"DEVICE_FAILED", "device:d2", "",
 		 "Wait for the salvage of d2. Blocked I/O resumes by itself.", .damaged = true,

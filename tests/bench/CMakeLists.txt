@@ -52,6 +52,11 @@ add_test(NAME model_latency_exceeded COMMAND ashlar-bench-cluster ${small_model}
   --rebuild latency-target,max-p99=3,min-bandwidth=128KiB)
 set_tests_properties(model_latency_exceeded PROPERTIES LABELS unit TIMEOUT 600
   PASS_REGULAR_EXPRESSION "result=event code=LATENCY_BOUND_EXCEEDED")
+# Checkpoints on hard disks that a rebuild has saturated. Only the failover may stall I/O; the limits allow 416 IOPS.
+add_test(NAME model_checkpoint_while_rebuilding COMMAND ashlar-bench-cluster --sds 4 --devices 1 --volumes 6
+  --volume-size 53GiB --active 2 --limit-iops 208 --pgs 256 --event lose-fault-set --warm 240 --seconds 300)
+set_tests_properties(model_checkpoint_while_rebuilding PROPERTIES LABELS "unit;ci" TIMEOUT 600
+  PASS_REGULAR_EXPRESSION "result=fault longest_io_ms=1[01][0-9][0-9] iops=41[3-6] [^\n]* other_requests=[2-9][0-9][.]")
 # Noisy neighbours, in virtual time.
 set(noisy_model --sds 3 --fault-sets 3 --devices 1 --pgs 64 --spare 34 --device-size 16GiB --volumes 2 --volume-size 2GiB
   --limit-iops 0 --limit-bandwidth 0 --reads 0 --guest-depth 1)

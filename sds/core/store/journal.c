@@ -111,9 +111,23 @@ static uint8_t *append_at(struct sds_store *s, size_t bytes)
 }
 
 /* Checksums stop before clients do, so that they never take the room of a record. */
+static uint64_t crowded_at(const struct sds_journal *j)
+{
+	return j->blocks / 16 * 9;
+}
+
 bool sds_journal_is_crowded(const struct sds_store *s)
 {
-	return s->j.next_seq - s->j.durable_tail >= s->j.blocks / 16 * 9;
+	return s->j.next_seq - s->j.durable_tail >= crowded_at(&s->j);
+}
+
+uint32_t sds_journal_crowding(const struct sds_store *s, uint32_t scale)
+{
+	uint64_t used = s->j.next_seq - s->j.durable_tail, half = s->j.blocks / 2;
+
+	if (sds_journal_is_crowded(s))
+		return scale;
+	return used <= half ? 0 : (uint32_t)((used - half) * scale / (crowded_at(&s->j) - half));
 }
 
 bool sds_journal_sums(struct sds_store *s, uint32_t ext, unsigned first, unsigned count,

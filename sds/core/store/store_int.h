@@ -288,6 +288,7 @@ struct sds_span {
 	uint64_t sums_seq;	  /* the oldest of the pages that it is writing; 0 = none */
 	uint64_t unjournalled_no; /* likewise */
 	uint64_t seq;		  /* with which they were encoded */
+	bool writing;		  /* a write-back, even while it reads its gaps */
 	struct sds_span *next;
 };
 
@@ -305,7 +306,7 @@ struct sds_pages {
 	uint32_t borrowed, quota, demand;
 	struct sds_span spans[SDS_SPANS];
 	struct sds_span *free_span;
-	uint32_t spans_busy;
+	uint32_t spans_busy, spans_writing;
 	uint32_t span_window;	    /* most spans in flight for background write-back */
 	uint64_t span_submitted_ns; /* of the last write */
 	struct ash_list lru, queue, write_queue;

@@ -80,6 +80,8 @@ static void span_end(struct sds_store *s, struct sds_span *span)
 	span->next = s->pages.free_span;
 	s->pages.free_span = span;
 	assert(s->pages.spans_busy > 0);
+	s->pages.spans_writing -= span->writing;
+	span->writing = false;
 	s->pages.spans_busy--;
 }
 
@@ -383,6 +385,8 @@ static void write_back(struct sds_store *s, const struct sds_page *head)
 	bool read;
 	struct sds_span *span = span_take(s, head->ext, span_length(s, head, &read));
 
+	span->writing = true;
+	s->pages.spans_writing++;
 	for (unsigned i = 0; i < span->count; i++) {
 		struct sds_page *page = writable(s, span->first + i);
 
@@ -407,22 +411,34 @@ static bool has_overtaken(const struct sds_store *s)
 }
 
 /*
- * On a hard disk each queued write would add a seek to the next request of a client. And the next
- * span is always nearest to the head, so a checkpoint's series would starve all other requests.
+ * The next span is always nearest to the head, so a continuous series would starve all other
+ * requests. A larger batch saves seeks and delays clients for longer. It grows as the ring fills,
+ * so that the checkpoint ends before each write needs its page.
  */
-static uint32_t background_window(const struct sds_store *s)
+static uint32_t checkpoint_batch(const struct sds_store *s)
 {
+	if (s->pages.spans_writing || has_overtaken(s))
+		return 0;
+	return 1 + sds_journal_crowding(s, 2 * SDS_SPANS);
+}
+
+/* Return: how many spans may be in flight, including those that only read. */
+static uint32_t span_limit(const struct sds_store *s)
+{
+	const struct sds_pages *p = &s->pages;
+
+	if (s->al.urgent || s->q_page.head || (s->q_seal.head && !ash_list_empty(&p->unjournalled)))
+		return SDS_SPANS;
 	if (!s->disk->rotational || !is_in_use(s))
-		return s->pages.span_window;
-	return s->ck.target && has_overtaken(s) ? 0 : 1;
+		return sds_journal_is_crowded(s) ? SDS_SPANS : p->span_window;
+	/* On a hard disk each queued write would add a seek to the next request of a client. */
+	return s->ck.target ? MIN(p->spans_busy + checkpoint_batch(s), SDS_SPANS) : 1;
 }
 
 void sds_spans_run(struct sds_store *s)
 {
 	struct sds_pages *p = &s->pages;
-	bool urgent = s->al.urgent || s->q_page.head || sds_journal_is_crowded(s) ||
-		      (s->q_seal.head && !ash_list_empty(&p->unjournalled));
-	uint32_t most = urgent ? SDS_SPANS : background_window(s);
+	uint32_t most = span_limit(s);
 
 	if (sds_revert_holds_pages(s))
 		return;

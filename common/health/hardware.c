@@ -247,6 +247,9 @@ static const char *specific_step(const struct health_reason *r)
 		return r->device->rollback_accepted
 			       ? "Wait for the salvage."
 			       : "Replace the damaged device, or remove it and add its disk again.";
+	if (health_is(r, "DEVICE_FAILED") &&
+	    (strstr(r->message, ASH_RUN_WIPEFS) || strstr(r->message, ASH_ATTACH_OWN_DISK)))
+		return "Check which disk is at the device's path, and follow its reason.";
 	if (!health_is(r, "DEVICE_ROLLED_BACK"))
 		return NULL;
 	if (!strstr(r->message, ASH_SEE_ACCEPT_ROLLBACK))

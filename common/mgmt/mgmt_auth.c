@@ -107,8 +107,9 @@ bool mgmt_auth_verify(struct mgmt_addr *a)
 		&a->stream, -EKEYREJECTED,
 		!rv ? "its certificate is not an MDM's"
 		: auth->own
-			? "the MDM's certificate is not trusted: the credentials belong to "
-			  "another cluster or missed a CA rotation; log in or enrol again"
+			? "the MDM's certificate is not trusted: if the MDM has lost its state, "
+			  "replace or restore it; if the credentials belong to another cluster or "
+			  "missed a CA rotation, log in or enrol again"
 			: "the MDM's CA does not match: the token or fingerprint belongs to "
 			  "another cluster or predates a CA rotation; get a new token, or pass the fingerprint from `ashlar security status` as --ca-fingerprint");
 	return false;

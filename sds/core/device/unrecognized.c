@@ -6,6 +6,7 @@
 
 #include "common/base/gate.h"
 #include "common/map/media.h"
+#include "common/map/remedies.h"
 #include "sds/core/device/device.h"
 
 bool dev_is_closed(const struct ash_map_device *d)
@@ -143,8 +144,8 @@ static void report(struct sds *s, const struct ash_map_device *d, const char *pa
 		snprintf(
 			dev->why, sizeof(dev->why),
 			"the disk at %.150s has no label and no data of this device%s%.40s. It has "
-			"no serial number, so it may have been erased or be another disk. If the "
-			"device's disk exists, attach it; otherwise remove the device",
+			"no serial number, so it may have been erased or be another disk. If the " ASH_ATTACH_OWN_DISK
+			"; otherwise remove the device",
 			path, traces->signature[0] ? ", and holds " : "", traces->signature);
 	else if (!has_data_of(d, traces))
 		snprintf(
@@ -153,10 +154,11 @@ static void report(struct sds *s, const struct ash_map_device *d, const char *pa
 			"lost, so it cannot be salvaged; remove the device",
 			path, traces->signature[0] ? " and holds " : "", traces->signature);
 	else if (traces->signature[0])
-		snprintf(dev->why, sizeof(dev->why),
-			 "its disk holds %.40s. If it was reused, remove the device. If not, "
-			 "verify the path and run `wipefs %.3s %.255s`",
-			 traces->signature, traces->nested_table ? "-af" : "-a", path);
+		snprintf(
+			dev->why, sizeof(dev->why),
+			"its disk holds %.40s. If it was reused, remove the device. If not, " ASH_RUN_WIPEFS
+			" %.3s %.255s`",
+			traces->signature, traces->nested_table ? "-af" : "-a", path);
 	else
 		snprintf(
 			dev->why, sizeof(dev->why),

@@ -64,6 +64,9 @@ static const char *why_not_disk_of(const struct ash_map_device *d, const char *p
 
 	if (shows_last_open(&traces->media, d) || is_anonymous_at_home(d, path, traces))
 		return NULL;
+	/* An SSD whose label was wiped still has copies of the device's journal and table. */
+	if (d->cache.order && !strcmp(d->cache.path, path))
+		return "disk_is_cache";
 	if ((traces->first_label_valid || traces->signature[0]) && !at_home && !traces->fills_disk)
 		return "disk_may_hold_device";
 	if (shows_last_open(&traces->owners, d) || shows_last_open(&traces->tables, d) ||

@@ -403,7 +403,10 @@ def test_a_damaged_ssd_label_is_repaired_from_its_backup(make_cluster):
     for wiped in 4096, MIB, FIRST_TABLE:  # perhaps for another use, so it takes a consent
         kill(c, "sds1")
         overwrite(path, 0, bytes(wiped))
+        logged = len(log(c, "sds1"))
         c.control("start", "sds1")
+        # The SSD holds journal blocks of both disks, and must not be taken for one that has lost its labels.
+        wait_until("the verdict", 60, lambda: f"event=disk_is_cache path={path}" in log(c, "sds1")[logged:])
         command = advice(only_reason(c, "CACHE_FAILED", 'is damaged and takes device "sds1-d1"'), "--abandon")
         assert block_at(path, 0) == bytes(4096)
         c.ashlar(*command)

@@ -777,7 +777,9 @@ def test_outage_pages(busy, page):
     assert len(page.all("//*[@aria-label='MDMs']//*[.='Down']")) == 2
     problems += page.inspect("quorum-dashboard")
     page.go("Volumes", "postgres-data")
-    assert not page.all("//main//*[@class='actions']/button[not(@disabled)]")
+    changes = "//main//*[@class='actions' and not(@aria-label='Period')]/button"
+    page.find(changes)
+    assert not page.all(f"{changes}[not(@disabled)]")
     busy.control("start", "mdm", "sds")
     page.shows("Healthy", 60)
     assert problems == []

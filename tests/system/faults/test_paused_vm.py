@@ -14,6 +14,7 @@ import nbd
 import pytest
 
 from lib.clock import FakeClock
+from lib.ports import listens_at
 from lib.wait import poll, wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")]
@@ -42,7 +43,7 @@ class ClientInVm:
                 ["nsenter", f"--net=/run/netns/{namespace(c)}", f"{c.bin}/ashlar", "nbd", "--volume", "v",
                  "--socket", path], env=dict(c.env, ASHLAR_KERNEL_ID=kernel), stdout=log, stderr=log)
         c.servers.append(self)
-        wait_until("the NBD socket", 30, lambda: os.path.exists(path))
+        wait_until("the NBD socket", 30, lambda: listens_at(path))
         self.handle = nbd.NBD()
         self.handle.connect_uri(f"nbd+unix:///v?socket={path}")
         self.read = []

@@ -18,6 +18,7 @@ from lib.cluster import DevCluster
 from lib.gateway import Api
 from lib.load import Load, Program, Threads
 from lib.native_api import Native
+from lib.ports import listens_at
 from lib.register import Register
 from lib.wait import wait_until
 from lib.wan import Wan
@@ -50,7 +51,7 @@ class Host:
                                    stdout=log, stderr=log)
         if self not in self.c.servers:
             self.c.servers.append(self)
-        wait_until("the NBD socket", 30, lambda: os.path.exists(self.socket))
+        wait_until("the NBD socket", 30, lambda: listens_at(self.socket))
 
     def detach(self) -> None:
         self.proc.terminate()

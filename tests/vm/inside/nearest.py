@@ -18,6 +18,7 @@ sys.dont_write_bytecode = True
 import client  # noqa: E402
 from client import ashlar, ashlar_json, wait_until  # noqa: E402
 from lib.load import Threads  # noqa: E402
+from lib.ports import listens_at  # noqa: E402
 from lib.register import BLOCK, Handle, Register  # noqa: E402
 
 CHUNKS = 16
@@ -102,7 +103,7 @@ class Nearest(TwoSites):
                 handle.connect_uri(f"nbd+unix:///v?socket={path}")
                 return handle
             try:
-                wait_until("the NBD socket", 60, lambda: os.path.exists(path))
+                wait_until("the NBD socket", 60, lambda: listens_at(path))
                 other = History(connect, self.registers, (0.5, 1))
                 self.addCleanup(other.stop.set)
                 other.progress()

@@ -66,10 +66,16 @@ void cache_loads_fill(struct diskmodel *m)
 				      .hot_stride =
 					      (unsigned)(m->disk.bytes / m->ssd.disk.bytes / 2)};
 	struct cache_result now = {0};
+	bool full = false;
 
-	for (unsigned minutes = 0; now.used_share < 0.99 || now.dirty_share < 0.75; minutes++) {
+	/* A large cache levels off at 98%. */
+	for (unsigned minutes = 0; !full || now.dirty_share < 0.75; minutes++) {
+		double before = now.used_share;
+
 		assert(minutes < 10000);
 		now = cache_loads_run(m, load, 60);
+		full = now.used_share >= 0.99 ||
+		       (now.used_share >= 0.97 && now.used_share <= before);
 	}
 }
 

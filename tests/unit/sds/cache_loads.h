@@ -22,7 +22,7 @@ void cache_loads_open(struct diskmodel *m, const struct cache_setup *setup);
 /* Runs @load over the whole disk for so many virtual seconds. */
 struct cache_result cache_loads_run(struct diskmodel *m, struct diskmodel_load load,
 				    unsigned seconds);
-/* Writes a set twice as large as the cache until no line is unused and most are dirty. */
+/* Writes a set twice as large as the cache until it fills no further and most lines are dirty. */
 void cache_loads_fill(struct diskmodel *m);
 /*
  * Leaves write-back mode, as a removal does, and runs @load until no line is dirty or @limit_s

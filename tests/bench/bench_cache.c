@@ -128,7 +128,7 @@ static bool measure_on_copy(const struct options *o, const struct named_load *na
 	}
 	if (!filled->store) {
 		open_disk(o, filled, SDS_DCACHE_WRITE_BACK);
-		cache_loads_fill(filled);
+		cache_loads_fill(filled, 0.97); /* a large cache levels off at 98% */
 	}
 	pid = fork();
 	if (pid == 0) {

@@ -57,7 +57,7 @@ struct cache_result cache_loads_run(struct diskmodel *m, struct diskmodel_load l
 	return result;
 }
 
-void cache_loads_fill(struct diskmodel *m)
+void cache_loads_fill(struct diskmodel *m, double least_used)
 {
 	struct diskmodel_load load = {.depth = 32,
 				      .write_blocks = 16,
@@ -68,14 +68,13 @@ void cache_loads_fill(struct diskmodel *m)
 	struct cache_result now = {0};
 	bool full = false;
 
-	/* A large cache levels off at 98%. */
 	for (unsigned minutes = 0; !full || now.dirty_share < 0.75; minutes++) {
 		double before = now.used_share;
 
 		assert(minutes < 10000);
 		now = cache_loads_run(m, load, 60);
 		full = now.used_share >= 0.99 ||
-		       (now.used_share >= 0.97 && now.used_share <= before);
+		       (now.used_share >= least_used && now.used_share <= before);
 	}
 }
 

@@ -22,8 +22,11 @@ void cache_loads_open(struct diskmodel *m, const struct cache_setup *setup);
 /* Runs @load over the whole disk for so many virtual seconds. */
 struct cache_result cache_loads_run(struct diskmodel *m, struct diskmodel_load load,
 				    unsigned seconds);
-/* Writes a set twice as large as the cache until it fills no further and most lines are dirty. */
-void cache_loads_fill(struct diskmodel *m);
+/*
+ * Writes a set twice as large as the cache until most lines are dirty, and the used share is 99%,
+ * or has reached @least_used and grows no further.
+ */
+void cache_loads_fill(struct diskmodel *m, double least_used);
 /*
  * Leaves write-back mode, as a removal does, and runs @load until no line is dirty or @limit_s
  * have passed. Return: averages, but the highest p99 of any interval of 10 s.

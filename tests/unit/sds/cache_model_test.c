@@ -72,7 +72,7 @@ static void a_busy_disk_drains_without_starving_its_reads(void **state)
 	unsigned seconds;
 
 	open_disk(SDS_DCACHE_WRITE_BACK);
-	cache_loads_fill(&m);
+	cache_loads_fill(&m, 0.99);
 	full = measure(load, 10);
 	assert_true(full.iops >= 0.95 * plain.iops && full.p99_ms <= 2 * plain.p99_ms);
 	assert_true(full.drained_bytes_per_s > 200e3);

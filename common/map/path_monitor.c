@@ -432,7 +432,7 @@ void ash_monitor_greeted(struct ash_monitor *monitor, const struct ash_path_use 
 		path->encrypted = conn->encrypted;
 }
 
-void ash_monitor_heard(struct ash_monitor *monitor, const struct ash_path_use *use)
+void ash_monitor_heard(struct ash_monitor *monitor, struct ash_path_use *use)
 {
 	const struct ash_path *path = &monitor->paths.path[ash_path_slot(use->id)];
 	uint64_t now = monitor->port->turn_ns / MS;
@@ -442,6 +442,18 @@ void ash_monitor_heard(struct ash_monitor *monitor, const struct ash_path_use *u
 	if (path->state != state || now >= monitor->used_ms + IDLE_MS)
 		run_soon(monitor);
 	monitor->used_ms = now;
+	use->watched = 0;
+}
+
+bool ash_monitor_watch(struct ash_monitor *monitor, struct ash_path_use *use, struct ash_conn *conn)
+{
+	uint64_t moved = conn->received_bytes + ash_conn_arrived(conn);
+	bool advanced = use->watched && moved != use->watched;
+
+	if (advanced)
+		ash_monitor_heard(monitor, use);
+	use->watched = moved;
+	return advanced;
 }
 
 void ash_monitor_carried(struct ash_monitor *monitor, struct ash_path_use *use,

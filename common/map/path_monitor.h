@@ -53,6 +53,7 @@ struct ash_path_use {
 	uint64_t sent_bytes, received_bytes; /* of its connection, already added to the path */
 	struct ash_packet_counts packets;    /* of its connection, at observed_ms */
 	uint64_t observed_ms;
+	uint64_t watched;   /* by ash_monitor_watch(); 0 if a reply has arrived since */
 	uint8_t rdma_class; /* in effect when it connected */
 };
 
@@ -88,9 +89,16 @@ bool ash_monitor_should_move(const struct ash_monitor *monitor, const struct ash
 void ash_monitor_greeted(struct ash_monitor *monitor, const struct ash_path_use *use,
 			 const struct ash_conn *conn);
 /* As ash_paths_heard(), ash_paths_failed() and ash_paths_suspect(). */
-void ash_monitor_heard(struct ash_monitor *monitor, const struct ash_path_use *use);
+void ash_monitor_heard(struct ash_monitor *monitor, struct ash_path_use *use);
 void ash_monitor_failed(struct ash_monitor *monitor, const struct ash_path_use *use, int error);
 void ash_monitor_suspect(struct ash_monitor *monitor);
+/*
+ * Call repeatedly while @conn awaits a reply. On a saturated path a large message takes longer than
+ * a probe may lag, so a path works as long as its transport moves data in either direction.
+ * Return: whether it has since the previous call; false for the first call after a reply.
+ */
+bool ash_monitor_watch(struct ash_monitor *monitor, struct ash_path_use *use,
+		       struct ash_conn *conn);
 /* A reply with or for data arrived on @conn. Cheap enough to call for each. */
 void ash_monitor_carried(struct ash_monitor *monitor, struct ash_path_use *use,
 			 struct ash_conn *conn);

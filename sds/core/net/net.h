@@ -44,7 +44,6 @@ struct sds_link {
 	uint64_t heard_ns;
 	uint64_t sent,
 		received; /* the highest sds_preq.number, and that which the peer has shown */
-	uint64_t arrived, arrived_ns; /* ash_conn_arrived(), and when it last grew */
 	struct ash_conn *conn;
 	uint16_t path;
 	uint64_t session;    /* of HELLO */

@@ -69,34 +69,47 @@ void progress_received(struct sds_preq *preq, const struct ash_hdr *notice)
 	preq->progress_ns = MAX(preq->progress_ns, now - MIN(now, notice->gen));
 }
 
-/* On a saturated network, a single large message can take longer than the deadline. */
-static void note_delivery(struct sds_link *link, uint64_t now)
+static bool awaits_reply(const struct sds_link *link, uint64_t now)
 {
-	uint64_t arrived = ash_conn_arrived(link->conn);
+	const struct sds_preq *oldest = ash_list_first(&link->inflight, struct sds_preq, link);
 
-	if (arrived != link->arrived && !peer_silent(link->peer, now))
-		link->arrived_ns = now;
-	link->arrived = arrived;
+	return link->state == LINK_UP && now >= MAX(link->heard_ns, oldest->sent_ns) + TICK_MS * MS;
+}
+
+static bool has_bulk_unread(const struct sds_link *link)
+{
+	uint64_t bytes = 0;
+
+	for (struct ash_list *l = link->inflight.prev; l != &link->inflight; l = l->prev) {
+		const struct sds_preq *preq = ash_container_of(l, struct sds_preq, link);
+
+		if (preq->number <= link->received || bytes >= BULK_BYTES)
+			break;
+		bytes += preq->msg.data_bytes;
+	}
+	return bytes >= BULK_BYTES;
 }
 
 /*
  * The peer cannot speak for requests that it has yet to read, on a saturated network or while it
  * lacks memory. They advance as long as it answers earlier ones, or its host receives bulk data.
+ * That applies from the start, because a request that was sent again has little time left.
  */
 void progress_credit_unread(struct sds_link *link, uint64_t now)
 {
-	uint64_t bytes = 0;
+	uint64_t progress_ns = link->heard_ns;
 
+	if (ash_list_empty(&link->inflight))
+		return;
+	if (awaits_reply(link, now) &&
+	    ash_monitor_watch(&link->peer->monitor, &link->use, link->conn) &&
+	    has_bulk_unread(link) && !peer_silent(link->peer, now))
+		progress_ns = now;
 	for (struct ash_list *l = link->inflight.prev; l != &link->inflight; l = l->prev) {
 		struct sds_preq *preq = ash_container_of(l, struct sds_preq, link);
 
 		if (preq->number <= link->received)
 			break;
-		if (now < preq->sent_ns + dev_deadline_ns(preq->s) / 2)
-			continue;
-		preq->progress_ns = MAX(preq->progress_ns, MAX(link->heard_ns, link->arrived_ns));
-		bytes += preq->msg.data_bytes;
+		preq->progress_ns = MAX(preq->progress_ns, progress_ns);
 	}
-	if (bytes >= BULK_BYTES && link->state == LINK_UP)
-		note_delivery(link, now);
 }

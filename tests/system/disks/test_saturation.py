@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A volume at QD 512 on three hard disks of a secure cluster. The load is no fault, and hides none."""
+import concurrent.futures
 import contextlib
 import pathlib
 from collections.abc import Callable, Iterator
@@ -122,7 +123,8 @@ def test_saturation_of_a_full_pool(saturate: Saturate) -> None:
 
 
 @pytest.mark.full
-def test_a_saturated_network_is_no_fault(tmp_path: pathlib.Path) -> None:
+@pytest.mark.parametrize("cut", [False, True], ids=["steady", "link_cut"])
+def test_a_saturated_network_is_no_fault(tmp_path: pathlib.Path, cut: bool) -> None:
     """Each SDS has several seconds' worth of replica writes and read replies to send."""
     with contextlib.ExitStack() as stack:
         c = DevCluster(tmp_path / "cluster", "--mdm", 1, "--sds", 3, "--pgs", 32, "--netns", "--networks", 2)
@@ -131,7 +133,12 @@ def test_a_saturated_network_is_no_fault(tmp_path: pathlib.Path) -> None:
         fill(c, "greedy")
         for n in (1, 2, 3):
             stack.enter_context(narrow(c, f"sds{n}", "30mbit"))
-        c.ashlar("--volume", "greedy", "--rw", "randrw", "--bs", "1MiB", "--qd", 96, "--runtime", 20,
-                 program="ashlar-load", timeout=120)
+        load = stack.enter_context(concurrent.futures.ThreadPoolExecutor()).submit(
+            c.ashlar, "--volume", "greedy", "--rw", "randrw", "--bs", "1MiB", "--qd", 96, "--runtime", 20,
+            program="ashlar-load", timeout=180)
+        if cut:
+            assert concurrent.futures.wait([load], timeout=8).not_done
+            c.control("cut", "sds2", "--network", 2)
+        load.result()
         assert not harm(c)
         assert not c.status()["degraded_pgs"]

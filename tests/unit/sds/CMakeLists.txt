@@ -16,6 +16,7 @@ ashlar_unit_test(test_sds_shard_codec SOURCES shard_codec_test.c shard_sample.c 
 ashlar_unit_test(test_sds_sessions SOURCES sessions_test.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_auth SOURCES auth_test.c auth_rig.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_encryption SOURCES encryption_test.c auth_rig.c LIBS ashlar_sds_core)
+ashlar_unit_test(test_sds_progress SOURCES progress_test.c auth_rig.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_pending SOURCES pending_test.c table.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_settle SOURCES settle_test.c table.c LIBS ashlar_sds_core)
 ashlar_unit_test(test_sds_equal SOURCES equal_test.c side.c LIBS ashlar_sds_core ashlar_sds_simdisk)

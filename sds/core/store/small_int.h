@@ -104,6 +104,7 @@ struct sds_smalls {
 	uint64_t vacated_first, vacated_end; /* positions in that ring, which never wrap */
 
 	struct sds_cell_io io[SDS_CELL_IOS], *free_io;
+	unsigned ios;		    /* in flight */
 	struct sds_queue transfers; /* operations that wait for one of those */
 
 	struct sds_move move[SDS_MOVES];

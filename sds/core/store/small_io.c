@@ -1,11 +1,17 @@
 // SPDX-License-Identifier: MIT
 /*
  * Reads and writes of cells. Each run of adjacent cells is one request, and the requests of an
- * operation are in flight together. A read verifies every block against its entry.
+ * operation are in flight together, up to a limit. A read verifies every block against its entry.
  */
 #include "common/base/bitmap.h"
 #include "common/base/crc.h"
 #include "sds/core/store/small_int.h"
+
+/*
+ * The device queue sees one request where a growth or a fragmented read has dozens. Together they
+ * would put a second of work ahead of labels, the journal and other volumes.
+ */
+#define HDD_REQUESTS_MAX 32U
 
 static void advance(struct sds_store *s);
 
@@ -163,11 +169,17 @@ static void request_done(struct ash_disk_op *d, int result)
 		write_failed(s, io, result);
 	io->next = s->smalls->free_io;
 	s->smalls->free_io = io;
+	s->smalls->ios--;
 	assert(x->runs > 0);
 	if (--x->runs == 0 && !(x->flags & SDS_X_QUEUED))
 		transfer_ended(s, op);
 	advance(s);
 	sds_store_turn(s);
+}
+
+static bool may_submit(const struct sds_store *s)
+{
+	return s->smalls->ios < (s->disk->rotational ? HDD_REQUESTS_MAX : SDS_CELL_IOS);
 }
 
 /* Return: all its requests have been submitted. */
@@ -180,8 +192,9 @@ static bool start_requests(struct sds_store *s, struct sds_store_op *op,
 	while ((x->at = (uint16_t)sds_next_data(&small->states, x->at)) < end && !s->failed) {
 		struct sds_cell_io *io = s->smalls->free_io;
 
-		if (!io)
+		if (!may_submit(s))
 			return false;
+		s->smalls->ios++;
 		s->smalls->free_io = io->next;
 		io->op = op;
 		io->first = small->cell[x->at];
@@ -210,7 +223,7 @@ static void advance(struct sds_store *s)
 {
 	struct sds_queue *q = &s->smalls->transfers;
 
-	while (q->head && s->smalls->free_io && start(s, q->head)) {
+	while (q->head && may_submit(s) && start(s, q->head)) {
 		struct sds_store_op *op = sds_queue_pop(q);
 
 		sds_opx(op)->flags &= ~SDS_X_QUEUED;

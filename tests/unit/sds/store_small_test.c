@@ -18,6 +18,7 @@ static struct {
 	enum sds_small_policy policy;
 	uint64_t floor, room;
 	unsigned reads, data_writes, journal_writes;
+	unsigned deepest;    /* the most requests in flight */
 	bool unreadable;     /* all reads of data fail */
 	uint64_t unwritable; /* the next write of data there fails */
 } t;
@@ -40,6 +41,8 @@ static int watch(void *arg, const struct ash_disk_op *op)
 	bool write = op->kind == ASH_DISK_WRITE;
 
 	t.reads += op->kind == ASH_DISK_READ && op->offset >= geo->journal_offset;
+	if (t.r.store->inflight_count > t.deepest)
+		t.deepest = t.r.store->inflight_count;
 	t.data_writes += write && op->offset >= geo->data_offset;
 	t.journal_writes +=
 		write && op->offset >= geo->journal_offset && op->offset < geo->table_offset;
@@ -348,6 +351,21 @@ static void a_hard_disk_gathers_the_cells_of_idle_chunks(void **state)
 	rig_idle(&t.r, 600);
 	assert_int_equal(stats().moved_cells, moved);
 	assert_in_range(stats().used, 3, 4);
+}
+
+static void a_growth_does_not_flood_a_hard_disk(void **state)
+{
+	start(false, true);
+	simdisk_handle(t.r.disk)->rotational = true;
+	t.r.form = SDS_FORM_SMALL;
+	scatter(2, 60);
+	t.r.form = SDS_FORM_EXTENT;
+	t.deepest = 0;
+	assert_int_equal(put(&t.r, 0, 255, 1, 1), 0);
+	assert_int_equal(stats().grown, 1);
+	assert_in_range(t.deepest, 16, 40);
+	expect_scattered(0, 60);
+	expect_scattered(1, 60);
 }
 
 static void a_full_device_refuses_new_blocks_but_no_overwrite(void **state)
@@ -746,6 +764,7 @@ int main(int argc, char **argv)
 		TEST(an_unverified_block_keeps_its_extent),
 		TEST(holes_are_given_back),
 		TEST(a_hard_disk_gathers_the_cells_of_idle_chunks),
+		TEST(a_growth_does_not_flood_a_hard_disk),
 		TEST(a_full_device_refuses_new_blocks_but_no_overwrite),
 		TEST(a_failed_overwrite_keeps_the_old_block),
 		TEST(a_damaged_cell_is_named_and_survives_growth_as_damaged),

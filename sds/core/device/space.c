@@ -112,6 +112,15 @@ bool space_admits(const struct sds_dev *dev, enum sds_space_class class)
 	return room_for(dev, class) >= MAX(reserved, 1);
 }
 
+/* If not all replicas of a pool fit, sealing is a way out and must be able to start. */
+bool space_admits_build(const struct sds_dev *dev, bool is_new)
+{
+	bool leaves_reserve = is_new && dev->space.share && dev->space.share->overcommitted;
+
+	return room_for(dev, SDS_SPACE_REPAIR) >
+	       (leaves_reserve ? ash_seal_reserve(dev->label.extents) : 0);
+}
+
 static uint64_t shard_bytes_held(const struct sds_dev *dev)
 {
 	struct sds_seal_stats stats;

@@ -165,11 +165,11 @@ static unsigned store_kind(const struct ash_hdr *h)
 	}
 }
 
-/* Thin data for a replica that is not in sync, which needs an extent of the thick volumes. */
+/* Thin data for a replica that is not in sync, which needs an extent that is reserved. */
 static bool takes_promised(struct sds_op *op)
 {
 	if ((op->h.flags & (ASH_F_BUILD | ASH_F_MERGE)) != ASH_F_BUILD ||
-	    op->dev != op->pg->built || space_admits(op->dev, SDS_SPACE_REPAIR) ||
+	    op->dev != op->pg->built || space_admits_build(op->dev, op->pg->built_new) ||
 	    space_takes_all(op) || sds_store_reserve(op->dev->store, op_layer(op), op->chunk, true))
 		return false;
 	sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);

@@ -305,6 +305,22 @@ static void the_thick_margin_outlasts_the_average_share(void **state)
 	side_free(x);
 }
 
+static void a_new_replica_leaves_the_seal_reserve_if_not_all_replicas_fit(void **state)
+{
+	struct side *x = side_with_data();
+	Pb__PoolShare share = share_of_mib(0);
+
+	x->dev.space.share = &share;
+	x->dev.space.thick_margin = free_extents(x) - 1;
+	assert_true(space_admits_build(&x->dev, true));
+	share.overcommitted = true;
+	assert_false(space_admits_build(&x->dev, true));
+	assert_true(space_admits_build(&x->dev, false));
+	x->dev.space.thick_margin--;
+	assert_true(space_admits_build(&x->dev, true));
+	side_free(x);
+}
+
 static void a_new_replica_must_fit_with_its_share_of_the_thick_volumes(void **state)
 {
 	struct side *x = side_with_data();
@@ -337,6 +353,7 @@ int main(void)
 		cmocka_unit_test(without_a_share_the_spare_stays_free),
 		cmocka_unit_test(a_barrier_holds_until_the_promise_replaces_it),
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
+		cmocka_unit_test(a_new_replica_leaves_the_seal_reserve_if_not_all_replicas_fit),
 		cmocka_unit_test(a_new_replica_must_fit_with_its_share_of_the_thick_volumes),
 	};
 

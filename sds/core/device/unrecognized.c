@@ -51,6 +51,20 @@ static bool is_anonymous_at_home(const struct ash_map_device *d, const char *pat
 }
 
 /*
+ * An SSD whose label was wiped keeps copies of the device's journal and table, also under another
+ * name and after its cache was removed. Only by chance is a table block at the recorded offset.
+ */
+static bool may_be_cache_of(const struct ash_map_device *d, const char *path,
+			    const struct sds_traces *traces)
+{
+	if (traces->fills_disk)
+		return false;
+	if (!strcmp(d->path, path))
+		return d->cache.order && !strcmp(d->cache.path, path);
+	return d->cache.order || !sds_owners_find(&traces->tables, d->uuid);
+}
+
+/*
  * The device's own disk may be elsewhere, and slow to appear. So unless the hardware is the same,
  * an image from before its last open does not count, nor does a larger disk with a signature, which
  * may hold the array, partition or volume that the device is on. Both count at the device's path,
@@ -64,11 +78,10 @@ static const char *why_not_disk_of(const struct ash_map_device *d, const char *p
 
 	if (shows_last_open(&traces->media, d) || is_anonymous_at_home(d, path, traces))
 		return NULL;
-	/* An SSD whose label was wiped still has copies of the device's journal and table. */
-	if (d->cache.order && !strcmp(d->cache.path, path))
-		return "disk_is_cache";
 	if ((traces->first_label_valid || traces->signature[0]) && !at_home && !traces->fills_disk)
 		return "disk_may_hold_device";
+	if (may_be_cache_of(d, path, traces))
+		return "disk_may_be_cache";
 	if (shows_last_open(&traces->owners, d) || shows_last_open(&traces->tables, d) ||
 	    (at_home && has_journal_in_cache(d, traces)))
 		return NULL;

@@ -406,7 +406,7 @@ def test_a_damaged_ssd_label_is_repaired_from_its_backup(make_cluster):
         logged = len(log(c, "sds1"))
         c.control("start", "sds1")
         # The SSD holds journal blocks of both disks, and must not be taken for one that has lost its labels.
-        wait_until("the verdict", 60, lambda: f"event=disk_is_cache path={path}" in log(c, "sds1")[logged:])
+        wait_until("the verdict", 60, lambda: f"event=disk_may_be_cache path={path}" in log(c, "sds1")[logged:])
         command = advice(only_reason(c, "CACHE_FAILED", 'is damaged and takes device "sds1-d1"'), "--abandon")
         assert block_at(path, 0) == bytes(4096)
         c.ashlar(*command)
@@ -484,6 +484,51 @@ def test_an_ssd_with_journal_blocks_is_not_taken_for_the_disk(make_cluster):
     c.control("start", "sds1")
     command = advice(only_reason(c, "CACHE_FAILED", "is damaged"), "--abandon")
     c.ashlar(*command, "--wait", "--timeout", "60")
+    assert "both labels" not in log(c, "sds1")
+    load.end()
+
+
+def wipe_label_and_keep_journal(ssd_path, disk_path):
+    disk = DiskImage(pathlib.Path(disk_path))
+    newest = list(disk.journal().values())[-1]
+    overwrite(ssd_path, 0, bytes(4096))
+    overwrite(ssd_path, newest, disk.read(newest))
+
+
+@pytest.mark.full
+def test_a_wiped_ssd_that_was_removed_by_force_is_not_taken_for_the_disk(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
+    path = ssd(c, "ssd")
+    cache = add_cache(c, path, "sds1-d1")
+    load = loaded(c, cache)
+    kill(c, "sds1")
+    wipe_label_and_keep_journal(path, device(c, "sds1-d1")["path"])
+    c.control("start", "sds1")
+    only_reason(c, "CACHE_FAILED", "is damaged")
+    c.ashlar("cache", "remove", "--sds", "sds1", "--id", cache, "--force")
+    wait_until("the removal", 60, lambda: "no known path has its SSD" in log(c, "sds1"))
+    logged = len(log(c, "sds1"))
+    wait_until("the verdict", 60, lambda: f"event=disk_may_be_cache path={path}" in log(c, "sds1")[logged:])
+    assert "both labels" not in log(c, "sds1")
+    load.end()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("name_of", ["ssd", "disk"])
+def test_a_wiped_ssd_under_another_name_is_not_taken_for_the_disk(make_cluster, name_of):
+    c, a, b, first, _ = two_caches(make_cluster, "--mdm", "1")
+    load = loaded(c, first)
+    disk_path = device(c, "sds1-d1")["path"]
+    moved = b if name_of == "ssd" else disk_path
+    kill(c, "sds1")
+    wipe_label_and_keep_journal(a, disk_path)
+    swap(a, moved)
+    c.control("start", "sds1")
+    wait_until("the verdict", 60, lambda: f"event=disk_may_be_cache path={moved}" in log(c, "sds1"))
+    c.ashlar(*advice(only_reason(c, "CACHE_FAILED"), "--new-path")[:-1], moved)
+    c.ashlar(*advice(only_reason(c, "CACHE_FAILED", "is damaged"), "--abandon"))
+    wait_state(c, "up", "sds1-d1", "sds1-d2")
+    c.wait_in_sync()
     assert "both labels" not in log(c, "sds1")
     load.end()
 

@@ -121,13 +121,19 @@ bool sds_journal_is_crowded(const struct sds_store *s)
 	return s->j.next_seq - s->j.durable_tail >= crowded_at(&s->j);
 }
 
+/* A record may not fit the block that is being built. */
+bool sds_journal_is_full(const struct sds_store *s)
+{
+	return s->j.next_seq + 1 - s->j.durable_tail >= ring_limit(&s->j, SDS_J_CLIENT);
+}
+
 uint32_t sds_journal_crowding(const struct sds_store *s, uint32_t scale)
 {
-	uint64_t used = s->j.next_seq - s->j.durable_tail, half = s->j.blocks / 2;
+	uint64_t used = s->j.next_seq - s->j.durable_tail, from = sds_ckpt_threshold(&s->j);
 
 	if (sds_journal_is_crowded(s))
 		return scale;
-	return used <= half ? 0 : (uint32_t)((used - half) * scale / (crowded_at(&s->j) - half));
+	return used <= from ? 0 : (uint32_t)((used - from) * scale / (crowded_at(&s->j) - from));
 }
 
 bool sds_journal_sums(struct sds_store *s, uint32_t ext, unsigned first, unsigned count,

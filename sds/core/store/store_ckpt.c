@@ -542,9 +542,14 @@ void sds_ckpt_start_all(struct sds_store *s)
 	sds_kick(s);
 }
 
-static bool ring_is_half_full(const struct sds_journal *j)
+uint64_t sds_ckpt_threshold(const struct sds_journal *j)
 {
-	return j->next_seq - j->durable_tail > j->blocks / 2;
+	return j->blocks / 2;
+}
+
+static bool ring_needs_checkpoint(const struct sds_journal *j)
+{
+	return j->next_seq - j->durable_tail > sds_ckpt_threshold(j);
 }
 
 /*
@@ -574,7 +579,7 @@ static void move_tail(struct sds_store *s)
 		s->wake_journal = s->again = true;
 	}
 	if (!ck->target) {
-		if (!ring_is_half_full(j))
+		if (!ring_needs_checkpoint(j))
 			return;
 		sds_ckpt_start(s, j->durable_tail + j->blocks / 4);
 		ck->sums_budget = sums_budget(s);
@@ -601,6 +606,6 @@ static void move_tail(struct sds_store *s)
 
 void sds_ckpt_run(struct sds_store *s)
 {
-	if (s->ck.target || s->ck.refused || ring_is_half_full(&s->j))
+	if (s->ck.target || s->ck.refused || ring_needs_checkpoint(&s->j))
 		move_tail(s);
 }

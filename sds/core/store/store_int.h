@@ -389,6 +389,8 @@ void sds_ckpt_start(struct sds_store *s, uint64_t target);
 void sds_ckpt_start_all(struct sds_store *s);
 void sds_table_refresh_some(struct sds_store *s);
 void sds_ckpt_run(struct sds_store *s);
+/* A checkpoint begins when more blocks of the ring are in use. */
+uint64_t sds_ckpt_threshold(const struct sds_journal *j);
 
 /* ------------------------------------------------------------ index, space */
 

@@ -405,9 +405,9 @@ static void write_back(struct sds_store *s, const struct sds_page *head)
 /* The disk has served the last span before a request that was already waiting. */
 static bool has_overtaken(const struct sds_store *s)
 {
-	return !ash_list_empty(&s->inflight) &&
-	       ash_list_first(&s->inflight, struct sds_io, link)->d.submitted_ns <
-		       s->pages.span_submitted_ns;
+	const struct sds_io *oldest = sds_oldest_io(s);
+
+	return oldest && oldest->d.submitted_ns < s->pages.span_submitted_ns;
 }
 
 /*
@@ -422,15 +422,32 @@ static uint32_t checkpoint_batch(const struct sds_store *s)
 	return 1 + sds_journal_crowding(s, 2 * SDS_SPANS);
 }
 
+static bool shares_head(const struct sds_store *s)
+{
+	return s->disk->rotational && is_in_use(s);
+}
+
+/*
+ * Batches yield to other requests, however slow. That must end once writes wait for the ring, and
+ * earlier behind a write-back cache, whose writes do not slow down with the disk.
+ */
+static bool is_ring_urgent(const struct sds_store *s)
+{
+	if (shares_head(s) && !s->label.label.cache.binding)
+		return sds_journal_is_full(s);
+	return sds_journal_is_crowded(s);
+}
+
 /* Return: how many spans may be in flight, including those that only read. */
 static uint32_t span_limit(const struct sds_store *s)
 {
 	const struct sds_pages *p = &s->pages;
 
-	if (s->al.urgent || s->q_page.head || (s->q_seal.head && !ash_list_empty(&p->unjournalled)))
+	if (s->al.urgent || s->q_page.head || is_ring_urgent(s) ||
+	    (s->q_seal.head && !ash_list_empty(&p->unjournalled)))
 		return SDS_SPANS;
-	if (!s->disk->rotational || !is_in_use(s))
-		return sds_journal_is_crowded(s) ? SDS_SPANS : p->span_window;
+	if (!shares_head(s))
+		return p->span_window;
 	/* On a hard disk each queued write would add a seek to the next request of a client. */
 	return s->ck.target ? MIN(p->spans_busy + checkpoint_batch(s), SDS_SPANS) : 1;
 }

@@ -19,6 +19,8 @@ bool sds_journal_sums(struct sds_store *s, uint32_t ext, unsigned first, unsigne
 		      const uint32_t *crc);
 /* journal.c: the ring is so full that it takes no checksums until the tail has moved. */
 bool sds_journal_is_crowded(const struct sds_store *s);
+/* journal.c: records of clients may have to wait until the tail has moved. */
+bool sds_journal_is_full(const struct sds_store *s);
 /* journal.c: 0 when a checkpoint begins, rising to @scale when the ring is crowded. */
 uint32_t sds_journal_crowding(const struct sds_store *s, uint32_t scale);
 

@@ -128,9 +128,30 @@ static void a_large_activity_log_shrinks_to_fit_a_new_cache(void **state)
 	diskmodel_done(&m);
 }
 
+/* Misses keep the disk busy, while the writes fill the ring at the speed of the SSD. */
+static void checkpoints_keep_up_with_a_write_back_cache(void **state)
+{
+	const struct diskmodel_load load = {.depth = 16,
+					    .read_percent = 30,
+					    .read_blocks = 1,
+					    .write_blocks = 1,
+					    .hot_percent = 95,
+					    .hot_stride = CACHE_LOADS_HOT_STRIDE};
+
+	cache_loads_open(&m, &(struct cache_setup){64ULL << 30, 2ULL << 30, SDS_DCACHE_WRITE_BACK});
+	while (m.store->stats.checkpoints < 4) {
+		uint64_t begin_ns = m.world.now_ns;
+
+		cache_loads_run(&m, load, 1); /* and until its last I/O has completed */
+		assert_in_range(m.world.now_ns - begin_ns, 0, 2 * DISKMODEL_SECOND);
+	}
+	diskmodel_done(&m);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(checkpoints_keep_up_with_a_write_back_cache),
 		cmocka_unit_test(a_hot_set_is_five_times_faster),
 		cmocka_unit_test(a_stream_of_writes_starves_none_of_them),
 		cmocka_unit_test(a_busy_disk_drains_without_starving_its_reads),

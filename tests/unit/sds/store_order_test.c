@@ -9,10 +9,11 @@
 
 #include "tests/unit/sds/store_cases.h"
 
-/* Between store and disk: keeps writes to one range back until they are let go. */
+/* Between store and disk: keeps requests of one kind to one range back until they are let go. */
 static struct {
 	struct ash_disk_ops ops;
 	const struct ash_disk_ops *below;
+	unsigned kind;
 	uint64_t from, to;
 	struct ash_disk_op *held[64];
 	unsigned count;
@@ -20,7 +21,7 @@ static struct {
 
 static void late_submit(struct ash_disk *disk, struct ash_disk_op *op)
 {
-	if (op->kind == ASH_DISK_WRITE && op->offset >= late.from && op->offset < late.to) {
+	if (op->kind == late.kind && op->offset >= late.from && op->offset < late.to) {
 		assert_true(late.count < 64);
 		late.held[late.count++] = op;
 	} else {
@@ -39,6 +40,7 @@ static void hold(struct rig *r, uint64_t from, uint64_t to)
 		disk->ops = &late.ops;
 		late.count = 0;
 	}
+	late.kind = ASH_DISK_WRITE;
 	late.from = from;
 	late.to = to;
 }
@@ -394,9 +396,81 @@ static void openings_are_cut_off_one_after_the_other(void **state)
 	rig_done(&r);
 }
 
+/* A hard disk that does not complete requests of @kind to its data extents. */
+static void begin_stuck(struct rig *r, unsigned kind)
+{
+	begin_three(r);
+	simdisk_handle(r->disk)->rotational = true;
+	hold(r, r->store->label.geo.data_offset, UINT64_MAX);
+	late.kind = kind;
+}
+
+/* Each checkpoint needs several batches. Return: whether the ring has become crowded. */
+static bool write_through_checkpoints(struct rig *r)
+{
+	uint64_t end = r->store->stats.checkpoints + 4;
+	bool crowded = false;
+
+	assert_int_equal(late.count, 1);
+	while (r->store->stats.checkpoints < end) {
+		for (unsigned chunk = HOT; chunk <= EARLY; chunk++) {
+			assert_int_equal(put(r, chunk, 0, 1, 2), 0);
+			assert_int_equal(rig_op(r, SDS_STORE_ZERO, 1, chunk, 9, 1), 0);
+			crowded |= sds_journal_is_crowded(r->store);
+		}
+	}
+	return crowded;
+}
+
+static void end_stuck(struct rig *r)
+{
+	hold(r, 0, 0);
+	let_go(r, 1);
+	all_that_can(r);
+	reopen(r);
+	expect(r, HOT, 0, 1, 2);
+	rig_done(r);
+}
+
+static void a_stuck_read_does_not_stop_writes(void **state)
+{
+	struct sds_store_op op;
+	struct rig r;
+
+	begin_stuck(&r, ASH_DISK_READ);
+	op = (struct sds_store_op){.kind = SDS_STORE_READ,
+				   .node = 1,
+				   .chunk = RECENT,
+				   .blocks = 1,
+				   .data = r.data + ASH_BLOCK_BYTES,
+				   .crc = r.crc + 1,
+				   .state = r.state + 1,
+				   .buf_index = -1,
+				   .done = on_done};
+	sds_store_submit(r.store, &op);
+	all_that_can(&r);
+	write_through_checkpoints(&r);
+	end_stuck(&r);
+}
+
+/* No client waits for it, and it does not count as a hang. */
+static void a_slow_discard_does_not_delay_checkpoints(void **state)
+{
+	struct rig r;
+
+	begin_stuck(&r, ASH_DISK_PUNCH);
+	simdisk_handle(r.disk)->discards = true;
+	assert_int_equal(rig_op(&r, SDS_STORE_DROP, 1, RECENT, 0, 0), 0);
+	rig_idle(&r, 20);
+	assert_false(write_through_checkpoints(&r));
+	end_stuck(&r);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_stuck_read_does_not_stop_writes),
+		cmocka_unit_test(a_slow_discard_does_not_delay_checkpoints),
 		cmocka_unit_test(a_failed_write_is_taken_back_before_others_go_on),
 		cmocka_unit_test(openings_are_cut_off_one_after_the_other),
 		cmocka_unit_test(what_was_refused_never_counts),

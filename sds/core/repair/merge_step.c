@@ -283,6 +283,13 @@ static uint16_t blocks_of_one_state(const struct sds_op *op, struct piece p)
 	return blocks;
 }
 
+/* A cut and a handover wait for the step, and each piece waits its turn on saturated disks. */
+static bool has_copied_enough(const struct sds_op *op)
+{
+	return state_of(op)->copies >= (op->s->cuts ? 1 : MERGE_COPIES) ||
+	       pg_is_handing_over(op->pg);
+}
+
 static void copy_next(struct sds_op *op)
 {
 	const struct ash_map_layer *layer = source_of(op);
@@ -296,8 +303,8 @@ static void copy_next(struct sds_op *op)
 		p.blocks = blocks_of_one_state(op, p);
 	m->copied = p.first;
 	m->blocks = m->failures && !p.zero ? 1 : p.blocks;
-	if (!p.blocks || m->copies == MERGE_COPIES || pg_is_handing_over(op->pg) ||
-	    buffer_in_use(op) || (!p.zero && awaits_replica(op)))
+	if (!p.blocks || has_copied_enough(op) || buffer_in_use(op) ||
+	    (!p.zero && awaits_replica(op)))
 		clear_next(op);
 	else if (!p.zero)
 		op_read_chain(op, p.first, m->blocks, op->buf->base, op->crcs,

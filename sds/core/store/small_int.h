@@ -68,6 +68,7 @@ struct sds_move {
 	uint32_t from, extent;	      /* the chunk's entry, pinned; a growth's new extent */
 	uint8_t kind, step, reads;
 	bool required, contiguous, rescue, placed;
+	bool with_gaps; /* a growth writes from its first block to its last with one request */
 	uint64_t damaged[SDS_BITMAP_WORDS], birth;
 	struct sds_io page_io;
 	struct sds_jwait wait;

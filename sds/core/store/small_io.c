@@ -62,7 +62,7 @@ static void check_blocks(struct sds_store *s, struct sds_store_op *op)
 						    : small.cell[block].crc;
 			continue;
 		}
-		if (!(x->flags & SDS_X_MOVE)) /* a relocation writes only the data blocks */
+		if (!(x->flags & SDS_X_MOVE)) /* a relocation needs only the data blocks */
 			memset(data, 0, ASH_BLOCK_BYTES);
 		op->crc[i] = ash_crc32c_zero_block();
 		if (state == ASH_BLK_BAD)
@@ -184,7 +184,7 @@ static bool may_submit(const struct sds_store *s)
 
 /* Return: all its requests have been submitted. */
 static bool start_requests(struct sds_store *s, struct sds_store_op *op,
-			   const struct sds_small *small)
+			   const struct sds_small *small, bool with_gaps)
 {
 	unsigned end = (unsigned)op->first_block + op->blocks;
 	struct sds_opx *x = sds_opx(op);
@@ -198,7 +198,8 @@ static bool start_requests(struct sds_store *s, struct sds_store_op *op,
 		s->smalls->free_io = io->next;
 		io->op = op;
 		io->first = small->cell[x->at];
-		io->at = x->at++;
+		io->at = x->at;
+		x->at = (uint16_t)(with_gaps ? end : x->at + 1U);
 		while (x->at < end && sds_is_data(small, x->at) &&
 		       sds_cell_follows(&small->cell[x->at], &small->cell[x->at - 1]))
 			x->at++;
@@ -213,10 +214,13 @@ static bool start(struct sds_store *s, struct sds_store_op *op)
 {
 	struct sds_small small;
 
-	if ((sds_opx(op)->flags & SDS_X_MOVE) && op->kind == SDS_STORE_WRITE)
-		return start_requests(s, op, &ash_container_of(op, struct sds_move, op)->to);
+	if ((sds_opx(op)->flags & SDS_X_MOVE) && op->kind == SDS_STORE_WRITE) {
+		const struct sds_move *m = ash_container_of(op, struct sds_move, op);
+
+		return start_requests(s, op, &m->to, m->with_gaps);
+	}
 	sds_small_load(s, sds_opx(op)->ext, &small);
-	return start_requests(s, op, &small);
+	return start_requests(s, op, &small, false);
 }
 
 static void advance(struct sds_store *s)

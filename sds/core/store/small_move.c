@@ -404,6 +404,20 @@ static bool bears_damage(struct sds_store *s, struct sds_move *m, int status)
 	return false;
 }
 
+/* A hard disk writes the gaps sooner than it seeks over them, but a cache would have to hold them.
+ */
+static void place_in_extent(const struct sds_store *s, struct sds_move *m)
+{
+	m->with_gaps = s->disk->rotational && !s->label.label.cache.binding;
+	for (unsigned block = m->op.first_block; block < m->op.first_block + m->op.blocks; block++)
+		if (sds_is_data(&m->to, block)) {
+			m->to.cell[block].ext = m->extent;
+			m->to.cell[block].at = (uint8_t)block;
+		} else if (m->with_gaps) {
+			memset(block_of(m, block), 0, ASH_BLOCK_BYTES);
+		}
+}
+
 static void was_read(struct sds_store_op *op, int status)
 {
 	struct sds_move *m = ash_container_of(op, struct sds_move, op);
@@ -417,10 +431,7 @@ static void was_read(struct sds_store_op *op, int status)
 		return;
 	ASH_ASSERT_RULE(MOVE_VERIFIED, !op->unknown);
 	if (m->kind == SDS_MOVE_GROW) {
-		sds_each_data(block, &m->to.states) {
-			m->to.cell[block].ext = m->extent;
-			m->to.cell[block].at = (uint8_t)block;
-		}
+		place_in_extent(s, m);
 	} else if (!take_cells(s, m)) {
 		cancel(s, m, -ENOSPC);
 		return;
@@ -492,7 +503,7 @@ static struct sds_move *begin(struct sds_store *s, uint32_t from, enum sds_move_
 	m->extent = SDS_NONE;
 	m->trigger = NULL;
 	m->reads = 0;
-	m->required = m->contiguous = m->rescue = m->placed = false;
+	m->required = m->contiguous = m->rescue = m->placed = m->with_gaps = false;
 	s->ext[from].io++;
 	s->moves++;
 	s->ops++;

@@ -360,10 +360,12 @@ static void a_growth_does_not_flood_a_hard_disk(void **state)
 	t.r.form = SDS_FORM_SMALL;
 	scatter(2, 60);
 	t.r.form = SDS_FORM_EXTENT;
-	t.deepest = 0;
+	t.deepest = t.data_writes = 0;
 	assert_int_equal(put(&t.r, 0, 255, 1, 1), 0);
 	assert_int_equal(stats().grown, 1);
 	assert_in_range(t.deepest, 16, 40);
+	assert_int_equal(t.data_writes, 2); /* the growth's, and the new block's */
+	cut();
 	expect_scattered(0, 60);
 	expect_scattered(1, 60);
 }

@@ -27,12 +27,15 @@ static inline uint64_t ash_thick_margin(uint64_t remainders, uint32_t pgs, uint3
 	return root;
 }
 
-/* The extents that thin data leaves free, so that a full pool can write its first shards. */
+/* A device's first seal takes a table for stubs, one for shards, and up to two packs. */
+#define ASH_FIRST_SEAL_EXTENTS 4U
+
+/* The extents that thin writes leave free, so that a full pool can write its first shards. */
 static inline uint64_t ash_seal_reserve(uint64_t device_extents)
 {
-	const uint64_t most = 4;
+	uint64_t most = device_extents / 100;
 
-	return device_extents / 100 < most ? device_extents / 100 : most;
+	return most < ASH_FIRST_SEAL_EXTENTS ? most : ASH_FIRST_SEAL_EXTENTS;
 }
 
 #endif

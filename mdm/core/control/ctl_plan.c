@@ -319,7 +319,7 @@ static bool has_space(const struct repair *r, const Pb__Device *dev, const struc
 	uint64_t margin;
 
 	if (bytes && p->overcommitted) /* not all replicas fit until space is freed */
-		bytes += ash_seal_reserve(dev->capacity / ASH_CHUNK_BYTES) * ASH_CHUNK_BYTES;
+		bytes += (uint64_t)ASH_FIRST_SEAL_EXTENTS * ASH_CHUNK_BYTES;
 	if (!p->has_thick)
 		return !d->reported || d->stats.free >= bytes;
 	if (r->pool->table)

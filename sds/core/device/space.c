@@ -117,8 +117,7 @@ bool space_admits_build(const struct sds_dev *dev, bool is_new)
 {
 	bool leaves_reserve = is_new && dev->space.share && dev->space.share->overcommitted;
 
-	return room_for(dev, SDS_SPACE_REPAIR) >
-	       (leaves_reserve ? ash_seal_reserve(dev->label.extents) : 0);
+	return room_for(dev, SDS_SPACE_REPAIR) > (leaves_reserve ? ASH_FIRST_SEAL_EXTENTS : 0);
 }
 
 static uint64_t shard_bytes_held(const struct sds_dev *dev)

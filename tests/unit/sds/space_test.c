@@ -311,7 +311,7 @@ static void a_new_replica_leaves_the_seal_reserve_if_not_all_replicas_fit(void *
 	Pb__PoolShare share = share_of_mib(0);
 
 	x->dev.space.share = &share;
-	x->dev.space.thick_margin = free_extents(x) - 1;
+	x->dev.space.thick_margin = free_extents(x) - 4;
 	assert_true(space_admits_build(&x->dev, true));
 	share.overcommitted = true;
 	assert_false(space_admits_build(&x->dev, true));

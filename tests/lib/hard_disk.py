@@ -66,6 +66,7 @@ class Server:
     def __init__(self, fuse: int, size: int) -> None:
         self.fuse, self.size, self.delay_ms, self.to_withhold = fuse, size, 0, 0
         self.withheld: list[bytes] = []
+        self.free_at = 0.0  # late wake-ups must not add up while requests are queued
         self.data = os.memfd_create("disk")
         os.ftruncate(self.data, size)
 
@@ -74,7 +75,7 @@ class Server:
         buffer = memoryview(bytearray(2 * MIB))
         try:
             while True:
-                if sys.stdin not in select.select([sys.stdin, self.fuse], [], [])[0]:
+                if sys.stdin not in self.readable():
                     self.receive(bytes(buffer[:os.readv(self.fuse, [buffer])]))
                 elif line := sys.stdin.readline():
                     self.configure(*map(int, line.split()))
@@ -84,8 +85,15 @@ class Server:
             if error.errno not in (errno.ENODEV, errno.ECONNABORTED, errno.ENOENT):
                 raise
 
+    def readable(self) -> list[object]:
+        ready: list[object] = select.select([sys.stdin, self.fuse], [], [], 0)[0]
+        if not ready:
+            ready = select.select([sys.stdin, self.fuse], [], [])[0]
+            self.free_at = time.monotonic()
+        return ready
+
     def configure(self, delay_ms: int, withhold: int) -> None:
-        self.delay_ms, self.to_withhold = delay_ms, withhold
+        self.delay_ms, self.to_withhold, self.free_at = delay_ms, withhold, time.monotonic()
         print(len(self.withheld), flush=True)
         while self.withheld:
             self.answer(self.withheld.pop(0))
@@ -97,7 +105,8 @@ class Server:
                 self.withheld.append(request)
                 return
             if self.delay_ms:
-                time.sleep(self.delay_ms / 1000)
+                self.free_at += self.delay_ms / 1000
+                time.sleep(max(0.0, self.free_at - time.monotonic()))
         if opcode not in UNANSWERED:
             self.answer(request)
 

@@ -13,7 +13,7 @@ from lib.mdm_faults import elect_a_leader_with_a_wrong_clock, restore_the_mdm
 from lib.saturation import (DELAY_MS, LONGEST_WAIT_MS, Greedy, check_saturation_is_harmless, devices, fill,
                             hard_disk_cluster, harm)
 from lib.sideline import sidelined
-from lib.wait import wait_until
+from lib.wait import goes_on, wait_until
 
 Saturate = Callable[..., Greedy]
 
@@ -86,7 +86,10 @@ def test_a_slow_disk_is_sidelined_and_a_busy_one_is_not(saturate: Saturate) -> N
     load.disks.set_delay(DELAY_MS // 2)
     load.disks[0].set(DELAY_MS * 5 // 8)
     load.stays_harmless(30)
-    load.disks[0].set(8 * DELAY_MS)
+    # In one step, the requests in flight would outlast the I/O deadline, and the disk could count as hung instead.
+    for times in (1, 2, 4, 8):
+        load.disks[0].set(times * DELAY_MS)
+        goes_on(load.proc, 2)
     found = wait_until("the sideline", 20, lambda: sidelined(load.admin))
     assert [device["name"] for device in found] == ["sds1-d1"]
     check_survivors(load)

@@ -97,7 +97,8 @@ static void update_pool(struct mdm_service *svc, const Pb__Pool *pool, uint64_t 
 	p->inbound_growth = share->n_inbound ? inbound_growth(svc->st, share, a.free) : 0;
 	p->committed = a.used + a.unwritten;
 	p->overcommitted = a.taken > a.limits.capacity / 100 * (100 + ASH_MOVING_PCT);
-	share->overcommitted = p->overcommitted;
+	/* The capacity falls only as the rebuild begins, and the SDSs must know before then. */
+	share->overcommitted = p->overcommitted || a.taken * ash_pool_replicas(pool) > share->raw;
 	holder_space_limit(svc, pool, &a.limits);
 	ledger_review_barrier(svc, pool, now);
 	/* Space that an administrator has made is writable at once. */

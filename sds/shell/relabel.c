@@ -93,6 +93,8 @@ static void compare_record(void *arg, const struct sds_disk_record *record)
 		sds_owners_add(
 			&c->traces->tables, label->device_uuid,
 			table.newest > record->label.journal_durable ? label->incarnation : 0, 0);
+	else if (sds_owners_find(&c->traces->owners, label->device_uuid))
+		sds_owners_add(&c->traces->journal_only, label->device_uuid, 0, 0);
 }
 
 static void compare_records(const char *state_dir, int fd, bool read_tables,

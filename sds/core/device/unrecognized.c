@@ -60,7 +60,8 @@ static bool may_be_cache_of(const struct ash_map_device *d, const char *path,
 	if (traces->fills_disk)
 		return false;
 	if (!strcmp(d->path, path))
-		return d->cache.order && !strcmp(d->cache.path, path);
+		return d->cache.order && (!strcmp(d->cache.path, path) ||
+					  sds_owners_find(&traces->journal_only, d->uuid));
 	return d->cache.order || !sds_owners_find(&traces->tables, d->uuid);
 }
 

@@ -22,6 +22,8 @@ struct sds_traces {
 	/* Both labels are lost, and neither this disk nor these devices' have a hardware identity.
 	 */
 	struct sds_owners anonymous;
+	/* Recorded devices that have a journal here, but no table. */
+	struct sds_owners journal_only;
 	char signature[96]; /* what libblkid has found; empty if nothing */
 	bool nested_table;  /* a partition table in a partition or file: wipefs needs -f */
 	bool first_label_valid;

@@ -534,6 +534,22 @@ def test_a_wiped_ssd_under_another_name_is_not_taken_for_the_disk(make_cluster, 
 
 
 @pytest.mark.full
+def test_a_wiped_ssd_with_the_name_of_the_absent_disk_is_not_taken_for_it(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2")
+    path, disk_path = ssd(c, "ssd"), device(c, "sds1-d1")["path"]
+    load = loaded(c, add_cache(c, path, "sds1-d1"))
+    kill(c, "sds1")
+    wipe_label_and_keep_journal(path, disk_path)
+    swap(path, disk_path)
+    os.rename(path, path + ".away")
+    c.control("start", "sds1")
+    verdicts = (f"event=disk_may_be_cache path={disk_path}", "both labels")
+    wait_until("the verdict", 60, lambda: any(verdict in log(c, "sds1") for verdict in verdicts))
+    assert "both labels" not in log(c, "sds1")
+    load.end()
+
+
+@pytest.mark.full
 def test_a_damaged_cache_that_was_removed_by_force_is_salvaged_like_a_disk(make_cluster):
     c = make_cluster(*SMALL, "--sds", "2")
     path = ssd(c, "ssd")

@@ -367,6 +367,18 @@ static void advise_cache(const struct incident *in, const struct health_reason *
 		append(text, " ", "Wait for the salvage.");
 }
 
+static bool lacks_space(const struct incident *in, uint64_t pool)
+{
+	for (size_t i = 0; i < in->g->count; i++) {
+		const struct health_reason *r = in->g->reason[i];
+
+		if (r->id == pool && health_is(r, "REBUILD_DELAYED") &&
+		    strstr(r->message, ASH_TO_REBUILD_ALL))
+			return true;
+	}
+	return false;
+}
+
 /* Pools can have different grace periods. */
 static void add_countdowns(const struct incident *in, char *text)
 {
@@ -379,7 +391,9 @@ static void add_countdowns(const struct incident *in, char *text)
 			continue;
 		append(text, " ", "The rebuild%s%s", in->alert->n_pools > 1 ? " of " : "",
 		       in->alert->n_pools > 1 ? p->name : "");
-		if (p->rebuild_in_s)
+		if (lacks_space(in, p->pool))
+			append(text, " ", "lacks the space to finish: add devices, or free space.");
+		else if (p->rebuild_in_s)
 			append(text, " ", "starts in %u %s.",
 			       minutes ? (p->rebuild_in_s + 59) / 60 : p->rebuild_in_s,
 			       minutes ? "min" : "s");

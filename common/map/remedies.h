@@ -11,5 +11,6 @@
 #define ASH_IF_REINSTALLED "if its server was reinstalled"
 #define ASH_RUN_WIPEFS "verify the path and run `wipefs"
 #define ASH_ATTACH_OWN_DISK "device's disk exists, attach it"
+#define ASH_TO_REBUILD_ALL "to rebuild them all"
 
 #endif

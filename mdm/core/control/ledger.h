@@ -209,6 +209,9 @@ uint64_t ledger_data_that_fits(struct mdm_service *svc, const Pb__Pool *pool,
 
 /* ---------------------------------------------------------------- ledger_report.c */
 
+/* @s: has the counts of the pool's PGs. */
+Pb__CapacityUse ledger_capacity_use(struct mdm_service *svc, const Pb__Pool *pool,
+				    const Pb__PoolStatus *s);
 /* Fills @s->capacity and adds the pool's capacity warnings. */
 void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q,
 		   Pb__PoolStatus *s);

@@ -213,28 +213,45 @@ static bool is_usage_known(struct mdm_service *svc, const Pb__Pool *pool, const 
 	return true;
 }
 
-void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q,
-		   Pb__PoolStatus *s)
+static void fill_capacity(struct mdm_service *svc, const Pb__Pool *pool, const Pb__PoolStatus *s,
+			  const struct ledger_account *a, Pb__CapacityUse *c)
 {
-	struct ledger_account a = ledger_account(svc, pool);
-	Pb__CapacityUse *c = s->capacity = ash_xcalloc(1, sizeof(*c));
 	struct mdm_capacity volumes = {0};
 
 	mdm_capacity_add_volumes(svc->st, pool, &volumes);
 	pb__capacity_use__init(c);
-	c->raw = a.limits.present.raw;
-	c->spare = a.limits.spare;
-	c->spare_spent = a.limits.spare_spent;
-	c->usable = a.limits.capacity;
-	c->used = a.used;
+	c->raw = a->limits.present.raw;
+	c->spare = a->limits.spare;
+	c->spare_spent = a->limits.spare_spent;
+	c->usable = a->limits.capacity;
+	c->used = a->used;
 	c->shards = ledger_shards(svc, pool);
 	c->narrowed_shards = ledger_narrowed_shards(svc, pool);
-	c->reserved_thick = a.thick;
-	c->reserved_migration = a.migrations;
-	c->free = a.free;
+	c->reserved_thick = a->thick;
+	c->reserved_migration = a->migrations;
+	c->free = a->free;
 	c->fits = mdm_pool_seals(pool) ? ledger_data_that_fits(svc, pool, NULL) : c->usable;
 	c->provisioned = volumes.thick + volumes.thin;
 	c->untold = !svc_serves(svc) || !is_usage_known(svc, pool, s);
+}
+
+Pb__CapacityUse ledger_capacity_use(struct mdm_service *svc, const Pb__Pool *pool,
+				    const Pb__PoolStatus *s)
+{
+	struct ledger_account a = ledger_account(svc, pool);
+	Pb__CapacityUse use;
+
+	fill_capacity(svc, pool, s, &a, &use);
+	return use;
+}
+
+void ledger_report(struct mdm_service *svc, const Pb__Pool *pool, Pb__QueryReply *q,
+		   Pb__PoolStatus *s)
+{
+	struct ledger_account a = ledger_account(svc, pool);
+
+	s->capacity = ash_xcalloc(1, sizeof(*s->capacity));
+	fill_capacity(svc, pool, s, &a, s->capacity);
 	warn_devices(svc, pool, &a, q, s);
 	warn_fill(svc, pool, &a.limits, q, s);
 }

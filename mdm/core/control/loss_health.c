@@ -3,6 +3,7 @@
 
 #include "common/base/size.h"
 #include "common/map/loss.h"
+#include "mdm/core/control/ledger.h"
 #include "mdm/core/state/drills.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/sites.h"
@@ -94,6 +95,36 @@ Pb__Map loss_health_map(const struct mdm_state *st)
 	SHARE_TABLE(&map, pools, st, PB__KIND__KIND_POOL);
 	SHARE_TABLE(&map, mdms, st, PB__KIND__KIND_MDM);
 	return map;
+}
+
+/* An outlook counts these as lost, although they return, or take replicas as a last resort. */
+static bool has_device_in_transit(const struct mdm_state *st, const Pb__Pool *pool)
+{
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->pool == pool->id &&
+		    (mdm_device_usable(st, dev) ? dev->leaving : mdm_is_away(st, dev->id)))
+			return true;
+	return false;
+}
+
+uint64_t loss_health_shortfall(struct mdm_service *svc, const Pb__Pool *pool,
+			       const Pb__PoolStatus *s)
+{
+	Pb__Map map = loss_health_map(svc->st);
+	struct ash_losses *losses;
+	struct ash_outlook outlook;
+	Pb__CapacityUse use;
+
+	if (pool->table || has_device_in_transit(svc->st, pool))
+		return 0;
+	use = ledger_capacity_use(svc, pool, s);
+	if (use.untold)
+		return 0;
+	map.n_mdms = 0; /* finding their hosts is costly */
+	losses = ash_losses_new(&map);
+	outlook = ash_loss_outlook(losses, (struct ash_loss){0}, pool, &use);
+	ash_losses_free(losses);
+	return outlook.missing_bytes;
 }
 
 void loss_health(struct mdm_service *svc, Pb__QueryReply *q)

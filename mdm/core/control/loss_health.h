@@ -6,6 +6,12 @@
 
 /* Warns of a fault unit whose loss the cluster could not bear. @q has the pools' capacities. */
 void loss_health(struct mdm_service *svc, Pb__QueryReply *q);
+/*
+ * The capacity that the working devices lack to restore every replica of @pool; 0 if they have it,
+ * or if that cannot be told. @s: has the counts of its PGs.
+ */
+uint64_t loss_health_shortfall(struct mdm_service *svc, const Pb__Pool *pool,
+			       const Pb__PoolStatus *s);
 /* What ash_losses_new() needs. It points into @st, so it is valid until the next command. */
 Pb__Map loss_health_map(const struct mdm_state *st);
 

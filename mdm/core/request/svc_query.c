@@ -110,6 +110,8 @@ static void tell_rebuild(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 {
 	const struct svc_pool *p = svc_pool(r->svc, pool->id);
 	bool starts = p->waits && can_start_rebuild(r->svc->st, pool);
+	uint64_t missing = starts ? loss_health_shortfall(r->svc, pool, s) : 0;
+	char size[24];
 
 	s->rebuild_in_s = starts ? grace_left_s(r->svc, pool) : 0;
 	if (p->waits && !starts)
@@ -118,7 +120,14 @@ static void tell_rebuild(struct report *r, const Pb__Pool *pool, Pb__PoolStatus 
 			"%u PGs degraded; too few fault units are up to rebuild them "
 			"after the grace period; restore the lost devices, or add devices",
 			p->waits);
-	if (starts)
+	if (missing)
+		mdm_reason_add_pool(r->q, MDM_WARNING, "REBUILD_DELAYED", s,
+				    "%u PGs degraded; the other devices lack %s " ASH_TO_REBUILD_ALL
+				    " after the grace period of %u s; restore the lost devices, "
+				    "add devices, or free space",
+				    p->waits, ash_size_format(missing, size, sizeof(size)),
+				    pool->rebuild_grace_ms / 1000);
+	else if (starts)
 		mdm_reason_add_pool(r->q, MDM_WARNING, "REBUILD_DELAYED", s,
 				    "%u PGs degraded; rebuild starts after a grace period of %u s "
 				    "(`ashlar pool set --rebuild-grace`)",

@@ -83,8 +83,13 @@ def test_status_warns_of_what_cannot_be_borne(make_cluster: MakeCluster) -> None
     c.ashlar("volume", "create", "thick", "--size", "240MiB", "--thick")
     assert "the others lack" in warnings(c, "POOL_CANNOT_REBUILD")[0]
     assert what_if(c, "--sds", "sds2")["outcome"] == "out-of-space"
-    c.ashlar("pool", "set", "pool1", "--rebuild-grace", 1)
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", 600)
     c.control("kill", "sds2")
+    delayed, = wait_until("the grace period", 30, lambda: warnings(c, "REBUILD_DELAYED"))
+    assert "the other devices lack" in delayed
+    status = c.run("status").stdout
+    assert "The rebuild lacks the space to finish" in status and "rebuild starts" not in status
+    c.ashlar("pool", "set", "pool1", "--rebuild-grace", 1)
     wait_until("the rebuild to be blocked", 30, lambda: warnings(c, "REBUILD_BLOCKED"))
     assert c.ashlar("rebuild", "predict")["outcome"] == "out-of-space"
 

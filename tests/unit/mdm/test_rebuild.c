@@ -192,6 +192,30 @@ static void nowhere_to_go(void **state)
 	desk_close(&d);
 }
 
+static void a_lack_of_space_is_told_during_the_grace_period(void **state)
+{
+	/* Two of the three devices hold two replicas of 1 GiB, less what a pool keeps free. */
+	for (uint64_t used_mib = 640; used_mib <= 700; used_mib += 60) {
+		bool fits = used_mib == 640;
+		struct desk d;
+
+		desk_cluster(&d, 3);
+		desk_volume(&d, NULL);
+		for (unsigned i = 0; i < 3; i++) {
+			desk_servers[i].stats.device = d.c.dev[i];
+			desk_servers[i].stats.used = used_mib << 20;
+			desk_servers[i].stats.free = (1024 - used_mib) << 20;
+		}
+		desk_pass(&d, 1000);
+		desk_servers[0].alive = false;
+		desk_pass(&d, 5000);
+		assert_int_equal(desk_status_says(&d, "rebuild starts after"), fits);
+		assert_int_equal(desk_status_says(&d, "degraded; the other devices lack "), !fits);
+		assert_in_range(countdown_s(&d), 55, 57);
+		desk_close(&d);
+	}
+}
+
 /* A device without room is passed over, also when the plan would fill it. */
 static void room_is_looked_at(void **state)
 {
@@ -655,6 +679,7 @@ int main(void)
 		cmocka_unit_test(a_new_leader_gives_the_grace_anew),
 		cmocka_unit_test(a_third_fault_unit_gets_a_countdown),
 		cmocka_unit_test(nowhere_to_go),
+		cmocka_unit_test(a_lack_of_space_is_told_during_the_grace_period),
 		cmocka_unit_test(room_is_looked_at),
 		cmocka_unit_test(protection_without_room_holds_up_no_rebuild),
 		cmocka_unit_test(a_copy_without_room_goes_elsewhere),

@@ -36,6 +36,7 @@ struct mdm_restoration {
 	size_t newcomer_count;
 	struct ash_identity *refused; /* unverified: their CA is not in the backup */
 	size_t refused_count;
+	size_t unenrolled_count; /* SDSs refused for lack of credentials, at the latest request */
 	bool clock_contradicted; /* by most SDSs, at the latest request */
 	bool committed;
 };
@@ -52,6 +53,7 @@ void restore_request(struct mdm_session *s, const Pb__Request *req);
 /* restore_security.c */
 void restore_note_identity(struct mdm_session *s);
 void restore_note_refused(struct mdm_restoration *r, const struct ash_identity *claim);
+size_t restore_count_unenrolled(const struct mdm_service *svc);
 bool restore_was_refused(const struct mdm_restoration *r, enum ash_identity_kind kind,
 			 const ProtobufCBinaryData *uuid);
 void restore_security_plan(const struct mdm_restoration *r, const struct mdm_state *backup,

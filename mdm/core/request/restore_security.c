@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "common/base/clean.h"
+#include "common/base/plural.h"
 #include "mdm/core/apply/security.h"
 #include "mdm/core/request/restore.h"
 #include "mdm/core/state/data_keys.h"
@@ -51,6 +52,36 @@ void restore_note_refused(struct mdm_restoration *r, const struct ash_identity *
 	r->refused[r->refused_count++] = *claim;
 }
 
+size_t restore_count_unenrolled(const struct mdm_service *svc)
+{
+	size_t count = 0;
+
+	if (mdm_security_mode(svc->st) != PB__SECURITY_MODE__SECURITY_ENFORCED)
+		return 0;
+	ash_list_each(l, &svc->sessions) {
+		const struct mdm_session *s = ash_container_of(l, struct mdm_session, node);
+
+		count += s->role == SVC_SDS && !s->identity.kind;
+	}
+	return count;
+}
+
+static void plan_unheard(const struct mdm_restoration *r, Pb__RestorePlan *plan)
+{
+	if (r->refused_count || (!r->witness_count && !r->unenrolled_count))
+		mdm_security_note(
+			&plan->warnings, &plan->n_warnings,
+			"if the CA was rotated after the backup, SDSs do not trust this MDM; import a newer backup, or see --without-keys in `ashlar-mdm --help`");
+	if (r->unenrolled_count)
+		mdm_security_note(
+			&plan->warnings, &plan->n_warnings,
+			"%zu SDS%s cannot report for lack of credentials, as after a reinstallation; %s",
+			ASH_PLURAL(r->unenrolled_count),
+			r->witness_count
+				? "name each with --lost-sds, and after the restore give it a token and run `ashlar sds reinstall NAME`"
+				: "if no SDS has kept its state directory, import the backup again with --without-keys");
+}
+
 /* The policy comes from the newest map, so an old backup does not lower it. */
 static void plan_encryption(const struct mdm_state *backup, const struct mdm_state *st,
 			    Pb__RestorePlan *plan)
@@ -78,10 +109,8 @@ void restore_security_plan(const struct mdm_restoration *r, const struct mdm_sta
 				&plan->warnings, &plan->n_warnings,
 				"sdc \"%s\" has a certificate from a CA that the backup lacks; enrol it again afterwards",
 				sdc->name);
-	if (mdm_security_mode(backup) && (!r->witness_count || r->refused_count))
-		mdm_security_note(
-			&plan->warnings, &plan->n_warnings,
-			"if the CA was rotated after the backup, SDSs do not trust this MDM; import a newer backup, or see --without-keys in `ashlar-mdm --help`");
+	if (mdm_security_mode(backup))
+		plan_unheard(r, plan);
 	if (mdm_security_mode(backup))
 		mdm_security_note(
 			&plan->warnings, &plan->n_warnings,

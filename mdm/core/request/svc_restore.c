@@ -168,6 +168,7 @@ static void answer_restore(struct mdm_session *s, uint64_t id, const Pb__Request
 
 	pb__restore_plan__init(plan);
 	r->clock_contradicted = !ctl_clock_is_plausible(svc);
+	r->unenrolled_count = restore_count_unenrolled(svc);
 	err = restore_plan(r, svc->st, asked, svc_now(svc), svc->port->unix_ms(svc->port), plan,
 			   &st);
 	if (st && asked->apply) {

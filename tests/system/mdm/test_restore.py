@@ -255,6 +255,46 @@ def test_backup_with_an_obsolete_ca(make_cluster):
     assert s.ashlar("security", "status")["mode"] == "permissive"
 
 
+def warned_of_credentials(s, count):
+    warnings = s.plan(until=lambda plan: f"{count} cannot report for lack of credentials" in str(plan))["warnings"]
+    assert "if the CA was rotated" not in str(warnings)
+    return warnings[0]
+
+
+@pytest.mark.full
+def test_every_system_disk_of_a_secure_cluster_is_lost(make_cluster):
+    s = Disaster(make_cluster, "--secure")
+    s.make_sds2_stale()
+    s.wipe("mdm1", "sds1", "sds2", "sds3")
+    s.import_backup()
+    s.control("start", "sds")
+    assert "--without-keys" in warned_of_credentials(s, "3 SDSs")
+
+    s.control("stop", "mdm1")
+    s.succeeds("ashlar-mdm", "--state-dir", s.state("mdm1"), "--import-backup", s.backup, "--without-keys")
+    s.c.env["ASHLAR_CREDENTIALS"] = "none"
+    s.control("start", "mdm1")
+    s.blocked("--accept-data-loss")
+    assert [sds["state"] for sds in s.apply("--accept-data-loss")["sds"]] == ["labels-only"] * 3
+    for sds in "sds2", "sds1", "sds3":
+        s.ashlar("sds", "reinstall", sds)
+    s.verify_without("sds1")
+
+
+@pytest.mark.full
+def test_one_sds_of_a_secure_cluster_is_reinstalled_with_the_mdm(make_cluster):
+    s = Disaster(make_cluster, "--secure")
+    s.wipe("sds1")
+    s.import_backup()
+    s.control("start", "sds1")
+    s.blocked('"sds1" is not reporting')
+    assert "--lost-sds" in warned_of_credentials(s, "1 SDS")
+    s.apply("--lost-sds", "sds1")
+    s.give_token("sds", "sds1")
+    s.ashlar("sds", "reinstall", "sds1")
+    s.verify_without("sds2")
+
+
 @pytest.mark.full
 def test_snapshots_taken_and_merged_after_the_backup(make_cluster):
     s = Disaster(make_cluster, sdss=2)

@@ -247,6 +247,9 @@ static const char *specific_step(const struct health_reason *r)
 		return r->device->rollback_accepted
 			       ? "Wait for the salvage."
 			       : "Replace the damaged device, or remove it and add its disk again.";
+	if (health_is(r, "DEVICE_FAILED") && r->device && ash_device_lacks_former_cache(r->device))
+		return "Give the device its former cache SSD, or remove the device and add its "
+		       "disk again.";
 	if (health_is(r, "DEVICE_FAILED") &&
 	    (strstr(r->message, ASH_RUN_WIPEFS) || strstr(r->message, ASH_ATTACH_OWN_DISK)))
 		return "Check which disk is at the device's path, and follow its reason.";
@@ -315,7 +318,10 @@ static void advise_outage(const struct incident *in, char *text)
 					 d->name);
 			else if (sds->up)
 				add_name(&n, "%sdevice %s",
-					 ash_device_lacks_cache(d) ? "the cache SSD of " : "",
+					 ash_device_lacks_cache(d) ||
+							 ash_device_lacks_former_cache(d)
+						 ? "the cache SSD of "
+						 : "",
 					 d->name);
 		}
 		if (needed && !sds->up)

@@ -37,6 +37,14 @@ static inline bool ash_device_lacks_cache(const Pb__Device *dev)
 	       !strcmp(dev->cache->error, dev->failure);
 }
 
+/* The same, if the map has forgotten that cache: it was removed by force. */
+static inline bool ash_device_lacks_former_cache(const Pb__Device *dev)
+{
+	return dev->state == PB__DEVICE_STATE__DEVICE_FAILED && !ash_device_lacks_cache(dev) &&
+	       (strstr(dev->failure, "its write-back cache is unusable") ||
+		strstr(dev->failure, "its write-back cache failed"));
+}
+
 /* How an SDS reports a disk that it opens only after `ashlar device accept-rollback`. */
 #define ASH_METADATA_DAMAGED "its metadata is damaged"
 

@@ -240,6 +240,22 @@ static void report_cache(const struct mdm_service *svc, const Pb__Sds *sds, cons
 		       text);
 }
 
+/* Without --no-wait, the CLI would take the cache back if its SSD turns out to be damaged. */
+void media_health_former_cache(const struct mdm_state *st, const Pb__Device *dev, char *text,
+			       size_t room)
+{
+	snprintf(
+		text, room,
+		"has failed: its write-back cache was removed by force; the disk is not at fault. "
+		"If the SSD still exists, even damaged, run `ashlar cache add --sds %s --device %s "
+		"--mode write-back --no-wait --path PATH` with a --device for each device that "
+		"used it; %s",
+		mdm_name(st, PB__KIND__KIND_SDS, dev->sds), dev->name,
+		mdm_device_needed(st, dev)
+			? "keep both, because some PGs have no other current replica"
+			: "otherwise remove the device and add its disk again");
+}
+
 /* ---------------------------------------------------------------- paths */
 
 static bool is_open(const struct mdm_state *st, const Pb__Cache *cache)

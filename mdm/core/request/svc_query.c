@@ -560,6 +560,9 @@ static void add_servers(struct report *r)
 		} else if (ash_device_is_damaged(dev)) {
 			describe_damage(dev, health, sizeof(health));
 			what = health;
+		} else if (ash_device_lacks_former_cache(dev) && !dev->cache) {
+			media_health_former_cache(st, dev, health, sizeof(health));
+			what = health;
 		} else if (dev->state == PB__DEVICE_STATE__DEVICE_FAILED && *dev->failure) {
 			snprintf(health, sizeof(health), "has failed: %s", dev->failure);
 			what = health;

@@ -510,7 +510,42 @@ def test_a_wiped_ssd_that_was_removed_by_force_is_not_taken_for_the_disk(make_cl
     logged = len(log(c, "sds1"))
     wait_until("the verdict", 60, lambda: f"event=disk_may_be_cache path={path}" in log(c, "sds1")[logged:])
     assert "both labels" not in log(c, "sds1")
+
+    only_reason(c, "DEVICE_FAILED", "remove the device and add its disk again")
+    status, disk_path = c.run("status").stdout, device(c, "sds1-d1")["path"]
+    assert "Next step: Give the device its former cache SSD" in status and "Replace the failed" not in status
+    c.ashlar("device", "remove", "sds1-d1", "--wait")
+    c.ashlar("device", "add", "--sds", "sds1", "--path", disk_path)
+    c.wait_in_sync()
     load.end()
+
+
+@pytest.mark.full
+def test_the_only_replicas_return_with_a_wiped_ssd_that_was_removed_by_force(make_cluster):
+    c = make_cluster(*SMALL, "--mdm", "1", "--sds", "2", "--devices", "2")
+    path, names, data = ssd(c, "ssd"), ("sds1-d1", "sds1-d2"), os.urandom(4 * MIB)
+    cache = add_cache(c, path, *names)
+    c.volume("v", "8MiB")
+    kill(c, "sds2")
+    write_and_flush(c, "v", data)
+    kill(c, "sds1")
+    overwrite(path, 0, bytes(4096))
+    c.control("start", "sds1")
+    wait_state(c, "failed", *names)
+    c.ashlar("cache", "remove", "--sds", "sds1", "--id", cache, "--force")
+    assert "Bring back the cache SSD of device sds1-d1" in c.run("status").stdout
+
+    c.ashlar("volume", "unmap", "v", "sdc1", "--force")
+    reason = only_reason(c, "DEVICE_FAILED", "--device sds1-d1")
+    assert "keep both" in reason
+    c.ashlar(*advice(reason, "cache add")[:-1], path, "--device", "sds1-d2")
+    for name in names:
+        c.ashlar(*advice(only_reason(c, "CACHE_FAILED", f"--abandon {name}"), "--accept-data-loss"))
+        wait_state(c, "up", name)
+    assert contents(c, "v")[:len(data)] == data
+    c.control("start", "sds2")
+    c.wait_in_sync()
+    wait_until("the cache", 90, lambda: [row["state"] for row in caches(c).values()] == ["active"])
 
 
 @pytest.mark.full

@@ -250,8 +250,6 @@ void dev_find_missing(struct sds *s); /* the map has them as up, and they are no
 uint64_t space_floor(void *arg, enum sds_space_class class);
 /* Whether the class passes both limits. Extents that are being freed count as free. */
 bool space_admits(const struct sds_dev *dev, enum sds_space_class class);
-/* Whether a new or resyncing replica may take an extent for thin data. */
-bool space_admits_build(const struct sds_dev *dev, bool is_new);
 /*
  * Whether a new replica leaves the device what thick volumes were promised, in that PG too.
  * Return: ASH_ST_OK; ASH_ST_NOSPACE; ASH_ST_RETRY until the promises include the replica.

@@ -83,8 +83,11 @@ uint64_t space_floor(void *arg, enum sds_space_class class)
 	if (class >= SDS_SPACE_SEALED && pool && !(share_applies(dev) && ASH_RULE(SPARE_ONCE)))
 		floor += MAX(unspent_spare(dev, pool), space_spare(dev->label.extents, 0)) -
 			 space_spare(dev->label.extents, 0);
-	if (class > SDS_SPACE_REPAIR)
+	if (class > SDS_SPACE_REPLICA)
 		margin += ash_seal_reserve(dev->label.extents);
+	/* If not all replicas of a pool fit, sealing is a way out and must be able to start. */
+	if (class == SDS_SPACE_REPLICA && dev->space.share && dev->space.share->overcommitted)
+		margin += ASH_FIRST_SEAL_EXTENTS;
 	return MAX(floor, margin) + further_owed(dev);
 }
 
@@ -110,14 +113,6 @@ bool space_admits(const struct sds_dev *dev, enum sds_space_class class)
 	uint64_t reserved = class == SDS_SPACE_RECEIVING ? sds_store_reserved(dev->store) : 0;
 
 	return room_for(dev, class) >= MAX(reserved, 1);
-}
-
-/* If not all replicas of a pool fit, sealing is a way out and must be able to start. */
-bool space_admits_build(const struct sds_dev *dev, bool is_new)
-{
-	bool leaves_reserve = is_new && dev->space.share && dev->space.share->overcommitted;
-
-	return room_for(dev, SDS_SPACE_REPAIR) > (leaves_reserve ? ASH_FIRST_SEAL_EXTENTS : 0);
 }
 
 static uint64_t shard_bytes_held(const struct sds_dev *dev)

@@ -481,6 +481,8 @@ void op_store(struct sds_op *op, unsigned kind, uint16_t first, uint16_t blocks,
 	op->sop.all = op->all || (op->of_peer && (op->h.flags & (ASH_F_BUILD | ASH_F_MERGE)));
 	/* A refused strip would leave data in regions that the resync has already compared. */
 	op->sop.building = op->of_peer && (op->h.flags & ASH_F_BUILD);
+	if (op->sop.building && kind == SDS_STORE_WRITE)
+		op->sop.limit = (uint8_t)space_class_of_build(op);
 	if (op->of_peer && op_is_transfer(op)) {
 		op->sop.rebuild = op->sop.stamp_exact = true;
 		op->sop.gen = op->h.mark;

@@ -512,6 +512,13 @@ bool space_takes_all(const struct sds_op *op)
 	return layer ? chain_is_thick(op->s, layer) : is_thick(op->s, op->h.node);
 }
 
+enum sds_space_class space_class_of_build(const struct sds_op *op)
+{
+	if ((op->h.flags & ASH_F_MERGE) || op->dev != op->pg->built || space_takes_all(op))
+		return SDS_SPACE_ANY;
+	return op->pg->built_new ? SDS_SPACE_REPLICA : SDS_SPACE_REPAIR;
+}
+
 static bool is_receiving(const struct ash_map_volume *vol)
 {
 	return !strncmp(vol->name, ASH_REPLICATION_VOLUME_PREFIX,

@@ -121,7 +121,7 @@ static void changed(struct sds_op *op, int err)
 	}
 	if (op->pg->log.active && is_logged(op))
 		log_change(op, err);
-	op->dev->refused += err == -ENOSPC && !may_be_retried(op);
+	op->dev->refused += err == -ENOSPC && !op->sop.limit && !may_be_retried(op);
 	/* The primary says so, too, if it can: should it be lost now, we would lead with that. */
 	if (err == -EIO && (op->pg->role == ROLE_SECONDARY || returned_here(op->pg)) &&
 	    op->dev == op->pg->dev)
@@ -165,26 +165,11 @@ static unsigned store_kind(const struct ash_hdr *h)
 	}
 }
 
-/* Thin data for a replica that is not in sync, which needs an extent that is reserved. */
-static bool takes_promised(struct sds_op *op)
-{
-	if ((op->h.flags & (ASH_F_BUILD | ASH_F_MERGE)) != ASH_F_BUILD ||
-	    op->dev != op->pg->built || space_admits_build(op->dev, op->pg->built_new) ||
-	    space_takes_all(op) || sds_store_reserve(op->dev->store, op_layer(op), op->chunk, true))
-		return false;
-	sds_store_unreserve(op->dev->store, op_layer(op), op->chunk);
-	return true;
-}
-
 static void change_begin(struct sds_op *op)
 {
 	unsigned kind = store_kind(&op->h);
 	bool data = kind == SDS_STORE_WRITE;
 
-	if (data && takes_promised(op)) {
-		op_finish(op, ASH_ST_NOSPACE);
-		return;
-	}
 	/* The primary has sent the stub under the same lock. Without one the store refuses. */
 	if (kind == SDS_STORE_STRIP && !op_load_stub(op))
 		op->sealed.stub.seal = 0;

@@ -249,6 +249,7 @@ enum sds_form {
  * @rebuild: WRITE, ZERO, BAD: may not use space that pending frees would give; uses the reserve of
  *          the journal, and implies @all.
  * @all:    may take the last extent (SDS_SPACE_ANY).
+ * @limit:  with @all: takes no extent that the floor of this class must leave.
  * @regions: only the regions that it changes become dirty, not the whole chunk.
  * @done:   status 0;
  *          -ENOSPC no extent left (nothing was changed);
@@ -278,6 +279,7 @@ struct sds_store_op {
 	uint64_t node, chunk;
 	uint16_t first_block, blocks;
 	uint16_t bad_block;
+	uint8_t limit; /* enum sds_space_class */
 	uint64_t gen, shrunk_at;
 	uint64_t sums_seq; /* out: WRITE: the journal block with its checksums; 0 = none */
 	uint64_t unverified[ASH_CHUNK_BLOCKS / 64];
@@ -345,7 +347,8 @@ bool sds_store_block_offset(const struct sds_store *store, uint64_t node, uint64
 /* Who takes an extent. Each class must leave a number of free extents: its floor. */
 enum sds_space_class {
 	SDS_SPACE_ANY,	      /* operations with @all, such as a thick volume's; no floor */
-	SDS_SPACE_REPAIR,     /* thin data of a new replica; shards with @all */
+	SDS_SPACE_REPAIR,     /* thin data of a resync; shards with @all */
+	SDS_SPACE_REPLICA,    /* thin data of a new replica */
 	SDS_SPACE_SALVAGE,    /* an extent for the readable blocks of a damaged sealed chunk */
 	SDS_SPACE_CONVERSION, /* unsealing and shard moves, which are charged already */
 	SDS_SPACE_SHARDS,     /* other shards */

@@ -446,6 +446,8 @@ int sds_space_check(const struct sds_store *s, const struct sds_store_op *op)
 
 	if (s->resv_count && sds_space_free(s) > 0 && resv_place(s, op->node, op->chunk)->held)
 		return 0;
+	if (op->limit && one_more(s, sds_store_floor(s, op->limit)) == -ENOSPC)
+		return -ENOSPC;
 	err = one_more(s, left_by(s, op->node, op->chunk, all));
 	if (!err && s->q_space.head && !s->retrying && !all)
 		return -EAGAIN; /* after those who wait already */

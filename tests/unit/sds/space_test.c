@@ -9,7 +9,8 @@
 #include <cmocka.h>
 
 #include "common/base/clean.h"
-#include "sds/core/op/op.h"
+#include "common/map/thick.h"
+#include "sds/core/op/admit.h"
 #include "sds/core/store/store_seal.h"
 #include "sds/core/store/store_usage.h"
 #include "tests/unit/sds/side.h"
@@ -305,20 +306,63 @@ static void the_thick_margin_outlasts_the_average_share(void **state)
 	side_free(x);
 }
 
+#define BURST 64U /* more than the device's queue starts at once */
+
+/* Return: how many of a burst of new chunks a replica takes that has @room above the floor. */
+static uint64_t taken_by_a_burst(uint64_t room, bool is_new, bool overcommitted, bool thick)
+{
+	struct side *x = side_new(1);
+	Pb__PoolShare share = share_of_mib(0);
+	struct ash_msg burst[BURST];
+	struct wire wire;
+	uint64_t before = free_extents(x), taken;
+
+	wire_init(&wire, x);
+	map_volume(x, 1, thick ? BURST : 0);
+	x->row.replica[0].state = ASH_REPLICA_BUILDING;
+	new_row(x, 5);
+	x->pg.sync_from = 2;
+	x->pg.sync_session = 77;
+	x->pg.built_new = is_new;
+	share.overcommitted = overcommitted;
+	x->dev.space.share = &share;
+	x->dev.space.thick_margin = before - room;
+	sds_store_set_floor(x->dev.store, space_floor, &x->dev);
+	fill(x, 'a');
+	for (uint64_t chunk = 0; chunk < BURST; chunk++) {
+		burst[chunk] = (struct ash_msg){.h = {.op = ASH_OP_XFER,
+						      .flags = ASH_F_BUILD,
+						      .gen = 5,
+						      .node = NODE,
+						      .offset = chunk * ASH_CHUNK_BYTES,
+						      .status = ASH_BLK_DATA,
+						      .length = BLOCKS * ASH_BLOCK_BYTES},
+						.data = x->data,
+						.data_bytes = BLOCKS * ASH_BLOCK_BYTES,
+						.crc = x->crc,
+						.crcs = BLOCKS};
+		repl_message(&wire.ses, &burst[chunk]);
+	}
+	for (; x->dev.ops; admit_turn(&x->s))
+		assert_true(simworld_step(&x->w));
+	taken = before - free_extents(x);
+	assert_int_equal(x->dev.refused, 0); /* no application's write has failed */
+	side_free(x);
+	return taken;
+}
+
+static void queued_writes_of_a_rebuild_leave_the_thick_space(void **state)
+{
+	assert_int_equal(taken_by_a_burst(40, true, false, false), 40);
+	assert_int_equal(taken_by_a_burst(40, false, false, false), 40);
+	assert_int_equal(taken_by_a_burst(0, true, false, true), BURST);
+}
+
 static void a_new_replica_leaves_the_seal_reserve_if_not_all_replicas_fit(void **state)
 {
-	struct side *x = side_with_data();
-	Pb__PoolShare share = share_of_mib(0);
-
-	x->dev.space.share = &share;
-	x->dev.space.thick_margin = free_extents(x) - 4;
-	assert_true(space_admits_build(&x->dev, true));
-	share.overcommitted = true;
-	assert_false(space_admits_build(&x->dev, true));
-	assert_true(space_admits_build(&x->dev, false));
-	x->dev.space.thick_margin--;
-	assert_true(space_admits_build(&x->dev, true));
-	side_free(x);
+	assert_int_equal(taken_by_a_burst(ASH_FIRST_SEAL_EXTENTS + 1, true, true, false), 1);
+	assert_int_equal(taken_by_a_burst(ASH_FIRST_SEAL_EXTENTS + 1, false, true, false),
+			 ASH_FIRST_SEAL_EXTENTS + 1);
 }
 
 static void a_new_replica_must_fit_with_its_share_of_the_thick_volumes(void **state)
@@ -353,6 +397,7 @@ int main(void)
 		cmocka_unit_test(without_a_share_the_spare_stays_free),
 		cmocka_unit_test(a_barrier_holds_until_the_promise_replaces_it),
 		cmocka_unit_test(the_thick_margin_outlasts_the_average_share),
+		cmocka_unit_test(queued_writes_of_a_rebuild_leave_the_thick_space),
 		cmocka_unit_test(a_new_replica_leaves_the_seal_reserve_if_not_all_replicas_fit),
 		cmocka_unit_test(a_new_replica_must_fit_with_its_share_of_the_thick_volumes),
 	};

@@ -332,6 +332,15 @@ static bool needs_cold_witness(struct change *x)
 	return any_cold;
 }
 
+/* The subject has the data, and the replica that was to take its place in the fault unit has not. */
+static void stop_successor(const struct change *x)
+{
+	int at = beside(x);
+
+	if (at >= 0 && !mdm_replica_is_current(&x->row->replica[at]))
+		x->row->replica[at].state = ASH_REPLICA_ABSENT;
+}
+
 /* Nothing has been served yet, so the other members that are back have nothing to catch up. */
 static void keep_last_set(const struct change *x)
 {
@@ -349,7 +358,11 @@ static void keep_last_set(const struct change *x)
 		c.device = r->device;
 		c.incarnation = build.dev->incarnation;
 		r->returned = ASH_RETURN_AWAITED;
-		if (mdm_return_is_intact(x->st, x->row, r) && !do_build(&build))
+		if (!mdm_return_is_intact(x->st, x->row, r) || check_open(&build) ||
+		    mdm_is_away(x->st, r->device))
+			continue;
+		stop_successor(&build);
+		if (!do_build(&build))
 			r->returned = ASH_RETURN_PROMOTABLE;
 	}
 }

@@ -40,6 +40,25 @@ static int outage(void **state)
 	return 0;
 }
 
+/* Device 2 is to take the place of device 1 in their fault set, and stays up. */
+static int outage_during_a_move(void **state)
+{
+	struct cluster *c = *state = calloc(1, sizeof(*c));
+	uint64_t rack;
+
+	make_cluster(c, 2, 1024);
+	assert_int_equal(add_volume(c, "v", c->pool, 1 << 20, true), 0);
+	rack = mdm_sds(c->st, c->sds[1])->fault_set = add_fault_set(c, "rack", c->domain);
+	c->sds[2] = add_sds(c, "sds3", c->domain, rack, 102);
+	assert_int_equal(register_sds(c, 102, 202), 0);
+	c->dev[2] = add_device(c, c->sds[2], c->pool, 302);
+	assert_int_equal(open_device(c, c->dev[2], 1, 402, 1U << 30), 0);
+	assert_true(change_pg(c, PB__PG_ACTION__PG_REPLACE, 0, c->dev[2]));
+	stop_both(c);
+	start(c, 0, 2);
+	return 0;
+}
+
 static int end(void **state)
 {
 	check_state(((struct cluster *)*state)->st);
@@ -64,6 +83,25 @@ static void a_replica_that_is_back_takes_over(void **state)
 	assert_int_equal(row_of(c, 0)->primary, 2);
 	assert_int_equal(second(c)->returned, ASH_RETURN_NONE);
 	assert_int_equal(row_of(c, 0)->shrunk_at, row_of(c, 0)->gen);
+}
+
+static void a_replica_that_is_back_outranks_its_successor(void **state)
+{
+	struct cluster *c = *state;
+
+	start(c, 1, 2);
+	activate(c);
+	assert_true(mdm_replica_is_promotable(second(c)));
+	assert_int_equal(row_of(c, 0)->replica[2].state, ASH_REPLICA_ABSENT);
+}
+
+static void a_successor_goes_on_while_the_replica_is_down(void **state)
+{
+	struct cluster *c = *state;
+
+	activate(c);
+	assert_int_equal(second(c)->returned, ASH_RETURN_AWAITED);
+	assert_int_equal(row_of(c, 0)->replica[2].state, ASH_REPLICA_BUILDING);
 }
 
 static void a_late_replica_counts_once_it_has_caught_up(void **state)
@@ -128,11 +166,14 @@ static void nothing_changes_before_the_upgrade(void **state)
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, outage, end)
+#define MOVE_TEST(name) cmocka_unit_test_setup_teardown(name, outage_during_a_move, end)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_replica_that_is_back_takes_over),
+		MOVE_TEST(a_replica_that_is_back_outranks_its_successor),
+		MOVE_TEST(a_successor_goes_on_while_the_replica_is_down),
 		TEST(a_late_replica_counts_once_it_has_caught_up),
 		TEST(a_dropped_replica_needs_a_resync),
 		TEST(a_replica_that_alone_is_cold_needs_a_resync),

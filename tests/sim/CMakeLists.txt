@@ -131,6 +131,7 @@ if(TARGET ashlar_mdm_core AND TARGET ashlar_sds_core AND TARGET ashlar_sdc_core)
       pgs_lack_a_site_without_a_plan
       migrating_volume_grows_in_a_small_pool
       migrating_volume_grows_after_a_split
+      migrating_volume_outgrows_its_target
       migrating_volume_outgrows_its_target_unreported
       block_unwritable_on_all_replicas
       disk_is_pulled_during_an_inventory

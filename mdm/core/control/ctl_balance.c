@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/coverage.h"
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/ledger.h"
@@ -210,14 +211,19 @@ static void drop_one(struct repair *r, const struct mdm_rows *rows, uint32_t pg,
 static bool has_room(const struct repair *r, const struct mdm_row *row, const struct svc_dev *d)
 {
 	const Pb__Pool *pool = mdm_pool(r->svc->st, mdm_device(r->svc->st, d->id)->pool);
+	const struct ledger_pool *ledger = &svc_pool(r->svc, pool->id)->ledger;
 	uint64_t all = d->stats.free + d->stats.used;
 	uint64_t copies = d->filling * r->copy_bytes + room_of_copy(r, row);
 	uint64_t kept = all / 100 * LAST_ROOM_PCT;
+	bool outgrown = r->pool->table && ledger->overcommitted, fits;
 
-	/* A migration that has outgrown its pool does not get the spare. */
-	if (r->pool->table && svc_pool(r->svc, pool->id)->ledger.overcommitted)
-		kept = MAX(kept, all / 100 * pool->spare_pct);
-	return !d->reported || d->stats.free >= copies + copies / 4 + kept;
+	/* A migration that has outgrown its pool leaves the spare, besides the thick space. */
+	if (outgrown)
+		kept = MAX(kept, all / 100 * pool->spare_pct) +
+		       ledger->unwritten / pool->pg_count * d->ledger.pgs[ASH_REPLICA_IN_SYNC];
+	fits = !d->reported || d->stats.free >= copies + copies / 4 + kept;
+	ASH_COVER_IF("outgrown_migration_waits", outgrown && !fits);
+	return fits;
 }
 
 /* Another copy in the fault unit that @device is in; NULL = none. */

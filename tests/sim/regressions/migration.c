@@ -52,17 +52,28 @@ static void grow_during_migration(struct capacity *k)
 		sim_fail(k->w, PROMISE_FIT, "a volume grows although its target is full");
 }
 
-/* The moves must not take the target's spare on the strength of outdated reports. */
-static void outgrow_target_unreported(struct capacity *k)
+static void outgrow_target_with_reports_held(struct capacity *k, uint64_t held_ns)
 {
 	start_migration(k);
 	orders_steer(k, step_volume(k, THIN), PB__MIGRATE_ACTION__MIGRATE_PAUSE);
 	capacity_pass(k, REPORTS_NS);
-	reports_hold(k, ~0U, 60 * SIM_S, true);
+	reports_hold(k, ~0U, held_ns, true);
 	step_grow(k, step_share(k, 80));
 	orders_steer(k, step_volume(k, THIN), PB__MIGRATE_ACTION__MIGRATE_RESUME);
 	capacity_pass(k, 30 * SIM_S);
 	charges_check(k);
+}
+
+/* The moves must not take the target's spare on the strength of outdated reports. */
+static void outgrow_target_unreported(struct capacity *k)
+{
+	outgrow_target_with_reports_held(k, 60 * SIM_S);
+}
+
+/* Nor once the reports arrive: the thick volume's unwritten space is no part of the spare. */
+static void outgrow_target(struct capacity *k)
+{
+	outgrow_target_with_reports_held(k, 5 * SIM_S);
 }
 
 static void split_and_grow(struct capacity *k)
@@ -109,6 +120,11 @@ const struct regression regressions_of_migration[] = {
 	 .shape = {.sdss = 2, .pools = 2},
 	 .prepare = with_fuller_target,
 	 .provoke = outgrow_target_unreported},
+	{.name = "migrating_volume_outgrows_its_target",
+	 .marks = {"outgrown_migration_waits"},
+	 .shape = {.sdss = 2, .pools = 2},
+	 .prepare = with_fuller_target,
+	 .provoke = outgrow_target},
 	{.name = "sideline_and_migration_disagree_on_a_primary",
 	 .marks = {"move_needs_sidelined_primary", "sideline_outlasts_migration"},
 	 .shape = {.sdss = 3, .pools = 2},

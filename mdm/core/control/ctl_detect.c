@@ -283,6 +283,7 @@ void ctl_detect(struct mdm_service *svc, uint64_t now)
 {
 	uint64_t limit = svc->st->system->fail_after_ms * SVC_MS, first = ASH_TIME_NEVER;
 	uint64_t *list = ash_xcalloc(svc->st->table[PB__KIND__KIND_SDS].count, sizeof(*list));
+	uint64_t last = 0;
 	size_t count = 0;
 	bool more = false;
 
@@ -295,15 +296,16 @@ void ctl_detect(struct mdm_service *svc, uint64_t now)
 		list[count++] = sds->id;
 		if (known->heard_ns < first)
 			first = known->heard_ns;
+		if (known->heard_ns > last)
+			last = known->heard_ns;
 	}
-	/* Is there one that fell silent at the same time and has not quite reached the limit? */
+	/* Is there one that fell silent with any of them, and has not quite reached the limit? */
 	MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds) {
 		const struct svc_sds *known = svc_sds(svc, sds->id);
 		uint64_t silent = silent_ns(known, now);
 
 		more |= count && sds->up && !known->failing && silent < limit &&
-			silent + TOGETHER_MS * SVC_MS >= limit &&
-			known->heard_ns <= first + TOGETHER_MS * SVC_MS;
+			known->heard_ns <= last + TOGETHER_MS * SVC_MS;
 	}
 	if (count && !more && !ctl_verdicts_deferred(svc) && !awaits_search(svc, now) &&
 	    (now - first >= PATIENCE * limit || verdict_wanted(svc) || !is_no_hurry(svc))) {

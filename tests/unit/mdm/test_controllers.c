@@ -133,6 +133,27 @@ static void those_that_fall_together_fail_in_one_step(void **state)
 	desk_close(&d);
 }
 
+/* The first and the last fall silent too far apart, but each is close to the one between them. */
+static void a_staggered_outage_fails_in_one_step(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 4);
+	desk_volume(&d, NULL);
+	desk_pass(&d, 3000);
+	for (unsigned i = 0; i < 3; i++) {
+		desk_servers[i].next_ns = d.now; /* its last heartbeat */
+		desk_pass(&d, 10);
+		die(&desk_servers[i]);
+		desk_pass(&d, 170);
+	}
+	desk_pass(&d, 6000);
+	assert_int_equal(d.of_case[PB__COMMAND__C_SDS_STATE], 1);
+	for (unsigned i = 0; i < 4; i++)
+		assert_int_equal(mdm_sds(d.c.st, d.c.sds[i])->up, i == 3);
+	desk_close(&d);
+}
+
 /* A flood of requests keeps it from its heartbeats. To fail it would end all of them unanswered,
  * and they would come again. */
 static void who_alone_has_the_data_gets_more_time(void **state)
@@ -666,6 +687,7 @@ int main(void)
 		cmocka_unit_test(own_stall_is_forgiven),
 		cmocka_unit_test(a_late_leader_finds_the_dead),
 		cmocka_unit_test(those_that_fall_together_fail_in_one_step),
+		cmocka_unit_test(a_staggered_outage_fails_in_one_step),
 		cmocka_unit_test(who_alone_has_the_data_gets_more_time),
 		cmocka_unit_test(overloaded_ones_do_not_fall_in_a_row),
 		cmocka_unit_test(whole_set_back_is_served_at_once),

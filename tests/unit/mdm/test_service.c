@@ -390,6 +390,26 @@ static void a_successor_is_no_copy(void **state)
 	desk_close(&d);
 }
 
+/* The network has delayed the predecessor's last heartbeats. */
+static void a_successor_at_the_same_address_is_not_remembered_as_a_clone(void **state)
+{
+	struct desk_server *slot = &desk_servers[0], old, next;
+	struct desk d;
+
+	desk_cluster(&d, 3);
+	desk_pass(&d, 400);
+	old = *slot;
+	*slot = (struct desk_server){.uuid = old.uuid, .process = 900};
+	assert_int_equal(desk_register(&d, slot), ASH_E_IN_USE);
+	next = *slot;
+	*slot = old;
+	desk_pass(&d, 1000);
+	*slot = next;
+	desk_pass(&d, 400);
+	assert_int_equal(desk_register(&d, slot), 0);
+	desk_close(&d);
+}
+
 static void everything_may_be_freed_at_any_time(void **state)
 {
 	struct desk d;
@@ -525,6 +545,7 @@ int main(void)
 		cmocka_unit_test(a_copied_server_leaves_the_first_alone),
 		cmocka_unit_test(a_copied_server_does_not_win_by_a_new_leader),
 		cmocka_unit_test(a_successor_is_no_copy),
+		cmocka_unit_test(a_successor_at_the_same_address_is_not_remembered_as_a_clone),
 		cmocka_unit_test(everything_may_be_freed_at_any_time),
 		cmocka_unit_test(tie_breaker_hands_on),
 		cmocka_unit_test(a_transfer_is_answered_before_its_session_is_redirected),

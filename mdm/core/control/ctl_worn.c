@@ -17,7 +17,7 @@ static bool is_worn(const struct repair *r, uint64_t device, uint32_t pg)
 	const struct svc_dev *d = repair_usable(r, device);
 
 	for (size_t i = 0; d && r->now >= d->worn_ns && i < d->worn_count; i++)
-		if (d->worn[i] == pg)
+		if (d->worn[i] == pg && (!d->worn_pools || d->worn_pools[i] == r->pool->id))
 			return true;
 	return false;
 }

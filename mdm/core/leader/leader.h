@@ -249,6 +249,7 @@ struct svc_dev {
 	size_t damaged_count;
 	uint32_t
 		*worn; /* groups whose copy there has blocks that can neither be read nor written */
+	uint64_t *worn_pools; /* the pool or migration table of each; NULL if the SDS names none */
 	size_t worn_count;
 	uint64_t worn_ns; /* no copy leaves for that before */
 	uint64_t full_ns; /* it had no room for what returned to it: not tried before; 0 = it had */

@@ -61,6 +61,7 @@ void svc_forget_records(struct mdm_service *svc)
 		use_list_set(&dev->uses, NULL, 0);
 		free(dev->damaged);
 		free(dev->worn);
+		free(dev->worn_pools);
 		free(dev);
 	}
 	for (at = 0; (pool = ash_htab_next(&svc->pools, &at, NULL));) {

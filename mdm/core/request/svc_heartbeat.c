@@ -49,6 +49,12 @@ static void take_damaged(struct mdm_service *svc, struct svc_dev *dev, const Pb_
 {
 	take_groups(&dev->damaged, &dev->damaged_count, from->damaged, from->n_damaged);
 	take_groups(&dev->worn, &dev->worn_count, from->worn, from->n_worn);
+	free(dev->worn_pools);
+	dev->worn_pools = NULL;
+	if (from->n_worn && from->n_worn_pools == from->n_worn) {
+		dev->worn_pools = ash_xcalloc(from->n_worn, sizeof(*dev->worn_pools));
+		memcpy(dev->worn_pools, from->worn_pools, from->n_worn * sizeof(*dev->worn_pools));
+	}
 	if (from->n_worn)
 		worn_told(svc);
 }
@@ -88,6 +94,8 @@ static void take_stats(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t
 		d->stats.damaged = NULL;
 		d->stats.n_worn = 0;
 		d->stats.worn = NULL;
+		d->stats.n_worn_pools = 0;
+		d->stats.worn_pools = NULL;
 		d->stats.n_lost = 0;
 		d->stats.lost = NULL;
 		d->stats.n_differing = 0;

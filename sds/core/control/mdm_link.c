@@ -402,7 +402,8 @@ struct beat {
 	Pb__PeerLatency *latency, **latencies;
 	size_t n_latencies;
 	Pb__DeviceStats *dev;
-	struct sds_damaged *damaged, *worn;
+	struct sds_damaged *damaged;
+	struct sds_worn *worn;
 	struct beat_lost *lost;
 	struct sds_differing_report *differing;
 	Pb__DeviceStats **devs;
@@ -527,7 +528,8 @@ static void put_devices(struct sds *s, struct beat *b, bool slow)
 		d->more_damaged = b->damaged[b->n_devs].more;
 		damage_worn(dev, &b->worn[b->n_devs]);
 		d->worn = b->worn[b->n_devs].pg;
-		d->n_worn = b->worn[b->n_devs].count;
+		d->worn_pools = b->worn[b->n_devs].pool;
+		d->n_worn = d->n_worn_pools = b->worn[b->n_devs].count;
 		put_lost(dev, &b->lost[b->n_devs], d);
 		differing_report(dev, &b->differing[b->n_devs], d);
 		scrub_fill(dev, d);

@@ -19,6 +19,13 @@ struct sds_damaged {
 	bool more; /* than there is room for */
 };
 
+/* Some of the PGs whose replica on the device must be rebuilt to replace a bad block. */
+struct sds_worn {
+	uint64_t pool[DAMAGED_MAX]; /* or migration table */
+	uint32_t pg[DAMAGED_MAX];
+	uint32_t count;
+};
+
 /* The rounds in which a secondary refers its bad blocks to their primaries (referral.c). */
 struct sds_referral_round {
 	bool active;

@@ -75,15 +75,17 @@ void damage_groups(const struct sds_dev *dev, struct sds_damaged *ret)
 	sds_store_ill_blocks(dev->store, found, &f);
 }
 
-void damage_worn(struct sds_dev *dev, struct sds_damaged *ret)
+void damage_worn(struct sds_dev *dev, struct sds_worn *ret)
 {
 	if (!dev->damage.worn)
 		return;
 	ash_list_each(l, &dev->s->local_pgs) {
 		const struct sds_pg *pg = ash_container_of(l, struct sds_pg, local);
 
-		if (pg->worn && pg->dev == dev)
-			add(ret, pg->pg);
+		if (!pg->worn || pg->dev != dev || ret->count == DAMAGED_MAX)
+			continue;
+		ret->pool[ret->count] = pg->pool->id;
+		ret->pg[ret->count++] = pg->pg;
 	}
 	dev->damage.worn = ret->count;
 }

@@ -342,6 +342,6 @@ void damage_tick(struct sds_dev *dev, uint64_t now);
 /* Those of now. */
 void damage_groups(const struct sds_dev *dev, struct sds_damaged *ret);
 /* Groups with blocks there that can neither be read nor written. */
-void damage_worn(struct sds_dev *dev, struct sds_damaged *ret);
+void damage_worn(struct sds_dev *dev, struct sds_worn *ret);
 
 #endif

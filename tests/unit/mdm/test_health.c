@@ -622,6 +622,32 @@ static void a_copy_that_cannot_be_mended_in_place_leaves(void **state)
 	desk_close(&d);
 }
 
+/* A migration table numbers its PGs like its pool. */
+static void a_bad_block_of_another_table_leaves_the_pools_pg_alone(void **state)
+{
+	uint32_t pg = 0;
+	uint64_t table;
+	Pb__DeviceStats *stats;
+	struct desk d;
+
+	all_are_well(&d, 4);
+	table = d.c.pool + 1;
+	stats = &desk_servers[server_of(&d, row(&d, 0)->replica[row(&d, 0)->primary - 1].device)]
+			 .stats;
+	stats->worn = &pg;
+	stats->worn_pools = &table;
+	stats->n_worn = stats->n_worn_pools = 1;
+	pass(&d, 30);
+	assert_int_equal(row(&d, 0)->handover, 0);
+	table = d.c.pool;
+	pass(&d, 3);
+	assert_int_not_equal(row(&d, 0)->handover, 0);
+	stats->n_worn = stats->n_worn_pools = 0;
+	stats->worn = NULL;
+	stats->worn_pools = NULL;
+	desk_close(&d);
+}
+
 /* Two fault units: no copy is given up that cannot be made anew. */
 static void nowhere_else_to_go(void **state)
 {
@@ -819,6 +845,7 @@ int main(void)
 		cmocka_unit_test(a_maintenance_can_be_forced),
 		cmocka_unit_test(no_disk_is_removed_in_trust_of_a_dead_server),
 		cmocka_unit_test(a_copy_that_cannot_be_mended_in_place_leaves),
+		cmocka_unit_test(a_bad_block_of_another_table_leaves_the_pools_pg_alone),
 		cmocka_unit_test(nowhere_else_to_go),
 		cmocka_unit_test(no_room_for_its_copies),
 		cmocka_unit_test(errors_are_told_once_an_hour),

@@ -398,7 +398,7 @@ static void answer_block(struct sds_op *op)
  * the block is lost with that copy. */
 static void what_cannot_be_mended_in_place_is_told(void **state)
 {
-	struct sds_damaged worn = {0}, none = {0};
+	struct sds_worn worn = {0}, none = {0};
 	struct side *x = side_new(0);
 	struct sds_op *op;
 
@@ -409,6 +409,7 @@ static void what_cannot_be_mended_in_place_is_told(void **state)
 	assert_int_equal(wait_for(x), 0);
 	damage_worn(&x->dev, &worn);
 	assert_int_equal(worn.count, 1);
+	assert_int_equal(worn.pool[0], POOL);
 	/* It leaves, and is built again. */
 	x->row.primary = 1;
 	new_row(x, 8);

@@ -3,10 +3,21 @@
 #include "common/base/crc.h"
 #include "tests/unit/sds/store_crash.h"
 
+/* The read has found a write missing that the disk had acknowledged. A crash keeps that finding. */
+static void note_corrupt_blocks(struct crash *t, const struct flight *f)
+{
+	for (unsigned i = 0; i < f->count; i++)
+		if (f->state[i] == ASH_BLK_DATA &&
+		    f->crc[i] != ash_crc32c(f->data + (size_t)i * ASH_BLOCK_BYTES, ASH_BLOCK_BYTES))
+			t->m.c[f->place].b[f->first + i].hurt = true;
+}
+
 static void compare_read(struct crash *t, struct flight *f, int status)
 {
 	struct model *m = &t->m;
 
+	if (t->cache_lost && (status == -EBADMSG || status == -ENODATA))
+		note_corrupt_blocks(t, f);
 	if ((status == -EIO && t->fault_hit) || t->cache_lost ||
 	    (status == -EBADMSG &&
 	     m->c[f->place].b[f->first + f->op.bad_block - f->op.first_block].hurt))

@@ -332,7 +332,7 @@ static bool needs_cold_witness(struct change *x)
 	return any_cold;
 }
 
-/* The subject has the data, and the replica that was to take its place in the fault unit has not. */
+/* The subject has the data; the replica that was to take its place in the fault unit has not. */
 static void stop_successor(const struct change *x)
 {
 	int at = beside(x);

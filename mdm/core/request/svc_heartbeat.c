@@ -125,6 +125,8 @@ static void take_beat(struct mdm_service *svc, const Pb__Heartbeat *r, uint64_t 
 
 	svc_heard(svc, known);
 	known->version = r->map_version;
+	if (r->challenge == known->twin_ns)
+		known->echoed_ns = r->challenge;
 	data_keys_heartbeat(known, r->data_auth);
 	agentless_heartbeat(svc, r->data_auth);
 	take_stats(svc, r, sds);
@@ -159,6 +161,7 @@ void svc_heartbeat(struct mdm_session *s, uint64_t id, const Pb__Heartbeat *r)
 		mdm_iostat_take(svc, sds->id, r->io);
 		service_levels_take(svc, r->io);
 		drill_take_io(svc, r->io);
+		hb.challenge = svc_sds(svc, sds->id)->twin_ns;
 		hb.count_clients = links_ask_clients(svc, sds->id);
 		hb.list_nodes = lacks_nodes(svc, r);
 		ledger_tell_sds(svc, sds, r, &hb);

@@ -255,17 +255,10 @@ static bool lives(struct mdm_service *svc, const Pb__Sds *sds, const struct mdm_
 	return false;
 }
 
-/* Two processes cannot listen there, so the earlier one has ended, however late it is heard. */
-static bool took_over_address(const Pb__Sds *sds, const Pb__SdsRegister *r)
-{
-	return sds->n_endpoints && sds->endpoints[0]->port == r->endpoints[0]->port &&
-	       mdm_bytes_equal(&sds->endpoints[0]->ip, &r->endpoints[0]->ip);
-}
-
 /*
  * Somebody copied a server, with the UUID in its state directory. Each of the two would end what
- * the other has, several times a second. One that was there beside the first for a while is not
- * taken for it later either, when the first is restarted.
+ * the other has, several times a second. A proven clone is also refused while the first restarts.
+ * The proof is an echo of the challenge: a mere heartbeat may be the late one of a predecessor.
  */
 static bool is_twin(const struct mdm_session *s, const Pb__SdsRegister *r)
 {
@@ -281,8 +274,7 @@ static bool is_twin(const struct mdm_session *s, const Pb__SdsRegister *r)
 	known = svc_sds(svc, sds->id);
 	again = !memcmp(known->twin, r->session.data, 16);
 	if (!lives(svc, sds, s))
-		return again && known->heard_ns > known->twin_ns + SILENT_MS * SVC_MS &&
-		       !took_over_address(sds, r);
+		return again && known->echoed_ns == known->twin_ns;
 	if (!again) {
 		memcpy(known->twin, r->session.data, 16);
 		known->twin_ns = svc_now(svc);

@@ -25,6 +25,7 @@ struct sds_control {
 	uint64_t listed_ns;	       /* the last slow beat */
 	uint64_t layers_version;       /* of the last map that changed a layer or began a cut */
 	uint32_t worst_turn_ms;
+	uint64_t challenge;	   /* of the last heartbeat reply */
 	uint64_t clients_asked_ns; /* 0: the MDM does not want to know, or has been told */
 	uint64_t clients_next_ns;  /* not before then again */
 	uint64_t clients_since_ns; /* since when it wants to; 0 = it does not */

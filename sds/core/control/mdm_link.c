@@ -365,6 +365,7 @@ static void beaten(void *arg, int result, const Pb__Reply *reply)
 	/* Any other lost list went with its session: the next one begins with another. */
 	if (result || reply->r_case != PB__REPLY__R_HEARTBEAT)
 		return;
+	s->control->challenge = reply->heartbeat->challenge;
 	share_update(s, reply->heartbeat);
 	volume_class_heartbeat_reply(s, reply->heartbeat);
 	shard_heartbeat_reply(s, reply->heartbeat);
@@ -676,6 +677,7 @@ static void beat(struct sds *s, uint64_t now)
 	hb.resync = b.syncs;
 	put_clients(s, &hb, now);
 	hb.worst_turn_ms = s->control->worst_turn_ms;
+	hb.challenge = s->control->challenge;
 	hb.session.data = s->cfg.session;
 	hb.session.len = 16;
 	hb.sds = s->self;

@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+import time
 import types
 
 import nbd
@@ -105,6 +106,18 @@ def test_a_clone_is_refused_and_the_real_server_returns(scene):
     scene.c.wait_in_sync(20)
     scene.stop("sds2")
     scene.expect(b"new ")
+
+
+@pytest.mark.ci
+def test_a_clone_that_ran_beside_the_original_does_not_take_over_during_its_restart(scene):
+    scene.start_clone("sds1")
+    wait_until("the refusal", 20, lambda: "same UUID" in (scene.images / "sds1" / "log").read_text())
+    time.sleep(2)  # both run
+    scene.stop("sds1")
+    time.sleep(5)  # the clone keeps trying
+    scene.c.control("start", "sds1")
+    scene.c.wait_in_sync(20)
+    assert not scene.events("SDS_MOVED")
 
 
 @pytest.mark.full

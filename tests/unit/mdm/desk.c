@@ -204,6 +204,7 @@ static void heartbeat(struct desk *d, struct desk_server *s)
 		silents[hb.n_silent] = &silent[hb.n_silent];
 		hb.n_silent++;
 	}
+	hb.challenge = s->challenge;
 	hb.clients_counted = s->asked;
 	hb.clients = s->asked ? s->clients : 0;
 	hb.clients_lost = s->asked ? s->clients_lost : 0;
@@ -211,6 +212,8 @@ static void heartbeat(struct desk *d, struct desk_server *s)
 	req.heartbeat = &hb;
 	mdm_service_request(d->svc, s->c->s, &req);
 	s->asked = s->c->reply->heartbeat && s->c->reply->heartbeat->count_clients;
+	if (s->c->reply->heartbeat && !s->replies_late)
+		s->challenge = s->c->reply->heartbeat->challenge;
 	desk_run(d);
 }
 

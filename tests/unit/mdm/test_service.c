@@ -391,22 +391,20 @@ static void a_successor_is_no_copy(void **state)
 }
 
 /* The network has delayed the predecessor's last heartbeats. */
-static void a_successor_at_the_same_address_is_not_remembered_as_a_clone(void **state)
+static void a_successor_is_not_remembered_as_a_clone(void **state)
 {
-	struct desk_server *slot = &desk_servers[0], old, next;
+	struct desk_server *old = &desk_servers[0], *next = &desk_servers[7];
 	struct desk d;
 
 	desk_cluster(&d, 3);
 	desk_pass(&d, 400);
-	old = *slot;
-	*slot = (struct desk_server){.uuid = old.uuid, .process = 900};
-	assert_int_equal(desk_register(&d, slot), ASH_E_IN_USE);
-	next = *slot;
-	*slot = old;
+	old->replies_late = true;
+	*next = (struct desk_server){.uuid = old->uuid, .process = 900};
+	assert_int_equal(desk_register(&d, next), ASH_E_IN_USE);
 	desk_pass(&d, 1000);
-	*slot = next;
+	old->alive = false;
 	desk_pass(&d, 400);
-	assert_int_equal(desk_register(&d, slot), 0);
+	assert_int_equal(desk_register(&d, next), 0);
 	desk_close(&d);
 }
 
@@ -545,7 +543,7 @@ int main(void)
 		cmocka_unit_test(a_copied_server_leaves_the_first_alone),
 		cmocka_unit_test(a_copied_server_does_not_win_by_a_new_leader),
 		cmocka_unit_test(a_successor_is_no_copy),
-		cmocka_unit_test(a_successor_at_the_same_address_is_not_remembered_as_a_clone),
+		cmocka_unit_test(a_successor_is_not_remembered_as_a_clone),
 		cmocka_unit_test(everything_may_be_freed_at_any_time),
 		cmocka_unit_test(tie_breaker_hands_on),
 		cmocka_unit_test(a_transfer_is_answered_before_its_session_is_redirected),

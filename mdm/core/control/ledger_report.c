@@ -148,7 +148,7 @@ static void warn_devices(struct mdm_service *svc, const Pb__Pool *pool,
 
 	if (cap->devices && cap->units == 1)
 		mdm_reason_add_pool(q, MDM_WARNING, "POOL_SINGLE_FAULT_UNIT", s,
-				    "all devices are in one fault unit; %s replicas need %s",
+				    "all working devices are in one fault unit; %s replicas need %s",
 				    mdm_replicas_word(pool), mdm_replicas_word(pool));
 	if (a->limits.spare_spent)
 		warn_spent(svc, pool, &a->limits, q, s);

@@ -34,6 +34,7 @@ void ctl_start(struct mdm_service *svc)
 	svc->repaired_version = svc->placed_version = svc->left_version = svc->maintained_version =
 		svc->groups_version = UINT64_MAX;
 	svc->repair_ns = svc->watch_ns = svc->transfer_ns = svc->linked_ns = 0;
+	svc->verdict_ns = 0;
 	svc->transfer_ms = 0;
 	svc->shutdown = (struct svc_shutdown){0};
 	svc->ledger = (struct svc_ledger){0};
@@ -307,8 +308,13 @@ void ctl_detect(struct mdm_service *svc, uint64_t now)
 		more |= count && sds->up && !known->failing && silent < limit &&
 			known->heard_ns <= last + TOGETHER_MS * SVC_MS;
 	}
-	if (count && !more && !ctl_verdicts_deferred(svc) && !awaits_search(svc, now) &&
-	    (now - first >= PATIENCE * limit || verdict_wanted(svc) || !is_no_hurry(svc))) {
+	if (!count || ctl_verdicts_deferred(svc) || awaits_search(svc, now) ||
+	    (now - first < PATIENCE * limit && !verdict_wanted(svc) && is_no_hurry(svc)))
+		svc->verdict_ns = 0;
+	else if (!svc->verdict_ns)
+		svc->verdict_ns = now + limit; /* others may keep falling silent */
+	if (svc->verdict_ns && (!more || now >= svc->verdict_ns)) {
+		svc->verdict_ns = 0;
 		MDM_EACH(svc->st, PB__KIND__KIND_SDS, Pb__Sds, sds)
 			if (awaits_exit(svc, sds, now) && !svc_sds(svc, sds->id)->silent)
 				list[count++] = sds->id;

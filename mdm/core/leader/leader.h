@@ -417,8 +417,9 @@ struct mdm_service {
 	uint64_t whole_ns;	       /* when a whole map was last pushed */
 	struct mdm_map_packer *packer; /* state/packed_map.h */
 	uint64_t exited_ns;	       /* of the latest exit report; 0 = none */
-	uint64_t search_ns; /* ctl_detect.c: SDSs may be looking for the leader until then */
-	uint64_t maps_ns;   /* that registrations have spent on maps since the last pushes */
+	uint64_t search_ns;  /* ctl_detect.c: SDSs may be looking for the leader until then */
+	uint64_t verdict_ns; /* ctl_detect.c: silent SDSs fail by then; 0 = none is due */
+	uint64_t maps_ns;    /* that registrations have spent on maps since the last pushes */
 	struct ash_htab sdss, devs, pools;
 	struct ash_htab space_reports;	     /* control/space_parts.c */
 	struct svc_estimates *estimates;     /* control/estimates.c; NULL until needed */

@@ -154,6 +154,46 @@ static void a_staggered_outage_fails_in_one_step(void **state)
 	desk_close(&d);
 }
 
+static void a_long_staggered_outage_delays_a_failover_by_one_timeout(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 8);
+	desk_volume(&d, NULL);
+	desk_pass(&d, 3000);
+	for (unsigned i = 0; i < 7; i++) {
+		desk_servers[i].next_ns = d.now; /* its last heartbeat */
+		desk_pass(&d, 10);
+		die(&desk_servers[i]);
+		desk_pass(&d, 230);
+	}
+	desk_pass(&d, 2150 - 7 * 240);
+	assert_false(mdm_sds(d.c.st, d.c.sds[0])->up);
+	desk_close(&d);
+}
+
+/* Their heartbeats are 1.4 s apart, so one of them is always about to reach the timeout. */
+static void overloaded_ones_do_not_keep_a_dead_one_up(void **state)
+{
+	struct desk d;
+
+	desk_cluster(&d, 8);
+	desk_volume(&d, NULL);
+	desk_pass(&d, 3000);
+	die(&desk_servers[7]);
+	for (unsigned turn = 0; turn < 31 && mdm_sds(d.c.st, d.c.sds[7])->up; turn++) {
+		struct desk_server *s = &desk_servers[turn % 7];
+
+		s->next_ns = d.now;
+		s->alive = true;
+		desk_pass(&d, 10);
+		s->alive = false;
+		desk_pass(&d, 190);
+	}
+	assert_false(mdm_sds(d.c.st, d.c.sds[7])->up);
+	desk_close(&d);
+}
+
 /* A flood of requests keeps it from its heartbeats. To fail it would end all of them unanswered,
  * and they would come again. */
 static void who_alone_has_the_data_gets_more_time(void **state)
@@ -688,6 +728,8 @@ int main(void)
 		cmocka_unit_test(a_late_leader_finds_the_dead),
 		cmocka_unit_test(those_that_fall_together_fail_in_one_step),
 		cmocka_unit_test(a_staggered_outage_fails_in_one_step),
+		cmocka_unit_test(a_long_staggered_outage_delays_a_failover_by_one_timeout),
+		cmocka_unit_test(overloaded_ones_do_not_keep_a_dead_one_up),
 		cmocka_unit_test(who_alone_has_the_data_gets_more_time),
 		cmocka_unit_test(overloaded_ones_do_not_fall_in_a_row),
 		cmocka_unit_test(whole_set_back_is_served_at_once),

@@ -46,6 +46,7 @@ static void port_propose(struct mdm_port *port, const uint8_t *cmd, size_t bytes
 
 	assert_non_null(copy);
 	d->proposed++;
+	assert_true(copy->c_case < sizeof(d->of_case) / sizeof(d->of_case[0]));
 	d->of_case[copy->c_case]++;
 	/* MDMs before 0.5.0 exit on this field. */
 	for (size_t i = 0; copy->c_case == PB__COMMAND__C_PG_BATCH && i < copy->pg_batch->n_changes;

@@ -36,7 +36,7 @@ struct desk {
 	int fail_with;	   /* proposals end with this and are not applied */
 	bool hold;	   /* proposals wait */
 	unsigned proposed; /* in all */
-	unsigned of_case[2112];
+	unsigned of_case[4096];
 	struct desk_client client[DESK_CLIENTS];
 	unsigned transfers;
 	uint64_t joining_label_seq; /* for report() */

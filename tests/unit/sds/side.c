@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "common/base/crc.h"
+#include "sds/core/base/layer_owner.h"
 #include "sds/core/repair/equalize.h"
 #include "sds/core/store/retain.h"
 #include "tests/unit/sds/one_volume_map.h"
@@ -131,6 +132,7 @@ void side_free(struct side *x)
 	equalize_free_all(&x->s);
 	sds_locks_done(&x->s.locks);
 	ash_iostat_done(&x->s.iostat.deltas);
+	layer_owners_forget(&x->s);
 	ash_htab_done(&x->s.pool_by_id);
 	ash_map_free(x->s.map);
 	free(x->s.preq);

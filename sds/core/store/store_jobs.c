@@ -313,7 +313,7 @@ static void info_of(const struct sds_store *s, uint64_t i, struct sds_chunk_info
 	const struct sds_ext *ext = &s->ext[i];
 	struct sds_entry scratch;
 
-	info->small = ext->e.flags & SDS_EXT_SMALL;
+	*info = (struct sds_chunk_info){.small = ext->e.flags & SDS_EXT_SMALL};
 	info->no_extent = sds_is_mark(s, (uint32_t)i) && !info->small;
 	info->bytes = info->no_extent ? 0 : ASH_CHUNK_BYTES;
 	if (info->small)

@@ -147,9 +147,10 @@ static void warn_devices(struct mdm_service *svc, const Pb__Pool *pool,
 	uint32_t per_device = cap->devices ? ash_pool_replicas(pool) * s->pgs / cap->devices : 0;
 
 	if (cap->devices && cap->units == 1)
-		mdm_reason_add_pool(q, MDM_WARNING, "POOL_SINGLE_FAULT_UNIT", s,
-				    "all working devices are in one fault unit; %s replicas need %s",
-				    mdm_replicas_word(pool), mdm_replicas_word(pool));
+		mdm_reason_add_pool(
+			q, MDM_WARNING, "POOL_SINGLE_FAULT_UNIT", s,
+			"all working devices are in one fault unit; %s replicas need %s",
+			mdm_replicas_word(pool), mdm_replicas_word(pool));
 	if (a->limits.spare_spent)
 		warn_spent(svc, pool, &a->limits, q, s);
 	else

@@ -137,7 +137,7 @@ struct svc_sds {
 	/* svc_sds.c: another process that says to be this SDS, and since when */
 	uint8_t twin[16];
 	uint64_t twin_ns;
-	uint64_t echoed_ns; /* @twin_ns, once the registered process has echoed it */
+	uint64_t echoed_ns;	  /* @twin_ns, once the registered process has echoed it */
 	char address_before[256]; /* of the registration that is under way */
 	/* ctl_maintain.c: its groups on the way into maintenance, or back from it */
 	struct svc_work upkeep;

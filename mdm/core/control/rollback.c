@@ -381,6 +381,7 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 
 	if (!dev)
 		return ash_error_ok();
+	svc_sds(svc, s->sds)->diskless = false;
 	if (!is_behind(svc, dev, found)) {
 		note_admitted(svc, dev, found);
 		return ash_error_ok();
@@ -409,6 +410,16 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 			      advice(svc, dev));
 }
 
+void rollback_note_disks(struct mdm_service *svc, uint64_t sds, const Pb__SdsRegister *r)
+{
+	struct svc_sds *known = svc_sds(svc, sds);
+
+	known->diskless = true;
+	for (size_t i = 0; i < r->n_devices; i++)
+		if (device_of(svc, sds, r->devices[i]))
+			known->diskless = false;
+}
+
 bool rollback_displaces(struct mdm_service *svc, const Pb__Sds *sds, const Pb__SdsRegister *r)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
@@ -417,7 +428,13 @@ bool rollback_displaces(struct mdm_service *svc, const Pb__Sds *sds, const Pb__S
 	for (size_t i = 0; i < r->n_devices; i++) {
 		const Pb__Device *dev = device_of(svc, sds->id, r->devices[i]);
 
-		if (dev && is_refused(svc, dev) && !is_behind(svc, dev, r->devices[i]))
+		if (!dev || is_behind(svc, dev, r->devices[i]))
+			continue;
+		if (is_refused(svc, dev))
+			return true;
+		/* is_behind() lets an open disk of an earlier incarnation pass. */
+		if (svc_sds(svc, sds->id)->diskless &&
+		    r->devices[i]->incarnation >= dev->incarnation)
 			return true;
 	}
 	return false;

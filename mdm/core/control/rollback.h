@@ -26,7 +26,9 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 struct ash_error rollback_check_accept(const struct mdm_service *svc, const Pb__Device *dev);
 /* Refuses while accepting @dev would discard a replica that went down with it and may be intact. */
 struct ash_error rollback_check_discarded(struct mdm_service *svc, const Pb__Device *dev);
-/* The registered process of @sds has only older images, and @r comes with a real disk. */
+/* Notes whether the process that has registered as @sds with @r has any of its disks. */
+void rollback_note_disks(struct mdm_service *svc, uint64_t sds, const Pb__SdsRegister *r);
+/* The registered process of @sds has only older images or no disk, and @r has a real disk. */
 bool rollback_displaces(struct mdm_service *svc, const Pb__Sds *sds, const Pb__SdsRegister *r);
 /* Raises an event if @sds has registered at another address than @before, as a clone would. */
 void rollback_note_address(struct mdm_service *svc, const Pb__Sds *sds, const char *before);

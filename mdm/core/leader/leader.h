@@ -138,6 +138,7 @@ struct svc_sds {
 	uint8_t twin[16];
 	uint64_t twin_ns;
 	uint64_t echoed_ns;	  /* @twin_ns, once the registered process has echoed it */
+	bool diskless;		  /* rollback.c: the registered process has shown no disk */
 	char address_before[256]; /* of the registration that is under way */
 	/* ctl_maintain.c: its groups on the way into maintenance, or back from it */
 	struct svc_work upkeep;

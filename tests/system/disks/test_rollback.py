@@ -120,6 +120,18 @@ def test_a_clone_that_ran_beside_the_original_does_not_take_over_during_its_rest
     assert not scene.events("SDS_MOVED")
 
 
+@pytest.mark.ci
+def test_the_original_displaces_a_clone_without_disks(scene):
+    (scene.images / "sds1" / "dev1.img").unlink()  # a machine image has only the system disk
+    scene.stop("sds1")
+    scene.start_clone("sds1")
+    wait_until("the clone to register", 20, lambda: scene.events("SDS_MOVED"))
+    scene.c.control("start", "sds1")
+    scene.c.wait_in_sync(20)
+    scene.stop("sds2")
+    scene.expect(b"new ")
+
+
 @pytest.mark.full
 def test_a_disk_that_is_reverted_while_open_is_refused(scene):
     subprocess.run(["dd", f"if={scene.images}/sds1/dev1.img", f"of={scene.disk('sds1')}", "bs=1M", "conv=notrunc,fsync",

@@ -261,9 +261,10 @@ static bool lives(struct mdm_service *svc, const Pb__Sds *sds, const struct mdm_
  * the other has, several times a second. A proven clone is also refused while the first restarts.
  * The proof is an echo of the challenge: a mere heartbeat may be the late one of a predecessor.
  */
-static bool is_twin(const struct mdm_session *s, const Pb__SdsRegister *r)
+static bool is_twin(const struct svc_call *call)
 {
-	struct mdm_service *svc = s->svc;
+	struct mdm_service *svc = call->svc;
+	const Pb__SdsRegister *r = call->reg;
 	const Pb__Sds *sds = mdm_find_sds_uuid(svc->st, &r->uuid);
 	struct svc_sds *known;
 	bool again;
@@ -274,7 +275,7 @@ static bool is_twin(const struct mdm_session *s, const Pb__SdsRegister *r)
 		return false;
 	known = svc_sds(svc, sds->id);
 	again = !memcmp(known->twin, r->session.data, 16);
-	if (!lives(svc, sds, s))
+	if (!lives(svc, sds, call->session))
 		return again && known->echoed_ns == known->twin_ns;
 	if (!again) {
 		memcpy(known->twin, r->session.data, 16);
@@ -296,7 +297,7 @@ static void propose_register(struct svc_call *call)
 		svc_call_error(call, &ok);
 		return;
 	}
-	if (is_twin(call->session, call->reg)) {
+	if (is_twin(call)) {
 		struct ash_error err = ash_error_make(
 			ASH_E_IN_USE,
 			"SDS \"%s\" runs elsewhere with the same UUID, at %s; if that host is a "
@@ -326,7 +327,7 @@ static bool awaits_shutdown_end(const struct svc_call *call)
 	const Pb__Sds *self = mdm_find_sds_uuid(svc->st, &call->reg->uuid);
 
 	if (!self || !self->up || mdm_bytes_equal(&self->session, &call->reg->session) ||
-	    lives(svc, self, call->session))
+	    lives(svc, self, call->session) || is_twin(call))
 		return false;
 	if (shutdown_is_pending(svc))
 		shutdown_note_restart(svc, self->id);

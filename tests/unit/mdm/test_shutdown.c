@@ -233,6 +233,28 @@ static void a_clone_does_not_end_it(void **state)
 	clone->process = 999;
 	assert_int_equal(desk_register(&d, clone), ASH_E_IN_USE);
 	assert_true(shutdown_is_pending(d.svc));
+	desk_pass(&d, 1000);
+	stop(&d, 0, true);
+	desk_pass(&d, 400);
+	assert_int_equal(desk_register(&d, clone), ASH_E_IN_USE);
+	assert_true(shutdown_is_pending(d.svc));
+	desk_close(&d);
+}
+
+static void an_sds_may_die_while_its_registration_waits(void **state)
+{
+	struct desk_server *s = &desk_servers[0];
+	struct desk d;
+
+	begin(&d, 600);
+	stop(&d, 0, false);
+	stop(&d, 1, false);
+	desk_pass(&d, 500);
+	s->process = 999;
+	assert_int_equal(desk_register(&d, s), -1); /* no reply yet */
+	stop(&d, 0, false);
+	desk_pass(&d, 3000);
+	assert_false(mdm_sds(d.c.st, s->id)->up);
 	desk_close(&d);
 }
 
@@ -281,6 +303,7 @@ int main(void)
 		cmocka_unit_test(changing_leaders_do_not_renew_the_window),
 		cmocka_unit_test(repeating_the_command_renews_it),
 		cmocka_unit_test(a_clone_does_not_end_it),
+		cmocka_unit_test(an_sds_may_die_while_its_registration_waits),
 		cmocka_unit_test(bad_requests_are_refused),
 		cmocka_unit_test(status_is_not_ok_while_all_servers_are_silent),
 	};

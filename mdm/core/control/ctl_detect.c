@@ -78,6 +78,7 @@ static void propose_failed(struct mdm_service *svc, const uint64_t *list, size_t
 			**also = ash_xcalloc(count, sizeof(*also));
 	struct verdict *v = ash_xcalloc(1, sizeof(*v));
 	Pb__Command cmd = PB__COMMAND__INIT;
+	uint64_t shortest_ns = ASH_TIME_NEVER;
 	char reason[96] = "";
 
 	v->sds = ash_xcalloc(count, sizeof(*v->sds));
@@ -92,10 +93,13 @@ static void propose_failed(struct mdm_service *svc, const uint64_t *list, size_t
 		also[i] = &body[i];
 		known->failing = true;
 		v->sds[v->count++] = list[i];
-		if (!body[i].exited && !*reason)
-			snprintf(reason, sizeof(reason), "no heartbeat for %llu ms",
-				 (unsigned long long)((now - known->heard_ns) / SVC_MS));
+		if (!body[i].exited && now - known->heard_ns < shortest_ns)
+			shortest_ns = now - known->heard_ns;
 	}
+	/* The events of all these SDSs share the reason. */
+	if (shortest_ns != ASH_TIME_NEVER)
+		snprintf(reason, sizeof(reason), "no heartbeat for %llu ms",
+			 (unsigned long long)(shortest_ns / SVC_MS));
 	body[0].reason = reason;
 	body[0].n_also = count - 1;
 	body[0].also = also + 1;

@@ -156,6 +156,7 @@ static void a_staggered_outage_fails_in_one_step(void **state)
 
 static void a_long_staggered_outage_delays_a_failover_by_one_timeout(void **state)
 {
+	unsigned reported = 0;
 	struct desk d;
 
 	desk_cluster(&d, 8);
@@ -169,6 +170,18 @@ static void a_long_staggered_outage_delays_a_failover_by_one_timeout(void **stat
 	}
 	desk_pass(&d, 2150 - 7 * 240);
 	assert_false(mdm_sds(d.c.st, d.c.sds[0])->up);
+	for (size_t i = 0; i < d.c.st->events_count; i++) {
+		const Pb__Event *event = d.c.st->events[i];
+
+		/* The event must also be true of the SDS that fell silent last. */
+		if (!strcmp(event->code, "SDS_DOWN")) {
+			const char *ms = strstr(event->message, " for ") + strlen(" for ");
+
+			assert_in_range(strtoul(ms, NULL, 10), 1000, 1240);
+			reported++;
+		}
+	}
+	assert_int_equal(reported, 5);
 	desk_close(&d);
 }
 

@@ -456,7 +456,7 @@ enum sds_write_needs op_discard_needs(const struct sds_op *op);
 bool space_takes_all(const struct sds_op *op);
 /* The same, or it unseals a chunk for which the device has space reserved. */
 bool space_takes_kept(const struct sds_op *op);
-/* The floor that a peer's write with ASH_F_BUILD must leave. */
+/* The floor that a peer's write with ASH_F_BUILD must leave, until it proves to be thick data. */
 enum sds_space_class space_class_of_build(const struct sds_op *op);
 void op_space_again(struct sds_dev *dev);
 /* Runs op->change.step[] one after the other on every copy, then op_finish(). */

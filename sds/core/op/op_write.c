@@ -514,7 +514,7 @@ bool space_takes_all(const struct sds_op *op)
 
 enum sds_space_class space_class_of_build(const struct sds_op *op)
 {
-	if ((op->h.flags & ASH_F_MERGE) || op->dev != op->pg->built || space_takes_all(op))
+	if (op->all || (op->h.flags & ASH_F_MERGE) || op->dev != op->pg->built)
 		return SDS_SPACE_ANY;
 	return op->pg->built_new ? SDS_SPACE_REPLICA : SDS_SPACE_REPAIR;
 }

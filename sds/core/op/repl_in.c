@@ -106,10 +106,17 @@ static bool may_be_retried(const struct sds_op *op)
 	return pool && pool->sealing.data_shards;
 }
 
-/* What a thick volume was promised is looked for only when there is nothing else. */
+/* Asked only after a refusal, because it scans the volumes. */
+static bool may_take_more(const struct sds_op *op)
+{
+	if (op->sop.limit)
+		return space_takes_all(op);
+	return !op->sop.all && !op->sop.rebuild && space_takes_kept(op);
+}
+
 static void changed(struct sds_op *op, int err)
 {
-	if (err == -ENOSPC && !op->sop.all && !op->sop.rebuild && space_takes_kept(op)) {
+	if (err == -ENOSPC && may_take_more(op)) {
 		op->all = true;
 		change_begin(op);
 		return;

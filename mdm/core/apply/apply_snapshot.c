@@ -11,6 +11,7 @@
 #include "mdm/core/apply/derived_name.h"
 #include "mdm/core/apply/replication.h"
 #include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/gate.h"
 #include "mdm/core/state/index.h"
 
 #define ORIGIN_MAX 255
@@ -318,8 +319,12 @@ struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRever
 /* An import onto such a volume replaces nothing that undelete retention would have to keep. */
 static bool equals_a_snapshot(const struct mdm_state *st, const Pb__Volume *vol)
 {
+	/* 0.5.0 also counts an unmodified clone, and all members must apply an entry alike. */
+	bool any_type = !mdm_gate_enabled(st, ASH_GATE_IMPORTS);
+
 	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, vol->vtree, Pb__Volume, other)
-		if (other != vol && !other->owner && other->layer == vol->layer)
+		if (other != vol && !other->owner && other->layer == vol->layer &&
+		    (any_type || other->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT))
 			return true;
 	return false;
 }

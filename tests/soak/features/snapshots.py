@@ -79,8 +79,9 @@ def replace_contents(soak, volume, data, *args, refusals, imported=None, transfe
         soak.ashlar(*args, refusals=refusals, took_effect=took_effect)
     volume.replace_contents(data)
     if (imported or transfer) and not is_retained():
-        soak.expect(any(v is not volume and v.vtree is volume.vtree and v.data == former.data[:len(v.data)]
-                        for v in soak.model.volumes), "data", f"the import lost the contents of {volume.name}")
+        soak.expect(any(v is not volume and v.data.rstrip(b"\0") == former.data.rstrip(b"\0")  # either may have grown
+                        for v in soak.model.select(vtree=volume.vtree, kind="snapshot")),
+                    "data", f"the import lost the contents of {volume.name}")
         return
     soak.model.retained.append(former)
     if len(soak.model.retained) > MAX_RETAINED:

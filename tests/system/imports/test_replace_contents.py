@@ -125,7 +125,9 @@ def test_failures_change_nothing_and_old_contents_are_freed(make_cluster):
     assert leftovers(c) == ["v"]
     wait_space(c, "pool", "pool1", used=8)
     c.ashlar("pool", "set", "pool1", "--undelete-retention", "1d")
+    c.ashlar("volume", "clone", "v", "clone")  # has the same contents, but is no snapshot
     assert replace(c, NEW).returncode == 0
+    c.ashlar("volume", "delete", "clone", "--purge")
     c.ashlar("volume", "undelete", "v-before-revert")
     assert_contents(c, {"v": NEW, "v-before-revert": OLD})
     c.ashlar("volume", "delete", "v-before-revert", "--purge")

@@ -127,7 +127,7 @@ static void index_sessions(struct survey *v)
 		struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
 		const Pb__Sds *sds = mdm_sds(v->svc->st, s->sds);
 
-		if (sds && mdm_bytes_equal(&sds->session, &(ProtobufCBinaryData){16, s->process}))
+		if (sds && svc_is_process_of(s, sds))
 			put(&v->sessions, s->sds, s);
 		else if (s->sdc && stands_for_sdc(v, s))
 			put(&v->sessions, s->sdc, s);

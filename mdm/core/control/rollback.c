@@ -381,7 +381,8 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 
 	if (!dev)
 		return ash_error_ok();
-	svc_sds(svc, s->sds)->diskless = false;
+	if (svc_is_process_of(s, mdm_sds(svc->st, s->sds)))
+		svc_sds(svc, s->sds)->diskless = false;
 	if (!is_behind(svc, dev, found)) {
 		note_admitted(svc, dev, found);
 		return ash_error_ok();

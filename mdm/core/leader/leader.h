@@ -514,6 +514,8 @@ struct svc_sds *svc_sds(struct mdm_service *svc, uint64_t id); /* made if missin
 /* It missed more than one heartbeat, and may be dead though nobody has said so yet: no copy is
  * given up in trust of the one that it has. */
 bool svc_is_silent(struct mdm_service *svc, uint64_t id);
+/* A process that was replaced while it was paused or partitioned may still have a session. */
+bool svc_is_process_of(const struct mdm_session *s, const Pb__Sds *sds);
 /* It is not silent, and was alive after @ns. */
 bool svc_heard_since(struct mdm_service *svc, uint64_t id, uint64_t ns);
 /* Records a sign of life. */

@@ -118,6 +118,12 @@ bool svc_is_silent(struct mdm_service *svc, uint64_t id)
 	return !known->heard || svc_now(svc) - known->heard_ns >= SILENT_MS * SVC_MS;
 }
 
+bool svc_is_process_of(const struct mdm_session *s, const Pb__Sds *sds)
+{
+	return sds->session.len == sizeof(s->process) &&
+	       !memcmp(sds->session.data, s->process, sizeof(s->process));
+}
+
 bool svc_heard_since(struct mdm_service *svc, uint64_t id, uint64_t ns)
 {
 	return !svc_is_silent(svc, id) && svc_sds(svc, id)->heard_ns > ns;

@@ -40,9 +40,7 @@ static uint64_t reporter_of(const struct mdm_session *s)
 
 	if (s->role == SVC_SDC)
 		return mdm_find(s->svc->st, PB__KIND__KIND_SDC, s->sdc) ? s->sdc : 0;
-	if (!sds || !sds->up || sds->session.len != sizeof(s->process))
-		return 0;
-	return memcmp(sds->session.data, s->process, sizeof(s->process)) == 0 ? sds->id : 0;
+	return sds && sds->up && svc_is_process_of(s, sds) ? sds->id : 0;
 }
 
 /* After a network failover, the process's earlier session lingers until it times out. */

@@ -250,7 +250,7 @@ static bool lives(struct mdm_service *svc, const Pb__Sds *sds, const struct mdm_
 		const struct mdm_session *s = ash_container_of(l, struct mdm_session, node);
 
 		if (s != asks && s->role == SVC_SDS && s->sds == sds->id &&
-		    !memcmp(s->process, sds->session.data, 16))
+		    svc_is_process_of(s, sds))
 			return true;
 	}
 	return false;

@@ -55,8 +55,7 @@ static void read_sessions(const struct mdm_service *svc, Pb__Component *c)
 	ash_list_each(it, &svc->sessions) {
 		const struct mdm_session *s = ash_container_of(it, struct mdm_session, node);
 		const Pb__Sds *sds = s->sds == c->id ? mdm_sds(svc->st, c->id) : NULL;
-		bool current = sds && sds->up && mdm_is_uuid(&sds->session) &&
-			       !memcmp(sds->session.data, s->process, 16);
+		bool current = sds && sds->up && svc_is_process_of(s, sds);
 
 		if (!current && s->sdc != c->id)
 			continue;

@@ -2,6 +2,7 @@
 """Images of a running server, as a clone or a snapshot makes them, never serve old data."""
 import os
 import shutil
+import signal
 import subprocess
 import time
 import types
@@ -130,6 +131,23 @@ def test_the_original_displaces_a_clone_without_disks(scene):
     scene.c.wait_in_sync(20)
     scene.stop("sds2")
     scene.expect(b"new ")
+
+
+@pytest.mark.ci
+def test_a_paused_original_displaces_a_clone_without_disks(scene):
+    (scene.images / "sds1" / "dev1.img").unlink()
+    original = scene.c.pids()["sds1"]
+    os.kill(original, signal.SIGSTOP)
+    try:
+        scene.c.wait_down("sds1")
+        scene.start_clone("sds1")
+        wait_until("the clone to register", 20, lambda: scene.events("SDS_MOVED"))
+        scene.fill(b"3rd ")
+    finally:
+        os.kill(original, signal.SIGCONT)  # it reports its disk over its old connection
+    scene.c.wait_in_sync(20)
+    scene.stop("sds2")
+    scene.expect(b"3rd ")
 
 
 @pytest.mark.full

@@ -12,7 +12,12 @@
 #include "common/io/host/endpoint.h"
 #include "common/io/host/memory.h"
 
+#ifdef __SANITIZE_ADDRESS__
+/* ASan prepares all of an allocation at once. For gigabytes, that stalls the heartbeats. */
+#define CACHE_DEFAULT_DIVISOR 256u
+#else
 #define CACHE_DEFAULT_DIVISOR 8u
+#endif
 #define RDMA_DEFAULT_DIVISOR 4u
 #define RDMA_MIN_MIB 64u
 #define PATH_ROOM 3000u /* leaves room for file names inside the directories */

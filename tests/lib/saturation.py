@@ -78,7 +78,7 @@ class Greedy(Load):
             goes_on(self.proc, 1)
             status = self.admin.status()
             assert status["degraded_pgs"] == status["failed_pgs"] == 0, harm(self.admin)
-        assert not harm(self.admin)
+        assert not harm(self.admin), harm(self.admin)
 
     def snapshot(self) -> str:
         self.snapshots += 1
@@ -127,4 +127,4 @@ def check_saturation_is_harmless(load: Greedy, rounds: int, seconds: float) -> N
     assert report["flush"]["ops"]
     assert not load.has_reconnected(), load.log
     c.wait_fresh_reports()
-    assert not harm(c)
+    assert not harm(c), harm(c)

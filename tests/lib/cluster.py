@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The cluster of the system tests."""
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -12,6 +13,8 @@ from lib.devcluster import Cluster
 from lib.nbd_server import Nbd
 from lib.ports import claim_base
 from lib.wait import wait_until
+
+SOCKET_NUMBERS = itertools.count()
 
 
 def is_stopped(pid: int) -> bool:
@@ -74,7 +77,7 @@ class DevCluster(Cluster):
         raise AssertionError(f"volume {name} is not listed")
 
     def nbd(self, volume):
-        name = volume if len(volume) <= 12 else f"nbd{len(self.servers)}"  # a socket's path has at most 107 bytes
+        name = volume if len(volume) <= 12 else f"nbd{next(SOCKET_NUMBERS)}"  # a socket's path has at most 107 bytes
         s = Nbd(self, volume, os.path.join(self.logs, f"{name}.sock"), os.path.join(self.logs, f"nbd-{volume}.log"))
         self.servers.append(s)
         return s

@@ -48,3 +48,45 @@ def test_transfers_through_an_upgrade(cluster_of, tmp_path):
         c.ashlar("volume", "map", name, "sdc1")
         with c.opened(name) as disk:
             assert disk.pread(len(data), 0) == contents
+
+
+@pytest.mark.full
+def test_contents_that_only_a_clone_shares_are_retained_after_the_upgrade(cluster_of, tmp_path):
+    c = cluster_of("0.5.0")
+    c.up(mdms=1, sdss=2)
+    c.ashlar("pool", "set", "pool1", "--undelete-retention", "1d")
+    c.volume("v")
+    c.ashlar("snapshot", "create", "s", "--volume", "v")
+    c.ashlar("volume", "unmap", "v", "sdc1")
+    for stream, source in (("full", ["s"]), ("next", ["v", "--from", "s"])):
+        assert c.attempt("snapshot", "export", *source, "--output", tmp_path / stream).returncode == 0
+
+    def import_over_shared_contents(name, *share):
+        c.ashlar("snapshot", "import", name, "--input", tmp_path / "full", "--name", f"{name}-full")
+        c.ashlar("volume", "map", name, "sdc1")
+        with c.opened(name) as disk:
+            disk.pwrite(b"o" * 4096, 0)
+        c.ashlar("volume", "unmap", name, "sdc1")
+        c.ashlar(*share)
+        c.ashlar("snapshot", "import", name, "--input", tmp_path / "next", "--name", f"{name}-next", "--force")
+
+    def retained():
+        return [each["name"] for each in c.ashlar("volume", "list-deleted")["deleted_volumes"]]
+
+    import_over_shared_contents("old", "volume", "clone", "old", "old-clone")
+    assert retained() == []
+    for name in c.nodes:
+        c.restart(name, NEW)
+    import_over_shared_contents("mixed", "volume", "clone", "mixed", "mixed-clone")
+    assert retained() == []  # a 0.5.0 member would apply the same entry
+
+    c.upgrade()
+    import_over_shared_contents("kept", "snapshot", "create", "kept-snapshot", "--volume", "kept")
+    import_over_shared_contents("new", "volume", "clone", "new", "new-clone")
+    assert retained() == ["new-before-revert"]
+    c.restart("mdm1", NEW)  # it replays each entry under the rule of its time
+    assert retained() == ["new-before-revert"]
+    c.ashlar("volume", "undelete", "new-before-revert")
+    c.ashlar("volume", "map", "new-before-revert", "sdc1")
+    with c.opened("new-before-revert") as disk:
+        assert disk.pread(4096, 0) == b"o" * 4096

@@ -316,15 +316,23 @@ struct ash_error mdm_check_revert(const struct mdm_state *st, const Pb__CmdRever
 	return ash_failed(&err) ? err : check_detached(st, vol);
 }
 
+/* Policies and replication groups delete their snapshots without undelete retention. */
+static bool stays_until_deleted(const struct mdm_state *st, const Pb__Volume *vol)
+{
+	return vol->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT && !vol->policy &&
+	       !mdm_group_of_snapshot(st, vol->id);
+}
+
 /* An import onto such a volume replaces nothing that undelete retention would have to keep. */
 static bool equals_a_snapshot(const struct mdm_state *st, const Pb__Volume *vol)
 {
-	/* 0.5.0 also counts an unmodified clone, and all members must apply an entry alike. */
-	bool any_type = !mdm_gate_enabled(st, ASH_GATE_IMPORTS);
+	/* 0.5.0 counts any volume with these contents, and all members must apply an entry alike.
+	 */
+	bool any_volume = !mdm_gate_enabled(st, ASH_GATE_IMPORTS);
 
 	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, vol->vtree, Pb__Volume, other)
 		if (other != vol && !other->owner && other->layer == vol->layer &&
-		    (any_type || other->type == PB__VOLUME_TYPE__VOLUME_SNAPSHOT))
+		    (any_volume || stays_until_deleted(st, other)))
 			return true;
 	return false;
 }

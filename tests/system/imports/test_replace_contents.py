@@ -134,6 +134,32 @@ def test_failures_change_nothing_and_old_contents_are_freed(make_cluster):
     wait_space(c, "pool", "pool1", used=4)
 
 
+@pytest.mark.ci
+@pytest.mark.parametrize("taken_by", ["user", "policy", "replication"])
+def test_only_a_snapshot_that_does_not_expire_replaces_the_retention(make_cluster, taken_by):
+    shape = ("--mdm", "1", *SMALL, "--sdr", "1")
+    c = make_cluster(*shape)
+    add_volume(c)
+    c.ashlar("pool", "set", "pool1", "--undelete-retention", "1d")
+    if taken_by == "user":
+        c.ashlar("snapshot", "create", "s", "--volume", "v")
+    elif taken_by == "policy":
+        c.ashlar("snapshot-policy", "create", "p", "--every", "3s", "--keep", "10")
+        c.ashlar("snapshot-policy", "add-volume", "p", "v")
+        wait_until("a snapshot", 20, lambda: c.ashlar("snapshot", "list")["snapshots"])
+        c.ashlar("snapshot-policy", "set", "p", "--paused", "on")
+    else:
+        replication.pair(c, make_cluster(*shape))
+        c.ashlar("replication", "create", "g", "--peer", "dr", "--volume", "v", "--rpo", "1h")
+        replication.sync(c)
+    assert replace(c, NEW).returncode == 0
+    if taken_by == "user":
+        assert not c.ashlar("volume", "list-deleted")["deleted_volumes"]
+    else:
+        c.ashlar("volume", "undelete", "v-before-revert")
+    assert_contents(c, {"v": NEW, "s" if taken_by == "user" else "v-before-revert": OLD})
+
+
 @pytest.mark.full
 def test_a_secure_cluster_that_loses_an_sds_and_its_leader(make_cluster, tmp_path):
     c = make_cluster(*SMALL, "--sds", "3", "--secure")

@@ -264,6 +264,21 @@ static bool is_behind(const struct mdm_service *svc, const Pb__Device *dev,
 	return found->label_seq && found->label_seq < last_seq(svc, dev) && ASH_RULE(LABEL_SEQ);
 }
 
+/* is_behind() lets an open disk of an earlier incarnation pass. */
+static bool is_current(const struct mdm_service *svc, const Pb__Device *dev,
+		       const Pb__FoundDevice *found)
+{
+	return found->incarnation >= dev->incarnation && !is_behind(svc, dev, found);
+}
+
+static void note_disk(struct mdm_session *s, const Pb__Device *dev, const Pb__FoundDevice *found)
+{
+	if (is_current(s->svc, dev, found))
+		memcpy(svc_dev(s->svc, dev->id)->holder, s->process, 16);
+	else
+		rollback_note_unusable(s->svc, dev);
+}
+
 /* The process that is registered for its SDS has shown an older image of it. */
 static bool is_refused(const struct mdm_service *svc, const Pb__Device *dev)
 {
@@ -381,8 +396,7 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 
 	if (!dev)
 		return ash_error_ok();
-	if (svc_is_process_of(s, mdm_sds(svc->st, s->sds)))
-		svc_sds(svc, s->sds)->diskless = false;
+	note_disk(s, dev, found);
 	if (!is_behind(svc, dev, found)) {
 		note_admitted(svc, dev, found);
 		return ash_error_ok();
@@ -411,34 +425,48 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 			      advice(svc, dev));
 }
 
-void rollback_note_disks(struct mdm_service *svc, uint64_t sds, const Pb__SdsRegister *r)
+void rollback_note_disks(struct mdm_session *s, const Pb__SdsRegister *r)
 {
-	struct svc_sds *known = svc_sds(svc, sds);
+	for (size_t i = 0; i < r->n_devices; i++) {
+		const Pb__Device *dev = device_of(s->svc, s->sds, r->devices[i]);
 
-	known->diskless = true;
-	for (size_t i = 0; i < r->n_devices; i++)
-		if (device_of(svc, sds, r->devices[i]))
-			known->diskless = false;
+		if (dev)
+			note_disk(s, dev, r->devices[i]);
+	}
 }
 
-bool rollback_displaces(struct mdm_service *svc, const Pb__Sds *sds, const Pb__SdsRegister *r)
+void rollback_note_unusable(struct mdm_service *svc, const Pb__Device *dev)
+{
+	memset(svc_dev(svc, dev->id)->holder, 0, 16);
+}
+
+static bool has_current_disk(struct mdm_service *svc, const Pb__Sds *sds)
 {
 	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->sds == sds->id && dev->state == PB__DEVICE_STATE__DEVICE_UP)
-			return false;
+		if (dev->sds == sds->id &&
+		    (dev->state == PB__DEVICE_STATE__DEVICE_UP ||
+		     mdm_bytes_equal(&sds->session,
+				     &(ProtobufCBinaryData){16, svc_dev(svc, dev->id)->holder})))
+			return true;
+	return false;
+}
+
+enum rollback_rank rollback_rank(struct mdm_service *svc, const Pb__Sds *sds,
+				 const Pb__SdsRegister *r)
+{
+	bool current = false, outdated = false;
+
 	for (size_t i = 0; i < r->n_devices; i++) {
 		const Pb__Device *dev = device_of(svc, sds->id, r->devices[i]);
 
-		if (!dev || is_behind(svc, dev, r->devices[i]))
-			continue;
-		if (is_refused(svc, dev))
-			return true;
-		/* is_behind() lets an open disk of an earlier incarnation pass. */
-		if (svc_sds(svc, sds->id)->diskless &&
-		    r->devices[i]->incarnation >= dev->incarnation)
-			return true;
+		if (dev && is_current(svc, dev, r->devices[i]))
+			current = true;
+		else if (dev)
+			outdated = true;
 	}
-	return false;
+	if (has_current_disk(svc, sds))
+		return outdated && !current ? ROLLBACK_OUTDATED : ROLLBACK_UNDECIDED;
+	return current ? ROLLBACK_DISPLACES : ROLLBACK_UNDECIDED;
 }
 
 void rollback_note_address(struct mdm_service *svc, const Pb__Sds *sds, const char *before)

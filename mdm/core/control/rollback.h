@@ -26,10 +26,21 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 struct ash_error rollback_check_accept(const struct mdm_service *svc, const Pb__Device *dev);
 /* Refuses while accepting @dev would discard a replica that went down with it and may be intact. */
 struct ash_error rollback_check_discarded(struct mdm_service *svc, const Pb__Device *dev);
-/* Notes whether the process that has registered as @sds with @r has any of its disks. */
-void rollback_note_disks(struct mdm_service *svc, uint64_t sds, const Pb__SdsRegister *r);
-/* The registered process of @sds has only older images or no disk, and @r has a real disk. */
-bool rollback_displaces(struct mdm_service *svc, const Pb__Sds *sds, const Pb__SdsRegister *r);
+/* Notes which current disks the process of @s has, which has just registered with @r. */
+void rollback_note_disks(struct mdm_session *s, const Pb__SdsRegister *r);
+/* The registered process cannot serve @dev from the disk that it has shown. */
+void rollback_note_unusable(struct mdm_service *svc, const Pb__Device *dev);
+
+enum rollback_rank {
+	ROLLBACK_UNDECIDED,
+	ROLLBACK_DISPLACES, /* the applicant has a current disk, and the registered process none */
+	ROLLBACK_OUTDATED,  /* it has only older images, and that process a current disk */
+};
+
+/* Compares the disks of the applicant @r with those of the process that is registered as @sds. */
+enum rollback_rank rollback_rank(struct mdm_service *svc, const Pb__Sds *sds,
+				 const Pb__SdsRegister *r);
+
 /* Raises an event if @sds has registered at another address than @before, as a clone would. */
 void rollback_note_address(struct mdm_service *svc, const Pb__Sds *sds, const char *before);
 /* Adds a health reason and returns true while @dev is down because its disk was refused. */

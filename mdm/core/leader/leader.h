@@ -138,7 +138,6 @@ struct svc_sds {
 	uint8_t twin[16];
 	uint64_t twin_ns;
 	uint64_t echoed_ns;	  /* @twin_ns, once the registered process has echoed it */
-	bool diskless;		  /* rollback.c: the registered process has shown no disk */
 	char address_before[256]; /* of the registration that is under way */
 	/* ctl_maintain.c: its groups on the way into maintenance, or back from it */
 	struct svc_work upkeep;
@@ -225,7 +224,8 @@ struct svc_dev {
 	uint32_t copies, filling, feeding;
 	struct ledger_device ledger;
 	bool reported;
-	struct svc_label { /* rollback.c */
+	uint8_t holder[16]; /* rollback.c: the process that has shown a current, usable disk */
+	struct svc_label {  /* rollback.c */
 		uint64_t incarnation, seq, changed_seq;
 		uint64_t witnessed_seq;	     /* known to an SDS, but not to this leader before */
 		uint8_t refused_process[16]; /* has shown an older image of the disk */

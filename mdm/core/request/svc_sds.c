@@ -152,11 +152,25 @@ static void register_over(struct mdm_session *s, uint64_t id, const Pb__SdsRegis
 	known->version = 0;
 	known->failing = false;
 	links_forget(known);
-	rollback_note_disks(svc, sds, r);
+	rollback_note_disks(s, r);
 	data_keys_push(s);
 	answer_register(s, id, r);
 	for (size_t i = 0; i < r->n_devices; i++)
 		found_open(s, r->devices[i]);
+}
+
+/* A replaced process gets no more maps or keys, and its reports are refused. */
+static void unregister_replaced(struct mdm_service *svc, const Pb__Sds *sds)
+{
+	ash_list_each(l, &svc->sessions) {
+		struct mdm_session *s = ash_container_of(l, struct mdm_session, node);
+
+		if (s->role == SVC_SDS && s->sds == sds->id && !svc_is_process_of(s, sds)) {
+			s->sds = 0;
+			s->follows = false;
+			ash_list_remove(&s->push_node);
+		}
+	}
 }
 
 static void on_registered(struct mdm_service *svc, void *arg, int result,
@@ -170,6 +184,7 @@ static void on_registered(struct mdm_service *svc, void *arg, int result,
 		struct svc_sds *known = svc_sds(svc, res->id);
 
 		svc_heard(svc, known);
+		unregister_replaced(svc, mdm_sds(svc->st, res->id));
 		rollback_note_address(svc, mdm_sds(svc->st, res->id), known->address_before);
 	}
 	if (!svc_call_back(call))
@@ -271,7 +286,7 @@ static bool is_twin(const struct svc_call *call)
 
 	if (!sds || r->session.len != 16 || mdm_bytes_equal(&sds->session, &r->session))
 		return false;
-	if (rollback_displaces(svc, sds, r))
+	if (rollback_rank(svc, sds, r) == ROLLBACK_DISPLACES)
 		return false;
 	known = svc_sds(svc, sds->id);
 	again = !memcmp(known->twin, r->session.data, 16);
@@ -282,6 +297,20 @@ static bool is_twin(const struct svc_call *call)
 		known->twin_ns = svc_now(svc);
 	}
 	return true;
+}
+
+static struct ash_error refuse_twin(struct mdm_service *svc, const Pb__Sds *sds,
+				    const Pb__SdsRegister *r)
+{
+	return ash_error_make(
+		ASH_E_IN_USE,
+		"SDS \"%s\" runs elsewhere with the same UUID, at %s; %s remove the file \"uuid\" "
+		"from its state directory and start it again",
+		sds->name, sds->control_address,
+		rollback_rank(svc, sds, r) == ROLLBACK_OUTDATED
+			? "that host has newer data, so keep it. To reuse this host,"
+			: "if that host is a clone, stop it and restart this SDS; if this host is the "
+			  "clone,");
 }
 
 static void propose_register(struct svc_call *call)
@@ -298,12 +327,7 @@ static void propose_register(struct svc_call *call)
 		return;
 	}
 	if (is_twin(call)) {
-		struct ash_error err = ash_error_make(
-			ASH_E_IN_USE,
-			"SDS \"%s\" runs elsewhere with the same UUID, at %s; if that host is a "
-			"clone, stop it and restart this SDS; if this host is the clone, remove the "
-			"file \"uuid\" from its state directory and start it again",
-			sds->name, sds->control_address);
+		struct ash_error err = refuse_twin(call->svc, sds, call->reg);
 
 		svc_call_error(call, &err);
 		return;

@@ -550,7 +550,8 @@ void dev_take_orders(struct sds *s)
 {
 	const struct ash_map_device *d = NULL;
 
-	if (!s->self || s->stopping)
+	/* A path in an order means a disk on the host of the registered process. */
+	if (!dev_map_is_for_this_process(s) || s->stopping)
 		return;
 	while ((d = ash_map_next_device(s->map, d ? d->id : 0))) {
 		struct sds_dev *dev = NULL;

@@ -37,13 +37,19 @@ static bool is_here(const struct sds *s, uint64_t device)
  * Word of an opening may take effect when its disk has failed and was let go already: before that
  * the map had nothing to correct. Copies would be built for ever on what nobody has open.
  */
-void dev_find_missing(struct sds *s)
+bool dev_map_is_for_this_process(const struct sds *s)
 {
 	const struct ash_map_sds *self = ash_map_sds(s->map, s->self);
+
+	return self && !memcmp(self->session, s->cfg.session, 16);
+}
+
+void dev_find_missing(struct sds *s)
+{
 	const struct ash_map_device *d = NULL;
 
 	/* Openings of the process before this one end when we register. */
-	if (!self || memcmp(self->session, s->cfg.session, 16) || s->stopping)
+	if (!dev_map_is_for_this_process(s) || s->stopping)
 		return;
 	while ((d = ash_map_next_device(s->map, d ? d->id : 0))) {
 		struct sds_dev *dev;

@@ -243,6 +243,8 @@ bool dev_admitted(const struct sds_dev *dev);
 void dev_report(struct sds_dev *dev, uint64_t now); /* if something is due */
 /* The map shows that this opening has failed, or shows another one. */
 bool dev_failure_recorded(const struct sds_dev *dev);
+/* The map shows this process as the SDS, and not a predecessor or a clone. */
+bool dev_map_is_for_this_process(const struct sds *s);
 void dev_find_missing(struct sds *s); /* the map has them as up, and they are not here */
 
 /* space.c: who may take the last free extents */

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Images of a running server, as a clone or a snapshot makes them, never serve old data."""
 import os
+import pathlib
 import shutil
 import signal
 import subprocess
@@ -11,6 +12,7 @@ import nbd
 import pytest
 
 from lib.labels import sequence_number, wait_outdated, witnessed
+from lib.machines import new_disk
 from lib.ports import free_ports
 from lib.wait import wait_until
 
@@ -75,9 +77,12 @@ class Scene:
         with open(home / "log", "wb") as log:
             proc = subprocess.Popen([f"{self.c.bin}/ashlar-sds", "--state-dir", home / "state", "--run-dir", home,
                                      "--listen", address, "--mdm", self.c.env["ASHLAR_MDM"],
-                                     "--devices", home / "*.img"], stdout=log, stderr=log)
+                                     "--devices", home / "*.img"], stdout=log, stderr=log, cwd=home)
         self.c.servers.append(types.SimpleNamespace(proc=proc))
         return address
+
+    def copy_disk(self, sds):
+        subprocess.run(["cp", "--sparse=always", self.disk(sds), self.images / sds], check=True)
 
     def events(self, code):
         return [e["message"] for e in self.c.ashlar("event", "list")["events"] if e["code"] == code]
@@ -146,6 +151,71 @@ def test_a_paused_original_displaces_a_clone_without_disks(scene):
     finally:
         os.kill(original, signal.SIGCONT)  # it reports its disk over its old connection
     scene.c.wait_in_sync(20)
+    scene.stop("sds2")
+    scene.expect(b"3rd ")
+
+
+@pytest.mark.ci
+def test_a_displaced_clone_formats_no_disk(scene, monkeypatch):
+    """The path leads to another file for each process, as it would on two hosts."""
+    (scene.images / "sds1" / "dev1.img").unlink()
+    scene.stop("sds1")
+    scene.start_clone("sds1")
+    wait_until("the clone to register", 20, lambda: scene.events("SDS_MOVED"))
+    monkeypatch.chdir(scene.c.dir)
+    scene.c.control("start", "sds1")
+    scene.c.wait_in_sync(20)
+    new_disk(scene.c, "new.disk", 256 * MIB)
+    foreign = scene.images / "sds1" / "new.disk"
+    foreign.write_bytes(b"x" * MIB)
+    os.truncate(foreign, 256 * MIB)
+    scene.c.ashlar("device", "add", "--sds", "sds1", "--pool", "pool1", "--path", "/proc/self/cwd/new.disk", "--force")
+    scene.c.ashlar("wait", "rebalanced")
+    with foreign.open("rb") as file:
+        assert file.read(MIB).count(b"x") == MIB
+
+
+@pytest.mark.ci
+def test_the_original_displaces_a_clone_whose_current_disk_fails(scene):
+    scene.stop("sds2")
+    scene.fill(b"3rd ")
+    scene.stop("sds1")
+    scene.copy_disk("sds1")
+    os.truncate(scene.images / "sds1" / "dev1.img", 128 * MIB)
+    scene.start_clone("sds1")
+    wait_until("the copy to fail", 20, lambda: scene.c.ashlar("device", "show", "sds1-d1")["state"] == "failed")
+    scene.c.control("start", "sds1", "sds2")
+    scene.c.wait_in_sync(20)
+    scene.expect(b"3rd ")
+
+
+@pytest.mark.full
+def test_the_original_displaces_a_clone_with_another_of_its_disks(scene):
+    scene.c.ashlar("device", "add", "--sds", "sds1", "--pool", "pool1", "--name", "second",
+                   "--path", new_disk(scene.c, "second.disk", 256 * MIB))
+    scene.stop("sds1")
+    second = os.path.join(scene.c.dir, "second.disk")
+    os.rename(second, os.path.join(scene.c.dir, "sds1", "dev2.img"))
+    scene.start_clone("sds1")
+    scene.wait_for_verdict()
+    os.unlink(os.path.join(scene.c.dir, "sds1", "dev9.img"))
+    scene.c.control("start", "sds1")
+    wait_until("the second disk", 20, lambda: scene.c.ashlar("device", "show", "second")["state"] == "up")
+
+
+@pytest.mark.full
+def test_an_original_that_a_full_copy_has_replaced_is_told_to_keep_the_copy(scene):
+    original, log = scene.c.pids()["sds1"], pathlib.Path(scene.c.data()["nodes"]["sds1"]["log"])
+    os.kill(original, signal.SIGSTOP)
+    try:
+        scene.c.wait_down("sds1")
+        scene.copy_disk("sds1")
+        scene.start_clone("sds1")
+        scene.c.wait_in_sync(20)
+        scene.fill(b"3rd ")
+    finally:
+        os.kill(original, signal.SIGCONT)
+    wait_until("the refusal", 20, lambda: "that host has newer data" in log.read_text())
     scene.stop("sds2")
     scene.expect(b"3rd ")
 

@@ -2,14 +2,16 @@
 """A full backup and an increment, which must restore with and without Ashlar."""
 import disk
 from engine import action
+from features.volumes import make_room
 from lib.backups import make_repository, restore_without_ashlar, secrets_file
 from model import Volume
 
 NAME = "archived"  # of the target, the policy and its volume
 
 
-@action(when=lambda soak: soak.model.volumes and soak.model.has_room(3) and soak.faults.keys() <= {"sds"})
+@action(when=lambda soak: soak.model.volumes and soak.faults.keys() <= {"sds"})
 def back_up_and_restore(soak):
+    make_room(soak, 3)
     first, second = sorted(soak.rng.choices(soak.model.volumes, k=2), key=lambda volume: len(volume.data))
     target = Volume(soak.model.new_name("backup"), second.data)
     soak.ashlar("backup-target", "create", NAME, "--repository", make_repository(soak.cluster, target.name))

@@ -6,6 +6,7 @@ import subprocess
 import disk
 from engine import action
 from features.snapshots import POOL_FULL, replace_contents, take
+from features.volumes import make_room
 from model import Volume
 
 NO_SPACE = {"full": POOL_FULL["full"] + "|No space left|is full"}
@@ -25,8 +26,9 @@ def chain(soak):
     return members if usable else None
 
 
-@action(2, when=lambda soak: soak.model.volumes and soak.model.has_room(3) and not chain(soak))
+@action(2, when=lambda soak: soak.model.volumes and not chain(soak))
 def full_backup(soak):
+    make_room(soak, 3)
     source = soak.rng.choice(soak.model.volumes)
     base, = take(soak, [source], read_only=True)
     target = Volume(soak.model.new_name("restored"), base.data)
@@ -38,8 +40,9 @@ def full_backup(soak):
     disk.verify(soak, target)
 
 
-@action(8, when=lambda soak: chain(soak) and soak.model.has_room(2))
+@action(8, when=chain)
 def incremental_backup(soak):
+    make_room(soak, 2, keep=chain(soak))
     source, base, target, _ = chain(soak)
     if source.disk and not source.disk.read_only:
         source.disk.submit_random()

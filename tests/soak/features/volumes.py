@@ -75,6 +75,13 @@ def delete(soak):
     delete_volumes(soak, [volume], "volume", "delete", volume.name)
 
 
+def make_room(soak, count, keep=()):
+    """For an action that adds several volumes. The model is nearly always too full for that."""
+    while not soak.model.has_room(count):
+        volume = soak.rng.choice([v for v in unmapped(soak) if v not in keep])
+        delete_volumes(soak, [volume], "volume", "delete", volume.name)
+
+
 @action(0.5, when=lambda soak: soak.model.select(mapped=True))
 def delete_mapped(soak):
     soak.must_refuse("is mapped", "volume", "delete", soak.rng.choice(soak.model.select(mapped=True)).name)

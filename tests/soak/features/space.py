@@ -7,12 +7,14 @@ import nbd
 
 from disk import Disk
 from engine import action
+from features import data, greedy, targets, vhost
 from model import MIB, Volume
 
 FILLER_MIB = 640  # more than the pool holds
 NEARLY_FULL = 0.85  # of what the fullest device holds besides its spare
 ADVISED_SPARE = 25  # percent, for four equal SDSs
 SEALING_PERCENT = 5  # of a device, which a pool that seals keeps for overwrites
+PREALLOCATED = (data.BACKGROUND, greedy.VOLUME, targets.NAME, vhost.NAME)  # no write to them may fail
 
 
 class Unchecked:
@@ -51,10 +53,21 @@ def allocate(disk, chunks):
     return refused
 
 
+def let_preallocated_seal(soak, value):
+    for name in PREALLOCATED:
+        if name in soak.model.private:
+            soak.ashlar("volume", "set", name, "--seal", value)
+
+
 @action(0.6, when=lambda soak: not {"full", "drain"} & soak.faults.keys(), fault=True)
 def fill_pool(soak):
+    """An overwrite of sealed data needs new space, so only mirrored data is safe from ENOSPC."""
+    def end():
+        delete()
+        let_preallocated_seal(soak, "on")
+    let_preallocated_seal(soak, "off")
     disk, delete = create_filler(soak)
-    soak.begin("full", delete, steps=(5, 20), reported=("POOL_FULL", "POOL_NEAR_FULL", "POOL_HIGH"))
+    soak.begin("full", end, steps=(5, 20), reported=("POOL_FULL", "POOL_NEAR_FULL", "POOL_HIGH"))
     refused = sum(allocate(disk, range(first, first + 32)) for first in range(0, FILLER_MIB, 32))
     soak.expect(refused, "space", "the pool accepted more than it can hold")
     disk.detach()

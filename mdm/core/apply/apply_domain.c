@@ -224,6 +224,13 @@ static void remove_pool(struct mdm_state *st, const Pb__Pool *pool)
 	mdm_remove(st, PB__KIND__KIND_POOL, id);
 }
 
+static void release(struct mdm_state *st, enum ash_identity_kind kind,
+		    const ProtobufCBinaryData *uuid)
+{
+	if (mdm_is_uuid(uuid))
+		mdm_credential_release(st, mdm_credential_of(st, kind, uuid->data));
+}
+
 static void remove_sdc(struct mdm_state *st, uint64_t sdc, bool force)
 {
 	struct mdm_table *t = &st->table[PB__KIND__KIND_MAPPING];
@@ -235,7 +242,7 @@ static void remove_sdc(struct mdm_state *st, uint64_t sdc, bool force)
 			mdm_apply_unmap(st, m, false);
 	}
 	mdm_delete_owned(st, sdc);
-	mdm_credential_release(st, ASH_ID_SDC, &mdm_sdc(st, sdc)->guid);
+	release(st, ASH_ID_SDC, &mdm_sdc(st, sdc)->guid);
 	mdm_remove(st, PB__KIND__KIND_SDC, sdc);
 	mdm_backups_drop_holds(st);
 }
@@ -258,7 +265,7 @@ static void remove_sds(struct mdm_state *st, uint64_t sds, const Pb__CmdRemove *
 			remove_device(st, dev, c);
 	}
 	mdm_fences_forget_sds(st, sds);
-	mdm_credential_release(st, ASH_ID_SDS, &mdm_sds(st, sds)->uuid);
+	release(st, ASH_ID_SDS, &mdm_sds(st, sds)->uuid);
 	mdm_remove(st, PB__KIND__KIND_SDS, sds);
 	mdm_reactors_release_ports(st);
 }

@@ -291,9 +291,29 @@ static void request_further_rotation(struct mdm_state *st)
 
 /* ---------------------------------------------------------------- credentials */
 
+static void delete_unused_tokens(struct mdm_state *st, uint32_t kind, const char *name)
+{
+	const Pb__Security *sec = mdm_security(st);
+
+	/* A server's agent has the tokens of its daemons, which are named after it. */
+	for (size_t i = sec->n_tokens; i-- > 0;)
+		if (sec->tokens[i]->uses_left &&
+		    (sec->tokens[i]->kind == kind || kind == ASH_ID_SERVER) &&
+		    !strcmp(sec->tokens[i]->name, name)) {
+			mdm_token_delete(st, sec->tokens[i]);
+			touch(st);
+		}
+}
+
+/* Its revocation follows in a later entry. A token from the meantime is for its successor. */
+static bool was_released(const struct mdm_state *st, const Pb__Credential *c)
+{
+	return c->attached && !mdm_credential_object(st, c) &&
+	       mdm_gate_enabled(st, ASH_GATE_HOST_ROLES);
+}
+
 void mdm_credential_revoke(struct mdm_state *st, Pb__Credential *c)
 {
-	Pb__Security *sec = st->secrets->security;
 	const char *name = mdm_credential_name(st, c);
 
 	if (c->revoked)
@@ -301,12 +321,8 @@ void mdm_credential_revoke(struct mdm_state *st, Pb__Credential *c)
 	c->revoked = true;
 	mdm_data_revoke(st, c);
 	touch(st);
-	/* A server's agent has the tokens of its daemons, which are named after it. */
-	for (size_t i = sec->n_tokens; i-- > 0;)
-		if (sec->tokens[i]->uses_left &&
-		    (sec->tokens[i]->kind == c->kind || c->kind == ASH_ID_SERVER) &&
-		    !strcmp(sec->tokens[i]->name, name))
-			mdm_token_delete(st, sec->tokens[i]);
+	if (!was_released(st, c))
+		delete_unused_tokens(st, c->kind, name);
 	mdm_event(st, PB__SEVERITY__SEV_WARNING, "CREDENTIAL_REVOKED", 0, st->system->name,
 		  "the credentials of %s \"%s\" were revoked", ash_identity_kind_name(c->kind),
 		  name);
@@ -317,13 +333,12 @@ void mdm_credential_revoke(struct mdm_state *st, Pb__Credential *c)
 		mdm_agent_revoke_pending(st, &c->key);
 }
 
-void mdm_credential_release(struct mdm_state *st, enum ash_identity_kind kind,
-			    const ProtobufCBinaryData *uuid)
+void mdm_credential_release(struct mdm_state *st, Pb__Credential *c)
 {
-	Pb__Credential *c = mdm_is_uuid(uuid) ? mdm_credential_of(st, kind, uuid->data) : NULL;
-
-	if (c && mdm_gate_enabled(st, ASH_GATE_HOST_ROLES))
-		c->attached = true;
+	if (!c || c->revoked || !mdm_gate_enabled(st, ASH_GATE_HOST_ROLES))
+		return;
+	c->attached = true;
+	delete_unused_tokens(st, c->kind, mdm_credential_name(st, c));
 }
 
 static void enrol(struct mdm_state *st, const Pb__Credential *c)

@@ -9,6 +9,7 @@
 #include "mdm/core/apply/agents.h"
 #include "mdm/core/apply/regroup.h"
 #include "mdm/core/apply/sealing.h"
+#include "mdm/core/apply/security.h"
 #include "mdm/core/apply/serials.h"
 #include "mdm/core/apply/tombstones.h"
 #include "mdm/core/apply/verification.h"
@@ -136,10 +137,15 @@ void mdm_put_members(struct mdm_state *st, Pb__MdmMember **members, size_t count
 		complete[i] = with_extra_addresses(st, members[i]);
 	for (size_t i = t->count; i-- > 0;) {
 		uint64_t id = mdm_obj_id(t->obj[i]);
-		bool stays = false;
+		const char *name = mdm_obj_name(PB__KIND__KIND_MDM, t->obj[i]);
+		bool stays = false, name_stays = false;
 
-		for (size_t k = 0; k < count; k++)
+		for (size_t k = 0; k < count; k++) {
 			stays |= members[k]->id == id;
+			name_stays |= !strcmp(members[k]->name, name);
+		}
+		if (!stays && !name_stays)
+			mdm_credential_release(st, mdm_credential_named(st, ASH_ID_MDM, name));
 		if (!stays)
 			mdm_remove(st, PB__KIND__KIND_MDM, id);
 	}

@@ -11,9 +11,11 @@
 
 MDM_VERB(security);
 void mdm_credential_revoke(struct mdm_state *st, Pb__Credential *c);
-/* Its SDS or SDC is being removed. The leader revokes it, even if it never saw that object. */
-void mdm_credential_release(struct mdm_state *st, enum ash_identity_kind kind,
-			    const ProtobufCBinaryData *uuid);
+/*
+ * The node of @c, which may be NULL, is about to be removed. Deletes its unused tokens. The leader
+ * then revokes it, even if it never saw that node.
+ */
+void mdm_credential_release(struct mdm_state *st, Pb__Credential *c);
 
 /* apply_token.c */
 /* @hash: a whole hash or an id. NULL if unknown. */

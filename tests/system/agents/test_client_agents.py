@@ -188,6 +188,22 @@ def test_an_sdc_that_is_removed_at_once_is_revoked(secure: DevCluster) -> None:
     wait_until("the revocation", 30, lambda: not enrolled(secure, "brief"))
 
 
+@pytest.mark.ci
+def test_a_removal_deletes_only_the_tokens_that_precede_it(secure: DevCluster) -> None:
+    def new_token() -> bytes:
+        token = secure.ashlar("token", "create", "--kind", "sdc", "--name", "again")["token"]
+        return bytes.fromhex(token.split(".")[3][:32])
+    guid = uuid.uuid4()
+    assert not enrol(secure, new_token(), SDC_KIND, "again", guid.bytes)[1]
+    secure.ashlar("sdc", "add", "again", "--guid", str(guid))
+    earlier = new_token()
+    secure.ashlar("sdc", "remove", "again")
+    later = new_token()  # usually before the revocation
+    wait_until("the revocation", 30, lambda: not enrolled(secure, "again"))
+    assert enrol(secure, earlier, SDC_KIND, "again", uuid.uuid4().bytes)[1]
+    assert not enrol(secure, later, SDC_KIND, "again", uuid.uuid4().bytes)[1]
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("valid", [True, False])
 def test_an_export_that_starts_before_its_cluster_enrols_first(make_cluster: MakeCluster, tmp_path: pathlib.Path,

@@ -9,6 +9,7 @@
 #include "mdm/core/control/pg_usage.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/tables.h"
+#include "mdm/core/state/vtree.h"
 
 static void replace(struct ash_htab *sums, uint64_t node, uint64_t old, uint64_t extents)
 {
@@ -170,10 +171,56 @@ uint64_t node_use_bytes(struct mdm_service *svc, uint64_t node, uint64_t pool)
 	return (uint64_t)(2 * bytes + 1) / 2;
 }
 
+void node_use_note_merged(struct mdm_service *svc, const Pb__Layer *layer)
+{
+	if (ash_htab_put(&svc->merged_nodes, layer->id, (void *)(uintptr_t)layer->merge_into))
+		abort();
+}
+
+static bool is_listed(struct mdm_service *svc, uint64_t node)
+{
+	MDM_EACH(svc->st, PB__KIND__KIND_POOL, Pb__Pool, p)
+		if (count_at(&svc_pool(svc, p->id)->extents, node))
+			return true;
+	return false;
+}
+
+/* The layer that a merge has filled may have been merged in its turn. */
+static uint64_t heir_of(const struct mdm_service *svc, uint64_t node)
+{
+	while (!mdm_layer(svc->st, node) && count_at(&svc->merged_nodes, node))
+		node = count_at(&svc->merged_nodes, node);
+	return node;
+}
+
+void node_use_forget_merged(struct mdm_service *svc)
+{
+	struct ash_htab kept = {0};
+	uint64_t node;
+	void *into;
+
+	for (size_t at = 0; (into = ash_htab_next(&svc->merged_nodes, &at, &node));)
+		if ((mdm_layer(svc->st, node) || is_listed(svc, node)) &&
+		    ash_htab_put(&kept, node, (void *)(uintptr_t)heir_of(svc, (uintptr_t)into)))
+			abort();
+	ash_htab_done(&svc->merged_nodes);
+	svc->merged_nodes = kept;
+}
+
 void room_allocated(struct mdm_service *svc, uint64_t pool, const struct ash_htab *by_node)
 {
 	uint64_t *bytes, node;
 
 	for (size_t at = 0; (bytes = ash_htab_next(by_node, &at, &node));)
 		*bytes += node_use_bytes(svc, node, pool);
+	/* How far the two overlap is unknown until the next lists, so the larger one counts. */
+	for (size_t at = 0; ash_htab_next(&svc->merged_nodes, &at, &node);) {
+		uint64_t heir = heir_of(svc, node), merged;
+
+		bytes = heir != node ? ash_htab_get(by_node, heir) : NULL;
+		if (!bytes)
+			continue;
+		merged = node_use_bytes(svc, node, pool);
+		*bytes += merged - MIN(merged, node_use_bytes(svc, heir, pool));
+	}
 }

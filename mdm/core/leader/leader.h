@@ -456,6 +456,7 @@ struct mdm_service {
 	uint64_t linked_ns;			   /* when links_look() was there */
 	uint64_t groups_version;		   /* of what is counted in devs */
 	struct ash_htab moving_nodes; /* node_use.c: the id of each one's migration table */
+	struct ash_htab merged_nodes; /* node_use.c: the id of the layer that has each one's data */
 	struct ash_htab health;	      /* of devices, health.c */
 	uint64_t health_ns;
 	uint64_t label_seqs_ns; /* rollback.c: next replication */

@@ -74,6 +74,7 @@ void svc_forget_records(struct mdm_service *svc)
 		free(pool);
 	}
 	ash_htab_done(&svc->moving_nodes);
+	ash_htab_done(&svc->merged_nodes);
 	ash_htab_done(&svc->sdss);
 	ash_htab_done(&svc->devs);
 	ash_htab_done(&svc->pools);

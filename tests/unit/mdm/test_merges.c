@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The leader's merges and expiry: what waits costs nothing, and is not forgotten. */
 #include "desk.h"
+#include "mdm/core/control/node_use.h"
 #include "mdm/core/control/snapshots.h"
 
 #define COUNT(d, kind) ((d)->c.st->table[PB__KIND__KIND_##kind].count)
@@ -237,6 +238,58 @@ static void a_deadline_passes_without_any_command(void **state)
 	desk_close(&d);
 }
 
+static void list_extents(struct desk *d, uint64_t node, uint64_t extents)
+{
+	Pb__NodeUse use = PB__NODE_USE__INIT, *list = &use;
+	Pb__DeviceStats stats = PB__DEVICE_STATS__INIT;
+
+	use.node = node;
+	use.extents = extents;
+	stats.nodes = &list;
+	stats.n_nodes = 1;
+	for (unsigned i = 0; i < SERVERS; i++)
+		node_use_take(d->svc, svc_dev(d->svc, d->c.dev[i]), &stats);
+}
+
+static uint64_t allocated(struct desk *d, uint64_t volume)
+{
+	struct ash_htab by_node = {0};
+	uint64_t bytes = 0;
+
+	assert_int_equal(
+		ash_htab_put(&by_node, mdm_volume_layer(mdm_volume(d->c.st, volume)), &bytes), 0);
+	room_allocated(d->svc, 0, &by_node);
+	ash_htab_done(&by_node);
+	return bytes;
+}
+
+/* The head has all data, and merges twice before the SDSs list their nodes again. */
+static void merged_data_counts_until_the_next_lists(void **state)
+{
+	uint64_t snapshots[2], volume, head;
+	struct desk d;
+
+	open_desk(&d);
+	snapshots[1] = add_snapshot(&d, 0);
+	volume = mdm_volume(d.c.st, snapshots[1])->parent;
+	snapshots[0] = take_snapshot(&d, volume, 0);
+	head = mdm_volume(d.c.st, volume)->layer;
+	list_extents(&d, head, 2);
+	assert_int_equal(allocated(&d, volume), 3 << 20);
+	for (unsigned i = 0; i < 2; i++) {
+		delete_snapshot(&d, snapshots[i]);
+		pass(&d, 1000, 0);
+		assert_null(mdm_layer(d.c.st, head));
+		assert_int_equal(allocated(&d, volume), 3 << 20);
+		head = mdm_volume(d.c.st, volume)->layer;
+	}
+	list_extents(&d, mdm_volume_layer(mdm_volume(d.c.st, volume)), 2);
+	pass(&d, 200, 0);
+	assert_int_equal(allocated(&d, volume), 3 << 20);
+	assert_int_equal(d.svc->merged_nodes.count, 0);
+	desk_close(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -246,6 +299,7 @@ int main(void)
 		cmocka_unit_test(an_unfinished_run_costs_one_report_per_tick),
 		cmocka_unit_test(a_map_change_examines_no_settled_layer),
 		cmocka_unit_test(a_deadline_passes_without_any_command),
+		cmocka_unit_test(merged_data_counts_until_the_next_lists),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

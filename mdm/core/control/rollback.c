@@ -264,19 +264,13 @@ static bool is_behind(const struct mdm_service *svc, const Pb__Device *dev,
 	return found->label_seq && found->label_seq < last_seq(svc, dev) && ASH_RULE(LABEL_SEQ);
 }
 
-/* is_behind() lets an open disk of an earlier incarnation pass. */
+/* is_behind() lets an open disk of an earlier or a rival incarnation pass. */
 static bool is_current(const struct mdm_service *svc, const Pb__Device *dev,
 		       const Pb__FoundDevice *found)
 {
-	return found->incarnation >= dev->incarnation && !is_behind(svc, dev, found);
-}
-
-static void note_disk(struct mdm_session *s, const Pb__Device *dev, const Pb__FoundDevice *found)
-{
-	if (is_current(s->svc, dev, found))
-		memcpy(svc_dev(s->svc, dev->id)->holder, s->process, 16);
-	else
-		rollback_note_unusable(s->svc, dev);
+	return found->incarnation > dev->incarnation ||
+	       (found->incarnation == dev->incarnation &&
+		mdm_bytes_equal(&dev->nonce, &found->nonce) && !is_behind(svc, dev, found));
 }
 
 /* The process that is registered for its SDS has shown an older image of it. */
@@ -396,7 +390,6 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 
 	if (!dev)
 		return ash_error_ok();
-	note_disk(s, dev, found);
 	if (!is_behind(svc, dev, found)) {
 		note_admitted(svc, dev, found);
 		return ash_error_ok();
@@ -425,32 +418,18 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 			      advice(svc, dev));
 }
 
-void rollback_note_disks(struct mdm_session *s, const Pb__SdsRegister *r)
+static bool has_device_up(const struct mdm_state *st, const Pb__Sds *sds)
 {
-	for (size_t i = 0; i < r->n_devices; i++) {
-		const Pb__Device *dev = device_of(s->svc, s->sds, r->devices[i]);
-
-		if (dev)
-			note_disk(s, dev, r->devices[i]);
-	}
-}
-
-void rollback_note_unusable(struct mdm_service *svc, const Pb__Device *dev)
-{
-	memset(svc_dev(svc, dev->id)->holder, 0, 16);
-}
-
-static bool has_current_disk(struct mdm_service *svc, const Pb__Sds *sds)
-{
-	MDM_EACH(svc->st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
-		if (dev->sds == sds->id &&
-		    (dev->state == PB__DEVICE_STATE__DEVICE_UP ||
-		     mdm_bytes_equal(&sds->session,
-				     &(ProtobufCBinaryData){16, svc_dev(svc, dev->id)->holder})))
+	MDM_EACH(st, PB__KIND__KIND_DEVICE, Pb__Device, dev)
+		if (dev->sds == sds->id && dev->state == PB__DEVICE_STATE__DEVICE_UP)
 			return true;
 	return false;
 }
 
+/*
+ * Two processes with current disks cannot displace each other for long: an SDS does not list a disk
+ * while it opens it, and the first one that is open ends the contest.
+ */
 enum rollback_rank rollback_rank(struct mdm_service *svc, const Pb__Sds *sds,
 				 const Pb__SdsRegister *r)
 {
@@ -464,7 +443,7 @@ enum rollback_rank rollback_rank(struct mdm_service *svc, const Pb__Sds *sds,
 		else if (dev)
 			outdated = true;
 	}
-	if (has_current_disk(svc, sds))
+	if (has_device_up(svc->st, sds))
 		return outdated && !current ? ROLLBACK_OUTDATED : ROLLBACK_UNDECIDED;
 	return current ? ROLLBACK_DISPLACES : ROLLBACK_UNDECIDED;
 }

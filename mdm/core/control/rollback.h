@@ -26,15 +26,11 @@ struct ash_error rollback_check(struct mdm_session *s, const Pb__FoundDevice *fo
 struct ash_error rollback_check_accept(const struct mdm_service *svc, const Pb__Device *dev);
 /* Refuses while accepting @dev would discard a replica that went down with it and may be intact. */
 struct ash_error rollback_check_discarded(struct mdm_service *svc, const Pb__Device *dev);
-/* Notes which current disks the process of @s has, which has just registered with @r. */
-void rollback_note_disks(struct mdm_session *s, const Pb__SdsRegister *r);
-/* The registered process cannot serve @dev from the disk that it has shown. */
-void rollback_note_unusable(struct mdm_service *svc, const Pb__Device *dev);
 
 enum rollback_rank {
 	ROLLBACK_UNDECIDED,
-	ROLLBACK_DISPLACES, /* the applicant has a current disk, and the registered process none */
-	ROLLBACK_OUTDATED,  /* it has only older images, and that process a current disk */
+	ROLLBACK_DISPLACES, /* the applicant has a current disk, and the SDS no device up */
+	ROLLBACK_OUTDATED,  /* it has only older images, and the SDS has a device up */
 };
 
 /* Compares the disks of the applicant @r with those of the process that is registered as @sds. */

@@ -224,8 +224,7 @@ struct svc_dev {
 	uint32_t copies, filling, feeding;
 	struct ledger_device ledger;
 	bool reported;
-	uint8_t holder[16]; /* rollback.c: the process that has shown a current, usable disk */
-	struct svc_label {  /* rollback.c */
+	struct svc_label { /* rollback.c */
 		uint64_t incarnation, seq, changed_seq;
 		uint64_t witnessed_seq;	     /* known to an SDS, but not to this leader before */
 		uint8_t refused_process[16]; /* has shown an older image of the disk */

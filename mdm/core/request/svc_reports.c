@@ -135,8 +135,6 @@ void svc_device_failed(struct mdm_session *s, uint64_t id, const Pb__DeviceFaile
 		svc_reply_error(s, id, &err);
 		return;
 	}
-	if (dev && r->incarnation >= dev->incarnation)
-		rollback_note_unusable(s->svc, dev);
 	c.device = r->device;
 	c.incarnation = r->incarnation;
 	c.reason = r->reason;

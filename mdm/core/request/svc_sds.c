@@ -152,7 +152,6 @@ static void register_over(struct mdm_session *s, uint64_t id, const Pb__SdsRegis
 	known->version = 0;
 	known->failing = false;
 	links_forget(known);
-	rollback_note_disks(s, r);
 	data_keys_push(s);
 	answer_register(s, id, r);
 	for (size_t i = 0; i < r->n_devices; i++)

@@ -183,7 +183,8 @@ def test_the_original_displaces_a_clone_whose_current_disk_fails(scene):
     scene.copy_disk("sds1")
     os.truncate(scene.images / "sds1" / "dev1.img", 128 * MIB)
     scene.start_clone("sds1")
-    wait_until("the copy to fail", 20, lambda: scene.c.ashlar("device", "show", "sds1-d1")["state"] == "failed")
+    log = scene.images / "sds1" / "log"
+    wait_until("a second attempt to open the copy", 20, lambda: log.read_text().count("event=device_refused") > 1)
     scene.c.control("start", "sds1", "sds2")
     scene.c.wait_in_sync(20)
     scene.expect(b"3rd ")

@@ -339,6 +339,7 @@ void mdm_credential_release(struct mdm_state *st, Pb__Credential *c)
 		return;
 	c->attached = true;
 	delete_unused_tokens(st, c->kind, mdm_credential_name(st, c));
+	delete_unused_tokens(st, c->kind, c->name); /* from before a rename */
 }
 
 static void enrol(struct mdm_state *st, const Pb__Credential *c)

@@ -539,9 +539,9 @@ def test_the_only_replicas_return_with_a_wiped_ssd_that_was_removed_by_force(mak
     reason = only_reason(c, "DEVICE_FAILED", "--device sds1-d1")
     assert "keep both" in reason
     c.ashlar(*advice(reason, "cache add")[:-1], path, "--device", "sds1-d2")
-    for name in names:
-        c.ashlar(*advice(only_reason(c, "CACHE_FAILED", f"--abandon {name}"), "--accept-data-loss"))
-        wait_state(c, "up", name)
+    commands = [advice(only_reason(c, "CACHE_FAILED", f"--abandon {name}"), "--accept-data-loss") for name in names]
+    c.ashlar(*commands[0])  # restores the label that both shares need
+    wait_state(c, "up", *names)
     assert contents(c, "v")[:len(data)] == data
     c.control("start", "sds2")
     c.wait_in_sync()

@@ -6,6 +6,7 @@ import pytest
 from lib.clock import DAY, FakeClock
 from lib.replication import restore
 from lib.site import MIB, PIECE, Site
+from lib.snapshots import wait_merged
 from lib.wait import wait_until
 
 
@@ -105,8 +106,12 @@ def test_a_late_replica_gets_clones_and_range_discards(make_cluster):
     s.ashlar("snapshot", "create", "old", "--volume", "dirty")
     s.write("dirty", step=3)
     s.ashlar("snapshot", "delete", "old")
+    wait_merged(s.c)  # the policy needs 4 s for each chunk that is merged without the late replica
+    s.ashlar("snapshot", "create", "newer", "--volume", "dirty")
+    s.write("dirty", step=255)
     take_down(s, "crash")
     s.control("start", "mdm", "sds1", "sds2")
+    s.ashlar("snapshot", "delete", "newer")
     s.write("dirty", step=63)
     s.ashlar("volume", "clone", "dirty", "clone")
     s.ashlar("volume", "map", "--volume", "clone", "--sdc", "sdc1")

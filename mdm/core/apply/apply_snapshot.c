@@ -326,8 +326,7 @@ static bool stays_until_deleted(const struct mdm_state *st, const Pb__Volume *vo
 /* An import onto such a volume replaces nothing that undelete retention would have to keep. */
 static bool equals_a_snapshot(const struct mdm_state *st, const Pb__Volume *vol)
 {
-	/* 0.5.0 counts any volume with these contents, and all members must apply an entry alike.
-	 */
+	/* 0.5.0 counts any such volume, and all members must apply an entry alike. */
 	bool any_volume = !mdm_gate_enabled(st, ASH_GATE_IMPORTS);
 
 	MDM_EACH_BY(st, MDM_VOLUMES_BY_VTREE, vol->vtree, Pb__Volume, other)

@@ -33,10 +33,6 @@ static bool is_here(const struct sds *s, uint64_t device)
 	return false;
 }
 
-/*
- * Word of an opening may take effect when its disk has failed and was let go already: before that
- * the map had nothing to correct. Copies would be built for ever on what nobody has open.
- */
 bool dev_map_is_for_this_process(const struct sds *s)
 {
 	const struct ash_map_sds *self = ash_map_sds(s->map, s->self);
@@ -44,6 +40,10 @@ bool dev_map_is_for_this_process(const struct sds *s)
 	return self && !memcmp(self->session, s->cfg.session, 16);
 }
 
+/*
+ * Word of an opening may take effect when its disk has failed and was let go already: before that
+ * the map had nothing to correct. Copies would be built for ever on what nobody has open.
+ */
 void dev_find_missing(struct sds *s)
 {
 	const struct ash_map_device *d = NULL;

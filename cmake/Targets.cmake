@@ -7,6 +7,13 @@ function(ashlar_folder_sources variable)
   set(${variable} ${found} PARENT_SCOPE)
 endfunction()
 
+# ashlar_tree_sources(VARIABLE folders...): the same, with their subfolders.
+function(ashlar_tree_sources variable)
+  list(TRANSFORM ARGN APPEND /*.c OUTPUT_VARIABLE patterns)
+  file(GLOB_RECURSE found CONFIGURE_DEPENDS ${patterns})
+  set(${variable} ${found} PARENT_SCOPE)
+endfunction()
+
 # ashlar_library(NAME sources... ): a static library with the project's flags.
 function(ashlar_library name)
   add_library(${name} STATIC ${ARGN})

@@ -11,7 +11,7 @@ ashlar_folder_sources(scaleio scaleio)
 ashlar_program(ashlar-gateway auth.c credentials.c login.c main.c names.c request.c ${scaleio}
   http/certificate.c http/files.c http/metrics.c http/overview.c http/routes.c http/server.c http/session.c)
 ashlar_folder_sources(console_sources console_api shared)
-ashlar_folder_sources(v1_sources v1 v1/resources)
+ashlar_tree_sources(v1_sources v1)
 set_source_files_properties(${v1_sources} PROPERTIES COMPILE_OPTIONS -Wno-missing-field-initializers)
 target_sources(ashlar-gateway PRIVATE recall.c ${console_sources} ${v1_sources})
 target_link_libraries(ashlar-gateway PRIVATE m ashlar_gateway_base ashlar_view ashlar_simulate PkgConfig::MICROHTTPD

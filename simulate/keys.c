@@ -11,7 +11,7 @@
 #include "common/base/size.h"
 #include "common/base/units.h"
 #include "common/map/policy.h"
-#include "common/map/sealing.h"
+#include "common/map/sealing/sealing.h"
 #include "simulate/simu_int.h"
 
 const struct simulate_key simulate_keys[] = {

@@ -8,7 +8,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/base/pb.h"
-#include "common/map/io_summary.h"
+#include "common/map/iostat/io_summary.h"
 #include "common/map/media.h"
 #include "common/map/policy.h"
 #include "simulate/predict_int.h"

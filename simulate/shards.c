@@ -8,7 +8,7 @@
 #include <sys/param.h>
 
 #include "common/map/map.h"
-#include "common/map/shard_layout.h"
+#include "common/map/sealing/shard_layout.h"
 #include "simulate/simu_int.h"
 
 #define HOLDER_DEPTH_MAX 4.0

@@ -9,7 +9,7 @@
 #include "common/base/clean.h"
 #include "common/base/pb.h"
 #include "common/map/replicas.h"
-#include "common/map/sealing.h"
+#include "common/map/sealing/sealing.h"
 #include "common/map/wait.h"
 #include "simulate/predict.h"
 

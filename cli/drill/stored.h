@@ -6,7 +6,7 @@
 #include <pthread.h>
 
 #include "cli/drill/drill.h"
-#include "common/map/drill.h"
+#include "common/map/drills/drill.h"
 
 #define DRILL_STOPPING                                                                             \
 	"\nashlar: stopping the drill: restoring the target and waiting for the resync; "          \

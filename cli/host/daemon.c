@@ -21,7 +21,7 @@
 #include "common/io/host/uring.h"
 #include "common/io/probe.h"
 #include "common/io/rdma/library.h"
-#include "common/map/disks.h"
+#include "common/map/agents/disks.h"
 
 #define SERVICE_ACCOUNT "ashlar"
 #define GROUPS_MAX 256

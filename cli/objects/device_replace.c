@@ -10,7 +10,7 @@
 #include "cli/server/disks.h"
 #include "common/base/gate.h"
 #include "common/base/pb.h"
-#include "common/map/replacement.h"
+#include "common/map/agents/replacement.h"
 
 #define PATH_TEXT 256
 

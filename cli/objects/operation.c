@@ -7,7 +7,7 @@
 
 #include "cli/core/progress.h"
 #include "common/base/pb.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 
 #define STATE ASH_PROCEDURE_STATE
 #define QUERY_MS 20000

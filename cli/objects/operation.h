@@ -4,7 +4,7 @@
 #define ASHLAR_CLI_OBJECTS_OPERATION_H
 
 #include "cli/core/cli.h"
-#include "common/map/operation.h"
+#include "common/map/agents/operation.h"
 
 extern const struct cli_verb cli_server_verbs[], cli_operation_verbs[];
 

@@ -12,7 +12,7 @@
 #include "common/io/host/zone.h"
 #include "common/map/policy.h"
 #include "common/map/schedule.h"
-#include "common/map/seal_memory.h"
+#include "common/map/sealing/seal_memory.h"
 
 static struct cli_settings create_settings, set_settings, policy_settings;
 

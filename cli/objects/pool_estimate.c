@@ -10,7 +10,7 @@
 #include "common/base/gate.h"
 #include "common/base/pb.h"
 #include "common/base/size.h"
-#include "common/map/sealing.h"
+#include "common/map/sealing/sealing.h"
 
 const struct cli_opt cli_pool_estimate_opts[] = {
 	{CLI_SUBJECT("pool", "pool to sample")},

@@ -9,7 +9,7 @@
 #include "cli/objects/floating_portal.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/clean.h"
-#include "common/map/host_group.h"
+#include "common/map/targets/host_group.h"
 
 /* As cli_change(), where --node names the SDC. */
 static Pb__Reply *change(const struct cli_args *a, Pb__Command *cmd, struct ash_error *ret_err)

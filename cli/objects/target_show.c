@@ -6,10 +6,10 @@
 #include "cli/objects/target.h"
 #include "cli/objects/tenant.h"
 #include "common/attr/attr.h"
-#include "common/map/floating.h"
-#include "common/map/host_group.h"
-#include "common/map/nvme_tls.h"
-#include "common/map/publication.h"
+#include "common/map/targets/floating.h"
+#include "common/map/targets/host_group.h"
+#include "common/map/targets/nvme_tls.h"
+#include "common/map/targets/publication.h"
 
 static const struct cli_col list_cols[] = {
 	{"VOLUME", "volume", CLI_COL_TEXT},

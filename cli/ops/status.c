@@ -11,8 +11,8 @@
 #include "common/base/pb.h"
 #include "common/base/size.h"
 #include "common/health/alerts.h"
-#include "common/map/io_summary.h"
-#include "common/map/keyring.h"
+#include "common/map/iostat/io_summary.h"
+#include "common/map/paths/keyring.h"
 #include "common/map/wait.h"
 
 #define MAP_MS 3000 /* from an MDM that has just answered without a leader */

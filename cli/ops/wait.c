@@ -7,7 +7,7 @@
 #include "cli/core/progress.h"
 #include "cli/objects/migrate.h"
 #include "cli/objects/sealing.h"
-#include "common/map/drill.h"
+#include "common/map/drills/drill.h"
 #include "common/map/wait.h"
 
 #define POLL_MS 250

@@ -7,7 +7,7 @@
 #include "cli/core/settings.h"
 #include "cli/replication/replication.h"
 #include "cli/snapshot/snapshot.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 
 #define OP(name) PB__PEER_OP__PEER_##name
 #define TOKEN_BYTES 4096

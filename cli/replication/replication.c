@@ -11,8 +11,8 @@
 #include "cli/core/terminal.h"
 #include "cli/snapshot/snapshot.h"
 #include "common/base/clean.h"
-#include "common/map/group_goal.h"
-#include "common/map/verification.h"
+#include "common/map/replication/group_goal.h"
+#include "common/map/replication/verification.h"
 
 #define OP(name) PB__REPLICATION_OP__REPLICATION_##name
 #define POLL_MS 100

@@ -5,7 +5,7 @@
 #include "cli/core/states.h"
 #include "cli/replication/replication.h"
 #include "cli/snapshot/snapshot.h"
-#include "common/map/verification.h"
+#include "common/map/replication/verification.h"
 
 const struct cli_col cli_replication_cols[] = {
 	{"NAME", "name", CLI_COL_TEXT},

@@ -10,7 +10,7 @@
 #include "common/base/password.h"
 #include "common/base/pb.h"
 #include "common/io/host/file.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 
 #define OP(name) PB__ACCESS_OP__ACCESS_DIRECTORY_##name
 #define SUBJECT CLI_SUBJECT("directory", "name of the directory")

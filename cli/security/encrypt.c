@@ -2,7 +2,7 @@
 /* ashlar security encrypt, and its part of `ashlar security status`. */
 #include "cli/security/security.h"
 #include "common/base/clean.h"
-#include "common/map/keyring.h"
+#include "common/map/paths/keyring.h"
 
 /* ---------------------------------------------------------------- status */
 

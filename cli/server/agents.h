@@ -5,7 +5,7 @@
 
 #include "cli/core/cli.h"
 #include "common/base/pb.h"
-#include "common/map/agent_roles.h"
+#include "common/map/agents/agent_roles.h"
 
 #define CLI_SERVERS(text) CLI_NAME_OPT("server", text), .many = true
 

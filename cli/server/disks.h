@@ -4,7 +4,7 @@
 #define ASHLAR_CLI_SERVER_DISKS_H
 
 #include "cli/server/agents.h"
-#include "common/map/disks.h"
+#include "common/map/agents/disks.h"
 
 #define CLI_DISK_ARG "SERIAL|SERVER:NAME"
 

@@ -11,7 +11,7 @@
 #include "common/health/health_int.h"
 #include "common/map/media.h"
 #include "common/map/remedies.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 
 #define SERVER_FAULTS "SDS_DOWN|SDS_PARTITIONED|SDS_MAINTENANCE"
 #define DISK_FAULTS "DEVICE_DOWN|DEVICE_FAILED|DEVICE_EVICTED|DEVICE_ROLLED_BACK"

@@ -6,7 +6,7 @@
 
 #include "common/base/hash.h"
 #include "common/health/health_int.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 
 const char *health_name_in(const char *object, const char *kind)
 {

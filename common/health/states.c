@@ -7,7 +7,7 @@
 #include "common/base/hash.h"
 #include "common/base/htab.h"
 #include "common/health/health_int.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 #include "common/shared/chunk_pg.h"
 
 #define CHUNK_SHIFT 20

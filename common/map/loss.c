@@ -9,8 +9,8 @@
 #include "common/base/htab.h"
 #include "common/map/map.h"
 #include "common/map/replicas.h"
-#include "common/map/shard_capacity.h"
-#include "common/map/shard_layout.h"
+#include "common/map/sealing/shard_capacity.h"
+#include "common/map/sealing/shard_layout.h"
 
 #define CRITICAL_UNITS (2 * ASH_REPLICAS_MAX) /* two for each site of a pool */
 

@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-#include "common/map/sealing.h"
+#include "common/map/sealing/sealing.h"
 #include "proto/mgmt/admin.pb-c.h"
 #include "proto/mgmt/predict.pb-c.h"
 

@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/map/sealing.h"
+#include "common/map/sealing/sealing.h"
 #include "common/port/net.h"
 #include "common/shared/limiter.h"
 #include "proto/wire/wire.h"

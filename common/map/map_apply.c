@@ -10,7 +10,7 @@
 
 #include "common/base/uuid.h"
 #include "common/map/map_int.h"
-#include "common/map/sealing_version.h"
+#include "common/map/sealing/sealing_version.h"
 
 /* Ids that a message lists, by kind. */
 struct listed {

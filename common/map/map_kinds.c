@@ -9,7 +9,7 @@
 #include "common/map/map_int.h"
 #include "common/map/media.h"
 #include "common/map/replicas.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 #include "common/map/scrub.h"
 #include "common/map/window.h"
 #include "common/shared/chunk_pg.h"

@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "common/map/io_summary.h"
+#include "common/map/iostat/io_summary.h"
 
 /* Adds the figures to the object @row, and returns it. */
 json_t *ash_io_rates_describe(json_t *row, const struct ash_io_summary *io);

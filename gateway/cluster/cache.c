@@ -6,7 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/clock.h"
 #include "common/health/load.h"
-#include "common/map/tenant.h"
+#include "common/map/tenants/tenant.h"
 
 #define SAMPLE_NS 900000000ull
 #define ROUTINE_NS 7000000000ull /* shared/watch.c takes a sample at least this often */

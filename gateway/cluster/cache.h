@@ -6,7 +6,7 @@
 #include <pthread.h>
 
 #include "common/health/states.h"
-#include "common/map/iostat.h"
+#include "common/map/iostat/iostat.h"
 #include "gateway/cluster/link.h"
 #include "gateway/cluster/view.h"
 

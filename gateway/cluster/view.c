@@ -6,7 +6,7 @@
 #include "common/base/clean.h"
 #include "common/base/hash.h"
 #include "common/base/htab.h"
-#include "common/map/tenant.h"
+#include "common/map/tenants/tenant.h"
 #include "gateway/cluster/link.h"
 
 static const void *field(const ProtobufCMessage *m, const char *name)

@@ -9,7 +9,7 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#include "common/map/iostat.h"
+#include "common/map/iostat/iostat.h"
 #include "gateway/console_api/copies.h"
 
 #define GW_HISTORY_RECENT_SERIES 1024

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 #include "gateway/scaleio/scaleio_int.h"
 
 #define REPLICATION_OP(name) PB__REPLICATION_OP__REPLICATION_##name

@@ -6,7 +6,7 @@
 
 #include "common/attr/settings.h"
 #include "common/map/replicas.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 #include "common/map/thresholds.h"
 #include "gateway/console_api/pb_json.h"
 #include "gateway/shared/watch.h"

@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
-#include "common/map/tenant.h"
+#include "common/map/tenants/tenant.h"
 
 struct tenant {
 	sem_t workers;

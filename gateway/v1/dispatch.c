@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "gateway/v1/resources/tenant.h"
+#include "gateway/v1/resources/tenants/tenant.h"
 #include "gateway/v1/v1.h"
 
 /* COLLECTION[/ID][/actions][/NAME]. Absent parts are NULL. */

@@ -8,15 +8,15 @@
 
 #include "common/attr/tag.h"
 #include "common/base/clean.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 #include "common/shared/chunk_pg.h"
-#include "gateway/v1/resources/access.h"
-#include "gateway/v1/resources/backup.h"
-#include "gateway/v1/resources/drill.h"
-#include "gateway/v1/resources/replication.h"
+#include "gateway/v1/resources/backups/backup.h"
+#include "gateway/v1/resources/drills/drill.h"
+#include "gateway/v1/resources/replication/replication.h"
+#include "gateway/v1/resources/security/access.h"
 #include "gateway/v1/resources/storage.h"
-#include "gateway/v1/resources/target.h"
-#include "gateway/v1/resources/tenant.h"
+#include "gateway/v1/resources/targets/target.h"
+#include "gateway/v1/resources/tenants/tenant.h"
 
 extern const struct v1_resource v1_floating_portal;
 

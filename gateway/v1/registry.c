@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: MIT
 /* Every resource and kind of operation, in the order of the reference. */
-#include "gateway/v1/resources/access.h"
-#include "gateway/v1/resources/agent.h"
-#include "gateway/v1/resources/backup.h"
-#include "gateway/v1/resources/class.h"
-#include "gateway/v1/resources/drill.h"
+#include "gateway/v1/resources/agents/agent.h"
+#include "gateway/v1/resources/agents/server.h"
+#include "gateway/v1/resources/backups/backup.h"
+#include "gateway/v1/resources/classes/class.h"
+#include "gateway/v1/resources/drills/drill.h"
+#include "gateway/v1/resources/drills/prediction.h"
 #include "gateway/v1/resources/inventory.h"
-#include "gateway/v1/resources/prediction.h"
-#include "gateway/v1/resources/replication.h"
-#include "gateway/v1/resources/server.h"
+#include "gateway/v1/resources/replication/replication.h"
+#include "gateway/v1/resources/security/access.h"
 #include "gateway/v1/resources/storage.h"
-#include "gateway/v1/resources/target.h"
-#include "gateway/v1/resources/tenant.h"
+#include "gateway/v1/resources/targets/target.h"
+#include "gateway/v1/resources/tenants/tenant.h"
 
 extern const struct v1_resource v1_floating_portal, v1_stranded_host;
 extern const struct v1_operation v1_migration;

@@ -26,7 +26,7 @@ struct mdm_command_name {
  * @internal: refused in a pb.Admin request; only controllers and dedicated requests propose it.
  * @rights: a pb.Admin request needs one of these (enum mdm_right), and is audited.
  * @rights_for: replaces @rights where they depend on the body. 0 refuses.
- *	Tenants may send only the commands and fields that apply/tenant_fields.c lists.
+ *	Tenants may send only the commands and fields that apply/tenants/tenant_fields.c lists.
  *
  * The remaining members are optional. The leader uses them for a pb.Admin request, in this order:
  * @names: names to resolve.

@@ -7,8 +7,8 @@
 #include "common/tls/tls.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/leader/leader.h"
-#include "mdm/core/request/restore.h"
-#include "mdm/core/state/agents.h"
+#include "mdm/core/request/restore/restore.h"
+#include "mdm/core/state/agents/agents.h"
 #include "mdm/shell/security.h"
 
 #define VERIFICATIONS_PER_TICK 64

@@ -12,7 +12,7 @@
 #include "common/io/host/endpoint.h"
 #include "common/io/host/file.h"
 #include "common/io/host/state_file.h"
-#include "mdm/core/request/restore.h"
+#include "mdm/core/request/restore/restore.h"
 #include "mdm/shell/shell_int.h"
 
 #define REPLY_NS 200000000ull /* for the reply to leave before all connections are closed */

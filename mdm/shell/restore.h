@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Restore from a backup. The import stores it as STATE_DIR/restore. An MDM that finds this file and
- * belongs to no system runs a restoring service (mdm/core/request/restore.h). The restore commits
- * with one write of the identity; a crash before that changes nothing.
+ * belongs to no system runs a restoring service (mdm/core/request/restore/restore.h). The restore
+ * commits with one write of the identity; a crash before that changes nothing.
  */
 #ifndef ASHLAR_MDM_SHELL_RESTORE_H
 #define ASHLAR_MDM_SHELL_RESTORE_H

@@ -4,7 +4,7 @@
 #define ASHLAR_MDM_SHELL_SECURITY_H
 
 #include "common/mgmt/enrol.h"
-#include "mdm/core/state/security.h"
+#include "mdm/core/state/security/security.h"
 #include "mdm/shell/shell_int.h"
 
 /**

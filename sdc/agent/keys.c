@@ -6,8 +6,8 @@
 #include <sys/ioctl.h>
 
 #include "common/base/log.h"
-#include "common/map/keyring.h"
 #include "common/map/map.h"
+#include "common/map/paths/keyring.h"
 #include "proto/uapi/ashlar_ctl.h"
 
 bool keys_changed(const struct agent_keys *state, const struct sdc *sdc)

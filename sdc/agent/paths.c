@@ -10,7 +10,7 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "common/io/host/endpoint.h"
-#include "common/map/path_monitor.h"
+#include "common/map/paths/path_monitor.h"
 #include "common/shared/chunk_pg.h"
 #include "proto/uapi/ashlar_ctl.h"
 

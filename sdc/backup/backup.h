@@ -8,7 +8,7 @@
 
 #include <jansson.h>
 
-#include "common/map/backup.h"
+#include "common/map/backups/backup.h"
 #include "sdc/transfer/transfer.h"
 
 #define ASH_BACKUP_NAME_BYTES 64 /* of a file */

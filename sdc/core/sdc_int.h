@@ -14,10 +14,10 @@
 
 #include "common/base/htab.h"
 #include "common/base/list.h"
-#include "common/map/iostat.h"
-#include "common/map/keyring.h"
+#include "common/map/iostat/iostat.h"
 #include "common/map/map.h"
-#include "common/map/path_monitor.h"
+#include "common/map/paths/keyring.h"
+#include "common/map/paths/path_monitor.h"
 #include "common/shared/client/detour.h"
 #include "common/shared/client/flush_round.h"
 #include "common/shared/client/verdict.h"

@@ -9,8 +9,8 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/base/serial.h"
-#include "common/map/keyring.h"
 #include "common/map/map.h"
+#include "common/map/paths/keyring.h"
 
 #define REOPEN_MS 5000u
 #define RETRY_S 0.5

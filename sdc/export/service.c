@@ -9,8 +9,8 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/io/host/notify.h"
-#include "common/map/keyring.h"
 #include "common/map/map.h"
+#include "common/map/paths/keyring.h"
 
 #define OPEN_MS 30000u
 #define MODE_WAIT_S 5. /* for what the opens depend on; after that, they report the delay */

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "common/map/sealing.h"
+#include "common/map/sealing/sealing.h"
 #include "sdc/transfer/dedup_int.h"
 #include "sdc/transfer/sample.h"
 #include "sdc/transfer/target.h"

@@ -4,7 +4,7 @@
 #define ASHLAR_SDR_CORE_BACKUP_PLAN_H
 
 #include "common/base/htab.h"
-#include "common/map/backup.h"
+#include "common/map/backups/backup.h"
 
 struct sdr_backup_work {
 	uint64_t target, policy; /* the policy only of WORK_BACKUP */

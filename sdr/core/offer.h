@@ -8,7 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/base/pb.h"
-#include "common/map/verification.h"
+#include "common/map/replication/verification.h"
 #include "proto/mgmt/sdr_link.pb-c.h"
 
 #define SDR_LINK_VERSION 1

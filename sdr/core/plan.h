@@ -8,7 +8,7 @@
 #ifndef ASHLAR_SDR_CORE_PLAN_H
 #define ASHLAR_SDR_CORE_PLAN_H
 
-#include "common/map/verification.h"
+#include "common/map/replication/verification.h"
 
 enum sdr_action {
 	SDR_IDLE,

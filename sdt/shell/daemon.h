@@ -7,7 +7,7 @@
 
 #include "common/io/host/acceptor.h"
 #include "common/io/rdma/service.h"
-#include "common/map/floating.h"
+#include "common/map/targets/floating.h"
 #include "sdc/lib/client.h"
 #include "sdt/core/lu/lu.h"
 #include "sdt/core/node/conn.h"

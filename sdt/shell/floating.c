@@ -11,7 +11,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/io/reactor/aside.h"
-#include "common/map/floating.h"
+#include "common/map/targets/floating.h"
 #include "sdt/shell/daemon.h"
 #include "sdt/shell/link.h"
 

@@ -10,7 +10,7 @@
 #include "common/base/log.h"
 #include "common/base/pb.h"
 #include "common/base/uuid.h"
-#include "common/map/agent_roles.h"
+#include "common/map/agents/agent_roles.h"
 #include "server/agent/agent.h"
 #include "server/link/manifest.h"
 

@@ -10,7 +10,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/pb.h"
-#include "common/map/disks.h"
+#include "common/map/agents/disks.h"
 #include "server/disks/disks_int.h"
 #include "server/link/run.h"
 

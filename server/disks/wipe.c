@@ -11,7 +11,7 @@
 #include "common/base/clean.h"
 #include "common/base/log.h"
 #include "common/io/host/blank.h"
-#include "common/map/disks.h"
+#include "common/map/agents/disks.h"
 #include "sds/core/store/store_format.h"
 #include "sds/shell/erase.h"
 #include "server/disks/disks_int.h"

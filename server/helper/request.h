@@ -16,7 +16,7 @@
 #define ASHLAR_SERVER_HELPER_REQUEST_H
 
 #include "common/base/uuid.h"
-#include "common/map/agent_roles.h"
+#include "common/map/agents/agent_roles.h"
 #include "common/tls/token.h"
 #include "server/link/settings.h"
 

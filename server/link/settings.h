@@ -4,7 +4,7 @@
 #define ASHLAR_SERVER_LINK_SETTINGS_H
 
 #include "common/base/err.h"
-#include "common/map/agent_roles.h"
+#include "common/map/agents/agent_roles.h"
 #include "common/tls/credentials.h"
 
 #define SERVER_HOST_TEXT 48

@@ -8,7 +8,7 @@ add_library(ashlar_fuzzed OBJECT
   ${CMAKE_SOURCE_DIR}/sds/core/cache/cache_format.c
   ${CMAKE_SOURCE_DIR}/sds/core/store/label.c
   ${CMAKE_SOURCE_DIR}/sds/core/store/journal_codec.c
-  ${CMAKE_SOURCE_DIR}/sds/core/store/seal_codec.c
+  ${CMAKE_SOURCE_DIR}/sds/core/store/sealing/seal_codec.c
   ${CMAKE_SOURCE_DIR}/sds/core/store/store_codec.c)
 target_compile_definitions(ashlar_fuzzed PRIVATE FUZZING_BUILD_MODE_UNSAFE_FOR_PRODUCTION)
 target_link_libraries(ashlar_fuzzed PRIVATE ashlar_flags)

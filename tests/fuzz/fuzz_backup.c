@@ -5,7 +5,7 @@
  */
 #include <string.h>
 
-#include "mdm/core/request/restore.h"
+#include "mdm/core/request/restore/restore.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/mapcheck.h"
 #include "tests/fuzz/pbmutate.h"

@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "sds/core/store/sealing/store_seal.h"
 #include "sds/core/store/store_format.h"
-#include "sds/core/store/store_seal.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Where values go that only had to be read. */

@@ -4,7 +4,7 @@
  * daemon's core into a real MDM state, in which the peer must not reach a volume of someone else.
  * A frame of the type END is taken as a reply here, so that one input has both directions.
  */
-#include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/replication/replication.h"
 #include "sdr/core/frame.h"
 #include "sdr/core/slice.h"
 #include "tests/fuzz/fuzz.h"

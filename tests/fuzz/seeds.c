@@ -15,8 +15,8 @@
 #include "proto/mgmt/ashlar.pb-c.h"
 #include "proto/mgmt/frame.h"
 #include "sds/core/cache/cache_format.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "sds/core/store/store_format.h"
-#include "sds/core/store/store_seal.h"
 #include "tests/unit/mdm/random.h"
 #include "tests/unit/sds/shard_sample.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
-#include "common/map/backup.h"
+#include "common/map/backups/backup.h"
 
 /* clang-format off */
 #define SETTING(field) \

@@ -4,7 +4,7 @@
 #define ASHLAR_COMMON_ATTR_TABLES_DRILL_H
 
 #include "common/attr/attr.h"
-#include "common/map/drill.h"
+#include "common/map/drills/drill.h"
 
 /* clang-format off */
 /* The columns of the settings that a drill and a schedule share. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
-#include "common/map/keyring.h"
+#include "common/map/paths/keyring.h"
 
 /* clang-format off */
 static const struct ash_attr attrs[] = {

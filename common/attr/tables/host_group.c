@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "common/map/host_group.h"
+#include "common/map/targets/host_group.h"
 #include "common/attr/tables.h"
 
 /* clang-format off */

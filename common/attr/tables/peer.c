@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 
 /* clang-format off */
 static const struct ash_attr attrs[] = {

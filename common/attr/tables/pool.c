@@ -3,7 +3,7 @@
 #include "common/map/policy.h"
 #include "common/map/replicas.h"
 #include "common/map/scrub.h"
-#include "common/map/sealing.h"
+#include "common/map/sealing/sealing.h"
 #include "common/map/window.h"
 
 #define KIB 1024

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "common/attr/tables.h"
-#include "common/map/verification.h"
+#include "common/map/replication/verification.h"
 
 /* clang-format off */
 const struct ash_attr ash_replication_member_attrs[] = {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Server agents, and the disks that they report. */
-#include "common/map/agent_roles.h"
-#include "common/map/disks.h"
+#include "common/map/agents/agent_roles.h"
+#include "common/map/agents/disks.h"
 #include "common/view/views.h"
 
 /* ---------------------------------------------------------------- agents */

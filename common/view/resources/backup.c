@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "common/map/backup.h"
+#include "common/map/backups/backup.h"
 #include "common/view/views.h"
 
 ASH_GET_NUMBER(failing, Pb__BackupTarget, *o->error != '\0');

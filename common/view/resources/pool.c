@@ -7,7 +7,7 @@
 #include "common/map/media.h"
 #include "common/map/policy.h"
 #include "common/map/scrub.h"
-#include "common/map/seal_memory.h"
+#include "common/map/sealing/seal_memory.h"
 #include "common/map/thresholds.h"
 #include "common/view/views.h"
 

@@ -2,7 +2,7 @@
 /* Peer clusters, replication groups and the daemons that replicate them. */
 #include <string.h>
 
-#include "common/map/verification.h"
+#include "common/map/replication/verification.h"
 #include "common/view/views.h"
 
 #define GROUP ((const Pb__GroupStatus *)s->object)

@@ -2,7 +2,7 @@
 /* Servers, and the operations that the MDM runs. */
 #include <string.h>
 
-#include "common/map/operation.h"
+#include "common/map/agents/operation.h"
 #include "common/view/views.h"
 
 /* ---------------------------------------------------------------- servers */

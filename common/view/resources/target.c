@@ -2,9 +2,9 @@
 /* Published volumes, host groups, the nodes that serve them, and floating portals. */
 #include <string.h>
 
-#include "common/map/floating.h"
-#include "common/map/nvme_tls.h"
-#include "common/map/publication.h"
+#include "common/map/targets/floating.h"
+#include "common/map/targets/nvme_tls.h"
+#include "common/map/targets/publication.h"
 #include "common/view/views.h"
 
 #define TARGETS (s->facts->targets)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "common/map/tenant.h"
+#include "common/map/tenants/tenant.h"
 #include "common/base/size.h"
 #include "common/map/classes.h"
 #include "common/view/views.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "gateway/v1/resources/server.h"
+#include "gateway/v1/resources/agents/server.h"
 #include "gateway/v1/resources/storage.h"
 
 static const void *find(const struct v1_call *c, Pb__Kind kind, uint64_t id)

@@ -12,9 +12,9 @@
 #include "gateway/shared/health.h"
 #include "gateway/shared/tenants.h"
 #include "gateway/shared/watch.h"
-#include "gateway/v1/resources/access.h"
-#include "gateway/v1/resources/drill.h"
-#include "gateway/v1/resources/replication.h"
+#include "gateway/v1/resources/drills/drill.h"
+#include "gateway/v1/resources/replication/replication.h"
+#include "gateway/v1/resources/security/access.h"
 #include "gateway/v1/resources/storage.h"
 
 #define CURSOR_BYTES 40

@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "common/attr/tables/estimate.h"
-#include "common/map/seal_memory.h"
-#include "gateway/v1/resources/prediction.h"
+#include "common/map/sealing/seal_memory.h"
+#include "gateway/v1/resources/drills/prediction.h"
 #include "gateway/v1/resources/storage.h"
 
 static bool resolve_seal_memory(struct v1_call *c, Pb__Request *req)

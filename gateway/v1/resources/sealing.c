@@ -2,7 +2,7 @@
 /* The operation that follows a request to seal a volume. */
 #include <string.h>
 
-#include "common/map/sealing.h"
+#include "common/map/sealing/sealing.h"
 #include "gateway/v1/resources/storage.h"
 
 static bool pool_seals(const struct v1_call *c, uint64_t id)

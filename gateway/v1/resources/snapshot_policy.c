@@ -2,7 +2,7 @@
 #include "common/base/clean.h"
 #include "common/io/host/zone.h"
 #include "common/map/schedule.h"
-#include "gateway/v1/resources/backup.h"
+#include "gateway/v1/resources/backups/backup.h"
 
 bool v1_add_zone_rule(struct v1_call *c, Pb__Schedule *schedule, const char *field)
 {

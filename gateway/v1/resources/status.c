@@ -2,7 +2,7 @@
 /* The cluster's health, and its alerts. */
 #include <string.h>
 
-#include "common/map/drill.h"
+#include "common/map/drills/drill.h"
 #include "gateway/shared/health.h"
 #include "gateway/v1/v1.h"
 

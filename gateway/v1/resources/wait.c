@@ -4,7 +4,7 @@
 #include <time.h>
 
 #include "common/base/clock.h"
-#include "common/map/drill.h"
+#include "common/map/drills/drill.h"
 #include "gateway/v1/resources/storage.h"
 
 #define CLOCK_SLACK_MS 10000

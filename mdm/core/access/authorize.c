@@ -4,11 +4,11 @@
 #include <sys/param.h>
 
 #include "mdm/core/access/access.h"
-#include "mdm/core/apply/security.h"
-#include "mdm/core/apply/tenants.h"
+#include "mdm/core/apply/security/security.h"
+#include "mdm/core/apply/tenants/tenants.h"
 #include "mdm/core/apply/terms.h"
 #include "mdm/core/command.h"
-#include "mdm/core/state/replication.h"
+#include "mdm/core/state/replication/replication.h"
 
 #define RECENT_S 300
 #define SWEEP_MS 500

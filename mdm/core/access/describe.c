@@ -5,9 +5,9 @@
 #include <stdio.h>
 
 #include "common/base/uuid.h"
-#include "common/map/backup.h"
+#include "common/map/backups/backup.h"
 #include "mdm/core/access/access.h"
-#include "mdm/core/state/targets.h"
+#include "mdm/core/state/targets/targets.h"
 
 /* Field names, each between spaces. */
 #define OBJECT_FIELDS                                                                                      \

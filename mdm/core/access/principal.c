@@ -5,7 +5,7 @@
 
 #include "common/base/gate.h"
 #include "mdm/core/access/access.h"
-#include "mdm/core/state/agents.h"
+#include "mdm/core/state/agents/agents.h"
 
 /* Little-endian. A login certificate has the first two in its UUID. */
 struct ticket {

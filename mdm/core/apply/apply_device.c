@@ -7,14 +7,14 @@
 #include "common/base/plural.h"
 #include "common/base/switches.h"
 #include "common/map/media.h"
+#include "mdm/core/apply/agents/servers.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/caches.h"
-#include "mdm/core/apply/derived_name.h"
-#include "mdm/core/apply/sealing.h"
-#include "mdm/core/apply/servers.h"
+#include "mdm/core/apply/caches/caches.h"
+#include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/apply/sideline.h"
+#include "mdm/core/apply/snapshots/derived_name.h"
 #include "mdm/core/state/gate.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 
 /* ---------------------------------------------------------------- add */
 

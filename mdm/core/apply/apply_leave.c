@@ -12,8 +12,8 @@
 
 #include "common/base/size.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/regroup.h"
-#include "mdm/core/apply/sealing.h"
+#include "mdm/core/apply/migration/regroup.h"
+#include "mdm/core/apply/sealing/sealing.h"
 
 /* ---------------------------------------------------------------- what would be left */
 

@@ -10,9 +10,9 @@
 #include "common/base/plural.h"
 #include "common/map/media.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/backups.h"
-#include "mdm/core/apply/verification.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/apply/backups/backups.h"
+#include "mdm/core/apply/replication/verification.h"
+#include "mdm/core/state/migration/tables.h"
 
 /* The one that was in sync last, of those that remain; -1 = none. @sds: goes with all its devices;
  * 0 = none does. */

@@ -8,7 +8,7 @@
 
 #include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/sealing.h"
+#include "mdm/core/apply/sealing/sealing.h"
 
 static bool in_scope(const Pb__Sds *sds, int kind, uint64_t id)
 {

@@ -2,8 +2,8 @@
 /* Changes to an existing mapping: its holder, its access mode and its sharing. */
 #include "mdm/core/apply/attachments.h"
 #include "mdm/core/apply/locality.h"
-#include "mdm/core/apply/regroup.h"
-#include "mdm/core/apply/vtree.h"
+#include "mdm/core/apply/migration/regroup.h"
+#include "mdm/core/apply/snapshots/vtree.h"
 
 static const char *sdc_name(const struct mdm_state *st, uint64_t id)
 {

@@ -20,11 +20,11 @@
 #include "common/base/switches.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/outage_set.h"
 #include "mdm/core/state/returned.h"
 #include "mdm/core/state/row_sound.h"
 #include "mdm/core/state/sideline.h"
-#include "mdm/core/state/tables.h"
 
 /* One change on its way through the machine. */
 struct change {

@@ -8,16 +8,16 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/apply/backups.h"
-#include "mdm/core/apply/drills.h"
-#include "mdm/core/apply/sealing.h"
-#include "mdm/core/apply/servers.h"
-#include "mdm/core/apply/targets.h"
+#include "mdm/core/apply/agents/servers.h"
+#include "mdm/core/apply/backups/backups.h"
+#include "mdm/core/apply/drills/drills.h"
+#include "mdm/core/apply/replication/verification.h"
+#include "mdm/core/apply/sealing/sealing.h"
+#include "mdm/core/apply/snapshots/vtree.h"
+#include "mdm/core/apply/targets/targets.h"
 #include "mdm/core/apply/tombstones.h"
-#include "mdm/core/apply/verification.h"
-#include "mdm/core/apply/vtree.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/returned.h"
-#include "mdm/core/state/tables.h"
 
 bool mdm_is_foreign(const struct mdm_state *st, uint64_t version)
 {

@@ -7,11 +7,11 @@
 #include <string.h>
 
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/caches.h"
-#include "mdm/core/apply/sealing.h"
+#include "mdm/core/apply/caches/caches.h"
+#include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/apply/tombstones.h"
 #include "mdm/core/state/addresses.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 
 /* @kind and @id, a device or an SDS, are to become part of @sds in fault unit @unit. */
 static struct ash_error check_capacity(const struct mdm_state *st, int kind, uint64_t id,

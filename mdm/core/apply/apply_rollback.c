@@ -2,11 +2,11 @@
 /* The replicated part of rollback detection (rollback.h). */
 #include "common/base/plural.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/apply/sealing.h"
-#include "mdm/core/apply/verification.h"
+#include "mdm/core/apply/replication/verification.h"
+#include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/index.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 
 /* Only MDMs use these numbers, so the map keeps its version and nothing is pushed. */
 static void seqs_apply(struct mdm_state *st, const void *body, struct mdm_result *res)

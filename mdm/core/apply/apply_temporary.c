@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The temporary volumes of transfers: each belongs to a temporary SDC until it is published. */
-#include "mdm/core/apply/contents.h"
+#include "mdm/core/apply/snapshots/contents.h"
 #include "mdm/core/state/gate.h"
 
 struct ash_error mdm_check_owner(const struct mdm_state *st, uint64_t owner)

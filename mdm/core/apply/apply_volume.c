@@ -8,15 +8,15 @@
 #include "common/base/size.h"
 #include "common/shared/chunk_pg.h"
 #include "mdm/core/apply/attachments.h"
-#include "mdm/core/apply/classes.h"
-#include "mdm/core/apply/contents.h"
-#include "mdm/core/apply/replication.h"
-#include "mdm/core/apply/sealing.h"
+#include "mdm/core/apply/classes/classes.h"
+#include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/apply/sealing/sealing.h"
 #include "mdm/core/apply/serials.h"
-#include "mdm/core/apply/vtree.h"
+#include "mdm/core/apply/snapshots/contents.h"
+#include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/index.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 
 static struct ash_error check_size(const char *name, uint64_t size)
 {

@@ -4,8 +4,8 @@
 #include <assert.h>
 
 #include "common/attr/tag.h"
-#include "common/map/verification.h"
-#include "mdm/core/state/tenants.h"
+#include "common/map/replication/verification.h"
+#include "mdm/core/state/tenants/tenants.h"
 
 #define FAMILY_MAX 3
 

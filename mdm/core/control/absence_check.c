@@ -6,12 +6,12 @@
 
 #include "common/base/clean.h"
 #include "common/base/plural.h"
-#include "mdm/core/control/drills.h"
-#include "mdm/core/control/ledger.h"
-#include "mdm/core/control/sealing.h"
-#include "mdm/core/state/servers.h"
+#include "mdm/core/control/drills/drills.h"
+#include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/control/sealing/sealing.h"
+#include "mdm/core/state/agents/servers.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/sideline.h"
-#include "mdm/core/state/tables.h"
 
 /* ---------------------------------------------------------------- the policy */
 

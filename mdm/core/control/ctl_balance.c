@@ -13,11 +13,11 @@
 #include "common/base/coverage.h"
 #include "common/base/plural.h"
 #include "common/base/switches.h"
-#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/repair_int.h"
-#include "mdm/core/control/sealing.h"
-#include "mdm/core/state/tables.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/control/sealing/sealing.h"
+#include "mdm/core/state/migration/tables.h"
+#include "mdm/core/state/snapshots/vtree.h"
 
 #define CALM_MS 2000		  /* devices mostly come in numbers, and so do plans */
 #define STEADY_MS 3000		  /* a device that just came may go again */

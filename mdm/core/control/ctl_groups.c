@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "common/base/coverage.h"
-#include "mdm/core/control/node_use.h"
-#include "mdm/core/control/pg_usage.h"
+#include "mdm/core/control/ledger/node_use.h"
+#include "mdm/core/control/ledger/pg_usage.h"
 #include "mdm/core/state/packed_map.h"
 #include "mdm/core/state/sites.h"
 

@@ -7,10 +7,10 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/control/ledger.h"
-#include "mdm/core/control/sealing.h"
+#include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/control/sealing/sealing.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/sideline.h"
-#include "mdm/core/state/tables.h"
 
 #define CRAMPED_MS 4000	    /* a shorter lack of room may be due to space that is being freed */
 #define CRAMPED_GAP_MS 2000 /* without a lack of room, after which it has ended */

@@ -6,7 +6,7 @@
 
 #include "common/base/plural.h"
 #include "mdm/core/control/control.h"
-#include "mdm/core/control/snapshots.h"
+#include "mdm/core/control/snapshots/snapshots.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/reasons.h"

@@ -10,7 +10,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/control/repair_int.h"
-#include "mdm/core/control/sealing.h"
+#include "mdm/core/control/sealing/sealing.h"
 
 bool maintain_protects(const struct mdm_state *st, uint64_t device)
 {

@@ -11,9 +11,9 @@
 #include "common/base/switches.h"
 #include "common/map/thick.h"
 #include "common/shared/chunk_pg.h"
-#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/repair_int.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 
 static bool may_hold(const struct repair *r, const Pb__Device *dev)
 {

@@ -9,7 +9,7 @@
  */
 #include "common/base/check.h"
 #include "mdm/core/control/repair_int.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 
 uint32_t rebuild_grace_ms(const struct repair *r, uint64_t device)
 {

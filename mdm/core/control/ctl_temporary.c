@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 /* Keeps the temporary objects of transfers out of the user's way: unseen, and never left behind. */
 #include "common/base/clean.h"
-#include "mdm/core/control/snapshots.h"
-#include "mdm/core/control/targets.h"
+#include "mdm/core/control/snapshots/snapshots.h"
+#include "mdm/core/control/targets/targets.h"
 #include "mdm/core/state/index.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 
 #define SWEEP_MS 200
 #define LEASE_MS 20000 /* without a session; longer than a client needs to find a new leader */

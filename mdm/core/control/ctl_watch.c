@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mdm/core/control/classes/service_levels.h"
 #include "mdm/core/control/control.h"
-#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/saturation.h"
-#include "mdm/core/control/service_levels.h"
 #include "mdm/core/state/reasons.h"
 
 #define WATCH_MS 2000

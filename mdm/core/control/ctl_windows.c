@@ -3,7 +3,7 @@
 #include <sys/param.h>
 
 #include "common/map/window.h"
-#include "mdm/core/control/sealing.h"
+#include "mdm/core/control/sealing/sealing.h"
 #include "mdm/core/control/windows.h"
 #include "mdm/core/state/reasons.h"
 

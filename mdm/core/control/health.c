@@ -22,10 +22,10 @@
 #include "common/base/clean.h"
 #include "mdm/core/control/absence_check.h"
 #include "mdm/core/control/slow_devices.h"
-#include "mdm/core/control/snapshots.h"
+#include "mdm/core/control/snapshots/snapshots.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/reasons.h"
 #include "mdm/core/state/sideline.h"
-#include "mdm/core/state/tables.h"
 
 #define LOOK_MS 5000u
 #define NAMED_MS 3500u	   /* of grave verdicts, before the status names a device */

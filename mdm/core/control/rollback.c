@@ -11,8 +11,8 @@
 #include "common/map/remedies.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/reasons.h"
-#include "mdm/core/state/tables.h"
 
 /* What the leader has heard since is lost if the whole cluster crashes. */
 #define REPLICATE_MS 500

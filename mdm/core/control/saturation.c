@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "common/map/disk_time.h"
+#include "common/map/iostat/disk_time.h"
 #include "mdm/core/control/control.h"
 
 #define PERIOD_NS (60000 * SVC_MS)

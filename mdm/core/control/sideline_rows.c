@@ -4,9 +4,9 @@
 #include "common/base/coverage.h"
 #include "common/base/switches.h"
 #include "mdm/core/control/repair_int.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/sideline.h"
-#include "mdm/core/state/tables.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/snapshots/vtree.h"
 
 #define EACH_REPLICA(row, c)                                                                       \
 	for (const struct mdm_replica *(c) = (row)->replica;                                       \

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "common/map/disk_time.h"
+#include "common/map/iostat/disk_time.h"
 #include "mdm/core/leader/leader.h"
 
 #define SWEEP_NS (60000 * SVC_MS)

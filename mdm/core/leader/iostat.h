@@ -3,8 +3,8 @@
 #ifndef ASHLAR_MDM_CORE_IOSTAT_H
 #define ASHLAR_MDM_CORE_IOSTAT_H
 
-#include "common/map/iostat.h"
-#include "mdm/core/leader/overdraft.h"
+#include "common/map/iostat/iostat.h"
+#include "mdm/core/leader/classes/overdraft.h"
 #include "proto/mgmt/admin.pb-c.h"
 
 struct mdm_service;
@@ -14,7 +14,7 @@ struct mdm_iostat {
 	struct ash_htab reports; /* the latest of each SDS */
 	uint64_t sweep_ns;
 	struct overdrafts overdrafts;
-	/* For control/service_levels.c. The values are plain allocations. */
+	/* For control/classes/service_levels.c. The values are plain allocations. */
 	struct ash_htab volume_levels, mapping_levels;
 	uint64_t levels_due_ns;
 };

@@ -144,7 +144,7 @@ struct svc_sds {
 	bool comes_back;
 };
 
-/* The capacity ledger's records; see control/ledger.h. */
+/* The capacity ledger's records; see control/ledger/ledger.h. */
 struct ledger_device {
 	uint32_t pgs[ASH_REPLICA_IN_SYNC + 1]; /* of its pool, by the state of its replica */
 	uint32_t reported_pgs;		       /* in sync at its last heartbeat */
@@ -421,18 +421,19 @@ struct mdm_service {
 	uint64_t verdict_ns; /* ctl_detect.c: silent SDSs fail by then; 0 = none is due */
 	uint64_t maps_ns;    /* that registrations have spent on maps since the last pushes */
 	struct ash_htab sdss, devs, pools;
-	struct ash_htab space_reports;	     /* control/space_parts.c */
-	struct svc_estimates *estimates;     /* control/estimates.c; NULL until needed */
-	struct svc_snapshots *snapshots;     /* control/snapshots.h; NULL until needed */
-	struct svc_targets *targets;	     /* control/targets.h; NULL until needed */
-	struct svc_replication *replication; /* control/replication.h; NULL until needed */
-	struct svc_seal *seal;		     /* control/sealing.h; NULL until needed */
-	struct svc_drills *drills;	     /* control/drills.h; NULL until needed */
-	struct svc_slow *slow;		     /* control/slow_devices.c; NULL until needed */
-	struct svc_sideline *sideline;	     /* control/ctl_sideline.c; NULL until needed */
-	struct svc_servers *servers;	     /* control/servers.c; NULL until needed */
-	struct svc_operations *operations;   /* request/svc_operation.c; NULL until needed */
-	struct svc_agents *agents;	     /* NULL until needed */
+	struct ash_htab space_reports;	 /* control/estimates/space_parts.c */
+	struct svc_estimates *estimates; /* control/estimates/estimates.c; NULL until needed */
+	struct svc_snapshots *snapshots; /* control/snapshots/snapshots.h; NULL until needed */
+	struct svc_targets *targets;	 /* control/targets/targets.h; NULL until needed */
+	struct svc_replication
+		*replication;	       /* control/replication/replication.h; NULL until needed */
+	struct svc_seal *seal;	       /* control/sealing/sealing.h; NULL until needed */
+	struct svc_drills *drills;     /* control/drills/drills.h; NULL until needed */
+	struct svc_slow *slow;	       /* control/slow_devices.c; NULL until needed */
+	struct svc_sideline *sideline; /* control/ctl_sideline.c; NULL until needed */
+	struct svc_servers *servers;   /* control/servers.c; NULL until needed */
+	struct svc_operations *operations; /* request/agents/svc_operation.c; NULL until needed */
+	struct svc_agents *agents;	   /* NULL until needed */
 	struct mdm_iostat iostat;
 	struct ash_htab acknowledged;				/* request/acknowledge.c */
 	struct ash_htab confirmed_fences, confirmed_tombstones; /* control/confirmations.c */

@@ -6,8 +6,8 @@
 
 #include "common/base/plural.h"
 #include "common/base/size.h"
-#include "mdm/core/apply/sealing.h"
-#include "mdm/core/control/ledger.h"
+#include "mdm/core/apply/sealing/sealing.h"
+#include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/request/admin.h"
 
 #define OFFER_BYTES 200

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "mdm/core/request/admin.h"
-#include "mdm/core/state/classes.h"
+#include "mdm/core/state/classes/classes.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/mapping_probe.h"
 

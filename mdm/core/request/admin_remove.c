@@ -7,10 +7,10 @@
 #include "mdm/core/access/access.h"
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/control/absence_check.h"
-#include "mdm/core/control/ledger.h"
-#include "mdm/core/control/sealing.h"
+#include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/control/sealing/sealing.h"
 #include "mdm/core/request/admin.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 
 #define MAINTAIN_WAIT_MS 8000
 

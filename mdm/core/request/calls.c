@@ -6,7 +6,7 @@
 #include "common/base/clean.h"
 #include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
-#include "mdm/core/request/svc_tenant.h"
+#include "mdm/core/request/tenants/svc_tenant.h"
 
 /* ---------------------------------------------------------------- replies */
 

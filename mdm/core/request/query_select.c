@@ -6,8 +6,8 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/apply/vtree.h"
-#include "mdm/core/request/svc_tenant.h"
+#include "mdm/core/apply/snapshots/vtree.h"
+#include "mdm/core/request/tenants/svc_tenant.h"
 
 #define KIND(name) PB__KIND__KIND_##name
 #define FEW_VTREES 256

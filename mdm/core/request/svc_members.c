@@ -13,10 +13,10 @@
 #include "mdm/core/access/access.h"
 #include "mdm/core/request/request.h"
 #include "mdm/core/request/svc_terms.h"
+#include "mdm/core/state/agents/servers.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/members.h"
-#include "mdm/core/state/security.h"
-#include "mdm/core/state/servers.h"
+#include "mdm/core/state/security/security.h"
 
 /**
  * struct change

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "mdm/core/access/access.h"
-#include "mdm/core/control/snapshots.h"
+#include "mdm/core/control/snapshots/snapshots.h"
 #include "mdm/core/request/admin.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/receipts.h"

@@ -5,16 +5,16 @@
 
 #include "common/base/clean.h"
 #include "common/base/uuid.h"
-#include "mdm/core/control/data_keys.h"
-#include "mdm/core/control/encryption.h"
 #include "mdm/core/control/locate.h"
+#include "mdm/core/control/security/data_keys.h"
+#include "mdm/core/control/security/encryption.h"
 #include "mdm/core/request/request.h"
-#include "mdm/core/request/svc_targets.h"
+#include "mdm/core/request/targets/svc_targets.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/packed_map.h"
-#include "mdm/core/state/security.h"
-#include "mdm/core/state/tables.h"
-#include "mdm/core/state/tenants.h"
+#include "mdm/core/state/security/security.h"
+#include "mdm/core/state/tenants/tenants.h"
 
 #define WHOLE_MS 5000 /* within which a whole map has come over a slow network */
 

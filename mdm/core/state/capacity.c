@@ -13,10 +13,10 @@
 #include "common/map/map.h"
 #include "mdm/core/state/gate.h"
 #include "mdm/core/state/index.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/sites.h"
+#include "mdm/core/state/snapshots/vtree.h"
 #include "mdm/core/state/sums.h"
-#include "mdm/core/state/tables.h"
-#include "mdm/core/state/vtree.h"
 
 struct unit {
 	uint64_t id, bytes;

@@ -2,14 +2,14 @@
 #include "mdm/core/state/invariants.h"
 
 #include "common/base/check.h"
-#include "mdm/core/state/classes.h"
+#include "mdm/core/state/agents/operations.h"
+#include "mdm/core/state/agents/servers.h"
+#include "mdm/core/state/classes/classes.h"
 #include "mdm/core/state/index.h"
-#include "mdm/core/state/operations.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/returned.h"
 #include "mdm/core/state/row_sound.h"
-#include "mdm/core/state/servers.h"
-#include "mdm/core/state/tables.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/snapshots/vtree.h"
 
 #define SCAN_MAX                                                                                   \
 	2048U /* rows, and objects at OBJECT_COST; tests of scale would take far too long */

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "common/base/clean.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/packed_map.h"
-#include "mdm/core/state/tables.h"
 
 static uint8_t *pack(const Pb__Map *map, size_t *ret_bytes)
 {

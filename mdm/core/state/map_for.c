@@ -10,8 +10,8 @@
 #include "common/base/clean.h"
 #include "common/base/htab.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/state.h"
-#include "mdm/core/state/tables.h"
 
 struct cut {
 	const struct mdm_state *st;

@@ -10,8 +10,8 @@
 #include "common/base/clean.h"
 #include "common/base/list.h"
 #include "mdm/core/state/gate.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/own_tombstones.h"
-#include "mdm/core/state/tables.h"
 
 #define SECTIONS_MAX 256
 #define DELTA_BYTES_MAX (64u << 20) /* of all cached sections that belong to no whole map */

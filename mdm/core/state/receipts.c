@@ -8,7 +8,7 @@
 #include "common/base/identity.h"
 #include "mdm/core/state/clock.h"
 #include "mdm/core/state/gate.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/snapshots/vtree.h"
 
 #define IDS_PER_WEIGHT 16
 

@@ -7,10 +7,10 @@
 #include "common/base/clean.h"
 #include "common/base/switches.h"
 #include "mdm/core/state/index.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/returned.h"
 #include "mdm/core/state/row_sound.h"
 #include "mdm/core/state/sites.h"
-#include "mdm/core/state/tables.h"
 
 struct mdm_rows *mdm_rows(const struct mdm_state *st, uint64_t pool)
 {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "mdm/core/state/sideline.h"
 
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/redundancy.h"
-#include "mdm/core/state/tables.h"
 
 const Pb__Device *mdm_sideline_first(const struct mdm_state *st, const Pb__Pool *pool)
 {

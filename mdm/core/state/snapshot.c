@@ -7,14 +7,14 @@
 #include "common/base/clean.h"
 #include "common/base/gate.h"
 #include "mdm/core/state/addresses.h"
-#include "mdm/core/state/data_keys.h"
-#include "mdm/core/state/drills.h"
+#include "mdm/core/state/drills/drills.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/invariants.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/receipts.h"
+#include "mdm/core/state/security/data_keys.h"
+#include "mdm/core/state/snapshots/vtree.h"
 #include "mdm/core/state/state.h"
-#include "mdm/core/state/tables.h"
-#include "mdm/core/state/vtree.h"
 
 /* The repeated field of pb.Map that holds a kind. */
 struct list {

@@ -6,7 +6,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/state/index.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/snapshots/vtree.h"
 
 struct pool_sums {
 	uint64_t thin, thick, min_iops;

@@ -13,7 +13,7 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/base/switches.h"
-#include "common/map/iostat.h"
+#include "common/map/iostat/iostat.h"
 #include "common/map/map.h"
 #include "common/port/ctl.h"
 #include "common/port/port.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "sds/core/control/fault.h"
 
-#include "common/map/drill.h"
+#include "common/map/drills/drill.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 #include "sds/core/control/control.h"
 

@@ -14,7 +14,7 @@
 #include "sds/core/device/dev_cache.h"
 #include "sds/core/seal/survey.h"
 #include "sds/core/shard/shard.h"
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 
 /* A registration waits for the Raft log's disk: one that is given up while it is under way is
  * repeated and commits twice. */

@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 #include "sds/core/device/device.h"
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 
 #define GROW_MS 2000U	 /* a range is reported once it has not grown for so long */
 #define REPEAT_MS 60000U /* heartbeats may be lost, and the MDM leader may change */

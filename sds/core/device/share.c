@@ -8,7 +8,7 @@
 
 #include "common/base/coverage.h"
 #include "common/base/pb.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 #include "sds/core/device/device.h"
 
 const Pb__PoolShare *share_of(const struct sds *s, uint64_t pool)

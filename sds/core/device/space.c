@@ -9,10 +9,10 @@
 #include "common/base/clean.h"
 #include "common/base/pb.h"
 #include "common/base/switches.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 #include "common/map/thick.h"
 #include "sds/core/device/device.h"
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "sds/core/store/store_usage.h"
 
 #define LOOK_MS 1000

@@ -3,7 +3,7 @@
 #ifndef ASHLAR_SDS_CORE_NET_ENCRYPTION_H
 #define ASHLAR_SDS_CORE_NET_ENCRYPTION_H
 
-#include "common/map/keyring.h"
+#include "common/map/paths/keyring.h"
 #include "common/port/net.h"
 
 #define REPORT_SENDERS 32U /* per list */

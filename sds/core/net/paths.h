@@ -3,7 +3,7 @@
 #ifndef ASHLAR_SDS_CORE_PATHS_H
 #define ASHLAR_SDS_CORE_PATHS_H
 
-#include "common/map/path_monitor.h"
+#include "common/map/paths/path_monitor.h"
 #include "sds/core/net/auth.h"
 
 struct sds;

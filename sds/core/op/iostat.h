@@ -3,7 +3,7 @@
 #ifndef ASHLAR_SDS_CORE_IOSTAT_H
 #define ASHLAR_SDS_CORE_IOSTAT_H
 
-#include "common/map/iostat.h"
+#include "common/map/iostat/iostat.h"
 
 struct sds;
 struct sds_op;

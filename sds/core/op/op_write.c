@@ -11,7 +11,7 @@
 
 #include "common/base/check.h"
 #include "common/base/crc.h"
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 #include "sds/core/op/admit.h"
 #include "sds/core/op/op.h"
 #include "sds/core/op/waiting.h"

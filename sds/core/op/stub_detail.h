@@ -3,7 +3,7 @@
 #ifndef ASHLAR_SDS_CORE_OP_STUB_DETAIL_H
 #define ASHLAR_SDS_CORE_OP_STUB_DETAIL_H
 
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 
 #define STUB_DETAIL_WORDS (ASH_CHUNK_BLOCKS / 64)
 /* In the mark of a twin's HASH. Releases before 0.5.0 ignore it, and send only the hash. */

@@ -16,8 +16,8 @@
 #include "sds/core/pg/recent_join.h"
 #include "sds/core/pg/returned.h"
 #include "sds/core/pg/witness.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "sds/core/store/store_groups.h"
-#include "sds/core/store/store_seal.h"
 
 #define ACCUSE_MS 200u	    /* so long an accusation holds after the last time that it was made */
 #define BUMP_AFTER_MS 1000u /* a promise without a newer generation */

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/map/sealing_version.h"
+#include "common/map/sealing/sealing_version.h"
 #include "common/shared/chunk_pg.h"
 #include "sds/core/seal/seal_int.h"
 

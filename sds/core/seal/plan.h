@@ -3,7 +3,7 @@
 #ifndef ASHLAR_SDS_CORE_SEAL_PLAN_H
 #define ASHLAR_SDS_CORE_SEAL_PLAN_H
 
-#include "common/map/sealing.h"
+#include "common/map/sealing/sealing.h"
 #include "sds/core/shard/codec.h"
 
 #define SEAL_SPARSE_BLOCKS (ASH_CHUNK_BLOCKS / 4)

@@ -13,7 +13,7 @@
 #ifndef ASHLAR_SDS_CORE_SHARD_CODEC_H
 #define ASHLAR_SDS_CORE_SHARD_CODEC_H
 
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 
 #define SHARD_FRAME_BLOCKS 16u
 #define SHARD_FRAMES (ASH_CHUNK_BLOCKS / SHARD_FRAME_BLOCKS)

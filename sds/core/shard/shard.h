@@ -8,7 +8,7 @@
 #ifndef ASHLAR_SDS_CORE_SHARD_SHARD_H
 #define ASHLAR_SDS_CORE_SHARD_SHARD_H
 
-#include "common/map/shard_layout.h"
+#include "common/map/sealing/shard_layout.h"
 #include "sds/core/pg/pg.h"
 #include "sds/core/shard/codec.h"
 

@@ -12,7 +12,7 @@
 #ifndef ASHLAR_SDS_CORE_SHARD_SHARD_INT_H
 #define ASHLAR_SDS_CORE_SHARD_SHARD_INT_H
 
-#include "common/map/shard_layout.h"
+#include "common/map/sealing/shard_layout.h"
 #include "sds/core/shard/memory.h"
 #include "sds/core/shard/shard.h"
 

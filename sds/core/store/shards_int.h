@@ -11,8 +11,8 @@
 
 #include "common/base/htab.h"
 #include "common/base/list.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "sds/core/store/store_format.h"
-#include "sds/core/store/store_seal.h"
 
 #define SDS_EXT_PACK (1U << 31)	  /* in memory only */
 #define SDS_EXT_SHARED (1U << 30) /* likewise, with that flag: it holds cells, not shards */

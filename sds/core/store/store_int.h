@@ -46,7 +46,7 @@
 #include "sds/core/store/retain.h"
 #include "sds/core/store/revert.h"
 #include "sds/core/store/shards_int.h"
-#include "sds/core/store/smalls.h"
+#include "sds/core/store/small/smalls.h"
 #include "sds/core/store/store_format.h"
 #include "sds/core/store/sums_int.h"
 

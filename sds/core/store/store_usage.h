@@ -3,7 +3,7 @@
 #ifndef ASHLAR_SDS_CORE_STORE_STORE_USAGE_H
 #define ASHLAR_SDS_CORE_STORE_STORE_USAGE_H
 
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 
 struct sds_entry_use {
 	uint64_t layer, chunk;

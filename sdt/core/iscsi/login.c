@@ -2,7 +2,7 @@
 /* The login phase: identification, redirection to the owner, and the start of a session. */
 #include <arpa/inet.h>
 
-#include "common/map/floating.h"
+#include "common/map/targets/floating.h"
 #include "sdt/core/iscsi/iscsi_int.h"
 
 #define OWNER_WAIT_MS 5000 /* a login waits so long for a takeover to finish */

@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "common/base/clean.h"
-#include "common/map/floating.h"
+#include "common/map/targets/floating.h"
 #include "sdt/core/iscsi/iscsi_int.h"
 
 #define KEY_MAX_BYTES 63

@@ -7,7 +7,7 @@
 
 #include "common/base/clean.h"
 #include "common/base/hash.h"
-#include "common/map/stranded.h"
+#include "common/map/targets/stranded.h"
 #include "sdt/core/node/conn.h"
 
 #define INTERVAL_MS 2000

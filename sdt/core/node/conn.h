@@ -16,7 +16,7 @@
 
 #include <sys/uio.h>
 
-#include "common/map/nvme_tls.h"
+#include "common/map/targets/nvme_tls.h"
 #include "sdt/core/node/node.h"
 
 #define SDT_LOGIN_MS 15000

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "common/base/clean.h"
-#include "common/map/host_group.h"
+#include "common/map/targets/host_group.h"
 #include "sdt/core/node/node_int.h"
 
 /* What hosts log in to. */

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
-#include "common/map/host_group.h"
+#include "common/map/targets/host_group.h"
 #include "sdt/core/nvme/nvme_int.h"
 
 #define SERIAL_BYTES 20u

@@ -5,8 +5,8 @@
 
 #include "common/base/pb.h"
 #include "common/shared/chunk_pg.h"
-#include "mdm/core/control/drill_predict.h"
-#include "mdm/core/state/drills.h"
+#include "mdm/core/control/drills/drill_predict.h"
+#include "mdm/core/state/drills/drills.h"
 #include "mdm/core/state/sideline.h"
 #include "simulate/predict.h"
 #include "tests/sim/admin/drills.h"

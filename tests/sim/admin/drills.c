@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mdm/core/state/drills.h"
+#include "mdm/core/state/drills/drills.h"
 #include "tests/sim/admin/drill_outlook.h"
 #include "tests/sim/checks/room.h"
 #include "tests/sim/cluster/layout.h"

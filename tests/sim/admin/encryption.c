@@ -5,7 +5,7 @@
 
 #include "common/base/list.h"
 #include "mdm/core/apply/apply.h"
-#include "mdm/core/state/encryption.h"
+#include "mdm/core/state/security/encryption.h"
 #include "sds/core/layers_int.h"
 
 /* ---------------------------------------------------------------- the check */

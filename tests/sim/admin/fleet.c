@@ -6,7 +6,7 @@
 
 #include "mdm/core/apply/apply.h"
 #include "mdm/core/placement/placement.h"
-#include "mdm/core/state/sealing.h"
+#include "mdm/core/state/sealing/sealing.h"
 #include "tests/sim/cluster/layout.h"
 
 #define AGAIN (300 * SIM_MS)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "tests/sim/admin/regroup.h"
 
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 
 #define ORDERED_PGS_MAX 128 /* automatic growth can exceed it */
 

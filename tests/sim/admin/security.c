@@ -2,7 +2,7 @@
 #include "tests/sim/admin/security.h"
 
 #include "common/base/list.h"
-#include "mdm/core/state/data_keys.h"
+#include "mdm/core/state/security/data_keys.h"
 
 #define ROTATIONS 6
 

@@ -3,9 +3,9 @@
  */
 #include <sys/param.h>
 
-#include "common/map/replication.h"
+#include "common/map/replication/replication.h"
 #include "sds/core/pg/pg.h"
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "tests/sim/capacity/capacity_int.h"
 
 #define SCAN 256

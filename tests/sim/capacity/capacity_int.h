@@ -3,7 +3,7 @@
 #ifndef ASHLAR_TESTS_SIM_CAPACITY_INT_H
 #define ASHLAR_TESTS_SIM_CAPACITY_INT_H
 
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 #include "tests/sim/capacity/capacity.h"
 
 #define REPORTS_NS (4 * SIM_S) /* until usage has reached the MDM, and its limits the SDSs */

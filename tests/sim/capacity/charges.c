@@ -8,9 +8,9 @@
 #include <sys/param.h>
 
 #include "common/base/htab.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/snapshots/vtree.h"
 #include "sds/core/shard/codec.h"
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "tests/sim/capacity/capacity_int.h"
 
 #define SCAN 256

@@ -3,7 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "mdm/core/state/drills.h"
+#include "mdm/core/state/drills/drills.h"
 #include "mdm/core/state/sites.h"
 #include "tests/sim/admin/drill_outlook.h"
 #include "tests/sim/admin/drills.h"

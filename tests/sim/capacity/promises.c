@@ -5,8 +5,8 @@
 #include <sys/param.h>
 
 #include "common/shared/chunk_pg.h"
-#include "mdm/core/state/sealing.h"
-#include "sds/core/store/store_seal.h"
+#include "mdm/core/state/sealing/sealing.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "tests/sim/capacity/capacity_int.h"
 
 #define COMPLETE_WITHIN_S 300

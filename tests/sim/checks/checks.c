@@ -8,7 +8,7 @@
 #include "common/base/coverage.h"
 #include "common/base/hash.h"
 #include "mdm/core/state/state.h"
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "tests/sim/admin/policy.h"
 #include "tests/sim/checks/protection.h"
 #include "tests/sim/checks/step_locks.h"

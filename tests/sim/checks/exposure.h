@@ -6,7 +6,7 @@
 #ifndef ASHLAR_TESTS_SIM_EXPOSURE_H
 #define ASHLAR_TESTS_SIM_EXPOSURE_H
 
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "tests/sim/cluster/cluster.h"
 
 enum loss_scope { SCOPE_SERVER, SCOPE_FAULT_SET, SCOPE_SITE, SCOPES };

@@ -3,7 +3,7 @@
 #ifndef ASHLAR_TESTS_SIM_SHARDS_H
 #define ASHLAR_TESTS_SIM_SHARDS_H
 
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "tests/sim/checks/checks.h"
 
 struct shards;

@@ -4,7 +4,7 @@
 #include <sys/param.h>
 #include <sys/resource.h>
 
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/snapshots/vtree.h"
 #include "tests/sim/large/model.h"
 
 #define IDLE_MS 4000

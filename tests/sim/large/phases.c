@@ -4,7 +4,7 @@
 
 #include "common/base/clean.h"
 #include "mdm/core/state/index.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/snapshots/vtree.h"
 #include "tests/sim/large/model.h"
 
 #define PHASE_MAX_MS 120000 /* of simulated time */

@@ -7,7 +7,7 @@
 #include "tests/unit/mdm/random.h"
 
 #include "common/map/map_revision.h"
-#include "mdm/core/state/reconcile.h"
+#include "mdm/core/state/restore/reconcile.h"
 
 /* All rows of @fresh are the same in @map. */
 static void assert_rows(const struct ash_map *map, const struct ash_map *fresh)

@@ -2,7 +2,7 @@
 #include "cmd.h"
 
 #include "mdm/core/state/invariants.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 
 int run(struct cluster *c, const Pb__Command *cmd)
 {

@@ -4,10 +4,10 @@
 #define ASHLAR_TESTS_UNIT_MDM_DRILL_DESK_H
 
 #include "common/map/map.h"
-#include "mdm/core/apply/drills.h"
-#include "mdm/core/control/drills.h"
-#include "mdm/core/request/svc_drill.h"
-#include "mdm/core/state/drills.h"
+#include "mdm/core/apply/drills/drills.h"
+#include "mdm/core/control/drills/drills.h"
+#include "mdm/core/request/drills/svc_drill.h"
+#include "mdm/core/state/drills/drills.h"
 #include "moves.h"
 
 #define STATE MDM_DRILL_STATE

@@ -2,9 +2,9 @@
 #include "seal_desk.h"
 #include "mdm/core/state/sums.h"
 
-#include "common/map/replication.h"
-#include "mdm/core/state/tables.h"
-#include "mdm/core/state/vtree.h"
+#include "common/map/replication/replication.h"
+#include "mdm/core/state/migration/tables.h"
+#include "mdm/core/state/snapshots/vtree.h"
 
 Pb__Pool *seal_pool(struct seal_desk *s)
 {

@@ -3,8 +3,8 @@
 #ifndef ASHLAR_TESTS_UNIT_MDM_SERVER_DESK_H
 #define ASHLAR_TESTS_UNIT_MDM_SERVER_DESK_H
 
-#include "mdm/core/control/servers.h"
-#include "mdm/core/state/operations.h"
+#include "mdm/core/control/agents/servers.h"
+#include "mdm/core/state/agents/operations.h"
 #include "moves.h"
 
 #define HOSTS 8

@@ -4,9 +4,9 @@
 #define ASHLAR_TESTS_UNIT_MDM_SIDELINE_DESK_H
 
 #include "mdm/core/control/control.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/sideline.h"
 #include "mdm/core/state/sites.h"
-#include "mdm/core/state/tables.h"
 #include "moves.h"
 
 #define STEP_MS 200

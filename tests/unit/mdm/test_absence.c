@@ -3,7 +3,7 @@
 #include <errno.h>
 
 #include "mdm/core/control/absence_check.h"
-#include "mdm/core/control/drills.h"
+#include "mdm/core/control/drills/drills.h"
 #include "seal_desk.h"
 
 #define SERVERS 5

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The leader's side of snapshots: confirmations, retries, failover and schedules. */
 #include "desk.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/snapshots/vtree.h"
 #include "tests/unit/rule_switch.h"
 
 #define COUNT(kind) (d.c.st->table[PB__KIND__KIND_##kind].count)

@@ -3,8 +3,8 @@
 #include "desk.h"
 
 #include "common/map/media.h"
-#include "mdm/core/apply/caches.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/apply/caches/caches.h"
+#include "mdm/core/state/migration/tables.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 
 static Pb__Device *first_device(struct desk *d)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The sums of the SDSs' disk time, and POOL_SATURATED. */
-#include "common/map/disk_time.h"
+#include "common/map/iostat/disk_time.h"
 #include "desk.h"
 #include "mdm/core/leader/leader.h"
 

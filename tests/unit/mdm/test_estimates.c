@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The leader's part of estimates, with SDSs that report what a test says. */
 #include "common/base/gate.h"
-#include "mdm/core/control/planning.h"
+#include "mdm/core/control/estimates/planning.h"
 #include "seal_desk.h"
 
 #define SERVERS 4U

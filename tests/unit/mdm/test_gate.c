@@ -2,7 +2,7 @@
 /* The feature gate: what blocks `system upgrade`, and who is refused after it. */
 #include "common/map/upgrade.h"
 #include "desk.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/snapshots/vtree.h"
 
 static struct ash_gate_set peer_features;
 static bool peer_reachable;

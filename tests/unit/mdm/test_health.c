@@ -3,7 +3,7 @@
 #include "common/map/wait.h"
 #include "desk.h"
 #include "mdm/core/control/control.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/snapshots/vtree.h"
 
 #define MS 1000000ull
 

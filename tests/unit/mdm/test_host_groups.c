@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Host groups, their numbers and their owner; suspended publications; clearing reservations. */
 #include "desk.h"
-#include "mdm/core/apply/targets.h"
+#include "mdm/core/apply/targets/targets.h"
 
 #define ISCSI PB__TARGET_PROTOCOL__TARGET_ISCSI
 #define AUTOMATIC (-1)

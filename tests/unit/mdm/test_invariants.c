@@ -2,9 +2,9 @@
 /* The scan of the state's invariants finds damage, and an unsound state does not abort the MDM. */
 #include "cmd.h"
 #include "common/base/check.h"
+#include "mdm/core/state/agents/operations.h"
 #include "mdm/core/state/index.h"
 #include "mdm/core/state/invariants.h"
-#include "mdm/core/state/operations.h"
 
 static struct cluster c;
 static Pb__Volume *vol;

@@ -5,9 +5,9 @@
  * device, or with each heartbeat, all of this would take longer than the tests may.
  */
 #include "desk.h"
-#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/ledger/ledger.h"
 #include "mdm/core/control/slow_devices.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 
 #define UNITS 40
 #define SDSS 400

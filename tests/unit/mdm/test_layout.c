@@ -2,7 +2,7 @@
 /* PG growth and migration, as the MDM decides them. */
 #include <sys/param.h>
 
-#include "mdm/core/state/tables.h"
+#include "mdm/core/state/migration/tables.h"
 #include "moves.h"
 
 #define AUTO_WAIT_MS 60000

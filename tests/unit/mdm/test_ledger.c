@@ -2,7 +2,7 @@
 /* The ledger while devices are lost, replaced or drained, and what it withholds from thin writes.
  */
 #include "common/map/thresholds.h"
-#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/ledger/ledger.h"
 #include "seal_desk.h"
 
 #define MIB (1ull << 20)

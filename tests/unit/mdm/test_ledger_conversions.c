@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* The charges for sealed chunks when migrations and changes of settings overlap. */
-#include "mdm/core/control/ledger.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/state/migration/tables.h"
 #include "seal_desk.h"
 
 #define MIB (1ull << 20)

@@ -3,10 +3,10 @@
 #include "common/base/check.h"
 #include "desk.h"
 #include "mdm/core/request/request.h"
+#include "mdm/core/state/migration/tables.h"
 #include "mdm/core/state/packed_map.h"
-#include "mdm/core/state/reconcile.h"
-#include "mdm/core/state/tables.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/restore/reconcile.h"
+#include "mdm/core/state/snapshots/vtree.h"
 #include "proto/mgmt/ashlar.pb-c.h"
 #include "random.h"
 

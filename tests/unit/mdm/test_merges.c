@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* The leader's merges and expiry: what waits costs nothing, and is not forgotten. */
 #include "desk.h"
-#include "mdm/core/control/node_use.h"
-#include "mdm/core/control/snapshots.h"
+#include "mdm/core/control/ledger/node_use.h"
+#include "mdm/core/control/snapshots/snapshots.h"
 
 #define COUNT(d, kind) ((d)->c.st->table[PB__KIND__KIND_##kind].count)
 #define RUNS_MAX 100

@@ -4,10 +4,10 @@
 
 #include "common/shared/chunk_pg.h"
 #include "desk.h"
-#include "mdm/core/control/ledger.h"
-#include "mdm/core/control/node_use.h"
-#include "mdm/core/control/pg_usage.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/control/ledger/node_use.h"
+#include "mdm/core/control/ledger/pg_usage.h"
+#include "mdm/core/state/migration/tables.h"
 
 #define MIB (1ull << 20)
 #define SDSS 5

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 /* Replacing devices and servers: each step, a leader change at each command, and interruptions. */
-#include "mdm/core/apply/caches.h"
+#include "mdm/core/apply/caches/caches.h"
 #include "mdm/core/state/addresses.h"
 #include "mdm/core/state/sites.h"
-#include "mdm/core/state/targets.h"
+#include "mdm/core/state/targets/targets.h"
 #include "server_desk.h"
 
 #define OP MDM_OPERATION_OP

@@ -3,7 +3,7 @@
 #include "common/map/pages.h"
 #include "desk.h"
 #include "mdm/core/apply/attachments.h"
-#include "mdm/core/apply/vtree.h"
+#include "mdm/core/apply/snapshots/vtree.h"
 #include "mdm/core/request/query_select.h"
 #include "proto/mgmt/frame.h"
 

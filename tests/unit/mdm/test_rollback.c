@@ -2,7 +2,7 @@
 /* Which labels the MDM refuses as older images of a device. */
 #include "desk.h"
 #include "mdm/core/state/gate.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/state/snapshots/vtree.h"
 #include "tests/unit/rule_switch.h"
 
 #define SEQ 50

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 /* Restarts and upgrades, and the replacement of a server, with agents that the test plays. */
-#include "common/map/disks.h"
-#include "mdm/core/apply/replication.h"
-#include "mdm/core/control/disk_guard.h"
-#include "mdm/core/control/operations.h"
-#include "mdm/core/state/security.h"
+#include "common/map/agents/disks.h"
+#include "mdm/core/apply/replication/replication.h"
+#include "mdm/core/control/agents/disk_guard.h"
+#include "mdm/core/control/agents/operations.h"
+#include "mdm/core/state/security/security.h"
 #include "server_desk.h"
 
 #define OP MDM_OPERATION_OP

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 /* Devices do not go while sealed data needs them. */
 #include "common/map/wait.h"
-#include "mdm/core/control/ledger.h"
-#include "mdm/core/control/sealing.h"
-#include "mdm/core/state/drills.h"
+#include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/control/sealing/sealing.h"
+#include "mdm/core/state/drills/drills.h"
 #include "seal_desk.h"
 #include "tests/unit/rule_switch.h"
 

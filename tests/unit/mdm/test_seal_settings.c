@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 /* Sealing settings, device numbers, and sealed data in the ledger. */
-#include "mdm/core/apply/sealing.h"
-#include "mdm/core/apply/vtree.h"
-#include "mdm/core/control/ledger.h"
-#include "mdm/core/control/sealing.h"
-#include "mdm/core/state/tables.h"
+#include "mdm/core/apply/sealing/sealing.h"
+#include "mdm/core/apply/snapshots/vtree.h"
+#include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/control/sealing/sealing.h"
+#include "mdm/core/state/migration/tables.h"
 #include "seal_desk.h"
 
 #define MIB (1ull << 20)

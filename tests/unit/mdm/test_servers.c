@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* How daemons are grouped into servers, `server can-stop`, and holds. */
-#include "mdm/core/state/drills.h"
+#include "mdm/core/state/drills/drills.h"
 #include "server_desk.h"
 
 #define OP MDM_SERVER_OP

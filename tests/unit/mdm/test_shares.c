@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Usage by PG, shares and barriers. Three devices of 1 GiB; the pool has a thin volume. */
-#include "mdm/core/control/ledger.h"
-#include "mdm/core/state/sealing.h"
+#include "mdm/core/control/ledger/ledger.h"
+#include "mdm/core/state/sealing/sealing.h"
 #include "seal_desk.h"
 
 #define MIB (1ull << 20)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Publications, their reservation volumes, and changes of their owner. */
 #include "desk.h"
-#include "mdm/core/apply/targets.h"
+#include "mdm/core/apply/targets/targets.h"
 #include "mdm/core/state/gate.h"
 #include "tests/unit/base/pause.h"
 

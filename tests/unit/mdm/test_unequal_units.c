@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Pools whose servers, fault sets or sites differ: what they admit, and what status warns of. */
 #include "common/base/clean.h"
-#include "mdm/core/control/ledger.h"
+#include "mdm/core/control/ledger/ledger.h"
 #include "seal_desk.h"
 
 #define MIB (1ull << 20)

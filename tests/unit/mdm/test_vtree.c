@@ -5,7 +5,7 @@
 #include "cmd.h"
 #include "common/base/gate.h"
 #include "common/shared/chunk_pg.h"
-#include "mdm/core/apply/vtree.h"
+#include "mdm/core/apply/snapshots/vtree.h"
 #include "tests/unit/rule_switch.h"
 
 #define MIB (1ull << 20)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "tests/unit/sdr/pair.h"
 
-#include "mdm/core/apply/group_recovery.h"
+#include "mdm/core/apply/replication/group_recovery.h"
 
 struct site sites[2], *const a = &sites[0], *const b = &sites[1];
 uint64_t first;

@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 #include "common/base/clean.h"
-#include "mdm/core/apply/replication.h"
+#include "mdm/core/apply/replication/replication.h"
 
 #define ROUNDS_MAX 50
 #define BLOCK_BYTES (SITE_VOLUME_BYTES / SITE_BLOCKS)

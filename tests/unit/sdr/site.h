@@ -7,7 +7,7 @@
 #define ASHLAR_TESTS_UNIT_SDR_SITE_H
 
 #include "common/base/htab.h"
-#include "mdm/core/state/replication.h"
+#include "mdm/core/state/replication/replication.h"
 #include "sdr/core/offer.h"
 #include "sdr/core/plan.h"
 #include "tests/unit/mdm/cmd.h"

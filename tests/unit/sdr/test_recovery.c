@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Replication groups across MDM restores, clock jumps, one-way links, renames and full pools. */
 #include "mdm/core/apply/attachments.h"
-#include "mdm/core/apply/group_recovery.h"
+#include "mdm/core/apply/replication/group_recovery.h"
 #include "mdm/core/state/clock.h"
 #include "tests/unit/sdr/pair.h"
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* The replication protocol between two clusters: members, role changes, and random histories. */
 #include "common/base/prng.h"
-#include "mdm/core/apply/verification.h"
-#include "mdm/core/state/vtree.h"
+#include "mdm/core/apply/replication/verification.h"
+#include "mdm/core/state/snapshots/vtree.h"
 #include "tests/unit/sdr/pair.h"
 #include "tests/unit/sdr/slices.h"
 

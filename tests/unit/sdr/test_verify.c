@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Verification between two sites: slices, repairs, and what happens between a slice's steps. */
-#include "mdm/core/apply/verification.h"
+#include "mdm/core/apply/replication/verification.h"
 #include "tests/unit/sdr/pair.h"
 #include "tests/unit/sdr/slices.h"
 

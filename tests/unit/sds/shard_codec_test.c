@@ -12,7 +12,7 @@
 #include "common/base/bitmap.h"
 #include "common/base/clean.h"
 #include "common/base/prng.h"
-#include "common/map/sealing.h"
+#include "common/map/sealing/sealing.h"
 #include "sds/core/shard/codec_int.h"
 #include "tests/unit/sds/shard_sample.h"
 

@@ -11,7 +11,7 @@
 #include "common/base/clean.h"
 #include "common/map/thick.h"
 #include "sds/core/op/admit.h"
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "sds/core/store/store_usage.h"
 #include "tests/unit/sds/side.h"
 

@@ -15,7 +15,7 @@
 #include "common/base/clean.h"
 #include "common/base/hash.h"
 #include "filedisk.h"
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 
 #define SCAN 256
 

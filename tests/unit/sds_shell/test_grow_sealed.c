@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "common/base/crc.h"
-#include "sds/core/store/store_seal.h"
+#include "sds/core/store/sealing/store_seal.h"
 #include "sds/shell/grow.h"
 #include "tests/unit/sds/filedisk.h"
 

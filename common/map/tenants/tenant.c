@@ -1,0 +1,492 @@
+// SPDX-License-Identifier: MIT
+#include "common/map/tenants/tenant.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/clean.h"
+#include "common/base/pb.h"
+#include "common/map/classes.h"
+#include "common/map/replicas.h"
+#include "common/map/targets/host_group.h"
+
+#define KIND(name) PB__KIND__KIND_##name
+#define REASON_BYTES 200
+
+/* Makes room in @to for all items of the same list of @from. */
+#define RESERVE(to, from, list)                                                                    \
+	((to)->list = (__typeof__((to)->list))ash_xcalloc((from)->n_##list + 1, sizeof(void *)))
+/* Fills a list of @to with the results of @narrow, an expression of the item o, unless NULL. */
+#define NARROW(to, from, list, narrow)                                                             \
+	do {                                                                                       \
+		RESERVE(to, from, list);                                                           \
+		for (size_t at_ = 0; at_ < (from)->n_##list; at_++) {                              \
+			__typeof__(*(from)->list) o = (from)->list[at_];                           \
+			(to)->list[(to)->n_##list] = (narrow);                                     \
+			(to)->n_##list += (to)->list[(to)->n_##list] != NULL;                      \
+		}                                                                                  \
+	} while (0)
+#define FILTER(to, from, list, keep) NARROW(to, from, list, (keep) ? ash_pb_clone(o) : NULL)
+
+static char withheld[] = "the operator can see the reason";
+
+Pb__Quota *ash_tenant_quota(const Pb__Tenant *tenant, uint64_t pool)
+{
+	for (size_t i = 0; i < tenant->n_quotas; i++)
+		if (tenant->quotas[i]->pool == pool)
+			return tenant->quotas[i];
+	return NULL;
+}
+
+const Pb__QuotaUse *ash_tenant_pool_use(const Pb__TenantUse *use, uint64_t pool)
+{
+	static const Pb__QuotaUse none = PB__QUOTA_USE__INIT;
+
+	for (size_t i = 0; use && i < use->n_pools; i++)
+		if (use->pools[i]->pool == pool)
+			return use->pools[i];
+	return &none;
+}
+
+/* ---------------------------------------------------------------- the scope */
+
+static void put(struct ash_htab *t, uint64_t id, void *object)
+{
+	if (ash_htab_put(t, id, object))
+		abort();
+}
+
+/* The ids of all kinds come from one counter. */
+static const void *find(const struct ash_tenant_scope *scope, uint64_t id)
+{
+	return ash_htab_get(&scope->ids, id);
+}
+
+static bool owns_volume(const struct ash_tenant_scope *scope, const Pb__Volume *volume)
+{
+	return volume->tenant_id == scope->tenant->id && !volume->owner;
+}
+
+static void offer_class(struct ash_tenant_scope *scope, uint64_t id, void *user)
+{
+	if (id)
+		put(&scope->ids, id, user);
+}
+
+static void offer(struct ash_tenant_scope *scope, Pb__Kind kind, void *object)
+{
+	const Pb__Mapping *mapping = object;
+	const Pb__Volume *volume = object;
+	const Pb__Pool *pool = object;
+	const Pb__Sdc *sdc = object;
+
+	if (kind == KIND(POOL) && ash_tenant_quota(scope->tenant, pool->id)) {
+		put(&scope->ids, pool->id, object);
+		put(&scope->ids, pool->domain, object);
+		offer_class(scope, pool->default_class, object);
+	} else if ((kind == KIND(VOLUME) || kind == KIND(DELETED_VOLUME)) &&
+		   owns_volume(scope, volume)) {
+		put(&scope->ids, volume->id, object);
+		put(&scope->ids, volume->vtree, object);
+		put(&scope->ids, volume->node, object);
+		offer_class(scope, volume->class_id, object);
+	} else if (kind == KIND(MAPPING) && find(scope, mapping->volume)) {
+		put(&scope->hosts, mapping->sdc, object);
+	} else if (kind == KIND(SDC) && (sdc->common || sdc->tenant_id == scope->tenant->id)) {
+		put(&scope->ids, sdc->id, object);
+	}
+}
+
+void ash_tenant_scope_add(struct ash_tenant_scope *scope, Pb__Kind kind, void *const *objects,
+			  size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		offer(scope, kind, objects[i]);
+}
+
+void ash_tenant_scope_done(struct ash_tenant_scope *scope)
+{
+	ash_htab_done(&scope->ids);
+	ash_htab_done(&scope->hosts);
+}
+
+/* ---------------------------------------------------------------- objects of the map */
+
+static void *narrow_system(const Pb__System *all)
+{
+	Pb__System system = PB__SYSTEM__INIT;
+
+	system.uuid = all->uuid;
+	system.name = all->name;
+	system.version = all->version;
+	system.lease_ms = all->lease_ms;
+	system.features = all->features;
+	system.created_features = all->created_features;
+	system.level = all->level;
+	system.security_mode = all->security_mode;
+	system.trust_epoch = all->trust_epoch;
+	system.encryption = all->encryption;
+	system.rdma_traffic_class = all->rdma_traffic_class; /* for the commands of NVMe hosts */
+	system.tcp_dscp = all->tcp_dscp;
+	return ash_pb_clone(&system);
+}
+
+static void *narrow_domain(const Pb__Domain *all)
+{
+	Pb__Domain domain = PB__DOMAIN__INIT;
+
+	domain.id = all->id;
+	domain.name = all->name;
+	return ash_pb_clone(&domain);
+}
+
+static void *narrow_pool(const struct ash_tenant_scope *scope, const Pb__Pool *all)
+{
+	Pb__Pool pool = PB__POOL__INIT, *copy;
+
+	pool.id = all->id;
+	pool.name = all->name;
+	pool.domain = all->domain;
+	pool.pg_count = all->pg_count;
+	pool.pg_shift = all->pg_shift;
+	pool.had_volume = all->had_volume;
+	pool.zero_padding = all->zero_padding;
+	pool.undelete_s = all->undelete_s;
+	pool.replicas = all->replicas;
+	pool.media = all->media;
+	pool.require_encryption = all->require_encryption;
+	pool.default_class = all->default_class;
+	pool.overprovision = 1; /* its capacity is the quota */
+	copy = ash_pb_clone(&pool);
+	FILTER(copy, all, migrations, find(scope, o->vtree));
+	return copy;
+}
+
+static void *narrow_volume(Pb__Volume *all)
+{
+	Pb__Volume volume = *all;
+
+	volume.replication_record = (ProtobufCBinaryData){0};
+	return all->replication_record.len ? ash_pb_clone(&volume) : all;
+}
+
+static void *narrow_sdc(const struct ash_tenant_scope *scope, Pb__Sdc *all)
+{
+	Pb__Sdc sdc = PB__SDC__INIT;
+
+	if (all->tenant_id)
+		return all->tenant_id == scope->tenant->id ? all : NULL;
+	if (!all->common && !ash_htab_get(&scope->hosts, all->id))
+		return NULL;
+	sdc.id = all->id;
+	sdc.name = all->name;
+	sdc.guid = all->guid;
+	sdc.approved = all->approved;
+	sdc.common = all->common;
+	return ash_pb_clone(&sdc);
+}
+
+static void *narrow_policy(const struct ash_tenant_scope *scope, Pb__SnapshotPolicy *all)
+{
+	Pb__SnapshotPolicy policy = *all;
+
+	if (all->tenant_id != scope->tenant->id)
+		return NULL;
+	policy.error = withheld;
+	return *all->error ? ash_pb_clone(&policy) : all;
+}
+
+static void *narrow_class(const struct ash_tenant_scope *scope, Pb__ServiceClass *all)
+{
+	return find(scope, all->id) || ash_class_quota(scope->tenant, all->id) ? all : NULL;
+}
+
+void *ash_tenant_object(const struct ash_tenant_scope *scope, Pb__Kind kind, void *object)
+{
+	switch (kind) {
+	case KIND(NONE):
+		return narrow_system(object);
+	case KIND(TENANT):
+		return ((Pb__Tenant *)object)->id == scope->tenant->id ? object : NULL;
+	case KIND(CLASS):
+		return narrow_class(scope, object);
+	case KIND(DOMAIN):
+		return find(scope, ((Pb__Domain *)object)->id) ? narrow_domain(object) : NULL;
+	case KIND(POOL):
+		return find(scope, ((Pb__Pool *)object)->id) ? narrow_pool(scope, object) : NULL;
+	case KIND(VOLUME):
+	case KIND(DELETED_VOLUME):
+		return owns_volume(scope, object) ? narrow_volume(object) : NULL;
+	case KIND(SDC):
+		return narrow_sdc(scope, object);
+	case KIND(MAPPING):
+		return find(scope, ((Pb__Mapping *)object)->volume) ? object : NULL;
+	case KIND(FENCE):
+		return find(scope, ((Pb__Fence *)object)->node) ? object : NULL;
+	case KIND(SNAPSHOT_POLICY):
+		return narrow_policy(scope, object);
+	default:
+		return NULL;
+	}
+}
+
+static void *copy_of(const struct ash_tenant_scope *scope, Pb__Kind kind, void *object)
+{
+	void *shown = ash_tenant_object(scope, kind, object);
+
+	return shown == object ? ash_pb_clone(object) : shown;
+}
+
+/* Only unavailable PGs, without their devices: enough to tell which volumes are blocked. */
+static Pb__Row *narrow_row(const struct ash_tenant_scope *scope, const Pb__Row *all)
+{
+	Pb__Replica absent = PB__REPLICA__INIT, *replicas = &absent;
+	Pb__Row row = PB__ROW__INIT;
+
+	if (all->primary || !all->n_replicas || !find(scope, all->pool))
+		return NULL;
+	row.pool = all->pool;
+	row.pg = all->pg;
+	row.replicas = &replicas;
+	row.n_replicas = 1;
+	return ash_pb_clone(&row);
+}
+
+static Pb__Map *narrow_map(const struct ash_tenant_scope *scope, const Pb__Map *all)
+{
+	Pb__Map *map = ash_pb_clone(&(Pb__Map)PB__MAP__INIT);
+
+	map->version = all->version;
+	map->base_version = all->base_version;
+	map->system = all->system ? narrow_system(all->system) : NULL;
+	NARROW(map, all, tenants, copy_of(scope, KIND(TENANT), o));
+	NARROW(map, all, classes, copy_of(scope, KIND(CLASS), o));
+	NARROW(map, all, domains, copy_of(scope, KIND(DOMAIN), o));
+	NARROW(map, all, pools, copy_of(scope, KIND(POOL), o));
+	NARROW(map, all, volumes, copy_of(scope, KIND(VOLUME), o));
+	NARROW(map, all, deleted_volumes, copy_of(scope, KIND(DELETED_VOLUME), o));
+	NARROW(map, all, sdcs, copy_of(scope, KIND(SDC), o));
+	NARROW(map, all, mappings, copy_of(scope, KIND(MAPPING), o));
+	NARROW(map, all, fences, copy_of(scope, KIND(FENCE), o));
+	NARROW(map, all, snapshot_policies, copy_of(scope, KIND(SNAPSHOT_POLICY), o));
+	NARROW(map, all, rows, narrow_row(scope, o));
+	/* Bare ids, with which the last page of a list corrects the earlier ones. */
+	NARROW(map, all, removed, ash_pb_clone(o));
+	return map;
+}
+
+/* ---------------------------------------------------------------- targets */
+
+static Pb__TargetNode *narrow_node(const Pb__TargetNode *all)
+{
+	Pb__TargetNode node = *all;
+
+	node.n_counters = 0;
+	return ash_pb_clone(&node);
+}
+
+static Pb__FloatingPortal *narrow_floating(const Pb__FloatingPortal *all)
+{
+	Pb__FloatingPortal portal = *all;
+
+	portal.n_reports = 0;
+	return ash_pb_clone(&portal);
+}
+
+static Pb__Targets *narrow_targets(const struct ash_tenant_scope *scope, const Pb__Targets *all)
+{
+	Pb__Targets *t = ash_pb_clone(&(Pb__Targets)PB__TARGETS__INIT);
+
+	NARROW(t, all, nodes, narrow_node(o));
+	NARROW(t, all, floating, narrow_floating(o));
+	FILTER(t, all, groups, o->tenant_id == scope->tenant->id);
+	FILTER(t, all, publications,
+	       find(scope, o->volume) && (!o->host_group || ash_host_group(t, o->host_group)));
+	return t;
+}
+
+/* ---------------------------------------------------------------- the status */
+
+static Pb__PoolStatus *narrow_pool_status(const struct ash_tenant_scope *scope,
+					  const Pb__TenantUse *use, const Pb__PoolStatus *all)
+{
+	const Pb__Quota *quota = ash_tenant_quota(scope->tenant, all->pool);
+	const Pb__Pool *pool = find(scope, all->pool);
+	Pb__PoolStatus status = PB__POOL_STATUS__INIT;
+	Pb__CapacityUse c = PB__CAPACITY_USE__INIT;
+
+	if (!quota || !pool || !all->capacity)
+		return NULL;
+	c.usable = c.fits = quota->provisioned;
+	c.raw = c.usable * ash_pool_replicas(pool);
+	c.provisioned = ash_tenant_pool_use(use, all->pool)->provisioned;
+	c.used = c.data = MIN(c.provisioned, c.usable);
+	c.free = MIN(c.usable - c.used, all->capacity->free);
+	c.untold = all->capacity->untold;
+	status.pool = all->pool;
+	status.name = all->name;
+	status.capacity = &c;
+	status.is_quota = true;
+	status.pgs = all->pgs;
+	status.degraded_pgs = all->degraded_pgs;
+	status.failed_pgs = all->failed_pgs;
+	return ash_pb_clone(&status);
+}
+
+static Pb__VolumeUse *narrow_use(const Pb__VolumeUse *all)
+{
+	Pb__SealStatus sealing = PB__SEAL_STATUS__INIT;
+	Pb__VolumeUse use = PB__VOLUME_USE__INIT;
+
+	use.volume = all->volume;
+	use.allocated = all->allocated;
+	use.exclusive = all->exclusive;
+	use.shared = all->shared;
+	use.reclaimable = all->reclaimable;
+	use.backup = all->backup;
+	use.guarantee = all->guarantee;
+	use.missed_seconds = all->missed_seconds;
+	use.throttled_percent = all->throttled_percent;
+	if (all->sealing && all->sealing->unavailable_chunks) {
+		sealing.unavailable_chunks = all->sealing->unavailable_chunks;
+		use.sealing = &sealing;
+	}
+	return ash_pb_clone(&use);
+}
+
+static Pb__MigrationStatus *narrow_migration(const Pb__MigrationStatus *all)
+{
+	Pb__MigrationStatus migration = *all;
+
+	if (*all->waiting)
+		migration.waiting = withheld;
+	return ash_pb_clone(&migration);
+}
+
+/* The counters of pools and common SDCs include other tenants' I/O. */
+static bool owns_counter(const struct ash_tenant_scope *scope, const Pb__IoCounter *counter)
+{
+	const void *object = find(scope, counter->id);
+
+	return object && (counter->kind == KIND(VOLUME) ||
+			  (counter->kind == KIND(SDC) && !((const Pb__Sdc *)object)->common));
+}
+
+static bool has_volume_named(const struct ash_tenant_scope *scope, const char *name)
+{
+	const ProtobufCMessage *m;
+
+	for (size_t at = 0; (m = ash_htab_next(&scope->ids, &at, NULL));) {
+		const Pb__Volume *volume = (const Pb__Volume *)m;
+
+		if (m->descriptor == &pb__volume__descriptor && !volume->deleted_version &&
+		    !strcmp(volume->name, name))
+			return true;
+	}
+	return false;
+}
+
+/* Pools of different domains can share a name, but only one has the reason among its warnings. */
+static bool is_about_own_pool(const struct ash_tenant_scope *scope, const Pb__QueryReply *all,
+			      const char *name, const char *reason)
+{
+	for (size_t i = 0; i < all->n_pools; i++) {
+		const Pb__PoolStatus *pool = all->pools[i];
+
+		for (size_t w = 0; find(scope, pool->pool) && w < pool->n_warnings; w++)
+			if (!strcmp(pool->name, name) && strstr(reason, pool->warnings[w]))
+				return true;
+	}
+	return false;
+}
+
+static void add_reason(Pb__QueryReply *q, Pb__Health severity, const char *code, const char *kind,
+		       const char *name, const char *what)
+{
+	Pb__ReasonDetail detail = PB__REASON_DETAIL__INIT;
+	char object[REASON_BYTES], text[REASON_BYTES];
+
+	snprintf(object, sizeof(object), "%s:%s", kind, name);
+	snprintf(text, sizeof(text), "%s \"%s\" %s", kind, name, what);
+	detail.code = (char *)code;
+	detail.object = object;
+	detail.severity = severity;
+	q->reasons[q->n_reasons++] = ash_xstrdup(text);
+	q->reason_details[q->n_reason_details++] = ash_pb_clone(&detail);
+	q->health = MAX(q->health, severity);
+}
+
+/* The operator's texts name hardware and other volumes, so a tenant gets texts of its own. */
+static void add_health(const struct ash_tenant_scope *scope, const Pb__QueryReply *all,
+		       Pb__QueryReply *q)
+{
+	size_t room = all->n_reasons + q->n_pools + 1;
+
+	q->reasons = (char **)ash_xcalloc(room, sizeof(void *));
+	q->reason_details = (Pb__ReasonDetail **)ash_xcalloc(room, sizeof(void *));
+	for (size_t i = 0; i < q->n_pools; i++) {
+		if (q->pools[i]->failed_pgs)
+			add_reason(q, PB__HEALTH__HEALTH_FAILED, "PG_UNAVAILABLE", "pool",
+				   q->pools[i]->name, "has unavailable data");
+		else if (q->pools[i]->degraded_pgs)
+			add_reason(q, PB__HEALTH__HEALTH_DEGRADED, "PG_DEGRADED", "pool",
+				   q->pools[i]->name, "is degraded");
+	}
+	for (size_t i = 0; i < all->n_reasons && i < all->n_reason_details; i++) {
+		const Pb__ReasonDetail *d = all->reason_details[i];
+		const char *name = strchr(d->object, ':');
+
+		if (!name++)
+			continue;
+		if (!strcmp(d->code, "POOL_FULL") &&
+		    is_about_own_pool(scope, all, name, all->reasons[i]))
+			add_reason(q, d->severity, d->code, "pool", name, "is full");
+		else if ((!strcmp(d->code, "BLOCKS_LOST") || !strcmp(d->code, "SHARDS_LOST")) &&
+			 !strncmp(d->object, "volume:", strlen("volume:")) &&
+			 has_volume_named(scope, name))
+			add_reason(q, d->severity, d->code, "volume", name, "has lost data");
+	}
+}
+
+static void add_totals(Pb__QueryReply *q)
+{
+	Pb__CapacityUse sum = PB__CAPACITY_USE__INIT;
+
+	for (size_t i = 0; i < q->n_pools; i++) {
+		const Pb__PoolStatus *pool = q->pools[i];
+
+		sum.raw += pool->capacity->raw;
+		sum.usable += pool->capacity->usable;
+		sum.used += pool->capacity->used;
+		sum.free += pool->capacity->free;
+		sum.provisioned += pool->capacity->provisioned;
+		sum.untold |= pool->capacity->untold;
+		q->pgs += pool->pgs;
+		q->degraded_pgs += pool->degraded_pgs;
+		q->failed_pgs += pool->failed_pgs;
+	}
+	sum.data = sum.used;
+	q->capacity = ash_pb_clone(&sum);
+}
+
+Pb__QueryReply *ash_tenant_reply(const struct ash_tenant_scope *scope, const Pb__QueryReply *all)
+{
+	Pb__QueryReply head = PB__QUERY_REPLY__INIT, *q;
+
+	head.leader = all->leader;
+	head.next = all->next;
+	q = ash_pb_clone(&head);
+	q->map = all->map ? narrow_map(scope, all->map) : NULL;
+	q->targets = all->targets ? narrow_targets(scope, all->targets) : NULL;
+	FILTER(q, all, tenants, o->tenant_id == scope->tenant->id);
+	NARROW(q, all, pools, narrow_pool_status(scope, q->tenants[0], o));
+	NARROW(q, all, volumes, find(scope, o->volume) ? narrow_use(o) : NULL);
+	NARROW(q, all, migrations, find(scope, o->vtree) ? narrow_migration(o) : NULL);
+	FILTER(q, all, sdc_sessions, find(scope, o->sdc));
+	FILTER(q, all, io, owns_counter(scope, o));
+	add_health(scope, all, q);
+	if (all->capacity)
+		add_totals(q);
+	return q;
+}

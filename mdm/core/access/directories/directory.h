@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Login through LDAP directories. It shares no queue or rate limit with local logins.
+ * A first login creates a shadow user, which tickets, logouts and key loans treat like a local one.
+ */
+#ifndef ASHLAR_MDM_CORE_ACCESS_DIRECTORY_H
+#define ASHLAR_MDM_CORE_ACCESS_DIRECTORY_H
+
+#include "mdm/core/access/access.h"
+#include "mdm/core/state/directories/directory.h"
+
+#define DIRECTORY_CACHED_LOGINS 256
+#define DIRECTORY_DAY_S 86400ull
+
+/* What this MDM knows about one directory. */
+struct directory_record {
+	uint64_t id;
+	size_t server;	 /* index of the URL that answered last */
+	char error[320]; /* of the last lookup, if no server was usable */
+	/* directory_recheck.c */
+	uint64_t revision, round_ns, last_user;
+	bool in_round, busy;
+};
+
+/* Unreplicated; lasts as long as the service. */
+struct svc_directories {
+	struct directory_record records[MDM_DIRECTORIES_MAX];
+	struct ash_list lookups;
+	unsigned tests; /* lookups in flight for pb.DirectoryTest */
+	/* directory_login.c */
+	struct ash_list attempts;
+	bool keyed;
+	uint8_t key[ASH_DIGEST_BYTES];
+	uint64_t buckets[2][ACCESS_BUCKETS]; /* unknown and known names */
+	struct directory_cached {
+		uint64_t user, until_ns;
+		uint8_t digest[ASH_DIGEST_BYTES];
+	} cached[DIRECTORY_CACHED_LOGINS];
+};
+
+/* ---------------------------------------------------------------- directory.c */
+
+void directory_init(struct mdm_service *svc);
+/* Ends the lookups in flight. */
+void directory_done(struct mdm_service *svc);
+struct directory_record *directory_record(struct mdm_service *svc, const Pb__Directory *d);
+
+/**
+ * struct directory_question
+ * @user: with or without "@DIRECTORY". If empty, only the settings are checked.
+ * @password: if empty, the user is not authenticated.
+ * @only_url: if set, no other server is asked, and the directory's record does not change.
+ */
+struct directory_question {
+	const char *user;
+	ProtobufCBinaryData password;
+	const char *only_url;
+};
+
+/* @result holds for the current revision of @d. Both are NULL if @d is gone or the MDM stops. */
+typedef void (*directory_answer)(struct mdm_service *svc, void *arg, const Pb__Directory *d,
+				 const Pb__DirectoryResult *result);
+
+/* Tries the servers in turn until one answers. Copies @q. @done runs once, later. */
+void directory_look_up(struct mdm_service *svc, const Pb__Directory *d,
+		       const struct directory_question *q, directory_answer done, void *arg);
+/* Why the user may not log in with any password, or NULL. The directory must have answered. */
+const char *directory_refusal(const Pb__DirectoryResult *result);
+bool directory_user_is_current(const Pb__User *user, const Pb__DirectoryResult *result);
+/* Proposes @draft, completed from @d and @result. Without @result, the user is removed. */
+void directory_propose_user(struct mdm_service *svc, const Pb__Directory *d,
+			    const Pb__DirectoryResult *result, const Pb__ShadowChange *draft,
+			    svc_done done, void *arg);
+/* On the leader, updates or removes @user if the directory's answer differs. */
+void directory_update_user(struct mdm_service *svc, const Pb__Directory *d, const Pb__User *user,
+			   const Pb__DirectoryResult *result);
+
+/* ---------------------------------------------------------------- directory_login.c */
+
+/* NULL for a local login. Otherwise @name is converted to lower case, as shadow users have it. */
+const Pb__Directory *directory_for_login(const struct mdm_state *st, char *name);
+
+/**
+ * struct directory_verdict
+ * @err: for the client. As in password_verify(), or UNREACHABLE with the field "directory".
+ * @detail: for the audit log, if it may say more than @err; else NULL.
+ */
+struct directory_verdict {
+	struct ash_error err;
+	const char *detail;
+	bool cached;
+};
+
+/* @done runs once, possibly at once. After a success, the shadow user exists during that call. */
+void directory_verify(struct mdm_service *svc, const Pb__Directory *d, const Pb__Login *login,
+		      const char *source,
+		      void (*done)(void *arg, const struct directory_verdict *verdict), void *arg);
+
+/* ---------------------------------------------------------------- directory_recheck.c */
+
+/* On the leader. */
+void directory_tick(struct mdm_service *svc, uint64_t now);
+void directory_health(struct mdm_service *svc, Pb__QueryReply *q);
+
+#endif

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: MIT
+/*
+ * The leader looks up each shadow user again, one at a time and in order of their ids. A round
+ * starts with a lookup without a user, which checks the settings. Only an answer ends a session.
+ */
+#include <sys/param.h>
+
+#include "mdm/core/access/directories/directory.h"
+#include "mdm/core/state/reasons.h"
+
+#define RETRY_S 30
+#define IDLE_DAYS 30
+
+/* The name of the user who created @key, or "". */
+static const char *creator_of(const Pb__ApiKey *key)
+{
+	static const char prefix[] = "user:";
+
+	return strncmp(key->created_by, prefix, strlen(prefix)) ? ""
+								: key->created_by + strlen(prefix);
+}
+
+/* The creator of a key stays, so that their removal from the directory is noticed. */
+static bool has_expired(struct mdm_service *svc, const Pb__User *user)
+{
+	const Pb__Access *a = mdm_access(svc->st);
+
+	if (svc_unix_ms(svc) / 1000 < user->shadow->login_unix_s + IDLE_DAYS * DIRECTORY_DAY_S)
+		return false;
+	for (size_t i = 0; i < a->n_api_keys; i++)
+		if (!strcmp(creator_of(a->api_keys[i]), user->name))
+			return false;
+	return true;
+}
+
+static void on_answer(struct mdm_service *svc, void *arg, const Pb__Directory *d,
+		      const Pb__DirectoryResult *result)
+{
+	struct directory_record *r;
+	const Pb__User *user;
+
+	if (!d)
+		return;
+	r = directory_record(svc, d);
+	r->busy = false;
+	r->in_round = result->outcome || (r->last_user && result->bound);
+	user = mdm_user(svc->st, r->last_user);
+	if (user)
+		directory_update_user(svc, d, user, result);
+}
+
+static void ask(struct mdm_service *svc, const Pb__Directory *d, const char *user)
+{
+	directory_record(svc, d)->busy = true;
+	directory_look_up(svc, d, &(struct directory_question){.user = user}, on_answer, NULL);
+}
+
+static void check_next_user(struct mdm_service *svc, const Pb__Directory *d,
+			    struct directory_record *r)
+{
+	Pb__ShadowChange removal = PB__SHADOW_CHANGE__INIT;
+	const Pb__Access *a = mdm_access(svc->st);
+	const Pb__User *user = NULL;
+
+	for (size_t i = 0; i < a->n_users && !user; i++)
+		if (a->users[i]->id > r->last_user && a->users[i]->shadow &&
+		    a->users[i]->shadow->directory_id == d->id)
+			user = a->users[i];
+	r->in_round = user;
+	if (!user)
+		return;
+	r->last_user = user->id;
+	if (!has_expired(svc, user))
+		return ask(svc, d, user->name);
+	removal.name = user->name;
+	removal.user_id = user->id;
+	removal.reason = (char *)"the last login was a month ago";
+	directory_propose_user(svc, d, NULL, &removal, NULL, NULL);
+}
+
+void directory_tick(struct mdm_service *svc, uint64_t now)
+{
+	const Pb__Access *a = mdm_access(svc->st);
+
+	for (size_t i = 0; i < a->n_directories && svc->port->look_up && !access_is_open(svc);
+	     i++) {
+		const Pb__Directory *d = a->directories[i];
+		struct directory_record *r = directory_record(svc, d);
+		uint64_t interval_s = *r->error ? MIN(d->recheck_s, RETRY_S) : d->recheck_s;
+
+		if (r->busy)
+			continue;
+		if (r->in_round) {
+			check_next_user(svc, d, r);
+		} else if (r->revision != d->revision ||
+			   now >= r->round_ns + interval_s * 1000 * SVC_MS) {
+			r->revision = d->revision;
+			r->round_ns = now;
+			r->last_user = 0;
+			ask(svc, d, "");
+		}
+	}
+}
+
+void directory_health(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	const Pb__Access *a = mdm_access(svc->st);
+
+	for (size_t i = 0; i < a->n_directories; i++) {
+		const char *name = a->directories[i]->name;
+
+		if (*directory_record(svc, a->directories[i])->error)
+			mdm_reason_add(q, MDM_WARNING, "DIRECTORY_UNAVAILABLE", "directory", name,
+				       "directory \"%s\" is unavailable, so its users cannot log "
+				       "in; run `ashlar directory test %s`",
+				       name, name);
+	}
+	for (size_t i = 0; a->n_directories && i < a->n_api_keys; i++) {
+		const Pb__ApiKey *key = a->api_keys[i];
+		const char *creator = creator_of(key);
+
+		if (mdm_directory_of(svc->st, creator) && !mdm_user_named(svc->st, creator) &&
+		    !mdm_api_key_has_expired(key, svc_unix_ms(svc)))
+			mdm_reason_add(
+				q, MDM_WARNING, "API_KEY_ORPHANED", "api-key", key->name,
+				"API key \"%s\" was created by %s, who has lost access; give "
+				"its programs a new key, then run `ashlar api-key delete %s`",
+				key->name, creator, key->name);
+	}
+}

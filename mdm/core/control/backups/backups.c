@@ -1,0 +1,266 @@
+// SPDX-License-Identifier: MIT
+#include "mdm/core/control/backups/backups.h"
+
+#include "common/base/plural.h"
+#include "common/base/units.h"
+#include "mdm/core/control/snapshots/snapshots.h"
+#include "mdm/core/state/reasons.h"
+
+#define NAMED_MAX 8 /* volumes of one policy that get a warning of their own */
+
+static bool is_overdue(const Pb__SnapshotPolicy *policy, const Pb__BackupVolume *v, uint64_t unix_s)
+{
+	return !v->deleted && ash_backup_age_s(v->unix_s ?: v->since_unix_s, unix_s) >
+				      ash_backup_max_age_s(policy);
+}
+
+static void propose(struct mdm_service *svc, Pb__SdrOp op, uint64_t policy, bool flag,
+		    const char *error)
+{
+	Pb__BackupStep step = PB__BACKUP_STEP__INIT;
+	Pb__CmdSdr c = PB__CMD_SDR__INIT;
+
+	step.policy = policy;
+	step.error = (char *)error;
+	c.op = op;
+	c.flag = flag;
+	c.backup = &step;
+	snapshots_propose(svc, PB__COMMAND__C_SDR, &c);
+}
+
+void backups_missed(struct mdm_service *svc, uint64_t policy, const char *error)
+{
+	propose(svc, SDR_OP(BACKUP_MISSED), policy, false, error);
+}
+
+void backups_tick(struct mdm_service *svc, uint64_t unix_s)
+{
+	const Pb__Backups *all = mdm_backups(svc->st);
+
+	for (size_t i = 0; i < all->n_jobs; i++) {
+		const Pb__BackupJob *job = all->jobs[i];
+		const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(svc->st, job->policy);
+		bool overdue = false;
+
+		for (size_t k = 0; k < job->n_volumes && !overdue; k++)
+			overdue = is_overdue(policy, job->volumes[k], unix_s);
+		if (overdue != job->overdue)
+			propose(svc, SDR_OP(BACKUP_OVERDUE), job->policy, overdue, "");
+		if (!ASH_PB_FIND(job, volumes, deleted, false) &&
+		    mdm_backup_needs_snapshot(svc->st, job->policy))
+			backups_missed(svc, job->policy, "it has no volumes");
+	}
+}
+
+struct ash_error backups_check_daemon(struct mdm_service *svc)
+{
+	const Pb__SdrReport *active = replication_active(svc);
+
+	if (!active)
+		return ash_error_make(ASH_E_STATE,
+				      "backups need ashlar-sdr, which is not running; start it");
+	if (!active->backups)
+		return ash_error_make(ASH_E_UNSUPPORTED,
+				      "ashlar-sdr \"%s\" is too old for backups; upgrade it",
+				      active->name);
+	return ash_error_ok();
+}
+
+/* ---------------------------------------------------------------- targets and jobs */
+
+static struct ash_error target_error(struct mdm_service *svc, const Pb__BackupTarget *t)
+{
+	struct ash_error err =
+		replication_is_known(svc) ? backups_check_daemon(svc) : ash_error_ok();
+
+	if (t->progress && *t->progress->warning)
+		return ash_error_make(ASH_E_STATE, "the %s is stalled: %s",
+				      ash_backup_work_name(t->progress->work),
+				      t->progress->warning);
+	for (Pb__BackupWork work = 0; work < ASH_WORK(BACKUP) && !ash_failed(&err); work++)
+		if (*ash_backup_tickets(t, work)->error)
+			err = ash_error_make(ASH_E_STATE, "the %s failed: %s",
+					     ash_backup_work_name(work),
+					     ash_backup_tickets(t, work)->error);
+	return err;
+}
+
+static const char *target_state(const Pb__BackupTarget *t)
+{
+	if (*t->error)
+		return "failing";
+	if (t->damaged_count || *t->suspect)
+		return "damaged";
+	return t->setup->done ? "ready" : "pending";
+}
+
+void backups_list(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	const Pb__Backups *all = mdm_backups(svc->st);
+
+	for (size_t i = 0; i < all->n_targets; i++) {
+		const Pb__SdrReport *daemon = replication_active(svc);
+		Pb__BackupTarget t = *all->targets[i];
+		struct ash_error err;
+
+		t.progress = daemon ? ASH_PB_FIND(daemon, backup_progress, target, t.id) : NULL;
+		err = target_error(svc, &t);
+		t.error = err.message;
+		t.state = (char *)target_state(&t);
+		MDM_LIST_ADD(q, backup_targets, &t);
+	}
+	for (size_t i = 0; i < all->n_jobs; i++) {
+		Pb__BackupJob job = *all->jobs[i];
+
+		job.n_volumes = 0;
+		job.run = NULL;
+		MDM_LIST_ADD(q, backup_jobs, &job);
+	}
+}
+
+/* ---------------------------------------------------------------- health */
+
+static const char *volume_state(const Pb__BackupVolume *v, bool overdue)
+{
+	if (v->damaged || v->incomplete)
+		return v->damaged ? "damaged" : "incomplete";
+	if (overdue)
+		return "overdue";
+	return v->unix_s ? "ok" : "pending";
+}
+
+static void describe_volume(Pb__VolumeUse *use, const Pb__BackupVolume *v, bool overdue)
+{
+	Pb__BackupVolume shown = PB__BACKUP_VOLUME__INIT;
+
+	shown.backup = v->backup;
+	shown.unix_s = v->unix_s;
+	shown.state = (char *)volume_state(v, overdue);
+	if (use && !use->backup)
+		use->backup = ash_pb_clone(&shown);
+}
+
+static void warn_if_unprotected(Pb__QueryReply *q, const Pb__BackupJob *job, const Pb__Volume *vol,
+				const char *why)
+{
+	if (vol && !vol->source_policy && !vol->policy)
+		mdm_reason_add(
+			q, MDM_WARNING, "VOLUME_NOT_BACKED_UP", "volume", vol->name,
+			"volume \"%s\" gets no backups, %s; run `ashlar snapshot-policy add-volume %s %s`",
+			vol->name, why, job->name, vol->name);
+}
+
+/* As after a restore under another name, which then took the original's, or after an undelete. */
+static void warn_about_successors(const struct mdm_state *st, Pb__QueryReply *q,
+				  const Pb__BackupJob *job, const Pb__BackupVolume *v)
+{
+	const Pb__Volume *same = v->volume ? mdm_volume(st, v->volume) : NULL;
+
+	warn_if_unprotected(q, job, same, "since it was deleted and undeleted");
+	if (!same || strcmp(same->name, v->name) != 0)
+		warn_if_unprotected(q, job,
+				    mdm_find_name(st, PB__KIND__KIND_VOLUME, v->name, 0, NULL),
+				    "unlike the earlier volume of that name");
+}
+
+static bool pool_is_tight(const Pb__QueryReply *q, const char *pool)
+{
+	for (size_t i = 0; i < q->n_reason_details; i++) {
+		const Pb__ReasonDetail *d = q->reason_details[i];
+
+		if ((!strcmp(d->code, "POOL_FULL") || !strcmp(d->code, "POOL_NEAR_FULL")) &&
+		    !strncmp(d->object, "pool:", 5) && !strcmp(d->object + 5, pool))
+			return true;
+	}
+	return false;
+}
+
+static bool warn_about_base(const struct mdm_state *st, Pb__QueryReply *q, const Pb__Volume *base)
+{
+	if (!base || !mdm_snapshot_expired(st, base) ||
+	    !pool_is_tight(q, mdm_name(st, PB__KIND__KIND_POOL, base->pool)))
+		return false;
+	mdm_reason_add(
+		q, MDM_WARNING, "BACKUP_HOLDS_SPACE", "volume", base->name,
+		"expired snapshot \"%s\" is kept as the base of the next backup; to free its space at the cost of a full backup, run `ashlar snapshot delete %s --purge`",
+		base->name, base->name);
+	return true;
+}
+
+static void report_job(struct mdm_service *svc, Pb__QueryReply *q, const Pb__BackupJob *job,
+		       const struct ash_htab *uses)
+{
+	const Pb__SnapshotPolicy *policy = mdm_snapshot_policy(svc->st, job->policy);
+	unsigned late = 0, incomplete = 0, bases = 0;
+	uint64_t unix_s = svc_unix_ms(svc) / 1000;
+	char limit[ASH_QUANTITY_TEXT];
+
+	ash_duration_format(ash_backup_max_age_s(policy), limit);
+	for (size_t i = 0; i < job->n_volumes; i++) {
+		const Pb__BackupVolume *v = job->volumes[i];
+		const char *name = mdm_name(svc->st, PB__KIND__KIND_VOLUME, v->volume);
+		bool overdue = is_overdue(policy, v, unix_s);
+
+		warn_about_successors(svc->st, q, job, v);
+		if (v->deleted)
+			continue;
+		describe_volume(ash_htab_get(uses, v->volume), v, overdue);
+		if (overdue && late++ < NAMED_MAX)
+			mdm_reason_add(
+				q, MDM_WARNING, "VOLUME_BACKUP_OVERDUE", "volume", name,
+				"volume \"%s\" has no good backup from the last %s; run `ashlar backup run %s`",
+				name, limit, job->name);
+		if (v->incomplete && incomplete++ < NAMED_MAX)
+			mdm_reason_add(
+				q, MDM_WARNING, "VOLUME_BACKUP_INCOMPLETE", "volume", name,
+				"the newest backup of volume \"%s\" lacks data; repair the volume, then run `ashlar backup run %s`",
+				name, job->name);
+		if (bases < NAMED_MAX)
+			bases += warn_about_base(svc->st, q, mdm_volume(svc->st, v->base_snapshot));
+	}
+	if (late > NAMED_MAX)
+		mdm_reason_add(
+			q, MDM_WARNING, "VOLUME_BACKUP_OVERDUE", "snapshot-policy", job->name,
+			"%u volumes of snapshot policy \"%s\" have no good backup from the last %s",
+			late, job->name, limit);
+	if (*job->tickets->error && ASH_PB_FIND(job, volumes, deleted, false))
+		mdm_reason_add(q, MDM_WARNING, "BACKUP_FAILED", "snapshot-policy", job->name,
+			       "the backup of snapshot policy \"%s\" failed: %s", job->name,
+			       job->tickets->error);
+	else if (job->flawed > incomplete)
+		mdm_reason_add(
+			q, MDM_WARNING, "BACKUP_FAILED", "snapshot-policy", job->name,
+			"the last backup of snapshot policy \"%s\" lacks %u volume%s, whose snapshots were deleted or mapped writable; run `ashlar backup run %s`",
+			job->name, ASH_PLURAL(job->flawed - incomplete), job->name);
+}
+
+void backups_report(struct mdm_service *svc, Pb__QueryReply *q)
+{
+	const Pb__Backups *all = mdm_backups(svc->st);
+	struct ash_htab uses = {0};
+
+	backups_list(svc, q);
+	for (size_t i = 0; i < q->n_backup_targets; i++) {
+		const Pb__BackupTarget *t = q->backup_targets[i];
+
+		if (*t->error)
+			mdm_reason_add(q, MDM_WARNING, "BACKUP_TARGET_FAILED", "backup-target",
+				       t->name, "backup target \"%s\": %s", t->name, t->error);
+		if (t->damaged_count)
+			mdm_reason_add(
+				q, MDM_WARNING, "BACKUP_DAMAGED", "backup-target", t->name,
+				"backup target \"%s\" has %u damaged backup%s; see `ashlar backup list --backup-target %s`",
+				t->name, ASH_PLURAL((unsigned)t->damaged_count), t->name);
+		else if (*t->suspect)
+			mdm_reason_add(
+				q, MDM_WARNING, "BACKUP_DAMAGED", "backup-target", t->name,
+				"a restore could not read backup %s of backup target \"%s\"; a verification is pending",
+				t->suspect, t->name);
+	}
+	for (size_t i = 0; all->n_jobs && i < q->n_volumes; i++)
+		if (ash_htab_put(&uses, q->volumes[i]->volume, q->volumes[i]))
+			abort();
+	for (size_t i = 0; i < all->n_jobs; i++)
+		report_job(svc, q, all->jobs[i], &uses);
+	ash_htab_done(&uses);
+}

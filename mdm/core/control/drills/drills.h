@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The leader's part of drills. It measures every drill in a working copy of the record, and
+ * replicates that at each phase and every few seconds, so that a new leader continues it. It also
+ * orders, supervises and ends built-in faults. See docs/internals/drills.md.
+ */
+#ifndef ASHLAR_MDM_CORE_CONTROL_DRILLS_H
+#define ASHLAR_MDM_CORE_CONTROL_DRILLS_H
+
+#include "common/map/loss.h"
+#include "mdm/core/control/control.h"
+#include "mdm/core/state/drills/drills.h"
+
+#define DRILL_NOTICE_S 30	      /* for the cluster to detect a fault */
+#define DRILL_UNHEALABLE_S 20	      /* the default outage if no rebuild is possible */
+#define DRILL_SETTLE_S 10	      /* after the baseline, for reports that are missing */
+#define DRILL_BY_SCHEDULE "schedule:" /* begins pb.Drill.started_by */
+
+/* The redundancy of the pools that hold data, as of map @version. */
+struct drill_view {
+	uint64_t version;
+	uint32_t degraded, unavailable;
+	uint32_t on_target;		/* PGs with an in-sync replica there */
+	uint32_t rebuilding, resyncing; /* degraded PGs that build elsewhere, and on the target */
+	uint32_t unexplained;		/* degraded PGs that lack more than the target's replicas */
+	bool lacks_shards, repairs_shards, shards_unavailable;
+	uint64_t blocked_chunks; /* to repair, in pools that have too few devices with room */
+	uint64_t shards_as_of;	 /* UINT64_MAX without sealed data */
+};
+
+/* What the leader knows of one pb.DrillTarget of a built-in fault. */
+struct drill_target {
+	uint64_t polled_ns; /* with the fault in force; 0 = not yet */
+	Pb__FaultEnd ended;
+};
+
+struct drill_tally {
+	uint64_t ops, errors, buckets[ASH_IOSTAT_BUCKETS];
+};
+
+/* The running drill. Times in ms count from its start. */
+struct drill_run {
+	Pb__Drill *d; /* the working copy; its state is the one that the leader wants */
+	struct ash_real_time loaded; /* when this leader began to follow it, */
+	uint64_t loaded_ms;	     /* and how old it was then */
+	uint64_t due_ns;	     /* when its baseline was found complete; 0 before */
+	uint64_t tick_ns;	     /* of the last look */
+	uint64_t attended_ns;	     /* its CLI was last heard */
+	uint64_t save_ns, ask_ns, order_ns;
+	uint64_t changed_version; /* at which the targets last went or came */
+	uint64_t member_lost_ns;
+	uint64_t room_ns, blocked_ns; /* of the next look at the space; since when it is lacking */
+	uint64_t blocked_chunks;      /* of the view at the last look */
+	uint64_t harmed_ms;	      /* when data was last unavailable, or possibly so */
+	uint64_t bad_device;	      /* a survivor that has reported a new read error */
+	uint32_t rebuilding;	      /* of the view before */
+	bool unsaved, inherited;
+	bool lacked_room; /* already at its fault: it was forced, so a filling pool does not end it
+			   */
+	struct drill_view view;
+	struct drill_target *target; /* like d->targets */
+	/* drill_measure.c */
+	struct ash_htab volumes;
+	struct ash_htab clients; /* by mapping: its client reports its own I/O */
+	uint64_t observed_ms;	 /* of the current phase */
+	uint64_t slowest_ms;	 /* no I/O that was reported in that phase took so long */
+	uint32_t load_stall_ms;
+	uint32_t guaranteed_volumes; /* that this leader has seen */
+	struct drill_tally second;   /* of the next sample */
+	Pb__DrillSample sample;
+};
+
+struct svc_drills {
+	struct drill_run *run;
+	uint64_t since_ns, schedule_ns;
+};
+
+/* ---------------------------------------------------------------- drill_check.c */
+
+/* What the loss of the targets means now, for all pools and for one. */
+struct ash_drill_outlook drill_outlook(struct mdm_service *svc, const Pb__Drill *d);
+struct ash_outlook drill_pool_outlook(const struct mdm_state *st, const Pb__Drill *d,
+				      const Pb__Pool *pool);
+/* Fills in the targets, the outlook and the defaults of @d, whose spec names its target. */
+struct ash_error drill_plan(struct mdm_service *svc, Pb__Drill *d);
+/* Fails if the cluster has changed so that the plan's promises no longer hold. */
+struct ash_error drill_check_plan(struct mdm_service *svc, const Pb__Drill *d);
+/*
+ * Whether the cluster is healthy, and keeps all data available without the targets of @d.
+ * ASH_E_STALE: that is not known yet. An SDS that was not heard after @since_ns may be dead.
+ */
+struct ash_error drill_check_cluster(struct mdm_service *svc, uint64_t since_ns);
+struct ash_error drill_check_targets(struct mdm_service *svc, const Pb__Drill *d);
+/* Fails if the targets may hold more shards of a chunk than it can lose, also of a future one. */
+struct ash_error drill_check_shard_layout(struct mdm_service *svc, const Pb__Drill *d);
+/* The longest grace period of the pools that @d hits. */
+uint32_t drill_grace_s(const struct mdm_state *st, const Pb__Drill *d);
+/* Updates @view, whose version is 0 at first. */
+void drill_look(struct mdm_service *svc, const Pb__Drill *d, struct drill_view *view);
+/* An MDM that the leader cannot reach, or NULL. */
+const Pb__MdmMember *drill_lost_member(struct mdm_service *svc);
+
+/* ---------------------------------------------------------------- drill_room.c */
+
+bool drill_hits_pool(const struct mdm_state *st, const Pb__Drill *d, uint64_t pool);
+/* The figures that an outlook needs. */
+Pb__CapacityUse drill_pool_use(struct mdm_service *svc, const Pb__Pool *pool);
+/* Fails if the rebuild would not fit, or if writes could get ENOSPC. Needs room_known(). */
+struct ash_error drill_check_room(struct mdm_service *svc, const Pb__Drill *d);
+/* A pool that @d hits, and in which writes are about to get ENOSPC; NULL if there is none. */
+const Pb__Pool *drill_find_filling_pool(struct mdm_service *svc, const Pb__Drill *d);
+/* A pool in which @cmd needs the space of the targets; NULL if there is none. */
+const Pb__Pool *drill_find_needed_pool(struct mdm_service *svc, const Pb__Drill *d,
+				       const Pb__Command *cmd);
+
+/* ---------------------------------------------------------------- drill_measure.c */
+
+/* The current phase. There is one from drill_measure_begin() on. */
+static inline Pb__DrillPhase *drill_phase_now(const struct drill_run *r)
+{
+	return r->d->phases[r->d->n_phases - 1];
+}
+
+void drill_measure_begin(struct drill_run *r);
+void drill_measure_end(struct drill_run *r);
+/* Advances the drill's clock, closes samples and asks the clients for their I/O. */
+void drill_measure_tick(struct mdm_service *svc, struct drill_run *r, uint64_t now);
+/* Does nothing unless @kind comes after the current phase. */
+void drill_phase_begin(struct drill_run *r, Pb__DrillPhaseKind kind);
+/* Brings the figures of the working copy up to date. */
+void drill_measure_sum(struct mdm_service *svc, struct drill_run *r);
+/* The volume with the longest stall since the fault. */
+const char *drill_worst_volume(struct mdm_service *svc, struct drill_run *r);
+
+/* Reports. They do nothing while no drill runs. */
+void drill_take_io(struct mdm_service *svc, const Pb__IoReport *report);
+void drill_take_client_io(struct mdm_service *svc, uint64_t sdc, const Pb__ClientIo *report);
+void drill_take_stats(struct mdm_service *svc, const Pb__DeviceStats *old,
+		      const Pb__DeviceStats *now);
+
+/* ---------------------------------------------------------------- drill_fault.c */
+
+/* Answers a poll. */
+void drill_fault_order(struct mdm_service *svc, const Pb__FaultPoll *poll, Pb__FaultOrder *order);
+/* Asks the targets to poll that have yet to begin the fault, or with @all every one. */
+void drill_fault_prompt(struct mdm_service *svc, struct drill_run *r, bool all);
+/* Whether something other than the drill has failed. If so, @buf says what. */
+bool drill_find_failure(struct mdm_service *svc, struct drill_run *r,
+			char buf[MDM_DRILL_TEXT_BYTES]);
+/* Whether the fault has to end for another reason than a failure. If so, @buf says why. */
+bool drill_find_obstacle(struct mdm_service *svc, const struct drill_run *r,
+			 char buf[MDM_DRILL_TEXT_BYTES]);
+
+/* ---------------------------------------------------------------- ctl_drill.c */
+
+void ctl_drill(struct mdm_service *svc, uint64_t now);
+void drill_forget(struct mdm_service *svc);
+/* NULL unless this MDM leads and a drill runs. Valid until the next command is applied. */
+struct drill_run *drill_current(struct mdm_service *svc);
+/* Begins the phase of the fault, unless it has begun. */
+void drill_begin_fault(struct mdm_service *svc, struct drill_run *r);
+/**
+ * drill_give_way() - end the running drill's fault if @cmd needs the space that it takes.
+ * @cmd: has passed mdm_check(), and is about to be admitted by the ledger.
+ *
+ * Return: ASH_E_STATE while @cmd has to wait for the targets.
+ */
+struct ash_error drill_give_way(struct mdm_service *svc, const Pb__Command *cmd);
+/* Proposes the working copy. */
+void drill_save(struct mdm_service *svc, struct drill_run *r);
+
+/* ---------------------------------------------------------------- drill_schedule.c */
+
+void drill_schedule_tick(struct mdm_service *svc, uint64_t now);
+/* Refuses a schedule that has no fault set, or that lacks a needed acceptance. */
+struct ash_error drill_schedule_check(struct mdm_service *svc, const Pb__DrillSchedule *s);
+
+/* ---------------------------------------------------------------- drill_status.c */
+
+/* Adds a reason for each fault set or site whose SDSs are all down. */
+void drill_tell_units_down(struct mdm_service *svc, Pb__QueryReply *q);
+/* Adds the running drill and the schedules, and marks the reasons that the drill causes. */
+void drill_status(struct mdm_service *svc, Pb__QueryReply *q);
+/* The queries "drills", and "drill" with @id. */
+void drill_history(struct mdm_service *svc, Pb__QueryReply *q);
+struct ash_error drill_report(struct mdm_service *svc, uint64_t id, Pb__QueryReply *q);
+
+#endif

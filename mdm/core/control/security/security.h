@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: MIT */
+/* The leader's part in enabling security and rotating the CA. */
+#ifndef ASHLAR_MDM_CORE_CONTROL_SECURITY_H
+#define ASHLAR_MDM_CORE_CONTROL_SECURITY_H
+
+#include "mdm/core/apply/security/security.h"
+#include "mdm/core/leader/leader.h"
+
+/* Ends confirmed trust phases, and revokes the credentials of removed nodes. */
+void ctl_security(struct mdm_service *svc, uint64_t now);
+/* Counts the holders that the current phase waits for, and names them in @status unless NULL. */
+size_t ctl_security_stragglers(struct mdm_service *svc, Pb__SecurityStatus *status);
+/* Records which CA the backup that was just taken depends on. Only the leader can. */
+void ctl_security_backed_up(struct mdm_service *svc);
+/* Warns while a rotation waits, and about the holders and the backup that one left behind. */
+void ctl_security_health(struct mdm_service *svc, Pb__QueryReply *q);
+
+#endif

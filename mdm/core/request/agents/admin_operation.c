@@ -1,0 +1,255 @@
+// SPDX-License-Identifier: MIT
+/* Administrators' requests that start and control operations. */
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/clean.h"
+#include "common/base/name.h"
+#include "common/base/plural.h"
+#include "mdm/core/access/access.h"
+#include "mdm/core/control/agents/agents.h"
+#include "mdm/core/control/agents/disk_guard.h"
+#include "mdm/core/control/agents/operations.h"
+#include "mdm/core/request/agents/svc_operation.h"
+
+#define OP MDM_OPERATION_OP
+
+static bool starts_rolling(const Pb__CmdOperation *c)
+{
+	return c->op == OP(RESTART) || c->op == OP(UPGRADE);
+}
+
+/* The replacement of a server may admit an MDM, which gets the CA's key. */
+unsigned admin_operation_rights(const Pb__Command *cmd)
+{
+	if (cmd->operation->op == OP(REPLACE_SERVER))
+		return MDM_SUPERUSER;
+	if (starts_rolling(cmd->operation))
+		return *cmd->operation->release ? MDM_ADMINISTER : MDM_BACKEND;
+	return (unsigned)cmd->operation->op <= OP(CANCEL) ? MDM_BACKEND : 0;
+}
+
+/* What the first command would be refused for leaves no record. */
+static struct ash_error check_first_step(struct mdm_service *svc, const Pb__Operation *plan)
+{
+	struct step_verdict v = operation_judge(svc, plan, plan->steps[0], false);
+	struct ash_error err = ash_error_ok();
+
+	if (v.request && v.request->r_case == PB__REQUEST__R_ADMIN) {
+		err = svc_resolve(svc, v.request->admin, v.request->admin->command);
+		if (!ash_failed(&err))
+			err = mdm_check(svc->st, v.request->admin->command);
+	}
+	if (ash_failed(&err))
+		mdm_operation_explain(plan, plan->steps[0], &err);
+	ash_pb_free(v.request);
+	return err;
+}
+
+/* Each step checks again, but by then the earlier ones have changed the cluster. */
+static struct ash_error check_exclusions(struct mdm_service *svc, const Pb__Operation *plan)
+{
+	struct ash_error err = ash_error_ok();
+
+	for (size_t i = 0; i < plan->n_steps && !ash_failed(&err); i++) {
+		const Pb__OperationStep *step = plan->steps[i];
+		const struct disk_format f = {.sds = step->sds,
+					      .path = step->cache ? step->cache->path : step->path,
+					      .force = true};
+
+		if (step->kind == ASH_STEP(ADD_DEVICE) || step->kind == ASH_STEP(ADD_CACHE))
+			err = disk_guard_format(svc, &f);
+	}
+	return err;
+}
+
+struct ash_error admin_operation_resolve(struct mdm_service *svc, const Pb__Admin *r,
+					 Pb__Command *cmd)
+{
+	Pb__CmdOperation *c = cmd->operation;
+	struct ash_error err;
+
+	if (!admin_operation_rights(cmd) || c->plan || *c->reason)
+		return ash_error_make(ASH_E_INVALID, "not an administrative command");
+	if (starts_rolling(c)) /* planned once the agents have answered */
+		return ash_error_ok();
+	if (c->op != OP(REPLACE_DEVICE) && c->op != OP(REPLACE_SERVER))
+		return c->dry_run ? ash_error_invalid("dry_run", "only a start has a dry run")
+				  : ash_error_ok();
+	err = c->op == OP(REPLACE_DEVICE) ? operation_plan_device(svc, c)
+					  : operation_plan_server(svc, c);
+	if (!ash_failed(&err))
+		err = mdm_check(svc->st, cmd);
+	if (!ash_failed(&err))
+		err = check_exclusions(svc, c->plan);
+	return ash_failed(&err) ? err : check_first_step(svc, c->plan);
+}
+
+/* ---------------------------------------------------------------- starting */
+
+static void answer_with_plan(struct svc_call *call)
+{
+	const Pb__Operation *plan = call->cmd->operation->plan;
+	size_t room = 1, at = 0;
+	ash_auto_free char *text = NULL;
+
+	for (size_t i = 0; i < plan->n_steps; i++)
+		room += strlen(plan->steps[i]->text) + 1;
+	text = ash_xcalloc(1, room);
+	for (size_t i = 0; i < plan->n_steps; i++)
+		at += (size_t)snprintf(text + at, room - at, "%s%s", i ? "\n" : "",
+				       plan->steps[i]->text);
+	svc_admin_answer(call, text);
+}
+
+static void start(struct svc_call *call)
+{
+	if (call->cmd->operation->dry_run)
+		answer_with_plan(call);
+	else
+		svc_admin_propose(call);
+}
+
+static void start_rolling(struct svc_call *call)
+{
+	struct ash_error err = svc_serves(call->svc)
+				       ? operation_plan_rolling(call->svc, call->cmd->operation)
+				       : svc_not_leader(call->svc);
+
+	agent_order_cancel(call->svc, call->result_id);
+	call->result_id = 0;
+	call->poll = NULL;
+	call->give_up = svc_give_up;
+	call->deadline_ns = svc_now(call->svc) + SVC_ADMIN_MS * SVC_MS;
+	if (ash_failed(&err))
+		svc_call_error(call, &err);
+	else
+		start(call);
+}
+
+static void await_inventories(struct svc_call *call)
+{
+	if (!agent_order_is_open(call->svc, call->result_id))
+		start_rolling(call);
+}
+
+/* An inventory may be a minute old, and miss a package or a restart since then. */
+static void inspect_servers(struct svc_call *call)
+{
+	Pb__AgentOrder order = PB__AGENT_ORDER__INIT;
+
+	order.id = call->result_id = agent_order_id(call->svc);
+	MDM_EACH_AGENT(call->svc->st, agent)
+		agent_order(call->svc, agent, &order);
+	call->deadline_ns = svc_now(call->svc) + AGENT_INSPECT_MS * SVC_MS;
+	call->poll = await_inventories;
+	call->give_up = start_rolling;
+	await_inventories(call);
+}
+
+void admin_operation_applied(struct svc_call *call)
+{
+	const Pb__CmdOperation *c = call->cmd->operation;
+	size_t manual = c->plan ? operation_planned_manual(c->plan) : 0;
+	char note[ASH_ERROR_TEXT] = "";
+
+	if (starts_rolling(c))
+		operation_describe_rolling(call->svc, c, note, sizeof(note));
+	else if (manual)
+		snprintf(note, sizeof(note), "it leaves %zu step%s to the administrator",
+			 ASH_PLURAL(manual));
+	svc_admin_answer(call, note);
+}
+
+/* The step with a new MDM that an administrator has started. */
+static Pb__OperationStep *mdm_step(const Pb__Operation *plan)
+{
+	for (size_t i = 0; plan && i < plan->n_steps; i++)
+		if (plan->steps[i]->mdm && !*plan->steps[i]->agent)
+			return plan->steps[i];
+	return NULL;
+}
+
+static struct ash_error check_new_mdm(struct mdm_service *svc, const Pb__MdmMember *m,
+				      const Pb__HelloReply *hello)
+{
+	bool tie_breaker = m->role == PB__MDM_ROLE__MDM_TIE_BREAKER;
+
+	if (!hello)
+		return ash_error_for(
+			"mdm", ASH_E_STATE,
+			"no %sMDM answers at %.100s; start ashlar-mdm on the new server%s, "
+			"or give its addresses with --new-mdm",
+			access_is_open(svc) ? "" : "enrolled ", m->client_address,
+			access_is_open(svc) ? "" : " with a token of kind mdm");
+	if (strcmp(hello->state, tie_breaker ? "uninitialised tie-breaker" : "uninitialised") != 0)
+		return ash_error_for(
+			"mdm", ASH_E_STATE,
+			"the MDM at %.100s must have an empty state directory, and run %s "
+			"--tie-breaker; or give another with --new-mdm",
+			m->client_address, tie_breaker ? "with" : "without");
+	if (*m->name && strcmp(m->name, hello->mdm_name) != 0)
+		return ash_error_invalid("mdm", "the MDM at %.100s is called \"%.63s\"",
+					 m->client_address, hello->mdm_name);
+	return ash_error_in("mdm", ash_name_check("MDM", hello->mdm_name));
+}
+
+static void on_new_mdm(void *arg, const Pb__HelloReply *hello)
+{
+	struct svc_call *call = arg;
+	Pb__OperationStep *step;
+	struct ash_error err;
+	char text[400];
+
+	if (!svc_call_back(call))
+		return;
+	step = mdm_step(call->cmd->operation->plan);
+	err = svc_serves(call->svc) ? check_new_mdm(call->svc, step->mdm, hello)
+				    : svc_not_leader(call->svc);
+	if (ash_failed(&err)) {
+		svc_call_error(call, &err);
+		return;
+	}
+	mdm_set_string(&step->mdm->name, hello->mdm_name);
+	snprintf(text, sizeof(text), "%s with \"%s\" at %s", step->text, step->mdm->name,
+		 step->mdm->client_address);
+	mdm_set_string(&step->text, text);
+	start(call);
+}
+
+/* The replacement of a server can admit an MDM, so only those who may start it control it. */
+static bool may_control(const struct svc_call *call)
+{
+	const Pb__CmdOperation *c = call->cmd->operation;
+	const Pb__Operation *op = c->plan ? NULL : mdm_operation(call->svc->st, c->operation);
+
+	return !op || op->kind != ASH_PROCEDURE(SERVER_REPLACEMENT) || access_is_open(call->svc) ||
+	       (call->principal.rights & MDM_SUPERUSER);
+}
+
+void admin_operation_prepare(struct svc_call *call)
+{
+	struct mdm_port *port = call->svc->port;
+	Pb__CmdOperation *c = call->cmd->operation;
+	const Pb__OperationStep *step = mdm_step(c->plan);
+	char actor[ACCESS_ACTOR_TEXT];
+
+	mdm_set_string(&c->actor, access_actor(&call->principal, actor));
+	call->give_up = svc_give_up;
+	if (!may_control(call)) {
+		struct ash_error err = ash_error_make(
+			ASH_E_DENIED, "permission denied: the replacement of a server is "
+				      "controlled by the role SuperUser");
+
+		audit_local(call->svc, &call->principal, "operation", true, err.message);
+		svc_call_error(call, &err);
+	} else if (starts_rolling(c)) {
+		inspect_servers(call);
+	} else if (step && port->member_hello) {
+		call->flying++;
+		port->member_hello(port, step->mdm, on_new_mdm, call);
+	} else {
+		start(call);
+	}
+}

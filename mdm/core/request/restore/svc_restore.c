@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: MIT
+/* The requests of backup and restore, and the collection of saved maps. */
+#include <string.h>
+
+#include "common/base/clean.h"
+#include "mdm/core/access/access.h"
+#include "mdm/core/control/clock.h"
+#include "mdm/core/control/security/security.h"
+#include "mdm/core/request/restore/restore.h"
+
+#define WITNESSES_MAX 4096
+
+/* Any member answers: a restore makes up for an old state. */
+void svc_backup(struct mdm_session *s, uint64_t id)
+{
+	const struct mdm_state *st = s->svc->st;
+	Pb__BackupReply body = PB__BACKUP_REPLY__INIT;
+	Pb__Reply reply = PB__REPLY__INIT;
+	struct ash_error err;
+
+	if (!st->system) {
+		err = ash_error_make(
+			ASH_E_STATE,
+			"this MDM has no state to back up: it has had no quorum since it started");
+		svc_reply_error(s, id, &err);
+		return;
+	}
+	body.state.data = mdm_snapshot(st, &body.state.len);
+	body.version = st->version;
+	body.secret = st->system->security_mode != PB__SECURITY_MODE__SECURITY_OPEN;
+	reply.r_case = PB__REPLY__R_BACKUP;
+	reply.backup = &body;
+	svc_reply(s, id, &reply);
+	free(body.state.data);
+	ctl_security_backed_up(s->svc);
+}
+
+void restore_begin(struct mdm_service *svc, const Pb__MdmMember *self, restore_commit commit,
+		   void *arg)
+{
+	svc->restoration = ash_xcalloc(1, sizeof(*svc->restoration));
+	*svc->restoration = (struct mdm_restoration){.self = ash_pb_clone(self),
+						     .commit = commit,
+						     .arg = arg,
+						     .started_ns = svc_now(svc)};
+}
+
+void restore_free(struct mdm_restoration *r)
+{
+	if (!r)
+		return;
+	for (size_t i = 0; i < r->witness_count; i++) {
+		ash_pb_free(r->witnesses[i].reg);
+		free(r->witnesses[i].upload.data);
+	}
+	for (size_t i = 0; i < r->map_count; i++)
+		free(r->maps[i].file.data);
+	for (size_t i = 0; i < r->newcomer_count; i++)
+		ash_pb_free(r->newcomers[i]);
+	free(r->newcomers);
+	free(r->refused);
+	free(r->witnesses);
+	free(r->maps);
+	ash_pb_free(r->self);
+	free(r);
+}
+
+/* ---------------------------------------------------------------- reports */
+
+static void keep_if_newest(struct mdm_restoration *r, uint64_t domain, const Pb__Map *map)
+{
+	size_t i = 0;
+
+	while (i < r->map_count && r->maps[i].domain != domain)
+		i++;
+	if (i == r->map_count) {
+		r->maps = ash_xrealloc(r->maps, ++r->map_count * sizeof(*r->maps));
+		r->maps[i] = (struct mdm_domain_map){.domain = domain};
+	} else if (map->version <= r->maps[i].version) {
+		return;
+	}
+	r->maps[i].version = map->version;
+	r->maps[i].file.bytes = 0;
+	ash_map_file_add(&r->maps[i].file, map);
+}
+
+static void finish_upload(struct mdm_service *svc, struct restore_witness *w)
+{
+	size_t used;
+	Pb__Map *map = ash_map_file_replay(&w->upload, &used);
+	bool ours = map && mdm_bytes_equal(&map->system->uuid, &svc->st->system->uuid);
+
+	/* A removed SDS keeps getting versions, but no longer the changes of its former domain. */
+	for (size_t i = 0; ours && i < map->n_sdss; i++)
+		if (mdm_bytes_equal(&map->sdss[i]->uuid, &w->reg->uuid))
+			keep_if_newest(svc->restoration, map->sdss[i]->domain, map);
+	pb__map__free_unpacked(map, NULL);
+	free(w->upload.data);
+	w->upload = (struct ash_map_file){0};
+	w->uploaded = true;
+}
+
+static void take_part(struct mdm_service *svc, struct restore_witness *w,
+		      const Pb__SavedMapPart *part)
+{
+	if (part->total != w->upload_total)
+		w->upload.bytes = 0; /* compacted meanwhile */
+	w->upload_total = part->total;
+	if (part->offset != w->upload.bytes || part->total > ASH_MAP_FILE_MAX_BYTES)
+		return;
+	ash_map_file_append(&w->upload, part->data.data, part->data.len);
+	if (w->upload.bytes >= part->total)
+		finish_upload(svc, w);
+}
+
+static struct restore_witness *witness_of(struct mdm_restoration *r, const Pb__SdsRegister *reg)
+{
+	for (size_t i = 0; i < r->witness_count; i++)
+		if (mdm_bytes_equal(&r->witnesses[i].reg->uuid, &reg->uuid))
+			return &r->witnesses[i];
+	if (!mdm_is_uuid(&reg->uuid) || r->witness_count == WITNESSES_MAX)
+		return NULL;
+	r->witnesses = ash_xrealloc(r->witnesses, (r->witness_count + 1) * sizeof(*r->witnesses));
+	return memset(&r->witnesses[r->witness_count++], 0, sizeof(*r->witnesses));
+}
+
+static uint64_t max64(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+static const struct restore_witness *hear_sds(struct mdm_service *svc, const Pb__SdsRegister *reg)
+{
+	struct restore_witness *w = witness_of(svc->restoration, reg);
+	Pb__SdsRegister kept = *reg;
+
+	if (!w)
+		return NULL;
+	kept.saved_map = NULL;
+	if (!mdm_bytes_equal(&reg->saved_system, &svc->st->system->uuid))
+		kept.saved_version = 0;
+	if (!w->reg || w->reg->saved_version != kept.saved_version) {
+		w->uploaded = !kept.saved_version;
+		w->upload.bytes = 0;
+	}
+	pb__sds_register__free_unpacked(w->reg, NULL);
+	w->reg = ash_pb_clone(&kept);
+	w->heard_ns = svc_now(svc);
+	w->seen = max64(w->seen, kept.saved_version);
+	if (mdm_bytes_equal(&reg->system, &svc->st->system->uuid))
+		w->seen = max64(w->seen, max64(reg->map_version, reg->row_gen));
+	if (!w->uploaded && reg->saved_map)
+		take_part(svc, w, reg->saved_map);
+	return w;
+}
+
+/* ---------------------------------------------------------------- requests */
+
+static void answer_restore(struct mdm_session *s, uint64_t id, const Pb__Request *req)
+{
+	const Pb__Restore *asked = req->restore;
+	struct mdm_service *svc = s->svc;
+	struct mdm_restoration *r = svc->restoration;
+	Pb__RestorePlan *plan = ash_xcalloc(1, sizeof(*plan));
+	Pb__Reply reply = PB__REPLY__INIT;
+	struct mdm_state *st = NULL;
+	struct ash_error err;
+
+	pb__restore_plan__init(plan);
+	r->clock_contradicted = !ctl_clock_is_plausible(svc);
+	r->unenrolled_count = restore_count_unenrolled(svc);
+	err = restore_plan(r, svc->st, asked, svc_now(svc), svc->port->unix_ms(svc->port), plan,
+			   &st);
+	if (st && asked->apply) {
+		audit_into(st, &s->principal, req);
+		restore_skip_audit_numbers(st);
+		err = r->commit(r->arg, st);
+		plan->applied = r->committed = !ash_failed(&err);
+	}
+	reply.r_case = PB__REPLY__R_RESTORE;
+	reply.restore = plan;
+	if (ash_failed(&err))
+		svc_reply_error(s, id, &err);
+	else
+		svc_reply(s, id, &reply);
+	mdm_state_free(st);
+	ash_pb_free(plan);
+}
+
+static void refuse(struct mdm_session *s, uint64_t id, const struct restore_witness *w)
+{
+	Pb__SavedMapPart wanted = PB__SAVED_MAP_PART__INIT;
+	Pb__Reply reply = PB__REPLY__INIT;
+	Pb__Error error = PB__ERROR__INIT;
+
+	error.code = ASH_E_UNREACHABLE;
+	error.message = (char *)"this MDM has imported a backup and waits for `ashlar mdm restore`";
+	reply.error = &error;
+	if (w && !w->uploaded) {
+		wanted.offset = w->upload.bytes;
+		reply.r_case = PB__REPLY__R_SAVED_MAP;
+		reply.saved_map = &wanted;
+	}
+	svc_reply(s, id, &reply);
+}
+
+void restore_request(struct mdm_session *s, const Pb__Request *req)
+{
+	struct mdm_restoration *r = s->svc->restoration;
+	struct ash_error err;
+
+	if (r)
+		restore_note_identity(s);
+	if (!r || (req->r_case == PB__REQUEST__R_RESTORE && r->committed)) {
+		err = ash_error_make(
+			ASH_E_STATE,
+			"this MDM is a member of a system; a restore starts with `ashlar-mdm --import-backup FILE` on an empty state directory");
+		svc_reply_error(s, req->id, &err);
+	} else if (req->r_case == PB__REQUEST__R_RESTORE) {
+		answer_restore(s, req->id, req);
+	} else if (req->r_case == PB__REQUEST__R_SDS_REGISTER) {
+		refuse(s, req->id, hear_sds(s->svc, req->sds_register));
+	} else {
+		if (req->r_case == PB__REQUEST__R_SDC_REGISTER)
+			r->client_version =
+				max64(r->client_version, req->sdc_register->map_version);
+		refuse(s, req->id, NULL);
+	}
+}
